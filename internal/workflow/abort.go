@@ -14,8 +14,8 @@ import (
 // A run that has already finished keeps its result, with one exception. If the run's inbox holds a
 // retry or compensation request, the run is marked as failed, because its parent may be waiting for
 // a response to that request.
-func Abort(r *model.Run, w Env, cause *job.RunError) *Transition {
-	t := abort(r, w, len(r.Inbox), cause)
+func Abort(r *model.Run, env Env, cause *job.RunError) *Transition {
+	t := abort(r, env, len(r.Inbox), cause)
 	if r.PausedAt != 0 { // a child cannot process its cancellation while its parent's pause applies
 		t.MessageForChildRuns = model.RunResume
 	}
@@ -25,22 +25,28 @@ func Abort(r *model.Run, w Env, cause *job.RunError) *Transition {
 // Terminate returns a transition that ends r as cancelled, or nil if r's inbox holds no termination
 // request. It is an [Abort] that also terminates the child runs, so that they skip their cleanup
 // too.
-func Terminate(r *model.Run, w Env) *Transition {
+func Terminate(r *model.Run, env Env) *Transition {
 	i := slices.IndexFunc(r.Inbox, func(m model.RunMessage) bool { return m.Terminate })
 	if i < 0 {
 		return nil
 	}
-	cause := &job.RunError{Kind: model.TerminatedErrorKind, Message: "the run was terminated, so any remaining compensations and finally steps did not run"}
+
+	cause := &job.RunError{
+		Kind:    model.TerminatedErrorKind,
+		Message: "the run was terminated, so any remaining compensations and finally steps did not run",
+	}
 	if r.Error != nil {
 		cause.Message += "; its earlier error was: " + r.Error.Message
 	}
-	messages := len(r.Inbox)
+
+	messageCount := len(r.Inbox)
 	if r.State.Ended() {
-		messages = i + 1 // if the run finished first, the termination must not affect a later retry
+		messageCount = i + 1 // if the run finished first, the termination must not affect a later retry
 	}
-	t := abort(r, w, messages, TruncateError(cause))
+
+	t := abort(r, env, messageCount, TruncateError(cause))
 	if t.RunEnded {
-		t.Status.End(job.RunCancelled, w.Now())
+		t.Status.End(job.RunCancelled, env.Now())
 		t.Status.Reason = r.Inbox[i].Text
 	}
 	for i := range t.Cancellations {
@@ -55,49 +61,52 @@ func isTermination(e *job.RunError) bool {
 }
 
 // abort implements Abort. It considers and consumes only the given number of messages.
-func abort(r *model.Run, w Env, messages int, cause *job.RunError) *Transition {
-	t := &Transition{RunTransition: model.RunTransition{ConsumedMessageCount: messages, Status: r.RunStatus}}
-	s, now := &t.Status, w.Now()
+func abort(r *model.Run, env Env, messageCount int, cause *job.RunError) *Transition {
+	t := &Transition{RunTransition: model.RunTransition{ConsumedMessageCount: messageCount, Status: r.RunStatus}}
+	status, now := &t.Status, env.Now()
 	if r.TransitionCount == 0 { // the run has no state in an older format, so it is safe to record the current version
-		s.StateVersion = StateVersion
+		status.StateVersion = StateVersion
 	}
+
 	reopens := func(m model.RunMessage) bool {
 		return m.Kind == model.RunCompensate || m.Kind == model.RunRecover || m.Kind == model.RunRetry
 	}
-	if s.State.Ended() && !slices.ContainsFunc(r.Inbox[:messages], reopens) {
+	if status.State.Ended() && !slices.ContainsFunc(r.Inbox[:messageCount], reopens) {
 		return t
 	}
+
 	if r.Phase.IsRollback() { // a retry completes the rollback, and restores this result
-		s.OutcomeBeforeRollback = s.Outcome
-		s.ErrorBeforeRollback = s.Error
+		status.OutcomeBeforeRollback = status.Outcome
+		status.ErrorBeforeRollback = status.Error
 	}
-	s.End(job.RunFailed, now)
-	s.Error = cause
+	status.End(job.RunFailed, now)
+	status.Error = cause
 	t.RunEnded = true
 
 	// The run may have computed a result before its cleanup began.
-	s.Output = nil
-	s.OutputOmitted = false
-	s.Flags &^= model.SucceededEarly
+	status.Output = nil
+	status.OutputOmitted = false
+	status.Flags &^= model.SucceededEarly
 
 	// No step is left to use the leader, a timer or a buffered signal.
-	s.NeedsLeader = false
-	s.WakeAt = 0
-	s.Signals = nil
+	status.NeedsLeader = false
+	status.WakeAt = 0
+	status.Signals = nil
 
-	if s.RollbackRule == model.RollbackAlways {
-		s.RollbackRule = model.RollbackByPolicy
+	if status.RollbackRule == model.RollbackAlways {
+		status.RollbackRule = model.RollbackByPolicy
 	}
-	if s.OutcomeBeforeRollback != 0 || slices.ContainsFunc(r.Steps, func(st model.RunStep) bool { return st.IncompleteRollbacks > 0 }) {
-		s.Flags |= model.RollbackIncomplete
+	if status.OutcomeBeforeRollback != 0 || slices.ContainsFunc(r.Steps, func(st model.RunStep) bool { return st.IncompleteRollbacks > 0 }) {
+		status.Flags |= model.RollbackIncomplete
 	}
+
 	for i := range r.Steps {
 		if !r.Steps[i].State.Ended() {
-			t.abortStep(r.Steps[i], w, now)
+			t.abortStep(r.Steps[i], env, now)
 		}
 	}
 	for _, st := range slices.Concat(r.Steps, t.ChangedSteps) {
-		s.Flags |= allWork(st.Flags)
+		status.Flags |= allWork(st.Flags)
 	}
 	return t
 }
@@ -106,7 +115,7 @@ func abort(r *model.Run, w Env, messages int, cause *job.RunError) *Transition {
 // runs that the step started. The run never processes the results of those children, so a retry must
 // resume them. A new child could otherwise start although the old one's rollback is incomplete.
 // For the same reason, every running job may have completed durable steps.
-func (t *Transition) abortStep(step model.RunStep, w Env, now job.Time) {
+func (t *Transition) abortStep(step model.RunStep, env Env, now job.Time) {
 	const reason = "the run ended before the step finished"
 	cancel := func(id, child job.ID) {
 		if id != 0 || child != 0 {
@@ -119,6 +128,7 @@ func (t *Transition) abortStep(step model.RunStep, w Env, now job.Time) {
 			})
 		}
 	}
+
 	stopped := &job.RunError{Step: step.ID, Kind: "stopped", Message: reason}
 	if step.State == job.StepRunning && step.Run != 0 && !step.InHandler() {
 		step.Flags |= model.Resumable
@@ -126,6 +136,7 @@ func (t *Transition) abortStep(step model.RunStep, w Env, now job.Time) {
 	if step.State == job.StepRunning && (step.Job != 0 || step.Run != 0) && !step.InHandler() {
 		step.Flags |= model.HasDurableWork
 	}
+
 	t.Status.LastSequence++
 	step.State = job.StepCancelled
 	step.FinishedAt = now
@@ -144,7 +155,7 @@ func (t *Transition) abortStep(step model.RunStep, w Env, now job.Time) {
 		step.Loop = new(*step.Loop) // the stored row is immutable
 		step.Loop.Cancelled += step.Loop.Running
 		step.Loop.Running = 0
-		w.EachItem(step.ID, job.StepRunning, func(running *model.RunItem) bool {
+		env.EachItem(step.ID, job.StepRunning, func(running *model.RunItem) bool {
 			cancel(running.Job, running.Child)
 			item := *running
 			item.State = job.StepCancelled

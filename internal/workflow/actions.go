@@ -19,14 +19,15 @@ import (
 //   - It watches the target agents of a rollout.
 //
 // LeaderActions evaluates no templates; see RenderAction.
-func (d *Definition) LeaderActions(r *model.Run, w Env) []LeaderAction {
-	return newRunView(d, r, w).leaderActions()
+func (d *Definition) LeaderActions(r *model.Run, env Env) []LeaderAction {
+	return newRunView(d, r, env).leaderActions()
 }
 
 func (v *runView) leaderActions() (actions []LeaderAction) {
 	if !v.def.hasLeaderActions || v.status.State.Ended() {
 		return nil
 	}
+
 	for _, s := range v.def.steps {
 		if kind := v.actionKind(s); kind != 0 {
 			st := v.stepState(s)
@@ -77,23 +78,28 @@ func (v *runView) actionKind(s *step) LeaderActionKind {
 // It may be called long after the step started. The templates still have the same values, because
 // they can read only finished steps, and now() and uuid() derive from the stored state. The only
 // exceptions are run.state and run.error, which are always current.
-func (d *Definition) RenderAction(r *model.Run, w Env, stepID string, attempt int) *RenderedAction {
-	v, s := newRunView(d, r, w), d.ownStep(stepID)
+func (d *Definition) RenderAction(r *model.Run, env Env, stepID string, attempt int) *RenderedAction {
+	v, s := newRunView(d, r, env), d.ownStep(stepID)
 	if !v.isWorking(s) || v.stepState(s).AttemptID != attempt {
 		return nil
 	}
+
 	st := v.stepState(s)
 	v.transitionBudget = budget.WithLimit(maxTransitionCost)
 	var rendered RenderedAction
 	var evalErr *evalError
-	switch a := s.handler.(type) {
+	switch handler := s.handler.(type) {
 	case *callStep:
-		rendered.Call, evalErr = a.buildCall(v.attemptScope(s, st.StartedAt))
+		rendered.Call, evalErr = handler.buildCall(v.attemptScope(s, st.StartedAt))
 	case *notifyStep:
-		rendered.Notify, evalErr = a.buildRequest(v.attemptScope(s, st.StartedAt))
+		rendered.Notify, evalErr = handler.buildRequest(v.attemptScope(s, st.StartedAt))
 	default: // a rollout or its compensation
-		rendered.AgentTargets = &AgentTargets{AgentIDs: v.targetList(cmp.Or(s.compensatedStep, s)), UnreachableAfter: st.Loop.Rollout.UnreachableAfter}
+		rendered.AgentTargets = &AgentTargets{
+			AgentIDs:         v.targetList(cmp.Or(s.compensatedStep, s)),
+			UnreachableAfter: st.Loop.Rollout.UnreachableAfter,
+		}
 	}
+
 	if evalErr != nil {
 		rendered.Error = evalErr.runError(s, "")
 	}
@@ -113,42 +119,45 @@ func CancelledBeforeSendError(stepID string) *job.RunError {
 // Graph returns all steps, including nested steps, in definition order.
 func (d *Definition) Graph() []api.WorkflowStep {
 	var nodes []api.WorkflowStep
-	var list func(b *branch, within *step)
-	list = func(b *branch, within *step) {
-		for _, s := range b.steps {
-			n := api.WorkflowStep{
+	var addSteps func(list *branch, parent *step)
+	addSteps = func(list *branch, parent *step) {
+		for _, s := range list.steps {
+			node := api.WorkflowStep{
 				ID:              s.id,
 				Kind:            s.kind,
 				Name:            s.title(),
-				Branch:          b.name,
+				Branch:          list.name,
 				IsLoop:          s.loop != nil,
 				IsRollout:       s.runsPerAgent(),
 				HasCompensation: s.compensation != nil,
 				Finally:         s.inFinally,
 			}
-			if within != nil {
-				n.ParentStep = within.id
-				if n.Branch == "" && len(within.branches) > 1 {
-					n.Branch = strconv.Itoa(s.branchIndex + 1)
+
+			if parent != nil {
+				node.ParentStep = parent.id
+				if node.Branch == "" && len(parent.branches) > 1 {
+					node.Branch = strconv.Itoa(s.branchIndex + 1)
 				}
 			}
 			for _, need := range s.needs {
-				n.Needs = append(n.Needs, need.id)
+				node.Needs = append(node.Needs, need.id)
 			}
-			switch a := s.handler.(type) {
+			switch handler := s.handler.(type) {
 			case *approvalStep:
-				n.Approval = &a.Approval
+				node.Approval = &handler.Approval
 			case *waitStep:
-				n.Signal = a.signalText
+				node.Signal = handler.signalText
 			}
-			nodes = append(nodes, n)
+
+			nodes = append(nodes, node)
 			for _, nested := range s.nestedLists() {
-				list(&nested, s)
+				addSteps(&nested, s)
 			}
 		}
 	}
-	list(&d.mainSteps[0], nil)
-	list(&d.finallySteps[0], nil)
+
+	addSteps(&d.mainSteps[0], nil)
+	addSteps(&d.finallySteps[0], nil)
 	return nodes
 }
 
@@ -159,20 +168,20 @@ func (s *step) title() string {
 	if s.displayName != "" {
 		return s.displayName
 	}
-	switch a := s.handler.(type) {
+	switch handler := s.handler.(type) {
 	case *jobStep:
-		if a.staticTemplate != nil && a.staticTemplate.Type != computedType {
-			return a.staticTemplate.Type
+		if handler.staticTemplate != nil && handler.staticTemplate.Type != computedType {
+			return handler.staticTemplate.Type
 		}
 	case *workflowStep:
-		return a.workflow
+		return handler.workflow
 	case *waitStep:
-		if a.event != nil {
-			return strings.Join(a.event.Types, ", ")
+		if handler.event != nil {
+			return strings.Join(handler.event.Types, ", ")
 		}
-		return a.signalText
+		return handler.signalText
 	case *callStep:
-		return a.handlerType.constantText()
+		return handler.handlerType.constantText()
 	}
 	return ""
 }

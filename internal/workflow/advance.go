@@ -21,15 +21,15 @@ const StateVersion = 1
 //
 // A timer may have to wait for the event matcher. The run then remains
 // due although its transition changes nothing, and the caller must call Advance again later.
-func Advance(d *Definition, r *model.Run, w Env) *Transition {
-	return AdvanceUpTo(d, r, w, MaxStartsPerTransition)
+func Advance(d *Definition, r *model.Run, env Env) *Transition {
+	return AdvanceUpTo(d, r, env, MaxStartsPerTransition)
 }
 
 // AdvanceUpTo is like Advance, but takes the maximum number of jobs and child runs to start. The
 // remaining steps and loop items wait for the next transition. If the maximum is zero, nothing
 // starts.
-func AdvanceUpTo(d *Definition, r *model.Run, w Env, starts int) *Transition {
-	ev := newEvaluator(d, r, w, w.Now(), starts)
+func AdvanceUpTo(d *Definition, r *model.Run, env Env, maxStarts int) *Transition {
+	ev := newEvaluator(d, r, env, env.Now(), maxStarts)
 	defer ev.largeWork.close()
 	ev.status.StateVersion = StateVersion
 
@@ -55,18 +55,18 @@ func AdvanceUpTo(d *Definition, r *model.Run, w Env, starts int) *Transition {
 // consumeInbox handles the messages in the run's inbox, unless a timer must fire first; see timers.go. It never
 // starts a step.
 func (ev *evaluator) consumeInbox() {
-	n := len(ev.run.Inbox)
+	count := len(ev.run.Inbox)
 	if deadline := ev.expiredDeadline(); deadline != 0 {
 		var mayFire bool
-		n, mayFire = ev.messagesBefore(deadline)
-		if n == 0 && mayFire {
+		count, mayFire = ev.messagesBefore(deadline)
+		if count == 0 && mayFire {
 			ev.fireTimers(deadline)
 		}
 	}
 
-	n = ev.handleMessages(ev.run.Inbox[:n])
-	if n < len(ev.run.Inbox) {
-		ev.transition.ConsumedMessageCount = n
+	count = ev.handleMessages(ev.run.Inbox[:count])
+	if count < len(ev.run.Inbox) {
+		ev.transition.ConsumedMessageCount = count
 		ev.needsNextTransition = true
 	}
 }
@@ -145,9 +145,9 @@ func (ev *evaluator) advanceMainSteps() {
 	case status.Outcome == job.RunFailed && list.hasFailedRollback():
 		status.Error = list.failure.Error
 	case status.Outcome != 0: // a failure or a stop request has already decided it
-	case list.stopped && list.exit == nil: // only a loop iteration gets here; any other stopped run already has an outcome
+	case list.stopped && list.exit == nil: // only a loop iteration gets here; other stopped runs have an outcome
 		status.Outcome = job.RunCancelled
-	case ev.mustYield(): // compute the output in the next transition, because doing so can take most of a transition's budget
+	case ev.mustYield(): // computing the output can take most of a transition's budget
 		ev.needsNextTransition = true
 		return
 	default:

@@ -22,18 +22,21 @@ func (ev *evaluator) handleVote(m *model.RunMessage) {
 	if s == nil {
 		return
 	}
-	a, ok := s.handler.(*approvalStep)
-	if !ok || a.checkVote(ev.stepState(s), m, ev.validate) != nil {
+	approval, ok := s.handler.(*approvalStep)
+	if !ok || approval.checkVote(ev.stepState(s), m, ev.validate) != nil {
 		return
 	}
+
 	form := m.Payload
-	if a.formSchema != nil && m.Approve {
-		form = a.formWithDefaults(m.Payload)
+	if approval.formSchema != nil && m.Approve {
+		form = approval.formWithDefaults(m.Payload)
 	}
-	if !ev.fitsInRow(form) { // RouteVote checked each vote alone, so concurrent votes can still exceed the size limit together
+	// RouteVote checked each vote alone, so concurrent votes can still exceed the size limit together.
+	if !ev.fitsInRow(form) {
 		ev.failWait(s, job.StepFailed, "output_too_large", formTooLargeMessage)
 		return
 	}
+
 	st := ev.mutableStep(s)
 	st.Votes = append(slices.Clip(st.Votes), job.Vote{
 		By:      m.By,
@@ -42,10 +45,11 @@ func (ev *evaluator) handleVote(m *model.RunMessage) {
 		Reason:  m.Text,
 		Form:    form,
 	})
+
 	if !m.Approve {
 		ev.failWait(s, job.StepFailed, "rejected", "the approval was rejected"+describeActor(m.By, m.Text))
-	} else if len(st.Votes) >= a.Count {
-		a.grant(ev, s)
+	} else if len(st.Votes) >= approval.Count {
+		approval.grant(ev, s)
 	}
 }
 
@@ -84,6 +88,7 @@ func (v *runView) mayHaveAskedBefore(within job.ID) bool {
 	if v.status.ApprovalReset || v.run.ID == within {
 		return v.status.ApprovalReset
 	}
+
 	parent := v.parentView()
 	if parent == nil || parent.status.Retries > 0 {
 		return true
@@ -98,23 +103,25 @@ const formTooLargeMessage = "the form is larger than 256 KiB, or storing it woul
 // outputJSON returns the output of the step. The output has the names of all approvers, the most
 // recent reason, and the most recently submitted form data. Without votes, the form has its defaults.
 func (a *approvalStep) outputJSON(votes []job.Vote) job.JSON {
-	var out struct {
+	var output struct {
 		By     []string `json:"by"`
 		Reason string   `json:"reason"`
 		Form   job.JSON `json:"form"`
 	}
-	out.By = []string{}
+	output.By = []string{}
 	if a.formSchema != nil {
-		out.Form = a.formWithDefaults(nil)
+		output.Form = a.formWithDefaults(nil)
 	}
+
 	for i := range votes {
-		out.By = append(out.By, votes[i].By)
-		out.Reason = cmp.Or(votes[i].Reason, out.Reason)
+		output.By = append(output.By, votes[i].By)
+		output.Reason = cmp.Or(votes[i].Reason, output.Reason)
 		if votes[i].Form != nil {
-			out.Form = votes[i].Form
+			output.Form = votes[i].Form
 		}
 	}
-	raw, _ := json.Marshal(out) // the form is valid JSON
+
+	raw, _ := json.Marshal(output) // the form is valid JSON
 	return orNull(raw)
 }
 
@@ -127,13 +134,16 @@ func (a *approvalStep) formWithDefaults(form job.JSON) job.JSON {
 
 // checkVote returns an error if the voter is not an approver, has already voted or has sent an
 // invalid form.
-func (a *approvalStep) checkVote(st *model.RunStep, m *model.RunMessage, validate func(*schema.Schema, []byte) []schema.FieldError) *job.Error {
+func (a *approvalStep) checkVote(
+	st *model.RunStep, m *model.RunMessage, validate func(*schema.Schema, []byte) []schema.FieldError,
+) *job.Error {
 	if len(a.By) > 0 && !slices.Contains(a.By, m.By) {
 		return job.Errorf(job.Forbidden, "not_an_approver", "%s is not an approver for this step", cmp.Or(m.By, "an anonymous user"))
 	}
 	if slices.ContainsFunc(st.Votes, func(v job.Vote) bool { return v.By == m.By }) {
 		return job.Errorf(job.Conflict, "already_voted", "%s has already voted on this step", cmp.Or(m.By, "an anonymous user"))
 	}
+
 	if a.formSchema != nil && m.Approve {
 		if fieldErrs := validate(a.formSchema.schema, a.formWithDefaults(m.Payload)); len(fieldErrs) > 0 {
 			return job.Errorf(job.Invalid, "invalid_form", "%s%s", formatJSONPointer(fieldErrs[0].Pointer, "the form "), fieldErrs[0].Detail)
@@ -151,17 +161,18 @@ const maxListedIterations = 10
 //
 // It returns an error if the vote is invalid, or if its request is no longer waiting. A vote may omit
 // the ID of its request only if the step has made just one.
-func (d *Definition) RouteVote(r *model.Run, w Env, m *model.RunMessage) (job.ID, *job.Error) {
+func (d *Definition) RouteVote(r *model.Run, env Env, m *model.RunMessage) (job.ID, *job.Error) {
 	s := d.stepsByID[m.Step]
 	var waiting []*runView
 	if d.ApprovalSettings(m.Step) != nil {
-		newRunView(d, r, w).eachRunOf(s.definition, func(v *runView) bool {
+		newRunView(d, r, env).eachRunOf(s.definition, func(v *runView) bool {
 			if v.isWaiting(s) && (m.Name == "" || m.Name == v.requestID(s)) {
 				waiting = append(waiting, v)
 			}
 			return len(waiting) <= maxListedIterations
 		})
 	}
+
 	switch {
 	case len(waiting) == 0 && m.Name != "":
 		return 0, job.Errorf(job.Conflict, "no_pending_approval", "request %.40q is not waiting for approval; it may have been decided or replaced", m.Name).
@@ -178,9 +189,10 @@ func (d *Definition) RouteVote(r *model.Run, w Env, m *model.RunMessage) (job.ID
 		return 0, job.Errorf(job.TooLarge, "run_too_large", formTooLargeMessage).
 			WithHint("send a smaller form; store large data elsewhere and pass a reference")
 	}
+
 	st := waiting[0].stepState(s)
 	m.AttemptID = st.AttemptID
-	return waiting[0].run.ID, s.handler.(*approvalStep).checkVote(st, m, (*schema.Schema).Check) // checked by Approval
+	return waiting[0].run.ID, s.handler.(*approvalStep).checkVote(st, m, (*schema.Schema).Check) // checked by ApprovalSettings
 }
 
 func ambiguousVoteError(s *step, waiting []*runView) *job.Error {
@@ -195,15 +207,17 @@ func ambiguousVoteError(s *step, waiting []*runView) *job.Error {
 		WithHint("send the vote to one of them, as in %s", job.ActionApproveStep.On(waiting[0].run.ID).With("step", s.id).AsCommand())
 }
 
-// eachRunOf calls f for each run that executes the definition d. If d is v's own definition, it
-// calls f for v. If d is a loop body, it calls f for each running iteration of that loop under v.
-// If f returns false, eachRunOf stops and returns false.
-func (v *runView) eachRunOf(d *Definition, f func(*runView) bool) bool {
+// eachRunOf calls visit for each run that executes the definition d. If d is v's own definition, it
+// calls visit for v. If d is a loop body, it calls visit for each running iteration of that loop under v.
+// If visit returns false, eachRunOf stops and returns false.
+func (v *runView) eachRunOf(d *Definition, visit func(*runView) bool) bool {
 	if v.def == d {
-		return f(v)
+		return visit(v)
 	}
 	loop := d.enclosingLoopStep
-	return loop == nil || v.eachRunOf(loop.definition, func(parent *runView) bool { return parent.eachIteration(loop, f) })
+	return loop == nil || v.eachRunOf(loop.definition, func(parent *runView) bool {
+		return parent.eachIteration(loop, visit)
+	})
 }
 
 // ApprovalSettings returns the settings of an approval step, or nil if step is not the ID of an approval

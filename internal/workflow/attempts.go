@@ -79,6 +79,7 @@ func (ev *evaluator) startAttempt(s *step) {
 		ev.beginAttempt(s)
 		return
 	}
+
 	st := ev.beginAttempt(s)
 	// LastExecution is the number of the row that will record this execution. The previous
 	// execution's row is reused, unless it must be kept for compensation.
@@ -89,6 +90,7 @@ func (ev *evaluator) startAttempt(s *step) {
 	if needsRow := st.LastExecution == 0 || isNewExecution && st.Flags.Has(compensationFlags); needsRow && s.recordsExecutions() {
 		st.LastExecution++
 	}
+
 	evalErr := ev.checkStorage()
 	if evalErr == nil {
 		evalErr = ev.setInitialOutput(s, st)
@@ -136,8 +138,9 @@ func (ev *evaluator) handleStepEnded(m *model.RunMessage) {
 	if !ev.isWorking(s) {
 		return
 	}
-	for _, w := range m.Warnings {
-		ev.status.AddWarning(w)
+
+	for _, warning := range m.Warnings {
+		ev.status.AddWarning(warning)
 	}
 	if m.Flags.Has(model.ContainsApproval) {
 		ev.markApproved(s)
@@ -146,6 +149,7 @@ func (ev *evaluator) handleStepEnded(m *model.RunMessage) {
 		ev.handleItemEnded(s, m)
 		return
 	}
+
 	st := ev.stepState(s)
 	if isCurrent := st.Job == m.Job && st.Run == m.Run && isForAttempt(m, st); !isCurrent || st.Loop != nil {
 		return
@@ -158,11 +162,13 @@ func (ev *evaluator) handleStepEnded(m *model.RunMessage) {
 		ev.failStep(s, m.State, m.Error)
 		return
 	}
+
 	st = ev.mutableStep(s)
 	st.JobSteps = m.JobSteps
 	if st.JobSteps != nil && ev.runSizeBytes() > job.MaxRunSize/2 {
 		st.JobSteps = nil // JobSteps is only for display, so drop it to leave space in the run for outputs
 	}
+
 	result := ev.resultOf(s, m)
 	ev.countIncompleteRollback(s, result.Flags)
 	if s.compensatedStep != nil {
@@ -170,10 +176,12 @@ func (ev *evaluator) handleStepEnded(m *model.RunMessage) {
 		ev.endStep(s, result.State, result.Error)
 		return
 	}
+
 	ev.recordExecution(s, &result)
 	if s.loopBody() != nil && m.EventCursor != nil {
 		st.EventCursor = m.EventCursor
 	}
+
 	switch {
 	case result.State == job.StepCompleted:
 		ev.completeRepetition(s, &result)
@@ -231,6 +239,7 @@ func (ev *evaluator) resultOf(s *step, m *model.RunMessage) model.RunItem {
 			result.Error = &job.RunError{Step: s.id, Item: m.Item, Kind: "output", Message: problem}
 		}
 	}
+
 	work := m.Flags & workFlags
 	if work != 0 && m.Run == 0 && result.State == job.StepCompleted {
 		work = model.HasSuccessfulWork
@@ -242,19 +251,20 @@ func (ev *evaluator) resultOf(s *step, m *model.RunMessage) model.RunItem {
 // errorFromMessage returns the error for a message that reports an unsuccessful attempt or loop item. If the
 // message carries no error, errorFromMessage builds one from the reported state.
 func errorFromMessage(s *step, m *model.RunMessage) *job.RunError {
-	e := job.RunError{Kind: m.State.String(), Message: "the step " + describeState(m.State)}
+	cause := job.RunError{Kind: m.State.String(), Message: "the step " + describeState(m.State)}
 	if m.Run != 0 {
-		e.Message = fmt.Sprintf("run %d %s", m.Run, describeState(m.State))
+		cause.Message = fmt.Sprintf("run %d %s", m.Run, describeState(m.State))
 	}
 	if m.Error != nil {
-		e = *m.Error
+		cause = *m.Error
 	}
-	e.Kind = unreservedKind(e.Kind)
+
+	cause.Kind = unreservedKind(cause.Kind)
 	if m.Flags.Has(model.RollbackIncomplete) {
-		e.Kind = model.CompensationFailedErrorKind
+		cause.Kind = model.CompensationFailedErrorKind
 	}
-	e.Step, e.Item = cmp.Or(e.Step, s.id), cmp.Or(e.Item, m.Item)
-	return &e
+	cause.Step, cause.Item = cmp.Or(cause.Step, s.id), cmp.Or(cause.Item, m.Item)
+	return &cause
 }
 
 // completeRepetition stores the output of a successful attempt. If the step repeats and its "until"
@@ -272,10 +282,12 @@ func (ev *evaluator) completeRepetition(s *step, result *model.RunItem) {
 		st.Repetitions++
 		st.Flags = moveWorkToPast(st.Flags)
 	}
+
 	ev.setOutput(s, result.Output, result.OutputOmitted)
 	st.ConsecutiveFailures = 0
 	clearStopRequest(st)
 	st.Reason = ""
+
 	switch {
 	case evalErr != nil:
 		ev.failStep(s, job.StepFailed, evalErr.runError(s, ""))
@@ -284,7 +296,8 @@ func (ev *evaluator) completeRepetition(s *step, result *model.RunItem) {
 	case s.repeat.maxTimes == 0:
 		ev.repeatAfter(s, max(s.repeat.delay, ev.paceUnlimitedRepeat(st)))
 	case st.Repetitions%s.repeat.maxTimes == 0: // the limit is reached; retrying the run allows maxTimes more repetitions
-		text := fmt.Sprintf("the step ran %d times, but its until condition (%s) was never true", st.Repetitions, s.repeat.untilCondition.shortText())
+		text := fmt.Sprintf("the step ran %d times, but its until condition (%s) was never true",
+			st.Repetitions, s.repeat.untilCondition.shortText())
 		ev.failStep(s, job.StepFailed, &job.RunError{Step: s.id, Kind: "repeat", Message: text})
 	default:
 		ev.repeatAfter(s, s.repeat.delay)
@@ -324,9 +337,9 @@ func (ev *evaluator) paceUnlimitedRepeat(st *model.RunStep) job.Duration {
 // applyOwnTimeout takes the state and error of an unsuccessful attempt. If the step's own timeout
 // has expired, it replaces them with StepTimedOut and a timeout error. Otherwise, or if a child's
 // rollback failed, it returns them unchanged.
-func applyOwnTimeout(s *step, st *model.RunStep, state job.RunStepState, e *job.RunError) (job.RunStepState, *job.RunError) {
-	if st.Stopping != job.StepTimedOut || isFailedRollback(e) {
-		return state, e
+func applyOwnTimeout(s *step, st *model.RunStep, state job.RunStepState, cause *job.RunError) (job.RunStepState, *job.RunError) {
+	if st.Stopping != job.StepTimedOut || isFailedRollback(cause) {
+		return state, cause
 	}
 	return job.StepTimedOut, &job.RunError{Step: s.id, Kind: timeoutErrorKind, Message: s.timeoutMessage()}
 }
@@ -345,41 +358,43 @@ func asFailure(e *job.RunError) *job.Failure {
 
 // retryOrFail schedules another attempt of a step if its retry policy allows one. Otherwise it
 // fails the step.
-func (ev *evaluator) retryOrFail(s *step, state job.RunStepState, e *job.RunError) {
+func (ev *evaluator) retryOrFail(s *step, state job.RunStepState, cause *job.RunError) {
 	st := ev.mutableStep(s)
-	state, e = applyOwnTimeout(s, st, state, e)
-	if !wasStopped(state, e) {
+	state, cause = applyOwnTimeout(s, st, state, cause)
+	if !wasStopped(state, cause) {
 		st.ConsecutiveFailures++
 	}
-	if !canBeHandled(state, e) || st.ConsecutiveFailures >= s.maxAttempts || !s.retryPolicy.Allows(asFailure(e)) {
-		ev.failStep(s, state, e)
+
+	if !canBeHandled(state, cause) || st.ConsecutiveFailures >= s.maxAttempts || !s.retryPolicy.Allows(asFailure(cause)) {
+		ev.failStep(s, state, cause)
 		return
 	}
 	if st.Flags.Has(model.HasDurableWork) { // the next attempt would be a new child run, with new jobs
-		e = new(*e)
-		e.Message += fmt.Sprintf(" (step %s was not retried, because that could repeat a job's completed durable steps)", s.id)
-		ev.failStep(s, state, e)
+		cause = new(*cause)
+		cause.Message += fmt.Sprintf(" (step %s was not retried, because that could repeat a job's completed durable steps)", s.id)
+		ev.failStep(s, state, cause)
 		return
 	}
+
 	st.State = job.StepWaiting
-	st.Error = e
+	st.Error = cause
 	clearStopRequest(st)
 	st.Until = ev.timerAfter(max(s.retryPolicy.Delay(st.ConsecutiveFailures), job.Millisecond))
-	st.Reason = "waiting to retry after an error: " + truncateStepMessage(e.Message)
+	st.Reason = "waiting to retry after an error: " + truncateStepMessage(cause.Message)
 }
 
 // failStep handles a step that did not complete and will not be retried. It enters the matching
 // catch handler if there is one, and otherwise ends the step.
-func (ev *evaluator) failStep(s *step, state job.RunStepState, e *job.RunError) {
+func (ev *evaluator) failStep(s *step, state job.RunStepState, cause *job.RunError) {
 	st := ev.mutableStep(s)
-	state, e = applyOwnTimeout(s, st, state, e)
-	if st.Catch == 0 && canBeHandled(state, e) {
-		e = TruncateError(e)
-		number, evalErr := ev.findCatch(s, e)
+	state, cause = applyOwnTimeout(s, st, state, cause)
+	if st.Catch == 0 && canBeHandled(state, cause) {
+		cause = TruncateError(cause)
+		number, evalErr := ev.findCatch(s, cause)
 		if number > 0 {
 			st.State = job.StepRunning
 			st.Catch = number
-			st.CaughtError = e
+			st.CaughtError = cause
 			st.Error = nil
 			st.Flags &^= model.SucceededEarly // the handler decides the step's result
 			st.StartedAt = cmp.Or(st.StartedAt, ev.now)
@@ -389,22 +404,23 @@ func (ev *evaluator) failStep(s *step, state job.RunStepState, e *job.RunError) 
 			return
 		}
 		if evalErr != nil {
-			state, e = job.StepFailed, evalErr.runError(s, "catch: ")
+			state, cause = job.StepFailed, evalErr.runError(s, "catch: ")
 		}
 	}
-	ev.endStep(s, state, e)
+	ev.endStep(s, state, cause)
 }
 
 // findCatch returns the 1-based position of the step's first catch handler that matches the error
-// e. It returns zero if no handler matches.
-func (ev *evaluator) findCatch(s *step, e *job.RunError) (int, *evalError) {
+// cause. It returns zero if no handler matches.
+func (ev *evaluator) findCatch(s *step, cause *job.RunError) (int, *evalError) {
 	for i := range s.catches {
 		handler := &s.catches[i]
-		if len(handler.errorPatterns) > 0 && !asFailure(e).Matches(handler.errorPatterns...) {
+		if len(handler.errorPatterns) > 0 && !asFailure(cause).Matches(handler.errorPatterns...) {
 			continue
 		}
+
 		sc := ev.scopeFor(s)
-		sc.caughtError = e
+		sc.caughtError = cause
 		if matches, evalErr := handler.condition.evalBool(sc); evalErr != nil {
 			return 0, evalErr
 		} else if matches {
@@ -433,19 +449,21 @@ func (ev *evaluator) skipStep(s *step, reason string, e *job.RunError) {
 
 // endStep ends a step in the given state. If the step has started and has finally steps, it stays
 // running instead, and the state is saved in Outcome until those steps have finished.
-func (ev *evaluator) endStep(s *step, state job.RunStepState, e *job.RunError) {
+func (ev *evaluator) endStep(s *step, state job.RunStepState, cause *job.RunError) {
 	st := ev.mutableStep(s)
 	if s.kind != "approval" { // for an approval, keep Reason, which holds the message shown to the approvers
 		st.Reason = ""
 	}
-	st.Error = TruncateError(e)
+	st.Error = TruncateError(cause)
 	clearStopRequest(st)
 	st.Until = 0
+
 	if s.finallySteps != nil && st.StartCount > 0 && state != job.StepSkipped {
 		st.State = job.StepRunning
 		st.Outcome = state
 		return
 	}
+
 	st.State = state
 	st.FinishedAt = ev.now
 	st.EndOrder = ev.nextSequence()

@@ -37,18 +37,20 @@ func (p *parser) checkBuiltinPayload(n, jobType *yaml.Node, path string, secrets
 	if jobType.Value == "http" && len(secrets) > 0 {
 		p.checkSecretRecipient(mappingValue(n, "with"), joinPath(path, "with"))
 	}
+
 	var payload []byte
 	if with := mappingValue(n, "with"); with != nil {
 		n = with
 		payload = yamldoc.AppendJSON(nil, yamldoc.StringifyPayloadFields(jobType.Value, with))
 	}
 	p.spendOrAbort(len(payload) / 4)
-	e := payloads.ValidateLiterals(jobType.Value, payload, secrets...)
-	if e == nil {
+	invalid := payloads.ValidateLiterals(jobType.Value, payload, secrets...)
+	if invalid == nil {
 		return
 	}
+
 	field := "with"
-	for _, token := range strings.Split(e.Pointer, "/")[1:] {
+	for _, token := range strings.Split(invalid.Pointer, "/")[1:] {
 		if i, err := strconv.Atoi(token); err == nil && n.Kind == yaml.SequenceNode && i < len(n.Content) {
 			n, field = n.Content[i], field+"["+token+"]"
 			continue
@@ -63,6 +65,6 @@ func (p *parser) checkBuiltinPayload(n, jobType *yaml.Node, path string, secrets
 		Line:    n.Line,
 		Column:  n.Column,
 		Path:    joinPath(path, field),
-		Message: field + " " + e.Detail,
+		Message: field + " " + invalid.Detail,
 	}})
 }

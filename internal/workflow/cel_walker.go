@@ -22,8 +22,8 @@ type celWalker struct {
 
 func (w *celWalker) errorf(e ast.Expr, format string, args ...any) {
 	w.reportedError = true
-	l := w.info.GetStartLocation(e.ID())
-	w.parser.errorAt(w.expr, l.Line(), l.Column(), format, args...)
+	location := w.info.GetStartLocation(e.ID())
+	w.parser.errorAt(w.expr, location.Line(), location.Column(), format, args...)
 }
 
 func (w *celWalker) walk(e ast.Expr) {
@@ -33,13 +33,13 @@ func (w *celWalker) walk(e ast.Expr) {
 	case ast.CallKind:
 		w.walkCall(e)
 	case ast.ListKind:
-		for _, x := range e.AsList().Elements() {
-			w.walk(x)
+		for _, element := range e.AsList().Elements() {
+			w.walk(element)
 		}
 	case ast.MapKind:
-		for _, x := range e.AsMap().Entries() {
-			w.walk(x.AsMapEntry().Key())
-			w.walk(x.AsMapEntry().Value())
+		for _, entry := range e.AsMap().Entries() {
+			w.walk(entry.AsMapEntry().Key())
+			w.walk(entry.AsMapEntry().Value())
 		}
 	case ast.ComprehensionKind:
 		c := e.AsComprehension()
@@ -70,10 +70,12 @@ func (w *celWalker) walkCall(e ast.Expr) {
 		w.walkSelectChain(call.Args()[0], string(field))
 		return
 	}
+
 	if name := call.FunctionName(); name == "now" || name == "uuid" {
 		w.expr.program.usesRecordedValues = true
 		w.checkRecordedValue(e, name)
 	}
+
 	if call.IsMemberFunction() {
 		if prefix := call.Target().AsIdent(); w.isFunctionPrefix(prefix) {
 			w.errorf(e, "%s", w.parser.unknownFunctionMessage(prefix+"."+call.FunctionName()))
@@ -104,9 +106,9 @@ func (w *celWalker) checkRecordedValue(e ast.Expr, name string) {
 
 // isFunctionPrefix reports whether a name is the first part of a function's name, as in math.abs.
 func (w *celWalker) isFunctionPrefix(name string) bool {
-	all := w.parser.baseEnv.FunctionNames()
-	i, _ := slices.BinarySearch(all, name+".")
-	return i < len(all) && strings.HasPrefix(all[i], name+".") && !slices.Contains(w.boundNames, name)
+	functions := w.parser.baseEnv.FunctionNames()
+	i, _ := slices.BinarySearch(functions, name+".")
+	return i < len(functions) && strings.HasPrefix(functions[i], name+".") && !slices.Contains(w.boundNames, name)
 }
 
 // celTypeNames are the type names that an expression can use, as in type(x) == string.
@@ -115,38 +117,42 @@ var celTypeNames = []string{"bool", "bytes", "double", "int", "list", "map", "nu
 // walkSelectChain resolves a chain of field selections, such as steps.fetch.output.files. The chain
 // may be followed by an optional selection, such as .?size. In that case, pass the optional field's
 // name ("size") as the last argument. Otherwise pass "".
-func (w *celWalker) walkSelectChain(e ast.Expr, test string) {
+func (w *celWalker) walkSelectChain(e ast.Expr, testedField string) {
 	var names []string
-	x := e
-	for ; x.Kind() == ast.SelectKind; x = x.AsSelect().Operand() {
-		if x.AsSelect().IsTestOnly() {
-			test = x.AsSelect().FieldName()
+	root := e
+	for ; root.Kind() == ast.SelectKind; root = root.AsSelect().Operand() {
+		if root.AsSelect().IsTestOnly() {
+			testedField = root.AsSelect().FieldName()
 		} else {
-			names = append(names, x.AsSelect().FieldName())
+			names = append(names, root.AsSelect().FieldName())
 		}
 	}
-	if x.Kind() != ast.IdentKind {
-		w.walk(x)
+	if root.Kind() != ast.IdentKind {
+		w.walk(root)
 		return
 	}
-	isTypeName := x == e && slices.Contains(celTypeNames, x.AsIdent()) && strings.Contains(w.expr.text, "type(")
-	if isTypeName || slices.Contains(w.boundNames, x.AsIdent()) {
+
+	isTypeName := root == e && slices.Contains(celTypeNames, root.AsIdent()) && strings.Contains(w.expr.text, "type(")
+	if isTypeName || slices.Contains(w.boundNames, root.AsIdent()) {
 		return
 	}
-	names = append(names, x.AsIdent())
+
+	names = append(names, root.AsIdent())
 	slices.Reverse(names)
-	path := append(slices.Clip(names), test)
-	if test != "" && len(names) > 2 {
-		test = "" // in has(steps.a.output.x), the variable is steps.a.output, and x is only a field of its value
+	path := append(slices.Clip(names), testedField)
+	if testedField != "" && len(names) > 2 {
+		testedField = "" // in has(steps.a.output.x), the variable is steps.a.output, and root is only a field of its value
 	}
-	if test != "" && len(names) == 2 && names[0] != "steps" {
-		test = ""
+	if testedField != "" && len(names) == 2 && names[0] != "steps" {
+		testedField = ""
 	}
-	v, consumed, problem := w.parser.resolveVariable(w.expr.context, names, test)
+
+	v, consumed, problem := w.parser.resolveVariable(w.expr.context, names, testedField)
 	if problem != "" {
-		w.errorf(x, "%s", problem)
+		w.errorf(root, "%s", problem)
 		return
 	}
+
 	w.parser.spendOrAbort(len(w.expr.program.referencedVariables) / 10)
 	name := strings.Join(names[:consumed], ".")
 	if v.root == stepRoot && v.fieldName == "" {
@@ -179,9 +185,9 @@ func (c *celProgram) addReference(name string, v *variable, field string) {
 //
 //	steps.a.?output    to  has(steps.a.output) ? optional.of(steps.a.output) : optional.none()
 //	steps.a.output.?x  to  has(steps.a.output) ? steps.a.output.?x : optional.none()
-func (p *parser) guardOptionalStepOutputs(t *expr.Tree) {
-	f := ast.NewExprFactory()
-	ast.PostOrderVisit(t.Expr(), ast.NewExprVisitor(func(e ast.Expr) {
+func (p *parser) guardOptionalStepOutputs(tree *expr.Tree) {
+	factory := ast.NewExprFactory()
+	ast.PostOrderVisit(tree.Expr(), ast.NewExprVisitor(func(e ast.Expr) {
 		call := e.AsCall()
 		if e.Kind() != ast.CallKind || call.FunctionName() != operators.OptSelect && call.FunctionName() != operators.OptIndex {
 			return
@@ -190,16 +196,17 @@ func (p *parser) guardOptionalStepOutputs(t *expr.Tree) {
 		if len(names) < 2 || names[0] != "steps" {
 			return
 		}
-		id := func() int64 { return t.NewNodeID(e) }
-		step := func() ast.Expr { return f.NewSelect(id(), f.NewIdent(id(), "steps"), names[1]) }
-		value := f.NewCall(id(), call.FunctionName(), call.Args()...)
+
+		newID := func() int64 { return tree.NewNodeID(e) }
+		step := func() ast.Expr { return factory.NewSelect(newID(), factory.NewIdent(newID(), "steps"), names[1]) }
+		value := factory.NewCall(newID(), call.FunctionName(), call.Args()...)
 		if field, ok := call.Args()[1].AsLiteral().(types.String); ok && len(names) == 2 {
 			names = append(names, string(field))
-			value = f.NewCall(id(), expr.OptionalOfFunction, f.NewSelect(id(), step(), names[2]))
+			value = factory.NewCall(newID(), expr.OptionalOfFunction, factory.NewSelect(newID(), step(), names[2]))
 		}
 		if len(names) > 2 {
 			p.spendOrAbort(optionalGuardCost)
-			e.SetKindCase(f.NewCall(e.ID(), operators.Conditional, f.NewPresenceTest(id(), step(), names[2]), value, f.NewCall(id(), expr.OptionalNoneFunction)))
+			e.SetKindCase(factory.NewCall(e.ID(), operators.Conditional, factory.NewPresenceTest(newID(), step(), names[2]), value, factory.NewCall(newID(), expr.OptionalNoneFunction)))
 		}
 	}))
 }

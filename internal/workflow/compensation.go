@@ -24,11 +24,13 @@ func (ev *evaluator) executionFlags(s *step, m *model.RunMessage) model.ResultFl
 	if isFinal := m.State == job.StepCompleted || m.Flags.Has(model.RolledBack) || isTermination(m.Error); m.Run != 0 && !isFinal {
 		flags |= model.Resumable
 	}
+
 	started := m.Job != 0 || m.Run != 0 || m.AttemptID != 0
 	// After a retry, an earlier job may have done work, and this result replaces its record.
 	if m.Flags.Has(model.JobNeverStarted) && ev.status.Retries == 0 && ev.stepState(s).StartCount == 1 {
 		started = false
 	}
+
 	counts := m.State == job.StepCompleted || s.compensateAlways && started
 	switch u := s.compensation; {
 	case u == nil:
@@ -53,13 +55,16 @@ func (s *step) recordsExecutions() bool {
 func (ev *evaluator) recordExecution(s *step, result *model.RunItem) {
 	st := ev.mutableStep(s)
 	if s.recordsExecutions() && result.Flags.Has(compensationFlags) && !ev.mayRollBack() {
-		result.Flags &^= compensationFlags // no rollback is possible, so clear the flags that keep retention from deleting the child run
+		// No rollback is possible, so clear the flags that keep retention from deleting the child run.
+		result.Flags &^= compensationFlags
 	}
+
 	// Write a row if this attempt or the previous attempt needs compensation. The two attempts may
 	// share a row, so the previous attempt's row must be overwritten even if this attempt needs no
 	// compensation.
 	needsRow := (st.Flags | result.Flags).Has(compensationFlags)
 	st.Flags = st.Flags&pastWorkFlags | result.Flags
+
 	if !s.recordsExecutions() {
 		st.CompensationCount = 0
 	} else if needsRow {
@@ -71,6 +76,7 @@ func (ev *evaluator) recordExecution(s *step, result *model.RunItem) {
 		}
 		ev.putItem(s.id, st.LastExecution, row)
 	}
+
 	ev.countForCompensation(s, result.Flags)
 }
 
@@ -147,6 +153,7 @@ func (ev *evaluator) startRequestedRollback() {
 	if status.RollbackRule != model.RollbackAlways || !status.State.Ended() {
 		return
 	}
+
 	status.RollbackRule = model.RollbackByPolicy
 	if status.Flags.Has(model.HasUncompensatedWork|model.RollbackIncomplete) && !isTermination(status.Error) {
 		ev.handleCompensate(model.RunCompensate)
@@ -160,6 +167,7 @@ func (ev *evaluator) handleCompensate(kind model.RunMessageKind) {
 	if !status.State.Ended() {
 		return
 	}
+
 	status.CompensationRequested = true
 	status.Recovery = &model.RollbackRecovery{ThenRollBack: kind == model.RunCompensate || ev.hasStartedRollback()}
 	if status.Outcome == job.RunCompleted && !ev.def.isLoopBody() {
@@ -170,6 +178,7 @@ func (ev *evaluator) handleCompensate(kind model.RunMessageKind) {
 			status.Reason = "a user requested a rollback"
 		}
 	}
+
 	if ev.run.ReopensAsPending() {
 		ev.openRun(model.OnRollbackQueued)
 	} else {
@@ -180,14 +189,14 @@ func (ev *evaluator) handleCompensate(kind model.RunMessageKind) {
 // advanceRollback compensates the steps one at a time, in reverse order of completion.
 func (ev *evaluator) advanceRollback() {
 	for s := ev.nextStepToCompensate(); s != nil; s = ev.nextStepToCompensate() {
-		u := s.compensation
-		if ev.stepState(u) == nil && ev.mayStart() {
+		undo := s.compensation
+		if ev.stepState(undo) == nil && ev.mayStart() {
 			ev.startCompensation(s)
 		}
-		if ev.loopOf(u) != nil {
+		if ev.loopOf(undo) != nil {
 			ev.advanceCompensationLoop(s)
 		}
-		if !ev.stateOf(u).Ended() {
+		if !ev.stateOf(undo).Ended() {
 			return
 		}
 	}
@@ -219,117 +228,129 @@ func lastExecutionNumber(st *model.RunStep) int64 {
 
 // startCompensation starts the step that compensates s.
 func (ev *evaluator) startCompensation(s *step) {
-	u, original := s.compensation, ev.stepState(s)
-	st := ev.beginAttempt(u)
-	if u.loop != nil {
+	undo, original := s.compensation, ev.stepState(s)
+	st := ev.beginAttempt(undo)
+	if undo.loop != nil {
 		st.Loop = &model.LoopProgress{Total: original.CompensationCount, NextItem: lastExecutionNumber(original)}
-		if u.runsPerAgent() {
-			r := original.Loop.Rollout
+		if undo.runsPerAgent() {
+			rollout := original.Loop.Rollout
 			st.Loop.NextItem = 0
-			st.Loop.Rollout = &model.Rollout{Batch: r.Batch, UnreachableAfter: r.UnreachableAfter, Round: 1}
+			st.Loop.Rollout = &model.Rollout{Batch: rollout.Batch, UnreachableAfter: rollout.UnreachableAfter, Round: 1}
 		}
 		return
 	}
+
 	sc := ev.scopeFor(s)
 	sc.ownResult = ev.recordedExecution(s, 0)
 	if !sc.ownResult.Flags.Has(model.NeedsCompensation) {
 		ev.clearIncompleteRollback(s, 0, 0)
-		ev.reopenChild(u, 0, original.Run, model.RunCompensate)
-	} else if evalErr := ev.startHandler(u, sc, st); evalErr != nil {
-		ev.endStep(u, job.StepFailed, evalErr.runError(u, ""))
+		ev.reopenChild(undo, 0, original.Run, model.RunCompensate)
+	} else if evalErr := ev.startHandler(undo, sc, st); evalErr != nil {
+		ev.endStep(undo, job.StepFailed, evalErr.runError(undo, ""))
 	}
 }
 
 // compensateItems starts compensating the items or executions of s, starting with the last one. It
 // reports whether it has started all of them.
 func (ev *evaluator) compensateItems(s *step) bool {
-	u := s.compensation
+	undo := s.compensation
 	limit := int64(1)
 	items := new(jsonArray)
 	if s.loop != nil {
 		limit, items = ev.loopLimit(s), ev.loopItems(s)
 	}
-	l := ev.loopOf(u)
-	startedAll := func() bool { return l.UnstartedCount() <= 0 || l.NextItem == 0 }
-	for l.Running < limit && !startedAll() && ev.mayStart() {
-		l = ev.mutableStep(u).Loop
-		l.NextItem--
-		ev.compensateItem(s, ev.itemScope(s, items, l.NextItem+1))
+
+	progress := ev.loopOf(undo)
+	startedAll := func() bool { return progress.UnstartedCount() <= 0 || progress.NextItem == 0 }
+	for progress.Running < limit && !startedAll() && ev.mayStart() {
+		progress = ev.mutableStep(undo).Loop
+		progress.NextItem--
+		ev.compensateItem(s, ev.itemScope(s, items, progress.NextItem+1))
 	}
 	return startedAll()
 }
 
 // advanceCompensationLoop advances the compensation of a step that has several items or executions.
 func (ev *evaluator) advanceCompensationLoop(s *step) {
-	u, start := s.compensation, ev.compensateItems
+	undo, start := s.compensation, ev.compensateItems
 	if s.runsPerAgent() {
 		start = ev.compensateBatches
 	}
 	allStarted := start(s)
-	if !allStarted || ev.loopOf(u).Running > 0 {
+	if !allStarted || ev.loopOf(undo).Running > 0 {
 		return
 	}
-	st := ev.mutableStep(u)
-	l := st.Loop
-	if l.Failed > 0 && s.runsPerAgent() {
+
+	st := ev.mutableStep(undo)
+	progress := st.Loop
+	if progress.Failed > 0 && s.runsPerAgent() {
 		st.Error = new(*st.Error)
-		st.Error.Message = "could not restore " + listAgents(l.Rollout.NamedAgents, l.Failed) + "; " + st.Error.Message
+		st.Error.Message = "could not restore " + listAgents(progress.Rollout.NamedAgents, progress.Failed) + "; " + st.Error.Message
 	}
+
 	// Set Total to the number of items that were actually compensated. Total started as
 	// CompensationCount, which is too high if the same execution of the step was recorded more than
 	// once.
-	st.Loop.Total = l.Completed + l.Failed
-	if l.Failed > 0 {
-		ev.endStep(u, job.StepFailed, st.Error)
+	st.Loop.Total = progress.Completed + progress.Failed
+	if progress.Failed > 0 {
+		ev.endStep(undo, job.StepFailed, st.Error)
 	} else {
-		ev.endStep(u, job.StepCompleted, nil)
+		ev.endStep(undo, job.StepCompleted, nil)
 	}
 }
 
 // compensateItem starts compensating one item of step s, if that item needs compensation. The item
 // is sc.itemNumber.
 func (ev *evaluator) compensateItem(s *step, sc *evalScope) {
-	u, n := s.compensation, sc.itemNumber
-	l, execution := ev.mutableStep(u).Loop, ev.recordedExecution(s, n)
+	undo, item := s.compensation, sc.itemNumber
+	progress, execution := ev.mutableStep(undo).Loop, ev.recordedExecution(s, item)
 	if !execution.Flags.Has(compensationFlags) {
 		return
 	}
-	if isRetry := l.RetryFromItem > 0; isRetry {
-		if earlier := ev.scanItem(u.id, n); earlier != nil && earlier.State == job.StepCompleted {
+	if isRetry := progress.RetryFromItem > 0; isRetry {
+		if earlier := ev.scanItem(undo.id, item); earlier != nil && earlier.State == job.StepCompleted {
 			return
 		}
 	}
+
 	if !execution.Flags.Has(model.NeedsCompensation) {
-		l.Running++
+		progress.Running++
 		if s.loop != nil {
-			ev.clearIncompleteRollback(s, n, 0)
+			ev.clearIncompleteRollback(s, item, 0)
 		} else if execution.Child == ev.stepState(s).Run {
 			ev.clearIncompleteRollback(s, 0, 0)
 		}
-		ev.reopenChild(u, n, execution.Child, model.RunCompensate)
+		ev.reopenChild(undo, item, execution.Child, model.RunCompensate)
 		return
 	}
+
 	sc.ownResult = execution
 	if s.loop == nil {
 		sc.inOwnLoop = s.repeat != nil
 		sc.loopIndex = int64(execution.Repetition)
 	}
-	ev.startItem(u, sc)
+	ev.startItem(undo, sc)
 }
 
-// compensationResult builds the result of the compensation step u, or of one of its items. The
+// compensationResult builds the result of the compensation step undo, or of one of its items. The
 // message m reports how that step or item ended.
-func (ev *evaluator) compensationResult(u *step, m *model.RunMessage) model.RunItem {
+func (ev *evaluator) compensationResult(undo *step, m *model.RunMessage) model.RunItem {
 	succeeded, flags := m.State == job.StepCompleted, m.Flags&(model.RollbackIncomplete|workFlags)
-	if m.Run != 0 && m.Run == ev.recordedExecution(u.compensatedStep, m.Item).Child {
+	if m.Run != 0 && m.Run == ev.recordedExecution(undo.compensatedStep, m.Item).Child {
 		// The child run rolled itself back. m.State is its original outcome, so only its flags show
-		// whether the rollback succeeded. Repeating u reopens the child, so it needs no recovery.
+		// whether the rollback succeeded. Repeating undo reopens the child, so it needs no recovery.
 		succeeded, flags = !m.Flags.Has(model.HasUncompensatedWork|model.RollbackIncomplete), 0
 	}
 	if succeeded {
 		return model.RunItem{State: job.StepCompleted, Job: m.Job, Child: m.Run}
 	}
-	return model.RunItem{State: job.StepFailed, Job: m.Job, Child: m.Run, Flags: flags, Error: errorFromMessage(u, m)}
+	return model.RunItem{
+		State: job.StepFailed,
+		Job:   m.Job,
+		Child: m.Run,
+		Flags: flags,
+		Error: errorFromMessage(undo, m),
+	}
 }
 
 // reportIncompleteRollback fails the run if a rollback is incomplete, in the run or in a descendant.
@@ -339,8 +360,9 @@ func (ev *evaluator) reportIncompleteRollback() {
 	if status.OutcomeBeforeRollback != 0 { // already reported
 		return
 	}
-	e, original := ev.incompleteRollbackError(), status.Error
-	if e == nil {
+
+	incomplete, original := ev.incompleteRollbackError(), status.Error
+	if incomplete == nil {
 		if isFailedRollback(original) {
 			status.Error = TruncateError(&job.RunError{
 				Step:    original.Step,
@@ -351,14 +373,16 @@ func (ev *evaluator) reportIncompleteRollback() {
 		}
 		return
 	}
+
 	causedRollback := original != nil && !isFailedRollback(original) && !status.CompensationRequested
-	if causedRollback && !strings.Contains(e.Message, originalErrorText) {
-		e.Message += originalErrorText + cmp.Or(original.Step, "the workflow") + ": " + original.Message
+	if causedRollback && !strings.Contains(incomplete.Message, originalErrorText) {
+		incomplete.Message += originalErrorText + cmp.Or(original.Step, "the workflow") + ": " + original.Message
 	}
+
 	status.OutcomeBeforeRollback = status.Outcome
 	status.ErrorBeforeRollback = original
 	status.Outcome = job.RunFailed
-	status.Error = e
+	status.Error = incomplete
 }
 
 // Parts of the message of a compensation_failed error. They appear once, however deep the failure is.
@@ -372,9 +396,9 @@ const (
 func (v *runView) incompleteRollbackError() *job.RunError {
 	var uncompensated []string
 	var cause *job.RunError
-	for u, st := range v.startedSteps {
-		if u.compensatedStep != nil && st.State.Unsuccessful() {
-			uncompensated = append(uncompensated, u.compensatedStep.id)
+	for undo, st := range v.startedSteps {
+		if undo.compensatedStep != nil && st.State.Unsuccessful() {
+			uncompensated = append(uncompensated, undo.compensatedStep.id)
 			cause = st.Error
 		}
 	}
@@ -385,19 +409,21 @@ func (v *runView) incompleteRollbackError() *job.RunError {
 		}
 		uncompensated, cause = []string{s.id}, v.stepState(s).Error
 	}
+
 	return &job.RunError{
-		Step:    strings.TrimPrefix(cause.Step, job.CompensationPrefix),
-		Item:    cause.Item,
-		Agent:   cause.Agent,
-		Kind:    model.CompensationFailedErrorKind,
-		Message: compensationFailedText + strings.Join(uncompensated, ", ") + ": " + strings.TrimPrefix(cause.Message, compensationFailedText),
+		Step:  strings.TrimPrefix(cause.Step, job.CompensationPrefix),
+		Item:  cause.Item,
+		Agent: cause.Agent,
+		Kind:  model.CompensationFailedErrorKind,
+		Message: compensationFailedText + strings.Join(uncompensated, ", ") + ": " +
+			strings.TrimPrefix(cause.Message, compensationFailedText),
 	}
 }
 
 // hasStartedRollback reports whether the run has started to compensate any step.
 func (v *runView) hasStartedRollback() bool {
-	for u := range v.startedSteps {
-		if u.compensatedStep != nil {
+	for undo := range v.startedSteps {
+		if undo.compensatedStep != nil {
 			return true
 		}
 	}
@@ -421,16 +447,16 @@ func (ev *evaluator) reopenForRollback() {
 
 // reopenFailedCompensations prepares the unsuccessful compensations to run again.
 func (ev *evaluator) reopenFailedCompensations() {
-	for u, st := range ev.startedSteps {
+	for undo, st := range ev.startedSteps {
 		switch {
-		case u.compensatedStep == nil || !st.State.Unsuccessful():
+		case undo.compensatedStep == nil || !st.State.Unsuccessful():
 		case st.IncompleteRollbacks > 0: // the compensation is a workflow, and its own rollback must complete first
 		case st.Loop == nil:
-			ev.clearStep(u)
-		case u.runsPerAgent():
-			ev.reopenLoop(u)
+			ev.clearStep(undo)
+		case undo.runsPerAgent():
+			ev.reopenLoop(undo)
 		default:
-			ev.reopenLoop(u).NextItem = lastExecutionNumber(ev.stepState(u.compensatedStep))
+			ev.reopenLoop(undo).NextItem = lastExecutionNumber(ev.stepState(undo.compensatedStep))
 		}
 	}
 }

@@ -45,11 +45,14 @@ func (c *EventConditionCache) RetainedBytes() int { return c.retainedBytes }
 // event. d must be the definition of the whole workflow, not of a loop body. ConditionForStep calls
 // load only if the condition refers to the run's data. If load fails, ConditionForStep returns that
 // error.
-func (c *EventConditionCache) ConditionForStep(d *Definition, stepID string, load func() (*model.Run, Env, error)) (*EventFilter, error) {
+func (c *EventConditionCache) ConditionForStep(
+	d *Definition, stepID string, load func() (*model.Run, Env, error),
+) (*EventFilter, error) {
 	s := d.stepsByID[stepID]
 	if s == nil || !s.waitsForEvent() {
 		return nil, job.Errorf(job.NotFound, "step_not_found", "step %s does not wait for an event", stepID)
 	}
+
 	if c.views == nil {
 		c.countedDefinitions = make(map[*Definition]struct{})
 		c.views = make(map[runViewKey]*runView)
@@ -58,28 +61,30 @@ func (c *EventConditionCache) ConditionForStep(d *Definition, stepID string, loa
 		c.countedDefinitions[d] = struct{}{}
 		c.retainedBytes += d.estimatedHeapBytes
 	}
-	x := new(*s.handler.(*waitStep).event) // checked by waitsForEvent
-	x.waitingStep = s
+
+	filter := new(*s.handler.(*waitStep).event) // checked by waitsForEvent
+	filter.waitingStep = s
 	c.retainedBytes += conditionOverheadBytes
-	if x.condition == nil || x.condition.readsOnly(triggerPayloadRoot) {
-		x.waitingRun = c.sharedView(s.definition, new(model.Run), nil)
-		return x, nil
+	if filter.condition == nil || filter.condition.readsOnly(triggerPayloadRoot) {
+		filter.waitingRun = c.sharedView(s.definition, new(model.Run), nil)
+		return filter, nil
 	}
-	r, w, err := load()
+
+	r, env, err := load()
 	if err != nil {
 		return nil, err
 	}
-	x.waitingRun = c.sharedView(s.definition, r, w)
-	return x, nil
+	filter.waitingRun = c.sharedView(s.definition, r, env)
+	return filter, nil
 }
 
 // sharedView returns the cached runView for the current state of r. It creates the view on first
 // use.
-func (c *EventConditionCache) sharedView(d *Definition, r *model.Run, w Env) *runView {
+func (c *EventConditionCache) sharedView(d *Definition, r *model.Run, env Env) *runView {
 	key := runViewKey{d, r.ID, r.TransitionCount}
 	v := c.views[key]
 	if v == nil {
-		v = newRunView(d, r, w)
+		v = newRunView(d, r, env)
 		v.conditionCache = c
 		c.views[key] = v
 		c.retainedBytes += viewOverheadBytes + r.Msgsize() + 8*len(v.stepStates)

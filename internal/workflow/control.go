@@ -62,6 +62,7 @@ func (ev *evaluator) failPendingRun(cause *job.RunError) {
 	if status.State != job.RunPending {
 		return
 	}
+
 	if status.Phase == model.RunPhaseRollbackQueued && status.OutcomeBeforeRollback == 0 {
 		status.OutcomeBeforeRollback = status.Outcome
 		status.ErrorBeforeRollback = status.Error
@@ -85,6 +86,7 @@ func (ev *evaluator) pause(m *model.RunMessage) {
 	if status.State.Ended() {
 		return
 	}
+
 	if m.Run != 0 {
 		status.PausedByParent = true
 	} else {
@@ -112,6 +114,7 @@ func (ev *evaluator) resume() {
 	if !ev.isPaused() {
 		return
 	}
+
 	status := ev.status
 	length := ev.now.Sub(status.PausedAt)
 	status.Deadline = status.Deadline.Add(length)
@@ -119,6 +122,7 @@ func (ev *evaluator) resume() {
 	if status.StopLevel == 0 && status.Outcome != job.RunCancelled { // keep Reason if it describes a cancellation
 		status.Reason = ""
 	}
+
 	for s, st := range ev.startedSteps {
 		if st.Until > 0 && s.kind != "until" { // a fixed timestamp does not move
 			ev.mutableStep(s).Until = st.Until.Add(length)
@@ -132,10 +136,12 @@ func (ev *evaluator) forwardPause() {
 	if ev.isPaused() == (ev.run.PausedAt != 0) {
 		return
 	}
+
 	hasChildren := slices.ContainsFunc(ev.def.steps, func(s *step) bool {
 		mayHaveChildren := s.startsRuns() || s.compensatedStep != nil || s == ev.def.recoveryStep
 		return mayHaveChildren && ev.isWorking(s)
 	})
+
 	switch {
 	case !hasChildren:
 	case ev.isPaused():
@@ -153,6 +159,7 @@ func (ev *evaluator) cancel(m *model.RunMessage) {
 	if !status.PausedByParent {
 		ev.resume()
 	}
+
 	switch {
 	case status.CompensationRequested: // a rollback cannot be cancelled, even while it waits for a concurrency slot
 	case status.State == job.RunPending:
@@ -181,6 +188,7 @@ func (ev *evaluator) requestStop(level model.StopLevel, reason string) bool {
 	if !status.AdvancePhase(model.OnRunStopped) {
 		return false
 	}
+
 	stop := ev.runStopRequest().atLeast(level, reason)
 	status.StopLevel = stop.level
 	status.StopReason = stop.reason

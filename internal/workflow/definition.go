@@ -28,6 +28,7 @@ type Definition struct {
 	// mainSteps and finallySteps each hold one list: the top-level "steps" or "finally". They are
 	// slices because advanceLists takes a slice of lists.
 	mainSteps, finallySteps []branch
+
 	// The steps field lists the steps of a run, followed by their compensation steps and
 	// recoveryStep.
 	steps []*step
@@ -36,11 +37,13 @@ type Definition struct {
 	recoveryStep *step
 	// stepsByID indexes all steps of the workflow, including the steps in loop bodies.
 	stepsByID map[string]*step
+
 	// enclosingLoopStep is set if this definition is the body of a step with "foreach", "repeat" or
 	// "retry", and points to that step. It is nil for a whole workflow.
 	enclosingLoopStep *step
 	// root is the whole workflow.
 	root *Definition
+
 	// waitsForEvents is set if any step, including a nested step, waits for an event.
 	//
 	// hasSignalWaitsInLoops is set if a step in a loop body waits for a signal. It is set on the
@@ -55,6 +58,7 @@ type Definition struct {
 	isRollout bool
 	// hasLeaderActions is set if any step can produce a LeaderAction.
 	hasLeaderActions bool
+
 	// estimatedHeapBytes estimates the heap bytes of the whole workflow. It is zero for a loop
 	// body.
 	estimatedHeapBytes int

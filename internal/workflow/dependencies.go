@@ -11,60 +11,63 @@ import (
 
 // resolveNeeds sets the dependencies of a step from its "needs" field. Without that field, a step
 // depends on the previous step in its list.
-func (p *parser) resolveNeeds(b *branch, s *step, byID map[string]*step, n *yaml.Node) {
-	v := mappingValue(n, "needs")
-	if v == nil {
+func (p *parser) resolveNeeds(list *branch, s *step, byID map[string]*step, n *yaml.Node) {
+	needsNode := mappingValue(n, "needs")
+	if needsNode == nil {
 		if s.listIndex > 0 {
-			s.needs = []*step{b.steps[s.listIndex-1]}
+			s.needs = []*step{list.steps[s.listIndex-1]}
 		}
 		return
 	}
+
 	s.hasNeedsField = true
-	for _, x := range listOrSingle(v) {
+	for _, idNode := range listOrSingle(needsNode) {
 		p.spendOrAbort(1 + len(s.needs)/100)
-		id := x.Value
+		id := idNode.Value
 		need := byID[id]
 		switch {
-		case x.Kind != yaml.ScalarNode:
-			p.errorf(x, "", `"needs" must be a step ID or a list of step IDs`)
+		case idNode.Kind != yaml.ScalarNode:
+			p.errorf(idNode, "", `"needs" must be a step ID or a list of step IDs`)
 		case need == s:
-			p.errorf(x, "", "step %q cannot depend on itself; remove it from its own needs list", id)
+			p.errorf(idNode, "", "step %q cannot depend on itself; remove it from its own needs list", id)
 		case need != nil:
 			if !slices.Contains(s.needs, need) {
 				s.needs = append(s.needs, need)
 			}
 		default:
-			p.deferredChecks = append(p.deferredChecks, func() { p.errorf(x, "", "%s", p.explainBadNeed(b, s, id)) })
+			p.deferredChecks = append(p.deferredChecks, func() { p.errorf(idNode, "", "%s", p.explainBadNeed(list, s, id)) })
 		}
 	}
 }
 
 // explainBadNeed returns the error message for an unknown step ID in the "needs" field of step s.
-// The ID is unknown because it matches no step in b, the list that contains s.
-func (p *parser) explainBadNeed(b *branch, s *step, id string) string {
+// The ID is unknown because it matches no step in the list that contains s.
+func (p *parser) explainBadNeed(list *branch, s *step, id string) string {
 	other := p.stepsByID[id]
 	if other == nil {
 		var ids []string
-		for _, x := range b.steps {
-			if x != s {
-				ids = append(ids, x.id)
+		for _, sibling := range list.steps {
+			if sibling != s {
+				ids = append(ids, sibling.id)
 			}
 		}
 		return "unknown step \"" + id + "\"" + textutil.DidYouMean(id, ids)
 	}
-	for in := s.enclosingStep(); in != nil; in = in.enclosingStep() {
-		if in == other {
+
+	for outer := s.enclosingStep(); outer != nil; outer = outer.enclosingStep() {
+		if outer == other {
 			return "step \"" + s.id + "\" needs \"" + id + "\", which contains it; a step cannot depend on its enclosing step"
 		}
 	}
-	for in := other.enclosingStep(); in != nil; in = in.enclosingStep() {
+	for outer := other.enclosingStep(); outer != nil; outer = outer.enclosingStep() {
 		switch {
-		case in == s:
+		case outer == s:
 			return "step \"" + s.id + "\" needs \"" + id + "\", which is nested inside it; a step cannot depend on its own nested steps"
-		case in.containingList == b:
-			return "step \"" + id + "\" is nested inside \"" + in.id + "\"; list that enclosing step in needs instead"
+		case outer.containingList == list:
+			return "step \"" + id + "\" is nested inside \"" + outer.id + "\"; list that enclosing step in needs instead"
 		}
 	}
+
 	return "step \"" + id + "\" is in a different list; the needs field can only name steps in the same list " +
 		"(a nested step already waits for the dependencies of its enclosing step)"
 }
@@ -79,8 +82,8 @@ func (s *step) enclosingStep() *step {
 
 // checkUnreachable reports the steps that can never run because they depend on an unconditional
 // "fail" or "succeed" step.
-func (p *parser) checkUnreachable(b *branch, n *yaml.Node) {
-	for _, s := range b.steps {
+func (p *parser) checkUnreachable(list *branch, n *yaml.Node) {
+	for _, s := range list.steps {
 		for _, need := range s.needs {
 			switch {
 			case need.condition != nil:
@@ -96,15 +99,16 @@ func (p *parser) checkUnreachable(b *branch, n *yaml.Node) {
 
 // dependsOn reports whether s depends, directly or indirectly, on the given step, which must be in
 // the same list as s.
-func (s *step) dependsOn(other *step, b *budget.Budget) bool {
+func (s *step) dependsOn(other *step, cost *budget.Budget) bool {
 	if s.containingList.sequential {
 		return other.listIndex < s.listIndex
 	}
-	b.Spend(len(s.containingList.steps) / 500)
+
+	cost.Spend(len(s.containingList.steps) / 500)
 	seen := make([]bool, len(s.containingList.steps))
 	var visit func(s *step) bool
 	visit = func(s *step) bool {
-		b.Spend(1 + len(s.needs)/16)
+		cost.Spend(1 + len(s.needs)/16)
 		return slices.ContainsFunc(s.needs, func(need *step) bool {
 			if need == other {
 				return true
@@ -121,18 +125,19 @@ func (s *step) dependsOn(other *step, b *budget.Budget) bool {
 
 // whyStepNotReferenceable returns the reason why an expression in the given context cannot refer to
 // step s, or "" if it can.
-func whyStepNotReferenceable(at exprContext, s *step, b *budget.Budget) string {
-	switch loop := s.foreachHidingFrom(at.step); {
-	case at.beforeStart:
+func whyStepNotReferenceable(site exprContext, s *step, cost *budget.Budget) string {
+	switch loop := s.foreachHidingFrom(site.step); {
+	case site.beforeStart:
 		return "only input is available here, because this value is computed before the run starts"
 	case loop != nil:
 		return "step \"" + s.id + "\" runs once per item of \"" + loop.id + "\", so it cannot be referenced from outside that loop; " +
 			"use steps." + loop.id + ".outputs for the outputs of all items"
-	case at.step == nil, at.step.inRunFinally && !s.inRunFinally:
+	case site.step == nil, site.step.inRunFinally && !s.inRunFinally:
 		return ""
-	case at.step == s && !at.inCatch && !at.hasOutput:
+	case site.step == s && !site.inCatch && !site.hasOutput:
 		return "a step cannot refer to itself here"
 	}
+
 	// Walk outward from the step that contains the expression, through its enclosing steps. The
 	// variable "own" is the current step of the walk. The variable "reached" is the stage (work,
 	// catch or finally) that this step is in when the expression is evaluated.
@@ -140,10 +145,10 @@ func whyStepNotReferenceable(at exprContext, s *step, b *budget.Budget) string {
 	// The expression can read the nested steps of earlier stages. In the catch and finally stages,
 	// it can also read the current step itself.
 	reached := workStage
-	if at.inCatch || at.hasOutput {
+	if site.inCatch || site.hasOutput {
 		reached = catchStage
 	}
-	for own := at.step; own != nil; own, reached = own.enclosingStep(), own.stage() {
+	for own := site.step; own != nil; own, reached = own.enclosingStep(), own.stage() {
 		if own == s && reached > workStage {
 			return ""
 		}
@@ -154,14 +159,14 @@ func whyStepNotReferenceable(at exprContext, s *step, b *budget.Budget) string {
 			switch {
 			case other.enclosingStep() == own && other.stage() < reached:
 				return ""
-			case own == other && own == at.step:
+			case own == other && own == site.step:
 				return "step \"" + s.id + "\" is nested inside this step, so it has not started when this expression is evaluated"
 			case own == other:
 				return "step \"" + s.id + "\" is in another branch or step list of \"" + own.id + "\" and may not have finished when this expression is evaluated"
 			case own.containingList == nil || own.containingList != other.containingList:
-			case own.dependsOn(other, b):
+			case own.dependsOn(other, cost):
 				return ""
-			case other.dependsOn(own, b):
+			case other.dependsOn(own, cost):
 				return "step \"" + s.id + "\" runs after this step, so its result is not available yet"
 			default:
 				return "step \"" + s.id + "\" may not have finished when this expression is evaluated; add needs: [" + other.id + "]"
@@ -203,10 +208,10 @@ func (d *Definition) isWithin(outer *Definition) bool {
 	return d == outer
 }
 
-// sortByNeeds sets b.stepsInNeedsOrder, or reports the first dependency cycle among the steps.
-func (p *parser) sortByNeeds(b *branch, n *yaml.Node) {
+// sortByNeeds sets list.stepsInNeedsOrder, or reports the first dependency cycle among the steps.
+func (p *parser) sortByNeeds(list *branch, n *yaml.Node) {
 	const open, done = 1, 2
-	marks := make([]int, len(b.steps))
+	marks := make([]int, len(list.steps))
 	var path []string
 	var findsCycle func(s *step) bool
 	findsCycle = func(s *step) bool {
@@ -217,17 +222,19 @@ func (p *parser) sortByNeeds(b *branch, n *yaml.Node) {
 			p.errorf(n.Content[s.listIndex], "", "the steps have a dependency cycle: %s needs %s", strings.Join(path[slices.Index(path, s.id):], " needs "), s.id)
 			return true
 		}
+
 		marks[s.listIndex] = open
 		path = append(path, s.id)
 		found := slices.ContainsFunc(s.needs, findsCycle)
 		marks[s.listIndex] = done
 		path = path[:len(path)-1]
-		b.stepsInNeedsOrder = append(b.stepsInNeedsOrder, s)
+		list.stepsInNeedsOrder = append(list.stepsInNeedsOrder, s)
 		return found
 	}
-	if slices.ContainsFunc(b.steps, findsCycle) {
+
+	if slices.ContainsFunc(list.steps, findsCycle) {
 		// Remove the dependencies, so that later checks do not follow the cycle.
-		for _, s := range b.steps {
+		for _, s := range list.steps {
 			s.needs = nil
 		}
 	}

@@ -25,6 +25,7 @@ func (d *Definition) CheckDurableWork(r *model.Run, env ClusterEnv, m *model.Run
 	if path == "" {
 		return nil
 	}
+
 	retry := job.ActionForceRetryRun.On(r.ID)
 	if m.Step != "" {
 		retry = job.ActionForceRetryRunFrom.On(r.ID).With("step", m.Step)
@@ -43,23 +44,25 @@ func (d *Definition) findRepeatedWork(r *model.Run, env ClusterEnv, from string)
 	if retried.status.Recovery != nil {
 		return d.findRepeatedCompensation(r, env)
 	}
+
 	rewound := newEvaluator(d, r, nil, r.FinishedAt, 0)
 	if from != "" && r.Outcome != job.RunCompleted { // in a completed run, from only selects a rollout
 		_ = rewound.rewindTo(from) // reopenForRetry has checked it
 	}
+
 	for s, old := range rewound.startedSteps {
 		var path string
 		switch st := retried.stepState(s); {
 		case st == nil:
 			path = rewound.findWorkInStep(env, s, old)
 		case !st.State.Ended() && !st.InHandler() && old.Flags.Has(workFlags):
-			path = findExecution(env, old, incompleteStates, func(e *model.RunItem) string {
-				if e.Flags.Has(workFlags) && e.Flags.Has(model.Resumable) && !env.IsOfDeletedWorkflow(e.Child) {
-					if def, child, childEnv := env.RunWithDefinition(e.Child); child != nil && child.State.Ended() {
-						return nestPath(def.findRepeatedWork(child, childEnv, ""), s, e)
+			path = findExecution(env, old, incompleteStates, func(execution *model.RunItem) string {
+				if execution.Flags.Has(workFlags) && execution.Flags.Has(model.Resumable) && !env.IsOfDeletedWorkflow(execution.Child) {
+					if def, child, childEnv := env.RunWithDefinition(execution.Child); child != nil && child.State.Ended() {
+						return nestPath(def.findRepeatedWork(child, childEnv, ""), s, execution)
 					}
 				}
-				return findWorkInExecution(env, s, e)
+				return findWorkInExecution(env, s, execution)
 			})
 		}
 		if path != "" {
@@ -74,34 +77,37 @@ func (v *runView) findWorkInStep(env ClusterEnv, s *step, st *model.RunStep) str
 	if allWork(st.Flags) == 0 {
 		return ""
 	}
+
 	isCompensated := v.isCompensated(s)
 	if st.Flags.Has(pastWorkFlags) && !isCompensated {
 		return model.DescribeStep(s.id)
 	}
-	return findExecution(env, st, allStates, func(e *model.RunItem) string {
-		if isCompensated && e.Flags.Has(model.NeedsCompensation) {
+	return findExecution(env, st, allStates, func(execution *model.RunItem) string {
+		if isCompensated && execution.Flags.Has(model.NeedsCompensation) {
 			return ""
 		}
-		return findWorkInExecution(env, s, e)
+		return findWorkInExecution(env, s, execution)
 	})
 }
 
-// findWorkInExecution describes the durable work that a replacement of the execution e would repeat, or returns "".
-func findWorkInExecution(env ClusterEnv, s *step, e *model.RunItem) string {
-	if !e.Flags.Has(workFlags) {
+// findWorkInExecution describes the durable work that a replacement of the execution execution would repeat, or returns "".
+func findWorkInExecution(env ClusterEnv, s *step, execution *model.RunItem) string {
+	if !execution.Flags.Has(workFlags) {
 		return ""
 	}
-	if e.Child == 0 {
-		return describeExecution(s, e)
+	if execution.Child == 0 {
+		return describeExecution(s, execution)
 	}
-	def, child, childEnv := env.RunWithDefinition(e.Child)
+
+	def, child, childEnv := env.RunWithDefinition(execution.Child)
 	if child == nil || !child.State.Ended() { // a child can outlive an aborted parent
-		return describeExecution(s, e)
+		return describeExecution(s, execution)
 	}
+
 	v := newRunView(def, child, nil)
 	for inner, st := range v.startedSteps {
 		if path := v.findWorkInStep(childEnv, inner, st); path != "" {
-			return nestPath(path, s, e)
+			return nestPath(path, s, execution)
 		}
 	}
 	return ""
@@ -114,14 +120,15 @@ func (d *Definition) findRepeatedCompensation(r *model.Run, env ClusterEnv) stri
 		if !isCompensation && st.IncompleteRollbacks == 0 {
 			continue
 		}
-		path := findExecution(env, st, incompleteStates, func(e *model.RunItem) string {
-			if e.Child != 0 && (isCompensation || e.Flags.Has(model.RollbackIncomplete)) {
-				if def, child, childEnv := env.RunWithDefinition(e.Child); child != nil && child.Flags.Has(model.RollbackIncomplete) {
-					return nestPath(def.findRepeatedCompensation(child, childEnv), s, e)
+
+		path := findExecution(env, st, incompleteStates, func(execution *model.RunItem) string {
+			if execution.Child != 0 && (isCompensation || execution.Flags.Has(model.RollbackIncomplete)) {
+				if def, child, childEnv := env.RunWithDefinition(execution.Child); child != nil && child.Flags.Has(model.RollbackIncomplete) {
+					return nestPath(def.findRepeatedCompensation(child, childEnv), s, execution)
 				}
 			}
 			if isCompensation {
-				return findWorkInExecution(env, s, e)
+				return findWorkInExecution(env, s, execution)
 			}
 			return ""
 		})
@@ -138,15 +145,16 @@ var (
 	allStates        = append([]job.RunStepState{job.StepCompleted}, incompleteStates...)
 )
 
-// findExecution calls f for the latest execution of st, or for each of its items in one of the states. It returns
+// findExecution calls describe for the latest execution of st, or for each of its items in one of the states. It returns
 // the first result that is not "".
-func findExecution(env Env, st *model.RunStep, states []job.RunStepState, f func(*model.RunItem) string) (found string) {
+func findExecution(env Env, st *model.RunStep, states []job.RunStepState, describe func(*model.RunItem) string) (found string) {
 	if st.Loop == nil {
-		return f(&model.RunItem{Job: st.Job, Child: st.Run, Flags: st.Flags})
+		return describe(&model.RunItem{Job: st.Job, Child: st.Run, Flags: st.Flags})
 	}
+
 	for _, state := range states {
-		env.EachItem(st.ID, state, func(it *model.RunItem) bool {
-			found = f(it)
+		env.EachItem(st.ID, state, func(item *model.RunItem) bool {
+			found = describe(item)
 			return found == ""
 		})
 		if found != "" {
@@ -156,23 +164,23 @@ func findExecution(env Env, st *model.RunStep, states []job.RunStepState, f func
 	return found
 }
 
-func describeExecution(s *step, e *model.RunItem) string {
+func describeExecution(s *step, execution *model.RunItem) string {
 	text := model.DescribeStep(s.id)
-	if e.Item > 0 {
-		text = fmt.Sprintf("item %d of %s", e.Item, text)
+	if execution.Item > 0 {
+		text = fmt.Sprintf("item %d of %s", execution.Item, text)
 	}
-	if e.Child != 0 {
-		return fmt.Sprintf("%s (run %d)", text, e.Child)
+	if execution.Child != 0 {
+		return fmt.Sprintf("%s (run %d)", text, execution.Child)
 	}
-	return fmt.Sprintf("%s (job %d)", text, e.Job)
+	return fmt.Sprintf("%s (job %d)", text, execution.Job)
 }
 
-// nestPath adds the execution e of s to a path inside e's child run, unless that path is "".
-func nestPath(inner string, s *step, e *model.RunItem) string {
+// nestPath adds the execution execution of s to a path inside execution's child run, unless that path is "".
+func nestPath(inner string, s *step, execution *model.RunItem) string {
 	if inner == "" {
 		return ""
 	}
-	return inner + " in " + describeExecution(s, e)
+	return inner + " in " + describeExecution(s, execution)
 }
 
 // isCompensated reports whether the "compensate" field of s has run to completion.

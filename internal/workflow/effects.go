@@ -54,9 +54,9 @@ func (d *Definition) Effects() (effects []Effect) {
 		if s.runsPerAgent() {
 			effects = append(effects, Effect{Kind: SelectsAgents, Step: id})
 		}
-		if e := s.constantEffect(); e.Kind != 0 {
-			e.Step = id
-			effects = append(effects, e)
+		if effect := s.constantEffect(); effect.Kind != 0 {
+			effect.Step = id
+			effects = append(effects, effect)
 		}
 	}
 	return effects
@@ -65,29 +65,29 @@ func (d *Definition) Effects() (effects []Effect) {
 // constantEffect returns the effect of a step's handler. It returns the zero Effect if there is none,
 // or if the effect is only known at run time.
 func (s *step) constantEffect() Effect {
-	switch a := s.handler.(type) {
+	switch handler := s.handler.(type) {
 	case *jobStep:
-		if !a.computesTypeOrQueue {
-			return Effect{Kind: SubmitsJob, Job: a.staticTemplate}
+		if !handler.computesTypeOrQueue {
+			return Effect{Kind: SubmitsJob, Job: handler.staticTemplate}
 		}
 	case *callStep:
-		if name := a.handlerType.constantText(); name != "" {
+		if name := handler.handlerType.constantText(); name != "" {
 			return Effect{Kind: CallsAgent, Name: name}
 		}
 	case *workflowStep:
-		return Effect{Kind: StartsWorkflow, Name: a.workflow, Version: a.version}
+		return Effect{Kind: StartsWorkflow, Name: handler.workflow, Version: handler.version}
 	case *notifyStep:
-		if a.message != nil {
-			if name := a.message.channel.constantText(); name != "" {
+		if handler.message != nil {
+			if name := handler.message.channel.constantText(); name != "" {
 				return Effect{Kind: SendsRequest, Name: name}
 			}
 		}
-		request := NotifyRequest{SecretHeaders: a.secretHeaders, SigningSecret: a.signingSecret}
+		request := NotifyRequest{SecretHeaders: handler.secretHeaders, SigningSecret: handler.signingSecret}
 		return Effect{Kind: SendsRequest, Secrets: request.SecretNames()}
 	case *emitStep:
 		return Effect{Kind: EmitsEvent}
 	case *waitStep:
-		if a.event != nil {
+		if handler.event != nil {
 			return Effect{Kind: ReadsEvents}
 		}
 	}

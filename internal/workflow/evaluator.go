@@ -24,6 +24,7 @@ type evaluator struct {
 	// which they were first changed.
 	stepChanges  []stepChange
 	changedSteps []*step
+
 	// startsEnabled is false while the evaluator handles messages or settles the run, and while the
 	// run is paused.
 	startsEnabled bool
@@ -44,15 +45,18 @@ type stepChange struct {
 	startedWork bool
 }
 
-func newEvaluator(d *Definition, r *model.Run, w Env, now job.Time, starts int) *evaluator {
+func newEvaluator(d *Definition, r *model.Run, env Env, now job.Time, maxStarts int) *evaluator {
 	ev := &evaluator{
-		runView:        newRunView(d, r, w),
+		runView:        newRunView(d, r, env),
 		now:            now,
 		stepChanges:    make([]stepChange, len(d.steps)),
 		startBytesLeft: maxStartBytesPerTransition,
-		startsLeft:     starts,
-		transition:     &Transition{RunTransition: model.RunTransition{ConsumedMessageCount: len(r.Inbox), Status: r.RunStatus}},
+		startsLeft:     maxStarts,
+		transition: &Transition{
+			RunTransition: model.RunTransition{ConsumedMessageCount: len(r.Inbox), Status: r.RunStatus},
+		},
 	}
+
 	if ev.transitionBudget == nil {
 		ev.transitionBudget = budget.WithLimit(maxTransitionCost)
 		ev.largeWork = new(largeWorkPermit)
@@ -67,6 +71,7 @@ func newEvaluator(d *Definition, r *model.Run, w Env, now job.Time, starts int) 
 func (ev *evaluator) finishTransition() *Transition {
 	t := ev.transition
 	ev.truncateStepMessages()
+
 	t.ChangedSteps = make([]model.RunStep, 0, len(ev.changedSteps))
 	for _, s := range ev.changedSteps {
 		if st := ev.stepState(s); st != nil {
@@ -75,6 +80,7 @@ func (ev *evaluator) finishTransition() *Transition {
 			t.ChangedSteps = append(t.ChangedSteps, model.RunStep{ID: s.id}) // a row with only an ID clears the step
 		}
 	}
+
 	ev.transitionBudget, ev.largeWork = nil, nil // event filters outlive the transition
 	t.Actions = ev.leaderActions()
 	t.Status.NeedsLeader = len(t.Actions) > 0
@@ -88,6 +94,7 @@ func (ev *evaluator) mutableStep(s *step) *model.RunStep {
 	if change.copied && old != nil {
 		return old
 	}
+
 	st := &model.RunStep{ID: s.id}
 	if old != nil {
 		*st = *old
@@ -98,6 +105,7 @@ func (ev *evaluator) mutableStep(s *step) *model.RunStep {
 			}
 		}
 	}
+
 	ev.stepStates[s.indexInDefinition] = st
 	if !change.copied {
 		change.copied = true
@@ -155,15 +163,15 @@ func (ev *evaluator) mustYield() bool {
 }
 
 // chargeStart marks step s as having started a job or child run. It counts that work, whose payload
-// is n bytes, toward the transition's limits.
-func (ev *evaluator) chargeStart(s *step, n int) {
-	ev.chargeEffect(n)
+// has the given size in bytes, toward the transition's limits.
+func (ev *evaluator) chargeStart(s *step, size int) {
+	ev.chargeEffect(size)
 	ev.stepChanges[s.indexInDefinition].startedWork = true
 }
 
-// chargeEffect counts a job, child run or event of n bytes toward the transition's limits.
-func (ev *evaluator) chargeEffect(n int) {
-	ev.startBytesLeft -= n + 256
+// chargeEffect counts a job, child run or event, and its size in bytes, toward the transition's limits.
+func (ev *evaluator) chargeEffect(size int) {
+	ev.startBytesLeft -= size + 256
 	ev.startsLeft--
 }
 
@@ -176,7 +184,8 @@ func (ev *evaluator) emit(e model.CustomEvent) {
 // submitJob adds a job for a step, or for the scope's loop item, to the transition.
 func (ev *evaluator) submitJob(s *step, sc *evalScope, tmpl *model.Template, computed bool) {
 	ev.chargeStart(s, len(tmpl.Payload))
-	j := StepJob{
+
+	stepJob := StepJob{
 		Step:             s.id,
 		Item:             sc.itemNumber,
 		Template:         tmpl,
@@ -185,24 +194,25 @@ func (ev *evaluator) submitJob(s *step, sc *evalScope, tmpl *model.Template, com
 	}
 	if tmpl.Requires != "" && (s.compensatedStep != nil || ev.run.InCompensation) {
 		if target := sc.agent(); target != nil {
-			j.RestoresAgent = target.ID
+			stepJob.RestoresAgent = target.ID
 		}
 	}
-	ev.transition.JobsToSubmit = append(ev.transition.JobsToSubmit, j)
+	ev.transition.JobsToSubmit = append(ev.transition.JobsToSubmit, stepJob)
 }
 
 // startChild adds a child run for a step, or for the scope's loop item, to the transition.
-func (ev *evaluator) startChild(s *step, sc *evalScope, c ChildRun) {
-	size := len(c.Input)
-	if c.Agent != nil {
-		size += c.Agent.Msgsize()
+func (ev *evaluator) startChild(s *step, sc *evalScope, child ChildRun) {
+	size := len(child.Input)
+	if child.Agent != nil {
+		size += child.Agent.Msgsize()
 	}
 	ev.chargeStart(s, size)
-	c.Step = s.id
-	c.Item = sc.itemNumber
-	c.Fanout = ev.childFanout(s)
-	c.UnreachableAfter = ev.unreachableAfter(s)
-	ev.transition.RunsToStart = append(ev.transition.RunsToStart, c)
+
+	child.Step = s.id
+	child.Item = sc.itemNumber
+	child.Fanout = ev.childFanout(s)
+	child.UnreachableAfter = ev.unreachableAfter(s)
+	ev.transition.RunsToStart = append(ev.transition.RunsToStart, child)
 }
 
 // reopenChild asks a finished child run either to resume or to roll back its steps. The child later

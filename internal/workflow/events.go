@@ -20,8 +20,8 @@ import (
 // steps therefore do not receive the same events again.
 
 func (s *step) waitsForEvent() bool {
-	a, ok := s.handler.(*waitStep)
-	return ok && a.event != nil
+	wait, ok := s.handler.(*waitStep)
+	return ok && wait.event != nil
 }
 
 // recordStartCursor sets the event cursor of a newly started run to the current end of the event
@@ -150,16 +150,17 @@ func (ev *evaluator) isStoppedByRun(s *step) bool {
 // An event that is already in the feed when the wait's start is committed never misses the wait's
 // own timeout. Its timestamp can still be later than that deadline, because the deadline is
 // computed before the transition is committed, and the same transition can emit the event.
-func (v *runView) eventTime(m *model.RunMessage) (at job.Time) {
+func (v *runView) eventTime(m *model.RunMessage) (timestamp job.Time) {
 	s := v.waitingStepFor(m)
-	if s == nil || at.UnmarshalText([]byte(stringField(m.Payload, "time"))) != nil {
+	if s == nil || timestamp.UnmarshalText([]byte(stringField(m.Payload, "time"))) != nil {
 		return 0
 	}
+
 	st := v.stepState(s)
 	if id, err := job.ParseEventID(stringField(m.Payload, "id")); err == nil && id.Index <= st.WaitStartLogIndex && st.Until > 0 {
-		return min(at, st.Until)
+		return min(timestamp, st.Until)
 	}
-	return at
+	return timestamp
 }
 
 // stringField returns a field of a JSON object, or "" if the field is missing or not a string.

@@ -17,14 +17,15 @@ const maxExplainedSteps = 20
 // Explain returns sentences that describe a run to the user. For an unfinished run, the sentences
 // say what the run is waiting for. For a finished run, they say how it ended. They also suggest
 // commands to try next. The result is never empty.
-func Explain(d *Definition, r *model.Run, w Env) (lines []api.Reason) {
+func Explain(d *Definition, r *model.Run, env Env) (lines []api.Reason) {
 	addLine := func(kind api.ReasonKind, format string, args ...any) {
 		lines = append(lines, api.Reasonf(kind, format, args...))
 	}
 	if r.HasUnprocessedRetry() {
 		return []api.Reason{api.Reasonf(api.ReasonReady, "The run was retried, and is waiting for the leader to process the retry.")}
 	}
-	v := newRunView(d, r, w)
+
+	v := newRunView(d, r, env)
 	switch r.State {
 	case job.RunPending:
 		if r.Phase == model.RunPhaseRollbackQueued {
@@ -42,9 +43,11 @@ func Explain(d *Definition, r *model.Run, w Env) (lines []api.Reason) {
 		}
 		return lines
 	case job.RunPaused:
-		addLine(api.ReasonPaused, "The run was paused%s (at %s) and starts no new steps. Resume it with %s.", describeActor(r.PausedBy, r.Reason), r.PausedAt, job.ActionResumeRun.On(v.rootView().run.ID).AsCommand())
+		addLine(api.ReasonPaused, "The run was paused%s (at %s) and starts no new steps. Resume it with %s.",
+			describeActor(r.PausedBy, r.Reason), r.PausedAt, job.ActionResumeRun.On(v.rootView().run.ID).AsCommand())
 	case job.RunStopping:
-		addLine(api.ReasonStopping, "The run %s. It starts no new steps and is waiting for its running steps to finish.", describeOutcome(cmp.Or(r.Outcome, job.RunCancelled)))
+		addLine(api.ReasonStopping, "The run %s. It starts no new steps and is waiting for its running steps to finish.",
+			describeOutcome(cmp.Or(r.Outcome, job.RunCancelled)))
 	case job.RunCompensating:
 		if r.Phase == model.RunPhaseRecovering {
 			addLine(api.ReasonStopping, "The run is repeating the failed compensations of its child runs.")
@@ -55,9 +58,9 @@ func Explain(d *Definition, r *model.Run, w Env) (lines []api.Reason) {
 		addLine(api.ReasonStopping, "The main steps have finished, and the finally steps are running.")
 	case job.RunCompleted, job.RunFailed, job.RunCancelled, job.RunTimedOut:
 		addLine(api.ReasonFinished, "The run finished in the state %s.", r.State)
-		if e := r.Error; e != nil {
-			addLine(api.ReasonFailure, "%s%s", formatStepPrefix(e.Step, e.Item), e.Summary())
-			if r.State == job.RunCancelled && e.Kind == model.CompensationFailedErrorKind { // see cancelQueuedRetry
+		if cause := r.Error; cause != nil {
+			addLine(api.ReasonFailure, "%s%s", formatStepPrefix(cause.Step, cause.Item), cause.Summary())
+			if r.State == job.RunCancelled && cause.Kind == model.CompensationFailedErrorKind { // see cancelQueuedRetry
 				addLine(api.ReasonFailure, "Its retry was cancelled before it started%s.", describeActor("", r.Reason))
 			}
 		}
@@ -67,6 +70,7 @@ func Explain(d *Definition, r *model.Run, w Env) (lines []api.Reason) {
 		return lines
 	case job.RunRunning:
 	}
+
 	open := 0
 	v.explainOpenSteps("", &lines, &open)
 	if open > maxExplainedSteps {
@@ -79,7 +83,8 @@ func Explain(d *Definition, r *model.Run, w Env) (lines []api.Reason) {
 		addLine(api.ReasonDeadline, "The run times out at %s.", r.Deadline)
 	}
 	if r.Parent == nil && isCleaningUp(r) {
-		addLine(api.ReasonStopping, "Cancelling the run does not stop compensations or finally steps. To end it without them, use %s.", job.ActionTerminateRun.On(r.ID).AsCommand())
+		addLine(api.ReasonStopping, "Cancelling the run does not stop compensations or finally steps. To end it without them, use %s.",
+			job.ActionTerminateRun.On(r.ID).AsCommand())
 	}
 	return lines
 }
@@ -93,14 +98,17 @@ func isCleaningUp(r *model.Run) bool {
 // retryAdvice returns a sentence that explains how to retry the finished run r.
 func (d *Definition) retryAdvice(r *model.Run) job.Advice {
 	if r.Flags.Has(model.RollbackIncomplete) {
-		return job.Advisef("A rollback is incomplete. To repeat the failed compensations, use %s.", job.ActionRetryRun.On(r.ID).AsCommand())
+		return job.Advisef("A rollback is incomplete. To repeat the failed compensations, use %s.",
+			job.ActionRetryRun.On(r.ID).AsCommand())
 	}
 	if r.Error != nil {
 		if s := d.stepsByID[r.Error.Step]; s != nil && s.kind == "fail" {
-			return job.Advisef("A plain retry would return to the fail step. To repeat an earlier step or a whole race, use %s.", job.ActionRetryRunFrom.On(r.ID).AsCommand())
+			return job.Advisef("A plain retry would return to the fail step. To repeat an earlier step or a whole race, use %s.",
+				job.ActionRetryRunFrom.On(r.ID).AsCommand())
 		}
 		if r.Error.Kind == job.ResultDiscardedCode {
-			return job.Advisef("Fix the step whose output was discarded. To repeat that step, use %s.", job.ActionRetryRunFrom.On(r.ID).AsCommand())
+			return job.Advisef("Fix the step whose output was discarded. To repeat that step, use %s.",
+				job.ActionRetryRunFrom.On(r.ID).AsCommand())
 		}
 	}
 	return job.Advisef("To retry it from the point where it stopped, use %s.", job.ActionRetryRun.On(r.ID).AsCommand())
@@ -116,6 +124,7 @@ func (v *runView) explainOpenSteps(prefix string, lines *[]api.Reason, open *int
 		if s == nil {
 			continue
 		}
+
 		if s.hasFailed(st) && v.isWorking(s.parentGroup) && *open < maxExplainedSteps {
 			*open++
 			*lines = append(*lines, api.Reasonf(api.ReasonFailure, "%sStep %q failed, so the enclosing step %q is waiting for its other steps to finish.", prefix, s.id, s.parentGroup.id))
@@ -123,6 +132,7 @@ func (v *runView) explainOpenSteps(prefix string, lines *[]api.Reason, open *int
 		if runsNestedSteps := len(s.branches) > 0 || st.Catch > 0; st.State.Ended() || st.Outcome == 0 && runsNestedSteps {
 			continue
 		}
+
 		*open++
 		if *open > maxExplainedSteps {
 			return false
@@ -177,29 +187,34 @@ func (v *runView) explainOpenStep(s *step, st *model.RunStep) api.Reason {
 		name = formatStepPrefix(v.status.Recovery.Step, v.status.Recovery.Item)
 	}
 	if st.Outcome != 0 {
-		return api.Reasonf(api.ReasonStopping, "%sits outcome is %s, and it is waiting for its finally steps, which cannot be cancelled.", name, st.Outcome)
+		return api.Reasonf(api.ReasonStopping, "%sits outcome is %s, and it is waiting for its finally steps, which cannot be cancelled.",
+			name, st.Outcome)
 	}
+
 	until := ""
 	if st.Until > 0 {
 		until = " until " + st.Until.String()
 	}
-	switch a := s.handler.(type) {
+	switch handler := s.handler.(type) {
 	case *delayStep:
 		return api.Reasonf(api.ReasonStepWait, "%swaiting%s.", name, until)
 	case *waitStep:
-		if a.event != nil {
-			return api.Reasonf(api.ReasonStepWait, "%swaiting for the event %s%s.", name, strings.Join(a.event.Types, " or "), until)
+		if handler.event != nil {
+			return api.Reasonf(api.ReasonStepWait, "%swaiting for the event %s%s.",
+				name, strings.Join(handler.event.Types, " or "), until)
 		}
 		return api.Reasonf(api.ReasonStepWait, "%swaiting for the signal %s%s. Send it with %s.", name, st.Signal, until, job.ActionSignalRun.On(v.rootView().run.ID).With("signal", st.Signal).AsCommand())
 	case *approvalStep:
 		approvers := "any approver"
-		if len(a.By) > 0 {
-			approvers = strings.Join(a.By, ", ")
-		} else if len(a.Roles) > 0 {
-			approvers = "a user with the role " + strings.Join(a.Roles, " or ")
+		if len(handler.By) > 0 {
+			approvers = strings.Join(handler.By, ", ")
+		} else if len(handler.Roles) > 0 {
+			approvers = "a user with the role " + strings.Join(handler.Roles, " or ")
 		}
-		return api.Reasonf(api.ReasonStepWait, "%swaiting for approval from %s (%d of %d received)%s. Approve %s.", name, approvers, len(st.Votes), a.Count, until, v.describeRequest(s))
+		return api.Reasonf(api.ReasonStepWait, "%swaiting for approval from %s (%d of %d received)%s. Approve %s.",
+			name, approvers, len(st.Votes), handler.Count, until, v.describeRequest(s))
 	}
+
 	stopping := ""
 	if st.Stopping != 0 {
 		stopping = " The step is being stopped."
@@ -210,13 +225,16 @@ func (v *runView) explainOpenStep(s *step, st *model.RunStep) api.Reason {
 	case st.Loop != nil && s.runsPerAgent():
 		return api.Reasonf(api.ReasonChildren, "%s%s%s", name, v.describeRollout(s), stopping)
 	case st.Loop != nil:
-		l := st.Loop
-		return api.Reasonf(api.ReasonChildren, "%s%d of %d items completed, %d failed and %d running.%s%s", name, l.Completed, l.Total, l.Failed, l.Running, v.describeFirstRunningItem(s), stopping)
+		loop := st.Loop
+		return api.Reasonf(api.ReasonChildren, "%s%d of %d items completed, %d failed and %d running.%s%s",
+			name, loop.Completed, loop.Total, loop.Failed, loop.Running, v.describeFirstRunningItem(s), stopping)
 	case st.Job != 0:
-		return api.Reasonf(api.ReasonChildren, "%swaiting for job %d. For details, use %s.%s", name, st.Job, job.ActionExplainJob.On(st.Job).AsCommand(), stopping).
+		return api.Reasonf(api.ReasonChildren, "%swaiting for job %d. For details, use %s.%s",
+			name, st.Job, job.ActionExplainJob.On(st.Job).AsCommand(), stopping).
 			About(job.Subject{Kind: "job", ID: st.Job})
 	case st.Run != 0:
-		return api.Reasonf(api.ReasonChildren, "%swaiting for child run %d. For details, use %s.%s", name, st.Run, job.ActionExplainRun.On(st.Run).AsCommand(), stopping).
+		return api.Reasonf(api.ReasonChildren, "%swaiting for child run %d. For details, use %s.%s",
+			name, st.Run, job.ActionExplainRun.On(st.Run).AsCommand(), stopping).
 			About(job.Subject{Kind: "run", ID: st.Run})
 	}
 	return api.Reasonf(api.ReasonInProgress, "%srunning on the leader, or queued if the leader is already running its maximum number of call and notify steps (see --memory).%s", name, stopping)
@@ -225,11 +243,13 @@ func (v *runView) explainOpenStep(s *step, st *model.RunStep) api.Reason {
 // describeFirstRunningItem returns a sentence that identifies the job or child workflow of the first
 // running item of s. The sentence is empty if there is none.
 func (v *runView) describeFirstRunningItem(s *step) (text job.Advice) {
-	v.env.EachItem(s.id, job.StepRunning, func(it *model.RunItem) bool {
-		if it.Job != 0 {
-			text = job.Advisef(" Item %d is job %d. For details, use %s.", it.Item, it.Job, job.ActionExplainJob.On(it.Job).AsCommand())
-		} else if it.Child != 0 && s.loopBody() == nil {
-			text = job.Advisef(" Item %d is run %d. For details, use %s.", it.Item, it.Child, job.ActionExplainRun.On(it.Child).AsCommand())
+	v.env.EachItem(s.id, job.StepRunning, func(item *model.RunItem) bool {
+		if item.Job != 0 {
+			text = job.Advisef(" Item %d is job %d. For details, use %s.",
+				item.Item, item.Job, job.ActionExplainJob.On(item.Job).AsCommand())
+		} else if item.Child != 0 && s.loopBody() == nil {
+			text = job.Advisef(" Item %d is run %d. For details, use %s.",
+				item.Item, item.Child, job.ActionExplainRun.On(item.Child).AsCommand())
 		}
 		return false
 	})
@@ -242,8 +262,10 @@ func explainAdmission(d *Definition, r *model.Run) []api.Reason {
 		return []api.Reason{api.Reasonf(api.ReasonQueued, "The run awaits its turn, because the overlap policy of schedule %s allows one run at a time. %s lists the unfinished runs.",
 			r.Schedule, job.ActionShowSchedule.On(r.Schedule).AsCommand())}
 	}
+
 	concurrency := cmp.Or(d.Concurrency, &Concurrency{Limit: 1})
-	lines := []api.Reason{api.Reasonf(api.ReasonQueued, "The run is waiting for other runs with the concurrency key %q to finish. The workflow's concurrency limit is %d.", r.ConcurrencyKey, concurrency.Limit)}
+	lines := []api.Reason{api.Reasonf(api.ReasonQueued, "The run is waiting for other runs with the concurrency key %q to finish. The workflow's concurrency limit is %d.",
+		r.ConcurrencyKey, concurrency.Limit)}
 	if concurrency.WhenFull == job.CancelOldest {
 		lines = append(lines, api.Reasonf(api.ReasonQueued, "The cancel_oldest policy waits for cancelled runs to stop. It does not cancel runs of a workflow version that has a different policy."))
 	}

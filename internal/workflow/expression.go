@@ -106,14 +106,18 @@ type pendingExpression struct {
 var simplePathPattern = lazyregexp.New(`^\s*[a-zA-Z_]\w*(?:\.[a-zA-Z_]\w*|\[\d{1,9}\]|\["[^"\\]*"\]|\['[^'\\]*'\])*\s*$`)
 
 // celReservedWords cannot be used as identifiers in CEL.
-var celReservedWords = []string{"true", "false", "null", "in", "as", "break", "const", "continue", "else", "for", "function", "if", "import", "let", "loop", "package", "namespace", "return", "var", "void", "while"}
+var celReservedWords = []string{
+	"true", "false", "null", "in", "as", "break", "const", "continue", "else", "for", "function", "if", "import",
+	"let", "loop", "package", "namespace", "return", "var", "void", "while",
+}
 
 // splitPath splits a simple path into segments. It returns nil if text is not a simple path.
 func splitPath(text string) []pathSegment {
 	if !simplePathPattern().MatchString(text) {
 		return nil
 	}
-	var all []pathSegment
+
+	var segments []pathSegment
 	for rest := strings.TrimSpace(text); rest != ""; {
 		switch {
 		case rest[0] == '.':
@@ -127,20 +131,20 @@ func splitPath(text string) []pathSegment {
 			if slices.Contains(celReservedWords, rest[:end]) {
 				return nil
 			}
-			all = append(all, pathSegment{rest[:end], -1})
+			segments = append(segments, pathSegment{rest[:end], -1})
 			rest = rest[end:]
 		case rest[0] == '[' && (rest[1] == '"' || rest[1] == '\''):
 			end := 2 + strings.IndexByte(rest[2:], rest[1])
-			all = append(all, pathSegment{rest[2:end], -1})
+			segments = append(segments, pathSegment{rest[2:end], -1})
 			rest = rest[end+2:]
 		case rest[0] == '[':
 			end := strings.IndexByte(rest, ']')
-			n, _ := strconv.Atoi(rest[1:end]) // the pattern allows at most nine digits, so this cannot fail
-			all = append(all, pathSegment{"", n})
+			index, _ := strconv.Atoi(rest[1:end]) // the pattern allows at most nine digits, so this cannot fail
+			segments = append(segments, pathSegment{"", index})
 			rest = rest[end+1:]
 		}
 	}
-	return all
+	return segments
 }
 
 // parseAndResolveExpression parses an expression and resolves its variables. CEL expressions are
@@ -235,21 +239,22 @@ func (p *parser) reportCompileError(e *pendingExpression, err *expr.Error) {
 // typeCheck type-checks and compiles a CEL expression. The variables of all expressions must
 // already be resolved.
 func (p *parser) typeCheck(env *expr.Env, e *pendingExpression) {
-	c := e.program
-	if c.program == nil {
-		err := env.TypeCheck(c.tree)
+	compiled := e.program
+	if compiled.program == nil {
+		err := env.TypeCheck(compiled.tree)
 		if err == nil {
-			c.resultType = c.tree.Type()
-			c.quotesList = c.isQuoteCall && c.tree.GetType(c.tree.Expr().AsCall().Args()[0].ID()).Kind() == types.ListKind
-			c.program, err = env.BuildProgram(c.tree)
+			compiled.resultType = compiled.tree.Type()
+			compiled.quotesList = compiled.isQuoteCall && compiled.tree.GetType(compiled.tree.Expr().AsCall().Args()[0].ID()).Kind() == types.ListKind
+			compiled.program, err = env.BuildProgram(compiled.tree)
 		}
-		c.tree = nil
+		compiled.tree = nil
 		if err != nil {
 			p.reportCompileError(e, err)
 			return
 		}
 	}
-	e.resultType = c.resultType
+
+	e.resultType = compiled.resultType
 	p.checkResultType(e)
 }
 
@@ -314,6 +319,7 @@ func (p *parser) rewriteCELError(err *expr.Error) string {
 		}
 		return "\"" + operator + "\" does not accept arguments of type " + strings.ReplaceAll(m[2], "int", "number")
 	}
+
 	if message == expr.SingleEqualsMessage {
 		return "a single = is not an operator; use == to compare values"
 	}
@@ -331,6 +337,7 @@ func (e *expression) evalJSON(sc *evalScope) (job.JSON, *evalError) {
 	if !sc.expressionBudget.Spend(1) {
 		return nil, e.overBudgetError(sc)
 	}
+
 	if e.pathRoot != nil {
 		raw, evalErr := e.pathRootJSON(sc)
 		if sc.expressionBudget.Err() != nil {
@@ -343,24 +350,27 @@ func (e *expression) evalJSON(sc *evalScope) (job.JSON, *evalError) {
 		if evalErr != nil {
 			return nil, evalErr
 		}
+
 		raw = expr.NormalizeNumbers(raw, sc.expressionBudget)
 		if sc.expressionBudget.Err() != nil {
 			return nil, e.overBudgetError(sc)
 		}
 		return raw, nil
 	}
-	v, evalErr := e.eval(sc)
+
+	value, evalErr := e.eval(sc)
 	if evalErr != nil {
 		return nil, evalErr
 	}
-	out, err := expr.EncodeJSON(v, sc.expressionBudget)
+
+	encoded, err := expr.EncodeJSON(value, sc.expressionBudget)
 	if sc.expressionBudget.Err() != nil {
 		return nil, e.overBudgetError(sc)
 	}
 	if err != nil {
 		return nil, evalErrorf("%s: %v", e.shortText(), err)
 	}
-	return out, nil
+	return encoded, nil
 }
 
 // pathRootJSON returns the value of the variable at the start of the expression's path. For
@@ -377,22 +387,23 @@ func (e *expression) pathRootJSON(sc *evalScope) (job.JSON, *evalError) {
 
 // followPath returns the value at the expression's path inside raw.
 func (e *expression) followPath(sc *evalScope, raw job.JSON) (job.JSON, *evalError) {
-	for i, s := range e.pathSegments {
+	for i, segment := range e.pathSegments {
 		if !sc.expressionBudget.Spend(1 + len(raw)/scannedBytesPerCostUnit) {
 			return nil, e.overBudgetError(sc)
 		}
-		if s.index >= 0 {
+		if segment.index >= 0 {
 			if jsonscan.Kind(raw) != '[' {
 				return nil, evalErrorf("%s: %s must be a list, but is %s", e.shortText(), e.pathPrefix(i), jsonTypeName(raw))
 			}
-			a := indexJSONArray(raw)
-			raw = a.elementAt(int64(s.index))
+			list := indexJSONArray(raw)
+			raw = list.elementAt(int64(segment.index))
 			if raw == nil {
-				return nil, evalErrorf("%s: index out of range for a list of length %d", e.shortText(), a.length())
+				return nil, evalErrorf("%s: index out of range for a list of length %d", e.shortText(), list.length())
 			}
 			continue
 		}
-		next, ok := jsonscan.Field(raw, s.name)
+
+		next, ok := jsonscan.Field(raw, segment.name)
 		if !ok {
 			if jsonscan.Kind(raw) != '{' {
 				return nil, evalErrorf("%s: %s must be an object, but is %s", e.shortText(), e.pathPrefix(i), jsonTypeName(raw))
@@ -401,11 +412,11 @@ func (e *expression) followPath(sc *evalScope, raw job.JSON) (job.JSON, *evalErr
 			if sc.expressionBudget.Spend(len(raw) / 2) {
 				names = jsonObjectKeys(raw)
 			}
-			hint := textutil.DidYouMean(s.name, names[:min(len(names), 1000)])
+			hint := textutil.DidYouMean(segment.name, names[:min(len(names), 1000)])
 			if hint == "" && len(names) > 0 && len(names) <= 10 {
 				hint = "; available fields: " + truncateStepMessage(strings.Join(names, ", "))
 			}
-			return nil, evalErrorf("%s: field %q not found in %s%s", e.shortText(), s.name, e.pathPrefix(i), missingFieldHint(s.name, hint))
+			return nil, evalErrorf("%s: field %q not found in %s%s", e.shortText(), segment.name, e.pathPrefix(i), missingFieldHint(segment.name, hint))
 		}
 		raw = next
 	}
@@ -431,29 +442,30 @@ func (e *expression) shortText() string {
 func (e *expression) eval(sc *evalScope) (ref.Val, *evalError) {
 	var missing *evalError
 	uuidCalls := 0
-	v, err := e.program.program.Eval(sc.expressionBudget, func(name string) (any, bool) {
-		var v any
+	result, err := e.program.program.Eval(sc.expressionBudget, func(name string) (any, bool) {
+		var value any
 		var evalErr *evalError
 		switch name {
 		case expr.NowVariable:
 			var now job.Time
 			now, evalErr = sc.currentTime()
-			v = now.Time()
+			value = now.Time()
 		case expr.UUIDVariable:
-			v, evalErr = sc.uuid(e, uuidCalls)
+			value, evalErr = sc.uuid(e, uuidCalls)
 			uuidCalls++
 		default:
 			i := slices.IndexFunc(e.program.referencedVariables, func(n namedVariable) bool { return n.name == name })
 			if !sc.expressionBudget.Spend(len(e.program.referencedVariables)/10) || i < 0 {
 				return nil, false
 			}
-			v, evalErr = sc.variableValue(&e.program.referencedVariables[i])
+			value, evalErr = sc.variableValue(&e.program.referencedVariables[i])
 		}
 		if missing == nil {
 			missing = evalErr
 		}
-		return v, evalErr == nil
+		return value, evalErr == nil
 	})
+
 	if sc.expressionBudget.Err() != nil {
 		return nil, e.overBudgetError(sc)
 	}
@@ -463,7 +475,7 @@ func (e *expression) eval(sc *evalScope) (ref.Val, *evalError) {
 	if err != nil {
 		return nil, evalErrorf("%s: %s", e.shortText(), describeEvalError(err))
 	}
-	return v, nil
+	return result, nil
 }
 
 // describeEvalError replaces common CEL evaluation errors with messages that explain the fix.
@@ -499,16 +511,18 @@ func (e *expression) evalBool(sc *evalScope) (bool, *evalError) {
 	} else {
 		sc = sc.withBudget(maxExpressionCost)
 	}
+
 	if e.pathRoot == nil {
-		v, evalErr := e.eval(sc)
+		value, evalErr := e.eval(sc)
 		if evalErr != nil {
 			return false, evalErr
 		}
-		if b, ok := v.(types.Bool); ok {
+		if b, ok := value.(types.Bool); ok {
 			return bool(b), nil
 		}
-		return false, evalErrorf("%s must be a boolean, but is %s", e.shortText(), describeCELType(v.Type().(*cel.Type)))
+		return false, evalErrorf("%s must be a boolean, but is %s", e.shortText(), describeCELType(value.Type().(*cel.Type)))
 	}
+
 	raw, evalErr := e.evalJSON(sc)
 	if evalErr != nil {
 		return false, evalErr

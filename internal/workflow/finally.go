@@ -16,6 +16,7 @@ func (p *parser) readStepFinally(s *step, n *yaml.Node, path string) {
 	p.inFinally = true
 	s.finallySteps = []branch{p.readStepList(n, path, s.id+"_finally")}
 	p.inFinally = s.inFinally
+
 	list := &s.finallySteps[0]
 	list.name = "finally steps" // this name contains a space, so it cannot clash with the name of a parallel branch
 	list.stage = finallyStage
@@ -38,6 +39,7 @@ func (ev *evaluator) advanceStepFinally(s *step) {
 	if list.open {
 		return
 	}
+
 	st := ev.mutableStep(s)
 	st.State = st.Outcome
 	st.FinishedAt = ev.now

@@ -34,17 +34,17 @@ type schemaField struct {
 	defaultValue job.JSON // nil if there is none
 }
 
-// forbids reports whether expressions must not refer to the named field. in may be nil.
-func (in *compiledSchema) forbids(name string) bool {
-	return in != nil && in.rejectsUnknownFields && !in.hasField(name)
+// forbids reports whether expressions must not refer to the named field. cs may be nil.
+func (cs *compiledSchema) forbids(name string) bool {
+	return cs != nil && cs.rejectsUnknownFields && !cs.hasField(name)
 }
 
-func (in *compiledSchema) hasField(name string) bool { return in != nil && in.fields[name] != nil }
+func (cs *compiledSchema) hasField(name string) bool { return cs != nil && cs.fields[name] != nil }
 
 // fieldType returns the declared type of a field, or cel.DynType if the field is not declared.
-func (in *compiledSchema) fieldType(name string) *cel.Type {
-	if in.hasField(name) {
-		return in.fields[name].typ
+func (cs *compiledSchema) fieldType(name string) *cel.Type {
+	if cs.hasField(name) {
+		return cs.fields[name].typ
 	}
 	return cel.DynType
 }
@@ -60,59 +60,63 @@ func (p *parser) readInputSchema(n *yaml.Node, path string, isOutput bool) *comp
 		p.errorf(n, path, "%s must be an object that maps each field name to its schema, such as version: {type: string}", path)
 		return nil
 	}
-	whole := slices.ContainsFunc([]string{"type", "properties", "$schema", "$ref", "additionalProperties"}, func(word string) bool {
+	isFullSchema := slices.ContainsFunc([]string{"type", "properties", "$schema", "$ref", "additionalProperties"}, func(word string) bool {
 		v := mappingValue(n, word)
 		if v != nil && v.Kind == yaml.MappingNode {
 			return word == "properties" && mappingValue(v, "type") == nil
 		}
 		return v != nil && v.Kind == yaml.ScalarNode
 	})
+
 	text, ok := p.readJSON(n, path)
 	if !ok {
 		return nil
 	}
+
 	if isOutput && !p.options.AlreadyStored {
-		p.rejectDefaults(n, path, !whole)
+		p.rejectDefaults(n, path, !isFullSchema)
 	}
-	if whole {
+	if isFullSchema {
 		p.rejectAmbiguousDefaults(mappingValue(n, "properties"), path)
 	} else {
 		p.rejectAmbiguousDefaults(n, path)
 		text = p.expandShortInput(n, path, isOutput)
 	}
-	s, fieldErrs := p.compileSchema(text)
-	if s != nil && !p.options.AlreadyStored {
-		fieldErrs = s.CheckNew()
+
+	compiled, fieldErrs := p.compileSchema(text)
+	if compiled != nil && !p.options.AlreadyStored {
+		fieldErrs = compiled.CheckNew()
 	}
-	for _, f := range fieldErrs {
-		pointer := f.Pointer
-		if !whole {
+	for _, problem := range fieldErrs {
+		pointer := problem.Pointer
+		if !isFullSchema {
 			pointer = strings.TrimPrefix(pointer, "/properties")
 		}
-		p.errorf(nodeAtPointer(n, pointer), path, "%s%s", formatJSONPointer(pointer, "the schema "), f.Detail)
+		p.errorf(nodeAtPointer(n, pointer), path, "%s%s", formatJSONPointer(pointer, "the schema "), problem.Detail)
 	}
 	if len(fieldErrs) > 0 {
 		return nil
 	}
-	other, _ := jsonscan.Field(text, "additionalProperties")
-	in := &compiledSchema{
+
+	additional, _ := jsonscan.Field(text, "additionalProperties")
+	result := &compiledSchema{
 		schemaJSON:           text,
-		schema:               s,
+		schema:               compiled,
 		typ:                  celTypeOfSchema(text),
 		fields:               make(map[string]*schemaField),
-		rejectsUnknownFields: string(other) == "false" || !whole,
+		rejectsUnknownFields: string(additional) == "false" || !isFullSchema,
 	}
 	properties, _ := jsonscan.Field(text, "properties")
-	for name, own := range jsonscan.Fields(properties) {
+	for name, fieldSchema := range jsonscan.Fields(properties) {
 		p.stepAndFieldNameCount++
-		def, hasDefault := jsonscan.Field(own, "default")
-		in.fieldNames = append(in.fieldNames, name)
-		in.fields[name] = &schemaField{celTypeOfSchema(own), def}
+		defaultValue, hasDefault := jsonscan.Field(fieldSchema, "default")
+		result.fieldNames = append(result.fieldNames, name)
+		result.fields[name] = &schemaField{celTypeOfSchema(fieldSchema), defaultValue}
 		if hasDefault {
-			p.checkInputFieldDefault(n, path, name, own, def)
+			p.checkInputFieldDefault(n, path, name, fieldSchema, defaultValue)
 		}
 	}
-	return in
+	return result
 }
 
 // rejectDefaults reports each "default" keyword in n, at any depth. n is a schema or a list of
@@ -149,34 +153,36 @@ func (p *parser) compileSchema(text job.JSON) (*schema.Schema, []schema.FieldErr
 }
 
 // checkInputFieldDefault reports a default value that does not match its field's schema.
-func (p *parser) checkInputFieldDefault(n *yaml.Node, path, name string, own, def job.JSON) {
-	if bytes.Contains(own, []byte(`"$ref"`)) {
+func (p *parser) checkInputFieldDefault(n *yaml.Node, path, name string, fieldSchema, defaultValue job.JSON) {
+	if bytes.Contains(fieldSchema, []byte(`"$ref"`)) {
 		return // a $ref cannot be resolved without the whole schema, so this default is checked at run time instead
 	}
-	s, fieldErrs := p.compileSchema(own)
+	s, fieldErrs := p.compileSchema(fieldSchema)
 	if len(fieldErrs) > 0 {
 		return
 	}
-	for _, f := range s.CheckWithin(def, p.budget) {
+	for _, f := range s.CheckWithin(defaultValue, p.budget) {
 		p.errorf(n, joinPath(path, name), "the default value of %s %s", name, f.Detail)
 	}
 }
 
 // expandShortInput converts the short form to a complete JSON Schema.
-func (p *parser) expandShortInput(n *yaml.Node, path string, open bool) job.JSON {
+func (p *parser) expandShortInput(n *yaml.Node, path string, allowsOtherFields bool) job.JSON {
 	properties := job.JSON("{}")
 	var required []string
-	for key, v := range mappingFields(n) {
-		if v.Kind != yaml.MappingNode {
-			p.errorf(v, joinPath(path, key.Value), "field %s needs a schema, such as %[1]s: {type: string}", key.Value)
+	for key, field := range mappingFields(n) {
+		if field.Kind != yaml.MappingNode {
+			p.errorf(field, joinPath(path, key.Value), "field %s needs a schema, such as %[1]s: {type: string}", key.Value)
 			continue
 		}
-		isRequired := mappingValue(v, "default") == nil
-		own := *v
-		if r := mappingValue(v, "required"); r != nil && r.Tag == "!!bool" { // a boolean "required" is not valid JSON Schema, so remove it
-			isRequired = r.Value == "true"
-			j := slices.Index(v.Content, r)
-			own.Content = slices.Delete(slices.Clone(v.Content), j-1, j+1)
+
+		isRequired := mappingValue(field, "default") == nil
+		own := *field
+		// A boolean "required" is not valid JSON Schema, so remove it.
+		if flag := mappingValue(field, "required"); flag != nil && flag.Tag == "!!bool" {
+			isRequired = flag.Value == "true"
+			i := slices.Index(field.Content, flag)
+			own.Content = slices.Delete(slices.Clone(field.Content), i-1, i+1)
 		}
 		if isRequired {
 			required = append(required, key.Value)
@@ -185,15 +191,16 @@ func (p *parser) expandShortInput(n *yaml.Node, path string, open bool) job.JSON
 			properties = appendField(properties, key.Value, text)
 		}
 	}
-	out := appendField([]byte(`{"type":"object"}`), "properties", properties)
-	if !open {
-		out = appendField(out, "additionalProperties", job.JSON("false"))
+
+	expanded := appendField([]byte(`{"type":"object"}`), "properties", properties)
+	if !allowsOtherFields {
+		expanded = appendField(expanded, "additionalProperties", job.JSON("false"))
 	}
 	if len(required) > 0 {
 		list, _ := json.Marshal(required) // encoding strings cannot fail
-		out = appendField(out, "required", list)
+		expanded = appendField(expanded, "required", list)
 	}
-	return out
+	return expanded
 }
 
 // celTypeOfSchema returns the CEL type that corresponds to a schema's type keyword.
@@ -208,7 +215,8 @@ func celTypeOfSchema(s job.JSON) *cel.Type {
 	case "boolean":
 		return cel.BoolType
 	case "array":
-		if _, ok := jsonscan.Field(s, "prefixItems"); ok { // with "prefixItems", the "items" keyword does not describe every element, so the element type is unknown
+		// With "prefixItems", the "items" keyword does not describe every element, so the element type is unknown.
+		if _, ok := jsonscan.Field(s, "prefixItems"); ok {
 			return cel.ListType(cel.DynType)
 		}
 		items, _ := jsonscan.Field(s, "items")
@@ -238,21 +246,23 @@ func (d *Definition) ValidateInputWithin(input job.JSON, b *budget.Budget) (job.
 	if depth := input.Depth(); depth > job.MaxJSONDepth {
 		return nil, []job.FieldError{{Detail: "is nested too deeply"}}
 	}
-	in := d.inputSchema
-	if in == nil {
+
+	inputSchema := d.inputSchema
+	if inputSchema == nil {
 		return input, nil
 	}
 	if jsonscan.Kind(input) == 'n' {
 		input = job.JSON("{}")
 	}
-	filled := in.applyDefaults(input)
+
+	filled := inputSchema.applyDefaults(input)
 	var fieldErrs []job.FieldError
-	for i, f := range in.schema.CheckWithin(filled, b) {
-		detail := f.Detail
-		if f.IsUnknownField() && i < maxInputFieldSuggestions {
-			detail += textutil.DidYouMean(f.Pointer[strings.LastIndexByte(f.Pointer, '/')+1:], in.fieldNames)
+	for i, problem := range inputSchema.schema.CheckWithin(filled, b) {
+		detail := problem.Detail
+		if problem.IsUnknownField() && i < maxInputFieldSuggestions {
+			detail += textutil.DidYouMean(problem.Pointer[strings.LastIndexByte(problem.Pointer, '/')+1:], inputSchema.fieldNames)
 		}
-		fieldErrs = append(fieldErrs, job.FieldError{Pointer: f.Pointer, Detail: detail})
+		fieldErrs = append(fieldErrs, job.FieldError{Pointer: problem.Pointer, Detail: detail})
 	}
 	if len(fieldErrs) > 0 {
 		return nil, fieldErrs
@@ -261,17 +271,19 @@ func (d *Definition) ValidateInputWithin(input job.JSON, b *budget.Budget) (job.
 }
 
 // applyDefaults returns input with default values added for its missing fields.
-func (in *compiledSchema) applyDefaults(input job.JSON) job.JSON {
+func (cs *compiledSchema) applyDefaults(input job.JSON) job.JSON {
 	if jsonscan.Kind(input) != '{' {
 		return input
 	}
+
 	given := maps.Collect(jsonscan.Fields(input))
 	var defaults []byte
-	for _, name := range in.fieldNames {
-		if value := in.fields[name].defaultValue; value != nil && given[name] == nil {
+	for _, name := range cs.fieldNames {
+		if value := cs.fields[name].defaultValue; value != nil && given[name] == nil {
 			defaults = appendField(defaults, name, value)
 		}
 	}
+
 	switch {
 	case defaults == nil:
 		return input

@@ -44,23 +44,24 @@ func (p *pendingItems) get(step string, number int64) *model.RunItem {
 }
 
 // putItem adds a row to the transition.
-func (ev *evaluator) putItem(step string, number int64, it model.RunItem) {
-	it.StepRef = job.StepRef{Run: ev.run.ID, Step: step, Item: number}
-	it.Error = TruncateError(it.Error)
-	ev.startBytesLeft -= model.RunErrorSize(it.Error)
+func (ev *evaluator) putItem(step string, number int64, row model.RunItem) {
+	row.StepRef = job.StepRef{Run: ev.run.ID, Step: step, Item: number}
+	row.Error = TruncateError(row.Error)
+	ev.startBytesLeft -= model.RunErrorSize(row.Error)
 	if number == 0 { // charge the output only for item 0; the inbox size already bounds the outputs of other items
-		ev.startBytesLeft -= len(it.Output)
+		ev.startBytesLeft -= len(row.Output)
 	}
-	p := ev.pending
-	if old := p.get(step, number); old != nil {
-		*old = it
+
+	pending := ev.pending
+	if old := pending.get(step, number); old != nil {
+		*old = row
 		return
 	}
-	if p.indexByKey == nil {
-		p.indexByKey = make(map[itemKey]int)
+	if pending.indexByKey == nil {
+		pending.indexByKey = make(map[itemKey]int)
 	}
-	p.indexByKey[itemKey{step, number}] = len(p.transition.ChangedItems)
-	p.transition.ChangedItems = append(p.transition.ChangedItems, it)
+	pending.indexByKey[itemKey{step, number}] = len(pending.transition.ChangedItems)
+	pending.transition.ChangedItems = append(pending.transition.ChangedItems, row)
 }
 
 // item returns the run's item row for a step and item number, including any pending change. It
@@ -82,12 +83,12 @@ const scanItemCost = 400
 // scanItem reads a loop item's row and charges the read to the transition's budget. Because of the
 // charge, a long scan is split across several transitions.
 func (v *runView) scanItem(step string, number int64) *model.RunItem {
-	it := v.item(step, number)
+	row := v.item(step, number)
 	v.transitionBudget.Spend(scanItemCost)
-	if it != nil {
-		v.transitionBudget.Spend(len(it.Output) / scannedBytesPerCostUnit)
+	if row != nil {
+		v.transitionBudget.Spend(len(row.Output) / scannedBytesPerCostUnit)
 	}
-	return it
+	return row
 }
 
 // maxSingleItemReads is the largest number of rows that eachItem reads individually. For more rows,
@@ -95,10 +96,11 @@ func (v *runView) scanItem(step string, number int64) *model.RunItem {
 // recent changes to the database.
 const maxSingleItemReads = 64
 
-// eachItem calls f for a step's items, numbered 1 through last. It stops early if f returns false.
-// For an item that has no row, f receives nil.
-func (v *runView) eachItem(step string, last int64, f func(*model.RunItem) bool) {
+// eachItem calls visit for a step's items, numbered 1 through last. It stops early if visit returns false.
+// For an item that has no row, visit receives nil.
+func (v *runView) eachItem(step string, last int64, visit func(*model.RunItem) bool) {
 	next, more := int64(1), true
+
 	// visitThrough visits the items up to n. Only item n has a stored row.
 	visitThrough := func(n int64, stored *model.RunItem) bool {
 		for ; more && next <= min(n, last); next++ {
@@ -106,12 +108,13 @@ func (v *runView) eachItem(step string, last int64, f func(*model.RunItem) bool)
 			if row == nil && next == n {
 				row = stored
 			}
-			more = f(row)
+			more = visit(row)
 		}
 		return more && next <= last
 	}
+
 	if last > maxSingleItemReads {
-		v.env.EachItem(step, 0, func(it *model.RunItem) bool { return visitThrough(it.Item, it) })
+		v.env.EachItem(step, 0, func(stored *model.RunItem) bool { return visitThrough(stored.Item, stored) })
 		visitThrough(last, nil)
 	}
 	for more && next <= last {
@@ -119,13 +122,13 @@ func (v *runView) eachItem(step string, last int64, f func(*model.RunItem) bool)
 	}
 }
 
-// eachIteration calls f for each running iteration of s, a step with a loop body. If f returns
+// eachIteration calls visitIteration for each running iteration of s, a step with a loop body. If visitIteration returns
 // false, eachIteration stops and returns false.
-func (v *runView) eachIteration(s *step, f func(*runView) bool) bool {
+func (v *runView) eachIteration(s *step, visitIteration func(*runView) bool) bool {
 	more := true
 	visit := func(id job.ID) bool {
-		r, w := v.env.Run(id)
-		more = r == nil || f(newRunView(s.loopBody(), r, w))
+		r, env := v.env.Run(id)
+		more = r == nil || visitIteration(newRunView(s.loopBody(), r, env))
 		return more
 	}
 	switch st := v.stepState(s); {
@@ -133,7 +136,7 @@ func (v *runView) eachIteration(s *step, f func(*runView) bool) bool {
 	case st.Run != 0:
 		visit(st.Run)
 	case st.Loop != nil && st.Loop.Running > 0:
-		v.env.EachItem(s.id, job.StepRunning, func(it *model.RunItem) bool { return it.Child == 0 || visit(it.Child) })
+		v.env.EachItem(s.id, job.StepRunning, func(item *model.RunItem) bool { return item.Child == 0 || visit(item.Child) })
 	}
 	return more
 }

@@ -18,6 +18,7 @@ func appendJobOption(fields []*yaml.Node, key, value *yaml.Node) []*yaml.Node {
 	if key.Value != "retry" || value.Kind != yaml.MappingNode {
 		return append(fields, key, value)
 	}
+
 	rest := *value
 	rest.Content = nil
 	for pair := range slices.Chunk(value.Content, 2) {
@@ -30,6 +31,7 @@ func appendJobOption(fields []*yaml.Node, key, value *yaml.Node) []*yaml.Node {
 			rest.Content = append(rest.Content, pair...)
 		}
 	}
+
 	if len(rest.Content) > 0 || len(value.Content) == 0 {
 		fields = append(fields, key, &rest)
 	}
@@ -47,11 +49,11 @@ func asErrorPatternList(n *yaml.Node) *yaml.Node {
 
 // normalizeJobOptions applies appendJobOption to each field of n, which may be nil.
 func normalizeJobOptions(n *yaml.Node) *yaml.Node {
-	out := &yaml.Node{Kind: yaml.MappingNode}
+	normalized := &yaml.Node{Kind: yaml.MappingNode}
 	for key, value := range mappingFields(n) {
-		out.Content = appendJobOption(out.Content, key, value)
+		normalized.Content = appendJobOption(normalized.Content, key, value)
 	}
-	return out
+	return normalized
 }
 
 // isComputedRetry reports whether a "retry" option is an expression, whose fields are not known yet.
@@ -85,6 +87,7 @@ func (j *jobStep) renderSubmission(sc *evalScope) (job.JSON, *evalError) {
 	if evalErr != nil || j.retryDefaults == nil && !slices.Contains(j.computedOptions, "retry") {
 		return raw, evalErr
 	}
+
 	defaults, evalErr := j.retryDefaults.render(sc)
 	raw = hoistMaxAttempts(raw)
 	for name, value := range jsonscan.Fields(hoistMaxAttempts(defaults)) {
@@ -96,7 +99,7 @@ func (j *jobStep) renderSubmission(sc *evalScope) (job.JSON, *evalError) {
 }
 
 // hoistMaxAttempts returns a copy of a job's options, with max_attempts moved out of the "retry" object.
-func hoistMaxAttempts(options job.JSON) (out job.JSON) {
+func hoistMaxAttempts(options job.JSON) (hoisted job.JSON) {
 	for name, value := range jsonscan.Fields(options) {
 		if attempts, ok := jsonscan.Field(value, "max_attempts"); ok && name == "retry" {
 			var rest []byte
@@ -105,11 +108,11 @@ func hoistMaxAttempts(options job.JSON) (out job.JSON) {
 					rest = appendField(rest, key, v)
 				}
 			}
-			out, value = appendField(out, "max_attempts", attempts), rest
+			hoisted, value = appendField(hoisted, "max_attempts", attempts), rest
 		}
 		if value != nil {
-			out = appendField(out, name, value)
+			hoisted = appendField(hoisted, name, value)
 		}
 	}
-	return out
+	return hoisted
 }

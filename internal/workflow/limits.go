@@ -68,16 +68,17 @@ func (ev *evaluator) validate(s *schema.Schema, value []byte) []schema.FieldErro
 }
 
 // withBudget returns a copy of the scope with a new budget for one condition or template.
-func (sc *evalScope) withBudget(steps int) *evalScope {
+func (sc *evalScope) withBudget(limit int) *evalScope {
 	total := sc.triggerBudget
 	if total == nil && sc.runView != nil {
 		total = sc.transitionBudget
 	}
-	s := *sc
-	s.expressionBudget = total.Child(steps)
-	s.chargedValues = nil
-	s.mayRaiseLimit = sc.runView != nil && sc.largeWork != nil
-	return &s
+
+	scope := *sc
+	scope.expressionBudget = total.Child(limit)
+	scope.chargedValues = nil
+	scope.mayRaiseLimit = sc.runView != nil && sc.largeWork != nil
+	return &scope
 }
 
 // largeWorkPermit is a transition's permission to evaluate large expressions. It holds a slot in
@@ -122,8 +123,8 @@ func (e *expression) overBudgetError(sc *evalScope) *evalError {
 type parseAbortedPanic struct{}
 
 // spendOrAbort spends work units from the budget, and aborts Parse if the budget is exhausted.
-func (s *source) spendOrAbort(steps int) {
-	if !s.budget.Spend(steps) {
+func (s *source) spendOrAbort(units int) {
+	if !s.budget.Spend(units) {
 		panic(parseAbortedPanic{})
 	}
 }

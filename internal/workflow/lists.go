@@ -100,6 +100,7 @@ func (ev *evaluator) advanceLists(lists []branch, stop stopRequest) stepListSumm
 			stop = stop.escalateAfter(s, ev.stepState(s))
 		}
 	}
+
 	// A step's result, such as a failure, can require the other steps to stop. Some of those steps
 	// were already visited in this pass, so make another pass to stop them too.
 	for again := true; again; {
@@ -147,6 +148,7 @@ func (ev *evaluator) advanceStep(s *step, stop stopRequest) {
 	if ev.stepState(s) == nil {
 		return
 	}
+
 	if st := ev.stepState(s); !st.State.Ended() && !st.InHandler() {
 		ev.advanceAttempt(s, ev.noteStop(s, stop))
 	}
@@ -196,6 +198,7 @@ func (ev *evaluator) startIfReady(s *step) {
 			return
 		}
 	}
+
 	if !ev.mayStart() && !ev.joinsStartedWaits(s) {
 		return
 	}
@@ -276,18 +279,22 @@ func (ev *evaluator) advanceRace(s *step, stop stopRequest) {
 		}
 		ev.mutableStep(s).Branch = winner
 	}
+
 	winner := s.selectedBranches(ev.stepState(s))
 	lost, open := stop.atLeast(model.StopCancel, "branch "+winner[0].name+" of "+s.id+" finished first"), false
 	result := ev.statusOf(winner, lost)
+
 	for i := range s.branches {
 		status := ev.advanceLists(s.branches[i:i+1], lost)
 		// The winner decides the result, but the race stays open until every branch has stopped.
 		open = open || status.open
 		result.lastEndOrder = max(result.lastEndOrder, status.lastEndOrder)
-		if status.hasFailedRollback() && takesPrecedence(status.failure, result.failure) { // even a loser's failed rollback fails the race
+		// Even a loser's failed rollback fails the race.
+		if status.hasFailedRollback() && takesPrecedence(status.failure, result.failure) {
 			result.failure = status.failure
 		}
 	}
+
 	if !open {
 		ev.endGroup(s, result, stop)
 	}
@@ -328,6 +335,7 @@ func (ev *evaluator) endGroup(s *step, status stepListSummary, stop stopRequest)
 	default:
 		ev.endStep(s, job.StepCompleted, nil)
 	}
+
 	// A group of steps normally copies the EndOrder of the step in it that ended last. If an
 	// outside cancellation interrupted the group, the group instead keeps the EndOrder that it has
 	// just been assigned. The group does not count as interrupted if its own failure or "succeed"
@@ -343,7 +351,7 @@ func (ev *evaluator) endGroup(s *step, status stepListSummary, stop stopRequest)
 func (ev *evaluator) stopWork(s *step, stop stopRequest) {
 	st := ev.stepState(s)
 	switch {
-	case stop.level <= st.StopSent, stop.level == model.StopDrain && s.loopBody() == nil:
+	case stop.level <= st.StopSent, stop.level == model.StopDrain && s.loopBody() == nil: // already sent, or nothing to drain
 	case s.runsOnLeader():
 		// A call or HTTP request cannot be cancelled. If the step has no compensation, end the step
 		// now. Otherwise, wait for the result, because the result determines whether the
@@ -353,13 +361,15 @@ func (ev *evaluator) stopWork(s *step, stop stopRequest) {
 			ev.failStep(s, job.StepCancelled, stoppedError(s, stop.reason))
 		}
 	case ev.stepChanges[s.indexInDefinition].startedWork:
-		ev.needsNextTransition = true // the jobs and runs that this transition starts have no IDs yet, so stop them in the next transition
+		// The jobs and runs that this transition starts have no IDs yet, so stop them in the next transition.
+		ev.needsNextTransition = true
 	case s.loop == nil && st.Job == 0 && st.Run == 0: // nothing was started, and the step's result is in the inbox
 	default:
 		kind := model.RunCancel
 		if stop.level == model.StopDrain {
 			kind = model.RunDrain
 		}
+
 		st = ev.mutableStep(s)
 		st.StopSent = stop.level
 		st.Reason = stop.reason

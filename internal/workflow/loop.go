@@ -23,20 +23,21 @@ type cachedList struct {
 // Size returns the approximate size of the cache in bytes. Callers use the size to decide whether
 // to keep the cache. A small cache is cheap to rebuild, so it is not worth keeping.
 func (lc *LoopCache) Size() (n int) {
-	for _, a := range lc.itemListsByStep {
-		n += cap(a.data) + 4*len(a.ends)
+	for _, list := range lc.itemListsByStep {
+		n += cap(list.data) + 4*len(list.ends)
 	}
 	return n
 }
 
 // startLoop computes and records the list of items for a step with a "foreach" field.
 func (ev *evaluator) startLoop(s *step, st *model.RunStep) *evalError {
-	l := &model.LoopProgress{NextItem: 1}
+	progress := &model.LoopProgress{NextItem: 1}
 	if source, view := ev.sourceLoop(s); source != nil {
-		l.Total = view.loopOf(source).Total
-		st.Loop = l
+		progress.Total = view.loopOf(source).Total
+		st.Loop = progress
 		return nil
 	}
+
 	if _, fixed := s.loop.items.constantValue(); !fixed {
 		raw, evalErr := s.loop.items.renderLarge(ev.scopeFor(s))
 		if evalErr != nil {
@@ -47,8 +48,8 @@ func (ev *evaluator) startLoop(s *step, st *model.RunStep) *evalError {
 		}
 		ev.putItem(s.id, model.ItemListRunItemNumber, model.RunItem{Output: raw})
 	}
-	st.Loop = l
-	l.Total = ev.loopItems(s).length()
+	st.Loop = progress
+	progress.Total = ev.loopItems(s).length()
 	return nil
 }
 
@@ -66,10 +67,12 @@ func (ev *evaluator) sourceLoop(s *step) (*step, *runView) {
 	if s.loop == nil || s.loop.items == nil || len(s.loop.items.parts) != 1 {
 		return nil, nil
 	}
+
 	e := s.loop.items.parts[0].expr
 	if isVariable := e != nil && e.pathRoot != nil && len(e.pathSegments) == 0; !isVariable || e.pathRoot.stepField != "outputs" {
 		return nil, nil
 	}
+
 	sc := evalScope{runView: ev.runView, expressionBudget: ev.transitionBudget}
 	source, view := e.pathRoot.step, sc.viewFor(e.pathRoot)
 	if view == nil || view.loopOf(source) == nil {
@@ -86,10 +89,11 @@ func (ev *evaluator) loopItems(s *step) *jsonArray {
 	if source, _ := ev.sourceLoop(s); source != nil {
 		return new(jsonArray)
 	}
-	st, c := ev.stepState(s), cmp.Or(ev.env.LoopCache(), new(LoopCache))
-	if cached := c.itemListsByStep[s.id]; cached.jsonArray != nil && cached.attemptID == st.AttemptID {
+	st, cache := ev.stepState(s), cmp.Or(ev.env.LoopCache(), new(LoopCache))
+	if cached := cache.itemListsByStep[s.id]; cached.jsonArray != nil && cached.attemptID == st.AttemptID {
 		return cached.jsonArray
 	}
+
 	raw, _ := s.loop.items.constantValue()
 	if raw == nil {
 		if row := ev.item(s.id, model.ItemListRunItemNumber); row != nil {
@@ -97,17 +101,18 @@ func (ev *evaluator) loopItems(s *step) *jsonArray {
 			ev.transitionBudget.Spend(len(raw) / scannedBytesPerCostUnit)
 		}
 	}
-	a := indexJSONArray(raw)
+	list := indexJSONArray(raw)
+
 	// Cache the list only if the stored run already has this attempt of the step. Otherwise, the
 	// attempt belongs to an uncommitted transition, which may be discarded. The next transition
 	// could then use the same attempt ID for a different list.
 	if stored := ev.run.Step(s.id); raw != nil && stored != nil && stored.AttemptID == st.AttemptID {
-		if c.itemListsByStep == nil {
-			c.itemListsByStep = make(map[string]cachedList)
+		if cache.itemListsByStep == nil {
+			cache.itemListsByStep = make(map[string]cachedList)
 		}
-		c.itemListsByStep[s.id] = cachedList{a, st.AttemptID}
+		cache.itemListsByStep[s.id] = cachedList{list, st.AttemptID}
 	}
-	return a
+	return list
 }
 
 // itemScope returns the scope for item n of a loop step.
@@ -145,12 +150,13 @@ func (ev *evaluator) advanceLoop(s *step, stop stopRequest) {
 	if stop.level == 0 && ev.mayStartItem(s) {
 		ev.startItems(s)
 	}
+
 	st := ev.stepState(s)
-	l, lastItemOrder := st.Loop, st.EndOrder
+	progress, lastItemOrder := st.Loop, st.EndOrder
 	failed, exited := s.loopHasFailed(st), st.Flags.Has(model.SucceededEarly)
 	interrupted := stop.level == model.StopCancel && s.wantsMoreItems(st) // affects EndOrder, as in endGroup
 	switch {
-	case l.Running > 0:
+	case progress.Running > 0:
 		if exited {
 			stop = stop.atLeast(model.StopCancel, "a succeed step ended the run")
 		} else if failed && s.failureDrains(st.Error) {
@@ -162,11 +168,12 @@ func (ev *evaluator) advanceLoop(s *step, stop stopRequest) {
 		return
 	case failed:
 		ev.failStep(s, job.StepFailed, st.Error)
-	case !exited && l.UnstartedCount()+l.Cancelled > 0:
+	case !exited && progress.UnstartedCount()+progress.Cancelled > 0:
 		ev.failStep(s, job.StepCancelled, stoppedError(s, stop.reason))
 	default:
 		ev.endStep(s, job.StepCompleted, nil)
 	}
+
 	st = ev.stepState(s)
 	if st.State.Ended() && lastItemOrder > 0 && !interrupted {
 		st.EndOrder = lastItemOrder
@@ -179,14 +186,14 @@ func (ev *evaluator) mayStartItem(s *step) bool {
 
 // startItems starts as many items as the limits of the step and of the transition allow.
 func (ev *evaluator) startItems(s *step) {
-	l, items := ev.mutableStep(s).Loop, ev.loopItems(s)
+	progress, items := ev.mutableStep(s).Loop, ev.loopItems(s)
 	for ev.mayStartItem(s) {
-		if hasItemsToRetry(l) {
+		if hasItemsToRetry(progress) {
 			ev.retryNextItem(s, items)
 			continue
 		}
-		l.NextItem++
-		ev.startItem(s, ev.itemScope(s, items, l.NextItem-1))
+		progress.NextItem++
+		ev.startItem(s, ev.itemScope(s, items, progress.NextItem-1))
 	}
 }
 
@@ -198,11 +205,11 @@ func hasItemsToRetry(l *model.LoopProgress) bool {
 // retryNextItem handles one item of a loop that is being retried: the item at RetryFromItem. If
 // that item was unsuccessful, retryNextItem restarts or resumes it.
 func (ev *evaluator) retryNextItem(s *step, items *jsonArray) {
-	l := ev.mutableStep(s).Loop
-	n := l.RetryFromItem
-	l.RetryFromItem++
-	if it := ev.scanItem(s.id, n); it != nil && it.State.Unsuccessful() {
-		ev.startOrResumeItem(s, items, n, it)
+	progress := ev.mutableStep(s).Loop
+	n := progress.RetryFromItem
+	progress.RetryFromItem++
+	if row := ev.scanItem(s.id, n); row != nil && row.State.Unsuccessful() {
+		ev.startOrResumeItem(s, items, n, row)
 	}
 }
 
@@ -220,9 +227,9 @@ func (ev *evaluator) startOrResumeItem(s *step, items *jsonArray, n int64, earli
 func (ev *evaluator) startItem(s *step, sc *evalScope) {
 	st := ev.mutableStep(s)
 	if evalErr := ev.startHandler(s, sc, st); evalErr != nil {
-		e := evalErr.runError(s, "")
-		e.Item = sc.itemNumber
-		ev.endItem(s, sc.itemNumber, model.RunItem{State: job.StepFailed, Error: e})
+		cause := evalErr.runError(s, "")
+		cause.Item = sc.itemNumber
+		ev.endItem(s, sc.itemNumber, model.RunItem{State: job.StepFailed, Error: cause})
 		ev.startsLeft--
 		return
 	}
@@ -231,16 +238,18 @@ func (ev *evaluator) startItem(s *step, sc *evalScope) {
 
 // handleItemEnded handles the result of an item's job or child run.
 func (ev *evaluator) handleItemEnded(s *step, m *model.RunMessage) {
-	it := ev.item(s.id, m.Item)
-	if isRunning := ev.loopOf(s) != nil && it != nil && it.State == job.StepRunning; !isRunning || it.Job != m.Job || it.Child != m.Run {
+	row := ev.item(s.id, m.Item)
+	if isRunning := ev.loopOf(s) != nil && row != nil && row.State == job.StepRunning; !isRunning || row.Job != m.Job || row.Child != m.Run {
 		return // duplicate or stale message
 	}
+
 	st, result := ev.mutableStep(s), ev.resultOf(s, m)
 	st.Loop.Running--
 	st.Flags |= result.Flags & workFlags
 	if result.State == job.StepTimedOut {
 		result.State = job.StepFailed
 	}
+
 	ev.countForCompensation(s, result.Flags)
 	ev.countIncompleteRollback(s, result.Flags)
 	if result.Flags.Has(model.SucceededEarly) && !st.Flags.Has(model.SucceededEarly) {
@@ -268,6 +277,7 @@ func (ev *evaluator) countItem(s *step, n int64, result model.RunItem) {
 	result.FinishedAt = ev.now
 	st.EndOrder = ev.nextSequence()
 	ev.putItem(s.id, n, result)
+
 	switch {
 	case result.State == job.StepCompleted:
 		st.Loop.Completed++

@@ -50,50 +50,54 @@ type Incident struct {
 // messageTemplate holds the fields of a notify step that sends to a channel.
 type messageTemplate struct{ channel, title, text, data *template }
 
-func (p *parser) readMessage(v *yaml.Node, at exprContext, path string) *messageTemplate {
+func (p *parser) readMessage(n *yaml.Node, site exprContext, path string) *messageTemplate {
 	t := new(messageTemplate)
 	fields := map[string]**template{"channel": &t.channel, "title": &t.title, "text": &t.text, "data": &t.data}
-	p.forEachField(v, path, "notify with a channel", []string{"channel", "title", "text", "data"}, func(name string, v *yaml.Node, path string) {
+	p.forEachField(n, path, "notify with a channel", []string{"channel", "title", "text", "data"}, func(name string, v *yaml.Node, path string) {
 		if field := fields[name]; field != nil {
-			*field = p.readTemplate(v, at, path)
+			*field = p.readTemplate(v, site, path)
 		}
 		if problem := job.ValidateChannelName(v.Value); name == "channel" && problem != "" && !hasExpression(v) {
 			p.errorf(v, path, "the name of a channel %s", problem)
 		}
 	})
+
 	if t.channel == nil || t.title == nil {
-		p.errorf(v, path, `a message to a channel requires the fields "channel" and "title"`)
+		p.errorf(n, path, `a message to a channel requires the fields "channel" and "title"`)
 	}
 	return t
 }
 
-func (t *messageTemplate) render(sc *evalScope) (m *ChannelMessage, evalErr *evalError) {
+func (t *messageTemplate) render(sc *evalScope) (message *ChannelMessage, evalErr *evalError) {
 	// The creation time distinguishes the runs of different clusters.
 	digest := sha256.Sum256(fmt.Appendf(nil, "%d %d %d %s", sc.run.ID, sc.run.CreatedAt, sc.loopIndex, sc.step.id))
-	m = &ChannelMessage{ID: fmt.Sprintf("msg_%x", digest[:16])}
-	m.ChannelName, evalErr = t.channel.renderName(sc, "the channel")
+	message = &ChannelMessage{ID: fmt.Sprintf("msg_%x", digest[:16])}
+
+	message.ChannelName, evalErr = t.channel.renderName(sc, "the channel")
 	if evalErr != nil {
 		return nil, evalErr
 	}
-	if problem := job.ValidateChannelName(m.ChannelName); problem != "" {
+	if problem := job.ValidateChannelName(message.ChannelName); problem != "" {
 		return nil, evalErrorf("the name of a channel %s", problem)
 	}
-	m.Title, evalErr = t.title.renderText(sc)
+
+	message.Title, evalErr = t.title.renderText(sc)
 	if evalErr != nil {
 		return nil, evalErr
 	}
-	m.Text, evalErr = t.text.renderText(sc)
+	message.Text, evalErr = t.text.renderText(sc)
 	if evalErr != nil {
 		return nil, evalErr
 	}
-	m.Data, evalErr = t.data.render(sc)
+	message.Data, evalErr = t.data.render(sc)
 	if evalErr != nil {
 		return nil, evalErr
 	}
-	if len(m.Data) > MaxMessageDataBytes {
-		return nil, evalErrorf("the message's data has %d bytes, but the limit is %d KiB", len(m.Data), MaxMessageDataBytes>>10)
+	if len(message.Data) > MaxMessageDataBytes {
+		return nil, evalErrorf("the message's data has %d bytes, but the limit is %d KiB", len(message.Data), MaxMessageDataBytes>>10)
 	}
-	m.Title = textutil.Truncate(m.Title, MaxMessageTitleBytes)
-	m.Text = textutil.Truncate(m.Text, MaxMessageTextBytes)
-	return m, nil
+
+	message.Title = textutil.Truncate(message.Title, MaxMessageTitleBytes)
+	message.Text = textutil.Truncate(message.Text, MaxMessageTextBytes)
+	return message, nil
 }

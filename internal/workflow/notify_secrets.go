@@ -35,6 +35,7 @@ func (p *parser) readSecretHeaders(n *yaml.Node, path string) job.Labels {
 		p.errorf(n, path, "secret_headers must map at most %d header names to the names of secrets", job.MaxSecretsPerJob)
 		return nil
 	}
+
 	headers := make(map[string]string)
 	for key, value := range mappingFields(n) {
 		name := *value

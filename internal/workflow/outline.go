@@ -30,20 +30,20 @@ type JobOutline struct {
 
 // Outline returns the outline of d, which belongs to the given namespace. The lists are unordered.
 func (d *Definition) Outline(namespace string) Outline {
-	o := Outline{IsRollout: d.IsRollout()}
+	outline := Outline{IsRollout: d.IsRollout()}
 	for _, s := range d.stepsByID {
-		switch h := s.handler.(type) {
+		switch handler := s.handler.(type) {
 		case *workflowStep:
-			o.Children = append(o.Children, Ref{model.KeyOf(namespace, h.workflow), h.version})
+			outline.Children = append(outline.Children, Ref{model.KeyOf(namespace, handler.workflow), handler.version})
 		case *jobStep:
-			j := JobOutline{Timeout: h.staticTemplate.Timeout, Lease: h.staticTemplate.Lease}
-			if h.staticTemplate.Type != computedType {
-				j.Type = h.staticTemplate.Type
+			jobOutline := JobOutline{Timeout: handler.staticTemplate.Timeout, Lease: handler.staticTemplate.Lease}
+			if handler.staticTemplate.Type != computedType {
+				jobOutline.Type = handler.staticTemplate.Type
 			}
-			o.Jobs = append(o.Jobs, j)
+			outline.Jobs = append(outline.Jobs, jobOutline)
 		}
 	}
-	return o
+	return outline
 }
 
 // ParseOutline returns the outline of a stored version, without needing the API's decoder for job fields.
@@ -74,12 +74,13 @@ func (load OutlineLoader) Walk(roots []Ref, visit func(Ref, Outline)) error {
 			continue
 		}
 		seen[ref] = true
-		o, err := load(ref)
+
+		outline, err := load(ref)
 		if err != nil {
 			return err
 		}
-		visit(ref, o)
-		queue = append(queue, o.Children...)
+		visit(ref, outline)
+		queue = append(queue, outline.Children...)
 	}
 	return nil
 }

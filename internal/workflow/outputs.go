@@ -72,6 +72,7 @@ func (ev *evaluator) setOutput(s *step, output job.JSON, omitted bool) {
 	if omitted {
 		output = nil
 	}
+
 	st.Output = nil
 	st.OutputOmitted = omitted || !ev.fitsInRow(output)
 	if st.OutputOmitted {
@@ -83,6 +84,7 @@ func (ev *evaluator) setOutput(s *step, output job.JSON, omitted bool) {
 	} else {
 		st.Output = output
 	}
+
 	ev.transitionBudget.Spend(len(output) / scannedBytesPerCostUnit)
 	if hasSmallFieldsRow(st) {
 		ev.putItem(s.outputRowStep(), 1, model.RunItem{State: job.StepCompleted, Output: smallFieldsOf(output, ev.transitionBudget)})
@@ -104,19 +106,21 @@ func hasSmallFieldsRow(st *model.RunStep) bool {
 
 // smallFieldsOf copies the small fields of a large JSON object into a new object. It returns nil if
 // the output is not a large object, or if the budget is exhausted.
-func smallFieldsOf(output job.JSON, b *budget.Budget) job.JSON {
-	if len(output) <= largeValueBytes || jsonscan.Kind(output) != '{' || !b.Spend(len(output)/copiedBytesPerCostUnit) {
+func smallFieldsOf(output job.JSON, cost *budget.Budget) job.JSON {
+	if len(output) <= largeValueBytes || jsonscan.Kind(output) != '{' || !cost.Spend(len(output)/copiedBytesPerCostUnit) {
 		return nil
 	}
+
 	fields, size := make(map[string]job.JSON), 0
 	for name, value := range jsonscan.Fields(output) {
-		n := len(name) + len(value) + len(`"":,`)
+		fieldSize := len(name) + len(value) + len(`"":,`)
 		delete(fields, name) // if a name appears twice, drop the earlier value, even if the later value is too large to copy
-		if n <= maxSmallFieldBytes && size+n <= maxSmallFieldsBytes {
+		if fieldSize <= maxSmallFieldBytes && size+fieldSize <= maxSmallFieldsBytes {
 			fields[name] = value
-			size += n
+			size += fieldSize
 		}
 	}
+
 	var object []byte
 	for _, name := range slices.Sorted(maps.Keys(fields)) {
 		object = appendField(object, name, fields[name])
@@ -142,18 +146,20 @@ func (sc *evalScope) selectSmallFields(v *variable, names ...string) (object job
 	if v.root != stepRoot || v.stepField != "output" || len(names) == 0 {
 		return nil
 	}
-	at := sc.viewFor(v)
-	if at == nil {
+	view := sc.viewFor(v)
+	if view == nil {
 		return nil
 	}
-	st := at.stepState(v.step)
+
+	st := view.stepState(v.step)
 	if st == nil || visibleState(st) != job.StepCompleted {
 		return nil
 	}
 	if st.Catch > 0 || !hasSmallFieldsRow(st) {
 		return nil
 	}
-	row := at.item(v.step.outputRowStep(), 1)
+
+	row := view.item(v.step.outputRowStep(), 1)
 	if row == nil {
 		return nil
 	}
@@ -188,7 +194,7 @@ func (v *runView) outputOf(s *step) (output job.JSON, evalErr *evalError) {
 	switch st := v.stepState(s); {
 	case st == nil || st.State == job.StepSkipped:
 		return nil, nil
-	case visibleState(st) != job.StepCompleted:
+	case visibleState(st) != job.StepCompleted: // the output is null
 	case st.Flags.Has(model.SucceededEarly):
 		output, evalErr = v.storedOutput(v.succeedingStep(s))
 	case st.Catch > 0:
@@ -256,32 +262,36 @@ func (v *runView) branchOutputs(s *step, branches []branch) (job.JSON, *evalErro
 
 // itemOutputs returns the outputs of a loop's items as a list.
 func (v *runView) itemOutputs(s *step) (job.JSON, *evalError) {
-	l := v.loopOf(s)
+	progress := v.loopOf(s)
 	switch {
 	case v.cachedOutputsStep == s:
 		return v.cachedOutputs, nil
-	case l == nil || l.Total == 0:
+	case progress == nil || progress.Total == 0:
 		return job.JSON("[]"), nil
-	case l.Total > maxCombinedItems || !v.transitionBudget.Spend(combineItemCost*int(l.Total)):
+	case progress.Total > maxCombinedItems || !v.transitionBudget.Spend(combineItemCost*int(progress.Total)):
 		return nil, outputTooLarge(s)
 	}
+
 	// Concatenate the outputs instead of using a JSON encoder. They are already valid JSON.
 	list, fits := []byte{'['}, true
 	var evalErr *evalError
-	v.eachItem(s.id, l.NextItem-1, func(it *model.RunItem) bool {
+	v.eachItem(s.id, progress.NextItem-1, func(row *model.RunItem) bool {
 		var output job.JSON
-		output, evalErr = itemOutput(s, it)
+		output, evalErr = itemOutput(s, row)
 		list = append(append(list, output...), ',')
-		fits = evalErr == nil && len(list) <= maxCombinedOutputBytes && v.transitionBudget.Spend(itemResultBytes(it)/scannedBytesPerCostUnit)
+		fits = evalErr == nil && len(list) <= maxCombinedOutputBytes &&
+			v.transitionBudget.Spend(itemResultBytes(row)/scannedBytesPerCostUnit)
 		return fits
 	})
 	if !fits {
 		return nil, cmp.Or(evalErr, outputTooLarge(s))
 	}
-	for range l.Total - l.NextItem + 1 { // the items that never started
+
+	for range progress.Total - progress.NextItem + 1 { // the items that never started
 		list = append(list, "null,"...)
 	}
 	list[len(list)-1] = ']'
+
 	v.cachedOutputs = list
 	v.cachedOutputsStep = s
 	v.conditionCache.addCachedBytes(len(list), 0)
@@ -290,22 +300,22 @@ func (v *runView) itemOutputs(s *step) (job.JSON, *evalError) {
 
 // itemOutput returns an item's entry in the "outputs" list of the loop step s. The entry is null if
 // the item's row is nil or the item did not complete.
-func itemOutput(s *step, it *model.RunItem) (job.JSON, *evalError) {
+func itemOutput(s *step, row *model.RunItem) (job.JSON, *evalError) {
 	switch {
-	case it == nil || it.State != job.StepCompleted:
+	case row == nil || row.State != job.StepCompleted:
 		return jsonNull, nil
-	case it.OutputOmitted:
+	case row.OutputOmitted:
 		return nil, outputDiscarded(s)
 	}
-	return orNull(it.Output), nil
+	return orNull(row.Output), nil
 }
 
 // itemResultBytes returns the size of a row's output and error. A failed item can have both.
-func itemResultBytes(it *model.RunItem) int {
-	if it == nil {
+func itemResultBytes(row *model.RunItem) int {
+	if row == nil {
 		return 0
 	}
-	return len(it.Output) + model.RunErrorSize(it.Error)
+	return len(row.Output) + model.RunErrorSize(row.Error)
 }
 
 // checkOutputSchema validates an output against the schema in the step's "returns" field. It
@@ -315,13 +325,15 @@ func (ev *evaluator) checkOutputSchema(s *step, output job.JSON) string {
 		return ""
 	}
 	if len(output) > job.MaxPayloadBytes { // validation would exceed its memory limit
-		return fmt.Sprintf(`the output is %d bytes, but "returns" can validate at most %d; remove "returns" from the step, or return less data`, len(output), job.MaxPayloadBytes)
+		return fmt.Sprintf(`the output is %d bytes, but "returns" can validate at most %d; remove "returns" from the step, or return less data`,
+			len(output), job.MaxPayloadBytes)
 	}
 	fieldErrs := ev.validate(s.outputSchema.schema, orNull(output))
 	if len(fieldErrs) == 0 {
 		return ""
 	}
-	return `the output does not match the step's "returns" schema: ` + formatJSONPointer(fieldErrs[0].Pointer, "the value ") + fieldErrs[0].Detail
+	return `the output does not match the step's "returns" schema: ` +
+		formatJSONPointer(fieldErrs[0].Pointer, "the value ") + fieldErrs[0].Detail
 }
 
 // runSizeBytes returns the size of the run in bytes, as measured for the job.MaxRunSize limit.

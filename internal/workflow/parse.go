@@ -48,21 +48,22 @@ type parser struct {
 
 // topLevelFields are the fields allowed at the top level of a definition.
 var topLevelFields = []string{
-	"workflow", "description", "input", "output", "timeout", "retention", "concurrency", "on_failure", "defaults", "triggers", "steps", "finally",
-	"allow_old_versions", "run_as",
+	"workflow", "description", "input", "output", "timeout", "retention", "concurrency", "on_failure", "defaults",
+	"triggers", "steps", "finally", "allow_old_versions", "run_as",
 }
 
 // Parse parses and validates a definition in YAML or JSON. If the definition is invalid, Parse
 // returns nil and the problems, in source order.
-func Parse(text []byte, o ParseOptions) (*Definition, []api.WorkflowProblem) {
-	return ParseContext(context.Background(), text, o)
+func Parse(text []byte, options ParseOptions) (*Definition, []api.WorkflowProblem) {
+	return ParseContext(context.Background(), text, options)
 }
 
 // ParseContext is like Parse, but stops and reports a problem when ctx is cancelled.
-func ParseContext(ctx context.Context, text []byte, o ParseOptions) (_ *Definition, problems []api.WorkflowProblem) {
-	if o.ParseSubmission == nil {
-		o.ParseSubmission = ParseSubmission
+func ParseContext(ctx context.Context, text []byte, options ParseOptions) (_ *Definition, problems []api.WorkflowProblem) {
+	if options.ParseSubmission == nil {
+		options.ParseSubmission = ParseSubmission
 	}
+
 	src, top := readSource(text)
 	if top == nil {
 		return nil, src.sortedProblems()
@@ -72,19 +73,21 @@ func ParseContext(ctx context.Context, text []byte, o ParseOptions) (_ *Definiti
 		src.addProblem(1, 1, "", "cannot initialize the expression language: %v", err) // only a programming error can cause this
 		return nil, src.sortedProblems()
 	}
+
 	src.budget = budget.New(ctx, maxParseCost)
 	defer func() {
-		switch x := recover().(type) {
+		switch recovered := recover().(type) {
 		case nil:
 		case parseAbortedPanic:
 			problems = src.problemsAfterAbort()
 		default:
-			panic(x)
+			panic(recovered)
 		}
 	}()
+
 	p := &parser{
 		source:         src,
-		options:        o,
+		options:        options,
 		baseEnv:        base,
 		stepsByID:      make(map[string]*step),
 		variables:      make(map[string]*variable),
@@ -95,9 +98,10 @@ func ParseContext(ctx context.Context, text []byte, o ParseOptions) (_ *Definiti
 	p.rootDef = d
 	p.currentDef = d
 	d.root = d
+
 	p.readDefinition(top)
-	for _, f := range p.deferredChecks {
-		f()
+	for _, check := range p.deferredChecks {
+		check()
 	}
 	if len(p.allSteps) <= MaxSteps { // past this limit, steps are not parsed, so a reference to one would cause a false error
 		p.compileExpressions()
@@ -106,6 +110,7 @@ func ParseContext(ctx context.Context, text []byte, o ParseOptions) (_ *Definiti
 	if len(p.problems) > 0 {
 		return nil, p.sortedProblems()
 	}
+
 	for _, body := range slices.Backward(p.loopBodies) {
 		body.computeDerivedFields()
 	}
@@ -120,28 +125,30 @@ func ParseContext(ctx context.Context, text []byte, o ParseOptions) (_ *Definiti
 func (d *Definition) computeDerivedFields() {
 	for _, s := range d.steps {
 		d.hasLeaderActions = d.hasLeaderActions || s.runsOnLeader() || s.runsPerAgent()
-		switch a := s.handler.(type) {
+		switch handler := s.handler.(type) {
 		case *waitStep:
-			d.hasLeaderActions = d.hasLeaderActions || a.event != nil
-			d.waitsForEvents = d.waitsForEvents || a.event != nil
-			d.root.hasSignalWaitsInLoops = d.root.hasSignalWaitsInLoops || a.event == nil && d.isLoopBody()
+			d.hasLeaderActions = d.hasLeaderActions || handler.event != nil
+			d.waitsForEvents = d.waitsForEvents || handler.event != nil
+			d.root.hasSignalWaitsInLoops = d.root.hasSignalWaitsInLoops || handler.event == nil && d.isLoopBody()
 		case *loopBodyStep:
-			d.waitsForEvents = d.waitsForEvents || a.body.waitsForEvents
+			d.waitsForEvents = d.waitsForEvents || handler.body.waitsForEvents
 		}
+
 		childMayCompensate := s.startsRuns() && (s.loopBody() == nil || s.loopBody().hasCompensation)
 		if childMayCompensate && s.compensation == nil && !s.isNeverRolledBack() {
 			s.compensation = newCompensationStep(s, s.kind)
 		}
-		if u := s.compensation; u != nil {
+		if undo := s.compensation; undo != nil {
 			if s.recordsExecutions() {
-				u.loop = new(loopSpec)
+				undo.loop = new(loopSpec)
 			}
-			u.indexInDefinition = len(d.steps)
-			d.steps = append(d.steps, u)
-			d.stepsByID[u.id] = u
+			undo.indexInDefinition = len(d.steps)
+			d.steps = append(d.steps, undo)
+			d.stepsByID[undo.id] = undo
 			d.hasCompensation = true
 		}
 	}
+
 	if slices.ContainsFunc(d.steps, (*step).runsWorkflows) {
 		d.recoveryStep = &step{
 			id:                model.RecoveryStepID,
@@ -158,11 +165,13 @@ func (p *parser) readDefinition(n *yaml.Node) {
 		p.errorf(n, "", `a workflow must be an object with the fields "workflow" and "steps", not %s`, nodeTypeName(n))
 		return
 	}
-	if in := mappingValue(n, "input"); in != nil { // parse the input first, because steps refer to it
-		p.input = p.readInputSchema(in, "input", false)
+
+	if input := mappingValue(n, "input"); input != nil { // parse the input first, because steps refer to it
+		p.input = p.readInputSchema(input, "input", false)
 		p.rootDef.inputSchema = p.input
 	}
 	p.jobDefaults = mappingValue(n, "defaults")
+
 	d := p.rootDef
 	afterAllSteps, beforeStart := exprContext{afterAllSteps: true}, exprContext{beforeStart: true}
 	p.forEachField(n, "", "a workflow", topLevelFields, func(name string, v *yaml.Node, path string) {
@@ -207,6 +216,7 @@ func (p *parser) readDefinition(n *yaml.Node) {
 			p.linkStepsAndNeeds(&d.finallySteps[0], nil, 0, v)
 		}
 	})
+
 	if d.Name == "" && mappingValue(n, "workflow") == nil {
 		p.errorf(n, "workflow", "the workflow has no name; add workflow: NAME")
 	}
@@ -221,10 +231,12 @@ func (p *parser) compileExpressions() {
 	for _, e := range p.pendingExpressions {
 		p.parseAndResolveExpression(e)
 	}
+
 	variables := make(map[string]*cel.Type, len(p.variables))
 	for name, v := range p.variables {
 		variables[name] = v.typ
 	}
+
 	var env *expr.Env
 	for _, e := range p.pendingExpressions {
 		if e.program == nil || e.program.errorReported {
@@ -314,7 +326,7 @@ func (p *parser) readJSON(n *yaml.Node, path string) (job.JSON, bool) {
 }
 
 func (p *parser) readConcurrency(n *yaml.Node, path string, at exprContext) {
-	c := &Concurrency{Limit: 1}
+	concurrency := &Concurrency{Limit: 1}
 	p.forEachField(n, path, "concurrency", []string{"key", "limit", "when_full"}, func(name string, v *yaml.Node, path string) {
 		switch name {
 		case "key":
@@ -323,12 +335,12 @@ func (p *parser) readConcurrency(n *yaml.Node, path string, at exprContext) {
 				p.errorf(v, path, "the concurrency key is empty; remove the key field to limit all runs of the workflow together")
 			}
 		case "limit":
-			c.Limit = p.readInt(v, path, 10_000)
+			concurrency.Limit = p.readInt(v, path, 10_000)
 		case "when_full":
-			c.WhenFull = []job.WhenFull{job.QueueWhenFull, job.DropWhenFull, job.CancelOldest, job.KeepNewest}[p.readEnum(v, path, "when_full", "queue", "drop", "cancel_oldest", "keep_newest")]
+			concurrency.WhenFull = []job.WhenFull{job.QueueWhenFull, job.DropWhenFull, job.CancelOldest, job.KeepNewest}[p.readEnum(v, path, "when_full", "queue", "drop", "cancel_oldest", "keep_newest")]
 		}
 	})
-	p.rootDef.Concurrency = c
+	p.rootDef.Concurrency = concurrency
 }
 
 // ConcurrencyKey returns the concurrency key for a run with the given input. The key defaults to
@@ -341,10 +353,12 @@ func (d *Definition) ConcurrencyKey(input job.JSON, b *budget.Budget) (string, *
 	if d.concurrencyKeyTemplate == nil {
 		return d.Name, nil
 	}
+
 	defer budget.AcquireForValue(len(input))()
 	r := &model.Run{RunSpec: model.RunSpec{Workflow: d.Name, Input: input}}
 	v := newRunView(d, r, nil)
 	v.transitionBudget = b
+
 	text, evalErr := d.concurrencyKeyTemplate.renderText(&evalScope{runView: v})
 	switch {
 	case evalErr != nil:

@@ -14,18 +14,20 @@ func (p *parser) readCatch(s *step, n *yaml.Node, path string) {
 		p.errorf(n, path, "catch must be a list of handlers, such as [{on: [timeout], steps: […]}]")
 		return
 	}
+
 	s.catches = make([]branch, len(n.Content))
-	for i, x := range n.Content {
+	for i, node := range n.Content {
 		number := strconv.Itoa(i + 1)
-		at := indexPath(path, i)
+		handlerPath := indexPath(path, i)
 		handler := &s.catches[i]
-		steps := mappingValue(x, "steps")
+		steps := mappingValue(node, "steps")
 		if steps != nil {
-			*handler = p.readStepList(steps, joinPath(at, "steps"), s.id+"_catch"+number)
+			*handler = p.readStepList(steps, joinPath(handlerPath, "steps"), s.id+"_catch"+number)
 		}
 		handler.name = "catch " + number
 		handler.stage = catchStage
-		p.forEachField(x, at, "a catch handler", []string{"on", "if", "steps"}, func(name string, v *yaml.Node, path string) {
+
+		p.forEachField(node, handlerPath, "a catch handler", []string{"on", "if", "steps"}, func(name string, v *yaml.Node, path string) {
 			switch name {
 			case "on":
 				handler.errorPatterns = p.readErrorPatterns(v, path)
@@ -33,12 +35,13 @@ func (p *parser) readCatch(s *step, n *yaml.Node, path string) {
 				handler.condition = p.readRequiredExpression(v, exprContext{step: s, inCatch: true}, path, "if", cel.BoolType)
 			}
 		})
+
 		switch {
-		case x.Kind != yaml.MappingNode:
+		case node.Kind != yaml.MappingNode:
 		case steps == nil:
-			p.errorf(x, at, `a catch handler requires "steps"; to ignore every error, use on_error: continue`)
-		case len(x.Content) == 2 && i < len(n.Content)-1:
-			p.errorf(x, at, `a handler without "on" or "if" catches every error, so it must be the last handler`)
+			p.errorf(node, handlerPath, `a catch handler requires "steps"; to ignore every error, use on_error: continue`)
+		case len(node.Content) == 2 && i < len(n.Content)-1: // "steps" is the only field
+			p.errorf(node, handlerPath, `a handler without "on" or "if" catches every error, so it must be the last handler`)
 		}
 		p.linkStepsAndNeeds(handler, s, i, steps)
 	}
@@ -51,12 +54,13 @@ func (p *parser) readErrorPatterns(n *yaml.Node, path string) (patterns []string
 		p.errorf(n, path, "%s must list 1 to %d errors", path, job.MaxErrorPatterns)
 		return nil
 	}
-	for _, x := range nodes {
-		if problem := job.ValidateErrorPattern(x.Value); problem != "" || x.Kind != yaml.ScalarNode {
-			p.errorf(x, path, "each error must be a kind such as timeout, an exit code such as exit:75, or an HTTP status such as http:429 or http:5xx")
+
+	for _, node := range nodes {
+		if problem := job.ValidateErrorPattern(node.Value); problem != "" || node.Kind != yaml.ScalarNode {
+			p.errorf(node, path, "each error must be a kind such as timeout, an exit code such as exit:75, or an HTTP status such as http:429 or http:5xx")
 			continue
 		}
-		patterns = append(patterns, p.readString(x, path))
+		patterns = append(patterns, p.readString(node, path))
 	}
 	return patterns
 }

@@ -34,14 +34,22 @@ func stepKinds() []stepKind {
 	return []stepKind{
 		{"job", append([]string{allowShellField}, work...), (*parser).readJob},
 		{"workflow", append([]string{"wait", "version", "timeout", "retry"}, work...), (*parser).readWorkflow},
-		{"steps", []string{"else", "timeout", "retry", "repeat", "foreach", "limit", "tolerate", "agents", "pin"}, (*parser).readGroupOrLoopBody},
+		{
+			"steps",
+			[]string{"else", "timeout", "retry", "repeat", "foreach", "limit", "tolerate", "agents", "pin"},
+			(*parser).readGroupOrLoopBody,
+		},
 		{"parallel", []string{"mode", "timeout"}, (*parser).readParallel},
 		{"switch", []string{"timeout"}, (*parser).readSwitch},
 		{"delay", nil, (*parser).readDelay},
 		{"until", nil, (*parser).readUntil},
 		{"wait", nil, (*parser).readWait},
 		{"approval", nil, (*parser).readApproval},
-		{"call", []string{"with", allowShellField, "agents", "timeout", "retry", "repeat", "compensate", "returns", "pin"}, (*parser).readCall},
+		{
+			"call",
+			[]string{"with", allowShellField, "agents", "timeout", "retry", "repeat", "compensate", "returns", "pin"},
+			(*parser).readCall,
+		},
 		{"notify", []string{"timeout", "retry", "compensate"}, (*parser).readNotify},
 		{"emit", nil, (*parser).readEmit},
 		{"set", nil, (*parser).readSet},
@@ -74,6 +82,7 @@ func (p *parser) kindOfStep(n *yaml.Node, path string) *stepKind {
 			found = append(found, k.keyword)
 		}
 	}
+
 	switch len(found) {
 	case 0:
 		names := StepKeywords()
@@ -96,62 +105,66 @@ func (p *parser) kindOfStep(n *yaml.Node, path string) *stepKind {
 }
 
 // readStepList parses a list of steps. It generates an ID for each step that has none, from the
-// step's type, the "at" argument and the step's 1-based position. For example, if "at" is "2", a
-// wait step in third position gets the ID wait_2_3. If "at" is empty, the ID is wait_3.
-func (p *parser) readStepList(n *yaml.Node, path, at string) branch {
-	b := branch{sequential: true}
+// step's type, the position of the list and the step's 1-based number. For example, if position is
+// "2", a wait step in third place gets the ID wait_2_3. If position is empty, the ID is wait_3.
+func (p *parser) readStepList(n *yaml.Node, path, position string) branch {
+	list := branch{sequential: true}
 	if n.Kind != yaml.SequenceNode || len(n.Content) == 0 {
 		p.errorf(n, path, "%s must be a list of at least one step", path)
-		return b
+		return list
 	}
+
 	p.stepNestingDepth++
 	if p.stepNestingDepth > MaxNesting {
 		if p.stepNestingDepth == MaxNesting+1 {
 			p.errorf(n, path, "steps are nested more than %d levels deep; move the inner steps to a separate workflow", MaxNesting)
 		}
 		p.stepNestingDepth--
-		return b
+		return list
 	}
-	for i, x := range n.Content {
-		own := strconv.Itoa(i + 1)
-		if at != "" {
-			own = at + "_" + own
+
+	for i, node := range n.Content {
+		ownPosition := strconv.Itoa(i + 1)
+		if position != "" {
+			ownPosition = position + "_" + ownPosition
 		}
-		if s := p.readStep(x, indexPath(path, i), own); s != nil {
-			s.listIndex = len(b.steps)
-			b.steps = append(b.steps, s)
-			if mappingValue(x, "needs") != nil {
-				b.sequential = false
+		if s := p.readStep(node, indexPath(path, i), ownPosition); s != nil {
+			s.listIndex = len(list.steps)
+			list.steps = append(list.steps, s)
+			if mappingValue(node, "needs") != nil {
+				list.sequential = false
 			}
 		}
 	}
 	p.stepNestingDepth--
-	return b
+	return list
 }
 
-// linkStepsAndNeeds links each step in b to its containing list and its parent group. It also
-// resolves the steps' dependencies. Each step keeps a pointer to b, so do not copy or move b
+// linkStepsAndNeeds links each step in list to its containing list and its parent group. It also
+// resolves the steps' dependencies. Each step keeps a pointer to list, so do not copy or move list
 // afterward.
-func (p *parser) linkStepsAndNeeds(b *branch, within *step, number int, nodes *yaml.Node) {
-	for _, s := range b.steps {
-		s.containingList = b
-		s.parentGroup = within
-		s.branchIndex = number
+func (p *parser) linkStepsAndNeeds(list *branch, parent *step, branchIndex int, nodes *yaml.Node) {
+	for _, s := range list.steps {
+		s.containingList = list
+		s.parentGroup = parent
+		s.branchIndex = branchIndex
 	}
 	if nodes == nil || nodes.Kind != yaml.SequenceNode {
 		return
 	}
-	byID := make(map[string]*step, len(b.steps))
-	for _, s := range b.steps {
+
+	byID := make(map[string]*step, len(list.steps))
+	for _, s := range list.steps {
 		byID[s.id] = s
 	}
-	for i, s := range b.steps {
+	for i, s := range list.steps {
 		if i < len(nodes.Content) {
-			p.resolveNeeds(b, s, byID, nodes.Content[i])
+			p.resolveNeeds(list, s, byID, nodes.Content[i])
 		}
 	}
-	p.sortByNeeds(b, nodes)
-	p.checkUnreachable(b, nodes)
+
+	p.sortByNeeds(list, nodes)
+	p.checkUnreachable(list, nodes)
 }
 
 const maxIDLength = 64
@@ -175,35 +188,41 @@ func (p *parser) readStep(n *yaml.Node, path, defaultID string) *step {
 		p.errorf(n, path, "a step must be an object, not %s", nodeTypeName(n))
 		return nil
 	}
+
 	p.spendOrAbort(50 + len(n.Content))
-	k := p.kindOfStep(n, path)
-	if k == nil {
+	kind := p.kindOfStep(n, path)
+	if kind == nil {
 		return nil
 	}
+
 	if len(p.allSteps) >= MaxSteps {
 		if len(p.allSteps) == MaxSteps {
 			p.errorf(n, path, "the workflow has more than %d steps; split it into several workflows", MaxSteps)
-			p.allSteps = append(p.allSteps, nil)
+			p.allSteps = append(p.allSteps, nil) // marks the limit as reported
 		}
 		return nil
 	}
+
 	s := &step{
-		kind:              k.keyword,
+		kind:              kind.keyword,
 		definition:        p.currentDef,
 		indexInDefinition: len(p.currentDef.steps),
 		inFinally:         p.inFinally,
 		inRunFinally:      p.inRunFinally,
 		inGate:            p.inGate,
 	}
-	s.id = p.readID(n, path, shortenID(k.keyword+"_"+defaultID))
+
+	s.id = p.readID(n, path, shortenID(kind.keyword+"_"+defaultID))
 	p.stepsByID[s.id] = s
 	p.stepAndFieldNameCount++
 	p.allSteps = append(p.allSteps, s)
 	p.currentDef.steps = append(p.currentDef.steps, s)
-	known := slices.Concat([]string{k.keyword}, k.extraFields, commonStepFields)
-	if k.keyword != "job" { // readSubmission validates the other fields of a job step
-		p.forEachField(n, path, "this "+k.keyword+" step", known, func(string, *yaml.Node, string) {})
+
+	known := slices.Concat([]string{kind.keyword}, kind.extraFields, commonStepFields)
+	if kind.keyword != "job" { // readSubmission validates the other fields of a job step
+		p.forEachField(n, path, "this "+kind.keyword+" step", known, func(string, *yaml.Node, string) {})
 	}
+
 	p.readStepOptions(s, n, path)
 	p.readLoop(s, n, path)
 	if v := mappingValue(n, "repeat"); v != nil {
@@ -216,12 +235,14 @@ func (p *parser) readStep(n *yaml.Node, path, defaultID string) *step {
 	if s.inGate && s.kind == "succeed" {
 		p.errorf(n, path, `a step in "between" cannot end the run with succeed; use fail to stop the rollout`)
 	}
+
 	outer := p.unpinned
 	s.unpinned = p.readUnpinned(s, n, path)
 	s.inUnpinnedGroup = outer
 	p.unpinned = s.unpinned // for the nested steps, but not for the catch handlers and finally steps
-	s.handler = k.read(p, s, n, mappingValue(n, k.keyword), path)
+	s.handler = kind.read(p, s, n, mappingValue(n, kind.keyword), path)
 	p.unpinned = outer
+
 	if v := mappingValue(n, "compensate"); v != nil {
 		p.readCompensation(s, v, joinPath(path, "compensate"))
 	}
@@ -270,17 +291,18 @@ func (p *parser) readUnpinned(s *step, n *yaml.Node, path string) bool {
 // readID validates and returns the ID of a step, or defaultID if the step has no id field.
 func (p *parser) readID(n *yaml.Node, path, defaultID string) string {
 	v, id := mappingValue(n, "id"), defaultID
-	at := n
+	location := n
 	if v != nil {
-		id, at = p.readString(v, joinPath(path, "id")), v
+		id, location = p.readString(v, joinPath(path, "id")), v
 	}
+
 	switch {
 	case strings.Contains(id, "-") && idPattern().MatchString(strings.ReplaceAll(id, "-", "_")):
-		p.errorf(at, path, "step ID %q cannot contain a hyphen, because expressions read it as a minus sign; use %s", id, strings.ReplaceAll(id, "-", "_"))
+		p.errorf(location, path, "step ID %q cannot contain a hyphen, because expressions read it as a minus sign; use %s", id, strings.ReplaceAll(id, "-", "_"))
 	case !idPattern().MatchString(id), slices.Contains(celReservedWords, id):
-		p.errorf(at, path, "step ID %q must have 1 to 64 letters, digits or underscores, and cannot start with a digit or be a reserved word", id)
+		p.errorf(location, path, "step ID %q must have 1 to 64 letters, digits or underscores, and cannot start with a digit or be a reserved word", id)
 	case p.stepsByID[id] != nil:
-		p.errorf(at, path, "duplicate step ID %q; give each step a unique ID", id)
+		p.errorf(location, path, "duplicate step ID %q; give each step a unique ID", id)
 	}
 	return id
 }
@@ -320,32 +342,33 @@ func (p *parser) readMultiplier(n *yaml.Node, path string) float64 {
 }
 
 func (p *parser) readRepeat(s *step, n *yaml.Node, path string) *repeatSpec {
-	r := &repeatSpec{maxTimes: 1000, delay: job.Second}
+	repeat := &repeatSpec{maxTimes: 1000, delay: job.Second}
 	at := exprContext{step: s, inOwnLoop: true, hasOutput: true}
 	p.forEachField(n, path, "repeat", []string{"until", "initial", "delay", "max"}, func(name string, v *yaml.Node, path string) {
 		switch name {
 		case "until":
-			r.untilCondition = p.readRequiredExpression(v, at, path, "until", cel.BoolType)
+			repeat.untilCondition = p.readRequiredExpression(v, at, path, "until", cel.BoolType)
 		case "initial":
-			r.initial = p.readData(v, exprContext{step: s}, path)
+			repeat.initial = p.readData(v, exprContext{step: s}, path)
 		case "delay":
-			r.delay = 0
+			repeat.delay = 0
 			if v.Value != "0s" && v.Value != "0" {
-				r.delay = p.readDuration(v, path)
+				repeat.delay = p.readDuration(v, path)
 			}
 		case "max":
-			r.maxTimes = p.readMaxRepetitions(v, path)
+			repeat.maxTimes = p.readMaxRepetitions(v, path)
 		}
 	})
-	if r.maxTimes == 0 {
+
+	if repeat.maxTimes == 0 {
 		p.deferredChecks = append(p.deferredChecks, func() { p.checkUnlimitedRepeat(s, n, path) })
-	} else if r.untilCondition == nil && n.Kind == yaml.MappingNode {
+	} else if repeat.untilCondition == nil && n.Kind == yaml.MappingNode {
 		p.errorf(n, path, "repeat requires an until condition, such as until: \"${{ output.ready }}\", or max: unlimited")
 	}
 	if s.loop != nil {
 		p.errorf(n, path, `"repeat" cannot be combined with "foreach" or "agents"; nest this step in a "steps" group and repeat the group`)
 	}
-	return r
+	return repeat
 }
 
 // readMaxRepetitions parses the "max" field of a repeat. It returns zero for "unlimited".
@@ -376,16 +399,18 @@ func (p *parser) checkUnlimitedRepeat(s *step, n *yaml.Node, path string) {
 
 // containsWait reports whether d has a waiting step, at any depth.
 func (d *Definition) containsWait() bool {
-	return slices.ContainsFunc(d.steps, func(s *step) bool { return s.isWaitStep() || s.loopBody() != nil && s.loopBody().containsWait() })
+	return slices.ContainsFunc(d.steps, func(s *step) bool {
+		return s.isWaitStep() || s.loopBody() != nil && s.loopBody().containsWait()
+	})
 }
 
 // readLoop parses the foreach or agents field of a step, and the related options.
 func (p *parser) readLoop(s *step, n *yaml.Node, path string) {
-	each, agents := mappingValue(n, "foreach"), mappingValue(n, "agents")
+	foreach, agents := mappingValue(n, "foreach"), mappingValue(n, "agents")
 	if s.kind == "call" {
 		agents = nil
 	}
-	if each == nil && agents == nil {
+	if foreach == nil && agents == nil {
 		for _, word := range []string{"limit", "tolerate"} {
 			if v := mappingValue(n, word); v != nil {
 				p.errorf(v, joinPath(path, word), `%q can only be used on a step with "foreach"`, word)
@@ -393,34 +418,36 @@ func (p *parser) readLoop(s *step, n *yaml.Node, path string) {
 		}
 		return
 	}
-	l := &loopSpec{maxParallel: 100}
+
+	loop := &loopSpec{maxParallel: 100}
 	at := exprContext{step: s}
-	if each != nil && agents != nil {
+	if foreach != nil && agents != nil {
 		p.errorf(agents, joinPath(path, "agents"), `a step cannot have both "foreach" and "agents"`)
 	}
-	if each != nil {
-		switch each.Kind {
+	if foreach != nil {
+		switch foreach.Kind {
 		case yaml.SequenceNode:
-			l.items = p.readData(each, at, joinPath(path, "foreach"))
+			loop.items = p.readData(foreach, at, joinPath(path, "foreach"))
 		default:
-			if e := p.readRequiredExpression(each, at, joinPath(path, "foreach"), "foreach", cel.ListType(cel.DynType)); e != nil {
-				l.items = &template{parts: []templatePart{{expr: e}}}
+			if e := p.readRequiredExpression(foreach, at, joinPath(path, "foreach"), "foreach", cel.ListType(cel.DynType)); e != nil {
+				loop.items = &template{parts: []templatePart{{expr: e}}}
 			}
 		}
 		if v := mappingValue(n, "limit"); v != nil {
-			l.maxParallel = int64(p.readInt(v, joinPath(path, "limit"), 10_000))
+			loop.maxParallel = int64(p.readInt(v, joinPath(path, "limit"), 10_000))
 		}
 		if v := mappingValue(n, "tolerate"); v != nil {
-			l.toleratedFailures = p.readCountOrPercent(v, joinPath(path, "tolerate"))
+			loop.toleratedFailures = p.readCountOrPercent(v, joinPath(path, "tolerate"))
 		}
-		s.loop = l
+		s.loop = loop
 		return
 	}
+
 	for _, field := range [][2]string{{"limit", "batch"}, {"tolerate", "tolerate"}} {
 		if v := mappingValue(n, field[0]); v != nil && !p.options.AlreadyStored {
 			p.errorf(v, joinPath(path, field[0]), `%q can only be used on a step with "foreach"; use agents.%s instead`, field[0], field[1])
 		}
 	}
-	s.loop = l
+	s.loop = loop
 	p.readAgents(s, n, agents, path)
 }

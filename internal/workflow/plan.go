@@ -55,6 +55,7 @@ func (p *planner) planTargets(s *step, planned *api.PlannedStep) {
 			return
 		}
 	}
+
 	p.rolloutCount++
 	if chosen, r, evalErr := chooseTargets(p.scope, s, p.agents); evalErr == nil {
 		planned.Targets = plannedTargets(chosen, r, func(id string) bool { return p.agents.Agent(id) != nil })
@@ -66,8 +67,8 @@ func (p *planner) planTargets(s *step, planned *api.PlannedStep) {
 // planBranch predicts which steps in a list would be executed. The verdict and inheritedReason
 // arguments are the prediction for the enclosing step and its explanation. Each step starts with
 // that prediction, which the step's own condition may then override.
-func (p *planner) planBranch(b *branch, verdict, inheritedReason string) {
-	for _, s := range b.steps {
+func (p *planner) planBranch(list *branch, verdict, inheritedReason string) {
+	for _, s := range list.steps {
 		step := api.PlannedStep{ID: s.id, Action: verdict, Reason: inheritedReason}
 		if mayRun(verdict) {
 			if ownVerdict, reason := p.planCondition(s.condition); ownVerdict != verdictRun {
@@ -75,11 +76,14 @@ func (p *planner) planBranch(b *branch, verdict, inheritedReason string) {
 				step.Reason = reason
 			}
 		}
-		cleanup := step // copy the verdict for the finally steps now, because they run even if computing the loop's items fails below
+
+		// Copy the verdict for the finally steps now, because they run even if computing the loop's items fails below.
+		cleanup := step
 		if step.Action == verdictFail && verdict != verdictFail {
 			cleanup.Action = verdictSkip
 			cleanup.Reason = "the condition of " + s.id + " cannot be evaluated"
 		}
+
 		if s.loop != nil && step.Action == verdictRun && s.loop.items.readsOnlyInput() {
 			if raw, evalErr := s.loop.items.renderLarge(p.scope); evalErr != nil {
 				step.Action, step.Reason = p.verdictForError(evalErr)
@@ -90,9 +94,12 @@ func (p *planner) planBranch(b *branch, verdict, inheritedReason string) {
 		if s.runsPerAgent() && mayRun(step.Action) {
 			p.planTargets(s, &step)
 		}
-		step.Reason = sanitizeAndTruncate(step.Reason, 512) // keep the plan small; a reason can quote the input and is copied to nested steps
+
+		// Keep the plan small: a reason can quote the input, and is copied to nested steps.
+		step.Reason = sanitizeAndTruncate(step.Reason, 512)
 		p.plannedSteps = append(p.plannedSteps, step)
 		p.planChildren(s, step)
+
 		handler := step
 		if step.Action != verdictSkip {
 			handler.Action = verdictMaybe
@@ -107,19 +114,20 @@ func (p *planner) planBranch(b *branch, verdict, inheritedReason string) {
 	}
 }
 
-// planChildren plans the steps nested in s. x is the plan for s itself.
-func (p *planner) planChildren(s *step, x api.PlannedStep) {
-	if a, ok := s.handler.(*loopBodyStep); ok {
-		p.planBranch(&a.body.mainSteps[0], x.Action, x.Reason)
+// planChildren plans the steps nested in s, given the plan for s itself.
+func (p *planner) planChildren(s *step, planned api.PlannedStep) {
+	if loop, ok := s.handler.(*loopBodyStep); ok {
+		p.planBranch(&loop.body.mainSteps[0], planned.Action, planned.Reason)
 	}
 	for i := range s.gate() {
-		p.planBranch(&s.gate()[i], x.Action, x.Reason)
+		p.planBranch(&s.gate()[i], planned.Action, planned.Reason)
 	}
-	a, ok := s.handler.(*groupStep)
-	undecided := mayRun(x.Action) // becomes false once the plan knows which switch branch is selected
+
+	group, isGroup := s.handler.(*groupStep)
+	undecided := mayRun(planned.Action) // becomes false once the plan knows which switch branch is selected
 	for i := range s.branches {
-		verdict, branchReason := x.Action, x.Reason
-		if ok && a.isSwitch && mayRun(x.Action) {
+		verdict, branchReason := planned.Action, planned.Reason
+		if isGroup && group.isSwitch && mayRun(planned.Action) {
 			ownVerdict, reason := p.planCondition(s.branches[i].condition)
 			switch {
 			case !undecided:
@@ -130,9 +138,11 @@ func (p *planner) planChildren(s *step, x api.PlannedStep) {
 				verdict, branchReason = ownVerdict, reason
 			}
 		}
+
 		p.planBranch(&s.branches[i], verdict, branchReason)
-		if verdict == verdictMaybe && x.Action == verdictRun && undecided {
-			x.Action, x.Reason = verdictMaybe, branchReason // if this branch may be selected, the later branches are uncertain too
+		if verdict == verdictMaybe && planned.Action == verdictRun && undecided {
+			// If this branch may be selected, the later branches are uncertain too.
+			planned.Action, planned.Reason = verdictMaybe, branchReason
 		}
 	}
 }
@@ -146,6 +156,7 @@ func (p *planner) planCondition(e *expression) (verdict, reason string) {
 	if !e.readsOnly(inputRoot) {
 		return verdictMaybe, "the step's condition is only known at run time: " + e.shortText()
 	}
+
 	result, evalErr := e.evalBool(p.scope)
 	switch {
 	case evalErr != nil:
@@ -169,5 +180,7 @@ func (p *planner) verdictForError(evalErr *evalError) (verdict, reason string) {
 }
 
 func (t *template) readsOnlyInput() bool {
-	return t == nil || !slices.ContainsFunc(t.parts, func(p templatePart) bool { return p.expr != nil && !p.expr.readsOnly(inputRoot) })
+	return t == nil || !slices.ContainsFunc(t.parts, func(p templatePart) bool {
+		return p.expr != nil && !p.expr.readsOnly(inputRoot)
+	})
 }

@@ -52,12 +52,13 @@ func (ev *evaluator) loopLimit(s *step) int64 {
 
 // childFanout returns the model.RunSpec.Fanout of a run that s starts.
 func (ev *evaluator) childFanout(s *step) int64 {
-	l := ev.loopOf(s)
+	progress := ev.loopOf(s)
 	s = cmp.Or(s.compensatedStep, s)
-	if s.loop == nil || l == nil || ev.pendingJobsQuota() == 0 {
+	if s.loop == nil || progress == nil || ev.pendingJobsQuota() == 0 {
 		return ev.run.Fanout
 	}
-	width := l.Total
+
+	width := progress.Total
 	if !s.runsPerAgent() {
 		width = min(width, ev.loopLimit(s))
 	}

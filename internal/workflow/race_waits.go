@@ -21,6 +21,7 @@ func (p *parser) checkRaceWaits(race *step, n *yaml.Node, path string) {
 	if p.options.AlreadyStored || len(race.branches) < 2 {
 		return
 	}
+
 	for _, kind := range []string{"signal", "event"} {
 		if looped, rival := competingWaits(race, kind); looped != nil && rival != nil {
 			p.errorf(n, path, "step %q waits inside the loop or retried group %q and races against step %q, so a newer %s could win against an older one; "+
@@ -29,6 +30,7 @@ func (p *parser) checkRaceWaits(race *step, n *yaml.Node, path string) {
 			return
 		}
 	}
+
 	if wait := finalRetriedSignalWait(race, race.branches); wait != nil {
 		p.errorf(n, path, "step %q ends a branch of this race from inside the retried group %q, so it could consume its signal and still lose the race; "+
 			`put the "retry" on a "steps" group around the race, or replace the race with a "steps" group that has a "timeout"`,
@@ -76,6 +78,7 @@ func finalRetriedSignalWait(race *step, lists []branch) *step {
 		if s.waitKind() == "signal" && s.definition != race.definition {
 			return s
 		}
+
 		finalLists := s.catches
 		joinsBranches := s.kind == "parallel" && !s.isRace && len(s.branches) > 1
 		if s.loop == nil && s.repeat == nil && !joinsBranches {

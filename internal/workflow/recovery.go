@@ -53,6 +53,7 @@ func (ev *evaluator) clearIncompleteRollback(s *step, n int64, also model.Result
 	if !execution.Flags.Has(model.RollbackIncomplete) {
 		return
 	}
+
 	execution.Flags &^= model.RollbackIncomplete | also
 	st := ev.mutableStep(s)
 	st.IncompleteRollbacks--
@@ -80,6 +81,7 @@ func (ev *evaluator) advanceRecovery() {
 	if !ev.recoverChildren() {
 		return
 	}
+
 	if ev.status.Recovery.ThenRollBack {
 		ev.status.AdvancePhase(model.OnRollbackDue)
 		ev.reopenFailedCompensations()
@@ -96,6 +98,7 @@ func (ev *evaluator) recoverChildren() bool {
 	if waiter == nil {
 		return true
 	}
+
 	for ev.stepState(waiter) == nil {
 		next := *ev.status.Recovery
 		s := ev.nextExecutionToRecover(&next)
@@ -105,6 +108,7 @@ func (ev *evaluator) recoverChildren() bool {
 		if !ev.mayStart() {
 			break
 		}
+
 		ev.status.Recovery = &next
 		execution := ev.recordedExecution(s, next.Item)
 		leftToRollback := next.ThenRollBack && execution.Flags.Has(model.HasUncompensatedWork)
@@ -119,27 +123,28 @@ func (ev *evaluator) recoverChildren() bool {
 	return false
 }
 
-// nextExecutionToRecover moves at to the next execution whose rollback may be incomplete. It returns
+// nextExecutionToRecover moves cursor to the next execution whose rollback may be incomplete. It returns
 // the execution's step, or nil if none is left.
-func (v *runView) nextExecutionToRecover(at *model.RollbackRecovery) *step {
+func (v *runView) nextExecutionToRecover(cursor *model.RollbackRecovery) *step {
 	below := math.MaxInt
-	if at.Step != "" {
-		s := v.def.ownStep(at.Step)
-		if at.Item > 1 && v.stepState(s).IncompleteRollbacks > 0 {
-			at.Item--
+	if cursor.Step != "" {
+		s := v.def.ownStep(cursor.Step)
+		if cursor.Item > 1 && v.stepState(s).IncompleteRollbacks > 0 {
+			cursor.Item--
 			return s
 		}
 		below = v.stepState(s).IncompleteRollbackOrder
 	}
+
 	s := v.latestIncompleteRollback(below)
 	switch {
 	case s == nil:
 	case s.loop == nil:
-		at.Step, at.Item = s.id, 0
+		cursor.Step, cursor.Item = s.id, 0
 	case s.compensatedStep != nil:
-		at.Step, at.Item = s.id, lastExecutionNumber(v.stepState(s.compensatedStep))
+		cursor.Step, cursor.Item = s.id, lastExecutionNumber(v.stepState(s.compensatedStep))
 	default:
-		at.Step, at.Item = s.id, lastExecutionNumber(v.stepState(s))
+		cursor.Step, cursor.Item = s.id, lastExecutionNumber(v.stepState(s))
 	}
 	return s
 }
@@ -147,15 +152,15 @@ func (v *runView) nextExecutionToRecover(at *model.RollbackRecovery) *step {
 // handleChildRecovered handles the result of the child run that recoverChildren has reopened.
 func (ev *evaluator) handleChildRecovered(m *model.RunMessage) {
 	ev.clearStep(ev.def.recoveryStep)
-	s, n := ev.def.ownStep(ev.status.Recovery.Step), ev.status.Recovery.Item
+	s, item := ev.def.ownStep(ev.status.Recovery.Step), ev.status.Recovery.Item
 	switch {
 	case m.Flags.Has(model.RollbackIncomplete):
-		e := errorFromMessage(s, m)
-		e.Item = cmp.Or(e.Item, n)
-		ev.mutableStep(s).Error = TruncateError(e)
+		cause := errorFromMessage(s, m)
+		cause.Item = cmp.Or(cause.Item, item)
+		ev.mutableStep(s).Error = TruncateError(cause)
 	case m.Flags.Has(model.RolledBack): // a later retry must start a new child
-		ev.clearIncompleteRollback(s, n, model.Resumable)
+		ev.clearIncompleteRollback(s, item, model.Resumable)
 	default:
-		ev.clearIncompleteRollback(s, n, 0)
+		ev.clearIncompleteRollback(s, item, 0)
 	}
 }

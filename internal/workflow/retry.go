@@ -40,6 +40,7 @@ func (ev *evaluator) handleRetry(m *model.RunMessage) {
 	if !ev.status.State.Ended() {
 		return
 	}
+
 	// reopenForRetry can fail halfway, so try it on a copy first.
 	isCompletedChild := ev.status.State == job.RunCompleted && ev.run.Parent != nil
 	if !isCompletedChild && newEvaluator(ev.def, ev.run, nil, ev.now, 0).reopenForRetry(m) == nil {
@@ -51,6 +52,7 @@ func (ev *evaluator) handleRetry(m *model.RunMessage) {
 		}
 		return
 	}
+
 	// The retry was rejected, so report the end of the run again. A parent may be waiting for the
 	// result.
 	ev.transition.RunEnded = ev.transition.RunEnded || ev.run.Parent != nil
@@ -67,14 +69,14 @@ func (ev *evaluator) queueRetry(m *model.RunMessage) {
 // dequeueRetry removes the queued retry and restores the run's earlier result. It returns the
 // retry's message, or nil if no retry is queued.
 func (ev *evaluator) dequeueRetry() *model.RunMessage {
-	q := ev.status.QueuedRetry
-	if q == nil {
+	queued := ev.status.QueuedRetry
+	if queued == nil {
 		return nil
 	}
 	ev.status.QueuedRetry = nil
-	ev.status.Outcome = q.Outcome
-	ev.status.Error = q.Error
-	return &model.RunMessage{Kind: model.RunRetry, Step: q.From}
+	ev.status.Outcome = queued.Outcome
+	ev.status.Error = queued.Error
+	return &model.RunMessage{Kind: model.RunRetry, Step: queued.From}
 }
 
 // cancelQueuedRetry discards the queued retry, if any, because of the cancellation m. It replaces
@@ -117,6 +119,7 @@ func (ev *evaluator) reopenForRetry(m *model.RunMessage) *job.Error {
 		return job.Errorf(job.Conflict, "terminated", "run %d cannot be retried, because it was terminated without recording the results of its running steps", ev.run.ID).
 			WithHint("start a new run")
 	}
+
 	status.Retries++
 	from, incomplete := m.Step, status.Flags.Has(model.RollbackIncomplete)
 	fullyRolledBack := !incomplete && ev.rollbackFlags() == model.RolledBack
@@ -138,17 +141,20 @@ func (ev *evaluator) reopenForRetry(m *model.RunMessage) *job.Error {
 		ev.reopenForRollback()
 		return nil
 	}
+
 	if from != "" {
 		if err := ev.rewindTo(from); err != nil {
 			return err
 		}
 	}
+
 	ev.reopenLists(ev.def.mainSteps)
 	if ev.run.Parent == nil { // a retry is accepted or rejected at the top level
 		if err := ev.checkApprovalsNotReused(nil, nil); err != nil {
 			return err
 		}
 	}
+
 	ev.clearLists(ev.def.finallySteps)
 	clearOutcome(status)
 	ev.startRun()
@@ -171,8 +177,8 @@ func (ev *evaluator) reopenStep(s *step) {
 		if st.Error != nil { // the step was skipped because of a failure
 			ev.clearStep(s)
 		}
-	case !s.hasFailed(st) && !wasStopped(st.State, st.Error):
-	case st.Outcome != 0 && ev.reopenStepFinally(s):
+	case !s.hasFailed(st) && !wasStopped(st.State, st.Error): // its result stands
+	case st.Outcome != 0 && ev.reopenStepFinally(s): // only its finally steps run again
 	case st.Catch > 0:
 		ev.markReopened(s).Until = 0
 		ev.reopenLists(s.catches[st.Catch-1 : st.Catch])
@@ -218,14 +224,14 @@ func (ev *evaluator) markReopened(s *step) *model.RunStep {
 
 // reopenLoop prepares the unsuccessful items of a loop to run again.
 func (ev *evaluator) reopenLoop(s *step) *model.LoopProgress {
-	l := ev.markReopened(s).Loop
-	l.Failed = 0
-	l.Cancelled = 0
-	l.RetryFromItem = 1
+	progress := ev.markReopened(s).Loop
+	progress.Failed = 0
+	progress.Cancelled = 0
+	progress.RetryFromItem = 1
 	if s.runsPerAgent() {
-		ev.reopenRollout(s, l)
+		ev.reopenRollout(s, progress)
 	}
-	return l
+	return progress
 }
 
 // clearLists removes the state of all steps in the lists, at any depth.
@@ -251,6 +257,7 @@ func (ev *evaluator) rewindTo(id string) *job.Error {
 	if err != nil {
 		return err
 	}
+
 	ev.clearTree(s)
 	for ; s != nil; s = s.parentGroup {
 		ev.clearDependents(s)
@@ -264,6 +271,7 @@ func (ev *evaluator) rewindTo(id string) *job.Error {
 			}
 		}
 	}
+
 	if !ev.mayRollBack() {
 		return nil
 	}
@@ -290,6 +298,7 @@ func (ev *evaluator) stepToRewindTo(id string) (*step, *job.Error) {
 	invalid := func(problem string) *job.Error {
 		return job.Errorf(job.Invalid, "invalid_step", "cannot retry from step %.100q: %s", id, problem)
 	}
+
 	s := ev.def.stepsByID[id]
 	switch {
 	case s == nil || s.compensatedStep != nil:
@@ -301,7 +310,8 @@ func (ev *evaluator) stepToRewindTo(id string) (*step, *job.Error) {
 		}
 		return nil, invalid("the workflow has no such step" + textutil.DidYouMean(id, ids))
 	case s.inFinally:
-		return nil, invalid("it is a finally step").WithHint("retry from the step that this finally step belongs to, or retry the run without naming a step")
+		return nil, invalid("it is a finally step").
+			WithHint("retry from the step that this finally step belongs to, or retry the run without naming a step")
 	case s.inGate:
 		return nil, invalid("it runs between the batches of a rollout").WithHint("retry the run without naming a step")
 	case s.definition != ev.def:
@@ -351,6 +361,7 @@ func (ev *evaluator) checkApprovalsNotReused(env ClusterEnv, before *step) *job.
 	if before == nil && !ev.status.Flags.Has(model.ContainsApproval) {
 		return nil
 	}
+
 	approvalOf := make(map[*step]*step)
 	ev.traceApprovals(ev.def.mainSteps, before, approvalOf)
 	for i := range ev.run.Steps {
@@ -360,6 +371,7 @@ func (ev *evaluator) checkApprovalsNotReused(env ClusterEnv, before *step) *job.
 		if !traced || s.inFinally {
 			continue
 		}
+
 		reused := approval != nil && mayHaveCompletedWork(old)
 		if st := ev.stepState(s); st != nil {
 			reused = env != nil && s.startsRuns() && childrenReuseApproval(env, st, approval)
@@ -379,6 +391,7 @@ func childrenReuseApproval(env ClusterEnv, st *model.RunStep, approval *step) (r
 	if st.State.Ended() || st.InHandler() {
 		return false
 	}
+
 	reuses := func(child job.ID, flags model.ResultFlags) bool {
 		switch d, r, childEnv := env.RunWithDefinition(child); {
 		case r != nil && r.State == job.RunCompleted:
@@ -388,11 +401,12 @@ func childrenReuseApproval(env ClusterEnv, st *model.RunStep, approval *step) (r
 		}
 		return approval != nil
 	}
+
 	if st.Loop == nil {
 		return st.Run != 0 && reuses(st.Run, st.Flags)
 	}
-	env.EachItem(st.ID, 0, func(it *model.RunItem) bool {
-		reused = it.State.Unsuccessful() && it.Child != 0 && reuses(it.Child, it.Flags)
+	env.EachItem(st.ID, 0, func(item *model.RunItem) bool {
+		reused = item.State.Unsuccessful() && item.Child != 0 && reuses(item.Child, item.Flags)
 		return !reused
 	})
 	return reused

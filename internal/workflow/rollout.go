@@ -45,7 +45,7 @@ func (ev *evaluator) startRollout(s *step, st *model.RunStep) *evalError {
 	if evalErr := ev.authorize(Effect{Kind: SelectsAgents}); evalErr != nil {
 		return evalErr
 	}
-	targets, r, evalErr := chooseTargets(ev.scopeFor(s), s, ev.env)
+	targets, rollout, evalErr := chooseTargets(ev.scopeFor(s), s, ev.env)
 	if evalErr != nil {
 		return evalErr
 	}
@@ -56,11 +56,14 @@ func (ev *evaluator) startRollout(s *step, st *model.RunStep) *evalError {
 	}
 	raw, err := json.Marshal(ids)
 	if err != nil || len(raw) > job.MaxStepOutputBytes {
-		return &evalError{kind: "too_many_agents", message: fmt.Sprintf("the selector matches %d agents, which is too many for one step; use a narrower selector", len(ids))}
+		return &evalError{
+			kind:    "too_many_agents",
+			message: fmt.Sprintf("the selector matches %d agents, which is too many for one step; use a narrower selector", len(ids)),
+		}
 	}
 
 	ev.putItem(s.id, model.ItemListRunItemNumber, model.RunItem{Output: raw})
-	st.Loop = &model.LoopProgress{Total: int64(len(ids)), NextItem: 1, Rollout: r}
+	st.Loop = &model.LoopProgress{Total: int64(len(ids)), NextItem: 1, Rollout: rollout}
 	return nil
 }
 
@@ -111,8 +114,8 @@ func (ev *evaluator) unreachableAfter(s *step) job.Duration {
 // isOverBudget reports whether too many targets have failed or were unreachable. A target's failed
 // rollback is never tolerated.
 func isOverBudget(st *model.RunStep) bool {
-	l, r := st.Loop, st.Loop.Rollout
-	return l.Failed-r.ExcusedFailed > r.Tolerated || l.Unreachable-r.ExcusedUnreachable > r.ToleratedUnreachable || isFailedRollback(st.Error)
+	loop, rollout := st.Loop, st.Loop.Rollout
+	return loop.Failed-rollout.ExcusedFailed > rollout.Tolerated || loop.Unreachable-rollout.ExcusedUnreachable > rollout.ToleratedUnreachable || isFailedRollback(st.Error)
 }
 
 // mayStartTargets reports whether nothing has ended the rollout early.
@@ -133,12 +136,12 @@ func (ev *evaluator) advanceRollout(s *step, stop stopRequest) {
 	}
 
 	st := ev.stepState(s)
-	l := st.Loop
-	remaining := l.UnstartedCount() + l.Waiting
+	loop := st.Loop
+	remaining := loop.UnstartedCount() + loop.Waiting
 	exited := st.Flags.Has(model.SucceededEarly)
-	leftUnfinished := !exited && remaining+l.Cancelled > 0
+	leftUnfinished := !exited && remaining+loop.Cancelled > 0
 	switch {
-	case l.Running > 0: // even a step that is over budget waits for its running targets
+	case loop.Running > 0: // even a step that is over budget waits for its running targets
 		if exited {
 			stop = stop.atLeast(model.StopCancel, "a succeed step ended the run")
 		}
@@ -148,15 +151,16 @@ func (ev *evaluator) advanceRollout(s *step, stop stopRequest) {
 		ev.pauseOverBudget(s)
 	case isOverBudget(st):
 		ev.failStep(s, job.StepFailed, ev.budgetError(s, st))
-	case leftUnfinished, l.Rollout.Phase.IsPaused() && stop.level > 0:
+	case leftUnfinished, loop.Rollout.Phase.IsPaused() && stop.level > 0:
 		ev.failStep(s, job.StepCancelled, stoppedError(s, stop.reason))
-	case l.Rollout.Phase.IsPaused() && ev.isPaused(): // the step ends when the run resumes
-	case achievedNothing(l):
+	case loop.Rollout.Phase.IsPaused() && ev.isPaused(): // the step ends when the run resumes
+	case achievedNothing(loop):
 		ev.failStep(s, job.StepFailed, &job.RunError{
 			Step: s.id,
 			Kind: "no_agents",
 			Message: fmt.Sprintf(
-				"the step did not succeed on any of its agents (%d failed, %d unreachable, %d skipped)", l.Failed, l.Unreachable, l.Skipped),
+				"the step did not succeed on any of its agents (%d failed, %d unreachable, %d skipped)",
+				loop.Failed, loop.Unreachable, loop.Skipped),
 		})
 	default:
 		ev.endStep(s, job.StepCompleted, nil)
@@ -164,14 +168,14 @@ func (ev *evaluator) advanceRollout(s *step, stop stopRequest) {
 }
 
 // achievedNothing reports whether a rollout that has ended within its budgets must fail anyway.
-func achievedNothing(l *model.LoopProgress) bool {
+func achievedNothing(loop *model.LoopProgress) bool {
 	switch {
-	case l.Rollout.IsSample:
-		return l.Completed == 0
-	case l.Rollout.IsSurvey:
-		return l.Skipped == l.Total
+	case loop.Rollout.IsSample:
+		return loop.Completed == 0
+	case loop.Rollout.IsSurvey:
+		return loop.Skipped == loop.Total
 	}
-	return l.Skipped+l.Unreachable == l.Total
+	return loop.Skipped+loop.Unreachable == loop.Total
 }
 
 // mustPause reports whether a rollout is over budget, and an operator may accept its failures.
@@ -181,26 +185,26 @@ func mustPause(st *model.RunStep) bool {
 
 // budgetError returns the error of a rollout that is over budget.
 func (ev *evaluator) budgetError(s *step, st *model.RunStep) *job.RunError {
-	l, r := st.Loop, st.Loop.Rollout
-	if l.Failed-r.ExcusedFailed > r.Tolerated || isFailedRollback(st.Error) {
+	loop, rollout := st.Loop, st.Loop.Rollout
+	if loop.Failed-rollout.ExcusedFailed > rollout.Tolerated || isFailedRollback(st.Error) {
 		return st.Error
 	}
 
-	names, fix := slices.Clone(r.NamedAgents), "connect or remove them"
+	names, fix := slices.Clone(rollout.NamedAgents), "connect or remove them"
 	for i, id := range names {
-		if a := ev.env.Agent(id); a != nil && a.Available() && a.Cordoned != nil {
+		if agent := ev.env.Agent(id); agent != nil && agent.Available() && agent.Cordoned != nil {
 			names[i] += " (cordoned)"
 			fix = "connect, uncordon or remove them"
 		}
 	}
-	count := l.Unreachable - r.ExcusedUnreachable
+	count := loop.Unreachable - rollout.ExcusedUnreachable
 	return &job.RunError{
 		Step:  s.id,
-		Agent: r.NamedAgents[0],
+		Agent: rollout.NamedAgents[0],
 		Kind:  model.AgentUnreachableErrorKind,
 		Message: fmt.Sprintf(
 			"%d of %d agents are unreachable, but the step tolerates %d: %s; %s, or set the offline option to skip or wait",
-			count, l.Total, r.ToleratedUnreachable, listAgents(names, count), fix),
+			count, loop.Total, rollout.ToleratedUnreachable, listAgents(names, count), fix),
 	}
 }
 
@@ -229,23 +233,23 @@ func (ev *evaluator) pauseOverBudget(s *step) {
 	}
 
 	st := ev.mutableStep(s)
-	m := model.RunMessage{Kind: model.RunPause, Text: truncateStepMessage("step " + s.id + " exceeded its budget: " + ev.budgetError(s, st).Message)}
-	r := st.Loop.Rollout
-	r.ExcusedFailed = st.Loop.Failed
-	r.ExcusedUnreachable = st.Loop.Unreachable
-	r.NamedAgents = nil
+	message := model.RunMessage{Kind: model.RunPause, Text: truncateStepMessage("step " + s.id + " exceeded its budget: " + ev.budgetError(s, st).Message)}
+	rollout := st.Loop.Rollout
+	rollout.ExcusedFailed = st.Loop.Failed
+	rollout.ExcusedUnreachable = st.Loop.Unreachable
+	rollout.NamedAgents = nil
 	st.Error = nil
 
 	// With no targets left and its failures excused, the step would otherwise end before the run resumes.
 	if st.Loop.UnstartedCount()+st.Loop.Waiting == 0 {
-		r.AdvancePhase(model.OnPaused)
+		rollout.AdvancePhase(model.OnPaused)
 	}
 
 	if ev.def.isLoopBody() {
-		ev.send(ev.rootView().run.ID, m)
-		m.Run = ev.run.Parent.Run
+		ev.send(ev.rootView().run.ID, message)
+		message.Run = ev.run.Parent.Run
 	}
-	ev.pause(&m)
+	ev.pause(&message)
 	ev.startsEnabled = false
 }
 
@@ -284,27 +288,27 @@ func (ev *evaluator) startTargets(s *step) (startedGate bool) {
 	}
 
 	st, targets := ev.mutableStep(s), ev.loopItems(s)
-	l, r := st.Loop, st.Loop.Rollout
+	loop, rollout := st.Loop, st.Loop.Rollout
 	var members []int64 // the current batch, read when the first target starts
-	for l.UnstartedCount() > 0 && ev.mayStart() {
+	for loop.UnstartedCount() > 0 && ev.mayStart() {
 		// Targets that are due again come first. earlier is the row of such a target.
-		cursor, earlier := &l.NextItem, (*model.RunItem)(nil)
-		if hasItemsToRetry(l) {
-			cursor, earlier = &l.RetryFromItem, ev.scanItem(s.id, l.RetryFromItem)
-			if earlier == nil || !isDue(earlier, r) {
+		cursor, earlier := &loop.NextItem, (*model.RunItem)(nil)
+		if hasItemsToRetry(loop) {
+			cursor, earlier = &loop.RetryFromItem, ev.scanItem(s.id, loop.RetryFromItem)
+			if earlier == nil || !isDue(earlier, rollout) {
 				*cursor++
 				continue
 			}
 		}
 
 		n, id := *cursor, targetID(targets, *cursor)
-		if a := ev.env.Agent(id); !canStartOn(r, a) { // an offline target takes no place in a batch
+		if agent := ev.env.Agent(id); !canStartOn(rollout, agent) { // an offline target takes no place in a batch
 			*cursor++
-			ev.setAsideTarget(s, n, id, a, earlier)
+			ev.setAsideTarget(s, n, id, agent, earlier)
 			continue
 		}
 
-		batch := r.Batch
+		batch := rollout.Batch
 		if !s.mayStartTargets(st) {
 			break
 		}
@@ -313,7 +317,7 @@ func (ev *evaluator) startTargets(s *step) (startedGate bool) {
 			break
 		}
 
-		if r.Batch != batch {
+		if rollout.Batch != batch {
 			ev.putBatch(s, batch, members)
 			members = nil
 		} else if members == nil {
@@ -328,36 +332,36 @@ func (ev *evaluator) startTargets(s *step) (startedGate bool) {
 		ev.startOrResumeItem(s, targets, n, earlier)
 	}
 
-	ev.putBatch(s, r.Batch, members)
-	return r.Phase == model.RolloutInGate
+	ev.putBatch(s, rollout.Batch, members)
+	return rollout.Phase == model.RolloutInGate
 }
 
 // takePlaceInBatch finds a place for the next target, in the current batch or in a new one. It returns false if the
 // target must wait for the current batch to end, or for the gate, which it then starts.
 func (ev *evaluator) takePlaceInBatch(s *step, isRerun bool) bool {
-	l := ev.mutableStep(s).Loop
-	r, due := l.Rollout, model.OnBatchDue
+	loop := ev.mutableStep(s).Loop
+	rollout, due := loop.Rollout, model.OnBatchDue
 	if isRerun {
 		due = model.OnRerunDue
-	} else if r.Phase == model.RolloutInRerun { // this batch skipped the gate, so a new target may not join it
-		r.BatchRoom = 0
+	} else if rollout.Phase == model.RolloutInRerun { // this batch skipped the gate, so a new target may not join it
+		rollout.BatchRoom = 0
 	}
 
-	if r.BatchRoom == 0 {
-		if l.Running > 0 {
+	if rollout.BatchRoom == 0 {
+		if loop.Running > 0 {
 			return false
 		}
-		r.AdvancePhase(due)
-		if r.Phase == model.RolloutInGate && s.gate() != nil {
+		rollout.AdvancePhase(due)
+		if rollout.Phase == model.RolloutInGate && s.gate() != nil {
 			ev.clearLists(s.gate()) // advanceGate runs the steps afresh
 			return false
 		}
-		r.AdvancePhase(model.OnGatePassed) // a step without a gate leaves RolloutInGate immediately
-		r.BeginBatch()
+		rollout.AdvancePhase(model.OnGatePassed) // a step without a gate leaves RolloutInGate immediately
+		rollout.BeginBatch()
 	}
 
-	r.BatchRoom--
-	r.AdvancePhase(model.OnTargetStarted)
+	rollout.BatchRoom--
+	rollout.AdvancePhase(model.OnTargetStarted)
 	return true
 }
 
@@ -390,40 +394,40 @@ func offlineItemState(r *model.Rollout, a *model.Agent) job.RunStepState {
 // RetiredAgentMessage explains why a target cannot run after its agent has shut down with a generated ID.
 const RetiredAgentMessage = "the agent has shut down, and will have another ID when it restarts; give it a fixed ID with --id, and start a new rollout"
 
-func offlineError(id string, a *model.Agent) *job.RunError {
+func offlineError(id string, agent *model.Agent) *job.RunError {
 	text := "the agent is not registered"
 	switch {
-	case a == nil:
-	case a.IsRetired():
+	case agent == nil:
+	case agent.IsRetired():
 		text = RetiredAgentMessage
-	case a.Status == job.AgentLeft:
+	case agent.Status == job.AgentLeft:
 		text = "the agent has shut down"
-	case a.Available() && a.Cordoned != nil:
+	case agent.Available() && agent.Cordoned != nil:
 		text = "the agent is cordoned"
 	default:
-		text = "the agent is " + a.Status.String()
+		text = "the agent is " + agent.Status.String()
 	}
 	return &job.RunError{Agent: id, Kind: model.AgentUnreachableErrorKind, Message: text}
 }
 
 // setAsideTarget records that target n is offline. earlier is its row from an earlier try, or nil.
-func (ev *evaluator) setAsideTarget(s *step, n int64, id string, a *model.Agent, earlier *model.RunItem) {
-	r := ev.loopOf(s).Rollout
+func (ev *evaluator) setAsideTarget(s *step, n int64, id string, agent *model.Agent, earlier *model.RunItem) {
+	rollout := ev.loopOf(s).Rollout
 	row := *cmp.Or(earlier, new(model.RunItem)) // keep what a rollback or a retry needs
 	ev.startsLeft--
-	isRemoved := a == nil && r.Round > 1 // removing an agent is how an operator lets a retry continue without it
-	row.State = offlineItemState(r, a)
+	isRemoved := agent == nil && rollout.Round > 1 // removing an agent is how an operator lets a retry continue without it
+	row.State = offlineItemState(rollout, agent)
 	if isRemoved {
 		row.State = job.StepSkipped
 	}
 
 	switch {
 	case earlier == nil || !didWork(earlier):
-		row.Error = offlineError(id, a)
+		row.Error = offlineError(id, agent)
 		row.Error.Step = s.id
 		row.Error.Item = n
 	case row.State != job.StepWaiting: // the machine may be half changed, so the earlier failure stands
-		failure := *cmp.Or(row.Error, offlineError(id, a))
+		failure := *cmp.Or(row.Error, offlineError(id, agent))
 		if wasStopped(earlier.State, earlier.Error) {
 			failure.Kind = job.StepFailed.String()
 		}
@@ -440,18 +444,18 @@ func (ev *evaluator) setAsideTarget(s *step, n int64, id string, a *model.Agent,
 
 // countTargetWithoutWork stores and counts a target that is skipped, waiting or unreachable.
 func (ev *evaluator) countTargetWithoutWork(s *step, n int64, row model.RunItem) {
-	l := ev.mutableStep(s).Loop
-	row.Round = l.Rollout.Round
+	loop := ev.mutableStep(s).Loop
+	row.Round = loop.Rollout.Round
 	row.FinishedAt = ev.now
 	switch row.State {
 	case job.StepSkipped:
-		l.Skipped++
+		loop.Skipped++
 	case job.StepWaiting:
-		l.Waiting++
+		loop.Waiting++
 		row.FinishedAt = 0
 	default:
-		l.Unreachable++
-		nameAgent(l.Rollout, row.Error.Agent)
+		loop.Unreachable++
+		nameAgent(loop.Rollout, row.Error.Agent)
 	}
 	ev.putItem(s.id, n, row)
 }
@@ -459,20 +463,20 @@ func (ev *evaluator) countTargetWithoutWork(s *step, n int64, row model.RunItem)
 // endTarget stores the result of target n of s, which may be a compensation.
 func (ev *evaluator) endTarget(s *step, n int64, result model.RunItem) {
 	st := ev.mutableStep(s)
-	l, r := st.Loop, st.Loop.Rollout
-	if l.Running == 0 && l.UnstartedCount() <= 1 { // the last due target has ended, so a late agent begins a new batch
-		r.BatchRoom = 0
+	loop, rollout := st.Loop, st.Loop.Rollout
+	if loop.Running == 0 && loop.UnstartedCount() <= 1 { // the last due target has ended, so a late agent begins a new batch
+		rollout.BatchRoom = 0
 	}
 
-	result.Round = r.Round
+	result.Round = rollout.Round
 	if result.Error == nil {
-		r.FirstGoodBatch = cmp.Or(r.FirstGoodBatch, r.Batch)
-		r.LastGoodBatch = r.Batch
+		rollout.FirstGoodBatch = cmp.Or(rollout.FirstGoodBatch, rollout.Batch)
+		rollout.LastGoodBatch = rollout.Batch
 		ev.countItem(s, n, result)
 		return
 	}
 
-	if e := result.Error; r.Lock != "" && e.Kind == model.SupersededErrorKind && e.Step == s.id { // a job's error names an inner step
+	if e := result.Error; rollout.Lock != "" && e.Kind == model.SupersededErrorKind && e.Step == s.id { // a job's error names an inner step
 		result.State = job.StepSkipped
 		ev.withdrawTarget(s, n, result)
 		return
@@ -481,12 +485,12 @@ func (ev *evaluator) endTarget(s *step, n int64, result model.RunItem) {
 	id := targetID(ev.loopItems(cmp.Or(s.compensatedStep, s)), n)
 	result.Error = new(*result.Error)
 	if e := result.Error; e.Agent == "" {
-		if e.Kind == model.AgentUnreachableErrorKind && s.compensatedStep == nil && r.Round > 1 { // an earlier round may have done work
+		if e.Kind == model.AgentUnreachableErrorKind && s.compensatedStep == nil && rollout.Round > 1 { // an earlier round may have done work
 			e.Kind = model.AgentLostErrorKind
 		}
 		e.Agent = id
 		if s.compensatedStep == nil && e.Kind == model.AgentUnreachableErrorKind {
-			result.State = offlineItemState(r, ev.env.Agent(id))
+			result.State = offlineItemState(rollout, ev.env.Agent(id))
 			ev.withdrawTarget(s, n, result)
 			return
 		}
@@ -495,7 +499,7 @@ func (ev *evaluator) endTarget(s *step, n int64, result model.RunItem) {
 	}
 
 	if s.compensatedStep != nil {
-		nameAgent(r, id)
+		nameAgent(rollout, id)
 	}
 	ev.countFailedTarget(s, n, id, result)
 }
@@ -503,13 +507,13 @@ func (ev *evaluator) endTarget(s *step, n int64, result model.RunItem) {
 // withdrawTarget stores the result of a target that did no work, and lets another target take its place in the
 // batch. Otherwise a canary batch could pass without testing anything.
 func (ev *evaluator) withdrawTarget(s *step, n int64, result model.RunItem) {
-	r := ev.mutableStep(s).Loop.Rollout
-	members := slices.DeleteFunc(ev.batchMembers(s, r.Batch), func(member int64) bool { return member == n })
-	r.BatchRoom++
+	rollout := ev.mutableStep(s).Loop.Rollout
+	members := slices.DeleteFunc(ev.batchMembers(s, rollout.Batch), func(member int64) bool { return member == n })
+	rollout.BatchRoom++
 	if len(members) == 0 {
-		r.AdvancePhase(model.OnBatchEmptied)
+		rollout.AdvancePhase(model.OnBatchEmptied)
 	}
-	ev.putBatch(s, r.Batch, members)
+	ev.putBatch(s, rollout.Batch, members)
 	ev.countTargetWithoutWork(s, n, result)
 }
 
@@ -540,12 +544,12 @@ func (ev *evaluator) handleTargetOnline(m *model.RunMessage) {
 		return
 	}
 
-	l, row := ev.mutableStep(s).Loop, *stored
-	onlyNewTargetsAreDue := l.UnstartedCount() == l.Total-l.NextItem+1
-	if onlyNewTargetsAreDue || m.Item < l.RetryFromItem {
-		l.RetryFromItem = m.Item
+	loop, row := ev.mutableStep(s).Loop, *stored
+	onlyNewTargetsAreDue := loop.UnstartedCount() == loop.Total-loop.NextItem+1
+	if onlyNewTargetsAreDue || m.Item < loop.RetryFromItem {
+		loop.RetryFromItem = m.Item
 	}
-	l.Waiting--
+	loop.Waiting--
 	row.Round = 0 // rounds start at 1, so isDue is now true
 	ev.putItem(s.id, m.Item, row)
 }
@@ -554,14 +558,14 @@ func (ev *evaluator) handleTargetOnline(m *model.RunMessage) {
 // already done some work. The rollout then counts the target as a failure, because that work may be
 // the reason why the agent is gone.
 func (ev *evaluator) noteLostAgent() {
-	e := ev.status.Error
-	if e == nil || e.Kind != model.AgentUnreachableErrorKind || e.Agent != "" {
+	cause := ev.status.Error
+	if cause == nil || cause.Kind != model.AgentUnreachableErrorKind || cause.Agent != "" {
 		return
 	}
 
 	for s, st := range ev.startedSteps {
 		if s.startsWork() && !s.inFinally && mayHaveReachedAgent(st) {
-			ev.status.Error = new(*e)
+			ev.status.Error = new(*cause)
 			ev.status.Error.Kind = model.AgentLostErrorKind
 		}
 	}

@@ -37,7 +37,9 @@ type rolloutOptions struct {
 	unreachableAfter                      job.Duration
 }
 
-var rolloutOptionNames = []string{"target", "batch", "spread", "offline", "unreachable_after", "tolerate", "tolerate_unreachable", "on_budget_exceeded", "lock"}
+var rolloutOptionNames = []string{
+	"target", "batch", "spread", "offline", "unreachable_after", "tolerate", "tolerate_unreachable", "on_budget_exceeded", "lock",
+}
 
 // optionTemplate is one of rolloutOptionNames with its value.
 type optionTemplate struct {
@@ -102,6 +104,7 @@ func parseAgentCount(value job.JSON, mayBeZero bool) (countOrPercent, string) {
 	if !isString {
 		text = string(value)
 	}
+
 	count, ok := parseCountOrPercent(text)
 	switch {
 	case !ok:
@@ -119,6 +122,7 @@ func parseBatchSizes(value job.JSON) (sizes []countOrPercent, problem string) {
 	if n := indexJSONArray(value).length(); n == 0 || n > maxBatchSizes {
 		return nil, fmt.Sprintf("must be a size or a list of 1 to %d sizes, such as [1, 10%%, 50%%]", maxBatchSizes)
 	}
+
 	for _, element := range jsonscan.Elements(value) {
 		size, problem := parseAgentCount(element, false)
 		if problem != "" {
@@ -131,11 +135,11 @@ func parseBatchSizes(value job.JSON) (sizes []countOrPercent, problem string) {
 
 func parseCountOrPercent(text string) (countOrPercent, bool) {
 	if before, ok := strings.CutSuffix(text, "%"); ok {
-		f, err := strconv.ParseFloat(before, 64)
-		return countOrPercent{percent: f}, err == nil && f >= 0 && f <= 100
+		percent, err := strconv.ParseFloat(before, 64)
+		return countOrPercent{percent: percent}, err == nil && percent >= 0 && percent <= 100
 	}
-	v, err := strconv.ParseInt(text, 10, 64)
-	return countOrPercent{count: v}, err == nil && v >= 0
+	count, err := strconv.ParseInt(text, 10, 64)
+	return countOrPercent{count: count}, err == nil && count >= 0
 }
 
 // checkForStep returns a sentence if s cannot have these options, or "".
@@ -164,31 +168,33 @@ func (o *rolloutOptions) checkEffect(hasGate bool, computed []string) string {
 
 // readAgents parses the "agents" field of the step n into s.loop.
 func (p *parser) readAgents(s *step, n, agents *yaml.Node, path string) {
-	l, at := s.loop, exprContext{step: s}
-	l.perAgent = true
+	loop, site := s.loop, exprContext{step: s}
+	loop.perAgent = true
 	p.rootDef.isRollout = true
 	if v := cmp.Or(mappingValue(n, "requires"), mappingValue(p.jobDefaults, "requires")); s.kind == "job" && v != nil && v.Tag != "!!null" {
-		l.requires = p.readSelector(yamldoc.StringifyScalars(v), at, joinPath(path, "requires"))
+		loop.requires = p.readSelector(yamldoc.StringifyScalars(v), site, joinPath(path, "requires"))
 	}
+
 	path = joinPath(path, "agents")
 	if agents.Kind == yaml.ScalarNode {
-		l.agentSelector = p.readSelector(agents, at, path)
+		loop.agentSelector = p.readSelector(agents, site, path)
 		return
 	}
-	l.agentSelector = &template{parts: []templatePart{{literalJSON: []byte(`""`)}}}
+
+	loop.agentSelector = &template{parts: []templatePart{{literalJSON: []byte(`""`)}}}
 	constants := defaultRolloutOptions()
 	var computed []string
 	p.forEachField(agents, path, "agents", append([]string{"match", "between"}, rolloutOptionNames...), func(name string, v *yaml.Node, path string) {
 		switch {
 		case name == "match":
-			l.agentSelector = p.readSelector(v, at, path)
+			loop.agentSelector = p.readSelector(v, site, path)
 		case name == "between":
 			p.readGate(s, v, path)
 		case name == "lock" && s.kind != "steps":
 			p.errorf(v, path, `"lock" requires a "steps" group; move the %s into "steps"`, s.kind)
 		default:
-			value := p.readTemplate(v, at, path)
-			l.options = append(l.options, optionTemplate{name, value})
+			value := p.readTemplate(v, site, path)
+			loop.options = append(loop.options, optionTemplate{name, value})
 			if raw, ok := value.constantValue(); !ok {
 				computed = append(computed, name)
 			} else if problem := constants.set(name, raw); problem != "" {
@@ -196,7 +202,8 @@ func (p *parser) readAgents(s *step, n, agents *yaml.Node, path string) {
 			}
 		}
 	})
-	if problem := cmp.Or(constants.checkForStep(s), constants.checkEffect(l.gate != nil, computed)); problem != "" {
+
+	if problem := cmp.Or(constants.checkForStep(s), constants.checkEffect(loop.gate != nil, computed)); problem != "" {
 		p.errorf(agents, path, "%s", problem)
 	}
 }
@@ -234,7 +241,7 @@ func enclosingGateOwner(s *step) *step {
 //
 // Offline agents come first, so that they count toward the budget before any work starts.
 func (o *rolloutOptions) plan(agents []*model.Agent, run job.ID) ([]*model.Agent, *model.Rollout) {
-	r := &model.Rollout{
+	rollout := &model.Rollout{
 		Offline:          o.offline,
 		UnreachableAfter: o.unreachableAfter,
 		PauseOverBudget:  o.pauseOverBudget,
@@ -243,21 +250,21 @@ func (o *rolloutOptions) plan(agents []*model.Agent, run job.ID) ([]*model.Agent
 		Round:            1,
 	}
 	total := min(int64(len(agents)), o.target.ceilOf(int64(len(agents))))
-	r.IsSample = total < int64(len(agents))
-	r.IsSurvey = o.tolerate == allAgents && o.tolerateUnreachable == allAgents
+	rollout.IsSample = total < int64(len(agents))
+	rollout.IsSurvey = o.tolerate == allAgents && o.tolerateUnreachable == allAgents
 
-	if r.IsSample {
+	if rollout.IsSample {
 		// A percentage keeps the order of IDs, so that a rollout to 50% includes an earlier one to 10%.
 		if o.target.percent == 0 {
 			agents = shuffleForRun(agents, run)
 		}
-		online, offline := o.splitByAvailability(r, agents)
+		online, offline := o.splitByAvailability(rollout, agents)
 		// Prefer connected agents to those that are only expected to reconnect.
 		slices.SortStableFunc(online, func(a, b *model.Agent) int { return cmp.Compare(a.Status, b.Status) })
 		agents = slices.Concat(online, offline)[:total]
 		slices.SortFunc(agents, compareAgentIDs)
 	}
-	online, offline := o.splitByAvailability(r, agents)
+	online, offline := o.splitByAvailability(rollout, agents)
 
 	// Percentages refer to the targets that are expected to run.
 	base := int64(len(online))
@@ -265,11 +272,11 @@ func (o *rolloutOptions) plan(agents []*model.Agent, run job.ID) ([]*model.Agent
 		base = total
 	}
 	for _, size := range o.batch {
-		r.BatchSizes = append(r.BatchSizes, max(size.ceilOf(base), 1))
+		rollout.BatchSizes = append(rollout.BatchSizes, max(size.ceilOf(base), 1))
 	}
-	r.Tolerated = o.tolerate.floorOf(base)
-	r.ToleratedUnreachable = o.tolerateUnreachable.floorOf(total)
-	return append(offline, online...), r
+	rollout.Tolerated = o.tolerate.floorOf(base)
+	rollout.ToleratedUnreachable = o.tolerateUnreachable.floorOf(total)
+	return append(offline, online...), rollout
 }
 
 func compareAgentIDs(a, b *model.Agent) int { return cmp.Compare(a.ID, b.ID) }
@@ -316,17 +323,20 @@ func spreadAcross(label string, agents []*model.Agent) []*model.Agent {
 	if label == "" {
 		return agents
 	}
+
 	groups := make(map[string][]*model.Agent)
 	for _, a := range agents {
 		value, _ := a.AllLabels().Get(label)
 		groups[value] = append(groups[value], a)
 	}
+
 	position := make(map[*model.Agent]float64, len(agents))
 	for _, group := range groups {
 		for i, a := range group {
 			position[a] = (float64(i) + 0.5) / float64(len(group))
 		}
 	}
+
 	slices.SortStableFunc(agents, func(a, b *model.Agent) int {
 		valueA, _ := a.AllLabels().Get(label)
 		valueB, _ := b.AllLabels().Get(label)
@@ -341,41 +351,42 @@ func spreadAcross(label string, agents []*model.Agent) []*model.Agent {
 // If the step would fail at the start because of unreachable targets, the other targets are skipped.
 // unregistered holds the IDs that the selector names but that are not registered.
 func PlanRollout(options job.JSON, agents []*model.Agent, unregistered ...string) ([]api.RolloutTarget, error) {
-	o := defaultRolloutOptions()
+	parsed := defaultRolloutOptions()
 	for _, name := range rolloutOptionNames {
 		if value, ok := jsonscan.Field(options, name); ok {
-			if problem := o.set(name, value); problem != "" {
+			if problem := parsed.set(name, value); problem != "" {
 				return nil, job.Errorf(job.Invalid, "invalid_rollout", "%s %s", name, problem)
 			}
 		}
 	}
-	if problem := o.checkEffect(false, nil); problem != "" {
+	if problem := parsed.checkEffect(false, nil); problem != "" {
 		return nil, job.Errorf(job.Invalid, "invalid_rollout", "%s", problem)
 	}
+
 	for _, id := range unregistered {
 		agents = append(slices.Clip(agents), unregisteredAgent(id))
 	}
-	chosen, r := o.plan(slices.SortedFunc(slices.Values(agents), compareAgentIDs), 0)
-	return plannedTargets(chosen, r, func(id string) bool { return !slices.Contains(unregistered, id) }), nil
+	chosen, rollout := parsed.plan(slices.SortedFunc(slices.Values(agents), compareAgentIDs), 0)
+	return plannedTargets(chosen, rollout, func(id string) bool { return !slices.Contains(unregistered, id) }), nil
 }
 
 // plannedTargets returns the states and batches with which a rollout would start.
-func plannedTargets(chosen []*model.Agent, r *model.Rollout, isRegistered func(id string) bool) []api.RolloutTarget {
+func plannedTargets(chosen []*model.Agent, rollout *model.Rollout, isRegistered func(id string) bool) []api.RolloutTarget {
 	targets := make([]api.RolloutTarget, len(chosen))
 	var offline int64
-	for i, a := range chosen {
-		targets[i] = (api.RolloutTarget{Agent: a.ID, State: api.TargetPending})
-		if !canStartOn(r, a) {
-			row := model.RunItem{State: offlineItemState(r, a), Error: offlineError(a.ID, a)}
-			if !isRegistered(a.ID) {
-				row.Error = offlineError(a.ID, nil)
+	for i, agent := range chosen {
+		targets[i] = (api.RolloutTarget{Agent: agent.ID, State: api.TargetPending})
+		if !canStartOn(rollout, agent) {
+			row := model.RunItem{State: offlineItemState(rollout, agent), Error: offlineError(agent.ID, agent)}
+			if !isRegistered(agent.ID) {
+				row.Error = offlineError(agent.ID, nil)
 			}
 			targets[i].State = targetState(&row, false)
 			targets[i].Error = row.Error
 			if row.State == job.StepFailed {
 				offline++
 			}
-		} else if r.Offline == failOffline && offline > r.ToleratedUnreachable && !r.PauseOverBudget { // offline agents come first
+		} else if rollout.Offline == failOffline && offline > rollout.ToleratedUnreachable && !rollout.PauseOverBudget { // offline agents come first
 			targets[i].State = api.TargetSkipped
 			targets[i].Error = &job.RunError{
 				Kind:    model.AgentUnreachableErrorKind,
@@ -383,7 +394,8 @@ func plannedTargets(chosen []*model.Agent, r *model.Rollout, isRegistered func(i
 			}
 		}
 	}
-	planBatches(*r, targets)
+
+	planBatches(*rollout, targets)
 	return targets
 }
 

@@ -13,31 +13,34 @@ import (
 //
 // In the compensation's state, Rollout.Batch is the current batch and NextItem counts its visited members.
 func (ev *evaluator) compensateBatches(s *step) bool {
-	u := s.compensation
+	undo := s.compensation
 	var members []int64
 	var targets *jsonArray
-	for l := ev.loopOf(u); l.UnstartedCount() > 0 && l.Rollout.Batch > 0; {
-		if l.NextItem == 0 && l.Running > 0 || !ev.mayStart() {
+	for loop := ev.loopOf(undo); loop.UnstartedCount() > 0 && loop.Rollout.Batch > 0; {
+		if loop.NextItem == 0 && loop.Running > 0 || !ev.mayStart() {
 			return false
 		}
-		l = ev.mutableStep(u).Loop
+
+		loop = ev.mutableStep(undo).Loop
 		if targets == nil {
 			targets = ev.loopItems(s)
 		}
 		if members == nil {
-			members = ev.batchMembers(s, l.Rollout.Batch)
+			members = ev.batchMembers(s, loop.Rollout.Batch)
 		}
-		l.NextItem++
-		if l.NextItem <= int64(len(members)) {
+
+		loop.NextItem++
+		if loop.NextItem <= int64(len(members)) {
 			// A retried target is in several batches, and only the newest one counts.
-			n := members[int64(len(members))-l.NextItem]
-			if earlier := ev.scanItem(u.id, n); earlier == nil || earlier.Round < l.Rollout.Round {
-				ev.compensateItem(s, ev.itemScope(s, targets, n))
+			item := members[int64(len(members))-loop.NextItem]
+			if earlier := ev.scanItem(undo.id, item); earlier == nil || earlier.Round < loop.Rollout.Round {
+				ev.compensateItem(s, ev.itemScope(s, targets, item))
 			}
 		}
-		if l.NextItem >= int64(len(members)) {
-			l.Rollout.Batch--
-			l.NextItem = 0
+
+		if loop.NextItem >= int64(len(members)) {
+			loop.Rollout.Batch--
+			loop.NextItem = 0
 			members = nil
 		}
 	}
@@ -45,27 +48,27 @@ func (ev *evaluator) compensateBatches(s *step) bool {
 }
 
 // reopenRollout begins a new round, in which the targets that did not succeed start again.
-func (ev *evaluator) reopenRollout(s *step, l *model.LoopProgress) {
-	r := l.Rollout
-	r.Round++
+func (ev *evaluator) reopenRollout(s *step, loop *model.LoopProgress) {
+	rollout := loop.Rollout
+	rollout.Round++
 
 	// The targets that start again are counted again, against the full budgets.
-	l.Unreachable = 0
-	l.Skipped = 0
-	l.Waiting = 0
-	r.ExcusedFailed = 0
-	r.ExcusedUnreachable = 0
-	r.NamedAgents = nil
+	loop.Unreachable = 0
+	loop.Skipped = 0
+	loop.Waiting = 0
+	rollout.ExcusedFailed = 0
+	rollout.ExcusedUnreachable = 0
+	rollout.NamedAgents = nil
 
 	// The round begins with the first batch size.
-	r.SizesUsed = 0
-	r.BatchRoom = 0
+	rollout.SizesUsed = 0
+	rollout.BatchRoom = 0
 
-	r.AdvancePhase(model.OnRetried)
+	rollout.AdvancePhase(model.OnRetried)
 	if s.compensatedStep != nil {
-		r.Batch = ev.loopOf(s.compensatedStep).Rollout.Batch
-		l.NextItem = 0
-	} else if r.Phase == model.RolloutInGate {
+		rollout.Batch = ev.loopOf(s.compensatedStep).Rollout.Batch
+		loop.NextItem = 0
+	} else if rollout.Phase == model.RolloutInGate {
 		ev.reopenLists(s.gate())
 	}
 }
@@ -104,6 +107,7 @@ func (ev *evaluator) laterChange(s *step) *step {
 	for group := s.parentGroup; group != nil; group = group.parentGroup {
 		groups = append(groups, group)
 	}
+
 	for other, st := range ev.startedSteps {
 		if other.inFinally || st.EndOrder <= ev.stepState(s).EndOrder || slices.Contains(groups, other) {
 			continue

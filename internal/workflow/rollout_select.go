@@ -19,41 +19,45 @@ func chooseTargets(sc *evalScope, s *step, directory AgentDirectory) ([]*model.A
 		return nil, nil, &evalError{
 			kind: "nested_rollout",
 			message: fmt.Sprintf(
-				`a step that runs for agent %s cannot have an "agents" field; to select other agents, put the step in a group with "pin: false"`, sc.run.Agent.ID),
+				`a step that runs for agent %s cannot have an "agents" field; to select other agents, put the step in a group with "pin: false"`,
+				sc.run.Agent.ID),
 		}
 	}
-	o := defaultRolloutOptions()
+
+	options := defaultRolloutOptions()
 	for _, option := range s.loop.options {
 		value, evalErr := option.value.render(sc)
 		if evalErr != nil {
 			return nil, nil, evalErr
 		}
-		if problem := o.set(option.name, value); problem != "" {
+		if problem := options.set(option.name, value); problem != "" {
 			return nil, nil, evalErrorf("agents.%s is %.100s, but %s", option.name, value, problem)
 		}
 	}
-	if problem := o.checkForStep(s); problem != "" {
+	if problem := options.checkForStep(s); problem != "" {
 		return nil, nil, evalErrorf("%s", problem)
 	}
+
 	agents, evalErr := selectAgents(sc, s, directory)
 	if evalErr != nil {
 		return nil, nil, evalErr
 	}
-	targets, r := o.plan(agents, sc.run.ID)
-	return targets, r, checkApprovalIsReached(s, targets, r)
+	targets, rollout := options.plan(agents, sc.run.ID)
+	return targets, rollout, checkApprovalIsReached(s, targets, rollout)
 }
 
 // checkApprovalIsReached returns an error if s would change several agents without reaching the approval in its gate.
-func checkApprovalIsReached(s *step, targets []*model.Agent, r *model.Rollout) *evalError {
+func checkApprovalIsReached(s *step, targets []*model.Agent, rollout *model.Rollout) *evalError {
 	var count int64
 	for _, a := range targets {
-		if r.Offline == waitOffline || canStartOn(r, a) {
+		if rollout.Offline == waitOffline || canStartOn(rollout, a) {
 			count++
 		}
 	}
-	if count <= 1 || count > r.BatchSizes[0] {
+	if count <= 1 || count > rollout.BatchSizes[0] {
 		return nil
 	}
+
 	for _, other := range s.definition.stepsByID {
 		if other.kind == "approval" && enclosingGateOwner(other) == s {
 			return evalErrorf("the first batch holds all %d targets, so the approval between batches would never be requested; use a smaller first batch", count)
@@ -69,6 +73,7 @@ func selectAgents(sc *evalScope, s *step, directory AgentDirectory) ([]*model.Ag
 	if evalErr != nil {
 		return nil, evalErr
 	}
+
 	description, requires := fmt.Sprintf("the selector %q", match.text), match
 	if s.loop.requires != nil {
 		requires, evalErr = matchAgents(sc, directory, s.loop.requires, "requires")
@@ -78,6 +83,7 @@ func selectAgents(sc *evalScope, s *step, directory AgentDirectory) ([]*model.Ag
 		description = fmt.Sprintf("both %s and the requires option %q", description, requires.text)
 		match.addUnregistered(directory, slices.Concat(requires.ids, requires.undecided))
 	}
+
 	var agents []*model.Agent
 	var undecided []string
 	for _, id := range slices.Concat(match.ids, match.undecided) {
@@ -91,6 +97,7 @@ func selectAgents(sc *evalScope, s *step, directory AgentDirectory) ([]*model.Ag
 			agents = append(agents, a)
 		}
 	}
+
 	if len(undecided) > 0 {
 		return nil, &evalError{
 			kind: "selector_undecided",
@@ -141,12 +148,15 @@ func matchAgents(sc *evalScope, directory AgentDirectory, t *template, field str
 	if len(text) > selector.MaxSelectorBytes {
 		return agentMatch{}, evalErrorf("the selector is %d bytes long; the limit is %d", len(text), selector.MaxSelectorBytes)
 	}
+
 	ids, undecided := directory.MatchingAgentIDs(text)
-	if len(ids) == 0 && sc.inlineBudget == nil { // with an inline budget, skip parsing the selector: the caller discards this transition anyway
+	// With an inline budget, skip parsing the selector: the caller discards this transition anyway.
+	if len(ids) == 0 && sc.inlineBudget == nil {
 		if _, err := selector.Parse(text); err != nil {
 			return agentMatch{}, evalErrorf("the selector %q %v", text, err)
 		}
 	}
+
 	sc.transitionBudget.Spend(yieldAfterCost / 4) // charge for matching the selector against every agent
 	return agentMatch{text: text, ids: slices.Sorted(slices.Values(ids)), undecided: undecided}, nil
 }

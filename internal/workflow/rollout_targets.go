@@ -31,8 +31,8 @@ func (d *Definition) CanRunPerTarget() bool {
 // Targets returns the targets of a run's step with an "agents" field, in the order in which they were
 // planned. If stepID is "", it uses the latest such step to have started. The list is empty if the step
 // has not chosen its targets.
-func (d *Definition) Targets(r *model.Run, w Env, stepID string) (*api.RolloutTargets, *job.Error) {
-	v := newRunView(d, r, w)
+func (d *Definition) Targets(r *model.Run, env Env, stepID string) (*api.RolloutTargets, *job.Error) {
+	v := newRunView(d, r, env)
 	var s *step
 	for _, x := range d.steps {
 		if !x.runsPerAgent() || x.compensatedStep != nil {
@@ -51,18 +51,21 @@ func (d *Definition) Targets(r *model.Run, w Env, stepID string) (*api.RolloutTa
 		return nil, job.Errorf(job.NotFound, "step_not_found", "run %d has %s with an agents field", r.ID, name).
 			WithHint("if the step is in a loop or a child workflow, use the ID of that child run")
 	}
+
 	result := &api.RolloutTargets{Step: s.id, Targets: []api.RolloutTarget{}}
 	st := v.stepState(s)
 	if st == nil || st.Loop == nil {
 		return result, nil
 	}
-	v.eachTarget(s, func(t api.RolloutTarget, _ *model.RunItem) bool {
-		result.Targets = append(result.Targets, t)
+
+	v.eachTarget(s, func(target api.RolloutTarget, _ *model.RunItem) bool {
+		result.Targets = append(result.Targets, target)
 		return true
 	})
 	if int64(len(result.Targets)) != st.Loop.Total { // a read failed
 		return result, nil
 	}
+
 	batch := int64(0)
 	v.eachItem(s.batchRowStep(), st.Loop.Rollout.Batch, func(row *model.RunItem) bool {
 		batch++
@@ -73,15 +76,16 @@ func (d *Definition) Targets(r *model.Run, w Env, stepID string) (*api.RolloutTa
 		}
 		return true
 	})
+
 	planBatches(*st.Loop.Rollout, result.Targets)
-	if u := s.compensation; u != nil && v.stepState(u) != nil {
-		addRollbackResults(w, u, result.Targets)
+	if undo := s.compensation; undo != nil && v.stepState(undo) != nil {
+		addRollbackResults(env, undo, result.Targets)
 	}
 	return result, nil
 }
 
-func addRollbackResults(w Env, u *step, targets []api.RolloutTarget) {
-	w.EachItem(u.id, 0, func(row *model.RunItem) bool {
+func addRollbackResults(env Env, undo *step, targets []api.RolloutTarget) {
+	env.EachItem(undo.id, 0, func(row *model.RunItem) bool {
 		switch t := &targets[row.Item-1]; row.State {
 		case job.StepRunning:
 			t.Rollback = api.RollbackRunning
@@ -103,30 +107,31 @@ func (v *runView) targetList(s *step) (ids []string) {
 	return ids
 }
 
-// eachTarget calls f for each target of s, until f returns false. The row is nil if the target has
+// eachTarget calls visit for each target of s, until visit returns false. The row is nil if the target has
 // none. It does not set the target's batch or rollback.
-func (v *runView) eachTarget(s *step, f func(api.RolloutTarget, *model.RunItem) bool) {
+func (v *runView) eachTarget(s *step, visit func(api.RolloutTarget, *model.RunItem) bool) {
 	st := v.stepState(s)
 	ids := v.targetList(s)
 	n := int64(0)
 	ended := st.State.Ended() || st.InHandler()
+
 	v.eachItem(s.id, int64(len(ids)), func(row *model.RunItem) bool {
 		n++
-		t := api.RolloutTarget{Agent: ids[n-1], State: api.TargetPending}
+		target := api.RolloutTarget{Agent: ids[n-1], State: api.TargetPending}
 		switch {
 		case n < st.Loop.NextItem && row != nil:
-			t.Job = row.Job
-			t.Run = row.Child
+			target.Job = row.Job
+			target.Run = row.Child
 			if ended || !isDue(row, st.Loop.Rollout) {
-				t.State = targetState(row, ended)
-				t.Error = row.Error
+				target.State = targetState(row, ended)
+				target.Error = row.Error
 			}
-			return f(t, row)
+			return visit(target, row)
 		case ended:
-			t.State = api.TargetSkipped
-			t.Error = stoppedError(s, "the step ended before the agent's turn")
+			target.State = api.TargetSkipped
+			target.Error = stoppedError(s, "the step ended before the agent's turn")
 		}
-		return f(t, nil)
+		return visit(target, nil)
 	})
 }
 
@@ -152,26 +157,29 @@ func targetState(row *model.RunItem, ended bool) api.TargetState {
 // targetResults returns the value of steps.ID.agents, an object that maps each agent ID to the
 // target's state, output and error.
 func (v *runView) targetResults(s *step) (job.JSON, *evalError) {
-	l := v.loopOf(s)
-	if l == nil {
+	loop := v.loopOf(s)
+	if loop == nil {
 		return job.JSON("{}"), nil
 	}
+
 	var object []byte
 	var evalErr *evalError
-	fits := l.Total <= maxCombinedItems && v.transitionBudget.Spend(2*combineItemCost*int(l.Total))
+	fits := loop.Total <= maxCombinedItems && v.transitionBudget.Spend(2*combineItemCost*int(loop.Total))
 	if fits {
-		v.eachTarget(s, func(t api.RolloutTarget, row *model.RunItem) bool {
+		v.eachTarget(s, func(target api.RolloutTarget, row *model.RunItem) bool {
 			var output job.JSON
 			output, evalErr = itemOutput(s, row)
 			failure := jsonNull
-			if t.Error != nil {
-				failure = errorJSON(t.Error)
+			if target.Error != nil {
+				failure = errorJSON(target.Error)
 			}
-			object = appendField(object, t.Agent, fmt.Appendf(nil, `{"state":%q,"output":%s,"error":%s}`, t.State, output, failure))
-			fits = evalErr == nil && len(object) <= maxCombinedOutputBytes && v.transitionBudget.Spend(itemResultBytes(row)/scannedBytesPerCostUnit)
+			object = appendField(object, target.Agent, fmt.Appendf(nil, `{"state":%q,"output":%s,"error":%s}`, target.State, output, failure))
+			fits = evalErr == nil && len(object) <= maxCombinedOutputBytes &&
+				v.transitionBudget.Spend(itemResultBytes(row)/scannedBytesPerCostUnit)
 			return fits
 		})
 	}
+
 	if !fits {
 		return nil, cmp.Or(evalErr, outputTooLarge(s))
 	}
@@ -180,16 +188,17 @@ func (v *runView) targetResults(s *step) (job.JSON, *evalError) {
 
 // agentJSON returns the value of the "agent" variable.
 func (sc *evalScope) agentJSON() (job.JSON, *evalError) {
-	a := sc.agent()
-	if a == nil {
+	agent := sc.agent()
+	if agent == nil {
 		return nil, evalErrorf(`agent is only available in a step with "agents", and in the steps and workflows that it runs`)
 	}
-	labels, _ := json.Marshal(a.Labels.Map()) // strings can always be encoded
-	if len(a.Labels) == 0 {
+
+	labels, _ := json.Marshal(agent.Labels.Map()) // strings can always be encoded
+	if len(agent.Labels) == 0 {
 		labels = []byte("{}")
 	}
 	sc.expressionBudget.Spend(len(labels) / copiedBytesPerCostUnit)
-	return appendField(appendField(nil, "id", appendQuoted(nil, a.ID)), "labels", labels), nil
+	return appendField(appendField(nil, "id", appendQuoted(nil, agent.ID)), "labels", labels), nil
 }
 
 // batchJSON returns the value of the "batch" variable, which describes the batch before a gate.
@@ -199,23 +208,26 @@ func (sc *evalScope) batchJSON() (job.JSON, *evalError) {
 	if v == nil || v.loopOf(s) == nil {
 		return nil, errNoEnclosingRun
 	}
-	r := v.loopOf(s).Rollout
+
+	rollout := v.loopOf(s).Rollout
 	targets := v.targetList(s)
 	ids := []string{}
 	if int64(len(targets)) != v.loopOf(s).Total { // a read failed
 		return nil, errNoEnclosingRun
 	}
+
 	listed := map[int64]bool{}
 	// No gate runs between a failed batch and its retry, so add the successes of such batches.
-	for batch := r.Batch; batch > r.GatedBatch; batch-- {
+	for batch := rollout.Batch; batch > rollout.GatedBatch; batch-- {
 		for _, n := range v.batchMembers(s, batch) {
-			if !listed[n] && (batch == r.Batch || v.hasTargetSucceeded(s, n)) {
+			if !listed[n] && (batch == rollout.Batch || v.hasTargetSucceeded(s, n)) {
 				listed[n] = true
 				ids = append(ids, targets[n-1])
 			}
 		}
 	}
-	raw, _ := json.Marshal(map[string]any{"number": r.Batch, "agents": ids, "canary": !r.CanaryPassed()})
+
+	raw, _ := json.Marshal(map[string]any{"number": rollout.Batch, "agents": ids, "canary": !rollout.CanaryPassed()})
 	sc.raiseLimitIfLarge(len(raw))
 	sc.expressionBudget.Spend(len(targets))
 	return raw, nil
@@ -228,13 +240,14 @@ func (v *runView) hasTargetSucceeded(s *step, n int64) bool {
 
 // describeRollout returns the sentences that explain an unfinished rollout or its compensation.
 func (v *runView) describeRollout(s *step) job.Advice {
-	l := v.loopOf(s)
-	text := fmt.Sprintf("%d of %d agents completed, %d failed and %d running", l.Completed, l.Total, l.Failed, l.Running)
+	loop := v.loopOf(s)
+	text := fmt.Sprintf("%d of %d agents completed, %d failed and %d running", loop.Completed, loop.Total, loop.Failed, loop.Running)
 	if s.compensatedStep == nil {
-		text += fmt.Sprintf("; %d unreachable, %d skipped and %d waiting to connect", l.Unreachable, l.Skipped, l.Waiting)
+		text += fmt.Sprintf("; %d unreachable, %d skipped and %d waiting to connect", loop.Unreachable, loop.Skipped, loop.Waiting)
 	}
-	if l.Rollout.Phase == model.RolloutInGate {
-		text += fmt.Sprintf(". The steps after batch %d are running", l.Rollout.Batch)
+	if loop.Rollout.Phase == model.RolloutInGate {
+		text += fmt.Sprintf(". The steps after batch %d are running", loop.Rollout.Batch)
 	}
-	return job.Advisef("%s. To list the agents, use %s.%s", text, job.ActionWatchRollout.On(v.run.ID).AsCommand(), v.describeFirstRunningItem(s))
+	return job.Advisef("%s. To list the agents, use %s.%s",
+		text, job.ActionWatchRollout.On(v.run.ID).AsCommand(), v.describeFirstRunningItem(s))
 }

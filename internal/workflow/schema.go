@@ -21,6 +21,7 @@ var Schema = sync.OnceValue(func() []byte {
 	if err := json.Unmarshal(schemaSource, &root); err != nil {
 		panic(err) // TestSchema verifies that the embedded schema is valid
 	}
+
 	object := func(path ...string) map[string]any {
 		o := root
 		for _, name := range path {
@@ -28,18 +29,19 @@ var Schema = sync.OnceValue(func() []byte {
 		}
 		return o
 	}
-	for _, o := range []map[string]any{
+	for _, definition := range []map[string]any{
 		object("properties", "defaults"), object("$defs", "step"), object("$defs", "step", "properties", "compensate"),
 	} {
-		own, _ := o["properties"].(map[string]any)
+		own, _ := definition["properties"].(map[string]any)
 		properties := maps.Clone(object("$defs", "job", "properties"))
 		maps.Copy(properties, own)
-		o["properties"] = properties
-		o["additionalProperties"] = false
-		delete(o, "$ref")
-		delete(o, "unevaluatedProperties")
+		definition["properties"] = properties
+		definition["additionalProperties"] = false
+		delete(definition, "$ref")
+		delete(definition, "unevaluatedProperties")
 	}
 	delete(object("$defs"), "job")
+
 	text, err := json.Marshal(root)
 	if err != nil {
 		panic(err)

@@ -33,6 +33,7 @@ type runView struct {
 	// pending holds the rows that the transition has written. It is nil outside a transition.
 	pending *pendingItems
 	parent  *runView
+
 	// latestIterations caches the results of latestIteration.
 	latestIterations map[*step]*runView
 	// decodedValues caches the variables that CEL expressions have decoded.
@@ -46,6 +47,7 @@ type runView struct {
 	// that it belongs to.
 	cachedOutputs     job.JSON
 	cachedOutputsStep *step
+
 	// transitionBudget is shared by all expressions of a transition. If transitionBudget is nil,
 	// there is no shared limit, but each expression still has its own limit.
 	transitionBudget *budget.Budget
@@ -65,14 +67,15 @@ type decodedValue struct {
 }
 
 // newRunView returns a view of a run's stored state.
-func newRunView(d *Definition, r *model.Run, w Env) *runView {
-	v := &runView{def: d, run: r, env: w, status: &r.RunStatus, stepStates: make([]*model.RunStep, len(d.steps))}
-	v.cluster, _ = w.(ClusterEnv)
+func newRunView(d *Definition, r *model.Run, env Env) *runView {
+	v := &runView{def: d, run: r, env: env, status: &r.RunStatus, stepStates: make([]*model.RunStep, len(d.steps))}
+	v.cluster, _ = env.(ClusterEnv)
 	if v.cluster != nil {
 		v.inlineBudget = v.cluster.InlineBudget()
 		v.transitionBudget = v.inlineBudget
 	}
 	v.transitionBudget.Spend(len(d.steps))
+
 	next := 0 // steps usually start in the order of the definition, which saves the map lookup
 	for i := range r.Steps {
 		if next == len(d.steps) || d.steps[next].id != r.Steps[i].ID {
@@ -127,29 +130,29 @@ func (v *runView) parentView() *runView {
 	if v.parent != nil || !v.def.isLoopBody() || v.env == nil {
 		return v.parent
 	}
-	if r, w := v.env.Run(v.run.Parent.Run); r != nil {
-		v.parent = v.relatedView(v.def.enclosingLoopStep.definition, r, w)
+	if r, env := v.env.Run(v.run.Parent.Run); r != nil {
+		v.parent = v.relatedView(v.def.enclosingLoopStep.definition, r, env)
 	}
 	return v.parent
 }
 
 // relatedView returns a view of another run, such as v's parent. The new view has the same lifetime
 // and budget as v.
-func (v *runView) relatedView(d *Definition, r *model.Run, w Env) *runView {
+func (v *runView) relatedView(d *Definition, r *model.Run, env Env) *runView {
 	if v.conditionCache != nil {
-		return v.conditionCache.sharedView(d, r, w)
+		return v.conditionCache.sharedView(d, r, env)
 	}
-	related := newRunView(d, r, w)
+	related := newRunView(d, r, env)
 	related.transitionBudget = v.transitionBudget
 	return related
 }
 
 // latestIteration returns a view of the latest iteration of s, which must be a group with "repeat"
-// or "retry". It charges the cost of the read to the budget b.
+// or "retry". It charges the cost of the read to the budget cost.
 //
 // Before the first iteration, it returns an empty view in which no step has started. It returns nil
 // if the iteration no longer exists.
-func (v *runView) latestIteration(s *step, b *budget.Budget) *runView {
+func (v *runView) latestIteration(s *step, cost *budget.Budget) *runView {
 	var id job.ID
 	if st := v.stepState(s); st != nil {
 		id = st.Run
@@ -157,21 +160,23 @@ func (v *runView) latestIteration(s *step, b *budget.Budget) *runView {
 	if cached := v.latestIterations[s]; cached != nil && cached.run.ID == id {
 		return cached
 	}
-	r, w := new(model.Run), Env(nil)
+
+	r, env := new(model.Run), Env(nil)
 	if id != 0 {
-		if b.Err() != nil {
+		if cost.Err() != nil {
 			return nil
 		}
-		r, w = v.env.Run(id)
+		r, env = v.env.Run(id)
 		if r == nil {
 			return nil
 		}
 	}
-	b.Spend(scanItemCost + len(s.loopBody().steps) + r.Msgsize()/scannedBytesPerCostUnit)
+
+	cost.Spend(scanItemCost + len(s.loopBody().steps) + r.Msgsize()/scannedBytesPerCostUnit)
 	if v.latestIterations == nil {
 		v.latestIterations = make(map[*step]*runView)
 	}
-	v.latestIterations[s] = v.relatedView(s.loopBody(), r, w)
+	v.latestIterations[s] = v.relatedView(s.loopBody(), r, env)
 	v.conditionCache.addCachedBytes(viewOverheadBytes, 0)
 	return v.latestIterations[s]
 }
@@ -222,11 +227,11 @@ type evalScope struct {
 
 // viewFor finds the run that holds a variable's value, and returns a view of that run. It returns
 // nil if the run no longer exists. The variable must refer to the input or to a step.
-func (sc *evalScope) viewFor(of *variable) *runView {
-	if of.root == inputRoot {
+func (sc *evalScope) viewFor(v *variable) *runView {
+	if v.root == inputRoot {
 		return sc.rootView()
 	}
-	return sc.viewOf(of.step.definition)
+	return sc.viewOf(v.step.definition)
 }
 
 // viewOf returns a view of the run that executes the definition d, or nil if that run no longer
@@ -252,12 +257,12 @@ func (sc *evalScope) viewOf(d *Definition) *runView {
 func (sc *evalScope) variableJSON(v *variable) (job.JSON, *evalError) {
 	switch v.root {
 	case inputRoot:
-		in := sc.rootView().run.Input
+		input := sc.rootView().run.Input
 		if v.fieldName == "" {
-			if len(in) == 0 {
+			if len(input) == 0 {
 				return job.JSON("{}"), nil
 			}
-			return in, nil
+			return input, nil
 		}
 		raw, ok := sc.rootView().inputField(v.fieldName)
 		if !ok {
@@ -265,11 +270,11 @@ func (sc *evalScope) variableJSON(v *variable) (job.JSON, *evalError) {
 		}
 		return raw, nil
 	case stepRoot:
-		at := sc.viewFor(v)
-		if at == nil {
+		view := sc.viewFor(v)
+		if view == nil {
 			return nil, evalErrorf("the run that contains step %q no longer exists", v.step.id)
 		}
-		raw, evalErr := sc.readStepField(at, v)
+		raw, evalErr := sc.readStepField(view, v)
 		if evalErr != nil || v.fieldName == "" {
 			return raw, evalErr
 		}
@@ -305,17 +310,19 @@ func (sc *evalScope) variableJSON(v *variable) (job.JSON, *evalError) {
 // readStepField returns the value of a reference such as steps.ID.output, and charges the read to
 // the work budget. If the expression uses only one field of the output, the returned object may
 // omit the other fields.
-func (sc *evalScope) readStepField(at *runView, v *variable) (job.JSON, *evalError) {
+func (sc *evalScope) readStepField(view *runView, v *variable) (job.JSON, *evalError) {
 	if v.fieldName != "" {
 		if raw := sc.selectSmallFields(v, v.fieldName); raw != nil {
 			return raw, nil
 		}
 	}
-	if at.transitionBudget == nil { // an event condition has no transition budget, so charge the expression budget instead
-		at.transitionBudget = sc.expressionBudget
-		defer func() { at.transitionBudget = nil }()
+
+	if view.transitionBudget == nil { // an event condition has no transition budget, so charge the expression budget instead
+		view.transitionBudget = sc.expressionBudget
+		defer func() { view.transitionBudget = nil }()
 	}
-	raw, evalErr := at.stepField(v.step, v.stepField)
+
+	raw, evalErr := view.stepField(v.step, v.stepField)
 	sc.raiseLimitIfLarge(len(raw))
 	sc.expressionBudget.Spend(len(raw) / scannedBytesPerCostUnit)
 	return raw, evalErr
@@ -335,6 +342,7 @@ func (sc *evalScope) loopVariable(root variableRoot) (value job.JSON, evalErr *e
 	} else {
 		return nil, errNoEnclosingRun
 	}
+
 	if root == indexRoot {
 		return strconv.AppendInt(nil, index, 10), nil
 	}
@@ -375,42 +383,45 @@ func (sc *evalScope) uuid(e *expression, call int) (string, *evalError) {
 	if sc.runView == nil || sc.status.Seed == nil {
 		return "", evalErrorf("uuid() is not available here; call it in an earlier set step")
 	}
-	b := sha256.Sum256(fmt.Appendf(slices.Clip(sc.status.Seed), "%d/%d/%d/%d", e.ordinal, sc.loopIndex, call, sc.status.Retries))
-	b[6], b[8] = b[6]&0x0f|0x40, b[8]&0x3f|0x80 // version 4 and variant bits; see RFC 9562, section 5.4
-	return fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:16]), nil
+
+	id := sha256.Sum256(fmt.Appendf(slices.Clip(sc.status.Seed), "%d/%d/%d/%d", e.ordinal, sc.loopIndex, call, sc.status.Retries))
+	id[6], id[8] = id[6]&0x0f|0x40, id[8]&0x3f|0x80 // version 4 and variant bits; see RFC 9562, section 5.4
+	return fmt.Sprintf("%x-%x-%x-%x-%x", id[:4], id[4:6], id[6:8], id[8:10], id[10:16]), nil
 }
 
 // inputField returns a field of the run's input. It indexes a large input on first use, so that
 // later calls do not scan the input again.
 func (v *runView) inputField(name string) (job.JSON, bool) {
 	const large = 2048
-	in := v.run.Input
-	if len(in) < large {
-		return jsonscan.Field(in, name)
+	input := v.run.Input
+	if len(input) < large {
+		return jsonscan.Field(input, name)
 	}
+
 	if v.inputFields == nil {
-		if !v.transitionBudget.Spend(len(in) / copiedBytesPerCostUnit) {
-			return jsonscan.Field(in, name)
+		if !v.transitionBudget.Spend(len(input) / copiedBytesPerCostUnit) {
+			return jsonscan.Field(input, name)
 		}
-		v.inputFields = maps.Collect(jsonscan.Fields(in))
-		v.conditionCache.addCachedBytes(len(in)+inputFieldOverheadBytes*len(v.inputFields), 0)
+		v.inputFields = maps.Collect(jsonscan.Fields(input))
+		v.conditionCache.addCachedBytes(len(input)+inputFieldOverheadBytes*len(v.inputFields), 0)
 	}
 	raw, ok := v.inputFields[name]
 	return raw, ok
 }
 
 // variableValue returns a variable as a Go value for CEL.
-func (sc *evalScope) variableValue(n *namedVariable) (any, *evalError) {
-	v := n.variable
-	if x, ok := sc.chargedValues[v]; ok {
-		return x, nil
+func (sc *evalScope) variableValue(named *namedVariable) (any, *evalError) {
+	v := named.variable
+	if charged, ok := sc.chargedValues[v]; ok {
+		return charged, nil
 	}
-	if raw := sc.selectSmallFields(v, n.fields...); raw != nil && sc.expressionBudget.Spend(expr.DecodeCost(raw)) {
+	if raw := sc.selectSmallFields(v, named.fields...); raw != nil && sc.expressionBudget.Spend(expr.DecodeCost(raw)) {
 		return expr.DecodeJSON(raw), nil
 	}
 	if v.typ.Kind() == cel.TimestampType.Kind() {
 		return sc.timestampValue(v)
 	}
+
 	value, evalErr := sc.decodeVariable(v)
 	if evalErr != nil {
 		return nil, evalErr
@@ -439,34 +450,37 @@ func (sc *evalScope) timestampValue(v *variable) (any, *evalError) {
 // run's input, because those cannot change during a transition. A value that would take too much
 // memory is not cached.
 func (sc *evalScope) decodeVariable(v *variable) (any, *evalError) {
-	var at *runView
+	var view *runView
 	if v.root == inputRoot || slices.Contains([]string{"output", "outputs", "agents"}, v.stepField) {
-		at = sc.viewFor(v)
+		view = sc.viewFor(v)
 	}
-	if at != nil && at.decodedValues[v].cost > 0 {
-		x := at.decodedValues[v]
+
+	if view != nil && view.decodedValues[v].cost > 0 {
+		decoded := view.decodedValues[v]
 		if v.root == stepRoot {
-			sc.raiseLimitIfLarge(x.size)
+			sc.raiseLimitIfLarge(decoded.size)
 		}
-		sc.expressionBudget.SpendWithoutParent(x.cost)
-		return x.value, nil
+		sc.expressionBudget.SpendWithoutParent(decoded.cost)
+		return decoded.value, nil
 	}
+
 	raw, evalErr := sc.variableJSON(v)
-	x := decodedValue{cost: expr.DecodeCost(raw), size: len(raw)}
-	if evalErr != nil || !sc.expressionBudget.Spend(x.cost) {
+	decoded := decodedValue{cost: expr.DecodeCost(raw), size: len(raw)}
+	if evalErr != nil || !sc.expressionBudget.Spend(decoded.cost) {
 		return nil, evalErr // the caller checks the budget
 	}
-	x.value = expr.DecodeJSON(raw)
-	if at != nil && x.cost <= maxExpressionCost {
-		if at.decodedValues == nil || at.decodedValuesCost+x.cost > maxExpressionCost {
-			at.decodedValues = make(map[*variable]decodedValue)
-			at.decodedValuesCost = 0
+	decoded.value = expr.DecodeJSON(raw)
+
+	if view != nil && decoded.cost <= maxExpressionCost {
+		if view.decodedValues == nil || view.decodedValuesCost+decoded.cost > maxExpressionCost {
+			view.decodedValues = make(map[*variable]decodedValue)
+			view.decodedValuesCost = 0
 		}
-		at.decodedValues[v] = x
-		at.decodedValuesCost += x.cost
-		at.conditionCache.addCachedBytes(0, x.cost)
+		view.decodedValues[v] = decoded
+		view.decodedValuesCost += decoded.cost
+		view.conditionCache.addCachedBytes(0, decoded.cost)
 	}
-	return x.value, nil
+	return decoded.value, nil
 }
 
 // runField returns a field of the "run" variable, such as run.id. A loop body executes as a child
@@ -516,8 +530,9 @@ func (v *runView) stepField(s *step, field string) (job.JSON, *evalError) {
 	case field == "error":
 		return errorJSON(cmp.Or(st.Error, st.CaughtError)), nil
 	case field == "items":
-		l := cmp.Or(st.Loop, new(model.LoopProgress))
-		return fmt.Appendf(nil, `{"total":%d,"completed":%d,"failed":%d,"unreachable":%d,"skipped":%d}`, l.Total, l.Completed, l.Failed, l.Unreachable, l.Skipped), nil
+		loop := cmp.Or(st.Loop, new(model.LoopProgress))
+		return fmt.Appendf(nil, `{"total":%d,"completed":%d,"failed":%d,"unreachable":%d,"skipped":%d}`,
+			loop.Total, loop.Completed, loop.Failed, loop.Unreachable, loop.Skipped), nil
 	case field == "":
 		return stepFieldsJSON(s, state), nil
 	case state == job.StepSkipped:

@@ -79,6 +79,7 @@ func (p *parser) classifyCommand(argv []string) []textKind {
 		if i > 1 && scriptOptions[shellScript]().MatchString(argv[i-2]) && kinds[i-1] == shellScript {
 			continue // in sh -c SCRIPT sh ARGS, the second sh only names the script
 		}
+
 		kind, from, to := findScript(argv, i)
 		for j := from; j < to; j++ {
 			if kinds[j] == plainData {
@@ -100,6 +101,7 @@ func findScript(argv []string, i int) (kind textKind, from, to int) {
 	name := strings.TrimSuffix(strings.ToLower(path.Base(strings.ReplaceAll(program, `\`, "/"))), ".exe")
 	isProgram := i == 0 || argv[i-1] == "sudo" || argv[i-1] == "env"
 	from = i + 1
+
 	switch {
 	case name == "ssh": // the script follows the destination
 		for ; isOption(from); from++ {
@@ -119,9 +121,11 @@ func findScript(argv []string, i int) (kind textKind, from, to int) {
 	default:
 		return plainData, from, from
 	}
+
 	if isProgram && !isOption(from) && !slices.Contains([]string{"su", "cmd", "powershell"}, name) { // as in "php artisan"
 		return kind, from, from + 1
 	}
+
 	for to = from; to < len(argv); to++ {
 		if !isOption(to) && endsScript(name, kind, argv[to-1], argv[to]) {
 			break
@@ -168,16 +172,19 @@ func (p *parser) queueShellCheck(n *yaml.Node, path string) (isCommand bool) {
 	if v := mappingValue(n, allowShellField); v != nil && p.readBool(v, joinPath(path, allowShellField)) {
 		return false
 	}
+
 	with := mappingValue(n, "with")
 	argv := mappingValue(with, "argv")
 	if argv == nil || p.options.AlreadyStored {
 		return argv != nil
 	}
+
 	queue := func(text *yaml.Node, field string, kind textKind) {
 		if text != nil && kind != plainData {
 			p.pendingScripts = append(p.pendingScripts, pendingScript{text, joinPath(path, "with."+field), kind})
 		}
 	}
+
 	var words []string
 	for _, word := range argv.Content {
 		words = append(words, word.Value)
@@ -187,6 +194,7 @@ func (p *parser) queueShellCheck(n *yaml.Node, path string) (isCommand bool) {
 		queue(word, "argv["+strconv.Itoa(i)+"]", kinds[i])
 	}
 	queue(mappingValue(with, "stdin"), "stdin", kinds[len(words)])
+
 	for name, content := range mappingFields(mappingValue(with, "files")) {
 		kind := classifyFile(name.Value, content.Value)
 		if i := max(slices.Index(words, name.Value), slices.Index(words, "./"+name.Value)); i >= 0 {
@@ -203,6 +211,7 @@ func (p *parser) checkScripts() {
 	for _, e := range p.pendingExpressions {
 		byText[e.text] = e.expression
 	}
+
 	for _, script := range p.pendingScripts {
 		before := ""
 		for _, piece := range p.splitAtExpressions(script.node, script.path) {
@@ -234,10 +243,12 @@ func (p *parser) isSafeInScript(e *expression, kind textKind, before string) boo
 	case kind != shellScript, !e.isQuoteCall(), strings.Contains(before, "<<"):
 		return false
 	}
+
 	before = simpleSyntax().ReplaceAllStringFunc(before, maskSyntax)
 	if otherSyntax().MatchString(before) {
 		return false
 	}
+
 	// The shell removes the quotes, so the value must not be in the script of an inner command.
 	words := strings.Fields(before[strings.LastIndexAny(before, "\n;&|(")+1:] + "_")
 	last := len(words) - 1
@@ -254,6 +265,7 @@ func (e *expression) checkCommandValue(v job.JSON) *evalError {
 		return evalErrorf("%s must be %s to be used in a command, but is %s; correct the value or its declared type",
 			e.shortText(), describeCELType(e.resultType), jsonTypeName(v))
 	}
+
 	if !e.isQuoteCall() || e.program.quotesList {
 		return nil
 	}

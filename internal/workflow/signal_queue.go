@@ -76,10 +76,10 @@ func (q signalWaiterQueue) removeAfter(n int64) {
 // around at the end. It stops after it has passed two live entries or removed maxStaleWaiters stale
 // entries.
 func (ev *evaluator) pruneSignalQueue(name string) {
-	q := signalWaiterQueue{ev, name}
-	cursor := q.row(0).QueueCursor
+	queue := signalWaiterQueue{ev, name}
+	cursor := queue.row(0).QueueCursor
 	for passed, removed := 0, 0; passed < 2 && removed < maxStaleWaiters; {
-		switch entry := q.after(cursor); {
+		switch entry := queue.after(cursor); {
 		case entry == nil && cursor == 0:
 			return
 		case entry == nil:
@@ -88,12 +88,13 @@ func (ev *evaluator) pruneSignalQueue(name string) {
 			cursor = entry.Item
 			passed++
 		default:
-			q.removeAfter(cursor)
+			queue.removeAfter(cursor)
 			removed++
 		}
 	}
-	if q.after(0) != nil {
-		q.update(0, func(head *model.RunItem) { head.QueueCursor = cursor })
+
+	if queue.after(0) != nil {
+		queue.update(0, func(head *model.RunItem) { head.QueueCursor = cursor })
 	}
 }
 
@@ -104,6 +105,7 @@ func (v *runView) waitingSince(entry *model.RunItem) job.Time {
 	if r == nil {
 		return 0
 	}
+
 	v.transitionBudget.Spend(scanItemCost + len(r.Steps))
 	for i := range r.Steps {
 		if st := &r.Steps[i]; st.State == job.StepWaiting && st.AttemptID == entry.AttemptID {

@@ -96,16 +96,19 @@ func (ev *evaluator) handleSignal(m *model.RunMessage) {
 	if status.State == job.RunCompleted && !ev.def.isLoopBody() {
 		return
 	}
+
 	signal := job.Signal{Name: m.Name, Payload: m.Payload, At: m.At, By: m.By}
 	if m.Run == 0 { // a new signal; one that is passed on or returned keeps its time, and so its place
 		signal.At = max(m.At, status.LastSignalAt+1)
 		status.LastSignalAt = signal.At
 	}
+
 	i := len(status.Signals)
 	for i > 0 && status.Signals[i-1].At > signal.At {
 		i--
 	}
 	status.Signals = slices.Concat(status.Signals[:i], []job.Signal{signal}, status.Signals[i:])
+
 	isStop := func(m model.RunMessage) bool { return m.Kind == model.RunCancel || m.Kind == model.RunDrain }
 	if len(ev.changedSteps) == 0 && ev.longestWaiter(m.Name) != nil && !slices.ContainsFunc(ev.run.Inbox, isStop) {
 		ev.deliverSignal()
@@ -130,6 +133,7 @@ func (ev *evaluator) deliverSignal() bool {
 	if ev.signalsUnsettled() || ev.status.State.Ended() {
 		return false
 	}
+
 	for i := 0; i < len(ev.status.Signals); {
 		signal := ev.status.Signals[i]
 		own := ev.longestWaiter(signal.Name)
@@ -138,6 +142,7 @@ func (ev *evaluator) deliverSignal() bool {
 			i++
 			continue
 		}
+
 		ev.status.Signals = slices.Concat(ev.status.Signals[:i], ev.status.Signals[i+1:])
 		if !passed {
 			ev.signals.mayBeBusy = ev.signals.mayBeBusy || hasSeveralSignalWaits(ev.run)
@@ -167,8 +172,9 @@ func (ev *evaluator) passToIteration(signal job.Signal, own *step) (passed, held
 	if ev.def.isLoopBody() || !ev.def.hasSignalWaitsInLoops || ev.signals.unqueued[signal.Name] {
 		return false, false
 	}
-	q := signalWaiterQueue{ev, signal.Name}
-	for stale := 0; q.after(0) != nil; stale++ {
+
+	queue := signalWaiterQueue{ev, signal.Name}
+	for stale := 0; queue.after(0) != nil; stale++ {
 		if stale == maxStaleWaiters || ev.mustYield() {
 			ev.signals.backlog = true
 			ev.needsNextTransition = true
@@ -176,22 +182,24 @@ func (ev *evaluator) passToIteration(signal job.Signal, own *step) (passed, held
 		if ev.signals.backlog {
 			return false, true
 		}
-		entry := q.after(0)
+
+		entry := queue.after(0)
 		switch since := ev.waitingSince(entry); {
 		case since == 0:
-			q.removeAfter(0)
+			queue.removeAfter(0)
 		case own != nil && ev.stepState(own).StartedAt <= since:
 			return false, false
 		case ev.isBusy(entry.Child):
 			ev.signals.backlog = true
 		default:
-			q.removeAfter(0)
+			queue.removeAfter(0)
 			ev.sendSignal(entry.Child, signal)
 			iteration, _ := ev.env.Run(entry.Child)
 			ev.setBusy(entry.Child, iteration != nil && hasSeveralSignalWaits(iteration))
 			return true, false
 		}
 	}
+
 	if ev.signals.unqueued == nil {
 		ev.signals.unqueued = make(map[string]bool)
 	}
@@ -225,9 +233,11 @@ func (ev *evaluator) finishSignalExchange() {
 			ev.send(m.Run, m)
 		}
 	}
+
 	if !ev.def.isLoopBody() {
 		return
 	}
+
 	ev.returnUnusedSignals()
 	if ev.signals.waitsChanged() || ev.signals.mayBeBusy {
 		ev.status.SignalSync = ev.nextSequence()
@@ -280,7 +290,7 @@ func (ev *evaluator) sendToOwner(m model.RunMessage) {
 
 // AwaitsSignal reports whether a step of the run, at any depth, may be waiting for the named
 // signal.
-func (d *Definition) AwaitsSignal(r *model.Run, w Env, name string) bool {
-	v := newRunView(d, r, w)
+func (d *Definition) AwaitsSignal(r *model.Run, env Env, name string) bool {
+	v := newRunView(d, r, env)
 	return v.longestWaiter(name) != nil || v.item(signalQueueStep(name), 0) != nil
 }

@@ -56,11 +56,13 @@ func readSource(text []byte) (*source, *yaml.Node) {
 		s.addProblem(1, 1, "", "the definition is not valid UTF-8")
 		return s, nil
 	}
+
 	for i, c := range text {
 		if c == '\n' {
 			s.lineOffsets = append(s.lineOffsets, i+1)
 		}
 	}
+
 	docs, err := yamldoc.Read(text, yamldoc.DefaultLimits())
 	switch {
 	case err != nil:
@@ -119,40 +121,44 @@ func (s *source) sortedProblems() []api.WorkflowProblem {
 	return s.problems[:min(len(s.problems), maxReportedProblems)]
 }
 
-// lineAndColumnOf returns the position in the source of a substring of the YAML scalar n. The
-// "part" argument is the substring. The "at" argument is the substring's byte offset in the
-// scalar's value.
+// lineAndColumnOf returns the position in the source of part, a substring of the YAML scalar n at the
+// given byte offset in the scalar's value.
 //
 // lineAndColumnOf has to search the source for the substring, because YAML line folding, quoting
 // and indentation make offsets in the source differ from offsets in the value.
-func (s *source) lineAndColumnOf(n *yaml.Node, part string, at int) (line, column int) {
+func (s *source) lineAndColumnOf(n *yaml.Node, part string, offset int) (line, column int) {
 	line, column = max(n.Line, 1), max(n.Column, 1)
 	if line > len(s.lineOffsets) {
 		return line, column
 	}
-	first, _, _ := strings.Cut(part, "\n")
+
+	firstLine, _, _ := strings.Cut(part, "\n")
 	from := s.lineOffsets[line-1]
 	for range column - 1 {
 		_, size := utf8.DecodeRune(s.raw[from:])
 		from += size
 	}
+
 	// Find the text in the source file. If the same text also appears earlier in this YAML value,
 	// skip that many matches.
-	for range strings.Count(n.Value[:at], first) + 1 {
-		i := bytes.Index(s.raw[from:], []byte(first))
+	for range strings.Count(n.Value[:offset], firstLine) + 1 {
+		i := bytes.Index(s.raw[from:], []byte(firstLine))
 		if i < 0 {
 			return line, column
 		}
-		at = from + i
-		from = at + max(len(first), 1)
+		offset = from + i
+		from = offset + max(len(firstLine), 1)
 	}
-	line, _ = slices.BinarySearch(s.lineOffsets, at+1)
-	return line, utf8.RuneCount(s.raw[s.lineOffsets[line-1]:at]) + 1
+
+	line, _ = slices.BinarySearch(s.lineOffsets, offset+1)
+	return line, utf8.RuneCount(s.raw[s.lineOffsets[line-1]:offset]) + 1
 }
 
 // forEachField calls read for each field of the mapping n whose name is in the "known" list. It reports a
 // problem for any other field.
-func (s *source) forEachField(n *yaml.Node, path, subject string, known []string, read func(name string, v *yaml.Node, path string)) {
+func (s *source) forEachField(
+	n *yaml.Node, path, subject string, known []string, read func(name string, v *yaml.Node, path string),
+) {
 	if n.Kind != yaml.MappingNode {
 		s.errorf(n, path, "%s must be an object, not %s", subject, nodeTypeName(n))
 	}

@@ -15,6 +15,7 @@ type step struct {
 	// is the step's position in definition.steps.
 	definition        *Definition
 	indexInDefinition int
+
 	// These fields locate the step in the workflow:
 	//   - containingList is the list of steps that contains this step.
 	//   - listIndex is the step's position in that list.
@@ -25,12 +26,14 @@ type step struct {
 	listIndex      int
 	parentGroup    *step
 	branchIndex    int
+
 	// The needs field holds the steps that this step depends on. They are always in the same list
 	// as this step. hasNeedsField is true if the definition lists them in a "needs" field. Without
 	// that field, a step depends on the previous step.
 	needs         []*step
 	hasNeedsField bool
 	condition     *expression
+
 	// continueOnError is set if the run continues after the step fails.
 	continueOnError bool
 	// timeout limits the duration of each attempt. It is zero for "job", "call" and "notify" steps,
@@ -42,6 +45,7 @@ type step struct {
 	maxAttempts int
 	retryPolicy job.Retry
 	loop        *loopSpec
+
 	// branches are the nested step lists of a group, parallel or switch step.
 	branches []branch
 	// isRace is set for a parallel step in which the first branch to finish wins.
@@ -51,17 +55,20 @@ type step struct {
 	// finallySteps holds the steps of the "finally" field as a single branch. It is nil if the step
 	// has no such field.
 	finallySteps []branch
+
 	// handler implements the step's kind. It is nil for a compensation step whose only task is to
 	// ask child runs to compensate their own steps.
 	handler stepHandler
 	// outputSchema validates the output of the step, or of each item. If it is nil, any output is
 	// accepted.
 	outputSchema *compiledSchema
+
 	// The compensation field is the step that compensates this step. If this step is itself a
 	// compensation, compensatedStep is the step that it compensates. Either field may be nil.
 	compensation, compensatedStep *step
 	// compensateAlways is set if the step is also compensated when it started but did not complete.
 	compensateAlways bool
+
 	// inFinally is set if the step is in any "finally" list, at any depth. inRunFinally is set if it
 	// is in the workflow's own "finally" list.
 	inFinally, inRunFinally bool
@@ -76,8 +83,8 @@ type step struct {
 
 // loopBody returns the definition of the step's loop body, or nil if it has none.
 func (s *step) loopBody() *Definition {
-	if a, ok := s.handler.(*loopBodyStep); ok {
-		return a.body
+	if loop, ok := s.handler.(*loopBodyStep); ok {
+		return loop.body
 	}
 	return nil
 }
@@ -89,11 +96,11 @@ func (s *step) nestedLists() []branch {
 
 // startsRuns reports whether the step waits for child runs.
 func (s *step) startsRuns() bool {
-	a, ok := s.handler.(*workflowStep)
-	return ok && !a.detached || s.loopBody() != nil
+	child, ok := s.handler.(*workflowStep)
+	return ok && !child.detached || s.loopBody() != nil
 }
 
-// runsOnLeader reports whether the leader performs the step's work as an Action.
+// runsOnLeader reports whether the leader performs the step's work as a LeaderAction.
 func (s *step) runsOnLeader() bool { return s.kind == "call" || s.kind == "notify" }
 
 func (s *step) isWaitStep() bool {

@@ -32,51 +32,53 @@ type callStep struct {
 // The start method only checks that the call can be built and is allowed; it does not call the
 // agent. Later, the leader gets the call from RenderAction and sends it to the agent.
 func (s *callStep) start(ev *evaluator, _ *step, sc *evalScope, _ *model.RunStep) *evalError {
-	c, evalErr := s.buildCall(sc)
+	call, evalErr := s.buildCall(sc)
 	if evalErr != nil {
 		return evalErr
 	}
 	_, isConstant := s.handlerType.constantValue()
-	return ev.authorize(Effect{Kind: CallsAgent, Name: c.Type, Computed: !isConstant})
+	return ev.authorize(Effect{Kind: CallsAgent, Name: call.Type, Computed: !isConstant})
 }
 
 func (s *callStep) buildCall(sc *evalScope) (*Call, *evalError) {
-	c := &Call{Timeout: s.timeout, RunAs: sc.run.RunAs}
+	call := &Call{Timeout: s.timeout, RunAs: sc.run.RunAs}
 	var evalErr *evalError
-	c.Type, evalErr = s.handlerType.renderName(sc, "the handler type")
+	call.Type, evalErr = s.handlerType.renderName(sc, "the handler type")
 	if evalErr != nil {
 		return nil, evalErr
 	}
-	c.Payload, evalErr = s.payload.render(sc)
+	call.Payload, evalErr = s.payload.render(sc)
 	if evalErr != nil {
 		return nil, evalErr
 	}
+
 	if s.agentSelector != nil {
-		c.AgentSelector, evalErr = renderSelector(s.agentSelector, sc, "agents")
+		call.AgentSelector, evalErr = renderSelector(s.agentSelector, sc, "agents")
 		if evalErr != nil {
 			return nil, evalErr
 		}
 	}
 	if agent := sc.pinnedAgent(sc.step); agent != nil {
-		c.AgentSelector = selector.RestrictToAgent(c.AgentSelector, agent.ID)
+		call.AgentSelector = selector.RestrictToAgent(call.AgentSelector, agent.ID)
 	}
-	return c, nil
+	return call, nil
 }
 
 func (p *parser) readCall(s *step, n, v *yaml.Node, path string) stepHandler {
-	at := exprContext{step: s, inOwnLoop: true}
-	a := &callStep{handlerType: p.readTemplate(v, at, joinPath(path, "call")), timeout: cmp.Or(s.timeout, defaultCallTimeout)}
+	site := exprContext{step: s, inOwnLoop: true}
+	call := &callStep{handlerType: p.readTemplate(v, site, joinPath(path, "call")), timeout: cmp.Or(s.timeout, defaultCallTimeout)}
 	s.timeout = 0 // the timeout applies to each call, not to the whole step
+
 	p.checkBuiltinPayload(n, v, path)
-	inPayload := at
+	inPayload := site
 	inPayload.inCommand = p.queueShellCheck(n, path)
 	if with := mappingValue(n, "with"); with != nil {
-		a.payload = p.readTemplate(yamldoc.StringifyPayloadFields(v.Value, with), inPayload, joinPath(path, "with"))
+		call.payload = p.readTemplate(yamldoc.StringifyPayloadFields(v.Value, with), inPayload, joinPath(path, "with"))
 	}
 	if agents := mappingValue(n, "agents"); agents != nil {
-		a.agentSelector = p.readSelector(agents, at, joinPath(path, "agents"))
+		call.agentSelector = p.readSelector(agents, site, joinPath(path, "agents"))
 	}
-	return a
+	return call
 }
 
 // notifyStep is a step that sends an HTTP request, or a message to a channel.
@@ -105,7 +107,7 @@ func (s *notifyStep) start(ev *evaluator, _ *step, sc *evalScope, _ *model.RunSt
 }
 
 func (s *notifyStep) buildRequest(sc *evalScope) (*NotifyRequest, *evalError) {
-	r := &NotifyRequest{
+	request := &NotifyRequest{
 		Method:        s.method,
 		Timeout:       s.timeout,
 		SecretHeaders: s.secretHeaders,
@@ -115,25 +117,27 @@ func (s *notifyStep) buildRequest(sc *evalScope) (*NotifyRequest, *evalError) {
 	}
 	var evalErr *evalError
 	if s.message != nil {
-		r.Message, evalErr = s.message.render(sc)
+		request.Message, evalErr = s.message.render(sc)
 		if evalErr != nil {
 			return nil, evalErr
 		}
-		return r, nil
+		return request, nil
 	}
-	r.URL, evalErr = s.url.renderText(sc)
+
+	request.URL, evalErr = s.url.renderText(sc)
 	if evalErr != nil {
 		return nil, evalErr
 	}
-	if !strings.HasPrefix(r.URL, "http://") && !strings.HasPrefix(r.URL, "https://") {
-		return nil, evalErrorf("the URL %.100q must start with https:// or http://", r.URL)
+	if !strings.HasPrefix(request.URL, "http://") && !strings.HasPrefix(request.URL, "https://") {
+		return nil, evalErrorf("the URL %.100q must start with https:// or http://", request.URL)
 	}
-	r.Body, evalErr = s.body.render(sc)
+	request.Body, evalErr = s.body.render(sc)
 	if evalErr != nil {
 		return nil, evalErr
 	}
+
 	headers := make(map[string]string, len(s.headers))
-	size := len(r.URL)
+	size := len(request.URL)
 	for _, h := range s.headers {
 		headers[h.name], evalErr = h.value.renderText(sc)
 		if evalErr != nil {
@@ -142,48 +146,51 @@ func (s *notifyStep) buildRequest(sc *evalScope) (*NotifyRequest, *evalError) {
 		size += len(h.name) + len(headers[h.name])
 	}
 	if size > maxNotifyHeaderBytes {
-		return nil, evalErrorf("the URL and headers total %d bytes, but the limit is %d KiB; send large values in the body", size, maxNotifyHeaderBytes>>10)
+		return nil, evalErrorf("the URL and headers total %d bytes, but the limit is %d KiB; send large values in the body",
+			size, maxNotifyHeaderBytes>>10)
 	}
-	r.Headers = job.LabelsOf(headers)
-	return r, nil
+	request.Headers = job.LabelsOf(headers)
+	return request, nil
 }
 
 func (p *parser) readNotify(s *step, _, v *yaml.Node, path string) stepHandler {
 	path = joinPath(path, "notify")
-	at := exprContext{step: s}
-	a := &notifyStep{method: "POST", timeout: cmp.Or(s.timeout, defaultCallTimeout)}
+	site := exprContext{step: s}
+	notify := &notifyStep{method: "POST", timeout: cmp.Or(s.timeout, defaultCallTimeout)}
 	s.timeout = 0 // the timeout applies to each request, not to the whole step
+
 	if v.Kind == yaml.ScalarNode {
-		a.url = p.readTemplate(v, at, path)
-		return a
+		notify.url = p.readTemplate(v, site, path)
+		return notify
 	}
 	if mappingValue(v, "channel") != nil || mappingValue(v, "title") != nil {
-		a.message = p.readMessage(v, at, path)
-		return a
+		notify.message = p.readMessage(v, site, path)
+		return notify
 	}
 	p.forEachField(v, path, "notify", []string{"url", "method", "headers", "body", "secret_headers", "signing_secret"}, func(name string, v *yaml.Node, path string) {
 		switch name {
 		case "url":
-			a.url = p.readTemplate(v, at, path)
+			notify.url = p.readTemplate(v, site, path)
 		case "method":
 			words := []string{"POST", "PUT", "PATCH", "GET", "DELETE"}
-			a.method = words[p.readEnum(v, path, "method", words...)]
+			notify.method = words[p.readEnum(v, path, "method", words...)]
 		case "headers":
 			for i := 0; i+1 < len(v.Content); i += 2 {
-				a.headers = append(a.headers, headerTemplate{v.Content[i].Value, p.readTemplate(yamldoc.StringifyScalars(v.Content[i+1]), at, path)})
+				notify.headers = append(notify.headers, headerTemplate{v.Content[i].Value, p.readTemplate(yamldoc.StringifyScalars(v.Content[i+1]), site, path)})
 			}
 		case "secret_headers":
-			a.secretHeaders = p.readSecretHeaders(v, path)
+			notify.secretHeaders = p.readSecretHeaders(v, path)
 		case "signing_secret":
-			a.signingSecret = p.readSecretName(v, path)
+			notify.signingSecret = p.readSecretName(v, path)
 		case "body":
-			a.body = p.readTemplate(v, at, path)
+			notify.body = p.readTemplate(v, site, path)
 		}
 	})
-	if a.url == nil {
+
+	if notify.url == nil {
 		p.errorf(v, path, `notify requires a "url" or "channel" field`)
-	} else if url := mappingValue(v, "url"); url != nil && (len(a.secretHeaders) > 0 || a.signingSecret != "") {
+	} else if url := mappingValue(v, "url"); url != nil && (len(notify.secretHeaders) > 0 || notify.signingSecret != "") {
 		p.checkLiteralHost(url, joinPath(path, "url"))
 	}
-	return a
+	return notify
 }

@@ -15,28 +15,31 @@ func (a *emitStep) start(ev *evaluator, s *step, sc *evalScope, st *model.RunSte
 	if evalErr != nil {
 		return evalErr
 	}
-	var e model.CustomEvent
-	e.Type, evalErr = a.eventType.renderText(sc)
+
+	var event model.CustomEvent
+	event.Type, evalErr = a.eventType.renderText(sc)
 	if evalErr != nil {
 		return evalErr
 	}
-	e.Subject, evalErr = a.subject.renderName(sc, "the event's subject")
+	event.Subject, evalErr = a.subject.renderName(sc, "the event's subject")
 	if evalErr != nil {
 		return evalErr
 	}
-	e.Data, evalErr = a.data.render(sc)
+	event.Data, evalErr = a.data.render(sc)
 	if evalErr != nil {
 		return evalErr
 	}
-	if string(e.Data) == "null" {
-		e.Data = nil
+
+	if string(event.Data) == "null" {
+		event.Data = nil
 	}
-	if errs := e.Validate(); len(errs) > 0 {
+	if errs := event.Validate(); len(errs) > 0 {
 		return &evalError{kind: "invalid", message: describeEventError(errs[0])}
 	}
-	ev.emit(e)
+
+	ev.emit(event)
 	ev.completeStep(s, nil)
-	st.Reason = "emitted " + e.Type
+	st.Reason = "emitted " + event.Type
 	return nil
 }
 
@@ -46,24 +49,25 @@ func describeEventError(e job.FieldError) string {
 
 func (p *parser) readEmit(s *step, _, v *yaml.Node, path string) stepHandler {
 	path = joinPath(path, "emit")
-	a := new(emitStep)
+	emit := new(emitStep)
 	p.forEachField(v, path, "emit", []string{"type", "subject", "data"}, func(name string, v *yaml.Node, path string) {
-		t := p.readTemplate(v, exprContext{step: s}, path)
+		value := p.readTemplate(v, exprContext{step: s}, path)
 		switch name {
 		case "type":
-			a.eventType = t
+			emit.eventType = value
 		case "subject":
-			a.subject = t
+			emit.subject = value
 		case "data":
-			a.data = t
+			emit.data = value
 			p.rejectAmbiguousNumber(v, path)
 		}
-		p.checkConstantEventField(name, t, v, path)
+		p.checkConstantEventField(name, value, v, path)
 	})
-	if a.eventType == nil && v.Kind == yaml.MappingNode {
+
+	if emit.eventType == nil && v.Kind == yaml.MappingNode {
 		p.errorf(v, path, "emit requires a type, such as type: order.paid")
 	}
-	return a
+	return emit
 }
 
 // checkConstantEventField validates one field of an emit step, if the field has no expressions.
@@ -72,9 +76,10 @@ func (p *parser) checkConstantEventField(name string, t *template, n *yaml.Node,
 	if !constant || p.options.AlreadyStored {
 		return
 	}
+
 	text, _ := t.renderText(nil) // a constant needs no scope and cannot fail
-	e := model.CustomEvent{Type: text, Subject: text, Data: raw}
-	for _, fieldErr := range e.Validate() {
+	event := model.CustomEvent{Type: text, Subject: text, Data: raw}
+	for _, fieldErr := range event.Validate() {
 		if fieldErr.Pointer == "/"+name {
 			p.errorf(n, path, "%s", describeEventError(fieldErr))
 		}

@@ -47,20 +47,20 @@ func (p *parser) attachBranches(s *step, lists []branch, nodes []*yaml.Node) {
 func (p *parser) readGroup(s *step, n, v *yaml.Node, path string) stepHandler {
 	lists := []branch{p.readStepList(v, joinPath(path, "steps"), s.id)}
 	nodes := []*yaml.Node{v}
-	a := &groupStep{isSwitch: true}
-	if other := mappingValue(n, "else"); other != nil {
+	group := &groupStep{isSwitch: true}
+	if elseNode := mappingValue(n, "else"); elseNode != nil {
 		if s.condition == nil {
-			p.errorf(other, joinPath(path, "else"), `"else" requires an "if" field on the same step`)
+			p.errorf(elseNode, joinPath(path, "else"), `"else" requires an "if" field on the same step`)
 		}
-		lists = append(lists, p.readStepList(other, joinPath(path, "else"), s.id+"_else"))
-		nodes = append(nodes, other)
+		lists = append(lists, p.readStepList(elseNode, joinPath(path, "else"), s.id+"_else"))
+		nodes = append(nodes, elseNode)
 		// With an "else" list, a false condition must select the "else" branch instead of skipping
 		// the step. Move the condition from the step to the first branch.
 		lists[0].condition = s.condition
 		s.condition = nil
 	}
 	p.attachBranches(s, lists, nodes)
-	return a
+	return group
 }
 
 func (p *parser) readParallel(s *step, n, v *yaml.Node, path string) stepHandler {
@@ -68,24 +68,27 @@ func (p *parser) readParallel(s *step, n, v *yaml.Node, path string) stepHandler
 	if mode != nil {
 		s.isRace = p.readEnum(mode, modePath, "mode", "all", "race") == 1
 	}
+
 	path = joinPath(path, "parallel")
 	if v.Kind != yaml.MappingNode || len(v.Content) == 0 {
 		p.errorf(v, path, "parallel must be an object that maps each branch name to a list of steps")
 		return &groupStep{}
 	}
+
 	var lists []branch
 	var nodes []*yaml.Node
 	for key, steps := range mappingFields(v) {
 		name := key.Value
-		at := joinPath(path, name)
+		branchPath := joinPath(path, name)
 		if !idPattern().MatchString(name) {
-			p.errorf(key, at, "a branch name must have 1 to 64 letters, digits or underscores, and cannot start with a digit")
+			p.errorf(key, branchPath, "a branch name must have 1 to 64 letters, digits or underscores, and cannot start with a digit")
 		}
-		b := p.readStepList(steps, at, s.id+"_"+name)
-		b.name = name
-		lists = append(lists, b)
+		list := p.readStepList(steps, branchPath, s.id+"_"+name)
+		list.name = name
+		lists = append(lists, list)
 		nodes = append(nodes, steps)
 	}
+
 	p.attachBranches(s, lists, nodes)
 	if s.isRace {
 		p.checkRaceWaits(s, mode, modePath)
@@ -99,34 +102,37 @@ func (p *parser) readSwitch(s *step, _, v *yaml.Node, path string) stepHandler {
 		p.errorf(v, path, `switch must be a list of branches, each with "if" and "steps", and an optional "else" branch at the end`)
 		return &groupStep{isSwitch: true}
 	}
+
 	var lists []branch
 	var nodes []*yaml.Node
-	for i, x := range v.Content {
-		at := indexPath(path, i)
-		own := s.id + "_" + strconv.Itoa(i+1)
-		var b branch
-		var cond *expression
-		steps := mappingValue(x, "steps")
-		other := mappingValue(x, "else")
-		p.forEachField(x, at, "a switch branch", []string{"if", "steps", "else"}, func(name string, v *yaml.Node, path string) {
+	for i, node := range v.Content {
+		branchPath := indexPath(path, i)
+		position := s.id + "_" + strconv.Itoa(i+1)
+		var list branch
+		var condition *expression
+		steps := mappingValue(node, "steps")
+		elseNode := mappingValue(node, "else")
+		p.forEachField(node, branchPath, "a switch branch", []string{"if", "steps", "else"}, func(name string, v *yaml.Node, path string) {
 			if name == "if" {
-				cond = p.readRequiredExpression(v, exprContext{step: s}, path, "if", cel.BoolType)
+				condition = p.readRequiredExpression(v, exprContext{step: s}, path, "if", cel.BoolType)
 			} else {
-				b = p.readStepList(v, path, own)
+				list = p.readStepList(v, path, position)
 			}
 		})
+
 		switch {
-		case x.Kind != yaml.MappingNode:
-		case other != nil && (cond != nil || steps != nil):
-			p.errorf(other, at, `"else" must be a separate branch without "if" or "steps", as in [{if: …, steps: […]}, {else: […]}]`)
-		case other != nil && i < len(v.Content)-1:
-			p.errorf(other, at, `"else" must be the last branch, because the branches after it can never run`)
-		case other == nil && (cond == nil || steps == nil):
-			p.errorf(x, at, `a switch branch requires both "if" and "steps"`)
+		case node.Kind != yaml.MappingNode:
+		case elseNode != nil && (condition != nil || steps != nil):
+			p.errorf(elseNode, branchPath, `"else" must be a separate branch without "if" or "steps", as in [{if: …, steps: […]}, {else: […]}]`)
+		case elseNode != nil && i < len(v.Content)-1:
+			p.errorf(elseNode, branchPath, `"else" must be the last branch, because the branches after it can never run`)
+		case elseNode == nil && (condition == nil || steps == nil):
+			p.errorf(node, branchPath, `a switch branch requires both "if" and "steps"`)
 		}
-		b.condition = cond
-		lists = append(lists, b)
-		nodes = append(nodes, cmp.Or(other, steps))
+
+		list.condition = condition
+		lists = append(lists, list)
+		nodes = append(nodes, cmp.Or(elseNode, steps))
 	}
 	p.attachBranches(s, lists, nodes)
 	return &groupStep{isSwitch: true}

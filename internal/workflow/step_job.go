@@ -41,7 +41,7 @@ type jobStep struct {
 	computesTypeOrQueue bool
 }
 
-func (j *jobStep) start(e *evaluator, s *step, sc *evalScope, st *model.RunStep) *evalError {
+func (j *jobStep) start(ev *evaluator, s *step, sc *evalScope, st *model.RunStep) *evalError {
 	tmpl := j.staticTemplate
 	switch {
 	case j.dynamicSubmission != nil:
@@ -49,8 +49,8 @@ func (j *jobStep) start(e *evaluator, s *step, sc *evalScope, st *model.RunStep)
 		if evalErr != nil {
 			return evalErr
 		}
-		e.transitionBudget.Spend(estimateSubmissionCost(raw))
-		if e.inlineBudget.Err() != nil {
+		ev.transitionBudget.Spend(estimateSubmissionCost(raw))
+		if ev.inlineBudget.Err() != nil {
 			return evalErrorf("the job exceeds the work limit for validation; make the job's payload and other fields smaller")
 		}
 		var fieldErrs []job.FieldError
@@ -87,7 +87,7 @@ func (j *jobStep) start(e *evaluator, s *step, sc *evalScope, st *model.RunStep)
 		tmpl.Placement = ""
 		tmpl.OmittedFields &^= model.FieldRequires | model.FieldPlacement // the job type's defaults must not choose another agent
 	}
-	e.submitJob(s, sc, tmpl, j.computesTypeOrQueue)
+	ev.submitJob(s, sc, tmpl, j.computesTypeOrQueue)
 	return nil
 }
 
@@ -132,7 +132,10 @@ func findEmptyOption(path string, value job.JSON) (found string) {
 var payloadDependentFields = []string{"key_from", "fairness_key_from"}
 
 func (p *parser) readJob(s *step, n, v *yaml.Node, path string) stepHandler {
-	stepFieldNames := slices.Concat([]string{"job", "with", "repeat", "compensate", "foreach", "limit", "tolerate", "agents", "returns", "pin"}, commonStepFields)
+	stepFieldNames := slices.Concat(
+		[]string{"job", "with", "repeat", "compensate", "foreach", "limit", "tolerate", "agents", "returns", "pin"},
+		commonStepFields,
+	)
 	return p.readSubmission(n, v, path, stepFieldNames, exprContext{step: s, inOwnLoop: true}, s.runsPerAgent())
 }
 
@@ -224,14 +227,14 @@ func (p *parser) readSubmission(n, v *yaml.Node, path string, stepFieldNames []s
 }
 
 // parseStaticSubmission validates the fields of a submission that contain no expressions, and
-// stores them in s.staticTemplate.
-func (p *parser) parseStaticSubmission(n *yaml.Node, path string, s *jobStep) {
+// stores them in handler.staticTemplate.
+func (p *parser) parseStaticSubmission(n *yaml.Node, path string, handler *jobStep) {
 	fixed := *n
 	fixed.Content = nil
 	for key, value := range mappingFields(n) {
 		name := key.Value
 		if (name == "type" || name == "queue") && hasExpression(value) {
-			s.computesTypeOrQueue = true
+			handler.computesTypeOrQueue = true
 		}
 		switch {
 		case !hasExpression(value):
@@ -245,25 +248,27 @@ func (p *parser) parseStaticSubmission(n *yaml.Node, path string, s *jobStep) {
 				Value: computedType,
 			})
 		case name == "retry" && isComputedRetry(value):
-			s.computedOptions = append(s.computedOptions, "retry", "max_attempts")
+			handler.computedOptions = append(handler.computedOptions, "retry", "max_attempts")
 		case !slices.Contains(dataFields, name):
-			s.computedOptions = append(s.computedOptions, name)
+			handler.computedOptions = append(handler.computedOptions, name)
 		}
 	}
+
 	raw, ok := p.readJSON(&fixed, path)
 	if !ok {
 		return
 	}
+
 	p.spendOrAbort(estimateSubmissionCost(raw))
-	tmpl, fieldErrs := s.parseSubmission(raw)
-	for _, f := range fieldErrs {
-		name := strings.TrimPrefix(f.Pointer, "/")
+	tmpl, fieldErrs := handler.parseSubmission(raw)
+	for _, problem := range fieldErrs {
+		name := strings.TrimPrefix(problem.Pointer, "/")
 		if name == "type" {
 			name = "job"
 		}
-		p.errorf(nodeAtPointer(n, f.Pointer), joinPath(path, name), "%s %s", name, f.Detail)
+		p.errorf(nodeAtPointer(n, problem.Pointer), joinPath(path, name), "%s %s", name, problem.Detail)
 	}
-	s.staticTemplate = tmpl
+	handler.staticTemplate = tmpl
 }
 
 // hasExpression reports whether a YAML value contains an expression at any depth.
@@ -321,14 +326,14 @@ func (p *parser) readSelector(n *yaml.Node, at exprContext, path string) *templa
 	if raw, ok := t.constantValue(); ok {
 		text, isText := decodeJSONString(raw)
 		p.spendOrAbort(estimateSelectorCost(text))
-		s, err := selector.Parse(text)
+		parsed, err := selector.Parse(text)
 		switch {
 		case !isText:
 			p.errorf(n, path, "%s must be a selector string, such as env=prod", path)
 		case err != nil:
 			p.errorf(n, path, "the selector %v", err)
 		case p.options.AlreadyStored:
-		case s == nil && !strings.HasSuffix(path, "requires"): // an empty "requires" overrides a default
+		case parsed == nil && !strings.HasSuffix(path, "requires"): // an empty "requires" overrides a default
 			p.errorf(n, path, "%s is empty; use id=* to match every agent", path)
 		}
 	}
@@ -354,9 +359,9 @@ func emptySelectorError(field string) *evalError {
 func ParseSubmission(raw []byte) (*model.Template, []job.FieldError) {
 	tmpl := new(model.Template)
 	tmpl.Priority = job.DefaultPriority
-	d := json.NewDecoder(bytes.NewReader(raw))
-	d.DisallowUnknownFields()
-	if err := d.Decode(tmpl); err != nil {
+	decoder := json.NewDecoder(bytes.NewReader(raw))
+	decoder.DisallowUnknownFields()
+	if err := decoder.Decode(tmpl); err != nil {
 		if _, after, ok := strings.Cut(err.Error(), "unknown field "); ok {
 			return nil, []job.FieldError{{Pointer: "/" + strings.Trim(after, `"`), Detail: "is not a known job field"}}
 		}
@@ -366,6 +371,7 @@ func ParseSubmission(raw []byte) (*model.Template, []job.FieldError) {
 		}
 		return nil, []job.FieldError{{Detail: err.Error()}}
 	}
+
 	model.NormalizeSpec(&tmpl.Spec)
 	return tmpl, model.ValidateStepSpec(&tmpl.Spec)
 }

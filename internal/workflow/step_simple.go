@@ -55,51 +55,54 @@ func (p *parser) readLog(s *step, _, v *yaml.Node, path string) stepHandler {
 type failingStep struct{ kind, message *template }
 
 func (f *failingStep) start(ev *evaluator, s *step, sc *evalScope, _ *model.RunStep) (evalErr *evalError) {
-	e := &job.RunError{Step: s.id, Kind: "fail"}
+	cause := &job.RunError{Step: s.id, Kind: "fail"}
 	if f.kind != nil {
-		e.Kind, evalErr = f.kind.renderName(sc, "the error kind")
+		cause.Kind, evalErr = f.kind.renderName(sc, "the error kind")
 		if evalErr != nil {
 			return evalErr
 		}
-		if problem := job.ValidateErrorPattern(e.Kind); problem != "" {
-			return evalErrorf("the error kind %.100q %s", e.Kind, problem)
+		if problem := job.ValidateErrorPattern(cause.Kind); problem != "" {
+			return evalErrorf("the error kind %.100q %s", cause.Kind, problem)
 		}
 	}
-	e.Message = e.Kind
+
+	cause.Message = cause.Kind
 	if f.message != nil {
-		e.Message, evalErr = f.message.renderText(sc)
+		cause.Message, evalErr = f.message.renderText(sc)
 		if evalErr != nil {
 			return evalErr
 		}
 	}
-	e.Kind = unreservedKind(e.Kind)
-	ev.failStep(s, job.StepFailed, e)
+
+	cause.Kind = unreservedKind(cause.Kind)
+	ev.failStep(s, job.StepFailed, cause)
 	return nil
 }
 
 func (p *parser) readFail(s *step, _, v *yaml.Node, path string) stepHandler {
 	path = joinPath(path, "fail")
-	at, f := exprContext{step: s}, new(failingStep)
+	site, fail := exprContext{step: s}, new(failingStep)
 	if v.Kind != yaml.MappingNode {
-		f.message = p.readTemplate(v, at, path)
-		return f
+		fail.message = p.readTemplate(v, site, path)
+		return fail
 	}
+
 	p.forEachField(v, path, "fail", []string{"kind", "message"}, func(name string, v *yaml.Node, path string) {
 		if name == "message" {
-			f.message = p.readTemplate(v, at, path)
+			fail.message = p.readTemplate(v, site, path)
 			return
 		}
-		f.kind = p.readTemplate(v, at, path)
+		fail.kind = p.readTemplate(v, site, path)
 		if problem := job.ValidateErrorPattern(v.Value); problem != "" && !hasExpression(v) {
 			p.errorf(v, path, "the error kind %s", problem)
 		}
 	})
-	return f
+	return fail
 }
 
 // newCompensationStep returns a step that compensates s. Its handler is not set.
 func newCompensationStep(s *step, kind string) *step {
-	u := &step{
+	undo := &step{
 		id:              job.CompensationPrefix + s.id,
 		kind:            kind,
 		definition:      s.definition,
@@ -107,9 +110,9 @@ func newCompensationStep(s *step, kind string) *step {
 		unpinned:        s.unpinned,
 	}
 	if s.loop != nil {
-		u.loop = &loopSpec{perAgent: s.loop.perAgent, requires: s.loop.requires}
+		undo.loop = &loopSpec{perAgent: s.loop.perAgent, requires: s.loop.requires}
 	}
-	return u
+	return undo
 }
 
 // readCompensation parses the compensate field of a step.
@@ -118,37 +121,41 @@ func (p *parser) readCompensation(s *step, n *yaml.Node, path string) {
 		p.errorf(n, path, "compensate must be an object, such as {job: exec, with: {…}}")
 		return
 	}
-	k := p.kindOfStep(n, path)
-	if k == nil {
+	kind := p.kindOfStep(n, path)
+	if kind == nil {
 		return
 	}
 	if s.inFinally && !p.options.AlreadyStored {
 		p.errorf(n, path, "a step in finally cannot have compensate, because finally steps are never rolled back")
 	}
-	u := newCompensationStep(s, k.keyword)
+
+	undo := newCompensationStep(s, kind.keyword)
 	if s.inGate {
 		p.errorf(n, path, `a step in "between" cannot have compensate, because those steps are never rolled back`)
 	}
+
 	if v := mappingValue(n, "pin"); v != nil {
-		u.unpinned = !p.readBool(v, joinPath(path, "pin"))
+		undo.unpinned = !p.readBool(v, joinPath(path, "pin"))
 	} else if s.runsPerAgent() && mappingValue(n, "requires") != nil {
-		u.unpinned = true
+		undo.unpinned = true
 	}
 	if v := mappingValue(n, "always"); v != nil {
 		s.compensateAlways = p.readBool(v, joinPath(path, "always"))
 	}
-	at := exprContext{step: s, inOwnLoop: true, hasOutput: true, inCompensation: true}
-	switch k.keyword {
+
+	site := exprContext{step: s, inOwnLoop: true, hasOutput: true, inCompensation: true}
+	switch kind.keyword {
 	case "job":
-		u.handler = p.readSubmission(n, mappingValue(n, "job"), path, []string{"job", "with", "always", "pin"}, at, u.runsPerAgent() && !u.unpinned)
+		undo.handler = p.readSubmission(n, mappingValue(n, "job"), path, []string{"job", "with", "always", "pin"}, site, undo.runsPerAgent() && !undo.unpinned)
 	case "workflow":
 		p.forEachField(n, path, "compensate", []string{"workflow", "with", "version", "always", "pin"}, func(string, *yaml.Node, string) {})
-		u.handler = p.readChildWorkflow(n, mappingValue(n, "workflow"), at, path)
+		undo.handler = p.readChildWorkflow(n, mappingValue(n, "workflow"), site, path)
 	default:
-		p.errorf(n, path, "compensate must be a job or workflow step, not %q", k.keyword)
+		p.errorf(n, path, "compensate must be a job or workflow step, not %q", kind.keyword)
 		return
 	}
+
 	if !s.inFinally {
-		s.compensation = u
+		s.compensation = undo
 	}
 }

@@ -32,12 +32,13 @@ func (a *delayStep) start(ev *evaluator, s *step, sc *evalScope, st *model.RunSt
 		if evalErr != nil {
 			return evalErr
 		}
-		d, err := job.ParseDuration(text)
+		delay, err := job.ParseDuration(text)
 		if err != nil {
 			return evalErrorf("the delay %v", err)
 		}
-		st.Until = ev.now.Add(d)
+		st.Until = ev.now.Add(delay)
 	}
+
 	if st.Until <= ev.now {
 		a.expire(ev, s)
 	}
@@ -59,11 +60,11 @@ func (ev *evaluator) failWait(s *step, state job.RunStepState, kind, message str
 
 func (p *parser) readDelay(s *step, _, v *yaml.Node, path string) stepHandler {
 	path = joinPath(path, "delay")
-	a := &delayStep{duration: p.readTemplate(v, exprContext{step: s}, path)}
-	if _, fixed := a.duration.constantValue(); fixed {
+	delay := &delayStep{duration: p.readTemplate(v, exprContext{step: s}, path)}
+	if _, fixed := delay.duration.constantValue(); fixed {
 		p.readDuration(v, path)
 	}
-	return a
+	return delay
 }
 
 func (p *parser) readUntil(s *step, _, v *yaml.Node, path string) stepHandler {
@@ -94,6 +95,7 @@ func (w *waitStep) start(ev *evaluator, s *step, sc *evalScope, st *model.RunSte
 			return evalErr
 		}
 	}
+
 	st.State = job.StepWaiting
 	if w.timeout > 0 {
 		st.Until = ev.now.Add(w.timeout)
@@ -102,6 +104,7 @@ func (w *waitStep) start(ev *evaluator, s *step, sc *evalScope, st *model.RunSte
 		st.Reason = "waiting for the event " + strings.Join(w.event.Types, " or ")
 		return nil
 	}
+
 	name, evalErr := w.signal.renderName(sc, "the signal name")
 	if evalErr != nil {
 		return evalErr
@@ -127,14 +130,15 @@ func (w *waitStep) expire(ev *evaluator, s *step) {
 
 func (p *parser) readWait(s *step, _, v *yaml.Node, path string) stepHandler {
 	path = joinPath(path, "wait")
-	a := new(waitStep)
+	wait := new(waitStep)
 	readSignal := func(v *yaml.Node, path string) {
-		a.signal = p.readTemplate(v, exprContext{step: s}, path)
-		a.signalText = v.Value
+		wait.signal = p.readTemplate(v, exprContext{step: s}, path)
+		wait.signalText = v.Value
 		if problem := job.ValidateName(v.Value); problem != "" && (v.Kind != yaml.ScalarNode || !hasExpression(v)) {
 			p.errorf(v, path, "the signal name %s", problem)
 		}
 	}
+
 	if v.Kind == yaml.ScalarNode { // short form: the signal name
 		if _, err := job.ParseDuration(v.Value); err == nil {
 			p.errorf(v, path, "this step would wait for a signal named %s; to wait for that duration, use delay: %[1]s", v.Value)
@@ -146,19 +150,20 @@ func (p *parser) readWait(s *step, _, v *yaml.Node, path string) stepHandler {
 			case "signal":
 				readSignal(v, path)
 			case "event":
-				a.event = p.readEvent(v, exprContext{step: s}, path)
+				wait.event = p.readEvent(v, exprContext{step: s}, path)
 			case "timeout":
-				a.timeout = p.readDuration(v, path)
+				wait.timeout = p.readDuration(v, path)
 			case "on_timeout":
-				a.continueOnTimeout = p.readEnum(v, path, "on_timeout", "fail", "continue") == 1
+				wait.continueOnTimeout = p.readEnum(v, path, "on_timeout", "fail", "continue") == 1
 			}
 		})
 	}
-	if (a.signal == nil) == (a.event == nil) {
+
+	if (wait.signal == nil) == (wait.event == nil) {
 		p.errorf(v, path, `wait requires exactly one of "signal" and "event"`)
 	}
-	p.requireTimeoutInFinally(s, v, path, a.timeout)
-	return a
+	p.requireTimeoutInFinally(s, v, path, wait.timeout)
+	return wait
 }
 
 // requireTimeoutInFinally checks that a "wait" or "approval" step in a "finally" list has a timeout.
@@ -180,7 +185,7 @@ type approvalStep struct {
 	onTimeout string
 }
 
-func (a *approvalStep) start(e *evaluator, _ *step, sc *evalScope, st *model.RunStep) *evalError {
+func (a *approvalStep) start(ev *evaluator, _ *step, sc *evalScope, st *model.RunStep) *evalError {
 	st.State = job.StepWaiting
 	st.Reason = "waiting for approval"
 	if a.message != nil {
@@ -191,7 +196,7 @@ func (a *approvalStep) start(e *evaluator, _ *step, sc *evalScope, st *model.Run
 		st.Reason = truncateStepMessage(text)
 	}
 	if a.timeout > 0 {
-		st.Until = e.now.Add(a.timeout)
+		st.Until = ev.now.Add(a.timeout)
 	}
 	return nil
 }
@@ -201,7 +206,8 @@ func (a *approvalStep) expire(ev *evaluator, s *step) {
 	case "approve":
 		a.grant(ev, s)
 	case "reject":
-		ev.failWait(s, job.StepFailed, "rejected", fmt.Sprintf("the step was not approved within %s, which counts as a rejection", a.timeout))
+		ev.failWait(s, job.StepFailed, "rejected",
+			fmt.Sprintf("the step was not approved within %s, which counts as a rejection", a.timeout))
 	default:
 		ev.failWait(s, job.StepTimedOut, timeoutErrorKind, fmt.Sprintf("the step was not approved within %s", a.timeout))
 	}
@@ -209,11 +215,11 @@ func (a *approvalStep) expire(ev *evaluator, s *step) {
 
 func (p *parser) readApproval(s *step, _, v *yaml.Node, path string) stepHandler {
 	path = joinPath(path, "approval")
-	a := &approvalStep{Approval: api.Approval{Count: 1}, onTimeout: "fail"}
+	approval := &approvalStep{Approval: api.Approval{Count: 1}, onTimeout: "fail"}
 	if v.Kind == yaml.ScalarNode { // short form: the message
-		a.message = p.readTemplate(v, exprContext{step: s}, path)
+		approval.message = p.readTemplate(v, exprContext{step: s}, path)
 		p.requireTimeoutInFinally(s, v, path, 0)
-		return a
+		return approval
 	}
 	names := func(field string, v *yaml.Node, path string) (all []string) {
 		if v.Kind != yaml.ScalarNode && len(v.Content) == 0 && !p.options.AlreadyStored {
@@ -234,30 +240,32 @@ func (p *parser) readApproval(s *step, _, v *yaml.Node, path string) stepHandler
 	p.forEachField(v, path, "approval", []string{"by", "roles", "allow_self", "count", "form", "message", "timeout", "on_timeout"}, func(name string, v *yaml.Node, path string) {
 		switch name {
 		case "by":
-			a.By = names(name, v, path)
+			approval.By = names(name, v, path)
 		case "roles":
-			a.Roles = names(name, v, path)
+			approval.Roles = names(name, v, path)
 		case "allow_self":
-			a.AllowSelf = p.readBool(v, path)
+			approval.AllowSelf = p.readBool(v, path)
 		case "count":
-			a.Count = p.readInt(v, path, 100)
+			approval.Count = p.readInt(v, path, 100)
 		case "form":
-			if in := p.readInputSchema(v, path, false); in != nil {
-				a.formSchema = in
-				a.Form = in.schemaJSON
+			if form := p.readInputSchema(v, path, false); form != nil {
+				approval.formSchema = form
+				approval.Form = form.schemaJSON
 			}
 		case "message":
-			a.message = p.readTemplate(v, exprContext{step: s}, path)
+			approval.message = p.readTemplate(v, exprContext{step: s}, path)
 		case "timeout":
-			a.timeout = p.readDuration(v, path)
+			approval.timeout = p.readDuration(v, path)
 		case "on_timeout":
 			words := []string{"fail", "approve", "reject"}
-			a.onTimeout = words[p.readEnum(v, path, "on_timeout", words...)]
+			approval.onTimeout = words[p.readEnum(v, path, "on_timeout", words...)]
 		}
 	})
-	if len(a.By) > 0 && a.Count > len(a.By) {
-		p.errorf(v, path, `the step requires %d approvals, but "by" lists only %d; lower "count" or add approvers`, a.Count, len(a.By))
+
+	if len(approval.By) > 0 && approval.Count > len(approval.By) {
+		p.errorf(v, path, `the step requires %d approvals, but "by" lists only %d; lower "count" or add approvers`,
+			approval.Count, len(approval.By))
 	}
-	p.requireTimeoutInFinally(s, v, path, a.timeout)
-	return a
+	p.requireTimeoutInFinally(s, v, path, approval.timeout)
+	return approval
 }

@@ -18,21 +18,22 @@ type workflowStep struct {
 	detached bool
 }
 
-func (w *workflowStep) start(e *evaluator, s *step, sc *evalScope, _ *model.RunStep) *evalError {
-	if e.run.Depth >= job.MaxRunDepth && !w.detached {
+func (w *workflowStep) start(ev *evaluator, s *step, sc *evalScope, _ *model.RunStep) *evalError {
+	if ev.run.Depth >= job.MaxRunDepth && !w.detached {
 		return evalErrorf("child runs are nested more than %d levels deep; check whether a workflow starts itself", job.MaxRunDepth)
 	}
-	if evalErr := e.authorize(Effect{Kind: StartsWorkflow, Name: w.workflow}); evalErr != nil {
+	if evalErr := ev.authorize(Effect{Kind: StartsWorkflow, Name: w.workflow}); evalErr != nil {
 		return evalErr
 	}
-	in, evalErr := w.input.render(sc)
+
+	input, evalErr := w.input.render(sc)
 	if evalErr != nil {
 		return evalErr
 	}
-	e.startChild(s, sc, ChildRun{
+	ev.startChild(s, sc, ChildRun{
 		Workflow: w.workflow,
 		Version:  w.version,
-		Input:    in,
+		Input:    input,
 		Detached: w.detached,
 		Agent:    sc.pinnedAgent(s),
 	})
@@ -40,29 +41,29 @@ func (w *workflowStep) start(e *evaluator, s *step, sc *evalScope, _ *model.RunS
 }
 
 // readChildWorkflow parses the fields that a workflow step shares with a compensation.
-func (p *parser) readChildWorkflow(n, v *yaml.Node, at exprContext, path string) *workflowStep {
-	a := &workflowStep{workflow: p.readString(v, joinPath(path, "workflow"))}
-	if problem := job.ValidateName(a.workflow); problem != "" {
+func (p *parser) readChildWorkflow(n, v *yaml.Node, site exprContext, path string) *workflowStep {
+	child := &workflowStep{workflow: p.readString(v, joinPath(path, "workflow"))}
+	if problem := job.ValidateName(child.workflow); problem != "" {
 		p.errorf(v, joinPath(path, "workflow"), "the workflow name %s", problem)
 	}
 	if with := mappingValue(n, "with"); with != nil {
-		a.input = p.readData(with, at, joinPath(path, "with"))
+		child.input = p.readData(with, site, joinPath(path, "with"))
 	}
-	if w := mappingValue(n, "version"); w != nil {
-		a.version = p.readInt(w, joinPath(path, "version"), job.HighestWorkflowVersion)
+	if version := mappingValue(n, "version"); version != nil {
+		child.version = p.readInt(version, joinPath(path, "version"), job.HighestWorkflowVersion)
 	}
-	return a
+	return child
 }
 
 func (p *parser) readWorkflow(s *step, n, v *yaml.Node, path string) stepHandler {
-	a := p.readChildWorkflow(n, v, exprContext{step: s, inOwnLoop: true}, path)
-	if w := mappingValue(n, "wait"); w != nil {
-		a.detached = !p.readBool(w, joinPath(path, "wait"))
+	child := p.readChildWorkflow(n, v, exprContext{step: s, inOwnLoop: true}, path)
+	if wait := mappingValue(n, "wait"); wait != nil {
+		child.detached = !p.readBool(wait, joinPath(path, "wait"))
 	}
-	if a.detached && (s.loop != nil || s.repeat != nil) {
+	if child.detached && (s.loop != nil || s.repeat != nil) {
 		p.errorf(n, path, `"wait: false" cannot be combined with "foreach", "agents" or "repeat"`)
 	}
-	return a
+	return child
 }
 
 // loopBodyStep is a step with nested steps that can run more than once, because of "foreach",
@@ -71,22 +72,25 @@ func (p *parser) readWorkflow(s *step, n, v *yaml.Node, path string) stepHandler
 type loopBodyStep struct{ body *Definition }
 
 func (b *loopBodyStep) start(ev *evaluator, s *step, sc *evalScope, st *model.RunStep) *evalError {
-	in, evalErr := sc.loopItem, sc.loopItemErr
+	input, evalErr := sc.loopItem, sc.loopItemErr
 	if b.body.readsPrevious {
-		in, evalErr = ev.storedOutput(s)
+		input, evalErr = ev.storedOutput(s)
 	}
 	if evalErr != nil {
 		return evalErr
 	}
+
 	cursor := st.EventCursor
-	if s.loop != nil && b.body.waitsForEvents { // each item may match any event since the loop started, even if the item starts later
+	// Each item may match any event since the loop started, even if the item starts later.
+	if s.loop != nil && b.body.waitsForEvents {
 		cursor = ev.eventCursorBefore(s)
 	}
+
 	child := ChildRun{
 		LoopBodyStepID: s.id,
 		Workflow:       ev.run.Workflow,
 		Version:        ev.run.Version,
-		Input:          in,
+		Input:          input,
 		BodyStepCount:  b.body.StepCount(),
 		LoopIndex:      sc.loopIndex,
 		EventCursor:    cursor,
@@ -105,24 +109,26 @@ func (p *parser) readGroupOrLoopBody(s *step, n, v *yaml.Node, path string) step
 	if s.loop == nil && s.repeat == nil && s.maxAttempts == 0 {
 		return p.readGroup(s, n, v, path)
 	}
-	if e := mappingValue(n, "else"); e != nil {
-		p.errorf(e, joinPath(path, "else"), `"else" cannot be combined with "foreach", "agents", "repeat" or "retry"`)
+	if elseNode := mappingValue(n, "else"); elseNode != nil {
+		p.errorf(elseNode, joinPath(path, "else"), `"else" cannot be combined with "foreach", "agents", "repeat" or "retry"`)
 	}
+
 	outer := p.currentDef
-	d := &Definition{
+	body := &Definition{
 		Name:              outer.Name,
 		root:              p.rootDef,
 		stepsByID:         p.stepsByID,
 		enclosingLoopStep: s,
 		inputSchema:       p.rootDef.inputSchema,
 	}
-	p.currentDef = d
-	p.loopBodies = append(p.loopBodies, d)
-	d.mainSteps = []branch{p.readStepList(v, joinPath(path, "steps"), s.id)}
-	d.finallySteps = make([]branch, 1)
-	p.linkStepsAndNeeds(&d.mainSteps[0], nil, 0, v)
+
+	p.currentDef = body
+	p.loopBodies = append(p.loopBodies, body)
+	body.mainSteps = []branch{p.readStepList(v, joinPath(path, "steps"), s.id)}
+	body.finallySteps = make([]branch, 1)
+	p.linkStepsAndNeeds(&body.mainSteps[0], nil, 0, v)
 	p.currentDef = outer
-	return &loopBodyStep{d}
+	return &loopBodyStep{body}
 }
 
 // LoopBody returns the definition of a step's loop body, or nil if the step has no loop body.

@@ -58,38 +58,44 @@ func (t *template) renderUpTo(sc *evalScope, maxBytes int) (job.JSON, *evalError
 	if raw, ok := t.constantValue(); ok {
 		return raw, nil
 	}
+
 	sc = sc.withBudget(maxExpressionCost)
 	if sc.step != nil && sc.step.runsOnLeader() {
 		sc.mayRaiseLimit = false // RenderAction must be able to repeat the evaluation
 	}
-	var out []byte
-	for _, p := range t.parts {
-		out = append(out, p.literalJSON...)
-		if p.expr == nil {
+
+	var rendered []byte
+	for _, part := range t.parts {
+		rendered = append(rendered, part.literalJSON...)
+		if part.expr == nil {
 			continue
 		}
-		v, evalErr := p.expr.evalJSON(sc)
-		if evalErr == nil && p.expr.inCommand {
-			evalErr = p.expr.checkCommandValue(v)
+
+		value, evalErr := part.expr.evalJSON(sc)
+		if evalErr == nil && part.expr.inCommand {
+			evalErr = part.expr.checkCommandValue(value)
 		}
 		if evalErr != nil {
 			return nil, evalErr
 		}
-		if p.interpolated && len(out)+len(v) <= maxBytes {
-			v, evalErr = p.stringContents(v)
+
+		if part.interpolated && len(rendered)+len(value) <= maxBytes {
+			value, evalErr = part.stringContents(value)
 			if evalErr != nil {
 				return nil, evalErr
 			}
 		}
-		if len(out)+len(v) > maxBytes {
-			return nil, evalErrorf("%s: inserting this expression's result makes the value larger than %d MiB", p.expr.shortText(), maxBytes>>20)
+
+		if len(rendered)+len(value) > maxBytes {
+			return nil, evalErrorf("%s: inserting this expression's result makes the value larger than %d MiB",
+				part.expr.shortText(), maxBytes>>20)
 		}
-		if !sc.expressionBudget.Spend((len(p.literalJSON) + len(v)) / copiedBytesPerCostUnit) {
-			return nil, p.expr.overBudgetError(sc)
+		if !sc.expressionBudget.Spend((len(part.literalJSON) + len(value)) / copiedBytesPerCostUnit) {
+			return nil, part.expr.overBudgetError(sc)
 		}
-		out = append(out, v...)
+		rendered = append(rendered, value...)
 	}
-	return out, nil
+	return rendered, nil
 }
 
 // stringContents formats the expression's result v for insertion into a JSON string. The returned
@@ -161,8 +167,8 @@ func (b *templateBuilder) flush() {
 	}
 }
 
-func (b *templateBuilder) appendExpression(e *expression, within bool) {
-	b.parts = append(b.parts, templatePart{b.pendingJSON, e, within})
+func (b *templateBuilder) appendExpression(e *expression, interpolated bool) {
+	b.parts = append(b.parts, templatePart{b.pendingJSON, e, interpolated})
 	b.pendingJSON = nil
 }
 
@@ -173,24 +179,24 @@ func (b *templateBuilder) appendValue(n *yaml.Node, path string) {
 		b.pendingJSON = append(b.pendingJSON, '{')
 		for i := 0; i+1 < len(n.Content); i += 2 {
 			key := n.Content[i]
-			at := joinPath(path, key.Value)
+			fieldPath := joinPath(path, key.Value)
 			if strings.Contains(key.Value, "${{") {
-				b.parser.errorf(key, at, "an object key cannot contain an expression; compute the whole object instead, as in ${{ {name: value} }}")
+				b.parser.errorf(key, fieldPath, "an object key cannot contain an expression; compute the whole object instead, as in ${{ {name: value} }}")
 			}
 			if i > 0 {
 				b.pendingJSON = append(b.pendingJSON, ',')
 			}
 			b.pendingJSON = append(appendQuoted(b.pendingJSON, key.Value), ':')
-			b.appendValue(n.Content[i+1], at)
+			b.appendValue(n.Content[i+1], fieldPath)
 		}
 		b.pendingJSON = append(b.pendingJSON, '}')
 	case yaml.SequenceNode:
 		b.pendingJSON = append(b.pendingJSON, '[')
-		for i, x := range n.Content {
+		for i, element := range n.Content {
 			if i > 0 {
 				b.pendingJSON = append(b.pendingJSON, ',')
 			}
-			b.appendValue(x, indexPath(path, i))
+			b.appendValue(element, indexPath(path, i))
 		}
 		b.pendingJSON = append(b.pendingJSON, ']')
 	default:
@@ -207,6 +213,7 @@ func (b *templateBuilder) appendScalar(n *yaml.Node, path string) {
 		b.pendingJSON = appendQuoted(b.pendingJSON, n.Value)
 		return
 	}
+
 	pieces := b.parser.splitAtExpressions(n, path)
 	if len(pieces) == 1 && pieces[0].isExpression {
 		if e := b.parser.readExpression(n, pieces[0], b.context, path, nil, ""); e != nil {
@@ -214,12 +221,13 @@ func (b *templateBuilder) appendScalar(n *yaml.Node, path string) {
 		}
 		return
 	}
+
 	b.pendingJSON = append(b.pendingJSON, '"')
-	for _, p := range pieces {
-		if !p.isExpression {
-			q := appendQuoted(nil, p.text)
-			b.pendingJSON = append(b.pendingJSON, q[1:len(q)-1]...)
-		} else if e := b.parser.readExpression(n, p, b.context, path, nil, ""); e != nil {
+	for _, piece := range pieces {
+		if !piece.isExpression {
+			quoted := appendQuoted(nil, piece.text)
+			b.pendingJSON = append(b.pendingJSON, quoted[1:len(quoted)-1]...)
+		} else if e := b.parser.readExpression(n, piece, b.context, path, nil, ""); e != nil {
 			b.appendExpression(e, true)
 		}
 	}
@@ -235,7 +243,7 @@ type textPiece struct {
 
 // splitAtExpressions splits a scalar into literal text and expressions. The escape $${{ produces a
 // literal ${{.
-func (p *parser) splitAtExpressions(n *yaml.Node, path string) (all []textPiece) {
+func (p *parser) splitAtExpressions(n *yaml.Node, path string) (pieces []textPiece) {
 	text, from := n.Value, 0
 	var plain strings.Builder
 	for {
@@ -249,25 +257,28 @@ func (p *parser) splitAtExpressions(n *yaml.Node, path string) (all []textPiece)
 			from = i + 3
 			continue
 		}
+
 		plain.WriteString(text[from:i])
 		if plain.Len() > 0 {
-			all = append(all, textPiece{text: plain.String()})
+			pieces = append(pieces, textPiece{text: plain.String()})
 			plain.Reset()
 		}
+
 		end := findClosingBraces(text, i+3)
 		if end < 0 {
 			line, column := p.lineAndColumnOf(n, text[i:], i)
 			p.addProblem(line, column, path, "the expression is not closed; add }} at its end")
-			return all
+			return pieces
 		}
-		all = append(all, textPiece{text: text[i+3 : end], isExpression: true, offset: i + 3})
+		pieces = append(pieces, textPiece{text: text[i+3 : end], isExpression: true, offset: i + 3})
 		from = end + 2
 	}
+
 	plain.WriteString(text[from:])
-	if plain.Len() > 0 || len(all) == 0 {
-		all = append(all, textPiece{text: plain.String()})
+	if plain.Len() > 0 || len(pieces) == 0 {
+		pieces = append(pieces, textPiece{text: plain.String()})
 	}
-	return all
+	return pieces
 }
 
 // findClosingBraces returns the offset of the }} that closes an expression, or -1. It ignores
@@ -297,31 +308,34 @@ func findClosingBraces(text string, i int) int {
 
 // readExpression queues an expression for compilation. The expression's result must have the given
 // CEL type, or any type if nil is passed. The last argument is the field name to use in errors.
-func (p *parser) readExpression(n *yaml.Node, piece textPiece, at exprContext, path string, want *cel.Type, in string) *expression {
+func (p *parser) readExpression(
+	n *yaml.Node, piece textPiece, site exprContext, path string, want *cel.Type, fieldLabel string,
+) *expression {
 	p.spendOrAbort(20 + len(piece.text)/4)
 	if strings.TrimSpace(piece.text) == "" {
 		line, column := p.lineAndColumnOf(n, piece.text, piece.offset)
 		p.addProblem(line, column, path, "the expression is empty")
 		return nil
 	}
-	e := &expression{text: piece.text, ordinal: len(p.pendingExpressions), inCommand: at.inCommand}
+
+	e := &expression{text: piece.text, ordinal: len(p.pendingExpressions), inCommand: site.inCommand}
 	p.pendingExpressions = append(p.pendingExpressions, &pendingExpression{
 		expression:     e,
-		context:        at,
+		context:        site,
 		node:           n,
 		offsetInScalar: piece.offset,
 		sourcePath:     path,
 		wantType:       want,
-		fieldLabel:     in,
+		fieldLabel:     fieldLabel,
 	})
 	return e
 }
 
 // readRequiredExpression parses a field, such as "if", whose whole value must be a single
 // expression. Whitespace around it, such as the final newline of a YAML block, is ignored.
-func (p *parser) readRequiredExpression(n *yaml.Node, at exprContext, path, in string, want *cel.Type) *expression {
+func (p *parser) readRequiredExpression(n *yaml.Node, site exprContext, path, fieldLabel string, want *cel.Type) *expression {
 	if n.Kind != yaml.ScalarNode {
-		p.errorf(n, path, "%q must be an expression, such as \"${{ input.ready }}\"", in)
+		p.errorf(n, path, "%q must be an expression, such as \"${{ input.ready }}\"", fieldLabel)
 		return nil
 	}
 	if strings.Contains(n.Value, "${{") {
@@ -329,14 +343,15 @@ func (p *parser) readRequiredExpression(n *yaml.Node, at exprContext, path, in s
 			return !piece.isExpression && strings.TrimSpace(piece.text) == ""
 		})
 		if len(pieces) == 1 && pieces[0].isExpression {
-			return p.readExpression(n, pieces[0], at, path, want, in)
+			return p.readExpression(n, pieces[0], site, path, want, fieldLabel)
 		}
-		p.errorf(n, path, "%q must be a single ${{ }} expression, with no text before or after it", in)
+		p.errorf(n, path, "%q must be a single ${{ }} expression, with no text before or after it", fieldLabel)
 		return nil
 	}
+
 	// The value has no ${{ }}, so treat all of it as an expression. The delimiters are optional
 	// because this field is always an expression.
-	return p.readExpression(n, textPiece{text: n.Value, isExpression: true}, at, path, want, in)
+	return p.readExpression(n, textPiece{text: n.Value, isExpression: true}, site, path, want, fieldLabel)
 }
 
 // constantText returns the template's value if it is a constant string, and otherwise "".

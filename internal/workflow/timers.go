@@ -19,6 +19,7 @@ func (ev *evaluator) expiredDeadline() job.Time {
 	if ev.timersAreStopped() {
 		return 0
 	}
+
 	deadline := ev.status.Deadline
 	for _, s := range ev.def.steps {
 		deadline = earlierTime(deadline, ev.deadlineOf(s))
@@ -74,13 +75,13 @@ func (ev *evaluator) hasAllEventsUpTo(deadline job.Time) bool {
 	if ev.cluster == nil {
 		return true
 	}
-	all := true
+	hasAll := true
 	for _, s := range ev.def.steps {
 		if s.waitsForEvent() && ev.isWaiting(s) && !ev.cluster.MayTimeOut(ev.stepState(s), deadline) {
-			all = false // continue, so that all waits are checked concurrently
+			hasAll = false // continue, so that all waits are checked concurrently
 		}
 	}
-	return all
+	return hasAll
 }
 
 // fireTimers fires the timeouts and delays that have the given deadline.
@@ -92,6 +93,7 @@ func (ev *evaluator) fireTimers(deadline job.Time) {
 			status.Error = &job.RunError{Kind: timeoutErrorKind, Message: text}
 		}
 	}
+
 	for _, s := range ev.def.steps {
 		if ev.deadlineOf(s) != deadline {
 			continue
@@ -99,8 +101,8 @@ func (ev *evaluator) fireTimers(deadline job.Time) {
 		if st := ev.mutableStep(s); st.State == job.StepRunning {
 			st.Stopping = job.StepTimedOut
 			st.Until = 0
-		} else if w, ok := s.handler.(waitingHandler); ok {
-			w.expire(ev, s)
+		} else if waiter, ok := s.handler.(waitingHandler); ok {
+			waiter.expire(ev, s)
 		}
 	}
 }

@@ -147,8 +147,7 @@ type ChildRun struct {
 }
 
 // ReopenedRun is a finished child run to compensate (model.RunCompensate), recover
-// (model.RunRecover) or retry
-// (model.RunRetry). When it finishes again, it sends its parent another result.
+// (model.RunRecover) or retry (model.RunRetry). When it finishes again, it sends its parent another result.
 type ReopenedRun struct {
 	Step        string
 	Item        int64

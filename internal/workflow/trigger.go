@@ -77,6 +77,7 @@ func (e *EventFilter) Matches(event job.JSON, b *budget.Budget) (bool, *job.RunE
 	if len(e.Types) > 0 && !slices.Contains(e.Types, stringField(event, "type")) {
 		return false, nil
 	}
+
 	sc := &evalScope{runView: e.waitingRun, step: e.waitingStep, triggerPayload: event, triggerBudget: b}
 	if e.waitingRun != nil && e.waitingRun.stepState(e.waitingStep) != nil {
 		sc.now = e.waitingRun.stepState(e.waitingStep).StartedAt
@@ -104,9 +105,11 @@ func (p *parser) readTriggers(n *yaml.Node, path string) {
 		return
 	}
 	if len(n.Content) > maxTriggers && !p.options.AlreadyStored {
-		p.errorf(n, path, "the workflow has %d triggers, and the limit is %d; combine them by listing several event types in one trigger", len(n.Content), maxTriggers)
+		p.errorf(n, path, "the workflow has %d triggers, and the limit is %d; combine them by listing several event types in one trigger",
+			len(n.Content), maxTriggers)
 		return
 	}
+
 	names := make(map[string]bool)
 	for i, x := range n.Content {
 		at := indexPath(path, i)
@@ -151,7 +154,8 @@ func (p *parser) dropDeletionEventTypes(e *EventFilter, n *yaml.Node, path strin
 	e.Types = slices.DeleteFunc(e.Types, func(typ string) bool {
 		deletion := typ == job.JobDeleted.String() || typ == job.RunDeleted.String()
 		if deletion && !p.options.AlreadyStored {
-			p.errorf(n, path, "%s cannot trigger a workflow, because deleting the triggered runs and their jobs could trigger the workflow again in an endless loop; use an event such as %s or %s", typ, job.JobCompleted, job.RunEnded)
+			p.errorf(n, path, "%s cannot trigger a workflow, because deleting the triggered runs and their jobs could trigger the workflow again in an endless loop; use an event such as %s or %s",
+				typ, job.JobCompleted, job.RunEnded)
 		}
 		return deletion
 	})
@@ -162,60 +166,64 @@ func (p *parser) dropDeletionEventTypes(e *EventFilter, n *yaml.Node, path strin
 const maxEventTypes = 100
 
 // readEvent parses the event filter of a trigger or a wait step.
-func (p *parser) readEvent(n *yaml.Node, at exprContext, path string) *EventFilter {
-	at.triggerVariable = "event"
-	e := new(EventFilter)
+func (p *parser) readEvent(n *yaml.Node, site exprContext, path string) *EventFilter {
+	site.triggerVariable = "event"
+	filter := new(EventFilter)
 	p.forEachField(n, path, "event", []string{"type", "if"}, func(name string, v *yaml.Node, path string) {
 		if name == "if" {
-			e.condition = p.readRequiredExpression(v, at, path, "if", cel.BoolType)
+			filter.condition = p.readRequiredExpression(v, site, path, "if", cel.BoolType)
 			return
 		}
-		for _, x := range listOrSingle(v) {
-			typ := p.readString(x, path)
+		for _, node := range listOrSingle(v) {
+			typ := p.readString(node, path)
 			if _, err := job.ParseEventType(typ); err != nil && !p.options.AlreadyStored {
 				hint := textutil.DidYouMean(typ, job.EventTypes())
-				p.errorf(x, path, "unknown event type %q%s", typ, cmp.Or(hint, "; it is not a built-in type, and as a custom type it "+job.ValidateCustomEventType(typ)))
+				p.errorf(node, path, "unknown event type %q%s", typ,
+					cmp.Or(hint, "; it is not a built-in type, and as a custom type it "+job.ValidateCustomEventType(typ)))
 			}
-			e.Types = append(e.Types, typ)
+			filter.Types = append(filter.Types, typ)
 		}
 	})
-	if len(e.Types) > maxEventTypes && !p.options.AlreadyStored {
-		p.errorf(n, path, "event lists %d types, and the limit is %d; use fewer types, and distinguish events by their subject or data", len(e.Types), maxEventTypes)
+
+	if len(filter.Types) > maxEventTypes && !p.options.AlreadyStored {
+		p.errorf(n, path, "event lists %d types, and the limit is %d; use fewer types, and distinguish events by their subject or data",
+			len(filter.Types), maxEventTypes)
 	}
-	if len(e.Types) == 0 && n.Kind == yaml.MappingNode {
+	if len(filter.Types) == 0 && n.Kind == yaml.MappingNode {
 		p.errorf(n, path, "event requires a type, such as type: %s", job.JobCompleted)
 	}
-	return e
+	return filter
 }
 
 func (p *parser) readWebhook(n *yaml.Node, path string) *WebhookTrigger {
-	w := new(WebhookTrigger)
+	hook := new(WebhookTrigger)
 	p.forEachField(n, path, "webhook", []string{"name", "secret", "signature", "if"}, func(name string, v *yaml.Node, path string) {
 		switch name {
 		case "name":
-			w.Name = p.readString(v, path)
+			hook.Name = p.readString(v, path)
 		case "secret":
-			w.SecretName = p.readString(v, path)
-			if v.Tag == "!!str" && w.SecretName == "" && !p.options.AlreadyStored {
+			hook.SecretName = p.readString(v, path)
+			if v.Tag == "!!str" && hook.SecretName == "" && !p.options.AlreadyStored {
 				p.errorf(v, path, "the webhook secret is empty; name one of the namespace's secrets, or remove the field to require an API token")
 			}
 		case "signature":
 			scheme := p.readString(v, path)
-			w.Scheme = webhook.SignatureScheme(scheme)
+			hook.Scheme = webhook.SignatureScheme(scheme)
 			if !slices.Contains(webhook.SignatureSchemes(), scheme) {
 				p.errorf(v, path, "unknown signature scheme %q; use one of %s", scheme, strings.Join(webhook.SignatureSchemes(), ", "))
 			}
 		case "if":
-			w.condition = p.readRequiredExpression(v, exprContext{triggerVariable: "body"}, path, "if", cel.BoolType)
+			hook.condition = p.readRequiredExpression(v, exprContext{triggerVariable: "body"}, path, "if", cel.BoolType)
 		}
 	})
-	if w.SecretName != "" {
-		w.Scheme = cmp.Or(w.Scheme, webhook.GitHub)
-	} else if w.Scheme != "" {
+
+	if hook.SecretName != "" {
+		hook.Scheme = cmp.Or(hook.Scheme, webhook.GitHub)
+	} else if hook.Scheme != "" {
 		p.errorf(n, path, `the webhook has a signature scheme but no secret; add "secret" with the name of one of the namespace's secrets`)
 	}
-	if problem := job.ValidateName(w.Name); problem != "" {
+	if problem := job.ValidateName(hook.Name); problem != "" {
 		p.errorf(n, path, "the webhook name %s", problem)
 	}
-	return w
+	return hook
 }

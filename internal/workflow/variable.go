@@ -99,31 +99,32 @@ func stepOrRunFieldType(field string) *cel.Type {
 // three names normally identify the variable, and "files" is a field of its value. If the path is
 // invalid, the last result is an error message.
 //
-// If the path is inside has(), the "test" argument is the field that has() checks. Otherwise, that
-// argument is "".
-func (p *parser) resolveVariable(at exprContext, names []string, test string) (v *variable, consumed int, problem string) {
+// If the path is inside has(), testedField is the field that has() checks. Otherwise, it is "".
+func (p *parser) resolveVariable(site exprContext, names []string, testedField string) (v *variable, consumed int, problem string) {
 	switch {
-	case at.triggerVariable != "" && names[0] == at.triggerVariable:
-		return p.internVariable(at.triggerVariable, variable{root: triggerPayloadRoot, typ: cel.DynType}), 1, ""
-	case at.triggerVariable == "body" && names[0] == "headers":
+	case site.triggerVariable != "" && names[0] == site.triggerVariable:
+		return p.internVariable(site.triggerVariable, variable{root: triggerPayloadRoot, typ: cel.DynType}), 1, ""
+	case site.triggerVariable == "body" && names[0] == "headers":
 		return p.internVariable("headers", variable{root: headersRoot, typ: cel.DynType}), 1, ""
-	case at.triggerVariable == "body":
+	case site.triggerVariable == "body":
 		return nil, 0, "only body and headers are available in this trigger" + textutil.DidYouMean(names[0], []string{"body", "headers"})
-	case at.triggerVariable != "" && at.step == nil:
-		return nil, 0, "only " + at.triggerVariable + " is available in this trigger" + textutil.DidYouMean(names[0], []string{at.triggerVariable})
+	case site.triggerVariable != "" && site.step == nil:
+		return nil, 0, "only " + site.triggerVariable + " is available in this trigger" +
+			textutil.DidYouMean(names[0], []string{site.triggerVariable})
 	}
+
 	switch names[0] {
 	case "input":
-		return p.resolveInput(names, test)
+		return p.resolveInput(names, testedField)
 	case "steps":
-		return p.resolveStep(at, names, test)
+		return p.resolveStep(site, names, testedField)
 	case "run":
-		return p.resolveRun(at, names)
+		return p.resolveRun(site, names)
 	case "item", "index", "previous":
-		return p.resolveLoopVariable(at, names[0])
+		return p.resolveLoopVariable(site, names[0])
 	case "agent":
 		// Any workflow can run as the child of an agents step, so only a run can tell whether there is an agent.
-		if at.beforeStart {
+		if site.beforeStart {
 			return nil, 0, "only input is available here, because this value is computed before the run starts"
 		}
 		if len(names) > 1 && names[1] != "id" && names[1] != "labels" {
@@ -131,21 +132,22 @@ func (p *parser) resolveVariable(at exprContext, names []string, test string) (v
 		}
 		return p.internVariable("agent", variable{root: agentRoot, typ: cel.DynType}), 1, ""
 	case "batch":
-		if enclosingGateOwner(at.step) == nil {
+		if enclosingGateOwner(site.step) == nil {
 			return nil, 0, `batch is only available in the "between" steps of an agents step`
 		}
 		return p.internVariable("batch", variable{root: batchRoot, typ: cel.DynType}), 1, ""
 	case "error":
-		if !at.inCatch && enclosingCatchOwner(at.step) == nil {
+		if !site.inCatch && enclosingCatchOwner(site.step) == nil {
 			return nil, 0, `error is only available in a "catch" handler; for another step's error, use steps.ID.error`
 		}
 		return p.internVariable("error", variable{root: errorRoot, typ: cel.DynType}), 1, ""
 	case "output":
-		if !at.hasOutput {
+		if !site.hasOutput {
 			return nil, 0, `output is only available in "repeat" and "compensate"; for another step's output, use steps.ID.output`
 		}
 		return p.internVariable("output", variable{root: outputRoot, typ: cel.DynType}), 1, ""
 	}
+
 	known := []string{"input", "steps", "run", "item", "index", "previous", "output", "error", "agent", "batch"}
 	if s := p.stepsByID[names[0]]; s != nil {
 		return nil, 0, "unknown variable \"" + names[0] + "\"; for the output of that step, use steps." + names[0] + ".output"
@@ -186,7 +188,7 @@ func enclosingCatchOwner(s *step) *step {
 	return nil
 }
 
-func (p *parser) resolveLoopVariable(at exprContext, name string) (*variable, int, string) {
+func (p *parser) resolveLoopVariable(site exprContext, name string) (*variable, int, string) {
 	v, loops := variable{root: itemRoot, typ: cel.DynType}, `"foreach" or "agents"`
 	switch name {
 	case "index":
@@ -195,13 +197,14 @@ func (p *parser) resolveLoopVariable(at exprContext, name string) (*variable, in
 		v.root = previousRoot
 		loops = `"repeat"`
 	}
+
 	switch {
-	case at.step != nil && at.inOwnLoop && at.step.definesVariable(v.root):
-		if at.inCompensation && v.root == previousRoot {
+	case site.step != nil && site.inOwnLoop && site.step.definesVariable(v.root):
+		if site.inCompensation && v.root == previousRoot {
 			return nil, 0, `previous is not available in the "compensate" field of a repeated step; use output`
 		}
-	case at.step != nil && at.step.definition.enclosingBodyFor(v.root) != nil:
-		body := at.step.definition.enclosingBodyFor(v.root)
+	case site.step != nil && site.step.definition.enclosingBodyFor(v.root) != nil:
+		body := site.step.definition.enclosingBodyFor(v.root)
 		body.readsPrevious = body.readsPrevious || v.root == previousRoot
 	default:
 		return nil, 0, name + " is only available in a step with " + loops + ", or in its nested steps"
@@ -219,11 +222,12 @@ func (p *parser) internVariable(name string, v variable) *variable {
 	return &v
 }
 
-func (p *parser) resolveInput(names []string, test string) (*variable, int, string) {
-	field := test
+func (p *parser) resolveInput(names []string, testedField string) (*variable, int, string) {
+	field := testedField
 	if len(names) > 1 {
 		field = names[1]
 	}
+
 	if field != "" && p.input.forbids(field) {
 		if len(p.input.fieldNames) == 0 {
 			return nil, 0, "the workflow declares no input fields; add " + field + ` under "input"`
@@ -234,6 +238,7 @@ func (p *parser) resolveInput(names []string, test string) (*variable, int, stri
 		}
 		return nil, 0, "unknown input field \"" + field + "\"" + hint
 	}
+
 	if len(names) == 1 {
 		typ := cel.DynType // the input can be any value, unless its schema requires an object
 		if p.input != nil && p.input.typ.Kind() == cel.MapKind {
@@ -244,7 +249,7 @@ func (p *parser) resolveInput(names []string, test string) (*variable, int, stri
 	return p.internVariable("input."+field, variable{fieldName: field, typ: p.input.fieldType(field)}), 2, ""
 }
 
-func (p *parser) resolveStep(at exprContext, names []string, test string) (*variable, int, string) {
+func (p *parser) resolveStep(site exprContext, names []string, testedField string) (*variable, int, string) {
 	if len(names) == 1 {
 		return nil, 0, "steps must be followed by a step ID, as in steps.ID.output"
 	}
@@ -252,20 +257,22 @@ func (p *parser) resolveStep(at exprContext, names []string, test string) (*vari
 	s := p.stepsByID[id]
 	if s == nil {
 		known := make([]string, 0, len(p.allSteps))
-		for _, x := range p.allSteps {
-			known = append(known, x.id)
+		for _, other := range p.allSteps {
+			known = append(known, other.id)
 		}
 		return nil, 0, "unknown step \"" + id + "\"" + textutil.DidYouMean(id, known)
 	}
+
 	p.spendOrAbort(10)
-	if problem := whyStepNotReferenceable(at, s, p.budget); problem != "" {
+	if problem := whyStepNotReferenceable(site, s, p.budget); problem != "" {
 		return nil, 0, problem
 	}
-	field := test
+
+	field := testedField
 	if len(names) > 2 {
 		field = names[2]
 	}
-	loop := s.loop != nil
+	isLoop := s.loop != nil
 	switch {
 	case field == "":
 		return nil, 0, "the step ID must be followed by a field, as in steps." + id + ".output"
@@ -273,19 +280,21 @@ func (p *parser) resolveStep(at exprContext, names []string, test string) (*vari
 		return nil, 0, "the step has no agents field; use steps." + id + ".output or steps." + id + ".outputs"
 	case !slices.Contains(stepFields, field):
 		return nil, 0, "unknown step field \"" + field + "\"" + cmp.Or(textutil.DidYouMean(field, stepFields), "; valid fields: "+strings.Join(stepFields, ", ")+"; for a field of the step's output, use steps."+id+".output."+field)
-	case loop && field == "output":
+	case isLoop && field == "output":
 		return nil, 0, "the step runs once per item, so it has no single output; use steps." + id + ".outputs for the list of outputs"
-	case !loop && (field == "outputs" || field == "items"):
+	case !isLoop && (field == "outputs" || field == "items"):
 		return nil, 0, "the step has no items, because it does not use foreach or agents; use steps." + id + ".output"
 	case len(names) == 2:
 		return p.internVariable("steps."+id, variable{root: stepRoot, step: s, typ: stepOrRunFieldType("")}), 2, ""
 	}
+
 	v := variable{root: stepRoot, step: s, stepField: field, typ: stepOrRunFieldType(field)}
 	// If the step has catch handlers, don't use its "returns" schema as the output type. A
 	// handler's output replaces the step's output and does not have to match the schema.
 	if s.outputSchema == nil || len(s.catches) > 0 || !strings.HasPrefix(field, "output") {
 		return p.internVariable("steps."+id+"."+field, v), 3, ""
 	}
+
 	v.typ = s.outputSchema.typ
 	if field == "outputs" {
 		v.typ = cel.ListType(v.typ)
@@ -300,17 +309,18 @@ func (p *parser) resolveStep(at exprContext, names []string, test string) (*vari
 	return p.internVariable("steps."+id+"."+field, v), 3, ""
 }
 
-func (p *parser) resolveRun(at exprContext, names []string) (*variable, int, string) {
+func (p *parser) resolveRun(site exprContext, names []string) (*variable, int, string) {
 	if len(names) == 1 {
 		return nil, 0, "run must be followed by a field; use one of run." + strings.Join(runFields, ", run.")
 	}
+
 	field := names[1]
 	switch {
-	case at.beforeStart:
+	case site.beforeStart:
 		return nil, 0, "only input is available here, because this value is computed before the run starts"
 	case !slices.Contains(runFields, field):
 		return nil, 0, "unknown run field \"" + field + "\"" + cmp.Or(textutil.DidYouMean(field, runFields), "; valid fields: "+strings.Join(runFields, ", "))
-	case at.afterAllSteps, at.step != nil && at.step.inRunFinally:
+	case site.afterAllSteps, site.step != nil && site.step.inRunFinally: // every field is available
 	case field == "state" || field == "error":
 		return nil, 0, "run." + field + " is only available in the workflow's finally steps and output"
 	}

@@ -18,11 +18,11 @@ const (
 
 // WaitingSteps lists the steps of r and of its loop iterations that are waiting for an approval or
 // a signal.
-func (d *Definition) WaitingSteps(r *model.Run, w Env) []api.WaitingStep {
+func (d *Definition) WaitingSteps(r *model.Run, env Env) []api.WaitingStep {
 	if r.State.Ended() {
 		return nil
 	}
-	v := newRunView(d, r, w)
+	v := newRunView(d, r, env)
 	search := waitingStepSearch{signalRun: v.rootView().run.ID}
 	search.visit(v)
 	return slices.Concat(search.approvals, search.signals)
@@ -58,6 +58,7 @@ func (ws *waitingStepSearch) add(v *runView, s *step) {
 	if found.Loop != "" {
 		found.Iteration = v.run.LoopIndex + 1
 	}
+
 	switch {
 	case s.kind == "approval" && len(ws.approvals) < maxWaitingSteps:
 		found.Run = v.run.ID
@@ -79,5 +80,7 @@ func (s *step) waitsForUser() bool {
 
 // waitsForUser reports whether d has an approval or a wait for a signal, at any depth.
 func (d *Definition) waitsForUser() bool {
-	return slices.ContainsFunc(d.steps, func(s *step) bool { return s.waitsForUser() || s.loopBody() != nil && s.loopBody().waitsForUser() })
+	return slices.ContainsFunc(d.steps, func(s *step) bool {
+		return s.waitsForUser() || s.loopBody() != nil && s.loopBody().waitsForUser()
+	})
 }
