@@ -20,7 +20,7 @@ type Reading struct {
 }
 
 // ReadingOf returns the Reading of a clock that shows wall right now.
-func ReadingOf(wall time.Time) Reading { return Reading{wall.Round(0), time.Now()} }
+func ReadingOf(wall time.Time) Reading { return Reading{wall: wall.Round(0), takenAt: time.Now()} }
 
 // at returns what the clock shows at another instant, if it is not adjusted in between.
 func (r Reading) at(instant time.Time) time.Time { return r.wall.Add(instant.Sub(r.takenAt)) }
@@ -61,7 +61,7 @@ func (s *Steady) readSystem() Reading {
 	if s.Offset != nil {
 		offset = s.Offset()
 	}
-	return Reading{now.Round(0).Add(offset), now}
+	return Reading{wall: now.Round(0).Add(offset), takenAt: now}
 }
 
 // Now returns the current time.

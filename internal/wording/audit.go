@@ -57,7 +57,8 @@ func AuditEntry(row *model.AuditEntry) *model.AuditEntry {
 
 func changeText(c model.FieldChange) string {
 	removed, added := strings.Join(c.Removed, ", "), strings.Join(c.Added, ", ")
-	switch argument, isArgument := strings.CutPrefix(c.Field, "request."); {
+	argument, isArgument := strings.CutPrefix(c.Field, "request.")
+	switch {
 	case isArgument:
 		return argument + " " + added
 	case removed == "":

@@ -159,7 +159,9 @@ func wordList[R, E any](row *R, word func(*E) *E, field func(*R) *[]E) *R {
 	}
 
 	stored := *field(row)
-	if worded := Each(stored, word); len(stored) > 0 && &worded[0] != &stored[0] {
+	worded := Each(stored, word)
+	wasCopied := len(stored) > 0 && &worded[0] != &stored[0]
+	if wasCopied {
 		row = new(*row)
 		*field(row) = worded
 	}

@@ -53,43 +53,59 @@ func (t *Tracer) RecordTransition(before, after *model.Run, now job.Time) {
 	if !ok {
 		return
 	}
-	wasOpen, reopened := !before.State.Ended() && before.QueuedRetry == nil, generation(before) != generation(after)
-	findOld, findNew := before.StepFinder(len(after.Steps)), after.StepFinder(len(before.Steps))
+
+	wasOpen := !before.State.Ended() && before.QueuedRetry == nil
+	reopened := generation(before) != generation(after)
+
+	findNew := after.StepFinder(len(before.Steps))
 	for i := range before.Steps {
-		if old := &before.Steps[i]; wasOpen && old.AttemptID != 0 && !old.State.Ended() {
-			if s := findNew(old.ID); s == nil || s.AttemptID != old.AttemptID || reopened {
-				t.recordStep(trace, before, old, now) // a retry or repetition has replaced the attempt
-			}
-		}
-	}
-	for i := range after.Steps {
-		s := &after.Steps[i]
-		neverStarted := s.State == job.StepSkipped && s.AttemptID == 0
-		if neverStarted || !s.State.Ended() && !after.State.Ended() {
+		old := &before.Steps[i]
+		if !wasOpen || old.AttemptID == 0 || old.State.Ended() {
 			continue
 		}
-		old := findOld(s.ID)
-		if isNewAttempt := old == nil || old.AttemptID != s.AttemptID; isNewAttempt || wasOpen && !old.State.Ended() {
-			t.recordStep(trace, after, s, now)
+		if step := findNew(old.ID); step == nil || step.AttemptID != old.AttemptID || reopened {
+			t.recordStep(trace, before, old, now) // a retry or repetition has replaced the attempt
 		}
 	}
-	if ended := after.State.Ended() || reopened; ended && wasOpen && generation(before) == 0 {
+
+	findOld := before.StepFinder(len(after.Steps))
+	for i := range after.Steps {
+		step := &after.Steps[i]
+		neverStarted := step.State == job.StepSkipped && step.AttemptID == 0
+		hasEnded := step.State.Ended() || after.State.Ended()
+		if neverStarted || !hasEnded {
+			continue
+		}
+		old := findOld(step.ID)
+		isNewAttempt := old == nil || old.AttemptID != step.AttemptID
+		if isNewAttempt || wasOpen && !old.State.Ended() {
+			t.recordStep(trace, after, step, now)
+		}
+	}
+
+	ended := after.State.Ended() || reopened
+	if ended && wasOpen && generation(before) == 0 {
 		t.recordRun(trace, after, now)
 	}
 	if reopened && generation(after) != 0 {
-		verb, at := "retry ", cmp.Or(after.RetriedAt, now)
-		if after.CompensationRequested {
-			verb, at = "rollback ", now
-		}
-		t.export(after.Namespace, &Span{
-			Name:    verb + cmp.Or(after.LoopStep, after.Workflow),
-			Context: runSpan(trace, after, generation(after)),
-			Parent:  reopenedBy(trace, before),
-			Start:   at.Time(),
-			End:     at.Time(),
-			Attrs:   runAttrs(after),
-		})
+		t.recordReopening(trace, before, after, now)
 	}
+}
+
+// recordReopening records a retry or rollback as a span without a duration.
+func (t *Tracer) recordReopening(trace traceparent.Context, before, after *model.Run, now job.Time) {
+	verb, reopenedAt := "retry ", cmp.Or(after.RetriedAt, now)
+	if after.CompensationRequested {
+		verb, reopenedAt = "rollback ", now
+	}
+	t.export(after.Namespace, &Span{
+		Name:    verb + cmp.Or(after.LoopStep, after.Workflow),
+		Context: runSpan(trace, after, generation(after)),
+		Parent:  reopenedBy(trace, before),
+		Start:   reopenedAt.Time(),
+		End:     reopenedAt.Time(),
+		Attrs:   runAttrs(after),
+	})
 }
 
 // reopenedBy returns the parent of a retry or rollback span: the step that retried r, or else r itself.

@@ -51,11 +51,12 @@ func (t *Tracer) Sample(parent, name string) string {
 	}
 
 	parentSpan := traceparent.Parse(parent)
-	switch c := t.backend.Sample(parentSpan, name); {
+	decision := t.backend.Sample(parentSpan, name)
+	switch {
 	case parentSpan.IsValid():
-		return parentSpan.WithSampled(c.IsSampled()).String()
-	case c.IsSampled():
-		return noParent(c).String()
+		return parentSpan.WithSampled(decision.IsSampled()).String()
+	case decision.IsSampled():
+		return noParent(decision).String()
 	}
 	return ""
 }

@@ -83,8 +83,9 @@ func parse(output string) (lines []line) {
 			l.text = "…" + l.text
 		}
 
-		switch last := len(lines) - 1; {
-		case l.rank == noise:
+		last := len(lines) - 1
+		switch {
+		case l.rank == noise: // dropped
 		case last >= 0 && lines[last].isHeading() && l.rank < certain:
 			lines[last].text += " " + l.text
 		default:

@@ -80,7 +80,8 @@ type ranker struct {
 // rank returns the rank of a line, given the line after it.
 func (r *ranker) rank(text, next string) rank {
 	isIndented := strings.HasPrefix(text, " ") || strings.HasPrefix(text, "\t")
-	isPythonFrame, isRubyError := pythonFrame().MatchString(text), rubyError().MatchString(text)
+	isPythonFrame := pythonFrame().MatchString(text)
+	isRubyError := rubyError().MatchString(text)
 
 	var result rank
 	switch {
@@ -101,7 +102,6 @@ func (r *ranker) rank(text, next string) rank {
 	r.previous = result
 	r.followsText = text != "" && text != "{" // the fields of a JSON object are not continuations
 
-	// A traceback or JSON error continues for as long as its lines do.
 	r.inPythonTrace = isPythonFrame || r.inPythonTrace && isIndented && result == noise
 	r.inRubyTrace = isRubyError || r.inRubyTrace && (isIndented || result <= plain)
 	r.inJSONError = jsonError().MatchString(text) || r.inJSONError && isIndented

@@ -52,7 +52,9 @@ func (d *decoder) report(err error) {
 
 func (d *decoder) decode(node *yaml.Node, dest reflect.Value) {
 	custom, isCustom := reflect.TypeAssert[yaml.Unmarshaler](dest.Addr())
-	switch kind := dest.Kind(); {
+	kind := dest.Kind()
+
+	switch {
 	case node.Tag == "!!null":
 	case isCustom:
 		d.report(custom.UnmarshalYAML(node))

@@ -18,7 +18,8 @@ func AppendJSON(b []byte, n *yaml.Node) []byte {
 			if i > 0 {
 				b = append(b, ',')
 			}
-			b = AppendJSON(append(appendString(b, n.Content[i].Value), ':'), n.Content[i+1])
+			b = append(appendString(b, n.Content[i].Value), ':')
+			b = AppendJSON(b, n.Content[i+1])
 		}
 		return append(b, '}')
 	case n.Kind == yaml.SequenceNode:

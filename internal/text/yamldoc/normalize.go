@@ -48,10 +48,10 @@ func normalize(n *yaml.Node) (*yaml.Node, error) {
 // scalarTag returns the type of a scalar. Only JSON's notation makes a number, so 0644 and 0x1F are
 // strings, and so are dates.
 func scalarTag(n *yaml.Node) string {
-	switch tag := n.ShortTag(); {
-	case tag == "!!null",
-		tag == "!!bool" && (strings.EqualFold(n.Value, "true") || strings.EqualFold(n.Value, "false")),
-		(tag == "!!int" || tag == "!!float") && jsonNumberPattern.MatchString(n.Value):
+	tag := n.ShortTag()
+	isBool := tag == "!!bool" && (strings.EqualFold(n.Value, "true") || strings.EqualFold(n.Value, "false"))
+	isNumber := (tag == "!!int" || tag == "!!float") && jsonNumberPattern.MatchString(n.Value)
+	if tag == "!!null" || isBool || isNumber {
 		return tag
 	}
 	return "!!str"

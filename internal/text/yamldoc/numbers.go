@@ -30,7 +30,8 @@ func FindAmbiguousNumber(n *yaml.Node) (number *yaml.Node, message string) {
 	}
 
 	for i, child := range n.Content {
-		if n.Kind == yaml.MappingNode && (i%2 == 0 || IsJSONKey(n.Content[i-1])) {
+		isKeyOrJSONField := n.Kind == yaml.MappingNode && (i%2 == 0 || IsJSONKey(n.Content[i-1]))
+		if isKeyOrJSONField {
 			continue
 		}
 		if number, message := FindAmbiguousNumber(child); number != nil {

@@ -37,32 +37,24 @@ var tagDirectivePattern = regexp.MustCompile(`%TAG[ \t]+!`)
 // by its target, so a node can have several parents and callers must not modify it. The tag of every
 // scalar is !!null, !!bool, !!int, !!float or !!str, and the text of every number is valid JSON.
 func Read(text []byte, limits Limits) ([]*yaml.Node, error) {
-	switch {
-	case len(text) > limits.MaxBytes:
-		return nil, fmt.Errorf("the YAML is %d bytes long; the limit is %d", len(text), limits.MaxBytes)
-	case !utf8.Valid(text):
-		return nil, errors.New("the YAML is not valid UTF-8")
-	case tagDirectivePattern.Match(text):
-		return nil, errors.New("%TAG directives are not supported")
-	case nodeCountUpperBound(text) > limits.MaxValues*3/2:
-		return nil, fmt.Errorf("the YAML has too many values or separators; the limit is %d values", limits.MaxValues)
-	case longestIndentationRun(text)*bytes.Count(text, []byte("#")) > 50*limits.MaxValues:
-		// Reject YAML that has both many comments and deep indentation. It is slow to parse,
-		// because the parser rescans the preceding comments each time a block ends.
-		return nil, errors.New("the YAML has too many comments combined with deep indentation, which is too slow to parse; remove comments or reduce the nesting")
-	case len(largeExponentPattern.FindAllIndex(text, maxLargeExponents+1)) > maxLargeExponents:
-		return nil, fmt.Errorf("the YAML has more than %d numbers with an exponent of three digits or more; pass such data as input", maxLargeExponents)
+	if err := checkText(text, limits); err != nil {
+		return nil, err
 	}
+
 	var docs []*yaml.Node
-	c := expansionCounter{limits: limits}
-	for d := yaml.NewDecoder(bytes.NewReader(joinSurrogatePairs(text))); ; {
+	counter := expansionCounter{limits: limits}
+	parser := yaml.NewDecoder(bytes.NewReader(joinSurrogatePairs(text)))
+	for {
 		doc := new(yaml.Node)
-		if err := d.Decode(doc); errors.Is(err, io.EOF) {
+		err := parser.Decode(doc)
+		if errors.Is(err, io.EOF) {
 			return docs, nil
-		} else if err != nil {
+		}
+		if err != nil {
 			return nil, describeSyntaxError(err, text)
 		}
-		if err := c.countAndCheckLimits(doc, 0); err != nil {
+
+		if err := counter.countAndCheckLimits(doc, 0); err != nil {
 			return nil, err
 		}
 		if _, err := normalize(doc); err != nil {
@@ -70,6 +62,26 @@ func Read(text []byte, limits Limits) ([]*yaml.Node, error) {
 		}
 		docs = append(docs, doc)
 	}
+}
+
+// checkText rejects a text that is invalid or too expensive to parse, without parsing it.
+func checkText(text []byte, limits Limits) error {
+	switch {
+	case len(text) > limits.MaxBytes:
+		return fmt.Errorf("the YAML is %d bytes long; the limit is %d", len(text), limits.MaxBytes)
+	case !utf8.Valid(text):
+		return errors.New("the YAML is not valid UTF-8")
+	case tagDirectivePattern.Match(text):
+		return errors.New("%TAG directives are not supported")
+	case nodeCountUpperBound(text) > limits.MaxValues*3/2:
+		return fmt.Errorf("the YAML has too many values or separators; the limit is %d values", limits.MaxValues)
+	case longestIndentationRun(text)*bytes.Count(text, []byte("#")) > 50*limits.MaxValues:
+		// The parser rescans the preceding comments each time a block ends.
+		return errors.New("the YAML has too many comments combined with deep indentation, which is too slow to parse; remove comments or reduce the nesting")
+	case len(largeExponentPattern.FindAllIndex(text, maxLargeExponents+1)) > maxLargeExponents:
+		return fmt.Errorf("the YAML has more than %d numbers with an exponent of three digits or more; pass such data as input", maxLargeExponents)
+	}
+	return nil
 }
 
 // nodeCountUpperBound returns an upper bound on the number of nodes that the parser would allocate.
