@@ -96,7 +96,8 @@ func abort(r *model.Run, env Env, messageCount int, cause *job.RunError) *Transi
 	if status.RollbackRule == model.RollbackAlways {
 		status.RollbackRule = model.RollbackByPolicy
 	}
-	if status.OutcomeBeforeRollback != 0 || slices.ContainsFunc(r.Steps, func(st model.RunStep) bool { return st.IncompleteRollbacks > 0 }) {
+	hasIncompleteRollback := func(st model.RunStep) bool { return st.IncompleteRollbacks > 0 }
+	if status.OutcomeBeforeRollback != 0 || slices.ContainsFunc(r.Steps, hasIncompleteRollback) {
 		status.Flags |= model.RollbackIncomplete
 	}
 
@@ -130,10 +131,11 @@ func (t *Transition) abortStep(step model.RunStep, env Env, now job.Time) {
 	}
 
 	stopped := &job.RunError{Step: step.ID, Kind: "stopped", Message: reason}
-	if step.State == job.StepRunning && step.Run != 0 && !step.InHandler() {
+	isWorking := step.State == job.StepRunning && !step.InHandler()
+	if isWorking && step.Run != 0 {
 		step.Flags |= model.Resumable
 	}
-	if step.State == job.StepRunning && (step.Job != 0 || step.Run != 0) && !step.InHandler() {
+	if isWorking && (step.Job != 0 || step.Run != 0) {
 		step.Flags |= model.HasDurableWork
 	}
 

@@ -29,25 +29,28 @@ func (v *runView) leaderActions() (actions []LeaderAction) {
 	}
 
 	for _, s := range v.def.steps {
-		if kind := v.actionKind(s); kind != 0 {
-			st := v.stepState(s)
-			action := LeaderAction{
-				Step:     s.id,
-				Attempt:  st.AttemptID,
-				Kind:     kind,
-				Unsent:   st.Unsent,
-				Stopping: s.runsOnLeader() && st.Stopping != 0,
-			}
-			if w, ok := s.handler.(*waitStep); ok {
-				action.Event = &EventFilter{
-					Types:       w.event.Types,
-					condition:   w.event.condition,
-					waitingStep: s,
-					waitingRun:  v,
-				}
-			}
-			actions = append(actions, action)
+		kind := v.actionKind(s)
+		if kind == 0 {
+			continue
 		}
+
+		st := v.stepState(s)
+		action := LeaderAction{
+			Step:     s.id,
+			Attempt:  st.AttemptID,
+			Kind:     kind,
+			Unsent:   st.Unsent,
+			Stopping: s.runsOnLeader() && st.Stopping != 0,
+		}
+		if wait, ok := s.handler.(*waitStep); ok {
+			action.Event = &EventFilter{
+				Types:       wait.event.Types,
+				condition:   wait.event.condition,
+				waitingStep: s,
+				waitingRun:  v,
+			}
+		}
+		actions = append(actions, action)
 	}
 	return actions
 }

@@ -124,7 +124,7 @@ func (ev *evaluator) advanceWithoutStarting() {
 }
 
 func (ev *evaluator) runStopRequest() stopRequest {
-	return stopRequest{ev.status.StopLevel, ev.status.StopReason}
+	return stopRequest{level: ev.status.StopLevel, reason: ev.status.StopReason}
 }
 
 // advanceMainSteps advances the workflow's "steps" list, and decides the run's outcome.
@@ -259,8 +259,10 @@ func (ev *evaluator) advanceFinallySteps() {
 func (ev *evaluator) endRun(state job.RunState) {
 	status := ev.status
 	status.End(state, ev.now)
-	status.Flags = status.Flags&^(model.HasUncompensatedWork|model.RolledBack|model.RollbackIncomplete) | ev.rollbackFlags()
-	status.Flags = status.Flags&^workFlags | ev.unreversedWork()
+	status.Flags &^= model.HasUncompensatedWork | model.RolledBack | model.RollbackIncomplete
+	status.Flags |= ev.rollbackFlags()
+	status.Flags &^= workFlags
+	status.Flags |= ev.unreversedWork()
 	if status.OutcomeBeforeRollback != 0 || ev.latestIncompleteRollback(math.MaxInt) != nil {
 		status.Flags |= model.RollbackIncomplete
 	}

@@ -66,7 +66,11 @@ func (ev *evaluator) markApproved(s *step) {
 
 // asksForApproval reports whether s is an approval step, or a loop that contains one.
 func (s *step) asksForApproval() bool {
-	return s.kind == "approval" || s.loopBody() != nil && slices.ContainsFunc(s.loopBody().steps, (*step).asksForApproval)
+	if s.kind == "approval" {
+		return true
+	}
+	body := s.loopBody()
+	return body != nil && slices.ContainsFunc(body.steps, (*step).asksForApproval)
 }
 
 // requestID identifies the current request of the approval step s. It includes the start time, because
@@ -79,7 +83,8 @@ func (v *runView) requestID(s *step) string {
 
 // describeRequest returns the message of the approval step s, and the command that approves it.
 func (v *runView) describeRequest(s *step) job.Advice {
-	return job.Advisef("%q with %s", v.stepState(s).Reason, job.ActionApproveRequest.On(v.run.ID).With("step", s.id).With("request", v.requestID(s)).AsCommand())
+	approve := job.ActionApproveRequest.On(v.run.ID).With("step", s.id).With("request", v.requestID(s))
+	return job.Advisef("%q with %s", v.stepState(s).Reason, approve.AsCommand())
 }
 
 // mayHaveAskedBefore reports whether a step of v may have made another request for approval within
@@ -144,12 +149,14 @@ func (a *approvalStep) checkVote(
 		return job.Errorf(job.Conflict, "already_voted", "%s has already voted on this step", cmp.Or(m.By, "an anonymous user"))
 	}
 
-	if a.formSchema != nil && m.Approve {
-		if fieldErrs := validate(a.formSchema.schema, a.formWithDefaults(m.Payload)); len(fieldErrs) > 0 {
-			return job.Errorf(job.Invalid, "invalid_form", "%s%s", formatJSONPointer(fieldErrs[0].Pointer, "the form "), fieldErrs[0].Detail)
-		}
+	if a.formSchema == nil || !m.Approve {
+		return nil
 	}
-	return nil
+	problems := validate(a.formSchema.schema, a.formWithDefaults(m.Payload))
+	if len(problems) == 0 {
+		return nil
+	}
+	return job.Errorf(job.Invalid, "invalid_form", "%s%s", formatJSONPointer(problems[0].Pointer, "the form "), problems[0].Detail)
 }
 
 // maxListedIterations limits the number of iterations in the error for an ambiguous vote.
@@ -203,7 +210,8 @@ func ambiguousVoteError(s *step, waiting []*runView) *job.Error {
 	if len(waiting) > maxListedIterations {
 		choices = append(choices, "and more")
 	}
-	return job.Errorf(job.Conflict, "ambiguous_approval", "step %s is waiting in several iterations of a loop: %s", s.id, strings.Join(choices, ", ")).
+	return job.Errorf(job.Conflict, "ambiguous_approval", "step %s is waiting in several iterations of a loop: %s",
+		s.id, strings.Join(choices, ", ")).
 		WithHint("send the vote to one of them, as in %s", job.ActionApproveStep.On(waiting[0].run.ID).With("step", s.id).AsCommand())
 }
 

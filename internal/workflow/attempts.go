@@ -74,7 +74,9 @@ func (ev *evaluator) beginAttempt(s *step) *model.RunStep {
 
 // startAttempt starts a new attempt or repetition of a step, or resumes the step's child run.
 func (ev *evaluator) startAttempt(s *step) {
-	if old := ev.stepState(s); old.Flags.Has(model.Resumable) && old.ConsecutiveFailures == 0 && !ev.isOfDeletedWorkflow(old.Run) {
+	old := ev.stepState(s)
+	resumesChild := old.Flags.Has(model.Resumable) && old.ConsecutiveFailures == 0 && !ev.isOfDeletedWorkflow(old.Run)
+	if resumesChild {
 		ev.reopenChild(s, 0, old.Run, model.RunRetry)
 		ev.beginAttempt(s)
 		return
@@ -87,26 +89,32 @@ func (ev *evaluator) startAttempt(s *step) {
 	// A retry of a call or request continues the same execution. A retry that starts a child run is
 	// a new execution.
 	isNewExecution := st.ConsecutiveFailures == 0 || s.startsRuns()
-	if needsRow := st.LastExecution == 0 || isNewExecution && st.Flags.Has(compensationFlags); needsRow && s.recordsExecutions() {
+	needsRow := st.LastExecution == 0 || isNewExecution && st.Flags.Has(compensationFlags)
+	if needsRow && s.recordsExecutions() {
 		st.LastExecution++
 	}
 
-	evalErr := ev.checkStorage()
-	if evalErr == nil {
-		evalErr = ev.setInitialOutput(s, st)
-	}
-	switch {
-	case evalErr != nil:
-	case s.runsPerAgent():
-		evalErr = ev.startRollout(s, st)
-	case s.loop != nil:
-		evalErr = ev.startLoop(s, st)
-	default:
-		evalErr = s.handler.start(ev, s, ev.attemptScope(s, ev.now), st)
-	}
-	if evalErr != nil {
+	if evalErr := ev.startWork(s, st); evalErr != nil {
 		ev.failStep(s, job.StepFailed, evalErr.runError(s, ""))
 	}
+}
+
+// startWork starts the rollout, loop or single execution of an attempt that has just begun.
+func (ev *evaluator) startWork(s *step, st *model.RunStep) *evalError {
+	if evalErr := ev.checkStorage(); evalErr != nil {
+		return evalErr
+	}
+	if evalErr := ev.setInitialOutput(s, st); evalErr != nil {
+		return evalErr
+	}
+
+	switch {
+	case s.runsPerAgent():
+		return ev.startRollout(s, st)
+	case s.loop != nil:
+		return ev.startLoop(s, st)
+	}
+	return s.handler.start(ev, s, ev.attemptScope(s, ev.now), st)
 }
 
 // setInitialOutput stores the value that the first repetition of a step reads as "previous".
@@ -151,7 +159,8 @@ func (ev *evaluator) handleStepEnded(m *model.RunMessage) {
 	}
 
 	st := ev.stepState(s)
-	if isCurrent := st.Job == m.Job && st.Run == m.Run && isForAttempt(m, st); !isCurrent || st.Loop != nil {
+	isCurrent := st.Job == m.Job && st.Run == m.Run && isForAttempt(m, st)
+	if !isCurrent || st.Loop != nil {
 		return
 	}
 	if s == ev.def.recoveryStep {
@@ -163,7 +172,12 @@ func (ev *evaluator) handleStepEnded(m *model.RunMessage) {
 		return
 	}
 
-	st = ev.mutableStep(s)
+	ev.finishAttempt(s, m)
+}
+
+// finishAttempt records the result of the current attempt of s, and then completes, retries or fails the step.
+func (ev *evaluator) finishAttempt(s *step, m *model.RunMessage) {
+	st := ev.mutableStep(s)
 	st.JobSteps = m.JobSteps
 	if st.JobSteps != nil && ev.runSizeBytes() > job.MaxRunSize/2 {
 		st.JobSteps = nil // JobSteps is only for display, so drop it to leave space in the run for outputs
@@ -204,7 +218,9 @@ func (ev *evaluator) resultOf(s *step, m *model.RunMessage) model.RunItem {
 		return ev.compensationResult(s, m)
 	}
 	result := model.RunItem{State: m.State, Job: m.Job, Child: m.Run, Flags: ev.executionFlags(s, m)}
-	switch st := ev.stepState(s); {
+
+	st := ev.stepState(s)
+	switch {
 	case m.Flags.Has(model.RollbackIncomplete):
 		result.State = job.StepFailed
 		result.Error = errorFromMessage(s, m)
@@ -263,7 +279,8 @@ func errorFromMessage(s *step, m *model.RunMessage) *job.RunError {
 	if m.Flags.Has(model.RollbackIncomplete) {
 		cause.Kind = model.CompensationFailedErrorKind
 	}
-	cause.Step, cause.Item = cmp.Or(cause.Step, s.id), cmp.Or(cause.Item, m.Item)
+	cause.Step = cmp.Or(cause.Step, s.id)
+	cause.Item = cmp.Or(cause.Item, m.Item)
 	return &cause
 }
 
@@ -271,7 +288,8 @@ func errorFromMessage(s *step, m *model.RunMessage) *job.RunError {
 // condition is not met yet, it schedules the next repetition. Otherwise it completes the step.
 func (ev *evaluator) completeRepetition(s *step, result *model.RunItem) {
 	st := ev.mutableStep(s)
-	done, evalErr := true, (*evalError)(nil)
+	done := true
+	var evalErr *evalError
 	if s.repeat != nil {
 		done = result.Flags.Has(model.SucceededEarly)
 		if !done && s.repeat.untilCondition != nil {
@@ -365,7 +383,8 @@ func (ev *evaluator) retryOrFail(s *step, state job.RunStepState, cause *job.Run
 		st.ConsecutiveFailures++
 	}
 
-	if !canBeHandled(state, cause) || st.ConsecutiveFailures >= s.maxAttempts || !s.retryPolicy.Allows(asFailure(cause)) {
+	mayRetry := canBeHandled(state, cause) && st.ConsecutiveFailures < s.maxAttempts && s.retryPolicy.Allows(asFailure(cause))
+	if !mayRetry {
 		ev.failStep(s, state, cause)
 		return
 	}
@@ -410,8 +429,8 @@ func (ev *evaluator) failStep(s *step, state job.RunStepState, cause *job.RunErr
 	ev.endStep(s, state, cause)
 }
 
-// findCatch returns the 1-based position of the step's first catch handler that matches the error
-// cause. It returns zero if no handler matches.
+// findCatch returns the 1-based position of the step's first catch handler that matches the
+// error. It returns zero if no handler matches.
 func (ev *evaluator) findCatch(s *step, cause *job.RunError) (int, *evalError) {
 	for i := range s.catches {
 		handler := &s.catches[i]
@@ -421,9 +440,11 @@ func (ev *evaluator) findCatch(s *step, cause *job.RunError) (int, *evalError) {
 
 		sc := ev.scopeFor(s)
 		sc.caughtError = cause
-		if matches, evalErr := handler.condition.evalBool(sc); evalErr != nil {
+		matches, evalErr := handler.condition.evalBool(sc)
+		if evalErr != nil {
 			return 0, evalErr
-		} else if matches {
+		}
+		if matches {
 			return i + 1, nil
 		}
 	}

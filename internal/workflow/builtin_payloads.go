@@ -49,22 +49,31 @@ func (p *parser) checkBuiltinPayload(n, jobType *yaml.Node, path string, secrets
 		return
 	}
 
+	n, field := followPointer(n, invalid.Pointer)
+	problem := api.WorkflowProblem{
+		Line:    n.Line,
+		Column:  n.Column,
+		Path:    joinPath(path, field),
+		Message: field + " " + invalid.Detail,
+	}
+	p.rootDef.payloadProblems = append(p.rootDef.payloadProblems, payloadProblem{jobType.Value, problem})
+}
+
+// followPointer returns the node at a JSON pointer into the payload n, and its path, such as with.argv[0].
+func followPointer(n *yaml.Node, pointer string) (*yaml.Node, string) {
 	field := "with"
-	for _, token := range strings.Split(invalid.Pointer, "/")[1:] {
+	for _, token := range strings.Split(pointer, "/")[1:] {
 		if i, err := strconv.Atoi(token); err == nil && n.Kind == yaml.SequenceNode && i < len(n.Content) {
-			n, field = n.Content[i], field+"["+token+"]"
+			n = n.Content[i]
+			field += "[" + token + "]"
 			continue
 		}
+
 		name := pointerUnescaper.Replace(token)
 		field = joinPath(field, name)
 		if child := mappingValue(n, name); child != nil { // report a missing field at its parent
 			n = child
 		}
 	}
-	p.rootDef.payloadProblems = append(p.rootDef.payloadProblems, payloadProblem{jobType.Value, api.WorkflowProblem{
-		Line:    n.Line,
-		Column:  n.Column,
-		Path:    joinPath(path, field),
-		Message: field + " " + invalid.Detail,
-	}})
+	return n, field
 }

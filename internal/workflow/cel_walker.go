@@ -42,25 +42,32 @@ func (w *celWalker) walk(e ast.Expr) {
 			w.walk(entry.AsMapEntry().Value())
 		}
 	case ast.ComprehensionKind:
-		c := e.AsComprehension()
-		w.walk(c.IterRange())
-		w.walk(c.AccuInit())
-		n := len(w.boundNames)
-		w.boundNames = append(w.boundNames, c.IterVar(), c.AccuVar())
-		if c.HasIterVar2() {
-			w.boundNames = append(w.boundNames, c.IterVar2())
-		}
-		for _, name := range w.boundNames[n:] {
-			if name == "input" || name == "steps" || name == "run" {
-				w.errorf(e, "%q is a built-in variable and cannot be a loop variable; use another name, such as x", name)
-			}
-		}
-		w.walk(c.LoopCondition())
-		w.walk(c.LoopStep())
-		w.walk(c.Result())
-		w.boundNames = w.boundNames[:n]
+		w.walkComprehension(e)
 	case ast.LiteralKind, ast.StructKind, ast.UnspecifiedExprKind:
 	}
+}
+
+// walkComprehension walks an expanded macro, such as map or filter. Its loop variables are bound only in its body.
+func (w *celWalker) walkComprehension(e ast.Expr) {
+	loop := e.AsComprehension()
+	w.walk(loop.IterRange())
+	w.walk(loop.AccuInit())
+
+	outerCount := len(w.boundNames)
+	w.boundNames = append(w.boundNames, loop.IterVar(), loop.AccuVar())
+	if loop.HasIterVar2() {
+		w.boundNames = append(w.boundNames, loop.IterVar2())
+	}
+	for _, name := range w.boundNames[outerCount:] {
+		if name == "input" || name == "steps" || name == "run" {
+			w.errorf(e, "%q is a built-in variable and cannot be a loop variable; use another name, such as x", name)
+		}
+	}
+
+	w.walk(loop.LoopCondition())
+	w.walk(loop.LoopStep())
+	w.walk(loop.Result())
+	w.boundNames = w.boundNames[:outerCount]
 }
 
 func (w *celWalker) walkCall(e ast.Expr) {
@@ -95,7 +102,8 @@ func (w *celWalker) walkCall(e ast.Expr) {
 // There is one exception. The filter of a wait step may call now(), which returns the step's start
 // time there.
 func (w *celWalker) checkRecordedValue(e ast.Expr, name string) {
-	switch at := w.expr.context; {
+	at := w.expr.context
+	switch {
 	case w.parser.options.AlreadyStored:
 	case at.beforeStart, at.triggerVariable != "" && at.step == nil:
 		w.errorf(e, "%s() is not available before the run starts; call it in a step, or use a value from the event, request or input", name)
@@ -140,10 +148,9 @@ func (w *celWalker) walkSelectChain(e ast.Expr, testedField string) {
 	names = append(names, root.AsIdent())
 	slices.Reverse(names)
 	path := append(slices.Clip(names), testedField)
-	if testedField != "" && len(names) > 2 {
-		testedField = "" // in has(steps.a.output.x), the variable is steps.a.output, and root is only a field of its value
-	}
-	if testedField != "" && len(names) == 2 && names[0] != "steps" {
+	// In has(steps.a.output.x), the variable is steps.a.output, and x is only a field of its value.
+	testsValue := len(names) > 2 || len(names) == 2 && names[0] != "steps"
+	if testsValue {
 		testedField = ""
 	}
 
@@ -171,12 +178,14 @@ func (c *celProgram) addReference(name string, v *variable, field string) {
 		i = len(c.referencedVariables)
 		c.referencedVariables = append(c.referencedVariables, namedVariable{name, v, []string{}})
 	}
-	switch n := &c.referencedVariables[i]; {
-	case n.fields == nil || slices.Contains(n.fields, field):
-	case field == "" || len(n.fields) == maxFields:
-		n.fields = nil
+
+	ref := &c.referencedVariables[i]
+	switch {
+	case ref.fields == nil || slices.Contains(ref.fields, field): // already covered
+	case field == "" || len(ref.fields) == maxFields:
+		ref.fields = nil // the whole variable
 	default:
-		n.fields = append(n.fields, field)
+		ref.fields = append(ref.fields, field)
 	}
 }
 
@@ -189,7 +198,8 @@ func (p *parser) guardOptionalStepOutputs(tree *expr.Tree) {
 	factory := ast.NewExprFactory()
 	ast.PostOrderVisit(tree.Expr(), ast.NewExprVisitor(func(e ast.Expr) {
 		call := e.AsCall()
-		if e.Kind() != ast.CallKind || call.FunctionName() != operators.OptSelect && call.FunctionName() != operators.OptIndex {
+		isOptional := call.FunctionName() == operators.OptSelect || call.FunctionName() == operators.OptIndex
+		if e.Kind() != ast.CallKind || !isOptional {
 			return
 		}
 		names := selectorChainNames(call.Args()[0])
@@ -206,7 +216,9 @@ func (p *parser) guardOptionalStepOutputs(tree *expr.Tree) {
 		}
 		if len(names) > 2 {
 			p.spendOrAbort(optionalGuardCost)
-			e.SetKindCase(factory.NewCall(e.ID(), operators.Conditional, factory.NewPresenceTest(newID(), step(), names[2]), value, factory.NewCall(newID(), expr.OptionalNoneFunction)))
+			isPresent := factory.NewPresenceTest(newID(), step(), names[2])
+			none := factory.NewCall(newID(), expr.OptionalNoneFunction)
+			e.SetKindCase(factory.NewCall(e.ID(), operators.Conditional, isPresent, value, none))
 		}
 	}))
 }

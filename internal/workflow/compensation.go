@@ -21,7 +21,8 @@ const compensationFlags = model.NeedsCompensation | model.HasUncompensatedWork
 // from m, the message that reports the execution's result.
 func (ev *evaluator) executionFlags(s *step, m *model.RunMessage) model.ResultFlags {
 	flags := m.Flags & (model.SucceededEarly | model.RollbackIncomplete)
-	if isFinal := m.State == job.StepCompleted || m.Flags.Has(model.RolledBack) || isTermination(m.Error); m.Run != 0 && !isFinal {
+	isFinal := m.State == job.StepCompleted || m.Flags.Has(model.RolledBack) || isTermination(m.Error)
+	if m.Run != 0 && !isFinal {
 		flags |= model.Resumable
 	}
 
@@ -31,15 +32,14 @@ func (ev *evaluator) executionFlags(s *step, m *model.RunMessage) model.ResultFl
 		started = false
 	}
 
-	counts := m.State == job.StepCompleted || s.compensateAlways && started
-	switch u := s.compensation; {
-	case u == nil:
-	case u.handler != nil && counts:
-		flags |= model.NeedsCompensation
-	default:
-		flags |= m.Flags & model.HasUncompensatedWork
+	if s.compensation == nil {
+		return flags
 	}
-	return flags
+	mustUndo := m.State == job.StepCompleted || s.compensateAlways && started
+	if s.compensation.handler != nil && mustUndo {
+		return flags | model.NeedsCompensation
+	}
+	return flags | m.Flags&model.HasUncompensatedWork
 }
 
 // recordsExecutions reports whether s stores a separate row for each execution that needs
@@ -123,7 +123,8 @@ func (v *runView) rollbackFlags() (flags model.ResultFlags) {
 
 // CheckRollback returns an error if a user cannot roll back the top-level run r.
 func (d *Definition) CheckRollback(r *model.Run) *job.Error {
-	switch v := newRunView(d, r, nil); {
+	v := newRunView(d, r, nil)
+	switch {
 	case !d.hasCompensation || !v.mayRollBack():
 		return job.Errorf(job.Conflict, "nothing_to_roll_back", "run %d cannot be rolled back, because its workflow does not support that", r.ID).
 			WithHint("the workflow needs steps with `compensate`, and either an agents step or `on_failure: compensate`; to stop the run, cancel it")
@@ -137,7 +138,8 @@ func (d *Definition) CheckRollback(r *model.Run) *job.Error {
 
 // requestRollback handles a user's request to roll back a top-level run.
 func (ev *evaluator) requestRollback(m *model.RunMessage) {
-	switch status := ev.status; {
+	status := ev.status
+	switch {
 	case status.Phase == model.RunPhaseEnded:
 		status.RollbackRule = model.RollbackAlways
 	case !status.CompensationRequested:
@@ -207,10 +209,11 @@ func (ev *evaluator) advanceRollback() {
 func (ev *evaluator) nextStepToCompensate() (next *step) {
 	ev.transitionBudget.Spend(len(ev.def.steps) / 10)
 	for s, st := range ev.startedSteps {
-		if st.CompensationCount == 0 || next != nil && st.CompensationOrder < ev.stepState(next).CompensationOrder {
+		if st.CompensationCount == 0 {
 			continue
 		}
-		if !ev.stateOf(s.compensation).Ended() {
+		isLatest := next == nil || st.CompensationOrder >= ev.stepState(next).CompensationOrder
+		if isLatest && !ev.stateOf(s.compensation).Ended() {
 			next = s
 		}
 	}
@@ -245,7 +248,9 @@ func (ev *evaluator) startCompensation(s *step) {
 	if !sc.ownResult.Flags.Has(model.NeedsCompensation) {
 		ev.clearIncompleteRollback(s, 0, 0)
 		ev.reopenChild(undo, 0, original.Run, model.RunCompensate)
-	} else if evalErr := ev.startHandler(undo, sc, st); evalErr != nil {
+		return
+	}
+	if evalErr := ev.startHandler(undo, sc, st); evalErr != nil {
 		ev.endStep(undo, job.StepFailed, evalErr.runError(undo, ""))
 	}
 }
@@ -272,7 +277,8 @@ func (ev *evaluator) compensateItems(s *step) bool {
 
 // advanceCompensationLoop advances the compensation of a step that has several items or executions.
 func (ev *evaluator) advanceCompensationLoop(s *step) {
-	undo, start := s.compensation, ev.compensateItems
+	undo := s.compensation
+	start := ev.compensateItems
 	if s.runsPerAgent() {
 		start = ev.compensateBatches
 	}
@@ -303,7 +309,8 @@ func (ev *evaluator) advanceCompensationLoop(s *step) {
 // is sc.itemNumber.
 func (ev *evaluator) compensateItem(s *step, sc *evalScope) {
 	undo, item := s.compensation, sc.itemNumber
-	progress, execution := ev.mutableStep(undo).Loop, ev.recordedExecution(s, item)
+	progress := ev.mutableStep(undo).Loop
+	execution := ev.recordedExecution(s, item)
 	if !execution.Flags.Has(compensationFlags) {
 		return
 	}
@@ -335,11 +342,13 @@ func (ev *evaluator) compensateItem(s *step, sc *evalScope) {
 // compensationResult builds the result of the compensation step undo, or of one of its items. The
 // message m reports how that step or item ended.
 func (ev *evaluator) compensationResult(undo *step, m *model.RunMessage) model.RunItem {
-	succeeded, flags := m.State == job.StepCompleted, m.Flags&(model.RollbackIncomplete|workFlags)
+	succeeded := m.State == job.StepCompleted
+	flags := m.Flags & (model.RollbackIncomplete | workFlags)
 	if m.Run != 0 && m.Run == ev.recordedExecution(undo.compensatedStep, m.Item).Child {
 		// The child run rolled itself back. m.State is its original outcome, so only its flags show
 		// whether the rollback succeeded. Repeating undo reopens the child, so it needs no recovery.
-		succeeded, flags = !m.Flags.Has(model.HasUncompensatedWork|model.RollbackIncomplete), 0
+		succeeded = !m.Flags.Has(model.HasUncompensatedWork | model.RollbackIncomplete)
+		flags = 0
 	}
 	if succeeded {
 		return model.RunItem{State: job.StepCompleted, Job: m.Job, Child: m.Run}

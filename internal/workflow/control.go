@@ -176,9 +176,12 @@ func (ev *evaluator) cancel(m *model.RunMessage) {
 		if ev.requestStop(model.StopCancel, reason) {
 			status.Reason = m.Text
 		}
-	case ev.requestStop(model.StopCancel, fmt.Sprintf("run %d was cancelled%s", ev.run.ID, describeActor(m.By, ""))) && status.Outcome == 0:
-		status.Outcome = job.RunCancelled
-		status.Reason = m.Text
+	default:
+		reason := fmt.Sprintf("run %d was cancelled%s", ev.run.ID, describeActor(m.By, ""))
+		if ev.requestStop(model.StopCancel, reason) && status.Outcome == 0 {
+			status.Outcome = job.RunCancelled
+			status.Reason = m.Text
+		}
 	}
 }
 

@@ -126,7 +126,8 @@ func (s *step) dependsOn(other *step, cost *budget.Budget) bool {
 // whyStepNotReferenceable returns the reason why an expression in the given context cannot refer to
 // step s, or "" if it can.
 func whyStepNotReferenceable(site exprContext, s *step, cost *budget.Budget) string {
-	switch loop := s.foreachHidingFrom(site.step); {
+	loop := s.foreachHidingFrom(site.step)
+	switch {
 	case site.beforeStart:
 		return "only input is available here, because this value is computed before the run starts"
 	case loop != nil:
@@ -182,9 +183,12 @@ func whyStepNotReferenceable(site exprContext, s *step, cost *budget.Budget) str
 //
 // For the workflow's "output" field, pass a nil reader.
 func (s *step) foreachHidingFrom(reader *step) (loop *step) {
-	for d := s.definition; d.isLoopBody() && (reader == nil || !reader.definition.isWithin(d)); d = d.enclosingLoopStep.definition {
-		if d.enclosingLoopStep.loop != nil {
-			loop = d.enclosingLoopStep
+	for body := s.definition; body.isLoopBody(); body = body.enclosingLoopStep.definition {
+		if reader != nil && reader.definition.isWithin(body) {
+			break
+		}
+		if body.enclosingLoopStep.loop != nil {
+			loop = body.enclosingLoopStep
 		}
 	}
 	return loop
@@ -219,7 +223,8 @@ func (p *parser) sortByNeeds(list *branch, n *yaml.Node) {
 		case done:
 			return false
 		case open:
-			p.errorf(n.Content[s.listIndex], "", "the steps have a dependency cycle: %s needs %s", strings.Join(path[slices.Index(path, s.id):], " needs "), s.id)
+			cycle := path[slices.Index(path, s.id):]
+			p.errorf(n.Content[s.listIndex], "", "the steps have a dependency cycle: %s needs %s", strings.Join(cycle, " needs "), s.id)
 			return true
 		}
 

@@ -52,13 +52,17 @@ func (d *Definition) findRepeatedWork(r *model.Run, env ClusterEnv, from string)
 
 	for s, old := range rewound.startedSteps {
 		var path string
-		switch st := retried.stepState(s); {
+		st := retried.stepState(s)
+		switch {
 		case st == nil:
 			path = rewound.findWorkInStep(env, s, old)
 		case !st.State.Ended() && !st.InHandler() && old.Flags.Has(workFlags):
 			path = findExecution(env, old, incompleteStates, func(execution *model.RunItem) string {
-				if execution.Flags.Has(workFlags) && execution.Flags.Has(model.Resumable) && !env.IsOfDeletedWorkflow(execution.Child) {
-					if def, child, childEnv := env.RunWithDefinition(execution.Child); child != nil && child.State.Ended() {
+				resumesChild := execution.Flags.Has(workFlags) && execution.Flags.Has(model.Resumable) &&
+					!env.IsOfDeletedWorkflow(execution.Child)
+				if resumesChild {
+					def, child, childEnv := env.RunWithDefinition(execution.Child)
+					if child != nil && child.State.Ended() {
 						return nestPath(def.findRepeatedWork(child, childEnv, ""), s, execution)
 					}
 				}
@@ -90,7 +94,7 @@ func (v *runView) findWorkInStep(env ClusterEnv, s *step, st *model.RunStep) str
 	})
 }
 
-// findWorkInExecution describes the durable work that a replacement of the execution execution would repeat, or returns "".
+// findWorkInExecution describes the durable work that a replacement of an execution would repeat, or returns "".
 func findWorkInExecution(env ClusterEnv, s *step, execution *model.RunItem) string {
 	if !execution.Flags.Has(workFlags) {
 		return ""
@@ -123,7 +127,8 @@ func (d *Definition) findRepeatedCompensation(r *model.Run, env ClusterEnv) stri
 
 		path := findExecution(env, st, incompleteStates, func(execution *model.RunItem) string {
 			if execution.Child != 0 && (isCompensation || execution.Flags.Has(model.RollbackIncomplete)) {
-				if def, child, childEnv := env.RunWithDefinition(execution.Child); child != nil && child.Flags.Has(model.RollbackIncomplete) {
+				def, child, childEnv := env.RunWithDefinition(execution.Child)
+				if child != nil && child.Flags.Has(model.RollbackIncomplete) {
 					return nestPath(def.findRepeatedCompensation(child, childEnv), s, execution)
 				}
 			}
@@ -175,7 +180,7 @@ func describeExecution(s *step, execution *model.RunItem) string {
 	return fmt.Sprintf("%s (job %d)", text, execution.Job)
 }
 
-// nestPath adds the execution execution of s to a path inside execution's child run, unless that path is "".
+// nestPath adds an execution of s to a path inside that execution's child run, unless that path is "".
 func nestPath(inner string, s *step, execution *model.RunItem) string {
 	if inner == "" {
 		return ""

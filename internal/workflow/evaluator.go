@@ -81,7 +81,9 @@ func (ev *evaluator) finishTransition() *Transition {
 		}
 	}
 
-	ev.transitionBudget, ev.largeWork = nil, nil // event filters outlive the transition
+	// Event filters outlive the transition.
+	ev.transitionBudget = nil
+	ev.largeWork = nil
 	t.Actions = ev.leaderActions()
 	t.Status.NeedsLeader = len(t.Actions) > 0
 	return t
@@ -90,7 +92,8 @@ func (ev *evaluator) finishTransition() *Transition {
 // mutableStep returns the state of a step for modification, and marks the step as changed. The
 // first call copies the stored state.
 func (ev *evaluator) mutableStep(s *step) *model.RunStep {
-	old, change := ev.stepState(s), &ev.stepChanges[s.indexInDefinition]
+	old := ev.stepState(s)
+	change := &ev.stepChanges[s.indexInDefinition]
 	if change.copied && old != nil {
 		return old
 	}
@@ -171,7 +174,8 @@ func (ev *evaluator) chargeStart(s *step, size int) {
 
 // chargeEffect counts a job, child run or event, and its size in bytes, toward the transition's limits.
 func (ev *evaluator) chargeEffect(size int) {
-	ev.startBytesLeft -= size + 256
+	const overheadBytes = 256
+	ev.startBytesLeft -= size + overheadBytes
 	ev.startsLeft--
 }
 
@@ -192,7 +196,8 @@ func (ev *evaluator) submitJob(s *step, sc *evalScope, tmpl *model.Template, com
 		Computed:         computed,
 		UnreachableAfter: ev.unreachableAfter(s),
 	}
-	if tmpl.Requires != "" && (s.compensatedStep != nil || ev.run.InCompensation) {
+	isCompensating := s.compensatedStep != nil || ev.run.InCompensation
+	if tmpl.Requires != "" && isCompensating {
 		if target := sc.agent(); target != nil {
 			stepJob.RestoresAgent = target.ID
 		}

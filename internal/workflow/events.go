@@ -29,7 +29,8 @@ func (s *step) waitsForEvent() bool {
 func (ev *evaluator) recordStartCursor() {
 	status := ev.status
 	isActive := status.State != job.RunPending && !status.State.Ended()
-	if needsCursor := ev.def.waitsForEvents && !ev.def.isLoopBody(); needsCursor && isActive && status.EventCursor == nil {
+	needsCursor := ev.def.waitsForEvents && !ev.def.isLoopBody()
+	if needsCursor && isActive && status.EventCursor == nil {
 		status.EventCursor = new(model.EventCursor(ev.env.LastEvent()))
 	}
 }
@@ -51,13 +52,16 @@ func (ev *evaluator) eventCursorBefore(s *step) (cursor *model.EventCursor) {
 	for _, need := range s.needs {
 		cursor = laterCursor(cursor, ev.eventCursorAfter(need))
 	}
-	switch group := s.parentGroup; {
+
+	group := s.parentGroup
+	switch {
 	case cursor != nil:
 		return cursor
 	case group != nil && s.stage() == workStage:
 		return ev.stepState(group).EventCursor
 	case group != nil && s.stage() == catchStage:
-		return laterCursor(ev.stepState(group).EventCursor, ev.latestEventCursor(group.selectedBranches(ev.stepState(group))))
+		st := ev.stepState(group)
+		return laterCursor(st.EventCursor, ev.latestEventCursor(group.selectedBranches(st)))
 	case group != nil:
 		return ev.eventCursorAfter(group)
 	case ev.def.isLoopBody():
@@ -104,7 +108,8 @@ func (ev *evaluator) latestEventCursor(lists []branch) (cursor *model.EventCurso
 // events of earlier emit steps. It must not advance to the current end of the feed. That would
 // skip events that arrived after the wait's deadline.
 func (ev *evaluator) skipEventsBeforeWait(s *step) {
-	if st := ev.mutableStep(s); s.waitsForEvent() && st.WaitStartLogIndex > 0 {
+	st := ev.mutableStep(s)
+	if s.waitsForEvent() && st.WaitStartLogIndex > 0 {
 		st.EventCursor = laterCursor(st.EventCursor, &model.EventCursor{Index: st.WaitStartLogIndex, N: math.MaxUint32})
 	}
 }
@@ -125,16 +130,19 @@ func (s *step) isInRace() bool {
 // handleEvent ends a step that is waiting for an event. m carries either the first matching event
 // or an error from evaluating the step's event filter.
 func (ev *evaluator) handleEvent(m *model.RunMessage) {
-	switch s := ev.waitingStepFor(m); {
-	case s == nil || !s.waitsForEvent() || ev.isStoppedByRun(s):
-	case m.Error != nil:
+	s := ev.waitingStepFor(m)
+	if s == nil || !s.waitsForEvent() || ev.isStoppedByRun(s) {
+		return
+	}
+	if m.Error != nil {
 		ev.skipEventsBeforeWait(s)
 		ev.failWait(s, job.StepFailed, m.Error.Kind, m.Error.Message)
-	default:
-		ev.completeStep(s, m.Payload)
-		if id, err := job.ParseEventID(stringField(m.Payload, "id")); err == nil {
-			ev.mutableStep(s).EventCursor = new(model.EventCursor(id))
-		}
+		return
+	}
+
+	ev.completeStep(s, m.Payload)
+	if id, err := job.ParseEventID(stringField(m.Payload, "id")); err == nil {
+		ev.mutableStep(s).EventCursor = new(model.EventCursor(id))
 	}
 }
 
@@ -157,7 +165,9 @@ func (v *runView) eventTime(m *model.RunMessage) (timestamp job.Time) {
 	}
 
 	st := v.stepState(s)
-	if id, err := job.ParseEventID(stringField(m.Payload, "id")); err == nil && id.Index <= st.WaitStartLogIndex && st.Until > 0 {
+	id, err := job.ParseEventID(stringField(m.Payload, "id"))
+	precedesWait := err == nil && id.Index <= st.WaitStartLogIndex
+	if precedesWait && st.Until > 0 {
 		return min(timestamp, st.Until)
 	}
 	return timestamp

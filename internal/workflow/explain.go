@@ -127,9 +127,11 @@ func (v *runView) explainOpenSteps(prefix string, lines *[]api.Reason, open *int
 
 		if s.hasFailed(st) && v.isWorking(s.parentGroup) && *open < maxExplainedSteps {
 			*open++
-			*lines = append(*lines, api.Reasonf(api.ReasonFailure, "%sStep %q failed, so the enclosing step %q is waiting for its other steps to finish.", prefix, s.id, s.parentGroup.id))
+			*lines = append(*lines, api.Reasonf(api.ReasonFailure,
+				"%sStep %q failed, so the enclosing step %q is waiting for its other steps to finish.", prefix, s.id, s.parentGroup.id))
 		}
-		if runsNestedSteps := len(s.branches) > 0 || st.Catch > 0; st.State.Ended() || st.Outcome == 0 && runsNestedSteps {
+		waitsForNestedSteps := st.Outcome == 0 && (len(s.branches) > 0 || st.Catch > 0)
+		if st.State.Ended() || waitsForNestedSteps {
 			continue
 		}
 
@@ -138,21 +140,29 @@ func (v *runView) explainOpenSteps(prefix string, lines *[]api.Reason, open *int
 			return false
 		}
 		*lines = append(*lines, v.explainOpenStep(s, st).Prefixed("%s", prefix))
-		if s.loopBody() != nil && !v.eachIteration(s, func(it *runView) bool {
-			where := fmt.Sprintf("In iteration %d of %q (run %d): ", it.run.LoopIndex+1, s.id, it.run.ID)
-			if s.runsPerAgent() {
-				where = fmt.Sprintf("On agent %s (run %d): ", it.run.Agent.ID, it.run.ID)
-			}
-			if it.run.State == job.RunPending {
-				*lines = append(*lines, api.Reasonf(api.ReasonQueued, "%swaiting for another rollout to release the lock %s.", where, it.run.ConcurrencyKey))
-				*open++
-			}
-			return *open <= maxExplainedSteps && it.explainOpenSteps(where, lines, open)
-		}) {
+		if s.loopBody() != nil && !v.explainIterations(s, lines, open) {
 			return false
 		}
 	}
 	return true
+}
+
+// explainIterations calls explainOpenSteps for each running iteration of s.
+func (v *runView) explainIterations(s *step, lines *[]api.Reason, open *int) bool {
+	return v.eachIteration(s, func(iteration *runView) bool {
+		run := iteration.run
+		where := fmt.Sprintf("In iteration %d of %q (run %d): ", run.LoopIndex+1, s.id, run.ID)
+		if s.runsPerAgent() {
+			where = fmt.Sprintf("On agent %s (run %d): ", run.Agent.ID, run.ID)
+		}
+
+		if run.State == job.RunPending {
+			*lines = append(*lines, api.Reasonf(api.ReasonQueued,
+				"%swaiting for another rollout to release the lock %s.", where, run.ConcurrencyKey))
+			*open++
+		}
+		return *open <= maxExplainedSteps && iteration.explainOpenSteps(where, lines, open)
+	})
 }
 
 func describeOutcome(outcome job.RunState) string {
@@ -203,7 +213,9 @@ func (v *runView) explainOpenStep(s *step, st *model.RunStep) api.Reason {
 			return api.Reasonf(api.ReasonStepWait, "%swaiting for the event %s%s.",
 				name, strings.Join(handler.event.Types, " or "), until)
 		}
-		return api.Reasonf(api.ReasonStepWait, "%swaiting for the signal %s%s. Send it with %s.", name, st.Signal, until, job.ActionSignalRun.On(v.rootView().run.ID).With("signal", st.Signal).AsCommand())
+		send := job.ActionSignalRun.On(v.rootView().run.ID).With("signal", st.Signal)
+		return api.Reasonf(api.ReasonStepWait, "%swaiting for the signal %s%s. Send it with %s.",
+			name, st.Signal, until, send.AsCommand())
 	case *approvalStep:
 		approvers := "any approver"
 		if len(handler.By) > 0 {

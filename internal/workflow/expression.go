@@ -120,10 +120,17 @@ func splitPath(text string) []pathSegment {
 	var segments []pathSegment
 	for rest := strings.TrimSpace(text); rest != ""; {
 		switch {
-		case rest[0] == '.':
-			rest = rest[1:]
-			fallthrough
-		default:
+		case rest[0] == '[' && (rest[1] == '"' || rest[1] == '\''): // ["name"]
+			end := 2 + strings.IndexByte(rest[2:], rest[1])
+			segments = append(segments, pathSegment{name: rest[2:end], index: -1})
+			rest = rest[end+2:]
+		case rest[0] == '[': // [0]
+			end := strings.IndexByte(rest, ']')
+			index, _ := strconv.Atoi(rest[1:end]) // the pattern allows at most nine digits, so this cannot fail
+			segments = append(segments, pathSegment{index: index})
+			rest = rest[end+1:]
+		default: // name or .name
+			rest = strings.TrimPrefix(rest, ".")
 			end := strings.IndexAny(rest, ".[")
 			if end < 0 {
 				end = len(rest)
@@ -131,17 +138,8 @@ func splitPath(text string) []pathSegment {
 			if slices.Contains(celReservedWords, rest[:end]) {
 				return nil
 			}
-			segments = append(segments, pathSegment{rest[:end], -1})
+			segments = append(segments, pathSegment{name: rest[:end], index: -1})
 			rest = rest[end:]
-		case rest[0] == '[' && (rest[1] == '"' || rest[1] == '\''):
-			end := 2 + strings.IndexByte(rest[2:], rest[1])
-			segments = append(segments, pathSegment{rest[2:end], -1})
-			rest = rest[end+2:]
-		case rest[0] == '[':
-			end := strings.IndexByte(rest, ']')
-			index, _ := strconv.Atoi(rest[1:end]) // the pattern allows at most nine digits, so this cannot fail
-			segments = append(segments, pathSegment{"", index})
-			rest = rest[end+1:]
 		}
 	}
 	return segments
@@ -152,54 +150,69 @@ func splitPath(text string) []pathSegment {
 func (p *parser) parseAndResolveExpression(e *pendingExpression) {
 	p.spendOrAbort(20 + len(e.text))
 	if path := splitPath(e.text); path != nil {
-		var names []string
-		for _, s := range path {
-			if s.index >= 0 {
-				break
-			}
-			names = append(names, s.name)
-		}
-		v, consumed, problem := p.resolveVariable(e.context, names, "")
-		if problem != "" {
-			p.errorAt(e, 0, 0, "%s", problem)
-			return
-		}
-		e.pathRoot = v
-		e.pathSegments = path[consumed:]
-		e.resultType = v.typ
-		if len(e.pathSegments) > 0 {
-			e.resultType = typeAtPath(v.typ, e.pathSegments)
-			if e.resultType == nil {
-				p.errorAt(e, 0, 0, "%s is %s, so it does not have this field or element", strings.Join(names[:consumed], "."), describeCELType(v.typ))
-				return
-			}
-		}
-		p.checkResultType(e)
+		p.resolvePath(e, path)
 		return
 	}
+
 	e.program = p.programsByText[e.text]
 	if e.program == nil {
-		e.program = new(celProgram)
-		p.programsByText[e.text] = e.program
-		var err *expr.Error
-		e.program.tree, err = p.baseEnv.Parse(e.text, p.budget)
-		if err != nil {
-			p.reportCompileError(e, err)
-		} else {
-			root := e.program.tree.Expr()
-			e.program.isQuoteCall = root.Kind() == ast.CallKind && root.AsCall().FunctionName() == "quote"
-			p.guardOptionalStepOutputs(e.program.tree)
-		}
+		p.parseProgram(e)
 	}
 	if e.program.tree == nil {
 		return
 	}
+
 	// Expressions with the same text share one parsed tree, but the variables that are allowed
 	// depend on where an expression appears. Check the tree again for every use.
 	p.spendOrAbort(3 * e.program.tree.NodeCount)
 	w := celWalker{parser: p, expr: e, info: e.program.tree.SourceInfo()}
 	w.walk(e.program.tree.Expr())
 	e.program.errorReported = e.program.errorReported || w.reportedError
+}
+
+// resolvePath resolves the variable at the start of a simple path, and checks the type of the result.
+func (p *parser) resolvePath(e *pendingExpression, path []pathSegment) {
+	var names []string
+	for _, segment := range path {
+		if segment.index >= 0 {
+			break
+		}
+		names = append(names, segment.name)
+	}
+	root, consumed, problem := p.resolveVariable(e.context, names, "")
+	if problem != "" {
+		p.errorAt(e, 0, 0, "%s", problem)
+		return
+	}
+
+	e.pathRoot = root
+	e.pathSegments = path[consumed:]
+	e.resultType = root.typ
+	if len(e.pathSegments) > 0 {
+		e.resultType = typeAtPath(root.typ, e.pathSegments)
+		if e.resultType == nil {
+			p.errorAt(e, 0, 0, "%s is %s, so it does not have this field or element",
+				strings.Join(names[:consumed], "."), describeCELType(root.typ))
+			return
+		}
+	}
+	p.checkResultType(e)
+}
+
+// parseProgram sets e.program to a new program, which later expressions with the same text share.
+func (p *parser) parseProgram(e *pendingExpression) {
+	e.program = new(celProgram)
+	p.programsByText[e.text] = e.program
+	var err *expr.Error
+	e.program.tree, err = p.baseEnv.Parse(e.text, p.budget)
+	if err != nil {
+		p.reportCompileError(e, err)
+		return
+	}
+
+	root := e.program.tree.Expr()
+	e.program.isQuoteCall = root.Kind() == ast.CallKind && root.AsCall().FunctionName() == "quote"
+	p.guardOptionalStepOutputs(e.program.tree)
 }
 
 // typeAtPath returns the type of the value at path inside a value of type t, or nil if t cannot
@@ -244,7 +257,10 @@ func (p *parser) typeCheck(env *expr.Env, e *pendingExpression) {
 		err := env.TypeCheck(compiled.tree)
 		if err == nil {
 			compiled.resultType = compiled.tree.Type()
-			compiled.quotesList = compiled.isQuoteCall && compiled.tree.GetType(compiled.tree.Expr().AsCall().Args()[0].ID()).Kind() == types.ListKind
+			if compiled.isQuoteCall {
+				argument := compiled.tree.Expr().AsCall().Args()[0]
+				compiled.quotesList = compiled.tree.GetType(argument.ID()).Kind() == types.ListKind
+			}
 			compiled.program, err = env.BuildProgram(compiled.tree)
 		}
 		compiled.tree = nil
@@ -261,10 +277,12 @@ func (p *parser) typeCheck(env *expr.Env, e *pendingExpression) {
 // checkResultType reports a problem if an expression's type differs from the type that its field
 // requires.
 func (p *parser) checkResultType(e *pendingExpression) {
-	switch want, got := e.wantType, e.resultType; {
-	case want == nil, got == nil, got.Kind() == types.DynKind:
-	case got.Kind() == want.Kind(), isNumberType(want) && isNumberType(got):
-	default:
+	want, got := e.wantType, e.resultType
+	if want == nil || got == nil || got.Kind() == types.DynKind {
+		return
+	}
+	matches := got.Kind() == want.Kind() || isNumberType(want) && isNumberType(got)
+	if !matches {
 		p.errorAt(e, 0, 0, "%q must be %s, but the expression returns %s", e.fieldLabel, describeCELType(want), describeCELType(got))
 	}
 }
@@ -339,23 +357,7 @@ func (e *expression) evalJSON(sc *evalScope) (job.JSON, *evalError) {
 	}
 
 	if e.pathRoot != nil {
-		raw, evalErr := e.pathRootJSON(sc)
-		if sc.expressionBudget.Err() != nil {
-			return nil, e.overBudgetError(sc)
-		}
-		if evalErr != nil {
-			return nil, evalErr
-		}
-		raw, evalErr = e.followPath(sc, raw)
-		if evalErr != nil {
-			return nil, evalErr
-		}
-
-		raw = expr.NormalizeNumbers(raw, sc.expressionBudget)
-		if sc.expressionBudget.Err() != nil {
-			return nil, e.overBudgetError(sc)
-		}
-		return raw, nil
+		return e.evalPath(sc)
 	}
 
 	value, evalErr := e.eval(sc)
@@ -371,6 +373,28 @@ func (e *expression) evalJSON(sc *evalScope) (job.JSON, *evalError) {
 		return nil, evalErrorf("%s: %v", e.shortText(), err)
 	}
 	return encoded, nil
+}
+
+// evalPath evaluates a simple path.
+func (e *expression) evalPath(sc *evalScope) (job.JSON, *evalError) {
+	raw, evalErr := e.pathRootJSON(sc)
+	if sc.expressionBudget.Err() != nil {
+		return nil, e.overBudgetError(sc)
+	}
+	if evalErr != nil {
+		return nil, evalErr
+	}
+
+	raw, evalErr = e.followPath(sc, raw)
+	if evalErr != nil {
+		return nil, evalErr
+	}
+
+	raw = expr.NormalizeNumbers(raw, sc.expressionBudget)
+	if sc.expressionBudget.Err() != nil {
+		return nil, e.overBudgetError(sc)
+	}
+	return raw, nil
 }
 
 // pathRootJSON returns the value of the variable at the start of the expression's path. For
@@ -405,22 +429,30 @@ func (e *expression) followPath(sc *evalScope, raw job.JSON) (job.JSON, *evalErr
 
 		next, ok := jsonscan.Field(raw, segment.name)
 		if !ok {
-			if jsonscan.Kind(raw) != '{' {
-				return nil, evalErrorf("%s: %s must be an object, but is %s", e.shortText(), e.pathPrefix(i), jsonTypeName(raw))
-			}
-			var names []string
-			if sc.expressionBudget.Spend(len(raw) / 2) {
-				names = jsonObjectKeys(raw)
-			}
-			hint := textutil.DidYouMean(segment.name, names[:min(len(names), 1000)])
-			if hint == "" && len(names) > 0 && len(names) <= 10 {
-				hint = "; available fields: " + truncateStepMessage(strings.Join(names, ", "))
-			}
-			return nil, evalErrorf("%s: field %q not found in %s%s", e.shortText(), segment.name, e.pathPrefix(i), missingFieldHint(segment.name, hint))
+			return nil, e.missingFieldError(sc, raw, i)
 		}
 		raw = next
 	}
 	return raw, nil
+}
+
+// missingFieldError explains why raw does not have the field that segment i of the path names.
+func (e *expression) missingFieldError(sc *evalScope, raw job.JSON, i int) *evalError {
+	const maxComparedNames, maxListedNames = 1000, 10
+	if jsonscan.Kind(raw) != '{' {
+		return evalErrorf("%s: %s must be an object, but is %s", e.shortText(), e.pathPrefix(i), jsonTypeName(raw))
+	}
+
+	var names []string
+	if sc.expressionBudget.Spend(len(raw) / 2) {
+		names = jsonObjectKeys(raw)
+	}
+	field := e.pathSegments[i].name
+	hint := textutil.DidYouMean(field, names[:min(len(names), maxComparedNames)])
+	if hint == "" && len(names) > 0 && len(names) <= maxListedNames {
+		hint = "; available fields: " + truncateStepMessage(strings.Join(names, ", "))
+	}
+	return evalErrorf("%s: field %q not found in %s%s", e.shortText(), field, e.pathPrefix(i), missingFieldHint(field, hint))
 }
 
 // pathPrefix returns the source text of the path before segment n.
@@ -541,7 +573,8 @@ func (e *expression) readsOnly(root variableRoot) bool {
 	if e.pathRoot != nil {
 		return e.pathRoot.root == root
 	}
-	return !e.program.usesRecordedValues && !slices.ContainsFunc(e.program.referencedVariables, func(n namedVariable) bool { return n.variable.root != root })
+	isOther := func(n namedVariable) bool { return n.variable.root != root }
+	return !e.program.usesRecordedValues && !slices.ContainsFunc(e.program.referencedVariables, isOther)
 }
 
 // asEvalError converts a rejection, which may be nil, to the error of a step.

@@ -44,7 +44,10 @@ func (ev *evaluator) advanceStepFinally(s *step) {
 	st.State = st.Outcome
 	st.FinishedAt = ev.now
 	st.EndOrder = list.lastEndOrder
-	if overrides := st.State == job.StepCompleted || list.hasFailedRollback() && !isFailedRollback(st.Error); overrides && list.failure != nil {
+
+	isFirstFailedRollback := list.hasFailedRollback() && !isFailedRollback(st.Error)
+	overridesOutcome := st.State == job.StepCompleted || isFirstFailedRollback
+	if overridesOutcome && list.failure != nil {
 		st.State = job.StepFailed
 		st.Error = list.failure.Error
 		ev.decodedValues = nil // clear the cache, because expressions may not read the output of a step that has now failed

@@ -60,13 +60,7 @@ func (p *parser) readInputSchema(n *yaml.Node, path string, isOutput bool) *comp
 		p.errorf(n, path, "%s must be an object that maps each field name to its schema, such as version: {type: string}", path)
 		return nil
 	}
-	isFullSchema := slices.ContainsFunc([]string{"type", "properties", "$schema", "$ref", "additionalProperties"}, func(word string) bool {
-		v := mappingValue(n, word)
-		if v != nil && v.Kind == yaml.MappingNode {
-			return word == "properties" && mappingValue(v, "type") == nil
-		}
-		return v != nil && v.Kind == yaml.ScalarNode
-	})
+	isFullSchema := hasSchemaKeywords(n)
 
 	text, ok := p.readJSON(n, path)
 	if !ok {
@@ -119,6 +113,18 @@ func (p *parser) readInputSchema(n *yaml.Node, path string, isOutput bool) *comp
 	return result
 }
 
+// hasSchemaKeywords reports whether the mapping n is a complete JSON Schema. The short form can have a field with the
+// name of a keyword, such as "type", so the shape of the value decides.
+func hasSchemaKeywords(n *yaml.Node) bool {
+	return slices.ContainsFunc([]string{"type", "properties", "$schema", "$ref", "additionalProperties"}, func(word string) bool {
+		value := mappingValue(n, word)
+		if value != nil && value.Kind == yaml.MappingNode {
+			return word == "properties" && mappingValue(value, "type") == nil
+		}
+		return value != nil && value.Kind == yaml.ScalarNode
+	})
+}
+
 // rejectDefaults reports each "default" keyword in n, at any depth. n is a schema or a list of
 // schemas. If hasNames is set, n instead maps names to schemas.
 func (p *parser) rejectDefaults(n *yaml.Node, path string, hasNames bool) {
@@ -129,7 +135,8 @@ func (p *parser) rejectDefaults(n *yaml.Node, path string, hasNames bool) {
 		return
 	}
 	for pair := range slices.Chunk(n.Content, 2) {
-		switch key := pair[0].Value; {
+		key := pair[0].Value
+		switch {
 		case hasNames:
 			p.rejectDefaults(pair[1], joinPath(path, key), false)
 		case key == "default":
@@ -290,7 +297,8 @@ func (cs *compiledSchema) applyDefaults(input job.JSON) job.JSON {
 	case len(given) == 0:
 		return defaults
 	}
-	return slices.Concat(defaults[:len(defaults)-1], []byte(","), jsonscan.Trim(jsonscan.Trim(input)[1:]))
+	afterOpeningBrace := jsonscan.Trim(jsonscan.Trim(input)[1:])
+	return slices.Concat(defaults[:len(defaults)-1], []byte(","), afterOpeningBrace)
 }
 
 // InputSchema returns the JSON Schema of the input, or nil if the workflow declares none.

@@ -67,14 +67,14 @@ func (ev *evaluator) putItem(step string, number int64, row model.RunItem) {
 // item returns the run's item row for a step and item number, including any pending change. It
 // returns nil if there is no such row.
 func (v *runView) item(step string, number int64) *model.RunItem {
-	switch it := v.pending.get(step, number); {
-	case it == nil:
+	row := v.pending.get(step, number)
+	if row == nil {
 		return v.env.Item(step, number)
-	case it.Removed:
-		return nil
-	default:
-		return it
 	}
+	if row.Removed {
+		return nil
+	}
+	return row
 }
 
 // scanItemCost is the work of reading one row during a search.
@@ -122,7 +122,7 @@ func (v *runView) eachItem(step string, last int64, visit func(*model.RunItem) b
 	}
 }
 
-// eachIteration calls visitIteration for each running iteration of s, a step with a loop body. If visitIteration returns
+// eachIteration visits each running iteration of s, a step with a loop body. If visitIteration returns
 // false, eachIteration stops and returns false.
 func (v *runView) eachIteration(s *step, visitIteration func(*runView) bool) bool {
 	more := true
@@ -131,7 +131,9 @@ func (v *runView) eachIteration(s *step, visitIteration func(*runView) bool) boo
 		more = r == nil || visitIteration(newRunView(s.loopBody(), r, env))
 		return more
 	}
-	switch st := v.stepState(s); {
+
+	st := v.stepState(s)
+	switch {
 	case !v.isWorking(s):
 	case st.Run != 0:
 		visit(st.Run)

@@ -72,9 +72,15 @@ func (p *parser) inheritedOptions(step *yaml.Node) (inherited, retryDefaults []*
 	own, defaults := normalizeJobOptions(step), normalizeJobOptions(p.jobDefaults)
 	computed := isComputedRetry(mappingValue(own, "retry")) || isComputedRetry(mappingValue(defaults, "retry"))
 	for pair := range slices.Chunk(defaults.Content, 2) {
-		if name := pair[0].Value; computed && (name == "retry" || name == "max_attempts") {
+		name := pair[0].Value
+		if computed && (name == "retry" || name == "max_attempts") {
 			retryDefaults = append(retryDefaults, pair...)
-		} else if mappingValue(own, name) == nil && (alternativeOptions[name] == "" || mappingValue(own, alternativeOptions[name]) == nil) {
+			continue
+		}
+
+		alternative := alternativeOptions[name]
+		isOverridden := mappingValue(own, name) != nil || alternative != "" && mappingValue(own, alternative) != nil
+		if !isOverridden {
 			inherited = append(inherited, pair...)
 		}
 	}
@@ -84,7 +90,8 @@ func (p *parser) inheritedOptions(step *yaml.Node) (inherited, retryDefaults []*
 // renderSubmission evaluates the step's job submission and merges retryDefaults into it.
 func (j *jobStep) renderSubmission(sc *evalScope) (job.JSON, *evalError) {
 	raw, evalErr := j.dynamicSubmission.render(sc)
-	if evalErr != nil || j.retryDefaults == nil && !slices.Contains(j.computedOptions, "retry") {
+	needsMerge := j.retryDefaults != nil || slices.Contains(j.computedOptions, "retry")
+	if evalErr != nil || !needsMerge {
 		return raw, evalErr
 	}
 
@@ -108,7 +115,8 @@ func hoistMaxAttempts(options job.JSON) (hoisted job.JSON) {
 					rest = appendField(rest, key, v)
 				}
 			}
-			hoisted, value = appendField(hoisted, "max_attempts", attempts), rest
+			hoisted = appendField(hoisted, "max_attempts", attempts)
+			value = rest
 		}
 		if value != nil {
 			hoisted = appendField(hoisted, name, value)

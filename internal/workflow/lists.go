@@ -23,7 +23,7 @@ type stopRequest struct {
 // that high, it returns r unchanged.
 func (r stopRequest) atLeast(level model.StopLevel, reason string) stopRequest {
 	if level > r.level {
-		return stopRequest{level, reason}
+		return stopRequest{level: level, reason: reason}
 	}
 	return r
 }
@@ -113,10 +113,10 @@ func (ev *evaluator) advanceLists(lists []branch, stop stopRequest) stepListSumm
 		}
 		again = stop.level > level
 	}
-	return ev.statusOf(lists, stop)
+	return ev.summarizeLists(lists, stop)
 }
 
-func (v *runView) statusOf(lists []branch, stop stopRequest) (status stepListSummary) {
+func (v *runView) summarizeLists(lists []branch, stop stopRequest) (status stepListSummary) {
 	for i := range lists {
 		for _, s := range lists[i].steps {
 			st := v.stepState(s)
@@ -166,9 +166,10 @@ func (ev *evaluator) advanceStep(s *step, stop stopRequest) {
 // If the request that was passed in cancels a running step, noteStop also marks the step as being
 // cancelled and clears its timeout.
 func (ev *evaluator) noteStop(s *step, stop stopRequest) stopRequest {
-	switch st := ev.stepState(s); {
+	st := ev.stepState(s)
+	switch {
 	case st.Stopping == job.StepTimedOut:
-		return stopRequest{model.StopCancel, s.timeoutMessage()}
+		return stopRequest{level: model.StopCancel, reason: s.timeoutMessage()}
 	case stop.level == model.StopCancel && st.State == job.StepRunning && st.Stopping == 0:
 		st = ev.mutableStep(s)
 		st.Stopping = job.StepCancelled
@@ -187,7 +188,8 @@ func (ev *evaluator) startIfReady(s *step) {
 	}
 	for _, need := range s.needs {
 		st := ev.stepState(need)
-		if blocked := need.hasFailed(st) || st.State == job.StepSkipped && st.Error != nil; blocked && s.skipsAfterFailure() {
+		blocked := need.hasFailed(st) || st.State == job.StepSkipped && st.Error != nil
+		if blocked && s.skipsAfterFailure() {
 			outcome := describeState(st.State)
 			ev.mutableStep(s).EventCursor = ev.eventCursorBefore(s)
 			ev.skipStep(s, "the step depends on "+need.id+", which "+outcome, &job.RunError{
@@ -203,7 +205,8 @@ func (ev *evaluator) startIfReady(s *step) {
 		return
 	}
 	ev.mutableStep(s).EventCursor = ev.eventCursorBefore(s)
-	switch holds, evalErr := s.condition.evalBool(ev.scopeFor(s)); {
+	holds, evalErr := s.condition.evalBool(ev.scopeFor(s))
+	switch {
 	case evalErr != nil:
 		ev.failStep(s, job.StepFailed, evalErr.runError(s, "if: "))
 	case holds:
@@ -229,7 +232,8 @@ func describeState(state job.RunStepState) string {
 // advanceAttempt advances the main work of a step that has started. It is not used while the step
 // runs a catch handler or its finally steps.
 func (ev *evaluator) advanceAttempt(s *step, stop stopRequest) {
-	switch st := ev.stepState(s); {
+	st := ev.stepState(s)
+	switch {
 	case st.State == job.StepWaiting && stop.level > 0:
 		ev.abandonSignal(s)
 		ev.endStep(s, job.StepCancelled, stoppedError(s, stop.reason))
@@ -262,7 +266,8 @@ func (s *step) selectedBranches(st *model.RunStep) []branch {
 // advanceGroup advances the given lists of steps, which are nested in s. When they have all
 // finished, it ends s.
 func (ev *evaluator) advanceGroup(s *step, lists []branch, stop stopRequest) {
-	if status := ev.advanceLists(lists, stop); !status.open {
+	status := ev.advanceLists(lists, stop)
+	if !status.open {
 		ev.endGroup(s, status, stop)
 	}
 }
@@ -281,8 +286,9 @@ func (ev *evaluator) advanceRace(s *step, stop stopRequest) {
 	}
 
 	winner := s.selectedBranches(ev.stepState(s))
-	lost, open := stop.atLeast(model.StopCancel, "branch "+winner[0].name+" of "+s.id+" finished first"), false
-	result := ev.statusOf(winner, lost)
+	lost := stop.atLeast(model.StopCancel, "branch "+winner[0].name+" of "+s.id+" finished first")
+	result := ev.summarizeLists(winner, lost)
+	open := false
 
 	for i := range s.branches {
 		status := ev.advanceLists(s.branches[i:i+1], lost)

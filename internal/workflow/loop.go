@@ -69,7 +69,8 @@ func (ev *evaluator) sourceLoop(s *step) (*step, *runView) {
 	}
 
 	e := s.loop.items.parts[0].expr
-	if isVariable := e != nil && e.pathRoot != nil && len(e.pathSegments) == 0; !isVariable || e.pathRoot.stepField != "outputs" {
+	isVariable := e != nil && e.pathRoot != nil && len(e.pathSegments) == 0
+	if !isVariable || e.pathRoot.stepField != "outputs" {
 		return nil, nil
 	}
 
@@ -89,7 +90,9 @@ func (ev *evaluator) loopItems(s *step) *jsonArray {
 	if source, _ := ev.sourceLoop(s); source != nil {
 		return new(jsonArray)
 	}
-	st, cache := ev.stepState(s), cmp.Or(ev.env.LoopCache(), new(LoopCache))
+
+	st := ev.stepState(s)
+	cache := cmp.Or(ev.env.LoopCache(), new(LoopCache))
 	if cached := cache.itemListsByStep[s.id]; cached.jsonArray != nil && cached.attemptID == st.AttemptID {
 		return cached.jsonArray
 	}
@@ -118,14 +121,16 @@ func (ev *evaluator) loopItems(s *step) *jsonArray {
 // itemScope returns the scope for item n of a loop step.
 func (ev *evaluator) itemScope(s *step, items *jsonArray, n int64) *evalScope {
 	sc := &evalScope{runView: ev.runView, step: s, now: ev.now, inOwnLoop: true, itemNumber: n, loopIndex: n - 1}
-	if source, view := ev.sourceLoop(s); source != nil {
-		if n < view.loopOf(source).NextItem {
-			sc.loopItem, sc.loopItemErr = itemOutput(source, view.scanItem(source.id, n))
-		}
-		sc.loopItem = orNull(sc.loopItem)
-	} else {
+	source, view := ev.sourceLoop(s)
+	if source == nil {
 		sc.loopItem = items.elementAt(n - 1)
+		return sc
 	}
+
+	if n < view.loopOf(source).NextItem {
+		sc.loopItem, sc.loopItemErr = itemOutput(source, view.scanItem(source.id, n))
+	}
+	sc.loopItem = orNull(sc.loopItem)
 	return sc
 }
 
@@ -152,8 +157,10 @@ func (ev *evaluator) advanceLoop(s *step, stop stopRequest) {
 	}
 
 	st := ev.stepState(s)
-	progress, lastItemOrder := st.Loop, st.EndOrder
-	failed, exited := s.loopHasFailed(st), st.Flags.Has(model.SucceededEarly)
+	progress := st.Loop
+	lastItemOrder := st.EndOrder
+	failed := s.loopHasFailed(st)
+	exited := st.Flags.Has(model.SucceededEarly)
 	interrupted := stop.level == model.StopCancel && s.wantsMoreItems(st) // affects EndOrder, as in endGroup
 	switch {
 	case progress.Running > 0:
@@ -239,11 +246,13 @@ func (ev *evaluator) startItem(s *step, sc *evalScope) {
 // handleItemEnded handles the result of an item's job or child run.
 func (ev *evaluator) handleItemEnded(s *step, m *model.RunMessage) {
 	row := ev.item(s.id, m.Item)
-	if isRunning := ev.loopOf(s) != nil && row != nil && row.State == job.StepRunning; !isRunning || row.Job != m.Job || row.Child != m.Run {
+	isRunning := ev.loopOf(s) != nil && row != nil && row.State == job.StepRunning
+	if !isRunning || row.Job != m.Job || row.Child != m.Run {
 		return // duplicate or stale message
 	}
 
-	st, result := ev.mutableStep(s), ev.resultOf(s, m)
+	st := ev.mutableStep(s)
+	result := ev.resultOf(s, m)
 	st.Loop.Running--
 	st.Flags |= result.Flags & workFlags
 	if result.State == job.StepTimedOut {

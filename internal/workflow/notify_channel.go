@@ -53,7 +53,8 @@ type messageTemplate struct{ channel, title, text, data *template }
 func (p *parser) readMessage(n *yaml.Node, site exprContext, path string) *messageTemplate {
 	t := new(messageTemplate)
 	fields := map[string]**template{"channel": &t.channel, "title": &t.title, "text": &t.text, "data": &t.data}
-	p.forEachField(n, path, "notify with a channel", []string{"channel", "title", "text", "data"}, func(name string, v *yaml.Node, path string) {
+	known := []string{"channel", "title", "text", "data"}
+	p.forEachField(n, path, "notify with a channel", known, func(name string, v *yaml.Node, path string) {
 		if field := fields[name]; field != nil {
 			*field = p.readTemplate(v, site, path)
 		}

@@ -61,7 +61,8 @@ func (p *parser) checkSecretRecipient(with *yaml.Node, path string) {
 
 // checkLiteralHost rejects a URL whose host an expression can change.
 func (p *parser) checkLiteralHost(url *yaml.Node, path string) {
-	if literal, _, _ := strings.Cut(url.Value, "${{"); hasExpression(url) && !completeHost().MatchString(literal) {
+	literal, _, _ := strings.Cut(url.Value, "${{")
+	if hasExpression(url) && !completeHost().MatchString(literal) {
 		p.errorf(url, path, "a request that uses a secret needs a literal host, because a run's input must not choose who receives the secret; use expressions only after the host and a slash")
 	}
 }

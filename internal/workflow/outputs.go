@@ -93,7 +93,10 @@ func (ev *evaluator) setOutput(s *step, output job.JSON, omitted bool) {
 
 // fitsInRow reports whether an output or a form may be stored in the run's own row.
 func (v *runView) fitsInRow(value job.JSON) bool {
-	return len(value) <= alwaysInlineOutputBytes || len(value) <= maxInlineOutputBytes && v.runSizeBytes()+len(value) <= job.MaxRunSize
+	if len(value) <= alwaysInlineOutputBytes {
+		return true
+	}
+	return len(value) <= maxInlineOutputBytes && v.runSizeBytes()+len(value) <= job.MaxRunSize
 }
 
 // hasSmallFieldsRow reports whether the step has an extra row that holds a copy of its output's
@@ -135,7 +138,8 @@ func appendField(object []byte, name string, value job.JSON) []byte {
 	} else {
 		object[len(object)-1] = ','
 	}
-	return append(append(append(appendQuoted(object, name), ':'), value...), '}')
+	object = append(appendQuoted(object, name), ':')
+	return append(append(object, value...), '}')
 }
 
 // selectSmallFields returns an object with the named fields of a step's output, without loading the
@@ -191,7 +195,8 @@ func (v *runView) storedOutput(s *step) (job.JSON, *evalError) {
 // outputOf returns the output of a finished step, or nil if the step has no output. The rules are
 // in docs/reference/workflow-execution.md.
 func (v *runView) outputOf(s *step) (output job.JSON, evalErr *evalError) {
-	switch st := v.stepState(s); {
+	st := v.stepState(s)
+	switch {
 	case st == nil || st.State == job.StepSkipped:
 		return nil, nil
 	case visibleState(st) != job.StepCompleted: // the output is null
@@ -227,7 +232,7 @@ func (v *runView) succeedingStep(s *step) *step {
 	if st.Catch > 0 {
 		lists = s.catches[st.Catch-1 : st.Catch]
 	}
-	if exit := v.statusOf(lists, stopRequest{}).exit; exit != nil {
+	if exit := v.summarizeLists(lists, stopRequest{}).exit; exit != nil {
 		return v.succeedingStep(exit)
 	}
 	return s

@@ -127,9 +127,12 @@ func (d *Definition) computeDerivedFields() {
 		d.hasLeaderActions = d.hasLeaderActions || s.runsOnLeader() || s.runsPerAgent()
 		switch handler := s.handler.(type) {
 		case *waitStep:
-			d.hasLeaderActions = d.hasLeaderActions || handler.event != nil
-			d.waitsForEvents = d.waitsForEvents || handler.event != nil
-			d.root.hasSignalWaitsInLoops = d.root.hasSignalWaitsInLoops || handler.event == nil && d.isLoopBody()
+			if handler.event != nil {
+				d.hasLeaderActions = true
+				d.waitsForEvents = true
+			} else if d.isLoopBody() {
+				d.root.hasSignalWaitsInLoops = true
+			}
 		case *loopBodyStep:
 			d.waitsForEvents = d.waitsForEvents || handler.body.waitsForEvents
 		}
@@ -331,13 +334,15 @@ func (p *parser) readConcurrency(n *yaml.Node, path string, at exprContext) {
 		switch name {
 		case "key":
 			p.rootDef.concurrencyKeyTemplate = p.readTemplate(v, at, path)
-			if raw, _ := p.rootDef.concurrencyKeyTemplate.constantValue(); string(raw) == `""` && !p.options.AlreadyStored {
+			raw, _ := p.rootDef.concurrencyKeyTemplate.constantValue()
+			if string(raw) == `""` && !p.options.AlreadyStored {
 				p.errorf(v, path, "the concurrency key is empty; remove the key field to limit all runs of the workflow together")
 			}
 		case "limit":
 			concurrency.Limit = p.readInt(v, path, 10_000)
 		case "when_full":
-			concurrency.WhenFull = []job.WhenFull{job.QueueWhenFull, job.DropWhenFull, job.CancelOldest, job.KeepNewest}[p.readEnum(v, path, "when_full", "queue", "drop", "cancel_oldest", "keep_newest")]
+			policies := []job.WhenFull{job.QueueWhenFull, job.DropWhenFull, job.CancelOldest, job.KeepNewest}
+			concurrency.WhenFull = policies[p.readEnum(v, path, "when_full", "queue", "drop", "cancel_oldest", "keep_newest")]
 		}
 	})
 	p.rootDef.Concurrency = concurrency

@@ -56,7 +56,7 @@ func (p *parser) readErrorPatterns(n *yaml.Node, path string) (patterns []string
 	}
 
 	for _, node := range nodes {
-		if problem := job.ValidateErrorPattern(node.Value); problem != "" || node.Kind != yaml.ScalarNode {
+		if job.ValidateErrorPattern(node.Value) != "" || node.Kind != yaml.ScalarNode {
 			p.errorf(node, path, "each error must be a kind such as timeout, an exit code such as exit:75, or an HTTP status such as http:429 or http:5xx")
 			continue
 		}

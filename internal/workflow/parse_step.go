@@ -90,7 +90,8 @@ func (p *parser) kindOfStep(n *yaml.Node, path string) *stepKind {
 			if slices.Contains(commonStepFields, key.Value) {
 				continue
 			}
-			if hint := textutil.DidYouMean(cmp.Or(fieldForSynonym(key.Value, names), key.Value), names); hint != "" {
+			word := cmp.Or(fieldForSynonym(key.Value, names), key.Value)
+			if hint := textutil.DidYouMean(word, names); hint != "" {
 				p.errorf(key, path, "unknown step type %q%s", key.Value, hint)
 				return nil
 			}
@@ -218,6 +219,12 @@ func (p *parser) readStep(n *yaml.Node, path, defaultID string) *step {
 	p.allSteps = append(p.allSteps, s)
 	p.currentDef.steps = append(p.currentDef.steps, s)
 
+	p.readStepFields(s, kind, n, path)
+	return s
+}
+
+// readStepFields parses all fields of a step except its ID and needs.
+func (p *parser) readStepFields(s *step, kind *stepKind, n *yaml.Node, path string) {
 	known := slices.Concat([]string{kind.keyword}, kind.extraFields, commonStepFields)
 	if kind.keyword != "job" { // readSubmission validates the other fields of a job step
 		p.forEachField(n, path, "this "+kind.keyword+" step", known, func(string, *yaml.Node, string) {})
@@ -252,13 +259,13 @@ func (p *parser) readStep(n *yaml.Node, path, defaultID string) *step {
 	if v := mappingValue(n, "finally"); v != nil {
 		p.readStepFinally(s, v, joinPath(path, "finally"))
 	}
-	return s
 }
 
 // readStepOptions parses the fields of a step that do not depend on each other.
 func (p *parser) readStepOptions(s *step, n *yaml.Node, path string) {
 	for key, v := range mappingFields(n) {
-		switch name, path := key.Value, joinPath(path, key.Value); {
+		name, path := key.Value, joinPath(path, key.Value)
+		switch {
 		case name == "name":
 			s.displayName = p.readString(v, path)
 		case name == "on_error":
@@ -309,12 +316,14 @@ func (p *parser) readID(n *yaml.Node, path, defaultID string) string {
 
 func (p *parser) readRetry(s *step, n *yaml.Node, path string) {
 	s.maxAttempts = job.DefaultMaxAttempts
-	p.forEachField(n, path, "retry", []string{"max_attempts", "backoff", "initial", "max", "multiplier", "delays", "on", "except"}, func(name string, v *yaml.Node, path string) {
+	known := []string{"max_attempts", "backoff", "initial", "max", "multiplier", "delays", "on", "except"}
+	p.forEachField(n, path, "retry", known, func(name string, v *yaml.Node, path string) {
 		switch name {
 		case "max_attempts":
 			s.maxAttempts = p.readInt(v, path, job.MaxAttempts)
 		case "backoff":
-			s.retryPolicy.Backoff = []job.Backoff{job.BackoffExponential, job.BackoffLinear, job.BackoffFixed, job.BackoffList}[p.readEnum(v, path, "backoff", "exponential", "linear", "fixed", "list")]
+			backoffs := []job.Backoff{job.BackoffExponential, job.BackoffLinear, job.BackoffFixed, job.BackoffList}
+			s.retryPolicy.Backoff = backoffs[p.readEnum(v, path, "backoff", "exponential", "linear", "fixed", "list")]
 		case "initial":
 			s.retryPolicy.Initial = p.readDuration(v, path)
 		case "max":
@@ -391,7 +400,9 @@ func (p *parser) checkUnlimitedRepeat(s *step, n *yaml.Node, path string) {
 	if s.inFinally {
 		p.errorf(n, path, "a step in finally cannot have max: unlimited, because it cannot be cancelled; set max to a number")
 	}
-	if body := s.loopBody(); s.repeat.delay < job.Second && (body == nil || !body.containsWait()) {
+	body := s.loopBody()
+	waits := s.repeat.delay >= job.Second || body != nil && body.containsWait()
+	if !waits {
 		p.errorf(mappingValue(n, "delay"), joinPath(path, "delay"), "with max: unlimited, the delay must be at least 1s, "+
 			"unless the repeated steps include a wait, approval, delay or until step")
 	}
@@ -420,25 +431,11 @@ func (p *parser) readLoop(s *step, n *yaml.Node, path string) {
 	}
 
 	loop := &loopSpec{maxParallel: 100}
-	at := exprContext{step: s}
 	if foreach != nil && agents != nil {
 		p.errorf(agents, joinPath(path, "agents"), `a step cannot have both "foreach" and "agents"`)
 	}
 	if foreach != nil {
-		switch foreach.Kind {
-		case yaml.SequenceNode:
-			loop.items = p.readData(foreach, at, joinPath(path, "foreach"))
-		default:
-			if e := p.readRequiredExpression(foreach, at, joinPath(path, "foreach"), "foreach", cel.ListType(cel.DynType)); e != nil {
-				loop.items = &template{parts: []templatePart{{expr: e}}}
-			}
-		}
-		if v := mappingValue(n, "limit"); v != nil {
-			loop.maxParallel = int64(p.readInt(v, joinPath(path, "limit"), 10_000))
-		}
-		if v := mappingValue(n, "tolerate"); v != nil {
-			loop.toleratedFailures = p.readCountOrPercent(v, joinPath(path, "tolerate"))
-		}
+		p.readForeach(s, loop, n, path)
 		s.loop = loop
 		return
 	}
@@ -450,4 +447,22 @@ func (p *parser) readLoop(s *step, n *yaml.Node, path string) {
 	}
 	s.loop = loop
 	p.readAgents(s, n, agents, path)
+}
+
+// readForeach parses the foreach field of the step n, and the related options, into loop.
+func (p *parser) readForeach(s *step, loop *loopSpec, n *yaml.Node, path string) {
+	items, itemsPath := mappingValue(n, "foreach"), joinPath(path, "foreach")
+	site := exprContext{step: s}
+	if items.Kind == yaml.SequenceNode {
+		loop.items = p.readData(items, site, itemsPath)
+	} else if e := p.readRequiredExpression(items, site, itemsPath, "foreach", cel.ListType(cel.DynType)); e != nil {
+		loop.items = &template{parts: []templatePart{{expr: e}}}
+	}
+
+	if v := mappingValue(n, "limit"); v != nil {
+		loop.maxParallel = int64(p.readInt(v, joinPath(path, "limit"), 10_000))
+	}
+	if v := mappingValue(n, "tolerate"); v != nil {
+		loop.toleratedFailures = p.readCountOrPercent(v, joinPath(path, "tolerate"))
+	}
 }

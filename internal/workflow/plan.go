@@ -57,8 +57,9 @@ func (p *planner) planTargets(s *step, planned *api.PlannedStep) {
 	}
 
 	p.rolloutCount++
-	if chosen, r, evalErr := chooseTargets(p.scope, s, p.agents); evalErr == nil {
-		planned.Targets = plannedTargets(chosen, r, func(id string) bool { return p.agents.Agent(id) != nil })
+	chosen, rollout, evalErr := chooseTargets(p.scope, s, p.agents)
+	if evalErr == nil {
+		planned.Targets = plannedTargets(chosen, rollout, func(id string) bool { return p.agents.Agent(id) != nil })
 	} else if planned.Action == verdictRun {
 		planned.Action, planned.Reason = p.verdictForError(evalErr)
 	}

@@ -47,7 +47,8 @@ func (ev *evaluator) loopLimit(s *step) int64 {
 	if quota == 0 {
 		return s.loop.maxParallel
 	}
-	return min(s.loop.maxParallel, max(quota/max(ev.run.Fanout, 1), 1))
+	share := quota / max(ev.run.Fanout, 1)
+	return min(s.loop.maxParallel, max(share, 1))
 }
 
 // childFanout returns the model.RunSpec.Fanout of a run that s starts.

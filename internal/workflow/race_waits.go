@@ -100,7 +100,9 @@ func (b *branch) finalStep() *step {
 			needed[need.listIndex] = true
 		}
 	}
-	if i := slices.Index(needed, false); i >= 0 && !slices.Contains(needed[i+1:], false) {
+	i := slices.Index(needed, false)
+	isOnlyUnneeded := i >= 0 && !slices.Contains(needed[i+1:], false)
+	if isOnlyUnneeded {
 		return b.steps[i]
 	}
 	return nil

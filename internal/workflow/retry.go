@@ -121,9 +121,11 @@ func (ev *evaluator) reopenForRetry(m *model.RunMessage) *job.Error {
 	}
 
 	status.Retries++
-	from, incomplete := m.Step, status.Flags.Has(model.RollbackIncomplete)
+	from := m.Step
+	incomplete := status.Flags.Has(model.RollbackIncomplete)
 	fullyRolledBack := !incomplete && ev.rollbackFlags() == model.RolledBack
-	switch rolledBack := ev.hasStartedRollback(); {
+	rolledBack := ev.hasStartedRollback()
+	switch {
 	case status.Outcome == job.RunCompleted && !rolledBack && !incomplete:
 		if err := ev.reopenCompletedRollout(from); err != nil {
 			return err
@@ -171,7 +173,8 @@ func (ev *evaluator) reopenLists(lists []branch) {
 
 // reopenStep prepares a step to continue when its run is retried.
 func (ev *evaluator) reopenStep(s *step) {
-	switch st := ev.stepState(s); {
+	st := ev.stepState(s)
+	switch {
 	case st == nil:
 	case st.State == job.StepSkipped:
 		if st.Error != nil { // the step was skipped because of a failure
@@ -272,11 +275,17 @@ func (ev *evaluator) rewindTo(id string) *job.Error {
 		}
 	}
 
+	return ev.checkCompensationsKept()
+}
+
+// checkCompensationsKept returns an error if a rewind has cleared a result that a rollback would need.
+func (ev *evaluator) checkCompensationsKept() *job.Error {
 	if !ev.mayRollBack() {
 		return nil
 	}
 	for i := range ev.run.Steps {
-		if old := &ev.run.Steps[i]; old.CompensationCount > 0 && ev.stepState(ev.def.stepsByID[old.ID]) == nil {
+		old := &ev.run.Steps[i]
+		if old.CompensationCount > 0 && ev.stepState(ev.def.stepsByID[old.ID]) == nil {
 			return job.Errorf(job.Conflict, "needs_compensation", "step %s cannot run again, because that would discard its earlier result, which a rollback would need", old.ID).
 				WithHint("retry from a later step, or start a new run")
 		}
@@ -348,7 +357,8 @@ func (d *Definition) CheckRetriedChildren(r *model.Run, env ClusterEnv, m *model
 // checkResumedRun tries the retry m on a copy of r, and returns the result of checkApprovalsNotReused.
 func (d *Definition) checkResumedRun(r *model.Run, env ClusterEnv, m *model.RunMessage, before *step) *job.Error {
 	ev := newEvaluator(d, r, nil, r.FinishedAt, 0)
-	if resumes := ev.reopenForRetry(m) == nil && ev.status.State == job.RunRunning; !resumes {
+	resumes := ev.reopenForRetry(m) == nil && ev.status.State == job.RunRunning
+	if !resumes {
 		return nil
 	}
 	return ev.checkApprovalsNotReused(env, before)
@@ -393,7 +403,8 @@ func childrenReuseApproval(env ClusterEnv, st *model.RunStep, approval *step) (r
 	}
 
 	reuses := func(child job.ID, flags model.ResultFlags) bool {
-		switch d, r, childEnv := env.RunWithDefinition(child); {
+		d, r, childEnv := env.RunWithDefinition(child)
+		switch {
 		case r != nil && r.State == job.RunCompleted:
 			return false
 		case r != nil && flags.Has(model.Resumable):

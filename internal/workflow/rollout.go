@@ -115,7 +115,9 @@ func (ev *evaluator) unreachableAfter(s *step) job.Duration {
 // rollback is never tolerated.
 func isOverBudget(st *model.RunStep) bool {
 	loop, rollout := st.Loop, st.Loop.Rollout
-	return loop.Failed-rollout.ExcusedFailed > rollout.Tolerated || loop.Unreachable-rollout.ExcusedUnreachable > rollout.ToleratedUnreachable || isFailedRollback(st.Error)
+	tooManyFailed := loop.Failed-rollout.ExcusedFailed > rollout.Tolerated
+	tooManyUnreachable := loop.Unreachable-rollout.ExcusedUnreachable > rollout.ToleratedUnreachable
+	return tooManyFailed || tooManyUnreachable || isFailedRollback(st.Error)
 }
 
 // mayStartTargets reports whether nothing has ended the rollout early.
@@ -233,7 +235,8 @@ func (ev *evaluator) pauseOverBudget(s *step) {
 	}
 
 	st := ev.mutableStep(s)
-	message := model.RunMessage{Kind: model.RunPause, Text: truncateStepMessage("step " + s.id + " exceeded its budget: " + ev.budgetError(s, st).Message)}
+	reason := "step " + s.id + " exceeded its budget: " + ev.budgetError(s, st).Message
+	message := model.RunMessage{Kind: model.RunPause, Text: truncateStepMessage(reason)}
 	rollout := st.Loop.Rollout
 	rollout.ExcusedFailed = st.Loop.Failed
 	rollout.ExcusedUnreachable = st.Loop.Unreachable
@@ -256,7 +259,8 @@ func (ev *evaluator) pauseOverBudget(s *step) {
 // advanceGate advances the steps between two batches. It returns true once they have finished without
 // a failure.
 func (ev *evaluator) advanceGate(s *step, stop stopRequest) bool {
-	switch list := ev.advanceLists(s.gate(), stop); {
+	list := ev.advanceLists(s.gate(), stop)
+	switch {
 	case list.open: // the gate is still running
 	case (list.failure != nil || list.stopped) && isFailedRollback(ev.stepState(s).Error): // no step may handle this error
 		ev.failStep(s, job.StepFailed, ev.stepState(s).Error)
@@ -292,7 +296,8 @@ func (ev *evaluator) startTargets(s *step) (startedGate bool) {
 	var members []int64 // the current batch, read when the first target starts
 	for loop.UnstartedCount() > 0 && ev.mayStart() {
 		// Targets that are due again come first. earlier is the row of such a target.
-		cursor, earlier := &loop.NextItem, (*model.RunItem)(nil)
+		cursor := &loop.NextItem
+		var earlier *model.RunItem
 		if hasItemsToRetry(loop) {
 			cursor, earlier = &loop.RetryFromItem, ev.scanItem(s.id, loop.RetryFromItem)
 			if earlier == nil || !isDue(earlier, rollout) {
@@ -476,7 +481,9 @@ func (ev *evaluator) endTarget(s *step, n int64, result model.RunItem) {
 		return
 	}
 
-	if e := result.Error; rollout.Lock != "" && e.Kind == model.SupersededErrorKind && e.Step == s.id { // a job's error names an inner step
+	// A job's error would name an inner step.
+	isSuperseded := rollout.Lock != "" && result.Error.Kind == model.SupersededErrorKind && result.Error.Step == s.id
+	if isSuperseded {
 		result.State = job.StepSkipped
 		ev.withdrawTarget(s, n, result)
 		return
@@ -484,18 +491,21 @@ func (ev *evaluator) endTarget(s *step, n int64, result model.RunItem) {
 
 	id := targetID(ev.loopItems(cmp.Or(s.compensatedStep, s)), n)
 	result.Error = new(*result.Error)
-	if e := result.Error; e.Agent == "" {
-		if e.Kind == model.AgentUnreachableErrorKind && s.compensatedStep == nil && rollout.Round > 1 { // an earlier round may have done work
-			e.Kind = model.AgentLostErrorKind
-		}
-		e.Agent = id
-		if s.compensatedStep == nil && e.Kind == model.AgentUnreachableErrorKind {
-			result.State = offlineItemState(rollout, ev.env.Agent(id))
-			ev.withdrawTarget(s, n, result)
-			return
-		}
-	} else if e.Kind == model.AgentUnreachableErrorKind { // a nested rollout failed, but this target's own agent was reachable
-		e.Kind = job.StepFailed.String()
+	cause := result.Error
+	isUnreachable := cause.Kind == model.AgentUnreachableErrorKind
+	isNested := cause.Agent != "" // the error comes from a nested rollout
+	cause.Agent = cmp.Or(cause.Agent, id)
+	switch {
+	case !isUnreachable:
+	case isNested: // this target's own agent was reachable
+		cause.Kind = job.StepFailed.String()
+	case s.compensatedStep != nil: // a compensation cannot set its target aside
+	case rollout.Round > 1: // an earlier round may have done work
+		cause.Kind = model.AgentLostErrorKind
+	default:
+		result.State = offlineItemState(rollout, ev.env.Agent(id))
+		ev.withdrawTarget(s, n, result)
+		return
 	}
 
 	if s.compensatedStep != nil {

@@ -171,8 +171,9 @@ func (p *parser) readAgents(s *step, n, agents *yaml.Node, path string) {
 	loop, site := s.loop, exprContext{step: s}
 	loop.perAgent = true
 	p.rootDef.isRollout = true
-	if v := cmp.Or(mappingValue(n, "requires"), mappingValue(p.jobDefaults, "requires")); s.kind == "job" && v != nil && v.Tag != "!!null" {
-		loop.requires = p.readSelector(yamldoc.StringifyScalars(v), site, joinPath(path, "requires"))
+	requires := cmp.Or(mappingValue(n, "requires"), mappingValue(p.jobDefaults, "requires"))
+	if s.kind == "job" && requires != nil && requires.Tag != "!!null" {
+		loop.requires = p.readSelector(yamldoc.StringifyScalars(requires), site, joinPath(path, "requires"))
 	}
 
 	path = joinPath(path, "agents")
@@ -184,7 +185,8 @@ func (p *parser) readAgents(s *step, n, agents *yaml.Node, path string) {
 	loop.agentSelector = &template{parts: []templatePart{{literalJSON: []byte(`""`)}}}
 	constants := defaultRolloutOptions()
 	var computed []string
-	p.forEachField(agents, path, "agents", append([]string{"match", "between"}, rolloutOptionNames...), func(name string, v *yaml.Node, path string) {
+	known := append([]string{"match", "between"}, rolloutOptionNames...)
+	p.forEachField(agents, path, "agents", known, func(name string, v *yaml.Node, path string) {
 		switch {
 		case name == "match":
 			loop.agentSelector = p.readSelector(v, site, path)
@@ -375,7 +377,7 @@ func plannedTargets(chosen []*model.Agent, rollout *model.Rollout, isRegistered 
 	targets := make([]api.RolloutTarget, len(chosen))
 	var offline int64
 	for i, agent := range chosen {
-		targets[i] = (api.RolloutTarget{Agent: agent.ID, State: api.TargetPending})
+		targets[i] = api.RolloutTarget{Agent: agent.ID, State: api.TargetPending}
 		if !canStartOn(rollout, agent) {
 			row := model.RunItem{State: offlineItemState(rollout, agent), Error: offlineError(agent.ID, agent)}
 			if !isRegistered(agent.ID) {
@@ -386,7 +388,12 @@ func plannedTargets(chosen []*model.Agent, rollout *model.Rollout, isRegistered 
 			if row.State == job.StepFailed {
 				offline++
 			}
-		} else if rollout.Offline == failOffline && offline > rollout.ToleratedUnreachable && !rollout.PauseOverBudget { // offline agents come first
+			continue
+		}
+
+		// Offline agents come first, so their count is final by now.
+		failsAtStart := rollout.Offline == failOffline && offline > rollout.ToleratedUnreachable && !rollout.PauseOverBudget
+		if failsAtStart {
 			targets[i].State = api.TargetSkipped
 			targets[i].Error = &job.RunError{
 				Kind:    model.AgentUnreachableErrorKind,

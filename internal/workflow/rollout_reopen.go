@@ -1,7 +1,6 @@
 package workflow
 
 import (
-	"cmp"
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -16,8 +15,10 @@ func (ev *evaluator) compensateBatches(s *step) bool {
 	undo := s.compensation
 	var members []int64
 	var targets *jsonArray
-	for loop := ev.loopOf(undo); loop.UnstartedCount() > 0 && loop.Rollout.Batch > 0; {
-		if loop.NextItem == 0 && loop.Running > 0 || !ev.mayStart() {
+	loop := ev.loopOf(undo)
+	for loop.UnstartedCount() > 0 && loop.Rollout.Batch > 0 {
+		awaitsNewerBatch := loop.NextItem == 0 && loop.Running > 0
+		if awaitsNewerBatch || !ev.mayStart() {
 			return false
 		}
 
@@ -78,22 +79,28 @@ func (ev *evaluator) reopenRollout(s *step, loop *model.LoopProgress) {
 // steps that follow the rollout keep their results.
 func (ev *evaluator) reopenCompletedRollout(id string) *job.Error {
 	for s, st := range ev.startedSteps {
-		if !s.runsPerAgent() || s.isNeverRolledBack() || cmp.Or(id, s.id) != s.id {
+		isSelected := id == "" || id == s.id
+		if !s.runsPerAgent() || s.isNeverRolledBack() || !isSelected {
 			continue
 		}
 		ranToItsEnd := st.State == job.StepCompleted && st.Catch == 0 && !succeededEarly(st)
-		if ranToItsEnd && st.Loop.Completed < st.Loop.Total {
-			if later := ev.laterChange(s); later != nil {
-				return job.Errorf(job.Conflict, "wrong_state", "step %s of run %d cannot be retried, because its work would happen after that of the later step %s", s.id, ev.run.ID, later.id).
-					WithHint("start a new run for the agents that did not succeed; if the last step is an agents step, you can also retry it alone with %s", job.ActionRetryRunFrom.On(ev.run.ID).AsCommand())
-			}
-			for ; s != nil; s = s.parentGroup {
-				ev.markInterrupted(s)
-			}
-			ev.status.Output = nil
-			ev.status.OutputOmitted = false
-			return nil
+		if !ranToItsEnd || st.Loop.Completed >= st.Loop.Total {
+			continue
 		}
+
+		if later := ev.laterChange(s); later != nil {
+			return job.Errorf(job.Conflict, "wrong_state", "step %s of run %d cannot be retried, because its work would happen after that of the later step %s",
+				s.id, ev.run.ID, later.id).
+				WithHint("start a new run for the agents that did not succeed; if the last step is an agents step, you can also retry it alone with %s",
+					job.ActionRetryRunFrom.On(ev.run.ID).AsCommand())
+		}
+
+		for ; s != nil; s = s.parentGroup {
+			ev.markInterrupted(s)
+		}
+		ev.status.Output = nil
+		ev.status.OutputOmitted = false
+		return nil
 	}
 	return job.Errorf(job.Conflict, "wrong_state", "run %d has completed and cannot be retried", ev.run.ID).
 		WithHint("a completed run can be retried only if an agents step has targets that did not succeed; start a new run instead")
@@ -112,7 +119,8 @@ func (ev *evaluator) laterChange(s *step) *step {
 		if other.inFinally || st.EndOrder <= ev.stepState(s).EndOrder || slices.Contains(groups, other) {
 			continue
 		}
-		if mayBeRollout := other.runsPerAgent() || other.startsRuns(); st.CompensationCount > 0 || st.StartCount > 0 && mayBeRollout {
+		mayHaveRolledOut := st.StartCount > 0 && (other.runsPerAgent() || other.startsRuns())
+		if st.CompensationCount > 0 || mayHaveRolledOut {
 			return other
 		}
 	}

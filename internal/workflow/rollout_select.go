@@ -87,14 +87,16 @@ func selectAgents(sc *evalScope, s *step, directory AgentDirectory) ([]*model.Ag
 	var agents []*model.Agent
 	var undecided []string
 	for _, id := range slices.Concat(match.ids, match.undecided) {
-		switch a := directory.Agent(id); {
-		case a != nil && !containsSorted(requires.ids, id) && !containsSorted(requires.undecided, id):
-		case containsSorted(match.undecided, id), a != nil && containsSorted(requires.undecided, id):
+		agent := directory.Agent(id)
+		isRegistered := agent != nil
+		switch {
+		case isRegistered && !containsSorted(requires.ids, id) && !containsSorted(requires.undecided, id): // excluded by requires
+		case containsSorted(match.undecided, id), isRegistered && containsSorted(requires.undecided, id):
 			undecided = append(undecided, id)
-		case a == nil: // if it registers, its jobs still have the requires option
+		case !isRegistered: // if it registers, its jobs still have the requires option
 			agents = append(agents, unregisteredAgent(id))
 		default:
-			agents = append(agents, a)
+			agents = append(agents, agent)
 		}
 	}
 

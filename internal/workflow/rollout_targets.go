@@ -33,16 +33,7 @@ func (d *Definition) CanRunPerTarget() bool {
 // has not chosen its targets.
 func (d *Definition) Targets(r *model.Run, env Env, stepID string) (*api.RolloutTargets, *job.Error) {
 	v := newRunView(d, r, env)
-	var s *step
-	for _, x := range d.steps {
-		if !x.runsPerAgent() || x.compensatedStep != nil {
-			continue
-		}
-		isLatest := s == nil || !x.inFinally && v.loopOf(x) != nil
-		if isDefault := stepID == "" && !x.inGate && isLatest; isDefault || x.id == stepID {
-			s = x
-		}
-	}
+	s := v.findRollout(stepID)
 	if s == nil {
 		name := "no step"
 		if stepID != "" {
@@ -84,16 +75,32 @@ func (d *Definition) Targets(r *model.Run, env Env, stepID string) (*api.Rollout
 	return result, nil
 }
 
+// findRollout returns the step that Targets describes, or nil.
+func (v *runView) findRollout(stepID string) (found *step) {
+	for _, s := range v.def.steps {
+		if !s.runsPerAgent() || s.compensatedStep != nil {
+			continue
+		}
+		isLatest := found == nil || !s.inFinally && v.loopOf(s) != nil
+		isDefault := stepID == "" && !s.inGate && isLatest
+		if isDefault || s.id == stepID {
+			found = s
+		}
+	}
+	return found
+}
+
 func addRollbackResults(env Env, undo *step, targets []api.RolloutTarget) {
 	env.EachItem(undo.id, 0, func(row *model.RunItem) bool {
-		switch t := &targets[row.Item-1]; row.State {
+		target := &targets[row.Item-1]
+		switch row.State {
 		case job.StepRunning:
-			t.Rollback = api.RollbackRunning
+			target.Rollback = api.RollbackRunning
 		case job.StepCompleted:
-			t.Rollback = api.RollbackRestored
+			target.Rollback = api.RollbackRestored
 		default:
-			t.Rollback = api.RollbackFailed
-			t.RollbackError = row.Error
+			target.Rollback = api.RollbackFailed
+			target.RollbackError = row.Error
 		}
 		return true
 	})
@@ -173,7 +180,9 @@ func (v *runView) targetResults(s *step) (job.JSON, *evalError) {
 			if target.Error != nil {
 				failure = errorJSON(target.Error)
 			}
-			object = appendField(object, target.Agent, fmt.Appendf(nil, `{"state":%q,"output":%s,"error":%s}`, target.State, output, failure))
+
+			entry := fmt.Appendf(nil, `{"state":%q,"output":%s,"error":%s}`, target.State, output, failure)
+			object = appendField(object, target.Agent, entry)
 			fits = evalErr == nil && len(object) <= maxCombinedOutputBytes &&
 				v.transitionBudget.Spend(itemResultBytes(row)/scannedBytesPerCostUnit)
 			return fits

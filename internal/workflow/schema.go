@@ -29,9 +29,11 @@ var Schema = sync.OnceValue(func() []byte {
 		}
 		return o
 	}
-	for _, definition := range []map[string]any{
+
+	usersOfJobFields := []map[string]any{
 		object("properties", "defaults"), object("$defs", "step"), object("$defs", "step", "properties", "compensate"),
-	} {
+	}
+	for _, definition := range usersOfJobFields {
 		own, _ := definition["properties"].(map[string]any)
 		properties := maps.Clone(object("$defs", "job", "properties"))
 		maps.Copy(properties, own)

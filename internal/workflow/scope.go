@@ -148,7 +148,7 @@ func (v *runView) relatedView(d *Definition, r *model.Run, env Env) *runView {
 }
 
 // latestIteration returns a view of the latest iteration of s, which must be a group with "repeat"
-// or "retry". It charges the cost of the read to the budget cost.
+// or "retry". It charges the cost of the read to the given budget.
 //
 // Before the first iteration, it returns an empty view in which no step has started. It returns nil
 // if the iteration no longer exists.
@@ -246,44 +246,20 @@ func (sc *evalScope) viewOf(d *Definition) *runView {
 		}
 		return nil
 	}
-	v := sc.runView
-	for v != nil && v.def != d {
-		v = v.parentView()
+	view := sc.runView
+	for view != nil && view.def != d {
+		view = view.parentView()
 	}
-	return v
+	return view
 }
 
 // variableJSON returns a variable as JSON.
 func (sc *evalScope) variableJSON(v *variable) (job.JSON, *evalError) {
 	switch v.root {
 	case inputRoot:
-		input := sc.rootView().run.Input
-		if v.fieldName == "" {
-			if len(input) == 0 {
-				return job.JSON("{}"), nil
-			}
-			return input, nil
-		}
-		raw, ok := sc.rootView().inputField(v.fieldName)
-		if !ok {
-			return nil, evalErrorf("input.%s was not provided; check for it with has(input.%[1]s) first", v.fieldName)
-		}
-		return raw, nil
+		return sc.inputJSON(v.fieldName)
 	case stepRoot:
-		view := sc.viewFor(v)
-		if view == nil {
-			return nil, evalErrorf("the run that contains step %q no longer exists", v.step.id)
-		}
-		raw, evalErr := sc.readStepField(view, v)
-		if evalErr != nil || v.fieldName == "" {
-			return raw, evalErr
-		}
-		part, ok := jsonscan.Field(raw, v.fieldName)
-		if !ok {
-			hint := missingFieldHint(v.fieldName, "; check for it with has(steps."+v.step.id+".output."+v.fieldName+") first")
-			return nil, evalErrorf("the output of step %q has no field %s%s", v.step.id, v.fieldName, hint)
-		}
-		return part, nil
+		return sc.stepVariableJSON(v)
 	case runRoot:
 		return sc.runField(v.fieldName), nil
 	case outputRoot:
@@ -305,6 +281,42 @@ func (sc *evalScope) variableJSON(v *variable) (job.JSON, *evalError) {
 	default:
 		return sc.loopVariable(v.root)
 	}
+}
+
+// inputJSON returns a field of the top-level run's input, or the whole input if field is "".
+func (sc *evalScope) inputJSON(field string) (job.JSON, *evalError) {
+	top := sc.rootView()
+	if field == "" {
+		if len(top.run.Input) == 0 {
+			return job.JSON("{}"), nil
+		}
+		return top.run.Input, nil
+	}
+
+	raw, ok := top.inputField(field)
+	if !ok {
+		return nil, evalErrorf("input.%s was not provided; check for it with has(input.%[1]s) first", field)
+	}
+	return raw, nil
+}
+
+// stepVariableJSON returns a variable whose name starts with "steps".
+func (sc *evalScope) stepVariableJSON(v *variable) (job.JSON, *evalError) {
+	view := sc.viewFor(v)
+	if view == nil {
+		return nil, evalErrorf("the run that contains step %q no longer exists", v.step.id)
+	}
+	raw, evalErr := sc.readStepField(view, v)
+	if evalErr != nil || v.fieldName == "" {
+		return raw, evalErr
+	}
+
+	part, ok := jsonscan.Field(raw, v.fieldName)
+	if !ok {
+		hint := missingFieldHint(v.fieldName, "; check for it with has(steps."+v.step.id+".output."+v.fieldName+") first")
+		return nil, evalErrorf("the output of step %q has no field %s%s", v.step.id, v.fieldName, hint)
+	}
+	return part, nil
 }
 
 // readStepField returns the value of a reference such as steps.ID.output, and charges the read to
@@ -333,14 +345,18 @@ var errNoEnclosingRun = evalErrorf("the run that contains the enclosing step no 
 // loopVariable returns the value of "item", "index" or "previous".
 func (sc *evalScope) loopVariable(root variableRoot) (value job.JSON, evalErr *evalError) {
 	index := sc.loopIndex
-	if own := sc.inOwnLoop && sc.step.definesVariable(root); own && root == previousRoot {
+	isOwnLoop := sc.inOwnLoop && sc.step.definesVariable(root)
+	switch {
+	case isOwnLoop && root == previousRoot:
 		value, evalErr = sc.storedOutput(sc.step)
-	} else if own {
+	case isOwnLoop:
 		value, evalErr = sc.loopItem, sc.loopItemErr
-	} else if iteration := sc.viewOf(sc.def.enclosingBodyFor(root)); iteration != nil {
+	default:
+		iteration := sc.viewOf(sc.def.enclosingBodyFor(root))
+		if iteration == nil {
+			return nil, errNoEnclosingRun
+		}
 		value, index = iteration.run.RunSpec.Input, iteration.run.LoopIndex
-	} else {
-		return nil, errNoEnclosingRun
 	}
 
 	if root == indexRoot {
@@ -415,7 +431,8 @@ func (sc *evalScope) variableValue(named *namedVariable) (any, *evalError) {
 	if charged, ok := sc.chargedValues[v]; ok {
 		return charged, nil
 	}
-	if raw := sc.selectSmallFields(v, named.fields...); raw != nil && sc.expressionBudget.Spend(expr.DecodeCost(raw)) {
+	raw := sc.selectSmallFields(v, named.fields...)
+	if raw != nil && sc.expressionBudget.Spend(expr.DecodeCost(raw)) {
 		return expr.DecodeJSON(raw), nil
 	}
 	if v.typ.Kind() == cel.TimestampType.Kind() {
@@ -524,7 +541,9 @@ func (v *runView) stepField(s *step, field string) (job.JSON, *evalError) {
 	// Treat a step that has not started as skipped. An expression can refer only to steps that come
 	// before it, so such a step will never start.
 	st := cmp.Or(v.stepState(s), &model.RunStep{State: job.StepSkipped})
-	switch state := visibleState(st); {
+	state := visibleState(st)
+
+	switch {
 	case field == "state":
 		return appendQuoted(nil, state.String()), nil
 	case field == "error":

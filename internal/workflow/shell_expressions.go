@@ -98,7 +98,8 @@ func (p *parser) classifyCommand(argv []string) []textKind {
 func findScript(argv []string, i int) (kind textKind, from, to int) {
 	isOption := func(j int) bool { return j < len(argv) && strings.HasPrefix(argv[j], "-") }
 	program, _, _ := strings.Cut(argv[i], " -") // as in ssh HOST "bash -s"
-	name := strings.TrimSuffix(strings.ToLower(path.Base(strings.ReplaceAll(program, `\`, "/"))), ".exe")
+	base := path.Base(strings.ReplaceAll(program, `\`, "/"))
+	name := strings.TrimSuffix(strings.ToLower(base), ".exe")
 	isProgram := i == 0 || argv[i-1] == "sudo" || argv[i-1] == "env"
 	from = i + 1
 
@@ -122,7 +123,8 @@ func findScript(argv []string, i int) (kind textKind, from, to int) {
 		return plainData, from, from
 	}
 
-	if isProgram && !isOption(from) && !slices.Contains([]string{"su", "cmd", "powershell"}, name) { // as in "php artisan"
+	runsNextArgument := isProgram && !isOption(from) && !slices.Contains([]string{"su", "cmd", "powershell"}, name)
+	if runsNextArgument { // as in "php artisan"
 		return kind, from, from + 1
 	}
 
@@ -197,8 +199,9 @@ func (p *parser) queueShellCheck(n *yaml.Node, path string) (isCommand bool) {
 
 	for name, content := range mappingFields(mappingValue(with, "files")) {
 		kind := classifyFile(name.Value, content.Value)
-		if i := max(slices.Index(words, name.Value), slices.Index(words, "./"+name.Value)); i >= 0 {
-			kind = max(kind, kinds[i])
+		argument := max(slices.Index(words, name.Value), slices.Index(words, "./"+name.Value))
+		if argument >= 0 {
+			kind = max(kind, kinds[argument])
 		}
 		queue(content, "files."+name.Value, kind)
 	}
@@ -250,7 +253,8 @@ func (p *parser) isSafeInScript(e *expression, kind textKind, before string) boo
 	}
 
 	// The shell removes the quotes, so the value must not be in the script of an inner command.
-	words := strings.Fields(before[strings.LastIndexAny(before, "\n;&|(")+1:] + "_")
+	lastCommand := before[strings.LastIndexAny(before, "\n;&|(")+1:]
+	words := strings.Fields(lastCommand + "_")
 	last := len(words) - 1
 	splitsWord := e.program.quotesList && words[last] != "_"
 	return !splitsWord && !slices.Contains(words, "eval") && p.classifyCommand(words)[last] == plainData
@@ -269,7 +273,9 @@ func (e *expression) checkCommandValue(v job.JSON) *evalError {
 	if !e.isQuoteCall() || e.program.quotesList {
 		return nil
 	}
-	if text, _ := decodeJSONString(v); strings.Count(strings.ReplaceAll(text, `'\''`, ""), "'") != 2 {
+	text, _ := decodeJSONString(v)
+	isOneWord := strings.Count(strings.ReplaceAll(text, `'\''`, ""), "'") == 2
+	if !isOneWord {
 		return evalErrorf("%s quotes a list as several words or none, but its argument is not declared as a list; "+
 			"if you expect a list, declare it with type: array, or write quote(VALUE.map(x, x))", e.shortText())
 	}

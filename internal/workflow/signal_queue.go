@@ -79,7 +79,8 @@ func (ev *evaluator) pruneSignalQueue(name string) {
 	queue := signalWaiterQueue{ev, name}
 	cursor := queue.row(0).QueueCursor
 	for passed, removed := 0, 0; passed < 2 && removed < maxStaleWaiters; {
-		switch entry := queue.after(cursor); {
+		entry := queue.after(cursor)
+		switch {
 		case entry == nil && cursor == 0:
 			return
 		case entry == nil:
@@ -108,12 +109,14 @@ func (v *runView) waitingSince(entry *model.RunItem) job.Time {
 
 	v.transitionBudget.Spend(scanItemCost + len(r.Steps))
 	for i := range r.Steps {
-		if st := &r.Steps[i]; st.State == job.StepWaiting && st.AttemptID == entry.AttemptID {
-			if s := v.def.stepsByID[st.ID]; !s.inFinally && v.isStopping(r) {
-				return 0
-			}
-			return st.StartedAt
+		st := &r.Steps[i]
+		if st.State != job.StepWaiting || st.AttemptID != entry.AttemptID {
+			continue
 		}
+		if !v.def.stepsByID[st.ID].inFinally && v.isStopping(r) {
+			return 0
+		}
+		return st.StartedAt
 	}
 	return 0
 }

@@ -157,7 +157,8 @@ func (ev *evaluator) deliverSignal() bool {
 // the steps in the run's loop iterations.
 func (v *runView) longestWaiter(name string) (first *step) {
 	for s, st := range v.startedSteps {
-		if waits := st.State == job.StepWaiting && st.Signal == name; waits && (first == nil || st.AttemptID < v.stepState(first).AttemptID) {
+		waits := st.State == job.StepWaiting && st.Signal == name
+		if waits && (first == nil || st.AttemptID < v.stepState(first).AttemptID) {
 			first = s
 		}
 	}
@@ -184,7 +185,8 @@ func (ev *evaluator) passToIteration(signal job.Signal, own *step) (passed, held
 		}
 
 		entry := queue.after(0)
-		switch since := ev.waitingSince(entry); {
+		since := ev.waitingSince(entry)
+		switch {
 		case since == 0:
 			queue.removeAfter(0)
 		case own != nil && ev.stepState(own).StartedAt <= since:

@@ -163,10 +163,11 @@ func (s *source) forEachField(
 		s.errorf(n, path, "%s must be an object, not %s", subject, nodeTypeName(n))
 	}
 	for key, v := range mappingFields(n) {
-		if at := joinPath(path, key.Value); slices.Contains(known, key.Value) {
-			read(key.Value, v, at)
+		fieldPath := joinPath(path, key.Value)
+		if slices.Contains(known, key.Value) {
+			read(key.Value, v, fieldPath)
 		} else {
-			s.reportUnknownField(key, at, subject, known)
+			s.reportUnknownField(key, fieldPath, subject, known)
 		}
 	}
 }

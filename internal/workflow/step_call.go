@@ -167,7 +167,9 @@ func (p *parser) readNotify(s *step, _, v *yaml.Node, path string) stepHandler {
 		notify.message = p.readMessage(v, site, path)
 		return notify
 	}
-	p.forEachField(v, path, "notify", []string{"url", "method", "headers", "body", "secret_headers", "signing_secret"}, func(name string, v *yaml.Node, path string) {
+
+	known := []string{"url", "method", "headers", "body", "secret_headers", "signing_secret"}
+	p.forEachField(v, path, "notify", known, func(name string, v *yaml.Node, path string) {
 		switch name {
 		case "url":
 			notify.url = p.readTemplate(v, site, path)
@@ -176,7 +178,8 @@ func (p *parser) readNotify(s *step, _, v *yaml.Node, path string) stepHandler {
 			notify.method = words[p.readEnum(v, path, "method", words...)]
 		case "headers":
 			for i := 0; i+1 < len(v.Content); i += 2 {
-				notify.headers = append(notify.headers, headerTemplate{v.Content[i].Value, p.readTemplate(yamldoc.StringifyScalars(v.Content[i+1]), site, path)})
+				value := p.readTemplate(yamldoc.StringifyScalars(v.Content[i+1]), site, path)
+				notify.headers = append(notify.headers, headerTemplate{name: v.Content[i].Value, value: value})
 			}
 		case "secret_headers":
 			notify.secretHeaders = p.readSecretHeaders(v, path)
@@ -187,9 +190,10 @@ func (p *parser) readNotify(s *step, _, v *yaml.Node, path string) stepHandler {
 		}
 	})
 
+	usesSecret := len(notify.secretHeaders) > 0 || notify.signingSecret != ""
 	if notify.url == nil {
 		p.errorf(v, path, `notify requires a "url" or "channel" field`)
-	} else if url := mappingValue(v, "url"); url != nil && (len(notify.secretHeaders) > 0 || notify.signingSecret != "") {
+	} else if url := mappingValue(v, "url"); url != nil && usesSecret {
 		p.checkLiteralHost(url, joinPath(path, "url"))
 	}
 	return notify

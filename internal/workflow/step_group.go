@@ -23,9 +23,11 @@ func (g *groupStep) start(ev *evaluator, s *step, sc *evalScope, st *model.RunSt
 		return nil
 	}
 	for i := range s.branches {
-		if holds, evalErr := s.branches[i].condition.evalBool(sc); evalErr != nil {
+		holds, evalErr := s.branches[i].condition.evalBool(sc)
+		if evalErr != nil {
 			return evalErr
-		} else if holds {
+		}
+		if holds {
 			st.Branch = i + 1
 			return nil
 		}

@@ -42,44 +42,22 @@ type jobStep struct {
 }
 
 func (j *jobStep) start(ev *evaluator, s *step, sc *evalScope, st *model.RunStep) *evalError {
-	tmpl := j.staticTemplate
-	switch {
-	case j.dynamicSubmission != nil:
-		raw, evalErr := j.renderSubmission(sc)
-		if evalErr != nil {
-			return evalErr
-		}
-		ev.transitionBudget.Spend(estimateSubmissionCost(raw))
-		if ev.inlineBudget.Err() != nil {
-			return evalErrorf("the job exceeds the work limit for validation; make the job's payload and other fields smaller")
-		}
-		var fieldErrs []job.FieldError
-		tmpl, fieldErrs = j.parseSubmission(raw)
-		if len(fieldErrs) > 0 {
-			return evalErrorf("cannot submit the job: %s %s", strings.TrimPrefix(fieldErrs[0].Pointer, "/"), fieldErrs[0].Detail)
-		}
-		if evalErr := j.checkComputedOptions(raw); evalErr != nil {
-			return evalErr
-		}
-	case j.payload != nil:
-		raw, evalErr := j.payload.render(sc)
-		if evalErr != nil {
-			return evalErr
-		}
-		tmpl = new(*j.staticTemplate)
-		tmpl.Payload = raw
+	tmpl, evalErr := j.renderTemplate(ev, sc)
+	if evalErr != nil {
+		return evalErr
 	}
+
 	if agent := sc.pinnedAgent(s); agent != nil {
 		requires := tmpl.Requires
 		if s.runsPerAgent() && s.loop.requires != nil {
 			outer := *sc
 			outer.inOwnLoop = false // use the same variables as when the agents were selected
-			var evalErr *evalError
 			requires, evalErr = renderSelector(s.loop.requires, &outer, "requires")
 			if evalErr != nil {
 				return evalErr
 			}
 		}
+
 		if tmpl == j.staticTemplate {
 			tmpl = new(*j.staticTemplate)
 		}
@@ -87,8 +65,40 @@ func (j *jobStep) start(ev *evaluator, s *step, sc *evalScope, st *model.RunStep
 		tmpl.Placement = ""
 		tmpl.OmittedFields &^= model.FieldRequires | model.FieldPlacement // the job type's defaults must not choose another agent
 	}
+
 	ev.submitJob(s, sc, tmpl, j.computesTypeOrQueue)
 	return nil
+}
+
+// renderTemplate returns the template of one job. If nothing is computed, that is the shared staticTemplate.
+func (j *jobStep) renderTemplate(ev *evaluator, sc *evalScope) (*model.Template, *evalError) {
+	switch {
+	case j.dynamicSubmission != nil:
+		raw, evalErr := j.renderSubmission(sc)
+		if evalErr != nil {
+			return nil, evalErr
+		}
+		ev.transitionBudget.Spend(estimateSubmissionCost(raw))
+		if ev.inlineBudget.Err() != nil {
+			return nil, evalErrorf("the job exceeds the work limit for validation; make the job's payload and other fields smaller")
+		}
+
+		tmpl, problems := j.parseSubmission(raw)
+		if len(problems) > 0 {
+			return nil, evalErrorf("cannot submit the job: %s %s", strings.TrimPrefix(problems[0].Pointer, "/"), problems[0].Detail)
+		}
+		return tmpl, j.checkComputedOptions(raw)
+
+	case j.payload != nil:
+		raw, evalErr := j.payload.render(sc)
+		if evalErr != nil {
+			return nil, evalErr
+		}
+		tmpl := new(*j.staticTemplate)
+		tmpl.Payload = raw
+		return tmpl, nil
+	}
+	return j.staticTemplate, nil
 }
 
 // dataFields are the job fields that do not affect where, when or how often a job runs.
@@ -101,9 +111,11 @@ func (j *jobStep) checkComputedOptions(submission job.JSON) *evalError {
 		if !slices.Contains(j.computedOptions, name) {
 			continue
 		}
-		if field := findEmptyOption(name, value); field == "requires" {
+		field := findEmptyOption(name, value)
+		if field == "requires" {
 			return emptySelectorError(field)
-		} else if field != "" {
+		}
+		if field != "" {
 			return emptyValueError(field)
 		}
 	}
@@ -119,8 +131,11 @@ func findEmptyOption(path string, value job.JSON) (found string) {
 	for _, v := range jsonscan.Elements(value) {
 		found = cmp.Or(found, findEmptyOption(path, v))
 	}
-	switch text, isString := decodeJSONString(value); {
-	case jsonscan.Kind(value) == 'n', isString && strings.TrimSpace(text) == "", path == "retry.on" && !isString && indexJSONArray(value).length() == 0:
+
+	text, isString := decodeJSONString(value)
+	isBlank := isString && strings.TrimSpace(text) == ""
+	matchesEveryError := path == "retry.on" && !isString && indexJSONArray(value).length() == 0
+	if jsonscan.Kind(value) == 'n' || isBlank || matchesEveryError {
 		return path
 	}
 	return found
@@ -139,91 +154,117 @@ func (p *parser) readJob(s *step, n, v *yaml.Node, path string) stepHandler {
 	return p.readSubmission(n, v, path, stepFieldNames, exprContext{step: s, inOwnLoop: true}, s.runsPerAgent())
 }
 
-// readSubmission parses the job that a step submits. n is the step's YAML mapping, and v is the
-// node that holds the job type.
+// readSubmission parses the job that a step submits. n is the step's YAML mapping.
 //
 // The mapping mixes the step's settings with the job's settings. stepFieldNames lists the fields
 // that belong to the step. The other fields belong to the job, and "with" is the job's payload.
 // perAgent is set if the step chooses the job's agent.
-func (p *parser) readSubmission(n, v *yaml.Node, path string, stepFieldNames []string, at exprContext, perAgent bool) stepHandler {
-	at.inCommand = p.queueShellCheck(n, path)
-	stepFieldNames = append(slices.Clip(stepFieldNames), allowShellField)
-	fields := []*yaml.Node{{Kind: yaml.ScalarNode, Tag: "!!str", Value: "type", Line: v.Line, Column: v.Column}, v}
+func (p *parser) readSubmission(
+	n, jobType *yaml.Node, path string, stepFieldNames []string, site exprContext, perAgent bool,
+) stepHandler {
+	site.inCommand = p.queueShellCheck(n, path)
 	if placement := mappingValue(n, "placement"); placement != nil && perAgent && !p.options.AlreadyStored {
 		p.errorf(placement, joinPath(path, "placement"), `placement cannot be combined with "agents", because each job runs on one specific agent; remove placement`)
 	}
-	suggestible := slices.Concat(stepFieldNames, []string{"max_attempts", "delay"})
-	for key, value := range mappingFields(n) {
-		switch name, at := key.Value, joinPath(path, key.Value); {
-		case slices.Contains(stepFieldNames, name):
-		case name == "payload" || name == "type":
-			p.errorf(key, at, "a job step has no %q field; use %q instead", name, map[string]string{"payload": "with", "type": "job"}[name])
-		case name == "depends_on":
-			p.errorf(key, at, "depends_on is not allowed in a step; use the needs field to list the step's dependencies")
-		case fieldForSynonym(name, suggestible) != "":
-			p.errorf(key, at, "%s is not a known field; did you mean %q?", name, fieldForSynonym(name, suggestible))
-		default:
-			fields = appendJobOption(fields, key, value)
-		}
-	}
+
+	fields := p.ownJobFields(n, jobType, path, stepFieldNames)
 	inherited, retryDefaults := p.inheritedOptions(n)
 	fields = append(fields, inherited...)
-	if perAgent { // see jobStep.start
-		fields = slices.Concat(slices.DeleteFunc(slices.Collect(slices.Chunk(fields, 2)), func(pair []*yaml.Node) bool {
+	if perAgent { // jobStep.start sets these fields
+		pairs := slices.DeleteFunc(slices.Collect(slices.Chunk(fields, 2)), func(pair []*yaml.Node) bool {
 			return pair[0].Value == "requires" || pair[0].Value == "placement"
-		})...)
+		})
+		fields = slices.Concat(pairs...)
 	}
-	s := &jobStep{parseSubmission: p.options.ParseSubmission}
+
+	handler := &jobStep{parseSubmission: p.options.ParseSubmission}
 	if len(retryDefaults) > 0 {
-		// This call only validates the defaults. The next one replaces s.staticTemplate.
-		p.parseStaticSubmission(&yaml.Node{Kind: yaml.MappingNode, Content: slices.Concat(fields[:2], retryDefaults)}, path, s)
-		s.retryDefaults = p.readTemplate(yamldoc.StringifyJobFields(&yaml.Node{Kind: yaml.MappingNode, Content: retryDefaults}), at, path)
+		// This call only validates the defaults. The next one replaces handler.staticTemplate.
+		p.parseStaticSubmission(&yaml.Node{Kind: yaml.MappingNode, Content: slices.Concat(fields[:2], retryDefaults)}, path, handler)
+		defaults := yamldoc.StringifyJobFields(&yaml.Node{Kind: yaml.MappingNode, Content: retryDefaults})
+		handler.retryDefaults = p.readTemplate(defaults, site, path)
 	}
-	node := yamldoc.StringifyJobFields(&yaml.Node{
+
+	submission := yamldoc.StringifyJobFields(&yaml.Node{
 		Kind:    yaml.MappingNode,
 		Content: fields,
 		Line:    n.Line,
 		Column:  n.Column,
 	})
-	p.parseStaticSubmission(node, path, s)
-	if s.staticTemplate != nil {
-		p.checkBuiltinPayload(n, v, path, s.staticTemplate.Secrets...)
+	p.parseStaticSubmission(submission, path, handler)
+	if handler.staticTemplate != nil {
+		p.checkBuiltinPayload(n, jobType, path, handler.staticTemplate.Secrets...)
 	}
-	before := len(p.pendingExpressions)
-	whole := p.readTemplate(node, at, path)
-	fixed := len(p.pendingExpressions) == before && s.retryDefaults == nil
+
 	with := mappingValue(n, "with")
 	if with != nil {
-		if v := mappingValue(node, "payload_bytes"); v != nil && !p.options.AlreadyStored {
+		if v := mappingValue(submission, "payload_bytes"); v != nil && !p.options.AlreadyStored {
 			p.errorf(v, joinPath(path, "payload_bytes"), `a step cannot have both "with" and "payload_bytes"; remove one of them`)
 		}
-		with = yamldoc.StringifyPayloadFields(v.Value, with)
+		with = yamldoc.StringifyPayloadFields(jobType.Value, with)
 	}
-	if raw, _ := whole.constantValue(); fixed && !slices.ContainsFunc(payloadDependentFields, func(name string) bool { return bytes.Contains(raw, []byte(`"`+name+`"`)) }) {
-		if with == nil || s.staticTemplate == nil {
-			return s
+	p.readJobTemplates(handler, submission, with, site, path)
+	return handler
+}
+
+// ownJobFields returns the keys and values of the job fields that the step n sets itself, starting with the type.
+func (p *parser) ownJobFields(n, jobType *yaml.Node, path string, stepFieldNames []string) []*yaml.Node {
+	fields := []*yaml.Node{keyFor("type", jobType), jobType}
+	stepFieldNames = append(slices.Clip(stepFieldNames), allowShellField)
+	suggestible := slices.Concat(stepFieldNames, []string{"max_attempts", "delay"})
+
+	for key, value := range mappingFields(n) {
+		name, fieldPath := key.Value, joinPath(path, key.Value)
+		switch {
+		case slices.Contains(stepFieldNames, name):
+		case name == "payload" || name == "type":
+			instead := map[string]string{"payload": "with", "type": "job"}[name]
+			p.errorf(key, fieldPath, "a job step has no %q field; use %q instead", name, instead)
+		case name == "depends_on":
+			p.errorf(key, fieldPath, "depends_on is not allowed in a step; use the needs field to list the step's dependencies")
+		case fieldForSynonym(name, suggestible) != "":
+			p.errorf(key, fieldPath, "%s is not a known field; did you mean %q?", name, fieldForSynonym(name, suggestible))
+		default:
+			fields = appendJobOption(fields, key, value)
 		}
-		s.payload = p.readTemplate(with, at, joinPath(path, "with"))
-		if raw, ok := s.payload.constantValue(); ok {
-			s.staticTemplate.Payload = raw
-			s.payload = nil
-		}
-		return s
 	}
-	if with != nil {
-		payload := &yaml.Node{
-			Kind:   yaml.ScalarNode,
-			Tag:    "!!str",
-			Value:  "payload",
-			Line:   with.Line,
-			Column: with.Column,
+	return fields
+}
+
+// keyFor returns a mapping key at the position of its value.
+func keyFor(name string, value *yaml.Node) *yaml.Node {
+	return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: name, Line: value.Line, Column: value.Column}
+}
+
+// readJobTemplates parses what each job of a step must compute: nothing, the payload or the whole submission.
+// with is the payload, or nil.
+func (p *parser) readJobTemplates(handler *jobStep, submission, with *yaml.Node, site exprContext, path string) {
+	earlierExpressions := len(p.pendingExpressions)
+	whole := p.readTemplate(submission, site, path)
+	raw, _ := whole.constantValue()
+	dependsOnPayload := slices.ContainsFunc(payloadDependentFields, func(name string) bool {
+		return bytes.Contains(raw, []byte(`"`+name+`"`))
+	})
+
+	isDynamic := len(p.pendingExpressions) != earlierExpressions || handler.retryDefaults != nil || dependsOnPayload
+	if isDynamic {
+		if with != nil { // parse the submission again, with its payload
+			p.pendingExpressions = p.pendingExpressions[:earlierExpressions]
+			submission.Content = append(submission.Content, keyFor("payload", with), with)
+			whole = p.readTemplate(submission, site, path)
 		}
-		p.pendingExpressions = p.pendingExpressions[:before]
-		node.Content = append(node.Content, payload, with)
-		whole = p.readTemplate(node, at, path)
+		handler.dynamicSubmission = whole
+		return
 	}
-	s.dynamicSubmission = whole
-	return s
+
+	if with == nil || handler.staticTemplate == nil {
+		return
+	}
+	handler.payload = p.readTemplate(with, site, joinPath(path, "with"))
+	if raw, ok := handler.payload.constantValue(); ok {
+		handler.staticTemplate.Payload = raw
+		handler.payload = nil
+	}
 }
 
 // parseStaticSubmission validates the fields of a submission that contain no expressions, and
@@ -367,7 +408,8 @@ func ParseSubmission(raw []byte) (*model.Template, []job.FieldError) {
 		}
 		if e, ok := errors.AsType[*json.UnmarshalTypeError](err); ok && e.Field != "" {
 			name := strings.TrimPrefix(e.Field, "Spec.")
-			return nil, []job.FieldError{{Pointer: "/" + strings.ReplaceAll(name, ".", "/"), Detail: "has the wrong type (" + e.Value + ")"}}
+			pointer := "/" + strings.ReplaceAll(name, ".", "/")
+			return nil, []job.FieldError{{Pointer: pointer, Detail: "has the wrong type (" + e.Value + ")"}}
 		}
 		return nil, []job.FieldError{{Detail: err.Error()}}
 	}

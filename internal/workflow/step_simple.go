@@ -146,9 +146,11 @@ func (p *parser) readCompensation(s *step, n *yaml.Node, path string) {
 	site := exprContext{step: s, inOwnLoop: true, hasOutput: true, inCompensation: true}
 	switch kind.keyword {
 	case "job":
-		undo.handler = p.readSubmission(n, mappingValue(n, "job"), path, []string{"job", "with", "always", "pin"}, site, undo.runsPerAgent() && !undo.unpinned)
+		perAgent := undo.runsPerAgent() && !undo.unpinned
+		undo.handler = p.readSubmission(n, mappingValue(n, "job"), path, []string{"job", "with", "always", "pin"}, site, perAgent)
 	case "workflow":
-		p.forEachField(n, path, "compensate", []string{"workflow", "with", "version", "always", "pin"}, func(string, *yaml.Node, string) {})
+		known := []string{"workflow", "with", "version", "always", "pin"}
+		p.forEachField(n, path, "compensate", known, func(string, *yaml.Node, string) {})
 		undo.handler = p.readChildWorkflow(n, mappingValue(n, "workflow"), site, path)
 	default:
 		p.errorf(n, path, "compensate must be a job or workflow step, not %q", kind.keyword)

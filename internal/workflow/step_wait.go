@@ -74,7 +74,8 @@ func (p *parser) readUntil(s *step, _, v *yaml.Node, path string) stepHandler {
 		if err := t.UnmarshalText([]byte(v.Value)); err != nil || t == 0 {
 			p.errorf(v, path, `"until" must be a timestamp such as 2027-01-31T08:00:00Z, or an expression that returns a timestamp`)
 		}
-		return &delayStep{until: p.readExpression(v, textPiece{text: `"` + v.Value + `"`, isExpression: true}, exprContext{step: s}, path, nil, "until")}
+		quoted := textPiece{text: `"` + v.Value + `"`, isExpression: true}
+		return &delayStep{until: p.readExpression(v, quoted, exprContext{step: s}, path, nil, "until")}
 	}
 	return &delayStep{until: p.readRequiredExpression(v, exprContext{step: s}, path, "until", nil)}
 }
@@ -145,7 +146,8 @@ func (p *parser) readWait(s *step, _, v *yaml.Node, path string) stepHandler {
 		}
 		readSignal(v, path)
 	} else {
-		p.forEachField(v, path, "wait", []string{"signal", "event", "timeout", "on_timeout"}, func(name string, v *yaml.Node, path string) {
+		known := []string{"signal", "event", "timeout", "on_timeout"}
+		p.forEachField(v, path, "wait", known, func(name string, v *yaml.Node, path string) {
 			switch name {
 			case "signal":
 				readSignal(v, path)
@@ -221,28 +223,14 @@ func (p *parser) readApproval(s *step, _, v *yaml.Node, path string) stepHandler
 		p.requireTimeoutInFinally(s, v, path, 0)
 		return approval
 	}
-	names := func(field string, v *yaml.Node, path string) (all []string) {
-		if v.Kind != yaml.ScalarNode && len(v.Content) == 0 && !p.options.AlreadyStored {
-			p.errorf(v, path, "%q lists no approvers; add one, or remove the field if you do not need this restriction", field)
-			return nil
-		}
-		seen := make(map[string]bool)
-		for _, x := range listOrSingle(v) {
-			name := p.readString(x, path)
-			if (name == "" || seen[name]) && !p.options.AlreadyStored {
-				p.errorf(x, path, "%q contains the empty or repeated name %q; remove it", field, name)
-			}
-			all = append(all, name)
-			seen[name] = true
-		}
-		return all
-	}
-	p.forEachField(v, path, "approval", []string{"by", "roles", "allow_self", "count", "form", "message", "timeout", "on_timeout"}, func(name string, v *yaml.Node, path string) {
+
+	known := []string{"by", "roles", "allow_self", "count", "form", "message", "timeout", "on_timeout"}
+	p.forEachField(v, path, "approval", known, func(name string, v *yaml.Node, path string) {
 		switch name {
 		case "by":
-			approval.By = names(name, v, path)
+			approval.By = p.readApprovers(name, v, path)
 		case "roles":
-			approval.Roles = names(name, v, path)
+			approval.Roles = p.readApprovers(name, v, path)
 		case "allow_self":
 			approval.AllowSelf = p.readBool(v, path)
 		case "count":
@@ -268,4 +256,23 @@ func (p *parser) readApproval(s *step, _, v *yaml.Node, path string) stepHandler
 	}
 	p.requireTimeoutInFinally(s, v, path, approval.timeout)
 	return approval
+}
+
+// readApprovers parses the names in the "by" or "roles" field of an approval.
+func (p *parser) readApprovers(field string, n *yaml.Node, path string) (names []string) {
+	if n.Kind != yaml.ScalarNode && len(n.Content) == 0 && !p.options.AlreadyStored {
+		p.errorf(n, path, "%q lists no approvers; add one, or remove the field if you do not need this restriction", field)
+		return nil
+	}
+
+	seen := make(map[string]bool)
+	for _, element := range listOrSingle(n) {
+		name := p.readString(element, path)
+		if (name == "" || seen[name]) && !p.options.AlreadyStored {
+			p.errorf(element, path, "%q contains the empty or repeated name %q; remove it", field, name)
+		}
+		names = append(names, name)
+		seen[name] = true
+	}
+	return names
 }

@@ -168,7 +168,7 @@ func (b *templateBuilder) flush() {
 }
 
 func (b *templateBuilder) appendExpression(e *expression, interpolated bool) {
-	b.parts = append(b.parts, templatePart{b.pendingJSON, e, interpolated})
+	b.parts = append(b.parts, templatePart{literalJSON: b.pendingJSON, expr: e, interpolated: interpolated})
 	b.pendingJSON = nil
 }
 
@@ -252,7 +252,8 @@ func (p *parser) splitAtExpressions(n *yaml.Node, path string) (pieces []textPie
 			break
 		}
 		i += from
-		if i > 0 && text[i-1] == '$' && i-1 >= from {
+		isEscaped := i > from && text[i-1] == '$'
+		if isEscaped {
 			plain.WriteString(text[from:i-1] + "${{")
 			from = i + 3
 			continue
@@ -285,8 +286,10 @@ func (p *parser) splitAtExpressions(n *yaml.Node, path string) (pieces []textPie
 // braces in string and object literals.
 func findClosingBraces(text string, i int) int {
 	depth := 0
-	for quote := byte(0); i < len(text); i++ {
-		switch c := text[i]; {
+	var quote byte // the quote that opened the current string literal, or zero
+	for ; i < len(text); i++ {
+		c := text[i]
+		switch {
 		case quote != 0 && c == '\\':
 			i++
 		case quote != 0:

@@ -54,7 +54,8 @@ func earlierTime(a, b job.Time) job.Time {
 func (ev *evaluator) messagesBefore(deadline job.Time) (n int, mayFire bool) {
 	mayFire = ev.hasAllEventsUpTo(deadline)
 	for i := range ev.run.Inbox {
-		switch m := &ev.run.Inbox[i]; {
+		m := &ev.run.Inbox[i]
+		switch {
 		case m.Kind == model.RunEvent:
 			if ev.eventTime(m) > deadline { // events arrive in order, so no earlier one is missing
 				return i, true
@@ -98,7 +99,8 @@ func (ev *evaluator) fireTimers(deadline job.Time) {
 		if ev.deadlineOf(s) != deadline {
 			continue
 		}
-		if st := ev.mutableStep(s); st.State == job.StepRunning {
+		st := ev.mutableStep(s)
+		if st.State == job.StepRunning {
 			st.Stopping = job.StepTimedOut
 			st.Until = 0
 		} else if waiter, ok := s.handler.(waitingHandler); ok {

@@ -111,35 +111,42 @@ func (p *parser) readTriggers(n *yaml.Node, path string) {
 	}
 
 	names := make(map[string]bool)
-	for i, x := range n.Content {
-		at := indexPath(path, i)
-		t := Trigger{Name: "trigger_" + strconv.Itoa(i+1)}
-		cause := "event"
-		if mappingValue(x, "webhook") != nil {
-			cause = "body"
+	for i, node := range n.Content {
+		triggerPath := indexPath(path, i)
+		trigger := p.readTrigger(node, triggerPath, "trigger_"+strconv.Itoa(i+1))
+		if problem := job.ValidateName(trigger.Name); problem != "" || names[trigger.Name] {
+			p.errorf(node, triggerPath, "the trigger name %s", cmp.Or(problem, "is already used by another trigger"))
 		}
-		p.forEachField(x, at, "a trigger", []string{"name", "event", "webhook", "input"}, func(name string, v *yaml.Node, path string) {
-			switch name {
-			case "name":
-				t.Name = p.readString(v, path)
-			case "event":
-				t.Event = p.readEvent(v, exprContext{}, path)
-				p.dropDeletionEventTypes(t.Event, v, path)
-			case "webhook":
-				t.Webhook = p.readWebhook(v, path)
-			case "input":
-				t.inputTemplate = p.readData(v, exprContext{triggerVariable: cause}, path)
-			}
-		})
-		if (t.Event == nil) == (t.Webhook == nil) {
-			p.errorf(x, at, `a trigger requires exactly one of "event" and "webhook"`)
-		}
-		if problem := job.ValidateName(t.Name); problem != "" || names[t.Name] {
-			p.errorf(x, at, "the trigger name %s", cmp.Or(problem, "is already used by another trigger"))
-		}
-		names[t.Name] = true
-		p.rootDef.Triggers = append(p.rootDef.Triggers, t)
+		names[trigger.Name] = true
+		p.rootDef.Triggers = append(p.rootDef.Triggers, trigger)
 	}
+}
+
+func (p *parser) readTrigger(n *yaml.Node, path, defaultName string) Trigger {
+	trigger := Trigger{Name: defaultName}
+	cause := "event"
+	if mappingValue(n, "webhook") != nil {
+		cause = "body"
+	}
+
+	p.forEachField(n, path, "a trigger", []string{"name", "event", "webhook", "input"}, func(name string, v *yaml.Node, path string) {
+		switch name {
+		case "name":
+			trigger.Name = p.readString(v, path)
+		case "event":
+			trigger.Event = p.readEvent(v, exprContext{}, path)
+			p.dropDeletionEventTypes(trigger.Event, v, path)
+		case "webhook":
+			trigger.Webhook = p.readWebhook(v, path)
+		case "input":
+			trigger.inputTemplate = p.readData(v, exprContext{triggerVariable: cause}, path)
+		}
+	})
+
+	if (trigger.Event == nil) == (trigger.Webhook == nil) {
+		p.errorf(n, path, `a trigger requires exactly one of "event" and "webhook"`)
+	}
+	return trigger
 }
 
 // dropDeletionEventTypes removes the event types job.JobDeleted and job.RunDeleted from a trigger.

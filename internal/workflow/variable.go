@@ -279,7 +279,9 @@ func (p *parser) resolveStep(site exprContext, names []string, testedField strin
 	case field == "agents" && !s.runsPerAgent():
 		return nil, 0, "the step has no agents field; use steps." + id + ".output or steps." + id + ".outputs"
 	case !slices.Contains(stepFields, field):
-		return nil, 0, "unknown step field \"" + field + "\"" + cmp.Or(textutil.DidYouMean(field, stepFields), "; valid fields: "+strings.Join(stepFields, ", ")+"; for a field of the step's output, use steps."+id+".output."+field)
+		hint := cmp.Or(textutil.DidYouMean(field, stepFields),
+			"; valid fields: "+strings.Join(stepFields, ", ")+"; for a field of the step's output, use steps."+id+".output."+field)
+		return nil, 0, "unknown step field \"" + field + "\"" + hint
 	case isLoop && field == "output":
 		return nil, 0, "the step runs once per item, so it has no single output; use steps." + id + ".outputs for the list of outputs"
 	case !isLoop && (field == "outputs" || field == "items"):
@@ -300,7 +302,9 @@ func (p *parser) resolveStep(site exprContext, names []string, testedField strin
 		v.typ = cel.ListType(v.typ)
 	} else if len(names) > 3 {
 		if s.outputSchema.forbids(names[3]) {
-			return nil, 0, "the step's \"returns\" schema has no field \"" + names[3] + "\"" + cmp.Or(textutil.DidYouMean(names[3], s.outputSchema.fieldNames), "; declared fields: "+strings.Join(s.outputSchema.fieldNames, ", "))
+			declared := s.outputSchema.fieldNames
+			hint := cmp.Or(textutil.DidYouMean(names[3], declared), "; declared fields: "+strings.Join(declared, ", "))
+			return nil, 0, "the step's \"returns\" schema has no field \"" + names[3] + "\"" + hint
 		}
 		v.fieldName = names[3]
 		v.typ = s.outputSchema.fieldType(names[3])
@@ -319,7 +323,8 @@ func (p *parser) resolveRun(site exprContext, names []string) (*variable, int, s
 	case site.beforeStart:
 		return nil, 0, "only input is available here, because this value is computed before the run starts"
 	case !slices.Contains(runFields, field):
-		return nil, 0, "unknown run field \"" + field + "\"" + cmp.Or(textutil.DidYouMean(field, runFields), "; valid fields: "+strings.Join(runFields, ", "))
+		hint := cmp.Or(textutil.DidYouMean(field, runFields), "; valid fields: "+strings.Join(runFields, ", "))
+		return nil, 0, "unknown run field \"" + field + "\"" + hint
 	case site.afterAllSteps, site.step != nil && site.step.inRunFinally: // every field is available
 	case field == "state" || field == "error":
 		return nil, 0, "run." + field + " is only available in the workflow's finally steps and output"

@@ -39,7 +39,8 @@ type waitingStepSearch struct {
 // visit collects the waiting steps of a run, including those in its loop iterations.
 func (ws *waitingStepSearch) visit(v *runView) {
 	for _, s := range v.def.steps {
-		switch body := s.loopBody(); {
+		body := s.loopBody()
+		switch {
 		case s.waitsForUser() && v.isWaiting(s):
 			ws.add(v, s)
 		case body != nil && body.waitsForUser() && ws.iterationCount < maxSearchedIterations:

@@ -334,7 +334,7 @@ func (d *DefinitionCache) since(name model.Key) job.ID {
 	{
 		name: "last-repetition", removedSafeguard: "only the last repetition of a step is compensated",
 		testPackage: "./internal/workflow/referencetest", testNamePrefix: "TestEngineAgreesWithReference",
-		sourceEdits: []sourceEdit{{"internal/workflow/compensation.go", "if !execution.Flags.Has(compensationFlags) {", "if !execution.Flags.Has(compensationFlags) || MUTATED && s.repeat != nil && n < lastExecutionNumber(ev.stepState(s)) {"}},
+		sourceEdits: []sourceEdit{{"internal/workflow/compensation.go", "if !execution.Flags.Has(compensationFlags) {", "if !execution.Flags.Has(compensationFlags) || MUTATED && s.repeat != nil && item < lastExecutionNumber(ev.stepState(s)) {"}},
 	},
 	{
 		name: "loop-output", removedSafeguard: "a group that ends in foreach returns the previous step's output",
@@ -449,10 +449,10 @@ func (d *DefinitionCache) since(name model.Key) job.ID {
 		name: "rollout-budget", removedSafeguard: "a new leader forgets how many targets of a rollout have failed",
 		testPackage: "./server/featuretest", testNamePrefix: "TestBadReleaseStopsAtItsBudgetAcrossFailovers",
 		sourceEdits: []sourceEdit{
-			{"internal/workflow/rollout.go", "	return l.Failed-r.ExcusedFailed > r.Tolerated || l.Unreachable", `	if FailedBeforeThisLeader < 0 {
-		FailedBeforeThisLeader = l.Failed
+			{"internal/workflow/rollout.go", "	tooManyFailed := loop.Failed-rollout.ExcusedFailed > rollout.Tolerated", `	if FailedBeforeThisLeader < 0 {
+		FailedBeforeThisLeader = loop.Failed
 	}
-	return l.Failed-ifElse(MUTATED, FailedBeforeThisLeader, r.ExcusedFailed) > r.Tolerated || l.Unreachable`},
+	tooManyFailed := loop.Failed-ifElse(MUTATED, FailedBeforeThisLeader, rollout.ExcusedFailed) > rollout.Tolerated`},
 			{"internal/workflow/rollout.go", "const maxNamedAgents = 10\n", "const maxNamedAgents = 10\n\nvar FailedBeforeThisLeader int64 = -1\n"},
 			{"scheduler/runs/service.go", "	t := &leaderTerm{", "	workflow.FailedBeforeThisLeader = -1\n	t := &leaderTerm{"},
 		},
