@@ -44,23 +44,25 @@ func (rd *Reader) UnreferencedArtifacts(ctx context.Context, candidates map[mode
 	if err := rd.flush(ctx); err != nil {
 		return nil, err
 	}
-	s := referenceScan{reader: rd, unreferenced: maps.Clone(candidates)}
-	if err := s.inReadTx(ctx, func() error { return s.scanCurrentWork(ctx) }); err != nil {
+
+	scan := referenceScan{reader: rd, unreferenced: maps.Clone(candidates)}
+	if err := scan.inReadTx(ctx, func() error { return scan.scanCurrentWork(ctx) }); err != nil {
 		return nil, err
 	}
+
 	searchedNamespaces := map[string]bool{}
-	for _, key := range slices.Sorted(maps.Keys(s.unreferenced)) {
+	for _, key := range slices.Sorted(maps.Keys(scan.unreferenced)) {
 		namespace, digest := key.Split()
-		err := s.scanReferrers(ctx, expiry.ReferenceHash(namespace, digest), func() bool { return s.unreferenced[key] })
-		if err == nil && s.unreferenced[key] && !searchedNamespaces[namespace] {
+		err := scan.scanReferrers(ctx, expiry.ReferenceHash(namespace, digest), func() bool { return scan.unreferenced[key] })
+		if err == nil && scan.unreferenced[key] && !searchedNamespaces[namespace] {
 			searchedNamespaces[namespace] = true
-			err = s.scanReferrers(ctx, expiry.ReferenceHash(namespace, expiry.AnyDigest), func() bool { return len(s.unreferenced) > 0 })
+			err = scan.scanReferrers(ctx, expiry.ReferenceHash(namespace, expiry.AnyDigest), func() bool { return len(scan.unreferenced) > 0 })
 		}
 		if err != nil {
 			return nil, err
 		}
 	}
-	return s.unreferenced, nil
+	return scan.unreferenced, nil
 }
 
 // referenceScan searches stored documents for artifact digests.
@@ -103,6 +105,7 @@ func (s *referenceScan) scanReferrers(ctx context.Context, hash int64, needed fu
 		if err != nil || !found {
 			return err
 		}
+
 		if err := s.scanReferrer(ctx, kind, id); err != nil {
 			return err
 		}
@@ -118,6 +121,7 @@ func (s *referenceScan) scanReferrer(ctx context.Context, kind expiry.Kind, id j
 		}
 		return s.inReadTx(ctx, func() error { return s.markJobReferences(ctx, j) })
 	}
+
 	query, scan := sqlRunDoc, s.scanRun
 	if kind == expiry.Batch {
 		query = sqlBatchDoc
@@ -157,16 +161,19 @@ func (s *referenceScan) markJobReferences(ctx context.Context, j *model.Job) err
 	if j.Ledger == nil || len(j.Ledger.Digests) <= expiry.MaxIndexedDigests {
 		return err
 	}
-	return errors.Join(err, s.scanDocs(ctx, j.Namespace, sqlJobStepDocs, j.ID), s.scanDocs(ctx, j.Namespace, sqlJobChildDocs, j.ID))
+	return errors.Join(err,
+		s.scanDocs(ctx, j.Namespace, sqlJobStepDocs, j.ID),
+		s.scanDocs(ctx, j.Namespace, sqlJobChildDocs, j.ID))
 }
 
 func (s *referenceScan) scanWorkflow(ctx context.Context, doc []byte) error {
-	w, err := record.DecodeDoc[model.Workflow](doc)
+	workflow, err := record.DecodeDoc[model.Workflow](doc)
 	if err != nil {
 		return err
 	}
-	for v := w.Version; v > 0 && err == nil; v = w.VersionBefore(v) {
-		err = s.scanDocs(ctx, w.Namespace, sqlWorkflowVersion, string(model.WorkflowVersionKey(w.Key(), v)))
+
+	for version := workflow.Version; version > 0 && err == nil; version = workflow.VersionBefore(version) {
+		err = s.scanDocs(ctx, workflow.Namespace, sqlWorkflowVersion, string(model.WorkflowVersionKey(workflow.Key(), version)))
 	}
 	return err
 }

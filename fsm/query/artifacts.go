@@ -18,13 +18,15 @@ const (
 // errNoArtifact returns the error for an artifact that does not exist.
 func errNoArtifact(digest string) *job.Error {
 	return job.Errorf(job.NotFound, "artifact_not_found", "artifact %s not found", digest).
-		WithHint("it may belong to another namespace, or have expired after its job completed; upload it with %s", job.Mention("artifact upload"))
+		WithHint("it may belong to another namespace, or have expired after its job completed; upload it with %s",
+			job.Mention("artifact upload"))
 }
 
 // Artifact returns the latest version of an artifact's row, or errNoArtifact.
 func (rd *Reader) Artifact(ctx context.Context, namespace, digest string) (*model.Artifact, error) {
 	rd.live.SwapMu.RLock()
 	defer rd.live.SwapMu.RUnlock()
+
 	a, err := rd.live.Tables.Artifacts.Get(ctx, model.KeyOf(namespace, digest))
 	if err != nil {
 		return nil, rd.live.HandleReadError(err)
@@ -40,6 +42,7 @@ func (rd *Reader) Artifact(ctx context.Context, namespace, digest string) (*mode
 func (rd *Reader) ArtifactChunk(ctx context.Context, a *model.Artifact, seq int64) ([]byte, error) {
 	rd.live.SwapMu.RLock()
 	defer rd.live.SwapMu.RUnlock()
+
 	c, err := rd.live.Tables.ArtifactChunks.Get(ctx, record.ChunkKey{Upload: a.Upload, Seq: seq})
 	if err != nil {
 		return nil, rd.live.HandleReadError(err)

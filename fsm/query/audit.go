@@ -36,27 +36,31 @@ func (f *AuditFilter) matches(e *model.AuditEntry) bool {
 // AuditEntries returns up to limit matching entries as of the last flush, newest first. If before is
 // not zero, it returns only entries with lower IDs. next is the value of before for the next page, or 0
 // after the last one. If few entries match, a page may be short or empty.
-func (rd *Reader) AuditEntries(ctx context.Context, f *AuditFilter, before job.ID, limit int) (list []*model.AuditEntry, next job.ID, err error) {
+func (rd *Reader) AuditEntries(
+	ctx context.Context, f *AuditFilter, before job.ID, limit int,
+) (entries []*model.AuditEntry, next job.ID, err error) {
 	before = cmp.Or(before, math.MaxInt64)
 	query, args := sqlAudit, []any{before, maxScannedRows + 1}
 	if f.Namespace != "" {
 		query = sqlAuditOfNamespace
 		args = []any{before, f.Namespace, maxScannedRows + 1}
 	}
+
 	scanned := 0
 	err = rd.live.QueryRows(ctx, query, args, func(r database.RowScanner) (bool, error) {
-		e, err := database.DecodeRow[model.AuditEntry](r)
+		entry, err := database.DecodeRow[model.AuditEntry](r)
 		switch {
-		case err != nil || e.Time < f.Since:
+		case err != nil || entry.Time < f.Since:
 			return false, err
-		case scanned == maxScannedRows, len(list) == limit && f.matches(e):
+		case scanned == maxScannedRows, len(entries) == limit && f.matches(entry):
 			next = before
-		case f.matches(e):
-			list = append(list, wording.AuditEntry(e))
+		case f.matches(entry):
+			entries = append(entries, wording.AuditEntry(entry))
 		}
-		before = e.ID
+
+		before = entry.ID
 		scanned++
 		return next == 0, nil
 	})
-	return list, next, err
+	return entries, next, err
 }

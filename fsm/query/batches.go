@@ -24,7 +24,8 @@ type BatchFilter struct {
 // matches reports whether a batch satisfies the filter.
 func (f *BatchFilter) matches(b *model.Batch) bool {
 	indexed := b.Namespace == f.Namespace && emptyOrContains(f.States, b.State) && zeroOrEqual(f.Parent, b.Parent)
-	return indexed && containsAll(b.Tags, f.Tags) && strings.Contains(strings.ToLower(b.Description), strings.ToLower(f.DescriptionContains))
+	return indexed && containsAll(b.Tags, f.Tags) &&
+		strings.Contains(strings.ToLower(b.Description), strings.ToLower(f.DescriptionContains))
 }
 
 // These queries read batches. To list batches, append sqlNewestFirst to sqlBatchesOfParent or
@@ -40,6 +41,7 @@ func (f *BatchFilter) candidateQueries() (queries []idQuery) {
 	if f.Parent != 0 {
 		return []idQuery{{sqlBatchesOfParent, []any{f.Parent}}}
 	}
+
 	states := f.States
 	if len(states) == 0 {
 		states = job.BatchStates
@@ -59,7 +61,9 @@ const maxBatchPageBytes = 1 << 20
 //
 // The parameter "after" is the cursor. Pass 0 for the first page, and for each later page the ID
 // that the previous call returned. On the last page, the returned ID is 0.
-func (rd *Reader) Batches(ctx context.Context, f BatchFilter, after job.ID, limit int) (list []*model.Batch, next job.ID, err error) {
+func (rd *Reader) Batches(
+	ctx context.Context, f BatchFilter, after job.ID, limit int,
+) (batches []*model.Batch, next job.ID, err error) {
 	return listPage(ctx, rd, after, limit, listSpec[model.Batch]{
 		namespace:  f.Namespace,
 		candidates: f.candidateQueries(),
@@ -80,6 +84,7 @@ func (rd *Reader) CancellingBatchIDs(ctx context.Context) (ids []job.ID, err err
 	if cancelling == 0 {
 		return nil, nil
 	}
+
 	if err := rd.flush(ctx); err != nil {
 		return nil, err
 	}

@@ -46,35 +46,40 @@ type DeadLetterSummary struct {
 	ScannedJobCount int64
 }
 
-// DeadLetterGroups returns the dead letters that match f, grouped by how they failed.
+// DeadLetterGroups returns the dead letters that match filter, grouped by how they failed.
 //
-// If f filters only by queue, type, error kind or error group, the result usually comes from
+// If the filter tests only the queue, type, error kind or error group, the result usually comes from
 // counters. Otherwise, DeadLetterGroups scans the jobs. The scan stops when the timeout expires. A
 // timeout of zero means no limit.
-func (rd *Reader) DeadLetterGroups(ctx context.Context, f model.JobFilter, timeout time.Duration) (*DeadLetterSummary, error) {
-	requested := f.States
-	f.States = nil
-	for _, s := range []job.State{job.Failed, job.TimedOut} {
-		if emptyOrContains(requested, s) {
-			f.States = append(f.States, s)
+func (rd *Reader) DeadLetterGroups(
+	ctx context.Context, filter model.JobFilter, timeout time.Duration,
+) (*DeadLetterSummary, error) {
+	requested := filter.States
+	filter.States = nil
+	for _, state := range []job.State{job.Failed, job.TimedOut} {
+		if emptyOrContains(requested, state) {
+			filter.States = append(filter.States, state)
 		}
 	}
-	g := &deadLetterGrouper{groupsByKey: make(map[deadLetterKey]*DeadLetterGroup)}
-	if len(f.States) == 0 {
-		return &g.DeadLetterSummary, nil
+
+	grouper := &deadLetterGrouper{groupsByKey: make(map[deadLetterKey]*DeadLetterGroup)}
+	if len(filter.States) == 0 {
+		return &grouper.DeadLetterSummary, nil
 	}
-	if len(f.States) == 1 || !rd.tryGroupFromCounters(&f, g) {
-		if err := rd.groupDeadLettersByScan(ctx, &f, g, timeout); err != nil {
+
+	if len(filter.States) == 1 || !rd.tryGroupFromCounters(&filter, grouper) {
+		if err := rd.groupDeadLettersByScan(ctx, &filter, grouper, timeout); err != nil {
 			return nil, err
 		}
 	}
-	for _, x := range g.groupsByKey {
-		g.Groups = append(g.Groups, *x)
+
+	for _, group := range grouper.groupsByKey {
+		grouper.Groups = append(grouper.Groups, *group)
 	}
-	slices.SortFunc(g.Groups, func(a, b DeadLetterGroup) int {
+	slices.SortFunc(grouper.Groups, func(a, b DeadLetterGroup) int {
 		return cmp.Or(cmp.Compare(b.Count, a.Count), cmp.Compare(a.Type, b.Type), cmp.Compare(a.Title, b.Title), cmp.Compare(a.ErrorKind, b.ErrorKind), cmp.Compare(a.ID, b.ID))
 	})
-	return &g.DeadLetterSummary, nil
+	return &grouper.DeadLetterSummary, nil
 }
 
 // deadLetterKey identifies a group of dead letters.
@@ -89,12 +94,14 @@ type deadLetterGrouper struct {
 func (g *deadLetterGrouper) add(group DeadLetterGroup) {
 	g.Total += group.Count
 	g.Owned += group.Owned
+
 	key := deadLetterKey{group.ID, group.Type, group.Title, group.ErrorKind}
 	old := g.groupsByKey[key]
 	if old == nil {
 		g.groupsByKey[key] = &group
 		return
 	}
+
 	old.Count += group.Count
 	old.Owned += group.Owned
 	last := max(old.LastFailedAt, group.LastFailedAt)
@@ -102,6 +109,7 @@ func (g *deadLetterGrouper) add(group DeadLetterGroup) {
 	for i, n := range record.ShiftTrend(group.Trend[:], group.LastFailedAt, last) {
 		old.Trend[i] += n
 	}
+
 	old.FirstFailedAt = min(old.FirstFailedAt, group.FirstFailedAt)
 	if group.LastFailedAt > old.LastFailedAt || group.LastFailedAt == old.LastFailedAt && group.NewestJob > old.NewestJob {
 		old.LastFailedAt = group.LastFailedAt
@@ -123,10 +131,12 @@ func (rd *Reader) tryGroupFromCounters(f *model.JobFilter, g *deadLetterGrouper)
 	if remaining.String() != "" {
 		return false
 	}
+
 	rd.live.SwapMu.RLock()
 	defer rd.live.SwapMu.RUnlock()
 	rd.live.ApplyMu.Lock() // read both sets of counters at the same log entry
 	defer rd.live.ApplyMu.Unlock()
+
 	ungrouped := rd.countDeadLetters(f.Namespace)
 	rd.live.Tables.ErrorGroups.Each(func(_ model.Key, group *record.DeadLetterGroup) {
 		if group.Count == 0 || group.Namespace != f.Namespace {
@@ -150,6 +160,7 @@ func (rd *Reader) tryGroupFromCounters(f *model.JobFilter, g *deadLetterGrouper)
 			})
 		}
 	})
+
 	if ungrouped != 0 {
 		*g = deadLetterGrouper{groupsByKey: make(map[deadLetterKey]*DeadLetterGroup)}
 	}
@@ -157,14 +168,17 @@ func (rd *Reader) tryGroupFromCounters(f *model.JobFilter, g *deadLetterGrouper)
 }
 
 // groupDeadLettersByScan fills g by reading each matching dead letter.
-func (rd *Reader) groupDeadLettersByScan(ctx context.Context, f *model.JobFilter, g *deadLetterGrouper, timeout time.Duration) error {
-	s := &jobSearch{filter: f, maxJobs: 1000, maxBytes: maxJobPageBytes}
+func (rd *Reader) groupDeadLettersByScan(
+	ctx context.Context, f *model.JobFilter, g *deadLetterGrouper, timeout time.Duration,
+) error {
+	search := &jobSearch{filter: f, maxJobs: 1000, maxBytes: maxJobPageBytes}
 	if timeout > 0 {
-		s.deadline = time.Now().Add(timeout)
+		search.deadline = time.Now().Add(timeout)
 	}
-	return rd.withSearch(ctx, s, func() error {
+
+	return rd.withSearch(ctx, search, func() error {
 		for {
-			j, _, more, err := s.nextMatch(ctx)
+			j, _, more, err := search.nextMatch(ctx)
 			if err != nil || !more {
 				return err
 			}
@@ -189,7 +203,7 @@ func (rd *Reader) groupDeadLettersByScan(ctx context.Context, f *model.JobFilter
 				}
 				g.add(one)
 			}
-			if j == nil || s.pastDeadline() {
+			if j == nil || search.pastDeadline() {
 				g.TotalIsLowerBound = true
 				return nil
 			}

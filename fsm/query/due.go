@@ -54,29 +54,34 @@ func (rd *Reader) JobIDsDueForCheck(ctx context.Context, until job.Time, limit i
 //
 // The index reflects only the last flush. If a job is in memory, scanTimeIndex therefore passes it
 // to the callback to get its current time. The callback returns 0 to skip the job.
-func (rd *Reader) scanTimeIndex(ctx context.Context, query string, until job.Time, limit int, at func(*model.Job) job.Time) (ids []job.ID, next job.Time, err error) {
+func (rd *Reader) scanTimeIndex(
+	ctx context.Context, query string, until job.Time, limit int, dueTimeOf func(*model.Job) job.Time,
+) (ids []job.ID, next job.Time, err error) {
 	rd.live.SwapMu.RLock()
 	defer rd.live.SwapMu.RUnlock()
+
 	err = rd.live.DB.QueryRows(ctx, query, []any{-1}, func(r database.RowScanner) (bool, error) {
-		var id, t int64
-		if err := r.Scan(&id, &t); err != nil {
+		var id, indexedAt int64
+		if err := r.Scan(&id, &indexedAt); err != nil {
 			return false, err
 		}
-		when := job.Time(t)
+
+		dueAt := job.Time(indexedAt)
 		if j, ok := rd.live.Tables.Jobs.Peek(job.ID(id)); ok {
 			if j == nil {
 				return true, nil
 			}
-			when = at(j)
-			if when == 0 {
+			dueAt = dueTimeOf(j)
+			if dueAt == 0 {
 				return true, nil
 			}
 		}
-		if when <= until && len(ids) < limit {
+
+		if dueAt <= until && len(ids) < limit {
 			ids = append(ids, job.ID(id))
 			return true, nil
 		}
-		next = min(when, job.Time(t)) // a job that was postponed since the flush must not hide those after it
+		next = min(dueAt, job.Time(indexedAt)) // a job that was postponed since the flush must not hide those after it
 		return false, nil
 	})
 	if err != nil {

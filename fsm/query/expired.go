@@ -89,23 +89,23 @@ func (s *Sweep) expired(kind expiry.Kind, e expiry.Entry) bool {
 //
 // An unreadable segment does not end the search, because it would keep all later jobs from expiring.
 // Its error is returned at the end.
-func (rd *Reader) EachExpiredJob(ctx context.Context, s *Sweep, f func(...job.ID) error) error {
-	err := rd.eachExpired(ctx, s, expiry.Job, func(e expiry.Entry) error {
-		j, err := rd.job(ctx, e.ID)
+func (rd *Reader) EachExpiredJob(ctx context.Context, sweep *Sweep, f func(...job.ID) error) error {
+	err := rd.eachExpired(ctx, sweep, expiry.Job, func(entry expiry.Entry) error {
+		j, err := rd.job(ctx, entry.ID)
 		if j == nil {
 			return err
 		}
 		if needed, err := readLocked(rd, func() (bool, error) { return rd.neededByRoot(ctx, j) }); needed || err != nil {
 			return err
 		}
-		switch by, err := rd.RecentResultOfJob(ctx, j); {
+		switch keeper, err := rd.RecentResultOfJob(ctx, j); {
 		case err != nil:
 			return err
-		case by.ID != 0:
-			s.noteKept(expiry.Job, e, by)
+		case keeper.ID != 0:
+			sweep.noteKept(expiry.Job, entry, keeper)
 			return nil
 		}
-		return f(e.ID)
+		return f(entry.ID)
 	})
 	if err != nil {
 		return err
@@ -113,17 +113,18 @@ func (rd *Reader) EachExpiredJob(ctx context.Context, s *Sweep, f func(...job.ID
 	const maxVisited = 1 << 16
 	visited := map[job.ID]bool{} // a segment has an entry in the group of each of its jobs
 	var segmentErr error
-	err = rd.eachExpired(ctx, s, expiry.Segment, func(e expiry.Entry) error {
-		if visited[e.ID] {
+	err = rd.eachExpired(ctx, sweep, expiry.Segment, func(entry expiry.Entry) error {
+		if visited[entry.ID] {
 			return nil
 		}
 		if len(visited) == maxVisited {
 			clear(visited)
 		}
-		visited[e.ID] = true
-		ids, err := rd.expiredInSegment(ctx, s, e)
+		visited[entry.ID] = true
+
+		ids, err := rd.expiredInSegment(ctx, sweep, entry)
 		if err != nil {
-			segmentErr = fmt.Errorf("read segment %d: %w", e.ID, err)
+			segmentErr = fmt.Errorf("read segment %d: %w", entry.ID, err)
 			return ctx.Err()
 		}
 		return f(ids...)
@@ -131,15 +132,15 @@ func (rd *Reader) EachExpiredJob(ctx context.Context, s *Sweep, f func(...job.ID
 	return cmp.Or(err, segmentErr)
 }
 
-// expiredInSegment returns the jobs to delete from the segment that e refers to.
-func (rd *Reader) expiredInSegment(ctx context.Context, s *Sweep, e expiry.Entry) (ids []job.ID, _ error) {
+// expiredInSegment returns the jobs to delete from the segment that entry refers to.
+func (rd *Reader) expiredInSegment(ctx context.Context, sweep *Sweep, entry expiry.Entry) (ids []job.ID, _ error) {
 	var scheduled []*model.Job
 	groupIsExpired := true
 	err := rd.inReadTx(ctx, func(tx database.Queryer) error {
-		return segment.EachJob(ctx, tx, e.ID, func(j *model.Job) {
+		return segment.EachJob(ctx, tx, entry.ID, func(j *model.Job) {
 			switch own := expiry.OfJob(j); {
-			case !s.expired(expiry.Job, own):
-				groupIsExpired = groupIsExpired && own.Group != e.Group
+			case !sweep.expired(expiry.Job, own):
+				groupIsExpired = groupIsExpired && own.Group != entry.Group
 			case j.Schedule != "":
 				scheduled = append(scheduled, j)
 			default:
@@ -150,19 +151,21 @@ func (rd *Reader) expiredInSegment(ctx context.Context, s *Sweep, e expiry.Entry
 	if err != nil {
 		return nil, err
 	}
+
 	var keptBy []RecentResult
 	for _, j := range scheduled {
-		switch by, err := rd.RecentResultOfJob(ctx, j); {
+		switch keeper, err := rd.RecentResultOfJob(ctx, j); {
 		case err != nil:
 			return nil, err
-		case by.ID == 0:
+		case keeper.ID == 0:
 			ids = append(ids, j.ID)
-		case !slices.Contains(keptBy, by):
-			keptBy = append(keptBy, by)
+		case !slices.Contains(keptBy, keeper):
+			keptBy = append(keptBy, keeper)
 		}
 	}
+
 	if groupIsExpired && len(ids) == 0 {
-		s.noteKept(expiry.Segment, e, keptBy...)
+		sweep.noteKept(expiry.Segment, entry, keptBy...)
 	}
 	return ids, nil
 }
@@ -179,68 +182,75 @@ func (rd *Reader) neededByRoot(ctx context.Context, j *model.Job) (bool, error) 
 
 // EachExpiredRun calls f for the finished runs whose retention period has expired. It omits the child
 // runs that are known to be kept as long as their parent, and the recent results of schedules.
-func (rd *Reader) EachExpiredRun(ctx context.Context, s *Sweep, f func(*model.Run) error) error {
-	return rd.eachExpired(ctx, s, expiry.Run, func(e expiry.Entry) error {
-		r, err := rd.run(ctx, e.ID)
-		if r == nil || !r.State.Ended() || !s.expired(expiry.Run, expiry.OfRun(r)) {
+func (rd *Reader) EachExpiredRun(ctx context.Context, sweep *Sweep, f func(*model.Run) error) error {
+	return rd.eachExpired(ctx, sweep, expiry.Run, func(entry expiry.Entry) error {
+		run, err := rd.run(ctx, entry.ID)
+		if run == nil || !run.State.Ended() || !sweep.expired(expiry.Run, expiry.OfRun(run)) {
 			return err
 		}
-		switch by, err := rd.RecentResultOfRun(ctx, r); {
+
+		switch keeper, err := rd.RecentResultOfRun(ctx, run); {
 		case err != nil:
 			return err
-		case by.ID != 0:
-			s.noteKept(expiry.Run, e, by)
+		case keeper.ID != 0:
+			sweep.noteKept(expiry.Run, entry, keeper)
 			return nil
 		}
-		return f(r)
+		return f(run)
 	})
 }
 
 // EachExpiredBatch calls f for the finished batches whose retention period has expired.
-func (rd *Reader) EachExpiredBatch(ctx context.Context, s *Sweep, f func(*model.Batch) error) error {
-	return rd.eachExpired(ctx, s, expiry.Batch, func(e expiry.Entry) error {
-		b, err := rd.batch(ctx, e.ID)
-		if b == nil || !b.State.Ended() || !s.expired(expiry.Batch, expiry.OfBatch(b)) {
+func (rd *Reader) EachExpiredBatch(ctx context.Context, sweep *Sweep, f func(*model.Batch) error) error {
+	return rd.eachExpired(ctx, sweep, expiry.Batch, func(entry expiry.Entry) error {
+		batch, err := rd.batch(ctx, entry.ID)
+		if batch == nil || !batch.State.Ended() || !sweep.expired(expiry.Batch, expiry.OfBatch(batch)) {
 			return err
 		}
-		return f(b)
+		return f(batch)
 	})
 }
 
-func (rd *Reader) eachExpired(ctx context.Context, s *Sweep, kind expiry.Kind, f func(expiry.Entry) error) error {
-	var g expiry.Group
-	for n := 1; ; n++ {
-		first, err := rd.expiryEntries(ctx, kind, sqlNextExpiryClass, g.Place, g.Class)
+// eachExpired calls f for the expired index entries of one kind, group by group.
+func (rd *Reader) eachExpired(ctx context.Context, sweep *Sweep, kind expiry.Kind, f func(expiry.Entry) error) error {
+	var group expiry.Group
+	for groupCount := 1; ; groupCount++ {
+		first, err := rd.expiryEntries(ctx, kind, sqlNextExpiryClass, group.Place, group.Class)
 		if err == nil && len(first) == 0 {
-			first, err = rd.expiryEntries(ctx, kind, sqlNextExpiryPlace, g.Place)
+			first, err = rd.expiryEntries(ctx, kind, sqlNextExpiryPlace, group.Place)
 		}
 		if err != nil || len(first) == 0 {
 			return err
 		}
-		g = first[0].Group
-		if err := rd.eachExpiredInGroup(ctx, s, kind, g, first[0].At, f); err != nil {
+
+		group = first[0].Group
+		if err := rd.eachExpiredInGroup(ctx, sweep, kind, group, first[0].At, f); err != nil {
 			return err
 		}
-		if n%expiryPageSize == 0 && s.Pause != nil {
-			s.Pause()
+		if groupCount%expiryPageSize == 0 && sweep.Pause != nil {
+			sweep.Pause()
 		}
 	}
 }
 
-func (rd *Reader) eachExpiredInGroup(ctx context.Context, s *Sweep, kind expiry.Kind, g expiry.Group, from job.Time, f func(expiry.Entry) error) error {
+func (rd *Reader) eachExpiredInGroup(
+	ctx context.Context, sweep *Sweep, kind expiry.Kind, group expiry.Group, from job.Time,
+	f func(expiry.Entry) error,
+) error {
 	for after := job.ID(0); ; {
-		keep := s.retention(kind, g)
-		through := s.Now.Add(-g.Class.MinAge(keep, s.Rules.IdempotencyKeyLifetime()))
+		retention := sweep.retention(kind, group)
+		through := sweep.Now.Add(-group.Class.MinAge(retention, sweep.Rules.IdempotencyKeyLifetime()))
 		if from > through {
 			return nil
 		}
-		page, err := rd.expiryEntries(ctx, kind, sqlExpiredEntries, g.Place, g.Class, from, through,
-			int64(from), int64(after), int64(s.Now.Add(-keep)), int64(s.Now), expiryPageSize)
-		for _, e := range page {
-			from = e.At
-			after = e.ID
-			if err == nil && s.expired(kind, e) && !rd.isStillKept(s, kind, e) { // f may have replaced the rules
-				err = f(e)
+
+		page, err := rd.expiryEntries(ctx, kind, sqlExpiredEntries, group.Place, group.Class, from, through,
+			int64(from), int64(after), int64(sweep.Now.Add(-retention)), int64(sweep.Now), expiryPageSize)
+		for _, entry := range page {
+			from = entry.At
+			after = entry.ID
+			if err == nil && sweep.expired(kind, entry) && !rd.isStillKept(sweep, kind, entry) { // f may have replaced the rules
+				err = f(entry)
 			}
 		}
 		if err != nil || len(page) < expiryPageSize {
@@ -294,6 +304,7 @@ func (rd *Reader) eachOfDeletedNamespaces(ctx context.Context, index namespaceIn
 		var id job.ID
 		scan := func(r database.RowScanner) (bool, error) { return false, r.Scan(&major, &minor, &namespace, &id) }
 		deleted := func(id job.ID) bool { return rd.inDeletedNamespace(namespace, id) }
+
 		var err error
 		if minor != nil {
 			err = rd.live.QueryRows(ctx, index.nextMinor, []any{major, minor}, scan)

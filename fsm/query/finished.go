@@ -65,20 +65,23 @@ type FinishedJob struct {
 // EachFinished calls f for the flushed jobs, runs and batches that finished by the given time,
 // oldest first, until f returns false. It starts at scan and advances it. A segment is ordered by
 // the finish time of its oldest untrimmed job. No lock is held while f runs.
-func (rd *Reader) EachFinished(ctx context.Context, scan *FinishedScan, by job.Time, f func(*Finished) bool) error {
+func (rd *Reader) EachFinished(ctx context.Context, scan *FinishedScan, until job.Time, f func(*Finished) bool) error {
 	for {
-		args := []any{scan.Failed, scan.last.at, by, scan.last.at, scan.last.id}
-		page, err := collect(ctx, rd, func(r database.RowScanner, e *finishedEntry) error { return r.Scan(&e.at, &e.id, &e.kind) }, sqlFinishedWork, append(args, args...)...)
+		args := []any{scan.Failed, scan.last.at, until, scan.last.at, scan.last.id}
+		page, err := collect(ctx, rd, func(r database.RowScanner, entry *finishedEntry) error {
+			return r.Scan(&entry.at, &entry.id, &entry.kind)
+		}, sqlFinishedWork, append(args, args...)...)
 		if err != nil || len(page) == 0 {
 			return err
 		}
-		for _, e := range page {
-			work, err := readLocked(rd, func() (Finished, error) { return rd.readFinished(ctx, e, by) })
+
+		for _, entry := range page {
+			work, err := readLocked(rd, func() (Finished, error) { return rd.readFinished(ctx, entry, until) })
 			if err != nil {
 				return err
 			}
 			scan.previous = scan.last
-			scan.last = e
+			scan.last = entry
 			if !f(&work) {
 				return nil
 			}
@@ -86,52 +89,57 @@ func (rd *Reader) EachFinished(ctx context.Context, scan *FinishedScan, by job.T
 	}
 }
 
-func (rd *Reader) readFinished(ctx context.Context, e finishedEntry, by job.Time) (f Finished, err error) {
+func (rd *Reader) readFinished(ctx context.Context, entry finishedEntry, until job.Time) (work Finished, err error) {
 	var jobs []*model.Job
 	add := func(j *model.Job) {
-		if j.State.Terminal() && j.FinishedAt <= by && !j.Trimmed {
+		if j.State.Terminal() && j.FinishedAt <= until && !j.Trimmed {
 			jobs = append(jobs, j)
 		}
 	}
-	switch e.kind {
+
+	switch entry.kind {
 	case expiry.Run:
-		f.Run, err = rd.live.Tables.Runs.Get(ctx, e.id)
-		if err != nil || f.Run == nil || f.Run.FinishedAt != e.at {
+		work.Run, err = rd.live.Tables.Runs.Get(ctx, entry.id)
+		if err != nil || work.Run == nil || work.Run.FinishedAt != entry.at {
 			return Finished{}, err
 		}
-		err = rd.live.DB.ScanPool.QueryRowContext(ctx, sqlRunTreeBytes, e.id).Scan(&f.Bytes)
-		f.Bytes += int64(f.Run.Msgsize())
+		err = rd.live.DB.ScanPool.QueryRowContext(ctx, sqlRunTreeBytes, entry.id).Scan(&work.Bytes)
+		work.Bytes += int64(work.Run.Msgsize())
 	case expiry.Batch:
-		f.Batch, err = rd.live.Tables.Batches.Get(ctx, e.id)
-		if err != nil || f.Batch == nil || f.Batch.FinishedAt != e.at {
+		work.Batch, err = rd.live.Tables.Batches.Get(ctx, entry.id)
+		if err != nil || work.Batch == nil || work.Batch.FinishedAt != entry.at {
 			return Finished{}, err
 		}
-		f.Bytes = record.StoredBatchSize(f.Batch)
+		work.Bytes = record.StoredBatchSize(work.Batch)
 	case expiry.Segment:
-		err = segment.EachJob(ctx, rd.live.DB.ScanPool, e.id, add)
+		err = segment.EachJob(ctx, rd.live.DB.ScanPool, entry.id, add)
 	case expiry.Job:
 		var j *model.Job
-		j, err = rd.live.Tables.Jobs.Get(ctx, e.id)
+		j, err = rd.live.Tables.Jobs.Get(ctx, entry.id)
 		if j != nil {
 			add(j)
 		}
 	}
+
 	if err != nil || len(jobs) == 0 {
-		return f, err
+		return work, err
 	}
 	return rd.describeFinishedJobs(ctx, jobs)
 }
 
 // describeFinishedJobs requires jobs to be in ID order.
-func (rd *Reader) describeFinishedJobs(ctx context.Context, jobs []*model.Job) (f Finished, err error) {
-	needed, err := database.Collect(ctx, rd.live.DB.ScanPool, database.Column[job.ID], sqlOpenDependencies, jobs[0].ID, jobs[len(jobs)-1].ID)
+func (rd *Reader) describeFinishedJobs(ctx context.Context, jobs []*model.Job) (work Finished, err error) {
+	dependencies, err := database.Collect(ctx, rd.live.DB.ScanPool, database.Column[job.ID],
+		sqlOpenDependencies, jobs[0].ID, jobs[len(jobs)-1].ID)
+
 	for _, j := range jobs {
 		resumable, rootErr := rd.neededByRoot(ctx, j)
 		err = cmp.Or(err, rootErr)
-		if resumable || slices.Contains(needed, j.ID) || j.HasDependents() || j.AwaitsFailureHandler() {
-			f.NeededJobs++
+		if resumable || slices.Contains(dependencies, j.ID) || j.HasDependents() || j.AwaitsFailureHandler() {
+			work.NeededJobs++
 			continue
 		}
+
 		bytes := record.StoredJobSize(j)
 		for i := 0; i < len(j.Attempts) && err == nil; i++ {
 			if j.Attempts[i].HasLog && !record.HasInlineLog(j, i) {
@@ -140,7 +148,7 @@ func (rd *Reader) describeFinishedJobs(ctx context.Context, jobs []*model.Job) (
 				bytes += record.StoredLogSize(log)
 			}
 		}
-		f.Jobs = append(f.Jobs, FinishedJob{j, bytes})
+		work.Jobs = append(work.Jobs, FinishedJob{j, bytes})
 	}
-	return f, err
+	return work, err
 }

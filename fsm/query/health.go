@@ -32,7 +32,9 @@ type sampledJob struct {
 	constraintKey []byte
 }
 
-func (rd *Reader) sample(ctx context.Context, query string, queue model.Key, jobType string, state job.State, size int) ([]sampledJob, error) {
+func (rd *Reader) sample(
+	ctx context.Context, query string, queue model.Key, jobType string, state job.State, size int,
+) ([]sampledJob, error) {
 	scan := func(r database.RowScanner, j *sampledJob) error { return r.Scan(&j.id, &j.at, &j.constraintKey) }
 	return collect(ctx, rd, scan, query, record.QueueTypeColumn(queue, jobType), state, size)
 }
@@ -65,14 +67,18 @@ type PendingGroup struct {
 
 // FirstPendingJobs groups the sampleSize earliest submitted pending jobs of a queue and type by their selector and pin.
 // The group that has waited longest comes first.
-func (rd *Reader) FirstPendingJobs(ctx context.Context, queue model.Key, jobType string, sampleSize int) (groups []PendingGroup, err error) {
+func (rd *Reader) FirstPendingJobs(
+	ctx context.Context, queue model.Key, jobType string, sampleSize int,
+) (groups []PendingGroup, err error) {
 	candidates, err := rd.sample(ctx, sqlFirstPendingJobs, queue, jobType, job.Pending, sampleSize)
 	slices.SortStableFunc(candidates, func(a, b sampledJob) int { return cmp.Compare(a.at, b.at) })
-	for _, c := range candidates {
-		constraints, err := model.ConstraintKey(c.constraintKey).Constraints()
+
+	for _, candidate := range candidates {
+		constraints, err := model.ConstraintKey(candidate.constraintKey).Constraints()
 		if err != nil {
 			return nil, err
 		}
+
 		i := slices.IndexFunc(groups, func(g PendingGroup) bool {
 			return g.Selector == constraints.AgentSelector && g.PinnedVersion == constraints.PinnedVersion
 		})
@@ -84,20 +90,23 @@ func (rd *Reader) FirstPendingJobs(ctx context.Context, queue model.Key, jobType
 				ReadyAt:       record.NeverReadyTime,
 			})
 		}
-		g := &groups[i]
-		g.Count++
-		if c.at >= g.ReadyAt {
+
+		group := &groups[i]
+		group.Count++
+		if candidate.at >= group.ReadyAt {
 			continue
 		}
-		j, err := rd.job(ctx, c.id) // only the document shows whether the job was paused or lost an attempt
+
+		j, err := rd.job(ctx, candidate.id) // only the document shows whether the job was paused or lost an attempt
 		if err != nil {
 			return nil, err
 		}
-		if j != nil && j.WaitingSince() < g.ReadyAt {
-			g.Job = j.ID
-			g.ReadyAt = j.WaitingSince()
+		if j != nil && j.WaitingSince() < group.ReadyAt {
+			group.Job = j.ID
+			group.ReadyAt = j.WaitingSince()
 		}
 	}
+
 	groups = slices.DeleteFunc(groups, func(g PendingGroup) bool { return g.Job == 0 }) // removed since the first query
 	slices.SortStableFunc(groups, func(a, b PendingGroup) int { return cmp.Compare(a.ReadyAt, b.ReadyAt) })
 	return groups, err

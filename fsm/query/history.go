@@ -76,31 +76,34 @@ type HistorySeries struct {
 func (rd *Reader) History(ctx context.Context, q *HistoryQuery) (*History, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, historyTimeout, errHistoryTimeout)
 	defer cancel()
+
 	select {
 	case rd.historySlots <- struct{}{}:
 		defer func() { <-rd.historySlots }()
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}
-	s := &historyScan{query: q}
-	s.TimeRange, s.Step, s.source = q.chooseStep()
-	s.HasData = make([]bool, job.Duration(s.Until-s.Since)/s.Step)
-	s.remainder = s.newSeries("")
-	s.buildSQL()
 
-	if err := rd.inReadTx(ctx, func(tx database.Queryer) error { return s.read(ctx, tx) }); err != nil {
+	scan := &historyScan{query: q}
+	scan.TimeRange, scan.Step, scan.source = q.chooseStep()
+	scan.HasData = make([]bool, job.Duration(scan.Until-scan.Since)/scan.Step)
+	scan.remainder = scan.newSeries("")
+	scan.buildSQL()
+
+	if err := rd.inReadTx(ctx, func(tx database.Queryer) error { return scan.read(ctx, tx) }); err != nil {
 		return nil, cmp.Or(context.Cause(ctx), err)
 	}
-	if q.GroupBy == "" || s.remainder.Total.Activity()+s.remainder.Previous.Activity() > 0 {
-		s.Series = append(s.Series, s.remainder)
+	if q.GroupBy == "" || scan.remainder.Total.Activity()+scan.remainder.Previous.Activity() > 0 {
+		scan.Series = append(scan.Series, scan.remainder)
 	}
-	s.Gaps = s.covered.gaps(TimeRange{s.Since, min(s.Until, q.Now)})
-	s.HasPrevious = s.HasPrevious || q.Compare && s.covered.overlaps(s.previous())
-	for i := range s.HasData {
-		start := s.Since.Add(job.Duration(i) * s.Step)
-		s.HasData[i] = s.HasData[i] || s.covered.overlaps(TimeRange{start, start.Add(s.Step)})
+
+	scan.Gaps = scan.covered.gaps(TimeRange{scan.Since, min(scan.Until, q.Now)})
+	scan.HasPrevious = scan.HasPrevious || q.Compare && scan.covered.overlaps(scan.previous())
+	for i := range scan.HasData {
+		start := scan.Since.Add(job.Duration(i) * scan.Step)
+		scan.HasData[i] = scan.HasData[i] || scan.covered.overlaps(TimeRange{start, start.Add(scan.Step)})
 	}
-	return &s.History, nil
+	return &scan.History, nil
 }
 
 // historyScan holds the state of one call to History.
@@ -127,18 +130,20 @@ type storedPeriod struct {
 // an overflow row, of which it is unknown whether it matches the filters.
 func (s *historyScan) buildSQL() {
 	q := s.query
-	group, overflowed := "''", "0"
+	groupSQL, overflowSQL := "''", "0"
 	s.whereSQL = sqlFromHistory
+
 	for i, names := range [][]string{q.Types, q.Queues, q.Schedules} {
 		column := HistoryGroups()[i]
 		if column == q.GroupBy {
-			group = column
+			groupSQL = column
 			s.whereSQL += " AND " + column + " <> ''"
 		}
 		if len(names) == 0 {
 			continue
 		}
-		overflowed += " OR " + column + " = '" + record.OverflowName + "'"
+
+		overflowSQL += " OR " + column + " = '" + record.OverflowName + "'"
 		if i > 0 {
 			column = "+" + column // keeps SQLite from seeking to every combination of the names
 		}
@@ -148,10 +153,11 @@ func (s *historyScan) buildSQL() {
 			s.filterArgs = append(s.filterArgs, name)
 		}
 	}
+
 	if q.GroupBy == "" && len(q.Schedules) == 0 {
 		s.whereSQL += " AND type <> ''" // runs are counted only by schedule
 	}
-	s.selectSQL = "SELECT iif(" + overflowed + ", NULL, " + group + "), "
+	s.selectSQL = "SELECT iif(" + overflowSQL + ", NULL, " + groupSQL + "), "
 }
 
 func (s *historyScan) newSeries(name string) *HistorySeries {
@@ -174,16 +180,16 @@ func (s *historyScan) read(ctx context.Context, tx database.Queryer) error {
 	return s.forEachRow(ctx, tx, "doc", s.addRow)
 }
 
-func readPeriods(ctx context.Context, tx database.Queryer, step job.Duration) (list []storedPeriod, err error) {
+func readPeriods(ctx context.Context, tx database.Queryer, step job.Duration) (periods []storedPeriod, err error) {
 	err = database.QueryRows(ctx, tx, sqlHistoryPeriods, []any{int64(step)}, func(r database.RowScanner) (bool, error) {
 		var seq int64
-		p, err := database.DecodeRow[record.HistoryPeriod](r, &seq)
+		period, err := database.DecodeRow[record.HistoryPeriod](r, &seq)
 		if err == nil {
-			list = append(list, storedPeriod{*p, int64(step), seq})
+			periods = append(periods, storedPeriod{*period, int64(step), seq})
 		}
 		return true, err
 	})
-	return list, err
+	return periods, err
 }
 
 // findPeriods sets s.periods and s.covered.
@@ -196,15 +202,19 @@ func (s *historyScan) findPeriods(ctx context.Context, tx database.Queryer) erro
 	if err != nil {
 		return err
 	}
+
 	oldest := slices.MinFunc(periods, func(a, b storedPeriod) int { return cmp.Compare(a.Start, b.Start) })
 	s.covered = newCoverage(uptime, oldest.Start, s.query.Now, s.query.LeaderTerm)
+
 	if finest := record.HistoryResolutions[0]; s.source != finest {
 		minutes, err := readPeriods(ctx, tx, finest.Step)
 		if err != nil {
 			return err
 		}
-		periods = append(periods, minutes[max(len(minutes)-1, 0):]...) // the open minute is not yet part of the coarser periods
+		// The open minute is not yet part of the coarser periods.
+		periods = append(periods, minutes[max(len(minutes)-1, 0):]...)
 	}
+
 	since := s.Since
 	if s.query.Compare {
 		since = s.previous().Since
@@ -215,11 +225,13 @@ func (s *historyScan) findPeriods(ctx context.Context, tx database.Queryer) erro
 }
 
 // forEachRow calls f for every matching row, which consists of its group's name and the given column.
-func (s *historyScan) forEachRow(ctx context.Context, tx database.Queryer, column string, f func(start job.Time, r database.RowScanner) error) error {
+func (s *historyScan) forEachRow(
+	ctx context.Context, tx database.Queryer, column string, f func(start job.Time, r database.RowScanner) error,
+) error {
 	query := s.selectSQL + column + s.whereSQL
-	for _, p := range s.periods {
-		args := append([]any{p.step, p.seq, s.query.Namespace}, s.filterArgs...)
-		if err := database.QueryRows(ctx, tx, query, args, func(r database.RowScanner) (bool, error) { return true, f(p.Start, r) }); err != nil {
+	for _, period := range s.periods {
+		args := append([]any{period.step, period.seq, s.query.Namespace}, s.filterArgs...)
+		if err := database.QueryRows(ctx, tx, query, args, func(r database.RowScanner) (bool, error) { return true, f(period.Start, r) }); err != nil {
 			return err
 		}
 	}
@@ -232,18 +244,19 @@ func (s *historyScan) chooseSeries(ctx context.Context, tx database.Queryer) err
 	activity := map[string]int64{}
 	err := s.forEachRow(ctx, tx, "activity", func(start job.Time, r database.RowScanner) error {
 		var name *string
-		var n int64
-		if err := r.Scan(&name, &n); err != nil || name == nil || *name == record.OverflowName {
+		var count int64
+		if err := r.Scan(&name, &count); err != nil || name == nil || *name == record.OverflowName {
 			return err
 		}
 		if start < s.Since {
-			n = 0 // a group that was active only in the previous range is listed last
+			count = 0 // a group that was active only in the previous range is listed last
 		}
 		if _, known := activity[*name]; known || len(activity) < maxRankedNames {
-			activity[*name] += n
+			activity[*name] += count
 		}
 		return nil
 	})
+
 	names := slices.SortedFunc(maps.Keys(activity), func(a, b string) int {
 		return cmp.Or(cmp.Compare(activity[b], activity[a]), cmp.Compare(a, b))
 	})
@@ -261,16 +274,19 @@ func (s *historyScan) addRow(start job.Time, r database.RowScanner) error {
 	if err != nil {
 		return err
 	}
+
 	s.Incomplete = s.Incomplete || name == nil || *name == record.OverflowName
 	if name == nil {
 		return nil
 	}
+
 	series := cmp.Or(s.byName[*name], s.remainder)
 	if start < s.Since {
 		s.HasPrevious = true
 		series.Previous.Merge(stats)
 		return nil
 	}
+
 	point := job.Duration(start-s.Since) / s.Step
 	s.HasData[point] = true
 	series.Total.Merge(stats)

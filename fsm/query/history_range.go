@@ -20,42 +20,44 @@ func (r TimeRange) previous() TimeRange { return TimeRange{2*r.Since - r.Until, 
 
 // chooseStep returns the range and step of the result, and the stored resolution to read. It uses
 // the finest resolution that reaches back far enough, or a coarser one that gives the same points.
-func (q *HistoryQuery) chooseStep() (r TimeRange, step job.Duration, source record.HistoryResolution) {
+func (q *HistoryQuery) chooseStep() (aligned TimeRange, step job.Duration, source record.HistoryResolution) {
 	for _, source = range record.HistoryResolutions {
 		step = max(1, (q.Step+source.Step-1)/source.Step) * source.Step
-		r = TimeRange{record.StartOfStep(q.Since, step), record.StartOfStep(q.Until-1, step).Add(step)}
-		oldest := r.Since
+		aligned = TimeRange{record.StartOfStep(q.Since, step), record.StartOfStep(q.Until-1, step).Add(step)}
+
+		oldest := aligned.Since
 		if q.Compare {
-			oldest = r.previous().Since
+			oldest = aligned.previous().Since
 		}
 		retained := job.Duration(q.Now-oldest) < source.Step*job.Duration(source.Kept)
-		if retained && (q.Step != 0 || job.Duration(r.Until-r.Since) <= maxDefaultPoints*step) {
+		if retained && (q.Step != 0 || job.Duration(aligned.Until-aligned.Since) <= maxDefaultPoints*step) {
 			break
 		}
 	}
+
 	for _, coarser := range record.HistoryResolutions {
 		if step%coarser.Step == 0 {
 			source = coarser
 		}
 	}
-	return r, step, source
+	return aligned, step, source
 }
 
 // coverage lists the times that have data, ordered by start. The ranges may overlap.
 type coverage []TimeRange
 
 // newCoverage returns the periods of uptime, without the time before expiredBefore.
-func newCoverage(uptime []storedPeriod, expiredBefore, now job.Time, term uint64) (c coverage) {
-	for i, p := range uptime {
-		if i == len(uptime)-1 && p.Continues(now, term) {
-			p.End = max(p.End, now)
+func newCoverage(uptime []storedPeriod, expiredBefore, now job.Time, term uint64) (ranges coverage) {
+	for i, period := range uptime {
+		if i == len(uptime)-1 && period.Continues(now, term) {
+			period.End = max(period.End, now)
 		}
-		if p.End >= expiredBefore {
-			c = append(c, TimeRange{max(p.Start, expiredBefore), p.End + 1})
+		if period.End >= expiredBefore {
+			ranges = append(ranges, TimeRange{max(period.Start, expiredBefore), period.End + 1})
 		}
 	}
-	slices.SortFunc(c, func(a, b TimeRange) int { return cmp.Compare(a.Since, b.Since) })
-	return c
+	slices.SortFunc(ranges, func(a, b TimeRange) int { return cmp.Compare(a.Since, b.Since) })
+	return ranges
 }
 
 // overlaps reports whether any part of r has data.
@@ -64,15 +66,15 @@ func (c coverage) overlaps(r TimeRange) bool {
 }
 
 // gaps returns the parts of r that have no data.
-func (c coverage) gaps(r TimeRange) (list []TimeRange) {
-	for _, x := range c {
-		if end := min(x.Since, r.Until); end > r.Since {
-			list = append(list, TimeRange{r.Since, end})
+func (c coverage) gaps(r TimeRange) (gaps []TimeRange) {
+	for _, covered := range c {
+		if end := min(covered.Since, r.Until); end > r.Since {
+			gaps = append(gaps, TimeRange{r.Since, end})
 		}
-		r.Since = max(r.Since, x.Until)
+		r.Since = max(r.Since, covered.Until)
 	}
 	if r.Since < r.Until {
-		list = append(list, r)
+		gaps = append(gaps, r)
 	}
-	return list
+	return gaps
 }

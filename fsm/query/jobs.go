@@ -32,27 +32,30 @@ type JobPage struct {
 //
 // If timeout is nonzero, the search stops when the timeout expires. A page may then be empty even
 // though more pages follow.
-func (rd *Reader) ListJobs(ctx context.Context, f model.JobFilter, after job.ID, limit int, timeout time.Duration) (*JobPage, error) {
+func (rd *Reader) ListJobs(
+	ctx context.Context, filter model.JobFilter, after job.ID, limit int, timeout time.Duration,
+) (*JobPage, error) {
 	limit = max(limit, 1)
-	s := &jobSearch{filter: &f, highID: max(after, 0), maxJobs: limit + 1, maxBytes: maxJobPageBytes}
+	search := &jobSearch{filter: &filter, highID: max(after, 0), maxJobs: limit + 1, maxBytes: maxJobPageBytes}
 	if timeout > 0 {
-		s.deadline = time.Now().Add(timeout)
+		search.deadline = time.Now().Add(timeout)
 	}
+
 	page := &JobPage{}
-	err := rd.withSearch(ctx, s, func() error {
+	err := rd.withSearch(ctx, search, func() error {
 		for size := 0; ; {
 			n := len(page.Jobs)
 			full := n == limit || size >= maxJobPageBytes
-			if full && timeout > 0 && s.mayScanLong() {
+			if full && timeout > 0 && search.mayScanLong() {
 				page.NextAfterID = page.Jobs[n-1].ID // the page is full; assume that there is a next page, because checking could take a long scan
 				return nil
 			}
-			j, at, more, err := s.nextMatch(ctx)
+			j, reached, more, err := search.nextMatch(ctx)
 			switch {
 			case err != nil || !more:
 				return err
 			case j == nil:
-				page.NextAfterID = at
+				page.NextAfterID = reached
 				return nil
 			case full:
 				page.NextAfterID = page.Jobs[n-1].ID
@@ -62,7 +65,7 @@ func (rd *Reader) ListJobs(ctx context.Context, f model.JobFilter, after job.ID,
 			size += record.JobSize(j)
 		}
 	})
-	page.ScannedJobCount = s.scannedCount
+	page.ScannedJobCount = search.scannedCount
 	if err != nil {
 		return nil, err
 	}
@@ -70,7 +73,9 @@ func (rd *Reader) ListJobs(ctx context.Context, f model.JobFilter, after job.ID,
 }
 
 // ListJobsWithoutTimeout is ListJobs without a time limit.
-func (rd *Reader) ListJobsWithoutTimeout(ctx context.Context, f model.JobFilter, after job.ID, limit int) (jobs []*model.Job, next job.ID, err error) {
+func (rd *Reader) ListJobsWithoutTimeout(
+	ctx context.Context, f model.JobFilter, after job.ID, limit int,
+) (jobs []*model.Job, next job.ID, err error) {
 	page, err := rd.ListJobs(ctx, f, after, limit, 0)
 	if err != nil {
 		return nil, 0, err
@@ -84,15 +89,17 @@ type JobRevision struct {
 	Rev uint64
 }
 
-// SelectJobRevisions returns the current revisions of the jobs that match f, oldest first, up to
+// SelectJobRevisions returns the current revisions of the jobs that match filter, oldest first, up to
 // the given limit. It considers only jobs with after < ID <= through. It may miss a job that has
 // started to match since the last flush.
 //
 // The search stops early if the timeout expires. The "reached" result tells how far the search got:
 // all jobs up to that ID have been examined.
-func (rd *Reader) SelectJobRevisions(ctx context.Context, f model.JobFilter, after, through job.ID, limit int, timeout time.Duration) (jobs []JobRevision, reached job.ID, err error) {
-	s := &jobSearch{
-		filter:              &f,
+func (rd *Reader) SelectJobRevisions(
+	ctx context.Context, filter model.JobFilter, after, through job.ID, limit int, timeout time.Duration,
+) (jobs []JobRevision, reached job.ID, err error) {
+	search := &jobSearch{
+		filter:              &filter,
 		ascending:           true,
 		lowID:               after,
 		highID:              through + 1,
@@ -101,9 +108,10 @@ func (rd *Reader) SelectJobRevisions(ctx context.Context, f model.JobFilter, aft
 		deadline:            time.Now().Add(timeout),
 		shouldRetainJobRows: true,
 	}
-	err = rd.withSearch(ctx, s, func() error {
+
+	err = rd.withSearch(ctx, search, func() error {
 		for {
-			j, at, more, err := s.nextMatch(ctx)
+			j, position, more, err := search.nextMatch(ctx)
 			switch {
 			case err != nil:
 				return err
@@ -111,12 +119,13 @@ func (rd *Reader) SelectJobRevisions(ctx context.Context, f model.JobFilter, aft
 				reached = through
 				return nil
 			case j == nil:
-				reached = at
+				reached = position
 				return nil
 			}
+
 			reached = j.ID
 			j = rd.live.Tables.Jobs.CacheIfAbsent(j.ID, j)
-			if j != nil && s.matches(j) {
+			if j != nil && search.matches(j) {
 				jobs = append(jobs, JobRevision{j.ID, j.Rev})
 			}
 			if len(jobs) == limit {
@@ -127,59 +136,66 @@ func (rd *Reader) SelectJobRevisions(ctx context.Context, f model.JobFilter, aft
 	return jobs, reached, err
 }
 
-// CountJobsWithin counts the matching jobs, from counters if possible. A scan stops when the timeout expires. A timeout of zero means no
-// limit. The boolean result reports whether the count is complete.
-func (rd *Reader) CountJobsWithin(ctx context.Context, f model.JobFilter, timeout time.Duration) (n int64, all bool, err error) {
-	if n, ok := rd.countFromCounters(f); ok {
-		return n, true, nil
+// CountJobsWithin counts the matching jobs, from counters if possible. A scan stops when the timeout
+// expires, and the count is then incomplete. A timeout of zero means no limit.
+func (rd *Reader) CountJobsWithin(
+	ctx context.Context, filter model.JobFilter, timeout time.Duration,
+) (total int64, isComplete bool, err error) {
+	if total, ok := rd.countFromCounters(filter); ok {
+		return total, true, nil
 	}
-	search := &jobSearch{filter: &f, maxJobs: math.MaxInt, maxBytes: 4 * maxJobPageBytes}
+
+	search := &jobSearch{filter: &filter, maxJobs: math.MaxInt, maxBytes: 4 * maxJobPageBytes}
 	if timeout > 0 {
 		search.deadline = time.Now().Add(timeout)
 	}
+
 	err = rd.withSearch(ctx, search, func() error {
-		for _, s := range search.cursors {
-			for !s.exhausted || len(s.unscannedSegmentJobs) > 0 {
+		for _, cursor := range search.cursors {
+			for !cursor.exhausted || len(cursor.unscannedSegmentJobs) > 0 {
 				if search.pastDeadline() {
 					return nil
 				}
-				count, err := search.countNextChunk(ctx, s)
+				count, err := search.countNextChunk(ctx, cursor)
 				if err != nil {
 					return err
 				}
-				n += count
+				total += count
 			}
 		}
-		all = true
+		isComplete = true
 		return nil
 	})
-	return n, all, err
+	return total, isComplete, err
 }
 
-// countNextChunk moves the cursor s past the next chunk of jobs. It returns the number of jobs in
+// countNextChunk moves the cursor past the next chunk of jobs. It returns the number of jobs in
 // that chunk that match the filter.
-func (js *jobSearch) countNextChunk(ctx context.Context, s *sourceCursor) (n int64, err error) {
-	if s.segmentScan != nil || js.needsDocument() {
-		err = js.readNextChunk(ctx, s, nil)
+func (js *jobSearch) countNextChunk(ctx context.Context, cursor *sourceCursor) (count int64, err error) {
+	if cursor.segmentScan != nil || js.needsDocument() {
+		err = js.readNextChunk(ctx, cursor, nil)
 		if err == nil {
-			err = js.scanPacked(s)
+			err = js.scanPacked(cursor)
 		}
-		n = int64(len(s.bufferedMatches))
-		s.bufferedMatches = nil
-		return n, err
+		count = int64(len(cursor.bufferedMatches))
+		cursor.bufferedMatches = nil
+		return count, err
 	}
-	n, last, err := js.countIndexRange(ctx, s, s.readThroughID, s.endID, rowsPerChunk)
-	all := n < rowsPerChunk
-	if all {
-		last = s.endID
+
+	count, last, err := js.countIndexRange(ctx, cursor, cursor.readThroughID, cursor.endID, rowsPerChunk)
+	isLastChunk := count < rowsPerChunk
+	if isLastChunk {
+		last = cursor.endID
 	}
-	if err == nil && s.residualWhereSQL != "" {
-		query := "SELECT count(*)" + s.fromWhereSQL + s.residualWhereSQL + js.idRangeSQL()
-		err = js.readTx.QueryRowContext(ctx, query, slices.Concat(s.args, s.residualWhereArgs, []any{s.readThroughID, last})...).Scan(&n)
+
+	if err == nil && cursor.residualWhereSQL != "" {
+		query := "SELECT count(*)" + cursor.fromWhereSQL + cursor.residualWhereSQL + js.idRangeSQL()
+		err = js.readTx.QueryRowContext(ctx, query, slices.Concat(cursor.args, cursor.residualWhereArgs, []any{cursor.readThroughID, last})...).Scan(&count)
 	}
-	s.readThroughID = last
-	s.exhausted = all
-	return n, err
+
+	cursor.readThroughID = last
+	cursor.exhausted = isLastChunk
+	return count, err
 }
 
 func (rd *Reader) countFromQueueCounters(f *model.JobFilter) (n int64) {
@@ -204,7 +220,7 @@ func sumStateCounts(counts *[10]int64, states []job.State) (n int64) {
 
 // countFromCounters counts the matching jobs without a scan. ok is false if the filter uses fields
 // that the counters do not track, or if some jobs are not counted by type.
-func (rd *Reader) countFromCounters(f model.JobFilter) (n int64, ok bool) {
+func (rd *Reader) countFromCounters(f model.JobFilter) (total int64, ok bool) {
 	rest := f
 	rest.States = nil
 	rest.Queues = nil
@@ -212,24 +228,26 @@ func (rd *Reader) countFromCounters(f model.JobFilter) (n int64, ok bool) {
 	if rest.String() != "" {
 		return 0, false
 	}
+
 	rd.live.SwapMu.RLock()
 	defer rd.live.SwapMu.RUnlock()
 	if len(f.Types) == 0 {
 		return rd.countFromQueueCounters(&f), true
 	}
+
 	rd.live.ApplyMu.Lock() // read both sets of counters at the same log entry
 	defer rd.live.ApplyMu.Unlock()
 	uncounted := rd.countFromQueueCounters(&f)
-	for _, c := range rd.live.Tables.TypeCounts.InNamespace(f.Namespace) {
-		if emptyOrContains(f.Queues, c.Queue) {
-			count := sumStateCounts(&c.CountsByState, f.States)
+	for _, typeCounts := range rd.live.Tables.TypeCounts.InNamespace(f.Namespace) {
+		if emptyOrContains(f.Queues, typeCounts.Queue) {
+			count := sumStateCounts(&typeCounts.CountsByState, f.States)
 			uncounted -= count
-			if slices.Contains(f.Types, c.Type) {
-				n += count
+			if slices.Contains(f.Types, typeCounts.Type) {
+				total += count
 			}
 		}
 	}
-	return n, uncounted == 0
+	return total, uncounted == 0
 }
 
 // countDeadLetters returns the number of dead letters in a namespace. Like countFromQueueCounters, it requires SwapMu.

@@ -35,15 +35,18 @@ type listSpec[T any] struct {
 
 // listPage returns up to limit matching rows, newest first, and the cursor of the next page. The
 // cursor is 0 before the first page and after the last one.
-func listPage[T any](ctx context.Context, rd *Reader, after job.ID, limit int, l listSpec[T]) (list []*T, next job.ID, err error) {
+func listPage[T any](
+	ctx context.Context, rd *Reader, after job.ID, limit int, spec listSpec[T],
+) (page []*T, next job.ID, err error) {
 	const chunk = 200 // rows per query
 	next = after
 	if next <= 0 {
 		next = math.MaxInt64
 	}
-	for size, scanned := 0, 0; len(list) < limit && size < l.maxBytes && scanned < maxScannedRows; {
+
+	for size, scanned := 0, 0; len(page) < limit && size < spec.maxBytes && scanned < maxScannedRows; {
 		var ids []job.ID
-		for _, q := range l.candidates {
+		for _, q := range spec.candidates {
 			found, err := rd.ids(ctx, q.sql+sqlNewestFirst, append(q.args, next, chunk)...)
 			if err != nil {
 				return nil, 0, err
@@ -52,27 +55,30 @@ func listPage[T any](ctx context.Context, rd *Reader, after job.ID, limit int, l
 		}
 		slices.SortFunc(ids, func(a, b job.ID) int { return cmp.Compare(b, a) })
 		ids = ids[:min(chunk, len(ids))]
+
 		for _, id := range ids {
-			if rd.inDeletedNamespace(l.namespace, id) {
-				return list, 0, nil // the remaining rows are even older
+			if rd.inDeletedNamespace(spec.namespace, id) {
+				return page, 0, nil // the remaining rows are even older
 			}
-			if len(list) >= limit || size >= l.maxBytes {
-				return list, next, nil
+			if len(page) >= limit || size >= spec.maxBytes {
+				return page, next, nil
 			}
-			row, err := l.get(ctx, id)
+
+			row, err := spec.get(ctx, id)
 			if err != nil {
 				return nil, 0, err
 			}
 			next = id
-			if row != nil && l.matches(row) {
-				list = append(list, row)
-				size += l.size(row)
+			if row != nil && spec.matches(row) {
+				page = append(page, row)
+				size += spec.size(row)
 			}
 		}
+
 		scanned += len(ids)
 		if len(ids) < chunk {
-			return list, 0, nil
+			return page, 0, nil
 		}
 	}
-	return list, next, nil
+	return page, next, nil
 }

@@ -43,8 +43,10 @@ func (rd *Reader) JobLog(ctx context.Context, id job.ID, q LogQuery) ([]JobLogLi
 	if err != nil {
 		return nil, err
 	}
+
 	rd.live.SwapMu.RLock()
 	defer rd.live.SwapMu.RUnlock()
+
 	var rows []JobLogLine
 	for i := range j.Attempts {
 		a := &j.Attempts[i]
@@ -57,6 +59,7 @@ func (rd *Reader) JobLog(ctx context.Context, id job.ID, q LogQuery) ([]JobLogLi
 			}
 		}
 	}
+
 	if q.TailLines > 0 && len(rows) > q.TailLines {
 		rows = rows[len(rows)-q.TailLines:]
 	}
@@ -91,6 +94,7 @@ func (rd *Reader) FindLogTail(ctx context.Context, j *model.Job, n int) (attempt
 		if !a.HasLog {
 			continue
 		}
+
 		head, _, err := rd.openLog(ctx, j, i)
 		if err != nil {
 			return 0, 0, rd.live.HandleReadError(err)
@@ -98,6 +102,7 @@ func (rd *Reader) FindLogTail(ctx context.Context, j *model.Job, n int) (attempt
 		if head == nil {
 			continue // the attempt was dropped after j was read
 		}
+
 		for _, c := range head.Chunks {
 			n -= c.LineCount
 		}
@@ -121,6 +126,7 @@ func seqBeforeTail(ctx context.Context, head *record.LogManifest, getChunk logCh
 		if chunk == nil {
 			continue // the chunk was dropped after the manifest was read, because the log grew too long
 		}
+
 		for _, line := range slices.Backward(chunk.Lines) {
 			if q.BeforeSeq > 0 && line.Seq >= q.BeforeSeq {
 				continue
@@ -135,45 +141,53 @@ func seqBeforeTail(ctx context.Context, head *record.LogManifest, getChunk logCh
 }
 
 // appendAttemptLog appends the lines of one attempt that match q.
-func (rd *Reader) appendAttemptLog(ctx context.Context, rows []JobLogLine, j *model.Job, attempt int, q LogQuery) ([]JobLogLine, error) {
-	a := &j.Attempts[attempt]
-	head, getChunk, err := rd.openLog(ctx, j, attempt)
+func (rd *Reader) appendAttemptLog(
+	ctx context.Context, rows []JobLogLine, j *model.Job, index int, q LogQuery,
+) ([]JobLogLine, error) {
+	attempt := &j.Attempts[index]
+	head, getChunk, err := rd.openLog(ctx, j, index)
 	if err != nil || head == nil {
 		return rows, err
 	}
+
 	if q.TailLines > 0 {
 		q.AfterSeq, err = seqBeforeTail(ctx, head, getChunk, q)
 		if err != nil {
 			return nil, err
 		}
 	}
+
 	size := 0
-	for i, c := range head.Chunks {
-		chunk, err := getChunk(ctx, c.ID)
+	for i, ref := range head.Chunks {
+		chunk, err := getChunk(ctx, ref.ID)
 		if err != nil {
 			return nil, err
 		}
 		if chunk == nil {
 			continue // this chunk was dropped to make room for newer lines after the manifest was read
 		}
-		for n, line := range chunk.Lines {
+
+		for lineIndex, line := range chunk.Lines {
 			if line.Seq <= q.AfterSeq || q.BeforeSeq > 0 && line.Seq >= q.BeforeSeq {
 				continue
 			}
-			r := JobLogLine{Attempt: a.Number, Fence: a.Fence, LogLine: line}
+
+			row := JobLogLine{Attempt: attempt.Number, Fence: attempt.Fence, LogLine: line}
 			if line.DroppedLines > 0 { // apply may have added the line to mark the gap
-				r.Text = wording.Text(line.Text)
+				row.Text = wording.Text(line.Text)
 			}
-			if i == head.HeadChunkCount && n == 0 {
-				r.DroppedLines += head.DroppedLines
-				r.DroppedBytes += head.DroppedBytes
+			if i == head.HeadChunkCount && lineIndex == 0 {
+				row.DroppedLines += head.DroppedLines
+				row.DroppedBytes += head.DroppedBytes
 			}
-			rows = append(rows, r)
+
+			rows = append(rows, row)
 			if q.MaxBytes > 0 && size > q.MaxBytes {
 				return rows, nil
 			}
 			size += len(line.Text)
 		}
+
 		if q.Limit > 0 && q.TailLines == 0 && len(rows) >= q.Limit {
 			break
 		}

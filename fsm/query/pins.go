@@ -27,6 +27,7 @@ func (rd *Reader) Pins(ctx context.Context, queue model.Key) (pins []Pin, err er
 		_, p.Type = record.SplitQueueTypeColumn(place)
 		return err
 	}
+
 	for last := (Pin{}); ; last = pins[len(pins)-1] {
 		// SQLite would implement ">" by scanning the equal rows, so seek to the next possible version.
 		next, err := collect(ctx, rd, scan, sqlNextPin, record.QueueTypeColumn(queue, last.Type), last.Version+"\x01", record.QueueUpperBound(queue))

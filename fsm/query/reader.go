@@ -46,7 +46,9 @@ func (rd *Reader) inReadTx(ctx context.Context, f func(database.Queryer) error) 
 }
 
 // collect returns the result of scan for every row of a query.
-func collect[T any](ctx context.Context, rd *Reader, scan func(database.RowScanner, *T) error, query string, args ...any) ([]T, error) {
+func collect[T any](
+	ctx context.Context, rd *Reader, scan func(database.RowScanner, *T) error, query string, args ...any,
+) ([]T, error) {
 	return readLocked(rd, func() ([]T, error) { return database.Collect(ctx, rd.live.DB.ScanPool, scan, query, args...) })
 }
 

@@ -70,7 +70,8 @@ func (g *ReadyGroup) queryArgs(more ...any) []any {
 // is less than the "end" argument are considered.
 func (rd *Reader) advanceReadyGroup(ctx context.Context, g *ReadyGroup, end string) (found bool, err error) {
 	if g.Type != "" {
-		found, err = rd.seekReadyGroup(ctx, g, sqlNextConstraintKey, record.QueueTypeColumn(g.Queue, g.Type), append([]byte{}, g.ConstraintKey...))
+		found, err = rd.seekReadyGroup(ctx, g, sqlNextConstraintKey,
+			record.QueueTypeColumn(g.Queue, g.Type), append([]byte{}, g.ConstraintKey...))
 	}
 	if err == nil && !found {
 		found, err = rd.seekReadyGroup(ctx, g, sqlNextReadyGroup, record.QueueTypeColumn(g.Queue, g.Type), end)
@@ -108,24 +109,28 @@ func (rd *Reader) OldestReadyTime(ctx context.Context, queue model.Key, seeks in
 }
 
 // OldestReadyTimeOfType is like OldestReadyTime, for the jobs of one type. "" selects all types.
-func (rd *Reader) OldestReadyTimeOfType(ctx context.Context, queue model.Key, typ string, seeks int) (oldest job.Time, err error) {
+func (rd *Reader) OldestReadyTimeOfType(
+	ctx context.Context, queue model.Key, typ string, seeks int,
+) (oldest job.Time, err error) {
 	scan := func(r database.RowScanner, c *ReadyCursor) error { return r.Scan(&c.Priority, &c.ReadyAt) }
 	group := ReadyGroup{Queue: queue, Type: typ}
-	for below := job.MaxPriority + 1; seeks > 0; seeks-- {
-		first, err := collect(ctx, rd, scan, sqlOldestReady, group.queryArgs(below)...)
+
+	for belowPriority := job.MaxPriority + 1; seeks > 0; seeks-- {
+		first, err := collect(ctx, rd, scan, sqlOldestReady, group.queryArgs(belowPriority)...)
 		if err != nil {
 			return 0, err
 		}
 		if len(first) > 0 {
-			below = first[0].Priority
+			belowPriority = first[0].Priority
 			oldest = min(cmp.Or(oldest, first[0].ReadyAt), first[0].ReadyAt)
 			continue
 		}
+
 		found, err := rd.advanceReadyGroup(ctx, &group, record.QueueUpperBound(queue))
 		if err != nil || !found || !zeroOrEqual(typ, group.Type) {
 			return oldest, err
 		}
-		below = job.MaxPriority + 1
+		belowPriority = job.MaxPriority + 1
 		seeks--
 	}
 	return oldest, nil
@@ -158,22 +163,25 @@ func ReadyJobOf(j *model.Job) ReadyJob {
 func (rd *Reader) ReadyJobs(ctx context.Context, group ReadyGroup, after ReadyCursor, limit int) ([]ReadyJob, error) {
 	rd.live.SwapMu.RLock()
 	defer rd.live.SwapMu.RUnlock()
-	t := rd.live.Tables.Jobs
-	release := t.RetainFlushedRows()
+	table := rd.live.Tables.Jobs
+	release := table.RetainFlushedRows()
 	defer release()
+
 	var jobs []ReadyJob
 	add := func(r database.RowScanner) (bool, error) {
 		j, err := database.DecodeRow[model.Job](r)
 		if err != nil {
 			return false, err
 		}
+
 		indexed := readyPosOf(j)
-		j = t.CacheIfAbsent(j.ID, j)
+		j = table.CacheIfAbsent(j.ID, j)
 		if pending := j != nil && j.State == job.Pending; pending && ReadyGroupOf(j) == group && readyPosOf(j) == indexed {
 			jobs = append(jobs, ReadyJobOf(wording.Job(j)))
 		}
 		return len(jobs) < limit, nil
 	}
+
 	if after == (ReadyCursor{}) {
 		after.Priority = job.MaxPriority + 1
 	}

@@ -18,8 +18,8 @@ type RecentResult struct {
 
 // IsRecent reports whether r's schedule still exists and lists r.
 func (rd *Reader) IsRecent(r RecentResult) bool {
-	s, _ := readLocked(rd, func() (*model.Schedule, error) { return rd.live.Tables.Schedules.Row(r.Schedule), nil })
-	return s != nil && slices.ContainsFunc(s.OutcomesOrZero().Recent, func(x job.ScheduleResult) bool { return max(x.Job, x.Run) == r.ID })
+	schedule, _ := readLocked(rd, func() (*model.Schedule, error) { return rd.live.Tables.Schedules.Row(r.Schedule), nil })
+	return schedule != nil && slices.ContainsFunc(schedule.OutcomesOrZero().Recent, func(x job.ScheduleResult) bool { return max(x.Job, x.Run) == r.ID })
 }
 
 func (rd *Reader) ifRecent(r RecentResult) RecentResult {
@@ -38,11 +38,12 @@ func (rd *Reader) RecentResultOfJob(ctx context.Context, j *model.Job) (RecentRe
 	case j.RunStep == nil:
 		return rd.ifRecent(RecentResult{j.ScheduleKey(), j.ID}), nil
 	}
-	r, err := rd.run(ctx, j.RunStep.Run)
-	if r == nil {
+
+	run, err := rd.run(ctx, j.RunStep.Run)
+	if run == nil {
 		return RecentResult{}, err
 	}
-	return rd.RecentResultOfRun(ctx, r)
+	return rd.RecentResultOfRun(ctx, run)
 }
 
 // RecentResultOfRun is like RecentResultOfJob, for a run and its top-level ancestor.
@@ -77,31 +78,34 @@ type keptEntry struct {
 	entry expiry.Entry
 }
 
-func (s *Sweep) noteKept(kind expiry.Kind, e expiry.Entry, by ...RecentResult) {
-	c := s.Kept
-	if c == nil || len(by) == 0 {
+// noteKept remembers the recent results that keep an expired entry.
+func (s *Sweep) noteKept(kind expiry.Kind, entry expiry.Entry, keepers ...RecentResult) {
+	cache := s.Kept
+	if cache == nil || len(keepers) == 0 {
 		return
 	}
-	if s.Now >= c.expiresAt {
-		*c = KeptCache{results: map[keptEntry][]RecentResult{}, expiresAt: s.Now.Add(keptCacheLifetime)}
+
+	if s.Now >= cache.expiresAt {
+		*cache = KeptCache{results: map[keptEntry][]RecentResult{}, expiresAt: s.Now.Add(keptCacheLifetime)}
 	}
-	if c.size+len(by) <= maxKeptResults {
-		c.results[keptEntry{kind, e}] = by
-		c.size += len(by)
+	if cache.size+len(keepers) <= maxKeptResults {
+		cache.results[keptEntry{kind, entry}] = keepers
+		cache.size += len(keepers)
 	}
 }
 
 // isStillKept reports whether the results that kept an entry in an earlier sweep are all still recent.
-func (rd *Reader) isStillKept(s *Sweep, kind expiry.Kind, e expiry.Entry) bool {
-	c, key := s.Kept, keptEntry{kind, e}
-	if c == nil || s.Now >= c.expiresAt {
+func (rd *Reader) isStillKept(sweep *Sweep, kind expiry.Kind, entry expiry.Entry) bool {
+	cache, key := sweep.Kept, keptEntry{kind, entry}
+	if cache == nil || sweep.Now >= cache.expiresAt {
 		return false
 	}
-	by := c.results[key]
-	if slices.ContainsFunc(by, func(r RecentResult) bool { return !rd.IsRecent(r) }) {
-		c.size -= len(by)
-		delete(c.results, key)
+
+	keepers := cache.results[key]
+	if slices.ContainsFunc(keepers, func(r RecentResult) bool { return !rd.IsRecent(r) }) {
+		cache.size -= len(keepers)
+		delete(cache.results, key)
 		return false
 	}
-	return len(by) > 0
+	return len(keepers) > 0
 }

@@ -28,12 +28,15 @@ type ReleasableJobs struct {
 }
 
 // ReleasableJobs returns the jobs that only wait for a hold or a lease to end, as of the last flush.
-func (rd *Reader) ReleasableJobs(ctx context.Context, now job.Time, isGone func(agent model.Key) bool) (groups []ReleasableJobs, _ error) {
+func (rd *Reader) ReleasableJobs(
+	ctx context.Context, now job.Time, isGone func(agent model.Key) bool,
+) (groups []ReleasableJobs, _ error) {
 	type row struct {
 		id           job.ID
 		place, agent string
 	}
 	scan := func(r database.RowScanner, j *row) error { return r.Scan(&j.id, &j.place, &j.agent) }
+
 	held, err := collect(ctx, rd, scan, sqlHeldJobs, int64(now), maxReleasableScan)
 	if err != nil {
 		return nil, err
@@ -54,9 +57,10 @@ func (rd *Reader) ReleasableJobs(ctx context.Context, now job.Time, isGone func(
 				queue, jobType := record.SplitQueueTypeColumn(j.place)
 				groups = append(groups, ReleasableJobs{Queue: queue, Type: jobType, Held: areHeld, Oldest: j.id})
 			}
-			g := &groups[indexByPlace[j.place]]
-			g.Count++
-			g.Oldest = min(g.Oldest, j.id)
+
+			group := &groups[indexByPlace[j.place]]
+			group.Count++
+			group.Oldest = min(group.Oldest, j.id)
 		}
 	}
 	addGroups(held, true)

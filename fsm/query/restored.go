@@ -38,9 +38,9 @@ func (rd *Reader) EachRestoredJob(ctx context.Context, settings *model.SettingsR
 // or cancelled as of the last flush. It omits damaged runs.
 func (rd *Reader) EachRestoredRun(ctx context.Context, settings *model.SettingsRow, f func(*model.Run)) error {
 	return rd.live.QueryRows(ctx, sqlRestoredRuns, []any{settings.RestoreIndex}, func(row database.RowScanner) (bool, error) {
-		r, err := database.DecodeRow[model.Run](row)
-		if err == nil && (!r.State.Ended() || r.FinishedAt >= settings.RestoredAt) {
-			f(r)
+		run, err := database.DecodeRow[model.Run](row)
+		if err == nil && (!run.State.Ended() || run.FinishedAt >= settings.RestoredAt) {
+			f(run)
 		}
 		return true, nil
 	})

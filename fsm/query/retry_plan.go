@@ -13,16 +13,17 @@ import (
 )
 
 // RetryPlan returns what a retry of the finished job j would do now. It returns the errors of retryplan.Build.
-func (rd *Reader) RetryPlan(ctx context.Context, j *model.Job, o retryplan.Options) (*retryplan.Plan, error) {
+func (rd *Reader) RetryPlan(ctx context.Context, j *model.Job, opts retryplan.Options) (*retryplan.Plan, error) {
 	var rejection error
 	plan, err := readLocked(rd, func() (plan *retryplan.Plan, _ error) {
 		src := &rowSource{ctx: ctx, tables: rd.live.Tables}
-		plan, rejection = retryplan.Build(src, j, o)
+		plan, rejection = retryplan.Build(src, j, opts)
 		return plan, src.err
 	})
 	return plan, cmp.Or(err, wordRejection(rejection))
 }
 
+// wordRejection puts the facts of a rejection into words; see package wording.
 func wordRejection(err error) error {
 	if refusal, ok := errors.AsType[*retryplan.Refusal](err); ok {
 		refusal.Err = wording.Error(refusal.Err)

@@ -38,20 +38,21 @@ func (rd *Reader) rowSizes(ctx context.Context, query string, args ...any) ([]Ro
 
 // OpenRunSummaries returns summaries of a workflow's active runs, including child runs, up to the
 // given limit. It flushes the state to SQLite first, so that the result is current.
-func (rd *Reader) OpenRunSummaries(ctx context.Context, workflow model.Key, limit int) (list []*model.Run, err error) {
+func (rd *Reader) OpenRunSummaries(ctx context.Context, workflow model.Key, limit int) (summaries []*model.Run, err error) {
 	if err := rd.flush(ctx); err != nil {
 		return nil, err
 	}
+
 	namespace, name := workflow.Split()
 	for _, state := range job.RunStates {
-		if state.Ended() || len(list) == limit {
+		if state.Ended() || len(summaries) == limit {
 			continue
 		}
-		found, err := rd.queryRunSummaries(ctx, sqlWorkflowRunsByState, state, namespace, name, limit-len(list))
+		found, err := rd.queryRunSummaries(ctx, sqlWorkflowRunsByState, state, namespace, name, limit-len(summaries))
 		if err != nil {
 			return nil, err
 		}
-		list = append(list, found...)
+		summaries = append(summaries, found...)
 	}
-	return list, nil
+	return summaries, nil
 }

@@ -58,11 +58,11 @@ const (
 
 // candidateQueries returns the queries that select the workflow runs that may match the filter.
 func (f *RunFilter) candidateQueries() (queries []idQuery) {
-	rare := len(f.States) > 0 && !slices.Contains(f.States, job.RunCompleted)
+	excludesCompleted := len(f.States) > 0 && !slices.Contains(f.States, job.RunCompleted)
 	switch {
 	case f.Parent != 0 && !f.AnyParent:
 		return []idQuery{{sqlRunsOfParent, []any{f.Parent}}}
-	case rare:
+	case excludesCompleted:
 		for _, state := range f.States {
 			queries = append(queries, idQuery{sqlRunsInState, []any{state}})
 		}
@@ -83,7 +83,9 @@ const maxRunPageBytes = 2 << 20
 //
 // The parameter "after" is the cursor. Pass 0 for the first page, and for each later page the ID
 // that the previous call returned. On the last page, the returned ID is 0.
-func (rd *Reader) Runs(ctx context.Context, f RunFilter, after job.ID, limit int) (list []*model.Run, next job.ID, err error) {
+func (rd *Reader) Runs(
+	ctx context.Context, f RunFilter, after job.ID, limit int,
+) (runs []*model.Run, next job.ID, err error) {
 	return listPage(ctx, rd, after, limit, listSpec[model.Run]{
 		namespace:  f.Namespace,
 		candidates: f.candidateQueries(),
@@ -98,9 +100,12 @@ func (rd *Reader) Runs(ctx context.Context, f RunFilter, after job.ID, limit int
 // item number, which is 0 for the first page. If any states are given, only items in those states
 // are listed. The boolean result reports whether another page may follow. The page may miss changes
 // since the last flush.
-func (rd *Reader) RunItems(ctx context.Context, run job.ID, step string, states []job.RunStepState, after int64, limit int) (list []*model.RunItem, more bool, err error) {
+func (rd *Reader) RunItems(
+	ctx context.Context, run job.ID, step string, states []job.RunStepState, after int64, limit int,
+) (items []*model.RunItem, more bool, err error) {
 	where := conditions{sqlRunItemsOfStep, []any{run, step}}
 	addIn(&where, "state", states)
+
 	size := 0
 	err = rd.live.QueryRows(ctx, where.sql+sqlItemsOrder, append(where.args, after, limit), func(r database.RowScanner) (bool, error) {
 		doc, err := r.ScanDoc()
@@ -108,14 +113,14 @@ func (rd *Reader) RunItems(ctx context.Context, run job.ID, step string, states 
 			return false, err
 		}
 		item, err := record.DecodeDoc[model.RunItem](doc)
-		list = append(list, item)
+		items = append(items, item)
 		size += len(doc)
 		return size < maxRunPageBytes, err
 	})
 	if err != nil {
 		return nil, false, err
 	}
-	return list, len(list) == limit || size >= maxRunPageBytes, nil
+	return items, len(items) == limit || size >= maxRunPageBytes, nil
 }
 
 // DueRun identifies a workflow run and the time at which the leader must advance that run.
@@ -168,7 +173,7 @@ func (rd *Reader) OldestRunID(ctx context.Context) (job.ID, error) {
 // queryRunSummaries executes a query that selects workflow run IDs. For each ID, it loads the run's
 // current row and keeps only a summary (see runSummary), because the full rows together might not
 // fit in memory.
-func (rd *Reader) queryRunSummaries(ctx context.Context, query string, args ...any) (list []*model.Run, err error) {
+func (rd *Reader) queryRunSummaries(ctx context.Context, query string, args ...any) (summaries []*model.Run, err error) {
 	ids, err := rd.ids(ctx, query, args...)
 	for _, id := range ids {
 		run, err := rd.run(ctx, id)
@@ -176,17 +181,17 @@ func (rd *Reader) queryRunSummaries(ctx context.Context, query string, args ...a
 			return nil, err
 		}
 		if run != nil {
-			list = append(list, runSummary(run))
+			summaries = append(summaries, runSummary(run))
 		}
 	}
-	return list, err
+	return summaries, err
 }
 
 // runSummary returns a small copy of a workflow run, with only its identifying fields, its state
 // and a reduced inbox. In that inbox, each message has only its Kind set, and RunStepEnded messages
 // are left out.
 func runSummary(r *model.Run) *model.Run {
-	s := &model.Run{
+	summary := &model.Run{
 		ID:        r.ID,
 		Namespace: r.Namespace,
 		RunStatus: model.RunStatus{State: r.State, Phase: r.Phase, CompensationRequested: r.CompensationRequested},
@@ -203,10 +208,10 @@ func runSummary(r *model.Run) *model.Run {
 	}
 	for i := range r.Inbox {
 		if kind := r.Inbox[i].Kind; kind != model.RunStepEnded {
-			s.Inbox = append(s.Inbox, model.RunMessage{Kind: kind})
+			summary.Inbox = append(summary.Inbox, model.RunMessage{Kind: kind})
 		}
 	}
-	return s
+	return summary
 }
 
 // AllRuns lists the flushed runs of all namespaces in ID order, starting after the given ID. It is

@@ -69,11 +69,15 @@ const (
 )
 
 // chooseIndexSources returns the sources to search for the filter.
-func (js *jobSearch) chooseIndexSources(ctx context.Context) (list []candidateSource, err error) {
+func (js *jobSearch) chooseIndexSources(ctx context.Context) (sources []candidateSource, err error) {
 	switch f := js.filter; {
 	case len(f.Schedules) > 0:
 		for _, key := range distinct(model.KeysOf(f.Namespace, f.Schedules)) {
-			list = append(list, candidateSource{fromWhereSQL: sqlFromSchedule, args: []any{key}, inNamespace: true})
+			sources = append(sources, candidateSource{
+				fromWhereSQL: sqlFromSchedule,
+				args:         []any{key},
+				inNamespace:  true,
+			})
 		}
 	case f.Retrying:
 		return []candidateSource{{fromWhereSQL: sqlFromRetrying, covered: func(f *model.JobFilter) { f.Retrying = false }}}, nil
@@ -81,7 +85,7 @@ func (js *jobSearch) chooseIndexSources(ctx context.Context) (list []candidateSo
 		return []candidateSource{{fromWhereSQL: sqlFromOwned, covered: func(f *model.JobFilter) { f.Owned = false }}}, nil
 	case len(f.Batches) > 0:
 		for _, id := range distinct(f.Batches) {
-			list = append(list, candidateSource{
+			sources = append(sources, candidateSource{
 				fromWhereSQL: sqlFromBatch,
 				args:         []any{id},
 				covered:      func(f *model.JobFilter) { f.Batches = nil },
@@ -95,20 +99,22 @@ func (js *jobSearch) chooseIndexSources(ctx context.Context) (list []candidateSo
 			covered:      func(f *model.JobFilter) { f.ErrorGroup = "" },
 		}}, nil
 	case f.CorrelationID != "":
-		list = []candidateSource{{
+		sources = []candidateSource{{
 			fromWhereSQL: sqlFromCorrelation,
 			args:         []any{f.CorrelationID},
 			covered:      func(f *model.JobFilter) { f.CorrelationID = "" },
 		}}
-	case len(f.Queues)+len(f.Types) > 0, f.PinnedVersion != "", f.Namespace != "", !js.singleNamespace, slices.Contains(f.States, job.Pending), slices.Contains(f.States, job.Completed):
-		list, err = js.queueTypeSources(ctx)
+	case len(f.Queues)+len(f.Types) > 0, f.PinnedVersion != "", f.Namespace != "", !js.singleNamespace,
+		slices.Contains(f.States, job.Pending), slices.Contains(f.States, job.Completed):
+		sources, err = js.queueTypeSources(ctx)
 	default:
-		list = js.stateSources()
+		sources = js.stateSources()
 	}
+
 	if emptyOrContains(js.filter.States, job.Completed) && js.filter.PinnedVersion == "" { // completed jobs are not pinned
-		list = append(list, candidateSource{isSegments: true})
+		sources = append(sources, candidateSource{isSegments: true})
 	}
-	return list, err
+	return sources, err
 }
 
 // queueTypeSources returns a source for each matching combination of queue, type and state. If
@@ -116,19 +122,21 @@ func (js *jobSearch) chooseIndexSources(ctx context.Context) (list []candidateSo
 //
 // These sources use the jobs_place index, which omits dispatched and running jobs. There are few
 // such jobs, so the search reads them by state and tests each against the filter.
-func (js *jobSearch) queueTypeSources(ctx context.Context) (list []candidateSource, err error) {
+func (js *jobSearch) queueTypeSources(ctx context.Context) (sources []candidateSource, err error) {
 	f := js.filter
 	for _, state := range []job.State{job.Dispatched, job.Running} {
 		if emptyOrContains(f.States, state) {
-			list = append(list, stateSource(state))
+			sources = append(sources, stateSource(state))
 		}
 	}
-	if len(list) > 0 && len(list) == len(f.States) {
-		return list, nil
+	if len(sources) > 0 && len(sources) == len(f.States) {
+		return sources, nil
 	}
+
 	var place string
 	var state job.State
 	seeks := 0
+	// seek moves place and state to the next index entry, and reports whether there is one.
 	seek := func(query string, bound any) bool {
 		seeks++
 		if err != nil || seeks > maxIndexSeeks {
@@ -144,27 +152,28 @@ func (js *jobSearch) queueTypeSources(ctx context.Context) (list []candidateSour
 	for place = js.nextPlace(""); seek(sqlNextQueueType, maxQueueTypeColumn); place = js.nextPlace(place + " ") {
 		for more := js.nextPlace(place) == place; more; more = seek(sqlNextStateOfQueueType, state) {
 			if emptyOrContains(f.States, state) {
-				list = append(list, placeSource(place, state, f.PinnedVersion))
+				sources = append(sources, placeSource(place, state, f.PinnedVersion))
 			}
 		}
 	}
-	if seeks > maxIndexSeeks || len(list) > maxMergedIndexRanges {
+
+	if seeks > maxIndexSeeks || len(sources) > maxMergedIndexRanges {
 		return js.stateSources(), err
 	}
-	return list, err
+	return sources, err
 }
 
 // stateSources returns one source for each state in the filter. If the state indexes do not cover
 // all of those states, it instead returns a single source that scans the whole table.
-func (js *jobSearch) stateSources() (list []candidateSource) {
+func (js *jobSearch) stateSources() (sources []candidateSource) {
 	states := job.StatesOf(js.filter.States...)
 	if states == 0 || states.Has(job.Completed) || states.Has(job.Pending) {
 		return []candidateSource{{fromWhereSQL: sqlFromTable}}
 	}
 	for _, s := range states.List() {
-		list = append(list, stateSource(s))
+		sources = append(sources, stateSource(s))
 	}
-	return list
+	return sources
 }
 
 // widenCreationBounds sets createdAfter and createdBefore so that neither splits the repeated time.
@@ -199,35 +208,39 @@ func (js *jobSearch) idBoundsByCreation(ctx context.Context, query string) (low,
 
 // remainingConditionsSQL returns SQL conditions for the filter fields that the source's index does
 // not already enforce. A range of job IDs enforces the creation time, unless it was widened.
-func (js *jobSearch) remainingConditionsSQL(s *candidateSource) (text string, args []any) {
+func (js *jobSearch) remainingConditionsSQL(source *candidateSource) (text string, args []any) {
 	f := *js.filter
-	if s.covered != nil {
-		s.covered(&f)
+	if source.covered != nil {
+		source.covered(&f)
 	}
-	c := new(conditions)
-	c.addIf(js.createdAfter != f.CreatedAfter, "created_at >= ?", f.CreatedAfter)
-	c.addIf(js.createdBefore != f.CreatedBefore, "created_at < ?", f.CreatedBefore)
-	if !s.inNamespace {
-		c.addIf(f.Namespace == "" && !js.singleNamespace, "instr(place, '~') = 0") // only keys outside the default namespace contain "~"; see model.Key
-		c.addIf(f.Namespace != "", "place >= ? || '~' AND place < ? || x'7f'", f.Namespace, f.Namespace)
+
+	where := new(conditions)
+	where.addIf(js.createdAfter != f.CreatedAfter, "created_at >= ?", f.CreatedAfter)
+	where.addIf(js.createdBefore != f.CreatedBefore, "created_at < ?", f.CreatedBefore)
+	if !source.inNamespace {
+		// Only keys outside the default namespace contain "~"; see model.Key.
+		where.addIf(f.Namespace == "" && !js.singleNamespace, "instr(place, '~') = 0")
+		where.addIf(f.Namespace != "", "place >= ? || '~' AND place < ? || x'7f'", f.Namespace, f.Namespace)
 	}
-	addIn(c, "substr(place, 1, instr(place, ' ') - 1)", model.KeysOf(f.Namespace, f.Queues))
-	addIn(c, "type", f.Types)
-	addIn(c, "state", f.States)
-	addIn(c, "batch", f.Batches)
-	addIn(c, "agent", model.KeysOf(f.Namespace, f.Agents))
-	addIn(c, "error_kind", f.ErrorKinds)
-	for _, t := range f.Tags {
-		c.addIf(true, "instr(tags, ?) > 0", "|"+t+"|")
+
+	addIn(where, "substr(place, 1, instr(place, ' ') - 1)", model.KeysOf(f.Namespace, f.Queues))
+	addIn(where, "type", f.Types)
+	addIn(where, "state", f.States)
+	addIn(where, "batch", f.Batches)
+	addIn(where, "agent", model.KeysOf(f.Namespace, f.Agents))
+	addIn(where, "error_kind", f.ErrorKinds)
+	for _, tag := range f.Tags {
+		where.addIf(true, "instr(tags, ?) > 0", "|"+tag+"|")
 	}
-	c.addIf(f.Retrying, "retry = 1")
-	c.addIf(f.Owned, "retry = 2")
-	c.addIf(f.ErrorGroup != "", "error_group = ?", model.KeyOf(f.Namespace, f.ErrorGroup))
-	c.addIf(f.CorrelationID != "", "correlation_id = ?", f.CorrelationID)
-	c.addIf(f.PinnedVersion != "", "pinned_version = ?", f.PinnedVersion)
-	c.addIf(f.FinishedAfter != 0, "finished_at >= ?", f.FinishedAfter)
-	c.addIf(f.FinishedBefore != 0, "finished_at < ?", f.FinishedBefore)
-	return c.sql, c.args
+
+	where.addIf(f.Retrying, "retry = 1")
+	where.addIf(f.Owned, "retry = 2")
+	where.addIf(f.ErrorGroup != "", "error_group = ?", model.KeyOf(f.Namespace, f.ErrorGroup))
+	where.addIf(f.CorrelationID != "", "correlation_id = ?", f.CorrelationID)
+	where.addIf(f.PinnedVersion != "", "pinned_version = ?", f.PinnedVersion)
+	where.addIf(f.FinishedAfter != 0, "finished_at >= ?", f.FinishedAfter)
+	where.addIf(f.FinishedBefore != 0, "finished_at < ?", f.FinishedBefore)
+	return where.sql, where.args
 }
 
 // nextPlace returns a value of the column "place" unchanged if it matches the filter. Otherwise it

@@ -42,17 +42,19 @@ func (rd *Reader) JobSteps(ctx context.Context, j *model.Job, offset, limit int)
 }
 
 func (rd *Reader) storedSteps(ctx context.Context, j *model.Job, offset, limit int) ([]job.Step, error) {
-	s := cmp.Or(j.Steps, new(job.Steps))
-	if offset < len(s.Done) {
-		return slices.Clone(s.Done[offset:min(offset+limit, len(s.Done))]), nil
+	steps := cmp.Or(j.Steps, new(job.Steps))
+	if offset < len(steps.Done) {
+		return slices.Clone(steps.Done[offset:min(offset+limit, len(steps.Done))]), nil
 	}
-	limit = min(limit, len(s.Done)+s.More-offset)
+
+	limit = min(limit, len(steps.Done)+steps.More-offset)
 	if limit <= 0 {
 		return nil, nil
 	}
-	if s.FinishedCount()-offset <= min(limit, maxRecentSteps) {
+	if steps.FinishedCount()-offset <= min(limit, maxRecentSteps) {
 		return rd.recentSteps(ctx, j, offset)
 	}
+
 	if j.Ledger.Rewritten { // SQLite may still have removed steps with the same numbers
 		if err := rd.flush(ctx); err != nil {
 			return nil, err
@@ -82,6 +84,7 @@ func (rd *Reader) recentSteps(ctx context.Context, j *model.Job, offset int) ([]
 			}
 		}
 		slices.Reverse(page)
+
 		size := 0
 		for i := range page {
 			size += (*jobcodec.Step)(&page[i]).Msgsize()
@@ -94,7 +97,9 @@ func (rd *Reader) recentSteps(ctx context.Context, j *model.Job, offset int) ([]
 }
 
 // JobChildren is like JobSteps for the children of a step, in input order.
-func (rd *Reader) JobChildren(ctx context.Context, parent job.ID, step string, offset, limit int) (page []job.Child, err error) {
+func (rd *Reader) JobChildren(
+	ctx context.Context, parent job.ID, step string, offset, limit int,
+) (page []job.Child, err error) {
 	// Look in memory first. A row that is not there has been flushed, so the query finds it.
 	rd.live.SwapMu.RLock()
 	rows, table := make([]*job.Child, limit), rd.live.Tables.JobChildren
@@ -102,25 +107,27 @@ func (rd *Reader) JobChildren(ctx context.Context, parent job.ID, step string, o
 	for i := range rows {
 		rows[i] = (*job.Child)(table.Row(tables.StepKey{Job: parent, Step: step, Index: offset + i}))
 	}
-	if first := slices.Index(rows, nil); first >= 0 {
-		stored, err := readStepPage(ctx, rd, publicChild, sqlJobChildren, parent, step, offset+first, limit-first)
+
+	if firstMissing := slices.Index(rows, nil); firstMissing >= 0 {
+		stored, err := readStepPage(ctx, rd, publicChild, sqlJobChildren, parent, step, offset+firstMissing, limit-firstMissing)
 		if err != nil {
 			return nil, err
 		}
 		for i := range stored {
-			rows[first+i] = cmp.Or(rows[first+i], &stored[i])
+			rows[firstMissing+i] = cmp.Or(rows[firstMissing+i], &stored[i])
 		}
 	}
+
 	size := 0
-	for _, c := range rows {
-		if c == nil {
+	for _, child := range rows {
+		if child == nil {
 			break
 		}
-		size += (*jobcodec.Child)(c).Msgsize()
+		size += (*jobcodec.Child)(child).Msgsize()
 		if size > maxStepPageBytes && len(page) > 0 {
 			break
 		}
-		page = append(page, *wording.Child(c))
+		page = append(page, *wording.Child(child))
 	}
 	return page, nil
 }
@@ -128,7 +135,9 @@ func (rd *Reader) JobChildren(ctx context.Context, parent job.ID, step string, o
 func publicStep(row *jobcodec.Step) job.Step    { return job.Step(*row) }
 func publicChild(row *jobcodec.Child) job.Child { return job.Child(*row) }
 
-func readStepPage[T, E any, P record.DocumentPtr[T]](ctx context.Context, rd *Reader, public func(*T) E, query string, args ...any) (page []E, err error) {
+func readStepPage[T, E any, P record.DocumentPtr[T]](
+	ctx context.Context, rd *Reader, public func(*T) E, query string, args ...any,
+) (page []E, err error) {
 	size := 0
 	err = rd.live.QueryRows(ctx, query, args, func(r database.RowScanner) (bool, error) {
 		row, err := database.DecodeRow[T, P](r)

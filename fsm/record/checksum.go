@@ -34,11 +34,12 @@ func VerifyChecksum(sealed []byte) ([]byte, error) {
 	if sealed == nil {
 		return nil, nil
 	}
-	n := len(sealed) - ChecksumSize
-	if n < 0 || crc32.Checksum(sealed[:n], crc32.MakeTable(crc32.Castagnoli)) != binary.BigEndian.Uint32(sealed[n:]) {
+	docLen := len(sealed) - ChecksumSize
+	if docLen < 0 ||
+		crc32.Checksum(sealed[:docLen], crc32.MakeTable(crc32.Castagnoli)) != binary.BigEndian.Uint32(sealed[docLen:]) {
 		return nil, errBadChecksum
 	}
-	return sealed[:n:n], nil
+	return sealed[:docLen:docLen], nil
 }
 
 // DamageError reports that stored bytes are damaged.

@@ -10,8 +10,8 @@ type ErrorTrend [ErrorTrendHours]int64
 
 // ShiftTrend takes hourly counts, newest first, that start with the hour of last. It returns them as
 // a trend that starts with the hour of now. If last is later than now, it is treated as now.
-func ShiftTrend(counts []int64, last, now job.Time) (t ErrorTrend) {
+func ShiftTrend(counts []int64, last, now job.Time) (trend ErrorTrend) {
 	const hour = job.Time(job.Hour)
-	copy(t[min(max(now/hour-last/hour, 0), ErrorTrendHours):], counts)
-	return t
+	copy(trend[min(max(now/hour-last/hour, 0), ErrorTrendHours):], counts)
+	return trend
 }

@@ -36,7 +36,7 @@ func binRange(index int64) (low, high job.Duration) {
 func (h *Histogram) Add(d job.Duration) {
 	d = min(max(d, 0), maxSample)
 	h.addTotals(1, d, d, d)
-	h.addToBin(0, 1<<binIndexBits|binOf(d))
+	h.addToBin(0, 1<<binIndexBits|binOf(d)) // an element with a count of one
 }
 
 // Merge adds the samples of other to h.
@@ -49,6 +49,7 @@ func (h *Histogram) Merge(other *Histogram) {
 		h.Bins = slices.Clone(other.Bins)
 		return
 	}
+
 	position := 0
 	for _, bin := range other.Bins {
 		position = h.addToBin(position, bin)
@@ -71,7 +72,7 @@ func (h *Histogram) addToBin(i int, bin int64) int {
 		i++
 	}
 	if i < len(h.Bins) && h.Bins[i]&binIndexMask == index {
-		h.Bins[i] += bin - index
+		h.Bins[i] += bin - index // adds only the count
 	} else {
 		h.Bins = slices.Insert(h.Bins, i, bin)
 	}
@@ -103,6 +104,7 @@ func (h *Histogram) Percentile(percent int64) job.Duration {
 	case rank <= 1:
 		return h.Min
 	}
+
 	for _, bin := range h.Bins {
 		count := bin >> binIndexBits
 		if rank <= count {

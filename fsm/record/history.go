@@ -19,7 +19,12 @@ type HistoryResolution struct {
 // HistoryResolutions lists the resolutions, finest first. Each step is a multiple of the previous
 // one. They hold a little more than twice an hour, a day, a week and 30 days, so that each of these
 // ranges can be compared with the one before it.
-var HistoryResolutions = [...]HistoryResolution{{job.Minute, 180}, {10 * job.Minute, 300}, {job.Hour, 360}, {6 * job.Hour, 256}}
+var HistoryResolutions = [...]HistoryResolution{
+	{job.Minute, 180},
+	{10 * job.Minute, 300},
+	{job.Hour, 360},
+	{6 * job.Hour, 256},
+}
 
 const (
 	// UptimeStep is the value of the step column for periods of uptime.

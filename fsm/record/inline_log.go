@@ -97,6 +97,7 @@ func LastInlineLogSeq(j *model.Job, i int) (seq int64, err error) {
 func visitInlineLog(j *model.Job, i int, visit func(line job.LogLine, text []byte)) error {
 	var r inlineLogReader
 	_, r.rest, _ = cutInlineLog(j, i)
+
 	line := job.LogLine{Time: j.Attempts[i].DispatchedAt}
 	for len(r.rest) > 0 {
 		flags := r.number()
@@ -128,33 +129,36 @@ func SetInlineLog(j *model.Job, i int, lines []job.LogLine) {
 		j.InlineLogs = slices.Concat(before, after)
 		return
 	}
+
 	encoded, previous := make([]byte, 0, 2048), j.Attempts[i].DispatchedAt
 	for k := range lines {
 		encoded = appendInlineLine(encoded, &lines[k], previous)
 		previous = lines[k].Time
 	}
-	b := append(make([]byte, 0, len(before)+len(encoded)+len(after)+8), before...)
-	b = binary.AppendVarint(b, int64(j.AttemptsDropped+i))
-	j.InlineLogs = append(appendWithLength(b, encoded), after...)
+
+	logs := append(make([]byte, 0, len(before)+len(encoded)+len(after)+8), before...)
+	logs = binary.AppendVarint(logs, int64(j.AttemptsDropped+i))
+	j.InlineLogs = append(appendWithLength(logs, encoded), after...)
 }
 
-func appendInlineLine(b []byte, line *job.LogLine, previous job.Time) []byte {
+func appendInlineLine(buf []byte, line *job.LogLine, previous job.Time) []byte {
 	level := slices.Index(inlineLevels[:], line.Level)
-	flags := int64(level & lineLevelMask)
+	flags := int64(level & lineLevelMask) // all ones if the level is not listed
 	if line.Continued {
 		flags |= lineContinued
 	}
 	if line.DroppedLines != 0 || line.DroppedBytes != 0 {
 		flags |= lineAfterGap
 	}
-	b = binary.AppendVarint(binary.AppendVarint(b, flags), int64(line.Time-previous))
+
+	buf = binary.AppendVarint(binary.AppendVarint(buf, flags), int64(line.Time-previous))
 	if level < 0 {
-		b = appendWithLength(b, line.Level)
+		buf = appendWithLength(buf, line.Level)
 	}
 	if flags&lineAfterGap != 0 {
-		b = binary.AppendVarint(binary.AppendVarint(b, line.DroppedLines), line.DroppedBytes)
+		buf = binary.AppendVarint(binary.AppendVarint(buf, line.DroppedLines), line.DroppedBytes)
 	}
-	return appendWithLength(b, line.Text)
+	return appendWithLength(buf, line.Text)
 }
 
 // InlineLogsAreValid reports whether each of a job's inline logs can be decoded and belongs to an

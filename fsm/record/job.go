@@ -43,17 +43,17 @@ func CollectedPayload(c *model.Collected) job.JSON {
 //   - Its predecessor, if that ID is nonzero. The predecessor is an existing job with the same
 //     deduplication key.
 //   - The dependencies in its spec, except those that the last argument lists as completed.
-func JobsToWaitFor(s *model.Spec, predecessor job.ID, done []job.ID) (on []job.ID) {
+func JobsToWaitFor(spec *model.Spec, predecessor job.ID, completed []job.ID) (ids []job.ID) {
 	if predecessor != 0 {
-		on = append(on, predecessor)
+		ids = append(ids, predecessor)
 	}
-	if s.DependsOn == nil {
-		return on
+	if spec.DependsOn == nil {
+		return ids
 	}
-	for _, id := range s.DependsOn.Jobs {
-		if id != predecessor && !slices.Contains(done, id) {
-			on = append(on, id)
+	for _, id := range spec.DependsOn.Jobs {
+		if id != predecessor && !slices.Contains(completed, id) {
+			ids = append(ids, id)
 		}
 	}
-	return on
+	return ids
 }

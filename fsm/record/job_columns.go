@@ -29,10 +29,12 @@ func BindJobColumns(args []driver.NamedValue, j *model.Job, doc []byte) {
 	args[7].Value = NullIfZero(int64(j.FinishedAt))
 	args[8].Value = NullIfZero(int64(ExpiryOrNotifyTime(j)))
 	args[9].Value = NullIfZero(int64(OwnRetention(j)))
+
 	args[10].Value = nil
 	if j.Agent != "" {
 		args[10].Value = string(j.AgentKey())
 	}
+
 	args[11].Value, args[12].Value = nil, nil
 	if j.Error != nil {
 		args[11].Value = NullIfZero(j.Error.Kind)
@@ -40,17 +42,21 @@ func BindJobColumns(args []driver.NamedValue, j *model.Job, doc []byte) {
 	if len(j.Tags) > 0 {
 		args[12].Value = "|" + strings.Join(j.Tags, "|") + "|"
 	}
+
 	args[13].Value = NullIfZero(j.CorrelationID)
 	args[DocColumnIndex].Value = doc
 	args[15].Value = NullIfZero(string(j.ScheduleKey()))
 	args[16].Value = NullIfZero(keyFlagAndExpiryColumn(j))
 	args[17].Value = NullIfZero(int64(j.Batch))
+
 	args[18].Value = nil
 	if j.ErrorGroup != "" {
 		args[18].Value = string(model.KeyOf(j.Namespace, j.ErrorGroup))
 	}
+
 	args[19].Value = ConstraintKeyColumn(j.ConstraintKey())
 	args[20].Value = NullIfZero(j.PinnedVersion)
+
 	switch {
 	case j.Retrying():
 		args[21].Value = int64(1)
@@ -59,6 +65,7 @@ func BindJobColumns(args []driver.NamedValue, j *model.Job, doc []byte) {
 	default:
 		args[21].Value = nil
 	}
+
 	args[22].Value = nil
 	if !j.State.Terminal() {
 		args[22].Value = NullIfZero(int64(j.HeldUntil))

@@ -14,22 +14,22 @@ const (
 
 // LastMinute returns the total count for the last minute. It adds up the six most recent complete
 // ten-second slots, so the result omits up to ten seconds before now.
-func (c SlidingWindowCounts) LastMinute(now job.Time) (n int64) {
-	slot := uint64(now / job.Time(RecentSlotWidth))
-	for _, v := range c {
-		if at := v >> 32; at < slot && at+RecentSlotCount > slot {
-			n += int64(v & (1<<32 - 1))
+func (c SlidingWindowCounts) LastMinute(now job.Time) (total int64) {
+	currentSlot := uint64(now / job.Time(RecentSlotWidth))
+	for _, element := range c {
+		if elementSlot := element >> 32; elementSlot < currentSlot && elementSlot+RecentSlotCount > currentSlot {
+			total += int64(element & (1<<32 - 1))
 		}
 	}
-	return n
+	return total
 }
 
 // CountRecent adds an event to counts that have the layout of SlidingWindowCounts.
 func CountRecent(c *[RecentSlotCount]uint64, now job.Time) {
 	slot := uint64(now / job.Time(RecentSlotWidth))
-	at := &c[slot%RecentSlotCount]
-	if *at>>32 != slot {
-		*at = slot << 32
+	element := &c[slot%RecentSlotCount]
+	if *element>>32 != slot {
+		*element = slot << 32
 	}
-	*at++
+	*element++
 }

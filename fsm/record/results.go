@@ -78,34 +78,36 @@ type ResultCount struct {
 
 // Add counts one result.
 func (l *ResultLog) Add(r Result, id job.ID, message string, now job.Time) {
-	c := l.countFor(r, now)
-	c.Count++
-	c.LastAt = now
-	c.ID = id
-	c.Error = message
+	count := l.countFor(r, now)
+	count.Count++
+	count.LastAt = now
+	count.ID = id
+	count.Error = message
 	l.UpdatedAt = now
 }
 
 // countFor returns the count to which a result belongs, and appends one if necessary.
-func (l *ResultLog) countFor(r Result, now job.Time) *ResultCount {
-	n := len(l.Counts)
-	for i := maxOrderedCounts; i < n; i++ {
-		if l.Counts[i].Result == r {
+func (l *ResultLog) countFor(result Result, now job.Time) *ResultCount {
+	length := len(l.Counts)
+	for i := maxOrderedCounts; i < length; i++ {
+		if l.Counts[i].Result == result {
 			return &l.Counts[i]
 		}
 	}
-	if n > 0 {
-		last := &l.Counts[n-1]
-		if last.Result == r && StartOfStep(last.LastAt, job.Second) == StartOfStep(now, job.Second) {
+
+	if length > 0 {
+		last := &l.Counts[length-1]
+		if last.Result == result && StartOfStep(last.LastAt, job.Second) == StartOfStep(now, job.Second) {
 			return last
 		}
 	}
-	if n >= maxGroupedCounts && r.ErrorGroup != "" {
-		r.ErrorGroup = ""
-		return l.countFor(r, now)
+
+	if length >= maxGroupedCounts && result.ErrorGroup != "" {
+		result.ErrorGroup = ""
+		return l.countFor(result, now)
 	}
-	l.Counts = append(l.Counts, ResultCount{Result: r, Unordered: n >= maxOrderedCounts, FirstAt: now})
-	return &l.Counts[n]
+	l.Counts = append(l.Counts, ResultCount{Result: result, Unordered: length >= maxOrderedCounts, FirstAt: now})
+	return &l.Counts[length]
 }
 
 // Subtract removes covered[i] results from each Counts[i], and deletes the counts that become empty.

@@ -25,31 +25,34 @@ func JobVersionSize(j *model.Job) int {
 func BatchSize(b *model.Batch) int { return 500 + b.Msgsize() }
 
 // RunSize estimates the bytes of a run in memory, including its steps, signals and inbox.
-func RunSize(r *model.Run) int {
-	n := 1000 + len(r.Input) + len(r.Output) + 400*len(r.Steps) + model.BufferedSignalBytes(&r.RunStatus)
-	n += len(r.Reason) + len(r.StopReason) + model.RunErrorSize(r.Error) + model.RunErrorSize(r.ErrorBeforeRollback) + 64*len(r.Signals)
-	n += model.RunWarningsSize(r.Warnings)
-	if q := r.QueuedRetry; q != nil {
-		n += len(q.From) + model.RunErrorSize(q.Error)
+func RunSize(run *model.Run) int {
+	size := 1000 + len(run.Input) + len(run.Output) + 400*len(run.Steps) + model.BufferedSignalBytes(&run.RunStatus)
+	size += len(run.Reason) + len(run.StopReason) +
+		model.RunErrorSize(run.Error) + model.RunErrorSize(run.ErrorBeforeRollback) + 64*len(run.Signals)
+	size += model.RunWarningsSize(run.Warnings)
+	if retry := run.QueuedRetry; retry != nil {
+		size += len(retry.From) + model.RunErrorSize(retry.Error)
 	}
-	for _, name := range r.Initiators {
-		n += 16 + len(name)
+
+	for _, name := range run.Initiators {
+		size += 16 + len(name)
 	}
-	for _, tag := range r.Tags {
-		n += 16 + len(tag)
+	for _, tag := range run.Tags {
+		size += 16 + len(tag)
 	}
-	if r.Chain != nil {
-		for _, name := range r.Chain.AncestorWorkflows {
-			n += 16 + len(name)
+	if run.Chain != nil {
+		for _, name := range run.Chain.AncestorWorkflows {
+			size += 16 + len(name)
 		}
 	}
-	for i := range r.Steps {
-		n += len(r.Steps[i].ID) + model.RunStepSize(&r.Steps[i])
+
+	for i := range run.Steps {
+		size += len(run.Steps[i].ID) + model.RunStepSize(&run.Steps[i])
 	}
-	for i := range r.Inbox {
-		n += InboxMessageSize(&r.Inbox[i])
+	for i := range run.Inbox {
+		size += InboxMessageSize(&run.Inbox[i])
 	}
-	return n
+	return size
 }
 
 // InboxMessageSize returns the bytes that a message in a run's inbox adds to RunSize.

@@ -27,26 +27,26 @@ func StoredJobSize(j *model.Job) int64 {
 	if j == nil {
 		return 0
 	}
-	n := storedRowOverhead + model.SpecSize(j.Spec) + model.JobHistorySize(j) + len(j.InlineLogs)
+	size := storedRowOverhead + model.SpecSize(j.Spec) + model.JobHistorySize(j) + len(j.InlineLogs)
 	if j.Ledger != nil {
-		n += j.Ledger.RowBytes
+		size += j.Ledger.RowBytes
 	}
 	if j.Checkpoint != nil {
-		n += len(j.Checkpoint.Data)
+		size += len(j.Checkpoint.Data)
 	}
-	return int64(n)
+	return int64(size)
 }
 
 // StoredChildSize returns the size of a parent's record of a child.
-func StoredChildSize(step string, c *job.Child) int {
-	if c == nil {
+func StoredChildSize(step string, child *job.Child) int {
+	if child == nil {
 		return 0
 	}
-	n := 2*storedStepOverhead + len(step) + len(c.Type) + len(c.Workflow) + len(c.Result)
-	if c.Error != nil {
-		n += len(c.Error.Kind) + len(c.Error.Message)
+	size := 2*storedStepOverhead + len(step) + len(child.Type) + len(child.Workflow) + len(child.Result)
+	if child.Error != nil {
+		size += len(child.Error.Kind) + len(child.Error.Message)
 	}
-	return n
+	return size
 }
 
 // StoredLogSize returns the size of the lines that an attempt's log keeps.
@@ -58,41 +58,41 @@ func StoredLogSize(h *LogManifest) int64 {
 }
 
 // StoredBatchSize returns the size of a batch without its jobs. It covers only fields that never change.
-func StoredBatchSize(b *model.Batch) int64 {
-	if b == nil {
+func StoredBatchSize(batch *model.Batch) int64 {
+	if batch == nil {
 		return 0
 	}
-	n := storedRowOverhead + len(b.Description) + model.SpecSize(&model.Spec{Tags: b.Tags, Metadata: b.Metadata})
-	for _, t := range []*model.Template{b.OnSuccess, b.OnFailure, b.OnComplete} {
-		if t != nil {
-			n += model.SpecSize(&t.Spec)
+	size := storedRowOverhead + len(batch.Description) + model.SpecSize(&model.Spec{Tags: batch.Tags, Metadata: batch.Metadata})
+	for _, callback := range []*model.Template{batch.OnSuccess, batch.OnFailure, batch.OnComplete} {
+		if callback != nil {
+			size += model.SpecSize(&callback.Spec)
 		}
 	}
-	return int64(n)
+	return int64(size)
 }
 
 // StoredRunSize returns the size of a run and its items. It omits the inbox, which the next
 // transitions empty.
-func StoredRunSize(r *model.Run) int64 {
-	if r == nil {
+func StoredRunSize(run *model.Run) int64 {
+	if run == nil {
 		return 0
 	}
-	n := storedRowOverhead + len(r.Input) + len(r.Output) + model.BufferedSignalBytes(&r.RunStatus) +
-		len(r.IdempotencyKey) + len(r.Reason) + len(r.StopReason) + model.RunErrorSize(r.Error)
-	for _, tag := range r.Tags {
-		n += len(tag)
+	size := storedRowOverhead + len(run.Input) + len(run.Output) + model.BufferedSignalBytes(&run.RunStatus) +
+		len(run.IdempotencyKey) + len(run.Reason) + len(run.StopReason) + model.RunErrorSize(run.Error)
+	for _, tag := range run.Tags {
+		size += len(tag)
 	}
-	for i := range r.Steps {
-		n += storedStepOverhead + len(r.Steps[i].ID) + model.RunStepSize(&r.Steps[i])
+	for i := range run.Steps {
+		size += storedStepOverhead + len(run.Steps[i].ID) + model.RunStepSize(&run.Steps[i])
 	}
-	return int64(n) + r.ItemBytes
+	return int64(size) + run.ItemBytes
 }
 
 // StoredItemSize returns what an item row adds to its run's ItemBytes. That is zero for the spilled
 // payload of an inbox message.
-func StoredItemSize(i *model.RunItem) int64 {
-	if i == nil || i.StepRef == model.SpilledPayloadItemRef(i.Run, i.Item) {
+func StoredItemSize(item *model.RunItem) int64 {
+	if item == nil || item.StepRef == model.SpilledPayloadItemRef(item.Run, item.Item) {
 		return 0
 	}
-	return int64(storedStepOverhead + len(i.Step) + len(i.Output) + model.RunErrorSize(i.Error))
+	return int64(storedStepOverhead + len(item.Step) + len(item.Output) + model.RunErrorSize(item.Error))
 }

@@ -39,43 +39,48 @@ type Plan struct {
 }
 
 // Build plans a retry of the finished job j. The error is a *Refusal or a *job.Error.
-func Build(src Source, j *model.Job, o Options) (*Plan, error) {
-	switch step := src.Step(j, o.Step()); {
-	case o.From != "" && o.Only != "":
+func Build(src Source, j *model.Job, opts Options) (*Plan, error) {
+	switch step := src.Step(j, opts.Step()); {
+	case opts.From != "" && opts.Only != "":
 		return nil, fact.RetryFromAndOnly.Reject()
-	case o.Step() != "" && step == nil && !isUnfinished(j, o.Step()):
-		return nil, fact.UnknownStep.Reject(j.ID, o.Step())
-	case o.Only != "" && step != nil && step.Error == nil:
-		return nil, fact.StepCompleted.Reject(o.Only, j.ID)
+	case opts.Step() != "" && step == nil && !isUnfinished(j, opts.Step()):
+		return nil, fact.UnknownStep.Reject(j.ID, opts.Step())
+	case opts.Only != "" && step != nil && step.Error == nil:
+		return nil, fact.StepCompleted.Reject(opts.Only, j.ID)
 	}
-	first := planJob(src, j, o, true)
-	plan := &Plan{Jobs: []*JobPlan{first}}
+
+	requested := planJob(src, j, opts, true)
+	plan := &Plan{Jobs: []*JobPlan{requested}}
 	for child := j; child.Parent != nil; {
 		parent := src.Job(child.Parent.Job)
 		if !canResume(src, parent, child) {
 			return nil, fact.ParentNotResumable.Reject(child.ID, child.Parent.Job)
 		}
+
 		inherited := Options{Only: child.Parent.Step}
-		if o.From != "" {
+		if opts.From != "" {
 			inherited = Options{From: child.Parent.Step}
 		}
-		p := planJob(src, parent, inherited, false)
-		if o.UseRecorded && len(p.Reactions) > 0 { // the operator has not chosen what to do about them
+		jobPlan := planJob(src, parent, inherited, false)
+		if opts.UseRecorded && len(jobPlan.Reactions) > 0 { // the operator has not chosen what to do about them
 			return nil, refuseHandled(parent.ID, child.Parent.Step)
 		}
-		plan.Jobs = append(plan.Jobs, p)
+
+		plan.Jobs = append(plan.Jobs, jobPlan)
 		child = parent
 	}
-	for _, p := range plan.Jobs {
-		if refusal := checkOnly(p); refusal != nil {
+
+	for _, jobPlan := range plan.Jobs {
+		if refusal := checkOnly(jobPlan); refusal != nil {
 			return nil, refusal
 		}
 	}
+
 	c := checker{src: src, budget: maxCheckedChildren}
-	if cause := c.failedStep(first); o.UseRecorded && cause != nil && cause.Children != nil && cause.Error.Kind == job.DivergedKind {
+	if cause := c.failedStep(requested); opts.UseRecorded && cause != nil && cause.Children != nil && cause.Error.Kind == job.DivergedKind {
 		return nil, fact.ChildDiverged.Reject(j.ID, cause.Children.Child)
 	}
-	if refusal := c.check(first); refusal != nil {
+	if refusal := c.check(requested); refusal != nil {
 		return nil, refusal
 	}
 	return plan, nil
@@ -94,10 +99,12 @@ func canResume(src Source, parent, child *model.Job) bool {
 	if parent == nil || !parent.State.Terminal() || parent.State == job.Completed {
 		return false
 	}
+
 	ref := child.Parent
 	if record := src.Child(ref.Job, ref.Step, ref.Index); record == nil || record.ID != child.ID {
 		return false
 	}
+
 	step := src.Step(parent, ref.Step)
 	return step != nil && step.Error != nil || isUnfinished(parent, ref.Step)
 }

@@ -37,35 +37,38 @@ func (r *Refusal) Error() string { return r.Err.Message }
 // Unwrap returns r.Err.
 func (r *Refusal) Unwrap() error { return r.Err }
 
+// checker looks for obstacles to a retry in a job and its descendants.
 type checker struct {
 	src    Source
-	budget int
+	budget int // the number of children that may still be read
 }
 
-// check returns the outermost obstacle to p. A parent that has reacted may have reversed more than its child.
-func (c *checker) check(p *JobPlan) *Refusal {
-	if p.From == "" && hasSkippedStep(p.Job) {
-		err := fact.RetrySkipsStep.Reject(p.Job.ID, p.Job.Error.Step)
-		return refuseUnlessFrom(p.Job.ID, p.Job.Error.Step, err)
+// check returns the outermost obstacle to plan. A parent that has reacted may have reversed more than its child.
+func (c *checker) check(plan *JobPlan) *Refusal {
+	if plan.From == "" && hasSkippedStep(plan.Job) {
+		err := fact.RetrySkipsStep.Reject(plan.Job.ID, plan.Job.Error.Step)
+		return refuseUnlessFrom(plan.Job.ID, plan.Job.Error.Step, err)
 	}
-	if cause := c.failedStep(p); cause != nil && p.From == "" {
-		if !p.Removes(cause.Name) && model.DeliveredCancellation(cause) {
-			err := fact.RetryCancelledAgain.Reject(p.Job.ID, cause.Name)
-			return refuseUnlessFrom(p.Job.ID, cause.Name, err)
+
+	if cause := c.failedStep(plan); cause != nil && plan.From == "" {
+		if !plan.Removes(cause.Name) && model.DeliveredCancellation(cause) {
+			err := fact.RetryCancelledAgain.Reject(plan.Job.ID, cause.Name)
+			return refuseUnlessFrom(plan.Job.ID, cause.Name, err)
 		}
-		if !p.Removes(cause.Name) {
-			return refuseHandled(p.Job.ID, cause.Name)
+		if !plan.Removes(cause.Name) {
+			return refuseHandled(plan.Job.ID, cause.Name)
 		}
 		if refusal := c.checkFailedChild(cause); refusal != nil {
 			return refusal
 		}
 	}
-	for _, change := range slices.Concat(p.Finished, p.Unfinished) {
+
+	for _, change := range slices.Concat(plan.Finished, plan.Unfinished) {
 		if change.Fate == Keep || change.Step.Children == nil {
 			continue
 		}
-		mustResume := change.Fate == Reopen && change.Step.Name != p.Only
-		if refusal := c.checkChildren(p.Job.ID, &change.Step, mustResume); refusal != nil {
+		mustResume := change.Fate == Reopen && change.Step.Name != plan.Only
+		if refusal := c.checkChildren(plan.Job.ID, &change.Step, mustResume); refusal != nil {
 			return refusal
 		}
 	}
@@ -73,12 +76,12 @@ func (c *checker) check(p *JobPlan) *Refusal {
 }
 
 // failedStep returns the recorded failure that the retry must overcome, or nil.
-func (c *checker) failedStep(p *JobPlan) *job.Step {
-	name := p.Only
-	if cause := handlerError(p.Job); name == "" && cause != nil && cause.Kind != job.DivergedKind {
+func (c *checker) failedStep(plan *JobPlan) *job.Step {
+	name := plan.Only
+	if cause := handlerError(plan.Job); name == "" && cause != nil && cause.Kind != job.DivergedKind {
 		name = cause.Step
 	}
-	if step := c.src.Step(p.Job, name); step != nil && step.Error != nil {
+	if step := c.src.Step(plan.Job, name); step != nil && step.Error != nil {
 		return step
 	}
 	return nil
@@ -103,6 +106,7 @@ func (c *checker) checkChildren(parent job.ID, step *job.Step, mustResume bool) 
 		if record == nil || record.State == job.Completed {
 			continue
 		}
+
 		child := c.src.Job(record.ID)
 		if child != nil && child.CleaningUp() { // it could reverse the work of its successor
 			err := fact.ChildCleaningUp.Reject(child.ID, step.Name, parent)
@@ -111,6 +115,7 @@ func (c *checker) checkChildren(parent job.ID, step *job.Step, mustResume bool) 
 		if !mustResume {
 			continue
 		}
+
 		refusal := CheckChild(c.src, parent, step.Name, record)
 		if child != nil && !child.State.DeadLetter() { // after a cleanup, it would only be cancelled again
 			refusal = c.check(Resume(c.src, child))
@@ -123,28 +128,30 @@ func (c *checker) checkChildren(parent job.ID, step *job.Step, mustResume bool) 
 }
 
 // CheckChild returns a refusal if a child cannot be resumed, and a new child could repeat its completed work.
-func CheckChild(src Source, parent job.ID, step string, c *job.Child) *Refusal {
-	if !c.HasProgress || c.Workflow == "" && src.Job(c.ID) != nil {
+func CheckChild(src Source, parent job.ID, step string, child *job.Child) *Refusal {
+	if !child.HasProgress || child.Workflow == "" && src.Job(child.ID) != nil {
 		return nil
 	}
+
 	var run *model.Run
-	if c.Workflow != "" {
-		run = src.Run(c.ID)
+	if child.Workflow != "" {
+		run = src.Run(child.ID)
 	}
-	r := &Refusal{Job: parent, Step: step, AllowsOnly: true}
+
+	refusal := &Refusal{Job: parent, Step: step, AllowsOnly: true}
 	switch {
 	case run == nil:
-		r.Err = fact.ChildDeleted.Reject(c.ID, step, parent)
-	case c.State.Terminal() && !run.State.Ended(), run.State == job.RunCompleted, run.HasUnprocessedRetry(): // an operator has resumed it
-		return nil
+		refusal.Err = fact.ChildDeleted.Reject(child.ID, step, parent)
+	case child.State.Terminal() && !run.State.Ended(), run.State == job.RunCompleted, run.HasUnprocessedRetry():
+		return nil // an operator has resumed it
 	case isFinal(run):
-		r.Err = fact.ChildRunFinal.Reject(c.ID, step, parent)
+		refusal.Err = fact.ChildRunFinal.Reject(child.ID, step, parent)
 	default:
-		r.Run = run.ID
-		r.Err = fact.ChildRunIncomplete.Reject(c.ID, step, parent)
+		refusal.Run = run.ID
+		refusal.Err = fact.ChildRunIncomplete.Reject(child.ID, step, parent)
 	}
-	r.Err.Job = parent
-	return r
+	refusal.Err.Job = parent
+	return refusal
 }
 
 // isFinal reports whether r was terminated or has started a rollback, so that no retry can complete it.
@@ -161,16 +168,16 @@ func hasSkippedStep(j *model.Job) bool {
 
 // checkOnly refuses to keep later steps that must not outlive the failure: a signal, which could approve
 // work that its sender has not seen, and the cleanup of a cancellation.
-func checkOnly(p *JobPlan) *Refusal {
-	isCancellation := func(c Change) bool { return c.Step.Name == p.Only && model.DeliveredCancellation(&c.Step) }
+func checkOnly(plan *JobPlan) *Refusal {
+	isCancellation := func(c Change) bool { return c.Step.Name == plan.Only && model.DeliveredCancellation(&c.Step) }
 	isSignal := func(s job.Step) bool { return s.Signal != "" && s.Error == nil }
 	switch {
-	case p.Only == "":
+	case plan.Only == "":
 		return nil
-	case slices.ContainsFunc(p.Finished, isCancellation):
-		return refuseUnlessFrom(p.Job.ID, p.Only, fact.OnlyAfterCancellation.Reject(p.Job.ID, p.Only))
-	case slices.ContainsFunc(p.Reactions, isSignal):
-		return refuseUnlessFrom(p.Job.ID, p.Only, fact.OnlyAfterSignal.Reject(p.Job.ID, p.Only))
+	case slices.ContainsFunc(plan.Finished, isCancellation):
+		return refuseUnlessFrom(plan.Job.ID, plan.Only, fact.OnlyAfterCancellation.Reject(plan.Job.ID, plan.Only))
+	case slices.ContainsFunc(plan.Reactions, isSignal):
+		return refuseUnlessFrom(plan.Job.ID, plan.Only, fact.OnlyAfterSignal.Reject(plan.Job.ID, plan.Only))
 	default:
 		return nil
 	}

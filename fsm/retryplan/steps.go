@@ -78,17 +78,18 @@ func (p *planner) mayHaveReaction(step *job.Step) bool {
 	return step.Number <= p.Reacted && step.Number < p.unhandled
 }
 
-func planJob(src Source, j *model.Job, o Options, isRequested bool) *JobPlan {
+func planJob(src Source, j *model.Job, opts Options, isRequested bool) *JobPlan {
 	p := planner{
-		JobPlan:   &JobPlan{Job: j, Options: o, Chosen: isRequested && o.Step() != ""},
+		JobPlan:   &JobPlan{Job: j, Options: opts, Chosen: isRequested && opts.Step() != ""},
 		cut:       math.MaxInt,
 		unhandled: math.MaxInt,
 	}
 	if j.Ledger == nil || j.Steps == nil {
 		return p.JobPlan
 	}
+
 	named := p.namedStep(src)
-	if named != nil && o.From != "" {
+	if named != nil && opts.From != "" {
 		p.cut = named.Number
 	}
 	p.Reacted = min(j.Ledger.Reacted, p.cut-1)
@@ -101,9 +102,10 @@ func planJob(src Source, j *model.Job, o Options, isRequested bool) *JobPlan {
 	// Reactions follow their causes, so a walk from the end knows them before it reaches a failure.
 	for step := range model.StepsBackward(j, src.Step) {
 		isPastNamed := named == nil || step.Number < named.Number
-		if p.mayHaveReaction(step) && isPastNamed && !o.UseRecorded {
+		if p.mayHaveReaction(step) && isPastNamed && !opts.UseRecorded {
 			break
 		}
+
 		isNamedHandled := named != nil && named.Error != nil && named.Number < p.unhandled
 		if isNamedHandled && step.After >= named.Number && !wasCancelledByHandler(step) {
 			p.Reactions = append(p.Reactions, *step)
@@ -112,6 +114,7 @@ func planJob(src Source, j *model.Job, o Options, isRequested bool) *JobPlan {
 	}
 	slices.Reverse(p.Finished)
 	slices.Reverse(p.Reactions)
+
 	for _, c := range p.Finished {
 		if c.Fate != Keep {
 			p.removedNumbers = append(p.removedNumbers, c.Step.Number)
@@ -134,6 +137,7 @@ func wasCancelledByHandler(step *job.Step) bool {
 	return step.Error != nil && step.Error.Kind == job.StepCancelledKind
 }
 
+// decide returns a step's fate. It can raise Reacted, so the order of calls matters.
 func (p *planner) decide(step *job.Step) Change {
 	if step.After >= p.cut {
 		return Change{*step, Discard}
@@ -141,6 +145,7 @@ func (p *planner) decide(step *job.Step) Change {
 	if !wasCancelledByHandler(step) {
 		p.Reacted = max(p.Reacted, step.After)
 	}
+
 	isOpen := step.Number == 0
 	switch {
 	case step.Name == p.Only, step.Name == p.From && !p.Chosen:
@@ -161,6 +166,7 @@ func (p *planner) reopens(step *job.Step) bool {
 	if step.Error == nil || p.mayHaveReaction(step) {
 		return false
 	}
+
 	cause := handlerError(p.Job)
 	switch {
 	case model.DeliveredCancellation(step) && p.From != "":

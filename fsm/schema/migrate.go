@@ -18,13 +18,13 @@ var schemaFiles embed.FS
 
 // Migrations returns the migrations of this build, in order.
 func Migrations() []Migration {
-	var list []Migration
+	var migrations []Migration
 	for version := 1; ; version++ {
 		text, err := schemaFiles.ReadFile(fmt.Sprintf("migrations/%04d.sql", version))
 		if err != nil {
-			return list // no more migrations
+			return migrations // no more migrations
 		}
-		list = append(list, Migration{version, string(text)})
+		migrations = append(migrations, Migration{version, string(text)})
 	}
 }
 
@@ -40,8 +40,8 @@ const ApplicationID = 0x4f727279
 
 // Migrate runs the migrations that upgrade the schema from one version to another. The exec
 // function must run SQL in the caller's transaction.
-func Migrate(exec func(string) error, list []Migration, from, to int) error {
-	for _, m := range list {
+func Migrate(exec func(string) error, migrations []Migration, from, to int) error {
+	for _, m := range migrations {
 		if m.Version <= from || m.Version > to {
 			continue
 		}
