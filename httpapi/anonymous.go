@@ -35,18 +35,21 @@ func (a *API) serveOverConnLimit(x *rest.Exchange) {
 func (a *API) serveAnonymous(x *rest.Exchange, handler http.Handler) {
 	r := x.Request
 	connlimit.MarkAnonymous(r)
+
 	rc := http.NewResponseController(x.ResponseWriter)
 	if r.ProtoMajor == 1 {
 		_ = rc.SetWriteDeadline(time.Now().Add(rest.ResponseTimeout))
 	} else {
 		defer limitHTTP2WriteTime(rc)()
 	}
+
 	// Do not set a read deadline on an HTTP/1 request that has no body. For such a request, the
 	// server is already reading from the connection to detect a disconnect. A deadline would make
 	// that read fail, and the server would then cancel the request.
 	if r.ContentLength != 0 || r.ProtoMajor > 1 {
 		_ = rc.SetReadDeadline(time.Now().Add(rest.AnonymousBodyTimeout))
 	}
+
 	handler.ServeHTTP(x, r)
 	if r.ProtoMajor > 1 {
 		// Flush while the time limit applies, because a client can use flow control to stall the response.

@@ -163,6 +163,7 @@ func New(cfg Config) *API {
 		cfg.makeReadOnly()
 		newAuthenticator = auth.NewForBackup
 	}
+
 	a := &API{
 		caughtUp:      cfg.CaughtUp,
 		restServer:    rest.NewServer(cfg.MemoryBudget, cfg.Log),
@@ -182,11 +183,12 @@ func New(cfg Config) *API {
 		a.openAPIDocument = sync.OnceValues(func() ([]byte, error) { return openapi.Build(cfg.Version, resources) })
 	}
 	resources = a.newHandlersAndResources(&cfg)
-	for _, r := range resources {
-		r.Complete()
-		a.routes = append(a.routes, r.Routes...)
-		a.apiTags = append(a.apiTags, r.Tag)
+	for _, resource := range resources {
+		resource.Complete()
+		a.routes = append(a.routes, resource.Routes...)
+		a.apiTags = append(a.apiTags, resource.Tag)
 	}
+
 	a.registerRoutes(a.routes)
 	a.registerDashboard(&auth.SessionHandler{
 		Auth:          a.authenticator,
@@ -216,6 +218,7 @@ func (cfg *Config) setDefaults() {
 	cfg.Admitter = cmp.Or(cfg.Admitter, admission.New(cfg.Machine))
 	cfg.WorkflowDefinitions = cmp.Or(cfg.WorkflowDefinitions, runs.NewDefinitionCache(cfg.Machine, workflow.ParseOptions{ParseSubmission: submission.DecodeStepTemplate}, 0))
 	cfg.Log = obs.OrDiscard(cfg.Log)
+
 	if cfg.Draining == nil {
 		cfg.Draining = func() bool { return false }
 	}

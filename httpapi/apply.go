@@ -39,18 +39,20 @@ func (a *API) newSandbox(cfg Config) *applyapi.Target {
 	cfg.ChannelError = nil
 	cfg.WorkflowDefinitions = runs.NewDefinitionCache(cfg.Machine, workflow.ParseOptions{ParseSubmission: DecodeStepTemplate}, applyapi.SandboxCacheBytes)
 	cfg.setDefaults()
-	s := &API{
+
+	sandboxAPI := &API{
 		restServer: a.restServer,
 		backend:    backend.New(cfg.Machine, cfg.Node, nil, a.log),
 		machine:    cfg.Machine,
 		log:        a.log,
 		mux:        new(router),
 	}
-	for _, r := range s.newHandlersAndResources(&cfg) {
-		r.Complete()
-		s.routes = append(s.routes, r.Routes...)
+	for _, resource := range sandboxAPI.newHandlersAndResources(&cfg) {
+		resource.Complete()
+		sandboxAPI.routes = append(sandboxAPI.routes, resource.Routes...)
 	}
-	target := s.applyTarget(&cfg, a)
+
+	target := sandboxAPI.applyTarget(&cfg, a)
 	target.HideIdentities = sandbox.HideIdentities
 	return target
 }
@@ -80,39 +82,41 @@ func (*responseBuffer) WriteHeader(int)     {}
 // request may have changed. The state machine checks the token and the roles again for each command.
 func (a *API) responseAs(ctx context.Context, caller *rest.Exchange, w http.ResponseWriter) *rest.Exchange {
 	// The caller has reserved the memory.
-	r := rest.NewServer(rest.MemoryBudget{HeapNearLimit: caller.HeapNearLimit}, a.log).NewExchange(w, caller.Request)
-	r.Principal = caller.Principal
-	r.TokenGrant = caller.TokenGrant
-	r.Audit = caller.Audit
-	if g := caller.TokenGrant; g != nil && g.Credential != "" {
-		r.Principal = access.Resolve(a.machine, caller.Principal.Name)
-		r.TokenGrant = &tokenset.Grant{
-			ID:            g.ID,
-			Name:          g.Name,
-			Credential:    access.Credential(g.ID, r.Principal),
+	x := rest.NewServer(rest.MemoryBudget{HeapNearLimit: caller.HeapNearLimit}, a.log).NewExchange(w, caller.Request)
+	x.Principal = caller.Principal
+	x.TokenGrant = caller.TokenGrant
+	x.Audit = caller.Audit
+
+	if grant := caller.TokenGrant; grant != nil && grant.Credential != "" {
+		x.Principal = access.Resolve(a.machine, caller.Principal.Name)
+		x.TokenGrant = &tokenset.Grant{
+			ID:            grant.ID,
+			Name:          grant.Name,
+			Credential:    access.Credential(grant.ID, x.Principal),
 			RevocationCtx: ctx,
 		}
 	}
-	return r
+	return x
 }
 
 // sendAs implements applyapi.Target.Send. The request is authorized and audited like an external one.
-func (a *API) sendAs(ctx context.Context, caller *rest.Exchange, in applyapi.Request, cluster *API) ([]byte, error) {
-	if token.AppearsIn("/"+in.Name) || in.Name == "." || in.Name == ".." {
+func (a *API) sendAs(ctx context.Context, caller *rest.Exchange, request applyapi.Request, cluster *API) ([]byte, error) {
+	if token.AppearsIn("/"+request.Name) || request.Name == "." || request.Name == ".." {
 		return nil, rest.InvalidField("invalid_name", "/name", `must not be ".", ".." or a token`)
 	}
-	rt := &a.routes[slices.IndexFunc(a.routes, func(rt rest.Route) bool { return rt.OperationID == in.OperationID })]
-	r, err := http.NewRequestWithContext(ctx, rt.Method, rt.Path, bytes.NewReader(in.Body))
+
+	rt := &a.routes[slices.IndexFunc(a.routes, func(rt rest.Route) bool { return rt.OperationID == request.OperationID })]
+	r, err := http.NewRequestWithContext(ctx, rt.Method, rt.Path, bytes.NewReader(request.Body))
 	if err != nil {
 		return nil, err
 	}
 	for _, param := range rt.PathParamNames() {
-		r.SetPathValue(param, in.Name)
-		r.URL.Path = strings.Replace(rt.Path, "{"+param+"}", in.Name, 1)
+		r.SetPathValue(param, request.Name)
+		r.URL.Path = strings.Replace(rt.Path, "{"+param+"}", request.Name, 1)
 	}
 	r.RemoteAddr = caller.Request.RemoteAddr
 	r.Header.Set("Content-Type", rest.MediaJSON)
-	r.Header.Set(job.NamespaceHeader, cmp.Or(in.Namespace, job.DefaultNamespace))
+	r.Header.Set(job.NamespaceHeader, cmp.Or(request.Namespace, job.DefaultNamespace))
 
 	var body responseBuffer
 	x := a.responseAs(ctx, caller, &body)
@@ -120,12 +124,13 @@ func (a *API) sendAs(ctx context.Context, caller *rest.Exchange, in applyapi.Req
 	x.Route = rt
 	x.DefinitionOnly = true
 	x.Audit = rest.AuditState{}
+
 	err = cmp.Or(ctx.Err(), a.authorize(x, a.targetCheckFor(rt)))
 	if err == nil {
 		err = rt.Serve(x)
 	}
-	if p, ok := rest.ProblemFromError(err); ok && p.Status == http.StatusForbidden {
-		cluster.backend.RecordDenial(ctx, cluster.denialEntry(x), p.Code)
+	if problem, ok := rest.ProblemFromError(err); ok && problem.Status == http.StatusForbidden {
+		cluster.backend.RecordDenial(ctx, cluster.denialEntry(x), problem.Code)
 	}
 	return body.Bytes(), x.NameMissingResource(err)
 }

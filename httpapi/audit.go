@@ -26,42 +26,45 @@ func (a *API) auditRequest(x *rest.Exchange) {
 		}
 		return
 	}
+
 	if state.Recorded || x.Committed {
 		return
 	}
 	if x.Route == nil || x.Route.Method == http.MethodGet {
 		return
 	}
-	if p := x.Route.Permission; p != access.Admin && p != access.Backup {
+	if permission := x.Route.Permission; permission != access.Admin && permission != access.Backup {
 		return
 	}
-	e := x.NewAuditEntry()
+
+	entry := x.NewAuditEntry()
 	switch {
 	case status >= http.StatusOK && status < http.StatusBadRequest:
-		e.Result = job.AuditOK
+		entry.Result = job.AuditOK
 	case status == 0 || status >= rest.StatusClientGone && status != http.StatusServiceUnavailable:
-		e.Result = job.AuditUnknown
-		e.Detail = state.ErrorCode
+		entry.Result = job.AuditUnknown
+		entry.Detail = state.ErrorCode
 	default:
 		return // the request had no effect
 	}
-	a.backend.RecordAudit(x.Context(), e)
+	a.backend.RecordAudit(x.Context(), entry)
 }
 
 // denialEntry describes a denied request. The entry's namespace decides who can read it, and a request
 // with an invalid token is denied before its namespace has been resolved.
 func (a *API) denialEntry(x *rest.Exchange) *model.AuditEntry {
-	e := x.NewAuditEntry()
-	e.Subject = cmp.Or(e.Subject, rest.AuditText(x.Audit.Denial))
+	entry := x.NewAuditEntry()
+	entry.Subject = cmp.Or(entry.Subject, rest.AuditText(x.Audit.Denial))
 	if rt := x.Route; rt != nil && rt.Namespaced {
-		e.Namespace = cmp.Or(x.Request.URL.Query().Get("namespace"), x.Request.Header.Get(job.NamespaceHeader), job.DefaultNamespace)
-		if e.Namespace != job.DefaultNamespace && !a.machine.HasNamespace(e.Namespace) {
-			e.Namespace = ""
+		entry.Namespace = cmp.Or(x.Request.URL.Query().Get("namespace"),
+			x.Request.Header.Get(job.NamespaceHeader), job.DefaultNamespace)
+		if entry.Namespace != job.DefaultNamespace && !a.machine.HasNamespace(entry.Namespace) {
+			entry.Namespace = ""
 		}
 	}
 	if id := x.Audit.EnrollingAgent; id != "" {
-		e.Namespace = cmp.Or(x.Namespace, job.DefaultNamespace)
-		e.Target = rest.AuditText(e.Target + "/" + id)
+		entry.Namespace = cmp.Or(x.Namespace, job.DefaultNamespace)
+		entry.Target = rest.AuditText(entry.Target + "/" + id)
 	}
-	return e
+	return entry
 }

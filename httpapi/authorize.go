@@ -28,6 +28,7 @@ func (a *API) identify(x *rest.Exchange) {
 	if !a.needsCurrentTokens(x) {
 		return
 	}
+
 	ctx, cancel := context.WithTimeout(x.Context(), tokenCatchUpTimeout)
 	defer cancel()
 	// A backup must work without a quorum. If this node has missed a revocation, it has also missed all
@@ -53,6 +54,7 @@ func (a *API) needsCurrentTokens(x *rest.Exchange) bool {
 	case x.Request.Method != http.MethodGet && strings.HasPrefix(x.Request.URL.Path, "/v1/cluster/"):
 		return true // these actions have no command with which the state machine could check the token
 	}
+
 	select {
 	case <-a.caughtUp:
 		return false
@@ -73,24 +75,25 @@ func (a *API) authenticate(x *rest.Exchange) error {
 }
 
 // authorize resolves the request's namespace, parses its path and checks the route's permission.
-// A client without the
-// permission cannot find out whether the namespace exists.
+// A client without the permission cannot find out whether the namespace exists.
 func (a *API) authorize(x *rest.Exchange, checkTarget targetCheck) (err error) {
 	rt := x.Route
 	if !rt.Namespaced {
 		return cmp.Or(x.Require(rt.Permission, access.Cluster()), parsePath(x))
 	}
+
 	x.Namespace, err = requestNamespace(x.Request, x.Query)
 	if err != nil {
 		return err
 	}
 	x.Query.Namespace = x.Namespace
-	p, whole := x.Principal, access.Target{Namespace: x.Namespace}
+
+	principal, whole := x.Principal, access.Target{Namespace: x.Namespace}
 	isApply := rt.OperationID == "applyResources" // its handler limits a viewer to dry runs
-	allowed := p.Can(rt.Permission, whole) || isApply && p.Can(access.View, whole)
-	if !allowed && (checkTarget == nil || !p.CanInPartOf(rt.Permission, x.Namespace)) {
-		denied := p.Denied(rt.Permission, whole)
-		if rt.Tag == "dead-letters" && p.CanInPartOf(rt.Permission, x.Namespace) {
+	allowed := principal.Can(rt.Permission, whole) || isApply && principal.Can(access.View, whole)
+	if !allowed && (checkTarget == nil || !principal.CanInPartOf(rt.Permission, x.Namespace)) {
+		denied := principal.Denied(rt.Permission, whole)
+		if rt.Tag == "dead-letters" && principal.CanInPartOf(rt.Permission, x.Namespace) {
 			return denied.WithHint("your role is narrowed, so use %s, %s or %s instead", job.Mention("job ls"), job.Mention("job retry ID"), job.Mention("job delete ID"))
 		}
 		if isApply {
@@ -99,15 +102,17 @@ func (a *API) authorize(x *rest.Exchange, checkTarget targetCheck) (err error) {
 		}
 		return denied
 	}
-	if rt.OperationID == "receiveWebhook" && !p.CanInPartOf(access.Submit, x.Namespace) {
+
+	if rt.OperationID == "receiveWebhook" && !principal.CanInPartOf(access.Submit, x.Namespace) {
 		return parsePath(x) // the handler treats an unknown namespace like an unknown webhook
 	}
 	if err := cmp.Or(a.checkNamespaceExists(x), parsePath(x)); err != nil {
 		return err
 	}
+
 	// A permission for the whole namespace needs no further check, except for Submit. A client that has
 	// Submit but not Operate may act only on its own jobs, runs and batches.
-	onlyOwn := rt.Permission == access.Submit && !p.Can(access.Operate, whole)
+	onlyOwn := rt.Permission == access.Submit && !principal.Can(access.Operate, whole)
 	if checkTarget == nil || allowed && !onlyOwn {
 		return nil
 	}
@@ -115,7 +120,7 @@ func (a *API) authorize(x *rest.Exchange, checkTarget targetCheck) (err error) {
 }
 
 // targetCheck checks a permission for the resource that a request names.
-type targetCheck func(response *rest.Exchange, required access.Permission) error
+type targetCheck func(x *rest.Exchange, required access.Permission) error
 
 // checkedByHandler lists the routes that accept a narrowed role without a check of the URL. Each
 // handler either authorizes the job or call itself, filters its response, or accesses no stored jobs or runs.
@@ -178,11 +183,11 @@ func checkNamed(target func(name string) access.Target) targetCheck {
 
 // checkCreated checks a permission for an existing job, run or batch. If the route requires Submit and
 // the client is not the creator, the client needs Operate instead.
-func checkCreated(x *rest.Exchange, required access.Permission, t access.Target, creator string) error {
+func checkCreated(x *rest.Exchange, required access.Permission, target access.Target, creator string) error {
 	if required != access.Submit {
-		return x.Require(required, t)
+		return x.Require(required, target)
 	}
-	if err := x.Principal.CheckOwned(t, creator); err != nil {
+	if err := x.Principal.CheckOwned(target, creator); err != nil {
 		return err
 	}
 	return nil
@@ -190,12 +195,12 @@ func checkCreated(x *rest.Exchange, required access.Permission, t access.Target,
 
 // concealTarget takes the result of a permission check for a stored resource. If the client may not view
 // the resource, its type, queue or workflow goes only to the audit log, and the error has only its name.
-func concealTarget(x *rest.Exchange, denied error, required access.Permission, t access.Target, name string) error {
+func concealTarget(x *rest.Exchange, denied error, required access.Permission, target access.Target, name string) error {
 	if denied == nil {
 		return nil
 	}
-	x.Audit.Subject = t.String()
-	if x.Principal.Can(access.View, t) {
+	x.Audit.Subject = target.String()
+	if x.Principal.Can(access.View, target) {
 		return denied
 	}
 	return x.Principal.DeniedFor(required, name)
@@ -206,15 +211,16 @@ func (a *API) checkJob(x *rest.Exchange, required access.Permission) error {
 	if err != nil {
 		return err
 	}
-	t := access.JobTarget(j.Namespace, j.Spec)
-	err = checkCreated(x, required, t, j.CreatedBy)
+
+	target := access.JobTarget(j.Namespace, j.Spec)
+	err = checkCreated(x, required, target, j.CreatedBy)
 	if err != nil && required == access.View && j.RunStep != nil { // a client that may view a run may view its jobs
 		run, runErr := a.machine.WorkflowRun(x.Context(), j.RunStep.Run)
 		if runErr == nil && x.Principal.Can(access.View, access.Target{Namespace: run.Namespace, Workflow: run.Workflow}) {
 			return nil
 		}
 	}
-	return concealTarget(x, err, required, t, "job "+x.ID.String())
+	return concealTarget(x, err, required, target, "job "+x.ID.String())
 }
 
 func (a *API) checkRun(x *rest.Exchange, required access.Permission) error {
@@ -222,8 +228,8 @@ func (a *API) checkRun(x *rest.Exchange, required access.Permission) error {
 	if err != nil {
 		return err
 	}
-	t := access.Target{Namespace: run.Namespace, Workflow: run.Workflow}
-	return concealTarget(x, checkCreated(x, required, t, run.CreatedBy), required, t, "run "+x.ID.String())
+	target := access.Target{Namespace: run.Namespace, Workflow: run.Workflow}
+	return concealTarget(x, checkCreated(x, required, target, run.CreatedBy), required, target, "run "+x.ID.String())
 }
 
 // checkBatch allows a batch's creator to use it. A batch can hold jobs of any queue and type, so
@@ -232,11 +238,12 @@ func (a *API) checkBatch(x *rest.Exchange, required access.Permission) error {
 	if x.Request.Method == http.MethodPost && strings.HasSuffix(x.Request.URL.Path, "/jobs") && x.Request.URL.Query().Has("from_job") {
 		return nil // the state machine checks that the request comes from a running job of the batch
 	}
-	b, err := a.backend.FindBatch(x, x.ID)
-	if err != nil || b.CreatedBy == x.Principal.Name && required != access.Operate {
+
+	batch, err := a.backend.FindBatch(x, x.ID)
+	if err != nil || batch.CreatedBy == x.Principal.Name && required != access.Operate {
 		return err
 	}
-	return checkCreated(x, required, access.Target{Namespace: b.Namespace}, b.CreatedBy)
+	return checkCreated(x, required, access.Target{Namespace: batch.Namespace}, batch.CreatedBy)
 }
 
 // checkSchedule returns a check of the client's permission for a stored schedule's job or workflow. If
@@ -256,12 +263,13 @@ func (a *API) checkScheduleNamed(x *rest.Exchange, name string, required access.
 	if err := a.backend.CatchUpOnce(x); err != nil {
 		return err
 	}
-	s, err := a.machine.Schedule(x.NamespacedKey(name))
+	schedule, err := a.machine.Schedule(x.NamespacedKey(name))
 	if err != nil {
 		return err
 	}
-	t := a.backend.ScheduleTarget(s.Namespace, &s.ScheduleSpec)
-	return concealTarget(x, x.Require(required, t), required, t, "schedule "+name)
+
+	target := a.backend.ScheduleTarget(schedule.Namespace, &schedule.ScheduleSpec)
+	return concealTarget(x, x.Require(required, target), required, target, "schedule "+name)
 }
 
 // checkHistoryFilter allows a narrowed role to read the history of the jobs or schedules that it covers.
@@ -295,8 +303,10 @@ func checkJobFilter(x *rest.Exchange, required access.Permission) error {
 	}
 	queues, types := orAny(x.Query.List("queue")), orAny(x.Query.List("type"))
 	if len(queues)*len(types) > maxFilterCombinations {
-		return rest.BadRequest("invalid_value", "the filter has more than %d combinations of queue and type, which is the limit for a narrowed role", maxFilterCombinations)
+		return rest.BadRequest("invalid_value", "the filter has more than %d combinations of queue and type, which is the limit for a narrowed role",
+			maxFilterCombinations)
 	}
+
 	for _, queue := range queues {
 		for _, jobType := range types {
 			if err := x.Principal.Check(required, access.Target{

@@ -22,12 +22,14 @@ func (a *API) registerDashboard(sessions *auth.SessionHandler) {
 		}
 		return nil
 	})
+
 	a.handlePublic("GET "+dashboard.AssetPrefix+"{version}/{file...}", "", func(x *rest.Exchange) error {
 		if !dashboard.Load().ServeAsset(x, x.Request, x.Request.PathValue("version"), x.Request.PathValue("file")) {
 			return rest.RouteNotFound(x.Request.Method, x.Request.URL.Path, "")
 		}
 		return nil
 	})
+
 	a.handlePublic("GET "+auth.SessionPath, "", sessions.WriteSession)
 	a.handlePublic("PUT "+auth.SessionPath, "signIn", sessions.SignIn)
 	a.handlePublic("DELETE "+auth.SessionPath, "signOut", sessions.SignOut)

@@ -12,7 +12,9 @@ import (
 // built on first use. registerDocs returns the handler so that the caller can also use it for
 // /docs, which has no trailing slash.
 func (a *API) registerDocs() func(*rest.Exchange) error {
-	load := sync.OnceValues(func() (*docsite.Site, error) { return docsite.New(docs.Files, a.apiTags, a.openAPIDocument) })
+	load := sync.OnceValues(func() (*docsite.Site, error) {
+		return docsite.New(docs.Files, a.apiTags, a.openAPIDocument)
+	})
 	serve := func(x *rest.Exchange) error {
 		site, err := load()
 		if err != nil {
@@ -20,6 +22,7 @@ func (a *API) registerDocs() func(*rest.Exchange) error {
 		}
 		return site.Serve(x)
 	}
+
 	a.handlePublic("GET /docs/", "", serve)
 	a.handlePublic("GET /llms.txt", "", serve)
 	return serve

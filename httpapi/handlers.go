@@ -110,6 +110,7 @@ func (a *API) newHandlersAndResources(cfg *Config) []rest.Resource {
 		CheckAddress: cfg.CheckChannelAddress,
 	}
 	settings := &settingsapi.Handler{Backend: b}
+
 	cluster := &clusterapi.Handler{
 		Machine:          m,
 		Node:             cfg.Node,

@@ -24,13 +24,15 @@ type metrics struct {
 func newMetrics(reg prometheus.Registerer, streams func() float64) *metrics {
 	metric.GaugeFunc(reg, "orrery_httpapi_streams_open", "Number of open streams and long-polling requests.", streams)
 	return &metrics{
-		requestsTotal: metric.CounterVec(reg, "orrery_httpapi_requests_total", "Number of HTTP requests served, by route and status.", []string{"route", "status"}),
+		requestsTotal: metric.CounterVec(reg, "orrery_httpapi_requests_total",
+			"Number of HTTP requests served, by route and status.", []string{"route", "status"}),
 		requestDurations: promauto.With(reg).NewHistogramVec(prometheus.HistogramOpts{
 			Name:    "orrery_httpapi_request_duration_seconds",
 			Help:    "Duration of HTTP requests in seconds, excluding streams and other long-running requests.",
 			Buckets: []float64{.0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 10},
 		}, []string{"route"}),
-		requestsInFlight: metric.Gauge(reg, "orrery_httpapi_requests_in_flight", "Number of HTTP requests in flight, including streams."),
+		requestsInFlight: metric.Gauge(reg, "orrery_httpapi_requests_in_flight",
+			"Number of HTTP requests in flight, including streams."),
 	}
 }
 

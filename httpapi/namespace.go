@@ -19,6 +19,7 @@ func requestNamespace(r *http.Request, q *rest.Query) (string, error) {
 		}
 		name, given = header, true
 	}
+
 	if !given || name == job.DefaultNamespace {
 		return "", nil
 	}
@@ -31,14 +32,15 @@ func requestNamespace(r *http.Request, q *rest.Query) (string, error) {
 // eventStreamNamespace returns the namespace whose quota a stream of events or audit entries counts toward. It
 // can cover several namespaces. It counts toward the one that it names, or else toward the first that
 // the client may view, so a client cannot use up the quota of a namespace in which it has no role.
-func (a *API) eventStreamNamespace(p access.Principal, r *http.Request) string {
+func (a *API) eventStreamNamespace(principal access.Principal, r *http.Request) string {
 	candidates := []string{r.URL.Query().Get("namespace"), r.Header.Get(job.NamespaceHeader), job.DefaultNamespace}
-	for i := range p.Bindings {
-		candidates = append(candidates, p.Bindings[i].Namespace)
+	for i := range principal.Bindings {
+		candidates = append(candidates, principal.Bindings[i].Namespace)
 	}
+
 	for _, name := range candidates {
 		switch {
-		case name == "" || !p.CanInPartOf(access.View, name):
+		case name == "" || !principal.CanInPartOf(access.View, name):
 		case name == job.DefaultNamespace:
 			return ""
 		case a.machine.HasNamespace(name):

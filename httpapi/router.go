@@ -66,7 +66,9 @@ func (a *API) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 		took := time.Since(start)
 		a.metrics.observeRequest(r.Pattern, x, took)
 		if ctx := r.Context(); a.log.Enabled(ctx, slog.LevelDebug) {
-			a.log.DebugContext(ctx, "request served", rest.MethodAttr(r.Method), rest.URLPathAttr(r.URL.Path), statusAttr(x.Status), obs.Elapsed(took), obs.Addr(r.RemoteAddr), tokenNameAttr(x.Principal), traceparent.LogAttr(x.Traceparent))
+			a.log.DebugContext(ctx, "request served",
+				rest.MethodAttr(r.Method), rest.URLPathAttr(r.URL.Path), statusAttr(x.Status), obs.Elapsed(took),
+				obs.Addr(r.RemoteAddr), tokenNameAttr(x.Principal), traceparent.LogAttr(x.Traceparent))
 		}
 	}()
 
@@ -125,13 +127,13 @@ func (a *API) handlePanic(x *rest.Exchange, v any) {
 func (a *API) registerRoutes(routes []rest.Route) {
 	for i := range routes {
 		rt := &routes[i]
-		names := rt.QueryParamNames()
+		queryNames := rt.QueryParamNames()
 		buildsPage := rt.BuildsPage()
 		checkTarget := a.targetCheckFor(rt)
 
 		a.handle(rt.Pattern, func(x *rest.Exchange) error {
 			x.Route = rt
-			err := a.admit(x, names)
+			err := a.admit(x, queryNames)
 			if err == nil {
 				err = a.authorize(x, checkTarget)
 			}
@@ -159,17 +161,20 @@ func (a *API) unmatchedRouteError(x *rest.Exchange) error {
 		return err
 	}
 
-	var allow []string
-	for _, m := range []string{http.MethodGet, http.MethodHead, http.MethodPost, http.MethodPut, http.MethodPatch, http.MethodDelete} {
-		c := *r
-		c.Method = m
-		if _, pattern := a.mux.Handler(&c); pattern != "" && pattern != "/" {
-			allow = append(allow, m)
+	var allowed []string
+	for _, method := range []string{
+		http.MethodGet, http.MethodHead, http.MethodPost, http.MethodPut, http.MethodPatch, http.MethodDelete,
+	} {
+		probe := *r
+		probe.Method = method
+		if _, pattern := a.mux.Handler(&probe); pattern != "" && pattern != "/" {
+			allowed = append(allowed, method)
 		}
 	}
 
-	if len(allow) > 0 {
-		return rest.MethodNotAllowed(r.Method, r.URL.Path, strings.Join(allow, ", "), a.itemPutPath(r.Method, r.URL.Path))
+	if len(allowed) > 0 {
+		return rest.MethodNotAllowed(r.Method, r.URL.Path, strings.Join(allowed, ", "),
+			a.itemPutPath(r.Method, r.URL.Path))
 	}
 	return rest.RouteNotFound(textutil.Excerpt(r.Method), r.URL.Path, a.suggestRoute(r.Method, r.URL.Path))
 }
@@ -197,7 +202,13 @@ func (a *API) suggestRoute(method, path string) string {
 }
 
 // segmentSynonyms maps the names that other tools use for a resource to Orrery's.
-var segmentSynonyms = map[string]string{"workers": "agents", "tasks": "jobs", "crons": "schedules", "dlq": "dead-letters", "status": "health"}
+var segmentSynonyms = map[string]string{
+	"workers": "agents",
+	"tasks":   "jobs",
+	"crons":   "schedules",
+	"dlq":     "dead-letters",
+	"status":  "health",
+}
 
 // correctPath corrects each segment separately, because a shared prefix makes unrelated paths look
 // alike. It returns "" if a segment has no correction.

@@ -16,21 +16,23 @@ import (
 const watchPath = "/v1/watch"
 
 func isWatch(r *http.Request) bool {
-	return r.URL.Path == watchPath && slices.Contains([]string{http.MethodGet, http.MethodHead, http.MethodOptions}, r.Method)
+	return r.URL.Path == watchPath &&
+		slices.Contains([]string{http.MethodGet, http.MethodHead, http.MethodOptions}, r.Method)
 }
 
 // serveWatch answers a CORS preflight, or passes the request to its route.
 func (a *API) serveWatch(x *rest.Exchange) {
 	connlimit.MarkAnonymous(x.Request)
-	h := x.Header()
-	h.Set("Access-Control-Allow-Origin", "*")
+	header := x.Header()
+	header.Set("Access-Control-Allow-Origin", "*")
 	if x.Request.ProtoMajor == 1 { // HTTP/2 streams must share a connection, because a browser opens only six
-		h.Set("Connection", "close")
+		header.Set("Connection", "close")
 	}
+
 	switch {
 	case x.Request.Method == http.MethodOptions:
-		h.Set("Access-Control-Allow-Headers", "Last-Event-ID, *")
-		h.Set("Access-Control-Max-Age", "7200")
+		header.Set("Access-Control-Allow-Headers", "Last-Event-ID, *")
+		header.Set("Access-Control-Max-Age", "7200")
 		x.WriteHeader(http.StatusNoContent)
 	case x.Request.ProtoMajor > 1:
 		a.serveHTTP2Watch(x)
@@ -42,13 +44,14 @@ func (a *API) serveWatch(x *rest.Exchange) {
 // askToReconnect answers a temporary error with an empty stream, because an EventSource gives up
 // after any status other than 200. It returns false for other errors.
 func askToReconnect(x *rest.Exchange, err error) bool {
-	p, known := rest.ProblemFromError(err)
-	temporary := known && (p.Status == http.StatusTooManyRequests || p.Status >= http.StatusInternalServerError)
+	problem, known := rest.ProblemFromError(err)
+	temporary := known && (problem.Status == http.StatusTooManyRequests || problem.Status >= http.StatusInternalServerError)
 	if !temporary || x.Status != 0 {
 		return false
 	}
+
 	startEmptyStream(x)
-	_, _ = fmt.Fprintf(x, ": %s\nretry: %d\n\n", p.Code, 1000+rand.N(2000)) // the delay only spreads out the clients
+	_, _ = fmt.Fprintf(x, ": %s\nretry: %d\n\n", problem.Code, 1000+rand.N(2000)) // the delay only spreads out the clients
 	return true
 }
 
@@ -63,10 +66,12 @@ func (a *API) serveHTTP2Watch(x *rest.Exchange) {
 		a.http2Requests.Add(-1)
 	})
 	defer release()
+
 	if a.hasTooManyHTTP2Requests(x) {
 		startEmptyStream(x)
 		return
 	}
+
 	x.OnStreamStart = release
 	a.mux.ServeHTTP(x, x.Request)
 	_ = rc.Flush()

@@ -65,30 +65,32 @@ var Load = sync.OnceValue(func() *Site {
 	return s
 })
 
-func loadSite(from fs.FS) (*Site, error) {
-	s := &Site{assetsByPath: map[string]*asset{}}
+func loadSite(files fs.FS) (*Site, error) {
+	site := &Site{assetsByPath: map[string]*asset{}}
 	sum := sha256.New()
-	err := fs.WalkDir(from, "web", func(name string, d fs.DirEntry, err error) error {
+	err := fs.WalkDir(files, "web", func(name string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
 			return err
 		}
-		content, err := fs.ReadFile(from, name)
+		content, err := fs.ReadFile(files, name)
 		if err != nil {
 			return err
 		}
+
 		name = strings.TrimPrefix(name, "web/")
 		fmt.Fprintf(sum, "%s %d\n%s", name, len(content), content)
-		s.assetsByPath[name], err = newAsset(name, content)
+		site.assetsByPath[name], err = newAsset(name, content)
 		return err
 	})
 	if err != nil {
 		return nil, fmt.Errorf("read dashboard files: %w", err)
 	}
-	s.contentHash = hex.EncodeToString(sum.Sum(nil))[:12]
-	index := s.assetsByPath["index.html"]
-	delete(s.assetsByPath, "index.html")
-	s.indexPage, err = newAsset("index.html", s.expandIndexTemplate(index.uncompressed))
-	return s, err
+
+	site.contentHash = hex.EncodeToString(sum.Sum(nil))[:12]
+	index := site.assetsByPath["index.html"]
+	delete(site.assetsByPath, "index.html")
+	site.indexPage, err = newAsset("index.html", site.expandIndexTemplate(index.uncompressed))
+	return site, err
 }
 
 func newAsset(name string, content []byte) (*asset, error) {
@@ -100,6 +102,7 @@ func newAsset(name string, content []byte) (*asset, error) {
 	if a.contentType == "" {
 		return nil, fmt.Errorf("%s: no content type is registered for this file extension", name)
 	}
+
 	a.gzipped = sync.OnceValue(func() []byte {
 		var b bytes.Buffer
 		z, _ := gzip.NewWriterLevel(&b, gzip.BestCompression) // the level is valid
@@ -113,16 +116,17 @@ func newAsset(name string, content []byte) (*asset, error) {
 // expandIndexTemplate inserts the versioned asset URL into the page. It also adds preload links for
 // the modules that every page needs, so that the browser fetches them in parallel.
 func (s *Site) expandIndexTemplate(page []byte) []byte {
-	var first []string
+	var modules []string
 	for name := range s.assetsByPath {
 		if dir := path.Dir(name); dir == "lib" || dir == "vendor" || name == "pages.js" {
-			first = append(first, name)
+			modules = append(modules, name)
 		}
 	}
-	slices.Sort(first)
+	slices.Sort(modules)
+
 	base := s.AssetDir()
 	var preload strings.Builder
-	for _, name := range first {
+	for _, name := range modules {
 		fmt.Fprintf(&preload, "<link rel=\"modulepreload\" href=\"%s/%s\">\n", base, html.EscapeString(name))
 	}
 	page = bytes.ReplaceAll(page, []byte("<!-- preload -->\n"), []byte(preload.String()))
@@ -147,6 +151,7 @@ func (s *Site) ServeAsset(w http.ResponseWriter, r *http.Request, version, name 
 	if a == nil {
 		return false
 	}
+
 	h := w.Header()
 	h.Set("Cross-Origin-Resource-Policy", "same-origin")
 	h.Set("Cache-Control", "no-store")
@@ -158,22 +163,25 @@ func (s *Site) ServeAsset(w http.ResponseWriter, r *http.Request, version, name 
 }
 
 func (a *asset) serve(w http.ResponseWriter, r *http.Request) {
-	h := w.Header()
-	h.Set("Content-Type", a.contentType)
-	h.Add("Vary", "Accept-Encoding")
+	header := w.Header()
+	header.Set("Content-Type", a.contentType)
+	header.Add("Vary", "Accept-Encoding")
+
 	body, tag := a.uncompressed, a.etag
 	if acceptsGzip(r.Header.Get("Accept-Encoding")) {
-		h.Set("Content-Encoding", "gzip")
+		header.Set("Content-Encoding", "gzip")
 		body, tag = a.gzipped(), a.etag+"-gzip"
 	}
-	h.Set("ETag", strconv.Quote(tag))
+
+	header.Set("ETag", strconv.Quote(tag))
 	if strings.Contains(r.Header.Get("If-None-Match"), strconv.Quote(tag)) {
-		h.Del("Content-Type")
-		h.Del("Content-Encoding")
+		header.Del("Content-Type")
+		header.Del("Content-Encoding")
 		w.WriteHeader(http.StatusNotModified)
 		return
 	}
-	h.Set("Content-Length", strconv.Itoa(len(body)))
+
+	header.Set("Content-Length", strconv.Itoa(len(body)))
 	w.WriteHeader(http.StatusOK)
 	if r.Method != http.MethodHead {
 		_, _ = w.Write(body)
@@ -182,8 +190,8 @@ func (a *asset) serve(w http.ResponseWriter, r *http.Request) {
 
 // acceptsGzip reports whether an Accept-Encoding header allows gzip.
 func acceptsGzip(header string) bool {
-	for one := range strings.SplitSeq(header, ",") {
-		name, weight, _ := strings.Cut(one, ";")
+	for encoding := range strings.SplitSeq(header, ",") {
+		name, weight, _ := strings.Cut(encoding, ";")
 		if strings.TrimSpace(name) == "gzip" {
 			weight = strings.ReplaceAll(weight, " ", "")
 			return strings.Trim(strings.TrimPrefix(weight, "q="), "0.") != "" || weight == ""

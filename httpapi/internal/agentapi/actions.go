@@ -44,20 +44,21 @@ type agentActionDecoder func(*rest.Exchange) (agentCommand, error)
 // agentActionRoutes returns two routes for each action, one for a single agent and one for all
 // agents that match a selector. It also returns the route that deletes an agent.
 func (h *Handler) agentActionRoutes() []rest.Route {
-	var all []rest.Route
-	add := func(r rest.Route, verb, singleSummary, bulkSummary string, read agentActionDecoder) {
+	var routes []rest.Route
+	add := func(r rest.Route, pathSuffix, singleSummary, bulkSummary string, decode agentActionDecoder) {
 		method := cmp.Or(r.Method, http.MethodPost)
 		curl := cmp.Or(r.CurlExample, " -X POST")
-		r.Pattern = method + " /v1/agents/{id}" + verb
+
+		r.Pattern = method + " /v1/agents/{id}" + pathSuffix
 		r.Permission = access.Operate
 		r.Summary = singleSummary
 		r.Returns = "The updated agent."
-		r.CurlExample = `$ORRERY/v1/agents/laptop` + verb + curl
-		r.Handler = h.singleAgentActionHandler(read)
-		all = append(all, r)
+		r.CurlExample = `$ORRERY/v1/agents/laptop` + pathSuffix + curl
+		r.Handler = h.singleAgentActionHandler(decode)
+		routes = append(routes, r)
 
 		r.OperationID += "s"
-		r.Pattern = method + " /v1/agents" + verb
+		r.Pattern = method + " /v1/agents" + pathSuffix
 		r.Summary = bulkSummary
 		r.Returns = "The matching agents and the number that changed."
 		r.Description = "Applies to every agent that matches the selector. Use id=* to match all agents. " +
@@ -68,10 +69,11 @@ func (h *Handler) agentActionRoutes() []rest.Route {
 			Kind: "boolean",
 			Doc:  "Return the matching agents without changing them.",
 		}}
-		r.CurlExample = `"$ORRERY/v1/agents` + verb + `?selector=env=prod"` + curl
-		r.Handler = h.bulkAgentActionHandler(read, maxAgentsPerCommand)
-		all = append(all, r)
+		r.CurlExample = `"$ORRERY/v1/agents` + pathSuffix + `?selector=env=prod"` + curl
+		r.Handler = h.bulkAgentActionHandler(decode, maxAgentsPerCommand)
+		routes = append(routes, r)
 	}
+
 	add(rest.Route{
 		Method:          http.MethodPatch,
 		OperationID:     "patchAgent",
@@ -80,6 +82,7 @@ func (h *Handler) agentActionRoutes() []rest.Route {
 			"They can be changed only through the API.",
 		CurlExample: ` -X PATCH --json '{"server_labels":{"env":"prod"}}'`,
 	}, "", "Update an agent's server labels", "Update the server labels of multiple agents", h.decodeLabelPatch)
+
 	add(rest.Route{
 		OperationID:     "cordonAgent",
 		RequestBodyType: reflect.TypeFor[api.CordonRequest](),
@@ -89,27 +92,30 @@ func (h *Handler) agentActionRoutes() []rest.Route {
 			"Cordoning an agent again replaces the reason and the expiration time.",
 		CurlExample: ` --json '{"reason":"new disk","for":"2h"}'`,
 	}, "/cordon", "Cordon an agent", "Cordon multiple agents", h.decodeCordon)
+
 	add(rest.Route{
 		OperationID: "uncordonAgent",
 		Description: "An uncordoned agent receives jobs again. Uncordoning also cancels a pending shutdown or restart.",
 	}, "/uncordon", "Uncordon an agent", "Uncordon multiple agents", decodeUncordon)
-	for _, to := range []job.StopAction{job.StopShutdown, job.StopRestart, job.StopDrain} {
-		verb := map[job.StopAction]string{job.StopShutdown: "Shut down", job.StopRestart: "Restart", job.StopDrain: "Drain"}[to]
+
+	for _, action := range []job.StopAction{job.StopShutdown, job.StopRestart, job.StopDrain} {
+		verb := map[job.StopAction]string{job.StopShutdown: "Shut down", job.StopRestart: "Restart", job.StopDrain: "Drain"}[action]
 		doc := "The agent starts no new jobs and stops when its current jobs have finished. " +
 			"An offline agent receives the request when it reconnects, unless its process has exited in the meantime."
-		if to == job.StopDrain {
+		if action == job.StopDrain {
 			doc += " The agent is also cordoned, so it receives no jobs after a restart until you uncordon it. " +
 				"While the agent is draining, its load.assigned field shows how many jobs remain."
 		}
 		add(rest.Route{
-			OperationID:     to.String() + "Agent",
+			OperationID:     action.String() + "Agent",
 			RequestBodyType: reflect.TypeFor[api.AgentStopRequest](),
 			BodyOptional:    true,
 			Description:     doc,
 			CurlExample:     ` --json '{"reason":"upgrade"}'`,
-		}, "/"+to.String(), verb+" an agent", verb+" multiple agents", h.stopRequestDecoder(to))
+		}, "/"+action.String(), verb+" an agent", verb+" multiple agents", h.stopRequestDecoder(action))
 	}
-	return append(all, rest.Route{
+
+	return append(routes, rest.Route{
 		Pattern:     "DELETE /v1/agents/{id}",
 		OperationID: "deleteAgent",
 		Permission:  access.Operate,
@@ -129,64 +135,67 @@ func (h *Handler) decodeLabelPatch(x *rest.Exchange) (agentCommand, error) {
 	if err != nil {
 		return nil, err
 	}
-	var d rest.Decoder
-	var c command.LabelAgents
+
+	var decoder rest.Decoder
+	var template command.LabelAgents
 	set := make(map[string]string)
 	names := []string{"server_labels"}
-	d.ForEachFieldIndex(rest.FieldPath{}, body, names, func(_ int, value []byte) {
-		at := rest.FieldAt("", names[0])
+	decoder.ForEachFieldIndex(rest.FieldPath{}, body, names, func(_ int, value []byte) {
+		path := rest.FieldAt("", names[0])
 		if len(value) == 0 || value[0] != '{' {
-			d.AddWrongTypeError(at, "an object", value)
+			decoder.AddWrongTypeError(path, "an object", value)
 			return
 		}
 		for name, value := range jsonscan.Fields(value) {
 			if string(value) == "null" {
-				c.RemoveKeys = append(c.RemoveKeys, name)
+				template.RemoveKeys = append(template.RemoveKeys, name)
 			} else {
-				set[name] = d.String(rest.FieldAt(at.String(), name), value)
+				set[name] = decoder.String(rest.FieldAt(path.String(), name), value)
 			}
 		}
 	})
-	c.Set = job.LabelsOf(set)
-	d.AddInvalid(rest.FieldPath{}, validate.Labels("/server_labels", c.Set))
-	slices.Sort(c.RemoveKeys)
+
+	template.Set = job.LabelsOf(set)
+	decoder.AddInvalid(rest.FieldPath{}, validate.Labels("/server_labels", template.Set))
+	slices.Sort(template.RemoveKeys)
 	return func(ids []string) command.Command {
-		v := c
-		v.IDs = ids
-		return &v
-	}, d.Err()
+		cmd := template
+		cmd.IDs = ids
+		return &cmd
+	}, decoder.Err()
 }
 
-func (h *Handler) stopRequestDecoder(to job.StopAction) agentActionDecoder {
+func (h *Handler) stopRequestDecoder(action job.StopAction) agentActionDecoder {
 	return func(x *rest.Exchange) (agentCommand, error) {
-		c := command.RequestAgentAction{Action: to}
+		template := command.RequestAgentAction{Action: action}
 		err := x.DecodeBody(rest.Fields{
-			rest.ReasonField(&c.Reason),
-			rest.BoolField("now", &c.Immediate),
+			rest.ReasonField(&template.Reason),
+			rest.BoolField("now", &template.Immediate),
 			rest.FuncField("timeout", func(d *rest.Decoder, p rest.FieldPath, value []byte) {
-				c.Deadline = h.Machine.Now().Add(d.Duration(p, value, false))
+				template.Deadline = h.Machine.Now().Add(d.Duration(p, value, false))
 			}),
 		})
 		return func(ids []string) command.Command {
-			v := c
-			v.IDs = ids
-			return &v
+			cmd := template
+			cmd.IDs = ids
+			return &cmd
 		}, err
 	}
 }
 
 // singleAgentActionHandler returns a handler that applies an action to the agent in the URL path.
-func (h *Handler) singleAgentActionHandler(read agentActionDecoder) rest.Handler {
+func (h *Handler) singleAgentActionHandler(decode agentActionDecoder) rest.Handler {
 	return rest.Out(func(x *rest.Exchange) (*api.Agent, error) {
-		newCommand, err := read(x)
+		newCommand, err := decode(x)
 		if err != nil {
 			return nil, err
 		}
+
 		if err := h.CatchUpOnce(x); err != nil {
 			return nil, err
 		}
-		_, missing := h.Machine.Agent(x.Key())
-		if err := h.Commit(x, newCommand([]string{string(x.Key())}), missing); err != nil {
+		_, notFoundErr := h.Machine.Agent(x.Key())
+		if err := h.Commit(x, newCommand([]string{string(x.Key())}), notFoundErr); err != nil {
 			return nil, err
 		}
 		return h.getAgent(x)
@@ -203,8 +212,10 @@ const maxAgentCommandBytes = 1 << 20
 // bulkAgentActionHandler returns a handler that applies an action to all agents that match the
 // selector. The handler splits the agents into groups of at most perCommand and proposes one
 // command for each group.
-func (h *Handler) bulkAgentActionHandler(read agentActionDecoder, perCommand int) rest.Handler {
-	return rest.Out(func(x *rest.Exchange) (*api.AgentActionResult, error) { return h.changeAgents(x, read, perCommand) })
+func (h *Handler) bulkAgentActionHandler(decode agentActionDecoder, perCommand int) rest.Handler {
+	return rest.Out(func(x *rest.Exchange) (*api.AgentActionResult, error) {
+		return h.changeAgents(x, decode, perCommand)
+	})
 }
 
 // proposeAgentChunks proposes one command for each chunk of agent keys, and returns the number of
@@ -223,6 +234,7 @@ func (h *Handler) proposeAgentChunks(x *rest.Exchange, chunks [][]string, newCom
 	if finished && len(chunks) == 0 {
 		chunks = [][]string{nil}
 	}
+
 	for i, chunk := range chunks {
 		var part uint32
 		if i < len(chunks)-1 {
@@ -240,6 +252,7 @@ func (h *Handler) proposeAgentChunks(x *rest.Exchange, chunks [][]string, newCom
 				continue
 			}
 		}
+
 		res, err := h.ProposeChecked(x, part, newCommand(chunk), nil)
 		if err != nil {
 			return changed, err
@@ -258,31 +271,35 @@ func (h *Handler) deleteAgent(x *rest.Exchange) error {
 		if _, err := h.Machine.Agent(x.Key()); err != nil {
 			return err
 		}
-		return job.Errorf(job.Conflict, "agent_connected", "cannot delete agent %s because it is connected", x.Name).WithHint("shut it down first with %s", job.ActionShutDownAgent.On(x.Name))
+		return job.Errorf(job.Conflict, "agent_connected", "cannot delete agent %s because it is connected", x.Name).
+			WithHint("shut it down first with %s", job.ActionShutDownAgent.On(x.Name))
 	}
 	return nil
 }
 
-func (h *Handler) changeAgents(x *rest.Exchange, read agentActionDecoder, perCommand int) (*api.AgentActionResult, error) {
+func (h *Handler) changeAgents(x *rest.Exchange, decode agentActionDecoder, perCommand int) (*api.AgentActionResult, error) {
 	q := x.Query
-	s, dryRun := ParseSelector(q), q.Boolean("dry_run", false)
-	if s == nil && q.Err() == nil {
+	sel, dryRun := ParseSelector(q), q.Boolean("dry_run", false)
+	if sel == nil && q.Err() == nil {
 		q.AddErrorf("missing_parameter", "selector", "is required; use id=* to match all agents")
 	}
 	if err := q.Err(); err != nil {
 		return nil, err
 	}
-	newCommand, err := read(x)
+
+	newCommand, err := decode(x)
 	if err != nil {
 		return nil, err
 	}
+
 	if err := h.CatchUpOnce(x); err != nil {
 		return nil, err
 	}
-	targets, err := h.SelectTargets(x.Context(), x.Namespace, s)
+	targets, err := h.SelectTargets(x.Context(), x.Namespace, sel)
 	if err != nil {
 		return nil, err
 	}
+
 	incomplete := UndecidedError(targets)
 	if len(targets.Unregistered) > 0 {
 		incomplete = UnregisteredError("agent_not_found", targets.Unregistered)
@@ -293,26 +310,28 @@ func (h *Handler) changeAgents(x *rest.Exchange, read agentActionDecoder, perCom
 			return nil, cmp.Or(err, incomplete)
 		}
 	}
+
 	result := &api.AgentActionResult{Agents: []string{}, DryRun: dryRun}
 	var keys []string
-	for _, a := range targets.Matching {
-		result.Agents = append(result.Agents, a.ID)
-		keys = append(keys, string(a.Key()))
-		if a.Status.Offline() {
-			result.Offline = append(result.Offline, a.ID)
+	for _, agent := range targets.Matching {
+		result.Agents = append(result.Agents, agent.ID)
+		keys = append(keys, string(agent.Key()))
+		if agent.Status.Offline() {
+			result.Offline = append(result.Offline, agent.ID)
 		}
 	}
 	if dryRun {
 		return result, nil
 	}
+
 	// Put fewer agents in each command if the change is large. Each agent stores a separate
 	// copy of the change, and the memory limit is checked only between commands. A single large
 	// command could therefore exceed the limit by a wide margin.
 	perCommand = max(1, min(perCommand, maxAgentCommandBytes/newCommand(nil).Msgsize()))
 	result.Changed, err = h.proposeAgentChunks(x, slices.Collect(slices.Chunk(keys, perCommand)), newCommand)
-	if e, ok := errors.AsType[*job.Error](err); ok && result.Changed > 0 && e.Kind != job.Unknown {
-		partial := *e
-		partial.Message = fmt.Sprintf("only %d of %d agents were changed: %s", result.Changed, len(keys), e.Message)
+	if cause, ok := errors.AsType[*job.Error](err); ok && result.Changed > 0 && cause.Kind != job.Unknown {
+		partial := *cause
+		partial.Message = fmt.Sprintf("only %d of %d agents were changed: %s", result.Changed, len(keys), cause.Message)
 		return nil, &partial
 	}
 	return result, err
@@ -327,9 +346,15 @@ func (h *Handler) decodeCordon(x *rest.Exchange) (agentCommand, error) {
 		return nil, err
 	}
 	var pinnedOnly bool
-	p, err := h.DecodePause(x, body, rest.BoolField("pinned_only", &pinnedOnly))
+	pause, err := h.DecodePause(x, body, rest.BoolField("pinned_only", &pinnedOnly))
 	return func(ids []string) command.Command {
-		return &command.CordonAgents{IDs: ids, Cordoned: true, PinnedOnly: pinnedOnly, Reason: p.Reason, Until: p.Until}
+		return &command.CordonAgents{
+			IDs:        ids,
+			Cordoned:   true,
+			PinnedOnly: pinnedOnly,
+			Reason:     pause.Reason,
+			Until:      pause.Until,
+		}
 	}, err
 }
 

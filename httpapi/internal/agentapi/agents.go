@@ -120,15 +120,17 @@ func (h *Handler) agentViewWithOutdatedTypes(agent *model.Agent, newest map[stri
 	if info.Queues == nil {
 		info.Queues = []string{}
 	}
-	for _, c := range agent.Capabilities {
-		if n := newest[c.Type]; n != "" && selector.CompareVersions(c.Version, n) < 0 {
+
+	for _, capability := range agent.Capabilities {
+		if version := newest[capability.Type]; version != "" && selector.CompareVersions(capability.Version, version) < 0 {
 			info.OutdatedTypes = append(info.OutdatedTypes, api.OutdatedType{
-				Type:    c.Type,
-				Version: c.Version,
-				Newest:  n,
+				Type:    capability.Type,
+				Version: capability.Version,
+				Newest:  version,
 			})
 		}
 	}
+
 	if load, ok := h.Scheduler.AgentLoad(agent.Key()); ok {
 		info.Load = &load
 	}
@@ -136,16 +138,18 @@ func (h *Handler) agentViewWithOutdatedTypes(agent *model.Agent, newest map[stri
 }
 
 func (h *Handler) listAgents(x *rest.Exchange) (*api.AgentList, error) {
-	s := ParseSelector(x.Query)
+	sel := ParseSelector(x.Query)
 	if err := x.Query.Err(); err != nil {
 		return nil, err
 	}
-	all := h.AgentsInNamespace(x.Namespace)
-	newest := newestHandlerVersions(all)
-	selected, err := h.filterAgents(x.Context(), s, all)
+
+	agents := h.AgentsInNamespace(x.Namespace)
+	newest := newestHandlerVersions(agents)
+	selected, err := h.filterAgents(x.Context(), sel, agents)
 	if err != nil {
 		return nil, err
 	}
+
 	page, next := rest.List(x, "agents", selected,
 		func(a *model.Agent) (string, bool) { return a.ID, true },
 		func(a *model.Agent) api.Agent { return h.agentViewWithOutdatedTypes(a, newest) })
@@ -177,6 +181,7 @@ type Hub interface {
 func (h *Handler) connectAgent(x *rest.Exchange) error {
 	x.IsLongRunning = true
 	x.Request.Header.Set(job.NamespaceHeader, x.Namespace)
+
 	principal, namespace := x.Principal, x.Namespace
 	accept := h.WebSocketHandler.Handler(agentconn.Authorization{
 		Identity:  principal.AgentOwner(),

@@ -37,52 +37,56 @@ func (h *Handler) agentGroupsRoute() rest.Route {
 }
 
 func (h *Handler) groupAgents(x *rest.Exchange) (*api.AgentGroups, error) {
-	s := ParseSelector(x.Query)
-	by := x.Query.NonEmptyString("by", job.MaxNameBytes)
+	sel := ParseSelector(x.Query)
+	groupBy := x.Query.NonEmptyString("by", job.MaxNameBytes)
 	gauge := x.Query.NonEmptyString("gauge", job.MaxNameBytes)
-	agents, err := h.filterAgents(x.Context(), s, h.AgentsInNamespace(x.Namespace))
+	agents, err := h.filterAgents(x.Context(), sel, h.AgentsInNamespace(x.Namespace))
 	if err != nil {
 		return nil, err
 	}
-	return h.buildAgentGroups(agents, cmp.Or(by, "group"), gauge), nil
+	return h.buildAgentGroups(agents, cmp.Or(groupBy, "group"), gauge), nil
 }
 
 // buildAgentGroups groups agents by the given attribute or label. The agents must be sorted by ID.
-func (h *Handler) buildAgentGroups(agents []*model.Agent, by, gauge string) *api.AgentGroups {
-	sum, groups := &api.AgentGroups{Total: len(agents)}, map[string]*agentGroupBuilder{}
+func (h *Handler) buildAgentGroups(agents []*model.Agent, groupBy, gauge string) *api.AgentGroups {
+	summary, groups := &api.AgentGroups{Total: len(agents)}, map[string]*agentGroupBuilder{}
 	labels := boundedNameSet{}
 	gauges := boundedNameSet{}
 	types := boundedNameSet{}
-	for _, a := range agents {
-		name := agentGroupNameBy(a, by)
-		g := groups[name]
-		if g == nil {
-			g = &agentGroupBuilder{AgentGroup: api.AgentGroup{Name: name}}
-			groups[name] = g
+
+	for _, agent := range agents {
+		name := agentGroupNameBy(agent, groupBy)
+		group := groups[name]
+		if group == nil {
+			group = &agentGroupBuilder{AgentGroup: api.AgentGroup{Name: name}}
+			groups[name] = group
 		}
-		load, known := h.Scheduler.AgentLoad(a.Key())
+
+		load, known := h.Scheduler.AgentLoad(agent.Key())
 		var value *float64
-		if v, ok := gaugeOrSlotUtilization(a, &load, gauge); known && ok {
+		if v, ok := gaugeOrSlotUtilization(agent, &load, gauge); known && ok {
 			value = &v
-			sum.Max = max(sum.Max, v)
+			summary.Max = max(summary.Max, v)
 		}
-		g.addAgent(a, value)
-		for _, l := range a.AllLabels() {
-			labels.add(l.Key)
+		group.addAgent(agent, value)
+
+		for _, label := range agent.AllLabels() {
+			labels.add(label.Key)
 		}
 		for name := range load.Gauges {
 			gauges.add(name)
 		}
-		for _, c := range a.Capabilities {
-			types.add(c.Type)
+		for _, capability := range agent.Capabilities {
+			types.add(capability.Type)
 		}
 	}
-	sum.Groups = trimToLargestGroups(groups)
-	sum.OmittedGroupCount = max(0, len(groups)-MaxAgentGroups)
-	sum.Labels = labels.sorted()
-	sum.Gauges = gauges.sorted()
-	sum.Types = types.sorted()
-	return sum
+
+	summary.Groups = trimToLargestGroups(groups)
+	summary.OmittedGroupCount = max(0, len(groups)-MaxAgentGroups)
+	summary.Labels = labels.sorted()
+	summary.Gauges = gauges.sorted()
+	summary.Types = types.sorted()
+	return summary
 }
 
 type agentGroupBuilder struct {
@@ -111,33 +115,35 @@ func (g *agentGroupBuilder) addAgent(a *model.Agent, value *float64) {
 // maxAgentsListedInGroups agents in total. Each group gets an equal share of this total. If a small
 // group does not need its whole share, the remainder goes to the larger groups.
 func trimToLargestGroups(groups map[string]*agentGroupBuilder) []*api.AgentGroup {
-	list := []*api.AgentGroup{}
+	largest := []*api.AgentGroup{}
 	for _, g := range groups {
-		list = append(list, &g.AgentGroup)
+		largest = append(largest, &g.AgentGroup)
 	}
-	slices.SortFunc(list, func(x, y *api.AgentGroup) int { return cmp.Or(y.Count-x.Count, cmp.Compare(x.Name, y.Name)) })
-	list = list[:min(len(list), MaxAgentGroups)]
+	slices.SortFunc(largest, func(x, y *api.AgentGroup) int { return cmp.Or(y.Count-x.Count, cmp.Compare(x.Name, y.Name)) })
+	largest = largest[:min(len(largest), MaxAgentGroups)]
+
 	remaining := maxAgentsListedInGroups
-	for i, g := range slices.Backward(list) {
+	for i, g := range slices.Backward(largest) {
 		g.Agents = g.Agents[:min(len(g.Agents), remaining/(i+1))]
 		remaining -= len(g.Agents)
 	}
-	slices.SortFunc(list, func(x, y *api.AgentGroup) int { return cmp.Compare(x.Name, y.Name) })
-	return list
+
+	slices.SortFunc(largest, func(x, y *api.AgentGroup) int { return cmp.Compare(x.Name, y.Name) })
+	return largest
 }
 
-func agentGroupNameBy(a *model.Agent, by string) string {
-	switch by {
+func agentGroupNameBy(agent *model.Agent, groupBy string) string {
+	switch groupBy {
 	case "group":
-		return a.Group
+		return agent.Group
 	case "node":
-		return a.Node
+		return agent.Node
 	case "version":
-		return a.Version
+		return agent.Version
 	case "status":
-		return a.State()
+		return agent.State()
 	}
-	value, _ := a.Label(by)
+	value, _ := agent.Label(groupBy)
 	return value
 }
 

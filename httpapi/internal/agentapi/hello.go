@@ -16,77 +16,86 @@ var alwaysOfferedTypes = []string{"echo", "sleep", "fail"}
 
 // admitHello returns an error unless the principal may make the claims in a hello. The leader checks
 // the ID again, because this node's state may be out of date.
-func (h *Handler) admitHello(p access.Principal, namespace string, hello *wire.Hello) *job.Error {
+func (h *Handler) admitHello(principal access.Principal, namespace string, hello *wire.Hello) *job.Error {
 	key := model.KeyOf(namespace, hello.ID)
 	row, _ := h.Machine.Agent(key)
 	enrollment := h.Machine.Enrollment(key)
-	if err := access.CheckAgentID(p.AgentOwner(), key, row, enrollment); err != nil {
+	if err := access.CheckAgentID(principal.AgentOwner(), key, row, enrollment); err != nil {
 		return err
 	}
+
 	whole := access.Target{Namespace: namespace}
 	// Labels attract jobs and calls, so claiming one needs the same permission as assigning it.
-	if enrollment != nil || !p.Can(access.Operate, whole) {
+	if enrollment != nil || !principal.Can(access.Operate, whole) {
 		var grant model.AgentGrant
 		if enrollment != nil {
 			grant = enrollment.Grant
 		}
-		if err := applyGrant(p, &grant, hello); err != nil {
+		if err := applyGrant(principal, &grant, hello); err != nil {
 			return err
 		}
 	}
-	if p.Can(access.ConnectAgent, whole) {
+
+	if principal.Can(access.ConnectAgent, whole) {
 		return nil
 	}
-	return admitQueuesAndTypes(p, namespace, hello)
+	return admitQueuesAndTypes(principal, namespace, hello)
 }
 
-// applyGrant sets the agent's labels, group and name, and rejects a hello that claims more than g grants.
-func applyGrant(p access.Principal, g *model.AgentGrant, hello *wire.Hello) *job.Error {
+// applyGrant sets the agent's labels, group and name, and rejects a hello that claims more than the grant allows.
+func applyGrant(principal access.Principal, grant *model.AgentGrant, hello *wire.Hello) *job.Error {
 	const hint = "remove it from the agent's configuration; an agent gets labels and a group from the join token with which it first enrolls, and an operator can add labels with `orrery agent label`"
-	granted := make(map[string]string, len(g.Labels))
-	for _, l := range g.Labels {
-		granted[l.Key] = l.Value
+	granted := make(map[string]string, len(grant.Labels))
+	for _, label := range grant.Labels {
+		granted[label.Key] = label.Value
 	}
+
 	for _, key := range slices.Sorted(maps.Keys(hello.Labels)) {
 		if value, ok := granted[key]; !ok || value != hello.Labels[key] {
-			return job.Errorf(job.Forbidden, access.CodeDenied, "%s was not granted the label %q", p.Name, key+"="+hello.Labels[key]).WithHint(hint)
+			return job.Errorf(job.Forbidden, access.CodeDenied, "%s was not granted the label %q", principal.Name, key+"="+hello.Labels[key]).
+				WithHint(hint)
 		}
 	}
-	if hello.Group != "" && hello.Group != g.Group {
-		return job.Errorf(job.Forbidden, access.CodeDenied, "%s was not granted the group %q", p.Name, hello.Group).WithHint(hint)
+	if hello.Group != "" && hello.Group != grant.Group {
+		return job.Errorf(job.Forbidden, access.CodeDenied, "%s was not granted the group %q", principal.Name, hello.Group).
+			WithHint(hint)
 	}
+
 	hello.Labels = granted
-	hello.Group = g.Group
+	hello.Group = grant.Group
 	hello.Name = hello.ID // selectors match names, so a chosen name would attract another agent's jobs
 	return nil
 }
 
 // admitQueuesAndTypes checks every combination of queue and job type that the agent could receive.
-func admitQueuesAndTypes(p access.Principal, namespace string, hello *wire.Hello) *job.Error {
+func admitQueuesAndTypes(principal access.Principal, namespace string, hello *wire.Hello) *job.Error {
 	var admitted []job.Capability
-	for _, c := range hello.Capabilities {
+	for _, capability := range hello.Capabilities {
 		target := func(queue string) access.Target {
-			return access.Target{Namespace: namespace, Queue: queue, Type: c.Type}
+			return access.Target{Namespace: namespace, Queue: queue, Type: capability.Type}
 		}
-		i := slices.IndexFunc(hello.Queues, func(queue string) bool { return !p.Can(access.ConnectAgent, target(queue)) })
+		deniedQueue := slices.IndexFunc(hello.Queues,
+			func(queue string) bool { return !principal.Can(access.ConnectAgent, target(queue)) })
 		switch {
-		case i < 0:
-			admitted = append(admitted, c)
-		case !slices.Contains(alwaysOfferedTypes, c.Type):
-			return errNarrowedAgent(p, target(hello.Queues[i]))
+		case deniedQueue < 0:
+			admitted = append(admitted, capability)
+		case !slices.Contains(alwaysOfferedTypes, capability.Type):
+			return errNarrowedAgent(principal, target(hello.Queues[deniedQueue]))
 		}
 	}
+
 	if len(admitted) == 0 {
-		t := access.Target{Namespace: namespace, Queue: hello.Queues[0]}
+		target := access.Target{Namespace: namespace, Queue: hello.Queues[0]}
 		if len(hello.Capabilities) > 0 {
-			t.Type = hello.Capabilities[0].Type
+			target.Type = hello.Capabilities[0].Type
 		}
-		return errNarrowedAgent(p, t)
+		return errNarrowedAgent(principal, target)
 	}
 	hello.Capabilities = admitted
 	return nil
 }
 
 func errNarrowedAgent(p access.Principal, t access.Target) *job.Error {
-	return p.Denied(access.ConnectAgent, t).WithHint("configure the agent with only the queues and job types that its role covers")
+	return p.Denied(access.ConnectAgent, t).
+		WithHint("configure the agent with only the queues and job types that its role covers")
 }

@@ -28,27 +28,28 @@ func (h *Handler) getOverview(x *rest.Exchange) (*api.Overview, error) {
 	return &o, nil
 }
 
-func (h *Handler) agentTotals(agents []*model.Agent) (t api.AgentTotals) {
-	for _, a := range agents {
-		if a.Status.Offline() {
-			if isMissing(a) {
-				t.Offline++
+func (h *Handler) agentTotals(agents []*model.Agent) (totals api.AgentTotals) {
+	for _, agent := range agents {
+		if agent.Status.Offline() {
+			if isMissing(agent) {
+				totals.Offline++
 			}
 			continue
 		}
-		load, _ := h.Scheduler.AgentLoad(a.Key())
-		t.BusySlots += load.BusySlots()
-		t.Slots += a.Slots
-		switch a.State() {
+
+		load, _ := h.Scheduler.AgentLoad(agent.Key())
+		totals.BusySlots += load.BusySlots()
+		totals.Slots += agent.Slots
+		switch agent.State() {
 		case job.AgentReady.String():
-			t.Ready++
+			totals.Ready++
 		case job.AgentDraining.String():
-			t.Draining++
+			totals.Draining++
 		default:
-			t.Cordoned++
+			totals.Cordoned++
 		}
 	}
-	return t
+	return totals
 }
 
 // isMissing reports whether a is offline without having shut down cleanly.

@@ -32,67 +32,71 @@ func ParseSelector(q *rest.Query) *selector.Selector {
 	return s
 }
 
-// selectorInput returns the data that the selector s needs to test an agent. It loads the agent's
+// selectorInput returns the data that sel needs to test an agent. It loads the agent's
 // gauges only if the selector refers to a gauge.
-func (h *Handler) selectorInput(s *selector.Selector, agent *model.Agent) selector.AgentAttributes {
-	a := selector.AgentAttributes{Agent: agent}
-	if s.NeedsGauges() {
+func (h *Handler) selectorInput(sel *selector.Selector, agent *model.Agent) selector.AgentAttributes {
+	attributes := selector.AgentAttributes{Agent: agent}
+	if sel.NeedsGauges() {
 		load, _ := h.Scheduler.AgentLoad(agent.Key())
-		a.Gauges = load.Gauges
+		attributes.Gauges = load.Gauges
 	}
-	return a
+	return attributes
 }
 
-// filterAgents returns the agents that match s by their last known gauges. It is for listings. An
+// filterAgents returns the agents that match sel by their last known gauges. It is for listings. An
 // operation that acts on agents must use SelectTargets.
-func (h *Handler) filterAgents(ctx context.Context, s *selector.Selector, agents []*model.Agent) ([]*model.Agent, error) {
-	if s == nil {
+func (h *Handler) filterAgents(ctx context.Context, sel *selector.Selector, agents []*model.Agent) ([]*model.Agent, error) {
+	if sel == nil {
 		return agents, nil
 	}
+
 	known := make([]selector.AgentAttributes, len(agents))
-	for i, x := range agents {
-		known[i] = h.selectorInput(s, x)
+	for i, agent := range agents {
+		known[i] = h.selectorInput(sel, agent)
 	}
-	matches, err := s.Select(ctx, known)
+	matches, err := sel.Select(ctx, known)
 	selected := make([]*model.Agent, len(matches))
-	for i, x := range matches {
-		selected[i] = x.Agent
+	for i, match := range matches {
+		selected[i] = match.Agent
 	}
 	return selected, err
 }
 
-// SelectTargets evaluates s for an operation that acts on agents. The gauges of an offline agent
-// count as unknown. A retired agent is a target only if s names its ID.
-func (h *Handler) SelectTargets(ctx context.Context, namespace string, s *selector.Selector) (selector.Targets, error) {
-	agents := slices.DeleteFunc(h.AgentsInNamespace(namespace), func(a *model.Agent) bool { return a.IsRetired() && !s.NamesID(a.ID) })
-	if s == nil {
+// SelectTargets evaluates sel for an operation that acts on agents. The gauges of an offline agent
+// count as unknown. A retired agent is a target only if sel names its ID.
+func (h *Handler) SelectTargets(ctx context.Context, namespace string, sel *selector.Selector) (selector.Targets, error) {
+	agents := slices.DeleteFunc(h.AgentsInNamespace(namespace), func(a *model.Agent) bool { return a.IsRetired() && !sel.NamesID(a.ID) })
+	if sel == nil {
 		return selector.Targets{Matching: agents}, nil
 	}
+
 	known := make([]selector.AgentAttributes, len(agents))
 	for i, a := range agents {
 		known[i].Agent = a
 		if !a.Status.Offline() {
-			known[i] = h.selectorInput(s, a)
+			known[i] = h.selectorInput(sel, a)
 		}
 	}
-	return s.SelectTargets(ctx, known)
+	return sel.SelectTargets(ctx, known)
 }
 
 // UndecidedError returns an error that names the agents whose match is not known, or nil if there
 // are none. The error is retryable if all of them are connected.
-func UndecidedError(t selector.Targets) error {
-	ids := t.UndecidedIDs()
+func UndecidedError(targets selector.Targets) error {
+	ids := targets.UndecidedIDs()
 	if len(ids) == 0 {
 		return nil
 	}
+
 	kind := job.Unavailable
 	reason := "their gauges are not known yet"
 	hint := "retry when the cluster has a leader and the agents have sent a heartbeat"
-	if len(t.UndecidedUnregistered) > 0 || slices.ContainsFunc(t.Undecided, func(a *model.Agent) bool { return a.Status.Offline() }) {
+	if len(targets.UndecidedUnregistered) > 0 || slices.ContainsFunc(targets.Undecided, func(a *model.Agent) bool { return a.Status.Offline() }) {
 		kind, reason = job.Conflict, "they are offline or not registered"
 		hint = "connect the agents, or exclude them with id!=ID"
 	}
-	return job.Errorf(kind, "selector_undecided", "cannot determine whether these agents match the selector, because %s: %s", reason, textutil.ListNames(ids)).
+	return job.Errorf(kind, "selector_undecided", "cannot determine whether these agents match the selector, because %s: %s",
+		reason, textutil.ListNames(ids)).
 		WithHint("%s", hint)
 }
 
@@ -104,55 +108,60 @@ func UnregisteredError(code string, ids []string) error {
 
 // NoAgentForCallError returns an error that explains why none of the agents can accept a call of
 // the given type.
-func (h *Handler) NoAgentForCallError(ctx context.Context, typ string, s *selector.Selector, agents []*model.Agent) error {
+func (h *Handler) NoAgentForCallError(
+	ctx context.Context, jobType string, sel *selector.Selector, agents []*model.Agent,
+) error {
 	var types []string
 	var connected []selector.AgentAttributes
-	for _, a := range agents {
-		if !a.Available() {
+	for _, agent := range agents {
+		if !agent.Available() {
 			continue
 		}
-		for _, c := range a.Capabilities {
+		for _, c := range agent.Capabilities {
 			types = append(types, c.Type)
 		}
-		connected = append(connected, h.selectorInput(s, a))
+		connected = append(connected, h.selectorInput(sel, agent))
 	}
-	matches, err := s.Select(ctx, connected)
+
+	matches, err := sel.Select(ctx, connected)
 	switch {
 	case err != nil:
 		return err
-	case !slices.Contains(types, typ):
-		return job.Errorf(job.NotFound, "no_agent", "no connected agent handles job type %q%s", typ, cmp.Or(builtinhint.Suffix(typ), textutil.DidYouMean(typ, types))).
+	case !slices.Contains(types, jobType):
+		return job.Errorf(job.NotFound, "no_agent", "no connected agent handles job type %q%s",
+			jobType, cmp.Or(builtinhint.Suffix(jobType), textutil.DidYouMean(jobType, types))).
 			WithHint("list agents and their job types with %s", job.ActionListAgents.Action())
 	case len(matches) == 0:
-		reason := s.DescribeUnknownNames(connected)
+		reason := sel.DescribeUnknownNames(connected)
 		if reason != "" {
 			reason = ": " + reason
 		}
 		return job.Errorf(job.NotFound, "no_agent", "the selector matches no connected agent%s", reason).
 			WithHint("list agents and their labels with %s", job.ActionListAgents.Action())
 	}
-	return job.Errorf(job.NotFound, "no_agent", "no agent that matches the selector handles job type %q", typ).
+	return job.Errorf(job.NotFound, "no_agent", "no agent that matches the selector handles job type %q", jobType).
 		WithHint("list agents and their job types with %s", job.ActionListAgents.Action())
 }
 
 // MatchingAgentIDs implements the method of workflow.Env for a namespace.
 func (h *Handler) MatchingAgentIDs(namespace, text string) (ids, undecided []string) {
-	s, err := selector.Parse(text)
+	sel, err := selector.Parse(text)
 	if err != nil {
 		return nil, nil // not expected, because the selector was validated when the workflow was saved
 	}
 	// SelectTargets returns an error if the selector is too expensive to evaluate. A workflow step
 	// fails when it selects no agents.
-	t, err := h.SelectTargets(context.Background(), namespace, s)
+	targets, err := h.SelectTargets(context.Background(), namespace, sel)
 	if err != nil {
 		return nil, nil
 	}
-	ids = t.Unregistered
-	for _, a := range t.Matching {
+
+	ids = targets.Unregistered
+	for _, a := range targets.Matching {
 		ids = append(ids, a.ID)
 	}
 	slices.Sort(ids)
-	return ids, t.UndecidedIDs()
+	return ids, targets.UndecidedIDs()
 }
 
 // requiredSelectorParam documents the selector of a request that changes several agents.

@@ -113,6 +113,7 @@ func (h *Handler) twinStateRoutes(side model.TwinSide) []rest.Route {
 		name, subject = "Reported", "an agent's reported state"
 		doc = "Agents normally report state over their WebSocket connection. Use this endpoint for agents that have no WebSocket connection."
 	}
+
 	route := func(method, summary, description string) rest.Route {
 		return rest.Route{
 			Pattern:     method + " " + path,
@@ -131,6 +132,7 @@ func (h *Handler) twinStateRoutes(side model.TwinSide) []rest.Route {
 			}),
 		}
 	}
+
 	return []rest.Route{
 		route(http.MethodPatch, "Update ", "Applies a JSON merge patch (RFC 7396). Only the fields in the patch change, and null removes a field. "+
 			"Concurrent patches to different fields do not overwrite each other. "),
@@ -203,14 +205,15 @@ func (h *Handler) updateTwin(x *rest.Exchange, body rest.RawJSON, side model.Twi
 	if err != nil {
 		return nil, err
 	}
-	c := &command.ChangeTwin{
+
+	cmd := &command.ChangeTwin{
 		Agents:       []model.Key{x.Key()},
 		Side:         side,
 		Patch:        patch,
 		Replace:      x.Route.Method == http.MethodPut,
 		Precondition: x.Precondition,
 	}
-	if err := h.Commit(x, c, nil); err != nil {
+	if err := h.Commit(x, cmd, nil); err != nil {
 		return nil, err
 	}
 	return h.twinView(x, side)

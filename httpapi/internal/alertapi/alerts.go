@@ -151,17 +151,19 @@ func (h *Handler) putAlert(x *rest.Exchange, body rest.Body[job.AlertSpec]) (*ap
 	if err := h.CatchUpOnce(x); err != nil {
 		return nil, err
 	}
-	by := x.Principal
-	spec.RunAs = cmp.Or(spec.RunAs, by.Name)
+
+	author := x.Principal
+	spec.RunAs = cmp.Or(spec.RunAs, author.Name)
 	row := &model.Alert{
 		Namespace:          x.Namespace,
 		Name:               x.Name,
 		AlertSpec:          *spec,
-		UpdatedBy:          by.Name,
-		AuthorViewsCluster: by.Can(access.View, access.Cluster()),
+		UpdatedBy:          author.Name,
+		AuthorViewsCluster: author.Can(access.View, access.Cluster()),
 	}
+
 	rejection := cmp.Or(h.checkMatchesSchedule(row), h.checkWorkflowIsScheduled(row))
-	if err := cmp.Or(h.checkMayChange(by, row.Key()), by.CheckRunAs(h.Machine, row.Namespace, row.RunAs), access.CheckAlert(h.Machine, row), h.checkKindsVisible(row), h.checkKeepsClusterConditions(row)); err != nil {
+	if err := cmp.Or(h.checkMayChange(author, row.Key()), author.CheckRunAs(h.Machine, row.Namespace, row.RunAs), access.CheckAlert(h.Machine, row), h.checkKindsVisible(row), h.checkKeepsClusterConditions(row)); err != nil {
 		rejection = err
 	}
 	if err := h.Commit(x, &command.SetAlert{
@@ -178,11 +180,13 @@ func (h *Handler) putAlert(x *rest.Exchange, body rest.Body[job.AlertSpec]) (*ap
 func (h *Handler) checkKindsVisible(row *model.Alert) *job.Error {
 	for _, kind := range slices.Concat(row.Conditions, row.Events) {
 		if health.IsAboutCluster(kind) && !access.AlertViewsCluster(h.Machine, row) {
-			return job.Errorf(job.Forbidden, access.CodeDenied, "%s is about the whole cluster, so you, the alert's identity and the channel's author need the %q permission for %s", kind, access.View, access.Cluster())
+			return job.Errorf(job.Forbidden, access.CodeDenied, "%s is about the whole cluster, so you, the alert's identity and the channel's author need the %q permission for %s",
+				kind, access.View, access.Cluster())
 		}
 	}
 	if row.MinSeverity == api.SeverityCritical && row.NoSuccessFor == 0 && !access.AlertViewsCluster(h.Machine, row) {
-		return job.Errorf(job.Forbidden, access.CodeDenied, "only conditions of the whole cluster are critical, so you, the alert's identity and the channel's author need the %q permission for %s", access.View, access.Cluster()).
+		return job.Errorf(job.Forbidden, access.CodeDenied, "only conditions of the whole cluster are critical, so you, the alert's identity and the channel's author need the %q permission for %s",
+			access.View, access.Cluster()).
 			WithHint("lower the minimum severity")
 	}
 	return nil
@@ -190,13 +194,13 @@ func (h *Handler) checkKindsVisible(row *model.Alert) *job.Error {
 
 // checkMayChange keeps the operators of one namespace from replacing or deleting an alert that they could
 // not have created, because it explicitly selects problems of the cluster.
-func (h *Handler) checkMayChange(by access.Principal, key model.Key) *job.Error {
+func (h *Handler) checkMayChange(client access.Principal, key model.Key) *job.Error {
 	old := h.Machine.Alert(key)
 	if old == nil {
 		return nil
 	}
 	if slices.ContainsFunc(slices.Concat(old.Conditions, old.Events), health.IsAboutCluster) || old.MinSeverity == api.SeverityCritical && old.NoSuccessFor == 0 {
-		return by.Check(access.View, access.Cluster())
+		return client.Check(access.View, access.Cluster())
 	}
 	return nil
 }
@@ -221,7 +225,8 @@ func (h *Handler) checkKeepsClusterConditions(row *model.Alert) *job.Error {
 	if !reported || !selectsClusterConditions(row) || access.AlertViewsCluster(h.Machine, row) {
 		return nil
 	}
-	return job.Errorf(job.Forbidden, access.CodeDenied, "the alert would stop reporting cluster conditions such as node_down, because you, its identity or the channel's author lack the %q permission for %s", access.View, access.Cluster()).
+	return job.Errorf(job.Forbidden, access.CodeDenied, "the alert would stop reporting cluster conditions such as node_down, because you, its identity or the channel's author lack the %q permission for %s",
+		access.View, access.Cluster()).
 		WithHint("ask someone with that permission to save it, or list the conditions that it should report")
 }
 
@@ -288,7 +293,7 @@ func (h *Handler) checkMaySilence(x *rest.Exchange) error {
 
 // publicAlert returns the alert with the problems that the client may view.
 func (h *Handler) publicAlert(client access.Principal, row *model.Alert) *api.Alert {
-	a := &api.Alert{
+	alert := &api.Alert{
 		Name:      row.Name,
 		Rev:       row.Rev,
 		AlertSpec: *row.Public(),
@@ -297,33 +302,37 @@ func (h *Handler) publicAlert(client access.Principal, row *model.Alert) *api.Al
 		UpdatedAt: row.UpdatedAt,
 		UpdatedBy: row.UpdatedBy,
 	}
+
 	for i := range row.State.Problems {
-		p := &row.State.Problems[i]
-		target := access.Target{Namespace: p.Namespace}
-		if p.Namespace == "" || p.Overflow && row.AllNamespaces {
+		problem := &row.State.Problems[i]
+		target := access.Target{Namespace: problem.Namespace}
+		if problem.Namespace == "" || problem.Overflow && row.AllNamespaces {
 			target = access.Cluster()
 		}
-		if p.ResolvedAt == 0 && client.Can(access.View, target) {
-			a.Status = api.AlertFiring
-			a.Problems = append(a.Problems, p.Public())
+		if problem.ResolvedAt == 0 && client.Can(access.View, target) {
+			alert.Status = api.AlertFiring
+			alert.Problems = append(alert.Problems, problem.Public())
 		}
 	}
+
 	now := h.Machine.Now()
 	if now < row.MutedUntil {
-		a.MutedFrom, a.MutedUntil = row.MutedFrom, row.MutedUntil
+		alert.MutedFrom, alert.MutedUntil = row.MutedFrom, row.MutedUntil
 	}
 	if row.IsMuted(now) {
-		a.Status = api.AlertMuted
+		alert.Status = api.AlertMuted
 	}
+
 	if len(row.State.Deliveries) > 0 {
-		a.LastDelivery = publicDelivery(client, &row.State.Deliveries[0])
+		alert.LastDelivery = publicDelivery(client, &row.State.Deliveries[0])
 	}
+
 	if err := access.CheckAlert(h.Machine, row); err != nil {
-		a.Error = err.Message
+		alert.Error = err.Message
 	} else if h.ChannelError != nil {
-		a.Error, _ = h.ChannelError(row)
+		alert.Error, _ = h.ChannelError(row)
 	}
-	return a
+	return alert
 }
 
 func publicDelivery(client access.Principal, row *model.AlertDelivery) *job.AlertDelivery {

@@ -19,43 +19,56 @@ const maxBodyBytes = 256 << 10
 
 // decodeSpec reads and validates a definition, and applies the defaults.
 func decodeSpec(body rest.RawJSON) (*model.AlertSpec, error) {
-	s := new(model.AlertSpec)
-	duration := func(field string, to *job.Duration) rest.Field {
+	spec := new(model.AlertSpec)
+	duration := func(field string, dst *job.Duration) rest.Field {
 		return rest.FuncField(field, func(d *rest.Decoder, p rest.FieldPath, raw []byte) {
-			*to = d.Duration(p, raw, false)
-			if *to > 0 && *to < job.Second {
+			*dst = d.Duration(p, raw, false)
+			if *dst > 0 && *dst < job.Second {
 				d.AddErrorf("invalid_value", p, "must be at least 1s")
 			}
 		})
 	}
+
 	err := body.Decode(rest.Fields{
-		rest.NameField("channel", &s.Channel), rest.NameField("schedule", &s.Schedule), rest.NameField("queue", &s.Queue), rest.NameField("type", &s.Type), rest.NameField("workflow", &s.Workflow),
-		rest.StringsField("conditions", &s.Conditions, len(health.Kinds())), rest.StringField("min_severity", &s.MinSeverity),
-		rest.StringsField("events", &s.Events, job.MaxAlertEventTypes), rest.StringsField("custom_events", &s.CustomEvents, job.MaxAlertEventTypes),
-		rest.BoolField("all_namespaces", &s.AllNamespaces), rest.StringField("run_as", &s.RunAs),
-		duration("no_success_for", &s.NoSuccessFor), duration("group_wait", &s.GroupWait), duration("interval", &s.Interval),
-		duration("resolve_after", &s.ResolveAfter), duration("remind_every", &s.RemindEvery),
+		rest.NameField("channel", &spec.Channel),
+		rest.NameField("schedule", &spec.Schedule),
+		rest.NameField("queue", &spec.Queue),
+		rest.NameField("type", &spec.Type),
+		rest.NameField("workflow", &spec.Workflow),
+		rest.StringsField("conditions", &spec.Conditions, len(health.Kinds())),
+		rest.StringField("min_severity", &spec.MinSeverity),
+		rest.StringsField("events", &spec.Events, job.MaxAlertEventTypes),
+		rest.StringsField("custom_events", &spec.CustomEvents, job.MaxAlertEventTypes),
+		rest.BoolField("all_namespaces", &spec.AllNamespaces),
+		rest.StringField("run_as", &spec.RunAs),
+		duration("no_success_for", &spec.NoSuccessFor),
+		duration("group_wait", &spec.GroupWait),
+		duration("interval", &spec.Interval),
+		duration("resolve_after", &spec.ResolveAfter),
+		duration("remind_every", &spec.RemindEvery),
 	})
 	if err != nil {
 		return nil, err
 	}
-	for _, list := range []*[]string{&s.Conditions, &s.Events, &s.CustomEvents} {
+
+	for _, list := range []*[]string{&spec.Conditions, &spec.Events, &spec.CustomEvents} {
 		*list = slices.Compact(slices.Sorted(slices.Values(*list))) // a repeated type would be counted twice
 	}
-	s.GroupWait = cmp.Or(s.GroupWait, job.DefaultAlertGroupWait)
-	s.Interval = cmp.Or(s.Interval, job.DefaultAlertInterval)
+	spec.GroupWait = cmp.Or(spec.GroupWait, job.DefaultAlertGroupWait)
+	spec.Interval = cmp.Or(spec.Interval, job.DefaultAlertInterval)
 	switch {
-	case s.WatchesEvents():
-		s.ResolveAfter = cmp.Or(s.ResolveAfter, job.DefaultAlertResolveAfter)
-	case len(s.Conditions) > 0:
-		s.MinSeverity = cmp.Or(s.MinSeverity, api.SeverityInfo)
+	case spec.WatchesEvents():
+		spec.ResolveAfter = cmp.Or(spec.ResolveAfter, job.DefaultAlertResolveAfter)
+	case len(spec.Conditions) > 0:
+		spec.MinSeverity = cmp.Or(spec.MinSeverity, api.SeverityInfo)
 	default:
-		s.MinSeverity = cmp.Or(s.MinSeverity, api.SeverityWarning)
+		spec.MinSeverity = cmp.Or(spec.MinSeverity, api.SeverityWarning)
 	}
-	if errs := validate(s); len(errs) > 0 {
+
+	if errs := validate(spec); len(errs) > 0 {
 		return nil, rest.InvalidFields("invalid_value", errs)
 	}
-	return s, nil
+	return spec, nil
 }
 
 // decodeMute reads an api.AlertMute, and returns its start and end.
@@ -67,6 +80,7 @@ func decodeMute(body rest.RawJSON, now job.Time) (from, until job.Time, err erro
 	if (until == 0) == (length == 0) {
 		return 0, 0, rest.InvalidField("invalid_value", "/for", "or until is required, but not both")
 	}
+
 	from = cmp.Or(from, now)
 	until = cmp.Or(until, from.Add(length))
 	if until <= max(from, now) {
@@ -82,69 +96,78 @@ var filtersByKind = map[string]string{
 }
 
 // validate rejects misspelled names, and combinations with which the alert would silently never fire.
-func validate(s *model.AlertSpec) (errs []job.FieldError) {
-	reject := func(invalid bool, field, format string, args ...any) bool {
+func validate(spec *model.AlertSpec) (errs []job.FieldError) {
+	rejectIf := func(invalid bool, field, format string, args ...any) bool {
 		if invalid {
 			errs = append(errs, job.FieldError{Pointer: "/" + field, Detail: fmt.Sprintf(format, args...)})
 		}
 		return invalid
 	}
 	checkFilters := func(name, kind string) {
-		for _, f := range [][2]string{{"schedule", s.Schedule}, {"queue", s.Queue}, {"type", s.Type}, {"workflow", s.Workflow}} {
-			reject(f[1] != "" && !health.CanName(kind, f[0]) && !strings.Contains(filtersByKind[kind], f[0]), f[0], "never matches %s, which names no %s; use a separate alert", name, f[0])
+		for _, f := range [][2]string{{"schedule", spec.Schedule}, {"queue", spec.Queue}, {"type", spec.Type}, {"workflow", spec.Workflow}} {
+			rejectIf(f[1] != "" && !health.CanName(kind, f[0]) && !strings.Contains(filtersByKind[kind], f[0]), f[0], "never matches %s, which names no %s; use a separate alert", name, f[0])
 		}
 	}
-	reject(s.Channel == "", "channel", "is required")
-	for _, kind := range s.Conditions {
+
+	rejectIf(spec.Channel == "", "channel", "is required")
+	for _, kind := range spec.Conditions {
 		hint := cmp.Or(textutil.DidYouMean(kind, health.Kinds()), "; use "+textutil.FormatChoices(health.Kinds()))
-		if !reject(!slices.Contains(health.Kinds(), kind), "conditions", "%q is not a kind of condition%s", textutil.Excerpt(kind), hint) {
+		if !rejectIf(!slices.Contains(health.Kinds(), kind), "conditions", "%q is not a kind of condition%s", textutil.Excerpt(kind), hint) {
 			checkFilters(kind, kind)
 		}
-		reject(kind == api.ConditionQuorumLost, "conditions", "%s cannot be reported, because alerts need a leader; start the nodes with a heartbeat URL instead", kind)
+		rejectIf(kind == api.ConditionQuorumLost, "conditions",
+			"%s cannot be reported, because alerts need a leader; start the nodes with a heartbeat URL instead", kind)
 	}
-	for _, name := range s.Events {
+
+	for _, name := range spec.Events {
 		hint := cmp.Or(textutil.DidYouMean(name, job.AlertEventTypes()), "; list custom types in custom_events (--custom-event)")
-		if !reject(!slices.Contains(job.AlertEventTypes(), name), "events", "%q is not a built-in event type%s", textutil.Excerpt(name), hint) {
+		if !rejectIf(!slices.Contains(job.AlertEventTypes(), name), "events", "%q is not a built-in event type%s", textutil.Excerpt(name), hint) {
 			kind, _, _ := strings.Cut(name, ".")
 			checkFilters(name, kind)
 		}
 	}
-	for _, name := range s.CustomEvents {
-		if problem := job.ValidateCustomEventType(name); !reject(problem != "", "custom_events", "%q %s", textutil.Excerpt(name), problem) {
+
+	for _, name := range spec.CustomEvents {
+		if problem := job.ValidateCustomEventType(name); !rejectIf(problem != "", "custom_events", "%q %s", textutil.Excerpt(name), problem) {
 			checkFilters(name, job.KindCustom)
 		}
 	}
-	if s.WatchesEvents() {
+
+	if spec.WatchesEvents() {
 		const conditionsOnly = "cannot be combined with events; use a separate alert for health conditions"
-		reject(len(s.Conditions) > 0, "conditions", conditionsOnly)
-		reject(s.MinSeverity != "", "min_severity", conditionsOnly)
-		reject(s.NoSuccessFor != 0, "no_success_for", conditionsOnly)
+		rejectIf(len(spec.Conditions) > 0, "conditions", conditionsOnly)
+		rejectIf(spec.MinSeverity != "", "min_severity", conditionsOnly)
+		rejectIf(spec.NoSuccessFor != 0, "no_success_for", conditionsOnly)
 	} else {
 		severities := []string{api.SeverityInfo, api.SeverityWarning, api.SeverityCritical}
-		reject(!slices.Contains(severities, s.MinSeverity), "min_severity", "must be %s", textutil.FormatChoices(severities))
-		unreachable := belowMinSeverity(s)
-		reject(unreachable != "", "min_severity", "is higher than the severity of %s; lower it", unreachable)
-		reject(s.ResolveAfter != 0, "resolve_after", "applies only to events; a condition is resolved when it clears")
-		reject(s.NoSuccessFor != 0 && s.Schedule == "", "no_success_for", "requires a schedule")
-		reject(s.Workflow != "" && s.Queue+s.Type != "", "workflow", "cannot be combined with a queue or type; use a separate alert")
+		rejectIf(!slices.Contains(severities, spec.MinSeverity), "min_severity", "must be %s", textutil.FormatChoices(severities))
+		unreachable := belowMinSeverity(spec)
+		rejectIf(unreachable != "", "min_severity", "is higher than the severity of %s; lower it", unreachable)
+		rejectIf(spec.ResolveAfter != 0, "resolve_after", "applies only to events; a condition is resolved when it clears")
+		rejectIf(spec.NoSuccessFor != 0 && spec.Schedule == "", "no_success_for", "requires a schedule")
+		rejectIf(spec.Workflow != "" && spec.Queue+spec.Type != "", "workflow",
+			"cannot be combined with a queue or type; use a separate alert")
 	}
-	reject(s.AllNamespaces && s.Schedule+s.Workflow != "", "all_namespaces", "cannot be combined with a schedule or workflow, which belongs to one namespace")
-	reject(s.RemindEvery != 0 && s.RemindEvery < s.Interval, "remind_every", "must be at least the interval, which is %s", s.Interval)
+
+	rejectIf(spec.AllNamespaces && spec.Schedule+spec.Workflow != "", "all_namespaces",
+		"cannot be combined with a schedule or workflow, which belongs to one namespace")
+	rejectIf(spec.RemindEvery != 0 && spec.RemindEvery < spec.Interval, "remind_every",
+		"must be at least the interval, which is %s", spec.Interval)
 	return errs
 }
 
 // belowMinSeverity describes selected conditions that never reach the alert's severity, or returns "".
-func belowMinSeverity(s *model.AlertSpec) string {
-	critical := s.MinSeverity == api.SeverityCritical
-	if s.NoSuccessFor != 0 { // its problem is critical
+func belowMinSeverity(spec *model.AlertSpec) string {
+	critical := spec.MinSeverity == api.SeverityCritical
+	if spec.NoSuccessFor != 0 { // its problem is critical
 		return ""
 	}
-	for _, kind := range s.Conditions {
-		if highest := health.MaxSeverity(kind); highest != s.MinSeverity && (critical || highest == api.SeverityInfo) {
+	for _, kind := range spec.Conditions {
+		if highest := health.MaxSeverity(kind); highest != spec.MinSeverity && (critical || highest == api.SeverityInfo) {
 			return "every " + kind + " condition"
 		}
 	}
-	if critical && s.Schedule+s.Workflow != "" {
+	if critical && spec.Schedule+spec.Workflow != "" {
 		return "every condition of a schedule or workflow"
 	}
 	return ""

@@ -140,14 +140,15 @@ func (h *Handler) get(x *rest.Exchange) (*api.Artifact, error) {
 }
 
 func (h *Handler) list(x *rest.Exchange) (*api.ArtifactList, error) {
-	p := x.Query.ParsePage("artifacts")
+	page := x.Query.ParsePage("artifacts")
 	if err := h.FlushForRead(x); err != nil {
 		return nil, err
 	}
-	rows, err := h.Machine.Query().Artifacts(x.Context(), x.Namespace, p.After, p.Limit+1)
+	rows, err := h.Machine.Query().Artifacts(x.Context(), x.Namespace, page.After, page.Limit+1)
 	if err != nil {
 		return nil, err
 	}
+
 	list := api.ArtifactList{
 		UsedBytes:  h.Machine.Query().ArtifactUsage(x.Namespace).Bytes,
 		QuotaBytes: h.Machine.Settings().EffectiveSettings().ArtifactQuotaBytes,

@@ -13,10 +13,11 @@ import (
 )
 
 func (h *Handler) download(x *rest.Exchange) error {
-	a, err := h.Machine.Query().Artifact(x.Context(), x.Namespace, x.Name)
+	artifact, err := h.Machine.Query().Artifact(x.Context(), x.Namespace, x.Name)
 	if err != nil {
 		return err
 	}
+
 	if !x.Memory.Grow(memory.Transfer, transferMemoryBytes) {
 		return rest.ErrTooManyStreams
 	}
@@ -25,6 +26,7 @@ func (h *Handler) download(x *rest.Exchange) error {
 		return err
 	}
 	defer stop()
+
 	rc := http.NewResponseController(x.ResponseWriter)
 	_ = rc.SetReadDeadline(time.Time{}) // a download may take longer than the server's read timeout
 	defer func() { _ = rc.SetWriteDeadline(time.Time{}) }()
@@ -34,8 +36,8 @@ func (h *Handler) download(x *rest.Exchange) error {
 	x.Header().Set("ETag", `"`+x.Name+`"`)
 	// If a chunk cannot be read, the response ends before its Content-Length. The client therefore
 	// detects the failure.
-	content := &chunkReader{ctx: ctx, reader: h.Machine.Query(), artifact: a, controller: rc}
-	return x.ServeContent(io.NewSectionReader(content, 0, a.Size), "artifact "+x.Name, a.Size)
+	content := &chunkReader{ctx: ctx, reader: h.Machine.Query(), artifact: artifact, controller: rc}
+	return x.ServeContent(io.NewSectionReader(content, 0, artifact.Size), "artifact "+x.Name, artifact.Size)
 }
 
 // chunkReader reads an artifact and holds one chunk in memory. It extends the response's write
@@ -52,8 +54,8 @@ type chunkReader struct {
 // ReadAt implements io.ReaderAt for ranges within the artifact.
 func (c *chunkReader) ReadAt(p []byte, offset int64) (n int, err error) {
 	for n < len(p) {
-		at := offset + int64(n)
-		if seq := at / model.ArtifactChunkBytes; c.chunk == nil || seq != c.seq {
+		position := offset + int64(n)
+		if seq := position / model.ArtifactChunkBytes; c.chunk == nil || seq != c.seq {
 			_ = c.controller.SetWriteDeadline(time.Now().Add(chunkTimeout))
 			if err := c.ctx.Err(); err != nil {
 				return n, err
@@ -64,7 +66,7 @@ func (c *chunkReader) ReadAt(p []byte, offset int64) (n int, err error) {
 			}
 			c.seq = seq
 		}
-		n += copy(p[n:], c.chunk[at%model.ArtifactChunkBytes:])
+		n += copy(p[n:], c.chunk[position%model.ArtifactChunkBytes:])
 	}
 	return n, nil
 }

@@ -45,6 +45,7 @@ func (h *Handler) upload(x *rest.Exchange) (*api.Artifact, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	if !x.Memory.Grow(memory.Transfer, transferMemoryBytes) {
 		return nil, rest.ErrTooManyStreams
 	}
@@ -53,6 +54,7 @@ func (h *Handler) upload(x *rest.Exchange) (*api.Artifact, error) {
 		return nil, err
 	}
 	defer stop()
+
 	rc := http.NewResponseController(x.ResponseWriter)
 	stopInterrupt := context.AfterFunc(ctx, func() { _ = rc.SetReadDeadline(time.Now()) })
 	defer stopInterrupt()
@@ -72,6 +74,7 @@ func (h *Handler) upload(x *rest.Exchange) (*api.Artifact, error) {
 	case err == nil:
 		err = h.storeContent(ctx, x, start)
 	}
+
 	if err != nil {
 		abortCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), abortTimeout)
 		defer cancel()
@@ -86,7 +89,7 @@ func (h *Handler) upload(x *rest.Exchange) (*api.Artifact, error) {
 // parseUpload validates an upload request and returns the command that starts the upload.
 func (h *Handler) parseUpload(r *http.Request, q *rest.Query, digest string) (*command.StartUpload, error) {
 	settings := h.Machine.Settings().EffectiveSettings()
-	c := &command.StartUpload{
+	cmd := &command.StartUpload{
 		Upload:     rand.Text(),
 		Digest:     digest,
 		Name:       q.NonEmptyString("name", maxNameBytes),
@@ -94,7 +97,8 @@ func (h *Handler) parseUpload(r *http.Request, q *rest.Query, digest string) (*c
 		Retention:  settings.ArtifactRetention,
 		QuotaBytes: settings.ArtifactQuotaBytes,
 	}
-	if !utf8.ValidString(c.Name) || strings.ContainsFunc(c.Name, unicode.IsControl) {
+
+	if !utf8.ValidString(cmd.Name) || strings.ContainsFunc(cmd.Name, unicode.IsControl) {
 		q.AddErrorf("invalid_value", "name", "must be printable UTF-8 text")
 	}
 	if text, ok := q.String("retention"); ok {
@@ -103,19 +107,21 @@ func (h *Handler) parseUpload(r *http.Request, q *rest.Query, digest string) (*c
 		if err != nil {
 			q.AddErrorf("invalid_value", "retention", "%s", err)
 		}
-		c.Retention = job.Duration(value)
+		cmd.Retention = job.Duration(value)
 	}
+
 	switch {
 	case q.Err() != nil:
 		return nil, q.Err()
-	case c.Size < 0:
+	case cmd.Size < 0:
 		return nil, rest.InvalidHeader("Content-Length", "is required for an artifact upload")
-	case c.Size > settings.MaxArtifactBytes:
+	case cmd.Size > settings.MaxArtifactBytes:
 		setting, _ := model.FindSetting("artifact_max_size")
-		return nil, job.Errorf(job.TooLarge, "artifact_too_large", "the artifact has %d bytes; the limit is %d bytes (%s)", c.Size, settings.MaxArtifactBytes, setting.Format(settings.MaxArtifactBytes)).
+		return nil, job.Errorf(job.TooLarge, "artifact_too_large", "the artifact has %d bytes; the limit is %d bytes (%s)",
+			cmd.Size, settings.MaxArtifactBytes, setting.Format(settings.MaxArtifactBytes)).
 			WithHint(`serve the file over HTTP and add it to the inputs of an exec job as {"url":"…","sha256":"…"}, or raise the artifact_max_size setting`)
 	}
-	return c, nil
+	return cmd, nil
 }
 
 // storeContent commits the request body chunk by chunk. It commits the last chunk, which publishes
@@ -133,15 +139,18 @@ func (h *Handler) storeContent(ctx context.Context, x *rest.Exchange, start *com
 			if cause, ok := errors.AsType[*job.Error](context.Cause(ctx)); ok {
 				return cause
 			}
-			return rest.BadRequest("incomplete_body", "the upload was interrupted after %d of %d bytes; nothing was stored", offset+int64(n), start.Size)
+			return rest.BadRequest("incomplete_body", "the upload was interrupted after %d of %d bytes; nothing was stored",
+				offset+int64(n), start.Size)
 		}
+
 		sum.Write(data)
-		last := offset+int64(len(data)) == start.Size
-		if last {
+		isLast := offset+int64(len(data)) == start.Size
+		if isLast {
 			x.BodyFullyRead = true
 			_ = rc.SetReadDeadline(time.Time{})
 			if got := api.FormatDigest(sum.Sum(nil)); got != start.Digest {
-				return rest.BadRequest("checksum_mismatch", "the uploaded content has the digest %s, not %s; nothing was stored", got, start.Digest)
+				return rest.BadRequest("checksum_mismatch", "the uploaded content has the digest %s, not %s; nothing was stored",
+					got, start.Digest)
 			}
 		}
 		if err := h.commitChunk(ctx, x, &command.AppendUpload{
@@ -149,7 +158,7 @@ func (h *Handler) storeContent(ctx context.Context, x *rest.Exchange, start *com
 			Digest: start.Digest,
 			Offset: offset,
 			Data:   data,
-		}); err != nil || last {
+		}); err != nil || isLast {
 			return err
 		}
 	}
@@ -165,6 +174,7 @@ func (h *Handler) commitChunk(ctx context.Context, x *rest.Exchange, c *command.
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
+
 	start := time.Now()
 	_, err := h.propose(ctx, x, c)
 	if err == nil && len(c.Data) == model.ArtifactChunkBytes {
@@ -176,22 +186,23 @@ func (h *Handler) commitChunk(ctx context.Context, x *rest.Exchange, c *command.
 // propose commits a command that is safe to repeat. It retries after an unknown outcome, so that an
 // upload continues after a leader change. It also retries if a chunk meets an overloaded cluster.
 func (h *Handler) propose(ctx context.Context, x *rest.Exchange, c command.Command) (command.Result, error) {
-	var unknown error // an unknown outcome stays unknown if a later try fails
+	var unknownErr error // an unknown outcome stays unknown if a later try fails
 	for start := time.Now(); ; {
 		result, err := h.ProposeItem(ctx, x, command.Item{Command: c})
 		if err == nil || result.Err != nil && result.Index != 0 {
 			return result, err
 		}
+
 		kind := job.KindOf(err)
 		if kind == job.Unknown {
-			unknown = err
+			unknownErr = err
 		}
 		overloaded := kind == job.Overloaded && c.Kind() == command.KindAppendUpload && !errors.Is(err, command.ErrDiskFull)
 		leaderChanged := errors.Is(err, job.ErrNotLeader) && x.Committed
 		retry := kind == job.Unknown || overloaded || leaderChanged
 		if !retry || time.Since(start) > backend.ProposeTimeout || !ctxutil.Sleep(ctx, retryDelay) {
-			if unknown != nil {
-				err = unknown
+			if unknownErr != nil {
+				err = unknownErr
 			}
 			return command.Result{}, err
 		}

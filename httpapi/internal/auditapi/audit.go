@@ -68,7 +68,7 @@ func (h *Handler) parseFilter(x *rest.Exchange) (*query.AuditFilter, error) {
 	q := x.Query
 	now := h.Machine.Now()
 	text := func(name string) string { return q.NonEmptyString(name, job.MaxAuditTextBytes) }
-	f := &query.AuditFilter{
+	filter := &query.AuditFilter{
 		Namespace:    text("namespace"),
 		Identity:     text("identity"),
 		Action:       text("action"),
@@ -78,25 +78,27 @@ func (h *Handler) parseFilter(x *rest.Exchange) (*query.AuditFilter, error) {
 		Since:        max(q.Timestamp("since", now), now.Add(-job.AuditRetention)),
 		Until:        q.Timestamp("until", now),
 	}
-	if f.Namespace == "" {
-		f.Namespace = x.Request.Header.Get(job.NamespaceHeader)
+
+	if filter.Namespace == "" {
+		filter.Namespace = x.Request.Header.Get(job.NamespaceHeader)
 	}
-	if f.Namespace == "" || f.Namespace == access.AllNamespaces {
-		f.Namespace = ""
-		return f, x.Require(access.Admin, access.Cluster())
+	if filter.Namespace == "" || filter.Namespace == access.AllNamespaces {
+		filter.Namespace = ""
+		return filter, x.Require(access.Admin, access.Cluster())
 	}
-	if problem := model.ValidateNamespace(f.Namespace); problem != "" {
-		return nil, rest.InvalidName(f.Namespace, "a namespace", problem)
+
+	if problem := model.ValidateNamespace(filter.Namespace); problem != "" {
+		return nil, rest.InvalidName(filter.Namespace, "a namespace", problem)
 	}
 	if !x.Principal.Can(access.Admin, access.Cluster()) {
-		createdAt, _ := h.Machine.NamespaceCreatedAt(f.Namespace)
-		f.Since = max(f.Since, createdAt) // hide a deleted namespace that had the same name
+		createdAt, _ := h.Machine.NamespaceCreatedAt(filter.Namespace)
+		filter.Since = max(filter.Since, createdAt) // hide a deleted namespace that had the same name
 	}
-	return f, x.Require(access.Admin, access.Target{Namespace: f.Namespace})
+	return filter, x.Require(access.Admin, access.Target{Namespace: filter.Namespace})
 }
 
 func (h *Handler) listEntries(x *rest.Exchange) error {
-	f, err := h.parseFilter(x)
+	filter, err := h.parseFilter(x)
 	if err != nil {
 		return err
 	}
@@ -104,14 +106,16 @@ func (h *Handler) listEntries(x *rest.Exchange) error {
 	if err != nil {
 		return err
 	}
-	page := x.Query.ParsePage("audit/" + f.Namespace)
+
+	page := x.Query.ParsePage("audit/" + filter.Namespace)
 	if err := h.FlushForRead(x); err != nil {
 		return err
 	}
 	if format == rest.MediaNDJSON {
-		return h.export(x, f, page.AfterID)
+		return h.export(x, filter, page.AfterID)
 	}
-	rows, next, err := h.Machine.Query().AuditEntries(x.Context(), f, page.AfterID, page.Limit)
+
+	rows, next, err := h.Machine.Query().AuditEntries(x.Context(), filter, page.AfterID, page.Limit)
 	if err != nil {
 		return err
 	}
@@ -121,7 +125,7 @@ func (h *Handler) listEntries(x *rest.Exchange) error {
 
 // export streams all matching entries. It aborts the response if it cannot finish, so that a partial
 // export does not look complete.
-func (h *Handler) export(x *rest.Exchange, f *query.AuditFilter, before job.ID) error {
+func (h *Handler) export(x *rest.Exchange, filter *query.AuditFilter, before job.ID) error {
 	if err := x.CheckAbortable(); err != nil {
 		return err
 	}
@@ -130,11 +134,12 @@ func (h *Handler) export(x *rest.Exchange, f *query.AuditFilter, before job.ID) 
 		return err
 	}
 	defer stop()
-	x.Stream(ctx, rest.MediaNDJSON, func(s *rest.Stream) error {
+
+	x.Stream(ctx, rest.MediaNDJSON, func(stream *rest.Stream) error {
 		for {
-			rows, next, err := h.Machine.Query().AuditEntries(ctx, f, before, exportChunkEntries)
+			rows, next, err := h.Machine.Query().AuditEntries(ctx, filter, before, exportChunkEntries)
 			for i := 0; i < len(rows) && err == nil; i++ {
-				err = s.WriteEvent("", "", rows[i])
+				err = stream.WriteEvent("", "", rows[i])
 			}
 			before = next
 			if err != nil || next == 0 {

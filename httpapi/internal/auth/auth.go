@@ -65,8 +65,8 @@ func (a *Authenticator) Close() { a.issued.close() }
 var ErrUnknownToken = job.Errorf(job.Unauthorized, "invalid_token", "the token was revoked, or this cluster did not issue it").
 	WithHint("ask an administrator for a new token from `orrery token create`; a restore or rebuild loses the tokens that are newer than the backup")
 
-// Identify authenticates a request. It sets response.Principal and response.TokenGrant if the
-// request has valid credentials, and response.AuthError otherwise.
+// Identify authenticates a request. It sets x.Principal and x.TokenGrant if the request has valid
+// credentials, and x.AuthError otherwise.
 func (a *Authenticator) Identify(x *rest.Exchange) {
 	if a.tokens == nil {
 		x.AuthError = a.checkHostAndOrigin(x.Request)
@@ -91,7 +91,8 @@ func (a *Authenticator) Authorize(x *rest.Exchange, required access.Permission) 
 
 func (a *Authenticator) checkHostAndOrigin(r *http.Request) error {
 	if a.tokens == nil && !isLoopback(stripPort(r.Host)) {
-		return job.Errorf(job.Forbidden, "host_not_allowed", "host %q is not allowed on a node without a token", textutil.Excerpt(r.Host)).
+		return job.Errorf(job.Forbidden, "host_not_allowed", "host %q is not allowed on a node without a token",
+			textutil.Excerpt(r.Host)).
 			WithHint("use 127.0.0.1 or localhost, or start the node with a token to allow other host names")
 	}
 	if err := a.checkOrigin(r); err != nil {
@@ -111,9 +112,9 @@ func (a *Authenticator) checkOrigin(r *http.Request) error {
 	isAPI := strings.HasPrefix(r.URL.Path, "/v1/") || r.URL.Path == "/metrics"
 	needsCheck := r.URL.Path == wire.ConnectPath || isAPI && !isTopLevelNavigation(r)
 	if needsCheck && (r.Method == http.MethodGet || r.Method == http.MethodHead) {
-		c := *r
-		c.Method = http.MethodPost
-		return a.crossOriginProtection.Check(&c)
+		asPost := *r
+		asPost.Method = http.MethodPost
+		return a.crossOriginProtection.Check(&asPost)
 	}
 	return a.crossOriginProtection.Check(r)
 }
@@ -121,7 +122,9 @@ func (a *Authenticator) checkOrigin(r *http.Request) error {
 // isTopLevelNavigation reports whether a browser will show the response in its own tab. Frames,
 // embedded objects and prefetches also count as navigations, but the user does not see them.
 func isTopLevelNavigation(r *http.Request) bool {
-	return r.Header.Get("Sec-Fetch-Mode") == "navigate" && r.Header.Get("Sec-Fetch-Dest") == "document" && r.Header.Get("Sec-Purpose") == ""
+	return r.Header.Get("Sec-Fetch-Mode") == "navigate" &&
+		r.Header.Get("Sec-Fetch-Dest") == "document" &&
+		r.Header.Get("Sec-Purpose") == ""
 }
 
 // requestToken returns the request's token, or "". The Authorization header takes precedence over
@@ -148,6 +151,7 @@ func (a *Authenticator) lookupToken(secret string) (access.Principal, *tokenset.
 			return access.Resolve(a.issued.store, access.FilePrefix+session.Name), &session.Grant, nil
 		}
 	}
+
 	switch {
 	case token.IsIssued(secret):
 		return a.issued.lookup(secret)

@@ -59,16 +59,17 @@ func deleteSessionCookies(w http.ResponseWriter) {
 //     neither a Sec-Fetch-Site header nor an Origin header. checkOrigin
 //     cannot verify where such a request came from.
 func sessionFromCookie(r *http.Request) string {
-	c, err := r.Cookie(SecureCookieName)
+	cookie, err := r.Cookie(SecureCookieName)
 	if err != nil && r.TLS == nil {
-		c, err = r.Cookie(insecureCookieName)
+		cookie, err = r.Cookie(insecureCookieName)
 	}
-	if err != nil || !token.HasKind(c.Value, model.TokenKindSession) {
+	if err != nil || !token.HasKind(cookie.Value, model.TokenKindSession) {
 		return ""
 	}
+
 	isRead := r.Method == http.MethodGet || r.Method == http.MethodHead
 	if !isRead && cmp.Or(r.Header.Get("Sec-Fetch-Site"), r.Header.Get("Origin")) == "" {
 		return ""
 	}
-	return c.Value
+	return cookie.Value
 }

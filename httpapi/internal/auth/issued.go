@@ -70,6 +70,7 @@ func (s *issuedTokens) find(secret string) *model.Token {
 	return nil
 }
 
+// lookup authenticates an issued token, and returns its principal and grant.
 func (s *issuedTokens) lookup(secret string) (access.Principal, *tokenset.Grant, error) {
 	if token.HasKind(secret, token.KindJoin) {
 		return access.Principal{}, nil, errJoinToken
@@ -77,10 +78,12 @@ func (s *issuedTokens) lookup(secret string) (access.Principal, *tokenset.Grant,
 	if token.HasKind(secret, token.KindWatch) {
 		return access.Principal{}, nil, errWatchToken
 	}
+
 	found := s.find(secret)
 	if found == nil {
 		return access.Principal{}, nil, ErrUnknownToken
 	}
+
 	id := found.ID
 	var fileToken *tokenset.Grant
 	if strings.HasPrefix(found.Identity, access.FilePrefix) {
@@ -99,14 +102,15 @@ func (s *issuedTokens) lookup(secret string) (access.Principal, *tokenset.Grant,
 	if err != nil {
 		return access.Principal{}, nil, err
 	}
-	g := s.grants[id]
-	if g == nil || g.RevocationCtx.Err() != nil || !sameRoles(g.principal, principal) {
+
+	grant := s.grants[id]
+	if grant == nil || grant.RevocationCtx.Err() != nil || !sameRoles(grant.principal, principal) {
 		s.remove(id, access.ErrRolesChanged)
-		g = s.newGrant(fileToken, row, principal)
-		g.Recheck = func() error { return s.recheck(id, principal) }
-		s.grants[id] = g
+		grant = s.newGrant(fileToken, row, principal)
+		grant.Recheck = func() error { return s.recheck(id, principal) }
+		s.grants[id] = grant
 	}
-	return principal, &g.Grant, nil
+	return principal, &grant.Grant, nil
 }
 
 // resolve returns a token and its principal, or an error if the token is no longer valid.
@@ -123,25 +127,28 @@ func (s *issuedTokens) resolve(id string) (*model.Token, access.Principal, error
 }
 
 func (s *issuedTokens) newGrant(fileToken *tokenset.Grant, row *model.Token, principal access.Principal) *issuedGrant {
-	g := &issuedGrant{
+	grant := &issuedGrant{
 		Grant:     tokenset.Grant{ID: row.ID, Name: row.Identity, Credential: access.Credential(row.ID, principal)},
 		principal: principal,
 	}
+
 	lifetime := context.Background()
 	if fileToken != nil {
-		g.FileToken = fileToken
+		grant.FileToken = fileToken
 		lifetime = fileToken.RevocationCtx
 	}
-	g.RevocationCtx, g.revoke = context.WithCancelCause(lifetime)
+	grant.RevocationCtx, grant.revoke = context.WithCancelCause(lifetime)
+
 	ids := []string{row.ID}
 	if row.Parent != "" { // revoking the parent would end this session, so the parent is in use too
 		ids = append(ids, row.Parent)
 	}
-	g.OnUse = func(delta int) { s.usage.add(delta, ids) }
+	grant.OnUse = func(delta int) { s.usage.add(delta, ids) }
+
 	if row.ExpiresAt != 0 {
-		g.expiry = time.AfterFunc(row.ExpiresAt.Sub(s.store.Now()).Duration(), func() { g.revoke(access.ErrTokenRevoked) })
+		grant.expiry = time.AfterFunc(row.ExpiresAt.Sub(s.store.Now()).Duration(), func() { grant.revoke(access.ErrTokenRevoked) })
 	}
-	return g
+	return grant
 }
 
 func sameRoles(a, b access.Principal) bool {
@@ -168,6 +175,7 @@ func (s *issuedTokens) watch(ctx context.Context, changed <-chan struct{}) {
 		case <-ctx.Done():
 			return
 		}
+
 		changed = s.store.AccessChanged()
 		s.sweep()
 		select {

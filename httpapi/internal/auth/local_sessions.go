@@ -40,6 +40,7 @@ func (s *localSessions) create(fileToken *tokenset.Grant) string {
 	session := &localSession{Grant: tokenset.Grant{Name: fileToken.Name, FileToken: fileToken}}
 	_, session.hash = token.Hash(secret)
 	session.RevocationCtx, session.revoke = context.WithTimeoutCause(fileToken.RevocationCtx, cmp.Or(s.lifetime, localSessionLifetime), access.ErrTokenRevoked)
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.list) == maxLocalSessions {
@@ -56,6 +57,7 @@ func (s *localSessions) find(secret string) *localSession {
 		return nil
 	}
 	_, hash := token.Hash(secret)
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, session := range s.list {

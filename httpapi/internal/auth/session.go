@@ -71,7 +71,7 @@ type Session struct {
 
 // WriteSession responds with the client's Session.
 func (h *SessionHandler) WriteSession(x *rest.Exchange) error {
-	s := Session{
+	session := Session{
 		SignedIn:    !x.Principal.IsAnonymous(),
 		TokenName:   x.Principal.Name,
 		NodeVersion: h.NodeVersion,
@@ -79,25 +79,28 @@ func (h *SessionHandler) WriteSession(x *rest.Exchange) error {
 		Permissions: []string{},
 		Roles:       []*job.RoleBinding{},
 	}
+
 	for _, p := range access.Permissions() {
 		if x.Principal.CanInAnyNamespace(p) {
-			s.Permissions = append(s.Permissions, p.String())
+			session.Permissions = append(session.Permissions, p.String())
 		}
 	}
 	for i := range x.Principal.Bindings {
-		s.Roles = append(s.Roles, x.Principal.Bindings[i].Public())
+		session.Roles = append(session.Roles, x.Principal.Bindings[i].Public())
 	}
+
 	if x.Principal.HasStoredIdentity() {
 		if identity := h.Auth.issued.store.Identity(x.Principal.Name); identity != nil {
-			s.Groups = identity.Groups
+			session.Groups = identity.Groups
 		}
 	}
 	if h.SSO != nil {
-		s.SSO = true
-		s.SSOURL = h.SSO.BaseURL() + SSOStartPath
+		session.SSO = true
+		session.SSOURL = h.SSO.BaseURL() + SSOStartPath
 	}
+
 	x.Header().Set("Cache-Control", "no-store")
-	return x.WriteJSON(http.StatusOK, &s)
+	return x.WriteJSON(http.StatusOK, &session)
 }
 
 // SignIn exchanges the token in the request body for a session, and stores the session in a cookie.
@@ -110,6 +113,7 @@ func (h *SessionHandler) SignIn(x *rest.Exchange) error {
 	if h.Auth.tokens == nil {
 		return h.WriteSession(x) // the node has no tokens, so a local client already has every permission
 	}
+
 	secret = strings.TrimSpace(secret)
 	principal, grant, err := h.Auth.lookupToken(secret)
 	if err == ErrUnknownToken && h.Backend.CatchUpWithLeader(x.Context()) == nil { //nolint:errorlint // errors.Is would match every error with the same code
@@ -118,11 +122,13 @@ func (h *SessionHandler) SignIn(x *rest.Exchange) error {
 	if err != nil {
 		return err
 	}
+
 	x.Principal = principal
 	session, err := h.createSessionFrom(x, secret, grant)
 	if err != nil {
 		return err
 	}
+
 	h.revokeReplacedSession(x, sessionFromCookie(x.Request))
 	http.SetCookie(x, newCookie(sessionCookieName(x.Request), session, 0))
 	return h.WriteSession(x)
@@ -130,28 +136,29 @@ func (h *SessionHandler) SignIn(x *rest.Exchange) error {
 
 // createSessionFrom returns a new session that ends no later than the given token does.
 func (h *SessionHandler) createSessionFrom(x *rest.Exchange, secret string, grant *tokenset.Grant) (string, error) {
-	session, c := newSession(x.Principal.Name)
+	session, cmd := newSession(x.Principal.Name)
 	if h.Auth.tokens.Find(secret) == grant {
-		c.Token.FileProof = grant.Proof(session)
-		if h.propose(x.Context(), x, c) != nil {
+		cmd.Token.FileProof = grant.Proof(session)
+		if h.propose(x.Context(), x, cmd) != nil {
 			return h.Auth.local.create(grant), nil //nolint:nilerr // an operator needs the dashboard most when the cluster is unavailable
 		}
 		return session, nil
 	}
+
 	if !token.HasKind(secret, token.KindAPI) {
 		return "", job.Errorf(job.Forbidden, "wrong_token_kind", "this kind of token cannot be used to sign in").
 			WithHint("use a token from `orrery token create` or from the node's token file")
 	}
-	c.Token.Parent = grant.ID
-	return session, h.propose(x.Context(), x, c)
+	cmd.Token.Parent = grant.ID
+	return session, h.propose(x.Context(), x, cmd)
 }
 
 // newSession returns a session's secret and the command that stores it.
 func newSession(identity string) (string, *command.CreateToken) {
 	secret := token.Generate(model.TokenKindSession)
-	c := &command.CreateToken{Token: model.Token{Kind: model.TokenKindSession, Identity: identity}, ExpiresIn: sessionLifetime}
-	c.Token.ID, c.Token.Hash = token.Hash(secret)
-	return secret, c
+	cmd := &command.CreateToken{Token: model.Token{Kind: model.TokenKindSession, Identity: identity}, ExpiresIn: sessionLifetime}
+	cmd.Token.ID, cmd.Token.Hash = token.Hash(secret)
+	return secret, cmd
 }
 
 func (h *SessionHandler) propose(ctx context.Context, x *rest.Exchange, c command.Command) error {
@@ -160,6 +167,7 @@ func (h *SessionHandler) propose(ctx context.Context, x *rest.Exchange, c comman
 			return err
 		}
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, sessionWriteTimeout)
 	defer cancel()
 	_, err := h.Backend.ProposeItem(ctx, x, command.Item{Command: c})
@@ -185,7 +193,7 @@ func (h *SessionHandler) revokeReplacedSession(x *rest.Exchange, secret string) 
 	ctx := x.Context()
 	ctx, cancel := context.WithTimeout(ctx, sessionWriteTimeout)
 	defer cancel()
-	principal := x.Principal
+	principal := x.Principal            // revokeSession overwrites it
 	_ = h.revokeSession(ctx, x, secret) // signing in must work without a quorum
 	x.Principal = principal
 }
@@ -200,6 +208,7 @@ func (h *SessionHandler) revokeSession(ctx context.Context, x *rest.Exchange, se
 		session.revoke()
 		return nil
 	}
+
 	row := h.Auth.issued.find(secret)
 	if row == nil {
 		if err := h.Backend.CatchUpWithLeader(ctx); err != nil {
@@ -210,6 +219,7 @@ func (h *SessionHandler) revokeSession(ctx context.Context, x *rest.Exchange, se
 			return nil
 		}
 	}
+
 	x.Principal = access.Resolve(h.Auth.issued.store, row.Identity)
 	if err := h.propose(ctx, x, &command.RevokeToken{ID: row.ID}); !errors.Is(err, fsm.ErrNoToken(row.ID)) {
 		return err

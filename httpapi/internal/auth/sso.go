@@ -44,7 +44,7 @@ var errNoSSO = job.Errorf(job.NotFound, "sso_not_configured", "single sign-on is
 	WithHint("sign in with a token, or start the node with --oidc-issuer")
 
 // HandlerFunc serves a request, or returns the error to respond with.
-type HandlerFunc = func(response *rest.Exchange) error
+type HandlerFunc = func(x *rest.Exchange) error
 
 // SSORoutes returns the handlers for single sign-on by their http.ServeMux patterns.
 func (h *SessionHandler) SSORoutes() map[string]HandlerFunc {
@@ -74,19 +74,24 @@ const errorPage = `<!doctype html><html lang="en"><meta name="color-scheme" cont
 func (h *SessionHandler) withErrorPage(serve HandlerFunc) HandlerFunc {
 	return func(x *rest.Exchange) error {
 		err := serve(x)
-		e, ok := errors.AsType[*job.Error](err)
+		failure, ok := errors.AsType[*job.Error](err)
 		if !ok {
 			return err
 		}
-		x.Audit.ErrorCode = e.Code
+
+		x.Audit.ErrorCode = failure.Code
 		status := http.StatusServiceUnavailable
-		if e.Kind == job.Unauthorized || e.Kind == job.Forbidden {
+		if failure.Kind == job.Unauthorized || failure.Kind == job.Forbidden {
 			status = http.StatusForbidden
 		}
+
 		x.Header().Set("Content-Type", "text/html; charset=utf-8")
 		x.Header().Set("Content-Security-Policy", "default-src 'none'; frame-ancestors 'none'")
 		x.WriteHeader(status)
-		_, _ = fmt.Fprintf(x, errorPage, html.EscapeString(e.Message), html.EscapeString(cmp.Or(e.Hint, "try again")), html.EscapeString(h.SSO.BaseURL()))
+		_, _ = fmt.Fprintf(x, errorPage,
+			html.EscapeString(failure.Message),
+			html.EscapeString(cmp.Or(failure.Hint, "try again")),
+			html.EscapeString(h.SSO.BaseURL()))
 		return nil
 	}
 }
@@ -99,17 +104,18 @@ func setFlowCookie(w http.ResponseWriter, value string, maxAge int) {
 
 func (h *SessionHandler) startInBrowser(x *rest.Exchange) error {
 	flow := sso.NewFlow()
-	to, err := h.SSO.AuthorizationURL(x.Context(), flow, flow.State())
+	authURL, err := h.SSO.AuthorizationURL(x.Context(), flow, flow.State())
 	if err != nil {
 		return err
 	}
 	// The browser omits the session cookie when another site redirects it to the callback, so the flow
 	// cookie carries the session that this sign-in replaces.
 	setFlowCookie(x, string(flow)+"."+sessionFromCookie(x.Request), flowCookieSeconds)
-	http.Redirect(x, x.Request, to, http.StatusSeeOther)
+	http.Redirect(x, x.Request, authURL, http.StatusSeeOther)
 	return nil
 }
 
+// callback finishes a sign-in in the browser, or forwards the authorization code of one that the CLI started.
 func (h *SessionHandler) callback(x *rest.Exchange) error {
 	r := x.Request
 	query := r.URL.Query()
@@ -121,6 +127,7 @@ func (h *SessionHandler) callback(x *rest.Exchange) error {
 			return nil
 		}
 	}
+
 	var flow, replaced string
 	if cookie, err := r.Cookie(flowCookieName); err == nil {
 		flow, replaced, _ = strings.Cut(cookie.Value, ".")
@@ -128,14 +135,18 @@ func (h *SessionHandler) callback(x *rest.Exchange) error {
 	if flow == "" || subtle.ConstantTimeCompare([]byte(sso.Flow(flow).State()), []byte(state)) != 1 {
 		return sso.Rejected("this sign-in has expired, or did not start in this browser").WithHint("sign in again")
 	}
+
 	setFlowCookie(x, "", -1)
 	if code := query.Get("error"); code != "" {
-		return sso.Rejected("the identity provider returned the error %q", textutil.Excerpt(code)).WithHint("sign in again, or ask the provider's administrator for access")
+		return sso.Rejected("the identity provider returned the error %q", textutil.Excerpt(code)).
+			WithHint("sign in again, or ask the provider's administrator for access")
 	}
+
 	session, err := h.createSSOSession(x, sso.Flow(flow), query.Get("code"))
 	if err != nil {
 		return err
 	}
+
 	h.revokeReplacedSession(x, cmp.Or(sessionFromCookie(r), replaced))
 	http.SetCookie(x, newCookie(SecureCookieName, session, 0)) // the redirect URL uses HTTPS or loopback
 	http.Redirect(x, r, h.SSO.BaseURL()+"/", http.StatusSeeOther)
@@ -146,20 +157,21 @@ func (h *SessionHandler) callback(x *rest.Exchange) error {
 const minCLIPort = 1024
 
 func (h *SessionHandler) startInCLI(x *rest.Exchange) error {
-	var text string
-	if err := x.DecodeBody(rest.Fields{rest.StringField("port", &text)}); err != nil {
+	var portText string
+	if err := x.DecodeBody(rest.Fields{rest.StringField("port", &portText)}); err != nil {
 		return err
 	}
-	if port, err := strconv.ParseUint(text, 10, 16); err != nil || port < minCLIPort {
+	if port, err := strconv.ParseUint(portText, 10, 16); err != nil || port < minCLIPort {
 		return rest.InvalidField("invalid_value", "/port", "must be a port from 1024 to 65535")
 	}
+
 	flow := sso.NewFlow()
-	state := flow.State() + "." + text
-	to, err := h.SSO.AuthorizationURL(x.Context(), flow, state)
+	state := flow.State() + "." + portText
+	authURL, err := h.SSO.AuthorizationURL(x.Context(), flow, state)
 	if err != nil {
 		return err
 	}
-	return x.WriteJSON(http.StatusOK, map[string]string{"url": to, "state": state, "secret": string(flow)})
+	return x.WriteJSON(http.StatusOK, map[string]string{"url": authURL, "state": state, "secret": string(flow)})
 }
 
 func (h *SessionHandler) finishInCLI(x *rest.Exchange) error {
@@ -171,6 +183,7 @@ func (h *SessionHandler) finishInCLI(x *rest.Exchange) error {
 	if err != nil {
 		return err
 	}
+
 	row := h.Auth.issued.find(session)
 	if row == nil {
 		return ErrUnknownToken
@@ -187,21 +200,25 @@ func (h *SessionHandler) createSSOSession(x *rest.Exchange, flow sso.Flow, code 
 	if h.Backend.CatchUpWithLeader(x.Context()) != nil {
 		return "", errSessionNotStored
 	}
+
 	x.Principal = access.Principal{Name: user.Identity}
 	hasRoles := func(name string) bool {
 		identity := h.Auth.issued.store.Identity(name)
 		return identity != nil && len(identity.Roles) > 0
 	}
-	withRoles := slices.DeleteFunc(slices.Clone(user.Groups), func(g string) bool { return !hasRoles(access.GroupPrefix + g) })
+	withRoles := slices.DeleteFunc(slices.Clone(user.Groups), func(g string) bool {
+		return !hasRoles(access.GroupPrefix + g)
+	})
 	if len(withRoles) == 0 && !hasRoles(user.Identity) {
 		return "", h.rejectUserWithoutRoles(x, user)
 	}
-	session, c := newSession(user.Identity)
-	c.Groups = user.Groups
-	if len(c.Groups) > maxGroups {
-		c.Groups = withRoles[:min(len(withRoles), maxGroups)]
+
+	session, cmd := newSession(user.Identity)
+	cmd.Groups = user.Groups
+	if len(cmd.Groups) > maxGroups {
+		cmd.Groups = withRoles[:min(len(withRoles), maxGroups)]
 	}
-	return session, h.propose(x.Context(), x, c)
+	return session, h.propose(x.Context(), x, cmd)
 }
 
 // rejectUserWithoutRoles returns the error for a user who has no roles. If the user has signed in
@@ -214,6 +231,7 @@ func (h *SessionHandler) rejectUserWithoutRoles(x *rest.Exchange, user sso.User)
 			return err
 		}
 	}
+
 	groups := cmp.Or(strings.Join(user.Groups[:min(len(user.Groups), 10)], ", "), "none")
 	return job.Errorf(job.Forbidden, "no_roles", "%s has no roles in this cluster (groups: %s)", user.Identity, groups).
 		WithHint("ask an administrator to grant a role to one of your groups with `orrery identity grant group:NAME ROLE`")

@@ -61,6 +61,7 @@ func (u *usageRecorder) due() (ids []string) {
 	u.mu.Lock()
 	used := maps.Clone(u.open) // so that requests do not wait for the lookups
 	u.mu.Unlock()
+
 	hour := u.store.Now().Time().Truncate(time.Hour)
 	for id := range used {
 		if t := u.store.Token(id); t == nil || t.LastUsedAt.Time().Truncate(time.Hour).Equal(hour) {

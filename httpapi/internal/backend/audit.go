@@ -77,6 +77,7 @@ func submitsAuditedJob(c command.Command) bool {
 func (b *Backend) RecordAudit(ctx context.Context, e *model.AuditEntry) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), auditTimeout)
 	defer cancel()
+
 	results, err := b.Node.Propose(ctx, command.Item{Command: &command.RecordAudit{Entry: *e}})
 	if err == nil {
 		err = results[0].Error()
@@ -87,23 +88,26 @@ func (b *Backend) RecordAudit(ctx context.Context, e *model.AuditEntry) {
 }
 
 func auditAttr(e *model.AuditEntry) slog.Attr {
-	return slog.Group("audit", "identity", e.Identity, "requested_by", e.RequestedBy, "token_id", e.TokenID, "address", e.Address, "namespace", e.Namespace,
-		"action", e.Action, "target", e.Target, "subject", e.Subject, "result", e.Result, "detail", e.Detail, "changes", e.Changes)
+	return slog.Group("audit",
+		"identity", e.Identity, "requested_by", e.RequestedBy, "token_id", e.TokenID, "address", e.Address,
+		"namespace", e.Namespace, "action", e.Action, "target", e.Target, "subject", e.Subject,
+		"result", e.Result, "detail", e.Detail, "changes", e.Changes)
 }
 
 // RecordDenial records a denied request, unless its identity has reached maxDenialsPerWindow.
-func (b *Backend) RecordDenial(ctx context.Context, e *model.AuditEntry, code string) {
-	n := b.denials.add(e.Identity)
-	if n == 0 || n > maxDenialsPerWindow {
+func (b *Backend) RecordDenial(ctx context.Context, entry *model.AuditEntry, code string) {
+	count := b.denials.add(entry.Identity)
+	if count == 0 || count > maxDenialsPerWindow {
 		return
 	}
-	e.Category = job.AuditDenial
-	e.Result = job.AuditDenied
-	e.Detail = code
-	if n == maxDenialsPerWindow {
-		e.Detail += "; further denials are omitted for up to a minute"
+
+	entry.Category = job.AuditDenial
+	entry.Result = job.AuditDenied
+	entry.Detail = code
+	if count == maxDenialsPerWindow {
+		entry.Detail += "; further denials are omitted for up to a minute"
 	}
-	b.RecordAudit(ctx, e)
+	b.RecordAudit(ctx, entry)
 }
 
 // RecordRemoteCommand records a call or message before it is sent. If mayOmitRepeats is set, it
@@ -112,6 +116,7 @@ func (b *Backend) RecordRemoteCommand(ctx context.Context, e *model.AuditEntry, 
 	e.Category = job.AuditExecution
 	e.Result = job.AuditStarted
 	e.Detail = rest.AuditText(e.Detail)
+
 	key := remoteCommandKey{e.Identity, strings.Join(e.RequestedBy, " "), e.TokenID, e.Address, e.Namespace, e.Target, e.Detail}
 	if mayOmitRepeats {
 		if count := b.remoteCommands.add(key); count > 1 {

@@ -23,13 +23,20 @@ func (b *Backend) FollowChanges(x *rest.Exchange) (_ context.Context, stop func(
 	if err != nil {
 		return nil, nil, err
 	}
+
 	ctx, cancel := context.WithCancel(ctx)
 	if x.Stale {
 		timer := time.AfterFunc(staleStreamLifetime, cancel)
-		return ctx, func() { timer.Stop(); unregister() }, nil
+		return ctx, func() {
+			timer.Stop()
+			unregister()
+		}, nil
 	}
 	b.staleness.add(x, cancel)
-	return ctx, func() { b.staleness.remove(x); unregister() }, nil
+	return ctx, func() {
+		b.staleness.remove(x)
+		unregister()
+	}, nil
 }
 
 // stalenessMonitor cancels requests when the node cannot catch up with a leader. All requests share one
@@ -65,9 +72,9 @@ func (m *stalenessMonitor) remove(x *rest.Exchange) {
 
 func (m *stalenessMonitor) run(ctx context.Context) {
 	for ctxutil.Sleep(ctx, stalenessCheckInterval) {
-		current := m.tryCatchUp(ctx)
+		caughtUp := m.tryCatchUp(ctx)
 		m.mu.Lock()
-		if !current && ctx.Err() == nil {
+		if !caughtUp && ctx.Err() == nil {
 			for _, cancel := range m.requests {
 				cancel()
 			}

@@ -39,12 +39,13 @@ func WrapReplayedJobDeleted(res *command.Result, err error) error {
 // and reads the job again afterward. The returned job may therefore be newer than j.
 func (b *Backend) ReserveJobResponseMemory(x *rest.Exchange, j *model.Job) (*model.Job, error) {
 	for {
-		n := rest.EstimateJobJSONSize(j)
-		if x.TryReserveEncodingMemory(n) {
+		size := rest.EstimateJobJSONSize(j)
+		if x.TryReserveEncodingMemory(size) {
 			return j, nil
 		}
+
 		id := j.ID
-		if err := x.ReserveEncodingMemory(n); err != nil {
+		if err := x.ReserveEncodingMemory(size); err != nil {
 			return nil, err
 		}
 		var err error
@@ -63,10 +64,10 @@ func JobLastChangeIndex(j *model.Job) uint64 {
 	return 0
 }
 
-// AwaitJobFinished waits for a job to finish and returns the job. If d elapses first or the API
+// AwaitJobFinished waits for a job to finish and returns the job. If timeout elapses first or the API
 // closes, it returns the job in its current state.
-func (b *Backend) AwaitJobFinished(x *rest.Exchange, id job.ID, d time.Duration) (*model.Job, error) {
-	return AwaitRow(b, x, id, d, true, b.Machine.Job, func(j *model.Job) bool { return j.State.Terminal() })
+func (b *Backend) AwaitJobFinished(x *rest.Exchange, id job.ID, timeout time.Duration) (*model.Job, error) {
+	return AwaitRow(b, x, id, timeout, true, b.Machine.Job, func(j *model.Job) bool { return j.State.Terminal() })
 }
 
 // JobResponse prepares a response that contains j, and returns the job to send. It raises the Orrery-Index

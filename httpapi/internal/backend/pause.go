@@ -32,17 +32,17 @@ func Resume[View any](set func(*rest.Exchange, PauseRequest) (*View, error)) res
 // DecodePause decodes the body of a pause request. It rejects an end time in the past, unless the cluster
 // has already recorded the request, so that a retry gets the original result.
 func (b *Backend) DecodePause(x *rest.Exchange, body rest.RawJSON, extra ...rest.Field) (PauseRequest, error) {
-	p, now := PauseRequest{Paused: true}, b.Machine.Now()
+	pause, now := PauseRequest{Paused: true}, b.Machine.Now()
 	var length job.Duration
-	err := body.Decode(append(rest.Fields{rest.ReasonField(&p.Reason), rest.TimeField("until", &p.Until), rest.DurationField("for", &length)}, extra...))
+	err := body.Decode(append(rest.Fields{rest.ReasonField(&pause.Reason), rest.TimeField("until", &pause.Until), rest.DurationField("for", &length)}, extra...))
 	switch {
 	case err != nil:
-	case length != 0 && p.Until != 0:
+	case length != 0 && pause.Until != 0:
 		err = rest.InvalidField("invalid_value", "/for", "is ambiguous; specify either until or for, not both")
 	case length != 0:
-		p.Until = now.Add(length)
-	case p.Until != 0 && p.Until <= now:
+		pause.Until = now.Add(length)
+	case pause.Until != 0 && pause.Until <= now:
 		_, err = b.ProposeChecked(x, 0, nil, rest.InvalidField("invalid_value", "/until", "is in the past"))
 	}
-	return p, err
+	return pause, err
 }

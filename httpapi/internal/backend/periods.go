@@ -30,11 +30,12 @@ func AttemptPeriods(j *model.Job) []api.TimelinePeriod {
 // periods overlap counts once.
 func SummarizePeriods(periods []api.TimelinePeriod, now job.Time) (last []api.TimelinePeriod, totalMS int64) {
 	slices.SortStableFunc(periods, func(a, b api.TimelinePeriod) int { return cmp.Compare(a.StartedAt, b.StartedAt) })
-	var counted job.Time
+
+	var countedUntil job.Time
 	for _, p := range periods {
-		if from, to := max(p.StartedAt, counted), cmp.Or(p.FinishedAt, now); to > from {
+		if from, to := max(p.StartedAt, countedUntil), cmp.Or(p.FinishedAt, now); to > from {
 			totalMS += to.Sub(from).Duration().Milliseconds()
-			counted = to
+			countedUntil = to
 		}
 	}
 	return slices.Clone(periods[max(0, len(periods)-maxPeriods):]), totalMS

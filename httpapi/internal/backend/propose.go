@@ -136,7 +136,8 @@ func (b *Backend) CheckRelatedJobsSize(items ...command.Item) error {
 	if b.Machine.RelatedJobsFit(items...) {
 		return nil
 	}
-	return job.Errorf(job.TooLarge, "too_large", "the existing jobs that this request depends on, replaces or adds payloads to exceed the limit of %d bytes in total", fsm.MaxRelatedBytes).
+	return job.Errorf(job.TooLarge, "too_large", "the existing jobs that this request depends on, replaces or adds payloads to exceed the limit of %d bytes in total",
+		fsm.MaxRelatedBytes).
 		WithHint("nothing was created; submit fewer jobs per request, or put the large jobs in a batch and use its callback instead of depends_on " +
 			"(completed dependencies do not count toward the limit)")
 }

@@ -32,6 +32,7 @@ func (b *Backend) BeginRead(x *rest.Exchange) error {
 		x.Header().Set(rest.StaleHeader, "true")
 		return nil
 	}
+
 	if b.TryCatchUp(x.Context()) {
 		x.CaughtUpWithLeader = true
 		return nil
@@ -98,12 +99,14 @@ func (b *Backend) AwaitMinIndex(x *rest.Exchange) error {
 	if err := x.Query.Err(); err != nil {
 		return err
 	}
+
 	ctx, cancel := context.WithTimeout(x.Context(), catchUpTimeout)
 	defer cancel()
 	err := b.Machine.WaitApplied(ctx, minIndex)
 	applied, _ := b.Machine.AppliedPosition()
 	if errors.Is(err, context.DeadlineExceeded) {
-		return job.Errorf(job.Unavailable, "node_lagging", "this node has applied log index %d and has not reached min_index %d", applied, minIndex).
+		return job.Errorf(job.Unavailable, "node_lagging", "this node has applied log index %d and has not reached min_index %d",
+			applied, minIndex).
 			WithHint("retry, or use another node")
 	}
 	x.SetIndexHeader(applied)

@@ -23,6 +23,7 @@ func (b *Backend) ProposeChecked(x *rest.Exchange, part uint32, c command.Comman
 		}
 		return b.ProposeItem(x.Context(), x, command.Item{Request: request, RequestPart: part, Command: c})
 	}
+
 	res, found, err := b.RecordedResult(x, part)
 	switch {
 	case err != nil:
@@ -52,13 +53,16 @@ func (b *Backend) RecordedResult(x *rest.Exchange, part uint32) (_ command.Resul
 	return b.recordedResult(x, request, part)
 }
 
-func (b *Backend) recordedResult(x *rest.Exchange, request *command.IdempotentRequest, part uint32) (command.Result, bool, error) {
+func (b *Backend) recordedResult(
+	x *rest.Exchange, request *command.IdempotentRequest, part uint32,
+) (command.Result, bool, error) {
 	if request == nil {
 		return command.Result{}, false, nil
 	}
 	if err := b.CatchUpOnce(x); err != nil {
 		return command.Result{}, false, err
 	}
+
 	res, found, err := b.Machine.RecordedRequestResult(request, part)
 	x.Committed = x.Committed || found && res.Err == nil
 	return res, found, err

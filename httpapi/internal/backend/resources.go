@@ -67,7 +67,9 @@ func Change[View any](b *Backend, x *rest.Exchange, c command.Command, get func(
 }
 
 // Put adapts the PUT handler of a resource whose GET handler is get. See rest.Put.
-func Put[Spec, View any](b *Backend, get func(*rest.Exchange) (*View, error), put func(*rest.Exchange, rest.Body[Spec]) (*View, error)) rest.Handler {
+func Put[Spec, View any](
+	b *Backend, get func(*rest.Exchange) (*View, error), put func(*rest.Exchange, rest.Body[Spec]) (*View, error),
+) rest.Handler {
 	return rest.InOut(func(x *rest.Exchange, body rest.Body[Spec]) (*View, error) {
 		return rest.Put(x, body.RawJSON, Latest(b, get), put)
 	})
@@ -92,19 +94,22 @@ func (b *Backend) Update(x *rest.Exchange, build func() (command.Command, error)
 	if err := b.CatchUpOnce(x); err != nil {
 		return err
 	}
+
 	for try := range uint32(maxUpdateTries) { // each try is a part of the request, and has its own recorded result
-		c, err := build()
+		cmd, err := build()
 		// A rejected command does not show that the precondition failed: a tick can overtake the edit of a
 		// schedule without changing its revision.
 		if rev := x.Route.Revision(x); rev != 0 && !x.Precondition.Holds(rev) {
 			err = job.Errorf(job.Conflict, "revision_conflict", "%s has been modified and is now at revision %d", x.Name, rev).
 				WithHint("fetch it again and reapply your change")
 		}
-		res, err := b.ProposeChecked(x, try, c, err)
+
+		res, err := b.ProposeChecked(x, try, cmd, err)
 		if err == nil {
 			locateCreated(x, &res)
 			return nil
 		}
+
 		overtaken := res.Err != nil && (rest.IsRevisionConflict(err) || errors.Is(err, job.ErrScheduleNotFound))
 		if !overtaken {
 			return err
@@ -113,7 +118,8 @@ func (b *Backend) Update(x *rest.Exchange, build func() (command.Command, error)
 			return err
 		}
 	}
-	return job.Errorf(job.Conflict, "revision_conflict", "cannot update %s because of repeated conflicts with concurrent changes", x.Name).WithHint("retry the request")
+	return job.Errorf(job.Conflict, "revision_conflict", "cannot update %s because of repeated conflicts with concurrent changes", x.Name).
+		WithHint("retry the request")
 }
 
 // TypeDefaults returns the defaults of a job type, or nil if it has none.

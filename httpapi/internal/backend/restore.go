@@ -15,8 +15,8 @@ import (
 // Some stream positions, such as attempt numbers, can repeat after a restore. Streams append the
 // suffix to these positions, so that a position from before the restore can be recognized.
 func (b *Backend) RestoreIndexSuffix() string {
-	if base := b.Machine.Settings().RestoreIndex; base != 0 {
-		return "-" + strconv.FormatUint(base, 10)
+	if restoreIndex := b.Machine.Settings().RestoreIndex; restoreIndex != 0 {
+		return "-" + strconv.FormatUint(restoreIndex, 10)
 	}
 	return ""
 }
@@ -30,7 +30,8 @@ func (b *Backend) CutRestoreIndexSuffix(id string) (string, error) {
 	suffix := b.RestoreIndexSuffix()
 	position, ok := strings.CutSuffix(id, suffix)
 	if !ok {
-		return "", job.Errorf(job.NotFound, "events_trimmed", "cannot resume the stream from event ID %q, because the cluster was restored or recovered after that ID was issued", textutil.Excerpt(id)).
+		return "", job.Errorf(job.NotFound, "events_trimmed", "cannot resume the stream from event ID %q, because the cluster was restored or recovered after that ID was issued",
+			textutil.Excerpt(id)).
 			WithHint("read the stream again without Last-Event-ID")
 	}
 	return position, nil
@@ -40,6 +41,6 @@ func (b *Backend) CutRestoreIndexSuffix(id string) (string, error) {
 // s.EventIDSuffix to the current RestoreIndexSuffix.
 func (b *Backend) AbortStreamOnRestore(s *rest.Stream) {
 	s.EventIDSuffix = b.RestoreIndexSuffix()
-	base := b.Machine.Settings().RestoreIndex
-	s.ClusterRestored = func() bool { return b.Machine.Settings().RestoreIndex != base }
+	restoreIndex := b.Machine.Settings().RestoreIndex
+	s.ClusterRestored = func() bool { return b.Machine.Settings().RestoreIndex != restoreIndex }
 }

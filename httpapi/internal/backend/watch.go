@@ -53,12 +53,14 @@ type Watcher struct {
 // addWatcher implements Backend.NewWatcher.
 func (ws *watcherSet) addWatcher(id job.ID, terminalOnly bool) *Watcher {
 	w := &Watcher{owningSet: ws, watchedID: id, WakeCh: make(chan struct{}, 1), terminalOnly: terminalOnly}
+
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	if ws.watchersByID == nil {
 		ws.watchersByID = map[job.ID][]*Watcher{}
 	}
 	ws.watchersByID[id] = append(ws.watchersByID[id], w)
+
 	if ws.stopDispatchLoop == nil && !ws.closed {
 		ctx, stop := context.WithCancel(context.Background())
 		ws.stopDispatchLoop = stop
@@ -73,12 +75,12 @@ func (w *Watcher) Close() {
 	ws := w.owningSet
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
-	list := slices.DeleteFunc(ws.watchersByID[w.watchedID], func(other *Watcher) bool { return other == w })
-	if len(list) == 0 {
+	remaining := slices.DeleteFunc(ws.watchersByID[w.watchedID], func(other *Watcher) bool { return other == w })
+	if len(remaining) == 0 {
 		delete(ws.watchersByID, w.watchedID)
 		return
 	}
-	ws.watchersByID[w.watchedID] = list
+	ws.watchersByID[w.watchedID] = remaining
 }
 
 // dispatchLoop notifies watchers of events until ctx is done.
@@ -112,14 +114,15 @@ func (ws *watcherSet) notifyWatchers(events []model.Event) {
 	if len(ws.watchersByID) == 0 {
 		return
 	}
+
 	for i := range events {
 		e := &events[i]
-		list := ws.watchersByID[cmp.Or(e.Job, e.Subject.ID)]
-		if len(list) == 0 {
+		watchers := ws.watchersByID[cmp.Or(e.Job, e.Subject.ID)]
+		if len(watchers) == 0 {
 			continue
 		}
 		isTerminal := e.EndsJob() || slices.Contains(terminalEvents, e.Type)
-		for _, w := range list {
+		for _, w := range watchers {
 			if isTerminal || !w.terminalOnly {
 				chanutil.Notify(w.WakeCh)
 			}
@@ -130,8 +133,8 @@ func (ws *watcherSet) notifyWatchers(events []model.Event) {
 func (ws *watcherSet) wakeAll() {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
-	for _, list := range ws.watchersByID {
-		for _, w := range list {
+	for _, watchers := range ws.watchersByID {
+		for _, w := range watchers {
 			chanutil.Notify(w.WakeCh)
 		}
 	}
@@ -152,18 +155,22 @@ func (ws *watcherSet) close() {
 // AwaitRow waits until isDone returns true for the row with the given ID, and returns that row. A
 // row is a job, a batch or a workflow run. AwaitRow returns the row early, in its current state, in
 // these cases:
-//   - The timeout d expires.
+//   - The timeout expires.
 //   - The API closes, or the node becomes stale.
 //   - The node has no capacity for another waiting request, but this request has already
 //     committed a command.
 //
 // AwaitRow rereads the row after each event for that ID. If terminalOnly is set, it ignores events
 // until the row finishes or is deleted.
-func AwaitRow[T any](b *Backend, x *rest.Exchange, id job.ID, d time.Duration, terminalOnly bool, read func(context.Context, job.ID) (*T, error), isDone func(*T) bool) (*T, error) {
+func AwaitRow[T any](
+	b *Backend, x *rest.Exchange, id job.ID, timeout time.Duration, terminalOnly bool,
+	read func(context.Context, job.ID) (*T, error), isDone func(*T) bool,
+) (*T, error) {
 	ctx := x.Context()
 	watch := b.watchers.addWatcher(id, terminalOnly)
 	defer watch.Close()
-	waiting, stop, err := b.FollowChanges(x)
+
+	waitCtx, stop, err := b.FollowChanges(x)
 	if err != nil && x.Committed {
 		return read(ctx, id)
 	}
@@ -171,9 +178,10 @@ func AwaitRow[T any](b *Backend, x *rest.Exchange, id job.ID, d time.Duration, t
 		return nil, err
 	}
 	defer stop()
-	timer := time.NewTimer(d)
+
+	timer := time.NewTimer(timeout)
 	defer timer.Stop()
-	for last := false; ; {
+	for isLastRead := false; ; {
 		// Read the row in each iteration instead of keeping it during the wait. Rows can be large,
 		// and many requests can be waiting at the same time.
 		row, err := read(ctx, id)
@@ -183,18 +191,19 @@ func AwaitRow[T any](b *Backend, x *rest.Exchange, id job.ID, d time.Duration, t
 		if err != nil {
 			return nil, err
 		}
-		if last || isDone(row) {
+		if isLastRead || isDone(row) {
 			return row, nil
 		}
+
 		select {
 		case <-watch.WakeCh:
 		case <-timer.C:
-			last = true
-		case <-waiting.Done():
+			isLastRead = true
+		case <-waitCtx.Done():
 			if ctx.Err() != nil {
 				return nil, ctx.Err()
 			}
-			last = true
+			isLastRead = true
 		}
 	}
 }
