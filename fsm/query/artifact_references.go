@@ -53,10 +53,12 @@ func (rd *Reader) UnreferencedArtifacts(ctx context.Context, candidates map[mode
 	searchedNamespaces := map[string]bool{}
 	for _, key := range slices.Sorted(maps.Keys(scan.unreferenced)) {
 		namespace, digest := key.Split()
-		err := scan.scanReferrers(ctx, expiry.ReferenceHash(namespace, digest), func() bool { return scan.unreferenced[key] })
-		if err == nil && scan.unreferenced[key] && !searchedNamespaces[namespace] {
+		isUnreferenced := func() bool { return scan.unreferenced[key] }
+		err := scan.scanReferrers(ctx, expiry.ReferenceHash(namespace, digest), isUnreferenced)
+		if err == nil && isUnreferenced() && !searchedNamespaces[namespace] {
 			searchedNamespaces[namespace] = true
-			err = scan.scanReferrers(ctx, expiry.ReferenceHash(namespace, expiry.AnyDigest), func() bool { return len(scan.unreferenced) > 0 })
+			anyUnreferenced := func() bool { return len(scan.unreferenced) > 0 }
+			err = scan.scanReferrers(ctx, expiry.ReferenceHash(namespace, expiry.AnyDigest), anyUnreferenced)
 		}
 		if err != nil {
 			return nil, err

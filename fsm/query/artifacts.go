@@ -63,7 +63,8 @@ func (rd *Reader) ArtifactUsage(namespace string) model.ArtifactUsage {
 // Artifacts returns up to limit artifacts of a namespace as of the last flush, ordered by digest.
 // The list starts after the given digest, which may be "".
 func (rd *Reader) Artifacts(ctx context.Context, namespace, after string, limit int) ([]*model.Artifact, error) {
-	from, to := model.KeyOf(namespace, max(after, api.DigestPrefix)), model.KeyOf(namespace, api.DigestPrefix+"g")
+	from := model.KeyOf(namespace, max(after, api.DigestPrefix))
+	to := model.KeyOf(namespace, api.DigestPrefix+"g") // sorts after every hexadecimal digest
 	return collect(ctx, rd, database.Document[model.Artifact], sqlListArtifacts, string(from), string(to), limit)
 }
 

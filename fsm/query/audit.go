@@ -49,12 +49,15 @@ func (rd *Reader) AuditEntries(
 	scanned := 0
 	err = rd.live.QueryRows(ctx, query, args, func(r database.RowScanner) (bool, error) {
 		entry, err := database.DecodeRow[model.AuditEntry](r)
-		switch {
-		case err != nil || entry.Time < f.Since:
+		if err != nil || entry.Time < f.Since {
 			return false, err
-		case scanned == maxScannedRows, len(entries) == limit && f.matches(entry):
+		}
+
+		isMatch := f.matches(entry)
+		switch {
+		case scanned == maxScannedRows, isMatch && len(entries) == limit:
 			next = before
-		case f.matches(entry):
+		case isMatch:
 			entries = append(entries, wording.AuditEntry(entry))
 		}
 

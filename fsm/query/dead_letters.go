@@ -77,7 +77,13 @@ func (rd *Reader) DeadLetterGroups(
 		grouper.Groups = append(grouper.Groups, *group)
 	}
 	slices.SortFunc(grouper.Groups, func(a, b DeadLetterGroup) int {
-		return cmp.Or(cmp.Compare(b.Count, a.Count), cmp.Compare(a.Type, b.Type), cmp.Compare(a.Title, b.Title), cmp.Compare(a.ErrorKind, b.ErrorKind), cmp.Compare(a.ID, b.ID))
+		return cmp.Or(
+			cmp.Compare(b.Count, a.Count),
+			cmp.Compare(a.Type, b.Type),
+			cmp.Compare(a.Title, b.Title),
+			cmp.Compare(a.ErrorKind, b.ErrorKind),
+			cmp.Compare(a.ID, b.ID),
+		)
 	})
 	return &grouper.DeadLetterSummary, nil
 }
@@ -111,7 +117,8 @@ func (g *deadLetterGrouper) add(group DeadLetterGroup) {
 	}
 
 	old.FirstFailedAt = min(old.FirstFailedAt, group.FirstFailedAt)
-	if group.LastFailedAt > old.LastFailedAt || group.LastFailedAt == old.LastFailedAt && group.NewestJob > old.NewestJob {
+	isNewer := cmp.Or(cmp.Compare(group.LastFailedAt, old.LastFailedAt), cmp.Compare(group.NewestJob, old.NewestJob)) > 0
+	if isNewer {
 		old.LastFailedAt = group.LastFailedAt
 		old.NewestJob = group.NewestJob
 		old.NewestMessage = group.NewestMessage
@@ -143,8 +150,10 @@ func (rd *Reader) tryGroupFromCounters(f *model.JobFilter, g *deadLetterGrouper)
 			return
 		}
 		ungrouped -= group.Count
-		listed := emptyOrContains(f.Queues, group.Queue) && emptyOrContains(f.Types, group.Type) && emptyOrContains(f.ErrorKinds, group.ErrorKind)
-		if listed && zeroOrEqual(f.ErrorGroup, group.ID) {
+
+		isSelected := emptyOrContains(f.Queues, group.Queue) && emptyOrContains(f.Types, group.Type) &&
+			emptyOrContains(f.ErrorKinds, group.ErrorKind) && zeroOrEqual(f.ErrorGroup, group.ID)
+		if isSelected {
 			g.add(DeadLetterGroup{
 				ID:            group.ID,
 				Type:          group.Type,
@@ -184,24 +193,7 @@ func (rd *Reader) groupDeadLettersByScan(
 			}
 			if j != nil {
 				g.ScannedJobCount++
-				one := DeadLetterGroup{
-					ID:            j.ErrorGroup,
-					Type:          j.Type,
-					Title:         j.Title(),
-					Count:         1,
-					FirstFailedAt: j.FinishedAt,
-					LastFailedAt:  j.FinishedAt,
-					NewestJob:     j.ID,
-					Trend:         record.ErrorTrend{1},
-				}
-				if j.Error != nil {
-					one.ErrorKind = j.Error.Kind
-					one.NewestMessage = wording.Text(record.TruncateEventDetail(j.Error.Message))
-				}
-				if j.Owned() {
-					one.Owned = 1
-				}
-				g.add(one)
+				g.add(deadLetterGroupOf(j))
 			}
 			if j == nil || search.pastDeadline() {
 				g.TotalIsLowerBound = true
@@ -209,4 +201,26 @@ func (rd *Reader) groupDeadLettersByScan(
 			}
 		}
 	})
+}
+
+// deadLetterGroupOf returns a group that contains only j.
+func deadLetterGroupOf(j *model.Job) DeadLetterGroup {
+	group := DeadLetterGroup{
+		ID:            j.ErrorGroup,
+		Type:          j.Type,
+		Title:         j.Title(),
+		Count:         1,
+		FirstFailedAt: j.FinishedAt,
+		LastFailedAt:  j.FinishedAt,
+		NewestJob:     j.ID,
+		Trend:         record.ErrorTrend{1},
+	}
+	if j.Error != nil {
+		group.ErrorKind = j.Error.Kind
+		group.NewestMessage = wording.Text(record.TruncateEventDetail(j.Error.Message))
+	}
+	if j.Owned() {
+		group.Owned = 1
+	}
+	return group
 }

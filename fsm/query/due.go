@@ -60,7 +60,8 @@ func (rd *Reader) scanTimeIndex(
 	rd.live.SwapMu.RLock()
 	defer rd.live.SwapMu.RUnlock()
 
-	err = rd.live.DB.QueryRows(ctx, query, []any{-1}, func(r database.RowScanner) (bool, error) {
+	const noLimit = -1
+	err = rd.live.DB.QueryRows(ctx, query, []any{noLimit}, func(r database.RowScanner) (bool, error) {
 		var id, indexedAt int64
 		if err := r.Scan(&id, &indexedAt); err != nil {
 			return false, err
@@ -98,6 +99,10 @@ func (rd *Reader) EachActiveJob(ctx context.Context, f func(*model.Job) error) e
 
 func (rd *Reader) eachActiveJob(ctx context.Context, f func(*model.Job) error, query string, args ...any) error {
 	ids, err := rd.ids(ctx, query, args...)
+	if err != nil {
+		return err
+	}
+
 	slices.Sort(ids)
 	for _, id := range ids {
 		j, err := rd.job(ctx, id)
@@ -108,5 +113,5 @@ func (rd *Reader) eachActiveJob(ctx context.Context, f func(*model.Job) error, q
 			return err
 		}
 	}
-	return err
+	return nil
 }

@@ -95,13 +95,17 @@ func (rd *Reader) EachExpiredJob(ctx context.Context, sweep *Sweep, f func(...jo
 		if j == nil {
 			return err
 		}
-		if needed, err := readLocked(rd, func() (bool, error) { return rd.neededByRoot(ctx, j) }); needed || err != nil {
+
+		isNeeded, err := readLocked(rd, func() (bool, error) { return rd.neededByRoot(ctx, j) })
+		if err != nil || isNeeded {
 			return err
 		}
-		switch keeper, err := rd.RecentResultOfJob(ctx, j); {
-		case err != nil:
+
+		keeper, err := rd.RecentResultOfJob(ctx, j)
+		if err != nil {
 			return err
-		case keeper.ID != 0:
+		}
+		if keeper.ID != 0 {
 			sweep.noteKept(expiry.Job, entry, keeper)
 			return nil
 		}
@@ -110,10 +114,15 @@ func (rd *Reader) EachExpiredJob(ctx context.Context, sweep *Sweep, f func(...jo
 	if err != nil {
 		return err
 	}
+	return rd.eachExpiredSegment(ctx, sweep, f)
+}
+
+// eachExpiredSegment calls f once for each segment, with the jobs to delete from it.
+func (rd *Reader) eachExpiredSegment(ctx context.Context, sweep *Sweep, f func(...job.ID) error) error {
 	const maxVisited = 1 << 16
 	visited := map[job.ID]bool{} // a segment has an entry in the group of each of its jobs
 	var segmentErr error
-	err = rd.eachExpired(ctx, sweep, expiry.Segment, func(entry expiry.Entry) error {
+	err := rd.eachExpired(ctx, sweep, expiry.Segment, func(entry expiry.Entry) error {
 		if visited[entry.ID] {
 			return nil
 		}
@@ -138,7 +147,8 @@ func (rd *Reader) expiredInSegment(ctx context.Context, sweep *Sweep, entry expi
 	groupIsExpired := true
 	err := rd.inReadTx(ctx, func(tx database.Queryer) error {
 		return segment.EachJob(ctx, tx, entry.ID, func(j *model.Job) {
-			switch own := expiry.OfJob(j); {
+			own := expiry.OfJob(j)
+			switch {
 			case !sweep.expired(expiry.Job, own):
 				groupIsExpired = groupIsExpired && own.Group != entry.Group
 			case j.Schedule != "":
@@ -154,9 +164,11 @@ func (rd *Reader) expiredInSegment(ctx context.Context, sweep *Sweep, entry expi
 
 	var keptBy []RecentResult
 	for _, j := range scheduled {
-		switch keeper, err := rd.RecentResultOfJob(ctx, j); {
-		case err != nil:
+		keeper, err := rd.RecentResultOfJob(ctx, j)
+		if err != nil {
 			return nil, err
+		}
+		switch {
 		case keeper.ID == 0:
 			ids = append(ids, j.ID)
 		case !slices.Contains(keptBy, keeper):
@@ -189,10 +201,11 @@ func (rd *Reader) EachExpiredRun(ctx context.Context, sweep *Sweep, f func(*mode
 			return err
 		}
 
-		switch keeper, err := rd.RecentResultOfRun(ctx, run); {
-		case err != nil:
+		keeper, err := rd.RecentResultOfRun(ctx, run)
+		if err != nil {
 			return err
-		case keeper.ID != 0:
+		}
+		if keeper.ID != 0 {
 			sweep.noteKept(expiry.Run, entry, keeper)
 			return nil
 		}
@@ -237,7 +250,8 @@ func (rd *Reader) eachExpiredInGroup(
 	ctx context.Context, sweep *Sweep, kind expiry.Kind, group expiry.Group, from job.Time,
 	f func(expiry.Entry) error,
 ) error {
-	for after := job.ID(0); ; {
+	var after job.ID
+	for {
 		retention := sweep.retention(kind, group)
 		through := sweep.Now.Add(-group.Class.MinAge(retention, sweep.Rules.IdempotencyKeyLifetime()))
 		if from > through {
@@ -246,15 +260,22 @@ func (rd *Reader) eachExpiredInGroup(
 
 		page, err := rd.expiryEntries(ctx, kind, sqlExpiredEntries, group.Place, group.Class, from, through,
 			int64(from), int64(after), int64(sweep.Now.Add(-retention)), int64(sweep.Now), expiryPageSize)
+		if err != nil {
+			return err
+		}
+
 		for _, entry := range page {
 			from = entry.At
 			after = entry.ID
-			if err == nil && sweep.expired(kind, entry) && !rd.isStillKept(sweep, kind, entry) { // f may have replaced the rules
-				err = f(entry)
+			if !sweep.expired(kind, entry) || rd.isStillKept(sweep, kind, entry) { // f may have replaced the rules
+				continue
+			}
+			if err := f(entry); err != nil {
+				return err
 			}
 		}
-		if err != nil || len(page) < expiryPageSize {
-			return err
+		if len(page) < expiryPageSize {
+			return nil
 		}
 	}
 }
@@ -303,7 +324,6 @@ func (rd *Reader) eachOfDeletedNamespaces(ctx context.Context, index namespaceIn
 		var namespace string
 		var id job.ID
 		scan := func(r database.RowScanner) (bool, error) { return false, r.Scan(&major, &minor, &namespace, &id) }
-		deleted := func(id job.ID) bool { return rd.inDeletedNamespace(namespace, id) }
 
 		var err error
 		if minor != nil {
@@ -312,19 +332,26 @@ func (rd *Reader) eachOfDeletedNamespaces(ctx context.Context, index namespaceIn
 		if err == nil && id == 0 {
 			err = rd.live.QueryRows(ctx, index.nextMajor, []any{major}, scan)
 		}
-		for after, more := job.ID(0), id != 0 && deleted(id); more && err == nil; {
-			var page []RowSize
-			page, err = rd.rowSizes(ctx, index.rows, major, minor, after, expiryPageSize)
-			for _, row := range page {
-				after = row.ID
-				if err == nil && deleted(row.ID) {
-					err = f(row)
-				}
-			}
-			more = len(page) == expiryPageSize && deleted(after)
-		}
 		if err != nil || id == 0 {
 			return err
+		}
+
+		var after job.ID
+		for more := rd.inDeletedNamespace(namespace, id); more; {
+			page, err := rd.rowSizes(ctx, index.rows, major, minor, after, expiryPageSize)
+			if err != nil {
+				return err
+			}
+			for _, row := range page {
+				after = row.ID
+				if !rd.inDeletedNamespace(namespace, row.ID) {
+					continue
+				}
+				if err := f(row); err != nil {
+					return err
+				}
+			}
+			more = len(page) == expiryPageSize && rd.inDeletedNamespace(namespace, after)
 		}
 	}
 }

@@ -1,7 +1,6 @@
 package query
 
 import (
-	"cmp"
 	"context"
 	"slices"
 
@@ -66,11 +65,12 @@ type FinishedJob struct {
 // oldest first, until f returns false. It starts at scan and advances it. A segment is ordered by
 // the finish time of its oldest untrimmed job. No lock is held while f runs.
 func (rd *Reader) EachFinished(ctx context.Context, scan *FinishedScan, until job.Time, f func(*Finished) bool) error {
+	scanEntry := func(r database.RowScanner, entry *finishedEntry) error {
+		return r.Scan(&entry.at, &entry.id, &entry.kind)
+	}
 	for {
 		args := []any{scan.Failed, scan.last.at, until, scan.last.at, scan.last.id}
-		page, err := collect(ctx, rd, func(r database.RowScanner, entry *finishedEntry) error {
-			return r.Scan(&entry.at, &entry.id, &entry.kind)
-		}, sqlFinishedWork, append(args, args...)...)
+		page, err := collect(ctx, rd, scanEntry, sqlFinishedWork, append(args, args...)...) // for both halves of the UNION
 		if err != nil || len(page) == 0 {
 			return err
 		}
@@ -131,24 +131,33 @@ func (rd *Reader) readFinished(ctx context.Context, entry finishedEntry, until j
 func (rd *Reader) describeFinishedJobs(ctx context.Context, jobs []*model.Job) (work Finished, err error) {
 	dependencies, err := database.Collect(ctx, rd.live.DB.ScanPool, database.Column[job.ID],
 		sqlOpenDependencies, jobs[0].ID, jobs[len(jobs)-1].ID)
+	if err != nil {
+		return Finished{}, err
+	}
 
 	for _, j := range jobs {
-		resumable, rootErr := rd.neededByRoot(ctx, j)
-		err = cmp.Or(err, rootErr)
-		if resumable || slices.Contains(dependencies, j.ID) || j.HasDependents() || j.AwaitsFailureHandler() {
+		resumable, err := rd.neededByRoot(ctx, j)
+		if err != nil {
+			return Finished{}, err
+		}
+		isNeeded := resumable || slices.Contains(dependencies, j.ID) || j.HasDependents() || j.AwaitsFailureHandler()
+		if isNeeded {
 			work.NeededJobs++
 			continue
 		}
 
 		bytes := record.StoredJobSize(j)
-		for i := 0; i < len(j.Attempts) && err == nil; i++ {
-			if j.Attempts[i].HasLog && !record.HasInlineLog(j, i) {
-				var log *record.LogManifest
-				log, err = rd.live.Tables.LogHeads.Get(ctx, record.AttemptKey{Job: j.ID, Fence: j.Attempts[i].Fence})
-				bytes += record.StoredLogSize(log)
+		for i := range j.Attempts {
+			if !j.Attempts[i].HasLog || record.HasInlineLog(j, i) {
+				continue
 			}
+			log, err := rd.live.Tables.LogHeads.Get(ctx, record.AttemptKey{Job: j.ID, Fence: j.Attempts[i].Fence})
+			if err != nil {
+				return Finished{}, err
+			}
+			bytes += record.StoredLogSize(log)
 		}
 		work.Jobs = append(work.Jobs, FinishedJob{j, bytes})
 	}
-	return work, err
+	return work, nil
 }

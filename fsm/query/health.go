@@ -42,14 +42,16 @@ func (rd *Reader) sample(
 // PendingTypes iterates over the types of a queue's pending jobs.
 func (rd *Reader) PendingTypes(ctx context.Context, queue model.Key) iter.Seq2[string, error] {
 	return func(yield func(string, error) bool) {
-		for g := (ReadyGroup{Queue: queue}); ; {
-			found, err := rd.seekReadyGroup(ctx, &g, sqlNextReadyGroup, record.QueueTypeColumn(queue, g.Type), record.QueueUpperBound(queue))
+		group := ReadyGroup{Queue: queue}
+		for {
+			place := record.QueueTypeColumn(queue, group.Type)
+			found, err := rd.seekReadyGroup(ctx, &group, sqlNextReadyGroup, place, record.QueueUpperBound(queue))
 			err = cmp.Or(err, ctx.Err())
 			if err != nil {
 				yield("", err)
 				return
 			}
-			if !found || !yield(g.Type, nil) {
+			if !found || !yield(group.Type, nil) {
 				return
 			}
 		}
@@ -71,6 +73,9 @@ func (rd *Reader) FirstPendingJobs(
 	ctx context.Context, queue model.Key, jobType string, sampleSize int,
 ) (groups []PendingGroup, err error) {
 	candidates, err := rd.sample(ctx, sqlFirstPendingJobs, queue, jobType, job.Pending, sampleSize)
+	if err != nil {
+		return nil, err
+	}
 	slices.SortStableFunc(candidates, func(a, b sampledJob) int { return cmp.Compare(a.at, b.at) })
 
 	for _, candidate := range candidates {
@@ -109,12 +114,15 @@ func (rd *Reader) FirstPendingJobs(
 
 	groups = slices.DeleteFunc(groups, func(g PendingGroup) bool { return g.Job == 0 }) // removed since the first query
 	slices.SortStableFunc(groups, func(a, b PendingGroup) int { return cmp.Compare(a.ReadyAt, b.ReadyAt) })
-	return groups, err
+	return groups, nil
 }
 
 // SampleSize returns how many jobs to examine of each of n combinations of queue and type. The
 // combinations share a budget, so that a check stays cheap if there are many.
-func SampleSize(n int) int { return min(max(2000/max(n, 1), 3), healthSampleSize) }
+func SampleSize(n int) int {
+	const budget, minSize = 2000, 3
+	return min(max(budget/max(n, 1), minSize), healthSampleSize)
+}
 
 // PendingJobsAreAlike reports whether all pending jobs of a queue and type have the same constraints.
 func (rd *Reader) PendingJobsAreAlike(ctx context.Context, queue model.Key, jobType string) (bool, error) {

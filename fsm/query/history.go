@@ -98,7 +98,9 @@ func (rd *Reader) History(ctx context.Context, q *HistoryQuery) (*History, error
 	}
 
 	scan.Gaps = scan.covered.gaps(TimeRange{scan.Since, min(scan.Until, q.Now)})
-	scan.HasPrevious = scan.HasPrevious || q.Compare && scan.covered.overlaps(scan.previous())
+	if q.Compare && scan.covered.overlaps(scan.previous()) {
+		scan.HasPrevious = true
+	}
 	for i := range scan.HasData {
 		start := scan.Since.Add(job.Duration(i) * scan.Step)
 		scan.HasData[i] = scan.HasData[i] || scan.covered.overlaps(TimeRange{start, start.Add(scan.Step)})
@@ -231,7 +233,8 @@ func (s *historyScan) forEachRow(
 	query := s.selectSQL + column + s.whereSQL
 	for _, period := range s.periods {
 		args := append([]any{period.step, period.seq, s.query.Namespace}, s.filterArgs...)
-		if err := database.QueryRows(ctx, tx, query, args, func(r database.RowScanner) (bool, error) { return true, f(period.Start, r) }); err != nil {
+		visit := func(r database.RowScanner) (bool, error) { return true, f(period.Start, r) }
+		if err := database.QueryRows(ctx, tx, query, args, visit); err != nil {
 			return err
 		}
 	}
@@ -245,9 +248,13 @@ func (s *historyScan) chooseSeries(ctx context.Context, tx database.Queryer) err
 	err := s.forEachRow(ctx, tx, "activity", func(start job.Time, r database.RowScanner) error {
 		var name *string
 		var count int64
-		if err := r.Scan(&name, &count); err != nil || name == nil || *name == record.OverflowName {
+		if err := r.Scan(&name, &count); err != nil {
 			return err
 		}
+		if name == nil || *name == record.OverflowName {
+			return nil
+		}
+
 		if start < s.Since {
 			count = 0 // a group that was active only in the previous range is listed last
 		}
@@ -260,8 +267,9 @@ func (s *historyScan) chooseSeries(ctx context.Context, tx database.Queryer) err
 	names := slices.SortedFunc(maps.Keys(activity), func(a, b string) int {
 		return cmp.Or(cmp.Compare(activity[b], activity[a]), cmp.Compare(a, b))
 	})
+	maxSeries := min(s.query.Limit, maxHistoryPoints/max(len(s.remainder.Points), 1))
 	s.byName = map[string]*HistorySeries{}
-	for _, name := range names[:min(len(names), s.query.Limit, maxHistoryPoints/max(len(s.remainder.Points), 1))] {
+	for _, name := range names[:min(len(names), maxSeries)] {
 		s.byName[name] = s.newSeries(name)
 		s.Series = append(s.Series, s.byName[name])
 	}

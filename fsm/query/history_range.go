@@ -29,8 +29,9 @@ func (q *HistoryQuery) chooseStep() (aligned TimeRange, step job.Duration, sourc
 		if q.Compare {
 			oldest = aligned.previous().Since
 		}
-		retained := job.Duration(q.Now-oldest) < source.Step*job.Duration(source.Kept)
-		if retained && (q.Step != 0 || job.Duration(aligned.Until-aligned.Since) <= maxDefaultPoints*step) {
+		isRetained := job.Duration(q.Now-oldest) < source.Step*job.Duration(source.Kept)
+		isCoarseEnough := q.Step != 0 || job.Duration(aligned.Until-aligned.Since) <= maxDefaultPoints*step
+		if isRetained && isCoarseEnough {
 			break
 		}
 	}

@@ -43,13 +43,16 @@ func (rd *Reader) ListJobs(
 
 	page := &JobPage{}
 	err := rd.withSearch(ctx, search, func() error {
-		for size := 0; ; {
-			n := len(page.Jobs)
-			full := n == limit || size >= maxJobPageBytes
+		size := 0
+		for {
+			count := len(page.Jobs)
+			full := count == limit || size >= maxJobPageBytes
 			if full && timeout > 0 && search.mayScanLong() {
-				page.NextAfterID = page.Jobs[n-1].ID // the page is full; assume that there is a next page, because checking could take a long scan
+				// Assume that there is a next page, because checking could take a long scan.
+				page.NextAfterID = page.Jobs[count-1].ID
 				return nil
 			}
+
 			j, reached, more, err := search.nextMatch(ctx)
 			switch {
 			case err != nil || !more:
@@ -58,7 +61,7 @@ func (rd *Reader) ListJobs(
 				page.NextAfterID = reached
 				return nil
 			case full:
-				page.NextAfterID = page.Jobs[n-1].ID
+				page.NextAfterID = page.Jobs[count-1].ID
 				return nil
 			}
 			page.Jobs = append(page.Jobs, wording.Job(j))
@@ -190,7 +193,8 @@ func (js *jobSearch) countNextChunk(ctx context.Context, cursor *sourceCursor) (
 
 	if err == nil && cursor.residualWhereSQL != "" {
 		query := "SELECT count(*)" + cursor.fromWhereSQL + cursor.residualWhereSQL + js.idRangeSQL()
-		err = js.readTx.QueryRowContext(ctx, query, slices.Concat(cursor.args, cursor.residualWhereArgs, []any{cursor.readThroughID, last})...).Scan(&count)
+		args := slices.Concat(cursor.args, cursor.residualWhereArgs, []any{cursor.readThroughID, last})
+		err = js.readTx.QueryRowContext(ctx, query, args...).Scan(&count)
 	}
 
 	cursor.readThroughID = last

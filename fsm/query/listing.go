@@ -44,7 +44,9 @@ func listPage[T any](
 		next = math.MaxInt64
 	}
 
-	for size, scanned := 0, 0; len(page) < limit && size < spec.maxBytes && scanned < maxScannedRows; {
+	size, scanned := 0, 0
+	isFull := func() bool { return len(page) >= limit || size >= spec.maxBytes }
+	for !isFull() && scanned < maxScannedRows {
 		var ids []job.ID
 		for _, q := range spec.candidates {
 			found, err := rd.ids(ctx, q.sql+sqlNewestFirst, append(q.args, next, chunk)...)
@@ -60,7 +62,7 @@ func listPage[T any](
 			if rd.inDeletedNamespace(spec.namespace, id) {
 				return page, 0, nil // the remaining rows are even older
 			}
-			if len(page) >= limit || size >= spec.maxBytes {
+			if isFull() {
 				return page, next, nil
 			}
 

@@ -49,14 +49,15 @@ func (rd *Reader) JobLog(ctx context.Context, id job.ID, q LogQuery) ([]JobLogLi
 
 	var rows []JobLogLine
 	for i := range j.Attempts {
-		a := &j.Attempts[i]
-		switch {
-		case !a.HasLog:
-		case q.AttemptNumber < 0, q.AttemptNumber == a.Number, q.AttemptNumber == 0 && i == len(j.Attempts)-1:
-			rows, err = rd.appendAttemptLog(ctx, rows, j, i, q)
-			if err != nil {
-				return nil, rd.live.HandleReadError(err)
-			}
+		attempt := &j.Attempts[i]
+		isLatest := i == len(j.Attempts)-1
+		isSelected := q.AttemptNumber < 0 || q.AttemptNumber == attempt.Number || (q.AttemptNumber == 0 && isLatest)
+		if !attempt.HasLog || !isSelected {
+			continue
+		}
+		rows, err = rd.appendAttemptLog(ctx, rows, j, i, q)
+		if err != nil {
+			return nil, rd.live.HandleReadError(err)
 		}
 	}
 
@@ -168,7 +169,8 @@ func (rd *Reader) appendAttemptLog(
 		}
 
 		for lineIndex, line := range chunk.Lines {
-			if line.Seq <= q.AfterSeq || q.BeforeSeq > 0 && line.Seq >= q.BeforeSeq {
+			inRange := line.Seq > q.AfterSeq && (q.BeforeSeq <= 0 || line.Seq < q.BeforeSeq)
+			if !inRange {
 				continue
 			}
 
@@ -176,7 +178,8 @@ func (rd *Reader) appendAttemptLog(
 			if line.DroppedLines > 0 { // apply may have added the line to mark the gap
 				row.Text = wording.Text(line.Text)
 			}
-			if i == head.HeadChunkCount && lineIndex == 0 {
+			startsTail := i == head.HeadChunkCount && lineIndex == 0
+			if startsTail {
 				row.DroppedLines += head.DroppedLines
 				row.DroppedBytes += head.DroppedBytes
 			}

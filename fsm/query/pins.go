@@ -28,14 +28,17 @@ func (rd *Reader) Pins(ctx context.Context, queue model.Key) (pins []Pin, err er
 		return err
 	}
 
-	for last := (Pin{}); ; last = pins[len(pins)-1] {
+	var last Pin
+	for {
 		// SQLite would implement ">" by scanning the equal rows, so seek to the next possible version.
-		next, err := collect(ctx, rd, scan, sqlNextPin, record.QueueTypeColumn(queue, last.Type), last.Version+"\x01", record.QueueUpperBound(queue))
+		place, version := record.QueueTypeColumn(queue, last.Type), last.Version+"\x01"
+		next, err := collect(ctx, rd, scan, sqlNextPin, place, version, record.QueueUpperBound(queue))
 		err = cmp.Or(err, ctx.Err())
 		if err != nil || len(next) == 0 {
 			return pins, err
 		}
-		pins = append(pins, next[0])
+		last = next[0]
+		pins = append(pins, last)
 	}
 }
 

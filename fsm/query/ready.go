@@ -44,8 +44,8 @@ type ReadyCursor struct {
 	ID       job.ID
 }
 
-// readyPosOf returns the position of a job in the dispatch order.
-func readyPosOf(j *model.Job) ReadyCursor { return ReadyCursor{j.Priority, j.ReadyAt, j.ID} }
+// readyCursorOf returns the position of a job in the dispatch order.
+func readyCursorOf(j *model.Job) ReadyCursor { return ReadyCursor{j.Priority, j.ReadyAt, j.ID} }
 
 // ReadyGroup identifies the pending jobs with the same queue, type and constraints.
 type ReadyGroup struct {
@@ -151,7 +151,13 @@ type ReadyJob struct {
 
 // ReadyJobOf returns the ReadyJob for a job.
 func ReadyJobOf(j *model.Job) ReadyJob {
-	return ReadyJob{readyPosOf(j), record.StartDeadline(j), record.JobSize(j), j.NeedsFreeSlot() || j.WasInterrupted(), j.MaxAttempts == 1}
+	return ReadyJob{
+		ReadyCursor:   readyCursorOf(j),
+		StartDeadline: record.StartDeadline(j),
+		MemoryBytes:   record.JobSize(j),
+		NeedsFreeSlot: j.NeedsFreeSlot() || j.WasInterrupted(),
+		AtMostOnce:    j.MaxAttempts == 1,
+	}
 }
 
 // ReadyJobs returns up to limit pending jobs of a group, starting after the given position. The
@@ -174,9 +180,10 @@ func (rd *Reader) ReadyJobs(ctx context.Context, group ReadyGroup, after ReadyCu
 			return false, err
 		}
 
-		indexed := readyPosOf(j)
+		indexed := readyCursorOf(j)
 		j = table.CacheIfAbsent(j.ID, j)
-		if pending := j != nil && j.State == job.Pending; pending && ReadyGroupOf(j) == group && readyPosOf(j) == indexed {
+		isUnchanged := j != nil && j.State == job.Pending && ReadyGroupOf(j) == group && readyCursorOf(j) == indexed
+		if isUnchanged {
 			jobs = append(jobs, ReadyJobOf(wording.Job(j)))
 		}
 		return len(jobs) < limit, nil
@@ -187,11 +194,12 @@ func (rd *Reader) ReadyJobs(ctx context.Context, group ReadyGroup, after ReadyCu
 	}
 	// Continue in dispatch order: first the jobs with the same ready time, then later ready times at
 	// the same priority, then lower priorities.
-	for _, q := range []conditions{
+	queries := []conditions{
 		{sqlReadyAtSameTime, group.queryArgs(after.Priority, after.ReadyAt, after.ID)},
 		{sqlReadyAtLaterTime, group.queryArgs(after.Priority, after.ReadyAt)},
 		{sqlReadyAtLowerPriority, group.queryArgs(after.Priority)},
-	} {
+	}
+	for _, q := range queries {
 		if len(jobs) >= limit {
 			break
 		}

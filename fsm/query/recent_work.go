@@ -19,7 +19,8 @@ type RecentResult struct {
 // IsRecent reports whether r's schedule still exists and lists r.
 func (rd *Reader) IsRecent(r RecentResult) bool {
 	schedule, _ := readLocked(rd, func() (*model.Schedule, error) { return rd.live.Tables.Schedules.Row(r.Schedule), nil })
-	return schedule != nil && slices.ContainsFunc(schedule.OutcomesOrZero().Recent, func(x job.ScheduleResult) bool { return max(x.Job, x.Run) == r.ID })
+	isResult := func(x job.ScheduleResult) bool { return max(x.Job, x.Run) == r.ID } // one of the two IDs is zero
+	return schedule != nil && slices.ContainsFunc(schedule.OutcomesOrZero().Recent, isResult)
 }
 
 func (rd *Reader) ifRecent(r RecentResult) RecentResult {

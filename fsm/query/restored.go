@@ -23,10 +23,12 @@ func (rd *Reader) EachRestoredJob(ctx context.Context, settings *model.SettingsR
 		}
 		return true, nil
 	}
-	for _, q := range []conditions{
+
+	queries := []conditions{
 		{sqlRestoredPendingJobs, []any{settings.RestoreIndex}},
 		{sqlRestoredOtherJobs, []any{settings.RestoreIndex, settings.RestoredAt}},
-	} {
+	}
+	for _, q := range queries {
 		if err := rd.live.QueryRows(ctx, record.WithJobPayloads(q.sql), q.args, visit); err != nil {
 			return err
 		}

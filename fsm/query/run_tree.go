@@ -33,7 +33,8 @@ func (rd *Reader) ChildRuns(ctx context.Context, parent, after job.ID, limit int
 }
 
 func (rd *Reader) rowSizes(ctx context.Context, query string, args ...any) ([]RowSize, error) {
-	return collect(ctx, rd, func(r database.RowScanner, s *RowSize) error { return r.Scan(&s.ID, &s.StoredBytes) }, query, args...)
+	scan := func(r database.RowScanner, s *RowSize) error { return r.Scan(&s.ID, &s.StoredBytes) }
+	return collect(ctx, rd, scan, query, args...)
 }
 
 // OpenRunSummaries returns summaries of a workflow's active runs, including child runs, up to the

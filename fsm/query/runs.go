@@ -175,6 +175,10 @@ func (rd *Reader) OldestRunID(ctx context.Context) (job.ID, error) {
 // fit in memory.
 func (rd *Reader) queryRunSummaries(ctx context.Context, query string, args ...any) (summaries []*model.Run, err error) {
 	ids, err := rd.ids(ctx, query, args...)
+	if err != nil {
+		return nil, err
+	}
+
 	for _, id := range ids {
 		run, err := rd.run(ctx, id)
 		if err != nil {
@@ -184,7 +188,7 @@ func (rd *Reader) queryRunSummaries(ctx context.Context, query string, args ...a
 			summaries = append(summaries, runSummary(run))
 		}
 	}
-	return summaries, err
+	return summaries, nil
 }
 
 // runSummary returns a small copy of a workflow run, with only its identifying fields, its state

@@ -70,7 +70,8 @@ const (
 
 // chooseIndexSources returns the sources to search for the filter.
 func (js *jobSearch) chooseIndexSources(ctx context.Context) (sources []candidateSource, err error) {
-	switch f := js.filter; {
+	f := js.filter
+	switch {
 	case len(f.Schedules) > 0:
 		for _, key := range distinct(model.KeysOf(f.Namespace, f.Schedules)) {
 			sources = append(sources, candidateSource{
@@ -104,8 +105,7 @@ func (js *jobSearch) chooseIndexSources(ctx context.Context) (sources []candidat
 			args:         []any{f.CorrelationID},
 			covered:      func(f *model.JobFilter) { f.CorrelationID = "" },
 		}}
-	case len(f.Queues)+len(f.Types) > 0, f.PinnedVersion != "", f.Namespace != "", !js.singleNamespace,
-		slices.Contains(f.States, job.Pending), slices.Contains(f.States, job.Completed):
+	case js.needsPlaceIndex():
 		sources, err = js.queueTypeSources(ctx)
 	default:
 		sources = js.stateSources()
@@ -115,6 +115,13 @@ func (js *jobSearch) chooseIndexSources(ctx context.Context) (sources []candidat
 		sources = append(sources, candidateSource{isSegments: true})
 	}
 	return sources, err
+}
+
+// needsPlaceIndex reports whether the filter selects by place, or has a state that the state index omits.
+func (js *jobSearch) needsPlaceIndex() bool {
+	f := js.filter
+	selectsPlace := len(f.Queues)+len(f.Types) > 0 || f.PinnedVersion != "" || f.Namespace != "" || !js.singleNamespace
+	return selectsPlace || slices.Contains(f.States, job.Pending) || slices.Contains(f.States, job.Completed)
 }
 
 // queueTypeSources returns a source for each matching combination of queue, type and state. If
@@ -149,12 +156,16 @@ func (js *jobSearch) queueTypeSources(ctx context.Context) (sources []candidateS
 		})
 		return found
 	}
-	for place = js.nextPlace(""); seek(sqlNextQueueType, maxQueueTypeColumn); place = js.nextPlace(place + " ") {
-		for more := js.nextPlace(place) == place; more; more = seek(sqlNextStateOfQueueType, state) {
+
+	place = js.nextPlace("")
+	for seek(sqlNextQueueType, maxQueueTypeColumn) {
+		isSelected := js.nextPlace(place) == place
+		for more := isSelected; more; more = seek(sqlNextStateOfQueueType, state) {
 			if emptyOrContains(f.States, state) {
 				sources = append(sources, placeSource(place, state, f.PinnedVersion))
 			}
 		}
+		place = js.nextPlace(place + " ") // a space sorts before every character of a name
 	}
 
 	if seeks > maxIndexSeeks || len(sources) > maxMergedIndexRanges {
@@ -192,18 +203,19 @@ func (js *jobSearch) widenCreationBounds(repeated model.TimeRange) {
 // IDs. The range excludes both low and high. The query argument must be sqlSearchByCreationTime or
 // sqlSearchSegmentsByCreationTime.
 func (js *jobSearch) idBoundsByCreation(ctx context.Context, query string) (low, high job.ID, err error) {
-	low = js.lowID
-	high = js.highID
-	around := func(t job.Time) (before, next job.ID) {
-		if t != 0 && err == nil {
-			err = js.readTx.QueryRowContext(ctx, query, t).Scan(&before, &next)
-			return before, next
+	low, high = js.lowID, js.highID
+	var before, next job.ID
+	if js.createdAfter != 0 {
+		if err := js.readTx.QueryRowContext(ctx, query, js.createdAfter).Scan(&before, &next); err != nil {
+			return 0, 0, err
 		}
-		return low, high
+		low = max(low, before)
 	}
-	before, _ := around(js.createdAfter)
-	_, next := around(js.createdBefore)
-	return max(low, before), min(high, next), err
+	if js.createdBefore != 0 {
+		err = js.readTx.QueryRowContext(ctx, query, js.createdBefore).Scan(&before, &next)
+		high = min(high, next)
+	}
+	return low, high, err
 }
 
 // remainingConditionsSQL returns SQL conditions for the filter fields that the source's index does

@@ -61,13 +61,13 @@ func (rd *Reader) storedSteps(ctx context.Context, j *model.Job, offset, limit i
 		}
 	}
 	page, err := readStepPage(ctx, rd, publicStep, sqlJobSteps, j.ID, offset, limit)
-	if err == nil && len(page) == 0 {
-		err = rd.flush(ctx)
-		if err == nil {
-			return readStepPage(ctx, rd, publicStep, sqlJobSteps, j.ID, offset, limit)
-		}
+	if err != nil || len(page) > 0 {
+		return page, err
 	}
-	return page, err
+	if err := rd.flush(ctx); err != nil {
+		return nil, err
+	}
+	return readStepPage(ctx, rd, publicStep, sqlJobSteps, j.ID, offset, limit)
 }
 
 // maxRecentSteps is the number of steps that JobSteps reads one by one. A running attempt keeps asking for
@@ -102,8 +102,9 @@ func (rd *Reader) JobChildren(
 ) (page []job.Child, err error) {
 	// Look in memory first. A row that is not there has been flushed, so the query finds it.
 	rd.live.SwapMu.RLock()
-	rows, table := make([]*job.Child, limit), rd.live.Tables.JobChildren
+	table := rd.live.Tables.JobChildren
 	rd.live.SwapMu.RUnlock()
+	rows := make([]*job.Child, limit)
 	for i := range rows {
 		rows[i] = (*job.Child)(table.Row(tables.StepKey{Job: parent, Step: step, Index: offset + i}))
 	}

@@ -12,6 +12,7 @@ type ErrorTrend [ErrorTrendHours]int64
 // a trend that starts with the hour of now. If last is later than now, it is treated as now.
 func ShiftTrend(counts []int64, last, now job.Time) (trend ErrorTrend) {
 	const hour = job.Time(job.Hour)
-	copy(trend[min(max(now/hour-last/hour, 0), ErrorTrendHours):], counts)
+	elapsedHours := max(now/hour-last/hour, 0)
+	copy(trend[min(elapsedHours, ErrorTrendHours):], counts)
 	return trend
 }

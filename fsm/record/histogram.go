@@ -85,7 +85,9 @@ func (h *Histogram) compact() bool {
 	before := len(h.Bins)
 	for shift := 1; len(h.Bins) > maxStoredBins; shift++ {
 		for i := 1; i < len(h.Bins) && len(h.Bins) > maxStoredBins; i++ {
-			if a, b := h.Bins[i-1], h.Bins[i]; (a&binIndexMask)>>shift == (b&binIndexMask)>>shift {
+			a, b := h.Bins[i-1], h.Bins[i]
+			inSameGroup := (a&binIndexMask)>>shift == (b&binIndexMask)>>shift
+			if inSameGroup {
 				h.Bins[i-1] = max(a, b) + min(a, b)&^binIndexMask // the fuller bin receives the samples
 				h.Bins = slices.Delete(h.Bins, i, i+1)
 			}

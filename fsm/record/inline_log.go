@@ -64,9 +64,12 @@ func appendWithLength[T string | []byte](b []byte, s T) []byte {
 
 // cutInlineLog returns the encoded lines of j.Attempts[i] and the sections around them.
 func cutInlineLog(j *model.Job, i int) (before, lines, after []byte) {
-	for r := (inlineLogReader{rest: j.InlineLogs}); len(r.rest) > 0; {
+	r := inlineLogReader{rest: j.InlineLogs}
+	for len(r.rest) > 0 {
 		start := len(j.InlineLogs) - len(r.rest)
-		if position, lines := r.number(), r.bytes(); position == int64(j.AttemptsDropped+i) {
+		position := r.number()
+		lines = r.bytes()
+		if position == int64(j.AttemptsDropped+i) {
 			return j.InlineLogs[:start], lines, r.rest
 		}
 	}
@@ -130,7 +133,8 @@ func SetInlineLog(j *model.Job, i int, lines []job.LogLine) {
 		return
 	}
 
-	encoded, previous := make([]byte, 0, 2048), j.Attempts[i].DispatchedAt
+	encoded := make([]byte, 0, 2048)
+	previous := j.Attempts[i].DispatchedAt
 	for k := range lines {
 		encoded = appendInlineLine(encoded, &lines[k], previous)
 		previous = lines[k].Time
@@ -151,12 +155,14 @@ func appendInlineLine(buf []byte, line *job.LogLine, previous job.Time) []byte {
 		flags |= lineAfterGap
 	}
 
-	buf = binary.AppendVarint(binary.AppendVarint(buf, flags), int64(line.Time-previous))
+	buf = binary.AppendVarint(buf, flags)
+	buf = binary.AppendVarint(buf, int64(line.Time-previous))
 	if level < 0 {
 		buf = appendWithLength(buf, line.Level)
 	}
 	if flags&lineAfterGap != 0 {
-		buf = binary.AppendVarint(binary.AppendVarint(buf, line.DroppedLines), line.DroppedBytes)
+		buf = binary.AppendVarint(buf, line.DroppedLines)
+		buf = binary.AppendVarint(buf, line.DroppedBytes)
 	}
 	return appendWithLength(buf, line.Text)
 }

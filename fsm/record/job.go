@@ -32,11 +32,13 @@ func JSONOrNull(payload job.JSON) job.JSON {
 
 // CollectedPayload returns the payloads that a job has collected as one JSON array.
 func CollectedPayload(c *model.Collected) job.JSON {
-	b := make([]byte, 0, c.Bytes)
-	for i, p := range c.Payloads {
-		b = append(append(b, "[,"[min(i, 1)]), p...)
+	array := make([]byte, 0, c.Bytes)
+	separator := byte('[')
+	for _, payload := range c.Payloads {
+		array = append(append(array, separator), payload...)
+		separator = ','
 	}
-	return append(b, ']')
+	return append(array, ']')
 }
 
 // JobsToWaitFor returns the jobs that a new job may have to wait for:

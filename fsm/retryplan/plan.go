@@ -40,13 +40,8 @@ type Plan struct {
 
 // Build plans a retry of the finished job j. The error is a *Refusal or a *job.Error.
 func Build(src Source, j *model.Job, opts Options) (*Plan, error) {
-	switch step := src.Step(j, opts.Step()); {
-	case opts.From != "" && opts.Only != "":
-		return nil, fact.RetryFromAndOnly.Reject()
-	case opts.Step() != "" && step == nil && !isUnfinished(j, opts.Step()):
-		return nil, fact.UnknownStep.Reject(j.ID, opts.Step())
-	case opts.Only != "" && step != nil && step.Error == nil:
-		return nil, fact.StepCompleted.Reject(opts.Only, j.ID)
+	if err := checkOptions(src, j, opts); err != nil {
+		return nil, err
 	}
 
 	requested := planJob(src, j, opts, true)
@@ -77,13 +72,29 @@ func Build(src Source, j *model.Job, opts Options) (*Plan, error) {
 	}
 
 	c := checker{src: src, budget: maxCheckedChildren}
-	if cause := c.failedStep(requested); opts.UseRecorded && cause != nil && cause.Children != nil && cause.Error.Kind == job.DivergedKind {
+	cause := c.failedStep(requested)
+	hasDivergedChild := cause != nil && cause.Children != nil && cause.Error.Kind == job.DivergedKind
+	if opts.UseRecorded && hasDivergedChild {
 		return nil, fact.ChildDiverged.Reject(j.ID, cause.Children.Child)
 	}
 	if refusal := c.check(requested); refusal != nil {
 		return nil, refusal
 	}
 	return plan, nil
+}
+
+// checkOptions rejects options that conflict, or that name a step to which they cannot apply.
+func checkOptions(src Source, j *model.Job, opts Options) error {
+	step := src.Step(j, opts.Step())
+	switch {
+	case opts.From != "" && opts.Only != "":
+		return fact.RetryFromAndOnly.Reject()
+	case opts.Step() != "" && step == nil && !isUnfinished(j, opts.Step()):
+		return fact.UnknownStep.Reject(j.ID, opts.Step())
+	case opts.Only != "" && step != nil && step.Error == nil:
+		return fact.StepCompleted.Reject(opts.Only, j.ID)
+	}
+	return nil
 }
 
 // Resume plans a plain retry of one job, without checking whether it can help.
@@ -106,5 +117,6 @@ func canResume(src Source, parent, child *model.Job) bool {
 	}
 
 	step := src.Step(parent, ref.Step)
-	return step != nil && step.Error != nil || isUnfinished(parent, ref.Step)
+	hasFailed := step != nil && step.Error != nil
+	return hasFailed || isUnfinished(parent, ref.Step)
 }

@@ -89,7 +89,10 @@ func (c *checker) failedStep(plan *JobPlan) *job.Step {
 
 // checkFailedChild checks the child that failed a step, unless another child could still win.
 func (c *checker) checkFailedChild(step *job.Step) *Refusal {
-	if step.Children == nil || step.Kind == job.StepRace && step.Children.Count > 1 {
+	if step.Children == nil {
+		return nil
+	}
+	if step.Kind == job.StepRace && step.Children.Count > 1 {
 		return nil
 	}
 	if child := c.src.Job(step.Children.Child); child != nil && child.State.Terminal() {
@@ -129,7 +132,10 @@ func (c *checker) checkChildren(parent job.ID, step *job.Step, mustResume bool) 
 
 // CheckChild returns a refusal if a child cannot be resumed, and a new child could repeat its completed work.
 func CheckChild(src Source, parent job.ID, step string, child *job.Child) *Refusal {
-	if !child.HasProgress || child.Workflow == "" && src.Job(child.ID) != nil {
+	if !child.HasProgress {
+		return nil
+	}
+	if child.Workflow == "" && src.Job(child.ID) != nil {
 		return nil
 	}
 
@@ -157,7 +163,8 @@ func CheckChild(src Source, parent job.ID, step string, child *job.Child) *Refus
 // isFinal reports whether r was terminated or has started a rollback, so that no retry can complete it.
 func isFinal(r *model.Run) bool {
 	isCompensation := func(st model.RunStep) bool { return strings.HasPrefix(st.ID, job.CompensationPrefix) }
-	return r.Error != nil && r.Error.Kind == model.TerminatedErrorKind || slices.ContainsFunc(r.Steps, isCompensation)
+	wasTerminated := r.Error != nil && r.Error.Kind == model.TerminatedErrorKind
+	return wasTerminated || slices.ContainsFunc(r.Steps, isCompensation)
 }
 
 // hasSkippedStep reports whether j failed because of StepLedger.MustReach.

@@ -96,13 +96,20 @@ func planJob(src Source, j *model.Job, opts Options, isRequested bool) *JobPlan 
 	if j.Ledger.Unhandled > 0 {
 		p.unhandled = max(j.Ledger.Unhandled, p.Reacted+1)
 	}
+
 	for _, step := range model.UnfinishedSteps(j.Steps) {
 		p.Unfinished = append(p.Unfinished, p.decide(&step))
 	}
+	p.planFinishedSteps(src, named)
+	return p.JobPlan
+}
+
+// planFinishedSteps fills Finished and Reactions. named is the result of namedStep.
+func (p *planner) planFinishedSteps(src Source, named *job.Step) {
 	// Reactions follow their causes, so a walk from the end knows them before it reaches a failure.
-	for step := range model.StepsBackward(j, src.Step) {
+	for step := range model.StepsBackward(p.Job, src.Step) {
 		isPastNamed := named == nil || step.Number < named.Number
-		if p.mayHaveReaction(step) && isPastNamed && !opts.UseRecorded {
+		if p.mayHaveReaction(step) && isPastNamed && !p.UseRecorded {
 			break
 		}
 
@@ -120,7 +127,6 @@ func planJob(src Source, j *model.Job, opts Options, isRequested bool) *JobPlan 
 			p.removedNumbers = append(p.removedNumbers, c.Step.Number)
 		}
 	}
-	return p.JobPlan
 }
 
 // namedStep returns the finished step at which the options take effect, or nil.
