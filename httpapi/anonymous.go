@@ -40,7 +40,8 @@ func (a *API) serveAnonymous(x *rest.Exchange, handler http.Handler) {
 	if r.ProtoMajor == 1 {
 		_ = rc.SetWriteDeadline(time.Now().Add(rest.ResponseTimeout))
 	} else {
-		defer limitHTTP2WriteTime(rc)()
+		stopTimer := limitHTTP2WriteTime(rc)
+		defer stopTimer()
 	}
 
 	// Do not set a read deadline on an HTTP/1 request that has no body. For such a request, the

@@ -216,7 +216,8 @@ func (cfg *Config) commit(ctx context.Context, c command.Command) error {
 // setDefaults sets defaults for optional fields that the handlers require to be non-nil.
 func (cfg *Config) setDefaults() {
 	cfg.Admitter = cmp.Or(cfg.Admitter, admission.New(cfg.Machine))
-	cfg.WorkflowDefinitions = cmp.Or(cfg.WorkflowDefinitions, runs.NewDefinitionCache(cfg.Machine, workflow.ParseOptions{ParseSubmission: submission.DecodeStepTemplate}, 0))
+	parseOptions := workflow.ParseOptions{ParseSubmission: submission.DecodeStepTemplate}
+	cfg.WorkflowDefinitions = cmp.Or(cfg.WorkflowDefinitions, runs.NewDefinitionCache(cfg.Machine, parseOptions, 0))
 	cfg.Log = obs.OrDiscard(cfg.Log)
 
 	if cfg.Draining == nil {

@@ -37,7 +37,8 @@ func (a *API) newSandbox(cfg Config) *applyapi.Target {
 	cfg.Node = sandboxNode{cfg.Node, sandbox}
 	cfg.Admitter = admission.NewWithCacheSize(cfg.Machine, applyapi.SandboxCacheBytes)
 	cfg.ChannelError = nil
-	cfg.WorkflowDefinitions = runs.NewDefinitionCache(cfg.Machine, workflow.ParseOptions{ParseSubmission: DecodeStepTemplate}, applyapi.SandboxCacheBytes)
+	parseOptions := workflow.ParseOptions{ParseSubmission: DecodeStepTemplate}
+	cfg.WorkflowDefinitions = runs.NewDefinitionCache(cfg.Machine, parseOptions, applyapi.SandboxCacheBytes)
 	cfg.setDefaults()
 
 	sandboxAPI := &API{
@@ -78,9 +79,9 @@ type responseBuffer struct{ bytes.Buffer }
 func (*responseBuffer) Header() http.Header { return http.Header{} }
 func (*responseBuffer) WriteHeader(int)     {}
 
-// responseAs starts an internal request with the caller's current roles, which an earlier internal
+// exchangeAs starts an internal request with the caller's current roles, which an earlier internal
 // request may have changed. The state machine checks the token and the roles again for each command.
-func (a *API) responseAs(ctx context.Context, caller *rest.Exchange, w http.ResponseWriter) *rest.Exchange {
+func (a *API) exchangeAs(ctx context.Context, caller *rest.Exchange, w http.ResponseWriter) *rest.Exchange {
 	// The caller has reserved the memory.
 	x := rest.NewServer(rest.MemoryBudget{HeapNearLimit: caller.HeapNearLimit}, a.log).NewExchange(w, caller.Request)
 	x.Principal = caller.Principal
@@ -105,7 +106,8 @@ func (a *API) sendAs(ctx context.Context, caller *rest.Exchange, request applyap
 		return nil, rest.InvalidField("invalid_name", "/name", `must not be ".", ".." or a token`)
 	}
 
-	rt := &a.routes[slices.IndexFunc(a.routes, func(rt rest.Route) bool { return rt.OperationID == request.OperationID })]
+	routeIndex := slices.IndexFunc(a.routes, func(rt rest.Route) bool { return rt.OperationID == request.OperationID })
+	rt := &a.routes[routeIndex]
 	r, err := http.NewRequestWithContext(ctx, rt.Method, rt.Path, bytes.NewReader(request.Body))
 	if err != nil {
 		return nil, err
@@ -119,7 +121,7 @@ func (a *API) sendAs(ctx context.Context, caller *rest.Exchange, request applyap
 	r.Header.Set(job.NamespaceHeader, cmp.Or(request.Namespace, job.DefaultNamespace))
 
 	var body responseBuffer
-	x := a.responseAs(ctx, caller, &body)
+	x := a.exchangeAs(ctx, caller, &body)
 	x.Request = r
 	x.Route = rt
 	x.DefinitionOnly = true
@@ -137,7 +139,7 @@ func (a *API) sendAs(ctx context.Context, caller *rest.Exchange, request applyap
 
 // proposeAs implements applyapi.Target.Propose.
 func (a *API) proposeAs(ctx context.Context, caller *rest.Exchange, scope access.Target, c command.Command) error {
-	x := a.responseAs(ctx, caller, new(responseBuffer))
+	x := a.exchangeAs(ctx, caller, new(responseBuffer))
 	route := *caller.Route
 	route.Namespaced = scope != access.Cluster()
 	if route.Namespaced {

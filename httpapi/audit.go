@@ -41,7 +41,7 @@ func (a *API) auditRequest(x *rest.Exchange) {
 	switch {
 	case status >= http.StatusOK && status < http.StatusBadRequest:
 		entry.Result = job.AuditOK
-	case status == 0 || status >= rest.StatusClientGone && status != http.StatusServiceUnavailable:
+	case status == 0, status >= rest.StatusClientGone && status != http.StatusServiceUnavailable:
 		entry.Result = job.AuditUnknown
 		entry.Detail = state.ErrorCode
 	default:

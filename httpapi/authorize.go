@@ -90,17 +90,10 @@ func (a *API) authorize(x *rest.Exchange, checkTarget targetCheck) (err error) {
 
 	principal, whole := x.Principal, access.Target{Namespace: x.Namespace}
 	isApply := rt.OperationID == "applyResources" // its handler limits a viewer to dry runs
-	allowed := principal.Can(rt.Permission, whole) || isApply && principal.Can(access.View, whole)
-	if !allowed && (checkTarget == nil || !principal.CanInPartOf(rt.Permission, x.Namespace)) {
-		denied := principal.Denied(rt.Permission, whole)
-		if rt.Tag == "dead-letters" && principal.CanInPartOf(rt.Permission, x.Namespace) {
-			return denied.WithHint("your role is narrowed, so use %s, %s or %s instead", job.Mention("job ls"), job.Mention("job retry ID"), job.Mention("job delete ID"))
-		}
-		if isApply {
-			return denied.WithHint("you need the operator role, which may be narrowed to your queues, types or workflows (or the viewer role, for a diff); " +
-				"use --namespace to select its namespace, even if the files name their own; `orrery whoami` shows your roles")
-		}
-		return denied
+	allowed := principal.Can(rt.Permission, whole) || (isApply && principal.Can(access.View, whole))
+	isDenied := !allowed && (checkTarget == nil || !principal.CanInPartOf(rt.Permission, x.Namespace))
+	if isDenied {
+		return deniedInNamespace(x)
 	}
 
 	if rt.OperationID == "receiveWebhook" && !principal.CanInPartOf(access.Submit, x.Namespace) {
@@ -113,10 +106,26 @@ func (a *API) authorize(x *rest.Exchange, checkTarget targetCheck) (err error) {
 	// A permission for the whole namespace needs no further check, except for Submit. A client that has
 	// Submit but not Operate may act only on its own jobs, runs and batches.
 	onlyOwn := rt.Permission == access.Submit && !principal.Can(access.Operate, whole)
-	if checkTarget == nil || allowed && !onlyOwn {
+	needsTargetCheck := checkTarget != nil && (!allowed || onlyOwn)
+	if !needsTargetCheck {
 		return nil
 	}
 	return checkTarget(x, rt.Permission)
+}
+
+// deniedInNamespace returns the error for a client that lacks the route's permission in the namespace.
+func deniedInNamespace(x *rest.Exchange) error {
+	rt := x.Route
+	denied := x.Principal.Denied(rt.Permission, access.Target{Namespace: x.Namespace})
+	switch {
+	case rt.Tag == "dead-letters" && x.Principal.CanInPartOf(rt.Permission, x.Namespace):
+		return denied.WithHint("your role is narrowed, so use %s, %s or %s instead",
+			job.Mention("job ls"), job.Mention("job retry ID"), job.Mention("job delete ID"))
+	case rt.OperationID == "applyResources":
+		return denied.WithHint("you need the operator role, which may be narrowed to your queues, types or workflows (or the viewer role, for a diff); " +
+			"use --namespace to select its namespace, even if the files name their own; `orrery whoami` shows your roles")
+	}
+	return denied
 }
 
 // targetCheck checks a permission for the resource that a request names.
@@ -235,13 +244,18 @@ func (a *API) checkRun(x *rest.Exchange, required access.Permission) error {
 // checkBatch allows a batch's creator to use it. A batch can hold jobs of any queue and type, so
 // anyone else needs a permission for the whole namespace.
 func (a *API) checkBatch(x *rest.Exchange, required access.Permission) error {
-	if x.Request.Method == http.MethodPost && strings.HasSuffix(x.Request.URL.Path, "/jobs") && x.Request.URL.Query().Has("from_job") {
+	addsJobsFromJob := x.Request.Method == http.MethodPost && strings.HasSuffix(x.Request.URL.Path, "/jobs") &&
+		x.Request.URL.Query().Has("from_job")
+	if addsJobsFromJob {
 		return nil // the state machine checks that the request comes from a running job of the batch
 	}
 
 	batch, err := a.backend.FindBatch(x, x.ID)
-	if err != nil || batch.CreatedBy == x.Principal.Name && required != access.Operate {
+	if err != nil {
 		return err
+	}
+	if batch.CreatedBy == x.Principal.Name && required != access.Operate {
+		return nil
 	}
 	return checkCreated(x, required, access.Target{Namespace: batch.Namespace}, batch.CreatedBy)
 }
@@ -309,11 +323,8 @@ func checkJobFilter(x *rest.Exchange, required access.Permission) error {
 
 	for _, queue := range queues {
 		for _, jobType := range types {
-			if err := x.Principal.Check(required, access.Target{
-				Namespace: x.Namespace,
-				Queue:     queue,
-				Type:      jobType,
-			}); err != nil {
+			target := access.Target{Namespace: x.Namespace, Queue: queue, Type: jobType}
+			if err := x.Principal.Check(required, target); err != nil {
 				return err.WithHint("your role is narrowed, so filter the list by the queues and job types that it covers; if it lists both, filter by both")
 			}
 		}

@@ -41,7 +41,7 @@ import (
 // returns all resources, in the order in which they appear in the OpenAPI document. To add an area,
 // create its handler here and add its resource to the result.
 func (a *API) newHandlersAndResources(cfg *Config) []rest.Resource {
-	b, m := a.backend, cfg.Machine
+	b := a.backend
 
 	jobs := &jobapi.Handler{Backend: b, Admitter: cfg.Admitter, Scheduler: cfg.Scheduler, DiskLow: cfg.DiskLow}
 	submissions := &submitapi.Handler{Backend: b, Admitter: cfg.Admitter, Scheduler: cfg.Scheduler, JobHandler: jobs}
@@ -112,7 +112,7 @@ func (a *API) newHandlersAndResources(cfg *Config) []rest.Resource {
 	settings := &settingsapi.Handler{Backend: b}
 
 	cluster := &clusterapi.Handler{
-		Machine:          m,
+		Machine:          cfg.Machine,
 		Node:             cfg.Node,
 		Cluster:          cfg.Cluster,
 		Version:          cfg.Version,
@@ -125,7 +125,7 @@ func (a *API) newHandlersAndResources(cfg *Config) []rest.Resource {
 	}
 	a.nodeHandler = &nodeapi.Handler{
 		Server:          a.restServer,
-		Machine:         m,
+		Machine:         cfg.Machine,
 		Node:            cfg.Node,
 		Version:         cfg.Version,
 		MetricsGatherer: cfg.MetricsGatherer,
@@ -137,7 +137,13 @@ func (a *API) newHandlersAndResources(cfg *Config) []rest.Resource {
 	}
 
 	identities := &identityapi.Handler{Backend: b}
-	apply := applyapi.New(b, a.restServer.MemoryBudget.InFlight.Limit(memory.Input), a.applyTarget(cfg, a), func() *applyapi.Target { return a.newSandbox(*cfg) }, a.openAPIDocument)
+	alerts := &alertapi.Handler{Backend: b, ChannelError: cfg.ChannelError}
+	audit := &auditapi.Handler{Backend: b}
+	health := &healthapi.Handler{Backend: b, Check: cfg.CheckHealth}
+
+	inputLimit := a.restServer.MemoryBudget.InFlight.Limit(memory.Input)
+	newSandbox := func() *applyapi.Target { return a.newSandbox(*cfg) }
+	apply := applyapi.New(b, inputLimit, a.applyTarget(cfg, a), newSandbox, a.openAPIDocument)
 	apply.IsBackup = cfg.BackupTime != 0
 
 	// These resources combine the routes of several handlers.
@@ -153,9 +159,8 @@ func (a *API) newHandlersAndResources(cfg *Config) []rest.Resource {
 		queues.Resource(), limits.Resource(), types.Resource(), statsResource,
 		schedules.Resource(), operations.DeadLetterResource(), operations.Resource(),
 		a.agentHandler.Resource(), a.agentHandler.TwinResource(), a.callHandler.Resource(), events.Resource(),
-		artifactapi.New(b).Resource(), secrets.Resource(), channels.Resource(), (&alertapi.Handler{Backend: b, ChannelError: cfg.ChannelError}).Resource(),
-		identities.Resource(), (&auditapi.Handler{Backend: b}).Resource(),
-		(&healthapi.Handler{Backend: b, Check: cfg.CheckHealth}).Resource(),
+		artifactapi.New(b).Resource(), secrets.Resource(), channels.Resource(), alerts.Resource(),
+		identities.Resource(), audit.Resource(), health.Resource(),
 		namespaces.Resource(), settings.Resource(), clusterResource, a.nodeHandler.Resource(),
 		enrollment.Resource(), apply.Resource(), watch.Resource(),
 	}

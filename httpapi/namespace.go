@@ -39,8 +39,10 @@ func (a *API) eventStreamNamespace(principal access.Principal, r *http.Request) 
 	}
 
 	for _, name := range candidates {
+		if name == "" || !principal.CanInPartOf(access.View, name) {
+			continue
+		}
 		switch {
-		case name == "" || !principal.CanInPartOf(access.View, name):
 		case name == job.DefaultNamespace:
 			return ""
 		case a.machine.HasNamespace(name):

@@ -27,7 +27,8 @@ func (cfg *Config) makeReadOnly() {
 
 // needsLiveCluster reports whether a route changes something or connects an agent.
 func needsLiveCluster(rt *rest.Route) bool {
-	return rt.Path == wire.ConnectPath || rt.Method != http.MethodGet && !rt.IsRead()
+	isWrite := rt.Method != http.MethodGet && !rt.IsRead()
+	return isWrite || rt.Path == wire.ConnectPath
 }
 
 // readOnlyNode rejects the writes that are side effects of a request, such as sessions and audit entries.

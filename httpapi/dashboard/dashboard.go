@@ -194,7 +194,8 @@ func acceptsGzip(header string) bool {
 		name, weight, _ := strings.Cut(encoding, ";")
 		if strings.TrimSpace(name) == "gzip" {
 			weight = strings.ReplaceAll(weight, " ", "")
-			return strings.Trim(strings.TrimPrefix(weight, "q="), "0.") != "" || weight == ""
+			isZero := weight != "" && strings.Trim(strings.TrimPrefix(weight, "q="), "0.") == ""
+			return !isZero
 		}
 	}
 	return false

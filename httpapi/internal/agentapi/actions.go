@@ -16,6 +16,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/auth/access"
+	"github.com/orrery-io/orrery/internal/lang/selector"
 	"github.com/orrery-io/orrery/internal/shared/jsonscan"
 	"github.com/orrery-io/orrery/internal/shared/validate"
 )
@@ -98,8 +99,9 @@ func (h *Handler) agentActionRoutes() []rest.Route {
 		Description: "An uncordoned agent receives jobs again. Uncordoning also cancels a pending shutdown or restart.",
 	}, "/uncordon", "Uncordon an agent", "Uncordon multiple agents", decodeUncordon)
 
+	verbs := map[job.StopAction]string{job.StopShutdown: "Shut down", job.StopRestart: "Restart", job.StopDrain: "Drain"}
 	for _, action := range []job.StopAction{job.StopShutdown, job.StopRestart, job.StopDrain} {
-		verb := map[job.StopAction]string{job.StopShutdown: "Shut down", job.StopRestart: "Restart", job.StopDrain: "Drain"}[action]
+		verb := verbs[action]
 		doc := "The agent starts no new jobs and stops when its current jobs have finished. " +
 			"An offline agent receives the request when it reconnects, unless its process has exited in the meantime."
 		if action == job.StopDrain {
@@ -279,7 +281,8 @@ func (h *Handler) deleteAgent(x *rest.Exchange) error {
 
 func (h *Handler) changeAgents(x *rest.Exchange, decode agentActionDecoder, perCommand int) (*api.AgentActionResult, error) {
 	q := x.Query
-	sel, dryRun := ParseSelector(q), q.Boolean("dry_run", false)
+	sel := ParseSelector(q)
+	dryRun := q.Boolean("dry_run", false)
 	if sel == nil && q.Err() == nil {
 		q.AddErrorf("missing_parameter", "selector", "is required; use id=* to match all agents")
 	}
@@ -299,16 +302,8 @@ func (h *Handler) changeAgents(x *rest.Exchange, decode agentActionDecoder, perC
 	if err != nil {
 		return nil, err
 	}
-
-	incomplete := UndecidedError(targets)
-	if len(targets.Unregistered) > 0 {
-		incomplete = UnregisteredError("agent_not_found", targets.Unregistered)
-	}
-	if incomplete != nil {
-		// A resent request that has already finished must still succeed.
-		if _, finished, err := h.RecordedResult(x, 0); err != nil || !finished {
-			return nil, cmp.Or(err, incomplete)
-		}
+	if err := h.checkTargetsKnown(x, targets); err != nil {
+		return nil, err
 	}
 
 	result := &api.AgentActionResult{Agents: []string{}, DryRun: dryRun}
@@ -335,6 +330,23 @@ func (h *Handler) changeAgents(x *rest.Exchange, decode agentActionDecoder, perC
 		return nil, &partial
 	}
 	return result, err
+}
+
+// checkTargetsKnown rejects a selector that names unregistered agents, or whose match is not known for some agent.
+func (h *Handler) checkTargetsKnown(x *rest.Exchange, targets selector.Targets) error {
+	rejection := UndecidedError(targets)
+	if len(targets.Unregistered) > 0 {
+		rejection = UnregisteredError("agent_not_found", targets.Unregistered)
+	}
+	if rejection == nil {
+		return nil
+	}
+
+	// A resent request that has already finished must still succeed.
+	if _, finished, err := h.RecordedResult(x, 0); err != nil || finished {
+		return err
+	}
+	return rejection
 }
 
 // agentCommand returns the command that applies an action to the agents with the given keys.

@@ -49,7 +49,8 @@ func (h *Handler) groupAgents(x *rest.Exchange) (*api.AgentGroups, error) {
 
 // buildAgentGroups groups agents by the given attribute or label. The agents must be sorted by ID.
 func (h *Handler) buildAgentGroups(agents []*model.Agent, groupBy, gauge string) *api.AgentGroups {
-	summary, groups := &api.AgentGroups{Total: len(agents)}, map[string]*agentGroupBuilder{}
+	summary := &api.AgentGroups{Total: len(agents)}
+	groups := map[string]*agentGroupBuilder{}
 	labels := boundedNameSet{}
 	gauges := boundedNameSet{}
 	types := boundedNameSet{}

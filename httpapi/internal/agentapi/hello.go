@@ -52,7 +52,8 @@ func applyGrant(principal access.Principal, grant *model.AgentGrant, hello *wire
 
 	for _, key := range slices.Sorted(maps.Keys(hello.Labels)) {
 		if value, ok := granted[key]; !ok || value != hello.Labels[key] {
-			return job.Errorf(job.Forbidden, access.CodeDenied, "%s was not granted the label %q", principal.Name, key+"="+hello.Labels[key]).
+			return job.Errorf(job.Forbidden, access.CodeDenied, "%s was not granted the label %q",
+				principal.Name, key+"="+hello.Labels[key]).
 				WithHint(hint)
 		}
 	}

@@ -24,8 +24,7 @@ func (h *Handler) OverviewRoute() rest.Route {
 }
 
 func (h *Handler) getOverview(x *rest.Exchange) (*api.Overview, error) {
-	o := api.Overview{Agents: h.agentTotals(h.AgentsInNamespace(x.Namespace))}
-	return &o, nil
+	return &api.Overview{Agents: h.agentTotals(h.AgentsInNamespace(x.Namespace))}, nil
 }
 
 func (h *Handler) agentTotals(agents []*model.Agent) (totals api.AgentTotals) {

@@ -65,7 +65,8 @@ func (h *Handler) filterAgents(ctx context.Context, sel *selector.Selector, agen
 // SelectTargets evaluates sel for an operation that acts on agents. The gauges of an offline agent
 // count as unknown. A retired agent is a target only if sel names its ID.
 func (h *Handler) SelectTargets(ctx context.Context, namespace string, sel *selector.Selector) (selector.Targets, error) {
-	agents := slices.DeleteFunc(h.AgentsInNamespace(namespace), func(a *model.Agent) bool { return a.IsRetired() && !sel.NamesID(a.ID) })
+	isExcluded := func(a *model.Agent) bool { return a.IsRetired() && !sel.NamesID(a.ID) }
+	agents := slices.DeleteFunc(h.AgentsInNamespace(namespace), isExcluded)
 	if sel == nil {
 		return selector.Targets{Matching: agents}, nil
 	}
@@ -91,7 +92,8 @@ func UndecidedError(targets selector.Targets) error {
 	kind := job.Unavailable
 	reason := "their gauges are not known yet"
 	hint := "retry when the cluster has a leader and the agents have sent a heartbeat"
-	if len(targets.UndecidedUnregistered) > 0 || slices.ContainsFunc(targets.Undecided, func(a *model.Agent) bool { return a.Status.Offline() }) {
+	isOffline := func(a *model.Agent) bool { return a.Status.Offline() }
+	if len(targets.UndecidedUnregistered) > 0 || slices.ContainsFunc(targets.Undecided, isOffline) {
 		kind, reason = job.Conflict, "they are offline or not registered"
 		hint = "connect the agents, or exclude them with id!=ID"
 	}
@@ -124,9 +126,11 @@ func (h *Handler) NoAgentForCallError(
 	}
 
 	matches, err := sel.Select(ctx, connected)
-	switch {
-	case err != nil:
+	if err != nil {
 		return err
+	}
+
+	switch {
 	case !slices.Contains(types, jobType):
 		return job.Errorf(job.NotFound, "no_agent", "no connected agent handles job type %q%s",
 			jobType, cmp.Or(builtinhint.Suffix(jobType), textutil.DidYouMean(jobType, types))).

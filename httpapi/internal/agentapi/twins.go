@@ -141,9 +141,11 @@ func (h *Handler) twinStateRoutes(side model.TwinSide) []rest.Route {
 }
 
 func (h *Handler) listTwins(x *rest.Exchange) (*api.TwinList, error) {
-	filtered, differs := x.Query.Values.Has("differs"), x.Query.Boolean("differs", false)
+	isFiltered := x.Query.Values.Has("differs")
+	differs := x.Query.Boolean("differs", false)
 	twins, next := rest.List(x, "twins", h.Machine.Twins(), func(t *model.Twin) (string, bool) {
-		return t.Agent, t.Namespace == x.Namespace && (!filtered || differs == (t.Difference() != nil))
+		isListed := t.Namespace == x.Namespace && (!isFiltered || differs == (t.Difference() != nil))
+		return t.Agent, isListed
 	}, twinSummary)
 	return &api.TwinList{Twins: twins, NextCursor: next}, nil
 }

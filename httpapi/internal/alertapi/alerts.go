@@ -163,14 +163,19 @@ func (h *Handler) putAlert(x *rest.Exchange, body rest.Body[job.AlertSpec]) (*ap
 	}
 
 	rejection := cmp.Or(h.checkMatchesSchedule(row), h.checkWorkflowIsScheduled(row))
-	if err := cmp.Or(h.checkMayChange(author, row.Key()), author.CheckRunAs(h.Machine, row.Namespace, row.RunAs), access.CheckAlert(h.Machine, row), h.checkKindsVisible(row), h.checkKeepsClusterConditions(row)); err != nil {
-		rejection = err
+	denial := cmp.Or(
+		h.checkMayChange(author, row.Key()),
+		author.CheckRunAs(h.Machine, row.Namespace, row.RunAs),
+		access.CheckAlert(h.Machine, row),
+		h.checkKindsVisible(row),
+		h.checkKeepsClusterConditions(row),
+	)
+	if denial != nil {
+		rejection = denial
 	}
-	if err := h.Commit(x, &command.SetAlert{
-		Name:         x.Name,
-		Precondition: x.Precondition,
-		Spec:         *spec,
-	}, rejection); err != nil {
+
+	cmd := &command.SetAlert{Name: x.Name, Precondition: x.Precondition, Spec: *spec}
+	if err := h.Commit(x, cmd, rejection); err != nil {
 		return nil, err
 	}
 	return h.getAlert(x)
@@ -184,12 +189,17 @@ func (h *Handler) checkKindsVisible(row *model.Alert) *job.Error {
 				kind, access.View, access.Cluster())
 		}
 	}
-	if row.MinSeverity == api.SeverityCritical && row.NoSuccessFor == 0 && !access.AlertViewsCluster(h.Machine, row) {
+	if selectsOnlyCritical(row) && !access.AlertViewsCluster(h.Machine, row) {
 		return job.Errorf(job.Forbidden, access.CodeDenied, "only conditions of the whole cluster are critical, so you, the alert's identity and the channel's author need the %q permission for %s",
 			access.View, access.Cluster()).
 			WithHint("lower the minimum severity")
 	}
 	return nil
+}
+
+// selectsOnlyCritical reports whether an alert selects only critical conditions, all of which are about the cluster.
+func selectsOnlyCritical(a *model.Alert) bool {
+	return a.MinSeverity == api.SeverityCritical && a.NoSuccessFor == 0
 }
 
 // checkMayChange keeps the operators of one namespace from replacing or deleting an alert that they could
@@ -199,7 +209,8 @@ func (h *Handler) checkMayChange(client access.Principal, key model.Key) *job.Er
 	if old == nil {
 		return nil
 	}
-	if slices.ContainsFunc(slices.Concat(old.Conditions, old.Events), health.IsAboutCluster) || old.MinSeverity == api.SeverityCritical && old.NoSuccessFor == 0 {
+	namesClusterKind := slices.ContainsFunc(slices.Concat(old.Conditions, old.Events), health.IsAboutCluster)
+	if namesClusterKind || selectsOnlyCritical(old) {
 		return client.Check(access.View, access.Cluster())
 	}
 	return nil
@@ -234,7 +245,8 @@ func selectsClusterConditions(a *model.Alert) bool {
 	if cmp.Or(a.Schedule, a.Queue, a.Type, a.Workflow) != "" {
 		return false
 	}
-	return len(a.Conditions) == 0 && !a.WatchesEvents() || slices.ContainsFunc(a.Conditions, health.IsAboutCluster)
+	selectsAll := len(a.Conditions) == 0 && !a.WatchesEvents()
+	return selectsAll || slices.ContainsFunc(a.Conditions, health.IsAboutCluster)
 }
 
 // checkMatchesSchedule rejects filters, events and deadlines that the alert's schedule, as it is now, cannot match.
@@ -242,11 +254,15 @@ func (h *Handler) checkMatchesSchedule(row *model.Alert) error {
 	if field, problem := health.ScheduleMismatch(h.Machine, row); field != "" {
 		return rest.InvalidField("invalid_value", "/"+field, problem)
 	}
-	if s, _ := h.Machine.Schedule(model.KeyOf(row.Namespace, row.Schedule)); s != nil && row.NoSuccessFor > 0 {
-		if gap := health.LongestGap(s, h.Machine.Now()); row.NoSuccessFor <= gap {
-			return rest.InvalidField("invalid_value", "/no_success_for", fmt.Sprintf(
-				"is %s, but the ticks of schedule %s can be %s apart; use %s", row.NoSuccessFor, s.Name, gap, health.SuggestNoSuccessFor(gap)))
-		}
+
+	schedule, _ := h.Machine.Schedule(model.KeyOf(row.Namespace, row.Schedule))
+	if schedule == nil || row.NoSuccessFor <= 0 {
+		return nil
+	}
+	if gap := health.LongestGap(schedule, h.Machine.Now()); row.NoSuccessFor <= gap {
+		problem := fmt.Sprintf("is %s, but the ticks of schedule %s can be %s apart; use %s",
+			row.NoSuccessFor, schedule.Name, gap, health.SuggestNoSuccessFor(gap))
+		return rest.InvalidField("invalid_value", "/no_success_for", problem)
 	}
 	return nil
 }
@@ -306,7 +322,8 @@ func (h *Handler) publicAlert(client access.Principal, row *model.Alert) *api.Al
 	for i := range row.State.Problems {
 		problem := &row.State.Problems[i]
 		target := access.Target{Namespace: problem.Namespace}
-		if problem.Namespace == "" || problem.Overflow && row.AllNamespaces {
+		isClusterWide := problem.Namespace == "" || (problem.Overflow && row.AllNamespaces)
+		if isClusterWide {
 			target = access.Cluster()
 		}
 		if problem.ResolvedAt == 0 && client.Can(access.View, target) {

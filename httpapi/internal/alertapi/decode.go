@@ -74,7 +74,8 @@ func decodeSpec(body rest.RawJSON) (*model.AlertSpec, error) {
 // decodeMute reads an api.AlertMute, and returns its start and end.
 func decodeMute(body rest.RawJSON, now job.Time) (from, until job.Time, err error) {
 	var length job.Duration
-	if err := body.Decode(rest.Fields{rest.TimeField("from", &from), rest.TimeField("until", &until), rest.DurationField("for", &length)}); err != nil {
+	fields := rest.Fields{rest.TimeField("from", &from), rest.TimeField("until", &until), rest.DurationField("for", &length)}
+	if err := body.Decode(fields); err != nil {
 		return 0, 0, err
 	}
 	if (until == 0) == (length == 0) {
@@ -97,22 +98,27 @@ var filtersByKind = map[string]string{
 
 // validate rejects misspelled names, and combinations with which the alert would silently never fire.
 func validate(spec *model.AlertSpec) (errs []job.FieldError) {
-	rejectIf := func(invalid bool, field, format string, args ...any) bool {
+	rejectIf := func(invalid bool, field, format string, args ...any) {
 		if invalid {
 			errs = append(errs, job.FieldError{Pointer: "/" + field, Detail: fmt.Sprintf(format, args...)})
 		}
-		return invalid
+	}
+	filters := []struct{ field, value string }{
+		{"schedule", spec.Schedule}, {"queue", spec.Queue}, {"type", spec.Type}, {"workflow", spec.Workflow},
 	}
 	checkFilters := func(name, kind string) {
-		for _, f := range [][2]string{{"schedule", spec.Schedule}, {"queue", spec.Queue}, {"type", spec.Type}, {"workflow", spec.Workflow}} {
-			rejectIf(f[1] != "" && !health.CanName(kind, f[0]) && !strings.Contains(filtersByKind[kind], f[0]), f[0], "never matches %s, which names no %s; use a separate alert", name, f[0])
+		for _, f := range filters {
+			canMatch := health.CanName(kind, f.field) || strings.Contains(filtersByKind[kind], f.field)
+			rejectIf(f.value != "" && !canMatch, f.field, "never matches %s, which names no %s; use a separate alert", name, f.field)
 		}
 	}
 
 	rejectIf(spec.Channel == "", "channel", "is required")
 	for _, kind := range spec.Conditions {
 		hint := cmp.Or(textutil.DidYouMean(kind, health.Kinds()), "; use "+textutil.FormatChoices(health.Kinds()))
-		if !rejectIf(!slices.Contains(health.Kinds(), kind), "conditions", "%q is not a kind of condition%s", textutil.Excerpt(kind), hint) {
+		isKnown := slices.Contains(health.Kinds(), kind)
+		rejectIf(!isKnown, "conditions", "%q is not a kind of condition%s", textutil.Excerpt(kind), hint)
+		if isKnown {
 			checkFilters(kind, kind)
 		}
 		rejectIf(kind == api.ConditionQuorumLost, "conditions",
@@ -121,14 +127,18 @@ func validate(spec *model.AlertSpec) (errs []job.FieldError) {
 
 	for _, name := range spec.Events {
 		hint := cmp.Or(textutil.DidYouMean(name, job.AlertEventTypes()), "; list custom types in custom_events (--custom-event)")
-		if !rejectIf(!slices.Contains(job.AlertEventTypes(), name), "events", "%q is not a built-in event type%s", textutil.Excerpt(name), hint) {
+		isKnown := slices.Contains(job.AlertEventTypes(), name)
+		rejectIf(!isKnown, "events", "%q is not a built-in event type%s", textutil.Excerpt(name), hint)
+		if isKnown {
 			kind, _, _ := strings.Cut(name, ".")
 			checkFilters(name, kind)
 		}
 	}
 
 	for _, name := range spec.CustomEvents {
-		if problem := job.ValidateCustomEventType(name); !rejectIf(problem != "", "custom_events", "%q %s", textutil.Excerpt(name), problem) {
+		problem := job.ValidateCustomEventType(name)
+		rejectIf(problem != "", "custom_events", "%q %s", textutil.Excerpt(name), problem)
+		if problem == "" {
 			checkFilters(name, job.KindCustom)
 		}
 	}
@@ -163,7 +173,9 @@ func belowMinSeverity(spec *model.AlertSpec) string {
 		return ""
 	}
 	for _, kind := range spec.Conditions {
-		if highest := health.MaxSeverity(kind); highest != spec.MinSeverity && (critical || highest == api.SeverityInfo) {
+		highest := health.MaxSeverity(kind)
+		isBelow := highest != spec.MinSeverity && (critical || highest == api.SeverityInfo)
+		if isBelow {
 			return "every " + kind + " condition"
 		}
 	}

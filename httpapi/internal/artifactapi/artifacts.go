@@ -153,7 +153,8 @@ func (h *Handler) list(x *rest.Exchange) (*api.ArtifactList, error) {
 		UsedBytes:  h.Machine.Query().ArtifactUsage(x.Namespace).Bytes,
 		QuotaBytes: h.Machine.Settings().EffectiveSettings().ArtifactQuotaBytes,
 	}
-	list.Artifacts, list.NextCursor = rest.List(x, "artifacts", rows, func(a *model.Artifact) (string, bool) { return a.Digest, true }, artifactView)
+	digestOf := func(a *model.Artifact) (string, bool) { return a.Digest, true }
+	list.Artifacts, list.NextCursor = rest.List(x, "artifacts", rows, digestOf, artifactView)
 	return &list, nil
 }
 

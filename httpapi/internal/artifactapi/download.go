@@ -30,7 +30,8 @@ func (h *Handler) download(x *rest.Exchange) error {
 	rc := http.NewResponseController(x.ResponseWriter)
 	_ = rc.SetReadDeadline(time.Time{}) // a download may take longer than the server's read timeout
 	defer func() { _ = rc.SetWriteDeadline(time.Time{}) }()
-	defer context.AfterFunc(ctx, func() { _ = rc.SetWriteDeadline(time.Now()) })()
+	stopInterrupt := context.AfterFunc(ctx, func() { _ = rc.SetWriteDeadline(time.Now()) })
+	defer stopInterrupt()
 
 	x.Header().Set("Content-Type", rest.MediaBinary)
 	x.Header().Set("ETag", `"`+x.Name+`"`)

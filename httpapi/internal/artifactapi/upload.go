@@ -1,6 +1,7 @@
 package artifactapi
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/sha256"
@@ -65,10 +66,7 @@ func (h *Handler) upload(x *rest.Exchange) (*api.Artifact, error) {
 		return nil, err
 	case result.Existing:
 		if x.Request.Header.Get("Expect") == "" { // the client may not read the response until it has sent the body
-			for err == nil && ctx.Err() == nil {
-				_ = rc.SetReadDeadline(time.Now().Add(chunkTimeout))
-				_, err = io.CopyN(io.Discard, x.Request.Body, model.ArtifactChunkBytes)
-			}
+			discardBody(ctx, x)
 		}
 		return h.get(x)
 	case err == nil:
@@ -84,6 +82,17 @@ func (h *Handler) upload(x *rest.Exchange) (*api.Artifact, error) {
 	}
 	x.Locate(x.Request.URL.EscapedPath(), false)
 	return h.get(x)
+}
+
+// discardBody reads the request body until it ends or fails, or until ctx is done.
+func discardBody(ctx context.Context, x *rest.Exchange) {
+	rc := http.NewResponseController(x.ResponseWriter)
+	for ctx.Err() == nil {
+		_ = rc.SetReadDeadline(time.Now().Add(chunkTimeout))
+		if _, err := io.CopyN(io.Discard, x.Request.Body, model.ArtifactChunkBytes); err != nil {
+			return
+		}
+	}
 }
 
 // parseUpload validates an upload request and returns the command that starts the upload.
@@ -153,12 +162,9 @@ func (h *Handler) storeContent(ctx context.Context, x *rest.Exchange, start *com
 					got, start.Digest)
 			}
 		}
-		if err := h.commitChunk(ctx, x, &command.AppendUpload{
-			Upload: start.Upload,
-			Digest: start.Digest,
-			Offset: offset,
-			Data:   data,
-		}); err != nil || isLast {
+
+		chunk := &command.AppendUpload{Upload: start.Upload, Digest: start.Digest, Offset: offset, Data: data}
+		if err := h.commitChunk(ctx, x, chunk); err != nil || isLast {
 			return err
 		}
 	}
@@ -187,9 +193,11 @@ func (h *Handler) commitChunk(ctx context.Context, x *rest.Exchange, c *command.
 // upload continues after a leader change. It also retries if a chunk meets an overloaded cluster.
 func (h *Handler) propose(ctx context.Context, x *rest.Exchange, c command.Command) (command.Result, error) {
 	var unknownErr error // an unknown outcome stays unknown if a later try fails
-	for start := time.Now(); ; {
+	start := time.Now()
+	for {
 		result, err := h.ProposeItem(ctx, x, command.Item{Command: c})
-		if err == nil || result.Err != nil && result.Index != 0 {
+		wasRejected := result.Err != nil && result.Index != 0
+		if err == nil || wasRejected {
 			return result, err
 		}
 
@@ -201,10 +209,7 @@ func (h *Handler) propose(ctx context.Context, x *rest.Exchange, c command.Comma
 		leaderChanged := errors.Is(err, job.ErrNotLeader) && x.Committed
 		retry := kind == job.Unknown || overloaded || leaderChanged
 		if !retry || time.Since(start) > backend.ProposeTimeout || !ctxutil.Sleep(ctx, retryDelay) {
-			if unknownErr != nil {
-				err = unknownErr
-			}
-			return command.Result{}, err
+			return command.Result{}, cmp.Or(unknownErr, err)
 		}
 	}
 }

@@ -138,13 +138,18 @@ func (h *Handler) export(x *rest.Exchange, filter *query.AuditFilter, before job
 	x.Stream(ctx, rest.MediaNDJSON, func(stream *rest.Stream) error {
 		for {
 			rows, next, err := h.Machine.Query().AuditEntries(ctx, filter, before, exportChunkEntries)
-			for i := 0; i < len(rows) && err == nil; i++ {
-				err = stream.WriteEvent("", "", rows[i])
-			}
-			before = next
-			if err != nil || next == 0 {
+			if err != nil {
 				return err
 			}
+			for _, row := range rows {
+				if err := stream.WriteEvent("", "", row); err != nil {
+					return err
+				}
+			}
+			if next == 0 {
+				return nil
+			}
+			before = next
 		}
 	})
 	return nil

@@ -110,7 +110,7 @@ func (a *Authenticator) checkHostAndOrigin(r *http.Request) error {
 // allowed, but loading the API in a frame is not.
 func (a *Authenticator) checkOrigin(r *http.Request) error {
 	isAPI := strings.HasPrefix(r.URL.Path, "/v1/") || r.URL.Path == "/metrics"
-	needsCheck := r.URL.Path == wire.ConnectPath || isAPI && !isTopLevelNavigation(r)
+	needsCheck := r.URL.Path == wire.ConnectPath || (isAPI && !isTopLevelNavigation(r))
 	if needsCheck && (r.Method == http.MethodGet || r.Method == http.MethodHead) {
 		asPost := *r
 		asPost.Method = http.MethodPost
@@ -130,7 +130,8 @@ func isTopLevelNavigation(r *http.Request) bool {
 // requestToken returns the request's token, or "". The Authorization header takes precedence over
 // the cookie.
 func (a *Authenticator) requestToken(r *http.Request) string {
-	if scheme, secret, _ := strings.Cut(r.Header.Get("Authorization"), " "); strings.EqualFold(scheme, "Bearer") && secret != "" {
+	scheme, secret, _ := strings.Cut(r.Header.Get("Authorization"), " ")
+	if strings.EqualFold(scheme, "Bearer") && secret != "" {
 		return secret
 	}
 	if a.tokens == nil {

@@ -63,11 +63,12 @@ var errFileTokenRemoved = job.Errorf(job.Unauthorized, "invalid_token", "the tok
 // find returns the stored token with the given secret, or nil. The token may no longer be valid.
 func (s *issuedTokens) find(secret string) *model.Token {
 	id, hash := token.Hash(secret)
+	row := s.store.Token(id)
 	// An agent chooses the hash of its key, so it could otherwise enroll a token of another kind.
-	if row := s.store.Token(id); row != nil && token.HasKind(secret, row.Kind) && subtle.ConstantTimeCompare(row.Hash, hash) == 1 {
-		return row
+	if row == nil || !token.HasKind(secret, row.Kind) || subtle.ConstantTimeCompare(row.Hash, hash) != 1 {
+		return nil
 	}
-	return nil
+	return row
 }
 
 // lookup authenticates an issued token, and returns its principal and grant.
@@ -104,7 +105,8 @@ func (s *issuedTokens) lookup(secret string) (access.Principal, *tokenset.Grant,
 	}
 
 	grant := s.grants[id]
-	if grant == nil || grant.RevocationCtx.Err() != nil || !sameRoles(grant.principal, principal) {
+	isCurrent := grant != nil && grant.RevocationCtx.Err() == nil && sameRoles(grant.principal, principal)
+	if !isCurrent {
 		s.remove(id, access.ErrRolesChanged)
 		grant = s.newGrant(fileToken, row, principal)
 		grant.Recheck = func() error { return s.recheck(id, principal) }
@@ -116,7 +118,8 @@ func (s *issuedTokens) lookup(secret string) (access.Principal, *tokenset.Grant,
 // resolve returns a token and its principal, or an error if the token is no longer valid.
 func (s *issuedTokens) resolve(id string) (*model.Token, access.Principal, error) {
 	row := s.store.Token(id)
-	if row == nil || row.Parent != "" && s.store.Token(row.Parent) == nil {
+	isRevoked := row == nil || (row.Parent != "" && s.store.Token(row.Parent) == nil)
+	if isRevoked {
 		return nil, access.Principal{}, ErrUnknownToken
 	}
 	if row.ExpiredAt(s.store.Now()) {
@@ -146,7 +149,8 @@ func (s *issuedTokens) newGrant(fileToken *tokenset.Grant, row *model.Token, pri
 	grant.OnUse = func(delta int) { s.usage.add(delta, ids) }
 
 	if row.ExpiresAt != 0 {
-		grant.expiry = time.AfterFunc(row.ExpiresAt.Sub(s.store.Now()).Duration(), func() { grant.revoke(access.ErrTokenRevoked) })
+		remaining := row.ExpiresAt.Sub(s.store.Now()).Duration()
+		grant.expiry = time.AfterFunc(remaining, func() { grant.revoke(access.ErrTokenRevoked) })
 	}
 	return grant
 }
@@ -198,10 +202,11 @@ func (s *issuedTokens) sweep() {
 
 // recheck implements tokenset.Grant.Recheck for a token that was resolved to the given principal.
 func (s *issuedTokens) recheck(id string, granted access.Principal) error {
-	switch _, current, err := s.resolve(id); {
-	case err != nil:
+	_, current, err := s.resolve(id)
+	if err != nil {
 		return access.ErrTokenRevoked
-	case !sameRoles(granted, current):
+	}
+	if !sameRoles(granted, current) {
 		return access.ErrRolesChanged
 	}
 	return nil

@@ -39,7 +39,8 @@ func (s *localSessions) create(fileToken *tokenset.Grant) string {
 	secret := token.Generate(model.TokenKindSession)
 	session := &localSession{Grant: tokenset.Grant{Name: fileToken.Name, FileToken: fileToken}}
 	_, session.hash = token.Hash(secret)
-	session.RevocationCtx, session.revoke = context.WithTimeoutCause(fileToken.RevocationCtx, cmp.Or(s.lifetime, localSessionLifetime), access.ErrTokenRevoked)
+	lifetime := cmp.Or(s.lifetime, localSessionLifetime)
+	session.RevocationCtx, session.revoke = context.WithTimeoutCause(fileToken.RevocationCtx, lifetime, access.ErrTokenRevoked)
 
 	s.mu.Lock()
 	defer s.mu.Unlock()

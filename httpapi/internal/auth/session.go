@@ -116,7 +116,8 @@ func (h *SessionHandler) SignIn(x *rest.Exchange) error {
 
 	secret = strings.TrimSpace(secret)
 	principal, grant, err := h.Auth.lookupToken(secret)
-	if err == ErrUnknownToken && h.Backend.CatchUpWithLeader(x.Context()) == nil { //nolint:errorlint // errors.Is would match every error with the same code
+	isUnknown := err == ErrUnknownToken //nolint:errorlint // errors.Is would match every error with the same code
+	if isUnknown && h.Backend.CatchUpWithLeader(x.Context()) == nil {
 		principal, grant, err = h.Auth.lookupToken(secret)
 	}
 	if err != nil {
@@ -137,7 +138,8 @@ func (h *SessionHandler) SignIn(x *rest.Exchange) error {
 // createSessionFrom returns a new session that ends no later than the given token does.
 func (h *SessionHandler) createSessionFrom(x *rest.Exchange, secret string, grant *tokenset.Grant) (string, error) {
 	session, cmd := newSession(x.Principal.Name)
-	if h.Auth.tokens.Find(secret) == grant {
+	isFileToken := h.Auth.tokens.Find(secret) == grant
+	if isFileToken {
 		cmd.Token.FileProof = grant.Proof(session)
 		if h.propose(x.Context(), x, cmd) != nil {
 			return h.Auth.local.create(grant), nil //nolint:nilerr // an operator needs the dashboard most when the cluster is unavailable
@@ -190,8 +192,7 @@ func (h *SessionHandler) SignOut(x *rest.Exchange) error {
 // revokeReplacedSession revokes the session whose cookie a sign-in overwrites, because the user can no
 // longer sign out of it.
 func (h *SessionHandler) revokeReplacedSession(x *rest.Exchange, secret string) {
-	ctx := x.Context()
-	ctx, cancel := context.WithTimeout(ctx, sessionWriteTimeout)
+	ctx, cancel := context.WithTimeout(x.Context(), sessionWriteTimeout)
 	defer cancel()
 	principal := x.Principal            // revokeSession overwrites it
 	_ = h.revokeSession(ctx, x, secret) // signing in must work without a quorum

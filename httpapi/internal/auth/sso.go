@@ -120,12 +120,12 @@ func (h *SessionHandler) callback(x *rest.Exchange) error {
 	r := x.Request
 	query := r.URL.Query()
 	state := query.Get("state")
-	if _, suffix, ok := strings.Cut(state, "."); ok {
-		if port, err := strconv.ParseUint(suffix, 10, 16); err == nil && port >= minCLIPort {
-			forwarded := url.Values{"state": {state}, "code": {query.Get("code")}, "error": {query.Get("error")}}
-			http.Redirect(x, r, fmt.Sprintf("http://127.0.0.1:%d%s?%s", port, sso.CallbackPath, forwarded.Encode()), http.StatusSeeOther)
-			return nil
-		}
+	_, suffix, _ := strings.Cut(state, ".")
+	if port, ok := parseCLIPort(suffix); ok {
+		forwarded := url.Values{"state": {state}, "code": {query.Get("code")}, "error": {query.Get("error")}}
+		cliURL := fmt.Sprintf("http://127.0.0.1:%d%s?%s", port, sso.CallbackPath, forwarded.Encode())
+		http.Redirect(x, r, cliURL, http.StatusSeeOther)
+		return nil
 	}
 
 	var flow, replaced string
@@ -156,12 +156,17 @@ func (h *SessionHandler) callback(x *rest.Exchange) error {
 // minCLIPort keeps the callback from forwarding a code to a system service.
 const minCLIPort = 1024
 
+func parseCLIPort(text string) (port uint64, ok bool) {
+	port, err := strconv.ParseUint(text, 10, 16)
+	return port, err == nil && port >= minCLIPort
+}
+
 func (h *SessionHandler) startInCLI(x *rest.Exchange) error {
 	var portText string
 	if err := x.DecodeBody(rest.Fields{rest.StringField("port", &portText)}); err != nil {
 		return err
 	}
-	if port, err := strconv.ParseUint(portText, 10, 16); err != nil || port < minCLIPort {
+	if _, ok := parseCLIPort(portText); !ok {
 		return rest.InvalidField("invalid_value", "/port", "must be a port from 1024 to 65535")
 	}
 

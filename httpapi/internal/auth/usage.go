@@ -64,7 +64,8 @@ func (u *usageRecorder) due() (ids []string) {
 
 	hour := u.store.Now().Time().Truncate(time.Hour)
 	for id := range used {
-		if t := u.store.Token(id); t == nil || t.LastUsedAt.Time().Truncate(time.Hour).Equal(hour) {
+		row := u.store.Token(id)
+		if row == nil || row.LastUsedAt.Time().Truncate(time.Hour).Equal(hour) {
 			u.forgetIfIdle(id)
 		} else if len(ids) < maxUsageBatch {
 			ids = append(ids, id)

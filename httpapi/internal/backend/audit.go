@@ -118,10 +118,8 @@ func (b *Backend) RecordRemoteCommand(ctx context.Context, e *model.AuditEntry, 
 	e.Detail = rest.AuditText(e.Detail)
 
 	key := remoteCommandKey{e.Identity, strings.Join(e.RequestedBy, " "), e.TokenID, e.Address, e.Namespace, e.Target, e.Detail}
-	if mayOmitRepeats {
-		if count := b.remoteCommands.add(key); count > 1 {
-			return
-		}
+	if mayOmitRepeats && b.remoteCommands.add(key) > 1 {
+		return
 	}
 	b.RecordAudit(ctx, e)
 }

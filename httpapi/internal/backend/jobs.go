@@ -67,7 +67,8 @@ func JobLastChangeIndex(j *model.Job) uint64 {
 // AwaitJobFinished waits for a job to finish and returns the job. If timeout elapses first or the API
 // closes, it returns the job in its current state.
 func (b *Backend) AwaitJobFinished(x *rest.Exchange, id job.ID, timeout time.Duration) (*model.Job, error) {
-	return AwaitRow(b, x, id, timeout, true, b.Machine.Job, func(j *model.Job) bool { return j.State.Terminal() })
+	const terminalOnly = true
+	return AwaitRow(b, x, id, timeout, terminalOnly, b.Machine.Job, func(j *model.Job) bool { return j.State.Terminal() })
 }
 
 // JobResponse prepares a response that contains j, and returns the job to send. It raises the Orrery-Index

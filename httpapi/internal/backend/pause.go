@@ -32,11 +32,16 @@ func Resume[View any](set func(*rest.Exchange, PauseRequest) (*View, error)) res
 // DecodePause decodes the body of a pause request. It rejects an end time in the past, unless the cluster
 // has already recorded the request, so that a retry gets the original result.
 func (b *Backend) DecodePause(x *rest.Exchange, body rest.RawJSON, extra ...rest.Field) (PauseRequest, error) {
-	pause, now := PauseRequest{Paused: true}, b.Machine.Now()
+	pause := PauseRequest{Paused: true}
+	now := b.Machine.Now()
 	var length job.Duration
-	err := body.Decode(append(rest.Fields{rest.ReasonField(&pause.Reason), rest.TimeField("until", &pause.Until), rest.DurationField("for", &length)}, extra...))
+	fields := rest.Fields{rest.ReasonField(&pause.Reason), rest.TimeField("until", &pause.Until), rest.DurationField("for", &length)}
+	err := body.Decode(append(fields, extra...))
+	if err != nil {
+		return pause, err
+	}
+
 	switch {
-	case err != nil:
 	case length != 0 && pause.Until != 0:
 		err = rest.InvalidField("invalid_value", "/for", "is ambiguous; specify either until or for, not both")
 	case length != 0:

@@ -33,7 +33,8 @@ func SummarizePeriods(periods []api.TimelinePeriod, now job.Time) (last []api.Ti
 
 	var countedUntil job.Time
 	for _, p := range periods {
-		if from, to := max(p.StartedAt, countedUntil), cmp.Or(p.FinishedAt, now); to > from {
+		from, to := max(p.StartedAt, countedUntil), cmp.Or(p.FinishedAt, now)
+		if to > from {
 			totalMS += to.Sub(from).Duration().Milliseconds()
 			countedUntil = to
 		}

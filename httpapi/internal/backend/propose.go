@@ -44,9 +44,10 @@ func (b *Backend) awaitResult(ctx context.Context, x *rest.Exchange, res *comman
 		x.SetReplayedHeader()
 	}
 
-	if err := res.Error(); rest.IsRevisionConflict(err) { // the response or the next try needs the conflicting change
-		return *res, cmp.Or(b.Machine.WaitApplied(ctx, res.Index), err)
-	} else if err != nil {
+	if err := res.Error(); err != nil {
+		if rest.IsRevisionConflict(err) { // the response or the next try needs the conflicting change
+			err = cmp.Or(b.Machine.WaitApplied(ctx, res.Index), err)
+		}
 		return *res, err
 	}
 

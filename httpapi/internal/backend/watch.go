@@ -181,7 +181,8 @@ func AwaitRow[T any](
 
 	timer := time.NewTimer(timeout)
 	defer timer.Stop()
-	for isLastRead := false; ; {
+	isLastRead := false
+	for {
 		// Read the row in each iteration instead of keeping it during the wait. Rows can be large,
 		// and many requests can be waiting at the same time.
 		row, err := read(ctx, id)
