@@ -36,6 +36,7 @@ func (a *app) printExplanation(reasons []api.Reason, suggestions []job.Advice) {
 	for _, suggestion := range suggestions {
 		lines = append(lines, a.adviceText(suggestion))
 	}
+
 	a.out.PrintSection("reasons", strings.Join(a.reasonLines(reasons), "\n"))
 	a.out.PrintSection("suggestions", strings.Join(lines, "\n"))
 }

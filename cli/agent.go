@@ -23,7 +23,8 @@ const selectorFlagHelp = "select agents with a `selector` such as env=prod,group
 
 func newAgentCmd(a *app) *cobra.Command {
 	cmd := asCommandGroup(&cobra.Command{Use: "agent", Short: "Start, list and manage the workers that run jobs"},
-		newAgentStartCmd(a), newAgentReadyCmd(a), newAgentLsCmd(a), newAgentShowCmd(a), newAgentLabelCmd(a), newAgentCordonCmd(a), newAgentUncordonCmd(a),
+		newAgentStartCmd(a), newAgentReadyCmd(a), newAgentLsCmd(a), newAgentShowCmd(a),
+		newAgentLabelCmd(a), newAgentCordonCmd(a), newAgentUncordonCmd(a),
 		newAgentStopCmd(a, job.StopShutdown, "Shut down agents after their jobs finish", ""),
 		newAgentStopCmd(a, job.StopRestart, "Restart agents after their jobs finish", `
 
@@ -31,6 +32,7 @@ An agent started with "orrery agent start" restarts from the executable that is 
 that time, so you can use this command to upgrade agents.`),
 		newAgentDrainCmd(a), newAgentHistoryCmd(a), newAgentRmCmd(a), newAgentSendCmd(a), newAgentListenCmd(a),
 		newJoinTokenCmd(a), newEnrollmentCmd(a))
+
 	// Other groups print their help and succeed, which would hide a mistake in a service's command line.
 	cmd.Args = func(_ *cobra.Command, args []string) error {
 		if len(args) == 0 {
@@ -64,6 +66,7 @@ func (a *app) listAgents(cmd *cobra.Command, selector string) error {
 	if selector != "" {
 		empty = "no agents match the selector"
 	}
+
 	agents, err := a.client.Agents.Select(cmd.Context(), selector)
 	now := time.Now()
 	err = output.ListFormat[api.Agent]{
@@ -76,6 +79,7 @@ func (a *app) listAgents(cmd *cobra.Command, selector string) error {
 		},
 		EmptyMessage: empty,
 	}.Print(a.out, output.SliceSeq(agents, err))
+
 	if err == nil && !a.out.JSONMode {
 		a.warnOutdatedHandlers(agents)
 	}
@@ -85,21 +89,22 @@ func (a *app) listAgents(cmd *cobra.Command, selector string) error {
 // warnOutdatedHandlers warns about agents with outdated handlers. A handler is outdated if another
 // agent has a newer handler for the same job type.
 func (a *app) warnOutdatedHandlers(agents []api.Agent) {
-	by := make(map[string][]string)
+	agentsByHandler := make(map[string][]string)
 	for i := range agents {
-		for _, t := range agents[i].OutdatedTypes {
-			text := fmt.Sprintf("%s is version %s", t.Type, t.Newest)
-			by[text] = append(by[text], fmt.Sprintf("%s (%s)", agents[i].ID, cmp.Or(t.Version, "no version")))
+		for _, outdated := range agents[i].OutdatedTypes {
+			handler := fmt.Sprintf("%s is version %s", outdated.Type, outdated.Newest)
+			agentsByHandler[handler] = append(agentsByHandler[handler], fmt.Sprintf("%s (%s)", agents[i].ID, cmp.Or(outdated.Version, "no version")))
 		}
 	}
-	for _, text := range slices.Sorted(maps.Keys(by)) {
+
+	for _, handler := range slices.Sorted(maps.Keys(agentsByHandler)) {
 		const maxShown = 5
-		ids, more := by[text], ""
+		ids, more := agentsByHandler[handler], ""
 		if len(ids) > maxShown {
 			more = fmt.Sprintf(" and %d more", len(ids)-maxShown)
 			ids = ids[:maxShown]
 		}
-		a.out.StderrPrintf("warning: the newest handler for %s; older versions run on %s%s\n", text, strings.Join(ids, ", "), more)
+		a.out.StderrPrintf("warning: the newest handler for %s; older versions run on %s%s\n", handler, strings.Join(ids, ", "), more)
 	}
 }
 
@@ -125,13 +130,30 @@ func newAgentShowCmd(a *app) *cobra.Command {
 
 func (a *app) showAgent(ag *api.Agent, now time.Time) error {
 	return a.out.PrintFields(
-		"agent", ag.ID, "name", ag.Name, "group", ag.Group, "status", agentStatusText(*ag), "busy", slotUsageText(*ag), "credit", agentCreditText(*ag),
-		"backoff", agentThrottleText(*ag, now), "problems", handlerProblemsText(ag.Load),
-		"cordoned", cordonText(ag.Cordoned), "pending stop", agentStopRequestText(ag.PendingStop),
-		"labels", labelsText(ag.Labels), "server labels", labelsText(ag.ServerLabels), "queues", strings.Join(ag.Queues, ", "), "types", strings.Join(capabilityNames(*ag), ", "), "outdated types", outdatedHandlersText(*ag),
-		"version", ag.Version, "system", ag.System, "address", ag.Address, "node", ag.Node, "session", ag.Session,
-		"first seen", output.FormatTimestampWithAge(ag.FirstSeenAt, now), "connected", output.FormatTimestampWithAge(ag.ConnectedAt, now),
-		"disconnected", output.FormatTimestampWithAge(ag.DisconnectedAt, now), "gauges", gaugesText(ag.Load),
+		"agent", ag.ID,
+		"name", ag.Name,
+		"group", ag.Group,
+		"status", agentStatusText(*ag),
+		"busy", slotUsageText(*ag),
+		"credit", agentCreditText(*ag),
+		"backoff", agentThrottleText(*ag, now),
+		"problems", handlerProblemsText(ag.Load),
+		"cordoned", cordonText(ag.Cordoned),
+		"pending stop", agentStopRequestText(ag.PendingStop),
+		"labels", labelsText(ag.Labels),
+		"server labels", labelsText(ag.ServerLabels),
+		"queues", strings.Join(ag.Queues, ", "),
+		"types", strings.Join(capabilityNames(*ag), ", "),
+		"outdated types", outdatedHandlersText(*ag),
+		"version", ag.Version,
+		"system", ag.System,
+		"address", ag.Address,
+		"node", ag.Node,
+		"session", ag.Session,
+		"first seen", output.FormatTimestampWithAge(ag.FirstSeenAt, now),
+		"connected", output.FormatTimestampWithAge(ag.ConnectedAt, now),
+		"disconnected", output.FormatTimestampWithAge(ag.DisconnectedAt, now),
+		"gauges", gaugesText(ag.Load),
 	)
 }
 
@@ -165,18 +187,18 @@ func agentStatusText(ag api.Agent) string {
 	return ag.Status.String()
 }
 
-func cordonText(p *job.Pause) string {
-	if p == nil {
+func cordonText(cordon *job.Pause) string {
+	if cordon == nil {
 		return ""
 	}
-	return withActorAndReason("since "+p.At.String()+untilSuffix(p.Until), p.By, p.Reason)
+	return withActorAndReason("since "+cordon.At.String()+untilSuffix(cordon.Until), cordon.By, cordon.Reason)
 }
 
-func agentStopRequestText(o *job.PendingStop) string {
-	if o == nil {
+func agentStopRequestText(stop *job.PendingStop) string {
+	if stop == nil {
 		return ""
 	}
-	return withActorAndReason(o.Action.String()+", since "+o.At.String(), o.By, o.Reason)
+	return withActorAndReason(stop.Action.String()+", since "+stop.At.String(), stop.By, stop.Reason)
 }
 
 func withActorAndReason(text, by, reason string) string {
@@ -202,25 +224,27 @@ func agentThrottleText(ag api.Agent, now time.Time) string {
 	if ag.Load == nil || ag.Load.Backoff == nil {
 		return ""
 	}
-	h := ag.Load.Backoff
+
+	backoff := ag.Load.Backoff
 	description := map[string]string{
 		"unacknowledged": "dispatches were not acknowledged",
 		"rejected":       "dispatches were rejected",
 		"lost":           "dispatched jobs were lost",
-	}[h.Reason]
-	text := fmt.Sprintf("%s (%d in a row); ", cmp.Or(description, h.Reason), h.Failures)
-	if h.Until != 0 {
-		return text + fmt.Sprintf("next dispatch at %s", output.FormatTimestampWithAge(h.Until, now))
+	}[backoff.Reason]
+
+	text := fmt.Sprintf("%s (%d in a row); ", cmp.Or(description, backoff.Reason), backoff.Failures)
+	if backoff.Until != 0 {
+		return text + fmt.Sprintf("next dispatch at %s", output.FormatTimestampWithAge(backoff.Until, now))
 	}
-	return text + fmt.Sprintf("dispatches in flight are limited to %d, not counting running jobs", h.Window)
+	return text + fmt.Sprintf("dispatches in flight are limited to %d, not counting running jobs", backoff.Window)
 }
 
-func handlerProblemsText(l *api.AgentLoad) string {
-	if l == nil {
+func handlerProblemsText(load *api.AgentLoad) string {
+	if load == nil {
 		return ""
 	}
 	var parts []string
-	for _, h := range l.Handlers {
+	for _, h := range load.Handlers {
 		if h.NotReady {
 			parts = append(parts, h.Type+" is not ready: "+h.Cause)
 		}
@@ -258,12 +282,12 @@ func agentStatusSince(ag api.Agent) job.Time {
 	return ag.DisconnectedAt
 }
 
-func gaugesText(l *api.AgentLoad) string {
-	if l == nil {
+func gaugesText(load *api.AgentLoad) string {
+	if load == nil {
 		return ""
 	}
-	parts := make([]string, 0, len(l.Gauges))
-	for k, v := range l.Gauges {
+	parts := make([]string, 0, len(load.Gauges))
+	for k, v := range load.Gauges {
 		parts = append(parts, fmt.Sprintf("%s=%g", k, v))
 	}
 	slices.Sort(parts)

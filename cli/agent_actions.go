@@ -43,11 +43,13 @@ func newAgentActionCmd(a *app, spec agentActionCmdSpec) *cobra.Command {
 			if dryRun && selector == "" {
 				return exit.Usagef("--dry-run requires --selector")
 			}
+
 			if selector != "" {
-				s := a.client.Agents.Matching(selector)
-				s.DryRun = dryRun
-				return a.applyToSelectedAgents(ctx, s, spec.applyToSelected)
+				selection := a.client.Agents.Matching(selector)
+				selection.DryRun = dryRun
+				return a.applyToSelectedAgents(ctx, selection, spec.applyToSelected)
 			}
+
 			return a.forEachAgent(args, func(id string) error {
 				ag, err := spec.applyToOne(ctx, a.client, id)
 				if err != nil {
@@ -57,6 +59,7 @@ func newAgentActionCmd(a *app, spec agentActionCmdSpec) *cobra.Command {
 			})
 		}),
 	}
+
 	cmd.Flags().StringVar(&selector, "selector", "", selectorFlagHelp)
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "with --selector, list the matching agents without changing them")
 	if spec.addFlags != nil {
@@ -71,6 +74,7 @@ func (a *app) forEachAgent(ids []string, do func(id string) error) error {
 	if len(ids) == 1 {
 		return do(ids[0])
 	}
+
 	var failed []string
 	for i, id := range ids {
 		err := do(id)
@@ -84,40 +88,43 @@ func (a *app) forEachAgent(ids []string, do func(id string) error) error {
 			return err
 		}
 	}
+
 	if len(failed) > 0 {
 		return exit.Failuref("", "%d of %d agents were not changed: %s", len(failed), len(ids), strings.Join(failed, ", "))
 	}
 	return nil
 }
 
-func (a *app) applyToSelectedAgents(ctx context.Context, s *client.SelectedAgents, apply func(context.Context, *client.SelectedAgents) (*api.AgentActionResult, error)) error {
-	r, err := apply(ctx, s)
+func (a *app) applyToSelectedAgents(ctx context.Context, selection *client.SelectedAgents, apply func(context.Context, *client.SelectedAgents) (*api.AgentActionResult, error)) error {
+	result, err := apply(ctx, selection)
 	switch {
 	case err != nil:
 		return err
-	case len(r.Agents) == 0 && !s.DryRun:
+	case len(result.Agents) == 0 && !selection.DryRun:
 		return exit.Failuref("", "no agents match the selector").WithHint("list agents with " + a.command("agent ls"))
 	case a.out.JSONMode:
-		return a.out.PrintJSON(r)
-	case len(r.Agents) == 0:
+		return a.out.PrintJSON(result)
+	case len(result.Agents) == 0:
 		a.out.StderrPrintf("no agents match the selector\n")
-	case s.DryRun:
-		a.out.Printf("%s\n", strings.Join(r.Agents, "\n"))
+	case selection.DryRun:
+		a.out.Printf("%s\n", strings.Join(result.Agents, "\n"))
 	default:
-		a.out.Printf("agents matched: %d, changed: %d\n", len(r.Agents), r.Changed)
+		a.out.Printf("agents matched: %d, changed: %d\n", len(result.Agents), result.Changed)
 	}
-	if len(r.Offline) > 0 {
-		a.out.StderrPrintf("offline: %s\n", strings.Join(r.Offline, ", "))
+
+	if len(result.Offline) > 0 {
+		a.out.StderrPrintf("offline: %s\n", strings.Join(result.Offline, ", "))
 	}
 	return nil
 }
 
 func newAgentCordonCmd(a *app) *cobra.Command {
-	var f pauseFlags
+	var pause pauseFlags
 	var pinnedOnly bool
 	request := func() api.CordonRequest {
-		return api.CordonRequest{Reason: f.reason, Until: f.until, PinnedOnly: pinnedOnly}
+		return api.CordonRequest{Reason: pause.reason, Until: pause.until, PinnedOnly: pinnedOnly}
 	}
+
 	return newAgentActionCmd(a, agentActionCmdSpec{
 		use:       "cordon [ID...]",
 		shortHelp: "Stop dispatching jobs to agents",
@@ -131,7 +138,7 @@ when an agent reconnects with a new version, and it never replaces a full cordon
   orrery agent cordon --selector 'version<2.1'
   orrery agent cordon --selector 'order.fulfill@=1' --pinned-only`,
 		addFlags: func(cmd *cobra.Command) {
-			f.register(cmd, "agent")
+			pause.register(cmd, "agent")
 			cmd.Flags().BoolVar(&pinnedOnly, "pinned-only", false, "keep dispatching the jobs that are pinned to the agent's handler versions")
 		},
 		applyToOne: func(ctx context.Context, c *client.Client, id string) (*api.Agent, error) {
@@ -176,7 +183,7 @@ func newAgentStopCmd(a *app, action job.StopAction, short, extraHelp string) *co
 }
 
 func agentsStopCmdSpec(action job.StopAction, short, extraHelp string) agentActionCmdSpec {
-	var r api.AgentStopRequest
+	var request api.AgentStopRequest
 	return agentActionCmdSpec{
 		use:       action.String() + " [ID...]",
 		shortHelp: short,
@@ -191,15 +198,16 @@ An offline agent receives the request when it reconnects, unless its process has
 in the meantime.` + extraHelp,
 		example: "  orrery agent " + action.String() + " web-1\n  orrery agent " + action.String() + " --selector group=web",
 		addFlags: func(cmd *cobra.Command) {
-			cmd.Flags().StringVar(&r.Reason, "reason", "", "`reason` to record with the request")
-			cmd.Flags().BoolVar(&r.Immediate, "now", false, "stop now; running jobs get only the agent's grace period (its --drain-timeout) to finish")
-			cmd.Flags().Var(flagtypes.Duration(&r.Timeout), "timeout", "maximum `duration` that the agent waits for its running jobs before it stops (default: no limit)")
+			cmd.Flags().StringVar(&request.Reason, "reason", "", "`reason` to record with the request")
+			cmd.Flags().BoolVar(&request.Immediate, "now", false, "stop now; running jobs get only the agent's grace period (its --drain-timeout) to finish")
+			cmd.Flags().Var(flagtypes.Duration(&request.Timeout), "timeout",
+				"maximum `duration` that the agent waits for its running jobs before it stops (default: no limit)")
 		},
 		applyToOne: func(ctx context.Context, c *client.Client, id string) (*api.Agent, error) {
-			return c.Agents.Stop(ctx, id, action, r)
+			return c.Agents.Stop(ctx, id, action, request)
 		},
 		applyToSelected: func(ctx context.Context, s *client.SelectedAgents) (*api.AgentActionResult, error) {
-			return s.Stop(ctx, action, r)
+			return s.Stop(ctx, action, request)
 		},
 		resultText: func(ag *api.Agent) string {
 			switch {
@@ -234,6 +242,8 @@ itself, and they are kept while the agent is offline.`,
 		},
 		resultText: func(ag *api.Agent) string { return "now has the labels " + labelsText(ag.AllLabels()) },
 	})
+
+	// Separate the label changes from the agent IDs, which are the only arguments that the action expects.
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		var ids []string
@@ -246,6 +256,7 @@ itself, and they are kept while the agent is offline.`,
 				ids = append(ids, arg)
 			}
 		}
+
 		if len(labels) == 0 {
 			return exit.Usagef("specify at least one label, such as env=prod to set a label or canary- to remove it")
 		}

@@ -37,25 +37,34 @@ type builtinHandlerFlags struct {
 func (b *builtinHandlerFlags) register(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.BoolVar(&b.enableExec, "exec", false, "allow jobs to run commands on this machine")
-	flags.StringSliceVar(&b.execConfig.Users, "exec-user", nil, "`users` that commands may run as; the first user is the default; requires the agent to run as root")
-	flags.StringSliceVar(&b.execConfig.Env, "exec-env", nil, "additional environment `variables` to pass from the agent to commands, such as HTTP_PROXY,JAVA_*")
+	flags.StringSliceVar(&b.execConfig.Users, "exec-user", nil,
+		"`users` that commands may run as; the first user is the default; requires the agent to run as root")
+	flags.StringSliceVar(&b.execConfig.Env, "exec-env", nil,
+		"additional environment `variables` to pass from the agent to commands, such as HTTP_PROXY,JAVA_*")
 	flags.Var(flagtypes.KeyValues(&b.execLimits), "exec-limit", "resource limit for each command, such as memory=1GiB, cpus=2, processes=200, cpu_time=10m, "+
 		"open_files=1000 or file_size=1GiB; may be repeated")
 	flags.StringVar(&b.execConfig.Cgroup, "exec-cgroup", "", "cgroup v2 `directory` for commands (default: the agent's own cgroup, if systemd delegates it)")
+
 	flags.BoolVar(&b.enableHTTP, "http-requests", false, "allow jobs to send HTTP requests to public addresses")
-	flags.StringSliceVar(&b.httpConfig.Allow, "http-allow", nil, "non-public `addresses` that HTTP requests and downloads may reach, such as 10.1.0.0/16,127.0.0.1:9000")
+	flags.StringSliceVar(&b.httpConfig.Allow, "http-allow", nil,
+		"non-public `addresses` that HTTP requests and downloads may reach, such as 10.1.0.0/16,127.0.0.1:9000")
+
 	flags.StringVar(&b.fileConfig.Dir, "file", "", "`directory` in which jobs and \"orrery cp\" may read and write files")
 	flags.BoolVar(&b.fileConfig.ReadOnly, "file-read-only", false, "make the --file directory read-only")
-	flags.BoolVar(&b.fileIncludesAgent, "file-include-agent-files", false, "start even if the --file directory contains the agent's key, token, outbox or trusted keys")
+	flags.BoolVar(&b.fileIncludesAgent, "file-include-agent-files", false,
+		"start even if the --file directory contains the agent's key, token, outbox or trusted keys")
+
 	flags.BoolVar(&b.enableSystemInfoHandlers, "system", false, "allow jobs to read this machine's system information and metrics")
 	flags.StringSliceVar(&b.serviceConfig.Units, "service", nil, "systemd `units` that jobs may control, such as nginx,app-*")
 	flags.StringArrayVar(&b.workerPrograms, "worker", nil, "`program` that handles jobs using the line protocol on its stdin and stdout; may be repeated")
-	flags.StringVar(&b.selfUpdate.publicKeyFile, "update-key", "", "enable self-update, and verify updates with the Ed25519 public key in this PEM `file`")
+	flags.StringVar(&b.selfUpdate.publicKeyFile, "update-key", "",
+		"enable self-update, and verify updates with the Ed25519 public key in this PEM `file`")
 	registerPushFlags(cmd, &b.pushConfig)
 }
 
 func registerPushFlags(cmd *cobra.Command, cfg *builtin.PushConfig) {
-	cmd.Flags().Var(flagtypes.KeyValues(&cfg.URLs), "push", "post the jobs of a type, or of a pattern such as email.*, to an HTTP endpoint, as `type=url`; may be repeated")
+	cmd.Flags().Var(flagtypes.KeyValues(&cfg.URLs), "push",
+		"post the jobs of a type, or of a pattern such as email.*, to an HTTP endpoint, as `type=url`; may be repeated")
 	cmd.Flags().StringVar(&cfg.KeyFile, "push-key-file", "", "`file` with the keys that sign --push requests, one whsec_BASE64 key per line")
 	cmd.Flags().StringVar(&cfg.HeaderFile, "push-header-file", "", "`file` with headers for --push requests, one \"Name: value\" per line")
 }
@@ -63,6 +72,7 @@ func registerPushFlags(cmd *cobra.Command, cfg *builtin.PushConfig) {
 // addHandlers registers the enabled handlers with ag.
 func (b *builtinHandlerFlags) addHandlers(ag *agent.Agent, cfg *agent.Config) error {
 	builtin.Register(ag)
+
 	// RegisterUpdate identifies the running executable, so it precedes the calls that may block.
 	if b.selfUpdate.updaterClient != nil {
 		err := builtin.RegisterUpdate(ag, builtin.UpdateConfig{
@@ -77,6 +87,7 @@ func (b *builtinHandlerFlags) addHandlers(ag *agent.Agent, cfg *agent.Config) er
 			return exit.Usagef("--http-allow: %s", err)
 		}
 	}
+
 	if b.enableExec {
 		limits, err := builtin.ParseLimits(b.execLimits)
 		if err != nil {
@@ -90,11 +101,13 @@ func (b *builtinHandlerFlags) addHandlers(ag *agent.Agent, cfg *agent.Config) er
 		b.execConfig.Log = cfg.Log
 		builtin.RegisterExec(ag, b.execConfig)
 	}
+
 	if b.enableHTTP {
 		if err := builtin.RegisterHTTP(ag, b.httpConfig); err != nil {
 			return exit.Usagef("--http-allow: %s", err)
 		}
 	}
+
 	if b.fileConfig.Dir != "" {
 		if err := builtin.RegisterFile(ag, b.fileConfig); err != nil {
 			return exit.Usagef("--file: %s", err)
@@ -103,6 +116,7 @@ func (b *builtinHandlerFlags) addHandlers(ag *agent.Agent, cfg *agent.Config) er
 			return err
 		}
 	}
+
 	if b.enableSystemInfoHandlers {
 		builtin.RegisterSystem(ag)
 	}
@@ -111,9 +125,11 @@ func (b *builtinHandlerFlags) addHandlers(ag *agent.Agent, cfg *agent.Config) er
 			return exit.Usagef("--service: %s", err)
 		}
 	}
+
 	b.pushConfig.Log = cfg.Log
 	if err := builtin.RegisterPush(ag, b.pushConfig); err != nil {
-		return exit.Usagef("--push: %s", err).WithHint("use --push TYPE=URL --push-key-file FILE; /docs/guides/push describes the key and header files")
+		return exit.Usagef("--push: %s", err).
+			WithHint("use --push TYPE=URL --push-key-file FILE; /docs/guides/push describes the key and header files")
 	}
 	return b.addWorkers(ag, cfg)
 }
@@ -125,6 +141,7 @@ func workerArgv(program string) ([]string, error) {
 		path, err := filepath.Abs(program)
 		return []string{path}, err
 	}
+
 	quoted := regexp.MustCompile(`"([^"]*)"|'([^']*)'`)
 	argv := regexp.MustCompile(`(`+quoted.String()+`|\S)+`).FindAllString(program, -1)
 	if len(argv) == 0 {
@@ -133,6 +150,7 @@ func workerArgv(program string) ([]string, error) {
 	if strings.ContainsAny(quoted.ReplaceAllString(program, ""), `"'`) {
 		return nil, exit.Usagef("--worker %s: a closing quote is missing", program)
 	}
+
 	for i, arg := range argv {
 		argv[i] = quoted.ReplaceAllString(arg, "$1$2")
 	}
@@ -165,6 +183,7 @@ func (a *app) newBuiltinAgent(cfg agent.Config, builtins builtinHandlerFlags) (*
 		cfg.Hooks.Connected = func(string) { builtins.selfUpdate.updaterClient.ReportReady() }
 	}
 	cfg.IgnoreEnvironment = true
+
 	ag, err := agent.New(cfg)
 	if err != nil {
 		return nil, exit.Usagef("%s", err)

@@ -27,21 +27,24 @@ other agents.
 --timeout limits how long the agent waits for its running jobs. It does not limit --wait,
 which keeps this command running until the agents have stopped. --wait fails if an agent is
 lost before it has stopped, because its jobs may still be running.`)
+
 	// Remember which agents the selector matched, so that --wait can wait for those agents.
 	// Evaluating the selector again after the drain might give a different result.
 	var selected []string
 	drainSelected := spec.applyToSelected
 	spec.applyToSelected = func(ctx context.Context, s *client.SelectedAgents) (*api.AgentActionResult, error) {
-		r, err := drainSelected(ctx, s)
+		result, err := drainSelected(ctx, s)
 		if err == nil && !s.DryRun {
-			selected = r.Agents
+			selected = result.Agents
 		}
-		return r, err
+		return result, err
 	}
+
 	cmd := newAgentActionCmd(a, spec)
 	cmd.Example = `  orrery agent drain web-1 --wait
   orrery agent drain --selector group=web --timeout 10m --reason "kernel upgrade"`
 	cmd.Flags().BoolVar(&wait, "wait", false, "wait until the agents have stopped, and show how many jobs remain (not limited by --timeout)")
+
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if err := run(cmd, args); err != nil || !wait {
@@ -51,7 +54,8 @@ lost before it has stopped, because its jobs may still be running.`)
 		case len(args) > 0:
 			return a.awaitDrained(cmd.Context(), "id="+strings.Join(args, "|"), args)
 		case len(selected) > 0:
-			return a.awaitDrained(cmd.Context(), "", selected) // poll all agents, because a selector that lists every ID might be too long
+			// Poll all agents, because a selector that lists every ID might be too long.
+			return a.awaitDrained(cmd.Context(), "", selected)
 		}
 		return nil
 	}
@@ -85,6 +89,7 @@ func (a *app) awaitDrained(ctx context.Context, selector string, ids []string) e
 			a.out.PrintfUnlessJSON("%s", text)
 			before = text
 		}
+
 		if !ctxutil.Sleep(ctx, drainPollInterval) {
 			return context.Cause(ctx)
 		}
@@ -94,23 +99,23 @@ func (a *app) awaitDrained(ctx context.Context, selector string, ids []string) e
 // countDrainingAgents returns the number of agents that are draining, and the number of jobs that
 // they hold. A disconnected agent counts, because it runs its jobs until its lease expires.
 // failed describes the agents that are no longer draining but are not known to have stopped.
-func countDrainingAgents(agents []api.Agent) (left, jobs int, failed []string) {
+func countDrainingAgents(agents []api.Agent) (draining, jobs int, failed []string) {
 	for _, ag := range agents {
 		switch {
-		case ag.Status == job.AgentLeft:
+		case ag.Status == job.AgentLeft: // the agent has stopped
 		case ag.PendingStop == nil && ag.Cordoned == nil:
 			failed = append(failed, ag.ID+" (uncordoned, which cancels the drain)")
 		case ag.PendingStop == nil: // the agent has stopped and started again
 		case ag.Status == job.AgentLost:
 			failed = append(failed, ag.ID+" (lost; its jobs may still be running)")
 		default:
-			left++
+			draining++
 			if ag.Load != nil {
 				jobs += ag.Load.Assigned
 			}
 		}
 	}
-	return left, jobs, failed
+	return draining, jobs, failed
 }
 
 func newAgentHistoryCmd(a *app) *cobra.Command {

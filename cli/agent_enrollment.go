@@ -68,20 +68,23 @@ standard error. You cannot read the token again.`,
 			if req.MaxUses < 1 || expiresIn < time.Second {
 				return exit.Usagef("--uses must be at least 1, and --expires-in at least 1s; a join token cannot be unlimited")
 			}
+
 			req.Grant.Labels = job.LabelsOf(labels)
 			req.ExpiresIn = job.Duration(expiresIn.Milliseconds())
-			t, err := a.client.JoinTokens.Create(ctx, req)
+			created, err := a.client.JoinTokens.Create(ctx, req)
 			if err != nil {
 				return err
 			}
+
 			if a.out.JSONMode {
-				return a.out.PrintJSONLine(t)
+				return a.out.PrintJSONLine(created)
 			}
-			a.out.Printf("%s\n", t.Secret)
-			a.printJoinCommand(t)
+			a.out.Printf("%s\n", created.Secret)
+			a.printJoinCommand(created)
 			return nil
 		}),
 	}
+
 	flags := cmd.Flags()
 	flags.Var(flagtypes.KeyValues(&labels), "label", "label of the agents as `key=value`; may be repeated")
 	flags.StringSliceVar(&req.Grant.IDs, "ids", nil, "comma-separated `IDs` that the agents may use, such as web-* (default: any unused ID)")
@@ -96,31 +99,34 @@ standard error. You cannot read the token again.`,
 }
 
 // printJoinCommand prints the command that starts an agent with a new join token.
-func (a *app) printJoinCommand(t *api.CreatedJoinToken) {
+func (a *app) printJoinCommand(created *api.CreatedJoinToken) {
 	addrs := a.nodeAddrs()
 	id := `"$(hostname)"`
-	if ids := t.Grant.IDs; len(ids) == 1 {
+	if ids := created.Grant.IDs; len(ids) == 1 {
 		id = strings.Replace(ids[0], "*", id, 1)
 	}
-	line := fmt.Sprintf(`ORRERY_TOKEN=%s orrery agent start --addr %s --id %s --key-file agent.key`, t.Secret, strings.Join(addrs, ","), id)
-	if queues := slices.DeleteFunc(slices.Clone(t.Grant.Queues), func(q string) bool { return strings.HasSuffix(q, "*") }); len(queues) > 0 {
+
+	line := fmt.Sprintf(`ORRERY_TOKEN=%s orrery agent start --addr %s --id %s --key-file agent.key`, created.Secret, strings.Join(addrs, ","), id)
+	if queues := slices.DeleteFunc(slices.Clone(created.Grant.Queues), func(q string) bool { return strings.HasSuffix(q, "*") }); len(queues) > 0 {
 		line += " --queues " + strings.Join(queues, ",")
 	}
 	if a.isInsecure() {
 		line += " --insecure"
 	}
-	a.out.StderrPrintf("join token %s can enroll %s until %s; on the new machine, run:\n\n  %s\n\n", t.ID, textutil.FormatCount(t.MaxUses, "agent"), t.ExpiresAt, line)
+
+	a.out.StderrPrintf("join token %s can enroll %s until %s; on the new machine, run:\n\n  %s\n\n",
+		created.ID, textutil.FormatCount(created.MaxUses, "agent"), created.ExpiresAt, line)
 	if u, err := url.Parse(addrs[0]); err == nil && trust.IsLoopback(u.Hostname()) {
 		a.out.StderrPrintf("replace %s with an address that the new machine can reach\n", u.Hostname())
 	}
 }
 
-func grantText(g *job.AgentGrant) string {
+func grantText(grant *job.AgentGrant) string {
 	var parts []string
-	for _, l := range g.Labels {
+	for _, l := range grant.Labels {
 		parts = append(parts, l.Key+"="+l.Value)
 	}
-	for _, p := range [][2]string{{"ids", strings.Join(g.IDs, ",")}, {"group", g.Group}, {"queues", strings.Join(g.Queues, ",")}, {"types", strings.Join(g.Types, ",")}} {
+	for _, p := range [][2]string{{"ids", strings.Join(grant.IDs, ",")}, {"group", grant.Group}, {"queues", strings.Join(grant.Queues, ",")}, {"types", strings.Join(grant.Types, ",")}} {
 		if p[1] != "" {
 			parts = append(parts, p[0]+":"+p[1])
 		}
@@ -129,7 +135,7 @@ func grantText(g *job.AgentGrant) string {
 }
 
 func newEnrollmentCmd(a *app) *cobra.Command {
-	ids := oneOrMore("agent IDs")
+	agentIDArgs := oneOrMore("agent IDs")
 	return asCommandGroup(&cobra.Command{
 		Use:     "enrollment",
 		Aliases: []string{"enrollments"},
@@ -145,19 +151,19 @@ func newEnrollmentCmd(a *app) *cobra.Command {
 		Use:   "approve ID...",
 		Short: "Approve pending agents",
 		Long:  `Approve pending agents. First compare the key in "orrery agent enrollment ls" with the key in the agent's log.`,
-		Args:  ids,
+		Args:  agentIDArgs,
 		RunE:  runEForEachName(a, "agent %s approved\n", (*client.EnrollmentsService).Approve),
 	}, &cobra.Command{
 		Use:   "revoke ID...",
 		Short: "Disconnect agents and revoke their keys",
 		Long: `Disconnect agents and revoke their keys, or reject pending agents. A machine that still has
 a usable join token can enroll under another ID, so also revoke that token.`,
-		Args: ids,
+		Args: agentIDArgs,
 		RunE: runEForEachName(a, "agent %s revoked\n", (*client.EnrollmentsService).Revoke),
 	}, &cobra.Command{
 		Use:   "rm ID...",
 		Short: "Delete revoked enrollments, so that their IDs can enroll again",
-		Args:  ids,
+		Args:  agentIDArgs,
 		RunE:  runEForEachName(a, "enrollment of agent %s deleted\n", (*client.EnrollmentsService).Delete),
 	})
 }

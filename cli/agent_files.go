@@ -46,6 +46,7 @@ func dirContains(dir, path string) bool {
 		if resolved, err := filepath.EvalSymlinks(path); err == nil && resolved != path && dirContains(dir, resolved) {
 			return true
 		}
+
 		parent := filepath.Dir(path)
 		if parent == path {
 			return false

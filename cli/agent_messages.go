@@ -25,16 +25,17 @@ reply, or submit a job if the work must survive failures.`,
 		Example: `  orrery agent send worker-7 '{"config":7}' --topic reload`,
 		Args:    requireArgCount(2, 2, "an agent ID and a message"),
 		RunE: withArgs(func(ctx context.Context, args []string) error {
-			b, err := a.readLiteralFileOrStdin(args[1], job.MaxPayloadBytes)
+			message, err := a.readLiteralFileOrStdin(args[1], job.MaxPayloadBytes)
 			if err != nil {
 				return err
 			}
-			if err := checkJSON(b); err != nil {
+			if err := checkJSON(message); err != nil {
 				return exit.Usagef("the message is not valid JSON: %s", err)
 			}
-			return a.client.Agents.SendMessage(ctx, args[0], topic, json.RawMessage(b))
+			return a.client.Agents.SendMessage(ctx, args[0], topic, json.RawMessage(message))
 		}),
 	}
+
 	cmd.Flags().StringVar(&topic, "topic", "", "`topic` of the message")
 	return cmd
 }
@@ -46,18 +47,18 @@ func newAgentListenCmd(a *app) *cobra.Command {
 		Example: `  orrery agent listen worker-7`,
 		Args:    oneArg("an agent ID"),
 		RunE: withArgs(func(ctx context.Context, args []string) error {
-			for m, err := range a.client.Agents.Messages(ctx, args[0]) {
+			for message, err := range a.client.Agents.Messages(ctx, args[0]) {
 				if err != nil {
 					return err
 				}
-				if m.Missing > 0 {
-					a.out.StderrPrintf("… %s dropped\n", textutil.FormatCount(m.Missing, "message"))
+				if message.Missing > 0 {
+					a.out.StderrPrintf("… %s dropped\n", textutil.FormatCount(message.Missing, "message"))
 				}
-				switch text := string(m.Data) + string(m.DataBytes); {
+				switch text := string(message.Data) + string(message.DataBytes); {
 				case a.out.JSONMode:
-					err = a.out.PrintJSONLine(m)
-				case m.Topic != "":
-					a.out.Printf("%s  %s\n", m.Topic, output.Sanitize(text))
+					err = a.out.PrintJSONLine(message)
+				case message.Topic != "":
+					a.out.Printf("%s  %s\n", message.Topic, output.Sanitize(text))
 				default:
 					a.out.Printf("%s\n", output.Sanitize(text))
 				}

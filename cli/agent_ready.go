@@ -35,6 +35,7 @@ func (a *app) checkAgentReady(ctx context.Context, addr string) error {
 		return exit.Usagef("the agent's health address is not set").
 			WithHint("set ORRERY_AGENT_HEALTH_ADDR to an address such as :7790, for both the agent and this command")
 	}
+
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+loopbackAddr(addr)+"/readyz", nil)
 	if err != nil {
 		return exit.Usagef("%q is not an address such as :7790", addr)
@@ -45,8 +46,10 @@ func (a *app) checkAgentReady(ctx context.Context, addr string) error {
 		return exit.Failuref("check that the agent is running with the same health address", "%s", err)
 	}
 	defer resp.Body.Close()
+
 	if resp.StatusCode != http.StatusOK {
-		return exit.Failuref("the agent's log shows why it is not connected or is draining", "the agent at %s is not ready (%s)", addr, resp.Status)
+		return exit.Failuref("the agent's log shows why it is not connected or is draining",
+			"the agent at %s is not ready (%s)", addr, resp.Status)
 	}
 	return a.out.PrintResult(map[string]bool{"ready": true}, "the agent is ready\n")
 }

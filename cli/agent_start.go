@@ -79,6 +79,7 @@ func newAgentStartCmd(a *app) *cobra.Command {
 			if err := watch.validate(cmd); err != nil {
 				return err
 			}
+
 			cfg.Log = a.initDaemonOutput(cmd.Context(), &logs)
 			ctx, ended, err := a.runUpdaterIfEnabled(cmd.Context(), &builtins.selfUpdate, drain, cfg.Log)
 			if ended || err != nil {
@@ -134,6 +135,7 @@ func newAgentStartCmd(a *app) *cobra.Command {
 			return reexec()
 		},
 	}
+
 	flags := cmd.Flags()
 	builtins.register(cmd)
 	watch.register(cmd)
@@ -141,14 +143,17 @@ func newAgentStartCmd(a *app) *cobra.Command {
 	flags.StringSliceVar(&cfg.Queues, "queues", nil, "comma-separated `queues` to take jobs from (default \"default\")")
 	flags.IntVar(&cfg.Slots, "slots", 0, "maximum number of jobs to run concurrently (default: the number of CPUs)")
 	flags.StringVar(&cfg.ID, "id", "", "agent `id` that stays the same across restarts (default: the hostname plus a random suffix)")
-	flags.StringVar(&cfg.KeyFile, "key-file", "", "`file` in which an agent that starts with a join token keeps its own key; requires --id (default: keep the key in memory)")
+	flags.StringVar(&cfg.KeyFile, "key-file", "",
+		"`file` in which an agent that starts with a join token keeps its own key; requires --id (default: keep the key in memory)")
 	flags.StringVar(&cfg.Name, "name", "", "display `name` (default: the value of --id, or the hostname)")
 	flags.StringVar(&cfg.Group, "group", "", "`group` that the agent belongs to")
 	flags.Var(flagtypes.KeyValues(&cfg.Labels), "label", "agent label as `key=value`; may be repeated")
-	flags.StringVar(&cfg.HealthAddr, "health-addr", "", "`address` on which to serve GET /readyz, such as :7790 (default: ORRERY_AGENT_HEALTH_ADDR, or disabled)")
+	flags.StringVar(&cfg.HealthAddr, "health-addr", "",
+		"`address` on which to serve GET /readyz, such as :7790 (default: ORRERY_AGENT_HEALTH_ADDR, or disabled)")
 	drain = 30 * time.Second
 	flags.Var(flagtypes.Duration(&drain), "drain-timeout", "`duration` to wait for running jobs to finish on exit")
-	flags.StringVar(&cfg.Outbox, "outbox", "", "`directory` in which the agent saves undelivered results, so that they survive a restart; requires --id")
+	flags.StringVar(&cfg.Outbox, "outbox", "",
+		"`directory` in which the agent saves undelivered results, so that they survive a restart; requires --id")
 	logs.register(cmd, "info")
 	return cmd
 }
@@ -163,6 +168,7 @@ func (a *app) awaitBuiltinAgent(ctx context.Context, cfg agent.Config, builtins 
 		ag, err = a.newBuiltinAgent(cfg, builtins)
 		done <- err
 	}()
+
 	select {
 	case err := <-done:
 		return ag, err

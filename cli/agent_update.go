@@ -33,24 +33,29 @@ type selfUpdateConfig struct {
 //     call blocks until the updater is done, and then returns ended = true.
 //   - In the agent process, the call returns immediately. The returned context is cancelled when
 //     the updater asks the agent to stop.
-func (a *app) runUpdaterIfEnabled(ctx context.Context, u *selfUpdateConfig, drain time.Duration, log *slog.Logger) (_ context.Context, ended bool, err error) {
-	if u.publicKeyFile == "" {
+func (a *app) runUpdaterIfEnabled(
+	ctx context.Context, cfg *selfUpdateConfig, drainTimeout time.Duration, log *slog.Logger,
+) (_ context.Context, ended bool, err error) {
+	if cfg.publicKeyFile == "" {
 		return ctx, false, nil
 	}
-	text, err := os.ReadFile(u.publicKeyFile)
+
+	text, err := os.ReadFile(cfg.publicKeyFile)
 	if err != nil {
 		return ctx, false, exit.Usagef("--update-key: %s", err)
 	}
-	u.publicKey, err = builtin.ParseUpdateKey(text)
+	cfg.publicKey, err = builtin.ParseUpdateKey(text)
 	if err != nil {
-		return ctx, false, exit.Usagef("--update-key %s: %s; export a public key with `openssl pkey -in key.pem -pubout`", u.publicKeyFile, err)
+		return ctx, false, exit.Usagef("--update-key %s: %s; export a public key with `openssl pkey -in key.pem -pubout`",
+			cfg.publicKeyFile, err)
 	}
 	if runtime.GOOS == "windows" {
 		return ctx, false, exit.Usagef("--update-key is not supported on Windows")
 	}
+
 	agentCtx, cancel := context.WithCancelCause(ctx)
-	u.updaterClient = updater.Connect(func() { cancel(exit.ErrInterrupted) }, func() { a.flushAndExit(exit.Failure) })
-	if u.updaterClient != nil {
+	cfg.updaterClient = updater.Connect(func() { cancel(exit.ErrInterrupted) }, func() { a.flushAndExit(exit.Failure) })
+	if cfg.updaterClient != nil {
 		return agentCtx, false, os.Unsetenv("NOTIFY_SOCKET") // the updater notifies systemd
 	}
 	cancel(nil)
@@ -62,15 +67,18 @@ func (a *app) runUpdaterIfEnabled(ctx context.Context, u *selfUpdateConfig, drai
 	if err != nil {
 		return ctx, false, err
 	}
+
 	// Prevent other processes from inspecting the updater process. Otherwise, a command started by
 	// a job could read ORRERY_TOKEN from the updater.
 	if err := supervise.HideProcess("ORRERY_TOKEN"); err != nil {
 		log.Warn("cannot hide the agent process from job commands", "error", err)
 	}
+
 	a.markStarted()
 	// systemd accepts notifications only from the main process, which is the updater.
 	a.notifyStarted("Running")
-	defer context.AfterFunc(ctx, func() { a.notifyDraining(drain) })()
+	defer context.AfterFunc(ctx, func() { a.notifyDraining(drainTimeout) })()
+
 	streams := a.daemonOutput.Load()
 	code, err := updater.Run(ctx, updater.Config{
 		ExecutablePath: path,
@@ -94,18 +102,19 @@ const versionCheckTimeout = 30 * time.Second
 func rejectDowngrade(ctx context.Context, path string) error {
 	ctx, cancel := context.WithTimeout(ctx, versionCheckTimeout)
 	defer cancel()
+
 	out, err := exec.CommandContext(ctx, path, "version", "--json").Output()
-	var v struct {
+	var candidate struct {
 		Version string `json:"version"`
 	}
 	if err == nil {
-		err = json.Unmarshal(out, &v)
+		err = json.Unmarshal(out, &candidate)
 	}
 	if err != nil {
 		return fmt.Errorf("cannot determine the version of the new executable: %w", err)
 	}
-	if mine := version(); !strings.HasSuffix(mine, "devel") && !strings.HasSuffix(v.Version, "devel") && selector.CompareVersions(v.Version, mine) < 0 {
-		return fmt.Errorf("version %s is older than the running version %s", v.Version, mine)
+	if mine := version(); !strings.HasSuffix(mine, "devel") && !strings.HasSuffix(candidate.Version, "devel") && selector.CompareVersions(candidate.Version, mine) < 0 {
+		return fmt.Errorf("version %s is older than the running version %s", candidate.Version, mine)
 	}
 	return nil
 }

@@ -48,7 +48,8 @@ func (a *app) startWatchers(ctx context.Context, flags watchFlags, agentID strin
 			_, err := c.Events.Emit(ctx, e)
 			return err
 		}
-		w, err := filewatch.New(filewatch.Config{
+
+		watcher, err := filewatch.New(filewatch.Config{
 			Dir:     dir,
 			Settle:  flags.settle,
 			AgentID: agentID,
@@ -58,7 +59,7 @@ func (a *app) startWatchers(ctx context.Context, flags watchFlags, agentID strin
 		if err != nil {
 			return exit.Usagef("--watch: %s", err)
 		}
-		go w.Run(ctx)
+		go watcher.Run(ctx)
 	}
 	return nil
 }

@@ -50,7 +50,7 @@ when the problem is resolved. Create the channel first, with "orrery channel set
 
 func newAlertSetCmd(a *app) *cobra.Command {
 	var spec job.AlertSpec
-	var keep bool
+	var keepDefinition bool
 	cmd := &cobra.Command{
 		Use:   "set NAME --channel CHANNEL",
 		Short: "Create or replace an alert",
@@ -62,9 +62,10 @@ flags are reset to their defaults.`,
   orrery alert set failures --channel ops --event job.failed,job.timed_out,run.failed`,
 		Args: oneArg("an alert name"),
 	}
-	f := cmd.Flags()
+
+	flags := cmd.Flags()
 	cmd.RunE = withArgs(func(ctx context.Context, args []string) error {
-		if keep {
+		if keepDefinition {
 			if !reflect.DeepEqual(spec, job.AlertSpec{RunAs: spec.RunAs}) {
 				return exit.Usagef("--keep-definition can be combined only with --run-as")
 			}
@@ -75,6 +76,7 @@ flags are reset to their defaults.`,
 			old.RunAs = spec.RunAs
 			spec = old.AlertSpec
 		}
+
 		if spec.Channel == "" {
 			return exit.Usagef("--channel is required; %s lists the channels", a.command("channel ls"))
 		}
@@ -82,26 +84,34 @@ flags are reset to their defaults.`,
 		if err != nil {
 			return err
 		}
-		return a.out.PrintResult(alert, "alert %s set; channel %s receives %s\n", alert.Name, alert.Channel, alertSelectionText(&alert.AlertSpec))
+		return a.out.PrintResult(alert, "alert %s set; channel %s receives %s\n",
+			alert.Name, alert.Channel, alertSelectionText(&alert.AlertSpec))
 	})
-	f.StringVar(&spec.Channel, "channel", "", "`name` of the channel that receives the messages")
-	f.StringSliceVar(&spec.Conditions, "condition", nil, "report only these `kinds` of health condition")
-	flagtypes.RegisterEnum(cmd, &spec.MinSeverity, "min-severity", "a severity", []string{api.SeverityInfo, api.SeverityWarning, api.SeverityCritical},
+
+	flags.StringVar(&spec.Channel, "channel", "", "`name` of the channel that receives the messages")
+	flags.StringSliceVar(&spec.Conditions, "condition", nil, "report only these `kinds` of health condition")
+	flagtypes.RegisterEnum(cmd, &spec.MinSeverity, "min-severity", "a severity",
+		[]string{api.SeverityInfo, api.SeverityWarning, api.SeverityCritical},
 		"lowest `severity` to report: info, warning or critical (default: warning, or info with --condition)")
-	f.StringSliceVar(&spec.Events, "event", nil, "report these built-in event `types`; run.failed and batch.failed are also allowed")
-	f.StringSliceVar(&spec.CustomEvents, "custom-event", nil, "report these custom event `types`")
-	f.StringVar(&spec.Schedule, "schedule", "", "report only on this `schedule`")
-	f.StringVar(&spec.Queue, "queue", "", "report only on this `queue`")
-	f.StringVar(&spec.Type, "type", "", "report only on this job `type`")
-	f.StringVar(&spec.Workflow, "workflow", "", "report only on this `workflow`")
-	f.BoolVar(&spec.AllNamespaces, "all-namespaces", false, "report on all namespaces")
-	f.StringVar(&spec.RunAs, "run-as", "", "`identity` whose permissions limit what the alert reports (default: yours)")
-	f.BoolVar(&keep, "keep-definition", false, "save the existing alert again, and change only its identity")
-	duration := func(to *job.Duration, name, usage string) { f.Var(flagtypes.Text(positiveDuration{to}), name, usage) }
+	flags.StringSliceVar(&spec.Events, "event", nil, "report these built-in event `types`; run.failed and batch.failed are also allowed")
+	flags.StringSliceVar(&spec.CustomEvents, "custom-event", nil, "report these custom event `types`")
+	flags.StringVar(&spec.Schedule, "schedule", "", "report only on this `schedule`")
+	flags.StringVar(&spec.Queue, "queue", "", "report only on this `queue`")
+	flags.StringVar(&spec.Type, "type", "", "report only on this job `type`")
+	flags.StringVar(&spec.Workflow, "workflow", "", "report only on this `workflow`")
+	flags.BoolVar(&spec.AllNamespaces, "all-namespaces", false, "report on all namespaces")
+	flags.StringVar(&spec.RunAs, "run-as", "", "`identity` whose permissions limit what the alert reports (default: yours)")
+	flags.BoolVar(&keepDefinition, "keep-definition", false, "save the existing alert again, and change only its identity")
+
+	duration := func(target *job.Duration, name, usage string) {
+		flags.Var(flagtypes.Text(positiveDuration{target}), name, usage)
+	}
 	duration(&spec.NoSuccessFor, "no-success-for", "also report if the schedule has not succeeded for this `duration`")
-	duration(&spec.GroupWait, "group-wait", "collect changes for this `duration` before sending a message (default: "+job.DefaultAlertGroupWait.String()+")")
+	duration(&spec.GroupWait, "group-wait",
+		"collect changes for this `duration` before sending a message (default: "+job.DefaultAlertGroupWait.String()+")")
 	duration(&spec.Interval, "interval", "minimum `duration` between messages (default: "+job.DefaultAlertInterval.String()+")")
-	duration(&spec.ResolveAfter, "resolve-after", "resolve a group of events after it has been quiet for this `duration` (default: "+job.DefaultAlertResolveAfter.String()+")")
+	duration(&spec.ResolveAfter, "resolve-after",
+		"resolve a group of events after it has been quiet for this `duration` (default: "+job.DefaultAlertResolveAfter.String()+")")
 	duration(&spec.RemindEvery, "remind-every", "repeat unresolved problems after this `duration` without a message")
 	return cmd
 }
@@ -121,6 +131,7 @@ problems that it has already announced. When the mute ends, it reports the probl
 			if until.IsZero() == (length == 0) {
 				return exit.Usagef("specify either --for or --until, as in --for 2h")
 			}
+
 			alert, err := a.client.Alerts.Mute(ctx, args[0], api.AlertMute{
 				From:  job.TimeOf(from),
 				Until: job.TimeOf(until),
@@ -132,10 +143,11 @@ problems that it has already announced. When the mute ends, it reports the probl
 			return a.out.PrintResult(alert, "alert %s is muted from %s until %s\n", alert.Name, alert.MutedFrom, alert.MutedUntil)
 		}),
 	}
-	f := cmd.Flags()
-	f.Var(flagtypes.FutureTime(&from), "from", "start at this `time`, in RFC 3339 format or as a duration from now (default: now)")
-	f.Var(flagtypes.FutureTime(&until), "until", "end at this `time`")
-	f.Var(flagtypes.Text(positiveDuration{&length}), "for", "end after this `duration`")
+
+	flags := cmd.Flags()
+	flags.Var(flagtypes.FutureTime(&from), "from", "start at this `time`, in RFC 3339 format or as a duration from now (default: now)")
+	flags.Var(flagtypes.FutureTime(&until), "until", "end at this `time`")
+	flags.Var(flagtypes.Text(positiveDuration{&length}), "for", "end after this `duration`")
 	return cmd
 }
 
@@ -151,14 +163,15 @@ func (d positiveDuration) UnmarshalText(text []byte) error {
 }
 
 // alertSelectionText describes what an alert reports.
-func alertSelectionText(s *job.AlertSpec) string {
-	text := strings.Join(slices.Concat(s.Events, s.CustomEvents), ", ") + " events"
-	if !s.WatchesEvents() {
-		severities := map[string]string{api.SeverityWarning: "warning and critical", api.SeverityCritical: "critical"}[s.MinSeverity]
-		text = cmp.Or(strings.TrimSpace(severities+" "+strings.Join(s.Conditions, ", ")), "all") + " conditions"
+func alertSelectionText(spec *job.AlertSpec) string {
+	text := strings.Join(slices.Concat(spec.Events, spec.CustomEvents), ", ") + " events"
+	if !spec.WatchesEvents() {
+		severities := map[string]string{api.SeverityWarning: "warning and critical", api.SeverityCritical: "critical"}[spec.MinSeverity]
+		text = cmp.Or(strings.TrimSpace(severities+" "+strings.Join(spec.Conditions, ", ")), "all") + " conditions"
 	}
+
 	var filters []string
-	for _, filter := range [][2]string{{"schedule", s.Schedule}, {"workflow", s.Workflow}, {"type", s.Type}, {"queue", s.Queue}} {
+	for _, filter := range [][2]string{{"schedule", spec.Schedule}, {"workflow", spec.Workflow}, {"type", spec.Type}, {"queue", spec.Queue}} {
 		if filter[1] != "" {
 			filters = append(filters, filter[0]+" "+filter[1])
 		}
@@ -166,71 +179,73 @@ func alertSelectionText(s *job.AlertSpec) string {
 	if len(filters) > 0 {
 		text += " of " + strings.Join(filters, " and ")
 	}
-	if s.AllNamespaces {
+
+	if spec.AllNamespaces {
 		text += " in all namespaces"
 	}
-	if s.NoSuccessFor > 0 {
-		text += ", including " + s.NoSuccessFor.String() + " without a success"
+	if spec.NoSuccessFor > 0 {
+		text += ", including " + spec.NoSuccessFor.String() + " without a success"
 	}
 	return text
 }
 
 // alertDeliveryText summarizes whether an alert's messages arrive.
 func alertDeliveryText(alert *api.Alert) string {
-	switch d := alert.LastDelivery; {
+	switch last := alert.LastDelivery; {
 	case alert.Error != "":
 		return "cannot send"
-	case d == nil:
+	case last == nil:
 		return ""
-	case d.State == job.DeliveryPending && d.Attempts > 0:
-		return "failed " + textutil.FormatCount(d.Attempts, "time")
-	case d.State == job.DeliveryDelivered:
-		return output.FormatAge(d.LastAttemptAt, time.Now()) + " ago"
+	case last.State == job.DeliveryPending && last.Attempts > 0:
+		return "failed " + textutil.FormatCount(last.Attempts, "time")
+	case last.State == job.DeliveryDelivered:
+		return output.FormatAge(last.LastAttemptAt, time.Now()) + " ago"
 	default:
-		return d.State
+		return last.State
 	}
 }
 
 func newAlertLsCmd(a *app) *cobra.Command {
 	return newListCmd(a, "List alerts", fromSlice((*client.AlertsService).List), output.ListFormat[*api.Alert]{
 		Header: []string{"ALERT", "STATUS", "CHANNEL", "LAST DELIVERY", "REPORTS"},
-		RowCells: func(x *api.Alert) []any {
-			return []any{x.Name, x.Status, x.Channel, alertDeliveryText(x), alertSelectionText(&x.AlertSpec)}
+		RowCells: func(alert *api.Alert) []any {
+			return []any{alert.Name, alert.Status, alert.Channel, alertDeliveryText(alert), alertSelectionText(&alert.AlertSpec)}
 		},
 		EmptyMessage: "no alerts yet; create one with",
 		EmptyCommand: "alert set NAME --channel CHANNEL",
 	})
 }
 
-func (a *app) showAlert(x *api.Alert, now time.Time) error {
+func (a *app) showAlert(alert *api.Alert, now time.Time) error {
 	err := a.out.PrintFields(
-		"alert", x.Name,
-		"status", x.Status,
-		"muted from", output.FormatTimestampWithAge(x.MutedFrom, now),
-		"muted until", output.FormatTimestampWithAge(x.MutedUntil, now),
-		"reports", alertSelectionText(&x.AlertSpec),
-		"channel", x.Channel,
-		"run as", x.RunAs,
-		"group wait", x.GroupWait.String(),
-		"interval", x.Interval.String(),
-		"resolve after", output.DurationOrEmpty(x.ResolveAfter),
-		"remind every", output.DurationOrEmpty(x.RemindEvery),
-		"last delivery", alertDeliveryText(x),
-		"error", cmp.Or(x.Error, cmp.Or(x.LastDelivery, new(job.AlertDelivery)).Error),
+		"alert", alert.Name,
+		"status", alert.Status,
+		"muted from", output.FormatTimestampWithAge(alert.MutedFrom, now),
+		"muted until", output.FormatTimestampWithAge(alert.MutedUntil, now),
+		"reports", alertSelectionText(&alert.AlertSpec),
+		"channel", alert.Channel,
+		"run as", alert.RunAs,
+		"group wait", alert.GroupWait.String(),
+		"interval", alert.Interval.String(),
+		"resolve after", output.DurationOrEmpty(alert.ResolveAfter),
+		"remind every", output.DurationOrEmpty(alert.RemindEvery),
+		"last delivery", alertDeliveryText(alert),
+		"error", cmp.Or(alert.Error, cmp.Or(alert.LastDelivery, new(job.AlertDelivery)).Error),
 	)
-	if err != nil || len(x.Problems) == 0 {
+	if err != nil || len(alert.Problems) == 0 {
 		return err
 	}
+
 	a.out.Printf("\n")
-	t := a.out.NewTable("PROBLEM", "NAMESPACE", "AGE", "COUNT", "CAUSE")
-	for _, p := range x.Problems {
+	table := a.out.NewTable("PROBLEM", "NAMESPACE", "AGE", "COUNT", "CAUSE")
+	for _, problem := range alert.Problems {
 		var count any = "-" // only events and grouped conditions are counted
-		if p.Total > 0 {
-			count = p.Total
+		if problem.Total > 0 {
+			count = problem.Total
 		}
-		t.AddRow(p.Kind, p.Namespace, output.FormatAge(p.Since, now), count, p.Cause)
+		table.AddRow(problem.Kind, problem.Namespace, output.FormatAge(problem.Since, now), count, problem.Cause)
 	}
-	return t.Flush()
+	return table.Flush()
 }
 
 func newAlertDeliveriesCmd(a *app) *cobra.Command {

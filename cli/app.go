@@ -118,10 +118,12 @@ func (a *app) loadClientConfig() (client.Config, error) {
 	if err != nil {
 		return client.Config{}, err
 	}
+
 	cfg := a.clientConfig(token)
 	if !a.usesContextToken() {
 		cfg.TokenFile = a.tokenPath()
 	}
+
 	cfg.EnqueueTimeout = a.defaultEnqueueTimeout
 	if text := a.getenv("ORRERY_ENQUEUE_TIMEOUT"); text != "" {
 		cfg.EnqueueTimeout, err = time.ParseDuration(text)
@@ -136,12 +138,12 @@ func (a *app) loadClientConfig() (client.Config, error) {
 func readCurrent[T any](ctx context.Context, a *app, read func() (T, error)) (T, error) {
 	for {
 		before := a.staleReads.Load()
-		v, err := read()
+		result, err := read()
 		if err != nil || a.staleReads.Load() == before {
-			return v, err
+			return result, err
 		}
 		if !ctxutil.Sleep(ctx, time.Second) {
-			return v, context.Cause(ctx)
+			return result, context.Cause(ctx)
 		}
 	}
 }
@@ -189,6 +191,7 @@ func (a *app) loadToken() (string, error) {
 			return "", exit.Usagef("the name of the token file looks like a token; put the token in a file or in ORRERY_TOKEN")
 		}
 	}
+
 	if file := a.tokenPath(); file != "" {
 		secret, err := token.ReadFirstSecret(file)
 		if err != nil {
@@ -208,6 +211,7 @@ func (a *app) loadTokenWithCreateHint() (string, error) {
 		hint := fmt.Sprintf("create it with `head -c 24 /dev/urandom | base64 > %s`, or copy it from another node of the cluster", file)
 		return "", exit.Failuref(hint, "token file %s does not exist", file)
 	}
+
 	secret, err := a.loadToken()
 	if e, ok := errors.AsType[*exit.Error](err); ok {
 		e.Hint = "" // the hint is for clients, and needs a running node
@@ -243,7 +247,7 @@ func (a *app) configFilePath(name string) (string, error) {
 }
 
 func (a *app) clientConfig(token string) client.Config {
-	var reported atomic.Bool
+	var warnedAboutThrottling atomic.Bool
 	return client.Config{
 		Addrs:             a.nodeAddrs(),
 		Token:             token,
@@ -262,7 +266,7 @@ func (a *app) clientConfig(token string) client.Config {
 		},
 		OnThrottled: func(e *client.Error) {
 			needsOperator := e.Code == job.CodeQuotaExceeded || e.Code == "disk_low"
-			if needsOperator && !a.out.JSONMode && !reported.Swap(true) {
+			if needsOperator && !a.out.JSONMode && !warnedAboutThrottling.Swap(true) {
 				a.out.StderrPrintf("%s; retrying\n", output.Sanitize(e.Detail))
 			}
 		},
@@ -279,11 +283,13 @@ func updateConfigFile[T any](a *app, name string, load func() (T, error), change
 	if err := atomicfs.MkdirAll(filepath.Dir(file)); err != nil {
 		return err
 	}
+
 	unlock, err := lockedfile.MutexAt(filepath.Join(filepath.Dir(file), "lock")).Lock()
 	if err != nil {
 		return err
 	}
 	defer unlock()
+
 	content, err := load()
 	if err != nil {
 		return err
@@ -291,6 +297,7 @@ func updateConfigFile[T any](a *app, name string, load func() (T, error), change
 	if err := change(content); err != nil {
 		return err
 	}
+
 	text, err := yaml.Marshal(content)
 	if err != nil {
 		return err

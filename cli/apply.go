@@ -35,7 +35,7 @@ func (o *applyOptions) register(cmd *cobra.Command) {
 }
 
 func newApplyCmd(a *app) *cobra.Command {
-	var o applyOptions
+	var opts applyOptions
 	cmd := &cobra.Command{
 		Use:   "apply -f DIR",
 		Short: "Create, update and prune resources from files",
@@ -52,17 +52,18 @@ only resources of that set, so always pass all of the set's files with it.`,
   orrery apply -f config/ --set platform --prune`,
 		Args: noArgsExceptFileFlag,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			_, err := a.applyFiles(cmd.Context(), &o)
+			_, err := a.applyFiles(cmd.Context(), &opts)
 			return err
 		},
 	}
-	o.register(cmd)
+
+	opts.register(cmd)
 	return cmd
 }
 
 // newKindApplyCmd returns a form of "orrery apply" for documents that omit their kind.
 func newKindApplyCmd(a *app, kind string) *cobra.Command {
-	o := applyOptions{request: api.ApplyRequest{DefaultKind: kind}}
+	opts := applyOptions{request: api.ApplyRequest{DefaultKind: kind}}
 	cmd := &cobra.Command{
 		Use:   "apply -f FILE",
 		Short: "Create or replace " + kind + "s from files",
@@ -73,16 +74,17 @@ This command works like "orrery apply", but definitions can omit "kind: %[1]s".`
 		Example: fmt.Sprintf("  orrery %[1]s apply -f %[1]ss.yaml", kind),
 		Args:    noArgsExceptFileFlag,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			_, err := a.applyFiles(cmd.Context(), &o)
+			_, err := a.applyFiles(cmd.Context(), &opts)
 			return err
 		},
 	}
-	registerFileFlag(cmd, &o.paths, "resource `file` or directory")
+
+	registerFileFlag(cmd, &opts.paths, "resource `file` or directory")
 	return cmd
 }
 
 func newDiffCmd(a *app) *cobra.Command {
-	o := applyOptions{request: api.ApplyRequest{DryRun: true}}
+	opts := applyOptions{request: api.ApplyRequest{DryRun: true}}
 	var exitCode bool
 	cmd := &cobra.Command{
 		Use:   "diff -f DIR",
@@ -93,72 +95,79 @@ The viewer role is enough. A viewer's diff skips identities, and does not check 
   orrery diff -f config/ --set platform --prune --exit-code`,
 		Args: noArgsExceptFileFlag,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			result, err := a.applyFiles(cmd.Context(), &o)
+			result, err := a.applyFiles(cmd.Context(), &opts)
 			if err == nil && exitCode && len(result.Changes) > 0 {
 				return &exit.Error{Code: exit.Differences, Message: "the cluster differs from the files"}
 			}
 			return err
 		},
 	}
-	o.register(cmd)
+
+	opts.register(cmd)
 	cmd.Flags().BoolVar(&exitCode, "exit-code", false, "exit with status 6 if there are differences")
 	return cmd
 }
 
 // applyFiles sends the files to the cluster, and prints the changes or the validation errors.
-func (a *app) applyFiles(ctx context.Context, o *applyOptions) (*api.ApplyResult, error) {
+func (a *app) applyFiles(ctx context.Context, opts *applyOptions) (*api.ApplyResult, error) {
 	switch {
-	case len(o.paths) == 0:
+	case len(opts.paths) == 0:
 		return nil, exit.Usagef("no file specified; use -f FILE, -f DIRECTORY, or -f - to read stdin")
-	case o.request.Set == "" && (o.request.Prune || o.request.TakeOver):
+	case opts.request.Set == "" && (opts.request.Prune || opts.request.TakeOver):
 		return nil, exit.Usagef("--prune and --take-over require --set NAME, which identifies the resources that these files manage")
 	}
-	for _, path := range o.paths {
+
+	for _, path := range opts.paths {
 		files, err := a.readResourceFiles(path, nil)
 		if err != nil {
 			return nil, err
 		}
-		if onlyCompares := o.request.DryRun && !o.request.Prune; len(files) == 0 && !onlyCompares { // an export can be empty
+		if onlyCompares := opts.request.DryRun && !opts.request.Prune; len(files) == 0 && !onlyCompares { // an export can be empty
 			return nil, exit.Usagef("%s contains no .yaml, .yml or .json files", path)
 		}
-		o.request.Files = append(o.request.Files, files...)
+		opts.request.Files = append(opts.request.Files, files...)
 	}
-	result, err := a.client.Resources.Apply(ctx, o.request)
+
+	result, err := a.client.Resources.Apply(ctx, opts.request)
 	if e, ok := errors.AsType[*client.Error](err); ok && e.Code == client.CodeInvalidResources && !a.out.JSONMode {
-		for _, f := range e.Errors {
-			a.out.StderrPrintf("%s: %s\n", f.Pointer, f.Detail)
+		for _, problem := range e.Errors {
+			a.out.StderrPrintf("%s: %s\n", problem.Pointer, problem.Detail)
 		}
 		return nil, exit.Usagef("found %s; nothing was changed", textutil.FormatCount(len(e.Errors), "problem"))
 	}
 	if err != nil {
 		return nil, err
 	}
-	return result, a.printApplyResult(result, o.request.DryRun)
+	return result, a.printApplyResult(result, opts.request.DryRun)
 }
 
-func (a *app) printApplyResult(r *api.ApplyResult, dryRun bool) error {
+func (a *app) printApplyResult(result *api.ApplyResult, dryRun bool) error {
 	if a.out.JSONMode {
-		return a.out.PrintJSON(r)
+		return a.out.PrintJSON(result)
 	}
-	for _, c := range r.Changes {
-		if c.Namespace != "" {
-			c.Name = c.Namespace + "/" + c.Name
+
+	for _, change := range result.Changes {
+		if change.Namespace != "" {
+			change.Name = change.Namespace + "/" + change.Name
 		}
-		isDefaultNamespace := c.Kind == "namespace" && c.Name == job.DefaultNamespace
-		implicit := c.Kind == "queue" || c.Kind == "settings" || isDefaultNamespace
-		if implicit && c.Action == api.ResourceDelete {
-			c.Action = "reset" // only its definition is deleted
+
+		isDefaultNamespace := change.Kind == "namespace" && change.Name == job.DefaultNamespace
+		existsImplicitly := change.Kind == "queue" || change.Kind == "settings" || isDefaultNamespace
+		if existsImplicitly && change.Action == api.ResourceDelete {
+			change.Action = "reset" // only its definition is deleted
 		} else if !dryRun {
-			c.Action = strings.TrimSuffix(c.Action, "e") + "ed"
+			change.Action = strings.TrimSuffix(change.Action, "e") + "ed" // past tense
 		}
-		a.out.Printf("%s %s\n%s", c.Action, strings.TrimSpace(c.Kind+" "+c.Name), c.Diff)
-		a.printWarnings(c.Warnings)
+
+		a.out.Printf("%s %s\n%s", change.Action, strings.TrimSpace(change.Kind+" "+change.Name), change.Diff)
+		a.printWarnings(change.Warnings)
 	}
-	a.printWarnings(r.Warnings)
+
+	a.printWarnings(result.Warnings)
 	if dryRun {
-		a.out.StderrPrintf("%d to change, %d unchanged\n", len(r.Changes), r.Unchanged)
+		a.out.StderrPrintf("%d to change, %d unchanged\n", len(result.Changes), result.Unchanged)
 	} else {
-		a.out.StderrPrintf("%d changed, %d unchanged\n", len(r.Changes), r.Unchanged)
+		a.out.StderrPrintf("%d changed, %d unchanged\n", len(result.Changes), result.Unchanged)
 	}
 	return nil
 }
@@ -169,6 +178,7 @@ func (a *app) readResourceFiles(path string, parents []os.FileInfo) (files []api
 	if path == "-" && parents == nil {
 		return a.readResourceFile("stdin", path)
 	}
+
 	info, err := os.Stat(path)
 	switch {
 	case err != nil:
@@ -181,15 +191,16 @@ func (a *app) readResourceFiles(path string, parents []os.FileInfo) (files []api
 	default:
 		return nil, nil
 	}
+
 	entries, err := os.ReadDir(path)
 	if err != nil {
 		return nil, err
 	}
-	for _, e := range entries {
-		if strings.HasPrefix(e.Name(), ".") || strings.HasSuffix(e.Name(), workflowTestSuffix) {
+	for _, entry := range entries {
+		if strings.HasPrefix(entry.Name(), ".") || strings.HasSuffix(entry.Name(), workflowTestSuffix) {
 			continue
 		}
-		found, err := a.readResourceFiles(filepath.Join(path, e.Name()), append(parents, info))
+		found, err := a.readResourceFiles(filepath.Join(path, entry.Name()), append(parents, info))
 		if err != nil {
 			return nil, err
 		}

@@ -54,10 +54,11 @@ func requireNameArg(usage string) cobra.PositionalArgs {
 func parseIDs(kind string, args []string) ([]job.ID, error) {
 	ids := make([]job.ID, 0, len(args))
 	seen := make(map[job.ID]bool)
-	for _, s := range args {
+	for _, arg := range args {
 		var id job.ID
-		if flagtypes.ID(&id).Set(s) != nil {
-			return nil, exit.Usagef("invalid %[2]s ID %[1]q; IDs are positive integers, as listed by `orrery %[2]s ls`", output.CollapseAndTruncate(s, 40), kind)
+		if flagtypes.ID(&id).Set(arg) != nil {
+			return nil, exit.Usagef("invalid %[2]s ID %[1]q; IDs are positive integers, as listed by `orrery %[2]s ls`",
+				output.CollapseAndTruncate(arg, 40), kind)
 		}
 		if !seen[id] {
 			seen[id] = true

@@ -28,11 +28,13 @@ identified by its digest: sha256: followed by the SHA-256 hash of its content.`,
 			Use:   "show DIGEST",
 			Short: "Show an artifact's size and expiry time",
 			Args:  oneArg("a digest"),
-			RunE: runEShowByName(a, (*client.ArtifactsService).Get, func(x *api.Artifact, now time.Time) error {
-				a.out.Printf("artifact %s\n", x.Digest)
-				return a.out.PrintFields("name", x.Name, "size", textutil.FormatBytes(x.Size),
-					"created", output.FormatTimestampWithAge(x.CreatedAt, now), "created by", x.CreatedBy,
-					"expires", output.FormatTimeUntil(x.ExpiresAt, now)+", or later while in use")
+			RunE: runEShowByName(a, (*client.ArtifactsService).Get, func(artifact *api.Artifact, now time.Time) error {
+				a.out.Printf("artifact %s\n", artifact.Digest)
+				return a.out.PrintFields("name", artifact.Name,
+					"size", textutil.FormatBytes(artifact.Size),
+					"created", output.FormatTimestampWithAge(artifact.CreatedAt, now),
+					"created by", artifact.CreatedBy,
+					"expires", output.FormatTimeUntil(artifact.ExpiresAt, now)+", or later while in use")
 			}),
 		},
 		&cobra.Command{
@@ -45,7 +47,7 @@ identified by its digest: sha256: followed by the SHA-256 hash of its content.`,
 }
 
 func newArtifactUploadCmd(a *app) *cobra.Command {
-	var name, retention string
+	var name, retentionText string
 	cmd := &cobra.Command{
 		Use:   "upload FILE",
 		Short: "Upload a file and print its digest",
@@ -54,40 +56,46 @@ retention is renewed, and it keeps its name.`,
 		Example: `  orrery artifact upload firmware.bin --retention 90d`,
 		Args:    oneArg("a file name"),
 		RunE: withArgs(func(ctx context.Context, args []string) error {
-			keep, err := job.ParseDuration(cmp.Or(retention, "0s"))
-			if err != nil || retention != "" && keep < job.Minute {
-				return exit.Usagef("--retention must be a duration of at least 1m, such as 30d, not %q", retention)
+			retention, err := job.ParseDuration(cmp.Or(retentionText, "0s"))
+			if err != nil || retentionText != "" && retention < job.Minute {
+				return exit.Usagef("--retention must be a duration of at least 1m, such as 30d, not %q", retentionText)
 			}
+
 			info, err := os.Stat(args[0])
 			if err != nil {
 				return err
 			}
 			if !info.Mode().IsRegular() {
-				return exit.Usagef("cannot upload %s: not a regular file", args[0]).WithHint("to upload a directory, create an archive first")
+				return exit.Usagef("cannot upload %s: not a regular file", args[0]).
+					WithHint("to upload a directory, create an archive first")
 			}
+
 			file, err := os.Open(args[0])
 			if err != nil {
 				return err
 			}
 			defer file.Close()
+
 			progress := a.out.NewTransferProgress("sent")
 			artifact, err := a.client.Artifacts.Upload(ctx, file, info.Size(), client.UploadOptions{
 				Name:      cmp.Or(name, filepath.Base(args[0])),
-				Retention: keep.Duration(),
+				Retention: retention.Duration(),
 				Progress:  progress.Update,
 			})
 			progress.Clear()
 			if err != nil {
 				return err
 			}
+
 			if name != "" && artifact.Name != name {
 				a.out.StderrPrintf("the cluster already has this content, so it keeps the name %q\n", artifact.Name)
 			}
 			return a.out.PrintResult(artifact, "%s\n", artifact.Digest)
 		}),
 	}
+
 	cmd.Flags().StringVar(&name, "name", "", "`label` of the artifact (default: the file's name)")
-	cmd.Flags().StringVar(&retention, "retention", "", "`duration` for which to keep the artifact (default: the artifact_retention setting)")
+	cmd.Flags().StringVar(&retentionText, "retention", "", "`duration` for which to keep the artifact (default: the artifact_retention setting)")
 	return cmd
 }
 
@@ -103,10 +111,12 @@ If the download is interrupted, run the command again to resume from FILE.partia
 			if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
 				return exit.Usagef("cannot replace %s: not a regular file", path)
 			}
+
 			artifact, err := a.client.Artifacts.Get(ctx, digest)
 			if err != nil {
 				return err
 			}
+
 			progress := a.out.NewTransferProgress("received")
 			err = a.client.Artifacts.Download(ctx, digest, path, progress.Update)
 			progress.Clear()

@@ -31,41 +31,47 @@ A terminal may be too narrow for the details. To see every change, pass --json.`
 			if err := checkLimit(limit); err != nil {
 				return err
 			}
+
 			opts.Namespace = a.activeNamespace()
 			opts.Limit = output.LimitPlusOne(limit)
 			return output.ListFormat[*job.AuditEntry]{
 				Header:       []string{"TIME", "IDENTITY", "ADDRESS", "NAMESPACE", "ACTION", "TARGET", "RESULT", "DETAIL"},
 				EmptyMessage: "no audit entries",
 				MaxItems:     limit,
-				RowCells: func(e *job.AuditEntry) []any {
-					who := e.Identity
-					if len(e.RequestedBy) > 0 {
-						who += " for " + strings.Join(e.RequestedBy, ", ")
+				RowCells: func(entry *job.AuditEntry) []any {
+					who := entry.Identity
+					if len(entry.RequestedBy) > 0 {
+						who += " for " + strings.Join(entry.RequestedBy, ", ")
 					}
-					return []any{e.Time.String(), who, e.Address, e.Namespace, e.Action, e.Target, e.Result, auditDetail(e)}
+					return []any{
+						entry.Time.String(), who, entry.Address, entry.Namespace,
+						entry.Action, entry.Target, entry.Result, auditDetail(entry),
+					}
 				},
 			}.Print(a.out, a.client.Audit.List(cmd.Context(), opts))
 		},
 	}
+
 	flags := cmd.Flags()
 	flags.StringVar(&opts.Identity, "identity", "", "filter by the identity's `name`")
 	flags.StringVar(&opts.Action, "action", "", "filter by `action`, such as deleteQueue")
 	flags.StringVar(&opts.Result, "result", "", "filter by `result`: ok, failed, denied, started or unknown")
 	flags.StringVar(&opts.Category, "category", "", "filter by `category`: admin, change, execution or denial")
 	flags.StringVar(&opts.TargetPrefix, "target", "", "filter by the start of the target's `path`, such as /v1/queues/")
-	flags.Var(flagtypes.PastTime(&opts.Since), "since", "include only entries at or after this `time`, in RFC 3339 format or as an age such as 1h")
+	flags.Var(flagtypes.PastTime(&opts.Since), "since",
+		"include only entries at or after this `time`, in RFC 3339 format or as an age such as 1h")
 	flags.Var(flagtypes.PastTime(&opts.Until), "until", "include only entries before this `time`")
 	flags.IntVar(&limit, "limit", 50, "maximum number of entries to list, or 0 for all")
 	return cmd
 }
 
 // auditDetail combines an entry's detail and subject without repeating either.
-func auditDetail(e *job.AuditEntry) string {
+func auditDetail(entry *job.AuditEntry) string {
 	switch {
-	case e.Subject == "":
-		return e.Detail
-	case strings.HasPrefix(e.Subject, e.Detail):
-		return e.Subject
+	case entry.Subject == "":
+		return entry.Detail
+	case strings.HasPrefix(entry.Subject, entry.Detail):
+		return entry.Subject
 	}
-	return e.Detail + "; " + e.Subject
+	return entry.Detail + "; " + entry.Subject
 }

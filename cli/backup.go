@@ -43,47 +43,52 @@ Keep some copies on another machine.`,
   orrery backup - --encrypt-to "$(cat backup.pub)" | ssh vault 'cat > orrery.db.zst.age'`,
 		Args: oneArg("a file name, or - for stdout"),
 		RunE: withArgs(func(ctx context.Context, args []string) error {
-			to, err := backupfile.ParseRecipients(encryptTo)
+			recipients, err := backupfile.ParseRecipients(encryptTo)
 			if err != nil {
 				return exit.Usagef("--encrypt-to: %v", err)
 			}
-			return a.downloadBackup(ctx, args[0], to)
+			return a.downloadBackup(ctx, args[0], recipients)
 		}),
 	}
+
 	cmd.Flags().StringArrayVar(&encryptTo, "encrypt-to", nil, "encrypt the backup to this public `key` (repeatable); see \"orrery backup keygen\"")
 	cmd.AddCommand(newBackupKeygenCmd(a), newBackupListCmd(a), newBackupOpenCmd(a))
 	return cmd
 }
 
-func (a *app) downloadBackup(ctx context.Context, path string, to backupfile.Recipients) error {
+func (a *app) downloadBackup(ctx context.Context, path string, recipients backupfile.Recipients) error {
 	start := time.Now()
-	show := a.out.NewTransferProgress("received")
+	progress := a.out.NewTransferProgress("received")
 	if path == "-" {
 		if output.IsTerminal(a.out.Stdout) {
 			return exit.Usagef("cannot write a binary backup to a terminal").
 				WithHint("specify a file, or redirect the output")
 		}
-		info, err := a.streamBackup(ctx, a.out.Stdout, to, show.Update)
-		show.Clear()
+		info, err := a.streamBackup(ctx, a.out.Stdout, recipients, progress.Update)
+		progress.Clear()
 		if err == nil {
 			a.warnAboutBackup(info)
 		}
 		return err
 	}
+
 	if err := checkBackupTarget(path); err != nil {
 		return err
 	}
-	info, err := a.saveBackup(ctx, path, to, show.Update)
+
+	info, err := a.saveBackup(ctx, path, recipients, progress.Update)
 	for attempt := 1; attempt < maxBackupAttempts && isBrokenDownload(info, err); attempt++ {
-		show.Clear()
-		a.out.StderrPrintf("warning: the download was interrupted after %s; starting a new backup\n", textutil.FormatBytes(info.Size))
-		info, err = a.saveBackup(ctx, path, to, show.Update)
+		progress.Clear()
+		a.out.StderrPrintf("warning: the download was interrupted after %s; starting a new backup\n",
+			textutil.FormatBytes(info.Size))
+		info, err = a.saveBackup(ctx, path, recipients, progress.Update)
 	}
-	show.Clear()
+	progress.Clear()
 	if err != nil {
 		return err
 	}
-	defer a.warnAboutBackup(info)
+	defer a.warnAboutBackup(info) // after the result
+
 	if a.out.JSONMode {
 		result := map[string]any{"file": path, "bytes": info.Size, "anomalies": info.Anomalies}
 		if !info.StaleSince.IsZero() {
@@ -106,7 +111,8 @@ func checkBackupTarget(path string) error {
 		return exit.Usagef("cannot write a single backup to a URL").WithHint("specify a file, or start the nodes with --backup-to")
 	}
 	if slices.Contains([]string{"create", "help", "list", "restore", "show", "status", "verify"}, path) {
-		return exit.Usagef("unknown command %q", path).WithHint("see `orrery backup --help`; to write a file with this name, specify ./" + path)
+		return exit.Usagef("unknown command %q", path).
+			WithHint("see `orrery backup --help`; to write a file with this name, specify ./" + path)
 	}
 	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
 		return exit.Usagef("cannot replace %s: not a regular file", path)
@@ -123,6 +129,7 @@ func (a *app) warnAboutBackup(info client.BackupInfo) {
 		a.out.StderrPrintf("warning: the node cannot catch up with a leader, so the backup may lack changes made after %s (%s ago)\n",
 			since.Format(time.RFC3339), max(0, time.Since(since)).Round(time.Second))
 	}
+
 	if info.Diverged {
 		a.out.StderrPrintf("warning: this backup may contain incorrect data, because its node reports diverged replicas\n"+
 			"a restore overwrites every replica, so restore this backup only if you know that it came from a node with correct data; see %s\n", noMajorityDocs)
@@ -132,16 +139,19 @@ func (a *app) warnAboutBackup(info client.BackupInfo) {
 }
 
 // saveBackup is like streamBackup, but atomically replaces a file.
-func (a *app) saveBackup(ctx context.Context, path string, to backupfile.Recipients, progress client.ProgressFunc) (info client.BackupInfo, err error) {
+func (a *app) saveBackup(
+	ctx context.Context, path string, recipients backupfile.Recipients, progress client.ProgressFunc,
+) (info client.BackupInfo, err error) {
 	err = atomicfs.WriteStream(path, func(w io.Writer) (err error) {
 		if f, ok := w.(bulkio.File); ok {
 			paced := bulkio.NewWriter(f) // the file may share a disk with a node
 			defer func() { err = cmp.Or(err, paced.Wait()) }()
 			w = paced
 		}
-		info, err = a.streamBackup(ctx, w, to, progress)
+		info, err = a.streamBackup(ctx, w, recipients, progress)
 		return cmp.Or(err, checkMayReplace(path, info))
 	})
+
 	if stat, statErr := os.Stat(path); err == nil && statErr == nil {
 		info.Size = stat.Size() // includes the overhead of encryption
 	}
@@ -163,16 +173,18 @@ func checkMayReplace(path string, info client.BackupInfo) error {
 }
 
 // streamBackup downloads a backup to w, and encrypts it if there are recipients.
-func (a *app) streamBackup(ctx context.Context, w io.Writer, to backupfile.Recipients, progress client.ProgressFunc) (info client.BackupInfo, err error) {
-	out, err := backupfile.Encrypt(w, to)
+func (a *app) streamBackup(
+	ctx context.Context, w io.Writer, recipients backupfile.Recipients, progress client.ProgressFunc,
+) (info client.BackupInfo, err error) {
+	encrypted, err := backupfile.Encrypt(w, recipients)
 	if err != nil {
 		return info, err
 	}
-	info, err = a.client.Cluster.BackupTo(ctx, out, progress)
+	info, err = a.client.Cluster.BackupTo(ctx, encrypted, progress)
 	if err != nil {
 		return info, err // without Close, so that the partial output fails to decrypt
 	}
-	return info, out.Close()
+	return info, encrypted.Close()
 }
 
 // warnBackupAnomalies prints a warning to stderr that a backup contains n anomalies. It prints
@@ -228,11 +240,14 @@ example to refresh a staging copy. Stop that cluster's clients first.`,
 			return a.restoreBackup(ctx, args[0], path, yes, opts)
 		}),
 	}
+
 	source.addFlags(cmd)
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation prompt")
 	cmd.Flags().BoolVar(&opts.Paused, "paused", false, `run and expire nothing until "orrery cluster resume"`)
-	cmd.Flags().BoolVar(&opts.AllowDiverged, "allow-diverged", false, "restore the backup even if the node that created it reported diverged replicas at the time")
-	cmd.Flags().BoolVar(&opts.AllowIDReuse, "allow-id-reuse", false, "restore another cluster's backup even if IDs that this cluster has issued will then name different jobs")
+	cmd.Flags().BoolVar(&opts.AllowDiverged, "allow-diverged", false,
+		"restore the backup even if the node that created it reported diverged replicas at the time")
+	cmd.Flags().BoolVar(&opts.AllowIDReuse, "allow-id-reuse", false,
+		"restore another cluster's backup even if IDs that this cluster has issued will then name different jobs")
 	return cmd
 }
 
@@ -246,26 +261,29 @@ func (a *app) restoreBackup(ctx context.Context, source, path string, yes bool, 
 	case info.Size() == 0:
 		return exit.Failuref("", "%s is empty", path)
 	}
+
 	if !opts.Paused {
 		a.warnIfBackupExpired(ctx, path)
 	}
 	if !yes {
-		cl, err := a.client.Cluster.Get(ctx)
+		cluster, err := a.client.Cluster.Get(ctx)
 		if err != nil {
 			return err
 		}
 		question := fmt.Sprintf("All data in cluster %s (%s, applied index %d) will be replaced with the %s backup %s. Continue?",
-			cmp.Or(cl.ClusterID, "(no ID)"), textutil.FormatCount(len(cl.Servers), "node"), cl.Applied, textutil.FormatBytes(info.Size()), source)
+			cmp.Or(cluster.ClusterID, "(no ID)"), textutil.FormatCount(len(cluster.Servers), "node"), cluster.Applied,
+			textutil.FormatBytes(info.Size()), source)
 		opts.Paused, err = a.confirmRestore(ctx, question, opts.Paused)
 		if err != nil {
 			return err
 		}
 	}
+
 	start := time.Now()
-	show := a.out.NewTransferProgress("sent")
-	opts.Progress = show.Update
-	cl, err := a.client.Cluster.Restore(ctx, path, opts)
-	show.Clear()
+	progress := a.out.NewTransferProgress("sent")
+	opts.Progress = progress.Update
+	cluster, err := a.client.Cluster.Restore(ctx, path, opts)
+	progress.Clear()
 	hint := "before you retry, check the cluster with `orrery cluster status` and " + a.command("job ls")
 	e, ok := errors.AsType[*client.Error](err)
 	switch {
@@ -280,10 +298,10 @@ func (a *app) restoreBackup(ctx context.Context, source, path string, yes bool, 
 	case err != nil:
 		return err
 	case a.out.JSONMode:
-		return a.out.PrintJSON(cl)
+		return a.out.PrintJSON(cluster)
 	}
-	a.out.Printf("restored cluster %s from %s in %s\n", cl.ClusterID, source, output.FormatElapsed(time.Since(start)))
-	a.out.Printf("%s", dispatchStatusText(cl))
-	a.warnBackupAnomalies(cl.Anomalies)
+	a.out.Printf("restored cluster %s from %s in %s\n", cluster.ClusterID, source, output.FormatElapsed(time.Since(start)))
+	a.out.Printf("%s", dispatchStatusText(cluster))
+	a.warnBackupAnomalies(cluster.Anomalies)
 	return nil
 }

@@ -31,6 +31,7 @@ func (a *app) createBackupKey(path string) error {
 	if err != nil {
 		return err
 	}
+
 	public := key.Recipient().String()
 	switch err := createFile(path, fmt.Sprintf("# public key: %s\n%s\n", public, key), 0o600); {
 	case errors.Is(err, fs.ErrExist):

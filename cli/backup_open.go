@@ -36,6 +36,7 @@ space for three times the database.`,
 				return err
 			}
 			defer cleanup()
+
 			cfg := server.Config{
 				Data:        filepath.Join(dir, "data"),
 				HTTP:        "127.0.0.1:0",
@@ -48,11 +49,13 @@ space for three times the database.`,
 			if err != nil {
 				return err
 			}
+
 			return a.runWithLocalNode(ctx, cfg, func(ctx context.Context, s *server.Server) error {
 				return a.announceBackup(ctx, name, s.URL(), cfg)
 			})
 		}),
 	}
+
 	source.addFlags(cmd)
 	cmd.Flags().StringVar(&name, "name", "backup", "`name` of the temporary context")
 	return cmd
@@ -65,6 +68,7 @@ func (a *app) unpackBackup(ctx context.Context, source *backupSource, location, 
 		return time.Time{}, err
 	}
 	defer cleanup()
+
 	info, err := recovery.Unpack(ctx, path, dataDir)
 	if diverged := info.CheckNotDiverged(); diverged != nil {
 		a.out.StderrPrintf("warning: %s\n", diverged)
@@ -74,33 +78,35 @@ func (a *app) unpackBackup(ctx context.Context, source *backupSource, location, 
 
 // announceBackup prints how to reach an open backup, and keeps a saved context for it until ctx is done.
 func (a *app) announceBackup(ctx context.Context, name, url string, cfg server.Config) error {
-	err := a.updateContexts(func(all *savedContexts) error {
-		if _, taken := all.Contexts[name]; taken {
-			return exit.Failuref("choose another name with --name, or delete the context with `orrery context rm "+name+"`", "context %q already exists", name)
+	err := a.updateContexts(func(saved *savedContexts) error {
+		if _, taken := saved.Contexts[name]; taken {
+			return exit.Failuref("choose another name with --name, or delete the context with `orrery context rm "+name+"`",
+				"context %q already exists", name)
 		}
-		if all.Contexts == nil {
-			all.Contexts = map[string]savedContext{}
+		if saved.Contexts == nil {
+			saved.Contexts = map[string]savedContext{}
 		}
-		all.Contexts[name] = savedContext{Addrs: []string{url}, Token: cfg.Token, Backup: true}
+		saved.Contexts[name] = savedContext{Addrs: []string{url}, Token: cfg.Token, Backup: true}
 		return nil
 	})
 	if err != nil {
 		return err
 	}
-	at := cfg.ReadOnlyAt.Format(time.RFC3339)
-	err = a.out.PrintResult(map[string]string{"time": at, "url": url, "token": cfg.Token, "context": name}, `The backup from %s is open, read-only.
+
+	backupTime := cfg.ReadOnlyAt.Format(time.RFC3339)
+	err = a.out.PrintResult(map[string]string{"time": backupTime, "url": url, "token": cfg.Token, "context": name}, `The backup from %s is open, read-only.
 
 Dashboard  %s
 Token      %s
 CLI        orrery --context %s job ls
 Close      Ctrl-C
-`, at, url, cfg.Token, name)
+`, backupTime, url, cfg.Token, name)
 	if err == nil {
 		<-ctx.Done()
 	}
-	return errors.Join(err, a.updateContexts(func(all *savedContexts) error {
-		if all.Contexts[name].Token == cfg.Token {
-			all.remove(name)
+	return errors.Join(err, a.updateContexts(func(saved *savedContexts) error {
+		if saved.Contexts[name].Token == cfg.Token {
+			saved.remove(name)
 		}
 		return nil
 	}))

@@ -37,7 +37,8 @@ type backupSource struct {
 }
 
 func (s *backupSource) addFlags(cmd *cobra.Command) {
-	cmd.Flags().Var(flagtypes.PastTime(&s.at), "at", "use a continuous backup's state at this time, such as 2027-01-31T08:00:00Z, or 10m for ten minutes ago (default: the latest state)")
+	cmd.Flags().Var(flagtypes.PastTime(&s.at), "at",
+		"use a continuous backup's state at this time, such as 2027-01-31T08:00:00Z, or 10m for ten minutes ago (default: the latest state)")
 	cmd.Flags().StringVar(&s.keyFile, "decrypt-with", "", "decrypt the backup with the private key in this `file`")
 }
 
@@ -54,10 +55,12 @@ func (s *backupSource) fetch(ctx context.Context, a *app, source string) (path s
 	case !continuous && !backupfile.IsEncrypted(source):
 		return source, func() {}, nil
 	}
+
 	dir, cleanup, err := scratch.Dir()
 	if err != nil {
 		return "", nil, err
 	}
+
 	path = filepath.Join(dir, "backup.db")
 	if continuous {
 		err = a.replayBackup(ctx, source, path, archive.Config{Keys: keys, At: job.TimeOf(s.at)})
@@ -84,13 +87,13 @@ func isContinuousBackup(source string) bool {
 // timelineChoices describes each timeline, and repeats the command line with that timeline as the source.
 func (a *app) timelineChoices(source string, timelines []*archive.Timeline) string {
 	var b strings.Builder
-	for _, t := range timelines {
+	for _, timeline := range timelines {
 		period := "nothing to restore"
-		if ranges, _ := t.Ranges(); len(ranges) > 0 { // a restore reports the error
+		if ranges, _ := timeline.Ranges(); len(ranges) > 0 { // a restore reports the error
 			period = fmt.Sprintf("%s to %s", ranges[0].From, ranges[len(ranges)-1].To)
 		}
-		fmt.Fprintf(&b, "\n\n  %s: %s; %s\n    orrery", t.Name, period, describeOrigin(t.Head.Origin))
-		for _, arg := range replaceSource(a.args, source, strings.TrimSuffix(source, "/")+"/"+t.Name) {
+		fmt.Fprintf(&b, "\n\n  %s: %s; %s\n    orrery", timeline.Name, period, describeOrigin(timeline.Head.Origin))
+		for _, arg := range replaceSource(a.args, source, strings.TrimSuffix(source, "/")+"/"+timeline.Name) {
 			b.WriteString(" " + quoteForShell(arg))
 		}
 	}
@@ -109,20 +112,21 @@ func replaceSource(args []string, source, replacement string) []string {
 	return append(args, "--from-backup", replacement) // the source came from the environment
 }
 
-func describeOrigin(o archive.Origin) string {
+func describeOrigin(origin archive.Origin) string {
 	text := "original cluster"
 	switch {
-	case o.StartedAt == 0:
+	case origin.StartedAt == 0:
 		return "unknown origin"
-	case o.BranchIndex != 0:
-		text = fmt.Sprintf("rebuilt from %s at index %d", o.Parent, o.BranchIndex)
-	case o.Parent != "":
-		text = "rebuilt from " + o.Parent
+	case origin.BranchIndex != 0:
+		text = fmt.Sprintf("rebuilt from %s at index %d", origin.Parent, origin.BranchIndex)
+	case origin.Parent != "":
+		text = "rebuilt from " + origin.Parent
 	}
-	if o.NeverResumed {
+
+	if origin.NeverResumed {
 		return text + ", never resumed"
 	}
-	if o.Parent != "" {
+	if origin.Parent != "" {
 		return text + ", resumed"
 	}
 	return text
@@ -134,22 +138,25 @@ func (a *app) explainSourceError(source string, err error) error {
 		hint += "; add a timeline to the location (a drill is usually never resumed):" + a.timelineChoices(source, e.Timelines)
 	}
 	if e, ok := errors.AsType[*archive.IncompleteError](err); ok {
-		hint += "; a versioned bucket may have an intact version of the object; if you cannot fix the problem, pass --at " + e.LastUsable.String() + " to leave out all later changes"
+		hint += "; a versioned bucket may have an intact version of the object; if you cannot fix the problem, pass --at " +
+			e.LastUsable.String() + " to leave out all later changes"
 	}
 	return exit.Failuref(hint, "%s: %s", source, err)
 }
 
-func decryptFile(ctx context.Context, from, to string, keys backupfile.Identities) error {
-	src, err := os.Open(from)
+func decryptFile(ctx context.Context, srcPath, dstPath string, keys backupfile.Identities) error {
+	src, err := os.Open(srcPath)
 	if err != nil {
 		return err
 	}
 	defer src.Close()
+
 	plain, err := backupfile.Decrypt(ctxutil.NewReader(ctx, src), keys)
 	if err != nil {
 		return err
 	}
-	dst, err := os.OpenFile(to, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
+
+	dst, err := os.OpenFile(dstPath, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
 	}
@@ -162,11 +169,14 @@ func (a *app) replayBackup(ctx context.Context, source, path string, cfg archive
 	if err != nil {
 		return err
 	}
+
 	cfg.Progress = a.stepProgress()
 	cfg.Warn = func(err error) { a.out.StderrPrintf("warning: %s\n", err) }
+
 	info, err := archive.Restore(ctx, path, cfg)
 	if err == nil {
-		a.out.StderrPrintf("replayed the backup of cluster %s to %s (log index %d)\n", info.ClusterID, info.CreatedAt, info.AppliedIndex)
+		a.out.StderrPrintf("replayed the backup of cluster %s to %s (log index %d)\n",
+			info.ClusterID, info.CreatedAt, info.AppliedIndex)
 	}
 	return err
 }
@@ -174,13 +184,13 @@ func (a *app) replayBackup(ctx context.Context, source, path string, cfg archive
 // openBackupStore opens a continuous backup. It reports retries at most every ten seconds.
 func (a *app) openBackupStore(location string) (objectstore.Store, error) {
 	var mu sync.Mutex
-	var printed time.Time
+	var printedAt time.Time
 	return objectstore.OpenForRestore(location, func(err error) {
 		mu.Lock()
 		defer mu.Unlock()
-		if time.Since(printed) > 10*time.Second {
+		if time.Since(printedAt) > 10*time.Second {
 			a.out.StderrPrintf("retrying: %s\n", err)
-			printed = time.Now()
+			printedAt = time.Now()
 		}
 	})
 }
@@ -189,17 +199,17 @@ func (a *app) openBackupStore(location string) (objectstore.Store, error) {
 // during a step. Whole lines also suit the log of an unattended restore.
 func (a *app) stepProgress() func(step string, done, total int64) {
 	var current string
-	var printed time.Time
+	var printedAt time.Time
 	return func(step string, done, total int64) {
 		switch {
 		case step != current:
 			a.out.StderrPrintf("%s\n", step)
-		case total > 0 && time.Since(printed) > 5*time.Second:
+		case total > 0 && time.Since(printedAt) > 5*time.Second:
 			a.out.StderrPrintf("%s: %d%%\n", step, 100*done/total)
 		default:
 			return
 		}
-		current, printed = step, time.Now()
+		current, printedAt = step, time.Now()
 	}
 }
 
@@ -226,6 +236,7 @@ func (a *app) listBackupRanges(ctx context.Context, source string) error {
 	if !isContinuousBackup(source) {
 		return exit.Usagef("%s is not a directory or an s3:// URL; specify the location that the nodes have in --backup-to", source)
 	}
+
 	store, err := a.openBackupStore(source)
 	if err != nil {
 		return err
@@ -234,6 +245,7 @@ func (a *app) listBackupRanges(ctx context.Context, source string) error {
 	if len(ranges) == 0 {
 		return err
 	}
+
 	if a.out.JSONMode {
 		return errors.Join(output.PrintJSONLines(a.out, ranges), err)
 	}

@@ -27,7 +27,8 @@ func newBatchCmd(a *app) *cobra.Command {
 A batch tracks the progress of a group of jobs. When all of them have finished, it can
 submit callback jobs. Each callback is submitted exactly once, even if nodes fail.`,
 	},
-		newBatchCreateCmd(a), newBatchAddCmd(a), newBatchCloseCmd(a), newBatchLsCmd(a), newBatchShowCmd(a), newBatchWaitCmd(a), newBatchCancelCmd(a), newBatchRmCmd(a),
+		newBatchCreateCmd(a), newBatchAddCmd(a), newBatchCloseCmd(a), newBatchLsCmd(a),
+		newBatchShowCmd(a), newBatchWaitCmd(a), newBatchCancelCmd(a), newBatchRmCmd(a),
 	)
 }
 
@@ -43,6 +44,7 @@ func newBatchLsCmd(a *app) *cobra.Command {
 			return a.listBatches(cmd, opts)
 		},
 	}
+
 	flags := cmd.Flags()
 	flags.Var(flagtypes.States(&opts.States), "state", "filter by comma-separated `states`")
 	flagtypes.CompleteChoices(cmd, "state", job.BatchStates...)
@@ -57,6 +59,7 @@ func (a *app) listBatches(cmd *cobra.Command, opts client.BatchListOptions) erro
 	if err := checkLimit(opts.Limit); err != nil {
 		return err
 	}
+
 	limit := opts.Limit
 	opts.Limit = output.LimitPlusOne(limit)
 	return output.ListFormat[*api.Batch]{
@@ -76,45 +79,47 @@ func newBatchShowCmd(a *app) *cobra.Command {
 		Example: `  orrery batch show 42`,
 		Args:    oneArg("a batch ID"),
 		RunE: withID("batch", func(ctx context.Context, id job.ID) error {
-			b, err := a.client.Batches.Get(ctx, id)
+			batch, err := a.client.Batches.Get(ctx, id)
 			if err != nil {
 				return err
 			}
+
 			if a.out.JSONMode {
-				return a.out.PrintJSON(b)
+				return a.out.PrintJSON(batch)
 			}
+
 			var reasons []string
-			if !b.State.Ended() {
-				e, err := a.client.Batches.Explain(ctx, id)
+			if !batch.State.Ended() {
+				explanation, err := a.client.Batches.Explain(ctx, id)
 				if err != nil {
 					return err
 				}
-				reasons = a.reasonLines(e.Reasons)
+				reasons = a.reasonLines(explanation.Reasons)
 			}
-			return a.printBatchDetails(b, reasons, time.Now())
+			return a.printBatchDetails(batch, reasons, time.Now())
 		}),
 	}
 }
 
-func (a *app) printBatchDetails(b *api.Batch, reasons []string, now time.Time) error {
+func (a *app) printBatchDetails(batch *api.Batch, reasons []string, now time.Time) error {
 	return a.out.PrintFields(
-		"batch", b.ID,
-		"description", b.Description,
-		"state", b.State,
-		"progress", batchProgressText(b),
-		"jobs", stateCountsText(&b.Jobs),
-		"nested batches", nestedBatchesText(b.Batches),
+		"batch", batch.ID,
+		"description", batch.Description,
+		"state", batch.State,
+		"progress", batchProgressText(batch),
+		"jobs", stateCountsText(&batch.Jobs),
+		"nested batches", nestedBatchesText(batch.Batches),
 		"waiting", strings.Join(reasons, "; "),
-		"cancel reason", b.CancelReason,
-		"parent", output.NumberOrEmpty(int(b.Parent)),
-		"created", output.FormatTimestampWithAge(b.CreatedAt, now),
-		"closed", output.FormatTimestampWithAge(b.ClosedAt, now),
-		"finished", output.FormatTimestampWithAge(b.FinishedAt, now),
-		"on success", batchCallbackText(b.OnSuccess, b.Callbacks.Success),
-		"on failure", batchCallbackText(b.OnFailure, b.Callbacks.Failure),
-		"on complete", batchCallbackText(b.OnComplete, b.Callbacks.Complete),
-		"tags", strings.Join(b.Tags, ", "),
-		"metadata", labelsText(b.Metadata),
+		"cancel reason", batch.CancelReason,
+		"parent", output.NumberOrEmpty(int(batch.Parent)),
+		"created", output.FormatTimestampWithAge(batch.CreatedAt, now),
+		"closed", output.FormatTimestampWithAge(batch.ClosedAt, now),
+		"finished", output.FormatTimestampWithAge(batch.FinishedAt, now),
+		"on success", batchCallbackText(batch.OnSuccess, batch.Callbacks.Success),
+		"on failure", batchCallbackText(batch.OnFailure, batch.Callbacks.Failure),
+		"on complete", batchCallbackText(batch.OnComplete, batch.Callbacks.Complete),
+		"tags", strings.Join(batch.Tags, ", "),
+		"metadata", labelsText(batch.Metadata),
 	)
 }
 
@@ -131,15 +136,16 @@ func batchProgressText(b *api.Batch) string {
 	if b.Progress.Total == 0 {
 		return "no jobs"
 	}
-	return fmt.Sprintf("%d of %s finished (%.4g%%)", b.Progress.Ended, textutil.FormatCount(b.Progress.Total, "job"), b.Progress.Percent)
+	return fmt.Sprintf("%d of %s finished (%.4g%%)",
+		b.Progress.Ended, textutil.FormatCount(b.Progress.Total, "job"), b.Progress.Percent)
 }
 
 // stateCountsText formats the nonzero counts, such as "3 completed, 1 failed".
-func stateCountsText(c *job.StateCounts) string {
+func stateCountsText(counts *job.StateCounts) string {
 	var parts []string
-	for _, s := range job.States {
-		if c[s] > 0 {
-			parts = append(parts, fmt.Sprintf("%d %s", c[s], s))
+	for _, state := range job.States {
+		if counts[state] > 0 {
+			parts = append(parts, fmt.Sprintf("%d %s", counts[state], state))
 		}
 	}
 	return strings.Join(parts, ", ")
@@ -162,14 +168,14 @@ func nestedBatchesSuffix(b *api.Batch) string {
 }
 
 // batchCallbackText returns a callback's job type, and its job ID if it has been submitted.
-func batchCallbackText(t *job.Template, jobID job.ID) string {
+func batchCallbackText(callback *job.Template, jobID job.ID) string {
 	switch {
-	case t == nil:
+	case callback == nil:
 		return ""
 	case jobID == 0:
-		return t.Type
+		return callback.Type
 	}
-	return fmt.Sprintf("%s, job %d", t.Type, jobID)
+	return fmt.Sprintf("%s, job %d", callback.Type, jobID)
 }
 
 func newBatchWaitCmd(a *app) *cobra.Command {
@@ -184,7 +190,8 @@ The exit code is 0 if the batch succeeded, and 3 if it failed or was cancelled.`
 		Args:    oneArg("a batch ID"),
 		RunE: withID("batch", func(ctx context.Context, id job.ID) error {
 			if timeout > 0 {
-				timeoutErr := exit.Failuref("run "+a.command("batch show %d", id)+" to see what it is waiting for", "batch %d did not finish within %s", id, job.DurationOf(timeout))
+				timeoutErr := exit.Failuref("run "+a.command("batch show %d", id)+" to see what it is waiting for",
+					"batch %d did not finish within %s", id, job.DurationOf(timeout))
 				var cancel context.CancelFunc
 				ctx, cancel = context.WithTimeoutCause(ctx, timeout, timeoutErr)
 				defer cancel()
@@ -192,47 +199,50 @@ The exit code is 0 if the batch succeeded, and 3 if it failed or was cancelled.`
 			return a.waitBatch(ctx, id)
 		}),
 	}
+
 	cmd.Flags().Var(flagtypes.Duration(&timeout), "timeout", "maximum `duration` to wait (default: no limit)")
 	return cmd
 }
 
 // waitBatch waits for a batch to finish and reports its outcome.
 func (a *app) waitBatch(ctx context.Context, id job.ID) error {
-	end := a.startBatchProgress(ctx, id)
-	b, err := a.client.Batches.Wait(ctx, id)
-	end()
+	stopProgress := a.startBatchProgress(ctx, id)
+	batch, err := a.client.Batches.Wait(ctx, id)
+	stopProgress()
 	if err != nil {
 		return err
 	}
+
 	if a.out.JSONMode {
-		if err := a.out.PrintJSON(b); err != nil {
+		if err := a.out.PrintJSON(batch); err != nil {
 			return err
 		}
 	}
-	bad := b.Progress.Ended - b.Jobs[job.Completed]
-	if b.State == job.BatchSucceeded {
-		a.out.PrintfUnlessJSON("batch %d succeeded after %s (%s)\n", id, output.FormatElapsed(b.FinishedAt.Sub(b.CreatedAt).Duration()), textutil.FormatCount(b.Progress.Total, "job"))
+	unsuccessful := batch.Progress.Ended - batch.Jobs[job.Completed]
+	if batch.State == job.BatchSucceeded {
+		a.out.PrintfUnlessJSON("batch %d succeeded after %s (%s)\n", id, output.FormatElapsed(batch.FinishedAt.Sub(batch.CreatedAt).Duration()), textutil.FormatCount(batch.Progress.Total, "job"))
 		return nil
 	}
-	e := &exit.Error{Code: exit.JobFailed, Message: fmt.Sprintf("batch %d %s: %d of %s did not complete", id, b.State, bad, textutil.FormatCount(b.Progress.Total, "job"))}
-	if bad == 0 && b.Batches.Failed > 0 {
-		e.Message = fmt.Sprintf("batch %d %s: %s", id, b.State, batchProgressText(b))
-		e.Hint = "list the failed batches with " + a.command("batch ls --parent %d --state failed,cancelled", id)
+	failure := &exit.Error{Code: exit.JobFailed, Message: fmt.Sprintf("batch %d %s: %d of %s did not complete", id, batch.State, unsuccessful, textutil.FormatCount(batch.Progress.Total, "job"))}
+	if unsuccessful == 0 && batch.Batches.Failed > 0 {
+		failure.Message = fmt.Sprintf("batch %d %s: %s", id, batch.State, batchProgressText(batch))
+		failure.Hint = "list the failed batches with " + a.command("batch ls --parent %d --state failed,cancelled", id)
 	}
-	e.Message += nestedBatchesSuffix(b)
-	if b.State == job.BatchFailed && bad > 0 {
-		e.Hint = fmt.Sprintf("list these jobs with %s; if you retry them and they all complete, the batch succeeds",
+	failure.Message += nestedBatchesSuffix(batch)
+	if batch.State == job.BatchFailed && unsuccessful > 0 {
+		failure.Hint = fmt.Sprintf("list these jobs with %s; if you retry them and they all complete, the batch succeeds",
 			a.command("job ls --batch %d --state failed,timed_out,cancelled,expired", id))
 	}
-	return e
+	return failure
 }
 
-// startBatchProgress shows the batch's progress on stderr until end is called. It does nothing in
+// startBatchProgress shows the batch's progress on stderr until stop is called. It does nothing in
 // JSON mode or if stderr is not a terminal.
-func (a *app) startBatchProgress(ctx context.Context, id job.ID) (end func()) {
+func (a *app) startBatchProgress(ctx context.Context, id job.ID) (stop func()) {
 	if a.out.JSONMode || !output.IsTerminal(a.out.Stderr) {
 		return func() {}
 	}
+
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	wg.Go(func() {
@@ -250,6 +260,7 @@ func (a *app) startBatchProgress(ctx context.Context, id job.ID) (end func()) {
 			}
 		}
 	})
+
 	return func() {
 		cancel()
 		wg.Wait()

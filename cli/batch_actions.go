@@ -56,6 +56,7 @@ as a JSON object. Each callback job is submitted only once.`,
 			return a.createBatch(cmd.Context(), &f, args)
 		},
 	}
+
 	flags := cmd.Flags()
 	flags.StringVar(&f.Description, "description", "", "description of the batch")
 	flags.StringSliceVar(&f.Tags, "tag", nil, "comma-separated `tags` for the batch")
@@ -81,55 +82,61 @@ func parseBatchCallback(flag, text string) (*api.Submission, error) {
 	if text[0] != '{' {
 		return &api.Submission{Type: text}, nil
 	}
-	s, err := parseSubmission([]byte(text))
+
+	submission, err := parseSubmission([]byte(text))
 	if err != nil {
 		return nil, exit.Usagef("--%s: %s", flag, err)
 	}
-	return &s, nil
+	return &submission, nil
 }
 
 func (a *app) createBatch(ctx context.Context, f *batchCreateFlags, args []string) error {
-	from, err := f.jobInputFlags.openSubmissionReader(a, args)
+	input, err := f.jobInputFlags.openSubmissionReader(a, args)
 	if err != nil {
 		return err
 	}
-	defer from.close()
+	defer input.close()
+
 	// If the jobs do not fit in one request, keep the batch open until all of them have been added.
-	d := f.BatchDefinition
-	d.Jobs, err = from.readJobsForOneRequest()
+	definition := f.BatchDefinition
+	definition.Jobs, err = input.readJobsForOneRequest()
 	if err != nil {
 		return err
 	}
-	d.Open = d.Open || !from.eof
-	b, err := a.client.Batches.Create(ctx, d, f.jobInputFlags.submitterAttempt)
+	definition.Open = definition.Open || !input.eof
+
+	created, err := a.client.Batches.Create(ctx, definition, f.jobInputFlags.submitterAttempt)
 	if err != nil {
 		return err
 	}
-	if accepted, _, err := addRemainingJobs(ctx, a.client, b.ID, from, f.jobInputFlags.submitterAttempt); err != nil {
-		return a.partialBatchError(b.ID, accepted, err)
+	if accepted, _, err := addRemainingJobs(ctx, a.client, created.ID, input, f.jobInputFlags.submitterAttempt); err != nil {
+		return a.partialBatchError(created.ID, accepted, err)
 	}
-	last := &b.Batch
-	if d.Open != f.Open {
-		last, err = a.client.Batches.Close(ctx, b.ID)
-	} else if from.jobsRead > len(d.Jobs) {
-		last, err = a.client.Batches.Get(ctx, b.ID)
+
+	batch := &created.Batch
+	if definition.Open != f.Open {
+		batch, err = a.client.Batches.Close(ctx, created.ID)
+	} else if input.jobsRead > len(definition.Jobs) {
+		batch, err = a.client.Batches.Get(ctx, created.ID)
 	}
 	if err != nil {
-		return a.partialBatchError(b.ID, from.jobsRead, err)
+		return a.partialBatchError(created.ID, input.jobsRead, err)
 	}
+
 	switch {
 	case a.out.JSONMode && !f.waitForEnd:
-		return a.out.PrintJSON(last)
+		return a.out.PrintJSON(batch)
 	case f.printOnlyID:
-		a.out.Printf("%d\n", b.ID)
+		a.out.Printf("%d\n", created.ID)
 	case !a.out.JSONMode:
-		a.out.Printf("batch %d %s (%s)\n", b.ID, batchStatePhrase(last.State), textutil.FormatCount(last.Progress.Total, "job"))
+		a.out.Printf("batch %d %s (%s)\n",
+			created.ID, batchStatePhrase(batch.State), textutil.FormatCount(batch.Progress.Total, "job"))
 	}
 	if f.waitForEnd || !a.out.JSONMode && !f.printOnlyID {
-		a.warnStuckBatch(ctx, last)
+		a.warnStuckBatch(ctx, batch)
 	}
 	if f.waitForEnd {
-		return a.waitBatch(ctx, b.ID)
+		return a.waitBatch(ctx, created.ID)
 	}
 	return nil
 }
@@ -139,18 +146,19 @@ func (a *app) warnStuckBatch(ctx context.Context, b *api.Batch) {
 	if b.State != job.BatchRunning {
 		return
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
-	if e, err := a.client.Batches.Explain(ctx, b.ID); err == nil {
-		a.warnWhyBlocked(e.Stuck, a.reasonLines(e.Reasons), e.Warnings)
+	if explanation, err := a.client.Batches.Explain(ctx, b.ID); err == nil {
+		a.warnWhyBlocked(explanation.Stuck, a.reasonLines(explanation.Reasons), explanation.Warnings)
 	}
 }
 
 // addRemainingJobs adds the unread jobs to a batch. It returns the number of jobs from the start of
 // the input that are in the batch, and the number that it created.
-func addRemainingJobs(ctx context.Context, c *client.Client, id job.ID, from *submissionReader, attempt client.Attempt) (accepted, created int, _ error) {
-	for accepted = from.jobsRead; !from.eof; accepted = from.jobsRead {
-		jobs, err := from.readJobsForOneRequest()
+func addRemainingJobs(ctx context.Context, c *client.Client, id job.ID, input *submissionReader, attempt client.Attempt) (accepted, created int, _ error) {
+	for accepted = input.jobsRead; !input.eof; accepted = input.jobsRead {
+		jobs, err := input.readJobsForOneRequest()
 		if err != nil {
 			return accepted, created, err
 		}
@@ -193,25 +201,30 @@ from an exec job, pass --from-job and --fence as in the last example.`,
 			if err != nil {
 				return err
 			}
-			from, err := f.openSubmissionReader(a, args[1:])
+			input, err := f.openSubmissionReader(a, args[1:])
 			if err != nil {
 				return err
 			}
-			defer from.close()
-			accepted, created, err := addRemainingJobs(cmd.Context(), a.client, id, from, f.submitterAttempt)
+			defer input.close()
+
+			accepted, created, err := addRemainingJobs(cmd.Context(), a.client, id, input, f.submitterAttempt)
 			switch {
 			case err != nil && accepted > 0:
-				return exit.Failuref("the remaining jobs were not added", "added only the first %s: %s", textutil.FormatCount(accepted, "job"), err)
+				return exit.Failuref("the remaining jobs were not added",
+					"added only the first %s: %s", textutil.FormatCount(accepted, "job"), err)
 			case err != nil:
 				return err
 			}
-			b, err := a.client.Batches.Get(cmd.Context(), id)
+
+			batch, err := a.client.Batches.Get(cmd.Context(), id)
 			if err != nil {
 				return err
 			}
-			return a.out.PrintResult(b, "%s added; batch %d %s (%s)\n", textutil.FormatCount(created, "job"), id, batchStatePhrase(b.State), textutil.FormatCount(b.Progress.Total, "job"))
+			return a.out.PrintResult(batch, "%s added; batch %d %s (%s)\n",
+				textutil.FormatCount(created, "job"), id, batchStatePhrase(batch.State), textutil.FormatCount(batch.Progress.Total, "job"))
 		},
 	}
+
 	f.register(cmd)
 	return cmd
 }
@@ -237,6 +250,7 @@ func newBatchCancelCmd(a *app) *cobra.Command {
 			return batches.Cancel(ctx, id, reason)
 		}),
 	}
+
 	cmd.Flags().StringVar(&reason, "reason", "", "reason to record on the batch and its jobs")
 	return cmd
 }
@@ -254,14 +268,14 @@ func newBatchRmCmd(a *app) *cobra.Command {
 // It stops at the first error.
 func (a *app) applyToEachBatch(do func(*client.BatchesService, context.Context, job.ID) (*api.Batch, error)) runFunc {
 	return a.withEachID("batch", func(ctx context.Context, id job.ID) error {
-		b, err := do(a.client.Batches, ctx, id)
+		batch, err := do(a.client.Batches, ctx, id)
 		if err != nil {
 			return err
 		}
 		if a.out.JSONMode {
-			return a.out.PrintJSONLine(b)
+			return a.out.PrintJSONLine(batch)
 		}
-		a.out.Printf("batch %d %s: %s\n", id, batchStatePhrase(b.State), batchProgressText(b)+nestedBatchesSuffix(b))
+		a.out.Printf("batch %d %s: %s\n", id, batchStatePhrase(batch.State), batchProgressText(batch)+nestedBatchesSuffix(batch))
 		return nil
 	})
 }

@@ -33,7 +33,8 @@ func (f *batchInputFlags) register(cmd *cobra.Command) {
 	flags.StringVar(&f.jobType, "type", "", "job `type` for all of the jobs; each input line is then a payload instead of a whole job")
 	flags.StringVar(&f.defaultQueue, "queue", "", "`queue` for jobs that do not specify one")
 	flags.Var(flagtypes.ID(&f.submitterAttempt.Job), "from-job", "`id` of the running job that is adding the jobs")
-	flags.Uint64Var((*uint64)(&f.submitterAttempt.Fence), "fence", 0, "with --from-job, the fencing `token` of that job's current attempt")
+	flags.Uint64Var((*uint64)(&f.submitterAttempt.Fence), "fence", 0,
+		"with --from-job, the fencing `token` of that job's current attempt")
 }
 
 // submissionReader reads jobs from a file that has one job per line.
@@ -53,6 +54,7 @@ func (f *batchInputFlags) openSubmissionReader(a *app, args []string) (*submissi
 	if f.submitterAttempt.Fence != 0 && f.submitterAttempt.Job == 0 {
 		return nil, exit.Usagef("--fence requires --from-job")
 	}
+
 	r := &submissionReader{flags: f, eof: len(args) == 0}
 	switch {
 	case r.eof:
@@ -90,56 +92,62 @@ func (r *submissionReader) readJobsForOneRequest() (jobs []api.Submission, err e
 		if err != nil && !r.eof {
 			return nil, exit.Failuref("", "read jobs: %s", err)
 		}
+
 		r.lineNumber++
 		size += len(text)
 		text = bytes.TrimSpace(text)
 		if len(text) == 0 {
 			continue
 		}
-		s, err := r.flags.parseLine(text)
+
+		submission, err := r.flags.parseLine(text)
 		if err != nil {
 			return nil, exit.Usagef("line %d: %s", r.lineNumber, err)
 		}
-		jobs = append(jobs, s)
+		jobs = append(jobs, submission)
 	}
+
 	r.jobsRead += len(jobs)
 	return jobs, nil
 }
 
-func (f *batchInputFlags) parseLine(text []byte) (s api.Submission, err error) {
+func (f *batchInputFlags) parseLine(text []byte) (submission api.Submission, err error) {
 	if f.jobType == "" {
-		s, err = parseSubmission(text)
+		submission, err = parseSubmission(text)
 		if err != nil && text[0] != '{' {
 			err = fmt.Errorf("%w; use --type if each line is only a payload", err)
 		}
 	} else {
-		s.Type = f.jobType
-		s.Payload = json.RawMessage(text)
+		submission.Type = f.jobType
+		submission.Payload = json.RawMessage(text)
 		if !json.Valid(text) {
 			err = fmt.Errorf("the payload is not valid JSON; strings need quotes, as in \"text\"")
 		}
 	}
-	if s.Queue == "" {
-		s.Queue = f.defaultQueue
+
+	if submission.Queue == "" {
+		submission.Queue = f.defaultQueue
 	}
-	return s, err
+	return submission, err
 }
 
 // parseSubmission decodes a job from JSON and rejects unknown fields.
-func parseSubmission(text []byte) (s api.Submission, err error) {
+func parseSubmission(text []byte) (submission api.Submission, err error) {
 	var fields map[string]json.RawMessage
 	if err := json.Unmarshal(text, &fields); err != nil {
-		return s, errors.New("expected a job as a JSON object, such as {\"type\":\"echo\"}")
+		return submission, errors.New("expected a job as a JSON object, such as {\"type\":\"echo\"}")
 	}
+
 	var known []string
 	for _, f := range api.SubmissionFields() {
 		known = append(known, f.Name)
 	}
 	for _, name := range slices.Sorted(maps.Keys(fields)) {
 		if !slices.Contains(known, name) {
-			return s, fmt.Errorf("unknown job field %.40q%s", name, textutil.DidYouMean(name, known))
+			return submission, fmt.Errorf("unknown job field %.40q%s", name, textutil.DidYouMean(name, known))
 		}
 	}
-	err = json.Unmarshal(text, &s)
-	return s, err
+
+	err = json.Unmarshal(text, &submission)
+	return submission, err
 }

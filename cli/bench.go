@@ -81,22 +81,26 @@ that has been under load reuses memory that it already allocated.`,
 func (a *app) benchCommand(cfg bench.Config, cmd *cobra.Command) *cobra.Command {
 	var realistic bool
 	flags := cmd.Flags()
-	count := func(to *int, name string, maximum int, usage string) {
-		if *to > 0 {
-			flags.IntVar(to, name, *to, usage)
-			flagtypes.RestrictRange(cmd, name, to, 1, maximum, strconv.Itoa)
+	// A benchmark has a count flag only if it has a default for that count.
+	countFlag := func(value *int, name string, maximum int, usage string) {
+		if *value > 0 {
+			flags.IntVar(value, name, *value, usage)
+			flagtypes.RestrictRange(cmd, name, value, 1, maximum, strconv.Itoa)
 		}
 	}
+
 	cfg.Duration = 10 * time.Second
 	cfg.PayloadBytes = workload.PayloadBytes
 	flags.Var(flagtypes.Duration(&cfg.Duration), "duration", "length of the measurement")
-	count(&cfg.Agents, "agents", 1_000_000, "number of agents")
-	count(&cfg.Slots, "slots", 10_000, "number of concurrent jobs per agent")
+	countFlag(&cfg.Agents, "agents", 1_000_000, "number of agents")
+	countFlag(&cfg.Slots, "slots", 10_000, "number of concurrent jobs per agent")
+
 	if cfg.Connections > 0 {
 		cfg.Warmup = time.Second
-		count(&cfg.Connections, "connections", 10_000, "number of connections that send requests concurrently")
-		count(&cfg.Batch, "batch", job.MaxBatchJobs, "number of jobs per request")
-		count(&cfg.InFlight, "in-flight", math.MaxInt32, "maximum number of unfinished jobs in a closed loop; at least one batch is always allowed")
+		countFlag(&cfg.Connections, "connections", 10_000, "number of connections that send requests concurrently")
+		countFlag(&cfg.Batch, "batch", job.MaxBatchJobs, "number of jobs per request")
+		countFlag(&cfg.InFlight, "in-flight", math.MaxInt32,
+			"maximum number of unfinished jobs in a closed loop; at least one batch is always allowed")
 		flags.Var(flagtypes.Duration(&cfg.Warmup), "warmup", "how long to apply load before the measurement starts")
 		flags.Float64Var(&cfg.Rate, "rate", 0, "jobs to send per second, in an open loop (default: closed loop)")
 		flags.Int64Var(&cfg.Jobs, "jobs", 0, "total number of jobs to submit, instead of running for a fixed duration")
@@ -106,8 +110,10 @@ func (a *app) benchCommand(cfg bench.Config, cmd *cobra.Command) *cobra.Command 
 		flags.BoolVar(&cfg.Keys, "keys", false, "give each job a random idempotency key")
 		flags.IntVar(&cfg.LogLines, "log-lines", 0, "number of log lines, of about 80 bytes, that each job writes")
 		flags.Var(flagtypes.Duration(&cfg.Work), "work", "how long each job's handler sleeps; also reports slot utilization")
-		flags.BoolVar(&realistic, "realistic", false, "report progress once in each job, and default to --keys --log-lines 10 --result 1000B")
+		flags.BoolVar(&realistic, "realistic", false,
+			"report progress once in each job, and default to --keys --log-lines 10 --result 1000B")
 	}
+
 	cmd.Args = noArgs
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if realistic {
@@ -119,7 +125,7 @@ func (a *app) benchCommand(cfg bench.Config, cmd *cobra.Command) *cobra.Command 
 			}
 		}
 		if !flags.Changed("batch") { // keep each request well below the size limit
-			cfg.Batch = min(cfg.Batch, 1+int(8<<20/cfg.PayloadBytes))
+			cfg.Batch = min(cfg.Batch, 1+int(8<<20/cfg.PayloadBytes)) // about 8 MiB of payloads
 		}
 		return a.runBench(cmd.Context(), cfg)
 	}
@@ -130,6 +136,7 @@ func (a *app) runBench(ctx context.Context, cfg bench.Config) error {
 	if cfg.Rate < 0 || cfg.Jobs < 0 || cfg.PayloadBytes > job.MaxPayloadBytes {
 		return exit.Usagef("--rate and --jobs cannot be negative, and --payload cannot exceed %d bytes", job.MaxPayloadBytes)
 	}
+
 	var err error
 	cfg.Client, err = a.loadClientConfig()
 	if err != nil {
@@ -142,6 +149,7 @@ func (a *app) runBench(ctx context.Context, cfg bench.Config) error {
 	if a.ownsProcess && a.getenv("GOGC") == "" {
 		debug.SetGCPercent(gctune.MaxGCPercent) // collect less often, to leave CPU for a node on this machine
 	}
+
 	report, err := bench.Run(ctx, cfg)
 	switch {
 	case report == nil:

@@ -30,10 +30,12 @@ func (f *callFlags) register(cmd *cobra.Command, defaultTarget, defaultTimeout s
 	flags := cmd.Flags()
 	flags.StringVar(&f.opts.Agent, "on", "", "ID of the `agent` to call, or a selector such as env=prod or id=a|b to call all matching agents")
 	flags.StringVar(&f.opts.Selector, "selector", "", selectorFlagHelp)
-	flags.StringVar(&f.opts.Target, "target", "", "how many of the matching agents to call: a `number`, a percentage such as 20%, or all (default "+defaultTarget+")")
+	flags.StringVar(&f.opts.Target, "target", "",
+		"how many of the matching agents to call: a `number`, a percentage such as 20%, or all (default "+defaultTarget+")")
 	flags.StringVar(&f.opts.Placement, "placement", "", "`strategy` for choosing among the matching agents: least_loaded, round_robin, pack, "+
 		"lowest GAUGE, highest GAUGE, spread LABEL or sticky KEY (default: at random)")
-	flags.StringVar(&f.opts.Offline, "offline", "", "`action` for agents that are offline or draining: fail, skip, or wait until --timeout (default fail)")
+	flags.StringVar(&f.opts.Offline, "offline", "",
+		"`action` for agents that are offline or draining: fail, skip, or wait until --timeout (default fail)")
 	flags.BoolVar(&f.allAgents, "all", false, "call all matching agents (same as --target all)")
 	flags.IntVar(&f.opts.MaxReplies, "max-replies", 0, "end the call after this `number` of replies (default: wait for all)")
 	flags.StringVar(&f.stopOnValueJSON, "sentinel", "", "end the call when an agent sends or returns this `JSON` value")
@@ -51,7 +53,8 @@ func (f *callFlags) callOptions() client.CallOptions {
 	if f.allAgents {
 		opts.Target = "all"
 	}
-	if opts.Agent != "" && job.ValidateName(opts.Agent) != "" { // the --on value is not a valid agent ID, so treat it as a selector
+
+	if opts.Agent != "" && job.ValidateName(opts.Agent) != "" { // --on is not an agent ID, so it is a selector
 		opts.Selector = opts.Agent
 		opts.Agent = ""
 		opts.Target = cmp.Or(opts.Target, "all")
@@ -64,6 +67,7 @@ func (f *callFlags) validate() error {
 	opts := f.callOptions()
 	choosesAgents := opts.Placement != "" || opts.Target != "" && opts.Target != "all"
 	awaitsReplies := opts.MaxReplies != 0 || len(opts.Sentinel) > 0 || opts.IdleTimeout != 0
+
 	switch {
 	case opts.Timeout < 0, opts.IdleTimeout < 0, opts.MaxReplies < 0:
 		return exit.Usagef("--timeout, --idle-timeout and --max-replies must not be negative")
@@ -109,13 +113,14 @@ Matching agents that are offline are listed by name, and the exit code is then 1
 			return a.callWithInput(cmd.Context(), args[0], body, &f)
 		},
 	}
+
 	f.register(cmd, "1", "30s")
 	cmd.Flags().StringVar(&payload, "payload", "", "`JSON` payload for the handlers, @FILE to read a file, or - for stdin")
 	return cmd
 }
 
 // callWithInput opens the --input source, if any, and makes the call.
-func (a *app) callWithInput(ctx context.Context, typ string, payload any, f *callFlags) error {
+func (a *app) callWithInput(ctx context.Context, jobType string, payload any, f *callFlags) error {
 	if err := f.validate(); err != nil {
 		return err
 	}
@@ -133,30 +138,32 @@ func (a *app) callWithInput(ctx context.Context, typ string, payload any, f *cal
 		defer file.Close()
 		opts.Input = file
 	}
-	return a.runCall(ctx, typ, payload, opts)
+	return a.runCall(ctx, jobType, payload, opts)
 }
 
 // runCall makes a call and prints its output. If the call may go to several agents, each line is
 // prefixed with the agent's ID.
-func (a *app) runCall(ctx context.Context, typ string, payload any, opts client.CallOptions) error {
+func (a *app) runCall(ctx context.Context, jobType string, payload any, opts client.CallOptions) error {
 	printer := callPrinter{
 		app:            a,
 		multipleAgents: targetsMultipleAgents(opts),
-		isExec:         typ == "exec",
+		isExec:         jobType == "exec",
 		opts:           opts,
 		partialLines:   map[agentStream]string{},
 	}
 	defer printer.endLines()
-	for p, err := range a.client.Call(ctx, typ, payload, opts) {
+
+	for part, err := range a.client.Call(ctx, jobType, payload, opts) {
 		if err != nil {
 			return err
 		}
+
 		if a.out.JSONMode {
-			if err := a.out.PrintJSONLine(p); err != nil {
+			if err := a.out.PrintJSONLine(part); err != nil {
 				return err
 			}
 		}
-		printer.printAndTallyCallPart(&p)
+		printer.printAndTallyCallPart(&part)
 		if err := a.out.Err(); err != nil {
 			return err
 		}
@@ -186,33 +193,33 @@ type agentStream struct {
 	stderr bool
 }
 
-func (c *callPrinter) printAndTallyCallPart(p *api.CallPart) {
+func (c *callPrinter) printAndTallyCallPart(part *api.CallPart) {
 	switch {
-	case p.Reply != nil && p.Reply.Outcome != job.Completed.String():
-		c.failedReplies = append(c.failedReplies, p.Reply)
-	case p.Reply != nil:
+	case part.Reply != nil && part.Reply.Outcome != job.Completed.String():
+		c.failedReplies = append(c.failedReplies, part.Reply)
+	case part.Reply != nil:
 		c.successCount++
 		if !c.isExec {
-			c.printData(p.Agent, p.Reply.Result, p.Reply.ResultBytes)
+			c.printData(part.Agent, part.Reply.Result, part.Reply.ResultBytes)
 			break
 		}
 		var out struct {
 			Files job.JSON `json:"files"`
 		}
-		if json.Unmarshal(p.Reply.Result, &out) == nil {
-			c.printData(p.Agent, out.Files, nil)
+		if json.Unmarshal(part.Reply.Result, &out) == nil {
+			c.printData(part.Agent, out.Files, nil)
 		}
-	case p.End != nil:
-		c.endSummary = *p.End
-	case p.Line != nil:
-		text := p.Line.Text
-		if !p.Line.Continued {
+	case part.End != nil:
+		c.endSummary = *part.End
+	case part.Line != nil:
+		text := part.Line.Text
+		if !part.Line.Continued {
 			text += "\n"
 		}
-		c.print(agentStream{agent: p.Agent, stderr: p.Line.Level != "stdout" || !c.isExec}, text)
-	case p.Progress != nil:
+		c.print(agentStream{agent: part.Agent, stderr: part.Line.Level != "stdout" || !c.isExec}, text)
+	case part.Progress != nil:
 	default:
-		c.printData(p.Agent, p.Data, p.DataBytes)
+		c.printData(part.Agent, part.Data, part.DataBytes)
 	}
 }
 
@@ -227,40 +234,42 @@ func (c *callPrinter) printData(agent string, text job.JSON, raw []byte) {
 
 // print prints text unchanged if the call has one agent. Otherwise, it prints the lines that are
 // complete, each with the agent's ID.
-func (c *callPrinter) print(s agentStream, text string) {
+func (c *callPrinter) print(stream agentStream, text string) {
 	if c.app.out.JSONMode || text == "" {
 		return
 	}
+
 	printf := c.app.out.Printf
-	if s.stderr {
+	if stream.stderr {
 		printf = c.app.out.StderrPrintf
 	}
 	if !c.multipleAgents {
 		printf("%s", text)
 		return
 	}
-	text = c.partialLines[s] + text
-	delete(c.partialLines, s)
+
+	text = c.partialLines[stream] + text
+	delete(c.partialLines, stream)
 	for line := range strings.Lines(text) {
 		line, complete := strings.CutSuffix(line, "\n")
 		if complete || len(line) > maxPartialLineBytes {
-			printf("%s  %s\n", s.agent, output.Sanitize(line))
+			printf("%s  %s\n", stream.agent, output.Sanitize(line))
 		} else {
-			c.partialLines[s] = line
+			c.partialLines[stream] = line
 		}
 	}
 }
 
-// endLine prints the incomplete line of s, if there is one.
-func (c *callPrinter) endLine(s agentStream) {
-	if c.partialLines[s] != "" {
-		c.print(s, "\n")
+// endLine prints the incomplete line of stream, if there is one.
+func (c *callPrinter) endLine(stream agentStream) {
+	if c.partialLines[stream] != "" {
+		c.print(stream, "\n")
 	}
 }
 
 func (c *callPrinter) endLines() {
-	for s := range c.partialLines {
-		c.endLine(s)
+	for stream := range c.partialLines {
+		c.endLine(stream)
 	}
 }
 
@@ -274,39 +283,44 @@ func (c *callPrinter) reportFailures() error {
 	}
 
 	if !c.multipleAgents && len(c.failedReplies) == 1 {
-		a := c.failedReplies[0]
-		if a.Error != nil && a.Error.ExitCode != nil && c.isExec {
-			return exit.Remote(*a.Error.ExitCode)
+		reply := c.failedReplies[0]
+		if reply.Error != nil && reply.Error.ExitCode != nil && c.isExec {
+			return exit.Remote(*reply.Error.ExitCode)
 		}
-		return exit.Failuref(hint, "%s", (&client.CallError{Reply: a}).Error())
+		return exit.Failuref(hint, "%s", (&client.CallError{Reply: reply}).Error())
 	}
+
 	status := map[string]api.TargetState{}
-	for _, t := range c.endSummary.Targets {
-		status[t.Agent] = t.Status
-		if t.Status == api.TargetUnreachable {
+	for _, target := range c.endSummary.Targets {
+		status[target.Agent] = target.Status
+		if target.Status == api.TargetUnreachable {
 			hint = "use --offline skip or --offline wait, or remove a retired agent with " + c.app.command("agent rm")
 			if c.opts.Offline == "wait" {
 				hint = "use a longer --timeout or --offline skip, or remove a retired agent with " + c.app.command("agent rm")
 			}
 		}
 	}
+
 	if !c.app.out.JSONMode {
-		for _, a := range c.failedReplies {
-			if status[a.Agent] != api.TargetUnreachable {
-				c.app.out.StderrPrintf("%s\n", (&client.CallError{Reply: a}).Error())
+		for _, reply := range c.failedReplies {
+			if status[reply.Agent] != api.TargetUnreachable {
+				c.app.out.StderrPrintf("%s\n", (&client.CallError{Reply: reply}).Error())
 			}
 		}
 		for _, line := range c.endSummary.DescribeUnconfirmed() {
 			c.app.out.StderrPrintf("%s\n", line)
 		}
 	}
+
 	if c.multipleAgents && c.opts.Offline == "skip" && c.endSummary.CalledAgentCount == 0 {
 		return exit.Failuref("use --offline wait to wait for them", "the call ran nowhere, because every agent was skipped")
 	}
+
 	// An agent that did not reply counts as a failure only if the call timed out.
 	if len(c.failedReplies) == 0 && (!c.endSummary.TimedOut() || len(c.endSummary.UnresponsiveAgents) == 0) {
 		return nil
 	}
+
 	result := "succeeded on"
 	if c.opts.FireAndForget {
 		result = "was sent to"

@@ -28,10 +28,20 @@ and notify steps: a webhook, Slack, Microsoft Teams, PagerDuty or email.`,
 			Short: "Show a channel without its credentials",
 			Args:  oneArg("a channel name"),
 			RunE: runEShowByName(a, (*client.ChannelsService).Get, func(ch *job.Channel, now time.Time) error {
-				return a.out.PrintFields("channel", ch.Name, "type", ch.Type, "url", ch.URL, "url secret", ch.URLSecret, "signing secret", ch.SigningSecret,
+				return a.out.PrintFields("channel", ch.Name,
+					"type", ch.Type,
+					"url", ch.URL,
+					"url secret", ch.URLSecret,
+					"signing secret", ch.SigningSecret,
 					"routing key secret", ch.RoutingKeySecret,
-					"mail server", ch.SMTP, "tls", ch.TLS, "username", ch.Username, "password secret", ch.PasswordSecret, "from", ch.From, "to", strings.Join(ch.To, ", "),
-					"updated", output.FormatTimestampWithAge(ch.UpdatedAt, now), "updated by", ch.UpdatedBy)
+					"mail server", ch.SMTP,
+					"tls", ch.TLS,
+					"username", ch.Username,
+					"password secret", ch.PasswordSecret,
+					"from", ch.From,
+					"to", strings.Join(ch.To, ", "),
+					"updated", output.FormatTimestampWithAge(ch.UpdatedAt, now),
+					"updated by", ch.UpdatedBy)
 			}),
 		},
 		newChannelTestCmd(a),
@@ -66,6 +76,7 @@ func newChannelTestCmd(a *app) *cobra.Command {
 				return err
 			}
 			defer a.warnIfChannelUnused(ctx, args[0])
+
 			if !result.Delivered {
 				return fmt.Errorf("the test message was not delivered: %s", output.Sanitize(result.Error))
 			}
@@ -80,7 +91,8 @@ func (a *app) warnIfChannelUnused(ctx context.Context, name string) {
 	alerts, err := a.client.Alerts.List(ctx)
 	usesChannel := func(alert *api.Alert) bool { return alert.Channel == name }
 	if err == nil && !slices.ContainsFunc(alerts, usesChannel) {
-		a.out.StderrPrintf("warning: no alert uses channel %s; create one with %s\n", name, a.command("alert set NAME --channel %s", name))
+		a.out.StderrPrintf("warning: no alert uses channel %s; create one with %s\n",
+			name, a.command("alert set NAME --channel %s", name))
 	}
 }
 

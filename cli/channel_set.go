@@ -32,7 +32,7 @@ type channelFlags struct {
 
 func newChannelSetCmd(a *app) *cobra.Command {
 	var f channelFlags
-	var keep bool
+	var keepDefinition bool
 	cmd := &cobra.Command{
 		Use:   "set NAME",
 		Short: "Create or replace a channel",
@@ -46,36 +46,42 @@ admin role. An operator can refer to existing secrets with the flags that end in
   orrery channel set team --type email --smtp smtp.example.com:587 --username orrery \
     --password-file password.txt --from orrery@example.com --to ops@example.com`,
 		Args: func(_ *cobra.Command, args []string) error {
-			if problem := job.ValidateChannelName(strings.Join(args, " ")); problem != "" { // do not quote the arguments, which may include a URL
+			// The error does not quote the arguments, which may include a URL.
+			if problem := job.ValidateChannelName(strings.Join(args, " ")); problem != "" {
 				return exit.Usagef("specify one channel name, which %s", problem)
 			}
 			return nil
 		},
 		RunE: withArgs(func(ctx context.Context, args []string) error {
-			if keep {
+			if keepDefinition {
 				return a.resaveChannel(ctx, args[0], &f)
 			}
 			return a.setChannel(ctx, args[0], &f)
 		}),
 	}
+
 	flags := cmd.Flags()
-	flagtypes.RegisterEnum(cmd, &f.spec.Type, "type", "a channel type", []string{job.ChannelWebhook, job.ChannelSlack, job.ChannelTeams, job.ChannelPagerDuty, job.ChannelEmail},
+	flagtypes.RegisterEnum(cmd, &f.spec.Type, "type", "a channel type",
+		[]string{job.ChannelWebhook, job.ChannelSlack, job.ChannelTeams, job.ChannelPagerDuty, job.ChannelEmail},
 		"the channel's `type`: webhook, slack, teams, pagerduty or email")
 	flags.StringVar(&f.spec.URL, "url", "", "`URL` to post to; stored as a secret for Slack and Teams, and otherwise visible to viewers")
 	flags.StringVar(&f.urlFile, "url-file", "", "`file` with a URL to store as a secret, or - for standard input")
 	flags.StringVar(&f.spec.URLSecret, "url-secret", "", "`name` of an existing secret that holds the URL")
 	flags.BoolVar(&f.generateKey, "generate-signing-key", false, "sign webhooks with a new key, and print the key once")
 	flags.StringVar(&f.spec.SigningSecret, "signing-secret", "", "`name` of an existing secret that holds the signing key")
-	flags.StringVar(&f.routingKeyFile, "routing-key-file", "", "`file` with a PagerDuty integration key to store as a secret, or - for standard input")
+	flags.StringVar(&f.routingKeyFile, "routing-key-file", "",
+		"`file` with a PagerDuty integration key to store as a secret, or - for standard input")
 	flags.StringVar(&f.spec.RoutingKeySecret, "routing-key-secret", "", "`name` of an existing secret that holds the PagerDuty integration key")
 	flags.StringVar(&f.spec.SMTP, "smtp", "", "the mail server's `host:port`")
-	flags.StringVar(&f.spec.TLS, "tls", "", "SMTP encryption `mode`: starttls, implicit or none (default: implicit for port 465, otherwise starttls)")
+	flags.StringVar(&f.spec.TLS, "tls", "",
+		"SMTP encryption `mode`: starttls, implicit or none (default: implicit for port 465, otherwise starttls)")
 	flags.StringVar(&f.spec.Username, "username", "", "SMTP user `name`")
 	flags.StringVar(&f.passwordFile, "password-file", "", "`file` with an SMTP password to store as a secret, or - for standard input")
 	flags.StringVar(&f.spec.PasswordSecret, "password-secret", "", "`name` of an existing secret that holds the SMTP password")
 	flags.StringVar(&f.spec.From, "from", "", "the sender's email `address`")
 	flags.StringSliceVar(&f.spec.To, "to", nil, "the recipients' email `addresses`")
-	flags.BoolVar(&keep, "keep-definition", false, "save the existing channel again, unchanged, as your identity")
+	flags.BoolVar(&keepDefinition, "keep-definition", false, "save the existing channel again, unchanged, as your identity")
+
 	cmd.MarkFlagsMutuallyExclusive("url", "url-file", "url-secret")
 	cmd.MarkFlagsMutuallyExclusive("generate-signing-key", "signing-secret")
 	cmd.MarkFlagsMutuallyExclusive("password-file", "password-secret")
@@ -87,6 +93,7 @@ func (a *app) resaveChannel(ctx context.Context, name string, f *channelFlags) e
 	if !reflect.DeepEqual(f, &channelFlags{}) {
 		return exit.Usagef("--keep-definition cannot be combined with flags that define the channel")
 	}
+
 	old, err := a.client.Channels.Get(ctx, name)
 	if err != nil {
 		return err
@@ -100,6 +107,7 @@ func (a *app) setChannel(ctx context.Context, name string, f *channelFlags) erro
 	if err != nil {
 		return err
 	}
+
 	// Validate first, so that a mistake does not overwrite the secrets of a working channel.
 	spec := model.ChannelSpec(f.spec)
 	if errs := channel.Validate(&spec); len(errs) > 0 {
@@ -120,11 +128,13 @@ func (a *app) setChannel(ctx context.Context, name string, f *channelFlags) erro
 			a.out.PrintfUnlessJSON("secret %s set\n", secretName)
 		}
 	}
+
 	result := map[string]string{"name": name}
 	if f.generateKey { // an existing channel already uses the key, even if the next request fails
 		result["signing_key"] = secrets[spec.SigningSecret]
 		a.out.PrintfUnlessJSON("signing key (shown only once): %s\n", result["signing_key"])
 	}
+
 	old, err := a.client.Channels.Get(ctx, name)
 	wasSigned := err == nil && old.SigningSecret != ""
 	if _, err := a.client.Channels.Put(ctx, name, f.spec); err != nil {
@@ -133,15 +143,16 @@ func (a *app) setChannel(ctx context.Context, name string, f *channelFlags) erro
 	if wasSigned && spec.SigningSecret == "" && spec.Type == job.ChannelWebhook {
 		a.out.StderrPrintf("warning: the channel no longer signs its messages; to sign them, repeat the command with --signing-secret %s\n", old.SigningSecret)
 	}
+
 	defer a.warnIfChannelUnused(ctx, name)
 	return a.out.PrintResult(result, "channel %s set\n", name)
 }
 
 // checkChannelAddress returns an error if the node would reject the address of a channel whose new
 // secrets are not stored yet. It dry-runs a channel with the same host and port that needs none of them.
-func (a *app) checkChannelAddress(ctx context.Context, name string, s *job.ChannelSpec, newSecrets map[string]string) error {
-	address := s.SMTP
-	if u, problem := channel.ParseURL(cmp.Or(s.URL, newSecrets[s.URLSecret])); problem == "" {
+func (a *app) checkChannelAddress(ctx context.Context, name string, spec *job.ChannelSpec, newSecrets map[string]string) error {
+	address := spec.SMTP
+	if u, problem := channel.ParseURL(cmp.Or(spec.URL, newSecrets[spec.URLSecret])); problem == "" {
 		port := "443"
 		if u.Scheme == "http" {
 			port = "80"
@@ -152,9 +163,11 @@ func (a *app) checkChannelAddress(ctx context.Context, name string, s *job.Chann
 	var standIn map[string]any
 	switch {
 	case address != "": // email is the only type that accepts every host without a secret
-		standIn = map[string]any{"name": name, "type": job.ChannelEmail, "smtp": address, "from": "a@example.com", "to": []string{"a@example.com"}}
-	case s.URLSecret != "":
-		standIn = map[string]any{"name": name, "type": job.ChannelWebhook, "url_secret": s.URLSecret}
+		standIn = map[string]any{
+			"name": name, "type": job.ChannelEmail, "smtp": address, "from": "a@example.com", "to": []string{"a@example.com"},
+		}
+	case spec.URLSecret != "":
+		standIn = map[string]any{"name": name, "type": job.ChannelWebhook, "url_secret": spec.URLSecret}
 	default: // PagerDuty's own address
 		return nil
 	}
@@ -168,9 +181,12 @@ func (a *app) checkChannelAddress(ctx context.Context, name string, s *job.Chann
 	return err
 }
 
+// channelErrorToFlags rewords a validation error, which names fields of the API, in terms of flags.
 var channelErrorToFlags = strings.NewReplacer(
 	"is required for PagerDuty", "or --routing-key-file is required",
-	"url_secret", "--url-secret", "store the URL in a secret", "use --url-file", "is required, because", "or --url-file is required, because")
+	"url_secret", "--url-secret",
+	"store the URL in a secret", "use --url-file",
+	"is required, because", "or --url-file is required, because")
 
 // readChannelCredentials returns the secrets to store, by name, and adds their names to f.spec.
 func (a *app) readChannelCredentials(channelName string, f *channelFlags) (_ map[string]string, err error) {
@@ -186,40 +202,43 @@ func (a *app) readChannelCredentials(channelName string, f *channelFlags) (_ map
 		}
 		return a.readSecretValue(path)
 	}
-	s := &f.spec
+
+	spec := &f.spec
 	if f.urlFile != "" {
-		s.URL, err = read(f.urlFile)
+		spec.URL, err = read(f.urlFile)
 		if err != nil {
 			return nil, err
 		}
 	}
-	urlIsCredential := s.Type == job.ChannelSlack || s.Type == job.ChannelTeams
-	if f.urlFile != "" || s.URL != "" && urlIsCredential {
-		url := strings.TrimSpace(s.URL)
+	urlIsCredential := spec.Type == job.ChannelSlack || spec.Type == job.ChannelTeams
+	if f.urlFile != "" || spec.URL != "" && urlIsCredential {
+		url := strings.TrimSpace(spec.URL)
 		if _, problem := channel.ParseURL(url); problem != "" {
 			return nil, exit.Usagef("the channel's address %s", problem)
 		}
-		s.URL = ""
-		s.URLSecret = add("URL", url)
+		spec.URL = ""
+		spec.URLSecret = add("URL", url)
 	}
+
 	if f.passwordFile != "" {
 		password, err := read(f.passwordFile)
 		if err != nil {
 			return nil, err
 		}
-		s.PasswordSecret = add("PASSWORD", password)
+		spec.PasswordSecret = add("PASSWORD", password)
 	}
 	if f.routingKeyFile != "" {
 		key, err := read(f.routingKeyFile)
 		if err != nil {
 			return nil, err
 		}
-		s.RoutingKeySecret = add("ROUTING_KEY", key)
+		spec.RoutingKeySecret = add("ROUTING_KEY", key)
 	}
+
 	if f.generateKey {
 		key := make([]byte, 32)
 		_, _ = rand.Read(key)
-		s.SigningSecret = add("KEY", "whsec_"+base64.StdEncoding.EncodeToString(key))
+		spec.SigningSecret = add("KEY", "whsec_"+base64.StdEncoding.EncodeToString(key))
 	}
 	return secrets, nil
 }

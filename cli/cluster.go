@@ -30,10 +30,10 @@ that only the leader can handle are forwarded to it.`,
   orrery cluster drain n-k3xq7w2abc --off    # after maintenance
   orrery cluster remove n-k3xq7w2abc`,
 	},
-		newClusterStatusCmd(a), newClusterMembersCmd(a), newClusterJoinCmd(a), newClusterRemoveCmd(a), newClusterTransferCmd(a),
-		newClusterDrainCmd(a), newClusterVerifyCmd(a), newClusterSnapshotCmd(a), newClusterKeyCmd(a), newClusterCACmd(a), newClusterRecoverCmd(a), newClusterResumeCmd(a),
-		newClusterCheckReplicasCmd(a),
-		newClusterRebuildPodCmd(a),
+		newClusterStatusCmd(a), newClusterMembersCmd(a), newClusterJoinCmd(a), newClusterRemoveCmd(a),
+		newClusterTransferCmd(a), newClusterDrainCmd(a), newClusterVerifyCmd(a), newClusterSnapshotCmd(a),
+		newClusterKeyCmd(a), newClusterCACmd(a), newClusterRecoverCmd(a), newClusterResumeCmd(a),
+		newClusterCheckReplicasCmd(a), newClusterRebuildPodCmd(a),
 	)
 }
 
@@ -48,16 +48,17 @@ If the cluster has no leader, this command shows the contacted node's own view a
 with code 1.`,
 		Args: noArgs,
 		RunE: withArgs(func(ctx context.Context, _ []string) error {
-			cl, err := a.client.Cluster.Get(ctx)
+			cluster, err := a.client.Cluster.Get(ctx)
 			if err != nil {
 				return err
 			}
+
 			if a.out.JSONMode {
-				err = a.out.PrintJSON(cl)
+				err = a.out.PrintJSON(cluster)
 			} else {
-				err = a.showCluster(cl, time.Now())
+				err = a.showCluster(cluster, time.Now())
 			}
-			if err == nil && cl.Leader == "" {
+			if err == nil && cluster.Leader == "" {
 				err = &exit.Error{Code: exit.Failure} // no message: the status output already describes the problem
 			}
 			return err
@@ -66,30 +67,33 @@ with code 1.`,
 }
 
 // showCluster prints a summary line, the table of nodes and any warnings.
-func (a *app) showCluster(cl *api.ClusterInfo, now time.Time) error {
-	name := cl.ClusterID
+func (a *app) showCluster(cluster *api.ClusterInfo, now time.Time) error {
+	name := cluster.ClusterID
 	switch {
-	case name == "" && cl.AwaitingSnapshot:
-		a.out.Printf("node %s lost its database and is waiting for a snapshot from the leader\n", cl.Node)
+	case name == "" && cluster.AwaitingSnapshot:
+		a.out.Printf("node %s lost its database and is waiting for a snapshot from the leader\n", cluster.Node)
 	case name == "":
-		a.out.Printf("node %s has not joined a cluster yet\n", cl.Node)
-	case cl.Leader == "":
-		a.out.Printf("cluster %s, %s, no leader\n", name, textutil.FormatCount(len(cl.Servers), "node"))
+		a.out.Printf("node %s has not joined a cluster yet\n", cluster.Node)
+	case cluster.Leader == "":
+		a.out.Printf("cluster %s, %s, no leader\n", name, textutil.FormatCount(len(cluster.Servers), "node"))
 	default:
-		a.out.Printf("cluster %s, %s, leader %s, term %d, cluster version %d\n", name, textutil.FormatCount(len(cl.Servers), "node"), cl.Leader, cl.Term, cl.ClusterVersion)
+		a.out.Printf("cluster %s, %s, leader %s, term %d, cluster version %d\n",
+			name, textutil.FormatCount(len(cluster.Servers), "node"), cluster.Leader, cluster.Term, cluster.ClusterVersion)
 	}
-	a.out.Printf("%s", dispatchStatusText(cl))
-	members := membersOrLocalView(cl)
+	a.out.Printf("%s", dispatchStatusText(cluster))
+
+	members := membersOrLocalView(cluster)
 	if len(members) > 0 && name != "" {
 		a.out.Printf("\n")
-		if err := membersTable(a.out.Stdout, members, cl.Leader != "", now).Flush(); err != nil {
+		if err := membersTable(a.out.Stdout, members, cluster.Leader != "", now).Flush(); err != nil {
 			return err
 		}
 	}
+
 	if text := backupSummary(members); text != "" {
 		a.out.Printf("\n%s\n", output.Sanitize(text))
 	}
-	if warnings := clusterWarnings(cl, members, now); len(warnings) > 0 {
+	if warnings := clusterWarnings(cluster, members, now); len(warnings) > 0 {
 		a.out.Printf("\n")
 		for _, text := range warnings {
 			a.out.Printf("%s\n", output.Sanitize(text))
@@ -104,61 +108,65 @@ func backupSummary(members []api.Member) string {
 	if leader < 0 || !slices.ContainsFunc(members, func(m api.Member) bool { return m.Backup != nil }) {
 		return ""
 	}
-	switch b := members[leader].Backup; {
-	case b == nil:
+	switch backup := members[leader].Backup; {
+	case backup == nil:
 		return "continuous backup has stopped: restart the leader with --backup-to"
-	case b.Error != "":
-		return fmt.Sprintf("continuous backup to %s is failing, %s behind: %s", b.Location, b.Lag.Short(), b.Error)
-	case b.Index == 0:
-		return fmt.Sprintf("continuous backup to %s is starting", b.Location)
-	case b.Lag > 0:
-		return fmt.Sprintf("continuous backup to %s is %s behind", b.Location, b.Lag.Short())
+	case backup.Error != "":
+		return fmt.Sprintf("continuous backup to %s is failing, %s behind: %s", backup.Location, backup.Lag.Short(), backup.Error)
+	case backup.Index == 0:
+		return fmt.Sprintf("continuous backup to %s is starting", backup.Location)
+	case backup.Lag > 0:
+		return fmt.Sprintf("continuous backup to %s is %s behind", backup.Location, backup.Lag.Short())
 	default:
-		return fmt.Sprintf("continuous backup to %s is up to date", b.Location)
+		return fmt.Sprintf("continuous backup to %s is up to date", backup.Location)
 	}
 }
 
 // membersOrLocalView returns the member list from the leader. If that list is unavailable, it
 // builds a list from the configuration of the node that the client contacted.
-func membersOrLocalView(cl *api.ClusterInfo) []api.Member {
-	if len(cl.Members) > 0 {
-		return cl.Members
+func membersOrLocalView(cluster *api.ClusterInfo) []api.Member {
+	if len(cluster.Members) > 0 {
+		return cluster.Members
 	}
-	members := make([]api.Member, len(cl.Servers))
-	for i, s := range cl.Servers {
-		m := api.Member{Server: s, Leader: s.ID == cl.Leader, Stale: true}
-		if s.ID == cl.Node {
-			m.Alive = true
-			m.Applied = cl.Applied
-			m.Version = cl.Version
-			m.Installing = cl.Installing
+
+	members := make([]api.Member, len(cluster.Servers))
+	for i, server := range cluster.Servers {
+		member := api.Member{Server: server, Leader: server.ID == cluster.Leader, Stale: true}
+		if server.ID == cluster.Node {
+			member.Alive = true
+			member.Applied = cluster.Applied
+			member.Version = cluster.Version
+			member.Installing = cluster.Installing
 		}
-		members[i] = m
+		members[i] = member
 	}
 	return members
 }
 
 func membersTable(w io.Writer, members []api.Member, hasLeader bool, now time.Time) *output.Table {
-	t := output.NewTable(w, "ID", "ROLE", "STATE", "ADDRESS", "API", "VERSION", "LAG", "MEMORY", "CONTACT")
-	t.DroppableHeaders = []string{"API", "MEMORY", "ADDRESS"}
-	for _, m := range members {
+	table := output.NewTable(w, "ID", "ROLE", "STATE", "ADDRESS", "API", "VERSION", "LAG", "MEMORY", "CONTACT")
+	table.DroppableHeaders = []string{"API", "MEMORY", "ADDRESS"}
+	for _, member := range members {
 		lag, memory := "", ""
+
 		// Show the lag only if the node is reachable and its information is not stale. Stale
 		// information could show a misleading lag, for example after a restore has made the log
 		// index jump ahead.
-		if m.Alive && !m.Stale {
-			lag = fmt.Sprint(m.Lag)
+		if member.Alive && !member.Stale {
+			lag = fmt.Sprint(member.Lag)
 		}
-		if m.Memory != nil {
-			memory = textutil.FormatBytes(m.Memory.Used) + " of " + textutil.FormatBytes(m.Memory.Limit)
+		if member.Memory != nil {
+			memory = textutil.FormatBytes(member.Memory.Used) + " of " + textutil.FormatBytes(member.Memory.Limit)
 		}
-		state := memberState(m)
+
+		state := memberState(member)
 		if state == string(api.MemberReady) && !hasLeader {
 			state = "no leader" // do not show "ready", because the node fails its readiness check while there is no leader
 		}
-		t.AddRow(m.ID, memberRole(m), state, m.Address, m.HTTP, m.Version, lag, memory, output.FormatAge(job.TimeOf(m.LastContact), now))
+		table.AddRow(member.ID, memberRole(member), state, member.Address, member.HTTP, member.Version,
+			lag, memory, output.FormatAge(job.TimeOf(member.LastContact), now))
 	}
-	return t
+	return table
 }
 
 func memberRole(m api.Member) string {
@@ -183,11 +191,11 @@ func memberState(m api.Member) string {
 	return "unknown"
 }
 
-func snapshotProgressText(in *api.SnapshotProgress) string {
-	if in.Phase == api.SnapshotVerifying {
-		return string(in.Phase)
+func snapshotProgressText(progress *api.SnapshotProgress) string {
+	if progress.Phase == api.SnapshotVerifying {
+		return string(progress.Phase)
 	}
-	return fmt.Sprintf("%s %d%%", in.Phase, 100*in.Bytes/max(in.Size, 1))
+	return fmt.Sprintf("%s %d%%", progress.Phase, 100*progress.Bytes/max(progress.Size, 1))
 }
 
 // lagWarningThreshold is the replication lag, in log entries, above which a node gets a warning.
@@ -195,9 +203,9 @@ const lagWarningThreshold = 1000
 
 // clusterWarnings returns a warning for each problem in the cluster. Problems with the leader or
 // the quorum come first, followed by the problems of individual nodes.
-func clusterWarnings(cl *api.ClusterInfo, members []api.Member, now time.Time) []string {
-	var all []string
-	warnf := func(format string, args ...any) { all = append(all, fmt.Sprintf(format, args...)) }
+func clusterWarnings(cluster *api.ClusterInfo, members []api.Member, now time.Time) []string {
+	var warnings []string
+	warnf := func(format string, args ...any) { warnings = append(warnings, fmt.Sprintf(format, args...)) }
 	voters := 0
 	alive := 0
 	stale := false
@@ -210,18 +218,20 @@ func clusterWarnings(cl *api.ClusterInfo, members []api.Member, now time.Time) [
 			}
 		}
 	}
+
 	majority := voters/2 + 1
 	switch {
-	case cl.ClusterID == "" && cl.AwaitingSnapshot:
+	case cluster.ClusterID == "" && cluster.AwaitingSnapshot:
 		warnf("%s", remedy.AwaitingDatabaseAdvice)
-	case cl.ClusterID == "":
-		warnf("%s", cmp.Or(cl.WaitingReason, "the node is waiting for other nodes or for permission to join; see its log for details"))
-	case cl.Leader == "":
-		warnf("no leader: writes are unavailable until %d of the %s can reach each other; start the nodes that are down", majority, textutil.FormatCount(voters, "voter"))
+	case cluster.ClusterID == "":
+		warnf("%s", cmp.Or(cluster.WaitingReason, "the node is waiting for other nodes or for permission to join; see its log for details"))
+	case cluster.Leader == "":
+		warnf("no leader: writes are unavailable until %d of the %s can reach each other; start the nodes that are down",
+			majority, textutil.FormatCount(voters, "voter"))
 		warnf("if all node addresses have changed, restart one node with --join and the address of another node")
 		warnf("if a majority of the nodes is permanently lost, see `orrery cluster recover --help`")
 	case stale:
-		warnf("cannot reach the leader, so this is the view of node %s: %s", cl.Node, cmp.Or(cl.MembersError, "it may be out of date"))
+		warnf("cannot reach the leader, so this is the view of node %s: %s", cluster.Node, cmp.Or(cluster.MembersError, "it may be out of date"))
 	case voters == 2:
 		warnf("a two-node cluster cannot tolerate the loss of either node; add a third node")
 	case voters > 2 && alive-1 < majority:
@@ -230,7 +240,8 @@ func clusterWarnings(cl *api.ClusterInfo, members []api.Member, now time.Time) [
 	for _, m := range members {
 		switch {
 		case m.Installing != nil:
-			warnf("%s is getting a snapshot: %s, %s of %s", m.ID, m.Installing.Phase, textutil.FormatBytes(m.Installing.Bytes), textutil.FormatBytes(m.Installing.Size))
+			warnf("%s is getting a snapshot: %s, %s of %s",
+				m.ID, m.Installing.Phase, textutil.FormatBytes(m.Installing.Bytes), textutil.FormatBytes(m.Installing.Size))
 		case m.State == "stopping":
 			warnf("%s is stopping", m.ID)
 		case m.State == "stopped":
@@ -248,6 +259,7 @@ func clusterWarnings(cl *api.ClusterInfo, members []api.Member, now time.Time) [
 		case m.Lag > lagWarningThreshold:
 			warnf("%s is %d log entries behind", m.ID, m.Lag)
 		}
+
 		if m.DiskProblem != "" {
 			warnf("%s: %s", m.ID, m.DiskProblem)
 		}
@@ -258,7 +270,8 @@ func clusterWarnings(cl *api.ClusterInfo, members []api.Member, now time.Time) [
 			warnf("the write path of %s is stuck: %s; check the node's log, and restart the node if it does not recover", m.ID, m.Stuck)
 		}
 		if m.Divergence != "" {
-			warnf("%s reports diverged replicas without a majority: %s; keep all data directories, start any voters that are down, and see %s", m.ID, m.Divergence, noMajorityDocs)
+			warnf("%s reports diverged replicas without a majority: %s; keep all data directories, start any voters that are down, and see %s",
+				m.ID, m.Divergence, noMajorityDocs)
 		}
 		for _, conflict := range m.Conflicts {
 			warnf("%s reports: %s", m.ID, conflict)
@@ -270,10 +283,10 @@ func clusterWarnings(cl *api.ClusterInfo, members []api.Member, now time.Time) [
 			warnf("%s is draining and accepts no agents; end the drain with `orrery cluster drain %s --off`", m.ID, m.ID)
 		}
 	}
-	if cl.Upgrade != nil {
-		warnf("%s", cl.Upgrade.Summary)
+	if cluster.Upgrade != nil {
+		warnf("%s", cluster.Upgrade.Summary)
 	}
-	return all
+	return warnings
 }
 
 func newClusterMembersCmd(a *app) *cobra.Command {
@@ -314,36 +327,39 @@ You can also start a new node with "orrery server --join".`,
   orrery --addr http://10.0.0.4:7700 cluster join 10.0.0.1:7701`,
 		Args: oneArg("the cluster address of another node"),
 		RunE: withArgs(func(ctx context.Context, args []string) error {
-			cl, err := a.client.Cluster.Join(ctx, args[0])
+			cluster, err := a.client.Cluster.Join(ctx, args[0])
 			if err != nil {
 				return err
 			}
-			return a.out.PrintResult(cl, "contacted %s; run `orrery cluster status` to follow the join\n", args[0])
+			return a.out.PrintResult(cluster, "contacted %s; run `orrery cluster status` to follow the join\n", args[0])
 		}),
 	}
 }
 
-// resolveMember returns the member whose ID equals text. If there is no exact match, text must be a
-// prefix of exactly one member's ID.
+// resolveMember returns the member whose ID or cluster address equals text. If there is no exact match,
+// text must be a prefix of exactly one member's ID.
 func (a *app) resolveMember(ctx context.Context, text string) (api.Member, error) {
-	cl, err := a.client.Cluster.Get(ctx)
+	cluster, err := a.client.Cluster.Get(ctx)
 	if err != nil {
 		return api.Member{}, err
 	}
+
 	var found []api.Member
-	for _, m := range membersOrLocalView(cl) {
-		if m.ID == text || text != "" && m.Address == text {
-			return m, nil
+	for _, member := range membersOrLocalView(cluster) {
+		if member.ID == text || text != "" && member.Address == text {
+			return member, nil
 		}
-		if text != "" && strings.HasPrefix(m.ID, text) {
-			found = append(found, m)
+		if text != "" && strings.HasPrefix(member.ID, text) {
+			found = append(found, member)
 		}
 	}
+
 	switch len(found) {
 	case 1:
 		return found[0], nil
 	case 0:
 		return api.Member{}, exit.Failuref("run `orrery cluster members` to list the nodes", "no node ID matches %.40q", text)
 	}
-	return api.Member{}, exit.Failuref("use a longer prefix or the full ID", "node ID prefix %.40q is ambiguous: it matches %s and %s", text, found[0].ID, found[1].ID)
+	return api.Member{}, exit.Failuref("use a longer prefix or the full ID",
+		"node ID prefix %.40q is ambiguous: it matches %s and %s", text, found[0].ID, found[1].ID)
 }

@@ -30,39 +30,44 @@ A lost node still counts toward the quorum size, so remove it before another nod
   orrery cluster drain n-k3xq7w2abc && orrery cluster remove n-k3xq7w2abc --yes`,
 		Args: oneArg("a node ID"),
 		RunE: withArgs(func(ctx context.Context, args []string) error {
-			m, err := a.resolveMember(ctx, args[0])
+			member, err := a.resolveMember(ctx, args[0])
 			if err != nil {
 				return err
 			}
+
 			if !yes {
-				if err := a.requireConfirmation(ctx, removeMemberPrompt(m)); err != nil {
+				if err := a.requireConfirmation(ctx, removeMemberPrompt(member)); err != nil {
 					return err
 				}
 			}
-			cl, err := a.client.Cluster.RemoveMember(ctx, m.ID, force)
+
+			cluster, err := a.client.Cluster.RemoveMember(ctx, member.ID, force)
 			if err != nil {
 				return err
 			}
-			if len(cl.Servers) == 0 { // the response came from the removed node, which no longer lists any members
-				return a.out.PrintResult(cl, "%s was removed from the cluster\n", m.ID)
+			if len(cluster.Servers) == 0 { // the response came from the removed node, which no longer lists any members
+				return a.out.PrintResult(cluster, "%s was removed from the cluster\n", member.ID)
 			}
-			return a.out.PrintResult(cl, "%s was removed from the cluster; %s left\n", m.ID, textutil.FormatCount(len(cl.Servers), "node"))
+			return a.out.PrintResult(cluster, "%s was removed from the cluster; %s left\n",
+				member.ID, textutil.FormatCount(len(cluster.Servers), "node"))
 		}),
 	}
+
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation prompt")
-	cmd.Flags().BoolVar(&force, "force", false, "remove the node even if too few other nodes are reachable for a quorum; the removal takes effect when enough nodes are reachable again")
+	cmd.Flags().BoolVar(&force, "force", false,
+		"remove the node even if too few other nodes are reachable for a quorum; the removal takes effect when enough nodes are reachable again")
 	return cmd
 }
 
-func removeMemberPrompt(m api.Member) string {
-	label := m.ID
-	if m.Address != "" {
-		label += " (" + m.Address + ")"
+func removeMemberPrompt(member api.Member) string {
+	label := member.ID
+	if member.Address != "" {
+		label += " (" + member.Address + ")"
 	}
 	switch {
-	case m.Leader:
+	case member.Leader:
 		return label + " is the leader. It will transfer leadership and stop, and can rejoin only as a new node. Continue?"
-	case m.Alive:
+	case member.Alive:
 		return label + " is running. It will stop, and can rejoin only as a new node. Continue?"
 	}
 	return label + " will be removed from the cluster, and can rejoin only as a new node. Continue?"
@@ -78,15 +83,16 @@ Requests are delayed briefly during the transfer, but do not fail.`,
   orrery cluster transfer n-k3xq7w2abc`,
 		Args: requireArgCount(0, 1, "at most one node ID"),
 		RunE: withArgs(func(ctx context.Context, args []string) error {
-			to := ""
+			targetID := ""
 			if len(args) > 0 {
-				m, err := a.resolveMember(ctx, args[0])
+				member, err := a.resolveMember(ctx, args[0])
 				if err != nil {
 					return err
 				}
-				to = m.ID
+				targetID = member.ID
 			}
-			leader, err := a.client.Cluster.TransferLeadership(ctx, to)
+
+			leader, err := a.client.Cluster.TransferLeadership(ctx, targetID)
 			if err != nil {
 				return err
 			}
@@ -109,24 +115,26 @@ The drain ends when you run this command with --off or restart the node.`,
   orrery cluster drain n-k3xq7w2abc --off`,
 		Args: oneArg("a node ID"),
 		RunE: withArgs(func(ctx context.Context, args []string) error {
-			m, err := a.resolveMember(ctx, args[0])
+			member, err := a.resolveMember(ctx, args[0])
 			if err != nil {
 				return err
 			}
-			cl, err := a.client.Cluster.DrainNode(ctx, m.ID, !off)
+
+			cluster, err := a.client.Cluster.DrainNode(ctx, member.ID, !off)
 			switch {
 			case err != nil:
 				return err
 			case a.out.JSONMode:
-				return a.out.PrintJSON(cl)
+				return a.out.PrintJSON(cluster)
 			case off:
-				a.out.Printf("%s is accepting agents again\n", m.ID)
+				a.out.Printf("%s is accepting agents again\n", member.ID)
 			default:
-				a.out.Printf("%s is draining; its agents are moving to other nodes\n", m.ID)
+				a.out.Printf("%s is draining; its agents are moving to other nodes\n", member.ID)
 			}
 			return nil
 		}),
 	}
+
 	cmd.Flags().BoolVar(&off, "off", false, "end the drain")
 	return cmd
 }
@@ -146,18 +154,19 @@ repair them. Conflicts, such as a node that the leader does not list, are printe
 warnings. Neither anomalies nor conflicts affect the exit code.`,
 		Args: noArgs,
 		RunE: withArgs(func(ctx context.Context, _ []string) error {
-			v, err := a.client.Cluster.Verify(ctx)
+			verification, err := a.client.Cluster.Verify(ctx)
 			if err != nil {
 				return err
 			}
+
 			if a.out.JSONMode {
-				err = a.out.PrintJSON(v)
+				err = a.out.PrintJSON(verification)
 			} else {
-				err = a.showVerification(v)
+				err = a.showVerification(verification)
 			}
 			if err == nil {
 				a.warnAboutConflicts(ctx)
-				err = checkHashesMatch(v)
+				err = checkHashesMatch(verification)
 			}
 			return err
 		}),
@@ -170,52 +179,53 @@ warnings. Neither anomalies nor conflicts affect the exit code.`,
 //
 // If the cluster status is unavailable, warnAboutConflicts prints nothing.
 func (a *app) warnAboutConflicts(ctx context.Context) {
-	cl, err := a.client.Cluster.Get(ctx)
+	cluster, err := a.client.Cluster.Get(ctx)
 	if err != nil {
 		return
 	}
-	for _, m := range cl.Members {
-		for _, conflict := range m.Conflicts {
-			a.out.StderrPrintf("warning: only the nodes that the leader lists as members were compared, and %s reports: %s\n", m.ID, conflict)
+	for _, member := range cluster.Members {
+		for _, conflict := range member.Conflicts {
+			a.out.StderrPrintf("warning: only the nodes that the leader lists as members were compared, and %s reports: %s\n", member.ID, conflict)
 		}
 	}
 }
 
-func (a *app) showVerification(v *api.Verification) error {
-	t := a.out.NewTable("ID", "HASH AT "+fmt.Sprint(v.Index))
-	for _, id := range slices.Sorted(maps.Keys(v.Hashes)) {
-		t.AddRow(id, v.Hashes[id])
+func (a *app) showVerification(result *api.Verification) error {
+	table := a.out.NewTable("ID", "HASH AT "+fmt.Sprint(result.Index))
+	for _, id := range slices.Sorted(maps.Keys(result.Hashes)) {
+		table.AddRow(id, result.Hashes[id])
 	}
-	for _, id := range slices.Sorted(maps.Keys(v.Inconsistencies)) {
-		t.AddRow(id, v.Inconsistencies[id])
+	for _, id := range slices.Sorted(maps.Keys(result.Inconsistencies)) {
+		table.AddRow(id, result.Inconsistencies[id])
 	}
-	for _, id := range v.Missing {
-		t.AddRow(id, "no response")
+	for _, id := range result.Missing {
+		table.AddRow(id, "no response")
 	}
-	if err := t.Flush(); err != nil {
+	if err := table.Flush(); err != nil {
 		return err
 	}
-	if v.Equal && len(v.Missing) == 0 {
-		a.out.Printf("\nall nodes have identical data (%d verified)\n", len(v.Hashes))
+
+	if result.Equal && len(result.Missing) == 0 {
+		a.out.Printf("\nall nodes have identical data (%d verified)\n", len(result.Hashes))
 	}
 	switch {
-	case v.Anomalies == nil:
-	case checkHashesMatch(v) != nil:
+	case result.Anomalies == nil:
+	case checkHashesMatch(result) != nil:
 		// Verification failed, so advise against repairing the anomalies now. Some repairs involve
 		// restoring a backup. A backup from a diverged node would spread that node's data to all
 		// nodes.
-		a.out.Printf("\nanomalies: %d (do not repair them until all nodes have identical data)\n", v.Anomalies.Count)
-		for _, anomaly := range v.Anomalies.List {
+		a.out.Printf("\nanomalies: %d (do not repair them until all nodes have identical data)\n", result.Anomalies.Count)
+		for _, anomaly := range result.Anomalies.List {
 			a.out.Printf("\n%s %s\n", anomaly.Resource, anomaly.Problem)
 		}
 	default:
-		a.out.Printf("\nanomalies: %d (backups and restores still work)\n", v.Anomalies.Count)
-		for _, anomaly := range v.Anomalies.List {
+		a.out.Printf("\nanomalies: %d (backups and restores still work)\n", result.Anomalies.Count)
+		for _, anomaly := range result.Anomalies.List {
 			a.out.Printf("\n%s %s\n  repair: %s\n", anomaly.Resource, anomaly.Problem, anomaly.Repair)
 		}
 	}
-	if v.Anomalies != nil {
-		if n := v.Anomalies.Count - len(v.Anomalies.List); n > 0 {
+	if result.Anomalies != nil {
+		if n := result.Anomalies.Count - len(result.Anomalies.List); n > 0 {
 			a.out.Printf("\n%d more not shown\n", n)
 		}
 	}
@@ -226,31 +236,32 @@ func (a *app) showVerification(v *api.Verification) error {
 const noMajorityDocs = "/docs/operations/troubleshooting#if-no-majority-agrees"
 
 // checkHashesMatch returns an error unless every node responded with the same hash.
-func checkHashesMatch(v *api.Verification) error {
+func checkHashesMatch(result *api.Verification) error {
 	switch {
-	case len(v.Resyncing) > 0:
+	case len(result.Resyncing) > 0:
 		return exit.Failuref("check the disk, keep db/quarantine-* in the data directory for a bug report, and run `orrery cluster verify` again when the node is ready",
-			"diverged from the majority and now resynchronizing: %s", strings.Join(v.Resyncing, ", "))
-	case len(v.Inconsistencies) > 0 && len(v.Hashes) == 0 && len(v.Missing) > 0:
-		return exit.Failuref("start the other nodes, which may have intact copies, and verify again", "every node that responded has an inconsistent database")
-	case len(v.Inconsistencies) > 0 && len(v.Hashes) == 0:
+			"diverged from the majority and now resynchronizing: %s", strings.Join(result.Resyncing, ", "))
+	case len(result.Inconsistencies) > 0 && len(result.Hashes) == 0 && len(result.Missing) > 0:
+		return exit.Failuref("start the other nodes, which may have intact copies, and verify again",
+			"every node that responded has an inconsistent database")
+	case len(result.Inconsistencies) > 0 && len(result.Hashes) == 0:
 		return exit.Failuref("revert any change that a SQLite tool made; otherwise leave the data directories unchanged, check the disks, and restore an earlier backup; please report this as a bug",
 			"every node has an inconsistent database")
-	case len(v.Inconsistencies) > 0:
+	case len(result.Inconsistencies) > 0:
 		return exit.Failuref("if a majority of the nodes are healthy and have identical data, stop each affected node, check its disk, "+
 			"move its db directory aside and restart it to fetch a snapshot from the leader",
-			"the database is inconsistent on %s", textutil.FormatCount(len(v.Inconsistencies), "node"))
-	case !v.Equal:
+			"the database is inconsistent on %s", textutil.FormatCount(len(result.Inconsistencies), "node"))
+	case !result.Equal:
 		return exit.Failuref("no copy of the data is shared by a majority of the voters, so nothing was changed; keep all data directories, start any voters that are down, and verify again; "+
 			"if the nodes still differ, see "+noMajorityDocs,
 			"the nodes have different data")
-	case len(v.Missing) > 0:
+	case len(result.Missing) > 0:
 		others := "the others have identical data"
-		if len(v.Hashes) == 1 {
+		if len(result.Hashes) == 1 {
 			others = "only one node responded, so nothing was compared"
 		}
 		return exit.Failuref("run `orrery cluster status`, and check the log of each node that did not respond; a node exits if verification finds that its database is damaged",
-			"%s did not respond; %s", textutil.FormatCount(len(v.Missing), "node"), others)
+			"%s did not respond; %s", textutil.FormatCount(len(result.Missing), "node"), others)
 	}
 	return nil
 }

@@ -25,14 +25,16 @@ The certificate is not secret. Give it to clients with --ca-file or ORRERY_CA_FI
 			if err != nil {
 				return err
 			}
-			var cas api.CertificateAuthorities
+
+			var authorities api.CertificateAuthorities
 			for _, der := range ring.HTTPSCAs() {
 				text := string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}))
-				cas.Certificates = append(cas.Certificates, text)
+				authorities.Certificates = append(authorities.Certificates, text)
 				a.out.PrintfUnlessJSON("%s", text)
 			}
+
 			if a.out.JSONMode {
-				return a.out.PrintJSONLine(cas)
+				return a.out.PrintJSONLine(authorities)
 			}
 			return nil
 		},

@@ -11,7 +11,7 @@ import (
 )
 
 func newClusterKeyCmd(a *app) *cobra.Command {
-	var out string
+	var path string
 	cmd := &cobra.Command{
 		Use:   "key",
 		Short: "Generate a cluster key",
@@ -33,17 +33,19 @@ To rotate the key without downtime, finish each step on every node before you st
 		Args: noArgs,
 		RunE: func(*cobra.Command, []string) error {
 			key := keyring.GenerateKey()
-			if out == "" {
+			if path == "" {
 				return a.out.PrintResult(map[string]string{"key": key}, "%s\n", key)
 			}
-			if err := createFile(out, key+"\n", 0o600); errors.Is(err, fs.ErrExist) {
-				return exit.Failuref("the existing key may be in use; choose another file name, or append a key with `orrery cluster key >> "+out+"`", "%s already exists", out)
+			if err := createFile(path, key+"\n", 0o600); errors.Is(err, fs.ErrExist) {
+				return exit.Failuref("the existing key may be in use; choose another file name, or append a key with `orrery cluster key >> "+path+"`", "%s already exists", path)
 			} else if err != nil {
 				return err
 			}
-			return a.out.PrintResult(map[string]string{"file": out}, "wrote a new cluster key to %s; copy it to every node and keep it secret\n", out)
+			return a.out.PrintResult(map[string]string{"file": path},
+				"wrote a new cluster key to %s; copy it to every node and keep it secret\n", path)
 		},
 	}
-	cmd.Flags().StringVar(&out, "out", "", "write the key to this new `file`, readable only by its owner (default: print the key)")
+
+	cmd.Flags().StringVar(&path, "out", "", "write the key to this new `file`, readable only by its owner (default: print the key)")
 	return cmd
 }

@@ -40,11 +40,13 @@ and every peer confirms that it has no cluster. The Helm chart runs this command
 				a.out.Printf("skipped the rebuild, because %s\n", reason)
 				return nil
 			}
+
 			path, cleanup, err := source.fetch(ctx, a, args[2])
 			if err != nil {
 				return err
 			}
 			defer cleanup()
+
 			cfg := recovery.Config{
 				Data:           dir,
 				Backup:         path,
@@ -57,8 +59,10 @@ and every peer confirms that it has no cluster. The Helm chart runs this command
 			})
 		}),
 	}
+
 	cmd.Flags().StringSliceVar(&peers, "peers", nil, "`URLs` of all pods except the first")
-	cmd.Flags().StringSliceVar(&ignored, "ignore-timelines", nil, "`timelines` of earlier rebuilds from the same state, whose changes you do not need")
+	cmd.Flags().StringSliceVar(&ignored, "ignore-timelines", nil,
+		"`timelines` of earlier rebuilds from the same state, whose changes you do not need")
 	source.addFlags(cmd)
 	return cmd
 }
@@ -70,6 +74,7 @@ func (a *app) reasonToSkipRebuild(ctx context.Context, pod, dir string, peers []
 	if !strings.HasSuffix(pod, "-0") {
 		return "only the first pod rebuilds the cluster", nil
 	}
+
 	entries, err := os.ReadDir(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return "", err
@@ -77,17 +82,19 @@ func (a *app) reasonToSkipRebuild(ctx context.Context, pod, dir string, peers []
 	if len(entries) > 0 {
 		return dir + " is not empty" + needsEmptyVolumes, nil
 	}
+
 	cfg, err := a.loadClientConfig()
 	if err != nil {
 		return "", err
 	}
 	for {
 		views, errs := fetchClusterViews(ctx, cfg, peers)
-		for i, v := range views {
-			if v != nil && (v.ClusterID != "" || len(v.Servers) > 0) {
+		for i, view := range views {
+			if view != nil && (view.ClusterID != "" || len(view.Servers) > 0) {
 				return peers[i] + " already belongs to a cluster" + needsEmptyVolumes, nil
 			}
 		}
+
 		err := errors.Join(errs...)
 		if err == nil {
 			return "", nil
@@ -99,12 +106,13 @@ func (a *app) reasonToSkipRebuild(ctx context.Context, pod, dir string, peers []
 	}
 }
 
-// checkFirstRebuild rejects a state from which a cluster has already been rebuilt. Otherwise, values
+// checkFirstRebuild rejects a state from which a cluster has already been rebuilt. Otherwise, Helm values
 // that remain from that rebuild would undo all later changes when the volumes are lost again.
 func (a *app) checkFirstRebuild(ctx context.Context, source string, info *backupfile.Info, ignored []string) error {
 	if !isContinuousBackup(source) {
 		return nil
 	}
+
 	location, _, _ := strings.Cut(strings.TrimSuffix(source, "/"), "/"+info.ClusterID)
 	store, err := a.openBackupStore(location)
 	if err != nil {
@@ -114,12 +122,13 @@ func (a *app) checkFirstRebuild(ctx context.Context, source string, info *backup
 	if len(ranges) == 0 {
 		return err
 	}
-	for _, r := range slices.Backward(ranges) {
-		mayBeSameState := r.Parent == info.ClusterID && (r.BranchIndex == info.AppliedIndex || r.BranchIndex == 0)
-		if mayBeSameState && !slices.Contains(ignored, r.Timeline) {
-			hint := "to keep them, set server.rebuild.from to " + location + "/" + r.Timeline + " and remove server.rebuild.at; " +
+
+	for _, period := range slices.Backward(ranges) {
+		mayBeSameState := period.Parent == info.ClusterID && (period.BranchIndex == info.AppliedIndex || period.BranchIndex == 0)
+		if mayBeSameState && !slices.Contains(ignored, period.Timeline) {
+			hint := "to keep them, set server.rebuild.from to " + location + "/" + period.Timeline + " and remove server.rebuild.at; " +
 				"to leave them out, as after a drill, add the timeline to server.rebuild.ignoreTimelines"
-			return exit.Failuref(hint, "timeline %s was already rebuilt from this backup, and has changes until %s", r.Timeline, r.To)
+			return exit.Failuref(hint, "timeline %s was already rebuilt from this backup, and has changes until %s", period.Timeline, period.To)
 		}
 	}
 	return nil
@@ -132,27 +141,31 @@ func (a *app) rebuildAtomically(ctx context.Context, cfg recovery.Config, check 
 	if err := os.RemoveAll(staging); err != nil {
 		return err
 	}
+
 	a.out.StderrPrintf("creating the database\n")
 	cfg.Data = staging
-	r, err := recovery.Open(ctx, cfg)
+	rebuild, err := recovery.Open(ctx, cfg)
 	if err != nil {
 		return exit.Failuref("", "%s", err)
 	}
-	if err := check(r.Backup); err != nil {
-		_ = r.Close()
+	if err := check(rebuild.Backup); err != nil {
+		_ = rebuild.Close()
 		return err
 	}
-	a.warnBackupAnomalies(r.Backup.Anomalies.Count)
-	a.warnIfHistoryExpired(r.BackupSettings, r.LastCommandTime)
-	a.out.StderrPrintf("%s", dataRecencyText(r))
-	done, err := r.Run(ctx)
-	if err := errors.Join(err, r.Close()); err != nil {
+
+	a.warnBackupAnomalies(rebuild.Backup.Anomalies.Count)
+	a.warnIfHistoryExpired(rebuild.BackupSettings, rebuild.LastCommandTime)
+	a.out.StderrPrintf("%s", dataRecencyText(rebuild))
+
+	result, err := rebuild.Run(ctx)
+	if err := errors.Join(err, rebuild.Close()); err != nil {
 		return err
 	}
+
 	_ = os.Remove(dir) // Rename does not replace an empty directory
 	if err := errors.Join(os.Rename(staging, dir), atomicfs.SyncDir(filepath.Dir(dir))); err != nil {
 		return err
 	}
-	a.out.Printf("rebuilt the cluster as %s\n%s\n", done.ClusterID, clusterPausedText)
+	a.out.Printf("rebuilt the cluster as %s\n%s\n", result.ClusterID, clusterPausedText)
 	return nil
 }

@@ -82,6 +82,7 @@ changes made after the backup are lost.
 			if needsBackup && cfg.Backup == "" {
 				return exit.Usagef("no backup was specified; --at, --decrypt-with, --paused and --allow-diverged require --from-backup SOURCE")
 			}
+
 			if err := recovery.CheckRebuild(cfg); err != nil {
 				return exit.Failuref("", "%s", err)
 			}
@@ -90,6 +91,7 @@ changes made after the backup are lost.
 				return err
 			}
 			defer cleanup()
+
 			cfg.BackupIsLatest = source.isLatest(cfg.Backup)
 			cfg.Backup = path
 			cfg.Log = logs.logger(a.out.Stderr)
@@ -97,13 +99,17 @@ changes made after the backup are lost.
 			return a.recoverCluster(cmd, cfg, yes)
 		},
 	}
+
 	cmd.Flags().StringVar(&cfg.Data, "data", "", "data `directory` of the stopped node")
-	cmd.Flags().StringVar(&cfg.Backup, "from-backup", "", "rebuild the cluster from this `source`: a backup file, a rescue file or a continuous backup; the data directory must be empty, except with --dry-run")
+	cmd.Flags().StringVar(&cfg.Backup, "from-backup", "",
+		"rebuild the cluster from this `source`: a backup file, a rescue file or a continuous backup; the data directory must be empty, except with --dry-run")
 	cmd.Flags().Uint64Var(&cfg.StopBefore, "stop-before", 0, "drop the log entry with this `index` and all later ones, and leave the cluster paused")
 	cmd.Flags().BoolVar(&cfg.Paused, "paused", false, `with --from-backup, run and expire nothing until "orrery cluster resume"`)
-	cmd.Flags().BoolVar(&cfg.AllowDiverged, "allow-diverged", false, "with --from-backup, accept the backup even if the node that created it reported diverged replicas at the time")
+	cmd.Flags().BoolVar(&cfg.AllowDiverged, "allow-diverged", false,
+		"with --from-backup, accept the backup even if the node that created it reported diverged replicas at the time")
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation prompt")
-	cmd.Flags().BoolVar(&cfg.DryRun, "dry-run", false, "show how recent the node's data or the backup is and what may be missing, without changing any file")
+	cmd.Flags().BoolVar(&cfg.DryRun, "dry-run", false,
+		"show how recent the node's data or the backup is and what may be missing, without changing any file")
 	_ = cmd.MarkFlagDirname("data")
 	source.addFlags(cmd)
 	logs.register(cmd, "warn")
@@ -112,7 +118,7 @@ changes made after the backup are lost.
 
 func (a *app) recoverCluster(cmd *cobra.Command, cfg recovery.Config, yes bool) (err error) {
 	ctx := cmd.Context()
-	r, err := recovery.Open(ctx, cfg)
+	rec, err := recovery.Open(ctx, cfg)
 	if err != nil {
 		if e, ok := errors.AsType[*job.Error](err); ok && e.Hint != "" {
 			return exit.Failuref(e.Hint, "%s", e.Message)
@@ -122,126 +128,146 @@ func (a *app) recoverCluster(cmd *cobra.Command, cfg recovery.Config, yes bool) 
 		}
 		return exit.Failuref("", "%s", err)
 	}
-	defer func() { err = errors.Join(err, r.Close()) }()
-	if r.Backup != nil {
-		a.warnBackupAnomalies(r.Backup.Anomalies.Count)
-		a.warnIfHistoryExpired(r.BackupSettings, r.LastCommandTime)
+	defer func() { err = errors.Join(err, rec.Close()) }()
+
+	if rec.Backup != nil {
+		a.warnBackupAnomalies(rec.Backup.Anomalies.Count)
+		a.warnIfHistoryExpired(rec.BackupSettings, rec.LastCommandTime)
 	}
-	if r.Backup != nil && cfg.BackupIsLatest && !cfg.Paused {
-		a.out.StderrPrintf("warning: the ticks since %s will be recorded as unknown and will not run; to let them catch up, use --paused\n", r.Backup.CreatedAt)
+	if rec.Backup != nil && cfg.BackupIsLatest && !cfg.Paused {
+		a.out.StderrPrintf("warning: the ticks since %s will be recorded as unknown and will not run; to let them catch up, use --paused\n",
+			rec.Backup.CreatedAt)
 	}
-	rescueFiles := r.RescueFiles(ctx)
+
+	rescueFiles := rec.RescueFiles(ctx)
 	switch {
 	case cfg.DryRun && a.out.JSONMode:
 		return a.out.PrintJSON(map[string]any{
-			"node": r.Node, "cluster_id": r.Cluster, "term": r.LastUsableTerm, "index": r.LastUsableIndex, "recorded_at": r.LastCommandTime,
-			"other_members": r.OtherServers, "log_problem": r.UnusableLogReason, "warnings": r.Warnings, "dropped": r.Dropped,
+			"node": rec.Node, "cluster_id": rec.Cluster, "term": rec.LastUsableTerm, "index": rec.LastUsableIndex, "recorded_at": rec.LastCommandTime,
+			"other_members": rec.OtherServers, "log_problem": rec.UnusableLogReason, "warnings": rec.Warnings, "dropped": rec.Dropped,
 			"rescue_files": append([]recovery.RescueFile{}, rescueFiles...),
 		})
 	case cfg.DryRun:
-		a.out.Printf("%s%s", dataRecencyText(r), rescueFilesText(rescueFiles))
+		a.out.Printf("%s%s", dataRecencyText(rec), rescueFilesText(rescueFiles))
 		return nil
 	}
-	rescueErr := r.CheckRescueFiles(ctx)
-	if r.Backup != nil && rescueErr == nil {
+
+	rescueErr := rec.CheckRescueFiles(ctx)
+	if rec.Backup != nil && rescueErr == nil {
 		rescueFiles = nil // none is more recent than the backup, so the advice does not apply
 	}
-	a.out.StderrPrintf("%s%s", dataRecencyText(r), rescueFilesText(rescueFiles))
+	a.out.StderrPrintf("%s%s", dataRecencyText(rec), rescueFilesText(rescueFiles))
 	if rescueErr != nil {
 		return exit.Failuref("", "%s", rescueErr)
 	}
+
 	retryHint := "no data was lost; it is safe to run the command again"
-	if r.Backup != nil {
+	if rec.Backup != nil {
 		retryHint = "the backup is unchanged; move the data directory aside and run the command again"
 	}
 	if !yes {
-		if err := a.confirmRecovery(ctx, r); err != nil {
-			if failed := r.Cancel(); failed != nil {
-				return exit.Failuref("move the data directory aside", "the rebuild was aborted, but its temporary files could not be removed: %s", failed)
+		if err := a.confirmRecovery(ctx, rec); err != nil {
+			if cancelErr := rec.Cancel(); cancelErr != nil {
+				return exit.Failuref("move the data directory aside",
+					"the rebuild was aborted, but its temporary files could not be removed: %s", cancelErr)
 			}
 			return err
 		}
 	}
-	done, err := r.Run(ctx)
+
+	result, err := rec.Run(ctx)
 	// An index beyond the log is the recovery's own entry, which cannot be dropped.
-	if index, ok := fsm.FatalEntry(err); ok && index <= r.LastUsableIndex {
+	if index, ok := fsm.FatalEntry(err); ok && index <= rec.LastUsableIndex {
 		retryHint = "no data was lost; " + remedy.FatalEntryAdvice(cfg.Data, index)
 	}
 	if err != nil {
 		return exit.Failuref(retryHint, "%s", err)
 	}
-	return a.printRecoveryResult(cfg, r, done)
+	return a.printRecoveryResult(cfg, rec, result)
 }
 
-func (a *app) printRecoveryResult(cfg recovery.Config, r *recovery.Recovery, done cluster.RecoveryResult) error {
+func (a *app) printRecoveryResult(cfg recovery.Config, rec *recovery.Recovery, result cluster.RecoveryResult) error {
 	if a.out.JSONMode {
 		return a.out.PrintJSON(map[string]any{
-			"node": r.Node, "cluster_id": done.ClusterID, "former_cluster_id": done.PreviousClusterID,
-			"index": done.LastIndex, "recorded_at": done.LastEntryTime, "removed_members": done.RemovedServers, "moved_aside": done.MovedAsidePaths,
-			"dropped": r.Dropped,
+			"node":              rec.Node,
+			"cluster_id":        result.ClusterID,
+			"former_cluster_id": result.PreviousClusterID,
+			"index":             result.LastIndex,
+			"recorded_at":       result.LastEntryTime,
+			"removed_members":   result.RemovedServers,
+			"moved_aside":       result.MovedAsidePaths,
+			"dropped":           rec.Dropped,
 		})
 	}
-	a.out.Printf("node %s is the only member of the new cluster %s and has data up to index %d (last change: %s)\n", r.Node, done.ClusterID, done.LastIndex, localTimeText(done.LastEntryTime))
-	for _, path := range done.MovedAsidePaths {
+
+	a.out.Printf("node %s is the only member of the new cluster %s and has data up to index %d (last change: %s)\n",
+		rec.Node, result.ClusterID, result.LastIndex, localTimeText(result.LastEntryTime))
+	for _, path := range result.MovedAsidePaths {
 		a.out.Printf("moved aside: %s\n", path)
 	}
 	a.out.Printf("start the node with the same command as before\n")
-	if len(done.RemovedServers) > 0 {
+	if len(result.RemovedServers) > 0 {
 		a.out.Printf("when it is ready and has your data, move the data directories of the other nodes aside and start them with --join\n")
 	}
-	if r.Backup != nil {
+	if rec.Backup != nil {
 		a.out.Printf("when it is ready and has your data, start any other nodes with empty data directories and --join\n")
 	}
+
 	if cfg.StopBefore != 0 {
 		a.out.Printf("nothing was repaired, so the same change can stop the node again; before you add nodes, run `orrery cluster verify`, and restore a backup with --paused if it finds damage\n")
 	}
-	if cfg.StopBefore != 0 || r.Backup != nil && r.BackupSettings.Paused {
+	if cfg.StopBefore != 0 || rec.Backup != nil && rec.BackupSettings.Paused {
 		a.out.Printf("%s\n", clusterPausedText)
 	} else {
-		a.out.Printf("no job starts for the next %s%s", done.DispatchDelay, dispatchDelayedText)
+		a.out.Printf("no job starts for the next %s%s", result.DispatchDelay, dispatchDelayedText)
 	}
 	return nil
 }
 
-func (a *app) confirmRecovery(ctx context.Context, r *recovery.Recovery) error {
-	if r.Backup == nil {
+func (a *app) confirmRecovery(ctx context.Context, rec *recovery.Recovery) error {
+	if rec.Backup == nil {
 		return a.requireConfirmation(ctx, "Recover the cluster from this node?")
 	}
-	paused, err := a.confirmRestore(ctx, "Rebuild the cluster from this backup?", r.BackupSettings.Paused)
-	if err != nil || paused == r.BackupSettings.Paused {
+	paused, err := a.confirmRestore(ctx, "Rebuild the cluster from this backup?", rec.BackupSettings.Paused)
+	if err != nil || paused == rec.BackupSettings.Paused {
 		return err
 	}
-	return r.Pause(ctx)
+	return rec.Pause(ctx)
 }
 
 // dataRecencyText describes how recent the node's data is and what may be missing.
-func dataRecencyText(r *recovery.Recovery) string {
-	if r.Backup != nil {
-		return fmt.Sprintf("The backup of cluster %s is valid. It was created at %s and has data up to term %d, index %d.\n", r.Cluster, localTimeText(r.Backup.CreatedAt), r.LastUsableTerm, r.LastUsableIndex) +
+func dataRecencyText(rec *recovery.Recovery) string {
+	if rec.Backup != nil {
+		return fmt.Sprintf("The backup of cluster %s is valid. It was created at %s and has data up to term %d, index %d.\n",
+			rec.Cluster, localTimeText(rec.Backup.CreatedAt), rec.LastUsableTerm, rec.LastUsableIndex) +
 			"All later changes will be lost: jobs may be missing, and finished jobs and schedule ticks may run again.\n" +
 			"Check that this is the right cluster: with another cluster's backup, clients can receive the results of other jobs.\n" +
 			"The cluster's former nodes must never start again with their old data.\n"
 	}
+
 	var b strings.Builder
-	fmt.Fprintf(&b, "Node %s of cluster %s has data up to term %d, index %d.\n", r.Node, r.Cluster, r.LastUsableTerm, r.LastUsableIndex)
-	if r.LastCommandTime != 0 {
-		fmt.Fprintf(&b, "The last change in its database was recorded at %s.\n", localTimeText(r.LastCommandTime))
+	fmt.Fprintf(&b, "Node %s of cluster %s has data up to term %d, index %d.\n", rec.Node, rec.Cluster, rec.LastUsableTerm, rec.LastUsableIndex)
+	if rec.LastCommandTime != 0 {
+		fmt.Fprintf(&b, "The last change in its database was recorded at %s.\n", localTimeText(rec.LastCommandTime))
 	}
-	if r.UnusableLogReason != "" {
-		fmt.Fprintf(&b, "The log cannot be used: %s.\n", r.UnusableLogReason)
+	if rec.UnusableLogReason != "" {
+		fmt.Fprintf(&b, "The log cannot be used: %s.\n", rec.UnusableLogReason)
 		fmt.Fprintf(&b, "Changes after index %d may be missing, even if they were acknowledged. "+
 			"If the node was stopped cleanly, its database contains all applied changes. "+
-			"If it crashed, the last few seconds of changes were only in the log.\n", r.LastUsableIndex)
+			"If it crashed, the last few seconds of changes were only in the log.\n", rec.LastUsableIndex)
 	}
-	b.WriteString(droppedEntriesText(r.Dropped))
-	for _, warning := range r.Warnings {
+
+	b.WriteString(droppedEntriesText(rec.Dropped))
+	for _, warning := range rec.Warnings {
 		b.WriteString(warning + "\n")
 	}
-	if len(r.OtherServers) == 0 {
+
+	if len(rec.OtherServers) == 0 {
 		b.WriteString("It is the only member of its cluster.\n")
 		return b.String()
 	}
-	fmt.Fprintf(&b, "It will become the only member of a new cluster, without %s.\n", joinServerIDsAndAddrs(r.OtherServers))
+
+	fmt.Fprintf(&b, "It will become the only member of a new cluster, without %s.\n", joinServerIDsAndAddrs(rec.OtherServers))
 	b.WriteString("Changes that only those nodes have will be lost, even if they were acknowledged: " +
 		"jobs may be missing, and finished jobs may run again.\n")
 	b.WriteString("Compare the nodes with --dry-run and recover the one with the highest term, then the highest index. In a tie, prefer an undamaged node.\n")
@@ -252,17 +278,17 @@ func dataRecencyText(r *recovery.Recovery) string {
 }
 
 // droppedEntriesText lists the changes that --stop-before drops. It returns "" if there are none.
-func droppedEntriesText(d cluster.DroppedEntries) string {
-	if d.Entries == 0 {
+func droppedEntriesText(dropped cluster.DroppedEntries) string {
+	if dropped.Entries == 0 {
 		return ""
 	}
 
 	var b strings.Builder
 	b.WriteString("The log will be moved aside, and these changes will be dropped, even if they were acknowledged:\n")
-	for _, c := range d.FirstCommands {
+	for _, c := range dropped.FirstCommands {
 		fmt.Fprintf(&b, "  %s\n", c)
 	}
-	if more := d.Commands - len(d.FirstCommands); more > 0 {
+	if more := dropped.Commands - len(dropped.FirstCommands); more > 0 {
 		fmt.Fprintf(&b, "  and %d more\n", more)
 	}
 	b.WriteString("Dropping changes can bring back revoked credentials and old secret values. Revoke or update them again before you let clients connect.\n")
@@ -274,10 +300,12 @@ func rescueFilesText(files []recovery.RescueFile) string {
 	if len(files) == 0 {
 		return ""
 	}
+
 	var b strings.Builder
 	b.WriteString("Rescue files on this machine:\n")
 	for _, f := range files {
-		fmt.Fprintf(&b, "  cluster %s, term %d, index %d, saved %s: %s\n", f.ClusterID, f.Term, f.Index, f.SavedAt.Format(time.DateTime), f.Describe())
+		fmt.Fprintf(&b, "  cluster %s, term %d, index %d, saved %s: %s\n",
+			f.ClusterID, f.Term, f.Index, f.SavedAt.Format(time.DateTime), f.Describe())
 	}
 	b.WriteString("Ignore files from earlier incidents, from unrelated clusters and from a cluster that started empty after the loss. A recovery or rebuild changes the cluster ID.\n")
 	b.WriteString("To exclude a file, move it anywhere except next to the data directory or into the temporary directory.\n")

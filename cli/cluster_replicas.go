@@ -45,20 +45,22 @@ The check passes if no node answers, because the cluster may not exist yet or ma
 			if err != nil || replicas < 1 {
 				return exit.Usagef("invalid number of replicas %q; use a positive integer", args[2])
 			}
-			cl, errs := a.findClusterView(ctx)
+
+			view, errs := a.findClusterView(ctx)
 			if ctx.Err() != nil {
 				return context.Cause(ctx)
 			}
-			if cl == nil && slices.ContainsFunc(errs[min(1+replicas, len(errs)):], isCredentialError) {
+			if view == nil && slices.ContainsFunc(errs[min(1+replicas, len(errs)):], isCredentialError) {
 				return exit.Failuref("change the keys and server.replicas in separate upgrades",
 					"server.replicas=%d would stop a node that rejects this check's credentials:\n%v", replicas, errors.Join(errs...))
 			}
-			if cl == nil {
+			if view == nil {
 				a.out.Printf("skipped the check, because no member of a cluster answered:\n%v\n", errors.Join(errs...))
 				return nil
 			}
+
 			plan := scalePlan{namespace: args[0], name: args[1], replicas: replicas}
-			if text := plan.objection(cl); text != "" {
+			if text := plan.objection(view); text != "" {
 				a.out.Printf("%s", text)
 				return &exit.Error{Code: exit.Failure}
 			}
@@ -75,12 +77,13 @@ func (a *app) findClusterView(ctx context.Context) (best *api.ClusterInfo, errs 
 	if err != nil {
 		return nil, []error{err}
 	}
+
 	for range clusterViewRounds {
 		var views []*api.ClusterInfo
 		views, errs = fetchClusterViews(ctx, cfg, cfg.Addrs)
-		for _, v := range views {
-			if v != nil && len(v.Servers) > 0 && (best == nil || isBetterView(v, best)) {
-				best = v
+		for _, view := range views {
+			if view != nil && len(view.Servers) > 0 && (best == nil || isBetterView(view, best)) {
+				best = view
 			}
 		}
 		if best != nil && best.Leader != "" || !ctxutil.Sleep(ctx, time.Second) {
@@ -116,11 +119,11 @@ func isCredentialError(err error) bool {
 	return ok && (e.Code == client.CodeUntrusted || e.Status == http.StatusUnauthorized || e.Status == http.StatusForbidden)
 }
 
-func isBetterView(v, other *api.ClusterInfo) bool {
-	if (v.Leader == "") != (other.Leader == "") {
-		return v.Leader != ""
+func isBetterView(view, other *api.ClusterInfo) bool {
+	if (view.Leader == "") != (other.Leader == "") {
+		return view.Leader != ""
 	}
-	return v.Commit > other.Commit
+	return view.Commit > other.Commit
 }
 
 // podOf returns the name of the pod that m runs in, and whether the plan stops that pod.
@@ -132,46 +135,51 @@ func (p scalePlan) podOf(m api.Member) (pod string, stops bool) {
 }
 
 // objection explains why the plan is unsafe and what to do. It returns "" if the plan is safe.
-func (p scalePlan) objection(cl *api.ClusterInfo) string {
+func (p scalePlan) objection(view *api.ClusterInfo) string {
 	var extraUp, extraDown []api.Member
 	voters := 0
 	keptVoters := 0
 	execPod := p.name + "-0"
-	for _, m := range membersOrLocalView(cl) {
-		pod, stops := p.podOf(m)
+
+	for _, member := range membersOrLocalView(view) {
+		pod, stops := p.podOf(member)
 		switch {
-		case stops && m.Alive:
-			extraUp = append(extraUp, m)
+		case stops && member.Alive:
+			extraUp = append(extraUp, member)
 		case stops:
-			extraDown = append(extraDown, m)
-		case m.Alive && m.Voter && strings.HasPrefix(pod, p.name+"-"):
+			extraDown = append(extraDown, member)
+		case member.Alive && member.Voter && strings.HasPrefix(pod, p.name+"-"):
 			execPod = pod
 		}
-		if m.Voter {
+		if member.Voter {
 			voters++
 			if !stops {
 				keptVoters++
 			}
 		}
 	}
+
 	// Remove the nodes that are down first, because the others are needed for a quorum until then.
 	extra := slices.Concat(extraDown, extraUp)
 	// Without a leader, no node can be removed, so allow any plan that can restore the quorum.
-	if len(extra) == 0 || cl.Leader == "" && keptVoters > voters/2 {
+	if len(extra) == 0 || view.Leader == "" && keptVoters > voters/2 {
 		return ""
 	}
+
 	var b strings.Builder
-	fmt.Fprintf(&b, "server.replicas=%d would stop members of the cluster. Stopped nodes remain voters, so the cluster could lose its quorum.\n", p.replicas)
-	if cl.Leader == "" {
+	fmt.Fprintf(&b, "server.replicas=%d would stop members of the cluster. Stopped nodes remain voters, so the cluster could lose its quorum.\n",
+		p.replicas)
+	if view.Leader == "" {
 		fmt.Fprintf(&b, "The cluster has no leader, so it cannot remove them. Keep all %d voters in server.replicas until it has recovered.\n", voters)
 		return b.String()
 	}
+
 	b.WriteString("Keep the previous number, or run these commands and then try again:\n")
 	var claims []string
-	for _, m := range extra {
-		pod, _ := p.podOf(m)
+	for _, member := range extra {
+		pod, _ := p.podOf(member)
 		claims = append(claims, "data-"+pod) // a later pod could not start with the data of a removed node
-		fmt.Fprintf(&b, "  kubectl -n %s exec %s -- orrery cluster remove %s --yes\n", p.namespace, execPod, m.Address)
+		fmt.Fprintf(&b, "  kubectl -n %s exec %s -- orrery cluster remove %s --yes\n", p.namespace, execPod, member.Address)
 	}
 	fmt.Fprintf(&b, "  kubectl -n %s delete pvc %s --wait=false\n", p.namespace, strings.Join(claims, " "))
 	return b.String()

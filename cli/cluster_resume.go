@@ -42,21 +42,23 @@ concurrency limit for the longest such timeout in its namespace. If every agent 
 or reconnected, and no push endpoint is still working, --force ends these waits.`,
 		Args: noArgs,
 		RunE: withArgs(func(ctx context.Context, _ []string) error {
-			cl, err := a.resumeCluster(ctx, opts)
+			cluster, err := a.resumeCluster(ctx, opts)
 			if err != nil {
 				return err
 			}
-			if cl.Overdue != nil && !a.out.JSONMode {
-				if err := errors.Join(a.printOverdueTicks(cl.Overdue.Schedules), a.printOverdueDeadlines(cl.Overdue)); err != nil {
+
+			if cluster.Overdue != nil && !a.out.JSONMode {
+				if err := errors.Join(a.printOverdueTicks(cluster.Overdue.Schedules), a.printOverdueDeadlines(cluster.Overdue)); err != nil {
 					return err
 				}
 			}
 			if opts.DryRun {
-				return a.out.PrintResult(cl, "dry run: cluster %s was not changed\n", cl.ClusterID)
+				return a.out.PrintResult(cluster, "dry run: cluster %s was not changed\n", cluster.ClusterID)
 			}
-			return a.out.PrintResult(cl, "cluster %s is resumed\n%s", cl.ClusterID, dispatchStatusText(cl))
+			return a.out.PrintResult(cluster, "cluster %s is resumed\n%s", cluster.ClusterID, dispatchStatusText(cluster))
 		}),
 	}
+
 	cmd.Flags().BoolVar(&opts.Force, "force", false, "start jobs without waiting for the leases from before the restore or recovery")
 	cmd.Flags().BoolVar(&opts.DryRun, "dry-run", false, "list the overdue ticks and deadlines without resuming")
 	cmd.Flags().BoolVarP(&opts.CatchUp, "yes", "y", false, "run overdue ticks without a confirmation prompt")
@@ -66,11 +68,12 @@ or reconnected, and no push endpoint is still working, --force ends these waits.
 
 // resumeCluster resumes the cluster, and prompts if the server requires confirmation of overdue ticks.
 func (a *app) resumeCluster(ctx context.Context, opts client.ResumeOptions) (*api.ClusterInfo, error) {
-	cl, err := a.client.Cluster.Resume(ctx, opts)
+	cluster, err := a.client.Cluster.Resume(ctx, opts)
 	rejection, ok := errors.AsType[*client.Error](err)
 	if !ok || rejection.Code != "ticks_may_repeat" {
-		return cl, err
+		return cluster, err
 	}
+
 	a.out.StderrPrintf("%s\nto skip a schedule's ticks, first run `orrery schedule pause NAME --for 1s` in its namespace\n", rejection.Detail)
 	if err := a.requireConfirmation(ctx, "these ticks will run. Continue?"); err != nil {
 		return nil, err
@@ -83,13 +86,15 @@ func (a *app) printOverdueTicks(schedules []api.OverdueSchedule) error {
 	if len(schedules) == 0 {
 		return nil
 	}
-	t := a.out.NewTable("NAMESPACE", "SCHEDULE", "FIRST TICK", "LAST TICK", "ACTION", "REASON")
-	for _, s := range schedules {
-		for _, tick := range s.Ticks {
-			t.AddRow(cmp.Or(s.Namespace, job.DefaultNamespace), s.Name, tick.Planned.String(), max(tick.Planned, tick.Through).String(), tickActionText(&tick), tick.Reason)
+
+	table := a.out.NewTable("NAMESPACE", "SCHEDULE", "FIRST TICK", "LAST TICK", "ACTION", "REASON")
+	for _, schedule := range schedules {
+		for _, tick := range schedule.Ticks {
+			table.AddRow(cmp.Or(schedule.Namespace, job.DefaultNamespace), schedule.Name, tick.Planned.String(), max(tick.Planned, tick.Through).String(), tickActionText(&tick), tick.Reason)
 		}
 	}
-	err := t.Flush()
+
+	err := table.Flush()
 	a.out.Printf("only caught_up ticks run; to run others, use `orrery schedule backfill NAME --from TIME --to TIME`\n\n")
 	return err
 }
@@ -101,26 +106,28 @@ func (a *app) printOverdueDeadlines(work *api.OverdueWork) error {
 	if len(work.Deadlines) == 0 {
 		return nil
 	}
-	t := a.out.NewTable("NAMESPACE", "ID", "DEADLINE", "EFFECT")
-	for _, d := range work.Deadlines {
-		id := "job " + d.Job.String()
-		if d.Run != 0 {
-			id = "run " + d.Run.String()
+
+	table := a.out.NewTable("NAMESPACE", "ID", "DEADLINE", "EFFECT")
+	for _, deadline := range work.Deadlines {
+		id := "job " + deadline.Job.String()
+		if deadline.Run != 0 {
+			id = "run " + deadline.Run.String()
 		}
-		t.AddRow(cmp.Or(d.Namespace, job.DefaultNamespace), id, d.At.String(), d.Effect)
+		table.AddRow(cmp.Or(deadline.Namespace, job.DefaultNamespace), id, deadline.At.String(), deadline.Effect)
 	}
-	err := t.Flush()
+
+	err := table.Flush()
 	a.out.Printf("\n")
 	return err
 }
 
 // dispatchStatusText returns the lines that explain why a cluster starts no jobs, or "" if it does.
-func dispatchStatusText(cl *api.ClusterInfo) string {
+func dispatchStatusText(cluster *api.ClusterInfo) string {
 	switch {
-	case cl.Paused:
+	case cluster.Paused:
 		return clusterPausedText + "\n"
-	case cl.DispatchDelayedUntil != 0:
-		return "no job starts until " + localTimeText(cl.DispatchDelayedUntil) + dispatchDelayedText
+	case cluster.DispatchDelayedUntil != 0:
+		return "no job starts until " + localTimeText(cluster.DispatchDelayedUntil) + dispatchDelayedText
 	}
 	return ""
 }
@@ -131,6 +138,7 @@ func (a *app) confirmRestore(ctx context.Context, question string, paused bool) 
 	if paused {
 		return true, a.requireConfirmation(ctx, question)
 	}
+
 	answer, err := a.ask(ctx, question, "[y/N, or p to start paused so that nothing runs or expires]")
 	if answer == "p" || answer == "paused" {
 		return true, nil

@@ -28,6 +28,7 @@ func asCommandGroup(cmd *cobra.Command, subcommands ...*cobra.Command) *cobra.Co
 		}
 	}
 	cmd.AddCommand(subcommands...)
+
 	cmd.Args = cobra.ArbitraryArgs
 	cmd.Flags().SetInterspersed(false) // report an unknown subcommand, not the flags after it
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -39,12 +40,12 @@ func asCommandGroup(cmd *cobra.Command, subcommands ...*cobra.Command) *cobra.Co
 	return cmd
 }
 
-// forEachArg calls do with each item of list. It stops at the first error, and
+// forEachArg calls do with each item. It stops at the first error, and
 // warns about the items that it did not reach.
-func forEachArg[T any](ctx context.Context, a *app, list []T, do func(context.Context, T) error) error {
-	for i, x := range list {
-		if err := do(ctx, x); err != nil {
-			if rest := list[i+1:]; len(rest) > 0 && !a.out.JSONMode {
+func forEachArg[T any](ctx context.Context, a *app, items []T, do func(context.Context, T) error) error {
+	for i, item := range items {
+		if err := do(ctx, item); err != nil {
+			if rest := items[i+1:]; len(rest) > 0 && !a.out.JSONMode {
 				a.out.StderrPrintf("skipped because of the error below: %s\n", strings.Trim(fmt.Sprint(rest), "[]"))
 			}
 			return err
@@ -113,14 +114,14 @@ func serviceOf[S any](c *client.Client) S {
 // the resource with the show function, or as JSON.
 func runEShowByName[S, T any](a *app, get func(S, context.Context, string) (T, error), show func(T, time.Time) error) runFunc {
 	return withArgs(func(ctx context.Context, args []string) error {
-		v, err := get(serviceOf[S](a.client), ctx, args[0])
+		resource, err := get(serviceOf[S](a.client), ctx, args[0])
 		switch {
 		case err != nil:
 			return err
 		case a.out.JSONMode:
-			return a.out.PrintJSON(v)
+			return a.out.PrintJSON(resource)
 		}
-		return show(v, time.Now())
+		return show(resource, time.Now())
 	})
 }
 

@@ -31,6 +31,7 @@ func (a *app) completionFunc(list completer) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, args []string, prefix string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		ctx, cancel := context.WithTimeout(cmd.Context(), completionTimeout)
 		defer cancel()
+
 		if a.applyContext(cmd) != nil { // cobra does not run PersistentPreRunE for the command that it completes
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
@@ -38,8 +39,9 @@ func (a *app) completionFunc(list completer) cobra.CompletionFunc {
 		if err != nil {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
-		all, _ := list(ctx, c, prefix) // on error, offer the candidates received so far
-		matches := slices.DeleteFunc(all, func(name string) bool { return !strings.HasPrefix(name, prefix) })
+
+		candidates, _ := list(ctx, c, prefix) // on error, offer the candidates received so far
+		matches := slices.DeleteFunc(candidates, func(name string) bool { return !strings.HasPrefix(name, prefix) })
 		return matches, cobra.ShellCompDirectiveNoFileComp | cobra.ShellCompDirectiveKeepOrder
 	}
 }
@@ -49,35 +51,51 @@ func (a *app) completionFunc(list completer) cobra.CompletionFunc {
 func (a *app) registerCompletions(root *cobra.Command) {
 	arguments := a.argumentCompleters()
 	// Each of these flags takes the same values as the argument of a command or group.
-	flags := map[string]string{
-		"queue": "queue", "to-queue": "queue", "schedule": "schedule", "agent": "agent", "type": "type", "job-type": "type",
-		"batch": "batch", "parent": "batch close", "depends-on": "job cancel", "workflow": "workflow", "health-workflow": "workflow",
-		"fairness-key": "limit", "concurrency": "limit", "rate": "limit", "channel": "channel", "namespace": "namespace",
+	commandOfFlag := map[string]string{
+		"queue":           "queue",
+		"to-queue":        "queue",
+		"schedule":        "schedule",
+		"agent":           "agent",
+		"type":            "type",
+		"job-type":        "type",
+		"batch":           "batch",
+		"parent":          "batch close",
+		"depends-on":      "job cancel",
+		"workflow":        "workflow",
+		"health-workflow": "workflow",
+		"fairness-key":    "limit",
+		"concurrency":     "limit",
+		"rate":            "limit",
+		"channel":         "channel",
+		"namespace":       "namespace",
 	}
+
 	walkCommands(root, func(cmd *cobra.Command) {
 		path := strings.Fields(cmd.CommandPath())[1:]
 		list, ok := arguments[strings.Join(path, " ")]
 		if !ok && len(path) > 1 {
 			list = arguments[strings.Join(path[:len(path)-1], " ")]
 		}
+
 		if usage := strings.Fields(cmd.Use); list != nil && len(usage) > 1 && cmd.ValidArgsFunction == nil {
 			cmd.ValidArgsFunction = a.argumentCompletionFunc(usage[1:], list)
 		}
+
 		// Registration fails if the command lacks the flag, or if the flag has its own completion.
-		for flag, like := range flags {
+		for flag, commandPath := range commandOfFlag {
 			if f := cmd.Flag(flag); f != nil && !slices.Contains([]string{"int", "float64", "N", "N/DURATION"}, f.Value.Type()) {
-				_ = cmd.RegisterFlagCompletionFunc(flag, a.completionFunc(arguments[like]))
+				_ = cmd.RegisterFlagCompletionFunc(flag, a.completionFunc(arguments[commandPath]))
 			}
 		}
 		_ = cmd.RegisterFlagCompletionFunc("error-group", a.completionFunc(completeErrorGroups))
 	})
 }
 
-// walkCommands calls f for cmd and all of its descendants.
-func walkCommands(cmd *cobra.Command, f func(*cobra.Command)) {
-	f(cmd)
+// walkCommands calls visit for cmd and all of its descendants.
+func walkCommands(cmd *cobra.Command, visit func(*cobra.Command)) {
+	visit(cmd)
 	for _, c := range cmd.Commands() {
-		walkCommands(c, f)
+		walkCommands(c, visit)
 	}
 }
 
@@ -120,35 +138,35 @@ func completeBatches(states ...job.BatchState) completer {
 
 // completeLimits lists the keys of the declared limits. It also lists the undeclared keys that have
 // the most waiting jobs.
-func completeLimits(ctx context.Context, c *client.Client, prefix string) (list []cobra.Completion, err error) {
+func completeLimits(ctx context.Context, c *client.Client, prefix string) (candidates []cobra.Completion, err error) {
 	limits, _, err := c.Limits.List(ctx, prefix)
 	for i := range limits {
-		list = append(list, cobra.CompletionWithDesc(limits[i].Key, limits[i].Summary()))
+		candidates = append(candidates, cobra.CompletionWithDesc(limits[i].Key, limits[i].Summary()))
 	}
-	return list, err
+	return candidates, err
 }
 
 // completeErrorGroups lists the error groups in the dead-letter queue.
-func completeErrorGroups(ctx context.Context, c *client.Client, _ string) (list []cobra.Completion, err error) {
-	d, err := c.DeadLetters.Summary(ctx, client.DeadLetterOptions{Limit: 1})
+func completeErrorGroups(ctx context.Context, c *client.Client, _ string) (candidates []cobra.Completion, err error) {
+	summary, err := c.DeadLetters.Summary(ctx, client.DeadLetterOptions{Limit: 1})
 	if err != nil {
 		return nil, err
 	}
-	for _, g := range d.Groups {
-		list = append(list, cobra.CompletionWithDesc(g.ErrorGroup, g.Type+", "+g.Message))
+	for _, g := range summary.Groups {
+		candidates = append(candidates, cobra.CompletionWithDesc(g.ErrorGroup, g.Type+", "+g.Message))
 	}
-	return list, nil
+	return candidates, nil
 }
 
-func completeNodes(ctx context.Context, c *client.Client, _ string) (list []cobra.Completion, err error) {
-	cl, err := c.Cluster.Get(ctx)
+func completeNodes(ctx context.Context, c *client.Client, _ string) (candidates []cobra.Completion, err error) {
+	cluster, err := c.Cluster.Get(ctx)
 	if err != nil {
 		return nil, err
 	}
-	for i := range cl.Servers {
-		list = append(list, cobra.CompletionWithDesc(cl.Servers[i].ID, cl.Servers[i].Address))
+	for i := range cluster.Servers {
+		candidates = append(candidates, cobra.CompletionWithDesc(cluster.Servers[i].ID, cluster.Servers[i].Address))
 	}
-	return list, nil
+	return candidates, nil
 }
 
 func completeSchedules(ctx context.Context, c *client.Client, prefix string) ([]cobra.Completion, error) {
@@ -161,28 +179,29 @@ func completeSchedules(ctx context.Context, c *client.Client, prefix string) ([]
 // completeTypes lists the registered job types, plus any other job types that agents handle.
 func completeTypes(ctx context.Context, c *client.Client, prefix string) ([]cobra.Completion, error) {
 	types := c.Types.List(ctx, client.TypeOptions{Prefix: prefix, Limit: maxCompletions, PageSize: maxCompletions})
-	list, typesErr := collectCompletions(types, func(t *api.JobType) string { return t.Name })
+	names, typesErr := collectCompletions(types, func(t *api.JobType) string { return t.Name })
+
 	agents, err := c.Agents.List(ctx)
 	for i := range agents {
-		for _, x := range agents[i].Capabilities {
-			if !job.IsTypePattern(x.Type) {
-				list = append(list, x.Type)
+		for _, capability := range agents[i].Capabilities {
+			if !job.IsTypePattern(capability.Type) {
+				names = append(names, capability.Type)
 			}
 		}
 	}
-	slices.Sort(list)
-	return slices.Compact(list), cmp.Or(typesErr, err)
+	slices.Sort(names)
+	return slices.Compact(names), cmp.Or(typesErr, err)
 }
 
 // collectCompletions returns one completion for each item in seq. If seq yields an error, it
 // returns the error together with the completions for the earlier items.
 func collectCompletions[T any](seq iter.Seq2[T, error], describe func(T) cobra.Completion) ([]cobra.Completion, error) {
 	items, err := collectItems(seq)
-	list := make([]cobra.Completion, len(items))
+	candidates := make([]cobra.Completion, len(items))
 	for i, item := range items {
-		list[i] = describe(item)
+		candidates[i] = describe(item)
 	}
-	return list, err
+	return candidates, err
 }
 
 // argumentCompletionFunc completes a command's first argument, or all of them if its usage line has
@@ -202,31 +221,62 @@ func (a *app) argumentCompletionFunc(usage []string, list completer) cobra.Compl
 // argumentCompleters returns the completers by command path. A command without an entry uses that of
 // its group. A nil entry leaves the completion to the shell.
 func (a *app) argumentCompleters() map[string]completer {
-	agents := completeAll(fromSlice((*client.AgentsService).List), func(x api.Agent) string { return cobra.CompletionWithDesc(x.ID, x.Status.String()) })
+	agents := completeAll(fromSlice((*client.AgentsService).List), func(x api.Agent) string {
+		return cobra.CompletionWithDesc(x.ID, x.Status.String())
+	})
 	identities := completeAll((*client.IdentitiesService).List, func(x *job.Identity) string { return x.Name })
+
 	return map[string]completer{
 		"job":         completeJobs(),
 		"job release": completeJobs(job.Scheduled, job.Running),
 		"job cancel":  completeJobs(job.Scheduled, job.Pending, job.Dispatched, job.Running),
 		"job retry":   completeJobs(job.Failed, job.TimedOut, job.Cancelled, job.Expired, job.Scheduled),
 		"dead":        completeJobs(job.Failed, job.TimedOut),
-		"type":        completeTypes, "job submit": completeTypes, "call": completeTypes,
-		"batch": completeBatches(), "batch close": completeBatches(job.BatchOpen), "batch create": nil,
-		"run": completeRuns(), "rollout": completeRuns(api.RolloutTag), "rollout start": nil,
-		"agent": agents, "twin": agents,
-		"identity": identities, "token create": identities, "token revoke": completeTokens,
-		"cluster": completeNodes, "cluster ca": nil, "cluster join": nil,
-		"artifact": completeArtifacts, "artifact upload": nil,
-		"schedule": completeSchedules, "limit": completeLimits, "auth": completePermissions, "context": a.completeContexts,
-		"workflow validate": nil, "namespace create": nil,
 
-		"workflow":  completeAll((*client.WorkflowsService).List, func(x *api.Workflow) string { return cobra.CompletionWithDesc(x.Name, x.Description) }),
-		"namespace": completeAll(fromSlice((*client.NamespacesService).List), func(x api.Namespace) string { return cobra.CompletionWithDesc(x.Name, x.Description) }),
-		"operation": completeAll(fromSlice((*client.OperationsService).List), func(x api.Operation) string { return cobra.CompletionWithDesc(x.ID.String(), x.State.String()) }),
-		"queue":     completeAll(fromSlice((*client.QueuesService).List), func(x api.Queue) string { return x.Name }),
-		"channel":   completeAll(fromSlice((*client.ChannelsService).List), func(x *job.Channel) string { return x.Name }),
-		"alert":     completeAll(fromSlice((*client.AlertsService).List), func(x *api.Alert) string { return x.Name }),
-		"secret":    completeAll(fromSlice((*client.SecretsService).List), func(x *job.Secret) string { return x.Name }),
+		"type":       completeTypes,
+		"job submit": completeTypes,
+		"call":       completeTypes,
+
+		"batch":        completeBatches(),
+		"batch close":  completeBatches(job.BatchOpen),
+		"batch create": nil,
+
+		"run":           completeRuns(),
+		"rollout":       completeRuns(api.RolloutTag),
+		"rollout start": nil,
+
+		"agent":        agents,
+		"twin":         agents,
+		"identity":     identities,
+		"token create": identities,
+		"token revoke": completeTokens,
+
+		"cluster":      completeNodes,
+		"cluster ca":   nil,
+		"cluster join": nil,
+
+		"artifact":          completeArtifacts,
+		"artifact upload":   nil,
+		"schedule":          completeSchedules,
+		"limit":             completeLimits,
+		"auth":              completePermissions,
+		"context":           a.completeContexts,
+		"workflow validate": nil,
+		"namespace create":  nil,
+
+		"workflow": completeAll((*client.WorkflowsService).List, func(x *api.Workflow) string {
+			return cobra.CompletionWithDesc(x.Name, x.Description)
+		}),
+		"namespace": completeAll(fromSlice((*client.NamespacesService).List), func(x api.Namespace) string {
+			return cobra.CompletionWithDesc(x.Name, x.Description)
+		}),
+		"operation": completeAll(fromSlice((*client.OperationsService).List), func(x api.Operation) string {
+			return cobra.CompletionWithDesc(x.ID.String(), x.State.String())
+		}),
+		"queue":   completeAll(fromSlice((*client.QueuesService).List), func(x api.Queue) string { return x.Name }),
+		"channel": completeAll(fromSlice((*client.ChannelsService).List), func(x *job.Channel) string { return x.Name }),
+		"alert":   completeAll(fromSlice((*client.AlertsService).List), func(x *api.Alert) string { return x.Name }),
+		"secret":  completeAll(fromSlice((*client.SecretsService).List), func(x *job.Secret) string { return x.Name }),
 
 		"agent enrollment": completeAll((*client.EnrollmentsService).List, func(x *job.Enrollment) string { return x.Agent }),
 		"agent join-token": completeAll((*client.JoinTokensService).List, func(x *job.JoinToken) string { return x.ID }),
@@ -244,7 +294,9 @@ func completeArtifacts(ctx context.Context, c *client.Client, _ string) ([]cobra
 }
 
 func completeTokens(ctx context.Context, c *client.Client, _ string) ([]cobra.Completion, error) {
-	return collectCompletions(c.Tokens.List(ctx, ""), func(x *job.Token) string { return cobra.CompletionWithDesc(x.ID, x.Identity) })
+	return collectCompletions(c.Tokens.List(ctx, ""), func(x *job.Token) string {
+		return cobra.CompletionWithDesc(x.ID, x.Identity)
+	})
 }
 
 func completePermissions(context.Context, *client.Client, string) ([]cobra.Completion, error) {
@@ -252,6 +304,6 @@ func completePermissions(context.Context, *client.Client, string) ([]cobra.Compl
 }
 
 func (a *app) completeContexts(context.Context, *client.Client, string) ([]cobra.Completion, error) {
-	all, err := a.loadContexts()
-	return slices.Sorted(maps.Keys(all.Contexts)), err
+	saved, err := a.loadContexts()
+	return slices.Sorted(maps.Keys(saved.Contexts)), err
 }

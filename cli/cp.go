@@ -33,6 +33,7 @@ a directory are skipped.`,
 			return filecopy.Copy(cmd.Context(), a.client, a.out, opts, args[:len(args)-1], args[len(args)-1])
 		},
 	}
+
 	cmd.Flags().BoolVarP(&opts.Recursive, "recursive", "r", false, "copy directories recursively")
 	cmd.Flags().BoolVar(&opts.DeleteExtraneous, "delete", false, "with --recursive, delete destination files that are not in the source")
 	cmd.Flags().StringVar(&opts.Offline, "offline", "", "`action` if the agent is offline or draining: fail, skip, or wait up to 24h (default fail)")

@@ -39,15 +39,16 @@ func (a *app) initDaemonOutput(ctx context.Context, logs *logFlags) *slog.Logger
 		// because child processes would then ignore the signal too.
 		signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
 	}
+
 	log, queue := logqueue.Wrap(logs.logger(a.out.Stderr))
-	d := &daemonOutput{
+	streams := &daemonOutput{
 		unqueuedStdout: a.out.Stdout,
 		unqueuedStderr: a.out.Stderr,
 		outQueue:       new(logqueue.Queue),
 		errQueue:       queue,
 	}
-	a.out.Stdout, a.out.Stderr = d.outQueue.Writer(d.unqueuedStdout), d.errQueue.Writer(d.unqueuedStderr)
-	a.daemonOutput.Store(d)
+	a.out.Stdout, a.out.Stderr = streams.outQueue.Writer(streams.unqueuedStdout), streams.errQueue.Writer(streams.unqueuedStderr)
+	a.daemonOutput.Store(streams)
 
 	starting, started := context.WithCancel(context.WithoutCancel(ctx))
 	a.endStartup = started
@@ -72,9 +73,9 @@ func (a *app) markStarted() {
 
 // flushOutput writes any queued output. It waits at most a second for each stream.
 func (a *app) flushOutput() {
-	if d := a.daemonOutput.Load(); d != nil {
-		d.errQueue.Flush()
-		d.outQueue.Flush()
+	if streams := a.daemonOutput.Load(); streams != nil {
+		streams.errQueue.Flush()
+		streams.outQueue.Flush()
 	}
 }
 

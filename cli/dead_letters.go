@@ -31,7 +31,7 @@ timed out and will not be retried automatically. These jobs are called dead lett
 const defaultDeadLetterLimit = 10
 
 func newDeadLsCmd(a *app) *cobra.Command {
-	var f client.Filter
+	var filter client.Filter
 	limit := defaultDeadLetterLimit
 	cmd := &cobra.Command{
 		Use:   "ls",
@@ -41,48 +41,50 @@ func newDeadLsCmd(a *app) *cobra.Command {
   orrery job ls --state failed,timed_out --limit 0`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			d, err := a.client.DeadLetters.Summary(cmd.Context(), client.DeadLetterOptions{Filter: f, Limit: limit})
+			summary, err := a.client.DeadLetters.Summary(cmd.Context(), client.DeadLetterOptions{Filter: filter, Limit: limit})
 			switch {
 			case err != nil:
 				return err
 			case a.out.JSONMode:
-				return a.out.PrintJSON(d)
-			case len(d.Groups) == 0:
+				return a.out.PrintJSON(summary)
+			case len(summary.Groups) == 0:
 				a.out.StderrPrintf("no dead letters%s\n", emptyListFilterSuffix(cmd))
 				return nil
 			}
-			return a.showDeadLetters(d, time.Now())
+			return a.showDeadLetters(summary, time.Now())
 		},
 	}
-	registerFilterFlags(cmd, &f)
-	cmd.Flags().StringVar(&f.ErrorGroup, "error-group", "", "filter by error `group`")
+
+	registerFilterFlags(cmd, &filter)
+	cmd.Flags().StringVar(&filter.ErrorGroup, "error-group", "", "filter by error `group`")
 	cmd.Flags().IntVar(&limit, "limit", defaultDeadLetterLimit, "maximum number of individual jobs to list, up to 1000")
 	return cmd
 }
 
-func (a *app) showDeadLetters(d *api.DeadLetters, now time.Time) error {
-	t := a.out.NewTable("NAME", "ERROR", "COUNT", "OLDEST", "NEWEST", "LAST 12H", "GROUP", "MESSAGE")
-	t.DroppableHeaders = []string{"LAST 12H"}
-	for _, g := range d.Groups {
-		trend := output.Sparkline(g.Trend[max(len(g.Trend)-12, 0):])
-		t.AddRow(g.Title, g.ErrorKind, g.Count, output.FormatAge(g.Oldest, now), output.FormatAge(g.Newest, now), trend, g.ErrorGroup, g.Message)
+func (a *app) showDeadLetters(summary *api.DeadLetters, now time.Time) error {
+	table := a.out.NewTable("NAME", "ERROR", "COUNT", "OLDEST", "NEWEST", "LAST 12H", "GROUP", "MESSAGE")
+	table.DroppableHeaders = []string{"LAST 12H"}
+	for _, group := range summary.Groups {
+		trend := output.Sparkline(group.Trend[max(len(group.Trend)-12, 0):])
+		table.AddRow(group.Title, group.ErrorKind, group.Count, output.FormatAge(group.Oldest, now), output.FormatAge(group.Newest, now), trend, group.ErrorGroup, group.Message)
 	}
-	if err := t.Flush(); err != nil {
+	if err := table.Flush(); err != nil {
 		return err
 	}
-	if d.OmittedGroupCount > 0 {
-		a.out.Printf("%s not shown\n", textutil.FormatCount(d.OmittedGroupCount, "group"))
+	if summary.OmittedGroupCount > 0 {
+		a.out.Printf("%s not shown\n", textutil.FormatCount(summary.OmittedGroupCount, "group"))
 	}
+
 	atLeast := ""
-	if d.TotalIsLowerBound {
+	if summary.TotalIsLowerBound {
 		atLeast = "at least "
 	}
-	a.out.Printf("\n%s%s; most recent:\n", atLeast, textutil.FormatCount(d.Total, "dead letter"))
-	t = a.out.NewTable("ID", "NAME", "QUEUE", "ATTEMPT", "AGE", "ERROR")
-	for _, j := range d.Jobs {
-		t.AddRow(j.ID, j.Title(), j.Queue, attemptsOfMaxText(j), output.FormatAge(j.FinishedAt, now), failureText(j.Error))
+	a.out.Printf("\n%s%s; most recent:\n", atLeast, textutil.FormatCount(summary.Total, "dead letter"))
+	table = a.out.NewTable("ID", "NAME", "QUEUE", "ATTEMPT", "AGE", "ERROR")
+	for _, j := range summary.Jobs {
+		table.AddRow(j.ID, j.Title(), j.Queue, attemptsOfMaxText(j), output.FormatAge(j.FinishedAt, now), failureText(j.Error))
 	}
-	return t.Flush()
+	return table.Flush()
 }
 
 // deadLetterFlags holds the flags of the retry and purge commands.
@@ -103,7 +105,8 @@ func (f *deadLetterFlags) register(cmd *cobra.Command) {
 	cmd.Flags().BoolVar(&f.selectAll, "all", false, "select all dead letters")
 	cmd.Flags().BoolVarP(&f.skipConfirmation, "yes", "y", false, "skip the confirmation prompt")
 	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "count the matching dead letters without changing them")
-	cmd.Flags().StringArrayVar(&f.bulk.filterExprs, "filter", nil, "select dead letters with a `filter` such as type=email.send&text=timeout, or @NAME for a saved search")
+	cmd.Flags().StringArrayVar(&f.bulk.filterExprs, "filter", nil,
+		"select dead letters with a `filter` such as type=email.send&text=timeout, or @NAME for a saved search")
 }
 
 // deadLetterStates matches a comma-separated list that contains only the states of dead letters.
@@ -111,21 +114,26 @@ var deadLetterStates = regexp.MustCompile(`^((failed|timed_out),?)+$`)
 
 // runDeadLetterBulkByFilter starts a bulk operation that retries or purges the dead letters
 // matching --filter.
-func (a *app) runDeadLetterBulkByFilter(ctx context.Context, f *deadLetterFlags, sel client.DeadLetterSelection, done string) error {
-	b := client.Bulk{Action: f.action, Set: api.JobPatch{Payload: sel.Payload, Queue: sel.Queue}}
+func (a *app) runDeadLetterBulkByFilter(
+	ctx context.Context, f *deadLetterFlags, selection client.DeadLetterSelection, done string,
+) error {
+	bulk := client.Bulk{Action: f.action, Set: api.JobPatch{Payload: selection.Payload, Queue: selection.Queue}}
 	filter, err := a.expandAndJoinFilters(f.bulk.filterExprs)
 	if err != nil {
 		return err
 	}
+
 	query, _ := url.ParseQuery(filter) // already validated
 	if !query.Has("state") {
 		f.bulk.filterExprs = append(f.bulk.filterExprs, "state=failed,timed_out")
 	} else if states := strings.Join(query["state"], ","); !deadLetterStates.MatchString(states) {
-		return exit.Usagef("--filter has state=%s, but dead letters are failed or timed_out", states).WithHint("use " + a.command("job %s --filter", f.action) + " for other jobs")
+		return exit.Usagef("--filter has state=%s, but dead letters are failed or timed_out", states).
+			WithHint("use " + a.command("job %s --filter", f.action) + " for other jobs")
 	}
+
 	f.bulk.skipConfirmation = f.skipConfirmation
 	f.bulk.dryRun = f.dryRun
-	return a.runBulkOperation(ctx, &f.bulk, b, done)
+	return a.runBulkOperation(ctx, &f.bulk, bulk, done)
 }
 
 func newDeadRetryCmd(a *app) *cobra.Command {
@@ -146,6 +154,7 @@ confirmation.`,
 			return a.retryOrPurgeDeadLetters(cmd, f, args)
 		},
 	}
+
 	f.register(cmd)
 	registerPayloadFlag(cmd, &f.newPayload)
 	cmd.Flags().StringVar(&f.targetQueue, "to-queue", "", "move the jobs to this `queue`")
@@ -166,6 +175,7 @@ Unless you pass IDs or --yes, the command shows how many match and asks for conf
 			return a.retryOrPurgeDeadLetters(cmd, f, args)
 		},
 	}
+
 	f.register(cmd)
 	return cmd
 }
@@ -176,86 +186,94 @@ Unless you pass IDs or --yes, the command shows how many match and asks for conf
 // shows the number of matches and asks for confirmation first. The --yes flag skips the
 // confirmation.
 func (a *app) retryOrPurgeDeadLetters(cmd *cobra.Command, f deadLetterFlags, args []string) error {
-	do := a.client.DeadLetters.Purge
+	apply := a.client.DeadLetters.Purge
 	done := "permanently deleted"
 	explain := a.explainUnpurgedJob
 	if f.action == job.BulkRetry {
-		do = a.client.DeadLetters.Retry
+		apply = a.client.DeadLetters.Retry
 		done = "retried"
 		explain = a.explainOwnedJob
 	}
+
 	ids, err := parseIDs("job", args)
 	if err != nil {
 		return err
 	}
-	filtered := false
+
+	hasFilterFlag := false
 	for _, name := range []string{"queue", "type", "schedule", "tag", "meta", "error-kind", "error-group", "since"} {
-		filtered = filtered || cmd.Flags().Changed(name)
+		hasFilterFlag = hasFilterFlag || cmd.Flags().Changed(name)
 	}
-	sel := client.DeadLetterSelection{IDs: ids, Queue: f.targetQueue}
-	sel.Payload, err = a.readPayload(cmd, f.newPayload)
+
+	selection := client.DeadLetterSelection{IDs: ids, Queue: f.targetQueue}
+	selection.Payload, err = a.readPayload(cmd, f.newPayload)
 	if err != nil {
 		return err
 	}
-	all := done
-	if sel.Payload != nil {
-		all += ", and all of their payloads replaced with the new payload"
+	effect := done
+	if selection.Payload != nil {
+		effect += ", and all of their payloads replaced with the new payload"
 	}
+
 	if len(f.bulk.filterExprs) > 0 {
-		if len(ids) > 0 || filtered || f.selectAll {
+		if len(ids) > 0 || hasFilterFlag || f.selectAll {
 			return exit.Usagef("--filter cannot be combined with job IDs, --all or other filter flags")
 		}
-		return a.runDeadLetterBulkByFilter(cmd.Context(), &f, sel, all)
+		return a.runDeadLetterBulkByFilter(cmd.Context(), &f, selection, effect)
 	}
+
 	switch {
-	case len(ids) > 0 && (filtered || f.selectAll), filtered && f.selectAll:
+	case len(ids) > 0 && (hasFilterFlag || f.selectAll), hasFilterFlag && f.selectAll:
 		return exit.Usagef("specify only one of job IDs, filter flags or --all")
-	case len(ids) == 0 && !filtered && !f.selectAll:
+	case len(ids) == 0 && !hasFilterFlag && !f.selectAll:
 		return exit.Usagef("no dead letters selected; specify job IDs, a filter flag such as --type, or --all").
 			WithHint("run " + a.command("dead ls") + " to list the dead letters")
 	case len(ids) == 0:
-		sel.Filter = &f.filter
+		selection.Filter = &f.filter
 	}
-	if f.dryRun || sel.Filter != nil && !f.skipConfirmation {
-		sel.DryRun = true
-		r, err := do(cmd.Context(), sel)
+	if f.dryRun || selection.Filter != nil && !f.skipConfirmation {
+		selection.DryRun = true
+		result, err := apply(cmd.Context(), selection)
 		if err != nil {
 			return err
 		}
-		a.noteOwnedJobs(r.Owned)
-		if len(r.NeedStep) > 0 {
-			a.out.StderrPrintf("%v\n", a.needStepError(r.NeedStep))
+		a.noteOwnedJobs(result.Owned)
+		if len(result.NeedStep) > 0 {
+			a.out.StderrPrintf("%v\n", a.needStepError(result.NeedStep))
 		}
+
 		switch {
 		case f.dryRun && a.out.JSONMode:
-			return a.out.PrintJSON(r)
-		case f.dryRun || r.Matched == 0:
-			a.out.Printf("%s would be %s\n", textutil.FormatCount(r.Matched, "dead letter"), all)
+			return a.out.PrintJSON(result)
+		case f.dryRun || result.Matched == 0:
+			a.out.Printf("%s would be %s\n", textutil.FormatCount(result.Matched, "dead letter"), effect)
 			return nil
 		}
-		question := fmt.Sprintf("%s will be %s. Continue?", textutil.FormatCount(r.Matched, "dead letter"), all)
+
+		question := fmt.Sprintf("%s will be %s. Continue?", textutil.FormatCount(result.Matched, "dead letter"), effect)
 		if err := a.requireConfirmation(cmd.Context(), question); err != nil {
 			return err
 		}
-		sel.DryRun = false
+		selection.DryRun = false
 	}
-	r, err := do(cmd.Context(), sel)
+
+	result, err := apply(cmd.Context(), selection)
 	if err != nil {
 		return err
 	}
-	if r.Operation != nil {
-		return a.followOperation(cmd.Context(), r.Operation, done)
+	if result.Operation != nil {
+		return a.followOperation(cmd.Context(), result.Operation, done)
 	}
-	if err := a.out.PrintResult(r, "%s %s%s\n", textutil.FormatCount(r.Changed, "dead letter"), done, awaitingTurnSuffix(r.AwaitingTurn)); err != nil {
+	if err := a.out.PrintResult(result, "%s %s%s\n", textutil.FormatCount(result.Changed, "dead letter"), done, awaitingTurnSuffix(result.AwaitingTurn)); err != nil {
 		return err
 	}
-	if skipped := r.Matched - r.Changed - int64(len(r.NeedStep)); sel.Filter != nil && f.action == job.BulkRetry && skipped > 0 {
+	if skipped := result.Matched - result.Changed - int64(len(result.NeedStep)); selection.Filter != nil && f.action == job.BulkRetry && skipped > 0 {
 		a.out.StderrPrintf("%d skipped: %s\n", skipped, a.retrySkipReasons())
 	}
-	if len(r.NeedStep) > 0 {
-		return a.needStepError(r.NeedStep)
+	if len(result.NeedStep) > 0 {
+		return a.needStepError(result.NeedStep)
 	}
-	if missed := int64(len(ids)) - r.Changed; missed > 0 {
+	if missed := int64(len(ids)) - result.Changed; missed > 0 {
 		subject := fmt.Sprintf("%d of the %d jobs were", missed, len(ids))
 		if len(ids) == 1 {
 			subject = fmt.Sprintf("job %d was", ids[0])
@@ -273,7 +291,8 @@ func (a *app) retryOrPurgeDeadLetters(cmd *cobra.Command, f deadLetterFlags, arg
 // noteOwnedJobs explains why n matching jobs will not be retried.
 func (a *app) noteOwnedJobs(n int64) {
 	if n > 0 {
-		a.out.StderrPrintf("skipping %s that can be retried only through a run or root job; see %s\n", textutil.FormatCount(n, "job"), a.command("job ls --filter owned=true"))
+		a.out.StderrPrintf("skipping %s that can be retried only through a run or root job; see %s\n",
+			textutil.FormatCount(n, "job"), a.command("job ls --filter owned=true"))
 	}
 }
 
@@ -290,7 +309,8 @@ func (a *app) explainOwnedJob(ctx context.Context, c *client.Client, ids []job.I
 		switch j, err := c.Jobs.Get(ctx, id); {
 		case err != nil || !j.State.Terminal():
 		case j.Parent != nil:
-			return exit.Failuref(a.childRetryHint(j.Parent), "job %d cannot be retried because it is a child of job %d", id, j.Parent.Job)
+			return exit.Failuref(a.childRetryHint(j.Parent),
+				"job %d cannot be retried because it is a child of job %d", id, j.Parent.Job)
 		case j.RunStep != nil:
 			hint := "retry the step with " + a.command("run retry %d", j.RunStep.Run) + "; if that run was terminated, start a new run instead"
 			return exit.Failuref(hint, "job %d cannot be retried because it executed a step of run %d", id, j.RunStep.Run)

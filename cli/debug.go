@@ -21,7 +21,7 @@ func newDebugCmd(a *app) *cobra.Command {
 }
 
 func newDebugBundleCmd(a *app) *cobra.Command {
-	var logs []string
+	var logFiles []string
 	timeout := 15 * time.Second
 	cmd := &cobra.Command{
 		Use:   "bundle FILE",
@@ -39,8 +39,9 @@ cluster has no leader, list every node in --addr and use the nodes' token file.`
   orrery debug bundle debug-with-log.tar.gz --log node.log`,
 		Args: oneArg("a file name, such as debug.tar.gz"),
 	}
-	cmd.Flags().StringArrayVar(&logs, "log", nil, "log `file` of \"orrery server\" to filter and include; may be repeated")
+	cmd.Flags().StringArrayVar(&logFiles, "log", nil, "log `file` of \"orrery server\" to filter and include; may be repeated")
 	cmd.Flags().Var(flagtypes.Duration(&timeout), "timeout", "maximum `duration` to wait for each node")
+
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		path := args[0]
 		switch {
@@ -49,37 +50,43 @@ cluster has no leader, list every node in --addr and use the nodes' token file.`
 		case path == "-" && a.out.JSONMode:
 			return exit.Usagef("cannot use --json when the bundle is written to standard output; specify a file")
 		}
-		b := bundle.New(strings.TrimSpace(versionLine()))
-		for i, log := range logs {
-			if err := b.AddLog(i+1, log); err != nil {
-				return exit.Failuref("save the log without line prefixes, as in `journalctl -u orrery-server -o cat > node.log`", "--log %s: %s", log, err)
+
+		diagnostics := bundle.New(strings.TrimSpace(versionLine()))
+		for i, log := range logFiles {
+			if err := diagnostics.AddLog(i+1, log); err != nil {
+				return exit.Failuref("save the log without line prefixes, as in `journalctl -u orrery-server -o cat > node.log`",
+					"--log %s: %s", log, err)
 			}
 		}
-		if err := a.addNodesToBundle(cmd.Context(), b, timeout); err != nil {
+		if err := a.addNodesToBundle(cmd.Context(), diagnostics, timeout); err != nil {
 			return err
 		}
-		for _, m := range b.Missing {
-			a.out.StderrPrintf("skipped %s\n", output.Sanitize(m.Source+": "+m.Reason+": "+m.Detail))
+
+		for _, missing := range diagnostics.Missing {
+			a.out.StderrPrintf("skipped %s\n", output.Sanitize(missing.Source+": "+missing.Reason+": "+missing.Detail))
 		}
-		if b.Empty() {
-			return exit.Failuref("check --addr and the token; if every node is down, pass the nodes' logs with --log", "no diagnostics could be collected")
+		if diagnostics.Empty() {
+			return exit.Failuref("check --addr and the token; if every node is down, pass the nodes' logs with --log",
+				"no diagnostics could be collected")
 		}
+
 		if path == "-" {
-			return b.WriteArchive(a.out.Stdout)
+			return diagnostics.WriteArchive(a.out.Stdout)
 		}
 		var archive strings.Builder
-		if err := b.WriteArchive(&archive); err != nil {
+		if err := diagnostics.WriteArchive(&archive); err != nil {
 			return err
 		}
 		if err := createFile(path, archive.String(), 0o600); err != nil {
 			return exit.Failuref("specify a new file in a writable directory", "save the bundle: %s", err)
 		}
-		return a.out.PrintResult(b, "wrote %s with %s and %s\n", path, textutil.FormatCount(len(b.Nodes), "node"), textutil.FormatCount(len(logs), "log"))
+		return a.out.PrintResult(diagnostics, "wrote %s with %s and %s\n",
+			path, textutil.FormatCount(len(diagnostics.Nodes), "node"), textutil.FormatCount(len(logFiles), "log"))
 	}
 	return cmd
 }
 
-func (a *app) addNodesToBundle(ctx context.Context, b *bundle.Bundle, timeout time.Duration) error {
+func (a *app) addNodesToBundle(ctx context.Context, diagnostics *bundle.Bundle, timeout time.Duration) error {
 	token, err := a.loadToken()
 	if err != nil {
 		return err
@@ -88,6 +95,7 @@ func (a *app) addNodesToBundle(ctx context.Context, b *bundle.Bundle, timeout ti
 	if err != nil {
 		return err
 	}
+
 	tlsConfig, err := trust.Config{CAFile: a.caFilePath(), Pins: a.keyPins()}.TLS()
 	if err != nil {
 		return err
@@ -98,7 +106,8 @@ func (a *app) addNodesToBundle(ctx context.Context, b *bundle.Bundle, timeout ti
 		TLSClientConfig:   tlsConfig,
 		DisableKeepAlives: true,
 	}
-	b.AddNodes(ctx, bundle.Cluster{
+
+	diagnostics.AddNodes(ctx, bundle.Cluster{
 		Addrs:    c.Addrs(),
 		Token:    token,
 		Insecure: a.isInsecure(),

@@ -35,6 +35,7 @@ Ctrl-C. The exit code is 0 only if all checks pass.`,
 			return demo.Run(cmd.Context(), cfg, a.out)
 		},
 	}
+
 	flags := cmd.Flags()
 	flags.StringVar(&cfg.InputDir, "dir", ".", "`directory` with the files to hash; if it has none, the demo uses sample files")
 	flags.BoolVar(&cfg.ExitWhenDone, "exit", false, "exit when the demo is complete, even in a terminal")

@@ -89,20 +89,23 @@ You can also set each flag with an environment variable, such as ORRERY_DEV_HTTP
 			})
 		},
 	}
+
 	registerNodeFlags(cmd, &cfg)
 	cmd.Flags().BoolVar(&opts.enableExec, "exec", false, "allow jobs to run commands on this machine")
-	cmd.Flags().IntVar(&opts.agentSlots, "slots", 0, "maximum number of jobs that the agent runs concurrently (default: the number of CPUs)")
+	cmd.Flags().IntVar(&opts.agentSlots, "slots", 0,
+		"maximum number of jobs that the agent runs concurrently (default: the number of CPUs)")
 	registerPushFlags(cmd, &opts.push)
 	logs.register(cmd, "warn")
 	return cmd
 }
 
-// runDevAgent runs an in-process agent for the node s until ctx is done.
-func (a *app) runDevAgent(ctx context.Context, s *server.Server, cfg server.Config, opts devOptions) error {
-	url := loopbackURL(s)
+// runDevAgent runs an in-process agent for the node node until ctx is done.
+func (a *app) runDevAgent(ctx context.Context, node *server.Server, cfg server.Config, opts devOptions) error {
+	url := loopbackURL(node)
 	// Print the banner only after the agent has connected, so that a user can call the agent as
 	// soon as the banner appears.
 	printBanner := sync.OnceFunc(func() { a.printDevBanner(url, cfg, opts) })
+
 	ag, err := a.newBuiltinAgent(agent.Config{
 		Process:      "dev", // the data directory is locked, so there is no need to wait for an earlier process
 		Addrs:        []string{url},
@@ -119,6 +122,7 @@ func (a *app) runDevAgent(ctx context.Context, s *server.Server, cfg server.Conf
 	if err != nil {
 		return err
 	}
+
 	flushSpans, err := traceAgent(ctx, ag, cfg.Log.With(slog.String("part", "agent")))
 	if err != nil {
 		return err
@@ -128,14 +132,16 @@ func (a *app) runDevAgent(ctx context.Context, s *server.Server, cfg server.Conf
 }
 
 func (a *app) printDevBanner(url string, cfg server.Config, opts devOptions) {
-	data := cfg.Data
-	if abs, err := filepath.Abs(data); err == nil {
-		data = abs
+	dataDir := cfg.Data
+	if abs, err := filepath.Abs(dataDir); err == nil {
+		dataDir = abs
 	}
+
 	body := `{"type":"echo","payload":{"hello":"world"}}`
 	if opts.enableExec {
 		body = `{"type":"exec","payload":{"argv":["uname","-a"]}}`
 	}
+
 	auth := ""
 	switch {
 	case cfg.Token == "":
@@ -144,6 +150,7 @@ func (a *app) printDevBanner(url string, cfg server.Config, opts devOptions) {
 	default:
 		auth = ` -H "Authorization: Bearer $ORRERY_TOKEN"`
 	}
+
 	warning := ""
 	if opts.enableExec && cfg.Token == "" {
 		warning = "\nWarning: with --exec and no token, any user of this machine can run commands as you.\nOn a shared machine, add --token-file FILE.\n"
@@ -154,6 +161,7 @@ func (a *app) printDevBanner(url string, cfg server.Config, opts devOptions) {
 	if opts.hasRandomToken {
 		warning += fmt.Sprintf("Clients need this token, which changes at every start:\n\n  export ORRERY_TOKEN=%s\n", cfg.Token)
 	}
+
 	a.out.Printf(`Orrery is ready at %s
 %s
 Submit a job and wait for its result:
@@ -163,5 +171,5 @@ Submit a job and wait for its result:
 Docs    %s/docs
 Data    %s
 Stop    Ctrl-C
-`, url, warning, url, auth, body, url, data)
+`, url, warning, url, auth, body, url, dataDir)
 }

@@ -64,6 +64,7 @@ Exit codes:
 		} else if err == nil {
 			a.showHealth(report)
 		}
+
 		switch {
 		case err != nil:
 			return err
@@ -79,28 +80,30 @@ Exit codes:
 	return cmd
 }
 
-func (a *app) showHealth(r *api.HealthReport) {
-	for _, c := range r.Conditions {
-		heading := c.Severity + ": " + c.Kind
-		if c.Namespace != "" {
-			heading += " in namespace " + c.Namespace
+func (a *app) showHealth(report *api.HealthReport) {
+	for _, condition := range report.Conditions {
+		heading := condition.Severity + ": " + condition.Kind
+		if condition.Namespace != "" {
+			heading += " in namespace " + condition.Namespace
 		}
-		a.out.Printf("%s\n  %s\n", output.Sanitize(heading), output.Sanitize(c.Cause))
-		if c.Error != "" {
+		a.out.Printf("%s\n  %s\n", output.Sanitize(heading), output.Sanitize(condition.Cause))
+
+		if condition.Error != "" {
 			label := "Error"
-			if c.LastFailedAt != 0 {
+			if condition.LastFailedAt != 0 {
 				label = "Example error" // the prevailing error, which may not be the last failure's
 			}
-			a.out.Printf("  %s: %s\n", label, output.Sanitize(c.Error))
+			a.out.Printf("  %s: %s\n", label, output.Sanitize(condition.Error))
 		}
-		if c.LastFailedAt != 0 {
-			a.out.Printf("  Last failure: %s\n", output.FormatTimestampWithAge(c.LastFailedAt, time.Now()))
+		if condition.LastFailedAt != 0 {
+			a.out.Printf("  Last failure: %s\n", output.FormatTimestampWithAge(condition.LastFailedAt, time.Now()))
 		}
-		a.out.Printf("  Fix: %s\n\n", output.Sanitize(c.Fix))
+		a.out.Printf("  Fix: %s\n\n", output.Sanitize(condition.Fix))
 	}
+
 	var unchecked []string
-	for _, kind := range r.Unchecked {
-		if namespaces := r.UncheckedIn[kind]; len(namespaces) > 0 {
+	for _, kind := range report.Unchecked {
+		if namespaces := report.UncheckedIn[kind]; len(namespaces) > 0 {
 			kind += " (in " + strings.Join(namespaces, ", ") + ")"
 		}
 		unchecked = append(unchecked, kind)
@@ -108,11 +111,12 @@ func (a *app) showHealth(r *api.HealthReport) {
 	if len(unchecked) > 0 {
 		a.out.Printf("not fully checked: %s\n", output.Sanitize(strings.Join(unchecked, ", ")))
 	}
-	a.out.Printf("status: %s\n", output.Sanitize(r.Status))
-	if len(r.UncheckedIn) > 0 {
+
+	a.out.Printf("status: %s\n", output.Sanitize(report.Status))
+	if len(report.UncheckedIn) > 0 {
 		a.out.Printf("The named namespaces have too many problems to list, or took too long to check. Fix their known problems, and check again.\n")
 	}
-	if r.Status == api.HealthUnknown && len(r.Unchecked) > len(r.UncheckedIn) {
+	if report.Status == api.HealthUnknown && len(report.Unchecked) > len(report.UncheckedIn) {
 		a.out.Printf("A node may be restarting, unreachable or overloaded. Try again shortly, or run `orrery cluster status`.\n")
 	}
 }

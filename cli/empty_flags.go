@@ -24,7 +24,8 @@ func rejectEmptyFlags(cmd *cobra.Command, _ []string) (err error) {
 	cmd.Flags().Visit(func(f *pflag.Flag) {
 		allowed := slices.Contains(flagsAllowingEmptyValues, f.Name) || allowsEmpty && cmd.LocalFlags().Lookup(f.Name) != nil
 		if err == nil && !allowed && flagtypes.IsEmpty(f) {
-			err = exit.Usagef("--%s is empty", f.Name).WithHint("give it a value or omit it; if you used a shell variable, check that it is set")
+			err = exit.Usagef("--%s is empty", f.Name).
+				WithHint("give it a value or omit it; if you used a shell variable, check that it is set")
 		}
 	})
 	return err

@@ -17,28 +17,31 @@ import (
 
 // reportError prints err with its hint and returns the exit code.
 func (a *app) reportError(err error) int {
-	w := a.out.Stderr
+	stderr := a.out.Stderr
 	if err == nil {
 		return exit.OK
 	}
+
 	if e, ok := errors.AsType[*exit.Error](err); ok {
 		if e.Message != "" {
-			printError(w, e.Message, e.Hint)
+			printError(stderr, e.Message, e.Hint)
 		}
 		return e.Code
 	}
+
 	if e, ok := errors.AsType[*client.Error](err); ok {
-		printError(w, messageWithoutHint(err), a.clientErrorHint(e))
+		printError(stderr, messageWithoutHint(err), a.clientErrorHint(e))
 		if e.Kind() == job.Invalid && e.Status <= http.StatusBadRequest {
 			return exit.Usage // the node rejected an invalid argument
 		}
 		return exit.Failure
 	}
+
 	if errors.Is(err, exit.ErrInterrupted) || errors.Is(err, context.Canceled) {
-		printError(w, "interrupted", "")
+		printError(stderr, "interrupted", "")
 		return exit.Interrupted
 	}
-	printError(w, err.Error(), "")
+	printError(stderr, err.Error(), "")
 	return exit.Failure
 }
 
@@ -68,9 +71,9 @@ func messageWithoutHint(err error) string {
 
 // clientErrorHint returns a CLI-specific hint for e if there is one, and otherwise the SDK's hint.
 func (a *app) clientErrorHint(e *client.Error) string {
-	op, _ := errors.AsType[*net.OpError](e)
+	netErr, _ := errors.AsType[*net.OpError](e)
 	switch {
-	case op != nil && op.Op == "proxyconnect":
+	case netErr != nil && netErr.Op == "proxyconnect":
 		return e.Hint
 	case errors.Is(e, syscall.ECONNREFUSED):
 		return "start a node with `orrery dev`, or set --addr or ORRERY_ADDR to the address of a running node"
@@ -80,6 +83,7 @@ func (a *app) clientErrorHint(e *client.Error) string {
 	case e.Status == 401:
 		return "run `orrery login`, or provide a token with --token-file or ORRERY_TOKEN"
 	}
+
 	switch e.Code {
 	case job.ErrJobNotFound.Code:
 		return "jobs are deleted some time after they finish, and a restore or recovery can discard them; " +

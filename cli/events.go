@@ -23,7 +23,7 @@ func newEventsCmd(a *app) *cobra.Command {
 	var opts client.EventOptions
 	var follow bool
 	var after string
-	var names, jobs []string
+	var typeNames, jobIDs []string
 	cmd := &cobra.Command{
 		Use:     "events",
 		Aliases: []string{"event"},
@@ -42,18 +42,19 @@ is behind the leader does not have the newest events yet.`,
   orrery events --job 42 --json`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
-			opts.Types, err = parseEventTypes(names)
+			opts.Types, err = parseEventTypes(typeNames)
 			if err != nil {
 				return err
 			}
-			opts.Jobs, err = parseIDs("job", jobs)
+			opts.Jobs, err = parseIDs("job", jobIDs)
 			if err != nil {
 				return err
 			}
+
 			switch {
 			case after == "oldest":
 				opts.After = &job.EventID{}
-			case after == "latest":
+			case after == "latest": // the API's default
 			case cmd.Flags().Changed("after"):
 				id, err := job.ParseEventID(after)
 				if err != nil {
@@ -63,15 +64,18 @@ is behind the leader does not have the newest events yet.`,
 			case !follow:
 				opts.After = &job.EventID{}
 			}
+
 			opts.NoFollow = !follow
 			if name := a.activeNamespace(); name != "" && len(opts.Namespaces) == 0 {
 				opts.Namespaces = []string{name}
 			}
+
 			if follow {
 				if err := a.checkNamespacesExist(cmd.Context(), opts.Namespaces); err != nil {
 					return err
 				}
 			}
+
 			shown, err := a.showEvents(cmd, opts)
 			if err != nil || shown > 0 || follow {
 				return err
@@ -79,14 +83,15 @@ is behind the leader does not have the newest events yet.`,
 			return a.checkNamespacesExist(cmd.Context(), opts.Namespaces)
 		},
 	}
+
 	flags := cmd.Flags()
 	flags.BoolVarP(&follow, "follow", "f", false, "stream new events as they happen")
 	flags.StringVar(&after, "after", "", "start after the event with this `id`; also accepts \"oldest\" and \"latest\"")
-	flags.StringSliceVar(&names, "type", nil, "filter by event `types`, such as job.completed")
+	flags.StringSliceVar(&typeNames, "type", nil, "filter by event `types`, such as job.completed")
 	flags.StringSliceVar(&opts.Kinds, "kind", nil, "filter by resource `kinds`, such as schedule")
 	flags.StringSliceVar(&opts.Namespaces, "namespace", nil, "filter by `namespaces`")
 	flags.StringSliceVar(&opts.Subjects, "subject", nil, "filter by resource `names` or IDs")
-	flags.StringSliceVar(&jobs, "job", nil, "filter by job `ids`")
+	flags.StringSliceVar(&jobIDs, "job", nil, "filter by job `ids`")
 	flags.StringSliceVar(&opts.JobTypes, "job-type", nil, "filter by job `types`")
 	flags.StringSliceVar(&opts.Queues, "queue", nil, "filter by `queues`")
 	flags.StringSliceVar(&opts.Schedules, "schedule", nil, "filter by `schedules`")
@@ -109,14 +114,15 @@ built-in types, such as "job.", are reserved.`,
 		Example: `  orrery events emit order.paid --subject 17 --data '{"total":42}'`,
 		Args:    oneArg("an event type"),
 		RunE: withArgs(func(ctx context.Context, args []string) error {
-			e := api.EventRequest{Type: args[0], Subject: subject}
+			request := api.EventRequest{Type: args[0], Subject: subject}
 			if data != "" {
 				if !job.JSON(data).Valid() {
 					return exit.Usagef("--data is not valid JSON; strings need quotes, as in '\"yes\"'")
 				}
-				e.Data = job.JSON(data)
+				request.Data = job.JSON(data)
 			}
-			id, err := a.client.Events.Emit(ctx, e)
+
+			id, err := a.client.Events.Emit(ctx, request)
 			if err != nil {
 				return err
 			}
@@ -127,6 +133,7 @@ built-in types, such as "job.", are reserved.`,
 			return nil
 		}),
 	}
+
 	cmd.Flags().StringVar(&subject, "subject", "", "`name` or ID of the thing that the event is about")
 	cmd.Flags().StringVar(&data, "data", "", "`JSON` data of the event")
 	return cmd
@@ -134,16 +141,16 @@ built-in types, such as "job.", are reserved.`,
 
 // parseEventTypes parses the values of --type. If a type is unknown, the error suggests a type with
 // a similar name.
-func parseEventTypes(names []string) (list []job.EventType, err error) {
+func parseEventTypes(names []string) (types []job.EventType, err error) {
 	for _, name := range names {
-		t, err := job.ParseEventType(name)
+		eventType, err := job.ParseEventType(name)
 		if e, ok := errors.AsType[*job.EnumError](err); ok {
 			suggestion := cmp.Or(textutil.ClosestMatch(name, e.Known), textutil.ClosestMatch("job."+name, e.Known))
 			return nil, exit.Usagef("--type: %s", e.MessageWithSuggestion(suggestion))
 		}
-		list = append(list, t)
+		types = append(types, eventType)
 	}
-	return list, nil
+	return types, nil
 }
 
 // checkNamespacesExist returns an error if one of the namespaces does not exist.
@@ -163,21 +170,21 @@ func (a *app) checkNamespacesExist(ctx context.Context, names []string) error {
 // showEvents prints the matching events and returns how many it printed.
 func (a *app) showEvents(cmd *cobra.Command, opts client.EventOptions) (shown int, err error) {
 	ctx := cmd.Context()
-	for e, err := range a.client.Events.List(ctx, opts) {
+	for event, err := range a.client.Events.List(ctx, opts) {
 		switch {
 		case err != nil && ctx.Err() != nil:
 			return shown, context.Cause(ctx)
 		case err != nil:
 			return shown, err
 		case a.out.JSONMode:
-			if err := a.out.PrintJSONLine(e); err != nil {
+			if err := a.out.PrintJSONLine(event); err != nil {
 				return shown, err
 			}
 		default:
 			// Use fixed column widths. Events are printed as they arrive, so the widest value in
 			// each column is not known in advance.
-			columns := fmt.Sprintf("%-10s %s %-18s ", e.ID, e.Time.Time().Local().Format("15:04:05.000"), e.Type)
-			text := strings.TrimRight(output.Sanitize(eventText(e)), "\n")
+			columns := fmt.Sprintf("%-10s %s %-18s ", event.ID, event.Time.Time().Local().Format("15:04:05.000"), event.Type)
+			text := strings.TrimRight(output.Sanitize(eventText(event)), "\n")
 			a.out.Printf("%s%s\n", columns, strings.ReplaceAll(text, "\n", "\n"+strings.Repeat(" ", len(columns))))
 			if err := a.out.Err(); err != nil {
 				return shown, err
@@ -189,7 +196,7 @@ func (a *app) showEvents(cmd *cobra.Command, opts client.EventOptions) (shown in
 }
 
 // eventText formats an event's subject and detail for the last column.
-func eventText(e job.Event) string {
+func eventText(event job.Event) string {
 	text := ""
 	add := func(format string, v any) {
 		if text != "" {
@@ -197,46 +204,50 @@ func eventText(e job.Event) string {
 		}
 		text += fmt.Sprintf(format, v)
 	}
-	if e.Subject.Kind == job.KindCustom {
-		return customEventText(e)
+
+	if event.Subject.Kind == job.KindCustom {
+		return customEventText(event)
 	}
-	if e.Subject.Name != "" && !model.IsGeneratedWorkflow(e.Subject.Name) {
-		add("%v", e.Subject.Kind+" "+e.Subject.Name)
-	} else if e.Subject.ID != 0 && e.Job == 0 {
-		add("%v", e.Subject.Kind+" "+e.Subject.ID.String())
+
+	if event.Subject.Name != "" && !model.IsGeneratedWorkflow(event.Subject.Name) {
+		add("%v", event.Subject.Kind+" "+event.Subject.Name)
+	} else if event.Subject.ID != 0 && event.Job == 0 {
+		add("%v", event.Subject.Kind+" "+event.Subject.ID.String())
 	}
-	if e.Job != 0 {
-		add("job %v", e.Job)
+	if event.Job != 0 {
+		add("job %v", event.Job)
 	}
-	if e.JobType != "" {
-		add("%v", e.JobType)
+	if event.JobType != "" {
+		add("%v", event.JobType)
 	}
-	if e.Queue != "" {
-		add("in %v", e.Queue)
+	if event.Queue != "" {
+		add("in %v", event.Queue)
 	}
-	if e.Schedule != "" {
-		add("from schedule %v", e.Schedule)
+	if event.Schedule != "" {
+		add("from schedule %v", event.Schedule)
 	}
-	if e.Attempt > 0 {
-		add("attempt %v", e.Attempt)
+	if event.Attempt > 0 {
+		add("attempt %v", event.Attempt)
 	}
-	if e.Agent != "" {
-		add("on %v", e.Agent)
+	if event.Agent != "" {
+		add("on %v", event.Agent)
 	}
-	if e.Detail != "" {
-		text += ": " + e.Detail
+
+	if event.Detail != "" {
+		text += ": " + event.Detail
 	}
 	return text
 }
 
 // customEventText formats a custom event's subject, its run and the beginning of its data.
-func customEventText(e job.Event) string {
+func customEventText(event job.Event) string {
 	const maxDataRunes = 100
-	parts := []string{e.Subject.Name}
-	if e.Run != 0 {
-		parts = append(parts, "from run "+e.Run.String())
+	parts := []string{event.Subject.Name}
+	if event.Run != 0 {
+		parts = append(parts, "from run "+event.Run.String())
 	}
-	data := []rune(string(e.Data))
+
+	data := []rune(string(event.Data))
 	if len(data) > maxDataRunes {
 		data = append(data[:maxDataRunes], '…')
 	}

@@ -94,8 +94,10 @@ func (a *app) chooseExecAgents(ctx context.Context, f *callFlags) error {
 			candidates = append(candidates, agent.ID)
 		}
 	}
+
 	if len(candidates) > 1 {
-		return exit.Usagef("specify where to run the command, because several agents could run it: %s", textutil.ListNames(candidates)).WithHint(hint)
+		return exit.Usagef("specify where to run the command, because several agents could run it: %s", textutil.ListNames(candidates)).
+			WithHint(hint)
 	}
 	return nil
 }

@@ -35,6 +35,7 @@ resources in that namespace are exported, and the viewer role is enough.`,
 			if e, ok := errors.AsType[*client.Error](err); ok && e.Status == http.StatusForbidden && a.activeNamespace() == "" {
 				e.Hint = "to export only one namespace, use --namespace"
 			}
+
 			switch {
 			case err != nil:
 				return err
@@ -43,6 +44,7 @@ resources in that namespace are exported, and the viewer role is enough.`,
 			case a.out.JSONMode:
 				return a.out.PrintJSON(api.ResourceExport{Files: files})
 			}
+
 			for _, f := range files {
 				if _, err := fmt.Fprintf(a.out.Stdout, "---\n%s", f.Content); err != nil {
 					return err
@@ -51,6 +53,7 @@ resources in that namespace are exported, and the viewer role is enough.`,
 			return nil
 		}),
 	}
+
 	cmd.Flags().StringVarP(&dir, "output", "o", "", "new or empty `directory` to write the files to (default: stdout)")
 	_ = cmd.MarkFlagDirname("output")
 	return cmd
@@ -67,11 +70,13 @@ func (a *app) writeResourceFiles(dir string, files []api.ResourceFile) error {
 	if slices.ContainsFunc(entries, func(e os.DirEntry) bool { return !strings.HasPrefix(e.Name(), ".") }) {
 		return exit.Usagef("%s is not empty; export to a new directory", dir)
 	}
+
 	root, err := os.OpenRoot(dir)
 	if err != nil {
 		return err
 	}
 	defer root.Close()
+
 	for _, f := range files {
 		if err := root.MkdirAll(filepath.Dir(f.Path), 0o750); err != nil {
 			return err
@@ -80,6 +85,7 @@ func (a *app) writeResourceFiles(dir string, files []api.ResourceFile) error {
 			return err
 		}
 	}
+
 	a.out.StderrPrintf("wrote %s to %s\n", textutil.FormatCount(len(files), "file"), dir)
 	return nil
 }

@@ -48,23 +48,24 @@ var commonFlags = map[string]string{
 
 // registerHelp sets up --help and the help command.
 func (a *app) registerHelp(root *cobra.Command) {
-	printEverything := root.HelpFunc()
+	printFullHelp := root.HelpFunc()
 	root.SetHelpFunc(func(cmd *cobra.Command, _ []string) { a.printHelp(cmd) })
+
 	root.InitDefaultHelpCmd()
 	help := findCommand(root, "help")
 	help.Run = nil
 	help.RunE = func(_ *cobra.Command, args []string) error {
-		about, rest, err := root.Find(args)
+		topic, rest, err := root.Find(args)
 		switch {
 		case err != nil:
 			return err
 		case slices.Equal(args, []string{"all"}):
-			printEverything(root, nil)
+			printFullHelp(root, nil)
 			return nil
-		case len(rest) > 0 && about.HasSubCommands():
-			return unknownCommandError(about, rest)
+		case len(rest) > 0 && topic.HasSubCommands():
+			return unknownCommandError(topic, rest)
 		}
-		return about.Help()
+		return topic.Help()
 	}
 }
 
@@ -73,6 +74,7 @@ func (a *app) printHelp(cmd *cobra.Command) {
 		a.out.Printf(firstScreen, describeCommands(cmd, strings.Fields(coreCommands)))
 		return
 	}
+
 	common, other := splitFlags(cmd)
 	intro := cmp.Or(cmd.Long, cmd.Short)
 	details := ""
@@ -81,16 +83,19 @@ func (a *app) printHelp(cmd *cobra.Command) {
 		intro, details, _ = strings.Cut(intro, "\n\n")
 		otherTitle = "Other flags:\n"
 	}
+
 	usage := cmd.UseLine()
 	if cmd.HasSubCommands() {
 		usage += "\n  " + cmd.CommandPath() + " COMMAND"
 	}
+
 	section := func(title, text string) {
 		if text != "" {
 			a.out.Printf("%s%s\n\n", title, strings.TrimRight(text, "\n"))
 		}
 	}
 	width := output.TerminalWidth(a.out.Stdout)
+
 	section("", intro)
 	section("Usage:\n  ", usage)
 	section("Aliases: ", strings.Join(cmd.Aliases, ", "))

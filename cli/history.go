@@ -37,26 +37,29 @@ dead-letter queue, and ERRORS counts failed attempts, including those that were 
 		Args: noArgs,
 		RunE: withArgs(func(ctx context.Context, _ []string) error {
 			applyHistoryDefaults(&opts)
-			h, err := a.client.Monitoring.History(ctx, opts)
+			history, err := a.client.Monitoring.History(ctx, opts)
 			switch {
 			case err != nil:
 				return err
 			case a.out.JSONMode:
-				return a.out.PrintJSON(h)
-			case len(h.Series) == 0:
+				return a.out.PrintJSON(history)
+			case len(history.Series) == 0:
 				a.out.StderrPrintf("no matching jobs\n")
 			default:
-				err = a.showHistory(h, &opts)
+				err = a.showHistory(history, &opts)
 			}
-			a.showHistoryNotes(h)
+
+			a.showHistoryNotes(history)
 			return err
 		}),
 	}
+
 	flags := cmd.Flags()
 	flags.StringSliceVar(&opts.Types, "type", nil, "filter by comma-separated job `types`")
 	flags.StringSliceVar(&opts.Queues, "queue", nil, "filter by comma-separated `queues`")
 	flags.StringSliceVar(&opts.Schedules, "schedule", nil, "filter by comma-separated `schedules`")
-	flags.Var(flagtypes.PastTime(&opts.Since), "since", "start at this `time`, in RFC 3339 format or as an age such as 7d (default: 24h before the end)")
+	flags.Var(flagtypes.PastTime(&opts.Since), "since",
+		"start at this `time`, in RFC 3339 format or as an age such as 7d (default: 24h before the end)")
 	flags.Var(flagtypes.PastTime(&opts.Until), "until", "end at this `time` (default: now)")
 	flags.Var(flagtypes.Duration(&opts.Step), "step", "show one row for each `duration`, such as 1h")
 	flags.IntVar(&opts.MaxSeries, "limit", 50, "maximum number of groups, up to 500")
@@ -71,6 +74,7 @@ func applyHistoryDefaults(opts *client.HistoryOptions) {
 	if opts.Step != 0 {
 		return
 	}
+
 	opts.Compare = true
 	opts.TotalsOnly = true
 	if len(opts.Schedules) > 0 { // grouping by type would omit workflow runs
@@ -79,42 +83,46 @@ func applyHistoryDefaults(opts *client.HistoryOptions) {
 	opts.GroupBy = cmp.Or(opts.GroupBy, "type")
 }
 
-func (a *app) showHistory(h *api.History, opts *client.HistoryOptions) error {
-	var head []string
+func (a *app) showHistory(history *api.History, opts *client.HistoryOptions) error {
+	var header []string
 	if opts.GroupBy != "" {
-		head = append(head, strings.ToUpper(opts.GroupBy))
+		header = append(header, strings.ToUpper(opts.GroupBy))
 	}
 	if !opts.TotalsOnly {
-		head = append(head, "TIME")
+		header = append(header, "TIME")
 	}
-	t := a.out.NewTable(append(head, "SUBMITTED", "COMPLETED", "FAILED", "ERRORS", "EXPIRED", "WAIT P95", "RUN P50", "RUN P95")...)
-	for _, s := range h.Series {
+
+	table := a.out.NewTable(append(header, "SUBMITTED", "COMPLETED", "FAILED", "ERRORS", "EXPIRED", "WAIT P95", "RUN P50", "RUN P95")...)
+	for _, series := range history.Series {
 		var name []any
 		if opts.GroupBy != "" {
-			name = []any{cmp.Or(s.Name, "(other)")}
+			name = []any{cmp.Or(series.Name, "(other)")}
 		}
+
 		if opts.TotalsOnly {
-			t.AddRow(append(name, historyCells(&s.Total, s.Previous)...)...)
+			table.AddRow(append(name, historyCells(&series.Total, series.Previous)...)...)
 		}
-		for _, p := range s.Points {
-			cells := historyCells(&p.HistoryStats, nil)
-			if p.NoData {
+		for _, point := range series.Points {
+			cells := historyCells(&point.HistoryStats, nil)
+			if point.NoData {
 				copy(cells, []any{"no data", "", "", "", ""})
 			}
-			t.AddRow(append(append(name, formatHistoryTime(p.At)), cells...)...)
+			table.AddRow(append(append(name, formatHistoryTime(point.At)), cells...)...)
 		}
 	}
-	return t.Flush()
+	return table.Flush()
 }
 
 // historyCells formats one row's statistics. previous may be nil.
-func historyCells(s, previous *api.HistoryStats) []any {
+func historyCells(stats, previous *api.HistoryStats) []any {
 	previous = cmp.Or(previous, new(api.HistoryStats))
 	p50 := func(d *api.DurationStats) job.Duration { return d.P50 }
 	p95 := func(d *api.DurationStats) job.Duration { return d.P95 }
 	return []any{
-		s.Submitted, s.Completed, s.Failed, s.FailedAttempts, s.Expired,
-		percentileWithChange(s.Wait, previous.Wait, p95), percentileWithChange(s.Run, previous.Run, p50), percentileWithChange(s.Run, previous.Run, p95),
+		stats.Submitted, stats.Completed, stats.Failed, stats.FailedAttempts, stats.Expired,
+		percentileWithChange(stats.Wait, previous.Wait, p95),
+		percentileWithChange(stats.Run, previous.Run, p50),
+		percentileWithChange(stats.Run, previous.Run, p95),
 	}
 }
 
@@ -129,15 +137,15 @@ func percentileWithChange(current, previous *api.DurationStats, percentile func(
 	return fmt.Sprintf("%s (%+d%%)", text, 100*(percentile(current)-percentile(previous))/percentile(previous))
 }
 
-func (a *app) showHistoryNotes(h *api.History) {
-	omitted := max(len(h.Gaps)-maxShownGaps, 0)
+func (a *app) showHistoryNotes(history *api.History) {
+	omitted := max(len(history.Gaps)-maxShownGaps, 0)
 	if omitted > 0 {
-		a.out.StderrPrintf("the range has %d gaps; the latest are:\n", len(h.Gaps))
+		a.out.StderrPrintf("the range has %d gaps; the latest are:\n", len(history.Gaps))
 	}
-	for _, gap := range h.Gaps[omitted:] {
+	for _, gap := range history.Gaps[omitted:] {
 		a.out.StderrPrintf("no data from %s to %s\n", formatHistoryTime(gap.Since), formatHistoryTime(gap.Until))
 	}
-	if h.Incomplete {
+	if history.Incomplete {
 		a.out.StderrPrintf("some counts may be too low, because the namespace used too many combinations of type, queue and schedule\n")
 	}
 }

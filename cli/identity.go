@@ -55,18 +55,20 @@ identity first. See "When someone leaves" in /docs/operations/access-control.`,
 }
 
 // describeBinding returns text such as "submitter in billing (queues mail)".
-func describeBinding(b *job.RoleBinding) string {
-	text := b.Role + " in " + strings.Replace(b.Namespace, access.AllNamespaces, "all namespaces", 1)
+func describeBinding(binding *job.RoleBinding) string {
+	text := binding.Role + " in " + strings.Replace(binding.Namespace, access.AllNamespaces, "all namespaces", 1)
+
 	var details []string
 	add := func(label string, patterns []string) {
 		if len(patterns) > 0 {
 			details = append(details, label+" "+strings.Join(patterns, ","))
 		}
 	}
-	add("queues", b.Queues)
-	add("types", b.Types)
-	add("workflows", b.Workflows)
-	add("secrets", b.Secrets)
+	add("queues", binding.Queues)
+	add("types", binding.Types)
+	add("workflows", binding.Workflows)
+	add("secrets", binding.Secrets)
+
 	if len(details) > 0 {
 		text += " (" + strings.Join(details, "; ") + ")"
 	}
@@ -78,6 +80,7 @@ func (a *app) showIdentity(identity *job.Identity, _ time.Time) error {
 	if identity.Description != "" {
 		a.out.Printf("  %s\n", output.Sanitize(identity.Description))
 	}
+
 	for i := range identity.Roles {
 		a.out.Printf("  %s\n", describeBinding(&identity.Roles[i]))
 	}
@@ -108,22 +111,24 @@ func (a *app) roleCommand(cmd *cobra.Command, edit func(*job.Identity, job.RoleB
 	var allNamespaces bool
 	cmd.Flags().BoolVar(&allNamespaces, "all-namespaces", false, "the role applies to every namespace and to the cluster itself")
 	cmd.Args = requireArgCount(2, 2, "an identity name and a role")
+
 	cmd.RunE = withArgs(func(ctx context.Context, args []string) error {
-		b := job.RoleBinding{Role: args[1], Namespace: cmp.Or(a.activeNamespace(), job.DefaultNamespace)}
+		binding := job.RoleBinding{Role: args[1], Namespace: cmp.Or(a.activeNamespace(), job.DefaultNamespace)}
 		switch {
-		case !slices.Contains(access.Roles(), b.Role):
-			return exit.Usagef("%q is not a role; use one of %s", b.Role, strings.Join(access.Roles(), ", "))
+		case !slices.Contains(access.Roles(), binding.Role):
+			return exit.Usagef("%q is not a role; use one of %s", binding.Role, strings.Join(access.Roles(), ", "))
 		case allNamespaces && cmd.Flags().Changed("namespace"):
 			return exit.Usagef("--all-namespaces and --namespace cannot be combined")
 		case allNamespaces:
-			b.Namespace = access.AllNamespaces
+			binding.Namespace = access.AllNamespaces
 		}
+
 		identity, err := a.client.Identities.Get(ctx, args[0])
 		if e, ok := errors.AsType[*client.Error](err); ok && e.Code == "identity_not_found" {
 			identity, err = &job.Identity{Name: args[0]}, nil
 		}
 		if err == nil {
-			err = edit(identity, b)
+			err = edit(identity, binding)
 		}
 		if err == nil {
 			identity, err = a.client.Identities.Update(ctx, identity.Name, identity.Rev, api.IdentityRequest{Description: identity.Description, Roles: identity.Roles})
@@ -140,7 +145,7 @@ func (a *app) roleCommand(cmd *cobra.Command, edit func(*job.Identity, job.RoleB
 }
 
 func newIdentityGrantCmd(a *app) *cobra.Command {
-	var scope job.RoleBinding
+	var grant job.RoleBinding
 	var description string
 	cmd := a.roleCommand(&cobra.Command{
 		Use:   "grant NAME ROLE",
@@ -151,22 +156,23 @@ not exist. It keeps its other roles, so to narrow a role, first remove it with "
 --queue, --type and --workflow narrow the role. A name that ends with * matches by prefix.`,
 		Example: `  orrery identity grant ann admin --all-namespaces
   orrery identity grant shop submitter --namespace billing --queue mail --type 'email.*'`,
-	}, func(identity *job.Identity, b job.RoleBinding) error {
-		scope.Role = b.Role
-		scope.Namespace = b.Namespace
-		if !slices.ContainsFunc(identity.Roles, func(held job.RoleBinding) bool { return reflect.DeepEqual(held, scope) }) {
-			identity.Roles = append(identity.Roles, scope)
+	}, func(identity *job.Identity, wholeRole job.RoleBinding) error {
+		grant.Role = wholeRole.Role
+		grant.Namespace = wholeRole.Namespace
+		if !slices.ContainsFunc(identity.Roles, func(held job.RoleBinding) bool { return reflect.DeepEqual(held, grant) }) {
+			identity.Roles = append(identity.Roles, grant)
 		}
-		if !reflect.DeepEqual(scope, b) && len(scope.Secrets) == 0 && slices.ContainsFunc(identity.Roles, func(held job.RoleBinding) bool { return reflect.DeepEqual(held, b) }) {
-			a.out.StderrPrintf("warning: %s keeps the broader role %s; to narrow it, first run `orrery identity revoke`\n", output.Sanitize(identity.Name), describeBinding(&b))
+		if !reflect.DeepEqual(grant, wholeRole) && len(grant.Secrets) == 0 && slices.ContainsFunc(identity.Roles, func(held job.RoleBinding) bool { return reflect.DeepEqual(held, wholeRole) }) {
+			a.out.StderrPrintf("warning: %s keeps the broader role %s; to narrow it, first run `orrery identity revoke`\n", output.Sanitize(identity.Name), describeBinding(&wholeRole))
 		}
 		identity.Description = cmp.Or(description, identity.Description)
 		return nil
 	})
-	cmd.Flags().StringSliceVar(&scope.Queues, "queue", nil, "narrow the role to this `queue`; may be repeated")
-	cmd.Flags().StringSliceVar(&scope.Types, "type", nil, "narrow the role to this job `type`; may be repeated")
-	cmd.Flags().StringSliceVar(&scope.Workflows, "workflow", nil, "narrow the role to this `workflow`; may be repeated")
-	cmd.Flags().StringSliceVar(&scope.Secrets, "secret", nil, "let the role's jobs use the secret with this `name`; may be repeated")
+
+	cmd.Flags().StringSliceVar(&grant.Queues, "queue", nil, "narrow the role to this `queue`; may be repeated")
+	cmd.Flags().StringSliceVar(&grant.Types, "type", nil, "narrow the role to this job `type`; may be repeated")
+	cmd.Flags().StringSliceVar(&grant.Workflows, "workflow", nil, "narrow the role to this `workflow`; may be repeated")
+	cmd.Flags().StringSliceVar(&grant.Secrets, "secret", nil, "let the role's jobs use the secret with this `name`; may be repeated")
 	cmd.Flags().StringVar(&description, "description", "", "what the identity is used for")
 	return cmd
 }
@@ -177,11 +183,14 @@ func newIdentityRevokeCmd(a *app) *cobra.Command {
 		Short:   "Remove a role from an identity",
 		Long:    `Remove a role from an identity, in the namespace set by --namespace. This includes every narrowed grant of that role.`,
 		Example: `  orrery identity revoke shop submitter --namespace billing`,
-	}, func(identity *job.Identity, b job.RoleBinding) error {
+	}, func(identity *job.Identity, binding job.RoleBinding) error {
 		before := len(identity.Roles)
-		identity.Roles = slices.DeleteFunc(identity.Roles, func(held job.RoleBinding) bool { return held.Role == b.Role && held.Namespace == b.Namespace })
+		identity.Roles = slices.DeleteFunc(identity.Roles, func(held job.RoleBinding) bool {
+			return held.Role == binding.Role && held.Namespace == binding.Namespace
+		})
 		if len(identity.Roles) == before {
-			return exit.Failuref("`orrery identity ls` shows each role and its namespace", "identity %s has no role %s", identity.Name, describeBinding(&b))
+			return exit.Failuref("`orrery identity ls` shows each role and its namespace",
+				"identity %s has no role %s", identity.Name, describeBinding(&binding))
 		}
 		return nil
 	})

@@ -21,7 +21,8 @@ import (
 const maxCrontabBytes = 256 << 10
 
 func newImportCmd(a *app) *cobra.Command {
-	return asCommandGroup(&cobra.Command{Use: "import", Short: "Convert another scheduler's configuration to resource files"}, newImportCrontabCmd(a))
+	return asCommandGroup(&cobra.Command{Use: "import", Short: "Convert another scheduler's configuration to resource files"},
+		newImportCrontabCmd(a))
 }
 
 type importCrontabFlags struct {
@@ -61,14 +62,17 @@ command fails and prints no schedules.`,
 			return a.printImportedCrontabs(importer, &f.config)
 		},
 	}
+
 	flags := cmd.Flags()
 	flags.StringVar(&f.config.Host, "host", "", "run the jobs on an agent with the label host=`name` (default: this machine's hostname)")
 	flags.StringVar(&f.config.Timezone, "timezone", "", "time `zone` of the cron daemon (default: this machine's time zone)")
-	flags.StringVar((*string)(&f.config.Dialect), "dialect", "", "cron `implementation`: debian or cronie (default: debian on Debian and its derivatives, otherwise cronie)")
+	flags.StringVar((*string)(&f.config.Dialect), "dialect", "",
+		"cron `implementation`: debian or cronie (default: debian on Debian and its derivatives, otherwise cronie)")
 	flags.StringVar(&f.user, "user", "", "treat every file as the crontab of this `user`")
 	flags.BoolVar(&f.system, "system", false, "treat every file as a system crontab, which has a user column")
 	flags.Var(flagtypes.KeyValues(&f.config.Env), "env", "default environment variable, such as LANG=C.UTF-8; may be repeated")
-	flags.Var(flagtypes.KeyValues(&f.config.Channels), "mailto", "replace a recipient's mail with failure alerts to a channel, such as root=ops; may be repeated")
+	flags.Var(flagtypes.KeyValues(&f.config.Channels), "mailto",
+		"replace a recipient's mail with failure alerts to a channel, such as root=ops; may be repeated")
 	return cmd
 }
 
@@ -83,6 +87,7 @@ func (f *importCrontabFlags) newImporter() (*crontab.Importer, error) {
 			return nil, exit.Usagef("--mailto: channel name %q %s", channel, problem)
 		}
 	}
+
 	hostname, _ := os.Hostname()
 	cfg.Host = cmp.Or(cfg.Host, hostname)
 	if cfg.Host == "" {
@@ -94,6 +99,7 @@ func (f *importCrontabFlags) newImporter() (*crontab.Importer, error) {
 	}
 	cfg.Dialect = cmp.Or(cfg.Dialect, crontab.DetectDialect(root))
 	cfg.Now = time.Now()
+
 	importer, err := crontab.NewImporter(*cfg)
 	if err != nil {
 		return nil, exit.Usagef("%s", err)
@@ -106,14 +112,15 @@ func (f *importCrontabFlags) newImporter() (*crontab.Importer, error) {
 
 // readCrontabs adds the crontabs at paths to the importer. It reads each file only once.
 func (a *app) readCrontabs(importer *crontab.Importer, f *importCrontabFlags, paths []string) error {
-	owner, explicit := f.user, f.system || f.user != ""
-	if !explicit {
+	owner, isOwnerExplicit := f.user, f.system || f.user != ""
+	if !isOwnerExplicit {
 		current, err := user.Current()
 		if err != nil {
 			return exit.Failuref("pass --user or --system", "look up the current user: %s", err)
 		}
 		owner = current.Username
 	}
+
 	seen := map[string]bool{}
 	add := func(file crontab.File, source string) error {
 		absolute, err := filepath.Abs(file.Path)
@@ -121,16 +128,18 @@ func (a *app) readCrontabs(importer *crontab.Importer, f *importCrontabFlags, pa
 			return err
 		}
 		seen[absolute] = true
+
 		content, err := a.readLiteralFileOrStdin(source, maxCrontabBytes)
 		if err != nil {
 			return err
 		}
-		if explicit {
+		if isOwnerExplicit {
 			file.User = owner
 		}
 		importer.Add(file, string(content))
 		return nil
 	}
+
 	for _, path := range paths {
 		if path == "-" {
 			if err := add(crontab.File{Path: "<stdin>", User: owner}, "-"); err != nil {
@@ -138,6 +147,7 @@ func (a *app) readCrontabs(importer *crontab.Importer, f *importCrontabFlags, pa
 			}
 			continue
 		}
+
 		files, ignored, err := crontab.Find(path, f.config.Dialect, owner)
 		if err != nil {
 			return err
@@ -155,28 +165,33 @@ func (a *app) readCrontabs(importer *crontab.Importer, f *importCrontabFlags, pa
 }
 
 func (a *app) printImportedCrontabs(importer *crontab.Importer, cfg *crontab.Config) error {
-	for _, d := range slices.Concat(importer.LostMail, importer.Warnings) {
-		a.out.StderrPrintf("warning: %s\n", d)
+	for _, warning := range slices.Concat(importer.LostMail, importer.Warnings) {
+		a.out.StderrPrintf("warning: %s\n", warning)
 	}
-	for _, d := range importer.Errors {
-		a.out.StderrPrintf("error: %s\n", d)
+	for _, problem := range importer.Errors {
+		a.out.StderrPrintf("error: %s\n", problem)
 	}
+
 	switch {
 	case len(importer.Errors) > 0:
-		return exit.Failuref("correct or comment out those lines, or check --dialect", "nothing was converted, because some lines are invalid in the %s dialect", cfg.Dialect)
+		return exit.Failuref("correct or comment out those lines, or check --dialect",
+			"nothing was converted, because some lines are invalid in the %s dialect", cfg.Dialect)
 	case len(importer.Schedules) == 0:
 		return exit.Failuref("", "found no crontab entries that can be converted")
 	}
+
 	if importer.Redirected > 0 {
 		a.out.StderrPrintf("warning: the output of %s is redirected, so logs and alerts cannot show it; to see it there, remove redirections such as `>>FILE 2>&1`\n",
 			textutil.FormatCount(importer.Redirected, "schedule"))
 	}
-	a.out.StderrPrintf("schedules: %d, alerts: %d, dialect: %s, default time zone: %s\n", len(importer.Schedules), len(importer.Alerts), cfg.Dialect, cfg.Timezone)
+	a.out.StderrPrintf("schedules: %d, alerts: %d, dialect: %s, default time zone: %s\n",
+		len(importer.Schedules), len(importer.Alerts), cfg.Dialect, cfg.Timezone)
 	a.out.StderrPrintf("the machine needs an agent with `--exec --slots 64` that runs as root or as the crontab's user\n")
 	a.out.StderrPrintf("for the agent service, set `exec: true` and `slots: 64` in /etc/orrery/agent.yaml, change its user and restart it; see /docs/getting-started/from-cron\n")
 	a.out.StderrPrintf("give that agent a fixed --id, and label it with %s\n", a.command("agent label AGENT_ID host=%s", cfg.Host))
 	a.out.StderrPrintf("apply the output with %s\n", a.command("apply -f FILE"))
 	a.out.StderrPrintf("remove the entries from cron when you apply the schedules, or the commands will run twice\n")
+
 	if a.out.JSONMode {
 		return output.PrintJSONLines(a.out, importer.Resources())
 	}

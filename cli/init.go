@@ -36,6 +36,7 @@ match your cluster. See /docs/operations/install.`,
 			if len(nodes) == 0 {
 				return exit.Usagef("--nodes is required").WithHint("list the machines, such as --nodes 10.0.0.1,10.0.0.2,10.0.0.3")
 			}
+
 			setup, err := loadOrCreateSetup(target, nodes, heartbeatFile)
 			if err != nil {
 				return err
@@ -47,9 +48,11 @@ match your cluster. See /docs/operations/install.`,
 			return a.writeInitFiles(target, files, clusterInstructions(target, setup))
 		},
 	}
+
 	cmd.Flags().StringSliceVar(&nodes, "nodes", nil, "comma-separated IP `addresses` or DNS names of the 1, 3, 5 or 7 initial nodes")
 	cmd.Flags().StringVar(&target.Dir, "dir", "orrery-cluster", "`directory` to write the files to")
-	cmd.Flags().StringVar(&heartbeatFile, "heartbeat-url-file", "", "`file` with the URL of a dead man's switch, which the leader requests while the cluster accepts writes")
+	cmd.Flags().StringVar(&heartbeatFile, "heartbeat-url-file", "",
+		"`file` with the URL of a dead man's switch, which the leader requests while the cluster accepts writes")
 	_ = cmd.MarkFlagDirname("dir")
 	cmd.AddCommand(newInitNodeCmd(a), newInitAgentCmd(a))
 	return cmd
@@ -68,11 +71,13 @@ func loadOrCreateSetup(target install.Target, nodes []string, heartbeatFile stri
 			return nil, exit.Usagef("%s is empty; put the heartbeat URL in it", heartbeatFile)
 		}
 	}
+
 	// Target.Write reports an existing file that is unreadable or does not match.
 	text, _ := os.ReadFile(target.Path(install.SetupFile))
 	if old, err := install.ParseSetup(text); err == nil && slices.Equal(old.Nodes, nodes) && old.HeartbeatURL == heartbeatURL {
 		return old, nil
 	}
+
 	setup, err := install.NewSetup(nodes, heartbeatURL)
 	if err != nil {
 		return nil, exit.Usagef("%s", err)
@@ -87,11 +92,13 @@ func clusterInstructions(target install.Target, setup *install.Setup) string {
 	path := func(name string) string { return quoteForShell(target.Path(name)) }
 	var nodes strings.Builder
 	for _, host := range setup.Nodes {
-		fmt.Fprintf(&nodes, "  ssh %[1]s \"sudo orrery init node %[1]s && sudo systemctl enable --now orrery-server\" < %s\n", host, path(install.SetupFile))
+		fmt.Fprintf(&nodes, "  ssh %[1]s \"sudo orrery init node %[1]s && sudo systemctl enable --now orrery-server\" < %s\n",
+			host, path(install.SetupFile))
 	}
 	if len(setup.Nodes) > 1 {
 		nodes.WriteString("\n" + removeBootstrapAdvice + "\n")
 	}
+
 	return fmt.Sprintf(`Install the Orrery package on each machine. Then configure and start the nodes:
 
 %[1]s
@@ -104,7 +111,8 @@ Enroll an agent on the machine HOST:
   orrery agent join-token create | ssh HOST "sudo orrery init agent --addr %[2]s && sudo systemctl enable --now orrery-agent"
 
 Keep a copy of %[5]s in a safe place. Backups do not contain its keys.`,
-		nodes.String(), quoteForShell(strings.Join(setup.URLs(), ",")), path(install.CAFile), path(install.TokenFile), path(install.SetupFile))
+		nodes.String(), quoteForShell(strings.Join(setup.URLs(), ",")),
+		path(install.CAFile), path(install.TokenFile), path(install.SetupFile))
 }
 
 var plainShellWord = regexp.MustCompile(`^[\w./:,-]+$`)
@@ -120,10 +128,12 @@ func quoteForShell(word string) string {
 func (a *app) writeInitFiles(target install.Target, files []install.File, instructions string) error {
 	created, err := target.Write(files)
 	if errors.Is(err, install.ErrConflict) {
-		return exit.Failuref("to change an existing installation, edit its files; if this file is not in use, move it aside and try again", "%s; nothing was written", err)
+		return exit.Failuref("to change an existing installation, edit its files; if this file is not in use, move it aside and try again",
+			"%s; nothing was written", err)
 	} else if err != nil {
 		return err
 	}
+
 	for _, path := range created {
 		a.out.PrintfUnlessJSON("wrote %s\n", path)
 	}

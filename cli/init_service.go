@@ -44,6 +44,7 @@ a file, and does not start the node.`,
 			if err != nil {
 				return err
 			}
+
 			files, err := setup.NodeFiles(target, args[0], add)
 			if err != nil {
 				return exit.Usagef("%s", err)
@@ -53,6 +54,7 @@ a file, and does not start the node.`,
 					return err
 				}
 			}
+
 			instructions := startInstructions(target, "server")
 			if add {
 				instructions += "\n\nIf you have rotated a key or the administrator token since setup.json was written, first copy\n" +
@@ -63,6 +65,7 @@ a file, and does not start the node.`,
 			return a.writeInitFiles(target, files, instructions)
 		},
 	}
+
 	registerServiceDirFlag(cmd, &dir)
 	cmd.Flags().BoolVar(&add, "add", false, "join the running cluster instead of forming a new one; ADDRESS can be a new address")
 	return cmd
@@ -73,6 +76,7 @@ func (a *app) readSetup() (*install.Setup, error) {
 	if f, ok := a.stdin.(*os.File); ok && term.IsTerminal(int(f.Fd())) {
 		return nil, exit.Usagef("expected a setup file on standard input").WithHint(hint)
 	}
+
 	text, err := io.ReadAll(io.LimitReader(a.stdin, maxSetupFileBytes))
 	if err != nil {
 		return nil, err
@@ -90,6 +94,7 @@ func (a *app) checkOwnAddress(ctx context.Context, host string) error {
 	if trust.IsLoopback(host) {
 		return nil
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	ips, _ := net.DefaultResolver.LookupNetIP(ctx, "ip", host) // a failure leads to the warning
@@ -97,8 +102,9 @@ func (a *app) checkOwnAddress(ctx context.Context, host string) error {
 		return exit.Failuref("map the name to the machine's network address in /etc/hosts, or list IP addresses in --nodes",
 			"%s resolves to a loopback address on this machine, so the other nodes could not reach this node", host)
 	}
-	local, _ := net.InterfaceAddrs()
-	for _, addr := range local {
+
+	interfaceAddrs, _ := net.InterfaceAddrs()
+	for _, addr := range interfaceAddrs {
 		if n, ok := addr.(*net.IPNet); ok && slices.ContainsFunc(ips, func(ip netip.Addr) bool { return n.IP.Equal(ip.AsSlice()) }) {
 			return nil
 		}
@@ -126,6 +132,7 @@ replaces a file, and does not start the agent.`,
 			if err != nil {
 				return err
 			}
+
 			if cfg.ID == "" {
 				cfg.ID, _ = os.Hostname() // an empty ID is rejected below
 			}
@@ -137,6 +144,7 @@ replaces a file, and does not start the agent.`,
 					return exit.Usagef("queue %q %s", queue, problem)
 				}
 			}
+
 			if err := a.readAgentConnection(cmd.Context(), &cfg); err != nil {
 				return err
 			}
@@ -147,6 +155,7 @@ replaces a file, and does not start the agent.`,
 			return a.writeInitFiles(target, files, startInstructions(target, "agent"))
 		},
 	}
+
 	registerServiceDirFlag(cmd, &dir)
 	cmd.Flags().StringVar(&cfg.ID, "id", "", "agent `id` (default: the hostname)")
 	cmd.Flags().StringSliceVar(&cfg.Queues, "queues", nil, "comma-separated `queues` to take jobs from (default \"default\")")
@@ -159,6 +168,7 @@ func (a *app) readAgentConnection(ctx context.Context, cfg *install.Agent) (err 
 	if len(a.addrsFlag) == 0 && a.getenv("ORRERY_ADDR") == "" {
 		return exit.Usagef("--addr is required").WithHint("list the nodes, such as --addr https://10.0.0.1:7700,https://10.0.0.2:7700")
 	}
+
 	cfg.JoinToken, err = a.loadToken()
 	if err == nil && cfg.JoinToken == "" {
 		cfg.JoinToken, err = a.promptForToken(ctx)
@@ -166,6 +176,7 @@ func (a *app) readAgentConnection(ctx context.Context, cfg *install.Agent) (err 
 	if err != nil {
 		return err
 	}
+
 	join, ok := token.ParseJoin(cfg.JoinToken)
 	if !ok {
 		return exit.Usagef("the token is not a join token").WithHint("create one with " + a.command("agent join-token create"))
@@ -173,6 +184,7 @@ func (a *app) readAgentConnection(ctx context.Context, cfg *install.Agent) (err 
 	if namespace := a.activeNamespace(); namespace != "" && namespace != join.Namespace {
 		return exit.Usagef("the join token is for namespace %s, not %s", join.Namespace, namespace)
 	}
+
 	c, err := a.newClientWithToken(cfg.JoinToken)
 	if err != nil {
 		return err
@@ -185,6 +197,7 @@ func (a *app) readAgentConnection(ctx context.Context, cfg *install.Agent) (err 
 			a.out.StderrPrintf("warning: %s has no port; unless it is a proxy or load balancer, add the node's port (7700 by default) in agent.yaml\n", addr)
 		}
 	}
+
 	if file := a.caFilePath(); file != "" {
 		cfg.CA, err = os.ReadFile(file)
 	}
@@ -192,7 +205,8 @@ func (a *app) readAgentConnection(ctx context.Context, cfg *install.Agent) (err 
 }
 
 func registerServiceDirFlag(cmd *cobra.Command, dir *string) {
-	cmd.Flags().StringVar(dir, "dir", install.SystemDir, "`directory` for the configuration and keys; if you change it, the data is also stored there, and only you can read the keys")
+	cmd.Flags().StringVar(dir, "dir", install.SystemDir,
+		"`directory` for the configuration and keys; if you change it, the data is also stored there, and only you can read the keys")
 	_ = cmd.MarkFlagDirname("dir")
 }
 

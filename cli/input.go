@@ -28,34 +28,35 @@ import (
 //
 // It returns an error if the file or stdin contains more than maxBytes.
 func (a *app) readLiteralFileOrStdin(text string, maxBytes int64) ([]byte, error) {
-	var from io.Reader
+	var source io.Reader
 	switch {
 	case text == "-":
-		from = a.stdin
+		source = a.stdin
 	case strings.HasPrefix(text, "@"):
 		f, err := os.Open(text[1:])
 		if err != nil {
 			return nil, err
 		}
 		defer f.Close()
-		from = f
+		source = f
 	case strings.HasSuffix(text, ".json"):
 		return nil, exit.Usagef("%.200q is a file name, not JSON", text).WithHint(fmt.Sprintf("to read the file, use @%.200s", text))
 	default:
 		return []byte(text), nil
 	}
-	b, err := io.ReadAll(io.LimitReader(from, maxBytes+1))
+
+	content, err := io.ReadAll(io.LimitReader(source, maxBytes+1))
 	if err != nil {
 		return nil, exit.Failuref("", "read %s: %s", text, err)
 	}
-	if int64(len(b)) > maxBytes {
+	if int64(len(content)) > maxBytes {
 		return nil, exit.Failuref("", "input %s is too large: more than %d bytes", text, maxBytes)
 	}
-	return b, nil
+	return content, nil
 }
 
-func registerPayloadFlag(cmd *cobra.Command, to *string) {
-	cmd.Flags().StringVar(to, "payload", "", "replacement payload as `JSON`, @FILE to read a file, or - for stdin")
+func registerPayloadFlag(cmd *cobra.Command, target *string) {
+	cmd.Flags().StringVar(target, "payload", "", "replacement payload as `JSON`, @FILE to read a file, or - for stdin")
 }
 
 // readPayload returns the JSON from --payload, or nil if the flag was not given.
@@ -63,23 +64,24 @@ func (a *app) readPayload(cmd *cobra.Command, text string) (any, error) {
 	if !cmd.Flags().Changed("payload") {
 		return nil, nil
 	}
-	b, err := a.readLiteralFileOrStdin(text, job.MaxPayloadBytes)
+
+	payload, err := a.readLiteralFileOrStdin(text, job.MaxPayloadBytes)
 	if err != nil {
 		return nil, err
 	}
-	if err := checkJSON(b); err != nil {
+	if err := checkJSON(payload); err != nil {
 		return nil, exit.Usagef("the payload is not valid JSON: %s", err).
 			WithHint(`quote the JSON for the shell: --payload '{"name":"Ada"}', or --payload '"text"' for a string`)
 	}
-	return json.RawMessage(b), nil
+	return json.RawMessage(payload), nil
 }
 
-func checkJSON(b []byte) error {
-	if strings.TrimSpace(string(b)) == "" {
+func checkJSON(text []byte) error {
+	if strings.TrimSpace(string(text)) == "" {
 		return fmt.Errorf("the input is empty")
 	}
 	var v json.RawMessage
-	return json.Unmarshal(b, &v)
+	return json.Unmarshal(text, &v)
 }
 
 // requireConfirmation prompts the user and returns an error unless the user enters "y" or "yes".
@@ -104,6 +106,7 @@ func (a *app) ask(ctx context.Context, question, choices string) (string, error)
 		}
 		return "", exit.Usagef("cannot prompt for confirmation without a terminal").WithHint(hint)
 	}
+
 	a.out.StderrPrintf("%s %s ", question, choices)
 	answer := make(chan string, 1)
 	go func() {
@@ -113,6 +116,7 @@ func (a *app) ask(ctx context.Context, question, choices string) (string, error)
 		}
 		answer <- text
 	}()
+
 	select {
 	case <-ctx.Done():
 		a.out.StderrPrintf("\n")

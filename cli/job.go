@@ -10,8 +10,10 @@ func newJobCmd(a *app) *cobra.Command {
 		Aliases: []string{"jobs"},
 		Short:   "Submit, inspect and manage jobs",
 	},
-		newJobSubmitCmd(a), newJobLsCmd(a), newJobShowCmd(a), newJobExplainCmd(a), newJobLogsCmd(a), newJobWatchCmd(a), newJobResultCmd(a), newJobWaitCmd(a),
-		newJobCancelCmd(a), newJobRetryCmd(a), newJobPromoteCmd(a), newJobReleaseCmd(a), newJobPauseCmd(a), newJobResumeCmd(a),
-		newJobSignalCmd(a), newJobSetCmd(a), newJobDeleteCmd(a), newJobImportCmd(a), newJobSearchCmd(a),
+		newJobSubmitCmd(a), newJobLsCmd(a), newJobShowCmd(a), newJobExplainCmd(a),
+		newJobLogsCmd(a), newJobWatchCmd(a), newJobResultCmd(a), newJobWaitCmd(a),
+		newJobCancelCmd(a), newJobRetryCmd(a), newJobPromoteCmd(a), newJobReleaseCmd(a),
+		newJobPauseCmd(a), newJobResumeCmd(a), newJobSignalCmd(a), newJobSetCmd(a),
+		newJobDeleteCmd(a), newJobImportCmd(a), newJobSearchCmd(a),
 	)
 }

@@ -26,6 +26,7 @@ If the handler allows cleanup, the job first runs its cleanup steps.` + bulkFilt
 			return c.Jobs.Cancel(ctx, id, bulk.Reason)
 		}),
 	}
+
 	cmd.Flags().StringVar(&bulk.Reason, "reason", "", "reason to record on the job")
 	cmd.Flags().BoolVar(&bulk.Force, "force", false, "skip or interrupt the cleanup of the jobs and their descendants")
 	return a.allowFilter(cmd, &bulk, "cancelled")
@@ -45,17 +46,17 @@ func newJobPromoteCmd(a *app) *cobra.Command {
 }
 
 func newJobPauseCmd(a *app) *cobra.Command {
-	var f pauseFlags
+	var pause pauseFlags
 	cmd := &cobra.Command{
 		Use:     "pause ID...",
 		Short:   "Pause waiting jobs so that they do not start",
 		Example: `  orrery job pause 42 43 --reason "customer request" --for 2h`,
 		Args:    oneOrMore("job IDs"),
 		RunE: a.applyToEachJob(func(ctx context.Context, c *client.Client, id job.ID) (*job.Job, error) {
-			return c.Jobs.Pause(ctx, id, f.reason, f.until)
+			return c.Jobs.Pause(ctx, id, pause.reason, pause.until)
 		}),
 	}
-	f.register(cmd, "job")
+	pause.register(cmd, "job")
 	return cmd
 }
 
@@ -79,6 +80,7 @@ func (a *app) applyToEachJob(do func(context.Context, *client.Client, job.ID) (*
 		if err != nil {
 			return err
 		}
+
 		refused := 0
 		for _, id := range ids {
 			j, err := do(ctx, a.client, id)
@@ -96,6 +98,7 @@ func (a *app) applyToEachJob(do func(context.Context, *client.Client, job.ID) (*
 				a.out.Printf("job %d %s\n", j.ID, textutil.StatePhrase(jobStateText(j)))
 			}
 		}
+
 		if refused > 0 {
 			return exit.Failuref("", "the request failed for %d of %d jobs", refused, len(ids))
 		}

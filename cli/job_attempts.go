@@ -14,9 +14,9 @@ import (
 // increase each time the job resumes.
 func storedAttemptNumbers(j *job.Job, shown int) ([]int, error) {
 	var numbers []int
-	for _, at := range j.Attempts {
-		if j.AttemptCountAt(at.Number) == shown {
-			numbers = append(numbers, at.Number)
+	for _, attempt := range j.Attempts {
+		if j.AttemptCountAt(attempt.Number) == shown {
+			numbers = append(numbers, attempt.Number)
 		}
 	}
 	if len(numbers) == 0 {
@@ -31,7 +31,7 @@ func jobStartedAt(j *job.Job) job.Time {
 	if !j.UsesSteps() {
 		return j.StartedAt
 	}
-	first := slices.IndexFunc(j.Attempts, func(at job.Attempt) bool { return at.StartedAt != 0 })
+	first := slices.IndexFunc(j.Attempts, func(attempt job.Attempt) bool { return attempt.StartedAt != 0 })
 	if first < 0 || j.AttemptsDropped > 0 {
 		return 0
 	}
@@ -53,23 +53,25 @@ func attemptSummaryText(j *job.Job) string {
 // work, so the table has only the attempts that went wrong.
 func (a *app) showAttempts(j *job.Job, now time.Time) error {
 	usesSteps := j.UsesSteps()
-	attempts := slices.DeleteFunc(slices.Clone(j.Attempts), func(at job.Attempt) bool {
-		return usesSteps && !at.KeptRunning && (at.Outcome == 0 || at.IsSuspension() || at.Outcome == job.OutcomeCompleted)
+	attempts := slices.DeleteFunc(slices.Clone(j.Attempts), func(attempt job.Attempt) bool {
+		return usesSteps && !attempt.KeptRunning && (attempt.Outcome == 0 || attempt.IsSuspension() || attempt.Outcome == job.OutcomeCompleted)
 	})
 	if len(attempts) == 0 {
 		return nil
 	}
+
 	a.out.Printf("\n")
-	t := a.out.NewTable("ATTEMPT", "OUTCOME", "AGENT", "STARTED", "DURATION", "ERROR")
-	for _, at := range attempts {
-		outcome := at.Outcome.String()
-		if at.Outcome == 0 {
+	table := a.out.NewTable("ATTEMPT", "OUTCOME", "AGENT", "STARTED", "DURATION", "ERROR")
+	for _, attempt := range attempts {
+		outcome := attempt.Outcome.String()
+		if attempt.Outcome == 0 {
 			outcome = "in progress"
 		}
-		if at.KeptRunning {
+		if attempt.KeptRunning {
 			outcome += " (handler kept running)"
 		}
-		t.AddRow(j.AttemptCountAt(at.Number), outcome, at.Agent, output.FormatAge(at.StartedAt, now), attemptDurationText(at, now), failureText(at.Error))
+		table.AddRow(j.AttemptCountAt(attempt.Number), outcome, attempt.Agent,
+			output.FormatAge(attempt.StartedAt, now), attemptDurationText(attempt, now), failureText(attempt.Error))
 	}
-	return t.Flush()
+	return table.Flush()
 }

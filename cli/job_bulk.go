@@ -32,8 +32,8 @@ cluster, which continues even if the command exits (see "orrery operation"). The
 "state=pending&type=email.send&created_after=1h".`
 
 // allowFilter adds --filter to a command that takes job IDs. With that flag, the command runs the bulk
-// operation b instead. done is the verb for messages, such as "cancelled".
-func (a *app) allowFilter(cmd *cobra.Command, b *client.Bulk, done string) *cobra.Command {
+// operation bulk instead. done is the verb for messages, such as "cancelled".
+func (a *app) allowFilter(cmd *cobra.Command, bulk *client.Bulk, done string) *cobra.Command {
 	var f bulkFlags
 	flags := cmd.Flags()
 	flags.StringArrayVar(&f.filterExprs, "filter", nil, "select all jobs that match this `filter`; if repeated, jobs must match every filter")
@@ -43,17 +43,19 @@ func (a *app) allowFilter(cmd *cobra.Command, b *client.Bulk, done string) *cobr
 	flags.IntVar(&f.jobsPerSecond, "per-second", 0, "with --filter, maximum number of jobs to process per second "+
 		"(default: as fast as possible without slowing other requests)")
 	_ = cmd.RegisterFlagCompletionFunc("filter", a.completeSearches)
+
 	runByID := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		switch {
 		case len(f.filterExprs) > 0 && len(args) > 0:
 			return exit.Usagef("specify job IDs or --filter, not both")
 		case len(f.filterExprs) > 0:
-			return a.runBulkOperation(cmd.Context(), &f, *b, done)
+			return a.runBulkOperation(cmd.Context(), &f, *bulk, done)
 		case len(args) == 0:
 			return exit.Usagef("`%s` takes one or more job IDs, or --filter", cmd.CommandPath()).
 				WithHint(fmt.Sprintf("run `%s --help` for usage", cmd.CommandPath()))
 		}
+
 		for _, name := range []string{"dry-run", "background", "per-second"} {
 			if cmd.Flags().Changed(name) {
 				return exit.Usagef("--%s requires --filter", name)
@@ -71,7 +73,7 @@ func (a *app) allowFilter(cmd *cobra.Command, b *client.Bulk, done string) *cobr
 //   - --background skips the wait.
 //
 // The last argument is the past-tense verb for messages, such as "cancelled".
-func (a *app) runBulkOperation(ctx context.Context, f *bulkFlags, b client.Bulk, done string) error {
+func (a *app) runBulkOperation(ctx context.Context, f *bulkFlags, bulk client.Bulk, done string) error {
 	// Reject an empty filter, which usually comes from an unset shell variable. An empty filter
 	// would select every job.
 	for _, expr := range f.filterExprs {
@@ -79,43 +81,47 @@ func (a *app) runBulkOperation(ctx context.Context, f *bulkFlags, b client.Bulk,
 			return exit.Usagef("--filter is empty").WithHint("to select all jobs, use --filter created_before=0s")
 		}
 	}
+
 	query, err := a.expandAndJoinFilters(f.filterExprs)
 	if err != nil {
 		return err
 	}
-	b.Filter = client.Filter{Query: query}
-	b.PerSecond = f.jobsPerSecond
+	bulk.Filter = client.Filter{Query: query}
+	bulk.PerSecond = f.jobsPerSecond
+
 	if f.dryRun || !f.skipConfirmation {
-		p, err := a.client.Operations.Preview(ctx, b)
+		preview, err := a.client.Operations.Preview(ctx, bulk)
 		if err != nil {
 			return err
 		}
-		a.noteOwnedJobs(p.Owned)
-		if p.MatchedIsLowerBound {
+		a.noteOwnedJobs(preview.Owned)
+		if preview.MatchedIsLowerBound {
 			a.out.StderrPrintf("counting stopped early; for an exact count, narrow the filter with created_after, state, type or queue\n")
 		}
-		if f.dryRun || p.Matched == 0 && !p.MatchedIsLowerBound {
-			return a.out.PrintResult(p, "%s would be %s\n", matchedJobsText(p), done)
+		if f.dryRun || preview.Matched == 0 && !preview.MatchedIsLowerBound {
+			return a.out.PrintResult(preview, "%s would be %s\n", matchedJobsText(preview), done)
 		}
-		if err := a.requireConfirmation(ctx, fmt.Sprintf("%s will be %s. Continue?", matchedJobsText(p), done)); err != nil {
+		if err := a.requireConfirmation(ctx, fmt.Sprintf("%s will be %s. Continue?", matchedJobsText(preview), done)); err != nil {
 			return err
 		}
 	}
-	o, err := a.client.Operations.Start(ctx, b)
+
+	operation, err := a.client.Operations.Start(ctx, bulk)
 	if err != nil {
 		return err
 	}
 	if f.skipWaiting {
-		return a.out.PrintResult(o, "operation %d started; check its progress with %s\n", o.ID, a.command("operation show %d", o.ID))
+		return a.out.PrintResult(operation, "operation %d started; check its progress with %s\n",
+			operation.ID, a.command("operation show %d", operation.ID))
 	}
-	return a.followOperation(ctx, o, done)
+	return a.followOperation(ctx, operation, done)
 }
 
-func matchedJobsText(p *api.OperationPreview) string {
-	if p.MatchedIsLowerBound {
-		return "at least " + textutil.FormatCount(p.Matched, "job")
+func matchedJobsText(preview *api.OperationPreview) string {
+	if preview.MatchedIsLowerBound {
+		return "at least " + textutil.FormatCount(preview.Matched, "job")
 	}
-	return textutil.FormatCount(p.Matched, "job")
+	return textutil.FormatCount(preview.Matched, "job")
 }
 
 // operationLongPollTimeout is how long each poll waits for an operation to finish. Progress is
@@ -124,9 +130,9 @@ const operationLongPollTimeout = 2 * time.Second
 
 // followOperation waits for an operation to finish and prints the result. It shows progress if
 // stderr is a terminal.
-func (a *app) followOperation(ctx context.Context, o *api.Operation, done string) error {
-	id, shown := o.ID, false
-	for o.State == job.OperationRunning {
+func (a *app) followOperation(ctx context.Context, operation *api.Operation, done string) error {
+	id, showedProgress := operation.ID, false
+	for operation.State == job.OperationRunning {
 		next, err := a.client.Operations.Get(ctx, id, operationLongPollTimeout)
 		if err != nil {
 			if errors.Is(err, exit.ErrInterrupted) || ctx.Err() != nil {
@@ -134,19 +140,22 @@ func (a *app) followOperation(ctx context.Context, o *api.Operation, done string
 			}
 			return err
 		}
-		o = next
-		if o.State == job.OperationRunning && output.IsTerminal(a.out.Stderr) {
-			a.out.StderrPrintf("\r%3.0f%%, %d %s", o.Progress, o.Done, done)
-			shown = true
+
+		operation = next
+		if operation.State == job.OperationRunning && output.IsTerminal(a.out.Stderr) {
+			a.out.StderrPrintf("\r%3.0f%%, %d %s", operation.Progress, operation.Done, done)
+			showedProgress = true
 		}
 	}
-	if shown {
-		a.out.StderrPrintf("\r%40s\r", "")
+
+	if showedProgress {
+		a.out.StderrPrintf("\r%40s\r", "") // erase the progress line
 	}
-	if err := a.out.PrintResult(o, "%s %s%s\n", textutil.FormatCount(o.Done, "job"), done, a.skippedAndFailedSuffix(o)); err != nil {
+
+	if err := a.out.PrintResult(operation, "%s %s%s\n", textutil.FormatCount(operation.Done, "job"), done, a.skippedAndFailedSuffix(operation)); err != nil {
 		return err
 	}
-	return a.bulkOperationError(o)
+	return a.bulkOperationError(operation)
 }
 
 func awaitingTurnSuffix(n int64) string {
@@ -156,30 +165,30 @@ func awaitingTurnSuffix(n int64) string {
 	return fmt.Sprintf(" (%d queued, because a schedule's overlap policy allows one job at a time)", n)
 }
 
-func (a *app) skippedAndFailedSuffix(o *api.Operation) (text string) {
-	text = awaitingTurnSuffix(o.AwaitingTurn)
-	if o.Skipped > 0 && o.Action == job.BulkRetry {
-		text += fmt.Sprintf(", %d skipped (%s)", o.Skipped, a.retrySkipReasons())
-	} else if o.Skipped > 0 {
-		text += fmt.Sprintf(", %d skipped because they changed in the meantime", o.Skipped)
+func (a *app) skippedAndFailedSuffix(operation *api.Operation) (text string) {
+	text = awaitingTurnSuffix(operation.AwaitingTurn)
+	if operation.Skipped > 0 && operation.Action == job.BulkRetry {
+		text += fmt.Sprintf(", %d skipped (%s)", operation.Skipped, a.retrySkipReasons())
+	} else if operation.Skipped > 0 {
+		text += fmt.Sprintf(", %d skipped because they changed in the meantime", operation.Skipped)
 	}
-	if o.Failed > 0 {
-		text += fmt.Sprintf(", %d failed", o.Failed)
+	if operation.Failed > 0 {
+		text += fmt.Sprintf(", %d failed", operation.Failed)
 	}
 	return text
 }
 
 // bulkOperationError returns an error if the bulk operation was cancelled, if it failed, or if it
 // reported an error for any job.
-func (a *app) bulkOperationError(o *api.Operation) error {
-	hint := "run " + a.command("operation show %d", o.ID) + " for details"
+func (a *app) bulkOperationError(operation *api.Operation) error {
+	hint := "run " + a.command("operation show %d", operation.ID) + " for details"
 	switch {
-	case o.State == job.OperationCancelled:
-		return exit.Failuref(hint, "operation %d was cancelled", o.ID)
-	case o.State == job.OperationFailed:
-		return exit.Failuref(hint, "operation %d failed: %s", o.ID, o.Error)
-	case o.Failed > 0 && len(o.Errors) > 0:
-		return exit.Failuref(hint, "job %d: %s", o.Errors[0].Job, o.Errors[0].Message)
+	case operation.State == job.OperationCancelled:
+		return exit.Failuref(hint, "operation %d was cancelled", operation.ID)
+	case operation.State == job.OperationFailed:
+		return exit.Failuref(hint, "operation %d failed: %s", operation.ID, operation.Error)
+	case operation.Failed > 0 && len(operation.Errors) > 0:
+		return exit.Failuref(hint, "job %d: %s", operation.Errors[0].Job, operation.Errors[0].Message)
 	}
 	return nil
 }

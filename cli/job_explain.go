@@ -18,46 +18,48 @@ func newJobExplainCmd(a *app) *cobra.Command {
   orrery job explain 42 --json | jq .reasons`,
 		Args: oneArg("a job ID"),
 		RunE: withID("job", func(ctx context.Context, id job.ID) error {
-			e, err := a.client.Jobs.Explain(ctx, id)
+			explanation, err := a.client.Jobs.Explain(ctx, id)
 			if err != nil {
 				return err
 			}
 			if a.out.JSONMode {
-				return a.out.PrintJSON(e)
+				return a.out.PrintJSON(explanation)
 			}
-			label := e.State.String()
-			if e.Suspended {
+
+			label := explanation.State.String()
+			if explanation.Suspended {
 				label = "suspended"
 			}
-			a.out.Printf("job %d %s\n", e.Job, textutil.StatePhrase(label))
-			a.printExplanation(e.Reasons, e.Suggestions)
+			a.out.Printf("job %d %s\n", explanation.Job, textutil.StatePhrase(label))
+			a.printExplanation(explanation.Reasons, explanation.Suggestions)
 			return nil
 		}),
 	}
 }
 
-// explainSubmission prints what would happen if s were submitted, without submitting it. If the
+// explainSubmission prints what would happen if submission were submitted, without submitting it. If the
 // node would reject the job, explainSubmission returns the error that a real submission would get.
-func (a *app) explainSubmission(ctx context.Context, s api.Submission) error {
-	r, err := a.client.Jobs.ExplainSubmission(ctx, s)
+func (a *app) explainSubmission(ctx context.Context, submission api.Submission) error {
+	explanation, err := a.client.Jobs.ExplainSubmission(ctx, submission)
 	switch {
 	case err != nil:
 		return err
 	case a.out.JSONMode:
-		return a.out.PrintJSON(r)
-	case r.Problem != nil:
-		return client.ProblemError(r.Problem)
+		return a.out.PrintJSON(explanation)
+	case explanation.Problem != nil:
+		return client.ProblemError(explanation.Problem)
 	}
-	switch r.Outcome {
+
+	switch explanation.Outcome {
 	case "start":
 		a.out.Printf("the job would start immediately\n")
 	case "deduplicate":
-		a.out.Printf("the submission would be deduplicated into job %d\n", r.Job)
+		a.out.Printf("the submission would be deduplicated into job %d\n", explanation.Job)
 	case "fail":
 		a.out.Printf("the job would fail immediately\n")
 	default:
 		a.out.Printf("the job would wait\n")
 	}
-	a.printExplanation(r.Reasons, r.Suggestions)
+	a.printExplanation(explanation.Reasons, explanation.Suggestions)
 	return nil
 }
