@@ -93,18 +93,20 @@ func (a *app) warnOutdatedHandlers(agents []api.Agent) {
 	for i := range agents {
 		for _, outdated := range agents[i].OutdatedTypes {
 			handler := fmt.Sprintf("%s is version %s", outdated.Type, outdated.Newest)
-			agentsByHandler[handler] = append(agentsByHandler[handler], fmt.Sprintf("%s (%s)", agents[i].ID, cmp.Or(outdated.Version, "no version")))
+			label := fmt.Sprintf("%s (%s)", agents[i].ID, cmp.Or(outdated.Version, "no version"))
+			agentsByHandler[handler] = append(agentsByHandler[handler], label)
 		}
 	}
 
 	for _, handler := range slices.Sorted(maps.Keys(agentsByHandler)) {
 		const maxShown = 5
-		ids, more := agentsByHandler[handler], ""
-		if len(ids) > maxShown {
-			more = fmt.Sprintf(" and %d more", len(ids)-maxShown)
-			ids = ids[:maxShown]
+		labels := agentsByHandler[handler]
+		more := ""
+		if len(labels) > maxShown {
+			more = fmt.Sprintf(" and %d more", len(labels)-maxShown)
+			labels = labels[:maxShown]
 		}
-		a.out.StderrPrintf("warning: the newest handler for %s; older versions run on %s%s\n", handler, strings.Join(ids, ", "), more)
+		a.out.StderrPrintf("warning: the newest handler for %s; older versions run on %s%s\n", handler, strings.Join(labels, ", "), more)
 	}
 }
 
@@ -136,10 +138,10 @@ func (a *app) showAgent(ag *api.Agent, now time.Time) error {
 		"status", agentStatusText(*ag),
 		"busy", slotUsageText(*ag),
 		"credit", agentCreditText(*ag),
-		"backoff", agentThrottleText(*ag, now),
+		"backoff", agentBackoffText(*ag, now),
 		"problems", handlerProblemsText(ag.Load),
 		"cordoned", cordonText(ag.Cordoned),
-		"pending stop", agentStopRequestText(ag.PendingStop),
+		"pending stop", pendingStopText(ag.PendingStop),
 		"labels", labelsText(ag.Labels),
 		"server labels", labelsText(ag.ServerLabels),
 		"queues", strings.Join(ag.Queues, ", "),
@@ -180,8 +182,7 @@ func agentStatusText(ag api.Agent) string {
 		return ag.Status.String() + ", pinned jobs only"
 	case ag.Cordoned != nil:
 		return ag.Status.String() + ", cordoned"
-	}
-	if ag.Load != nil && ag.Load.Backoff != nil {
+	case ag.Load != nil && ag.Load.Backoff != nil:
 		return ag.Status.String() + ", in backoff"
 	}
 	return ag.Status.String()
@@ -194,7 +195,7 @@ func cordonText(cordon *job.Pause) string {
 	return withActorAndReason("since "+cordon.At.String()+untilSuffix(cordon.Until), cordon.By, cordon.Reason)
 }
 
-func agentStopRequestText(stop *job.PendingStop) string {
+func pendingStopText(stop *job.PendingStop) string {
 	if stop == nil {
 		return ""
 	}
@@ -218,9 +219,9 @@ func agentCreditText(ag api.Agent) string {
 	return strconv.Itoa(ag.Load.Credit)
 }
 
-// agentThrottleText describes why dispatch to the agent is in backoff. It returns "" if there is no
+// agentBackoffText describes why dispatch to the agent is in backoff. It returns "" if there is no
 // backoff.
-func agentThrottleText(ag api.Agent, now time.Time) string {
+func agentBackoffText(ag api.Agent, now time.Time) string {
 	if ag.Load == nil || ag.Load.Backoff == nil {
 		return ""
 	}

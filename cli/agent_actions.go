@@ -78,15 +78,20 @@ func (a *app) forEachAgent(ids []string, do func(id string) error) error {
 	var failed []string
 	for i, id := range ids {
 		err := do(id)
+		if err == nil {
+			continue
+		}
+
 		if e, ok := errors.AsType[*client.Error](err); ok && (e.Kind() == job.NotFound || e.Kind() == job.Conflict) {
 			a.out.StderrPrintf("%s\n", output.Sanitize(e.Message()))
 			failed = append(failed, id)
-		} else if err != nil {
-			if rest := ids[i+1:]; len(rest) > 0 {
-				a.out.StderrPrintf("stopped at agent %s; not attempted: %s\n", id, strings.Join(rest, ", "))
-			}
-			return err
+			continue
 		}
+
+		if rest := ids[i+1:]; len(rest) > 0 {
+			a.out.StderrPrintf("stopped at agent %s; not attempted: %s\n", id, strings.Join(rest, ", "))
+		}
+		return err
 	}
 
 	if len(failed) > 0 {
@@ -95,11 +100,17 @@ func (a *app) forEachAgent(ids []string, do func(id string) error) error {
 	return nil
 }
 
-func (a *app) applyToSelectedAgents(ctx context.Context, selection *client.SelectedAgents, apply func(context.Context, *client.SelectedAgents) (*api.AgentActionResult, error)) error {
+func (a *app) applyToSelectedAgents(
+	ctx context.Context,
+	selection *client.SelectedAgents,
+	apply func(context.Context, *client.SelectedAgents) (*api.AgentActionResult, error),
+) error {
 	result, err := apply(ctx, selection)
-	switch {
-	case err != nil:
+	if err != nil {
 		return err
+	}
+
+	switch {
 	case len(result.Agents) == 0 && !selection.DryRun:
 		return exit.Failuref("", "no agents match the selector").WithHint("list agents with " + a.command("agent ls"))
 	case a.out.JSONMode:
@@ -179,10 +190,10 @@ func newAgentUncordonCmd(a *app) *cobra.Command {
 }
 
 func newAgentStopCmd(a *app, action job.StopAction, short, extraHelp string) *cobra.Command {
-	return newAgentActionCmd(a, agentsStopCmdSpec(action, short, extraHelp))
+	return newAgentActionCmd(a, agentStopCmdSpec(action, short, extraHelp))
 }
 
-func agentsStopCmdSpec(action job.StopAction, short, extraHelp string) agentActionCmdSpec {
+func agentStopCmdSpec(action job.StopAction, short, extraHelp string) agentActionCmdSpec {
 	var request api.AgentStopRequest
 	return agentActionCmdSpec{
 		use:       action.String() + " [ID...]",

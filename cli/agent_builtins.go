@@ -89,17 +89,9 @@ func (b *builtinHandlerFlags) addHandlers(ag *agent.Agent, cfg *agent.Config) er
 	}
 
 	if b.enableExec {
-		limits, err := builtin.ParseLimits(b.execLimits)
-		if err != nil {
-			return exit.Usagef("--exec-limit: %s", err)
+		if err := b.addExecHandler(ag, cfg); err != nil {
+			return err
 		}
-		b.execConfig.Dialer, err = builtin.PublicDialer(b.httpConfig.Allow)
-		if err != nil {
-			return exit.Usagef("--http-allow: %s", err)
-		}
-		b.execConfig.Limits = limits
-		b.execConfig.Log = cfg.Log
-		builtin.RegisterExec(ag, b.execConfig)
 	}
 
 	if b.enableHTTP {
@@ -134,6 +126,21 @@ func (b *builtinHandlerFlags) addHandlers(ag *agent.Agent, cfg *agent.Config) er
 	return b.addWorkers(ag, cfg)
 }
 
+func (b *builtinHandlerFlags) addExecHandler(ag *agent.Agent, cfg *agent.Config) (err error) {
+	b.execConfig.Limits, err = builtin.ParseLimits(b.execLimits)
+	if err != nil {
+		return exit.Usagef("--exec-limit: %s", err)
+	}
+	b.execConfig.Dialer, err = builtin.PublicDialer(b.httpConfig.Allow)
+	if err != nil {
+		return exit.Usagef("--http-allow: %s", err)
+	}
+	b.execConfig.Log = cfg.Log
+
+	builtin.RegisterExec(ag, b.execConfig)
+	return nil
+}
+
 // workerArgv converts the value of --worker to arguments. Unless the value is the path of a file, it is
 // split at spaces outside quotes. Backslashes are literal, as Windows paths require.
 func workerArgv(program string) ([]string, error) {
@@ -143,7 +150,8 @@ func workerArgv(program string) ([]string, error) {
 	}
 
 	quoted := regexp.MustCompile(`"([^"]*)"|'([^']*)'`)
-	argv := regexp.MustCompile(`(`+quoted.String()+`|\S)+`).FindAllString(program, -1)
+	word := regexp.MustCompile(`(` + quoted.String() + `|\S)+`)
+	argv := word.FindAllString(program, -1)
 	if len(argv) == 0 {
 		return nil, exit.Usagef("--worker is empty; specify a program to run")
 	}
@@ -164,11 +172,9 @@ func (b *builtinHandlerFlags) addWorkers(ag *agent.Agent, cfg *agent.Config) err
 		if err != nil {
 			return err
 		}
-		if _, err := builtin.RegisterWorker(ag, builtin.WorkerConfig{
-			Argv:     argv,
-			MaxCalls: cfg.Slots,
-			Log:      cfg.Log,
-		}); err != nil {
+
+		worker := builtin.WorkerConfig{Argv: argv, MaxCalls: cfg.Slots, Log: cfg.Log}
+		if _, err := builtin.RegisterWorker(ag, worker); err != nil {
 			return exit.Failuref("see /docs/guides/worker-processes for a minimal worker program", "--worker %s: %s", program, err)
 		}
 	}

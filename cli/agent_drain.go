@@ -18,7 +18,7 @@ import (
 
 func newAgentDrainCmd(a *app) *cobra.Command {
 	var wait bool
-	spec := agentsStopCmdSpec(job.StopDrain, "Take agents out of service", `
+	spec := agentStopCmdSpec(job.StopDrain, "Take agents out of service", `
 
 A drained agent is also cordoned: if it starts again, it receives no jobs until you run
 "orrery agent uncordon". Jobs that it does not finish before it stops are dispatched to
@@ -69,25 +69,32 @@ const drainPollInterval = time.Second
 // selector, or all agents if selector is empty.
 func (a *app) awaitDrained(ctx context.Context, selector string, ids []string) error {
 	ids = slices.Sorted(slices.Values(ids))
-	for before := ""; ; {
+	isUnrelated := func(ag api.Agent) bool {
+		_, found := slices.BinarySearch(ids, ag.ID)
+		return !found
+	}
+
+	var lastProgress string
+	for {
 		agents, err := readCurrent(ctx, a, func() ([]api.Agent, error) { return a.client.Agents.Select(ctx, selector) })
 		if err != nil {
 			return err
 		}
-		left, jobs, failed := countDrainingAgents(slices.DeleteFunc(agents, func(ag api.Agent) bool {
-			_, found := slices.BinarySearch(ids, ag.ID)
-			return !found
-		}))
-		if left == 0 && len(failed) > 0 {
-			return exit.Failuref("check the machines, or list their jobs with "+a.command("job ls"), "these agents did not finish draining: %s", strings.Join(failed, ", "))
+
+		draining, jobs, failed := countDrainingAgents(slices.DeleteFunc(agents, isUnrelated))
+		if draining == 0 && len(failed) > 0 {
+			return exit.Failuref("check the machines, or list their jobs with "+a.command("job ls"),
+				"these agents did not finish draining: %s", strings.Join(failed, ", "))
 		}
-		if left == 0 {
+		if draining == 0 {
 			a.out.PrintfUnlessJSON("all agents are drained\n")
 			return nil
 		}
-		if text := textutil.FormatCount(left, "agent") + " draining, " + textutil.FormatCount(jobs, "job") + " left\n"; text != before {
-			a.out.PrintfUnlessJSON("%s", text)
-			before = text
+
+		progress := textutil.FormatCount(draining, "agent") + " draining, " + textutil.FormatCount(jobs, "job") + " left\n"
+		if progress != lastProgress {
+			a.out.PrintfUnlessJSON("%s", progress)
+			lastProgress = progress
 		}
 
 		if !ctxutil.Sleep(ctx, drainPollInterval) {

@@ -26,30 +26,40 @@ func newJoinTokenCmd(a *app) *cobra.Command {
 		Short: "Manage the tokens with which agents enroll",
 		Long: `Manage join tokens. An agent that starts with a join token enrolls, and then uses its
 own key. See /docs/operations/agent-enrollment.`,
-	}, newJoinTokenCreateCmd(a), newListCmd(a, "List unexpired join tokens", (*client.JoinTokensService).List, output.ListFormat[*job.JoinToken]{
+	}, newJoinTokenCreateCmd(a), newJoinTokenLsCmd(a), newJoinTokenRevokeCmd(a))
+}
+
+func newJoinTokenLsCmd(a *app) *cobra.Command {
+	return newListCmd(a, "List unexpired join tokens", (*client.JoinTokensService).List, output.ListFormat[*job.JoinToken]{
 		Header: []string{"ID", "USES", "EXPIRES", "GRANT", "CREATED BY", "DESCRIPTION"},
 		RowCells: func(t *job.JoinToken) []any {
-			return []any{t.ID, fmt.Sprintf("%d/%d", t.Uses, t.MaxUses), t.ExpiresAt.String(), grantText(&t.Grant), t.CreatedBy, t.Description}
+			uses := fmt.Sprintf("%d/%d", t.Uses, t.MaxUses)
+			return []any{t.ID, uses, t.ExpiresAt.String(), grantText(&t.Grant), t.CreatedBy, t.Description}
 		},
 		EmptyMessage: "no join tokens; create one with",
 		EmptyCommand: "agent join-token create",
-	}), &cobra.Command{
+	})
+}
+
+func newJoinTokenRevokeCmd(a *app) *cobra.Command {
+	return &cobra.Command{
 		Use:   "revoke ID...",
 		Short: "Revoke join tokens",
 		Long:  "Revoke join tokens, given their IDs or the tokens themselves. Enrolled agents stay enrolled.",
 		Args:  oneOrMore("join token IDs"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			for i, arg := range args {
-				if token.IsIssued(arg) {
-					if !token.HasKind(arg, token.KindJoin) {
-						return exit.Usagef("argument %d is not a join token; revoke it with `orrery token revoke`", i+1)
-					}
-					args[i], _ = token.Hash(arg)
+				if !token.IsIssued(arg) {
+					continue // already an ID
 				}
+				if !token.HasKind(arg, token.KindJoin) {
+					return exit.Usagef("argument %d is not a join token; revoke it with `orrery token revoke`", i+1)
+				}
+				args[i], _ = token.Hash(arg)
 			}
 			return runEForEachName(a, "join token %s revoked\n", (*client.JoinTokensService).Revoke)(cmd, args)
 		},
-	})
+	}
 }
 
 func newJoinTokenCreateCmd(a *app) *cobra.Command {
@@ -107,7 +117,8 @@ func (a *app) printJoinCommand(created *api.CreatedJoinToken) {
 	}
 
 	line := fmt.Sprintf(`ORRERY_TOKEN=%s orrery agent start --addr %s --id %s --key-file agent.key`, created.Secret, strings.Join(addrs, ","), id)
-	if queues := slices.DeleteFunc(slices.Clone(created.Grant.Queues), func(q string) bool { return strings.HasSuffix(q, "*") }); len(queues) > 0 {
+	isPattern := func(queue string) bool { return strings.HasSuffix(queue, "*") }
+	if queues := slices.DeleteFunc(slices.Clone(created.Grant.Queues), isPattern); len(queues) > 0 {
 		line += " --queues " + strings.Join(queues, ",")
 	}
 	if a.isInsecure() {
@@ -126,11 +137,16 @@ func grantText(grant *job.AgentGrant) string {
 	for _, l := range grant.Labels {
 		parts = append(parts, l.Key+"="+l.Value)
 	}
-	for _, p := range [][2]string{{"ids", strings.Join(grant.IDs, ",")}, {"group", grant.Group}, {"queues", strings.Join(grant.Queues, ",")}, {"types", strings.Join(grant.Types, ",")}} {
-		if p[1] != "" {
-			parts = append(parts, p[0]+":"+p[1])
+
+	add := func(name string, values ...string) {
+		if text := strings.Join(values, ","); text != "" {
+			parts = append(parts, name+":"+text)
 		}
 	}
+	add("ids", grant.IDs...)
+	add("group", grant.Group)
+	add("queues", grant.Queues...)
+	add("types", grant.Types...)
 	return strings.Join(parts, " ")
 }
 
@@ -140,14 +156,7 @@ func newEnrollmentCmd(a *app) *cobra.Command {
 		Use:     "enrollment",
 		Aliases: []string{"enrollments"},
 		Short:   "Approve and revoke enrolled agents",
-	}, newListCmd(a, "List enrollments", (*client.EnrollmentsService).List, output.ListFormat[*job.Enrollment]{
-		Header: []string{"AGENT", "STATE", "KEY", "ADDRESS", "JOIN TOKEN", "GRANT", "AGE"},
-		RowCells: func(e *job.Enrollment) []any {
-			return []any{e.Agent, e.State, e.KeyID, e.Address, e.JoinToken, grantText(&e.Grant), output.FormatAge(e.CreatedAt, time.Now())}
-		},
-		EmptyMessage: "no agents have enrolled; start with",
-		EmptyCommand: "agent join-token create",
-	}), &cobra.Command{
+	}, newEnrollmentLsCmd(a), &cobra.Command{
 		Use:   "approve ID...",
 		Short: "Approve pending agents",
 		Long:  `Approve pending agents. First compare the key in "orrery agent enrollment ls" with the key in the agent's log.`,
@@ -165,5 +174,16 @@ a usable join token can enroll under another ID, so also revoke that token.`,
 		Short: "Delete revoked enrollments, so that their IDs can enroll again",
 		Args:  agentIDArgs,
 		RunE:  runEForEachName(a, "enrollment of agent %s deleted\n", (*client.EnrollmentsService).Delete),
+	})
+}
+
+func newEnrollmentLsCmd(a *app) *cobra.Command {
+	return newListCmd(a, "List enrollments", (*client.EnrollmentsService).List, output.ListFormat[*job.Enrollment]{
+		Header: []string{"AGENT", "STATE", "KEY", "ADDRESS", "JOIN TOKEN", "GRANT", "AGE"},
+		RowCells: func(e *job.Enrollment) []any {
+			return []any{e.Agent, e.State, e.KeyID, e.Address, e.JoinToken, grantText(&e.Grant), output.FormatAge(e.CreatedAt, time.Now())}
+		},
+		EmptyMessage: "no agents have enrolled; start with",
+		EmptyCommand: "agent join-token create",
 	})
 }

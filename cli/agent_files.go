@@ -14,7 +14,9 @@ func (b *builtinHandlerFlags) checkFileDir(cfg *agent.Config) error {
 	if b.fileIncludesAgent {
 		return nil
 	}
-	protected := [][2]string{
+
+	type flagValue struct{ flag, path string }
+	protected := []flagValue{
 		{"--key-file", cfg.KeyFile},
 		{"--token-file", cfg.TokenFile},
 		{"--outbox", cfg.Outbox},
@@ -22,12 +24,16 @@ func (b *builtinHandlerFlags) checkFileDir(cfg *agent.Config) error {
 		{"--push-header-file", b.pushConfig.HeaderFile},
 	}
 	if !b.fileConfig.ReadOnly {
-		protected = append(protected, [2]string{"--ca-file", cfg.CAFile}, [2]string{"--update-key", b.selfUpdate.publicKeyFile},
-			[2]string{"--config", b.agentConfigFile})
+		protected = append(protected,
+			flagValue{"--ca-file", cfg.CAFile},
+			flagValue{"--update-key", b.selfUpdate.publicKeyFile},
+			flagValue{"--config", b.agentConfigFile})
 	}
-	for _, p := range protected {
-		if flag, path := p[0], p[1]; path != "" && dirContains(b.fileConfig.Dir, path) {
-			return exit.Usagef("%s %s is inside the --file directory %s, so anyone who may copy files could access it", flag, path, b.fileConfig.Dir).
+
+	for _, file := range protected {
+		if file.path != "" && dirContains(b.fileConfig.Dir, file.path) {
+			return exit.Usagef("%s %s is inside the --file directory %s, so anyone who may copy files could access it",
+				file.flag, file.path, b.fileConfig.Dir).
 				WithHint("move it out of that directory, or pass --file-include-agent-files to accept the risk")
 		}
 	}

@@ -54,16 +54,17 @@ func newAgentListenCmd(a *app) *cobra.Command {
 				if message.Missing > 0 {
 					a.out.StderrPrintf("… %s dropped\n", textutil.FormatCount(message.Missing, "message"))
 				}
-				switch text := string(message.Data) + string(message.DataBytes); {
+
+				text := output.Sanitize(string(message.Data) + string(message.DataBytes))
+				switch {
 				case a.out.JSONMode:
-					err = a.out.PrintJSONLine(message)
+					if err := a.out.PrintJSONLine(message); err != nil {
+						return err
+					}
 				case message.Topic != "":
-					a.out.Printf("%s  %s\n", message.Topic, output.Sanitize(text))
+					a.out.Printf("%s  %s\n", message.Topic, text)
 				default:
-					a.out.Printf("%s\n", output.Sanitize(text))
-				}
-				if err != nil {
-					return err
+					a.out.Printf("%s\n", text)
 				}
 				if err := a.out.Err(); err != nil {
 					return err

@@ -58,10 +58,9 @@ in a YAML file (--config) that uses the flag names as keys. Flags override envir
 variables, which override the file.`
 
 func newAgentStartCmd(a *app) *cobra.Command {
-	var cfg agent.Config
+	cfg := agent.Config{DrainTimeout: 30 * time.Second}
 	var builtins builtinHandlerFlags
 	var watch watchFlags
-	var drain time.Duration
 	var logs logFlags
 	cmd := &cobra.Command{
 		Use:   "start",
@@ -81,58 +80,15 @@ func newAgentStartCmd(a *app) *cobra.Command {
 			}
 
 			cfg.Log = a.initDaemonOutput(cmd.Context(), &logs)
-			ctx, ended, err := a.runUpdaterIfEnabled(cmd.Context(), &builtins.selfUpdate, drain, cfg.Log)
+			ctx, ended, err := a.runUpdaterIfEnabled(cmd.Context(), &builtins.selfUpdate, cfg.DrainTimeout, cfg.Log)
 			if ended || err != nil {
 				return err
 			}
-			cfg.Token, err = a.loadToken()
-			if err != nil {
+
+			if err := a.completeAgentConfig(&cfg, watch); err != nil {
 				return err
 			}
-			if token.HasKind(cfg.Token, token.KindJoin) && len(watch.dirs) > 0 {
-				return exit.Usagef("--watch emits events, which an enrolled agent may not do").
-					WithHint("use an API token whose identity has the agent role and may emit events")
-			}
-			if token.HasKind(cfg.Token, token.KindJoin) && cfg.ID != "" && cfg.KeyFile == "" {
-				return exit.Usagef("an agent that enrolls with --id needs --key-file, because it could not restart without its key").
-					WithHint("add --key-file agent.key, or remove --id to get a new ID at each start")
-			}
-			if !a.usesContextToken() {
-				cfg.TokenFile = a.tokenPath()
-			}
-			cfg.HealthAddr = cmp.Or(cfg.HealthAddr, a.getenv("ORRERY_AGENT_HEALTH_ADDR"))
-			cfg.CAFile = a.caFilePath()
-			cfg.Pins = a.keyPins()
-			cfg.Insecure = a.isInsecure()
-			cfg.Addrs = a.nodeAddrs()
-			cfg.Version = version()
-			cfg.DrainTimeout = drain
-			cfg.Name = cmp.Or(cfg.Name, cfg.ID)
-			cfg.Namespace = a.activeNamespace()
-			ag, err := a.awaitBuiltinAgent(ctx, cfg, builtins)
-			if err != nil {
-				return err
-			}
-			flushSpans, err := traceAgent(ctx, ag, cfg.Log)
-			if err != nil {
-				return err
-			}
-			defer flushSpans()
-			watchCtx, stopWatching := context.WithCancel(ctx)
-			defer stopWatching()
-			if err := a.startWatchers(watchCtx, watch, ag.ID(), cfg.Log); err != nil {
-				return errors.Join(err, ag.Close())
-			}
-			err = a.runAgentWithDrainNotice(ctx, ag, cfg.DrainTimeout)
-			flushSpans() // a restart skips deferred calls
-			switch {
-			case !errors.Is(err, agent.ErrRestart):
-				return err
-			case builtins.selfUpdate.updaterClient != nil:
-				return builtins.selfUpdate.updaterClient.RequestRestart()
-			}
-			a.flushOutput()
-			return reexec()
+			return a.runAgentProcess(ctx, cfg, builtins, watch)
 		},
 	}
 
@@ -150,12 +106,74 @@ func newAgentStartCmd(a *app) *cobra.Command {
 	flags.Var(flagtypes.KeyValues(&cfg.Labels), "label", "agent label as `key=value`; may be repeated")
 	flags.StringVar(&cfg.HealthAddr, "health-addr", "",
 		"`address` on which to serve GET /readyz, such as :7790 (default: ORRERY_AGENT_HEALTH_ADDR, or disabled)")
-	drain = 30 * time.Second
-	flags.Var(flagtypes.Duration(&drain), "drain-timeout", "`duration` to wait for running jobs to finish on exit")
+	flags.Var(flagtypes.Duration(&cfg.DrainTimeout), "drain-timeout", "`duration` to wait for running jobs to finish on exit")
 	flags.StringVar(&cfg.Outbox, "outbox", "",
 		"`directory` in which the agent saves undelivered results, so that they survive a restart; requires --id")
 	logs.register(cmd, "info")
 	return cmd
+}
+
+// completeAgentConfig adds the token and the settings from the global flags and the environment to cfg.
+func (a *app) completeAgentConfig(cfg *agent.Config, watch watchFlags) (err error) {
+	cfg.Token, err = a.loadToken()
+	if err != nil {
+		return err
+	}
+
+	enrolls := token.HasKind(cfg.Token, token.KindJoin)
+	if enrolls && len(watch.dirs) > 0 {
+		return exit.Usagef("--watch emits events, which an enrolled agent may not do").
+			WithHint("use an API token whose identity has the agent role and may emit events")
+	}
+	if enrolls && cfg.ID != "" && cfg.KeyFile == "" {
+		return exit.Usagef("an agent that enrolls with --id needs --key-file, because it could not restart without its key").
+			WithHint("add --key-file agent.key, or remove --id to get a new ID at each start")
+	}
+
+	if !a.usesContextToken() {
+		cfg.TokenFile = a.tokenPath()
+	}
+	cfg.HealthAddr = cmp.Or(cfg.HealthAddr, a.getenv("ORRERY_AGENT_HEALTH_ADDR"))
+	cfg.CAFile = a.caFilePath()
+	cfg.Pins = a.keyPins()
+	cfg.Insecure = a.isInsecure()
+	cfg.Addrs = a.nodeAddrs()
+	cfg.Version = version()
+	cfg.Name = cmp.Or(cfg.Name, cfg.ID)
+	cfg.Namespace = a.activeNamespace()
+	return nil
+}
+
+// runAgentProcess runs an agent until it stops, and restarts the process if the cluster requested that.
+func (a *app) runAgentProcess(ctx context.Context, cfg agent.Config, builtins builtinHandlerFlags, watch watchFlags) error {
+	ag, err := a.awaitBuiltinAgent(ctx, cfg, builtins)
+	if err != nil {
+		return err
+	}
+
+	flushSpans, err := traceAgent(ctx, ag, cfg.Log)
+	if err != nil {
+		return err
+	}
+	defer flushSpans()
+
+	watchCtx, stopWatching := context.WithCancel(ctx)
+	defer stopWatching()
+	if err := a.startWatchers(watchCtx, watch, ag.ID(), cfg.Log); err != nil {
+		return errors.Join(err, ag.Close())
+	}
+
+	err = a.runAgentWithDrainNotice(ctx, ag, cfg.DrainTimeout)
+	flushSpans() // a restart skips deferred calls
+	if !errors.Is(err, agent.ErrRestart) {
+		return err
+	}
+
+	if updater := builtins.selfUpdate.updaterClient; updater != nil {
+		return updater.RequestRestart()
+	}
+	a.flushOutput()
+	return reexec()
 }
 
 // awaitBuiltinAgent is like newBuiltinAgent, but lets a signal end the wait for an earlier agent with the same ID.

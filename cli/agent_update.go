@@ -54,18 +54,26 @@ func (a *app) runUpdaterIfEnabled(
 	}
 
 	agentCtx, cancel := context.WithCancelCause(ctx)
-	cfg.updaterClient = updater.Connect(func() { cancel(exit.ErrInterrupted) }, func() { a.flushAndExit(exit.Failure) })
+	onStop := func() { cancel(exit.ErrInterrupted) }
+	onUpdaterExit := func() { a.flushAndExit(exit.Failure) }
+	cfg.updaterClient = updater.Connect(onStop, onUpdaterExit)
 	if cfg.updaterClient != nil {
 		return agentCtx, false, os.Unsetenv("NOTIFY_SOCKET") // the updater notifies systemd
 	}
 	cancel(nil)
+
+	return ctx, true, a.runUpdater(ctx, drainTimeout, log)
+}
+
+// runUpdater runs the agent as a child process, until it exits without asking for a restart or an update.
+func (a *app) runUpdater(ctx context.Context, drainTimeout time.Duration, log *slog.Logger) error {
 	path, err := os.Executable()
 	if err != nil {
-		return ctx, false, err
+		return err
 	}
 	path, err = filepath.EvalSymlinks(path)
 	if err != nil {
-		return ctx, false, err
+		return err
 	}
 
 	// Prevent other processes from inspecting the updater process. Otherwise, a command started by
@@ -77,7 +85,8 @@ func (a *app) runUpdaterIfEnabled(
 	a.markStarted()
 	// systemd accepts notifications only from the main process, which is the updater.
 	a.notifyStarted("Running")
-	defer context.AfterFunc(ctx, func() { a.notifyDraining(drainTimeout) })()
+	stopNotifying := context.AfterFunc(ctx, func() { a.notifyDraining(drainTimeout) })
+	defer stopNotifying()
 
 	streams := a.daemonOutput.Load()
 	code, err := updater.Run(ctx, updater.Config{
@@ -90,7 +99,7 @@ func (a *app) runUpdaterIfEnabled(
 	if err == nil && code != 0 {
 		err = &exit.Error{Code: code} // the child agent has already printed the error
 	}
-	return ctx, true, err
+	return err
 }
 
 // versionCheckTimeout is how long a new binary may take to print its version.
@@ -113,8 +122,11 @@ func rejectDowngrade(ctx context.Context, path string) error {
 	if err != nil {
 		return fmt.Errorf("cannot determine the version of the new executable: %w", err)
 	}
-	if mine := version(); !strings.HasSuffix(mine, "devel") && !strings.HasSuffix(candidate.Version, "devel") && selector.CompareVersions(candidate.Version, mine) < 0 {
-		return fmt.Errorf("version %s is older than the running version %s", candidate.Version, mine)
+
+	running := version()
+	areReleases := !strings.HasSuffix(running, "devel") && !strings.HasSuffix(candidate.Version, "devel")
+	if areReleases && selector.CompareVersions(candidate.Version, running) < 0 {
+		return fmt.Errorf("version %s is older than the running version %s", candidate.Version, running)
 	}
 	return nil
 }

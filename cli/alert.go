@@ -166,16 +166,21 @@ func (d positiveDuration) UnmarshalText(text []byte) error {
 func alertSelectionText(spec *job.AlertSpec) string {
 	text := strings.Join(slices.Concat(spec.Events, spec.CustomEvents), ", ") + " events"
 	if !spec.WatchesEvents() {
-		severities := map[string]string{api.SeverityWarning: "warning and critical", api.SeverityCritical: "critical"}[spec.MinSeverity]
-		text = cmp.Or(strings.TrimSpace(severities+" "+strings.Join(spec.Conditions, ", ")), "all") + " conditions"
+		severityTexts := map[string]string{api.SeverityWarning: "warning and critical", api.SeverityCritical: "critical"}
+		selection := strings.TrimSpace(severityTexts[spec.MinSeverity] + " " + strings.Join(spec.Conditions, ", "))
+		text = cmp.Or(selection, "all") + " conditions"
 	}
 
 	var filters []string
-	for _, filter := range [][2]string{{"schedule", spec.Schedule}, {"workflow", spec.Workflow}, {"type", spec.Type}, {"queue", spec.Queue}} {
-		if filter[1] != "" {
-			filters = append(filters, filter[0]+" "+filter[1])
+	addFilter := func(name, value string) {
+		if value != "" {
+			filters = append(filters, name+" "+value)
 		}
 	}
+	addFilter("schedule", spec.Schedule)
+	addFilter("workflow", spec.Workflow)
+	addFilter("type", spec.Type)
+	addFilter("queue", spec.Queue)
 	if len(filters) > 0 {
 		text += " of " + strings.Join(filters, " and ")
 	}
@@ -191,7 +196,8 @@ func alertSelectionText(spec *job.AlertSpec) string {
 
 // alertDeliveryText summarizes whether an alert's messages arrive.
 func alertDeliveryText(alert *api.Alert) string {
-	switch last := alert.LastDelivery; {
+	last := alert.LastDelivery
+	switch {
 	case alert.Error != "":
 		return "cannot send"
 	case last == nil:
@@ -217,6 +223,11 @@ func newAlertLsCmd(a *app) *cobra.Command {
 }
 
 func (a *app) showAlert(alert *api.Alert, now time.Time) error {
+	errorText := alert.Error
+	if errorText == "" && alert.LastDelivery != nil {
+		errorText = alert.LastDelivery.Error
+	}
+
 	err := a.out.PrintFields(
 		"alert", alert.Name,
 		"status", alert.Status,
@@ -230,7 +241,7 @@ func (a *app) showAlert(alert *api.Alert, now time.Time) error {
 		"resolve after", output.DurationOrEmpty(alert.ResolveAfter),
 		"remind every", output.DurationOrEmpty(alert.RemindEvery),
 		"last delivery", alertDeliveryText(alert),
-		"error", cmp.Or(alert.Error, cmp.Or(alert.LastDelivery, new(job.AlertDelivery)).Error),
+		"error", errorText,
 	)
 	if err != nil || len(alert.Problems) == 0 {
 		return err

@@ -177,7 +177,10 @@ func (a *app) tokenPath() string { return cmp.Or(a.tokenFileFlag, a.getenv("ORRE
 // usesContextToken reports whether the saved context's token overrides the environment. A token in the
 // environment belongs to the cluster at ORRERY_ADDR.
 func (a *app) usesContextToken() bool {
-	return a.contextIsBackup || a.contextName != "" && a.tokenFileFlag == "" && a.getenv("ORRERY_ADDR") != ""
+	if a.contextIsBackup {
+		return true
+	}
+	return a.contextName != "" && a.tokenFileFlag == "" && a.getenv("ORRERY_ADDR") != ""
 }
 
 // loadToken returns the token from the token file, or else from ORRERY_TOKEN, or else from the
@@ -186,13 +189,15 @@ func (a *app) loadToken() (string, error) {
 	if a.usesContextToken() {
 		return a.contextToken, nil
 	}
-	if token.IsIssued(a.tokenPath()) {
-		if _, err := os.Stat(a.tokenPath()); err != nil {
+
+	file := a.tokenPath()
+	if token.IsIssued(file) {
+		if _, err := os.Stat(file); err != nil {
 			return "", exit.Usagef("the name of the token file looks like a token; put the token in a file or in ORRERY_TOKEN")
 		}
 	}
 
-	if file := a.tokenPath(); file != "" {
+	if file != "" {
 		secret, err := token.ReadFirstSecret(file)
 		if err != nil {
 			const hint = "specify a file that contains your token; an administrator can create one with `orrery token create`"
@@ -230,8 +235,8 @@ func (a *app) keyPins() []string {
 }
 
 func (a *app) isInsecure() bool {
-	on, err := strconv.ParseBool(a.getenv("ORRERY_INSECURE"))
-	return a.insecureFlag || err == nil && on
+	inEnvironment, _ := strconv.ParseBool(a.getenv("ORRERY_INSECURE")) // an invalid value means false
+	return a.insecureFlag || inEnvironment
 }
 
 // configFilePath returns the path of a file in the user's configuration directory.

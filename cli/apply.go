@@ -122,7 +122,8 @@ func (a *app) applyFiles(ctx context.Context, opts *applyOptions) (*api.ApplyRes
 		if err != nil {
 			return nil, err
 		}
-		if onlyCompares := opts.request.DryRun && !opts.request.Prune; len(files) == 0 && !onlyCompares { // an export can be empty
+		mayBeEmpty := opts.request.DryRun && !opts.request.Prune // a diff against an export, which can be empty
+		if len(files) == 0 && !mayBeEmpty {
 			return nil, exit.Usagef("%s contains no .yaml, .yml or .json files", path)
 		}
 		opts.request.Files = append(opts.request.Files, files...)
@@ -180,15 +181,18 @@ func (a *app) readResourceFiles(path string, parents []os.FileInfo) (files []api
 	}
 
 	info, err := os.Stat(path)
-	switch {
-	case err != nil:
+	if err != nil {
 		return nil, err
-	case slices.ContainsFunc(parents, func(p os.FileInfo) bool { return os.SameFile(p, info) }):
+	}
+	if slices.ContainsFunc(parents, func(p os.FileInfo) bool { return os.SameFile(p, info) }) {
 		return nil, exit.Usagef("%s links to a directory that contains it; remove the link", path)
-	case info.IsDir():
-	case parents == nil || slices.Contains([]string{".yaml", ".yml", ".json"}, strings.ToLower(filepath.Ext(path))):
-		return a.readResourceFile(path, "@"+path)
-	default:
+	}
+
+	if !info.IsDir() {
+		isNamedByUser := parents == nil
+		if isNamedByUser || slices.Contains([]string{".yaml", ".yml", ".json"}, strings.ToLower(filepath.Ext(path))) {
+			return a.readResourceFile(path, "@"+path)
+		}
 		return nil, nil
 	}
 

@@ -15,11 +15,13 @@ import (
 // in the error message.
 func requireArgCount(minArgs, maxArgs int, usage string) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
-		if len(args) >= minArgs && (maxArgs < 0 || len(args) <= maxArgs) {
+		hasTooMany := maxArgs >= 0 && len(args) > maxArgs
+		if len(args) >= minArgs && !hasTooMany {
 			return nil
 		}
+
 		e := exit.Usagef("`%s` takes %s", cmd.CommandPath(), usage)
-		if len(args) > maxArgs && maxArgs >= 0 && len(args) > 0 {
+		if hasTooMany {
 			e.Message += fmt.Sprintf("; unexpected argument %.40q", args[maxArgs])
 		}
 		e.Hint = fmt.Sprintf("run `%s --help` for usage", cmd.CommandPath())

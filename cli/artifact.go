@@ -57,7 +57,8 @@ retention is renewed, and it keeps its name.`,
 		Args:    oneArg("a file name"),
 		RunE: withArgs(func(ctx context.Context, args []string) error {
 			retention, err := job.ParseDuration(cmp.Or(retentionText, "0s"))
-			if err != nil || retentionText != "" && retention < job.Minute {
+			isTooShort := retentionText != "" && retention < job.Minute
+			if err != nil || isTooShort {
 				return exit.Usagef("--retention must be a duration of at least 1m, such as 30d, not %q", retentionText)
 			}
 

@@ -100,6 +100,7 @@ func (a *app) downloadBackup(ctx context.Context, path string, recipients backup
 	return nil
 }
 
+// isBrokenDownload reports whether the connection failed after part of the backup had arrived.
 func isBrokenDownload(info client.BackupInfo, err error) bool {
 	e, ok := errors.AsType[*client.Error](err)
 	return ok && e.Code == client.CodeNoResponse && info.Size > 0
@@ -149,7 +150,10 @@ func (a *app) saveBackup(
 			w = paced
 		}
 		info, err = a.streamBackup(ctx, w, recipients, progress)
-		return cmp.Or(err, checkMayReplace(path, info))
+		if err != nil {
+			return err
+		}
+		return checkMayReplace(path, info)
 	})
 
 	if stat, statErr := os.Stat(path); err == nil && statErr == nil {
@@ -162,8 +166,11 @@ func (a *app) saveBackup(
 func checkMayReplace(path string, info client.BackupInfo) error {
 	const hint = "to save this node's data anyway, specify a new file"
 	stat, _ := os.Stat(path)
+	if stat == nil || stat.Size() == 0 {
+		return nil
+	}
+
 	switch {
-	case stat == nil || stat.Size() == 0:
 	case !info.StaleSince.IsZero():
 		return exit.Failuref(hint, "cannot replace %s: the node cannot catch up with a leader, so its data may be older than that file", path)
 	case info.Diverged:
@@ -284,24 +291,31 @@ func (a *app) restoreBackup(ctx context.Context, source, path string, yes bool, 
 	opts.Progress = progress.Update
 	cluster, err := a.client.Cluster.Restore(ctx, path, opts)
 	progress.Clear()
-	hint := "before you retry, check the cluster with `orrery cluster status` and " + a.command("job ls")
-	e, ok := errors.AsType[*client.Error](err)
-	switch {
-	case ok && e.Kind() == job.Unknown:
-		return exit.Failuref(hint, "%s; the restore may or may not have been applied", e.Message())
-	case err != nil && ctx.Err() != nil:
-		return &exit.Error{
-			Code:    exit.Interrupted,
-			Message: "interrupted; the restore may or may not have been applied",
-			Hint:    hint,
-		}
-	case err != nil:
-		return err
-	case a.out.JSONMode:
+	if err != nil {
+		return a.explainRestoreError(ctx, err)
+	}
+
+	if a.out.JSONMode {
 		return a.out.PrintJSON(cluster)
 	}
 	a.out.Printf("restored cluster %s from %s in %s\n", cluster.ClusterID, source, output.FormatElapsed(time.Since(start)))
 	a.out.Printf("%s", dispatchStatusText(cluster))
 	a.warnBackupAnomalies(cluster.Anomalies)
 	return nil
+}
+
+// explainRestoreError adds a warning to an error that leaves the outcome of a restore unknown.
+func (a *app) explainRestoreError(ctx context.Context, err error) error {
+	hint := "before you retry, check the cluster with `orrery cluster status` and " + a.command("job ls")
+	if e, ok := errors.AsType[*client.Error](err); ok && e.Kind() == job.Unknown {
+		return exit.Failuref(hint, "%s; the restore may or may not have been applied", e.Message())
+	}
+	if ctx.Err() != nil {
+		return &exit.Error{
+			Code:    exit.Interrupted,
+			Message: "interrupted; the restore may or may not have been applied",
+			Hint:    hint,
+		}
+	}
+	return err
 }

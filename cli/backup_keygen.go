@@ -33,12 +33,15 @@ func (a *app) createBackupKey(path string) error {
 	}
 
 	public := key.Recipient().String()
-	switch err := createFile(path, fmt.Sprintf("# public key: %s\n%s\n", public, key), 0o600); {
-	case errors.Is(err, fs.ErrExist):
+	err = createFile(path, fmt.Sprintf("# public key: %s\n%s\n", public, key), 0o600)
+	if errors.Is(err, fs.ErrExist) {
 		return exit.Failuref("choose another name, because earlier backups may need that key", "%s already exists", path)
-	case err != nil:
+	}
+	if err != nil {
 		return err
-	case a.out.JSONMode:
+	}
+
+	if a.out.JSONMode {
 		return a.out.PrintJSONLine(map[string]string{"file": path, "public_key": public})
 	}
 	a.out.Printf("%s\n", public)

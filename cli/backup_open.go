@@ -94,7 +94,8 @@ func (a *app) announceBackup(ctx context.Context, name, url string, cfg server.C
 	}
 
 	backupTime := cfg.ReadOnlyAt.Format(time.RFC3339)
-	err = a.out.PrintResult(map[string]string{"time": backupTime, "url": url, "token": cfg.Token, "context": name}, `The backup from %s is open, read-only.
+	result := map[string]string{"time": backupTime, "url": url, "token": cfg.Token, "context": name}
+	err = a.out.PrintResult(result, `The backup from %s is open, read-only.
 
 Dashboard  %s
 Token      %s
@@ -104,10 +105,12 @@ Close      Ctrl-C
 	if err == nil {
 		<-ctx.Done()
 	}
-	return errors.Join(err, a.updateContexts(func(saved *savedContexts) error {
+
+	removeErr := a.updateContexts(func(saved *savedContexts) error {
 		if saved.Contexts[name].Token == cfg.Token {
 			saved.remove(name)
 		}
 		return nil
-	}))
+	})
+	return errors.Join(err, removeErr)
 }

@@ -46,10 +46,12 @@ func (s *backupSource) addFlags(cmd *cobra.Command) {
 // so do not modify it. Unless fetch fails, call cleanup to remove the temporary files.
 func (s *backupSource) fetch(ctx context.Context, a *app, source string) (path string, cleanup func(), err error) {
 	keys, err := backupfile.ReadIdentities(s.keyFile)
+	if err != nil {
+		return "", nil, err
+	}
+
 	continuous := isContinuousBackup(source)
 	switch {
-	case err != nil:
-		return "", nil, err
 	case !continuous && !s.at.IsZero():
 		return "", nil, exit.Usagef("--at requires a continuous backup, but %s is not a directory or an s3:// URL", source)
 	case !continuous && !backupfile.IsEncrypted(source):
@@ -80,8 +82,11 @@ func (s *backupSource) isLatest(source string) bool {
 }
 
 func isContinuousBackup(source string) bool {
+	if strings.Contains(source, "://") {
+		return true
+	}
 	info, err := os.Stat(source)
-	return strings.Contains(source, "://") || err == nil && info.IsDir()
+	return err == nil && info.IsDir()
 }
 
 // timelineChoices describes each timeline, and repeats the command line with that timeline as the source.
@@ -93,7 +98,9 @@ func (a *app) timelineChoices(source string, timelines []*archive.Timeline) stri
 			period = fmt.Sprintf("%s to %s", ranges[0].From, ranges[len(ranges)-1].To)
 		}
 		fmt.Fprintf(&b, "\n\n  %s: %s; %s\n    orrery", timeline.Name, period, describeOrigin(timeline.Head.Origin))
-		for _, arg := range replaceSource(a.args, source, strings.TrimSuffix(source, "/")+"/"+timeline.Name) {
+
+		timelineSource := strings.TrimSuffix(source, "/") + "/" + timeline.Name
+		for _, arg := range replaceSource(a.args, source, timelineSource) {
 			b.WriteString(" " + quoteForShell(arg))
 		}
 	}
@@ -209,7 +216,8 @@ func (a *app) stepProgress() func(step string, done, total int64) {
 		default:
 			return
 		}
-		current, printedAt = step, time.Now()
+		current = step
+		printedAt = time.Now()
 	}
 }
 

@@ -65,7 +65,11 @@ func (a *app) listBatches(cmd *cobra.Command, opts client.BatchListOptions) erro
 	return output.ListFormat[*api.Batch]{
 		Header: []string{"ID", "STATE", "JOBS", "FINISHED", "UNSUCCESSFUL", "AGE", "PARENT", "DESCRIPTION"},
 		RowCells: func(b *api.Batch) []any {
-			return []any{b.ID, b.State, b.Progress.Total, b.Progress.Ended, b.Progress.Ended - b.Jobs[job.Completed], output.FormatAge(b.CreatedAt, time.Now()), output.NumberOrEmpty(int(b.Parent)), b.Description}
+			unsuccessful := b.Progress.Ended - b.Jobs[job.Completed]
+			return []any{
+				b.ID, b.State, b.Progress.Total, b.Progress.Ended, unsuccessful,
+				output.FormatAge(b.CreatedAt, time.Now()), output.NumberOrEmpty(int(b.Parent)), b.Description,
+			}
 		},
 		EmptyMessage: "no batches" + emptyListFilterSuffix(cmd),
 		MaxItems:     limit,
@@ -218,12 +222,19 @@ func (a *app) waitBatch(ctx context.Context, id job.ID) error {
 			return err
 		}
 	}
-	unsuccessful := batch.Progress.Ended - batch.Jobs[job.Completed]
+
+	jobCount := textutil.FormatCount(batch.Progress.Total, "job")
 	if batch.State == job.BatchSucceeded {
-		a.out.PrintfUnlessJSON("batch %d succeeded after %s (%s)\n", id, output.FormatElapsed(batch.FinishedAt.Sub(batch.CreatedAt).Duration()), textutil.FormatCount(batch.Progress.Total, "job"))
+		elapsed := batch.FinishedAt.Sub(batch.CreatedAt).Duration()
+		a.out.PrintfUnlessJSON("batch %d succeeded after %s (%s)\n", id, output.FormatElapsed(elapsed), jobCount)
 		return nil
 	}
-	failure := &exit.Error{Code: exit.JobFailed, Message: fmt.Sprintf("batch %d %s: %d of %s did not complete", id, batch.State, unsuccessful, textutil.FormatCount(batch.Progress.Total, "job"))}
+
+	unsuccessful := batch.Progress.Ended - batch.Jobs[job.Completed]
+	failure := &exit.Error{
+		Code:    exit.JobFailed,
+		Message: fmt.Sprintf("batch %d %s: %d of %s did not complete", id, batch.State, unsuccessful, jobCount),
+	}
 	if unsuccessful == 0 && batch.Batches.Failed > 0 {
 		failure.Message = fmt.Sprintf("batch %d %s: %s", id, batch.State, batchProgressText(batch))
 		failure.Hint = "list the failed batches with " + a.command("batch ls --parent %d --state failed,cancelled", id)

@@ -19,7 +19,7 @@ import (
 type batchCreateFlags struct {
 	api.BatchDefinition
 	onSuccessJobArg, onFailureJobArg, onCompleteJobArg string
-	jobInputFlags                                      batchInputFlags
+	input                                              batchInputFlags
 	waitForEnd, printOnlyID                            bool
 }
 
@@ -43,15 +43,16 @@ as a JSON object. Each callback job is submitted only once.`,
 				return exit.Usagef("no jobs specified; provide a file, or - to read stdin").
 					WithHint("to create an empty batch and add jobs later with " + a.command("batch add") + ", use --open")
 			}
-			for _, x := range []struct {
-				flag, text string
-				to         **api.ScheduleTemplate
-			}{{"on-success", f.onSuccessJobArg, &f.OnSuccess}, {"on-failure", f.onFailureJobArg, &f.OnFailure}, {"on-complete", f.onCompleteJobArg, &f.OnComplete}} {
-				callback, err := parseBatchCallback(x.flag, x.text)
-				if err != nil {
-					return err
-				}
-				*x.to = (*api.ScheduleTemplate)(callback)
+
+			var err error
+			if f.OnSuccess, err = parseBatchCallback("on-success", f.onSuccessJobArg); err != nil {
+				return err
+			}
+			if f.OnFailure, err = parseBatchCallback("on-failure", f.onFailureJobArg); err != nil {
+				return err
+			}
+			if f.OnComplete, err = parseBatchCallback("on-complete", f.onCompleteJobArg); err != nil {
+				return err
 			}
 			return a.createBatch(cmd.Context(), &f, args)
 		},
@@ -66,7 +67,7 @@ as a JSON object. Each callback job is submitted only once.`,
 	flags.StringVar(&f.onSuccessJobArg, "on-success", "", "`job` to submit if all jobs complete")
 	flags.StringVar(&f.onFailureJobArg, "on-failure", "", "`job` to submit if the batch finishes and some jobs did not complete")
 	flags.StringVar(&f.onCompleteJobArg, "on-complete", "", "`job` to submit when the batch finishes, regardless of the outcome")
-	f.jobInputFlags.register(cmd)
+	f.input.register(cmd)
 	flags.BoolVar(&f.waitForEnd, "wait", false, "wait for the batch to finish, and exit with code 3 unless it succeeds")
 	flags.BoolVarP(&f.printOnlyID, "quiet", "q", false, "print only the batch ID")
 	return cmd
@@ -74,24 +75,24 @@ as a JSON object. Each callback job is submitted only once.`,
 
 // parseBatchCallback parses a callback that is either a job type or a JSON submission. It returns
 // nil if text is empty.
-func parseBatchCallback(flag, text string) (*api.Submission, error) {
+func parseBatchCallback(flag, text string) (*api.ScheduleTemplate, error) {
 	text = strings.TrimSpace(text)
 	if text == "" {
 		return nil, nil
 	}
 	if text[0] != '{' {
-		return &api.Submission{Type: text}, nil
+		return &api.ScheduleTemplate{Type: text}, nil
 	}
 
 	submission, err := parseSubmission([]byte(text))
 	if err != nil {
 		return nil, exit.Usagef("--%s: %s", flag, err)
 	}
-	return &submission, nil
+	return (*api.ScheduleTemplate)(&submission), nil
 }
 
 func (a *app) createBatch(ctx context.Context, f *batchCreateFlags, args []string) error {
-	input, err := f.jobInputFlags.openSubmissionReader(a, args)
+	input, err := f.input.openSubmissionReader(a, args)
 	if err != nil {
 		return err
 	}
@@ -105,16 +106,17 @@ func (a *app) createBatch(ctx context.Context, f *batchCreateFlags, args []strin
 	}
 	definition.Open = definition.Open || !input.eof
 
-	created, err := a.client.Batches.Create(ctx, definition, f.jobInputFlags.submitterAttempt)
+	created, err := a.client.Batches.Create(ctx, definition, f.input.submitterAttempt)
 	if err != nil {
 		return err
 	}
-	if accepted, _, err := addRemainingJobs(ctx, a.client, created.ID, input, f.jobInputFlags.submitterAttempt); err != nil {
+	accepted, _, err := addRemainingJobs(ctx, a.client, created.ID, input, f.input.submitterAttempt)
+	if err != nil {
 		return a.partialBatchError(created.ID, accepted, err)
 	}
 
 	batch := &created.Batch
-	if definition.Open != f.Open {
+	if wasKeptOpen := definition.Open != f.Open; wasKeptOpen {
 		batch, err = a.client.Batches.Close(ctx, created.ID)
 	} else if input.jobsRead > len(definition.Jobs) {
 		batch, err = a.client.Batches.Get(ctx, created.ID)
@@ -132,7 +134,9 @@ func (a *app) createBatch(ctx context.Context, f *batchCreateFlags, args []strin
 		a.out.Printf("batch %d %s (%s)\n",
 			created.ID, batchStatePhrase(batch.State), textutil.FormatCount(batch.Progress.Total, "job"))
 	}
-	if f.waitForEnd || !a.out.JSONMode && !f.printOnlyID {
+
+	isVerbose := !a.out.JSONMode && !f.printOnlyID
+	if f.waitForEnd || isVerbose {
 		a.warnStuckBatch(ctx, batch)
 	}
 	if f.waitForEnd {
@@ -156,8 +160,11 @@ func (a *app) warnStuckBatch(ctx context.Context, b *api.Batch) {
 
 // addRemainingJobs adds the unread jobs to a batch. It returns the number of jobs from the start of
 // the input that are in the batch, and the number that it created.
-func addRemainingJobs(ctx context.Context, c *client.Client, id job.ID, input *submissionReader, attempt client.Attempt) (accepted, created int, _ error) {
-	for accepted = input.jobsRead; !input.eof; accepted = input.jobsRead {
+func addRemainingJobs(
+	ctx context.Context, c *client.Client, id job.ID, input *submissionReader, attempt client.Attempt,
+) (accepted, created int, _ error) {
+	accepted = input.jobsRead
+	for !input.eof {
 		jobs, err := input.readJobsForOneRequest()
 		if err != nil {
 			return accepted, created, err
@@ -166,6 +173,8 @@ func addRemainingJobs(ctx context.Context, c *client.Client, id job.ID, input *s
 		if err != nil {
 			return accepted, created, err
 		}
+
+		accepted = input.jobsRead
 		for _, item := range result.Items {
 			if !item.Existing {
 				created++
@@ -177,9 +186,9 @@ func addRemainingJobs(ctx context.Context, c *client.Client, id job.ID, input *s
 
 // partialBatchError returns the error for a batch that received only the first n jobs.
 func (a *app) partialBatchError(id job.ID, n int, err error) error {
-	return exit.Failuref(fmt.Sprintf("the batch is still open; cancel it with %s, or add the remaining jobs and run %s",
-		a.command("batch cancel %d", id), a.command("batch close %d", id)),
-		"batch %d contains only the first %s: %s", id, textutil.FormatCount(n, "job"), err)
+	hint := fmt.Sprintf("the batch is still open; cancel it with %s, or add the remaining jobs and run %s",
+		a.command("batch cancel %d", id), a.command("batch close %d", id))
+	return exit.Failuref(hint, "batch %d contains only the first %s: %s", id, textutil.FormatCount(n, "job"), err)
 }
 
 func newBatchAddCmd(a *app) *cobra.Command {

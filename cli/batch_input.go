@@ -86,7 +86,8 @@ const (
 
 // readJobsForOneRequest reads jobs until it reaches a per-request limit or the end of the input.
 func (r *submissionReader) readJobsForOneRequest() (jobs []api.Submission, err error) {
-	for size := 0; !r.eof && len(jobs) < maxJobsPerRequest && size < maxJobBytesPerRequest; {
+	size := 0
+	for !r.eof && len(jobs) < maxJobsPerRequest && size < maxJobBytesPerRequest {
 		text, err := r.reader.ReadBytes('\n')
 		r.eof = errors.Is(err, io.EOF)
 		if err != nil && !r.eof {

@@ -65,7 +65,7 @@ func (f *callFlags) callOptions() client.CallOptions {
 // validate rejects the same options as the client, with errors that name the flags.
 func (f *callFlags) validate() error {
 	opts := f.callOptions()
-	choosesAgents := opts.Placement != "" || opts.Target != "" && opts.Target != "all"
+	choosesAgents := opts.Placement != "" || (opts.Target != "" && opts.Target != "all")
 	awaitsReplies := opts.MaxReplies != 0 || len(opts.Sentinel) > 0 || opts.IdleTimeout != 0
 
 	switch {
@@ -163,7 +163,7 @@ func (a *app) runCall(ctx context.Context, jobType string, payload any, opts cli
 				return err
 			}
 		}
-		printer.printAndTallyCallPart(&part)
+		printer.handlePart(&part)
 		if err := a.out.Err(); err != nil {
 			return err
 		}
@@ -193,22 +193,14 @@ type agentStream struct {
 	stderr bool
 }
 
-func (c *callPrinter) printAndTallyCallPart(part *api.CallPart) {
+// handlePart prints one part of the call's response, and keeps what reportFailures needs.
+func (c *callPrinter) handlePart(part *api.CallPart) {
 	switch {
 	case part.Reply != nil && part.Reply.Outcome != job.Completed.String():
 		c.failedReplies = append(c.failedReplies, part.Reply)
 	case part.Reply != nil:
 		c.successCount++
-		if !c.isExec {
-			c.printData(part.Agent, part.Reply.Result, part.Reply.ResultBytes)
-			break
-		}
-		var out struct {
-			Files job.JSON `json:"files"`
-		}
-		if json.Unmarshal(part.Reply.Result, &out) == nil {
-			c.printData(part.Agent, out.Files, nil)
-		}
+		c.printResult(part.Agent, part.Reply)
 	case part.End != nil:
 		c.endSummary = *part.End
 	case part.Line != nil:
@@ -216,10 +208,26 @@ func (c *callPrinter) printAndTallyCallPart(part *api.CallPart) {
 		if !part.Line.Continued {
 			text += "\n"
 		}
-		c.print(agentStream{agent: part.Agent, stderr: part.Line.Level != "stdout" || !c.isExec}, text)
-	case part.Progress != nil:
+		isStdout := c.isExec && part.Line.Level == "stdout"
+		c.print(agentStream{agent: part.Agent, stderr: !isStdout}, text)
+	case part.Progress != nil: // not shown
 	default:
 		c.printData(part.Agent, part.Data, part.DataBytes)
+	}
+}
+
+// printResult prints a successful reply. The output of exec has already been streamed, so only its files remain.
+func (c *callPrinter) printResult(agent string, reply *api.CallReply) {
+	if !c.isExec {
+		c.printData(agent, reply.Result, reply.ResultBytes)
+		return
+	}
+
+	var result struct {
+		Files job.JSON `json:"files"`
+	}
+	if json.Unmarshal(reply.Result, &result) == nil {
+		c.printData(agent, result.Files, nil)
 	}
 }
 
@@ -317,7 +325,8 @@ func (c *callPrinter) reportFailures() error {
 	}
 
 	// An agent that did not reply counts as a failure only if the call timed out.
-	if len(c.failedReplies) == 0 && (!c.endSummary.TimedOut() || len(c.endSummary.UnresponsiveAgents) == 0) {
+	hasMissingReplies := c.endSummary.TimedOut() && len(c.endSummary.UnresponsiveAgents) > 0
+	if len(c.failedReplies) == 0 && !hasMissingReplies {
 		return nil
 	}
 

@@ -211,7 +211,8 @@ func (a *app) readChannelCredentials(channelName string, f *channelFlags) (_ map
 		}
 	}
 	urlIsCredential := spec.Type == job.ChannelSlack || spec.Type == job.ChannelTeams
-	if f.urlFile != "" || spec.URL != "" && urlIsCredential {
+	storesURL := f.urlFile != "" || (spec.URL != "" && urlIsCredential)
+	if storesURL {
 		url := strings.TrimSpace(spec.URL)
 		if _, problem := channel.ParseURL(url); problem != "" {
 			return nil, exit.Usagef("the channel's address %s", problem)

@@ -108,7 +108,9 @@ func backupSummary(members []api.Member) string {
 	if leader < 0 || !slices.ContainsFunc(members, func(m api.Member) bool { return m.Backup != nil }) {
 		return ""
 	}
-	switch backup := members[leader].Backup; {
+
+	backup := members[leader].Backup
+	switch {
 	case backup == nil:
 		return "continuous backup has stopped: restart the leader with --backup-to"
 	case backup.Error != "":
@@ -234,57 +236,68 @@ func clusterWarnings(cluster *api.ClusterInfo, members []api.Member, now time.Ti
 		warnf("cannot reach the leader, so this is the view of node %s: %s", cluster.Node, cmp.Or(cluster.MembersError, "it may be out of date"))
 	case voters == 2:
 		warnf("a two-node cluster cannot tolerate the loss of either node; add a third node")
-	case voters > 2 && alive-1 < majority:
+	case voters > 2 && alive <= majority:
 		warnf("one more failure will lose quorum: %d of %d voters are up, and %d are required", alive, voters, majority)
 	}
-	for _, m := range members {
-		switch {
-		case m.Installing != nil:
-			warnf("%s is getting a snapshot: %s, %s of %s",
-				m.ID, m.Installing.Phase, textutil.FormatBytes(m.Installing.Bytes), textutil.FormatBytes(m.Installing.Size))
-		case m.State == "stopping":
-			warnf("%s is stopping", m.ID)
-		case m.State == "stopped":
-			warnf("%s was stopped %s ago; restart it, or remove it with `orrery cluster remove %s`", m.ID, output.FormatAge(job.TimeOf(m.LastContact), now), m.ID)
-		case m.State == "restoring":
-			warnf("%s is restoring a backup", m.ID)
-		case m.State == "joining" && !m.Alive:
-			warnf("%s is joining and has not responded yet", m.ID)
-		case !m.Alive && !m.Stale && !m.LastContact.IsZero():
-			warnf("%s has been unreachable for %s; restart it, or remove it with `orrery cluster remove %s`", m.ID, output.FormatAge(job.TimeOf(m.LastContact), now), m.ID)
-		case !m.Alive && !m.Stale:
-			warnf("%s has not contacted the leader; start it, or remove it with `orrery cluster remove %s`", m.ID, m.ID)
-		case !m.Voter && !m.Stale:
-			warnf("%s is joining and will become a voter when it has caught up", m.ID)
-		case m.Lag > lagWarningThreshold:
-			warnf("%s is %d log entries behind", m.ID, m.Lag)
-		}
 
-		if m.DiskProblem != "" {
-			warnf("%s: %s", m.ID, m.DiskProblem)
-		}
-		if m.SlowDisk != 0 {
-			warnf("%s has a slow disk: a write takes about %s", m.ID, m.SlowDisk)
-		}
-		if m.Stuck != "" {
-			warnf("the write path of %s is stuck: %s; check the node's log, and restart the node if it does not recover", m.ID, m.Stuck)
-		}
-		if m.Divergence != "" {
-			warnf("%s reports diverged replicas without a majority: %s; keep all data directories, start any voters that are down, and see %s",
-				m.ID, m.Divergence, noMajorityDocs)
-		}
-		for _, conflict := range m.Conflicts {
-			warnf("%s reports: %s", m.ID, conflict)
-		}
-		if m.Memory != nil && m.Memory.Full {
-			warnf("%s is low on memory and is rejecting new jobs; increase --memory or reduce the load", m.ID)
-		}
-		if m.Draining {
-			warnf("%s is draining and accepts no agents; end the drain with `orrery cluster drain %s --off`", m.ID, m.ID)
-		}
+	for _, m := range members {
+		warnings = append(warnings, memberWarnings(m, now)...)
 	}
 	if cluster.Upgrade != nil {
 		warnf("%s", cluster.Upgrade.Summary)
+	}
+	return warnings
+}
+
+// memberWarnings returns at most one warning about a node's state, and one for each problem that it reports.
+func memberWarnings(m api.Member, now time.Time) (warnings []string) {
+	warnf := func(format string, args ...any) { warnings = append(warnings, fmt.Sprintf(format, args...)) }
+
+	sinceContact := output.FormatAge(job.TimeOf(m.LastContact), now)
+	isDown := !m.Alive && !m.Stale
+	switch {
+	case m.Installing != nil:
+		warnf("%s is getting a snapshot: %s, %s of %s",
+			m.ID, m.Installing.Phase, textutil.FormatBytes(m.Installing.Bytes), textutil.FormatBytes(m.Installing.Size))
+	case m.State == "stopping":
+		warnf("%s is stopping", m.ID)
+	case m.State == "stopped":
+		warnf("%s was stopped %s ago; restart it, or remove it with `orrery cluster remove %s`", m.ID, sinceContact, m.ID)
+	case m.State == "restoring":
+		warnf("%s is restoring a backup", m.ID)
+	case m.State == "joining" && !m.Alive:
+		warnf("%s is joining and has not responded yet", m.ID)
+	case isDown && !m.LastContact.IsZero():
+		warnf("%s has been unreachable for %s; restart it, or remove it with `orrery cluster remove %s`", m.ID, sinceContact, m.ID)
+	case isDown:
+		warnf("%s has not contacted the leader; start it, or remove it with `orrery cluster remove %s`", m.ID, m.ID)
+	case !m.Voter && !m.Stale:
+		warnf("%s is joining and will become a voter when it has caught up", m.ID)
+	case m.Lag > lagWarningThreshold:
+		warnf("%s is %d log entries behind", m.ID, m.Lag)
+	}
+
+	if m.DiskProblem != "" {
+		warnf("%s: %s", m.ID, m.DiskProblem)
+	}
+	if m.SlowDisk != 0 {
+		warnf("%s has a slow disk: a write takes about %s", m.ID, m.SlowDisk)
+	}
+	if m.Stuck != "" {
+		warnf("the write path of %s is stuck: %s; check the node's log, and restart the node if it does not recover", m.ID, m.Stuck)
+	}
+	if m.Divergence != "" {
+		warnf("%s reports diverged replicas without a majority: %s; keep all data directories, start any voters that are down, and see %s",
+			m.ID, m.Divergence, noMajorityDocs)
+	}
+	for _, conflict := range m.Conflicts {
+		warnf("%s reports: %s", m.ID, conflict)
+	}
+	if m.Memory != nil && m.Memory.Full {
+		warnf("%s is low on memory and is rejecting new jobs; increase --memory or reduce the load", m.ID)
+	}
+	if m.Draining {
+		warnf("%s is draining and accepts no agents; end the drain with `orrery cluster drain %s --off`", m.ID, m.ID)
 	}
 	return warnings
 }
@@ -297,12 +310,14 @@ func newClusterMembersCmd(a *app) *cobra.Command {
 		Args:    noArgs,
 		RunE: withArgs(func(ctx context.Context, _ []string) error {
 			members, err := a.client.Cluster.Members(ctx)
-			switch {
-			case err != nil:
+			if err != nil {
 				return err
-			case a.out.JSONMode:
+			}
+			if a.out.JSONMode {
 				return output.PrintJSONLines(a.out, members)
-			case slices.ContainsFunc(members, func(m api.Member) bool { return m.Stale }):
+			}
+
+			if slices.ContainsFunc(members, func(m api.Member) bool { return m.Stale }) {
 				a.out.StderrPrintf("cannot reach a leader; this is one node's view and may be out of date\n")
 			}
 			hasLeader := slices.ContainsFunc(members, func(m api.Member) bool { return m.Leader })
@@ -346,7 +361,7 @@ func (a *app) resolveMember(ctx context.Context, text string) (api.Member, error
 
 	var found []api.Member
 	for _, member := range membersOrLocalView(cluster) {
-		if member.ID == text || text != "" && member.Address == text {
+		if member.ID == text || (text != "" && member.Address == text) {
 			return member, nil
 		}
 		if text != "" && strings.HasPrefix(member.ID, text) {

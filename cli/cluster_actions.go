@@ -164,11 +164,12 @@ warnings. Neither anomalies nor conflicts affect the exit code.`,
 			} else {
 				err = a.showVerification(verification)
 			}
-			if err == nil {
-				a.warnAboutConflicts(ctx)
-				err = checkHashesMatch(verification)
+			if err != nil {
+				return err
 			}
-			return err
+
+			a.warnAboutConflicts(ctx)
+			return checkHashesMatch(verification)
 		}),
 	}
 }
@@ -208,28 +209,31 @@ func (a *app) showVerification(result *api.Verification) error {
 	if result.Equal && len(result.Missing) == 0 {
 		a.out.Printf("\nall nodes have identical data (%d verified)\n", len(result.Hashes))
 	}
-	switch {
-	case result.Anomalies == nil:
-	case checkHashesMatch(result) != nil:
-		// Verification failed, so advise against repairing the anomalies now. Some repairs involve
-		// restoring a backup. A backup from a diverged node would spread that node's data to all
-		// nodes.
-		a.out.Printf("\nanomalies: %d (do not repair them until all nodes have identical data)\n", result.Anomalies.Count)
-		for _, anomaly := range result.Anomalies.List {
+	if result.Anomalies != nil {
+		a.showAnomalies(result)
+	}
+	return nil
+}
+
+func (a *app) showAnomalies(result *api.Verification) {
+	anomalies := result.Anomalies
+	if checkHashesMatch(result) != nil {
+		// Some repairs involve restoring a backup, and a backup from a diverged node would spread
+		// that node's data to all nodes.
+		a.out.Printf("\nanomalies: %d (do not repair them until all nodes have identical data)\n", anomalies.Count)
+		for _, anomaly := range anomalies.List {
 			a.out.Printf("\n%s %s\n", anomaly.Resource, anomaly.Problem)
 		}
-	default:
-		a.out.Printf("\nanomalies: %d (backups and restores still work)\n", result.Anomalies.Count)
-		for _, anomaly := range result.Anomalies.List {
+	} else {
+		a.out.Printf("\nanomalies: %d (backups and restores still work)\n", anomalies.Count)
+		for _, anomaly := range anomalies.List {
 			a.out.Printf("\n%s %s\n  repair: %s\n", anomaly.Resource, anomaly.Problem, anomaly.Repair)
 		}
 	}
-	if result.Anomalies != nil {
-		if n := result.Anomalies.Count - len(result.Anomalies.List); n > 0 {
-			a.out.Printf("\n%d more not shown\n", n)
-		}
+
+	if omitted := anomalies.Count - len(anomalies.List); omitted > 0 {
+		a.out.Printf("\n%d more not shown\n", omitted)
 	}
-	return nil
 }
 
 // noMajorityDocs is the section of the documentation that explains how to resolve a divergence.
@@ -237,14 +241,15 @@ const noMajorityDocs = "/docs/operations/troubleshooting#if-no-majority-agrees"
 
 // checkHashesMatch returns an error unless every node responded with the same hash.
 func checkHashesMatch(result *api.Verification) error {
+	noneIsConsistent := len(result.Inconsistencies) > 0 && len(result.Hashes) == 0
 	switch {
 	case len(result.Resyncing) > 0:
 		return exit.Failuref("check the disk, keep db/quarantine-* in the data directory for a bug report, and run `orrery cluster verify` again when the node is ready",
 			"diverged from the majority and now resynchronizing: %s", strings.Join(result.Resyncing, ", "))
-	case len(result.Inconsistencies) > 0 && len(result.Hashes) == 0 && len(result.Missing) > 0:
+	case noneIsConsistent && len(result.Missing) > 0:
 		return exit.Failuref("start the other nodes, which may have intact copies, and verify again",
 			"every node that responded has an inconsistent database")
-	case len(result.Inconsistencies) > 0 && len(result.Hashes) == 0:
+	case noneIsConsistent:
 		return exit.Failuref("revert any change that a SQLite tool made; otherwise leave the data directories unchanged, check the disks, and restore an earlier backup; please report this as a bug",
 			"every node has an inconsistent database")
 	case len(result.Inconsistencies) > 0:

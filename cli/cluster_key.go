@@ -36,9 +36,13 @@ To rotate the key without downtime, finish each step on every node before you st
 			if path == "" {
 				return a.out.PrintResult(map[string]string{"key": key}, "%s\n", key)
 			}
-			if err := createFile(path, key+"\n", 0o600); errors.Is(err, fs.ErrExist) {
-				return exit.Failuref("the existing key may be in use; choose another file name, or append a key with `orrery cluster key >> "+path+"`", "%s already exists", path)
-			} else if err != nil {
+
+			err := createFile(path, key+"\n", 0o600)
+			if errors.Is(err, fs.ErrExist) {
+				hint := "the existing key may be in use; choose another file name, or append a key with `orrery cluster key >> " + path + "`"
+				return exit.Failuref(hint, "%s already exists", path)
+			}
+			if err != nil {
 				return err
 			}
 			return a.out.PrintResult(map[string]string{"file": path},

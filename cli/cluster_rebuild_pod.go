@@ -31,7 +31,7 @@ and every peer confirms that it has no cluster. The Helm chart runs this command
 		Hidden: true,
 		Args:   cobra.ExactArgs(3),
 		RunE: withArgs(func(ctx context.Context, args []string) error {
-			pod, dir := args[0], filepath.Clean(args[1])
+			pod, dir, location := args[0], filepath.Clean(args[1]), args[2]
 			reason, err := a.reasonToSkipRebuild(ctx, pod, dir, peers)
 			if err != nil {
 				return err
@@ -41,7 +41,7 @@ and every peer confirms that it has no cluster. The Helm chart runs this command
 				return nil
 			}
 
-			path, cleanup, err := source.fetch(ctx, a, args[2])
+			path, cleanup, err := source.fetch(ctx, a, location)
 			if err != nil {
 				return err
 			}
@@ -51,11 +51,11 @@ and every peer confirms that it has no cluster. The Helm chart runs this command
 				Data:           dir,
 				Backup:         path,
 				Paused:         true,
-				BackupIsLatest: source.isLatest(args[2]),
+				BackupIsLatest: source.isLatest(location),
 				Version:        version(),
 			}
 			return a.rebuildAtomically(ctx, cfg, func(info *backupfile.Info) error {
-				return a.checkFirstRebuild(ctx, args[2], info, ignored)
+				return a.checkFirstRebuild(ctx, location, info, ignored)
 			})
 		}),
 	}
@@ -90,7 +90,8 @@ func (a *app) reasonToSkipRebuild(ctx context.Context, pod, dir string, peers []
 	for {
 		views, errs := fetchClusterViews(ctx, cfg, peers)
 		for i, view := range views {
-			if view != nil && (view.ClusterID != "" || len(view.Servers) > 0) {
+			isInCluster := view != nil && (view.ClusterID != "" || len(view.Servers) > 0)
+			if isInCluster {
 				return peers[i] + " already belongs to a cluster" + needsEmptyVolumes, nil
 			}
 		}

@@ -96,7 +96,7 @@ changes made after the backup are lost.
 			cfg.Backup = path
 			cfg.Log = logs.logger(a.out.Stderr)
 			cfg.Version = version()
-			return a.recoverCluster(cmd, cfg, yes)
+			return a.recoverCluster(cmd.Context(), cfg, yes)
 		},
 	}
 
@@ -116,17 +116,10 @@ changes made after the backup are lost.
 	return cmd
 }
 
-func (a *app) recoverCluster(cmd *cobra.Command, cfg recovery.Config, yes bool) (err error) {
-	ctx := cmd.Context()
+func (a *app) recoverCluster(ctx context.Context, cfg recovery.Config, yes bool) (err error) {
 	rec, err := recovery.Open(ctx, cfg)
 	if err != nil {
-		if e, ok := errors.AsType[*job.Error](err); ok && e.Hint != "" {
-			return exit.Failuref(e.Hint, "%s", e.Message)
-		}
-		if rescueFiles := recovery.FindRescueFiles(cfg.Data); len(rescueFiles) > 0 && cfg.Backup == "" {
-			return exit.Failuref(strings.TrimSpace(rescueFilesText(rescueFiles)), "%s", err)
-		}
-		return exit.Failuref("", "%s", err)
+		return explainRecoveryOpenError(cfg, err)
 	}
 	defer func() { err = errors.Join(err, rec.Close()) }()
 
@@ -140,16 +133,8 @@ func (a *app) recoverCluster(cmd *cobra.Command, cfg recovery.Config, yes bool) 
 	}
 
 	rescueFiles := rec.RescueFiles(ctx)
-	switch {
-	case cfg.DryRun && a.out.JSONMode:
-		return a.out.PrintJSON(map[string]any{
-			"node": rec.Node, "cluster_id": rec.Cluster, "term": rec.LastUsableTerm, "index": rec.LastUsableIndex, "recorded_at": rec.LastCommandTime,
-			"other_members": rec.OtherServers, "log_problem": rec.UnusableLogReason, "warnings": rec.Warnings, "dropped": rec.Dropped,
-			"rescue_files": append([]recovery.RescueFile{}, rescueFiles...),
-		})
-	case cfg.DryRun:
-		a.out.Printf("%s%s", dataRecencyText(rec), rescueFilesText(rescueFiles))
-		return nil
+	if cfg.DryRun {
+		return a.printRecoveryPreview(rec, rescueFiles)
 	}
 
 	rescueErr := rec.CheckRescueFiles(ctx)
@@ -161,10 +146,6 @@ func (a *app) recoverCluster(cmd *cobra.Command, cfg recovery.Config, yes bool) 
 		return exit.Failuref("", "%s", rescueErr)
 	}
 
-	retryHint := "no data was lost; it is safe to run the command again"
-	if rec.Backup != nil {
-		retryHint = "the backup is unchanged; move the data directory aside and run the command again"
-	}
 	if !yes {
 		if err := a.confirmRecovery(ctx, rec); err != nil {
 			if cancelErr := rec.Cancel(); cancelErr != nil {
@@ -176,14 +157,53 @@ func (a *app) recoverCluster(cmd *cobra.Command, cfg recovery.Config, yes bool) 
 	}
 
 	result, err := rec.Run(ctx)
-	// An index beyond the log is the recovery's own entry, which cannot be dropped.
-	if index, ok := fsm.FatalEntry(err); ok && index <= rec.LastUsableIndex {
-		retryHint = "no data was lost; " + remedy.FatalEntryAdvice(cfg.Data, index)
-	}
 	if err != nil {
-		return exit.Failuref(retryHint, "%s", err)
+		return exit.Failuref(recoveryRetryHint(cfg, rec, err), "%s", err)
 	}
 	return a.printRecoveryResult(cfg, rec, result)
+}
+
+// explainRecoveryOpenError adds a hint to an error of recovery.Open, if there is one to give.
+func explainRecoveryOpenError(cfg recovery.Config, err error) error {
+	if e, ok := errors.AsType[*job.Error](err); ok && e.Hint != "" {
+		return exit.Failuref(e.Hint, "%s", e.Message)
+	}
+	if rescueFiles := recovery.FindRescueFiles(cfg.Data); len(rescueFiles) > 0 && cfg.Backup == "" {
+		return exit.Failuref(strings.TrimSpace(rescueFilesText(rescueFiles)), "%s", err)
+	}
+	return exit.Failuref("", "%s", err)
+}
+
+// recoveryRetryHint says how to continue after a recovery has failed with err.
+func recoveryRetryHint(cfg recovery.Config, rec *recovery.Recovery, err error) string {
+	// An index beyond the log is the recovery's own entry, which cannot be dropped.
+	if index, ok := fsm.FatalEntry(err); ok && index <= rec.LastUsableIndex {
+		return "no data was lost; " + remedy.FatalEntryAdvice(cfg.Data, index)
+	}
+	if rec.Backup != nil {
+		return "the backup is unchanged; move the data directory aside and run the command again"
+	}
+	return "no data was lost; it is safe to run the command again"
+}
+
+func (a *app) printRecoveryPreview(rec *recovery.Recovery, rescueFiles []recovery.RescueFile) error {
+	preview := map[string]any{
+		"node":          rec.Node,
+		"cluster_id":    rec.Cluster,
+		"term":          rec.LastUsableTerm,
+		"index":         rec.LastUsableIndex,
+		"recorded_at":   rec.LastCommandTime,
+		"other_members": rec.OtherServers,
+		"log_problem":   rec.UnusableLogReason,
+		"warnings":      rec.Warnings,
+		"dropped":       rec.Dropped,
+		"rescue_files":  append([]recovery.RescueFile{}, rescueFiles...), // never null
+	}
+	if a.out.JSONMode {
+		return a.out.PrintJSON(preview)
+	}
+	a.out.Printf("%s%s", dataRecencyText(rec), rescueFilesText(rescueFiles))
+	return nil
 }
 
 func (a *app) printRecoveryResult(cfg recovery.Config, rec *recovery.Recovery, result cluster.RecoveryResult) error {
@@ -216,7 +236,8 @@ func (a *app) printRecoveryResult(cfg recovery.Config, rec *recovery.Recovery, r
 	if cfg.StopBefore != 0 {
 		a.out.Printf("nothing was repaired, so the same change can stop the node again; before you add nodes, run `orrery cluster verify`, and restore a backup with --paused if it finds damage\n")
 	}
-	if cfg.StopBefore != 0 || rec.Backup != nil && rec.BackupSettings.Paused {
+	isPaused := cfg.StopBefore != 0 || (rec.Backup != nil && rec.BackupSettings.Paused)
+	if isPaused {
 		a.out.Printf("%s\n", clusterPausedText)
 	} else {
 		a.out.Printf("no job starts for the next %s%s", result.DispatchDelay, dispatchDelayedText)
@@ -246,7 +267,8 @@ func dataRecencyText(rec *recovery.Recovery) string {
 	}
 
 	var b strings.Builder
-	fmt.Fprintf(&b, "Node %s of cluster %s has data up to term %d, index %d.\n", rec.Node, rec.Cluster, rec.LastUsableTerm, rec.LastUsableIndex)
+	fmt.Fprintf(&b, "Node %s of cluster %s has data up to term %d, index %d.\n",
+		rec.Node, rec.Cluster, rec.LastUsableTerm, rec.LastUsableIndex)
 	if rec.LastCommandTime != 0 {
 		fmt.Fprintf(&b, "The last change in its database was recorded at %s.\n", localTimeText(rec.LastCommandTime))
 	}

@@ -50,7 +50,10 @@ The check passes if no node answers, because the cluster may not exist yet or ma
 			if ctx.Err() != nil {
 				return context.Cause(ctx)
 			}
-			if view == nil && slices.ContainsFunc(errs[min(1+replicas, len(errs)):], isCredentialError) {
+
+			// The first address is the Service's, and the next ones are those of the pods that remain.
+			stoppedPodErrs := errs[min(1+replicas, len(errs)):]
+			if view == nil && slices.ContainsFunc(stoppedPodErrs, isCredentialError) {
 				return exit.Failuref("change the keys and server.replicas in separate upgrades",
 					"server.replicas=%d would stop a node that rejects this check's credentials:\n%v", replicas, errors.Join(errs...))
 			}
@@ -82,11 +85,14 @@ func (a *app) findClusterView(ctx context.Context) (best *api.ClusterInfo, errs 
 		var views []*api.ClusterInfo
 		views, errs = fetchClusterViews(ctx, cfg, cfg.Addrs)
 		for _, view := range views {
-			if view != nil && len(view.Servers) > 0 && (best == nil || isBetterView(view, best)) {
+			isMember := view != nil && len(view.Servers) > 0
+			if isMember && (best == nil || isBetterView(view, best)) {
 				best = view
 			}
 		}
-		if best != nil && best.Leader != "" || !ctxutil.Sleep(ctx, time.Second) {
+
+		hasLeader := best != nil && best.Leader != ""
+		if hasLeader || !ctxutil.Sleep(ctx, time.Second) {
 			break
 		}
 	}
@@ -162,7 +168,8 @@ func (p scalePlan) objection(view *api.ClusterInfo) string {
 	// Remove the nodes that are down first, because the others are needed for a quorum until then.
 	extra := slices.Concat(extraDown, extraUp)
 	// Without a leader, no node can be removed, so allow any plan that can restore the quorum.
-	if len(extra) == 0 || view.Leader == "" && keptVoters > voters/2 {
+	restoresQuorum := view.Leader == "" && keptVoters > voters/2
+	if len(extra) == 0 || restoresQuorum {
 		return ""
 	}
 

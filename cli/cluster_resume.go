@@ -48,7 +48,8 @@ or reconnected, and no push endpoint is still working, --force ends these waits.
 			}
 
 			if cluster.Overdue != nil && !a.out.JSONMode {
-				if err := errors.Join(a.printOverdueTicks(cluster.Overdue.Schedules), a.printOverdueDeadlines(cluster.Overdue)); err != nil {
+				err := errors.Join(a.printOverdueTicks(cluster.Overdue.Schedules), a.printOverdueDeadlines(cluster.Overdue))
+				if err != nil {
 					return err
 				}
 			}
@@ -90,7 +91,9 @@ func (a *app) printOverdueTicks(schedules []api.OverdueSchedule) error {
 	table := a.out.NewTable("NAMESPACE", "SCHEDULE", "FIRST TICK", "LAST TICK", "ACTION", "REASON")
 	for _, schedule := range schedules {
 		for _, tick := range schedule.Ticks {
-			table.AddRow(cmp.Or(schedule.Namespace, job.DefaultNamespace), schedule.Name, tick.Planned.String(), max(tick.Planned, tick.Through).String(), tickActionText(&tick), tick.Reason)
+			lastTick := max(tick.Planned, tick.Through)
+			table.AddRow(cmp.Or(schedule.Namespace, job.DefaultNamespace), schedule.Name,
+				tick.Planned.String(), lastTick.String(), tickActionText(&tick), tick.Reason)
 		}
 	}
 
@@ -140,10 +143,13 @@ func (a *app) confirmRestore(ctx context.Context, question string, paused bool) 
 	}
 
 	answer, err := a.ask(ctx, question, "[y/N, or p to start paused so that nothing runs or expires]")
+	if err != nil {
+		return false, err
+	}
 	if answer == "p" || answer == "paused" {
 		return true, nil
 	}
-	return false, cmp.Or(err, requireYes(answer))
+	return false, requireYes(answer)
 }
 
 // warnIfBackupExpired warns if the backup at path is older than one of its retention settings.

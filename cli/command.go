@@ -22,8 +22,9 @@ import (
 //
 // A subcommand named ls can also be called list, and one named rm can also be called delete.
 func asCommandGroup(cmd *cobra.Command, subcommands ...*cobra.Command) *cobra.Command {
+	aliases := map[string]string{"ls": "list", "rm": "delete"}
 	for _, sub := range subcommands {
-		if alias, ok := map[string]string{"ls": "list", "rm": "delete"}[sub.Name()]; ok {
+		if alias, ok := aliases[sub.Name()]; ok {
 			sub.Aliases = []string{alias}
 		}
 	}
@@ -60,7 +61,8 @@ func forEachArg[T any](ctx context.Context, a *app, items []T, do func(context.C
 func emptyListFilterSuffix(cmd *cobra.Command) string {
 	filtered := false
 	cmd.Flags().Visit(func(f *pflag.Flag) {
-		filtered = filtered || f.Name != "limit" && cmd.InheritedFlags().Lookup(f.Name) == nil
+		isFilter := f.Name != "limit" && cmd.InheritedFlags().Lookup(f.Name) == nil
+		filtered = filtered || isFilter
 	})
 	if filtered {
 		return " match the filters"

@@ -81,10 +81,11 @@ func (a *app) registerCompletions(root *cobra.Command) {
 			cmd.ValidArgsFunction = a.argumentCompletionFunc(usage[1:], list)
 		}
 
+		numericTypes := []string{"int", "float64", "N", "N/DURATION"}
 		// Registration fails if the command lacks the flag, or if the flag has its own completion.
-		for flag, commandPath := range commandOfFlag {
-			if f := cmd.Flag(flag); f != nil && !slices.Contains([]string{"int", "float64", "N", "N/DURATION"}, f.Value.Type()) {
-				_ = cmd.RegisterFlagCompletionFunc(flag, a.completionFunc(arguments[commandPath]))
+		for flag, command := range commandOfFlag {
+			if f := cmd.Flag(flag); f != nil && !slices.Contains(numericTypes, f.Value.Type()) {
+				_ = cmd.RegisterFlagCompletionFunc(flag, a.completionFunc(arguments[command]))
 			}
 		}
 		_ = cmd.RegisterFlagCompletionFunc("error-group", a.completionFunc(completeErrorGroups))
@@ -163,8 +164,8 @@ func completeNodes(ctx context.Context, c *client.Client, _ string) (candidates 
 	if err != nil {
 		return nil, err
 	}
-	for i := range cluster.Servers {
-		candidates = append(candidates, cobra.CompletionWithDesc(cluster.Servers[i].ID, cluster.Servers[i].Address))
+	for _, server := range cluster.Servers {
+		candidates = append(candidates, cobra.CompletionWithDesc(server.ID, server.Address))
 	}
 	return candidates, nil
 }

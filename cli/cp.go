@@ -30,7 +30,8 @@ a directory are skipped.`,
   orrery cp --recursive --delete site web-1:www`,
 		Args: requireArgCount(2, -1, "one or more sources and a destination"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return filecopy.Copy(cmd.Context(), a.client, a.out, opts, args[:len(args)-1], args[len(args)-1])
+			sources, destination := args[:len(args)-1], args[len(args)-1]
+			return filecopy.Copy(cmd.Context(), a.client, a.out, opts, sources, destination)
 		},
 	}
 

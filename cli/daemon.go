@@ -47,7 +47,8 @@ func (a *app) initDaemonOutput(ctx context.Context, logs *logFlags) *slog.Logger
 		outQueue:       new(logqueue.Queue),
 		errQueue:       queue,
 	}
-	a.out.Stdout, a.out.Stderr = streams.outQueue.Writer(streams.unqueuedStdout), streams.errQueue.Writer(streams.unqueuedStderr)
+	a.out.Stdout = streams.outQueue.Writer(streams.unqueuedStdout)
+	a.out.Stderr = streams.errQueue.Writer(streams.unqueuedStderr)
 	a.daemonOutput.Store(streams)
 
 	starting, started := context.WithCancel(context.WithoutCancel(ctx))

@@ -66,7 +66,8 @@ func (a *app) showDeadLetters(summary *api.DeadLetters, now time.Time) error {
 	table.DroppableHeaders = []string{"LAST 12H"}
 	for _, group := range summary.Groups {
 		trend := output.Sparkline(group.Trend[max(len(group.Trend)-12, 0):])
-		table.AddRow(group.Title, group.ErrorKind, group.Count, output.FormatAge(group.Oldest, now), output.FormatAge(group.Newest, now), trend, group.ErrorGroup, group.Message)
+		table.AddRow(group.Title, group.ErrorKind, group.Count,
+			output.FormatAge(group.Oldest, now), output.FormatAge(group.Newest, now), trend, group.ErrorGroup, group.Message)
 	}
 	if err := table.Flush(); err != nil {
 		return err
@@ -188,11 +189,9 @@ Unless you pass IDs or --yes, the command shows how many match and asks for conf
 func (a *app) retryOrPurgeDeadLetters(cmd *cobra.Command, f deadLetterFlags, args []string) error {
 	apply := a.client.DeadLetters.Purge
 	done := "permanently deleted"
-	explain := a.explainUnpurgedJob
 	if f.action == job.BulkRetry {
 		apply = a.client.DeadLetters.Retry
 		done = "retried"
-		explain = a.explainOwnedJob
 	}
 
 	ids, err := parseIDs("job", args)
@@ -231,7 +230,9 @@ func (a *app) retryOrPurgeDeadLetters(cmd *cobra.Command, f deadLetterFlags, arg
 	case len(ids) == 0:
 		selection.Filter = &f.filter
 	}
-	if f.dryRun || selection.Filter != nil && !f.skipConfirmation {
+
+	needsConfirmation := selection.Filter != nil && !f.skipConfirmation
+	if f.dryRun || needsConfirmation {
 		selection.DryRun = true
 		result, err := apply(cmd.Context(), selection)
 		if err != nil {
@@ -264,28 +265,47 @@ func (a *app) retryOrPurgeDeadLetters(cmd *cobra.Command, f deadLetterFlags, arg
 	if result.Operation != nil {
 		return a.followOperation(cmd.Context(), result.Operation, done)
 	}
-	if err := a.out.PrintResult(result, "%s %s%s\n", textutil.FormatCount(result.Changed, "dead letter"), done, awaitingTurnSuffix(result.AwaitingTurn)); err != nil {
+	return a.reportDeadLetterResult(cmd.Context(), f.action, ids, result, done)
+}
+
+// reportDeadLetterResult prints the result of a retry or purge, and returns an error if it missed any of ids,
+// which is empty if a filter selected the jobs.
+func (a *app) reportDeadLetterResult(
+	ctx context.Context, action job.BulkAction, ids []job.ID, result api.DeadLetterResult, done string,
+) error {
+	changed := textutil.FormatCount(result.Changed, "dead letter")
+	if err := a.out.PrintResult(result, "%s %s%s\n", changed, done, awaitingTurnSuffix(result.AwaitingTurn)); err != nil {
 		return err
 	}
-	if skipped := result.Matched - result.Changed - int64(len(result.NeedStep)); selection.Filter != nil && f.action == job.BulkRetry && skipped > 0 {
+
+	skipped := result.Matched - result.Changed - int64(len(result.NeedStep))
+	if len(ids) == 0 && action == job.BulkRetry && skipped > 0 {
 		a.out.StderrPrintf("%d skipped: %s\n", skipped, a.retrySkipReasons())
 	}
 	if len(result.NeedStep) > 0 {
 		return a.needStepError(result.NeedStep)
 	}
-	if missed := int64(len(ids)) - result.Changed; missed > 0 {
-		subject := fmt.Sprintf("%d of the %d jobs were", missed, len(ids))
-		if len(ids) == 1 {
-			subject = fmt.Sprintf("job %d was", ids[0])
-		} else if missed == 1 {
-			subject = fmt.Sprintf("1 of the %d jobs was", len(ids))
-		}
-		if err := explain(cmd.Context(), a.client, ids); err != nil {
-			return err
-		}
-		return exit.Failuref("run "+a.command("dead ls")+" to list the dead letters", "%s not in the dead-letter queue", subject)
+
+	missed := int64(len(ids)) - result.Changed
+	if missed <= 0 {
+		return nil
 	}
-	return nil
+
+	explain := a.explainUnpurgedJob
+	if action == job.BulkRetry {
+		explain = a.explainOwnedJob
+	}
+	if err := explain(ctx, a.client, ids); err != nil {
+		return err
+	}
+
+	subject := fmt.Sprintf("%d of the %d jobs were", missed, len(ids))
+	if len(ids) == 1 {
+		subject = fmt.Sprintf("job %d was", ids[0])
+	} else if missed == 1 {
+		subject = fmt.Sprintf("1 of the %d jobs was", len(ids))
+	}
+	return exit.Failuref("run "+a.command("dead ls")+" to list the dead letters", "%s not in the dead-letter queue", subject)
 }
 
 // noteOwnedJobs explains why n matching jobs will not be retried.
@@ -306,8 +326,12 @@ func (a *app) retrySkipReasons() string {
 // step. A retry skips such jobs. It returns nil if it finds none.
 func (a *app) explainOwnedJob(ctx context.Context, c *client.Client, ids []job.ID) error {
 	for _, id := range ids {
-		switch j, err := c.Jobs.Get(ctx, id); {
-		case err != nil || !j.State.Terminal():
+		j, err := c.Jobs.Get(ctx, id)
+		if err != nil || !j.State.Terminal() {
+			continue
+		}
+
+		switch {
 		case j.Parent != nil:
 			return exit.Failuref(a.childRetryHint(j.Parent),
 				"job %d cannot be retried because it is a child of job %d", id, j.Parent.Job)

@@ -62,28 +62,11 @@ You can also set each flag with an environment variable, such as ORRERY_DEV_HTTP
 			if err != nil {
 				return err
 			}
+
 			cfg.Log = a.initDaemonOutput(cmd.Context(), &logs)
-			cfg.Token, err = a.loadTokenWithCreateHint()
-			if err != nil {
+			if err := a.completeDevConfig(&cfg, &opts); err != nil {
 				return err
 			}
-			cfg.TokenFile = a.tokenPath()
-			if host, _, _ := net.SplitHostPort(cfg.HTTP); !trust.IsLoopback(host) {
-				cfg.Insecure = true
-				opts.hasRandomToken = cfg.Token == ""
-				cfg.Token = cmp.Or(cfg.Token, rand.Text())
-			}
-			cfg.SecretsKeyFile = cmp.Or(cfg.SecretsKeyFile, a.getenv(config.EnvVarForFlag("secrets-key-file")))
-			if cfg.SecretsKeyFile == "" {
-				data, err := filepath.Abs(cfg.Data)
-				if err != nil {
-					return err
-				}
-				cfg.SecretsKeyFile = data + ".secrets-key"
-				cfg.CreateSecretsKey = true
-			}
-			cfg.Version = version()
-			cfg.NotifyAllow = []string{"127.0.0.0/8", "::1"} // let workflows notify local services during development
 			return a.runWithLocalNode(cmd.Context(), cfg, func(ctx context.Context, s *server.Server) error {
 				return a.runDevAgent(ctx, s, cfg, opts)
 			})
@@ -99,13 +82,42 @@ You can also set each flag with an environment variable, such as ORRERY_DEV_HTTP
 	return cmd
 }
 
-// runDevAgent runs an in-process agent for the node node until ctx is done.
+// completeDevConfig sets the token, the secrets key and the other settings that make a node work without setup.
+func (a *app) completeDevConfig(cfg *server.Config, opts *devOptions) (err error) {
+	cfg.Token, err = a.loadTokenWithCreateHint()
+	if err != nil {
+		return err
+	}
+	cfg.TokenFile = a.tokenPath()
+	if host, _, _ := net.SplitHostPort(cfg.HTTP); !trust.IsLoopback(host) {
+		cfg.Insecure = true
+		opts.hasRandomToken = cfg.Token == ""
+		cfg.Token = cmp.Or(cfg.Token, rand.Text())
+	}
+
+	cfg.SecretsKeyFile = cmp.Or(cfg.SecretsKeyFile, a.getenv(config.EnvVarForFlag("secrets-key-file")))
+	if cfg.SecretsKeyFile == "" {
+		dataDir, err := filepath.Abs(cfg.Data)
+		if err != nil {
+			return err
+		}
+		cfg.SecretsKeyFile = dataDir + ".secrets-key"
+		cfg.CreateSecretsKey = true
+	}
+
+	cfg.Version = version()
+	cfg.NotifyAllow = []string{"127.0.0.0/8", "::1"} // let workflows notify local services during development
+	return nil
+}
+
+// runDevAgent runs an in-process agent for the node until ctx is done.
 func (a *app) runDevAgent(ctx context.Context, node *server.Server, cfg server.Config, opts devOptions) error {
 	url := loopbackURL(node)
 	// Print the banner only after the agent has connected, so that a user can call the agent as
 	// soon as the banner appears.
 	printBanner := sync.OnceFunc(func() { a.printDevBanner(url, cfg, opts) })
 
+	log := cfg.Log.With(slog.String("part", "agent"))
 	ag, err := a.newBuiltinAgent(agent.Config{
 		Process:      "dev", // the data directory is locked, so there is no need to wait for an earlier process
 		Addrs:        []string{url},
@@ -116,14 +128,14 @@ func (a *app) runDevAgent(ctx context.Context, node *server.Server, cfg server.C
 		Slots:        opts.agentSlots,
 		Version:      version(),
 		DrainTimeout: devAgentDrainTimeout,
-		Log:          cfg.Log.With(slog.String("part", "agent")),
+		Log:          log,
 		Hooks:        agent.Hooks{Connected: func(string) { printBanner() }},
 	}, builtinHandlerFlags{enableExec: opts.enableExec, pushConfig: opts.push})
 	if err != nil {
 		return err
 	}
 
-	flushSpans, err := traceAgent(ctx, ag, cfg.Log.With(slog.String("part", "agent")))
+	flushSpans, err := traceAgent(ctx, ag, log)
 	if err != nil {
 		return err
 	}

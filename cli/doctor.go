@@ -39,26 +39,8 @@ Exit codes:
 		if cmd.Flags().Changed("namespace") { // ignore the namespace of the context or the environment
 			namespace = a.namespaceFlag
 		}
-		report, err := a.client.Monitoring.Health(ctx, namespace)
-		if err != nil {
-			report = &api.HealthReport{
-				Status:     api.HealthUnknown,
-				CheckedAt:  job.TimeOf(time.Now()),
-				Conditions: []api.Condition{},
-				Unchecked:  health.Kinds(),
-			}
-		}
-		if e, ok := errors.AsType[*client.Error](err); ok && e.Code == "token_unverifiable" {
-			report.Status = api.SeverityCritical
-			err = nil
-			report.Conditions = []api.Condition{{
-				ID:       api.ConditionQuorumLost,
-				Kind:     api.ConditionQuorumLost,
-				Severity: api.SeverityCritical,
-				Cause:    "The node cannot reach a leader, so it cannot verify your token.",
-				Fix:      "Start or reconnect the missing nodes. For details, run `orrery doctor --token-file FILE` with the node's token file.",
-			}}
-		}
+
+		report, err := a.fetchHealth(ctx, namespace)
 		if a.out.JSONMode {
 			a.out.RecordError(a.out.PrintJSON(report))
 		} else if err == nil {
@@ -78,6 +60,33 @@ Exit codes:
 		return &exit.Error{Code: exit.Failure}
 	})
 	return cmd
+}
+
+// fetchHealth always returns a report. If it also returns an error, the report says that the health is unknown.
+func (a *app) fetchHealth(ctx context.Context, namespace string) (*api.HealthReport, error) {
+	report, err := a.client.Monitoring.Health(ctx, namespace)
+	if err == nil {
+		return report, nil
+	}
+
+	report = &api.HealthReport{
+		Status:     api.HealthUnknown,
+		CheckedAt:  job.TimeOf(time.Now()),
+		Conditions: []api.Condition{},
+		Unchecked:  health.Kinds(),
+	}
+	if e, ok := errors.AsType[*client.Error](err); ok && e.Code == "token_unverifiable" {
+		report.Status = api.SeverityCritical
+		report.Conditions = []api.Condition{{
+			ID:       api.ConditionQuorumLost,
+			Kind:     api.ConditionQuorumLost,
+			Severity: api.SeverityCritical,
+			Cause:    "The node cannot reach a leader, so it cannot verify your token.",
+			Fix:      "Start or reconnect the missing nodes. For details, run `orrery doctor --token-file FILE` with the node's token file.",
+		}}
+		return report, nil
+	}
+	return report, err
 }
 
 func (a *app) showHealth(report *api.HealthReport) {

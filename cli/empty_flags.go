@@ -22,7 +22,8 @@ var (
 func rejectEmptyFlags(cmd *cobra.Command, _ []string) (err error) {
 	allowsEmpty := slices.Contains(commandsAllowingEmptyFlags, cmd.CommandPath())
 	cmd.Flags().Visit(func(f *pflag.Flag) {
-		allowed := slices.Contains(flagsAllowingEmptyValues, f.Name) || allowsEmpty && cmd.LocalFlags().Lookup(f.Name) != nil
+		allowedByCommand := allowsEmpty && cmd.LocalFlags().Lookup(f.Name) != nil // not for global flags
+		allowed := allowedByCommand || slices.Contains(flagsAllowingEmptyValues, f.Name)
 		if err == nil && !allowed && flagtypes.IsEmpty(f) {
 			err = exit.Usagef("--%s is empty", f.Name).
 				WithHint("give it a value or omit it; if you used a shell variable, check that it is set")

@@ -80,7 +80,7 @@ func (a *app) clientErrorHint(e *client.Error) string {
 	case e.Code == "invalid_token":
 		return "the node rejected the token from --token-file, ORRERY_TOKEN_FILE, ORRERY_TOKEN or your context; " +
 			"replace it, or run `orrery login` again; if no administrator has a token, see /docs/operations/install#replace-lost-files"
-	case e.Status == 401:
+	case e.Status == http.StatusUnauthorized:
 		return "run `orrery login`, or provide a token with --token-file or ORRERY_TOKEN"
 	}
 

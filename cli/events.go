@@ -171,28 +171,29 @@ func (a *app) checkNamespacesExist(ctx context.Context, names []string) error {
 func (a *app) showEvents(cmd *cobra.Command, opts client.EventOptions) (shown int, err error) {
 	ctx := cmd.Context()
 	for event, err := range a.client.Events.List(ctx, opts) {
-		switch {
-		case err != nil && ctx.Err() != nil:
-			return shown, context.Cause(ctx)
-		case err != nil:
+		if err != nil {
+			return shown, cmp.Or(context.Cause(ctx), err)
+		}
+		if err := a.printEvent(event); err != nil {
 			return shown, err
-		case a.out.JSONMode:
-			if err := a.out.PrintJSONLine(event); err != nil {
-				return shown, err
-			}
-		default:
-			// Use fixed column widths. Events are printed as they arrive, so the widest value in
-			// each column is not known in advance.
-			columns := fmt.Sprintf("%-10s %s %-18s ", event.ID, event.Time.Time().Local().Format("15:04:05.000"), event.Type)
-			text := strings.TrimRight(output.Sanitize(eventText(event)), "\n")
-			a.out.Printf("%s%s\n", columns, strings.ReplaceAll(text, "\n", "\n"+strings.Repeat(" ", len(columns))))
-			if err := a.out.Err(); err != nil {
-				return shown, err
-			}
 		}
 		shown++
 	}
 	return shown, nil
+}
+
+func (a *app) printEvent(event job.Event) error {
+	if a.out.JSONMode {
+		return a.out.PrintJSONLine(event)
+	}
+
+	// Use fixed column widths. Events are printed as they arrive, so the widest value in
+	// each column is not known in advance.
+	columns := fmt.Sprintf("%-10s %s %-18s ", event.ID, event.Time.Time().Local().Format("15:04:05.000"), event.Type)
+	indent := strings.Repeat(" ", len(columns))
+	text := strings.TrimRight(output.Sanitize(eventText(event)), "\n")
+	a.out.Printf("%s%s\n", columns, strings.ReplaceAll(text, "\n", "\n"+indent))
+	return a.out.Err()
 }
 
 // eventText formats an event's subject and detail for the last column.

@@ -31,8 +31,9 @@ resources in that namespace are exported, and the viewer role is enough.`,
   orrery export --namespace billing > billing.yaml`,
 		Args: noArgs,
 		RunE: withArgs(func(ctx context.Context, _ []string) error {
-			files, err := a.client.Resources.Export(ctx, a.activeNamespace() == "")
-			if e, ok := errors.AsType[*client.Error](err); ok && e.Status == http.StatusForbidden && a.activeNamespace() == "" {
+			wholeCluster := a.activeNamespace() == ""
+			files, err := a.client.Resources.Export(ctx, wholeCluster)
+			if e, ok := errors.AsType[*client.Error](err); ok && e.Status == http.StatusForbidden && wholeCluster {
 				e.Hint = "to export only one namespace, use --namespace"
 			}
 

@@ -107,7 +107,8 @@ func (a *app) showHistory(history *api.History, opts *client.HistoryOptions) err
 			if point.NoData {
 				copy(cells, []any{"no data", "", "", "", ""})
 			}
-			table.AddRow(append(append(name, formatHistoryTime(point.At)), cells...)...)
+			row := append(name, formatHistoryTime(point.At))
+			table.AddRow(append(row, cells...)...)
 		}
 	}
 	return table.Flush()
@@ -134,7 +135,9 @@ func percentileWithChange(current, previous *api.DurationStats, percentile func(
 	if previous == nil || percentile(previous) == 0 {
 		return text
 	}
-	return fmt.Sprintf("%s (%+d%%)", text, 100*(percentile(current)-percentile(previous))/percentile(previous))
+
+	changePercent := 100 * (percentile(current) - percentile(previous)) / percentile(previous)
+	return fmt.Sprintf("%s (%+d%%)", text, changePercent)
 }
 
 func (a *app) showHistoryNotes(history *api.History) {

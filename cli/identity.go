@@ -127,16 +127,20 @@ func (a *app) roleCommand(cmd *cobra.Command, edit func(*job.Identity, job.RoleB
 		if e, ok := errors.AsType[*client.Error](err); ok && e.Code == "identity_not_found" {
 			identity, err = &job.Identity{Name: args[0]}, nil
 		}
-		if err == nil {
-			err = edit(identity, binding)
-		}
-		if err == nil {
-			identity, err = a.client.Identities.Update(ctx, identity.Name, identity.Rev, api.IdentityRequest{Description: identity.Description, Roles: identity.Roles})
-		}
-		switch {
-		case err != nil:
+		if err != nil {
 			return err
-		case a.out.JSONMode:
+		}
+
+		if err := edit(identity, binding); err != nil {
+			return err
+		}
+		request := api.IdentityRequest{Description: identity.Description, Roles: identity.Roles}
+		identity, err = a.client.Identities.Update(ctx, identity.Name, identity.Rev, request)
+		if err != nil {
+			return err
+		}
+
+		if a.out.JSONMode {
 			return a.out.PrintJSONLine(identity)
 		}
 		return a.showIdentity(identity, time.Now())
@@ -159,11 +163,14 @@ not exist. It keeps its other roles, so to narrow a role, first remove it with "
 	}, func(identity *job.Identity, wholeRole job.RoleBinding) error {
 		grant.Role = wholeRole.Role
 		grant.Namespace = wholeRole.Namespace
-		if !slices.ContainsFunc(identity.Roles, func(held job.RoleBinding) bool { return reflect.DeepEqual(held, grant) }) {
+		if !holdsBinding(identity, grant) {
 			identity.Roles = append(identity.Roles, grant)
 		}
-		if !reflect.DeepEqual(grant, wholeRole) && len(grant.Secrets) == 0 && slices.ContainsFunc(identity.Roles, func(held job.RoleBinding) bool { return reflect.DeepEqual(held, wholeRole) }) {
-			a.out.StderrPrintf("warning: %s keeps the broader role %s; to narrow it, first run `orrery identity revoke`\n", output.Sanitize(identity.Name), describeBinding(&wholeRole))
+
+		onlyNarrows := !reflect.DeepEqual(grant, wholeRole) && len(grant.Secrets) == 0
+		if onlyNarrows && holdsBinding(identity, wholeRole) {
+			a.out.StderrPrintf("warning: %s keeps the broader role %s; to narrow it, first run `orrery identity revoke`\n",
+				output.Sanitize(identity.Name), describeBinding(&wholeRole))
 		}
 		identity.Description = cmp.Or(description, identity.Description)
 		return nil
@@ -175,6 +182,10 @@ not exist. It keeps its other roles, so to narrow a role, first remove it with "
 	cmd.Flags().StringSliceVar(&grant.Secrets, "secret", nil, "let the role's jobs use the secret with this `name`; may be repeated")
 	cmd.Flags().StringVar(&description, "description", "", "what the identity is used for")
 	return cmd
+}
+
+func holdsBinding(identity *job.Identity, binding job.RoleBinding) bool {
+	return slices.ContainsFunc(identity.Roles, func(held job.RoleBinding) bool { return reflect.DeepEqual(held, binding) })
 }
 
 func newIdentityRevokeCmd(a *app) *cobra.Command {

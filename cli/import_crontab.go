@@ -81,7 +81,8 @@ func (f *importCrontabFlags) newImporter() (*crontab.Importer, error) {
 	if f.system && f.user != "" {
 		return nil, exit.Usagef("--system and --user cannot be combined, because a system crontab specifies a user on each line")
 	}
-	cfg, root := &f.config, os.DirFS("/")
+
+	cfg := &f.config
 	for _, channel := range slices.Sorted(maps.Values(cfg.Channels)) {
 		if problem := job.ValidateChannelName(channel); problem != "" {
 			return nil, exit.Usagef("--mailto: channel name %q %s", channel, problem)
@@ -93,6 +94,7 @@ func (f *importCrontabFlags) newImporter() (*crontab.Importer, error) {
 	if cfg.Host == "" {
 		return nil, exit.Usagef("cannot determine this machine's hostname; pass --host")
 	}
+	root := os.DirFS("/")
 	cfg.Timezone = cmp.Or(cfg.Timezone, crontab.DetectTimezone(root))
 	if cfg.Timezone == "" {
 		return nil, exit.Usagef("cannot determine this machine's time zone; pass --timezone")
@@ -112,7 +114,8 @@ func (f *importCrontabFlags) newImporter() (*crontab.Importer, error) {
 
 // readCrontabs adds the crontabs at paths to the importer. It reads each file only once.
 func (a *app) readCrontabs(importer *crontab.Importer, f *importCrontabFlags, paths []string) error {
-	owner, isOwnerExplicit := f.user, f.system || f.user != ""
+	owner := f.user
+	isOwnerExplicit := f.system || f.user != ""
 	if !isOwnerExplicit {
 		current, err := user.Current()
 		if err != nil {

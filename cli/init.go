@@ -74,7 +74,8 @@ func loadOrCreateSetup(target install.Target, nodes []string, heartbeatFile stri
 
 	// Target.Write reports an existing file that is unreadable or does not match.
 	text, _ := os.ReadFile(target.Path(install.SetupFile))
-	if old, err := install.ParseSetup(text); err == nil && slices.Equal(old.Nodes, nodes) && old.HeartbeatURL == heartbeatURL {
+	old, err := install.ParseSetup(text)
+	if err == nil && slices.Equal(old.Nodes, nodes) && old.HeartbeatURL == heartbeatURL {
 		return old, nil
 	}
 
@@ -130,7 +131,8 @@ func (a *app) writeInitFiles(target install.Target, files []install.File, instru
 	if errors.Is(err, install.ErrConflict) {
 		return exit.Failuref("to change an existing installation, edit its files; if this file is not in use, move it aside and try again",
 			"%s; nothing was written", err)
-	} else if err != nil {
+	}
+	if err != nil {
 		return err
 	}
 

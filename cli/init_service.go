@@ -105,7 +105,8 @@ func (a *app) checkOwnAddress(ctx context.Context, host string) error {
 
 	interfaceAddrs, _ := net.InterfaceAddrs()
 	for _, addr := range interfaceAddrs {
-		if n, ok := addr.(*net.IPNet); ok && slices.ContainsFunc(ips, func(ip netip.Addr) bool { return n.IP.Equal(ip.AsSlice()) }) {
+		network, ok := addr.(*net.IPNet)
+		if ok && slices.ContainsFunc(ips, func(ip netip.Addr) bool { return network.IP.Equal(ip.AsSlice()) }) {
 			return nil
 		}
 	}

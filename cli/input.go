@@ -2,7 +2,6 @@ package cli
 
 import (
 	"bufio"
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -87,7 +86,10 @@ func checkJSON(text []byte) error {
 // requireConfirmation prompts the user and returns an error unless the user enters "y" or "yes".
 func (a *app) requireConfirmation(ctx context.Context, question string) error {
 	answer, err := a.ask(ctx, question, "[y/N]")
-	return cmp.Or(err, requireYes(answer))
+	if err != nil {
+		return err
+	}
+	return requireYes(answer)
 }
 
 func requireYes(answer string) error {

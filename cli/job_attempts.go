@@ -54,7 +54,9 @@ func attemptSummaryText(j *job.Job) string {
 func (a *app) showAttempts(j *job.Job, now time.Time) error {
 	usesSteps := j.UsesSteps()
 	attempts := slices.DeleteFunc(slices.Clone(j.Attempts), func(attempt job.Attempt) bool {
-		return usesSteps && !attempt.KeptRunning && (attempt.Outcome == 0 || attempt.IsSuspension() || attempt.Outcome == job.OutcomeCompleted)
+		isInProgress := attempt.Outcome == 0
+		wentWell := isInProgress || attempt.IsSuspension() || attempt.Outcome == job.OutcomeCompleted
+		return usesSteps && wentWell && !attempt.KeptRunning
 	})
 	if len(attempts) == 0 {
 		return nil

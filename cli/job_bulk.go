@@ -20,7 +20,7 @@ import (
 type bulkFlags struct {
 	filterExprs              []string
 	dryRun, skipConfirmation bool
-	skipWaiting              bool
+	background               bool
 	jobsPerSecond            int
 }
 
@@ -32,14 +32,14 @@ cluster, which continues even if the command exits (see "orrery operation"). The
 "state=pending&type=email.send&created_after=1h".`
 
 // allowFilter adds --filter to a command that takes job IDs. With that flag, the command runs the bulk
-// operation bulk instead. done is the verb for messages, such as "cancelled".
+// operation instead. done is the verb for messages, such as "cancelled".
 func (a *app) allowFilter(cmd *cobra.Command, bulk *client.Bulk, done string) *cobra.Command {
 	var f bulkFlags
 	flags := cmd.Flags()
 	flags.StringArrayVar(&f.filterExprs, "filter", nil, "select all jobs that match this `filter`; if repeated, jobs must match every filter")
 	flags.BoolVar(&f.dryRun, "dry-run", false, "with --filter, count the matching jobs without changing them")
 	flags.BoolVarP(&f.skipConfirmation, "yes", "y", false, "skip the confirmation prompt")
-	flags.BoolVar(&f.skipWaiting, "background", false, "with --filter, return without waiting for the operation to finish")
+	flags.BoolVar(&f.background, "background", false, "with --filter, return without waiting for the operation to finish")
 	flags.IntVar(&f.jobsPerSecond, "per-second", 0, "with --filter, maximum number of jobs to process per second "+
 		"(default: as fast as possible without slowing other requests)")
 	_ = cmd.RegisterFlagCompletionFunc("filter", a.completeSearches)
@@ -98,10 +98,13 @@ func (a *app) runBulkOperation(ctx context.Context, f *bulkFlags, bulk client.Bu
 		if preview.MatchedIsLowerBound {
 			a.out.StderrPrintf("counting stopped early; for an exact count, narrow the filter with created_after, state, type or queue\n")
 		}
-		if f.dryRun || preview.Matched == 0 && !preview.MatchedIsLowerBound {
+
+		matchesNothing := preview.Matched == 0 && !preview.MatchedIsLowerBound
+		if f.dryRun || matchesNothing {
 			return a.out.PrintResult(preview, "%s would be %s\n", matchedJobsText(preview), done)
 		}
-		if err := a.requireConfirmation(ctx, fmt.Sprintf("%s will be %s. Continue?", matchedJobsText(preview), done)); err != nil {
+		question := fmt.Sprintf("%s will be %s. Continue?", matchedJobsText(preview), done)
+		if err := a.requireConfirmation(ctx, question); err != nil {
 			return err
 		}
 	}
@@ -110,7 +113,7 @@ func (a *app) runBulkOperation(ctx context.Context, f *bulkFlags, bulk client.Bu
 	if err != nil {
 		return err
 	}
-	if f.skipWaiting {
+	if f.background {
 		return a.out.PrintResult(operation, "operation %d started; check its progress with %s\n",
 			operation.ID, a.command("operation show %d", operation.ID))
 	}
@@ -131,7 +134,8 @@ const operationLongPollTimeout = 2 * time.Second
 // followOperation waits for an operation to finish and prints the result. It shows progress if
 // stderr is a terminal.
 func (a *app) followOperation(ctx context.Context, operation *api.Operation, done string) error {
-	id, showedProgress := operation.ID, false
+	id := operation.ID
+	showedProgress := false
 	for operation.State == job.OperationRunning {
 		next, err := a.client.Operations.Get(ctx, id, operationLongPollTimeout)
 		if err != nil {
@@ -152,7 +156,8 @@ func (a *app) followOperation(ctx context.Context, operation *api.Operation, don
 		a.out.StderrPrintf("\r%40s\r", "") // erase the progress line
 	}
 
-	if err := a.out.PrintResult(operation, "%s %s%s\n", textutil.FormatCount(operation.Done, "job"), done, a.skippedAndFailedSuffix(operation)); err != nil {
+	jobCount := textutil.FormatCount(operation.Done, "job")
+	if err := a.out.PrintResult(operation, "%s %s%s\n", jobCount, done, a.skippedAndFailedSuffix(operation)); err != nil {
 		return err
 	}
 	return a.bulkOperationError(operation)

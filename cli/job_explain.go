@@ -37,7 +37,7 @@ func newJobExplainCmd(a *app) *cobra.Command {
 	}
 }
 
-// explainSubmission prints what would happen if submission were submitted, without submitting it. If the
+// explainSubmission prints what would happen to a submission, without making it. If the
 // node would reject the job, explainSubmission returns the error that a real submission would get.
 func (a *app) explainSubmission(ctx context.Context, submission api.Submission) error {
 	explanation, err := a.client.Jobs.ExplainSubmission(ctx, submission)
