@@ -36,6 +36,7 @@ func (c *comments) add(line string) {
 	if c.beforeBlank || c.beforeVariable {
 		*c = comments{}
 	}
+
 	line = strings.TrimLeft(line, "#"+blanks)
 	if disabledPattern().MatchString(line) || boilerplatePattern().MatchString(line) {
 		c.lines = nil
@@ -50,7 +51,8 @@ func (c *comments) description(command string) text {
 	if c.beforeBlank && c.beforeVariable { // the comment is about the variables or the whole file
 		lines = nil
 	}
-	all := strings.ToValidUTF8(strings.Join(lines, " ")+" "+trailingComment(command), "\uFFFD")
-	words := strings.FieldsFunc(all, func(r rune) bool { return r == ' ' || !unicode.IsPrint(r) })
+
+	joined := strings.ToValidUTF8(strings.Join(lines, " ")+" "+trailingComment(command), "\uFFFD")
+	words := strings.FieldsFunc(joined, func(r rune) bool { return r == ' ' || !unicode.IsPrint(r) })
 	return text(textutil.ValidUTF8Prefix(strings.Join(words, " "), job.MaxDescriptionBytes))
 }

@@ -90,6 +90,7 @@ func NewImporter(cfg Config) (*Importer, error) {
 	if !hostPattern().MatchString(cfg.Host) {
 		return nil, fmt.Errorf("invalid host %q; use up to 64 letters, digits, periods, underscores and hyphens", cfg.Host)
 	}
+
 	zone, err := loadZone(cfg.Timezone)
 	if err != nil {
 		return nil, err
@@ -131,12 +132,14 @@ func (im *Importer) Add(file File, content string) {
 	for name, value := range im.cfg.Env {
 		p.env[text(name)] = text(value)
 	}
+
 	for line := range strings.Lines(content) {
 		p.line++
 		if err := p.parseLine(line); err != nil {
 			im.Errors = append(im.Errors, Diagnostic{file.Path, p.line, err.Error()})
 		}
 	}
+
 	assignNames(im.entries)
 	im.Alerts = alertsFor(im.entries)
 }
@@ -161,16 +164,19 @@ func (p *fileParser) parseLine(line string) error {
 	case !terminated:
 		return errors.New("cron ignores this line because it does not end with a newline; add a newline, or delete the line")
 	}
+
 	match := assignmentPattern().FindStringSubmatch(line)
 	if match == nil {
 		err := p.parseEntry(line)
 		p.comments = comments{}
 		return err
 	}
+
 	p.comments.skipVariable()
 	if p.dialect == Debian && len(line) > maxTextBytes {
 		return fmt.Errorf("the assignment exceeds cron's limit of %d bytes; set the variable in a script", maxTextBytes)
 	}
+
 	name := cmp.Or(match[1], match[2], match[3])
 	value, err := parseValue(match[4], p.dialect)
 	if err != nil {
@@ -207,6 +213,7 @@ func (p *fileParser) setVariable(name, value string) error {
 	case name == "PATH" && strings.ContainsAny(value, "$~"):
 		p.warnf("as in cron, $ and ~ are not expanded in PATH")
 	}
+
 	if _, exists := p.env[text(name)]; !exists && len(p.env) >= maxVariables {
 		return fmt.Errorf("the crontab sets more than %d variables; set them in a script", maxVariables)
 	}
@@ -222,6 +229,7 @@ func (p *fileParser) parseEntry(line string) error {
 		p.warnf("skipped: @reboot has no equivalent; use a systemd service, or leave this line in the crontab")
 		return nil
 	}
+
 	fields, rest, err := cutTimeFields(line)
 	if err != nil {
 		return err
@@ -230,18 +238,22 @@ func (p *fileParser) parseEntry(line string) error {
 	if err != nil {
 		return err
 	}
+
 	identity := fmt.Sprintf("%s %q %q %q %q", p.out.cfg.Host, fields, command.User, command.script(), command.Stdin)
 	times, err := p.parseTimes(fields, identity)
 	if err != nil {
 		return err
 	}
+
 	if !times.canFire() {
 		p.warnf("skipped: %q never matches, so cron never runs this command", strings.Join(fields, " "))
 		return nil
 	}
 	if times.differsAtClockChange(p.out.cfg.Now.In(p.zone)) {
-		p.warnf("when daylight saving time starts or ends in %s, %q can fire more or less often than in cron", p.zone, strings.Join(fields, " "))
+		p.warnf("when daylight saving time starts or ends in %s, %q can fire more or less often than in cron",
+			p.zone, strings.Join(fields, " "))
 	}
+
 	return p.addSchedule(identity, times, command)
 }
 
@@ -256,11 +268,13 @@ func (p *fileParser) parseCommand(rest string) (*Payload, error) {
 	} else if first == "root" || first == "www-data" || first == user {
 		p.warnf("the command starts with the user name %q; if the crontab has a user column, pass --system", first)
 	}
+
 	option, afterOption := cutWord(rest)
 	p.mailOnlyFailures = p.dialect == Cronie && option == "-n"
 	if p.mailOnlyFailures {
 		rest = afterOption
 	}
+
 	switch {
 	case rest == "":
 		return nil, errors.New("expected a command after the time fields")
@@ -269,12 +283,14 @@ func (p *fileParser) parseCommand(rest string) (*Payload, error) {
 	case p.dialect == Debian && len(rest) > maxTextBytes:
 		return nil, fmt.Errorf("the command exceeds cron's limit of %d bytes; move it to a script", maxTextBytes)
 	}
+
 	command, stdin := splitCommand(rest, p.dialect)
 	if stdin != "" {
 		p.warnf(`as in cron, the text after the first %% is standard input; write \%% for a literal percent sign`)
 	}
 	argv := append(p.shellFor(command), "-c", text(command))
 	p.warnAboutBackgroundProcesses(argv[0], command)
+
 	return &Payload{
 		Argv:           argv,
 		User:           text(user),
@@ -298,6 +314,7 @@ func (p *fileParser) warnAboutBackgroundProcesses(shell text, command string) {
 	case operators["&>"] && p.isDash(shell):
 		p.warnf(`in Debian's /bin/sh, "&>FILE" starts a background process, whose failure the job cannot report; write ">FILE 2>&1"`)
 	}
+
 	for _, program := range []string{"coproc", "screen", "setsid", "tmux"} {
 		if operators[program] {
 			p.warnf("%s starts a background process, whose failure the job cannot report; run the command in the foreground", program)

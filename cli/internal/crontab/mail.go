@@ -14,11 +14,12 @@ func (p *fileParser) routeMail(user text, invocations []invocation) (channels []
 		mailto = user
 	}
 	recipients := slices.DeleteFunc(splitRecipients(string(mailto)), func(to string) bool { return to == "/dev/null" })
+
 	var unreached, flags []string
-	for _, to := range recipients {
-		if channel := p.out.cfg.Channels[to]; channel == "" {
-			unreached = append(unreached, to)
-			flags = append(flags, fmt.Sprintf("--mailto %q", to+"=CHANNEL"))
+	for _, recipient := range recipients {
+		if channel := p.out.cfg.Channels[recipient]; channel == "" {
+			unreached = append(unreached, recipient)
+			flags = append(flags, fmt.Sprintf("--mailto %q", recipient+"=CHANNEL"))
 		} else if !slices.Contains(channels, channel) {
 			channels = append(channels, channel)
 		}
@@ -30,7 +31,8 @@ func (p *fileParser) routeMail(user text, invocations []invocation) (channels []
 	switch {
 	case len(recipients) == 0, !mailed.stdout && !mailed.stderr:
 	case len(unreached) > 0:
-		p.reportLostMail("this entry's %s is no longer mailed to %s; to be alerted when it fails, pass %s", what, strings.Join(unreached, ", "), strings.Join(flags, " "))
+		p.reportLostMail("this entry's %s is no longer mailed to %s; to be alerted when it fails, pass %s",
+			what, strings.Join(unreached, ", "), strings.Join(flags, " "))
 	case !mailed.onlyOnFailure:
 		p.reportLostMail("when this entry succeeds, its %s is no longer mailed to %s; if anyone reads it, pipe it to mail(1), or exit with an error to send an alert",
 			what, strings.Join(recipients, ", "))
@@ -44,14 +46,14 @@ func (p *fileParser) reportLostMail(format string, args ...any) {
 
 // mailedOutput combines the output of a command's programs. It ignores guards, and the errors of filters.
 func mailedOutput(invocations []invocation) streams {
-	all := streams{onlyOnFailure: true}
+	mailed := streams{onlyOnFailure: true}
 	for _, in := range invocations {
 		stderr := in.output.stderr && in.role() != roleHelper
 		if (in.role() != roleGuard || len(invocations) == 1) && (in.output.stdout || stderr) {
-			all.stdout = all.stdout || in.output.stdout
-			all.stderr = all.stderr || stderr
-			all.onlyOnFailure = all.onlyOnFailure && in.output.onlyOnFailure
+			mailed.stdout = mailed.stdout || in.output.stdout
+			mailed.stderr = mailed.stderr || stderr
+			mailed.onlyOnFailure = mailed.onlyOnFailure && in.output.onlyOnFailure
 		}
 	}
-	return all
+	return mailed
 }

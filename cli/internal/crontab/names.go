@@ -67,7 +67,7 @@ func assignNames(entries []*entry) {
 	for _, e := range entries {
 		e.schedule.Name = e.baseName
 	}
-	for _, suffixes := range []func([]*entry) []string{
+	for _, suffixesOf := range []func([]*entry) []string{
 		distinctDetails,
 		eachEntry(func(e *entry) string { return joinWords(splitWords(string(e.schedule.Template.Payload.User)), 12) }),
 		eachEntry(func(e *entry) string { return e.times.period() }),
@@ -75,15 +75,16 @@ func assignNames(entries []*entry) {
 		eachEntry(func(e *entry) string { return fingerprint(e.identity, e.schedule.Template.Payload) }),
 	} {
 		for _, group := range groupByName(entries) {
-			list := suffixes(group)
-			if slices.Min(list) == slices.Max(list) {
+			suffixes := suffixesOf(group)
+			if slices.Min(suffixes) == slices.Max(suffixes) { // all equal
 				continue
 			}
 			for i, e := range group {
-				e.schedule.Name += "-" + cmp.Or(list[i], "default")
+				e.schedule.Name += "-" + cmp.Or(suffixes[i], "default")
 			}
 		}
 	}
+
 	// The remaining entries are interchangeable. No other suffix has a period, so these are unique.
 	for _, group := range groupByName(entries) {
 		for i, e := range group[1:] {
@@ -100,12 +101,13 @@ func groupByName(entries []*entry) map[string][]*entry {
 	return groups
 }
 
+// eachEntry returns a function that computes the suffix of every entry in a group.
 func eachEntry(suffix func(*entry) string) func([]*entry) []string {
-	return func(group []*entry) (list []string) {
+	return func(group []*entry) (suffixes []string) {
 		for _, e := range group {
-			list = append(list, suffix(e))
+			suffixes = append(suffixes, suffix(e))
 		}
-		return list
+		return suffixes
 	}
 }
 

@@ -56,29 +56,33 @@ func (in invocation) role() role {
 }
 
 // purposeWords returns a few words for what a command does.
-func purposeWords(all []invocation) []string {
-	if len(all) == 0 {
+func purposeWords(invocations []invocation) []string {
+	if len(invocations) == 0 {
 		return nil
 	}
-	main := slices.MaxFunc(all, func(a, b invocation) int { return cmp.Compare(a.role(), b.role()) })
+
+	main := slices.MaxFunc(invocations, func(a, b invocation) int { return cmp.Compare(a.role(), b.role()) })
 	if main.role() == roleGuard {
-		main = all[len(all)-1]
+		main = invocations[len(invocations)-1]
 	}
+
 	dir := ""
-	if i := slices.IndexFunc(all, func(in invocation) bool { return in.program() == "cd" }); i >= 0 {
-		dir = path.Join(all[i].args[1:]...)
+	if i := slices.IndexFunc(invocations, func(in invocation) bool { return in.program() == "cd" }); i >= 0 {
+		dir = path.Join(invocations[i].args[1:]...)
 	}
 	return main.words(main.place + "/" + dir)
 }
 
+// words returns a few words for what the program does when it runs in dir.
 func (in invocation) words(dir string) []string {
 	program, args := in.program(), in.args[1:]
 	operands := slices.DeleteFunc(slices.Clone(args), func(arg string) bool { return arg == "" || arg[0] == '-' })
-	code := 1 + slices.IndexFunc(args, func(arg string) bool { return arg == "-c" || arg == "-e" || arg == "-r" })
+	codeIndex := 1 + slices.IndexFunc(args, func(arg string) bool { return arg == "-c" || arg == "-e" || arg == "-r" })
+
 	switch {
 	case len(operands) == 0:
-	case inlineCodePattern().MatchString(program) && code > 0 && code < len(args):
-		return splitWords(program + " " + args[code][:strings.IndexAny(args[code]+"'", `'"`)]) // strings may be secret
+	case inlineCodePattern().MatchString(program) && codeIndex > 0 && codeIndex < len(args):
+		return splitWords(program + " " + args[codeIndex][:strings.IndexAny(args[codeIndex]+"'", `'"`)]) // strings may be secret
 	case program == "mysqldump" && !strings.HasPrefix(args[len(args)-1], "-"):
 		return append([]string{program}, readableWords(args[len(args)-1])...)
 	case operands[0] == "schedule:run": // every Laravel application has this entry
@@ -102,6 +106,7 @@ func (in invocation) words(dir string) []string {
 			return words
 		}
 	}
+
 	return append(pathWords(dir+"/"+in.args[0]), subcommandWords(args)...)
 }
 
@@ -127,6 +132,7 @@ func pathWords(file string) (words []string) {
 		if len(words) > 0 && genericDirPattern().MatchString(element) || strings.HasPrefix(element, "*") {
 			continue
 		}
+
 		words = append(splitWords(extensionPattern().ReplaceAllString(element, "")), words...)
 		if len(words) > 1 || len(words) == 1 && !genericPattern().MatchString(words[0]) {
 			break
@@ -144,10 +150,12 @@ func urlWords(text string) []string {
 	if err != nil {
 		return []string{"http"}
 	}
+
 	site, _, _ := strings.Cut(strings.TrimPrefix(u.Hostname(), "www."), ".")
 	if site == "localhost" || strings.Trim(site, "0123456789") == "" {
 		site = "http"
 	}
+
 	query := u.Query()
 	route := u.Path + "/" + cmp.Or(query.Get("action"), query.Get("task"), query.Get("job"), query.Get("route"))
 	readable := slices.DeleteFunc(strings.Split(route, "/"), func(element string) bool { return len(readableWords(element)) == 0 })
@@ -155,11 +163,12 @@ func urlWords(text string) []string {
 }
 
 // detailWords returns the words of all arguments, except those that could be credentials.
-func detailWords(all []invocation) (words []string) {
-	for _, in := range all {
+func detailWords(invocations []invocation) (words []string) {
+	for _, in := range invocations {
 		if in.role() == roleGuard && in.program() != "cd" {
 			continue
 		}
+
 		afterCredentialOption := false
 		for _, arg := range append([]string{in.place}, in.args...) {
 			for _, part := range strings.FieldsFunc(urlPasswordPattern().ReplaceAllString(arg, "/"), func(r rune) bool { return strings.ContainsRune("/?&", r) }) {

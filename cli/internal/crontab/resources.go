@@ -87,7 +87,7 @@ var nonAlphanumeric = lazyregexp.New(`[^a-z0-9]+`)
 
 // addSchedule adds a schedule without a name.
 func (p *fileParser) addSchedule(identity string, times *entryTimes, command *Payload) error {
-	s := &Schedule{
+	schedule := &Schedule{
 		Header:      Header{Kind: "schedule", Namespace: p.out.cfg.Namespace},
 		Timezone:    p.zone.String(),
 		Overlap:     "allow",
@@ -101,14 +101,15 @@ func (p *fileParser) addSchedule(identity string, times *entryTimes, command *Pa
 			Metadata:    map[text]text{"crontab_entry": text(fingerprint(identity, command))},
 		},
 	}
-	s.Expressions, s.Exclude = times.translate()
-	if len(s.Expressions) > job.MaxExpressionBytes {
+	schedule.Expressions, schedule.Exclude = times.translate()
+	if len(schedule.Expressions) > job.MaxExpressionBytes {
 		return fmt.Errorf("the time fields exceed %d bytes; split the entry in two", job.MaxExpressionBytes)
 	}
 	if p.delayMinutes > 0 {
-		s.Jitter = fmt.Sprintf("%dm", p.delayMinutes)
+		schedule.Jitter = fmt.Sprintf("%dm", p.delayMinutes)
 	}
-	p.out.Schedules = append(p.out.Schedules, s)
+
+	p.out.Schedules = append(p.out.Schedules, schedule)
 	if slices.ContainsFunc(p.out.entries, func(e *entry) bool { return e.identity == identity }) {
 		p.warnf("an earlier entry has the same times, user and command; as in cron, both run")
 	}
@@ -124,8 +125,9 @@ func (p *fileParser) addSchedule(identity string, times *entryTimes, command *Pa
 	if output := mailedOutput(invocations); !output.stdout && !output.stderr {
 		p.out.Redirected++
 	}
+
 	p.out.entries = append(p.out.entries, &entry{
-		schedule: s,
+		schedule: schedule,
 		identity: identity,
 		times:    times,
 		baseName: p.baseName(invocations),
@@ -193,19 +195,20 @@ func alertName(schedule, channel string) string {
 	if name == full {
 		return name
 	}
+
 	hash := sha256.Sum256([]byte(full))
 	return fmt.Sprintf("%s-%x", name, hash[:4])
 }
 
 // Resources returns the schedules, followed by the alerts.
-func (im *Importer) Resources() (all []any) {
+func (im *Importer) Resources() (resources []any) {
 	for _, s := range im.Schedules {
-		all = append(all, s)
+		resources = append(resources, s)
 	}
 	for _, a := range im.Alerts {
-		all = append(all, a)
+		resources = append(resources, a)
 	}
-	return all
+	return resources
 }
 
 // WriteYAML writes one document per resource. Each starts with a separator, so that the output of
@@ -215,6 +218,7 @@ func (im *Importer) WriteYAML(w io.Writer) error {
 		if _, err := io.WriteString(w, "---\n"); err != nil {
 			return err
 		}
+
 		encoder := yaml.NewEncoder(w)
 		encoder.SetIndent(2)
 		if err := cmp.Or(encoder.Encode(resource), encoder.Close()); err != nil {

@@ -40,6 +40,7 @@ func findInvocations(command string, outer invocation) []invocation {
 	return invocationsIn(file, outer)
 }
 
+// invocationsIn returns the programs under root. They inherit the place, input and output of outer.
 func invocationsIn(root syntax.Node, outer invocation) (found []invocation) {
 	syntax.Walk(root, func(node syntax.Node) bool {
 		in := outer
@@ -56,6 +57,7 @@ func invocationsIn(root syntax.Node, outer invocation) (found []invocation) {
 				in.args = []string{"truncate", literalText(node.Redirs[0].Word.Parts)}
 				found = append(found, in)
 			}
+
 		case *syntax.BinaryCmd:
 			right := outer
 			if node.Op == syntax.Pipe || node.Op == syntax.PipeAll {
@@ -64,6 +66,7 @@ func invocationsIn(root syntax.Node, outer invocation) (found []invocation) {
 				right.piped = true
 			}
 			found = slices.Concat(found, invocationsIn(node.X, in), invocationsIn(node.Y, right))
+
 		case *syntax.CallExpr:
 			if len(node.Args) == 0 {
 				outer.output.stdout = false // as in OUTPUT=$(program)
@@ -74,9 +77,11 @@ func invocationsIn(root syntax.Node, outer invocation) (found []invocation) {
 				in.args = append(in.args, literalText(word.Parts))
 			}
 			found = append(found, in.unwrap()...)
+
 		case *syntax.Word:
 			_, inAssignment := root.(*syntax.CallExpr)
 			return inAssignment
+
 		default:
 			return true
 		}
@@ -100,6 +105,7 @@ func literalText(parts []syntax.WordPart) string {
 	return b.String()
 }
 
+// redirect updates s for one redirection.
 func (s *streams) redirect(r *syntax.Redirect) {
 	operator, target := r.Op.String(), literalText(r.Word.Parts)
 	if operator == ">&" {
@@ -142,7 +148,10 @@ var wrappers = []wrapper{
 	{names: "exec,nohup,setsid,chronic,cronic,run-one,nocache,xvfb-run,busybox,lockrun,npx"},
 	{names: "chroot,chrt,taskset,setlock,lockf,lckdo,envdir,gosu,su-exec,setuidgid,s6-setuidgid,cronitor exec", valueOptions: "-t", operands: 1},
 	{names: "ssh", valueOptions: "-i -p -o -l -F -J", operands: 1},
-	{names: "bundle exec,rbenv exec,pyenv exec,poetry run,pipenv run,uv run,conda run,deno run,go run", valueOptions: "-n -p --name --project --directory --with"},
+	{
+		names:        "bundle exec,rbenv exec,pyenv exec,poetry run,pipenv run,uv run,conda run,deno run,go run",
+		valueOptions: "-n -p --name --project --directory --with",
+	},
 	{
 		names:        "docker exec,docker run,podman exec,podman run,docker compose exec,docker compose run,docker-compose exec,docker-compose run,kubectl exec",
 		valueOptions: "-u -e -w -v -f -p -n -c --user --env --env-file --workdir --volume --volumes-from --mount --name --net --network --file --namespace --project-directory",
@@ -167,10 +176,12 @@ func (in invocation) unwrap() []invocation {
 	if len(in.args) == 0 {
 		return nil
 	}
+
 	program := strings.TrimRight(in.program(), "0123456789.")
 	if program == "chronic" || program == "cronic" {
 		in.output.onlyOnFailure = true
 	}
+
 	for _, w := range wrappers {
 		for name := range strings.SplitSeq(w.names, ",") {
 			if words := strings.Fields(name); words[0] == program {
@@ -194,7 +205,7 @@ func (w wrapper) unwrap(in invocation, subcommands []string) []invocation {
 			i++
 		case arg == "--":
 			w.operands = 0
-		case strings.HasPrefix(arg, "-"), variablePattern().MatchString(arg):
+		case strings.HasPrefix(arg, "-"), variablePattern().MatchString(arg): // skipped
 		case len(subcommands) > 0:
 			if arg != subcommands[0] {
 				return nil
@@ -223,6 +234,7 @@ func trailingComment(command string) (comment string) {
 	if err != nil {
 		return ""
 	}
+
 	syntax.Walk(file, func(node syntax.Node) bool {
 		if c, ok := node.(*syntax.Comment); ok {
 			comment = strings.Trim(c.Text, "#")

@@ -39,10 +39,12 @@ func parseValue(value string, dialect Dialect) (string, error) {
 	if !startsWithQuote(value) {
 		return value, nil
 	}
+
 	value, after, closed := strings.Cut(value[1:], value[:1])
 	if !closed || after != "" {
 		return "", errors.New("a quoted value must end at its first matching quote; add the quote, or remove the text after it")
 	}
+
 	if dialect == Debian { // Debian's cron trims and unquotes the value a second time
 		value = strings.TrimRight(value, blanks)
 		if n := len(value); n >= 2 && startsWithQuote(value) && value[0] == value[n-1] {
@@ -61,6 +63,7 @@ func splitCommand(s string, dialect Dialect) (command, stdin string) {
 	if body := strings.TrimRight(stdin, `\`); body != "" && !strings.HasSuffix(body, "\n") {
 		stdin += "\n"
 	}
+
 	if dialect == Debian {
 		return strings.NewReplacer(`\\`, `\`, `\%`, "%").Replace(command), stdin
 	}
@@ -81,6 +84,7 @@ func backgroundOperators(command string) map[string]bool {
 			delete(found, "&>")
 			delete(found, "coproc")
 		}
+
 		if isScript && (token[0] == '"' || token[0] == '\'') {
 			nested := backgroundOperators(token[1 : len(token)-1])
 			delete(nested, "&>") // the nested shell is usually Bash

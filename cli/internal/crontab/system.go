@@ -39,6 +39,7 @@ func Find(path string, dialect Dialect, defaultUser string) (files []File, ignor
 			return nil, nil, err
 		}
 	}
+
 	for _, path := range paths {
 		absolute, err := filepath.Abs(path)
 		if err != nil {
@@ -68,6 +69,7 @@ func listDirectory(dir string) (regular, other []string, err error) {
 	if err != nil {
 		return nil, nil, err
 	}
+
 	for _, entry := range entries {
 		path := filepath.Join(dir, entry.Name())
 		switch info, err := os.Stat(path); {

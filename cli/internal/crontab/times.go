@@ -52,6 +52,7 @@ func cutTimeFields(line string) (fields []string, rest string, err error) {
 		}
 		return strings.Fields(shorthands[word]), after, nil
 	}
+
 	fields = make([]string, 5)
 	for i := range fields {
 		fields[i], line = cutWord(line)
@@ -71,11 +72,13 @@ func (p *fileParser) parseTimes(words []string, seed string) (*entryTimes, error
 			word = word[:end]
 			p.warnf("as in Debian's cron, the %s %q is read as %q", spec.name, words[i], word)
 		}
+
 		var values []int
 		for item := range strings.SplitSeq(word, ",") {
 			more, ok := spec.parseItem(item, p.dialect, seed)
 			if !ok {
-				return nil, fmt.Errorf("invalid %s %q; use *, N, N-M, */STEP or N-M/STEP with values from %d to %d", spec.name, item, spec.first, spec.last)
+				return nil, fmt.Errorf("invalid %s %q; use *, N, N-M, */STEP or N-M/STEP with values from %d to %d",
+					spec.name, item, spec.first, spec.last)
 			}
 			if len(more) == 0 {
 				p.warnf("as in cron, the reversed range %q matches nothing", item)
@@ -117,11 +120,12 @@ func (s *fieldSpec) parseItem(item string, dialect Dialect, seed string) (values
 	if low < 0 || high < 0 || step < 1 {
 		return nil, false
 	}
+
 	for v := low; v <= high; v += step {
 		values = append(values, v)
 	}
 	if i := slices.Index(values, 7); i >= 0 && s == weekdaySpec {
-		values[i] = 0
+		values[i] = 0 // both mean Sunday
 	}
 	return values, true
 }
@@ -165,6 +169,7 @@ func (f field) String() string {
 	if f.star && f.matchesAll() {
 		return "*"
 	}
+
 	var items []string
 	for rest := f.values; len(rest) > 0; {
 		n, step := 1, 0 // the length and spacing of the evenly spaced run at the start of rest
@@ -172,6 +177,7 @@ func (f field) String() string {
 			step = rest[n] - rest[n-1]
 			n++
 		}
+
 		evenlySpaced := n == len(f.values) && n > 1
 		switch {
 		case f.star && evenlySpaced && rest[n-1]+step > f.spec.last:
@@ -217,6 +223,7 @@ func (t *entryTimes) translate() (expression string, exclude []string) {
 	if !t.dayExists() {
 		day = "*"
 	}
+
 	// In Orrery, a date only has to match one of two restricted day fields. Exclusions enforce the other.
 	if t.needsBothDays() && day != "*" {
 		weekday = "*"
@@ -237,17 +244,19 @@ func (t *entryTimes) differsAtClockChange(now time.Time) bool {
 	if elapsedInCron == elapsedInOrrery {
 		return false
 	}
-	for at, end := now, now.AddDate(1, 0, 0); ; {
-		_, change := at.ZoneBounds()
-		if !change.After(at) || change.After(end) {
+
+	for periodStart, end := now, now.AddDate(1, 0, 0); ; {
+		_, change := periodStart.ZoneBounds()
+		if !change.After(periodStart) || change.After(end) {
 			return false
 		}
-		_, before := at.Zone()
-		_, after := change.Zone()
-		hour := change.In(time.FixedZone("", min(before, after))).Hour()
-		if before != after && slices.Contains(t.hour.values, hour) {
+
+		_, oldOffset := periodStart.Zone()
+		_, newOffset := change.Zone()
+		hour := change.In(time.FixedZone("", min(oldOffset, newOffset))).Hour()
+		if oldOffset != newOffset && slices.Contains(t.hour.values, hour) {
 			return true
 		}
-		at = change
+		periodStart = change
 	}
 }

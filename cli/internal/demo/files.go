@@ -52,22 +52,24 @@ func listRegularFiles(dir string, excludedDirs []string, limit int) (*fileScanRe
 	} else if !info.IsDir() {
 		return nil, exit.Failuref("", "%s is not a directory", root)
 	}
+
 	found := &fileScanResult{root: root}
-	err = filepath.WalkDir(root, func(path string, e fs.DirEntry, err error) error {
+	err = filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {
 		name, _ := filepath.Rel(root, path)
 		switch {
 		case err != nil:
 			found.skipped++
 			return nil //nolint:nilerr // an unreadable file is skipped
-		case e.IsDir() && path != root && slices.Contains(excludedDirs, e.Name()):
+		case entry.IsDir() && path != root && slices.Contains(excludedDirs, entry.Name()):
 			return fs.SkipDir
-		case !e.Type().IsRegular():
+		case !entry.Type().IsRegular():
 			return nil
 		case len(found.files) == limit:
 			found.hitFileLimit = true
 			return fs.SkipAll
 		}
-		if info, err := e.Info(); err == nil && canHash(path, info) {
+
+		if info, err := entry.Info(); err == nil && canHash(path, info) {
 			found.files = append(found.files, inputFile{path, name, info.Size(), info.ModTime()})
 		} else {
 			found.skipped++
@@ -108,6 +110,7 @@ func hashFile(path string) (sum string, size int64, err error) {
 		return "", 0, err
 	}
 	defer f.Close()
+
 	h := sha256.New()
 	size, err = io.Copy(h, f)
 	return hex.EncodeToString(h.Sum(nil)), size, err

@@ -52,20 +52,20 @@ func splitRemotePath(name string) (agent, path string, ok bool) {
 // Copy copies files to or from an agent and prints a summary. For an upload, the destination has
 // the form AGENT:PATH and the sources are local. For a download, the sources have that form and the
 // destination is local.
-func Copy(ctx context.Context, cluster *client.Client, out *output.Printer, opts Options, sources []string, to string) error {
+func Copy(ctx context.Context, cluster *client.Client, out *output.Printer, opts Options, sources []string, dest string) error {
 	c := &copier{out: out, client: cluster, opts: opts}
 	if c.opts.DeleteExtraneous && (!c.opts.Recursive || len(sources) > 1) {
 		return exit.Usagef("--delete requires --recursive and exactly one source")
 	}
-	if to == "" || slices.Contains(sources, "") {
+	if dest == "" || slices.Contains(sources, "") {
 		return exit.Usagef("a path is empty").WithHint("use . for the current directory; if you used a shell variable, check that it is set")
 	}
-	if to == "-" {
+	if dest == "-" {
 		return exit.Usagef("cannot copy to standard output").WithHint("to create a file named -, use ./-")
 	}
-	agent, target, up := splitRemotePath(to)
+	agent, target, up := splitRemotePath(dest)
 	if up && target == "" && opts.DeleteExtraneous {
-		return exit.Usagef("--delete requires a path after %q", to).WithHint("use " + to + ". for the agent's whole shared directory")
+		return exit.Usagef("--delete requires a path after %q", dest).WithHint("use " + dest + ". for the agent's whole shared directory")
 	}
 	for i, s := range sources {
 		from, name, remote := splitRemotePath(s)
@@ -97,7 +97,7 @@ func Copy(ctx context.Context, cluster *client.Client, out *output.Printer, opts
 		if up {
 			err = c.upload(ctx, s, target, len(sources) > 1)
 		} else {
-			err = c.download(ctx, s, to, len(sources) > 1)
+			err = c.download(ctx, s, dest, len(sources) > 1)
 		}
 		if err != nil {
 			return c.addErrorHint(err)
@@ -120,13 +120,14 @@ func (c *copier) applyOfflinePolicy(ctx context.Context) (skip bool, _ error) {
 	if c.opts.Offline == "" {
 		return false, nil
 	}
+
 	opts := client.CallOptions{Agent: c.agentID, Offline: c.opts.Offline, Timeout: 24 * time.Hour}
-	for p, err := range c.client.Call(ctx, "file.info", map[string]any{"path": "."}, opts) {
+	for part, err := range c.client.Call(ctx, "file.info", map[string]any{"path": "."}, opts) {
 		if err != nil {
 			return false, err
 		}
-		if p.End != nil && p.End.CalledAgentCount == 0 {
-			c.out.StderrPrintf("%s\n", strings.Join(p.End.DescribeUnconfirmed(), "\n"))
+		if part.End != nil && part.End.CalledAgentCount == 0 {
+			c.out.StderrPrintf("%s\n", strings.Join(part.End.DescribeUnconfirmed(), "\n"))
 			return true, nil
 		}
 	}
@@ -145,12 +146,12 @@ func (c *copier) addErrorHint(err error) error {
 // callWithRetry calls a handler on the agent and retries transient failures up to five times.
 func callWithRetry[R any](ctx context.Context, c *copier, typ string, args map[string]any, timeout time.Duration) (R, error) {
 	for attempt := 0; ; attempt++ {
-		r, err := client.Invoke[R](ctx, c.client, typ, args, client.CallOptions{Agent: c.agentID, Timeout: timeout})
+		result, err := client.Invoke[R](ctx, c.client, typ, args, client.CallOptions{Agent: c.agentID, Timeout: timeout})
 		if err == nil || !isTransient(err) || attempt == 5 {
-			return r, err
+			return result, err
 		}
 		if err := sleepBackoff(ctx, attempt); err != nil {
-			return r, err
+			return result, err
 		}
 	}
 }

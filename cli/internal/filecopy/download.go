@@ -16,41 +16,44 @@ import (
 
 // download copies a file or directory from the agent's machine to the local machine.
 func (c *copier) download(ctx context.Context, source, target string, multipleSources bool) error {
-	e, err := c.statRemote(ctx, source, statOptions{checksum: true, follow: true})
+	sourceEntry, err := c.statRemote(ctx, source, statOptions{checksum: true, follow: true})
 	switch {
 	case err != nil:
 		return err
-	case !e.isCopyable():
+	case !sourceEntry.isCopyable():
 		return fmt.Errorf("%q is not a regular file or directory", source)
-	case e.isDir() && !c.opts.Recursive:
+	case sourceEntry.isDir() && !c.opts.Recursive:
 		return exit.Usagef("%s is a directory; use --recursive to copy it", source)
 	}
+
 	old := lookupLocal(os.Stat, target)
-	if multipleSources || copiesInto(source, target, e.isDir(), old.isDir()) {
+	if multipleSources || copiesInto(source, target, sourceEntry.isDir(), old.isDir()) {
 		target = filepath.Join(target, baseName(source, false))
 		old = lookupLocal(os.Lstat, target)
 	}
-	if err := checkReplaceable(target, e, old); err != nil {
+	if err := checkReplaceable(target, sourceEntry, old); err != nil {
 		return err
 	}
+
 	target = filepath.Clean(target)
 	if err := os.MkdirAll(filepath.Dir(target), 0o755); err != nil {
 		return err
 	}
-	if e.isDir() {
-		entries, err := remoteTree{c, source}.list(ctx, e)
+	if sourceEntry.isDir() {
+		entries, err := remoteTree{c, source}.list(ctx, sourceEntry)
 		if err != nil {
 			return err
 		}
 		return c.downloadDir(ctx, source, entries, target)
 	}
+
 	root, err := os.OpenRoot(filepath.Dir(target))
 	if err != nil {
 		return err
 	}
 	defer root.Close()
 	filetree.RemoveStaleParts(root, ".")
-	return c.downloadFile(ctx, remoteFile{source, e}, root, filepath.Base(target), old)
+	return c.downloadFile(ctx, remoteFile{source, sourceEntry}, root, filepath.Base(target), old)
 }
 
 // downloadDir downloads the entries of the agent's directory source to target.
@@ -60,6 +63,7 @@ func (c *copier) downloadDir(ctx context.Context, source string, entries listing
 	if !created && !errors.Is(err, fs.ErrExist) {
 		return err
 	}
+
 	root, err := os.OpenRoot(target)
 	if err != nil {
 		return err
@@ -78,11 +82,13 @@ func (c *copier) downloadDir(ctx context.Context, source string, entries listing
 			existing[name] = lookupLocal(root.Lstat, name)
 		}
 	}
+
 	for name, e := range existing {
 		if e.isDir() {
 			filetree.RemoveStaleParts(root, name)
 		}
 	}
+
 	return c.copyTree(ctx, entries, existing, dest, func(name string, old *entry) error {
 		return c.downloadFile(ctx, remoteFile{path.Join(source, name), entries[name]}, root, name, old)
 	})
@@ -103,6 +109,7 @@ func (c *copier) downloadFile(ctx context.Context, source remoteFile, root *os.R
 		c.filesUnchanged++
 		return nil
 	}
+
 	part, err := filetree.OpenPart(root, target, source.sha256, source.size)
 	if err != nil {
 		return err
@@ -131,6 +138,7 @@ func (c *copier) downloadFile(ctx context.Context, source remoteFile, root *os.R
 	} else if err != nil {
 		return fmt.Errorf("write %q: %w", target, err)
 	}
+
 	filetree.SyncDir(root, path.Dir(target))
 	c.filesCopied++
 	c.bytesCopied += source.size
@@ -151,21 +159,22 @@ func hasChecksum(ctx context.Context, root *os.Root, name, want string) bool {
 // beyond the size that the agent announced.
 func (c *copier) receive(ctx context.Context, source remoteFile, part *filetree.Part, onProgress func()) error {
 	args := map[string]any{"path": filetree.EncodeName(source.path), "offset": part.Received, "size": source.size - part.Received}
-	for p, err := range c.client.Call(ctx, "file.get", args, client.CallOptions{Agent: c.agentID, Timeout: wholeFileCallTimeout}) {
+	for message, err := range c.client.Call(ctx, "file.get", args, client.CallOptions{Agent: c.agentID, Timeout: wholeFileCallTimeout}) {
 		switch {
 		case err != nil:
 			return err
-		case p.End != nil, p.Reply != nil && p.Reply.Outcome != "completed":
-			return &client.CallError{Reply: p.Reply, End: p.End}
-		case p.Reply != nil && part.Received < source.size:
+		case message.End != nil, message.Reply != nil && message.Reply.Outcome != "completed":
+			return &client.CallError{Reply: message.Reply, End: message.End}
+		case message.Reply != nil && part.Received < source.size:
 			return errors.Join(exit.Failuref("run the command again", "the agent sent only %d of the %d bytes of %q; the file may have changed during the download",
 				part.Received, source.size, source.path), part.Discard())
-		case int64(len(p.DataBytes)) > source.size-part.Received:
+		case int64(len(message.DataBytes)) > source.size-part.Received:
 			return errors.Join(fmt.Errorf("the agent sent more than the %d bytes that it announced for %q", source.size, source.path), part.Discard())
-		case p.Reply != nil:
+		case message.Reply != nil:
 			return nil
 		}
-		n, err := part.WriteAt(p.DataBytes, part.Received)
+
+		n, err := part.WriteAt(message.DataBytes, part.Received)
 		if err != nil {
 			return err
 		}

@@ -26,14 +26,14 @@ func lookupLocal(stat func(string) (fs.FileInfo, error), name string) *entry {
 }
 
 func (t localTree) list() (listing, error) {
-	all := make(listing)
-	return all, filetree.Walk(t.root, ".", func(name string, _ fs.DirEntry, err error) error {
+	entries := make(listing)
+	return entries, filetree.Walk(t.root, ".", func(name string, _ fs.DirEntry, err error) error {
 		if err != nil {
 			return err
 		}
 		info, err := t.root.Lstat(name)
 		if err == nil {
-			all[name] = localEntry(info)
+			entries[name] = localEntry(info)
 		}
 		return err
 	})

@@ -26,18 +26,19 @@ var (
 )
 
 // remoteEntry validates and converts a description from the agent, which is not trusted.
-func remoteEntry(f *builtin.FileInfo) (*entry, error) {
-	wellFormed := kindPattern().MatchString(f.Type) && modePattern().MatchString(f.Mode) && checksumPattern().MatchString(f.SHA256)
-	if !wellFormed || f.Size < 0 {
-		return nil, fmt.Errorf("the agent returned an invalid type, mode, size or checksum for %q", f.Path)
+func remoteEntry(info *builtin.FileInfo) (*entry, error) {
+	wellFormed := kindPattern().MatchString(info.Type) && modePattern().MatchString(info.Mode) && checksumPattern().MatchString(info.SHA256)
+	if !wellFormed || info.Size < 0 {
+		return nil, fmt.Errorf("the agent returned an invalid type, mode, size or checksum for %q", info.Path)
 	}
-	e := &entry{kind: f.Type, size: f.Size, sha256: f.SHA256, readError: f.Error}
-	for i, c := range f.Mode[1:] {
+
+	e := &entry{kind: info.Type, size: info.Size, sha256: info.SHA256, readError: info.Error}
+	for i, c := range info.Mode[1:] {
 		if c != '-' {
 			e.mode |= 0o400 >> i
 		}
 	}
-	if f.Mode[0] == 't' {
+	if info.Mode[0] == 't' {
 		e.mode |= fs.ModeSticky
 	}
 	return e, nil
@@ -82,7 +83,7 @@ type remoteTree struct {
 // list returns the tree's entries with their checksums. The top argument describes the directory
 // itself. Every returned name is clean and local, and its parent is a directory in the listing.
 func (t remoteTree) list(ctx context.Context, top *entry) (listing, error) {
-	all, bytes := listing{".": top}, 0
+	entries, listingBytes := listing{".": top}, 0
 	prefix := strings.TrimPrefix(path.Clean(t.dir)+"/", "./")
 	for after := ""; ; {
 		args := map[string]any{"path": filetree.EncodeName(t.dir), "recursive": true, "checksum": true, "after": after}
@@ -90,29 +91,33 @@ func (t remoteTree) list(ctx context.Context, top *entry) (listing, error) {
 		if err != nil {
 			return nil, err
 		}
-		for _, f := range page.Files {
-			if f == nil {
+
+		for _, info := range page.Files {
+			if info == nil {
 				return nil, fmt.Errorf("the agent returned an empty entry in the listing of %q", t.dir)
 			}
-			name, decoded := filetree.DecodeName(f.Path)
+			name, decoded := filetree.DecodeName(info.Path)
 			name, inside := strings.CutPrefix(name, prefix)
-			if !decoded || !inside || !all.accepts(name) {
-				return nil, fmt.Errorf("the agent returned the file name %q, which is repeated or is not a valid name inside %q", f.Path, t.dir)
+			if !decoded || !inside || !entries.accepts(name) {
+				return nil, fmt.Errorf("the agent returned the file name %q, which is repeated or is not a valid name inside %q",
+					info.Path, t.dir)
 			}
-			all[name], err = remoteEntry(f)
+			entries[name], err = remoteEntry(info)
 			if err != nil {
 				return nil, err
 			}
-			bytes += len(f.Path) + len(f.Error) + entryOverheadBytes
+			listingBytes += len(info.Path) + len(info.Error) + entryOverheadBytes
 		}
+
 		after = page.Next
 		switch {
 		case after == "":
-			return all, nil
+			return entries, nil
 		case len(page.Files) == 0:
 			return nil, fmt.Errorf("the agent returned an empty page in the listing of %q", t.dir)
-		case bytes > maxListingBytes:
-			return nil, fmt.Errorf("%q has more than %d entries on the agent; copy its subdirectories separately", t.dir, len(all)-1)
+		case listingBytes > maxListingBytes:
+			return nil, fmt.Errorf("%q has more than %d entries on the agent; copy its subdirectories separately",
+				t.dir, len(entries)-1)
 		}
 	}
 }

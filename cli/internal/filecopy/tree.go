@@ -68,7 +68,7 @@ func destinationMode(source, old *entry) fs.FileMode {
 	}
 	allowed := old.mode | ownerAccess | fs.ModeSticky
 	if !old.isDir() {
-		allowed |= (old.mode & 0o044) >> 2
+		allowed |= (old.mode & 0o044) >> 2 // turns read bits into execute bits
 	}
 	return source.mode&allowed | old.mode&fs.ModeSticky
 }
@@ -85,34 +85,40 @@ func checkReplaceable(name string, source, old *entry) error {
 
 // copyTree copies the entries of source to dest, which currently has the entries in existing. It
 // calls copyFile for each regular file, with the entry that the file replaces or nil.
-func (c *copier) copyTree(ctx context.Context, source, existing listing, dest destination, copyFile func(name string, old *entry) error) error {
+func (c *copier) copyTree(
+	ctx context.Context, source, existing listing, dest destination, copyFile func(name string, old *entry) error,
+) error {
 	names := source.names()
 	if err := c.checkTree(names, source, existing); err != nil {
 		return err
 	}
+
 	// An existing top directory keeps its mode, because it may be a shared directory such as /tmp.
 	if top := existing["."]; top == nil {
 		names = slices.Insert(names, 0, ".")
-	} else if top.mode&^source["."].mode&0o055 != 0 {
-		c.out.StderrPrintf("warning: the destination directory keeps its mode %03o, but the source has the mode %03o\n", top.mode.Perm(), source["."].mode.Perm())
+	} else if top.mode&^source["."].mode&0o055 != 0 { // other users may read or enter it, unlike the source
+		c.out.StderrPrintf("warning: the destination directory keeps its mode %03o, but the source has the mode %03o\n",
+			top.mode.Perm(), source["."].mode.Perm())
 	}
+
 	var readOnlyDirs []string
 	aliases := aliasFinder{dest: dest, existing: existing, spellings: existing.byFoldedName()}
 	for _, name := range names {
-		e := source[name]
-		if !e.isCopyable() {
+		sourceEntry := source[name]
+		if !sourceEntry.isCopyable() {
 			c.filesSkipped++
 			c.out.StderrPrintf("skipping %q: not a regular file or directory\n", name)
 			continue
 		}
+
 		if err := c.removeConflict(ctx, aliases, source, name); err != nil {
 			return err
 		}
 		var err error
-		if old := existing[name]; !e.isDir() {
+		if old := existing[name]; !sourceEntry.isDir() {
 			err = copyFile(name, old)
 		} else {
-			mode := destinationMode(e, old)
+			mode := destinationMode(sourceEntry, old)
 			if mode&ownerAccess != ownerAccess {
 				readOnlyDirs = append(readOnlyDirs, name)
 			}
@@ -124,6 +130,7 @@ func (c *copier) copyTree(ctx context.Context, source, existing listing, dest de
 			return err
 		}
 	}
+
 	// Delete last, so that an interrupted copy of a renamed file leaves the old file in place.
 	for _, name := range existing.names() {
 		if c.opts.DeleteExtraneous && source[name] == nil && source[path.Dir(name)].isDir() {
@@ -132,6 +139,7 @@ func (c *copier) copyTree(ctx context.Context, source, existing listing, dest de
 			}
 		}
 	}
+
 	for _, name := range slices.Backward(readOnlyDirs) {
 		if err := dest.ensureDir(ctx, name, destinationMode(source[name], existing[name])); err != nil {
 			return err
@@ -155,6 +163,7 @@ func (f aliasFinder) add(ctx context.Context, name string) (string, error) {
 	folded := strings.ToUpper(name)
 	other := f.spellings[folded]
 	f.spellings[folded] = name
+
 	if other == "" || other == name || f.existing[name] != nil {
 		return "", nil
 	}
@@ -166,15 +175,16 @@ func (f aliasFinder) add(ctx context.Context, name string) (string, error) {
 
 // removeConflict removes the destination's entry for name if it has another type or, with --delete, another
 // spelling. Deleting the old spelling later would delete the copy.
-func (c *copier) removeConflict(ctx context.Context, f aliasFinder, source listing, name string) error {
-	alias, err := f.add(ctx, name)
-	switch old := f.existing[name]; {
+func (c *copier) removeConflict(ctx context.Context, aliases aliasFinder, source listing, name string) error {
+	alias, err := aliases.add(ctx, name)
+	switch old := aliases.existing[name]; {
 	case source[alias] != nil:
-		return exit.Failuref("rename one of them", "cannot copy both %q and %q, because the destination ignores case", alias, name)
+		return exit.Failuref("rename one of them",
+			"cannot copy both %q and %q, because the destination ignores case", alias, name)
 	case alias != "" && c.opts.DeleteExtraneous:
-		return c.removeTree(ctx, f.dest, f.existing, alias)
+		return c.removeTree(ctx, aliases.dest, aliases.existing, alias)
 	case old != nil && old.kind != source[name].kind:
-		return c.removeTree(ctx, f.dest, f.existing, name)
+		return c.removeTree(ctx, aliases.dest, aliases.existing, name)
 	}
 	return err
 }
@@ -185,7 +195,8 @@ func (c *copier) checkTree(names []string, source, existing listing) error {
 	for _, name := range names {
 		e := source[name]
 		if e.readError != "" {
-			return exit.Failuref("fix its permissions, or move it out of the source directory", "cannot read %q in the source: %q", name, e.readError)
+			return exit.Failuref("fix its permissions, or move it out of the source directory",
+				"cannot read %q in the source: %q", name, e.readError)
 		}
 		if e.isCopyable() && !c.opts.DeleteExtraneous {
 			if err := checkReplaceable(name, e, existing[name]); err != nil {
@@ -206,6 +217,7 @@ func (c *copier) removeTree(ctx context.Context, dest destination, existing list
 			}
 		}
 	}
+
 	delete(existing, name)
 	c.filesRemoved++
 	return dest.remove(ctx, name)

@@ -29,28 +29,30 @@ func (c *copier) upload(ctx context.Context, source, target string, multipleSour
 	if err != nil {
 		return err
 	}
-	e := localEntry(info)
+	sourceEntry := localEntry(info)
 	switch {
-	case !e.isCopyable():
+	case !sourceEntry.isCopyable():
 		return fmt.Errorf("%q is not a regular file or directory", source)
-	case e.isDir() && !c.opts.Recursive:
+	case sourceEntry.isDir() && !c.opts.Recursive:
 		return exit.Usagef("%s is a directory; use --recursive to copy it", source)
 	}
+
 	old, err := c.lookupRemote(ctx, target, statOptions{follow: true})
 	if err != nil {
 		return err
 	}
-	if multipleSources || copiesInto(source, target, e.isDir(), old.isDir()) {
+	if multipleSources || copiesInto(source, target, sourceEntry.isDir(), old.isDir()) {
 		target = path.Join(target, baseName(source, true))
 		old, err = c.lookupRemote(ctx, target, statOptions{})
 		if err != nil {
 			return err
 		}
 	}
-	if err := checkReplaceable(target, e, old); err != nil {
+	if err := checkReplaceable(target, sourceEntry, old); err != nil {
 		return err
 	}
-	if e.isDir() {
+
+	if sourceEntry.isDir() {
 		return c.uploadDir(ctx, source, remoteTree{c, target}, old)
 	}
 	f, err := filetree.OpenRegular(os.OpenFile, source)
@@ -69,6 +71,7 @@ func (c *copier) uploadDir(ctx context.Context, source string, dest remoteTree, 
 		return err
 	}
 	defer root.Close()
+
 	entries, err := localTree{root}.list()
 	if err != nil {
 		return err
@@ -80,6 +83,7 @@ func (c *copier) uploadDir(ctx context.Context, source string, dest remoteTree, 
 			return err
 		}
 	}
+
 	return c.copyTree(ctx, entries, existing, dest, func(name string, old *entry) error {
 		f, err := filetree.OpenRegular(root.OpenFile, name)
 		if err != nil {
@@ -95,27 +99,29 @@ func (c *copier) uploadDir(ctx context.Context, source string, dest remoteTree, 
 //
 // The old argument describes the agent's existing copy of the file, or is nil. If that copy already
 // has the right checksum and mode, the upload is skipped.
-func (c *copier) uploadFile(ctx context.Context, f *os.File, target string, old *entry) error {
-	info, err := f.Stat()
+func (c *copier) uploadFile(ctx context.Context, file *os.File, target string, old *entry) error {
+	info, err := file.Stat()
 	if err != nil {
 		return err
 	}
-	sum, size, err := filetree.Checksum(ctx, f)
+	sum, size, err := filetree.Checksum(ctx, file)
 	if err != nil {
 		return err
 	}
+
 	mode := destinationMode(localEntry(info), old)
 	if old != nil && old.sha256 == sum && old.mode == mode {
 		c.filesUnchanged++
 		return nil
 	}
-	p := c.out.NewTransferProgress("sent")
-	defer p.Clear()
+
+	progress := c.out.NewTransferProgress("sent")
+	defer progress.Clear()
 	args := map[string]any{"path": filetree.EncodeName(target), "size": size, "sha256": sum, "mode": formatMode(mode)}
 	buf := make([]byte, min(size, uploadChunkBytes))
 	offset, stalls := int64(-1), 0
 	for retried := false; ; {
-		r, err := callWithRetry[builtin.FilePutResult](ctx, c, "file.put", args, wholeFileCallTimeout)
+		result, err := callWithRetry[builtin.FilePutResult](ctx, c, "file.put", args, wholeFileCallTimeout)
 		if hasKind(err, "checksum") && !retried {
 			retried = true // start over once, in case an earlier upload left a corrupt partial file
 			delete(args, "data")
@@ -126,27 +132,30 @@ func (c *copier) uploadFile(ctx context.Context, f *os.File, target string, old 
 		if err != nil {
 			return err
 		}
-		if r.Done && r.SHA256 == sum {
+
+		if result.Done && result.SHA256 == sum {
 			c.filesCopied++
 			c.bytesCopied += size
 			return nil
 		}
-		if r.Received <= offset {
+
+		if result.Received <= offset {
 			stalls++
 		}
-		offset = r.Received
-		if inFile := offset >= 0 && offset < size; r.Done || !inFile || stalls > maxUploadStalls {
+		offset = result.Received
+		if inFile := offset >= 0 && offset < size; result.Done || !inFile || stalls > maxUploadStalls {
 			return fmt.Errorf("the agent did not store %q correctly: it reported %d of %d bytes", target, offset, size)
 		}
-		p.Update(offset, size)
-		n, err := f.ReadAt(buf[:min(int64(len(buf)), size-offset)], offset)
+
+		progress.Update(offset, size)
+		n, err := file.ReadAt(buf[:min(int64(len(buf)), size-offset)], offset)
 		if n == 0 {
-			return fmt.Errorf("%q changed during the upload: %w", f.Name(), err)
+			return fmt.Errorf("%q changed during the upload: %w", file.Name(), err)
 		}
-		part := sha256.Sum256(buf[:n])
+		chunkSum := sha256.Sum256(buf[:n])
 		args["offset"] = offset
 		args["data"] = map[string][]byte{"base64": buf[:n]}
-		args["data_sha256"] = hex.EncodeToString(part[:])
+		args["data_sha256"] = hex.EncodeToString(chunkSum[:])
 	}
 }
 

@@ -76,6 +76,7 @@ func New(cfg Config) (*Watcher, error) {
 		return nil, err
 	}
 	defer root.Close()
+
 	cfg.Dir, err = filepath.Abs(cfg.Dir)
 	if err != nil {
 		return nil, err
@@ -93,6 +94,7 @@ func (w *Watcher) Run(ctx context.Context) {
 			lastWarning = time.Now()
 			w.cfg.Log.Warn("cannot report some watched files; will retry", "directory", w.cfg.Dir, "error", err)
 		}
+
 		select {
 		case <-ctx.Done():
 			return
@@ -112,28 +114,31 @@ func (w *Watcher) scan(ctx context.Context) error {
 		return err
 	}
 	defer root.Close()
+
 	var fileErr, emitErr error
 	unreadable := make(map[string]bool)
-	err = filetree.Walk(root, ".", func(name string, d fs.DirEntry, err error) error {
+	err = filetree.Walk(root, ".", func(name string, entry fs.DirEntry, err error) error {
 		hidden := name != "." && strings.HasPrefix(path.Base(name), ".")
-		var v *version
+		var file *version
 		switch {
 		case err != nil:
-		case hidden && d.IsDir():
+		case hidden && entry.IsDir():
 			return fs.SkipDir
-		case !hidden && d.Type().IsRegular():
-			v, err = w.observe(root, name)
+		case !hidden && entry.Type().IsRegular():
+			file, err = w.observe(root, name)
 		}
+
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			fileErr = err
-			if d == nil || d.IsDir() || w.files[name] != nil {
+			if entry == nil || entry.IsDir() || w.files[name] != nil {
 				unreadable[name] = true
 			}
 		}
+
 		// After one event fails, leave the rest for the next scan. The cluster is probably unreachable.
-		if due := v != nil && !v.reported && time.Since(v.firstSeen) >= w.cfg.Settle; due && emitErr == nil {
-			emitErr = w.cfg.Emit(ctx, w.event(name, v))
-			v.reported = emitErr == nil
+		if due := file != nil && !file.reported && time.Since(file.firstSeen) >= w.cfg.Settle; due && emitErr == nil {
+			emitErr = w.cfg.Emit(ctx, w.event(name, file))
+			file.reported = emitErr == nil
 		}
 		return ctx.Err()
 	})
@@ -156,19 +161,21 @@ func (w *Watcher) observe(root *os.Root, name string) (*version, error) {
 	if err != nil {
 		return nil, err
 	}
-	v := w.files[name]
+
+	file := w.files[name]
 	switch {
-	case v != nil && v.matches(info):
-	case v == nil && len(w.files) >= w.maxFiles:
+	case file != nil && file.matches(info): // unchanged
+	case file == nil && len(w.files) >= w.maxFiles:
 		return nil, fmt.Errorf("the directory has more than %d files; move processed files out of it", w.maxFiles)
 	case len(filetree.EncodeName(filepath.Join(w.cfg.Dir, name))) > maxPathBytes:
 		return nil, fmt.Errorf("the absolute path of %.100q is longer than %d bytes; rename the file", name, maxPathBytes)
 	default:
-		v = &version{info: info, firstSeen: time.Now(), initial: w.scans == 1}
-		w.files[name] = v
+		file = &version{info: info, firstSeen: time.Now(), initial: w.scans == 1}
+		w.files[name] = file
 	}
-	v.lastScan = w.scans
-	return v, nil
+
+	file.lastScan = w.scans
+	return file, nil
 }
 
 func (w *Watcher) event(name string, v *version) api.EventRequest {

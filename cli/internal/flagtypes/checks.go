@@ -11,15 +11,15 @@ import (
 )
 
 // RestrictRange makes the named flag reject values outside [minimum, maximum]. The flag's default
-// value is not checked. The "to" argument must point to the variable that stores the flag's value.
-// The "text" callback formats the bounds for the error message.
-func RestrictRange[T cmp.Ordered](cmd *cobra.Command, name string, to *T, minimum, maximum T, text func(T) string) {
+// value is not checked. The target argument must point to the variable that stores the flag's value.
+// The format callback formats the bounds for the error message.
+func RestrictRange[T cmp.Ordered](cmd *cobra.Command, name string, target *T, minimum, maximum T, format func(T) string) {
 	f := cmd.Flags().Lookup(name)
 	f.Value = validatedFlag{f.Value, func(s string) error {
-		if *to >= minimum && *to <= maximum {
+		if *target >= minimum && *target <= maximum {
 			return nil
 		}
-		return fmt.Errorf("%.40q is out of range; it must be between %s and %s", s, text(minimum), text(maximum))
+		return fmt.Errorf("%.40q is out of range; it must be between %s and %s", s, format(minimum), format(maximum))
 	}}
 }
 

@@ -18,23 +18,25 @@ import (
 // to a pointer to the variable that receives the option's value.
 //
 // Parsing works backward because s starts with a limit key, which may itself contain commas.
-func cutTrailingOptions(s string, parts map[string]any) (rest string, err error) {
+func cutTrailingOptions(s string, targets map[string]any) (rest string, err error) {
 	seen := map[string]string{}
 	for {
 		i := strings.LastIndexByte(s, ',')
 		name, value, _ := strings.Cut(s[i+1:], "=")
-		to := parts[name]
-		if i < 0 || to == nil {
+		target := targets[name]
+		if i < 0 || target == nil {
 			return s, nil
 		}
+
 		if later, ok := seen[name]; ok && later != value {
 			return "", fmt.Errorf("%s: %w", name, conflictingValuesError(value, later))
 		}
 		seen[name] = value
-		if err := parseField(reflect.ValueOf(to).Elem(), value); err != nil {
+
+		if err := parseField(reflect.ValueOf(target).Elem(), value); err != nil {
 			return "", fmt.Errorf("%s: %w", name, err)
 		}
-		if n, ok := to.(*int); ok && *n < 1 {
+		if n, ok := target.(*int); ok && *n < 1 {
 			return "", fmt.Errorf("%s is %d; it must be positive", name, *n)
 		}
 		s = s[:i]
@@ -48,6 +50,7 @@ func cutLimitKey(s string) (key, rest string, err error) {
 	if i := strings.LastIndexByte(s, '='); i >= 0 {
 		key, rest = s[:i], s[i+1:]
 	}
+
 	if first, more, _ := strings.Cut(key, ","); strings.Contains(first, "=") && more != "" {
 		return "", "", fmt.Errorf("%.60q contains more than one limit or an unknown option; repeat the flag for each limit", s)
 	}
@@ -66,71 +69,75 @@ var bareLimitPattern = regexp.MustCompile(`^-?\d+(\.\d+)?(/([\d.]*(ms|s|m|h|d|se
 // is given. The syntax is KEY[=N][,units=N][,when_full=POLICY].
 func Concurrency(list *[]job.Concurrency) pflag.Value {
 	return repeatable{parser{"KEY=N", func(s string) error {
-		var c job.Concurrency
-		s, err := cutTrailingOptions(s, map[string]any{"units": &c.Units, "when_full": &c.WhenFull})
+		var limit job.Concurrency
+		s, err := cutTrailingOptions(s, map[string]any{"units": &limit.Units, "when_full": &limit.WhenFull})
 		if err != nil {
 			return err
 		}
-		n := ""
-		c.Key, n, err = cutLimitKey(s)
+		limitText := ""
+		limit.Key, limitText, err = cutLimitKey(s)
 		if err != nil {
 			return err
 		}
-		if n == "" && bareLimitPattern.MatchString(c.Key) {
+
+		if limitText == "" && bareLimitPattern.MatchString(limit.Key) {
 			return fmt.Errorf("%.60q has no limit key; use KEY=N, such as api=5", s)
 		}
-		if n != "" {
-			c.Limit, err = strconv.Atoi(n)
-			if err != nil || c.Limit < 1 {
+		if limitText != "" {
+			limit.Limit, err = strconv.Atoi(limitText)
+			if err != nil || limit.Limit < 1 {
 				return fmt.Errorf("invalid concurrency limit %.60q; use KEY=N with a positive integer, such as tenant:acme=10", s)
 			}
 		}
-		*list = append(*list, c)
+
+		*list = append(*list, limit)
 		return nil
 	}}}
 }
 
 // parseRate parses a rate of the form N/DURATION.
-func parseRate(s string) (l job.RateLimit, err error) {
-	n, per, ok := strings.Cut(s, "/")
-	l.N, err = strconv.Atoi(n)
+func parseRate(s string) (limit job.RateLimit, err error) {
+	count, per, ok := strings.Cut(s, "/")
+	limit.N, err = strconv.Atoi(count)
 	if err == nil && ok {
 		if per != "" && (per[0] < '0' || per[0] > '9') {
 			per = "1" + per // accept 100/m as well as 100/1m
 		}
-		l.Per, err = job.ParseDuration(per)
+		limit.Per, err = job.ParseDuration(per)
 	}
-	if err != nil || l.N < 1 || l.Per < 1 {
-		return l, fmt.Errorf("invalid rate %.40q; use N/DURATION, such as 100/1m", s)
+	if err != nil || limit.N < 1 || limit.Per < 1 {
+		return limit, fmt.Errorf("invalid rate %.40q; use N/DURATION, such as 100/1m", s)
 	}
-	return l, nil
+	return limit, nil
 }
 
 // JobRates returns a flag value that appends one rate limit to *list each time the flag is given. The
 // syntax is KEY[=N/DURATION][,burst=N][,units=N][,when_full=POLICY].
 func JobRates(list *[]job.Rate) pflag.Value {
 	return repeatable{parser{"KEY=N/DURATION", func(s string) error {
-		var r job.Rate
-		s, err := cutTrailingOptions(s, map[string]any{"burst": &r.Burst, "units": &r.Units, "when_full": &r.WhenFull})
+		var rate job.Rate
+		s, err := cutTrailingOptions(s, map[string]any{"burst": &rate.Burst, "units": &rate.Units, "when_full": &rate.WhenFull})
 		if err != nil {
 			return err
 		}
 		rateText := ""
-		r.Key, rateText, err = cutLimitKey(s)
+		rate.Key, rateText, err = cutLimitKey(s)
 		if err != nil {
 			return err
 		}
-		if rateText == "" && bareLimitPattern.MatchString(r.Key) {
+
+		if rateText == "" && bareLimitPattern.MatchString(rate.Key) {
 			return fmt.Errorf("%.60q has no limit key; use KEY=N/DURATION, such as api=100/1m", s)
 		}
 		if rateText != "" {
-			l, err := parseRate(rateText)
+			limit, err := parseRate(rateText)
 			if err != nil {
 				return err
 			}
-			r.N, r.Per = l.N, l.Per
+			rate.N, rate.Per = limit.N, limit.Per
 		}
-		*list = append(*list, r)
+
+		*list = append(*list, rate)
 		return nil
 	}}}
 }
@@ -142,37 +149,39 @@ const noLimitKeyword = "none"
 
 // DeclaredRate returns a flag value for the rate of a declared limit. It accepts N/DURATION[,burst=N]
 // or "none".
-func DeclaredRate(to **job.RateLimit) pflag.Value {
+func DeclaredRate(target **job.RateLimit) pflag.Value {
 	return parser{"N/DURATION", func(s string) error {
 		if s == noLimitKeyword {
-			*to = new(job.RateLimit)
+			*target = new(job.RateLimit)
 			return nil
 		}
+
 		var burst int
 		s, err := cutTrailingOptions(s, map[string]any{"burst": &burst})
 		if err != nil {
 			return err
 		}
-		l, err := parseRate(s)
-		l.Burst = burst
-		*to = &l
+
+		limit, err := parseRate(s)
+		limit.Burst = burst
+		*target = &limit
 		return err
 	}}
 }
 
 // PositiveIntOrNone returns a flag value that accepts an integer from 1 to maximum, or "none",
 // which is stored as 0.
-func PositiveIntOrNone(to **int, maximum int) pflag.Value {
+func PositiveIntOrNone(target **int, maximum int) pflag.Value {
 	return parser{"N", func(s string) error {
 		if s == noLimitKeyword {
-			*to = new(int)
+			*target = new(int)
 			return nil
 		}
 		n, err := strconv.Atoi(s)
 		if err != nil || n < 1 || n > maximum {
 			return fmt.Errorf("invalid value %.40q; use an integer from 1 to %d, or none", s, maximum)
 		}
-		*to = &n
+		*target = &n
 		return nil
 	}}
 }

@@ -41,11 +41,13 @@ func RejectRepeatedFlags(cmd *cobra.Command) {
 		case pflag.SliceValue, repeatable, StructFlag, *singleValueFlag:
 			return
 		}
+		// The help should omit a zero default, but for a wrapped flag, pflag omits only "0", not "0s".
 		if f.DefValue == "0s" {
-			f.DefValue = "0" // the help should omit a zero default, but for a wrapped flag, pflag omits only "0", not "0s"
+			f.DefValue = "0"
 		}
 		f.Value = &singleValueFlag{Value: f.Value}
 	}
+
 	cmd.Flags().VisitAll(wrap)
 	cmd.PersistentFlags().VisitAll(wrap)
 	for _, sub := range cmd.Commands() {

@@ -26,8 +26,10 @@ type StructFlag struct {
 	valuesByField map[string]string
 }
 
-// NewStructFlag returns a StructFlag that stores into *to, which must be a pointer to a struct.
-func NewStructFlag(to any) StructFlag { return StructFlag{reflect.ValueOf(to), map[string]string{}} }
+// NewStructFlag returns a StructFlag that stores into *target, which must be a pointer to a struct.
+func NewStructFlag(target any) StructFlag {
+	return StructFlag{reflect.ValueOf(target), map[string]string{}}
+}
 
 // String implements pflag.Value.
 func (st StructFlag) String() string { return "" }
@@ -46,6 +48,7 @@ func (st StructFlag) Set(s string) error {
 		if text == "" {
 			continue
 		}
+
 		name, value, named := strings.Cut(text, "=")
 		if !named {
 			name, value = names[0], text
@@ -54,6 +57,7 @@ func (st StructFlag) Set(s string) error {
 		if i < 0 {
 			return &job.EnumError{Value: name, Description: "a field of this flag", Known: names}
 		}
+
 		if first, ok := st.valuesByField[name]; ok && first != value {
 			return fmt.Errorf("%s: %w", name, conflictingValuesError(first, value))
 		}
@@ -86,8 +90,8 @@ func (st StructFlag) Complete(_ *cobra.Command, _ []string, prefix string) (list
 }
 
 // parseField parses text into a field. If the field is a slice, it appends the value.
-func parseField(to reflect.Value, text string) error {
-	switch field := to.Addr().Interface().(type) {
+func parseField(target reflect.Value, text string) error {
+	switch field := target.Addr().Interface().(type) {
 	case *string:
 		*field = text
 		return nil
@@ -96,22 +100,24 @@ func parseField(to reflect.Value, text string) error {
 	case encoding.TextUnmarshaler:
 		return field.UnmarshalText([]byte(text))
 	}
-	switch to.Kind() {
+
+	switch target.Kind() {
 	case reflect.Slice:
-		one := reflect.New(to.Type().Elem()).Elem()
-		if err := parseField(one, text); err != nil {
+		element := reflect.New(target.Type().Elem()).Elem()
+		if err := parseField(element, text); err != nil {
 			return err
 		}
-		to.Set(reflect.Append(to, one))
+		target.Set(reflect.Append(target, element))
 		return nil
 	case reflect.Int, reflect.Int64:
 		n, err := strconv.ParseInt(text, 10, 64)
 		if err != nil {
 			return fmt.Errorf("%.40q is not an integer", text)
 		}
-		to.SetInt(n)
+		target.SetInt(n)
 		return nil
 	default:
-		panic(fmt.Sprintf("parseField: unsupported field type %s", to.Type())) // a programming error, caught by a test that parses every flag
+		// This is a programming error, caught by a test that parses every flag.
+		panic(fmt.Sprintf("parseField: unsupported field type %s", target.Type()))
 	}
 }

@@ -74,14 +74,14 @@ func Durations(list *[]time.Duration) pflag.Value {
 	}}}
 }
 
-// OptionalInt returns an integer flag value that leaves *n nil unless the flag is given.
-func OptionalInt(to **int) pflag.Value {
+// OptionalInt returns an integer flag value that leaves *target nil unless the flag is given.
+func OptionalInt(target **int) pflag.Value {
 	return parser{"int", func(s string) error {
 		n, err := strconv.Atoi(s)
 		if err != nil {
 			return fmt.Errorf("%.40q is not an integer", s)
 		}
-		*to = &n
+		*target = &n
 		return nil
 	}}
 }
@@ -154,6 +154,7 @@ func KeyValues(m *map[string]string) pflag.Value {
 		if !ok || key == "" {
 			return errors.New("must have the form key=value")
 		}
+
 		if *m == nil {
 			*m = map[string]string{}
 		}
@@ -172,20 +173,21 @@ func FormatDuration(d time.Duration) string { return job.DurationOf(d).String() 
 // ByteSize returns a flag value that accepts a size in bytes, such as 67108864, 64MiB or 500MB. The
 // suffixes K, M, G and T mean KiB, MiB, GiB and TiB, as they do in cgroups. If minimum is zero, any
 // positive size is accepted.
-func ByteSize(to *int64, minimum int64) pflag.Value {
+func ByteSize(target *int64, minimum int64) pflag.Value {
 	return parser{"size", func(s string) error {
 		n, ok := model.ParseByteSize(s)
 		if !ok || n == 0 {
 			return fmt.Errorf("invalid size %.40q; %s", s, model.ByteSizeHint)
 		}
 		if n < minimum {
-			e := fmt.Sprintf("%q is %s, but the minimum is %s", s, textutil.FormatCount(n, "byte"), formatBinarySize(minimum))
+			message := fmt.Sprintf("%q is %s, but the minimum is %s", s, textutil.FormatCount(n, "byte"), formatBinarySize(minimum))
 			if s == strconv.FormatInt(n, 10) && n < 1<<20 && n*1_000_000 >= minimum {
-				e += fmt.Sprintf("; did you mean %dMB?", n)
+				message += fmt.Sprintf("; did you mean %dMB?", n)
 			}
-			return errors.New(e)
+			return errors.New(message)
 		}
-		*to = n
+
+		*target = n
 		return nil
 	}}
 }
@@ -203,13 +205,14 @@ func formatBinarySize(n int64) string {
 
 // DurationOrOff returns a flag value that accepts a duration or the word "off". A duration must be
 // at least the given minimum. "off" is stored as -1.
-func DurationOrOff(to *time.Duration, minimum time.Duration) pflag.Value {
+func DurationOrOff(target *time.Duration, minimum time.Duration) pflag.Value {
 	return parser{"duration", func(s string) error {
 		switch strings.ToLower(s) {
 		case "off", "never", "no":
-			*to = -1
+			*target = -1
 			return nil
 		}
+
 		d, err := job.ParseDuration(s)
 		if err != nil {
 			return err
@@ -220,7 +223,7 @@ func DurationOrOff(to *time.Duration, minimum time.Duration) pflag.Value {
 		if d.Duration() < minimum {
 			return fmt.Errorf("%.40q is too short; the minimum is %s", s, FormatDuration(minimum))
 		}
-		*to = d.Duration()
+		*target = d.Duration()
 		return nil
 	}}
 }
@@ -240,7 +243,7 @@ func ID(id *job.ID) pflag.Value {
 // IDs returns a flag value that accepts a comma-separated list of IDs.
 func IDs(ids *[]job.ID) pflag.Value { return commaSeparated("ids", ids, ID) }
 
-func relativeTime(to *time.Time, durationIsPast bool) pflag.Value {
+func relativeTime(target *time.Time, durationIsPast bool) pflag.Value {
 	return parser{"time", func(s string) error {
 		var t job.Time
 		if d, err := job.ParseDuration(s); err == nil {
@@ -251,7 +254,7 @@ func relativeTime(to *time.Time, durationIsPast bool) pflag.Value {
 		} else if err := t.UnmarshalText([]byte(s)); err != nil {
 			return fmt.Errorf("%w; you can also use a duration such as 2h", err)
 		}
-		*to = t.Time()
+		*target = t.Time()
 		return nil
 	}}
 }

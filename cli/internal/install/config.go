@@ -13,20 +13,28 @@ import (
 
 // NodeFiles returns the keys and configuration of the node at host. The host must be one of the initial
 // nodes, unless joinOnly is set, in which case the node never bootstraps a cluster.
-func (s *Setup) NodeFiles(t Target, host string, joinOnly bool) ([]File, error) {
+func (s *Setup) NodeFiles(target Target, host string, joinOnly bool) ([]File, error) {
 	switch err := checkHost(host); {
 	case err != nil:
 		return nil, err
 	case joinOnly && len(s.Nodes) == 1:
 		return nil, errors.New("the setup file describes a standalone node; see /docs/operations/cluster#grow-a-single-node-into-a-cluster")
 	case !joinOnly && !containsHost(s.Nodes, host):
-		return nil, fmt.Errorf("%s is not one of the initial nodes (%s); to add a node to the running cluster, pass --add", host, strings.Join(s.Nodes, ", "))
+		return nil, fmt.Errorf("%s is not one of the initial nodes (%s); to add a node to the running cluster, pass --add",
+			host, strings.Join(s.Nodes, ", "))
 	}
+
 	listen := ""
 	if trust.IsLoopback(host) {
 		listen = host
 	}
-	options := map[string]any{"data": t.StateDir, "http": net.JoinHostPort(listen, httpPort), "http-advertise": nodeURL(host), "tls-auto": true}
+	options := map[string]any{
+		"data":           target.StateDir,
+		"http":           net.JoinHostPort(listen, httpPort),
+		"http-advertise": nodeURL(host),
+		"tls-auto":       true,
+	}
+
 	// A single node runs standalone. With bootstrap-expect: 1, it could start a second cluster later.
 	if len(s.Nodes) > 1 {
 		var join []string
@@ -40,9 +48,10 @@ func (s *Setup) NodeFiles(t Target, host string, joinOnly bool) ([]File, error) 
 			options["bootstrap-expect"] = len(s.Nodes)
 		}
 	}
+
 	var files []File
 	add := func(option, name, text string) {
-		options[option] = t.Path(name)
+		options[option] = target.Path(name)
 		files = append(files, File{Name: name, Text: text + "\n"})
 	}
 	add("cluster-key-file", "cluster.key", s.ClusterKey)
@@ -69,14 +78,19 @@ type Agent struct {
 }
 
 // Files returns the agent's token and configuration.
-func (a *Agent) Files(t Target) ([]File, error) {
+func (a *Agent) Files(target Target) ([]File, error) {
 	const tokenFile, caFile = "agent.token", "agent-ca.pem"
 	files := []File{{Name: tokenFile, Text: a.JoinToken + "\n"}}
-	paths := map[string]string{"token-file": t.Path(tokenFile), "key-file": filepath.Join(t.StateDir, "agent.key"), "outbox": filepath.Join(t.StateDir, "outbox")}
+	paths := map[string]string{
+		"token-file": target.Path(tokenFile),
+		"key-file":   filepath.Join(target.StateDir, "agent.key"),
+		"outbox":     filepath.Join(target.StateDir, "outbox"),
+	}
 	if len(a.CA) > 0 {
-		paths["ca-file"] = t.Path(caFile)
+		paths["ca-file"] = target.Path(caFile)
 		files = append(files, File{Name: caFile, Text: string(a.CA), Public: true})
 	}
+
 	return appendConfig(files, "agent", struct {
 		Agent Agent             `yaml:",inline"`
 		Paths map[string]string `yaml:",inline"`

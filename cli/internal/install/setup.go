@@ -75,11 +75,13 @@ func (s *Setup) validate() error {
 			return fmt.Errorf("node %s is listed twice", host)
 		}
 	}
+
 	if s.HeartbeatURL != "" {
 		if u, err := url.Parse(s.HeartbeatURL); err != nil || u.Host == "" || !slices.Contains([]string{"https", "http"}, u.Scheme) {
 			return errors.New("the heartbeat URL must be a single https:// or http:// URL")
 		}
 	}
+
 	if s.SecretsKey == "" || s.AdminToken == "" {
 		return errors.New("secrets_key and admin_token are required")
 	}
@@ -90,7 +92,9 @@ func (s *Setup) validate() error {
 // containsHost reports whether hosts contains host, in any of its spellings.
 func containsHost(hosts []string, host string) bool {
 	ip := net.ParseIP(host)
-	return slices.ContainsFunc(hosts, func(h string) bool { return strings.EqualFold(h, host) || ip != nil && ip.Equal(net.ParseIP(h)) })
+	return slices.ContainsFunc(hosts, func(h string) bool {
+		return strings.EqualFold(h, host) || ip != nil && ip.Equal(net.ParseIP(h))
+	})
 }
 
 // dnsName requires a letter in the last label, so that a mistyped IP address does not match.
@@ -123,6 +127,7 @@ func (s *Setup) OperatorFiles() ([]File, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	text, err := json.MarshalIndent(s, "", "  ")
 	return []File{
 		{Name: SetupFile, Text: string(text) + "\n"},

@@ -44,6 +44,7 @@ func NewTarget(dir, group string) (Target, error) {
 	if err != nil || dir != SystemDir {
 		return Target{Dir: dir, StateDir: filepath.Join(dir, group+"-data")}, err
 	}
+
 	if os.Geteuid() != 0 {
 		return Target{}, fmt.Errorf("only root can configure the service in %s; use sudo, or choose another directory with --dir", dir)
 	}
@@ -72,6 +73,7 @@ func (t Target) Write(files []File) ([]string, error) {
 			return nil, fmt.Errorf("%s %w", t.Path(f.Name), ErrConflict)
 		}
 	}
+
 	if err := t.createDir(); err != nil {
 		return nil, err
 	}
@@ -92,6 +94,7 @@ func (t Target) createDir() error {
 	if t.gid == 0 && t.StateDir != "" {
 		return atomicfs.MkdirAll(t.StateDir) // inside Dir; systemd creates it for the packaged services
 	}
+
 	if _, err := os.Stat(t.Dir); err == nil {
 		return nil
 	}
@@ -107,6 +110,7 @@ func (t Target) create(f File) error {
 		return err
 	}
 	defer func() { _ = os.Remove(tmp.Name()) }()
+
 	_, err = tmp.WriteString(f.Text)
 	if err := errors.Join(err, t.setAccess(tmp, f.Public), tmp.Sync(), tmp.Close()); err != nil {
 		return err

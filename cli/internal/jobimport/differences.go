@@ -8,7 +8,9 @@ import (
 )
 
 // Differences names the ways in which a caller can allow a copy to differ from its original.
-var Differences = []string{"artifacts", "at-most-once", "attempts", "batch", "deduplication", "dependencies", "order", "pause", "schedule"}
+var Differences = []string{
+	"artifacts", "at-most-once", "attempts", "batch", "deduplication", "dependencies", "order", "pause", "schedule",
+}
 
 // A difference is one way in which a copy would not behave like its original.
 type difference struct {
@@ -42,10 +44,13 @@ func checkCopyable(j *job.Job, now job.Time) error {
 // others could approve its runs.
 func checkOwner(j *job.Job, caller string) error {
 	if i := slices.IndexFunc(j.Initiators, func(name string) bool { return name != caller && name != j.CreatedBy }); i >= 0 {
-		return rejectf("a job of %[1]s started it, and %[1]s could approve the runs of a copy; repeat that job, or restore the whole backup", j.Initiators[i])
+		return rejectf("a job of %[1]s started it, and %[1]s could approve the runs of a copy; repeat that job, or restore the whole backup",
+			j.Initiators[i])
 	}
+
 	if caller != "" && j.CreatedBy != "" && j.CreatedBy != caller {
-		return rejectf("a copy would be yours, so %[1]s could lose access to it and could approve its runs; import it with a token of %[1]s", j.CreatedBy)
+		return rejectf("a copy would be yours, so %[1]s could lose access to it and could approve its runs; import it with a token of %[1]s",
+			j.CreatedBy)
 	}
 	return nil
 }
@@ -55,6 +60,7 @@ func differencesOf(j *job.Job, now job.Time) (found []difference) {
 	add := func(name, format string, args ...any) {
 		found = append(found, difference{name, fmt.Sprintf(format, args...)})
 	}
+
 	if hasRun(j) {
 		add("attempts", "it has already started or failed, and a copy would start over with a new ID and all of its attempts")
 	}

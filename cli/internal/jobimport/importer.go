@@ -74,21 +74,23 @@ func (im *Importer) add(ctx context.Context, j *job.Job) error {
 	case err != nil && !errors.Is(err, job.ErrJobNotFound):
 		return err
 	}
-	s, err := im.prepare(ctx, j)
+
+	submission, err := im.prepare(ctx, j)
 	if err != nil {
 		return err
 	}
-	stored, outcome, err := im.client.SubmitWithOutcome(ctx, s)
+	stored, outcome, err := im.client.SubmitWithOutcome(ctx, submission)
 	if hasStatus(err, http.StatusForbidden) { // only an operator may spell out a key that the type computes
-		if t, typeErr := im.client.Types.Get(ctx, s.Type); typeErr == nil && t.Defaults != nil {
-			inheritComputedKeys(&s, t.Defaults)
-			stored, outcome, err = im.client.SubmitWithOutcome(ctx, s)
+		if jobType, typeErr := im.client.Types.Get(ctx, submission.Type); typeErr == nil && jobType.Defaults != nil {
+			inheritComputedKeys(&submission, jobType.Defaults)
+			stored, outcome, err = im.client.SubmitWithOutcome(ctx, submission)
 		}
 	}
 	if err != nil {
 		return err
 	}
-	if stored.IdempotencyKey != s.IdempotencyKey {
+
+	if stored.IdempotencyKey != submission.IdempotencyKey {
 		return rejectf("job %d now has its unique key; if you need both, import it after that job has finished", stored.ID)
 	}
 	im.Result.NewIDs[j.ID] = stored.ID
@@ -99,8 +101,8 @@ func (im *Importer) add(ctx context.Context, j *job.Job) error {
 	return nil
 }
 
-// inheritComputedKeys omits the limits of s that equal the defaults d apart from their computed keys.
-func inheritComputedKeys(s *api.Submission, d *job.Defaults) {
+// inheritComputedKeys omits the submission's limits that equal the defaults apart from their computed keys.
+func inheritComputedKeys(submission *api.Submission, defaults *job.Defaults) {
 	sameConcurrency := func(c, want job.Concurrency) bool {
 		if want.KeyFrom != "" {
 			c.Key, c.KeyFrom = want.Key, want.KeyFrom
@@ -113,14 +115,15 @@ func inheritComputedKeys(s *api.Submission, d *job.Defaults) {
 		}
 		return r == want
 	}
-	if slices.EqualFunc(s.Concurrency, d.Concurrency, sameConcurrency) {
-		s.Concurrency = nil
+
+	if slices.EqualFunc(submission.Concurrency, defaults.Concurrency, sameConcurrency) {
+		submission.Concurrency = nil
 	}
-	if slices.EqualFunc(s.Rate, d.Rate, sameRate) {
-		s.Rate = nil
+	if slices.EqualFunc(submission.Rate, defaults.Rate, sameRate) {
+		submission.Rate = nil
 	}
-	if d.FairnessKeyFrom != "" {
-		s.FairnessKey = ""
+	if defaults.FairnessKeyFrom != "" {
+		submission.FairnessKey = ""
 	}
 }
 
@@ -139,19 +142,21 @@ func (im *Importer) countExisting(live *job.Job) error {
 }
 
 // prepare returns the submission for a copy of j, or the reason to reject j.
-func (im *Importer) prepare(ctx context.Context, j *job.Job) (s api.Submission, err error) {
+func (im *Importer) prepare(ctx context.Context, j *job.Job) (submission api.Submission, err error) {
 	now := job.TimeOf(time.Now())
 	if err := cmp.Or(checkCopyable(j, now), checkOwner(j, im.caller)); err != nil {
-		return s, err
+		return submission, err
 	}
+
 	dependsOn, missingJobs, err := im.resolveDependencies(ctx, j)
 	if err != nil {
-		return s, err
+		return submission, err
 	}
 	missingArtifacts, err := im.missingArtifacts(ctx, j)
 	if err != nil {
-		return s, err
+		return submission, err
 	}
+
 	var names, effects []string
 	for _, d := range slices.Concat(differencesOf(j, now), missingJobs, missingArtifacts) {
 		if !slices.Contains(im.ignored, d.name) {
@@ -160,38 +165,40 @@ func (im *Importer) prepare(ctx context.Context, j *job.Job) (s api.Submission, 
 		}
 	}
 	if len(names) > 0 {
-		return s, rejectf("%s; to accept that, pass --ignore %s", strings.Join(effects, "; "), strings.Join(slices.Compact(names), ","))
+		return submission, rejectf("%s; to accept that, pass --ignore %s",
+			strings.Join(effects, "; "), strings.Join(slices.Compact(names), ","))
 	}
 	return submissionFor(j, dependsOn)
 }
 
 // resolveDependencies returns j's dependencies under their current IDs. It includes those that have
 // finished, because the handler may read their results.
-func (im *Importer) resolveDependencies(ctx context.Context, j *job.Job) (d job.DependsOn, missing []difference, _ error) {
+func (im *Importer) resolveDependencies(ctx context.Context, j *job.Job) (dependsOn job.DependsOn, missing []difference, _ error) {
 	if j.DependsOn == nil {
-		return d, nil, nil
+		return dependsOn, nil, nil
 	}
-	d.OnFailure = j.DependsOn.OnFailure
+	dependsOn.OnFailure = j.DependsOn.OnFailure
 	for _, id := range j.DependsOn.Jobs {
 		if im.Result.Rejected[id] != "" && slices.Contains(j.WaitingFor, id) {
-			return d, nil, rejectf("it waits for job %d, which was rejected; recover that job and repeat the import", id)
+			return dependsOn, nil, rejectf("it waits for job %d, which was rejected; recover that job and repeat the import", id)
 		}
 		if copied := im.Result.NewIDs[id]; copied != 0 {
-			d.Jobs = append(d.Jobs, copied)
+			dependsOn.Jobs = append(dependsOn.Jobs, copied)
 			continue
 		}
+
 		switch live, err := im.client.Jobs.Get(ctx, id); {
 		case err == nil && live.CreatedAt <= j.CreatedAt: // a newer job with the ID is from another cluster
-			d.Jobs = append(d.Jobs, id)
+			dependsOn.Jobs = append(dependsOn.Jobs, id)
 		case err != nil && !errors.Is(err, job.ErrJobNotFound):
-			return d, nil, err
+			return dependsOn, nil, err
 		case slices.Contains(j.WaitingFor, id):
-			return d, nil, rejectf("it waits for job %d, which is not in the cluster; import both together", id)
+			return dependsOn, nil, rejectf("it waits for job %d, which is not in the cluster; import both together", id)
 		default:
 			missing = append(missing, difference{"dependencies", fmt.Sprintf("a copy could not read the result of job %d, which was deleted", id)})
 		}
 	}
-	return d, missing, nil
+	return dependsOn, missing, nil
 }
 
 var artifactDigest = regexp.MustCompile(`"(` + api.DigestPrefix + `[0-9a-f]{64})"`)
@@ -211,7 +218,7 @@ func (im *Importer) missingArtifacts(ctx context.Context, j *job.Job) (missing [
 }
 
 // submissionFor returns the submission that recreates j. It never replaces a newer job's payload.
-func submissionFor(j *job.Job, dependsOn job.DependsOn) (s api.Submission, err error) {
+func submissionFor(j *job.Job, dependsOn job.DependsOn) (submission api.Submission, err error) {
 	spec := *j.Spec
 	spec.IdempotencyKey = cmp.Or(j.IdempotencyKey, fmt.Sprintf("import-%d-%d", j.ID, j.CreatedAt))
 	spec.RunAt = cmp.Or(j.ReadyAt, j.RunAt)
@@ -222,23 +229,24 @@ func submissionFor(j *job.Job, dependsOn job.DependsOn) (s api.Submission, err e
 	spec.Batch = 0
 	spec.CreatedBy = ""
 	text, err := json.Marshal(spec)
-	err = cmp.Or(err, json.Unmarshal(text, &s))
+	err = cmp.Or(err, json.Unmarshal(text, &submission))
 	if err != nil {
-		return s, err
+		return submission, err
 	}
-	if s.Metadata == nil {
-		s.Metadata = map[string]string{}
+
+	if submission.Metadata == nil {
+		submission.Metadata = map[string]string{}
 	}
-	s.Metadata[model.ImportedFrom] = j.ID.String()
-	s.Payload = json.RawMessage(j.Payload)
+	submission.Metadata[model.ImportedFrom] = j.ID.String()
+	submission.Payload = json.RawMessage(j.Payload)
 	if j.Collected != nil {
-		s.Payload = j.Collected.Payloads
+		submission.Payload = j.Collected.Payloads
 	}
-	if s.Unique != nil && s.Unique.OnConflict == job.ConflictReplace {
-		s.Unique.OnConflict = job.ConflictReturn
+	if submission.Unique != nil && submission.Unique.OnConflict == job.ConflictReplace {
+		submission.Unique.OnConflict = job.ConflictReturn
 	}
 	if len(dependsOn.Jobs) > 0 {
-		s.DependsOn = &dependsOn
+		submission.DependsOn = &dependsOn
 	}
-	return s, nil
+	return submission, nil
 }

@@ -22,37 +22,41 @@ type ListFormat[T any] struct {
 
 // Print writes items as a table, or streams them as lines of JSON. It stops at the first error.
 func (l ListFormat[T]) Print(p *Printer, items iter.Seq2[T, error]) error {
-	t := p.NewTable(l.Header...)
-	t.DroppableHeaders = l.DroppableHeaders
-	n, truncated := 0, false
+	table := p.NewTable(l.Header...)
+	table.DroppableHeaders = l.DroppableHeaders
+
+	count, truncated := 0, false
 	for item, err := range items {
 		if err != nil {
-			if n > 0 && !p.JSONMode {
-				_ = t.Flush() // show the results of an interrupted search; err is the error that matters
+			if count > 0 && !p.JSONMode {
+				_ = table.Flush() // show the results of an interrupted search; err is the error that matters
 			}
 			return err
 		}
-		truncated = l.MaxItems > 0 && n == l.MaxItems
+		truncated = l.MaxItems > 0 && count == l.MaxItems
 		if truncated {
 			break
 		}
-		n++
+
+		count++
 		if !p.JSONMode {
-			t.AddRow(l.RowCells(item)...)
+			table.AddRow(l.RowCells(item)...)
 		} else if err := p.PrintJSONLine(item); err != nil {
 			return err
 		}
 	}
+
 	switch {
 	case p.JSONMode:
 		return nil
-	case n == 0 && l.EmptyCommand != "":
+	case count == 0 && l.EmptyCommand != "":
 		p.StderrPrintf("%s %s\n", l.EmptyMessage, p.FormatCommand("%s", l.EmptyCommand))
-	case n == 0 && l.EmptyMessage != "":
+	case count == 0 && l.EmptyMessage != "":
 		p.StderrPrintf("%s\n", l.EmptyMessage)
 		return nil
 	}
-	if err := t.Flush(); err != nil {
+
+	if err := table.Flush(); err != nil {
 		return err
 	}
 	if truncated {

@@ -40,6 +40,7 @@ func (p *TransferProgress) Update(done, total int64) {
 		return
 	}
 	p.nextRedrawAt = now.Add(progressRedrawInterval)
+
 	text := textutil.FormatBytes(done) + " " + p.verb
 	if total > 0 {
 		text = fmt.Sprintf("%d%%, %s of %s %s", 100*done/total, textutil.FormatBytes(done), textutil.FormatBytes(total), p.verb)
@@ -47,6 +48,7 @@ func (p *TransferProgress) Update(done, total int64) {
 			text += "; waiting for the cluster to process it"
 		}
 	}
+
 	p.out.StderrPrintf("\r%-*s", p.lastLineWidth, text)
 	p.lastLineWidth = len(text)
 }
@@ -86,6 +88,7 @@ func (p *ScanProgress) Add(n int64) {
 	if time.Now().Before(p.nextLineAt) || p.out.JSONMode && !IsTerminal(p.out.Stderr) {
 		return
 	}
+
 	p.out.StderrPrintf("searched %s so far%s\n", textutil.FormatCount(p.scanned, p.noun), p.hint)
 	p.hint = ""
 	p.nextLineAt = time.Now().Add(scanProgressInterval)

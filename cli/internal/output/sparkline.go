@@ -10,11 +10,12 @@ func Sparkline(values []int64) string {
 	for _, n := range values {
 		peak = max(peak, n)
 	}
+
 	line := make([]rune, len(values))
 	for i, n := range values {
 		line[i] = ' '
 		if n >= 0 {
-			line[i] = bars[(n*8+peak-1)/peak]
+			line[i] = bars[(n*8+peak-1)/peak] // rounds up, so that only zero gets the dot
 		}
 	}
 	return string(line)

@@ -53,29 +53,31 @@ const ColumnGap = 2
 
 // Flush writes the buffered rows.
 func (t *Table) Flush() error {
-	columns := t.columnWidths()
+	widths := t.columnWidths()
 	for _, head := range t.DroppableHeaders {
-		if overflowWidth(columns, t.MaxWidth) <= 0 {
+		if overflowWidth(widths, t.MaxWidth) <= 0 {
 			break
 		}
 		i := slices.Index(t.rows[0], head)
 		for n, row := range t.rows {
 			t.rows[n] = slices.Delete(row, i, i+1)
 		}
-		columns = slices.Delete(columns, i, i+1)
+		widths = slices.Delete(widths, i, i+1)
 	}
-	shrinkColumns(columns, t.MaxWidth)
+	shrinkColumns(widths, t.MaxWidth)
+
 	var b strings.Builder
 	for _, row := range t.rows {
 		for i, text := range row {
-			text = TruncateToWidth(text, columns[i])
+			text = TruncateToWidth(text, widths[i])
 			b.WriteString(text)
 			if i < len(row)-1 {
-				b.WriteString(strings.Repeat(" ", columns[i]-displaywidth.String(text)+ColumnGap))
+				b.WriteString(strings.Repeat(" ", widths[i]-displaywidth.String(text)+ColumnGap))
 			}
 		}
 		b.WriteByte('\n')
 	}
+
 	t.rows = nil
 	_, err := io.WriteString(t.w, b.String())
 	return err
@@ -83,27 +85,27 @@ func (t *Table) Flush() error {
 
 // columnWidths returns the width of the widest cell in each column.
 func (t *Table) columnWidths() []int {
-	var columns []int
+	var widths []int
 	for _, row := range t.rows {
 		for i, text := range row {
-			if i == len(columns) {
-				columns = append(columns, 0)
+			if i == len(widths) {
+				widths = append(widths, 0)
 			}
-			columns[i] = max(columns[i], displaywidth.String(text))
+			widths[i] = max(widths[i], displaywidth.String(text))
 		}
 	}
-	return columns
+	return widths
 }
 
 // overflowWidth returns the number of terminal cells by which a table row is too wide. It takes the
 // width of each column and the maximum width of the row. If the row fits, the result is zero or
 // negative. A maximum of 0 means no limit.
-func overflowWidth(columns []int, width int) int {
-	if width == 0 {
+func overflowWidth(widths []int, maxWidth int) int {
+	if maxWidth == 0 {
 		return 0
 	}
-	n := ColumnGap*(len(columns)-1) - width
-	for _, column := range columns {
+	n := ColumnGap*(len(widths)-1) - maxWidth
+	for _, column := range widths {
 		n += column
 	}
 	return n
@@ -112,29 +114,30 @@ func overflowWidth(columns []int, width int) int {
 // minColumnWidth is the minimum width of a truncated column, in terminal character cells.
 const minColumnWidth = 8
 
-// shrinkColumns narrows the widest columns until the row fits in width. It never narrows the first
+// shrinkColumns narrows the widest columns until the row fits in maxWidth. It never narrows the first
 // column, and never makes a column narrower than minColumnWidth. The row may therefore still be too
 // wide.
-func shrinkColumns(columns []int, width int) {
-	if len(columns) < 2 {
+func shrinkColumns(widths []int, maxWidth int) {
+	if len(widths) < 2 {
 		return
 	}
-	for others := columns[1:]; ; {
-		over := overflowWidth(columns, width)
+	for others := widths[1:]; ; {
+		over := overflowWidth(widths, maxWidth)
 		widest := slices.Max(others)
 		if over <= 0 || widest <= minColumnWidth {
 			return
 		}
+
 		// In each round, shrink the widest column only as far as the second-widest column. This
 		// spreads the truncation evenly across the wide columns.
 		i := slices.Index(others, widest)
-		next := minColumnWidth
+		secondWidest := minColumnWidth
 		for j, n := range others {
 			if j != i {
-				next = max(next, n)
+				secondWidest = max(secondWidest, n)
 			}
 		}
-		others[i] -= max(1, min(over, widest-next))
+		others[i] -= max(1, min(over, widest-secondWidest))
 	}
 }
 

@@ -27,6 +27,7 @@ func Run(ctx context.Context, c *client.Client, out *output.Printer, namespace s
 	if err != nil {
 		return err
 	}
+
 	v := &view{snapshot: data, namespace: namespace}
 	switch {
 	case out.JSONMode:
@@ -37,6 +38,7 @@ func Run(ctx context.Context, c *client.Client, out *output.Printer, namespace s
 		}
 		return out.Err()
 	}
+
 	screen, err := tcell.NewScreen()
 	if err == nil {
 		err = screen.Init()
@@ -99,15 +101,17 @@ func fetchSnapshotsOnChange(ctx context.Context, c *client.Client, namespace str
 		idleTimer := time.AfterFunc(streamIdleTimeout, func() { cancel(fmt.Errorf("no response for %s", streamIdleTimeout)) })
 		for _, err := range c.Monitoring.Changes(connection, time.Second) {
 			idleTimer.Reset(streamIdleTimeout)
-			u := snapshotUpdate{err: err}
+			update := snapshotUpdate{err: err}
 			if err == nil {
-				u.data, u.err = fetchSnapshot(connection, c, namespace)
+				update.data, update.err = fetchSnapshot(connection, c, namespace)
 			}
+
 			select {
-			case updates <- u:
+			case updates <- update:
 			case <-ctx.Done():
 			}
 		}
+
 		idleTimer.Stop()
 		cancel(nil)
 		ctxutil.Sleep(ctx, time.Second)
@@ -120,10 +124,12 @@ func (v *view) run(ctx context.Context, screen tcell.Screen, c *client.Client) e
 	defer wg.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+
 	updates := make(chan snapshotUpdate) // unbuffered, so that fetching cannot get ahead of drawing
 	wg.Go(func() { fetchSnapshotsOnChange(ctx, c, v.namespace, updates) })
 	tick := time.NewTicker(time.Second) // redraw every second, to keep the displayed ages current
 	defer tick.Stop()
+
 	for {
 		width, height := screen.Size()
 		screen.Clear()
@@ -131,14 +137,15 @@ func (v *view) run(ctx context.Context, screen tcell.Screen, c *client.Client) e
 			screen.PutStrStyled(0, y, line.text, line.style)
 		}
 		screen.Show()
+
 		select {
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		case <-tick.C:
-		case u := <-updates:
-			v.fetchErr = u.err
-			if u.err == nil {
-				v.snapshot = u.data
+		case update := <-updates:
+			v.fetchErr = update.err
+			if update.err == nil {
+				v.snapshot = update.data
 			}
 		case event := <-screen.EventQ():
 			switch e := event.(type) {

@@ -54,13 +54,15 @@ func (v *view) render(width, height int, now time.Time) []styledLine {
 	if height < 1 {
 		return nil
 	}
+
 	types := v.typeTableLines(width)
-	all := append(v.summaryLines(width, height/5, now), types[0])
+	header := append(v.summaryLines(width, height/5, now), types[0])
 	rows := types[1:]
-	v.visibleTypeRowCount = min(max(height-1-len(all), 0), len(rows))
+	v.visibleTypeRowCount = min(max(height-1-len(header), 0), len(rows))
 	v.scrollOffset = min(max(v.scrollOffset, 0), len(rows)-v.visibleTypeRowCount)
+
 	page := make([]styledLine, height)
-	copy(page, append(all, rows[v.scrollOffset:v.scrollOffset+v.visibleTypeRowCount]...))
+	copy(page, append(header, rows[v.scrollOffset:v.scrollOffset+v.visibleTypeRowCount]...))
 	page[height-1] = v.statusLine(now)
 	for i := range page {
 		page[i].text = output.TruncateToWidth(page[i].text, width)
@@ -82,6 +84,7 @@ func (v *view) statusLine(now time.Time) styledLine {
 		}
 		return styledLine{text, tcell.StyleDefault.Foreground(color.Red).Reverse(true)}
 	}
+
 	text := fmt.Sprintf("q quit   s sort (%s)   ↑↓ scroll (%d of %s)   %s",
 		typeSortOrders[v.sortOrderIndex].name, v.visibleTypeRowCount, textutil.FormatCount(len(v.Stats.Types)+v.Stats.OmittedTypeCount, "type"), v.FetchedAt.Format(time.TimeOnly))
 	return styledLine{text, tcell.StyleDefault.Dim(true)}
@@ -89,44 +92,48 @@ func (v *view) statusLine(now time.Time) styledLine {
 
 // summaryLines returns the lines that appear above the table of job types. They list up to maxItems
 // problems that need an operator's attention. A width of 0 means no limit.
-func (v *view) summaryLines(width, maxItems int, now time.Time) (all []styledLine) {
+func (v *view) summaryLines(width, maxItems int, now time.Time) (lines []styledLine) {
 	add := func(c color.Color, format string, args ...any) {
-		all = append(all, styledLine{output.Sanitize(fmt.Sprintf(format, args...)), tcell.StyleDefault.Foreground(c)})
+		lines = append(lines, styledLine{output.Sanitize(fmt.Sprintf(format, args...)), tcell.StyleDefault.Foreground(c)})
 	}
+
 	agents, jobs := v.Overview.Agents, v.Stats.Counts
 	nodes, textColor := nodeSummaryText(v.Cluster)
 	add(textColor, "nodes      %s", nodes)
 	add(color.Default, "agents     %d ready, %d cordoned, %d draining, %d offline, %d of %s busy",
 		agents.Ready, agents.Cordoned, agents.Draining, agents.Offline, agents.BusySlots, textutil.FormatCount(agents.Slots, "slot"))
 	add(color.Default, "jobs       %s active, %s pending, %s scheduled",
-		output.FormatThousands(jobs[job.Dispatched]+jobs[job.Running]), output.FormatThousands(jobs[job.Pending]), output.FormatThousands(jobs[job.Scheduled]))
-	all = append(all, styledLine{})
+		output.FormatThousands(jobs[job.Dispatched]+jobs[job.Running]),
+		output.FormatThousands(jobs[job.Pending]), output.FormatThousands(jobs[job.Scheduled]))
+	lines = append(lines, styledLine{})
 
 	const labelWidth = 26 // width of the label and value before a sparkline
 	minutes := v.History.Series[0].Points
 	if width > 0 {
 		minutes = minutes[max(len(minutes)-max(width-labelWidth, 0), 0):]
 	}
+
 	var done, failed, waits []int64
 	var wait job.Duration // the longest wait in the most recent minute in which any job started
-	for _, m := range minutes {
+	for _, minute := range minutes {
 		var longest int64
 		switch {
-		case m.NoData:
-			m.Completed = output.NoData
-			m.FailedAttempts = output.NoData
+		case minute.NoData:
+			minute.Completed = output.NoData
+			minute.FailedAttempts = output.NoData
 			longest = output.NoData
-		case m.Wait != nil:
-			wait, longest = m.Wait.Max, int64(m.Wait.Max)
+		case minute.Wait != nil:
+			wait, longest = minute.Wait.Max, int64(minute.Wait.Max)
 		}
-		done = append(done, m.Completed)
-		failed = append(failed, m.FailedAttempts)
+		done = append(done, minute.Completed)
+		failed = append(failed, minute.FailedAttempts)
 		waits = append(waits, longest)
 	}
+
 	add(color.Green, "completed  %-14s %s", output.FormatThousands(v.Stats.CompletedLastMinute)+"/min", output.Sparkline(done))
 	add(color.Red, "errors     %-14s %s", output.FormatThousands(v.Stats.FailedLastMinute)+"/min", output.Sparkline(failed))
 	add(color.Teal, "max wait   %-14s %s", output.FormatElapsed(wait.Duration()), output.Sparkline(waits))
-	all = append(all, styledLine{})
+	lines = append(lines, styledLine{})
 
 	switch {
 	case v.isStale(now):
@@ -143,7 +150,7 @@ func (v *view) summaryLines(width, maxItems int, now time.Time) (all []styledLin
 		}
 		add(severityColor(c.Severity), "! %s", strings.TrimSpace(c.Cause+" "+c.Error))
 	}
-	return append(all, styledLine{})
+	return append(lines, styledLine{})
 }
 
 func severityColor(severity string) color.Color {
@@ -157,21 +164,23 @@ func severityColor(severity string) color.Color {
 }
 
 // typeTableLines returns the lines of the job type table, starting with its header.
-func (v *view) typeTableLines(width int) (all []styledLine) {
-	of := typeSortOrders[v.sortOrderIndex].of
+func (v *view) typeTableLines(width int) (lines []styledLine) {
+	sortKey := typeSortOrders[v.sortOrderIndex].of
 	sorted := slices.SortedFunc(slices.Values(v.Stats.Types), func(a, b api.TypeStats) int {
-		return cmp.Or(cmp.Compare(of(b), of(a)), cmp.Compare(a.Type, b.Type))
+		return cmp.Or(cmp.Compare(sortKey(b), sortKey(a)), cmp.Compare(a.Type, b.Type))
 	})
+
 	var text strings.Builder
-	t := TypeStatsTable(&text, sorted, v.FetchedAt)
-	t.MaxWidth = width
-	t.DroppableHeaders = []string{"SCHEDULED", "DEAD", "OLDEST", "ERRORS/MIN"}
-	_ = t.Flush() // writing to a strings.Builder cannot fail
+	table := TypeStatsTable(&text, sorted, v.FetchedAt)
+	table.MaxWidth = width
+	table.DroppableHeaders = []string{"SCHEDULED", "DEAD", "OLDEST", "ERRORS/MIN"}
+	_ = table.Flush() // writing to a strings.Builder cannot fail
+
 	for line := range strings.Lines(text.String()) {
-		all = append(all, styledLine{text: strings.TrimSuffix(line, "\n")})
+		lines = append(lines, styledLine{text: strings.TrimSuffix(line, "\n")})
 	}
-	all[0].style = tcell.StyleDefault.Bold(true)
-	return all
+	lines[0].style = tcell.StyleDefault.Bold(true)
+	return lines
 }
 
 // nodeSummaryText returns a line that shows the node count, the leader and any nodes that are not
@@ -184,6 +193,7 @@ func nodeSummaryText(c *api.ClusterInfo) (string, color.Color) {
 	if c.Leader == "" {
 		return fmt.Sprintf("%d, no leader", len(c.Servers)), color.Red
 	}
+
 	parts, textColor := []string{fmt.Sprintf("%d, leader %s", len(c.Servers), c.Leader)}, color.Default
 	for i := range c.Members {
 		if m := &c.Members[i]; m.State != "ready" {
@@ -199,9 +209,10 @@ func nodeSummaryText(c *api.ClusterInfo) (string, color.Color) {
 func TypeStatsTable(w io.Writer, types []api.TypeStats, now time.Time) *output.Table {
 	t := output.NewTable(w, "TYPE", "SCHEDULED", "PENDING", "OLDEST", "ACTIVE", "DONE/MIN", "ERRORS/MIN", "DEAD")
 	for _, s := range types {
-		n := s.Counts
-		t.AddRow(s.Type, n[job.Scheduled], n[job.Pending], output.FormatAge(s.OldestWaitingAt, now), n[job.Dispatched]+n[job.Running],
-			s.CompletedLastMinute, s.FailedLastMinute, n[job.Failed]+n[job.TimedOut])
+		counts := s.Counts
+		t.AddRow(s.Type, counts[job.Scheduled], counts[job.Pending], output.FormatAge(s.OldestWaitingAt, now),
+			counts[job.Dispatched]+counts[job.Running], s.CompletedLastMinute, s.FailedLastMinute,
+			counts[job.Failed]+counts[job.TimedOut])
 	}
 	return t
 }
