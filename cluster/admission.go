@@ -44,10 +44,11 @@ func newAdmissionControl(deps nodeDeps) *admissionControl {
 // resetLeaderState discards the state that was collected while this node was the leader. The
 // allowance argument is the number of bytes that may be written to this node's own disk.
 func (a *admissionControl) resetLeaderState(allowance disk.WriteAllowance) {
-	a.unmeasuredWrites.diskAllowance.Store(&allowance) // use this node's allowance until the followers report theirs
+	// Until the followers report, assume that the quorum has this node's allowance and disk level.
+	a.unmeasuredWrites.diskAllowance.Store(&allowance)
 	a.unmeasuredWrites.measuredBytes.Store(a.unmeasuredWrites.finishedBytes.Load())
 	for own := range disk.Full + 1 {
-		a.quorumDiskLevelByOwnLevel[own].Store(int32(own)) // until the followers report their disk levels, assume that the quorum's level equals this node's
+		a.quorumDiskLevelByOwnLevel[own].Store(int32(own))
 	}
 	a.finishedBytesHistory = nil
 }
@@ -57,6 +58,7 @@ func (a *admissionControl) resetLeaderState(allowance disk.WriteAllowance) {
 func (a *admissionControl) runAdmissionChecks(ctx context.Context) {
 	a.unmeasuredWrites.diskAllowance.Store(new(a.cfg.DiskAllowance()))
 	defer func() { a.resetLeaderState(a.cfg.DiskAllowance()) }()
+
 	for ctxutil.Tick(ctx, admissionCheckInterval) {
 		followers := a.node.membership.Followers()
 		a.throttle.update(a.log, followers, a.node.proposer.Stats().QueueDelay)
@@ -64,10 +66,12 @@ func (a *admissionControl) runAdmissionChecks(ctx context.Context) {
 			a.resetLeaderState(a.cfg.DiskAllowance())
 			continue
 		}
+
 		for own := range disk.Full + 1 {
 			a.quorumDiskLevelByOwnLevel[own].Store(int32(quorumDiskLevel(own, followers)))
 		}
 		a.unmeasuredWrites.diskAllowance.Store(new(quorumDiskAllowance(a.cfg.DiskAllowance(), followers)))
+
 		a.finishedBytesHistory = append(a.finishedBytesHistory, a.unmeasuredWrites.finishedBytes.Load())
 		if len(a.finishedBytesHistory) > int(diskMeasurementDelay/admissionCheckInterval) {
 			a.unmeasuredWrites.measuredBytes.Store(a.finishedBytesHistory[0])
@@ -93,51 +97,52 @@ type commandFilter struct {
 // Disk usage is measured periodically, so it does not show the latest writes. The unmeasured
 // argument is the total size of those writes, including this call. isService is true for the
 // commands of a leader service, such as job results.
-func (a *admissionControl) currentCommandFilter(isService bool, size, unmeasured int64) (f commandFilter) {
+func (a *admissionControl) currentCommandFilter(isService bool, size, unmeasured int64) (filter commandFilter) {
 	allowance := a.unmeasuredWrites.diskAllowance.Load()
 	switch level := a.node.DiskLevel(); {
 	case a.node.activeLeaderTerm.Load() == 0:
-		return f // only the leader filters commands
+		return filter // only the leader filters commands
 	case level == disk.Full, isService && unmeasured > allowance.AnyWriteBytes:
-		f.newWorkRejection = command.ErrDiskFull
-		f.diskLevel = disk.Full
+		filter.newWorkRejection = command.ErrDiskFull
+		filter.diskLevel = disk.Full
 	case level != disk.OK:
-		f.newWorkRejection = errDiskLow
-		f.limitPayloadSize = true
-		f.diskLevel = disk.Low
+		filter.newWorkRejection = errDiskLow
+		filter.limitPayloadSize = true
+		filter.diskLevel = disk.Low
 	case size > allowance.NewWorkBytes:
-		f.newWorkRejection = errRequestExceedsDisk
-		f.limitPayloadSize = true
+		filter.newWorkRejection = errRequestExceedsDisk
+		filter.limitPayloadSize = true
 	case unmeasured > allowance.NewWorkBytes:
-		f.newWorkRejection = errWriteBurstExceedsDisk
-		f.limitPayloadSize = true
+		filter.newWorkRejection = errWriteBurstExceedsDisk
+		filter.limitPayloadSize = true
 	case a.cfg.HeapNearLimit():
-		f.newWorkRejection = errMemoryFull
+		filter.newWorkRejection = errMemoryFull
 	default:
-		f.newWorkRejection = a.throttle.rejection.Load()
+		filter.newWorkRejection = a.throttle.rejection.Load()
 	}
-	f.machine = a.cfg.Machine
-	if have := a.cfg.Machine.SchemaVersion(); have < a.cfg.newestSchemaVersion {
-		f.olderClusterSchema = have
+
+	filter.machine = a.cfg.Machine
+	if version := a.cfg.Machine.SchemaVersion(); version < a.cfg.newestSchemaVersion {
+		filter.olderClusterSchema = version
 	}
-	return f
+	return filter
 }
 
 // rejectionFor returns the error that rejects the item, or nil if it may be proposed.
-func (f commandFilter) rejectionFor(it *command.Item) *job.Error {
-	if it.Command == nil {
+func (f commandFilter) rejectionFor(item *command.Item) *job.Error {
+	if item.Command == nil {
 		return nil // the proposer rejects empty items
 	}
-	switch k := it.Command.Kind(); {
-	case f.olderClusterSchema != 0 && command.MinSchemaVersion(it.Command) > f.olderClusterSchema:
+	switch k := item.Command.Kind(); {
+	case f.olderClusterSchema != 0 && command.MinSchemaVersion(item.Command) > f.olderClusterSchema:
 		return wording.Error(fact.CommandTooNew.Reject(k))
-	case f.diskLevel != disk.OK && f.allowedOnFullDisk(it): // exempt from the next two cases
+	case f.diskLevel != disk.OK && f.allowedOnFullDisk(item): // exempt from the next two cases
 	case f.diskLevel == disk.Full, f.newWorkRejection != nil && k.IsNewWork():
 		return f.newWorkRejection
-	case f.limitPayloadSize && attachedPayloadSize(it.Command) > maxPayloadBytesOnLowDisk:
+	case f.limitPayloadSize && attachedPayloadSize(item.Command) > maxPayloadBytesOnLowDisk:
 		return f.newWorkRejection
 	}
-	return f.machine.CheckResidentMemory(it)
+	return f.machine.CheckResidentMemory(item)
 }
 
 // filterAndReserveDisk returns the items that may be proposed now, and their size in bytes. The
@@ -147,10 +152,13 @@ func (f commandFilter) rejectionFor(it *command.Item) *job.Error {
 // If all items are rejected, filterAndReserveDisk returns an error. If only some are rejected, it
 // also returns a mergeResults function. Call mergeResults with the results of the accepted items.
 // It adds the rejections and returns one result for each original item, in the original order.
-func (a *admissionControl) filterAndReserveDisk(isService bool, items []command.Item) (accepted []command.Item, size int64, mergeResults func([]command.Result) []command.Result, err error) {
+func (a *admissionControl) filterAndReserveDisk(
+	isService bool, items []command.Item,
+) (accepted []command.Item, size int64, mergeResults func([]command.Result) []command.Result, err error) {
 	if err := a.checkUploadsFit(items); err != nil {
 		return nil, 0, nil, err
 	}
+
 	size = a.estimateWriteBytes(items)
 	accepted, mergeResults, err = a.applyFilter(a.currentCommandFilter(isService, size, a.addAdmitted(size)), items)
 	if len(accepted) < len(items) {
@@ -163,14 +171,17 @@ func (a *admissionControl) filterAndReserveDisk(isService bool, items []command.
 
 // applyFilter runs the items through a command filter. Its results have the same meaning as those
 // of filterAndReserveDisk.
-func (a *admissionControl) applyFilter(f commandFilter, items []command.Item) (accepted []command.Item, mergeResults func([]command.Result) []command.Result, err error) {
-	if f == (commandFilter{}) {
+func (a *admissionControl) applyFilter(
+	filter commandFilter, items []command.Item,
+) (accepted []command.Item, mergeResults func([]command.Result) []command.Result, err error) {
+	if filter == (commandFilter{}) {
 		return items, nil, nil
 	}
+
 	var rejections []*job.Error
 	rejected := 0
 	for i := range items {
-		rejection := f.rejectionFor(&items[i])
+		rejection := filter.rejectionFor(&items[i])
 		if rejection == nil {
 			continue
 		}
@@ -179,31 +190,33 @@ func (a *admissionControl) applyFilter(f commandFilter, items []command.Item) (a
 		}
 		rejections[i] = rejection
 		rejected++
-		if rejection == f.newWorkRejection {
+		if rejection == filter.newWorkRejection {
 			a.metrics.rejectedCommands.Inc()
 		}
 	}
+
 	if rejected == 0 {
 		return items, nil, nil
 	}
 	if rejected == len(items) {
 		return nil, nil, rejections[0]
 	}
+
 	for i := range items {
 		if rejections[i] == nil {
 			accepted = append(accepted, items[i])
 		}
 	}
 	return accepted, func(results []command.Result) []command.Result {
-		all := make([]command.Result, len(items))
+		merged := make([]command.Result, len(items))
 		for i := range items {
 			if rejections[i] != nil {
-				all[i].Err = rejections[i]
+				merged[i].Err = rejections[i]
 			} else {
-				all[i] = results[0]
+				merged[i] = results[0]
 				results = results[1:]
 			}
 		}
-		return all
+		return merged
 	}, nil
 }

@@ -30,7 +30,8 @@ import (
 func (n *Node) Backup(ctx context.Context, path string) (backupfile.Info, error) {
 	info, err := n.cfg.Machine.Backup(ctx, path, time.Now(), n.cfg.Version)
 	if errors.Is(err, syscall.ENOSPC) {
-		return backupfile.Info{}, job.Errorf(job.Unavailable, "disk_full", "node %s has no space or no free inodes for a backup", n.cfg.ID).
+		return backupfile.Info{}, job.Errorf(job.Unavailable, "disk_full",
+			"node %s has no space or no free inodes for a backup", n.cfg.ID).
 			WithHint("check `df` and `df -i` for its data directory, or take the backup from another node")
 	}
 	if err != nil {
@@ -73,22 +74,26 @@ func (n *Node) Restore(ctx context.Context, path string, opts RestoreOptions) (a
 	if err := info.CheckNotDiverged(); err != nil && !opts.AllowDiverged {
 		return 0, err
 	}
+
 	if !n.lifecycle.tryBeginInflightCall() {
 		return 0, job.ErrClosed
 	}
 	defer n.lifecycle.inflightCallsWG.Done()
-	consumed := false
+
+	fileMoved := false
 	err = n.retryWithLeader(ctx, n.cfg.LeaderWaitTimeout, func(leader string) error {
-		if consumed {
-			return job.Errorf(job.Unavailable, "restore_interrupted", "the backup was not restored because the leader changed").WithHint("try again")
+		if fileMoved {
+			return job.Errorf(job.Unavailable, "restore_interrupted", "the backup was not restored because the leader changed").
+				WithHint("try again")
 		}
 		if leader == n.cfg.ID && opts.MayMoveFile {
 			if localPath, err := n.snapshotStore.MoveBackupIntoDir(path); err == nil {
-				consumed = true
+				fileMoved = true
 				anomalies, err = n.restorer.restoreOnLeader(ctx, localPath, info, opts)
 				return err
 			}
 		}
+
 		f, err := os.Open(path)
 		if err != nil {
 			return err
@@ -132,7 +137,9 @@ type restoreRequest struct {
 
 // restoreOnLeader restores the verified backup at path, deletes the file, and returns the number of
 // anomalies in the backup. It runs on the leader.
-func (re *restorer) restoreOnLeader(ctx context.Context, path string, info backupfile.Info, opts RestoreOptions) (anomalies int, err error) {
+func (re *restorer) restoreOnLeader(
+	ctx context.Context, path string, info backupfile.Info, opts RestoreOptions,
+) (anomalies int, err error) {
 	// Check early, so that a rejection usually does not restart the leader's services.
 	// runRestoreRequest checks again.
 	err = re.checkIDReuse(info, opts)
@@ -152,6 +159,7 @@ func (re *restorer) restoreOnLeader(ctx context.Context, path string, info backu
 	if err != nil {
 		return 0, errors.Join(err, os.Remove(path))
 	}
+
 	req := &restoreRequest{path: path, backupInfo: info, opts: opts, done: make(chan error, 1)}
 	select {
 	case re.requests <- req:
@@ -160,6 +168,7 @@ func (re *restorer) restoreOnLeader(ctx context.Context, path string, info backu
 	case <-re.node.lifecycle.done:
 		return 0, job.ErrClosed
 	}
+
 	select {
 	case err := <-req.done:
 		return info.Anomalies.Count, err
@@ -174,14 +183,18 @@ func (re *restorer) restoreOnLeader(ctx context.Context, path string, info backu
 // clusters count from 1, so a client could mistake one of the backup's jobs for its own. A former
 // cluster is related, because the recovery moved this cluster's counters past its IDs.
 func (re *restorer) checkIDReuse(info backupfile.Info, opts RestoreOptions) error {
-	m := re.cfg.Machine
-	related := info.ClusterID == m.ClusterID() || slices.Contains(m.Settings().FormerClusterIDs, info.ClusterID)
-	if related || opts.AllowIDReuse || m.LastID() == 0 {
+	machine := re.cfg.Machine
+	related := info.ClusterID == machine.ClusterID() || slices.Contains(machine.Settings().FormerClusterIDs, info.ClusterID)
+	if related || opts.AllowIDReuse || machine.LastID() == 0 {
 		return nil
 	}
-	return job.Errorf(job.Conflict, "backup_unrelated", "the backup is from cluster %s, but this is cluster %s, which has already issued IDs; "+
-		"after the restore, the same ID could name a different job, and a client could receive another job's result", info.ClusterID, m.ClusterID()).
-		WithHint("if this cluster replaces the backup's lost cluster, stop the clients that have used this cluster, and rebuild from the backup: " + remedy.RebuildSteps + "; " +
+
+	return job.Errorf(job.Conflict, "backup_unrelated",
+		"the backup is from cluster %s, but this is cluster %s, which has already issued IDs; "+
+			"after the restore, the same ID could name a different job, and a client could receive another job's result",
+		info.ClusterID, machine.ClusterID()).
+		WithHint("if this cluster replaces the backup's lost cluster, stop the clients that have used this cluster, and rebuild from the backup: " +
+			remedy.RebuildSteps + "; " +
 			"if no client still uses this cluster's IDs, for example on a staging copy, pass --allow-id-reuse (allow_id_reuse=true in the API)")
 }
 
@@ -191,7 +204,7 @@ func (re *restorer) checkIDReuse(info backupfile.Info, opts RestoreOptions) erro
 // If ctx is cancelled, runRestoreRequest returns without waiting for the followers to receive the
 // snapshot. The node is shutting down in that case, so it cannot finish sending the snapshot.
 func (re *restorer) runRestoreRequest(ctx context.Context, r *raft.Raft, req *restoreRequest) error {
-	var f *os.File
+	var file *os.File
 	err := error(job.ErrNotLeader)
 	// The proposer already rejects new commands. After its last entry and the barrier have been
 	// applied, no further ID can be issued before the restore.
@@ -202,28 +215,31 @@ func (re *restorer) runRestoreRequest(ctx context.Context, r *raft.Raft, req *re
 		err = re.cfg.failpoint("restore")
 	}
 	if err == nil {
-		f, err = os.Open(req.path)
+		file, err = os.Open(req.path)
 	}
 	if err != nil {
 		return errors.Join(err, os.Remove(req.path))
 	}
-	done, before := make(chan error, 1), r.LastIndex()
+
+	done, indexBefore := make(chan error, 1), r.LastIndex()
 	re.node.applier.SetRestoringBackup(true)
 	go func() { // this goroutine does not leak, because Raft's shutdown ends an unfinished restore
-		err := re.restoreThroughRaft(ctx, r, req, f)
+		err := re.restoreThroughRaft(ctx, r, req, file)
 		re.node.applier.SetRestoringBackup(false)
-		_ = f.Close()
+		_ = file.Close()
 		_ = os.Remove(req.path) // the file no longer exists if the restore has moved it
 		done <- err
 	}()
+
 	select {
 	case err := <-done:
 		return err
 	case <-ctx.Done():
 	}
+
 	// The node is shutting down, but do not return until the state machine has installed the file.
 	// Raft panics if it is shut down before the installation is complete.
-	for r.AppliedIndex() <= before {
+	for r.AppliedIndex() <= indexBefore {
 		select {
 		case err := <-done:
 			return err
@@ -239,38 +255,46 @@ func (re *restorer) restoreThroughRaft(ctx context.Context, r *raft.Raft, req *r
 	if err != nil {
 		return err
 	}
+
 	stat, err := f.Stat() // pausing the schedules may have changed the size
 	if err != nil {
 		return err
 	}
-	file := snapshot.NewRestoreSource(f, req.path)
+	source := snapshot.NewRestoreSource(f, req.path)
+
 	if re.cfg.Peers != nil {
 		monitorCtx, cancel := context.WithCancel(ctx)
 		defer cancel()
 		go re.abandonRestoreIfStalled(monitorCtx, r)
 	}
 	re.log.InfoContext(ctx, "restoring a backup", obs.LogIndex(before))
+
 	// Raft installs the snapshot at the given index plus 1, so subtract 1 here.
 	err = r.Restore(&raft.SnapshotMeta{
 		Version: raft.SnapshotVersionMax,
 		Index:   base - 1,
 		Term:    req.backupInfo.AppliedTerm,
 		Size:    stat.Size(),
-	}, file, 0)
+	}, source, 0)
+
 	applied, _ := re.cfg.Machine.AppliedPosition()
 	switch {
 	case err == nil:
-		re.log.WarnContext(ctx, "restored a backup; all changes made after the backup was taken have been discarded", obs.LogIndex(applied))
+		re.log.WarnContext(ctx, "restored a backup; all changes made after the backup was taken have been discarded",
+			obs.LogIndex(applied))
 		return nil
-	case file.MovedToSink():
-		re.log.ErrorContext(ctx, "restored a backup on this node, but the other nodes may not have received it", obs.LogIndex(applied), obs.Err(err))
+	case source.MovedToSink():
+		re.log.ErrorContext(ctx, "restored a backup on this node, but the other nodes may not have received it",
+			obs.LogIndex(applied), obs.Err(err))
 		return job.ErrOutcomeUnknown
-	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipLost), errors.Is(err, raft.ErrLeadershipTransferInProgress):
+	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipLost),
+		errors.Is(err, raft.ErrLeadershipTransferInProgress):
 		return job.ErrNotLeader
 	case errors.Is(err, raft.ErrRaftShutdown):
 		return job.ErrClosed
 	}
-	return job.Errorf(job.Unavailable, "restore_unavailable", "the backup cannot be restored right now (%v)", err).WithHint("try again in a few seconds")
+	return job.Errorf(job.Unavailable, "restore_unavailable", "the backup cannot be restored right now (%v)", err).
+		WithHint("try again in a few seconds")
 }
 
 // logIndexAfterRestore returns the log index at which the cluster continues after a restore or

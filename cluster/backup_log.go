@@ -11,13 +11,13 @@ import (
 // has been compacted.
 func (n *Node) ReadLog(first, last uint64, maxBytes int) (entries []fsm.Entry, _ error) {
 	for index := first; index <= last && maxBytes > 0; index++ {
-		var l raft.Log
-		if err := n.logStore.PeekLog(index, &l); err != nil {
+		var entry raft.Log
+		if err := n.logStore.PeekLog(index, &entry); err != nil {
 			return nil, err
 		}
-		if l.Type == raft.LogCommand {
-			entries = append(entries, fsm.Entry{Index: l.Index, Term: l.Term, Data: l.Data})
-			maxBytes -= len(l.Data)
+		if entry.Type == raft.LogCommand {
+			entries = append(entries, fsm.Entry{Index: entry.Index, Term: entry.Term, Data: entry.Data})
+			maxBytes -= len(entry.Data)
 		}
 	}
 	return entries, nil

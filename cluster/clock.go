@@ -28,7 +28,8 @@ func (n *Node) runClockSync(ctx context.Context) {
 		n.syncClock(ctx)
 		skew := n.cfg.Clock.Skew()
 		if skew != 0 && previous == 0 {
-			n.log.WarnContext(ctx, "ignoring the system clock, because it jumped or differs from the other nodes' clocks", slog.Duration("skew", skew))
+			n.log.WarnContext(ctx, "ignoring the system clock, because it jumped or differs from the other nodes' clocks",
+				slog.Duration("skew", skew))
 		}
 		previous = skew
 		if !ctxutil.Sleep(ctx, clockSyncInterval) {

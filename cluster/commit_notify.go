@@ -73,19 +73,22 @@ func (n *commitNotifier) onCommit() {
 // run sends notifications until ctx is cancelled.
 func (n *commitNotifier) run(ctx context.Context, r *raft.Raft) {
 	for chanutil.Wait(ctx, n.wake) {
-		for range 4 { // give callers a chance to propose another entry, which would carry the commit index and save a notification
+		// Give callers a chance to propose another entry, which would carry the commit index and save a notification.
+		for range 4 {
 			runtime.Gosched()
 		}
-		now := n.commitPosition(r)
-		if now.Term == 0 || now.Index != r.LastIndex() || n.nextEntryPending() {
+
+		committed := n.commitPosition(r)
+		if committed.Term == 0 || committed.Index != r.LastIndex() || n.nextEntryPending() {
 			continue // either this node is not the leader, or a newer entry will carry the commit index to the followers
 		}
+
 		for _, other := range membership.RaftServers(r) {
 			if other.ID == n.cfg.ID {
 				continue
 			}
-			if n.claimSendIfNeeded(other.ID, now) {
-				n.cfg.Peers.Send(other.ID, methodNotifyCommit, appendCommitNotification(nil, now))
+			if n.claimSendIfNeeded(other.ID, committed) {
+				n.cfg.Peers.Send(other.ID, methodNotifyCommit, appendCommitNotification(nil, committed))
 			}
 		}
 	}
@@ -101,11 +104,11 @@ func (n *commitNotifier) nextEntryPending() bool {
 // commitPosition returns the position of the newest committed entry, or zero if this node is not
 // the leader.
 func (n *commitNotifier) commitPosition(r *raft.Raft) commitNotification {
-	now := commitNotification{Term: n.node.activeLeaderTerm.Load(), Index: r.CommitIndex()}
-	if now.Term == 0 || r.CurrentTerm() != now.Term || n.node.activeLeaderTerm.Load() != now.Term {
+	committed := commitNotification{Term: n.node.activeLeaderTerm.Load(), Index: r.CommitIndex()}
+	if committed.Term == 0 || r.CurrentTerm() != committed.Term || n.node.activeLeaderTerm.Load() != committed.Term {
 		return commitNotification{}
 	}
-	return now
+	return committed
 }
 
 // updateFollowerState passes a follower's state to the callback while holding n.mu. It creates the
@@ -125,11 +128,11 @@ func (n *commitNotifier) updateFollowerState(id string, change func(*followerNot
 // No notification is needed in these cases:
 //   - This position has already been sent to the follower.
 //   - The leader is handling a request from the follower. The response will carry the notification.
-func (n *commitNotifier) claimSendIfNeeded(id string, now commitNotification) (needs bool) {
+func (n *commitNotifier) claimSendIfNeeded(id string, committed commitNotification) (needs bool) {
 	n.updateFollowerState(id, func(f *followerNotifyState) {
-		needs = f.unansweredForwardCount == 0 && f.lastSent.Before(now)
+		needs = f.unansweredForwardCount == 0 && f.lastSent.Before(committed)
 		if needs {
-			f.lastSent = now
+			f.lastSent = committed
 		}
 	})
 	return needs
@@ -141,19 +144,22 @@ func (n *commitNotifier) withPiggybackedCommit(h Handler) Handler {
 	return func(ctx context.Context, from string, body []byte) ([]byte, error) {
 		n.updateFollowerState(from, func(f *followerNotifyState) { f.unansweredForwardCount++ })
 		resp, err := h(ctx, from, body)
-		var now commitNotification
+
+		var committed commitNotification
 		n.updateFollowerState(from, func(f *followerNotifyState) {
 			f.unansweredForwardCount--
 			if err == nil {
-				now = n.commitPosition(n.node.raft.Load())
-				f.lastSent = now
+				committed = n.commitPosition(n.node.raft.Load())
+				f.lastSent = committed
 			}
 		})
+
 		if err != nil {
-			n.onCommit() // an error response cannot carry the commit notification, so wake the sender to send it separately
+			// An error response cannot carry the commit notification, so wake the sender to send it separately.
+			n.onCommit()
 			return nil, err
 		}
-		return append(appendCommitNotification(nil, now), resp...), nil
+		return append(appendCommitNotification(nil, committed), resp...), nil
 	}
 }
 
@@ -181,28 +187,31 @@ func (n *commitNotifier) handleCommit(_ context.Context, from string, body []byt
 // receiveNotification processes the commit notification at the start of b and returns the remaining
 // bytes.
 func (n *commitNotifier) receiveNotification(from string, b []byte) (rest []byte, err error) {
-	var got commitNotification
-	got.Term, b, err = msgp.ReadUint64Bytes(b)
+	var notification commitNotification
+	notification.Term, b, err = msgp.ReadUint64Bytes(b)
 	if err == nil {
-		got.Index, rest, err = msgp.ReadUint64Bytes(b)
+		notification.Index, rest, err = msgp.ReadUint64Bytes(b)
 	}
 	r := n.node.raft.Load()
 	switch {
 	case err != nil:
 		return nil, job.Errorf(job.Invalid, "malformed_notice", "cannot decode the commit notification")
-	case r == nil, r.CurrentTerm() != got.Term, r.CommitIndex() >= got.Index:
+	case r == nil, r.CurrentTerm() != notification.Term, r.CommitIndex() >= notification.Index:
 		return rest, nil
 	}
 	if addr, id := r.LeaderWithID(); string(id) != from || addr == "" {
 		return rest, nil
 	}
+
 	n.mu.Lock()
-	if n.latestReceived.Before(got) {
-		n.latestReceived = got
+	if n.latestReceived.Before(notification) {
+		n.latestReceived = notification
 		n.awaitingLogEntry = true
 	}
 	n.mu.Unlock()
-	n.onLogStored(n.node.logStore.LastPosition().Index) // safe even if the entry is still being written: Raft finishes the write before it handles the notification
+
+	// This is safe even if the entry is still being written: Raft finishes the write before it handles the notification.
+	n.onLogStored(n.node.logStore.LastPosition().Index)
 	return rest, nil
 }
 
@@ -212,14 +221,16 @@ func (n *commitNotifier) receiveNotification(from string, b []byte) (rest []byte
 func (n *commitNotifier) onLogStored(last uint64) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	got := n.latestReceived
-	if !n.awaitingLogEntry || got.Index > last {
+
+	notification := n.latestReceived
+	if !n.awaitingLogEntry || notification.Index > last {
 		return
 	}
+
 	n.awaitingLogEntry = false
 	addr, id := n.node.raft.Load().LeaderWithID()
 	if addr == "" || string(id) == n.cfg.ID || n.node.guardedTransport == nil {
 		return
 	}
-	n.node.guardedTransport.injectRPC(raftquirks.CommitRequest(id, addr, got.Term, got.Index))
+	n.node.guardedTransport.injectRPC(raftquirks.CommitRequest(id, addr, notification.Term, notification.Index))
 }

@@ -257,11 +257,17 @@ func (cfg Config) withDefaults() (Config, error) {
 	case cfg.Machine == nil:
 		return cfg, errors.New("cluster: Config.Machine is required")
 	}
+
 	if cfg.PrepareEntry == nil {
-		cfg.PrepareEntry = func([]command.Item) func([]command.Result, error) { return func([]command.Result, error) {} }
+		cfg.PrepareEntry = func([]command.Item) func([]command.Result, error) {
+			return func([]command.Result, error) {}
+		}
 	}
 	if cfg.OnLeadership == nil {
-		cfg.OnLeadership = func(ctx context.Context, _ uint64) error { <-ctx.Done(); return nil }
+		cfg.OnLeadership = func(ctx context.Context, _ uint64) error {
+			<-ctx.Done()
+			return nil
+		}
 	}
 	if cfg.HeapNearLimit == nil {
 		cfg.HeapNearLimit = func() bool { return false }
@@ -287,10 +293,12 @@ func (cfg Config) withDefaults() (Config, error) {
 	if cfg.failpoint == nil {
 		cfg.failpoint = func(string) error { return nil }
 	}
+
 	cfg.Log = obs.OrDiscard(cfg.Log)
 	if cfg.Conflicts == nil {
 		cfg.Conflicts = membership.NewConflictTracker(cfg.Log)
 	}
+
 	cfg.Clock = cmp.Or(cfg.Clock, new(wallclock.Clock))
 	cfg.newestSchemaVersion = cmp.Or(cfg.newestSchemaVersion, schema.NewestSupportedVersion)
 	cfg.ElectionTimeout = cmp.Or(cfg.ElectionTimeout, time.Second)

@@ -15,12 +15,15 @@ const hangRecheckInterval = time.Second
 func (l *lifecycle) onDiskHang(err error, finished <-chan struct{}) {
 	l.overdueWrites.Add(1)
 	defer l.overdueWrites.Add(-1)
+
 	ctx := l.node.runCtx()
 	for first := true; ; first = false {
 		canExit := l.node.membership.OthersCanTakeOver(ctx)
 		if first && !canExit {
-			l.log.ErrorContext(ctx, "this node is waiting for its disk, because no other node can take over; check the disk", obs.Err(err))
+			l.log.ErrorContext(ctx, "this node is waiting for its disk, because no other node can take over; check the disk",
+				obs.Err(err))
 		}
+
 		// Pause even if the others can write: storage that all nodes share may have just recovered.
 		select {
 		case <-finished:

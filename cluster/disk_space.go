@@ -19,12 +19,14 @@ var errDiskLow = job.Errorf(job.Overloaded, "disk_low", "the cluster is low on d
 
 // errWriteBurstExceedsDisk rejects a write that might not fit on the disk together with the other
 // writes in flight.
-var errWriteBurstExceedsDisk = job.Errorf(job.Overloaded, "overloaded", "the cluster is receiving data faster than its remaining disk space can safely absorb").
+var errWriteBurstExceedsDisk = job.Errorf(job.Overloaded, "overloaded",
+	"the cluster is receiving data faster than its remaining disk space can safely absorb").
 	WithHint("try again in a second; if this persists, send smaller batches or add disk space")
 
 // errRequestExceedsDisk rejects a request that is too large for the available disk space, even if
 // nothing else is written.
-var errRequestExceedsDisk = job.Errorf(job.Overloaded, "disk_low", "the cluster does not have enough disk space for a request of this size").
+var errRequestExceedsDisk = job.Errorf(job.Overloaded, "disk_low",
+	"the cluster does not have enough disk space for a request of this size").
 	WithHint("send a smaller batch, delete artifacts, finished jobs and runs, or add disk space")
 
 // maxPayloadBytesOnLowDisk is the largest payload that a client can attach to an existing job or
@@ -48,7 +50,7 @@ func attachedPayloadSize(c command.Command) int {
 	case *command.SignalJob:
 		return len(c.Payload)
 	case *command.SendRunMessage:
-		if w := c.Message.Kind; w == model.RunSignal || w == model.RunVote || w == model.RunRetry {
+		if kind := c.Message.Kind; kind == model.RunSignal || kind == model.RunVote || kind == model.RunRetry {
 			return len(c.Message.Payload)
 		}
 	}
@@ -59,14 +61,17 @@ func attachedPayloadSize(c command.Command) int {
 // would each fit, so the upload would otherwise continue until the cluster rejects all new work.
 func (a *admissionControl) checkUploadsFit(items []command.Item) error {
 	for i := range items {
-		c, ok := items[i].Command.(*command.StartUpload)
+		upload, ok := items[i].Command.(*command.StartUpload)
 		if !ok || a.node.activeLeaderTerm.Load() == 0 || a.node.DiskLevel() != disk.OK {
 			continue // at other levels, the command filter rejects every upload
 		}
+
 		limit := a.unmeasuredWrites.diskAllowance.Load().MaxUploadBytes(a.cfg.DiskReserveBytes())
-		if c.Size > limit && !a.cfg.Machine.HasArtifact(items[i].Namespace, c.Digest) {
-			return job.Errorf(job.Overloaded, "disk_low", "the artifact has %s, but the cluster has disk space for only %s", textutil.FormatBytes(c.Size), textutil.FormatBytes(limit)).
-				WithHint("add disk space, or delete other artifacts with %s; an upload needs three times its size above the disk reserve", job.Mention("artifact rm"))
+		if upload.Size > limit && !a.cfg.Machine.HasArtifact(items[i].Namespace, upload.Digest) {
+			return job.Errorf(job.Overloaded, "disk_low", "the artifact has %s, but the cluster has disk space for only %s",
+				textutil.FormatBytes(upload.Size), textutil.FormatBytes(limit)).
+				WithHint("add disk space, or delete other artifacts with %s; an upload needs three times its size above the disk reserve",
+					job.Mention("artifact rm"))
 		}
 	}
 	return nil
@@ -110,6 +115,7 @@ func quorumUpperBound[T cmp.Ordered](own T, followers []membership.Follower, val
 			}
 		}
 	}
+
 	slices.Sort(values)
 	return values[min(voters/2, len(values)-1)]
 }
@@ -141,14 +147,14 @@ const diskRefreshBytes = 1 << 20
 // addAdmitted records that commands of the given size were admitted. It returns the new total of
 // bytes that are not yet reflected in the measured disk usage.
 func (a *admissionControl) addAdmitted(size int64) int64 {
-	w := &a.unmeasuredWrites
-	total := w.admittedBytes.Add(size)
+	writes := &a.unmeasuredWrites
+	total := writes.admittedBytes.Add(size)
 	refreshDue := total/diskRefreshBytes != (total-size)/diskRefreshBytes
 	if refreshDue && a.cfg.RefreshDiskAllowance != nil && a.node.activeLeaderTerm.Load() != 0 {
 		a.cfg.RefreshDiskAllowance()
-		w.diskAllowance.Store(new(quorumDiskAllowance(a.cfg.DiskAllowance(), a.node.membership.Followers())))
+		writes.diskAllowance.Store(new(quorumDiskAllowance(a.cfg.DiskAllowance(), a.node.membership.Followers())))
 	}
-	return total - w.measuredBytes.Load()
+	return total - writes.measuredBytes.Load()
 }
 
 // subtractRejected reverses addAdmitted for commands that were rejected.
@@ -170,10 +176,10 @@ func (a *admissionControl) estimateWriteBytes(items []command.Item) (size int64)
 }
 
 // allowedOnFullDisk reports whether the item is on the allow-list for a full disk.
-func (f commandFilter) allowedOnFullDisk(it *command.Item) bool {
-	if c, ok := it.Command.(*command.AdvanceOperation); ok {
-		o, err := f.machine.Operation(model.BulkOperationKey(it.Namespace, c.Operation))
-		return err == nil && o.Action == job.BulkDelete
+func (f commandFilter) allowedOnFullDisk(item *command.Item) bool {
+	if c, ok := item.Command.(*command.AdvanceOperation); ok {
+		operation, err := f.machine.Operation(model.BulkOperationKey(item.Namespace, c.Operation))
+		return err == nil && operation.Action == job.BulkDelete
 	}
-	return command.AllowedOnFullDisk(it.Command)
+	return command.AllowedOnFullDisk(item.Command)
 }

@@ -60,6 +60,7 @@ func (c checksumComparison) majorityChecksum(voters []string) string {
 	if !c.unanimous() {
 		need = max(need, 2)
 	}
+
 	votes := map[string]int{}
 	for _, id := range voters {
 		if sum := c.ChecksumByNode[id]; sum != "" && sum != inconsistentRowsChecksum {
@@ -155,30 +156,31 @@ func (d *divergenceDetector) fetchVotersFromLeader(ctx context.Context) []string
 // Once the voters have confirmed the latest digest, it sends no requests until the digest changes.
 func (d *divergenceDetector) run(ctx context.Context) {
 	var confirmed fsm.Digest
-	var disputes int    // consecutive comparisons without a majority
-	var disputed uint64 // log index of the latest comparison that had no majority
+	var disputes int         // consecutive comparisons without a majority
+	var disputedIndex uint64 // log index of the latest comparison that had no majority
 	for ctxutil.Tick(ctx, digestCompareInterval) {
 		latest := d.cfg.Machine.Digest(math.MaxUint64)
 		if latest.Index == 0 || latest == confirmed {
 			continue
 		}
+
 		voters := d.fetchVotersFromLeader(ctx)
-		c := d.compareDigests(ctx, voters, latest.Index)
-		switch majority := c.majorityChecksum(voters); {
-		case c.ChecksumByNode[d.cfg.ID] == "": // nothing could be compared
-		case majority == "" && !c.unanimous():
-			disputed = c.Index
+		comparison := d.compareDigests(ctx, voters, latest.Index)
+		switch majority := comparison.majorityChecksum(voters); {
+		case comparison.ChecksumByNode[d.cfg.ID] == "": // nothing could be compared
+		case majority == "" && !comparison.unanimous():
+			disputedIndex = comparison.Index
 			disputes++
 			if disputes >= noMajorityRoundsBeforeAlarm {
-				d.raiseAlarm(&d.digestAlarm, "the results of applying the log differ "+c.String())
+				d.raiseAlarm(&d.digestAlarm, "the results of applying the log differ "+comparison.String())
 			}
-		case majority == "" || c.Index < disputed && majority == c.ChecksumByNode[d.cfg.ID]: // inconclusive: either too few voters responded, or this node agrees with the majority at an index before the disputed one
-		case majority != c.ChecksumByNode[d.cfg.ID]:
-			d.stopForResync("the results of applying the log differ " + c.String())
+		case majority == "" || comparison.Index < disputedIndex && majority == comparison.ChecksumByNode[d.cfg.ID]: // inconclusive: either too few voters responded, or this node agrees with the majority at an index before the disputed one
+		case majority != comparison.ChecksumByNode[d.cfg.ID]:
+			d.stopForResync("the results of applying the log differ " + comparison.String())
 		default:
 			disputes = 0
 			d.clearAlarm(&d.digestAlarm)
-			if c.Index == latest.Index {
+			if comparison.Index == latest.Index {
 				confirmed = latest
 			}
 		}
@@ -202,6 +204,7 @@ func (d *divergenceDetector) compareDigests(ctx context.Context, voters []string
 			differing = append(differing, remote.Index)
 		}
 	}
+
 	if len(differing) > 0 {
 		index = slices.Min(differing)
 		replies = d.fetchDigests(ctx, voters, index)
@@ -209,23 +212,25 @@ func (d *divergenceDetector) compareDigests(ctx context.Context, voters []string
 		slices.Sort(agreed)
 		index = agreed[len(agreed)-need]
 	}
+
 	// Read this node's digest after fetching the other digests. A snapshot may have replaced this
 	// node's state while the requests were in flight.
 	local := d.cfg.Machine.Digest(index)
-	c := checksumComparison{Index: index, ChecksumByNode: map[string]string{}}
+	comparison := checksumComparison{Index: index, ChecksumByNode: map[string]string{}}
 	if local.Index != index {
-		return c
+		return comparison
 	}
+
 	replies[d.cfg.ID] = local
 	for id, remote := range replies {
 		if remote.Index > index && remote == d.cfg.Machine.Digest(remote.Index) {
 			remote = local // this voter matches at a later entry, so it must also have matched at the chosen entry
 		}
 		if sameLogPosition(local, remote) {
-			c.ChecksumByNode[id] = fmt.Sprintf("%016x", remote.Sum)
+			comparison.ChecksumByNode[id] = fmt.Sprintf("%016x", remote.Sum)
 		}
 	}
-	return c
+	return comparison
 }
 
 // sameLogPosition reports whether two digests cover the same log entries and can therefore be
@@ -257,44 +262,48 @@ func (d *divergenceDetector) fetchDigests(ctx context.Context, voters []string, 
 // broadcastVerification sends the result of a verification to every node that took part, and
 // returns the IDs of the nodes that must resynchronize. This node handles the result last, because
 // the result may cause it to stop.
-func (d *divergenceDetector) broadcastVerification(ctx context.Context, v *api.Verification) (outvoted []string) {
-	c := checksumComparison{Index: v.Index, ChecksumByNode: maps.Clone(v.Hashes)}
-	for id := range v.Inconsistencies {
-		c.ChecksumByNode[id] = inconsistentRowsChecksum
+func (d *divergenceDetector) broadcastVerification(ctx context.Context, verification *api.Verification) (outvoted []string) {
+	comparison := checksumComparison{Index: verification.Index, ChecksumByNode: maps.Clone(verification.Hashes)}
+	for id := range verification.Inconsistencies {
+		comparison.ChecksumByNode[id] = inconsistentRowsChecksum
 	}
-	outvoted = c.outvotedNodes(d.fetchVotersFromLeader(ctx))
+
+	outvoted = comparison.outvotedNodes(d.fetchVotersFromLeader(ctx))
 	ctx = context.WithoutCancel(ctx)
-	others := d.node.withoutSelf(slices.Collect(maps.Keys(c.ChecksumByNode)))
-	for r := range callEach[struct{}](ctx, d.node, listMembersTimeout, others, methodVerificationResult, c) {
-		if r.err != nil {
-			d.log.WarnContext(ctx, "a node did not acknowledge the result of a verification", obs.PeerNode(r.id), obs.Err(r.err))
+	others := d.node.withoutSelf(slices.Collect(maps.Keys(comparison.ChecksumByNode)))
+	for reply := range callEach[struct{}](ctx, d.node, listMembersTimeout, others, methodVerificationResult, comparison) {
+		if reply.err != nil {
+			d.log.WarnContext(ctx, "a node did not acknowledge the result of a verification",
+				obs.PeerNode(reply.id), obs.Err(reply.err))
 		}
 	}
-	d.handleVerification(ctx, c)
+
+	d.handleVerification(ctx, comparison)
 	return outvoted
 }
 
 // handleVerification acts on the hashes that a verification has collected.
-func (d *divergenceDetector) handleVerification(ctx context.Context, c checksumComparison) {
-	// Look up this node's hash again. If it differs from the hash in c, the node has been
+func (d *divergenceDetector) handleVerification(ctx context.Context, comparison checksumComparison) {
+	// Look up this node's hash again. If it differs from the hash in comparison, the node has been
 	// resynchronized in the meantime, and the verification no longer applies.
 	ctx, cancel := context.WithTimeout(ctx, membership.PollTimeout)
 	defer cancel()
-	resp, err := d.node.serveStateHash(ctx, d.cfg.ID, c.Index)
+	resp, err := d.node.serveStateHash(ctx, d.cfg.ID, comparison.Index)
 	localHash := resp.Hash
 	if isInconsistentRowsError(err) {
 		localHash = inconsistentRowsChecksum
 	}
-	if localHash == "" || localHash != c.ChecksumByNode[d.cfg.ID] {
+
+	if localHash == "" || localHash != comparison.ChecksumByNode[d.cfg.ID] {
 		return
 	}
-	switch majority := c.majorityChecksum(d.fetchVotersFromLeader(ctx)); {
+	switch majority := comparison.majorityChecksum(d.fetchVotersFromLeader(ctx)); {
 	case majority == localHash:
 		d.clearAlarm(&d.verifyAlarm)
 	case majority != "":
-		d.stopForResync("rows differ " + c.String())
-	case !c.unanimous():
-		d.raiseAlarm(&d.verifyAlarm, "rows differ "+c.String())
+		d.stopForResync("rows differ " + comparison.String())
+	case !comparison.unanimous():
+		d.raiseAlarm(&d.verifyAlarm, "rows differ "+comparison.String())
 	}
 }
 
@@ -306,8 +315,11 @@ func (d *divergenceDetector) handleVerification(ctx context.Context, c checksumC
 // make any more decisions.
 func (d *divergenceDetector) stopForResync(reason string) {
 	d.resyncOnce.Do(func() {
-		d.log.Error("this node has diverged from the majority; stopping to quarantine its database and resynchronize", obs.Reason(reason))
-		d.cfg.Machine.SetDivergenceAlarm(true) // a backup may still start before the node stops; the alarm marks that backup as diverged
+		d.log.Error("this node has diverged from the majority; stopping to quarantine its database and resynchronize",
+			obs.Reason(reason))
+		// A backup may still start before the node stops. The alarm marks that backup as diverged.
+		d.cfg.Machine.SetDivergenceAlarm(true)
+
 		// If this write fails, the log store stops the node, so the error needs no handling here.
 		if d.node.logStore.SetUint64(logstore.KeyDiscardDatabase, 1) != nil {
 			return
@@ -325,7 +337,8 @@ func (d *divergenceDetector) raiseAlarm(alarm *string, reason string) {
 	if *alarm == "" {
 		*alarm = reason
 		d.cfg.Machine.SetDivergenceAlarm(true)
-		d.log.Error("replicas have diverged and no copy of the data is shared by a majority of the voters; all databases are kept", obs.Reason(reason))
+		d.log.Error("replicas have diverged and no copy of the data is shared by a majority of the voters; all databases are kept",
+			obs.Reason(reason))
 	}
 }
 
@@ -333,7 +346,8 @@ func (d *divergenceDetector) clearAlarm(alarm *string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if *alarm != "" {
-		d.log.Info("the divergence alarm is cleared because a majority of the voters have the same data as this node", obs.PreviousValue(*alarm))
+		d.log.Info("the divergence alarm is cleared because a majority of the voters have the same data as this node",
+			obs.PreviousValue(*alarm))
 		*alarm = ""
 		d.cfg.Machine.SetDivergenceAlarm(d.digestAlarm != "" || d.verifyAlarm != "")
 	}

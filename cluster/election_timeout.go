@@ -36,8 +36,9 @@ const electionTimeoutWriteFactor = 10
 type electionTimeoutTuner struct {
 	node *Node
 
-	mu                    sync.Mutex
-	recentWriteDurations  [3]time.Duration // the timeout is based on the fastest of these writes, so a single stall does not affect it
+	mu sync.Mutex
+	// The timeout is based on the fastest of the recent writes, so a single stall does not affect it.
+	recentWriteDurations  [3]time.Duration
 	slowDiskWarningLogged bool
 }
 
@@ -46,18 +47,22 @@ func (e *electionTimeoutTuner) observeStableWrite(took time.Duration) {
 	n := e.node
 	e.mu.Lock()
 	defer e.mu.Unlock()
+
 	e.recentWriteDurations = [3]time.Duration{took, e.recentWriteDurations[0], e.recentWriteDurations[1]}
 	r := n.raft.Load()
 	if r == nil || n.cfg.Transport == nil {
 		return
 	}
-	write := slices.Min(e.recentWriteDurations[:])
-	timeout := max(n.cfg.ElectionTimeout, electionTimeoutWriteFactor*write)
+
+	fastestWrite := slices.Min(e.recentWriteDurations[:])
+	timeout := max(n.cfg.ElectionTimeout, electionTimeoutWriteFactor*fastestWrite)
 	slow := timeout > n.cfg.ElectionTimeout
 	if slow && !e.slowDiskWarningLogged {
 		n.log.Warn("the disk is too slow for --election-timeout, so this node waits longer for votes; if elections still fail, increase --election-timeout on all nodes or use a faster disk",
-			slog.Duration("vote_write", write), slog.Duration("configured", n.cfg.ElectionTimeout), slog.Duration("suggested", timeout.Round(time.Millisecond)))
+			slog.Duration("vote_write", fastestWrite), slog.Duration("configured", n.cfg.ElectionTimeout),
+			slog.Duration("suggested", timeout.Round(time.Millisecond)))
 	}
 	e.slowDiskWarningLogged = slow
+
 	n.reconfigureRaft(r, func(c *raft.ReloadableConfig) { c.ElectionTimeout = timeout })
 }

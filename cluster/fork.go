@@ -60,6 +60,7 @@ func (n *Node) logTermHistory() (history fsm.TermHistory, applied fsm.TermSpan, 
 	if err != nil {
 		return nil, applied, err
 	}
+
 	appliedIndex, _ := n.cfg.Machine.AppliedPosition()
 	history = n.cfg.Machine.TermHistory()
 	if len(history) > 0 {
@@ -68,6 +69,7 @@ func (n *Node) logTermHistory() (history fsm.TermHistory, applied fsm.TermSpan, 
 	if next == 0 {
 		return history, applied, nil
 	}
+
 	next = max(next, appliedIndex+1, applied.Last+1)
 	read := func(index uint64) (l raft.Log) {
 		if err == nil {
@@ -111,10 +113,12 @@ func (n *Node) checkForFork(leaderID []byte, term uint64, encoded []byte) error 
 	if len(encoded) == 0 {
 		return nil
 	}
+
 	leader := make(fsm.TermHistory, len(encoded)/binary.Size(fsm.TermSpan{}))
 	if _, err := binary.Decode(encoded, binary.BigEndian, leader); err != nil {
 		return err
 	}
+
 	local, applied, err := n.logTermHistory()
 	if err != nil {
 		return err
@@ -136,7 +140,9 @@ func (n *Node) checkForFork(leaderID []byte, term uint64, encoded []byte) error 
 	if n.cfg.Peers == nil {
 		return errForkedLog
 	}
-	reply, err := peers.CallJSONWithin[termHistoryReply](n.runCtx(), readIndexRoundTimeout, n.cfg.Peers, string(leaderID), methodGetTermHistory, struct{}{})
+
+	reply, err := peers.CallJSONWithin[termHistoryReply](
+		n.runCtx(), readIndexRoundTimeout, n.cfg.Peers, string(leaderID), methodGetTermHistory, struct{}{})
 	switch {
 	case err != nil || reply.Term != term:
 		return errForkedLog
@@ -163,10 +169,11 @@ func (n *Node) checkForMaskedCommand(local, leader fsm.TermHistory, term uint64)
 		if span.Origin == 0 || slices.ContainsFunc(local, hasCommands) {
 			continue
 		}
-		var l raft.Log
-		if n.logStore.PeekLog(span.First, &l) != nil || l.Term != span.Term || l.Type == raft.LogCommand {
+		var entry raft.Log
+		if n.logStore.PeekLog(span.First, &entry) != nil || entry.Term != span.Term || entry.Type == raft.LogCommand {
 			continue
 		}
+
 		if current, err := n.logStore.Uint64OrZero(raftquirks.KeyCurrentTerm); err != nil || term < current {
 			return err // the request is from a deposed leader, so let Raft reject it
 		}
@@ -189,6 +196,7 @@ func termHistoriesConflict(local fsm.TermHistory, applied fsm.TermSpan, leader f
 		if own.IsEmpty() {
 			continue
 		}
+
 		// Compute the highest log index of this term that must also be in the leader's history. The
 		// leader must have two kinds of commands:
 		//   - Commands that the follower has applied.
@@ -202,6 +210,7 @@ func termHistoriesConflict(local fsm.TermHistory, applied fsm.TermSpan, leader f
 		case own.Term == applied.Term && !applied.IsEmpty():
 			required = applied.Last
 		}
+
 		j := slices.IndexFunc(leader, func(s fsm.TermSpan) bool { return s.Term == own.Term })
 		if required >= leader[0].First && (j < 0 || leader[j].Last < required) {
 			return true
@@ -209,6 +218,7 @@ func termHistoriesConflict(local fsm.TermHistory, applied fsm.TermSpan, leader f
 		if j < 0 {
 			continue
 		}
+
 		// Both histories contain this term, so they must agree on the term's first command. Skip
 		// the check if either history starts in the middle of the term, because the first command
 		// is then unknown.

@@ -23,8 +23,9 @@ import (
 // when the leader's log contradicts this node's database.
 type guardedTransport struct {
 	raft.Transport
-	node           *Node
-	acceptedRPCs   chan raft.RPC // Raft reads from this channel; it is unbuffered, so that a request does not sit in a queue after it was checked
+	node *Node
+	// acceptedRPCs is read by Raft. It is unbuffered, so that a request does not sit in a queue after it was checked.
+	acceptedRPCs   chan raft.RPC
 	injectedRPCs   chan raft.RPC // written by injectRPC; capacity 1, because a new request replaces the queued one
 	stopped        chan struct{} // closed when run returns
 	heartbeatGuard *raftquirks.HeartbeatGuard
@@ -57,15 +58,17 @@ var (
 // run checks incoming requests and passes them to Raft until ctx is cancelled.
 func (g *guardedTransport) run(ctx context.Context) {
 	defer close(g.stopped)
-	from := g.Transport.Consumer()
+
+	incoming := g.Transport.Consumer()
 	for {
 		var rpc raft.RPC
 		select {
 		case <-ctx.Done():
 			return
-		case rpc = <-from:
+		case rpc = <-incoming:
 		case rpc = <-g.injectedRPCs:
 		}
+
 		if g.rejectUnsafeRPC(rpc) {
 			continue
 		}
@@ -168,19 +171,21 @@ func (g *guardedTransport) lastIndex() uint64 {
 // below the marker's index and the term is at least the marker's term. An equal term must be
 // checked too, because nodes that were rolled back can elect a second leader for the same term.
 func (g *guardedTransport) checkLeaderLogHasMarker(leader []byte, term, index uint64) {
-	p := g.node.snapshotStore.MarkerPosition()
-	if index >= p.Index || term < p.Term || g.node.cfg.Peers == nil {
+	marker := g.node.snapshotStore.MarkerPosition()
+	if index >= marker.Index || term < marker.Term || g.node.cfg.Peers == nil {
 		return
 	}
 	if !g.leaderLogCheckActive.CompareAndSwap(false, true) {
 		return
 	}
+
 	go func() {
-		reply, err := peers.CallJSONWithin[termReply](g.node.runCtx(), readIndexRoundTimeout, g.node.cfg.Peers, string(leader), methodGetTerm, p.Index)
-		lacksMarker := reply.LastIndex < p.Index || reply.EntryTerm > 0 && reply.EntryTerm != p.Term
-		stillCurrent := reply.Term == term && g.node.snapshotStore.MarkerPosition() == p
+		reply, err := peers.CallJSONWithin[termReply](
+			g.node.runCtx(), readIndexRoundTimeout, g.node.cfg.Peers, string(leader), methodGetTerm, marker.Index)
+		lacksMarker := reply.LastIndex < marker.Index || reply.EntryTerm > 0 && reply.EntryTerm != marker.Term
+		stillCurrent := reply.Term == term && g.node.snapshotStore.MarkerPosition() == marker
 		if err == nil && stillCurrent && lacksMarker {
-			g.node.stopOnLogConflict(p)
+			g.node.stopOnLogConflict(marker)
 		}
 		time.AfterFunc(readIndexRoundTimeout, func() { g.leaderLogCheckActive.Store(false) })
 	}()
@@ -195,6 +200,7 @@ func (g *guardedTransport) candidateBelowVoteFloor(from raft.RPCHeader, candidat
 	if floor == nil || !candidate.Before(*floor) {
 		return false
 	}
+
 	g.node.log.Warn("denied a vote to a candidate because its log is behind the log that this node had before losing its database",
 		obs.PeerNode(string(from.ID)), obs.Term(candidate.Term), obs.LogIndex(candidate.Index))
 	return true
@@ -218,7 +224,9 @@ func (g *guardedTransport) currentTerm() uint64 {
 var errBelowVoteFloor = errors.New("this node lost its database and is waiting for a snapshot from the leader")
 
 // RequestVote implements raft.Transport.
-func (g *guardedTransport) RequestVote(id raft.ServerID, target raft.ServerAddress, req *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
+func (g *guardedTransport) RequestVote(
+	id raft.ServerID, target raft.ServerAddress, req *raft.RequestVoteRequest, resp *raft.RequestVoteResponse,
+) error {
 	if !g.node.tryLiftVoteFloor() {
 		return errBelowVoteFloor
 	}
@@ -226,10 +234,13 @@ func (g *guardedTransport) RequestVote(id raft.ServerID, target raft.ServerAddre
 }
 
 // RequestPreVote implements raft.WithPreVote.
-func (g *guardedTransport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, req *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
+func (g *guardedTransport) RequestPreVote(
+	id raft.ServerID, target raft.ServerAddress, req *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse,
+) error {
 	if !g.node.tryLiftVoteFloor() {
 		return errBelowVoteFloor
 	}
+
 	t, ok := g.Transport.(raft.WithPreVote)
 	if !ok {
 		return fmt.Errorf("%T does not support pre-vote", g.Transport)
@@ -249,36 +260,36 @@ func (g *guardedTransport) Close() error {
 }
 
 // conflictsWithMarker reports whether the leader's log conflicts with this node's snapshot, which
-// ends at position p. They conflict if req shows a term other than p.Term at index p.Index.
+// ends at marker. They conflict if req shows a term other than marker.Term at marker.Index.
 //
 // This happens if this node restored a backup while it was the leader, and then lost leadership
 // before another node received the snapshot.
-func conflictsWithMarker(req *raft.AppendEntriesRequest, p logstore.Position) bool {
-	if p.Index == 0 {
+func conflictsWithMarker(req *raft.AppendEntriesRequest, marker logstore.Position) bool {
+	if marker.Index == 0 {
 		return false
 	}
-	if req.PrevLogEntry == p.Index {
-		return req.PrevLogTerm != p.Term
+	if req.PrevLogEntry == marker.Index {
+		return req.PrevLogTerm != marker.Term
 	}
-	if n := len(req.Entries); n == 0 || req.Entries[0].Index > p.Index || req.Entries[n-1].Index < p.Index {
+	if n := len(req.Entries); n == 0 || req.Entries[0].Index > marker.Index || req.Entries[n-1].Index < marker.Index {
 		return false
 	}
-	return req.Entries[p.Index-req.Entries[0].Index].Term != p.Term
+	return req.Entries[marker.Index-req.Entries[0].Index].Term != marker.Term
 }
 
 // stopOnLogConflict stops the node when its snapshot conflicts with the leader's log: the snapshot
-// ends with the entry at p, but the leader does not have that entry. There are two cases:
-//   - p is newer than the last snapshot that this node installed. The entry therefore arrived
+// ends with the entry at marker, but the leader does not have that entry. There are two cases:
+//   - marker is newer than the last snapshot that this node installed. The entry therefore arrived
 //     through the log, which means that the leader has lost committed entries. The node fails
 //     with logstore.ErrLostCommits.
 //   - Otherwise, the node assumes that the entry came from a restore that never reached a
 //     majority. The node resynchronizes at its next start.
-func (n *Node) stopOnLogConflict(p logstore.Position) {
-	if installed, err := n.logStore.Uint64OrZero(logstore.KeyInstalledSnapshotIndex); err == nil && p.Index > installed {
+func (n *Node) stopOnLogConflict(marker logstore.Position) {
+	if installed, err := n.logStore.Uint64OrZero(logstore.KeyInstalledSnapshotIndex); err == nil && marker.Index > installed {
 		n.lifecycle.fail(logstore.ErrLostCommits)
 		return
 	}
-	n.stopAndResyncOnRestart(p)
+	n.stopAndResyncOnRestart(marker)
 }
 
 // stopAndResyncOnRestart stops the node. At its next start, the node discards its state and fetches
@@ -287,7 +298,8 @@ func (n *Node) stopAndResyncOnRestart(p logstore.Position) {
 	if err := n.logStore.SetUint64(logstore.KeyDiscardDatabase, 1); err != nil {
 		return // a failed write already stops the node
 	}
-	n.lifecycle.fail(fmt.Errorf("this node's state at log index %d was never committed, because this node restored a backup that did not reach the other nodes; %w", p.Index, ErrRestartToResync))
+	n.lifecycle.fail(fmt.Errorf("this node's state at log index %d was never committed, because this node restored a backup that did not reach the other nodes; %w",
+		p.Index, ErrRestartToResync))
 }
 
 // AppendEntries implements raft.Transport. It attaches the term history to every request except
@@ -296,7 +308,9 @@ func (n *Node) stopAndResyncOnRestart(p logstore.Position) {
 // Pipelined requests bypass this method, so they carry no history. That is safe because Raft starts
 // a pipeline only after a call to this method has succeeded. By then, the follower has checked the
 // history. The pipeline ends if either node restarts.
-func (g *guardedTransport) AppendEntries(id raft.ServerID, target raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+func (g *guardedTransport) AppendEntries(
+	id raft.ServerID, target raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
+) error {
 	if raftquirks.IsHeartbeat(req) {
 		return g.Transport.AppendEntries(id, target, req, resp)
 	}
@@ -308,7 +322,9 @@ func (g *guardedTransport) AppendEntries(id raft.ServerID, target raft.ServerAdd
 }
 
 // InstallSnapshot implements raft.Transport. It attaches the term history.
-func (g *guardedTransport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, req *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
+func (g *guardedTransport) InstallSnapshot(
+	id raft.ServerID, target raft.ServerAddress, req *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader,
+) error {
 	history, err := g.node.encodedTermHistory()
 	if err != nil {
 		return err

@@ -20,8 +20,9 @@ type leaderLoop struct{ nodeDeps }
 // run handles leadership changes and restore requests until ctx is cancelled. Each term's work
 // stops before the next one starts.
 func (l *leaderLoop) run(ctx context.Context, r *raft.Raft) {
-	end, isLeader := func() {}, false
-	defer func() { end() }()
+	endTerm, isLeader := func() {}, false
+	defer func() { endTerm() }()
+
 	for {
 		var req *restoreRequest
 		select {
@@ -30,11 +31,13 @@ func (l *leaderLoop) run(ctx context.Context, r *raft.Raft) {
 		case isLeader = <-r.LeaderCh():
 		case req = <-l.node.restorer.requests:
 		}
+
 		// Stop the leader's work after every event, even if this node is still the leader. LeaderCh
 		// can deliver true twice in a row. That means that the node lost and regained leadership,
 		// so the work must restart for the new term.
-		end()
-		end = func() {}
+		endTerm()
+		endTerm = func() {}
+
 		if req != nil {
 			l.node.restorer.restoreInProgress.Store(true)
 			err := l.node.restorer.runRestoreRequest(ctx, r, req)
@@ -42,7 +45,7 @@ func (l *leaderLoop) run(ctx context.Context, r *raft.Raft) {
 			req.done <- err
 		}
 		if isLeader {
-			end = l.startTerm(ctx, r)
+			endTerm = l.startTerm(ctx, r)
 		}
 	}
 }
@@ -58,6 +61,7 @@ func (l *leaderLoop) startTerm(ctx context.Context, r *raft.Raft) (end func()) {
 			l.node.lifecycle.fail(err)
 		}
 	}()
+
 	return func() {
 		cancel(job.ErrNotLeader)
 		l.stopAcceptingProposals()
@@ -71,11 +75,13 @@ func (l *leaderLoop) runTerm(ctx context.Context, r *raft.Raft) error {
 	if !l.node.restorer.awaitRestoreCommitted(ctx, r) {
 		return nil
 	}
+
 	term := r.CurrentTerm()
 	l.node.syncClock(ctx) // this node may have just started with a wrong clock
 	if err := l.initializeCluster(ctx, r); err != nil {
 		return err
 	}
+
 	l.metrics.leaderTermsStarted.Inc()
 	l.log.InfoContext(ctx, "this node became the leader", obs.Term(term))
 	defer l.node.membership.StartReconciler(ctx, r)()
@@ -85,6 +91,7 @@ func (l *leaderLoop) runTerm(ctx context.Context, r *raft.Raft) error {
 			return fmt.Errorf("run leader services in term %d: %w", term, err)
 		}
 	}
+
 	<-ctx.Done()
 	l.log.InfoContext(context.WithoutCancel(ctx), "this node is no longer the leader", obs.Term(term))
 	return nil
@@ -138,12 +145,12 @@ func (l *leaderLoop) awaitBarrier(ctx context.Context, r *raft.Raft) bool {
 // once all of its nodes support the new version.
 func (l *leaderLoop) initializeCluster(ctx context.Context, r *raft.Raft) error {
 	var items []command.Item
-	empty := l.cfg.Machine.ClusterID() == ""
-	single := len(r.GetConfiguration().Configuration().Servers) == 1
-	if l.cfg.Machine.SchemaVersion() < l.cfg.newestSchemaVersion && (empty || single) {
+	isNew := l.cfg.Machine.ClusterID() == ""
+	isSingleNode := len(r.GetConfiguration().Configuration().Servers) == 1
+	if l.cfg.Machine.SchemaVersion() < l.cfg.newestSchemaVersion && (isNew || isSingleNode) {
 		items = append(items, command.Item{Command: &command.Migrate{ToVersion: l.cfg.newestSchemaVersion}})
 	}
-	if empty {
+	if isNew {
 		id, err := l.node.startupReconciler.initialClusterID()
 		if err != nil {
 			return err
@@ -153,8 +160,9 @@ func (l *leaderLoop) initializeCluster(ctx context.Context, r *raft.Raft) error 
 	if len(items) == 0 {
 		return nil
 	}
-	e := command.Entry{LeaderTime: job.TimeOf(l.cfg.Clock.Now()), WriterVersion: l.cfg.Version, Items: items}
-	data, err := e.Append(nil)
+
+	entry := command.Entry{LeaderTime: job.TimeOf(l.cfg.Clock.Now()), WriterVersion: l.cfg.Version, Items: items}
+	data, err := entry.Append(nil)
 	if err != nil {
 		return err
 	}
@@ -166,6 +174,7 @@ func (l *leaderLoop) initializeCluster(ctx context.Context, r *raft.Raft) error 
 		<-ctx.Done()
 		return nil
 	}
+
 	for _, res := range results {
 		if res.Err != nil {
 			return fmt.Errorf("initialize the cluster: %w", res.Err)

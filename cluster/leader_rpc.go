@@ -27,18 +27,18 @@ func (n *Node) awaitChangeVisibleLocally(ctx context.Context, known func() bool)
 // callLeaderJSON sends an RPC to the leader. If this node is the leader, it calls the handler directly.
 // It retries for up to Config.LeaderWaitTimeout while no leader is reachable, or the handler returns
 // job.ErrNotLeader.
-func callLeaderJSON[A any](ctx context.Context, n *Node, method string, q any) (a A, err error) {
+func callLeaderJSON[A any](ctx context.Context, n *Node, method string, request any) (reply A, err error) {
 	err = n.retryWithLeader(ctx, n.cfg.LeaderWaitTimeout, func(leader string) error {
-		a, err = peers.CallJSON[A](ctx, anyNode{n}, leader, method, q)
+		reply, err = peers.CallJSON[A](ctx, anyNode{n}, leader, method, request)
 		return err
 	})
-	return a, err
+	return reply, err
 }
 
 // Handlers returns this node's RPC handlers by method name. They may be called as soon as New has
 // returned, but most of them return job.ErrNotLeader until Run has started Raft.
 func (n *Node) Handlers() map[string]Handler {
-	all := map[string]Handler{
+	handlers := map[string]Handler{
 		proposer.MethodPropose: n.commitNotifier.withPiggybackedCommit(n.handleForwardedCalls),
 		methodNotifyCommit:     n.commitNotifier.handleCommit,
 		methodTime:             peers.JSONHandler(n.serveTime),
@@ -49,9 +49,9 @@ func (n *Node) Handlers() map[string]Handler {
 		methodRestore:          peers.JSONHandler(n.restorer.handleRestore),
 		methodReadBackup:       n.restorer.handleReadBackup,
 	}
-	maps.Copy(all, n.membership.Handlers())
-	maps.Copy(all, n.divergenceDetector.handlers())
-	return all
+	maps.Copy(handlers, n.membership.Handlers())
+	maps.Copy(handlers, n.divergenceDetector.handlers())
+	return handlers
 }
 
 // anyNode is a Peers that also reaches this node, by calling the handler directly.
@@ -77,19 +77,23 @@ type nodeReply[A any] struct {
 
 // callEach sends an RPC to the nodes concurrently, and yields their responses as they arrive. The
 // nodes may include this one. Leaving the loop cancels the remaining calls.
-func callEach[A any](ctx context.Context, n *Node, timeout time.Duration, ids []string, method string, q any) iter.Seq[nodeReply[A]] {
+func callEach[A any](
+	ctx context.Context, n *Node, timeout time.Duration, ids []string, method string, request any,
+) iter.Seq[nodeReply[A]] {
 	return func(yield func(nodeReply[A]) bool) {
 		var calls sync.WaitGroup
 		defer calls.Wait()
 		ctx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
+
 		replies := make(chan nodeReply[A], len(ids))
 		for _, id := range ids {
 			calls.Go(func() {
-				value, err := peers.CallJSON[A](ctx, anyNode{n}, id, method, q)
+				value, err := peers.CallJSON[A](ctx, anyNode{n}, id, method, request)
 				replies <- nodeReply[A]{id, value, err}
 			})
 		}
+
 		for range ids {
 			if !yield(<-replies) {
 				return

@@ -95,6 +95,7 @@ func (n *Node) watchLeader(ctx context.Context, r *raft.Raft) {
 	})
 	r.RegisterObserver(o)
 	defer r.DeregisterObserver(o)
+
 	defer n.forwarder.Wait()
 	stopForwarding := func() {}
 	for {
@@ -108,6 +109,7 @@ func (n *Node) watchLeader(ctx context.Context, r *raft.Raft) {
 				f(string(id))
 			}
 		}
+
 		select {
 		case <-ctx.Done():
 			stopForwarding()

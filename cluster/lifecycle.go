@@ -118,17 +118,22 @@ func (n *Node) resignAndDrain(r *raft.Raft, termDone <-chan struct{}) {
 	leadsOthers := n.cfg.Peers != nil && r.State() == raft.Leader
 	if leadsOthers && n.lifecycle.failureCtx.Err() == nil && !n.applier.RestoringBackup() {
 		n.lifecycle.setPhase(phaseResigning)
-		limit, cancel := context.WithTimeout(n.lifecycle.failureCtx, resignTimeout)
-		n.handOverLeadership(limit, r, termDone)
+		resignCtx, cancel := context.WithTimeout(n.lifecycle.failureCtx, resignTimeout)
+		n.handOverLeadership(resignCtx, r, termDone)
 		cancel()
 	}
+
 	n.lifecycle.setPhase(phaseClosed)
 	n.proposer.StopAccepting(job.ErrClosed)
 	if n.lifecycle.failureCtx.Err() != nil {
 		return
 	}
+
 	drained := make(chan struct{})
-	go func() { n.lifecycle.inflightCallsWG.Wait(); close(drained) }()
+	go func() {
+		n.lifecycle.inflightCallsWG.Wait()
+		close(drained)
+	}()
 	select {
 	case <-drained:
 	case <-time.After(inflightDrainTimeout):
@@ -148,6 +153,7 @@ func (n *Node) handOverLeadership(ctx context.Context, r *raft.Raft, termDone <-
 	if !n.proposer.Drain(ctx) {
 		return
 	}
+
 	var err error
 	if r.State() == raft.Leader {
 		err = n.membership.TransferToAnyVoter(ctx, r)

@@ -26,6 +26,7 @@ func (n *Node) planRetention(r *raft.Raft) {
 	if n.cfg.MaxRetainedLogBytes == 0 {
 		return
 	}
+
 	var others []membership.Follower
 	if n.cfg.Peers != nil {
 		others = n.membership.PollAll(n.runCtx(), r)
@@ -37,16 +38,17 @@ func (n *Node) planRetention(r *raft.Raft) {
 // oldestNeededIndex returns the position of the log's slowest reader. An unreachable member has an
 // empty report, and so keeps every entry that this node still has.
 func (n *Node) oldestNeededIndex(others []membership.Follower) uint64 {
-	needed, shipped := uint64(math.MaxUint64), uint64(0)
+	needed, backedUp := uint64(math.MaxUint64), uint64(0)
 	for i := range others {
 		report := &others[i].LastReport
 		needed = min(needed, report.AppliedIndex, report.LastLogIndex) // a received database can be ahead of the log
 		if report.Backup != nil {
-			shipped = max(shipped, report.Backup.Index)
+			backedUp = max(backedUp, report.Backup.Index)
 		}
 	}
+
 	if n.cfg.BackupStatus != nil {
-		needed = min(needed, max(shipped, n.cfg.BackupStatus().Index))
+		needed = min(needed, max(backedUp, n.cfg.BackupStatus().Index))
 	}
 	return needed
 }
@@ -90,6 +92,7 @@ func (n *Node) spaceForRetainedLog() int64 {
 	if allowance := n.cfg.DiskAllowance(); allowance != disk.UnlimitedWriteAllowance {
 		return allowance.NewWorkBytes
 	}
+
 	free, err := n.cfg.measureDiskFree(n.cfg.LogDir)
 	if err != nil {
 		return 0

@@ -30,8 +30,9 @@ type Handler = peers.Handler
 // ErrRemoved is returned by Run and New on a node that was removed from its cluster.
 var ErrRemoved = membership.ErrRemoved
 
-var errRemoveWithoutLeader = job.ErrNotLeader.WithHint("a removal needs a quorum, even with --force; start the stopped nodes and try again; " +
-	"in a two-node cluster, both nodes must be running; if a majority of the nodes is permanently lost, see `orrery cluster recover --help`")
+var errRemoveWithoutLeader = job.ErrNotLeader.WithHint(
+	"a removal needs a quorum, even with --force; start the stopped nodes and try again; " +
+		"in a two-node cluster, both nodes must be running; if a majority of the nodes is permanently lost, see `orrery cluster recover --help`")
 
 // listMembersTimeout is how long Members waits for the leader before it falls back to the local
 // view.
@@ -39,21 +40,22 @@ const listMembersTimeout = 2 * time.Second
 
 // Members returns the leader's view of all cluster members. If no leader is available, it returns
 // this node's view, with each member marked as stale.
-func (n *Node) Members(ctx context.Context) (list []api.Member, err error) {
+func (n *Node) Members(ctx context.Context) (members []api.Member, err error) {
 	timeoutCtx, cancel := context.WithTimeoutCause(ctx, listMembersTimeout, job.ErrNotLeader)
 	defer cancel()
+
 	var wait time.Duration
 	if len(n.Servers()) > 0 && n.LeaderlessFor() <= 2*n.cfg.ElectionTimeout {
 		wait = 500 * time.Millisecond // an election may be about to finish
 	}
 	err = n.retryWithLeader(timeoutCtx, wait, func(leader string) error {
-		list, err = peers.CallJSON[[]api.Member](timeoutCtx, anyNode{n}, leader, membership.MethodMembers, nil)
+		members, err = peers.CallJSON[[]api.Member](timeoutCtx, anyNode{n}, leader, membership.MethodMembers, nil)
 		return err
 	})
 	if noLeader := timeoutCtx.Err() != nil || job.KindOf(err) == job.Unavailable; err != nil && noLeader && ctx.Err() == nil {
 		return n.membership.LocallyKnownMembers(), nil
 	}
-	return list, err
+	return members, err
 }
 
 // Join adds a node to the cluster as a non-voter, or updates the address of an existing member. It
@@ -61,12 +63,12 @@ func (n *Node) Members(ctx context.Context) (list []api.Member, err error) {
 //
 // A rejected request returns a *job.Error of kind job.Conflict with the code "foreign_cluster",
 // "schema_too_new", "node_removed", "duplicate_node" or "address_taken".
-func (n *Node) Join(ctx context.Context, j membership.JoinRequest) (membership.JoinReply, error) {
-	reply, err := callLeaderJSON[membership.JoinReply](ctx, n, membership.MethodJoinOnLeader, j)
+func (n *Node) Join(ctx context.Context, req membership.JoinRequest) (membership.JoinReply, error) {
+	reply, err := callLeaderJSON[membership.JoinReply](ctx, n, membership.MethodJoinOnLeader, req)
 	if err == nil {
 		n.awaitChangeVisibleLocally(ctx, func() bool {
-			s, ok := membership.FindServer(n.Servers(), j.ID)
-			return ok && s.Address == j.Address
+			s, ok := membership.FindServer(n.Servers(), req.ID)
+			return ok && s.Address == req.Address
 		})
 	}
 	return reply, err
@@ -93,6 +95,7 @@ func (n *Node) Remove(ctx context.Context, id string, force bool) error {
 	case err != nil:
 		return err
 	}
+
 	n.awaitChangeVisibleLocally(ctx, func() bool {
 		_, ok := membership.FindServer(n.Servers(), id)
 		return !ok
@@ -110,8 +113,8 @@ func (n *Node) wasRemoved() bool {
 //
 // The error is of kind job.NotFound for an unknown node, job.Conflict for a node that cannot become
 // the leader now, and job.Unavailable if the transfer failed.
-func (n *Node) TransferLeadership(ctx context.Context, to string) (leader string, err error) {
-	leader, err = callLeaderJSON[string](ctx, n, membership.MethodTransferLeadership, to)
+func (n *Node) TransferLeadership(ctx context.Context, targetID string) (leader string, err error) {
+	leader, err = callLeaderJSON[string](ctx, n, membership.MethodTransferLeadership, targetID)
 	if err == nil {
 		n.awaitChangeVisibleLocally(ctx, func() bool { return n.Leader() == leader })
 	}
@@ -145,8 +148,8 @@ func (a membershipAdapter) LastAppliedCommandIndex() uint64 { return a.applier.L
 func (a membershipAdapter) StatusReport() membership.StatusReport { return a.statusReport() }
 
 // MigrateSchema implements membership.Node.
-func (a membershipAdapter) MigrateSchema(ctx context.Context, to int) error {
-	results, err := a.proposer.Propose(ctx, []command.Item{{Command: &command.Migrate{ToVersion: to}}})
+func (a membershipAdapter) MigrateSchema(ctx context.Context, version int) error {
+	results, err := a.proposer.Propose(ctx, []command.Item{{Command: &command.Migrate{ToVersion: version}}})
 	if err == nil {
 		err = results[0].Error()
 	}
@@ -155,58 +158,64 @@ func (a membershipAdapter) MigrateSchema(ctx context.Context, to int) error {
 
 // statusReport returns the status that this node reports to the other nodes.
 func (n *Node) statusReport() membership.StatusReport {
-	st := n.Status()
-	rep := membership.StatusReport{
-		ID:               st.ID,
-		ClusterID:        st.ClusterID,
-		RaftState:        st.State,
-		AppliedIndex:     st.AppliedIndex,
-		LastLogIndex:     st.LastLogIndex,
-		Leader:           st.Leader,
+	status := n.Status()
+	report := membership.StatusReport{
+		ID:               status.ID,
+		ClusterID:        status.ClusterID,
+		RaftState:        status.State,
+		AppliedIndex:     status.AppliedIndex,
+		LastLogIndex:     status.LastLogIndex,
+		Leader:           status.Leader,
 		Version:          n.cfg.Version,
 		MaxSchemaVersion: n.cfg.newestSchemaVersion,
 		Address:          n.cfg.RaftAddress,
 		HTTPAddress:      n.cfg.HTTPAddress,
 	}
-	if !st.LastLeaderContact.IsZero() {
-		rep.SinceLeaderContact = time.Since(st.LastLeaderContact)
+
+	if !status.LastLeaderContact.IsZero() {
+		report.SinceLeaderContact = time.Since(status.LastLeaderContact)
 	}
-	rep.SnapshotProgress = st.SnapshotProgress
-	rep.StallCause = st.StallCause
-	rep.DivergenceAlarm = n.divergenceDetector.alarmReason()
+	report.SnapshotProgress = status.SnapshotProgress
+	report.StallCause = status.StallCause
+	report.DivergenceAlarm = n.divergenceDetector.alarmReason()
 	if r := n.raft.Load(); r != nil {
-		rep.LastLogIndex = max(rep.LastLogIndex, r.LastIndex()) // installing a snapshot empties the log, but Raft's LastIndex still reports the snapshot's index
+		// Installing a snapshot empties the log, but Raft's LastIndex still reports the snapshot's index.
+		report.LastLogIndex = max(report.LastLogIndex, r.LastIndex())
 	}
-	rep.RestoringBackup = n.restorer.restoreInProgress.Load()
-	rep.Stopping = n.lifecycle.shutdownPhase.Load() != phaseServing || n.cfg.IsStopping != nil && n.cfg.IsStopping()
+
+	report.RestoringBackup = n.restorer.restoreInProgress.Load()
+	report.Stopping = n.lifecycle.shutdownPhase.Load() != phaseServing || n.cfg.IsStopping != nil && n.cfg.IsStopping()
 	if n.cfg.IsDraining != nil {
-		rep.Draining = n.cfg.IsDraining()
+		report.Draining = n.cfg.IsDraining()
 	}
 	if n.cfg.BackupStatus != nil {
-		rep.Backup = n.cfg.BackupStatus()
+		report.Backup = n.cfg.BackupStatus()
 	}
 	if n.cfg.MemoryUsage != nil {
 		m := n.cfg.MemoryUsage()
-		rep.Memory = &m
+		report.Memory = &m
 	}
 	if n.cfg.CachedDiskFreeBytes != nil {
-		rep.DiskFreeBytes = max(n.cfg.CachedDiskFreeBytes(), 1)
-		rep.DiskReserveBytes = n.cfg.DiskReserveBytes()
+		report.DiskFreeBytes = max(n.cfg.CachedDiskFreeBytes(), 1)
+		report.DiskReserveBytes = n.cfg.DiskReserveBytes()
 	} else if free, err := n.cfg.measureDiskFree(n.cfg.LogDir); err == nil {
-		rep.DiskFreeBytes = max(free, 1)
-		rep.DiskReserveBytes = n.cfg.DiskReserveBytes()
+		report.DiskFreeBytes = max(free, 1)
+		report.DiskReserveBytes = n.cfg.DiskReserveBytes()
 	}
-	rep.DiskSpeed = n.logStore.DiskSpeed()
-	rep.DiskAllowance = n.cfg.DiskAllowance()
-	rep.DiskLevel = n.cfg.DiskLevel()
-	if rep.DiskLevel != disk.OK {
-		rep.DiskProblem = fmt.Sprintf("low on disk space (%d MiB free); cancel and delete runs, delete artifacts and finished jobs, shorten retention or add space", rep.DiskFreeBytes>>20)
+	report.DiskSpeed = n.logStore.DiskSpeed()
+	report.DiskAllowance = n.cfg.DiskAllowance()
+	report.DiskLevel = n.cfg.DiskLevel()
+
+	if report.DiskLevel != disk.OK {
+		report.DiskProblem = fmt.Sprintf("low on disk space (%d MiB free); cancel and delete runs, delete artifacts and finished jobs, shorten retention or add space",
+			report.DiskFreeBytes>>20)
 	}
-	if rep.DiskLevel == disk.Full {
-		rep.DiskProblem = fmt.Sprintf("disk almost full (%d MiB free); large results, bulk operations and runs may be blocked until space is freed; delete artifacts, finished jobs and runs or add space", rep.DiskFreeBytes>>20)
+	if report.DiskLevel == disk.Full {
+		report.DiskProblem = fmt.Sprintf("disk almost full (%d MiB free); large results, bulk operations and runs may be blocked until space is freed; delete artifacts, finished jobs and runs or add space",
+			report.DiskFreeBytes>>20)
 	}
 	if shortage := n.snapshotStore.DiskShortageMessage(); shortage != "" {
-		rep.DiskProblem = shortage
+		report.DiskProblem = shortage
 	}
-	return rep
+	return report
 }

@@ -18,20 +18,24 @@ type metrics struct {
 
 func newMetrics(n *Node, reg prometheus.Registerer) *metrics {
 	m := &metrics{
-		logWriteSeconds: metric.Histogram(reg, "orrery_cluster_log_write_seconds", "Time to write entries to the Raft log, including fsync.",
+		logWriteSeconds: metric.Histogram(reg, "orrery_cluster_log_write_seconds",
+			"Time to write entries to the Raft log, including fsync.",
 			metric.DurationBuckets(100*time.Microsecond, 30*time.Second)),
 		leaderTermsStarted: metric.Counter(reg, "orrery_cluster_terms_total", "Terms in which this node became the leader."),
 		rejectedCommands: metric.Counter(reg, "orrery_cluster_rejected_submissions_total",
 			"Commands that this node rejected as the leader because of overload, low memory or low disk space."),
 	}
-	metric.GaugeFunc(reg, "orrery_cluster_throttled", "1 while this node is the leader and rejects new jobs because a follower is lagging or the leader's write queue is too long.",
+
+	metric.GaugeFunc(reg, "orrery_cluster_throttled",
+		"1 while this node is the leader and rejects new jobs because a follower is lagging or the leader's write queue is too long.",
 		func() float64 { return boolToFloat(n.admission.throttle.rejection.Load() != nil) })
 	metric.GaugeFunc(reg, "orrery_cluster_divergence_alarm",
 		"1 while this node and another node have different data, and neither copy matches a majority of the nodes.",
 		func() float64 { return boolToFloat(n.divergenceDetector.alarmReason() != "") })
 	metric.GaugeFunc(reg, "orrery_cluster_write_path_stuck", "1 while a stage of this node's write path makes no progress.",
 		func() float64 { return boolToFloat(n.lifecycle.stallCause() != "") })
-	metric.GaugeFunc(reg, "orrery_cluster_disk_slow", "1 while most of this node's recent writes to the Raft log take 250 ms or more.",
+	metric.GaugeFunc(reg, "orrery_cluster_disk_slow",
+		"1 while most of this node's recent writes to the Raft log take 250 ms or more.",
 		func() float64 { return boolToFloat(n.logStore.DiskSpeed().Slow) })
 	metric.GaugeFunc(reg, "orrery_cluster_conflicts",
 		"Misconfigured nodes seen in the last two minutes. Such a node has this cluster's key but belongs to another cluster, has a duplicate ID, or is unknown to the leader.",

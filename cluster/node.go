@@ -96,6 +96,7 @@ func openNode(cfg Config, openLog func(dir string) (logstore.Backend, error)) (*
 		return nil, err
 	}
 	cfg.FileChecker.SetGroup("log", logstore.FilePaths(cfg.LogDir)...)
+
 	n := &Node{
 		cfg:           cfg,
 		log:           cfg.Log.With(obs.Node(cfg.ID)),
@@ -103,6 +104,7 @@ func openNode(cfg Config, openLog func(dir string) (logstore.Backend, error)) (*
 		leaderTracker: newLeaderTracker(),
 	}
 	n.metrics = newMetrics(n, cfg.Registerer)
+
 	deps := nodeDeps{node: n, cfg: &n.cfg, log: n.log, metrics: n.metrics}
 	n.lifecycle = newLifecycle(deps)
 	n.startupReconciler = &startupReconciler{nodeDeps: deps, databaseChecked: make(chan struct{})}
@@ -114,10 +116,12 @@ func openNode(cfg Config, openLog func(dir string) (logstore.Backend, error)) (*
 	n.admission = newAdmissionControl(deps)
 	n.proposer = proposer.New(n.proposerConfig())
 	n.forwarder = proposer.NewForwarder(n.forwarderConfig())
+
 	n.logStore, err = logstore.New(n.logStoreConfig(file))
 	if err != nil {
 		return nil, errors.Join(err, file.Close())
 	}
+
 	n.membership = membership.New(membership.Config{
 		ID:                   cfg.ID,
 		Address:              cfg.RaftAddress,
@@ -136,6 +140,7 @@ func openNode(cfg Config, openLog func(dir string) (logstore.Backend, error)) (*
 		DeadNodeCleanupAfter: cfg.deadNodeCleanupAfter,
 		Log:                  n.log,
 	})
+
 	n.snapshotStore = snapshot.New(snapshot.Config{
 		Dir:                 filepath.Join(cfg.LogDir, "snapshots"),
 		Machine:             monitoredMachine{cfg.Machine, &n.lifecycle.stallDetector.applyActivity},
@@ -154,6 +159,7 @@ func openNode(cfg Config, openLog func(dir string) (logstore.Backend, error)) (*
 		OnCorruption: n.ResyncIfDamaged,
 		Failpoint:    cfg.failpoint,
 	})
+
 	if n.transport == nil {
 		n.transport = loopbackTransport(cfg.ID)
 	} else {
@@ -173,15 +179,18 @@ func (n *Node) logStoreConfig(file logstore.Backend) logstore.Config {
 		FileChecker:          n.cfg.FileChecker,
 		WriteTimeout:         n.cfg.LogWriteTimeout,
 		WriteSecondsObserver: n.metrics.logWriteSeconds,
-		AppliedIndex:         func() uint64 { i, _ := n.cfg.Machine.AppliedPosition(); return i },
-		MaxTrimmableIndex:    n.maxTrimmableIndex,
-		OnRetentionError:     n.logRetentionError,
-		MarkerIndex:          func() uint64 { return n.snapshotStore.MarkerIndex() },
-		SnapshotTermAt:       func(index uint64) (uint64, bool) { return n.snapshotStore.TermAt(index) },
-		OnEntriesStored:      n.commitNotifier.onLogStored,
-		Fail:                 n.lifecycle.fail,
-		OnDiskHang:           n.lifecycle.onDiskHang,
-		OnStableWrite:        (&electionTimeoutTuner{node: n}).observeStableWrite,
+		AppliedIndex: func() uint64 {
+			index, _ := n.cfg.Machine.AppliedPosition()
+			return index
+		},
+		MaxTrimmableIndex: n.maxTrimmableIndex,
+		OnRetentionError:  n.logRetentionError,
+		MarkerIndex:       func() uint64 { return n.snapshotStore.MarkerIndex() },
+		SnapshotTermAt:    func(index uint64) (uint64, bool) { return n.snapshotStore.TermAt(index) },
+		OnEntriesStored:   n.commitNotifier.onLogStored,
+		Fail:              n.lifecycle.fail,
+		OnDiskHang:        n.lifecycle.onDiskHang,
+		OnStableWrite:     (&electionTimeoutTuner{node: n}).observeStableWrite,
 	}
 }
 
@@ -247,6 +256,7 @@ func (n *Node) Close() {
 	stop, wasClosed := n.lifecycle.cancelRun, n.lifecycle.closed
 	n.lifecycle.closed = true
 	n.lifecycle.mu.Unlock()
+
 	switch {
 	case stop != nil:
 		stop()
@@ -307,43 +317,46 @@ type Status struct {
 // Status returns the node's current status. Most fields are empty unless [Node.Run] is running.
 // Status never waits for the state machine, so it works even if the state machine is stuck.
 func (n *Node) Status() Status {
-	st := Status{
+	status := Status{
 		ID:          n.cfg.ID,
 		ClusterID:   n.cfg.Machine.ClusterID(),
 		State:       "starting",
 		SyncedIndex: n.cfg.Machine.SyncedIndex(),
 	}
-	st.AppliedIndex, _ = n.cfg.Machine.AppliedPosition()
-	st.SnapshotIndex = n.snapshotStore.MarkerIndex()
-	st.StallCause = n.lifecycle.stallCause()
-	st.AwaitingLostDatabase = st.ClusterID == "" && n.voteFloor.Load() != nil
-	st.SnapshotProgress = n.inboundSnapshot()
+	status.AppliedIndex, _ = n.cfg.Machine.AppliedPosition()
+	status.SnapshotIndex = n.snapshotStore.MarkerIndex()
+	status.StallCause = n.lifecycle.stallCause()
+	status.AwaitingLostDatabase = status.ClusterID == "" && n.voteFloor.Load() != nil
+	status.SnapshotProgress = n.inboundSnapshot()
+
 	r := n.raft.Load()
 	if r == nil {
-		return st
+		return status
 	}
+
 	_, leader := r.LeaderWithID()
-	st.Leader = string(leader)
-	st.Term = r.CurrentTerm()
-	st.CommitIndex = r.CommitIndex()
+	status.Leader = string(leader)
+	status.Term = r.CurrentTerm()
+	status.CommitIndex = r.CommitIndex()
 	switch r.State() {
 	case raft.Leader:
-		st.State = "leader"
+		status.State = "leader"
 	case raft.Candidate:
-		st.State = "candidate"
+		status.State = "candidate"
 	case raft.Shutdown:
-		st.State = "stopped"
-		return st
+		status.State = "stopped"
+		return status
 	default:
-		st.State = "follower"
-		st.LastLeaderContact = r.LastContact()
+		status.State = "follower"
+		status.LastLeaderContact = r.LastContact()
 	}
-	st.FirstLogIndex, _ = n.logStore.FirstReadableIndex() // ignore errors: the indexes are zero if the log is already closed
-	st.LastLogIndex, _ = n.logStore.LastIndex()
-	st.Servers = n.Servers()
-	st.JoinPendingReason = n.membership.JoinPendingReason(st.Servers)
-	st.JoinRejection = n.membership.JoinRejection()
-	return st
+
+	status.FirstLogIndex, _ = n.logStore.FirstReadableIndex() // ignore errors: the indexes are zero if the log is already closed
+	status.LastLogIndex, _ = n.logStore.LastIndex()
+	status.Servers = n.Servers()
+	status.JoinPendingReason = n.membership.JoinPendingReason(status.Servers)
+	status.JoinRejection = n.membership.JoinRejection()
+	return status
 }
 
 // Servers returns the members in the Raft configuration, or nil if Raft is not running. It never blocks.

@@ -45,27 +45,27 @@ func (n *Node) Propose(ctx context.Context, items ...command.Item) ([]command.Re
 	}
 	defer n.lifecycle.inflightCallsWG.Done()
 
-	var all []command.Result
-	for len(all) < len(items) {
-		rest := items[len(all):]
+	var committed []command.Result
+	for len(committed) < len(items) {
+		rest := items[len(committed):]
 		count, _ := proposer.PrefixWithin(rest, maxForwardChunkBytes)
 		results, err := n.proposeViaLeader(ctx, rest[:count])
 		rejection, _ := errors.AsType[*job.Error](err)
 		switch {
 		case err == nil:
-			all = append(all, results...)
-		case !outcomeUnknown && len(all) > 0 && job.KindOf(err) == job.Overloaded:
+			committed = append(committed, results...)
+		case !outcomeUnknown && len(committed) > 0 && job.KindOf(err) == job.Overloaded:
 			// The leader rejected this chunk because it is overloaded, but the earlier chunks were
 			// committed. The outcome of every item is known, so return the earlier results and mark
 			// the remaining items as rejected.
-			return append(all, slices.Repeat([]command.Result{{Err: rejection}}, len(rest))...), nil
-		case outcomeUnknown || len(all) > 0:
+			return append(committed, slices.Repeat([]command.Result{{Err: rejection}}, len(rest))...), nil
+		case outcomeUnknown || len(committed) > 0:
 			return nil, fmt.Errorf("%w: %w", job.ErrOutcomeUnknown, err) // some items may already have been committed
 		default:
 			return nil, err
 		}
 	}
-	return all, nil
+	return committed, nil
 }
 
 // ProposeInTerm is Propose for the leader's services. The call is never forwarded or retried, so with
@@ -253,8 +253,8 @@ func (n *Node) handleForwardedCalls(ctx context.Context, _ string, body []byte) 
 // accept proposals yet. Followers may already send requests to the new leader during that time.
 // Without the wait, those requests would fail and need a retry.
 func (n *Node) awaitLeaderReady(ctx context.Context) error {
-	limit := time.NewTimer(n.cfg.LeaderWaitTimeout)
-	defer limit.Stop()
+	timeout := time.NewTimer(n.cfg.LeaderWaitTimeout)
+	defer timeout.Stop()
 
 	for {
 		leader, changed := n.leaderTracker.current()
@@ -267,7 +267,7 @@ func (n *Node) awaitLeaderReady(ctx context.Context) error {
 
 		select {
 		case <-changed:
-		case <-limit.C:
+		case <-timeout.C:
 			return job.ErrNotLeader
 		case <-n.lifecycle.done:
 			return job.ErrClosed

@@ -67,6 +67,7 @@ func (rib *readIndexBatcher) readIndexViaLeader(ctx context.Context) (index uint
 		index, _, err = rib.awaitNextRound(ctx)
 		return index, err
 	}
+
 	if !rib.node.lifecycle.tryBeginInflightCall() {
 		return 0, job.ErrClosed
 	}
@@ -85,6 +86,7 @@ func (n *Node) ConfirmLeadership(ctx context.Context, term uint64) error {
 	if n.activeLeaderTerm.Load() != term {
 		return n.lifecycle.closedOrNotLeaderError()
 	}
+
 	_, confirmedTerm, err := n.readIndexBatcher.awaitNextRound(ctx)
 	if err == nil && confirmedTerm != term {
 		err = n.lifecycle.closedOrNotLeaderError()
@@ -95,17 +97,18 @@ func (n *Node) ConfirmLeadership(ctx context.Context, term uint64) error {
 // awaitNextRound adds the caller to the next round of read index RPCs and waits for that round's
 // result.
 func (rib *readIndexBatcher) awaitNextRound(ctx context.Context) (index, term uint64, err error) {
-	r := &readIndexRequest{done: make(chan struct{})}
+	req := &readIndexRequest{done: make(chan struct{})}
 	select {
-	case rib.requests <- r:
+	case rib.requests <- req:
 	case <-ctx.Done():
 		return 0, 0, context.Cause(ctx)
 	case <-rib.node.lifecycle.done:
 		return 0, 0, job.ErrClosed
 	}
+
 	select {
-	case <-r.done:
-		return r.index, r.confirmedLeaderTerm, r.err
+	case <-req.done:
+		return req.index, req.confirmedLeaderTerm, req.err
 	case <-ctx.Done():
 		return 0, 0, context.Cause(ctx)
 	}
@@ -122,6 +125,7 @@ func (rib *readIndexBatcher) run(ctx context.Context, r *raft.Raft) {
 		case req := <-rib.requests:
 			waiting = append(waiting[:0], req)
 		}
+
 		for more := true; more; {
 			select {
 			case req := <-rib.requests:
@@ -130,6 +134,7 @@ func (rib *readIndexBatcher) run(ctx context.Context, r *raft.Raft) {
 				more = false
 			}
 		}
+
 		index, term, err := rib.runRound(ctx, r)
 		if err != nil && ctx.Err() != nil {
 			err = job.ErrClosed
@@ -157,6 +162,7 @@ func (rib *readIndexBatcher) runRound(ctx context.Context, r *raft.Raft) (index,
 		}
 		return index, term, nil
 	}
+
 	leader := rib.node.Leader()
 	if leader == "" || leader == rib.cfg.ID || rib.cfg.Peers == nil {
 		return 0, 0, rib.node.lifecycle.closedOrNotLeaderError()
@@ -182,15 +188,15 @@ func (rib *readIndexBatcher) lastCommittedCommandIndex(r *raft.Raft) (uint64, er
 	for i := r.CommitIndex(); i > rib.node.applier.LastCommandIndex(); i-- {
 		// Skip entries that are not commands. The reader waits until the state machine has applied
 		// the returned index, and only commands advance the applied index.
-		var l raft.Log
-		err := rib.node.logCache.GetLog(i, &l)
+		var entry raft.Log
+		err := rib.node.logCache.GetLog(i, &entry)
 		if errors.Is(err, raft.ErrLogNotFound) {
 			break // the entry was compacted, so it has been applied
 		}
 		if err != nil {
 			return 0, err
 		}
-		if l.Type == raft.LogCommand {
+		if entry.Type == raft.LogCommand {
 			return i, nil
 		}
 	}
@@ -210,6 +216,7 @@ func (rib *readIndexBatcher) confirmQuorum(ctx context.Context, r *raft.Raft, te
 		}
 		return nil
 	}
+
 	for reply := range callEach[termReply](ctx, rib.node, readIndexRoundTimeout, others, methodGetTerm, 0) {
 		if reply.err == nil && reply.value.Term <= term {
 			need--
@@ -218,6 +225,7 @@ func (rib *readIndexBatcher) confirmQuorum(ctx context.Context, r *raft.Raft, te
 			break
 		}
 	}
+
 	if need > 0 || rib.node.activeLeaderTerm.Load() != term || r.CurrentTerm() != term {
 		return rib.node.lifecycle.closedOrNotLeaderError()
 	}
@@ -228,9 +236,9 @@ func (rib *readIndexBatcher) confirmQuorum(ctx context.Context, r *raft.Raft, te
 // many of those voters must respond for this node to have a quorum.
 func (rib *readIndexBatcher) otherVotersAndVotesNeeded() (others []string, need int) {
 	voters := rib.node.voterIDs()
-	all := len(voters)
+	voterCount := len(voters)
 	others = rib.node.withoutSelf(voters)
-	return others, all/2 + 1 - (all - len(others))
+	return others, voterCount/2 + 1 - (voterCount - len(others))
 }
 
 // termReply is the response to methodGetTerm. It proves that the sender had not voted in a later term.
@@ -246,6 +254,7 @@ func (rib *readIndexBatcher) handleGetTerm(_ context.Context, _ string, index ui
 	if r == nil || rib.node.lifecycle.isClosed() {
 		return termReply{}, rib.node.lifecycle.closedOrNotLeaderError()
 	}
+
 	reply := termReply{Term: r.CurrentTerm(), LastIndex: r.LastIndex()}
 	if l := new(raft.Log); index > 0 && rib.node.logCache.GetLog(index, l) == nil {
 		reply.EntryTerm = l.Term
@@ -271,6 +280,7 @@ func (rib *readIndexBatcher) handleReadIndex(ctx context.Context, from string, r
 		}
 		return index, err
 	}
+
 	index, _, err := rib.awaitNextRound(ctx)
 	return index, err
 }

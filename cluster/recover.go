@@ -76,19 +76,19 @@ type DroppedEntries struct {
 	FirstCommands []string `json:"first_commands,omitempty"`
 }
 
-func (d *DroppedEntries) add(l *raft.Log) {
+func (d *DroppedEntries) add(entry *raft.Log) {
 	d.Entries++
-	if l.Type != raft.LogCommand {
+	if entry.Type != raft.LogCommand {
 		return
 	}
 
-	e, err := command.Decode(l.Data)
+	decoded, err := command.Decode(entry.Data)
 	if err != nil { // this may be the reason for dropping the entry
-		d.addCommand(l.Index, "cannot be decoded")
+		d.addCommand(entry.Index, "cannot be decoded")
 		return
 	}
-	for i := range e.Items {
-		d.addCommand(l.Index, command.Describe(e.Items[i].Command))
+	for i := range decoded.Items {
+		d.addCommand(entry.Index, command.Describe(decoded.Items[i].Command))
 	}
 }
 
@@ -106,98 +106,109 @@ var ErrNothingToRecover = errors.New("this node has no usable database, and its 
 
 // InspectForRecovery describes the stored data from which Recover would start the new cluster. It
 // takes the same configuration as Recover, and changes no files. The Machine may be read-only.
-func InspectForRecovery(cfg Config) (in RecoveryInspection, err error) {
+func InspectForRecovery(cfg Config) (inspection RecoveryInspection, err error) {
 	cfg.recovering = true
 	cfg, err = cfg.withDefaults()
 	if err != nil {
-		return in, err
+		return inspection, err
 	}
-	in.LastUsableIndex, in.LastUsableTerm = cfg.Machine.AppliedPosition()
-	if cfg.RecoverBefore != 0 && cfg.RecoverBefore <= in.LastUsableIndex {
-		return in, fmt.Errorf("cannot stop before entry %d, because this node's database has already applied the log up to entry %d; omit --stop-before to keep that data",
-			cfg.RecoverBefore, in.LastUsableIndex)
+
+	inspection.LastUsableIndex, inspection.LastUsableTerm = cfg.Machine.AppliedPosition()
+	if cfg.RecoverBefore != 0 && cfg.RecoverBefore <= inspection.LastUsableIndex {
+		return inspection, fmt.Errorf("cannot stop before entry %d, because this node's database has already applied the log up to entry %d; omit --stop-before to keep that data",
+			cfg.RecoverBefore, inspection.LastUsableIndex)
 	}
 
 	_, conf := cfg.Machine.Configuration()
-	in.OtherServers = serversExcept(conf, cfg.ID)
+	inspection.OtherServers = serversExcept(conf, cfg.ID)
 	n, err := openNode(cfg, logstore.OpenReadOnly)
 	if err == nil {
 		defer n.Close()
-		err = n.inspectLog(&in)
+		err = n.inspectLog(&inspection)
 	}
 	if isUnusableLog(err) {
-		in.UnusableLogReason = err.Error()
+		inspection.UnusableLogReason = err.Error()
 		err = nil
 	}
-	if err == nil && in.LastUsableIndex == 0 {
+	if err == nil && inspection.LastUsableIndex == 0 {
 		err = ErrNothingToRecover
 	}
 
 	// The end of an unusable log is unknown. An interrupted recovery may have moved it aside.
-	if err == nil && cfg.RecoverBefore > in.LastUsableIndex && in.UnusableLogReason == "" {
+	if err == nil && cfg.RecoverBefore > inspection.LastUsableIndex && inspection.UnusableLogReason == "" {
 		err = fmt.Errorf("cannot stop before entry %d, because this node's data ends at entry %d; use the index from the error that stopped this node",
-			cfg.RecoverBefore, in.LastUsableIndex)
+			cfg.RecoverBefore, inspection.LastUsableIndex)
 	}
-	return in, err
+	return inspection, err
 }
 
 // inspectLog finds the last log entry that can be replayed onto the database, and records its index
 // and term in the RecoveryInspection. It returns an unusableLogError if a new cluster cannot append
 // to this log.
-func (n *Node) inspectLog(in *RecoveryInspection) error {
-	st, err := n.startupReconciler.readState()
+func (n *Node) inspectLog(inspection *RecoveryInspection) error {
+	stored, err := n.startupReconciler.readState()
 	if err != nil {
 		return err
 	}
-	if st.discardDatabaseFlag > 0 {
-		in.Warnings = append(in.Warnings, "This node found its database damaged or different from the majority's. Run `orrery cluster verify` after the recovery.")
+
+	if stored.discardDatabaseFlag > 0 {
+		inspection.Warnings = append(inspection.Warnings,
+			"This node found its database damaged or different from the majority's. Run `orrery cluster verify` after the recovery.")
 	}
-	if st.voteFloor != (logstore.Position{}) {
-		in.Warnings = append(in.Warnings, fmt.Sprintf("This node was fetching a new database from the leader. Before the fetch started, this node had data up to entry %d of term %d.", st.voteFloor.Index, st.voteFloor.Term))
+	if stored.voteFloor != (logstore.Position{}) {
+		inspection.Warnings = append(inspection.Warnings, fmt.Sprintf(
+			"This node was fetching a new database from the leader. Before the fetch started, this node had data up to entry %d of term %d.",
+			stored.voteFloor.Index, stored.voteFloor.Term))
 	}
-	p, err := n.startupReconciler.makePlan()
+
+	plan, err := n.startupReconciler.makePlan()
 	if err != nil {
 		return err
 	}
-	same, err := n.startupReconciler.entryHasTerm(st, st.appliedIndex, st.appliedTerm)
+	termMatches, err := n.startupReconciler.entryHasTerm(stored, stored.appliedIndex, stored.appliedTerm)
 	if err != nil {
 		return err
 	}
-	if outdated := p.wipeLog || !same || st.lastLogIndex < st.appliedIndex; outdated && st.lastLogIndex > 0 {
+	if outdated := plan.wipeLog || !termMatches || stored.lastLogIndex < stored.appliedIndex; outdated && stored.lastLogIndex > 0 {
 		return unusableLogErrorf("the log in %s is older than the database, which came from a snapshot", n.cfg.LogDir)
 	}
-	if last := n.logStore.LastIntactIndex(st.appliedIndex + 1); last > st.appliedIndex {
+
+	if last := n.logStore.LastIntactIndex(stored.appliedIndex + 1); last > stored.appliedIndex {
 		term, err := n.logStore.EntryTerm(last)
 		if err != nil {
 			return err
 		}
-		in.LastUsableIndex = last
-		in.LastUsableTerm = term
-		in.canReplayLog = true
+		inspection.LastUsableIndex = last
+		inspection.LastUsableTerm = term
+		inspection.canReplayLog = true
 	}
-	if err := n.inspectDroppedEntries(in); err != nil {
+	if err := n.inspectDroppedEntries(inspection); err != nil {
 		return err
 	}
-	if last := n.logStore.LastIntactIndex(max(st.firstLogIndex, 1)); last < st.lastLogIndex {
-		return unusableLogErrorf("entry %d of the log in %s is damaged; the log ends at entry %d", last+1, n.cfg.LogDir, st.lastLogIndex)
+
+	if last := n.logStore.LastIntactIndex(max(stored.firstLogIndex, 1)); last < stored.lastLogIndex {
+		return unusableLogErrorf("entry %d of the log in %s is damaged; the log ends at entry %d",
+			last+1, n.cfg.LogDir, stored.lastLogIndex)
 	}
+
 	others, err := n.otherServers()
 	if err == nil {
-		in.OtherServers = others
+		inspection.OtherServers = others
 	}
 	return err
 }
 
-func (n *Node) inspectDroppedEntries(in *RecoveryInspection) error {
+func (n *Node) inspectDroppedEntries(inspection *RecoveryInspection) error {
 	if n.cfg.RecoverBefore == 0 {
 		return nil
 	}
-	for i := n.cfg.RecoverBefore; i <= in.LastUsableIndex; i++ {
-		var l raft.Log
-		if err := n.logStore.GetLog(i, &l); err != nil {
+
+	for i := n.cfg.RecoverBefore; i <= inspection.LastUsableIndex; i++ {
+		var entry raft.Log
+		if err := n.logStore.GetLog(i, &entry); err != nil {
 			return fmt.Errorf("read entry %d of the log: %w", i, err)
 		}
-		in.Dropped.add(&l)
+		inspection.Dropped.add(&entry)
 	}
 	return nil
 }
@@ -213,57 +224,65 @@ func (n *Node) inspectDroppedEntries(in *RecoveryInspection) error {
 //
 // The cluster gets a new ID, so that former members cannot connect with their old data. If Recover
 // is interrupted, it is safe to call it again.
-func Recover(ctx context.Context, cfg Config) (rec RecoveryResult, err error) {
-	in, err := InspectForRecovery(cfg)
+func Recover(ctx context.Context, cfg Config) (result RecoveryResult, err error) {
+	inspection, err := InspectForRecovery(cfg)
 	if err != nil {
-		return rec, err
+		return result, err
 	}
 	cfg, err = cfg.withDefaults()
 	if err != nil {
-		return rec, err
+		return result, err
 	}
-	former := cfg.Machine.ClusterID() // read the ID first: after an interrupted recovery, replaying the log can change the ID
-	if in.canReplayLog {
-		if err := replayLog(ctx, cfg, in); err != nil {
-			return rec, err
+
+	// Read the ID first: after an interrupted recovery, replaying the log can change it.
+	former := cfg.Machine.ClusterID()
+	if inspection.canReplayLog {
+		if err := replayLog(ctx, cfg, inspection); err != nil {
+			return result, err
 		}
 	}
-	rec.PreviousClusterID = cmp.Or(former, cfg.Machine.ClusterID())
-	rec.ClusterID = newClusterID()
-	rec.LastIndex = in.LastUsableIndex
-	rec.RemovedServers = in.OtherServers
-	if in.movesLogAside() {
-		rec.LastIndex, _ = cfg.Machine.AppliedPosition() // the new log must start right after the database's applied index
+
+	result.PreviousClusterID = cmp.Or(former, cfg.Machine.ClusterID())
+	result.ClusterID = newClusterID()
+	result.LastIndex = inspection.LastUsableIndex
+	result.RemovedServers = inspection.OtherServers
+
+	if inspection.movesLogAside() {
+		// The new log must start right after the database's applied index.
+		result.LastIndex, _ = cfg.Machine.AppliedPosition()
+
 		// A crash after this step is safe, because the node refuses to start with the new, empty
 		// log until initRecoveredCluster has finished.
 		aside, err := moveLogAside(cfg.LogDir)
 		if err != nil {
-			return rec, err
+			return result, err
 		}
 		if aside != "" {
-			rec.MovedAsidePaths = append(rec.MovedAsidePaths, aside)
+			result.MovedAsidePaths = append(result.MovedAsidePaths, aside)
 		}
 		if err := cfg.failpoint("aside"); err != nil {
-			return rec, err
+			return result, err
 		}
 	}
+
 	n, err := openNode(cfg, logstore.Open)
 	if err != nil {
-		return rec, err
+		return result, err
 	}
 	defer n.Close()
-	rec.LastEntryTime = cfg.Machine.LastEntryTime()
-	if err := n.initRecoveredCluster(ctx, &rec, in.LastUsableIndex); err != nil {
-		return rec, err
+	result.LastEntryTime = cfg.Machine.LastEntryTime()
+	if err := n.initRecoveredCluster(ctx, &result, inspection.LastUsableIndex); err != nil {
+		return result, err
 	}
 	// Clear the state that refers to the former cluster.
 	if err := errors.Join(n.logStore.Set(logstore.KeyRemovedFromCluster, nil), n.logStore.Set(logstore.KeyJoinPending, nil),
 		n.logStore.SetUint64(logstore.KeyDiscardDatabase, 0), n.logStore.SetVoteFloor(logstore.Position{})); err != nil {
-		return rec, err
+		return result, err
 	}
+
 	n.log.WarnContext(ctx, "recovered this node as a single-node cluster; any changes that were committed after this node's last log entry are lost",
-		obs.LogIndex(rec.LastIndex), slog.Time("recorded", rec.LastEntryTime.Time()), obs.Count(len(rec.RemovedServers)))
-	return rec, nil
+		obs.LogIndex(result.LastIndex), slog.Time("recorded", result.LastEntryTime.Time()), obs.Count(len(result.RemovedServers)))
+	return result, nil
 }
 
 // moveLogAside renames the log's directory. If the directory is a mount point or a symbolic link,
@@ -274,41 +293,44 @@ func moveLogAside(dir string) (string, error) {
 			return aside, err
 		}
 	}
-	return atomicfs.MoveAside(filepath.Join(dir, logstore.FileName)) // logstore.Open later moves the log's journal file aside as well
+	// logstore.Open later moves the log's journal file aside as well.
+	return atomicfs.MoveAside(filepath.Join(dir, logstore.FileName))
 }
 
 // replayLog applies the usable entries that are not dropped, whether or not they were committed.
 // If the log is about to be moved aside, replayLog also makes the applied entries durable in the
 // database.
-func replayLog(ctx context.Context, cfg Config, in RecoveryInspection) error {
+func replayLog(ctx context.Context, cfg Config, inspection RecoveryInspection) error {
 	n, err := openNode(cfg, logstore.Open)
 	if err != nil {
 		return err
 	}
 	defer n.Close()
-	m := cfg.Machine
-	applied, _ := m.AppliedPosition()
-	for i := applied + 1; i <= in.LastUsableIndex-in.Dropped.Entries; i++ {
-		var l raft.Log
-		if err := n.logStore.GetLog(i, &l); err != nil {
+
+	machine := cfg.Machine
+	applied, _ := machine.AppliedPosition()
+	for i := applied + 1; i <= inspection.LastUsableIndex-inspection.Dropped.Entries; i++ {
+		var entry raft.Log
+		if err := n.logStore.GetLog(i, &entry); err != nil {
 			return fmt.Errorf("read entry %d of the log: %w", i, err)
 		}
-		if l.Type == raft.LogConfiguration {
-			m.StoreConfiguration(l.Index, l.Data)
+		if entry.Type == raft.LogConfiguration {
+			machine.StoreConfiguration(entry.Index, entry.Data)
 		}
-		if l.Type != raft.LogCommand {
+		if entry.Type != raft.LogCommand {
 			continue
 		}
-		if _, err := m.Apply([]fsm.Entry{{Index: l.Index, Term: l.Term, Data: l.Data}}); err != nil {
+		if _, err := machine.Apply([]fsm.Entry{{Index: entry.Index, Term: entry.Term, Data: entry.Data}}); err != nil {
 			return err
 		}
 	}
-	if !in.movesLogAside() {
+
+	if !inspection.movesLogAside() {
 		return nil
 	}
-	index, conf := m.Configuration()
-	applied, term := m.AppliedPosition()
-	return m.MarkSnapshot(ctx, fsm.SnapshotMarker{
+	index, conf := machine.Configuration()
+	applied, term := machine.AppliedPosition()
+	return machine.MarkSnapshot(ctx, fsm.SnapshotMarker{
 		Index:              applied,
 		Term:               term,
 		ConfigurationIndex: index,
@@ -321,13 +343,14 @@ func replayLog(ctx context.Context, cfg Config, in RecoveryInspection) error {
 // To avoid reusing IDs, the cluster jumps to a log index above every ID that the lost nodes could
 // have issued. A Raft log cannot skip indexes, so the jump imitates a snapshot installation. First,
 // one transaction advances the database to the new index. Then the old log is deleted.
-func (n *Node) initRecoveredCluster(ctx context.Context, rec *RecoveryResult, highestKnownIndex uint64) error {
+func (n *Node) initRecoveredCluster(ctx context.Context, result *RecoveryResult, highestKnownIndex uint64) error {
 	term, err := n.logStore.Uint64OrZero(raftquirks.KeyCurrentTerm)
 	if err != nil {
 		return err
 	}
 	_, appliedTerm := n.cfg.Machine.AppliedPosition()
 	term = max(term, appliedTerm, n.logStore.LastPosition().Term) + 1
+
 	address, err := n.ownAddress()
 	if err != nil {
 		return err
@@ -337,7 +360,8 @@ func (n *Node) initRecoveredCluster(ctx context.Context, rec *RecoveryResult, hi
 		ID:       raft.ServerID(n.cfg.ID),
 		Address:  address,
 	}}})
-	data, err := n.recoveryEntry(ctx, rec.ClusterID)
+
+	data, err := n.recoveryEntry(ctx, result.ClusterID)
 	if err != nil {
 		return err
 	}
@@ -345,6 +369,7 @@ func (n *Node) initRecoveredCluster(ctx context.Context, rec *RecoveryResult, hi
 	if err != nil {
 		return err
 	}
+
 	if err := n.cfg.failpoint("apply"); err != nil {
 		return err
 	}
@@ -354,6 +379,7 @@ func (n *Node) initRecoveredCluster(ctx context.Context, rec *RecoveryResult, hi
 	if err := n.cfg.failpoint("term"); err != nil {
 		return err
 	}
+
 	// The database is about to jump past the end of the log, so record the jump as a snapshot
 	// installation. If the node crashes after the jump, this record makes the next start delete the
 	// old log instead of reporting it as truncated.
@@ -363,6 +389,7 @@ func (n *Node) initRecoveredCluster(ctx context.Context, rec *RecoveryResult, hi
 	if err := n.cfg.failpoint("announced"); err != nil {
 		return err
 	}
+
 	results, err := n.cfg.Machine.Apply([]fsm.Entry{{Index: base, Term: term, Data: data}})
 	if err != nil {
 		return err
@@ -370,7 +397,8 @@ func (n *Node) initRecoveredCluster(ctx context.Context, rec *RecoveryResult, hi
 	if err := results[0][0].Error(); err != nil {
 		return err
 	}
-	rec.DispatchDelay = n.cfg.Machine.Settings().RestoreDelayDuration
+	result.DispatchDelay = n.cfg.Machine.Settings().RestoreDelayDuration
+
 	n.cfg.Machine.StoreConfiguration(base, conf)
 	if err := n.snapshotStore.SetMarker(ctx, fsm.SnapshotMarker{
 		Index:              base,
@@ -396,7 +424,8 @@ func (n *Node) recoveryEntry(ctx context.Context, clusterID string) ([]byte, err
 	if err != nil {
 		return nil, fmt.Errorf("find the unfinished rollouts: %w", err)
 	}
-	e := command.Entry{
+
+	entry := command.Entry{
 		LeaderTime:    job.TimeOf(n.cfg.Clock.Now()),
 		WriterVersion: n.cfg.Version,
 		Items: []command.Item{
@@ -409,8 +438,8 @@ func (n *Node) recoveryEntry(ctx context.Context, clusterID string) ([]byte, err
 			}},
 		},
 	}
-	e.Items = append(e.Items, terminations...)
-	return e.Append(nil)
+	entry.Items = append(entry.Items, terminations...)
+	return entry.Append(nil)
 }
 
 // ownAddress returns this node's Raft address from the Config, or else from the stored Raft

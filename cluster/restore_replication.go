@@ -36,6 +36,7 @@ func (re *restorer) checkDiskSpaceOnAllNodes(size int64) error {
 			full = append(full, fmt.Sprintf("%s (%d MiB free) needs %d MiB", id, free>>20, disk.CeilMiB(need)))
 		}
 	}
+
 	if free, err := re.cfg.measureDiskFree(re.cfg.LogDir); err == nil {
 		check(re.cfg.ID, free, re.cfg.DiskReserveBytes())
 	}
@@ -44,11 +45,15 @@ func (re *restorer) checkDiskSpaceOnAllNodes(size int64) error {
 			check(f.ID, f.LastReport.DiskFreeBytes, f.LastReport.DiskReserveBytes)
 		}
 	}
+
 	if len(full) == 0 {
 		return nil
 	}
-	return job.Errorf(job.Unavailable, "disk_full", "nothing was restored, because there is no disk space for another copy of the %d MiB backup: %s", disk.CeilMiB(size), strings.Join(full, ", ")).
-		WithHint("add disk space on these nodes, or rebuild the cluster on disks that have room for two copies of the backup plus --disk-reserve: " + remedy.RebuildSteps)
+	return job.Errorf(job.Unavailable, "disk_full",
+		"nothing was restored, because there is no disk space for another copy of the %d MiB backup: %s",
+		disk.CeilMiB(size), strings.Join(full, ", ")).
+		WithHint("add disk space on these nodes, or rebuild the cluster on disks that have room for two copies of the backup plus --disk-reserve: " +
+			remedy.RebuildSteps)
 }
 
 // The leader abandons a restore if the followers make no progress for too long. The limit is
@@ -67,28 +72,29 @@ func (re *restorer) abandonRestoreIfStalled(ctx context.Context, r *raft.Raft) {
 		voter string
 		phase api.SnapshotPhase
 	}
-	maxBytes, last := map[step]int64{}, time.Now()
+	maxBytes, lastProgress := map[step]int64{}, time.Now()
+
 	for ctxutil.Sleep(ctx, membership.PollInterval) {
 		marker := re.node.snapshotStore.MarkerPosition()
-		restored, size, err := re.node.logStore.PendingRestore()
+		restored, backupBytes, err := re.node.logStore.PendingRestore()
 		if err != nil {
 			re.log.WarnContext(ctx, "cannot check the progress of the restore", obs.Err(err))
 			continue
 		}
 		if restored == 0 || restored != marker.Index {
-			last = time.Now() // the leader is still installing the backup itself, which counts as progress
+			lastProgress = time.Now() // the leader is still installing the backup itself, which counts as progress
 			continue
 		}
 		for _, f := range re.node.membership.PollAll(ctx, r) {
 			if p := f.LastReport.SnapshotProgress; f.Voter && p != nil && p.Bytes > maxBytes[step{f.ID, p.Phase}] {
 				maxBytes[step{f.ID, p.Phase}] = p.Bytes
-				last = time.Now()
+				lastProgress = time.Now()
 			}
 		}
-		if time.Since(last) < restoreStallTimeout+time.Duration(size/backupCheckBytesPerSecond)*time.Second || ctx.Err() != nil || r.State() != raft.Leader {
+		if time.Since(lastProgress) < restoreStallTimeout+time.Duration(backupBytes/backupCheckBytesPerSecond)*time.Second || ctx.Err() != nil || r.State() != raft.Leader {
 			continue
 		}
-		re.log.ErrorContext(ctx, "abandoning the restore because a majority of nodes did not install the backup", obs.LogIndex(marker.Index), obs.Elapsed(time.Since(last)))
+		re.log.ErrorContext(ctx, "abandoning the restore because a majority of nodes did not install the backup", obs.LogIndex(marker.Index), obs.Elapsed(time.Since(lastProgress)))
 		re.node.stopAndResyncOnRestart(marker)
 		return
 	}
@@ -108,6 +114,7 @@ func (re *restorer) awaitRestoreCommitted(ctx context.Context, r *raft.Raft) boo
 	if restored == 0 || re.cfg.Peers == nil {
 		return re.node.leaderLoop.awaitBarrier(ctx, r)
 	}
+
 	monitorCtx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	go re.abandonRestoreIfStalled(monitorCtx, r)

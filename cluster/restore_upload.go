@@ -33,13 +33,17 @@ type restoreReply struct {
 	AnomalyCount int    `json:"anomalies"`
 }
 
-var errRestoreInterrupted = job.Errorf(job.Unavailable, "restore_interrupted", "the upload of the backup to the leader was interrupted").WithHint("try again")
+var errRestoreInterrupted = job.Errorf(job.Unavailable, "restore_interrupted",
+	"the upload of the backup to the leader was interrupted").WithHint("try again")
 
 // restoreViaLeader offers an open backup to the leader and waits until it has been restored.
-func (re *restorer) restoreViaLeader(ctx context.Context, leader string, backup io.Reader, size int64, opts RestoreOptions) (anomalies int, _ error) {
+func (re *restorer) restoreViaLeader(
+	ctx context.Context, leader string, backup io.Reader, size int64, opts RestoreOptions,
+) (anomalies int, _ error) {
 	offer := restoreOffer{rand.Text(), size, opts}
 	re.offeredFiles.Store(offer.ID, backup)
 	defer re.offeredFiles.Delete(offer.ID)
+
 	reply, err := peers.CallJSON[restoreReply](ctx, anyNode{re.node}, leader, methodRestore, offer)
 	if err == nil {
 		re.node.waitAppliedBestEffort(ctx, reply.AppliedIndex)
@@ -62,30 +66,32 @@ func (re *restorer) handleRestore(ctx context.Context, from string, offer restor
 	if re.node.activeLeaderTerm.Load() == 0 {
 		return reply, job.ErrNotLeader
 	}
-	f, err := re.node.snapshotStore.CreateBackupFile(offer.Size)
+
+	file, err := re.node.snapshotStore.CreateBackupFile(offer.Size)
 	if err != nil {
 		return reply, err
 	}
-	w := bulkio.NewWriter(f)
-	if err := cmp.Or(re.fetchBackup(ctx, w, from, offer), w.Wait(), f.Close()); err != nil {
-		return reply, errors.Join(err, os.Remove(f.Name()))
+	w := bulkio.NewWriter(file)
+	if err := cmp.Or(re.fetchBackup(ctx, w, from, offer), w.Wait(), file.Close()); err != nil {
+		return reply, errors.Join(err, os.Remove(file.Name()))
 	}
-	info, err := backupfile.Verify(ctx, f.Name())
+
+	info, err := backupfile.Verify(ctx, file.Name())
 	if err != nil {
-		return reply, errors.Join(err, os.Remove(f.Name()))
+		return reply, errors.Join(err, os.Remove(file.Name()))
 	}
-	reply.AnomalyCount, err = re.restoreOnLeader(ctx, f.Name(), info, offer.Options)
+	reply.AnomalyCount, err = re.restoreOnLeader(ctx, file.Name(), info, offer.Options)
 	reply.AppliedIndex, _ = re.cfg.Machine.AppliedPosition()
 	return reply, err
 }
 
-func (re *restorer) fetchBackup(ctx context.Context, to io.Writer, from string, offer restoreOffer) error {
+func (re *restorer) fetchBackup(ctx context.Context, w io.Writer, from string, offer restoreOffer) error {
 	for left := offer.Size; left > 0; {
 		chunk, err := anyNode{re.node}.Call(ctx, from, methodReadBackup, []byte(offer.ID))
 		if err != nil || len(chunk) == 0 || ctx.Err() != nil {
 			return errRestoreInterrupted
 		}
-		if _, err := to.Write(chunk); err != nil {
+		if _, err := w.Write(chunk); err != nil {
 			return err
 		}
 		left -= int64(len(chunk))

@@ -30,6 +30,7 @@ const raftShutdownTimeout = 5 * time.Second
 func (n *Node) Run(ctx context.Context) error {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
+
 	n.lifecycle.mu.Lock()
 	if n.lifecycle.closed || n.lifecycle.cancelRun != nil {
 		n.lifecycle.mu.Unlock()
@@ -37,6 +38,7 @@ func (n *Node) Run(ctx context.Context) error {
 	}
 	n.lifecycle.cancelRun = stop
 	n.lifecycle.mu.Unlock()
+
 	n.storedRunCtx.Store(&ctx)
 	defer context.AfterFunc(n.lifecycle.failureCtx, stop)()
 
@@ -49,16 +51,19 @@ func (n *Node) Run(ctx context.Context) error {
 	} else {
 		n.closeLog()
 	}
+
 	cause := context.Cause(n.lifecycle.failureCtx)
 	// A node that stops to resynchronize is restarted within this process. The watchdog must be
 	// disarmed in that case, or its timer would kill the process.
 	mustExit := cause != nil && !errors.Is(cause, ErrRestartToResync)
 	stopWatchdog(mustExit)
+
 	n.lifecycle.mu.Lock()
 	n.lifecycle.closed = true
 	n.lifecycle.cancelRun = nil
 	n.lifecycle.mu.Unlock()
 	close(n.lifecycle.done)
+
 	if cause != nil {
 		return cause
 	}
@@ -75,16 +80,19 @@ func (n *Node) run(ctx context.Context) error {
 	if err := n.startupReconciler.executePlan(ctx, n.startupReconciler.plan); err != nil {
 		return err
 	}
+
 	applied, _ := n.cfg.Machine.AppliedPosition()
 	last, err := n.startupReconciler.lastCommandIndex(applied)
 	if err != nil {
 		return err
 	}
 	n.applier.SetLastCommandIndex(last)
+
 	if n.guardedTransport != nil {
-		guarded, stop := context.WithCancel(context.WithoutCancel(ctx))
-		defer stop() // stop only on return, not when ctx is cancelled, because Raft may use the transport during its shutdown
-		go n.guardedTransport.run(guarded)
+		// Stop only on return, not when ctx is cancelled, because Raft may use the transport during its shutdown.
+		transportCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
+		defer stop()
+		go n.guardedTransport.run(transportCtx)
 	}
 	r, err := n.startRaft()
 	if err != nil {
@@ -94,7 +102,10 @@ func (n *Node) run(ctx context.Context) error {
 	var proposerWG, work sync.WaitGroup
 	proposerWG.Go(n.proposer.Run)
 	termDone := make(chan struct{})
-	work.Go(func() { defer close(termDone); n.leaderLoop.run(ctx, r) })
+	work.Go(func() {
+		defer close(termDone)
+		n.leaderLoop.run(ctx, r)
+	})
 	work.Go(func() { n.runClockSync(ctx) })
 	work.Go(func() { n.runElectionTimer(ctx, r) })
 	work.Go(func() { n.runSnapshotLoop(ctx, r) })
@@ -102,6 +113,7 @@ func (n *Node) run(ctx context.Context) error {
 	work.Go(func() { n.lifecycle.stallDetector.run(ctx, r) })
 	work.Go(func() { n.logStore.MonitorDisk(ctx, n.log) })
 	work.Go(func() { n.membership.RunAnnouncer(ctx, r) })
+
 	// The following goroutines keep running during shutdown, until leadership has been transferred.
 	lateCtx, cancelLate := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancelLate()
@@ -118,6 +130,7 @@ func (n *Node) run(ctx context.Context) error {
 		})
 		work.Go(func() { n.divergenceDetector.run(ctx) })
 	}
+
 	n.electSelfIfSoleVoter()
 
 	<-ctx.Done()
@@ -125,6 +138,7 @@ func (n *Node) run(ctx context.Context) error {
 	if t, ok := n.cfg.Transport.(interface{ AbortOutboundAndSnapshots() }); ok {
 		t.AbortOutboundAndSnapshots()
 	}
+
 	// Stop every goroutine that may be waiting for a Raft future before shutting down Raft. Raft
 	// does not resolve pending futures when it shuts down, so such a goroutine would wait forever.
 	n.proposer.Shutdown(job.ErrClosed)
@@ -154,6 +168,7 @@ func (n *Node) startRaft() (*raft.Raft, error) {
 		return nil, fmt.Errorf("open the retained log: %w", err)
 	}
 	n.logCache = logstore.NewCache(n.logStore, n.cfg.MaxLogCacheBytes)
+
 	conf := raft.DefaultConfig()
 	conf.LocalID = raft.ServerID(n.cfg.ID)
 	conf.HeartbeatTimeout = n.cfg.ElectionTimeout
@@ -168,6 +183,7 @@ func (n *Node) startRaft() (*raft.Raft, error) {
 	conf.TrailingLogs = n.cfg.TrailingLogs
 	conf.ShutdownOnRemove = false
 	conf.Logger = raftlog.New(n.log)
+
 	var stable raft.StableStore = n.logStore
 	if n.guardedTransport != nil {
 		stable = n.guardedTransport.heartbeatGuard
@@ -176,6 +192,7 @@ func (n *Node) startRaft() (*raft.Raft, error) {
 	if err != nil {
 		return nil, fmt.Errorf("start Raft: %w", err)
 	}
+
 	n.logStore.MarkRaftStarted()
 	n.raft.Store(r)
 	return r, nil
@@ -212,13 +229,14 @@ const (
 // runSnapshotLoop takes a snapshot when enough bytes have been written to the log or enough time
 // has passed.
 func (n *Node) runSnapshotLoop(ctx context.Context, r *raft.Raft) {
-	last := time.Now()
+	lastSnapshot := time.Now()
 	for ctxutil.Tick(ctx, snapshotCheckInterval) {
 		n.tryLiftVoteFloor()
-		if n.logStore.BytesSinceMarker() < n.cfg.SnapshotThresholdBytes && time.Since(last) < n.cfg.SnapshotInterval {
+		if n.logStore.BytesSinceMarker() < n.cfg.SnapshotThresholdBytes && time.Since(lastSnapshot) < n.cfg.SnapshotInterval {
 			continue
 		}
-		last = time.Now()
+
+		lastSnapshot = time.Now()
 		if err := n.takeSnapshot(r); err != nil && ctx.Err() == nil {
 			n.log.WarnContext(ctx, "cannot take a snapshot; the Raft log grows until a snapshot succeeds", obs.Err(err))
 		}
@@ -236,20 +254,22 @@ func (n *Node) Snapshot(context.Context) (index uint64, err error) {
 	if err := n.takeSnapshot(r); err != nil {
 		return 0, fmt.Errorf("take a snapshot: %w", err)
 	}
-	m, _ := n.cfg.Machine.LatestSnapshotMarker()
-	return m.Index, nil
+	marker, _ := n.cfg.Machine.LatestSnapshotMarker()
+	return marker.Index, nil
 }
 
 // takeSnapshot sets the snapshot marker to the applied index and compacts the log.
 func (n *Node) takeSnapshot(r *raft.Raft) error {
 	n.planRetention(r)
+
 	size, entries := n.logStore.TakeWriteCounters()
 	trailing := uint64(singleNodeTrailingLogs)
 	if len(r.GetConfiguration().Configuration().Servers) > 1 {
 		trailing = n.cfg.TrailingLogs
 	}
-	average := max(size/max(entries, 1), 1)
-	trailing = min(trailing, max(minTrailingLogs, uint64(n.cfg.SnapshotThresholdBytes/2/average)))
+	averageEntryBytes := max(size/max(entries, 1), 1)
+	trailing = min(trailing, max(minTrailingLogs, uint64(n.cfg.SnapshotThresholdBytes/2/averageEntryBytes)))
+
 	n.reconfigureRaft(r, func(c *raft.ReloadableConfig) { c.TrailingLogs = trailing })
 	err := r.Snapshot().Error()
 	if errors.Is(err, raft.ErrNothingNewToSnapshot) || errors.Is(err, raft.ErrRaftShutdown) {

@@ -26,16 +26,18 @@ func (n *Node) handleCopyError(err error) {
 	if r == nil || !inconsistent && !database.IsMissingOrDamaged(err) {
 		return
 	}
+
 	n.damagedCopyAt.Store(new(time.Now()))
 	ctx, cancel := context.WithTimeout(n.runCtx(), resignTimeout)
 	defer cancel()
-	n.log.ErrorContext(ctx, "this node's database is too damaged to send to another node; check the disk and run `orrery cluster verify`", obs.Err(err))
+	n.log.ErrorContext(ctx, "this node's database is too damaged to send to another node; check the disk and run `orrery cluster verify`",
+		obs.Err(err))
 	if err := n.membership.TransferToAnyVoter(ctx, r); err != nil {
 		n.log.WarnContext(ctx, "the damaged leader could not transfer leadership and will retry", obs.Err(err))
 	}
 }
 
 func (n *Node) inDamagedCopyBackoff() bool {
-	at := n.damagedCopyAt.Load()
-	return at != nil && time.Since(*at) < damagedCopyBackoff
+	damagedAt := n.damagedCopyAt.Load()
+	return damagedAt != nil && time.Since(*damagedAt) < damagedCopyBackoff
 }

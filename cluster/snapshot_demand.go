@@ -32,9 +32,11 @@ func (n *Node) awaitSnapshotDemand(ctx context.Context) error {
 	if n.cfg.Peers == nil {
 		return nil
 	}
+
 	startIndex, _ := n.cfg.Machine.AppliedPosition()
-	limit := time.NewTimer(snapshotDemandTimeout)
-	defer limit.Stop()
+	timeout := time.NewTimer(snapshotDemandTimeout)
+	defer timeout.Stop()
+
 	for {
 		r := n.raft.Load()
 		if r == nil || r.State() != raft.Leader {
@@ -44,18 +46,22 @@ func (n *Node) awaitSnapshotDemand(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		list := n.membership.PollAll(ctx, r)
-		behind := slices.ContainsFunc(list, func(f membership.Follower) bool { return f.Alive && needsSnapshot(&f.LastReport, first) })
+
+		followers := n.membership.PollAll(ctx, r)
+		behind := slices.ContainsFunc(followers, func(f membership.Follower) bool {
+			return f.Alive && needsSnapshot(&f.LastReport, first)
+		})
 		if behind && n.snapshotStore.DiskShortageMessage() == "" && !n.inDamagedCopyBackoff() {
 			return nil
 		}
+
 		select {
 		case <-time.After(membership.PollInterval):
-		case <-limit.C:
+		case <-timeout.C:
 			if n.inDamagedCopyBackoff() {
 				return errDamagedCopy
 			}
-			if behind || anyStuckOrAllAlive(list, startIndex) {
+			if behind || anyStuckOrAllAlive(followers, startIndex) {
 				return nil
 			}
 			return errNoSnapshotDemand
@@ -80,7 +86,7 @@ func needsSnapshot(report *membership.StatusReport, first uint64) bool {
 // follower. It returns true in either of these cases:
 //   - A live follower has not yet applied the entry at startIndex.
 //   - All followers are alive.
-func anyStuckOrAllAlive(list []membership.Follower, startIndex uint64) bool {
-	return slices.ContainsFunc(list, func(f membership.Follower) bool { return f.Alive && f.LastReport.AppliedIndex < startIndex }) ||
-		!slices.ContainsFunc(list, func(f membership.Follower) bool { return !f.Alive })
+func anyStuckOrAllAlive(followers []membership.Follower, startIndex uint64) bool {
+	return slices.ContainsFunc(followers, func(f membership.Follower) bool { return f.Alive && f.LastReport.AppliedIndex < startIndex }) ||
+		!slices.ContainsFunc(followers, func(f membership.Follower) bool { return !f.Alive })
 }

@@ -48,7 +48,9 @@ func (n *Node) awaitedSnapshot(ctx context.Context) *api.SnapshotProgress {
 	if p := n.inboundSnapshot(); p != nil || leader == "" || n.cfg.Machine.ClusterID() != "" {
 		return p
 	}
-	members, _ := peers.CallJSONWithin[[]api.Member](ctx, membership.PollTimeout, n.cfg.Peers, leader, membership.MethodMembers, nil) // an error only skips one message
+
+	// An error only skips one log message.
+	members, _ := peers.CallJSONWithin[[]api.Member](ctx, membership.PollTimeout, n.cfg.Peers, leader, membership.MethodMembers, nil)
 	for _, m := range members {
 		if m.ID == n.cfg.ID {
 			return m.Installing

@@ -70,6 +70,7 @@ func (s *writeStage) checkStuck(flushing bool) bool {
 	default:
 		s.stalledChecks++
 	}
+
 	return s.stalledChecks >= maxStalledChecks || s.stalledChecks+s.stalledChecksDuringFlush >= maxStalledChecksWithFlush
 }
 
@@ -125,6 +126,7 @@ func (d *stallDetector) run(ctx context.Context, r *raft.Raft) {
 				cause = stages[i].stallMessage
 			}
 		}
+
 		d.setCause(ctx, cause)
 		if cause != "" && r.State() == raft.Leader {
 			d.stepDown(ctx, r)
@@ -140,7 +142,8 @@ func (d *stallDetector) setCause(ctx context.Context, cause string) {
 		d.log.InfoContext(ctx, "the write path has recovered", obs.PreviousValue(previous))
 	default:
 		d.stallCause.Store(&cause)
-		d.log.ErrorContext(ctx, "the write path is stuck; this node reports not ready and steps down if it is the leader", obs.Reason(cause), obs.GoroutineStacks(goroutineStacks()))
+		d.log.ErrorContext(ctx, "the write path is stuck; this node reports not ready and steps down if it is the leader",
+			obs.Reason(cause), obs.GoroutineStacks(goroutineStacks()))
 	}
 }
 

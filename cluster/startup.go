@@ -21,11 +21,13 @@ import (
 
 // persistedPositions holds the stored positions that the startup check compares.
 type persistedPositions struct {
-	firstLogIndex, lastLogIndex                uint64             // zero if the log is empty
-	currentTerm, lastVoteTerm                  uint64             // from Raft's stable store
-	appliedIndex, appliedTerm                  uint64             // from the database
-	snapshotMarker                             fsm.SnapshotMarker // fsm.Open has checked that the marker's index is at most appliedIndex
-	hasMarker                                  bool
+	firstLogIndex, lastLogIndex uint64 // zero if the log is empty
+	currentTerm, lastVoteTerm   uint64 // from Raft's stable store
+
+	appliedIndex, appliedTerm uint64             // from the database
+	snapshotMarker            fsm.SnapshotMarker // fsm.Open has checked that its index is at most appliedIndex
+	hasMarker                 bool
+
 	highestMarkerIndex, installedSnapshotIndex uint64 // logstore.KeyHighestMarkerIndex, logstore.KeyInstalledSnapshotIndex
 	highestMarkerTerm                          uint64 // logstore.KeyMarkerTerm
 	discardDatabaseFlag                        uint64 // logstore.KeyDiscardDatabase
@@ -51,14 +53,15 @@ type startupReconciler struct {
 }
 
 func (s *startupReconciler) readState() (st persistedPositions, err error) {
-	read := func(to *uint64, from func() (uint64, error)) {
+	read := func(field *uint64, get func() (uint64, error)) {
 		if err == nil {
-			*to, err = from()
+			*field, err = get()
 		}
 	}
 	number := func(key []byte) func() (uint64, error) {
 		return func() (uint64, error) { return s.node.logStore.Uint64OrZero(key) }
 	}
+
 	read(&st.firstLogIndex, s.node.logStore.FirstIndex)
 	read(&st.lastLogIndex, s.node.logStore.LastIndex)
 	read(&st.currentTerm, number(raftquirks.KeyCurrentTerm))
@@ -70,6 +73,7 @@ func (s *startupReconciler) readState() (st persistedPositions, err error) {
 	if err == nil {
 		st.voteFloor, err = s.node.logStore.VoteFloor()
 	}
+
 	st.appliedIndex, st.appliedTerm = s.cfg.Machine.AppliedPosition()
 	st.snapshotMarker, st.hasMarker = s.cfg.Machine.LatestSnapshotMarker()
 	if err != nil {
@@ -121,15 +125,16 @@ func (s *startupReconciler) makePlan() (startupPlan, error) {
 	if err := s.node.membership.CheckRemoved(); err != nil && !s.cfg.recovering {
 		return startupPlan{}, err
 	}
+
 	st, err := s.readState()
 	if err != nil {
 		return startupPlan{}, err
 	}
-	p, err := s.compareLogAndDatabase(st)
+	plan, err := s.compareLogAndDatabase(st)
 	if err == nil && s.cfg.Transport == nil && !s.cfg.recovering {
 		err = s.rejectIfClusterMember()
 	}
-	return p, err
+	return plan, err
 }
 
 // rejectIfClusterMember returns an error if this node's cluster has other members. It is called
@@ -140,9 +145,10 @@ func (s *startupReconciler) rejectIfClusterMember() error {
 	if err != nil || len(others) == 0 {
 		return err
 	}
+
 	names := make([]string, len(others))
-	for i, s := range others {
-		names[i] = s.ID
+	for i, server := range others {
+		names[i] = server.ID
 	}
 	return fmt.Errorf("this node belongs to a cluster with %s; start it with --cluster, or, if those nodes are permanently lost, run %s to continue without them",
 		strings.Join(names, ", "), remedy.RecoverCommand(s.cfg.dataDir()))
@@ -179,22 +185,27 @@ func (s *startupReconciler) compareLogAndDatabase(st persistedPositions) (startu
 // entries: the entry at the snapshot marker and the last applied entry.
 func (s *startupReconciler) compareLogAndDatabaseTerms(st persistedPositions, fromSnapshot bool) (startupPlan, error) {
 	if fromSnapshot {
-		same, err := s.entryHasTerm(st, st.snapshotMarker.Index, st.snapshotMarker.Term)
+		termMatches, err := s.entryHasTerm(st, st.snapshotMarker.Index, st.snapshotMarker.Term)
 		if err != nil {
 			return startupPlan{}, err
 		}
-		if st.lastLogIndex < st.snapshotMarker.Index || st.firstLogIndex > st.snapshotMarker.Index+1 || !same {
+		if st.lastLogIndex < st.snapshotMarker.Index || st.firstLogIndex > st.snapshotMarker.Index+1 || !termMatches {
 			return startupPlan{wipeLog: true}, nil
 		}
 	}
-	same, err := s.entryHasTerm(st, st.appliedIndex, st.appliedTerm)
+
+	termMatches, err := s.entryHasTerm(st, st.appliedIndex, st.appliedTerm)
 	switch {
 	case err != nil:
 		return startupPlan{}, err
-	case fromSnapshot && (!same || st.lastLogIndex < st.appliedIndex):
-		return startupPlan{}, nil // the log lacks some applied entries; leave the snapshot marker where it is, so that Raft resends those entries (the state machine will not apply them twice)
-	case !same:
-		return startupPlan{}, unusableLogErrorf("the log in %s and the database don't belong together: they have different terms for entry %d", s.cfg.LogDir, st.appliedIndex)
+	case fromSnapshot && (!termMatches || st.lastLogIndex < st.appliedIndex):
+		// The log lacks some applied entries. Leave the snapshot marker where it is, so that Raft resends
+		// them. The state machine will not apply them twice.
+		return startupPlan{}, nil
+	case !termMatches:
+		return startupPlan{}, unusableLogErrorf(
+			"the log in %s and the database don't belong together: they have different terms for entry %d",
+			s.cfg.LogDir, st.appliedIndex)
 	}
 	return startupPlan{advanceSnapshotMarker: st.appliedIndex > st.snapshotMarker.Index}, nil
 }
@@ -205,8 +216,8 @@ func (s *startupReconciler) entryHasTerm(st persistedPositions, index, term uint
 	if index < st.firstLogIndex || index > st.lastLogIndex {
 		return true, nil
 	}
-	t, err := s.node.logStore.EntryTerm(index)
-	return t == term, err
+	entryTerm, err := s.node.logStore.EntryTerm(index)
+	return entryTerm == term, err
 }
 
 // planForLostDatabase returns the plan for a database that is missing, outdated or marked as
@@ -223,6 +234,7 @@ func (s *startupReconciler) planForLostDatabase(st persistedPositions) (startupP
 		return startupPlan{}, unusableLogErrorf("the log in %s does not continue from entry %d, where the database ends; this node previously had data up to entry %d",
 			s.cfg.LogDir, st.appliedIndex, max(st.highestMarkerIndex, st.lastLogIndex, st.appliedIndex))
 	}
+
 	others, err := s.node.otherServers()
 	switch {
 	case err != nil:
@@ -232,6 +244,7 @@ func (s *startupReconciler) planForLostDatabase(st persistedPositions) (startupP
 	case len(others) > 0:
 		return startupPlan{}, s.rejectIfClusterMember()
 	}
+
 	problem := s.describeLostDatabase(st)
 	command := remedy.RecoverCommand(s.cfg.dataDir())
 	switch {
@@ -242,7 +255,8 @@ func (s *startupReconciler) planForLostDatabase(st persistedPositions) (startupP
 	case st.appliedIndex == 0:
 		return startupPlan{}, fmt.Errorf("%s; if you cannot put the db directory back, %s", problem, remedy.RestoreAdvice)
 	}
-	return startupPlan{}, fmt.Errorf("%s; if the up-to-date db directory is lost and you have no newer backup, run %s to continue without the later entries", problem, command)
+	return startupPlan{}, fmt.Errorf("%s; if the up-to-date db directory is lost and you have no newer backup, run %s to continue without the later entries",
+		problem, command)
 }
 
 // describeLostDatabase explains why the node cannot start with its database.
@@ -274,7 +288,8 @@ func (s *startupReconciler) checkLogOwner() error {
 		return err
 	}
 	if owner != "" && owner != s.cfg.ID {
-		return unusableLogErrorf("the log in %s belongs to node %s, but the rest of the data directory belongs to node %s", s.cfg.LogDir, owner, s.cfg.ID)
+		return unusableLogErrorf("the log in %s belongs to node %s, but the rest of the data directory belongs to node %s",
+			s.cfg.LogDir, owner, s.cfg.ID)
 	}
 	return nil
 }
@@ -289,16 +304,17 @@ func (s *startupReconciler) recordLogOwner() error {
 }
 
 // executePlan carries out the steps that makePlan selected.
-func (s *startupReconciler) executePlan(ctx context.Context, p startupPlan) error {
+func (s *startupReconciler) executePlan(ctx context.Context, plan startupPlan) error {
 	if err := s.recordLogOwner(); err != nil {
 		return err
 	}
-	if p.resyncFromLeader {
-		if err := s.resetForResync(ctx, p.state); err != nil {
+	if plan.resyncFromLeader {
+		if err := s.resetForResync(ctx, plan.state); err != nil {
 			return err
 		}
 	}
 	close(s.databaseChecked)
+
 	floor, err := s.node.logStore.VoteFloor()
 	if err != nil {
 		return err
@@ -306,18 +322,21 @@ func (s *startupReconciler) executePlan(ctx context.Context, p startupPlan) erro
 	if floor != (logstore.Position{}) {
 		s.node.voteFloor.Store(&floor)
 	}
-	if p.wipeLog {
+
+	if plan.wipeLog {
 		s.log.WarnContext(ctx, "dropping the old Raft log after an interrupted snapshot installation", obs.Path(s.cfg.LogDir))
 		if err := s.node.logStore.DeleteAll(); err != nil {
 			return err
 		}
 	}
-	if p.bootstrapCluster {
+
+	if plan.bootstrapCluster {
 		return s.bootstrapCluster(ctx)
 	}
-	if !p.advanceSnapshotMarker {
+	if !plan.advanceSnapshotMarker {
 		return nil
 	}
+
 	// Advance the snapshot marker to the applied index, so that Raft does not replay any log
 	// entries.
 	applied, term := s.cfg.Machine.AppliedPosition()
@@ -342,14 +361,15 @@ func (s *startupReconciler) lastCommandIndex(index uint64) (uint64, error) {
 	if err != nil {
 		return 0, err
 	}
+
 	for i := index; i >= first && i > 0; i-- {
-		var l raft.Log
-		switch err := s.node.logStore.GetLog(i, &l); {
+		var entry raft.Log
+		switch err := s.node.logStore.GetLog(i, &entry); {
 		case errors.Is(err, raft.ErrLogNotFound):
 			return index, nil
 		case err != nil:
 			return 0, err
-		case l.Type == raft.LogCommand:
+		case entry.Type == raft.LogCommand:
 			return i, nil
 		}
 	}
@@ -359,7 +379,7 @@ func (s *startupReconciler) lastCommandIndex(index uint64) (uint64, error) {
 // bootstrapCluster waits until the nodes have agreed which of them starts the cluster. If this node
 // was chosen, it writes the first log entry.
 func (s *startupReconciler) bootstrapCluster(ctx context.Context) error {
-	initialVoters, id := s.cfg.InitialVoters, ""
+	initialVoters, clusterID := s.cfg.InitialVoters, ""
 	switch {
 	case s.cfg.Transport == nil:
 		initialVoters = []raft.Server{{
@@ -369,7 +389,7 @@ func (s *startupReconciler) bootstrapCluster(ctx context.Context) error {
 		}}
 	case len(initialVoters) == 0 && s.cfg.Bootstrap != nil:
 		var err error
-		initialVoters, id, err = s.cfg.Bootstrap(ctx)
+		initialVoters, clusterID, err = s.cfg.Bootstrap(ctx)
 		if err != nil {
 			if ctx.Err() != nil {
 				return context.Cause(ctx)
@@ -377,12 +397,13 @@ func (s *startupReconciler) bootstrapCluster(ctx context.Context) error {
 			return fmt.Errorf("bootstrap the cluster: %w", err)
 		}
 	}
+
 	if len(initialVoters) == 0 {
 		return nil
 	}
 	// Store the cluster ID in the first log entry, so that it is available to whichever voter wins
 	// the first election.
-	return raftquirks.Bootstrap(s.node.logStore, s.node.logStore, initialVoters, []byte(id))
+	return raftquirks.Bootstrap(s.node.logStore, s.node.logStore, initialVoters, []byte(clusterID))
 }
 
 // initialClusterID returns the ID for a new cluster. It uses the ID in the first log entry if there

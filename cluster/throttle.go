@@ -46,6 +46,7 @@ func (t *throttle) update(log *slog.Logger, followers []membership.Follower, que
 	} else if queueDelay > maxQueueDelay {
 		rejection = errProposalBacklog
 	}
+
 	previous := t.rejection.Swap(rejection)
 	if previous == nil && rejection != nil {
 		log.Warn("rejecting new jobs because the cluster is overloaded", obs.Err(rejection), obs.PeerNode(lagging))
@@ -54,25 +55,26 @@ func (t *throttle) update(log *slog.Logger, followers []membership.Follower, que
 
 // laggingFollower returns the ID of a follower to wait for, or "".
 func (t *throttle) laggingFollower(followers []membership.Follower) (id string) {
-	next := map[string]time.Time{}
+	waitUntil := map[string]time.Time{}
 	for _, f := range followers {
 		process := f.ID + "/" + f.LastReport.ProcessInstanceID // a quick restart leaves f.Alive true
 		until, hadCaughtUp := t.waitUntil[process]
 		switch {
-		case !f.Alive || f.LastReport.Stopping:
+		case !f.Alive || f.LastReport.Stopping: // a case without a body drops the follower from waitUntil
 		case f.LagAtLastContact > 8*maxFollowerLag: // it needs a snapshot anyway, as after a restore
 		case f.LagAtLastContact <= maxFollowerLag/2:
-			next[process] = time.Time{}
+			waitUntil[process] = time.Time{}
 		case !hadCaughtUp:
 		case f.LagAtLastContact > maxFollowerLag && until.IsZero():
-			next[process] = time.Now().Add(maxFollowerWait)
+			waitUntil[process] = time.Now().Add(maxFollowerWait)
 		default:
-			next[process] = until
+			waitUntil[process] = until
 		}
-		if time.Now().Before(next[process]) {
+
+		if time.Now().Before(waitUntil[process]) {
 			id = f.ID
 		}
 	}
-	t.waitUntil = next
+	t.waitUntil = waitUntil
 	return id
 }

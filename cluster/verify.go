@@ -54,8 +54,8 @@ func (n *Node) serveStateHash(ctx context.Context, _ string, index uint64) (stat
 // several seconds per million jobs.
 //
 // A member that is unreachable, or does not reach the index within a minute, is reported as
-// missing. Differences are also logged. A node that differs from a majority
-// of the voters stops and resynchronizes.
+// missing. Differences are also logged. A node that differs from a majority of the voters stops and
+// resynchronizes.
 func (n *Node) Verify(ctx context.Context) (api.Verification, error) {
 	results, err := n.Propose(ctx, command.Item{Command: &command.VerifyState{}})
 	if err == nil {
@@ -64,7 +64,12 @@ func (n *Node) Verify(ctx context.Context) (api.Verification, error) {
 	if err != nil {
 		return api.Verification{}, err
 	}
-	v := api.Verification{Index: results[0].Index, Hashes: map[string]string{}, Inconsistencies: map[string]string{}}
+
+	verification := api.Verification{
+		Index:           results[0].Index,
+		Hashes:          map[string]string{},
+		Inconsistencies: map[string]string{},
+	}
 	ctx, cancel := context.WithTimeout(ctx, stateHashTimeout)
 	defer cancel()
 	// Get the member list from the leader. This node's own list may have diverged, for example if
@@ -73,25 +78,29 @@ func (n *Node) Verify(ctx context.Context) (api.Verification, error) {
 	if err != nil {
 		return api.Verification{}, err
 	}
-	if err := n.awaitVerifyIndex(ctx, v.Index); err != nil {
+
+	if err := n.awaitVerifyIndex(ctx, verification.Index); err != nil {
 		return api.Verification{}, err
 	}
+
 	var ids []string
 	for _, m := range members {
 		ids = append(ids, m.ID)
 	}
-	for r := range callEach[stateHashReply](ctx, n, stateHashTimeout, ids, methodGetStateHash, v.Index) {
-		n.recordStateHash(ctx, &v, r)
+	for reply := range callEach[stateHashReply](ctx, n, stateHashTimeout, ids, methodGetStateHash, verification.Index) {
+		n.recordStateHash(ctx, &verification, reply)
 	}
-	slices.Sort(v.Missing)
-	comparison := checksumComparison{v.Index, v.Hashes}
-	v.Equal = comparison.unanimous() && len(v.Hashes) > 0 && len(v.Inconsistencies) == 0
+	slices.Sort(verification.Missing)
+
+	comparison := checksumComparison{verification.Index, verification.Hashes}
+	verification.Equal = comparison.unanimous() && len(verification.Hashes) > 0 && len(verification.Inconsistencies) == 0
 	if !comparison.unanimous() {
 		n.log.ErrorContext(ctx, "replicas have different state at the same log index", obs.Reason(comparison.String()))
 	}
-	v.Resyncing = n.divergenceDetector.broadcastVerification(ctx, &v)
-	withholdUnsafeRepairs(&v)
-	return v, nil
+
+	verification.Resyncing = n.divergenceDetector.broadcastVerification(ctx, &verification)
+	withholdUnsafeRepairs(&verification)
+	return verification, nil
 }
 
 // withholdUnsafeRepairs replaces the repair advice of each anomaly with a warning to wait, if the
@@ -101,6 +110,7 @@ func withholdUnsafeRepairs(v *api.Verification) {
 	if identical := v.Equal && len(v.Missing) == 0 && len(v.Resyncing) == 0; identical || v.Anomalies == nil {
 		return
 	}
+
 	v.Anomalies.List = slices.Clone(v.Anomalies.List) // the state machine may share this slice
 	for i := range v.Anomalies.List {
 		v.Anomalies.List[i].Repair = "do not repair this until a verification shows that all nodes have identical data"
@@ -114,17 +124,18 @@ func isInconsistentRowsError(err error) bool {
 }
 
 // recordStateHash adds one node's response to v.
-func (n *Node) recordStateHash(ctx context.Context, v *api.Verification, r nodeReply[stateHashReply]) {
+func (n *Node) recordStateHash(ctx context.Context, v *api.Verification, reply nodeReply[stateHashReply]) {
 	switch {
-	case isInconsistentRowsError(r.err), n.IsDataLost(r.err): // a damaged node with peers stops instead, and is missing
-		n.log.ErrorContext(ctx, "a node's database contains inconsistent rows", obs.PeerNode(r.id), obs.LogIndex(v.Index), obs.Err(r.err))
-		v.Inconsistencies[r.id] = r.err.Error()
-	case r.err != nil:
-		n.log.WarnContext(ctx, "a node could not be verified", obs.PeerNode(r.id), obs.LogIndex(v.Index), obs.Err(r.err))
-		v.Missing = append(v.Missing, r.id)
+	case isInconsistentRowsError(reply.err), n.IsDataLost(reply.err): // a damaged node with peers stops instead, and is missing
+		n.log.ErrorContext(ctx, "a node's database contains inconsistent rows",
+			obs.PeerNode(reply.id), obs.LogIndex(v.Index), obs.Err(reply.err))
+		v.Inconsistencies[reply.id] = reply.err.Error()
+	case reply.err != nil:
+		n.log.WarnContext(ctx, "a node could not be verified", obs.PeerNode(reply.id), obs.LogIndex(v.Index), obs.Err(reply.err))
+		v.Missing = append(v.Missing, reply.id)
 	default:
-		v.Hashes[r.id] = r.value.Hash
-		if found := r.value.Anomalies; found.Count > 0 && (v.Anomalies == nil || found.Count > v.Anomalies.Count) {
+		v.Hashes[reply.id] = reply.value.Hash
+		if found := reply.value.Anomalies; found.Count > 0 && (v.Anomalies == nil || found.Count > v.Anomalies.Count) {
 			v.Anomalies = &found
 		}
 	}

@@ -46,6 +46,7 @@ func (s *startupReconciler) resetForResync(ctx context.Context, st persistedPosi
 	if err := s.cfg.failpoint("floor"); err != nil {
 		return err
 	}
+
 	quarantined, err := s.cfg.Machine.Reset(ctx)
 	if err != nil {
 		return err
@@ -54,6 +55,7 @@ func (s *startupReconciler) resetForResync(ctx context.Context, st persistedPosi
 	if err := s.cfg.failpoint("quarantine"); err != nil {
 		return err
 	}
+
 	if err := s.node.logStore.CopyToQuarantine(s.cfg.LogDir); err != nil {
 		return err
 	}
@@ -71,7 +73,9 @@ func (s *startupReconciler) resetForResync(ctx context.Context, st persistedPosi
 			return err
 		}
 	}
-	s.log.WarnContext(ctx, "the database was lost, damaged or older than the log; fetching it from the leader, "+"and denying votes to candidates that lack entries that this node had",
+
+	s.log.WarnContext(ctx, "the database was lost, damaged or older than the log; fetching it from the leader, "+
+		"and denying votes to candidates that lack entries that this node had",
 		obs.Term(floor.Term), obs.LogIndex(floor.Index), obs.Path(quarantined))
 	return nil
 }
@@ -120,7 +124,8 @@ func (n *Node) corruptDatabaseError(err error) error {
 	if e, ok := errors.AsType[*fsm.EntryError](err); ok {
 		problem = e.Error()
 	}
-	return job.Errorf(job.Unavailable, "database_damaged", "this node's database is damaged: %s; check the disk, then restart the node to fetch a new copy from the leader", problem)
+	return job.Errorf(job.Unavailable, "database_damaged",
+		"this node's database is damaged: %s; check the disk, then restart the node to fetch a new copy from the leader", problem)
 }
 
 // markForResync stores a flag that tells the node to fetch the database from the leader at its next
@@ -149,8 +154,10 @@ func (n *Node) tryLiftVoteFloor() bool {
 	if logstore.MaxPosition(n.logStore.LastPosition(), n.snapshotStore.MarkerPosition()).Before(*floor) {
 		return false
 	}
+
 	if n.voteFloor.CompareAndSwap(floor, nil) {
-		n.log.Info("this node has recovered its lost log entries and votes normally again", obs.Term(floor.Term), obs.LogIndex(floor.Index))
+		n.log.Info("this node has recovered its lost log entries and votes normally again",
+			obs.Term(floor.Term), obs.LogIndex(floor.Index))
 		if err := n.logStore.SetVoteFloor(logstore.Position{}); err != nil {
 			n.log.Error("cannot clear the vote floor", obs.Err(err))
 		}
@@ -177,23 +184,26 @@ func (n *Node) otherServers() ([]api.Server, error) {
 //
 // Pass alone=true for a node without a transport. Such a node's database is never quarantined.
 func OpenOrQuarantineMachine(ctx context.Context, cfg fsm.Config, raftDir, id string, alone bool) (*fsm.Machine, error) {
-	m, err := fsm.Open(ctx, cfg)
+	machine, err := fsm.Open(ctx, cfg)
 	if err == nil || alone || !database.IsMissingOrDamaged(err) {
-		return m, err
+		return machine, err
 	}
-	conf, failed := readLogConfiguration(raftDir)
-	if failed != nil {
-		return nil, errors.Join(err, failed)
+
+	conf, repairErr := readLogConfiguration(raftDir)
+	if repairErr != nil {
+		return nil, errors.Join(err, repairErr)
 	}
 	if len(serversExcept(conf, id)) == 0 {
 		return nil, err // no other node has a copy
 	}
-	quarantined, failed := database.Quarantine(cfg.Dir)
-	if failed != nil {
-		return nil, errors.Join(err, failed)
+
+	quarantined, repairErr := database.Quarantine(cfg.Dir)
+	if repairErr != nil {
+		return nil, errors.Join(err, repairErr)
 	}
 	log := obs.OrDiscard(cfg.Log)
-	log.WarnContext(ctx, "the database cannot be used and was quarantined", obs.Reason(database.Problem(err)), obs.Path(quarantined))
+	log.WarnContext(ctx, "the database cannot be used and was quarantined",
+		obs.Reason(database.Problem(err)), obs.Path(quarantined))
 	return fsm.Open(ctx, cfg)
 }
 
@@ -203,12 +213,12 @@ func readLogConfiguration(dir string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	s, err := logstore.New(logstore.Config{Backend: file})
+	store, err := logstore.New(logstore.Config{Backend: file})
 	if err != nil {
 		return nil, errors.Join(err, file.Close())
 	}
-	conf, err := s.LatestRaftConfiguration()
-	return conf, errors.Join(err, s.Close())
+	conf, err := store.LatestRaftConfiguration()
+	return conf, errors.Join(err, store.Close())
 }
 
 // storedConfiguration returns the latest Raft configuration in the log or the database, or nil.
