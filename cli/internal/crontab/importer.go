@@ -136,7 +136,7 @@ func (im *Importer) Add(file File, content string) {
 	for line := range strings.Lines(content) {
 		p.line++
 		if err := p.parseLine(line); err != nil {
-			im.Errors = append(im.Errors, Diagnostic{file.Path, p.line, err.Error()})
+			im.Errors = append(im.Errors, p.diagnostic("%s", err))
 		}
 	}
 
@@ -145,7 +145,12 @@ func (im *Importer) Add(file File, content string) {
 }
 
 func (p *fileParser) warnf(format string, args ...any) {
-	p.out.Warnings = append(p.out.Warnings, Diagnostic{p.file.Path, p.line, fmt.Sprintf(format, args...)})
+	p.out.Warnings = append(p.out.Warnings, p.diagnostic(format, args...))
+}
+
+// diagnostic returns a message about the current line.
+func (p *fileParser) diagnostic(format string, args ...any) Diagnostic {
+	return Diagnostic{Path: p.file.Path, Line: p.line, Message: fmt.Sprintf(format, args...)}
 }
 
 func (p *fileParser) parseLine(line string) error {

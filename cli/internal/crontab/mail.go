@@ -24,12 +24,17 @@ func (p *fileParser) routeMail(user text, invocations []invocation) (channels []
 			channels = append(channels, channel)
 		}
 	}
-	mailed, what := mailedOutput(invocations), "output"
+
+	mailed := mailedOutput(invocations)
+	if len(recipients) == 0 || mailed.isEmpty() {
+		return channels
+	}
+
+	what := "output"
 	if !mailed.stdout {
 		what = "error output"
 	}
 	switch {
-	case len(recipients) == 0, !mailed.stdout && !mailed.stderr:
 	case len(unreached) > 0:
 		p.reportLostMail("this entry's %s is no longer mailed to %s; to be alerted when it fails, pass %s",
 			what, strings.Join(unreached, ", "), strings.Join(flags, " "))
@@ -41,7 +46,7 @@ func (p *fileParser) routeMail(user text, invocations []invocation) (channels []
 }
 
 func (p *fileParser) reportLostMail(format string, args ...any) {
-	p.out.LostMail = append(p.out.LostMail, Diagnostic{p.file.Path, p.line, fmt.Sprintf(format, args...)})
+	p.out.LostMail = append(p.out.LostMail, p.diagnostic(format, args...))
 }
 
 // mailedOutput combines the output of a command's programs. It ignores guards, and the errors of filters.
@@ -49,11 +54,15 @@ func mailedOutput(invocations []invocation) streams {
 	mailed := streams{onlyOnFailure: true}
 	for _, in := range invocations {
 		stderr := in.output.stderr && in.role() != roleHelper
-		if (in.role() != roleGuard || len(invocations) == 1) && (in.output.stdout || stderr) {
-			mailed.stdout = mailed.stdout || in.output.stdout
-			mailed.stderr = mailed.stderr || stderr
-			mailed.onlyOnFailure = mailed.onlyOnFailure && in.output.onlyOnFailure
+		isIgnoredGuard := in.role() == roleGuard && len(invocations) > 1
+		isSilent := !in.output.stdout && !stderr
+		if isIgnoredGuard || isSilent {
+			continue
 		}
+
+		mailed.stdout = mailed.stdout || in.output.stdout
+		mailed.stderr = mailed.stderr || stderr
+		mailed.onlyOnFailure = mailed.onlyOnFailure && in.output.onlyOnFailure
 	}
 	return mailed
 }

@@ -27,7 +27,8 @@ type entry struct {
 // scope distinguishes a crontab from the machine's other crontabs, which may be imported separately.
 // It is empty for root's crontab.
 func (f File) scope() []string {
-	switch name := filepath.Base(f.Path); {
+	name := filepath.Base(f.Path)
+	switch {
 	case f.User == "root":
 		return nil
 	case f.User != "":
@@ -43,7 +44,8 @@ func (f File) scope() []string {
 func (p *fileParser) baseName(invocations []invocation) string {
 	scope := p.file.scope()
 	purpose := slices.DeleteFunc(purposeWords(invocations), func(word string) bool { return slices.Contains(scope, word) })
-	return p.out.cfg.Host + "-" + cmp.Or(strings.Trim(joinWords(scope, 20)+"-"+joinWords(purpose, 40), "-"), "cron")
+	suffix := strings.Trim(joinWords(scope, 20)+"-"+joinWords(purpose, 40), "-")
+	return p.out.cfg.Host + "-" + cmp.Or(suffix, "cron")
 }
 
 // joinWords joins as many distinct words as fit, with hyphens.
@@ -67,13 +69,15 @@ func assignNames(entries []*entry) {
 	for _, e := range entries {
 		e.schedule.Name = e.baseName
 	}
-	for _, suffixesOf := range []func([]*entry) []string{
+
+	strategies := []func([]*entry) []string{
 		distinctDetails,
 		eachEntry(func(e *entry) string { return joinWords(splitWords(string(e.schedule.Template.Payload.User)), 12) }),
 		eachEntry(func(e *entry) string { return e.times.period() }),
 		eachEntry(func(e *entry) string { return e.times.firstTimeOfDay() }),
 		eachEntry(func(e *entry) string { return fingerprint(e.identity, e.schedule.Template.Payload) }),
-	} {
+	}
+	for _, suffixesOf := range strategies {
 		for _, group := range groupByName(entries) {
 			suffixes := suffixesOf(group)
 			if slices.Min(suffixes) == slices.Max(suffixes) { // all equal
@@ -119,9 +123,14 @@ func distinctDetails(group []*entry) []string {
 			counts[word]++
 		}
 	}
-	return eachEntry(func(e *entry) string {
-		return joinWords(slices.DeleteFunc(slices.Clone(e.details), func(word string) bool { return counts[word] == len(group) }), 24)
-	})(group)
+
+	isShared := func(word string) bool { return counts[word] == len(group) }
+	var suffixes []string
+	for _, e := range group {
+		distinct := slices.DeleteFunc(slices.Clone(e.details), isShared)
+		suffixes = append(suffixes, joinWords(distinct, 24))
+	}
+	return suffixes
 }
 
 func (t *entryTimes) period() string {

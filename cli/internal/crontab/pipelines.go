@@ -22,7 +22,8 @@ func (p *fileParser) shellFor(command string) []text {
 	}
 
 	name := path.Base(string(shell))
-	if name != "sh" && name != "bash" || !pipesIntoCompressor(command) {
+	isShOrBash := name == "sh" || name == "bash"
+	if !isShOrBash || !pipesIntoCompressor(command) {
 		p.warnf("only the last program of a pipeline can fail the job; if the others must succeed, run the pipeline with `bash -o pipefail -c`")
 		return []text{shell}
 	}

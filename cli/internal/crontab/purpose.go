@@ -42,7 +42,8 @@ var (
 )
 
 func (in invocation) role() role {
-	switch program := in.program(); {
+	program := in.program()
+	switch {
 	case guardPattern().MatchString(program), slices.Contains(in.args, "is-active"):
 		return roleGuard
 	case helperPattern().MatchString(program):
@@ -82,11 +83,16 @@ func (in invocation) words(dir string) []string {
 	switch {
 	case len(operands) == 0:
 	case inlineCodePattern().MatchString(program) && codeIndex > 0 && codeIndex < len(args):
-		return splitWords(program + " " + args[codeIndex][:strings.IndexAny(args[codeIndex]+"'", `'"`)]) // strings may be secret
+		code := args[codeIndex]
+		if quote := strings.IndexAny(code, `'"`); quote >= 0 {
+			code = code[:quote] // strings may be secret
+		}
+		return splitWords(program + " " + code)
 	case program == "mysqldump" && !strings.HasPrefix(args[len(args)-1], "-"):
 		return append([]string{program}, readableWords(args[len(args)-1])...)
 	case operands[0] == "schedule:run": // every Laravel application has this entry
-		return append(pathWords(strings.TrimSuffix(path.Dir(dir+"/"+in.args[0]), "/current")), "schedule", "run")
+		appDir := strings.TrimSuffix(path.Dir(dir+"/"+in.args[0]), "/current")
+		return append(pathWords(appDir), "schedule", "run")
 	case program == "run-parts", program == ".", program == "source":
 		return pathWords(operands[len(operands)-1])
 	case program == "curl", program == "wget", program == "lynx":
@@ -96,7 +102,8 @@ func (in invocation) words(dir string) []string {
 	case program == "find" && (slices.Contains(args, "-delete") || slices.Contains(args, "rm")):
 		return append([]string{"clean"}, pathWords(operands[0])...)
 	case utilityPattern().MatchString(program) && program != "git":
-		i := slices.IndexFunc(operands, func(arg string) bool { return strings.ContainsAny(arg, "/.") && !strings.Contains(arg, " ") })
+		isPath := func(arg string) bool { return strings.ContainsAny(arg, "/.") && !strings.Contains(arg, " ") }
+		i := slices.IndexFunc(operands, isPath)
 		return append([]string{program}, pathWords(operands[max(i, 0)])...)
 	case launcherPattern().MatchString(program):
 		if operands[0] == "run" || operands[0] == "runner" {
@@ -121,20 +128,27 @@ func subcommandWords(args []string) []string {
 		} else if len(found) > 0 {
 			break
 		}
-		isValue = strings.HasPrefix(arg, "-") && !strings.Contains(arg, "=") && !slices.Contains([]string{"-q", "--quiet", "--silent", "-v", "-y"}, arg)
+		isValue = mayTakeValue(arg) && !slices.Contains([]string{"-q", "--quiet", "--silent", "-v", "-y"}, arg)
 	}
 	return readableWords(strings.Join(found[:min(len(found), 2)], " "))
+}
+
+// mayTakeValue reports whether arg is an option whose value could be the next argument.
+func mayTakeValue(arg string) bool {
+	return strings.HasPrefix(arg, "-") && !strings.Contains(arg, "=")
 }
 
 // pathWords returns the words of a file's name. It puts the directory before a name such as main.py.
 func pathWords(file string) (words []string) {
 	for _, element := range slices.Backward(strings.Split(file, "/")) {
-		if len(words) > 0 && genericDirPattern().MatchString(element) || strings.HasPrefix(element, "*") {
+		isGenericDir := len(words) > 0 && genericDirPattern().MatchString(element)
+		if isGenericDir || strings.HasPrefix(element, "*") {
 			continue
 		}
 
 		words = append(splitWords(extensionPattern().ReplaceAllString(element, "")), words...)
-		if len(words) > 1 || len(words) == 1 && !genericPattern().MatchString(words[0]) {
+		isSpecific := len(words) > 1 || (len(words) == 1 && !genericPattern().MatchString(words[0]))
+		if isSpecific {
 			break
 		}
 	}
@@ -171,19 +185,21 @@ func detailWords(invocations []invocation) (words []string) {
 
 		afterCredentialOption := false
 		for _, arg := range append([]string{in.place}, in.args...) {
-			for _, part := range strings.FieldsFunc(urlPasswordPattern().ReplaceAllString(arg, "/"), func(r rune) bool { return strings.ContainsRune("/?&", r) }) {
+			withoutPassword := urlPasswordPattern().ReplaceAllString(arg, "/")
+			for _, part := range strings.FieldsFunc(withoutPassword, func(r rune) bool { return strings.ContainsRune("/?&", r) }) {
 				if !afterCredentialOption && !credentialPattern().MatchString(part) {
 					words = append(words, readableWords(extensionPattern().ReplaceAllString(part, ""))...)
 				}
 			}
-			afterCredentialOption = strings.HasPrefix(arg, "-") && !strings.Contains(arg, "=") && credentialPattern().MatchString(arg)
+			afterCredentialOption = mayTakeValue(arg) && credentialPattern().MatchString(arg)
 		}
 	}
 	return words
 }
 
 func splitWords(s string) []string {
-	return strings.Fields(nonAlphanumeric().ReplaceAllString(strings.ToLower(camelCasePattern().ReplaceAllString(s, "$1 $2")), " "))
+	s = strings.ToLower(camelCasePattern().ReplaceAllString(s, "$1 $2"))
+	return strings.Fields(nonAlphanumeric().ReplaceAllString(s, " "))
 }
 
 // readableWords is like splitWords, but returns nothing for text that looks like a token.

@@ -1,7 +1,6 @@
 package crontab
 
 import (
-	"cmp"
 	"crypto/sha256"
 	"fmt"
 	"io"
@@ -77,7 +76,8 @@ var ambiguousPattern = lazyregexp.New(`^([-+.]*\d|<<)`)
 // MarshalYAML quotes ambiguous strings. It also avoids block scalars, in which the encoder mishandles
 // leading whitespace.
 func (t text) MarshalYAML() (any, error) {
-	if ambiguousPattern().MatchString(string(t)) || strings.ContainsFunc(string(t), func(r rune) bool { return !unicode.IsPrint(r) }) {
+	hasUnprintable := strings.ContainsFunc(string(t), func(r rune) bool { return !unicode.IsPrint(r) })
+	if hasUnprintable || ambiguousPattern().MatchString(string(t)) {
 		return &yaml.Node{Kind: yaml.ScalarNode, Style: yaml.DoubleQuotedStyle, Value: string(t)}, nil
 	}
 	return string(t), nil
@@ -113,16 +113,9 @@ func (p *fileParser) addSchedule(identity string, times *entryTimes, command *Pa
 	if slices.ContainsFunc(p.out.entries, func(e *entry) bool { return e.identity == identity }) {
 		p.warnf("an earlier entry has the same times, user and command; as in cron, both run")
 	}
-	script := p.expandVariables(command.script())
-	if p.isDash(command.Argv[0]) && backgroundOperators(script)["&>"] {
-		script = strings.ReplaceAll(script, "&>", "& : >")
-	}
-	invocations := findInvocations(script, invocation{output: streams{
-		stdout:        true,
-		stderr:        true,
-		onlyOnFailure: p.mailOnlyFailures,
-	}})
-	if output := mailedOutput(invocations); !output.stdout && !output.stderr {
+
+	invocations := p.invocationsOf(command)
+	if mailedOutput(invocations).isEmpty() {
 		p.out.Redirected++
 	}
 
@@ -135,6 +128,17 @@ func (p *fileParser) addSchedule(identity string, times *entryTimes, command *Pa
 		channels: p.routeMail(command.User, invocations),
 	})
 	return nil
+}
+
+// invocationsOf returns the programs that an entry's command runs.
+func (p *fileParser) invocationsOf(command *Payload) []invocation {
+	script := p.expandVariables(command.script())
+	if p.isDash(command.Argv[0]) && backgroundOperators(script)["&>"] {
+		script = strings.ReplaceAll(script, "&>", "& : >")
+	}
+
+	output := streams{stdout: true, stderr: true, onlyOnFailure: p.mailOnlyFailures}
+	return findInvocations(script, invocation{output: output})
 }
 
 // jobExpiry returns how long a job waits for its agent: the shortest time between two ticks, from five
@@ -177,7 +181,11 @@ func alertsFor(entries []*entry) (alerts []*Alert) {
 	for _, e := range entries {
 		for _, channel := range e.channels {
 			alerts = append(alerts, &Alert{
-				Header:   Header{"alert", alertName(e.schedule.Name, channel), e.schedule.Namespace},
+				Header: Header{
+					Kind:      "alert",
+					Name:      alertName(e.schedule.Name, channel),
+					Namespace: e.schedule.Namespace,
+				},
 				Channel:  channel,
 				Schedule: e.schedule.Name,
 			})
@@ -221,7 +229,10 @@ func (im *Importer) WriteYAML(w io.Writer) error {
 
 		encoder := yaml.NewEncoder(w)
 		encoder.SetIndent(2)
-		if err := cmp.Or(encoder.Encode(resource), encoder.Close()); err != nil {
+		if err := encoder.Encode(resource); err != nil {
+			return err
+		}
+		if err := encoder.Close(); err != nil {
 			return err
 		}
 	}

@@ -29,6 +29,8 @@ type streams struct {
 	onlyOnFailure  bool
 }
 
+func (s streams) isEmpty() bool { return !s.stdout && !s.stderr }
+
 // findInvocations returns the programs in a shell command, in order. The result is a heuristic.
 func findInvocations(command string, outer invocation) []invocation {
 	const maxMissingTokens = 3 // a percent sign often cuts a command short
@@ -49,11 +51,13 @@ func invocationsIn(root syntax.Node, outer invocation) (found []invocation) {
 			for _, r := range node.Redirs {
 				in.output.redirect(r)
 			}
-			if call, ok := node.Cmd.(*syntax.CallExpr); ok && len(call.Args) == 1 && call.Args[0].Lit() == "exec" {
+			call, isCall := node.Cmd.(*syntax.CallExpr)
+			switch {
+			case isCall && len(call.Args) == 1 && call.Args[0].Lit() == "exec": // redirects the later commands
 				outer.output = in.output
-			} else if node.Cmd != nil {
+			case node.Cmd != nil:
 				found = append(found, invocationsIn(node.Cmd, in)...)
-			} else if len(node.Redirs) > 0 {
+			case len(node.Redirs) > 0: // as in >FILE
 				in.args = []string{"truncate", literalText(node.Redirs[0].Word.Parts)}
 				found = append(found, in)
 			}
@@ -111,10 +115,13 @@ func (s *streams) redirect(r *syntax.Redirect) {
 	if operator == ">&" {
 		target = "&" + target
 	}
-	reachesCron := (target == "&1" || target == "/dev/stdout") && s.stdout || (target == "&2" || target == "/dev/stderr") && s.stderr
+
+	toStdout := target == "&1" || target == "/dev/stdout"
+	toStderr := target == "&2" || target == "/dev/stderr"
+	reachesCron := (toStdout && s.stdout) || (toStderr && s.stderr)
 	switch {
-	case operator[0] == '<':
-	case operator[0] == '&', operator == ">&" && strings.Trim(target, "&-0123456789") != "":
+	case operator[0] == '<': // affects only the input
+	case operator[0] == '&', operator == ">&" && strings.Trim(target, "&-0123456789") != "": // &>FILE or >&FILE
 		s.stdout, s.stderr = reachesCron, reachesCron
 	case r.N == nil || r.N.Value == "1":
 		s.stdout = reachesCron
@@ -184,10 +191,12 @@ func (in invocation) unwrap() []invocation {
 
 	for _, w := range wrappers {
 		for name := range strings.SplitSeq(w.names, ",") {
-			if words := strings.Fields(name); words[0] == program {
-				if inner := w.unwrap(in, words[1:]); len(inner) > 0 {
-					return inner
-				}
+			words := strings.Fields(name)
+			if words[0] != program {
+				continue
+			}
+			if inner := w.unwrap(in, words[1:]); len(inner) > 0 {
+				return inner
 			}
 		}
 	}
@@ -198,8 +207,9 @@ func (in invocation) unwrap() []invocation {
 func (w wrapper) unwrap(in invocation, subcommands []string) []invocation {
 	isContainer := len(subcommands) > 0 && w.operands > 0
 	for i := 1; i < len(in.args); i++ {
-		switch arg := in.args[i]; {
-		case w.takesScript && scriptOptionPattern().MatchString(arg) && i+1 < len(in.args):
+		arg, hasNext := in.args[i], i+1 < len(in.args)
+		switch {
+		case w.takesScript && scriptOptionPattern().MatchString(arg) && hasNext:
 			return findInvocations(in.args[i+1], in)
 		case slices.Contains(strings.Fields(w.valueOptions), arg):
 			i++
@@ -211,7 +221,7 @@ func (w wrapper) unwrap(in invocation, subcommands []string) []invocation {
 				return nil
 			}
 			subcommands = subcommands[1:]
-		case w.operands > 0 && (!isContainer || i+1 < len(in.args)): // without a command, the image is the program
+		case w.operands > 0 && (!isContainer || hasNext): // without a command, the image is the program
 			w.operands--
 			if isContainer || in.program() == "ssh" {
 				in.place = arg

@@ -58,7 +58,8 @@ func parseValue(value string, dialect Dialect) (string, error) {
 // Shell quotes do not protect a percent sign.
 func splitCommand(s string, dialect Dialect) (command, stdin string) {
 	command = commandPattern().FindString(s)
-	stdin = strings.NewReplacer(`\%`, "%", "%", "\n").Replace(strings.TrimPrefix(s[len(command):], "%"))
+	input := strings.TrimPrefix(s[len(command):], "%")
+	stdin = strings.NewReplacer(`\%`, "%", "%", "\n").Replace(input)
 	// Cron disregards trailing backslashes when it checks whether the input ends with a newline.
 	if body := strings.TrimRight(stdin, `\`); body != "" && !strings.HasSuffix(body, "\n") {
 		stdin += "\n"
@@ -85,7 +86,7 @@ func backgroundOperators(command string) map[string]bool {
 			delete(found, "coproc")
 		}
 
-		if isScript && (token[0] == '"' || token[0] == '\'') {
+		if isScript && startsWithQuote(token) {
 			nested := backgroundOperators(token[1 : len(token)-1])
 			delete(nested, "&>") // the nested shell is usually Bash
 			maps.Copy(found, nested)

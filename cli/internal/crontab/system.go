@@ -45,19 +45,21 @@ func Find(path string, dialect Dialect, defaultUser string) (files []File, ignor
 		if err != nil {
 			return nil, nil, err
 		}
+
 		name := filepath.Base(path)
-		system, spool := systemPathPattern().MatchString(filepath.ToSlash(absolute)), spoolPathPattern().MatchString(filepath.ToSlash(absolute))
-		inCronDirectory := system || spool || info.IsDir()
+		isSystem := systemPathPattern().MatchString(filepath.ToSlash(absolute))
+		isSpool := spoolPathPattern().MatchString(filepath.ToSlash(absolute))
+		inCronDirectory := isSystem || isSpool || info.IsDir()
 		switch {
 		case inCronDirectory && backupNamePattern().MatchString(name),
-			system && dialect == Debian && !debianNamePattern().MatchString(name):
+			isSystem && dialect == Debian && !debianNamePattern().MatchString(name):
 			ignored = append(ignored, path)
-		case system:
+		case isSystem:
 			files = append(files, File{Path: path})
-		case spool:
-			files = append(files, File{path, name})
+		case isSpool:
+			files = append(files, File{Path: path, User: name})
 		default:
-			files = append(files, File{path, defaultUser})
+			files = append(files, File{Path: path, User: defaultUser})
 		}
 	}
 	return files, ignored, nil
@@ -71,9 +73,13 @@ func listDirectory(dir string) (regular, other []string, err error) {
 	}
 
 	for _, entry := range entries {
+		if strings.HasPrefix(entry.Name(), ".") {
+			continue
+		}
+
 		path := filepath.Join(dir, entry.Name())
-		switch info, err := os.Stat(path); {
-		case strings.HasPrefix(entry.Name(), "."):
+		info, err := os.Stat(path)
+		switch {
 		case err != nil && !errors.Is(err, fs.ErrNotExist):
 			return nil, nil, err
 		case err == nil && info.Mode().IsRegular():
@@ -109,10 +115,18 @@ func (im *Importer) CheckPAMEnvironment(root fs.FS) {
 	for _, path := range []string{"etc/environment", "etc/default/locale"} {
 		content, _ := fs.ReadFile(root, path) // both files are optional
 		for i, line := range strings.Split(string(content), "\n") {
-			name, _, isAssignment := strings.Cut(strings.TrimPrefix(strings.TrimSpace(line), "export "), "=")
-			if _, given := im.cfg.Env[name]; isAssignment && !given && !strings.HasPrefix(name, "#") {
-				im.Warnings = append(im.Warnings, Diagnostic{"/" + path, i + 1, "cron may pass " + name + " to commands; to keep it, pass --env " + name + "=VALUE"})
+			line = strings.TrimPrefix(strings.TrimSpace(line), "export ")
+			name, _, isAssignment := strings.Cut(line, "=")
+			_, given := im.cfg.Env[name]
+			if !isAssignment || given || strings.HasPrefix(name, "#") {
+				continue
 			}
+
+			im.Warnings = append(im.Warnings, Diagnostic{
+				Path:    "/" + path,
+				Line:    i + 1,
+				Message: "cron may pass " + name + " to commands; to keep it, pass --env " + name + "=VALUE",
+			})
 		}
 	}
 }

@@ -24,11 +24,16 @@ type fieldSpec struct {
 }
 
 var (
-	minuteSpec  = &fieldSpec{"minute", 0, 59, nil}
-	hourSpec    = &fieldSpec{"hour", 0, 23, nil}
-	daySpec     = &fieldSpec{"day of the month", 1, 31, nil}
-	monthSpec   = &fieldSpec{"month", 1, 12, strings.Fields("jan feb mar apr may jun jul aug sep oct nov dec")}
-	weekdaySpec = &fieldSpec{"day of the week", 0, 7, strings.Fields("sun mon tue wed thu fri sat")}
+	minuteSpec = &fieldSpec{name: "minute", last: 59}
+	hourSpec   = &fieldSpec{name: "hour", last: 23}
+	daySpec    = &fieldSpec{name: "day of the month", first: 1, last: 31}
+	monthSpec  = &fieldSpec{
+		name:  "month",
+		first: 1,
+		last:  12,
+		names: strings.Fields("jan feb mar apr may jun jul aug sep oct nov dec"),
+	}
+	weekdaySpec = &fieldSpec{name: "day of the week", last: 7, names: strings.Fields("sun mon tue wed thu fri sat")}
 )
 
 // field is a parsed time field. Package cron cannot parse these fields directly, because it treats
@@ -87,7 +92,7 @@ func (p *fileParser) parseTimes(words []string, seed string) (*entryTimes, error
 			slices.Sort(values)
 			values = slices.Compact(values)
 		}
-		fields[i] = field{spec, values, word[0] == '*'}
+		fields[i] = field{spec: spec, values: values, star: word[0] == '*'}
 	}
 	return &entryTimes{fields[0], fields[1], fields[2], fields[3], fields[4]}, nil
 }
@@ -95,13 +100,14 @@ func (p *fileParser) parseTimes(words []string, seed string) (*entryTimes, error
 // parseItem returns the values of one list item.
 func (s *fieldSpec) parseItem(item string, dialect Dialect, seed string) (values []int, ok bool) {
 	base, stepText, stepped := strings.Cut(item, "/")
-	low := -1
-	high := -1
 	step := 1
 	if stepped {
 		step = parseNumber(stepText)
 	}
-	switch from, to, isRange := strings.Cut(base, "-"); {
+
+	low, high := -1, -1
+	from, to, isRange := strings.Cut(base, "-")
+	switch {
 	case base == "*":
 		low, high = s.first, s.last
 	case isRange:
@@ -133,7 +139,8 @@ func (s *fieldSpec) parseItem(item string, dialect Dialect, seed string) (values
 // pickValue chooses a value from a random range such as "0~30". It returns -1 for an invalid range.
 func (s *fieldSpec) pickValue(item, seed string) int {
 	from, to, _ := strings.Cut(item, "~")
-	low, high := s.parseValue(cmp.Or(from, strconv.Itoa(s.first))), s.parseValue(cmp.Or(to, strconv.Itoa(s.last)))
+	low := s.parseValue(cmp.Or(from, strconv.Itoa(s.first)))
+	high := s.parseValue(cmp.Or(to, strconv.Itoa(s.last)))
 	if low < 0 || high < low {
 		return -1
 	}
@@ -172,11 +179,7 @@ func (f field) String() string {
 
 	var items []string
 	for rest := f.values; len(rest) > 0; {
-		n, step := 1, 0 // the length and spacing of the evenly spaced run at the start of rest
-		for n < len(rest) && (n == 1 || rest[n]-rest[n-1] == step) {
-			step = rest[n] - rest[n-1]
-			n++
-		}
+		n, step := leadingRun(rest)
 
 		evenlySpaced := n == len(f.values) && n > 1
 		switch {
@@ -195,6 +198,16 @@ func (f field) String() string {
 	return strings.Join(items, ",")
 }
 
+// leadingRun returns the length and spacing of the evenly spaced run at the start of values.
+func leadingRun(values []int) (n, step int) {
+	n = 1
+	for n < len(values) && (n == 1 || values[n]-values[n-1] == step) {
+		step = values[n] - values[n-1]
+		n++
+	}
+	return n, step
+}
+
 // needsBothDays reports whether a date must match both day fields. Otherwise, either is sufficient.
 func (t *entryTimes) needsBothDays() bool { return t.day.star || t.weekday.star }
 
@@ -202,7 +215,8 @@ func (t *entryTimes) needsBothDays() bool { return t.day.star || t.weekday.star 
 func (t *entryTimes) dayExists() bool {
 	const leapYear = 2000
 	return len(t.day.values) > 0 && slices.ContainsFunc(t.month.values, func(month int) bool {
-		return t.day.values[0] <= time.Date(leapYear, time.Month(month+1), 0, 0, 0, 0, 0, time.UTC).Day()
+		lastDay := time.Date(leapYear, time.Month(month+1), 0, 0, 0, 0, 0, time.UTC).Day()
+		return t.day.values[0] <= lastDay
 	})
 }
 

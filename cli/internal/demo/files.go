@@ -47,9 +47,11 @@ func listRegularFiles(dir string, excludedDirs []string, limit int) (*fileScanRe
 	if err != nil {
 		return nil, err
 	}
-	if info, err := os.Stat(root); err != nil {
+	info, err := os.Stat(root)
+	if err != nil {
 		return nil, err
-	} else if !info.IsDir() {
+	}
+	if !info.IsDir() {
 		return nil, exit.Failuref("", "%s is not a directory", root)
 	}
 
@@ -70,7 +72,12 @@ func listRegularFiles(dir string, excludedDirs []string, limit int) (*fileScanRe
 		}
 
 		if info, err := entry.Info(); err == nil && canHash(path, info) {
-			found.files = append(found.files, inputFile{path, name, info.Size(), info.ModTime()})
+			found.files = append(found.files, inputFile{
+				path:    path,
+				relPath: name,
+				size:    info.Size(),
+				modTime: info.ModTime(),
+			})
 		} else {
 			found.skipped++
 		}

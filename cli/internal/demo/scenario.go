@@ -82,7 +82,8 @@ func (d *demo) crashAgent(ctx context.Context) error {
 		return err
 	}
 
-	victim := d.agents[slices.IndexFunc(d.agents, func(agent *process) bool { return agent.name == running.Agent })]
+	victimIndex := slices.IndexFunc(d.agents, func(agent *process) bool { return agent.name == running.Agent })
+	victim := d.agents[victimIndex]
 	d.step("kill -9", "%s, while it runs job %d", victim.name, running.ID)
 	victim.kill()
 	if err := os.WriteFile(killedMarker, nil, 0o600); err != nil {

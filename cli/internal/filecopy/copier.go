@@ -41,6 +41,9 @@ type copier struct {
 // wholeFileCallTimeout is the timeout for calls that make the agent read or hash whole files.
 const wholeFileCallTimeout = 6 * time.Hour
 
+// maxRetries is how many times a call is repeated after transient failures.
+const maxRetries = 5
+
 // splitRemotePath splits a name of the form AGENT:PATH. If the name is a local path, ok is false. A
 // name that has a slash before its first colon, such as ./a:b, counts as a local path. On Windows,
 // so does a name that starts with a drive letter.
@@ -53,56 +56,73 @@ func splitRemotePath(name string) (agent, path string, ok bool) {
 // the form AGENT:PATH and the sources are local. For a download, the sources have that form and the
 // destination is local.
 func Copy(ctx context.Context, cluster *client.Client, out *output.Printer, opts Options, sources []string, dest string) error {
-	c := &copier{out: out, client: cluster, opts: opts}
-	if c.opts.DeleteExtraneous && (!c.opts.Recursive || len(sources) > 1) {
+	if opts.DeleteExtraneous && (!opts.Recursive || len(sources) > 1) {
 		return exit.Usagef("--delete requires --recursive and exactly one source")
 	}
 	if dest == "" || slices.Contains(sources, "") {
-		return exit.Usagef("a path is empty").WithHint("use . for the current directory; if you used a shell variable, check that it is set")
+		return exit.Usagef("a path is empty").
+			WithHint("use . for the current directory; if you used a shell variable, check that it is set")
 	}
 	if dest == "-" {
 		return exit.Usagef("cannot copy to standard output").WithHint("to create a file named -, use ./-")
 	}
-	agent, target, up := splitRemotePath(dest)
-	if up && target == "" && opts.DeleteExtraneous {
-		return exit.Usagef("--delete requires a path after %q", dest).WithHint("use " + dest + ". for the agent's whole shared directory")
+	agent, target, isUpload := splitRemotePath(dest)
+	if isUpload && target == "" && opts.DeleteExtraneous {
+		return exit.Usagef("--delete requires a path after %q", dest).
+			WithHint("use " + dest + ". for the agent's whole shared directory")
 	}
-	for i, s := range sources {
-		from, name, remote := splitRemotePath(s)
+
+	for i, source := range sources {
+		sourceAgent, name, isRemote := splitRemotePath(source)
 		switch {
-		case up == remote:
+		case isUpload == isRemote:
 			return exit.Usagef("either the source or the destination must be AGENT:PATH and the other must be a local path, " +
 				"as in `orrery cp notes.txt web-1:notes.txt`")
-		case remote && i > 0 && from != agent:
+		case isRemote && i > 0 && sourceAgent != agent:
 			return exit.Usagef("all sources must be on the same agent")
-		case remote:
-			agent = from
+		case isRemote:
+			agent = sourceAgent
 			sources[i] = name
 		}
 	}
-	sourceByName := make(map[string]string)
-	for _, s := range sources {
-		name := baseName(s, up)
-		if other, ok := sourceByName[name]; ok {
-			return exit.Usagef("the sources %q and %q have the same name, so one would overwrite the other; copy them separately", other, s)
-		}
-		sourceByName[name] = s
+	if err := checkDistinctNames(sources, isUpload); err != nil {
+		return err
 	}
-	c.agentID = agent
+
+	c := &copier{out: out, client: cluster, agentID: agent, opts: opts}
 	if skip, err := c.applyOfflinePolicy(ctx); skip || err != nil {
 		return err
 	}
-	for _, s := range sources {
+
+	for _, source := range sources {
 		var err error
-		if up {
-			err = c.upload(ctx, s, target, len(sources) > 1)
+		if isUpload {
+			err = c.upload(ctx, source, target, len(sources) > 1)
 		} else {
-			err = c.download(ctx, s, dest, len(sources) > 1)
+			err = c.download(ctx, source, dest, len(sources) > 1)
 		}
 		if err != nil {
 			return c.addErrorHint(err)
 		}
 	}
+	c.printSummary()
+	return nil
+}
+
+func checkDistinctNames(sources []string, areLocal bool) error {
+	sourceByName := make(map[string]string)
+	for _, source := range sources {
+		name := baseName(source, areLocal)
+		if other, ok := sourceByName[name]; ok {
+			return exit.Usagef("the sources %q and %q have the same name, so one would overwrite the other; copy them separately",
+				other, source)
+		}
+		sourceByName[name] = source
+	}
+	return nil
+}
+
+func (c *copier) printSummary() {
 	c.out.StderrPrintf("%d copied (%s), %d unchanged", c.filesCopied, textutil.FormatBytes(c.bytesCopied), c.filesUnchanged)
 	if c.filesRemoved > 0 {
 		c.out.StderrPrintf(", %d removed", c.filesRemoved)
@@ -111,7 +131,6 @@ func Copy(ctx context.Context, cluster *client.Client, out *output.Printer, opts
 		c.out.StderrPrintf(", %d skipped", c.filesSkipped)
 	}
 	c.out.StderrPrintf("\n")
-	return nil
 }
 
 // applyOfflinePolicy waits for an offline agent or reports that the copy is skipped, as
@@ -147,7 +166,7 @@ func (c *copier) addErrorHint(err error) error {
 func callWithRetry[R any](ctx context.Context, c *copier, typ string, args map[string]any, timeout time.Duration) (R, error) {
 	for attempt := 0; ; attempt++ {
 		result, err := client.Invoke[R](ctx, c.client, typ, args, client.CallOptions{Agent: c.agentID, Timeout: timeout})
-		if err == nil || !isTransient(err) || attempt == 5 {
+		if err == nil || !isTransient(err) || attempt == maxRetries {
 			return result, err
 		}
 		if err := sleepBackoff(ctx, attempt); err != nil {

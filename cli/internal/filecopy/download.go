@@ -69,9 +69,11 @@ func (c *copier) downloadDir(ctx context.Context, source string, entries listing
 		return err
 	}
 	defer root.Close()
-	dest, existing := localTree{root}, make(listing)
+
+	dest := localTree{root}
+	existing := make(listing)
 	switch {
-	case created:
+	case created: // the directory is empty
 	case c.opts.DeleteExtraneous, entries.hasCaseVariants():
 		existing, err = dest.list()
 		if err != nil {
@@ -115,27 +117,19 @@ func (c *copier) downloadFile(ctx context.Context, source remoteFile, root *os.R
 		return err
 	}
 	defer part.Close()
-	p := c.out.NewTransferProgress("received")
-	defer p.Clear()
-	for attempt := 0; part.Received < source.size; attempt++ {
-		before := part.Received
-		err := c.receive(ctx, source, part, func() { p.Update(part.Received, source.size) })
-		if err == nil {
-			break
-		}
-		if part.Received > before {
-			attempt = 0
-		}
-		if !isTransient(err) || attempt == 5 {
-			return err
-		}
-		if err := sleepBackoff(ctx, attempt); err != nil {
-			return err
-		}
+
+	progress := c.out.NewTransferProgress("received")
+	defer progress.Clear()
+	if err := c.receiveWithRetry(ctx, source, part, func() { progress.Update(part.Received, source.size) }); err != nil {
+		return err
 	}
-	if err := part.Commit(ctx, mode); errors.Is(err, filetree.ErrChecksum) {
-		return exit.Failuref("run the command again", "checksum mismatch for %q; the file may have changed during the download", source.path)
-	} else if err != nil {
+
+	err = part.Commit(ctx, mode)
+	if errors.Is(err, filetree.ErrChecksum) {
+		return exit.Failuref("run the command again",
+			"checksum mismatch for %q; the file may have changed during the download", source.path)
+	}
+	if err != nil {
 		return fmt.Errorf("write %q: %w", target, err)
 	}
 
@@ -155,21 +149,47 @@ func hasChecksum(ctx context.Context, root *os.Root, name, want string) bool {
 	return err == nil && sum == want
 }
 
+// receiveWithRetry fetches the rest of source. Any progress resets the count of retries.
+func (c *copier) receiveWithRetry(ctx context.Context, source remoteFile, part *filetree.Part, onProgress func()) error {
+	for attempt := 0; part.Received < source.size; attempt++ {
+		before := part.Received
+		err := c.receive(ctx, source, part, onProgress)
+		if err == nil {
+			break
+		}
+
+		if part.Received > before {
+			attempt = 0
+		}
+		if !isTransient(err) || attempt == maxRetries {
+			return err
+		}
+		if err := sleepBackoff(ctx, attempt); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // receive makes one call to fetch the rest of source, and advances part.Received. It never writes
 // beyond the size that the agent announced.
 func (c *copier) receive(ctx context.Context, source remoteFile, part *filetree.Part, onProgress func()) error {
 	args := map[string]any{"path": filetree.EncodeName(source.path), "offset": part.Received, "size": source.size - part.Received}
-	for message, err := range c.client.Call(ctx, "file.get", args, client.CallOptions{Agent: c.agentID, Timeout: wholeFileCallTimeout}) {
+	opts := client.CallOptions{Agent: c.agentID, Timeout: wholeFileCallTimeout}
+	for message, err := range c.client.Call(ctx, "file.get", args, opts) {
 		switch {
 		case err != nil:
 			return err
 		case message.End != nil, message.Reply != nil && message.Reply.Outcome != "completed":
 			return &client.CallError{Reply: message.Reply, End: message.End}
 		case message.Reply != nil && part.Received < source.size:
-			return errors.Join(exit.Failuref("run the command again", "the agent sent only %d of the %d bytes of %q; the file may have changed during the download",
-				part.Received, source.size, source.path), part.Discard())
+			err := exit.Failuref("run the command again",
+				"the agent sent only %d of the %d bytes of %q; the file may have changed during the download",
+				part.Received, source.size, source.path)
+			return errors.Join(err, part.Discard())
 		case int64(len(message.DataBytes)) > source.size-part.Received:
-			return errors.Join(fmt.Errorf("the agent sent more than the %d bytes that it announced for %q", source.size, source.path), part.Discard())
+			err := fmt.Errorf("the agent sent more than the %d bytes that it announced for %q", source.size, source.path)
+			return errors.Join(err, part.Discard())
 		case message.Reply != nil:
 			return nil
 		}

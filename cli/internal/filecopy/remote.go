@@ -27,7 +27,8 @@ var (
 
 // remoteEntry validates and converts a description from the agent, which is not trusted.
 func remoteEntry(info *builtin.FileInfo) (*entry, error) {
-	wellFormed := kindPattern().MatchString(info.Type) && modePattern().MatchString(info.Mode) && checksumPattern().MatchString(info.SHA256)
+	wellFormed := kindPattern().MatchString(info.Type) && modePattern().MatchString(info.Mode) &&
+		checksumPattern().MatchString(info.SHA256)
 	if !wellFormed || info.Size < 0 {
 		return nil, fmt.Errorf("the agent returned an invalid type, mode, size or checksum for %q", info.Path)
 	}

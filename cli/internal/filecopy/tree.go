@@ -114,20 +114,24 @@ func (c *copier) copyTree(
 		if err := c.removeConflict(ctx, aliases, source, name); err != nil {
 			return err
 		}
-		var err error
-		if old := existing[name]; !sourceEntry.isDir() {
-			err = copyFile(name, old)
-		} else {
-			mode := destinationMode(sourceEntry, old)
-			if mode&ownerAccess != ownerAccess {
-				readOnlyDirs = append(readOnlyDirs, name)
+
+		old := existing[name]
+		if !sourceEntry.isDir() {
+			if err := copyFile(name, old); err != nil {
+				return err
 			}
-			if old == nil || old.mode != mode|ownerAccess {
-				err = dest.ensureDir(ctx, name, mode|ownerAccess)
-			}
+			continue
 		}
-		if err != nil {
-			return err
+
+		// A read-only directory gets its mode only after its contents have been copied.
+		mode := destinationMode(sourceEntry, old)
+		if mode&ownerAccess != ownerAccess {
+			readOnlyDirs = append(readOnlyDirs, name)
+		}
+		if old == nil || old.mode != mode|ownerAccess {
+			if err := dest.ensureDir(ctx, name, mode|ownerAccess); err != nil {
+				return err
+			}
 		}
 	}
 
@@ -177,7 +181,12 @@ func (f aliasFinder) add(ctx context.Context, name string) (string, error) {
 // spelling. Deleting the old spelling later would delete the copy.
 func (c *copier) removeConflict(ctx context.Context, aliases aliasFinder, source listing, name string) error {
 	alias, err := aliases.add(ctx, name)
-	switch old := aliases.existing[name]; {
+	if err != nil {
+		return err
+	}
+
+	old := aliases.existing[name]
+	switch {
 	case source[alias] != nil:
 		return exit.Failuref("rename one of them",
 			"cannot copy both %q and %q, because the destination ignores case", alias, name)
@@ -186,7 +195,7 @@ func (c *copier) removeConflict(ctx context.Context, aliases aliasFinder, source
 	case old != nil && old.kind != source[name].kind:
 		return c.removeTree(ctx, aliases.dest, aliases.existing, name)
 	}
-	return err
+	return nil
 }
 
 // checkTree returns an error if part of the source is unreadable, or if an entry of another type is

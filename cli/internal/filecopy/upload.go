@@ -117,10 +117,13 @@ func (c *copier) uploadFile(ctx context.Context, file *os.File, target string, o
 
 	progress := c.out.NewTransferProgress("sent")
 	defer progress.Clear()
+
+	// The first call carries no data, because the offset is not known yet.
 	args := map[string]any{"path": filetree.EncodeName(target), "size": size, "sha256": sum, "mode": formatMode(mode)}
 	buf := make([]byte, min(size, uploadChunkBytes))
 	offset, stalls := int64(-1), 0
-	for retried := false; ; {
+	retried := false
+	for {
 		result, err := callWithRetry[builtin.FilePutResult](ctx, c, "file.put", args, wholeFileCallTimeout)
 		if hasKind(err, "checksum") && !retried {
 			retried = true // start over once, in case an earlier upload left a corrupt partial file
@@ -143,7 +146,8 @@ func (c *copier) uploadFile(ctx context.Context, file *os.File, target string, o
 			stalls++
 		}
 		offset = result.Received
-		if inFile := offset >= 0 && offset < size; result.Done || !inFile || stalls > maxUploadStalls {
+		inFile := offset >= 0 && offset < size
+		if result.Done || !inFile || stalls > maxUploadStalls {
 			return fmt.Errorf("the agent did not store %q correctly: it reported %d of %d bytes", target, offset, size)
 		}
 

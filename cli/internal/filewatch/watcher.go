@@ -136,13 +136,21 @@ func (w *Watcher) scan(ctx context.Context) error {
 		}
 
 		// After one event fails, leave the rest for the next scan. The cluster is probably unreachable.
-		if due := file != nil && !file.reported && time.Since(file.firstSeen) >= w.cfg.Settle; due && emitErr == nil {
+		isDue := file != nil && !file.reported && time.Since(file.firstSeen) >= w.cfg.Settle
+		if isDue && emitErr == nil {
 			emitErr = w.cfg.Emit(ctx, w.event(name, file))
 			file.reported = emitErr == nil
 		}
 		return ctx.Err()
 	})
-	// Keep the files under an unreadable path, so that a temporary error does not repeat their events.
+
+	w.evictMissingFiles(unreadable)
+	return errors.Join(err, fileErr, emitErr)
+}
+
+// evictMissingFiles stops tracking the files that the latest scan did not find. It keeps the files under an
+// unreadable path, so that a temporary error does not repeat their events.
+func (w *Watcher) evictMissingFiles(unreadable map[string]bool) {
 	maps.DeleteFunc(w.files, func(name string, v *version) bool {
 		if v.lastScan == w.scans {
 			return false
@@ -152,7 +160,6 @@ func (w *Watcher) scan(ctx context.Context) error {
 		}
 		return !unreadable[name]
 	})
-	return errors.Join(err, fileErr, emitErr)
 }
 
 // observe records and returns the current version of a file.

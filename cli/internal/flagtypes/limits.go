@@ -97,16 +97,19 @@ func Concurrency(list *[]job.Concurrency) pflag.Value {
 
 // parseRate parses a rate of the form N/DURATION.
 func parseRate(s string) (limit job.RateLimit, err error) {
+	invalid := fmt.Errorf("invalid rate %.40q; use N/DURATION, such as 100/1m", s)
 	count, per, ok := strings.Cut(s, "/")
 	limit.N, err = strconv.Atoi(count)
-	if err == nil && ok {
-		if per != "" && (per[0] < '0' || per[0] > '9') {
-			per = "1" + per // accept 100/m as well as 100/1m
-		}
-		limit.Per, err = job.ParseDuration(per)
+	if err != nil || !ok || limit.N < 1 {
+		return limit, invalid
 	}
-	if err != nil || limit.N < 1 || limit.Per < 1 {
-		return limit, fmt.Errorf("invalid rate %.40q; use N/DURATION, such as 100/1m", s)
+
+	if per != "" && (per[0] < '0' || per[0] > '9') {
+		per = "1" + per // accept 100/m as well as 100/1m
+	}
+	limit.Per, err = job.ParseDuration(per)
+	if err != nil || limit.Per < 1 {
+		return limit, invalid
 	}
 	return limit, nil
 }

@@ -39,10 +39,12 @@ func (st StructFlag) Type() string { return "parts" }
 
 // Set implements pflag.Value.
 func (st StructFlag) Set(s string) error {
-	if st.target.Elem().IsNil() {
-		st.target.Elem().Set(reflect.New(st.target.Elem().Type().Elem()))
+	pointer := st.target.Elem()
+	if pointer.IsNil() {
+		pointer.Set(reflect.New(pointer.Type().Elem()))
 	}
-	parts, names := st.target.Elem().Elem(), st.fieldNames()
+
+	parts, names := pointer.Elem(), st.fieldNames()
 	for text := range strings.SplitSeq(s, ",") {
 		text = strings.TrimSpace(text)
 		if text == "" {

@@ -181,7 +181,8 @@ func ByteSize(target *int64, minimum int64) pflag.Value {
 		}
 		if n < minimum {
 			message := fmt.Sprintf("%q is %s, but the minimum is %s", s, textutil.FormatCount(n, "byte"), formatBinarySize(minimum))
-			if s == strconv.FormatInt(n, 10) && n < 1<<20 && n*1_000_000 >= minimum {
+			mayMeanMegabytes := s == strconv.FormatInt(n, 10) && n < 1<<20 && n*1_000_000 >= minimum
+			if mayMeanMegabytes {
 				message += fmt.Sprintf("; did you mean %dMB?", n)
 			}
 			return errors.New(message)

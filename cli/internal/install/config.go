@@ -14,9 +14,10 @@ import (
 // NodeFiles returns the keys and configuration of the node at host. The host must be one of the initial
 // nodes, unless joinOnly is set, in which case the node never bootstraps a cluster.
 func (s *Setup) NodeFiles(target Target, host string, joinOnly bool) ([]File, error) {
-	switch err := checkHost(host); {
-	case err != nil:
+	if err := checkHost(host); err != nil {
 		return nil, err
+	}
+	switch {
 	case joinOnly && len(s.Nodes) == 1:
 		return nil, errors.New("the setup file describes a standalone node; see /docs/operations/cluster#grow-a-single-node-into-a-cluster")
 	case !joinOnly && !containsHost(s.Nodes, host):

@@ -77,7 +77,9 @@ func (s *Setup) validate() error {
 	}
 
 	if s.HeartbeatURL != "" {
-		if u, err := url.Parse(s.HeartbeatURL); err != nil || u.Host == "" || !slices.Contains([]string{"https", "http"}, u.Scheme) {
+		u, err := url.Parse(s.HeartbeatURL)
+		isHTTP := err == nil && u.Host != "" && (u.Scheme == "https" || u.Scheme == "http")
+		if !isHTTP {
 			return errors.New("the heartbeat URL must be a single https:// or http:// URL")
 		}
 	}
@@ -102,7 +104,8 @@ var dnsName = regexp.MustCompile(`^(\w[\w-]*\.)*(\w[\w-]*)?[A-Za-z][\w-]*$`)
 
 func checkHost(host string) error {
 	ip, err := netip.ParseAddr(host)
-	if usableIP := err == nil && !ip.IsUnspecified() && ip.Zone() == ""; usableIP || dnsName.MatchString(host) {
+	isUsableIP := err == nil && !ip.IsUnspecified() && ip.Zone() == ""
+	if isUsableIP || dnsName.MatchString(host) {
 		return nil
 	}
 	if strings.HasPrefix(host, "[") {
@@ -129,9 +132,10 @@ func (s *Setup) OperatorFiles() ([]File, error) {
 	}
 
 	text, err := json.MarshalIndent(s, "", "  ")
+	caPEM := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: ring.HTTPSCAs()[0]})
 	return []File{
 		{Name: SetupFile, Text: string(text) + "\n"},
 		{Name: TokenFile, Text: s.AdminToken + "\n"},
-		{Name: CAFile, Text: string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: ring.HTTPSCAs()[0]})), Public: true},
+		{Name: CAFile, Text: string(caPEM), Public: true},
 	}, err
 }

@@ -64,7 +64,8 @@ func (t Target) Path(name string) string { return filepath.Join(t.Dir, name) }
 func (t Target) Write(files []File) ([]string, error) {
 	var missing []File
 	for _, f := range files {
-		switch old, err := os.ReadFile(t.Path(f.Name)); {
+		old, err := os.ReadFile(t.Path(f.Name))
+		switch {
 		case errors.Is(err, fs.ErrNotExist):
 			missing = append(missing, f)
 		case err != nil:

@@ -43,7 +43,8 @@ func checkCopyable(j *job.Job, now job.Time) error {
 // checkOwner rejects a job that anyone but the caller caused. A copy records only the caller, so the
 // others could approve its runs.
 func checkOwner(j *job.Job, caller string) error {
-	if i := slices.IndexFunc(j.Initiators, func(name string) bool { return name != caller && name != j.CreatedBy }); i >= 0 {
+	isThirdParty := func(name string) bool { return name != caller && name != j.CreatedBy }
+	if i := slices.IndexFunc(j.Initiators, isThirdParty); i >= 0 {
 		return rejectf("a job of %[1]s started it, and %[1]s could approve the runs of a copy; repeat that job, or restore the whole backup",
 			j.Initiators[i])
 	}

@@ -64,11 +64,14 @@ func hasStatus(err error, statuses ...int) bool {
 }
 
 func (im *Importer) add(ctx context.Context, j *job.Job) error {
-	if j.CancelRequested || j.State.Terminal() && !j.State.DeadLetter() {
+	needsNoRecovery := j.CancelRequested || (j.State.Terminal() && !j.State.DeadLetter())
+	if needsNoRecovery {
 		im.Result.Skipped++
 		return nil
 	}
-	switch live, err := im.client.Jobs.Get(ctx, j.ID); {
+
+	live, err := im.client.Jobs.Get(ctx, j.ID)
+	switch {
 	case err == nil && live.CreatedAt == j.CreatedAt: // another cluster may use the ID for another job
 		return im.countExisting(live)
 	case err != nil && !errors.Is(err, job.ErrJobNotFound):
@@ -187,7 +190,8 @@ func (im *Importer) resolveDependencies(ctx context.Context, j *job.Job) (depend
 			continue
 		}
 
-		switch live, err := im.client.Jobs.Get(ctx, id); {
+		live, err := im.client.Jobs.Get(ctx, id)
+		switch {
 		case err == nil && live.CreatedAt <= j.CreatedAt: // a newer job with the ID is from another cluster
 			dependsOn.Jobs = append(dependsOn.Jobs, id)
 		case err != nil && !errors.Is(err, job.ErrJobNotFound):
@@ -195,7 +199,8 @@ func (im *Importer) resolveDependencies(ctx context.Context, j *job.Job) (depend
 		case slices.Contains(j.WaitingFor, id):
 			return dependsOn, nil, rejectf("it waits for job %d, which is not in the cluster; import both together", id)
 		default:
-			missing = append(missing, difference{"dependencies", fmt.Sprintf("a copy could not read the result of job %d, which was deleted", id)})
+			effect := fmt.Sprintf("a copy could not read the result of job %d, which was deleted", id)
+			missing = append(missing, difference{"dependencies", effect})
 		}
 	}
 	return dependsOn, missing, nil
@@ -207,7 +212,8 @@ var artifactDigest = regexp.MustCompile(`"(` + api.DigestPrefix + `[0-9a-f]{64})
 func (im *Importer) missingArtifacts(ctx context.Context, j *job.Job) (missing []difference, _ error) {
 	for _, match := range artifactDigest.FindAllSubmatch(j.Payload, -1) {
 		digest := string(match[1])
-		switch _, err := im.client.Artifacts.Get(ctx, digest); {
+		_, err := im.client.Artifacts.Get(ctx, digest)
+		switch {
 		case hasStatus(err, http.StatusNotFound, http.StatusForbidden):
 			missing = append(missing, difference{"artifacts", "artifact " + digest + " is not available (upload it again)"})
 		case err != nil:
@@ -228,9 +234,12 @@ func submissionFor(j *job.Job, dependsOn job.DependsOn) (submission api.Submissi
 	spec.DependsOn = nil
 	spec.Batch = 0
 	spec.CreatedBy = ""
+
 	text, err := json.Marshal(spec)
-	err = cmp.Or(err, json.Unmarshal(text, &submission))
 	if err != nil {
+		return submission, err
+	}
+	if err := json.Unmarshal(text, &submission); err != nil {
 		return submission, err
 	}
 

@@ -85,7 +85,8 @@ func (p *Printer) NewScanProgress(noun, flags string) *ScanProgress {
 // Add records that n more items were scanned.
 func (p *ScanProgress) Add(n int64) {
 	p.scanned += n
-	if time.Now().Before(p.nextLineAt) || p.out.JSONMode && !IsTerminal(p.out.Stderr) {
+	isSuppressed := p.out.JSONMode && !IsTerminal(p.out.Stderr)
+	if time.Now().Before(p.nextLineAt) || isSuppressed {
 		return
 	}
 

@@ -121,7 +121,9 @@ func shrinkColumns(widths []int, maxWidth int) {
 	if len(widths) < 2 {
 		return
 	}
-	for others := widths[1:]; ; {
+
+	others := widths[1:]
+	for {
 		over := overflowWidth(widths, maxWidth)
 		widest := slices.Max(others)
 		if over <= 0 || widest <= minColumnWidth {

@@ -33,7 +33,9 @@ func Run(ctx context.Context, c *client.Client, out *output.Printer, namespace s
 	case out.JSONMode:
 		return out.PrintJSON(data)
 	case !output.IsTerminal(out.Stdout):
-		for _, line := range append(v.summaryLines(0, len(data.Health.Conditions), data.FetchedAt), v.typeTableLines(0)...) {
+		const unlimitedWidth = 0
+		summary := v.summaryLines(unlimitedWidth, len(data.Health.Conditions), data.FetchedAt)
+		for _, line := range append(summary, v.typeTableLines(unlimitedWidth)...) {
 			out.Printf("%s\n", line.text)
 		}
 		return out.Err()
@@ -164,7 +166,8 @@ func (v *view) run(ctx context.Context, screen tcell.Screen, c *client.Client) e
 
 // handleKey handles a key press and reports whether the user wants to quit.
 func (v *view) handleKey(e *tcell.EventKey) bool {
-	switch key, text := e.Key(), e.Str(); {
+	key, text := e.Key(), e.Str()
+	switch {
 	case text == "q", key == tcell.KeyEscape, key == tcell.KeyCtrlC:
 		return true
 	case text == "s":

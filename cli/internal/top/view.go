@@ -40,7 +40,7 @@ type styledLine struct {
 // value first.
 var typeSortOrders = []struct {
 	name string
-	of   func(api.TypeStats) int64
+	key  func(api.TypeStats) int64
 }{
 	{"pending", func(t api.TypeStats) int64 { return t.Counts[job.Pending] }},
 	{"active", func(t api.TypeStats) int64 { return t.Counts[job.Dispatched] + t.Counts[job.Running] }},
@@ -85,8 +85,9 @@ func (v *view) statusLine(now time.Time) styledLine {
 		return styledLine{text, tcell.StyleDefault.Foreground(color.Red).Reverse(true)}
 	}
 
+	typeCount := textutil.FormatCount(len(v.Stats.Types)+v.Stats.OmittedTypeCount, "type")
 	text := fmt.Sprintf("q quit   s sort (%s)   ↑↓ scroll (%d of %s)   %s",
-		typeSortOrders[v.sortOrderIndex].name, v.visibleTypeRowCount, textutil.FormatCount(len(v.Stats.Types)+v.Stats.OmittedTypeCount, "type"), v.FetchedAt.Format(time.TimeOnly))
+		typeSortOrders[v.sortOrderIndex].name, v.visibleTypeRowCount, typeCount, v.FetchedAt.Format(time.TimeOnly))
 	return styledLine{text, tcell.StyleDefault.Dim(true)}
 }
 
@@ -165,7 +166,7 @@ func severityColor(severity string) color.Color {
 
 // typeTableLines returns the lines of the job type table, starting with its header.
 func (v *view) typeTableLines(width int) (lines []styledLine) {
-	sortKey := typeSortOrders[v.sortOrderIndex].of
+	sortKey := typeSortOrders[v.sortOrderIndex].key
 	sorted := slices.SortedFunc(slices.Values(v.Stats.Types), func(a, b api.TypeStats) int {
 		return cmp.Or(cmp.Compare(sortKey(b), sortKey(a)), cmp.Compare(a.Type, b.Type))
 	})
