@@ -98,10 +98,13 @@ type commandFilter struct {
 // argument is the total size of those writes, including this call. isService is true for the
 // commands of a leader service, such as job results.
 func (a *admissionControl) currentCommandFilter(isService bool, size, unmeasured int64) (filter commandFilter) {
-	allowance := a.unmeasuredWrites.diskAllowance.Load()
-	switch level := a.node.DiskLevel(); {
-	case a.node.activeLeaderTerm.Load() == 0:
+	if a.node.activeLeaderTerm.Load() == 0 {
 		return filter // only the leader filters commands
+	}
+
+	allowance := a.unmeasuredWrites.diskAllowance.Load()
+	level := a.node.DiskLevel()
+	switch {
 	case level == disk.Full, isService && unmeasured > allowance.AnyWriteBytes:
 		filter.newWorkRejection = command.ErrDiskFull
 		filter.diskLevel = disk.Full
@@ -133,11 +136,13 @@ func (f commandFilter) rejectionFor(item *command.Item) *job.Error {
 	if item.Command == nil {
 		return nil // the proposer rejects empty items
 	}
-	switch k := item.Command.Kind(); {
+
+	kind := item.Command.Kind()
+	switch {
 	case f.olderClusterSchema != 0 && command.MinSchemaVersion(item.Command) > f.olderClusterSchema:
-		return wording.Error(fact.CommandTooNew.Reject(k))
+		return wording.Error(fact.CommandTooNew.Reject(kind))
 	case f.diskLevel != disk.OK && f.allowedOnFullDisk(item): // exempt from the next two cases
-	case f.diskLevel == disk.Full, f.newWorkRejection != nil && k.IsNewWork():
+	case f.diskLevel == disk.Full, f.newWorkRejection != nil && kind.IsNewWork():
 		return f.newWorkRejection
 	case f.limitPayloadSize && attachedPayloadSize(item.Command) > maxPayloadBytesOnLowDisk:
 		return f.newWorkRejection
@@ -160,7 +165,9 @@ func (a *admissionControl) filterAndReserveDisk(
 	}
 
 	size = a.estimateWriteBytes(items)
-	accepted, mergeResults, err = a.applyFilter(a.currentCommandFilter(isService, size, a.addAdmitted(size)), items)
+	unmeasured := a.addAdmitted(size)
+	filter := a.currentCommandFilter(isService, size, unmeasured)
+	accepted, mergeResults, err = a.applyFilter(filter, items)
 	if len(accepted) < len(items) {
 		rejected := size - a.estimateWriteBytes(accepted)
 		a.unmeasuredWrites.subtractRejected(rejected)

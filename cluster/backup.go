@@ -140,23 +140,7 @@ type restoreRequest struct {
 func (re *restorer) restoreOnLeader(
 	ctx context.Context, path string, info backupfile.Info, opts RestoreOptions,
 ) (anomalies int, err error) {
-	// Check early, so that a rejection usually does not restart the leader's services.
-	// runRestoreRequest checks again.
-	err = re.checkIDReuse(info, opts)
-	if err == nil {
-		err = re.checkDiskSpaceOnAllNodes(info.SizeBytes)
-	}
-	if err == nil && opts.Paused {
-		err = backupfile.Pause(ctx, path)
-	}
-	if err == nil {
-		info.Anomalies, err = fsm.DryRunRestore(ctx, path, info)
-		integrity.LogAnomalies(ctx, re.log, info.Anomalies)
-	}
-	if err == nil {
-		err = re.cfg.failpoint("validated")
-	}
-	if err != nil {
+	if err := re.prepareRestore(ctx, path, &info, opts); err != nil {
 		return 0, errors.Join(err, os.Remove(path))
 	}
 
@@ -177,6 +161,32 @@ func (re *restorer) restoreOnLeader(
 	case <-re.node.lifecycle.done:
 		return 0, job.ErrOutcomeUnknown
 	}
+}
+
+// prepareRestore checks that the backup at path can be restored, pauses it if opts asks for that, and
+// sets info.Anomalies.
+func (re *restorer) prepareRestore(ctx context.Context, path string, info *backupfile.Info, opts RestoreOptions) (err error) {
+	// Check early, so that a rejection usually does not restart the leader's services.
+	// runRestoreRequest checks again.
+	if err := re.checkIDReuse(*info, opts); err != nil {
+		return err
+	}
+	if err := re.checkDiskSpaceOnAllNodes(info.SizeBytes); err != nil {
+		return err
+	}
+
+	if opts.Paused {
+		if err := backupfile.Pause(ctx, path); err != nil {
+			return err
+		}
+	}
+
+	info.Anomalies, err = fsm.DryRunRestore(ctx, path, *info)
+	integrity.LogAnomalies(ctx, re.log, info.Anomalies)
+	if err != nil {
+		return err
+	}
+	return re.cfg.failpoint("validated")
 }
 
 // checkIDReuse rejects the backup of an unrelated cluster if this cluster has issued IDs. Both
@@ -204,19 +214,7 @@ func (re *restorer) checkIDReuse(info backupfile.Info, opts RestoreOptions) erro
 // If ctx is cancelled, runRestoreRequest returns without waiting for the followers to receive the
 // snapshot. The node is shutting down in that case, so it cannot finish sending the snapshot.
 func (re *restorer) runRestoreRequest(ctx context.Context, r *raft.Raft, req *restoreRequest) error {
-	var file *os.File
-	err := error(job.ErrNotLeader)
-	// The proposer already rejects new commands. After its last entry and the barrier have been
-	// applied, no further ID can be issued before the restore.
-	if re.node.proposer.Drain(ctx) && re.node.leaderLoop.awaitBarrier(ctx, r) {
-		err = re.checkIDReuse(req.backupInfo, req.opts)
-	}
-	if err == nil {
-		err = re.cfg.failpoint("restore")
-	}
-	if err == nil {
-		file, err = os.Open(req.path)
-	}
+	file, err := re.drainAndOpenBackup(ctx, r, req)
 	if err != nil {
 		return errors.Join(err, os.Remove(req.path))
 	}
@@ -247,6 +245,22 @@ func (re *restorer) runRestoreRequest(ctx context.Context, r *raft.Raft, req *re
 		}
 	}
 	return job.ErrOutcomeUnknown
+}
+
+// drainAndOpenBackup waits until no further ID can be issued, repeats the check for ID reuse and opens
+// the backup.
+func (re *restorer) drainAndOpenBackup(ctx context.Context, r *raft.Raft, req *restoreRequest) (*os.File, error) {
+	// The proposer already rejects new commands, so only its last entry and the barrier remain to be applied.
+	if !re.node.proposer.Drain(ctx) || !re.node.leaderLoop.awaitBarrier(ctx, r) {
+		return nil, job.ErrNotLeader
+	}
+	if err := re.checkIDReuse(req.backupInfo, req.opts); err != nil {
+		return nil, err
+	}
+	if err := re.cfg.failpoint("restore"); err != nil {
+		return nil, err
+	}
+	return os.Open(req.path)
 }
 
 func (re *restorer) restoreThroughRaft(ctx context.Context, r *raft.Raft, req *restoreRequest, f *os.File) error {

@@ -45,15 +45,19 @@ func (n *Node) syncClock(ctx context.Context) {
 	if n.cfg.Peers != nil {
 		others = n.withoutSelf(n.voterIDs())
 	}
-	start, readings := time.Now(), []wallclock.Reading{wallclock.ReadingOf(n.cfg.Clock.Local.Now())}
+
+	start := time.Now()
+	readings := []wallclock.Reading{wallclock.ReadingOf(n.cfg.Clock.Local.Now())}
 	if len(others) == 0 {
 		n.cfg.Clock.Set(readings[0])
 	}
+
+	quorum := (len(others)+1)/2 + 1
 	for vote := range callEach[time.Time](ctx, n, clockSyncTimeout, others, methodTime, nil) {
 		if vote.err == nil && time.Since(start) <= clockSyncTimeout { // this process may have been suspended
 			readings = append(readings, wallclock.ReadingOf(vote.value))
 		}
-		if agreed, ok := wallclock.Majority(readings, (len(others)+1)/2+1); ok {
+		if agreed, ok := wallclock.Majority(readings, quorum); ok {
 			n.cfg.Clock.Set(agreed)
 			return
 		}

@@ -192,11 +192,13 @@ func (n *commitNotifier) receiveNotification(from string, b []byte) (rest []byte
 	if err == nil {
 		notification.Index, rest, err = msgp.ReadUint64Bytes(b)
 	}
-	r := n.node.raft.Load()
-	switch {
-	case err != nil:
+	if err != nil {
 		return nil, job.Errorf(job.Invalid, "malformed_notice", "cannot decode the commit notification")
-	case r == nil, r.CurrentTerm() != notification.Term, r.CommitIndex() >= notification.Index:
+	}
+
+	r := n.node.raft.Load()
+	advancesCommit := r != nil && r.CurrentTerm() == notification.Term && r.CommitIndex() < notification.Index
+	if !advancesCommit {
 		return rest, nil
 	}
 	if addr, id := r.LeaderWithID(); string(id) != from || addr == "" {

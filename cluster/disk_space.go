@@ -94,9 +94,12 @@ func quorumDiskLevel(own disk.SpaceLevel, followers []membership.Follower) disk.
 // quorumDiskAllowance returns the largest allowance that a majority of the voters can accommodate.
 // For example, if three voters allow 1, 5 and 9 GiB, the result is 5 GiB.
 func quorumDiskAllowance(own disk.WriteAllowance, followers []membership.Follower) disk.WriteAllowance {
+	// Negating the values turns the upper bound into a lower bound.
+	negatedNewWork := func(r *membership.StatusReport) int64 { return -r.DiskAllowance.NewWorkBytes }
+	negatedAnyWrite := func(r *membership.StatusReport) int64 { return -r.DiskAllowance.AnyWriteBytes }
 	return disk.WriteAllowance{
-		NewWorkBytes:  -quorumUpperBound(-own.NewWorkBytes, followers, func(r *membership.StatusReport) int64 { return -r.DiskAllowance.NewWorkBytes }),
-		AnyWriteBytes: -quorumUpperBound(-own.AnyWriteBytes, followers, func(r *membership.StatusReport) int64 { return -r.DiskAllowance.AnyWriteBytes }),
+		NewWorkBytes:  -quorumUpperBound(-own.NewWorkBytes, followers, negatedNewWork),
+		AnyWriteBytes: -quorumUpperBound(-own.AnyWriteBytes, followers, negatedAnyWrite),
 	}
 }
 

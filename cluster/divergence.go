@@ -144,8 +144,10 @@ func (d *divergenceDetector) handlers() map[string]Handler {
 // because a diverged node may also have a wrong list of voters. If this node is the leader or gets
 // no response, fetchVotersFromLeader returns the local list.
 func (d *divergenceDetector) fetchVotersFromLeader(ctx context.Context) []string {
-	if leader := d.node.Leader(); leader != "" && leader != d.cfg.ID {
-		if ids, err := peers.CallJSONWithin[[]string](ctx, membership.PollTimeout, d.cfg.Peers, leader, methodGetVoters, nil); err == nil && len(ids) > 0 {
+	leader := d.node.Leader()
+	if leader != "" && leader != d.cfg.ID {
+		ids, err := peers.CallJSONWithin[[]string](ctx, membership.PollTimeout, d.cfg.Peers, leader, methodGetVoters, nil)
+		if err == nil && len(ids) > 0 {
 			return ids
 		}
 	}
@@ -166,16 +168,19 @@ func (d *divergenceDetector) run(ctx context.Context) {
 
 		voters := d.fetchVotersFromLeader(ctx)
 		comparison := d.compareDigests(ctx, voters, latest.Index)
-		switch majority := comparison.majorityChecksum(voters); {
-		case comparison.ChecksumByNode[d.cfg.ID] == "": // nothing could be compared
+		own := comparison.ChecksumByNode[d.cfg.ID]
+		majority := comparison.majorityChecksum(voters)
+		switch {
+		case own == "": // nothing could be compared
 		case majority == "" && !comparison.unanimous():
 			disputedIndex = comparison.Index
 			disputes++
 			if disputes >= noMajorityRoundsBeforeAlarm {
 				d.raiseAlarm(&d.digestAlarm, "the results of applying the log differ "+comparison.String())
 			}
-		case majority == "" || comparison.Index < disputedIndex && majority == comparison.ChecksumByNode[d.cfg.ID]: // inconclusive: either too few voters responded, or this node agrees with the majority at an index before the disputed one
-		case majority != comparison.ChecksumByNode[d.cfg.ID]:
+		case majority == "": // too few voters responded
+		case majority == own && comparison.Index < disputedIndex: // agreement on an earlier entry does not settle the dispute
+		case majority != own:
 			d.stopForResync("the results of applying the log differ " + comparison.String())
 		default:
 			disputes = 0
@@ -197,7 +202,8 @@ func (d *divergenceDetector) compareDigests(ctx context.Context, voters []string
 	replies := d.fetchDigests(ctx, voters, index)
 	var agreed, differing []uint64
 	for _, remote := range replies {
-		switch local := d.cfg.Machine.Digest(remote.Index); {
+		local := d.cfg.Machine.Digest(remote.Index)
+		switch {
 		case local == remote:
 			agreed = append(agreed, remote.Index)
 		case sameLogPosition(local, remote):
@@ -251,9 +257,11 @@ func (d *divergenceDetector) fetchDigests(ctx context.Context, voters []string, 
 	if own := d.cfg.Machine.Digest(index); own.Index != 0 && slices.Contains(voters, d.cfg.ID) {
 		digests[d.cfg.ID] = own
 	}
-	for r := range callEach[digestReply](ctx, d.node, membership.PollTimeout, d.node.withoutSelf(slices.Clone(voters)), methodGetDigest, index) {
-		if r.err == nil && r.value.ClusterID == d.cfg.Machine.ClusterID() && r.value.Digest.Index != 0 {
-			digests[r.id] = r.value.Digest
+
+	others := d.node.withoutSelf(slices.Clone(voters))
+	for reply := range callEach[digestReply](ctx, d.node, membership.PollTimeout, others, methodGetDigest, index) {
+		if reply.err == nil && reply.value.ClusterID == d.cfg.Machine.ClusterID() && reply.value.Digest.Index != 0 {
+			digests[reply.id] = reply.value.Digest
 		}
 	}
 	return digests
@@ -297,7 +305,9 @@ func (d *divergenceDetector) handleVerification(ctx context.Context, comparison 
 	if localHash == "" || localHash != comparison.ChecksumByNode[d.cfg.ID] {
 		return
 	}
-	switch majority := comparison.majorityChecksum(d.fetchVotersFromLeader(ctx)); {
+
+	majority := comparison.majorityChecksum(d.fetchVotersFromLeader(ctx))
+	switch {
 	case majority == localHash:
 		d.clearAlarm(&d.verifyAlarm)
 	case majority != "":

@@ -70,28 +70,37 @@ func (n *Node) logTermHistory() (history fsm.TermHistory, applied fsm.TermSpan, 
 		return history, applied, nil
 	}
 
-	next = max(next, appliedIndex+1, applied.Last+1)
-	read := func(index uint64) (l raft.Log) {
+	history, err = n.extendTermHistory(history, max(next, appliedIndex+1, applied.Last+1), last)
+	return history, applied, err
+}
+
+// extendTermHistory adds the commands in the log from next to last. It reads only a few entries of each term.
+func (n *Node) extendTermHistory(history fsm.TermHistory, next, last uint64) (_ fsm.TermHistory, err error) {
+	// After the first error, read returns empty entries, and the loop ends.
+	read := func(index uint64) (entry raft.Log) {
 		if err == nil {
-			err = n.logStore.PeekLog(index, &l)
+			err = n.logStore.PeekLog(index, &entry)
 		}
-		return l
+		return entry
 	}
+
 	for ; next <= last && err == nil; next++ {
 		first := read(next)
 		if err != nil || first.Type != raft.LogCommand {
 			continue
 		}
 		history = history.Extend(&fsm.Entry{Index: next, Term: first.Term, Data: first.Data})
+
 		// Skip to the last command of the term.
-		end := next + uint64(sort.Search(int(last-next), func(i int) bool { return read(next+1+uint64(i)).Term != first.Term }))
+		laterInTerm := sort.Search(int(last-next), func(i int) bool { return read(next+1+uint64(i)).Term != first.Term })
+		end := next + uint64(laterInTerm)
 		for end > next && read(end).Type != raft.LogCommand {
 			end--
 		}
 		history = history.Extend(&fsm.Entry{Index: end, Term: first.Term})
 		next = end
 	}
-	return history, applied, err
+	return history, err
 }
 
 // encodedTermHistory returns this node's term history, encoded for a Raft request.
@@ -170,14 +179,16 @@ func (n *Node) checkForMaskedCommand(local, leader fsm.TermHistory, term uint64)
 			continue
 		}
 		var entry raft.Log
-		if n.logStore.PeekLog(span.First, &entry) != nil || entry.Term != span.Term || entry.Type == raft.LogCommand {
+		isMasked := n.logStore.PeekLog(span.First, &entry) == nil && entry.Term == span.Term && entry.Type != raft.LogCommand
+		if !isMasked {
 			continue
 		}
 
 		if current, err := n.logStore.Uint64OrZero(raftquirks.KeyCurrentTerm); err != nil || term < current {
 			return err // the request is from a deposed leader, so let Raft reject it
 		}
-		n.divergenceDetector.stopForResync(fmt.Sprintf("the leader has a different entry at log index %d of term %d", span.First, span.Term))
+		reason := fmt.Sprintf("the leader has a different entry at log index %d of term %d", span.First, span.Term)
+		n.divergenceDetector.stopForResync(reason)
 		return errForkedLog
 	}
 	return nil
@@ -212,7 +223,8 @@ func termHistoriesConflict(local fsm.TermHistory, applied fsm.TermSpan, leader f
 		}
 
 		j := slices.IndexFunc(leader, func(s fsm.TermSpan) bool { return s.Term == own.Term })
-		if required >= leader[0].First && (j < 0 || leader[j].Last < required) {
+		lacksRequired := required >= leader[0].First && (j < 0 || leader[j].Last < required)
+		if lacksRequired {
 			return true
 		}
 		if j < 0 {

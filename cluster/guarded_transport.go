@@ -117,40 +117,56 @@ func (g *guardedTransport) rejectUnsafeRPC(rpc raft.RPC) bool {
 			return true
 		}
 	case *raft.AppendEntriesRequest:
-		if slices.ContainsFunc(req.Entries, raftquirks.IsTermOnly) {
-			rpc.Respond(nil, errors.New("the request contains a log entry without its data"))
-			return true
-		}
-		if err := g.node.checkForFork(req.ID, req.Term, raftquirks.TermHistory(rpc)); err != nil {
-			rpc.Respond(nil, err)
-			return true
-		}
-		if p := g.node.snapshotStore.MarkerPosition(); req.Term >= g.currentTerm() && conflictsWithMarker(req, p) {
-			rpc.Respond(nil, errForkedLog)
-			g.node.stopOnLogConflict(p)
-			return true
-		}
-		if n := len(req.Entries); n > 0 {
-			g.checkLeaderLogHasMarker(req.ID, req.Term, req.Entries[n-1].Index)
-		}
+		return g.rejectUnsafeAppend(rpc, req)
 	case *raft.InstallSnapshotRequest:
-		if err := g.node.checkForFork(req.ID, req.Term, raftquirks.TermHistory(rpc)); err != nil {
-			rpc.Respond(nil, err)
-			return true
-		}
-		if last := g.lastIndex(); req.Term >= g.currentTerm() && req.LastLogIndex < last {
-			// The leader's snapshot ends before this node's last entry, so the leader lacks some of
-			// this node's entries. Reject the snapshot and resynchronize.
-			//
-			// Installing the snapshot would leave this node stuck. Raft would clear the log but
-			// still remember the old last index. It would then reject every new entry, and the
-			// leader would resend the snapshot forever.
-			rpc.Respond(nil, errForkedLog)
-			g.node.stopAndResyncOnRestart(logstore.Position{Index: last})
-			return true
-		}
-		g.checkLeaderLogHasMarker(req.ID, req.Term, req.LastLogIndex)
+		return g.rejectUnsafeSnapshot(rpc, req)
 	}
+	return false
+}
+
+func (g *guardedTransport) rejectUnsafeAppend(rpc raft.RPC, req *raft.AppendEntriesRequest) bool {
+	if slices.ContainsFunc(req.Entries, raftquirks.IsTermOnly) {
+		rpc.Respond(nil, errors.New("the request contains a log entry without its data"))
+		return true
+	}
+	if err := g.node.checkForFork(req.ID, req.Term, raftquirks.TermHistory(rpc)); err != nil {
+		rpc.Respond(nil, err)
+		return true
+	}
+
+	marker := g.node.snapshotStore.MarkerPosition()
+	if req.Term >= g.currentTerm() && conflictsWithMarker(req, marker) {
+		rpc.Respond(nil, errForkedLog)
+		g.node.stopOnLogConflict(marker)
+		return true
+	}
+
+	if n := len(req.Entries); n > 0 {
+		g.checkLeaderLogHasMarker(req.ID, req.Term, req.Entries[n-1].Index)
+	}
+	return false
+}
+
+func (g *guardedTransport) rejectUnsafeSnapshot(rpc raft.RPC, req *raft.InstallSnapshotRequest) bool {
+	if err := g.node.checkForFork(req.ID, req.Term, raftquirks.TermHistory(rpc)); err != nil {
+		rpc.Respond(nil, err)
+		return true
+	}
+
+	last := g.lastIndex()
+	if req.Term >= g.currentTerm() && req.LastLogIndex < last {
+		// The leader's snapshot ends before this node's last entry, so the leader lacks some of
+		// this node's entries. Reject the snapshot and resynchronize.
+		//
+		// Installing the snapshot would leave this node stuck. Raft would clear the log but
+		// still remember the old last index. It would then reject every new entry, and the
+		// leader would resend the snapshot forever.
+		rpc.Respond(nil, errForkedLog)
+		g.node.stopAndResyncOnRestart(logstore.Position{Index: last})
+		return true
+	}
+
+	g.checkLeaderLogHasMarker(req.ID, req.Term, req.LastLogIndex)
 	return false
 }
 
@@ -245,7 +261,9 @@ func (g *guardedTransport) RequestPreVote(
 	if !ok {
 		return fmt.Errorf("%T does not support pre-vote", g.Transport)
 	}
-	if n := g.node; !ctxutil.Sleep(n.runCtx(), raftquirks.PreVoteDelay(n.cfg.ElectionTimeout, n.cfg.ID, req.Term)) {
+
+	delay := raftquirks.PreVoteDelay(g.node.cfg.ElectionTimeout, g.node.cfg.ID, req.Term)
+	if !ctxutil.Sleep(g.node.runCtx(), delay) {
 		return raft.ErrRaftShutdown
 	}
 	return t.RequestPreVote(id, target, req, resp)
@@ -285,7 +303,8 @@ func conflictsWithMarker(req *raft.AppendEntriesRequest, marker logstore.Positio
 //   - Otherwise, the node assumes that the entry came from a restore that never reached a
 //     majority. The node resynchronizes at its next start.
 func (n *Node) stopOnLogConflict(marker logstore.Position) {
-	if installed, err := n.logStore.Uint64OrZero(logstore.KeyInstalledSnapshotIndex); err == nil && marker.Index > installed {
+	installed, err := n.logStore.Uint64OrZero(logstore.KeyInstalledSnapshotIndex)
+	if err == nil && marker.Index > installed {
 		n.lifecycle.fail(logstore.ErrLostCommits)
 		return
 	}

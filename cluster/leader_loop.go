@@ -84,7 +84,8 @@ func (l *leaderLoop) runTerm(ctx context.Context, r *raft.Raft) error {
 
 	l.metrics.leaderTermsStarted.Inc()
 	l.log.InfoContext(ctx, "this node became the leader", obs.Term(term))
-	defer l.node.membership.StartReconciler(ctx, r)()
+	stopReconciler := l.node.membership.StartReconciler(ctx, r)
+	defer stopReconciler()
 	if l.startAcceptingProposals(ctx, term) {
 		err := l.cfg.OnLeadership(ctx, term)
 		if err != nil && ctx.Err() == nil {
@@ -155,7 +156,8 @@ func (l *leaderLoop) initializeCluster(ctx context.Context, r *raft.Raft) error 
 		if err != nil {
 			return err
 		}
-		items = append(items, command.Item{Command: &command.InitCluster{ClusterID: id, DefaultRetentionBytes: l.cfg.DefaultRetentionBytes}})
+		initCluster := &command.InitCluster{ClusterID: id, DefaultRetentionBytes: l.cfg.DefaultRetentionBytes}
+		items = append(items, command.Item{Command: initCluster})
 	}
 	if len(items) == 0 {
 		return nil

@@ -86,15 +86,16 @@ func (n *Node) watchLeader(ctx context.Context, r *raft.Raft) {
 	// Raft drops observations while this channel is full. That is harmless, because an observation
 	// only wakes the loop below, which then asks Raft for the current leader.
 	seen := make(chan raft.Observation, 1)
-	o := raft.NewObserver(seen, false, func(o *raft.Observation) bool {
+	const blocking = false
+	observer := raft.NewObserver(seen, blocking, func(o *raft.Observation) bool {
 		switch o.Data.(type) {
 		case raft.LeaderObservation, raft.RaftState:
 			return true
 		}
 		return false
 	})
-	r.RegisterObserver(o)
-	defer r.DeregisterObserver(o)
+	r.RegisterObserver(observer)
+	defer r.DeregisterObserver(observer)
 
 	defer n.forwarder.Wait()
 	stopForwarding := func() {}

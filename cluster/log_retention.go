@@ -79,7 +79,9 @@ func (n *Node) trimRetainedLog() {
 	if plan := n.retention.Load(); plan != nil {
 		from = plan.neededIndex
 	}
-	if err := n.logStore.Retain(from, min(n.cfg.MaxRetainedLogBytes, n.spaceForRetainedLog())); err != nil {
+
+	maxBytes := min(n.cfg.MaxRetainedLogBytes, n.spaceForRetainedLog())
+	if err := n.logStore.Retain(from, maxBytes); err != nil {
 		n.logRetentionError(err)
 	}
 }

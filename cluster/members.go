@@ -52,7 +52,9 @@ func (n *Node) Members(ctx context.Context) (members []api.Member, err error) {
 		members, err = peers.CallJSON[[]api.Member](timeoutCtx, anyNode{n}, leader, membership.MethodMembers, nil)
 		return err
 	})
-	if noLeader := timeoutCtx.Err() != nil || job.KindOf(err) == job.Unavailable; err != nil && noLeader && ctx.Err() == nil {
+
+	noLeader := timeoutCtx.Err() != nil || job.KindOf(err) == job.Unavailable
+	if err != nil && noLeader && ctx.Err() == nil {
 		return n.membership.LocallyKnownMembers(), nil
 	}
 	return members, err
@@ -184,7 +186,8 @@ func (n *Node) statusReport() membership.StatusReport {
 	}
 
 	report.RestoringBackup = n.restorer.restoreInProgress.Load()
-	report.Stopping = n.lifecycle.shutdownPhase.Load() != phaseServing || n.cfg.IsStopping != nil && n.cfg.IsStopping()
+	isShuttingDown := n.lifecycle.shutdownPhase.Load() != phaseServing
+	report.Stopping = isShuttingDown || (n.cfg.IsStopping != nil && n.cfg.IsStopping())
 	if n.cfg.IsDraining != nil {
 		report.Draining = n.cfg.IsDraining()
 	}
@@ -192,9 +195,14 @@ func (n *Node) statusReport() membership.StatusReport {
 		report.Backup = n.cfg.BackupStatus()
 	}
 	if n.cfg.MemoryUsage != nil {
-		m := n.cfg.MemoryUsage()
-		report.Memory = &m
+		report.Memory = new(n.cfg.MemoryUsage())
 	}
+
+	n.addDiskStatus(&report)
+	return report
+}
+
+func (n *Node) addDiskStatus(report *membership.StatusReport) {
 	if n.cfg.CachedDiskFreeBytes != nil {
 		report.DiskFreeBytes = max(n.cfg.CachedDiskFreeBytes(), 1)
 		report.DiskReserveBytes = n.cfg.DiskReserveBytes()
@@ -217,5 +225,4 @@ func (n *Node) statusReport() membership.StatusReport {
 	if shortage := n.snapshotStore.DiskShortageMessage(); shortage != "" {
 		report.DiskProblem = shortage
 	}
-	return report
 }

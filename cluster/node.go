@@ -72,18 +72,23 @@ func New(cfg Config) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	n, err := openNode(cfg, logstore.Open)
-	if err == nil {
-		n.startupReconciler.plan, err = n.startupReconciler.makePlan()
-		if err != nil {
-			err = errors.Join(err, n.logStore.Close())
-		}
-	}
+
+	n, err := openAndPlanStartup(cfg)
 	if isUnusableLog(err) {
 		return nil, fmt.Errorf("%w; %s", err, cfg.unusableLogAdvice())
 	}
+	return n, err
+}
+
+func openAndPlanStartup(cfg Config) (*Node, error) {
+	n, err := openNode(cfg, logstore.Open)
 	if err != nil {
 		return nil, err
+	}
+
+	n.startupReconciler.plan, err = n.startupReconciler.makePlan()
+	if err != nil {
+		return nil, errors.Join(err, n.logStore.Close())
 	}
 	return n, nil
 }

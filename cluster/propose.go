@@ -33,7 +33,8 @@ import (
 func (n *Node) Propose(ctx context.Context, items ...command.Item) ([]command.Result, error) {
 	results, err := n.proposeLocal(ctx, fromClient, items)
 	outcomeUnknown := canRetryUnknownOutcome(items, err)
-	if retryable := outcomeUnknown || isRetryableOnNewLeader(err); !retryable || !n.canRetryElsewhere(ctx) {
+	isRetryable := outcomeUnknown || isRetryableOnNewLeader(err)
+	if !isRetryable || !n.canRetryElsewhere(ctx) {
 		return results, err
 	}
 
@@ -242,11 +243,13 @@ func (n *Node) handleForwardedCalls(ctx context.Context, _ string, body []byte) 
 
 	var admitted int64
 	defer func() { n.admission.unmeasuredWrites.addFinished(admitted) }()
-	return n.proposer.ServeForwarded(ctx, body, func(items []command.Item) ([]command.Item, func([]command.Result) []command.Result, error) {
-		accepted, size, mergeResults, err := n.admission.filterAndReserveDisk(false, items)
+	admit := func(items []command.Item) ([]command.Item, func([]command.Result) []command.Result, error) {
+		const isService = false
+		accepted, size, mergeResults, err := n.admission.filterAndReserveDisk(isService, items)
 		admitted += size
 		return accepted, mergeResults, err
-	}, n.applier.LastCommandIndex)
+	}
+	return n.proposer.ServeForwarded(ctx, body, admit, n.applier.LastCommandIndex)
 }
 
 // awaitLeaderReady blocks during the short time in which this node has won an election but does not

@@ -238,7 +238,8 @@ func (rib *readIndexBatcher) otherVotersAndVotesNeeded() (others []string, need 
 	voters := rib.node.voterIDs()
 	voterCount := len(voters)
 	others = rib.node.withoutSelf(voters)
-	return others, voterCount/2 + 1 - (voterCount - len(others))
+	ownVotes := voterCount - len(others) // 0 if this node is not a voter
+	return others, voterCount/2 + 1 - ownVotes
 }
 
 // termReply is the response to methodGetTerm. It proves that the sender had not voted in a later term.
@@ -256,8 +257,9 @@ func (rib *readIndexBatcher) handleGetTerm(_ context.Context, _ string, index ui
 	}
 
 	reply := termReply{Term: r.CurrentTerm(), LastIndex: r.LastIndex()}
-	if l := new(raft.Log); index > 0 && rib.node.logCache.GetLog(index, l) == nil {
-		reply.EntryTerm = l.Term
+	var entry raft.Log
+	if index > 0 && rib.node.logCache.GetLog(index, &entry) == nil {
+		reply.EntryTerm = entry.Term
 	}
 	return reply, nil
 }
@@ -272,8 +274,11 @@ func (rib *readIndexBatcher) handleReadIndex(ctx context.Context, from string, r
 	if err := rib.node.awaitLeaderReady(ctx); err != nil {
 		return 0, err
 	}
+
 	r, term := rib.node.raft.Load(), rib.node.activeLeaderTerm.Load()
-	if others, need := rib.otherVotersAndVotesNeeded(); need <= 1 && slices.Contains(others, from) && remoteTerm <= term {
+	others, need := rib.otherVotersAndVotesNeeded()
+	requestCompletesQuorum := need <= 1 && slices.Contains(others, from) && remoteTerm <= term
+	if requestCompletesQuorum {
 		index, err := rib.lastCommittedCommandIndex(r)
 		if r.CurrentTerm() != term || rib.node.activeLeaderTerm.Load() != term {
 			return 0, rib.node.lifecycle.closedOrNotLeaderError()

@@ -169,7 +169,8 @@ func (n *Node) inspectLog(inspection *RecoveryInspection) error {
 	if err != nil {
 		return err
 	}
-	if outdated := plan.wipeLog || !termMatches || stored.lastLogIndex < stored.appliedIndex; outdated && stored.lastLogIndex > 0 {
+	isOutdated := plan.wipeLog || !termMatches || stored.lastLogIndex < stored.appliedIndex
+	if isOutdated && stored.lastLogIndex > 0 {
 		return unusableLogErrorf("the log in %s is older than the database, which came from a snapshot", n.cfg.LogDir)
 	}
 
@@ -274,9 +275,15 @@ func Recover(ctx context.Context, cfg Config) (result RecoveryResult, err error)
 	if err := n.initRecoveredCluster(ctx, &result, inspection.LastUsableIndex); err != nil {
 		return result, err
 	}
+
 	// Clear the state that refers to the former cluster.
-	if err := errors.Join(n.logStore.Set(logstore.KeyRemovedFromCluster, nil), n.logStore.Set(logstore.KeyJoinPending, nil),
-		n.logStore.SetUint64(logstore.KeyDiscardDatabase, 0), n.logStore.SetVoteFloor(logstore.Position{})); err != nil {
+	err = errors.Join(
+		n.logStore.Set(logstore.KeyRemovedFromCluster, nil),
+		n.logStore.Set(logstore.KeyJoinPending, nil),
+		n.logStore.SetUint64(logstore.KeyDiscardDatabase, 0),
+		n.logStore.SetVoteFloor(logstore.Position{}),
+	)
+	if err != nil {
 		return result, err
 	}
 
@@ -400,12 +407,8 @@ func (n *Node) initRecoveredCluster(ctx context.Context, result *RecoveryResult,
 	result.DispatchDelay = n.cfg.Machine.Settings().RestoreDelayDuration
 
 	n.cfg.Machine.StoreConfiguration(base, conf)
-	if err := n.snapshotStore.SetMarker(ctx, fsm.SnapshotMarker{
-		Index:              base,
-		Term:               term,
-		ConfigurationIndex: base,
-		Configuration:      conf,
-	}); err != nil {
+	marker := fsm.SnapshotMarker{Index: base, Term: term, ConfigurationIndex: base, Configuration: conf}
+	if err := n.snapshotStore.SetMarker(ctx, marker); err != nil {
 		return err
 	}
 	if err := n.cfg.failpoint("marked"); err != nil {

@@ -85,18 +85,26 @@ func (re *restorer) abandonRestoreIfStalled(ctx context.Context, r *raft.Raft) {
 			lastProgress = time.Now() // the leader is still installing the backup itself, which counts as progress
 			continue
 		}
+
 		for _, f := range re.node.membership.PollAll(ctx, r) {
-			if p := f.LastReport.SnapshotProgress; f.Voter && p != nil && p.Bytes > maxBytes[step{f.ID, p.Phase}] {
-				maxBytes[step{f.ID, p.Phase}] = p.Bytes
+			progress := f.LastReport.SnapshotProgress
+			if !f.Voter || progress == nil {
+				continue
+			}
+			if key := (step{f.ID, progress.Phase}); progress.Bytes > maxBytes[key] {
+				maxBytes[key] = progress.Bytes
 				lastProgress = time.Now()
 			}
 		}
-		if time.Since(lastProgress) < restoreStallTimeout+time.Duration(backupBytes/backupCheckBytesPerSecond)*time.Second || ctx.Err() != nil || r.State() != raft.Leader {
-			continue
+
+		checkTime := time.Duration(backupBytes/backupCheckBytesPerSecond) * time.Second
+		isStalled := time.Since(lastProgress) >= restoreStallTimeout+checkTime
+		if isStalled && ctx.Err() == nil && r.State() == raft.Leader {
+			re.log.ErrorContext(ctx, "abandoning the restore because a majority of nodes did not install the backup",
+				obs.LogIndex(marker.Index), obs.Elapsed(time.Since(lastProgress)))
+			re.node.stopAndResyncOnRestart(marker)
+			return
 		}
-		re.log.ErrorContext(ctx, "abandoning the restore because a majority of nodes did not install the backup", obs.LogIndex(marker.Index), obs.Elapsed(time.Since(lastProgress)))
-		re.node.stopAndResyncOnRestart(marker)
-		return
 	}
 }
 

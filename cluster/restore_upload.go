@@ -40,7 +40,7 @@ var errRestoreInterrupted = job.Errorf(job.Unavailable, "restore_interrupted",
 func (re *restorer) restoreViaLeader(
 	ctx context.Context, leader string, backup io.Reader, size int64, opts RestoreOptions,
 ) (anomalies int, _ error) {
-	offer := restoreOffer{rand.Text(), size, opts}
+	offer := restoreOffer{ID: rand.Text(), Size: size, Options: opts}
 	re.offeredFiles.Store(offer.ID, backup)
 	defer re.offeredFiles.Delete(offer.ID)
 
@@ -72,7 +72,10 @@ func (re *restorer) handleRestore(ctx context.Context, from string, offer restor
 		return reply, err
 	}
 	w := bulkio.NewWriter(file)
-	if err := cmp.Or(re.fetchBackup(ctx, w, from, offer), w.Wait(), file.Close()); err != nil {
+	fetchErr := re.fetchBackup(ctx, w, from, offer)
+	writeErr := w.Wait()
+	closeErr := file.Close()
+	if err := cmp.Or(fetchErr, writeErr, closeErr); err != nil {
 		return reply, errors.Join(err, os.Remove(file.Name()))
 	}
 

@@ -67,8 +67,9 @@ func (n *Node) Run(ctx context.Context) error {
 	if cause != nil {
 		return cause
 	}
-	if err != nil && ctx.Err() != nil && errors.Is(err, context.Cause(ctx)) {
-		return nil // cancelled during startup
+	cancelledDuringStartup := err != nil && ctx.Err() != nil && errors.Is(err, context.Cause(ctx))
+	if cancelledDuringStartup {
+		return nil
 	}
 	return err
 }
@@ -149,17 +150,22 @@ func (n *Node) run(ctx context.Context) error {
 		proposerWG.Wait()
 		stopped <- r.Shutdown().Error()
 	}()
+	return n.awaitShutdown(stopped)
+}
+
+// awaitShutdown returns the result from stopped, unless the disk hangs or the shutdown times out.
+func (n *Node) awaitShutdown(stopped <-chan error) error {
 	select {
 	case err := <-stopped:
 		return err
 	case <-n.lifecycle.diskHung:
+		n.lifecycle.skipLogClose = true
+		return nil
 	case <-time.After(raftShutdownTimeout):
 		n.lifecycle.skipLogClose = true
 		n.log.Error("shutdown timed out; the goroutine stacks show what is still running", obs.GoroutineStacks(goroutineStacks()))
 		return fmt.Errorf("the node did not stop within %s", raftShutdownTimeout)
 	}
-	n.lifecycle.skipLogClose = true
-	return nil
 }
 
 // startRaft starts Raft from the stored log and snapshot marker.
@@ -232,7 +238,8 @@ func (n *Node) runSnapshotLoop(ctx context.Context, r *raft.Raft) {
 	lastSnapshot := time.Now()
 	for ctxutil.Tick(ctx, snapshotCheckInterval) {
 		n.tryLiftVoteFloor()
-		if n.logStore.BytesSinceMarker() < n.cfg.SnapshotThresholdBytes && time.Since(lastSnapshot) < n.cfg.SnapshotInterval {
+		isDue := n.logStore.BytesSinceMarker() >= n.cfg.SnapshotThresholdBytes || time.Since(lastSnapshot) >= n.cfg.SnapshotInterval
+		if !isDue {
 			continue
 		}
 
@@ -268,7 +275,8 @@ func (n *Node) takeSnapshot(r *raft.Raft) error {
 		trailing = n.cfg.TrailingLogs
 	}
 	averageEntryBytes := max(size/max(entries, 1), 1)
-	trailing = min(trailing, max(minTrailingLogs, uint64(n.cfg.SnapshotThresholdBytes/2/averageEntryBytes)))
+	fitting := uint64(n.cfg.SnapshotThresholdBytes / 2 / averageEntryBytes)
+	trailing = min(trailing, max(minTrailingLogs, fitting))
 
 	n.reconfigureRaft(r, func(c *raft.ReloadableConfig) { c.TrailingLogs = trailing })
 	err := r.Snapshot().Error()

@@ -5,9 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/database"
-	"github.com/orrery-io/orrery/fsm/integrity"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
 )
 
@@ -20,10 +18,9 @@ var errDamagedCopy = errors.New("this node's database is too damaged to send")
 // handleCopyError transfers leadership if the database is too damaged to send. The node keeps running
 // and keeps its database, because the other nodes may be down or have the same damage.
 func (n *Node) handleCopyError(err error) {
-	e, ok := errors.AsType[*job.Error](err)
-	inconsistent := ok && e.Code == integrity.CodeInconsistent
+	isDamaged := isInconsistentRowsError(err) || database.IsMissingOrDamaged(err)
 	r := n.raft.Load()
-	if r == nil || !inconsistent && !database.IsMissingOrDamaged(err) {
+	if r == nil || !isDamaged {
 		return
 	}
 

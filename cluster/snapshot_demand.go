@@ -87,6 +87,7 @@ func needsSnapshot(report *membership.StatusReport, first uint64) bool {
 //   - A live follower has not yet applied the entry at startIndex.
 //   - All followers are alive.
 func anyStuckOrAllAlive(followers []membership.Follower, startIndex uint64) bool {
-	return slices.ContainsFunc(followers, func(f membership.Follower) bool { return f.Alive && f.LastReport.AppliedIndex < startIndex }) ||
-		!slices.ContainsFunc(followers, func(f membership.Follower) bool { return !f.Alive })
+	isStuck := func(f membership.Follower) bool { return f.Alive && f.LastReport.AppliedIndex < startIndex }
+	isDown := func(f membership.Follower) bool { return !f.Alive }
+	return slices.ContainsFunc(followers, isStuck) || !slices.ContainsFunc(followers, isDown)
 }

@@ -19,7 +19,9 @@ func (n *Node) inboundSnapshot() *api.SnapshotProgress {
 	if n.cfg.SnapshotProgress == nil {
 		return nil
 	}
-	switch got, size := n.cfg.SnapshotProgress(); {
+
+	got, size := n.cfg.SnapshotProgress()
+	switch {
 	case size == 0:
 		return nil
 	case got < size:

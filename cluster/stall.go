@@ -135,8 +135,9 @@ func (d *stallDetector) run(ctx context.Context, r *raft.Raft) {
 }
 
 func (d *stallDetector) setCause(ctx context.Context, cause string) {
-	switch previous := d.currentStallCause(); cause {
-	case previous:
+	previous := d.currentStallCause()
+	switch cause {
+	case previous: // unchanged
 	case "":
 		d.stallCause.Store(nil)
 		d.log.InfoContext(ctx, "the write path has recovered", obs.PreviousValue(previous))

@@ -160,20 +160,25 @@ func (s *startupReconciler) compareLogAndDatabase(st persistedPositions) (startu
 	fromSnapshot := st.hasMarker && st.appliedIndex <= st.installedSnapshotIndex
 	// jumpAnnounced is true if the database never reached the index that initRecoveredCluster announced.
 	jumpAnnounced := st.appliedIndex < st.installedSnapshotIndex && st.installedSnapshotIndex != math.MaxUint64
+	logIsEmpty := st.lastLogIndex == 0
+	hasVoteFloor := st.voteFloor != logstore.Position{}
+	lacksLatestMarker := st.snapshotMarker.Index < st.highestMarkerIndex
+	hasGapBeforeLog := !logIsEmpty && st.firstLogIndex > st.appliedIndex+1 && !fromSnapshot
+
 	switch {
-	case st.snapshotMarker.Index < st.highestMarkerIndex, st.lastLogIndex > 0 && st.firstLogIndex > st.appliedIndex+1 && !fromSnapshot, st.discardDatabaseFlag > 0:
+	case lacksLatestMarker, hasGapBeforeLog, st.discardDatabaseFlag > 0:
 		return s.planForLostDatabase(st)
-	case st.lastLogIndex == 0 && st.appliedIndex == 0 && !st.hasMarker:
-		if st.voteFloor == (logstore.Position{}) && s.cfg.JoinedBefore {
+	case logIsEmpty && st.appliedIndex == 0 && !st.hasMarker:
+		if !hasVoteFloor && s.cfg.JoinedBefore {
 			return startupPlan{}, s.lostLogError(st)
 		}
 		// Bootstrap only if the node has no Raft state. A stored term of 1 does not prevent it.
 		// Bootstrapping stores term 1 before it writes the first log entry, so an interrupted
 		// bootstrap can leave just the term behind.
-		return startupPlan{bootstrapCluster: st.currentTerm <= 1 && st.lastVoteTerm == 0 && st.voteFloor == logstore.Position{}}, nil
-	case st.lastLogIndex == 0 && fromSnapshot && st.highestMarkerIndex > 0:
+		return startupPlan{bootstrapCluster: st.currentTerm <= 1 && st.lastVoteTerm == 0 && !hasVoteFloor}, nil
+	case logIsEmpty && fromSnapshot && st.highestMarkerIndex > 0:
 		return startupPlan{}, nil // installing a snapshot emptied the log
-	case st.lastLogIndex == 0 && st.highestMarkerIndex == 0 && jumpAnnounced:
+	case logIsEmpty && st.highestMarkerIndex == 0 && jumpAnnounced:
 		return startupPlan{}, s.lostLogError(st) // a recovery was interrupted after it had moved the log aside
 	case st.lastLogIndex < st.appliedIndex && !fromSnapshot:
 		return startupPlan{}, s.lostLogError(st)
@@ -189,7 +194,8 @@ func (s *startupReconciler) compareLogAndDatabaseTerms(st persistedPositions, fr
 		if err != nil {
 			return startupPlan{}, err
 		}
-		if st.lastLogIndex < st.snapshotMarker.Index || st.firstLogIndex > st.snapshotMarker.Index+1 || !termMatches {
+		reachesMarker := st.lastLogIndex >= st.snapshotMarker.Index && st.firstLogIndex <= st.snapshotMarker.Index+1
+		if !reachesMarker || !termMatches {
 			return startupPlan{wipeLog: true}, nil
 		}
 	}
@@ -229,7 +235,8 @@ func (s *startupReconciler) planForLostDatabase(st persistedPositions) (startupP
 	replayable := st.lastLogIndex > 0 && st.firstLogIndex <= st.appliedIndex+1 && st.lastLogIndex >= st.appliedIndex
 	switch {
 	case s.cfg.recovering && replayable:
-		return s.compareLogAndDatabaseTerms(st, false)
+		const fromSnapshot = false
+		return s.compareLogAndDatabaseTerms(st, fromSnapshot)
 	case s.cfg.recovering:
 		return startupPlan{}, unusableLogErrorf("the log in %s does not continue from entry %d, where the database ends; this node previously had data up to entry %d",
 			s.cfg.LogDir, st.appliedIndex, max(st.highestMarkerIndex, st.lastLogIndex, st.appliedIndex))
@@ -262,7 +269,8 @@ func (s *startupReconciler) planForLostDatabase(st persistedPositions) (startupP
 // describeLostDatabase explains why the node cannot start with its database.
 func (s *startupReconciler) describeLostDatabase(st persistedPositions) string {
 	older := fmt.Sprintf("the database is older than the log in %s: the database ends at entry %d", s.cfg.LogDir, st.appliedIndex)
-	switch stored := max(st.highestMarkerIndex+1, st.firstLogIndex) - 1; {
+	stored := max(st.highestMarkerIndex+1, st.firstLogIndex) - 1
+	switch {
 	case st.appliedIndex == 0:
 		return fmt.Sprintf("the database that belongs to the log in %s is missing", s.cfg.LogDir)
 	case st.appliedIndex < stored:
@@ -364,7 +372,8 @@ func (s *startupReconciler) lastCommandIndex(index uint64) (uint64, error) {
 
 	for i := index; i >= first && i > 0; i-- {
 		var entry raft.Log
-		switch err := s.node.logStore.GetLog(i, &entry); {
+		err := s.node.logStore.GetLog(i, &entry)
+		switch {
 		case errors.Is(err, raft.ErrLogNotFound):
 			return index, nil
 		case err != nil:

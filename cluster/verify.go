@@ -92,7 +92,7 @@ func (n *Node) Verify(ctx context.Context) (api.Verification, error) {
 	}
 	slices.Sort(verification.Missing)
 
-	comparison := checksumComparison{verification.Index, verification.Hashes}
+	comparison := checksumComparison{Index: verification.Index, ChecksumByNode: verification.Hashes}
 	verification.Equal = comparison.unanimous() && len(verification.Hashes) > 0 && len(verification.Inconsistencies) == 0
 	if !comparison.unanimous() {
 		n.log.ErrorContext(ctx, "replicas have different state at the same log index", obs.Reason(comparison.String()))
@@ -107,7 +107,8 @@ func (n *Node) Verify(ctx context.Context) (api.Verification, error) {
 // nodes may have different data. Some repairs involve restoring a backup. A backup of a diverged
 // node would overwrite the correct data on the other nodes.
 func withholdUnsafeRepairs(v *api.Verification) {
-	if identical := v.Equal && len(v.Missing) == 0 && len(v.Resyncing) == 0; identical || v.Anomalies == nil {
+	areIdentical := v.Equal && len(v.Missing) == 0 && len(v.Resyncing) == 0
+	if areIdentical || v.Anomalies == nil {
 		return
 	}
 
@@ -135,7 +136,9 @@ func (n *Node) recordStateHash(ctx context.Context, v *api.Verification, reply n
 		v.Missing = append(v.Missing, reply.id)
 	default:
 		v.Hashes[reply.id] = reply.value.Hash
-		if found := reply.value.Anomalies; found.Count > 0 && (v.Anomalies == nil || found.Count > v.Anomalies.Count) {
+		found := reply.value.Anomalies
+		hasMostAnomalies := found.Count > 0 && (v.Anomalies == nil || found.Count > v.Anomalies.Count)
+		if hasMostAnomalies {
 			v.Anomalies = &found
 		}
 	}

@@ -35,7 +35,8 @@ import (
 // If the reset is interrupted, the node repeats it at the next start. The keys in the log store
 // that make makePlan request a reset are cleared only in the last step.
 func (s *startupReconciler) resetForResync(ctx context.Context, st persistedPositions) error {
-	floor := logstore.MaxPosition(s.node.logStore.LastPosition(), logstore.Position{Term: st.highestMarkerTerm, Index: st.highestMarkerIndex})
+	highestMarker := logstore.Position{Term: st.highestMarkerTerm, Index: st.highestMarkerIndex}
+	floor := logstore.MaxPosition(s.node.logStore.LastPosition(), highestMarker)
 	if st.hasMarker {
 		floor = logstore.MaxPosition(floor, logstore.Position{Term: st.snapshotMarker.Term, Index: st.snapshotMarker.Index})
 	}
@@ -65,7 +66,11 @@ func (s *startupReconciler) resetForResync(ctx context.Context, st persistedPosi
 	if err := s.cfg.failpoint("log"); err != nil {
 		return err
 	}
-	for _, key := range [][]byte{logstore.KeyInstalledSnapshotIndex, logstore.KeyPendingRestore, logstore.KeyHighestMarkerIndex, logstore.KeyDiscardDatabase} {
+
+	keys := [][]byte{
+		logstore.KeyInstalledSnapshotIndex, logstore.KeyPendingRestore, logstore.KeyHighestMarkerIndex, logstore.KeyDiscardDatabase,
+	}
+	for _, key := range keys {
 		if err := s.node.logStore.SetUint64(key, 0); err != nil {
 			return err
 		}
@@ -107,10 +112,7 @@ func (n *Node) IsDataLost(err error) bool {
 // ResyncIfDamaged takes the error that stopped the state machine, and returns the error to report. If
 // the database is damaged and the cluster has other members, the next start fetches a new copy.
 func (n *Node) ResyncIfDamaged(err error) error {
-	if !database.IsMissingOrDamaged(err) {
-		return err
-	}
-	if n.markForResync() {
+	if database.IsMissingOrDamaged(err) && n.markForResync() {
 		return n.corruptDatabaseError(err)
 	}
 	return err
@@ -151,7 +153,8 @@ func (n *Node) tryLiftVoteFloor() bool {
 	if floor == nil {
 		return true
 	}
-	if logstore.MaxPosition(n.logStore.LastPosition(), n.snapshotStore.MarkerPosition()).Before(*floor) {
+	last := logstore.MaxPosition(n.logStore.LastPosition(), n.snapshotStore.MarkerPosition())
+	if last.Before(*floor) {
 		return false
 	}
 
