@@ -51,6 +51,7 @@ func (l ListFormat[T]) Print(p *Printer, items iter.Seq2[T, error]) error {
 		return nil
 	case count == 0 && l.EmptyCommand != "":
 		p.StderrPrintf("%s %s\n", l.EmptyMessage, p.FormatCommand("%s", l.EmptyCommand))
+		return nil
 	case count == 0 && l.EmptyMessage != "":
 		p.StderrPrintf("%s\n", l.EmptyMessage)
 		return nil
