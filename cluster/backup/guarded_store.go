@@ -34,9 +34,11 @@ func newGuardedStore(store objectstore.Store, uploaded prometheus.Counter) guard
 	return guardedStore{store, blocking.NewGuard(7 * 24 * time.Hour), uploaded} // each call sets a shorter timeout
 }
 
+// guarded runs call behind the guard of s, and stops waiting for it after the timeout.
 func guarded[T any](ctx context.Context, s guardedStore, timeout time.Duration, call func(context.Context) (T, error)) (T, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, timeout, errStoreTimeout)
 	defer cancel()
+
 	return blocking.CallWithTimeout(ctx, s.guard, func() (none T, _ error) {
 		if ctx.Err() != nil {
 			return none, context.Cause(ctx)
@@ -47,7 +49,9 @@ func guarded[T any](ctx context.Context, s guardedStore, timeout time.Duration, 
 
 func (s guardedStore) Put(ctx context.Context, name string, r io.Reader, size int64) error {
 	timeout := requestTimeout + time.Duration(size/minUploadRate)*time.Second
-	_, err := guarded(ctx, s, timeout, func(ctx context.Context) (any, error) { return nil, s.store.Put(ctx, name, r, size) })
+	_, err := guarded(ctx, s, timeout, func(ctx context.Context) (any, error) {
+		return nil, s.store.Put(ctx, name, r, size)
+	})
 	if err == nil {
 		s.uploaded.Add(float64(size))
 	}
@@ -62,20 +66,27 @@ func (s guardedStore) Get(ctx context.Context, name string) (io.ReadCloser, erro
 			return nil, err
 		}
 		defer r.Close()
+
 		content, err := io.ReadAll(io.LimitReader(r, 1<<20))
 		return io.NopCloser(bytes.NewReader(content)), err
 	})
 }
 
 func (s guardedStore) List(ctx context.Context, prefix string) ([]objectstore.Object, error) {
-	return guarded(ctx, s, listTimeout, func(ctx context.Context) ([]objectstore.Object, error) { return s.store.List(ctx, prefix) })
+	return guarded(ctx, s, listTimeout, func(ctx context.Context) ([]objectstore.Object, error) {
+		return s.store.List(ctx, prefix)
+	})
 }
 
 func (s guardedStore) Dirs(ctx context.Context, parent string) ([]string, error) {
-	return guarded(ctx, s, requestTimeout, func(ctx context.Context) ([]string, error) { return s.store.Dirs(ctx, parent) })
+	return guarded(ctx, s, requestTimeout, func(ctx context.Context) ([]string, error) {
+		return s.store.Dirs(ctx, parent)
+	})
 }
 
 func (s guardedStore) Delete(ctx context.Context, name string) error {
-	_, err := guarded(ctx, s, requestTimeout, func(ctx context.Context) (any, error) { return nil, s.store.Delete(ctx, name) })
+	_, err := guarded(ctx, s, requestTimeout, func(ctx context.Context) (any, error) {
+		return nil, s.store.Delete(ctx, name)
+	})
 	return err
 }

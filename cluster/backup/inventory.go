@@ -22,15 +22,15 @@ type inventory struct {
 
 // update returns an error if an object was lost or damaged since the previous call. Objects that end
 // before the index keepFrom have expired.
-func (inv *inventory) update(tl *archive.Timeline, keepFrom uint64) error {
+func (inv *inventory) update(timeline *archive.Timeline, keepFrom uint64) error {
 	previous := *inv
 	expired := func(o archive.Object) bool { return o.Last < keepFrom }
-	*inv = inventory{tl.Name, slices.DeleteFunc(slices.Concat(tl.Bases, tl.Segments), expired), tl.Damaged}
+	*inv = inventory{timeline.Name, slices.DeleteFunc(slices.Concat(timeline.Bases, timeline.Segments), expired), timeline.Damaged}
 	if o, found := firstNotIn(inv.damaged, previous.damaged); found {
-		return fmt.Errorf("the object %s/%s has the wrong size", tl.Name, o.Name())
+		return fmt.Errorf("the object %s/%s has the wrong size", timeline.Name, o.Name())
 	}
-	if o, found := firstNotIn(slices.DeleteFunc(previous.intact, expired), inv.intact); found && previous.timeline == tl.Name {
-		return fmt.Errorf("the object %s/%s is missing", tl.Name, o.Name())
+	if o, found := firstNotIn(slices.DeleteFunc(previous.intact, expired), inv.intact); found && previous.timeline == timeline.Name {
+		return fmt.Errorf("the object %s/%s is missing", timeline.Name, o.Name())
 	}
 	return nil
 }
@@ -40,6 +40,7 @@ func firstNotIn(objects, others []archive.Object) (archive.Object, bool) {
 	for _, o := range others {
 		present[o] = true
 	}
+
 	for _, o := range objects {
 		if !present[o] {
 			return o, true

@@ -16,34 +16,34 @@ const (
 // The result is matchUnknown only for an overlap that a restore of the latest state would compare.
 //
 // equal caches the overlapping segments that have matched, so that compaction does not matter for them.
-func (t *term) compareTimeline(tl *archive.Timeline, equal map[archive.Object]bool) (worst match) {
-	if n := len(tl.Segments); tl.Mixed || n > 0 && t.compareSegment(tl.Segments[n-1]) == matchDifferent {
+func (t *term) compareTimeline(timeline *archive.Timeline, equal map[archive.Object]bool) (worst match) {
+	if n := len(timeline.Segments); timeline.Mixed || n > 0 && t.compareSegment(timeline.Segments[n-1]) == matchDifferent {
 		return matchDifferent
 	}
-	for a, b := range tl.Overlaps(1) {
-		superseded := len(tl.Bases) > 0 && min(a.Last, b.Last) < tl.Bases[len(tl.Bases)-1].Last
-		for _, s := range []archive.Object{a, b} {
-			if equal[s] {
+	for earlier, later := range timeline.Overlaps(1) {
+		superseded := len(timeline.Bases) > 0 && min(earlier.Last, later.Last) < timeline.Bases[len(timeline.Bases)-1].Last
+		for _, segment := range []archive.Object{earlier, later} {
+			if equal[segment] {
 				continue
 			}
-			m := t.compareSegment(s)
-			equal[s] = m == matchEqual
-			if m == matchDifferent || !superseded {
-				worst = max(worst, m)
+			result := t.compareSegment(segment)
+			equal[segment] = result == matchEqual
+			if result == matchDifferent || !superseded {
+				worst = max(worst, result)
 			}
 		}
 	}
 	return worst
 }
 
-func (t *term) compareSegment(s archive.Object) match {
-	if s.Last > t.appliedIndex() {
+func (t *term) compareSegment(segment archive.Object) match {
+	if segment.Last > t.appliedIndex() {
 		return matchDifferent
 	}
-	switch entries, err := t.cfg.ReadLog(s.First, s.Last, segmentBytes); {
+	switch entries, err := t.cfg.ReadLog(segment.First, segment.Last, segmentBytes); {
 	case err != nil:
 		return matchUnknown
-	case archive.Digest(entries) != s.Digest:
+	case archive.Digest(entries) != segment.Digest:
 		return matchDifferent
 	}
 	return matchEqual

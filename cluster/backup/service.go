@@ -54,10 +54,11 @@ type Config struct {
 
 // Service takes backups on a schedule and deletes old ones.
 type Service struct {
-	cfg                    Config
-	createdAt              time.Time
-	newestBackup           atomic.Pointer[time.Time] // nil if there is none
-	lastResult             atomic.Pointer[error]     // nil until the first attempt has finished
+	cfg          Config
+	createdAt    time.Time
+	newestBackup atomic.Pointer[time.Time] // nil if there is none
+	lastResult   atomic.Pointer[error]     // nil until the first attempt has finished
+
 	backupsCreated         prometheus.Counter
 	backupsFailed          prometheus.Counter
 	backupsSkippedForSpace prometheus.Counter
@@ -69,19 +70,25 @@ func New(cfg Config) (*Service, error) {
 	if cfg.Dir == "" || cfg.WriteBackup == nil {
 		return nil, errors.New("backups: Config.Dir and WriteBackup are required")
 	}
+
 	cfg.Interval = cmp.Or(cfg.Interval, defaultInterval)
 	cfg.KeepCount = cmp.Or(cfg.KeepCount, defaultKeepCount)
 	cfg.Log = obs.OrDiscard(cfg.Log)
 	if cfg.diskFree == nil {
 		cfg.diskFree = disk.FreeBytes
 	}
+
 	s := &Service{
-		cfg:                    cfg,
-		createdAt:              time.Now(),
-		backupsCreated:         metric.Counter(cfg.Registerer, "orrery_cluster_backups_total", "Automatic backups that this node has taken."),
-		backupsFailed:          metric.Counter(cfg.Registerer, "orrery_cluster_backups_failed_total", "Automatic backups that failed."),
-		backupsSkippedForSpace: metric.Counter(cfg.Registerer, "orrery_cluster_backups_skipped_total", "Automatic backups that were skipped for lack of disk space."),
-		backupsPrunedForSpace:  metric.Counter(cfg.Registerer, "orrery_cluster_backups_pruned_total", "Automatic backups that were deleted early to free disk space."),
+		cfg:       cfg,
+		createdAt: time.Now(),
+		backupsCreated: metric.Counter(cfg.Registerer, "orrery_cluster_backups_total",
+			"Automatic backups that this node has taken."),
+		backupsFailed: metric.Counter(cfg.Registerer, "orrery_cluster_backups_failed_total",
+			"Automatic backups that failed."),
+		backupsSkippedForSpace: metric.Counter(cfg.Registerer, "orrery_cluster_backups_skipped_total",
+			"Automatic backups that were skipped for lack of disk space."),
+		backupsPrunedForSpace: metric.Counter(cfg.Registerer, "orrery_cluster_backups_pruned_total",
+			"Automatic backups that were deleted early to free disk space."),
 	}
 	return s, nil
 }
@@ -102,6 +109,7 @@ func (s *Service) Run(ctx context.Context) error {
 		<-ctx.Done()
 		return nil
 	}
+
 	minWait := min(s.cfg.Interval, minFirstBackupDelay)
 	for {
 		wait := minWait
@@ -154,24 +162,28 @@ func (s *Service) listBackups() ([]backupFile, error) {
 	if err != nil {
 		return nil, err
 	}
-	var found []backupFile
-	for _, e := range entries {
-		text, ok := strings.CutPrefix(e.Name(), filePrefix)
-		text, suffix := strings.CutSuffix(text, fileSuffix)
-		if !ok || !suffix {
+
+	var backups []backupFile
+	for _, entry := range entries {
+		timestamp, hasPrefix := strings.CutPrefix(entry.Name(), filePrefix)
+		timestamp, hasSuffix := strings.CutSuffix(timestamp, fileSuffix)
+		if !hasPrefix || !hasSuffix {
 			continue
 		}
-		if at, err := time.Parse(fileTimeLayout, text); err == nil {
-			found = append(found, backupFile{filepath.Join(s.cfg.Dir, e.Name()), at})
+
+		if createdAt, err := time.Parse(fileTimeLayout, timestamp); err == nil {
+			backups = append(backups, backupFile{filepath.Join(s.cfg.Dir, entry.Name()), createdAt})
 		}
 	}
-	slices.SortFunc(found, func(x, y backupFile) int { return x.createdAt.Compare(y.createdAt) })
+
+	slices.SortFunc(backups, func(x, y backupFile) int { return x.createdAt.Compare(y.createdAt) })
+
 	var newest *time.Time
-	if len(found) > 0 {
-		newest = &found[len(found)-1].createdAt
+	if len(backups) > 0 {
+		newest = &backups[len(backups)-1].createdAt
 	}
 	s.newestBackup.Store(newest)
-	return found, nil
+	return backups, nil
 }
 
 // createBackup takes one backup, and then deletes all but the newest KeepCount backups.
@@ -185,34 +197,38 @@ func (s *Service) createBackup(ctx context.Context) error {
 	if err := s.ensureFreeSpace(ctx); err != nil {
 		return err
 	}
+
 	now := s.cfg.Clock.Now().UTC()
 	path := filepath.Join(s.cfg.Dir, filePrefix+now.Format(fileTimeLayout)+fileSuffix)
 	if _, err := s.cfg.WriteBackup(ctx, path, now); err != nil {
 		return err
 	}
 	s.backupsCreated.Inc()
-	found, err := s.listBackups()
+
+	backups, err := s.listBackups()
 	if err != nil {
 		return err
 	}
+
 	// Keep the new backup even if a wrong clock gave the others later names.
-	found = slices.DeleteFunc(found, func(f backupFile) bool { return f.path == path })
-	for len(found) >= max(s.cfg.KeepCount, 1) {
-		if err := os.Remove(found[0].path); err != nil && !errors.Is(err, os.ErrNotExist) {
+	backups = slices.DeleteFunc(backups, func(f backupFile) bool { return f.path == path })
+	for len(backups) >= max(s.cfg.KeepCount, 1) {
+		if err := os.Remove(backups[0].path); err != nil && !errors.Is(err, os.ErrNotExist) {
 			return fmt.Errorf("remove an old backup: %w", err)
 		}
-		found = found[1:]
+		backups = backups[1:]
 	}
 	return nil
 }
 
 // removeTempFiles deletes partial backups left by a killed process.
 func (s *Service) removeTempFiles() error {
-	left, err := filepath.Glob(filepath.Join(s.cfg.Dir, filePrefix+"*"+fileSuffix+"*.part*"))
+	partial, err := filepath.Glob(filepath.Join(s.cfg.Dir, filePrefix+"*"+fileSuffix+"*.part*"))
 	if err != nil {
 		return err
 	}
-	for _, path := range left {
+
+	for _, path := range partial {
 		if err := os.Remove(path); err != nil {
 			return err
 		}

@@ -38,61 +38,67 @@ func (t *term) runBases(ctx context.Context) {
 	var auditAt time.Time
 	backoff := shipInterval
 	for wait(ctx, t.wakeBases, min(t.cfg.Interval, probeInterval)) {
-		p := t.current()
-		if p.logErr != nil || p.head.Index == 0 {
+		state := t.current()
+		if state.logErr != nil || state.head.Index == 0 {
 			continue // the store is unreachable, or is not known to belong to this cluster
 		}
-		if time.Now().Before(auditAt) && p.restorable() && t.baseIsIntact(ctx, p) {
+		if time.Now().Before(auditAt) && state.restorable() && t.baseIsIntact(ctx, state) {
 			continue
 		}
-		err := t.audit(ctx, p)
+
+		err := t.audit(ctx, state)
 		t.report(ctx, &t.progress.baseErr, err)
 		if err == nil {
 			auditAt = time.Now().Add(min(t.cfg.Interval, auditInterval(len(t.inventory.intact))))
 			backoff = shipInterval
 			continue
 		}
+
 		ctxutil.Sleep(ctx, backoff)
 		auditAt = time.Time{}
 		backoff = min(2*backoff, 5*time.Minute)
 	}
 }
 
-func (t *term) baseIsIntact(ctx context.Context, p progress) bool {
-	found, _ := objectstore.Sub(t.baseStore, p.timeline).List(ctx, p.base.Name()) // the audit reports errors
-	return len(found) > 0 && found[0].Size == p.base.Size
+func (t *term) baseIsIntact(ctx context.Context, state progress) bool {
+	found, _ := objectstore.Sub(t.baseStore, state.timeline).List(ctx, state.base.Name()) // the audit reports errors
+	return len(found) > 0 && found[0].Size == state.base.Size
 }
 
 // audit reports lost objects, deletes expired ones, and uploads a base if the head is not restorable
 // or a base is due.
-func (t *term) audit(ctx context.Context, p progress) error {
-	tl, err := archive.ReadTimeline(ctx, t.baseStore, p.timeline)
+func (t *term) audit(ctx context.Context, state progress) error {
+	timeline, err := archive.ReadTimeline(ctx, t.baseStore, state.timeline)
 	if err != nil {
 		return err
 	}
-	history := t.compareTimeline(tl, t.equalSegments)
-	if history == matchDifferent || tl.Head.Number < p.head.Number { // a copy wrote to the timeline, or the location has changed
+
+	history := t.compareTimeline(timeline, t.equalSegments)
+	if history == matchDifferent || timeline.Head.Number < state.head.Number { // a copy wrote to the timeline, or the location has changed
 		t.update(func(p *progress) { p.disowned = true })
 		t.syncLog(ctx)
 		return nil
 	}
-	base, log := newestChain(p.head, tl.Bases, tl.Segments)
-	t.setBase(tl.Name, base)
-	keepFrom := t.oldestRetainedIndex(tl.Bases)
-	damage := t.inventory.update(tl, keepFrom)
-	hadBase := p.restorable() || slices.ContainsFunc(tl.Bases, func(b archive.Object) bool { return b.Last >= p.head.MinBaseIndex })
+
+	base, segments := newestChain(state.head, timeline.Bases, timeline.Segments)
+	t.setBase(timeline.Name, base)
+	keepFrom := t.oldestRetainedIndex(timeline.Bases)
+	damage := t.inventory.update(timeline, keepFrom)
+	hadBase := state.restorable() || slices.ContainsFunc(timeline.Bases, func(b archive.Object) bool { return b.Last >= state.head.MinBaseIndex })
 	if damage == nil && base.Last == 0 && hadBase {
-		damage = fmt.Errorf("an object in the timeline %s is missing", tl.Name)
+		damage = fmt.Errorf("an object in the timeline %s is missing", timeline.Name)
 	}
 	if damage != nil {
 		t.reportDamage(ctx, damage)
 	}
+
 	// Expire first, because the store may be too full for a new base.
-	expireErr := t.expire(ctx, tl, keepFrom)
+	expireErr := t.expire(ctx, timeline, keepFrom)
 	maps.DeleteFunc(t.equalSegments, func(s archive.Object, _ bool) bool { return s.Last < keepFrom })
+
 	// A restore would stop at an overlap with another history, unless it starts from a later base.
 	mayConflict := history == matchUnknown && base.Last < t.appliedIndex()
-	if base.Last == 0 || mayConflict || t.baseDue(base, log) {
+	if base.Last == 0 || mayConflict || t.baseDue(base, segments) {
 		err = t.shipBase(ctx)
 	}
 	return cmp.Or(err, expireErr)
@@ -115,24 +121,26 @@ func (t *term) reportDamage(ctx context.Context, damage error) {
 
 // newestChain returns the newest base and the segments that continue it, or zero values if they do
 // not reach the head.
-func newestChain(head archive.Checkpoint, bases, segments []archive.Object) (base archive.Object, log []archive.Object) {
+func newestChain(head archive.Checkpoint, bases, segments []archive.Object) (base archive.Object, chain []archive.Object) {
 	if len(bases) == 0 {
 		return base, nil
 	}
+
 	base = bases[len(bases)-1]
-	log, reached := archive.Chain(base, segments)
+	chain, reached := archive.Chain(base, segments)
 	if base.Last < head.MinBaseIndex || reached < head.Index {
 		return archive.Object{}, nil
 	}
-	return base, log
+	return base, chain
 }
 
-func (t *term) baseDue(base archive.Object, log []archive.Object) bool {
+func (t *term) baseDue(base archive.Object, segments []archive.Object) bool {
 	var size int64
-	for _, s := range log {
+	for _, s := range segments {
 		size += s.Size
 	}
-	changed := size >= base.Size/minLogFraction || len(log) >= maxIdleSegments
+
+	changed := size >= base.Size/minLogFraction || len(segments) >= maxIdleSegments
 	return changed && t.cfg.Machine.Now().Sub(base.End).Duration().Abs() >= t.cfg.Interval
 }
 
@@ -150,19 +158,20 @@ func (t *term) oldestRetainedIndex(bases []archive.Object) uint64 {
 }
 
 // expire deletes the objects that end before keepFrom, and old timeline checkpoints.
-func (t *term) expire(ctx context.Context, tl *archive.Timeline, keepFrom uint64) error {
+func (t *term) expire(ctx context.Context, timeline *archive.Timeline, keepFrom uint64) error {
 	var names []string
-	for _, o := range slices.Concat(tl.Bases, tl.Damaged, tl.Segments) {
+	for _, o := range slices.Concat(timeline.Bases, timeline.Damaged, timeline.Segments) {
 		if o.Last < keepFrom {
 			names = append(names, o.Name())
 		}
 	}
-	for _, number := range tl.Checkpoints[:max(len(tl.Checkpoints)-keptCheckpoints, 0)] {
+	for _, number := range timeline.Checkpoints[:max(len(timeline.Checkpoints)-keptCheckpoints, 0)] {
 		names = append(names, archive.CheckpointName(number))
 	}
+
 	for _, name := range names {
-		if err := objectstore.Sub(t.baseStore, tl.Name).Delete(ctx, name); err != nil {
-			return fmt.Errorf("delete the expired object %s/%s: %w", tl.Name, name, err)
+		if err := objectstore.Sub(t.baseStore, timeline.Name).Delete(ctx, name); err != nil {
+			return fmt.Errorf("delete the expired object %s/%s: %w", timeline.Name, name, err)
 		}
 		if !t.current().restorable() && !strings.HasPrefix(name, string(archive.Base)) {
 			return nil // a new base is more urgent
@@ -177,14 +186,17 @@ func (t *term) shipBase(ctx context.Context) error {
 	if t.cfg.Machine.MayHaveDiverged() {
 		return errDiverged
 	}
+
 	ctx, stop := disk.CancelWhenLow(ctx, t.cfg.ScratchDir, t.cfg.DiskReserve)
 	defer stop()
+
 	path := filepath.Join(t.cfg.ScratchDir, "base"+fileSuffix)
 	defer func() { _ = bulkio.Remove(path) }()
 	info, err := t.cfg.WriteBackup(ctx, path, t.cfg.Machine.Now().Time())
 	if err != nil {
 		return fmt.Errorf("create a base: %w", cmp.Or(context.Cause(ctx), err))
 	}
+
 	base := archive.BaseOf(info)
 	for backoff := shipInterval; ; backoff = min(2*backoff, time.Minute) {
 		if info.Diverged || t.cfg.Machine.MayHaveDiverged() {
@@ -194,6 +206,7 @@ func (t *term) shipBase(ctx context.Context) error {
 		if err == nil {
 			return nil
 		}
+
 		t.report(ctx, &t.progress.baseErr, err)
 		if !ctxutil.Sleep(ctx, backoff) || base.Last < t.current().head.MinBaseIndex {
 			return err
@@ -206,20 +219,23 @@ func (t *term) putBase(ctx context.Context, base archive.Object, path string) er
 	if !t.syncLog(ctx) {
 		return context.Cause(ctx)
 	}
-	f, err := os.Open(path)
+
+	file, err := os.Open(path)
 	if err != nil {
 		return err
 	}
-	defer f.Close()
-	stat, err := f.Stat()
+	defer file.Close()
+	stat, err := file.Stat()
 	if err != nil {
 		return err
 	}
 	base.Size = stat.Size()
+
 	timeline := t.current().timeline
-	if err := objectstore.Sub(t.baseStore, timeline).Put(ctx, base.Name(), f, base.Size); err != nil {
+	if err := objectstore.Sub(t.baseStore, timeline).Put(ctx, base.Name(), file, base.Size); err != nil {
 		return err
 	}
+
 	t.setBase(timeline, base)
 	t.inventory.intact = append(t.inventory.intact, base)
 	return nil

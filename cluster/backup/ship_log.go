@@ -25,14 +25,16 @@ func (t *term) runLog(ctx context.Context) {
 	var probeAt time.Time
 	for {
 		start := time.Now()
-		p := t.current()
-		request := p.syncsRequested
+		state := t.current()
+		request := state.syncsRequested
 		applied := t.appliedIndex()
+
 		var err error
-		if p.shipped < applied || p.syncPending() || p.logErr != nil || start.After(probeAt) {
+		if state.shipped < applied || state.syncPending() || state.logErr != nil || start.After(probeAt) {
 			err = t.shipLog(ctx, applied)
 			probeAt = start.Add(probeInterval)
 		}
+
 		t.report(ctx, &t.progress.logErr, err)
 		if err == nil {
 			t.update(func(p *progress) {
@@ -41,6 +43,7 @@ func (t *term) runLog(ctx context.Context) {
 				p.syncsDone = request
 			})
 		}
+
 		if !t.current().restorable() {
 			chanutil.Notify(t.wakeBases)
 		}
@@ -59,6 +62,7 @@ func (t *term) syncLog(ctx context.Context) bool {
 		request = p.syncsRequested
 	})
 	chanutil.Notify(t.wakeLog)
+
 	done := func() bool { return t.current().syncsDone >= request }
 	ctxutil.Poll(ctx, 20*time.Millisecond, func() bool { return done() || t.Shipper.term.Load() != t })
 	return done()
@@ -74,31 +78,34 @@ func (t *term) shipLog(ctx context.Context, applied uint64) error {
 		return err
 	}
 	for {
-		p := t.current()
-		entries, err := t.cfg.ReadLog(p.head.Index+1, applied, segmentBytes)
+		state := t.current()
+		entries, err := t.cfg.ReadLog(state.head.Index+1, applied, segmentBytes)
 		switch {
 		case errors.Is(err, raft.ErrLogNotFound):
-			return t.storeHead(ctx, p.timeline, t.skipToApplied(p.head))
+			return t.storeHead(ctx, state.timeline, t.skipToApplied(state.head))
 		case err != nil:
 			return err
 		case len(entries) == 0:
-			return t.storeHeadIfDue(ctx, p)
+			return t.storeHeadIfDue(ctx, state)
 		}
-		if err := t.putSegment(ctx, p.timeline, p.head, entries); err != nil {
+		if err := t.putSegment(ctx, state.timeline, state.head, entries); err != nil {
 			return err
 		}
 	}
 }
 
-func (t *term) storeHeadIfDue(ctx context.Context, p progress) error {
-	head := p.head
+// storeHeadIfDue stores a changed head as a timeline checkpoint. Routine changes are stored only once
+// per storeHeadInterval.
+func (t *term) storeHeadIfDue(ctx context.Context, state progress) error {
+	head := state.head
 	head.NeverResumed = head.NeverResumed && t.cfg.Machine.Settings().Paused
-	head.Damage = p.damage
-	urgent := p.syncPending() || head.Origin != p.storedHead.Origin || head.Damage != p.storedHead.Damage
-	if head == p.storedHead || !urgent && time.Since(p.headStoredAt) < storeHeadInterval {
+	head.Damage = state.damage
+
+	urgent := state.syncPending() || head.Origin != state.storedHead.Origin || head.Damage != state.storedHead.Damage
+	if head == state.storedHead || !urgent && time.Since(state.headStoredAt) < storeHeadInterval {
 		return nil
 	}
-	return t.storeHead(ctx, p.timeline, head)
+	return t.storeHead(ctx, state.timeline, head)
 }
 
 // skipToApplied moves head to the applied index, and records that a new base must bridge the gap.
@@ -117,20 +124,23 @@ func (t *term) putSegment(ctx context.Context, timeline string, head archive.Che
 	if err != nil {
 		return err
 	}
+
 	var content bytes.Buffer
-	w, err := backupfile.Encrypt(&content, t.recipients)
+	encrypter, err := backupfile.Encrypt(&content, t.recipients)
 	if err != nil {
 		return err
 	}
-	_, err = w.Write(plain)
-	if err := cmp.Or(err, w.Close()); err != nil {
+	_, err = encrypter.Write(plain)
+	if err := cmp.Or(err, encrypter.Close()); err != nil {
 		return err
 	}
+
 	segment.Size = int64(content.Len())
 	t.offeredIndex = max(t.offeredIndex, segment.Last)
 	if err := objectstore.Sub(t.logStore, timeline).Put(ctx, segment.Name(), bytes.NewReader(content.Bytes()), segment.Size); err != nil {
 		return err
 	}
+
 	head.Index = segment.Last
 	head.Time = segment.End
 	if head.KeysHash != t.keysHash { // the new keys alone must be enough for a restore

@@ -22,19 +22,21 @@ import (
 // ownsTimeline reports whether this term's last timeline checkpoint is still the newest. It is not if the
 // location was emptied, unmounted or swapped, or if another leader has claimed the timeline.
 func (t *term) ownsTimeline(ctx context.Context) (bool, error) {
-	p := t.current()
-	if p.timeline == "" || p.disowned {
+	state := t.current()
+	if state.timeline == "" || state.disowned {
 		return false, nil
 	}
-	store := objectstore.Sub(t.logStore, p.timeline)
-	stored, err := archive.GetCheckpoint(ctx, store, p.storedHead.Number)
+
+	store := objectstore.Sub(t.logStore, state.timeline)
+	stored, err := archive.GetCheckpoint(ctx, store, state.storedHead.Number)
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, archive.ErrDamaged) {
 		return false, nil
 	}
-	if err != nil || stored != p.storedHead {
+	if err != nil || stored != state.storedHead {
 		return false, err
 	}
-	_, err = archive.GetCheckpoint(ctx, store, p.storedHead.Number+1)
+
+	_, err = archive.GetCheckpoint(ctx, store, state.storedHead.Number+1)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return true, nil
@@ -54,21 +56,25 @@ func (t *term) claimTimeline(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	if err := t.checkLocation(ctx, names, timelines); err != nil {
 		return err
 	}
-	// A deposed leader would take its successor's uploads for those of a copy.
+	// A deposed leader would mistake its successor's uploads for those of a copy of the cluster.
 	if err := t.cfg.ConfirmLeadership(ctx, t.number); err != nil {
 		return err
 	}
+
 	own := t.findOwn(timelines)
 	if own == nil {
 		own = &archive.Timeline{Name: t.cfg.Machine.ClusterID()}
 		if len(timelines) > 0 {
 			own.Name += t.timelineSuffix(names)
-			t.cfg.Log.WarnContext(ctx, "a copy of this cluster's data directory or virtual machine has written a different history to the continuous backup; starting a new timeline", slog.String("timeline", own.Name))
+			t.cfg.Log.WarnContext(ctx, "a copy of this cluster's data directory or virtual machine has written a different history to the continuous backup; starting a new timeline",
+				slog.String("timeline", own.Name))
 		}
 	}
+
 	head := own.Head
 	if head.StartedAt == 0 {
 		head.Origin = t.newOrigin()
@@ -116,14 +122,14 @@ func (t *term) checkLocation(ctx context.Context, names []string, timelines []*a
 		}
 	}
 	switch {
-	case len(timelines) > 0:
+	case len(timelines) > 0: // this cluster has written here before
 	case archive.IsTimeline(names):
 		return errors.New("the location is a single timeline; set --backup-to to its parent")
 	case isDirectory && (t.current().timeline != "" || t.cfg.UsedLocation()):
 		// Starting over could put the backup on the local disk, below an empty mount point.
 		return fmt.Errorf("this cluster's backup is no longer in the directory; mount its file system, or create the directory %s to start a new backup",
 			filepath.Join(t.cfg.Location, t.cfg.Machine.ClusterID()))
-	case t.keysHash == "":
+	case t.keysHash == "": // check below whether the parent cluster's backup is encrypted
 		timelines, err = t.readTimelines(ctx, names, t.newOrigin().Parent)
 	}
 	if t.keysHash == "" && slices.ContainsFunc(timelines, func(tl *archive.Timeline) bool { return tl.Head.KeysHash != "" }) {
@@ -132,22 +138,23 @@ func (t *term) checkLocation(ctx context.Context, names []string, timelines []*a
 	return err
 }
 
-// detectLocalDisk updates onLocalDisk. Such a backup continues, because it still protects against mistakes.
+// detectLocalDisk updates onLocalDisk. A backup on the local disk continues, because it still
+// protects against mistakes.
 func (t *term) detectLocalDisk(ctx context.Context) error {
-	local, err := guarded(ctx, t.logStore, requestTimeout, func(context.Context) (bool, error) {
+	isLocal, err := guarded(ctx, t.logStore, requestTimeout, func(context.Context) (bool, error) {
 		return t.cfg.IsLocalDisk(t.cfg.Location), nil
 	})
-	t.update(func(p *progress) { p.onLocalDisk = local })
+	t.update(func(p *progress) { p.onLocalDisk = isLocal })
 	return err
 }
 
 // checkMounted keeps a new backup from starting on the local disk, below an empty mount point.
 func (t *term) checkMounted(ctx context.Context) error {
-	point, err := guarded(ctx, t.logStore, requestTimeout, func(context.Context) (string, error) {
+	mountPoint, err := guarded(ctx, t.logStore, requestTimeout, func(context.Context) (string, error) {
 		return t.cfg.UnmountedVolume(t.cfg.Location), nil
 	})
-	if point != "" {
-		return fmt.Errorf("the volume that /etc/fstab lists for %s is not mounted; mount it", point)
+	if mountPoint != "" {
+		return fmt.Errorf("the volume that /etc/fstab lists for %s is not mounted; mount it", mountPoint)
 	}
 	return err
 }
@@ -156,18 +163,18 @@ func (t *term) checkMounted(ctx context.Context) error {
 // histories if a node was started from a copy of its disk.
 func (t *term) findOwn(timelines []*archive.Timeline) *archive.Timeline {
 	slices.SortFunc(timelines, func(a, b *archive.Timeline) int { return cmp.Compare(b.Head.Index, a.Head.Index) })
-	for _, tl := range timelines {
-		if tl.LastIndex > t.appliedIndex() || t.compareTimeline(tl, map[archive.Object]bool{}) == matchDifferent {
+	for _, timeline := range timelines {
+		if timeline.LastIndex > t.appliedIndex() || t.compareTimeline(timeline, map[archive.Object]bool{}) == matchDifferent {
 			continue
 		}
-		logged := t.commandTime(tl.Head.Index)
-		if logged == 0 || tl.Head.Time == 0 { // a restore or compaction has removed the evidence
-			overtaken := tl.Name == t.current().timeline && tl.Head.Index > t.offeredIndex
-			if !overtaken && (len(timelines) == 1 || tl.Name == t.lastTimeline) {
-				return tl
+		loggedTime := t.commandTime(timeline.Head.Index)
+		if loggedTime == 0 || timeline.Head.Time == 0 { // a restore or compaction has removed the evidence
+			overtaken := timeline.Name == t.current().timeline && timeline.Head.Index > t.offeredIndex
+			if !overtaken && (len(timelines) == 1 || timeline.Name == t.lastTimeline) {
+				return timeline
 			}
-		} else if logged == tl.Head.Time {
-			return tl
+		} else if loggedTime == timeline.Head.Time {
+			return timeline
 		}
 	}
 	return nil
@@ -183,6 +190,7 @@ func (t *term) commandTime(index uint64) job.Time {
 		if len(entries) == 0 {
 			continue
 		}
+
 		entry, err := command.Decode(entries[0].Data)
 		if err != nil {
 			return 0
@@ -213,6 +221,7 @@ func (t *term) storeHead(ctx context.Context, timeline string, head archive.Chec
 	if err := archive.PutCheckpoint(ctx, objectstore.Sub(t.logStore, timeline), head); err != nil {
 		return err
 	}
+
 	t.lastTimeline = timeline
 	t.update(func(p *progress) {
 		if timeline != p.timeline || head.Number <= p.head.Number { // the base may not be there

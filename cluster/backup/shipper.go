@@ -137,6 +137,7 @@ type progress struct {
 
 func (p progress) syncPending() bool { return p.syncsDone < p.syncsRequested }
 
+// restorable reports whether a base is known from which the log reaches the head.
 func (p progress) restorable() bool { return p.base.Last >= max(p.head.MinBaseIndex, 1) }
 
 // NewShipper returns a Shipper, which is idle until Lead is called. It fails if a key is invalid.
@@ -145,21 +146,27 @@ func NewShipper(cfg ShipperConfig) (*Shipper, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	cfg.Interval = cmp.Or(max(cfg.Interval, 0), defaultInterval)
 	cfg.KeepCount = cmp.Or(cfg.KeepCount, defaultKeepCount)
 	cfg.Log = obs.OrDiscard(cfg.Log).With(obs.Path(cfg.Location))
-	uploaded := metric.Counter(cfg.Registerer, "orrery_cluster_backup_uploaded_bytes_total", "Bytes that this node has uploaded to the continuous backup.")
+
+	uploaded := metric.Counter(cfg.Registerer, "orrery_cluster_backup_uploaded_bytes_total",
+		"Bytes that this node has uploaded to the continuous backup.")
 	s := &Shipper{
 		cfg:        cfg,
 		recipients: recipients,
 		logStore:   newGuardedStore(cfg.Store, uploaded),
 		baseStore:  newGuardedStore(cfg.Store, uploaded),
-		failures:   metric.Counter(cfg.Registerer, "orrery_cluster_backup_errors_total", "Failed attempts to update the continuous backup, and checks that found lost or damaged objects."),
+		failures: metric.Counter(cfg.Registerer, "orrery_cluster_backup_errors_total",
+			"Failed attempts to update the continuous backup, and checks that found lost or damaged objects."),
 	}
 	if len(recipients) > 0 {
 		s.keysHash = fmt.Sprintf("%.8x", sha256.Sum256(fmt.Append(nil, slices.Sorted(slices.Values(cfg.EncryptTo)))))
 	}
-	metric.GaugeFunc(cfg.Registerer, "orrery_cluster_backup_lag_seconds", "How long changes have been waiting for the continuous backup. Zero on a follower.",
+
+	metric.GaugeFunc(cfg.Registerer, "orrery_cluster_backup_lag_seconds",
+		"How long changes have been waiting for the continuous backup. Zero on a follower.",
 		func() float64 { return s.Status().Lag.Duration().Seconds() })
 	return s, nil
 }
@@ -177,6 +184,7 @@ func (s *Shipper) Lead(ctx context.Context, number uint64) error {
 	t.equalSegments = map[archive.Object]bool{}
 	s.term.Store(t)
 	defer s.term.Store(nil)
+
 	var wg sync.WaitGroup
 	wg.Go(func() { t.runBases(ctx) })
 	t.runLog(ctx)
@@ -191,6 +199,7 @@ func (s *Shipper) Flush(ctx context.Context) {
 	if t == nil || t.current().logErr != nil {
 		return
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, flushTimeout)
 	defer cancel()
 	applied := s.appliedIndex()
@@ -207,14 +216,15 @@ func (s *Shipper) Status() *api.BackupStatus {
 	if t == nil {
 		return status
 	}
-	p := t.current()
-	if p.restorable() {
-		status.Index = p.shipped
+
+	state := t.current()
+	if state.restorable() {
+		status.Index = state.shipped
 	}
 	if status.Index < s.appliedIndex() {
-		status.Lag = max(job.DurationOf(time.Since(p.safeAt).Round(time.Second)), job.Second)
+		status.Lag = max(job.DurationOf(time.Since(state.safeAt).Round(time.Second)), job.Second)
 	}
-	if err := cmp.Or(p.logErr, p.baseErr); err != nil {
+	if err := cmp.Or(state.logErr, state.baseErr); err != nil {
 		status.Error = err.Error()
 	}
 	return status
@@ -249,6 +259,7 @@ func (t *term) current() progress {
 func (t *term) update(change func(*progress)) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+
 	p := &t.progress
 	change(p)
 	if p.restorable() && p.shippedAt.After(p.safeAt) {
@@ -261,11 +272,13 @@ func (t *term) report(ctx context.Context, field *error, err error) {
 	if ctx.Err() != nil {
 		return
 	}
+
 	var previous error
 	t.update(func(*progress) {
 		previous = *field
 		*field = err
 	})
+
 	if err != nil {
 		t.failures.Inc()
 	}

@@ -16,8 +16,8 @@ var errNoSpace = errors.New("not enough disk space")
 // PruneToFreeSpace deletes automatic backups, oldest first, until their file system has the given
 // number of free bytes or no backups are left. It may be called concurrently with Run.
 func (s *Service) PruneToFreeSpace(ctx context.Context, target int64) {
-	found, _ := s.listBackups() // the directory may not exist yet
-	s.deleteUntilBytesFree(ctx, found, target)
+	backups, _ := s.listBackups() // the directory may not exist yet
+	s.deleteUntilBytesFree(ctx, backups, target)
 	_, _ = s.listBackups() // update the status
 }
 
@@ -41,7 +41,8 @@ func (s *Service) ensureFreeSpace(ctx context.Context) error {
 	if s.cfg.RequiredFreeBytes == nil {
 		return nil
 	}
-	found, err := s.listBackups()
+
+	backups, err := s.listBackups()
 	if err != nil {
 		return err
 	}
@@ -49,7 +50,8 @@ func (s *Service) ensureFreeSpace(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	older := found[:max(len(found)-1, 0)]
+
+	older := backups[:max(len(backups)-1, 0)]
 	for _, f := range older {
 		info, err := os.Stat(f.path)
 		if err == nil {
@@ -58,6 +60,7 @@ func (s *Service) ensureFreeSpace(ctx context.Context) error {
 			return err
 		}
 	}
+
 	need := s.cfg.RequiredFreeBytes()
 	if free < need {
 		return errNoSpace

@@ -62,32 +62,33 @@ type Damage struct {
 func CheckpointName(number uint64) string { return fmt.Sprintf("%s%012d", checkpointPrefix, number) }
 
 // PutCheckpoint stores a checkpoint. Call it after storing the segments that it covers.
-func PutCheckpoint(ctx context.Context, timeline objectstore.Store, c Checkpoint) error {
-	b, err := json.Marshal(c)
+func PutCheckpoint(ctx context.Context, timeline objectstore.Store, checkpoint Checkpoint) error {
+	data, err := json.Marshal(checkpoint)
 	if err != nil {
 		return err
 	}
-	b = record.AppendChecksum(b)
-	return timeline.Put(ctx, CheckpointName(c.Number), bytes.NewReader(b), int64(len(b)))
+	data = record.AppendChecksum(data)
+	return timeline.Put(ctx, CheckpointName(checkpoint.Number), bytes.NewReader(data), int64(len(data)))
 }
 
 // GetCheckpoint reads a checkpoint. The error wraps fs.ErrNotExist if there is none, or ErrDamaged.
-func GetCheckpoint(ctx context.Context, timeline objectstore.Store, number uint64) (c Checkpoint, err error) {
+func GetCheckpoint(ctx context.Context, timeline objectstore.Store, number uint64) (checkpoint Checkpoint, err error) {
 	name := CheckpointName(number)
-	r, err := timeline.Get(ctx, name)
+	body, err := timeline.Get(ctx, name)
 	if err != nil {
-		return c, objectError(name, err)
+		return checkpoint, objectError(name, err)
 	}
-	defer r.Close()
-	b, err := io.ReadAll(io.LimitReader(r, maxCheckpointBytes))
+	defer body.Close()
+	data, err := io.ReadAll(io.LimitReader(body, maxCheckpointBytes))
 	if err != nil {
-		return c, objectError(name, err)
+		return checkpoint, objectError(name, err)
 	}
-	b, err = record.VerifyChecksum(b)
-	if err != nil || json.Unmarshal(b, &c) != nil {
+
+	data, err = record.VerifyChecksum(data)
+	if err != nil || json.Unmarshal(data, &checkpoint) != nil {
 		return Checkpoint{}, objectError(name, ErrDamaged)
 	}
-	return c, nil
+	return checkpoint, nil
 }
 
 func listCheckpoints(ctx context.Context, timeline objectstore.Store) (numbers []uint64, _ error) {

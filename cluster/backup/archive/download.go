@@ -20,14 +20,15 @@ import (
 const prefetchSegments = 16
 
 // read passes an object's decrypted content to use.
-func (cfg *Config) read(ctx context.Context, o Object, use func(io.Reader) error) error {
-	body, err := cfg.Store.Get(ctx, o.Name())
+func (cfg *Config) read(ctx context.Context, object Object, use func(io.Reader) error) error {
+	body, err := cfg.Store.Get(ctx, object.Name())
 	if errors.Is(err, fs.ErrNotExist) {
 		return err
 	} else if err != nil {
 		return environmentError{err}
 	}
 	defer body.Close()
+
 	source := &errorTrackingReader{r: ctxutil.NewReader(ctx, body)}
 	err = cfg.decrypt(bufio.NewReader(source), use)
 	if source.err != nil { // a decoder may have reported it as damage
@@ -52,16 +53,17 @@ func (cfg *Config) decrypt(stored *bufio.Reader, use func(io.Reader) error) erro
 
 // downloadBase writes a base to path, uncompressed, and verifies it.
 func (cfg *Config) downloadBase(ctx context.Context, base Object, path string) (info backupfile.Info, err error) {
-	f, err := os.OpenFile(path, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
+	file, err := os.OpenFile(path, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
 	if err != nil {
 		return info, err
 	}
 	err = cfg.read(ctx, base, func(r io.Reader) error {
-		return bulkio.Copy(f, io.TeeReader(r, &downloadProgress{report: cfg.Progress, total: base.Size}))
+		return bulkio.Copy(file, io.TeeReader(r, &downloadProgress{report: cfg.Progress, total: base.Size}))
 	})
-	if err := errors.Join(err, f.Close()); err != nil {
+	if err := errors.Join(err, file.Close()); err != nil {
 		return info, err
 	}
+
 	cfg.Progress("verifying the base backup", 0, 0)
 	if err := backupfile.Decompress(ctx, path, func(n int64) error { return backupfile.CheckFreeSpace(path, 2*n, 0) }); err != nil {
 		return info, err
@@ -89,15 +91,15 @@ type fetchedSegment struct {
 	err     error
 }
 
-func (cfg *Config) fetchSegment(ctx context.Context, o Object) (s fetchedSegment) {
-	s.err = cfg.read(ctx, o, func(r io.Reader) error {
-		b, err := io.ReadAll(io.LimitReader(r, maxSegmentBytes))
+func (cfg *Config) fetchSegment(ctx context.Context, segment Object) (fetched fetchedSegment) {
+	fetched.err = cfg.read(ctx, segment, func(r io.Reader) error {
+		data, err := io.ReadAll(io.LimitReader(r, maxSegmentBytes))
 		if err == nil {
-			s.entries, err = decodeSegment(o, b)
+			fetched.entries, err = decodeSegment(segment, data)
 		}
 		return err
 	})
-	return s
+	return fetched
 }
 
 // prefetch yields the segments in order, while it downloads the next ones.
@@ -107,14 +109,15 @@ func (cfg *Config) prefetch(ctx context.Context, segments []Object) iter.Seq2[Ob
 		defer downloads.Wait()
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
+
 		var results []chan fetchedSegment
-		for i, o := range segments {
+		for i, segment := range segments {
 			for _, ahead := range segments[len(results):min(i+prefetchSegments, len(segments))] {
 				result := make(chan fetchedSegment, 1)
 				results = append(results, result)
 				downloads.Go(func() { result <- cfg.fetchSegment(ctx, ahead) })
 			}
-			if !yield(o, <-results[i]) {
+			if !yield(segment, <-results[i]) {
 				return
 			}
 		}

@@ -17,7 +17,9 @@ func (e environmentError) Unwrap() error { return e.error }
 // isEnvironmental reports whether a restore failed although the archive may be intact.
 func isEnvironmental(err error) bool {
 	fileError := errors.As(err, new(*fs.PathError)) && !errors.Is(err, fs.ErrNotExist)
-	return fileError || errors.As(err, new(environmentError)) || hasCode(err, "disk_full", "backup_unreadable", "schema_too_new")
+	return fileError ||
+		errors.As(err, new(environmentError)) ||
+		hasCode(err, "disk_full", "backup_unreadable", "schema_too_new")
 }
 
 func needsOtherKey(err error) bool { return hasCode(err, "backup_encrypted") }

@@ -19,7 +19,9 @@ var errNoBase = errors.New("the location has no base backup, so no time is usabl
 
 // IsTimeline reports whether a location with these subdirectories is a single timeline.
 func IsTimeline(dirs []string) bool {
-	return slices.ContainsFunc(dirs, func(dir string) bool { return dir+"/" == checkpointPrefix || dir+"/" == string(Base) })
+	return slices.ContainsFunc(dirs, func(dir string) bool {
+		return dir+"/" == checkpointPrefix || dir+"/" == string(Base)
+	})
 }
 
 // readTimelines returns at least one timeline, oldest first.
@@ -31,15 +33,17 @@ func readTimelines(ctx context.Context, store objectstore.Store) (timelines []*T
 	if IsTimeline(names) {
 		names = append(names, "")
 	}
+
 	for _, name := range names {
-		t, err := ReadTimeline(ctx, store, name)
+		timeline, err := ReadTimeline(ctx, store, name)
 		if err != nil {
 			return nil, err
 		}
-		if t.LastIndex > 0 {
-			timelines = append(timelines, t)
+		if timeline.LastIndex > 0 {
+			timelines = append(timelines, timeline)
 		}
 	}
+
 	if len(timelines) == 0 {
 		return nil, errNoBase
 	}
@@ -58,13 +62,14 @@ func (e *AmbiguousError) Error() string {
 // chooseTimeline returns the only timeline that may hold the state at a time, or the latest state
 // if the time is zero. It does not prefer a child to its parent, because a resumed drill looks like a rebuild.
 func chooseTimeline(ctx context.Context, store objectstore.Store, at job.Time) (*Timeline, error) {
-	all, err := readTimelines(ctx, store)
+	timelines, err := readTimelines(ctx, store)
 	if err != nil {
 		return nil, err
 	}
-	started := slices.DeleteFunc(slices.Clone(all), func(t *Timeline) bool { return at != 0 && t.startsAfter(at) })
+
+	started := slices.DeleteFunc(slices.Clone(timelines), func(t *Timeline) bool { return at != 0 && t.startsAfter(at) })
 	if len(started) == 0 {
-		return all[0], nil // Restore reports its first usable time
+		return timelines[0], nil // Restore reports its first usable time
 	}
 	if len(started) > 1 {
 		return nil, &AmbiguousError{started}
@@ -80,23 +85,24 @@ func (t *Timeline) startsAfter(at job.Time) bool {
 // Ranges lists the restorable periods of every timeline, oldest first. It needs no key and does not
 // check the objects' content. If any timeline's latest state is not restorable, it returns the periods
 // along with an error. warn receives all other problems, and may be nil.
-func Ranges(ctx context.Context, store objectstore.Store, warn func(error)) (all []Range, _ error) {
+func Ranges(ctx context.Context, store objectstore.Store, warn func(error)) (allRanges []Range, _ error) {
 	timelines, err := readTimelines(ctx, store)
 	if err != nil {
 		return nil, err
 	}
+
 	var errs []error
-	for _, t := range timelines {
-		ranges, err := t.Ranges()
-		all = append(all, ranges...)
+	for _, timeline := range timelines {
+		ranges, err := timeline.Ranges()
+		allRanges = append(allRanges, ranges...)
 		if err != nil {
-			errs = append(errs, t.wrap(err))
+			errs = append(errs, timeline.wrap(err))
 		}
-		for _, w := range t.problems(ranges) {
+		for _, problem := range timeline.problems(ranges) {
 			if warn != nil {
-				warn(t.wrap(w))
+				warn(timeline.wrap(problem))
 			}
 		}
 	}
-	return all, errors.Join(errs...)
+	return allRanges, errors.Join(errs...)
 }

@@ -67,6 +67,7 @@ func parseName(kind Kind, name string) (o Object, ok bool) {
 	if len(parts) != 7 {
 		return o, false
 	}
+
 	// A part that does not parse fails the comparison below.
 	first, _ := strconv.ParseUint(parts[0], 10, 64)
 	last, _ := strconv.ParseUint(parts[1], 10, 64)
@@ -74,6 +75,7 @@ func parseName(kind Kind, name string) (o Object, ok bool) {
 	end, _ := time.Parse(nameTimeLayout, parts[3])
 	digest, _ := strconv.ParseUint(parts[5], 16, 32)
 	size, _ := strconv.ParseInt(parts[6], 10, 64)
+
 	o = Object{
 		Kind:      kind,
 		ClusterID: parts[4],

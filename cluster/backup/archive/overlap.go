@@ -17,12 +17,12 @@ import (
 func (t *Timeline) Overlaps(from uint64) iter.Seq2[Object, Object] {
 	return func(yield func(earlier, later Object) bool) {
 		var farthest Object
-		for _, s := range t.Segments {
-			if max(s.First, from) <= min(s.Last, farthest.Last) && !yield(farthest, s) {
+		for _, segment := range t.Segments {
+			if max(segment.First, from) <= min(segment.Last, farthest.Last) && !yield(farthest, segment) {
 				return
 			}
-			if s.Last > farthest.Last {
-				farthest = s
+			if segment.Last > farthest.Last {
+				farthest = segment
 			}
 		}
 	}
@@ -30,9 +30,9 @@ func (t *Timeline) Overlaps(from uint64) iter.Seq2[Object, Object] {
 
 // dropMixed ends the timeline where the names alone reveal two histories.
 func (t *Timeline) dropMixed() {
-	for a, b := range t.Overlaps(1) {
-		if a.First == b.First && a.Start != b.Start {
-			t.markMixed(b.First)
+	for earlier, later := range t.Overlaps(1) {
+		if earlier.First == later.First && earlier.Start != later.Start {
+			t.markMixed(later.First)
 			return
 		}
 	}
@@ -63,6 +63,7 @@ func (r *replay) findConflict(ctx context.Context, base Object) (uint64, error) 
 	return 0, nil
 }
 
+// within removes the entries outside a segment's range of indexes.
 func within(entries []fsm.Entry, segment Object) []fsm.Entry {
 	return slices.DeleteFunc(entries, func(e fsm.Entry) bool { return e.Index < segment.First || e.Index > segment.Last })
 }

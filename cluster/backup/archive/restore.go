@@ -60,17 +60,20 @@ func Restore(ctx context.Context, path string, cfg Config) (info backupfile.Info
 	if cfg.Warn == nil {
 		cfg.Warn = func(error) {}
 	}
-	t, err := cfg.openTimeline(ctx)
+
+	timeline, err := cfg.openTimeline(ctx)
 	if err != nil {
 		return info, err
 	}
-	cfg.Store = objectstore.Sub(cfg.Store, t.Name)
+	cfg.Store = objectstore.Sub(cfg.Store, timeline.Name)
+
 	dir, err := os.MkdirTemp(filepath.Dir(path), "replay-")
 	if err != nil {
 		return info, err
 	}
 	defer os.RemoveAll(dir)
-	r := &replay{cfg: cfg, timeline: t}
+
+	r := &replay{cfg: cfg, timeline: timeline}
 	info, err = r.run(ctx, dir, path)
 	if err != nil && ctx.Err() != nil {
 		err = context.Cause(ctx)
@@ -80,21 +83,22 @@ func Restore(ctx context.Context, path string, cfg Config) (info backupfile.Info
 
 // openTimeline chooses the timeline, and checks that it reaches cfg.At.
 func (cfg *Config) openTimeline(ctx context.Context) (*Timeline, error) {
-	t, err := chooseTimeline(ctx, cfg.Store, cfg.At)
-	if age := time.Since(cfg.At.Time()); err == nil && cfg.At > t.lastTime && age.Abs() < maxUploadDelay {
+	timeline, err := chooseTimeline(ctx, cfg.Store, cfg.At)
+	if age := time.Since(cfg.At.Time()); err == nil && cfg.At > timeline.lastTime && age.Abs() < maxUploadDelay {
 		cfg.Progress("waiting for the latest uploads", 0, 0)
 		ctxutil.Sleep(ctx, maxUploadDelay-age)
-		t, err = chooseTimeline(ctx, cfg.Store, cfg.At)
+		timeline, err = chooseTimeline(ctx, cfg.Store, cfg.At)
 	}
 	switch {
 	case err != nil:
 		return nil, err
-	case len(t.Bases) == 0:
-		return nil, t.errNoBase()
-	case cfg.At.Sub(t.lastTime) > maxIdleTime && t.doubt == nil:
-		return nil, fmt.Errorf("the backup ends at %s, before %s, because the cluster or its uploads had stopped; to use its last state, pass --at %[1]s", t.lastTime, cfg.At)
+	case len(timeline.Bases) == 0:
+		return nil, timeline.errNoBase()
+	case cfg.At.Sub(timeline.lastTime) > maxIdleTime && timeline.doubt == nil:
+		return nil, fmt.Errorf("the backup ends at %s, before %s, because the cluster or its uploads had stopped; to use its last state, pass --at %[1]s",
+			timeline.lastTime, cfg.At)
 	}
-	return t, nil
+	return timeline, nil
 }
 
 // replay is one call of Restore.
@@ -117,21 +121,25 @@ func (r *replay) run(ctx context.Context, dir, path string) (backupfile.Info, er
 	if err != nil {
 		return info, err
 	}
+
 	r.machine, err = fsm.OpenForReplay(ctx, filepath.Join(dir, "db"), basePath, info)
 	if err != nil {
 		return info, err
 	}
 	defer r.machine.Close()
+
 	base := BaseOf(info)
 	r.index = base.Last
 	r.time = base.End
 	if r.cfg.At != 0 && base.End > r.cfg.At { // the cluster was idle before the base was created
 		r.time = info.LastEntryTime
 	}
+
 	chain, _ := Chain(base, r.timeline.Segments)
 	if err := r.applySegments(ctx, chain); err != nil && !r.reachedTime() {
 		return info, r.explain(err)
 	}
+
 	r.warn()
 	r.cfg.Progress("writing the restored state", 0, 0)
 	return r.machine.Backup(ctx, path, r.time.Time(), info.ProgramVersion)
@@ -139,34 +147,36 @@ func (r *replay) run(ctx context.Context, dir, path string) (backupfile.Info, er
 
 // fetchBase downloads the newest usable base that is not past the requested time.
 func (r *replay) fetchBase(ctx context.Context, path string) (backupfile.Info, error) {
-	t := r.timeline
-	earliest := t.Bases[0].End
+	timeline := r.timeline
+	earliest := timeline.Bases[0].End
 	for {
-		r.minIndex = t.LastIndex
+		r.minIndex = timeline.LastIndex
 		if r.cfg.At != 0 {
-			r.minIndex = t.indexAt(r.cfg.At)
+			r.minIndex = timeline.indexAt(r.cfg.At)
 		}
-		i := sort.Search(len(t.Bases), func(i int) bool { return t.Bases[i].Last > r.minIndex }) - 1
+		i := sort.Search(len(timeline.Bases), func(i int) bool { return timeline.Bases[i].Last > r.minIndex }) - 1
 		if i < 0 {
 			return backupfile.Info{}, cmp.Or(r.baseErr, fmt.Errorf("the backup has no data for %s; the first usable time is %s", r.cfg.At, earliest))
 		}
-		conflict, err := r.findConflict(ctx, t.Bases[i])
+
+		conflict, err := r.findConflict(ctx, timeline.Bases[i])
 		if err != nil {
 			return backupfile.Info{}, err
 		}
 		if conflict != 0 {
-			t.markMixed(conflict)
-			if len(t.Bases) == 0 {
-				return backupfile.Info{}, t.errGap(conflict - 1)
+			timeline.markMixed(conflict)
+			if len(timeline.Bases) == 0 {
+				return backupfile.Info{}, timeline.errGap(conflict - 1)
 			}
 			continue
 		}
-		info, err := r.cfg.downloadBase(ctx, t.Bases[i], path)
+
+		info, err := r.cfg.downloadBase(ctx, timeline.Bases[i], path)
 		if err == nil || ctx.Err() != nil || isEnvironmental(err) {
 			return info, err
 		}
-		r.baseErr = cmp.Or(r.baseErr, objectError(t.Bases[i].Name(), err))
-		t.Bases = slices.Delete(t.Bases, i, i+1)
+		r.baseErr = cmp.Or(r.baseErr, objectError(timeline.Bases[i].Name(), err))
+		timeline.Bases = slices.Delete(timeline.Bases, i, i+1)
 	}
 }
 
@@ -182,21 +192,22 @@ func (r *replay) explain(err error) error {
 // applySegments returns nil only if it finds an entry after the requested time, or the archive's end.
 func (r *replay) applySegments(ctx context.Context, segments []Object) error {
 	first := r.index
-	for o, s := range r.cfg.prefetch(ctx, segments) {
-		if s.err != nil {
-			return objectError(o.Name(), s.err)
+	for segment, fetched := range r.cfg.prefetch(ctx, segments) {
+		if fetched.err != nil {
+			return objectError(segment.Name(), fetched.err)
 		}
-		for _, e := range s.entries {
-			if done, err := r.apply(e); done || err != nil {
+		for _, entry := range fetched.entries {
+			if done, err := r.apply(entry); done || err != nil {
 				return err
 			}
 		}
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		r.index = o.Last
+		r.index = segment.Last
 		r.cfg.Progress("replaying the log", int64(r.index-first), int64(max(r.index, r.minIndex)-first))
 	}
+
 	if r.index < r.timeline.LastIndex {
 		return r.timeline.errGap(r.index)
 	}
@@ -204,43 +215,47 @@ func (r *replay) applySegments(ctx context.Context, segments []Object) error {
 }
 
 // apply applies an entry, unless it is past the requested time.
-func (r *replay) apply(e fsm.Entry) (done bool, err error) {
-	if e.Index <= r.index {
+func (r *replay) apply(entry fsm.Entry) (done bool, err error) {
+	if entry.Index <= r.index {
 		return false, nil
 	}
-	if e.Index > r.minIndex || r.reachedTime() { // decoding twice is slow, so do it only near the end
-		t, err := entryTime(e)
+
+	if entry.Index > r.minIndex || r.reachedTime() { // decoding twice is slow, so do it only near the end
+		proposedAt, err := entryTime(entry)
 		if err != nil {
 			return false, errCannotApply(err)
 		}
-		clockSetBack := fsm.EntryTime(t, r.time) < r.time
-		if e.Index > r.minIndex && (t > r.cfg.At || clockSetBack) {
+		clockSetBack := fsm.EntryTime(proposedAt, r.time) < r.time
+		if entry.Index > r.minIndex && (proposedAt > r.cfg.At || clockSetBack) {
 			return true, nil
 		}
 	}
-	if _, err := r.machine.Apply([]fsm.Entry{e}); err != nil {
-		return false, errCannotApply(r.adviseOnFatalEntry(e, err))
+
+	if _, err := r.machine.Apply([]fsm.Entry{entry}); err != nil {
+		return false, errCannotApply(r.adviseOnFatalEntry(entry, err))
 	}
 	r.time = fsm.EntryTime(r.machine.LastEntryTime(), r.time)
 	return false, nil
 }
 
-// adviseOnFatalEntry adds a time to err at which a replay stops before e, if e itself is the problem.
-func (r *replay) adviseOnFatalEntry(e fsm.Entry, err error) error {
+// adviseOnFatalEntry adds a time to err at which a replay stops before entry, if entry itself is the problem.
+func (r *replay) adviseOnFatalEntry(entry fsm.Entry, err error) error {
 	if _, ok := fsm.FatalEntry(err); !ok {
 		return err
 	}
 
 	before := r.time
-	if t, err := entryTime(e); err == nil {
-		before = min(before, t.Add(-job.Millisecond)) // e may have the same time as the previous entry
+	if proposedAt, err := entryTime(entry); err == nil {
+		before = min(before, proposedAt.Add(-job.Millisecond)) // entry may have the same time as the previous entry
 	}
-	return fmt.Errorf("%w; if the version of Orrery that wrote the entry fails too, pass --at %s to leave out all later changes", err, before)
+	return fmt.Errorf("%w; if the version of Orrery that wrote the entry fails too, pass --at %s to leave out all later changes",
+		err, before)
 }
 
 func errCannotApply(err error) error {
 	if e, ok := errors.AsType[*command.UnknownKindError](err); ok {
-		return environmentError{fmt.Errorf("the log has entries from Orrery %s; run this command with that version or a newer one", e.WriterVersion)}
+		return environmentError{fmt.Errorf("the log has entries from Orrery %s; run this command with that version or a newer one",
+			e.WriterVersion)}
 	}
 	return environmentError{fmt.Errorf("cannot replay the log: %w", err)}
 }
@@ -251,7 +266,8 @@ func (r *replay) reachedTime() bool { return fsm.EntryTime(r.cfg.At, r.time) == 
 
 func (r *replay) warn() {
 	if r.cfg.At > r.timeline.lastTime {
-		r.cfg.Warn(fmt.Errorf("the backup has no changes between %s and %s; the cluster was idle, or its uploads had stopped", r.timeline.lastTime, r.cfg.At))
+		r.cfg.Warn(fmt.Errorf("the backup has no changes between %s and %s; the cluster was idle, or its uploads had stopped",
+			r.timeline.lastTime, r.cfg.At))
 	}
 	if r.baseErr != nil {
 		r.cfg.Warn(fmt.Errorf("started from an older base: %w", r.baseErr))

@@ -27,15 +27,17 @@ var errRenamed = errors.New("its content belongs to an object with another name"
 
 // EncodeSegment returns the description and the unencrypted content of a segment that covers the
 // log indexes from first to last. entries are the commands in that range; there must be at least
-// one. A restore delays whole segments in memory, so keep them to a few MiB.
+// one. A restore holds whole segments in memory, so keep them to a few MiB.
 func EncodeSegment(clusterID string, first, last uint64, entries []fsm.Entry) (Object, []byte, error) {
 	start, startErr := entryTime(entries[0])
 	end, endErr := entryTime(entries[len(entries)-1])
-	enc, err := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(1<<20))
+	encoder, err := zstd.NewWriter(nil,
+		zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(1<<20))
 	if err := errors.Join(startErr, endErr, err); err != nil {
 		return Object{}, nil, err
 	}
-	o := Object{
+
+	segment := Object{
 		Kind:      Segment,
 		ClusterID: clusterID,
 		First:     first,
@@ -44,11 +46,12 @@ func EncodeSegment(clusterID string, first, last uint64, entries []fsm.Entry) (O
 		End:       end,
 		Digest:    Digest(entries),
 	}
-	b := []byte(o.label())
+
+	content := []byte(segment.label())
 	for _, e := range entries {
-		b = msgp.AppendBytes(msgp.AppendUint64(msgp.AppendUint64(b, e.Index), e.Term), e.Data)
+		content = msgp.AppendBytes(msgp.AppendUint64(msgp.AppendUint64(content, e.Index), e.Term), e.Data)
 	}
-	return o, record.AppendChecksum(enc.EncodeAll(b, nil)), nil
+	return segment, record.AppendChecksum(encoder.EncodeAll(content, nil)), nil
 }
 
 // Digest returns a short hash of the entries' indexes and commands.
@@ -61,34 +64,36 @@ func Digest(entries []fsm.Entry) uint32 {
 	return binary.BigEndian.Uint32(h.Sum(nil))
 }
 
-func decodeSegment(o Object, b []byte) (entries []fsm.Entry, err error) {
-	b, err = record.VerifyChecksum(b)
+func decodeSegment(segment Object, data []byte) (entries []fsm.Entry, err error) {
+	data, err = record.VerifyChecksum(data)
 	if err != nil {
 		return nil, ErrDamaged
 	}
-	dec, err := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxMemory(maxSegmentBytes))
+
+	decoder, err := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxMemory(maxSegmentBytes))
 	if err != nil {
 		return nil, err
 	}
-	defer dec.Close()
-	b, err = dec.DecodeAll(b, nil)
+	defer decoder.Close()
+	data, err = decoder.DecodeAll(data, nil)
 	if err != nil {
 		return nil, err
 	}
-	b, ok := bytes.CutPrefix(b, []byte(o.label()))
+
+	data, ok := bytes.CutPrefix(data, []byte(segment.label()))
 	if !ok {
 		return nil, errRenamed
 	}
-	for len(b) > 0 {
-		var e fsm.Entry
+	for len(data) > 0 {
+		var entry fsm.Entry
 		var errs [3]error
-		e.Index, b, errs[0] = msgp.ReadUint64Bytes(b)
-		e.Term, b, errs[1] = msgp.ReadUint64Bytes(b)
-		e.Data, b, errs[2] = msgp.ReadBytesZC(b)
+		entry.Index, data, errs[0] = msgp.ReadUint64Bytes(data)
+		entry.Term, data, errs[1] = msgp.ReadUint64Bytes(data)
+		entry.Data, data, errs[2] = msgp.ReadBytesZC(data)
 		if err := cmp.Or(errs[:]...); err != nil {
 			return nil, err
 		}
-		entries = append(entries, e)
+		entries = append(entries, entry)
 	}
 	return entries, nil
 }

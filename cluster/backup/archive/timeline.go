@@ -28,7 +28,7 @@ type Timeline struct {
 	// LastIndex and lastTime are the highest that the checkpoint or any object records.
 	LastIndex uint64
 	lastTime  job.Time
-	// doubt is set if the checkpoint is unusable or an object is foreign, so LastIndex may be wrong.
+	// doubt explains why LastIndex may be wrong: the checkpoint is unusable or an object is foreign.
 	doubt error
 }
 
@@ -46,6 +46,7 @@ func ReadTimeline(ctx context.Context, store objectstore.Store, name string) (*T
 	if err != nil {
 		return nil, err
 	}
+
 	t.dropMixed()
 	return t, nil
 }
@@ -59,6 +60,7 @@ func (t *Timeline) readHead(ctx context.Context, store objectstore.Store) (err e
 		t.doubt = errors.New("the checkpoints are missing, so the newest changes may be missing too")
 		return nil
 	}
+
 	for _, number := range slices.Backward(t.Checkpoints) {
 		t.Head, err = GetCheckpoint(ctx, store, number)
 		if err == nil {
@@ -69,6 +71,7 @@ func (t *Timeline) readHead(ctx context.Context, store objectstore.Store) (err e
 		}
 		t.doubt = cmp.Or(t.doubt, err)
 	}
+
 	t.Head.Number = slices.Max(t.Checkpoints)
 	t.LastIndex = t.Head.Index
 	t.lastTime = t.Head.Time
@@ -78,26 +81,29 @@ func (t *Timeline) readHead(ctx context.Context, store objectstore.Store) (err e
 // list returns the usable objects of one kind, and records how far they reach.
 func (t *Timeline) list(ctx context.Context, store objectstore.Store, kind Kind) (usable []Object, _ error) {
 	stored, err := store.List(ctx, string(kind))
-	for _, s := range stored {
-		o, ok := parseName(kind, s.Name)
+	for _, listed := range stored {
+		object, ok := parseName(kind, listed.Name)
 		if !ok {
 			continue
 		}
-		t.Head.ClusterID = cmp.Or(t.Head.ClusterID, o.ClusterID)
-		if o.ClusterID != t.Head.ClusterID {
-			t.doubt = errForeign(s.Name, o.ClusterID)
+
+		t.Head.ClusterID = cmp.Or(t.Head.ClusterID, object.ClusterID)
+		if object.ClusterID != t.Head.ClusterID {
+			t.doubt = errForeign(listed.Name, object.ClusterID)
 			continue
 		}
-		t.LastIndex = max(t.LastIndex, o.Last)
-		t.lastTime = max(t.lastTime, o.Start, o.End)
-		if kind == Segment && o.Last > t.Head.Index {
-			t.Head.Index = o.Last
-			t.Head.Time = o.End
+
+		t.LastIndex = max(t.LastIndex, object.Last)
+		t.lastTime = max(t.lastTime, object.Start, object.End)
+		if kind == Segment && object.Last > t.Head.Index {
+			t.Head.Index = object.Last
+			t.Head.Time = object.End
 		}
-		if s.Size == o.Size {
-			usable = append(usable, o)
+
+		if listed.Size == object.Size {
+			usable = append(usable, object)
 		} else {
-			t.Damaged = append(t.Damaged, o)
+			t.Damaged = append(t.Damaged, object)
 		}
 	}
 	return usable, err
@@ -134,19 +140,21 @@ func Chain(base Object, segments []Object) (chain []Object, last uint64) {
 func (t *Timeline) indexAt(at job.Time) (index uint64) {
 	indexes := map[job.Time]uint64{}
 	var closest job.Time
-	add := func(when job.Time, i uint64) {
+	add := func(when job.Time, reached uint64) {
 		if when <= at {
-			indexes[when] = max(indexes[when], i)
+			indexes[when] = max(indexes[when], reached)
 			closest = max(closest, when)
 		}
 	}
+
 	for _, o := range slices.Concat(t.Bases, t.Segments) {
 		add(o.Start, o.First)
 		add(o.End, o.Last)
 	}
-	for when, i := range indexes {
+
+	for when, reached := range indexes {
 		if closest.Sub(when) <= job.Minute {
-			index = max(index, i)
+			index = max(index, reached)
 		}
 	}
 	return index
@@ -166,13 +174,15 @@ func (t *Timeline) errGap(index uint64) error {
 	}
 	for _, b := range t.Bases {
 		if b.Last > index {
-			return fmt.Errorf("the backup has a gap from log index %d until %s, because of a restore, an outage or a missing object", index+1, b.End)
+			return fmt.Errorf("the backup has a gap from log index %d until %s, because of a restore, an outage or a missing object",
+				index+1, b.End)
 		}
 	}
 	if t.Mixed {
 		return fmt.Errorf("two copies of the cluster wrote different changes after log index %d", index)
 	}
-	return fmt.Errorf("the backup should reach log index %d, but the segment or base that follows index %d is missing or still being uploaded", t.LastIndex, index)
+	return fmt.Errorf("the backup should reach log index %d, but the segment or base that follows index %d is missing or still being uploaded",
+		t.LastIndex, index)
 }
 
 // Range is a period in which every time can be restored. Both ends are inclusive.
@@ -190,26 +200,29 @@ func (t *Timeline) Ranges() ([]Range, error) {
 	if len(t.Bases) == 0 {
 		return nil, t.errNoBase()
 	}
+
 	var ranges []Range
 	last := &Range{}
-	for _, b := range t.Bases {
-		if b.Last > last.LastIndex {
+	for _, base := range t.Bases {
+		if base.Last > last.LastIndex {
 			ranges = append(ranges, Range{
 				Timeline:   t.displayName(),
 				Origin:     t.Head.Origin,
-				From:       b.End,
-				FirstIndex: b.Last,
+				From:       base.End,
+				FirstIndex: base.Last,
 			})
 			last = &ranges[len(ranges)-1]
 		}
-		last.To = b.End
-		last.LastIndex = b.Last
-		chain, _ := Chain(b, t.Segments)
-		for _, s := range chain {
-			last.To = fsm.EntryTime(s.End, last.To)
-			last.LastIndex = s.Last
+
+		last.To = base.End
+		last.LastIndex = base.Last
+		chain, _ := Chain(base, t.Segments)
+		for _, segment := range chain {
+			last.To = fsm.EntryTime(segment.End, last.To)
+			last.LastIndex = segment.Last
 		}
 	}
+
 	if last.LastIndex < t.LastIndex {
 		return ranges, t.errGap(last.LastIndex)
 	}
