@@ -96,7 +96,7 @@ func New(cfg Config) (*Bootstrapper, error) {
 	return newBootstrapper(cfg, fileStore{path: cfg.StateFile})
 }
 
-func newBootstrapper(cfg Config, s stateStore) (*Bootstrapper, error) {
+func newBootstrapper(cfg Config, store stateStore) (*Bootstrapper, error) {
 	if cfg.ClusterID == nil {
 		cfg.ClusterID = func() string { return "" }
 	}
@@ -104,19 +104,22 @@ func newBootstrapper(cfg Config, s stateStore) (*Bootstrapper, error) {
 	if cfg.BootstrapDelayReason == nil {
 		cfg.BootstrapDelayReason = func(time.Duration) string { return "" }
 	}
+
 	b := &Bootstrapper{
 		cfg:        cfg,
 		log:        cfg.Log,
-		store:      s,
+		store:      store,
 		createdAt:  time.Now(),
 		wakeSignal: make(chan struct{}, 1),
 		rpcTimeout: minRPCTimeout,
 	}
+
 	var err error
-	b.durableState, err = s.load()
+	b.durableState, err = store.load()
 	if err != nil {
 		return nil, err
 	}
+
 	b.publishedState.Store(b.durableState.publicState())
 	if cfg.OnPeersChange != nil {
 		cfg.OnPeersChange(b.wake)
@@ -135,12 +138,12 @@ func (b *Bootstrapper) wake() {
 	chanutil.Notify(b.wakeSignal)
 }
 
-// OnChange registers g to be called when the result of Undecided or ClusterID changes. g must not
-// block.
-func (b *Bootstrapper) OnChange(g func()) {
+// OnChange registers a callback for when the result of Undecided or ClusterID changes. The callback
+// must not block.
+func (b *Bootstrapper) OnChange(callback func()) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.onChange = append(b.onChange, g)
+	b.onChange = append(b.onChange, callback)
 }
 
 // Undecided reports whether this node has yet to decide between bootstrapping a cluster and joining
@@ -158,34 +161,36 @@ func (b *Bootstrapper) WaitReason() string { return b.publishedState.Load().wait
 // hold b.mu.
 func (b *Bootstrapper) publishState(waitReason string) {
 	old := *b.publishedState.Load()
-	s := b.durableState.publicState()
-	s.undecided = b.runningUndecided
-	s.waitReason = waitReason
-	b.publishedState.Store(s)
-	if old.undecided != s.undecided || old.clusterID != s.clusterID {
-		for _, g := range b.onChange {
-			g()
+	status := b.durableState.publicState()
+	status.undecided = b.runningUndecided
+	status.waitReason = waitReason
+	b.publishedState.Store(status)
+
+	if old.undecided != status.undecided || old.clusterID != status.clusterID {
+		for _, callback := range b.onChange {
+			callback()
 		}
 	}
 }
 
-// saveState writes s to disk and then makes s the current state. The caller must hold b.mu.
+// saveState writes state to disk and then makes state the current state. The caller must hold b.mu.
 //
 // The err parameter lets callers pass the results of a durableState method directly, as in
 // b.saveState(b.durableState.recordJoin(id)). If err is not nil, saveState saves nothing and returns err.
-func (b *Bootstrapper) saveState(s durableState, err error) error {
+func (b *Bootstrapper) saveState(state durableState, err error) error {
 	if err == nil {
 		err = b.storeErr
 	}
 	if err != nil {
 		return err
 	}
-	if err := b.store.save(s); err != nil {
+
+	if err := b.store.save(state); err != nil {
 		b.storeErr = err // after a failed save, the state on disk is unknown: it may be the old or the new one
 		b.wake()
 		return err
 	}
-	b.durableState = s
+	b.durableState = state
 	return nil
 }
 
@@ -193,17 +198,18 @@ func (b *Bootstrapper) saveState(s durableState, err error) error {
 // live peers that already belong to a cluster. If this node is an initial voter, the list starts
 // with the node that proposed the cluster.
 func (b *Bootstrapper) SeedNodeIDs() []string {
-	var list []string
-	first := b.publishedState.Load().proposerID
-	if first != "" && first != b.cfg.NodeID {
-		list = append(list, first)
+	var seeds []string
+	proposer := b.publishedState.Load().proposerID
+	if proposer != "" && proposer != b.cfg.NodeID {
+		seeds = append(seeds, proposer)
 	}
-	for _, p := range b.cfg.Peers() {
-		if isMember := p.ClusterID != "" && !p.BootstrapUndecided; isMember && p.Alive && p.NodeID != first {
-			list = append(list, p.NodeID)
+
+	for _, peer := range b.cfg.Peers() {
+		if isMember := peer.ClusterID != "" && !peer.BootstrapUndecided; isMember && peer.Alive && peer.NodeID != proposer {
+			seeds = append(seeds, peer.NodeID)
 		}
 	}
-	return list
+	return seeds
 }
 
 // Run blocks until this node has decided to bootstrap a cluster or to join one, and returns the
@@ -297,18 +303,22 @@ func (b *Bootstrapper) waitForChange(ctx context.Context) error {
 
 // advanceProtocol takes the next step of the protocol. It returns the reason to wait, or "" if the
 // caller should call it again immediately.
-func (b *Bootstrapper) advanceProtocol(ctx context.Context, rec durableState) (waitReason string, err error) {
-	hold := b.bootstrapDelayReason() // call this before newPeerView, so that if the delay has just ended, the view includes every peer found during the delay
+func (b *Bootstrapper) advanceProtocol(ctx context.Context, state durableState) (waitReason string, err error) {
+	// Check the delay before building the view. If the delay has just ended, the view then includes
+	// every peer that was found during the delay.
+	delayReason := b.bootstrapDelayReason()
 	view := newPeerView(b.cfg, b.cfg.Peers())
+
 	for _, cluster := range view.existingClusterIDs {
-		if rec.PromisedProposal == nil || rec.PromisedProposal.ClusterID == cluster {
+		if state.PromisedProposal == nil || state.PromisedProposal.ClusterID == cluster {
 			return "", b.joinExisting(cluster)
 		}
 	}
-	if rec.PromisedProposal != nil {
-		return b.pollProposer(ctx, *rec.PromisedProposal)
+	if state.PromisedProposal != nil {
+		return b.pollProposer(ctx, *state.PromisedProposal)
 	}
-	if waitReason := cmp.Or(hold, view.waitReason(b.cfg)); waitReason != "" {
+
+	if waitReason := cmp.Or(delayReason, view.waitReason(b.cfg)); waitReason != "" {
 		return waitReason, nil
 	}
 	return b.tryPropose(ctx, view.initialVoters)
@@ -324,38 +334,40 @@ func (b *Bootstrapper) bootstrapDelayReason() string {
 func (b *Bootstrapper) joinExisting(cluster string) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	s, err := b.durableState.recordJoin(cluster)
+
+	state, err := b.durableState.recordJoin(cluster)
 	if err != nil {
 		return b.storeErr
 	}
-	if s.PromisedProposal == nil && b.cfg.ExpectedNodes == 0 {
-		b.durableState = s // this node never bootstraps, so nothing needs to be stored
+	if state.PromisedProposal == nil && b.cfg.ExpectedNodes == 0 {
+		b.durableState = state // this node never bootstraps, so nothing needs to be stored
 		return b.storeErr
 	}
-	return b.saveState(s, nil)
+	return b.saveState(state, nil)
 }
 
-// pollProposer checks the status of p, a proposal that this node has promised to accept. It asks
-// the node that made the proposal.
-func (b *Bootstrapper) pollProposer(ctx context.Context, p Proposal) (waitReason string, err error) {
-	resp, err := peers.CallJSONWithin[proposalStatusReply](ctx, minRPCTimeout, b.cfg.Call, p.ProposerID, methodProposalStatus, proposalStatusRequest{ProposalNumber: p.SequenceNumber, ClusterID: p.ClusterID})
+// pollProposer asks the proposer for the status of a proposal that this node has promised to accept.
+func (b *Bootstrapper) pollProposer(ctx context.Context, proposal Proposal) (waitReason string, err error) {
+	resp, err := peers.CallJSONWithin[proposalStatusReply](ctx, minRPCTimeout, b.cfg.Call, proposal.ProposerID, methodProposalStatus, proposalStatusRequest{ProposalNumber: proposal.SequenceNumber, ClusterID: proposal.ClusterID})
 	if err == nil {
 		b.proposerLastSeen = time.Now()
 		b.mu.Lock()
 		defer b.mu.Unlock()
 		switch {
-		case !b.durableState.hasPromised(p.ProposerID, p.SequenceNumber):
+		case !b.durableState.hasPromised(proposal.ProposerID, proposal.SequenceNumber):
 			return "", nil // while the call was in flight, this node's promise was dropped or moved to another proposal
 		case resp.Status == statusCommitted:
-			return "", b.saveState(b.durableState.recordJoin(p.ClusterID))
+			return "", b.saveState(b.durableState.recordJoin(proposal.ClusterID))
 		case resp.Status == statusAborted:
-			return "", b.saveState(b.durableState.releasePromise(p), nil)
+			return "", b.saveState(b.durableState.releasePromise(proposal), nil)
 		}
 	}
 	if ctx.Err() != nil {
 		return "", context.Cause(ctx)
 	}
-	waitReason = "this node has promised to form a cluster with " + p.String() + " and is waiting for " + p.ProposerID + " to bootstrap it"
+
+	waitReason = "this node has promised to form a cluster with " + proposal.String() +
+		" and is waiting for " + proposal.ProposerID + " to bootstrap it"
 	if unresponsiveFor := time.Since(b.proposerLastSeen); unresponsiveFor > proposerUnresponsiveWarnAfter {
 		waitReason += ", but that node has not responded for " + unresponsiveFor.Truncate(10*time.Second).String() +
 			": start it again; if it is permanently lost and the cluster has never started, " +
@@ -367,54 +379,59 @@ func (b *Bootstrapper) pollProposer(ctx context.Context, p Proposal) (waitReason
 // tryPropose makes one attempt to bootstrap a cluster with the given voters. If every voter
 // promises to accept the proposal, tryPropose commits the proposal. Otherwise, it aborts the
 // proposal.
-func (b *Bootstrapper) tryPropose(ctx context.Context, list []InitialVoter) (waitReason string, err error) {
-	others := slices.DeleteFunc(slices.Clone(list), func(s InitialVoter) bool { return s.ID == b.cfg.NodeID })
-	waitReason = b.requestVotes(ctx, others, methodCheckReady, preVoteRequest{ProposedVoters: list, ExpectedNodes: b.cfg.ExpectedNodes})
+func (b *Bootstrapper) tryPropose(ctx context.Context, voters []InitialVoter) (waitReason string, err error) {
+	others := slices.DeleteFunc(slices.Clone(voters), func(s InitialVoter) bool { return s.ID == b.cfg.NodeID })
+	waitReason = b.requestVotes(ctx, others, methodCheckReady, preVoteRequest{ProposedVoters: voters, ExpectedNodes: b.cfg.ExpectedNodes})
 	if waitReason != "" || ctx.Err() != nil {
 		return waitReason, context.Cause(ctx)
 	}
+
 	b.mu.Lock()
 	if b.durableState.committedOrJoined() || b.durableState.PromisedProposal != nil {
 		b.mu.Unlock()
 		return "", nil // this node accepted another node's proposal in the meantime
 	}
-	err = b.saveState(b.durableState.createProposal(b.cfg.NodeID, rand.Text(), list))
-	rec := b.durableState
+	err = b.saveState(b.durableState.createProposal(b.cfg.NodeID, rand.Text(), voters))
+	state := b.durableState
 	b.mu.Unlock()
 	if err != nil {
 		return "", err
 	}
-	p := *rec.PromisedProposal
-	waitReason = b.requestVotes(ctx, others, methodPromise, p)
+
+	proposal := *state.PromisedProposal
+	waitReason = b.requestVotes(ctx, others, methodPromise, proposal)
+
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if waitReason != "" || ctx.Err() != nil {
 		return waitReason, errors.Join(b.saveState(b.durableState.abortOwnProposal(b.cfg.NodeID)), context.Cause(ctx))
 	}
-	return "", b.saveState(b.durableState.commitOwnProposal(b.cfg.NodeID, p.SequenceNumber))
+	return "", b.saveState(b.durableState.commitOwnProposal(b.cfg.NodeID, proposal.SequenceNumber))
 }
 
 // requestVotes sends req to all the given nodes concurrently. It returns "" if they all accept the
 // request. Otherwise, it returns a message that lists their errors and rejection reasons.
 func (b *Bootstrapper) requestVotes(ctx context.Context, nodes []InitialVoter, method string, req any) (waitReason string) {
 	reasons := make([]string, len(nodes))
-	start, limit := time.Now(), b.rpcTimeout
+	start, timeout := time.Now(), b.rpcTimeout
 	var wg sync.WaitGroup
 	for i, node := range nodes {
 		wg.Go(func() {
-			r, err := peers.CallJSONWithin[voteReply](ctx, limit, b.cfg.Call, node.ID, method, req)
+			reply, err := peers.CallJSONWithin[voteReply](ctx, timeout, b.cfg.Call, node.ID, method, req)
 			switch {
 			case err != nil:
 				reasons[i] = node.ID + " at " + node.Address + " cannot be reached: " + err.Error()
-			case !r.OK:
-				reasons[i] = node.ID + " at " + node.Address + " is not ready: " + cmp.Or(r.RejectReason, "no reason given")
+			case !reply.OK:
+				reasons[i] = node.ID + " at " + node.Address + " is not ready: " + cmp.Or(reply.RejectReason, "no reason given")
 			}
 		})
 	}
 	wg.Wait()
-	if time.Since(start) >= limit {
-		b.rpcTimeout = min(2*limit, maxRPCTimeout)
+
+	if time.Since(start) >= timeout {
+		b.rpcTimeout = min(2*timeout, maxRPCTimeout)
 	}
+
 	reasons = slices.DeleteFunc(reasons, func(s string) bool { return s == "" })
 	return strings.Join(reasons, "; ")
 }

@@ -25,27 +25,26 @@ type Proposal struct {
 }
 
 func serverIDs(servers []InitialVoter) []string {
-	list := make([]string, len(servers))
+	ids := make([]string, len(servers))
 	for i, s := range servers {
-		list[i] = s.ID
+		ids[i] = s.ID
 	}
-	return list
+	return ids
 }
 
-// validate checks a proposal that was received from another node. Its arguments are the sender's
-// ID, the receiver's ID, and the number of voters that the receiver expects.
-func (p Proposal) validate(from, to string, expect int) error {
-	list := serverIDs(p.InitialVoters)
-	slices.Sort(list)
+// validate checks a proposal that was received from another node.
+func (p Proposal) validate(sender, receiver string, expectedVoters int) error {
+	ids := serverIDs(p.InitialVoters)
+	slices.Sort(ids)
 	switch {
-	case p.ProposerID != from || p.SequenceNumber == 0 || p.ClusterID == "":
+	case p.ProposerID != sender || p.SequenceNumber == 0 || p.ClusterID == "":
 		return errors.New("the proposal is incomplete or was not sent by its proposer")
-	case len(slices.Compact(slices.Clone(list))) != len(list), slices.Contains(list, ""):
+	case len(slices.Compact(slices.Clone(ids))) != len(ids), slices.Contains(ids, ""):
 		return errors.New("the proposal contains a duplicate or empty node ID")
-	case !slices.Contains(list, from), !slices.Contains(list, to):
+	case !slices.Contains(ids, sender), !slices.Contains(ids, receiver):
 		return errors.New("the proposal does not include both the sender and this node")
-	case len(list) != expect:
-		return fmt.Errorf("the proposal has %d nodes, but this node expects %d", len(list), expect)
+	case len(ids) != expectedVoters:
+		return fmt.Errorf("the proposal has %d nodes, but this node expects %d", len(ids), expectedVoters)
 	}
 	return nil
 }
@@ -53,11 +52,11 @@ func (p Proposal) validate(from, to string, expect int) error {
 func (p Proposal) String() string { return strings.Join(serverIDs(p.InitialVoters), ", ") }
 
 func (p Proposal) raftServers() []raft.Server {
-	list := make([]raft.Server, len(p.InitialVoters))
+	servers := make([]raft.Server, len(p.InitialVoters))
 	for i, s := range p.InitialVoters {
-		list[i] = raft.Server{Suffrage: raft.Voter, ID: raft.ServerID(s.ID), Address: raft.ServerAddress(s.Address)}
+		servers[i] = raft.Server{Suffrage: raft.Voter, ID: raft.ServerID(s.ID), Address: raft.ServerAddress(s.Address)}
 	}
-	return list
+	return servers
 }
 
 // durableState is the bootstrap state that must survive a crash. The zero value is the state of a
@@ -102,6 +101,7 @@ func (s durableState) createProposal(self, cluster string, servers []InitialVote
 	if s.committedOrJoined() || s.PromisedProposal != nil {
 		return s, errors.New("cannot propose: this node already holds a promise or belongs to a cluster")
 	}
+
 	s.LastProposalNumber++
 	s.PromisedProposal = &Proposal{
 		ProposerID:     self,
@@ -140,6 +140,7 @@ func (s durableState) promise(p Proposal) (durableState, error) {
 	case promised.SequenceNumber > p.SequenceNumber:
 		return s, errors.New("it has already promised to accept a newer proposal from the same node")
 	}
+
 	s.PromisedProposal = &p
 	return s, nil
 }
@@ -154,7 +155,7 @@ func (s durableState) releasePromise(p Proposal) durableState {
 }
 
 // recordJoin records that this node joins the given cluster. If the node has promised to form a different
-// cluster, join returns an error.
+// cluster, recordJoin returns an error.
 func (s durableState) recordJoin(cluster string) (durableState, error) {
 	if s.PromisedProposal != nil && s.PromisedProposal.ClusterID != cluster {
 		return s, errors.New("this node has promised to form a different cluster")

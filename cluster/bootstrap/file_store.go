@@ -26,30 +26,31 @@ type fileStore struct {
 }
 
 func (f fileStore) load() (durableState, error) {
-	b, err := os.ReadFile(f.path)
+	data, err := os.ReadFile(f.path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return durableState{}, nil
 	}
 	if err != nil {
 		return durableState{}, fmt.Errorf("read bootstrap state: %w", err)
 	}
-	var s durableState
-	if err := json.Unmarshal(b, &s); err != nil || s.FileFormatVersion < 1 {
+
+	var state durableState
+	if err := json.Unmarshal(data, &state); err != nil || state.FileFormatVersion < 1 {
 		return durableState{}, fmt.Errorf("%s is damaged; if this node has already joined its cluster, move the file aside and start the node again; if the cluster has never started, stop all its nodes, move their data directories aside and start them again", f.path)
 	}
-	if s.FileFormatVersion > fileVersion {
+	if state.FileFormatVersion > fileVersion {
 		return durableState{}, fmt.Errorf("%s was written by a newer version of Orrery; start this node with that version", f.path)
 	}
-	return s, nil
+	return state, nil
 }
 
-func (f fileStore) save(s durableState) error {
-	s.FileFormatVersion = fileVersion
-	b, err := json.MarshalIndent(s, "", "  ")
+func (f fileStore) save(state durableState) error {
+	state.FileFormatVersion = fileVersion
+	data, err := json.MarshalIndent(state, "", "  ")
 	if err != nil {
 		return err
 	}
-	if err := atomicfs.WriteFile(f.path, append(b, '\n')); err != nil {
+	if err := atomicfs.WriteFile(f.path, append(data, '\n')); err != nil {
 		return fmt.Errorf("write bootstrap state: %w", err)
 	}
 	return nil

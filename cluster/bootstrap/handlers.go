@@ -65,9 +65,10 @@ func (b *Bootstrapper) inactiveReason() string {
 
 // handleReady reports whether this node would accept a proposal with the given voters. It does not
 // store a promise.
-func (b *Bootstrapper) handleReady(_ context.Context, from string, r preVoteRequest) (voteReply, error) {
-	hold := b.bootstrapDelayReason()
-	v := newPeerView(b.cfg, b.cfg.Peers())
+func (b *Bootstrapper) handleReady(_ context.Context, from string, req preVoteRequest) (voteReply, error) {
+	delayReason := b.bootstrapDelayReason()
+	view := newPeerView(b.cfg, b.cfg.Peers())
+
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if reason := b.inactiveReason(); reason != "" {
@@ -77,38 +78,42 @@ func (b *Bootstrapper) handleReady(_ context.Context, from string, r preVoteRequ
 		b.wake() // this node promised to support another proposal; make Run check whether that proposal is still pending
 		return rejectionReply("it has promised to form a cluster with " + promised.String()), nil
 	}
+
 	switch {
-	case b.cfg.ExpectedNodes != r.ExpectedNodes:
-		return rejectionReply(fmt.Sprintf("it was started with --bootstrap-expect %d, but %s was started with %d: start all of them with the same number", b.cfg.ExpectedNodes, from, r.ExpectedNodes)), nil
-	case len(v.existingClusterIDs) > 0:
+	case b.cfg.ExpectedNodes != req.ExpectedNodes:
+		return rejectionReply(fmt.Sprintf("it was started with --bootstrap-expect %d, but %s was started with %d: start all of them with the same number",
+			b.cfg.ExpectedNodes, from, req.ExpectedNodes)), nil
+	case len(view.existingClusterIDs) > 0:
 		return rejectionReply("it has found an existing cluster"), nil
-	case hold != "":
-		return rejectionReply(hold), nil
-	case !slices.Equal(serverIDs(v.initialVoters), serverIDs(r.ProposedVoters)):
-		return rejectionReply("it has found a different set of new nodes: " + v.describeNewNodes(b.cfg.NodeID)), nil
+	case delayReason != "":
+		return rejectionReply(delayReason), nil
+	case !slices.Equal(serverIDs(view.initialVoters), serverIDs(req.ProposedVoters)):
+		return rejectionReply("it has found a different set of new nodes: " + view.describeNewNodes(b.cfg.NodeID)), nil
 	}
 	return voteReply{OK: true}, nil
 }
 
-// handlePromise records this node's promise to accept the proposal p. It rejects the proposal in
-// these cases:
+// handlePromise records this node's promise to accept a proposal. It rejects the proposal in these
+// cases:
 //   - The proposal is invalid.
 //   - This node cannot take part in a proposal.
 //   - This node has already made a conflicting promise.
-func (b *Bootstrapper) handlePromise(_ context.Context, from string, p Proposal) (voteReply, error) {
-	if err := p.validate(from, b.cfg.NodeID, b.cfg.ExpectedNodes); err != nil {
+func (b *Bootstrapper) handlePromise(_ context.Context, from string, proposal Proposal) (voteReply, error) {
+	if err := proposal.validate(from, b.cfg.NodeID, b.cfg.ExpectedNodes); err != nil {
 		return rejectionReply(err.Error()), nil //nolint:nilerr // the reply carries the error
 	}
+
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if reason := b.inactiveReason(); reason != "" {
 		return rejectionReply(reason), nil
 	}
-	s, err := b.durableState.promise(p)
+
+	state, err := b.durableState.promise(proposal)
 	if err != nil {
 		return rejectionReply(err.Error()), nil //nolint:nilerr // the reply carries the error
 	}
-	if err := b.saveState(s, nil); err != nil {
+	if err := b.saveState(state, nil); err != nil {
 		return voteReply{}, err
 	}
 	b.wake()
@@ -116,14 +121,15 @@ func (b *Bootstrapper) handlePromise(_ context.Context, from string, p Proposal)
 }
 
 // handleStatus returns the status of one of this node's proposals.
-func (b *Bootstrapper) handleStatus(_ context.Context, _ string, r proposalStatusRequest) (proposalStatusReply, error) {
+func (b *Bootstrapper) handleStatus(_ context.Context, _ string, req proposalStatusRequest) (proposalStatusReply, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.storeErr != nil {
 		return proposalStatusReply{}, b.storeErr
 	}
-	if r.ClusterID != "" && b.cfg.ClusterID() == r.ClusterID {
+
+	if req.ClusterID != "" && b.cfg.ClusterID() == req.ClusterID {
 		return proposalStatusReply{Status: statusCommitted}, nil
 	}
-	return proposalStatusReply{Status: b.durableState.proposalStatus(b.cfg.NodeID, r.ProposalNumber)}, nil
+	return proposalStatusReply{Status: b.durableState.proposalStatus(b.cfg.NodeID, req.ProposalNumber)}, nil
 }

@@ -17,26 +17,28 @@ type peerView struct {
 }
 
 func newPeerView(cfg Config, peers []gossip.Peer) peerView {
-	v := peerView{newNodes: []InitialVoter{{ID: cfg.NodeID, Address: cfg.Address}}}
-	for _, p := range peers {
+	view := peerView{newNodes: []InitialVoter{{ID: cfg.NodeID, Address: cfg.Address}}}
+	for _, peer := range peers {
 		switch {
-		case !p.Alive:
-		case !p.BootstrapUndecided && p.ClusterID != "":
-			if !slices.Contains(v.existingClusterIDs, p.ClusterID) {
-				v.existingClusterIDs = append(v.existingClusterIDs, p.ClusterID)
+		case !peer.Alive:
+		case !peer.BootstrapUndecided && peer.ClusterID != "":
+			if !slices.Contains(view.existingClusterIDs, peer.ClusterID) {
+				view.existingClusterIDs = append(view.existingClusterIDs, peer.ClusterID)
 			}
-		case !p.BootstrapUndecided:
-		case p.BootstrapExpect == cfg.ExpectedNodes:
-			v.newNodes = append(v.newNodes, InitialVoter{ID: p.NodeID, Address: p.Address})
-		case p.BootstrapExpect > 0 && cfg.ExpectedNodes > 0:
-			v.expectMismatchMessages = append(v.expectMismatchMessages, fmt.Sprintf("%s at %s was started with --bootstrap-expect %d", p.NodeID, p.Address, p.BootstrapExpect))
+		case !peer.BootstrapUndecided: // not running the protocol, and not in a cluster yet
+		case peer.BootstrapExpect == cfg.ExpectedNodes:
+			view.newNodes = append(view.newNodes, InitialVoter{ID: peer.NodeID, Address: peer.Address})
+		case peer.BootstrapExpect > 0 && cfg.ExpectedNodes > 0:
+			view.expectMismatchMessages = append(view.expectMismatchMessages,
+				fmt.Sprintf("%s at %s was started with --bootstrap-expect %d", peer.NodeID, peer.Address, peer.BootstrapExpect))
 		}
 	}
-	slices.SortFunc(v.newNodes, func(a, b InitialVoter) int { return strings.Compare(a.ID, b.ID) })
-	if cfg.ExpectedNodes > 0 && len(v.newNodes) >= cfg.ExpectedNodes {
-		v.initialVoters = v.newNodes[:cfg.ExpectedNodes]
+
+	slices.SortFunc(view.newNodes, func(a, b InitialVoter) int { return strings.Compare(a.ID, b.ID) })
+	if cfg.ExpectedNodes > 0 && len(view.newNodes) >= cfg.ExpectedNodes {
+		view.initialVoters = view.newNodes[:cfg.ExpectedNodes]
 	}
-	return v
+	return view
 }
 
 // waitReason returns the reason why this node cannot propose yet, or "" if it should propose.
@@ -49,7 +51,8 @@ func (v peerView) waitReason(cfg Config) string {
 		text := fmt.Sprintf("waiting for %d nodes to form the cluster, found %d: %s; start the others with --bootstrap-expect %d --join %s",
 			cfg.ExpectedNodes, len(v.newNodes), v.describeNewNodes(cfg.NodeID), cfg.ExpectedNodes, cfg.Address)
 		if len(v.expectMismatchMessages) > 0 {
-			text += fmt.Sprintf("; %s, but this node was started with %d: start all of them with the same number", strings.Join(v.expectMismatchMessages, ", "), cfg.ExpectedNodes)
+			text += fmt.Sprintf("; %s, but this node was started with %d: start all of them with the same number",
+				strings.Join(v.expectMismatchMessages, ", "), cfg.ExpectedNodes)
 		}
 		return text
 	case v.initialVoters[0].ID != cfg.NodeID:
