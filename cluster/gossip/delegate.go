@@ -40,16 +40,17 @@ func (d delegate) NotifyUpdate(n *memberlist.Node) { d.g.onPeerEvent(n, true) }
 func (d delegate) NotifyLeave(n *memberlist.Node) { d.g.onPeerEvent(n, false) }
 
 // NotifyAlive implements memberlist.AliveDelegate. It rejects nodes of other clusters.
-func (d delegate) NotifyAlive(n *memberlist.Node) error {
-	if n.Name == d.g.incarnationName {
+func (d delegate) NotifyAlive(node *memberlist.Node) error {
+	if node.Name == d.g.incarnationName {
 		return nil
 	}
-	m, err := decodeWireMeta(n.Meta)
+
+	wire, err := decodeWireMeta(node.Meta)
 	if err != nil {
 		return err
 	}
-	if localCluster := d.g.clusterID(); port.IsForeignCluster(localCluster, m.Meta.ClusterID) {
-		d.g.rejectForeignNode(n, m.Meta.ClusterID)
+	if localCluster := d.g.clusterID(); port.IsForeignCluster(localCluster, wire.Meta.ClusterID) {
+		d.g.rejectForeignNode(node, wire.Meta.ClusterID)
 		return port.ErrForeignCluster
 	}
 	return nil
@@ -70,7 +71,8 @@ func (l *memberlistLogger) Write(line []byte) (int, error) {
 	l.log.Debug(text) //nolint:sloglint // the message comes from memberlist
 	if strings.Contains(text, "over TCP but UDP probes failed") {
 		l.udpWarning.Do(func() {
-			l.log.Warn("UDP packets do not reach another node; falling back to TCP, which spreads changes slowly; open the cluster port for UDP", obs.Reason(text))
+			l.log.Warn("UDP packets do not reach another node; falling back to TCP, which spreads changes slowly; open the cluster port for UDP",
+				obs.Reason(text))
 		})
 	}
 	return len(line), nil

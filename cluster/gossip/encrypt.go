@@ -30,8 +30,9 @@ func encryptPacket(keys [][]byte, packet []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	out := append(make([]byte, 0, encryptionOverhead+len(packet)), packetHeader()...)
-	return aead.Seal(out, nil, packet, packetHeader()), nil
+
+	encrypted := append(make([]byte, 0, encryptionOverhead+len(packet)), packetHeader()...)
+	return aead.Seal(encrypted, nil, packet, packetHeader()), nil
 }
 
 // decryptPacket tries each key in turn and returns the decrypted packet.
@@ -39,6 +40,7 @@ func decryptPacket(keys [][]byte, packet []byte) ([]byte, error) {
 	if len(packet) < encryptionOverhead || packet[0] != packetVersion {
 		return nil, errDecrypt
 	}
+
 	for _, key := range keys {
 		aead, err := newAEAD(key)
 		if err != nil {

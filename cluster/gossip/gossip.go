@@ -66,7 +66,8 @@ func New(cfg Config) (*Gossip, error) {
 		peersChanged:    make(chan struct{}, 1),
 		metaUpdated:     make(chan struct{}, 1),
 		suggestedAddrs:  make(chan string, 1),
-		rejectedPackets: metric.Counter(cfg.Registerer, "orrery_gossip_packets_rejected_total", "Gossip packets that could not be decrypted with any of this node's cluster keys."),
+		rejectedPackets: metric.Counter(cfg.Registerer, "orrery_gossip_packets_rejected_total",
+			"Gossip packets that could not be decrypted with any of this node's cluster keys."),
 	}
 	if _, err := g.reloadOwnMeta(); err != nil {
 		return nil, err
@@ -81,15 +82,17 @@ func (g *Gossip) reloadOwnMeta() (bool, error) {
 	if old != nil && *old == meta {
 		return false, nil
 	}
+
 	wire := wireMeta{Meta: meta}
 	if _, err := netip.ParseAddrPort(g.cfg.AdvertiseAddress); err != nil {
 		wire.HostnameAddress = g.cfg.AdvertiseAddress
 	}
-	b, err := wire.encode()
+	encoded, err := wire.encode()
 	if err != nil {
 		return false, err
 	}
-	g.encodedMeta.Store(&b)
+
+	g.encodedMeta.Store(&encoded)
 	g.ownMeta.Store(&meta)
 	return true, nil
 }
@@ -101,8 +104,8 @@ func (g *Gossip) clusterID() string { return g.ownMeta.Load().ClusterID }
 // a clean shutdown.
 func (g *Gossip) Run(ctx context.Context) error {
 	self, err := g.resolveAdvertiseAddress(ctx)
-	t := startTransport(ctx, g.cfg, g.rejectedPackets, self)
-	defer t.Shutdown() //nolint:errcheck // always nil
+	transport := startTransport(ctx, g.cfg, g.rejectedPackets, self)
+	defer transport.Shutdown() //nolint:errcheck // always nil
 	if ctx.Err() != nil {
 		return nil //nolint:nilerr // stopped while resolving the address
 	}
@@ -112,20 +115,22 @@ func (g *Gossip) Run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	var list memberlistNode
-	list, err = memberlist.Create(g.memberlistConfig(t))
+	var members memberlistNode
+	members, err = memberlist.Create(g.memberlistConfig(transport))
 	if err != nil {
 		return fmt.Errorf("start gossip: %w", err)
 	}
-	g.running.Store(&list)
+	g.running.Store(&members)
+
 	var work sync.WaitGroup
 	work.Go(func() { g.joinLoop(ctx) })
-	g.eventLoop(ctx, list)
+	g.eventLoop(ctx, members)
 	work.Wait()
 	g.running.Store(nil)
+
 	const leaveTimeout = 350 * time.Millisecond
-	_ = list.Leave(leaveTimeout) // otherwise, the peers' probes detect that this node is gone
-	return list.Shutdown()
+	_ = members.Leave(leaveTimeout) // otherwise, the peers' probes detect that this node is gone
+	return members.Shutdown()
 }
 
 func (g *Gossip) memberlistConfig(t *transport) *memberlist.Config {
@@ -137,6 +142,7 @@ func (g *Gossip) memberlistConfig(t *transport) *memberlist.Config {
 	conf.Events = d
 	conf.Alive = d
 	conf.Logger = log.New(&memberlistLogger{log: g.log}, "", 0)
+
 	conf.TCPTimeout = streamTimeout
 	conf.ProbeInterval = g.cfg.ProbeInterval
 	conf.ProbeTimeout = g.cfg.ProbeInterval / 2
@@ -159,9 +165,10 @@ func (g *Gossip) resolveAdvertiseAddress(ctx context.Context) (netip.AddrPort, e
 		if err == nil {
 			return addrs[0], nil
 		}
-		if bad, ok := errors.AsType[*net.AddrError](err); ok {
-			return netip.AddrPort{}, bad
+		if addrErr, ok := errors.AsType[*net.AddrError](err); ok {
+			return netip.AddrPort{}, addrErr
 		}
+
 		g.log.WarnContext(ctx, "cannot resolve the advertise address yet; retrying", obs.Addr(g.cfg.AdvertiseAddress), obs.Err(err))
 		if !ctxutil.Sleep(ctx, pause) {
 			return netip.AddrPort{}, context.Cause(ctx)
@@ -170,7 +177,7 @@ func (g *Gossip) resolveAdvertiseAddress(ctx context.Context) (netip.AddrPort, e
 }
 
 // eventLoop runs the OnChange callbacks and broadcasts metadata changes until ctx is done.
-func (g *Gossip) eventLoop(ctx context.Context, list memberlistNode) {
+func (g *Gossip) eventLoop(ctx context.Context, members memberlistNode) {
 	tick := time.NewTicker(g.cfg.ProbeInterval)
 	defer tick.Stop()
 	for {
@@ -180,16 +187,16 @@ func (g *Gossip) eventLoop(ctx context.Context, list memberlistNode) {
 		case <-g.peersChanged:
 			g.runCallbacks()
 		case <-g.metaUpdated:
-			g.broadcastMeta(ctx, list)
+			g.broadcastMeta(ctx, members)
 		case <-tick.C:
-			g.broadcastMeta(ctx, list)
+			g.broadcastMeta(ctx, members)
 			g.knownPeers.pruneDead()
 		}
 	}
 }
 
 // broadcastMeta sends this node's metadata to its peers if it has changed.
-func (g *Gossip) broadcastMeta(ctx context.Context, list memberlistNode) {
+func (g *Gossip) broadcastMeta(ctx context.Context, members memberlistNode) {
 	changed, err := g.reloadOwnMeta()
 	if err != nil {
 		g.log.ErrorContext(ctx, "cannot broadcast node metadata", obs.Err(err))
@@ -198,7 +205,8 @@ func (g *Gossip) broadcastMeta(ctx context.Context, list memberlistNode) {
 	if !changed {
 		return
 	}
-	if err := list.UpdateNode(g.cfg.ProbeInterval); err != nil {
+
+	if err := members.UpdateNode(g.cfg.ProbeInterval); err != nil {
 		g.log.DebugContext(ctx, "node metadata has not been broadcast yet", obs.Err(err)) // memberlist keeps trying
 	}
 	chanutil.Notify(g.peersChanged) // this node's cluster ID may have changed, which affects the nodes that Peers returns
@@ -212,24 +220,26 @@ func (g *Gossip) onPeerEvent(n *memberlist.Node, alive bool) {
 
 // rejectForeignNode logs the rejection of a node from another cluster. It also removes the node
 // from the known peers. The node may have been admitted earlier, when it had no cluster ID yet.
-func (g *Gossip) rejectForeignNode(n *memberlist.Node, cluster string) {
-	if g.knownPeers.remove(n.Name) {
+func (g *Gossip) rejectForeignNode(member *memberlist.Node, cluster string) {
+	if g.knownPeers.remove(member.Name) {
 		chanutil.Notify(g.peersChanged)
 	}
-	node, _ := parseIncarnationName(n.Name)
-	if !g.repeats.Allow(n.Name) {
+
+	nodeID, _ := parseIncarnationName(member.Name)
+	if !g.repeats.Allow(member.Name) {
 		return
 	}
 	g.log.Warn("rejected a node from another cluster; check --join, and give each cluster its own key",
-		obs.Node(node), obs.Addr(n.Address()), slog.String("peer_cluster", cluster))
+		obs.Node(nodeID), obs.Addr(member.Address()), slog.String("peer_cluster", cluster))
 }
 
 func (g *Gossip) runCallbacks() {
 	g.mu.Lock()
-	list := slices.Clone(g.onChange)
+	callbacks := slices.Clone(g.onChange)
 	g.mu.Unlock()
-	for _, f := range list {
-		f()
+
+	for _, callback := range callbacks {
+		callback()
 	}
 }
 

@@ -30,6 +30,7 @@ func (g *Gossip) joinLoop(ctx context.Context) {
 			}
 		})
 		g.triedAllSeeds.Store(true)
+
 		select {
 		case <-ctx.Done():
 		case addr := <-g.suggestedAddrs:
@@ -53,10 +54,11 @@ func (g *Gossip) JoinInBackground(addr string) {
 
 // join exchanges the full gossip state with the node at addr.
 func (g *Gossip) join(ctx context.Context, addr netip.AddrPort) error {
-	list := g.running.Load()
-	if list == nil {
+	members := g.running.Load()
+	if members == nil {
 		return errors.New("gossip is not running")
 	}
+
 	// Try a connection first, because memberlist keeps only the text of a dial error.
 	ctx, cancel := context.WithTimeout(ctx, streamTimeout)
 	defer cancel()
@@ -65,15 +67,16 @@ func (g *Gossip) join(ctx context.Context, addr netip.AddrPort) error {
 		return err
 	}
 	_ = conn.Close()
-	_, err = (*list).Join([]string{addr.String()})
+
+	_, err = (*members).Join([]string{addr.String()})
 	return err
 }
 
 // Join makes one attempt to join the node at addr.
 func (g *Gossip) Join(ctx context.Context, addr string) error {
 	found, err := resolve(ctx, addr)
-	for _, a := range found {
-		err = g.join(ctx, a)
+	for _, resolved := range found {
+		err = g.join(ctx, resolved)
 		if err == nil {
 			return nil
 		}
@@ -83,24 +86,26 @@ func (g *Gossip) Join(ctx context.Context, addr string) error {
 
 // resolve looks up host:port and returns at least one address, or an error.
 func resolve(ctx context.Context, addr string) ([]netip.AddrPort, error) {
-	host, port, err := net.SplitHostPort(addr)
+	host, portText, err := net.SplitHostPort(addr)
 	if err != nil {
 		return nil, err
 	}
-	n, err := strconv.ParseUint(port, 10, 16)
-	if err != nil || n == 0 || host == "" {
+	portNumber, err := strconv.ParseUint(portText, 10, 16)
+	if err != nil || portNumber == 0 || host == "" {
 		return nil, &net.AddrError{Err: "must be host:port with a port from 1 to 65535", Addr: addr}
 	}
+
 	if ip, err := netip.ParseAddr(host); err == nil {
-		return []netip.AddrPort{netip.AddrPortFrom(ip.Unmap(), uint16(n))}, nil
+		return []netip.AddrPort{netip.AddrPortFrom(ip.Unmap(), uint16(portNumber))}, nil
 	}
+
 	ips, err := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
 	if err != nil {
 		return nil, err
 	}
 	addrs := make([]netip.AddrPort, len(ips))
 	for i, ip := range ips {
-		addrs[i] = netip.AddrPortFrom(ip.Unmap(), uint16(n))
+		addrs[i] = netip.AddrPortFrom(ip.Unmap(), uint16(portNumber))
 	}
 	if len(addrs) == 0 {
 		return nil, &net.DNSError{Err: "no addresses found", Name: host}
@@ -113,24 +118,26 @@ func resolve(ctx context.Context, addr string) ([]netip.AddrPort, error) {
 func (g *Gossip) joinUnreached(ctx context.Context, onFailure func(addr string, err error)) {
 	configured := g.cfg.SeedAddresses()
 	alive, dead := []string{g.cfg.AdvertiseAddress}, []string{}
-	for _, p := range g.Peers() {
-		if p.Alive {
-			alive = append(alive, p.Address)
+	for _, peer := range g.Peers() {
+		if peer.Alive {
+			alive = append(alive, peer.Address)
 		} else {
-			dead = append(dead, p.Address)
+			dead = append(dead, peer.Address)
 		}
 	}
+
 	var skip []netip.AddrPort
 	for _, addr := range alive {
 		found, _ := resolve(ctx, addr) // at worst, this node joins a peer that it already knows
 		skip = append(skip, found...)
 	}
+
 	for _, addr := range slices.Concat(configured, dead) {
 		found, err := resolve(ctx, addr)
-		for _, a := range found {
-			if !slices.Contains(skip, a) {
-				skip = append(skip, a)
-				err = cmp.Or(err, g.join(ctx, a))
+		for _, resolved := range found {
+			if !slices.Contains(skip, resolved) {
+				skip = append(skip, resolved)
+				err = cmp.Or(err, g.join(ctx, resolved))
 			}
 		}
 		if err != nil && slices.Contains(configured, addr) { // a dead peer may have been removed

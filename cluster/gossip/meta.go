@@ -36,11 +36,12 @@ type wireMeta struct {
 // exceeded. It leaves room for the fields that can change while the node runs.
 func (m wireMeta) encode() ([]byte, error) {
 	const maxAddressBytes = memberlist.MetaMaxSize - 100
-	b, err := json.Marshal(m)
-	if len(m.HostnameAddress+m.Meta.HTTPAddress) > maxAddressBytes || len(b) > memberlist.MetaMaxSize {
-		return nil, fmt.Errorf("the advertised addresses are too long: %q and %q must fit in %d bytes together", m.HostnameAddress, m.Meta.HTTPAddress, maxAddressBytes)
+	encoded, err := json.Marshal(m)
+	if len(m.HostnameAddress+m.Meta.HTTPAddress) > maxAddressBytes || len(encoded) > memberlist.MetaMaxSize {
+		return nil, fmt.Errorf("the advertised addresses are too long: %q and %q must fit in %d bytes together",
+			m.HostnameAddress, m.Meta.HTTPAddress, maxAddressBytes)
 	}
-	return b, err
+	return encoded, err
 }
 
 // decodeWireMeta is the inverse of encode.

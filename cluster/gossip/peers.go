@@ -32,16 +32,16 @@ type Peer struct {
 const incarnationSeparator = "@"
 
 // incarnationName returns the memberlist name of the node's process that started at the given time.
-func incarnationName(node string, at time.Time) string {
-	return node + incarnationSeparator + strconv.FormatInt(at.UnixNano(), 36)
+func incarnationName(node string, startedAt time.Time) string {
+	return node + incarnationSeparator + strconv.FormatInt(startedAt.UnixNano(), 36)
 }
 
 // parseIncarnationName is the inverse of incarnationName. The start time is zero if the name does
 // not include one.
-func parseIncarnationName(name string) (node string, at int64) {
+func parseIncarnationName(name string) (node string, startedUnixNano int64) {
 	node, text, _ := strings.Cut(name, incarnationSeparator)
-	at, _ = strconv.ParseInt(text, 36, 64) // zero if the name is malformed
-	return node, at
+	startedUnixNano, _ = strconv.ParseInt(text, 36, 64) // zero if the name is malformed
+	return node, startedUnixNano
 }
 
 // deadPeerRetention is how long a dead peer is retained.
@@ -60,26 +60,28 @@ type incarnation struct {
 }
 
 // recordIncarnation stores the state that memberlist reports for an incarnation.
-func (r *peerRegistry) recordIncarnation(n *memberlist.Node, alive bool) {
-	m, err := decodeWireMeta(n.Meta)
+func (r *peerRegistry) recordIncarnation(node *memberlist.Node, alive bool) {
+	wire, err := decodeWireMeta(node.Meta)
 	if err != nil {
 		return // NotifyAlive has already rejected a node with invalid metadata
 	}
-	address := cmp.Or(m.HostnameAddress, n.Address())
+	address := cmp.Or(wire.HostnameAddress, node.Address())
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	i := r.incarnations[n.Name]
-	if i == nil {
-		i = &incarnation{}
-		i.peer.NodeID, i.startedUnixNano = parseIncarnationName(n.Name)
-		r.incarnations[n.Name] = i
+	inc := r.incarnations[node.Name]
+	if inc == nil {
+		inc = &incarnation{}
+		inc.peer.NodeID, inc.startedUnixNano = parseIncarnationName(node.Name)
+		r.incarnations[node.Name] = inc
 	}
-	if i.peer.Alive != alive || i.peer.StateChangedAt.IsZero() {
-		i.peer.Alive = alive
-		i.peer.StateChangedAt = time.Now()
+
+	if inc.peer.Alive != alive || inc.peer.StateChangedAt.IsZero() {
+		inc.peer.Alive = alive
+		inc.peer.StateChangedAt = time.Now()
 	}
-	i.peer.Address = address
-	i.peer.Meta = m.Meta
+	inc.peer.Address = address
+	inc.peer.Meta = wire.Meta
 }
 
 // remove deletes an incarnation and reports whether it existed.
@@ -106,35 +108,37 @@ func (r *peerRegistry) pruneDead() {
 func (r *peerRegistry) peers(self, cluster string) []Peer {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	best := make(map[string]*incarnation)
-	for _, s := range r.incarnations {
-		if s.peer.NodeID == self || port.IsForeignCluster(cluster, s.peer.ClusterID) {
+	for _, inc := range r.incarnations {
+		if inc.peer.NodeID == self || port.IsForeignCluster(cluster, inc.peer.ClusterID) {
 			continue
 		}
-		if b := best[s.peer.NodeID]; b == nil || s.supersedes(b) {
-			best[s.peer.NodeID] = s
+		if current := best[inc.peer.NodeID]; current == nil || inc.supersedes(current) {
+			best[inc.peer.NodeID] = inc
 		}
 	}
-	list := make([]Peer, 0, len(best))
-	for _, s := range best {
-		peer := s.peer
-		for _, t := range r.incarnations {
-			if t.peer.Alive && t.peer.NodeID == peer.NodeID && t.peer.Address != peer.Address {
+
+	peers := make([]Peer, 0, len(best))
+	for _, inc := range best {
+		peer := inc.peer
+		for _, other := range r.incarnations {
+			if other.peer.Alive && other.peer.NodeID == peer.NodeID && other.peer.Address != peer.Address {
 				peer.AliveAtOtherAddress = true
 			}
 		}
-		list = append(list, peer)
+		peers = append(peers, peer)
 	}
-	slices.SortFunc(list, func(p, b Peer) int { return strings.Compare(p.NodeID, b.NodeID) })
-	return list
+	slices.SortFunc(peers, func(a, b Peer) int { return strings.Compare(a.NodeID, b.NodeID) })
+	return peers
 }
 
-// supersedes reports whether i should represent its node instead of t, another incarnation of the
+// supersedes reports whether i should represent its node instead of other, another incarnation of the
 // same node. A live incarnation wins over a dead incarnation. Otherwise, the incarnation that
 // started later wins.
-func (i *incarnation) supersedes(t *incarnation) bool {
-	if i.peer.Alive != t.peer.Alive {
+func (i *incarnation) supersedes(other *incarnation) bool {
+	if i.peer.Alive != other.peer.Alive {
 		return i.peer.Alive
 	}
-	return i.startedUnixNano > t.startedUnixNano
+	return i.startedUnixNano > other.startedUnixNano
 }

@@ -46,6 +46,7 @@ func startTransport(dialCtx context.Context, cfg Config, rejectedPackets prometh
 		packets:         make(chan *memberlist.Packet, packetQueueSize),
 		streams:         make(chan net.Conn),
 	}
+
 	t.ctx, t.stop = context.WithCancel(context.Background())
 	t.loopsWG.Go(t.receiveLoop)
 	t.loopsWG.Go(t.acceptLoop)
@@ -57,7 +58,7 @@ func (t *transport) receiveLoop() {
 	buf := make([]byte, maxPacketBytes)
 	for {
 		n, from, err := t.cfg.PacketConn.ReadFrom(buf)
-		at := time.Now()
+		receivedAt := time.Now()
 		if t.ctx.Err() != nil || errors.Is(err, net.ErrClosed) {
 			return
 		}
@@ -65,13 +66,15 @@ func (t *transport) receiveLoop() {
 			ctxutil.Sleep(t.ctx, readRetryDelay)
 			continue
 		}
+
 		plain, err := decryptPacket(t.cfg.PacketKeys(), buf[:n])
 		if err != nil {
 			t.rejectedPackets.Inc()
 			continue
 		}
+
 		select {
-		case t.packets <- &memberlist.Packet{Buf: plain, From: from, Timestamp: at}:
+		case t.packets <- &memberlist.Packet{Buf: plain, From: from, Timestamp: receivedAt}:
 		default:
 		}
 	}
@@ -99,16 +102,17 @@ func (t *transport) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
 }
 
 // WriteTo implements memberlist.Transport.
-func (t *transport) WriteTo(b []byte, addr string) (time.Time, error) {
-	to, err := netip.ParseAddrPort(addr)
+func (t *transport) WriteTo(plain []byte, addr string) (time.Time, error) {
+	target, err := netip.ParseAddrPort(addr)
 	if err != nil {
 		return time.Time{}, err
 	}
-	packet, err := encryptPacket(t.cfg.PacketKeys(), b)
+	packet, err := encryptPacket(t.cfg.PacketKeys(), plain)
 	if err != nil {
 		return time.Time{}, err
 	}
-	_, err = t.cfg.PacketConn.WriteTo(packet, net.UDPAddrFromAddrPort(to))
+
+	_, err = t.cfg.PacketConn.WriteTo(packet, net.UDPAddrFromAddrPort(target))
 	return time.Now(), err
 }
 
@@ -132,6 +136,7 @@ func (t *transport) DialTimeout(addr string, timeout time.Duration) (net.Conn, e
 func (t *transport) DialAddressTimeout(addr memberlist.Address, timeout time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(t.dialCtx, timeout)
 	defer cancel()
+
 	node, _ := parseIncarnationName(addr.Name)
 	conn, err := t.cfg.Dial(ctx, addr.Addr, node)
 	if err != nil {
