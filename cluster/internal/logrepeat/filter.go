@@ -22,6 +22,7 @@ func (f *Filter) Allow(key string) bool {
 	if time.Since(f.loggedAt[key]) < interval {
 		return false
 	}
+
 	if f.loggedAt == nil {
 		f.loggedAt = map[string]time.Time{}
 	}

@@ -21,38 +21,41 @@ type Peers interface {
 // Handler serves a request from another node. It is called concurrently.
 type Handler = func(ctx context.Context, from string, body []byte) ([]byte, error)
 
-// JSONHandler returns a Handler that decodes a JSON request, calls f and encodes the result as
+// JSONHandler returns a Handler that decodes a JSON request, calls handle and encodes the result as
 // JSON.
-func JSONHandler[Q, A any](f func(ctx context.Context, from string, q Q) (A, error)) Handler {
+func JSONHandler[Q, A any](handle func(ctx context.Context, from string, q Q) (A, error)) Handler {
 	return func(ctx context.Context, from string, body []byte) ([]byte, error) {
-		var q Q
+		var req Q
 		if len(body) > 0 {
-			if err := json.Unmarshal(body, &q); err != nil {
+			if err := json.Unmarshal(body, &req); err != nil {
 				return nil, job.Errorf(job.Invalid, "bad_request", "node %s sent a request that this version cannot decode: %v", from, err)
 			}
 		}
-		a, err := f(ctx, from, q)
+
+		resp, err := handle(ctx, from, req)
 		if err != nil {
 			return nil, err
 		}
-		return json.Marshal(a)
+		return json.Marshal(resp)
 	}
 }
 
-// CallJSON sends q to a node as JSON and decodes the JSON response.
-func CallJSON[A any](ctx context.Context, p Peers, node, method string, q any) (a A, err error) {
-	body, err := json.Marshal(q)
+// CallJSON sends req to a node as JSON and decodes the JSON response.
+func CallJSON[A any](ctx context.Context, p Peers, node, method string, req any) (resp A, err error) {
+	body, err := json.Marshal(req)
 	if err != nil {
-		return a, err
+		return resp, err
 	}
-	b, err := p.Call(ctx, node, method, body)
+
+	respBody, err := p.Call(ctx, node, method, body)
 	if err != nil {
-		return a, err
+		return resp, err
 	}
-	if err := json.Unmarshal(b, &a); err != nil {
-		return a, fmt.Errorf("decode response from node %s to %s: %w", node, method, err)
+
+	if err := json.Unmarshal(respBody, &resp); err != nil {
+		return resp, fmt.Errorf("decode response from node %s to %s: %w", node, method, err)
 	}
-	return a, nil
+	return resp, nil
 }
 
 // CallFunc adapts a function to Peers.
@@ -64,8 +67,8 @@ func (f CallFunc) Call(ctx context.Context, node, method string, body []byte) ([
 }
 
 // CallJSONWithin is CallJSON with a timeout.
-func CallJSONWithin[A any](ctx context.Context, timeout time.Duration, p Peers, node, method string, q any) (A, error) {
+func CallJSONWithin[A any](ctx context.Context, timeout time.Duration, p Peers, node, method string, req any) (A, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	return CallJSON[A](ctx, p, node, method, q)
+	return CallJSON[A](ctx, p, node, method, req)
 }

@@ -11,11 +11,12 @@ import (
 // ProposeBackground is like Propose, but for low-priority work. All background calls share a budget of
 // two full log entries, queued or in flight, which limits how long they can delay other calls. Items
 // that do not fit into one entry are proposed in parts, and other calls can run between the parts.
-func (p *Proposer) ProposeBackground(ctx context.Context, items []command.Item) (all []command.Result, _ error) {
+func (p *Proposer) ProposeBackground(ctx context.Context, items []command.Item) (allResults []command.Result, _ error) {
 	calls, err := p.split(items)
 	if err != nil {
 		return nil, err
 	}
+
 	for i, c := range calls {
 		results, err := p.submitInBackground(ctx, c)
 		if err != nil && i > 0 {
@@ -23,9 +24,9 @@ func (p *Proposer) ProposeBackground(ctx context.Context, items []command.Item) 
 		} else if err != nil {
 			return nil, err
 		}
-		all = append(all, results...)
+		allResults = append(allResults, results...)
 	}
-	return all, nil
+	return allResults, nil
 }
 
 func (p *Proposer) submitInBackground(ctx context.Context, c *call) ([]command.Result, error) {
@@ -47,14 +48,15 @@ type backgroundBudget struct {
 }
 
 // acquire returns false if ctx ends first.
-func (b *backgroundBudget) acquire(ctx context.Context, l load) bool {
+func (b *backgroundBudget) acquire(ctx context.Context, need load) bool {
 	select {
 	case b.front <- struct{}{}:
 		defer func() { <-b.front }()
 	case <-ctx.Done():
 		return false
 	}
-	for !b.tryAcquire(l) {
+
+	for !b.tryAcquire(need) {
 		select {
 		case <-b.released:
 		case <-ctx.Done():
@@ -64,19 +66,19 @@ func (b *backgroundBudget) acquire(ctx context.Context, l load) bool {
 	return true
 }
 
-func (b *backgroundBudget) tryAcquire(l load) bool {
+func (b *backgroundBudget) tryAcquire(need load) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	ok := b.used.hasRoomFor(l, b.limit)
+	ok := b.used.hasRoomFor(need, b.limit)
 	if ok {
-		b.used = b.used.plus(l)
+		b.used = b.used.plus(need)
 	}
 	return ok
 }
 
-func (b *backgroundBudget) release(l load) {
+func (b *backgroundBudget) release(held load) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.used = b.used.minus(l)
+	b.used = b.used.minus(held)
 	chanutil.Notify(b.released)
 }

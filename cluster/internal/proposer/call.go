@@ -16,17 +16,17 @@ type load struct {
 	rowBytes int // the size of the rows that must be loaded to apply the commands
 }
 
-func (l load) plus(m load) load {
-	return load{l.items + m.items, l.bytes + m.bytes, l.rowBytes + m.rowBytes}
+func (l load) plus(other load) load {
+	return load{l.items + other.items, l.bytes + other.bytes, l.rowBytes + other.rowBytes}
 }
 
-func (l load) minus(m load) load {
-	return load{l.items - m.items, l.bytes - m.bytes, l.rowBytes - m.rowBytes}
+func (l load) minus(other load) load {
+	return load{l.items - other.items, l.bytes - other.bytes, l.rowBytes - other.rowBytes}
 }
 
-// hasRoomFor reports whether m can be added to l within limit. An empty load has room for anything.
-func (l load) hasRoomFor(m, limit load) bool {
-	free := limit.minus(l.plus(m))
+// hasRoomFor reports whether extra can be added to l within limit. An empty load has room for anything.
+func (l load) hasRoomFor(extra, limit load) bool {
+	free := limit.minus(l.plus(extra))
 	return l.items == 0 || min(free.items, free.bytes, free.rowBytes) >= 0
 }
 

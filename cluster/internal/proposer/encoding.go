@@ -19,8 +19,8 @@ import (
 func encodeRequest(calls []*call, version string) (b []byte, err error) {
 	var encoded []byte
 	for _, c := range calls {
-		e := command.Entry{WriterVersion: version, Items: c.items}
-		encoded, err = e.Append(encoded[:0])
+		entry := command.Entry{WriterVersion: version, Items: c.items}
+		encoded, err = entry.Append(encoded[:0])
 		if err != nil {
 			return nil, err
 		}
@@ -34,19 +34,22 @@ var errMalformedForward = job.Errorf(job.Invalid, "malformed_forward", "cannot d
 // decodeCall decodes one call on a leader with the given program version. It rejects unknown fields,
 // because the leader would drop them when it encodes the commands for the log.
 func decodeCall(b []byte, version string) ([]command.Item, error) {
-	e, err := command.Decode(b)
+	entry, err := command.Decode(b)
 	if unknown, ok := errors.AsType[*command.UnknownKindError](err); ok {
-		return nil, leaderOutdatedError("commands of kind %d, which were written by version %q", unknown.Kind, unknown.WriterVersion)
+		return nil, leaderOutdatedError("commands of kind %d, which were written by version %q",
+			unknown.Kind, unknown.WriterVersion)
 	} else if err != nil {
 		return nil, errMalformedForward
 	}
-	if e.WriterVersion != version {
-		if reencoded, err := e.Append(nil); err != nil || len(reencoded) < len(b) {
-			return nil, leaderOutdatedError("all options of this request, which was forwarded by version %q", e.WriterVersion)
+
+	if entry.WriterVersion != version {
+		if reencoded, err := entry.Append(nil); err != nil || len(reencoded) < len(b) {
+			return nil, leaderOutdatedError("all options of this request, which was forwarded by version %q", entry.WriterVersion)
 		}
 	}
-	ClearPrepared(e.Items)
-	return e.Items, nil
+
+	ClearPrepared(entry.Items)
+	return entry.Items, nil
 }
 
 func leaderOutdatedError(format string, args ...any) error {
@@ -58,12 +61,13 @@ func leaderOutdatedError(format string, args ...any) error {
 func appendOutcome(b []byte, results []command.Result, failure error) (_ []byte, err error) {
 	b = msgp.AppendBool(b, failure != nil)
 	if failure != nil {
-		e, ok := errors.AsType[*job.Error](failure)
+		jobErr, ok := errors.AsType[*job.Error](failure)
 		if !ok {
-			e = job.Errorf(job.Internal, "internal", "%s", failure)
+			jobErr = job.Errorf(job.Internal, "internal", "%s", failure)
 		}
-		return (*jobcodec.Error)(e).MarshalMsg(b)
+		return (*jobcodec.Error)(jobErr).MarshalMsg(b)
 	}
+
 	for i := 0; i < len(results) && err == nil; i++ {
 		b, err = appendResult(b, &results[i])
 	}
@@ -83,10 +87,11 @@ func decodeResponse(b []byte, calls []*call) error {
 func (c *call) decodeOutcome(b []byte) ([]byte, error) {
 	failed, b, err := msgp.ReadBoolBytes(b)
 	if failed {
-		e := new(job.Error)
-		c.err = e
-		return (*jobcodec.Error)(e).UnmarshalMsg(b)
+		jobErr := new(job.Error)
+		c.err = jobErr
+		return (*jobcodec.Error)(jobErr).UnmarshalMsg(b)
 	}
+
 	c.results = make([]command.Result, len(c.items))
 	for i := 0; i < len(c.results) && err == nil; i++ {
 		b, err = decodeResult(b, &c.results[i])
@@ -94,23 +99,25 @@ func (c *call) decodeOutcome(b []byte) ([]byte, error) {
 	return b, err
 }
 
-func appendResult(b []byte, r *command.Result) ([]byte, error) {
-	b, err := r.MarshalMsg(b)
-	if err != nil || r.Err == nil {
+func appendResult(b []byte, result *command.Result) ([]byte, error) {
+	b, err := result.MarshalMsg(b)
+	if err != nil || result.Err == nil {
 		return b, err
 	}
-	parts, err := json.Marshal(r.Err.HintParts)
+
+	parts, err := json.Marshal(result.Err.HintParts)
 	return msgp.AppendBytes(b, parts), err
 }
 
-func decodeResult(b []byte, r *command.Result) ([]byte, error) {
-	b, err := r.UnmarshalMsg(b)
-	if err != nil || r.Err == nil {
+func decodeResult(b []byte, result *command.Result) ([]byte, error) {
+	b, err := result.UnmarshalMsg(b)
+	if err != nil || result.Err == nil {
 		return b, err
 	}
+
 	parts, b, err := msgp.ReadBytesZC(b)
 	if err != nil {
 		return b, err
 	}
-	return b, json.Unmarshal(parts, &r.Err.HintParts)
+	return b, json.Unmarshal(parts, &result.Err.HintParts)
 }

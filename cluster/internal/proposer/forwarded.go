@@ -32,34 +32,39 @@ func (p *Proposer) ServeForwarded(ctx context.Context, request []byte, admit Adm
 		merge    func([]command.Result) []command.Result
 		err      error
 	}
+
 	var calls []forwardedCall
-	var all []command.Item
+	var allAccepted []command.Item
 	for len(request) > 0 {
 		encoded, rest, err := msgp.ReadBytesZC(request)
 		if err != nil {
 			return nil, errMalformedForward
 		}
+
 		var c forwardedCall
 		c.accepted, c.err = decodeCall(encoded, p.cfg.Version)
 		if c.err == nil {
 			c.accepted, c.merge, c.err = admit(c.accepted)
 		}
+
 		calls = append(calls, c)
-		all = append(all, c.accepted...)
+		allAccepted = append(allAccepted, c.accepted...)
 		request = rest
 	}
-	results, err := p.Propose(ctx, all)
+
+	results, err := p.Propose(ctx, allAccepted)
 	if err != nil {
 		return nil, err
 	}
+
 	response := msgp.AppendUint64(nil, appliedIndex())
 	for _, c := range calls {
-		own := results[:len(c.accepted)]
-		results = results[len(own):]
+		callResults := results[:len(c.accepted)]
+		results = results[len(callResults):]
 		if c.merge != nil {
-			own = c.merge(own)
+			callResults = c.merge(callResults)
 		}
-		response, err = appendOutcome(response, own, c.err)
+		response, err = appendOutcome(response, callResults, c.err)
 		if err != nil {
 			return nil, err
 		}

@@ -55,6 +55,7 @@ func (f *Forwarder) Follow(ctx context.Context, leader string) (stop func()) {
 		maxInflight:        maxInflightForwards,
 		minItemsToPipeline: 1,
 	})
+
 	for range maxInflightForwards {
 		f.senders.Go(func() {
 			for calls := q.nextBatch(); calls != nil; calls = q.nextBatch() {
@@ -63,6 +64,7 @@ func (f *Forwarder) Follow(ctx context.Context, leader string) (stop func()) {
 			}
 		})
 	}
+
 	f.queue.Store(q)
 	return func() {
 		q.setRejection(job.ErrNotLeader, true)
@@ -80,12 +82,14 @@ func (f *Forwarder) Propose(ctx context.Context, items []command.Item) (index ui
 	if q == nil {
 		return 0, nil, job.ErrNotLeader
 	}
+
 	_, size := PrefixWithin(items, math.MaxInt)
 	c := newCall(items, size, 0)
 	results, err := q.submit(ctx, c)
 	if err != nil {
 		return 0, nil, err
 	}
+
 	for i := range results {
 		index = max(index, results[i].Index)
 	}
@@ -105,6 +109,7 @@ func (f *Forwarder) exchange(ctx context.Context, leader string, calls []*call) 
 	if err != nil {
 		return err
 	}
+
 	resp, err := f.cfg.Call(ctx, leader, MethodPropose, body)
 	if err == nil {
 		err = decodeResponse(resp, calls)

@@ -59,6 +59,7 @@ func (q *callQueue) lingerForOtherCalls() {
 	if !q.shouldLinger() {
 		return
 	}
+
 	timer := time.AfterFunc(maxLinger, func() {
 		q.mu.Lock()
 		defer q.mu.Unlock()

@@ -86,7 +86,8 @@ func New(cfg Config) *Proposer {
 			front:    make(chan struct{}, 1),
 			released: make(chan struct{}, 1),
 		},
-		commitSeconds: metric.Histogram(cfg.Registerer, "orrery_cluster_commit_seconds", "Time from proposing a log entry until it is applied.",
+		commitSeconds: metric.Histogram(cfg.Registerer, "orrery_cluster_commit_seconds",
+			"Time from proposing a log entry until it is applied.",
 			metric.DurationBuckets(100*time.Microsecond, 30*time.Second)),
 	}
 	p.StopAccepting(job.ErrNotLeader)
@@ -291,9 +292,10 @@ func (p *Proposer) Stats() Stats {
 	q := p.queue
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	s := Stats{QueuedItems: q.queued.items, InFlightEntries: q.inflight}
+
+	stats := Stats{QueuedItems: q.queued.items, InFlightEntries: q.inflight}
 	if len(q.calls) > 0 {
-		s.QueueDelay = time.Since(q.calls[0].queuedAt)
+		stats.QueueDelay = time.Since(q.calls[0].queuedAt)
 	}
-	return s
+	return stats
 }

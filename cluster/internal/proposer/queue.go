@@ -47,6 +47,7 @@ func (q *callQueue) submit(ctx context.Context, calls ...*call) (results []comma
 	if err := q.push(ctx, calls); err != nil {
 		return nil, err
 	}
+
 	maybeCommitted := false
 	for _, c := range calls {
 		if failure != nil && c.claim() {
@@ -61,6 +62,7 @@ func (q *callQueue) submit(ctx context.Context, calls ...*call) (results []comma
 		maybeCommitted = maybeCommitted || err == nil || job.KindOf(err) == job.Unknown
 		failure = cmp.Or(failure, err)
 	}
+
 	switch {
 	case failure == nil:
 		return results, nil
@@ -78,11 +80,13 @@ func (q *callQueue) await(ctx context.Context, c *call) error {
 	case <-q.aborted:
 		return job.ErrOutcomeUnknown
 	}
+
 	select {
 	case <-c.done: // prefer a known outcome, even if ctx has ended
 		return c.err
 	default:
 	}
+
 	if c.claim() {
 		return context.Cause(ctx)
 	}
@@ -95,6 +99,7 @@ func (q *callQueue) push(ctx context.Context, calls []*call) error {
 	for _, c := range calls {
 		total = total.plus(c.load)
 	}
+
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for ctx.Err() == nil && !q.queued.hasRoomFor(total, q.maxQueued) {
@@ -109,10 +114,12 @@ func (q *callQueue) push(ctx context.Context, calls []*call) error {
 		}
 		q.mu.Lock()
 	}
+
 	// Check ctx under the lock. A term's context is cancelled before the next term opens the queue.
 	if err := cmp.Or(context.Cause(ctx), q.rejection); err != nil {
 		return err
 	}
+
 	for _, c := range calls {
 		c.queuedAt = time.Now()
 	}
@@ -147,6 +154,7 @@ func (q *callQueue) nextBatch() (batch []*call) {
 			}
 			q.workAvailable.Wait()
 		}
+
 		q.lingerForOtherCalls()
 		q.yieldToCallers()
 		for taken := (load{}); len(q.calls) > 0 && taken.hasRoomFor(q.calls[0].load, q.maxBatch); {
@@ -156,6 +164,7 @@ func (q *callQueue) nextBatch() (batch []*call) {
 			}
 		}
 	}
+
 	q.inflight++
 	q.linger.batchStarted(batch)
 	q.wakeWorker()
@@ -209,6 +218,7 @@ func (q *callQueue) setRejection(err error, permanent bool) {
 	if q.stopped {
 		return
 	}
+
 	q.rejection = err
 	q.stopped = permanent
 	for err != nil && len(q.calls) > 0 {

@@ -47,22 +47,23 @@ func slogLevel(l hclog.Level) slog.Level {
 }
 
 // Accept implements hclog.SinkAdapter.
-func (s *sink) Accept(_ string, l hclog.Level, msg string, args ...any) {
-	ctx, at := context.Background(), slogLevel(l)
-	if at == slog.LevelError && slices.Contains(peerFailureMessages, msg) {
-		at = slog.LevelWarn
+func (s *sink) Accept(_ string, raftLevel hclog.Level, msg string, args ...any) {
+	ctx, level := context.Background(), slogLevel(raftLevel)
+	if level == slog.LevelError && slices.Contains(peerFailureMessages, msg) {
+		level = slog.LevelWarn
 	}
-	if at >= slog.LevelWarn && !s.repeats.Allow(msg+peerFromArgs(args)) {
-		at = slog.LevelDebug
+	if level >= slog.LevelWarn && !s.repeats.Allow(msg+peerFromArgs(args)) {
+		level = slog.LevelDebug
 	}
-	for i, a := range args {
-		if f, ok := a.(hclog.Format); ok && len(f) > 0 {
+
+	for i, arg := range args {
+		if f, ok := arg.(hclog.Format); ok && len(f) > 0 {
 			if format, ok := f[0].(string); ok {
 				args[i] = fmt.Sprintf(format, f[1:]...)
 			}
 		}
 	}
-	s.log.Log(ctx, at, "raft: "+msg, args...) //nolint:sloglint // the message comes from Raft
+	s.log.Log(ctx, level, "raft: "+msg, args...) //nolint:sloglint // the message comes from Raft
 }
 
 // peerFromArgs returns the peer that a log message's arguments refer to, with a leading space, as

@@ -22,6 +22,7 @@ func RunElectionTimer(ctx context.Context, r *raft.Raft, timeout time.Duration, 
 		if wait > 0 {
 			continue
 		}
+
 		wait = timeout
 		if r.State() == raft.Follower {
 			// Raft checks immediately whenever its heartbeat timeout is lowered.

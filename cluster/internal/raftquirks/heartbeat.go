@@ -84,8 +84,10 @@ func (g *HeartbeatGuard) tryFastPath(rpc raft.RPC, handle func(raft.RPC)) bool {
 	if !ok || r == nil {
 		return false
 	}
+
 	g.fastPath <- struct{}{}
 	defer func() { <-g.fastPath }()
+
 	term := r.CurrentTerm()
 	settledFollower := term == g.term.Load() && r.State() == raft.Follower
 	safe := req.Term < term || req.Term == term && settledFollower

@@ -40,12 +40,12 @@ func (p *selfClosingPipeline) forwardResponses() {
 		select {
 		case <-p.done:
 			return
-		case f := <-p.AppendPipeline.Consumer():
-			failed := f.Error() != nil || !f.Response().Success || f.Response().Term > f.Request().Term
+		case future := <-p.AppendPipeline.Consumer():
+			failed := future.Error() != nil || !future.Response().Success || future.Response().Term > future.Request().Term
 			select {
 			case <-p.done:
 				return
-			case p.responses <- f:
+			case p.responses <- future:
 			}
 			if failed {
 				_ = p.closeOnce()

@@ -15,16 +15,16 @@ const termHistoryPrefix = "terms:"
 
 // AppendWithTermHistory returns a copy of req that carries an encoded term history.
 func AppendWithTermHistory(req *raft.AppendEntriesRequest, history []byte) *raft.AppendEntriesRequest {
-	out := *req
-	out.Leader = append([]byte(termHistoryPrefix), history...) //nolint:staticcheck // the deprecated Leader field carries the term history
-	return &out
+	clone := *req
+	clone.Leader = append([]byte(termHistoryPrefix), history...) //nolint:staticcheck // the deprecated Leader field carries the term history
+	return &clone
 }
 
 // SnapshotWithTermHistory returns a copy of req that carries an encoded term history.
 func SnapshotWithTermHistory(req *raft.InstallSnapshotRequest, history []byte) *raft.InstallSnapshotRequest {
-	out := *req
-	out.Leader = append([]byte(termHistoryPrefix), history...)
-	return &out
+	clone := *req
+	clone.Leader = append([]byte(termHistoryPrefix), history...)
+	return &clone
 }
 
 // TermHistory returns the encoded term history of a received request, or nil if it has none.
@@ -36,6 +36,7 @@ func TermHistory(rpc raft.RPC) []byte {
 	case *raft.InstallSnapshotRequest:
 		field = req.Leader
 	}
+
 	if history, ok := bytes.CutPrefix(field, []byte(termHistoryPrefix)); ok {
 		return history
 	}

@@ -66,7 +66,7 @@ var _ raft.BatchingFSM = (*Applier)(nil)
 // the node. The node must not continue after such an error, because it would then skip a committed
 // entry.
 func (a *Applier) ApplyBatch(logs []*raft.Log) []any {
-	out := make([]any, len(logs))
+	responses := make([]any, len(logs))
 	for i := 0; i < len(logs); {
 		if logs[i].Type == raft.LogConfiguration {
 			if !a.failed.Load() {
@@ -75,6 +75,7 @@ func (a *Applier) ApplyBatch(logs []*raft.Log) []any {
 			i++
 			continue
 		}
+
 		end := i
 		for end < len(logs) && logs[end].Type == raft.LogCommand {
 			end++
@@ -83,19 +84,21 @@ func (a *Applier) ApplyBatch(logs []*raft.Log) []any {
 			a.fail(fmt.Errorf("log entry %d has type %s, which this version does not support", logs[i].Index, logs[i].Type))
 			end++
 		}
-		a.apply(logs[i:end], out[i:end])
+		a.apply(logs[i:end], responses[i:end])
 		i = end
 	}
-	return out
+	return responses
 }
 
-func (a *Applier) apply(logs []*raft.Log, out []any) {
-	for i := range out {
-		out[i] = errMachineFailed
+// apply applies commands and stores their results in responses, or errMachineFailed if it cannot.
+func (a *Applier) apply(logs []*raft.Log, responses []any) {
+	for i := range responses {
+		responses[i] = errMachineFailed
 	}
 	if a.failed.Load() {
 		return
 	}
+
 	a.entryBuf = a.entryBuf[:0]
 	for _, l := range logs {
 		a.entryBuf = append(a.entryBuf, fsm.Entry{Index: l.Index, Term: l.Term, Data: l.Data})
@@ -109,8 +112,9 @@ func (a *Applier) apply(logs []*raft.Log, out []any) {
 		a.fail(fmt.Errorf("apply entries %d to %d: %w", logs[0].Index, logs[len(logs)-1].Index, err))
 		return
 	}
+
 	for i := range results {
-		out[i] = results[i]
+		responses[i] = results[i]
 	}
 	a.lastCommandIndex.Store(logs[len(logs)-1].Index)
 }
@@ -134,6 +138,7 @@ func (a *Applier) Snapshot() (raft.FSMSnapshot, error) {
 	if a.failed.Load() {
 		return nil, errMachineFailed
 	}
+
 	applied, _ := a.machine.AppliedPosition()
 	if marker, _ := a.machine.LatestSnapshotMarker(); applied <= marker.Index {
 		return nil, raft.ErrNothingNewToSnapshot
@@ -146,25 +151,27 @@ func (a *Applier) Restore(rc io.ReadCloser) error {
 	if a.failed.Load() {
 		return errMachineFailed
 	}
+
 	for {
-		if r, ok := rc.(*receivedDatabase); ok {
-			return a.installReceivedFile(r)
+		if received, ok := rc.(*receivedDatabase); ok {
+			return a.installReceivedFile(received)
 		}
-		w, ok := rc.(raft.ReadCloserWrapper)
+		wrapper, ok := rc.(raft.ReadCloserWrapper)
 		if !ok {
 			return fmt.Errorf("restore: %T is not a snapshot from this store", rc)
 		}
-		rc = w.WrappedReadCloser()
+		rc = wrapper.WrappedReadCloser()
 	}
 }
 
-func (a *Applier) installReceivedFile(r *receivedDatabase) error {
+func (a *Applier) installReceivedFile(received *receivedDatabase) error {
 	release := a.store.advanceEpochAndLockMarker()
 	defer release()
 	if err := a.failpoint("received"); err != nil {
 		return err
 	}
-	before, _ := a.machine.AppliedPosition()
+
+	previouslyApplied, _ := a.machine.AppliedPosition()
 	rollback, err := a.store.beginInstall()
 	if err != nil {
 		return err
@@ -172,6 +179,7 @@ func (a *Applier) installReceivedFile(r *receivedDatabase) error {
 	if err := a.failpoint("announced"); err != nil {
 		return err
 	}
+
 	ctx := a.store.cfg.RunContext()
 	if a.restoringBackup.Load() {
 		// When restoring a backup, finish the installation even if the node is shutting down. A
@@ -179,11 +187,11 @@ func (a *Applier) installReceivedFile(r *receivedDatabase) error {
 		// fails. The backup itself has already been validated.
 		ctx = context.WithoutCancel(ctx)
 	}
-	marker, err := a.machine.InstallSnapshot(ctx, r.Name(), fsm.SnapshotMarker{
-		Index:              r.meta.Index,
-		Term:               r.meta.Term,
-		ConfigurationIndex: r.meta.ConfigurationIndex,
-		Configuration:      raft.EncodeConfiguration(r.meta.Configuration),
+	marker, err := a.machine.InstallSnapshot(ctx, received.Name(), fsm.SnapshotMarker{
+		Index:              received.meta.Index,
+		Term:               received.meta.Term,
+		ConfigurationIndex: received.meta.ConfigurationIndex,
+		Configuration:      raft.EncodeConfiguration(received.meta.Configuration),
 	})
 	if err != nil {
 		// The installation failed, so undo the log store's record that one is in progress. The old
@@ -194,12 +202,13 @@ func (a *Applier) installReceivedFile(r *receivedDatabase) error {
 	if err := a.failpoint("swapped"); err != nil {
 		return err
 	}
-	if err := a.checkInstalled(r, marker, before); err != nil {
+
+	if err := a.checkInstalled(received, marker, previouslyApplied); err != nil {
 		a.fail(err)
 		return err
 	}
 	if a.restoringBackup.Load() {
-		if err := a.store.cfg.LogStore.SetPendingRestore(marker.Index, r.meta.Size); err != nil {
+		if err := a.store.cfg.LogStore.SetPendingRestore(marker.Index, received.meta.Size); err != nil {
 			return err
 		}
 	}
@@ -207,6 +216,7 @@ func (a *Applier) installReceivedFile(r *receivedDatabase) error {
 		a.fail(err)
 		return err
 	}
+
 	applied, _ := a.machine.AppliedPosition()
 	a.lastCommandIndex.Store(applied)
 	a.store.metrics.snapshotInstalls.Inc()
@@ -223,16 +233,17 @@ func (a *Applier) failpoint(name string) error {
 }
 
 // checkInstalled verifies the snapshot marker and the applied index of a newly installed database.
-// Pass the applied index that this node had before the installation as the last argument.
-func (a *Applier) checkInstalled(r *receivedDatabase, marker fsm.SnapshotMarker, before uint64) error {
+func (a *Applier) checkInstalled(received *receivedDatabase, marker fsm.SnapshotMarker, previouslyApplied uint64) error {
 	applied, _ := a.machine.AppliedPosition()
 	switch {
-	case marker.Index < r.meta.Index:
-		return fmt.Errorf("the installed database has snapshot index %d, lower than the announced index %d", marker.Index, r.meta.Index)
+	case marker.Index < received.meta.Index:
+		return fmt.Errorf("the installed database has snapshot index %d, lower than the announced index %d",
+			marker.Index, received.meta.Index)
 	case applied < marker.Index:
 		return fmt.Errorf("the installed database has applied index %d, lower than its snapshot index %d", applied, marker.Index)
-	case applied < before:
-		return fmt.Errorf("the installed database has applied index %d, lower than this node's previous applied index %d", applied, before)
+	case applied < previouslyApplied:
+		return fmt.Errorf("the installed database has applied index %d, lower than this node's previous applied index %d",
+			applied, previouslyApplied)
 	}
 	return nil
 }
@@ -247,7 +258,8 @@ type receivedDatabase struct {
 // installed or rejected.
 func (r *receivedDatabase) Close() error {
 	err := r.File.Close()
-	if removeErr := os.Remove(r.Name()); !errors.Is(removeErr, os.ErrNotExist) { // the file is already gone if it was installed
+	// The file is already gone if it was installed.
+	if removeErr := os.Remove(r.Name()); !errors.Is(removeErr, os.ErrNotExist) {
 		err = errors.Join(err, removeErr)
 	}
 	return err

@@ -29,7 +29,7 @@ func (f *RestoreSource) MovedToSink() bool { return f.movedToSink }
 
 // WriteTo implements io.WriterTo.
 func (f *RestoreSource) WriteTo(w io.Writer) (int64, error) {
-	s, ok := w.(*sink)
+	target, ok := w.(*sink)
 	if !ok {
 		return 0, fmt.Errorf("restore: %T is not a sink from this store", w)
 	}
@@ -37,16 +37,18 @@ func (f *RestoreSource) WriteTo(w io.Writer) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
-	if err := os.Rename(f.path, s.path); err != nil {
+
+	if err := os.Rename(f.path, target.path); err != nil {
 		return 0, err
 	}
-	s.receivedDatabase, err = os.OpenFile(s.path, os.O_WRONLY, 0)
+	target.receivedDatabase, err = os.OpenFile(target.path, os.O_WRONLY, 0)
 	if err != nil {
 		return 0, err
 	}
-	s.writer = bulkio.NewWriter(s.receivedDatabase)
+
+	target.writer = bulkio.NewWriter(target.receivedDatabase)
 	f.movedToSink = true
-	s.meta.Size = info.Size()
+	target.meta.Size = info.Size()
 	return info.Size(), nil
 }
 

@@ -27,69 +27,76 @@ type databaseCopy struct {
 	lastReaderClosedAt time.Time
 }
 
+// openCopy opens a recent copy of the database, and creates one if necessary.
 func (s *Store) openCopy() (*raft.SnapshotMeta, io.ReadCloser, error) {
 	s.markerMu.Lock()
 	defer s.markerMu.Unlock()
 	s.mu.Lock()
-	c := s.latestCopy
-	if c != nil && time.Since(c.finishedAt) < s.cfg.CopyRetention {
-		c.openReaders++
+	dbCopy := s.latestCopy
+	if dbCopy != nil && time.Since(dbCopy.finishedAt) < s.cfg.CopyRetention {
+		dbCopy.openReaders++
 	} else {
-		c = nil
+		dbCopy = nil
 	}
 	s.mu.Unlock()
-	if c == nil {
+	if dbCopy == nil {
 		var err error
-		c, err = s.makeCopy()
+		dbCopy, err = s.makeCopy()
 		s.recordCopyResult(err)
 		if err != nil {
 			return nil, nil, err
 		}
 	}
-	r := &databaseCopyReader{store: s, source: c}
-	f, err := os.Open(c.path)
+
+	reader := &databaseCopyReader{store: s, source: dbCopy}
+	file, err := os.Open(dbCopy.path)
 	if err != nil {
-		return nil, nil, errors.Join(err, r.Close())
+		return nil, nil, errors.Join(err, reader.Close())
 	}
-	r.File = f
-	meta := c.meta
-	return &meta, r, nil
+	reader.File = file
+	meta := dbCopy.meta
+	return &meta, reader, nil
 }
 
 // makeCopy copies the database. It first retains the log from the current snapshot marker, so that this
 // entry and later entries are not trimmed (see retentionPoint).
 func (s *Store) makeCopy() (_ *databaseCopy, err error) {
-	m, ok := s.machine.LatestSnapshotMarker()
+	marker, ok := s.machine.LatestSnapshotMarker()
 	if !ok {
 		return nil, errors.New("there is no snapshot yet")
 	}
-	c := &databaseCopy{
-		meta:           *snapshotMeta(m),
+
+	dbCopy := &databaseCopy{
+		meta:           *snapshotMeta(marker),
 		path:           s.newPath("copy"),
-		retentionPoint: &retentionPoint{index: m.Index, term: m.Term},
+		retentionPoint: &retentionPoint{index: marker.Index, term: marker.Term},
 		openReaders:    1,
 	}
 	s.mu.Lock()
-	s.retentionPoints[c.retentionPoint] = struct{}{}
+	s.retentionPoints[dbCopy.retentionPoint] = struct{}{}
 	s.mu.Unlock()
+
 	start := time.Now()
-	s.unfinishedCopy.Store(&unfinishedCopy{path: c.path, estimatedSize: s.machine.Stats().DatabaseBytes})
+	s.unfinishedCopy.Store(&unfinishedCopy{path: dbCopy.path, estimatedSize: s.machine.Stats().DatabaseBytes})
 	defer s.unfinishedCopy.Store(nil)
-	c.meta.Size, err = s.machine.CopyDatabaseTo(s.cfg.RunContext(), c.path)
+	dbCopy.meta.Size, err = s.machine.CopyDatabaseTo(s.cfg.RunContext(), dbCopy.path)
 	if err != nil {
-		s.discardCopy(c)
+		s.discardCopy(dbCopy)
 		if s.cfg.OnCopyError != nil {
 			s.cfg.OnCopyError(err)
 		}
 		return nil, fmt.Errorf("copy the database: %w", err)
 	}
-	c.finishedAt = time.Now()
+
+	dbCopy.finishedAt = time.Now()
 	s.mu.Lock()
-	s.latestCopy = c
+	s.latestCopy = dbCopy
 	s.mu.Unlock()
+
 	s.metrics.databaseCopies.Inc()
-	s.cfg.Log.Info("copied the database for another node", obs.LogIndex(m.Index), slog.Int64("bytes", c.meta.Size), obs.Elapsed(time.Since(start)))
-	return c, nil
+	s.cfg.Log.Info("copied the database for another node",
+		obs.LogIndex(marker.Index), slog.Int64("bytes", dbCopy.meta.Size), obs.Elapsed(time.Since(start)))
+	return dbCopy, nil
 }
 
 // unfinishedCopy describes the file that makeCopy is writing.
@@ -150,6 +157,7 @@ func (s *Store) releaseCopy(c *databaseCopy) {
 	c.openReaders--
 	c.lastReaderClosedAt = time.Now()
 	s.mu.Unlock()
+
 	if s.cfg.DiskLow != nil && s.cfg.DiskLow() && s.retireCopy(c, 0) {
 		s.removeCopyFile(c)
 	}

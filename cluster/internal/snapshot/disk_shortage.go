@@ -33,9 +33,9 @@ func (s *Store) DiskShortageMessage() string {
 // follower. A lack of disk space sets the report, and a successful copy clears it. Other errors
 // leave the report unchanged.
 func (s *Store) recordCopyResult(err error) {
-	if e, ok := errors.AsType[*disk.CopySpaceError](err); ok {
+	if spaceErr, ok := errors.AsType[*disk.CopySpaceError](err); ok {
 		s.recordShortage(fmt.Sprintf("a follower cannot catch up, because this node has no disk space for the snapshot (%d MiB free, %d MiB needed)",
-			e.FreeBytes>>20, disk.CeilMiB(e.WriteBytes+e.MinFreeBytes)))
+			spaceErr.FreeBytes>>20, disk.CeilMiB(spaceErr.WriteBytes+spaceErr.MinFreeBytes)))
 	} else if err == nil {
 		s.lastDiskShortage.Store(nil)
 	}
@@ -45,9 +45,9 @@ func (s *Store) recordCopyResult(err error) {
 // the disk. It ignores other errors. The "written" parameter is the number of snapshot bytes that
 // were stored before the error.
 func (s *Store) recordReceiveError(err error, written int64) {
-	if e, ok := errors.AsType[*disk.CopySpaceError](err); ok {
+	if spaceErr, ok := errors.AsType[*disk.CopySpaceError](err); ok {
 		s.recordShortage(fmt.Sprintf("this node cannot catch up, because it has no disk space for the leader's snapshot (there was room for only %d MiB)",
-			max(written+e.FreeBytes-e.MinFreeBytes, 0)>>20))
+			max(written+spaceErr.FreeBytes-spaceErr.MinFreeBytes, 0)>>20))
 	}
 }
 

@@ -36,7 +36,8 @@
 // # Files
 //
 //   - applier.go: applying entries and installing received databases.
-//   - store.go: markers, copies and the log entries that copies need.
+//   - store.go: markers, and the sinks for local and received snapshots.
+//   - copy.go: copies for other nodes, and the log entries that they need.
 //   - backup_file.go: passing a backup to raft.Restore without copying it.
 //   - disk_shortage.go: reporting that a snapshot does not fit on the disk.
 package snapshot

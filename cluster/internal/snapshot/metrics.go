@@ -9,8 +9,11 @@ type metrics struct{ markersSet, databaseCopies, snapshotInstalls prometheus.Cou
 
 func newMetrics(reg prometheus.Registerer) *metrics {
 	return &metrics{
-		markersSet:       metric.Counter(reg, "orrery_cluster_snapshots_total", "Local Raft snapshots taken."),
-		databaseCopies:   metric.Counter(reg, "orrery_cluster_snapshot_copies_total", "Copies of the database created to send to other nodes."),
-		snapshotInstalls: metric.Counter(reg, "orrery_cluster_snapshot_installs_total", "Databases received from another node and installed."),
+		markersSet: metric.Counter(reg, "orrery_cluster_snapshots_total",
+			"Local Raft snapshots taken."),
+		databaseCopies: metric.Counter(reg, "orrery_cluster_snapshot_copies_total",
+			"Copies of the database created to send to other nodes."),
+		snapshotInstalls: metric.Counter(reg, "orrery_cluster_snapshot_installs_total",
+			"Databases received from another node and installed."),
 	}
 }

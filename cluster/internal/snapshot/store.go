@@ -137,6 +137,7 @@ func (s *Store) ResetDir() error {
 // MaxTrimmableIndex returns the highest index that may be deleted from the log.
 func (s *Store) MaxTrimmableIndex() uint64 {
 	limit := s.machine.SyncedIndex()
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for p := range s.retentionPoints {
@@ -167,6 +168,7 @@ func (s *Store) TermAt(index uint64) (term uint64, ok bool) {
 	if position := s.MarkerPosition(); position.Index == index {
 		return position.Term, true
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for p := range s.retentionPoints {
@@ -183,33 +185,36 @@ func (s *Store) ClearMarker() { s.markerPosition.Store(nil) }
 // recordMarkerInLogStore saves the marker in the log store. Startup uses the saved marker to detect
 // a database that was lost or rolled back. The method also caches the marker's position, so that
 // reading the position does not block.
-func (s *Store) recordMarkerInLogStore(m fsm.SnapshotMarker) error {
-	if !bytes.Equal(m.Configuration, s.lastStoredRaftConfig) {
-		if err := s.cfg.LogStore.Set(logstore.KeyRaftConfiguration, m.Configuration); err != nil {
+func (s *Store) recordMarkerInLogStore(marker fsm.SnapshotMarker) error {
+	if !bytes.Equal(marker.Configuration, s.lastStoredRaftConfig) {
+		if err := s.cfg.LogStore.Set(logstore.KeyRaftConfiguration, marker.Configuration); err != nil {
 			return err
 		}
-		s.lastStoredRaftConfig = m.Configuration
+		s.lastStoredRaftConfig = marker.Configuration
 	}
+
 	// Write the term before the index. A crash between the two writes then leaves the new term
 	// paired with the old index. A term that is too high is harmless.
-	if old := s.MarkerPosition(); old.Term != m.Term {
-		if err := s.cfg.LogStore.SetUint64(logstore.KeyMarkerTerm, m.Term); err != nil {
+	if old := s.MarkerPosition(); old.Term != marker.Term {
+		if err := s.cfg.LogStore.SetUint64(logstore.KeyMarkerTerm, marker.Term); err != nil {
 			return err
 		}
 	}
-	s.markerPosition.Store(&logstore.Position{Term: m.Term, Index: m.Index})
-	return s.cfg.LogStore.SetUint64(logstore.KeyHighestMarkerIndex, m.Index)
+
+	s.markerPosition.Store(&logstore.Position{Term: marker.Term, Index: marker.Index})
+	return s.cfg.LogStore.SetUint64(logstore.KeyHighestMarkerIndex, marker.Index)
 }
 
 // SetMarker writes the snapshot marker to the database and then records it in the log store.
-func (s *Store) SetMarker(ctx context.Context, m fsm.SnapshotMarker) error {
+func (s *Store) SetMarker(ctx context.Context, marker fsm.SnapshotMarker) error {
 	s.markerMu.Lock()
 	defer s.markerMu.Unlock()
-	if err := s.machine.MarkSnapshot(ctx, m); err != nil {
-		return fmt.Errorf("set snapshot marker at index %d: %w", m.Index, err)
+
+	if err := s.machine.MarkSnapshot(ctx, marker); err != nil {
+		return fmt.Errorf("set snapshot marker at index %d: %w", marker.Index, err)
 	}
 	s.metrics.markersSet.Inc()
-	return s.recordMarkerInLogStore(m)
+	return s.recordMarkerInLogStore(marker)
 }
 
 // beginInstall records in the log store that an installation is in progress. Call it before the
@@ -254,6 +259,7 @@ func (s *Store) advanceEpochAndLockMarker() (release func()) {
 		s.snapshotReleased.Wait()
 	}
 	s.mu.Unlock()
+
 	s.markerMu.Lock()
 	s.mu.Lock()
 	s.latestCopy = nil
@@ -269,10 +275,10 @@ type localSnapshot struct {
 }
 
 // Persist implements raft.FSMSnapshot. It writes no data. Closing the sink sets the marker.
-func (l *localSnapshot) Persist(to raft.SnapshotSink) error {
-	s, ok := to.(*sink)
+func (l *localSnapshot) Persist(raftSink raft.SnapshotSink) error {
+	s, ok := raftSink.(*sink)
 	if !ok {
-		return fmt.Errorf("persist: %T is not a sink from this store", to)
+		return fmt.Errorf("persist: %T is not a sink from this store", raftSink)
 	}
 	s.localSnapshot = l
 	return s.Close()
@@ -313,7 +319,9 @@ type sink struct {
 }
 
 // Create implements raft.SnapshotStore.
-func (s *Store) Create(version raft.SnapshotVersion, index, term uint64, conf raft.Configuration, confIndex uint64, _ raft.Transport) (raft.SnapshotSink, error) {
+func (s *Store) Create(version raft.SnapshotVersion, index, term uint64,
+	conf raft.Configuration, confIndex uint64, _ raft.Transport,
+) (raft.SnapshotSink, error) {
 	path := s.newPath("received")
 	return &sink{
 		store: s,
@@ -340,6 +348,7 @@ func (s *sink) Write(b []byte) (int, error) {
 		s.store.recordReceiveError(err, s.meta.Size)
 		return 0, err
 	}
+
 	if s.receivedDatabase == nil {
 		f, err := os.OpenFile(s.path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 		if err != nil {
@@ -348,6 +357,7 @@ func (s *sink) Write(b []byte) (int, error) {
 		s.receivedDatabase = f
 		s.writer = bulkio.NewWriter(f)
 	}
+
 	n, err := s.writer.Write(b)
 	s.meta.Size += int64(n)
 	return n, err
@@ -385,6 +395,7 @@ func (s *sink) closeReceived() error {
 	if err := errors.Join(s.writer.Wait(), s.receivedDatabase.Sync(), s.receivedDatabase.Close()); err != nil {
 		return errors.Join(err, os.Remove(s.path))
 	}
+
 	s.store.mu.Lock()
 	defer s.store.mu.Unlock()
 	s.store.receivedSinksByID[s.meta.ID] = s
@@ -396,6 +407,7 @@ func (s *sink) Cancel() error {
 	if s.closed {
 		return nil
 	}
+
 	s.closed = true
 	s.closeErr = errors.New("cancelled")
 	if s.receivedDatabase == nil {
@@ -433,17 +445,19 @@ func snapshotMeta(m fsm.SnapshotMarker) *raft.SnapshotMeta {
 // marker can change after Raft gets the ID from List.
 func (s *Store) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	s.mu.Lock()
-	got, ok := s.receivedSinksByID[id]
+	received, isReceived := s.receivedSinksByID[id]
 	delete(s.receivedSinksByID, id)
 	s.mu.Unlock()
-	if ok {
-		f, err := os.Open(got.path)
+
+	if isReceived {
+		file, err := os.Open(received.path)
 		if err != nil {
 			return nil, nil, err
 		}
-		meta := got.meta
-		return &meta, &receivedDatabase{File: f, meta: meta}, nil
+		meta := received.meta
+		return &meta, &receivedDatabase{File: file, meta: meta}, nil
 	}
+
 	if s.cfg.AwaitSnapshotDemand != nil {
 		if err := s.cfg.AwaitSnapshotDemand(s.cfg.RunContext()); err != nil {
 			return nil, nil, err
