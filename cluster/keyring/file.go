@@ -30,16 +30,19 @@ func (r *Ring) Reload() (changed bool, err error) {
 	if r.keyFilePath == "" {
 		return false, nil
 	}
+
 	data, err := readFile(r.keyFilePath)
 	if err != nil {
 		return false, err
 	}
+
 	r.reloadMu.Lock()
 	defer r.reloadMu.Unlock()
 	hash := sha256.Sum256(data)
 	if hash == r.fileHash {
 		return false, nil // parsing is slow, because it signs two certificates for each key
 	}
+
 	keys, err := parseFile(r.keyFilePath, data)
 	if err != nil {
 		return false, err
@@ -49,15 +52,17 @@ func (r *Ring) Reload() (changed bool, err error) {
 }
 
 func readFile(path string) ([]byte, error) {
-	f, err := os.Open(path)
+	file, err := os.Open(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return nil, fmt.Errorf("the cluster key file %s does not exist; copy it from another node; if no node has a key file, create the file with `orrery cluster key --out %s` and copy it to every node", path, path)
+		return nil, fmt.Errorf("the cluster key file %s does not exist; copy it from another node; if no node has a key file, create the file with `orrery cluster key --out %s` and copy it to every node",
+			path, path)
 	case err != nil:
 		return nil, fmt.Errorf("cannot read the cluster key file: %w", err)
 	}
-	defer f.Close()
-	data, err := io.ReadAll(io.LimitReader(f, maxKeyFileBytes+1))
+	defer file.Close()
+
+	data, err := io.ReadAll(io.LimitReader(file, maxKeyFileBytes+1))
 	if err != nil {
 		return nil, fmt.Errorf("cannot read the cluster key file: %w", err)
 	}
@@ -82,12 +87,13 @@ func parseFile(path string, data []byte) ([]*clusterKey, error) {
 		if text == "" {
 			continue
 		}
-		k, err := parseKey(text)
+		key, err := parseKey(text)
 		if err != nil {
 			return nil, fmt.Errorf("line %d of the cluster key file %s %w; %s", line, path, err, keyFileAdvice)
 		}
-		keys = append(keys, k)
+		keys = append(keys, key)
 	}
+
 	if len(keys) == 0 {
 		return nil, fmt.Errorf("there is no key in the cluster key file %s; %s", path, keyFileAdvice)
 	}

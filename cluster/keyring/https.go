@@ -36,6 +36,7 @@ func deriveHTTPSCA(keyID string, seed, serial []byte) (*httpsCA, error) {
 	if err != nil {
 		return nil, fmt.Errorf("derive the HTTPS CA's key: %w", err)
 	}
+
 	cert, err := selfSignCA(&x509.Certificate{Subject: pkix.Name{CommonName: trust.ClusterCAPrefix + keyID}}, serial, key)
 	return &httpsCA{cert: cert, key: key}, err
 }
@@ -59,6 +60,7 @@ func (r *Ring) IssueHTTPSCert(hosts []string, now time.Time) (*tls.Certificate, 
 	if err != nil {
 		return nil, err
 	}
+
 	template := &x509.Certificate{
 		Subject:     pkix.Name{CommonName: "Orrery node"},
 		NotBefore:   now.Add(-httpsCertBackdating),
@@ -77,6 +79,7 @@ func (r *Ring) IssueHTTPSCert(hosts []string, now time.Time) (*tls.Certificate, 
 	if err != nil {
 		return nil, err
 	}
+
 	for _, other := range keys[1:] {
 		cross := *ca.cert
 		cross.SerialNumber = nil // choose a random one
@@ -86,6 +89,7 @@ func (r *Ring) IssueHTTPSCert(hosts []string, now time.Time) (*tls.Certificate, 
 		}
 		cert.Certificate = append(cert.Certificate, der)
 	}
+
 	for _, k := range keys {
 		cert.Certificate = append(cert.Certificate, k.https.cert.Raw)
 	}

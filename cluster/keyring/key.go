@@ -64,13 +64,14 @@ func deriveClusterKey(secret []byte) (*clusterKey, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var firstErr error
 	expand := func(label string, size int) []byte {
-		out, err := hkdf.Expand(sha256.New, prk, "orrery v1 "+label, size)
+		derived, err := hkdf.Expand(sha256.New, prk, "orrery v1 "+label, size)
 		if firstErr == nil {
 			firstErr = err
 		}
-		return out
+		return derived
 	}
 	id, gossip := expand("id", 4), expand("gossip", keySizeBytes)
 	seed, serial := expand("ca", ed25519.SeedSize), expand("ca serial", 16)
@@ -78,17 +79,18 @@ func deriveClusterKey(secret []byte) (*clusterKey, error) {
 	if firstErr != nil {
 		return nil, firstErr
 	}
-	k := &clusterKey{id: hex.EncodeToString(id), gossipKey: gossip, caPrivateKey: ed25519.NewKeyFromSeed(seed)}
-	template := &x509.Certificate{Subject: pkix.Name{CommonName: "Orrery cluster key " + k.id}, MaxPathLenZero: true}
-	k.caCert, err = selfSignCA(template, serial, k.caPrivateKey)
+
+	key := &clusterKey{id: hex.EncodeToString(id), gossipKey: gossip, caPrivateKey: ed25519.NewKeyFromSeed(seed)}
+	template := &x509.Certificate{Subject: pkix.Name{CommonName: "Orrery cluster key " + key.id}, MaxPathLenZero: true}
+	key.caCert, err = selfSignCA(template, serial, key.caPrivateKey)
 	if err != nil {
 		return nil, err
 	}
-	k.https, err = deriveHTTPSCA(k.id, httpsSeed, httpsSerial)
+	key.https, err = deriveHTTPSCA(key.id, httpsSeed, httpsSerial)
 	if err != nil {
 		return nil, err
 	}
-	return k, nil
+	return key, nil
 }
 
 // issueCert generates a key pair for a node and returns it with a certificate signed by k's CA.
@@ -97,6 +99,7 @@ func (k *clusterKey) issueCert(node string) (*tls.Certificate, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	template := &x509.Certificate{
 		Subject:     pkix.Name{CommonName: node},
 		NotBefore:   certNotBefore,
@@ -118,6 +121,7 @@ func selfSignCA(template *x509.Certificate, serial []byte, key crypto.Signer) (*
 	template.IsCA = true
 	template.BasicConstraintsValid = true
 	template.KeyUsage = x509.KeyUsageCertSign
+
 	der, err := x509.CreateCertificate(nil, template, template, key.Public(), key)
 	if err != nil {
 		return nil, fmt.Errorf("create CA certificate: %w", err)

@@ -64,12 +64,14 @@ func (r *Ring) replace(keys []*clusterKey) (changed bool) {
 			unique = append(unique, k)
 		}
 	}
+
 	r.updateMu.Lock()
 	defer r.updateMu.Unlock()
 	old := r.currentKeys.Load()
 	if old != nil && slices.EqualFunc(old.keys, unique, func(a, b *clusterKey) bool { return a.id == b.id }) {
 		return false
 	}
+
 	r.currentKeys.Store(&keySet{keys: unique, replaced: make(chan struct{}), nodeCerts: map[string]*tls.Certificate{}})
 	if old != nil {
 		close(old.replaced)
@@ -92,8 +94,8 @@ func (r *Ring) KeyIDs() []string {
 }
 
 // HasKeyID reports whether the key with the given ID is currently accepted.
-func (r *Ring) HasKeyID(name string) bool {
-	return slices.ContainsFunc(r.currentKeys.Load().keys, func(k *clusterKey) bool { return k.id == name })
+func (r *Ring) HasKeyID(id string) bool {
+	return slices.ContainsFunc(r.currentKeys.Load().keys, func(k *clusterKey) bool { return k.id == id })
 }
 
 // GossipKeys returns the 32-byte keys for gossip packets. Encrypt with the first key, and try every

@@ -50,42 +50,44 @@ func (r *Ring) ClientConfig(node, alpn string) *tls.Config {
 
 // nodeCert returns a certificate for the given node. The ring's first key issues the certificate.
 func (r *Ring) nodeCert(node string) (*tls.Certificate, error) {
-	s := r.currentKeys.Load()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if c := s.nodeCerts[node]; c != nil {
-		return c, nil
+	current := r.currentKeys.Load()
+	current.mu.Lock()
+	defer current.mu.Unlock()
+	if cert := current.nodeCerts[node]; cert != nil {
+		return cert, nil
 	}
-	c, err := s.keys[0].issueCert(node)
+
+	cert, err := current.keys[0].issueCert(node)
 	if err != nil {
 		return nil, err
 	}
-	s.nodeCerts[node] = c
-	return c, nil
+	current.nodeCerts[node] = cert
+	return cert, nil
 }
 
-func (r *Ring) verifyPeer(cs tls.ConnectionState) error {
-	_, err := r.AuthenticatePeer(cs)
+func (r *Ring) verifyPeer(state tls.ConnectionState) error {
+	_, err := r.AuthenticatePeer(state)
 	return err
 }
 
 // AuthenticatePeer identifies the peer of a TLS connection, or returns errNoCertificate or
 // ErrWrongKey. It checks the peer's certificate against the ring's current keys. If the peer's key
 // has been removed since the handshake, authentication therefore fails.
-func (r *Ring) AuthenticatePeer(cs tls.ConnectionState) (Peer, error) {
-	if len(cs.PeerCertificates) == 0 {
+func (r *Ring) AuthenticatePeer(state tls.ConnectionState) (Peer, error) {
+	if len(state.PeerCertificates) == 0 {
 		return Peer{}, errNoCertificate
 	}
-	leaf := cs.PeerCertificates[0]
-	for _, k := range r.currentKeys.Load().keys {
-		if !bytes.Equal(leaf.AuthorityKeyId, k.caCert.SubjectKeyId) {
+
+	leaf := state.PeerCertificates[0]
+	for _, key := range r.currentKeys.Load().keys {
+		if !bytes.Equal(leaf.AuthorityKeyId, key.caCert.SubjectKeyId) {
 			continue
 		}
 		// The handshake has already proved that the peer holds the private key of the leaf
 		// certificate. What remains is to check that the cluster's CA signed the certificate.
 		// Reject the CA certificate itself, because a real node never presents it as the leaf.
-		if leaf.CheckSignatureFrom(k.caCert) == nil && !leaf.IsCA && leaf.Subject.CommonName != "" {
-			return Peer{NodeID: leaf.Subject.CommonName, KeyID: k.id}, nil
+		if leaf.CheckSignatureFrom(key.caCert) == nil && !leaf.IsCA && leaf.Subject.CommonName != "" {
+			return Peer{NodeID: leaf.Subject.CommonName, KeyID: key.id}, nil
 		}
 	}
 	return Peer{}, ErrWrongKey
