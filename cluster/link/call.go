@@ -51,7 +51,8 @@ func (m *Mesh) Call(ctx context.Context, node, method string, body []byte) ([]by
 }
 
 func (m *Mesh) unknownMethodError(method string) error {
-	return job.Errorf(job.Invalid, "unknown_method", "node %s does not support the method %s; it may be running a different version", m.cfg.NodeID, method)
+	return job.Errorf(job.Invalid, "unknown_method",
+		"node %s does not support the method %s; it may be running a different version", m.cfg.NodeID, method)
 }
 
 // call sends a request and waits for its response.
@@ -64,9 +65,10 @@ func (c *conn) call(ctx context.Context, method string, body []byte) ([]byte, er
 	if err != nil {
 		return nil, unreachableError(c.peerID, err)
 	}
+
 	select {
-	case r := <-call.reply:
-		return r.body, r.err
+	case result := <-call.reply:
+		return result.body, result.err
 	case <-ctx.Done():
 		return c.cancelCall(ctx, id, call)
 	}
@@ -79,9 +81,10 @@ func (c *conn) cancelCall(ctx context.Context, id uint64, call *pendingCall) ([]
 	c.mu.Lock()
 	if _, open := c.pendingCalls[id]; !open {
 		c.mu.Unlock()
-		r := <-call.reply // the result has been delivered, or is about to be
-		return r.body, r.err
+		result := <-call.reply // the result has been delivered, or is about to be
+		return result.body, result.err
 	}
+
 	defer c.mu.Unlock()
 	delete(c.pendingCalls, id)
 	if !call.handedToWriter {
@@ -131,10 +134,15 @@ func (m *Mesh) Send(node, method string, body []byte) bool {
 }
 
 func (m *Mesh) handleOneWayMessage(ctx context.Context, from, method string, body []byte) {
-	h := m.handlers[method]
-	if h == nil {
-		m.log.DebugContext(ctx, "ignored a message with an unknown method; the sender may be running a different version", obs.Node(from), slog.String("method", method))
+	handler := m.handlers[method]
+	if handler == nil {
+		m.log.DebugContext(ctx, "ignored a message with an unknown method; the sender may be running a different version",
+			obs.Node(from), slog.String("method", method))
 		return
 	}
-	_ = m.recoverPanic(method, func() error { _, err := h(ctx, from, body); return err })
+
+	_ = m.recoverPanic(method, func() error {
+		_, err := handler(ctx, from, body)
+		return err
+	})
 }

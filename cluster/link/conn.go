@@ -57,12 +57,12 @@ type queuedMessage struct {
 	stream *streamReader
 }
 
-func newConn(m *Mesh, node string, nc net.Conn, dialed bool) *conn {
+func newConn(mesh *Mesh, node string, netConn net.Conn, outbound bool) *conn {
 	return &conn{
-		mesh:                m,
+		mesh:                mesh,
 		peerID:              node,
-		outbound:            dialed,
-		netConn:             nc,
+		outbound:            outbound,
+		netConn:             netConn,
 		writerWake:          make(chan struct{}, 1),
 		closed:              make(chan struct{}),
 		finished:            make(chan struct{}),
@@ -80,13 +80,16 @@ func (c *conn) run(ctx context.Context) {
 	log := c.mesh.log.With(obs.Node(c.peerID), slog.Bool("outbound", c.outbound))
 	log.InfoContext(ctx, "link established")
 	c.ws.SetReadLimit(maxMessageBytes + targetFrameBytes)
+
 	connCtx, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
 	stop := context.AfterFunc(ctx, func() { c.closeAfterFlush(errMeshStopped) })
 	defer stop()
+
 	var writing sync.WaitGroup
 	writing.Go(c.writeLoop)
 	c.closeImmediately(c.readLoop(connCtx))
 	cancel(c.closeErr)
+
 	writing.Wait()
 	_ = c.ws.CloseNow()
 	log.InfoContext(ctx, "link closed", obs.Err(c.closeErr))
@@ -111,12 +114,14 @@ func (c *conn) closeAfterFlush(cause error) {
 		c.mu.Unlock()
 		return
 	}
+
 	c.closeErr = cause
 	pending, streams := c.pendingCalls, c.streamReaders
 	c.pendingCalls = nil
 	c.streamReaders = nil
 	_ = c.netConn.SetWriteDeadline(time.Now().Add(closeFlushTimeout))
 	close(c.closed)
+
 	for _, call := range pending {
 		if call.handedToWriter {
 			call.complete(nil, outcomeUnknownError(c.peerID, cause))
@@ -125,17 +130,18 @@ func (c *conn) closeAfterFlush(cause error) {
 		}
 	}
 	c.mu.Unlock()
-	for _, r := range streams {
-		r.close(brokenStreamError(c.peerID, cause))
+
+	for _, stream := range streams {
+		stream.close(brokenStreamError(c.peerID, cause))
 	}
 	chanutil.Notify(c.writerWake)
 }
 
-// enqueue queues a message. It blocks while the queue is full. If m starts a call or a stream,
+// enqueue queues a message. It blocks while the queue is full. If msg starts a call or a stream,
 // enqueue registers that call or stream and returns its ID.
-func (c *conn) enqueue(ctx context.Context, m queuedMessage) (id uint64, err error) {
+func (c *conn) enqueue(ctx context.Context, msg queuedMessage) (id uint64, err error) {
 	for {
-		spaceAvailable, id, err := c.enqueueOrWaitChan(m)
+		spaceAvailable, id, err := c.enqueueOrWaitChan(msg)
 		if spaceAvailable == nil {
 			return id, err
 		}
@@ -150,29 +156,31 @@ func (c *conn) enqueue(ctx context.Context, m queuedMessage) (id uint64, err err
 
 // enqueueOrWaitChan queues a message if the queue has space. Otherwise it returns a channel that is
 // closed when the caller should try again.
-func (c *conn) enqueueOrWaitChan(m queuedMessage) (spaceAvailable <-chan struct{}, id uint64, err error) {
+func (c *conn) enqueueOrWaitChan(msg queuedMessage) (spaceAvailable <-chan struct{}, id uint64, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	if c.closeErr != nil {
 		return nil, 0, c.closeErr
 	}
-	if c.queueFull(&m.message) {
+	if c.queueFull(&msg.message) {
 		if c.spaceAvailable == nil {
 			c.spaceAvailable = make(chan struct{})
 		}
 		return c.spaceAvailable, 0, nil
 	}
-	if m.call != nil || m.stream != nil {
+
+	if msg.call != nil || msg.stream != nil {
 		c.lastRequestID++
-		m.ID = c.lastRequestID
-		if m.call != nil {
-			c.pendingCalls[m.ID] = m.call
+		msg.ID = c.lastRequestID
+		if msg.call != nil {
+			c.pendingCalls[msg.ID] = msg.call
 		} else {
-			c.streamReaders[m.ID] = m.stream
+			c.streamReaders[msg.ID] = msg.stream
 		}
 	}
-	c.appendToQueue(m)
-	return nil, m.ID, nil
+	c.appendToQueue(msg)
+	return nil, msg.ID, nil
 }
 
 // tryEnqueue queues a message unless the queue is full or closed, and reports whether it did.
@@ -234,12 +242,14 @@ func (c *conn) dequeueBatch(batch []message) (_ []message, closing bool) {
 		taken += size
 		n++
 	}
+
 	clear(c.sendQueue[:n])
 	c.sendQueue = c.sendQueue[n:]
 	if len(c.sendQueue) == 0 {
 		c.sendQueue = nil
 	}
 	c.queuedBytes -= taken
+
 	if c.spaceAvailable != nil && c.queuedBytes <= c.mesh.cfg.MaxSendQueueBytes/2 {
 		close(c.spaceAvailable)
 		c.spaceAvailable = nil
@@ -253,6 +263,7 @@ func (c *conn) writeLoop() {
 	defer c.dropQueued()
 	tick := time.NewTicker(c.mesh.cfg.HeartbeatInterval)
 	defer tick.Stop()
+
 	var batch []message
 	for {
 		select {
@@ -260,6 +271,7 @@ func (c *conn) writeLoop() {
 		case <-tick.C:
 			c.enqueueBypassingLimit(message{Kind: kindHeartbeat})
 		}
+
 		for {
 			var closing bool
 			batch, closing = c.dequeueBatch(batch[:0])
@@ -296,6 +308,7 @@ func (c *conn) readLoop(ctx context.Context) error {
 	if !c.outbound {
 		handle = func(msg *message) { c.handleRequest(ctx, msg) }
 	}
+
 	var buf bytes.Buffer
 	for {
 		if err := c.readFrame(&buf); err != nil {
@@ -305,6 +318,7 @@ func (c *conn) readLoop(ctx context.Context) error {
 		if err := decodeFrame(bytes.Clone(buf.Bytes()), handle); err != nil {
 			return err
 		}
+
 		buf.Reset()
 		if buf.Cap() > 4*targetFrameBytes {
 			buf = bytes.Buffer{}
@@ -316,9 +330,9 @@ func (c *conn) readLoop(ctx context.Context) error {
 // arriving.
 func (c *conn) readFrame(buf *bytes.Buffer) error {
 	c.extendReadDeadline()
-	_, r, err := c.ws.Reader(context.Background())
+	_, reader, err := c.ws.Reader(context.Background())
 	for err == nil {
-		_, err = io.CopyN(buf, r, targetFrameBytes/4)
+		_, err = io.CopyN(buf, reader, targetFrameBytes/4)
 		if err == io.EOF { //nolint:errorlint // a wrapped io.EOF is a lost connection
 			return nil
 		}
@@ -333,20 +347,23 @@ func (c *conn) extendReadDeadline() {
 
 // writeFrame sends the messages in one frame, and clears batch.
 func (c *conn) writeFrame(batch []message) (err error) {
-	b := beginFrame(c.writeBuf)
+	frame := beginFrame(c.writeBuf)
 	for i := range batch {
-		b, err = batch[i].MarshalMsg(b)
+		frame, err = batch[i].MarshalMsg(frame)
 		if err != nil {
 			return err
 		}
 	}
 	clear(batch)
-	b = endFrame(b, len(batch))
-	if cap(b) <= 4*targetFrameBytes { // do not retain the buffer of an unusually large message
-		c.writeBuf = b
+	frame = endFrame(frame, len(batch))
+	if cap(frame) <= 4*targetFrameBytes { // do not retain the buffer of an unusually large message
+		c.writeBuf = frame
 	}
+
 	c.mesh.metrics.framesOut.Inc()
-	c.mesh.metrics.bytesOut.Add(float64(len(b)))
+	c.mesh.metrics.bytesOut.Add(float64(len(frame)))
 	// A cancelable context would make the WebSocket library set up a timer for each write.
-	return c.coalescer.BatchWrites(len(b), func() error { return c.ws.Write(context.Background(), websocket.MessageBinary, b) })
+	return c.coalescer.BatchWrites(len(frame), func() error {
+		return c.ws.Write(context.Background(), websocket.MessageBinary, frame)
+	})
 }

@@ -30,7 +30,8 @@ func unreachableError(node string, cause error) error {
 // outcomeUnknownError returns the error for a request that was sent but got no response.
 func outcomeUnknownError(node string, cause error) error {
 	e := *job.ErrOutcomeUnknown
-	e.Message = fmt.Sprintf("the connection to node %s was lost while a request was in flight; the request may or may not have taken effect", node)
+	e.Message = fmt.Sprintf("the connection to node %s was lost while a request was in flight; the request may or may not have taken effect",
+		node)
 	return fmt.Errorf("%w: %w", &e, cause)
 }
 
@@ -47,12 +48,12 @@ func toWireError(err error) *wireError {
 	if err == nil {
 		return nil
 	}
-	if e, ok := errors.AsType[*job.Error](err); ok {
-		w := &wireError{Kind: e.Kind, Code: e.Code, Message: e.Message, Hint: e.Hint}
-		if len(e.HintParts) > 0 {
-			w.HintParts, _ = json.Marshal(e.HintParts) // strings always encode
+	if jobErr, ok := errors.AsType[*job.Error](err); ok {
+		wire := &wireError{Kind: jobErr.Kind, Code: jobErr.Code, Message: jobErr.Message, Hint: jobErr.Hint}
+		if len(jobErr.HintParts) > 0 {
+			wire.HintParts, _ = json.Marshal(jobErr.HintParts) // strings always encode
 		}
-		return w
+		return wire
 	}
 	return &wireError{Kind: job.Internal, Code: "internal", Message: err.Error()}
 }
@@ -63,6 +64,7 @@ func (w *wireError) toJobError() error {
 		return nil
 	}
 	e := &job.Error{Kind: w.Kind, Code: w.Code, Message: w.Message, Hint: w.Hint}
+
 	if err := json.Unmarshal(w.HintParts, &e.HintParts); err != nil {
 		e.HintParts = nil // there are none, and Hint is complete without them
 	}

@@ -30,18 +30,20 @@ func endFrame(b []byte, count int) []byte {
 // The message bodies point into b. decodeFrame is safe on hostile input, because it never allocates
 // based on a size that the sender claims.
 func decodeFrame(b []byte, handle func(*message)) error {
-	n, b, err := msgp.ReadArrayHeaderBytes(b)
+	count, b, err := msgp.ReadArrayHeaderBytes(b)
 	if err != nil {
 		return fmt.Errorf("%w: not an array", errMalformedFrame)
 	}
-	for i := range n {
-		var m message
-		b, err = m.UnmarshalMsg(b)
+
+	for i := range count {
+		var msg message
+		b, err = msg.UnmarshalMsg(b)
 		if err != nil {
-			return fmt.Errorf("%w: message %d of %d: %w", errMalformedFrame, i, n, err)
+			return fmt.Errorf("%w: message %d of %d: %w", errMalformedFrame, i, count, err)
 		}
-		handle(&m)
+		handle(&msg)
 	}
+
 	if len(b) > 0 {
 		return fmt.Errorf("%w: %d trailing bytes", errMalformedFrame, len(b))
 	}

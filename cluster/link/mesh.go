@@ -99,12 +99,15 @@ func (m *Mesh) Run(ctx context.Context) error {
 		m.startReconnectLoop(p)
 	}
 	m.mu.Unlock()
+
 	err := m.acceptLoop(ctx)
 	cancel()
+
 	m.mu.Lock()
 	m.startReconnectLoop = func(*peer) {}
 	close(m.runDoneCh)
 	m.mu.Unlock()
+
 	m.connWG.Wait()
 	m.awaitHandlers(ctx)
 	return err
@@ -119,6 +122,7 @@ func (m *Mesh) awaitHandlers(ctx context.Context) {
 		m.handlerWG.Wait()
 		close(done)
 	}()
+
 	select {
 	case <-done:
 	case <-time.After(handlerDrainTimeout):
@@ -130,8 +134,11 @@ func (m *Mesh) awaitHandlers(ctx context.Context) {
 func (m *Mesh) recoverPanic(method string, f func() error) (err error) {
 	defer func() {
 		if v := recover(); v != nil {
-			m.log.Error("handler panicked", slog.String("method", method), slog.Any("panic", v), slog.String("stack", string(debug.Stack())))
-			err = job.Errorf(job.Internal, "panic", "request %s failed on node %s because of an internal error; see that node's log for details", method, m.cfg.NodeID)
+			m.log.Error("handler panicked",
+				slog.String("method", method), slog.Any("panic", v), slog.String("stack", string(debug.Stack())))
+			err = job.Errorf(job.Internal, "panic",
+				"request %s failed on node %s because of an internal error; see that node's log for details",
+				method, m.cfg.NodeID)
 		}
 	}()
 	return f()
@@ -140,7 +147,8 @@ func (m *Mesh) recoverPanic(method string, f func() error) (err error) {
 // checkMessageSize returns an error if body exceeds maxMessageBytes.
 func checkMessageSize(body []byte) error {
 	if len(body) > maxMessageBytes {
-		return job.Errorf(job.TooLarge, "message_too_large", "a message of %d bytes is too large to send between nodes; the limit is %d", len(body), maxMessageBytes)
+		return job.Errorf(job.TooLarge, "message_too_large",
+			"a message of %d bytes is too large to send between nodes; the limit is %d", len(body), maxMessageBytes)
 	}
 	return nil
 }

@@ -81,11 +81,13 @@ func (m *Mesh) getOrCreatePeer(node string) *peer {
 	if p := m.findPeer(node); p != nil {
 		return p
 	}
+
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if p := m.peers[node]; p != nil {
 		return p
 	}
+
 	p := &peer{nodeID: node, retryNow: make(chan struct{}, 1), dialAttemptDone: make(chan struct{})}
 	m.peers[node] = p
 	if m.startReconnectLoop != nil {
@@ -113,10 +115,12 @@ func (m *Mesh) Disconnect(node string) {
 	if p == nil {
 		return
 	}
+
 	p.mu.Lock()
 	p.keepConnected = false
 	p.removed = true
 	p.mu.Unlock()
+
 	p.skipBackoff()
 	if c := p.currentConn.Load(); c != nil {
 		c.closeImmediately(errConnNotNeeded)
@@ -148,6 +152,7 @@ func (m *Mesh) awaitConn(ctx context.Context, node string) (*conn, error) {
 	if c := p.connIfOpen(); c != nil {
 		return c, nil
 	}
+
 	p.mu.Lock()
 	if p.removed {
 		p.mu.Unlock()
@@ -161,12 +166,14 @@ func (m *Mesh) awaitConn(ctx context.Context, node string) (*conn, error) {
 		defer p.mu.Unlock()
 		p.callsAwaitingConn--
 	}()
+
 	for {
 		// Check again for an open connection before waiting. A dial may have succeeded just before
 		// p.dialAttemptDone was read, and that channel would not report it.
 		if c := p.connIfOpen(); c != nil {
 			return c, nil
 		}
+
 		p.skipBackoff()
 		select {
 		case <-attemptDone:
@@ -175,6 +182,7 @@ func (m *Mesh) awaitConn(ctx context.Context, node string) (*conn, error) {
 		case <-ctx.Done():
 			return nil, unreachableError(node, context.Cause(ctx))
 		}
+
 		p.mu.Lock()
 		err := p.lastDialErr
 		attemptDone = p.dialAttemptDone
@@ -199,6 +207,7 @@ func (m *Mesh) reconnectLoop(ctx context.Context, p *peer) {
 				return
 			}
 		}
+
 		start := time.Now()
 		m.dialAndRunConn(ctx, p)
 		if ctx.Err() != nil {
@@ -208,6 +217,7 @@ func (m *Mesh) reconnectLoop(ctx context.Context, p *peer) {
 			backoff = minBackoff // the connection was stable, so reconnect immediately
 			continue
 		}
+
 		ctxutil.Sleep(ctx, minBackoff) // skipBackoff cannot shorten this part
 		select {
 		case <-ctx.Done():
@@ -227,13 +237,15 @@ func (m *Mesh) dialAndRunConn(ctx context.Context, p *peer) {
 		p.finishDialAttempt(err)
 		return
 	}
+
 	p.currentConn.Store(c)
 	if p.isRemoved() {
 		c.closeImmediately(errConnNotNeeded)
 	}
 	p.finishDialAttempt(nil)
-	for _, f := range m.onConnected {
-		f(p.nodeID)
+
+	for _, callback := range m.onConnected {
+		callback(p.nodeID)
 	}
 	c.run(ctx)
 }

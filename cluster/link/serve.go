@@ -54,51 +54,53 @@ func (c *conn) handleRequest(ctx context.Context, msg *message) {
 
 // trackRequest registers an active request. It returns false if the connection is closed or a limit
 // would be exceeded.
-func (c *conn) trackRequest(r *activeRequest) bool {
+func (c *conn) trackRequest(req *activeRequest) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	outOfBytes := c.activeRequestBytes > 0 && c.activeRequestBytes+r.size() > c.mesh.cfg.MaxActiveRequestBytes
-	if c.closeErr != nil || outOfBytes || c.activeByMethod[r.Method] >= c.mesh.cfg.MaxActiveRequestsPerPeer {
+
+	outOfBytes := c.activeRequestBytes > 0 && c.activeRequestBytes+req.size() > c.mesh.cfg.MaxActiveRequestBytes
+	if c.closeErr != nil || outOfBytes || c.activeByMethod[req.Method] >= c.mesh.cfg.MaxActiveRequestsPerPeer {
 		return false
 	}
-	c.inboundRequestsByID[r.ID] = r
-	c.activeByMethod[r.Method]++
-	c.activeRequestBytes += r.size()
+	c.inboundRequestsByID[req.ID] = req
+	c.activeByMethod[req.Method]++
+	c.activeRequestBytes += req.size()
 	return true
 }
 
 // untrackRequest cancels the context of a finished request. The request then no longer counts
 // toward Config.MaxActiveRequestsPerPeer and Config.MaxActiveRequestBytes.
-func (c *conn) untrackRequest(r *activeRequest) {
-	r.cancel()
+func (c *conn) untrackRequest(req *activeRequest) {
+	req.cancel()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	delete(c.inboundRequestsByID, r.ID)
-	c.activeByMethod[r.Method]--
-	c.activeRequestBytes -= r.size()
+	delete(c.inboundRequestsByID, req.ID)
+	c.activeByMethod[req.Method]--
+	c.activeRequestBytes -= req.size()
 }
 
-// acquireCredit waits until the stream's credit is positive and then subtracts n bytes. The credit
-// may become negative.
-func (c *conn) acquireCredit(ctx context.Context, r *activeRequest, n int64) error {
+// acquireCredit waits until the stream's credit is positive and then subtracts the given bytes. The
+// credit may become negative.
+func (c *conn) acquireCredit(ctx context.Context, req *activeRequest, bytes int64) error {
 	for {
 		c.mu.Lock()
 		if ctx.Err() != nil {
 			c.mu.Unlock()
 			return context.Cause(ctx)
 		}
-		if r.streamCreditBytes > 0 {
-			r.streamCreditBytes -= n
+		if req.streamCreditBytes > 0 {
+			req.streamCreditBytes -= bytes
 			c.mu.Unlock()
 			return nil
 		}
-		if r.creditGranted == nil {
-			r.creditGranted = make(chan struct{})
+		if req.creditGranted == nil {
+			req.creditGranted = make(chan struct{})
 		}
-		more := r.creditGranted
+		granted := req.creditGranted
 		c.mu.Unlock()
+
 		select {
-		case <-more:
+		case <-granted:
 		case <-ctx.Done():
 		}
 	}
@@ -106,20 +108,24 @@ func (c *conn) acquireCredit(ctx context.Context, r *activeRequest, n int64) err
 
 // startHandler serves a request or stream in a new goroutine, and sends the outcome in a message of
 // the given kind. It rejects the request if the peer has too many in flight.
-func (c *conn) startHandler(ctx context.Context, msg *message, replyKind messageKind, serve func(context.Context, *activeRequest) ([]byte, error)) {
+func (c *conn) startHandler(ctx context.Context, msg *message, replyKind messageKind,
+	serve func(context.Context, *activeRequest) ([]byte, error),
+) {
 	ctx, cancel := context.WithCancel(ctx)
-	r := &activeRequest{message: msg, cancel: cancel, streamCreditBytes: msg.CreditBytes}
+	req := &activeRequest{message: msg, cancel: cancel, streamCreditBytes: msg.CreditBytes}
 	reply := message{Kind: replyKind, ID: msg.ID}
-	if !c.trackRequest(r) {
+
+	if !c.trackRequest(req) {
 		cancel()
 		reply.Err = toWireError(job.Errorf(job.Overloaded, "node_overloaded", "node %s has too many requests in flight from node %s", c.mesh.cfg.NodeID, c.peerID).WithHint("try again in a second"))
 		c.enqueueBypassingLimit(reply)
 		return
 	}
+
 	c.mesh.handlerWG.Go(func() {
-		defer c.untrackRequest(r)
+		defer c.untrackRequest(req)
 		reply.Err = toWireError(c.mesh.recoverPanic(msg.Method, func() (err error) {
-			reply.Body, err = serve(ctx, r)
+			reply.Body, err = serve(ctx, req)
 			return err
 		}))
 		if ctx.Err() == nil { // the caller is still waiting
@@ -128,31 +134,33 @@ func (c *conn) startHandler(ctx context.Context, msg *message, replyKind message
 	})
 }
 
-func (c *conn) serveCall(ctx context.Context, r *activeRequest) ([]byte, error) {
-	h := c.mesh.handlers[r.Method]
-	if h == nil {
-		return nil, c.mesh.unknownMethodError(r.Method)
+func (c *conn) serveCall(ctx context.Context, req *activeRequest) ([]byte, error) {
+	handler := c.mesh.handlers[req.Method]
+	if handler == nil {
+		return nil, c.mesh.unknownMethodError(req.Method)
 	}
-	res, err := h(ctx, c.peerID, r.Body)
-	if err := cmp.Or(err, checkMessageSize(res)); err != nil {
+
+	resp, err := handler(ctx, c.peerID, req.Body)
+	if err := cmp.Or(err, checkMessageSize(resp)); err != nil {
 		return nil, err
 	}
-	return res, nil
+	return resp, nil
 }
 
-func (c *conn) serveStream(ctx context.Context, r *activeRequest) ([]byte, error) {
-	h := c.mesh.streamHandlers[r.Method]
-	if h == nil {
-		return nil, c.mesh.unknownMethodError(r.Method)
+func (c *conn) serveStream(ctx context.Context, req *activeRequest) ([]byte, error) {
+	handler := c.mesh.streamHandlers[req.Method]
+	if handler == nil {
+		return nil, c.mesh.unknownMethodError(req.Method)
 	}
-	return nil, h(ctx, c.peerID, r.Body, func(b []byte) error {
-		if err := checkMessageSize(b); err != nil {
+
+	return nil, handler(ctx, c.peerID, req.Body, func(item []byte) error {
+		if err := checkMessageSize(item); err != nil {
 			return err
 		}
-		if err := c.acquireCredit(ctx, r, int64(len(b)+messageOverheadBytes)); err != nil {
+		if err := c.acquireCredit(ctx, req, int64(len(item)+messageOverheadBytes)); err != nil {
 			return err
 		}
-		_, err := c.enqueue(ctx, queuedMessage{message: message{Kind: kindStreamItem, ID: r.ID, Body: b}})
+		_, err := c.enqueue(ctx, queuedMessage{message: message{Kind: kindStreamItem, ID: req.ID, Body: item}})
 		return err
 	})
 }

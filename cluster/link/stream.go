@@ -81,31 +81,35 @@ func (m *Mesh) readStream(ctx context.Context, node, method string, body []byte,
 	if err != nil {
 		return err
 	}
-	r := &streamReader{wake: make(chan struct{}, 1)}
+
+	reader := &streamReader{wake: make(chan struct{}, 1)}
 	id, err := c.enqueue(ctx, queuedMessage{
 		message: message{Kind: kindStreamOpen, Method: method, Body: body, CreditBytes: streamWindowBytes},
-		stream:  r,
+		stream:  reader,
 	})
 	if err != nil {
 		return unreachableError(node, err)
 	}
 	defer c.cancelStream(id)
+
 	consumed := 0 // bytes read since the last grant of credit; kept small, because it shrinks the window
 	for {
 		select {
-		case <-r.wake:
+		case <-reader.wake:
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
-		items, done, err := r.takeBufferedItems()
-		for _, b := range items {
+
+		items, done, err := reader.takeBufferedItems()
+		for _, item := range items {
 			if ctx.Err() != nil {
 				return context.Cause(ctx)
 			}
-			if !yield(b, nil) {
+			if !yield(item, nil) {
 				return nil
 			}
-			consumed += len(b) + messageOverheadBytes
+
+			consumed += len(item) + messageOverheadBytes
 			if consumed >= streamWindowBytes/8 {
 				c.enqueueBypassingLimit(message{Kind: kindStreamCredit, ID: id, CreditBytes: int64(consumed)})
 				consumed = 0

@@ -19,17 +19,18 @@ import (
 func (m *Mesh) dial(ctx context.Context, node string) (*conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
-	nc, err := m.cfg.Dial(ctx, node)
+	netConn, err := m.cfg.Dial(ctx, node)
 	if err != nil {
 		return nil, err
 	}
-	c := newConn(m, node, nc, true)
+
+	c := newConn(m, node, netConn, true)
 	c.coalescer = coalesce.NewTransport(&http.Transport{
-		DialContext: func(context.Context, string, string) (net.Conn, error) { return nc, nil },
+		DialContext: func(context.Context, string, string) (net.Conn, error) { return netConn, nil },
 	})
 	c.ws, _, err = websocket.Dial(ctx, "http://node/link", &websocket.DialOptions{HTTPClient: &http.Client{Transport: c.coalescer}})
 	if err != nil {
-		_ = nc.Close()
+		_ = netConn.Close()
 		return nil, err
 	}
 	return c, nil
@@ -47,6 +48,7 @@ func (m *Mesh) acceptLoop(ctx context.Context) error {
 		ErrorLog:          slog.NewLogLogger(m.log.Handler(), slog.LevelDebug),
 		ConnContext:       func(ctx context.Context, c net.Conn) context.Context { return context.WithValue(ctx, netConn{}, c) },
 	}
+
 	context.AfterFunc(ctx, func() { _ = srv.Close() })
 	if err := srv.Serve(m.cfg.Listener); ctx.Err() == nil {
 		return fmt.Errorf("accept links: %w", err)
@@ -79,6 +81,7 @@ func (m *Mesh) serve(ctx context.Context, w http.ResponseWriter, r *http.Request
 	if err != nil {
 		return // Accept has sent the error to the peer
 	}
+
 	if p := m.findPeer(c.peerID); p != nil {
 		p.skipBackoff() // the node is evidently up
 	}
