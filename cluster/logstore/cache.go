@@ -53,15 +53,17 @@ func (c *Cache) StoreLogs(logs []*raft.Log) error {
 	if err := c.Store.StoreLogs(logs); err != nil {
 		return err
 	}
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, l := range logs {
-		c.evict(l.Index)
-		c.entries[l.Index%maxCachedEntries] = l
-		c.cachedBytes += len(l.Data)
+	for _, entry := range logs {
+		c.evict(entry.Index)
+		c.entries[entry.Index%maxCachedEntries] = entry
+		c.cachedBytes += len(entry.Data)
+
 		// The ring has already overwritten anything older than its capacity.
-		c.oldestIndex = max(c.oldestIndex, l.Index-min(l.Index, maxCachedEntries-1))
-		for c.cachedBytes > c.maxBytes && c.oldestIndex < l.Index {
+		c.oldestIndex = max(c.oldestIndex, entry.Index-min(entry.Index, maxCachedEntries-1))
+		for c.cachedBytes > c.maxBytes && c.oldestIndex < entry.Index {
 			c.evict(c.oldestIndex)
 			c.oldestIndex++
 		}

@@ -25,6 +25,7 @@ func checkBoltFile(path string) (err error) {
 	if err != nil {
 		return err
 	}
+
 	// The file is memory-mapped, so reading past its end causes a memory fault. Turn such a fault
 	// into a panic that can be recovered.
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
@@ -33,6 +34,7 @@ func checkBoltFile(path string) (err error) {
 			err = fmt.Errorf("%w: %v", errCorruptFile, v)
 		}
 	}()
+
 	if info.Size() < minBoltFileBytes {
 		return fmt.Errorf("%w: it has only %d bytes", errCorruptFile, info.Size())
 	}
@@ -41,6 +43,7 @@ func checkBoltFile(path string) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, db.Close()) }()
+
 	return db.View(func(tx *bbolt.Tx) error {
 		if tx.Size() > info.Size() {
 			return fmt.Errorf("%w: it is truncated to %d of %d bytes", errCorruptFile, info.Size(), tx.Size())
@@ -55,19 +58,20 @@ const minBoltFileBytes = 4 * 4096
 var errCorruptFile = errors.New("the file is damaged")
 
 // checkBucketIntegrity touches every page of a bucket, and checks that its keys are in order.
-func checkBucketIntegrity(b *bbolt.Bucket) error {
-	var before []byte
-	var last byte
-	c := b.Cursor()
-	for k, v := c.First(); k != nil; k, v = c.Next() {
-		if before != nil && bytes.Compare(before, k) >= 0 {
+func checkBucketIntegrity(bucket *bbolt.Bucket) error {
+	var previousKey []byte
+	var lastBytes byte
+	cursor := bucket.Cursor()
+	for key, value := cursor.First(); key != nil; key, value = cursor.Next() {
+		if previousKey != nil && bytes.Compare(previousKey, key) >= 0 {
 			return fmt.Errorf("%w: keys are out of order", errCorruptFile)
 		}
-		before = k
-		if len(v) > 0 {
-			last ^= v[len(v)-1] // read the last byte: a corrupt length may cause a memory fault here, which checkBoltFile catches
+		previousKey = key
+		if len(value) > 0 {
+			// A corrupt length may cause a memory fault here, which checkBoltFile catches.
+			lastBytes ^= value[len(value)-1]
 		}
 	}
-	runtime.KeepAlive(last)
+	runtime.KeepAlive(lastBytes)
 	return nil
 }

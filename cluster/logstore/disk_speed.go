@@ -65,6 +65,7 @@ func (t *latencyTracker) takeSample(now time.Time) {
 		t.total = 0
 		t.writes = 0
 	}
+
 	sorted := t.samples
 	slices.Sort(sorted[:])
 	t.speed.Latency = sorted[sampleCount/2]
@@ -74,6 +75,7 @@ func (t *latencyTracker) takeSample(now time.Time) {
 	case sorted[sampleCount*3/4-1] < slowWrite:
 		t.speed.Slow = false
 	}
+
 	if t.speed.Slow {
 		t.lastSlowAt = now
 	}
@@ -96,6 +98,7 @@ func (s *Store) MonitorDisk(ctx context.Context, log *slog.Logger) {
 				log.DebugContext(ctx, "cannot measure the speed of the disk", obs.Err(err))
 			}
 		}
+
 		wasSlow := s.DiskSpeed().Slow
 		s.latency.takeSample(time.Now())
 		switch speed := s.DiskSpeed(); {
@@ -115,6 +118,7 @@ func (s *Store) Probe() error {
 		return errors.New("the previous test write has not finished")
 	}
 	defer s.probeMu.Unlock()
+
 	start := time.Now()
 	err := s.Backend.SetUint64(keyProbe, 0)
 	s.latency.observe(time.Since(start) / syncs)

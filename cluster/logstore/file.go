@@ -35,6 +35,7 @@ func Open(dir string) (Backend, error) {
 	if err := atomicfs.MkdirAll(dir); err != nil {
 		return nil, fmt.Errorf("open the log: %w", err)
 	}
+
 	path := filepath.Join(dir, FileName)
 	info, err := os.Stat(path)
 	missing := errors.Is(err, os.ErrNotExist)
@@ -48,6 +49,7 @@ func Open(dir string) (Backend, error) {
 			return nil, fmt.Errorf("open the log %s: %w", path, err)
 		}
 	}
+
 	db, err := openBolt(path)
 	var log Backend
 	if err == nil {
@@ -76,7 +78,11 @@ func explainOpenError(path string, err error) error {
 
 // FilePaths returns the files of the log in dir.
 func FilePaths(dir string) []string {
-	return []string{filepath.Join(dir, FileName), filepath.Join(dir, journalFileNames[0]), filepath.Join(dir, journalFileNames[1])}
+	return []string{
+		filepath.Join(dir, FileName),
+		filepath.Join(dir, journalFileNames[0]),
+		filepath.Join(dir, journalFileNames[1]),
+	}
 }
 
 // FileSize returns the size in bytes of the log file in dir, or zero if there is none.

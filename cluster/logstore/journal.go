@@ -394,9 +394,9 @@ func (j *journal) DeleteRange(low, high uint64) error {
 	// Fast path: delete old entries directly from bbolt, without flushing or locking the journal
 	// files. The range must not include bbolt's last entry. Crash recovery needs that entry,
 	// because it replays the journal from the next index.
-	old := len(j.unflushedEntries) > 0 && high+1 < j.unflushedEntries[0].Index
+	onlyOldEntries := len(j.unflushedEntries) > 0 && high+1 < j.unflushedEntries[0].Index
 	j.mu.RUnlock()
-	if old {
+	if onlyOldEntries {
 		return j.Backend.DeleteRange(low, high)
 	}
 
@@ -443,7 +443,8 @@ func (j *journal) Close() error {
 
 	err := j.rotateAndFlush()
 	if err == nil {
-		_ = j.SetUint64(keyJournalInUse, 0) // ignore the error; if the flag stays set, the next start merely checks that the journal files exist
+		// If this fails and the flag stays set, the next start merely checks that the journal files exist.
+		_ = j.SetUint64(keyJournalInUse, 0)
 	}
 	return errors.Join(err, j.closeFiles(), j.Backend.Close())
 }

@@ -79,17 +79,18 @@ func (s saltedChecksummer) sealRecord(record []byte, offset int64) {
 // verifyRecord returns the body and entry count of the record at offset in file. The ok result is
 // true only if a complete record with this salt starts at that offset.
 func (s saltedChecksummer) verifyRecord(file []byte, offset int) (body []byte, entries int, ok bool) {
-	b := file[offset:]
-	if len(b) < recordHeaderBytes+checksumBytes || !bytes.HasPrefix(b, s.magicAndSalt) {
+	record := file[offset:]
+	if len(record) < recordHeaderBytes+checksumBytes || !bytes.HasPrefix(record, s.magicAndSalt) {
 		return nil, 0, false
 	}
-	size := byteOrder.Uint32(b[magicAndSaltBytes:])
-	if int64(size) > int64(len(b)-recordHeaderBytes-checksumBytes) {
+	size := byteOrder.Uint32(record[magicAndSaltBytes:])
+	if int64(size) > int64(len(record)-recordHeaderBytes-checksumBytes) {
 		return nil, 0, false
 	}
+
 	end := recordHeaderBytes + int(size)
-	ok = bytes.HasPrefix(b[end:], s.checksum(b[:end], int64(offset)))
-	return b[recordHeaderBytes:end], int(byteOrder.Uint32(b[magicAndSaltBytes+4:])), ok
+	ok = bytes.HasPrefix(record[end:], s.checksum(record[:end], int64(offset)))
+	return record[recordHeaderBytes:end], int(byteOrder.Uint32(record[magicAndSaltBytes+4:])), ok
 }
 
 // appendRecord appends a record to b, leaving the salt and checksum for sealRecord to fill in. The
@@ -107,14 +108,15 @@ func appendRecord(b []byte, logs []*raft.Log) []byte {
 }
 
 func appendEntry(b []byte, l *raft.Log) []byte {
-	at := int64(0)
+	appendedAt := int64(0)
 	if !l.AppendedAt.IsZero() {
-		at = l.AppendedAt.UnixNano()
+		appendedAt = l.AppendedAt.UnixNano()
 	}
+
 	b = binary.AppendUvarint(b, l.Index)
 	b = binary.AppendUvarint(b, l.Term)
 	b = append(b, byte(l.Type))
-	b = binary.AppendVarint(b, at)
+	b = binary.AppendVarint(b, appendedAt)
 	b = binary.AppendUvarint(b, uint64(len(l.Data)))
 	b = append(b, l.Data...)
 	b = binary.AppendUvarint(b, uint64(len(l.Extensions)))
@@ -136,6 +138,7 @@ func recoverEntries(files [2][]byte, last uint64) ([]*raft.Log, error) {
 		}
 		missing = append(missing, slices.DeleteFunc(logs, func(l *raft.Log) bool { return l.Index <= last })...)
 	}
+
 	slices.SortFunc(missing, func(a, b *raft.Log) int { return cmp.Compare(a.Index, b.Index) })
 	for _, l := range missing {
 		if last > 0 && l.Index != last+1 {
@@ -157,10 +160,11 @@ func readValidJournalEntries(file []byte) ([]*raft.Log, error) {
 			salts = append(salts, saltFromPrefix(file[offset:]))
 		}
 	}
-	var all []*raft.Log
+
+	var allLogs []*raft.Log
 	for offset := journalPageBytes; offset < len(file); offset += journalPageBytes {
-		for _, s := range salts {
-			body, entries, ok := s.verifyRecord(file, offset)
+		for _, salt := range salts {
+			body, entries, ok := salt.verifyRecord(file, offset)
 			if !ok {
 				continue
 			}
@@ -168,58 +172,62 @@ func readValidJournalEntries(file []byte) ([]*raft.Log, error) {
 			if err != nil {
 				return nil, err
 			}
-			all = append(all, logs...)
+			allLogs = append(allLogs, logs...)
 			break
 		}
 	}
-	return all, nil
+	return allLogs, nil
 }
 
 // decodeEntries decodes the body of a record. The checksum has already been verified, so an error
 // indicates a bug.
-func decodeEntries(b []byte, n int) ([]*raft.Log, error) {
+func decodeEntries(b []byte, count int) ([]*raft.Log, error) {
 	var logs []*raft.Log
-	bad := false
-	number := func() uint64 {
+	malformed := false
+	readNumber := func() uint64 {
 		v, size := binary.Uvarint(b)
 		if size <= 0 {
-			bad = true
+			malformed = true
 			return 0
 		}
 		b = b[size:]
 		return v
 	}
-	text := func() []byte {
-		size := number()
+
+	readBytes := func() []byte {
+		size := readNumber()
 		if size == 0 || size > uint64(len(b)) {
-			bad = bad || size > 0
+			malformed = malformed || size > 0
 			return nil
 		}
 		v := slices.Clone(b[:size])
 		b = b[size:]
 		return v
 	}
-	for range n {
-		l := &raft.Log{Index: number(), Term: number()}
-		if bad || len(b) == 0 {
+
+	for range count {
+		entry := &raft.Log{Index: readNumber(), Term: readNumber()}
+		if malformed || len(b) == 0 {
 			return nil, errMalformedRecord
 		}
-		l.Type = raft.LogType(b[0])
+		entry.Type = raft.LogType(b[0])
 		b = b[1:]
-		at, size := binary.Varint(b)
+
+		appendedAt, size := binary.Varint(b)
 		if size <= 0 {
 			return nil, errMalformedRecord
 		}
 		b = b[size:]
-		if at != 0 {
-			l.AppendedAt = time.Unix(0, at)
+		if appendedAt != 0 {
+			entry.AppendedAt = time.Unix(0, appendedAt)
 		}
-		l.Data = text()
-		l.Extensions = text()
-		if bad {
+
+		entry.Data = readBytes()
+		entry.Extensions = readBytes()
+		if malformed {
 			return nil, errMalformedRecord
 		}
-		logs = append(logs, l)
+		logs = append(logs, entry)
 	}
 	return logs, nil
 }

@@ -98,13 +98,14 @@ func (s *Store) LatestRaftConfiguration() ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read the log: %w", err)
 	}
+
 	for i := last; i >= first && i > 0; i-- {
-		var l raft.Log
-		if err := s.Backend.GetLog(i, &l); err != nil {
+		var entry raft.Log
+		if err := s.Backend.GetLog(i, &entry); err != nil {
 			return nil, &CorruptionError{fmt.Errorf("read entry %d of the log: %w", i, err)}
 		}
-		if l.Type == raft.LogConfiguration {
-			return l.Data, nil
+		if entry.Type == raft.LogConfiguration {
+			return entry.Data, nil
 		}
 	}
 	return getOrZero(s.Get, KeyRaftConfiguration)

@@ -5,8 +5,8 @@ package logstore
 type Position struct{ Term, Index uint64 }
 
 // Before reports whether p comes before the given position.
-func (p Position) Before(position Position) bool {
-	return p.Term < position.Term || p.Term == position.Term && p.Index < position.Index
+func (p Position) Before(other Position) bool {
+	return p.Term < other.Term || p.Term == other.Term && p.Index < other.Index
 }
 
 // MaxPosition returns the later of two positions.

@@ -36,6 +36,7 @@ func (s *Store) CopyToQuarantine(dir string) error {
 	if err := s.copyEntries(partial, end.Index); err != nil {
 		return withStorageHint(fmt.Errorf("copy the log to %s: %w", target, errors.Join(err, os.RemoveAll(partial))))
 	}
+
 	if err := os.Rename(partial, filepath.Join(target, FileName)); err != nil {
 		return err
 	}
@@ -49,29 +50,31 @@ func (s *Store) copyEntries(path string, last uint64) (err error) {
 	if err != nil {
 		return err
 	}
-	to, err := openBolt(path)
+
+	target, err := openBolt(path)
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, to.Close()) }()
+	defer func() { err = errors.Join(err, target.Close()) }()
+
 	var batch []*raft.Log
 	size := 0
 	for i := first; i <= last; i++ {
-		l := new(raft.Log)
-		if s.Backend.GetLog(i, l) != nil {
+		entry := new(raft.Log)
+		if s.Backend.GetLog(i, entry) != nil {
 			continue // skip an unreadable entry, so that the node can still resynchronize
 		}
-		batch = append(batch, l)
-		size += len(l.Data) + entryOverhead
+		batch = append(batch, entry)
+		size += len(entry.Data) + entryOverhead
 		if size >= batchBytes {
-			if err := to.StoreLogs(batch); err != nil {
+			if err := target.StoreLogs(batch); err != nil {
 				return err
 			}
 			batch = nil
 			size = 0
 		}
 	}
-	return to.StoreLogs(batch)
+	return target.StoreLogs(batch)
 }
 
 // lastPositionOf returns the last position of the closed log in dir, or zero if it cannot be read.
@@ -81,11 +84,12 @@ func lastPositionOf(dir string) Position {
 		return Position{}
 	}
 	defer db.Close()
-	s, err := New(Config{Backend: db})
+
+	store, err := New(Config{Backend: db})
 	if err != nil {
 		return Position{}
 	}
-	return s.LastPosition()
+	return store.LastPosition()
 }
 
 // OwnerNodeID returns the ID of the node that wrote the closed log in dir, or "" if it cannot be read.
@@ -98,6 +102,7 @@ func OwnerNodeID(dir string) string {
 		return ""
 	}
 	defer db.Close()
+
 	id, _ := db.Get(KeyNodeID)
 	return string(id)
 }

@@ -20,6 +20,7 @@ func OpenReadOnly(dir string) (Backend, error) {
 	if info, err := os.Stat(path); errors.Is(err, os.ErrNotExist) || err == nil && info.Size() == 0 {
 		return emptyLog{raft.NewInmemStore()}, nil
 	}
+
 	db, err := openBoltReadOnly(path)
 	if err != nil {
 		return nil, explainOpenError(path, err)
@@ -54,6 +55,7 @@ func openBoltReadOnly(path string) (*raftboltdb.BoltStore, error) {
 	if err := checkBucketsExist(path); err != nil {
 		return nil, err
 	}
+
 	options, unlock := readOnlyOptions()
 	defer unlock()
 	return raftboltdb.New(raftboltdb.Options{Path: path, BoltOptions: options})
@@ -88,6 +90,7 @@ func checkBucketsExist(path string) error {
 	if err != nil {
 		return err
 	}
+
 	err = db.View(func(tx *bbolt.Tx) error {
 		for _, name := range []string{"logs", "conf"} {
 			if tx.Bucket([]byte(name)) == nil {

@@ -72,6 +72,7 @@ func (s *Store) readEntry(index uint64, l *raft.Log) error {
 	if !errors.Is(err, raft.ErrLogNotFound) {
 		return err
 	}
+
 	seg, ok := s.retained.atOrAfter(index)
 	if !ok || index < seg.first {
 		return raft.ErrLogNotFound
@@ -91,6 +92,7 @@ func (r *retainedLog) load(first, last uint64) error {
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
+
 	var segments []segment
 	for _, file := range slices.Backward(files) {
 		// After a crash during compaction, segments can overlap the log.
@@ -101,6 +103,7 @@ func (r *retainedLog) load(first, last uint64) error {
 			return err
 		}
 	}
+
 	slices.Reverse(segments)
 	r.setSegments(segments)
 	return nil
@@ -113,12 +116,14 @@ func (r *retainedLog) add(log raft.LogStore, low, high uint64) error {
 	if low == 0 || r.maxBytes <= 0 {
 		return nil
 	}
+
 	next := max(low, r.from)
 	if n := len(r.segments); n > 0 && r.segments[n-1].last+1 >= next {
 		next = r.segments[n-1].last + 1
 	} else if err := r.trim(next); err != nil { // entries before a gap are useless
 		return err
 	}
+
 	for next <= high {
 		seg, err := writeSegment(r.dir, log, next, high)
 		if err != nil {

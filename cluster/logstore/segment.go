@@ -29,64 +29,68 @@ func (s segment) path(dir string) string {
 	return filepath.Join(dir, fmt.Sprintf(segmentNameFormat, s.first, s.last))
 }
 
-func parseSegment(file os.DirEntry) (s segment, ok bool) {
+func parseSegment(file os.DirEntry) (seg segment, ok bool) {
 	info, err := file.Info()
 	if err != nil {
-		return s, false
+		return seg, false
 	}
-	s.size = info.Size()
-	_, err = fmt.Sscanf(file.Name(), segmentNameFormat, &s.first, &s.last)
-	return s, err == nil && s.path("") == file.Name()
+	seg.size = info.Size()
+	_, err = fmt.Sscanf(file.Name(), segmentNameFormat, &seg.first, &seg.last)
+	return seg, err == nil && seg.path("") == file.Name()
 }
 
 // writeSegment copies the entries from first to last into a new segment. It stops early when the
 // segment is full.
 func writeSegment(dir string, log raft.LogStore, first, last uint64) (segment, error) {
-	s := segment{first: first}
+	seg := segment{first: first}
 	var data, entry []byte
 	offsets := byteOrder.AppendUint32(nil, 0)
 	for index := first; index <= last && len(data) < bulkio.SyncBytes; index++ {
 		var l raft.Log
 		if err := log.GetLog(index, &l); err != nil {
-			return s, err
+			return seg, err
 		}
 		entry = appendEntry(entry[:0], &l)
 		data = append(data, CommandChecksum(entry)...)
 		data = append(data, entry...)
 		offsets = byteOrder.AppendUint32(offsets, uint32(len(data)))
-		s.last = index
+		seg.last = index
 	}
+
 	data = append(data, offsets...)
-	s.size = int64(len(data))
+	seg.size = int64(len(data))
 	if err := atomicfs.MkdirAll(dir); err != nil {
-		return s, err
+		return seg, err
 	}
-	return s, atomicfs.WriteFile(s.path(dir), data)
+	return seg, atomicfs.WriteFile(seg.path(dir), data)
 }
 
 // read reads an entry, which must be in the segment's range.
 func (s segment) read(dir string, index uint64, l *raft.Log) error {
-	f, err := os.Open(s.path(dir))
+	file, err := os.Open(s.path(dir))
 	if err != nil {
 		return err
 	}
-	defer f.Close()
+	defer file.Close()
+
 	var bounds [2 * offsetBytes]byte
-	if _, err := f.ReadAt(bounds[:], s.size-int64(s.last-index+2)*offsetBytes); err != nil {
+	if _, err := file.ReadAt(bounds[:], s.size-int64(s.last-index+2)*offsetBytes); err != nil {
 		return err
 	}
 	start, end := int64(byteOrder.Uint32(bounds[:])), int64(byteOrder.Uint32(bounds[offsetBytes:]))
 	if end < start+crc32.Size || end > s.size {
 		return errCorruptFile
 	}
+
 	record := make([]byte, end-start)
-	if _, err := f.ReadAt(record, start); err != nil {
+	if _, err := file.ReadAt(record, start); err != nil {
 		return err
 	}
 	checksum, entry := record[:crc32.Size], record[crc32.Size:]
 	if !bytes.Equal(checksum, CommandChecksum(entry)) {
 		return errCorruptFile
 	}
+
 	logs, err := decodeEntries(entry, 1)
 	if err != nil || logs[0].Index != index {
 		return errCorruptFile

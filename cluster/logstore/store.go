@@ -139,6 +139,7 @@ func (s *Store) loadLastPosition() error {
 	if err != nil {
 		return fmt.Errorf("read the log: %w", err)
 	}
+
 	s.lastIndex = last
 	s.lastTerm = 0
 	if last > 0 {
@@ -211,6 +212,7 @@ func (s *Store) StoreLogs(logs []*raft.Log) error {
 	if err := s.checkAndAdvanceLastPosition(logs); err != nil {
 		return s.failNodeOnStorageError("write the log", err)
 	}
+
 	start := time.Now()
 	stop := s.startWriteTimeout("writing the log")
 	err := s.Backend.StoreLogs(logs)
@@ -221,6 +223,7 @@ func (s *Store) StoreLogs(logs []*raft.Log) error {
 	if err != nil {
 		return s.failNodeOnStorageError("write the log", err)
 	}
+
 	took := time.Since(start)
 	s.latency.observe(took)
 	s.cfg.WriteSecondsObserver.Observe(took.Seconds())
@@ -246,6 +249,7 @@ func (s *Store) StoreLogs(logs []*raft.Log) error {
 func (s *Store) checkAndAdvanceLastPosition(logs []*raft.Log) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	s.wipeOnNextDelete = false
 	for _, l := range logs {
 		if s.lastIndex > 0 && l.Index != s.lastIndex+1 || l.Term < s.lastTerm {
@@ -267,8 +271,10 @@ func (s *Store) GetLog(index uint64, l *raft.Log) error {
 			return nil
 		}
 	}
+
 	if err != nil && !errors.Is(err, raft.ErrLogNotFound) {
-		return s.failNodeOnStorageError(fmt.Sprintf("read entry %d of the log", index), fmt.Errorf("%w: %w", err, errCorruptEntry))
+		return s.failNodeOnStorageError(fmt.Sprintf("read entry %d of the log", index),
+			fmt.Errorf("%w: %w", err, errCorruptEntry))
 	}
 	if err == nil && !checksumMatches(l) {
 		return s.failNodeOnStorageError(fmt.Sprintf("read entry %d of the log", index), errCorruptEntry)
@@ -283,6 +289,7 @@ func (s *Store) PeekLog(index uint64, l *raft.Log) error {
 	if errors.Is(err, raft.ErrLogNotFound) || err == nil && checksumMatches(l) {
 		return err
 	}
+
 	if _, err := s.FirstIndex(); err != nil {
 		return err // the log has been closed
 	}
@@ -331,6 +338,7 @@ func (s *Store) DeleteRange(low, high uint64) error {
 	if err != nil {
 		return s.failNodeOnStorageError("truncate the log", err)
 	}
+
 	switch {
 	case s.consumeWipeFlag(high):
 		return s.DeleteAll()
@@ -420,6 +428,7 @@ func (s *Store) DeleteAll() error {
 	if err := s.retained.clear(); err != nil {
 		return s.failNodeOnStorageError("truncate the log", err)
 	}
+
 	first, err := s.FirstIndex()
 	if err != nil {
 		return s.failNodeOnStorageError("read the log", err)
@@ -443,6 +452,7 @@ func (s *Store) writeStable(write func() error) error {
 		err = s.cfg.FileChecker.Check()
 	}
 	stop()
+
 	if err != nil {
 		return s.failNodeOnStorageError("write the vote", err)
 	}

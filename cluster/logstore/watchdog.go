@@ -29,31 +29,35 @@ type killTimer interface {
 // than the timeout (Linux only). A zero timeout disables the watchdog. A running node is killed only if
 // dispensable last returned true, which means that the cluster can continue without the node.
 //
-// The caller cancels nodeCtx when the node fails, which includes a hung write to the log.
-// The watchdog then stops resetting the kernel
-// timer, so the process is killed unless it exits or stops the watchdog in time.
+// The caller cancels nodeCtx when the node fails, which includes a hung write to the log. The
+// watchdog then stops resetting the kernel timer, so the process is killed unless it exits or stops
+// the watchdog in time.
 //
 // The returned function stops the watchdog and deletes the timer. If mustExit is true, the timer
 // stays armed instead, so that the kernel kills the process if it hangs while exiting.
-func StartWatchdog(nodeCtx context.Context, timeout time.Duration, dispensable func() bool, log *slog.Logger) (end func(mustExit bool)) {
+func StartWatchdog(nodeCtx context.Context, timeout time.Duration, dispensable func() bool,
+	log *slog.Logger,
+) (end func(mustExit bool)) {
 	if timeout == 0 {
 		return func(bool) {}
 	}
-	a, err := newKillTimer()
+
+	timer, err := newKillTimer()
 	if err != nil {
 		log.WarnContext(nodeCtx, "cannot start the watchdog that detects a hung process", obs.Err(err))
 		return func(bool) {}
 	}
+
 	stop := make(chan struct{})
 	var wg sync.WaitGroup
-	wg.Go(func() { feedWatchdog(nodeCtx, a, timeout, dispensable, log, stop) })
+	wg.Go(func() { feedWatchdog(nodeCtx, timer, timeout, dispensable, log, stop) })
 	return func(mustExit bool) {
 		close(stop)
 		wg.Wait()
 		if mustExit {
 			return
 		}
-		if err := a.disarm(); err != nil {
+		if err := timer.disarm(); err != nil {
 			log.ErrorContext(nodeCtx, "cannot disarm the watchdog timer", obs.Err(err))
 		}
 	}
@@ -61,12 +65,15 @@ func StartWatchdog(nodeCtx context.Context, timeout time.Duration, dispensable f
 
 // feedWatchdog resets the timer regularly until the node fails or stop is closed. It leaves the timer
 // armed.
-func feedWatchdog(nodeCtx context.Context, a killTimer, timeout time.Duration, dispensable func() bool, log *slog.Logger, stop <-chan struct{}) {
+func feedWatchdog(nodeCtx context.Context, timer killTimer, timeout time.Duration,
+	dispensable func() bool, log *slog.Logger, stop <-chan struct{},
+) {
 	reset := func(d time.Duration) {
-		if err := a.reset(d); err != nil {
+		if err := timer.reset(d); err != nil {
 			log.ErrorContext(nodeCtx, "cannot reset the watchdog timer", obs.Err(err))
 		}
 	}
+
 	defer reset(timeout)
 	tick := time.NewTicker(timeout / 4)
 	defer tick.Stop()
@@ -76,6 +83,7 @@ func feedWatchdog(nodeCtx context.Context, a killTimer, timeout time.Duration, d
 		} else {
 			reset(0)
 		}
+
 		select {
 		case <-stop:
 			return

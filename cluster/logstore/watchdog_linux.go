@@ -25,7 +25,8 @@ const sigevSignal = 0 // SIGEV_SIGNAL: send a signal to the process
 func newKillTimer() (killTimer, error) {
 	t := &kernelTimer{}
 	event := sigevent{signo: int32(unix.SIGKILL), notify: sigevSignal}
-	_, _, errno := unix.Syscall(unix.SYS_TIMER_CREATE, unix.CLOCK_MONOTONIC, uintptr(unsafe.Pointer(&event)), uintptr(unsafe.Pointer(&t.id)))
+	_, _, errno := unix.Syscall(unix.SYS_TIMER_CREATE, unix.CLOCK_MONOTONIC,
+		uintptr(unsafe.Pointer(&event)), uintptr(unsafe.Pointer(&t.id)))
 	if errno != 0 {
 		return nil, fmt.Errorf("create a timer: %w", errno)
 	}
