@@ -18,6 +18,8 @@ const (
 	listTimeout    = 5 * time.Minute
 	// minUploadRate, in bytes per second, extends the timeout of an upload.
 	minUploadRate = 64 << 10
+	// maxGetBytes is enough for a timeline checkpoint.
+	maxGetBytes = 1 << 20
 )
 
 var errStoreTimeout = errors.New("the location is not responding")
@@ -31,7 +33,11 @@ type guardedStore struct {
 }
 
 func newGuardedStore(store objectstore.Store, uploaded prometheus.Counter) guardedStore {
-	return guardedStore{store, blocking.NewGuard(7 * 24 * time.Hour), uploaded} // each call sets a shorter timeout
+	return guardedStore{
+		store:    store,
+		guard:    blocking.NewGuard(7 * 24 * time.Hour), // each call sets a shorter timeout
+		uploaded: uploaded,
+	}
 }
 
 // guarded runs call behind the guard of s, and stops waiting for it after the timeout.
@@ -58,7 +64,7 @@ func (s guardedStore) Put(ctx context.Context, name string, r io.Reader, size in
 	return err
 }
 
-// Get returns at most 1 MiB, which is enough for a timeline checkpoint.
+// Get returns at most maxGetBytes of an object.
 func (s guardedStore) Get(ctx context.Context, name string) (io.ReadCloser, error) {
 	return guarded(ctx, s, requestTimeout, func(ctx context.Context) (io.ReadCloser, error) {
 		r, err := s.store.Get(ctx, name)
@@ -67,7 +73,7 @@ func (s guardedStore) Get(ctx context.Context, name string) (io.ReadCloser, erro
 		}
 		defer r.Close()
 
-		content, err := io.ReadAll(io.LimitReader(r, 1<<20))
+		content, err := io.ReadAll(io.LimitReader(r, maxGetBytes))
 		return io.NopCloser(bytes.NewReader(content)), err
 	})
 }

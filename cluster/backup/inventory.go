@@ -25,11 +25,16 @@ type inventory struct {
 func (inv *inventory) update(timeline *archive.Timeline, keepFrom uint64) error {
 	previous := *inv
 	expired := func(o archive.Object) bool { return o.Last < keepFrom }
-	*inv = inventory{timeline.Name, slices.DeleteFunc(slices.Concat(timeline.Bases, timeline.Segments), expired), timeline.Damaged}
+	inv.timeline = timeline.Name
+	inv.intact = slices.DeleteFunc(slices.Concat(timeline.Bases, timeline.Segments), expired)
+	inv.damaged = timeline.Damaged
+
 	if o, found := firstNotIn(inv.damaged, previous.damaged); found {
 		return fmt.Errorf("the object %s/%s has the wrong size", timeline.Name, o.Name())
 	}
-	if o, found := firstNotIn(slices.DeleteFunc(previous.intact, expired), inv.intact); found && previous.timeline == timeline.Name {
+
+	expected := slices.DeleteFunc(previous.intact, expired)
+	if o, found := firstNotIn(expected, inv.intact); found && previous.timeline == timeline.Name {
 		return fmt.Errorf("the object %s/%s is missing", timeline.Name, o.Name())
 	}
 	return nil

@@ -17,11 +17,16 @@ const (
 //
 // equal caches the overlapping segments that have matched, so that compaction does not matter for them.
 func (t *term) compareTimeline(timeline *archive.Timeline, equal map[archive.Object]bool) (worst match) {
-	if n := len(timeline.Segments); timeline.Mixed || n > 0 && t.compareSegment(timeline.Segments[n-1]) == matchDifferent {
+	if timeline.Mixed {
 		return matchDifferent
 	}
+	if n := len(timeline.Segments); n > 0 && t.compareSegment(timeline.Segments[n-1]) == matchDifferent {
+		return matchDifferent
+	}
+
 	for earlier, later := range timeline.Overlaps(1) {
-		superseded := len(timeline.Bases) > 0 && min(earlier.Last, later.Last) < timeline.Bases[len(timeline.Bases)-1].Last
+		bases := timeline.Bases
+		superseded := len(bases) > 0 && min(earlier.Last, later.Last) < bases[len(bases)-1].Last
 		for _, segment := range []archive.Object{earlier, later} {
 			if equal[segment] {
 				continue
@@ -40,7 +45,9 @@ func (t *term) compareSegment(segment archive.Object) match {
 	if segment.Last > t.appliedIndex() {
 		return matchDifferent
 	}
-	switch entries, err := t.cfg.ReadLog(segment.First, segment.Last, segmentBytes); {
+
+	entries, err := t.cfg.ReadLog(segment.First, segment.Last, segmentBytes)
+	switch {
 	case err != nil:
 		return matchUnknown
 	case archive.Digest(entries) != segment.Digest:

@@ -112,35 +112,50 @@ func (s *Service) Run(ctx context.Context) error {
 
 	minWait := min(s.cfg.Interval, minFirstBackupDelay)
 	for {
-		wait := minWait
+		wait := max(minWait, s.untilNextBackup())
+		if !s.backUpAfter(ctx, wait) {
+			return nil
+		}
 		minWait = 0
-		if found, err := s.listBackups(); err == nil && len(found) > 0 {
-			// The next backup is due one interval after the newest backup. Limit the wait to one
-			// interval, in case that backup has a timestamp in the future.
-			wait = max(wait, min(s.cfg.Interval-s.cfg.Clock.Now().Sub(found[len(found)-1].createdAt), s.cfg.Interval))
-		}
-		for {
-			if !ctxutil.Sleep(ctx, wait) {
-				return nil
-			}
-			err := s.createBackup(ctx)
-			s.lastResult.Store(&err)
-			if err == nil {
-				break
-			}
-			if ctx.Err() != nil {
-				return nil //nolint:nilerr // it was cancelled
-			}
-			wait = min(s.cfg.Interval, maxRetryDelay)
-			if errors.Is(err, errNoSpace) {
-				s.backupsSkippedForSpace.Inc()
-				s.cfg.Log.WarnContext(ctx, "skipped an automatic backup because the disk is too full", obs.Path(s.cfg.Dir), slog.Duration("retry_in", wait))
-				continue
-			}
-			s.backupsFailed.Inc()
-			s.cfg.Log.ErrorContext(ctx, "an automatic backup failed; earlier backups are kept", obs.Path(s.cfg.Dir), obs.Err(err), slog.Duration("retry_in", wait))
-		}
 	}
+}
+
+// untilNextBackup returns the time until the newest backup is one interval old, or zero if there is
+// no backup. The result is at most one interval, in case that backup is dated in the future.
+func (s *Service) untilNextBackup() time.Duration {
+	backups, err := s.listBackups()
+	if err != nil || len(backups) == 0 {
+		return 0
+	}
+	age := s.cfg.Clock.Now().Sub(backups[len(backups)-1].createdAt)
+	return min(s.cfg.Interval-age, s.cfg.Interval)
+}
+
+// backUpAfter waits, and then tries to take a backup until it succeeds. It returns false if ctx
+// ends first.
+func (s *Service) backUpAfter(ctx context.Context, wait time.Duration) bool {
+	for ctxutil.Sleep(ctx, wait) {
+		err := s.createBackup(ctx)
+		s.lastResult.Store(&err)
+		if err == nil {
+			return true
+		}
+		if ctx.Err() != nil {
+			return false
+		}
+
+		wait = min(s.cfg.Interval, maxRetryDelay)
+		if errors.Is(err, errNoSpace) {
+			s.backupsSkippedForSpace.Inc()
+			s.cfg.Log.WarnContext(ctx, "skipped an automatic backup because the disk is too full",
+				obs.Path(s.cfg.Dir), slog.Duration("retry_in", wait))
+			continue
+		}
+		s.backupsFailed.Inc()
+		s.cfg.Log.ErrorContext(ctx, "an automatic backup failed; earlier backups are kept",
+			obs.Path(s.cfg.Dir), obs.Err(err), slog.Duration("retry_in", wait))
+	}
+	return false
 }
 
 // A backup's creation time is stored in its file name, because modification times change when the
@@ -172,7 +187,7 @@ func (s *Service) listBackups() ([]backupFile, error) {
 		}
 
 		if createdAt, err := time.Parse(fileTimeLayout, timestamp); err == nil {
-			backups = append(backups, backupFile{filepath.Join(s.cfg.Dir, entry.Name()), createdAt})
+			backups = append(backups, backupFile{path: filepath.Join(s.cfg.Dir, entry.Name()), createdAt: createdAt})
 		}
 	}
 

@@ -29,6 +29,9 @@ const (
 	// writes 288 segments a day.
 	minLogFraction  = 10
 	maxIdleSegments = 5000
+	// maxAuditBackoff and maxUploadBackoff limit the delay after a failed audit and a failed upload of a base.
+	maxAuditBackoff  = 5 * time.Minute
+	maxUploadBackoff = time.Minute
 )
 
 var errDiverged = errors.New("no base is taken while this node reports diverged replicas")
@@ -56,7 +59,7 @@ func (t *term) runBases(ctx context.Context) {
 
 		ctxutil.Sleep(ctx, backoff)
 		auditAt = time.Time{}
-		backoff = min(2*backoff, 5*time.Minute)
+		backoff = min(2*backoff, maxAuditBackoff)
 	}
 }
 
@@ -74,7 +77,8 @@ func (t *term) audit(ctx context.Context, state progress) error {
 	}
 
 	history := t.compareTimeline(timeline, t.equalSegments)
-	if history == matchDifferent || timeline.Head.Number < state.head.Number { // a copy wrote to the timeline, or the location has changed
+	locationChanged := timeline.Head.Number < state.head.Number
+	if history == matchDifferent || locationChanged {
 		t.update(func(p *progress) { p.disowned = true })
 		t.syncLog(ctx)
 		return nil
@@ -84,7 +88,8 @@ func (t *term) audit(ctx context.Context, state progress) error {
 	t.setBase(timeline.Name, base)
 	keepFrom := t.oldestRetainedIndex(timeline.Bases)
 	damage := t.inventory.update(timeline, keepFrom)
-	hadBase := state.restorable() || slices.ContainsFunc(timeline.Bases, func(b archive.Object) bool { return b.Last >= state.head.MinBaseIndex })
+	bridgesLastGap := func(b archive.Object) bool { return b.Last >= state.head.MinBaseIndex }
+	hadBase := state.restorable() || slices.ContainsFunc(timeline.Bases, bridgesLastGap)
 	if damage == nil && base.Last == 0 && hadBase {
 		damage = fmt.Errorf("an object in the timeline %s is missing", timeline.Name)
 	}
@@ -141,7 +146,8 @@ func (t *term) baseDue(base archive.Object, segments []archive.Object) bool {
 	}
 
 	changed := size >= base.Size/minLogFraction || len(segments) >= maxIdleSegments
-	return changed && t.cfg.Machine.Now().Sub(base.End).Duration().Abs() >= t.cfg.Interval
+	age := t.cfg.Machine.Now().Sub(base.End).Duration().Abs()
+	return changed && age >= t.cfg.Interval
 }
 
 // oldestRetainedIndex returns the index of the base that is needed to restore the oldest retained time.
@@ -165,7 +171,8 @@ func (t *term) expire(ctx context.Context, timeline *archive.Timeline, keepFrom 
 			names = append(names, o.Name())
 		}
 	}
-	for _, number := range timeline.Checkpoints[:max(len(timeline.Checkpoints)-keptCheckpoints, 0)] {
+	oldCheckpoints := timeline.Checkpoints[:max(len(timeline.Checkpoints)-keptCheckpoints, 0)]
+	for _, number := range oldCheckpoints {
 		names = append(names, archive.CheckpointName(number))
 	}
 
@@ -198,7 +205,7 @@ func (t *term) shipBase(ctx context.Context) error {
 	}
 
 	base := archive.BaseOf(info)
-	for backoff := shipInterval; ; backoff = min(2*backoff, time.Minute) {
+	for backoff := shipInterval; ; backoff = min(2*backoff, maxUploadBackoff) {
 		if info.Diverged || t.cfg.Machine.MayHaveDiverged() {
 			return errDiverged
 		}

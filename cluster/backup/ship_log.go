@@ -30,7 +30,8 @@ func (t *term) runLog(ctx context.Context) {
 		applied := t.appliedIndex()
 
 		var err error
-		if state.shipped < applied || state.syncPending() || state.logErr != nil || start.After(probeAt) {
+		hasWork := state.shipped < applied || state.syncPending() || state.logErr != nil
+		if hasWork || start.After(probeAt) {
 			err = t.shipLog(ctx, applied)
 			probeAt = start.Add(probeInterval)
 		}
@@ -71,12 +72,15 @@ func (t *term) syncLog(ctx context.Context) bool {
 // shipLog extends the timeline to the applied index.
 func (t *term) shipLog(ctx context.Context, applied uint64) error {
 	owned, err := t.ownsTimeline(ctx)
-	if err == nil && !owned {
-		err = t.claimTimeline(ctx)
-	}
 	if err != nil {
 		return err
 	}
+	if !owned {
+		if err := t.claimTimeline(ctx); err != nil {
+			return err
+		}
+	}
+
 	for {
 		state := t.current()
 		entries, err := t.cfg.ReadLog(state.head.Index+1, applied, segmentBytes)
@@ -102,7 +106,8 @@ func (t *term) storeHeadIfDue(ctx context.Context, state progress) error {
 	head.Damage = state.damage
 
 	urgent := state.syncPending() || head.Origin != state.storedHead.Origin || head.Damage != state.storedHead.Damage
-	if head == state.storedHead || !urgent && time.Since(state.headStoredAt) < storeHeadInterval {
+	isDue := urgent || time.Since(state.headStoredAt) >= storeHeadInterval
+	if head == state.storedHead || !isDue {
 		return nil
 	}
 	return t.storeHead(ctx, state.timeline, head)
@@ -137,7 +142,8 @@ func (t *term) putSegment(ctx context.Context, timeline string, head archive.Che
 
 	segment.Size = int64(content.Len())
 	t.offeredIndex = max(t.offeredIndex, segment.Last)
-	if err := objectstore.Sub(t.logStore, timeline).Put(ctx, segment.Name(), bytes.NewReader(content.Bytes()), segment.Size); err != nil {
+	store := objectstore.Sub(t.logStore, timeline)
+	if err := store.Put(ctx, segment.Name(), bytes.NewReader(content.Bytes()), segment.Size); err != nil {
 		return err
 	}
 

@@ -90,7 +90,8 @@ func (t *term) claimTimeline(ctx context.Context) error {
 func (t *term) timelineSuffix(existing []string) string {
 	index := t.appliedIndex()
 	last, _ := t.cfg.ReadLog(index, index, segmentBytes) // if it is compacted, the other inputs remain
-	return fmt.Sprintf("-%.4x", sha256.Sum256(fmt.Append(nil, existing, index, archive.Digest(last), time.Now().UnixNano())))
+	hash := sha256.Sum256(fmt.Append(nil, existing, index, archive.Digest(last), time.Now().UnixNano()))
+	return fmt.Sprintf("-%.4x", hash)
 }
 
 // readTimelines reads the timelines of one cluster.
@@ -109,33 +110,51 @@ func (t *term) readTimelines(ctx context.Context, names []string, clusterID stri
 }
 
 // checkLocation returns an error if this leader must not write to the location.
-func (t *term) checkLocation(ctx context.Context, names []string, timelines []*archive.Timeline) (err error) {
+func (t *term) checkLocation(ctx context.Context, names []string, timelines []*archive.Timeline) error {
 	isDirectory := !strings.Contains(t.cfg.Location, "://")
 	if isDirectory {
 		if err := t.detectLocalDisk(ctx); err != nil {
 			return err
 		}
+		if len(timelines) == 0 {
+			if err := t.checkMounted(ctx); err != nil {
+				return err
+			}
+		}
 	}
-	if isDirectory && len(timelines) == 0 {
-		if err := t.checkMounted(ctx); err != nil {
+
+	if len(timelines) == 0 {
+		if archive.IsTimeline(names) {
+			return errors.New("the location is a single timeline; set --backup-to to its parent")
+		}
+		if isDirectory && (t.current().timeline != "" || t.cfg.UsedLocation()) {
+			// Starting over could put the backup on the local disk, below an empty mount point.
+			return fmt.Errorf("this cluster's backup is no longer in the directory; mount its file system, or create the directory %s to start a new backup",
+				filepath.Join(t.cfg.Location, t.cfg.Machine.ClusterID()))
+		}
+	}
+
+	if t.keysHash == "" {
+		return t.checkUnencrypted(ctx, names, timelines)
+	}
+	return nil
+}
+
+// checkUnencrypted returns an error if this cluster's backup is encrypted. If the cluster has no
+// timeline yet, its parent's timelines count instead.
+func (t *term) checkUnencrypted(ctx context.Context, names []string, timelines []*archive.Timeline) (err error) {
+	if len(timelines) == 0 {
+		timelines, err = t.readTimelines(ctx, names, t.newOrigin().Parent)
+		if err != nil {
 			return err
 		}
 	}
-	switch {
-	case len(timelines) > 0: // this cluster has written here before
-	case archive.IsTimeline(names):
-		return errors.New("the location is a single timeline; set --backup-to to its parent")
-	case isDirectory && (t.current().timeline != "" || t.cfg.UsedLocation()):
-		// Starting over could put the backup on the local disk, below an empty mount point.
-		return fmt.Errorf("this cluster's backup is no longer in the directory; mount its file system, or create the directory %s to start a new backup",
-			filepath.Join(t.cfg.Location, t.cfg.Machine.ClusterID()))
-	case t.keysHash == "": // check below whether the parent cluster's backup is encrypted
-		timelines, err = t.readTimelines(ctx, names, t.newOrigin().Parent)
-	}
-	if t.keysHash == "" && slices.ContainsFunc(timelines, func(tl *archive.Timeline) bool { return tl.Head.KeysHash != "" }) {
+
+	isEncrypted := func(timeline *archive.Timeline) bool { return timeline.Head.KeysHash != "" }
+	if slices.ContainsFunc(timelines, isEncrypted) {
 		return errors.New("the backup is encrypted, but the leader runs without --backup-encrypt-to; set it on every node, or use a new --backup-to for an unencrypted backup")
 	}
-	return err
+	return nil
 }
 
 // detectLocalDisk updates onLocalDisk. A backup on the local disk continues, because it still
@@ -164,20 +183,28 @@ func (t *term) checkMounted(ctx context.Context) error {
 func (t *term) findOwn(timelines []*archive.Timeline) *archive.Timeline {
 	slices.SortFunc(timelines, func(a, b *archive.Timeline) int { return cmp.Compare(b.Head.Index, a.Head.Index) })
 	for _, timeline := range timelines {
-		if timeline.LastIndex > t.appliedIndex() || t.compareTimeline(timeline, map[archive.Object]bool{}) == matchDifferent {
-			continue
-		}
-		loggedTime := t.commandTime(timeline.Head.Index)
-		if loggedTime == 0 || timeline.Head.Time == 0 { // a restore or compaction has removed the evidence
-			overtaken := timeline.Name == t.current().timeline && timeline.Head.Index > t.offeredIndex
-			if !overtaken && (len(timelines) == 1 || timeline.Name == t.lastTimeline) {
-				return timeline
-			}
-		} else if loggedTime == timeline.Head.Time {
+		if t.continues(timeline, len(timelines) == 1) {
 			return timeline
 		}
 	}
 	return nil
+}
+
+// continues reports whether this node's log continues a timeline. isOnlyTimeline is true if the
+// cluster has no other.
+func (t *term) continues(timeline *archive.Timeline, isOnlyTimeline bool) bool {
+	if timeline.LastIndex > t.appliedIndex() || t.compareTimeline(timeline, map[archive.Object]bool{}) == matchDifferent {
+		return false
+	}
+
+	head := timeline.Head
+	if loggedTime := t.commandTime(head.Index); loggedTime != 0 && head.Time != 0 {
+		return loggedTime == head.Time
+	}
+
+	// A restore or compaction has removed the command that could be compared with the head.
+	hasOtherWriter := timeline.Name == t.current().timeline && head.Index > t.offeredIndex
+	return !hasOtherWriter && (isOnlyTimeline || timeline.Name == t.lastTimeline)
 }
 
 // commandTime returns when the last command up to an index was proposed, or zero if it is not in the log.

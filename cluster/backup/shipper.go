@@ -162,7 +162,8 @@ func NewShipper(cfg ShipperConfig) (*Shipper, error) {
 			"Failed attempts to update the continuous backup, and checks that found lost or damaged objects."),
 	}
 	if len(recipients) > 0 {
-		s.keysHash = fmt.Sprintf("%.8x", sha256.Sum256(fmt.Append(nil, slices.Sorted(slices.Values(cfg.EncryptTo)))))
+		sortedKeys := slices.Sorted(slices.Values(cfg.EncryptTo))
+		s.keysHash = fmt.Sprintf("%.8x", sha256.Sum256(fmt.Append(nil, sortedKeys)))
 	}
 
 	metric.GaugeFunc(cfg.Registerer, "orrery_cluster_backup_lag_seconds",
@@ -175,13 +176,13 @@ func NewShipper(cfg ShipperConfig) (*Shipper, error) {
 // after every error.
 func (s *Shipper) Lead(ctx context.Context, number uint64) error {
 	t := &term{
-		Shipper:   s,
-		number:    number,
-		wakeLog:   make(chan struct{}, 1),
-		wakeBases: make(chan struct{}, 1),
-		progress:  progress{safeAt: time.Now()},
+		Shipper:       s,
+		number:        number,
+		wakeLog:       make(chan struct{}, 1),
+		wakeBases:     make(chan struct{}, 1),
+		equalSegments: map[archive.Object]bool{},
+		progress:      progress{safeAt: time.Now()},
 	}
-	t.equalSegments = map[archive.Object]bool{}
 	s.term.Store(t)
 	defer s.term.Store(nil)
 
@@ -204,7 +205,8 @@ func (s *Shipper) Flush(ctx context.Context) {
 	defer cancel()
 	applied := s.appliedIndex()
 	t.syncLog(ctx)
-	if !ctxutil.Poll(ctx, 10*time.Millisecond, func() bool { return s.Status().Index >= applied || s.term.Load() != t }) {
+	done := func() bool { return s.Status().Index >= applied || s.term.Load() != t }
+	if !ctxutil.Poll(ctx, 10*time.Millisecond, done) {
 		s.cfg.Log.WarnContext(ctx, "the continuous backup lacks the latest changes; the next leader will upload them")
 	}
 }
@@ -233,7 +235,12 @@ func (s *Shipper) Status() *api.BackupStatus {
 // Damage describes the loss of an object that any leader noticed in the last hour, or returns "".
 func (s *Shipper) Damage() string {
 	t := s.term.Load()
-	if t == nil || s.cfg.Machine.Now().Sub(t.current().damage.NoticedAt).Duration().Abs() > damageNotice {
+	if t == nil {
+		return ""
+	}
+
+	age := s.cfg.Machine.Now().Sub(t.current().damage.NoticedAt).Duration().Abs()
+	if age > damageNotice {
 		return ""
 	}
 	return t.current().damage.Message

@@ -23,11 +23,13 @@ func (s *Service) Status() Status {
 	if newest := s.newestBackup.Load(); newest != nil {
 		status.Newest = *newest
 	}
-	switch err := s.lastResult.Load(); {
-	case err == nil:
+
+	result := s.lastResult.Load()
+	switch {
+	case result == nil:
 		status.Starting = time.Since(s.createdAt) < startupPeriod
-	case *err != nil:
-		status.LastError = (*err).Error()
+	case *result != nil:
+		status.LastError = (*result).Error()
 	}
 	return status
 }

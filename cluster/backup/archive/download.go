@@ -24,7 +24,8 @@ func (cfg *Config) read(ctx context.Context, object Object, use func(io.Reader) 
 	body, err := cfg.Store.Get(ctx, object.Name())
 	if errors.Is(err, fs.ErrNotExist) {
 		return err
-	} else if err != nil {
+	}
+	if err != nil {
 		return environmentError{err}
 	}
 	defer body.Close()
@@ -58,14 +59,16 @@ func (cfg *Config) downloadBase(ctx context.Context, base Object, path string) (
 		return info, err
 	}
 	err = cfg.read(ctx, base, func(r io.Reader) error {
-		return bulkio.Copy(file, io.TeeReader(r, &downloadProgress{report: cfg.Progress, total: base.Size}))
+		progress := &downloadProgress{report: cfg.Progress, total: base.Size}
+		return bulkio.Copy(file, io.TeeReader(r, progress))
 	})
 	if err := errors.Join(err, file.Close()); err != nil {
 		return info, err
 	}
 
 	cfg.Progress("verifying the base backup", 0, 0)
-	if err := backupfile.Decompress(ctx, path, func(n int64) error { return backupfile.CheckFreeSpace(path, 2*n, 0) }); err != nil {
+	checkSpace := func(size int64) error { return backupfile.CheckFreeSpace(path, 2*size, 0) }
+	if err := backupfile.Decompress(ctx, path, checkSpace); err != nil {
 		return info, err
 	}
 	info, err = backupfile.Verify(ctx, path)
@@ -112,7 +115,8 @@ func (cfg *Config) prefetch(ctx context.Context, segments []Object) iter.Seq2[Ob
 
 		var results []chan fetchedSegment
 		for i, segment := range segments {
-			for _, ahead := range segments[len(results):min(i+prefetchSegments, len(segments))] {
+			notStarted := segments[len(results):min(i+prefetchSegments, len(segments))]
+			for _, ahead := range notStarted {
 				result := make(chan fetchedSegment, 1)
 				results = append(results, result)
 				downloads.Go(func() { result <- cfg.fetchSegment(ctx, ahead) })

@@ -18,7 +18,8 @@ func (t *Timeline) Overlaps(from uint64) iter.Seq2[Object, Object] {
 	return func(yield func(earlier, later Object) bool) {
 		var farthest Object
 		for _, segment := range t.Segments {
-			if max(segment.First, from) <= min(segment.Last, farthest.Last) && !yield(farthest, segment) {
+			overlaps := max(segment.First, from) <= min(segment.Last, farthest.Last)
+			if overlaps && !yield(farthest, segment) {
 				return
 			}
 			if segment.Last > farthest.Last {
@@ -49,15 +50,18 @@ func (t *Timeline) markMixed(index uint64) {
 // findConflict downloads the segments that overlap at or after a base. It returns the start of the
 // first overlap whose entries differ, or zero.
 func (r *replay) findConflict(ctx context.Context, base Object) (uint64, error) {
-	for a, b := range r.timeline.Overlaps(base.Last) {
-		earlier, later := r.cfg.fetchSegment(ctx, a), r.cfg.fetchSegment(ctx, b)
-		switch err := cmp.Or(earlier.err, later.err); {
+	for earlier, later := range r.timeline.Overlaps(base.Last) {
+		first := r.cfg.fetchSegment(ctx, earlier)
+		second := r.cfg.fetchSegment(ctx, later)
+		err := cmp.Or(first.err, second.err)
+
+		switch {
 		case isEnvironmental(err):
-			return 0, fmt.Errorf("compare %q with %q: %w", a.Name(), b.Name(), err)
+			return 0, fmt.Errorf("compare %q with %q: %w", earlier.Name(), later.Name(), err)
 		case err != nil: // the replay fails if it needs the unreadable segment
-			r.cfg.Warn(fmt.Errorf("cannot check that %q and %q have the same history: %w", a.Name(), b.Name(), err))
-		case !slices.EqualFunc(within(earlier.entries, b), within(later.entries, a), sameEntry):
-			return b.First, nil
+			r.cfg.Warn(fmt.Errorf("cannot check that %q and %q have the same history: %w", earlier.Name(), later.Name(), err))
+		case !slices.EqualFunc(within(first.entries, later), within(second.entries, earlier), sameEntry):
+			return later.First, nil
 		}
 	}
 	return 0, nil

@@ -84,14 +84,22 @@ func Restore(ctx context.Context, path string, cfg Config) (info backupfile.Info
 // openTimeline chooses the timeline, and checks that it reaches cfg.At.
 func (cfg *Config) openTimeline(ctx context.Context) (*Timeline, error) {
 	timeline, err := chooseTimeline(ctx, cfg.Store, cfg.At)
-	if age := time.Since(cfg.At.Time()); err == nil && cfg.At > timeline.lastTime && age.Abs() < maxUploadDelay {
+	if err != nil {
+		return nil, err
+	}
+
+	age := time.Since(cfg.At.Time())
+	mayBeUploading := cfg.At > timeline.lastTime && age.Abs() < maxUploadDelay
+	if mayBeUploading {
 		cfg.Progress("waiting for the latest uploads", 0, 0)
 		ctxutil.Sleep(ctx, maxUploadDelay-age)
 		timeline, err = chooseTimeline(ctx, cfg.Store, cfg.At)
+		if err != nil {
+			return nil, err
+		}
 	}
+
 	switch {
-	case err != nil:
-		return nil, err
 	case len(timeline.Bases) == 0:
 		return nil, timeline.errNoBase()
 	case cfg.At.Sub(timeline.lastTime) > maxIdleTime && timeline.doubt == nil:
@@ -156,7 +164,8 @@ func (r *replay) fetchBase(ctx context.Context, path string) (backupfile.Info, e
 		}
 		i := sort.Search(len(timeline.Bases), func(i int) bool { return timeline.Bases[i].Last > r.minIndex }) - 1
 		if i < 0 {
-			return backupfile.Info{}, cmp.Or(r.baseErr, fmt.Errorf("the backup has no data for %s; the first usable time is %s", r.cfg.At, earliest))
+			errTooEarly := fmt.Errorf("the backup has no data for %s; the first usable time is %s", r.cfg.At, earliest)
+			return backupfile.Info{}, cmp.Or(r.baseErr, errTooEarly)
 		}
 
 		conflict, err := r.findConflict(ctx, timeline.Bases[i])
@@ -226,7 +235,8 @@ func (r *replay) apply(entry fsm.Entry) (done bool, err error) {
 			return false, errCannotApply(err)
 		}
 		clockSetBack := fsm.EntryTime(proposedAt, r.time) < r.time
-		if entry.Index > r.minIndex && (proposedAt > r.cfg.At || clockSetBack) {
+		isPastRequest := proposedAt > r.cfg.At || clockSetBack
+		if entry.Index > r.minIndex && isPastRequest {
 			return true, nil
 		}
 	}

@@ -49,7 +49,9 @@ func EncodeSegment(clusterID string, first, last uint64, entries []fsm.Entry) (O
 
 	content := []byte(segment.label())
 	for _, e := range entries {
-		content = msgp.AppendBytes(msgp.AppendUint64(msgp.AppendUint64(content, e.Index), e.Term), e.Data)
+		content = msgp.AppendUint64(content, e.Index)
+		content = msgp.AppendUint64(content, e.Term)
+		content = msgp.AppendBytes(content, e.Data)
 	}
 	return segment, record.AppendChecksum(encoder.EncodeAll(content, nil)), nil
 }
@@ -86,11 +88,11 @@ func decodeSegment(segment Object, data []byte) (entries []fsm.Entry, err error)
 	}
 	for len(data) > 0 {
 		var entry fsm.Entry
-		var errs [3]error
-		entry.Index, data, errs[0] = msgp.ReadUint64Bytes(data)
-		entry.Term, data, errs[1] = msgp.ReadUint64Bytes(data)
-		entry.Data, data, errs[2] = msgp.ReadBytesZC(data)
-		if err := cmp.Or(errs[:]...); err != nil {
+		var indexErr, termErr, dataErr error
+		entry.Index, data, indexErr = msgp.ReadUint64Bytes(data)
+		entry.Term, data, termErr = msgp.ReadUint64Bytes(data)
+		entry.Data, data, dataErr = msgp.ReadBytesZC(data)
+		if err := cmp.Or(indexErr, termErr, dataErr); err != nil {
 			return nil, err
 		}
 		entries = append(entries, entry)

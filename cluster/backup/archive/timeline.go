@@ -37,12 +37,15 @@ func ReadTimeline(ctx context.Context, store objectstore.Store, name string) (*T
 	store = objectstore.Sub(store, name)
 	t := &Timeline{Name: name}
 	err := t.readHead(ctx, store) // first, so that the lists include everything that it records
-	if err == nil {
-		t.Bases, err = t.list(ctx, store, Base)
+	if err != nil {
+		return nil, err
 	}
-	if err == nil {
-		t.Segments, err = t.list(ctx, store, Segment)
+
+	t.Bases, err = t.list(ctx, store, Base)
+	if err != nil {
+		return nil, err
 	}
+	t.Segments, err = t.list(ctx, store, Segment)
 	if err != nil {
 		return nil, err
 	}
@@ -242,7 +245,8 @@ func (t *Timeline) problems(ranges []Range) (errs []error) {
 		errs = append(errs, fmt.Errorf("%w (damaged objects: %d)", errWrongSize(t.Damaged[0]), len(t.Damaged)))
 	}
 	for i := 1; i < len(ranges); i++ {
-		errs = append(errs, fmt.Errorf("no time between %s and %s is usable: %w", ranges[i-1].To, ranges[i].From, t.errGap(ranges[i-1].LastIndex)))
+		before, after := ranges[i-1], ranges[i]
+		errs = append(errs, fmt.Errorf("no time between %s and %s is usable: %w", before.To, after.From, t.errGap(before.LastIndex)))
 	}
 	return errs
 }
