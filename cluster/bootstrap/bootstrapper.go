@@ -128,8 +128,10 @@ func newBootstrapper(cfg Config, store stateStore) (*Bootstrapper, error) {
 }
 
 func (s durableState) publicState() *cachedStatus {
-	if p := s.PromisedProposal; p != nil && (s.OwnProposalCommitted || s.JoinedClusterID == p.ClusterID) {
-		return &cachedStatus{clusterID: p.ClusterID, proposerID: p.ProposerID}
+	promised := s.PromisedProposal
+	isInitialVoter := promised != nil && (s.OwnProposalCommitted || s.JoinedClusterID == promised.ClusterID)
+	if isInitialVoter {
+		return &cachedStatus{clusterID: promised.ClusterID, proposerID: promised.ProposerID}
 	}
 	return &cachedStatus{}
 }
@@ -205,7 +207,8 @@ func (b *Bootstrapper) SeedNodeIDs() []string {
 	}
 
 	for _, peer := range b.cfg.Peers() {
-		if isMember := peer.ClusterID != "" && !peer.BootstrapUndecided; isMember && peer.Alive && peer.NodeID != proposer {
+		isMember := peer.ClusterID != "" && !peer.BootstrapUndecided
+		if isMember && peer.Alive && peer.NodeID != proposer {
 			seeds = append(seeds, peer.NodeID)
 		}
 	}
@@ -220,47 +223,60 @@ func (b *Bootstrapper) SeedNodeIDs() []string {
 // result. Calls to Run must not overlap. Run returns an error if ctx is done or the state file
 // cannot be written.
 func (b *Bootstrapper) Run(ctx context.Context) (initialVoters []raft.Server, clusterID string, err error) {
+	err = b.startRun()
+	defer b.finishRun()
+
+	for err == nil {
+		var state durableState
+		state, err = b.currentState()
+		if err != nil {
+			break
+		}
+
+		promised := state.PromisedProposal
+		if state.OwnProposalCommitted {
+			b.log.InfoContext(ctx, "bootstrapping a new cluster",
+				obs.Cluster(promised.ClusterID), slog.String("initial_voters", promised.String()))
+			return promised.raftServers(), promised.ClusterID, nil
+		}
+		if state.JoinedClusterID != "" {
+			text := "joining an existing cluster"
+			if promised != nil {
+				text = "cluster bootstrapped with this node as an initial voter"
+			}
+			b.log.InfoContext(ctx, text, obs.Cluster(state.JoinedClusterID)) //nolint:sloglint // text is one of two constants
+			return nil, state.JoinedClusterID, nil
+		}
+
+		var waitReason string
+		waitReason, err = b.advanceProtocol(ctx, state)
+		if waitReason != "" && err == nil {
+			b.logWaitReason(ctx, waitReason)
+			err = b.waitForChange(ctx)
+		}
+	}
+
+	if ctx.Err() != nil {
+		err = context.Cause(ctx)
+	}
+	return nil, "", err
+}
+
+func (b *Bootstrapper) startRun() (err error) {
 	b.mu.Lock()
+	defer b.mu.Unlock()
+
 	if _, pending := b.durableState.ownPendingProposal(b.cfg.NodeID); pending {
 		// The process crashed while this node's own proposal was pending, so abort the proposal.
 		// The other nodes need no notification. Any node that promised to accept the proposal polls
 		// this node for the proposal's status and will see the abort.
 		err = b.saveState(b.durableState.abortOwnProposal(b.cfg.NodeID))
 	}
+
 	b.runningUndecided = err == nil && !b.durableState.committedOrJoined()
 	b.publishState("")
-	b.mu.Unlock()
 	b.proposerLastSeen = time.Now()
-	defer b.finishRun()
-	for err == nil {
-		var rec durableState
-		rec, err = b.currentState()
-		if err != nil {
-			break
-		}
-		if rec.OwnProposalCommitted {
-			b.log.InfoContext(ctx, "bootstrapping a new cluster", obs.Cluster(rec.PromisedProposal.ClusterID), slog.String("initial_voters", rec.PromisedProposal.String()))
-			return rec.PromisedProposal.raftServers(), rec.PromisedProposal.ClusterID, nil
-		}
-		if rec.JoinedClusterID != "" {
-			text := "joining an existing cluster"
-			if rec.PromisedProposal != nil {
-				text = "cluster bootstrapped with this node as an initial voter"
-			}
-			b.log.InfoContext(ctx, text, obs.Cluster(rec.JoinedClusterID)) //nolint:sloglint // text is one of two constants
-			return nil, rec.JoinedClusterID, nil
-		}
-		var waitReason string
-		waitReason, err = b.advanceProtocol(ctx, rec)
-		if waitReason != "" && err == nil {
-			b.logWaitReason(ctx, waitReason)
-			err = b.waitForChange(ctx)
-		}
-	}
-	if ctx.Err() != nil {
-		err = context.Cause(ctx)
-	}
-	return nil, "", err
+	return err
 }
 
 func (b *Bootstrapper) finishRun() {
@@ -348,32 +364,46 @@ func (b *Bootstrapper) joinExisting(cluster string) error {
 
 // pollProposer asks the proposer for the status of a proposal that this node has promised to accept.
 func (b *Bootstrapper) pollProposer(ctx context.Context, proposal Proposal) (waitReason string, err error) {
-	resp, err := peers.CallJSONWithin[proposalStatusReply](ctx, minRPCTimeout, b.cfg.Call, proposal.ProposerID, methodProposalStatus, proposalStatusRequest{ProposalNumber: proposal.SequenceNumber, ClusterID: proposal.ClusterID})
+	req := proposalStatusRequest{ProposalNumber: proposal.SequenceNumber, ClusterID: proposal.ClusterID}
+	resp, err := peers.CallJSONWithin[proposalStatusReply](ctx, minRPCTimeout, b.cfg.Call,
+		proposal.ProposerID, methodProposalStatus, req)
 	if err == nil {
 		b.proposerLastSeen = time.Now()
-		b.mu.Lock()
-		defer b.mu.Unlock()
-		switch {
-		case !b.durableState.hasPromised(proposal.ProposerID, proposal.SequenceNumber):
-			return "", nil // while the call was in flight, this node's promise was dropped or moved to another proposal
-		case resp.Status == statusCommitted:
-			return "", b.saveState(b.durableState.recordJoin(proposal.ClusterID))
-		case resp.Status == statusAborted:
-			return "", b.saveState(b.durableState.releasePromise(proposal), nil)
+		if settled, err := b.settlePromise(proposal, resp.Status); settled {
+			return "", err
 		}
 	}
 	if ctx.Err() != nil {
 		return "", context.Cause(ctx)
 	}
+	return b.promiseWaitReason(proposal), nil
+}
 
-	waitReason = "this node has promised to form a cluster with " + proposal.String() +
+// settlePromise records the outcome of a promised proposal. It returns false if this node must keep
+// waiting for that outcome.
+func (b *Bootstrapper) settlePromise(proposal Proposal, status proposalStatus) (settled bool, err error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	switch {
+	case !b.durableState.hasPromised(proposal.ProposerID, proposal.SequenceNumber):
+		return true, nil // while the call was in flight, this node's promise was dropped or moved to another proposal
+	case status == statusCommitted:
+		return true, b.saveState(b.durableState.recordJoin(proposal.ClusterID))
+	case status == statusAborted:
+		return true, b.saveState(b.durableState.releasePromise(proposal), nil)
+	}
+	return false, nil
+}
+
+func (b *Bootstrapper) promiseWaitReason(proposal Proposal) string {
+	reason := "this node has promised to form a cluster with " + proposal.String() +
 		" and is waiting for " + proposal.ProposerID + " to bootstrap it"
 	if unresponsiveFor := time.Since(b.proposerLastSeen); unresponsiveFor > proposerUnresponsiveWarnAfter {
-		waitReason += ", but that node has not responded for " + unresponsiveFor.Truncate(10*time.Second).String() +
+		reason += ", but that node has not responded for " + unresponsiveFor.Truncate(10*time.Second).String() +
 			": start it again; if it is permanently lost and the cluster has never started, " +
 			"stop this node, move its data directory aside and start it again"
 	}
-	return waitReason, nil
+	return reason
 }
 
 // tryPropose makes one attempt to bootstrap a cluster with the given voters. If every voter
@@ -381,7 +411,8 @@ func (b *Bootstrapper) pollProposer(ctx context.Context, proposal Proposal) (wai
 // proposal.
 func (b *Bootstrapper) tryPropose(ctx context.Context, voters []InitialVoter) (waitReason string, err error) {
 	others := slices.DeleteFunc(slices.Clone(voters), func(s InitialVoter) bool { return s.ID == b.cfg.NodeID })
-	waitReason = b.requestVotes(ctx, others, methodCheckReady, preVoteRequest{ProposedVoters: voters, ExpectedNodes: b.cfg.ExpectedNodes})
+	preVote := preVoteRequest{ProposedVoters: voters, ExpectedNodes: b.cfg.ExpectedNodes}
+	waitReason = b.requestVotes(ctx, others, methodCheckReady, preVote)
 	if waitReason != "" || ctx.Err() != nil {
 		return waitReason, context.Cause(ctx)
 	}
@@ -404,7 +435,8 @@ func (b *Bootstrapper) tryPropose(ctx context.Context, voters []InitialVoter) (w
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if waitReason != "" || ctx.Err() != nil {
-		return waitReason, errors.Join(b.saveState(b.durableState.abortOwnProposal(b.cfg.NodeID)), context.Cause(ctx))
+		err = b.saveState(b.durableState.abortOwnProposal(b.cfg.NodeID))
+		return waitReason, errors.Join(err, context.Cause(ctx))
 	}
 	return "", b.saveState(b.durableState.commitOwnProposal(b.cfg.NodeID, proposal.SequenceNumber))
 }

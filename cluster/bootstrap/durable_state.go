@@ -36,10 +36,12 @@ func serverIDs(servers []InitialVoter) []string {
 func (p Proposal) validate(sender, receiver string, expectedVoters int) error {
 	ids := serverIDs(p.InitialVoters)
 	slices.Sort(ids)
+	hasDuplicate := len(slices.Compact(slices.Clone(ids))) != len(ids)
+
 	switch {
 	case p.ProposerID != sender || p.SequenceNumber == 0 || p.ClusterID == "":
 		return errors.New("the proposal is incomplete or was not sent by its proposer")
-	case len(slices.Compact(slices.Clone(ids))) != len(ids), slices.Contains(ids, ""):
+	case hasDuplicate, slices.Contains(ids, ""):
 		return errors.New("the proposal contains a duplicate or empty node ID")
 	case !slices.Contains(ids, sender), !slices.Contains(ids, receiver):
 		return errors.New("the proposal does not include both the sender and this node")
@@ -131,7 +133,8 @@ func (s durableState) commitOwnProposal(self string, number uint64) (durableStat
 
 // promise records this node's promise to accept p, a proposal from another node.
 func (s durableState) promise(p Proposal) (durableState, error) {
-	switch promised := s.PromisedProposal; {
+	promised := s.PromisedProposal
+	switch {
 	case s.committedOrJoined():
 		return s, errors.New("it already belongs to a cluster")
 	case promised == nil:

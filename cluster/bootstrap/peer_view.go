@@ -56,7 +56,9 @@ func (v peerView) waitReason(cfg Config) string {
 		}
 		return text
 	case v.initialVoters[0].ID != cfg.NodeID:
-		return fmt.Sprintf("found the %d nodes needed to form the cluster; waiting for %s at %s to propose it", cfg.ExpectedNodes, v.initialVoters[0].ID, v.initialVoters[0].Address)
+		proposer := v.initialVoters[0]
+		return fmt.Sprintf("found the %d nodes needed to form the cluster; waiting for %s at %s to propose it",
+			cfg.ExpectedNodes, proposer.ID, proposer.Address)
 	}
 	return ""
 }
