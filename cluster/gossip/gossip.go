@@ -109,12 +109,13 @@ func (g *Gossip) Run(ctx context.Context) error {
 	if ctx.Err() != nil {
 		return nil //nolint:nilerr // stopped while resolving the address
 	}
-	if err == nil {
-		_, err = g.reloadOwnMeta()
-	}
 	if err != nil {
 		return err
 	}
+	if _, err := g.reloadOwnMeta(); err != nil {
+		return err
+	}
+
 	var members memberlistNode
 	members, err = memberlist.Create(g.memberlistConfig(transport))
 	if err != nil {

@@ -117,7 +117,8 @@ func resolve(ctx context.Context, addr string) ([]netip.AddrPort, error) {
 // live peer is listening. It calls onFailure for each configured address that fails.
 func (g *Gossip) joinUnreached(ctx context.Context, onFailure func(addr string, err error)) {
 	configured := g.cfg.SeedAddresses()
-	alive, dead := []string{g.cfg.AdvertiseAddress}, []string{}
+	alive := []string{g.cfg.AdvertiseAddress}
+	var dead []string
 	for _, peer := range g.Peers() {
 		if peer.Alive {
 			alive = append(alive, peer.Address)
@@ -135,10 +136,12 @@ func (g *Gossip) joinUnreached(ctx context.Context, onFailure func(addr string, 
 	for _, addr := range slices.Concat(configured, dead) {
 		found, err := resolve(ctx, addr)
 		for _, resolved := range found {
-			if !slices.Contains(skip, resolved) {
-				skip = append(skip, resolved)
-				err = cmp.Or(err, g.join(ctx, resolved))
+			if slices.Contains(skip, resolved) {
+				continue
 			}
+			skip = append(skip, resolved)
+			joinErr := g.join(ctx, resolved)
+			err = cmp.Or(err, joinErr)
 		}
 		if err != nil && slices.Contains(configured, addr) { // a dead peer may have been removed
 			onFailure(addr, err)

@@ -122,15 +122,21 @@ func (r *peerRegistry) peers(self, cluster string) []Peer {
 	peers := make([]Peer, 0, len(best))
 	for _, inc := range best {
 		peer := inc.peer
-		for _, other := range r.incarnations {
-			if other.peer.Alive && other.peer.NodeID == peer.NodeID && other.peer.Address != peer.Address {
-				peer.AliveAtOtherAddress = true
-			}
-		}
+		peer.AliveAtOtherAddress = r.isAliveElsewhere(peer)
 		peers = append(peers, peer)
 	}
 	slices.SortFunc(peers, func(a, b Peer) int { return strings.Compare(a.NodeID, b.NodeID) })
 	return peers
+}
+
+// isAliveElsewhere reports whether peer has a live incarnation at another address. The caller must hold r.mu.
+func (r *peerRegistry) isAliveElsewhere(peer Peer) bool {
+	for _, other := range r.incarnations {
+		if other.peer.Alive && other.peer.NodeID == peer.NodeID && other.peer.Address != peer.Address {
+			return true
+		}
+	}
+	return false
 }
 
 // supersedes reports whether i should represent its node instead of other, another incarnation of the
