@@ -19,9 +19,10 @@ func (p *Proposer) ProposeBackground(ctx context.Context, items []command.Item) 
 
 	for i, c := range calls {
 		results, err := p.submitInBackground(ctx, c)
-		if err != nil && i > 0 {
+		if err != nil && i > 0 { // the earlier parts are committed
 			return nil, outcomeUnknown(err)
-		} else if err != nil {
+		}
+		if err != nil {
 			return nil, err
 		}
 		allResults = append(allResults, results...)

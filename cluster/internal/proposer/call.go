@@ -48,7 +48,7 @@ type call struct {
 func newCall(items []command.Item, bytes, rowBytes int) *call {
 	return &call{
 		items:     items,
-		load:      load{len(items), bytes, rowBytes},
+		load:      load{items: len(items), bytes: bytes, rowBytes: rowBytes},
 		hasResult: hasResult(items),
 		done:      make(chan struct{}),
 	}

@@ -38,12 +38,15 @@ func decodeCall(b []byte, version string) ([]command.Item, error) {
 	if unknown, ok := errors.AsType[*command.UnknownKindError](err); ok {
 		return nil, leaderOutdatedError("commands of kind %d, which were written by version %q",
 			unknown.Kind, unknown.WriterVersion)
-	} else if err != nil {
+	}
+	if err != nil {
 		return nil, errMalformedForward
 	}
 
 	if entry.WriterVersion != version {
-		if reencoded, err := entry.Append(nil); err != nil || len(reencoded) < len(b) {
+		reencoded, err := entry.Append(nil)
+		hasUnknownFields := err != nil || len(reencoded) < len(b)
+		if hasUnknownFields {
 			return nil, leaderOutdatedError("all options of this request, which was forwarded by version %q", entry.WriterVersion)
 		}
 	}
@@ -68,24 +71,37 @@ func appendOutcome(b []byte, results []command.Result, failure error) (_ []byte,
 		return (*jobcodec.Error)(jobErr).MarshalMsg(b)
 	}
 
-	for i := 0; i < len(results) && err == nil; i++ {
+	for i := range results {
 		b, err = appendResult(b, &results[i])
+		if err != nil {
+			return b, err
+		}
 	}
-	return b, err
+	return b, nil
 }
 
 // decodeResponse stores the outcome of each call in it.
 func decodeResponse(b []byte, calls []*call) error {
 	applied, b, err := msgp.ReadUint64Bytes(b)
-	for i := 0; i < len(calls) && err == nil; i++ {
-		calls[i].leaderApplied = applied
-		b, err = calls[i].decodeOutcome(b)
+	if err != nil {
+		return err
 	}
-	return err
+
+	for _, c := range calls {
+		c.leaderApplied = applied
+		b, err = c.decodeOutcome(b)
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (c *call) decodeOutcome(b []byte) ([]byte, error) {
 	failed, b, err := msgp.ReadBoolBytes(b)
+	if err != nil {
+		return b, err
+	}
 	if failed {
 		jobErr := new(job.Error)
 		c.err = jobErr
@@ -93,10 +109,13 @@ func (c *call) decodeOutcome(b []byte) ([]byte, error) {
 	}
 
 	c.results = make([]command.Result, len(c.items))
-	for i := 0; i < len(c.results) && err == nil; i++ {
+	for i := range c.results {
 		b, err = decodeResult(b, &c.results[i])
+		if err != nil {
+			return b, err
+		}
 	}
-	return b, err
+	return b, nil
 }
 
 func appendResult(b []byte, result *command.Result) ([]byte, error) {

@@ -67,7 +67,7 @@ func (f *Forwarder) Follow(ctx context.Context, leader string) (stop func()) {
 
 	f.queue.Store(q)
 	return func() {
-		q.setRejection(job.ErrNotLeader, true)
+		q.shutdown(job.ErrNotLeader)
 		time.AfterFunc(formerLeaderGrace, cancel)
 	}
 }

@@ -14,7 +14,7 @@ func TestResultsLingerOnlyWhileSubmissionsFollowThem(t *testing.T) {
 		const commitTime, jobs = time.Millisecond, 100
 		room := load{items: 100}
 		q, commits := newCallQueue(queueLimits{maxQueued: room, maxBatch: room, maxInflight: 1, minItemsToPipeline: 10}), 0
-		defer q.setRejection(job.ErrClosed, true)
+		defer q.shutdown(job.ErrClosed)
 		go func() {
 			for batch := q.nextBatch(); batch != nil; batch = q.nextBatch() {
 				time.Sleep(commitTime)

@@ -72,11 +72,11 @@ type Proposer struct {
 
 // New returns a Proposer that rejects calls until StartAccepting is called.
 func New(cfg Config) *Proposer {
-	maxEntry := load{cfg.MaxEntryItems, cfg.MaxEntryBytes, cfg.MaxEntryTouchedRowBytes}
+	maxEntry := load{items: cfg.MaxEntryItems, bytes: cfg.MaxEntryBytes, rowBytes: cfg.MaxEntryTouchedRowBytes}
 	p := &Proposer{
 		cfg: cfg,
 		queue: newCallQueue(queueLimits{
-			maxQueued:          load{cfg.MaxQueuedItems, cfg.MaxQueuedBytes, math.MaxInt},
+			maxQueued:          load{items: cfg.MaxQueuedItems, bytes: cfg.MaxQueuedBytes, rowBytes: math.MaxInt},
 			maxBatch:           maxEntry,
 			maxInflight:        maxInflightEntries,
 			minItemsToPipeline: minItemsToPipeline,
@@ -95,14 +95,14 @@ func New(cfg Config) *Proposer {
 }
 
 // StartAccepting makes the proposer accept calls.
-func (p *Proposer) StartAccepting() { p.queue.setRejection(nil, false) }
+func (p *Proposer) StartAccepting() { p.queue.setRejection(nil) }
 
 // StopAccepting rejects new and queued calls with err, without committing them. In-flight entries
 // still complete.
-func (p *Proposer) StopAccepting(err error) { p.queue.setRejection(err, false) }
+func (p *Proposer) StopAccepting(err error) { p.queue.setRejection(err) }
 
 // Shutdown permanently rejects calls with err and makes Run return.
-func (p *Proposer) Shutdown(err error) { p.queue.setRejection(err, true) }
+func (p *Proposer) Shutdown(err error) { p.queue.shutdown(err) }
 
 // Run proposes entries until Shutdown is called, and returns when all in-flight entries have
 // completed.
@@ -134,16 +134,19 @@ func (p *Proposer) Propose(ctx context.Context, items []command.Item) ([]command
 // the log, because an entry that cannot be decoded would stop every node.
 func validate(items []command.Item) error {
 	for i := range items {
+		item := &items[i]
 		switch {
-		case items[i].Command == nil:
+		case item.Command == nil:
 			return fmt.Errorf("propose: item %d has no command", i)
-		case items[i].Request != nil && (items[i].Request.ID == "" || len(items[i].Request.ID) > command.MaxRequestIDBytes):
+		case item.Request != nil && (item.Request.ID == "" || len(item.Request.ID) > command.MaxRequestIDBytes):
 			return job.Errorf(job.Invalid, "request_id_too_long", "a request ID must be 1 to %d bytes long, got %d",
-				command.MaxRequestIDBytes, len(items[i].Request.ID))
-		case len(items[i].Namespace) > command.MaxNameBytes || len(items[i].Actor) > command.MaxNameBytes:
-			return job.Errorf(job.Invalid, "name_too_long", "a namespace or token name must be at most %d bytes long", command.MaxNameBytes)
-		case items[i].MaxEncodedSize() > maxItemBytes:
-			return job.Errorf(job.TooLarge, "command_too_large", "the request is too large: it is stored as a single command, which is limited to %d MiB", maxItemBytes>>20)
+				command.MaxRequestIDBytes, len(item.Request.ID))
+		case len(item.Namespace) > command.MaxNameBytes || len(item.Actor) > command.MaxNameBytes:
+			return job.Errorf(job.Invalid, "name_too_long", "a namespace or token name must be at most %d bytes long",
+				command.MaxNameBytes)
+		case item.MaxEncodedSize() > maxItemBytes:
+			return job.Errorf(job.TooLarge, "command_too_large",
+				"the request is too large: it is stored as a single command, which is limited to %d MiB", maxItemBytes>>20)
 		}
 	}
 	return nil

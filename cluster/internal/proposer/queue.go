@@ -51,12 +51,14 @@ func (q *callQueue) submit(ctx context.Context, calls ...*call) (results []comma
 	maybeCommitted := false
 	for _, c := range calls {
 		if failure != nil && c.claim() {
-			continue
+			continue // withdrawn before it entered a batch
 		}
+
 		err := q.await(ctx, c)
-		if err == nil && len(calls) == 1 {
-			return c.results, nil
-		} else if err == nil {
+		if err == nil {
+			if len(calls) == 1 {
+				return c.results, nil
+			}
 			results = append(results, c.results...)
 		}
 		maybeCommitted = maybeCommitted || err == nil || job.KindOf(err) == job.Unknown
@@ -157,17 +159,26 @@ func (q *callQueue) nextBatch() (batch []*call) {
 
 		q.lingerForOtherCalls()
 		q.yieldToCallers()
-		for taken := (load{}); len(q.calls) > 0 && taken.hasRoomFor(q.calls[0].load, q.maxBatch); {
-			if c := q.pop(); c.claim() {
-				batch = append(batch, c)
-				taken = taken.plus(c.load)
-			}
-		}
+		batch = q.takeBatch()
 	}
 
 	q.inflight++
 	q.linger.batchStarted(batch)
 	q.wakeWorker()
+	return batch
+}
+
+// takeBatch removes as many calls as fit into one batch, and skips those that were withdrawn. q.mu
+// must be held.
+func (q *callQueue) takeBatch() (batch []*call) {
+	var taken load
+	for len(q.calls) > 0 && taken.hasRoomFor(q.calls[0].load, q.maxBatch) {
+		c := q.pop()
+		if c.claim() {
+			batch = append(batch, c)
+			taken = taken.plus(c.load)
+		}
+	}
 	return batch
 }
 
@@ -211,8 +222,13 @@ func (q *callQueue) batchDone() {
 }
 
 // setRejection rejects new and queued calls with err, or accepts calls again if err is nil. Batches in
-// flight still complete. If permanent is true, the workers exit and later changes are ignored.
-func (q *callQueue) setRejection(err error, permanent bool) {
+// flight still complete.
+func (q *callQueue) setRejection(err error) { q.reject(err, false) }
+
+// shutdown is like setRejection, but the workers exit and later changes are ignored.
+func (q *callQueue) shutdown(err error) { q.reject(err, true) }
+
+func (q *callQueue) reject(err error, permanent bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.stopped {

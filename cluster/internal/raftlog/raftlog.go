@@ -48,7 +48,7 @@ func slogLevel(l hclog.Level) slog.Level {
 
 // Accept implements hclog.SinkAdapter.
 func (s *sink) Accept(_ string, raftLevel hclog.Level, msg string, args ...any) {
-	ctx, level := context.Background(), slogLevel(raftLevel)
+	level := slogLevel(raftLevel)
 	if level == slog.LevelError && slices.Contains(peerFailureMessages, msg) {
 		level = slog.LevelWarn
 	}
@@ -63,7 +63,8 @@ func (s *sink) Accept(_ string, raftLevel hclog.Level, msg string, args ...any) 
 			}
 		}
 	}
-	s.log.Log(ctx, level, "raft: "+msg, args...) //nolint:sloglint // the message comes from Raft
+
+	s.log.Log(context.Background(), level, "raft: "+msg, args...) //nolint:sloglint // the message comes from Raft
 }
 
 // peerFromArgs returns the peer that a log message's arguments refer to, with a leading space, as

@@ -17,7 +17,8 @@ import (
 //
 // setHeartbeatTimeout must reload r's configuration. RunElectionTimer blocks until ctx is cancelled.
 func RunElectionTimer(ctx context.Context, r *raft.Raft, timeout time.Duration, setHeartbeatTimeout func(time.Duration)) {
-	for wait := timeout; ctxutil.Sleep(ctx, wait); {
+	wait := timeout
+	for ctxutil.Sleep(ctx, wait) {
 		wait = timeout - time.Since(r.LastContact())
 		if wait > 0 {
 			continue
@@ -41,7 +42,8 @@ func MinHeartbeatTimeout(timeout time.Duration) time.Duration { return timeout -
 // they reject the request until then. The pseudorandom part prevents split votes.
 func PreVoteDelay(timeout time.Duration, nodeID string, term uint64) time.Duration {
 	hash := sha256.Sum256(fmt.Append(nil, nodeID, term))
-	return timeout/5 + timeout/2*time.Duration(hash[0])/256
+	jitter := timeout / 2 * time.Duration(hash[0]) / 256
+	return timeout/5 + jitter
 }
 
 // ElectSelf makes a node start an election immediately. It sends the request that Raft uses for

@@ -90,7 +90,7 @@ func (g *HeartbeatGuard) tryFastPath(rpc raft.RPC, handle func(raft.RPC)) bool {
 
 	term := r.CurrentTerm()
 	settledFollower := term == g.term.Load() && r.State() == raft.Follower
-	safe := req.Term < term || req.Term == term && settledFollower
+	safe := req.Term < term || (req.Term == term && settledFollower)
 	if safe {
 		handle(rpc)
 	}

@@ -187,12 +187,7 @@ func (a *Applier) installReceivedFile(received *receivedDatabase) error {
 		// fails. The backup itself has already been validated.
 		ctx = context.WithoutCancel(ctx)
 	}
-	marker, err := a.machine.InstallSnapshot(ctx, received.Name(), fsm.SnapshotMarker{
-		Index:              received.meta.Index,
-		Term:               received.meta.Term,
-		ConfigurationIndex: received.meta.ConfigurationIndex,
-		Configuration:      raft.EncodeConfiguration(received.meta.Configuration),
-	})
+	marker, err := a.machine.InstallSnapshot(ctx, received.Name(), markerOf(&received.meta))
 	if err != nil {
 		// The installation failed, so undo the log store's record that one is in progress. The old
 		// database is still usable, because the state machine validates the received file before

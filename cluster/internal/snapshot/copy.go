@@ -31,14 +31,8 @@ type databaseCopy struct {
 func (s *Store) openCopy() (*raft.SnapshotMeta, io.ReadCloser, error) {
 	s.markerMu.Lock()
 	defer s.markerMu.Unlock()
-	s.mu.Lock()
-	dbCopy := s.latestCopy
-	if dbCopy != nil && time.Since(dbCopy.finishedAt) < s.cfg.CopyRetention {
-		dbCopy.openReaders++
-	} else {
-		dbCopy = nil
-	}
-	s.mu.Unlock()
+
+	dbCopy := s.reuseLatestCopy()
 	if dbCopy == nil {
 		var err error
 		dbCopy, err = s.makeCopy()
@@ -56,6 +50,18 @@ func (s *Store) openCopy() (*raft.SnapshotMeta, io.ReadCloser, error) {
 	reader.File = file
 	meta := dbCopy.meta
 	return &meta, reader, nil
+}
+
+// reuseLatestCopy adds a reader to the latest copy and returns it, or nil if none is recent enough.
+func (s *Store) reuseLatestCopy() *databaseCopy {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	latest := s.latestCopy
+	if latest == nil || time.Since(latest.finishedAt) >= s.cfg.CopyRetention {
+		return nil
+	}
+	latest.openReaders++
+	return latest
 }
 
 // makeCopy copies the database. It first retains the log from the current snapshot marker, so that this
@@ -158,7 +164,8 @@ func (s *Store) releaseCopy(c *databaseCopy) {
 	c.lastReaderClosedAt = time.Now()
 	s.mu.Unlock()
 
-	if s.cfg.DiskLow != nil && s.cfg.DiskLow() && s.retireCopy(c, 0) {
+	isDiskLow := s.cfg.DiskLow != nil && s.cfg.DiskLow()
+	if isDiskLow && s.retireCopy(c, 0) {
 		s.removeCopyFile(c)
 	}
 	time.AfterFunc(s.cfg.CopyRetention, func() {

@@ -234,7 +234,9 @@ func (s *Store) finishInstall() error {
 	marker, _ := s.machine.LatestSnapshotMarker()
 	s.cfg.LogStore.MarkSnapshotInstalled()
 	s.lastDiskShortage.Store(nil)
-	return errors.Join(s.recordMarkerInLogStore(marker), s.cfg.LogStore.SetUint64(logstore.KeyInstalledSnapshotIndex, applied))
+
+	markerErr := s.recordMarkerInLogStore(marker)
+	return errors.Join(markerErr, s.cfg.LogStore.SetUint64(logstore.KeyInstalledSnapshotIndex, applied))
 }
 
 // newLocalSnapshot returns a local snapshot that is valid until the next installation.
@@ -365,13 +367,15 @@ func (s *sink) Write(b []byte) (int, error) {
 
 // Close implements raft.SnapshotSink. Raft calls it more than once.
 func (s *sink) Close() error {
-	if !s.closed {
-		s.closed = true
-		if s.localSnapshot != nil {
-			s.closeErr = s.closeAndSetMarker()
-		} else {
-			s.closeErr = s.closeReceived()
-		}
+	if s.closed {
+		return s.closeErr
+	}
+
+	s.closed = true
+	if s.localSnapshot != nil {
+		s.closeErr = s.closeAndSetMarker()
+	} else {
+		s.closeErr = s.closeReceived()
 	}
 	return s.closeErr
 }
@@ -380,12 +384,7 @@ func (s *sink) closeAndSetMarker() error {
 	if err := s.localSnapshot.reserveIfEpochCurrent(); err != nil {
 		return err
 	}
-	return s.store.SetMarker(s.store.cfg.RunContext(), fsm.SnapshotMarker{
-		Index:              s.meta.Index,
-		Term:               s.meta.Term,
-		ConfigurationIndex: s.meta.ConfigurationIndex,
-		Configuration:      raft.EncodeConfiguration(s.meta.Configuration),
-	})
+	return s.store.SetMarker(s.store.cfg.RunContext(), markerOf(&s.meta))
 }
 
 func (s *sink) closeReceived() error {
@@ -423,6 +422,15 @@ func (s *Store) List() ([]*raft.SnapshotMeta, error) {
 		return nil, nil
 	}
 	return []*raft.SnapshotMeta{snapshotMeta(m)}, nil
+}
+
+func markerOf(meta *raft.SnapshotMeta) fsm.SnapshotMarker {
+	return fsm.SnapshotMarker{
+		Index:              meta.Index,
+		Term:               meta.Term,
+		ConfigurationIndex: meta.ConfigurationIndex,
+		Configuration:      raft.EncodeConfiguration(meta.Configuration),
+	}
 }
 
 func snapshotMeta(m fsm.SnapshotMarker) *raft.SnapshotMeta {
