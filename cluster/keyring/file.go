@@ -1,7 +1,6 @@
 package keyring
 
 import (
-	"bytes"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -78,9 +77,12 @@ func readFile(path string) ([]byte, error) {
 const keyFileAdvice = "copy the file from another node; if no node has a key, create one with `orrery cluster key` and copy it to every node"
 
 func parseFile(path string, data []byte) ([]*clusterKey, error) {
+	const byteOrderMark = "\xef\xbb\xbf"
+	content := strings.TrimPrefix(string(data), byteOrderMark)
+
 	var keys []*clusterKey
 	line := 0
-	for text := range strings.Lines(string(bytes.TrimPrefix(data, []byte("\xef\xbb\xbf")))) {
+	for text := range strings.Lines(content) {
 		line++
 		text, _, _ = strings.Cut(text, "#")
 		text = strings.TrimSpace(text)

@@ -37,7 +37,8 @@ func deriveHTTPSCA(keyID string, seed, serial []byte) (*httpsCA, error) {
 		return nil, fmt.Errorf("derive the HTTPS CA's key: %w", err)
 	}
 
-	cert, err := selfSignCA(&x509.Certificate{Subject: pkix.Name{CommonName: trust.ClusterCAPrefix + keyID}}, serial, key)
+	template := &x509.Certificate{Subject: pkix.Name{CommonName: trust.ClusterCAPrefix + keyID}}
+	cert, err := selfSignCA(template, serial, key)
 	return &httpsCA{cert: cert, key: key}, err
 }
 

@@ -18,7 +18,12 @@ import (
 	"time"
 )
 
-const keySizeBytes = 32
+const (
+	keySizeBytes  = 32
+	keyIDBytes    = 4
+	serialBytes   = 16
+	p256SeedBytes = 32
+)
 
 // Certificates are valid from the Unix epoch to the latest time that X.509 can represent.
 var (
@@ -73,9 +78,12 @@ func deriveClusterKey(secret []byte) (*clusterKey, error) {
 		}
 		return derived
 	}
-	id, gossip := expand("id", 4), expand("gossip", keySizeBytes)
-	seed, serial := expand("ca", ed25519.SeedSize), expand("ca serial", 16)
-	httpsSeed, httpsSerial := expand("https ca", 32), expand("https ca serial", 16)
+	id := expand("id", keyIDBytes)
+	gossip := expand("gossip", keySizeBytes)
+	seed := expand("ca", ed25519.SeedSize)
+	serial := expand("ca serial", serialBytes)
+	httpsSeed := expand("https ca", p256SeedBytes)
+	httpsSerial := expand("https ca serial", serialBytes)
 	if firstErr != nil {
 		return nil, firstErr
 	}
