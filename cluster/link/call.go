@@ -99,7 +99,9 @@ func (c *conn) cancelCall(ctx context.Context, id uint64, call *pendingCall) ([]
 func (c *conn) handleResponse(msg *message) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	switch call, stream := c.pendingCalls[msg.ID], c.streamReaders[msg.ID]; {
+
+	call, stream := c.pendingCalls[msg.ID], c.streamReaders[msg.ID]
+	switch {
 	case msg.Kind == kindReply && call != nil:
 		delete(c.pendingCalls, msg.ID)
 		call.complete(msg.Body, msg.Err.toJobError())
@@ -122,15 +124,13 @@ func (m *Mesh) Send(node, method string, body []byte) bool {
 	if c == nil {
 		p.skipBackoff()
 	}
-	if c == nil || checkMessageSize(body) != nil || !c.tryEnqueue(message{
-		Kind:   kindOneWay,
-		Method: method,
-		Body:   body,
-	}) {
+
+	msg := message{Kind: kindOneWay, Method: method, Body: body}
+	queued := c != nil && checkMessageSize(body) == nil && c.tryEnqueue(msg)
+	if !queued {
 		m.metrics.droppedSends.Inc()
-		return false
 	}
-	return true
+	return queued
 }
 
 func (m *Mesh) handleOneWayMessage(ctx context.Context, from, method string, body []byte) {

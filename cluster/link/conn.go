@@ -87,7 +87,8 @@ func (c *conn) run(ctx context.Context) {
 
 	var writing sync.WaitGroup
 	writing.Go(c.writeLoop)
-	c.closeImmediately(c.readLoop(connCtx))
+	readErr := c.readLoop(connCtx)
+	c.closeImmediately(readErr)
 	cancel(c.closeErr)
 
 	writing.Wait()
@@ -99,9 +100,12 @@ func (c *conn) run(ctx context.Context) {
 // recorded.
 func (c *conn) closeImmediately(cause error) {
 	c.closeAfterFlush(cause)
-	_ = c.netConn.SetDeadline(time.Unix(1, 0))
+	c.interruptIO()
 	_ = c.netConn.Close()
 }
+
+// interruptIO makes current and future reads and writes fail, by setting a deadline in the past.
+func (c *conn) interruptIO() { _ = c.netConn.SetDeadline(time.Unix(1, 0)) }
 
 // closeFlushTimeout is how long the writer may spend flushing the queue during a graceful close.
 const closeFlushTimeout = time.Second
@@ -225,22 +229,25 @@ func (c *conn) appendToQueue(m queuedMessage) {
 func (c *conn) dequeueBatch(batch []message) (_ []message, closing bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	var n, framed, taken int
-	for n < len(c.sendQueue) {
-		m := &c.sendQueue[n]
-		size := m.size()
-		if m.call == nil || !m.call.canceledBeforeSend {
-			if framed > 0 && framed+size > targetFrameBytes {
-				break
-			}
-			if m.call != nil {
-				m.call.handedToWriter = true
-			}
-			framed += size
-			batch = append(batch, m.message)
+
+	var n, frameBytes, dequeuedBytes int
+	for ; n < len(c.sendQueue); n++ {
+		queued := &c.sendQueue[n]
+		size := queued.size()
+		if queued.call != nil && queued.call.canceledBeforeSend {
+			dequeuedBytes += size
+			continue
 		}
-		taken += size
-		n++
+		if frameBytes > 0 && frameBytes+size > targetFrameBytes {
+			break
+		}
+
+		if queued.call != nil {
+			queued.call.handedToWriter = true
+		}
+		batch = append(batch, queued.message)
+		frameBytes += size
+		dequeuedBytes += size
 	}
 
 	clear(c.sendQueue[:n])
@@ -248,7 +255,7 @@ func (c *conn) dequeueBatch(batch []message) (_ []message, closing bool) {
 	if len(c.sendQueue) == 0 {
 		c.sendQueue = nil
 	}
-	c.queuedBytes -= taken
+	c.queuedBytes -= dequeuedBytes
 
 	if c.spaceAvailable != nil && c.queuedBytes <= c.mesh.cfg.MaxSendQueueBytes/2 {
 		close(c.spaceAvailable)
@@ -275,18 +282,20 @@ func (c *conn) writeLoop() {
 		for {
 			var closing bool
 			batch, closing = c.dequeueBatch(batch[:0])
-			if len(batch) > 0 {
+			isIdle := len(batch) == 0
+			if !isIdle {
 				if err := c.writeFrame(batch); err != nil {
 					c.closeImmediately(err)
 					return
 				}
 				tick.Reset(c.mesh.cfg.HeartbeatInterval) // any frame serves as a heartbeat
 			}
+
 			if closing {
-				_ = c.netConn.SetDeadline(time.Unix(1, 0))
+				c.interruptIO() // ends readLoop
 				return
 			}
-			if len(batch) == 0 {
+			if isIdle {
 				break
 			}
 		}
@@ -320,7 +329,7 @@ func (c *conn) readLoop(ctx context.Context) error {
 		}
 
 		buf.Reset()
-		if buf.Cap() > 4*targetFrameBytes {
+		if buf.Cap() > maxRetainedBufferBytes {
 			buf = bytes.Buffer{}
 		}
 	}
@@ -356,7 +365,7 @@ func (c *conn) writeFrame(batch []message) (err error) {
 	}
 	clear(batch)
 	frame = endFrame(frame, len(batch))
-	if cap(frame) <= 4*targetFrameBytes { // do not retain the buffer of an unusually large message
+	if cap(frame) <= maxRetainedBufferBytes {
 		c.writeBuf = frame
 	}
 

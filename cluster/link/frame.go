@@ -12,13 +12,19 @@ import (
 // amortize the overhead of a frame, and small enough not to delay later messages.
 const targetFrameBytes = 128 << 10
 
-// frameHeaderBytes is the size of a MessagePack array header with a 32-bit length.
-const frameHeaderBytes = 5
+// maxRetainedBufferBytes keeps a connection from retaining the buffer of an unusually large message.
+const maxRetainedBufferBytes = 4 * targetFrameBytes
+
+// A frame starts with a MessagePack array header: a type byte and a 32-bit length.
+const (
+	msgpackArray32   = 0xdd
+	frameHeaderBytes = 5
+)
 
 var errMalformedFrame = errors.New("malformed frame")
 
 // beginFrame resets b to a frame header with a message count of zero.
-func beginFrame(b []byte) []byte { return append(b[:0], 0xdd, 0, 0, 0, 0) }
+func beginFrame(b []byte) []byte { return append(b[:0], msgpackArray32, 0, 0, 0, 0) }
 
 // endFrame writes the message count into the frame header.
 func endFrame(b []byte, count int) []byte {

@@ -31,24 +31,36 @@ func (c *conn) handleRequest(ctx context.Context, msg *message) {
 	case kindStreamOpen:
 		c.startHandler(ctx, msg, kindStreamEnd, c.serveStream)
 	case kindCancel:
-		c.mu.Lock()
-		r := c.inboundRequestsByID[msg.ID]
-		c.mu.Unlock()
-		if r != nil {
-			r.cancel()
-		}
+		c.cancelRequest(msg.ID)
 	case kindStreamCredit:
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		if r := c.inboundRequestsByID[msg.ID]; r != nil {
-			r.streamCreditBytes += msg.CreditBytes
-			if r.creditGranted != nil {
-				close(r.creditGranted)
-				r.creditGranted = nil
-			}
-		}
+		c.grantCredit(msg.ID, msg.CreditBytes)
 	default:
 		// Ignore heartbeats and kinds added by later versions.
+	}
+}
+
+func (c *conn) cancelRequest(id uint64) {
+	c.mu.Lock()
+	req := c.inboundRequestsByID[id]
+	c.mu.Unlock()
+	if req != nil {
+		req.cancel()
+	}
+}
+
+// grantCredit lets a stream send more bytes, and wakes its sender.
+func (c *conn) grantCredit(id uint64, bytes int64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	req := c.inboundRequestsByID[id]
+	if req == nil {
+		return
+	}
+
+	req.streamCreditBytes += bytes
+	if req.creditGranted != nil {
+		close(req.creditGranted)
+		req.creditGranted = nil
 	}
 }
 
@@ -59,9 +71,11 @@ func (c *conn) trackRequest(req *activeRequest) bool {
 	defer c.mu.Unlock()
 
 	outOfBytes := c.activeRequestBytes > 0 && c.activeRequestBytes+req.size() > c.mesh.cfg.MaxActiveRequestBytes
-	if c.closeErr != nil || outOfBytes || c.activeByMethod[req.Method] >= c.mesh.cfg.MaxActiveRequestsPerPeer {
+	outOfRequests := c.activeByMethod[req.Method] >= c.mesh.cfg.MaxActiveRequestsPerPeer
+	if c.closeErr != nil || outOfBytes || outOfRequests {
 		return false
 	}
+
 	c.inboundRequestsByID[req.ID] = req
 	c.activeByMethod[req.Method]++
 	c.activeRequestBytes += req.size()
@@ -117,17 +131,21 @@ func (c *conn) startHandler(ctx context.Context, msg *message, replyKind message
 
 	if !c.trackRequest(req) {
 		cancel()
-		reply.Err = toWireError(job.Errorf(job.Overloaded, "node_overloaded", "node %s has too many requests in flight from node %s", c.mesh.cfg.NodeID, c.peerID).WithHint("try again in a second"))
+		err := job.Errorf(job.Overloaded, "node_overloaded", "node %s has too many requests in flight from node %s",
+			c.mesh.cfg.NodeID, c.peerID)
+		reply.Err = toWireError(err.WithHint("try again in a second"))
 		c.enqueueBypassingLimit(reply)
 		return
 	}
 
 	c.mesh.handlerWG.Go(func() {
 		defer c.untrackRequest(req)
-		reply.Err = toWireError(c.mesh.recoverPanic(msg.Method, func() (err error) {
+		err := c.mesh.recoverPanic(msg.Method, func() (err error) {
 			reply.Body, err = serve(ctx, req)
 			return err
-		}))
+		})
+		reply.Err = toWireError(err)
+
 		if ctx.Err() == nil { // the caller is still waiting
 			_, _ = c.enqueue(ctx, queuedMessage{message: reply})
 		}

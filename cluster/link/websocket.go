@@ -24,11 +24,13 @@ func (m *Mesh) dial(ctx context.Context, node string) (*conn, error) {
 		return nil, err
 	}
 
-	c := newConn(m, node, netConn, true)
+	const outbound = true
+	c := newConn(m, node, netConn, outbound)
 	c.coalescer = coalesce.NewTransport(&http.Transport{
 		DialContext: func(context.Context, string, string) (net.Conn, error) { return netConn, nil },
 	})
-	c.ws, _, err = websocket.Dial(ctx, "http://node/link", &websocket.DialOptions{HTTPClient: &http.Client{Transport: c.coalescer}})
+	options := &websocket.DialOptions{HTTPClient: &http.Client{Transport: c.coalescer}}
+	c.ws, _, err = websocket.Dial(ctx, "http://node/link", options)
 	if err != nil {
 		_ = netConn.Close()
 		return nil, err
@@ -38,19 +40,23 @@ func (m *Mesh) dial(ctx context.Context, node string) (*conn, error) {
 
 // acceptLoop accepts connections from other nodes until ctx is done.
 func (m *Mesh) acceptLoop(ctx context.Context) error {
-	type netConn struct{}
+	type connKey struct{}
 	srv := &http.Server{
 		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			nc, _ := r.Context().Value(netConn{}).(net.Conn)
-			m.serve(ctx, w, r, newConn(m, m.cfg.PeerID(nc), nc, false))
+			netConn, _ := r.Context().Value(connKey{}).(net.Conn)
+			const outbound = false
+			m.serve(ctx, w, r, newConn(m, m.cfg.PeerID(netConn), netConn, outbound))
 		}),
 		ReadHeaderTimeout: dialTimeout,
 		ErrorLog:          slog.NewLogLogger(m.log.Handler(), slog.LevelDebug),
-		ConnContext:       func(ctx context.Context, c net.Conn) context.Context { return context.WithValue(ctx, netConn{}, c) },
+		ConnContext: func(ctx context.Context, c net.Conn) context.Context {
+			return context.WithValue(ctx, connKey{}, c)
+		},
 	}
 
 	context.AfterFunc(ctx, func() { _ = srv.Close() })
-	if err := srv.Serve(m.cfg.Listener); ctx.Err() == nil {
+	err := srv.Serve(m.cfg.Listener)
+	if ctx.Err() == nil {
 		return fmt.Errorf("accept links: %w", err)
 	}
 	return nil
