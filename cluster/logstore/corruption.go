@@ -19,8 +19,9 @@ import (
 // pages in the calling goroutine first, where it can recover and return an error.
 func checkBoltFile(path string) (err error) {
 	info, err := os.Stat(path)
-	if errors.Is(err, os.ErrNotExist) || err == nil && info.Size() == 0 {
-		return nil // a new log
+	isNewLog := errors.Is(err, os.ErrNotExist) || (err == nil && info.Size() == 0)
+	if isNewLog {
+		return nil
 	}
 	if err != nil {
 		return err

@@ -69,10 +69,11 @@ func (t *latencyTracker) takeSample(now time.Time) {
 	sorted := t.samples
 	slices.Sort(sorted[:])
 	t.speed.Latency = sorted[sampleCount/2]
+	lowerQuartile, upperQuartile := sorted[sampleCount/4], sorted[sampleCount*3/4-1]
 	switch {
-	case sorted[sampleCount/4] >= slowWrite:
+	case lowerQuartile >= slowWrite:
 		t.speed.Slow = true
-	case sorted[sampleCount*3/4-1] < slowWrite:
+	case upperQuartile < slowWrite:
 		t.speed.Slow = false
 	}
 
@@ -101,7 +102,8 @@ func (s *Store) MonitorDisk(ctx context.Context, log *slog.Logger) {
 
 		wasSlow := s.DiskSpeed().Slow
 		s.latency.takeSample(time.Now())
-		switch speed := s.DiskSpeed(); {
+		speed := s.DiskSpeed()
+		switch {
 		case speed.Slow && !wasSlow:
 			log.WarnContext(ctx, "writes to the disk are slow", obs.Elapsed(speed.Latency))
 		case wasSlow && !speed.Slow:

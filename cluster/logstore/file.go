@@ -51,15 +51,12 @@ func Open(dir string) (Backend, error) {
 	}
 
 	db, err := openBolt(path)
-	var log Backend
-	if err == nil {
-		log, err = openJournal(dir, withPageRelease(db))
-		if err != nil {
-			err = errors.Join(err, db.Close())
-		}
-	}
 	if err != nil {
 		return nil, explainOpenError(path, err)
+	}
+	log, err := openJournal(dir, withPageRelease(db))
+	if err != nil {
+		return nil, explainOpenError(path, errors.Join(err, db.Close()))
 	}
 	return log, nil
 }

@@ -107,15 +107,14 @@ func openJournal(dir string, log Backend) (_ *journal, err error) {
 
 	// The journal has the only copy of the missing entries, so store them before invalidating it.
 	if len(missing) > 0 {
-		err = log.StoreLogs(missing)
+		if err := log.StoreLogs(missing); err != nil {
+			return nil, err
+		}
 	}
-	if err == nil {
-		err = j.invalidateAllRecords()
+	if err := j.invalidateAllRecords(); err != nil {
+		return nil, err
 	}
-	if err == nil {
-		err = log.SetUint64(keyJournalInUse, 1)
-	}
-	if err != nil {
+	if err := log.SetUint64(keyJournalInUse, 1); err != nil {
 		return nil, err
 	}
 
@@ -271,15 +270,13 @@ func (j *journal) StoreLogs(logs []*raft.Log) error {
 	for j.nextRecordOffset+size > maxJournalFileBytes {
 		j.writeMu.Unlock() // rotateAndFlush takes flushMu, which comes first in the lock order
 		err := j.rotateAndFlush()
-		exceedsEmptyFile := journalPageBytes+size > maxJournalFileBytes
-		if err == nil && exceedsEmptyFile {
+		bypassesJournal := journalPageBytes+size > maxJournalFileBytes // the record exceeds even an empty file
+		if err == nil && bypassesJournal {
 			// The flush has moved all earlier entries, so bypassing the journal leaves no gap in the backend.
 			err = j.Backend.StoreLogs(logs)
-			j.writeMu.Lock()
-			return err
 		}
 		j.writeMu.Lock()
-		if err != nil {
+		if err != nil || bypassesJournal {
 			return err
 		}
 	}
@@ -354,8 +351,9 @@ func (j *journal) addUnflushed(logs []*raft.Log) {
 // GetLog implements raft.LogStore.
 func (j *journal) GetLog(index uint64, l *raft.Log) error {
 	j.mu.RLock()
-	if n := len(j.unflushedEntries); n > 0 && index >= j.unflushedEntries[0].Index && index <= j.unflushedEntries[n-1].Index {
-		*l = *j.unflushedEntries[index-j.unflushedEntries[0].Index]
+	unflushed := j.unflushedEntries
+	if n := len(unflushed); n > 0 && index >= unflushed[0].Index && index <= unflushed[n-1].Index {
+		*l = *unflushed[index-unflushed[0].Index]
 		j.mu.RUnlock()
 		return nil
 	}
@@ -409,11 +407,13 @@ func (j *journal) DeleteRange(low, high uint64) error {
 	}
 
 	last, err := j.Backend.LastIndex()
-	if err == nil && high >= last {
-		err = j.invalidateAllRecords()
-	}
 	if err != nil {
 		return err
+	}
+	if high >= last {
+		if err := j.invalidateAllRecords(); err != nil {
+			return err
+		}
 	}
 	return j.Backend.DeleteRange(low, high)
 }
@@ -422,7 +422,8 @@ func (j *journal) DeleteRange(low, high uint64) error {
 // twice, and both copies are overwritten with a new salt that no record matches. The caller must
 // ensure that all entries have been flushed and that no write is in progress.
 func (j *journal) invalidateAllRecords() error {
-	pages, prefix := j.blankPages(2), newSaltedChecksummer().magicAndSalt
+	pages := j.blankPages(2)
+	prefix := newSaltedChecksummer().magicAndSalt
 	copy(pages, prefix)
 	copy(pages[journalPageBytes:], prefix)
 	for _, f := range j.files {

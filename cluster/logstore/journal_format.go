@@ -34,6 +34,9 @@ const (
 	magicAndSaltBytes = len(journalMagic) + 16
 	recordHeaderBytes = magicAndSaltBytes + 8
 	checksumBytes     = 16
+	// The offsets of two fields within a record.
+	bodySizeOffset   = magicAndSaltBytes
+	entryCountOffset = magicAndSaltBytes + 4
 )
 
 var byteOrder = binary.LittleEndian
@@ -72,7 +75,7 @@ func (s saltedChecksummer) checksum(data []byte, offset int64) []byte {
 // sealRecord writes the salt and the checksum into a record that will be stored at offset.
 func (s saltedChecksummer) sealRecord(record []byte, offset int64) {
 	copy(record, s.magicAndSalt)
-	end := recordHeaderBytes + int(byteOrder.Uint32(record[magicAndSaltBytes:]))
+	end := recordHeaderBytes + int(byteOrder.Uint32(record[bodySizeOffset:]))
 	copy(record[end:], s.checksum(record[:end], offset))
 }
 
@@ -83,14 +86,15 @@ func (s saltedChecksummer) verifyRecord(file []byte, offset int) (body []byte, e
 	if len(record) < recordHeaderBytes+checksumBytes || !bytes.HasPrefix(record, s.magicAndSalt) {
 		return nil, 0, false
 	}
-	size := byteOrder.Uint32(record[magicAndSaltBytes:])
+	size := byteOrder.Uint32(record[bodySizeOffset:])
 	if int64(size) > int64(len(record)-recordHeaderBytes-checksumBytes) {
 		return nil, 0, false
 	}
 
 	end := recordHeaderBytes + int(size)
 	ok = bytes.HasPrefix(record[end:], s.checksum(record[:end], int64(offset)))
-	return record[recordHeaderBytes:end], int(byteOrder.Uint32(record[magicAndSaltBytes+4:])), ok
+	entries = int(byteOrder.Uint32(record[entryCountOffset:]))
+	return record[recordHeaderBytes:end], entries, ok
 }
 
 // appendRecord appends a record to b, leaving the salt and checksum for sealRecord to fill in. The
@@ -101,8 +105,11 @@ func appendRecord(b []byte, logs []*raft.Log) []byte {
 	for _, l := range logs {
 		b = appendEntry(b, l)
 	}
-	byteOrder.PutUint32(b[start+magicAndSaltBytes:], uint32(len(b)-start-recordHeaderBytes)) // larger records bypass the journal
-	byteOrder.PutUint32(b[start+magicAndSaltBytes+4:], uint32(len(logs)))
+
+	bodySize := len(b) - start - recordHeaderBytes
+	byteOrder.PutUint32(b[start+bodySizeOffset:], uint32(bodySize)) // larger records bypass the journal
+	byteOrder.PutUint32(b[start+entryCountOffset:], uint32(len(logs)))
+
 	padded := (len(b) + checksumBytes + journalPageBytes - 1) / journalPageBytes * journalPageBytes
 	return append(b, make([]byte, padded-len(b))...)
 }
@@ -196,8 +203,11 @@ func decodeEntries(b []byte, count int) ([]*raft.Log, error) {
 
 	readBytes := func() []byte {
 		size := readNumber()
-		if size == 0 || size > uint64(len(b)) {
-			malformed = malformed || size > 0
+		if size > uint64(len(b)) {
+			malformed = true
+			return nil
+		}
+		if size == 0 {
 			return nil
 		}
 		v := slices.Clone(b[:size])

@@ -6,7 +6,7 @@ type Position struct{ Term, Index uint64 }
 
 // Before reports whether p comes before the given position.
 func (p Position) Before(other Position) bool {
-	return p.Term < other.Term || p.Term == other.Term && p.Index < other.Index
+	return p.Term < other.Term || (p.Term == other.Term && p.Index < other.Index)
 }
 
 // MaxPosition returns the later of two positions.
@@ -21,5 +21,5 @@ func MaxPosition(p, q Position) Position {
 func (s *Store) LastPosition() Position {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return Position{s.lastTerm, s.lastIndex}
+	return Position{Term: s.lastTerm, Index: s.lastIndex}
 }

@@ -22,10 +22,15 @@ const QuarantineDir = "quarantine"
 // DeleteAll removes the oldest entries first, so the partly deleted log still has the same last
 // entry.
 func (s *Store) CopyToQuarantine(dir string) error {
-	end, target := s.LastPosition(), filepath.Join(dir, QuarantineDir)
-	if end.Index == 0 || FileSize(target) > 0 && lastPositionOf(target) == end {
+	end := s.LastPosition()
+	if end.Index == 0 {
 		return nil
 	}
+	target := filepath.Join(dir, QuarantineDir)
+	if FileSize(target) > 0 && lastPositionOf(target) == end {
+		return nil
+	}
+
 	if err := atomicfs.MkdirAll(target); err != nil {
 		return err
 	}
@@ -34,7 +39,8 @@ func (s *Store) CopyToQuarantine(dir string) error {
 		return err
 	}
 	if err := s.copyEntries(partial, end.Index); err != nil {
-		return withStorageHint(fmt.Errorf("copy the log to %s: %w", target, errors.Join(err, os.RemoveAll(partial))))
+		err = errors.Join(err, os.RemoveAll(partial))
+		return withStorageHint(fmt.Errorf("copy the log to %s: %w", target, err))
 	}
 
 	if err := os.Rename(partial, filepath.Join(target, FileName)); err != nil {

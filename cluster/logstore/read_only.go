@@ -17,7 +17,9 @@ import (
 // caller must not write to the result.
 func OpenReadOnly(dir string) (Backend, error) {
 	path := filepath.Join(dir, FileName)
-	if info, err := os.Stat(path); errors.Is(err, os.ErrNotExist) || err == nil && info.Size() == 0 {
+	info, err := os.Stat(path)
+	isMissing := errors.Is(err, os.ErrNotExist) || (err == nil && info.Size() == 0)
+	if isMissing {
 		return emptyLog{raft.NewInmemStore()}, nil
 	}
 
@@ -79,7 +81,8 @@ func readOnlyOptions() (options *bbolt.Options, unlock func()) {
 		file, err = os.OpenFile(name, flag, mode)
 		return file, err
 	}
-	return &bbolt.Options{ReadOnly: true, Timeout: fileLockTimeout, OpenFile: open}, func() { atomicfs.Unlock(file) }
+	unlock = func() { atomicfs.Unlock(file) }
+	return &bbolt.Options{ReadOnly: true, Timeout: fileLockTimeout, OpenFile: open}, unlock
 }
 
 // checkBucketsExist returns an error if a log file lacks one of raft-boltdb's buckets, for example

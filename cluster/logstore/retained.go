@@ -96,10 +96,14 @@ func (r *retainedLog) load(first, last uint64) error {
 	var segments []segment
 	for _, file := range slices.Backward(files) {
 		// After a crash during compaction, segments can overlap the log.
-		if seg, ok := parseSegment(file); ok && first <= seg.last+1 && seg.last <= last {
+		seg, ok := parseSegment(file)
+		leadsUpToLog := ok && first <= seg.last+1 && seg.last <= last
+		if leadsUpToLog {
 			segments = append(segments, seg)
-			first, last = seg.first, seg.first-1
-		} else if err := os.RemoveAll(filepath.Join(r.dir, file.Name())); err != nil {
+			first, last = seg.first, seg.first-1 // the next older segment must end right before this one
+			continue
+		}
+		if err := os.RemoveAll(filepath.Join(r.dir, file.Name())); err != nil {
 			return err
 		}
 	}

@@ -74,10 +74,12 @@ func (s segment) read(dir string, index uint64, l *raft.Log) error {
 	defer file.Close()
 
 	var bounds [2 * offsetBytes]byte
-	if _, err := file.ReadAt(bounds[:], s.size-int64(s.last-index+2)*offsetBytes); err != nil {
+	offsetsToEnd := int64(s.last - index + 2) // from this entry's start to the last entry's end
+	if _, err := file.ReadAt(bounds[:], s.size-offsetsToEnd*offsetBytes); err != nil {
 		return err
 	}
-	start, end := int64(byteOrder.Uint32(bounds[:])), int64(byteOrder.Uint32(bounds[offsetBytes:]))
+	start := int64(byteOrder.Uint32(bounds[:]))
+	end := int64(byteOrder.Uint32(bounds[offsetBytes:]))
 	if end < start+crc32.Size || end > s.size {
 		return errCorruptFile
 	}

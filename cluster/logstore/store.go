@@ -172,7 +172,8 @@ func (s *Store) startWriteTimeout(op string) func() {
 	const maxQueuedSyncs = 8
 	timeout := s.cfg.WriteTimeout + maxQueuedSyncs*s.DiskSpeed().Latency
 	timer := newPauseAwareTimer(timeout, func() {
-		s.cfg.OnDiskHang(fmt.Errorf("the disk is not responding: %s has taken more than %s", op, timeout.Truncate(time.Second)), finished)
+		err := fmt.Errorf("the disk is not responding: %s has taken more than %s", op, timeout.Truncate(time.Second))
+		s.cfg.OnDiskHang(err, finished)
 	})
 	return func() {
 		timer.stop()
@@ -227,21 +228,29 @@ func (s *Store) StoreLogs(logs []*raft.Log) error {
 	took := time.Since(start)
 	s.latency.observe(took)
 	s.cfg.WriteSecondsObserver.Observe(took.Seconds())
-	size := int64(0)
+	s.countWritten(logs)
+	if s.cfg.OnEntriesStored != nil {
+		s.cfg.OnEntriesStored(logs[len(logs)-1].Index)
+	}
+	return nil
+}
+
+// countWritten adds stored entries to the write counters and to batchEnds.
+func (s *Store) countWritten(logs []*raft.Log) {
+	var size int64
 	for _, l := range logs {
 		size += int64(len(l.Data))
 	}
 	s.bytesSinceMarker.Add(size)
-	if total := s.totalBytesWritten.Add(size); total/deleteBatchBytes != (total-size)/deleteBatchBytes {
+
+	total := s.totalBytesWritten.Add(size)
+	endsBatch := total/deleteBatchBytes != (total-size)/deleteBatchBytes
+	if endsBatch {
 		s.mu.Lock()
 		s.batchEnds = append(s.batchEnds, logs[len(logs)-1].Index)
 		s.mu.Unlock()
 	}
 	s.entriesSinceMarker.Add(int64(len(logs)))
-	if s.cfg.OnEntriesStored != nil {
-		s.cfg.OnEntriesStored(logs[len(logs)-1].Index)
-	}
-	return nil
 }
 
 // checkAndAdvanceLastPosition checks that the entries continue the log, with no gap in the indexes
@@ -252,7 +261,8 @@ func (s *Store) checkAndAdvanceLastPosition(logs []*raft.Log) error {
 
 	s.wipeOnNextDelete = false
 	for _, l := range logs {
-		if s.lastIndex > 0 && l.Index != s.lastIndex+1 || l.Term < s.lastTerm {
+		leavesGap := s.lastIndex > 0 && l.Index != s.lastIndex+1
+		if leavesGap || l.Term < s.lastTerm {
 			return fmt.Errorf("entry %d of term %d cannot follow entry %d of term %d", l.Index, l.Term, s.lastIndex, s.lastTerm)
 		}
 		s.lastIndex = l.Index
@@ -286,7 +296,8 @@ func (s *Store) GetLog(index uint64, l *raft.Log) error {
 // is corrupt. Unlike GetLog, it does not terminate the calling goroutine.
 func (s *Store) PeekLog(index uint64, l *raft.Log) error {
 	err := s.readEntry(index, l)
-	if errors.Is(err, raft.ErrLogNotFound) || err == nil && checksumMatches(l) {
+	isIntact := err == nil && checksumMatches(l)
+	if isIntact || errors.Is(err, raft.ErrLogNotFound) {
 		return err
 	}
 
