@@ -72,78 +72,81 @@ func flagForSubmissionField(field api.SubmissionField) submissionFlag {
 	return submissionFlag{strings.ReplaceAll(field.Name, "_", "-"), field.Doc}
 }
 
-// register adds the flags that set the fields of s. Pass template=true if s is the job template of
-// a schedule. This omits the flags for fields that a template cannot have.
-func (f *jobFlags) register(cmd *cobra.Command, s *api.Submission, template bool) {
-	fields := map[string]any{} // pointers into s, by JSON field name
-	for field, value := range reflect.ValueOf(s).Elem().Fields() {
+// register adds the flags that set the fields of submission. If isTemplate is set, the submission is the job
+// template of a schedule, and the fields that a template cannot have get no flags.
+func (f *jobFlags) register(cmd *cobra.Command, submission *api.Submission, isTemplate bool) {
+	fields := map[string]any{} // pointers into submission, by JSON field name
+	for field, value := range reflect.ValueOf(submission).Elem().Fields() {
 		name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
 		fields[name] = value.Addr().Interface()
 	}
+
 	flags := cmd.Flags()
 	for _, field := range api.SubmissionFields() {
 		flag := flagForSubmissionField(field)
-		if flag.name == "" || template && field.NotInTemplate {
+		if flag.name == "" || isTemplate && field.NotInTemplate {
 			continue
 		}
-		switch to := fields[field.Name].(type) {
+
+		switch target := fields[field.Name].(type) {
 		case *any:
 			flags.StringVar(&f.payloadArg, flag.name, "", flag.usage)
 		case *string:
-			flags.StringVar(to, flag.name, "", flag.usage)
+			flags.StringVar(target, flag.name, "", flag.usage)
 		case *int:
-			flags.IntVar(to, flag.name, 0, flag.usage)
+			flags.IntVar(target, flag.name, 0, flag.usage)
 		case **int:
-			flags.Var(flagtypes.OptionalInt(to), flag.name, flag.usage)
+			flags.Var(flagtypes.OptionalInt(target), flag.name, flag.usage)
 		case *time.Duration:
-			flags.Var(flagtypes.Duration(to), flag.name, flag.usage)
+			flags.Var(flagtypes.Duration(target), flag.name, flag.usage)
 		case *time.Time:
-			flags.Var(flagtypes.FutureTime(to), flag.name, flag.usage)
+			flags.Var(flagtypes.FutureTime(target), flag.name, flag.usage)
 		case *[]string:
-			flags.StringSliceVar(to, flag.name, nil, flag.usage)
+			flags.StringSliceVar(target, flag.name, nil, flag.usage)
 		case *job.ID:
-			flags.Var(flagtypes.ID(to), flag.name, flag.usage)
+			flags.Var(flagtypes.ID(target), flag.name, flag.usage)
 		case *map[string]string:
-			flags.Var(flagtypes.KeyValues(to), flag.name, flag.usage)
+			flags.Var(flagtypes.KeyValues(target), flag.name, flag.usage)
 		case *[]job.Concurrency:
-			flags.Var(flagtypes.Concurrency(to), flag.name, flag.usage)
+			flags.Var(flagtypes.Concurrency(target), flag.name, flag.usage)
 		case *[]job.Rate:
-			flags.Var(flagtypes.JobRates(to), flag.name, flag.usage)
+			flags.Var(flagtypes.JobRates(target), flag.name, flag.usage)
 		case **api.UniquePolicy, **api.DebouncePolicy, **api.CollectPolicy:
-			parts := flagtypes.NewStructFlag(to)
-			flags.Var(parts, flag.name, flag.usage)
-			_ = cmd.RegisterFlagCompletionFunc(flag.name, parts.Complete)
+			options := flagtypes.NewStructFlag(target)
+			flags.Var(options, flag.name, flag.usage)
+			_ = cmd.RegisterFlagCompletionFunc(flag.name, options.Complete)
 		case **job.DependsOn:
-			flags.Var(flagtypes.NewStructFlag(to), flag.name, flag.usage)
+			flags.Var(flagtypes.NewStructFlag(target), flag.name, flag.usage)
 		default:
 			panic(fmt.Sprintf("flag --%s: api.Submission field %s is missing or has an unsupported type", flag.name, field.Name))
 		}
 	}
-	registerRetryFlags(cmd, &s.Retry)
+
+	registerRetryFlags(cmd, &submission.Retry)
 	flags.Lookup("unique").NoOptDefVal = "payload" // --unique without a value means --unique=payload
-	flagtypes.RestrictRange(cmd, "max-attempts", &s.MaxAttempts, 1, job.MaxAttempts, strconv.Itoa)
+	flagtypes.RestrictRange(cmd, "max-attempts", &submission.MaxAttempts, 1, job.MaxAttempts, strconv.Itoa)
 }
 
 // registerRetryFlags adds a flag for each field of a retry policy. The flag for the field no_jitter
 // is --retry-no-jitter, and so on.
-func registerRetryFlags(cmd *cobra.Command, r *api.RetryPolicy) {
+func registerRetryFlags(cmd *cobra.Command, policy *api.RetryPolicy) {
 	flags := cmd.Flags()
-	flags.StringSliceVar(&r.On, "retry-on", nil, "retry only these comma-separated `errors`, such as timeout,exit:75,http:5xx (default: all errors)")
-	flags.StringSliceVar(&r.Except, "retry-except", nil, "never retry these comma-separated `errors`, even if they match --retry-on")
-	flags.Var(flagtypes.Text(backoffFlag{r}), "retry-backoff", "backoff `strategy`: exponential, linear, fixed or list (default \"exponential\")")
-	flags.Var(flagtypes.Duration(&r.Initial), "retry-initial", "`duration` to wait before the first retry (default 1s)")
-	flags.Var(flagtypes.Duration(&r.Max), "retry-max", "longest `duration` to wait between attempts (default 10m)")
-	flags.Float64Var(&r.Multiplier, "retry-multiplier", 0, "growth `factor` of exponential backoff, from 1 to 100 (default 2)")
-	flags.Var(flagtypes.Durations(&r.Delays), "retry-delays", "with --retry-backoff list, comma-separated `durations` to wait before each retry")
-	flags.BoolVar(&r.NoJitter, "retry-no-jitter", false, "do not vary the delay between attempts randomly")
+	flags.StringSliceVar(&policy.On, "retry-on", nil, "retry only these comma-separated `errors`, such as timeout,exit:75,http:5xx (default: all errors)")
+	flags.StringSliceVar(&policy.Except, "retry-except", nil, "never retry these comma-separated `errors`, even if they match --retry-on")
+	flags.Var(flagtypes.Text(backoffFlag{policy}), "retry-backoff", "backoff `strategy`: exponential, linear, fixed or list (default \"exponential\")")
+	flags.Var(flagtypes.Duration(&policy.Initial), "retry-initial", "`duration` to wait before the first retry (default 1s)")
+	flags.Var(flagtypes.Duration(&policy.Max), "retry-max", "longest `duration` to wait between attempts (default 10m)")
+	flags.Float64Var(&policy.Multiplier, "retry-multiplier", 0, "growth `factor` of exponential backoff, from 1 to 100 (default 2)")
+	flags.Var(flagtypes.Durations(&policy.Delays), "retry-delays", "with --retry-backoff list, comma-separated `durations` to wait before each retry")
+	flags.BoolVar(&policy.NoJitter, "retry-no-jitter", false, "do not vary the delay between attempts randomly")
 	flagtypes.CompleteChoices(cmd, "retry-backoff", "exponential", "linear", "fixed", "list")
 
-	next := cmd.PreRunE
+	preRun := cmd.PreRunE
 	cmd.PreRunE = func(cmd *cobra.Command, args []string) error {
-		if err := rejectUnusedRetryFlags(cmd, r.Backoff); err != nil || next == nil {
+		if err := rejectUnusedRetryFlags(cmd, policy.Backoff); err != nil || preRun == nil {
 			return err
 		}
-		return next(cmd, args)
+		return preRun(cmd, args)
 	}
 }
 
@@ -166,16 +169,17 @@ type backoffFlag struct{ policy *api.RetryPolicy }
 
 func (f backoffFlag) UnmarshalText(text []byte) error {
 	err := f.policy.Backoff.UnmarshalText(text)
-	// A policy with only this strategy is the zero value. It would not be sent, and a command would not be retried.
+	// Exponential is the zero strategy, so a policy that sets nothing else would be omitted from the request,
+	// and an exec job would not be retried. An explicit multiplier prevents that.
 	if f.policy.Backoff == job.BackoffExponential && f.policy.Multiplier == 0 {
 		f.policy.Multiplier = job.DefaultRetry.Multiplier
 	}
 	return err
 }
 
-// fillPayload sets s.Payload, either from the --payload flag or from the command line that follows
+// fillPayload sets submission.Payload, either from the --payload flag or from the command line that follows
 // the "--" argument.
-func (f *jobFlags) fillPayload(a *app, cmd *cobra.Command, s *api.Submission, args []string) error {
+func (f *jobFlags) fillPayload(a *app, cmd *cobra.Command, submission *api.Submission, args []string) error {
 	dash := cmd.ArgsLenAtDash()
 	if dash >= 0 {
 		switch {
@@ -184,23 +188,25 @@ func (f *jobFlags) fillPayload(a *app, cmd *cobra.Command, s *api.Submission, ar
 		case len(args) == dash:
 			return exit.Usagef("missing command after --")
 		}
+
 		a.warnAboutShellSyntax(args[dash:])
-		s.Payload = map[string][]string{"argv": args[dash:]}
+		submission.Payload = map[string][]string{"argv": args[dash:]}
 		return nil
 	}
+
 	var err error
-	s.Payload, err = a.readPayload(cmd, f.payloadArg)
+	submission.Payload, err = a.readPayload(cmd, f.payloadArg)
 	return err
 }
 
 // registerFilterFlags adds the job filter flags that the job and dead-letter commands share.
-func registerFilterFlags(cmd *cobra.Command, f *client.Filter) {
+func registerFilterFlags(cmd *cobra.Command, filter *client.Filter) {
 	flags := cmd.Flags()
-	flags.StringSliceVar(&f.Queues, "queue", nil, "filter by comma-separated `queues`")
-	flags.StringSliceVar(&f.Types, "type", nil, "filter by comma-separated job `types`")
-	flags.StringSliceVar(&f.Schedules, "schedule", nil, "filter by the `schedules` that created the jobs")
-	flags.StringSliceVar(&f.Tags, "tag", nil, "filter by `tags`; a job must have all of them")
-	flags.Var(flagtypes.KeyValues(&f.Metadata), "meta", "filter by metadata as `key=value`; may be repeated")
-	flags.StringSliceVar(&f.ErrorKinds, "error-kind", nil, "filter by comma-separated error `kinds`")
-	flags.Var(flagtypes.PastTime(&f.CreatedAfter), "since", "include only jobs created after this `time`, in RFC 3339 format or as an age such as 1h")
+	flags.StringSliceVar(&filter.Queues, "queue", nil, "filter by comma-separated `queues`")
+	flags.StringSliceVar(&filter.Types, "type", nil, "filter by comma-separated job `types`")
+	flags.StringSliceVar(&filter.Schedules, "schedule", nil, "filter by the `schedules` that created the jobs")
+	flags.StringSliceVar(&filter.Tags, "tag", nil, "filter by `tags`; a job must have all of them")
+	flags.Var(flagtypes.KeyValues(&filter.Metadata), "meta", "filter by metadata as `key=value`; may be repeated")
+	flags.StringSliceVar(&filter.ErrorKinds, "error-kind", nil, "filter by comma-separated error `kinds`")
+	flags.Var(flagtypes.PastTime(&filter.CreatedAfter), "since", "include only jobs created after this `time`, in RFC 3339 format or as an age such as 1h")
 }

@@ -42,6 +42,7 @@ expired jobs.`,
 		Args: noArgs,
 		RunE: withArgs(func(ctx context.Context, _ []string) error { return a.importJobs(ctx, ignored) }),
 	}
+
 	cmd.Flags().StringSliceVar(&ignored, "ignore", nil, "accept these comma-separated `differences`: "+strings.Join(jobimport.Differences, ", "))
 	flagtypes.CompleteChoices(cmd, "ignore", jobimport.Differences...)
 	return cmd
@@ -53,6 +54,7 @@ func (a *app) importJobs(ctx context.Context, ignored []string) error {
 			return exit.Usagef("%q cannot be ignored; choose from %s", name, strings.Join(jobimport.Differences, ", "))
 		}
 	}
+
 	jobs, err := readListedJobs(a.stdin, a.activeNamespace())
 	if err != nil {
 		return err
@@ -61,20 +63,22 @@ func (a *app) importJobs(ctx context.Context, ignored []string) error {
 	if err != nil {
 		return err
 	}
-	im := jobimport.New(a.client, caller.Identity, ignored)
+
+	importer := jobimport.New(a.client, caller.Identity, ignored)
 	for _, j := range jobs {
-		if err := im.Add(ctx, j); err != nil {
+		if err := importer.Add(ctx, j); err != nil {
 			return wrapf(err, "import job %d", j.ID)
 		}
-		if reason := im.Result.Rejected[j.ID]; reason != "" {
+		if reason := importer.Result.Rejected[j.ID]; reason != "" {
 			a.out.StderrPrintf("job %d: %s\n", j.ID, output.Sanitize(reason))
 		}
 	}
-	r := im.Result
-	err = a.out.PrintResult(r, "%s imported, %d already in the cluster, %d skipped as completed, cancelled or expired\n",
-		textutil.FormatCount(r.Imported, "job"), r.Existing, r.Skipped)
-	if len(r.Rejected) > 0 {
-		return exit.Failuref("", "%s could not be imported", textutil.FormatCount(len(r.Rejected), "job"))
+
+	result := importer.Result
+	err = a.out.PrintResult(result, "%s imported, %d already in the cluster, %d skipped as completed, cancelled or expired\n",
+		textutil.FormatCount(result.Imported, "job"), result.Existing, result.Skipped)
+	if len(result.Rejected) > 0 {
+		return exit.Failuref("", "%s could not be imported", textutil.FormatCount(len(result.Rejected), "job"))
 	}
 	return err
 }

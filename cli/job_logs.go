@@ -36,6 +36,7 @@ the job completed.`,
 			return a.showJobLog(ctx, id, opts, raw)
 		}),
 	}
+
 	flags := cmd.Flags()
 	flags.BoolVarP(&opts.Follow, "follow", "f", false, "stream the log until the job finishes")
 	flags.IntVar(&opts.Tail, "tail", 0, "`number` of lines to show from the end of the log")
@@ -52,6 +53,7 @@ func (a *app) showJobLog(ctx context.Context, id job.ID, opts client.LogOptions,
 	if err := a.showLog(ctx, id, opts, raw); err != nil || !opts.Follow {
 		return err
 	}
+
 	j, err := a.client.Jobs.Get(ctx, id)
 	if err != nil || j.State.Waiting() || j.State.Active() {
 		return err
@@ -82,52 +84,53 @@ type logPrinter struct {
 // printLog prints a job's log. If step is not empty, it labels each line.
 func (p *logPrinter) printLog(ctx context.Context, id job.ID, opts client.LogOptions, step string) error {
 	var gapErr error
-	opts.OnGap = func(cut api.LogGap) {
+	opts.OnGap = func(gap api.LogGap) {
 		if p.raw {
 			gapErr = exit.Failuref("", "the log of job %d is incomplete", id)
 		}
-		if cut.Bytes == 0 { // the size is unknown
-			p.notef(step, "… %s dropped", textutil.FormatCount(cut.Lines, "line"))
+		if gap.Bytes == 0 { // the size is unknown
+			p.notef(step, "… %s dropped", textutil.FormatCount(gap.Lines, "line"))
 			return
 		}
-		p.notef(step, "… %s (%d bytes) dropped", textutil.FormatCount(cut.Lines, "line"), cut.Bytes)
+		p.notef(step, "… %s (%d bytes) dropped", textutil.FormatCount(gap.Lines, "line"), gap.Bytes)
 	}
 
 	marker := attemptMarker{logPrinter: p, job: id, step: step, wantsAll: opts.Attempt == 0 && opts.Tail == 0}
-	for l, err := range p.logLines(ctx, id, opts) {
+	for line, err := range p.logLines(ctx, id, opts) {
 		if err != nil {
 			return cmp.Or(context.Cause(ctx), err)
 		}
 		if !p.out.JSONMode && !p.raw {
-			marker.mark(ctx, l.Attempt)
+			marker.mark(ctx, line.Attempt)
 		}
-		if err := p.printLine(l, id, step); err != nil {
+		if err := p.printLine(line, id, step); err != nil {
 			return err
 		}
 	}
 	return gapErr
 }
 
-func (p *logPrinter) printLine(l api.LogLine, id job.ID, step string) error {
+func (p *logPrinter) printLine(line api.LogLine, id job.ID, step string) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.lines++
 
 	switch {
 	case p.out.JSONMode && step != "":
-		return p.out.PrintJSONLine(stepLogLine{Step: step, Job: id, LogLine: l})
+		return p.out.PrintJSONLine(stepLogLine{Step: step, Job: id, LogLine: line})
 	case p.out.JSONMode:
-		return p.out.PrintJSONLine(l)
-	case p.raw && l.Continued:
-		p.out.Printf("%s", l.Text)
+		return p.out.PrintJSONLine(line)
+	case p.raw && line.Continued:
+		p.out.Printf("%s", line.Text)
 	case p.raw:
-		p.out.Printf("%s\n", l.Text)
+		p.out.Printf("%s\n", line.Text)
 	default:
-		more := ""
-		if l.Continued {
-			more = " …"
+		ellipsis := ""
+		if line.Continued {
+			ellipsis = " …"
 		}
-		p.out.Printf("%s%s %-6s %s\n", stepPrefix(step), l.Time.Time().Local().Format("15:04:05.000"), l.Level, output.Sanitize(l.Text)+more)
+		p.out.Printf("%s%s %-6s %s\n",
+			stepPrefix(step), line.Time.Time().Local().Format("15:04:05.000"), line.Level, output.Sanitize(line.Text)+ellipsis)
 	}
 	return p.out.Err()
 }
@@ -139,7 +142,8 @@ func (p *logPrinter) notef(step, format string, args ...any) {
 	p.out.StderrPrintf("%s%s\n", stepPrefix(step), fmt.Sprintf(format, args...))
 }
 
-// logLines reads a log. It takes opts.Attempt as the CLI shows it, so that an attempt includes its resumptions.
+// logLines reads a log. opts.Attempt is the number that the CLI shows. For a job with durable steps, that can
+// cover several stored attempts, because each resumption is stored as an attempt of its own.
 func (a *app) logLines(ctx context.Context, id job.ID, opts client.LogOptions) iter.Seq2[api.LogLine, error] {
 	if opts.Attempt == 0 {
 		return a.client.Jobs.Logs(ctx, id, opts)
@@ -186,6 +190,7 @@ func (m *attemptMarker) mark(ctx context.Context, attempt int) {
 	if attempt == previous || attempt == 1 || m.durable {
 		return
 	}
+
 	j, err := m.client.Jobs.Get(ctx, m.job)
 	m.durable = err == nil && j.Steps != nil
 	switch {
@@ -216,16 +221,19 @@ func (a *app) explainEmptyLog(ctx context.Context, id job.ID, attempt int) error
 	if err != nil {
 		return err
 	}
-	newest := attempt == 0 || attempt == j.AttemptCount()
+
+	isNewest := attempt == 0 || attempt == j.AttemptCount()
 	switch {
 	case j.LatestAttemptNumber() == 0 && j.State.Waiting():
-		a.out.StderrPrintf("job %d is %s and has not started, so it has no log; run %s to see why\n", id, j.State, a.command("job show %d", id))
+		a.out.StderrPrintf("job %d is %s and has not started, so it has no log; run %s to see why\n",
+			id, j.State, a.command("job show %d", id))
 	case j.LatestAttemptNumber() == 0:
 		a.out.StderrPrintf("job %d never started, so it has no log; run %s for details\n", id, a.command("job show %d", id))
-	case newest && j.State.Active():
+	case isNewest && j.State.Active():
 		a.out.StderrPrintf("job %d is %s and has no log output yet; use --follow to stream it\n", id, j.State)
 	case attempt == 0 && j.Steps == nil && j.LatestAttemptNumber() > 1:
-		a.out.StderrPrintf("attempt %d of job %d has no log output; use --attempt to show an earlier attempt\n", j.LatestAttemptNumber(), id)
+		a.out.StderrPrintf("attempt %d of job %d has no log output; use --attempt to show an earlier attempt\n",
+			j.LatestAttemptNumber(), id)
 	default:
 		a.out.StderrPrintf("job %d has no log output\n", id)
 	}

@@ -34,6 +34,7 @@ func newJobLsCmd(a *app) *cobra.Command {
 					return exit.Usagef("unexpected argument %.40q; the name of a saved search must start with @", arg)
 				}
 			}
+
 			var err error
 			opts.Query, err = a.expandAndJoinFilters(slices.Concat(args, filters))
 			if err != nil {
@@ -45,6 +46,7 @@ func newJobLsCmd(a *app) *cobra.Command {
 			return a.listJobs(cmd, opts)
 		},
 	}
+
 	flags := cmd.Flags()
 	flags.Var(flagtypes.States(&opts.States), "state", "filter by comma-separated `states`")
 	flagtypes.CompleteChoices(cmd, "state", job.States[:]...)
@@ -82,10 +84,12 @@ func (a *app) listJobs(cmd *cobra.Command, opts client.ListOptions) error {
 	if err := checkLimit(opts.Limit); err != nil {
 		return err
 	}
+
 	limit := opts.Limit
 	opts.Limit = output.LimitPlusOne(limit)
 	opts.PageSize = 500
 	opts.OnScan = a.out.NewScanProgress("job", "--since, --state, --type or --queue").Add
+
 	return output.ListFormat[*job.Job]{
 		Header: []string{"ID", "NAME", "QUEUE", "STATE", "PRI", "ATTEMPT", "AGE", "DURATION", "AGENT", "NOTE"},
 		RowCells: func(j *job.Job) []any {
@@ -129,6 +133,7 @@ func jobNoteColumn(j *job.Job, now time.Time) string {
 		return "cleanup times out " + output.FormatAge(j.Steps.CleanupDeadline(), now)
 	case cleanupTimedOut(j):
 		return j.Error.Summary()
+
 	case j.AwaitsTurn:
 		return turnText(j)
 	case j.IsSuspended():
@@ -141,6 +146,7 @@ func jobNoteColumn(j *job.Job, now time.Time) string {
 		return fmt.Sprintf("retries %s; %s", output.FormatAge(j.ReadyAt, now), j.Error.Summary())
 	case j.State == job.Scheduled:
 		return "runs " + output.FormatAge(j.ReadyAt, now)
+
 	case j.Trimmed:
 		return "trimmed"
 	case j.State == job.Cancelled:
@@ -169,16 +175,16 @@ func dependencyText(j *job.Job) string {
 	return fmt.Sprintf("waiting for %d jobs", len(j.WaitingFor))
 }
 
-func jobProgressText(p job.Progress) string {
+func jobProgressText(progress job.Progress) string {
 	text := ""
 	switch {
-	case p.Steps > 0:
-		text = fmt.Sprintf("step %d of %d", p.Step, p.Steps)
-	case p.Percent > 0:
-		text = fmt.Sprintf("%.0f%%", p.Percent)
+	case progress.Steps > 0:
+		text = fmt.Sprintf("step %d of %d", progress.Step, progress.Steps)
+	case progress.Percent > 0:
+		text = fmt.Sprintf("%.0f%%", progress.Percent)
 	}
-	if p.Message != "" && text != "" {
+	if progress.Message != "" && text != "" {
 		text += ": "
 	}
-	return text + p.Message
+	return text + progress.Message
 }

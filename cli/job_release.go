@@ -16,6 +16,7 @@ func newJobReleaseCmd(a *app) *cobra.Command {
 	release := a.applyToEachJob(func(ctx context.Context, c *client.Client, id job.ID) (*job.Job, error) {
 		return c.Jobs.Release(ctx, id)
 	})
+
 	cmd := &cobra.Command{
 		Use:   "release [ID...]",
 		Short: "Release jobs from a hold or a lost agent",
@@ -35,6 +36,7 @@ cluster, the retry can overlap it. --type never ends a lease.`,
 			if len(args) > 0 {
 				return release(cmd, args)
 			}
+
 			ids, err := a.heldJobIDs(cmd.Context(), types)
 			if err != nil {
 				return err
@@ -45,6 +47,7 @@ cluster, the retry can overlap it. --type never ends a lease.`,
 			return release(cmd, ids)
 		},
 	}
+
 	cmd.Flags().StringSliceVar(&types, "type", nil, "release all unfinished held jobs of these `types`")
 	return cmd
 }
@@ -55,6 +58,7 @@ func (a *app) heldJobIDs(ctx context.Context, types []string) (ids []string, err
 			return nil, exit.Usagef("--type does not accept the pattern %q; list the job types, separated by commas", typ)
 		}
 	}
+
 	filter := client.Filter{Types: types, States: []job.State{job.Scheduled, job.Running}}
 	for j, err := range a.client.Jobs.List(ctx, client.ListOptions{Filter: filter}) {
 		if err != nil {

@@ -29,10 +29,12 @@ Use --payload or --checkpoint to write the payload or the checkpoint instead.`,
 			case checkpoint:
 				part = client.CheckpointPart
 			}
+
 			data, err := a.client.Jobs.ReadPart(ctx, id, part)
 			if err != nil {
 				return err
 			}
+
 			a.out.Printf("%s", data)
 			if output.IsTerminal(a.out.Stdout) && !bytes.HasSuffix(data, []byte("\n")) {
 				a.out.Printf("\n")
@@ -40,6 +42,7 @@ Use --payload or --checkpoint to write the payload or the checkpoint instead.`,
 			return nil
 		}),
 	}
+
 	flags := cmd.Flags()
 	flags.BoolVar(&payload, "payload", false, "print the payload instead of the result")
 	flags.BoolVar(&checkpoint, "checkpoint", false, "print the checkpoint that was saved for the next attempt, instead of the result")

@@ -15,7 +15,7 @@ import (
 )
 
 func newJobRetryCmd(a *app) *cobra.Command {
-	var how api.JobRetryRequest
+	var req api.JobRetryRequest
 	cmd := &cobra.Command{
 		Use:   "retry [ID...]",
 		Short: "Retry unsuccessful jobs, or skip a retry delay",
@@ -29,27 +29,29 @@ state parameter, only failed and timed-out jobs are retried.`,
   orrery job retry 42 --from charge
   orrery job retry --filter "type=email.send&error_kind=smtp" --per-second 50`,
 		RunE: a.applyToEachJob(func(ctx context.Context, c *client.Client, id job.ID) (*job.Job, error) {
-			if how.UseRecorded {
-				return c.Jobs.RetryWith(ctx, id, how)
+			if req.UseRecorded {
+				return c.Jobs.RetryWith(ctx, id, req)
 			}
 			return c.Jobs.Retry(ctx, id)
 		}),
 	}
 	a.allowFilter(cmd, &client.Bulk{Action: job.BulkRetry}, "retried")
+
 	flags := cmd.Flags()
-	flags.StringVar(&how.From, "from", "", "run this durable `step` and the steps after it again")
-	flags.StringVar(&how.Only, "only", "", "run this failed `step` again, and keep its completed children and the later steps")
-	flags.BoolVar(&how.UseRecorded, "use-recorded", false, "resume a job that has diverged, with the recorded input of its steps")
+	flags.StringVar(&req.From, "from", "", "run this durable `step` and the steps after it again")
+	flags.StringVar(&req.Only, "only", "", "run this failed `step` again, and keep its completed children and the later steps")
+	flags.BoolVar(&req.UseRecorded, "use-recorded", false, "resume a job that has diverged, with the recorded input of its steps")
 	flags.Lookup("dry-run").Usage = "with --filter, --from or --only, show what would be retried without changing it"
+
 	retryJobs := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		switch {
-		case how.UseRecorded && how.From+how.Only != "", how.From != "" && how.Only != "":
+		case req.UseRecorded && req.From+req.Only != "", req.From != "" && req.Only != "":
 			return exit.Usagef("specify at most one of --from, --only and --use-recorded")
-		case how != api.JobRetryRequest{} && slices.ContainsFunc([]string{"filter", "background", "per-second"}, flags.Changed):
+		case req != api.JobRetryRequest{} && slices.ContainsFunc([]string{"filter", "background", "per-second"}, flags.Changed):
 			return exit.Usagef("--from, --only and --use-recorded apply to single jobs, not to a bulk operation with --filter")
 		case flags.Changed("from"), flags.Changed("only"):
-			return a.retryFromStep(cmd, args, how)
+			return a.retryFromStep(cmd, args, req)
 		}
 		return retryJobs(cmd, args)
 	}
@@ -57,7 +59,7 @@ state parameter, only failed and timed-out jobs are retried.`,
 }
 
 // retryFromStep shows what a retry from a step runs again, asks for confirmation and retries the job.
-func (a *app) retryFromStep(cmd *cobra.Command, args []string, how api.JobRetryRequest) error {
+func (a *app) retryFromStep(cmd *cobra.Command, args []string, req api.JobRetryRequest) error {
 	ids, err := parseIDs("job", args)
 	if err != nil {
 		return err
@@ -65,10 +67,11 @@ func (a *app) retryFromStep(cmd *cobra.Command, args []string, how api.JobRetryR
 	if len(ids) != 1 {
 		return exit.Usagef("--from and --only take exactly one job ID")
 	}
+
 	ctx, id := cmd.Context(), ids[0]
 	dryRun, _ := cmd.Flags().GetBool("dry-run")
 	confirmed, _ := cmd.Flags().GetBool("yes")
-	plan, err := a.client.Jobs.PlanRetry(ctx, id, how)
+	plan, err := a.client.Jobs.PlanRetry(ctx, id, req)
 	switch {
 	case err != nil:
 	case !a.out.JSONMode:
@@ -79,29 +82,32 @@ func (a *app) retryFromStep(cmd *cobra.Command, args []string, how api.JobRetryR
 	if err != nil || dryRun {
 		return err
 	}
+
 	if !confirmed {
-		if err := a.requireConfirmation(ctx, fmt.Sprintf("Job %d will run again from step %q. Continue?", id, how.From+how.Only)); err != nil {
+		if err := a.requireConfirmation(ctx, fmt.Sprintf("Job %d will run again from step %q. Continue?", id, req.From+req.Only)); err != nil {
 			return err
 		}
 	}
-	j, err := a.client.Jobs.RetryWith(ctx, id, how, client.AtRevision(plan.Revision))
+
+	j, err := a.client.Jobs.RetryWith(ctx, id, req, client.AtRevision(plan.Revision))
 	if err != nil {
 		return err
 	}
-	return a.out.PrintResult(j, "job %d will run again from step %q\n", id, how.From+how.Only)
+	return a.out.PrintResult(j, "job %d will run again from step %q\n", id, req.From+req.Only)
 }
 
 func (a *app) showRetryPlan(plan *api.RetryPlan) error {
-	t := a.out.NewTable("JOB", "TYPE", "STEP TO RESET", "KIND", "LAST OUTCOME")
+	table := a.out.NewTable("JOB", "TYPE", "STEP TO RESET", "KIND", "LAST OUTCOME")
 	var signals, warnings []string
 	for _, j := range plan.Jobs {
-		for _, s := range j.Steps {
-			outcome := s.State
-			if s.KeepsChildren {
+		for _, step := range j.Steps {
+			outcome := step.State
+			if step.KeepsChildren {
 				outcome += "; its children keep their completed work"
 			}
-			t.AddRow(j.ID, j.Type, s.Name, s.Kind, outcome)
+			table.AddRow(j.ID, j.Type, step.Name, step.Kind, outcome)
 		}
+
 		if len(j.Reactions) > 0 {
 			warnings = append(warnings, fmt.Sprintf("After the failure, job %d ran: %s.\n"+
 				"If that reversed earlier work, as a refund does, this retry does not restore it.\n"+
@@ -111,9 +117,10 @@ func (a *app) showRetryPlan(plan *api.RetryPlan) error {
 			signals = append(signals, fmt.Sprintf("%s (job %d)", name, j.ID))
 		}
 	}
-	if err := t.Flush(); err != nil {
+	if err := table.Flush(); err != nil {
 		return err
 	}
+
 	a.out.Printf("\nThese steps run again if the handler reaches them. All other steps keep their outcomes.\n")
 	a.out.PrintSection("warning", strings.Join(warnings, "\n"))
 	a.out.PrintSection("signals to drop", strings.Join(signals, "\n"))
@@ -127,5 +134,6 @@ func (a *app) needStepError(ids []job.ID) error {
 		names[i] = id.String()
 	}
 	hint := a.command("job explain %s", names[0]) + " names the step"
-	return exit.Failuref(hint, "these jobs can be retried only with %s: %s", a.command("job retry ID --from STEP"), strings.Join(names, ", "))
+	return exit.Failuref(hint, "these jobs can be retried only with %s: %s",
+		a.command("job retry ID --from STEP"), strings.Join(names, ", "))
 }

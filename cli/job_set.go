@@ -15,7 +15,7 @@ import (
 func newJobSetCmd(a *app) *cobra.Command {
 	bulk := client.Bulk{Action: job.BulkSet}
 	var payload string
-	var rev uint64
+	var revision uint64
 	cmd := &cobra.Command{
 		Use:   "set [ID...]",
 		Short: "Change the priority, queue, run time, payload or pin of waiting jobs",
@@ -30,6 +30,7 @@ dead letter or a cancelled job; a filter selects those only if it lists their st
 			if cmd.Flags().Changed("filter") && cmd.Flags().Changed("if-revision") {
 				return exit.Usagef("--if-revision cannot be combined with --filter")
 			}
+
 			bulk.Set.Payload, err = a.readPayload(cmd, payload)
 			if err != nil {
 				return err
@@ -41,18 +42,19 @@ dead letter or a cancelled job; a filter selects those only if it lists their st
 		},
 		RunE: a.applyToEachJob(func(ctx context.Context, c *client.Client, id job.ID) (*job.Job, error) {
 			var opts []client.ActionOption
-			if rev != 0 {
-				opts = append(opts, client.AtRevision(rev))
+			if revision != 0 {
+				opts = append(opts, client.AtRevision(revision))
 			}
 			return c.Jobs.Patch(ctx, id, bulk.Set, opts...)
 		}),
 	}
+
 	flags := cmd.Flags()
 	flags.Var(flagtypes.OptionalInt(&bulk.Set.Priority), "priority", "new priority from 0 to 9; higher priorities run first")
 	flags.StringVar(&bulk.Set.Queue, "queue", "", "move the job to this `queue`")
 	flags.Var(flagtypes.FutureTime(&bulk.Set.RunAt), "run-at", "earliest `time` to run the job, in RFC 3339 format or as a duration from now; 0s means now")
 	flags.StringVar(&bulk.Set.PinnedVersion, "pinned-version", "", "handler `version` that must continue the job, or \"none\" for any; renamed steps run again")
 	registerPayloadFlag(cmd, &payload)
-	flags.Uint64Var(&rev, "if-revision", 0, "change the job only if it still has this `revision`, as shown by \"orrery job show --json\"")
+	flags.Uint64Var(&revision, "if-revision", 0, "change the job only if it still has this `revision`, as shown by \"orrery job show --json\"")
 	return a.allowFilter(cmd, &bulk, "changed")
 }

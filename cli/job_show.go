@@ -37,6 +37,7 @@ and --children for complete lists.`,
 			case childrenOf != "":
 				return a.showJobChildren(ctx, id, childrenOf)
 			}
+
 			j, err := a.client.Jobs.Get(ctx, id)
 			if err != nil {
 				return err
@@ -63,6 +64,7 @@ and --children for complete lists.`,
 			return a.showJob(ctx, j, time.Now(), reasons)
 		}),
 	}
+
 	cmd.Flags().BoolVar(&events, "events", false, "show the job's event history instead")
 	cmd.Flags().BoolVar(&steps, "steps", false, "list all finished durable steps instead")
 	cmd.Flags().StringVar(&childrenOf, "children", "", "list all children of this `step` instead")
@@ -79,8 +81,7 @@ func (a *app) showJobEvents(ctx context.Context, j *job.Job) error {
 	}.Print(a.out, output.SliceSeq(a.client.Jobs.Events(ctx, j.ID)))
 }
 
-// showJob prints a job. It also prints the strings in reasons, which explain why the job is
-// waiting.
+// showJob prints a job, with the lines from waitReasons.
 func (a *app) showJob(ctx context.Context, j *job.Job, now time.Time, reasons []string) error {
 	state, note := jobStateText(j), jobNoteColumn(j, now)
 	if j.AgentLost && len(reasons) > 0 { // the reasons already describe the wait for the lease
@@ -125,6 +126,7 @@ func (a *app) showJob(ctx context.Context, j *job.Job, now time.Time, reasons []
 	if err != nil {
 		return err
 	}
+
 	if err := a.showAttempts(j, now); err != nil {
 		return err
 	}
@@ -134,6 +136,7 @@ func (a *app) showJob(ctx context.Context, j *job.Job, now time.Time, reasons []
 		}
 		a.out.PrintSection("pending signals", pendingSignalsText(j.Steps, now))
 	}
+
 	if j.State != job.Completed { // otherwise the warning is the note
 		a.out.PrintSection("warning", j.Warning)
 	}
@@ -218,9 +221,9 @@ func stateOrEmpty(s job.State) string {
 	return s.String()
 }
 
-func labelsText(l job.Labels) string {
-	parts := make([]string, len(l))
-	for i, label := range l {
+func labelsText(labels job.Labels) string {
+	parts := make([]string, len(labels))
+	for i, label := range labels {
 		parts[i] = label.Key + "=" + label.Value
 	}
 	return strings.Join(parts, ", ")
@@ -251,14 +254,14 @@ func errorCodesText(message string, exitCode, httpStatus int) (text string) {
 
 // stepRefText returns a description of the workflow step that a job executes. It returns "" for a
 // job that is not part of a workflow.
-func stepRefText(of *job.StepRef) string {
+func stepRefText(ref *job.StepRef) string {
 	switch {
-	case of == nil:
+	case ref == nil:
 		return ""
-	case of.Item > 0:
-		return fmt.Sprintf("%s[%d] of run %d", of.Step, of.Item, of.Run)
+	case ref.Item > 0:
+		return fmt.Sprintf("%s[%d] of run %d", ref.Step, ref.Item, ref.Run)
 	}
-	return fmt.Sprintf("%s of run %d", of.Step, of.Run)
+	return fmt.Sprintf("%s of run %d", ref.Step, ref.Run)
 }
 
 // onFailureText names the type of a job's failure handler, and the latest job of that type.

@@ -35,6 +35,7 @@ func (a *app) signalCommand(kind string, send func(context.Context, *client.Clie
 		if !job.JSON(payload).Valid() {
 			return exit.Usagef("the payload is not valid JSON; strings need quotes, as in '\"yes\"'")
 		}
+
 		name := cmd.Flags().Arg(1)
 		result, err := send(ctx, a.client, id, name, job.JSON(payload))
 		if err != nil {
@@ -42,13 +43,14 @@ func (a *app) signalCommand(kind string, send func(context.Context, *client.Clie
 		}
 		return a.out.PrintResult(result, "%s %d received signal %s\n", kind, id, name)
 	})
+
 	cmd.Flags().StringVar(&payload, "payload", payload, "`JSON` payload of the signal")
 	return cmd
 }
 
 // suspensionText describes the first wait of a suspended job, and counts the others.
-func suspensionText(s *job.Steps, now time.Time) string {
-	waits := waitTexts(s, now)
+func suspensionText(steps *job.Steps, now time.Time) string {
+	waits := waitTexts(steps, now)
 	if len(waits) > 1 {
 		return fmt.Sprintf("%s, and %d more", waits[0], len(waits)-1)
 	}
@@ -56,33 +58,34 @@ func suspensionText(s *job.Steps, now time.Time) string {
 }
 
 // stepWaitText describes what a step is waiting for: the end of a sleep, a signal or its next attempt.
-func stepWaitText(w job.StepWait, now time.Time) string {
-	if w.Retry == nil {
-		return model.DescribeWait(w, output.FormatTimestampWithAge(w.Until, now))
+func stepWaitText(wait job.StepWait, now time.Time) string {
+	if wait.Retry == nil {
+		return model.DescribeWait(wait, output.FormatTimestampWithAge(wait.Until, now))
 	}
-	text := fmt.Sprintf("step %s retries %s (attempt %d)", w.Step, output.FormatAge(w.Until, now), w.Retry.Attempts+1)
-	if w.Retry.Error != nil {
-		text += "; " + w.Retry.Error.Summary()
+
+	text := fmt.Sprintf("step %s retries %s (attempt %d)", wait.Step, output.FormatAge(wait.Until, now), wait.Retry.Attempts+1)
+	if wait.Retry.Error != nil {
+		text += "; " + wait.Retry.Error.Summary()
 	}
 	return text
 }
 
 // waitTexts describes each step that waits for a time, a signal or children.
-func waitTexts(s *job.Steps, now time.Time) (texts []string) {
-	for _, w := range s.Waits {
+func waitTexts(steps *job.Steps, now time.Time) (texts []string) {
+	for _, w := range steps.Waits {
 		texts = append(texts, stepWaitText(w, now))
 	}
-	for _, step := range model.AwaitedChildSteps(s) {
+	for _, step := range model.AwaitedChildSteps(steps) {
 		texts = append(texts, model.DescribeChildWait(step))
 	}
 	return texts
 }
 
 // pendingSignalsText returns a line for each signal that no step has consumed.
-func pendingSignalsText(s *job.Steps, now time.Time) string {
+func pendingSignalsText(steps *job.Steps, now time.Time) string {
 	var lines []string
-	for _, x := range s.Signals {
-		lines = append(lines, x.Name+", "+output.FormatAge(x.At, now))
+	for _, signal := range steps.Signals {
+		lines = append(lines, signal.Name+", "+output.FormatAge(signal.At, now))
 	}
 	return strings.Join(lines, "\n")
 }

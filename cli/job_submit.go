@@ -30,7 +30,7 @@ type submitFlags struct {
 func (f *submitFlags) waits() bool { return f.waitForEnd || f.followLog }
 
 func newJobSubmitCmd(a *app) *cobra.Command {
-	var s api.Submission
+	var submission api.Submission
 	var f submitFlags
 	cmd := &cobra.Command{
 		Use:   "submit TYPE [flags] [-- ARGV...]",
@@ -59,9 +59,10 @@ The following flags take comma-separated options. For details, see
 			if dash := cmd.ArgsLenAtDash(); dash >= 0 {
 				args = args[:dash]
 			}
+
 			err := oneArg("a job type (put any command to run after --)")(cmd, args)
 			if e, ok := errors.AsType[*exit.Error](err); ok && len(args) == 2 {
-				if s.Unique != nil && strings.Contains(args[1], "=") {
+				if submission.Unique != nil && strings.Contains(args[1], "=") {
 					e.Hint = "put an equals sign between --unique and its options: --unique=" + output.CollapseAndTruncate(args[1], 40)
 				} else if strings.IndexAny(args[1], `{["@`) == 0 {
 					e.Hint = `pass the payload with --payload, as in --payload '{"name":"Ada"}' or --payload @FILE`
@@ -70,27 +71,29 @@ The following flags take comma-separated options. For details, see
 			return err
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			s.Type = args[0]
-			if s.Delay != 0 && !s.RunAt.IsZero() {
+			submission.Type = args[0]
+			if submission.Delay != 0 && !submission.RunAt.IsZero() {
 				return exit.Usagef("specify --delay or --run-at, not both")
 			}
 			if err := flagtypes.RejectExplicitZero(cmd, "expires-in", "lease", "retention"); err != nil {
 				return err
 			}
-			if err := f.fillPayload(a, cmd, &s, args); err != nil {
+
+			if err := f.fillPayload(a, cmd, &submission, args); err != nil {
 				return err
 			}
 			if f.explainOnly && (f.waits() || f.printOnlyID) {
 				return exit.Usagef("--explain does not submit the job, so it cannot be combined with --wait, --follow or --quiet")
 			}
 			if f.explainOnly {
-				return a.explainSubmission(cmd.Context(), s)
+				return a.explainSubmission(cmd.Context(), submission)
 			}
-			return a.submitJob(cmd.Context(), s, f)
+			return a.submitJob(cmd.Context(), submission, f)
 		},
 	}
+
 	flags := cmd.Flags()
-	f.register(cmd, &s, false)
+	f.register(cmd, &submission, false)
 	flags.BoolVar(&f.waitForEnd, "wait", false, "wait for the job to finish, and exit with code 3 unless it completes")
 	flags.BoolVar(&f.followLog, "follow", false, "like --wait, but also stream the job's log")
 	flags.BoolVarP(&f.printOnlyID, "quiet", "q", false, "print only the job ID")
@@ -98,10 +101,10 @@ The following flags take comma-separated options. For details, see
 	return cmd
 }
 
-func (a *app) submitJob(ctx context.Context, s api.Submission, f submitFlags) error {
-	j, outcome, err := a.client.SubmitWithOutcome(ctx, s)
+func (a *app) submitJob(ctx context.Context, submission api.Submission, f submitFlags) error {
+	j, outcome, err := a.client.SubmitWithOutcome(ctx, submission)
 	if err != nil {
-		return a.submitInterruptedError(ctx, s, err)
+		return a.submitInterruptedError(ctx, submission, err)
 	}
 	if outcome != 0 && !f.printOnlyID && !a.out.JSONMode {
 		a.out.StderrPrintf("deduplicated: job %d %s\n", j.ID, deduplicationText(outcome))
@@ -135,6 +138,7 @@ func (a *app) reportSubmittedJob(ctx context.Context, j *job.Job, f submitFlags)
 	if !a.out.JSONMode && !f.printOnlyID || f.waits() {
 		a.warnStuckJob(ctx, j) // with --json or --quiet, warn only if the command is about to wait, because it could wait forever
 	}
+
 	if f.waits() {
 		stop := a.watchWaitingJob(ctx, j.ID, j.State == job.Pending)
 		defer stop()
@@ -151,6 +155,7 @@ func (a *app) reportSubmittedJob(ctx context.Context, j *job.Job, f submitFlags)
 			return a.waitInterruptedError(ctx, id, wrapf(err, "job %d was submitted, but waiting for it failed", id))
 		}
 	}
+
 	switch {
 	case a.out.JSONMode:
 		if err := a.out.PrintJSON(j); err != nil {
@@ -177,10 +182,11 @@ func (a *app) warnStuckJob(ctx context.Context, j *job.Job) {
 	if j.State != job.Pending {
 		return
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
-	if e, err := a.client.Jobs.Explain(ctx, j.ID); err == nil {
-		a.warnWhyBlocked(e.Stuck, a.reasonLines(e.Reasons), e.Warnings)
+	if explanation, err := a.client.Jobs.Explain(ctx, j.ID); err == nil {
+		a.warnWhyBlocked(explanation.Stuck, a.reasonLines(explanation.Reasons), explanation.Warnings)
 	}
 }
 
@@ -210,14 +216,14 @@ func jobReadyAtSuffix(j *job.Job) string {
 // submitInterruptedError returns the error to report for a failed submission. If the user
 // interrupted the submission, the error explains that the job may or may not have been submitted.
 // Otherwise, the result is err.
-func (a *app) submitInterruptedError(ctx context.Context, s api.Submission, err error) error {
+func (a *app) submitInterruptedError(ctx context.Context, submission api.Submission, err error) error {
 	if ctx.Err() == nil {
 		return err
 	}
 	return &exit.Error{
 		Code:    exit.Interrupted,
 		Message: "interrupted before the node responded; the job may have been submitted",
-		Hint:    "run " + a.command("job ls --type %s", s.Type) + " to check",
+		Hint:    "run " + a.command("job ls --type %s", submission.Type) + " to check",
 	}
 }
 
@@ -225,7 +231,8 @@ func (a *app) submitInterruptedError(ctx context.Context, s api.Submission, err 
 // to stdout failed. The message states that the submission succeeded, so that the user does not
 // assume a rejection and submit a duplicate job.
 func (a *app) idNotPrintedError(id job.ID, err error) error {
-	return exit.Failuref("do not submit it again; see "+a.command("job show %d", id), "job %d was submitted, but its ID could not be printed: %s", id, err)
+	return exit.Failuref("do not submit it again; see "+a.command("job show %d", id),
+		"job %d was submitted, but its ID could not be printed: %s", id, err)
 }
 
 // waitInterruptedError returns the error to report when waiting for a job fails. If the user

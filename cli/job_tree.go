@@ -19,6 +19,7 @@ func (a *app) showJobTree(ctx context.Context, id job.ID, now time.Time) error {
 	if err != nil || len(root.Nodes) == 0 {
 		return err
 	}
+
 	a.out.Printf("\n")
 	t := treeTable{a.out.NewTable("STEP", "STATE", "TIMELINE", "TIME", "DETAIL"), root.StartedAt, cmp.Or(root.FinishedAt, job.TimeOf(now))}
 	t.addNodes(root, "")
@@ -31,23 +32,25 @@ type treeTable struct {
 	begin, end job.Time
 }
 
-// addNodes adds the rows below parent.
+// addNodes adds the rows below parent. A node with an ID is a job or a run, and any other node is a step.
 func (t treeTable) addNodes(parent *api.TreeNode, indent string) {
-	for _, n := range parent.Nodes {
-		name := output.CollapseAndTruncate(n.Name, 32)
+	for _, node := range parent.Nodes {
+		name := output.CollapseAndTruncate(node.Name, 32)
 		switch {
-		case n.ID != 0:
-			name = fmt.Sprintf("%s %d %s", n.Kind, n.ID, name)
-		case n.Kind != string(job.StepFunction):
-			name += " (" + n.Kind + ")"
+		case node.ID != 0:
+			name = fmt.Sprintf("%s %d %s", node.Kind, node.ID, name)
+		case node.Kind != string(job.StepFunction):
+			name += " (" + node.Kind + ")"
 		}
-		if n.ID != 0 && len(n.Nodes) == 0 && n.Omitted > 0 {
-			name += " +" + textutil.FormatCount(n.Omitted, "step")
+		if node.ID != 0 && len(node.Nodes) == 0 && node.Omitted > 0 {
+			name += " +" + textutil.FormatCount(node.Omitted, "step")
 		}
-		elapsed := cmp.Or(n.FinishedAt, t.end).Sub(n.StartedAt).Duration()
-		t.AddRow(indent+name, n.State, t.bar(n), output.FormatElapsed(elapsed), output.CollapseAndTruncate(n.Detail, 120))
-		t.addNodes(n, indent+"│ ")
+
+		elapsed := cmp.Or(node.FinishedAt, t.end).Sub(node.StartedAt).Duration()
+		t.AddRow(indent+name, node.State, t.bar(node), output.FormatElapsed(elapsed), output.CollapseAndTruncate(node.Detail, 120))
+		t.addNodes(node, indent+"│ ")
 	}
+
 	switch {
 	case parent.Omitted <= 0:
 	case parent.ID == 0:
@@ -57,24 +60,26 @@ func (t treeTable) addNodes(parent *api.TreeNode, indent string) {
 	}
 }
 
-// bar draws a thin line while n exists, and a block while its code runs.
-func (t treeTable) bar(n *api.TreeNode) string {
+// bar draws a thin line while node exists, and a block while its code runs.
+func (t treeTable) bar(node *api.TreeNode) string {
 	width := 20
 	if t.MaxWidth > 0 {
 		width = max(8, t.MaxWidth/4-10) // leave room for the details on a narrow terminal
 	}
 	cells := slices.Repeat([]rune{'·'}, width)
-	cell := func(at job.Time) int {
+
+	cellAt := func(at job.Time) int {
 		return min(max(0, int(job.Duration(width)*at.Sub(t.begin)/max(1, t.end.Sub(t.begin)))), width-1)
 	}
 	fill := func(from, to job.Time, symbol rune) {
-		for i := cell(from); i <= cell(cmp.Or(to, t.end)); i++ {
+		for i := cellAt(from); i <= cellAt(cmp.Or(to, t.end)); i++ {
 			cells[i] = symbol
 		}
 	}
-	fill(n.StartedAt, n.FinishedAt, '─')
-	for _, p := range n.Periods {
-		fill(p.StartedAt, p.FinishedAt, '█')
+
+	fill(node.StartedAt, node.FinishedAt, '─')
+	for _, period := range node.Periods {
+		fill(period.StartedAt, period.FinishedAt, '█')
 	}
 	return string(cells)
 }
@@ -99,22 +104,22 @@ func (a *app) showJobChildren(ctx context.Context, id job.ID, step string) error
 	}.Print(a.out, a.client.Jobs.Children(ctx, id, step))
 }
 
-func stepOutcomeText(result job.JSON, f *job.Failure) string {
-	return output.CollapseAndTruncate(cmp.Or(failureText(f), string(result)), 80)
+func stepOutcomeText(result job.JSON, failure *job.Failure) string {
+	return output.CollapseAndTruncate(cmp.Or(failureText(failure), string(result)), 80)
 }
 
 // parentText describes the step that created a child job or run. It returns "" for nil.
-func parentText(p *job.Parent) string {
-	if p == nil {
+func parentText(parent *job.Parent) string {
+	if parent == nil {
 		return ""
 	}
-	text := fmt.Sprintf("job %d, step %s[%d]", p.Job, p.Step, p.Index)
-	if p.Root != p.Job {
-		text += fmt.Sprintf(" (root: job %d)", p.Root)
+	text := fmt.Sprintf("job %d, step %s[%d]", parent.Job, parent.Step, parent.Index)
+	if parent.Root != parent.Job {
+		text += fmt.Sprintf(" (root: job %d)", parent.Root)
 	}
 	return text
 }
 
-func (a *app) childRetryHint(p *job.Parent) string {
-	return "a child is retried through its root job; if that has failed, " + a.command("job explain %d", p.Root) + " shows how"
+func (a *app) childRetryHint(parent *job.Parent) string {
+	return "a child is retried through its root job; if that has failed, " + a.command("job explain %d", parent.Root) + " shows how"
 }

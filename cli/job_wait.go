@@ -29,17 +29,20 @@ cancelled.`,
 		RunE: withID("job", func(ctx context.Context, id job.ID) error {
 			waitCtx := ctx
 			if timeout > 0 {
-				timeoutErr := exit.Failuref("run "+a.command("job show %d", id)+" for details", "job %d did not finish within %s", id, job.DurationOf(timeout))
+				timeoutErr := exit.Failuref("run "+a.command("job show %d", id)+" for details",
+					"job %d did not finish within %s", id, job.DurationOf(timeout))
 				var cancel context.CancelFunc
 				waitCtx, cancel = context.WithTimeoutCause(ctx, timeout, timeoutErr)
 				defer cancel()
 			}
+
 			stop := a.watchWaitingJob(ctx, id, false)
 			j, err := a.client.Wait(waitCtx, id)
 			stop()
 			if err != nil {
 				return a.waitInterruptedError(ctx, id, err)
 			}
+
 			if a.out.JSONMode {
 				if err := a.out.PrintJSON(j); err != nil {
 					return err
@@ -48,6 +51,7 @@ cancelled.`,
 			return a.reportJobResult(j)
 		}),
 	}
+
 	cmd.Flags().Var(flagtypes.Duration(&timeout), "timeout", "maximum `duration` to wait (default: no limit)")
 	return cmd
 }
@@ -62,21 +66,23 @@ func (a *app) reportJobResult(j *job.Job) error {
 }
 
 // reportJobOutcome converts a job's outcome into the command's result. It returns nil if the job
-// completed successfully, and otherwise an error with the exit code exit.JobFailed. Pass shown=true
-// to also print the job's state and result.
-func (a *app) reportJobOutcome(j *job.Job, shown bool) error {
-	if shown {
+// completed successfully, and otherwise an error with the exit code exit.JobFailed. If printResult is
+// set, it also prints the job's state and result.
+func (a *app) reportJobOutcome(j *job.Job, printResult bool) error {
+	if printResult {
 		a.out.Printf("job %d %s%s%s\n", j.ID, jobStatePhrase(j.State), jobElapsedSuffix(j), retryAttemptSuffix(j))
 		if text := jobResultText(j); text != "" {
 			a.out.Printf("%s\n", output.Sanitize(text))
 		}
 	}
+
 	if j.Warning != "" {
 		a.out.StderrPrintf("warning: %s\n", output.Sanitize(j.Warning))
 	}
 	if j.State == job.Completed {
 		return nil
 	}
+
 	e := &exit.Error{Code: exit.JobFailed, Message: fmt.Sprintf("job %d %s", j.ID, jobFailureText(j))}
 	if j.State.DeadLetter() {
 		e.Hint = fmt.Sprintf("view its log with %s, or retry it with %s", a.command("job logs %d", j.ID), a.command("job retry %d", j.ID))
@@ -160,13 +166,13 @@ func jobResultText(j *job.Job) string {
 
 // attemptDurationText formats the duration of an attempt. If the attempt is still running, the
 // duration is measured up to the time given by now. It returns "" if the start is unknown.
-func attemptDurationText(at job.Attempt, now time.Time) string {
-	if at.StartedAt == 0 {
+func attemptDurationText(attempt job.Attempt, now time.Time) string {
+	if attempt.StartedAt == 0 {
 		return ""
 	}
 	end := now
-	if at.FinishedAt != 0 {
-		end = at.FinishedAt.Time()
+	if attempt.FinishedAt != 0 {
+		end = attempt.FinishedAt.Time()
 	}
-	return output.FormatElapsed(end.Sub(at.StartedAt.Time()))
+	return output.FormatElapsed(end.Sub(attempt.StartedAt.Time()))
 }

@@ -22,6 +22,7 @@ func (a *app) watchWaitingJob(ctx context.Context, id job.ID, explained bool) (s
 				return
 			case <-time.After(delay):
 			}
+
 			j, err := a.client.Jobs.Get(ctx, id)
 			if err != nil {
 				continue // the wait reports its own errors
@@ -30,13 +31,14 @@ func (a *app) watchWaitingJob(ctx context.Context, id job.ID, explained bool) (s
 				a.warnStuckJob(ctx, j)
 				explained = true
 			}
-			if f := payloadRejection(j); f != nil {
+			if rejection := payloadRejection(j); rejection != nil {
 				a.out.StderrPrintf("warning: job %d is waiting for an agent that accepts its payload: %s\nhint: if the payload is wrong, run %s\n",
-					id, output.Sanitize(f.Message), a.command("job cancel %d", id))
+					id, output.Sanitize(rejection.Message), a.command("job cancel %d", id))
 				return
 			}
 		}
 	})
+
 	return func() {
 		cancel()
 		wg.Wait()

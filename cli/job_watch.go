@@ -39,6 +39,7 @@ code 3).`,
 			return w.run(ctx, a.client, id)
 		}),
 	}
+
 	flags := cmd.Flags()
 	flags.IntVar(&opts.Attempt, "attempt", 0, "attempt `number` to start streaming from (default: where the current output begins)")
 	flags.StringVar(&opts.After, "after", "", "resume after the stream event with this `id`, as shown by --json")
@@ -69,26 +70,28 @@ func (w *jobWatch) run(ctx context.Context, c *client.Client, id job.ID) error {
 		}
 	}
 
-	for p, err := range c.Jobs.Watch(ctx, id, w.opts) {
+	for part, err := range c.Jobs.Watch(ctx, id, w.opts) {
 		if err != nil {
 			return err
 		}
 		if w.raw {
-			err = w.showRaw(ctx, id, &p)
+			err = w.showRaw(ctx, id, &part)
 		} else {
-			err = w.showJobWatchEvent(ctx, id, &p)
+			err = w.showJobWatchEvent(ctx, id, &part)
 		}
 		if err != nil {
 			return err
 		}
-		w.missingBytes += p.Missing
-		if p.Discard > 0 {
-			w.replaced[p.Attempt] = true
+
+		w.missingBytes += part.Missing
+		if part.Discard > 0 {
+			w.replaced[part.Attempt] = true
 		}
-		if len(p.Data)+len(p.DataBytes) > 0 {
-			w.printed[p.Attempt] = true
+		if len(part.Data)+len(part.DataBytes) > 0 {
+			w.printed[part.Attempt] = true
 		}
 	}
+
 	j, err := c.Jobs.Get(ctx, id)
 	if err != nil {
 		return err
@@ -102,10 +105,10 @@ func (w *jobWatch) run(ctx context.Context, c *client.Client, id job.ID) error {
 	return w.checkOutput(j)
 }
 
-// showRaw prints the output in p. It fails as soon as the output can no longer be complete.
-func (w *jobWatch) showRaw(ctx context.Context, id job.ID, p *api.JobPart) error {
-	isReplaced := p.Discard > 0
-	if p.State.Waiting() && len(w.printed) > 0 {
+// showRaw prints the output in part. It fails as soon as the output can no longer be complete.
+func (w *jobWatch) showRaw(ctx context.Context, id job.ID, part *api.JobPart) error {
+	isReplaced := part.Discard > 0
+	if part.State.Waiting() && len(w.printed) > 0 {
 		// A job without steps keeps no output, so there is no need to wait for its next attempt.
 		j, err := w.client.Jobs.Get(ctx, id)
 		if err != nil {
@@ -121,10 +124,10 @@ func (w *jobWatch) showRaw(ctx context.Context, id job.ID, p *api.JobPart) error
 			Message: "the output is incomplete, because the attempt that sent it did not complete",
 			Hint:    "run " + w.app.command("job show %d", id) + " for details",
 		}
-	case p.Missing > 0:
-		return missingOutputError(p.Missing)
+	case part.Missing > 0:
+		return missingOutputError(part.Missing)
 	}
-	w.printJobOutput(p)
+	w.printJobOutput(part)
 	return w.out.Err()
 }
 
@@ -133,15 +136,18 @@ func (w *jobWatch) checkOutput(j *job.Job) error {
 	if w.missingBytes > 0 && !w.opts.DropIfSlow {
 		return missingOutputError(w.missingBytes)
 	}
+
 	choseStart := w.opts.Attempt > 0 || w.opts.After != ""
-	for _, at := range j.Attempts {
+	for _, attempt := range j.Attempts {
 		switch {
-		case at.Outcome.Postpones() && !j.UsesSteps(): // the next attempt continues the work
-			if at.OutputBytes > 0 && !w.printed[at.Number] && !choseStart {
-				return exit.Failuref("choose where to start with --attempt", "the output is incomplete: attempt %d sent output before it was snoozed", at.Number)
+		case attempt.Outcome.Postpones() && !j.UsesSteps(): // the next attempt continues the work
+			if attempt.OutputBytes > 0 && !w.printed[attempt.Number] && !choseStart {
+				return exit.Failuref("choose where to start with --attempt",
+					"the output is incomplete: attempt %d sent output before it was snoozed", attempt.Number)
 			}
-		case w.printed[at.Number] && w.replaced[at.Number] && !w.out.JSONMode: // JSON has the discard events
-			return exit.Failuref("run the command again to get only the final output", "job %d completed, but stdout includes output from attempt %d, which a retry replaced", j.ID, j.AttemptCountAt(at.Number))
+		case w.printed[attempt.Number] && w.replaced[attempt.Number] && !w.out.JSONMode: // JSON has the discard events
+			return exit.Failuref("run the command again to get only the final output",
+				"job %d completed, but stdout includes output from attempt %d, which a retry replaced", j.ID, j.AttemptCountAt(attempt.Number))
 		}
 	}
 	return nil
@@ -152,34 +158,35 @@ func missingOutputError(bytes int64) error {
 		"the output is incomplete: %d bytes are no longer available", bytes)
 }
 
-func (a *app) printJobOutput(p *api.JobPart) {
-	if len(p.Data) > 0 {
-		a.out.Printf("%s\n", p.Data)
-	} else if len(p.DataBytes) > 0 {
-		a.out.Printf("%s", p.DataBytes)
+func (a *app) printJobOutput(part *api.JobPart) {
+	if len(part.Data) > 0 {
+		a.out.Printf("%s\n", part.Data)
+	} else if len(part.DataBytes) > 0 {
+		a.out.Printf("%s", part.DataBytes)
 	}
 }
 
-func (a *app) showJobWatchEvent(ctx context.Context, id job.ID, p *api.JobPart) error {
+func (a *app) showJobWatchEvent(ctx context.Context, id job.ID, part *api.JobPart) error {
 	switch {
 	case a.out.JSONMode:
-		return a.out.PrintJSONLine(p)
-	case p.Line != nil:
-		a.out.StderrPrintf("%s %-6s %s\n", p.Line.Time.Time().Local().Format("15:04:05.000"), p.Line.Level, output.Sanitize(p.Line.Text))
-	case p.Progress != nil:
-		a.out.StderrPrintf("%s\n", jobProgressText(*p.Progress))
-	case p.Missing > 0:
-		a.out.StderrPrintf("… %d bytes of output dropped\n", p.Missing)
-	case p.Discard > 0:
-		a.out.StderrPrintf("%s\n", p)
-	case p.End != nil:
-		a.out.StderrPrintf("%s\n", p.End.State)
-	case p.State == job.Scheduled && a.isSuspended(ctx, id):
+		return a.out.PrintJSONLine(part)
+	case part.Line != nil:
+		a.out.StderrPrintf("%s %-6s %s\n",
+			part.Line.Time.Time().Local().Format("15:04:05.000"), part.Line.Level, output.Sanitize(part.Line.Text))
+	case part.Progress != nil:
+		a.out.StderrPrintf("%s\n", jobProgressText(*part.Progress))
+	case part.Missing > 0:
+		a.out.StderrPrintf("… %d bytes of output dropped\n", part.Missing)
+	case part.Discard > 0:
+		a.out.StderrPrintf("%s\n", part)
+	case part.End != nil:
+		a.out.StderrPrintf("%s\n", part.End.State)
+	case part.State == job.Scheduled && a.isSuspended(ctx, id):
 		a.out.StderrPrintf("suspended\n")
-	case p.State != 0:
-		a.out.StderrPrintf("%s\n", p.State)
+	case part.State != 0:
+		a.out.StderrPrintf("%s\n", part.State)
 	default:
-		a.printJobOutput(p)
+		a.printJobOutput(part)
 	}
 	return a.out.Err()
 }

@@ -69,23 +69,29 @@ func newLimitLsCmd(a *app) *cobra.Command {
 			limits, more, err := a.client.Limits.List(ctx, strings.Join(args, ""))
 			err = output.ListFormat[api.Limit]{
 				Header: []string{"KEY", "CONCURRENCY", "RATE", "WEIGHT", "IN USE", "WAITING", "DECLARED", "DESCRIPTION"},
-				RowCells: func(l api.Limit) []any {
+				RowCells: func(limit api.Limit) []any {
 					running := ""
 					waiting := ""
 					declared := "no"
-					if l.Usage != nil {
-						running, waiting = limitRunningText(l.Usage), limitWaitingText(l.Usage)
+					if limit.Usage != nil {
+						running, waiting = limitRunningText(limit.Usage), limitWaitingText(limit.Usage)
 					}
-					if l.Declared {
+					if limit.Declared {
 						declared = "yes"
 					}
-					concurrency, rate := effectiveLimitTexts(&l)
-					return []any{l.Key, concurrency, rate, output.NumberOrEmpty(l.Weight), running, waiting, declared, l.Description}
+
+					concurrency, rate := effectiveLimitTexts(&limit)
+					return []any{
+						limit.Key, concurrency, rate, output.NumberOrEmpty(limit.Weight),
+						running, waiting, declared, limit.Description,
+					}
 				},
 				EmptyMessage: "no limits yet; declare one with " + a.command("limit set KEY --concurrency N") + ", or set limits when you submit jobs",
 			}.Print(a.out, output.SliceSeq(limits, err))
+
 			if err == nil && !a.out.JSONMode && more > 0 {
-				a.out.StderrPrintf("%s in use but not shown; narrow the list with %s\n", textutil.FormatCount(more, "more key"), a.command("limit ls PREFIX"))
+				a.out.StderrPrintf("%s in use but not shown; narrow the list with %s\n",
+					textutil.FormatCount(more, "more key"), a.command("limit ls PREFIX"))
 			}
 			return err
 		}),
@@ -94,33 +100,34 @@ func newLimitLsCmd(a *app) *cobra.Command {
 
 // effectiveLimitTexts formats the concurrency limit and the rate limit that currently apply to a
 // key.
-func effectiveLimitTexts(l *api.Limit) (concurrency, rate string) {
-	n, rateLimit := l.Concurrency, l.Rate
-	if l.Usage != nil {
+func effectiveLimitTexts(limit *api.Limit) (concurrency, rate string) {
+	units, rateLimit := limit.Concurrency, limit.Rate
+	if limit.Usage != nil {
 		// Prefer the limits that Usage reports. Usage omits a concurrency or rate limit that no job
 		// is using, so fall back to the declared limit.
-		n, rateLimit = cmp.Or(l.Usage.Concurrency, n), cmp.Or(l.Usage.Rate, rateLimit)
+		units, rateLimit = cmp.Or(limit.Usage.Concurrency, units), cmp.Or(limit.Usage.Rate, rateLimit)
 	}
+
 	if rateLimit != nil {
 		rate = rateLimit.String()
 	}
-	return output.NumberOrEmpty(n), rate
+	return output.NumberOrEmpty(units), rate
 }
 
 // limitRunningText formats how much of a limit key is in use. For a key with a concurrency limit,
 // this is the number of units in use. For a tenant's key without such a limit, it is the number of
 // the tenant's running jobs.
-func limitRunningText(u *api.KeyUsage) string {
-	n := u.RunningUnits
-	if u.Concurrency == 0 {
-		for _, usage := range u.TenantUsageByQueue {
-			n += usage.RunningJobs
+func limitRunningText(keyUsage *api.KeyUsage) string {
+	running := keyUsage.RunningUnits
+	if keyUsage.Concurrency == 0 {
+		for _, usage := range keyUsage.TenantUsageByQueue {
+			running += usage.RunningJobs
 		}
-		if len(u.TenantUsageByQueue) == 0 && n == 0 {
+		if len(keyUsage.TenantUsageByQueue) == 0 && running == 0 {
 			return ""
 		}
 	}
-	return fmt.Sprint(n)
+	return fmt.Sprint(running)
 }
 
 func limitWaitingText(u *api.KeyUsage) string {
@@ -161,42 +168,50 @@ were submitted with applies.`,
 			if fieldErrs := model.ValidateLimit(&model.Limit{Key: args[0]}); len(fieldErrs) > 0 {
 				return exit.Usagef("the limit key %s", fieldErrs[0].Detail)
 			}
-			l, err := a.client.Limits.Patch(cmd.Context(), args[0], change)
+
+			limit, err := a.client.Limits.Patch(cmd.Context(), args[0], change)
 			if err != nil {
 				return err
 			}
-			return a.out.PrintResult(l, "limit %s: %s\n", l.Key, l.Summary())
+			return a.out.PrintResult(limit, "limit %s: %s\n", limit.Key, limit.Summary())
 		},
 	}
+
 	flags := cmd.Flags()
-	flags.Var(flagtypes.PositiveIntOrNone(&change.Concurrency, job.MaxLimitUnits), "concurrency", "concurrency limit in units, or none to remove the limit; each running job uses 1 unit by default")
-	flags.Var(flagtypes.DeclaredRate(&change.Rate), "rate", "rate limit in units per period, such as 100/1m or 100/1m,burst=10, or none to remove the limit; starting a job uses 1 unit by default")
-	flags.Var(flagtypes.PositiveIntOrNone(&change.Weight, job.MaxFairnessWeight), "weight", "weight of the tenant or queue with this key, or none to restore the default weight of 1")
+	flags.Var(flagtypes.PositiveIntOrNone(&change.Concurrency, job.MaxLimitUnits), "concurrency",
+		"concurrency limit in units, or none to remove the limit; each running job uses 1 unit by default")
+	flags.Var(flagtypes.DeclaredRate(&change.Rate), "rate",
+		"rate limit in units per period, such as 100/1m or 100/1m,burst=10, or none to remove the limit; starting a job uses 1 unit by default")
+	flags.Var(flagtypes.PositiveIntOrNone(&change.Weight, job.MaxFairnessWeight), "weight",
+		"weight of the tenant or queue with this key, or none to restore the default weight of 1")
 	flags.StringVar(&description, "description", "", "description of the limit")
 	return cmd
 }
 
-func (a *app) printLimitDetails(l *api.Limit, now time.Time) error {
-	declared := l.Summary()
+func (a *app) printLimitDetails(limit *api.Limit, now time.Time) error {
+	declared := limit.Summary()
 	running := ""
 	waiting := ""
 	next := ""
-	if !l.Declared {
+	if !limit.Declared {
 		declared = "no; the limits are set by the jobs themselves or by a key pattern"
 	}
-	concurrency, rate := effectiveLimitTexts(l)
+
+	concurrency, rate := effectiveLimitTexts(limit)
 	var queues []string
-	if u := l.Usage; u != nil {
-		running = limitRunningText(u)
-		waiting = limitWaitingText(u)
-		next = output.DurationOrEmpty(u.StartsIn)
-		for _, usage := range u.TenantUsageByQueue {
-			queues = append(queues, fmt.Sprintf("%s: %s active, weight %d", usage.Queue, textutil.FormatCount(usage.RunningJobs, "job"), usage.Weight))
+	if keyUsage := limit.Usage; keyUsage != nil {
+		running = limitRunningText(keyUsage)
+		waiting = limitWaitingText(keyUsage)
+		next = output.DurationOrEmpty(keyUsage.StartsIn)
+		for _, usage := range keyUsage.TenantUsageByQueue {
+			queues = append(queues, fmt.Sprintf("%s: %s active, weight %d",
+				usage.Queue, textutil.FormatCount(usage.RunningJobs, "job"), usage.Weight))
 		}
 	}
+
 	return a.out.PrintFields(
-		"limit", l.Key,
-		"description", l.Description,
+		"limit", limit.Key,
+		"description", limit.Description,
 		"declared", declared,
 		"concurrency", concurrency,
 		"rate", rate,
@@ -204,8 +219,8 @@ func (a *app) printLimitDetails(l *api.Limit, now time.Time) error {
 		"waiting", waiting,
 		"next start in", next,
 		"queues", strings.Join(queues, "; "),
-		"updated", output.FormatTimestampWithAge(l.UpdatedAt, now),
-		"updated by", l.UpdatedBy,
+		"updated", output.FormatTimestampWithAge(limit.UpdatedAt, now),
+		"updated by", limit.UpdatedBy,
 	)
 }
 

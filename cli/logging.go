@@ -14,11 +14,13 @@ type logFlags struct {
 	verbose       bool
 }
 
-func (f *logFlags) register(cmd *cobra.Command, level string) {
+func (f *logFlags) register(cmd *cobra.Command, defaultLevel string) {
 	flags := cmd.Flags()
-	f.level = level
+	f.level = defaultLevel
 	f.format = "text"
-	flagtypes.RegisterEnum(cmd, &f.level, "log-level", "a log level", []string{"debug", "info", "warn", "error"}, "minimum `level` to log: debug, info, warn or error")
+
+	flagtypes.RegisterEnum(cmd, &f.level, "log-level", "a log level", []string{"debug", "info", "warn", "error"},
+		"minimum `level` to log: debug, info, warn or error")
 	flagtypes.RegisterEnum(cmd, &f.format, "log-format", "a log format", []string{"text", "json"}, "log `format`: text or json")
 	flags.BoolVarP(&f.verbose, "verbose", "v", false, "enable debug logging (same as --log-level debug)")
 }
@@ -29,6 +31,7 @@ func (f *logFlags) logger(w io.Writer) *slog.Logger {
 	if f.verbose {
 		level = slog.LevelDebug
 	}
+
 	opts := &slog.HandlerOptions{Level: level}
 	if f.format == "json" {
 		return slog.New(slog.NewJSONHandler(w, opts))

@@ -56,6 +56,7 @@ With --sso, you sign in through a browser on this machine instead, and get a ses
 			return a.saveLogin(cmd.Context(), name, secret)
 		},
 	}
+
 	cmd.Flags().BoolVar(&useSSO, "sso", false, "sign in at the cluster's identity provider instead of entering a token")
 	return cmd
 }
@@ -63,11 +64,11 @@ With --sso, you sign in through a browser on this machine instead, and get a ses
 // chooseLoginContext returns the name of the context to save. If the user set no address, it selects
 // the settings that this context already has.
 func (a *app) chooseLoginContext() (string, error) {
-	all, err := a.loadContexts()
+	contexts, err := a.loadContexts()
 	name := cmp.Or(a.contextFlag, a.getenv("ORRERY_CONTEXT"))
-	if _, isSaved := all.Contexts[a.contextFlag]; len(a.addrsFlag) == 0 && (isSaved || a.getenv("ORRERY_ADDR") == "") {
-		name = cmp.Or(name, all.Current)
-		if saved, ok := all.Contexts[name]; ok {
+	if _, isSaved := contexts.Contexts[a.contextFlag]; len(a.addrsFlag) == 0 && (isSaved || a.getenv("ORRERY_ADDR") == "") {
+		name = cmp.Or(name, contexts.Current)
+		if saved, ok := contexts.Contexts[name]; ok {
 			a.contextName = name
 			a.useSettingsOf(&saved)
 		}
@@ -87,6 +88,7 @@ func (a *app) promptForToken(ctx context.Context) (string, error) {
 			read = func() ([]byte, error) { return term.ReadPassword(fd) }
 		}
 	}
+
 	var line []byte
 	done := make(chan error, 1)
 	go func() {
@@ -94,6 +96,7 @@ func (a *app) promptForToken(ctx context.Context) (string, error) {
 		line, err = read()
 		done <- err
 	}()
+
 	select {
 	case <-ctx.Done():
 		return "", context.Cause(ctx)
@@ -107,24 +110,25 @@ func (a *app) promptForToken(ctx context.Context) (string, error) {
 
 // saveLogin checks a token, and saves it in the named context with the current connection settings.
 func (a *app) saveLogin(ctx context.Context, name, secret string) error {
-	c, err := a.newClientWithToken(secret)
+	authenticated, err := a.newClientWithToken(secret)
 	if err != nil {
 		return err
 	}
-	me, err := c.Auth.WhoAmI(ctx)
+	caller, err := authenticated.Auth.WhoAmI(ctx)
 	if err != nil {
 		return err
 	}
+
 	saved := savedContext{
-		Addrs:     c.Addrs(),
-		Identity:  me.Identity,
+		Addrs:     authenticated.Addrs(),
+		Identity:  caller.Identity,
 		Token:     secret,
 		Namespace: a.activeNamespace(),
 		Pins:      a.keyPins(),
 		Insecure:  a.isInsecure(),
 	}
 	if saved.Namespace == "" {
-		saved.Namespace = onlyNamespace(me.Roles)
+		saved.Namespace = onlyNamespace(caller.Roles)
 	}
 	if file := a.caFilePath(); file != "" {
 		saved.CAFile, err = filepath.Abs(file)
@@ -132,28 +136,30 @@ func (a *app) saveLogin(ctx context.Context, name, secret string) error {
 			return err
 		}
 	}
-	err = a.updateContexts(func(all *savedContexts) error {
-		if all.Contexts == nil {
-			all.Contexts = map[string]savedContext{}
+
+	err = a.updateContexts(func(contexts *savedContexts) error {
+		if contexts.Contexts == nil {
+			contexts.Contexts = map[string]savedContext{}
 		}
-		all.Current = name
-		all.Contexts[name] = saved
+		contexts.Current = name
+		contexts.Contexts[name] = saved
 		return nil
 	})
 	if err != nil {
 		return err
 	}
+
 	if a.getenv("ORRERY_ADDR") != "" {
 		a.out.StderrPrintf("ORRERY_ADDR is set, so commands ignore this context; unset the variable, or pass --context %s\n", name)
 	}
-	return a.out.PrintResult(me, "logged in as %s; the current context is %s\n", identityLabel(me.Identity), name)
+	return a.out.PrintResult(caller, "logged in as %s; the current context is %s\n", identityLabel(caller.Identity), name)
 }
 
 // onlyNamespace returns the namespace of the roles if they all apply to just that one, and otherwise "".
 func onlyNamespace(roles []*job.RoleBinding) (namespace string) {
-	for _, b := range roles {
+	for _, binding := range roles {
 		namespace = roles[0].Namespace
-		if b.Namespace != namespace || namespace == access.AllNamespaces {
+		if binding.Namespace != namespace || namespace == access.AllNamespaces {
 			return ""
 		}
 	}
@@ -171,11 +177,12 @@ An API token stays valid until you revoke it with "orrery token revoke".`,
 			if a.contextName == "" {
 				return exit.Failuref("name one with --context", "no context is in use")
 			}
-			err := a.updateContexts(func(all *savedContexts) error {
-				saved := all.Contexts[a.contextName]
+
+			err := a.updateContexts(func(contexts *savedContexts) error {
+				saved := contexts.Contexts[a.contextName]
 				saved.Identity = ""
 				saved.Token = ""
-				all.Contexts[a.contextName] = saved
+				contexts.Contexts[a.contextName] = saved
 				return nil
 			})
 			if err == nil {

@@ -31,23 +31,27 @@ func (a *app) signInWithSSO(ctx context.Context) (string, error) {
 			return "", exit.Usagef("%s", err)
 		}
 	}
-	l, err := (&net.ListenConfig{}).Listen(ctx, "tcp", "127.0.0.1:0")
+
+	listener, err := (&net.ListenConfig{}).Listen(ctx, "tcp", "127.0.0.1:0")
 	if err != nil {
 		return "", err
 	}
-	defer l.Close()
-	login, err := c.Auth.StartSSO(ctx, int(netip.MustParseAddrPort(l.Addr().String()).Port()))
+	defer listener.Close()
+	login, err := c.Auth.StartSSO(ctx, int(netip.MustParseAddrPort(listener.Addr().String()).Port()))
 	if err != nil {
 		return "", err
 	}
+
 	a.out.StderrPrintf("To sign in, open this address in a browser on this machine:\n\n  %s\n\n", login.URL)
-	callback, err := waitForSSOCallback(ctx, l, login.State)
+	callback, err := waitForSSOCallback(ctx, listener, login.State)
 	if err != nil {
 		return "", err
 	}
 	if code := callback.Get("error"); code != "" {
-		return "", exit.Failuref("try again, or ask the provider's administrator for access", "the identity provider returned the error %q", code)
+		return "", exit.Failuref("try again, or ask the provider's administrator for access",
+			"the identity provider returned the error %q", code)
 	}
+
 	session, err := c.Auth.FinishSSO(ctx, login, callback.Get("code"))
 	if err != nil {
 		return "", err
@@ -55,8 +59,8 @@ func (a *app) signInWithSSO(ctx context.Context) (string, error) {
 	return session.Secret, nil
 }
 
-// waitForSSOCallback returns the query of the first request on l that has the given state.
-func waitForSSOCallback(ctx context.Context, l net.Listener, state string) (url.Values, error) {
+// waitForSSOCallback returns the query of the first request on listener that has the given state.
+func waitForSSOCallback(ctx context.Context, listener net.Listener, state string) (url.Values, error) {
 	received := make(chan url.Values, 1)
 	srv := &http.Server{
 		ReadHeaderTimeout: 10 * time.Second,
@@ -72,8 +76,9 @@ func waitForSSOCallback(ctx context.Context, l net.Listener, state string) (url.
 			}
 		}),
 	}
-	go srv.Serve(l) //nolint:errcheck // Serve fails when the server is closed
+	go srv.Serve(listener) //nolint:errcheck // Serve fails when the server is closed
 	defer srv.Close()
+
 	select {
 	case query := <-received:
 		ctx, cancel := context.WithTimeout(ctx, time.Second)
@@ -92,6 +97,7 @@ func (a *app) revokeSavedSession(ctx context.Context) error {
 	if !token.HasKind(a.contextToken, model.TokenKindSession) {
 		return nil
 	}
+
 	c, err := a.newClientWithToken(a.contextToken)
 	if err != nil {
 		return err
@@ -101,5 +107,6 @@ func (a *app) revokeSavedSession(ctx context.Context) error {
 	if e, ok := errors.AsType[*client.Error](err); err == nil || ok && e.Status == http.StatusUnauthorized {
 		return nil
 	}
-	return exit.Failuref("it stays valid until it expires, or until you run `orrery token revoke "+id+"`", "removed the session from the context, but could not revoke it: %s", err)
+	return exit.Failuref("it stays valid until it expires, or until you run `orrery token revoke "+id+"`",
+		"removed the session from the context, but could not revoke it: %s", err)
 }

@@ -17,8 +17,10 @@ func Main() int {
 	if runAsService() {
 		return 0 // the service has reported its own exit code
 	}
+
 	ctx, cancel := context.WithCancelCause(context.Background())
 	defer cancel(nil)
+
 	a := newApp(Env{In: os.Stdin, Out: os.Stdout, Err: os.Stderr, Getenv: os.Getenv, HangupHandler: new(SIGHUPHandler)})
 	a.ownsProcess = true
 	handleSignals(cancel, a.hangupHandler, a.flushAndExit)
@@ -31,7 +33,7 @@ type Env struct {
 	Out, Err io.Writer
 	// Getenv looks up an environment variable, like os.Getenv.
 	Getenv func(string) string
-	// SIGHUPHandler lets a command reload its files on SIGHUP. It may be nil.
+	// HangupHandler lets a command reload its files on SIGHUP. It may be nil.
 	HangupHandler *SIGHUPHandler
 }
 
@@ -44,11 +46,13 @@ func Run(ctx context.Context, env Env, args []string) int {
 func (a *app) execute(ctx context.Context, args []string) int {
 	defer a.flushOutput() // runs even if the command panics
 	defer a.markStarted()
+
 	a.args = args
 	root := newRootCmd(a, args...)
 	if slices.Contains(args, cobra.ShellCompRequestCmd) || slices.Contains(args, cobra.ShellCompNoDescRequestCmd) {
 		a.registerCompletions(root) // takes longer than most commands
 	}
+
 	root.SetArgs(args)
 	err := root.ExecuteContext(ctx)
 	if err == nil {

@@ -33,8 +33,10 @@ func newManCmd() *cobra.Command {
 func convertHelpToMarkdown(cmd *cobra.Command) {
 	cmd.DisableAutoGenTag = true
 	cmd.Long = "```\n" + cmp.Or(cmd.Long, cmd.Short) + "\n```"
+
 	escaper := strings.NewReplacer(`\`, `\\`, "*", `\*`, "_", `\_`, "<", `\<`)
 	cmd.LocalFlags().VisitAll(func(f *pflag.Flag) { f.Usage = escaper.Replace(f.Usage) })
+
 	for _, sub := range cmd.Commands() {
 		convertHelpToMarkdown(sub)
 	}

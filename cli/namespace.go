@@ -39,15 +39,19 @@ A namespace's secrets are deleted with it.`,
 func newNamespaceLsCmd(a *app) *cobra.Command {
 	return newListCmd(a, "List namespaces with their resource counts", fromSlice((*client.NamespacesService).List), output.ListFormat[api.Namespace]{
 		Header: []string{"NAMESPACE", "SCHEDULED", "PENDING", "ACTIVE", "FINISHED", "SCHEDULES", "AGENTS", "DESCRIPTION"},
-		RowCells: func(n api.Namespace) []any {
+		RowCells: func(namespace api.Namespace) []any {
 			var finished int64
-			for state, count := range n.Jobs {
+			for state, count := range namespace.Jobs {
 				if state.Terminal() {
 					finished += count
 				}
 			}
-			active := n.Jobs[job.Dispatched] + n.Jobs[job.Running]
-			return []any{n.Name, n.Jobs[job.Scheduled], n.Jobs[job.Pending], active, finished, n.Schedules, n.Agents, n.Description}
+
+			active := namespace.Jobs[job.Dispatched] + namespace.Jobs[job.Running]
+			return []any{
+				namespace.Name, namespace.Jobs[job.Scheduled], namespace.Jobs[job.Pending],
+				active, finished, namespace.Schedules, namespace.Agents, namespace.Description,
+			}
 		},
 	})
 }
@@ -63,17 +67,19 @@ func newNamespaceCreateCmd(a *app) *cobra.Command {
 			if problem := model.ValidateNamespace(args[0]); problem != "" {
 				return exit.Usagef("the namespace name %s", problem)
 			}
-			n, err := a.client.Namespaces.Put(ctx, args[0], description)
+
+			namespace, err := a.client.Namespaces.Put(ctx, args[0], description)
 			if err != nil {
 				return err
 			}
 			if a.out.JSONMode {
-				return a.out.PrintJSONLine(n)
+				return a.out.PrintJSONLine(namespace)
 			}
-			a.out.PrintfUnlessJSON("namespace %s is ready; use it with --namespace %s\n", n.Name, n.Name)
+			a.out.PrintfUnlessJSON("namespace %s is ready; use it with --namespace %s\n", namespace.Name, namespace.Name)
 			return nil
 		}),
 	}
+
 	cmd.Flags().StringVar(&description, "description", "", "description of the namespace")
 	return cmd
 }
@@ -84,33 +90,38 @@ func newNamespaceShowCmd(a *app) *cobra.Command {
 		Short: "Show a namespace and its resource counts",
 		Args:  oneArg("a namespace name"),
 		RunE: withArgs(func(ctx context.Context, args []string) error {
-			n, err := a.client.Namespaces.Get(ctx, args[0])
+			namespace, err := a.client.Namespaces.Get(ctx, args[0])
 			if err != nil {
 				return err
 			}
 			if a.out.JSONMode {
-				return a.out.PrintJSONLine(n)
+				return a.out.PrintJSONLine(namespace)
 			}
-			a.out.Printf("namespace %s\n", n.Name)
-			if n.Description != "" {
-				a.out.Printf("  %s\n", n.Description)
+
+			a.out.Printf("namespace %s\n", namespace.Name)
+			if namespace.Description != "" {
+				a.out.Printf("  %s\n", namespace.Description)
 			}
-			if n.CreatedAt != 0 {
-				by := ""
-				if n.CreatedBy != "" {
-					by = " by " + n.CreatedBy
+			if namespace.CreatedAt != 0 {
+				creator := ""
+				if namespace.CreatedBy != "" {
+					creator = " by " + namespace.CreatedBy
 				}
-				a.out.Printf("  created %s ago%s\n", output.FormatAge(n.CreatedAt, time.Now()), by)
+				a.out.Printf("  created %s ago%s\n", output.FormatAge(namespace.CreatedAt, time.Now()), creator)
 			}
-			if text := retentionText(n.Retention); text != "" {
+			if text := retentionText(namespace.Retention); text != "" {
 				a.out.Printf("  retention: %s\n", text)
 			}
-			for _, s := range job.States {
-				if count := n.Jobs[s]; count != 0 {
-					a.out.Printf("  %s\n", textutil.FormatCount(count, jobStatePhrase(s)+" job"))
+
+			for _, state := range job.States {
+				if count := namespace.Jobs[state]; count != 0 {
+					a.out.Printf("  %s\n", textutil.FormatCount(count, jobStatePhrase(state)+" job"))
 				}
 			}
-			a.out.Printf("  %s\n  %s\n  %s\n", textutil.FormatCount(n.Schedules, "schedule"), textutil.FormatCount(n.Types, "type"), textutil.FormatCount(n.Agents, "connected agent"))
+			a.out.Printf("  %s\n  %s\n  %s\n",
+				textutil.FormatCount(namespace.Schedules, "schedule"),
+				textutil.FormatCount(namespace.Types, "type"),
+				textutil.FormatCount(namespace.Agents, "connected agent"))
 			return nil
 		}),
 	}

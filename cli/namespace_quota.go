@@ -67,6 +67,7 @@ func changeQuotas(ctx context.Context, c *client.Client, current *api.NamespaceQ
 			*limit = n
 		}
 	}
+
 	return c.Namespaces.SetQuotas(ctx, current.Namespace, limits)
 }
 
@@ -85,16 +86,17 @@ func quotaRows(quotas *api.NamespaceQuotas) (rows []quotaRow) {
 	return rows
 }
 
-func quotaCells(q quotaRow) []any {
+func quotaCells(quota quotaRow) []any {
 	format := func(n int64) string { return strconv.FormatInt(n, 10) }
-	if isSizeQuota(q.Name) {
+	if isSizeQuota(quota.Name) {
 		format = textutil.FormatBytes
 	}
+
 	limit := "none"
-	if q.Limit > 0 {
-		limit = format(q.Limit)
+	if quota.Limit > 0 {
+		limit = format(quota.Limit)
 	}
-	return []any{q.Name, format(q.Used), limit}
+	return []any{quota.Name, format(quota.Used), limit}
 }
 
 func isSizeQuota(name string) bool {

@@ -43,6 +43,7 @@ func (a *app) runWithLocalNode(ctx context.Context, cfg server.Config, body func
 		_, _ = fmt.Fprintf(a.out.Stderr, "orrery: %s\n", err)
 		a.flushAndExit(exit.Failure)
 	}
+
 	err := a.runWithRestartOnResync(ctx, func() error { return a.runNode(ctx, cfg, body) })
 	if failed, ok := errors.AsType[*nodeExitError](err); ok {
 		return exit.Failuref("", "%s", failed)
@@ -87,30 +88,36 @@ func (a *app) runNode(ctx context.Context, cfg server.Config, body func(context.
 	} else if err != nil {
 		return exit.Failuref("", "%s", err)
 	}
-	inner, fail := context.WithCancelCause(ctx)
-	defer fail(nil)
-	nodeCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
-	defer stop()
+
+	bodyCtx, cancelBody := context.WithCancelCause(ctx)
+	defer cancelBody(nil)
+	// The node outlives ctx, so that body can still use it while it shuts down.
+	nodeCtx, stopNode := context.WithCancel(context.WithoutCancel(ctx))
+	defer stopNode()
+
 	if cfg.Watchdog > 0 { // only `orrery server` reloads on SIGHUP, and it is the only command that sets Watchdog
 		a.hangupHandler.OnReload(func() { srv.Reload(nodeCtx) })
 		defer a.hangupHandler.OnReload(func() {}) // a reload must not stop a node that is restarting to resynchronize
 	}
+
 	ended := make(chan error, 1)
 	go func() {
 		err := srv.Run(nodeCtx)
 		if nodeCtx.Err() == nil && err == nil {
 			err = errors.New("the node stopped unexpectedly")
 		}
-		fail(err)
+		cancelBody(err)
 		ended <- err
 	}()
-	err = a.waitNodeReady(inner, srv, cfg)
+
+	err = a.waitNodeReady(bodyCtx, srv, cfg)
 	if err == nil {
-		err = body(inner, srv)
+		err = body(bodyCtx, srv)
 	} else if cfg.Cluster != "" {
 		err = exit.IgnoreInterrupt(err) // Ctrl-C while waiting for other nodes is not an error
 	}
-	stop()
+
+	stopNode()
 	if nodeErr := <-ended; nodeErr != nil {
 		// Prefer the node's error to the callback's error. A node failure cancels the callback's
 		// context, so it is usually the reason that the callback failed too.
@@ -132,6 +139,7 @@ func (a *app) waitNodeReady(ctx context.Context, srv *server.Server, cfg server.
 		defer timer.Stop()
 		notice = timer.C
 	}
+
 	for {
 		select {
 		case <-srv.Ready():
@@ -142,7 +150,8 @@ func (a *app) waitNodeReady(ctx context.Context, srv *server.Server, cfg server.
 		case <-notice:
 			// The operator might be waiting for `systemctl start` to return before starting the other nodes.
 			a.notifyStarted("Waiting to join the cluster and catch up")
-			a.out.StderrPrintf("waiting for the other nodes; check with `%s`, or press Ctrl-C to stop\n", statusCommand(loopbackURL(srv), cfg))
+			a.out.StderrPrintf("waiting for the other nodes; check with `%s`, or press Ctrl-C to stop\n",
+				statusCommand(loopbackURL(srv), cfg))
 		}
 	}
 }
@@ -167,12 +176,15 @@ func statusCommand(url string, cfg server.Config) string {
 func (a *app) runAgentWithDrainNotice(ctx context.Context, ag *agent.Agent, drain time.Duration) error {
 	a.markStarted()
 	a.notifyStarted("Running") // do not wait for a connection, because the cluster may be unreachable for a long time
+
 	noticePrinted := make(chan struct{})
 	stop := context.AfterFunc(ctx, func() {
 		defer close(noticePrinted)
 		a.notifyDraining(drain)
-		a.out.StderrPrintf("stopping; running jobs have %s to finish (press Ctrl-C again to exit immediately)\n", output.FormatElapsed(drain))
+		a.out.StderrPrintf("stopping; running jobs have %s to finish (press Ctrl-C again to exit immediately)\n",
+			output.FormatElapsed(drain))
 	})
+
 	err := ag.Run(ctx)
 	if !stop() {
 		<-noticePrinted

@@ -28,30 +28,31 @@ To start one, pass --filter to "orrery job cancel", "job retry", "job set", "job
 }
 
 func newOperationLsCmd(a *app) *cobra.Command {
-	return newListCmd(a, "List bulk operations, newest first", fromSlice((*client.OperationsService).List), output.ListFormat[api.Operation]{
-		Header: []string{"ID", "ACTION", "STATE", "DONE", "SKIPPED", "FAILED", "TOTAL", "AGE", "BY", "FILTER"},
-		RowCells: func(o api.Operation) []any {
-			return []any{o.ID, o.Action, operationStateText(&o), o.Done, o.Skipped, o.Failed, operationTotalText(&o), output.FormatAge(o.CreatedAt, time.Now()), o.CreatedBy, o.Filter}
-		},
-		EmptyMessage: "no operations",
-	})
+	return newListCmd(a, "List bulk operations, newest first", fromSlice((*client.OperationsService).List),
+		output.ListFormat[api.Operation]{
+			Header: []string{"ID", "ACTION", "STATE", "DONE", "SKIPPED", "FAILED", "TOTAL", "AGE", "BY", "FILTER"},
+			RowCells: func(op api.Operation) []any {
+				return []any{op.ID, op.Action, operationStateText(&op), op.Done, op.Skipped, op.Failed, operationTotalText(&op), output.FormatAge(op.CreatedAt, time.Now()), op.CreatedBy, op.Filter}
+			},
+			EmptyMessage: "no operations",
+		})
 }
 
 // operationStateText returns the progress of a running operation, or the state of a finished one.
-func operationStateText(o *api.Operation) string {
-	if o.State == job.OperationRunning {
-		return jobProgressText(job.Progress{Percent: max(o.Progress, 0.1)})
+func operationStateText(op *api.Operation) string {
+	if op.State == job.OperationRunning {
+		return jobProgressText(job.Progress{Percent: max(op.Progress, 0.1)})
 	}
-	return o.State.String()
+	return op.State.String()
 }
 
 // operationTotalText formats the number of jobs that matched when the operation started. If that
 // number is only a lower bound, the text ends with "+".
-func operationTotalText(o *api.Operation) string {
-	if o.TotalIsLowerBound {
-		return fmt.Sprintf("%d+", o.Total)
+func operationTotalText(op *api.Operation) string {
+	if op.TotalIsLowerBound {
+		return fmt.Sprintf("%d+", op.Total)
 	}
-	return fmt.Sprint(o.Total)
+	return fmt.Sprint(op.Total)
 }
 
 func newOperationShowCmd(a *app) *cobra.Command {
@@ -63,32 +64,47 @@ func newOperationShowCmd(a *app) *cobra.Command {
   orrery operation show 57 --wait`,
 		Args: oneArg("an operation ID"),
 		RunE: withID("operation", func(ctx context.Context, id job.ID) error {
-			o, err := a.client.Operations.Get(ctx, id, 0)
+			op, err := a.client.Operations.Get(ctx, id, 0)
 			if err != nil {
 				return err
 			}
+
 			if wait {
-				return a.followOperation(ctx, o, "changed")
+				return a.followOperation(ctx, op, "changed")
 			}
 			if a.out.JSONMode {
-				return a.out.PrintJSON(o)
+				return a.out.PrintJSON(op)
 			}
-			return a.showOperation(o, time.Now())
+			return a.showOperation(op, time.Now())
 		}),
 	}
+
 	cmd.Flags().BoolVar(&wait, "wait", false, "wait for the operation to finish")
 	return cmd
 }
 
-func (a *app) showOperation(o *api.Operation, now time.Time) error {
+func (a *app) showOperation(op *api.Operation, now time.Time) error {
 	ended := ""
-	if o.FinishedAt != 0 {
-		ended = output.FormatAge(o.FinishedAt, now) + " ago"
+	if op.FinishedAt != 0 {
+		ended = output.FormatAge(op.FinishedAt, now) + " ago"
 	}
-	err := a.out.PrintFields("operation", o.ID, "action", o.Action, "filter", o.Filter, "reason", o.Reason, "state", operationStateText(o),
-		"jobs", operationTotalText(o), "done", o.Done, "skipped", o.Skipped, "failed", o.Failed, "started", output.FormatAge(o.CreatedAt, now)+" ago", "started by", o.CreatedBy, "finished", ended, "error", o.Error,
+
+	err := a.out.PrintFields(
+		"operation", op.ID,
+		"action", op.Action,
+		"filter", op.Filter,
+		"reason", op.Reason,
+		"state", operationStateText(op),
+		"jobs", operationTotalText(op),
+		"done", op.Done,
+		"skipped", op.Skipped,
+		"failed", op.Failed,
+		"started", output.FormatAge(op.CreatedAt, now)+" ago",
+		"started by", op.CreatedBy,
+		"finished", ended,
+		"error", op.Error,
 	)
-	for _, e := range o.Errors {
+	for _, e := range op.Errors {
 		a.out.Printf("job %d: %s\n", e.Job, output.Sanitize(e.Message))
 	}
 	return err
@@ -100,11 +116,11 @@ func newOperationCancelCmd(a *app) *cobra.Command {
 		Short: "Cancel a bulk operation without reverting its changes",
 		Args:  oneArg("an operation ID"),
 		RunE: withID("operation", func(ctx context.Context, id job.ID) error {
-			o, err := a.client.Operations.Cancel(ctx, id)
+			op, err := a.client.Operations.Cancel(ctx, id)
 			if err != nil {
 				return err
 			}
-			return a.out.PrintResult(o, "operation %d cancelled after changing %s\n", o.ID, textutil.FormatCount(o.Done, "job"))
+			return a.out.PrintResult(op, "operation %d cancelled after changing %s\n", op.ID, textutil.FormatCount(op.Done, "job"))
 		}),
 	}
 }

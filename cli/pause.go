@@ -23,6 +23,7 @@ func (f *pauseFlags) register(cmd *cobra.Command, noun string) {
 	flags.StringVar(&f.reason, "reason", "", "reason to display with the "+noun)
 	flags.Var(flagtypes.FutureTime(&f.until), "until", "resume automatically at this `time`, in RFC 3339 format")
 	flags.Var(flagtypes.FutureTime(&f.until), "for", "resume automatically after this `duration`, such as 2h")
+
 	cmd.PreRunE = func(*cobra.Command, []string) error {
 		if flags.Changed("until") && flags.Changed("for") {
 			return exit.Usagef("specify --until or --for, not both")
@@ -32,10 +33,10 @@ func (f *pauseFlags) register(cmd *cobra.Command, noun string) {
 }
 
 // pauseText describes a pause: its age, who requested it, when it ends and why.
-func pauseText(at job.Time, by string, until job.Time, reason string, now time.Time) string {
-	text := output.FormatAge(at, now)
-	if by != "" {
-		text += " by " + by
+func pauseText(pausedAt job.Time, pausedBy string, until job.Time, reason string, now time.Time) string {
+	text := output.FormatAge(pausedAt, now)
+	if pausedBy != "" {
+		text += " by " + pausedBy
 	}
 	if until != 0 {
 		text += ", ends " + cmp.Or(output.FormatAge(until, now), "now")

@@ -28,18 +28,18 @@ func newQueueLsCmd(a *app) *cobra.Command {
 		Header: []string{"QUEUE", "BACKLOG", "SCHEDULED", "PENDING", "ACTIVE", "COMPLETED", "DEAD", "CANCELLED", "OLDEST", "DONE/MIN", "ERRORS/MIN", "PAUSED", "LIMIT"},
 		RowCells: func(q api.Queue) []any {
 			now := time.Now()
-			n := q.Counts
+			counts := q.Counts
 			paused := ""
 			if q.Paused {
 				paused = pauseText(q.PausedAt, q.PausedBy, q.PausedUntil, q.Reason, now)
 			}
-			pending := fmt.Sprint(n[job.Pending])
+			pending := fmt.Sprint(counts[job.Pending])
 			if q.JobsWithoutAgent > 0 {
 				pending += fmt.Sprintf(" (%d with no agent)", q.JobsWithoutAgent)
 			}
 			return []any{
-				q.Name, q.Backlog, n[job.Scheduled], pending, n[job.Dispatched] + n[job.Running], n[job.Completed],
-				n[job.Failed] + n[job.TimedOut], n[job.Cancelled] + n[job.Expired],
+				q.Name, q.Backlog, counts[job.Scheduled], pending, counts[job.Dispatched] + counts[job.Running], counts[job.Completed],
+				counts[job.Failed] + counts[job.TimedOut], counts[job.Cancelled] + counts[job.Expired],
 				output.FormatAge(q.OldestWaitingAt, now), q.CompletedLastMinute, q.FailedLastMinute, paused, queueLimitText(&q),
 			}
 		},
@@ -60,6 +60,7 @@ func newQueuePauseCmd(a *app) *cobra.Command {
 			if err := a.client.Queues.PauseUntil(ctx, name, f.reason, f.until); err != nil {
 				return err
 			}
+
 			a.out.PrintfUnlessJSON("queue %s is paused%s\n", name, untilSuffix(job.TimeOf(f.until)))
 			if unknown, ok := errors.AsType[*exit.Error](lookupErr); ok {
 				a.out.StderrPrintf("warning: the pause applies only to future jobs, because %s\n", unknown)
@@ -67,6 +68,7 @@ func newQueuePauseCmd(a *app) *cobra.Command {
 			return nil
 		}),
 	}
+
 	f.register(cmd, "queue")
 	return cmd
 }
@@ -137,5 +139,6 @@ func (a *app) unknownQueueError(ctx context.Context, name string) error {
 	for i := range queues {
 		known = append(known, queues[i].Name)
 	}
-	return exit.Failuref("run "+a.command("queue ls")+" to list the queues", "queue %s does not exist%s", name, textutil.DidYouMean(name, known))
+	return exit.Failuref("run "+a.command("queue ls")+" to list the queues",
+		"queue %s does not exist%s", name, textutil.DidYouMean(name, known))
 }

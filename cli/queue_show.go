@@ -39,69 +39,72 @@ func (a *app) getQueueOrWarn(c *client.Client, ctx context.Context, name string)
 
 // queueLimitText describes the limit of a queue, and names the pattern that it comes from.
 func queueLimitText(q *api.Queue) string {
-	l := q.Limit
-	if l == nil {
+	limit := q.Limit
+	if limit == nil {
 		return ""
 	}
 
-	text := (&job.Limit{Concurrency: l.Concurrency, Rate: l.Rate, Weight: l.Weight}).Summary()
-	if strings.HasSuffix(l.Key, "*") {
-		text += " (" + l.Key + ")"
+	text := (&job.Limit{Concurrency: limit.Concurrency, Rate: limit.Rate, Weight: limit.Weight}).Summary()
+	if strings.HasSuffix(limit.Key, "*") {
+		text += " (" + limit.Key + ")"
 	}
 	return text
 }
 
-func (a *app) showQueue(q *api.Queue, now time.Time) error {
+func (a *app) showQueue(queue *api.Queue, now time.Time) error {
 	paused, oldest := "", ""
-	if q.Paused {
-		paused = pauseText(q.PausedAt, q.PausedBy, q.PausedUntil, q.Reason, now)
+	if queue.Paused {
+		paused = pauseText(queue.PausedAt, queue.PausedBy, queue.PausedUntil, queue.Reason, now)
 	}
-	if q.OldestWaitingAt != 0 {
-		oldest = "since " + output.FormatTimestampWithAge(q.OldestWaitingAt, now)
+	if queue.OldestWaitingAt != 0 {
+		oldest = "since " + output.FormatTimestampWithAge(queue.OldestWaitingAt, now)
 	}
 	var counts job.StateCounts
-	for state, n := range q.Counts {
+	for state, n := range queue.Counts {
 		counts[state] = n
 	}
+
 	err := a.out.PrintFields(
-		"queue", q.Name,
+		"queue", queue.Name,
 		"paused", paused,
-		"limit", queueLimitText(q),
-		"backlog", strconv.FormatInt(q.Backlog, 10),
+		"limit", queueLimitText(queue),
+		"backlog", strconv.FormatInt(queue.Backlog, 10),
 		"jobs", stateCountsText(&counts),
 		"oldest pending", oldest,
-		"last minute", fmt.Sprintf("%d completed, %s", q.CompletedLastMinute, textutil.FormatCount(q.FailedLastMinute, "error")),
-		"retention", retentionText(q.Retention),
+		"last minute", fmt.Sprintf("%d completed, %s", queue.CompletedLastMinute, textutil.FormatCount(queue.FailedLastMinute, "error")),
+		"retention", retentionText(queue.Retention),
 	)
 	if err != nil {
 		return err
 	}
-	if len(q.Types) > 0 {
+
+	if len(queue.Types) > 0 {
 		a.out.Printf("\n")
-		if err := a.showTypeStats(q.Types, q.OmittedTypeCount, now); err != nil {
+		if err := a.showTypeStats(queue.Types, queue.OmittedTypeCount, now); err != nil {
 			return err
 		}
 	}
-	if len(q.Tenants) == 0 {
+	if len(queue.Tenants) == 0 {
 		return nil
 	}
 	a.out.Printf("\n")
-	t := a.out.NewTable("TENANT", "WEIGHT", "ACTIVE", "PENDING")
-	for _, s := range q.Tenants {
-		name, waiting := s.Tenant, fmt.Sprint(s.Waiting)
+	table := a.out.NewTable("TENANT", "WEIGHT", "ACTIVE", "PENDING")
+	for _, tenant := range queue.Tenants {
+		name, waiting := tenant.Tenant, fmt.Sprint(tenant.Waiting)
 		if name == "" {
 			name = "(none)"
 		}
-		if s.WaitingIsLowerBound {
+		if tenant.WaitingIsLowerBound {
 			waiting += "+"
 		}
-		t.AddRow(name, s.Weight, s.Running, waiting)
+		table.AddRow(name, tenant.Weight, tenant.Running, waiting)
 	}
-	if err := t.Flush(); err != nil {
+
+	if err := table.Flush(); err != nil {
 		return err
 	}
-	if q.OmittedTenantCount > 0 {
-		a.out.StderrPrintf("%s not shown\n", textutil.FormatCount(q.OmittedTenantCount, "tenant"))
+	if queue.OmittedTenantCount > 0 {
+		a.out.StderrPrintf("%s not shown\n", textutil.FormatCount(queue.OmittedTenantCount, "tenant"))
 	}
 	return nil
 }

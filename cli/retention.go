@@ -39,6 +39,7 @@ func newQueueRetentionCmd(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
+
 			q, err := a.client.Queues.SetRetention(ctx, args[0], retention)
 			if err != nil {
 				return err
@@ -60,6 +61,7 @@ func newNamespaceRetentionCmd(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
+
 			n, err := a.client.Namespaces.SetRetention(ctx, args[0], retention)
 			if err != nil {
 				return err
@@ -71,38 +73,47 @@ func newNamespaceRetentionCmd(a *app) *cobra.Command {
 
 // parseRetention parses a single duration such as "7d", a list of pairs such as "completed=1h", or
 // "none".
-func parseRetention(args []string) (none api.RetentionPolicy, err error) {
+func parseRetention(args []string) (empty api.RetentionPolicy, err error) {
 	if len(args) == 1 && args[0] == "none" {
-		return none, nil
+		return empty, nil
 	}
+
 	var retention job.Retention
 	for _, arg := range args {
-		name, text, one := strings.Cut(arg, "=")
-		if !one {
+		name, text, hasState := strings.Cut(arg, "=")
+		if !hasState {
 			text = name
 		}
-		d, err := job.ParseDuration(text)
+		duration, err := job.ParseDuration(text)
 		switch {
 		case err != nil:
-			return none, exit.Usagef("%s", err)
-		case d == 0:
-			return none, exit.Usagef("retention %.40q must be greater than zero; use \"none\" to remove this policy so that a less specific policy applies", text)
-		case !one && len(args) > 1:
-			return none, exit.Usagef("%.40q applies to all finished jobs and cannot be combined with other values; use STATE=DURATION to set a duration for each state", arg)
-		case !one:
-			retention = job.Retention{Completed: d, Failed: d, TimedOut: d, Cancelled: d, Expired: d}
+			return empty, exit.Usagef("%s", err)
+		case duration == 0:
+			return empty, exit.Usagef("retention %.40q must be greater than zero; use \"none\" to remove this policy so that a less specific policy applies", text)
+		case !hasState && len(args) > 1:
+			return empty, exit.Usagef("%.40q applies to all finished jobs and cannot be combined with other values; use STATE=DURATION to set a duration for each state", arg)
+		case !hasState:
+			retention = job.Retention{
+				Completed: duration,
+				Failed:    duration,
+				TimedOut:  duration,
+				Cancelled: duration,
+				Expired:   duration,
+			}
 			continue
 		}
-		s, err := job.ParseState(name)
+
+		state, err := job.ParseState(name)
 		if err != nil {
-			return none, exit.Usagef("%s", err)
+			return empty, exit.Usagef("%s", err)
 		}
-		at := retention.FieldForState(s)
-		if at == nil {
-			return none, exit.Usagef("%s is not a terminal state; use completed, failed, timed_out, cancelled or expired", s)
+		field := retention.FieldForState(state)
+		if field == nil {
+			return empty, exit.Usagef("%s is not a terminal state; use completed, failed, timed_out, cancelled or expired", state)
 		}
-		*at = d
+		*field = duration
 	}
+
 	return api.RetentionPolicy{
 		Completed: retention.Completed.Duration(),
 		Failed:    retention.Failed.Duration(),
@@ -112,19 +123,19 @@ func parseRetention(args []string) (none api.RetentionPolicy, err error) {
 	}, nil
 }
 
-// retentionText formats the retention periods that are set in r, such as "completed=1h failed=90d".
-func retentionText(r *job.Retention) string {
+// retentionText formats the retention periods that are set in retention, such as "completed=1h failed=90d".
+func retentionText(retention *job.Retention) string {
 	var parts []string
-	for _, s := range job.States {
-		if d := r.ForState(s); d != 0 {
-			parts = append(parts, s.String()+"="+(&model.SettingDefinition{Unit: job.UnitDuration}).Format(int64(d)))
+	for _, state := range job.States {
+		if d := retention.ForState(state); d != 0 {
+			parts = append(parts, state.String()+"="+(&model.SettingDefinition{Unit: job.UnitDuration}).Format(int64(d)))
 		}
 	}
 	return strings.Join(parts, " ")
 }
 
-func retentionChangedText(r *job.Retention) string {
-	if text := retentionText(r); text != "" {
+func retentionChangedText(retention *job.Retention) string {
+	if text := retentionText(retention); text != "" {
 		return "retention set to " + text
 	}
 	return "retention policy removed; the inherited policy applies"

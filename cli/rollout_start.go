@@ -45,18 +45,21 @@ if the rollout completed within its budgets, and 3 otherwise.`,
 			if err := f.check(cmd, args); err != nil {
 				return err
 			}
+
 			req := f.request(args)
 			var err error
 			req.Input, err = a.buildRunInput(cmd.Context(), req.Workflow, f.input, f.inputValues)
 			if err != nil {
 				return err
 			}
+
 			if f.dryRun {
 				return a.showRolloutPlan(cmd.Context(), req)
 			}
 			return a.startRollout(cmd.Context(), req, f.detach)
 		},
 	}
+
 	f.register(cmd)
 	_ = cmd.RegisterFlagCompletionFunc("batch", cobra.NoFileCompletions)
 	return cmd
@@ -71,20 +74,25 @@ func (f *rolloutStartFlags) register(cmd *cobra.Command) {
 	flags.StringVar(&f.rollbackScript, "rollback", "", "shell `command` that rolls back the command on one target")
 	flags.Var(flagtypes.Duration(&f.timeout), "timeout", "maximum `duration` of each command")
 	flags.StringVar(&req.Queue, "queue", "", "`queue` for the commands; every target must serve it")
+
 	flags.StringVar(&req.Target, "target", "", "how many of the matching agents to use: a `number`, chosen at random, or a percentage, chosen by ID (default 100%)")
 	flags.StringSliceVar(&req.Batch, "batch", nil, "comma-separated batch `sizes`, such as 1,10%,50%; the last size repeats (default 100%)")
 	flags.StringVar(&req.Spread, "spread", "", "spread each batch across the values of this `label`")
-	flagtypes.RegisterEnum(cmd, &req.Offline, "offline", "a policy", []string{"fail", "skip", "wait"}, "`policy` for targets that are offline: fail, skip or wait (default fail)")
+	flagtypes.RegisterEnum(cmd, &req.Offline, "offline", "a policy", []string{"fail", "skip", "wait"},
+		"`policy` for targets that are offline: fail, skip or wait (default fail)")
 	flags.Var(flagtypes.Duration(&f.unreachableAfter), "unreachable-after", "how long a target may be offline after its work has started, as a `duration` (default 5m)")
+
 	flags.StringVar(&req.Tolerate, "tolerate", "", "how many targets may fail in total: a `number` or a percentage (default 0)")
 	flags.StringVar(&req.TolerateUnreachable, "tolerate-unreachable", "", "how many targets may be unreachable in total: a `number` or a percentage (default 0)")
 	flagtypes.RegisterEnum(cmd, &req.OnBudgetExceeded, "on-budget-exceeded", "an action", []string{"fail", "pause", "rollback"},
 		"`action` when too many targets have failed or are unreachable: fail, pause or rollback (default: rollback with --rollback, otherwise fail)")
 	flags.StringVar(&req.Lock, "lock", "", "lock `name`; rollouts with the same lock take effect on each agent in the order in which they started")
+
 	flags.StringVar(&f.healthScript, "health-command", "", "shell `command` that must succeed on each target after its work, within 10 attempts")
 	flags.Var(flagtypes.Duration(&f.delay), "delay", "`duration` to wait between batches")
 	flags.StringVar(&req.HealthWorkflow, "health-workflow", "", "`name` of a workflow that must complete between batches")
 	flags.BoolVar(&req.Approval, "approval", false, "wait for an approval before each batch after the first; requires --batch")
+
 	flags.StringSliceVar(&req.Tags, "tag", nil, "comma-separated `tags` for the rollout")
 	flags.StringVar(&req.IdempotencyKey, "idempotency-key", "", "idempotency `key`; repeating the command with this key returns the original rollout")
 	flags.BoolVar(&f.dryRun, "dry-run", false, "show the batches without starting the rollout")
@@ -112,6 +120,7 @@ func (f *rolloutStartFlags) request(args []string) api.RolloutRequest {
 	if job.ValidateName(req.Match) == "" {
 		req.Match = "id=" + req.Match
 	}
+
 	req.Command = args
 	req.RollbackCommand = shellArgv(f.rollbackScript)
 	req.HealthCommand = shellArgv(f.healthScript)
@@ -130,7 +139,7 @@ func shellArgv(script string) []string {
 }
 
 func (a *app) startRollout(ctx context.Context, req api.RolloutRequest, detach bool) error {
-	r, err := a.client.Rollouts.Start(ctx, req)
+	run, err := a.client.Rollouts.Start(ctx, req)
 	switch {
 	case err != nil && ctx.Err() != nil:
 		return &exit.Error{
@@ -141,9 +150,9 @@ func (a *app) startRollout(ctx context.Context, req api.RolloutRequest, detach b
 	case err != nil:
 		return err
 	case detach:
-		return a.out.PrintResult(r, "%d\n", r.ID)
+		return a.out.PrintResult(run, "%d\n", run.ID)
 	}
-	return a.watchRollout(ctx, r.ID, a.rolloutOutcome)
+	return a.watchRollout(ctx, run.ID, a.rolloutOutcome)
 }
 
 func (a *app) showRolloutPlan(ctx context.Context, req api.RolloutRequest) error {
@@ -154,6 +163,7 @@ func (a *app) showRolloutPlan(ctx context.Context, req api.RolloutRequest) error
 	if a.out.JSONMode {
 		return a.out.PrintJSON(plan)
 	}
+
 	a.printPlannedTargets("", plan.Targets)
 	if req.Target != "" && !strings.HasSuffix(req.Target, "%") {
 		a.out.StderrPrintf("note: each rollout chooses its own targets at random; to fix the choice, use a percentage or narrow --on\n")
@@ -165,7 +175,10 @@ func (a *app) showRolloutPlan(ctx context.Context, req api.RolloutRequest) error
 func (a *app) printPlannedTargets(indent string, targets []api.RolloutTarget) {
 	batches := groupByBatch(targets)
 	for i, batch := range batches[1:] {
-		a.out.Printf("%sbatch %d (%s): %s\n", indent, i+1, textutil.FormatCount(len(batch), "agent"), strings.Join(agentIDs(batch), ", "))
+		a.out.Printf("%sbatch %d (%s): %s\n",
+			indent, i+1, textutil.FormatCount(len(batch), "agent"), strings.Join(agentIDs(batch), ", "))
 	}
-	a.printTargetGroups(batches[0], func(t api.RolloutTarget) (string, *job.RunError) { return indent + string(t.State), t.Error })
+	a.printTargetGroups(batches[0], func(t api.RolloutTarget) (string, *job.RunError) {
+		return indent + string(t.State), t.Error
+	})
 }

@@ -37,14 +37,15 @@ func loopSteps(r *api.Run) []job.RunStep {
 	})
 }
 
-func (a *app) loadRolloutStatus(ctx context.Context, r *api.Run) (*rolloutStatus, error) {
-	isTarget := r.Parent != nil && len(loopSteps(r)) == 0 // a target's run inherits the tag
-	if isTarget || !slices.Contains(r.Tags, api.RolloutTag) {
-		return nil, exit.Failuref("use "+a.command("run watch %d", r.ID), "run %d is not a rollout", r.ID)
+func (a *app) loadRolloutStatus(ctx context.Context, run *api.Run) (*rolloutStatus, error) {
+	isTarget := run.Parent != nil && len(loopSteps(run)) == 0 // a target's run inherits the tag
+	if isTarget || !slices.Contains(run.Tags, api.RolloutTag) {
+		return nil, exit.Failuref("use "+a.command("run watch %d", run.ID), "run %d is not a rollout", run.ID)
 	}
-	status := &rolloutStatus{Run: r, Steps: []*api.RolloutTargets{}}
-	for _, s := range loopSteps(r) {
-		targets, err := a.client.Runs.Targets(ctx, r.ID, s.ID)
+
+	status := &rolloutStatus{Run: run, Steps: []*api.RolloutTargets{}}
+	for _, step := range loopSteps(run) {
+		targets, err := a.client.Runs.Targets(ctx, run.ID, step.ID)
 		if e, ok := errors.AsType[*client.Error](err); ok && e.Code == "step_not_found" {
 			continue // a foreach step
 		}
@@ -71,23 +72,26 @@ func (a *app) watchRollout(ctx context.Context, id job.ID, outcome func(*rollout
 	var status *rolloutStatus
 	var loadedAt time.Time
 	progress := newRolloutProgress(a)
-	_, err := a.followRun(ctx, id, func(r *api.Run) (err error) {
-		if !r.State.Ended() && time.Since(loadedAt) < targetsRefreshInterval {
+	_, err := a.followRun(ctx, id, func(run *api.Run) (err error) {
+		if !run.State.Ended() && time.Since(loadedAt) < targetsRefreshInterval {
 			return nil
 		}
-		status, err = a.loadRolloutStatus(ctx, r)
+
+		status, err = a.loadRolloutStatus(ctx, run)
 		if err == nil && !a.out.JSONMode {
 			progress.print(status)
 		}
 		loadedAt = time.Now()
 		return err
 	})
+
 	switch {
 	case err != nil && ctx.Err() != nil:
 		return &exit.Error{
 			Code:    exit.Interrupted,
 			Message: fmt.Sprintf("interrupted; rollout %d was not stopped", id),
-			Hint:    fmt.Sprintf("follow it with %s, or stop it with %s", a.command("rollout watch %d", id), a.command("rollout abort %d", id)),
+			Hint: fmt.Sprintf("follow it with %s, or stop it with %s",
+				a.command("rollout watch %d", id), a.command("rollout abort %d", id)),
 		}
 	case err != nil:
 		return err
@@ -96,6 +100,7 @@ func (a *app) watchRollout(ctx context.Context, id job.ID, outcome func(*rollout
 	default:
 		a.printRolloutResult(status)
 	}
+
 	if err := a.out.Err(); err != nil {
 		return err
 	}
@@ -115,6 +120,7 @@ func newRolloutProgress(a *app) *rolloutProgress {
 	return &rolloutProgress{app: a, lastPrinted: map[string]string{}, batchCounts: map[string]int{}}
 }
 
+// printIfChanged prints subject and text, unless text is empty or was the last text for the same key.
 func (p *rolloutProgress) printIfChanged(key, subject, text string) {
 	if p.lastPrinted[key] != text && text != "" {
 		p.lastPrintedAt = time.Now()
@@ -123,43 +129,46 @@ func (p *rolloutProgress) printIfChanged(key, subject, text string) {
 	p.lastPrinted[key] = text
 }
 
-func (p *rolloutProgress) print(s *rolloutStatus) {
-	r := s.Run
-	name := fmt.Sprintf("rollout %d ", r.ID)
+func (p *rolloutProgress) print(status *rolloutStatus) {
+	run := status.Run
+	name := fmt.Sprintf("rollout %d ", run.ID)
 	if len(p.lastPrinted) == 0 {
-		_, work := describeRollout(r)
-		p.printIfChanged("work", fmt.Sprintf("rollout %d: ", r.ID), work)
+		_, work := describeRollout(run)
+		p.printIfChanged("work", fmt.Sprintf("rollout %d: ", run.ID), work)
 	}
-	for _, step := range s.Steps {
+
+	for _, step := range status.Steps {
 		batches := groupByBatch(step.Targets)
 		p.batchCounts[step.Step] = max(p.batchCounts[step.Step], len(batches)-1)
 		for i, batch := range batches[1:] {
 			if slices.ContainsFunc(batch, func(t api.RolloutTarget) bool { return t.State != "pending" && t.State != "skipped" }) {
-				subject := fmt.Sprintf("%sbatch %d of %d: ", s.prefix(step), i+1, p.batchCounts[step.Step])
+				subject := fmt.Sprintf("%sbatch %d of %d: ", status.prefix(step), i+1, p.batchCounts[step.Step])
 				p.printIfChanged(fmt.Sprint(step.Step, " ", i), subject, countTargets(batch))
 			}
 		}
 		waiting := slices.DeleteFunc(slices.Clone(step.Targets), func(t api.RolloutTarget) bool { return t.State != "waiting" })
-		p.printIfChanged(step.Step+" waiting", s.prefix(step)+"waiting for: ", output.CollapseAndTruncate(strings.Join(agentIDs(waiting), ", "), 200))
+		p.printIfChanged(step.Step+" waiting", status.prefix(step)+"waiting for: ", output.CollapseAndTruncate(strings.Join(agentIDs(waiting), ", "), 200))
 	}
-	for i, w := range r.Warnings {
-		p.printIfChanged(fmt.Sprint("warning ", i), "warning: ", runWarningText(w))
+	for i, warning := range run.Warnings {
+		p.printIfChanged(fmt.Sprint("warning ", i), "warning: ", runWarningText(warning))
 	}
-	p.printIfChanged("status", name, p.app.rolloutWaitText(r))
+
+	p.printIfChanged("status", name, p.app.rolloutWaitText(run))
 	if time.Since(p.lastPrintedAt) >= quietPeriod && p.lastPrinted["status"] == "" {
-		p.printIfChanged("slow", name, p.app.slowTargetsText(s))
+		p.printIfChanged("slow", name, p.app.slowTargetsText(status))
 	}
 }
 
 // slowTargetsText names the running targets. They may be waiting for a lock, an approval or a cordoned agent.
-func (a *app) slowTargetsText(s *rolloutStatus) string {
+func (a *app) slowTargetsText(status *rolloutStatus) string {
 	var running []api.RolloutTarget
-	for _, step := range s.Steps {
+	for _, step := range status.Steps {
 		running = append(running, slices.DeleteFunc(slices.Clone(step.Targets), func(t api.RolloutTarget) bool { return t.State != api.TargetRunning })...)
 	}
 	if len(running) == 0 {
 		return ""
 	}
+
 	command := a.command("run explain %d", running[0].Run)
 	if running[0].Job != 0 {
 		command = a.command("job explain %d", running[0].Job)
@@ -170,21 +179,25 @@ func (a *app) slowTargetsText(s *rolloutStatus) string {
 
 // rolloutWaitText describes what an operator must do for a rollout to continue. It is empty if the
 // rollout needs no action.
-func (a *app) rolloutWaitText(r *api.Run) string {
+func (a *app) rolloutWaitText(run *api.Run) string {
 	switch {
-	case r.State.Ended():
+	case run.State.Ended():
 		return ""
-	case r.PausedAt != 0:
-		return fmt.Sprintf("%s; continue with %s", strings.TrimSuffix("is paused: "+r.Reason, ": "), a.command("rollout resume %d", r.ID))
-	case r.State == job.RunCompensating:
+	case run.PausedAt != 0:
+		return fmt.Sprintf("%s; continue with %s",
+			strings.TrimSuffix("is paused: "+run.Reason, ": "), a.command("rollout resume %d", run.ID))
+	case run.State == job.RunCompensating:
 		return "is rolling back"
-	case len(r.Waiting) == 0:
+	case len(run.Waiting) == 0:
 		return ""
-	case r.Waiting[0].Signal != "":
-		return "is waiting for a signal; send it with " + a.adviceText(job.ActionSignalRun.On(r.ID).With("signal", r.Waiting[0].Signal).AsCommand())
+	case run.Waiting[0].Signal != "":
+		return "is waiting for a signal; send it with " + a.adviceText(job.ActionSignalRun.On(run.ID).With("signal", run.Waiting[0].Signal).AsCommand())
 	}
-	w := r.Waiting[0]
-	return fmt.Sprintf("is waiting for approval: %q; use %s or %s", w.Message, a.command("run approve %d --request %s", w.Run, w.Request), a.command("run reject %d --request %s", w.Run, w.Request))
+
+	approval := run.Waiting[0]
+	return fmt.Sprintf("is waiting for approval: %q; use %s or %s", approval.Message,
+		a.command("run approve %d --request %s", approval.Run, approval.Request),
+		a.command("run reject %d --request %s", approval.Run, approval.Request))
 }
 
 // groupByBatch returns the targets indexed by batch number. The entry at index 0 always exists, and
@@ -215,6 +228,7 @@ func countTargets(targets []api.RolloutTarget) string {
 		states[string(t.State)]++
 		rollbacks[string(t.Rollback)]++
 	}
+
 	format := func(counts map[string]int, names ...string) string {
 		var parts []string
 		for _, name := range names {
@@ -224,6 +238,7 @@ func countTargets(targets []api.RolloutTarget) string {
 		}
 		return strings.Join(parts, ", ")
 	}
+
 	text := format(states, "succeeded", "failed", "unknown", "unreachable", "skipped", "running", "waiting", "pending")
 	if rollback := format(rollbacks, "restored", "failed", "running"); rollback != "" {
 		text += "; rollback: " + rollback
@@ -233,9 +248,9 @@ func countTargets(targets []api.RolloutTarget) string {
 
 // printRolloutResult prints the totals of a finished rollout. It then names every target that did
 // not succeed or could not be restored.
-func (a *app) printRolloutResult(s *rolloutStatus) {
-	for _, step := range s.Steps {
-		a.out.Printf("%srollout %d: %s\n", s.prefix(step), s.Run.ID, countTargets(step.Targets))
+func (a *app) printRolloutResult(status *rolloutStatus) {
+	for _, step := range status.Steps {
+		a.out.Printf("%srollout %d: %s\n", status.prefix(step), status.Run.ID, countTargets(step.Targets))
 		a.printTargetGroups(step.Targets, func(t api.RolloutTarget) (string, *job.RunError) {
 			if t.State == "succeeded" {
 				return "", nil
@@ -253,24 +268,28 @@ func (a *app) printRolloutResult(s *rolloutStatus) {
 
 // printTargetGroups prints one line for all targets that have the same label and error. It omits
 // the targets for which describe returns an empty label.
-func (a *app) printTargetGroups(targets []api.RolloutTarget, describe func(api.RolloutTarget) (label string, err *job.RunError)) {
+func (a *app) printTargetGroups(targets []api.RolloutTarget,
+	describe func(api.RolloutTarget) (label string, err *job.RunError),
+) {
 	type group struct{ label, errorText string }
 	var order []group
 	agents := map[group][]string{}
-	for _, t := range targets {
-		label, err := describe(t)
+	for _, target := range targets {
+		label, err := describe(target)
 		g := group{label: label}
 		if err != nil {
 			g.errorText = runErrorMessage(err)
 		}
+
 		if label == "" {
 			continue
 		}
 		if agents[g] == nil {
 			order = append(order, g)
 		}
-		agents[g] = append(agents[g], t.Agent)
+		agents[g] = append(agents[g], target.Agent)
 	}
+
 	for _, g := range order {
 		line := g.label + ": " + strings.Join(agents[g], ", ")
 		if g.errorText != "" {
@@ -285,48 +304,50 @@ func isRollbackIncomplete(r *api.Run) bool {
 }
 
 // rolloutOutcome returns an error unless the rollout completed.
-func (a *app) rolloutOutcome(s *rolloutStatus) error {
-	r := s.Run
-	if r.State == job.RunCompleted {
+func (a *app) rolloutOutcome(status *rolloutStatus) error {
+	run := status.Run
+	if run.State == job.RunCompleted {
 		return nil
 	}
-	if isRollbackIncomplete(r) {
-		return a.rollbackOutcome(s)
+	if isRollbackIncomplete(run) {
+		return a.rollbackOutcome(status)
 	}
-	e := &exit.Error{Code: exit.JobFailed, Message: fmt.Sprintf("rollout %d %s", r.ID, textutil.StatePhrase(r.State.String()))}
-	if r.Error != nil {
+
+	e := &exit.Error{Code: exit.JobFailed, Message: fmt.Sprintf("rollout %d %s", run.ID, textutil.StatePhrase(run.State.String()))}
+	if run.Error != nil {
 		e.Message += ": "
-		if r.Error.Agent != "" {
-			e.Message += runErrorMessage(r.Error)
+		if run.Error.Agent != "" {
+			e.Message += runErrorMessage(run.Error)
 		} else { // a gate or another step failed
-			e.Message += runErrorText(r.Error)
+			e.Message += runErrorText(run.Error)
 		}
 	}
+
 	switch {
-	case isTerminated(r):
+	case isTerminated(run):
 		return e.WithHint("a terminated rollout cannot be retried; start a new rollout")
-	case isRolledBack(r):
+	case isRolledBack(run):
 		return e.WithHint("it was rolled back, so it cannot be retried; start a new rollout")
 	}
-	return e.WithHint("retry the targets that did not succeed with " + a.command("rollout retry %d", r.ID))
+	return e.WithHint("retry the targets that did not succeed with " + a.command("rollout retry %d", run.ID))
 }
 
 // rollbackOutcome returns an error unless the rollout was rolled back completely.
-func (a *app) rollbackOutcome(s *rolloutStatus) error {
-	r := s.Run
+func (a *app) rollbackOutcome(status *rolloutStatus) error {
+	run := status.Run
 	switch {
-	case isRollbackIncomplete(r):
+	case isRollbackIncomplete(run):
 		return &exit.Error{
 			Code:    exit.JobFailed,
-			Message: fmt.Sprintf("the rollback of rollout %d is incomplete: %s", r.ID, runErrorMessage(r.Error)),
-			Hint:    "fix the cause, and then finish the rollback with " + a.command("rollout retry %d", r.ID),
+			Message: fmt.Sprintf("the rollback of rollout %d is incomplete: %s", run.ID, runErrorMessage(run.Error)),
+			Hint:    "fix the cause, and then finish the rollback with " + a.command("rollout retry %d", run.ID),
 		}
-	case isTerminated(r):
-		return &exit.Error{Code: exit.JobFailed, Message: fmt.Sprintf("rollout %d was terminated before its rollback finished", r.ID)}
-	case !isRolledBack(r):
+	case isTerminated(run):
+		return &exit.Error{Code: exit.JobFailed, Message: fmt.Sprintf("rollout %d was terminated before its rollback finished", run.ID)}
+	case !isRolledBack(run):
 		return &exit.Error{
 			Code:    exit.JobFailed,
-			Message: fmt.Sprintf("rollout %d has stopped, but nothing was rolled back", r.ID),
+			Message: fmt.Sprintf("rollout %d has stopped, but nothing was rolled back", run.ID),
 			Hint:    "a rollback needs a target whose work has started, and either a rollback command or a workflow with compensate fields",
 		}
 	}

@@ -38,6 +38,7 @@ func newRunLsCmd(a *app) *cobra.Command {
 			return a.listRuns(cmd, opts)
 		},
 	}
+
 	flags := cmd.Flags()
 	flags.StringVar(&opts.Workflow, "workflow", "", "filter by `workflow` name")
 	flags.Var(flagtypes.States(&opts.States), "state", "filter by comma-separated `states`")
@@ -54,24 +55,26 @@ func (a *app) listRuns(cmd *cobra.Command, opts client.RunListOptions) error {
 	}
 	limit := opts.Limit
 	opts.Limit = output.LimitPlusOne(limit)
+
 	return output.ListFormat[*api.Run]{
 		Header: []string{"ID", "WORKFLOW", "VERSION", "STATE", "STEPS", "AGE", "DURATION", "ERROR"},
-		RowCells: func(r *api.Run) []any {
+		RowCells: func(run *api.Run) []any {
 			ended := 0
 			errorText := ""
 			elapsed := ""
-			for i := range r.Steps {
-				if r.Steps[i].State.Ended() {
+			for i := range run.Steps {
+				if run.Steps[i].State.Ended() {
 					ended++
 				}
 			}
-			if r.Error != nil {
-				errorText = r.Error.Summary()
+
+			if run.Error != nil {
+				errorText = run.Error.Summary()
 			}
-			if r.FinishedAt != 0 {
-				elapsed = output.FormatElapsed(r.FinishedAt.Sub(r.CreatedAt).Duration())
+			if run.FinishedAt != 0 {
+				elapsed = output.FormatElapsed(run.FinishedAt.Sub(run.CreatedAt).Duration())
 			}
-			return []any{r.ID, r.Title, r.Version, runStateText(r), fmt.Sprintf("%d/%d", ended, len(r.Steps)), output.FormatAge(r.CreatedAt, time.Now()), elapsed, errorText}
+			return []any{run.ID, run.Title, run.Version, runStateText(run), fmt.Sprintf("%d/%d", ended, len(run.Steps)), output.FormatAge(run.CreatedAt, time.Now()), elapsed, errorText}
 		},
 		EmptyMessage: "no runs" + emptyListFilterSuffix(cmd),
 		MaxItems:     limit,
@@ -86,32 +89,33 @@ func newRunShowCmd(a *app) *cobra.Command {
   orrery run show 42 --json | jq .output`,
 		Args: oneArg("a run ID"),
 		RunE: withID("run", func(ctx context.Context, id job.ID) error {
-			r, err := a.client.Runs.Get(ctx, id)
+			run, err := a.client.Runs.Get(ctx, id)
 			switch {
 			case err != nil:
 				return err
 			case a.out.JSONMode:
-				return a.out.PrintJSON(r)
+				return a.out.PrintJSON(run)
 			}
+
 			var reasons []api.Reason
-			if !r.State.Ended() {
+			if !run.State.Ended() {
 				reasons, err = a.client.Runs.Explain(ctx, id)
 				if err != nil {
 					return err
 				}
 			}
-			return a.showRun(r, a.reasonLines(reasons), time.Now())
+			return a.showRun(run, a.reasonLines(reasons), time.Now())
 		}),
 	}
 }
 
 // runWarningText formats a warning of one of a run's jobs.
-func runWarningText(w job.RunWarning) string {
+func runWarningText(warning job.RunWarning) string {
 	others := ""
-	if w.Repeated {
+	if warning.Repeated {
 		others = " and others"
 	}
-	return fmt.Sprintf("step %s (job %d%s): %s", w.Step, w.Job, others, w.Message)
+	return fmt.Sprintf("step %s (job %d%s): %s", warning.Step, warning.Job, others, warning.Message)
 }
 
 // printRunWarnings prints the warnings of a run's jobs to stderr. JSON output already contains them.
@@ -124,48 +128,48 @@ func (a *app) printRunWarnings(r *api.Run) {
 	}
 }
 
-func (a *app) showRun(r *api.Run, reasons []string, now time.Time) error {
-	cause, reason := "", r.Reason
-	if r.Cause.Kind != "" {
-		cause = strings.TrimSpace(r.Cause.Kind + " " + r.Cause.Name + " " + r.Cause.ID)
+func (a *app) showRun(run *api.Run, reasons []string, now time.Time) error {
+	cause, reason := "", run.Reason
+	if run.Cause.Kind != "" {
+		cause = strings.TrimSpace(run.Cause.Kind + " " + run.Cause.Name + " " + run.Cause.ID)
 	}
-	if r.Error != nil {
-		if strings.Contains(r.Error.Message, ": "+reason) { // the error of a cancelled retry repeats the reason
+	if run.Error != nil {
+		if strings.Contains(run.Error.Message, ": "+reason) { // the error of a cancelled retry repeats the reason
 			reason = ""
 		}
-		reason = strings.TrimPrefix(strings.TrimSuffix(reason, "; ")+"; ", "; ") + runErrorText(r.Error)
+		reason = strings.TrimPrefix(strings.TrimSuffix(reason, "; ")+"; ", "; ") + runErrorText(run.Error)
 	}
 	if err := a.out.PrintFields(
-		"run", r.ID,
-		"workflow", fmt.Sprintf("%s, version %d", r.Title, r.Version),
-		"state", runStateText(r),
+		"run", run.ID,
+		"workflow", fmt.Sprintf("%s, version %d", run.Title, run.Version),
+		"state", runStateText(run),
 		"reason", reason,
 		"waiting", strings.Join(reasons, "\n"),
 		"started by", cause,
-		"parent", parentText(r.ParentJob),
-		"tick", output.FormatTimestampWithAge(r.Tick, now),
-		"concurrency key", r.ConcurrencyKey,
-		"created", output.FormatTimestampWithAge(r.CreatedAt, now),
-		"created by", r.CreatedBy,
-		"runs as", r.RunAs,
-		"finished", output.FormatTimestampWithAge(r.FinishedAt, now),
-		"deadline", output.FormatTimestampWithAge(r.Deadline, now),
-		"paused", output.FormatTimestampWithAge(r.PausedAt, now),
-		"tags", strings.Join(r.Tags, ", "),
-		"trace ID", describeTrace(r.Traceparent),
+		"parent", parentText(run.ParentJob),
+		"tick", output.FormatTimestampWithAge(run.Tick, now),
+		"concurrency key", run.ConcurrencyKey,
+		"created", output.FormatTimestampWithAge(run.CreatedAt, now),
+		"created by", run.CreatedBy,
+		"runs as", run.RunAs,
+		"finished", output.FormatTimestampWithAge(run.FinishedAt, now),
+		"deadline", output.FormatTimestampWithAge(run.Deadline, now),
+		"paused", output.FormatTimestampWithAge(run.PausedAt, now),
+		"tags", strings.Join(run.Tags, ", "),
+		"trace ID", describeTrace(run.Traceparent),
 	); err != nil {
 		return err
 	}
 
 	var warnings []string
-	for _, w := range r.Warnings {
+	for _, w := range run.Warnings {
 		warnings = append(warnings, runWarningText(w))
 	}
-	a.out.PrintSection("steps", strings.TrimSuffix(formatWorkflowGraph(r.Graph, r, now), "\n"))
+	a.out.PrintSection("steps", strings.TrimSuffix(formatWorkflowGraph(run.Graph, run, now), "\n"))
 	a.out.PrintSection("warnings", strings.Join(warnings, "\n"))
-	a.out.PrintSection("input", string(r.RunSpec.Input))
-	a.out.PrintSection("output", string(r.Output))
-	if r.OutputOmitted {
+	a.out.PrintSection("input", string(run.RunSpec.Input))
+	a.out.PrintSection("output", string(run.Output))
+	if run.OutputOmitted {
 		a.out.PrintSection("output", omittedOutputText)
 	}
 	return a.out.Err()
@@ -213,85 +217,89 @@ func newRunItemsCmd(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
+
 			return output.ListFormat[*job.RunItem]{
 				Header: []string{"ITEM", "STATE", "JOB", "RUN", "ERROR"},
-				RowCells: func(i *job.RunItem) []any {
+				RowCells: func(item *job.RunItem) []any {
 					errorText := ""
-					if i.Error != nil {
-						errorText = runErrorMessage(i.Error)
+					if item.Error != nil {
+						errorText = runErrorMessage(item.Error)
 					}
-					return []any{i.Item, i.State, output.NumberOrEmpty(int(i.Job)), output.NumberOrEmpty(int(i.Child)), errorText}
+					return []any{item.Item, item.State, output.NumberOrEmpty(int(item.Job)), output.NumberOrEmpty(int(item.Child)), errorText}
 				},
 			}.Print(a.out, a.client.Runs.Items(cmd.Context(), id, args[1], states...))
 		},
 	}
+
 	cmd.Flags().Var(flagtypes.States(&states), "state", "filter by comma-separated `states`")
 	return cmd
 }
 
 // waitRun waits for a run to finish and reports its outcome.
 func (a *app) waitRun(ctx context.Context, id job.ID) error {
-	r, err := a.client.Runs.Wait(ctx, id)
+	run, err := a.client.Runs.Wait(ctx, id)
 	if err != nil {
 		return wrapf(err, "wait for run %d", id)
 	}
+
 	if a.out.JSONMode {
-		if err := a.out.PrintJSON(r); err != nil {
+		if err := a.out.PrintJSON(run); err != nil {
 			return err
 		}
 	}
-	if r.State == job.RunFailed {
-		if full, err := a.client.Runs.Get(ctx, r.ID); err == nil { // the graph only improves the hint
-			r.Graph = full.Graph
+
+	if run.State == job.RunFailed {
+		if full, err := a.client.Runs.Get(ctx, run.ID); err == nil { // the graph only improves the hint
+			run.Graph = full.Graph
 		}
 	}
-	return a.reportRunOutcome(r)
+	return a.reportRunOutcome(run)
 }
 
 // reportRunOutcome prints the output of a workflow run that completed successfully. If the run is
 // in any other state, it returns an error with the exit code exit.JobFailed.
-func (a *app) reportRunOutcome(r *api.Run) error {
-	a.printRunWarnings(r)
-	if r.State == job.RunCompleted {
+func (a *app) reportRunOutcome(run *api.Run) error {
+	a.printRunWarnings(run)
+	if run.State == job.RunCompleted {
 		if !a.out.JSONMode {
-			a.out.StderrPrintf("run %d completed after %s\n", r.ID, output.FormatElapsed(r.FinishedAt.Sub(r.CreatedAt).Duration()))
-			if len(r.Output) > 0 && string(r.Output) != "null" {
-				a.out.Printf("%s\n", r.Output)
-			} else if r.OutputOmitted {
+			a.out.StderrPrintf("run %d completed after %s\n", run.ID, output.FormatElapsed(run.FinishedAt.Sub(run.CreatedAt).Duration()))
+			if len(run.Output) > 0 && string(run.Output) != "null" {
+				a.out.Printf("%s\n", run.Output)
+			} else if run.OutputOmitted {
 				return exit.Failuref("", "%s", omittedOutputText)
 			}
 		}
 		return a.out.Err()
 	}
-	e := &exit.Error{Code: exit.JobFailed, Message: fmt.Sprintf("run %d %s", r.ID, strings.ReplaceAll(r.State.String(), "_", " "))}
-	if r.Error != nil {
-		e.Message += ": " + runErrorText(r.Error)
+	e := &exit.Error{Code: exit.JobFailed, Message: fmt.Sprintf("run %d %s", run.ID, strings.ReplaceAll(run.State.String(), "_", " "))}
+	if run.Error != nil {
+		e.Message += ": " + runErrorText(run.Error)
 	}
-	if r.LoopStep != "" {
-		return e.WithHint("this run is an iteration of a loop; see the parent run with " + a.command("run show %d", r.Parent.Run))
+	if run.LoopStep != "" {
+		return e.WithHint("this run is an iteration of a loop; see the parent run with " + a.command("run show %d", run.Parent.Run))
 	}
-	if r.Parent != nil {
-		return e.WithHint("this run is a child run; see its parent with " + a.command("run show %d", r.Parent.Run))
+	if run.Parent != nil {
+		return e.WithHint("this run is a child run; see its parent with " + a.command("run show %d", run.Parent.Run))
 	}
-	if r.ParentJob != nil && (isTerminated(r) || isRolledBack(r)) {
-		return e.WithHint(a.childRetryHint(r.ParentJob))
+	if run.ParentJob != nil && (isTerminated(run) || isRolledBack(run)) {
+		return e.WithHint(a.childRetryHint(run.ParentJob))
 	}
-	if r.ParentJob != nil {
-		return e.WithHint(fmt.Sprintf("run %s; if the root job has failed, then run %s", a.command("run retry %d", r.ID), a.command("job retry %d", r.ParentJob.Root)))
+	if run.ParentJob != nil {
+		return e.WithHint(fmt.Sprintf("run %s; if the root job has failed, then run %s", a.command("run retry %d", run.ID), a.command("job retry %d", run.ParentJob.Root)))
 	}
-	if isTerminated(r) {
+	if isTerminated(run) {
 		return e.WithHint("a terminated run cannot be retried; start a new run")
 	}
-	if isRolledBack(r) {
+	if isRolledBack(run) {
 		return e.WithHint("its steps were rolled back, so it cannot be retried; fix the cause, and then start a new run")
 	}
-	if r.Error != nil && slices.ContainsFunc(r.Graph, func(s api.WorkflowStep) bool { return s.ID == r.Error.Step && s.Kind == "fail" }) {
-		return e.WithHint("a plain retry would return to the fail step; repeat an earlier step or a whole race with " + a.command("run retry %d --from STEP", r.ID))
+	if run.Error != nil && slices.ContainsFunc(run.Graph, func(s api.WorkflowStep) bool { return s.ID == run.Error.Step && s.Kind == "fail" }) {
+		return e.WithHint("a plain retry would return to the fail step; repeat an earlier step or a whole race with " + a.command("run retry %d --from STEP", run.ID))
 	}
-	if r.Error != nil && r.Error.Kind == job.ResultDiscardedCode {
-		return e.WithHint("fix the step whose output was discarded, and then repeat that step with " + a.command("run retry %d --from STEP", r.ID))
+	if run.Error != nil && run.Error.Kind == job.ResultDiscardedCode {
+		return e.WithHint("fix the step whose output was discarded, and then repeat that step with " + a.command("run retry %d --from STEP", run.ID))
 	}
-	e.Hint = "resume it from the point of failure with " + a.command("run retry %d", r.ID)
+	e.Hint = "resume it from the point of failure with " + a.command("run retry %d", run.ID)
 	return e
 }
 
@@ -300,19 +308,19 @@ func isTerminated(r *api.Run) bool {
 	return r.Error != nil && r.Error.Kind == model.TerminatedErrorKind && r.Error.Step == ""
 }
 
-// isRolledBack reports whether the workflow run r was rolled back. That is the case if at least one
+// isRolledBack reports whether a workflow run was rolled back. That is the case if at least one
 // step was compensated and no compensation failed. The cluster does not allow such a run to be
 // retried (see workflow.Definition.CheckRetry).
-func isRolledBack(r *api.Run) bool {
+func isRolledBack(run *api.Run) bool {
 	compensated := false
-	for _, s := range r.Steps {
-		if !strings.HasPrefix(s.ID, job.CompensationPrefix) {
+	for _, step := range run.Steps {
+		if !strings.HasPrefix(step.ID, job.CompensationPrefix) {
 			continue
 		}
-		if s.State.Unsuccessful() {
+		if step.State.Unsuccessful() {
 			return false
 		}
-		if s.State == job.StepCompleted || s.Loop != nil && s.Loop.Completed > 0 {
+		if step.State == job.StepCompleted || step.Loop != nil && step.Loop.Completed > 0 {
 			compensated = true
 		}
 	}

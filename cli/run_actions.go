@@ -55,16 +55,17 @@ func cancelRun(ctx context.Context, c *client.Client, id job.ID, reason string) 
 //
 // After each successful action, the command prints a confirmation. For example, if noun is "run"
 // and done is "is paused", it prints "run 7 is paused".
-func (a *app) newRunActionCmd(noun, use, short, done string, do func(ctx context.Context, c *client.Client, id job.ID, reason string) error) *cobra.Command {
+func (a *app) newRunActionCmd(noun, use, short, done string, action func(ctx context.Context, c *client.Client, id job.ID, reason string) error) *cobra.Command {
 	var reason string
 	cmd := &cobra.Command{
 		Use:   use,
 		Short: short,
 		Args:  oneOrMore(noun + " IDs"),
 		RunE: a.withEachID(noun, func(ctx context.Context, id job.ID) error {
-			return a.confirmUnless(do(ctx, a.client, id, reason), "%s %d %s\n", noun, id, done)
+			return a.confirmUnless(action(ctx, a.client, id, reason), "%s %d %s\n", noun, id, done)
 		}),
 	}
+
 	if cmd.Name() != "resume" && cmd.Name() != "rm" {
 		cmd.Flags().StringVar(&reason, "reason", "", "`reason` to record on the "+noun)
 	}
@@ -97,6 +98,7 @@ refused unless you pass --force.`,
 			return nil
 		}),
 	}
+
 	cmd.Flags().StringVar(&from, "from", "", "ID of a `step` to run again, together with the steps that follow it")
 	cmd.Flags().BoolVar(&force, "force", false, "repeat the durable steps that replaced jobs have completed")
 	cmd.Flags().BoolVar(&watch, "watch", false, "show the run's progress until it finishes")
@@ -105,11 +107,12 @@ refused unless you pass --force.`,
 
 // retryRun retries a run. It returns an error if the run's concurrency policy drops the retry.
 func retryRun(ctx context.Context, c *client.Client, id job.ID, req api.RetryRunRequest) (*api.Run, error) {
-	r, err := c.Runs.Retry(ctx, id, req)
-	if err == nil && r.State == job.RunCancelled && r.Error != nil { // a run that is cancelled while it executes has no error
-		return nil, exit.Failuref("repeat the command when the run's concurrency key has a free slot", "the retry of run %d did not start: %s", id, r.Reason)
+	run, err := c.Runs.Retry(ctx, id, req)
+	if err == nil && run.State == job.RunCancelled && run.Error != nil { // a run that is cancelled while it executes has no error
+		return nil, exit.Failuref("repeat the command when the run's concurrency key has a free slot",
+			"the retry of run %d did not start: %s", id, run.Reason)
 	}
-	return r, err
+	return run, err
 }
 
 func newRunSignalCmd(a *app) *cobra.Command {
@@ -126,7 +129,7 @@ a step waits for it.`,
 }
 
 func newRunApprovalCmd(a *app, verb, short, done string, vote func(*client.RunsService, context.Context, job.ID, string, api.VoteRequest) (*api.Run, error)) *cobra.Command {
-	var v api.VoteRequest
+	var req api.VoteRequest
 	var step, form string
 	cmd := &cobra.Command{
 		Use:     verb + " ID",
@@ -138,25 +141,28 @@ func newRunApprovalCmd(a *app, verb, short, done string, vote func(*client.RunsS
 				if !job.JSON(form).Valid() {
 					return exit.Usagef("--form is not valid JSON")
 				}
-				v.Form = job.JSON(form)
+				req.Form = job.JSON(form)
 			}
+
 			if step == "" {
 				var err error
-				step, err = a.pendingApprovalStep(ctx, id, v.Request)
+				step, err = a.pendingApprovalStep(ctx, id, req.Request)
 				if err != nil {
 					return err
 				}
 			}
-			if _, err := vote(a.client.Runs, ctx, id, step, v); err != nil {
+
+			if _, err := vote(a.client.Runs, ctx, id, step, req); err != nil {
 				return err
 			}
 			a.out.PrintfUnlessJSON("step %s of run %d: %s recorded\n", step, id, done)
 			return nil
 		}),
 	}
+
 	cmd.Flags().StringVar(&step, "step", "", "ID of the approval `step`; required if several steps have asked for approval")
-	cmd.Flags().StringVar(&v.Request, "request", "", "`ID` of the request that you reviewed, from \"orrery run show\"; required if the step has asked before")
-	cmd.Flags().StringVar(&v.Reason, "reason", "", "`reason` to record with the decision")
+	cmd.Flags().StringVar(&req.Request, "request", "", "`ID` of the request that you reviewed, from \"orrery run show\"; required if the step has asked before")
+	cmd.Flags().StringVar(&req.Reason, "reason", "", "`reason` to record with the decision")
 	cmd.Flags().StringVar(&form, "form", "", "values for the approval step's form, as `JSON`")
 	return cmd
 }
@@ -167,14 +173,18 @@ func newRunApprovalCmd(a *app, verb, short, done string, vote func(*client.RunsS
 // A step that is waiting in several iterations of a loop counts as one step here. The server then
 // rejects the vote and lists the iterations.
 func (a *app) pendingApprovalStep(ctx context.Context, id job.ID, request string) (string, error) {
-	r, err := a.client.Runs.Get(ctx, id)
+	run, err := a.client.Runs.Get(ctx, id)
 	if err != nil {
 		return "", err
 	}
-	if r.State.Ended() {
-		return "", exit.Failuref("run "+a.command("run show %d", id)+" to see its outcome", "run %d %s and has no pending approval", id, textutil.StatePhrase(r.State.String()))
+	if run.State.Ended() {
+		return "", exit.Failuref("run "+a.command("run show %d", id)+" to see its outcome",
+			"run %d %s and has no pending approval", id, textutil.StatePhrase(run.State.String()))
 	}
-	i := slices.IndexFunc(r.Waiting, func(w api.WaitingStep) bool { return w.Signal == "" && (request == "" || request == w.Request) })
+
+	i := slices.IndexFunc(run.Waiting, func(w api.WaitingStep) bool {
+		return w.Signal == "" && (request == "" || request == w.Request)
+	})
 	hint := "run " + a.command("run show %d", id) + " to see what it is waiting for"
 	switch {
 	case i < 0 && request != "":
@@ -182,23 +192,28 @@ func (a *app) pendingApprovalStep(ctx context.Context, id job.ID, request string
 	case i < 0:
 		return "", exit.Failuref(hint, "run %d has no pending approval", id)
 	}
-	w := r.Waiting[i]
-	isRival := func(s api.WorkflowStep) bool { return s.Approval != nil && s.ID != w.Step && mayHaveStarted(r, s) }
-	if request == "" && slices.ContainsFunc(r.Graph, isRival) {
-		return "", exit.Usagef("run %d has several approvals; choose one with --step or --request, as in --request %s for %q", id, w.Request, w.Message)
+
+	pending := run.Waiting[i]
+	isOtherApproval := func(s api.WorkflowStep) bool {
+		return s.Approval != nil && s.ID != pending.Step &&
+			mayHaveStarted(run, s)
 	}
-	return w.Step, nil
+	if request == "" && slices.ContainsFunc(run.Graph, isOtherApproval) {
+		return "", exit.Usagef("run %d has several approvals; choose one with --step or --request, as in --request %s for %q",
+			id, pending.Request, pending.Message)
+	}
+	return pending.Step, nil
 }
 
-// mayHaveStarted reports whether s may have started in r. A run does not list the steps that a retry
+// mayHaveStarted reports whether step may have started in run. A run does not list the steps that a retry
 // has reset, or the steps inside its loops.
-func mayHaveStarted(r *api.Run, s api.WorkflowStep) bool {
-	if r.Retries > 0 {
+func mayHaveStarted(run *api.Run, step api.WorkflowStep) bool {
+	if run.Retries > 0 {
 		return true
 	}
-	if st := r.Step(s.ID); st != nil {
-		return st.StartCount > 0
+	if status := run.Step(step.ID); status != nil {
+		return status.StartCount > 0
 	}
-	i := slices.IndexFunc(r.Graph, func(parent api.WorkflowStep) bool { return parent.ID == s.ParentStep })
-	return i >= 0 && mayHaveStarted(r, r.Graph[i])
+	i := slices.IndexFunc(run.Graph, func(parent api.WorkflowStep) bool { return parent.ID == step.ParentStep })
+	return i >= 0 && mayHaveStarted(run, run.Graph[i])
 }

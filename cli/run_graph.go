@@ -96,7 +96,7 @@ func formatWorkflowGraph(steps []api.WorkflowStep, r *api.Run, now time.Time) st
 
 // stepsInStartOrder returns the steps below parent, each followed by its nested steps. Branches keep
 // their order. Within a branch, the steps that have not started come last.
-func stepsInStartOrder(steps []api.WorkflowStep, parent string, r *api.Run) []api.WorkflowStep {
+func stepsInStartOrder(steps []api.WorkflowStep, parent string, run *api.Run) []api.WorkflowStep {
 	var siblings []api.WorkflowStep
 	var branches []string
 	for _, s := range steps {
@@ -107,7 +107,7 @@ func stepsInStartOrder(steps []api.WorkflowStep, parent string, r *api.Run) []ap
 	}
 
 	startedAt := func(id string) job.Time {
-		if step := r.Step(id); step != nil && step.StartedAt != 0 {
+		if step := run.Step(id); step != nil && step.StartedAt != 0 {
 			return step.StartedAt
 		}
 		return math.MaxInt64
@@ -122,77 +122,80 @@ func stepsInStartOrder(steps []api.WorkflowStep, parent string, r *api.Run) []ap
 	var ordered []api.WorkflowStep
 	for _, s := range siblings {
 		ordered = append(ordered, s)
-		ordered = append(ordered, stepsInStartOrder(steps, s.ID, r)...)
+		ordered = append(ordered, stepsInStartOrder(steps, s.ID, run)...)
 	}
 	return ordered
 }
 
 // durableStepLines returns one line for each step in the summary of a job's durable steps.
-func durableStepLines(s *job.Steps, now time.Time) (lines []string) {
-	if s == nil {
+func durableStepLines(steps *job.Steps, now time.Time) (lines []string) {
+	if steps == nil {
 		return nil
 	}
-	for i := range s.Done {
+
+	for i := range steps.Done {
 		state := job.StepCompleted
-		if s.Done[i].Error != nil {
+		if steps.Done[i].Error != nil {
 			state = job.StepFailed
 		}
-		lines = append(lines, stepStateSymbols[state]+" "+s.Done[i].Name)
+		lines = append(lines, stepStateSymbols[state]+" "+steps.Done[i].Name)
 	}
-	if s.More > 0 {
-		lines = append(lines, "… "+textutil.FormatCount(s.More, "more step"))
+
+	if steps.More > 0 {
+		lines = append(lines, "… "+textutil.FormatCount(steps.More, "more step"))
 	}
-	for _, text := range waitTexts(s, now) {
+	for _, text := range waitTexts(steps, now) {
 		lines = append(lines, stepStateSymbols[job.StepWaiting]+" "+text)
 	}
 	return lines
 }
 
-// stepDescriptionText describes a step's definition and lists its dependencies. The second argument
-// is the ID of the preceding step. If the step depends only on that step, the dependency is left
-// out.
-func stepDescriptionText(s *api.WorkflowStep, before string) string {
-	text := s.Kind
-	if s.Name != "" {
-		text += " " + s.Name
+// stepDescriptionText describes a step's definition and lists its dependencies, unless the only one is
+// previous, the ID of the preceding step.
+func stepDescriptionText(step *api.WorkflowStep, previous string) string {
+	text := step.Kind
+	if step.Name != "" {
+		text += " " + step.Name
 	}
-	if s.IsLoop {
+	if step.IsLoop {
 		text += ", loop"
 	}
-	if s.HasCompensation {
+	if step.HasCompensation {
 		text += ", with compensation"
 	}
-	if s.Finally {
+	if step.Finally {
 		text += ", finally"
 	}
-	if len(s.Needs) > 1 || len(s.Needs) == 1 && s.Needs[0] != before {
-		text += ", after " + strings.Join(s.Needs, " and ")
+
+	if len(step.Needs) > 1 || len(step.Needs) == 1 && step.Needs[0] != previous {
+		text += ", after " + strings.Join(step.Needs, " and ")
 	}
 	return text
 }
 
-// startedLoopAround returns the ID of the loop whose iterations hold the state of s, or "" if there is
-// none or it has no iterations. A loop's catch and finally steps belong to r itself.
-func startedLoopAround(steps []api.WorkflowStep, s *api.WorkflowStep, r *api.Run) string {
+// startedLoopAround returns the ID of the loop whose iterations hold the state of step, or "" if there is
+// none or it has no iterations. A loop's catch and finally steps belong to run itself.
+func startedLoopAround(steps []api.WorkflowStep, step *api.WorkflowStep, run *api.Run) string {
 	for i := range slices.Backward(steps) { // a parent precedes its nested steps
-		if steps[i].ID != s.ParentStep {
+		if steps[i].ID != step.ParentStep {
 			continue
 		}
-		st := r.Step(s.ParentStep)
-		hasIterations := st != nil && st.Loop != nil && st.Loop.Total > 0
-		if hasIterations && s.Finally == steps[i].Finally && s.Branch == "" {
-			return st.ID
+
+		parent := run.Step(step.ParentStep)
+		hasIterations := parent != nil && parent.Loop != nil && parent.Loop.Total > 0
+		if hasIterations && step.Finally == steps[i].Finally && step.Branch == "" {
+			return parent.ID
 		}
-		s = &steps[i]
+		step = &steps[i]
 	}
 	return ""
 }
 
 // waitingInLoopText describes the loop iterations in which a step is waiting for an approval or a
 // signal. It returns "" if there are none.
-func waitingInLoopText(r *api.Run, step string) string {
+func waitingInLoopText(run *api.Run, step string) string {
 	var parts []string
-	for _, w := range r.Waiting {
+	for _, w := range run.Waiting {
 		switch {
 		case w.Step != step:
 		case w.Signal != "":
@@ -201,6 +204,7 @@ func waitingInLoopText(r *api.Run, step string) string {
 			parts = append(parts, fmt.Sprintf("for approval in iteration %d (run %d)", w.Iteration, w.Run))
 		}
 	}
+
 	if len(parts) == 0 {
 		return ""
 	}
@@ -208,16 +212,17 @@ func waitingInLoopText(r *api.Run, step string) string {
 }
 
 // winningBranchName returns the name of the winning branch of a race. A race is a parallel step whose
-// branches compete to finish first. It returns "" if step s is not a race or has no winner.
-func winningBranchName(steps []api.WorkflowStep, s *api.WorkflowStep, st *job.RunStep) string {
-	if s.Kind != "parallel" || st.Branch == 0 {
+// branches compete to finish first. It returns "" if step is not a race or has no winner.
+func winningBranchName(steps []api.WorkflowStep, step *api.WorkflowStep, status *job.RunStep) string {
+	if step.Kind != "parallel" || status.Branch == 0 {
 		return ""
 	}
+
 	var branches []string
 	for i := range steps {
-		if child := &steps[i]; child.ParentStep == s.ID && !slices.Contains(branches, child.Branch) {
+		if child := &steps[i]; child.ParentStep == step.ID && !slices.Contains(branches, child.Branch) {
 			branches = append(branches, child.Branch)
-			if len(branches) == st.Branch {
+			if len(branches) == status.Branch {
 				return child.Branch
 			}
 		}
@@ -229,45 +234,50 @@ const maxStepStatusLength = 160
 
 // stepStatusText formats a step's state, duration, loop progress and error. winner is the result of
 // winningBranchName.
-func stepStatusText(s *job.RunStep, winner string, now time.Time) string {
-	parts := []string{s.State.String()}
-	if s.StartedAt != 0 {
-		end := cmp.Or(s.FinishedAt, job.TimeOf(now))
-		if d := end.Sub(s.StartedAt).Duration(); d >= time.Millisecond {
-			parts[0] += " " + output.FormatElapsed(d)
+func stepStatusText(step *job.RunStep, winner string, now time.Time) string {
+	parts := []string{step.State.String()}
+	if step.StartedAt != 0 {
+		end := cmp.Or(step.FinishedAt, job.TimeOf(now))
+		if elapsed := end.Sub(step.StartedAt).Duration(); elapsed >= time.Millisecond {
+			parts[0] += " " + output.FormatElapsed(elapsed)
 		}
 	}
-	if l := s.Loop; l != nil {
-		text := fmt.Sprintf("%d of %d", l.Completed, l.Total)
-		if l.Failed > 0 {
-			text += fmt.Sprintf(", %d failed", l.Failed)
+
+	if loop := step.Loop; loop != nil {
+		text := fmt.Sprintf("%d of %d", loop.Completed, loop.Total)
+		if loop.Failed > 0 {
+			text += fmt.Sprintf(", %d failed", loop.Failed)
 		}
-		if l.Cancelled > 0 {
-			text += fmt.Sprintf(", %d cancelled", l.Cancelled)
+		if loop.Cancelled > 0 {
+			text += fmt.Sprintf(", %d cancelled", loop.Cancelled)
 		}
 		parts = append(parts, text)
 	}
-	if s.Repetitions > 0 {
-		parts = append(parts, textutil.FormatCount(s.Repetitions, "repetition"))
+
+	if step.Repetitions > 0 {
+		parts = append(parts, textutil.FormatCount(step.Repetitions, "repetition"))
 	}
-	if s.StartCount > max(1, s.Repetitions) {
-		parts = append(parts, fmt.Sprintf("started %d times", s.StartCount))
+	if step.StartCount > max(1, step.Repetitions) {
+		parts = append(parts, fmt.Sprintf("started %d times", step.StartCount))
 	}
 	if winner != "" {
 		parts = append(parts, "won by "+winner)
 	}
-	if s.OutputOmitted {
+	if step.OutputOmitted {
 		parts = append(parts, "output discarded or too large to show")
 	}
+
 	switch {
-	case s.Error != nil:
-		parts = append(parts, runErrorMessage(s.Error))
-	case s.CaughtError != nil:
-		parts = append(parts, fmt.Sprintf("catch handler %d caught %s: %s", s.Catch, s.CaughtError.Kind, runErrorMessage(s.CaughtError)))
-	case s.Signal != "" && s.State == job.StepWaiting:
-		parts = append(parts, "waiting for signal "+s.Signal)
-	case s.Reason != "" && s.State != job.StepCompleted:
-		parts = append(parts, s.Reason)
+	case step.Error != nil:
+		parts = append(parts, runErrorMessage(step.Error))
+	case step.CaughtError != nil:
+		parts = append(parts, fmt.Sprintf("catch handler %d caught %s: %s",
+			step.Catch, step.CaughtError.Kind, runErrorMessage(step.CaughtError)))
+	case step.Signal != "" && step.State == job.StepWaiting:
+		parts = append(parts, "waiting for signal "+step.Signal)
+	case step.Reason != "" && step.State != job.StepCompleted:
+		parts = append(parts, step.Reason)
 	}
+
 	return output.CollapseAndTruncate(strings.Join(parts, "; "), maxStepStatusLength)
 }

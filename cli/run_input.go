@@ -18,6 +18,7 @@ func (a *app) buildRunInput(ctx context.Context, workflow, text string, values m
 	if text == "" && len(values) == 0 {
 		return nil, nil // the definition has its defaults
 	}
+
 	input := map[string]any{}
 	if text != "" {
 		raw, err := a.readLiteralFileOrStdin(text, job.MaxPayloadBytes)
@@ -30,6 +31,7 @@ func (a *app) buildRunInput(ctx context.Context, workflow, text string, values m
 			}
 			return job.JSON(raw), nil
 		}
+
 		var fields map[string]json.RawMessage // keep the values as raw JSON, so that numbers do not lose digits
 		if err := json.Unmarshal(raw, &fields); err != nil {
 			return nil, exit.Usagef("--input must be a JSON object when it is combined with --set: %s", err)
@@ -38,7 +40,8 @@ func (a *app) buildRunInput(ctx context.Context, workflow, text string, values m
 			input[name] = value
 		}
 	}
-	w, err := a.client.Workflows.Get(ctx, workflow, 0)
+
+	definition, err := a.client.Workflows.Get(ctx, workflow, 0)
 	if err != nil {
 		return nil, err
 	}
@@ -47,11 +50,12 @@ func (a *app) buildRunInput(ctx context.Context, workflow, text string, values m
 			Type any `json:"type"`
 		} `json:"properties"`
 	}
-	if len(w.Input) > 0 {
-		if err := json.Unmarshal(w.Input, &schema); err != nil {
+	if len(definition.Input) > 0 {
+		if err := json.Unmarshal(definition.Input, &schema); err != nil {
 			return nil, fmt.Errorf("parse the input schema of workflow %s: %w", workflow, err)
 		}
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(values)) {
 		input[name] = parseSetValue(values[name], schema.Properties[name].Type)
 	}
@@ -71,6 +75,7 @@ func parseSetValue(text string, declaredType any) any {
 	if declaredType == "string" || !json.Valid(raw) {
 		return text
 	}
+
 	union, _ := declaredType.([]any)
 	allowsString := declaredType == nil || slices.Contains(union, "string")
 	isNumber := text[0] == '-' || '0' <= text[0] && text[0] <= '9'

@@ -42,6 +42,7 @@ stream the logs until the run finishes. The exit code is then 3 unless the run c
 			return a.showRunLog(ctx, id, opts, raw)
 		}),
 	}
+
 	flags := cmd.Flags()
 	flags.BoolVarP(&opts.Follow, "follow", "f", false, "stream the logs until the run finishes")
 	flags.IntVar(&opts.Tail, "tail", 0, "`number` of lines to show from the end of each log")
@@ -106,7 +107,7 @@ func (a *app) showRunLog(ctx context.Context, id job.ID, opts client.LogOptions,
 
 func (l *runLogs) follow(ctx context.Context, id job.ID) error {
 	l.streams, ctx = errgroup.WithContext(ctx)
-	l.streams.SetLimit(1 + maxLogStreams)
+	l.streams.SetLimit(1 + maxLogStreams) // one goroutine follows the run itself
 
 	var run *api.Run
 	l.streams.Go(func() (err error) {
@@ -121,25 +122,26 @@ func (l *runLogs) follow(ctx context.Context, id job.ID) error {
 
 // printRun prints the logs of a run's steps. The prefix names the steps that led to a child run.
 func (l *runLogs) printRun(ctx context.Context, id job.ID, prefix string) error {
-	r, err := l.client.Runs.Get(ctx, id)
+	run, err := l.client.Runs.Get(ctx, id)
 	if err != nil {
 		return err
 	}
-	return l.printSteps(ctx, r, prefix)
+	return l.printSteps(ctx, run, prefix)
 }
 
-func (l *runLogs) printSteps(ctx context.Context, r *api.Run, prefix string) error {
-	for _, step := range slices.SortedStableFunc(slices.Values(r.Steps), func(x, y job.RunStep) int { return cmp.Compare(x.StartedAt, y.StartedAt) }) {
+func (l *runLogs) printSteps(ctx context.Context, run *api.Run, prefix string) error {
+	for _, step := range slices.SortedStableFunc(slices.Values(run.Steps), func(x, y job.RunStep) int { return cmp.Compare(x.StartedAt, y.StartedAt) }) {
 		work := &job.RunItem{
-			StepRef:    job.StepRef{Run: r.ID, Step: step.ID},
+			StepRef:    job.StepRef{Run: run.ID, Step: step.ID},
 			State:      step.State,
 			Job:        step.Job,
 			Child:      step.Run,
 			FinishedAt: step.FinishedAt,
 		}
 		label := prefix + model.StepLabel(step.ID)
+
 		if step.Loop != nil && !l.isFinished(work) {
-			if err := l.printLoop(ctx, r, step.ID, label); err != nil {
+			if err := l.printLoop(ctx, run, step.ID, label); err != nil {
 				return err
 			}
 		}
@@ -150,8 +152,8 @@ func (l *runLogs) printSteps(ctx context.Context, r *api.Run, prefix string) err
 	return nil
 }
 
-func (l *runLogs) printLoop(ctx context.Context, r *api.Run, step, label string) error {
-	items, err := collectItems(l.client.Runs.Items(ctx, r.ID, step))
+func (l *runLogs) printLoop(ctx context.Context, run *api.Run, step, label string) error {
+	items, err := collectItems(l.client.Runs.Items(ctx, run.ID, step))
 	if err != nil {
 		return err
 	}
@@ -159,8 +161,8 @@ func (l *runLogs) printLoop(ctx context.Context, r *api.Run, step, label string)
 	// A compensation has the same items as its step.
 	step = strings.TrimPrefix(step, job.CompensationPrefix)
 	rollout := new(api.RolloutTargets)
-	if slices.ContainsFunc(r.Graph, func(s api.WorkflowStep) bool { return s.ID == step && s.IsRollout }) {
-		rollout, err = l.client.Runs.Targets(ctx, r.ID, step)
+	if slices.ContainsFunc(run.Graph, func(s api.WorkflowStep) bool { return s.ID == step && s.IsRollout }) {
+		rollout, err = l.client.Runs.Targets(ctx, run.ID, step)
 		if err != nil {
 			return err
 		}
@@ -204,6 +206,7 @@ func (l *runLogs) printChild(ctx context.Context, id job.ID, label string) error
 	if l.printed[id] != nil {
 		return nil
 	}
+
 	err := l.printRun(ctx, id, label+"/")
 	if err != nil { // report it only once
 		l.printed[id] = make(chan struct{})

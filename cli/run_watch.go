@@ -44,6 +44,7 @@ func (a *app) watchRun(ctx context.Context, id job.ID) error {
 func (a *app) followRun(ctx context.Context, id job.ID, show func(*api.Run) error) (*api.Run, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+
 	changes := make(chan error, 1)
 	go func() {
 		opts := client.EventOptions{Kinds: []string{job.KindRun}, Subjects: []string{id.String()}}
@@ -57,19 +58,21 @@ func (a *app) followRun(ctx context.Context, id job.ID, show func(*api.Run) erro
 			}
 		}
 	}()
+
 	// Refresh once per second as well as on each event, to keep the displayed step durations current.
 	// The first refreshes come sooner, to pick up changes from before the event stream connected.
 	for interval := 25 * time.Millisecond; ; interval = min(2*interval, time.Second) {
-		r, err := readCurrent(ctx, a, func() (*api.Run, error) { return a.client.Runs.Get(ctx, id) })
+		run, err := readCurrent(ctx, a, func() (*api.Run, error) { return a.client.Runs.Get(ctx, id) })
 		if err != nil {
 			return nil, err
 		}
-		if err := show(r); err != nil {
+		if err := show(run); err != nil {
 			return nil, err
 		}
-		if r.State.Ended() {
-			return r, nil
+		if run.State.Ended() {
+			return run, nil
 		}
+
 		select {
 		case <-ctx.Done():
 			return nil, context.Cause(ctx)
@@ -106,30 +109,35 @@ func (a *app) newRunRenderer() func(r *api.Run) error {
 				a.out.StderrPrintf("%s %s %s\n", time.Now().Format("15:04:05"), step, text)
 			}
 		}
-		return func(r *api.Run) error {
-			for i := range r.Steps {
-				s := &r.Steps[i]
-				text := s.State.String()
-				if l := s.Loop; l != nil && s.State == job.StepRunning {
-					text += fmt.Sprintf(" (%d%%)", 100*(l.Completed+l.Failed+l.Cancelled)/max(1, l.Total))
+
+		return func(run *api.Run) error {
+			for i := range run.Steps {
+				step := &run.Steps[i]
+				text := step.State.String()
+				if loop := step.Loop; loop != nil && step.State == job.StepRunning {
+					text += fmt.Sprintf(" (%d%%)", 100*(loop.Completed+loop.Failed+loop.Cancelled)/max(1, loop.Total))
 				}
-				printIfChanged(model.StepLabel(s.ID), text)
+				printIfChanged(model.StepLabel(step.ID), text)
 			}
-			for _, w := range r.Waiting {
-				if r.Step(w.Step) == nil {
-					printIfChanged(w.Step, waitingInLoopText(r, w.Step))
+
+			for _, w := range run.Waiting {
+				if run.Step(w.Step) == nil {
+					printIfChanged(w.Step, waitingInLoopText(run, w.Step))
 				}
 			}
 			return nil
 		}
 	}
 	height := 0
-	return func(r *api.Run) error {
-		text := fmt.Sprintf("run %d of %s: %s\n%s", r.ID, r.Title, runStateText(r), formatWorkflowGraph(r.Graph, r, time.Now()))
+	return func(run *api.Run) error {
+		text := fmt.Sprintf("run %d of %s: %s\n%s", run.ID, run.Title, runStateText(run),
+			formatWorkflowGraph(run.Graph, run, time.Now()))
+
 		var b strings.Builder
 		if height > 0 {
 			fmt.Fprintf(&b, "\x1b[%dA", height)
 		}
+
 		width := output.TerminalWidth(a.out.Stderr)
 		height = 0
 		for line := range strings.Lines(text) {
@@ -139,22 +147,23 @@ func (a *app) newRunRenderer() func(r *api.Run) error {
 			height++
 		}
 		b.WriteString("\x1b[J")
+
 		a.out.StderrPrintf("%s", b.String())
 		return nil
 	}
 }
 
 // runProgressHash returns a hash of a run's progress, which is used to detect changes.
-func runProgressHash(r *api.Run) (sum uint64) {
-	sum = uint64(r.State)
-	for i := range r.Steps {
-		s := &r.Steps[i]
-		sum = sum*31 + uint64(s.State)<<32 + uint64(s.StartCount)
-		if s.Loop != nil {
-			sum = sum*31 + uint64(s.Loop.Completed+s.Loop.Failed+s.Loop.Cancelled)
+func runProgressHash(run *api.Run) (sum uint64) {
+	sum = uint64(run.State)
+	for i := range run.Steps {
+		step := &run.Steps[i]
+		sum = sum*31 + uint64(step.State)<<32 + uint64(step.StartCount)
+		if step.Loop != nil {
+			sum = sum*31 + uint64(step.Loop.Completed+step.Loop.Failed+step.Loop.Cancelled)
 		}
 	}
-	for _, w := range r.Waiting {
+	for _, w := range run.Waiting {
 		sum = sum*31 + uint64(w.Run) + uint64(w.Iteration)
 	}
 	return sum

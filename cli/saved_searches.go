@@ -29,6 +29,7 @@ func (a *app) loadSearches() (map[string]string, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	text, err := os.ReadFile(file)
 	if errors.Is(err, fs.ErrNotExist) {
 		return map[string]string{}, nil
@@ -36,30 +37,32 @@ func (a *app) loadSearches() (map[string]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	all := map[string]string{}
-	if err := yamldoc.Unmarshal(text, &all); err != nil {
-		return nil, exit.Failuref("each line must have the form NAME: FILTER, such as stuck: state=pending&created_before=1h", "%s: %s", file, err)
+
+	searches := map[string]string{}
+	if err := yamldoc.Unmarshal(text, &searches); err != nil {
+		return nil, exit.Failuref("each line must have the form NAME: FILTER, such as stuck: state=pending&created_before=1h",
+			"%s: %s", file, err)
 	}
-	if all == nil { // the document is null
-		all = map[string]string{}
+	if searches == nil { // the document is null
+		searches = map[string]string{}
 	}
-	return all, nil
+	return searches, nil
 }
 
 // expandAndJoinFilters combines filters into one query string. Each part is either a query string
 // or "@" followed by the name of a saved search.
 func (a *app) expandAndJoinFilters(parts []string) (string, error) {
-	texts, from := make([]string, len(parts)), make(map[string]string)
+	texts, partByParam := make([]string, len(parts)), make(map[string]string)
 	for i, part := range parts {
 		texts[i] = part
 		if name, saved := strings.CutPrefix(part, "@"); saved {
-			all, err := a.loadSearches()
+			searches, err := a.loadSearches()
 			if err != nil {
 				return "", err
 			}
-			text, ok := all[name]
+			text, ok := searches[name]
 			if !ok {
-				return "", exit.Usagef("unknown saved search %.40q%s", name, textutil.DidYouMean(name, slices.Collect(maps.Keys(all)))).
+				return "", exit.Usagef("unknown saved search %.40q%s", name, textutil.DidYouMean(name, slices.Collect(maps.Keys(searches)))).
 					WithHint("run `orrery job search ls` to list the saved searches")
 			}
 			texts[i] = text
@@ -68,14 +71,16 @@ func (a *app) expandAndJoinFilters(parts []string) (string, error) {
 		if err != nil {
 			return "", exit.Usagef("invalid filter %.40q (expected a query string such as \"state=failed&type=email.send\"): %s", part, err)
 		}
+
 		// Reject a parameter that appears in two filters, such as queue=a and queue=b. The user
 		// would expect both conditions to apply, but the API would select the jobs that match
 		// either value.
 		for _, name := range slices.Sorted(maps.Keys(query)) {
-			if other, duplicate := from[name]; duplicate {
-				return "", exit.Usagef("%s is set in both %.40q and %.40q; set the parameter only once; to match any of several values, separate them with commas", name, other, part)
+			if other, duplicate := partByParam[name]; duplicate {
+				return "", exit.Usagef("%s is set in both %.40q and %.40q; set the parameter only once; to match any of several values, separate them with commas",
+					name, other, part)
 			}
-			from[name] = part
+			partByParam[name] = part
 		}
 	}
 	return strings.Join(texts, "&"), nil
@@ -83,12 +88,12 @@ func (a *app) expandAndJoinFilters(parts []string) (string, error) {
 
 // completeSearches completes the names of saved searches, prefixed with "@".
 func (a *app) completeSearches(*cobra.Command, []string, string) ([]cobra.Completion, cobra.ShellCompDirective) {
-	all, _ := a.loadSearches() // on error, offer no completions
-	var list []cobra.Completion
-	for _, name := range slices.Sorted(maps.Keys(all)) {
-		list = append(list, cobra.CompletionWithDesc("@"+name, all[name]))
+	searches, _ := a.loadSearches() // on error, offer no completions
+	var completions []cobra.Completion
+	for _, name := range slices.Sorted(maps.Keys(searches)) {
+		completions = append(completions, cobra.CompletionWithDesc("@"+name, searches[name]))
 	}
-	return list, cobra.ShellCompDirectiveNoFileComp
+	return completions, cobra.ShellCompDirectiveNoFileComp
 }
 
 func newJobSearchCmd(a *app) *cobra.Command {
@@ -116,6 +121,7 @@ Relative times, such as 1h, are evaluated each time you use the search.`,
 			if detail := job.ValidateName(name); detail != "" {
 				return exit.Usagef("the search name %s", detail)
 			}
+
 			var parts []string
 			for _, arg := range splitFilterParams(args[1:]) {
 				key, value, ok := strings.Cut(arg, "=")
@@ -127,8 +133,9 @@ Relative times, such as 1h, are evaluated each time you use the search.`,
 				}
 				parts = append(parts, encodeFilterParam(key, value))
 			}
-			err := updateConfigFile(a, searchesFile, a.loadSearches, func(all map[string]string) error {
-				all[name] = strings.Join(parts, "&")
+
+			err := updateConfigFile(a, searchesFile, a.loadSearches, func(searches map[string]string) error {
+				searches[name] = strings.Join(parts, "&")
 				return nil
 			})
 			return a.confirmUnless(err, "search saved; use it with %s\n", a.command("job ls @%s", name))
@@ -139,17 +146,17 @@ Relative times, such as 1h, are evaluated each time you use the search.`,
 // splitFilterParams splits an argument such as "state=failed&type=a" into one string per parameter.
 // An "&" is a separator only if the name of a filter parameter and "=" follow it. For example,
 // "type=a&b" is not split.
-func splitFilterParams(args []string) (list []string) {
+func splitFilterParams(args []string) (params []string) {
 	for _, arg := range args {
 		for i, part := range strings.Split(arg, "&") {
 			if name, _, ok := strings.Cut(part, "="); i > 0 && (!ok || checkFilterParam(name) != nil) {
-				list[len(list)-1] += "&" + part
+				params[len(params)-1] += "&" + part
 				continue
 			}
-			list = append(list, part)
+			params = append(params, part)
 		}
 	}
-	return list
+	return params
 }
 
 // checkFilterParam returns an error if name is not a filter parameter.
@@ -174,21 +181,22 @@ func newSearchLsCmd(a *app) *cobra.Command {
 		Short: "List saved searches",
 		Args:  noArgs,
 		RunE: func(*cobra.Command, []string) error {
-			all, err := a.loadSearches()
+			searches, err := a.loadSearches()
 			switch {
 			case err != nil:
 				return err
 			case a.out.JSONMode:
-				return a.out.PrintJSON(all)
-			case len(all) == 0:
+				return a.out.PrintJSON(searches)
+			case len(searches) == 0:
 				a.out.StderrPrintf("no saved searches; see `orrery job search save --help` to create one\n")
 				return nil
 			}
-			t := a.out.NewTable("NAME", "FILTER")
-			for _, name := range slices.Sorted(maps.Keys(all)) {
-				t.AddRow("@"+name, all[name])
+
+			table := a.out.NewTable("NAME", "FILTER")
+			for _, name := range slices.Sorted(maps.Keys(searches)) {
+				table.AddRow("@"+name, searches[name])
 			}
-			return t.Flush()
+			return table.Flush()
 		},
 	}
 }
@@ -201,13 +209,13 @@ func newSearchRmCmd(a *app) *cobra.Command {
 
 		ValidArgsFunction: a.completeSearches,
 		RunE: func(_ *cobra.Command, args []string) error {
-			return updateConfigFile(a, searchesFile, a.loadSearches, func(all map[string]string) error {
+			return updateConfigFile(a, searchesFile, a.loadSearches, func(searches map[string]string) error {
 				for _, arg := range args {
 					name := strings.TrimPrefix(arg, "@")
-					if _, ok := all[name]; !ok {
+					if _, ok := searches[name]; !ok {
 						return exit.Failuref("run `orrery job search ls` to list the saved searches", "unknown saved search %.40q", name)
 					}
-					delete(all, name)
+					delete(searches, name)
 				}
 				return nil
 			})

@@ -33,6 +33,7 @@ func newScheduleRunCmd(a *app) *cobra.Command {
 			return a.reportSubmittedJob(ctx, started.Job, f)
 		}),
 	}
+
 	flags := cmd.Flags()
 	flags.StringVar(&reason, "reason", "", "reason to record in the schedule's history")
 	flags.BoolVar(&f.waitForEnd, "wait", false, "wait for the job or run to finish, and exit with code 3 unless it completes")
@@ -55,7 +56,7 @@ waiting because of the overlap policy are cancelled.`,
 }
 
 func newScheduleBackfillCmd(a *app) *cobra.Command {
-	var b api.BackfillRequest
+	var req api.BackfillRequest
 	var yes bool
 	cmd := &cobra.Command{
 		Use:   "backfill NAME --from TIME [--to TIME]",
@@ -69,52 +70,55 @@ The command shows the number of jobs or runs and asks for confirmation.`,
   orrery schedule backfill hourly --from 24h --dry-run`,
 		Args: oneArg("a schedule name"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if b.From.IsZero() {
+			if req.From.IsZero() {
 				return exit.Usagef("--from is required; specify the start of the range as a time or as an age such as 24h")
 			}
-			return a.backfillSchedule(cmd.Context(), args[0], b, yes)
+			return a.backfillSchedule(cmd.Context(), args[0], req, yes)
 		},
 	}
+
 	flags := cmd.Flags()
-	flags.Var(flagtypes.PastTime(&b.From), "from", "start `time` of the range (inclusive), in RFC 3339 format or as an age such as 24h")
-	flags.Var(flagtypes.PastTime(&b.To), "to", "end `time` of the range (exclusive), in RFC 3339 format or as an age (default now)")
-	flags.StringVar(&b.Reason, "reason", "", "reason to record in the schedule's history")
-	flags.BoolVar(&b.DryRun, "dry-run", false, "count the jobs or runs without submitting them")
+	flags.Var(flagtypes.PastTime(&req.From), "from", "start `time` of the range (inclusive), in RFC 3339 format or as an age such as 24h")
+	flags.Var(flagtypes.PastTime(&req.To), "to", "end `time` of the range (exclusive), in RFC 3339 format or as an age (default now)")
+	flags.StringVar(&req.Reason, "reason", "", "reason to record in the schedule's history")
+	flags.BoolVar(&req.DryRun, "dry-run", false, "count the jobs or runs without submitting them")
 	flags.BoolVarP(&yes, "yes", "y", false, "skip the confirmation prompt")
 	return cmd
 }
 
-func (a *app) backfillSchedule(ctx context.Context, name string, b api.BackfillRequest, yes bool) error {
-	if b.To.IsZero() {
-		b.To = time.Now() // pin the end time, so that the prompt and the backfill use the same range
+func (a *app) backfillSchedule(ctx context.Context, name string, req api.BackfillRequest, yes bool) error {
+	if req.To.IsZero() {
+		req.To = time.Now() // pin the end time, so that the prompt and the backfill use the same range
 	}
-	if b.DryRun || !yes {
-		dryRunRequest := b
+
+	if req.DryRun || !yes {
+		dryRunRequest := req
 		dryRunRequest.DryRun = true
-		res, err := a.client.Schedules.Backfill(ctx, name, dryRunRequest)
+		plan, err := a.client.Schedules.Backfill(ctx, name, dryRunRequest)
 		switch {
 		case err != nil:
 			return err
-		case b.DryRun && a.out.JSONMode:
-			return a.out.PrintJSON(res)
-		case b.DryRun || res.Count == 0:
-			a.out.Printf("%s would be submitted%s\n", textutil.FormatCount(res.Count, scheduledWorkNoun(res.Workflow)), backfillRangeText(res))
+		case req.DryRun && a.out.JSONMode:
+			return a.out.PrintJSON(plan)
+		case req.DryRun || plan.Count == 0:
+			a.out.Printf("%s would be submitted%s\n", textutil.FormatCount(plan.Count, scheduledWorkNoun(plan.Workflow)), backfillRangeText(plan))
 			return nil
 		}
-		if err := a.requireConfirmation(ctx, fmt.Sprintf("%s will be submitted%s. Continue?", textutil.FormatCount(res.Count, scheduledWorkNoun(res.Workflow)), backfillRangeText(res))); err != nil {
+		if err := a.requireConfirmation(ctx, fmt.Sprintf("%s will be submitted%s. Continue?", textutil.FormatCount(plan.Count, scheduledWorkNoun(plan.Workflow)), backfillRangeText(plan))); err != nil {
 			return err
 		}
 	}
-	res, err := a.client.Schedules.Backfill(ctx, name, b)
+
+	result, err := a.client.Schedules.Backfill(ctx, name, req)
 	switch {
 	case err != nil:
 		return err
 	case a.out.JSONMode:
-		return a.out.PrintJSON(res)
+		return a.out.PrintJSON(result)
 	}
-	a.out.Printf("%s submitted%s\n", textutil.FormatCount(len(res.Jobs), scheduledWorkNoun(res.Workflow)), backfillRangeText(res))
-	if n := len(res.Jobs); n > 0 {
-		a.out.StderrPrintf("%s IDs %d to %d; run %s to see how many are unfinished\n", scheduledWorkNoun(res.Workflow), res.Jobs[0], res.Jobs[n-1], a.command("schedule show %s", name))
+	a.out.Printf("%s submitted%s\n", textutil.FormatCount(len(result.Jobs), scheduledWorkNoun(result.Workflow)), backfillRangeText(result))
+	if n := len(result.Jobs); n > 0 {
+		a.out.StderrPrintf("%s IDs %d to %d; run %s to see how many are unfinished\n", scheduledWorkNoun(result.Workflow), result.Jobs[0], result.Jobs[n-1], a.command("schedule show %s", name))
 	}
 	return nil
 }
@@ -128,12 +132,12 @@ func scheduledWorkNoun(workflow string) string {
 	return "job"
 }
 
-func backfillRangeText(b *api.BackfillResult) string {
-	switch b.Count {
+func backfillRangeText(result *api.BackfillResult) string {
+	switch result.Count {
 	case 0:
 		return ": the range contains no ticks"
 	case 1:
-		return " for " + b.First.String()
+		return " for " + result.First.String()
 	}
-	return fmt.Sprintf(" for the ticks from %s to %s", b.First, b.Last)
+	return fmt.Sprintf(" for the ticks from %s to %s", result.First, result.Last)
 }

@@ -14,7 +14,7 @@ import (
 )
 
 func newScheduleCreateCmd(a *app) *cobra.Command {
-	var d api.ScheduleDefinition
+	var def api.ScheduleDefinition
 	var f scheduleFlags
 	var replace, keep, dryRun bool
 	cmd := &cobra.Command{
@@ -42,26 +42,28 @@ Arguments after "--" become the command of an exec job, as in "orrery job submit
 			if err := flagtypes.RejectExplicitZero(cmd, "catch-up-window", "expires-in", "lease", "retention"); err != nil {
 				return err
 			}
-			if err := f.fillDefinition(a, cmd, &d, args); err != nil {
+			if err := f.fillDefinition(a, cmd, &def, args); err != nil {
 				return err
 			}
+
 			switch {
-			case f.input != "" && d.Workflow == "":
+			case f.input != "" && def.Workflow == "":
 				return exit.Usagef("--input requires --workflow; use --payload for a job")
-			case len(d.Expressions) == 0:
+			case len(def.Expressions) == 0:
 				return exit.Usagef("no times specified; provide a cron expression, --every or --at").
 					WithHint(fmt.Sprintf("for example: orrery schedule create %s '0 3 * * *' …", args[0]))
-			case d.Template.Type == "" && d.Workflow == "":
+			case def.Template.Type == "" && def.Workflow == "":
 				return exit.Usagef("nothing to run; specify --type, --workflow or a command after --").
 					WithHint("run " + a.command("agent ls") + " to see which job types the agents handle")
 			case dryRun:
-				return a.previewSchedule(cmd.Context(), args[0], d)
+				return a.previewSchedule(cmd.Context(), args[0], def)
 			}
-			return a.createSchedule(cmd.Context(), args[0], d, replace, keep)
+			return a.createSchedule(cmd.Context(), args[0], def, replace, keep)
 		},
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
-	f.register(cmd, &d)
+
+	f.register(cmd, &def)
 	flags := cmd.Flags()
 	flags.BoolVar(&replace, "replace", false, "replace the schedule if it exists, keeping its history; a paused schedule stays paused")
 	flags.BoolVar(&keep, "if-not-exists", false, "leave the schedule unchanged if it already exists")
@@ -69,55 +71,59 @@ Arguments after "--" become the command of an exec job, as in "orrery job submit
 	return cmd
 }
 
-func (a *app) createSchedule(ctx context.Context, name string, d api.ScheduleDefinition, replace, keep bool) error {
-	s, err := a.client.Schedules.Put(ctx, name, d, client.Precondition{Absent: !replace})
+func (a *app) createSchedule(ctx context.Context, name string, def api.ScheduleDefinition, replace, keep bool) error {
+	schedule, err := a.client.Schedules.Put(ctx, name, def, client.Precondition{Absent: !replace})
 	switch {
 	case isScheduleExistsError(err) && keep:
-		s, err = a.client.Schedules.Get(ctx, name)
+		schedule, err = a.client.Schedules.Get(ctx, name)
 		if err != nil {
 			return err
 		}
-		return a.out.PrintResult(s, "schedule %s already exists and was not changed: %s\n", name, s.Summary)
+		return a.out.PrintResult(schedule, "schedule %s already exists and was not changed: %s\n", name, schedule.Summary)
 	case isScheduleExistsError(err):
 		return exit.Failuref("use --replace to overwrite it, --if-not-exists to keep it, or "+a.command("schedule edit")+" to change individual fields",
 			"schedule %s already exists", name)
 	case err != nil:
-		return annotateCronError(err, d.Expressions, d.Exclude)
+		return annotateCronError(err, def.Expressions, def.Exclude)
 	}
-	return a.reportScheduleSaved(ctx, s, "saved")
+	return a.reportScheduleSaved(ctx, schedule, "saved")
 }
 
 // upcomingTickCount is how many upcoming ticks are printed with a schedule.
 const upcomingTickCount = 3
 
 // reportScheduleSaved prints a saved schedule's summary, warnings and upcoming ticks.
-func (a *app) reportScheduleSaved(ctx context.Context, s *api.Schedule, outcome string) error {
+func (a *app) reportScheduleSaved(ctx context.Context, schedule *api.Schedule, outcome string) error {
 	if a.out.JSONMode {
-		return a.out.PrintJSON(s)
+		return a.out.PrintJSON(schedule)
 	}
-	a.out.Printf("schedule %s %s: %s\n", s.Name, outcome, s.Summary)
-	next, err := a.client.Schedules.NextTicks(ctx, s.Name, upcomingTickCount, time.Time{})
+
+	a.out.Printf("schedule %s %s: %s\n", schedule.Name, outcome, schedule.Summary)
+	next, err := a.client.Schedules.NextTicks(ctx, schedule.Name, upcomingTickCount, time.Time{})
 	if err != nil {
 		return err
 	}
-	a.printWarnings(s.Warnings)
+
+	a.printWarnings(schedule.Warnings)
 	if next.Paused {
-		a.out.Printf("the schedule is paused%s; resume it with %s\n", untilSuffix(next.PausedUntil), a.command("schedule resume %s", s.Name))
+		a.out.Printf("the schedule is paused%s; resume it with %s\n",
+			untilSuffix(next.PausedUntil), a.command("schedule resume %s", schedule.Name))
 	}
 	return a.showUpcomingTicks("next", next.Next, time.Now())
 }
 
-func (a *app) previewSchedule(ctx context.Context, name string, d api.ScheduleDefinition) error {
-	p, err := a.client.Schedules.Preview(ctx, d, client.PreviewOptions{Name: name})
+func (a *app) previewSchedule(ctx context.Context, name string, def api.ScheduleDefinition) error {
+	preview, err := a.client.Schedules.Preview(ctx, def, client.PreviewOptions{Name: name})
 	switch {
 	case err != nil:
-		return annotateCronError(err, d.Expressions, d.Exclude)
+		return annotateCronError(err, def.Expressions, def.Exclude)
 	case a.out.JSONMode:
-		return a.out.PrintJSON(p)
+		return a.out.PrintJSON(preview)
 	}
-	a.out.Printf("schedule %s would fire %s\n", name, p.Summary)
-	a.printWarnings(p.Warnings)
-	return a.showUpcomingTicks("next", p.Next, time.Now())
+
+	a.out.Printf("schedule %s would fire %s\n", name, preview.Summary)
+	a.printWarnings(preview.Warnings)
+	return a.showUpcomingTicks("next", preview.Next, time.Now())
 }
 
 func (a *app) printWarnings(warnings []string) {
@@ -127,20 +133,21 @@ func (a *app) printWarnings(warnings []string) {
 }
 
 // showUpcomingTicks prints the planned times under the given heading.
-func (a *app) showUpcomingTicks(head string, list []api.PlannedTime, now time.Time) error {
-	if len(list) == 0 {
+func (a *app) showUpcomingTicks(heading string, times []api.PlannedTime, now time.Time) error {
+	if len(times) == 0 {
 		return nil
 	}
-	a.out.Printf("\n%s\n", head)
-	t := a.out.NewTable()
-	for _, p := range list {
-		cells := []any{plannedTimeText(p), output.FormatTimeUntil(p.FiresAt, now)}
-		if p.FiresAt != p.PlannedAt {
-			cells = append(cells, "jitter "+output.FormatElapsed(p.FiresAt.Sub(p.PlannedAt).Duration()))
+
+	a.out.Printf("\n%s\n", heading)
+	table := a.out.NewTable()
+	for _, tick := range times {
+		cells := []any{plannedTimeText(tick), output.FormatTimeUntil(tick.FiresAt, now)}
+		if tick.FiresAt != tick.PlannedAt {
+			cells = append(cells, "jitter "+output.FormatElapsed(tick.FiresAt.Sub(tick.PlannedAt).Duration()))
 		}
-		t.AddRow(cells...)
+		table.AddRow(cells...)
 	}
-	return t.Flush()
+	return table.Flush()
 }
 
 // plannedTimeText formats a planned time in the schedule's time zone.

@@ -10,7 +10,7 @@ import (
 )
 
 func newScheduleEditCmd(a *app) *cobra.Command {
-	var d api.ScheduleDefinition
+	var def api.ScheduleDefinition
 	var f scheduleFlags
 	cmd := &cobra.Command{
 		Use:   "edit NAME [EXPRESSION...] [flags] [-- ARGV...]",
@@ -28,10 +28,11 @@ workflow, specify --type or --workflow.`,
   orrery schedule edit release --input '{"version":"stable"}'`,
 		Args: requireNameArg("a schedule name and the changes to make"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := f.fillDefinition(a, cmd, &d, args); err != nil {
+			if err := f.fillDefinition(a, cmd, &def, args); err != nil {
 				return err
 			}
-			patch, err := f.buildMergePatch(cmd, &d)
+
+			patch, err := f.buildMergePatch(cmd, &def)
 			if err != nil {
 				return err
 			}
@@ -39,19 +40,22 @@ workflow, specify --type or --workflow.`,
 				return exit.Usagef("no changes specified; provide an expression or at least one flag").
 					WithHint("run " + a.command("schedule show %s", args[0]) + " to see the current definition")
 			}
-			if len(d.Input) > 0 && d.Workflow == "" {
+			if len(def.Input) > 0 && def.Workflow == "" {
 				if err := checkScheduleTakesInput(cmd.Context(), a.client, args[0]); err != nil {
 					return err
 				}
 			}
-			s, err := a.client.Schedules.Patch(cmd.Context(), args[0], patch, client.Precondition{}, replacedScheduleFields(cmd)...)
+
+			schedule, err := a.client.Schedules.Patch(cmd.Context(), args[0], patch, client.Precondition{},
+				replacedScheduleFields(cmd)...)
 			if err != nil {
-				return annotateCronError(err, d.Expressions, d.Exclude)
+				return annotateCronError(err, def.Expressions, def.Exclude)
 			}
-			return a.reportScheduleSaved(cmd.Context(), s, "updated")
+			return a.reportScheduleSaved(cmd.Context(), schedule, "updated")
 		},
 	}
-	f.register(cmd, &d)
+
+	f.register(cmd, &def)
 	return cmd
 }
 

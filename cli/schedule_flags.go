@@ -33,6 +33,7 @@ func scheduleFieldPathsByFlag() map[string]string {
 		"timezone": "timezone", "start": "start", "end": "end", "exclude": "exclude", "jitter": "jitter", "overlap": "overlap", "description": "description",
 		"type": "template.type", "run-as": "run_as", "workflow": "workflow", "input": "input",
 	}
+
 	for _, f := range api.SubmissionFields() {
 		if flag := flagForSubmissionField(f).name; flag != "" && !f.NotInTemplate {
 			fields[flag] = "template." + f.Name
@@ -45,81 +46,88 @@ func scheduleFieldPathsByFlag() map[string]string {
 	return fields
 }
 
-func (f *scheduleFlags) register(cmd *cobra.Command, d *api.ScheduleDefinition) {
+func (f *scheduleFlags) register(cmd *cobra.Command, def *api.ScheduleDefinition) {
 	flags := cmd.Flags()
 	flags.StringArrayVar(&f.everyDurations, "every", nil, "fire at this interval, a `duration` such as 90s; may be repeated")
 	flags.StringArrayVar(&f.atTimes, "at", nil, "fire once at this `time`, given as a timestamp or a duration from now; may be repeated")
-	flags.StringVar(&d.Timezone, "timezone", "", "IANA time `zone` of the expressions, such as Europe/Berlin (default \"UTC\")")
-	flags.Var(flagtypes.FutureTime(&d.Start), "start", "do not fire before this `time`, in RFC 3339 format or as a duration from now")
-	flags.Var(flagtypes.FutureTime(&d.End), "end", "do not fire at or after this `time`, in RFC 3339 format or as a duration from now")
-	flags.StringArrayVar(&d.Exclude, "exclude", nil, "skip these `dates` or times, such as 12-24..12-26 or \"SAT,SUN\"; may be repeated")
-	flags.Var(flagtypes.Duration(&d.Jitter), "jitter", "delay each tick by a varying amount, up to this `duration`")
-	flags.Var(flagtypes.Text(&d.CatchUp.Policy), "catch-up", "`policy` for missed ticks: last, none or all (default \"last\")")
-	flags.Var(flagtypes.Duration(&d.CatchUp.Window), "catch-up-window", "do not fire ticks that are late by more than this `duration` (default 24h)")
-	flags.IntVar(&d.CatchUp.Max, "catch-up-max", 0, "with --catch-up all, maximum number of missed ticks to fire (default 100)")
-	flagtypes.RestrictRange(cmd, "catch-up-max", &d.CatchUp.Max, 1, job.MaxCatchUpTicks, strconv.Itoa)
-	flags.Var(flagtypes.Text(&d.Overlap), "overlap", "`policy` for a tick that is due while the schedule's earlier jobs are unfinished: allow, skip, queue_one or cancel_running "+
+	flags.StringVar(&def.Timezone, "timezone", "", "IANA time `zone` of the expressions, such as Europe/Berlin (default \"UTC\")")
+	flags.Var(flagtypes.FutureTime(&def.Start), "start", "do not fire before this `time`, in RFC 3339 format or as a duration from now")
+	flags.Var(flagtypes.FutureTime(&def.End), "end", "do not fire at or after this `time`, in RFC 3339 format or as a duration from now")
+	flags.StringArrayVar(&def.Exclude, "exclude", nil, "skip these `dates` or times, such as 12-24..12-26 or \"SAT,SUN\"; may be repeated")
+	flags.Var(flagtypes.Duration(&def.Jitter), "jitter", "delay each tick by a varying amount, up to this `duration`")
+
+	flags.Var(flagtypes.Text(&def.CatchUp.Policy), "catch-up", "`policy` for missed ticks: last, none or all (default \"last\")")
+	flags.Var(flagtypes.Duration(&def.CatchUp.Window), "catch-up-window", "do not fire ticks that are late by more than this `duration` (default 24h)")
+	flags.IntVar(&def.CatchUp.Max, "catch-up-max", 0, "with --catch-up all, maximum number of missed ticks to fire (default 100)")
+	flagtypes.RestrictRange(cmd, "catch-up-max", &def.CatchUp.Max, 1, job.MaxCatchUpTicks, strconv.Itoa)
+	flags.Var(flagtypes.Text(&def.Overlap), "overlap", "`policy` for a tick that is due while the schedule's earlier jobs are unfinished: allow, skip, queue_one or cancel_running "+
 		"(default \"allow\")")
-	flags.StringVar(&d.RunAs, "run-as", "", "`identity` that is responsible for the schedule's jobs and runs (default: the identity that last changed the schedule)")
-	flags.StringVar(&d.Description, "description", "", "description of the schedule")
-	flags.StringVar(&d.Template.Type, "type", "", "job `type` to submit (default exec if a command follows --)")
-	flags.StringVar(&d.Workflow, "workflow", "", "start a run of this `workflow` on each tick, instead of submitting a job")
+
+	flags.StringVar(&def.RunAs, "run-as", "", "`identity` that is responsible for the schedule's jobs and runs (default: the identity that last changed the schedule)")
+	flags.StringVar(&def.Description, "description", "", "description of the schedule")
+	flags.StringVar(&def.Template.Type, "type", "", "job `type` to submit (default exec if a command follows --)")
+	flags.StringVar(&def.Workflow, "workflow", "", "start a run of this `workflow` on each tick, instead of submitting a job")
 	flags.StringVar(&f.input, "input", "", "`JSON` input for each run of the workflow")
-	f.jobFlags.register(cmd, (*api.Submission)(&d.Template), true)
+	f.jobFlags.register(cmd, (*api.Submission)(&def.Template), true)
+
 	flagtypes.CompleteChoices(cmd, "catch-up", "last", "none", "all")
 	flagtypes.CompleteChoices(cmd, "overlap", "allow", "skip", "queue_one", "cancel_running")
 }
 
-// fillDefinition sets the expressions and the payload or input of d. args holds the schedule name,
+// fillDefinition sets the expressions and the payload or input of def. args holds the schedule name,
 // any expressions, and optionally a command after "--".
-func (f *scheduleFlags) fillDefinition(a *app, cmd *cobra.Command, d *api.ScheduleDefinition, args []string) error {
+func (f *scheduleFlags) fillDefinition(a *app, cmd *cobra.Command, def *api.ScheduleDefinition, args []string) error {
 	dash := cmd.ArgsLenAtDash()
 	words := args
 	if dash >= 0 {
 		words = args[:dash]
-		if d.Template.Type == "" {
-			d.Template.Type = "exec"
+		if def.Template.Type == "" {
+			def.Template.Type = "exec"
 		}
 	}
-	d.Expressions = append([]string(nil), words[1:]...)
+
+	def.Expressions = append([]string(nil), words[1:]...)
 	for _, text := range f.everyDurations {
-		d.Expressions = append(d.Expressions, "@every "+text)
+		def.Expressions = append(def.Expressions, "@every "+text)
 	}
 	for _, text := range f.atTimes {
 		if after, err := job.ParseDuration(text); err == nil {
 			text = job.TimeOf(time.Now()).Add(after).Time().Format(time.RFC3339)
 		}
-		d.Expressions = append(d.Expressions, "@at "+text)
+		def.Expressions = append(def.Expressions, "@at "+text)
 	}
 	if n := len(words) - 1; n >= 5 && looksLikeUnquotedCron(words[1:]) {
 		return exit.Usagef("the cron expression was split into %d arguments", n).
 			WithHint("quote it, as in '0 9 * * *', so that the shell does not split it or replace * with file names")
 	}
-	if d.Workflow != "" || f.input != "" {
-		return f.fillWorkflowInput(cmd, d)
+
+	if def.Workflow != "" || f.input != "" {
+		return f.fillWorkflowInput(cmd, def)
 	}
-	return f.jobFlags.fillPayload(a, cmd, (*api.Submission)(&d.Template), args)
+	return f.jobFlags.fillPayload(a, cmd, (*api.Submission)(&def.Template), args)
 }
 
 // fillWorkflowInput sets the input of a schedule that starts a workflow. It rejects the flags that
 // describe a job.
-func (f *scheduleFlags) fillWorkflowInput(cmd *cobra.Command, d *api.ScheduleDefinition) error {
+func (f *scheduleFlags) fillWorkflowInput(cmd *cobra.Command, def *api.ScheduleDefinition) error {
 	switch {
-	case d.Template.Type != "" && d.Workflow == "":
+	case def.Template.Type != "" && def.Workflow == "":
 		return exit.Usagef("--input requires --workflow; use --payload for a job")
-	case d.Template.Type != "":
+	case def.Template.Type != "":
 		return exit.Usagef("a schedule either submits jobs or starts runs; specify --type or --workflow, not both")
 	case f.input != "" && !job.JSON(f.input).Valid():
 		return exit.Usagef("--input is not valid JSON")
 	}
+
 	fields := scheduleFieldPathsByFlag()
 	for _, name := range slices.Sorted(maps.Keys(fields)) {
 		if strings.HasPrefix(fields[name], "template.") && cmd.Flags().Changed(name) {
 			return exit.Usagef("--%s applies only to jobs and cannot be combined with --workflow or --input", name)
 		}
 	}
-	d.Template = api.ScheduleTemplate{}
-	d.Input = job.JSON(f.input)
+
+	def.Template = api.ScheduleTemplate{}
+	def.Input = job.JSON(f.input)
 	return nil
 }
 
@@ -131,22 +139,22 @@ func looksLikeUnquotedCron(parts []string) bool {
 }
 
 // buildMergePatch returns a JSON merge patch for editing a schedule. For each flag that the user
-// set, it copies the corresponding field from d into the patch. It also copies d's expressions, if
+// set, it copies the corresponding field from def into the patch. It also copies def's expressions, if
 // there are any.
 //
 // A flag with an empty value becomes null in the patch, which clears that field of the schedule.
-func (f *scheduleFlags) buildMergePatch(cmd *cobra.Command, d *api.ScheduleDefinition) (map[string]any, error) {
-	text, err := json.Marshal(d)
+func (f *scheduleFlags) buildMergePatch(cmd *cobra.Command, def *api.ScheduleDefinition) (map[string]any, error) {
+	text, err := json.Marshal(def)
 	if err != nil {
 		return nil, fmt.Errorf("encode schedule definition: %w", err)
 	}
-	var whole map[string]any
-	if err := json.Unmarshal(text, &whole); err != nil {
+	var fields map[string]any
+	if err := json.Unmarshal(text, &fields); err != nil {
 		return nil, fmt.Errorf("decode schedule definition: %w", err)
 	}
 	patch := map[string]any{}
 	set := func(fieldPath string) {
-		from, to := whole, patch
+		from, to := fields, patch
 		names := strings.Split(fieldPath, ".")
 		for _, outer := range names[:len(names)-1] {
 			from, _ = from[outer].(map[string]any)
@@ -165,26 +173,28 @@ func (f *scheduleFlags) buildMergePatch(cmd *cobra.Command, d *api.ScheduleDefin
 			set(fieldPath)
 		}
 	}
-	if len(d.Expressions) > 0 {
+	if len(def.Expressions) > 0 {
 		set("expressions")
 	}
 	if cmd.ArgsLenAtDash() >= 0 {
 		set("template.payload")
 	}
+
 	// A schedule has either a job template or a workflow, so setting one removes the other.
-	if d.Workflow != "" {
+	if def.Workflow != "" {
 		patch["template"] = nil
 	} else if cmd.Flags().Changed("type") {
 		patch["workflow"] = nil
 		patch["input"] = nil
 	}
+
 	// The patch was built by decoding JSON into a map, which turns numbers into float64 and can
 	// lose digits. Replace the patch's payload and input with the original JSON.
 	if patch["input"] != nil {
-		patch["input"] = d.Input
+		patch["input"] = def.Input
 	}
-	if t, ok := patch["template"].(map[string]any); ok && t["payload"] != nil {
-		t["payload"] = d.Template.Payload
+	if template, ok := patch["template"].(map[string]any); ok && template["payload"] != nil {
+		template["payload"] = def.Template.Payload
 	}
 	return patch, nil
 }

@@ -41,17 +41,19 @@ then 3 unless it completed.`,
 			if l.previous < 0 || l.opts.Tail < 0 {
 				return exit.Usagef("--previous and --tail cannot be negative")
 			}
-			s, err := a.client.Schedules.Get(ctx, args[0])
+
+			schedule, err := a.client.Schedules.Get(ctx, args[0])
 			if err != nil {
 				return err
 			}
-			s.OpenJobs, err = l.startedJobs(ctx, s)
+			schedule.OpenJobs, err = l.startedJobs(ctx, schedule)
 			if err != nil {
 				return err
 			}
-			return l.print(ctx, s)
+			return l.print(ctx, schedule)
 		}),
 	}
+
 	flags := cmd.Flags()
 	flags.BoolVarP(&l.opts.Follow, "follow", "f", false, "stream the log until the job or run finishes")
 	flags.BoolVar(&l.failed, "failed", false, "show the latest failure")
@@ -62,10 +64,11 @@ then 3 unless it completed.`,
 }
 
 // startedJobs returns the schedule's unfinished jobs or runs that have started, so that those that wait for
-// an agent or for their turn do not hide the latest output. If none has started, --follow gets the oldest.
-func (l *scheduleLogs) startedJobs(ctx context.Context, s *api.Schedule) (ids []job.ID, _ error) {
-	for _, id := range s.OpenJobs {
-		started, err := l.hasStarted(ctx, s, id)
+// an agent or for their turn do not hide the latest output. If none has started, it returns the oldest one,
+// but only with --follow or if the schedule has no results yet.
+func (l *scheduleLogs) startedJobs(ctx context.Context, schedule *api.Schedule) (ids []job.ID, _ error) {
+	for _, id := range schedule.OpenJobs {
+		started, err := l.hasStarted(ctx, schedule, id)
 		if err != nil && !isDeleted(err) {
 			return nil, err
 		}
@@ -73,14 +76,15 @@ func (l *scheduleLogs) startedJobs(ctx context.Context, s *api.Schedule) (ids []
 			ids = append(ids, id)
 		}
 	}
-	if len(ids) == 0 && (l.opts.Follow || len(s.OutcomesOrZero().Recent) == 0) {
-		return s.OpenJobs[:min(1, len(s.OpenJobs))], nil
+
+	if len(ids) == 0 && (l.opts.Follow || len(schedule.OutcomesOrZero().Recent) == 0) {
+		return schedule.OpenJobs[:min(1, len(schedule.OpenJobs))], nil
 	}
 	return ids, nil
 }
 
-func (l *scheduleLogs) hasStarted(ctx context.Context, s *api.Schedule, id job.ID) (bool, error) {
-	if s.Workflow != "" {
+func (l *scheduleLogs) hasStarted(ctx context.Context, schedule *api.Schedule, id job.ID) (bool, error) {
+	if schedule.Workflow != "" {
 		r, err := l.client.Runs.Get(ctx, id)
 		return err == nil && r.StartedAt != 0, err
 	}
@@ -89,61 +93,66 @@ func (l *scheduleLogs) hasStarted(ctx context.Context, s *api.Schedule, id job.I
 }
 
 // candidates returns the jobs or runs to choose from, newest first. Unfinished ones have no state.
-func (l *scheduleLogs) candidates(s *api.Schedule) (list []job.ScheduleResult) {
-	o := s.OutcomesOrZero()
+func (l *scheduleLogs) candidates(schedule *api.Schedule) (results []job.ScheduleResult) {
+	outcomes := schedule.OutcomesOrZero()
 	if l.failed {
-		list = slices.DeleteFunc(o.Recent, func(r job.ScheduleResult) bool { return !r.Failed() })
-		if len(list) == 0 && o.LastFailure != nil {
-			list = append(list, *o.LastFailure)
+		results = slices.DeleteFunc(outcomes.Recent, func(r job.ScheduleResult) bool { return !r.Failed() })
+		if len(results) == 0 && outcomes.LastFailure != nil {
+			results = append(results, *outcomes.LastFailure)
 		}
-		return list
+		return results
 	}
-	for _, id := range s.OpenJobs {
-		if s.Workflow != "" {
-			list = append(list, job.ScheduleResult{Run: id})
+
+	for _, id := range schedule.OpenJobs {
+		if schedule.Workflow != "" {
+			results = append(results, job.ScheduleResult{Run: id})
 		} else {
-			list = append(list, job.ScheduleResult{Job: id})
+			results = append(results, job.ScheduleResult{Job: id})
 		}
 	}
-	for _, r := range o.Recent {
-		if id := max(r.Job, r.Run); id != 0 && !slices.Contains(s.OpenJobs, id) {
-			list = append(list, r)
+	for _, r := range outcomes.Recent {
+		if id := max(r.Job, r.Run); id != 0 && !slices.Contains(schedule.OpenJobs, id) {
+			results = append(results, r)
 		}
 	}
-	slices.SortFunc(list, func(x, y job.ScheduleResult) int { return cmp.Compare(max(y.Job, y.Run), max(x.Job, x.Run)) })
-	return list
+	slices.SortFunc(results, func(x, y job.ScheduleResult) int { return cmp.Compare(max(y.Job, y.Run), max(x.Job, x.Run)) })
+	return results
 }
 
-func (l *scheduleLogs) print(ctx context.Context, s *api.Schedule) error {
-	list, noun := l.candidates(s), scheduledWorkNoun(s.Workflow)
+func (l *scheduleLogs) print(ctx context.Context, schedule *api.Schedule) error {
+	results, noun := l.candidates(schedule), scheduledWorkNoun(schedule.Workflow)
 	if l.failed {
 		noun = "failure"
 	}
-	if len(list) == 0 {
-		l.out.StderrPrintf("schedule %s has no %ss yet; run %s for details\n", s.Name, noun, l.command("schedule show %s", s.Name))
+	if len(results) == 0 {
+		l.out.StderrPrintf("schedule %s has no %ss yet; run %s for details\n",
+			schedule.Name, noun, l.command("schedule show %s", schedule.Name))
 		return nil
 	}
-	if l.previous >= len(list) {
-		return exit.Failuref("find older jobs with "+l.command("job ls --schedule %s", s.Name), "schedule %s has only %s", s.Name, textutil.FormatCount(len(list), "recent "+noun))
+	if l.previous >= len(results) {
+		return exit.Failuref("find older jobs with "+l.command("job ls --schedule %s", schedule.Name),
+			"schedule %s has only %s", schedule.Name, textutil.FormatCount(len(results), "recent "+noun))
 	}
-	r := list[l.previous]
+
+	result := results[l.previous]
 	status := "has not finished"
-	if r.State != "" {
-		status = r.State + " at " + output.FormatTimestampWithAge(r.FinishedAt, time.Now())
+	if result.State != "" {
+		status = result.State + " at " + output.FormatTimestampWithAge(result.FinishedAt, time.Now())
 	}
-	if o := s.OutcomesOrZero(); o.LastFailure != nil && r == *o.LastFailure && o.LastError != "" && (!l.opts.Follow || r.State == job.ResultRejected) {
+	if o := schedule.OutcomesOrZero(); o.LastFailure != nil && result == *o.LastFailure && o.LastError != "" && (!l.opts.Follow || result.State == job.ResultRejected) {
 		status += ": " + output.Sanitize(o.LastError)
 	}
+
 	switch {
-	case r.Job != 0:
-		l.out.StderrPrintf("job %d %s\n", r.Job, status)
-		return l.showJobLog(ctx, r.Job, l.opts, l.raw)
-	case r.Run == 0:
+	case result.Job != 0:
+		l.out.StderrPrintf("job %d %s\n", result.Job, status)
+		return l.showJobLog(ctx, result.Job, l.opts, l.raw)
+	case result.Run == 0:
 		l.out.StderrPrintf("there is no log, because the tick was %s\n", status)
 		return nil
 	}
-	l.out.StderrPrintf("run %d %s\n", r.Run, status)
-	return l.showRunLog(ctx, r.Run, l.opts, l.raw)
+	l.out.StderrPrintf("run %d %s\n", result.Run, status)
+	return l.showRunLog(ctx, result.Run, l.opts, l.raw)
 }
 
 func isDeleted(err error) bool {

@@ -23,10 +23,11 @@ func newScheduleLsCmd(a *app) *cobra.Command {
   orrery schedule ls --text report --json | jq -r .name`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			empty := "no schedules yet; create one with " + a.command("schedule create")
+			emptyMessage := "no schedules yet; create one with " + a.command("schedule create")
 			if suffix := emptyListFilterSuffix(cmd); suffix != "" {
-				empty = "no schedules" + suffix
+				emptyMessage = "no schedules" + suffix
 			}
+
 			return output.ListFormat[*api.Schedule]{
 				Header:           []string{"NAME", "HOST", "SCHEDULE", "NEXT", "LAST", "RESULT", "DURATION", "SUCCEEDED", "UNFINISHED", "STATE", "COMMAND"},
 				DroppableHeaders: []string{"SUCCEEDED", "UNFINISHED", "LAST"},
@@ -38,10 +39,11 @@ func newScheduleLsCmd(a *app) *cobra.Command {
 						s.Open, scheduleStateColumn(s, now), scheduleCommandColumn(s),
 					}
 				},
-				EmptyMessage: empty,
+				EmptyMessage: emptyMessage,
 			}.Print(a.out, a.client.Schedules.List(cmd.Context(), opts))
 		},
 	}
+
 	opts.PageSize = 500
 	registerScheduleFilter(cmd, &opts)
 	return cmd

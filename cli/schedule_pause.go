@@ -37,8 +37,8 @@ func (f *maintenanceFlags) options(names []string) client.MaintenanceOptions {
 }
 
 func newSchedulePauseCmd(a *app) *cobra.Command {
-	var f pauseFlags
-	var m maintenanceFlags
+	var pause pauseFlags
+	var maintenance maintenanceFlags
 	cmd := &cobra.Command{
 		Use:   "pause [NAME...]",
 		Short: "Pause schedules",
@@ -56,22 +56,23 @@ later. Use "orrery schedule backfill" to run them.`,
 		Args: cobra.ArbitraryArgs,
 		RunE: withArgs(func(ctx context.Context, names []string) error {
 			switch {
-			case m.selects():
+			case maintenance.selects():
 			case len(names) == 0:
 				return exit.Usagef("specify schedule names, a filter such as --host, or --all")
-			case len(names) == 1 && m.Window == "":
-				return a.pauseSchedule(ctx, names[0], f, m.DryRun)
+			case len(names) == 1 && maintenance.Window == "":
+				return a.pauseSchedule(ctx, names[0], pause, maintenance.DryRun)
 			}
-			return a.startWindow(ctx, m.options(names), f)
+			return a.startWindow(ctx, maintenance.options(names), pause)
 		}),
 	}
-	f.register(cmd, "schedule")
-	m.register(cmd)
+
+	pause.register(cmd, "schedule")
+	maintenance.register(cmd)
 	return cmd
 }
 
 func newScheduleResumeCmd(a *app) *cobra.Command {
-	var m maintenanceFlags
+	var maintenance maintenanceFlags
 	cmd := &cobra.Command{
 		Use:   "resume [NAME...]",
 		Short: "Resume paused schedules",
@@ -84,24 +85,28 @@ With a single name, the command ends all of that schedule's pauses.`,
   orrery schedule resume --all`,
 		Args: cobra.ArbitraryArgs,
 		RunE: withArgs(func(ctx context.Context, names []string) error {
-			onlyNames := !m.selects() && m.Window == ""
+			onlyNames := !maintenance.selects() && maintenance.Window == ""
 			switch {
 			case onlyNames && len(names) == 0:
 				return exit.Usagef("specify schedule names, a filter such as --host, --window or --all")
 			case onlyNames && len(names) == 1:
-				return a.resumeSchedule(ctx, names[0], m.DryRun)
+				return a.resumeSchedule(ctx, names[0], maintenance.DryRun)
 			}
-			res, err := a.client.Schedules.ResumeMany(ctx, m.options(names))
+
+			res, err := a.client.Schedules.ResumeMany(ctx, maintenance.options(names))
 			if err != nil {
 				return err
 			}
 			if onlyNames && werePausedOneByOne(res, len(names)) {
-				return forEachArg(ctx, a, names, func(ctx context.Context, name string) error { return a.resumeSchedule(ctx, name, m.DryRun) })
+				return forEachArg(ctx, a, names, func(ctx context.Context, name string) error {
+					return a.resumeSchedule(ctx, name, maintenance.DryRun)
+				})
 			}
 			return a.reportEndedWindow(res)
 		}),
 	}
-	m.register(cmd)
+
+	maintenance.register(cmd)
 	return cmd
 }
 
@@ -110,7 +115,7 @@ func werePausedOneByOne(res *api.MaintenanceResult, n int) bool {
 	return res.Window == "" && len(res.AlsoPaused) == n && !slices.ContainsFunc(res.AlsoPaused, func(s api.PausedSchedule) bool { return hasWindow(s.Pauses) })
 }
 
-func (a *app) pauseSchedule(ctx context.Context, name string, f pauseFlags, dryRun bool) error {
+func (a *app) pauseSchedule(ctx context.Context, name string, pause pauseFlags, dryRun bool) error {
 	if dryRun {
 		s, err := a.client.Schedules.Get(ctx, name)
 		if err == nil {
@@ -118,7 +123,8 @@ func (a *app) pauseSchedule(ctx context.Context, name string, f pauseFlags, dryR
 		}
 		return a.confirmUnless(err, "schedule %s would be paused\n", name)
 	}
-	s, err := a.client.Schedules.Pause(ctx, name, f.reason, f.until)
+
+	s, err := a.client.Schedules.Pause(ctx, name, pause.reason, pause.until)
 	if err != nil {
 		return err
 	}
@@ -160,10 +166,12 @@ func (a *app) resumeSchedule(ctx context.Context, name string, dryRun bool) erro
 		_, err := a.client.Schedules.Get(ctx, name)
 		return a.confirmUnless(err, "schedule %s would be resumed\n", name)
 	}
+
 	s, err := a.client.Schedules.Resume(ctx, name)
 	if err != nil {
 		return err
 	}
+
 	next := "it has no upcoming ticks"
 	if s.NextAt != 0 {
 		next = "next tick " + output.FormatTimeUntil(s.NextAt, time.Now())
@@ -172,22 +180,24 @@ func (a *app) resumeSchedule(ctx context.Context, name string, dryRun bool) erro
 	return nil
 }
 
-func (a *app) startWindow(ctx context.Context, opts client.MaintenanceOptions, f pauseFlags) error {
-	res, err := a.client.Schedules.PauseMany(ctx, opts, f.reason, f.until)
+func (a *app) startWindow(ctx context.Context, opts client.MaintenanceOptions, pause pauseFlags) error {
+	res, err := a.client.Schedules.PauseMany(ctx, opts, pause.reason, pause.until)
 	if err != nil {
 		return err
 	}
 	if len(res.Schedules)+len(res.Denied) == 0 && !opts.All { // a mistyped host must stop a maintenance script
 		return exit.Failuref("run "+a.command("schedule ls")+" to list the schedules and their hosts", "no schedules match the filters")
 	}
+
 	verb := "is paused"
 	if res.DryRun {
 		verb = "would be paused"
 	}
-	a.printWindowSchedules(res, verb+untilSuffix(job.TimeOf(f.until)), "was already paused")
+	a.printWindowSchedules(res, verb+untilSuffix(job.TimeOf(pause.until)), "was already paused")
 	a.warnOfWorkInWindow(ctx, res.Schedules)
 	if !res.DryRun && !a.out.JSONMode {
-		a.out.StderrPrintf("maintenance window %s has %s; end it with %s\n", res.Window, textutil.FormatCount(res.Changed, "schedule"), a.command("schedule resume --window %s", res.Window))
+		a.out.StderrPrintf("maintenance window %s has %s; end it with %s\n",
+			res.Window, textutil.FormatCount(res.Changed, "schedule"), a.command("schedule resume --window %s", res.Window))
 	}
 	return a.finishWindowReport(res)
 }
@@ -198,12 +208,14 @@ func (a *app) reportEndedWindow(res *api.MaintenanceResult) error {
 		verb = "would be resumed"
 	}
 	a.printWindowSchedules(res, verb, "stays paused")
+
 	switch {
 	case a.out.JSONMode:
 	case res.Changed > 0:
 		a.out.StderrPrintf("the maintenance window has ended for %s\n", textutil.FormatCount(res.Changed, "schedule"))
 	case len(res.Schedules) == 0:
-		a.out.StderrPrintf("no matching maintenance window is open; end any other pause with %s or %s\n", a.command("schedule resume NAME"), a.command("schedule resume --window NAME"))
+		a.out.StderrPrintf("no matching maintenance window is open; end any other pause with %s or %s\n",
+			a.command("schedule resume NAME"), a.command("schedule resume --window NAME"))
 	}
 	return a.finishWindowReport(res)
 }
@@ -228,7 +240,8 @@ func (a *app) finishWindowReport(res *api.MaintenanceResult) error {
 		}
 	}
 	if len(res.Denied) > 0 {
-		return exit.Failuref("", "your roles do not allow you to change %s: %s", textutil.FormatCount(len(res.Denied), "matching schedule"), textutil.ListNames(res.Denied))
+		return exit.Failuref("", "your roles do not allow you to change %s: %s",
+			textutil.FormatCount(len(res.Denied), "matching schedule"), textutil.ListNames(res.Denied))
 	}
 	return nil
 }
@@ -247,17 +260,17 @@ func windowsText(s *api.Schedule) string {
 
 func schedulePausesText(pauses []job.SchedulePause) string {
 	var texts []string
-	for _, p := range pauses {
+	for _, pause := range pauses {
 		text := "its own pause"
-		if p.Window != "" {
-			text = "window " + p.Window
+		if pause.Window != "" {
+			text = "window " + pause.Window
 		}
-		if p.By != "" {
-			text += " by " + p.By
+		if pause.By != "" {
+			text += " by " + pause.By
 		}
-		text += untilSuffix(p.Until)
-		if p.Reason != "" {
-			text += " (" + p.Reason + ")"
+		text += untilSuffix(pause.Until)
+		if pause.Reason != "" {
+			text += " (" + pause.Reason + ")"
 		}
 		texts = append(texts, text)
 	}

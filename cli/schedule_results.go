@@ -13,15 +13,15 @@ import (
 
 // scheduleResultColumn returns the schedule's latest result. A cancellation does not hide earlier failures.
 func scheduleResultColumn(s *api.Schedule) string {
-	switch o := s.OutcomesOrZero(); {
-	case o.ConsecutiveFailures > 1 && o.LastFailure != nil:
-		return fmt.Sprintf("%s ×%d", o.LastFailure.State, o.ConsecutiveFailures)
-	case o.ConsecutiveFailures > 0 && o.LastFailure != nil:
-		return o.LastFailure.State
-	case o.MissedTicks > 0:
+	switch outcomes := s.OutcomesOrZero(); {
+	case outcomes.ConsecutiveFailures > 1 && outcomes.LastFailure != nil:
+		return fmt.Sprintf("%s ×%d", outcomes.LastFailure.State, outcomes.ConsecutiveFailures)
+	case outcomes.ConsecutiveFailures > 0 && outcomes.LastFailure != nil:
+		return outcomes.LastFailure.State
+	case outcomes.MissedTicks > 0:
 		return "missed"
-	case len(o.Recent) > 0:
-		return scheduleResultText(o.Recent[0])
+	case len(outcomes.Recent) > 0:
+		return scheduleResultText(outcomes.Recent[0])
 	}
 	return ""
 }
@@ -43,24 +43,26 @@ func lastSuccessTime(s *api.Schedule) job.Time {
 
 // scheduleFailuresText describes the failures since the last success, or returns "".
 func scheduleFailuresText(s *api.Schedule, now time.Time) string {
-	o := s.OutcomesOrZero()
-	if o.ConsecutiveFailures == 0 {
+	outcomes := s.OutcomesOrZero()
+	if outcomes.ConsecutiveFailures == 0 {
 		return ""
 	}
-	text := textutil.FormatCount(o.ConsecutiveFailures, "failure") + " since " + output.FormatTimestampWithAge(o.FailingSince, now)
-	isWarning := s.Rejection != "" && o.LastFailure != nil && o.LastFailure.State == job.ResultRejected
-	if o.LastError != "" && !isWarning {
-		text += ": " + o.LastError
+
+	text := textutil.FormatCount(outcomes.ConsecutiveFailures, "failure") + " since " +
+		output.FormatTimestampWithAge(outcomes.FailingSince, now)
+	isWarning := s.Rejection != "" && outcomes.LastFailure != nil && outcomes.LastFailure.State == job.ResultRejected
+	if outcomes.LastError != "" && !isWarning {
+		text += ": " + outcomes.LastError
 	}
 	return text
 }
 
 // withoutRepeatedError replaces the reasons of the ticks that were rejected with the schedule's current error.
 func withoutRepeatedError(s *api.Schedule, ticks []*api.Tick) []*api.Tick {
-	o := s.OutcomesOrZero()
-	for _, t := range ticks {
-		if o.ConsecutiveFailures > 0 && o.LastError != "" && strings.HasPrefix(t.Reason, o.LastError) {
-			t.Reason = "see the error above"
+	outcomes := s.OutcomesOrZero()
+	for _, tick := range ticks {
+		if outcomes.ConsecutiveFailures > 0 && outcomes.LastError != "" && strings.HasPrefix(tick.Reason, outcomes.LastError) {
+			tick.Reason = "see the error above"
 		}
 	}
 	return ticks
@@ -70,19 +72,20 @@ func (a *app) showScheduleResults(results []job.ScheduleResult) error {
 	if len(results) == 0 {
 		return nil
 	}
+
 	a.out.Printf("\nresults\n")
-	t := a.out.NewTable("PLANNED", "RESULT", "DURATION", "JOB")
-	for _, r := range results {
+	table := a.out.NewTable("PLANNED", "RESULT", "DURATION", "JOB")
+	for _, result := range results {
 		var id string
-		if r.Job != 0 {
-			id = r.Job.String()
-		} else if r.Run != 0 {
-			id = "run " + r.Run.String()
+		if result.Job != 0 {
+			id = result.Job.String()
+		} else if result.Run != 0 {
+			id = "run " + result.Run.String()
 		}
-		if r.Manual {
+		if result.Manual {
 			id += " (manual)"
 		}
-		t.AddRow(r.PlannedAt, scheduleResultText(r), output.FormatElapsed(r.Duration.Duration()), id)
+		table.AddRow(result.PlannedAt, scheduleResultText(result), output.FormatElapsed(result.Duration.Duration()), id)
 	}
-	return t.Flush()
+	return table.Flush()
 }

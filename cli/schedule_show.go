@@ -25,29 +25,30 @@ func newScheduleShowCmd(a *app) *cobra.Command {
 		Example: `  orrery schedule show nightly`,
 		Args:    oneArg("a schedule name"),
 		RunE: withArgs(func(ctx context.Context, args []string) error {
-			s, err := a.client.Schedules.Get(ctx, args[0])
+			schedule, err := a.client.Schedules.Get(ctx, args[0])
 			switch {
 			case err != nil:
 				return err
 			case a.out.JSONMode:
-				return a.out.PrintJSON(s)
+				return a.out.PrintJSON(schedule)
 			}
-			next, err := a.client.Schedules.NextTicks(ctx, s.Name, upcomingTickCount, time.Time{})
+
+			next, err := a.client.Schedules.NextTicks(ctx, schedule.Name, upcomingTickCount, time.Time{})
 			if err != nil {
 				return err
 			}
-			ticks, err := collectItems(a.client.Schedules.Ticks(ctx, s.Name, client.TickOptions{Limit: recentTickCount}))
+			ticks, err := collectItems(a.client.Schedules.Ticks(ctx, schedule.Name, client.TickOptions{Limit: recentTickCount}))
 			if err != nil {
 				return err
 			}
-			return a.showSchedule(s, next, ticks)
+			return a.showSchedule(schedule, next, ticks)
 		}),
 	}
 }
 
 func (a *app) showSchedule(s *api.Schedule, next *api.NextTicks, ticks []*api.Tick) error {
 	now := time.Now()
-	t := &s.Template
+	template := &s.Template
 	err := a.out.PrintFields(
 		"schedule", s.Name,
 		"description", s.Description,
@@ -67,16 +68,16 @@ func (a *app) showSchedule(s *api.Schedule, next *api.NextTicks, ticks []*api.Ti
 		"catch-up", catchUpText(s.CatchUp),
 		"overlap", s.Overlap,
 		"runs as", cmp.Or(s.RunAs, s.UpdatedBy),
-		"job", jobTemplateText(t),
+		"job", jobTemplateText(template),
 		"workflow", s.Workflow,
 		"input", string(s.Input),
-		"delay", output.DurationOrEmpty(t.Delay),
-		"timeout", output.DurationOrEmpty(t.Timeout),
-		"expires in", output.DurationOrEmpty(t.ExpiresIn),
-		"retention", output.DurationOrEmpty(t.Retention),
-		"tags", strings.Join(t.Tags, ", "),
-		"secrets", strings.Join(t.Secrets, ", "),
-		"metadata", labelsText(t.Metadata),
+		"delay", output.DurationOrEmpty(template.Delay),
+		"timeout", output.DurationOrEmpty(template.Timeout),
+		"expires in", output.DurationOrEmpty(template.ExpiresIn),
+		"retention", output.DurationOrEmpty(template.Retention),
+		"tags", strings.Join(template.Tags, ", "),
+		"secrets", strings.Join(template.Secrets, ", "),
+		"metadata", labelsText(template.Metadata),
 		"ticks", tickCountsText(s.Ticks),
 		"queued tick", output.FormatTimestampWithAge(s.Queued, now),
 		"unfinished", openJobsText(s),
@@ -87,7 +88,8 @@ func (a *app) showSchedule(s *api.Schedule, next *api.NextTicks, ticks []*api.Ti
 	if err != nil {
 		return err
 	}
-	a.out.PrintSection("payload", jobPayloadText(&job.Job{Spec: &t.Spec}))
+
+	a.out.PrintSection("payload", jobPayloadText(&job.Job{Spec: &template.Spec}))
 	if len(s.Warnings) > 0 {
 		a.out.Printf("\n")
 		a.printWarnings(s.Warnings)
@@ -95,13 +97,15 @@ func (a *app) showSchedule(s *api.Schedule, next *api.NextTicks, ticks []*api.Ti
 	if err := a.showScheduleResults(s.OutcomesOrZero().Recent); err != nil {
 		return err
 	}
-	head := "next"
+
+	heading := "next"
 	if next.Paused && next.PausedUntil == 0 {
-		head = "next (if resumed)"
+		heading = "next (if resumed)"
 	}
-	if err := a.showUpcomingTicks(head, next.Next, now); err != nil || len(ticks) == 0 {
+	if err := a.showUpcomingTicks(heading, next.Next, now); err != nil || len(ticks) == 0 {
 		return err
 	}
+
 	a.out.Printf("\nhistory\n")
 	return a.showTicks(withoutRepeatedError(s, ticks))
 }
@@ -128,23 +132,23 @@ func scheduleStateText(s *api.Schedule, now time.Time) string {
 	return s.State
 }
 
-func catchUpText(c job.CatchUp) string {
-	text := c.Policy.String()
-	if c.Policy != job.CatchUpNone {
-		text += fmt.Sprintf(", up to %s late", c.Window)
+func catchUpText(catchUp job.CatchUp) string {
+	text := catchUp.Policy.String()
+	if catchUp.Policy != job.CatchUpNone {
+		text += fmt.Sprintf(", up to %s late", catchUp.Window)
 	}
-	if c.Policy == job.CatchUpAll {
-		text += fmt.Sprintf(", at most %d ticks", c.Max)
+	if catchUp.Policy == job.CatchUpAll {
+		text += fmt.Sprintf(", at most %d ticks", catchUp.Max)
 	}
 	return text
 }
 
-func tickCountsText(c job.TickCounts) string {
-	parts := []string{fmt.Sprintf("%d fired", c.Fired)}
+func tickCountsText(counts job.TickCounts) string {
+	parts := []string{fmt.Sprintf("%d fired", counts.Fired)}
 	for _, x := range []struct {
 		n    int64
 		what string
-	}{{c.Missed, "missed"}, {c.Skipped, "skipped"}, {c.Paused, "paused"}, {c.Unknown, "unknown"}} {
+	}{{counts.Missed, "missed"}, {counts.Skipped, "skipped"}, {counts.Paused, "paused"}, {counts.Unknown, "unknown"}} {
 		if x.n > 0 {
 			parts = append(parts, fmt.Sprintf("%d %s", x.n, x.what))
 		}
@@ -156,14 +160,16 @@ func openJobsText(s *api.Schedule) string {
 	if s.Open == 0 {
 		return ""
 	}
+
 	const maxShown = 5
 	var ids []string
 	for _, id := range s.OpenJobs[max(0, len(s.OpenJobs)-maxShown):] {
 		ids = append(ids, id.String())
 	}
+
 	text := fmt.Sprintf("%s: %s", textutil.FormatCount(s.Open, scheduledWorkNoun(s.Workflow)), strings.Join(ids, ", "))
-	if n := s.Open - int64(len(ids)); n > 0 {
-		text += fmt.Sprintf(" and %d more", n)
+	if omitted := s.Open - int64(len(ids)); omitted > 0 {
+		text += fmt.Sprintf(" and %d more", omitted)
 	}
 	return text
 }

@@ -17,7 +17,7 @@ import (
 )
 
 func newScheduleNextCmd(a *app) *cobra.Command {
-	var n int
+	var count int
 	var from time.Time
 	cmd := &cobra.Command{
 		Use:   "next NAME",
@@ -26,10 +26,11 @@ func newScheduleNextCmd(a *app) *cobra.Command {
   orrery schedule next nightly -n 5 --from 2027-03-26T00:00:00Z`,
 		Args: oneArg("a schedule name"),
 		RunE: withArgs(func(ctx context.Context, args []string) error {
-			if n < 1 {
-				return exit.Usagef("-n is %d; it must be 1 or more", n)
+			if count < 1 {
+				return exit.Usagef("-n is %d; it must be 1 or more", count)
 			}
-			next, err := a.client.Schedules.NextTicks(ctx, args[0], n, from)
+
+			next, err := a.client.Schedules.NextTicks(ctx, args[0], count, from)
 			switch {
 			case err != nil:
 				return err
@@ -42,15 +43,17 @@ func newScheduleNextCmd(a *app) *cobra.Command {
 				a.out.StderrPrintf("no upcoming ticks; run %s for details\n", a.command("schedule show %s", args[0]))
 				return nil
 			}
+
 			now := time.Now()
-			t := a.out.NewTable("PLANNED", "FIRES", "UTC")
-			for _, p := range next.Next {
-				t.AddRow(plannedTimeText(p), output.FormatTimeUntil(p.FiresAt, now), p.FiresAt)
+			table := a.out.NewTable("PLANNED", "FIRES", "UTC")
+			for _, tick := range next.Next {
+				table.AddRow(plannedTimeText(tick), output.FormatTimeUntil(tick.FiresAt, now), tick.FiresAt)
 			}
-			return t.Flush()
+			return table.Flush()
 		}),
 	}
-	cmd.Flags().IntVarP(&n, "count", "n", 10, "number of ticks to show")
+
+	cmd.Flags().IntVarP(&count, "count", "n", 10, "number of ticks to show")
 	cmd.Flags().Var(flagtypes.FutureTime(&from), "from", "show ticks from this `time`, in RFC 3339 format or as a duration from now (default now)")
 	return cmd
 }
@@ -68,10 +71,12 @@ func newScheduleTicksCmd(a *app) *cobra.Command {
 			if err := checkLimit(opts.Limit); err != nil {
 				return err
 			}
+
 			ticks, err := collectItems(a.client.Schedules.Ticks(cmd.Context(), args[0], opts))
 			if err != nil {
 				return err
 			}
+
 			switch {
 			case a.out.JSONMode:
 				return output.PrintJSONLines(a.out, ticks)
@@ -82,12 +87,13 @@ func newScheduleTicksCmd(a *app) *cobra.Command {
 			return a.showTicks(ticks)
 		},
 	}
+
 	cmd.Flags().IntVar(&opts.Limit, "limit", 20, "maximum number of entries to list, or 0 for the whole retained history")
 	return cmd
 }
 
 func (a *app) showTicks(ticks []*api.Tick) error {
-	t := a.out.NewTable("PLANNED", "ACTION", "LATE", "JOB", "REASON")
+	table := a.out.NewTable("PLANNED", "ACTION", "LATE", "JOB", "REASON")
 	for _, tick := range ticks {
 		action := tickActionText(&tick.Tick)
 		late := ""
@@ -100,13 +106,14 @@ func (a *app) showTicks(ticks []*api.Tick) error {
 		} else if tick.Run != 0 {
 			id = "run " + tick.Run.String()
 		}
+
 		reason := tick.Reason
 		if tick.Through != 0 {
 			reason = strings.TrimSuffix("through "+tick.Through.String()+": "+reason, ": ")
 		}
-		t.AddRow(tick.Planned, action, late, id, reason)
+		table.AddRow(tick.Planned, action, late, id, reason)
 	}
-	return t.Flush()
+	return table.Flush()
 }
 
 // tickActionText returns the action of a history entry, and the number of ticks if it covers several.

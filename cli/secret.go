@@ -59,26 +59,29 @@ one-line value is removed.`,
 			if problem := job.ValidateSecretValue(value); problem != "" {
 				return exit.Usagef("the value %s", problem)
 			}
+
 			_, err = a.client.Secrets.Put(ctx, args[0], value)
 			return a.confirmUnless(err, "secret %s set\n", args[0])
 		}),
 	}
+
 	cmd.Flags().StringVar(&file, "file", "", "`file` that contains the value (default: standard input)")
 	return cmd
 }
 
 // readSecretValue reads a value from a file, or from standard input if path is empty.
 func (a *app) readSecretValue(path string) (string, error) {
-	in := a.stdin
+	reader := a.stdin
 	if path != "" {
 		f, err := os.Open(path)
 		if err != nil {
 			return "", err
 		}
 		defer f.Close()
-		in = f
+		reader = f
 	}
-	data, err := io.ReadAll(io.LimitReader(in, 2*job.MaxSecretBytes))
+
+	data, err := io.ReadAll(io.LimitReader(reader, 2*job.MaxSecretBytes))
 	if line, rest, found := strings.Cut(string(data), "\n"); found && rest == "" {
 		return strings.TrimSuffix(line, "\r"), err
 	}
@@ -120,16 +123,18 @@ func newSecretRotateCmd(a *app) *cobra.Command {
 node must already have that key. The values do not change.`,
 		Args: noArgs,
 		RunE: withArgs(func(ctx context.Context, _ []string) error {
-			r, err := a.client.Secrets.Rotate(ctx)
+			result, err := a.client.Secrets.Rotate(ctx)
 			if err != nil {
 				return err
 			}
+
 			if a.out.JSONMode {
-				err = a.out.PrintJSONLine(r)
+				err = a.out.PrintJSONLine(result)
 			}
-			a.out.PrintfUnlessJSON("re-encrypted %s with key %s\n", textutil.FormatCount(r.Reencrypted, "secret"), r.KeyID)
-			if len(r.Remaining) > 0 {
-				return fmt.Errorf("these secrets still use another key: %s; add that key to the key file and try again, or set them again", strings.Join(r.Remaining, ", "))
+			a.out.PrintfUnlessJSON("re-encrypted %s with key %s\n", textutil.FormatCount(result.Reencrypted, "secret"), result.KeyID)
+			if len(result.Remaining) > 0 {
+				return fmt.Errorf("these secrets still use another key: %s; add that key to the key file and try again, or set them again",
+					strings.Join(result.Remaining, ", "))
 			}
 			return err
 		}),

@@ -66,6 +66,7 @@ override environment variables, which override the file.`,
 			if err := checkClusterFlags(cmd, &cfg); err != nil {
 				return err
 			}
+
 			cfg.Log = a.initDaemonOutput(cmd.Context(), &logs)
 			var err error
 			cfg.Token, err = a.loadTokenWithCreateHint()
@@ -77,8 +78,10 @@ override environment variables, which override the file.`,
 			cfg.Version = version()
 			cfg.Watchdog = nodeWatchdogTimeout
 			if cfg.MetricsLabelLimit == 0 {
-				cfg.MetricsLabelLimit = -1 // 0 on the command line means a limit of zero; server.Config uses -1 for that, because its 0 selects the default
+				// The flag's 0 is a limit of zero. server.Config uses -1 for that, because its 0 selects the default.
+				cfg.MetricsLabelLimit = -1
 			}
+
 			return a.runWithLocalNode(cmd.Context(), cfg, func(ctx context.Context, s *server.Server) error {
 				port := ""
 				if addr := s.ClusterAddr(); addr != "" {
@@ -89,6 +92,7 @@ override environment variables, which override the file.`,
 			})
 		},
 	}
+
 	registerNodeFlags(cmd, &cfg)
 	registerServerFlags(cmd, &cfg)
 	registerOIDCFlags(cmd.Flags(), &cfg.OIDC)
@@ -102,34 +106,60 @@ override environment variables, which override the file.`,
 // `orrery dev` are added by registerNodeFlags.
 func registerServerFlags(cmd *cobra.Command, cfg *server.Config) {
 	flags := cmd.Flags()
-	flags.StringVar(&cfg.Cluster, "cluster", "", "TCP and UDP `address` to listen on for other nodes, such as :7701 (default: run as a standalone node)")
-	flags.StringVar(&cfg.Advertise, "advertise", "", "cluster `address` to advertise to other nodes (default: --cluster, or the host's private address)")
-	flags.StringVar(&cfg.HTTPAdvertise, "http-advertise", "", "`URL` that clients and agents use to reach this node's HTTP API (default: derived from the node's addresses)")
-	flags.StringSliceVar(&cfg.Join, "join", nil, "comma-separated cluster `addresses` of other nodes; at least one address must be reachable; may be repeated")
-	flags.IntVar(&cfg.BootstrapExpect, "bootstrap-expect", 0, "bootstrap a new cluster with this `number` of new nodes, including this node; "+
-		"if you set this flag to 1, use it only for the first start, and use --join instead afterward")
-	flags.StringVar(&cfg.ClusterKeyFile, "cluster-key-file", "", "`file` with the cluster key, which must be the same on every node; see \"orrery cluster key\"")
-	flags.DurationVar(&cfg.ElectionTimeout, "election-timeout", time.Second, "how long a follower waits without contact from the leader before it starts an election")
-	flags.Var(flagtypes.ByteSize(&cfg.Memory, memory.MinBudgetBytes), "memory", "memory limit as a `size` such as 512MB; new jobs are rejected near the limit "+
-		"(default: the cgroup limit, or 75% of the machine's memory)")
-	flags.Var(flagtypes.ByteSize(&cfg.DiskReserve, 8<<20), "disk-reserve", "disk space to reserve for finishing accepted work, as a `size` such as 2GB; new work is rejected when "+
-		"free space falls below this reserve plus the database size (default: 25% of the disk, at most 512MiB)")
-	flags.IntVar(&cfg.MaxConnections, "max-connections", 0, "maximum number of client and agent connections; the node lowers this number if the open file limit is too low "+
-		"(default: as many as fit in --memory, from 256 to 65536)")
-	flags.IntVar(&cfg.MetricsLabelLimit, "metrics-label-limit", 100, "maximum number of queues that get their own series in /metrics; job types and schedules have separate limits of the same size; "+
-		"the remaining queues and types are summed under the label value _other; set 0 to sum them all")
-	flags.Var(flagtypes.DurationOrOff(&cfg.BackupEvery, time.Minute), "backup-every", "interval between automatic backups to the data directory, or off; also between full copies to --backup-to, where off means 1d (default 1d)")
-	flags.IntVar(&cfg.BackupKeep, "backup-keep", 3, "number of automatic backups to keep, and of intervals that stay restorable from --backup-to")
-	flags.StringVar(&cfg.BackupTo, "backup-to", "", "`location` of the continuous backup: s3://BUCKET/PREFIX, or a directory that all nodes share")
-	flags.StringArrayVar(&cfg.BackupEncryptTo, "backup-encrypt-to", nil, "encrypt every backup that the node writes or serves to this public `key` (repeatable); see \"orrery backup keygen\"")
-	flags.StringVar(&cfg.TLSCert, "tls-cert", "", "PEM `file` with the TLS certificate chain for the HTTP API; reloaded when the file changes")
-	flags.StringSliceVar(&cfg.NotifyAllow, "notify-allow", nil, "non-public `addresses` that channels, heartbeats and notify steps may connect to, such as 10.1.0.0/16,127.0.0.1:9000")
-	flags.StringSliceVar(&cfg.TrustedProxies, "trusted-proxies", nil, "comma-separated `CIDRs` of the reverse proxies whose X-Forwarded-For header identifies the client in the audit log and the node's log")
-	flags.StringVar(&cfg.HeartbeatURLFile, "heartbeat-url-file", "", "`file` with the URL of a dead man's switch, which the leader requests while the cluster accepts writes")
-	flags.Var(flagtypes.DurationOrOff(&cfg.HeartbeatEvery, time.Second), "heartbeat-every", "interval between requests to the heartbeat URL, or off (default 1m)")
-	flags.BoolVar(&cfg.TLSAuto, "tls-auto", false, "serve HTTPS with a certificate from a CA that is derived from --cluster-key-file; see \"orrery cluster ca\"")
-	flags.StringSliceVar(&cfg.TLSNames, "tls-names", nil, "additional comma-separated host `names` or IP addresses for the --tls-auto certificate, such as a load balancer's name")
+	flags.StringVar(&cfg.Cluster, "cluster", "",
+		"TCP and UDP `address` to listen on for other nodes, such as :7701 (default: run as a standalone node)")
+	flags.StringVar(&cfg.Advertise, "advertise", "",
+		"cluster `address` to advertise to other nodes (default: --cluster, or the host's private address)")
+	flags.StringVar(&cfg.HTTPAdvertise, "http-advertise", "",
+		"`URL` that clients and agents use to reach this node's HTTP API (default: derived from the node's addresses)")
+	flags.StringSliceVar(&cfg.Join, "join", nil,
+		"comma-separated cluster `addresses` of other nodes; at least one address must be reachable; may be repeated")
+	flags.IntVar(&cfg.BootstrapExpect, "bootstrap-expect", 0,
+		"bootstrap a new cluster with this `number` of new nodes, including this node; "+
+			"if you set this flag to 1, use it only for the first start, and use --join instead afterward")
+	flags.StringVar(&cfg.ClusterKeyFile, "cluster-key-file", "",
+		"`file` with the cluster key, which must be the same on every node; see \"orrery cluster key\"")
+	flags.DurationVar(&cfg.ElectionTimeout, "election-timeout", time.Second,
+		"how long a follower waits without contact from the leader before it starts an election")
+
+	flags.Var(flagtypes.ByteSize(&cfg.Memory, memory.MinBudgetBytes), "memory",
+		"memory limit as a `size` such as 512MB; new jobs are rejected near the limit "+
+			"(default: the cgroup limit, or 75% of the machine's memory)")
+	flags.Var(flagtypes.ByteSize(&cfg.DiskReserve, 8<<20), "disk-reserve",
+		"disk space to reserve for finishing accepted work, as a `size` such as 2GB; new work is rejected when "+
+			"free space falls below this reserve plus the database size (default: 25% of the disk, at most 512MiB)")
+	flags.IntVar(&cfg.MaxConnections, "max-connections", 0,
+		"maximum number of client and agent connections; the node lowers this number if the open file limit is too low "+
+			"(default: as many as fit in --memory, from 256 to 65536)")
+	flags.IntVar(&cfg.MetricsLabelLimit, "metrics-label-limit", 100,
+		"maximum number of queues that get their own series in /metrics; job types and schedules have separate limits of the same size; "+
+			"the remaining queues and types are summed under the label value _other; set 0 to sum them all")
+
+	flags.Var(flagtypes.DurationOrOff(&cfg.BackupEvery, time.Minute), "backup-every",
+		"interval between automatic backups to the data directory, or off; also between full copies to --backup-to, where off means 1d (default 1d)")
+	flags.IntVar(&cfg.BackupKeep, "backup-keep", 3,
+		"number of automatic backups to keep, and of intervals that stay restorable from --backup-to")
+	flags.StringVar(&cfg.BackupTo, "backup-to", "",
+		"`location` of the continuous backup: s3://BUCKET/PREFIX, or a directory that all nodes share")
+	flags.StringArrayVar(&cfg.BackupEncryptTo, "backup-encrypt-to", nil,
+		"encrypt every backup that the node writes or serves to this public `key` (repeatable); see \"orrery backup keygen\"")
+
+	flags.StringVar(&cfg.TLSCert, "tls-cert", "",
+		"PEM `file` with the TLS certificate chain for the HTTP API; reloaded when the file changes")
+	flags.StringSliceVar(&cfg.NotifyAllow, "notify-allow", nil,
+		"non-public `addresses` that channels, heartbeats and notify steps may connect to, such as 10.1.0.0/16,127.0.0.1:9000")
+	flags.StringSliceVar(&cfg.TrustedProxies, "trusted-proxies", nil,
+		"comma-separated `CIDRs` of the reverse proxies whose X-Forwarded-For header identifies the client in the audit log and the node's log")
+	flags.StringVar(&cfg.HeartbeatURLFile, "heartbeat-url-file", "",
+		"`file` with the URL of a dead man's switch, which the leader requests while the cluster accepts writes")
+	flags.Var(flagtypes.DurationOrOff(&cfg.HeartbeatEvery, time.Second), "heartbeat-every",
+		"interval between requests to the heartbeat URL, or off (default 1m)")
+	flags.BoolVar(&cfg.TLSAuto, "tls-auto", false,
+		"serve HTTPS with a certificate from a CA that is derived from --cluster-key-file; see \"orrery cluster ca\"")
+	flags.StringSliceVar(&cfg.TLSNames, "tls-names", nil,
+		"additional comma-separated host `names` or IP addresses for the --tls-auto certificate, such as a load balancer's name")
 	flags.StringVar(&cfg.TLSKey, "tls-key", "", "PEM `file` with the private key for --tls-cert")
+
 	flagtypes.RestrictRange(cmd, "bootstrap-expect", &cfg.BootstrapExpect, 0, maxBootstrapExpect, strconv.Itoa)
 	flagtypes.RestrictRange(cmd, "election-timeout", &cfg.ElectionTimeout, 50*time.Millisecond, time.Minute, flagtypes.FormatDuration)
 	flagtypes.RestrictRange(cmd, "max-connections", &cfg.MaxConnections, 16, 1_000_000, strconv.Itoa)
@@ -138,13 +168,17 @@ func registerServerFlags(cmd *cobra.Command, cfg *server.Config) {
 }
 
 func registerOIDCFlags(flags *pflag.FlagSet, cfg *server.OIDCConfig) {
-	flags.StringVar(&cfg.Issuer, "oidc-issuer", "", "`URL` of the OpenID Connect provider for single sign-on; see /docs/operations/single-sign-on")
+	flags.StringVar(&cfg.Issuer, "oidc-issuer", "",
+		"`URL` of the OpenID Connect provider for single sign-on; see /docs/operations/single-sign-on")
 	flags.StringVar(&cfg.ClientID, "oidc-client-id", "", "client `ID` that the OpenID Connect provider assigned to Orrery")
-	flags.StringVar(&cfg.ClientSecretFile, "oidc-client-secret-file", "", "`file` with the OpenID Connect client secret; omit it for a public client")
-	flags.StringVar(&cfg.RedirectURL, "oidc-redirect-url", "", "redirect `URL` that is registered with the provider: the dashboard's URL followed by /sso/callback")
+	flags.StringVar(&cfg.ClientSecretFile, "oidc-client-secret-file", "",
+		"`file` with the OpenID Connect client secret; omit it for a public client")
+	flags.StringVar(&cfg.RedirectURL, "oidc-redirect-url", "",
+		"redirect `URL` that is registered with the provider: the dashboard's URL followed by /sso/callback")
 	flags.StringVar(&cfg.UsernameClaim, "oidc-username-claim", "", "`claim` that names the user (default: email)")
 	flags.StringVar(&cfg.GroupsClaim, "oidc-groups-claim", "", "`claim` that lists the user's groups (default: groups)")
-	flags.StringSliceVar(&cfg.Scopes, "oidc-scopes", nil, "comma-separated `scopes` to request besides openid (default: email, profile, and groups if the provider lists it)")
+	flags.StringSliceVar(&cfg.Scopes, "oidc-scopes", nil,
+		"comma-separated `scopes` to request besides openid (default: email, profile, and groups if the provider lists it)")
 }
 
 func registerConfigFlag(cmd *cobra.Command, file *string) {
@@ -190,6 +224,7 @@ func checkClusterFlags(cmd *cobra.Command, cfg *server.Config) error {
 	if cfg.Cluster != "" {
 		return nil
 	}
+
 	for _, name := range []string{"join", "bootstrap-expect", "advertise", "cluster-key-file"} {
 		if cmd.Flags().Changed(name) && (name != "cluster-key-file" || !cfg.TLSAuto) {
 			return exit.Usagef("--%s requires --cluster", name).
@@ -203,7 +238,9 @@ func checkClusterFlags(cmd *cobra.Command, cfg *server.Config) error {
 func registerNodeFlags(cmd *cobra.Command, cfg *server.Config) {
 	cmd.Flags().StringVar(&cfg.Data, "data", defaultDataDir, "`directory` in which the node stores its data")
 	cmd.Flags().StringVar(&cfg.HTTP, "http", "127.0.0.1:7700", "HTTP `address` to listen on; port 0 selects a free port")
-	cmd.Flags().StringVar(&cfg.PprofAddr, "pprof-addr", "", "loopback `address` on which to serve /debug/pprof, such as 127.0.0.1:6060 (default: disabled)")
-	cmd.Flags().StringVar(&cfg.SecretsKeyFile, "secrets-key-file", "", "`file` with the keys that encrypt secrets, one per line; see \"orrery secret keygen\"")
+	cmd.Flags().StringVar(&cfg.PprofAddr, "pprof-addr", "",
+		"loopback `address` on which to serve /debug/pprof, such as 127.0.0.1:6060 (default: disabled)")
+	cmd.Flags().StringVar(&cfg.SecretsKeyFile, "secrets-key-file", "",
+		"`file` with the keys that encrypt secrets, one per line; see \"orrery secret keygen\"")
 	_ = cmd.MarkFlagDirname("data")
 }

@@ -23,18 +23,22 @@ func runAsService() bool {
 type windowsService struct{}
 
 // Execute runs the process's command line, and treats a stop request like SIGTERM. args[0] is the service's name.
-func (windowsService) Execute(args []string, requests <-chan svc.ChangeRequest, report chan<- svc.Status) (serviceSpecific bool, code uint32) {
+func (windowsService) Execute(args []string, requests <-chan svc.ChangeRequest,
+	report chan<- svc.Status,
+) (serviceSpecific bool, code uint32) {
 	out := io.Discard
 	if log, err := eventlog.Open(args[0]); err == nil {
 		defer log.Close()
 		out = eventLogWriter{log}
 	}
+
 	ctx, cancel := context.WithCancelCause(context.Background())
 	defer cancel(nil)
 	exited := make(chan int, 1)
 	go func() {
 		exited <- Run(ctx, Env{In: strings.NewReader(""), Out: out, Err: out, Getenv: os.Getenv}, os.Args[1:])
 	}()
+
 	status := svc.Status{State: svc.Running, Accepts: svc.AcceptStop | svc.AcceptPreShutdown}
 	var draining <-chan time.Time
 	for {

@@ -27,23 +27,26 @@ immediately. To configure an individual node, use the flags of "orrery server".`
   orrery settings set retention_completed=7d cancel_grace=30s
   orrery settings reset cancel_grace`,
 	}
+
 	asCommandGroup(cmd, newSettingsSetCmd(a), newSettingsResetCmd(a), newSettingsLimitsCmd(a))
 	cmd.RunE = withArgs(func(ctx context.Context, args []string) error {
 		if len(args) > 0 {
 			return unknownCommandError(cmd, args)
 		}
-		s, err := a.client.Settings.Get(ctx)
+
+		current, err := a.client.Settings.Get(ctx)
 		switch {
 		case err != nil:
 			return err
 		case a.out.JSONMode:
-			return a.out.PrintJSON(s)
+			return a.out.PrintJSON(current)
 		}
-		t := a.out.NewTable("SETTING", "VALUE", "DEFAULT", "DESCRIPTION")
-		for _, setting := range s.Settings {
-			t.AddRow(setting.Name, setting.Value, setting.Default, setting.Description)
+
+		table := a.out.NewTable("SETTING", "VALUE", "DEFAULT", "DESCRIPTION")
+		for _, setting := range current.Settings {
+			table.AddRow(setting.Name, setting.Value, setting.Default, setting.Description)
 		}
-		return t.Flush()
+		return table.Flush()
 	})
 	return cmd
 }
@@ -113,19 +116,20 @@ func newSettingsResetCmd(a *app) *cobra.Command {
 // leaves validation to the node, because the node may support settings that are unknown to this
 // version of the CLI.
 func changeSettings(cmd *cobra.Command, a *app, change client.SettingsChange) error {
-	s, err := a.client.Settings.Patch(cmd.Context(), change)
+	updated, err := a.client.Settings.Patch(cmd.Context(), change)
 	switch {
 	case err != nil:
 		return err
 	case a.out.JSONMode:
-		return a.out.PrintJSON(s)
+		return a.out.PrintJSON(updated)
 	}
-	named := func(name string) bool {
+
+	isChanged := func(name string) bool {
 		_, set := change.Values[name]
 		return set || slices.Contains(change.Reset, name)
 	}
-	for _, setting := range s.Settings {
-		if named(setting.Name) {
+	for _, setting := range updated.Settings {
+		if isChanged(setting.Name) {
 			a.out.Printf("%s is %s\n", setting.Name, setting.Value)
 		}
 	}

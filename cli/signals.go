@@ -53,29 +53,32 @@ const duplicateSignalWindow = time.Second
 func handleSignals(cancel context.CancelCauseFunc, hangup *SIGHUPHandler, exitNow func(code int)) {
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
-	hups := make(chan os.Signal, 1)
+	hangups := make(chan os.Signal, 1)
 	if !signal.Ignored(syscall.SIGHUP) { // under nohup, SIGHUP is ignored and must stay ignored
-		signal.Notify(hups, syscall.SIGHUP)
+		signal.Notify(hangups, syscall.SIGHUP)
 	}
+
 	stopping, stop := context.WithCancel(context.Background())
 	go func() { // SIGHUP gets its own goroutine, so that a slow reload cannot delay SIGINT or SIGTERM
 		defer stop()
-		for range hups {
+		for range hangups {
 			if stopping.Err() != nil || !hangup.tryReload() {
 				return
 			}
 		}
 	}()
+
 	go func() {
 		select {
 		case <-signals:
 			stop()
 		case <-stopping.Done():
 		}
-		first := time.Now()
+
+		firstSignalAt := time.Now()
 		cancel(exit.ErrInterrupted)
 		for range signals {
-			if time.Since(first) >= duplicateSignalWindow {
+			if time.Since(firstSignalAt) >= duplicateSignalWindow {
 				exitNow(exit.Interrupted)
 			}
 		}

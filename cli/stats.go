@@ -17,27 +17,27 @@ func newStatsCmd(a *app) *cobra.Command {
 		Short: "Show job counts, wait times and throughput by job type",
 		Args:  noArgs,
 		RunE: withArgs(func(ctx context.Context, _ []string) error {
-			s, err := a.client.Monitoring.Stats(ctx)
+			stats, err := a.client.Monitoring.Stats(ctx)
 			switch {
 			case err != nil:
 				return err
 			case a.out.JSONMode:
-				return a.out.PrintJSON(s)
+				return a.out.PrintJSON(stats)
 			}
-			all := api.TypeStats{Type: "(all)", Counts: s.Counts, QueueActivity: s.QueueActivity}
-			return a.showTypeStats(append(s.Types, all), s.OmittedTypeCount, time.Now())
+
+			total := api.TypeStats{Type: "(all)", Counts: stats.Counts, QueueActivity: stats.QueueActivity}
+			return a.showTypeStats(append(stats.Types, total), stats.OmittedTypeCount, time.Now())
 		}),
 	}
 }
 
-// showTypeStats prints a table of statistics by job type. Its second argument is the number of
-// types that were left out of the list.
-func (a *app) showTypeStats(types []api.TypeStats, more int, now time.Time) error {
+// showTypeStats prints a table of statistics by job type. omitted is the number of types that were left out.
+func (a *app) showTypeStats(types []api.TypeStats, omitted int, now time.Time) error {
 	if err := top.TypeStatsTable(a.out.Stdout, types, now).Flush(); err != nil {
 		return err
 	}
-	if more > 0 {
-		a.out.StderrPrintf("%s with less activity not shown\n", textutil.FormatCount(more, "type"))
+	if omitted > 0 {
+		a.out.StderrPrintf("%s with less activity not shown\n", textutil.FormatCount(omitted, "type"))
 	}
 	return nil
 }

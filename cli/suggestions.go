@@ -19,40 +19,42 @@ import (
 // explainFlagError converts a flag parsing error into a usage error, and suggests a similar flag or
 // value if there is one.
 func explainFlagError(cmd *cobra.Command, err error) error {
-	e := &exit.Error{
+	usageErr := &exit.Error{
 		Code:    exit.Usage,
 		Message: err.Error(),
 		Hint:    fmt.Sprintf("run `%s --help` to list the flags", cmd.CommandPath()),
 	}
+
 	if unknown, ok := errors.AsType[*pflag.NotExistError](err); ok {
-		return unknownFlagError(cmd, e, unknown)
+		return unknownFlagError(cmd, usageErr, unknown)
 	}
 	if missing, ok := errors.AsType[*pflag.ValueRequiredError](err); ok {
 		valueName, _ := pflag.UnquoteUsage(missing.GetFlag())
-		e.Message = fmt.Sprintf("--%s requires a value: %s", missing.GetFlag().Name, valueName)
-		return e
+		usageErr.Message = fmt.Sprintf("--%s requires a value: %s", missing.GetFlag().Name, valueName)
+		return usageErr
 	}
 	if invalid, ok := errors.AsType[*pflag.InvalidValueError](err); ok {
-		e.Message = fmt.Sprintf("--%s: %s", invalid.GetFlag().Name, invalidValueText(invalid))
+		usageErr.Message = fmt.Sprintf("--%s: %s", invalid.GetFlag().Name, invalidValueText(invalid))
 		typed := fmt.Sprintf("%s --%s %s", commandPath(cmd), invalid.GetFlag().Name, invalid.GetValue())
-		e.Hint = cmp.Or(mistakeHint(cmd, typed), e.Hint)
+		usageErr.Hint = cmp.Or(mistakeHint(cmd, typed), usageErr.Hint)
 	}
-	return e
+	return usageErr
 }
 
-func unknownFlagError(cmd *cobra.Command, e *exit.Error, unknown *pflag.NotExistError) error {
+func unknownFlagError(cmd *cobra.Command, usageErr *exit.Error, unknown *pflag.NotExistError) error {
 	typed, shorthands := "--"+unknown.GetSpecifiedName(), unknown.GetSpecifiedShortnames()
 	if shorthands != "" { // pflag parses "-payload" as a group of short flags
 		typed, _, _ = strings.Cut("-"+shorthands, "=")
 	}
-	e.Message = "unknown flag " + output.CollapseAndTruncate(typed, 40)
+
+	usageErr.Message = "unknown flag " + output.CollapseAndTruncate(typed, 40)
 	if guess := guessFlag(cmd, typed); guess != "" {
-		e.Hint = fmt.Sprintf("did you mean %s? %s", guess, e.Hint)
+		usageErr.Hint = fmt.Sprintf("did you mean %s? %s", guess, usageErr.Hint)
 	}
 	if shorthands != "" && strings.Contains(cmd.Use, "-- ") { // as in "orrery exec ls -la"
-		e.Hint += "; put the command to run and its flags after --"
+		usageErr.Hint += "; put the command to run and its flags after --"
 	}
-	return e.WithHint(cmp.Or(mistakeHint(cmd, commandPath(cmd)+" "+typed), e.Hint))
+	return usageErr.WithHint(cmp.Or(mistakeHint(cmd, commandPath(cmd)+" "+typed), usageErr.Hint))
 }
 
 // invalidValueText explains why a flag's value is invalid.
@@ -61,6 +63,7 @@ func invalidValueText(invalid *pflag.InvalidValueError) string {
 	if e, ok := errors.AsType[*job.EnumError](err); ok {
 		return e.MessageWithSuggestion(guessName(strings.ToLower(e.Value), e.Known))
 	}
+
 	// The error messages from package strconv are written for programmers. Replace them with
 	// messages for users.
 	number, isNumber := errors.AsType[*strconv.NumError](err)
@@ -86,14 +89,16 @@ func unknownCommandError(cmd *cobra.Command, args []string) error {
 	switch guess := guessCommand(cmd, args); {
 	case guess != nil && (hint == "" || guess.Parent() != cmd): // a two-word guess is more precise than advice
 		hint = "did you mean " + suggestCommand(cmd, commandPath(guess)) + "?"
-	case hint != "":
+	case hint != "": // keep it
 	case cmd.HasParent():
 		hint = "its commands are " + strings.Join(subcommandNames(cmd), ", ")
 	default:
 		hint = "run `orrery help all` to list the commands"
 	}
+
 	if commandPath(cmd) == "run" {
-		hint = "start a workflow with " + suggestCommand(cmd, "workflow run NAME") + ", or a job with " + suggestCommand(cmd, "job submit TYPE") + "\n" +
+		hint = "start a workflow with " + suggestCommand(cmd, "workflow run NAME") +
+			", or a job with " + suggestCommand(cmd, "job submit TYPE") + "\n" +
 			"      `orrery run` manages existing runs; " + hint
 	}
 	return exit.Usagef("unknown command %q for `%s`", word, cmd.CommandPath()).WithHint(hint)
@@ -107,6 +112,7 @@ func guessFlag(cmd *cobra.Command, typed string) string {
 			return fmt.Sprintf("`%s %s`", sub.CommandPath(), typed)
 		}
 	}
+
 	var known []string
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
 		if !f.Hidden {
@@ -118,22 +124,23 @@ func guessFlag(cmd *cobra.Command, typed string) string {
 
 // guessCommand returns the command under parent that the user probably meant by args, or nil.
 func guessCommand(parent *cobra.Command, args []string) *cobra.Command {
-	first := guessSubcommand(parent, args[0])
+	guess := guessSubcommand(parent, args[0])
 	if parent.HasParent() {
-		return first
+		return guess
 	}
+
 	jobs := findCommand(parent, "job")
-	first = cmp.Or(findCommand(jobs, args[0]), first) // "watch" is not a typo of "batch"
+	guess = cmp.Or(findCommand(jobs, args[0]), guess) // "watch" is not a typo of "batch"
 	if len(args) > 1 && !strings.HasPrefix(args[1], "-") {
 		verb := args[0]
 		if verb == "get" && len(args) == 2 {
 			verb = "ls"
 		}
-		nounFirst := guessSubcommand(first, args[1])                         // as in "dlq list"
+		nounFirst := guessSubcommand(guess, args[1])                         // as in "dlq list"
 		verbFirst := guessSubcommand(guessSubcommand(parent, args[1]), verb) // as in "get jobs"
-		first = cmp.Or(nounFirst, verbFirst, first)
+		guess = cmp.Or(nounFirst, verbFirst, guess)
 	}
-	return cmp.Or(first, guessSubcommand(jobs, args[0]))
+	return cmp.Or(guess, guessSubcommand(jobs, args[0]))
 }
 
 // guessSubcommand applies guessName to the subcommands of parent, which may be nil.

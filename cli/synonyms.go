@@ -114,6 +114,7 @@ func guessName(word string, known []string) string {
 	if slices.Contains(known, word) {
 		return word
 	}
+
 	maybeTypo := len(strings.TrimLeft(word, "-")) > 1
 	for line := range strings.Lines(synonyms) {
 		name, others, _ := strings.Cut(line, ":")
@@ -124,6 +125,7 @@ func guessName(word string, known []string) string {
 			maybeTypo = false
 		}
 	}
+
 	if !maybeTypo {
 		return ""
 	}

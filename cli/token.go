@@ -35,10 +35,12 @@ you cannot read the token again. To create the identity, use "orrery identity gr
 		Example: `  orrery token create shop --expires-in 90d > shop.token`,
 		Args:    oneArg("an identity name"),
 	}
+
 	cmd.RunE = withArgs(func(ctx context.Context, args []string) error {
 		if cmd.Flags().Changed("expires-in") && expiresIn < time.Second {
 			return exit.Usagef("--expires-in must be at least 1s; omit it for a token that does not expire")
 		}
+
 		created, err := a.client.Tokens.Create(ctx, api.TokenRequest{
 			Identity:    args[0],
 			Description: description,
@@ -47,18 +49,20 @@ you cannot read the token again. To create the identity, use "orrery identity gr
 		if err != nil {
 			return err
 		}
+
 		if !a.out.JSONMode {
 			a.out.StderrPrintf("created token %s for %s; store it now, because it is not shown again\n", created.ID, created.Identity)
 		}
 		return a.out.PrintResult(created, "%s\n", created.Secret)
 	})
+
 	cmd.Flags().StringVar(&description, "description", "", "what the token is used for")
 	cmd.Flags().Var(flagtypes.Duration(&expiresIn), "expires-in", "how long the token is valid (default: no expiry)")
 	return cmd
 }
 
 func newTokenWatchCmd(a *app) *cobra.Command {
-	var body api.WatchTokenRequest
+	var req api.WatchTokenRequest
 	var ttl time.Duration
 	cmd := &cobra.Command{
 		Use:   "watch",
@@ -68,25 +72,29 @@ of one job or run at GET /v1/watch, from any origin.`,
 		Example: `  orrery token watch --job 42 --output --result`,
 		Args:    noArgs,
 	}
+
 	cmd.RunE = withArgs(func(ctx context.Context, _ []string) error {
-		if (body.Job == 0) == (body.Run == 0) {
+		if (req.Job == 0) == (req.Run == 0) {
 			return exit.Usagef("specify either --job or --run")
 		}
-		body.TTL = job.DurationOf(ttl)
-		created, err := a.client.WatchTokens.Create(ctx, body)
+
+		req.TTL = job.DurationOf(ttl)
+		created, err := a.client.WatchTokens.Create(ctx, req)
 		if err != nil {
 			return err
 		}
+
 		if !a.out.JSONMode {
 			a.out.StderrPrintf("created watch token %s\n", created.ID)
 		}
 		return a.out.PrintResult(created, "%s\n", created.Token)
 	})
-	cmd.Flags().Var(flagtypes.ID(&body.Job), "job", "`ID` of the job to watch")
-	cmd.Flags().Var(flagtypes.ID(&body.Run), "run", "`ID` of the run to watch")
+
+	cmd.Flags().Var(flagtypes.ID(&req.Job), "job", "`ID` of the job to watch")
+	cmd.Flags().Var(flagtypes.ID(&req.Run), "run", "`ID` of the run to watch")
 	cmd.Flags().Var(flagtypes.Duration(&ttl), "ttl", "how long the token is valid, up to 24h (default: 1h)")
-	cmd.Flags().BoolVar(&body.Output, "output", false, "also reveal the job's live output")
-	cmd.Flags().BoolVar(&body.Result, "result", false, "also reveal the result")
+	cmd.Flags().BoolVar(&req.Output, "output", false, "also reveal the job's live output")
+	cmd.Flags().BoolVar(&req.Result, "result", false, "also reveal the result")
 	return cmd
 }
 
@@ -109,6 +117,7 @@ can be up to an hour behind. An open stream or agent connection counts as use.`,
 			}.Print(a.out, a.client.Tokens.List(ctx, identity))
 		}),
 	}
+
 	cmd.Flags().StringVar(&identity, "identity", "", "list only the tokens of the identity with this `name`")
 	return cmd
 }
@@ -130,6 +139,7 @@ and watch tokens end too. The API tokens and join tokens that it created stay va
 				if token.HasKind(arg, token.KindWatch) != watch && token.IsIssued(arg) {
 					return exit.Usagef("argument %d is the wrong kind of token; use --watch for watch tokens, and only for them", i+1)
 				}
+
 				if token.IsIssued(arg) {
 					args[i], _ = token.Hash(arg)
 				} else if _, err := hex.DecodeString(arg); err != nil {
@@ -137,12 +147,14 @@ and watch tokens end too. The API tokens and join tokens that it created stay va
 						WithHint("to revoke a token from a token file, remove it from that file on every node")
 				}
 			}
+
 			if watch {
 				return runEForEachName(a, "watch token %s revoked\n", (*client.WatchTokensService).Revoke)(cmd, args)
 			}
 			return runEForEachName(a, "token %s revoked\n", (*client.TokensService).Revoke)(cmd, args)
 		},
 	}
+
 	cmd.Flags().BoolVar(&watch, "watch", false, "revoke watch tokens of the current namespace")
 	return cmd
 }

@@ -21,13 +21,13 @@ import (
 
 // twinStatusNote explains why a twin that has not converged may have an outdated reported state. It
 // returns "" if the reported state is current.
-func twinStatusNote(t *api.Twin) string {
+func twinStatusNote(twin *api.Twin) string {
 	switch {
-	case t.Error != "":
+	case twin.Error != "":
 		return "the agent could not apply the desired state"
-	case t.Unconfirmed:
+	case twin.Unconfirmed:
 		return "the agent has not confirmed its state since it last connected, or since a restore or recovery"
-	case t.ObservedVersion != 0 && t.ObservedVersion != t.Desired.Version:
+	case twin.ObservedVersion != 0 && twin.ObservedVersion != twin.Desired.Version:
 		return "the agent has not applied the latest desired state"
 	}
 	return ""
@@ -61,53 +61,55 @@ receives them when it reconnects.`,
 }
 
 func newTwinLsCmd(a *app) *cobra.Command {
-	return newListCmd(a, "List twins and whether they have converged", fromSlice((*client.TwinsService).List), output.ListFormat[api.TwinSummary]{
-		Header: []string{"AGENT", "CONVERGED", "UPDATED", "ERROR"},
-		RowCells: func(s api.TwinSummary) []any {
-			as := "yes"
-			if s.Differs {
-				as = "no"
-			}
-			return []any{s.Agent, as, output.FormatAge(s.UpdatedAt, time.Now()), s.Error}
-		},
-		EmptyMessage: "no twins yet; create one with",
-		EmptyCommand: "twin set AGENT FIELD=VALUE",
-	})
+	return newListCmd(a, "List twins and whether they have converged", fromSlice((*client.TwinsService).List),
+		output.ListFormat[api.TwinSummary]{
+			Header: []string{"AGENT", "CONVERGED", "UPDATED", "ERROR"},
+			RowCells: func(s api.TwinSummary) []any {
+				converged := "yes"
+				if s.Differs {
+					converged = "no"
+				}
+				return []any{s.Agent, converged, output.FormatAge(s.UpdatedAt, time.Now()), s.Error}
+			},
+			EmptyMessage: "no twins yet; create one with",
+			EmptyCommand: "twin set AGENT FIELD=VALUE",
+		})
 }
 
-func (a *app) showTwin(t *api.Twin, now time.Time) error {
-	version := func(s *job.TwinState) string {
-		if s.Version == 0 {
+func (a *app) showTwin(twin *api.Twin, now time.Time) error {
+	version := func(state *job.TwinState) string {
+		if state.Version == 0 {
 			return "none"
 		}
-		text := fmt.Sprintf("version %d, %s", s.Version, output.FormatTimestampWithAge(s.UpdatedAt, now))
-		if s.UpdatedBy != "" {
-			text += " by " + s.UpdatedBy
+		text := fmt.Sprintf("version %d, %s", state.Version, output.FormatTimestampWithAge(state.UpdatedAt, now))
+		if state.UpdatedBy != "" {
+			text += " by " + state.UpdatedBy
 		}
 		return text
 	}
-	as := "yes"
-	if t.Difference != nil {
-		as = "no"
-		if note := twinStatusNote(t); note != "" {
-			as = "no, because " + note
+
+	converged := "yes"
+	if twin.Difference != nil {
+		converged = "no"
+		if note := twinStatusNote(twin); note != "" {
+			converged = "no, because " + note
 		}
 	}
 	observed := ""
-	if t.ObservedVersion != 0 {
-		observed = fmt.Sprintf("version %d", t.ObservedVersion)
+	if twin.ObservedVersion != 0 {
+		observed = fmt.Sprintf("version %d", twin.ObservedVersion)
 	}
-	err := a.out.PrintFields("agent", t.Agent, "converged", as, "desired", version(&t.Desired), "observed", observed, "reported", version(&t.Reported), "error", t.Error)
-	a.out.PrintSection("desired", output.IndentJSON(t.Desired.State))
-	a.out.PrintSection("reported", output.IndentJSON(t.Reported.State))
-	a.out.PrintSection("difference", output.IndentJSON(t.Difference))
+	err := a.out.PrintFields("agent", twin.Agent, "converged", converged, "desired", version(&twin.Desired), "observed", observed, "reported", version(&twin.Reported), "error", twin.Error)
+	a.out.PrintSection("desired", output.IndentJSON(twin.Desired.State))
+	a.out.PrintSection("reported", output.IndentJSON(twin.Reported.State))
+	a.out.PrintSection("difference", output.IndentJSON(twin.Difference))
 	return err
 }
 
 func newTwinSetCmd(a *app) *cobra.Command {
 	var replace, dryRun bool
 	var selector string
-	var when client.Precondition
+	var precondition client.Precondition
 	cmd := &cobra.Command{
 		Use:   "set AGENT FIELD=VALUE...",
 		Short: "Change an agent's desired state",
@@ -124,34 +126,38 @@ object, or - to read one from stdin.`,
 		Args: requireArgCount(1, -1, "an agent ID and the fields to change"),
 		RunE: withArgs(func(ctx context.Context, args []string) error {
 			if selector != "" {
-				if replace || when.Revision != 0 {
+				if replace || precondition.Revision != 0 {
 					return exit.Usagef("--replace and --if-version cannot be combined with --selector")
 				}
 				return a.patchSelectedTwins(ctx, selector, dryRun, args)
 			}
+
 			if dryRun {
 				return exit.Usagef("--dry-run requires --selector")
 			}
 			if len(args) < 2 {
 				return exit.Usagef("specify an agent ID or --selector, followed by the fields to change")
 			}
+
 			patch, err := a.parseTwinPatch(args[1:])
 			if err != nil {
 				return err
 			}
+
 			change := a.client.Twins.PatchDesired
 			if replace {
 				change = a.client.Twins.PutDesired
 			}
-			t, err := change(ctx, args[0], patch, when)
+			twin, err := change(ctx, args[0], patch, precondition)
 			if err != nil {
 				return err
 			}
-			return a.out.PrintResult(t, "agent %s: desired state is now version %d\n", t.Agent, t.Desired.Version)
+			return a.out.PrintResult(twin, "agent %s: desired state is now version %d\n", twin.Agent, twin.Desired.Version)
 		}),
 	}
+
 	cmd.Flags().BoolVar(&replace, "replace", false, "replace the whole desired state instead of merging into it")
-	cmd.Flags().Uint64Var(&when.Revision, "if-version", 0, "apply the change only if the desired state has this `version`")
+	cmd.Flags().Uint64Var(&precondition.Revision, "if-version", 0, "apply the change only if the desired state has this `version`")
 	cmd.Flags().StringVar(&selector, "selector", "", selectorFlagHelp)
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "with --selector, list the matching agents without changing them")
 	return cmd
@@ -163,10 +169,11 @@ func (a *app) patchSelectedTwins(ctx context.Context, selector string, dryRun bo
 	if err != nil {
 		return err
 	}
-	s := a.client.Agents.Matching(selector)
-	s.DryRun = dryRun
-	return a.applyToSelectedAgents(ctx, s, func(ctx context.Context, s *client.SelectedAgents) (*api.AgentActionResult, error) {
-		return s.PatchDesired(ctx, patch)
+
+	agents := a.client.Agents.Matching(selector)
+	agents.DryRun = dryRun
+	return a.applyToSelectedAgents(ctx, agents, func(ctx context.Context, agents *client.SelectedAgents) (*api.AgentActionResult, error) {
+		return agents.PatchDesired(ctx, patch)
 	})
 }
 
@@ -207,25 +214,27 @@ func (a *app) parseTwinPatch(args []string) (job.JSON, error) {
 
 // setNestedField stores value at path, creating intermediate objects as needed. The value is stored
 // as JSON if it is valid JSON, and otherwise as a string.
-func setNestedField(in map[string]any, path []string, value string) error {
+func setNestedField(object map[string]any, path []string, value string) error {
 	for _, name := range path[:len(path)-1] {
-		next, ok := in[name].(map[string]any)
-		if !ok && in[name] != nil {
+		next, ok := object[name].(map[string]any)
+		if !ok && object[name] != nil {
 			return exit.Usagef("field %s conflicts with an earlier argument", strings.Join(path, "."))
 		}
 		if !ok {
 			next = map[string]any{}
-			in[name] = next
+			object[name] = next
 		}
-		in = next
+		object = next
 	}
+
 	last := path[len(path)-1]
-	if _, duplicate := in[last]; duplicate || slices.Contains(path, "") {
+	if _, duplicate := object[last]; duplicate || slices.Contains(path, "") {
 		return exit.Usagef("field %s is specified more than once or has an empty segment in its path", strings.Join(path, "."))
 	}
-	in[last] = value
+
+	object[last] = value
 	if text := job.JSON(value); text.Valid() {
-		in[last] = json.RawMessage(text)
+		object[last] = json.RawMessage(text)
 	}
 	return nil
 }
@@ -236,20 +245,21 @@ func newTwinDiffCmd(a *app) *cobra.Command {
 		Short: "Show how an agent's reported state differs from its desired state",
 		Args:  oneArg("an agent ID"),
 		RunE: withArgs(func(ctx context.Context, args []string) error {
-			t, err := a.client.Twins.Get(ctx, args[0])
+			twin, err := a.client.Twins.Get(ctx, args[0])
 			switch {
 			case err != nil:
 				return err
 			case a.out.JSONMode:
-				return a.out.PrintJSON(t.Difference)
-			case t.Difference == nil:
-				a.out.StderrPrintf("agent %s matches its desired state\n", t.Agent)
+				return a.out.PrintJSON(twin.Difference)
+			case twin.Difference == nil:
+				a.out.StderrPrintf("agent %s matches its desired state\n", twin.Agent)
 				return nil
-			case twinStatusNote(t) != "":
-				a.out.StderrPrintf("%s\n", twinStatusNote(t))
+			case twinStatusNote(twin) != "":
+				a.out.StderrPrintf("%s\n", twinStatusNote(twin))
 			}
+
 			diff := a.out.NewTable("FIELD", "REPORTED", "DESIRED")
-			addTwinDiffRows(diff, "", t.Reported.State, t.Difference)
+			addTwinDiffRows(diff, "", twin.Reported.State, twin.Difference)
 			return diff.Flush()
 		}),
 	}
@@ -258,16 +268,16 @@ func newTwinDiffCmd(a *app) *cobra.Command {
 // addTwinDiffRows adds one row for each leaf value in the desired state. Each row shows the field's
 // path, the reported value and the desired value.
 //
-// The function calls itself for nested objects. Its second argument is the path of the current
-// field, such as "config.port", or "" at the top level.
-func addTwinDiffRows(t *output.Table, at string, reported, desired job.JSON) {
+// path names the current field, such as "config.port", and is empty at the top level.
+func addTwinDiffRows(table *output.Table, path string, reported, desired job.JSON) {
 	var got, want map[string]job.JSON
 	if json.Unmarshal(desired, &want) != nil || len(want) == 0 {
-		t.AddRow(at, string(reported), string(desired))
+		table.AddRow(path, string(reported), string(desired))
 		return
 	}
+
 	_ = json.Unmarshal(reported, &got) // ignore the error: if the reported value is not an object, treat it as having no fields
 	for _, name := range slices.Sorted(maps.Keys(want)) {
-		addTwinDiffRows(t, strings.TrimPrefix(at+"."+name, "."), got[name], want[name])
+		addTwinDiffRows(table, strings.TrimPrefix(path+"."+name, "."), got[name], want[name])
 	}
 }

@@ -96,68 +96,73 @@ func circuitText(t *api.JobType, now time.Time) string {
 
 // typeDefaultsText formats a job type's defaults as name=value pairs. It omits defaults that are
 // not set.
-func typeDefaultsText(d *job.Defaults) string {
-	if d == nil {
+func typeDefaultsText(defaults *job.Defaults) string {
+	if defaults == nil {
 		return ""
 	}
+
 	var parts []string
 	add := func(name string, isSet bool, value any) {
 		if isSet {
 			parts = append(parts, fmt.Sprintf("%s=%v", name, value))
 		}
 	}
-	add("queue", d.Queue != "", d.Queue)
-	if d.Priority != nil {
-		add("priority", true, *d.Priority)
+
+	add("queue", defaults.Queue != "", defaults.Queue)
+	if defaults.Priority != nil {
+		add("priority", true, *defaults.Priority)
 	}
-	add("max_attempts", d.MaxAttempts != 0, d.MaxAttempts)
-	if d.Retry != nil {
-		add("retry", true, d.Retry.Backoff)
-		add("retry.on", len(d.Retry.On) > 0, strings.Join(d.Retry.On, ","))
-		add("retry.except", len(d.Retry.Except) > 0, strings.Join(d.Retry.Except, ","))
+	add("max_attempts", defaults.MaxAttempts != 0, defaults.MaxAttempts)
+	if defaults.Retry != nil {
+		add("retry", true, defaults.Retry.Backoff)
+		add("retry.on", len(defaults.Retry.On) > 0, strings.Join(defaults.Retry.On, ","))
+		add("retry.except", len(defaults.Retry.Except) > 0, strings.Join(defaults.Retry.Except, ","))
 	}
-	add("timeout", d.Timeout != 0, d.Timeout)
-	add("lease", d.Lease != 0, d.Lease)
-	add("tags", len(d.Tags) > 0, strings.Join(d.Tags, ","))
-	for _, c := range d.Concurrency {
+	add("timeout", defaults.Timeout != 0, defaults.Timeout)
+	add("lease", defaults.Lease != 0, defaults.Lease)
+	add("tags", len(defaults.Tags) > 0, strings.Join(defaults.Tags, ","))
+	for _, c := range defaults.Concurrency {
 		add("concurrency", true, cmp.Or(c.Key, c.KeyFrom))
 	}
-	for _, r := range d.Rate {
+	for _, r := range defaults.Rate {
 		add("rate", true, cmp.Or(r.Key, r.KeyFrom))
 	}
-	add("requires", d.Requires != "", d.Requires)
-	add("placement", d.Placement != "", d.Placement)
-	add("on_failure", d.OnFailure != "", d.OnFailure)
-	add("fairness_key", d.FairnessKey != "" || d.FairnessKeyFrom != "", cmp.Or(d.FairnessKey, d.FairnessKeyFrom))
+	add("requires", defaults.Requires != "", defaults.Requires)
+	add("placement", defaults.Placement != "", defaults.Placement)
+	add("on_failure", defaults.OnFailure != "", defaults.OnFailure)
+	add("fairness_key", defaults.FairnessKey != "" || defaults.FairnessKeyFrom != "", cmp.Or(defaults.FairnessKey, defaults.FairnessKeyFrom))
+
 	return strings.Join(parts, " ")
 }
 
-func (a *app) showType(t *api.JobType, now time.Time) error {
+func (a *app) showType(jobType *api.JobType, now time.Time) error {
 	err := a.out.PrintFields(
-		"type", t.Name,
-		"description", t.Description,
-		"paused", typePauseText(t, now),
-		"circuit", circuitText(t, now),
-		"defaults", typeDefaultsText(t.Defaults),
-		"retention", retentionText(t.Retention),
-		"agents", t.Agents,
-		"updated", output.FormatTimestampWithAge(t.UpdatedAt, now),
-		"updated by", t.UpdatedBy,
-		"revision", t.Rev,
+		"type", jobType.Name,
+		"description", jobType.Description,
+		"paused", typePauseText(jobType, now),
+		"circuit", circuitText(jobType, now),
+		"defaults", typeDefaultsText(jobType.Defaults),
+		"retention", retentionText(jobType.Retention),
+		"agents", jobType.Agents,
+		"updated", output.FormatTimestampWithAge(jobType.UpdatedAt, now),
+		"updated by", jobType.UpdatedBy,
+		"revision", jobType.Rev,
 	)
 	if err != nil {
 		return err
 	}
-	var policies []string
-	for _, p := range t.ErrorRules {
-		text := p.Match + ": " + p.Action.String()
-		if p.Delay != 0 {
-			text += " after " + p.Delay.String()
+
+	var rules []string
+	for _, rule := range jobType.ErrorRules {
+		text := rule.Match + ": " + rule.Action.String()
+		if rule.Delay != 0 {
+			text += " after " + rule.Delay.String()
 		}
-		policies = append(policies, text)
+		rules = append(rules, text)
 	}
-	a.out.PrintSection("error rules", strings.Join(policies, "\n"))
-	a.out.PrintSection("schema", output.IndentJSON(t.Schema))
+
+	a.out.PrintSection("error rules", strings.Join(rules, "\n"))
+	a.out.PrintSection("schema", output.IndentJSON(jobType.Schema))
 	return nil
 }
 
@@ -173,6 +178,7 @@ func newTypePauseCmd(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
+
 			a.out.PrintfUnlessJSON("type %s is paused%s\n", name, untilSuffix(t.PausedUntil))
 			if t.Agents == 0 {
 				a.out.StderrPrintf("warning: no connected agent handles type %s; the pause still applies to its future jobs\n", name)
@@ -180,6 +186,7 @@ func newTypePauseCmd(a *app) *cobra.Command {
 			return nil
 		}),
 	}
+
 	f.register(cmd, "type")
 	return cmd
 }

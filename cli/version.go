@@ -25,6 +25,7 @@ func vcsRevision() (rev string, modified bool) {
 	if !ok {
 		return "", false
 	}
+
 	for _, s := range info.Settings {
 		switch s.Key {
 		case "vcs.revision":
@@ -63,14 +64,14 @@ func newVersionCmd(a *app) *cobra.Command {
 		Args:  noArgs,
 		RunE: func(*cobra.Command, []string) error {
 			rev, modified := vcsRevision()
-			v := struct {
+			info := struct {
 				Version  string `json:"version"`
 				Revision string `json:"revision,omitempty"`
 				Modified bool   `json:"modified,omitempty"`
 				Go       string `json:"go"`
 				Platform string `json:"platform"`
 			}{version(), rev, modified, runtime.Version(), runtime.GOOS + "/" + runtime.GOARCH}
-			return a.out.PrintResult(v, "%s", versionLine())
+			return a.out.PrintResult(info, "%s", versionLine())
 		},
 	}
 }

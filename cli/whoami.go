@@ -21,21 +21,22 @@ func newWhoAmICmd(a *app) *cobra.Command {
 		Short: "Show your identity and roles",
 		Args:  noArgs,
 		RunE: withArgs(func(ctx context.Context, _ []string) error {
-			me, err := a.client.Auth.WhoAmI(ctx)
+			caller, err := a.client.Auth.WhoAmI(ctx)
 			if err != nil {
 				return err
 			}
 			if a.out.JSONMode {
-				return a.out.PrintJSONLine(me)
+				return a.out.PrintJSONLine(caller)
 			}
-			a.out.Printf("%s\n", output.Sanitize(identityLabel(me.Identity)))
-			for _, b := range me.Roles {
-				a.out.Printf("  %s\n", describeBinding(b))
+
+			a.out.Printf("%s\n", output.Sanitize(identityLabel(caller.Identity)))
+			for _, binding := range caller.Roles {
+				a.out.Printf("  %s\n", describeBinding(binding))
 			}
-			if len(me.Roles) == 0 {
+			if len(caller.Roles) == 0 {
 				a.out.Printf("  no roles\n")
 			}
-			if t := me.Token; t != nil && t.ExpiresAt != 0 {
+			if t := caller.Token; t != nil && t.ExpiresAt != 0 {
 				a.out.Printf("  the token expires %s\n", output.FormatTimeUntil(t.ExpiresAt, time.Now()))
 			}
 			if a.contextName != "" {
@@ -62,6 +63,7 @@ download or upload. The exit code is 0 if you do, and 1 if you do not.`,
 			if err != nil {
 				return err
 			}
+
 			if result.Allowed {
 				return a.out.PrintResult(result, "yes\n")
 			}
@@ -71,9 +73,11 @@ download or upload. The exit code is 0 if you do, and 1 if you do not.`,
 			return exit.Failuref("", "%s", result.Reason)
 		}),
 	}
+
 	canI.Flags().StringVar(&query.Queue, "queue", "", "check the permission for this `queue`")
 	canI.Flags().StringVar(&query.Type, "type", "", "check the permission for this job `type`")
 	canI.Flags().StringVar(&query.Workflow, "workflow", "", "check the permission for this `workflow`")
 	canI.Flags().BoolVar(&query.Cluster, "cluster", false, "check the permission for all namespaces and the cluster itself")
+
 	return asCommandGroup(&cobra.Command{Use: "auth", Short: "Check your permissions"}, canI)
 }

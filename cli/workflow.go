@@ -29,7 +29,9 @@ A workflow is a versioned YAML or JSON definition of steps. Steps can run in seq
 parallel or once per item, and support conditions, approvals and compensation (rollback).
 A run is one execution of a workflow; see "orrery run".`,
 	},
-		newWorkflowInitCmd(a), newKindApplyCmd(a, "workflow"), newWorkflowLsCmd(a), newWorkflowShowCmd(a), newWorkflowValidateCmd(a), newWorkflowGraphCmd(a), newWorkflowRunCmd(a), newWorkflowTestCmd(a), newWorkflowVersionsCmd(a), newWorkflowDiffCmd(a),
+		newWorkflowInitCmd(a), newKindApplyCmd(a, "workflow"), newWorkflowLsCmd(a), newWorkflowShowCmd(a),
+		newWorkflowValidateCmd(a), newWorkflowGraphCmd(a), newWorkflowRunCmd(a), newWorkflowTestCmd(a),
+		newWorkflowVersionsCmd(a), newWorkflowDiffCmd(a),
 		&cobra.Command{
 			Use:   "rm NAME...",
 			Short: "Delete workflows and all of their versions",
@@ -48,7 +50,7 @@ type workflowFile struct {
 }
 
 // readWorkflows reads the workflow definitions at paths. It selects the same files as apply does.
-func (a *app) readWorkflows(paths []string) (list []workflowFile, err error) {
+func (a *app) readWorkflows(paths []string) (workflows []workflowFile, err error) {
 	for _, path := range paths {
 		files, err := a.readResourceFiles(path, nil)
 		if err != nil {
@@ -58,10 +60,10 @@ func (a *app) readWorkflows(paths []string) (list []workflowFile, err error) {
 			return nil, exit.Usagef("directory %s contains no workflow definitions (.yaml, .yml or .json files)", path)
 		}
 		for _, f := range files {
-			list = append(list, workflowFile{path: f.Path, source: []byte(f.Content)})
+			workflows = append(workflows, workflowFile{path: f.Path, source: []byte(f.Content)})
 		}
 	}
-	return list, nil
+	return workflows, nil
 }
 
 // resourceFilePattern matches a top-level "kind" field or the start of a second YAML document.
@@ -69,21 +71,23 @@ var resourceFilePattern = regexp.MustCompile(`(?m)^kind:|\n---$`)
 
 // validateWorkflowFile validates a definition on the node. If it is invalid, validateWorkflowFile
 // prints the problems and returns an error.
-func (a *app) validateWorkflowFile(ctx context.Context, f *workflowFile) (*api.WorkflowValidation, error) {
-	check, err := a.client.Workflows.Validate(ctx, f.source)
-	if err != nil || check.Valid {
-		return check, err
+func (a *app) validateWorkflowFile(ctx context.Context, file *workflowFile) (*api.WorkflowValidation, error) {
+	validation, err := a.client.Workflows.Validate(ctx, file.source)
+	if err != nil || validation.Valid {
+		return validation, err
 	}
+
 	var b strings.Builder
-	for _, p := range check.Problems {
-		fmt.Fprintf(&b, "%s:%d:%d: %s\n", f.path, p.Line, p.Column, p.Message)
+	for _, p := range validation.Problems {
+		fmt.Fprintf(&b, "%s:%d:%d: %s\n", file.path, p.Line, p.Column, p.Message)
 	}
 	a.out.StderrPrintf("%s", b.String())
+
 	hint := ""
-	if resourceFilePattern.Match(f.source) {
+	if resourceFilePattern.Match(file.source) {
 		hint = "this looks like a resource file; validate it with `orrery diff -f PATH`"
 	}
-	return check, exit.Failuref(hint, "%s has %s", f.path, textutil.FormatCount(len(check.Problems), "problem"))
+	return validation, exit.Failuref(hint, "%s has %s", file.path, textutil.FormatCount(len(validation.Problems), "problem"))
 }
 
 func newWorkflowValidateCmd(a *app) *cobra.Command {
@@ -98,21 +102,22 @@ field or several documents, use "orrery diff -f PATH".`,
   orrery workflow validate workflows/`,
 		Args: oneOrMore("definition files, or - for stdin"),
 		RunE: withArgs(func(ctx context.Context, args []string) error {
-			list, err := a.readWorkflows(args)
+			files, err := a.readWorkflows(args)
 			if err != nil {
 				return err
 			}
-			for i := range list {
-				check, err := a.validateWorkflowFile(ctx, &list[i])
-				if check != nil && a.out.JSONMode {
-					if err := a.out.PrintJSONLine(check); err != nil {
+
+			for i := range files {
+				validation, err := a.validateWorkflowFile(ctx, &files[i])
+				if validation != nil && a.out.JSONMode {
+					if err := a.out.PrintJSONLine(validation); err != nil {
 						return err
 					}
 				}
 				if err != nil {
 					return err
 				}
-				a.out.PrintfUnlessJSON("%s is valid (%s)\n", list[i].path, textutil.FormatCount(len(check.Steps), "step"))
+				a.out.PrintfUnlessJSON("%s is valid (%s)\n", files[i].path, textutil.FormatCount(len(validation.Steps), "step"))
 			}
 			return nil
 		}),
@@ -142,16 +147,17 @@ func newWorkflowShowCmd(a *app) *cobra.Command {
   orrery workflow show deploy-app --version 2`,
 		Args: oneArg("a workflow name"),
 	}
+
 	version := registerWorkflowVersionFlag(cmd)
 	cmd.RunE = withArgs(func(ctx context.Context, args []string) error {
-		w, err := a.client.Workflows.Get(ctx, args[0], *version)
+		workflow, err := a.client.Workflows.Get(ctx, args[0], *version)
 		switch {
 		case err != nil:
 			return err
 		case a.out.JSONMode:
-			return a.out.PrintJSON(w)
+			return a.out.PrintJSON(workflow)
 		}
-		a.out.Printf("%s", strings.TrimSuffix(w.Source, "\n")+"\n")
+		a.out.Printf("%s", strings.TrimSuffix(workflow.Source, "\n")+"\n")
 		return a.out.Err()
 	})
 	return cmd
@@ -165,6 +171,7 @@ func newWorkflowGraphCmd(a *app) *cobra.Command {
   orrery workflow graph deploy.yaml`,
 		Args: oneArg("a workflow name or a definition file"),
 	}
+
 	version := registerWorkflowVersionFlag(cmd)
 	cmd.RunE = withArgs(func(ctx context.Context, args []string) error {
 		var steps []api.WorkflowStep
@@ -200,19 +207,20 @@ func newWorkflowVersionsCmd(a *app) *cobra.Command {
 		Short: "List the versions of a workflow",
 		Args:  oneArg("a workflow name"),
 		RunE: withArgs(func(ctx context.Context, args []string) error {
-			list, err := a.client.Workflows.Versions(ctx, args[0])
+			versions, err := a.client.Workflows.Versions(ctx, args[0])
 			switch {
 			case err != nil:
 				return err
 			case a.out.JSONMode:
-				return a.out.PrintJSON(list)
+				return a.out.PrintJSON(versions)
 			}
+
 			now := time.Now()
-			t := a.out.NewTable("VERSION", "CREATED", "BY")
-			for _, v := range list {
-				t.AddRow(v.Version, output.FormatAge(v.CreatedAt, now), v.CreatedBy)
+			table := a.out.NewTable("VERSION", "CREATED", "BY")
+			for _, v := range versions {
+				table.AddRow(v.Version, output.FormatAge(v.CreatedAt, now), v.CreatedBy)
 			}
-			return t.Flush()
+			return table.Flush()
 		}),
 	}
 }
@@ -237,13 +245,15 @@ func newWorkflowRunCmd(a *app) *cobra.Command {
 			if dryRun {
 				return a.showRunPlan(ctx, args[0], runInput, opts.Version)
 			}
-			r, err := a.client.Runs.Start(ctx, args[0], runInput, opts)
+
+			run, err := a.client.Runs.Start(ctx, args[0], runInput, opts)
 			if err != nil {
 				return err
 			}
-			return a.reportStartedRun(ctx, r, report)
+			return a.reportStartedRun(ctx, run, report)
 		}),
 	}
+
 	flags := cmd.Flags()
 	flags.StringVar(&input, "input", "", "input as `JSON`, @FILE to read a file, or - for stdin")
 	flags.Var(flagtypes.KeyValues(&values), "set", "set one input field as `name=value`; may be repeated")
@@ -259,22 +269,23 @@ func newWorkflowRunCmd(a *app) *cobra.Command {
 
 // reportStartedRun prints a run that was just started. With --wait, it waits for the run to finish
 // instead. With --follow, it also shows the run's progress while it waits.
-func (a *app) reportStartedRun(ctx context.Context, r *api.Run, f submitFlags) error {
+func (a *app) reportStartedRun(ctx context.Context, run *api.Run, f submitFlags) error {
 	switch {
 	case f.followLog:
-		return a.watchRun(ctx, r.ID)
+		return a.watchRun(ctx, run.ID)
 	case f.waitForEnd:
-		return a.waitRun(ctx, r.ID)
+		return a.waitRun(ctx, run.ID)
 	case a.out.JSONMode:
-		return a.out.PrintJSON(r)
+		return a.out.PrintJSON(run)
 	case f.printOnlyID:
-		a.out.Printf("%d\n", r.ID)
+		a.out.Printf("%d\n", run.ID)
 		return nil
-	case r.IdempotencyKey != "": // an earlier command may have started the run
-		a.out.Printf("run %d of %s: %s; follow it with %s\n", r.ID, r.Workflow, runStateText(r), a.command("run watch %d", r.ID))
+	case run.IdempotencyKey != "": // an earlier command may have started the run
+		a.out.Printf("run %d of %s: %s; follow it with %s\n",
+			run.ID, run.Workflow, runStateText(run), a.command("run watch %d", run.ID))
 		return nil
 	}
-	a.out.Printf("started run %d of %s; follow it with %s\n", r.ID, r.Workflow, a.command("run watch %d", r.ID))
+	a.out.Printf("started run %d of %s; follow it with %s\n", run.ID, run.Workflow, a.command("run watch %d", run.ID))
 	return nil
 }
 
@@ -288,13 +299,14 @@ func (a *app) showRunPlan(ctx context.Context, name string, input any, version i
 	if a.out.JSONMode {
 		return output.PrintJSONLines(a.out, steps)
 	}
-	for _, s := range steps {
+
+	for _, step := range steps {
 		items := ""
-		if s.Items > 0 {
-			items = fmt.Sprintf("for %s", textutil.FormatCount(s.Items, "item"))
+		if step.Items > 0 {
+			items = fmt.Sprintf("for %s", textutil.FormatCount(step.Items, "item"))
 		}
-		a.out.Printf("%-6s %-24s %s\n", s.Action, s.ID, s.Reason+items)
-		a.printPlannedTargets("         ", s.Targets)
+		a.out.Printf("%-6s %-24s %s\n", step.Action, step.ID, step.Reason+items)
+		a.printPlannedTargets("         ", step.Targets)
 	}
 	return nil
 }

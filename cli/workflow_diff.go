@@ -60,16 +60,17 @@ With -f, show the changes that "orrery workflow apply" would make.`,
 			return nil
 		}),
 	}
+
 	registerFileFlag(cmd, &files, "definition `file` or directory")
 	return cmd
 }
 
-func (a *app) printDiff(from, old, to, next string) {
-	if text := diff.Diff(from, []byte(old), to, []byte(next)); len(text) > 0 {
+func (a *app) printDiff(oldLabel, oldText, newLabel, newText string) {
+	if text := diff.Diff(oldLabel, []byte(oldText), newLabel, []byte(newText)); len(text) > 0 {
 		a.out.Printf("%s", text)
 		return
 	}
-	a.out.StderrPrintf("%s and %s are identical\n", from, to)
+	a.out.StderrPrintf("%s and %s are identical\n", oldLabel, newLabel)
 }
 
 // previousWorkflowVersion returns the number of the version before w.Version. If there is no
@@ -78,11 +79,11 @@ func (a *app) printDiff(from, old, to, next string) {
 // Version numbers skip ahead after a restore, so the function looks up the number in the node's
 // list of versions.
 func previousWorkflowVersion(ctx context.Context, c *client.Client, w *api.Workflow) (int, error) {
-	list, err := c.Workflows.Versions(ctx, w.Name)
+	versions, err := c.Workflows.Versions(ctx, w.Name)
 	if err != nil {
 		return 0, err
 	}
-	for _, v := range list {
+	for _, v := range versions {
 		if v.Version < w.Version {
 			return v.Version, nil
 		}

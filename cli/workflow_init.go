@@ -33,28 +33,29 @@ The command does not need a running node.`,
 					RowCells: func(t templates.Template) []any { return []any{t.Name, t.Description} },
 				}.Print(a.out, output.SliceSeq(templates.All(), nil))
 			}
-			t, err := findTemplate(args[0])
+
+			template, err := findTemplate(args[0])
 			if err != nil {
 				return err
 			}
 			if len(args) == 1 {
-				return a.writeTemplate(t, t.Name+".yaml")
+				return a.writeTemplate(template, template.Name+".yaml")
 			}
-			return a.writeTemplate(t, args[1])
+			return a.writeTemplate(template, args[1])
 		},
 	}
 }
 
-func completeTemplateArgs(_ *cobra.Command, args []string, prefix string) (list []cobra.Completion, _ cobra.ShellCompDirective) {
+func completeTemplateArgs(_ *cobra.Command, args []string, prefix string) (completions []cobra.Completion, _ cobra.ShellCompDirective) {
 	if len(args) > 0 {
 		return nil, cobra.ShellCompDirectiveDefault
 	}
 	for _, t := range templates.All() {
 		if strings.HasPrefix(t.Name, prefix) {
-			list = append(list, cobra.CompletionWithDesc(t.Name, t.Description))
+			completions = append(completions, cobra.CompletionWithDesc(t.Name, t.Description))
 		}
 	}
-	return list, cobra.ShellCompDirectiveNoFileComp
+	return completions, cobra.ShellCompDirectiveNoFileComp
 }
 
 func findTemplate(name string) (templates.Template, error) {
@@ -69,18 +70,21 @@ func findTemplate(name string) (templates.Template, error) {
 		WithHint("use " + textutil.FormatChoices(names))
 }
 
-// writeTemplate writes t to a new file at path, or to stdout if path is "-".
-func (a *app) writeTemplate(t templates.Template, path string) error {
+// writeTemplate writes template to a new file at path, or to stdout if path is "-".
+func (a *app) writeTemplate(template templates.Template, path string) error {
 	if path == "-" {
-		a.out.Printf("%s", t.Source)
+		a.out.Printf("%s", template.Source)
 		return a.out.Err()
 	}
-	err := createFile(path, t.Source, 0o644)
+
+	err := createFile(path, template.Source, 0o644)
 	if errors.Is(err, fs.ErrExist) {
-		return exit.Failuref("choose another name with `orrery workflow init "+t.Name+" FILE`", "%s already exists", path)
+		return exit.Failuref("choose another name with `orrery workflow init "+template.Name+" FILE`", "%s already exists", path)
 	}
 	if err != nil {
 		return err
 	}
-	return a.out.PrintResult(map[string]string{"template": t.Name, "file": path}, "created %s; edit it, and then run %s\n", path, a.command("workflow apply -f %s", path))
+
+	return a.out.PrintResult(map[string]string{"template": template.Name, "file": path},
+		"created %s; edit it, and then run %s\n", path, a.command("workflow apply -f %s", path))
 }

@@ -47,6 +47,7 @@ you pass a directory, all of its *.test.yaml files are run. See
 			if err != nil {
 				return err
 			}
+
 			total, failed := 0, 0
 			for _, path := range files {
 				results, err := workflowtest.RunFile(path, workflowtest.Options{Submission: httpapi.DecodeStepTemplate})
@@ -63,6 +64,7 @@ you pass a directory, all of its *.test.yaml files are run. See
 					}
 				}
 			}
+
 			if failed > 0 {
 				return exit.Failuref("", "%d of %s failed", failed, textutil.FormatCount(total, "case"))
 			}
@@ -70,6 +72,7 @@ you pass a directory, all of its *.test.yaml files are run. See
 			return nil
 		},
 	}
+
 	cmd.Flags().BoolVarP(&verbose, "verbose", "v", false, "show every case and the jobs that it started")
 	return cmd
 }
@@ -94,26 +97,28 @@ func findWorkflowTestFiles(args []string) (files []string, err error) {
 	return files, nil
 }
 
-func (a *app) showWorkflowTestResult(path string, r *workflowtest.Result, verbose bool) error {
+func (a *app) showWorkflowTestResult(path string, result *workflowtest.Result, verbose bool) error {
 	if a.out.JSONMode {
 		return a.out.PrintJSONLine(workflowTestResult{
 			File:     path,
-			Name:     r.Name,
-			OK:       len(r.Failures) == 0,
-			Failures: r.Failures,
-			Run:      r.Run,
+			Name:     result.Name,
+			OK:       len(result.Failures) == 0,
+			Failures: result.Failures,
+			Run:      result.Run,
 		})
 	}
-	if len(r.Failures) > 0 {
-		a.out.Printf("%s: %s: FAILED\n  %s\n", path, r.Name, strings.Join(r.Failures, "\n  "))
+
+	if len(result.Failures) > 0 {
+		a.out.Printf("%s: %s: FAILED\n  %s\n", path, result.Name, strings.Join(result.Failures, "\n  "))
 	} else if verbose {
-		a.out.Printf("%s: %s: ok\n", path, r.Name)
+		a.out.Printf("%s: %s: ok\n", path, result.Name)
 	}
-	if verbose && r.Run != nil {
-		for _, s := range r.Started {
-			a.out.Printf("  %8s  %s\n", s.At.Sub(workflowtest.StartTime), s)
+
+	if verbose && result.Run != nil {
+		for _, started := range result.Started {
+			a.out.Printf("  %8s  %s\n", started.At.Sub(workflowtest.StartTime), started)
 		}
-		a.out.Printf("  %8s  %s\n", r.Run.FinishedAt.Sub(workflowtest.StartTime), r.Run.State)
+		a.out.Printf("  %8s  %s\n", result.Run.FinishedAt.Sub(workflowtest.StartTime), result.Run.State)
 	}
 	return nil
 }

@@ -80,7 +80,7 @@ type benchmark struct {
 	epoch time.Time
 
 	driver *workload.Driver
-	// busy counts the nanoseconds that handlers have slept.
+	// recorded counts the jobs whose results were recorded, and busy the nanoseconds that handlers have slept.
 	recorded, busy             atomic.Int64
 	throttled, lostConnections atomic.Int64
 	connectedAgents            atomic.Int64
@@ -104,6 +104,7 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 		return nil, err
 	}
 	defer b.http.CloseIdleConnections()
+
 	if _, err := b.client.Queues.List(ctx); err != nil { // the client explains a wrong address, token or namespace
 		return nil, err
 	}
@@ -114,6 +115,8 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 	if initial.err != nil {
 		return nil, initial.err
 	}
+
+	// The agents outlive ctx, because they also clear the queue after an interrupt.
 	lifetime, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer b.background.Wait()
 	defer stop()
@@ -123,11 +126,13 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 	if err := b.connectAgents(ctx, lifetime, b.Agents, b.Slots); err != nil {
 		return nil, err
 	}
+
 	first, last, err := b.measure(ctx)
 	finishErr := b.finish(lifetime)
 	if err != nil && ctx.Err() == nil {
 		return nil, err
 	}
+
 	report := b.report(initial, first, last)
 	if err != nil { // an abandoned request may have created jobs, so the final check proves nothing
 		return report, context.Cause(ctx)
@@ -144,6 +149,7 @@ func newBenchmark(cfg Config) (*benchmark, error) {
 		return nil, err
 	}
 	cfg.Client.EnqueueTimeout = cmp.Or(cfg.Client.EnqueueTimeout, 30*time.Second) // wait while the cluster is overloaded
+
 	b := &benchmark{
 		Config: cfg,
 		queue:  "bench-" + strings.ToLower(rand.Text()[:8]),
@@ -163,11 +169,13 @@ func newBenchmark(cfg Config) (*benchmark, error) {
 		startLatency:  workload.NewHistogram("start"),
 		resultLatency: workload.NewHistogram("recorded"),
 	}
+
 	if cfg.InFlight > 0 && cfg.Rate == 0 {
 		b.driver.Allow(int64(max(1, cfg.InFlight/cfg.Batch) * cfg.Batch))
 	} else {
 		b.driver.Allow(workload.Unlimited)
 	}
+
 	b.Client.OnThrottled = func(e *client.Error) {
 		b.throttled.Add(1)
 		if cfg.Client.OnThrottled != nil {
@@ -181,7 +189,8 @@ func newBenchmark(cfg Config) (*benchmark, error) {
 // reportStatus calls OnStatus until ctx is done.
 func (b *benchmark) reportStatus(ctx context.Context) {
 	for ctxutil.Sleep(ctx, statusInterval) {
-		line := fmt.Sprintf("%d jobs submitted, %d finished, %d requests throttled", b.driver.Acknowledged(), b.recorded.Load(), b.throttled.Load())
+		line := fmt.Sprintf("%d jobs submitted, %d finished, %d requests throttled",
+			b.driver.Acknowledged(), b.recorded.Load(), b.throttled.Load())
 		if b.Connections == 0 {
 			line = fmt.Sprintf("%d of %d agents connected", b.connectedAgents.Load(), b.Agents)
 		}
@@ -196,6 +205,7 @@ func (b *benchmark) measure(ctx context.Context) (first, last sample, err error)
 	defer abandon()
 	defer context.AfterFunc(ctx, func() { time.AfterFunc(interruptGrace, abandon) })()
 	submit := func(ctx context.Context) error { return b.submit(ctx, requests) }
+
 	if b.Jobs > 0 {
 		first = b.sample(ctx)
 		err = submit(ctx)
@@ -204,6 +214,7 @@ func (b *benchmark) measure(ctx context.Context) (first, last sample, err error)
 		}
 		return first, b.sample(ctx), err
 	}
+
 	discardWarmup := sync.OnceFunc(func() { b.takeLatencies() })
 	return workload.Measure(ctx, workload.Window{Warmup: b.Warmup, Duration: b.Duration}, submit, func(ctx context.Context) sample {
 		discardWarmup()
@@ -253,6 +264,7 @@ func (b *benchmark) finish(ctx context.Context) error {
 			return err
 		}
 	}
+
 	b.awaitResults(ctx)
 	if b.hasOutlastedRetention() {
 		return nil

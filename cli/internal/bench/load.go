@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	// A payload is a JSON string that starts with its due time, in nanoseconds since the epoch.
+	// A payload is a JSON string that starts with its due time, in nanoseconds since benchmark.epoch.
 	timestampDigits = 16
 	// MinPayloadBytes is the size of a payload that holds only its due time.
 	MinPayloadBytes = timestampDigits + 2
@@ -42,6 +42,7 @@ func (b *benchmark) submit(ctx, requests context.Context) error {
 			return err
 		}
 	}
+
 	return b.driver.Run(ctx, func(_ context.Context, r workload.Request) error {
 		err := b.send(requests, clients[r.Caller], r.Jobs, r.Due)
 		b.ackLatency.Add(time.Since(r.Due))
@@ -56,9 +57,9 @@ func (b *benchmark) addrsFor(i int) []string {
 	return slices.Concat(addrs[i:], addrs[:i])
 }
 
-func (b *benchmark) send(ctx context.Context, c *client.Client, n int64, due time.Time) error {
+func (b *benchmark) send(ctx context.Context, c *client.Client, count int64, due time.Time) error {
 	content := workload.New(rand.Uint64())
-	jobs := make([]api.Submission, n)
+	jobs := make([]api.Submission, count)
 	for i := range jobs {
 		payload := job.JSON(content.NumberedJSON(int(b.PayloadBytes), timestampDigits, int64(due.Sub(b.epoch))))
 		jobs[i] = api.Submission{Type: jobType, Queue: b.queue, Payload: payload, Retention: b.retention()}
@@ -66,13 +67,15 @@ func (b *benchmark) send(ctx context.Context, c *client.Client, n int64, due tim
 			jobs[i].IdempotencyKey = content.Key()
 		}
 	}
+
 	if b.Batch == 1 {
 		_, err := c.Submit(ctx, jobs[0])
 		return err
 	}
+
 	result, err := c.SubmitBatch(ctx, jobs, client.BatchOptions{})
 	if err == nil && result.Rejected > 0 {
-		return fmt.Errorf("the cluster rejected %d of %d jobs in a batch; use --batch 1 to see why", result.Rejected, n)
+		return fmt.Errorf("the cluster rejected %d of %d jobs in a batch; use --batch 1 to see why", result.Rejected, count)
 	}
 	return err
 }
@@ -93,7 +96,8 @@ func (b *benchmark) connectAgent(ctx, lifetime context.Context, i, slots int) er
 		b.connectedAgents.Add(1)
 		outcome <- nil
 	})
-	a, err := agent.New(agent.Config{
+
+	benchAgent, err := agent.New(agent.Config{
 		Addrs:             b.addrsFor(i)[:1],
 		Token:             b.Client.Token,
 		TokenFile:         b.Client.TokenFile,
@@ -122,13 +126,16 @@ func (b *benchmark) connectAgent(ctx, lifetime context.Context, i, slots int) er
 	if err != nil {
 		return err
 	}
-	agent.Handle(a, jobType, b.handle)
-	b.background.Go(func() { outcome <- a.Run(lifetime) })
+
+	agent.Handle(benchAgent, jobType, b.handle)
+	b.background.Go(func() { outcome <- benchAgent.Run(lifetime) })
+
 	select {
 	case err := <-outcome:
 		return err
 	case <-time.After(stallTimeout):
-		return fmt.Errorf("agent %d did not connect within %s; check the node's log, and the limits on open files and ports", i+1, stallTimeout)
+		return fmt.Errorf("agent %d did not connect within %s; check the node's log, and the limits on open files and ports",
+			i+1, stallTimeout)
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
@@ -136,6 +143,7 @@ func (b *benchmark) connectAgent(ctx, lifetime context.Context, i, slots int) er
 
 func (b *benchmark) handle(ctx context.Context, j *agent.Job[job.JSON]) (result job.JSON, _ error) {
 	b.startLatency.Add(b.age(j.RawJob))
+
 	content := workload.New(rand.Uint64())
 	for range b.LogLines {
 		j.LogLine("info", content.LogLine())
@@ -143,11 +151,13 @@ func (b *benchmark) handle(ctx context.Context, j *agent.Job[job.JSON]) (result 
 	if b.Progress {
 		j.Progress(50, "processing")
 	}
+
 	if b.Work > 0 && !b.stopped.Load() { // the remaining jobs do not sleep, so that they drain quickly
 		start := time.Now()
 		ctxutil.Sleep(ctx, b.Work)
 		b.busy.Add(int64(time.Since(start)))
 	}
+
 	if b.ResultBytes > 0 {
 		result = content.JSON(int(b.ResultBytes))
 	}

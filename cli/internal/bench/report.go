@@ -47,7 +47,7 @@ type NodeUsage struct {
 func (b *benchmark) report(initial, first, last sample) *Report {
 	const rss = "process_resident_memory_bytes"
 	elapsed := last.at.Sub(first.at)
-	r := &Report{
+	report := &Report{
 		Queue:           b.queue,
 		Jobs:            last.jobs - first.jobs,
 		Seconds:         elapsed.Seconds(),
@@ -56,32 +56,36 @@ func (b *benchmark) report(initial, first, last sample) *Report {
 		Throttled:       b.throttled.Load(),
 		LostConnections: b.lostConnections.Load(),
 	}
-	r.JobsPerSecond = ratio(float64(r.Jobs), r.Seconds)
+	report.JobsPerSecond = ratio(float64(report.Jobs), report.Seconds)
+
 	for i, addr := range b.client.Addrs() {
-		n := last.nodes[i]
-		cpus := n.rateSince(first.nodes[i], "process_cpu_seconds_total")
-		r.CPUMicrosPerJob += ratio(1e6*cpus, r.JobsPerSecond)
-		r.WrittenBytesPerJob += ratio(n.rateSince(first.nodes[i], "process_storage_written_bytes_total"), r.JobsPerSecond)
+		node := last.nodes[i]
+		cpus := node.rateSince(first.nodes[i], "process_cpu_seconds_total")
+		report.CPUMicrosPerJob += ratio(1e6*cpus, report.JobsPerSecond)
+		report.WrittenBytesPerJob += ratio(node.rateSince(first.nodes[i], "process_storage_written_bytes_total"), report.JobsPerSecond)
 		if b.Connections == 0 {
-			r.BytesPerAgent += ratio(n.metrics[rss]-initial.nodes[i].metrics[rss], float64(b.Agents))
+			report.BytesPerAgent += ratio(node.metrics[rss]-initial.nodes[i].metrics[rss], float64(b.Agents))
 		}
-		r.Nodes = append(r.Nodes, NodeUsage{
+
+		report.Nodes = append(report.Nodes, NodeUsage{
 			Addr:          addr,
-			Leader:        n.metrics["orrery_cluster_is_leader"] > 0,
+			Leader:        node.metrics["orrery_cluster_is_leader"] > 0,
 			CPUs:          cpus,
-			RSSBytes:      int64(n.metrics[rss]),
-			DatabaseBytes: int64(n.metrics["orrery_fsm_database_bytes"]),
-			Sessions:      int64(n.metrics["orrery_agentconn_sessions"]),
+			RSSBytes:      int64(node.metrics[rss]),
+			DatabaseBytes: int64(node.metrics["orrery_fsm_database_bytes"]),
+			Sessions:      int64(node.metrics["orrery_agentconn_sessions"]),
 		})
 	}
-	return r
+	return report
 }
 
 // Print writes the report as text.
 func (r *Report) Print(out *output.Printer) error {
 	if r.Jobs > 0 {
-		out.Printf("%s jobs/s: %s in %.1fs\n", output.FormatThousands(int64(r.JobsPerSecond)), output.FormatThousands(r.Jobs), r.Seconds)
-		out.Printf("per job, on all listed nodes together: %.1f µs of CPU time, %.0f bytes written\n", r.CPUMicrosPerJob, r.WrittenBytesPerJob)
+		out.Printf("%s jobs/s: %s in %.1fs\n",
+			output.FormatThousands(int64(r.JobsPerSecond)), output.FormatThousands(r.Jobs), r.Seconds)
+		out.Printf("per job, on all listed nodes together: %.1f µs of CPU time, %.0f bytes written\n",
+			r.CPUMicrosPerJob, r.WrittenBytesPerJob)
 	}
 	if r.BytesPerAgent > 0 {
 		out.Printf("memory per agent: %.0f bytes\n", r.BytesPerAgent)
@@ -90,19 +94,22 @@ func (r *Report) Print(out *output.Printer) error {
 		out.Printf("slot utilization: %.1f%%\n", 100*r.SlotUtilization)
 	}
 	out.Printf("throttled requests: %d, lost agent connections: %d\n\n", r.Throttled, r.LostConnections)
+
 	if len(r.Latency) > 0 {
-		t := out.NewTable("LATENCY (MS)", "COUNT", "P50", "P90", "P99", "P99.9", "MAX")
+		table := out.NewTable("LATENCY (MS)", "COUNT", "P50", "P90", "P99", "P99.9", "MAX")
 		for _, l := range r.Latency {
-			t.AddRow(l.Name, l.Count, l.P50, l.P90, l.P99, l.P999, l.Max)
+			table.AddRow(l.Name, l.Count, l.P50, l.P90, l.P99, l.P999, l.Max)
 		}
-		if err := t.Flush(); err != nil {
+		if err := table.Flush(); err != nil {
 			return err
 		}
 		out.Printf("\n")
 	}
-	t := out.NewTable("NODE", "LEADER", "CPUS", "MEMORY", "DATABASE", "AGENTS")
-	for _, n := range r.Nodes {
-		t.AddRow(n.Addr, n.Leader, fmt.Sprintf("%.2f", n.CPUs), textutil.FormatBytes(n.RSSBytes), textutil.FormatBytes(n.DatabaseBytes), n.Sessions)
+
+	table := out.NewTable("NODE", "LEADER", "CPUS", "MEMORY", "DATABASE", "AGENTS")
+	for _, node := range r.Nodes {
+		table.AddRow(node.Addr, node.Leader, fmt.Sprintf("%.2f", node.CPUs),
+			textutil.FormatBytes(node.RSSBytes), textutil.FormatBytes(node.DatabaseBytes), node.Sessions)
 	}
-	return t.Flush()
+	return table.Flush()
 }

@@ -47,6 +47,7 @@ func (b *benchmark) sample(ctx context.Context) sample {
 	if b.Agents == 0 {
 		s.jobs = b.driver.Acknowledged()
 	}
+
 	for _, addr := range b.client.Addrs() {
 		metrics, err := b.scrape(context.WithoutCancel(ctx), addr+"/metrics")
 		s.nodes = append(s.nodes, nodeSample{time.Now(), metrics})
@@ -61,9 +62,10 @@ func (b *benchmark) takeLatencies() (latencies []workload.Latency) {
 	if b.Agents > 0 { // agents that only clean up are not measured
 		histograms = append(histograms, b.startLatency, b.resultLatency)
 	}
+
 	for _, h := range histograms {
-		if l := h.Take(); l.Count > 0 {
-			latencies = append(latencies, l)
+		if latency := h.Take(); latency.Count > 0 {
+			latencies = append(latencies, latency)
 		}
 	}
 	return latencies
@@ -72,6 +74,7 @@ func (b *benchmark) takeLatencies() (latencies []workload.Latency) {
 func (b *benchmark) scrape(ctx context.Context, url string) (map[string]float64, error) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
+
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
 		return nil, err
@@ -79,6 +82,7 @@ func (b *benchmark) scrape(ctx context.Context, url string) (map[string]float64,
 	if b.Client.Token != "" {
 		req.Header.Set("Authorization", "Bearer "+b.Client.Token)
 	}
+
 	resp, err := b.http.Do(req)
 	if err != nil {
 		return nil, err
@@ -87,12 +91,13 @@ func (b *benchmark) scrape(ctx context.Context, url string) (map[string]float64,
 	if resp.StatusCode != http.StatusOK {
 		return nil, fmt.Errorf("%s returned %s", url, resp.Status)
 	}
+
 	parser := expfmt.NewTextParser(model.UTF8Validation)
 	families, err := parser.TextToMetricFamilies(resp.Body)
 	sums := map[string]float64{}
 	for name, family := range families {
-		for _, m := range family.GetMetric() {
-			sums[name] += m.GetCounter().GetValue() + m.GetGauge().GetValue()
+		for _, series := range family.GetMetric() {
+			sums[name] += series.GetCounter().GetValue() + series.GetGauge().GetValue()
 		}
 	}
 	return sums, err

@@ -52,7 +52,8 @@ func (a allowlist) filterJSON(body []byte) ([]byte, error) {
 	return marshal(a.filter(object, "", false))
 }
 
-// filter replaces the unlisted parts of the value at path. It modifies objects and arrays in place.
+// filter replaces the unlisted parts of the value at path. listed reports whether the parent object's entry
+// names the value's field. Objects and arrays are modified in place.
 func (a allowlist) filter(value any, path string, listed bool) any {
 	switch v := value.(type) {
 	case map[string]any:
@@ -97,7 +98,8 @@ func (a aliases) filterMetrics(body []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	var out bytes.Buffer
+
+	var filtered bytes.Buffer
 	for _, name := range slices.Sorted(maps.Keys(families)) {
 		for _, series := range families[name].GetMetric() {
 			for _, label := range series.GetLabel() {
@@ -106,11 +108,11 @@ func (a aliases) filterMetrics(body []byte) ([]byte, error) {
 				}
 			}
 		}
-		if _, err := expfmt.MetricFamilyToText(&out, families[name]); err != nil {
+		if _, err := expfmt.MetricFamilyToText(&filtered, families[name]); err != nil {
 			return nil, err
 		}
 	}
-	return out.Bytes(), nil
+	return filtered.Bytes(), nil
 }
 
 func isConstantLabel(metric, label string) bool {

@@ -55,6 +55,7 @@ func (b *Bundle) WriteArchive(w io.Writer) error {
 	if err != nil {
 		return err
 	}
+
 	compressor := gzip.NewWriter(w)
 	archive := tar.NewWriter(compressor)
 	for _, f := range append([]file{{"manifest.json", manifest}}, b.files...) {

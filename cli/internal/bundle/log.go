@@ -34,6 +34,7 @@ func (b *Bundle) AddLog(number int, path string) error {
 	if err != nil {
 		return err
 	}
+
 	filtered, kept := filterLog(string(data))
 	if kept == 0 {
 		return errors.New("the file contains no log records of a node")
@@ -50,11 +51,13 @@ func readTail(path string) ([]byte, error) {
 	if !info.Mode().IsRegular() {
 		return nil, errors.New("not a regular file")
 	}
+
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, err
 	}
 	defer f.Close()
+
 	start := max(0, info.Size()-maxLogBytes)
 	data, err := io.ReadAll(io.NewSectionReader(f, start, maxLogBytes))
 	if start > 0 {
@@ -64,35 +67,37 @@ func readTail(path string) ([]byte, error) {
 }
 
 // filterLog returns the allowed parts of a log, and the number of lines that they come from.
-func filterLog(log string) (out []byte, kept int) {
+func filterLog(log string) (allowed []byte, kept int) {
 	dropped := 0
 	for line := range strings.Lines(log) {
 		if filtered := filterLogLine(strings.TrimRight(line, "\r\n")); filtered != "" {
-			out = fmt.Appendln(out, filtered)
+			allowed = fmt.Appendln(allowed, filtered)
 			kept++
 		} else {
 			dropped++
 		}
 	}
-	return fmt.Appendf(out, "lines omitted: %d\n", dropped), kept
+	return fmt.Appendf(allowed, "lines omitted: %d\n", dropped), kept
 }
 
 func filterLogLine(line string) string {
-	if m := stackLine.FindStringSubmatch(line); m != nil {
-		return m[1] + m[2]
+	if match := stackLine.FindStringSubmatch(line); match != nil {
+		return match[1] + match[2]
 	}
+
 	record := parseRecord(line)
 	if record["time"] == "" || !slices.Contains(logLevels, record["level"]) {
 		return ""
 	}
-	var out strings.Builder
-	fmt.Fprintf(&out, "%s %s %q", record["time"], record["level"], record["msg"])
+
+	var text strings.Builder
+	fmt.Fprintf(&text, "%s %s %q", record["time"], record["level"], record["msg"])
 	for _, key := range slices.Sorted(maps.Keys(record)) {
 		if slices.Contains(logAttributes, key) {
-			fmt.Fprintf(&out, " %s=%q", key, record[key])
+			fmt.Fprintf(&text, " %s=%q", key, record[key])
 		}
 	}
-	return out.String()
+	return text.String()
 }
 
 // parseRecord returns the attributes of a line that slog wrote, or none for any other line.

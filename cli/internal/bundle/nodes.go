@@ -29,17 +29,19 @@ type Cluster struct {
 	HTTP *http.Client
 }
 
-// AddNodes collects from the nodes at c.Addrs, and then from the other members that those nodes list.
+// AddNodes collects from the nodes at cluster.Addrs, and then from the other members that those nodes list.
 // It records failures in b.Missing.
-func (b *Bundle) AddNodes(ctx context.Context, c Cluster) {
-	members := b.addNodesAt(ctx, c, c.Addrs)
+func (b *Bundle) AddNodes(ctx context.Context, cluster Cluster) {
+	members := b.addNodesAt(ctx, cluster, cluster.Addrs)
+
 	var discovered []string
 	for _, id := range slices.Sorted(maps.Keys(members)) {
-		if addr := members[id]; !b.hasNode(id) && !slices.Contains(c.Addrs, addr) && c.mayContact(addr) {
+		if addr := members[id]; !b.hasNode(id) && !slices.Contains(cluster.Addrs, addr) && cluster.mayContact(addr) {
 			discovered = append(discovered, addr)
 		}
 	}
-	b.addNodesAt(ctx, c, discovered)
+	b.addNodesAt(ctx, cluster, discovered)
+
 	for _, id := range slices.Sorted(maps.Keys(members)) {
 		if !b.hasNode(id) {
 			b.Missing = append(b.Missing, Missing{id, "member not reached", "if the node is running, add its address to --addr"})
@@ -66,7 +68,7 @@ func (b *Bundle) hasNode(id string) bool {
 
 // addNodesAt sends all requests concurrently, so that hung nodes cost only one timeout. It returns the
 // advertised address of each member by ID. The address is empty if no node reported it.
-func (b *Bundle) addNodesAt(ctx context.Context, c Cluster, addrs []string) map[string]string {
+func (b *Bundle) addNodesAt(ctx context.Context, cluster Cluster, addrs []string) map[string]string {
 	endpoints := [...]struct {
 		path, file string
 		filter     func([]byte) ([]byte, error)
@@ -76,11 +78,12 @@ func (b *Bundle) addNodesAt(ctx context.Context, c Cluster, addrs []string) map[
 		{"/v1/settings", "settings.json", settingsFields.filterJSON},
 		{"/metrics", "metrics.txt", b.aliases.filterMetrics},
 	}
+
 	responses := make([][len(endpoints)]response, len(addrs))
 	var requests sync.WaitGroup
 	for i, addr := range addrs {
-		for j, e := range endpoints {
-			requests.Go(func() { responses[i][j] = c.get(ctx, addr+e.path) })
+		for j, endpoint := range endpoints {
+			requests.Go(func() { responses[i][j] = cluster.get(ctx, addr+endpoint.path) })
 		}
 	}
 	requests.Wait()
@@ -91,22 +94,24 @@ func (b *Bundle) addNodesAt(ctx context.Context, c Cluster, addrs []string) map[
 			b.Missing = append(b.Missing, Missing{addr, responses[i][0].failure, responses[i][0].detail})
 			continue
 		}
+
 		var info api.ClusterInfo
 		_ = json.Unmarshal(responses[i][0].body, &info) // the loop below reports an invalid response
-		for _, m := range info.Members {
-			if members[m.ID] == "" {
-				members[m.ID] = strings.TrimRight(m.HTTP, "/")
+		for _, member := range info.Members {
+			if members[member.ID] == "" {
+				members[member.ID] = strings.TrimRight(member.HTTP, "/")
 			}
 		}
+
 		dir := fmt.Sprintf("node-%d", len(b.Nodes)+1)
-		for j, e := range endpoints {
+		for j, endpoint := range endpoints {
 			if r := responses[i][j]; r.failure != "" {
-				b.Missing = append(b.Missing, Missing{addr + e.path, r.failure, r.detail})
-			} else if data, err := e.filter(r.body); err != nil {
-				b.Missing = append(b.Missing, Missing{addr + e.path, "invalid response", err.Error()})
+				b.Missing = append(b.Missing, Missing{addr + endpoint.path, r.failure, r.detail})
+			} else if data, err := endpoint.filter(r.body); err != nil {
+				b.Missing = append(b.Missing, Missing{addr + endpoint.path, "invalid response", err.Error()})
 			} else {
 				b.Nodes[dir] = info.Node
-				b.files = append(b.files, file{dir + "/" + e.file, data})
+				b.files = append(b.files, file{dir + "/" + endpoint.file, data})
 			}
 		}
 	}
@@ -128,6 +133,7 @@ func (c Cluster) get(ctx context.Context, url string) response {
 	if c.Token != "" {
 		req.Header.Set("Authorization", "Bearer "+c.Token)
 	}
+
 	resp, err := c.HTTP.Do(req)
 	if err != nil {
 		if text, hint := trust.ExplainTLSError(url, err); text != "" {
@@ -136,6 +142,7 @@ func (c Cluster) get(ctx context.Context, url string) response {
 		return response{failure: "no response", detail: err.Error()}
 	}
 	defer resp.Body.Close()
+
 	body, err := io.ReadAll(http.MaxBytesReader(nil, resp.Body, maxResponseBytes))
 	if err != nil {
 		return response{failure: "incomplete response", detail: err.Error()}

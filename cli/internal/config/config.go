@@ -53,6 +53,7 @@ func FillUnsetFlags(flags *pflag.FlagSet, src Sources) error {
 			names = append(names, f.Name)
 		}
 	})
+
 	var file map[string]fileSetting
 	if src.YAMLPath != "" {
 		var err error
@@ -61,11 +62,13 @@ func FillUnsetFlags(flags *pflag.FlagSet, src Sources) error {
 			return err
 		}
 	}
+
 	for _, name := range names {
-		f := flags.Lookup(name)
-		if f.Changed {
+		flag := flags.Lookup(name)
+		if flag.Changed {
 			continue
 		}
+
 		if src.Getenv != nil {
 			variable := EnvVarForFlag(src.EnvPrefix + name)
 			if text := src.Getenv(variable); text != "" {
@@ -75,9 +78,10 @@ func FillUnsetFlags(flags *pflag.FlagSet, src Sources) error {
 				continue
 			}
 		}
-		if s, ok := file[name]; ok {
-			if err := s.applyToFlag(flags, f); err != nil {
-				return &ValueError{Source: fmt.Sprintf("%s:%d: %s", src.YAMLPath, s.lineNumber, name), Err: err}
+
+		if setting, ok := file[name]; ok {
+			if err := setting.applyToFlag(flags, flag); err != nil {
+				return &ValueError{Source: fmt.Sprintf("%s:%d: %s", src.YAMLPath, setting.lineNumber, name), Err: err}
 			}
 		}
 	}

@@ -28,12 +28,12 @@ type fileSetting struct {
 	isMapping bool
 }
 
-func (s fileSetting) applyToFlag(flags *pflag.FlagSet, f *pflag.Flag) error {
-	list, isSlice := f.Value.(pflag.SliceValue)
+func (s fileSetting) applyToFlag(flags *pflag.FlagSet, flag *pflag.Flag) error {
+	list, isSlice := flag.Value.(pflag.SliceValue)
 	switch {
-	case f.Value.Type() == "key=value":
+	case flag.Value.Type() == "key=value":
 		for _, pair := range s.values {
-			if err := flags.Set(f.Name, pair); err != nil {
+			if err := flags.Set(flag.Name, pair); err != nil {
 				return err
 			}
 		}
@@ -41,12 +41,12 @@ func (s fileSetting) applyToFlag(flags *pflag.FlagSet, f *pflag.Flag) error {
 	case s.isMapping:
 		return errors.New("must be a value, not a nested mapping")
 	case isSlice && s.isList:
-		f.Changed = true
+		flag.Changed = true
 		return list.Replace(s.values)
 	case s.isList:
 		return errors.New("must be a single value, not a list")
 	}
-	return flags.Set(f.Name, s.values[0])
+	return flags.Set(flag.Name, s.values[0])
 }
 
 // readSettingsFile parses a configuration file. The file must be a single YAML document that maps
@@ -57,6 +57,7 @@ func readSettingsFile(path string, names []string) (map[string]fileSetting, erro
 		return nil, fmt.Errorf("read the configuration file: %w", err)
 	}
 	defer file.Close()
+
 	text, err := io.ReadAll(io.LimitReader(file, maxConfigFileBytes+1))
 	switch {
 	case err != nil:
@@ -64,6 +65,7 @@ func readSettingsFile(path string, names []string) (map[string]fileSetting, erro
 	case len(text) > maxConfigFileBytes:
 		return nil, fmt.Errorf("%s: the file exceeds the size limit of %d bytes", path, maxConfigFileBytes)
 	}
+
 	docs, err := yamldoc.Read(text, yamldoc.DefaultLimits())
 	switch {
 	case err != nil:
@@ -73,25 +75,27 @@ func readSettingsFile(path string, names []string) (map[string]fileSetting, erro
 	case len(docs) > 1:
 		return nil, fmt.Errorf("%s: the file contains more than one YAML document", path)
 	}
-	top := docs[0].Content[0]
-	if top.Kind == yaml.ScalarNode && top.Tag == "!!null" {
+
+	root := docs[0].Content[0]
+	if root.Kind == yaml.ScalarNode && root.Tag == "!!null" {
 		return nil, nil
 	}
-	if top.Kind != yaml.MappingNode {
-		return nil, fmt.Errorf("%s:%d: expected one setting per line, such as log-level: debug", path, top.Line)
+	if root.Kind != yaml.MappingNode {
+		return nil, fmt.Errorf("%s:%d: expected one setting per line, such as log-level: debug", path, root.Line)
 	}
-	all := map[string]fileSetting{}
-	for i := 0; i+1 < len(top.Content); i += 2 {
-		key, value := top.Content[i], top.Content[i+1]
-		if err := addSetting(all, key, value, names); err != nil {
+
+	settings := map[string]fileSetting{}
+	for i := 0; i+1 < len(root.Content); i += 2 {
+		key, value := root.Content[i], root.Content[i+1]
+		if err := addSetting(settings, key, value, names); err != nil {
 			return nil, fmt.Errorf("%s:%d: %w", path, key.Line, err)
 		}
 	}
-	return all, nil
+	return settings, nil
 }
 
-// addSetting validates one key-value pair and adds it to the given map of settings.
-func addSetting(all map[string]fileSetting, key, value *yaml.Node, names []string) error {
+// addSetting validates one key-value pair and adds it to settings. names lists the valid keys.
+func addSetting(settings map[string]fileSetting, key, value *yaml.Node, names []string) error {
 	name := key.Value
 	if !slices.Contains(names, name) {
 		if suggestion := textutil.ClosestMatch(name, names); suggestion != "" {
@@ -99,32 +103,34 @@ func addSetting(all map[string]fileSetting, key, value *yaml.Node, names []strin
 		}
 		return fmt.Errorf("unknown setting %q; valid settings are %s", textutil.TruncateRunes(name, 40), strings.Join(names, ", "))
 	}
-	s := fileSetting{lineNumber: value.Line}
+
+	setting := fileSetting{lineNumber: value.Line}
 	switch value.Kind {
 	case yaml.ScalarNode:
 		if value.Tag == "!!null" {
 			return nil
 		}
-		s.values = []string{value.Value}
+		setting.values = []string{value.Value}
 	case yaml.SequenceNode:
-		s.isList = true
-		for _, v := range value.Content {
-			if v.Kind != yaml.ScalarNode || v.Tag == "!!null" {
+		setting.isList = true
+		for _, element := range value.Content {
+			if element.Kind != yaml.ScalarNode || element.Tag == "!!null" {
 				return fmt.Errorf("%s must be a list of plain values, without null or nested entries", name)
 			}
-			s.values = append(s.values, v.Value)
+			setting.values = append(setting.values, element.Value)
 		}
 	default:
-		s.lineNumber = key.Line
-		s.isMapping = true
+		setting.lineNumber = key.Line
+		setting.isMapping = true
 		for pair := range slices.Chunk(value.Content, 2) {
-			k, v := pair[0], pair[1]
-			if v.Kind != yaml.ScalarNode || v.Tag == "!!null" {
-				return fmt.Errorf("%s: %q must have a plain value", name, textutil.TruncateRunes(k.Value, 40))
+			entryKey, entryValue := pair[0], pair[1]
+			if entryValue.Kind != yaml.ScalarNode || entryValue.Tag == "!!null" {
+				return fmt.Errorf("%s: %q must have a plain value", name, textutil.TruncateRunes(entryKey.Value, 40))
 			}
-			s.values = append(s.values, k.Value+"="+v.Value)
+			setting.values = append(setting.values, entryKey.Value+"="+entryValue.Value)
 		}
 	}
-	all[name] = s
+
+	settings[name] = setting
 	return nil
 }
