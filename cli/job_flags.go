@@ -84,7 +84,8 @@ func (f *jobFlags) register(cmd *cobra.Command, submission *api.Submission, isTe
 	flags := cmd.Flags()
 	for _, field := range api.SubmissionFields() {
 		flag := flagForSubmissionField(field)
-		if flag.name == "" || isTemplate && field.NotInTemplate {
+		isOmitted := flag.name == "" || (isTemplate && field.NotInTemplate)
+		if isOmitted {
 			continue
 		}
 
@@ -143,8 +144,11 @@ func registerRetryFlags(cmd *cobra.Command, policy *api.RetryPolicy) {
 
 	preRun := cmd.PreRunE
 	cmd.PreRunE = func(cmd *cobra.Command, args []string) error {
-		if err := rejectUnusedRetryFlags(cmd, policy.Backoff); err != nil || preRun == nil {
+		if err := rejectUnusedRetryFlags(cmd, policy.Backoff); err != nil {
 			return err
+		}
+		if preRun == nil {
+			return nil
 		}
 		return preRun(cmd, args)
 	}

@@ -43,7 +43,8 @@ expired jobs.`,
 		RunE: withArgs(func(ctx context.Context, _ []string) error { return a.importJobs(ctx, ignored) }),
 	}
 
-	cmd.Flags().StringSliceVar(&ignored, "ignore", nil, "accept these comma-separated `differences`: "+strings.Join(jobimport.Differences, ", "))
+	cmd.Flags().StringSliceVar(&ignored, "ignore", nil,
+		"accept these comma-separated `differences`: "+strings.Join(jobimport.Differences, ", "))
 	flagtypes.CompleteChoices(cmd, "ignore", jobimport.Differences...)
 	return cmd
 }
@@ -87,20 +88,29 @@ func (a *app) importJobs(ctx context.Context, ignored []string) error {
 func readListedJobs(r io.Reader, namespace string) (jobs []*job.Job, err error) {
 	hint := "pipe the output of " + formatCommand(namespace, "job ls --json") + " into this command"
 	namespace = cmp.Or(namespace, job.DefaultNamespace)
-	for dec := json.NewDecoder(r); ; {
+
+	decoder := json.NewDecoder(r)
+	for {
 		j := new(job.Job)
-		err := dec.Decode(j)
-		switch from := cmp.Or(j.Namespace, job.DefaultNamespace); {
-		case errors.Is(err, io.EOF) && len(jobs) == 0:
-			return nil, exit.Failuref(hint, "the input has no jobs")
-		case errors.Is(err, io.EOF):
-			slices.SortFunc(jobs, func(a, b *job.Job) int { return cmp.Compare(a.ID, b.ID) })
-			return jobs, nil
-		case err != nil, j.ID == 0, j.Spec == nil, j.State == 0, j.CreatedAt == 0:
+		err := decoder.Decode(j)
+		if errors.Is(err, io.EOF) {
+			break
+		}
+
+		isJob := j.ID != 0 && j.Spec != nil && j.State != 0 && j.CreatedAt != 0
+		if err != nil || !isJob {
 			return nil, exit.Failuref(hint, "item %d of the input is not a job", len(jobs)+1)
-		case from != namespace:
-			return nil, exit.Failuref("pass the same --namespace to both commands", "job %d is from namespace %q, not %q", j.ID, from, namespace)
+		}
+		if source := cmp.Or(j.Namespace, job.DefaultNamespace); source != namespace {
+			return nil, exit.Failuref("pass the same --namespace to both commands",
+				"job %d is from namespace %q, not %q", j.ID, source, namespace)
 		}
 		jobs = append(jobs, j)
 	}
+
+	if len(jobs) == 0 {
+		return nil, exit.Failuref(hint, "the input has no jobs")
+	}
+	slices.SortFunc(jobs, func(a, b *job.Job) int { return cmp.Compare(a.ID, b.ID) })
+	return jobs, nil
 }

@@ -55,10 +55,13 @@ func (a *app) showJobLog(ctx context.Context, id job.ID, opts client.LogOptions,
 	}
 
 	j, err := a.client.Jobs.Get(ctx, id)
-	if err != nil || j.State.Waiting() || j.State.Active() {
+	if err != nil {
 		return err
 	}
-	return a.reportJobOutcome(j, false)
+	if j.State.Waiting() || j.State.Active() {
+		return nil
+	}
+	return a.reportJobOutcome(j)
 }
 
 func (a *app) showLog(ctx context.Context, id job.ID, opts client.LogOptions, raw bool) error {
@@ -162,7 +165,8 @@ func (a *app) logLines(ctx context.Context, id job.ID, opts client.LogOptions) i
 			yield(api.LogLine{}, err)
 			return
 		}
-		for _, opts.Attempt = range numbers {
+		for _, number := range numbers {
+			opts.Attempt = number
 			for line, err := range a.client.Jobs.Logs(ctx, id, opts) {
 				if !yield(line, err) {
 					return
@@ -179,8 +183,8 @@ type attemptMarker struct {
 	job      job.ID
 	step     string
 	wantsAll bool // whether the user asked for the whole log
-	current  int
-	durable  bool
+	current  int  // the attempt of the previous line, or 0
+	durable  bool // whether the job is known to have durable steps
 }
 
 // mark must be called before each line is printed.
@@ -193,10 +197,11 @@ func (m *attemptMarker) mark(ctx context.Context, attempt int) {
 
 	j, err := m.client.Jobs.Get(ctx, m.job)
 	m.durable = err == nil && j.Steps != nil
+	isFirstLine := previous == 0
 	switch {
-	case !m.durable && previous != 0:
+	case !m.durable && !isFirstLine:
 		m.notef(m.step, "attempt %d", attempt)
-	case m.durable && previous == 0 && m.wantsAll && j.AttemptsDropped > 0:
+	case m.durable && isFirstLine && m.wantsAll && j.AttemptsDropped > 0:
 		m.notef(m.step, "… a job keeps only the log of its last %d attempts and suspensions", job.MaxAttemptsKept)
 	}
 }

@@ -94,7 +94,10 @@ func (a *app) listJobs(cmd *cobra.Command, opts client.ListOptions) error {
 		Header: []string{"ID", "NAME", "QUEUE", "STATE", "PRI", "ATTEMPT", "AGE", "DURATION", "AGENT", "NOTE"},
 		RowCells: func(j *job.Job) []any {
 			now := time.Now()
-			return []any{j.ID, j.Title(), j.Queue, j.StateLabel(), j.Priority, attemptsOfMaxText(j), output.FormatAge(j.CreatedAt, now), jobDurationText(j, now), j.Agent, jobNoteColumn(j, now)}
+			return []any{
+				j.ID, j.Title(), j.Queue, j.StateLabel(), j.Priority, attemptsOfMaxText(j),
+				output.FormatAge(j.CreatedAt, now), jobDurationText(j, now), j.Agent, jobNoteColumn(j, now),
+			}
 		},
 		EmptyMessage: "no jobs" + emptyListFilterSuffix(cmd),
 		MaxItems:     limit,

@@ -45,10 +45,12 @@ state parameter, only failed and timed-out jobs are retried.`,
 
 	retryJobs := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		choosesStep := req.From != "" || req.Only != ""
+		isBulk := slices.ContainsFunc([]string{"filter", "background", "per-second"}, flags.Changed)
 		switch {
-		case req.UseRecorded && req.From+req.Only != "", req.From != "" && req.Only != "":
+		case req.UseRecorded && choosesStep, req.From != "" && req.Only != "":
 			return exit.Usagef("specify at most one of --from, --only and --use-recorded")
-		case req != api.JobRetryRequest{} && slices.ContainsFunc([]string{"filter", "background", "per-second"}, flags.Changed):
+		case isBulk && (choosesStep || req.UseRecorded):
 			return exit.Usagef("--from, --only and --use-recorded apply to single jobs, not to a bulk operation with --filter")
 		case flags.Changed("from"), flags.Changed("only"):
 			return a.retryFromStep(cmd, args, req)
@@ -71,12 +73,15 @@ func (a *app) retryFromStep(cmd *cobra.Command, args []string, req api.JobRetryR
 	ctx, id := cmd.Context(), ids[0]
 	dryRun, _ := cmd.Flags().GetBool("dry-run")
 	confirmed, _ := cmd.Flags().GetBool("yes")
+	step := req.From + req.Only // at most one of them is set
+
 	plan, err := a.client.Jobs.PlanRetry(ctx, id, req)
-	switch {
-	case err != nil:
-	case !a.out.JSONMode:
+	if err != nil {
+		return err
+	}
+	if !a.out.JSONMode {
 		err = a.showRetryPlan(plan)
-	case dryRun:
+	} else if dryRun {
 		err = a.out.PrintJSON(plan)
 	}
 	if err != nil || dryRun {
@@ -84,7 +89,7 @@ func (a *app) retryFromStep(cmd *cobra.Command, args []string, req api.JobRetryR
 	}
 
 	if !confirmed {
-		if err := a.requireConfirmation(ctx, fmt.Sprintf("Job %d will run again from step %q. Continue?", id, req.From+req.Only)); err != nil {
+		if err := a.requireConfirmation(ctx, fmt.Sprintf("Job %d will run again from step %q. Continue?", id, step)); err != nil {
 			return err
 		}
 	}
@@ -93,7 +98,7 @@ func (a *app) retryFromStep(cmd *cobra.Command, args []string, req api.JobRetryR
 	if err != nil {
 		return err
 	}
-	return a.out.PrintResult(j, "job %d will run again from step %q\n", id, req.From+req.Only)
+	return a.out.PrintResult(j, "job %d will run again from step %q\n", id, step)
 }
 
 func (a *app) showRetryPlan(plan *api.RetryPlan) error {

@@ -48,18 +48,10 @@ and --children for complete lists.`,
 			if a.out.JSONMode {
 				return a.out.PrintJSON(j)
 			}
-			var reasons []string
-			if isReleasable := isHeld(j) || j.AgentLost; isReleasable || j.State.Waiting() {
-				e, err := a.client.Jobs.Explain(ctx, j.ID)
-				if err != nil {
-					return err
-				}
-				reasons = a.reasonLines(e.Reasons)
-				if isReleasable {
-					for _, s := range e.Suggestions {
-						reasons = append(reasons, a.adviceText(s))
-					}
-				}
+
+			reasons, err := a.waitReasons(ctx, j)
+			if err != nil {
+				return err
 			}
 			return a.showJob(ctx, j, time.Now(), reasons)
 		}),
@@ -72,11 +64,33 @@ and --children for complete lists.`,
 	return cmd
 }
 
+// waitReasons explains why a job is waiting. If the job can be released, the lines also suggest how.
+func (a *app) waitReasons(ctx context.Context, j *job.Job) ([]string, error) {
+	isReleasable := isHeld(j) || j.AgentLost
+	if !isReleasable && !j.State.Waiting() {
+		return nil, nil
+	}
+
+	explanation, err := a.client.Jobs.Explain(ctx, j.ID)
+	if err != nil {
+		return nil, err
+	}
+
+	reasons := a.reasonLines(explanation.Reasons)
+	if isReleasable {
+		for _, suggestion := range explanation.Suggestions {
+			reasons = append(reasons, a.adviceText(suggestion))
+		}
+	}
+	return reasons, nil
+}
+
 func (a *app) showJobEvents(ctx context.Context, j *job.Job) error {
 	return output.ListFormat[job.Event]{
 		Header: []string{"ID", "TIME", "EVENT", "STATE", "ATTEMPT", "AGENT", "DETAIL"},
 		RowCells: func(e job.Event) []any {
-			return []any{e.ID, e.Time, e.Type, stateOrEmpty(e.State), output.NumberOrEmpty(j.AttemptCountAt(e.Attempt)), e.Agent, e.Detail}
+			attempt := output.NumberOrEmpty(j.AttemptCountAt(e.Attempt))
+			return []any{e.ID, e.Time, e.Type, stateOrEmpty(e.State), attempt, e.Agent, e.Detail}
 		},
 	}.Print(a.out, output.SliceSeq(a.client.Jobs.Events(ctx, j.ID)))
 }
@@ -168,22 +182,18 @@ func jobScheduleText(j *job.Job) string {
 }
 
 func jobStateText(j *job.Job) string {
-	if isHeld(j) {
+	switch {
+	case isHeld(j):
 		return j.StateLabel() + ", " + holdText(j)
-	}
-	if j.AgentLost {
+	case j.AgentLost:
 		return j.StateLabel() + ", waiting for the lease of its lost agent"
-	}
-	if j.CancelRequested && j.State.Active() {
+	case j.CancelRequested && j.State.Active():
 		return j.StateLabel() + ", cancellation requested"
-	}
-	if isCleaningUp(j) {
+	case isCleaningUp(j):
 		return j.StateLabel() + ", cleaning up after cancellation"
-	}
-	if j.Paused != nil {
+	case j.Paused != nil:
 		return "paused" + untilSuffix(j.Paused.Until)
-	}
-	if j.AwaitsTurn {
+	case j.AwaitsTurn:
 		return j.StateLabel() + ", " + turnText(j)
 	}
 	return j.StateLabel()

@@ -16,9 +16,10 @@ import (
 )
 
 func newJobSignalCmd(a *app) *cobra.Command {
-	return a.signalCommand("job", func(ctx context.Context, c *client.Client, id job.ID, name string, payload job.JSON) (any, error) {
+	send := func(ctx context.Context, c *client.Client, id job.ID, name string, payload job.JSON) (any, error) {
 		return c.Jobs.Signal(ctx, id, name, payload)
-	}, &cobra.Command{
+	}
+	return a.signalCommand("job", send, &cobra.Command{
 		Use:   "signal ID NAME",
 		Short: "Send a signal to a job",
 		Long: `Send a signal to a job. The first durable step that waits for a signal with this name
@@ -28,7 +29,11 @@ receives it. If no step is waiting yet, the signal is stored until a step waits 
 }
 
 // signalCommand makes cmd send a signal to a job or run.
-func (a *app) signalCommand(kind string, send func(context.Context, *client.Client, job.ID, string, job.JSON) (any, error), cmd *cobra.Command) *cobra.Command {
+func (a *app) signalCommand(
+	kind string,
+	send func(ctx context.Context, c *client.Client, id job.ID, name string, payload job.JSON) (any, error),
+	cmd *cobra.Command,
+) *cobra.Command {
 	payload := "null"
 	cmd.Args = requireArgCount(2, 2, "a "+kind+" ID and a signal name")
 	cmd.RunE = withID(kind, func(ctx context.Context, id job.ID) error {

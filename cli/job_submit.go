@@ -62,9 +62,10 @@ The following flags take comma-separated options. For details, see
 
 			err := oneArg("a job type (put any command to run after --)")(cmd, args)
 			if e, ok := errors.AsType[*exit.Error](err); ok && len(args) == 2 {
-				if submission.Unique != nil && strings.Contains(args[1], "=") {
-					e.Hint = "put an equals sign between --unique and its options: --unique=" + output.CollapseAndTruncate(args[1], 40)
-				} else if strings.IndexAny(args[1], `{["@`) == 0 {
+				extra := args[1]
+				if submission.Unique != nil && strings.Contains(extra, "=") {
+					e.Hint = "put an equals sign between --unique and its options: --unique=" + output.CollapseAndTruncate(extra, 40)
+				} else if strings.IndexAny(extra, `{["@`) == 0 { // it starts like JSON or @FILE
 					e.Hint = `pass the payload with --payload, as in --payload '{"name":"Ada"}' or --payload @FILE`
 				}
 			}
@@ -129,18 +130,20 @@ func deduplicationText(outcome job.DedupOutcome) string {
 // reportSubmittedJob prints a submitted job. With --wait, it also waits for the job to finish. With
 // --follow, it streams the job's log while it waits.
 func (a *app) reportSubmittedJob(ctx context.Context, j *job.Job, f submitFlags) (err error) {
-	if !a.out.JSONMode && !f.printOnlyID {
+	isForHumans := !a.out.JSONMode && !f.printOnlyID
+	if isForHumans {
 		a.out.Printf("job %d %s: %s in queue %s%s\n", j.ID, j.StateLabel(), j.Title(), j.Queue, jobReadyAtSuffix(j))
 		if err := a.out.Err(); err != nil {
 			return a.idNotPrintedError(j.ID, err)
 		}
 	}
-	if !a.out.JSONMode && !f.printOnlyID || f.waits() {
-		a.warnStuckJob(ctx, j) // with --json or --quiet, warn only if the command is about to wait, because it could wait forever
+	if isForHumans || f.waits() { // even a script needs the warning if it could wait forever
+		a.warnStuckJob(ctx, j)
 	}
 
 	if f.waits() {
-		stop := a.watchWaitingJob(ctx, j.ID, j.State == job.Pending)
+		isExplained := j.State == job.Pending // by warnStuckJob
+		stop := a.watchWaitingJob(ctx, j.ID, isExplained)
 		defer stop()
 	}
 	if f.followLog && !a.out.JSONMode { // JSON output must be a single document
@@ -167,13 +170,14 @@ func (a *app) reportSubmittedJob(ctx context.Context, j *job.Job, f submitFlags)
 			return a.idNotPrintedError(j.ID, err)
 		}
 	}
-	if f.waits() {
-		if f.printOnlyID {
-			return a.reportJobOutcome(j, false)
-		}
-		return a.reportJobResult(j)
+
+	if !f.waits() {
+		return nil
 	}
-	return nil
+	if f.printOnlyID {
+		return a.reportJobOutcome(j)
+	}
+	return a.reportJobResult(j)
 }
 
 // warnStuckJob prints a warning if a pending job cannot start without intervention. It ignores errors,

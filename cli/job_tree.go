@@ -21,9 +21,13 @@ func (a *app) showJobTree(ctx context.Context, id job.ID, now time.Time) error {
 	}
 
 	a.out.Printf("\n")
-	t := treeTable{a.out.NewTable("STEP", "STATE", "TIMELINE", "TIME", "DETAIL"), root.StartedAt, cmp.Or(root.FinishedAt, job.TimeOf(now))}
-	t.addNodes(root, "")
-	return t.Flush()
+	table := treeTable{
+		Table: a.out.NewTable("STEP", "STATE", "TIMELINE", "TIME", "DETAIL"),
+		begin: root.StartedAt,
+		end:   cmp.Or(root.FinishedAt, job.TimeOf(now)),
+	}
+	table.addNodes(root, "")
+	return table.Flush()
 }
 
 // treeTable is a table whose timeline runs from begin to end.
@@ -42,7 +46,8 @@ func (t treeTable) addNodes(parent *api.TreeNode, indent string) {
 		case node.Kind != string(job.StepFunction):
 			name += " (" + node.Kind + ")"
 		}
-		if node.ID != 0 && len(node.Nodes) == 0 && node.Omitted > 0 {
+		allStepsOmitted := node.ID != 0 && len(node.Nodes) == 0 && node.Omitted > 0
+		if allStepsOmitted {
 			name += " +" + textutil.FormatCount(node.Omitted, "step")
 		}
 
@@ -53,6 +58,7 @@ func (t treeTable) addNodes(parent *api.TreeNode, indent string) {
 
 	switch {
 	case parent.Omitted <= 0:
+		return
 	case parent.ID == 0:
 		t.AddRow(fmt.Sprintf("%s… %d more", indent, parent.Omitted))
 	case len(parent.Nodes) > 0:
@@ -69,7 +75,8 @@ func (t treeTable) bar(node *api.TreeNode) string {
 	cells := slices.Repeat([]rune{'·'}, width)
 
 	cellAt := func(at job.Time) int {
-		return min(max(0, int(job.Duration(width)*at.Sub(t.begin)/max(1, t.end.Sub(t.begin)))), width-1)
+		index := int(job.Duration(width) * at.Sub(t.begin) / max(1, t.end.Sub(t.begin)))
+		return min(max(0, index), width-1)
 	}
 	fill := func(from, to job.Time, symbol rune) {
 		for i := cellAt(from); i <= cellAt(cmp.Or(to, t.end)); i++ {

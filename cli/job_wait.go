@@ -36,7 +36,8 @@ cancelled.`,
 				defer cancel()
 			}
 
-			stop := a.watchWaitingJob(ctx, id, false)
+			const isExplained = false
+			stop := a.watchWaitingJob(ctx, id, isExplained)
 			j, err := a.client.Wait(waitCtx, id)
 			stop()
 			if err != nil {
@@ -56,26 +57,26 @@ cancelled.`,
 	return cmd
 }
 
-// reportJobResult is reportJobOutcome for a command whose output includes the job's result.
+// reportJobResult is like reportJobOutcome, but first prints the job's state and result, except in JSON mode.
+// It fails if the result was discarded.
 func (a *app) reportJobResult(j *job.Job) error {
 	if j.ResultDiscarded {
 		return exit.Failuref("change the handler's return value; the job's work is done, so it needs no retry",
 			"job %d completed, but its result was discarded: %s", j.ID, output.Sanitize(j.Warning))
 	}
-	return a.reportJobOutcome(j, !a.out.JSONMode)
-}
 
-// reportJobOutcome converts a job's outcome into the command's result. It returns nil if the job
-// completed successfully, and otherwise an error with the exit code exit.JobFailed. If printResult is
-// set, it also prints the job's state and result.
-func (a *app) reportJobOutcome(j *job.Job, printResult bool) error {
-	if printResult {
+	if !a.out.JSONMode {
 		a.out.Printf("job %d %s%s%s\n", j.ID, jobStatePhrase(j.State), jobElapsedSuffix(j), retryAttemptSuffix(j))
 		if text := jobResultText(j); text != "" {
 			a.out.Printf("%s\n", output.Sanitize(text))
 		}
 	}
+	return a.reportJobOutcome(j)
+}
 
+// reportJobOutcome prints a job's warning, and converts its outcome into the command's result. It returns
+// nil if the job completed, and otherwise an error with the exit code exit.JobFailed.
+func (a *app) reportJobOutcome(j *job.Job) error {
 	if j.Warning != "" {
 		a.out.StderrPrintf("warning: %s\n", output.Sanitize(j.Warning))
 	}
@@ -85,22 +86,31 @@ func (a *app) reportJobOutcome(j *job.Job, printResult bool) error {
 
 	e := &exit.Error{Code: exit.JobFailed, Message: fmt.Sprintf("job %d %s", j.ID, jobFailureText(j))}
 	if j.State.DeadLetter() {
-		e.Hint = fmt.Sprintf("view its log with %s, or retry it with %s", a.command("job logs %d", j.ID), a.command("job retry %d", j.ID))
-		switch {
-		case j.Parent != nil:
-			e.Hint = a.childRetryHint(j.Parent)
-		case j.Error == nil:
-		case j.Error.Step != "" || j.Error.Kind == "child_failed":
-			e.Hint = fmt.Sprintf("find the failed step with %s, and how to retry it with %s", a.command("job show %d", j.ID), a.command("job explain %d", j.ID))
-		case j.Error.Kind == "bad_payload":
-			e.Hint = "retry it with a corrected payload: " + a.command("dead retry %d --payload JSON", j.ID)
-		case j.Error.Stack != "":
-			e.Hint = fmt.Sprintf("view its stack trace with %s, or retry it with %s", a.command("job show %d", j.ID), a.command("job retry %d", j.ID))
-		case j.Error.Kind == "error": // a handler that returns an error may have an empty log, so suggest `job show` instead of `job logs`
-			e.Hint = fmt.Sprintf("view the details with %s, or retry it with %s", a.command("job show %d", j.ID), a.command("job retry %d", j.ID))
-		}
+		e.Hint = a.deadLetterHint(j)
 	}
 	return e
+}
+
+// deadLetterHint suggests how to investigate and retry a job in the dead-letter queue.
+func (a *app) deadLetterHint(j *job.Job) string {
+	if j.Parent != nil {
+		return a.childRetryHint(j.Parent)
+	}
+
+	show, retry := a.command("job show %d", j.ID), a.command("job retry %d", j.ID)
+	if failure := j.Error; failure != nil {
+		switch {
+		case failure.Step != "" || failure.Kind == "child_failed":
+			return fmt.Sprintf("find the failed step with %s, and how to retry it with %s", show, a.command("job explain %d", j.ID))
+		case failure.Kind == "bad_payload":
+			return "retry it with a corrected payload: " + a.command("dead retry %d --payload JSON", j.ID)
+		case failure.Stack != "":
+			return fmt.Sprintf("view its stack trace with %s, or retry it with %s", show, retry)
+		case failure.Kind == "error": // a handler that returns an error may have an empty log
+			return fmt.Sprintf("view the details with %s, or retry it with %s", show, retry)
+		}
+	}
+	return fmt.Sprintf("view its log with %s, or retry it with %s", a.command("job logs %d", j.ID), retry)
 }
 
 // jobStatePhrase returns the name of a state for use in a sentence.

@@ -61,7 +61,8 @@ type jobWatch struct {
 
 func (w *jobWatch) run(ctx context.Context, c *client.Client, id job.ID) error {
 	if w.opts.Attempt > 1 {
-		if j, err := c.Jobs.Get(ctx, id); err == nil && j.UsesSteps() { // the stream reports the same error
+		j, err := c.Jobs.Get(ctx, id)
+		if err == nil && j.UsesSteps() { // the stream reports the same error
 			numbers, err := storedAttemptNumbers(j, w.opts.Attempt)
 			if err != nil {
 				return err
@@ -99,7 +100,7 @@ func (w *jobWatch) run(ctx context.Context, c *client.Client, id job.ID) error {
 	if j.Trimmed {
 		w.out.StderrPrintf("%s\n", jobResultText(j))
 	}
-	if err := w.reportJobOutcome(j, false); err != nil {
+	if err := w.reportJobOutcome(j); err != nil {
 		return err
 	}
 	return w.checkOutput(j)

@@ -70,12 +70,11 @@ func newLimitLsCmd(a *app) *cobra.Command {
 			err = output.ListFormat[api.Limit]{
 				Header: []string{"KEY", "CONCURRENCY", "RATE", "WEIGHT", "IN USE", "WAITING", "DECLARED", "DESCRIPTION"},
 				RowCells: func(limit api.Limit) []any {
-					running := ""
-					waiting := ""
-					declared := "no"
+					var running, waiting string
 					if limit.Usage != nil {
 						running, waiting = limitRunningText(limit.Usage), limitWaitingText(limit.Usage)
 					}
+					declared := "no"
 					if limit.Declared {
 						declared = "yes"
 					}
@@ -190,14 +189,12 @@ were submitted with applies.`,
 
 func (a *app) printLimitDetails(limit *api.Limit, now time.Time) error {
 	declared := limit.Summary()
-	running := ""
-	waiting := ""
-	next := ""
 	if !limit.Declared {
 		declared = "no; the limits are set by the jobs themselves or by a key pattern"
 	}
 
 	concurrency, rate := effectiveLimitTexts(limit)
+	var running, waiting, next string
 	var queues []string
 	if keyUsage := limit.Usage; keyUsage != nil {
 		running = limitRunningText(keyUsage)

@@ -39,16 +39,12 @@ With --sso, you sign in through a browser on this machine instead, and get a ses
 			if err != nil {
 				return err
 			}
+
+			var secret string
 			if useSSO {
-				session, err := a.signInWithSSO(cmd.Context())
-				if err != nil {
-					return err
-				}
-				return a.saveLogin(cmd.Context(), name, session)
-			}
-			secret, err := a.loadToken()
-			if err == nil && secret == "" {
-				secret, err = a.promptForToken(cmd.Context())
+				secret, err = a.signInWithSSO(cmd.Context())
+			} else {
+				secret, err = a.loadOrPromptForToken(cmd.Context())
 			}
 			if err != nil {
 				return err
@@ -66,7 +62,10 @@ With --sso, you sign in through a browser on this machine instead, and get a ses
 func (a *app) chooseLoginContext() (string, error) {
 	contexts, err := a.loadContexts()
 	name := cmp.Or(a.contextFlag, a.getenv("ORRERY_CONTEXT"))
-	if _, isSaved := contexts.Contexts[a.contextFlag]; len(a.addrsFlag) == 0 && (isSaved || a.getenv("ORRERY_ADDR") == "") {
+
+	_, isSaved := contexts.Contexts[a.contextFlag]
+	usesEnvAddr := !isSaved && a.getenv("ORRERY_ADDR") != "" // a saved context that --context names overrides the variable
+	if len(a.addrsFlag) == 0 && !usesEnvAddr {
 		name = cmp.Or(name, contexts.Current)
 		if saved, ok := contexts.Contexts[name]; ok {
 			a.contextName = name
@@ -74,6 +73,14 @@ func (a *app) chooseLoginContext() (string, error) {
 		}
 	}
 	return cmp.Or(name, defaultContextName), err
+}
+
+func (a *app) loadOrPromptForToken(ctx context.Context) (string, error) {
+	secret, err := a.loadToken()
+	if err != nil || secret != "" {
+		return secret, err
+	}
+	return a.promptForToken(ctx)
 }
 
 // promptForToken reads one line from standard input. A terminal does not echo it.
@@ -101,7 +108,9 @@ func (a *app) promptForToken(ctx context.Context) (string, error) {
 	case <-ctx.Done():
 		return "", context.Cause(ctx)
 	case err := <-done:
-		if secret := strings.TrimSpace(string(line)); secret != "" && (err == nil || errors.Is(err, io.EOF)) {
+		secret := strings.TrimSpace(string(line))
+		wasRead := err == nil || errors.Is(err, io.EOF)
+		if wasRead && secret != "" {
 			return secret, nil
 		}
 		return "", exit.Usagef("no token was given; enter it on standard input, or pass --token-file")

@@ -37,7 +37,9 @@ func (a *app) signInWithSSO(ctx context.Context) (string, error) {
 		return "", err
 	}
 	defer listener.Close()
-	login, err := c.Auth.StartSSO(ctx, int(netip.MustParseAddrPort(listener.Addr().String()).Port()))
+
+	port := netip.MustParseAddrPort(listener.Addr().String()).Port()
+	login, err := c.Auth.StartSSO(ctx, int(port))
 	if err != nil {
 		return "", err
 	}
@@ -104,7 +106,9 @@ func (a *app) revokeSavedSession(ctx context.Context) error {
 	}
 	id, _ := token.Hash(a.contextToken)
 	err = c.Tokens.Revoke(ctx, id)
-	if e, ok := errors.AsType[*client.Error](err); err == nil || ok && e.Status == http.StatusUnauthorized {
+	e, ok := errors.AsType[*client.Error](err)
+	hadEnded := ok && e.Status == http.StatusUnauthorized
+	if err == nil || hadEnded {
 		return nil
 	}
 	return exit.Failuref("it stays valid until it expires, or until you run `orrery token revoke "+id+"`",

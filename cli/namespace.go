@@ -37,23 +37,24 @@ A namespace's secrets are deleted with it.`,
 }
 
 func newNamespaceLsCmd(a *app) *cobra.Command {
-	return newListCmd(a, "List namespaces with their resource counts", fromSlice((*client.NamespacesService).List), output.ListFormat[api.Namespace]{
-		Header: []string{"NAMESPACE", "SCHEDULED", "PENDING", "ACTIVE", "FINISHED", "SCHEDULES", "AGENTS", "DESCRIPTION"},
-		RowCells: func(namespace api.Namespace) []any {
-			var finished int64
-			for state, count := range namespace.Jobs {
-				if state.Terminal() {
-					finished += count
+	return newListCmd(a, "List namespaces with their resource counts", fromSlice((*client.NamespacesService).List),
+		output.ListFormat[api.Namespace]{
+			Header: []string{"NAMESPACE", "SCHEDULED", "PENDING", "ACTIVE", "FINISHED", "SCHEDULES", "AGENTS", "DESCRIPTION"},
+			RowCells: func(namespace api.Namespace) []any {
+				var finished int64
+				for state, count := range namespace.Jobs {
+					if state.Terminal() {
+						finished += count
+					}
 				}
-			}
 
-			active := namespace.Jobs[job.Dispatched] + namespace.Jobs[job.Running]
-			return []any{
-				namespace.Name, namespace.Jobs[job.Scheduled], namespace.Jobs[job.Pending],
-				active, finished, namespace.Schedules, namespace.Agents, namespace.Description,
-			}
-		},
-	})
+				active := namespace.Jobs[job.Dispatched] + namespace.Jobs[job.Running]
+				return []any{
+					namespace.Name, namespace.Jobs[job.Scheduled], namespace.Jobs[job.Pending],
+					active, finished, namespace.Schedules, namespace.Agents, namespace.Description,
+				}
+			},
+		})
 }
 
 func newNamespaceCreateCmd(a *app) *cobra.Command {

@@ -32,14 +32,20 @@ resident_bytes, agents and streams.`,
 		Args: requireArgCount(1, -1, "a namespace name"),
 		RunE: withArgs(func(ctx context.Context, args []string) error {
 			quotas, err := a.client.Namespaces.Quotas(ctx, args[0])
-			if err == nil && len(args) > 1 {
-				quotas, err = changeQuotas(ctx, a.client, quotas, args[1:])
-			}
 			if err != nil {
 				return err
 			}
-			return output.ListFormat[quotaRow]{Header: []string{"QUOTA", "USED", "LIMIT"}, RowCells: quotaCells}.
-				Print(a.out, output.SliceSeq(quotaRows(quotas), nil))
+			if len(args) > 1 {
+				quotas, err = changeQuotas(ctx, a.client, quotas, args[1:])
+				if err != nil {
+					return err
+				}
+			}
+
+			return output.ListFormat[quotaRow]{
+				Header:   []string{"QUOTA", "USED", "LIMIT"},
+				RowCells: quotaCells,
+			}.Print(a.out, output.SliceSeq(quotaRows(quotas), nil))
 		}),
 	}
 }
@@ -50,7 +56,8 @@ func changeQuotas(ctx context.Context, c *client.Client, current *api.NamespaceQ
 	byName := limits.ByName()
 	for _, change := range changes {
 		name, value, _ := strings.Cut(change, "=")
-		switch limit := byName[name]; {
+		limit := byName[name]
+		switch {
 		case limit == nil:
 			return nil, exit.Usagef("unknown quota %q; use one of %s", name, strings.Join(slices.Sorted(maps.Keys(byName)), ", "))
 		case value == "none":

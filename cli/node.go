@@ -85,7 +85,8 @@ func (a *app) runNode(ctx context.Context, cfg server.Config, body func(context.
 	a.markStarted()
 	if errors.Is(err, server.ErrConfig) {
 		return exit.Usagef("%s", err)
-	} else if err != nil {
+	}
+	if err != nil {
 		return exit.Failuref("", "%s", err)
 	}
 
@@ -204,7 +205,10 @@ func loopbackAddr(addr string) string {
 	if err != nil {
 		return addr
 	}
-	if ip := net.ParseIP(host); host == "" || ip != nil && ip.IsUnspecified() {
+
+	ip := net.ParseIP(host)
+	isWildcard := host == "" || (ip != nil && ip.IsUnspecified())
+	if isWildcard {
 		host = "127.0.0.1"
 	}
 	return net.JoinHostPort(host, port)

@@ -32,7 +32,10 @@ func newOperationLsCmd(a *app) *cobra.Command {
 		output.ListFormat[api.Operation]{
 			Header: []string{"ID", "ACTION", "STATE", "DONE", "SKIPPED", "FAILED", "TOTAL", "AGE", "BY", "FILTER"},
 			RowCells: func(op api.Operation) []any {
-				return []any{op.ID, op.Action, operationStateText(&op), op.Done, op.Skipped, op.Failed, operationTotalText(&op), output.FormatAge(op.CreatedAt, time.Now()), op.CreatedBy, op.Filter}
+				return []any{
+					op.ID, op.Action, operationStateText(&op), op.Done, op.Skipped, op.Failed, operationTotalText(&op),
+					output.FormatAge(op.CreatedAt, time.Now()), op.CreatedBy, op.Filter,
+				}
 			},
 			EmptyMessage: "no operations",
 		})

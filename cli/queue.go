@@ -25,7 +25,10 @@ func newQueueCmd(a *app) *cobra.Command {
 
 func newQueueLsCmd(a *app) *cobra.Command {
 	return newListCmd(a, "List queues with their job counts", fromSlice((*client.QueuesService).List), output.ListFormat[api.Queue]{
-		Header: []string{"QUEUE", "BACKLOG", "SCHEDULED", "PENDING", "ACTIVE", "COMPLETED", "DEAD", "CANCELLED", "OLDEST", "DONE/MIN", "ERRORS/MIN", "PAUSED", "LIMIT"},
+		Header: []string{
+			"QUEUE", "BACKLOG", "SCHEDULED", "PENDING", "ACTIVE", "COMPLETED", "DEAD", "CANCELLED",
+			"OLDEST", "DONE/MIN", "ERRORS/MIN", "PAUSED", "LIMIT",
+		},
 		RowCells: func(q api.Queue) []any {
 			now := time.Now()
 			counts := q.Counts
@@ -37,9 +40,12 @@ func newQueueLsCmd(a *app) *cobra.Command {
 			if q.JobsWithoutAgent > 0 {
 				pending += fmt.Sprintf(" (%d with no agent)", q.JobsWithoutAgent)
 			}
+
+			active := counts[job.Dispatched] + counts[job.Running]
+			dead := counts[job.Failed] + counts[job.TimedOut]
+			cancelled := counts[job.Cancelled] + counts[job.Expired]
 			return []any{
-				q.Name, q.Backlog, counts[job.Scheduled], pending, counts[job.Dispatched] + counts[job.Running], counts[job.Completed],
-				counts[job.Failed] + counts[job.TimedOut], counts[job.Cancelled] + counts[job.Expired],
+				q.Name, q.Backlog, counts[job.Scheduled], pending, active, counts[job.Completed], dead, cancelled,
 				output.FormatAge(q.OldestWaitingAt, now), q.CompletedLastMinute, q.FailedLastMinute, paused, queueLimitText(&q),
 			}
 		},
@@ -115,7 +121,9 @@ func (a *app) removeQueue(ctx context.Context, name string) error {
 		return err
 	}
 	a.out.PrintfUnlessJSON("queue %s deleted\n", name)
-	for s, err := range a.client.Schedules.List(ctx, client.ScheduleOptions{Queues: []string{name}, States: []string{"active", "paused"}}) {
+
+	usingQueue := client.ScheduleOptions{Queues: []string{name}, States: []string{"active", "paused"}}
+	for s, err := range a.client.Schedules.List(ctx, usingQueue) {
 		if err != nil {
 			return wrapf(err, "the queue was deleted, but this command could not check whether any schedule still uses the queue")
 		}

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strconv"
@@ -88,12 +89,14 @@ func (a *app) showQueue(queue *api.Queue, now time.Time) error {
 		return nil
 	}
 	a.out.Printf("\n")
+	return a.showTenants(queue)
+}
+
+func (a *app) showTenants(queue *api.Queue) error {
 	table := a.out.NewTable("TENANT", "WEIGHT", "ACTIVE", "PENDING")
 	for _, tenant := range queue.Tenants {
-		name, waiting := tenant.Tenant, fmt.Sprint(tenant.Waiting)
-		if name == "" {
-			name = "(none)"
-		}
+		name := cmp.Or(tenant.Tenant, "(none)")
+		waiting := fmt.Sprint(tenant.Waiting)
 		if tenant.WaitingIsLowerBound {
 			waiting += "+"
 		}

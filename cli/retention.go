@@ -85,9 +85,11 @@ func parseRetention(args []string) (empty api.RetentionPolicy, err error) {
 			text = name
 		}
 		duration, err := job.ParseDuration(text)
-		switch {
-		case err != nil:
+		if err != nil {
 			return empty, exit.Usagef("%s", err)
+		}
+
+		switch {
 		case duration == 0:
 			return empty, exit.Usagef("retention %.40q must be greater than zero; use \"none\" to remove this policy so that a less specific policy applies", text)
 		case !hasState && len(args) > 1:
@@ -125,10 +127,11 @@ func parseRetention(args []string) (empty api.RetentionPolicy, err error) {
 
 // retentionText formats the retention periods that are set in retention, such as "completed=1h failed=90d".
 func retentionText(retention *job.Retention) string {
+	asDuration := &model.SettingDefinition{Unit: job.UnitDuration}
 	var parts []string
 	for _, state := range job.States {
 		if d := retention.ForState(state); d != 0 {
-			parts = append(parts, state.String()+"="+(&model.SettingDefinition{Unit: job.UnitDuration}).Format(int64(d)))
+			parts = append(parts, state.String()+"="+asDuration.Format(int64(d)))
 		}
 	}
 	return strings.Join(parts, " ")

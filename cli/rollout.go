@@ -111,10 +111,14 @@ func describeRollout(run *api.Run) (match, work string) {
 		Command  []string
 		Workflow string
 	}
-	switch {
-	case !strings.HasPrefix(run.Workflow, "rollout-") || json.Unmarshal(run.RunSpec.Input, &input) != nil || input.Agents.Match == "":
+	isGenerated := strings.HasPrefix(run.Workflow, "rollout-") &&
+		json.Unmarshal(run.RunSpec.Input, &input) == nil &&
+		input.Agents.Match != ""
+	if !isGenerated {
 		return "", "workflow " + run.Workflow
-	case input.Workflow != "":
+	}
+
+	if input.Workflow != "" {
 		return input.Agents.Match, "workflow " + input.Workflow
 	}
 	return input.Agents.Match, output.CollapseAndTruncate(strings.Join(input.Command, " "), 60)
@@ -161,22 +165,25 @@ The exit code is 3 if a target could not be restored.`,
 		Example: `  orrery rollout rollback 42 --reason "error rate doubled"`,
 		Args:    oneArg("a rollout ID"),
 		RunE: withID("rollout", func(ctx context.Context, id job.ID) (err error) {
-			confirmed, rollBack := yes, a.client.Runs.RollBack
+			confirmed := yes
 			if !confirmed {
 				confirmed, err = a.confirmIfSuperseded(ctx, id)
 				if err != nil {
 					return err
 				}
 			}
+
+			rollBack := a.client.Runs.RollBack
 			if confirmed {
 				rollBack = a.client.Runs.ForceRollBack
 			}
-			r, err := rollBack(ctx, id, reason)
-			switch {
-			case err != nil:
+			run, err := rollBack(ctx, id, reason)
+			if err != nil {
 				return err
-			case detach:
-				return a.out.PrintResult(r, "rollout %d is being rolled back\n", id)
+			}
+
+			if detach {
+				return a.out.PrintResult(run, "rollout %d is being rolled back\n", id)
 			}
 			return a.watchRollout(ctx, id, a.rollbackOutcome)
 		}),
@@ -201,9 +208,13 @@ func (a *app) confirmIfSuperseded(ctx context.Context, id job.ID) (asked bool, e
 	}
 
 	for newer, err := range a.client.Runs.List(ctx, client.RunListOptions{Tags: []string{api.RolloutTag}, Linearizable: true}) {
-		if err != nil || newer.ID <= id {
+		if err != nil {
 			return false, err
 		}
+		if newer.ID <= id { // the list is ordered newest first
+			break
+		}
+
 		newer, err = a.client.Runs.Get(ctx, newer.ID)
 		if err != nil {
 			return false, err
@@ -215,7 +226,9 @@ func (a *app) confirmIfSuperseded(ctx context.Context, id job.ID) (asked bool, e
 		}
 		for _, agent := range slices.Sorted(maps.Keys(agents)) {
 			if changed[agent] {
-				return true, a.requireConfirmation(ctx, fmt.Sprintf("rollout %d is newer and has also worked on agent %s, so this rollback could undo its work and that of any other newer rollout. Continue?", newer.ID, agent))
+				question := fmt.Sprintf("rollout %d is newer and has also worked on agent %s, so this rollback could undo its work and that of any other newer rollout. Continue?",
+					newer.ID, agent)
+				return true, a.requireConfirmation(ctx, question)
 			}
 		}
 	}
@@ -232,7 +245,8 @@ func (a *app) changedAgents(ctx context.Context, run *api.Run) (map[string]bool,
 	agents := map[string]bool{}
 	for _, step := range status.Steps {
 		for _, target := range step.Targets {
-			if (target.Job != 0 || target.Run != 0) && target.Rollback != api.RollbackRestored {
+			hasStarted := target.Job != 0 || target.Run != 0
+			if hasStarted && target.Rollback != api.RollbackRestored {
 				agents[target.Agent] = true
 			}
 		}
@@ -256,9 +270,11 @@ the retry repeats only their rollback.`,
 				return err
 			}
 			run, err := retryRun(ctx, a.client, id, api.RetryRunRequest{})
-			switch {
-			case err != nil:
+			if err != nil {
 				return err
+			}
+
+			switch {
 			case detach:
 				return a.out.PrintResult(run, "rollout %d is being retried\n", id)
 			case isRollbackIncomplete(before):

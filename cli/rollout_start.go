@@ -117,7 +117,7 @@ func (f *rolloutStartFlags) check(cmd *cobra.Command, args []string) error {
 // request returns the request for the flags and the command in args, without the workflow's input.
 func (f *rolloutStartFlags) request(args []string) api.RolloutRequest {
 	req := f.req
-	if job.ValidateName(req.Match) == "" {
+	if isAgentID := job.ValidateName(req.Match) == ""; isAgentID {
 		req.Match = "id=" + req.Match
 	}
 

@@ -84,20 +84,21 @@ func (a *app) watchRollout(ctx context.Context, id job.ID, outcome func(*rollout
 		loadedAt = time.Now()
 		return err
 	})
-
-	switch {
-	case err != nil && ctx.Err() != nil:
+	if err != nil && ctx.Err() != nil {
 		return &exit.Error{
 			Code:    exit.Interrupted,
 			Message: fmt.Sprintf("interrupted; rollout %d was not stopped", id),
 			Hint: fmt.Sprintf("follow it with %s, or stop it with %s",
 				a.command("rollout watch %d", id), a.command("rollout abort %d", id)),
 		}
-	case err != nil:
+	}
+	if err != nil {
 		return err
-	case a.out.JSONMode:
+	}
+
+	if a.out.JSONMode {
 		a.out.RecordError(a.out.PrintJSON(status))
-	default:
+	} else {
 		a.printRolloutResult(status)
 	}
 
@@ -138,16 +139,7 @@ func (p *rolloutProgress) print(status *rolloutStatus) {
 	}
 
 	for _, step := range status.Steps {
-		batches := groupByBatch(step.Targets)
-		p.batchCounts[step.Step] = max(p.batchCounts[step.Step], len(batches)-1)
-		for i, batch := range batches[1:] {
-			if slices.ContainsFunc(batch, func(t api.RolloutTarget) bool { return t.State != "pending" && t.State != "skipped" }) {
-				subject := fmt.Sprintf("%sbatch %d of %d: ", status.prefix(step), i+1, p.batchCounts[step.Step])
-				p.printIfChanged(fmt.Sprint(step.Step, " ", i), subject, countTargets(batch))
-			}
-		}
-		waiting := slices.DeleteFunc(slices.Clone(step.Targets), func(t api.RolloutTarget) bool { return t.State != "waiting" })
-		p.printIfChanged(step.Step+" waiting", status.prefix(step)+"waiting for: ", output.CollapseAndTruncate(strings.Join(agentIDs(waiting), ", "), 200))
+		p.printBatches(step, status.prefix(step))
 	}
 	for i, warning := range run.Warnings {
 		p.printIfChanged(fmt.Sprint("warning ", i), "warning: ", runWarningText(warning))
@@ -159,11 +151,36 @@ func (p *rolloutProgress) print(status *rolloutStatus) {
 	}
 }
 
+// printBatches prints the changes to the started batches of a step, and to its waiting targets.
+func (p *rolloutProgress) printBatches(step *api.RolloutTargets, prefix string) {
+	batches := groupByBatch(step.Targets)[1:]
+	p.batchCounts[step.Step] = max(p.batchCounts[step.Step], len(batches))
+
+	hasStarted := func(t api.RolloutTarget) bool { return t.State != "pending" && t.State != "skipped" }
+	for i, batch := range batches {
+		if slices.ContainsFunc(batch, hasStarted) {
+			subject := fmt.Sprintf("%sbatch %d of %d: ", prefix, i+1, p.batchCounts[step.Step])
+			p.printIfChanged(fmt.Sprint(step.Step, " ", i), subject, countTargets(batch))
+		}
+	}
+
+	waiting := targetsInState(step.Targets, "waiting")
+	p.printIfChanged(step.Step+" waiting", prefix+"waiting for: ", agentListText(waiting))
+}
+
+func targetsInState(targets []api.RolloutTarget, state api.TargetState) []api.RolloutTarget {
+	return slices.DeleteFunc(slices.Clone(targets), func(t api.RolloutTarget) bool { return t.State != state })
+}
+
+func agentListText(targets []api.RolloutTarget) string {
+	return output.CollapseAndTruncate(strings.Join(agentIDs(targets), ", "), 200)
+}
+
 // slowTargetsText names the running targets. They may be waiting for a lock, an approval or a cordoned agent.
 func (a *app) slowTargetsText(status *rolloutStatus) string {
 	var running []api.RolloutTarget
 	for _, step := range status.Steps {
-		running = append(running, slices.DeleteFunc(slices.Clone(step.Targets), func(t api.RolloutTarget) bool { return t.State != api.TargetRunning })...)
+		running = append(running, targetsInState(step.Targets, api.TargetRunning)...)
 	}
 	if len(running) == 0 {
 		return ""
@@ -173,8 +190,7 @@ func (a *app) slowTargetsText(status *rolloutStatus) string {
 	if running[0].Job != 0 {
 		command = a.command("job explain %d", running[0].Job)
 	}
-	return fmt.Sprintf("is still working on %s; to see what %s is doing, use %s",
-		output.CollapseAndTruncate(strings.Join(agentIDs(running), ", "), 200), running[0].Agent, command)
+	return fmt.Sprintf("is still working on %s; to see what %s is doing, use %s", agentListText(running), running[0].Agent, command)
 }
 
 // rolloutWaitText describes what an operator must do for a rollout to continue. It is empty if the
@@ -191,7 +207,8 @@ func (a *app) rolloutWaitText(run *api.Run) string {
 	case len(run.Waiting) == 0:
 		return ""
 	case run.Waiting[0].Signal != "":
-		return "is waiting for a signal; send it with " + a.adviceText(job.ActionSignalRun.On(run.ID).With("signal", run.Waiting[0].Signal).AsCommand())
+		send := job.ActionSignalRun.On(run.ID).With("signal", run.Waiting[0].Signal)
+		return "is waiting for a signal; send it with " + a.adviceText(send.AsCommand())
 	}
 
 	approval := run.Waiting[0]

@@ -60,21 +60,24 @@ func (a *app) listRuns(cmd *cobra.Command, opts client.RunListOptions) error {
 		Header: []string{"ID", "WORKFLOW", "VERSION", "STATE", "STEPS", "AGE", "DURATION", "ERROR"},
 		RowCells: func(run *api.Run) []any {
 			ended := 0
-			errorText := ""
-			elapsed := ""
 			for i := range run.Steps {
 				if run.Steps[i].State.Ended() {
 					ended++
 				}
 			}
 
+			var errorText, elapsed string
 			if run.Error != nil {
 				errorText = run.Error.Summary()
 			}
 			if run.FinishedAt != 0 {
 				elapsed = output.FormatElapsed(run.FinishedAt.Sub(run.CreatedAt).Duration())
 			}
-			return []any{run.ID, run.Title, run.Version, runStateText(run), fmt.Sprintf("%d/%d", ended, len(run.Steps)), output.FormatAge(run.CreatedAt, time.Now()), elapsed, errorText}
+
+			return []any{
+				run.ID, run.Title, run.Version, runStateText(run), fmt.Sprintf("%d/%d", ended, len(run.Steps)),
+				output.FormatAge(run.CreatedAt, time.Now()), elapsed, errorText,
+			}
 		},
 		EmptyMessage: "no runs" + emptyListFilterSuffix(cmd),
 		MaxItems:     limit,
@@ -90,10 +93,10 @@ func newRunShowCmd(a *app) *cobra.Command {
 		Args: oneArg("a run ID"),
 		RunE: withID("run", func(ctx context.Context, id job.ID) error {
 			run, err := a.client.Runs.Get(ctx, id)
-			switch {
-			case err != nil:
+			if err != nil {
 				return err
-			case a.out.JSONMode:
+			}
+			if a.out.JSONMode {
 				return a.out.PrintJSON(run)
 			}
 
@@ -129,17 +132,21 @@ func (a *app) printRunWarnings(r *api.Run) {
 }
 
 func (a *app) showRun(run *api.Run, reasons []string, now time.Time) error {
-	cause, reason := "", run.Reason
+	cause := ""
 	if run.Cause.Kind != "" {
 		cause = strings.TrimSpace(run.Cause.Kind + " " + run.Cause.Name + " " + run.Cause.ID)
 	}
+
+	reason := run.Reason
 	if run.Error != nil {
 		if strings.Contains(run.Error.Message, ": "+reason) { // the error of a cancelled retry repeats the reason
 			reason = ""
 		}
-		reason = strings.TrimPrefix(strings.TrimSuffix(reason, "; ")+"; ", "; ") + runErrorText(run.Error)
+		reason = strings.TrimSuffix(reason, "; ") + "; " + runErrorText(run.Error)
+		reason = strings.TrimPrefix(reason, "; ")
 	}
-	if err := a.out.PrintFields(
+
+	err := a.out.PrintFields(
 		"run", run.ID,
 		"workflow", fmt.Sprintf("%s, version %d", run.Title, run.Version),
 		"state", runStateText(run),
@@ -157,7 +164,8 @@ func (a *app) showRun(run *api.Run, reasons []string, now time.Time) error {
 		"paused", output.FormatTimestampWithAge(run.PausedAt, now),
 		"tags", strings.Join(run.Tags, ", "),
 		"trace ID", describeTrace(run.Traceparent),
-	); err != nil {
+	)
+	if err != nil {
 		return err
 	}
 
@@ -225,7 +233,8 @@ func newRunItemsCmd(a *app) *cobra.Command {
 					if item.Error != nil {
 						errorText = runErrorMessage(item.Error)
 					}
-					return []any{item.Item, item.State, output.NumberOrEmpty(int(item.Job)), output.NumberOrEmpty(int(item.Child)), errorText}
+					jobID, runID := output.NumberOrEmpty(int(item.Job)), output.NumberOrEmpty(int(item.Child))
+					return []any{item.Item, item.State, jobID, runID, errorText}
 				},
 			}.Print(a.out, a.client.Runs.Items(cmd.Context(), id, args[1], states...))
 		},
@@ -260,47 +269,50 @@ func (a *app) waitRun(ctx context.Context, id job.ID) error {
 // in any other state, it returns an error with the exit code exit.JobFailed.
 func (a *app) reportRunOutcome(run *api.Run) error {
 	a.printRunWarnings(run)
-	if run.State == job.RunCompleted {
-		if !a.out.JSONMode {
-			a.out.StderrPrintf("run %d completed after %s\n", run.ID, output.FormatElapsed(run.FinishedAt.Sub(run.CreatedAt).Duration()))
-			if len(run.Output) > 0 && string(run.Output) != "null" {
-				a.out.Printf("%s\n", run.Output)
-			} else if run.OutputOmitted {
-				return exit.Failuref("", "%s", omittedOutputText)
-			}
+	if run.State != job.RunCompleted {
+		message := fmt.Sprintf("run %d %s", run.ID, strings.ReplaceAll(run.State.String(), "_", " "))
+		if run.Error != nil {
+			message += ": " + runErrorText(run.Error)
 		}
+		return &exit.Error{Code: exit.JobFailed, Message: message, Hint: a.unsuccessfulRunHint(run)}
+	}
+	if a.out.JSONMode {
 		return a.out.Err()
 	}
-	e := &exit.Error{Code: exit.JobFailed, Message: fmt.Sprintf("run %d %s", run.ID, strings.ReplaceAll(run.State.String(), "_", " "))}
-	if run.Error != nil {
-		e.Message += ": " + runErrorText(run.Error)
+
+	a.out.StderrPrintf("run %d completed after %s\n", run.ID, output.FormatElapsed(run.FinishedAt.Sub(run.CreatedAt).Duration()))
+	if len(run.Output) > 0 && string(run.Output) != "null" {
+		a.out.Printf("%s\n", run.Output)
+	} else if run.OutputOmitted {
+		return exit.Failuref("", "%s", omittedOutputText)
 	}
-	if run.LoopStep != "" {
-		return e.WithHint("this run is an iteration of a loop; see the parent run with " + a.command("run show %d", run.Parent.Run))
+	return a.out.Err()
+}
+
+// unsuccessfulRunHint suggests what to do about a run that did not complete.
+func (a *app) unsuccessfulRunHint(run *api.Run) string {
+	retry, retryFrom := a.command("run retry %d", run.ID), a.command("run retry %d --from STEP", run.ID)
+	isFailStep := func(s api.WorkflowStep) bool { return s.ID == run.Error.Step && s.Kind == "fail" }
+
+	switch {
+	case run.LoopStep != "":
+		return "this run is an iteration of a loop; see the parent run with " + a.command("run show %d", run.Parent.Run)
+	case run.Parent != nil:
+		return "this run is a child run; see its parent with " + a.command("run show %d", run.Parent.Run)
+	case run.ParentJob != nil && (isTerminated(run) || isRolledBack(run)):
+		return a.childRetryHint(run.ParentJob)
+	case run.ParentJob != nil:
+		return fmt.Sprintf("run %s; if the root job has failed, then run %s", retry, a.command("job retry %d", run.ParentJob.Root))
+	case isTerminated(run):
+		return "a terminated run cannot be retried; start a new run"
+	case isRolledBack(run):
+		return "its steps were rolled back, so it cannot be retried; fix the cause, and then start a new run"
+	case run.Error != nil && slices.ContainsFunc(run.Graph, isFailStep):
+		return "a plain retry would return to the fail step; repeat an earlier step or a whole race with " + retryFrom
+	case run.Error != nil && run.Error.Kind == job.ResultDiscardedCode:
+		return "fix the step whose output was discarded, and then repeat that step with " + retryFrom
 	}
-	if run.Parent != nil {
-		return e.WithHint("this run is a child run; see its parent with " + a.command("run show %d", run.Parent.Run))
-	}
-	if run.ParentJob != nil && (isTerminated(run) || isRolledBack(run)) {
-		return e.WithHint(a.childRetryHint(run.ParentJob))
-	}
-	if run.ParentJob != nil {
-		return e.WithHint(fmt.Sprintf("run %s; if the root job has failed, then run %s", a.command("run retry %d", run.ID), a.command("job retry %d", run.ParentJob.Root)))
-	}
-	if isTerminated(run) {
-		return e.WithHint("a terminated run cannot be retried; start a new run")
-	}
-	if isRolledBack(run) {
-		return e.WithHint("its steps were rolled back, so it cannot be retried; fix the cause, and then start a new run")
-	}
-	if run.Error != nil && slices.ContainsFunc(run.Graph, func(s api.WorkflowStep) bool { return s.ID == run.Error.Step && s.Kind == "fail" }) {
-		return e.WithHint("a plain retry would return to the fail step; repeat an earlier step or a whole race with " + a.command("run retry %d --from STEP", run.ID))
-	}
-	if run.Error != nil && run.Error.Kind == job.ResultDiscardedCode {
-		return e.WithHint("fix the step whose output was discarded, and then repeat that step with " + a.command("run retry %d --from STEP", run.ID))
-	}
-	e.Hint = "resume it from the point of failure with " + a.command("run retry %d", run.ID)
-	return e
+	return "resume it from the point of failure with " + retry
 }
 
 // isTerminated reports whether r itself was terminated, as opposed to one of its child runs.
@@ -320,7 +332,8 @@ func isRolledBack(run *api.Run) bool {
 		if step.State.Unsuccessful() {
 			return false
 		}
-		if step.State == job.StepCompleted || step.Loop != nil && step.Loop.Completed > 0 {
+		hasCompletedItems := step.Loop != nil && step.Loop.Completed > 0
+		if step.State == job.StepCompleted || hasCompletedItems {
 			compensated = true
 		}
 	}

@@ -19,16 +19,9 @@ func (a *app) newRunSubcommands() []*cobra.Command {
 		a.newRunActionCmd("run", "pause ID...", "Pause runs so that they start no new steps", "is paused", pauseRun),
 		a.newRunActionCmd("run", "resume ID...", "Resume paused runs", "resumed", resumeRun),
 		a.newRunActionCmd("run", "cancel ID...", "Cancel runs and their active steps", "is being cancelled", cancelRun),
-		a.newRunActionCmd("run", "terminate ID...", "End runs without running compensations or finally steps", "is being terminated", func(ctx context.Context, c *client.Client, id job.ID, reason string) error {
-			r, err := c.Runs.Terminate(ctx, id, reason)
-			if err == nil && r.State.Ended() && !isTerminated(r) {
-				return exit.Failuref("see its result with "+a.command("run show %d", id), "run %d was not terminated, because it had already finished with state %s", id, r.State)
-			}
-			return err
-		}),
-		a.newRunActionCmd("run", "rm ID...", "Delete finished runs and their child runs", "deleted", func(ctx context.Context, c *client.Client, id job.ID, _ string) error {
-			return c.Runs.Delete(ctx, id)
-		}),
+		a.newRunActionCmd("run", "terminate ID...", "End runs without running compensations or finally steps",
+			"is being terminated", a.terminateRun),
+		a.newRunActionCmd("run", "rm ID...", "Delete finished runs and their child runs", "deleted", deleteRun),
 		newRunRetryCmd(a), newRunSignalCmd(a),
 		newRunApprovalCmd(a, "approve", "Approve a step that is waiting for approval", "approval", (*client.RunsService).Approve),
 		newRunApprovalCmd(a, "reject", "Reject a step that is waiting for approval", "rejection", (*client.RunsService).Reject),
@@ -50,12 +43,28 @@ func cancelRun(ctx context.Context, c *client.Client, id job.ID, reason string) 
 	return err
 }
 
+func (a *app) terminateRun(ctx context.Context, c *client.Client, id job.ID, reason string) error {
+	run, err := c.Runs.Terminate(ctx, id, reason)
+	if err == nil && run.State.Ended() && !isTerminated(run) {
+		return exit.Failuref("see its result with "+a.command("run show %d", id),
+			"run %d was not terminated, because it had already finished with state %s", id, run.State)
+	}
+	return err
+}
+
+func deleteRun(ctx context.Context, c *client.Client, id job.ID, _ string) error {
+	return c.Runs.Delete(ctx, id)
+}
+
 // newRunActionCmd returns a command that applies an action to each workflow run ID on the command
 // line. The command stops at the first error.
 //
 // After each successful action, the command prints a confirmation. For example, if noun is "run"
 // and done is "is paused", it prints "run 7 is paused".
-func (a *app) newRunActionCmd(noun, use, short, done string, action func(ctx context.Context, c *client.Client, id job.ID, reason string) error) *cobra.Command {
+func (a *app) newRunActionCmd(
+	noun, use, short, done string,
+	action func(ctx context.Context, c *client.Client, id job.ID, reason string) error,
+) *cobra.Command {
 	var reason string
 	cmd := &cobra.Command{
 		Use:   use,
@@ -116,9 +125,10 @@ func retryRun(ctx context.Context, c *client.Client, id job.ID, req api.RetryRun
 }
 
 func newRunSignalCmd(a *app) *cobra.Command {
-	return a.signalCommand("run", func(ctx context.Context, c *client.Client, id job.ID, name string, payload job.JSON) (any, error) {
+	send := func(ctx context.Context, c *client.Client, id job.ID, name string, payload job.JSON) (any, error) {
 		return c.Runs.Signal(ctx, id, name, payload)
-	}, &cobra.Command{
+	}
+	return a.signalCommand("run", send, &cobra.Command{
 		Use:   "signal ID NAME",
 		Short: "Send a signal to a run",
 		Long: `Send a signal to a run. The step that has waited longest for a signal with this name receives
@@ -128,7 +138,11 @@ a step waits for it.`,
 	})
 }
 
-func newRunApprovalCmd(a *app, verb, short, done string, vote func(*client.RunsService, context.Context, job.ID, string, api.VoteRequest) (*api.Run, error)) *cobra.Command {
+func newRunApprovalCmd(
+	a *app,
+	verb, short, done string,
+	vote func(*client.RunsService, context.Context, job.ID, string, api.VoteRequest) (*api.Run, error),
+) *cobra.Command {
 	var req api.VoteRequest
 	var step, form string
 	cmd := &cobra.Command{

@@ -22,72 +22,95 @@ import (
 // stepStateSymbols maps a step's state to the symbol printed before it. Steps that have not started
 // have no entry.
 var stepStateSymbols = map[job.RunStepState]string{
-	job.StepRunning: "▶", job.StepWaiting: "◷", job.StepCompleted: "✓", job.StepSkipped: "–", job.StepFailed: "✗", job.StepCancelled: "⊘", job.StepTimedOut: "✗",
+	job.StepRunning:   "▶",
+	job.StepWaiting:   "◷",
+	job.StepCompleted: "✓",
+	job.StepSkipped:   "–",
+	job.StepFailed:    "✗",
+	job.StepCancelled: "⊘",
+	job.StepTimedOut:  "✗",
 }
 
-// formatWorkflowGraph draws the steps of a workflow. If the workflow run r is not nil, each step is
-// shown with its status in r. Otherwise, each step is shown with its description.
-func formatWorkflowGraph(steps []api.WorkflowStep, r *api.Run, now time.Time) string {
-	type line struct{ left, right string }
-	var lines []line
-	depth, last := map[string]int{}, map[string]string{} // depth: indentation by step ID; last: the latest step ID in each branch
-	maxWidth := 0
-	branches := map[string]bool{}
+// graphLine is a line of a drawn workflow. The texts on the right are aligned in a column.
+type graphLine struct{ left, right string }
+
+// formatWorkflowGraph draws the steps of a workflow. If run is not nil, each step is shown with its
+// status in that run. Otherwise, each step is shown with its description.
+func formatWorkflowGraph(steps []api.WorkflowStep, run *api.Run, now time.Time) string {
 	ordered := steps
-	if r != nil {
-		ordered = stepsInStartOrder(steps, "", r)
+	if run != nil {
+		ordered = stepsInStartOrder(steps, "", run)
 	}
-	for _, s := range ordered {
-		branchKey := s.ParentStep + "\n" + s.Branch
-		d := 0
-		if s.ParentStep != "" {
-			d = depth[s.ParentStep] + 1
-			if s.Branch != "" {
-				if !branches[branchKey] {
-					branches[branchKey] = true
-					lines = append(lines, line{left: strings.Repeat("  ", d) + "┌ " + s.Branch})
-				}
-			}
+
+	var lines []graphLine
+	maxWidth := 0
+	depths := map[string]int{}          // by step ID
+	lastInBranch := map[string]string{} // the ID of the step that was drawn last
+	for _, step := range ordered {
+		if step.ParentStep != "" {
+			depths[step.ID] = depths[step.ParentStep] + 1
 		}
-		depth[s.ID] = d
-		mark, text := "·", ""
-		var inner *job.Steps
-		if r != nil {
-			if step := r.Step(s.ID); step != nil {
-				mark = stepStateSymbols[step.State]
-				text = stepStatusText(step, winningBranchName(steps, &s, step), now)
-				inner = step.JobSteps
-				if inner != nil && step.State.Ended() { // a cancelled job keeps its waits
-					inner = &job.Steps{Done: inner.Done}
-				}
-			} else if waiting := waitingInLoopText(r, s.ID); waiting != "" {
-				mark, text = stepStateSymbols[job.StepWaiting], waiting
-			} else if loop := startedLoopAround(steps, &s, r); loop != "" {
-				mark, text = "↻", "see the iterations of "+loop
-			}
-			if rollback := rollbackText(r, s.ID); s.IsRollout && rollback != "" {
-				mark = "↶"
-				text = rollback + "; before that, " + text
-			} else if step := r.Step(job.CompensationPrefix + s.ID); step != nil {
-				text += "; compensation: " + step.State.String()
-			}
-		} else {
-			text = stepDescriptionText(&s, last[branchKey])
+		indent := strings.Repeat("  ", depths[step.ID])
+
+		branchKey := step.ParentStep + "\n" + step.Branch
+		previous, isBranchStarted := lastInBranch[branchKey]
+		lastInBranch[branchKey] = step.ID
+		if step.ParentStep != "" && step.Branch != "" && !isBranchStarted {
+			lines = append(lines, graphLine{left: indent + "┌ " + step.Branch})
 		}
-		left := strings.Repeat("  ", d) + mark + " " + s.ID
+
+		symbol, text := notStartedSymbol, stepDescriptionText(&step, previous)
+		var durableSteps *job.Steps
+		if run != nil {
+			symbol, text, durableSteps = describeStepInRun(steps, &step, run, now)
+		}
+
+		left := indent + symbol + " " + step.ID
 		maxWidth = max(maxWidth, displaywidth.String(left))
-		lines = append(lines, line{left, text})
-		for _, text := range durableStepLines(inner, now) {
-			lines = append(lines, line{left: strings.Repeat("  ", d+1) + text})
+		lines = append(lines, graphLine{left: left, right: text})
+		for _, text := range durableStepLines(durableSteps, now) {
+			lines = append(lines, graphLine{left: indent + "  " + text})
 		}
-		last[branchKey] = s.ID
 	}
+	return joinGraphLines(lines, maxWidth)
+}
+
+const notStartedSymbol = "·"
+
+// describeStepInRun returns the symbol and status of one of the steps, and the durable steps of its job, if any.
+func describeStepInRun(
+	steps []api.WorkflowStep, step *api.WorkflowStep, run *api.Run, now time.Time,
+) (symbol, text string, durableSteps *job.Steps) {
+	symbol = notStartedSymbol
+	if status := run.Step(step.ID); status != nil {
+		symbol = stepStateSymbols[status.State]
+		text = stepStatusText(status, winningBranchName(steps, step, status), now)
+		durableSteps = status.JobSteps
+		if durableSteps != nil && status.State.Ended() { // a cancelled job keeps its waits
+			durableSteps = &job.Steps{Done: durableSteps.Done}
+		}
+	} else if waiting := waitingInLoopText(run, step.ID); waiting != "" {
+		symbol, text = stepStateSymbols[job.StepWaiting], waiting
+	} else if loop := startedLoopAround(steps, step, run); loop != "" {
+		symbol, text = "↻", "see the iterations of "+loop
+	}
+
+	if rollback := rollbackText(run, step.ID); step.IsRollout && rollback != "" {
+		symbol = "↶"
+		text = rollback + "; before that, " + text
+	} else if compensation := run.Step(job.CompensationPrefix + step.ID); compensation != nil {
+		text += "; compensation: " + compensation.State.String()
+	}
+	return symbol, text, durableSteps
+}
+
+func joinGraphLines(lines []graphLine, leftWidth int) string {
 	var b strings.Builder
-	for _, l := range lines {
-		b.WriteString(l.left)
-		if l.right != "" {
-			b.WriteString(strings.Repeat(" ", max(0, maxWidth-displaywidth.String(l.left))+output.ColumnGap))
-			b.WriteString(l.right)
+	for _, line := range lines {
+		b.WriteString(line.left)
+		if line.right != "" {
+			b.WriteString(strings.Repeat(" ", max(0, leftWidth-displaywidth.String(line.left))+output.ColumnGap))
+			b.WriteString(line.right)
 		}
 		b.WriteByte('\n')
 	}
@@ -167,7 +190,8 @@ func stepDescriptionText(step *api.WorkflowStep, previous string) string {
 		text += ", finally"
 	}
 
-	if len(step.Needs) > 1 || len(step.Needs) == 1 && step.Needs[0] != previous {
+	followsPrevious := len(step.Needs) == 1 && step.Needs[0] == previous
+	if len(step.Needs) > 0 && !followsPrevious {
 		text += ", after " + strings.Join(step.Needs, " and ")
 	}
 	return text
@@ -183,7 +207,8 @@ func startedLoopAround(steps []api.WorkflowStep, step *api.WorkflowStep, run *ap
 
 		parent := run.Step(step.ParentStep)
 		hasIterations := parent != nil && parent.Loop != nil && parent.Loop.Total > 0
-		if hasIterations && step.Finally == steps[i].Finally && step.Branch == "" {
+		isInLoopBody := step.Finally == steps[i].Finally && step.Branch == ""
+		if hasIterations && isInLoopBody {
 			return parent.ID
 		}
 		step = &steps[i]

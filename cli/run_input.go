@@ -78,7 +78,7 @@ func parseSetValue(text string, declaredType any) any {
 
 	union, _ := declaredType.([]any)
 	allowsString := declaredType == nil || slices.Contains(union, "string")
-	isNumber := text[0] == '-' || '0' <= text[0] && text[0] <= '9'
+	isNumber := text[0] == '-' || ('0' <= text[0] && text[0] <= '9')
 	if allowsString && isNumber && string(expression.NormalizeNumbers(raw, nil)) != text {
 		return text
 	}

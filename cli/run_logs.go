@@ -130,7 +130,8 @@ func (l *runLogs) printRun(ctx context.Context, id job.ID, prefix string) error 
 }
 
 func (l *runLogs) printSteps(ctx context.Context, run *api.Run, prefix string) error {
-	for _, step := range slices.SortedStableFunc(slices.Values(run.Steps), func(x, y job.RunStep) int { return cmp.Compare(x.StartedAt, y.StartedAt) }) {
+	byStartTime := func(x, y job.RunStep) int { return cmp.Compare(x.StartedAt, y.StartedAt) }
+	for _, step := range slices.SortedStableFunc(slices.Values(run.Steps), byStartTime) {
 		work := &job.RunItem{
 			StepRef:    job.StepRef{Run: run.ID, Step: step.ID},
 			State:      step.State,
@@ -181,7 +182,7 @@ func (l *runLogs) printLoop(ctx context.Context, run *api.Run, step, label strin
 }
 
 func (l *runLogs) isFinished(work *job.RunItem) bool {
-	return work.State.Ended() && l.finished[finishedWork{work.StepRef, work.FinishedAt}]
+	return work.State.Ended() && l.finished[finishedWork{StepRef: work.StepRef, at: work.FinishedAt}]
 }
 
 // printWork prints the logs of the job or child run that executes a step or an item.
@@ -190,7 +191,7 @@ func (l *runLogs) printWork(ctx context.Context, work *job.RunItem, label string
 		return nil
 	}
 	if work.State.Ended() {
-		l.finished[finishedWork{work.StepRef, work.FinishedAt}] = true
+		l.finished[finishedWork{StepRef: work.StepRef, at: work.FinishedAt}] = true
 	}
 
 	switch {

@@ -91,62 +91,83 @@ func (a *app) followRun(ctx context.Context, id job.ID, show func(*api.Run) erro
 //   - On a terminal, it redraws a graph of the steps.
 //   - Otherwise, it prints one line for each step that has changed.
 func (a *app) newRunRenderer() func(r *api.Run) error {
-	if a.out.JSONMode {
-		last := uint64(0)
-		return func(r *api.Run) error {
-			if sum := runProgressHash(r); sum != last {
-				last = sum
-				return a.out.PrintJSONLine(r)
-			}
+	switch {
+	case a.out.JSONMode:
+		return a.newJSONRunRenderer()
+	case output.IsTerminal(a.out.Stderr):
+		return a.newGraphRunRenderer()
+	}
+	return a.newLineRunRenderer()
+}
+
+func (a *app) newJSONRunRenderer() func(*api.Run) error {
+	var lastHash uint64
+	return func(run *api.Run) error {
+		hash := runProgressHash(run)
+		if hash == lastHash {
 			return nil
 		}
+		lastHash = hash
+		return a.out.PrintJSONLine(run)
 	}
-	if !output.IsTerminal(a.out.Stderr) {
-		lastPrinted := map[string]string{}
-		printIfChanged := func(step, text string) {
-			if lastPrinted[step] != text {
-				lastPrinted[step] = text
-				a.out.StderrPrintf("%s %s %s\n", time.Now().Format("15:04:05"), step, text)
-			}
-		}
+}
 
-		return func(run *api.Run) error {
-			for i := range run.Steps {
-				step := &run.Steps[i]
-				text := step.State.String()
-				if loop := step.Loop; loop != nil && step.State == job.StepRunning {
-					text += fmt.Sprintf(" (%d%%)", 100*(loop.Completed+loop.Failed+loop.Cancelled)/max(1, loop.Total))
-				}
-				printIfChanged(model.StepLabel(step.ID), text)
-			}
-
-			for _, w := range run.Waiting {
-				if run.Step(w.Step) == nil {
-					printIfChanged(w.Step, waitingInLoopText(run, w.Step))
-				}
-			}
-			return nil
+func (a *app) newLineRunRenderer() func(*api.Run) error {
+	lastPrinted := map[string]string{}
+	printIfChanged := func(step, text string) {
+		if lastPrinted[step] != text {
+			lastPrinted[step] = text
+			a.out.StderrPrintf("%s %s %s\n", time.Now().Format("15:04:05"), step, text)
 		}
 	}
-	height := 0
+
+	return func(run *api.Run) error {
+		for i := range run.Steps {
+			step := &run.Steps[i]
+			text := step.State.String()
+			if loop := step.Loop; loop != nil && step.State == job.StepRunning {
+				ended := loop.Completed + loop.Failed + loop.Cancelled
+				text += fmt.Sprintf(" (%d%%)", 100*ended/max(1, loop.Total))
+			}
+			printIfChanged(model.StepLabel(step.ID), text)
+		}
+
+		for _, w := range run.Waiting {
+			if run.Step(w.Step) == nil {
+				printIfChanged(w.Step, waitingInLoopText(run, w.Step))
+			}
+		}
+		return nil
+	}
+}
+
+// ANSI escape sequences for redrawing in place.
+const (
+	cursorUpFormat = "\x1b[%dA"
+	eraseToLineEnd = "\x1b[K"
+	eraseBelow     = "\x1b[J"
+)
+
+func (a *app) newGraphRunRenderer() func(*api.Run) error {
+	height := 0 // of the previous drawing
 	return func(run *api.Run) error {
 		text := fmt.Sprintf("run %d of %s: %s\n%s", run.ID, run.Title, runStateText(run),
 			formatWorkflowGraph(run.Graph, run, time.Now()))
 
 		var b strings.Builder
 		if height > 0 {
-			fmt.Fprintf(&b, "\x1b[%dA", height)
+			fmt.Fprintf(&b, cursorUpFormat, height)
 		}
 
 		width := output.TerminalWidth(a.out.Stderr)
 		height = 0
 		for line := range strings.Lines(text) {
-			b.WriteString("\x1b[K")
+			b.WriteString(eraseToLineEnd)
 			b.WriteString(output.TruncateToWidth(strings.TrimSuffix(line, "\n"), width))
 			b.WriteByte('\n')
 			height++
 		}
-		b.WriteString("\x1b[J")
+		b.WriteString(eraseBelow)
 
 		a.out.StderrPrintf("%s", b.String())
 		return nil

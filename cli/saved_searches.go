@@ -52,21 +52,15 @@ func (a *app) loadSearches() (map[string]string, error) {
 // expandAndJoinFilters combines filters into one query string. Each part is either a query string
 // or "@" followed by the name of a saved search.
 func (a *app) expandAndJoinFilters(parts []string) (string, error) {
-	texts, partByParam := make([]string, len(parts)), make(map[string]string)
+	texts := make([]string, len(parts))
+	partByParam := map[string]string{}
 	for i, part := range parts {
-		texts[i] = part
-		if name, saved := strings.CutPrefix(part, "@"); saved {
-			searches, err := a.loadSearches()
-			if err != nil {
-				return "", err
-			}
-			text, ok := searches[name]
-			if !ok {
-				return "", exit.Usagef("unknown saved search %.40q%s", name, textutil.DidYouMean(name, slices.Collect(maps.Keys(searches)))).
-					WithHint("run `orrery job search ls` to list the saved searches")
-			}
-			texts[i] = text
+		text, err := a.expandFilter(part)
+		if err != nil {
+			return "", err
 		}
+		texts[i] = text
+
 		query, err := url.ParseQuery(texts[i])
 		if err != nil {
 			return "", exit.Usagef("invalid filter %.40q (expected a query string such as \"state=failed&type=email.send\"): %s", part, err)
@@ -84,6 +78,26 @@ func (a *app) expandAndJoinFilters(parts []string) (string, error) {
 		}
 	}
 	return strings.Join(texts, "&"), nil
+}
+
+// expandFilter returns the query string of the saved search "@NAME". It returns any other filter unchanged.
+func (a *app) expandFilter(filter string) (string, error) {
+	name, isSaved := strings.CutPrefix(filter, "@")
+	if !isSaved {
+		return filter, nil
+	}
+
+	searches, err := a.loadSearches()
+	if err != nil {
+		return "", err
+	}
+	text, ok := searches[name]
+	if !ok {
+		suggestion := textutil.DidYouMean(name, slices.Collect(maps.Keys(searches)))
+		return "", exit.Usagef("unknown saved search %.40q%s", name, suggestion).
+			WithHint("run `orrery job search ls` to list the saved searches")
+	}
+	return text, nil
 }
 
 // completeSearches completes the names of saved searches, prefixed with "@".
@@ -149,7 +163,9 @@ Relative times, such as 1h, are evaluated each time you use the search.`,
 func splitFilterParams(args []string) (params []string) {
 	for _, arg := range args {
 		for i, part := range strings.Split(arg, "&") {
-			if name, _, ok := strings.Cut(part, "="); i > 0 && (!ok || checkFilterParam(name) != nil) {
+			name, _, ok := strings.Cut(part, "=")
+			startsParam := ok && checkFilterParam(name) == nil
+			if i > 0 && !startsParam {
 				params[len(params)-1] += "&" + part
 				continue
 			}
@@ -162,7 +178,8 @@ func splitFilterParams(args []string) (params []string) {
 // checkFilterParam returns an error if name is not a filter parameter.
 func checkFilterParam(name string) error {
 	known := model.FilterParameterNames()
-	if slices.Contains(known, name) || strings.HasPrefix(name, model.MetadataParamPrefix) && name != model.MetadataParamPrefix {
+	isMetadata := strings.HasPrefix(name, model.MetadataParamPrefix) && name != model.MetadataParamPrefix
+	if isMetadata || slices.Contains(known, name) {
 		return nil
 	}
 	return exit.Usagef("unknown filter parameter %.40q%s", name, textutil.DidYouMean(name, known)).
@@ -172,7 +189,8 @@ func checkFilterParam(name string) error {
 // encodeFilterParam encodes key=value for a query string. To keep the result readable, it does not
 // escape ",", ":", "/" or "@".
 func encodeFilterParam(key, value string) string {
-	return strings.NewReplacer("%2C", ",", "%3A", ":", "%2F", "/", "%40", "@").Replace(url.QueryEscape(key) + "=" + url.QueryEscape(value))
+	unescaper := strings.NewReplacer("%2C", ",", "%3A", ":", "%2F", "/", "%40", "@")
+	return unescaper.Replace(url.QueryEscape(key) + "=" + url.QueryEscape(value))
 }
 
 func newSearchLsCmd(a *app) *cobra.Command {
@@ -182,9 +200,11 @@ func newSearchLsCmd(a *app) *cobra.Command {
 		Args:  noArgs,
 		RunE: func(*cobra.Command, []string) error {
 			searches, err := a.loadSearches()
-			switch {
-			case err != nil:
+			if err != nil {
 				return err
+			}
+
+			switch {
 			case a.out.JSONMode:
 				return a.out.PrintJSON(searches)
 			case len(searches) == 0:

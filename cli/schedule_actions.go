@@ -24,10 +24,10 @@ func newScheduleRunCmd(a *app) *cobra.Command {
 		Args: oneArg("a schedule name"),
 		RunE: withArgs(func(ctx context.Context, args []string) error {
 			started, err := a.client.Schedules.Run(ctx, args[0], reason)
-			switch {
-			case err != nil:
+			if err != nil {
 				return err
-			case started.Run != nil:
+			}
+			if started.Run != nil {
 				return a.reportStartedRun(ctx, started.Run, f)
 			}
 			return a.reportSubmittedJob(ctx, started.Job, f)
@@ -95,30 +95,38 @@ func (a *app) backfillSchedule(ctx context.Context, name string, req api.Backfil
 		dryRunRequest := req
 		dryRunRequest.DryRun = true
 		plan, err := a.client.Schedules.Backfill(ctx, name, dryRunRequest)
-		switch {
-		case err != nil:
+		if err != nil {
 			return err
-		case req.DryRun && a.out.JSONMode:
+		}
+		if req.DryRun && a.out.JSONMode {
 			return a.out.PrintJSON(plan)
-		case req.DryRun || plan.Count == 0:
-			a.out.Printf("%s would be submitted%s\n", textutil.FormatCount(plan.Count, scheduledWorkNoun(plan.Workflow)), backfillRangeText(plan))
+		}
+
+		count := textutil.FormatCount(plan.Count, scheduledWorkNoun(plan.Workflow))
+		if req.DryRun || plan.Count == 0 {
+			a.out.Printf("%s would be submitted%s\n", count, backfillRangeText(plan))
 			return nil
 		}
-		if err := a.requireConfirmation(ctx, fmt.Sprintf("%s will be submitted%s. Continue?", textutil.FormatCount(plan.Count, scheduledWorkNoun(plan.Workflow)), backfillRangeText(plan))); err != nil {
+
+		question := fmt.Sprintf("%s will be submitted%s. Continue?", count, backfillRangeText(plan))
+		if err := a.requireConfirmation(ctx, question); err != nil {
 			return err
 		}
 	}
 
 	result, err := a.client.Schedules.Backfill(ctx, name, req)
-	switch {
-	case err != nil:
+	if err != nil {
 		return err
-	case a.out.JSONMode:
+	}
+	if a.out.JSONMode {
 		return a.out.PrintJSON(result)
 	}
-	a.out.Printf("%s submitted%s\n", textutil.FormatCount(len(result.Jobs), scheduledWorkNoun(result.Workflow)), backfillRangeText(result))
+
+	noun := scheduledWorkNoun(result.Workflow)
+	a.out.Printf("%s submitted%s\n", textutil.FormatCount(len(result.Jobs), noun), backfillRangeText(result))
 	if n := len(result.Jobs); n > 0 {
-		a.out.StderrPrintf("%s IDs %d to %d; run %s to see how many are unfinished\n", scheduledWorkNoun(result.Workflow), result.Jobs[0], result.Jobs[n-1], a.command("schedule show %s", name))
+		a.out.StderrPrintf("%s IDs %d to %d; run %s to see how many are unfinished\n",
+			noun, result.Jobs[0], result.Jobs[n-1], a.command("schedule show %s", name))
 	}
 	return nil
 }

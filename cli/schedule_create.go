@@ -114,10 +114,10 @@ func (a *app) reportScheduleSaved(ctx context.Context, schedule *api.Schedule, o
 
 func (a *app) previewSchedule(ctx context.Context, name string, def api.ScheduleDefinition) error {
 	preview, err := a.client.Schedules.Preview(ctx, def, client.PreviewOptions{Name: name})
-	switch {
-	case err != nil:
+	if err != nil {
 		return annotateCronError(err, def.Expressions, def.Exclude)
-	case a.out.JSONMode:
+	}
+	if a.out.JSONMode {
 		return a.out.PrintJSON(preview)
 	}
 

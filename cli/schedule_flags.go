@@ -17,6 +17,9 @@ import (
 	"github.com/spf13/cobra"
 )
 
+// minCronFields is the number of fields in a cron expression without seconds.
+const minCronFields = 5
+
 // scheduleFlags holds the flags that define a schedule.
 type scheduleFlags struct {
 	jobFlags
@@ -29,9 +32,22 @@ type scheduleFlags struct {
 // "catch_up.policy".
 func scheduleFieldPathsByFlag() map[string]string {
 	fields := map[string]string{
-		"every": "expressions", "at": "expressions", "catch-up": "catch_up.policy", "catch-up-window": "catch_up.window", "catch-up-max": "catch_up.max",
-		"timezone": "timezone", "start": "start", "end": "end", "exclude": "exclude", "jitter": "jitter", "overlap": "overlap", "description": "description",
-		"type": "template.type", "run-as": "run_as", "workflow": "workflow", "input": "input",
+		"every":           "expressions",
+		"at":              "expressions",
+		"catch-up":        "catch_up.policy",
+		"catch-up-window": "catch_up.window",
+		"catch-up-max":    "catch_up.max",
+		"timezone":        "timezone",
+		"start":           "start",
+		"end":             "end",
+		"exclude":         "exclude",
+		"jitter":          "jitter",
+		"overlap":         "overlap",
+		"description":     "description",
+		"type":            "template.type",
+		"run-as":          "run_as",
+		"workflow":        "workflow",
+		"input":           "input",
 	}
 
 	for _, f := range api.SubmissionFields() {
@@ -96,7 +112,7 @@ func (f *scheduleFlags) fillDefinition(a *app, cmd *cobra.Command, def *api.Sche
 		}
 		def.Expressions = append(def.Expressions, "@at "+text)
 	}
-	if n := len(words) - 1; n >= 5 && looksLikeUnquotedCron(words[1:]) {
+	if n := len(words) - 1; n >= minCronFields && looksLikeUnquotedCron(words[1:]) {
 		return exit.Usagef("the cron expression was split into %d arguments", n).
 			WithHint("quote it, as in '0 9 * * *', so that the shell does not split it or replace * with file names")
 	}
@@ -152,32 +168,18 @@ func (f *scheduleFlags) buildMergePatch(cmd *cobra.Command, def *api.ScheduleDef
 	if err := json.Unmarshal(text, &fields); err != nil {
 		return nil, fmt.Errorf("decode schedule definition: %w", err)
 	}
+
 	patch := map[string]any{}
-	set := func(fieldPath string) {
-		from, to := fields, patch
-		names := strings.Split(fieldPath, ".")
-		for _, outer := range names[:len(names)-1] {
-			from, _ = from[outer].(map[string]any)
-			nestedPatch, ok := to[outer].(map[string]any)
-			if !ok {
-				nestedPatch = map[string]any{}
-				to[outer] = nestedPatch
-			}
-			to = nestedPatch
-		}
-		name := names[len(names)-1]
-		to[name] = from[name] // nil clears the field
-	}
 	for name, fieldPath := range scheduleFieldPathsByFlag() {
 		if cmd.Flags().Changed(name) {
-			set(fieldPath)
+			copyField(patch, fields, fieldPath)
 		}
 	}
 	if len(def.Expressions) > 0 {
-		set("expressions")
+		copyField(patch, fields, "expressions")
 	}
 	if cmd.ArgsLenAtDash() >= 0 {
-		set("template.payload")
+		copyField(patch, fields, "template.payload")
 	}
 
 	// A schedule has either a job template or a workflow, so setting one removes the other.
@@ -197,4 +199,22 @@ func (f *scheduleFlags) buildMergePatch(cmd *cobra.Command, def *api.ScheduleDef
 		template["payload"] = def.Template.Payload
 	}
 	return patch, nil
+}
+
+// copyField copies the field at a dotted path from src to dst, creating the objects that lead to it.
+// A field that src lacks becomes nil.
+func copyField(dst, src map[string]any, fieldPath string) {
+	names := strings.Split(fieldPath, ".")
+	for _, outer := range names[:len(names)-1] {
+		src, _ = src[outer].(map[string]any)
+		nested, ok := dst[outer].(map[string]any)
+		if !ok {
+			nested = map[string]any{}
+			dst[outer] = nested
+		}
+		dst = nested
+	}
+
+	name := names[len(names)-1]
+	dst[name] = src[name]
 }

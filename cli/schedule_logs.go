@@ -111,13 +111,17 @@ func (l *scheduleLogs) candidates(schedule *api.Schedule) (results []job.Schedul
 		}
 	}
 	for _, r := range outcomes.Recent {
-		if id := max(r.Job, r.Run); id != 0 && !slices.Contains(schedule.OpenJobs, id) {
+		if id := jobOrRunID(r); id != 0 && !slices.Contains(schedule.OpenJobs, id) {
 			results = append(results, r)
 		}
 	}
-	slices.SortFunc(results, func(x, y job.ScheduleResult) int { return cmp.Compare(max(y.Job, y.Run), max(x.Job, x.Run)) })
+
+	slices.SortFunc(results, func(x, y job.ScheduleResult) int { return cmp.Compare(jobOrRunID(y), jobOrRunID(x)) })
 	return results
 }
+
+// jobOrRunID returns the ID of a result's job or run, or 0 if the tick created neither.
+func jobOrRunID(r job.ScheduleResult) job.ID { return max(r.Job, r.Run) }
 
 func (l *scheduleLogs) print(ctx context.Context, schedule *api.Schedule) error {
 	results, noun := l.candidates(schedule), scheduledWorkNoun(schedule.Workflow)
@@ -139,8 +143,12 @@ func (l *scheduleLogs) print(ctx context.Context, schedule *api.Schedule) error 
 	if result.State != "" {
 		status = result.State + " at " + output.FormatTimestampWithAge(result.FinishedAt, time.Now())
 	}
-	if o := schedule.OutcomesOrZero(); o.LastFailure != nil && result == *o.LastFailure && o.LastError != "" && (!l.opts.Follow || result.State == job.ResultRejected) {
-		status += ": " + output.Sanitize(o.LastError)
+
+	outcomes := schedule.OutcomesOrZero()
+	isLastFailure := outcomes.LastFailure != nil && result == *outcomes.LastFailure
+	reportsErrorLater := l.opts.Follow && result.State != job.ResultRejected // a followed log ends with the outcome
+	if isLastFailure && outcomes.LastError != "" && !reportsErrorLater {
+		status += ": " + output.Sanitize(outcomes.LastError)
 	}
 
 	switch {

@@ -29,7 +29,9 @@ func newScheduleLsCmd(a *app) *cobra.Command {
 			}
 
 			return output.ListFormat[*api.Schedule]{
-				Header:           []string{"NAME", "HOST", "SCHEDULE", "NEXT", "LAST", "RESULT", "DURATION", "SUCCEEDED", "UNFINISHED", "STATE", "COMMAND"},
+				Header: []string{
+					"NAME", "HOST", "SCHEDULE", "NEXT", "LAST", "RESULT", "DURATION", "SUCCEEDED", "UNFINISHED", "STATE", "COMMAND",
+				},
 				DroppableHeaders: []string{"SUCCEEDED", "UNFINISHED", "LAST"},
 				RowCells: func(s *api.Schedule) []any {
 					now := time.Now()

@@ -27,8 +27,8 @@ func (f *maintenanceFlags) register(cmd *cobra.Command) {
 	flags.BoolVar(&f.DryRun, "dry-run", false, "list the schedules without changing them")
 }
 
-// selects reports whether --all or a filter is set.
-func (f *maintenanceFlags) selects() bool { return f.All || !reflect.ValueOf(f.Filter).IsZero() }
+// selectsMany reports whether --all or a filter is set.
+func (f *maintenanceFlags) selectsMany() bool { return f.All || !reflect.ValueOf(f.Filter).IsZero() }
 
 func (f *maintenanceFlags) options(names []string) client.MaintenanceOptions {
 	opts := f.MaintenanceOptions
@@ -55,11 +55,11 @@ later. Use "orrery schedule backfill" to run them.`,
   orrery schedule pause --all --dry-run`,
 		Args: cobra.ArbitraryArgs,
 		RunE: withArgs(func(ctx context.Context, names []string) error {
+			onlyNames := !maintenance.selectsMany()
 			switch {
-			case maintenance.selects():
-			case len(names) == 0:
+			case onlyNames && len(names) == 0:
 				return exit.Usagef("specify schedule names, a filter such as --host, or --all")
-			case len(names) == 1 && maintenance.Window == "":
+			case onlyNames && len(names) == 1 && maintenance.Window == "":
 				return a.pauseSchedule(ctx, names[0], pause, maintenance.DryRun)
 			}
 			return a.startWindow(ctx, maintenance.options(names), pause)
@@ -85,7 +85,7 @@ With a single name, the command ends all of that schedule's pauses.`,
   orrery schedule resume --all`,
 		Args: cobra.ArbitraryArgs,
 		RunE: withArgs(func(ctx context.Context, names []string) error {
-			onlyNames := !maintenance.selects() && maintenance.Window == ""
+			onlyNames := !maintenance.selectsMany() && maintenance.Window == ""
 			switch {
 			case onlyNames && len(names) == 0:
 				return exit.Usagef("specify schedule names, a filter such as --host, --window or --all")
@@ -112,7 +112,8 @@ With a single name, the command ends all of that schedule's pauses.`,
 
 // werePausedOneByOne reports whether all n selected schedules are paused, and none is in a window.
 func werePausedOneByOne(res *api.MaintenanceResult, n int) bool {
-	return res.Window == "" && len(res.AlsoPaused) == n && !slices.ContainsFunc(res.AlsoPaused, func(s api.PausedSchedule) bool { return hasWindow(s.Pauses) })
+	isInWindow := func(s api.PausedSchedule) bool { return hasWindow(s.Pauses) }
+	return res.Window == "" && len(res.AlsoPaused) == n && !slices.ContainsFunc(res.AlsoPaused, isInWindow)
 }
 
 func (a *app) pauseSchedule(ctx context.Context, name string, pause pauseFlags, dryRun bool) error {
@@ -138,12 +139,8 @@ func (a *app) warnOfUnfinishedWork(s *api.Schedule) {
 	if s.Open == 0 {
 		return
 	}
-	noun := "job"
-	if s.Workflow != "" {
-		noun = "run"
-	}
 	a.out.StderrPrintf("warning: schedule %s has %s running or waiting to start, which a pause does not stop; see %s\n",
-		s.Name, textutil.FormatCount(s.Open, noun), a.command("schedule show %s", s.Name))
+		s.Name, textutil.FormatCount(s.Open, scheduledWorkNoun(s.Workflow)), a.command("schedule show %s", s.Name))
 }
 
 // warnOfWorkInWindow reports the unfinished work of a window's schedules. The pause has already

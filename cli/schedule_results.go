@@ -13,7 +13,8 @@ import (
 
 // scheduleResultColumn returns the schedule's latest result. A cancellation does not hide earlier failures.
 func scheduleResultColumn(s *api.Schedule) string {
-	switch outcomes := s.OutcomesOrZero(); {
+	outcomes := s.OutcomesOrZero()
+	switch {
 	case outcomes.ConsecutiveFailures > 1 && outcomes.LastFailure != nil:
 		return fmt.Sprintf("%s ×%d", outcomes.LastFailure.State, outcomes.ConsecutiveFailures)
 	case outcomes.ConsecutiveFailures > 0 && outcomes.LastFailure != nil:
@@ -50,8 +51,8 @@ func scheduleFailuresText(s *api.Schedule, now time.Time) string {
 
 	text := textutil.FormatCount(outcomes.ConsecutiveFailures, "failure") + " since " +
 		output.FormatTimestampWithAge(outcomes.FailingSince, now)
-	isWarning := s.Rejection != "" && outcomes.LastFailure != nil && outcomes.LastFailure.State == job.ResultRejected
-	if outcomes.LastError != "" && !isWarning {
+	isShownAsWarning := s.Rejection != "" && outcomes.LastFailure != nil && outcomes.LastFailure.State == job.ResultRejected
+	if outcomes.LastError != "" && !isShownAsWarning {
 		text += ": " + outcomes.LastError
 	}
 	return text
@@ -76,16 +77,22 @@ func (a *app) showScheduleResults(results []job.ScheduleResult) error {
 	a.out.Printf("\nresults\n")
 	table := a.out.NewTable("PLANNED", "RESULT", "DURATION", "JOB")
 	for _, result := range results {
-		var id string
-		if result.Job != 0 {
-			id = result.Job.String()
-		} else if result.Run != 0 {
-			id = "run " + result.Run.String()
-		}
+		id := jobOrRunText(result.Job, result.Run)
 		if result.Manual {
 			id += " (manual)"
 		}
 		table.AddRow(result.PlannedAt, scheduleResultText(result), output.FormatElapsed(result.Duration.Duration()), id)
 	}
 	return table.Flush()
+}
+
+// jobOrRunText formats the ID of what a tick created, for a JOB column. It returns "" if both IDs are zero.
+func jobOrRunText(jobID, runID job.ID) string {
+	switch {
+	case jobID != 0:
+		return jobID.String()
+	case runID != 0:
+		return "run " + runID.String()
+	}
+	return ""
 }

@@ -26,10 +26,10 @@ func newScheduleShowCmd(a *app) *cobra.Command {
 		Args:    oneArg("a schedule name"),
 		RunE: withArgs(func(ctx context.Context, args []string) error {
 			schedule, err := a.client.Schedules.Get(ctx, args[0])
-			switch {
-			case err != nil:
+			if err != nil {
 				return err
-			case a.out.JSONMode:
+			}
+			if a.out.JSONMode {
 				return a.out.PrintJSON(schedule)
 			}
 
@@ -145,14 +145,16 @@ func catchUpText(catchUp job.CatchUp) string {
 
 func tickCountsText(counts job.TickCounts) string {
 	parts := []string{fmt.Sprintf("%d fired", counts.Fired)}
-	for _, x := range []struct {
-		n    int64
-		what string
-	}{{counts.Missed, "missed"}, {counts.Skipped, "skipped"}, {counts.Paused, "paused"}, {counts.Unknown, "unknown"}} {
-		if x.n > 0 {
-			parts = append(parts, fmt.Sprintf("%d %s", x.n, x.what))
+	addIfAny := func(count int64, outcome string) {
+		if count > 0 {
+			parts = append(parts, fmt.Sprintf("%d %s", count, outcome))
 		}
 	}
+
+	addIfAny(counts.Missed, "missed")
+	addIfAny(counts.Skipped, "skipped")
+	addIfAny(counts.Paused, "paused")
+	addIfAny(counts.Unknown, "unknown")
 	return strings.Join(parts, ", ")
 }
 

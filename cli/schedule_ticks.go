@@ -31,9 +31,11 @@ func newScheduleNextCmd(a *app) *cobra.Command {
 			}
 
 			next, err := a.client.Schedules.NextTicks(ctx, args[0], count, from)
-			switch {
-			case err != nil:
+			if err != nil {
 				return err
+			}
+
+			switch {
 			case a.out.JSONMode:
 				return output.PrintJSONLines(a.out, next.Next)
 			case next.Paused:
@@ -95,23 +97,16 @@ func newScheduleTicksCmd(a *app) *cobra.Command {
 func (a *app) showTicks(ticks []*api.Tick) error {
 	table := a.out.NewTable("PLANNED", "ACTION", "LATE", "JOB", "REASON")
 	for _, tick := range ticks {
-		action := tickActionText(&tick.Tick)
 		late := ""
-		id := ""
 		if tick.Action == job.TickFired || tick.Action == job.TickCaughtUp {
 			late = output.FormatElapsed(tick.Late.Duration())
-		}
-		if tick.Job != 0 {
-			id = tick.Job.String()
-		} else if tick.Run != 0 {
-			id = "run " + tick.Run.String()
 		}
 
 		reason := tick.Reason
 		if tick.Through != 0 {
 			reason = strings.TrimSuffix("through "+tick.Through.String()+": "+reason, ": ")
 		}
-		table.AddRow(tick.Planned, action, late, id, reason)
+		table.AddRow(tick.Planned, tickActionText(&tick.Tick), late, jobOrRunText(tick.Job, tick.Run), reason)
 	}
 	return table.Flush()
 }

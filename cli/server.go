@@ -226,7 +226,8 @@ func checkClusterFlags(cmd *cobra.Command, cfg *server.Config) error {
 	}
 
 	for _, name := range []string{"join", "bootstrap-expect", "advertise", "cluster-key-file"} {
-		if cmd.Flags().Changed(name) && (name != "cluster-key-file" || !cfg.TLSAuto) {
+		isUsedForTLS := name == "cluster-key-file" && cfg.TLSAuto
+		if cmd.Flags().Changed(name) && !isUsedForTLS {
 			return exit.Usagef("--%s requires --cluster", name).
 				WithHint("add --cluster :7701 to set the address on which this node listens for other nodes")
 		}

@@ -35,10 +35,10 @@ immediately. To configure an individual node, use the flags of "orrery server".`
 		}
 
 		current, err := a.client.Settings.Get(ctx)
-		switch {
-		case err != nil:
+		if err != nil {
 			return err
-		case a.out.JSONMode:
+		}
+		if a.out.JSONMode {
 			return a.out.PrintJSON(current)
 		}
 
@@ -117,10 +117,10 @@ func newSettingsResetCmd(a *app) *cobra.Command {
 // version of the CLI.
 func changeSettings(cmd *cobra.Command, a *app, change client.SettingsChange) error {
 	updated, err := a.client.Settings.Patch(cmd.Context(), change)
-	switch {
-	case err != nil:
+	if err != nil {
 		return err
-	case a.out.JSONMode:
+	}
+	if a.out.JSONMode {
 		return a.out.PrintJSON(updated)
 	}
 

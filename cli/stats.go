@@ -18,10 +18,10 @@ func newStatsCmd(a *app) *cobra.Command {
 		Args:  noArgs,
 		RunE: withArgs(func(ctx context.Context, _ []string) error {
 			stats, err := a.client.Monitoring.Stats(ctx)
-			switch {
-			case err != nil:
+			if err != nil {
 				return err
-			case a.out.JSONMode:
+			}
+			if a.out.JSONMode {
 				return a.out.PrintJSON(stats)
 			}
 

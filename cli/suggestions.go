@@ -67,7 +67,8 @@ func invalidValueText(invalid *pflag.InvalidValueError) string {
 	// The error messages from package strconv are written for programmers. Replace them with
 	// messages for users.
 	number, isNumber := errors.AsType[*strconv.NumError](err)
-	switch kind := invalid.GetFlag().Value.Type(); {
+	kind := invalid.GetFlag().Value.Type()
+	switch {
 	case kind == "bool" && isNumber:
 		return fmt.Sprintf("%q is neither true nor false", value)
 	case isNumber && errors.Is(number, strconv.ErrRange):
@@ -86,8 +87,10 @@ func invalidValueText(invalid *pflag.InvalidValueError) string {
 func unknownCommandError(cmd *cobra.Command, args []string) error {
 	word := output.CollapseAndTruncate(args[0], 40)
 	hint := mistakeHint(cmd, strings.TrimSpace(commandPath(cmd)+" "+word))
-	switch guess := guessCommand(cmd, args); {
-	case guess != nil && (hint == "" || guess.Parent() != cmd): // a two-word guess is more precise than advice
+	guess := guessCommand(cmd, args)
+	prefersGuess := guess != nil && (hint == "" || guess.Parent() != cmd) // a two-word guess is more precise than advice
+	switch {
+	case prefersGuess:
 		hint = "did you mean " + suggestCommand(cmd, commandPath(guess)) + "?"
 	case hint != "": // keep it
 	case cmd.HasParent():

@@ -112,7 +112,10 @@ can be up to an hour behind. An open stream or agent connection counts as use.`,
 				RowCells: func(t *job.Token) []any {
 					now := time.Now()
 					age := func(at job.Time) string { return cmp.Or(output.FormatAge(at, now), "never") }
-					return []any{t.ID, t.Identity, t.Kind, age(t.CreatedAt), age(t.LastUsedAt), age(t.ExpiresAt), t.CreatedBy, t.Description}
+					return []any{
+						t.ID, t.Identity, t.Kind, age(t.CreatedAt), age(t.LastUsedAt), age(t.ExpiresAt),
+						t.CreatedBy, t.Description,
+					}
 				},
 			}.Print(a.out, a.client.Tokens.List(ctx, identity))
 		}),
@@ -136,7 +139,8 @@ and watch tokens end too. The API tokens and join tokens that it created stay va
 				if token.HasKind(arg, token.KindJoin) {
 					return exit.Usagef("that is a join token; revoke it with %s", a.command("agent join-token revoke"))
 				}
-				if token.HasKind(arg, token.KindWatch) != watch && token.IsIssued(arg) {
+				isWrongKind := token.IsIssued(arg) && token.HasKind(arg, token.KindWatch) != watch
+				if isWrongKind {
 					return exit.Usagef("argument %d is the wrong kind of token; use --watch for watch tokens, and only for them", i+1)
 				}
 

@@ -99,7 +99,15 @@ func (a *app) showTwin(twin *api.Twin, now time.Time) error {
 	if twin.ObservedVersion != 0 {
 		observed = fmt.Sprintf("version %d", twin.ObservedVersion)
 	}
-	err := a.out.PrintFields("agent", twin.Agent, "converged", converged, "desired", version(&twin.Desired), "observed", observed, "reported", version(&twin.Reported), "error", twin.Error)
+
+	err := a.out.PrintFields(
+		"agent", twin.Agent,
+		"converged", converged,
+		"desired", version(&twin.Desired),
+		"observed", observed,
+		"reported", version(&twin.Reported),
+		"error", twin.Error,
+	)
 	a.out.PrintSection("desired", output.IndentJSON(twin.Desired.State))
 	a.out.PrintSection("reported", output.IndentJSON(twin.Reported.State))
 	a.out.PrintSection("difference", output.IndentJSON(twin.Difference))
@@ -182,34 +190,39 @@ func (a *app) patchSelectedTwins(ctx context.Context, selector string, dryRun bo
 //   - "-", which reads a JSON object from stdin
 //   - FIELD=VALUE pairs
 func (a *app) parseTwinPatch(args []string) (job.JSON, error) {
-	text := job.JSON(args[0])
-	if len(args) == 1 && args[0] == "-" {
-		var err error
+	var text job.JSON
+	var err error
+	switch {
+	case len(args) == 1 && args[0] == "-":
 		text, err = io.ReadAll(io.LimitReader(a.stdin, job.MaxTwinStateBytes+1))
-		if err != nil {
-			return nil, err
-		}
-	} else if len(args) > 1 || !strings.HasPrefix(args[0], "{") {
-		fields := map[string]any{}
-		for _, arg := range args {
-			name, value, ok := strings.Cut(arg, "=")
-			if !ok || name == "" {
-				return nil, exit.Usagef("invalid argument %.40q; expected FIELD=VALUE", arg)
-			}
-			if err := setNestedField(fields, strings.Split(name, "."), value); err != nil {
-				return nil, err
-			}
-		}
-		var err error
-		text, err = json.Marshal(fields)
-		if err != nil {
-			return nil, err
-		}
+	case len(args) == 1 && strings.HasPrefix(args[0], "{"):
+		text = job.JSON(args[0])
+	default:
+		text, err = encodeFieldArgs(args)
 	}
+	if err != nil {
+		return nil, err
+	}
+
 	if problem := validate.TwinState(text); problem != "" {
 		return nil, exit.Usagef("the desired state %s", problem)
 	}
 	return text, nil
+}
+
+// encodeFieldArgs converts FIELD=VALUE arguments to a JSON object.
+func encodeFieldArgs(args []string) (job.JSON, error) {
+	fields := map[string]any{}
+	for _, arg := range args {
+		name, value, ok := strings.Cut(arg, "=")
+		if !ok || name == "" {
+			return nil, exit.Usagef("invalid argument %.40q; expected FIELD=VALUE", arg)
+		}
+		if err := setNestedField(fields, strings.Split(name, "."), value); err != nil {
+			return nil, err
+		}
+	}
+	return json.Marshal(fields)
 }
 
 // setNestedField stores value at path, creating intermediate objects as needed. The value is stored
@@ -246,9 +259,11 @@ func newTwinDiffCmd(a *app) *cobra.Command {
 		Args:  oneArg("an agent ID"),
 		RunE: withArgs(func(ctx context.Context, args []string) error {
 			twin, err := a.client.Twins.Get(ctx, args[0])
-			switch {
-			case err != nil:
+			if err != nil {
 				return err
+			}
+
+			switch {
 			case a.out.JSONMode:
 				return a.out.PrintJSON(twin.Difference)
 			case twin.Difference == nil:

@@ -68,7 +68,10 @@ func newTypeLsCmd(a *app) *cobra.Command {
 					if len(t.Schema) > 0 {
 						schema = "yes"
 					}
-					return []any{t.Name, t.Agents, schema, typeDefaultsText(t.Defaults), output.NumberOrEmpty(len(t.ErrorRules)), typePauseText(t, time.Now()), circuitText(t, time.Now()), t.Description}
+					return []any{
+						t.Name, t.Agents, schema, typeDefaultsText(t.Defaults), output.NumberOrEmpty(len(t.ErrorRules)),
+						typePauseText(t, time.Now()), circuitText(t, time.Now()), t.Description,
+					}
 				},
 				EmptyMessage: "no job types are defined; define them with",
 				EmptyCommand: "type apply -f FILE",
@@ -130,7 +133,8 @@ func typeDefaultsText(defaults *job.Defaults) string {
 	add("requires", defaults.Requires != "", defaults.Requires)
 	add("placement", defaults.Placement != "", defaults.Placement)
 	add("on_failure", defaults.OnFailure != "", defaults.OnFailure)
-	add("fairness_key", defaults.FairnessKey != "" || defaults.FairnessKeyFrom != "", cmp.Or(defaults.FairnessKey, defaults.FairnessKeyFrom))
+	fairnessKey := cmp.Or(defaults.FairnessKey, defaults.FairnessKeyFrom)
+	add("fairness_key", fairnessKey != "", fairnessKey)
 
 	return strings.Join(parts, " ")
 }

@@ -70,7 +70,13 @@ func newVersionCmd(a *app) *cobra.Command {
 				Modified bool   `json:"modified,omitempty"`
 				Go       string `json:"go"`
 				Platform string `json:"platform"`
-			}{version(), rev, modified, runtime.Version(), runtime.GOOS + "/" + runtime.GOARCH}
+			}{
+				Version:  version(),
+				Revision: rev,
+				Modified: modified,
+				Go:       runtime.Version(),
+				Platform: runtime.GOOS + "/" + runtime.GOARCH,
+			}
 			return a.out.PrintResult(info, "%s", versionLine())
 		},
 	}

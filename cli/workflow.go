@@ -128,7 +128,11 @@ func newWorkflowLsCmd(a *app) *cobra.Command {
 	return newListCmd(a, "List workflows", (*client.WorkflowsService).List, output.ListFormat[*api.Workflow]{
 		Header: []string{"NAME", "VERSION", "UNFINISHED", "COMPLETED", "FAILED", "UPDATED", "DESCRIPTION"},
 		RowCells: func(w *api.Workflow) []any {
-			return []any{w.Name, w.Version, w.Runs.Open(), w.Runs[job.RunCompleted], w.Runs[job.RunFailed] + w.Runs[job.RunTimedOut], output.FormatAge(w.UpdatedAt, time.Now()), w.Description}
+			failed := w.Runs[job.RunFailed] + w.Runs[job.RunTimedOut]
+			return []any{
+				w.Name, w.Version, w.Runs.Open(), w.Runs[job.RunCompleted], failed,
+				output.FormatAge(w.UpdatedAt, time.Now()), w.Description,
+			}
 		},
 		EmptyMessage: "no workflows that you can view; create one with",
 		EmptyCommand: "workflow apply -f FILE",
@@ -151,10 +155,10 @@ func newWorkflowShowCmd(a *app) *cobra.Command {
 	version := registerWorkflowVersionFlag(cmd)
 	cmd.RunE = withArgs(func(ctx context.Context, args []string) error {
 		workflow, err := a.client.Workflows.Get(ctx, args[0], *version)
-		switch {
-		case err != nil:
+		if err != nil {
 			return err
-		case a.out.JSONMode:
+		}
+		if a.out.JSONMode {
 			return a.out.PrintJSON(workflow)
 		}
 		a.out.Printf("%s", strings.TrimSuffix(workflow.Source, "\n")+"\n")
@@ -174,24 +178,11 @@ func newWorkflowGraphCmd(a *app) *cobra.Command {
 
 	version := registerWorkflowVersionFlag(cmd)
 	cmd.RunE = withArgs(func(ctx context.Context, args []string) error {
-		var steps []api.WorkflowStep
-		if _, err := os.Stat(args[0]); err == nil || args[0] == "-" {
-			list, err := a.readWorkflows(args)
-			if err != nil {
-				return err
-			}
-			check, err := a.validateWorkflowFile(ctx, &list[0])
-			if err != nil {
-				return err
-			}
-			steps = check.Steps
-		} else {
-			w, err := a.client.Workflows.Get(ctx, args[0], *version)
-			if err != nil {
-				return err
-			}
-			steps = w.Steps
+		steps, err := a.loadWorkflowSteps(ctx, args[0], *version)
+		if err != nil {
+			return err
 		}
+
 		if a.out.JSONMode {
 			return a.out.PrintJSON(steps)
 		}
@@ -201,6 +192,28 @@ func newWorkflowGraphCmd(a *app) *cobra.Command {
 	return cmd
 }
 
+// loadWorkflowSteps returns the steps of the definition in a file or on stdin ("-"). If no such file
+// exists, source is the name of a stored workflow.
+func (a *app) loadWorkflowSteps(ctx context.Context, source string, version int) ([]api.WorkflowStep, error) {
+	if _, err := os.Stat(source); err != nil && source != "-" {
+		workflow, err := a.client.Workflows.Get(ctx, source, version)
+		if err != nil {
+			return nil, err
+		}
+		return workflow.Steps, nil
+	}
+
+	files, err := a.readWorkflows([]string{source})
+	if err != nil {
+		return nil, err
+	}
+	validation, err := a.validateWorkflowFile(ctx, &files[0])
+	if err != nil {
+		return nil, err
+	}
+	return validation.Steps, nil
+}
+
 func newWorkflowVersionsCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "versions NAME",
@@ -208,10 +221,10 @@ func newWorkflowVersionsCmd(a *app) *cobra.Command {
 		Args:  oneArg("a workflow name"),
 		RunE: withArgs(func(ctx context.Context, args []string) error {
 			versions, err := a.client.Workflows.Versions(ctx, args[0])
-			switch {
-			case err != nil:
+			if err != nil {
 				return err
-			case a.out.JSONMode:
+			}
+			if a.out.JSONMode {
 				return a.out.PrintJSON(versions)
 			}
 
@@ -303,7 +316,7 @@ func (a *app) showRunPlan(ctx context.Context, name string, input any, version i
 	for _, step := range steps {
 		items := ""
 		if step.Items > 0 {
-			items = fmt.Sprintf("for %s", textutil.FormatCount(step.Items, "item"))
+			items = "for " + textutil.FormatCount(step.Items, "item")
 		}
 		a.out.Printf("%-6s %-24s %s\n", step.Action, step.ID, step.Reason+items)
 		a.printPlannedTargets("         ", step.Targets)

@@ -28,41 +28,51 @@ With -f, show the changes that "orrery workflow apply" would make.`,
 		RunE: withArgs(func(ctx context.Context, args []string) error {
 			switch {
 			case len(files) > 0 && len(args) == 0:
-				_, err := a.applyFiles(ctx, &applyOptions{paths: files, request: api.ApplyRequest{DefaultKind: "workflow", DryRun: true}})
+				request := api.ApplyRequest{DefaultKind: "workflow", DryRun: true}
+				_, err := a.applyFiles(ctx, &applyOptions{paths: files, request: request})
 				return err
 			case len(files) > 0 || len(args) == 0:
 				return exit.Usagef("specify either a workflow name or files with -f")
 			}
-			var err error
-			versions := []int{0, 0}
-			for i, text := range args[1:] {
-				versions[i], err = strconv.Atoi(text)
-				if err != nil || versions[i] < 1 {
-					return exit.Usagef("invalid version %q; list the versions with %s", text, a.command("workflow versions %s", args[0]))
-				}
-			}
-			next, err := a.client.Workflows.Get(ctx, args[0], versions[1])
-			if err != nil {
-				return err
-			}
-			if versions[0] == 0 {
-				versions[0], err = previousWorkflowVersion(ctx, a.client, next)
-				if err != nil {
-					return err
-				}
-			}
-			old, err := a.client.Workflows.Get(ctx, args[0], versions[0])
-			if err != nil {
-				return err
-			}
-			name := func(w *api.Workflow) string { return fmt.Sprintf("%s, version %d", w.Name, w.Version) }
-			a.printDiff(name(old), old.Source, name(next), next.Source)
-			return nil
+			return a.diffWorkflowVersions(ctx, args[0], args[1:])
 		}),
 	}
 
 	registerFileFlag(cmd, &files, "definition `file` or directory")
 	return cmd
+}
+
+// diffWorkflowVersions prints the differences between two versions of a workflow. args holds the
+// optional arguments FROM and TO.
+func (a *app) diffWorkflowVersions(ctx context.Context, name string, args []string) error {
+	var versions [2]int // 0 selects the default
+	for i, text := range args {
+		version, err := strconv.Atoi(text)
+		if err != nil || version < 1 {
+			return exit.Usagef("invalid version %q; list the versions with %s", text, a.command("workflow versions %s", name))
+		}
+		versions[i] = version
+	}
+	fromVersion, toVersion := versions[0], versions[1]
+
+	next, err := a.client.Workflows.Get(ctx, name, toVersion)
+	if err != nil {
+		return err
+	}
+	if fromVersion == 0 {
+		fromVersion, err = previousWorkflowVersion(ctx, a.client, next)
+		if err != nil {
+			return err
+		}
+	}
+	old, err := a.client.Workflows.Get(ctx, name, fromVersion)
+	if err != nil {
+		return err
+	}
+
+	label := func(w *api.Workflow) string { return fmt.Sprintf("%s, version %d", w.Name, w.Version) }
+	a.printDiff(label(old), old.Source, label(next), next.Source)
+	return nil
 }
 
 func (a *app) printDiff(oldLabel, oldText, newLabel, newText string) {

@@ -81,18 +81,19 @@ you pass a directory, all of its *.test.yaml files are run. See
 func findWorkflowTestFiles(args []string) (files []string, err error) {
 	for _, path := range args {
 		info, err := os.Stat(path)
-		switch {
-		case err != nil:
+		if err != nil {
 			return nil, exit.Usagef("file %s does not exist or cannot be accessed", path)
-		case !info.IsDir():
-			files = append(files, path)
-		default:
-			matches, err := filepath.Glob(filepath.Join(path, "*"+workflowTestSuffix))
-			if err != nil || len(matches) == 0 {
-				return nil, exit.Usagef("directory %s contains no files that end in %s", path, workflowTestSuffix)
-			}
-			files = append(files, matches...)
 		}
+		if !info.IsDir() {
+			files = append(files, path)
+			continue
+		}
+
+		matches, err := filepath.Glob(filepath.Join(path, "*"+workflowTestSuffix))
+		if err != nil || len(matches) == 0 {
+			return nil, exit.Usagef("directory %s contains no files that end in %s", path, workflowTestSuffix)
+		}
+		files = append(files, matches...)
 	}
 	return files, nil
 }

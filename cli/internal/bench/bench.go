@@ -25,6 +25,8 @@ const (
 	// interruptGrace is how long the requests in flight may take after an interrupt.
 	interruptGrace = 2 * time.Second
 	statusInterval = 5 * time.Second
+	// A benchmark without agents starts this many, with this many slots each, to clear its queue.
+	cleanupAgents, cleanupSlots = 4, 1000
 )
 
 // Config describes a benchmark. Run does not validate it.
@@ -171,7 +173,8 @@ func newBenchmark(cfg Config) (*benchmark, error) {
 	}
 
 	if cfg.InFlight > 0 && cfg.Rate == 0 {
-		b.driver.Allow(int64(max(1, cfg.InFlight/cfg.Batch) * cfg.Batch))
+		wholeBatches := max(1, cfg.InFlight/cfg.Batch)
+		b.driver.Allow(int64(wholeBatches * cfg.Batch))
 	} else {
 		b.driver.Allow(workload.Unlimited)
 	}
@@ -203,7 +206,8 @@ func (b *benchmark) measure(ctx context.Context) (first, last sample, err error)
 	defer b.stopped.Store(true)
 	requests, abandon := context.WithCancel(context.WithoutCancel(ctx))
 	defer abandon()
-	defer context.AfterFunc(ctx, func() { time.AfterFunc(interruptGrace, abandon) })()
+	stopGraceTimer := context.AfterFunc(ctx, func() { time.AfterFunc(interruptGrace, abandon) })
+	defer stopGraceTimer()
 	submit := func(ctx context.Context) error { return b.submit(ctx, requests) }
 
 	if b.Jobs > 0 {
@@ -216,7 +220,8 @@ func (b *benchmark) measure(ctx context.Context) (first, last sample, err error)
 	}
 
 	discardWarmup := sync.OnceFunc(func() { b.takeLatencies() })
-	return workload.Measure(ctx, workload.Window{Warmup: b.Warmup, Duration: b.Duration}, submit, func(ctx context.Context) sample {
+	window := workload.Window{Warmup: b.Warmup, Duration: b.Duration}
+	return workload.Measure(ctx, window, submit, func(ctx context.Context) sample {
 		discardWarmup()
 		return b.sample(ctx)
 	})
@@ -260,7 +265,7 @@ func (b *benchmark) finish(ctx context.Context) error {
 	case b.Agents == 0 && b.Keep:
 		return b.checkCount(ctx, job.Pending)
 	case b.Agents == 0:
-		if err := b.connectAgents(ctx, ctx, 4, 1000); err != nil {
+		if err := b.connectAgents(ctx, ctx, cleanupAgents, cleanupSlots); err != nil {
 			return err
 		}
 	}
@@ -274,8 +279,11 @@ func (b *benchmark) finish(ctx context.Context) error {
 
 func (b *benchmark) checkCount(ctx context.Context, state job.State) error {
 	q, err := b.client.Queues.Get(ctx, b.queue, true)
-	if want := b.driver.Acknowledged(); err == nil && q.Counts[state] != want {
+	if err != nil {
+		return err
+	}
+	if want := b.driver.Acknowledged(); q.Counts[state] != want {
 		return fmt.Errorf("the cluster acknowledged %d jobs, but queue %s has %d that are %s", want, b.queue, q.Counts[state], state)
 	}
-	return err
+	return nil
 }

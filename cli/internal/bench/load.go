@@ -1,7 +1,6 @@
 package bench
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -87,11 +86,15 @@ func (b *benchmark) connectAgents(ctx, lifetime context.Context, count, slots in
 	for i := 0; i < count && connecting.Err() == nil; i++ {
 		connects.Go(func() error { return b.connectAgent(connecting, lifetime, i, slots) })
 	}
-	return cmp.Or(connects.Wait(), context.Cause(ctx))
+	if err := connects.Wait(); err != nil {
+		return err
+	}
+	return context.Cause(ctx)
 }
 
 func (b *benchmark) connectAgent(ctx, lifetime context.Context, i, slots int) error {
-	id, outcome := fmt.Sprintf("%s-%05d", b.queue, i+1), make(chan error, 2)
+	id := fmt.Sprintf("%s-%05d", b.queue, i+1)
+	outcome := make(chan error, 2) // one for the first connection, and one for the end of Run
 	connected := sync.OnceFunc(func() {
 		b.connectedAgents.Add(1)
 		outcome <- nil

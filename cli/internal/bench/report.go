@@ -61,8 +61,9 @@ func (b *benchmark) report(initial, first, last sample) *Report {
 	for i, addr := range b.client.Addrs() {
 		node := last.nodes[i]
 		cpus := node.rateSince(first.nodes[i], "process_cpu_seconds_total")
+		bytesPerSecond := node.rateSince(first.nodes[i], "process_storage_written_bytes_total")
 		report.CPUMicrosPerJob += ratio(1e6*cpus, report.JobsPerSecond)
-		report.WrittenBytesPerJob += ratio(node.rateSince(first.nodes[i], "process_storage_written_bytes_total"), report.JobsPerSecond)
+		report.WrittenBytesPerJob += ratio(bytesPerSecond, report.JobsPerSecond)
 		if b.Connections == 0 {
 			report.BytesPerAgent += ratio(node.metrics[rss]-initial.nodes[i].metrics[rss], float64(b.Agents))
 		}

@@ -50,7 +50,7 @@ func (b *benchmark) sample(ctx context.Context) sample {
 
 	for _, addr := range b.client.Addrs() {
 		metrics, err := b.scrape(context.WithoutCancel(ctx), addr+"/metrics")
-		s.nodes = append(s.nodes, nodeSample{time.Now(), metrics})
+		s.nodes = append(s.nodes, nodeSample{at: time.Now(), metrics: metrics})
 		s.err = errors.Join(s.err, err)
 	}
 	return s

@@ -58,7 +58,8 @@ func (b *Bundle) WriteArchive(w io.Writer) error {
 
 	compressor := gzip.NewWriter(w)
 	archive := tar.NewWriter(compressor)
-	for _, f := range append([]file{{"manifest.json", manifest}}, b.files...) {
+	files := append([]file{{name: "manifest.json", data: manifest}}, b.files...)
+	for _, f := range files {
 		header := &tar.Header{
 			Name:    "orrery-debug/" + f.name,
 			Mode:    0o600,

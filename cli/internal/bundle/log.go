@@ -39,7 +39,7 @@ func (b *Bundle) AddLog(number int, path string) error {
 	if kept == 0 {
 		return errors.New("the file contains no log records of a node")
 	}
-	b.files = append(b.files, file{fmt.Sprintf("log-%d.txt", number), filtered})
+	b.files = append(b.files, file{name: fmt.Sprintf("log-%d.txt", number), data: filtered})
 	return nil
 }
 
@@ -111,15 +111,20 @@ func parseRecord(line string) map[string]string {
 			record[key] = value
 		}
 	}
-	var object map[string]json.RawMessage
+
 	if strings.HasPrefix(line, "time=") {
-		for _, m := range textAttribute.FindAllStringSubmatch(line, -1) {
-			if _, err := strconv.Unquote(m[2]); err != nil && strings.HasPrefix(m[2], `"`) {
+		for _, match := range textAttribute.FindAllStringSubmatch(line, -1) {
+			key, value := match[1], match[2]
+			if _, err := strconv.Unquote(value); err != nil && strings.HasPrefix(value, `"`) {
 				break // the line was truncated, and the rest of it is inside this value
 			}
-			add(m[1], m[2])
+			add(key, value)
 		}
-	} else if json.Unmarshal([]byte(line), &object) == nil {
+		return record
+	}
+
+	var object map[string]json.RawMessage
+	if json.Unmarshal([]byte(line), &object) == nil {
 		for key, value := range object {
 			add(key, string(value))
 		}

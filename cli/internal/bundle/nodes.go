@@ -36,7 +36,9 @@ func (b *Bundle) AddNodes(ctx context.Context, cluster Cluster) {
 
 	var discovered []string
 	for _, id := range slices.Sorted(maps.Keys(members)) {
-		if addr := members[id]; !b.hasNode(id) && !slices.Contains(cluster.Addrs, addr) && cluster.mayContact(addr) {
+		addr := members[id]
+		wasQueried := b.hasNode(id) || slices.Contains(cluster.Addrs, addr)
+		if !wasQueried && cluster.mayContact(addr) {
 			discovered = append(discovered, addr)
 		}
 	}
@@ -44,9 +46,13 @@ func (b *Bundle) AddNodes(ctx context.Context, cluster Cluster) {
 
 	for _, id := range slices.Sorted(maps.Keys(members)) {
 		if !b.hasNode(id) {
-			b.Missing = append(b.Missing, Missing{id, "member not reached", "if the node is running, add its address to --addr"})
+			b.addMissing(id, "member not reached", "if the node is running, add its address to --addr")
 		}
 	}
+}
+
+func (b *Bundle) addMissing(source, reason, detail string) {
+	b.Missing = append(b.Missing, Missing{Source: source, Reason: reason, Detail: detail})
 }
 
 // mayContact reports whether the token may be sent to an advertised address. If any address in c.Addrs
@@ -90,13 +96,15 @@ func (b *Bundle) addNodesAt(ctx context.Context, cluster Cluster, addrs []string
 
 	members := map[string]string{}
 	for i, addr := range addrs {
-		if !slices.ContainsFunc(responses[i][:], func(r response) bool { return r.failure == "" }) {
-			b.Missing = append(b.Missing, Missing{addr, responses[i][0].failure, responses[i][0].detail})
+		clusterResponse := responses[i][0]
+		isReachable := slices.ContainsFunc(responses[i][:], func(r response) bool { return r.failure == "" })
+		if !isReachable {
+			b.addMissing(addr, clusterResponse.failure, clusterResponse.detail)
 			continue
 		}
 
 		var info api.ClusterInfo
-		_ = json.Unmarshal(responses[i][0].body, &info) // the loop below reports an invalid response
+		_ = json.Unmarshal(clusterResponse.body, &info) // the loop below reports an invalid response
 		for _, member := range info.Members {
 			if members[member.ID] == "" {
 				members[member.ID] = strings.TrimRight(member.HTTP, "/")
@@ -105,14 +113,19 @@ func (b *Bundle) addNodesAt(ctx context.Context, cluster Cluster, addrs []string
 
 		dir := fmt.Sprintf("node-%d", len(b.Nodes)+1)
 		for j, endpoint := range endpoints {
-			if r := responses[i][j]; r.failure != "" {
-				b.Missing = append(b.Missing, Missing{addr + endpoint.path, r.failure, r.detail})
-			} else if data, err := endpoint.filter(r.body); err != nil {
-				b.Missing = append(b.Missing, Missing{addr + endpoint.path, "invalid response", err.Error()})
-			} else {
-				b.Nodes[dir] = info.Node
-				b.files = append(b.files, file{dir + "/" + endpoint.file, data})
+			resp := responses[i][j]
+			if resp.failure != "" {
+				b.addMissing(addr+endpoint.path, resp.failure, resp.detail)
+				continue
 			}
+			data, err := endpoint.filter(resp.body)
+			if err != nil {
+				b.addMissing(addr+endpoint.path, "invalid response", err.Error())
+				continue
+			}
+
+			b.Nodes[dir] = info.Node
+			b.files = append(b.files, file{name: dir + "/" + endpoint.file, data: data})
 		}
 	}
 	return members

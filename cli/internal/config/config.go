@@ -73,7 +73,8 @@ func FillUnsetFlags(flags *pflag.FlagSet, src Sources) error {
 			variable := EnvVarForFlag(src.EnvPrefix + name)
 			if text := src.Getenv(variable); text != "" {
 				if err := flags.Set(name, text); err != nil {
-					return &ValueError{Source: fmt.Sprintf("%s=%s in the environment", variable, textutil.TruncateRunes(text, 40)), Err: err}
+					source := fmt.Sprintf("%s=%s in the environment", variable, textutil.TruncateRunes(text, 40))
+					return &ValueError{Source: source, Err: err}
 				}
 				continue
 			}

@@ -59,17 +59,19 @@ func readSettingsFile(path string, names []string) (map[string]fileSetting, erro
 	defer file.Close()
 
 	text, err := io.ReadAll(io.LimitReader(file, maxConfigFileBytes+1))
-	switch {
-	case err != nil:
+	if err != nil {
 		return nil, fmt.Errorf("read the configuration file: %w", err)
-	case len(text) > maxConfigFileBytes:
+	}
+	if len(text) > maxConfigFileBytes {
 		return nil, fmt.Errorf("%s: the file exceeds the size limit of %d bytes", path, maxConfigFileBytes)
 	}
 
 	docs, err := yamldoc.Read(text, yamldoc.DefaultLimits())
-	switch {
-	case err != nil:
+	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+
+	switch {
 	case len(docs) == 0:
 		return nil, nil // empty, or only comments
 	case len(docs) > 1:
