@@ -9,16 +9,16 @@ import (
 
 // Authorize rejects a client's command unless the actor may operate the stored schedules that it
 // names. A schedule may have been created or replaced since a node authorized the request.
-func (a *Applier) Authorize(c command.Command) *job.Error {
-	for _, name := range operatedSchedules(c) {
-		s := a.rows.Row(a.NamespacedKey(name))
-		if s == nil {
-			if owner, ok := c.(*command.SetResourceOwner); ok && owner.Set != "" {
+func (a *Applier) Authorize(cmd command.Command) *job.Error {
+	for _, name := range operatedSchedules(cmd) {
+		schedule := a.rows.Row(a.NamespacedKey(name))
+		if schedule == nil {
+			if owner, ok := cmd.(*command.SetResourceOwner); ok && owner.Set != "" {
 				return fact.ScheduleNotFound.Reject() // the set would claim the next schedule with this name
 			}
 			continue
 		}
-		if actor := a.PrincipalNamed(a.Actor); !actor.Can(access.Operate, a.outcomes.scheduleTarget(s)) {
+		if actor := a.PrincipalNamed(a.Actor); !actor.Can(access.Operate, a.outcomes.scheduleTarget(schedule)) {
 			return actor.DeniedFor(access.Operate, fact.AuditSchedule.Text(name))
 		}
 	}

@@ -31,6 +31,7 @@ func New(ctx *entry.Context, t *tables.Set, stores *store.Components, jobRules *
 		inbox:        runRules.Inbox,
 		trees:        &treeReader{jobs: stores.Jobs, runs: stores.Runs, steps: jobRules.StepRows, items: t.RunItems},
 	}
+
 	schedules := &Applier{
 		Context:  ctx,
 		rows:     t.Schedules,
@@ -53,6 +54,7 @@ func New(ctx *entry.Context, t *tables.Set, stores *store.Components, jobRules *
 		schedules:    schedules,
 	}
 	schedules.afterEdit = ticks.rerouteJobs
+
 	return &Components{
 		Schedules: schedules,
 		Ticks:     ticks,

@@ -31,31 +31,32 @@ func editOutcomes(s *model.Schedule) *job.ScheduleOutcomes {
 
 // recordJobResult records the result of a finished job that s created.
 func (a *outcomeRecorder) recordJobResult(s *model.Schedule, j *model.Job) {
-	r := job.ScheduleResult{
+	result := job.ScheduleResult{
 		State:      j.State.String(),
 		PlannedAt:  cmp.Or(j.Tick, j.CreatedAt),
 		FinishedAt: a.LeaderClock,
 		Job:        j.ID,
 		Manual:     j.Tick == 0,
 	}
-	r.Warning = j.Warning != ""
+	result.Warning = j.Warning != ""
 	if n := len(j.Attempts); n > 0 {
-		r.Duration = j.RunTime(n - 1)
-		recordDuration(s, r)
+		result.Duration = j.RunTime(n - 1)
+		recordDuration(s, result)
 		if j.UsesSteps() { // show the elapsed time, but do not judge the schedule's health by its waits
-			r.Duration = max(0, j.FinishedAt.Sub(j.CreatedAt))
+			result.Duration = max(0, j.FinishedAt.Sub(j.CreatedAt))
 		}
 	}
+
 	var message string
 	if j.Error != nil && a.scheduleTarget(s) == access.JobTarget(j.Namespace, j.Spec) {
 		message = fact.OfFailure(j.Error)
 	}
-	a.recordScheduleResult(s, r, message)
+	a.recordScheduleResult(s, result, message)
 }
 
 // recordRunResult records the result of a finished run that s started.
 func (a *outcomeRecorder) recordRunResult(s *model.Schedule, run *model.Run) {
-	r := job.ScheduleResult{
+	result := job.ScheduleResult{
 		State:      run.State.String(),
 		PlannedAt:  cmp.Or(run.Tick, run.CreatedAt),
 		FinishedAt: a.LeaderClock,
@@ -63,22 +64,23 @@ func (a *outcomeRecorder) recordRunResult(s *model.Schedule, run *model.Run) {
 		Manual:     run.Tick == 0,
 	}
 	if store.HasMeasurableDuration(run) {
-		r.Duration = max(0, run.FinishedAt.Sub(run.StartedAt))
-		recordDuration(s, r)
+		result.Duration = max(0, run.FinishedAt.Sub(run.StartedAt))
+		recordDuration(s, result)
 	}
+
 	var message string
 	if run.Error != nil && run.Workflow == s.Workflow {
 		message = fact.OfRunError(run.Error)
 	}
-	a.recordScheduleResult(s, r, message)
+	a.recordScheduleResult(s, result, message)
 }
 
-// recordDuration records the duration of r if it is a success.
-func recordDuration(s *model.Schedule, r job.ScheduleResult) {
-	if r.Succeeded() {
-		o := editOutcomes(s)
-		kept := o.Durations[:min(len(o.Durations), job.MaxRecentDurations-1)]
-		o.Durations = append([]job.Duration{r.Duration}, kept...)
+// recordDuration records the duration of result if it is a success.
+func recordDuration(s *model.Schedule, result job.ScheduleResult) {
+	if result.Succeeded() {
+		outcomes := editOutcomes(s)
+		kept := outcomes.Durations[:min(len(outcomes.Durations), job.MaxRecentDurations-1)]
+		outcomes.Durations = append([]job.Duration{result.Duration}, kept...)
 	}
 }
 
@@ -89,68 +91,74 @@ func (a *outcomeRecorder) scheduleTarget(s *model.Schedule) access.Target {
 }
 
 // recordRejectedTick records a tick that could not create its job or run as a failure.
-func (a *outcomeRecorder) recordRejectedTick(s *model.Schedule, t *model.Tick) {
+func (a *outcomeRecorder) recordRejectedTick(s *model.Schedule, tick *model.Tick) {
 	a.recordScheduleResult(s, job.ScheduleResult{
 		State:      job.ResultRejected,
-		PlannedAt:  t.Planned,
+		PlannedAt:  tick.Planned,
 		FinishedAt: a.LeaderClock,
-	}, t.Reason)
+	}, tick.Reason)
 }
 
-func (a *outcomeRecorder) recordScheduleResult(s *model.Schedule, r job.ScheduleResult, message string) {
-	r.PlannedAt = min(r.PlannedAt, a.LeaderClock) // a time from a clock that was ahead would hide all later results
-	o := editOutcomes(s)
-	addScheduleResult(o, r, record.TruncateEventDetail(message))
+func (a *outcomeRecorder) recordScheduleResult(s *model.Schedule, result job.ScheduleResult, message string) {
+	result.PlannedAt = min(result.PlannedAt, a.LeaderClock) // a time from a clock that was ahead would hide all later results
+	outcomes := editOutcomes(s)
+	addScheduleResult(outcomes, result, record.TruncateEventDetail(message))
+
 	if overlapsByDelay(s) { // such a schedule may always have unfinished jobs
-		clearOverrun(o)
+		clearOverrun(outcomes)
 	}
-	if s.Open > 0 || r.State == job.ResultRejected {
+	if s.Open > 0 || result.State == job.ResultRejected {
 		return
 	}
-	o.OpenSince = 0
-	finishedInTime := r.PlannedAt >= o.LastOverrun && (r.Succeeded() || r.Failed())
+
+	outcomes.OpenSince = 0
+	finishedInTime := result.PlannedAt >= outcomes.LastOverrun && (result.Succeeded() || result.Failed())
 	if finishedInTime || s.Overlap == job.OverlapAllow && s.Template.Unique == nil {
-		clearOverrun(o)
+		clearOverrun(outcomes)
 	}
 }
 
-// addScheduleResult adds r to o. If the job or run was retried, r replaces its earlier result.
-func addScheduleResult(o *job.ScheduleOutcomes, r job.ScheduleResult, message string) {
-	evictedFailures := max(0, o.ConsecutiveFailures-failuresSinceSuccess(o))
+// addScheduleResult adds result to outcomes. If the job or run was retried, result replaces its earlier result.
+func addScheduleResult(outcomes *job.ScheduleOutcomes, result job.ScheduleResult, message string) {
+	// These consecutive failures are too old to be listed in Recent.
+	evictedFailures := max(0, outcomes.ConsecutiveFailures-failuresSinceSuccess(outcomes))
 	isEarlierResult := func(old job.ScheduleResult) bool {
-		return r.State != job.ResultRejected && old.Job == r.Job && old.Run == r.Run
+		return result.State != job.ResultRejected && old.Job == result.Job && old.Run == result.Run
 	}
+
 	switch {
-	case r.Succeeded():
-		o.Successes++
-		if supersedes(r, o.LastSuccess) {
-			o.LastSuccess = &r
+	case result.Succeeded():
+		outcomes.Successes++
+		if supersedes(result, outcomes.LastSuccess) {
+			outcomes.LastSuccess = &result
 			evictedFailures = 0
 		}
-	case r.Failed():
-		o.Failures++
-		if supersedes(r, o.LastFailure) {
-			o.LastFailure = &r
-			o.LastError = message
+	case result.Failed():
+		outcomes.Failures++
+		if supersedes(result, outcomes.LastFailure) {
+			outcomes.LastFailure = &result
+			outcomes.LastError = message
 		}
-	case slices.ContainsFunc(o.Recent, isEarlierResult):
+	case slices.ContainsFunc(outcomes.Recent, isEarlierResult):
 		return // cancelling a retry does not undo the earlier result
 	}
-	recent := append(make([]job.ScheduleResult, 0, len(o.Recent)+1), o.Recent...)
-	recent = append(slices.DeleteFunc(recent, isEarlierResult), r)
+
+	recent := append(make([]job.ScheduleResult, 0, len(outcomes.Recent)+1), outcomes.Recent...)
+	recent = append(slices.DeleteFunc(recent, isEarlierResult), result)
 	slices.SortStableFunc(recent, func(x, y job.ScheduleResult) int { return compareResults(y, x) })
 	if len(recent) > job.MaxRecentResults {
-		// If r itself is too old to be listed, it may be a retry of a failure that is already counted.
-		if evicted := recent[job.MaxRecentResults]; evicted != r && evicted.Failed() && supersedes(evicted, o.LastSuccess) {
+		// If result itself is too old to be listed, it may be a retry of a failure that is already counted.
+		if evicted := recent[job.MaxRecentResults]; evicted != result && evicted.Failed() && supersedes(evicted, outcomes.LastSuccess) {
 			evictedFailures++
 		}
 		recent = recent[:job.MaxRecentResults]
 	}
-	o.Recent = recent
-	o.ConsecutiveFailures = evictedFailures + failuresSinceSuccess(o)
-	o.FailingSince = cmp.Or(o.FailingSince, r.FinishedAt)
-	if o.ConsecutiveFailures == 0 {
-		o.FailingSince = 0
+
+	outcomes.Recent = recent
+	outcomes.ConsecutiveFailures = evictedFailures + failuresSinceSuccess(outcomes)
+	outcomes.FailingSince = cmp.Or(outcomes.FailingSince, result.FinishedAt)
+	if outcomes.ConsecutiveFailures == 0 {
+		outcomes.FailingSince = 0
 	}
 }
 
@@ -178,12 +186,13 @@ func supersedes(r job.ScheduleResult, other *job.ScheduleResult) bool {
 // catch up together overlap, but they do not overrun. Neither do jobs that overlap because the
 // template delays them, unless none has finished since one was ready before the previous tick.
 func overruns(s *model.Schedule, planned job.Time) bool {
-	o := s.OutcomesOrZero()
-	if s.Open == 0 || planned <= o.OpenSince {
+	outcomes := s.OutcomesOrZero()
+	if s.Open == 0 || planned <= outcomes.OpenSince {
 		return false
 	}
-	progressAt := o.OpenSince
-	for _, r := range o.Recent {
+
+	progressAt := outcomes.OpenSince
+	for _, r := range outcomes.Recent {
 		progressAt = max(progressAt, r.FinishedAt)
 	}
 	return !overlapsByDelay(s) || s.TickCursor.Sub(progressAt) > s.Template.Delay
@@ -193,11 +202,11 @@ func overlapsByDelay(s *model.Schedule) bool {
 	return s.Overlap == job.OverlapAllow && s.Template.Delay != 0
 }
 
-func (a *outcomeRecorder) recordOverrun(s *model.Schedule, t *model.Tick) {
-	o := editOutcomes(s)
-	o.OverrunTicks += int64(t.Count)
-	o.OverrunSince = cmp.Or(o.OverrunSince, t.Planned)
-	o.LastOverrun = min(max(t.Planned, t.Through), a.LeaderClock)
+func (a *outcomeRecorder) recordOverrun(s *model.Schedule, tick *model.Tick) {
+	outcomes := editOutcomes(s)
+	outcomes.OverrunTicks += int64(tick.Count)
+	outcomes.OverrunSince = cmp.Or(outcomes.OverrunSince, tick.Planned)
+	outcomes.LastOverrun = min(max(tick.Planned, tick.Through), a.LeaderClock)
 }
 
 func clearOverrun(o *job.ScheduleOutcomes) {
@@ -206,26 +215,26 @@ func clearOverrun(o *job.ScheduleOutcomes) {
 	o.LastOverrun = 0
 }
 
-func (a *outcomeRecorder) recordMissedTicks(s *model.Schedule, t *model.Tick) {
-	o := editOutcomes(s)
-	o.MissedTicks += int64(t.Count)
-	o.MissedSince = cmp.Or(o.MissedSince, t.Planned)
+func (a *outcomeRecorder) recordMissedTicks(s *model.Schedule, tick *model.Tick) {
+	outcomes := editOutcomes(s)
+	outcomes.MissedTicks += int64(tick.Count)
+	outcomes.MissedSince = cmp.Or(outcomes.MissedSince, tick.Planned)
 	s.LastMiss = &model.Tick{
-		Planned: t.Planned,
-		Count:   t.Count,
-		Action:  t.Action,
-		Reason:  record.TruncateEventDetail(t.Reason),
+		Planned: tick.Planned,
+		Count:   tick.Count,
+		Action:  tick.Action,
+		Reason:  record.TruncateEventDetail(tick.Reason),
 	}
 	s.LastMissAt = a.LeaderClock
 }
 
 // recordBlockedTick counts a duplicate or obsolete tick as missed, unless the result of one of the
 // schedule's own jobs covers it. That job is either unfinished, or holds the unique key for a fixed period.
-func (a *outcomeRecorder) recordBlockedTick(s *model.Schedule, t *model.Tick) {
-	u := s.Template.Unique
-	heldByOwnJob := u != nil && u.Period > 0 && t.Reason == duplicateTickReason(s.LastJob)
+func (a *outcomeRecorder) recordBlockedTick(s *model.Schedule, tick *model.Tick) {
+	unique := s.Template.Unique
+	heldByOwnJob := unique != nil && unique.Period > 0 && tick.Reason == duplicateTickReason(s.LastJob)
 	if s.Open == 0 && !heldByOwnJob {
-		a.recordMissedTicks(s, t)
+		a.recordMissedTicks(s, tick)
 	}
 }
 
@@ -244,46 +253,49 @@ func (a *outcomeRecorder) adjustOutcomesForEdit(old, next *model.Schedule) {
 	if old == nil || old.Outcomes == nil {
 		return
 	}
-	o := editOutcomes(next)
+
+	outcomes := editOutcomes(next)
 	if old.Overlap != next.Overlap || !slices.Equal(old.Expressions, next.Expressions) {
-		clearOverrun(o)
+		clearOverrun(outcomes)
 	}
 	if old.Template.Type != next.Template.Type || old.Workflow != next.Workflow {
-		o.Durations = nil
+		outcomes.Durations = nil
 	}
 	if a.scheduleTarget(old) != a.scheduleTarget(next) {
-		o.LastError = ""
+		outcomes.LastError = ""
 	}
 }
 
 // recordUnfiredTicks handles ticks that created no job: it adds them to the schedule's counters and
 // reports them. It modifies s, which the caller must store.
-func (a *outcomeRecorder) recordUnfiredTicks(s *model.Schedule, t model.Tick) {
-	switch n := int64(t.Count); t.Action {
+func (a *outcomeRecorder) recordUnfiredTicks(s *model.Schedule, tick model.Tick) {
+	switch count := int64(tick.Count); tick.Action {
 	case job.TickSkipped:
-		s.Ticks.Skipped += n
+		s.Ticks.Skipped += count
 	case job.TickMissed:
-		s.Ticks.Missed += n
-		a.recordMissedTicks(s, &t)
+		s.Ticks.Missed += count
+		a.recordMissedTicks(s, &tick)
 	case job.TickPaused:
-		s.Ticks.Paused += n
+		s.Ticks.Paused += count
 	case job.TickUnknown:
-		s.Ticks.Unknown += n
-		a.recordMissedTicks(s, &t)
+		s.Ticks.Unknown += count
+		a.recordMissedTicks(s, &tick)
 	default:
 	}
-	a.Events.EmitUnfiredTicks(job.ScheduleSkipped, s, &t)
-	a.appendTickHistory(s, t)
+
+	a.Events.EmitUnfiredTicks(job.ScheduleSkipped, s, &tick)
+	a.appendTickHistory(s, tick)
 }
 
 // appendTickHistory adds a tick to a schedule's history, keeping the latest job.MaxTicksKept. It
 // modifies s, which the caller must store.
-func (a *outcomeRecorder) appendTickHistory(s *model.Schedule, t model.Tick) {
+func (a *outcomeRecorder) appendTickHistory(s *model.Schedule, tick model.Tick) {
 	s.LastHistorySeq++
-	t.Seq = s.LastHistorySeq
-	t.At = a.Now
-	a.tickRows.Put(record.TickKey{Schedule: s.Key(), Seq: s.LastHistorySeq}, &t)
-	if gone := s.LastHistorySeq - job.MaxTicksKept; gone > 0 {
-		a.tickRows.Remove(record.TickKey{Schedule: s.Key(), Seq: gone})
+	tick.Seq = s.LastHistorySeq
+	tick.At = a.Now
+	a.tickRows.Put(record.TickKey{Schedule: s.Key(), Seq: s.LastHistorySeq}, &tick)
+
+	if evictedSeq := s.LastHistorySeq - job.MaxTicksKept; evictedSeq > 0 {
+		a.tickRows.Remove(record.TickKey{Schedule: s.Key(), Seq: evictedSeq})
 	}
 }

@@ -24,26 +24,27 @@ func (a *Applier) pauseOrResumeSchedule(c *command.PauseSchedule) *job.Error {
 	return nil
 }
 
-func (a *Applier) startOrEndWindow(c *command.PauseSchedules, r *command.Result) *job.Error {
-	for _, name := range c.Names {
-		if s := a.rows.Row(a.NamespacedKey(name)); s != nil && c.Paused && len(a.pausesExcept(s, "", c.Window)) >= job.MaxScheduleWindows {
+func (a *Applier) startOrEndWindow(cmd *command.PauseSchedules, result *command.Result) *job.Error {
+	for _, name := range cmd.Names {
+		if schedule := a.rows.Row(a.NamespacedKey(name)); schedule != nil && cmd.Paused && len(a.pausesExcept(schedule, "", cmd.Window)) >= job.MaxScheduleWindows {
 			return fact.TooManyWindows.Reject(name, job.MaxScheduleWindows)
 		}
 	}
-	for _, name := range c.Names {
-		switch s := a.rows.Row(a.NamespacedKey(name)); {
-		case s == nil:
-		case c.Paused:
-			a.addPause(s, model.SchedulePause{
-				Window:     c.Window,
-				Reason:     c.Reason,
-				Until:      c.Until,
-				FilterHash: c.FilterHash,
+
+	for _, name := range cmd.Names {
+		switch schedule := a.rows.Row(a.NamespacedKey(name)); {
+		case schedule == nil:
+		case cmd.Paused:
+			a.addPause(schedule, model.SchedulePause{
+				Window:     cmd.Window,
+				Reason:     cmd.Reason,
+				Until:      cmd.Until,
+				FilterHash: cmd.FilterHash,
 			})
-			r.AffectedCount++
-		case indexOfWindow(s.Pauses, c.Window) >= 0:
-			a.setPauses(s, a.pausesExcept(s, c.Window))
-			r.AffectedCount++
+			result.AffectedCount++
+		case indexOfWindow(schedule.Pauses, cmd.Window) >= 0:
+			a.setPauses(schedule, a.pausesExcept(schedule, cmd.Window))
+			result.AffectedCount++
 		}
 	}
 	return nil
@@ -55,23 +56,26 @@ func indexOfWindow(pauses []model.SchedulePause, window string) int {
 
 // pausesExcept returns the unexpired pauses of s that belong to none of the windows.
 func (a *Applier) pausesExcept(s *model.Schedule, windows ...string) []model.SchedulePause {
-	return slices.DeleteFunc(s.PausesAt(a.LeaderClock), func(p model.SchedulePause) bool { return slices.Contains(windows, p.Window) })
+	return slices.DeleteFunc(s.PausesAt(a.LeaderClock), func(p model.SchedulePause) bool {
+		return slices.Contains(windows, p.Window)
+	})
 }
 
-// addPause adds p to the pauses of s, or replaces the pause that has the same window.
-func (a *Applier) addPause(s *model.Schedule, p model.SchedulePause) {
-	p.At = a.Now
-	p.By = a.Actor
+// addPause adds pause to the pauses of s, or replaces the pause that has the same window.
+func (a *Applier) addPause(s *model.Schedule, pause model.SchedulePause) {
+	pause.At = a.Now
+	pause.By = a.Actor
+
 	pauses := s.PausesAt(a.LeaderClock)
-	if i := indexOfWindow(pauses, p.Window); i >= 0 {
-		p.At = pauses[i].At
-		p.Overlapped = pauses[i].Overlapped
-		pauses[i] = p
+	if i := indexOfWindow(pauses, pause.Window); i >= 0 {
+		pause.At = pauses[i].At
+		pause.Overlapped = pauses[i].Overlapped
+		pauses[i] = pause
 	} else {
 		for i := range pauses {
-			pauses[i].Overlapped = pauses[i].Overlapped || p.Window != ""
+			pauses[i].Overlapped = pauses[i].Overlapped || pause.Window != ""
 		}
-		pauses = append(pauses, p)
+		pauses = append(pauses, pause)
 	}
 	a.setPauses(s, pauses)
 }
@@ -87,6 +91,7 @@ func (a *Applier) setPauses(old *model.Schedule, pauses []model.SchedulePause) {
 	}))
 	next.Paused = true
 	next.Pauses = pauses
+
 	if next.Queued != 0 {
 		a.outcomes.recordUnfiredTicks(next, model.Tick{
 			Planned: next.Queued,
@@ -97,6 +102,7 @@ func (a *Applier) setPauses(old *model.Schedule, pauses []model.SchedulePause) {
 		next.Queued = 0
 		next.QueuedRun = nil
 	}
+
 	a.rows.Put(next.Key(), next)
 	a.Events.Emit(job.SchedulePaused, next.Key(), pauses[len(pauses)-1].Reason)
 }
@@ -111,18 +117,19 @@ func (a *Applier) resume(old *model.Schedule) {
 		// follow the catch-up policy.
 		next.LastResumedAt = min(a.LeaderClock, max(old.PausedUntil, old.LastResumedAt))
 	}
+
 	a.rows.Put(next.Key(), next)
 	a.Events.Emit(job.ScheduleResumed, next.Key(), "")
 }
 
-// withPause returns a new revision of a schedule whose pause fields describe p.
-func (a *Applier) withPause(old *model.Schedule, p model.SchedulePause) *model.Schedule {
+// withPause returns a new revision of a schedule whose pause fields describe pause.
+func (a *Applier) withPause(old *model.Schedule, pause model.SchedulePause) *model.Schedule {
 	next := new(*old)
 	next.Rev = a.Index
 	next.UpdatedAt = a.Now
-	next.PausedAt = p.At
-	next.PausedBy = p.By
-	next.PauseReason = p.Reason
-	next.PausedUntil = p.Until
+	next.PausedAt = pause.At
+	next.PausedBy = pause.By
+	next.PauseReason = pause.Reason
+	next.PausedUntil = pause.Until
 	return next
 }

@@ -23,31 +23,33 @@ func (a *TickApplier) templateRoute(s *model.Schedule) route {
 // untouched job with a new job for the same tick. The old route may have no agent, and its
 // jobs would then block the schedule forever. If it cannot replace all of them, it changes nothing.
 func (a *TickApplier) rerouteJobs(old, next *model.Schedule) {
-	from := a.templateRoute(old)
-	if next.Workflow != "" || next.Overlap == job.OverlapAllow || from == a.templateRoute(next) {
+	oldRoute := a.templateRoute(old)
+	if next.Workflow != "" || next.Overlap == job.OverlapAllow || oldRoute == a.templateRoute(next) {
 		return
 	}
-	outdated := a.untouchedJobs(next, from)
+	outdated := a.untouchedJobs(next, oldRoute)
 	if len(outdated) == 0 || !a.canResubmit(next, outdated) {
 		return
 	}
+
 	reason := fact.ScheduleRerouted.Text(next.Name)
 	for _, j := range outdated {
 		_ = a.turns.control.Stop(j, &command.Cancel{Job: j.ID, Reason: reason}) // a waiting job can always be cancelled
 	}
-	s := new(*a.scheduleRows.Row(next.Key()))
-	a.quotas.CountSubmissions(s.Namespace, len(outdated))
-	t := model.Tick{Planned: a.Now, Count: len(outdated), Action: job.TickManual, Reason: reason}
+
+	schedule := new(*a.scheduleRows.Row(next.Key()))
+	a.quotas.CountSubmissions(schedule.Namespace, len(outdated))
+	tick := model.Tick{Planned: a.Now, Count: len(outdated), Action: job.TickManual, Reason: reason}
 	for _, j := range outdated {
-		a.startScheduledWork(s, &t, j.Tick, nil, a.Actor, j.Traceparent)
+		a.startScheduledWork(schedule, &tick, j.Tick, nil, a.Actor, j.Traceparent)
 	}
-	a.outcomes.appendTickHistory(s, t)
-	a.scheduleRows.Put(s.Key(), s)
+	a.outcomes.appendTickHistory(schedule, tick)
+	a.scheduleRows.Put(schedule.Key(), schedule)
 }
 
 // untouchedJobs returns the jobs of s that wait on a route exactly as s created them, oldest first.
 // Replacing any other job could repeat an attempt, discard an edit or a pause, or cancel its dependents.
-func (a *TickApplier) untouchedJobs(s *model.Schedule, r route) (list []*model.Job) {
+func (a *TickApplier) untouchedJobs(s *model.Schedule, oldRoute route) (untouched []*model.Job) {
 	ids := slices.Concat(s.OpenJobs, s.Waiting)
 	slices.Sort(ids)
 	for _, id := range slices.Compact(ids) {
@@ -55,11 +57,11 @@ func (a *TickApplier) untouchedJobs(s *model.Schedule, r route) (list []*model.J
 		if j == nil || j.ScheduleKey() != s.Key() {
 			continue // a run or a straggler
 		}
-		if j.Rev == 1 && !j.HasDependents() && routeOf(j.Spec) == r {
-			list = append(list, j)
+		if j.Rev == 1 && !j.HasDependents() && routeOf(j.Spec) == oldRoute {
+			untouched = append(untouched, j)
 		}
 	}
-	return list
+	return untouched
 }
 
 func (a *TickApplier) canResubmit(s *model.Schedule, outdated []*model.Job) bool {
@@ -75,6 +77,7 @@ func (a *TickApplier) wouldDuplicate(s *model.Schedule, outdated []*model.Job) b
 	if len(outdated) > 1 {
 		return s.Template.Unique != nil
 	}
+
 	holder := a.dedup.JobHoldingKey(s.Namespace, &s.Template.Spec)
 	if j := outdated[0]; holder == j.ID {
 		return j.Unique.Period > 0 || j.Unique.BlocksDuplicatesIn(job.Cancelled)

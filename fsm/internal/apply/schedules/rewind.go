@@ -20,21 +20,23 @@ func (a *Applier) RewindSchedules() {
 // that it processed after the jump do not fire again.
 func (a *Applier) rewindSchedule(key model.Key) {
 	old := a.rows.Row(key)
-	s := new(*old)
-	if s.TickCursor > s.MissedTime.Through {
-		s.ProcessedEarly = slices.DeleteFunc(slices.Clone(s.ProcessedEarly), func(r model.TimeRange) bool { return r.Through <= s.MissedTime.From })
-		s.ProcessedEarly = append(s.ProcessedEarly, model.TimeRange{From: s.MissedTime.Through + 1, Through: s.TickCursor})
+	schedule := new(*old)
+	if schedule.TickCursor > schedule.MissedTime.Through {
+		schedule.ProcessedEarly = slices.DeleteFunc(slices.Clone(schedule.ProcessedEarly), func(r model.TimeRange) bool { return r.Through <= schedule.MissedTime.From })
+		schedule.ProcessedEarly = append(schedule.ProcessedEarly, model.TimeRange{From: schedule.MissedTime.Through + 1, Through: schedule.TickCursor})
 	}
-	s.TickCursor = s.MissedTime.From
-	s.Next = s.FirstMissed
-	s.MissedTime = model.TimeRange{}
-	s.UnknownThrough = min(s.UnknownThrough, a.Now)
-	s.LastResumedAt = min(s.LastResumedAt, a.Now)
-	s.LastTick = min(s.LastTick, a.Now)
-	s.LastMissAt = min(s.LastMissAt, a.Now)
-	clampOutcomes(editOutcomes(s), a.Now)
-	s.Rev = a.Index // rejects ticks that were decided before the clock changed
-	a.rows.Put(key, s)
+	schedule.TickCursor = schedule.MissedTime.From
+	schedule.Next = schedule.FirstMissed
+	schedule.MissedTime = model.TimeRange{}
+
+	schedule.UnknownThrough = min(schedule.UnknownThrough, a.Now)
+	schedule.LastResumedAt = min(schedule.LastResumedAt, a.Now)
+	schedule.LastTick = min(schedule.LastTick, a.Now)
+	schedule.LastMissAt = min(schedule.LastMissAt, a.Now)
+	clampOutcomes(editOutcomes(schedule), a.Now)
+
+	schedule.Rev = a.Index // rejects ticks that were decided before the clock changed
+	a.rows.Put(key, schedule)
 	a.Events.Emit(job.ScheduleSet, key, fact.ScheduleRewound.Text())
 }
 
@@ -53,12 +55,14 @@ func clampOutcomes(o *job.ScheduleOutcomes, now job.Time) {
 		}
 		return r
 	}
+
 	o.LastSuccess = clamp(o.LastSuccess)
 	o.LastFailure = clamp(o.LastFailure)
 	o.Recent = slices.Clone(o.Recent)
 	for i := range o.Recent {
 		o.Recent[i] = *clamp(&o.Recent[i])
 	}
+
 	for _, t := range []*job.Time{&o.FailingSince, &o.MissedSince, &o.OverrunSince, &o.LastOverrun, &o.OpenSince} {
 		*t = min(*t, now)
 	}

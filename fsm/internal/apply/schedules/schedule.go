@@ -97,11 +97,13 @@ func (a *Applier) setSchedule(c *command.SetSchedule, r *command.Result) *job.Er
 	}
 	a.rows.Put(next.Key(), next)
 	a.turns.recheck(next)
+
 	detail := "changed"
 	if old == nil {
 		detail = "created"
 	}
 	a.Events.Emit(job.ScheduleSet, next.Key(), detail)
+
 	r.Existing = old != nil
 	if old != nil {
 		a.afterEdit(old, next)
@@ -116,7 +118,7 @@ func (a *Applier) setSchedule(c *command.SetSchedule, r *command.Result) *job.Er
 // The recorded count is only a lower bound. An exact count would require evaluating the old cron
 // expressions.
 func (a *Applier) recordSupersededTicks(old, next *model.Schedule) {
-	t := model.Tick{
+	tick := model.Tick{
 		Planned:           old.Next,
 		Count:             1,
 		CountIsLowerBound: true,
@@ -124,10 +126,10 @@ func (a *Applier) recordSupersededTicks(old, next *model.Schedule) {
 		Reason:            fact.TimingChanged.Text(),
 	}
 	if old.Paused || old.Next <= old.LastResumedAt {
-		t.Action = job.TickPaused
-		t.Reason = fact.TimingChangedInPause.Text()
+		tick.Action = job.TickPaused
+		tick.Reason = fact.TimingChangedInPause.Text()
 	}
-	a.outcomes.recordUnfiredTicks(next, t)
+	a.outcomes.recordUnfiredTicks(next, tick)
 }
 
 // deleteSchedule deletes a schedule and its tick history.
@@ -139,6 +141,7 @@ func (a *Applier) deleteSchedule(c *command.DeleteSchedule) *job.Error {
 	if len(old.Waiting) > maxWaitingPerCommand {
 		return fact.ScheduleHasBacklog.Reject(c.Name, len(old.Waiting))
 	}
+
 	for seq := max(1, old.LastHistorySeq-job.MaxTicksKept+1); seq <= old.LastHistorySeq; seq++ {
 		a.tickRows.Remove(record.TickKey{Schedule: old.Key(), Seq: seq})
 	}

@@ -15,23 +15,24 @@ import (
 // PassTurnsToStragglers processes the jobs and runs that have just finished. It must run before waiting
 // work is released or a queued tick fires.
 func (a *TickApplier) PassTurnsToStragglers() {
-	var searched job.ID
+	var lastSearched job.ID
 	for _, id := range a.justFinished {
 		root := a.turns.trees.root(id)
-		row := a.scheduleOfTree(root, id)
-		if row == nil {
+		schedule := a.scheduleOfTree(root, id)
+		if schedule == nil {
 			continue
 		}
 		isOwner := id == root.id && root.parent == 0
-		if !isOwner && !slices.Contains(row.OpenJobs, id) {
+		if !isOwner && !slices.Contains(schedule.OpenJobs, id) {
 			continue
 		}
-		if !root.inProgress && row.Overlap != job.OverlapAllow && root.id != searched {
-			searched = root.id
-			a.addStragglers(row, a.turns.trees.stragglers(root))
+
+		if !root.inProgress && schedule.Overlap != job.OverlapAllow && root.id != lastSearched {
+			lastSearched = root.id
+			a.addStragglers(schedule, a.turns.trees.stragglers(root))
 		}
 		if !isOwner {
-			a.removeStraggler(row.Key(), id)
+			a.removeStraggler(schedule.Key(), id)
 		}
 	}
 	a.justFinished = nil
@@ -56,6 +57,7 @@ func (a *TickApplier) addStragglers(row *model.Schedule, ids []job.ID) {
 	if len(ids) == 0 {
 		return
 	}
+
 	s := new(*row)
 	for _, id := range ids {
 		if !slices.Contains(s.OpenJobs, id) {

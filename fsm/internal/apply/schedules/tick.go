@@ -41,77 +41,81 @@ func (a *TickApplier) commands() []entry.Handler {
 
 // recordTick records the outcome of one tick, or of a range of consecutive ticks. The schedule's
 // cursor only moves forward and leaves no gaps, so each tick is processed exactly once.
-func (a *TickApplier) recordTick(c *command.RecordTick, r *command.Result) *job.Error {
-	old, err := a.schedules.require(c.Schedule, c.ScheduleRev)
+func (a *TickApplier) recordTick(cmd *command.RecordTick, result *command.Result) *job.Error {
+	old, err := a.schedules.require(cmd.Schedule, cmd.ScheduleRev)
 	if err != nil {
 		return err
 	}
-	if c.Planned <= old.TickCursor {
-		return fact.TickDecided.Reject(c.Schedule, old.TickCursor)
+	if cmd.Planned <= old.TickCursor {
+		return fact.TickDecided.Reject(cmd.Schedule, old.TickCursor)
 	}
-	if c.RequiredCursor > old.TickCursor {
-		return fact.TickOutOfOrder.Reject(c.Schedule, c.Planned)
+	if cmd.RequiredCursor > old.TickCursor {
+		return fact.TickOutOfOrder.Reject(cmd.Schedule, cmd.Planned)
 	}
-	if wasProcessedEarly(old, c.Planned) && (c.Action.Fires() || c.Action == job.TickQueued) {
-		c = new(*c)
-		c.Action = job.TickSkipped
-		c.Reason = fact.TickProcessedEarly.Text()
+	if wasProcessedEarly(old, cmd.Planned) && (cmd.Action.Fires() || cmd.Action == job.TickQueued) {
+		cmd = new(*cmd)
+		cmd.Action = job.TickSkipped
+		cmd.Reason = fact.TickProcessedEarly.Text()
 	}
-	fires := c.Action.Fires()
+	fires := cmd.Action.Fires()
 	if fires && old.Overlap != job.OverlapAllow && old.Open > 0 {
-		return fact.ScheduleHasOpenJobs.Reject(c.Schedule, old.Open)
+		return fact.ScheduleHasOpenJobs.Reject(cmd.Schedule, old.Open)
 	}
 	if fires {
-		reason, rejected := a.tickSkipReason(old, c.RunSpec)
+		reason, rejected := a.tickSkipReason(old, cmd.RunSpec)
 		if reason != "" {
-			c = new(*c)
-			c.Action = job.TickSkipped
-			c.Reason = reason
-			c.Rejected = rejected
+			cmd = new(*cmd)
+			cmd.Action = job.TickSkipped
+			cmd.Reason = reason
+			cmd.Rejected = rejected
 		}
 	}
-	s := new(*old)
-	s.TickCursor = max(c.Planned, c.LastPlanned)
-	s.Next = c.NextTickAt
-	if c.Action == job.TickMissed {
-		s.MissedTime = model.TimeRange{From: old.TickCursor, Through: s.TickCursor}
-		s.FirstMissed = c.Planned
+
+	schedule := new(*old)
+	schedule.TickCursor = max(cmd.Planned, cmd.LastPlanned)
+	schedule.Next = cmd.NextTickAt
+	if cmd.Action == job.TickMissed {
+		schedule.MissedTime = model.TimeRange{From: old.TickCursor, Through: schedule.TickCursor}
+		schedule.FirstMissed = cmd.Planned
 	}
-	c.TemplateKeys.StoreIn(&s.Template)
-	t := model.Tick{
-		Planned:           c.Planned,
-		Through:           c.LastPlanned,
-		Count:             max(1, c.Count),
-		CountIsLowerBound: c.CountIsLowerBound,
-		Action:            c.Action,
-		Reason:            c.Reason,
+	cmd.TemplateKeys.StoreIn(&schedule.Template)
+
+	tick := model.Tick{
+		Planned:           cmd.Planned,
+		Through:           cmd.LastPlanned,
+		Count:             max(1, cmd.Count),
+		CountIsLowerBound: cmd.CountIsLowerBound,
+		Action:            cmd.Action,
+		Reason:            cmd.Reason,
 	}
 	switch {
-	case c.Rejected:
-		a.outcomes.recordRejectedTick(s, &t)
-	case c.Action == job.TickPaused, c.Action == job.TickMissed, c.Action == job.TickUnknown:
-	case overruns(old, t.Planned):
-		a.outcomes.recordOverrun(s, &t)
-	case fires && c.Action == job.TickSkipped:
-		a.outcomes.recordBlockedTick(s, &t)
+	case cmd.Rejected:
+		a.outcomes.recordRejectedTick(schedule, &tick)
+	case cmd.Action == job.TickPaused, cmd.Action == job.TickMissed, cmd.Action == job.TickUnknown:
+		// These ticks never count as overruns.
+	case overruns(old, tick.Planned):
+		a.outcomes.recordOverrun(schedule, &tick)
+	case fires && cmd.Action == job.TickSkipped:
+		a.outcomes.recordBlockedTick(schedule, &tick)
 	}
-	switch c.Action {
+
+	switch cmd.Action {
 	case job.TickFired, job.TickCaughtUp:
-		a.createTickJobOrRun(s, &t, c.RunSpec, c.Traceparent)
-		r.Job = t.Job
-		r.Run = t.Run
+		a.createTickJobOrRun(schedule, &tick, cmd.RunSpec, cmd.Traceparent)
+		result.Job = tick.Job
+		result.Run = tick.Run
 	case job.TickQueued:
-		a.queueTick(s, c.Planned)
-		s.QueuedRun = c.RunSpec
-		s.QueuedTraceparent = c.Traceparent
-		a.Events.EmitUnfiredTicks(job.ScheduleQueued, s, &t)
-		a.outcomes.appendTickHistory(s, t)
+		a.queueTick(schedule, cmd.Planned)
+		schedule.QueuedRun = cmd.RunSpec
+		schedule.QueuedTraceparent = cmd.Traceparent
+		a.Events.EmitUnfiredTicks(job.ScheduleQueued, schedule, &tick)
+		a.outcomes.appendTickHistory(schedule, tick)
 	case job.TickSkipped, job.TickMissed, job.TickPaused, job.TickUnknown:
-		a.outcomes.recordUnfiredTicks(s, t)
+		a.outcomes.recordUnfiredTicks(schedule, tick)
 	default:
-		return fact.UnknownTickAction.Reject(c.Action)
+		return fact.UnknownTickAction.Reject(cmd.Action)
 	}
-	a.scheduleRows.Put(s.Key(), s)
+	a.scheduleRows.Put(schedule.Key(), schedule)
 	return nil
 }
 
@@ -128,14 +132,15 @@ func (a *TickApplier) tickSkipReason(s *model.Schedule, run *model.RunSpec) (rea
 	if err := cmp.Or(a.checkScheduleIdentity(s), a.workflows.CheckExists(s.Namespace, run), a.quotas.CheckTicks(s, run, 1)); err != nil {
 		return err.Message, true
 	}
-	other := a.dedup.JobHoldingKey(s.Namespace, &s.Template.Spec)
-	if other == 0 {
+
+	holder := a.dedup.JobHoldingKey(s.Namespace, &s.Template.Spec)
+	if holder == 0 {
 		return "", false
 	}
-	if j := a.jobs.Find(other); j != nil && !s.Template.HasSameMetadata(j.Spec) {
+	if j := a.jobs.Find(holder); j != nil && !s.Template.HasSameMetadata(j.Spec) {
 		return fact.MetadataDiffers.Reject().Message, true
 	}
-	return duplicateTickReason(other), false
+	return duplicateTickReason(holder), false
 }
 
 func duplicateTickReason(holder job.ID) string {
@@ -154,6 +159,7 @@ func (a *TickApplier) queueTick(s *model.Schedule, planned job.Time) {
 			Reason:  fact.TickReplaced.Text(),
 		})
 	}
+
 	s.Queued = planned
 	if s.Open == 0 {
 		a.schedulesReadyToFire = append(a.schedulesReadyToFire, s.Key())
@@ -196,24 +202,25 @@ func (a *TickApplier) FireQueuedTicks() {
 // EndClusterPause updates every schedule when the cluster's pause ends.
 func (a *TickApplier) EndClusterPause() {
 	for _, old := range slices.Collect(a.scheduleRows.RowsFrom("")) {
-		s := new(*old)
-		s.Rev = a.Index
-		s.UpdatedAt = a.Now
-		if s.Queued != 0 && s.Queued <= s.UnknownThrough {
-			a.outcomes.recordUnfiredTicks(s, model.Tick{
-				Planned: s.Queued,
+		schedule := new(*old)
+		schedule.Rev = a.Index
+		schedule.UpdatedAt = a.Now
+
+		if schedule.Queued != 0 && schedule.Queued <= schedule.UnknownThrough {
+			a.outcomes.recordUnfiredTicks(schedule, model.Tick{
+				Planned: schedule.Queued,
 				Count:   1,
 				Action:  job.TickUnknown,
 				Reason:  fact.TickMayHaveRun.Text(),
 			})
-			s.Queued = 0
-			s.QueuedRun = nil
-			s.QueuedTraceparent = ""
+			schedule.Queued = 0
+			schedule.QueuedRun = nil
+			schedule.QueuedTraceparent = ""
 		}
-		if canFireQueuedTick(s) {
-			a.schedulesReadyToFire = append(a.schedulesReadyToFire, s.Key())
+		if canFireQueuedTick(schedule) {
+			a.schedulesReadyToFire = append(a.schedulesReadyToFire, schedule.Key())
 		}
-		a.scheduleRows.Put(s.Key(), s)
+		a.scheduleRows.Put(schedule.Key(), schedule)
 	}
 }
 
@@ -231,24 +238,27 @@ func matchesScheduleTarget(s *model.Schedule, run *model.RunSpec) bool {
 
 // createTickJobOrRun creates the job or starts the workflow run for a tick. It modifies s, which
 // the caller must store.
-func (a *TickApplier) createTickJobOrRun(s *model.Schedule, t *model.Tick, run *model.RunSpec, traceparent string) {
+func (a *TickApplier) createTickJobOrRun(s *model.Schedule, tick *model.Tick, run *model.RunSpec, traceparent string) {
 	a.quotas.CountSubmissions(s.Namespace, 1)
 	s.Ticks.Fired++
-	s.LastTick = max(s.LastTick, t.Planned)
-	a.startScheduledWork(s, t, t.Planned, run, "", traceparent)
-	a.outcomes.appendTickHistory(s, *t)
+	s.LastTick = max(s.LastTick, tick.Planned)
+	a.startScheduledWork(s, tick, tick.Planned, run, "", traceparent)
+	a.outcomes.appendTickHistory(s, *tick)
 }
 
-// startScheduledWork starts a run of s, or creates a job if run is nil. The history entry t refers to
+// startScheduledWork starts a run of s, or creates a job if run is nil. The history entry tick refers to
 // the first job or run that is created for it.
-func (a *TickApplier) startScheduledWork(s *model.Schedule, t *model.Tick, planned job.Time, run *model.RunSpec, requestedBy, traceparent string) (id job.ID) {
+func (a *TickApplier) startScheduledWork(s *model.Schedule, tick *model.Tick, planned job.Time,
+	run *model.RunSpec, requestedBy, traceparent string,
+) (id job.ID) {
 	if run != nil {
 		id = a.startScheduledRun(s, planned, run, requestedBy, traceparent)
-		t.Run = cmp.Or(t.Run, id)
+		tick.Run = cmp.Or(tick.Run, id)
 	} else {
 		id = a.insertScheduledJob(s, planned, requestedBy, traceparent)
-		t.Job = cmp.Or(t.Job, id)
+		tick.Job = cmp.Or(tick.Job, id)
 	}
+
 	a.addOpenJobToSchedule(s, id)
 	a.outcomes.recordScheduleStart(s, id, planned)
 	return id
@@ -256,7 +266,9 @@ func (a *TickApplier) startScheduledWork(s *model.Schedule, t *model.Tick, plann
 
 // startScheduledRun starts a run of s. The argument requestedBy is the identity that ran or backfilled
 // the schedule manually, or "" for a regular tick.
-func (a *TickApplier) startScheduledRun(s *model.Schedule, planned job.Time, spec *model.RunSpec, requestedBy, traceparent string) job.ID {
+func (a *TickApplier) startScheduledRun(s *model.Schedule, planned job.Time, spec *model.RunSpec,
+	requestedBy, traceparent string,
+) job.ID {
 	own := *spec
 	own.Schedule = s.Name
 	own.Tick = planned
@@ -265,6 +277,7 @@ func (a *TickApplier) startScheduledRun(s *model.Schedule, planned job.Time, spe
 	if planned != 0 {
 		own.Cause.ID = planned.String()
 	}
+
 	run := a.runs.NewRun(&own, "")
 	run.Namespace = s.Namespace
 	run.CreatedBy = s.ResponsibleIdentity()
@@ -273,6 +286,7 @@ func (a *TickApplier) startScheduledRun(s *model.Schedule, planned job.Time, spe
 	if run.AwaitsTurn {
 		run.State = job.RunPending
 	}
+
 	a.runs.Store(nil, run)
 	a.Events.EmitRun(job.RunSubmitted, run, run.Workflow)
 	a.Events.Emit(job.ScheduleFired, s.Key(), planned.String()).Initiator = run.CreatedBy
@@ -286,10 +300,12 @@ func (a *TickApplier) insertScheduledJob(s *model.Schedule, planned job.Time, re
 	if j.AwaitsTurn {
 		holdJob(j)
 	}
+
 	if j.Unique != nil {
 		a.dedup.Acquire(j)
 	}
 	a.jobs.Insert(j)
+
 	a.Events.EmitJob(job.JobSubmitted, j)
 	a.Events.EmitScheduleFired(s, j)
 	return j.ID
@@ -305,55 +321,57 @@ func (a *TickApplier) newScheduledJob(s *model.Schedule, planned job.Time, reque
 }
 
 // triggerScheduleManually creates one job or run immediately, or one for each backfill time.
-func (a *TickApplier) triggerScheduleManually(c *command.TriggerSchedule, r *command.Result) *job.Error {
-	old, err := a.schedules.require(c.Schedule, c.ExpectedRev)
+func (a *TickApplier) triggerScheduleManually(cmd *command.TriggerSchedule, result *command.Result) *job.Error {
+	old, err := a.schedules.require(cmd.Schedule, cmd.ExpectedRev)
 	if err != nil {
 		return err
 	}
-	if !matchesScheduleTarget(old, c.RunSpec) {
+	if !matchesScheduleTarget(old, cmd.RunSpec) {
 		return errScheduleRevision(old)
 	}
 	if denied := a.checkScheduleIdentity(old); denied != nil {
 		return fact.ScheduleIdentityDenied.Wrap(denied)
 	}
-	if err := a.workflows.CheckExists(old.Namespace, c.RunSpec); err != nil {
+	if err := a.workflows.CheckExists(old.Namespace, cmd.RunSpec); err != nil {
 		return err
 	}
-	if other := a.dedup.JobHoldingKey(old.Namespace, &old.Template.Spec); other != 0 {
-		return a.dedup.ErrUniqueKeyInUse(other, fact.BlocksSubmission.Text())
+	if holder := a.dedup.JobHoldingKey(old.Namespace, &old.Template.Spec); holder != 0 {
+		return a.dedup.ErrUniqueKeyInUse(holder, fact.BlocksSubmission.Text())
 	}
-	if len(c.BackfillTimes) > 1 && old.Template.Unique != nil {
-		return fact.BackfillNotUnique.Reject(c.Schedule)
+	if len(cmd.BackfillTimes) > 1 && old.Template.Unique != nil {
+		return fact.BackfillNotUnique.Reject(cmd.Schedule)
 	}
-	ticks := max(len(c.BackfillTimes), 1)
+	ticks := max(len(cmd.BackfillTimes), 1)
 	if backlog := len(old.Waiting) + ticks; backlog > job.MaxBackfillJobs && old.Overlap != job.OverlapAllow {
-		return fact.ScheduleBacklogFull.Reject(c.Schedule, backlog, job.MaxBackfillJobs)
+		return fact.ScheduleBacklogFull.Reject(cmd.Schedule, backlog, job.MaxBackfillJobs)
 	}
-	if exceeded := a.quotas.CheckTicks(old, c.RunSpec, ticks); exceeded != nil {
+	if exceeded := a.quotas.CheckTicks(old, cmd.RunSpec, ticks); exceeded != nil {
 		return exceeded
 	}
 	a.quotas.CountSubmissions(old.Namespace, ticks)
-	s := new(*old)
-	c.TemplateKeys.StoreIn(&s.Template)
+	schedule := new(*old)
+	cmd.TemplateKeys.StoreIn(&schedule.Template)
 	// A backfill is one history entry, because thousands of entries would evict the rest of the history.
-	t, times := model.Tick{Planned: a.Now, Count: ticks, Action: job.TickManual, Reason: c.Reason}, []job.Time{0}
-	if len(c.BackfillTimes) > 0 {
-		t.Planned = c.BackfillTimes[0]
-		t.Action = job.TickBackfilled
-		times = c.BackfillTimes
+	tick, times := model.Tick{Planned: a.Now, Count: ticks, Action: job.TickManual, Reason: cmd.Reason}, []job.Time{0}
+	if len(cmd.BackfillTimes) > 0 {
+		tick.Planned = cmd.BackfillTimes[0]
+		tick.Action = job.TickBackfilled
+		times = cmd.BackfillTimes
 	}
 	if ticks > 1 {
-		t.Through = times[ticks-1]
+		tick.Through = times[ticks-1]
 	}
+
 	for _, planned := range times {
-		r.Jobs = append(r.Jobs, a.startScheduledWork(s, &t, planned, c.RunSpec, a.Actor, c.Traceparent))
+		result.Jobs = append(result.Jobs, a.startScheduledWork(schedule, &tick, planned, cmd.RunSpec, a.Actor, cmd.Traceparent))
 	}
-	r.AffectedCount = ticks
-	if t.Action == job.TickManual {
-		r.Job = r.Jobs[0]
+	result.AffectedCount = ticks
+	if tick.Action == job.TickManual {
+		result.Job = result.Jobs[0]
 	}
-	a.outcomes.appendTickHistory(s, t)
-	a.scheduleRows.Put(s.Key(), s)
+
+	a.outcomes.appendTickHistory(schedule, tick)
+	a.scheduleRows.Put(schedule.Key(), schedule)
 	return nil
 }
 
@@ -371,7 +389,9 @@ func (a *TickApplier) TrackJob(old, next *model.Job) {
 	if next.OwningSchedule() == "" || old.State.Terminal() == next.State.Terminal() {
 		return
 	}
-	a.updateScheduleOpenJobs(next.ScheduleKey(), next.ID, next.State.Terminal(), func(s *model.Schedule) { a.outcomes.recordJobResult(s, next) })
+	a.updateScheduleOpenJobs(next.ScheduleKey(), next.ID, next.State.Terminal(), func(s *model.Schedule) {
+		a.outcomes.recordJobResult(s, next)
+	})
 }
 
 // TrackRun is like TrackJob, for a run.
@@ -396,6 +416,7 @@ func (a *TickApplier) updateScheduleOpenJobs(key model.Key, id job.ID, ended boo
 	if row == nil || id < row.ID {
 		return // the schedule was deleted, and possibly recreated, after it created this job
 	}
+
 	s := new(*row)
 	if ended {
 		s.Open--
@@ -418,6 +439,7 @@ func (a *TickApplier) addOpenJobToSchedule(s *model.Schedule, id job.ID) {
 		editOutcomes(s).OpenSince = a.LeaderClock
 	}
 	s.Open++
+
 	waits := len(s.Waiting) > 0 && s.Waiting[len(s.Waiting)-1] == id
 	if !waits || len(s.OpenJobs) < job.MaxOpenJobs { // waiting work must not hide the work in progress
 		a.turns.listAsOpen(s, id)

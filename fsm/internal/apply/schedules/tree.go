@@ -128,16 +128,16 @@ func (s *stragglerSearch) visitChildren(n treeNode) {
 	}
 }
 
-func (s *stragglerSearch) visitRunSteps(r *model.Run) {
-	for _, step := range slices.Backward(r.Steps) {
-		s.visit(r.ID, max(step.Job, step.Run))
-		l := step.Loop
-		if l == nil || l.Completed == l.Total && l.Total > maxCompletedGroup {
+func (s *stragglerSearch) visitRunSteps(run *model.Run) {
+	for _, step := range slices.Backward(run.Steps) {
+		s.visit(run.ID, max(step.Job, step.Run))
+		loop := step.Loop
+		if loop == nil || loop.Completed == loop.Total && loop.Total > maxCompletedGroup {
 			continue
 		}
-		for i := lastStartedItem(r, step.ID); i > 0 && !s.done(); i-- {
-			item := entry.CopyOrZero(entry.Load(s.items.Get, job.StepRef{Run: r.ID, Step: step.ID, Item: i}))
-			s.visit(r.ID, max(item.Job, item.Child))
+		for i := lastStartedItem(run, step.ID); i > 0 && !s.done(); i-- {
+			item := entry.CopyOrZero(entry.Load(s.items.Get, job.StepRef{Run: run.ID, Step: step.ID, Item: i}))
+			s.visit(run.ID, max(item.Job, item.Child))
 		}
 	}
 }
@@ -146,6 +146,7 @@ func (s *stragglerSearch) visitJobSteps(j *model.Job) {
 	for _, step := range j.Steps.ChildSteps {
 		s.visitJobStep(j.ID, new(step.AsStep()))
 	}
+
 	name := j.Ledger.LastStep
 	for i := 0; i < j.Steps.More && !s.done(); i++ {
 		s.visited++
@@ -153,17 +154,18 @@ func (s *stragglerSearch) visitJobSteps(j *model.Job) {
 		s.visitJobStep(j.ID, step)
 		name = step.Previous
 	}
+
 	for _, step := range slices.Backward(j.Steps.Done) {
 		s.visitJobStep(j.ID, &step)
 	}
 }
 
 func (s *stragglerSearch) visitJobStep(parent job.ID, step *job.Step) {
-	c := step.Children
-	if c == nil || c.Completed == c.Stored && c.Stored > maxCompletedGroup {
+	children := step.Children
+	if children == nil || children.Completed == children.Stored && children.Stored > maxCompletedGroup {
 		return
 	}
-	for i := c.Stored - 1; i >= 0 && !s.done(); i-- {
+	for i := children.Stored - 1; i >= 0 && !s.done(); i-- {
 		s.visit(parent, entry.CopyOrZero(s.steps.FindChild(parent, step.Name, i)).ID)
 	}
 }

@@ -56,6 +56,7 @@ func (a *TurnQueue) GateJob(old, next *model.Job) {
 	case old.State.Terminal():
 		next.AwaitsTurn = a.enqueueReopened(next.ScheduleKey(), next.ID)
 	}
+
 	if next.AwaitsTurn {
 		holdJob(next)
 	} else if old.AwaitsTurn {
@@ -77,6 +78,7 @@ func (a *TurnQueue) GateRun(old, next *model.Run) {
 	if old == nil || next == nil || next.Cause.Kind != record.RunCauseSchedule {
 		return
 	}
+
 	key := model.KeyOf(next.Namespace, next.Cause.Name)
 	switch {
 	case next.State != job.RunPending:
@@ -84,6 +86,7 @@ func (a *TurnQueue) GateRun(old, next *model.Run) {
 	case old.State.Ended():
 		next.AwaitsTurn = a.enqueueReopened(key, next.ID)
 	}
+
 	if old.AwaitsTurn && !next.AwaitsTurn {
 		a.dequeue(key, next.ID, !next.State.Ended())
 	}
@@ -102,6 +105,7 @@ func (a *TurnQueue) enqueueReopened(key model.Key, id job.ID) bool {
 	if row == nil || id < row.ID {
 		return false // the schedule was deleted, and possibly recreated
 	}
+
 	s := new(*row)
 	waits := enqueueIfBusy(s, id)
 	a.scheduleRows.Put(key, s)
@@ -114,12 +118,14 @@ func (a *TurnQueue) dequeue(key model.Key, id job.ID, starts bool) {
 	if row == nil || !slices.Contains(row.Waiting, id) {
 		return
 	}
+
 	s := new(*row)
 	if len(s.Waiting) > 1 && s.Waiting[0] == id {
 		s.Waiting = s.Waiting[1:] // the usual case needs no copy
 	} else {
 		s.Waiting = entry.WithoutID(s.Waiting, id)
 	}
+
 	if starts && !slices.Contains(s.OpenJobs, id) {
 		a.listAsOpen(s, id)
 	}
@@ -144,6 +150,7 @@ func (a *TurnQueue) Advance() bool {
 			a.release(id)
 		}
 	}
+
 	for _, id := range a.runsToAdmit {
 		if r := a.runs.Find(id); r != nil && needsAdmission(r) {
 			a.inbox.Append(id, &model.RunMessage{Kind: model.RunAdmit}, model.RunAdmit.String())
@@ -170,11 +177,11 @@ func (a *TurnQueue) release(id job.ID) {
 	if j := a.jobs.Find(id); j != nil && j.AwaitsTurn {
 		a.releaseJob(j)
 	} else if old := a.runs.Find(id); old != nil && old.AwaitsTurn {
-		r := new(*old)
-		r.AwaitsTurn = false
-		r.WaitedForTurn = true
-		a.runs.Store(old, r)
-		a.Events.EmitRun(job.RunNotified, r, model.RunTurnDetail)
+		run := new(*old)
+		run.AwaitsTurn = false
+		run.WaitedForTurn = true
+		a.runs.Store(old, run)
+		a.Events.EmitRun(job.RunNotified, run, model.RunTurnDetail)
 	}
 }
 
@@ -186,11 +193,13 @@ func (a *TurnQueue) releaseJob(old *model.Job) {
 	if s := a.scheduleRows.Row(j.ScheduleKey()); s != nil && s.Template.ExpiresIn != 0 && !j.EverStarted() {
 		j.MutableSpec().ExpiresAt = max(a.LeaderClock, j.RunAt).Add(s.Template.ExpiresIn)
 	}
+
 	event := job.JobDependenciesChanged
 	if j.Paused == nil && j.ReadyAt != 0 && j.ReadyAt <= a.Now {
 		j.State = job.Pending
 		event = job.JobReady
 	}
+
 	a.jobs.Store(old, j)
 	a.Events.EmitJob(event, j).Detail = fact.PreviousJobsFinished.Text()
 }

@@ -61,7 +61,7 @@ func (a *AuditLog) appendTo(prefix string, e model.AuditEntry) {
 	}
 }
 
-func (a *AuditLog) store(name model.Key, e model.AuditEntry) {
+func (a *AuditLog) store(name model.Key, auditEntry model.AuditEntry) {
 	state := a.accessState()
 	state.LastAuditID++
 	if isEvictable(name) {
@@ -69,15 +69,16 @@ func (a *AuditLog) store(name model.Key, e model.AuditEntry) {
 	}
 	a.setAccessState(state)
 
-	e.ID = state.LastAuditID
-	e.Time = a.Now
-	e.Detail = fact.Truncate(e.Detail, job.MaxAuditTextBytes)
-	e.Subject = fact.Truncate(e.Subject, job.MaxAuditTextBytes)
+	auditEntry.ID = state.LastAuditID
+	auditEntry.Time = a.Now
+	auditEntry.Detail = fact.Truncate(auditEntry.Detail, job.MaxAuditTextBytes)
+	auditEntry.Subject = fact.Truncate(auditEntry.Subject, job.MaxAuditTextBytes)
+
 	stream := model.AuditStream{FirstTime: a.Now}
 	if old := a.streams.Row(name); old != nil {
 		stream = *old
 	}
-	a.rows.Put(auditKey(name, stream.First+stream.Count), &e)
+	a.rows.Put(auditKey(name, stream.First+stream.Count), &auditEntry)
 	stream.Count++
 	a.streams.Put(name, &stream)
 	a.auditGrew = true
@@ -101,34 +102,37 @@ func (a *AuditLog) recordAudit(c *command.RecordAudit) *job.Error {
 }
 
 // RecordItem records an item's audit entry, if it has one, with the result of its command.
-func (a *AuditLog) RecordItem(it *command.Item, draft *AuditDraft, r *command.Result) {
+func (a *AuditLog) RecordItem(item *command.Item, draft *AuditDraft, result *command.Result) {
 	if draft == nil {
 		return
 	}
-	if r.Err != nil && r.Err.Code == access.CodeDenied {
+	if result.Err != nil && result.Err.Code == access.CodeDenied {
 		return // the node that serves the request records the denial, subject to its rate limit
 	}
-	e := *it.Audit
-	e.Subject = draft.subject
-	if _, isToken := it.Command.(*command.CreateToken); isToken {
-		e.Category = job.AuditAdmin
+
+	auditEntry := *item.Audit
+	auditEntry.Subject = draft.subject
+	if _, isToken := item.Command.(*command.CreateToken); isToken {
+		auditEntry.Category = job.AuditAdmin
 	}
-	if r.Err != nil {
-		e.Result = job.AuditFailed
-		e.Detail = r.Err.Code // the message could quote the request
-		a.append(e)
+	if result.Err != nil {
+		auditEntry.Result = job.AuditFailed
+		auditEntry.Detail = result.Err.Code // the message could quote the request
+		a.append(auditEntry)
 		return
 	}
-	after := a.describer.storedFields(it.Command)
-	after.addJobRequest(it.Command)
-	after.addFleetRequest(it.Command)
-	e.Result = job.AuditOK
-	e.Detail = auditDetail(it.Command, r)
-	e.Changes = slices.Concat(e.Changes, after.changesSince(draft.before))
-	if len(e.Changes) > 0 && changesAccess(it.Command) {
-		a.appendTo(accessStreams, e)
+
+	after := a.describer.storedFields(item.Command)
+	after.addJobRequest(item.Command)
+	after.addFleetRequest(item.Command)
+	auditEntry.Result = job.AuditOK
+	auditEntry.Detail = auditDetail(item.Command, result)
+	auditEntry.Changes = slices.Concat(auditEntry.Changes, after.changesSince(draft.before))
+
+	if len(auditEntry.Changes) > 0 && changesAccess(item.Command) {
+		a.appendTo(accessStreams, auditEntry)
 	} else {
-		a.append(e)
+		a.append(auditEntry)
 	}
 }
 
@@ -172,41 +176,45 @@ func (a *AuditLog) RecordRetriedJob(j *model.Job) {
 }
 
 // recordJob appends one entry if j uses secrets, and one with the given action if j has a privileged type.
-// The entries take their identities from e, whose Subject is the job's origin, if any. The result is
+// The entries take their identities from auditEntry, whose Subject is the job's origin, if any. The result is
 // "denied" if j is a callback that failed its permission check.
-func (a *AuditLog) recordJob(action string, j *model.Job, e model.AuditEntry) {
+func (a *AuditLog) recordJob(action string, j *model.Job, auditEntry model.AuditEntry) {
 	if !access.IsAuditedJob(j.Spec) {
 		return
 	}
-	e.Category = job.AuditExecution
-	e.Namespace = cmp.Or(j.Namespace, job.DefaultNamespace)
-	e.Target = "/v1/jobs/" + j.ID.String()
-	e.Result = job.AuditOK
-	origin := e.Subject
-	e.Subject = fact.AuditExecution.Text(j.AuditSubject(), origin, j.Requires)
-	if len(e.Subject) > job.MaxAuditTextBytes { // one long name must not hide the others
-		f := auditFields{}
-		f.add("request", model.Spec{Type: j.Type, Queue: j.Queue, Requires: j.Requires})
-		f.add("request.origin", origin)
-		e.Changes = f.changesSince(nil)
+
+	auditEntry.Category = job.AuditExecution
+	auditEntry.Namespace = cmp.Or(j.Namespace, job.DefaultNamespace)
+	auditEntry.Target = "/v1/jobs/" + j.ID.String()
+	auditEntry.Result = job.AuditOK
+
+	origin := auditEntry.Subject
+	auditEntry.Subject = fact.AuditExecution.Text(j.AuditSubject(), origin, j.Requires)
+	if len(auditEntry.Subject) > job.MaxAuditTextBytes { // one long name must not hide the others
+		fields := auditFields{}
+		fields.add("request", model.Spec{Type: j.Type, Queue: j.Queue, Requires: j.Requires})
+		fields.add("request.origin", origin)
+		auditEntry.Changes = fields.changesSince(nil)
 	}
 	if j.State == job.Failed && j.Error != nil && j.Error.Kind == access.CodeDenied {
-		e.Result = job.AuditDenied
+		auditEntry.Result = job.AuditDenied
 	}
-	if client := a.AuditClient; client != nil && client.Identity == e.Identity {
-		e.TokenID = client.TokenID
-		e.Address = client.Address
+
+	if client := a.AuditClient; client != nil && client.Identity == auditEntry.Identity {
+		auditEntry.TokenID = client.TokenID
+		auditEntry.Address = client.Address
 	}
+
 	if len(j.Secrets) > 0 {
-		use := e
+		use := auditEntry
 		use.Action = "useSecrets"
-		use.Changes = append([]model.FieldChange{model.AuditArgument("secrets", j.Secrets...)}, e.Changes...)
+		use.Changes = append([]model.FieldChange{model.AuditArgument("secrets", j.Secrets...)}, auditEntry.Changes...)
 		a.append(use)
 	}
 	if access.IsAuditedType(j.Type) {
-		e.Action = action
-		e.Detail = j.AuditSubject()
-		a.append(e)
+		auditEntry.Action = action
+		auditEntry.Detail = j.AuditSubject()
+		a.append(auditEntry)
 	}
 }
 
@@ -240,6 +248,7 @@ func (a *AuditLog) expire() {
 	if last := a.accessState().AuditExpiredAt; last <= a.Now && a.Now < last.Add(auditExpiryInterval) {
 		return
 	}
+
 	cutoff := a.Now.Add(-job.AuditRetention)
 	names := entry.KeysWhere(a.streams, func(s *model.AuditStream) bool { return s.FirstTime < cutoff })
 	for budget := maxAuditDeletions; len(names) > 0; budget-- {
@@ -251,6 +260,7 @@ func (a *AuditLog) expire() {
 			names = names[1:]
 		}
 	}
+
 	state := a.accessState()
 	state.AuditExpiredAt = a.Now
 	a.setAccessState(state)

@@ -27,7 +27,9 @@ func (a *AuditDescriber) addAccess(f auditFields, c command.Command) {
 	case *command.DeleteIdentity:
 		a.addIdentity(f, c.Name)
 		f.add("tokens", entry.KeysWhere(a.tables.Tokens, func(t *model.Token) bool { return t.Identity == c.Name }))
-		f.add("join_tokens", entry.KeysWhere(a.tables.JoinTokens, func(t *model.JoinToken) bool { return t.CreatedBy == c.Name }))
+		f.add("join_tokens", entry.KeysWhere(a.tables.JoinTokens, func(t *model.JoinToken) bool {
+			return t.CreatedBy == c.Name
+		}))
 	case *command.CreateToken:
 		f.add("token", a.tables.Token(c.Token.ID))
 		a.addIdentity(f, c.Token.Identity) // single sign-on replaces the groups
@@ -84,9 +86,9 @@ func (a *AuditDescriber) addDefinition(f auditFields, c command.Command) {
 func (a *AuditDescriber) addPolicy(f auditFields, c command.Command) {
 	switch c := c.(type) {
 	case *command.SetSettings:
-		for _, v := range entry.CopyOrZero(a.tables.SettingsRow()).Overrides {
-			if s, ok := model.FindSetting(v.Name); ok {
-				f.add(v.Name, s.Format(v.Value))
+		for _, override := range entry.CopyOrZero(a.tables.SettingsRow()).Overrides {
+			if setting, ok := model.FindSetting(override.Name); ok {
+				f.add(override.Name, setting.Format(override.Value))
 			}
 		}
 	case *command.SetQuotas:
@@ -120,8 +122,8 @@ func rowOrZero[V any](a *AuditDescriber, t entry.Table[V], name string) *V {
 }
 
 func (a *AuditDescriber) addIdentity(f auditFields, name string) {
-	if x := a.tables.Identity(name); x != nil {
-		f.add("", model.Identity{Description: x.Description, Roles: x.Roles, Groups: x.Groups})
+	if identity := a.tables.Identity(name); identity != nil {
+		f.add("", model.Identity{Description: identity.Description, Roles: identity.Roles, Groups: identity.Groups})
 	}
 }
 
@@ -144,14 +146,14 @@ func (a *AuditDescriber) addSchedule(f auditFields, name string) {
 }
 
 func (a *AuditDescriber) addWorkflow(f auditFields, name string) {
-	w := a.tables.Workflows.Row(a.NamespacedKey(name))
-	if w == nil {
+	workflow := a.tables.Workflows.Row(a.NamespacedKey(name))
+	if workflow == nil {
 		return
 	}
-	if v := entry.Load(a.tables.WorkflowVersions.Get, model.WorkflowVersionKey(w.Key(), w.Version)); v != nil {
-		f.add("version", v.Version)
-		f.add("run_as", v.RunAs)
-		f.add("source", v.Source)
+	if version := entry.Load(a.tables.WorkflowVersions.Get, model.WorkflowVersionKey(workflow.Key(), workflow.Version)); version != nil {
+		f.add("version", version.Version)
+		f.add("run_as", version.RunAs)
+		f.add("source", version.Source)
 	}
 }
 
@@ -161,14 +163,20 @@ func (a *AuditDescriber) addNamespace(f auditFields, name string) {
 }
 
 func (a *AuditDescriber) addLimit(f auditFields, key string) {
-	l := rowOrZero(a, a.tables.Limits, key)
-	f.add("", model.Limit{Description: l.Description, Concurrency: l.Concurrency, Rate: l.Rate, Weight: l.Weight})
+	limit := rowOrZero(a, a.tables.Limits, key)
+	f.add("", model.Limit{
+		Description: limit.Description,
+		Concurrency: limit.Concurrency,
+		Rate:        limit.Rate,
+		Weight:      limit.Weight,
+	})
 }
 
 // addChannel adds the host of the hidden URL, so that the log shows where messages go.
 func (a *AuditDescriber) addChannel(f auditFields, name string) {
 	spec := rowOrZero(a, a.tables.Channels, name).ChannelSpec
 	f.add("", spec)
+
 	_, authority, _ := strings.Cut(spec.URL, "://")
 	authority = authority[:strings.IndexAny(authority+"/", "/?#")]
 	f.add("url.host", authority[strings.LastIndex(authority, "@")+1:])

@@ -31,13 +31,15 @@ func (f auditFields) add(path string, value any) {
 	if v.IsZero() {
 		return
 	}
+
 	v = reflect.Indirect(v)
 	switch value := v.Interface().(type) {
 	case job.Labels:
 		f[path] = append(f[path], LabelPairs(value)...)
 	case model.RoleBinding: // one value, because its fields have no meaning apart
 		join := func(patterns []string) string { return strings.Join(patterns, " ") }
-		f.add(path, fact.AuditRole.Text(value.Role, value.Namespace, join(value.Queues), join(value.Types), join(value.Workflows), join(value.Secrets)))
+		f.add(path, fact.AuditRole.Text(value.Role, value.Namespace,
+			join(value.Queues), join(value.Types), join(value.Workflows), join(value.Secrets)))
 	default:
 		switch v.Kind() {
 		case reflect.Struct:
@@ -57,6 +59,7 @@ func (f auditFields) addStruct(path string, v reflect.Value) {
 		if name == "-" || !field.IsExported() {
 			continue
 		}
+
 		fieldPath := strings.Trim(path+"."+name, ".")
 		f.add(fieldPath, v.Field(i).Interface())
 		if values := f[fieldPath]; len(values) > 0 && slices.Contains(freeTextFields, name) {
@@ -85,14 +88,15 @@ func (f auditFields) addSlice(path string, v reflect.Value) {
 func (f auditFields) changesSince(before auditFields) (changes []model.FieldChange) {
 	paths := slices.AppendSeq(slices.Collect(maps.Keys(f)), maps.Keys(before))
 	slices.Sort(paths)
+
 	for _, path := range slices.Compact(paths) {
-		c := model.FieldChange{
+		change := model.FieldChange{
 			Field:   path,
 			Removed: valuesExcept(before[path], f[path]),
 			Added:   valuesExcept(f[path], before[path]),
 		}
-		if len(c.Removed)+len(c.Added) > 0 {
-			changes = append(changes, c)
+		if len(change.Removed)+len(change.Added) > 0 {
+			changes = append(changes, change)
 		}
 	}
 	return changes
@@ -117,19 +121,21 @@ func valuesExcept(values, others []string) (rest []string) {
 func splitChanges(changes []model.FieldChange) (parts [][]model.FieldChange) {
 	var part []model.FieldChange
 	size := 0
-	for _, c := range changes {
-		for i, value := range slices.Concat(c.Removed, c.Added) {
+	for _, change := range changes {
+		for i, value := range slices.Concat(change.Removed, change.Added) {
 			if size > 0 && size+len(value) > job.MaxAuditChangeBytes {
 				parts = append(parts, part)
 				part = nil
 				size = 0
 			}
+
 			if i == 0 || part == nil {
-				part = append(part, model.FieldChange{Field: c.Field})
-				size += len(c.Field)
+				part = append(part, model.FieldChange{Field: change.Field})
+				size += len(change.Field)
 			}
+
 			size += len(value) + 1
-			if last := &part[len(part)-1]; i < len(c.Removed) {
+			if last := &part[len(part)-1]; i < len(change.Removed) {
 				last.Removed = append(last.Removed, value)
 			} else {
 				last.Added = append(last.Added, value)

@@ -32,12 +32,12 @@ type AuditDraft struct {
 
 // Describe starts an item's audit entry, or returns nil if it has none. The subject describes the rows
 // that the request identifies only by an ID or a selector, but never those of another namespace.
-func (a *AuditDescriber) Describe(it *command.Item) *AuditDraft {
-	if it.Audit == nil || it.Audit.Action == "" {
+func (a *AuditDescriber) Describe(item *command.Item) *AuditDraft {
+	if item.Audit == nil || item.Audit.Action == "" {
 		return nil
 	}
-	subject := cmp.Or(it.Audit.Subject, a.describeWork(it.Command), a.describeResource(it.Command))
-	return &AuditDraft{subject: subject, before: a.storedFields(it.Command)}
+	subject := cmp.Or(item.Audit.Subject, a.describeWork(item.Command), a.describeResource(item.Command))
+	return &AuditDraft{subject: subject, before: a.storedFields(item.Command)}
 }
 
 // describeWork describes the jobs, runs or batches that a command acts on.
@@ -125,7 +125,9 @@ func (a *AuditDescriber) describeBatches(ids ...job.ID) string {
 }
 
 // describeRows joins the distinct descriptions of the first rows that are in the command's namespace.
-func describeRows[T any](a *AuditDescriber, ids []job.ID, get func(context.Context, job.ID) (*T, error), describe func(*T) (namespace, text string)) string {
+func describeRows[T any](a *AuditDescriber, ids []job.ID, get func(context.Context, job.ID) (*T, error),
+	describe func(*T) (namespace, text string),
+) string {
 	var texts []string
 	for _, id := range ids[:min(len(ids), maxDescribedRows)] {
 		row := entry.Load(get, id)
@@ -136,6 +138,7 @@ func describeRows[T any](a *AuditDescriber, ids []job.ID, get func(context.Conte
 			texts = append(texts, text)
 		}
 	}
+
 	if more := len(ids) - maxDescribedRows; more > 0 {
 		texts = append(texts, fact.AuditMoreRows.Text(more))
 	}

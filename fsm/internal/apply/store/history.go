@@ -26,7 +26,7 @@ func (a *HistoryRecorder) Advance(term uint64) {
 	a.periods.RecordUptime(a.LeaderClock, term, a.Settings.RestoreIndex)
 }
 
-// recordUptime has nothing to do, because advance runs for every entry.
+// recordUptime has nothing to do, because Advance runs for every entry.
 func (a *HistoryRecorder) recordUptime(*command.RecordUptime) *job.Error { return nil }
 
 // StatsOf returns the statistics to which an event of j must be added.
@@ -43,6 +43,7 @@ func (a *HistoryRecorder) recordJob(old, next *model.Job) {
 	if old != nil && old.State == next.State {
 		return
 	}
+
 	if old == nil {
 		a.StatsOf(next).Submitted++
 	}
@@ -58,11 +59,12 @@ func (a *HistoryRecorder) recordJob(old, next *model.Job) {
 
 // RecordAttempt counts the finished attempt j.Attempts[i].
 func (a *HistoryRecorder) RecordAttempt(j *model.Job, i int) {
-	at := &j.Attempts[i]
-	failed := at.Outcome == job.OutcomeFailed || at.Outcome == job.OutcomeTimedOut
-	if !failed && at.Outcome != job.OutcomeCompleted {
+	attempt := &j.Attempts[i]
+	failed := attempt.Outcome == job.OutcomeFailed || attempt.Outcome == job.OutcomeTimedOut
+	if !failed && attempt.Outcome != job.OutcomeCompleted {
 		return
 	}
+
 	if failed {
 		a.StatsOf(j).FailedAttempts++
 	}
@@ -75,15 +77,18 @@ func (a *HistoryRecorder) RecordRun(old, next *model.Run) {
 	if next == nil || next.Cause.Kind != record.RunCauseSchedule || a.Catalog.InDeletedNamespace(next.Namespace, next.ID) {
 		return
 	}
+
 	key := record.SeriesKey{Namespace: next.Namespace, Schedule: next.Cause.Name}
 	if old == nil {
 		a.rows.Edit(key).Submitted++
 		old = new(model.Run)
 	}
+
 	timed := HasMeasurableDuration(next)
 	if timed && old.StartedAt == 0 {
 		a.rows.Edit(key).Wait.Add(job.Duration(next.StartedAt - next.CreatedAt))
 	}
+
 	if old.State.Ended() || !next.State.Ended() || next.State == job.RunCancelled {
 		return
 	}

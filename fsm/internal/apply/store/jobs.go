@@ -39,7 +39,7 @@ func (a *Jobs) Find(id job.ID) *model.Job {
 	return entry.Load(a.rows.Get, id)
 }
 
-// Peek is like find, but never reads from disk. It reports whether the result is known.
+// Peek is like Find, but never reads from disk. It reports whether the result is known.
 func (a *Jobs) Peek(id job.ID) (*model.Job, bool) { return a.rows.Peek(id) }
 
 // Require returns a job, or a rejection if it does not exist.
@@ -78,17 +78,17 @@ func (a *Jobs) RequireAttempt(id job.ID, fence job.Fence) (*model.Job, *job.Erro
 }
 
 // RequireCallerAttempt returns the running job that issued a command. It rejects the command if the
-// given attempt is not the job's active attempt. If at.Fence is zero, any active attempt of the job
+// given attempt is not the job's active attempt. If caller.Fence is zero, any active attempt of the job
 // is accepted.
-func (a *Jobs) RequireCallerAttempt(at *command.AttemptRef) (*model.Job, *job.Error) {
-	j, err := a.Require(at.Job)
+func (a *Jobs) RequireCallerAttempt(caller *command.AttemptRef) (*model.Job, *job.Error) {
+	j, err := a.Require(caller.Job)
 	if err != nil {
 		return nil, err
 	}
 	if j.Namespace != a.Namespace {
 		return nil, fact.StaleFence.Reject()
 	}
-	return a.RequireAttempt(j.ID, cmp.Or(at.Fence, j.Fence))
+	return a.RequireAttempt(j.ID, cmp.Or(caller.Fence, j.Fence))
 }
 
 // CheckAction rejects an action that j's state does not allow.
@@ -157,11 +157,12 @@ func (a *Jobs) Insert(j *model.Job) {
 	a.Put(nil, j)
 }
 
-// Store stores next as the new version of the job old. It also updates the job's revision, the
+// Store stores next as the new version of the job old. It also updates the job's revision and the
 // counters, and calls the observers.
 func (a *Jobs) Store(old, next *model.Job) {
 	a.enforceHold(next)
 	a.Gate(old, next)
+
 	next.Rev = a.NextRev(old.ID, old.Rev)
 	next.EventIndexes = AppendEventIndex(old.EventIndexes, a.Index)
 	if next.State != job.Scheduled {
@@ -173,6 +174,7 @@ func (a *Jobs) Store(old, next *model.Job) {
 	if old.Spec != next.Spec {
 		a.Events.ReplacedSpecBytes += record.SpecSize(old.Spec)
 	}
+
 	if old.State != next.State || old.Queue != next.Queue {
 		a.AssignErrorGroup(next, "")
 		a.UpdateCounters(old, next)
@@ -230,9 +232,11 @@ func recordFailure(old, next *model.Job) {
 	if next.State != job.Expired { // an expired job's error is from before a retry
 		failed.Error = next.Error
 	}
-	r := model.CopyRelations(next)
-	r.UnhandledFailures = append(slices.Clip(r.UnhandledFailures), model.UnhandledFailure{Rev: next.Rev, Failed: failed})
-	model.SetRelations(next, r)
+
+	relations := model.CopyRelations(next)
+	relations.UnhandledFailures = append(slices.Clip(relations.UnhandledFailures),
+		model.UnhandledFailure{Rev: next.Rev, Failed: failed})
+	model.SetRelations(next, relations)
 }
 
 // AssignErrorGroup sets j's error group if j is in the dead-letter queue, and clears it otherwise.
@@ -262,20 +266,21 @@ func (a *Jobs) UpdateCounters(old, next *model.Job) {
 
 func hasErrorGroup(j *model.Job) bool { return j != nil && j.ErrorGroup != "" }
 
-// AppendEventIndex appends a log index to t and keeps only the latest job.MaxEventIndexes indexes.
+// AppendEventIndex appends a log index to indexes and keeps only the latest job.MaxEventIndexes indexes.
 //
 // It usually appends in place, so successive versions of a row share one backing array. Sharing is
 // safe because only the newest version is appended to. An older version has a shorter slice and
 // never sees the added elements.
-func AppendEventIndex(t []uint64, index uint64) []uint64 {
-	if n := len(t); n > 0 && t[n-1] == index {
-		return t
+func AppendEventIndex(indexes []uint64, index uint64) []uint64 {
+	if n := len(indexes); n > 0 && indexes[n-1] == index {
+		return indexes
 	}
-	if len(t) >= job.MaxEventIndexes {
-		t = slices.Clone(t[len(t)-job.MaxEventIndexes+1:])
+
+	if len(indexes) >= job.MaxEventIndexes {
+		indexes = slices.Clone(indexes[len(indexes)-job.MaxEventIndexes+1:])
 	}
-	if t == nil {
-		t = make([]uint64, 0, 4)
+	if indexes == nil {
+		indexes = make([]uint64, 0, 4)
 	}
-	return append(t, index)
+	return append(indexes, index)
 }

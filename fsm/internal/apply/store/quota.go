@@ -34,17 +34,18 @@ func (a *Quotas) commands() []entry.Handler {
 // httpapi/internal/rest/long_requests.go.
 
 // setQuotas replaces the quotas of the command's namespace.
-func (a *Quotas) setQuotas(c *command.SetQuotas) *job.Error {
+func (a *Quotas) setQuotas(cmd *command.SetQuotas) *job.Error {
 	old := a.Catalog.Quota(a.Namespace)
-	if err := entry.CheckPrecondition(c.Precondition, "namespace", cmp.Or(a.Namespace, job.DefaultNamespace), old.Revision()); err != nil {
+	if err := entry.CheckPrecondition(cmd.Precondition, "namespace", cmp.Or(a.Namespace, job.DefaultNamespace), old.Revision()); err != nil {
 		return err
 	}
-	next := &model.Quota{Limits: c.Limits, Rev: a.Index}
-	if old != nil && old.Limits.SubmissionsPerMinute == c.Limits.SubmissionsPerMinute {
+
+	next := &model.Quota{Limits: cmd.Limits, Rev: a.Index}
+	if old != nil && old.Limits.SubmissionsPerMinute == cmd.Limits.SubmissionsPerMinute {
 		next.RateLevel = old.RateLevel
 		next.RateLevelAt = old.RateLevelAt
 	}
-	if c.Limits == (model.QuotaLimits{}) {
+	if cmd.Limits == (model.QuotaLimits{}) {
 		a.RemoveQuotas(a.Namespace)
 	} else {
 		a.rows.Put(model.Key(a.Namespace), next)
@@ -65,11 +66,12 @@ func (a *Quotas) RemoveQuotas(namespace string) {
 //
 // A new run also needs room for one pending job, because that quota never rejects the jobs of its steps.
 func (a *Quotas) Check(namespace string, jobs, runs int) *job.Error {
-	q := a.Catalog.Quota(namespace)
-	if q == nil || jobs+runs == 0 {
+	quota := a.Catalog.Quota(namespace)
+	if quota == nil || jobs+runs == 0 {
 		return nil
 	}
-	u := a.usage(namespace)
+
+	usage := a.usage(namespace)
 	check := func(name string, used int64, more int, limit int64) *job.Error {
 		if limit == 0 || more == 0 || used+int64(more) <= limit {
 			return nil
@@ -79,19 +81,20 @@ func (a *Quotas) Check(namespace string, jobs, runs int) *job.Error {
 		}
 		return fact.QuotaExceeded.Reject(name, namespace, used, limit)
 	}
+
 	return cmp.Or(
 		a.CheckStoredBytes(namespace, StorageNewInput),
-		check(job.QuotaUnfinishedRuns, u.UnfinishedRuns.Load(), runs, q.Limits.UnfinishedRuns),
-		check(job.QuotaPendingJobs, u.PendingJobs.Load(), max(jobs, 1), q.Limits.PendingJobs),
-		check(job.QuotaSubmissionsPerMinute, q.RecentSubmissions(a.Now), jobs+runs, q.Limits.SubmissionsPerMinute),
+		check(job.QuotaUnfinishedRuns, usage.UnfinishedRuns.Load(), runs, quota.Limits.UnfinishedRuns),
+		check(job.QuotaPendingJobs, usage.PendingJobs.Load(), max(jobs, 1), quota.Limits.PendingJobs),
+		check(job.QuotaSubmissionsPerMinute, quota.RecentSubmissions(a.Now), jobs+runs, quota.Limits.SubmissionsPerMinute),
 	)
 }
 
 // CheckDetachStep returns an error if a job must wait before it detaches a job or run. The quotas on pending
 // jobs and unfinished runs do not apply, because the waiting jobs and their ancestors could fill them forever.
 func (a *Quotas) CheckDetachStep() *job.Error {
-	if q := a.Catalog.Quota(a.Namespace); q != nil {
-		if used, limit := q.RecentSubmissions(a.Now), q.Limits.SubmissionsPerMinute; limit > 0 && used >= limit {
+	if quota := a.Catalog.Quota(a.Namespace); quota != nil {
+		if used, limit := quota.RecentSubmissions(a.Now), quota.Limits.SubmissionsPerMinute; limit > 0 && used >= limit {
 			return fact.QuotaExceeded.Reject(job.QuotaSubmissionsPerMinute, a.Namespace, used, limit)
 		}
 	}
@@ -100,10 +103,10 @@ func (a *Quotas) CheckDetachStep() *job.Error {
 
 // AdmitRunMessage rejects a client's message that exceeds a quota. A retry counts as a new run,
 // unless it finishes a rollback. It must be the command's last check.
-func (a *Quotas) AdmitRunMessage(r *model.Run, m *model.RunMessage) *job.Error {
-	switch m.Kind {
+func (a *Quotas) AdmitRunMessage(run *model.Run, message *model.RunMessage) *job.Error {
+	switch message.Kind {
 	case model.RunRetry:
-		if r.HasFailedCompensation() {
+		if run.HasFailedCompensation() {
 			return nil // its steps are still subject to StorageCleanup
 		}
 		if exceeded := a.Check(a.Namespace, 0, 1); exceeded != nil {
@@ -111,7 +114,7 @@ func (a *Quotas) AdmitRunMessage(r *model.Run, m *model.RunMessage) *job.Error {
 		}
 		a.CountSubmissions(a.Namespace, 1)
 	case model.RunSignal, model.RunVote:
-		if exceeded := a.CheckSignalStorage(a.Namespace, m.Payload); exceeded != nil {
+		if exceeded := a.CheckSignalStorage(a.Namespace, message.Payload); exceeded != nil {
 			return exceeded
 		}
 	default:
@@ -123,15 +126,16 @@ func (a *Quotas) AdmitRunMessage(r *model.Run, m *model.RunMessage) *job.Error {
 // runs above twice their quota. The headroom lets every accepted run start a successor. "unstored" is
 // the number of detached runs that the parent's transition has already started.
 func (a *Quotas) CheckDetachedRun(parent *model.Run, spec *model.RunSpec, unstored int64) *job.Error {
-	q := a.Catalog.Quota(parent.Namespace)
-	if spec.Parent != nil || q == nil || q.Limits.UnfinishedRuns == 0 {
+	quota := a.Catalog.Quota(parent.Namespace)
+	if spec.Parent != nil || quota == nil || quota.Limits.UnfinishedRuns == 0 {
 		return nil
 	}
+
 	used := a.usage(parent.Namespace).UnfinishedRuns.Load() + unstored
-	if used < 2*q.Limits.UnfinishedRuns || a.runs.isWithinCleanup(parent, spec.Cause.Name) {
+	if used < 2*quota.Limits.UnfinishedRuns || a.runs.isWithinCleanup(parent, spec.Cause.Name) {
 		return nil
 	}
-	return fact.QuotaExceeded.Reject(job.QuotaUnfinishedRuns, parent.Namespace, used, q.Limits.UnfinishedRuns)
+	return fact.QuotaExceeded.Reject(job.QuotaUnfinishedRuns, parent.Namespace, used, quota.Limits.UnfinishedRuns)
 }
 
 // CountSubmissions charges n new jobs or runs to the namespace's submission rate.
@@ -141,8 +145,8 @@ func (a *Quotas) CountSubmissions(namespace string, n int) {
 	}
 }
 
-// AdmitBatch is admitSubmissions for a new batch. Callbacks are never rejected when they fire, so they
-// are counted now. An empty batch counts as one submission.
+// AdmitBatch checks the quotas for a new batch and counts its submissions. Callbacks are never rejected
+// when they fire, so they are counted now. An empty batch counts as one submission.
 func (a *Quotas) AdmitBatch(c *command.CreateBatch) *job.Error {
 	n := max(len(c.Jobs)+len(c.CallbackQueues()), 1)
 	if err := a.Check(a.Namespace, n, 0); err != nil {
@@ -152,7 +156,7 @@ func (a *Quotas) AdmitBatch(c *command.CreateBatch) *job.Error {
 	return nil
 }
 
-// CheckTicks is check for n ticks of a schedule. run is nil if the ticks create jobs.
+// CheckTicks is like Check, for n ticks of a schedule. run is nil if the ticks create jobs.
 func (a *Quotas) CheckTicks(s *model.Schedule, run *model.RunSpec, n int) *job.Error {
 	if run != nil {
 		return a.Check(s.Namespace, 0, n)
@@ -163,13 +167,13 @@ func (a *Quotas) CheckTicks(s *model.Schedule, run *model.RunSpec, n int) *job.E
 // CheckAgent rejects a change to an agent's row that would exceed the agents quota. old is nil
 // for a new agent.
 func (a *Quotas) CheckAgent(old, next *model.Agent) *job.Error {
-	q := a.Catalog.Quota(next.Namespace)
+	quota := a.Catalog.Quota(next.Namespace)
 	joins := !tables.CountsTowardAgentQuota(old) && tables.CountsTowardAgentQuota(next)
-	if q == nil || q.Limits.Agents == 0 || !joins {
+	if quota == nil || quota.Limits.Agents == 0 || !joins {
 		return nil
 	}
-	if used := a.usage(next.Namespace).Agents.Load(); used >= q.Limits.Agents {
-		return fact.QuotaExceeded.Reject(job.QuotaAgents, next.Namespace, used, q.Limits.Agents)
+	if used := a.usage(next.Namespace).Agents.Load(); used >= quota.Limits.Agents {
+		return fact.QuotaExceeded.Reject(job.QuotaAgents, next.Namespace, used, quota.Limits.Agents)
 	}
 	return nil
 }

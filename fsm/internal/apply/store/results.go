@@ -26,27 +26,27 @@ func (a *resultRecorder) checkpointResults(c *command.CheckpointResults) *job.Er
 	if !a.rows.HasVersion(a.Namespace, c.Subject, c.ExpectedVersion) {
 		return nil
 	}
-	a.rows.Update(a.Namespace, c.Subject, func(l *record.ResultLog) {
-		l.Subtract(c.Covered)
-		l.Summary = c.Summary
-		l.Version = max(l.Version+1, a.Index)
+	a.rows.Update(a.Namespace, c.Subject, func(log *record.ResultLog) {
+		log.Subtract(c.Covered)
+		log.Summary = c.Summary
+		log.Version = max(log.Version+1, a.Index)
 	})
 	return nil
 }
 
-func (a *resultRecorder) add(namespace string, subject model.ResultSubject, r record.Result, id job.ID, message string) {
-	a.rows.Update(namespace, subject, func(l *record.ResultLog) {
-		l.Version = cmp.Or(l.Version, a.Index)
-		l.Add(r, id, record.TruncateEventDetail(message), a.LeaderClock)
+func (a *resultRecorder) add(namespace string, subject model.ResultSubject, result record.Result, id job.ID, message string) {
+	a.rows.Update(namespace, subject, func(log *record.ResultLog) {
+		log.Version = cmp.Or(log.Version, a.Index)
+		log.Add(result, id, record.TruncateEventDetail(message), a.LeaderClock)
 	})
 }
 
-// addJobFailure counts r with j's error, whose message the leader normalized to pattern.
-func (a *resultRecorder) addJobFailure(j *model.Job, r record.Result, pattern string) {
+// addJobFailure counts result with j's error, whose message the leader normalized to pattern.
+func (a *resultRecorder) addJobFailure(j *model.Job, result record.Result, pattern string) {
 	err := cmp.Or(j.Error, &job.Failure{})
-	r.ErrorGroup = cmp.Or(j.ErrorGroup, j.ErrorGroupFor(err.Kind, pattern))
-	r.Final = j.State.Terminal()
-	a.add(j.Namespace, j.ResultSubject(), r, j.ID, fact.OfFailure(err))
+	result.ErrorGroup = cmp.Or(j.ErrorGroup, j.ErrorGroupFor(err.Kind, pattern))
+	result.Final = j.State.Terminal()
+	a.add(j.Namespace, j.ResultSubject(), result, j.ID, fact.OfFailure(err))
 }
 
 // wasRetriedManually reports whether j has failed attempts from before a manual retry.
@@ -59,7 +59,7 @@ func countFailedAttempts(j *model.Job) (n int) {
 		if j.Ledger != nil && j.Attempts[i].Number < j.Ledger.ProgressAttempt {
 			continue
 		}
-		if o := j.Attempts[i].Outcome; o == job.OutcomeFailed || o == job.OutcomeTimedOut {
+		if outcome := j.Attempts[i].Outcome; outcome == job.OutcomeFailed || outcome == job.OutcomeTimedOut {
 			n++
 		}
 	}
@@ -101,27 +101,27 @@ func (a *resultRecorder) recordJob(old, j *model.Job) {
 }
 
 // RecordRun counts a run that has finished, unless it is an iteration of a loop.
-func (a *resultRecorder) RecordRun(old, r *model.Run) {
+func (a *resultRecorder) RecordRun(old, run *model.Run) {
 	wasOpen := old == nil || IsOpenRun(old)
-	if r == nil || !wasOpen || IsOpenRun(r) {
+	if run == nil || !wasOpen || IsOpenRun(run) {
 		return
 	}
-	subject := model.ResultSubject{Workflow: r.Workflow}
-	if r.Cause.Kind == record.RunCauseSchedule {
-		subject.Schedule = r.Cause.Name
+	subject := model.ResultSubject{Workflow: run.Workflow}
+	if run.Cause.Kind == record.RunCauseSchedule {
+		subject.Schedule = run.Cause.Name
 	}
 	switch {
-	case r.LoopStep != "", r.State == job.RunCancelled, r.CompensationRequested, a.Catalog.InDeletedNamespace(r.Namespace, r.ID):
-	case r.State == job.RunCompleted:
-		a.add(r.Namespace, subject, record.Result{Kind: record.ResultCompleted}, 0, "")
+	case run.LoopStep != "", run.State == job.RunCancelled, run.CompensationRequested, a.Catalog.InDeletedNamespace(run.Namespace, run.ID):
+	case run.State == job.RunCompleted:
+		a.add(run.Namespace, subject, record.Result{Kind: record.ResultCompleted}, 0, "")
 	default:
-		err := cmp.Or(r.Error, &job.RunError{})
+		err := cmp.Or(run.Error, &job.RunError{})
 		result := record.Result{
 			Kind:       record.ResultRunFailed,
 			ErrorGroup: model.ErrorGroupOf(err.Step, err.Kind, ""),
-			Retried:    r.Retries > 0,
+			Retried:    run.Retries > 0,
 			Final:      true,
 		}
-		a.add(r.Namespace, subject, result, r.ID, fact.OfRunError(err))
+		a.add(run.Namespace, subject, result, run.ID, fact.OfRunError(err))
 	}
 }

@@ -31,7 +31,7 @@ func (a *Runs) Find(id job.ID) *model.Run { return entry.Must(a.Read(id)) }
 // Cached returns a run if it is in memory, and otherwise nil. Replicas differ, so fall back on Find.
 func (a *Runs) Cached(id job.ID) *model.Run { return a.rows.Row(id) }
 
-// Read is find for the functions that also run outside apply, and therefore return read errors.
+// Read is like Find, but returns read errors. It is for the functions that also run outside apply.
 func (a *Runs) Read(id job.ID) (*model.Run, error) {
 	return a.rows.Get(context.Background(), id)
 }
@@ -50,6 +50,7 @@ func (a *Runs) isWithinCleanup(r *model.Run, step string) bool {
 	if s := r.Step(step); s != nil && s.IsCleanup || r.State == job.RunCompensating {
 		return true
 	}
+
 	if r.Parent == nil {
 		return false
 	}
@@ -81,6 +82,7 @@ func (a *Runs) Store(old, next *model.Run) {
 	for _, observe := range a.Observers {
 		observe(old, next)
 	}
+
 	a.storedBytes.Add(run.Namespace, -record.StoredRunSize(old), IsOpenRun(old))
 	a.storedBytes.Add(run.Namespace, record.StoredRunSize(next), IsOpenRun(next))
 	switch {
@@ -94,7 +96,7 @@ func (a *Runs) Store(old, next *model.Run) {
 }
 
 // Grow stores a version of a run that is extraBytes larger and otherwise of no interest to the
-// observers. Unlike store, it does not scan the whole inbox to measure the run.
+// observers. Unlike Store, it does not scan the whole inbox to measure the run.
 func (a *Runs) Grow(next *model.Run, extraBytes int) {
 	a.rows.PutGrown(next.ID, next, extraBytes)
 }

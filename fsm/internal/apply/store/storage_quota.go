@@ -47,14 +47,17 @@ func (a *Quotas) CheckStoredBytesAfter(namespace string, class storageClass, mor
 	return CheckStorageCeiling(q, a.storedBytes, namespace, class, more)
 }
 
-// CheckStorageCeiling rejects more bytes of a storage class if q, which may be nil, does not allow them.
-func CheckStorageCeiling(q *model.Quota, stored *tables.StoredBytesTable, namespace string, class storageClass, more int) *job.Error {
-	if q == nil || q.Limits.StoredBytes == 0 {
+// CheckStorageCeiling rejects more bytes of a storage class if quota, which may be nil, does not allow them.
+func CheckStorageCeiling(quota *model.Quota, stored *tables.StoredBytesTable, namespace string,
+	class storageClass, more int,
+) *job.Error {
+	if quota == nil || quota.Limits.StoredBytes == 0 {
 		return nil
 	}
+
 	headroom := [...]int64{StorageAcceptedWork: StorageHeadroomBytes, StorageCleanup: cleanupHeadroomBytes}[class]
-	if used := stored.Total(namespace); used+int64(more) >= int64(class)*q.Limits.StoredBytes+headroom {
-		return fact.QuotaExceeded.Reject(job.QuotaStoredBytes, namespace, used, q.Limits.StoredBytes)
+	if used := stored.Total(namespace); used+int64(more) >= int64(class)*quota.Limits.StoredBytes+headroom {
+		return fact.QuotaExceeded.Reject(job.QuotaStoredBytes, namespace, used, quota.Limits.StoredBytes)
 	}
 	return nil
 }
