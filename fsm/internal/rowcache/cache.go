@@ -58,13 +58,12 @@ func (s *Stats) DirtyRowsAndBytes() (rows, bytes int) { return s.dirtyRowCount, 
 // DirtyBytes returns the second result of DirtyRowsAndBytes.
 func (s *Stats) DirtyBytes() int { return s.dirtyBytes }
 
-// recordRowResize records a change in a row's size. The arguments are the old and the new size in
-// bytes.
-func (s *Stats) recordRowResize(old, size int) {
-	s.bytes.Add(int64(size - old))
+// recordRowResize records a change in a row's size in bytes.
+func (s *Stats) recordRowResize(oldSize, newSize int) {
+	s.bytes.Add(int64(newSize - oldSize))
 	for {
 		largest := s.largestRowBytes.Load()
-		if int64(size) <= largest || s.largestRowBytes.CompareAndSwap(largest, int64(size)) {
+		if int64(newSize) <= largest || s.largestRowBytes.CompareAndSwap(largest, int64(newSize)) {
 			return
 		}
 	}
@@ -95,6 +94,7 @@ func (c *cache[K]) peek(key K) any {
 		c.misses.Add(1)
 		return nil
 	}
+
 	s.hits++
 	if !e.recentlyUsed { // write only if needed, to avoid invalidating the CPU cache line
 		e.recentlyUsed = true
@@ -143,6 +143,7 @@ func (c *cache[K]) addCleanIfAbsent(key K, row any, size int) any {
 	if e := s.entries[key]; e != nil {
 		return e.row
 	}
+
 	s.add(&entry[K]{key: key, row: row, rowBytes: size, mayExistOnDisk: true})
 	c.recordRowResize(0, size)
 	if c.maxRowsPerShard > 0 && (len(s.evictionRing) > c.maxRowsPerShard+c.maxRowsPerShard/8 || c.overBudget()) {
@@ -152,27 +153,28 @@ func (c *cache[K]) addCleanIfAbsent(key K, row any, size int) any {
 }
 
 // putDirty makes row the latest version and marks it dirty.
-func (c *cache[K]) putDirty(key K, row any, size int, stored bool) (replaced any, growth int) {
+func (c *cache[K]) putDirty(key K, row any, size int, mayExistOnDisk bool) (replaced any, growth int) {
 	s := c.lockShard(key)
 	e := s.entries[key]
 	if e == nil {
-		e = &entry[K]{key: key, mayExistOnDisk: stored}
+		e = &entry[K]{key: key, mayExistOnDisk: mayExistOnDisk}
 		s.add(e)
 	}
-	old, wasClean := e.rowBytes, e.flushGen != c.nextFlushGen
+	oldSize, wasClean := e.rowBytes, e.flushGen != c.nextFlushGen
 	replaced = e.row
-	growth = size - old
+	growth = size - oldSize
 	e.row = row
 	e.flushGen = c.nextFlushGen
 	e.rowBytes = size
 	s.mu.Unlock()
-	c.recordRowResize(old, size)
+
+	c.recordRowResize(oldSize, size)
 	if wasClean {
 		c.dirtyEntries = append(c.dirtyEntries, e)
 		c.dirtyRowCount++
-		old = 0
+		oldSize = 0 // dirtyBytes does not include the old version
 	}
-	c.dirtyBytes += size - old
+	c.dirtyBytes += size - oldSize
 	return replaced, growth
 }
 
@@ -206,11 +208,10 @@ func (c *cache[K]) overLimits(s *shard[K]) bool {
 	return len(s.evictionRing) > c.maxRowsPerShard || c.overBudget()
 }
 
-// evictKey evicts the row with the given key. The second argument is the latest flush generation
-// that may be evicted. If the row was changed in a later generation, it stays in memory.
-func (c *cache[K]) evictKey(key K, evictable uint64) {
+// evictKey evicts the row with the given key, unless it was changed after the generation maxGen.
+func (c *cache[K]) evictKey(key K, maxGen uint64) {
 	s := c.lockShard(key)
-	if e := s.entries[key]; e != nil && e.flushGen <= evictable {
+	if e := s.entries[key]; e != nil && e.flushGen <= maxGen {
 		c.removeEntry(s, e)
 	}
 	s.mu.Unlock()
@@ -221,7 +222,9 @@ func (c *cache[K]) evictToLimits() {
 	if c.maxRowsPerShard == 0 {
 		return
 	}
-	first := c.committedGen.Load() // start at a different shard after each commit, so that evictions for maxBytes are spread over the shards
+
+	// Start at a different shard after each commit, so that evictions for maxBytes are spread over the shards.
+	first := c.committedGen.Load()
 	for i := range uint64(shardCount) {
 		s := &c.shards[(first+i)%shardCount]
 		s.mu.Lock()
@@ -236,6 +239,7 @@ func (c *cache[K]) evictToLimits() {
 // limits are met, or when no more rows can be evicted. The caller must hold the shard's lock.
 func (c *cache[K]) evictFromShard(s *shard[K]) {
 	evictable := c.maxEvictableGen()
+	// Two turns of the ring suffice, because the first one clears every recentlyUsed flag.
 	for tries := 2 * len(s.evictionRing); tries > 0 && len(s.evictionRing) > 0 && c.overLimits(s); tries-- {
 		if s.clockHand >= len(s.evictionRing) {
 			s.clockHand = 0
@@ -275,6 +279,7 @@ func (r *activeReaders) add(gen uint64) (remove func()) {
 		r.readerCountByGen = make(map[uint64]int)
 	}
 	r.readerCountByGen[gen]++
+
 	return func() {
 		r.mu.Lock()
 		defer r.mu.Unlock()

@@ -37,6 +37,7 @@ func (s *shard[K]) add(e *entry[K]) {
 // remove deletes an entry that is present.
 func (s *shard[K]) remove(e *entry[K]) {
 	delete(s.entries, e.key)
+
 	end := len(s.evictionRing) - 1
 	last := s.evictionRing[end]
 	s.evictionRing[e.ringIndex] = last

@@ -24,6 +24,7 @@ func WithSortedIndex[K comparable, V any](t *Table[K, V], compare func(a, b K) i
 	const degree = 16
 	var mu sync.Mutex
 	index := btree.NewG(degree, func(a, b indexItem[K]) bool { return compare(a.key, b.key) < 0 })
+
 	t.Observe(func(key K, _, row *V, _ int) {
 		mu.Lock()
 		defer mu.Unlock()
@@ -33,6 +34,7 @@ func WithSortedIndex[K comparable, V any](t *Table[K, V], compare func(a, b K) i
 			index.ReplaceOrInsert(indexItem[K]{key, row})
 		}
 	})
+
 	return SortedTable[K, V]{
 		TableOf: t,
 		RowsFrom: func(key K) iter.Seq[*V] {
@@ -40,7 +42,9 @@ func WithSortedIndex[K comparable, V any](t *Table[K, V], compare func(a, b K) i
 			defer mu.Unlock()
 			tree := index.Clone() // copy-on-write
 			return func(yield func(*V) bool) {
-				tree.AscendGreaterOrEqual(indexItem[K]{key: key}, func(item indexItem[K]) bool { return yield(item.row.(*V)) })
+				tree.AscendGreaterOrEqual(indexItem[K]{key: key}, func(item indexItem[K]) bool {
+					return yield(item.row.(*V))
+				})
 			}
 		},
 	}

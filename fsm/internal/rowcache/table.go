@@ -96,95 +96,107 @@ type TableOf[K comparable, P any] struct {
 
 // New returns an empty table.
 func New[K comparable, V any](cfg Config[K, V]) *Table[K, V] {
-	c := newCache(cfg.Hash, cfg.MaxRows, cfg.MaxBytes)
+	rows := newCache(cfg.Hash, cfg.MaxRows, cfg.MaxBytes)
 	var observers []func(K, *V, *V, int)
 	notify := func(key K, old, row *V, growth int) {
 		for _, f := range observers {
 			f(key, old, row, growth)
 		}
 	}
-	store := func(key K, row *V, size int, stored bool) {
-		replaced, growth := c.putDirty(key, row, size, stored)
+
+	store := func(key K, row *V, size int, mayExistOnDisk bool) {
+		replaced, growth := rows.putDirty(key, row, size, mayExistOnDisk)
 		old, _ := replaced.(*V)
 		notify(key, old, row, growth)
 	}
-	set := func(key K, row *V, stored bool) {
+
+	set := func(key K, row *V, mayExistOnDisk bool) {
 		size := 0
 		if row != nil {
 			size = cfg.RowBytes(row)
 		}
-		store(key, row, size, stored)
+		store(key, row, size, mayExistOnDisk)
 	}
-	t := &Table[K, V]{
-		Stats:             &c.Stats,
-		RetainFlushedRows: c.addReader,
-		CachedRowBytes:    c.cachedRowBytes,
+	table := &Table[K, V]{
+		Stats:             &rows.Stats,
+		RetainFlushedRows: rows.addReader,
+		CachedRowBytes:    rows.cachedRowBytes,
 		Put:               func(key K, row *V) { set(key, row, true) },
 		Insert:            func(key K, row *V) { set(key, row, false) },
 		Remove:            func(key K) { set(key, nil, true) },
 		Observe:           func(f func(K, *V, *V, int)) { observers = append(observers, f) },
 	}
-	t.CacheIfAbsent = func(key K, row *V) *V {
+
+	table.CacheIfAbsent = func(key K, row *V) *V {
 		size := cfg.RowBytes(row)
-		cached := c.addCleanIfAbsent(key, row, size).(*V)
+		cached := rows.addCleanIfAbsent(key, row, size).(*V)
 		if cached == row {
 			notify(key, nil, row, size)
 		}
 		return cached
 	}
-	t.PutGrown = func(key K, row *V, extraBytes int) {
-		if size, ok := c.cachedRowBytes(key); ok {
+
+	table.PutGrown = func(key K, row *V, extraBytes int) {
+		if size, ok := rows.cachedRowBytes(key); ok {
 			store(key, row, size+extraBytes, true)
 		} else {
-			t.Put(key, row)
+			table.Put(key, row)
 		}
 	}
-	t.Peek = func(key K) (*V, bool) {
-		row, ok := c.peek(key).(*V)
+
+	table.Peek = func(key K) (*V, bool) {
+		row, ok := rows.peek(key).(*V)
 		return row, ok
 	}
-	t.Row = func(key K) *V {
-		row, _ := t.Peek(key)
+
+	table.Row = func(key K) *V {
+		row, _ := table.Peek(key)
 		return row
 	}
-	t.Get = func(ctx context.Context, key K) (*V, error) {
-		if row, ok := c.peek(key).(*V); ok || cfg.Load == nil {
+
+	table.Get = func(ctx context.Context, key K) (*V, error) {
+		if row, ok := rows.peek(key).(*V); ok || cfg.Load == nil {
 			return row, nil
 		}
-		release := c.addReader()
+
+		release := rows.addReader()
 		defer release()
 		row, err := cfg.Load(ctx, key)
 		if err != nil || row == nil {
 			return nil, err
 		}
-		return t.CacheIfAbsent(key, row), nil
+		return table.CacheIfAbsent(key, row), nil
 	}
-	t.Each = func(f func(K, *V)) {
-		c.each(func(e *entry[K]) {
+
+	table.Each = func(f func(K, *V)) {
+		rows.each(func(e *entry[K]) {
 			if row := e.row.(*V); row != nil {
 				f(e.key, row)
 			}
 		})
 	}
-	t.EachDirty = func(f func(Change[K, V])) {
-		for _, e := range c.dirtyEntries {
+
+	table.EachDirty = func(f func(Change[K, V])) {
+		for _, e := range rows.dirtyEntries {
 			f(Change[K, V]{Key: e.key, Row: e.row.(*V), MayExistOnDisk: e.mayExistOnDisk})
 		}
 	}
-	t.TakeDirty = func(into []Change[K, V]) []Change[K, V] {
-		c.takeDirty(func(e *entry[K]) {
+
+	table.TakeDirty = func(into []Change[K, V]) []Change[K, V] {
+		rows.takeDirty(func(e *entry[K]) {
 			into = append(into, Change[K, V]{Key: e.key, Row: e.row.(*V), MayExistOnDisk: e.mayExistOnDisk})
 		})
 		return into
 	}
-	t.MarkFlushed = func(changes []Change[K, V]) {
-		evictable := c.markGenerationCommitted()
+
+	table.MarkFlushed = func(changes []Change[K, V]) {
+		evictable := rows.markGenerationCommitted()
 		for _, change := range changes {
 			if change.Row == nil || cfg.IsCold != nil && cfg.IsCold(change.Row) {
-				c.evictKey(change.Key, evictable)
+				rows.evictKey(change.Key, evictable)
 			}
 		}
-		c.evictToLimits()
+		rows.evictToLimits()
 	}
-	return t
+	return table
 }

@@ -32,6 +32,7 @@ func (s *Set) addBatchTable(cfg Config) {
 		key:        idKey[job.ID],
 		afterWrite: indexBatches,
 		load:       s.countBatches,
+
 		index: func(b *model.Batch) []any {
 			return []any{b.Namespace, int64(b.State), record.NullIfZero(int64(b.Parent))}
 		},

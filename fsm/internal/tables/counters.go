@@ -28,8 +28,10 @@ type counters[K comparable, V any] struct {
 // counterRowBytes is the approximate memory used by a row of counters.
 const counterRowBytes = 400
 
-// addCounters adds a table of counters. st.load must pass each stored row to updateRow.
-func addCounters[K comparable, V any, P record.DocumentPtr[V]](s *Set, st storage[K, V], onResize func(K, int)) *counters[K, V] {
+// addCounters adds a table of counters. store.load must pass each stored row to updateRow.
+func addCounters[K comparable, V any, P record.DocumentPtr[V]](s *Set, store storage[K, V],
+	onResize func(K, int),
+) *counters[K, V] {
 	c := &counters[K, V]{
 		rows:  map[K]*V{},
 		dirty: map[K]bool{},
@@ -38,17 +40,19 @@ func addCounters[K comparable, V any, P record.DocumentPtr[V]](s *Set, st storag
 			onResize(key, n)
 		},
 	}
+
 	markClean := func() {
 		c.dirty = map[K]bool{}
 		c.last = nil
 	}
+
 	var flushing []rowcache.Change[K, V]
 	s.add(table{
-		Spec:          st.Spec,
-		checkResident: decodeAll[V, P]("SELECT doc FROM " + st.Name),
+		Spec:          store.Spec,
+		checkResident: decodeAll[V, P]("SELECT doc FROM " + store.Name),
 		load: func(ctx context.Context) error {
 			defer markClean()
-			return st.load(ctx)
+			return store.load(ctx)
 		},
 		dirtyBytes: func() int { return counterRowBytes * len(c.dirty) },
 		takeDirty: func() int {
@@ -63,7 +67,7 @@ func addCounters[K comparable, V any, P record.DocumentPtr[V]](s *Set, st storag
 			markClean()
 			return len(flushing)
 		},
-		write: func(tx *database.Tx) error { return writeChanges[K, V, P](tx, st, flushing) },
+		write: func(tx *database.Tx) error { return writeChanges[K, V, P](tx, store, flushing) },
 	})
 	return c
 }
@@ -73,6 +77,7 @@ func addCounters[K comparable, V any, P record.DocumentPtr[V]](s *Set, st storag
 func updateRow[K comparable, V any](c *counters[K, V], key K, change func(*V) (keep bool)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	if c.last == nil || c.lastKey != key {
 		if c.rows[key] == nil {
 			c.rows[key] = new(V)
@@ -82,6 +87,7 @@ func updateRow[K comparable, V any](c *counters[K, V], key K, change func(*V) (k
 		c.last = c.rows[key]
 		c.dirty[key] = true
 	}
+
 	if !change(c.last) {
 		delete(c.rows, key)
 		c.last = nil
@@ -90,15 +96,15 @@ func updateRow[K comparable, V any](c *counters[K, V], key K, change func(*V) (k
 }
 
 // copyCounters returns a copy of the matching rows, in no particular order.
-func copyCounters[K comparable, V any](c *counters[K, V], match func(*V) bool) (list []V) {
+func copyCounters[K comparable, V any](c *counters[K, V], match func(*V) bool) (copies []V) {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
 	for _, row := range c.rows {
 		if match(row) {
-			list = append(list, copyRow(row))
+			copies = append(copies, copyRow(row))
 		}
 	}
-	return list
+	return copies
 }
 
 // copyRow returns a copy that later updates do not affect. A row needs a Clone method if updates modify

@@ -75,6 +75,7 @@ func (s *Set) addLogTables(cfg Config) {
 		RowBytes: RowBytes[record.LogManifest],
 		MaxRows:  4096,
 	})
+
 	s.LogChunks = addCache(s, storage[int64, model.LogChunk]{
 		Spec:     Spec{"log_chunks", "id", ""},
 		key:      idKey[int64],
@@ -85,10 +86,12 @@ func (s *Set) addLogTables(cfg Config) {
 		MaxRows:  1024,
 		MaxBytes: int64(cfg.MaxLogCacheBytes),
 	})
+
 	s.Ticks = uncached(s, storage[record.TickKey, model.Tick]{
 		Spec: Spec{"ticks", "schedule, seq", ""},
 		key:  func(k record.TickKey) []any { return []any{string(k.Schedule), k.Seq} },
 	})
+
 	s.Audit = uncached(s, storage[model.Key, model.AuditEntry]{
 		Spec:  Spec{"audit", "name", "id, namespace"},
 		key:   nameKey,

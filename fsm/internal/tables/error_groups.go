@@ -35,15 +35,15 @@ func (s *Set) addErrorGroupTable() {
 }
 
 // count adds a version of a group to the totals if sign is 1, and subtracts it if sign is -1.
-func (t *ErrorGroupTable) count(g *record.DeadLetterGroup, sign int) {
+func (t *ErrorGroupTable) count(group *record.DeadLetterGroup, sign int) {
 	switch {
-	case g == nil:
-	case g.Count != 0:
+	case group == nil:
+	case group.Count != 0:
 		t.GroupCount += sign
 	case sign > 0:
-		t.empty = append(t.empty, g)
+		t.empty = append(t.empty, group)
 	default:
-		t.empty = slices.DeleteFunc(t.empty, func(other *record.DeadLetterGroup) bool { return other == g })
+		t.empty = slices.DeleteFunc(t.empty, func(other *record.DeadLetterGroup) bool { return other == group })
 	}
 }
 
@@ -96,7 +96,7 @@ func (t *ErrorGroupTable) UpdateForJobChange(old, next *model.Job, now job.Time)
 		return
 	}
 	key := record.ErrorGroupKey(next.QueueKey(), next.ErrorGroup)
-	g := &record.DeadLetterGroup{
+	group := &record.DeadLetterGroup{
 		Namespace:     next.Namespace,
 		Queue:         next.Queue,
 		ID:            next.ErrorGroup,
@@ -105,22 +105,24 @@ func (t *ErrorGroupTable) UpdateForJobChange(old, next *model.Job, now job.Time)
 		FirstFailedAt: now,
 	}
 	if row, _ := t.Peek(key); row != nil {
-		g = new(*row)
+		group = new(*row)
 	}
-	g.Count++
+
+	group.Count++
 	if next.Owned() {
-		g.Owned++
+		group.Owned++
 	}
-	trend := record.ShiftTrend(g.Trend, g.LastFailedAt, now)
+
+	trend := record.ShiftTrend(group.Trend, group.LastFailedAt, now)
 	trend[0]++
-	g.Trend = trend[:]
-	g.LastFailedAt = now
-	g.NewestJob = next.ID
-	if f := next.Error; f != nil {
-		g.ErrorKind = f.Kind
-		g.NewestMessage = record.TruncateEventDetail(f.Message)
+	group.Trend = trend[:]
+	group.LastFailedAt = now
+	group.NewestJob = next.ID
+	if failure := next.Error; failure != nil {
+		group.ErrorKind = failure.Kind
+		group.NewestMessage = record.TruncateEventDetail(failure.Message)
 	}
-	t.Put(key, g)
+	t.Put(key, group)
 }
 
 // RemoveNamespace removes the groups of a namespace that has no jobs.
@@ -128,13 +130,14 @@ func (t *ErrorGroupTable) RemoveNamespace(namespace string) {
 	RemoveInNamespace(t.Table, namespace)
 }
 
-// keepEmpty stores g as an empty group. If there are then too many, it removes the one that failed
+// keepEmpty stores group as an empty group. If there are then too many, it removes the one that failed
 // least recently.
-func (t *ErrorGroupTable) keepEmpty(key model.Key, g record.DeadLetterGroup) {
-	g.Count = 0
-	g.Owned = 0
-	g.NewestMessage = ""
-	t.Put(key, &g)
+func (t *ErrorGroupTable) keepEmpty(key model.Key, group record.DeadLetterGroup) {
+	group.Count = 0
+	group.Owned = 0
+	group.NewestMessage = ""
+	t.Put(key, &group)
+
 	if len(t.empty) > maxEmptyGroups {
 		t.Remove(slices.MinFunc(t.empty, func(a, b *record.DeadLetterGroup) int {
 			return cmp.Or(cmp.Compare(a.LastFailedAt, b.LastFailedAt), cmp.Compare(a.Key(), b.Key()))

@@ -39,7 +39,7 @@ type HistoryTable struct {
 
 type series struct {
 	key   record.SeriesKey
-	stats [len(record.HistoryResolutions)]record.HistoryStats
+	stats [len(record.HistoryResolutions)]record.HistoryStats // of the open periods, starting with the minute
 	dirty bool
 }
 
@@ -85,18 +85,21 @@ func (t *HistoryTable) Advance(now job.Time) {
 	if p := &periods.open[0]; p.seq > 0 && now < p.Start.Add(p.Step) && now >= p.Start.Add(-record.MaxHistoryClockSkew) {
 		return
 	}
+
 	t.closeMinute()
 	for i := range periods.open {
-		p := &periods.open[i]
-		start := record.StartOfStep(now, p.Step)
-		if p.seq > 0 && p.Start == start {
+		open := &periods.open[i]
+		start := record.StartOfStep(now, open.Step)
+		if open.seq > 0 && open.Start == start {
 			return
 		}
-		periods.openNext(p, record.HistoryPeriod{Start: start})
+
+		periods.openNext(open, record.HistoryPeriod{Start: start})
 		for _, s := range t.byKey {
 			s.stats[i] = record.HistoryStats{}
 		}
 	}
+
 	// Even the coarsest period is new, so no series is active.
 	clear(t.byKey)
 	t.lastUsed = nil
@@ -149,6 +152,7 @@ func (t *HistoryTable) Edit(key record.SeriesKey) *record.HistoryStats {
 		}
 		t.lastUsed = s
 	}
+
 	if !s.dirty {
 		s.dirty = true
 		t.dirtySeries = append(t.dirtySeries, s)
@@ -182,6 +186,7 @@ func (t *HistoryTable) ensureSeries(key record.SeriesKey) *series {
 func (t *HistoryTable) RemoveNamespace(namespace string) {
 	maps.DeleteFunc(t.byKey, func(key record.SeriesKey, _ *series) bool { return key.Namespace == namespace })
 	t.lastUsed = nil
+
 	t.queueDirtySeries()
 	t.unflushed.rows = slices.DeleteFunc(t.unflushed.rows, func(r *historyRow) bool { return r.key.Namespace == namespace })
 	t.unflushed.deletedNamespaces = append(t.unflushed.deletedNamespaces, namespace)
@@ -213,13 +218,14 @@ func (t *HistoryTable) write(tx *database.Tx) error {
 			}
 		}
 	}
+
 	putSQL := t.putSQL()
-	for _, r := range t.flushing.rows {
-		doc, err := tx.EncodeWithChecksum(&r.stats)
+	for _, row := range t.flushing.rows {
+		doc, err := tx.EncodeWithChecksum(&row.stats)
 		if err != nil {
 			return err
 		}
-		if err := tx.Exec(putSQL, r.step, r.seq, r.key.Namespace, r.key.Type, r.key.Queue, r.key.Schedule, r.stats.Activity(), doc); err != nil {
+		if err := tx.Exec(putSQL, row.step, row.seq, row.key.Namespace, row.key.Type, row.key.Queue, row.key.Schedule, row.stats.Activity(), doc); err != nil {
 			return err
 		}
 	}

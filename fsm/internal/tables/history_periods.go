@@ -40,6 +40,7 @@ func (s *Set) addHistoryPeriodTable() {
 	for i, r := range record.HistoryResolutions {
 		t.open[i].HistoryResolution = r
 	}
+
 	s.HistoryPeriods = t
 	s.add(table{
 		Spec:          t.Spec,
@@ -60,14 +61,14 @@ func (t *HistoryPeriodTable) Uptime() record.HistoryPeriod { return t.uptime.His
 
 // RecordUptime records that a leader committed an entry at the given time on its clock.
 func (t *HistoryPeriodTable) RecordUptime(now job.Time, term, restoreIndex uint64) {
-	p := &t.uptime
+	uptime := &t.uptime
 	switch {
-	case p.seq == 0 || restoreIndex != p.RestoreIndex || !p.Continues(now, term):
-		t.openNext(p, record.HistoryPeriod{Start: now, End: now, Term: term, RestoreIndex: restoreIndex})
-	case term != p.Term || now >= p.End.Add(uptimePrecision):
-		p.End = max(p.End, now)
-		p.Term = term
-		t.dirty = append(t.dirty, *p)
+	case uptime.seq == 0 || restoreIndex != uptime.RestoreIndex || !uptime.Continues(now, term):
+		t.openNext(uptime, record.HistoryPeriod{Start: now, End: now, Term: term, RestoreIndex: restoreIndex})
+	case term != uptime.Term || now >= uptime.End.Add(uptimePrecision):
+		uptime.End = max(uptime.End, now)
+		uptime.Term = term
+		t.dirty = append(t.dirty, *uptime)
 	}
 }
 
@@ -82,6 +83,7 @@ func (t *HistoryPeriodTable) load(ctx context.Context) error {
 	for i := range t.open {
 		byStep[t.open[i].Step] = &t.open[i]
 	}
+
 	return t.db.ForEachRow(ctx, t.SelectAllSQL(), func(r database.RowScanner) error {
 		var step, seq int64
 		row, err := database.DecodeRow[record.HistoryPeriod](r, &step, &seq)
@@ -105,6 +107,7 @@ func (t *HistoryPeriodTable) write(tx *database.Tx) error {
 		if err := tx.Exec(t.putSQL(), int64(p.Step), p.seq, doc); err != nil {
 			return err
 		}
+
 		if p.seq <= p.Kept {
 			continue
 		}

@@ -55,10 +55,12 @@ func (w *payloadWriter) isMostlyRandomPayload(j *model.Job) bool {
 	if payload == nil || int64(len(payload)) < record.StoredJobSize(j)*3/4 {
 		return false
 	}
+
 	sample := payload[len(payload)/2:][:payloadSampleBytes]
 	if compress.ShannonEntropyBits(sample) < minRandomSampleBits {
 		return false
 	}
+
 	var err error
 	w.compressedSample, err = minlz.AppendEncoded(w.compressedSample[:0], sample, minlz.LevelFastest)
 	return err == nil && len(w.compressedSample) > len(sample)*7/8
@@ -80,20 +82,21 @@ func (w *payloadWriter) put(j *model.Job, row []driver.NamedValue, doc []byte) (
 	if payload == nil {
 		return false, nil
 	}
-	at := bytes.Index(doc, payload)
-	if at < 0 {
+	offset := bytes.Index(doc, payload)
+	if offset < 0 {
 		return false, nil
 	}
 	w.putPayloadStmt.Args[0].Value, w.putPayloadStmt.Args[1].Value = int64(j.ID), payload
 	if err := w.putPayloadStmt.Exec(); err != nil {
 		return false, err
 	}
+
 	args := w.insertJobStmt.Args
 	for i := range row {
 		args[i].Value = row[i].Value
 	}
-	args[record.DocColumnIndex].Value = append(doc[:at], doc[at+len(payload):]...)
-	args[len(row)].Value = int64(at)
+	args[record.DocColumnIndex].Value = append(doc[:offset], doc[offset+len(payload):]...)
+	args[len(row)].Value = int64(offset)
 	return true, w.insertJobStmt.Exec()
 }
 
@@ -112,6 +115,7 @@ func deleteUnusedPayloads(tx *database.Tx, changes []jobChange) error {
 		if !changes[i].MayExistOnDisk {
 			continue
 		}
+		// One statement covers all consecutive IDs.
 		first := changes[i].Key
 		for i+1 < len(changes) && changes[i+1].MayExistOnDisk && changes[i+1].Key == changes[i].Key+1 {
 			i++

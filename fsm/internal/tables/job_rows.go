@@ -16,7 +16,8 @@ var commonColumnIndexes = []int{0, 1, 2, 3, 4, 5, 6, record.DocColumnIndex}
 
 func insertJobsSQL(columns []string, rows int) string {
 	row := "(" + strings.Repeat("?, ", len(columns)-1) + "?)"
-	return "INSERT OR REPLACE INTO jobs (" + strings.Join(columns, ", ") + ") VALUES " + strings.Repeat(row+", ", rows-1) + row
+	return "INSERT OR REPLACE INTO jobs (" + strings.Join(columns, ", ") + ") VALUES " +
+		strings.Repeat(row+", ", rows-1) + row
 }
 
 // jobWriter inserts job rows using multi-row INSERT statements.
@@ -31,9 +32,10 @@ type jobWriter struct {
 // faster, because binding NULL to an unused column costs as much as binding a number.
 type jobInsertBuffer struct {
 	insertOneStmt, insertManyStmt *database.Statement
-	columnIndexes                 []int // the columns to insert, as indexes into the output of record.BindJobColumns; nil means all columns
-	bufferedRowCount              int
-	docBuffers                    [jobsPerInsert][]byte // reused between statements
+	// columnIndexes selects from the output of record.BindJobColumns. Nil means all columns.
+	columnIndexes    []int
+	bufferedRowCount int
+	docBuffers       [jobsPerInsert][]byte // reused between statements
 }
 
 // prepareStatements prepares the statements on first use.
@@ -41,20 +43,22 @@ func (w *jobWriter) prepareStatements(tx *database.Tx) error {
 	if w.scratchRow != nil {
 		return nil
 	}
-	all := strings.Split(record.JobColumnsSQL, ", ")
-	plain := make([]string, len(commonColumnIndexes))
+
+	allColumns := strings.Split(record.JobColumnsSQL, ", ")
+	commonColumns := make([]string, len(commonColumnIndexes))
 	for i, column := range commonColumnIndexes {
-		plain[i] = all[column]
+		commonColumns[i] = allColumns[column]
 	}
-	w.scratchRow = make([]driver.NamedValue, len(all))
+	w.scratchRow = make([]driver.NamedValue, len(allColumns))
 	w.commonColumnsInserter.columnIndexes = commonColumnIndexes
-	if err := w.payloads.prepare(tx, all); err != nil {
+
+	if err := w.payloads.prepare(tx, allColumns); err != nil {
 		return err
 	}
-	if err := w.allColumnsInserter.prepare(tx, all); err != nil {
+	if err := w.allColumnsInserter.prepare(tx, allColumns); err != nil {
 		return err
 	}
-	return w.commonColumnsInserter.prepare(tx, plain)
+	return w.commonColumnsInserter.prepare(tx, commonColumns)
 }
 
 func (b *jobInsertBuffer) prepare(tx *database.Tx, columns []string) (err error) {
@@ -68,28 +72,31 @@ func (b *jobInsertBuffer) prepare(tx *database.Tx, columns []string) (err error)
 
 func (w *jobWriter) put(j *model.Job) error {
 	record.BindJobColumns(w.scratchRow, j, nil)
-	b := &w.allColumnsInserter
+	buffer := &w.allColumnsInserter
 	if hasOnlyCommonColumns(w.scratchRow) {
-		b = &w.commonColumnsInserter
+		buffer = &w.commonColumnsInserter
 	}
-	doc, err := j.MarshalMsg(b.docBuffers[b.bufferedRowCount][:0])
+
+	doc, err := j.MarshalMsg(buffer.docBuffers[buffer.bufferedRowCount][:0])
 	if err != nil {
 		return fmt.Errorf("encode job %d: %w", j.ID, err)
 	}
+
 	separatePayload := !j.State.Terminal() || w.payloads.isMostlyRandomPayload(j)
 	awaitsPacking := segment.IsPackable(j) && len(doc) <= segment.MaxPackedJobBytes
 	if !separatePayload && !awaitsPacking {
 		doc = record.CompressDoc(doc)
 	}
 	doc = record.AppendChecksum(doc)
-	b.docBuffers[b.bufferedRowCount] = doc
+	buffer.docBuffers[buffer.bufferedRowCount] = doc
+
 	if separatePayload {
 		if written, err := w.payloads.put(j, w.scratchRow, doc); written || err != nil {
 			return err
 		}
 	}
 	w.scratchRow[record.DocColumnIndex].Value = doc
-	return b.put(w.scratchRow)
+	return buffer.put(w.scratchRow)
 }
 
 // hasOnlyCommonColumns reports whether all columns outside commonColumnIndexes are NULL.
@@ -112,6 +119,7 @@ func (b *jobInsertBuffer) put(row []driver.NamedValue) error {
 		}
 		to[i].Value = row[from].Value
 	}
+
 	b.bufferedRowCount++
 	if b.bufferedRowCount < jobsPerInsert {
 		return nil
@@ -138,6 +146,7 @@ func (b *jobInsertBuffer) insertBufferedRows() error {
 			return err
 		}
 	}
+
 	b.bufferedRowCount = 0
 	for i, doc := range b.docBuffers {
 		if cap(doc) > 64<<10 {

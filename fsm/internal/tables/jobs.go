@@ -43,6 +43,7 @@ func (s *Set) addJobTable(cfg Config) {
 		MaxRows:  cfg.MaxCachedJobs,
 		MaxBytes: int64(cfg.MaxJobCacheBytes),
 	})
+
 	s.Jobs = t
 	s.add(table{
 		Spec:       Spec{"jobs", "id", ""}, // jobWriter adds the index columns
@@ -66,10 +67,11 @@ func (t *JobTable) ReadStored(ctx context.Context, id job.ID) (*model.Job, error
 	// Check the block cache first. Neighboring jobs are often read one after another, so this job's
 	// block may already be cached. A cache hit needs no query of the jobs table, because a job is
 	// never stored in both a segment and that table.
-	p, epoch := t.segments.CachedJob(id)
-	if p != nil {
-		return p.Decode()
+	packed, epoch := t.segments.CachedJob(id)
+	if packed != nil {
+		return packed.Decode()
 	}
+
 	j, err := database.LookupDoc[model.Job](ctx, t.db, record.WithJobPayloads(sqlGetJob), int64(id))
 	if err == nil && j == nil {
 		j, err = t.segments.Read(ctx, t.db, id, epoch)
@@ -87,15 +89,16 @@ func (t *JobTable) ReadStored(ctx context.Context, id job.ID) (*model.Job, error
 // If the read fails, the result is also 0. Ignoring the error is safe, because it is reported
 // later, when a log entry needs the job.
 func (t *JobTable) JobBytesWithoutLoading(id job.ID) int {
-	if n, ok := t.CachedRowBytes(id); ok {
-		return n
+	if size, ok := t.CachedRowBytes(id); ok {
+		return size
 	}
-	var n int
+
+	var size int
 	var header []byte
-	if t.db.LookupRow(context.Background(), sqlJobSize, []any{int64(id)}, &n, &header) != nil {
+	if t.db.LookupRow(context.Background(), sqlJobSize, []any{int64(id)}, &size, &header) != nil {
 		return 0
 	}
-	return max(n, record.FrameContentSize(header))
+	return max(size, record.FrameContentSize(header))
 }
 
 // write stores the changed jobs. If an ID range has enough newly completed jobs, those jobs go into
@@ -107,6 +110,7 @@ func (t *JobTable) write(tx *database.Tx) error {
 	if err := t.rowWriter.prepareStatements(tx); err != nil {
 		return err
 	}
+
 	for len(changes) > 0 {
 		start := segment.RangeStart(changes[0].Key)
 		n := 1
@@ -118,6 +122,7 @@ func (t *JobTable) write(tx *database.Tx) error {
 		}
 		changes = changes[n:]
 	}
+
 	if err := t.rowWriter.insertBufferedRows(); err != nil {
 		return err
 	}
@@ -132,6 +137,7 @@ func (t *JobTable) writeRange(tx *database.Tx, changes []jobChange) error {
 	if err := t.removeOutdated(tx, changes); err != nil {
 		return err
 	}
+
 	pack := enoughToPack(changes)
 	for _, c := range changes {
 		var packed bool
@@ -181,8 +187,9 @@ func (t *JobTable) removeOutdated(tx *database.Tx, changes []jobChange) error {
 			t.outdatedIDs = append(t.outdatedIDs, c.Key)
 		}
 	}
-	n, err := segment.DeleteJobRows(tx, t.outdatedIDs)
-	if err != nil || n == len(t.outdatedIDs) {
+
+	deletedRows, err := segment.DeleteJobRows(tx, t.outdatedIDs)
+	if err != nil || deletedRows == len(t.outdatedIDs) {
 		return err
 	}
 	return t.segments.DeleteJobs(tx, t.outdatedIDs)

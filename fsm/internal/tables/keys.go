@@ -16,15 +16,15 @@ type KeyTable struct {
 
 // The table is not in Specs, because the way that keys are divided into rows differs between nodes.
 func (s *Set) addKeyTable(cfg Config) {
-	x := keyindex.New(s.db, cfg.MaxKeyIndexBytes)
-	s.IdempotencyAndDedupKeys = &KeyTable{x}
+	index := keyindex.New(s.db, cfg.MaxKeyIndexBytes)
+	s.IdempotencyAndDedupKeys = &KeyTable{index}
 	s.add(table{
 		Spec:        Spec{Name: "key_buckets"},
-		load:        x.Load,
-		dirtyBytes:  x.DirtyBytes,
-		takeDirty:   x.TakeDirty,
-		write:       x.Write,
-		markFlushed: x.MarkFlushed,
+		load:        index.Load,
+		dirtyBytes:  index.DirtyBytes,
+		takeDirty:   index.TakeDirty,
+		write:       index.Write,
+		markFlushed: index.MarkFlushed,
 	})
 }
 

@@ -18,7 +18,7 @@ type QueueTable struct {
 }
 
 func (s *Set) addQueueTable() {
-	st := storage[model.Key, record.QueueInfo]{
+	store := storage[model.Key, record.QueueInfo]{
 		Spec: Spec{"queues", "name", ""},
 		key:  nameKey,
 		load: func(ctx context.Context) error {
@@ -28,9 +28,10 @@ func (s *Set) addQueueTable() {
 			})
 		},
 	}
+
 	s.Queues = &QueueTable{
 		set: s,
-		counters: addCounters(s, st, func(key model.Key, n int) {
+		counters: addCounters(s, store, func(key model.Key, n int) {
 			namespace, _ := key.Split()
 			s.Usage(namespace).ResidentBytes.Add(int64(n) * counterRowBytes)
 		}),
@@ -49,6 +50,7 @@ func (t *QueueTable) update(key model.Key, change func(*record.QueueInfo)) {
 		if q.Name == "" {
 			q.Queue = EmptyQueue(key)
 		}
+
 		waiting := func() int64 { return q.CountsByState[job.Scheduled] + q.CountsByState[job.Pending] }
 		before := waiting()
 		change(q)
@@ -114,9 +116,9 @@ func (t *QueueTable) Get(key model.Key) (record.QueueInfo, bool) {
 
 // All returns every queue in key order, including deleted queues that still have jobs.
 func (t *QueueTable) All() []record.QueueInfo {
-	list := copyCounters(t.counters, func(*record.QueueInfo) bool { return true })
-	slices.SortFunc(list, func(a, b record.QueueInfo) int { return a.Key().Compare(b.Key()) })
-	return list
+	queues := copyCounters(t.counters, func(*record.QueueInfo) bool { return true })
+	slices.SortFunc(queues, func(a, b record.QueueInfo) int { return a.Key().Compare(b.Key()) })
+	return queues
 }
 
 // InNamespace is like All for one namespace, but does not sort the queues.

@@ -35,6 +35,7 @@ func (s *Set) addResultLogTable() {
 			return err
 		})
 	}
+
 	t.counters = addCounters(s, storage[resultLogKey, record.ResultLog]{
 		Spec: Spec{"result_logs", "name", ""},
 		load: load,

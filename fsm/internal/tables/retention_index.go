@@ -34,20 +34,23 @@ func indexReferences(tx *database.Tx, kind expiry.Kind, id job.ID, namespace str
 func indexJobs(tx *database.Tx, changes []jobChange) (err error) {
 	var view expiry.ReferenceView
 	for i := 0; i < len(changes) && err == nil; i++ {
-		switch c := &changes[i]; {
-		case c.Row == nil:
+		switch change := &changes[i]; {
+		case change.Row == nil:
 			for i+1 < len(changes) && changes[i+1].Row == nil && changes[i+1].Key == changes[i].Key+1 {
 				i++
 			}
-			err = errors.Join(expiry.DeleteReferences(tx, expiry.Job, c.Key, changes[i].Key), tx.Exec(sqlDeleteDependencies, int64(c.Key), int64(changes[i].Key)),
-				deleteStepRows(tx, c.Key, changes[i].Key))
-		case c.Row.State.Terminal():
-			err = errors.Join(replaceJobReferences(tx, view.Of(c.Row), c.MayExistOnDisk), indexDependencies(tx, c.Row))
-			if err == nil && c.Row.Trimmed {
-				err = deleteStepRows(tx, c.Key, c.Key)
+			err = errors.Join(expiry.DeleteReferences(tx, expiry.Job, change.Key, changes[i].Key), tx.Exec(sqlDeleteDependencies, int64(change.Key), int64(changes[i].Key)),
+				deleteStepRows(tx, change.Key, changes[i].Key))
+		case change.Row.State.Terminal():
+			err = errors.Join(
+				replaceJobReferences(tx, view.Of(change.Row), change.MayExistOnDisk),
+				indexDependencies(tx, change.Row),
+			)
+			if err == nil && change.Row.Trimmed {
+				err = deleteStepRows(tx, change.Key, change.Key)
 			}
 		default:
-			err = indexDependencies(tx, c.Row)
+			err = indexDependencies(tx, change.Row)
 		}
 	}
 	return err
@@ -77,6 +80,7 @@ func indexDependencies(tx *database.Tx, j *model.Job) error {
 	if j.State == job.Completed {
 		return tx.Exec(sqlDeleteDependencies, int64(j.ID), int64(j.ID))
 	}
+
 	for i, id := range j.DependsOn.Jobs {
 		n, err := tx.ExecCount("INSERT OR IGNORE INTO open_dependencies VALUES (?, ?)", int64(j.ID), int64(id))
 		if err != nil || i == 0 && n == 0 { // depends_on is immutable, so if its first ID is indexed, all are
@@ -108,6 +112,7 @@ func indexRuns(tx *database.Tx, changes []rowcache.Change[job.ID, model.Run]) er
 			return err
 		}
 	}
+
 	for _, c := range changes { // a second pass, because the child runs must be indexed first
 		if err := holdChildRuns(tx, c.Row); err != nil {
 			return err
@@ -181,6 +186,7 @@ func indexBatch(tx *database.Tx, id job.ID, b *model.Batch) error {
 	if b == nil {
 		return expiry.DeleteReferences(tx, expiry.Batch, id, id)
 	}
+
 	if b.State.Ended() {
 		e := expiry.OfBatch(b)
 		if err := e.Insert(tx, expiry.Batch); err != nil {

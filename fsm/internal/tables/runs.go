@@ -26,13 +26,16 @@ func (s *Set) addRunTables(cfg Config) {
 		MaxRows:  maxCachedWorkflowVersions,
 		MaxBytes: maxBytes,
 	})
+
 	s.Runs = addCache(s, storage[job.ID, model.Run]{
 		Spec:       Spec{"runs", "id", "namespace, workflow, state, parent, wake, key, acts"},
 		key:        idKey[job.ID],
 		afterWrite: indexRuns,
 		index: func(r *model.Run) []any {
 			return []any{
-				r.Namespace, r.Workflow, int64(r.State), record.NullIfZero(int64(record.ParentRunID(r))), record.NullIfZero(int64(record.RunWakeTime(r))),
+				r.Namespace, r.Workflow, int64(r.State),
+				record.NullIfZero(int64(record.ParentRunID(r))),
+				record.NullIfZero(int64(record.RunWakeTime(r))),
 				record.RunConcurrencyKeyColumn(r), record.NullIfZero(record.NeedsLeaderColumn(r)),
 			}
 		},
@@ -43,6 +46,7 @@ func (s *Set) addRunTables(cfg Config) {
 		MaxBytes: 2 * maxBytes,
 		IsCold:   func(r *model.Run) bool { return r.State.Ended() },
 	})
+
 	s.RunItems = &RunItemTable{addCache(s, storage[job.StepRef, model.RunItem]{
 		Spec:       Spec{"run_items", "run, step, item", "state"},
 		afterWrite: indexRunItems,

@@ -140,8 +140,8 @@ type FlushInfo struct {
 
 // TakeDirty collects the dirty rows for Write and returns their number. It must not run while a log
 // entry is being applied.
-func (s *Set) TakeDirty(f FlushInfo) (rows int) {
-	s.Jobs.currentFlush = f
+func (s *Set) TakeDirty(flush FlushInfo) (rows int) {
+	s.Jobs.currentFlush = flush
 	for _, t := range s.tables {
 		rows += t.takeDirty()
 	}

@@ -15,13 +15,13 @@ type Spec struct {
 var addedInSchemaVersion = map[string]int{}
 
 // Specs returns the tables of a schema version that hold one document for each key.
-func Specs(version int) (list []Spec) {
+func Specs(version int) (specs []Spec) {
 	for _, t := range newSet(nil, Config{}).tables {
 		if t.KeyColumns != "" && addedInSchemaVersion[t.Name] <= version {
-			list = append(list, t.Spec)
+			specs = append(specs, t.Spec)
 		}
 	}
-	return list
+	return specs
 }
 
 func (s Spec) columns() string {

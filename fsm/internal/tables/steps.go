@@ -26,6 +26,7 @@ func (s *Set) addStepTables(cfg Config) {
 		key:   func(k StepKey) []any { return []any{int64(k.Job), k.Step} },
 		index: func(step *jobcodec.Step) []any { return []any{int64(step.Number)} },
 	})
+
 	s.JobChildren = addCache(s, storage[StepKey, jobcodec.Child]{
 		Spec:  Spec{"job_children", "job, step, item", "state"},
 		key:   func(k StepKey) []any { return []any{int64(k.Job), k.Step, int64(k.Index)} },

@@ -38,6 +38,7 @@ func (t *StoredBytesTable) StorePending() {
 		next.Bytes += old.Bytes
 		next.LiveBytes += old.LiveBytes
 	}
+
 	if next == zero {
 		t.rows.Remove(key)
 	} else {

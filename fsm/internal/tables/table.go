@@ -45,32 +45,35 @@ func nameKey(k model.Key) []any  { return []any{string(k)} }
 func idKey[T ~int64](id T) []any { return []any{int64(id)} }
 
 // addCache adds a table whose rows are in a row cache.
-func addCache[K comparable, V any, P record.DocumentPtr[V]](s *Set, st storage[K, V], cfg rowcache.Config[K, V]) *rowcache.Table[K, V] {
+func addCache[K comparable, V any, P record.DocumentPtr[V]](
+	s *Set, store storage[K, V], cfg rowcache.Config[K, V],
+) *rowcache.Table[K, V] {
 	var checkResident func(context.Context, database.Queryer) error
 	if cfg.MaxRows == 0 {
-		checkResident = decodeAll[V, P]("SELECT doc FROM " + st.Name)
+		checkResident = decodeAll[V, P]("SELECT doc FROM " + store.Name)
 	} else {
-		query := st.byKeySQL("SELECT doc")
+		query := store.byKeySQL("SELECT doc")
 		cfg.Load = func(ctx context.Context, key K) (*V, error) {
-			row, err := database.LookupDoc[V, P](ctx, s.db, query, st.key(key)...)
+			row, err := database.LookupDoc[V, P](ctx, s.db, query, store.key(key)...)
 			if err != nil {
-				err = fmt.Errorf("read row %v of %s: %w", key, st.Name, err)
+				err = fmt.Errorf("read row %v of %s: %w", key, store.Name, err)
 			}
 			return row, err
 		}
 	}
+
 	rows := rowcache.New(cfg)
 	var flushing []rowcache.Change[K, V]
 	s.add(table{
-		Spec:          st.Spec,
-		load:          st.load,
+		Spec:          store.Spec,
+		load:          store.load,
 		checkResident: checkResident,
 		dirtyBytes:    rows.Stats.DirtyBytes,
 		takeDirty: func() int {
 			flushing = rows.TakeDirty(flushing[:0])
 			return len(flushing)
 		},
-		write: func(tx *database.Tx) error { return writeChanges[K, V, P](tx, st, flushing) },
+		write: func(tx *database.Tx) error { return writeChanges[K, V, P](tx, store, flushing) },
 		markFlushed: func() {
 			rows.MarkFlushed(flushing)
 			clear(flushing)
@@ -91,7 +94,7 @@ func decodeAll[V any, P record.DocumentPtr[V]](query string) func(context.Contex
 
 // resident adds a table that is kept entirely in memory, and whose key is a name.
 func resident[V any, P record.DocumentPtr[V]](s *Set, name string) (rows *rowcache.Table[model.Key, V]) {
-	st := storage[model.Key, V]{
+	store := storage[model.Key, V]{
 		Spec: Spec{name, "name", ""},
 		key:  nameKey,
 		load: func(ctx context.Context) error {
@@ -101,7 +104,8 @@ func resident[V any, P record.DocumentPtr[V]](s *Set, name string) (rows *rowcac
 			})
 		},
 	}
-	rows = addCache[model.Key, V, P](s, st, rowcache.Config[model.Key, V]{Hash: hashKey, RowBytes: RowBytes[V, P]})
+
+	rows = addCache[model.Key, V, P](s, store, rowcache.Config[model.Key, V]{Hash: hashKey, RowBytes: RowBytes[V, P]})
 	rows.Observe(func(_ model.Key, _, _ *V, growth int) { s.residentBytes.Add(int64(growth)) })
 	return rows
 }
@@ -122,23 +126,26 @@ func OperationSize(o *model.Operation) int {
 }
 
 // writeChanges inserts, replaces or deletes one row for each change.
-func writeChanges[K comparable, V any, P record.DocumentPtr[V]](tx *database.Tx, st storage[K, V], changes []rowcache.Change[K, V]) error {
+func writeChanges[K comparable, V any, P record.DocumentPtr[V]](
+	tx *database.Tx, store storage[K, V], changes []rowcache.Change[K, V],
+) error {
 	if len(changes) == 0 {
 		return nil
 	}
-	putSQL, deleteSQL := st.putSQL(), st.byKeySQL("DELETE")
-	for _, c := range changes {
-		query, columns := deleteSQL, st.key(c.Key)
-		if c.Row != nil {
-			doc, err := tx.Encode(P(c.Row))
+
+	putSQL, deleteSQL := store.putSQL(), store.byKeySQL("DELETE")
+	for _, change := range changes {
+		query, columns := deleteSQL, store.key(change.Key)
+		if change.Row != nil {
+			doc, err := tx.Encode(P(change.Row))
 			if err != nil {
-				return fmt.Errorf("encode a row of %s: %w", st.Name, err)
+				return fmt.Errorf("encode a row of %s: %w", store.Name, err)
 			}
-			if st.compress {
+			if store.compress {
 				doc = record.CompressDoc(doc)
 			}
-			if st.index != nil {
-				columns = append(columns, st.index(c.Row)...)
+			if store.index != nil {
+				columns = append(columns, store.index(change.Row)...)
 			}
 			query = putSQL
 			columns = append(columns, record.AppendChecksum(doc))
@@ -147,10 +154,11 @@ func writeChanges[K comparable, V any, P record.DocumentPtr[V]](tx *database.Tx,
 			return err
 		}
 	}
-	if st.afterWrite == nil {
+
+	if store.afterWrite == nil {
 		return nil
 	}
-	return st.afterWrite(tx, changes)
+	return store.afterWrite(tx, changes)
 }
 
 // hashSeed may be random, because it affects only the layout in memory.
@@ -162,34 +170,34 @@ func hashKey(k model.Key) uint32 { return uint32(maphash.String(hashSeed, string
 func hashID[T ~int64 | ~uint64](id T) uint32 { return uint32(id) }
 
 // RemoveWhere deletes the rows of a resident table for which match returns true.
-func RemoveWhere[V any](r *rowcache.Table[model.Key, V], match func(*V) bool) {
+func RemoveWhere[V any](rows *rowcache.Table[model.Key, V], match func(*V) bool) {
 	var keys []model.Key
-	r.Each(func(k model.Key, x *V) {
-		if match(x) {
+	rows.Each(func(k model.Key, row *V) {
+		if match(row) {
 			keys = append(keys, k)
 		}
 	})
 	for _, k := range keys {
-		r.Remove(k)
+		rows.Remove(k)
 	}
 }
 
 // RemoveInNamespace deletes the rows of a resident table whose keys are in the given namespace.
-func RemoveInNamespace[V any](r *rowcache.Table[model.Key, V], namespace string) {
+func RemoveInNamespace[V any](rows *rowcache.Table[model.Key, V], namespace string) {
 	var keys []model.Key
-	r.Each(func(k model.Key, _ *V) {
+	rows.Each(func(k model.Key, _ *V) {
 		if name, _ := k.Split(); name == namespace {
 			keys = append(keys, k)
 		}
 	})
 	for _, k := range keys {
-		r.Remove(k)
+		rows.Remove(k)
 	}
 }
 
 // uncached adds a table that keeps only its unflushed rows in memory.
-func uncached[K comparable, V any, P record.DocumentPtr[V]](s *Set, st storage[K, V]) *rowcache.Table[K, V] {
-	return addCache[K, V, P](s, st, rowcache.Config[K, V]{
+func uncached[K comparable, V any, P record.DocumentPtr[V]](s *Set, store storage[K, V]) *rowcache.Table[K, V] {
+	return addCache[K, V, P](s, store, rowcache.Config[K, V]{
 		Hash:     func(k K) uint32 { return uint32(maphash.Comparable(hashSeed, k)) },
 		RowBytes: RowBytes[V, P],
 		MaxRows:  1,

@@ -56,25 +56,27 @@ func (t *TypeCountTable) UpdateJobCounts(old, next *model.Job, now job.Time) {
 	if next != nil && (old == nil || old.Queue != next.Queue) {
 		next.ExcludedFromTypeCounts = len(t.rows) >= MaxCountedTypes && t.rows[typeKeyOf(next)] == nil
 	}
+
 	if next != nil && !next.ExcludedFromTypeCounts {
-		updateRow(t.counters, typeKeyOf(next), func(c *record.JobTypeCounts) bool {
-			c.Namespace = next.Namespace
-			c.Queue = next.Queue
-			c.Type = next.Type
-			c.CountsByState[next.State]++
+		updateRow(t.counters, typeKeyOf(next), func(counts *record.JobTypeCounts) bool {
+			counts.Namespace = next.Namespace
+			counts.Queue = next.Queue
+			counts.Type = next.Type
+			counts.CountsByState[next.State]++
 			switch {
 			case next.State == job.Completed:
-				record.CountRecent(&c.RecentCompleted, now)
+				record.CountRecent(&counts.RecentCompleted, now)
 			case old != nil && next.Failures > old.Failures:
-				record.CountRecent(&c.RecentFailed, now)
+				record.CountRecent(&counts.RecentFailed, now)
 			}
 			return true
 		})
 	}
+
 	if old != nil && !old.ExcludedFromTypeCounts {
-		updateRow(t.counters, typeKeyOf(old), func(c *record.JobTypeCounts) bool {
-			c.CountsByState[old.State]--
-			return c.CountsByState != [10]int64{}
+		updateRow(t.counters, typeKeyOf(old), func(counts *record.JobTypeCounts) bool {
+			counts.CountsByState[old.State]--
+			return counts.CountsByState != [10]int64{}
 		})
 	}
 }
@@ -85,11 +87,11 @@ func typeKeyOf(j *model.Job) record.QueueTypeKey {
 
 // InNamespace returns the counts for a namespace, sorted by queue and type.
 func (t *TypeCountTable) InNamespace(namespace string) []record.JobTypeCounts {
-	list := copyCounters(t.counters, func(c *record.JobTypeCounts) bool { return c.Namespace == namespace })
-	slices.SortFunc(list, func(a, b record.JobTypeCounts) int {
+	counts := copyCounters(t.counters, func(c *record.JobTypeCounts) bool { return c.Namespace == namespace })
+	slices.SortFunc(counts, func(a, b record.JobTypeCounts) int {
 		return cmp.Or(cmp.Compare(a.Queue, b.Queue), cmp.Compare(a.Type, b.Type))
 	})
-	return list
+	return counts
 }
 
 // TotalsByType returns each type's job counts, summed over all queues. The Name field of each
@@ -97,18 +99,19 @@ func (t *TypeCountTable) InNamespace(namespace string) []record.JobTypeCounts {
 func (t *TypeCountTable) TotalsByType() []record.QueueInfo {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
+
 	indexByType := make(map[string]int)
-	var list []record.QueueInfo
-	for key, r := range t.rows {
+	var totals []record.QueueInfo
+	for key, row := range t.rows {
 		i, ok := indexByType[key.Type]
 		if !ok {
-			i = len(list)
+			i = len(totals)
 			indexByType[key.Type] = i
-			list = append(list, record.QueueInfo{Queue: model.Queue{Name: key.Type}})
+			totals = append(totals, record.QueueInfo{Queue: model.Queue{Name: key.Type}})
 		}
-		for s := range r.CountsByState {
-			list[i].CountsByState[s] += r.CountsByState[s]
+		for state := range row.CountsByState {
+			totals[i].CountsByState[state] += row.CountsByState[state]
 		}
 	}
-	return list
+	return totals
 }

@@ -51,6 +51,7 @@ func namespaced[V any, P record.DocumentPtr[V]](s *Set, name string) *rowcache.T
 		if join, _ := any(cmp.Or(next, old)).(*model.JoinToken); join != nil {
 			namespace = join.Namespace // the key is only the token's ID
 		}
+
 		u := s.Usage(namespace)
 		u.ResidentBytes.Add(int64(growth))
 		u.count(old, -1)
