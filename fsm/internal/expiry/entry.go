@@ -107,6 +107,7 @@ func OfJob(j *model.Job) Entry {
 	if j.IdempotencyKey != "" {
 		e.Class |= hasKey
 	}
+
 	e.KeptUntil = record.KeptUntil(j)
 	if e.KeptUntil != 0 || j.IdempotencyKey != "" {
 		e.At = j.CreatedAt
@@ -127,6 +128,7 @@ func OfRun(r *model.Run) Entry {
 		state = job.TimedOut
 	default:
 	}
+
 	e := newEntry(r.ID, r.Namespace, state, r.FinishedAt, r.OwnRetention())
 	if r.RetentionIsDefault {
 		e.Class |= hoursBetween(e.At, e.At.Add(r.Retention)) << keptShift
@@ -154,19 +156,20 @@ func (e *Entry) Insert(tx *database.Tx, kind Kind) error {
 		held = 1
 	}
 	return tx.Exec("INSERT OR REPLACE INTO expiry (kind, id, place, class, at, base, unique_until, held, finished_at) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)",
-		int64(kind), int64(e.ID), e.Place, int64(e.Class), int64(e.At), int64(e.Base), int64(e.KeptUntil), held, int64(e.finishedAt))
+		int64(kind), int64(e.ID), e.Place, int64(e.Class),
+		int64(e.At), int64(e.Base), int64(e.KeptUntil), held, int64(e.finishedAt))
 }
 
-// ForEach calls f for every entry in the table expiry.
-func ForEach(ctx context.Context, q database.Queryer, f func(Kind, Entry)) error {
+// ForEach calls visit for every entry in the table expiry.
+func ForEach(ctx context.Context, db database.Queryer, visit func(Kind, Entry)) error {
 	const query = "SELECT kind, id, place, class, at, base, unique_until, held = 1, finished_at FROM expiry"
-	return database.ForEachRow(ctx, q, query, func(r database.RowScanner) error {
+	return database.ForEachRow(ctx, db, query, func(row database.RowScanner) error {
 		var kind Kind
 		var e Entry
-		if err := r.Scan(&kind, &e.ID, &e.Place, &e.Class, &e.At, &e.Base, &e.KeptUntil, &e.Held, &e.finishedAt); err != nil {
+		if err := row.Scan(&kind, &e.ID, &e.Place, &e.Class, &e.At, &e.Base, &e.KeptUntil, &e.Held, &e.finishedAt); err != nil {
 			return err
 		}
-		f(kind, e)
+		visit(kind, e)
 		return nil
 	})
 }
@@ -183,20 +186,21 @@ type Summary []Entry
 
 // Add adds a job to the summary.
 func (s *Summary) Add(j *model.Job) {
-	e := OfJob(j)
-	if len(*s) > 0 && e.finishedAt != 0 { // only the first entry has a finish time, so that the segment is listed once
+	entry := OfJob(j)
+	if len(*s) > 0 && entry.finishedAt != 0 { // only the first entry has a finish time, so that the segment is listed once
 		first := &(*s)[0]
-		first.finishedAt, e.finishedAt = min(cmp.Or(first.finishedAt, e.finishedAt), e.finishedAt), 0
+		first.finishedAt, entry.finishedAt = min(cmp.Or(first.finishedAt, entry.finishedAt), entry.finishedAt), 0
 	}
+
 	for i := range *s {
-		if x := &(*s)[i]; x.Group == e.Group {
-			x.At = min(x.At, e.At)
-			x.Base = min(x.Base, e.Base)
-			x.KeptUntil = min(x.KeptUntil, e.KeptUntil)
+		if existing := &(*s)[i]; existing.Group == entry.Group {
+			existing.At = min(existing.At, entry.At)
+			existing.Base = min(existing.Base, entry.Base)
+			existing.KeptUntil = min(existing.KeptUntil, entry.KeptUntil)
 			return
 		}
 	}
-	*s = append(*s, e)
+	*s = append(*s, entry)
 }
 
 // Insert indexes the segment with the given ID. A trigger removes the entries when the segment is deleted.

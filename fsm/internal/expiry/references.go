@@ -95,7 +95,8 @@ func AppendDigests(digests []string, doc []byte) []string {
 // AddReferences indexes the digests in a document that belongs to the given job, run or batch.
 func AddReferences(tx *database.Tx, kind Kind, id job.ID, namespace string, doc []byte) error {
 	for _, digest := range IndexedDigests(doc) {
-		err := tx.Exec("INSERT OR IGNORE INTO artifact_refs (kind, id, hash) VALUES (?, ?, ?)", int64(kind), int64(id), ReferenceHash(namespace, digest))
+		err := tx.Exec("INSERT OR IGNORE INTO artifact_refs (kind, id, hash) VALUES (?, ?, ?)",
+			int64(kind), int64(id), ReferenceHash(namespace, digest))
 		if err != nil {
 			return err
 		}

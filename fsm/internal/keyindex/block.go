@@ -47,6 +47,7 @@ func (b *block) decode(doc []byte) error {
 	if b.lastPrefix > maxPrefix || b.firstPrefix > b.lastPrefix || b.lastChange > 1<<62 {
 		return damaged("a row has an invalid header")
 	}
+
 	n := len(doc) / entrySize
 	b.entries = slices.Grow(b.entries[:0], n)[:n]
 	for i := range b.entries {

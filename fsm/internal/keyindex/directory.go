@@ -38,11 +38,11 @@ func emptyDirectory() directory {
 func (d *directory) hasBucketRows() bool { return d.buckets[0].lastChange != 0 }
 
 // load reads the list of buckets and their pending changes, but not the buckets' entries.
-func (d *directory) load(ctx context.Context, q database.Queryer) error {
+func (d *directory) load(ctx context.Context, db database.Queryer) error {
 	*d = directory{}
-	err := database.ForEachRow(ctx, q, sqlListBuckets, func(r database.RowScanner) error {
+	err := database.ForEachRow(ctx, db, sqlListBuckets, func(row database.RowScanner) error {
 		h, n := header{lastPrefix: maxPrefix}, len(d.buckets)
-		if r.Scan(&h.firstPrefix, &h.lastChange) != nil || h.lastChange == 0 || (n == 0) != (h.firstPrefix == 0) {
+		if row.Scan(&h.firstPrefix, &h.lastChange) != nil || h.lastChange == 0 || (n == 0) != (h.firstPrefix == 0) {
 			return errBucketMismatch
 		}
 		if n > 0 {
@@ -57,30 +57,31 @@ func (d *directory) load(ctx context.Context, q database.Queryer) error {
 	if err != nil {
 		return err
 	}
+
 	if len(d.buckets) == 0 {
 		*d = emptyDirectory()
 	}
-	return d.loadChanges(ctx, q)
+	return d.loadChanges(ctx, db)
 }
 
 // loadChanges reads key_changes, which must have no gaps after the oldest bucket's last change.
-func (d *directory) loadChanges(ctx context.Context, q database.Queryer) error {
+func (d *directory) loadChanges(ctx context.Context, db database.Queryer) error {
 	oldest, newest := changeRange(d.buckets)
-	var b block
-	err := database.ForEachRow(ctx, q, sqlListChanges, func(r database.RowScanner) error {
+	var changes block
+	err := database.ForEachRow(ctx, db, sqlListChanges, func(row database.RowScanner) error {
 		var column int64
-		doc, err := r.ScanDoc(&column)
+		doc, err := row.ScanDoc(&column)
 		if err == nil {
-			err = b.decode(doc)
+			err = changes.decode(doc)
 		}
 		if err != nil {
 			return err
 		}
-		if column != sqlInt(b.lastChange) || b.lastChange-uint64(len(b.entries)) > max(oldest, d.lastChange) {
+		if column != sqlInt(changes.lastChange) || changes.lastChange-uint64(len(changes.entries)) > max(oldest, d.lastChange) {
 			return errMissingChanges
 		}
-		d.addPending(&b)
-		d.lastChange = b.lastChange
+		d.addPending(&changes)
+		d.lastChange = changes.lastChange
 		return nil
 	})
 	if err == nil && d.lastChange < newest {
@@ -117,37 +118,39 @@ func (d *directory) addPending(changes *block) {
 	}
 }
 
-// ForEach checks the stored index and calls f for every key, in digest order. q must provide a
+// ForEach checks the stored index and calls f for every key, in digest order. db must provide a
 // consistent view of the database. f must not retain its argument.
-func ForEach(ctx context.Context, q database.Queryer, f func(*Entry)) error {
-	var d directory
-	if err := d.load(ctx, q); err != nil {
+func ForEach(ctx context.Context, db database.Queryer, f func(*Entry)) error {
+	var dir directory
+	if err := dir.load(ctx, db); err != nil {
 		return err
 	}
-	var b block
-	rest := d.buckets
-	visit := func() {
-		b.merge(rest[0].pending)
-		for i := range b.entries {
-			f(&b.entries[i])
+
+	var current block
+	rest := dir.buckets
+	visitBucket := func() {
+		current.merge(rest[0].pending)
+		for i := range current.entries {
+			f(&current.entries[i])
 		}
 		rest = rest[1:]
 	}
-	if !d.hasBucketRows() {
-		visit()
+	if !dir.hasBucketRows() {
+		visitBucket()
 	}
-	err := database.ForEachRow(ctx, q, sqlAllBuckets, func(r database.RowScanner) error {
-		doc, err := r.ScanDoc()
+
+	err := database.ForEachRow(ctx, db, sqlAllBuckets, func(row database.RowScanner) error {
+		doc, err := row.ScanDoc()
 		if err == nil {
-			err = b.decode(doc)
+			err = current.decode(doc)
 		}
 		if err != nil {
 			return err
 		}
-		if len(rest) == 0 || b.header != rest[0].header {
+		if len(rest) == 0 || current.header != rest[0].header {
 			return errBucketMismatch
 		}
-		visit()
+		visitBucket()
 		return nil
 	})
 	if err == nil && len(rest) > 0 {

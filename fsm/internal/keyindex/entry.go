@@ -104,16 +104,18 @@ func upsert(entries, changes []Entry) []Entry {
 	unmerged := len(entries)
 	entries = append(entries, changes...)
 	merged := len(entries) // the result grows backward from the end
+
 	for _, change := range slices.Backward(changes) {
-		at, found := search(entries[:unmerged], change.Key)
-		larger := entries[at:unmerged]
+		position, found := search(entries[:unmerged], change.Key)
+		larger := entries[position:unmerged]
 		if found {
 			larger = larger[1:]
 		}
+
 		merged -= len(larger) + 1
 		copy(entries[merged+1:], larger)
 		entries[merged] = change
-		unmerged = at
+		unmerged = position
 	}
 	return slices.Delete(entries, unmerged, merged)
 }
@@ -138,6 +140,7 @@ func (f *filter) mayContain(key Digest) bool {
 	return f[word]&mask == mask
 }
 
+// filterBits selects a word with the top six bits of the suffix, and five bits in it with six bits each.
 func filterBits(key Digest) (word, mask uint64) {
 	s := key.suffix
 	return s >> 58, 1<<(s>>1&63) | 1<<(s>>7&63) | 1<<(s>>13&63) | 1<<(s>>19&63) | 1<<(s>>25&63)

@@ -64,6 +64,7 @@ func (x *Index) rotationChanges() int {
 func (x *Index) TakeDirty() int {
 	x.mu.Lock()
 	defer x.mu.Unlock()
+
 	x.flushing = x.dirty
 	x.dirty = changeSet{}
 	return len(x.flushing.entries)
@@ -74,6 +75,7 @@ func (x *Index) Write(tx *database.Tx) error {
 	if len(x.flushing.entries) == 0 {
 		return nil
 	}
+
 	changes := slices.Clone(x.flushing.entries)
 	slices.SortFunc(changes, func(a, b Entry) int { return a.Key.compare(b.Key) })
 	w := writer{tx: tx, lastChange: x.lastChange}
@@ -84,6 +86,7 @@ func (x *Index) Write(tx *database.Tx) error {
 		if err := tx.Exec(sqlAddChanges, sqlInt(w.lastChange), w.doc); err != nil {
 			return err
 		}
+
 		x.mu.Lock()
 		x.addPending(&row)
 		x.mu.Unlock()
@@ -92,13 +95,14 @@ func (x *Index) Write(tx *database.Tx) error {
 }
 
 func (x *Index) advanceRotation(w *writer, changeCount int) error {
-	r, total := &x.rotation, x.rotationChanges()
-	r.credit = min(r.credit+changeCount, total)
-	for group := range slices.Chunk(x.buckets[r.next:], bucketsPerRewrite) {
-		cost := total / len(x.buckets) * len(group)
-		if r.credit < cost {
+	rot, rotationLength := &x.rotation, x.rotationChanges()
+	rot.credit = min(rot.credit+changeCount, rotationLength)
+	for group := range slices.Chunk(x.buckets[rot.next:], bucketsPerRewrite) {
+		cost := rotationLength / len(x.buckets) * len(group)
+		if rot.credit < cost {
 			break
 		}
+
 		if err := w.takeBuckets(group); err != nil {
 			return err
 		}
@@ -106,16 +110,19 @@ func (x *Index) advanceRotation(w *writer, changeCount int) error {
 		if err != nil {
 			return err
 		}
-		r.credit -= cost
-		r.replacedCount += len(group)
-		r.replacements = append(r.replacements, added...)
+
+		rot.credit -= cost
+		rot.replacedCount += len(group)
+		rot.replacements = append(rot.replacements, added...)
 	}
-	if r.replacedCount == 0 {
+
+	if rot.replacedCount == 0 {
 		return nil
 	}
-	before, _ := changeRange(x.buckets[:r.next])
-	after, _ := changeRange(x.buckets[r.next+r.replacedCount:])
-	return w.tx.Exec(sqlTrimChanges, sqlInt(min(before, after, w.lastChange)))
+
+	oldestBefore, _ := changeRange(x.buckets[:rot.next])
+	oldestAfter, _ := changeRange(x.buckets[rot.next+rot.replacedCount:])
+	return w.tx.Exec(sqlTrimChanges, sqlInt(min(oldestBefore, oldestAfter, w.lastChange)))
 }
 
 // MarkFlushed switches to the rewritten buckets. Call it after the transaction has committed.
@@ -124,24 +131,27 @@ func (x *Index) MarkFlushed() {
 	defer x.mu.Unlock()
 	x.lastChange += uint64(len(x.flushing.entries))
 	x.flushing = changeSet{}
-	r := &x.rotation
-	if r.replacedCount == 0 {
+
+	rot := &x.rotation
+	if rot.replacedCount == 0 {
 		return
 	}
-	for i := range r.replacedCount {
-		if x.buckets[r.next+i].filter != nil {
+
+	for i := range rot.replacedCount {
+		if x.buckets[rot.next+i].filter != nil {
 			x.filterCount--
 		}
 	}
-	x.buckets = slices.Replace(x.buckets, r.next, r.next+r.replacedCount, r.replacements...)
-	for i := range r.replacements {
+	x.buckets = slices.Replace(x.buckets, rot.next, rot.next+rot.replacedCount, rot.replacements...)
+	for i := range rot.replacements {
 		if x.filterCount < x.maxFilters() {
 			x.filterCount++
 		} else {
-			x.buckets[r.next+i].filter = nil
+			x.buckets[rot.next+i].filter = nil
 		}
 	}
-	*r = rotation{next: (r.next + len(r.replacements)) % len(x.buckets), credit: r.credit}
+
+	*rot = rotation{next: (rot.next + len(rot.replacements)) % len(x.buckets), credit: rot.credit}
 }
 
 // writer rewrites buckets in one transaction.
@@ -160,6 +170,7 @@ func (w *writer) takeBuckets(group []bucket) error {
 		w.entries = row.entries
 		return nil
 	}
+
 	w.entries = w.entries[:0]
 	first, last := sqlInt(group[0].firstPrefix), sqlInt(group[len(group)-1].lastPrefix)
 	err := w.tx.Query(sqlReadBuckets, []int64{first, last}, func(values []driver.Value) error {
@@ -174,6 +185,7 @@ func (w *writer) takeBuckets(group []bucket) error {
 		if len(group) == 0 || row.header != group[0].header {
 			return errBucketMismatch
 		}
+
 		row.merge(group[0].pending)
 		w.entries = append(w.entries, row.entries...)
 		group = group[1:]
@@ -202,6 +214,7 @@ func (w *writer) addBuckets(firstPrefix, lastPrefix uint64) ([]bucket, error) {
 			firstPrefix = rest[0].Key.prefix
 			row.lastPrefix = firstPrefix - 1
 		}
+
 		w.doc = row.encode(w.doc)
 		if err := w.tx.Exec(sqlAddBucket, sqlInt(row.firstPrefix), sqlInt(row.lastChange), w.doc); err != nil {
 			return nil, err

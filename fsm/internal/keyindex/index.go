@@ -54,27 +54,31 @@ func (x *Index) Load(ctx context.Context) error {
 func (x *Index) Set(key Digest, owner Owner) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	d := &x.dirty
-	if i, ok := d.positions[key]; ok {
-		d.entries[i].Owner = owner
+
+	dirty := &x.dirty
+	if i, ok := dirty.positions[key]; ok {
+		dirty.entries[i].Owner = owner
 		return
 	}
-	if d.positions == nil {
-		d.positions = make(map[Digest]int, len(x.flushing.entries))
+
+	if dirty.positions == nil {
+		dirty.positions = make(map[Digest]int, len(x.flushing.entries))
 	}
-	d.positions[key] = len(d.entries)
-	d.entries = append(d.entries, Entry{key, owner})
+	dirty.positions[key] = len(dirty.entries)
+	dirty.entries = append(dirty.entries, Entry{key, owner})
 }
 
 // Get returns the owner of a key, or the zero Owner if there is none. It runs at most one query.
 func (x *Index) Get(ctx context.Context, key Digest) (Owner, error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
+
 	for _, changes := range [...]*changeSet{&x.dirty, &x.flushing} {
 		if i, ok := changes.positions[key]; ok {
 			return changes.entries[i].Owner, nil
 		}
 	}
+
 	b := x.bucketOf(key)
 	if i, ok := search(b.pending, key); ok {
 		return b.pending[i].Owner, nil

@@ -13,27 +13,29 @@ import (
 // Check validates the stored rows against these rules:
 //   - The expiry clock (see requestTime) never decreases from one row to the next.
 //   - A row refers only to log indexes and job IDs that have been issued.
-func Check(ctx context.Context, q database.Queryer, lastIndex uint64, lastID job.ID) error {
-	var before job.Duration
-	return database.ForEachRow(ctx, q, sqlAllRequestRows, func(r database.RowScanner) error {
+func Check(ctx context.Context, db database.Queryer, lastIndex uint64, lastID job.ID) error {
+	var previousClock job.Duration
+	return database.ForEachRow(ctx, db, sqlAllRequestRows, func(row database.RowScanner) error {
 		var index int64
-		doc, err := r.ScanDoc(&index)
+		doc, err := row.ScanDoc(&index)
 		if err != nil {
 			return err
 		}
-		good := index > 0 && uint64(index) <= lastIndex
-		at, err := decodeResults(index, doc, func(at requestTime, result *storedResult) {
-			validTTL := result.expiresAt >= at.expiryClock && result.expiresAt-at.expiryClock <= command.RequestTTL
-			good = good && validTTL && idsWereIssued(lastID, &result.firstPartResult, result.partCount)
+
+		isValid := index > 0 && uint64(index) <= lastIndex
+		recordedAt, err := decodeResults(index, doc, func(recordedAt requestTime, result *storedResult) {
+			validTTL := result.expiresAt >= recordedAt.expiryClock && result.expiresAt-recordedAt.expiryClock <= command.RequestTTL
+			isValid = isValid && validTTL && idsWereIssued(lastID, &result.firstPartResult, result.partCount)
 		})
 		if err != nil {
 			return err
 		}
-		inRange := at.entryTime >= 0 && max(at.entryTime, job.Time(at.expiryClock)) <= record.MaxTimestamp
-		if !good || !inRange || at.expiryClock < before {
+
+		inRange := recordedAt.entryTime >= 0 && max(recordedAt.entryTime, job.Time(recordedAt.expiryClock)) <= record.MaxTimestamp
+		if !isValid || !inRange || recordedAt.expiryClock < previousClock {
 			return fmt.Errorf("the stored request results for log entry %d have an invalid index, time or job ID", index)
 		}
-		before = at.expiryClock
+		previousClock = recordedAt.expiryClock
 		return nil
 	})
 }

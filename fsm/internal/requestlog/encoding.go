@@ -71,15 +71,15 @@ func (s *storedResult) resultFor(part uint32) command.Result {
 	return r
 }
 
-// appendOrMergeResult appends r to list, or merges r into the last element if r continues that
+// appendOrMergeResult appends r to results, or merges r into the last element if r continues that
 // element's sequence. For example, if the last element records that parts 0 to 2 created jobs 10 to
 // 12, a result in which part 3 created job 13 is merged.
-func appendOrMergeResult(list []storedResult, r *storedResult) []storedResult {
-	if n := len(list); n > 0 && r.continues(&list[n-1]) {
-		list[n-1].partCount++
-		return list
+func appendOrMergeResult(results []storedResult, r *storedResult) []storedResult {
+	if n := len(results); n > 0 && r.continues(&results[n-1]) {
+		results[n-1].partCount++
+		return results
 	}
-	return append(list, *r)
+	return append(results, *r)
 }
 
 // rowFormatVersion is the first byte of an encoded row.
@@ -97,47 +97,50 @@ var errMalformedRequestRow = errors.New("malformed row of request results")
 // encodeResults encodes the results of one log entry. The encoding starts with the format byte, the
 // entry's time and the expiry clock. Each result then has its key, request digest, first part
 // number, part count, TTL and value.
-func encodeResults(at requestTime, list []storedResult) ([]byte, error) {
+func encodeResults(recordedAt requestTime, results []storedResult) ([]byte, error) {
 	const usualResultBytes = 48
-	b := slices.Grow(encodeRowHeader(at), len(list)*usualResultBytes)
-	for i := range list {
-		result := &list[i]
-		b = append(b, result.key[:]...)
-		b = append(b, result.requestDigest[:]...)
-		b = binary.AppendUvarint(b, uint64(result.firstPart))
-		b = binary.AppendUvarint(b, uint64(result.partCount))
-		b = binary.AppendVarint(b, int64(result.expiresAt-at.expiryClock))
-		r := result.firstPartResult
+	doc := slices.Grow(encodeRowHeader(recordedAt), len(results)*usualResultBytes)
+	for i := range results {
+		result := &results[i]
+		doc = append(doc, result.key[:]...)
+		doc = append(doc, result.requestDigest[:]...)
+		doc = binary.AppendUvarint(doc, uint64(result.firstPart))
+		doc = binary.AppendUvarint(doc, uint64(result.partCount))
+		doc = binary.AppendVarint(doc, int64(result.expiresAt-recordedAt.expiryClock))
+
+		value := result.firstPartResult
 		// Index is already the row's key, and a retry never returns the other three fields.
-		r.Index = 0
-		r.Dispatched = false
-		r.Run = 0
-		r.Transitioned = false
+		value.Index = 0
+		value.Dispatched = false
+		value.Run = 0
+		value.Transitioned = false
+
 		switch {
-		case isJobOnlyResult(&r):
-			b = append(b, encodingJobID)
-			b = binary.AppendUvarint(b, uint64(r.Job))
+		case isJobOnlyResult(&value):
+			doc = append(doc, encodingJobID)
+			doc = binary.AppendUvarint(doc, uint64(value.Job))
 			continue
-		case areConsecutive(r.Jobs):
-			b = append(b, encodingJobRange)
-			b = binary.AppendUvarint(b, uint64(r.Jobs[0]))
-			b = binary.AppendUvarint(b, uint64(len(r.Jobs)))
-			r.Jobs = nil
+		case areConsecutive(value.Jobs):
+			doc = append(doc, encodingJobRange)
+			doc = binary.AppendUvarint(doc, uint64(value.Jobs[0]))
+			doc = binary.AppendUvarint(doc, uint64(len(value.Jobs)))
+			value.Jobs = nil
 		default:
-			b = append(b, encodingFullResult)
+			doc = append(doc, encodingFullResult)
 		}
+
 		var err error
-		b, err = r.MarshalMsg(b)
+		doc, err = value.MarshalMsg(doc)
 		if err != nil {
 			return nil, err
 		}
 	}
-	return b, nil
+	return doc, nil
 }
 
-func encodeRowHeader(at requestTime) []byte {
-	b := binary.AppendVarint([]byte{rowFormatVersion}, int64(at.entryTime))
-	return binary.AppendVarint(b, int64(at.expiryClock))
+func encodeRowHeader(recordedAt requestTime) []byte {
+	b := binary.AppendVarint([]byte{rowFormatVersion}, int64(recordedAt.entryTime))
+	return binary.AppendVarint(b, int64(recordedAt.expiryClock))
 }
 
 // areConsecutive reports whether jobs is a non-empty sequence of consecutive IDs.
@@ -150,14 +153,17 @@ func areConsecutive(jobs []job.ID) bool {
 	return len(jobs) > 0
 }
 
-// decodeResults calls f for each result in a row, and returns the time at which the row was
-// recorded. The result passed to f is reused after f returns.
-func decodeResults(index int64, b []byte, f func(at requestTime, result *storedResult)) (at requestTime, _ error) {
-	r := resultReader{unread: b}
+// decodeResults calls visit for each result in a row, and returns the time at which the row was
+// recorded. The result passed to visit is reused after visit returns.
+func decodeResults(index int64, doc []byte,
+	visit func(recordedAt requestTime, result *storedResult),
+) (recordedAt requestTime, _ error) {
+	r := resultReader{unread: doc}
 	if r.byte() != rowFormatVersion {
-		return at, errMalformedRequestRow
+		return recordedAt, errMalformedRequestRow
 	}
-	at = requestTime{entryTime: job.Time(r.varint()), expiryClock: job.Duration(r.varint())}
+	recordedAt = requestTime{entryTime: job.Time(r.varint()), expiryClock: job.Duration(r.varint())}
+
 	var result storedResult
 	for len(r.unread) > 0 && !r.malformed {
 		result = storedResult{}
@@ -165,18 +171,20 @@ func decodeResults(index int64, b []byte, f func(at requestTime, result *storedR
 		copy(result.requestDigest[:], r.bytes(len(result.requestDigest)))
 		result.firstPart = r.uint32()
 		result.partCount = r.uint32()
-		result.expiresAt = at.expiryClock + job.Duration(r.varint())
+		result.expiresAt = recordedAt.expiryClock + job.Duration(r.varint())
 		r.readResult(&result.firstPartResult)
 		result.firstPartResult.Index = uint64(index)
+
 		if r.malformed || result.partCount == 0 {
 			break
 		}
-		f(at, &result)
+		visit(recordedAt, &result)
 	}
+
 	if r.malformed {
-		return at, errMalformedRequestRow
+		return recordedAt, errMalformedRequestRow
 	}
-	return at, nil
+	return recordedAt, nil
 }
 
 // resultReader decodes a row. It sets malformed if the data is truncated or invalid.
@@ -231,29 +239,30 @@ func (r *resultReader) uint32() uint32 {
 	return uint32(x)
 }
 
-func (r *resultReader) readResult(to *command.Result) {
+func (r *resultReader) readResult(result *command.Result) {
 	switch kind := r.byte(); kind {
 	case encodingJobID:
-		to.Job = job.ID(r.uvarint())
+		result.Job = job.ID(r.uvarint())
 	case encodingJobRange, encodingFullResult:
-		var first, n uint64
+		var firstJob, count uint64
 		if kind == encodingJobRange {
-			first = r.uvarint()
-			n = r.uvarint()
-			if n > command.MaxItemsPerEntry {
+			firstJob = r.uvarint()
+			count = r.uvarint()
+			if count > command.MaxItemsPerEntry {
 				r.malformed = true
 				return
 			}
 		}
-		rest, err := to.UnmarshalMsg(r.unread)
+
+		rest, err := result.UnmarshalMsg(r.unread)
 		if err != nil {
 			r.malformed = true
 			r.unread = nil
 			return
 		}
 		r.unread = rest
-		for i := range n {
-			to.Jobs = append(to.Jobs, job.ID(first+i))
+		for i := range count {
+			result.Jobs = append(result.Jobs, job.ID(firstJob+i))
 		}
 	default:
 		r.malformed = true
@@ -262,11 +271,11 @@ func (r *resultReader) readResult(to *command.Result) {
 
 // continues reports whether s is the next part of the same request, and created the next job.
 func (s *storedResult) continues(last *storedResult) bool {
-	a, b := &last.firstPartResult, &s.firstPartResult
+	lastResult, result := &last.firstPartResult, &s.firstPartResult
 	sameRequest := last.key == s.key && last.requestDigest == s.requestDigest && last.expiresAt == s.expiresAt
-	if !sameRequest || a.Index != b.Index || s.firstPart != last.firstPart+last.partCount {
+	if !sameRequest || lastResult.Index != result.Index || s.firstPart != last.firstPart+last.partCount {
 		return false
 	}
-	nextJob := a.Job != 0 && b.Job == a.Job+job.ID(last.partCount)
-	return nextJob && isJobOnlyResult(a) && isJobOnlyResult(b)
+	nextJob := lastResult.Job != 0 && result.Job == lastResult.Job+job.ID(last.partCount)
+	return nextJob && isJobOnlyResult(lastResult) && isJobOnlyResult(result)
 }

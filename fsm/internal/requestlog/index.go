@@ -41,6 +41,7 @@ func (r *requestIndex) add(key requestKey, row int64, now job.Duration) {
 		})
 		n++
 	}
+
 	g := r.generations[n-1]
 	if g.usedSlots >= len(g.slots)/8*7 {
 		g.grow()
@@ -77,17 +78,16 @@ func (g *indexGeneration) grow() {
 	}
 }
 
-// candidateRows finds the rows that may contain results for key, and appends their log indexes to
-// the given slice. It omits consecutive duplicates. It also omits expired rows, which are those
-// with a log index up to and including "dropped".
-func (r *requestIndex) candidateRows(to []int64, key requestKey, dropped int64) []int64 {
+// candidateRows appends the log indexes of the rows that may contain results for key. It omits
+// consecutive duplicates, and the rows up to and including expiredThrough.
+func (r *requestIndex) candidateRows(rows []int64, key requestKey, expiredThrough int64) []int64 {
 	for _, g := range r.generations {
 		hash := key.hash()
 		for i := g.homeSlot(hash); g.slots[i] != 0; {
 			if slot := g.slots[i]; uint32(slot>>32) == hash {
 				row := g.firstLogIndex + int64(uint32(slot)) - 1
-				if n := len(to); row > dropped && (n == 0 || to[n-1] != row) {
-					to = append(to, row)
+				if n := len(rows); row > expiredThrough && (n == 0 || rows[n-1] != row) {
+					rows = append(rows, row)
 				}
 			}
 			i++
@@ -96,13 +96,13 @@ func (r *requestIndex) candidateRows(to []int64, key requestKey, dropped int64) 
 			}
 		}
 	}
-	return to
+	return rows
 }
 
 // dropExpiredGenerations removes the generations whose rows have all expired. Its argument is the
 // log index of the last expired row.
-func (r *requestIndex) dropExpiredGenerations(dropped int64) {
-	for len(r.generations) > 0 && r.generations[0].lastLogIndex <= dropped {
+func (r *requestIndex) dropExpiredGenerations(expiredThrough int64) {
+	for len(r.generations) > 0 && r.generations[0].lastLogIndex <= expiredThrough {
 		r.generations[0] = nil
 		r.generations = r.generations[1:]
 	}

@@ -83,31 +83,32 @@ type requestResults struct {
 }
 
 // ReplayOrReject reports whether the state machine must skip an item. If so, it stores the item's
-// result in r. An item is skipped in these cases:
+// result in result. An item is skipped in these cases:
 //   - The item has already been applied. The result is the original result.
 //   - The item's request ID was used for a different request. The result is an error.
-//   - The request ID is new, and the request log is full. The result
-//     is an error.
-func (l *Log) ReplayOrReject(it *command.Item, r *command.Result, index uint64, now job.Time) (bool, error) {
-	if err := l.lookUpAndCacheResults(it.Request.ID, l.clockAt(now)); err != nil {
+//   - The request ID is new, and the request log is full. The result is an error.
+func (l *Log) ReplayOrReject(item *command.Item, result *command.Result, index uint64, now job.Time) (bool, error) {
+	if err := l.lookUpAndCacheResults(item.Request.ID, l.clockAt(now)); err != nil {
 		return false, err
 	}
+
 	for i := range l.lastLookup.results {
-		result := &l.lastLookup.results[i]
-		if result.requestDigest != it.Request.Digest {
+		stored := &l.lastLookup.results[i]
+		if stored.requestDigest != item.Request.Digest {
 			l.reusedIDCount++
-			*r = command.Result{Index: index, Err: errRequestReused(it.Request.ID)}
+			*result = command.Result{Index: index, Err: errRequestReused(item.Request.ID)}
 			return true, nil
 		}
-		if result.coversPart(it.RequestPart) {
-			*r = result.resultFor(it.RequestPart)
+		if stored.coversPart(item.RequestPart) {
+			*result = stored.resultFor(item.RequestPart)
 			return true, nil
 		}
 	}
-	if len(l.lastLookup.results) == 0 && l.isFullFor(it) {
+
+	if len(l.lastLookup.results) == 0 && l.isFullFor(item) {
 		l.rejectedCount++
 		l.entryHadFullRejection = true
-		*r = command.Result{Index: index, Err: errRequestsFull(l.maxBytes)}
+		*result = command.Result{Index: index, Err: errRequestsFull(l.maxBytes)}
 		return true, nil
 	}
 	return false, nil
@@ -115,8 +116,8 @@ func (l *Log) ReplayOrReject(it *command.Item, r *command.Result, index uint64, 
 
 // isFullFor reports whether an item's new request ID must be rejected. Token-file administrators
 // may exceed the limit by a sixteenth, so that they can revoke the token that filled it.
-func (l *Log) isFullFor(it *command.Item) bool {
-	if strings.HasPrefix(it.Actor, access.FilePrefix) {
+func (l *Log) isFullFor(item *command.Item) bool {
+	if strings.HasPrefix(item.Actor, access.FilePrefix) {
 		return l.storedBytes >= l.maxBytes+l.maxBytes/16
 	}
 	return l.storedBytes >= l.maxBytes
@@ -143,6 +144,7 @@ func (l *Log) lookUpAndCacheResults(id string, now requestTime) error {
 	if l.lastLookup.id == id {
 		return nil
 	}
+
 	l.lastLookup.id = ""
 	l.lastLookup.key = keyOfRequest(id)
 	l.lastLookup.results = l.lastLookup.results[:0]
@@ -151,6 +153,7 @@ func (l *Log) lookUpAndCacheResults(id string, now requestTime) error {
 	if err != nil {
 		return err
 	}
+
 	for i := range l.currentEntryResults {
 		if l.currentEntryResults[i].key == l.lastLookup.key {
 			l.lastLookup.results = append(l.lastLookup.results, l.currentEntryResults[i])
@@ -162,31 +165,31 @@ func (l *Log) lookUpAndCacheResults(id string, now requestTime) error {
 
 // findStoredResults looks up the results that earlier log entries stored for a request. It appends
 // the unexpired results to the given slice.
-func (l *Log) findStoredResults(to []storedResult, key requestKey, clock job.Duration) ([]storedResult, error) {
+func (l *Log) findStoredResults(results []storedResult, key requestKey, clock job.Duration) ([]storedResult, error) {
 	for _, row := range l.index.candidateRows(nil, key, l.expiredThroughIndex) {
 		doc, err := l.readRow(row)
 		if err == nil {
 			_, err = decodeResults(row, doc, func(_ requestTime, r *storedResult) {
 				if r.key == key && r.expiresAt > clock {
-					to = append(to, *r)
+					results = append(results, *r)
 				}
 			})
 		}
 		if err != nil {
-			return to, fmt.Errorf("read request results of log entry %d: %w", row, err)
+			return results, fmt.Errorf("read request results of log entry %d: %w", row, err)
 		}
 	}
-	return to, nil
+	return results, nil
 }
 
 // Add records the result of an item that was applied. Call it after ReplayOrReject has returned false.
-func (l *Log) Add(it *command.Item, r *command.Result, now job.Time) {
+func (l *Log) Add(item *command.Item, r *command.Result, now job.Time) {
 	result := storedResult{
 		key:             l.lastLookup.key,
-		requestDigest:   it.Request.Digest,
-		firstPart:       it.RequestPart,
+		requestDigest:   item.Request.Digest,
+		firstPart:       item.RequestPart,
 		partCount:       1,
-		expiresAt:       l.clockAt(now).expiryClock + it.Request.TTL,
+		expiresAt:       l.clockAt(now).expiryClock + item.Request.TTL,
 		firstPartResult: *r,
 	}
 	l.currentEntryResults = appendOrMergeResult(l.currentEntryResults, &result)
@@ -207,6 +210,7 @@ func (l *Log) FinishEntry(index uint64, now job.Time) error {
 	if len(l.currentEntryResults) == 0 && (!full || next.expiryClock < l.lastRecordedAt.expiryClock+minClockStepWhenFull) {
 		return nil
 	}
+
 	l.lastRecordedAt = next
 	l.dropExpiredRows()
 	doc, err := encodeResults(l.lastRecordedAt, l.currentEntryResults)
@@ -215,31 +219,32 @@ func (l *Log) FinishEntry(index uint64, now job.Time) error {
 	}
 	row := unflushedRow{logIndex: int64(index), doc: doc}
 	l.uncommittedRows = append(l.uncommittedRows, row)
-	sum := requestRowSummary{
+	summary := requestRowSummary{
 		logIndex:   row.logIndex,
 		recordedAt: l.lastRecordedAt,
 		bytes:      int32(len(doc) + record.ChecksumSize + sqliteRowOverhead),
 	} // bounded by the size of a log entry
 	for i := range l.currentEntryResults {
-		l.indexResult(&sum, &l.currentEntryResults[i])
+		l.indexResult(&summary, &l.currentEntryResults[i])
 	}
-	l.appendSummary(sum)
+	l.appendSummary(summary)
+
 	clear(l.currentEntryResults)
 	l.currentEntryResults = l.currentEntryResults[:0]
 	return nil
 }
 
 // indexResult adds a result to the index and to its row's summary.
-func (l *Log) indexResult(sum *requestRowSummary, r *storedResult) {
-	sum.resultCount++
-	sum.expiresAt = max(sum.expiresAt, r.expiresAt)
-	l.index.add(r.key, sum.logIndex, sum.recordedAt.expiryClock)
+func (l *Log) indexResult(summary *requestRowSummary, r *storedResult) {
+	summary.resultCount++
+	summary.expiresAt = max(summary.expiresAt, r.expiresAt)
+	l.index.add(r.key, summary.logIndex, summary.recordedAt.expiryClock)
 }
 
-func (l *Log) appendSummary(sum requestRowSummary) {
-	l.rowSummaries = append(l.rowSummaries, sum)
-	l.resultCount += int64(sum.resultCount)
-	l.storedBytes += int64(sum.bytes)
+func (l *Log) appendSummary(summary requestRowSummary) {
+	l.rowSummaries = append(l.rowSummaries, summary)
+	l.resultCount += int64(summary.resultCount)
+	l.storedBytes += int64(summary.bytes)
 }
 
 // dropExpiredRows drops the oldest rows, stopping at the first row with an unexpired result. All
@@ -252,6 +257,7 @@ func (l *Log) dropExpiredRows() {
 		l.expiredThroughIndex = l.rowSummaries[n].logIndex
 		n++
 	}
+
 	if n == 0 {
 		return
 	}
@@ -297,15 +303,16 @@ func (l *Log) Stats(now job.Time) Stats {
 // Result returns the stored result for one part of a request, and reports whether it was found. The
 // parameter "now" is the time of the last applied entry. Result returns an error if the ID was used
 // for a different request.
-func (l *Log) Result(r *command.IdempotentRequest, part uint32, now job.Time) (command.Result, bool, error) {
-	found, err := l.findStoredResults(nil, keyOfRequest(r.ID), l.clockAt(now).expiryClock)
+func (l *Log) Result(request *command.IdempotentRequest, part uint32, now job.Time) (command.Result, bool, error) {
+	found, err := l.findStoredResults(nil, keyOfRequest(request.ID), l.clockAt(now).expiryClock)
 	if err != nil {
 		return command.Result{}, false, err
 	}
+
 	for i := range found {
 		switch result := &found[i]; {
-		case result.requestDigest != r.Digest:
-			return command.Result{}, false, errRequestReused(r.ID)
+		case result.requestDigest != request.Digest:
+			return command.Result{}, false, errRequestReused(request.ID)
 		case result.coversPart(part):
 			return result.resultFor(part), true, nil
 		}

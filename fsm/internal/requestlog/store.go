@@ -61,17 +61,18 @@ func Load(ctx context.Context, db *database.DB, maxBytes int64) (*Log, error) {
 
 // indexLoadedRow adds a row from SQLite to the index. Rows must be added oldest first.
 func (l *Log) indexLoadedRow(row int64, doc []byte) error {
-	sum := requestRowSummary{logIndex: row, bytes: int32(len(doc) + record.ChecksumSize + sqliteRowOverhead)} // bounded by the size of a log entry
-	at, err := decodeResults(row, doc, func(at requestTime, r *storedResult) {
-		sum.recordedAt = at
-		l.indexResult(&sum, r)
+	summary := requestRowSummary{logIndex: row, bytes: int32(len(doc) + record.ChecksumSize + sqliteRowOverhead)} // bounded by the size of a log entry
+	recordedAt, err := decodeResults(row, doc, func(recordedAt requestTime, r *storedResult) {
+		summary.recordedAt = recordedAt
+		l.indexResult(&summary, r)
 	})
 	if err != nil {
 		return fmt.Errorf("log entry %d: %w", row, err)
 	}
-	sum.recordedAt = at
-	l.lastRecordedAt = at
-	l.appendSummary(sum)
+
+	summary.recordedAt = recordedAt
+	l.lastRecordedAt = recordedAt
+	l.appendSummary(summary)
 	return nil
 }
 
@@ -81,6 +82,7 @@ func (l *Log) readRow(row int64) ([]byte, error) {
 	if i, ok := slices.BinarySearchFunc(l.uncommittedRows, row, func(r unflushedRow, row int64) int { return int(r.logIndex - row) }); ok {
 		return l.uncommittedRows[i].doc, nil
 	}
+
 	var doc []byte
 	err := l.db.LookupRow(context.Background(), sqlGetRequestRow, []any{row}, &doc)
 	if err == nil {

@@ -98,16 +98,17 @@ func (n *nameSet) columnValue() any {
 // add adds a job to the segment. Jobs must be added in ascending ID order. If the job's document is
 // too large, add returns false without adding the job.
 func (b *segmentBuilder) add(j *model.Job) (bool, error) {
-	was := len(b.uncompressedDocs)
+	start := len(b.uncompressedDocs)
 	docs, err := j.MarshalMsg(b.uncompressedDocs)
 	if err != nil {
 		return false, fmt.Errorf("encode job %d: %w", j.ID, err)
 	}
-	if len(docs)-was > MaxPackedJobBytes {
+	if len(docs)-start > MaxPackedJobBytes {
 		return false, nil
 	}
+
 	b.uncompressedDocs = docs
-	b.indexJob(j, len(docs)-was)
+	b.indexJob(j, len(docs)-start)
 	return true, nil
 }
 
@@ -131,11 +132,13 @@ func (b *segmentBuilder) indexJob(j *model.Job, size int) {
 			types:        nameSet{names: b.types.names[:0]},
 		}
 	}
+
 	b.encodedJobIndex = binary.AppendUvarint(b.encodedJobIndex, uint64(j.ID-b.lastID)) // IDs are ascending
 	b.encodedJobIndex = binary.AppendUvarint(b.encodedJobIndex, uint64(size))
 	b.jobCount++
 	b.docEndOffsets = append(b.docEndOffsets, len(b.uncompressedDocs))
 	b.index.add(j)
+
 	b.lastID = j.ID
 	b.createdFrom = min(b.createdFrom, j.CreatedAt)
 	b.createdTo = max(b.createdTo, j.CreatedAt)
@@ -144,6 +147,7 @@ func (b *segmentBuilder) indexJob(j *model.Job, size int) {
 	b.queues.add(string(j.QueueKey()))
 	b.types.add(j.Type)
 	b.expiry.Add(j)
+
 	b.searchTermHashes.addJobTerms(j)
 	b.text.Add(j)
 	b.tally.Add(j)
@@ -154,15 +158,18 @@ func (b *segmentBuilder) indexJob(j *model.Job, size int) {
 func (b *segmentBuilder) encode() []byte {
 	b.headerBuf = binary.AppendUvarint(b.headerBuf[:0], uint64(b.jobCount))
 	b.headerBuf = append(b.headerBuf, b.encodedJobIndex...)
+
 	b.encodedBuf = b.encodedBuf[:0]
 	b.appendCompressedBlock(b.headerBuf)
-	from := 0
+
+	blockStart := 0
 	for _, end := range b.docEndOffsets {
-		if end-from >= targetBlockBytes || end == len(b.uncompressedDocs) {
-			b.appendCompressedBlock(b.uncompressedDocs[from:end])
-			from = end
+		if end-blockStart >= targetBlockBytes || end == len(b.uncompressedDocs) {
+			b.appendCompressedBlock(b.uncompressedDocs[blockStart:end])
+			blockStart = end
 		}
 	}
+
 	b.appendCompressedBlock(b.tallyBlock())
 	b.appendTextFilter()
 	b.encodedBuf = record.AppendChecksum(b.encodedBuf)
@@ -180,16 +187,18 @@ func (b *segmentBuilder) appendTextFilter() {
 // appendCompressedBlock compresses the given data and appends it to the segment's document,
 // prefixed with its length.
 func (b *segmentBuilder) appendCompressedBlock(plain []byte) {
-	at := len(b.encodedBuf)
+	headerOffset := len(b.encodedBuf)
 	b.encodedBuf = append(b.encodedBuf, make([]byte, blockHeaderBytes)...)
 	b.encodedBuf = record.AppendFrame(b.encodedBuf, plain)
-	binary.BigEndian.PutUint32(b.encodedBuf[at:], uint32(len(b.encodedBuf)-at-blockHeaderBytes)) // a block is a few KiB
+	binary.BigEndian.PutUint32(b.encodedBuf[headerOffset:], uint32(len(b.encodedBuf)-headerOffset-blockHeaderBytes)) // a block is a few KiB
 }
 
 // columnValues returns the values of the segment's row, except for the document.
 func (b *segmentBuilder) columnValues() []any {
 	return []any{
-		int64(b.firstID), int64(b.lastID), int64(b.createdFrom), int64(b.createdTo), int64(b.finishedFrom), int64(b.finishedTo),
+		int64(b.firstID), int64(b.lastID),
+		int64(b.createdFrom), int64(b.createdTo),
+		int64(b.finishedFrom), int64(b.finishedTo),
 		b.queues.columnValue(), b.types.columnValue(), b.searchTermHashes.columnValue(),
 	}
 }

@@ -13,8 +13,9 @@ const maxCachedBlocks = 32
 
 // blockCache holds the most recently read blocks.
 type blockCache struct {
-	mu          sync.Mutex
-	clearCount  uint64        // incremented when the cache is cleared, so that the put method can reject a block that was read before then
+	mu sync.Mutex
+	// clearCount lets put reject a block that was read before the cache was last cleared.
+	clearCount  uint64
 	jobsByBlock [][]PackedJob // the jobs of each cached block, newest block last
 }
 

@@ -22,7 +22,10 @@ const sqlCheckSegments = `SELECT id, last, created_from, created_to, finished_fr
 	(SELECT coalesce(group_concat(owner, '|' ORDER BY owner), '') FROM segment_owners WHERE segment = id),
 	doc FROM segments ORDER BY id`
 
-var derivedNames = [...]string{"id", "last", "created_from", "created_to", "finished_from", "finished_to", "queues", "types", "words", "members", "owners"}
+var derivedNames = [...]string{
+	"id", "last", "created_from", "created_to", "finished_from", "finished_to",
+	"queues", "types", "words", "members", "owners",
+}
 
 // derivedValues returns the values that sqlCheckSegments should select before the document.
 func (b *segmentBuilder) derivedValues() []any {
@@ -62,14 +65,14 @@ type checker struct {
 	rebuilt    segmentBuilder
 }
 
-func (c *checker) checkRow(r database.RowScanner) error {
+func (c *checker) checkRow(row database.RowScanner) error {
 	derived := make([]any, len(derivedNames))
 	var dest []any
 	for i := range derived {
 		dest = append(dest, &derived[i])
 	}
 	var doc sql.RawBytes
-	if err := r.Scan(append(dest, &doc)...); err != nil {
+	if err := row.Scan(append(dest, &doc)...); err != nil {
 		return err
 	}
 	id, _ := derived[0].(int64)
@@ -84,6 +87,7 @@ func (c *checker) checkRow(r database.RowScanner) error {
 	if err := c.checkIDs(job.ID(id), jobs); err != nil {
 		return err
 	}
+
 	if t := matchingTally(tallyBlock, derived); t != nil && c.visitor.Tally != nil {
 		c.visitor.Tally(t)
 		return nil
@@ -110,6 +114,7 @@ func (c *checker) checkIDs(segment job.ID, jobs []PackedJob) error {
 		c.rangeStart = start
 		clear(c.seen[:])
 	}
+
 	for _, p := range jobs {
 		if RangeStart(p.ID) != c.rangeStart || c.seen[p.ID-c.rangeStart] {
 			return errMisplaced(segment, p.ID)
@@ -122,19 +127,20 @@ func (c *checker) checkIDs(segment job.ID, jobs []PackedJob) error {
 // rebuild decodes and visits the jobs of a segment, and collects them in c.rebuilt.
 func (c *checker) rebuild(segment job.ID, jobs []PackedJob) error {
 	c.rebuilt.reset()
-	for _, p := range jobs {
-		j, err := p.Decode()
+	for _, packed := range jobs {
+		j, err := packed.Decode()
 		if err != nil {
-			return fmt.Errorf("job %d: %w", p.ID, err)
+			return fmt.Errorf("job %d: %w", packed.ID, err)
 		}
-		if j.ID != p.ID || !IsPackable(j) {
-			return errMisplaced(segment, p.ID)
+		if j.ID != packed.ID || !IsPackable(j) {
+			return errMisplaced(segment, packed.ID)
 		}
 		if err := c.visitor.Job(j); err != nil {
 			return err
 		}
-		c.rebuilt.indexJob(j, int(p.docEnd-p.docStart))
+		c.rebuilt.indexJob(j, int(packed.docEnd-packed.docStart))
 	}
+
 	for _, e := range c.rebuilt.expiry {
 		e.ID = c.rebuilt.firstID
 		c.visitor.ExpiryEntry(expiry.Segment, e)

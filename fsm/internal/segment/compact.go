@@ -46,6 +46,7 @@ func (s *Store) addDebt(tx *database.Tx, id job.ID, debt int) error {
 	if err := s.loadFragmentedRanges(tx); err != nil {
 		return err
 	}
+
 	start := RangeStart(id)
 	if r := s.fragmented[start]; r != nil {
 		r.debt += debt
@@ -75,14 +76,15 @@ func (s *Store) Compact(tx *database.Tx, now job.Time, lastID job.ID, flushedJob
 	if err := s.loadFragmentedRanges(tx); err != nil {
 		return err
 	}
+
 	const minRangeCost = 128 // scanning a range costs about as much as packing this many jobs
 	budget := 1<<idRangeBits + flushedJobs
-	for start, r := range s.fragmented {
-		r.dueAt = cmp.Or(r.dueAt, now.Add(compactionDelay))
-		if due := r.debt >= maxDebt || now >= r.dueAt && start != RangeStart(lastID); !due || budget <= 0 {
+	for start, fragment := range s.fragmented {
+		fragment.dueAt = cmp.Or(fragment.dueAt, now.Add(compactionDelay))
+		if due := fragment.debt >= maxDebt || now >= fragment.dueAt && start != RangeStart(lastID); !due || budget <= 0 {
 			continue
 		}
-		n, err := s.compactRange(tx, start)
+		written, err := s.compactRange(tx, start)
 		if err == nil {
 			err = tx.Exec(sqlMarkCompacted, int64(start))
 		}
@@ -90,7 +92,7 @@ func (s *Store) Compact(tx *database.Tx, now job.Time, lastID job.ID, flushedJob
 			return fmt.Errorf("compact the ID range that starts at job %d: %w", start, err)
 		}
 		delete(s.fragmented, start)
-		budget -= max(n, minRangeCost)
+		budget -= max(written, minRangeCost)
 	}
 	return nil
 }
@@ -102,20 +104,22 @@ func (s *Store) compactRange(tx *database.Tx, start job.ID) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	list, err := readSegments(tx, sqlSmallSegments, int64(start), int64(start+1<<idRangeBits), smallSegmentBytes)
+
+	smallSegments, err := readSegments(tx, sqlSmallSegments, int64(start), int64(start+1<<idRangeBits), smallSegmentBytes)
 	if err != nil {
 		return 0, err
 	}
-	var old []PackedJob
-	for _, x := range segmentsToMerge(list, docBytes(jobs)) {
-		if slices.ContainsFunc(x, isUndecodable) { // rewriting the segment would stop the node
+
+	var replaced []PackedJob
+	for _, segment := range segmentsToMerge(smallSegments, docBytes(jobs)) {
+		if slices.ContainsFunc(segment, isUndecodable) { // rewriting the segment would stop the node
 			continue
 		}
-		old = append(old, x[0])
-		jobs = append(jobs, x...)
+		replaced = append(replaced, segment[0])
+		jobs = append(jobs, segment...)
 	}
 	sortPackedByID(jobs)
-	return len(jobs), s.rewriteSegments(tx, old, jobs)
+	return len(jobs), s.rewriteSegments(tx, replaced, jobs)
 }
 
 func isUndecodable(p PackedJob) bool {
@@ -126,13 +130,13 @@ func isUndecodable(p PackedJob) bool {
 // segmentsToMerge selects the segments to merge with new jobs of the given size. A segment is
 // selected only if it is small and the merged result is at least twice its size, which limits how
 // often a job is rewritten.
-func segmentsToMerge(list [][]PackedJob, newBytes int) (selected [][]PackedJob) {
-	slices.SortFunc(list, func(a, b []PackedJob) int { return docBytes(a) - docBytes(b) })
+func segmentsToMerge(segments [][]PackedJob, newBytes int) (selected [][]PackedJob) {
+	slices.SortFunc(segments, func(a, b []PackedJob) int { return docBytes(a) - docBytes(b) })
 	total := newBytes
-	for i, jobs := range list {
+	for i, jobs := range segments {
 		size := docBytes(jobs)
 		if size < smallSegmentBytes && size <= total {
-			selected = list[:i+1]
+			selected = segments[:i+1]
 		}
 		total += size
 	}
@@ -157,11 +161,12 @@ func takePackableRows(tx *database.Tx, start job.ID) (jobs []PackedJob, err erro
 		if err != nil || record.IsFrame(doc) { // only rows that cannot be packed are compressed
 			return err
 		}
-		p := packedFromDoc(job.ID(id), doc)
-		j, err := p.Decode()
+
+		packed := packedFromDoc(job.ID(id), doc)
+		j, err := packed.Decode()
 		if err == nil && IsPackable(j) {
-			jobs = append(jobs, p)
-			ids = append(ids, p.ID)
+			jobs = append(jobs, packed)
+			ids = append(ids, packed.ID)
 		}
 		return err
 	})

@@ -168,8 +168,8 @@ func splitSegment(id job.ID, sealed []byte) (list []PackedJob, t trailer, err er
 	return list, t, nil
 }
 
-func sortPackedByID(list []PackedJob) {
-	slices.SortFunc(list, func(a, b PackedJob) int { return cmp.Compare(a.ID, b.ID) })
+func sortPackedByID(jobs []PackedJob) {
+	slices.SortFunc(jobs, func(a, b PackedJob) int { return cmp.Compare(a.ID, b.ID) })
 }
 
 func findPacked(jobs []PackedJob, id job.ID) *PackedJob {

@@ -51,6 +51,7 @@ func FilterOwners(f *model.JobFilter) (owners []any) {
 	if len(owners) > 0 {
 		return owners
 	}
+
 	for _, key := range model.KeysOf(f.Namespace, f.Schedules) {
 		owners = append(owners, scheduleOwner(key))
 	}
@@ -65,6 +66,7 @@ type indexEntries struct {
 
 func (x *indexEntries) add(j *model.Job) {
 	x.members = appendMember(x.members, j.ID)
+
 	if x.owners == nil {
 		x.owners = make(map[string]bool)
 	}
@@ -113,5 +115,6 @@ func (s *Scan) ownerCondition() string {
 	if len(s.Owners) == 0 {
 		return ""
 	}
-	return " AND EXISTS (SELECT 1 FROM segment_owners WHERE segment = id AND owner IN (?" + strings.Repeat(", ?", len(s.Owners)-1) + "))"
+	return " AND EXISTS (SELECT 1 FROM segment_owners WHERE segment = id AND owner IN (?" +
+		strings.Repeat(", ?", len(s.Owners)-1) + "))"
 }

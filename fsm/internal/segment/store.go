@@ -56,24 +56,24 @@ func (s *Store) writeSegmentIfFull(tx *database.Tx) error {
 
 // WriteOpenSegment writes the open segment to SQLite, unless it is empty, and starts a new segment.
 func (s *Store) WriteOpenSegment(tx *database.Tx) error {
-	b := &s.openSegmentBuilder
-	if b.jobCount == 0 {
+	builder := &s.openSegmentBuilder
+	if builder.jobCount == 0 {
 		return nil
 	}
-	defer b.reset()
+	defer builder.reset()
 
-	err := b.writeIndexEntries(tx)
-	if err == nil && len(b.uncompressedDocs) < smallSegmentBytes {
-		err = s.addDebt(tx, b.firstID, smallSegmentDebt)
+	err := builder.writeIndexEntries(tx)
+	if err == nil && len(builder.uncompressedDocs) < smallSegmentBytes {
+		err = s.addDebt(tx, builder.firstID, smallSegmentDebt)
 	}
 	if err != nil {
 		return err
 	}
 
-	if err := b.expiry.Insert(tx, b.firstID); err != nil {
+	if err := builder.expiry.Insert(tx, builder.firstID); err != nil {
 		return err
 	}
-	return tx.Exec(sqlPutSegment, append(b.columnValues(), b.encode())...)
+	return tx.Exec(sqlPutSegment, append(builder.columnValues(), builder.encode())...)
 }
 
 // DeleteJobs removes jobs from their segments. ids must be sorted and belong to one ID range.
@@ -94,7 +94,7 @@ func (s *Store) DeleteJobs(tx *database.Tx, ids []job.ID) error {
 
 // readSegmentsOfJobs returns the jobs of each segment that may contain one of the IDs, which must be
 // sorted and belong to one ID range.
-func readSegmentsOfJobs(tx *database.Tx, ids []job.ID) (list [][]PackedJob, err error) {
+func readSegmentsOfJobs(tx *database.Tx, ids []job.ID) (segments [][]PackedJob, err error) {
 	err = tx.Query(sqlOverlappingMembers, []int64{int64(RangeStart(ids[0])), int64(ids[len(ids)-1]), int64(ids[0])}, func(row []driver.Value) error {
 		first, _ := row[0].(int64)
 		last, _ := row[1].(int64)
@@ -110,25 +110,25 @@ func readSegmentsOfJobs(tx *database.Tx, ids []job.ID) (list [][]PackedJob, err 
 		}
 
 		found, err := readSegments(tx, sqlGetSegment, first)
-		list = append(list, found...)
+		segments = append(segments, found...)
 		return err
 	})
-	return list, err
+	return segments, err
 }
 
 // readSegments returns the jobs of each segment that a query selects. The first argument is a job ID.
-func readSegments(tx *database.Tx, query string, args ...int64) (list [][]PackedJob, err error) {
+func readSegments(tx *database.Tx, query string, args ...int64) (segments [][]PackedJob, err error) {
 	err = tx.Query(query, args, func(row []driver.Value) error {
 		id, _ := row[0].(int64)
 		doc, _ := row[1].([]byte)
 		jobs, err := decodeSegment(job.ID(id), doc)
-		list = append(list, jobs)
+		segments = append(segments, jobs)
 		return err
 	})
 	if err != nil {
 		err = fmt.Errorf("read the segments starting at job %d: %w", args[0], err)
 	}
-	return list, err
+	return segments, err
 }
 
 // rewriteSegments deletes old segments and packs the given jobs into new segments. The "old" slice

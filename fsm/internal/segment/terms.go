@@ -24,14 +24,14 @@ const (
 	termMetadata    = 'm'
 )
 
-func appendTermHash(w []byte, kind byte, parts ...string) []byte {
+func appendTermHash(hashes []byte, kind byte, parts ...string) []byte {
 	h := fnv.New32a()
 	_, _ = h.Write([]byte{kind})
 	for _, p := range parts {
 		_, _ = h.Write([]byte(p))
 		_, _ = h.Write([]byte{0})
 	}
-	return binary.BigEndian.AppendUint32(w, h.Sum32())
+	return binary.BigEndian.AppendUint32(hashes, h.Sum32())
 }
 
 func (s *searchTermHashes) addJobTerms(j *model.Job) {
@@ -59,11 +59,15 @@ func (s searchTermHashes) columnValue() any {
 // filter's search terms. False positives are possible, so the caller must still check each job
 // against the filter.
 func termConditions(f *model.JobFilter) (where string, args []any) {
-	var w searchTermHashes
-	w.addJobTerms(&model.Job{Spec: &model.Spec{CorrelationID: f.CorrelationID, Tags: f.Tags, Metadata: f.Metadata}})
-	for ; len(w) > 0; w = w[4:] {
+	var hashes searchTermHashes
+	hashes.addJobTerms(&model.Job{Spec: &model.Spec{
+		CorrelationID: f.CorrelationID,
+		Tags:          f.Tags,
+		Metadata:      f.Metadata,
+	}})
+	for ; len(hashes) > 0; hashes = hashes[4:] {
 		where += " AND (words IS NULL OR instr(words, ?) > 0)"
-		args = append(args, []byte(w[:4]))
+		args = append(args, []byte(hashes[:4]))
 	}
 	return where, args
 }

@@ -34,11 +34,13 @@ func (b *Balance) AddJob(j *model.Job) {
 			b.LogHeads += b.hash(j.ID, uint64(j.Attempts[i].Fence))
 		}
 	}
+
 	if j.State == job.Scheduled {
 		for _, id := range j.WaitingFor {
 			b.Dependencies -= b.hash(id, uint64(j.ID))
 		}
 	}
+
 	if j.Relations == nil {
 		return
 	}

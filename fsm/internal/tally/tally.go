@@ -42,17 +42,18 @@ type Tally struct {
 // Add adds a job.
 func (t *Tally) Add(j *model.Job) {
 	t.Balance.AddJob(j)
-	c := CountOf(j)
-	if i, ok := t.positions[c.Group]; ok {
+	count := CountOf(j)
+	if i, ok := t.positions[count.Group]; ok {
 		t.Counts[i].Jobs++
-		t.Counts[i].Bytes += c.Bytes
+		t.Counts[i].Bytes += count.Bytes
 		return
 	}
+
 	if t.positions == nil {
 		t.positions = make(map[Group]int)
 	}
-	t.positions[c.Group] = len(t.Counts)
-	t.Counts = append(t.Counts, c)
+	t.positions[count.Group] = len(t.Counts)
+	t.Counts = append(t.Counts, count)
 }
 
 // Append appends the encoded tally to b.

@@ -49,6 +49,7 @@ func (b *FilterBuilder) Add(j *model.Job) {
 		b.incomplete = true
 		return
 	}
+
 	b.addStrings(j.Type, j.Queue, j.CorrelationID)
 	b.addStrings(j.Tags...)
 	for _, l := range j.Metadata {
@@ -71,23 +72,25 @@ func (b *FilterBuilder) Build(maxBytes int) Filter {
 	if b.incomplete || maxBytes == 0 {
 		return nil
 	}
+
 	text := b.text
 	if hasASCIILowercase(text) {
 		text = bytes.ToLower(text)
 	}
-	f := make(Filter, 1<<(bits.Len(uint(min(maxBytes, maxFilterBytes)))-1))
+	filter := make(Filter, 1<<(bits.Len(uint(min(maxBytes, maxFilterBytes)))-1))
 	for ; len(text) >= gramBytes; text = text[1:] {
-		h := hashGram(text)
-		f[int(h/8)&(len(f)-1)] |= 1 << (h % 8)
+		hash := hashGram(text)
+		filter[int(hash/8)&(len(filter)-1)] |= 1 << (hash % 8)
 	}
+
 	ones := 0
-	for _, c := range f {
+	for _, c := range filter {
 		ones += bits.OnesCount8(c)
 	}
-	if ones > 8*len(f)*3/4 {
+	if ones > 8*len(filter)*3/4 {
 		return nil
 	}
-	return f
+	return filter
 }
 
 // Reset empties the builder but keeps its buffer.
