@@ -7,19 +7,19 @@ var mutants = []mutant{
 		name: "fence", removedSafeguard: "apply and the scheduler accept a result with a stale fence",
 		detectingInvariants: "3", chaosFaults: "agent-pause,agent-cut", chaosRunDuration: "40s",
 		sourceEdits: []sourceEdit{
-			{"fsm/internal/apply/store/jobs.go", `(j.Fence != fence || !j.State.Active())`, `(!MUTATED && j.Fence != fence || !j.State.Active())`},
+			{"fsm/internal/apply/store/jobs.go", `if j.Fence != fence ||`, `if !MUTATED && j.Fence != fence ||`},
 			{"scheduler/attempt_table.go", `if att == nil || att.fence != fence || att.agent != a {`, `if att == nil || !MUTATED && (att.fence != fence || att.agent != a) {`},
 		},
 	},
 	{
 		name: "request", removedSafeguard: "a repeated request ID is executed again",
 		detectingInvariants: "1 5 9", chaosFaults: "lose-answers,kill-leader", chaosRunDuration: "20s",
-		sourceEdits: []sourceEdit{{"fsm/internal/requestlog/log.go", `if result.coversPart(it.RequestPart) {`, `if !MUTATED && result.coversPart(it.RequestPart) {`}},
+		sourceEdits: []sourceEdit{{"fsm/internal/requestlog/log.go", `if stored.coversPart(item.RequestPart) {`, `if !MUTATED && stored.coversPart(item.RequestPart) {`}},
 	},
 	{
 		name: "digest", removedSafeguard: "a different request with the same ID gets the stored result",
 		detectingInvariants: "9", chaosFaults: "kill-leader", chaosRunDuration: "15s",
-		sourceEdits: []sourceEdit{{"fsm/internal/requestlog/log.go", `if result.requestDigest != it.Request.Digest {`, `if !MUTATED && result.requestDigest != it.Request.Digest {`}},
+		sourceEdits: []sourceEdit{{"fsm/internal/requestlog/log.go", `if stored.requestDigest != item.Request.Digest {`, `if !MUTATED && stored.requestDigest != item.Request.Digest {`}},
 	},
 	{
 		name: "ack", removedSafeguard: "cancel and retry are acknowledged before they are committed",
@@ -104,8 +104,8 @@ func (p *Proposer) encodeEntry(`},
 		name: "cursor", removedSafeguard: "apply accepts a tick with a stale cursor or revision",
 		detectingInvariants: "8", chaosFaults: "kill-leader,transfer", chaosRunDuration: "30s",
 		sourceEdits: []sourceEdit{
-			{"fsm/internal/apply/schedules/tick.go", "Tick, r *command.Result) *job.Error {\n\told, err := a.schedules.require(c.Schedule, c.ScheduleRev)", "Tick, r *command.Result) *job.Error {\n\told, err := a.schedules.require(c.Schedule, ifElse(MUTATED, 0, c.ScheduleRev))"},
-			{"fsm/internal/apply/schedules/tick.go", `if c.Planned <= old.TickCursor {`, `if !MUTATED && c.Planned <= old.TickCursor {`},
+			{"fsm/internal/apply/schedules/tick.go", "Tick, result *command.Result) *job.Error {\n\told, err := a.schedules.require(cmd.Schedule, cmd.ScheduleRev)", "Tick, result *command.Result) *job.Error {\n\told, err := a.schedules.require(cmd.Schedule, ifElse(MUTATED, 0, cmd.ScheduleRev))"},
+			{"fsm/internal/apply/schedules/tick.go", `if cmd.Planned <= old.TickCursor {`, `if !MUTATED && cmd.Planned <= old.TickCursor {`},
 		},
 	},
 	{

@@ -18,7 +18,9 @@ func (a *Applier) Authorize(cmd command.Command) *job.Error {
 			}
 			continue
 		}
-		if actor := a.PrincipalNamed(a.Actor); !actor.Can(access.Operate, a.outcomes.scheduleTarget(schedule)) {
+
+		actor := a.PrincipalNamed(a.Actor)
+		if !actor.Can(access.Operate, a.outcomes.scheduleTarget(schedule)) {
 			return actor.DeniedFor(access.Operate, fact.AuditSchedule.Text(name))
 		}
 	}

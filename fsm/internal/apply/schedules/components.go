@@ -59,9 +59,6 @@ func New(ctx *entry.Context, t *tables.Set, stores *store.Components, jobRules *
 		Schedules: schedules,
 		Ticks:     ticks,
 		Turns:     turns,
-		Handlers: slices.Concat(
-			schedules.commands(),
-			ticks.commands(),
-		),
+		Handlers:  slices.Concat(schedules.commands(), ticks.commands()),
 	}
 }

@@ -77,11 +77,12 @@ func (a *outcomeRecorder) recordRunResult(s *model.Schedule, run *model.Run) {
 
 // recordDuration records the duration of result if it is a success.
 func recordDuration(s *model.Schedule, result job.ScheduleResult) {
-	if result.Succeeded() {
-		outcomes := editOutcomes(s)
-		kept := outcomes.Durations[:min(len(outcomes.Durations), job.MaxRecentDurations-1)]
-		outcomes.Durations = append([]job.Duration{result.Duration}, kept...)
+	if !result.Succeeded() {
+		return
 	}
+	outcomes := editOutcomes(s)
+	kept := outcomes.Durations[:min(len(outcomes.Durations), job.MaxRecentDurations-1)]
+	outcomes.Durations = append([]job.Duration{result.Duration}, kept...)
 }
 
 // scheduleTarget returns the target that a role must cover to view s. The schedule stores an error
@@ -113,7 +114,8 @@ func (a *outcomeRecorder) recordScheduleResult(s *model.Schedule, result job.Sch
 
 	outcomes.OpenSince = 0
 	finishedInTime := result.PlannedAt >= outcomes.LastOverrun && (result.Succeeded() || result.Failed())
-	if finishedInTime || s.Overlap == job.OverlapAllow && s.Template.Unique == nil {
+	canOverlap := s.Overlap == job.OverlapAllow && s.Template.Unique == nil
+	if finishedInTime || canOverlap {
 		clearOverrun(outcomes)
 	}
 }
@@ -148,7 +150,8 @@ func addScheduleResult(outcomes *job.ScheduleOutcomes, result job.ScheduleResult
 	slices.SortStableFunc(recent, func(x, y job.ScheduleResult) int { return compareResults(y, x) })
 	if len(recent) > job.MaxRecentResults {
 		// If result itself is too old to be listed, it may be a retry of a failure that is already counted.
-		if evicted := recent[job.MaxRecentResults]; evicted != result && evicted.Failed() && supersedes(evicted, outcomes.LastSuccess) {
+		evicted := recent[job.MaxRecentResults]
+		if evicted != result && evicted.Failed() && supersedes(evicted, outcomes.LastSuccess) {
 			evictedFailures++
 		}
 		recent = recent[:job.MaxRecentResults]
@@ -269,7 +272,8 @@ func (a *outcomeRecorder) adjustOutcomesForEdit(old, next *model.Schedule) {
 // recordUnfiredTicks handles ticks that created no job: it adds them to the schedule's counters and
 // reports them. It modifies s, which the caller must store.
 func (a *outcomeRecorder) recordUnfiredTicks(s *model.Schedule, tick model.Tick) {
-	switch count := int64(tick.Count); tick.Action {
+	count := int64(tick.Count)
+	switch tick.Action {
 	case job.TickSkipped:
 		s.Ticks.Skipped += count
 	case job.TickMissed:

@@ -13,9 +13,11 @@ import (
 
 func (a *Applier) pauseOrResumeSchedule(c *command.PauseSchedule) *job.Error {
 	s, err := a.require(c.Name, c.ExpectedRev)
-	switch {
-	case err != nil:
+	if err != nil {
 		return err
+	}
+
+	switch {
 	case c.Paused:
 		a.addPause(s, model.SchedulePause{Reason: c.Reason, Until: c.Until})
 	case s.Paused:
@@ -26,14 +28,22 @@ func (a *Applier) pauseOrResumeSchedule(c *command.PauseSchedule) *job.Error {
 
 func (a *Applier) startOrEndWindow(cmd *command.PauseSchedules, result *command.Result) *job.Error {
 	for _, name := range cmd.Names {
-		if schedule := a.rows.Row(a.NamespacedKey(name)); schedule != nil && cmd.Paused && len(a.pausesExcept(schedule, "", cmd.Window)) >= job.MaxScheduleWindows {
+		schedule := a.rows.Row(a.NamespacedKey(name))
+		if schedule == nil || !cmd.Paused {
+			continue
+		}
+		if otherWindows := a.pausesExcept(schedule, "", cmd.Window); len(otherWindows) >= job.MaxScheduleWindows {
 			return fact.TooManyWindows.Reject(name, job.MaxScheduleWindows)
 		}
 	}
 
 	for _, name := range cmd.Names {
-		switch schedule := a.rows.Row(a.NamespacedKey(name)); {
-		case schedule == nil:
+		schedule := a.rows.Row(a.NamespacedKey(name))
+		if schedule == nil {
+			continue
+		}
+
+		switch {
 		case cmd.Paused:
 			a.addPause(schedule, model.SchedulePause{
 				Window:     cmd.Window,
@@ -86,9 +96,11 @@ func (a *Applier) setPauses(old *model.Schedule, pauses []model.SchedulePause) {
 		a.resume(old)
 		return
 	}
-	next := a.withPause(old, slices.MaxFunc(pauses, func(x, y model.SchedulePause) int {
+
+	lastToEnd := slices.MaxFunc(pauses, func(x, y model.SchedulePause) int {
 		return cmp.Compare(cmp.Or(x.Until, math.MaxInt64), cmp.Or(y.Until, math.MaxInt64))
-	}))
+	})
+	next := a.withPause(old, lastToEnd)
 	next.Paused = true
 	next.Pauses = pauses
 

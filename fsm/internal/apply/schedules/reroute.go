@@ -12,7 +12,9 @@ import (
 // route holds the fields that determine which agents can run a job.
 type route struct{ jobType, queue, requires string }
 
-func routeOf(s *model.Spec) route { return route{s.Type, s.Queue, s.Requires} }
+func routeOf(s *model.Spec) route {
+	return route{jobType: s.Type, queue: s.Queue, requires: s.Requires}
+}
 
 func (a *TickApplier) templateRoute(s *model.Schedule) route {
 	spec := model.TemplateSpecWithDefaults(&s.Template, a.TypeDefaults(s.Namespace, s.Template.Type))

@@ -11,7 +11,8 @@ import (
 
 // RewindSchedules releases the schedules that would wait for a clock that was set back to catch up.
 func (a *Applier) RewindSchedules() {
-	for _, key := range entry.KeysWhere(a.rows.TableOf, func(s *model.Schedule) bool { return s.MissedTime.Contains(a.Now) }) {
+	missedNow := func(s *model.Schedule) bool { return s.MissedTime.Contains(a.Now) }
+	for _, key := range entry.KeysWhere(a.rows.TableOf, missedNow) {
 		a.rewindSchedule(key)
 	}
 }
@@ -22,8 +23,9 @@ func (a *Applier) rewindSchedule(key model.Key) {
 	old := a.rows.Row(key)
 	schedule := new(*old)
 	if schedule.TickCursor > schedule.MissedTime.Through {
-		schedule.ProcessedEarly = slices.DeleteFunc(slices.Clone(schedule.ProcessedEarly), func(r model.TimeRange) bool { return r.Through <= schedule.MissedTime.From })
-		schedule.ProcessedEarly = append(schedule.ProcessedEarly, model.TimeRange{From: schedule.MissedTime.Through + 1, Through: schedule.TickCursor})
+		isBehindCursor := func(r model.TimeRange) bool { return r.Through <= schedule.MissedTime.From }
+		kept := slices.DeleteFunc(slices.Clone(schedule.ProcessedEarly), isBehindCursor)
+		schedule.ProcessedEarly = append(kept, model.TimeRange{From: schedule.MissedTime.Through + 1, Through: schedule.TickCursor})
 	}
 	schedule.TickCursor = schedule.MissedTime.From
 	schedule.Next = schedule.FirstMissed

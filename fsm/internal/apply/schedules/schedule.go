@@ -53,11 +53,13 @@ func errScheduleRevision(s *model.Schedule) *job.Error {
 // setSchedule creates a schedule or replaces its definition.
 func (a *Applier) setSchedule(c *command.SetSchedule, r *command.Result) *job.Error {
 	old := a.rows.Row(a.NamespacedKey(c.Name))
+	if err := checkScheduleIsCurrent(old, c); err != nil {
+		return err
+	}
+
 	var next *model.Schedule
-	if old == nil {
-		if c.ExpectedRev != 0 {
-			return fact.ScheduleNotFound.Reject()
-		}
+	switch {
+	case old == nil:
 		next = &model.Schedule{
 			ID:             a.IssueID(),
 			Namespace:      a.Namespace,
@@ -65,21 +67,13 @@ func (a *Applier) setSchedule(c *command.SetSchedule, r *command.Result) *job.Er
 			CreatedAt:      a.Now,
 			IntervalAnchor: c.IntervalAnchor,
 		}
-	} else {
-		if c.ExpectedRev != old.Rev {
-			return errScheduleRevision(old)
-		}
-		if c.TickCursor != 0 && c.TickCursor < old.TickCursor {
-			// The schedule recorded another tick after this command was built, so c.NextTickAt is
-			// out of date. Storing it could skip ticks without reporting them as missed.
-			return errScheduleRevision(old)
-		}
-		if c.TickCursor == 0 && model.ScheduleSpecsEqual(&old.ScheduleSpec, &c.Spec) {
-			r.Existing = true
-			return nil // the definition is unchanged; the command was proposed only to record its request ID
-		}
+	case c.TickCursor == 0 && model.ScheduleSpecsEqual(&old.ScheduleSpec, &c.Spec):
+		r.Existing = true
+		return nil // the definition is unchanged; the command was proposed only to record its request ID
+	default:
 		next = new(*old)
 	}
+
 	next.ScheduleSpec = c.Spec
 	a.outcomes.adjustOutcomesForEdit(old, next)
 	next.UpdatedBy = a.Actor
@@ -89,7 +83,8 @@ func (a *Applier) setSchedule(c *command.SetSchedule, r *command.Result) *job.Er
 		next.QueuedRun = c.QueuedRunSpec // a queued tick uses the new definition
 	}
 	if c.TickCursor != 0 {
-		if old != nil && old.Next > old.TickCursor && old.Next <= c.TickCursor {
+		hasOverdueTicks := old != nil && old.Next > old.TickCursor && old.Next <= c.TickCursor
+		if hasOverdueTicks {
 			a.recordSupersededTicks(old, next)
 		}
 		next.TickCursor = max(next.TickCursor, c.TickCursor)
@@ -107,6 +102,25 @@ func (a *Applier) setSchedule(c *command.SetSchedule, r *command.Result) *job.Er
 	r.Existing = old != nil
 	if old != nil {
 		a.afterEdit(old, next)
+	}
+	return nil
+}
+
+// checkScheduleIsCurrent rejects a command that was built from another version of the schedule than old,
+// which may be nil.
+func checkScheduleIsCurrent(old *model.Schedule, c *command.SetSchedule) *job.Error {
+	if old == nil {
+		if c.ExpectedRev != 0 {
+			return fact.ScheduleNotFound.Reject()
+		}
+		return nil
+	}
+
+	// If the schedule recorded another tick after this command was built, c.NextTickAt is out of date.
+	// Storing it could skip ticks without reporting them as missed.
+	hasTickedSince := c.TickCursor != 0 && c.TickCursor < old.TickCursor
+	if c.ExpectedRev != old.Rev || hasTickedSince {
+		return errScheduleRevision(old)
 	}
 	return nil
 }

@@ -41,14 +41,17 @@ func (a *TickApplier) PassTurnsToStragglers() {
 // scheduleOfTree returns the schedule that started root, or nil. If the true root was deleted, it returns
 // the schedule that lists member.
 func (a *TickApplier) scheduleOfTree(root treeNode, member job.ID) *model.Schedule {
-	if root.parent != 0 {
-		for s := range a.scheduleRows.RowsFrom("") {
-			if slices.Contains(s.OpenJobs, member) {
-				return s
-			}
+	if root.parent == 0 {
+		if s := a.scheduleRows.Row(root.schedule); s != nil && root.id > s.ID {
+			return s
 		}
-	} else if s := a.scheduleRows.Row(root.schedule); s != nil && root.id > s.ID {
-		return s
+		return nil
+	}
+
+	for s := range a.scheduleRows.RowsFrom("") {
+		if slices.Contains(s.OpenJobs, member) {
+			return s
+		}
 	}
 	return nil
 }
@@ -71,7 +74,8 @@ func (a *TickApplier) removeStraggler(key model.Key, id job.ID) {
 	if !slices.Contains(a.scheduleRows.Row(key).OpenJobs, id) {
 		return // its successors have evicted it
 	}
-	a.updateScheduleOpenJobs(key, id, true, func(s *model.Schedule) {
+	const ended = true
+	a.updateScheduleOpenJobs(key, id, ended, func(s *model.Schedule) {
 		if s.Open == 0 {
 			editOutcomes(s).OpenSince = 0
 		}

@@ -52,10 +52,9 @@ func (a *TickApplier) recordTick(cmd *command.RecordTick, result *command.Result
 	if cmd.RequiredCursor > old.TickCursor {
 		return fact.TickOutOfOrder.Reject(cmd.Schedule, cmd.Planned)
 	}
+
 	if wasProcessedEarly(old, cmd.Planned) && (cmd.Action.Fires() || cmd.Action == job.TickQueued) {
-		cmd = new(*cmd)
-		cmd.Action = job.TickSkipped
-		cmd.Reason = fact.TickProcessedEarly.Text()
+		cmd = asSkipped(cmd, fact.TickProcessedEarly.Text())
 	}
 	fires := cmd.Action.Fires()
 	if fires && old.Overlap != job.OverlapAllow && old.Open > 0 {
@@ -64,9 +63,7 @@ func (a *TickApplier) recordTick(cmd *command.RecordTick, result *command.Result
 	if fires {
 		reason, rejected := a.tickSkipReason(old, cmd.RunSpec)
 		if reason != "" {
-			cmd = new(*cmd)
-			cmd.Action = job.TickSkipped
-			cmd.Reason = reason
+			cmd = asSkipped(cmd, reason)
 			cmd.Rejected = rejected
 		}
 	}
@@ -119,6 +116,14 @@ func (a *TickApplier) recordTick(cmd *command.RecordTick, result *command.Result
 	return nil
 }
 
+// asSkipped returns a copy of cmd that skips its tick.
+func asSkipped(cmd *command.RecordTick, reason string) *command.RecordTick {
+	skipped := new(*cmd)
+	skipped.Action = job.TickSkipped
+	skipped.Reason = reason
+	return skipped
+}
+
 // tickSkipReason checks whether a tick of s can still create its job or workflow run. It returns ""
 // if so, and otherwise the reason for skipping the tick. The result rejected is true if the reason is
 // a failure, and false if the tick is merely obsolete or a duplicate.
@@ -129,7 +134,13 @@ func (a *TickApplier) tickSkipReason(s *model.Schedule, run *model.RunSpec) (rea
 	if !matchesScheduleTarget(s, run) {
 		return fact.TargetChanged.Text(), false
 	}
-	if err := cmp.Or(a.checkScheduleIdentity(s), a.workflows.CheckExists(s.Namespace, run), a.quotas.CheckTicks(s, run, 1)); err != nil {
+
+	err := cmp.Or(
+		a.checkScheduleIdentity(s),
+		a.workflows.CheckExists(s.Namespace, run),
+		a.quotas.CheckTicks(s, run, 1),
+	)
+	if err != nil {
 		return err.Message, true
 	}
 
@@ -172,31 +183,38 @@ func (a *TickApplier) queueTick(s *model.Schedule, planned job.Time) {
 func (a *TickApplier) FireQueuedTicks() {
 	for _, key := range a.schedulesReadyToFire {
 		old := a.scheduleRows.Row(key)
-		if old == nil || a.Settings.Paused || !canFireQueuedTick(old) {
-			continue
+		if old != nil && !a.Settings.Paused && canFireQueuedTick(old) {
+			a.fireQueuedTick(old)
 		}
-		reason, rejected := a.tickSkipReason(old, old.QueuedRun)
-		s := new(*old)
-		t := model.Tick{Planned: s.Queued, Count: 1, Action: job.TickFired, Reason: fact.PreviousJobsFinished.Text()}
-		run := s.QueuedRun
-		s.Queued = 0
-		s.QueuedRun = nil
-		s.QueuedTraceparent = ""
-		if reason != "" {
-			t.Action = job.TickSkipped
-			t.Reason = reason
-			if rejected {
-				a.outcomes.recordRejectedTick(s, &t)
-			} else {
-				a.outcomes.recordBlockedTick(s, &t)
-			}
-			a.outcomes.recordUnfiredTicks(s, t)
-		} else {
-			a.createTickJobOrRun(s, &t, run, old.QueuedTraceparent)
-		}
-		a.scheduleRows.Put(s.Key(), s)
 	}
 	a.schedulesReadyToFire = a.schedulesReadyToFire[:0]
+}
+
+func (a *TickApplier) fireQueuedTick(old *model.Schedule) {
+	skipReason, rejected := a.tickSkipReason(old, old.QueuedRun)
+	schedule := new(*old)
+	clearQueuedTick(schedule)
+
+	tick := model.Tick{Planned: old.Queued, Count: 1, Action: job.TickFired, Reason: fact.PreviousJobsFinished.Text()}
+	if skipReason == "" {
+		a.createTickJobOrRun(schedule, &tick, old.QueuedRun, old.QueuedTraceparent)
+	} else {
+		tick.Action = job.TickSkipped
+		tick.Reason = skipReason
+		if rejected {
+			a.outcomes.recordRejectedTick(schedule, &tick)
+		} else {
+			a.outcomes.recordBlockedTick(schedule, &tick)
+		}
+		a.outcomes.recordUnfiredTicks(schedule, tick)
+	}
+	a.scheduleRows.Put(schedule.Key(), schedule)
+}
+
+func clearQueuedTick(s *model.Schedule) {
+	s.Queued = 0
+	s.QueuedRun = nil
+	s.QueuedTraceparent = ""
 }
 
 // EndClusterPause updates every schedule when the cluster's pause ends.
@@ -213,9 +231,7 @@ func (a *TickApplier) EndClusterPause() {
 				Action:  job.TickUnknown,
 				Reason:  fact.TickMayHaveRun.Text(),
 			})
-			schedule.Queued = 0
-			schedule.QueuedRun = nil
-			schedule.QueuedTraceparent = ""
+			clearQueuedTick(schedule)
 		}
 		if canFireQueuedTick(schedule) {
 			a.schedulesReadyToFire = append(a.schedulesReadyToFire, schedule.Key())
@@ -326,46 +342,31 @@ func (a *TickApplier) triggerScheduleManually(cmd *command.TriggerSchedule, resu
 	if err != nil {
 		return err
 	}
-	if !matchesScheduleTarget(old, cmd.RunSpec) {
-		return errScheduleRevision(old)
-	}
-	if denied := a.checkScheduleIdentity(old); denied != nil {
-		return fact.ScheduleIdentityDenied.Wrap(denied)
-	}
-	if err := a.workflows.CheckExists(old.Namespace, cmd.RunSpec); err != nil {
+	count := max(len(cmd.BackfillTimes), 1)
+	if err := a.checkTrigger(old, cmd, count); err != nil {
 		return err
 	}
-	if holder := a.dedup.JobHoldingKey(old.Namespace, &old.Template.Spec); holder != 0 {
-		return a.dedup.ErrUniqueKeyInUse(holder, fact.BlocksSubmission.Text())
-	}
-	if len(cmd.BackfillTimes) > 1 && old.Template.Unique != nil {
-		return fact.BackfillNotUnique.Reject(cmd.Schedule)
-	}
-	ticks := max(len(cmd.BackfillTimes), 1)
-	if backlog := len(old.Waiting) + ticks; backlog > job.MaxBackfillJobs && old.Overlap != job.OverlapAllow {
-		return fact.ScheduleBacklogFull.Reject(cmd.Schedule, backlog, job.MaxBackfillJobs)
-	}
-	if exceeded := a.quotas.CheckTicks(old, cmd.RunSpec, ticks); exceeded != nil {
-		return exceeded
-	}
-	a.quotas.CountSubmissions(old.Namespace, ticks)
+
+	a.quotas.CountSubmissions(old.Namespace, count)
 	schedule := new(*old)
 	cmd.TemplateKeys.StoreIn(&schedule.Template)
+
 	// A backfill is one history entry, because thousands of entries would evict the rest of the history.
-	tick, times := model.Tick{Planned: a.Now, Count: ticks, Action: job.TickManual, Reason: cmd.Reason}, []job.Time{0}
+	tick := model.Tick{Planned: a.Now, Count: count, Action: job.TickManual, Reason: cmd.Reason}
+	times := []job.Time{0} // a manual run has no planned time
 	if len(cmd.BackfillTimes) > 0 {
 		tick.Planned = cmd.BackfillTimes[0]
 		tick.Action = job.TickBackfilled
 		times = cmd.BackfillTimes
 	}
-	if ticks > 1 {
-		tick.Through = times[ticks-1]
+	if count > 1 {
+		tick.Through = times[count-1]
 	}
 
 	for _, planned := range times {
 		result.Jobs = append(result.Jobs, a.startScheduledWork(schedule, &tick, planned, cmd.RunSpec, a.Actor, cmd.Traceparent))
 	}
-	result.AffectedCount = ticks
+	result.AffectedCount = count
 	if tick.Action == job.TickManual {
 		result.Job = result.Jobs[0]
 	}
@@ -373,6 +374,31 @@ func (a *TickApplier) triggerScheduleManually(cmd *command.TriggerSchedule, resu
 	a.outcomes.appendTickHistory(schedule, tick)
 	a.scheduleRows.Put(schedule.Key(), schedule)
 	return nil
+}
+
+// checkTrigger returns an error unless cmd may create count jobs or runs of s.
+func (a *TickApplier) checkTrigger(s *model.Schedule, cmd *command.TriggerSchedule, count int) *job.Error {
+	if !matchesScheduleTarget(s, cmd.RunSpec) {
+		return errScheduleRevision(s)
+	}
+	if denied := a.checkScheduleIdentity(s); denied != nil {
+		return fact.ScheduleIdentityDenied.Wrap(denied)
+	}
+	if err := a.workflows.CheckExists(s.Namespace, cmd.RunSpec); err != nil {
+		return err
+	}
+
+	if holder := a.dedup.JobHoldingKey(s.Namespace, &s.Template.Spec); holder != 0 {
+		return a.dedup.ErrUniqueKeyInUse(holder, fact.BlocksSubmission.Text())
+	}
+	if len(cmd.BackfillTimes) > 1 && s.Template.Unique != nil {
+		return fact.BackfillNotUnique.Reject(cmd.Schedule)
+	}
+
+	if backlog := len(s.Waiting) + count; backlog > job.MaxBackfillJobs && s.Overlap != job.OverlapAllow {
+		return fact.ScheduleBacklogFull.Reject(cmd.Schedule, backlog, job.MaxBackfillJobs)
+	}
+	return a.quotas.CheckTicks(s, cmd.RunSpec, count)
 }
 
 // checkScheduleIdentity returns an error unless the identity that s runs as may start its job or run.
@@ -401,7 +427,10 @@ func (a *TickApplier) TrackRun(old, next *model.Run) {
 		a.justFinished = append(a.justFinished, next.ID)
 	}
 	if endedOrReopened && next.Cause.Kind == record.RunCauseSchedule {
-		a.updateScheduleOpenJobs(model.KeyOf(next.Namespace, next.Cause.Name), next.ID, next.State.Ended(), func(s *model.Schedule) { a.outcomes.recordRunResult(s, next) })
+		key := model.KeyOf(next.Namespace, next.Cause.Name)
+		a.updateScheduleOpenJobs(key, next.ID, next.State.Ended(), func(s *model.Schedule) {
+			a.outcomes.recordRunResult(s, next)
+		})
 	}
 }
 

@@ -111,11 +111,14 @@ func (s *stragglerSearch) visit(parent, id job.ID) {
 		return
 	}
 	s.visited++
-	switch n := s.node(id); {
-	case n.parent != parent:
-	case n.inProgress:
+
+	n := s.node(id)
+	if n.parent != parent {
+		return
+	}
+	if n.inProgress {
 		s.found = append(s.found, id)
-	default:
+	} else {
 		s.visitChildren(n)
 	}
 }
@@ -123,7 +126,12 @@ func (s *stragglerSearch) visit(parent, id job.ID) {
 func (s *stragglerSearch) visitChildren(n treeNode) {
 	if n.run != nil {
 		s.visitRunSteps(n.run)
-	} else if j := n.job; j.Steps != nil && j.Ledger != nil && j.Ledger.Children > 0 && !j.Trimmed {
+		return
+	}
+
+	j := n.job
+	hasChildren := j.Steps != nil && j.Ledger != nil && j.Ledger.Children > 0
+	if hasChildren && !j.Trimmed {
 		s.visitJobSteps(j)
 	}
 }
@@ -131,8 +139,9 @@ func (s *stragglerSearch) visitChildren(n treeNode) {
 func (s *stragglerSearch) visitRunSteps(run *model.Run) {
 	for _, step := range slices.Backward(run.Steps) {
 		s.visit(run.ID, max(step.Job, step.Run))
+
 		loop := step.Loop
-		if loop == nil || loop.Completed == loop.Total && loop.Total > maxCompletedGroup {
+		if loop == nil || isLargeAndComplete(loop.Completed, loop.Total) {
 			continue
 		}
 		for i := lastStartedItem(run, step.ID); i > 0 && !s.done(); i-- {
@@ -162,12 +171,17 @@ func (s *stragglerSearch) visitJobSteps(j *model.Job) {
 
 func (s *stragglerSearch) visitJobStep(parent job.ID, step *job.Step) {
 	children := step.Children
-	if children == nil || children.Completed == children.Stored && children.Stored > maxCompletedGroup {
+	if children == nil || isLargeAndComplete(children.Completed, children.Stored) {
 		return
 	}
 	for i := children.Stored - 1; i >= 0 && !s.done(); i-- {
-		s.visit(parent, entry.CopyOrZero(s.steps.FindChild(parent, step.Name, i)).ID)
+		child := entry.CopyOrZero(s.steps.FindChild(parent, step.Name, i))
+		s.visit(parent, child.ID)
 	}
+}
+
+func isLargeAndComplete[N int | int64](completed, total N) bool {
+	return completed == total && total > maxCompletedGroup
 }
 
 // lastStartedItem returns the highest item number of a step. A compensation uses the numbers of the step

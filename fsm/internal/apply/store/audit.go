@@ -35,6 +35,8 @@ const (
 	auditExpiryInterval = job.Hour
 	// maxAuditDeletions is the maximum number of audit entries deleted per scan of the streams.
 	maxAuditDeletions = 128
+	// auditEvictionDivisor makes one scan evict about a sixteenth of the largest stream.
+	auditEvictionDivisor = 16
 )
 
 // accessStreams starts the names of the streams that record changes to identities and new API tokens.
@@ -224,24 +226,31 @@ func (a *AuditLog) recordJob(action string, j *model.Job, auditEntry model.Audit
 func (a *AuditLog) Prune(limit int64) {
 	a.expire()
 	for a.accessState().AuditEntries > limit {
-		var largest model.Key
-		var count int64
-		a.streams.Each(func(name model.Key, s *model.AuditStream) {
-			if isEvictable(name) && (s.Count > count || s.Count == count && name < largest) {
-				largest = name
-				count = s.Count
-			}
-		})
+		largest, count := a.largestEvictableStream()
 		if count == 0 {
 			break
 		}
-		state, n := a.accessState(), min(1+count/16, maxAuditDeletions)
-		state.AuditEvictions += n
+
+		evictions := min(1+count/auditEvictionDivisor, maxAuditDeletions)
+		state := a.accessState()
+		state.AuditEvictions += evictions
 		a.setAccessState(state)
-		for range n {
+		for range evictions {
 			a.deleteOldest(largest)
 		}
 	}
+}
+
+// largestEvictableStream breaks ties by name, so that every replica chooses the same stream.
+func (a *AuditLog) largestEvictableStream() (largest model.Key, count int64) {
+	a.streams.Each(func(name model.Key, s *model.AuditStream) {
+		isLarger := s.Count > count || s.Count == count && name < largest
+		if isEvictable(name) && isLarger {
+			largest = name
+			count = s.Count
+		}
+	})
+	return largest, count
 }
 
 func (a *AuditLog) expire() {

@@ -79,7 +79,8 @@ func (a *AuditDescriber) addDefinition(f auditFields, c command.Command) {
 	case *command.DeleteAlert:
 		f.add("", rowOrZero(a, a.tables.Alerts, c.Name).AlertSpec)
 	case *command.SetResourceOwner:
-		f.add("set", entry.CopyOrZero(a.tables.ResourceOwners.Row(OwnerKey(c.ResourceKind, a.Namespace, c.Name))).Set)
+		owner := a.tables.ResourceOwners.Row(OwnerKey(c.ResourceKind, a.Namespace, c.Name))
+		f.add("set", entry.CopyOrZero(owner).Set)
 	}
 }
 
@@ -106,13 +107,20 @@ func (a *AuditDescriber) addPolicy(f auditFields, c command.Command) {
 	case *command.SetNamespace:
 		a.addNamespace(f, c.Name)
 	case *command.DeleteNamespace:
-		inNamespace := func(b model.RoleBinding) bool { return b.Namespace == c.Name }
-		for _, x := range entry.RowsWhere(a.tables.Identities, func(x *model.Identity) bool { return slices.ContainsFunc(x.Roles, inNamespace) }) {
-			f.add("members", x.Name)
-		}
-		for _, x := range entry.RowsWhere(a.tables.Secrets, func(x *model.Secret) bool { return x.Namespace == c.Name }) {
-			f.add("secrets", x.Name)
-		}
+		a.addNamespaceContents(f, c.Name)
+	}
+}
+
+func (a *AuditDescriber) addNamespaceContents(f auditFields, namespace string) {
+	isMember := func(identity *model.Identity) bool {
+		return slices.ContainsFunc(identity.Roles, func(b model.RoleBinding) bool { return b.Namespace == namespace })
+	}
+	for _, member := range entry.RowsWhere(a.tables.Identities, isMember) {
+		f.add("members", member.Name)
+	}
+
+	for _, secret := range entry.RowsWhere(a.tables.Secrets, func(s *model.Secret) bool { return s.Namespace == namespace }) {
+		f.add("secrets", secret.Name)
 	}
 }
 

@@ -135,7 +135,8 @@ func splitChanges(changes []model.FieldChange) (parts [][]model.FieldChange) {
 			}
 
 			size += len(value) + 1
-			if last := &part[len(part)-1]; i < len(change.Removed) {
+			last := &part[len(part)-1]
+			if i < len(change.Removed) {
 				last.Removed = append(last.Removed, value)
 			} else {
 				last.Added = append(last.Added, value)

@@ -55,26 +55,30 @@ func (a *Jobs) Require(id job.ID) (*model.Job, *job.Error) {
 // exist. If rev is nonzero, it also returns a rejection unless the job has that revision.
 func (a *Jobs) RequireAtRev(id job.ID, rev uint64) (*model.Job, *job.Error) {
 	j, err := a.Require(id)
-	if err == nil && j.Namespace != a.Namespace {
+	switch {
+	case err != nil:
+		return nil, err
+	case j.Namespace != a.Namespace:
 		return nil, fact.JobNotFound.Reject()
+	case rev != 0 && rev != j.Rev:
+		return j, fact.JobModified.Reject(id, j.Rev)
 	}
-	if err == nil && rev != 0 && rev != j.Rev {
-		err = fact.JobModified.Reject(id, j.Rev)
-	}
-	return j, err
+	return j, nil
 }
 
 // RequireAttempt returns the job with the given ID. It rejects the command if the job has no active
 // attempt with the given fencing token.
 func (a *Jobs) RequireAttempt(id job.ID, fence job.Fence) (*model.Job, *job.Error) {
 	j, err := a.Require(id)
-	if err == nil && (j.Fence != fence || !j.State.Active()) {
-		err = fact.StaleFence.Reject()
+	if err != nil {
+		return nil, err
 	}
-	if err == nil && j.HeldOutcome != nil { // the agent has already reported the outcome
-		err = fact.StaleFence.Reject()
+
+	hasReportedOutcome := j.HeldOutcome != nil
+	if j.Fence != fence || !j.State.Active() || hasReportedOutcome {
+		return j, fact.StaleFence.Reject()
 	}
-	return j, err
+	return j, nil
 }
 
 // RequireCallerAttempt returns the running job that issued a command. It rejects the command if the
@@ -129,7 +133,8 @@ func (a *Jobs) NewJobWithoutID(namespace string, spec *model.Spec) *model.Job {
 // unset fields. The argument creator is the identity that is responsible for the job.
 func (a *Jobs) NewFromTemplate(namespace string, t *model.Template, creator string) *model.Job {
 	defaults := a.TypeDefaults(namespace, t.Type)
-	spec, unevaluated := model.InstantiateTemplate(t, a.LeaderClock, defaults), model.TemplateSpecWithDefaults(t, defaults)
+	spec := model.InstantiateTemplate(t, a.LeaderClock, defaults)
+	unevaluated := model.TemplateSpecWithDefaults(t, defaults)
 	spec.CreatedBy = creator
 	spec.DisplacementScope = a.PrincipalNamed(creator).DisplacementScope(namespace, &unevaluated, defaults)
 	return a.NewJob(namespace, &spec)
@@ -224,7 +229,8 @@ func (a *Jobs) Put(old, next *model.Job) {
 // recordFailure notes in next that it needs a failure handler, if it has just failed, timed out or expired.
 // The leader creates the handler later, because admission evaluates schemas and expressions.
 func recordFailure(old, next *model.Job) {
-	if !model.StartsFailureHandler(next.State) || old != nil && old.State == next.State {
+	isUnchanged := old != nil && old.State == next.State
+	if isUnchanged || !model.StartsFailureHandler(next.State) {
 		return
 	}
 

@@ -36,7 +36,8 @@ func (a *Quotas) commands() []entry.Handler {
 // setQuotas replaces the quotas of the command's namespace.
 func (a *Quotas) setQuotas(cmd *command.SetQuotas) *job.Error {
 	old := a.Catalog.Quota(a.Namespace)
-	if err := entry.CheckPrecondition(cmd.Precondition, "namespace", cmp.Or(a.Namespace, job.DefaultNamespace), old.Revision()); err != nil {
+	displayName := cmp.Or(a.Namespace, job.DefaultNamespace)
+	if err := entry.CheckPrecondition(cmd.Precondition, "namespace", displayName, old.Revision()); err != nil {
 		return err
 	}
 
@@ -50,7 +51,9 @@ func (a *Quotas) setQuotas(cmd *command.SetQuotas) *job.Error {
 	} else {
 		a.rows.Put(model.Key(a.Namespace), next)
 	}
-	a.Events.Emit(job.NamespaceSet, model.Key(cmp.Or(a.Namespace, job.DefaultNamespace)), fact.QuotasChanged.Text()).Subject.Namespace = ""
+
+	event := a.Events.Emit(job.NamespaceSet, model.Key(displayName), fact.QuotasChanged.Text())
+	event.Subject.Namespace = ""
 	return nil
 }
 

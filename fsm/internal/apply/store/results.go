@@ -68,7 +68,8 @@ func countFailedAttempts(j *model.Job) (n int) {
 
 // RecordAttempt counts the attempt that changed a job from old to j, if it failed or was lost.
 func (a *resultRecorder) RecordAttempt(old, j *model.Job, c *command.FinishAttempt) {
-	switch pattern := c.ErrorPattern; {
+	pattern := c.ErrorPattern
+	switch {
 	case j.Lost > old.Lost:
 		a.addJobFailure(j, record.Result{Kind: record.ResultAttemptLost, Repeated: old.Lost > 0}, pattern)
 	case j.Failures > old.Failures:
@@ -89,8 +90,11 @@ func (a *resultRecorder) RecordStepRetry(j *model.Job, retry *job.StepRetry, pat
 
 // recordJob counts a job that has finished. old is nil for a new job.
 func (a *resultRecorder) recordJob(old, j *model.Job) {
+	if old != nil && old.State == j.State {
+		return
+	}
+
 	switch {
-	case old != nil && old.State == j.State:
 	case j.State == job.Completed:
 		a.add(j.Namespace, j.ResultSubject(), record.Result{Kind: record.ResultCompleted}, 0, "")
 	case j.State == job.Expired:
@@ -106,22 +110,26 @@ func (a *resultRecorder) RecordRun(old, run *model.Run) {
 	if run == nil || !wasOpen || IsOpenRun(run) {
 		return
 	}
+	isExempt := run.LoopStep != "" || run.State == job.RunCancelled || run.CompensationRequested
+	if isExempt || a.Catalog.InDeletedNamespace(run.Namespace, run.ID) {
+		return
+	}
+
 	subject := model.ResultSubject{Workflow: run.Workflow}
 	if run.Cause.Kind == record.RunCauseSchedule {
 		subject.Schedule = run.Cause.Name
 	}
-	switch {
-	case run.LoopStep != "", run.State == job.RunCancelled, run.CompensationRequested, a.Catalog.InDeletedNamespace(run.Namespace, run.ID):
-	case run.State == job.RunCompleted:
+	if run.State == job.RunCompleted {
 		a.add(run.Namespace, subject, record.Result{Kind: record.ResultCompleted}, 0, "")
-	default:
-		err := cmp.Or(run.Error, &job.RunError{})
-		result := record.Result{
-			Kind:       record.ResultRunFailed,
-			ErrorGroup: model.ErrorGroupOf(err.Step, err.Kind, ""),
-			Retried:    run.Retries > 0,
-			Final:      true,
-		}
-		a.add(run.Namespace, subject, result, run.ID, fact.OfRunError(err))
+		return
 	}
+
+	err := cmp.Or(run.Error, &job.RunError{})
+	result := record.Result{
+		Kind:       record.ResultRunFailed,
+		ErrorGroup: model.ErrorGroupOf(err.Step, err.Kind, ""),
+		Retried:    run.Retries > 0,
+		Final:      true,
+	}
+	a.add(run.Namespace, subject, result, run.ID, fact.OfRunError(err))
 }

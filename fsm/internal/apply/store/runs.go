@@ -47,7 +47,9 @@ func (a *Runs) Require(id job.ID) (*model.Run, *job.Error) {
 
 // isWithinCleanup reports whether a step of r is a compensation or a finally step, or is nested in one.
 func (a *Runs) isWithinCleanup(r *model.Run, step string) bool {
-	if s := r.Step(step); s != nil && s.IsCleanup || r.State == job.RunCompensating {
+	s := r.Step(step)
+	isCleanupStep := s != nil && s.IsCleanup
+	if isCleanupStep || r.State == job.RunCompensating {
 		return true
 	}
 

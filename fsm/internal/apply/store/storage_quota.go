@@ -56,7 +56,8 @@ func CheckStorageCeiling(quota *model.Quota, stored *tables.StoredBytesTable, na
 	}
 
 	headroom := [...]int64{StorageAcceptedWork: StorageHeadroomBytes, StorageCleanup: cleanupHeadroomBytes}[class]
-	if used := stored.Total(namespace); used+int64(more) >= int64(class)*quota.Limits.StoredBytes+headroom {
+	ceiling := int64(class)*quota.Limits.StoredBytes + headroom
+	if used := stored.Total(namespace); used+int64(more) >= ceiling {
 		return fact.QuotaExceeded.Reject(job.QuotaStoredBytes, namespace, used, quota.Limits.StoredBytes)
 	}
 	return nil
