@@ -146,7 +146,8 @@ func (c *cache[K]) addCleanIfAbsent(key K, row any, size int) any {
 
 	s.add(&entry[K]{key: key, row: row, rowBytes: size, mayExistOnDisk: true})
 	c.recordRowResize(0, size)
-	if c.maxRowsPerShard > 0 && (len(s.evictionRing) > c.maxRowsPerShard+c.maxRowsPerShard/8 || c.overBudget()) {
+	isWellOverRowLimit := len(s.evictionRing) > c.maxRowsPerShard+c.maxRowsPerShard/8
+	if c.maxRowsPerShard > 0 && (isWellOverRowLimit || c.overBudget()) {
 		c.evictFromShard(s)
 	}
 	return row
@@ -160,7 +161,9 @@ func (c *cache[K]) putDirty(key K, row any, size int, mayExistOnDisk bool) (repl
 		e = &entry[K]{key: key, mayExistOnDisk: mayExistOnDisk}
 		s.add(e)
 	}
-	oldSize, wasClean := e.rowBytes, e.flushGen != c.nextFlushGen
+
+	oldSize := e.rowBytes
+	wasClean := e.flushGen != c.nextFlushGen
 	replaced = e.row
 	growth = size - oldSize
 	e.row = row

@@ -31,7 +31,7 @@ func WithSortedIndex[K comparable, V any](t *Table[K, V], compare func(a, b K) i
 		if row == nil {
 			index.Delete(indexItem[K]{key: key})
 		} else {
-			index.ReplaceOrInsert(indexItem[K]{key, row})
+			index.ReplaceOrInsert(indexItem[K]{key: key, row: row})
 		}
 	})
 

@@ -117,13 +117,15 @@ func New[K comparable, V any](cfg Config[K, V]) *Table[K, V] {
 		}
 		store(key, row, size, mayExistOnDisk)
 	}
+
+	const mayExist = true
 	table := &Table[K, V]{
 		Stats:             &rows.Stats,
 		RetainFlushedRows: rows.addReader,
 		CachedRowBytes:    rows.cachedRowBytes,
-		Put:               func(key K, row *V) { set(key, row, true) },
-		Insert:            func(key K, row *V) { set(key, row, false) },
-		Remove:            func(key K) { set(key, nil, true) },
+		Put:               func(key K, row *V) { set(key, row, mayExist) },
+		Insert:            func(key K, row *V) { set(key, row, !mayExist) },
+		Remove:            func(key K) { set(key, nil, mayExist) },
 		Observe:           func(f func(K, *V, *V, int)) { observers = append(observers, f) },
 	}
 
@@ -138,7 +140,7 @@ func New[K comparable, V any](cfg Config[K, V]) *Table[K, V] {
 
 	table.PutGrown = func(key K, row *V, extraBytes int) {
 		if size, ok := rows.cachedRowBytes(key); ok {
-			store(key, row, size+extraBytes, true)
+			store(key, row, size+extraBytes, mayExist)
 		} else {
 			table.Put(key, row)
 		}
@@ -192,7 +194,8 @@ func New[K comparable, V any](cfg Config[K, V]) *Table[K, V] {
 	table.MarkFlushed = func(changes []Change[K, V]) {
 		evictable := rows.markGenerationCommitted()
 		for _, change := range changes {
-			if change.Row == nil || cfg.IsCold != nil && cfg.IsCold(change.Row) {
+			isCold := change.Row != nil && cfg.IsCold != nil && cfg.IsCold(change.Row)
+			if change.Row == nil || isCold {
 				rows.evictKey(change.Key, evictable)
 			}
 		}

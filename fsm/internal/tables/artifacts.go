@@ -7,12 +7,12 @@ import (
 
 func (s *Set) addArtifactTables() {
 	s.Artifacts = uncached(s, storage[model.Key, model.Artifact]{
-		Spec:  Spec{"artifacts", "name", "due"},
+		Spec:  Spec{Name: "artifacts", KeyColumns: "name", indexColumns: "due"},
 		key:   nameKey,
 		index: func(a *model.Artifact) []any { return []any{int64(a.ExpiresAt)} },
 	})
 	s.ArtifactChunks = uncached(s, storage[record.ChunkKey, model.ArtifactChunk]{
-		Spec: Spec{"artifact_chunks", "upload, seq", ""},
+		Spec: Spec{Name: "artifact_chunks", KeyColumns: "upload, seq"},
 		key:  func(k record.ChunkKey) []any { return []any{k.Upload, k.Seq} },
 	})
 	s.ArtifactUsage = resident[model.ArtifactUsage](s, "artifact_usage")
@@ -20,7 +20,7 @@ func (s *Set) addArtifactTables() {
 
 // ArtifactUsageOf returns the totals of a namespace. "" is the default namespace.
 func (s *Set) ArtifactUsageOf(namespace string) model.ArtifactUsage {
-	if u, _ := s.ArtifactUsage.Peek(model.Key(namespace)); u != nil {
+	if u := s.ArtifactUsage.Row(model.Key(namespace)); u != nil {
 		return *u
 	}
 	return model.ArtifactUsage{}

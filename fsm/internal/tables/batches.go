@@ -28,7 +28,7 @@ func (t *BatchTable) AddToTotals(b *model.Batch, sign int64) {
 
 func (s *Set) addBatchTable(cfg Config) {
 	s.Batches = &BatchTable{Table: addCache(s, storage[job.ID, model.Batch]{
-		Spec:       Spec{"batches", "id", "namespace, state, parent"},
+		Spec:       Spec{Name: "batches", KeyColumns: "id", indexColumns: "namespace, state, parent"},
 		key:        idKey[job.ID],
 		afterWrite: indexBatches,
 		load:       s.countBatches,

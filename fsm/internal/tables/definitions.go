@@ -59,7 +59,7 @@ func (s *Set) addResidentTables() {
 
 func (s *Set) addWatchTokenTable() {
 	s.WatchTokens = uncached(s, storage[model.Key, model.WatchToken]{
-		Spec:  Spec{"watch_tokens", "name", "due"},
+		Spec:  Spec{Name: "watch_tokens", KeyColumns: "name", indexColumns: "due"},
 		key:   nameKey,
 		index: func(t *model.WatchToken) []any { return []any{int64(t.ExpiresAt)} },
 	})
@@ -68,7 +68,7 @@ func (s *Set) addWatchTokenTable() {
 // addLogTables adds the logs of jobs, the history of schedules and the audit log.
 func (s *Set) addLogTables(cfg Config) {
 	s.LogHeads = addCache(s, storage[record.AttemptKey, record.LogManifest]{
-		Spec: Spec{"log_heads", "job, fence", ""},
+		Spec: Spec{Name: "log_heads", KeyColumns: "job, fence"},
 		key:  func(k record.AttemptKey) []any { return []any{int64(k.Job), int64(k.Fence)} },
 	}, rowcache.Config[record.AttemptKey, record.LogManifest]{
 		Hash:     func(k record.AttemptKey) uint32 { return hashID(k.Job) },
@@ -77,7 +77,7 @@ func (s *Set) addLogTables(cfg Config) {
 	})
 
 	s.LogChunks = addCache(s, storage[int64, model.LogChunk]{
-		Spec:     Spec{"log_chunks", "id", ""},
+		Spec:     Spec{Name: "log_chunks", KeyColumns: "id"},
 		key:      idKey[int64],
 		compress: true,
 	}, rowcache.Config[int64, model.LogChunk]{
@@ -88,12 +88,12 @@ func (s *Set) addLogTables(cfg Config) {
 	})
 
 	s.Ticks = uncached(s, storage[record.TickKey, model.Tick]{
-		Spec: Spec{"ticks", "schedule, seq", ""},
+		Spec: Spec{Name: "ticks", KeyColumns: "schedule, seq"},
 		key:  func(k record.TickKey) []any { return []any{string(k.Schedule), k.Seq} },
 	})
 
 	s.Audit = uncached(s, storage[model.Key, model.AuditEntry]{
-		Spec:  Spec{"audit", "name", "id, namespace"},
+		Spec:  Spec{Name: "audit", KeyColumns: "name", indexColumns: "id, namespace"},
 		key:   nameKey,
 		index: func(e *model.AuditEntry) []any { return []any{int64(e.ID), e.Namespace} },
 	})

@@ -60,41 +60,56 @@ func (t *ErrorGroupTable) AssignGroupToJob(j *model.Job, pattern string) {
 	if j.Error != nil {
 		kind = j.Error.Kind
 	}
-	for _, group := range []struct {
-		id    string
-		limit int
-	}{{j.ErrorGroupFor(kind, pattern), MaxErrorGroups / 2}, {j.ErrorGroupFor(kind, ""), MaxErrorGroups}} {
-		row, _ := t.Peek(record.ErrorGroupKey(j.QueueKey(), group.id))
-		if row != nil && row.Count > 0 || t.GroupCount < group.limit {
-			j.ErrorGroup = group.id
-			return
-		}
+
+	if id := j.ErrorGroupFor(kind, pattern); t.mayUseGroup(j, id, MaxErrorGroups/2) {
+		j.ErrorGroup = id
+	} else if id := j.ErrorGroupFor(kind, ""); t.mayUseGroup(j, id, MaxErrorGroups) {
+		j.ErrorGroup = id
 	}
+}
+
+// mayUseGroup reports whether a group of j's queue already has jobs, or there are fewer than limit groups.
+func (t *ErrorGroupTable) mayUseGroup(j *model.Job, id string, limit int) bool {
+	group := t.Row(record.ErrorGroupKey(j.QueueKey(), id))
+	hasJobs := group != nil && group.Count > 0
+	return hasJobs || t.GroupCount < limit
 }
 
 // UpdateForJobChange adjusts the groups, given the old and new versions of a job. Either version
 // may be nil.
 func (t *ErrorGroupTable) UpdateForJobChange(old, next *model.Job, now job.Time) {
 	if old != nil && old.ErrorGroup != "" {
-		key := record.ErrorGroupKey(old.QueueKey(), old.ErrorGroup)
-		if row, _ := t.Peek(key); row != nil && row.Count > 1 {
-			g := new(*row)
-			g.Count--
-			if old.Owned() {
-				g.Owned--
-			}
-			t.Put(key, g)
-		} else if row != nil && row.Count == 1 {
-			if next != nil {
-				t.keepEmpty(key, *row)
-			} else {
-				t.Remove(key)
-			}
-		}
+		isDeleted := next == nil
+		t.subtractJob(old, isDeleted)
 	}
-	if next == nil || next.ErrorGroup == "" {
+	if next != nil && next.ErrorGroup != "" {
+		t.addJob(next, now)
+	}
+}
+
+func (t *ErrorGroupTable) subtractJob(j *model.Job, isDeleted bool) {
+	key := record.ErrorGroupKey(j.QueueKey(), j.ErrorGroup)
+	row := t.Row(key)
+	if row == nil || row.Count < 1 {
 		return
 	}
+
+	switch {
+	case row.Count > 1:
+		group := new(*row)
+		group.Count--
+		if j.Owned() {
+			group.Owned--
+		}
+		t.Put(key, group)
+	case isDeleted:
+		t.Remove(key)
+	default:
+		t.keepEmpty(key, *row)
+	}
+}
+
+func (t *ErrorGroupTable) addJob(next *model.Job, now job.Time) {
 	key := record.ErrorGroupKey(next.QueueKey(), next.ErrorGroup)
 	group := &record.DeadLetterGroup{
 		Namespace:     next.Namespace,
@@ -104,7 +119,7 @@ func (t *ErrorGroupTable) UpdateForJobChange(old, next *model.Job, now job.Time)
 		Title:         next.Title(),
 		FirstFailedAt: now,
 	}
-	if row, _ := t.Peek(key); row != nil {
+	if row := t.Row(key); row != nil {
 		group = new(*row)
 	}
 
@@ -139,8 +154,9 @@ func (t *ErrorGroupTable) keepEmpty(key model.Key, group record.DeadLetterGroup)
 	t.Put(key, &group)
 
 	if len(t.empty) > maxEmptyGroups {
-		t.Remove(slices.MinFunc(t.empty, func(a, b *record.DeadLetterGroup) int {
+		oldest := slices.MinFunc(t.empty, func(a, b *record.DeadLetterGroup) int {
 			return cmp.Or(cmp.Compare(a.LastFailedAt, b.LastFailedAt), cmp.Compare(a.Key(), b.Key()))
-		}).Key())
+		})
+		t.Remove(oldest.Key())
 	}
 }

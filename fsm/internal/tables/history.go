@@ -58,7 +58,7 @@ type historyRow struct {
 // The series do not count as resident rows, because they have their own limit, and users cannot delete them.
 func (s *Set) addHistoryTable() {
 	t := &HistoryTable{
-		Spec:  Spec{"history", "step, seq, namespace, type, queue, schedule", "activity"},
+		Spec:  Spec{Name: "history", KeyColumns: "step, seq, namespace, type, queue, schedule", indexColumns: "activity"},
 		set:   s,
 		byKey: make(map[record.SeriesKey]*series),
 	}
@@ -82,7 +82,8 @@ func (s *Set) addHistoryTable() {
 // same start as an earlier one. Readers add such periods together.
 func (t *HistoryTable) Advance(now job.Time) {
 	periods := t.set.HistoryPeriods
-	if p := &periods.open[0]; p.seq > 0 && now < p.Start.Add(p.Step) && now >= p.Start.Add(-record.MaxHistoryClockSkew) {
+	minute := &periods.open[0]
+	if minute.seq > 0 && now < minute.Start.Add(minute.Step) && now >= minute.Start.Add(-record.MaxHistoryClockSkew) {
 		return
 	}
 
@@ -225,7 +226,9 @@ func (t *HistoryTable) write(tx *database.Tx) error {
 		if err != nil {
 			return err
 		}
-		if err := tx.Exec(putSQL, row.step, row.seq, row.key.Namespace, row.key.Type, row.key.Queue, row.key.Schedule, row.stats.Activity(), doc); err != nil {
+		key := &row.key
+		err = tx.Exec(putSQL, row.step, row.seq, key.Namespace, key.Type, key.Queue, key.Schedule, row.stats.Activity(), doc)
+		if err != nil {
 			return err
 		}
 	}

@@ -12,6 +12,8 @@ const (
 	uptimePeriodsKept = 1000
 	// uptimePrecision limits how often the current period of uptime is rewritten.
 	uptimePrecision = 10 * job.Second
+	// periodRowBytes is the approximate memory used by an unflushed period.
+	periodRowBytes = 64
 
 	sqlExpirePeriods = "DELETE FROM history_periods WHERE step = ? AND seq <= ?"
 	sqlExpireHistory = "DELETE FROM history WHERE step = ? AND seq <= ?"
@@ -35,7 +37,7 @@ type HistoryPeriodTable struct {
 }
 
 func (s *Set) addHistoryPeriodTable() {
-	t := &HistoryPeriodTable{Spec: Spec{"history_periods", "step, seq", ""}, db: s.db}
+	t := &HistoryPeriodTable{Spec: Spec{Name: "history_periods", KeyColumns: "step, seq"}, db: s.db}
 	t.uptime.HistoryResolution = record.HistoryResolution{Step: record.UptimeStep, Kept: uptimePeriodsKept}
 	for i, r := range record.HistoryResolutions {
 		t.open[i].HistoryResolution = r
@@ -47,7 +49,7 @@ func (s *Set) addHistoryPeriodTable() {
 		load:          t.load,
 		write:         t.write,
 		checkResident: decodeAll[record.HistoryPeriod]("SELECT doc FROM history_periods"),
-		dirtyBytes:    func() int { return 64 * len(t.dirty) },
+		dirtyBytes:    func() int { return periodRowBytes * len(t.dirty) },
 		takeDirty: func() int {
 			t.flushing = t.dirty
 			t.dirty = nil
@@ -87,11 +89,14 @@ func (t *HistoryPeriodTable) load(ctx context.Context) error {
 	return t.db.ForEachRow(ctx, t.SelectAllSQL(), func(r database.RowScanner) error {
 		var step, seq int64
 		row, err := database.DecodeRow[record.HistoryPeriod](r, &step, &seq)
-		if p := byStep[job.Duration(step)]; err == nil && p != nil {
+		if err != nil {
+			return err
+		}
+		if p := byStep[job.Duration(step)]; p != nil {
 			p.seq = seq
 			p.HistoryPeriod = *row
 		}
-		return err
+		return nil
 	})
 }
 

@@ -86,7 +86,9 @@ func (w *payloadWriter) put(j *model.Job, row []driver.NamedValue, doc []byte) (
 	if offset < 0 {
 		return false, nil
 	}
-	w.putPayloadStmt.Args[0].Value, w.putPayloadStmt.Args[1].Value = int64(j.ID), payload
+
+	w.putPayloadStmt.Args[0].Value = int64(j.ID)
+	w.putPayloadStmt.Args[1].Value = payload
 	if err := w.putPayloadStmt.Exec(); err != nil {
 		return false, err
 	}
@@ -106,12 +108,18 @@ func deleteUnusedPayloads(tx *database.Tx, changes []jobChange) error {
 	if len(changes) == 0 {
 		return nil
 	}
+
 	found := false
-	err := tx.Query(sqlFindPayload, []int64{int64(changes[0].Key), int64(changes[len(changes)-1].Key)}, func([]driver.Value) error {
+	idRange := []int64{int64(changes[0].Key), int64(changes[len(changes)-1].Key)}
+	err := tx.Query(sqlFindPayload, idRange, func([]driver.Value) error {
 		found = true
 		return nil
 	})
-	for i := 0; found && err == nil && i < len(changes); i++ {
+	if err != nil || !found {
+		return err
+	}
+
+	for i := 0; i < len(changes); i++ {
 		if !changes[i].MayExistOnDisk {
 			continue
 		}
@@ -120,7 +128,9 @@ func deleteUnusedPayloads(tx *database.Tx, changes []jobChange) error {
 		for i+1 < len(changes) && changes[i+1].MayExistOnDisk && changes[i+1].Key == changes[i].Key+1 {
 			i++
 		}
-		err = tx.Exec(sqlDeleteUnusedPayloads, int64(first), int64(changes[i].Key))
+		if err := tx.Exec(sqlDeleteUnusedPayloads, int64(first), int64(changes[i].Key)); err != nil {
+			return err
+		}
 	}
-	return err
+	return nil
 }

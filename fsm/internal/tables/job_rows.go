@@ -12,6 +12,14 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
+const (
+	// jobsPerInsert is the number of jobs in one INSERT statement.
+	jobsPerInsert = 16
+	// maxReusedDocBytes is the size of the largest document buffer that is kept between flushes.
+	maxReusedDocBytes = 64 << 10
+)
+
+// commonColumnIndexes lists the columns that most jobs use, as indexes into record.JobColumnsSQL.
 var commonColumnIndexes = []int{0, 1, 2, 3, 4, 5, 6, record.DocColumnIndex}
 
 func insertJobsSQL(columns []string, rows int) string {
@@ -112,12 +120,13 @@ func hasOnlyCommonColumns(row []driver.NamedValue) bool {
 // put buffers a row, and inserts the buffered rows once there are jobsPerInsert of them.
 func (b *jobInsertBuffer) put(row []driver.NamedValue) error {
 	width := len(b.insertOneStmt.Args)
-	for i, to := 0, b.insertManyStmt.Args[b.bufferedRowCount*width:][:width]; i < width; i++ {
+	args := b.insertManyStmt.Args[b.bufferedRowCount*width:][:width]
+	for i := range args {
 		from := i
 		if b.columnIndexes != nil {
 			from = b.columnIndexes[i]
 		}
-		to[i].Value = row[from].Value
+		args[i].Value = row[from].Value
 	}
 
 	b.bufferedRowCount++
@@ -149,12 +158,9 @@ func (b *jobInsertBuffer) insertBufferedRows() error {
 
 	b.bufferedRowCount = 0
 	for i, doc := range b.docBuffers {
-		if cap(doc) > 64<<10 {
+		if cap(doc) > maxReusedDocBytes {
 			b.docBuffers[i] = nil
 		}
 	}
 	return nil
 }
-
-// jobsPerInsert is the number of jobs in one INSERT statement.
-const jobsPerInsert = 16

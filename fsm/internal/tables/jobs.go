@@ -46,7 +46,7 @@ func (s *Set) addJobTable(cfg Config) {
 
 	s.Jobs = t
 	s.add(table{
-		Spec:       Spec{"jobs", "id", ""}, // jobWriter adds the index columns
+		Spec:       Spec{Name: "jobs", KeyColumns: "id"}, // jobWriter adds the index columns
 		dirtyBytes: t.Stats.DirtyBytes,
 		write:      t.write,
 		takeDirty: func() int {
@@ -139,26 +139,30 @@ func (t *JobTable) writeRange(tx *database.Tx, changes []jobChange) error {
 	}
 
 	pack := enoughToPack(changes)
-	for _, c := range changes {
-		var packed bool
-		var err error
-		switch {
-		case c.Row == nil:
+	for _, change := range changes {
+		if change.Row == nil {
 			continue
-		case t.noSegments, !segment.IsPackable(c.Row), t.rowWriter.payloads.isMostlyRandomPayload(c.Row):
-		case pack:
-			packed, err = t.segments.AddJob(tx, c.Row)
-		default:
-			err = t.segments.AddUnpackedJob(tx, c.Key)
 		}
-		if err == nil && !packed {
-			err = t.rowWriter.put(c.Row)
-		}
-		if err != nil {
+		if err := t.writeJob(tx, change.Row, pack); err != nil {
 			return err
 		}
 	}
 	return t.segments.WriteOpenSegment(tx)
+}
+
+// writeJob adds j to the open segment if pack is set and a segment can hold j. Otherwise it writes a row.
+func (t *JobTable) writeJob(tx *database.Tx, j *model.Job, pack bool) error {
+	isPackable := !t.noSegments && segment.IsPackable(j) && !t.rowWriter.payloads.isMostlyRandomPayload(j)
+	if isPackable && pack {
+		if packed, err := t.segments.AddJob(tx, j); packed || err != nil {
+			return err
+		}
+	} else if isPackable {
+		if err := t.segments.AddUnpackedJob(tx, j.ID); err != nil {
+			return err
+		}
+	}
+	return t.rowWriter.put(j)
 }
 
 // enoughToPack reports whether the changes of an ID range include enough packable jobs to write a

@@ -17,9 +17,12 @@ type QueueTable struct {
 	set *Set
 }
 
+// stateCounts holds a number of jobs for each state.
+type stateCounts = [10]int64
+
 func (s *Set) addQueueTable() {
 	store := storage[model.Key, record.QueueInfo]{
-		Spec: Spec{"queues", "name", ""},
+		Spec: Spec{Name: "queues", KeyColumns: "name"},
 		key:  nameKey,
 		load: func(ctx context.Context) error {
 			return database.EachNamedDoc(ctx, s.db.ScanPool, "queues", func(_ model.Key, q *record.QueueInfo) error {
@@ -57,7 +60,8 @@ func (t *QueueTable) update(key model.Key, change func(*record.QueueInfo)) {
 		if n := waiting() - before; n != 0 {
 			t.set.Usage(q.Namespace).PendingJobs.Add(n)
 		}
-		return !q.Removed || q.CountsByState != [10]int64{}
+		hasJobs := q.CountsByState != stateCounts{}
+		return hasJobs || !q.Removed
 	})
 }
 

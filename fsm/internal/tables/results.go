@@ -37,7 +37,7 @@ func (s *Set) addResultLogTable() {
 	}
 
 	t.counters = addCounters(s, storage[resultLogKey, record.ResultLog]{
-		Spec: Spec{"result_logs", "name", ""},
+		Spec: Spec{Name: "result_logs", KeyColumns: "name"},
 		load: load,
 		key: func(k resultLogKey) []any {
 			return []any{string(model.KeyOf(k.namespace, k.Queue+" "+k.Type+" "+k.Schedule+" "+k.Workflow+" "+k.Step))}
@@ -72,20 +72,30 @@ func (t *ResultLogTable) Update(namespace string, subject model.ResultSubject, c
 // schedules thus cannot displace the usual failure rates of job types.
 func (t *ResultLogTable) evict() {
 	isScheduled := func(row *record.ResultLog) bool { return row.Subject.Schedule != "" }
-	times := map[bool][]job.Time{}
+	var scheduledTimes, times []job.Time
 	for _, row := range t.rows {
-		times[isScheduled(row)] = append(times[isScheduled(row)], row.UpdatedAt)
+		if isScheduled(row) {
+			scheduledTimes = append(scheduledTimes, row.UpdatedAt)
+		} else {
+			times = append(times, row.UpdatedAt)
+		}
 	}
-	scheduled := len(times[true]) > len(times[false])
-	slices.Sort(times[scheduled])
-	median := times[scheduled][len(times[scheduled])/2]
-	t.remove(func(row *record.ResultLog) bool { return isScheduled(row) == scheduled && row.UpdatedAt <= median })
+
+	evictsScheduled := len(scheduledTimes) > len(times)
+	if evictsScheduled {
+		times = scheduledTimes
+	}
+	slices.Sort(times)
+	median := times[len(times)/2]
+	t.remove(func(row *record.ResultLog) bool {
+		return isScheduled(row) == evictsScheduled && row.UpdatedAt <= median
+	})
 }
 
 func (t *ResultLogTable) remove(match func(*record.ResultLog) bool) {
 	for key, row := range t.rows {
 		if match(row) {
-			updateRow(t.counters, key, func(*record.ResultLog) bool { return false })
+			updateRow(t.counters, key, func(*record.ResultLog) (keep bool) { return false })
 		}
 	}
 }

@@ -34,13 +34,19 @@ func indexReferences(tx *database.Tx, kind expiry.Kind, id job.ID, namespace str
 func indexJobs(tx *database.Tx, changes []jobChange) (err error) {
 	var view expiry.ReferenceView
 	for i := 0; i < len(changes) && err == nil; i++ {
-		switch change := &changes[i]; {
+		change := &changes[i]
+		switch {
 		case change.Row == nil:
+			// One set of statements covers all deleted jobs with consecutive IDs.
 			for i+1 < len(changes) && changes[i+1].Row == nil && changes[i+1].Key == changes[i].Key+1 {
 				i++
 			}
-			err = errors.Join(expiry.DeleteReferences(tx, expiry.Job, change.Key, changes[i].Key), tx.Exec(sqlDeleteDependencies, int64(change.Key), int64(changes[i].Key)),
-				deleteStepRows(tx, change.Key, changes[i].Key))
+			first, last := change.Key, changes[i].Key
+			err = errors.Join(
+				expiry.DeleteReferences(tx, expiry.Job, first, last),
+				tx.Exec(sqlDeleteDependencies, int64(first), int64(last)),
+				deleteStepRows(tx, first, last),
+			)
 		case change.Row.State.Terminal():
 			err = errors.Join(
 				replaceJobReferences(tx, view.Of(change.Row), change.MayExistOnDisk),
@@ -60,9 +66,13 @@ func indexJobs(tx *database.Tx, changes []jobChange) (err error) {
 // would otherwise accumulate with each retry.
 func replaceJobReferences(tx *database.Tx, j *model.Job, mayBeIndexed bool) error {
 	doc, err := tx.Encode(j)
-	if err != nil || !j.Trimmed && !expiry.MayHaveDigests(doc) {
+	if err != nil {
 		return err
 	}
+	if !j.Trimmed && !expiry.MayHaveDigests(doc) {
+		return nil
+	}
+
 	if mayBeIndexed {
 		if err := expiry.DeleteReferences(tx, expiry.Job, j.ID, j.ID); err != nil {
 			return err
@@ -83,8 +93,11 @@ func indexDependencies(tx *database.Tx, j *model.Job) error {
 
 	for i, id := range j.DependsOn.Jobs {
 		n, err := tx.ExecCount("INSERT OR IGNORE INTO open_dependencies VALUES (?, ?)", int64(j.ID), int64(id))
-		if err != nil || i == 0 && n == 0 { // depends_on is immutable, so if its first ID is indexed, all are
+		if err != nil {
 			return err
+		}
+		if i == 0 && n == 0 {
+			return nil // depends_on is immutable, so if its first ID is indexed, all are
 		}
 	}
 	return nil
@@ -92,23 +105,10 @@ func indexDependencies(tx *database.Tx, j *model.Job) error {
 
 func indexRuns(tx *database.Tx, changes []rowcache.Change[job.ID, model.Run]) error {
 	for _, c := range changes {
-		var wasFinished bool
-		var err error
-		if c.MayExistOnDisk {
-			wasFinished, err = expiry.Delete(tx, expiry.Run, c.Key)
+		if err := unindexRun(tx, c); err != nil {
+			return err
 		}
-		switch {
-		case err != nil:
-		case c.Row == nil:
-			err = errors.Join(tx.Exec(sqlAddDeletedParent, int64(c.Key)), tx.Exec(sqlDeleteRunItems, int64(c.Key)),
-				expiry.DeleteReferences(tx, expiry.Run, c.Key, c.Key))
-		case wasFinished: // a retry can supersede the run's children
-			err = tx.Exec(sqlReleaseChildRuns, int64(c.Key))
-		}
-		if err == nil {
-			err = indexRun(tx, c.Row)
-		}
-		if err != nil {
+		if err := indexRun(tx, c.Row); err != nil {
 			return err
 		}
 	}
@@ -117,6 +117,29 @@ func indexRuns(tx *database.Tx, changes []rowcache.Change[job.ID, model.Run]) er
 		if err := holdChildRuns(tx, c.Row); err != nil {
 			return err
 		}
+	}
+	return nil
+}
+
+// unindexRun removes the index entries that a change makes obsolete.
+func unindexRun(tx *database.Tx, change rowcache.Change[job.ID, model.Run]) (err error) {
+	var wasFinished bool
+	if change.MayExistOnDisk {
+		wasFinished, err = expiry.Delete(tx, expiry.Run, change.Key)
+		if err != nil {
+			return err
+		}
+	}
+
+	switch {
+	case change.Row == nil:
+		return errors.Join(
+			tx.Exec(sqlAddDeletedParent, int64(change.Key)),
+			tx.Exec(sqlDeleteRunItems, int64(change.Key)),
+			expiry.DeleteReferences(tx, expiry.Run, change.Key, change.Key),
+		)
+	case wasFinished: // a retry can supersede the run's children
+		return tx.Exec(sqlReleaseChildRuns, int64(change.Key))
 	}
 	return nil
 }

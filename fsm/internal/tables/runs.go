@@ -18,7 +18,7 @@ const (
 func (s *Set) addRunTables(cfg Config) {
 	maxBytes := int64(cfg.MaxJobCacheBytes) / 16
 	s.WorkflowVersions = addCache(s, storage[model.Key, model.WorkflowVersion]{
-		Spec: Spec{"workflow_versions", "name", ""},
+		Spec: Spec{Name: "workflow_versions", KeyColumns: "name"},
 		key:  nameKey,
 	}, rowcache.Config[model.Key, model.WorkflowVersion]{
 		Hash:     hashKey,
@@ -28,7 +28,7 @@ func (s *Set) addRunTables(cfg Config) {
 	})
 
 	s.Runs = addCache(s, storage[job.ID, model.Run]{
-		Spec:       Spec{"runs", "id", "namespace, workflow, state, parent, wake, key, acts"},
+		Spec:       Spec{Name: "runs", KeyColumns: "id", indexColumns: "namespace, workflow, state, parent, wake, key, acts"},
 		key:        idKey[job.ID],
 		afterWrite: indexRuns,
 		index: func(r *model.Run) []any {
@@ -48,7 +48,7 @@ func (s *Set) addRunTables(cfg Config) {
 	})
 
 	s.RunItems = &RunItemTable{addCache(s, storage[job.StepRef, model.RunItem]{
-		Spec:       Spec{"run_items", "run, step, item", "state"},
+		Spec:       Spec{Name: "run_items", KeyColumns: "run, step, item", indexColumns: "state"},
 		afterWrite: indexRunItems,
 		key:        func(ref job.StepRef) []any { return []any{int64(ref.Run), ref.Step, ref.Item} },
 		index:      func(i *model.RunItem) []any { return []any{int64(i.State)} },

@@ -183,7 +183,7 @@ func (s *Set) LastLogLineSeq(ctx context.Context, j *model.Job, i int) (int64, e
 
 // SettingsRow returns the cluster settings, or an empty row if none were ever set.
 func (s *Set) SettingsRow() *model.SettingsRow {
-	if row, _ := s.Settings.Peek(record.SettingsKey); row != nil {
+	if row := s.Settings.Row(record.SettingsKey); row != nil {
 		return row
 	}
 	return new(model.SettingsRow)
@@ -195,8 +195,7 @@ func (s *Set) JobTypeByKey(key model.Key) *model.Type {
 	if s.Types.Stats.Bytes() == 0 {
 		return nil // fast path: most clusters define no types
 	}
-	t, _ := s.Types.Peek(key)
-	return t
+	return s.Types.Row(key)
 }
 
 // TypePaused reports whether the type of a job is paused.
@@ -210,8 +209,7 @@ func (s *Set) HasNamespace(name string) bool {
 	if name == "" {
 		return true
 	}
-	row, _ := s.Namespaces.Peek(model.Key(name))
-	return row != nil
+	return s.Namespaces.Row(model.Key(name)) != nil
 }
 
 // InDeletedNamespace reports whether the run or batch with the given ID belongs to a namespace that was
@@ -220,7 +218,7 @@ func (s *Set) InDeletedNamespace(namespace string, id job.ID) bool {
 	if namespace == "" {
 		return false
 	}
-	row, _ := s.Namespaces.Peek(model.Key(namespace))
+	row := s.Namespaces.Row(model.Key(namespace))
 	return row == nil || id <= row.CreatedAfterID
 }
 
@@ -229,26 +227,23 @@ func (s *Set) Identity(name string) *model.Identity {
 	if s.StandInIdentity != nil {
 		return s.StandInIdentity
 	}
-	row, _ := s.Identities.Peek(model.Key(name))
-	return row
+	return s.Identities.Row(model.Key(name))
 }
 
 // Token returns the token with the given ID, or nil if there is none.
 func (s *Set) Token(id string) *model.Token {
-	row, _ := s.Tokens.Peek(model.Key(id))
-	return row
+	return s.Tokens.Row(model.Key(id))
 }
 
 // JoinToken returns the join token with the given ID, or nil if there is none.
 func (s *Set) JoinToken(id string) *model.JoinToken {
-	row, _ := s.JoinTokens.Peek(model.Key(id))
-	return row
+	return s.JoinTokens.Row(model.Key(id))
 }
 
 // Enrollment returns an agent's enrollment, or nil if there is none. An approved enrollment is
 // reported as revoked once its key is gone, regardless of which command deleted the key.
 func (s *Set) Enrollment(agent model.Key) *model.Enrollment {
-	row, _ := s.Enrollments.Peek(agent)
+	row := s.Enrollments.Row(agent)
 	if row != nil && row.State == job.EnrollmentApproved && s.Token(row.KeyID) == nil {
 		row = new(*row)
 		row.State = job.EnrollmentRevoked
@@ -261,7 +256,7 @@ const accessStateKey = "cluster"
 
 // AccessState returns a copy of the only row of the table access_state, or the zero value.
 func (s *Set) AccessState() model.AccessState {
-	if row, _ := s.accessState.Peek(accessStateKey); row != nil {
+	if row := s.accessState.Row(accessStateKey); row != nil {
 		return *row
 	}
 	return model.AccessState{}

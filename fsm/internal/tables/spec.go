@@ -38,7 +38,8 @@ func (s Spec) SelectAllSQL() string {
 
 func (s Spec) putSQL() string {
 	columns := s.columns()
-	return "INSERT OR REPLACE INTO " + s.Name + " (" + columns + ") VALUES (?" + strings.Repeat(", ?", strings.Count(columns, ",")) + ")"
+	return "INSERT OR REPLACE INTO " + s.Name + " (" + columns + ") VALUES (?" +
+		strings.Repeat(", ?", strings.Count(columns, ",")) + ")"
 }
 
 // byKeySQL completes a SELECT or DELETE of one row.

@@ -22,13 +22,13 @@ const maxCachedChildren = 16_384
 
 func (s *Set) addStepTables(cfg Config) {
 	s.JobSteps = uncached(s, storage[StepKey, jobcodec.Step]{
-		Spec:  Spec{"job_steps", "job, step", "number"},
+		Spec:  Spec{Name: "job_steps", KeyColumns: "job, step", indexColumns: "number"},
 		key:   func(k StepKey) []any { return []any{int64(k.Job), k.Step} },
 		index: func(step *jobcodec.Step) []any { return []any{int64(step.Number)} },
 	})
 
 	s.JobChildren = addCache(s, storage[StepKey, jobcodec.Child]{
-		Spec:  Spec{"job_children", "job, step, item", "state"},
+		Spec:  Spec{Name: "job_children", KeyColumns: "job, step, item", indexColumns: "state"},
 		key:   func(k StepKey) []any { return []any{int64(k.Job), k.Step, int64(k.Index)} },
 		index: func(c *jobcodec.Child) []any { return []any{int64(c.State)} },
 	}, rowcache.Config[StepKey, jobcodec.Child]{
@@ -40,15 +40,16 @@ func (s *Set) addStepTables(cfg Config) {
 }
 
 // FinishedStep returns the finished step of j with the given name, or nil.
-func (s *Set) FinishedStep(ctx context.Context, j *model.Job, name string) (step *job.Step, err error) {
-	if j.Steps != nil {
-		step = j.Steps.Finished(name)
-		if step == nil && j.Steps.More > 0 {
-			row, err := s.JobSteps.Get(ctx, StepKey{Job: j.ID, Step: name})
-			return (*job.Step)(row), err
-		}
+func (s *Set) FinishedStep(ctx context.Context, j *model.Job, name string) (*job.Step, error) {
+	if j.Steps == nil {
+		return nil, nil
 	}
-	return step, nil
+	if step := j.Steps.Finished(name); step != nil || j.Steps.More <= 0 {
+		return step, nil
+	}
+
+	row, err := s.JobSteps.Get(ctx, StepKey{Job: j.ID, Step: name})
+	return (*job.Step)(row), err
 }
 
 // deleteStepRows deletes the steps and children of the jobs from first to last, which were deleted or

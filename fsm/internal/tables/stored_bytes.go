@@ -33,8 +33,10 @@ func (t *StoredBytesTable) StorePending() {
 	if t.pending == zero {
 		return
 	}
-	key, next := model.Key(t.pendingNamespace), t.pending
-	if old, _ := t.rows.Peek(key); old != nil {
+
+	key := model.Key(t.pendingNamespace)
+	next := t.pending
+	if old := t.rows.Row(key); old != nil {
 		next.Bytes += old.Bytes
 		next.LiveBytes += old.LiveBytes
 	}
@@ -55,7 +57,7 @@ func (t *StoredBytesTable) HistoryBytes() (bytes int64) {
 
 // Total returns the usage of a namespace. "" is the default namespace.
 func (t *StoredBytesTable) Total(namespace string) int64 {
-	if row, _ := t.rows.Peek(model.Key(namespace)); row != nil {
+	if row := t.rows.Row(model.Key(namespace)); row != nil {
 		return row.Bytes
 	}
 	return 0

@@ -95,7 +95,7 @@ func decodeAll[V any, P record.DocumentPtr[V]](query string) func(context.Contex
 // resident adds a table that is kept entirely in memory, and whose key is a name.
 func resident[V any, P record.DocumentPtr[V]](s *Set, name string) (rows *rowcache.Table[model.Key, V]) {
 	store := storage[model.Key, V]{
-		Spec: Spec{name, "name", ""},
+		Spec: Spec{Name: name, KeyColumns: "name"},
 		key:  nameKey,
 		load: func(ctx context.Context) error {
 			return database.EachNamedDoc[V, P](ctx, s.db.ScanPool, name, func(key model.Key, row *V) error {
@@ -112,9 +112,10 @@ func resident[V any, P record.DocumentPtr[V]](s *Set, name string) (rows *rowcac
 
 // RowBytes estimates the memory that a row uses.
 func RowBytes[V any, P record.DocumentPtr[V]](row *V) int {
-	size := 200 + P(row).Msgsize()
+	const overheadBytes, minAlertBytes = 200, 64 << 10
+	size := overheadBytes + P(row).Msgsize()
 	if _, ok := any(row).(*model.Alert); ok {
-		return max(size, 64<<10) // no quota may block an alert's state, so a large state is charged from the start
+		return max(size, minAlertBytes) // no quota may block an alert's state, so a large state is charged from the start
 	}
 	return size
 }
@@ -122,7 +123,9 @@ func RowBytes[V any, P record.DocumentPtr[V]](row *V) int {
 // OperationSize estimates the memory of an operation. The result decides which operations are evicted,
 // so it must be the same on all nodes.
 func OperationSize(o *model.Operation) int {
-	return 500 + len(o.Filter) + len(o.Reason) + len(o.Error) + len(o.Set.Payload) + len(o.Set.PayloadBytes) + 8*len(o.JobsToRevisit) + 300*len(o.Errors)
+	const overheadBytes, idBytes, errorBytes = 500, 8, 300
+	textBytes := len(o.Filter) + len(o.Reason) + len(o.Error) + len(o.Set.Payload) + len(o.Set.PayloadBytes)
+	return overheadBytes + textBytes + idBytes*len(o.JobsToRevisit) + errorBytes*len(o.Errors)
 }
 
 // writeChanges inserts, replaces or deletes one row for each change.

@@ -29,7 +29,7 @@ const (
 func (s *Set) addTypeCountTable() {
 	t := &TypeCountTable{set: s}
 	t.counters = addCounters(s, storage[record.QueueTypeKey, record.JobTypeCounts]{
-		Spec: Spec{"type_counts", "queue, type", ""},
+		Spec: Spec{Name: "type_counts", KeyColumns: "queue, type"},
 		load: t.load,
 		key:  func(k record.QueueTypeKey) []any { return []any{string(k.Queue), k.Type} },
 	}, func(record.QueueTypeKey, int) {})
@@ -40,20 +40,22 @@ func (t *TypeCountTable) load(ctx context.Context) error {
 	return t.set.db.ForEachRow(ctx, "SELECT queue, type, doc FROM type_counts", func(r database.RowScanner) error {
 		var key record.QueueTypeKey
 		stored, err := database.DecodeRow[record.JobTypeCounts](r, &key.Queue, &key.Type)
-		if err == nil {
-			updateRow(t.counters, key, func(c *record.JobTypeCounts) bool {
-				*c = *stored
-				return true
-			})
+		if err != nil {
+			return err
 		}
-		return err
+		updateRow(t.counters, key, func(c *record.JobTypeCounts) (keep bool) {
+			*c = *stored
+			return true
+		})
+		return nil
 	})
 }
 
 // UpdateJobCounts adjusts the counts, given the old and new versions of a job. Either version may
 // be nil.
 func (t *TypeCountTable) UpdateJobCounts(old, next *model.Job, now job.Time) {
-	if next != nil && (old == nil || old.Queue != next.Queue) {
+	joinsQueue := next != nil && (old == nil || old.Queue != next.Queue)
+	if joinsQueue {
 		next.ExcludedFromTypeCounts = len(t.rows) >= MaxCountedTypes && t.rows[typeKeyOf(next)] == nil
 	}
 
@@ -76,7 +78,7 @@ func (t *TypeCountTable) UpdateJobCounts(old, next *model.Job, now job.Time) {
 	if old != nil && !old.ExcludedFromTypeCounts {
 		updateRow(t.counters, typeKeyOf(old), func(counts *record.JobTypeCounts) bool {
 			counts.CountsByState[old.State]--
-			return counts.CountsByState != [10]int64{}
+			return counts.CountsByState != stateCounts{}
 		})
 	}
 }

@@ -33,8 +33,7 @@ func (s *Set) Quota(namespace string) *model.Quota {
 	if s.Quotas.Stats.Bytes() == 0 {
 		return nil
 	}
-	q, _ := s.Quotas.Peek(model.Key(namespace))
-	return q
+	return s.Quotas.Row(model.Key(namespace))
 }
 
 // CountsTowardAgentQuota reports whether an agent is connected, or may still reconnect and resume
