@@ -59,7 +59,9 @@ func (c Class) Retention(rule func(job.State) job.Duration) (keep job.Duration) 
 // MinAge returns the minimum time from Entry.At to a row's expiry. Because of rounding, a row may
 // expire up to an hour later. keep is the result of Retention.
 func (c Class) MinAge(keep, keyLifetime job.Duration) job.Duration {
-	age := max(keep+job.Duration(c>>baseShift&maxHours)*job.Hour, job.Duration(c>>keptShift)*job.Hour)
+	baseOffset := job.Duration(c>>baseShift&maxHours) * job.Hour
+	keptOffset := job.Duration(c>>keptShift) * job.Hour
+	age := max(keep+baseOffset, keptOffset)
 	if c&hasKey != 0 {
 		age = max(age, keyLifetime)
 	}
@@ -91,7 +93,13 @@ func (e *Entry) ExpiresAt(keep, keyLifetime job.Duration) job.Time {
 
 func newEntry(id job.ID, place string, state job.State, finishedAt job.Time, retention job.Duration) Entry {
 	base := finishedAt.Add(retention)
-	e := Entry{Group: Group{place, 1 << state}, ID: id, At: base, Base: base, finishedAt: finishedAt}
+	e := Entry{
+		Group:      Group{Place: place, Class: 1 << state},
+		ID:         id,
+		At:         base,
+		Base:       base,
+		finishedAt: finishedAt,
+	}
 	if retention != 0 {
 		e.Class |= ownRetention
 	}
@@ -189,7 +197,8 @@ func (s *Summary) Add(j *model.Job) {
 	entry := OfJob(j)
 	if len(*s) > 0 && entry.finishedAt != 0 { // only the first entry has a finish time, so that the segment is listed once
 		first := &(*s)[0]
-		first.finishedAt, entry.finishedAt = min(cmp.Or(first.finishedAt, entry.finishedAt), entry.finishedAt), 0
+		first.finishedAt = min(cmp.Or(first.finishedAt, entry.finishedAt), entry.finishedAt)
+		entry.finishedAt = 0
 	}
 
 	for i := range *s {

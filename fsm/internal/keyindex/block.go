@@ -15,7 +15,11 @@ type header struct {
 	lastChange              uint64 // the number of the last change that the block includes
 }
 
-const headerSize = 24
+const (
+	headerSize = 24
+	// maxChangeNumber is the largest lastChange that a valid header can have.
+	maxChangeNumber = 1 << 62
+)
 
 func (h header) covers(key Digest) bool {
 	return h.firstPrefix <= key.prefix && key.prefix <= h.lastPrefix
@@ -43,8 +47,13 @@ func (b *block) decode(doc []byte) error {
 	if len(doc)%entrySize != headerSize {
 		return damaged("a row has an invalid length")
 	}
-	b.header = header{binary.BigEndian.Uint64(doc), binary.BigEndian.Uint64(doc[8:]), binary.BigEndian.Uint64(doc[16:])}
-	if b.lastPrefix > maxPrefix || b.firstPrefix > b.lastPrefix || b.lastChange > 1<<62 {
+
+	b.header = header{
+		firstPrefix: binary.BigEndian.Uint64(doc),
+		lastPrefix:  binary.BigEndian.Uint64(doc[8:]),
+		lastChange:  binary.BigEndian.Uint64(doc[16:]),
+	}
+	if b.lastPrefix > maxPrefix || b.firstPrefix > b.lastPrefix || b.lastChange > maxChangeNumber {
 		return damaged("a row has an invalid header")
 	}
 
@@ -52,7 +61,9 @@ func (b *block) decode(doc []byte) error {
 	b.entries = slices.Grow(b.entries[:0], n)[:n]
 	for i := range b.entries {
 		b.entries[i] = decodeEntry(doc[headerSize+i*entrySize:])
-		if key := b.entries[i].Key; !b.covers(key) || i > 0 && b.entries[i-1].Key.compare(key) >= 0 {
+		key := b.entries[i].Key
+		isAscending := i == 0 || b.entries[i-1].Key.compare(key) < 0
+		if !b.covers(key) || !isAscending {
 			return damaged("keys are out of order")
 		}
 	}

@@ -41,8 +41,13 @@ func (d *directory) hasBucketRows() bool { return d.buckets[0].lastChange != 0 }
 func (d *directory) load(ctx context.Context, db database.Queryer) error {
 	*d = directory{}
 	err := database.ForEachRow(ctx, db, sqlListBuckets, func(row database.RowScanner) error {
-		h, n := header{lastPrefix: maxPrefix}, len(d.buckets)
-		if row.Scan(&h.firstPrefix, &h.lastChange) != nil || h.lastChange == 0 || (n == 0) != (h.firstPrefix == 0) {
+		h := header{lastPrefix: maxPrefix}
+		if row.Scan(&h.firstPrefix, &h.lastChange) != nil || h.lastChange == 0 {
+			return errBucketMismatch
+		}
+
+		n := len(d.buckets)
+		if (n == 0) != (h.firstPrefix == 0) { // the first bucket, and no other, starts at prefix 0
 			return errBucketMismatch
 		}
 		if n > 0 {
@@ -69,15 +74,13 @@ func (d *directory) loadChanges(ctx context.Context, db database.Queryer) error 
 	oldest, newest := changeRange(d.buckets)
 	var changes block
 	err := database.ForEachRow(ctx, db, sqlListChanges, func(row database.RowScanner) error {
-		var column int64
-		doc, err := row.ScanDoc(&column)
-		if err == nil {
-			err = changes.decode(doc)
-		}
-		if err != nil {
+		var lastChangeColumn int64
+		if err := changes.scan(row, &lastChangeColumn); err != nil {
 			return err
 		}
-		if column != sqlInt(changes.lastChange) || changes.lastChange-uint64(len(changes.entries)) > max(oldest, d.lastChange) {
+
+		previousChange := changes.lastChange - uint64(len(changes.entries))
+		if lastChangeColumn != sqlInt(changes.lastChange) || previousChange > max(oldest, d.lastChange) {
 			return errMissingChanges
 		}
 		d.addPending(&changes)
@@ -100,6 +103,15 @@ func changeRange(buckets []bucket) (oldest, newest uint64) {
 	return oldest, newest
 }
 
+// scan decodes the document in the last column of row, and stores the other columns in dest.
+func (b *block) scan(row database.RowScanner, dest ...any) error {
+	doc, err := row.ScanDoc(dest...)
+	if err != nil {
+		return err
+	}
+	return b.decode(doc)
+}
+
 func (d *directory) bucketOf(key Digest) *bucket {
 	return &d.buckets[sort.Search(len(d.buckets), func(i int) bool { return d.buckets[i].lastPrefix >= key.prefix })]
 }
@@ -107,7 +119,8 @@ func (d *directory) bucketOf(key Digest) *bucket {
 // addPending distributes a row of key_changes to the buckets that do not include it yet.
 func (d *directory) addPending(changes *block) {
 	for rest := changes.entries; len(rest) > 0; {
-		b, n := d.bucketOf(rest[0].Key), 1
+		b := d.bucketOf(rest[0].Key)
+		n := 1
 		for n < len(rest) && b.covers(rest[n].Key) {
 			n++
 		}
@@ -140,11 +153,7 @@ func ForEach(ctx context.Context, db database.Queryer, f func(*Entry)) error {
 	}
 
 	err := database.ForEachRow(ctx, db, sqlAllBuckets, func(row database.RowScanner) error {
-		doc, err := row.ScanDoc()
-		if err == nil {
-			err = current.decode(doc)
-		}
-		if err != nil {
+		if err := current.scan(row); err != nil {
 			return err
 		}
 		if len(rest) == 0 || current.header != rest[0].header {

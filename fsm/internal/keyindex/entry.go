@@ -24,18 +24,24 @@ func (d Digest) Halves() (prefix, suffix uint64) { return d.prefix, d.suffix }
 // maxPrefix is the largest integer that SQLite can store.
 const maxPrefix = 1<<63 - 1
 
+// dedupBit is set in the suffix of a deduplication key.
+const dedupBit = 1
+
 // DigestOf returns the digest of a key, which includes its namespace.
 func DigestOf(key model.Key) Digest {
 	sum := sha256.Sum256(append(make([]byte, 0, 128), key...))
-	d := Digest{prefix: binary.BigEndian.Uint64(sum[:]) & maxPrefix, suffix: binary.BigEndian.Uint64(sum[8:]) &^ 1}
+	d := Digest{
+		prefix: binary.BigEndian.Uint64(sum[:]) & maxPrefix,
+		suffix: binary.BigEndian.Uint64(sum[8:]) &^ dedupBit,
+	}
 	if _, name := key.Split(); name != "" && name[0] == record.DedupKeyPrefix {
-		d.suffix |= 1
+		d.suffix |= dedupBit
 	}
 	return d
 }
 
 // IsDedupKey reports whether d is the digest of a deduplication key.
-func (d Digest) IsDedupKey() bool { return d.suffix&1 != 0 }
+func (d Digest) IsDedupKey() bool { return d.suffix&dedupBit != 0 }
 
 func (d Digest) compare(other Digest) int {
 	switch {
@@ -140,7 +146,7 @@ func (f *filter) mayContain(key Digest) bool {
 	return f[word]&mask == mask
 }
 
-// filterBits selects a word with the top six bits of the suffix, and five bits in it with six bits each.
+// filterBits splits the suffix into 6-bit numbers. One selects a word, and five select bits in that word.
 func filterBits(key Digest) (word, mask uint64) {
 	s := key.suffix
 	return s >> 58, 1<<(s>>1&63) | 1<<(s>>7&63) | 1<<(s>>13&63) | 1<<(s>>19&63) | 1<<(s>>25&63)

@@ -81,7 +81,7 @@ func (x *Index) Write(tx *database.Tx) error {
 	w := writer{tx: tx, lastChange: x.lastChange}
 	for entries := range slices.Chunk(changes, blockEntries) {
 		w.lastChange += uint64(len(entries))
-		row := block{header{lastPrefix: maxPrefix, lastChange: w.lastChange}, entries}
+		row := block{header: header{lastPrefix: maxPrefix, lastChange: w.lastChange}, entries: entries}
 		w.doc = row.encode(w.doc)
 		if err := tx.Exec(sqlAddChanges, sqlInt(w.lastChange), w.doc); err != nil {
 			return err
@@ -95,7 +95,8 @@ func (x *Index) Write(tx *database.Tx) error {
 }
 
 func (x *Index) advanceRotation(w *writer, changeCount int) error {
-	rot, rotationLength := &x.rotation, x.rotationChanges()
+	rot := &x.rotation
+	rotationLength := x.rotationChanges()
 	rot.credit = min(rot.credit+changeCount, rotationLength)
 	for group := range slices.Chunk(x.buckets[rot.next:], bucketsPerRewrite) {
 		cost := rotationLength / len(x.buckets) * len(group)
@@ -176,10 +177,10 @@ func (w *writer) takeBuckets(group []bucket) error {
 	err := w.tx.Query(sqlReadBuckets, []int64{first, last}, func(values []driver.Value) error {
 		sealed, _ := values[0].([]byte)
 		doc, err := record.VerifyChecksum(sealed)
-		if err == nil {
-			err = row.decode(doc)
-		}
 		if err != nil {
+			return err
+		}
+		if err := row.decode(doc); err != nil {
 			return err
 		}
 		if len(group) == 0 || row.header != group[0].header {
@@ -208,7 +209,11 @@ func (w *writer) addBuckets(firstPrefix, lastPrefix uint64) ([]bucket, error) {
 		for n < len(rest) && rest[n].Key.prefix == rest[n-1].Key.prefix {
 			n++ // a prefix belongs to only one bucket
 		}
-		row := block{header{firstPrefix, lastPrefix, w.lastChange}, rest[:n]}
+
+		row := block{
+			header:  header{firstPrefix: firstPrefix, lastPrefix: lastPrefix, lastChange: w.lastChange},
+			entries: rest[:n],
+		}
 		rest = rest[n:]
 		if len(rest) > 0 {
 			firstPrefix = rest[0].Key.prefix

@@ -65,7 +65,7 @@ func (x *Index) Set(key Digest, owner Owner) {
 		dirty.positions = make(map[Digest]int, len(x.flushing.entries))
 	}
 	dirty.positions[key] = len(dirty.entries)
-	dirty.entries = append(dirty.entries, Entry{key, owner})
+	dirty.entries = append(dirty.entries, Entry{Key: key, Owner: owner})
 }
 
 // Get returns the owner of a key, or the zero Owner if there is none. It runs at most one query.
@@ -83,14 +83,19 @@ func (x *Index) Get(ctx context.Context, key Digest) (Owner, error) {
 	if i, ok := search(b.pending, key); ok {
 		return b.pending[i].Owner, nil
 	}
-	if !x.hasBucketRows() || b.filter != nil && !b.filter.mayContain(key) {
+	isRuledOut := b.filter != nil && !b.filter.mayContain(key)
+	if isRuledOut || !x.hasBucketRows() {
 		return Owner{}, nil
 	}
+
 	entries, err := x.readBucket(ctx, b, key)
+	if err != nil {
+		return Owner{}, err
+	}
 	if i, ok := search(entries, key); ok {
 		return entries[i].Owner, nil
 	}
-	return Owner{}, err
+	return Owner{}, nil
 }
 
 // readBucket returns the entries of the row that covers key, and builds b's filter if it has none.
@@ -99,15 +104,13 @@ func (x *Index) readBucket(ctx context.Context, b *bucket, key Digest) ([]Entry,
 	row := &x.lastRead
 	row.header = header{}
 	err := x.db.LookupRows(ctx, sqlFindBucket, []any{sqlInt(key.prefix)}, func(r database.RowScanner) (bool, error) {
-		doc, err := r.ScanDoc()
-		if err != nil {
-			return false, err
-		}
-		return false, row.decode(doc)
+		return false, row.scan(r)
 	})
-	switch {
-	case err != nil:
+	if err != nil {
 		return nil, err
+	}
+
+	switch {
 	case row.lastChange > x.lastChange && row.covers(key):
 		// A flush has committed a replacement for b, but has not called MarkFlushed yet. The row may
 		// cover a different range, so it cannot provide b's filter.

@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"errors"
+	"math"
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -235,7 +236,7 @@ func (r *resultReader) varint() int64 {
 
 func (r *resultReader) uint32() uint32 {
 	x := r.uvarint()
-	r.malformed = r.malformed || x > 1<<32-1
+	r.malformed = r.malformed || x > math.MaxUint32
 	return uint32(x)
 }
 
@@ -273,9 +274,7 @@ func (r *resultReader) readResult(result *command.Result) {
 func (s *storedResult) continues(last *storedResult) bool {
 	lastResult, result := &last.firstPartResult, &s.firstPartResult
 	sameRequest := last.key == s.key && last.requestDigest == s.requestDigest && last.expiresAt == s.expiresAt
-	if !sameRequest || lastResult.Index != result.Index || s.firstPart != last.firstPart+last.partCount {
-		return false
-	}
-	nextJob := lastResult.Job != 0 && result.Job == lastResult.Job+job.ID(last.partCount)
-	return nextJob && isJobOnlyResult(lastResult) && isJobOnlyResult(result)
+	isNextPart := lastResult.Index == result.Index && s.firstPart == last.firstPart+last.partCount
+	isNextJob := lastResult.Job != 0 && result.Job == lastResult.Job+job.ID(last.partCount)
+	return sameRequest && isNextPart && isNextJob && isJobOnlyResult(lastResult) && isJobOnlyResult(result)
 }

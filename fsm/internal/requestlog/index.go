@@ -10,6 +10,9 @@ import (
 // generation starts.
 const generationDuration = 2 * job.Minute
 
+// minSlots is the initial size of a generation, and the least by which it grows.
+const minSlots = 16
+
 // requestIndex finds the SQLite rows that may contain a request's results, given the request's key.
 // It uses about 10 bytes of memory per request.
 //
@@ -33,11 +36,11 @@ type indexGeneration struct {
 // add records that the row with the given log index contains a result for key.
 func (r *requestIndex) add(key requestKey, row int64, now job.Duration) {
 	n := len(r.generations)
-	if n == 0 || now-r.generations[n-1].startedAt >= generationDuration || row-r.generations[n-1].firstLogIndex >= math.MaxUint32-1 {
+	if n == 0 || r.generations[n-1].isClosedTo(row, now) {
 		r.generations = append(r.generations, &indexGeneration{
 			startedAt:     now,
 			firstLogIndex: row,
-			slots:         make([]uint64, 16),
+			slots:         make([]uint64, minSlots),
 		})
 		n++
 	}
@@ -51,6 +54,18 @@ func (r *requestIndex) add(key requestKey, row int64, now job.Duration) {
 	g.lastLogIndex = row
 }
 
+// isClosedTo reports whether g is too old for a new row, or cannot locate it with 32 bits.
+func (g *indexGeneration) isClosedTo(row int64, now job.Duration) bool {
+	return now-g.startedAt >= generationDuration || row-g.firstLogIndex >= math.MaxUint32-1
+}
+
+func (g *indexGeneration) nextSlot(i int) int {
+	if i+1 == len(g.slots) {
+		return 0
+	}
+	return i + 1
+}
+
 // homeSlot returns the slot at which probing for hash starts. Larger hashes map to later slots.
 // This order lets the grow method read and write memory sequentially.
 func (g *indexGeneration) homeSlot(hash uint32) int {
@@ -60,17 +75,14 @@ func (g *indexGeneration) homeSlot(hash uint32) int {
 func (g *indexGeneration) put(slot uint64) {
 	i := g.homeSlot(uint32(slot >> 32))
 	for g.slots[i] != 0 {
-		i++
-		if i == len(g.slots) {
-			i = 0
-		}
+		i = g.nextSlot(i)
 	}
 	g.slots[i] = slot
 }
 
 func (g *indexGeneration) grow() {
 	old := g.slots
-	g.slots = make([]uint64, len(old)+max(len(old)/4, 16))
+	g.slots = make([]uint64, len(old)+max(len(old)/4, minSlots))
 	for _, slot := range old {
 		if slot != 0 {
 			g.put(slot)
@@ -83,16 +95,16 @@ func (g *indexGeneration) grow() {
 func (r *requestIndex) candidateRows(rows []int64, key requestKey, expiredThrough int64) []int64 {
 	for _, g := range r.generations {
 		hash := key.hash()
-		for i := g.homeSlot(hash); g.slots[i] != 0; {
-			if slot := g.slots[i]; uint32(slot>>32) == hash {
-				row := g.firstLogIndex + int64(uint32(slot)) - 1
-				if n := len(rows); row > expiredThrough && (n == 0 || rows[n-1] != row) {
-					rows = append(rows, row)
-				}
+		for i := g.homeSlot(hash); g.slots[i] != 0; i = g.nextSlot(i) {
+			slot := g.slots[i]
+			if uint32(slot>>32) != hash {
+				continue
 			}
-			i++
-			if i == len(g.slots) {
-				i = 0
+
+			row := g.firstLogIndex + int64(uint32(slot)) - 1
+			isDuplicate := len(rows) > 0 && rows[len(rows)-1] == row
+			if row > expiredThrough && !isDuplicate {
+				rows = append(rows, row)
 			}
 		}
 	}

@@ -82,8 +82,8 @@ type requestResults struct {
 	results []storedResult
 }
 
-// ReplayOrReject reports whether the state machine must skip an item. If so, it stores the item's
-// result in result. An item is skipped in these cases:
+// ReplayOrReject reports whether the state machine must skip an item. If so, it fills in
+// result. An item is skipped in these cases:
 //   - The item has already been applied. The result is the original result.
 //   - The item's request ID was used for a different request. The result is an error.
 //   - The request ID is new, and the request log is full. The result is an error.
@@ -204,10 +204,11 @@ func (l *Log) Add(item *command.Item, r *command.Result, now job.Time) {
 //   - One of the entry's requests was rejected because the request log was full. See
 //     minClockStepWhenFull.
 func (l *Log) FinishEntry(index uint64, now job.Time) error {
-	next, full := l.clockAt(now), l.entryHadFullRejection
+	next := l.clockAt(now)
+	needsEmptyRow := l.entryHadFullRejection && next.expiryClock >= l.lastRecordedAt.expiryClock+minClockStepWhenFull
 	l.lastLookup.id = ""
 	l.entryHadFullRejection = false
-	if len(l.currentEntryResults) == 0 && (!full || next.expiryClock < l.lastRecordedAt.expiryClock+minClockStepWhenFull) {
+	if len(l.currentEntryResults) == 0 && !needsEmptyRow {
 		return nil
 	}
 
@@ -219,11 +220,8 @@ func (l *Log) FinishEntry(index uint64, now job.Time) error {
 	}
 	row := unflushedRow{logIndex: int64(index), doc: doc}
 	l.uncommittedRows = append(l.uncommittedRows, row)
-	summary := requestRowSummary{
-		logIndex:   row.logIndex,
-		recordedAt: l.lastRecordedAt,
-		bytes:      int32(len(doc) + record.ChecksumSize + sqliteRowOverhead),
-	} // bounded by the size of a log entry
+
+	summary := requestRowSummary{logIndex: row.logIndex, recordedAt: l.lastRecordedAt, bytes: storedRowBytes(doc)}
 	for i := range l.currentEntryResults {
 		l.indexResult(&summary, &l.currentEntryResults[i])
 	}
@@ -232,6 +230,11 @@ func (l *Log) FinishEntry(index uint64, now job.Time) error {
 	clear(l.currentEntryResults)
 	l.currentEntryResults = l.currentEntryResults[:0]
 	return nil
+}
+
+// storedRowBytes cannot overflow, because the size of a log entry bounds that of doc.
+func storedRowBytes(doc []byte) int32 {
+	return int32(len(doc) + record.ChecksumSize + sqliteRowOverhead)
 }
 
 // indexResult adds a result to the index and to its row's summary.
@@ -310,7 +313,8 @@ func (l *Log) Result(request *command.IdempotentRequest, part uint32, now job.Ti
 	}
 
 	for i := range found {
-		switch result := &found[i]; {
+		result := &found[i]
+		switch {
 		case result.requestDigest != request.Digest:
 			return command.Result{}, false, errRequestReused(request.ID)
 		case result.coversPart(part):

@@ -61,7 +61,7 @@ func Load(ctx context.Context, db *database.DB, maxBytes int64) (*Log, error) {
 
 // indexLoadedRow adds a row from SQLite to the index. Rows must be added oldest first.
 func (l *Log) indexLoadedRow(row int64, doc []byte) error {
-	summary := requestRowSummary{logIndex: row, bytes: int32(len(doc) + record.ChecksumSize + sqliteRowOverhead)} // bounded by the size of a log entry
+	summary := requestRowSummary{logIndex: row, bytes: storedRowBytes(doc)}
 	recordedAt, err := decodeResults(row, doc, func(recordedAt requestTime, r *storedResult) {
 		summary.recordedAt = recordedAt
 		l.indexResult(&summary, r)
@@ -79,7 +79,10 @@ func (l *Log) indexLoadedRow(row int64, doc []byte) error {
 // readRow returns the row with the given log index, from memory if it has not been flushed and from
 // SQLite otherwise.
 func (l *Log) readRow(row int64) ([]byte, error) {
-	if i, ok := slices.BinarySearchFunc(l.uncommittedRows, row, func(r unflushedRow, row int64) int { return int(r.logIndex - row) }); ok {
+	i, ok := slices.BinarySearchFunc(l.uncommittedRows, row, func(r unflushedRow, row int64) int {
+		return int(r.logIndex - row)
+	})
+	if ok {
 		return l.uncommittedRows[i].doc, nil
 	}
 

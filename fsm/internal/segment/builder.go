@@ -190,7 +190,8 @@ func (b *segmentBuilder) appendCompressedBlock(plain []byte) {
 	headerOffset := len(b.encodedBuf)
 	b.encodedBuf = append(b.encodedBuf, make([]byte, blockHeaderBytes)...)
 	b.encodedBuf = record.AppendFrame(b.encodedBuf, plain)
-	binary.BigEndian.PutUint32(b.encodedBuf[headerOffset:], uint32(len(b.encodedBuf)-headerOffset-blockHeaderBytes)) // a block is a few KiB
+	compressedBytes := len(b.encodedBuf) - headerOffset - blockHeaderBytes
+	binary.BigEndian.PutUint32(b.encodedBuf[headerOffset:], uint32(compressedBytes))
 }
 
 // columnValues returns the values of the segment's row, except for the document.

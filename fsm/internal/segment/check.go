@@ -75,16 +75,18 @@ func (c *checker) checkRow(row database.RowScanner) error {
 	if err := row.Scan(append(dest, &doc)...); err != nil {
 		return err
 	}
-	id, _ := derived[0].(int64)
-	jobs, stored, err := splitSegment(job.ID(id), doc)
-	tallyBlock := stored.compressedTally
-	if err == nil {
-		tallyBlock, err = decompressBlock(tallyBlock, maxDecompressedBytes)
-	}
+
+	firstID, _ := derived[0].(int64)
+	id := job.ID(firstID)
+	jobs, stored, err := splitSegment(id, doc)
 	if err != nil {
 		return err
 	}
-	if err := c.checkIDs(job.ID(id), jobs); err != nil {
+	tallyBlock, err := decompressBlock(stored.compressedTally, maxDecompressedBytes)
+	if err != nil {
+		return err
+	}
+	if err := c.checkIDs(id, jobs); err != nil {
 		return err
 	}
 
@@ -92,7 +94,8 @@ func (c *checker) checkRow(row database.RowScanner) error {
 		c.visitor.Tally(t)
 		return nil
 	}
-	if err := c.rebuild(job.ID(id), jobs); err != nil {
+
+	if err := c.rebuild(id, jobs); err != nil {
 		return err
 	}
 	for i, want := range c.rebuilt.derivedValues() {

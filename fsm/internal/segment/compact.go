@@ -81,9 +81,12 @@ func (s *Store) Compact(tx *database.Tx, now job.Time, lastID job.ID, flushedJob
 	budget := 1<<idRangeBits + flushedJobs
 	for start, fragment := range s.fragmented {
 		fragment.dueAt = cmp.Or(fragment.dueAt, now.Add(compactionDelay))
-		if due := fragment.debt >= maxDebt || now >= fragment.dueAt && start != RangeStart(lastID); !due || budget <= 0 {
+		hasWaited := now >= fragment.dueAt && start != RangeStart(lastID)
+		isDue := fragment.debt >= maxDebt || hasWaited
+		if !isDue || budget <= 0 {
 			continue
 		}
+
 		written, err := s.compactRange(tx, start)
 		if err == nil {
 			err = tx.Exec(sqlMarkCompacted, int64(start))
@@ -154,7 +157,8 @@ func docBytes(jobs []PackedJob) (n int) {
 // separately stored payload stays a row.
 func takePackableRows(tx *database.Tx, start job.ID) (jobs []PackedJob, err error) {
 	var ids []job.ID
-	err = tx.Query(sqlUnpackedJobs, []int64{int64(start), int64(start + 1<<idRangeBits), MaxPackedJobBytes + record.ChecksumSize}, func(row []driver.Value) error {
+	args := []int64{int64(start), int64(start + 1<<idRangeBits), MaxPackedJobBytes + record.ChecksumSize}
+	err = tx.Query(sqlUnpackedJobs, args, func(row []driver.Value) error {
 		id, _ := row[0].(int64)
 		sealed, _ := row[1].([]byte)
 		doc, err := record.VerifyChecksum(sealed)
@@ -164,14 +168,17 @@ func takePackableRows(tx *database.Tx, start job.ID) (jobs []PackedJob, err erro
 
 		packed := packedFromDoc(job.ID(id), doc)
 		j, err := packed.Decode()
-		if err == nil && IsPackable(j) {
-			jobs = append(jobs, packed)
-			ids = append(ids, packed.ID)
+		if err != nil || !IsPackable(j) {
+			return err
 		}
-		return err
+		jobs = append(jobs, packed)
+		ids = append(ids, packed.ID)
+		return nil
 	})
-	if err == nil {
-		_, err = DeleteJobRows(tx, ids)
+	if err != nil {
+		return nil, err
 	}
+
+	_, err = DeleteJobRows(tx, ids)
 	return jobs, err
 }

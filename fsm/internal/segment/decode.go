@@ -33,7 +33,7 @@ const blockHeaderBytes = 4
 // packedFromDoc returns a PackedJob for a job that is not in a segment yet.
 func packedFromDoc(id job.ID, doc []byte) PackedJob {
 	size := int32(len(doc))
-	return PackedJob{id, &compressedBlock{decompressed: doc, decompressedSize: size}, 0, size}
+	return PackedJob{ID: id, block: &compressedBlock{decompressed: doc, decompressedSize: size}, docEnd: size}
 }
 
 // RuledOut reports whether the job cannot match Scan.Text. Such a job has an ID but no document.
@@ -114,58 +114,76 @@ type trailer struct {
 }
 
 // splitSegment is like decodeSegment, but also returns the trailer.
-func splitSegment(id job.ID, sealed []byte) (list []PackedJob, t trailer, err error) {
+func splitSegment(id job.ID, sealed []byte) (jobs []PackedJob, t trailer, err error) {
 	doc, err := record.VerifyChecksum(sealed)
 	if err != nil {
 		return nil, trailer{}, err
 	}
-	rest := blockReader(doc)
-	index, err := rest.next()
-	if err == nil {
-		index, err = decompressBlock(index, maxDecompressedBytes)
-	}
+
+	blocks := blockReader(doc)
+	jobs, err = blocks.readJobs(id)
 	if err != nil {
 		return nil, trailer{}, err
 	}
-	number := func() int32 {
-		x, n := binary.Uvarint(index)
-		if n <= 0 || x > maxDecompressedBytes {
-			err = record.ErrDamagedSegment
+
+	t.compressedTally, err = blocks.next()
+	if err == nil && len(blocks) > 0 {
+		t.textFilter, err = blocks.next()
+	}
+	if err != nil || len(blocks) > 0 {
+		return nil, trailer{}, record.ErrDamagedSegment
+	}
+	return jobs, t, nil
+}
+
+// readJobs reads the index of the segment with the given ID, and the blocks of the jobs that it lists.
+func (r *blockReader) readJobs(id job.ID) ([]PackedJob, error) {
+	compressedIndex, err := r.next()
+	if err != nil {
+		return nil, err
+	}
+	index, err := decompressBlock(compressedIndex, maxDecompressedBytes)
+	if err != nil {
+		return nil, err
+	}
+
+	isDamaged := false
+	nextNumber := func() int32 {
+		value, n := binary.Uvarint(index)
+		if n <= 0 || value > maxDecompressedBytes {
+			isDamaged = true
 			return 0
 		}
 		index = index[n:]
-		return int32(x)
+		return int32(value)
 	}
-	count := int(number())
-	if err != nil || count == 0 || count > len(index)/2 {
-		return nil, trailer{}, record.ErrDamagedSegment
+
+	count := int(nextNumber())
+	if count == 0 || count > len(index)/2 { // each job takes at least two bytes
+		return nil, record.ErrDamagedSegment
 	}
-	list = make([]PackedJob, count)
-	var in *compressedBlock
-	for i := range list {
-		if in == nil || in.decompressedSize >= targetBlockBytes {
-			in = new(compressedBlock)
-			in.compressed, err = rest.next()
+
+	jobs := make([]PackedJob, count)
+	var block *compressedBlock
+	for i := range jobs {
+		if block == nil || block.decompressedSize >= targetBlockBytes {
+			block = new(compressedBlock)
+			block.compressed, err = r.next()
 			if err != nil {
-				return nil, trailer{}, err
+				return nil, err
 			}
 		}
-		id += job.ID(number())
-		from := in.decompressedSize
-		in.decompressedSize += number()
-		if err != nil {
-			return nil, trailer{}, err
-		}
-		list[i] = PackedJob{id, in, from, in.decompressedSize}
+
+		id += job.ID(nextNumber())
+		docStart := block.decompressedSize
+		block.decompressedSize += nextNumber()
+		jobs[i] = PackedJob{ID: id, block: block, docStart: docStart, docEnd: block.decompressedSize}
 	}
-	t.compressedTally, err = rest.next()
-	if err == nil && len(rest) > 0 {
-		t.textFilter, err = rest.next()
+
+	if isDamaged || len(index) > 0 {
+		return nil, record.ErrDamagedSegment
 	}
-	if err != nil || len(index) > 0 || len(rest) > 0 {
-		return nil, trailer{}, record.ErrDamagedSegment
-	}
-	return list, t, nil
+	return jobs, nil
 }
 
 func sortPackedByID(jobs []PackedJob) {

@@ -23,19 +23,21 @@ const (
 
 // DeleteJobRows deletes rows from the jobs table and returns the number deleted. The IDs must be
 // sorted. Consecutive IDs are deleted together with one statement.
-func DeleteJobRows(tx *database.Tx, ids []job.ID) (n int, err error) {
-	for len(ids) > 0 && err == nil {
-		row := 1
-		for row < len(ids) && ids[row] == ids[0]+job.ID(row) {
-			row++
+func DeleteJobRows(tx *database.Tx, ids []job.ID) (total int, _ error) {
+	for len(ids) > 0 {
+		consecutive := 1
+		for consecutive < len(ids) && ids[consecutive] == ids[0]+job.ID(consecutive) {
+			consecutive++
 		}
 
-		var dropped int64
-		dropped, err = tx.ExecCount(sqlDeleteJobRows, int64(ids[0]), int64(ids[row-1]))
-		n += int(dropped)
-		ids = ids[row:]
+		deleted, err := tx.ExecCount(sqlDeleteJobRows, int64(ids[0]), int64(ids[consecutive-1]))
+		if err != nil {
+			return total, err
+		}
+		total += int(deleted)
+		ids = ids[consecutive:]
 	}
-	return n, err
+	return total, nil
 }
 
 // AddJob adds a job to the open segment. Jobs must be added in ascending ID order and belong to one
@@ -62,14 +64,14 @@ func (s *Store) WriteOpenSegment(tx *database.Tx) error {
 	}
 	defer builder.reset()
 
-	err := builder.writeIndexEntries(tx)
-	if err == nil && len(builder.uncompressedDocs) < smallSegmentBytes {
-		err = s.addDebt(tx, builder.firstID, smallSegmentDebt)
-	}
-	if err != nil {
+	if err := builder.writeIndexEntries(tx); err != nil {
 		return err
 	}
-
+	if len(builder.uncompressedDocs) < smallSegmentBytes {
+		if err := s.addDebt(tx, builder.firstID, smallSegmentDebt); err != nil {
+			return err
+		}
+	}
 	if err := builder.expiry.Insert(tx, builder.firstID); err != nil {
 		return err
 	}
@@ -83,19 +85,27 @@ func (s *Store) DeleteJobs(tx *database.Tx, ids []job.ID) error {
 		return found
 	}
 
-	list, err := readSegmentsOfJobs(tx, ids)
-	for _, jobs := range list {
-		if err == nil && slices.ContainsFunc(jobs, isDeleted) {
-			err = s.rewriteSegments(tx, jobs[:1], slices.DeleteFunc(slices.Clone(jobs), isDeleted))
+	segments, err := readSegmentsOfJobs(tx, ids)
+	if err != nil {
+		return err
+	}
+	for _, jobs := range segments {
+		if !slices.ContainsFunc(jobs, isDeleted) {
+			continue
+		}
+		kept := slices.DeleteFunc(slices.Clone(jobs), isDeleted)
+		if err := s.rewriteSegments(tx, jobs[:1], kept); err != nil {
+			return err
 		}
 	}
-	return err
+	return nil
 }
 
 // readSegmentsOfJobs returns the jobs of each segment that may contain one of the IDs, which must be
 // sorted and belong to one ID range.
 func readSegmentsOfJobs(tx *database.Tx, ids []job.ID) (segments [][]PackedJob, err error) {
-	err = tx.Query(sqlOverlappingMembers, []int64{int64(RangeStart(ids[0])), int64(ids[len(ids)-1]), int64(ids[0])}, func(row []driver.Value) error {
+	args := []int64{int64(RangeStart(ids[0])), int64(ids[len(ids)-1]), int64(ids[0])}
+	err = tx.Query(sqlOverlappingMembers, args, func(row []driver.Value) error {
 		first, _ := row[0].(int64)
 		last, _ := row[1].(int64)
 		members, _ := row[2].([]byte)
@@ -207,7 +217,8 @@ func (s *Store) Read(ctx context.Context, db *database.DB, id job.ID, epoch uint
 
 		// Cache only the jobs of the block that was just decompressed.
 		block := p.block
-		s.cache.put(slices.Clone(slices.DeleteFunc(jobs, func(other PackedJob) bool { return other.block != block })), epoch)
+		blockJobs := slices.DeleteFunc(jobs, func(other PackedJob) bool { return other.block != block })
+		s.cache.put(slices.Clone(blockJobs), epoch)
 		return false, nil
 	})
 	return j, err

@@ -28,7 +28,18 @@ type Count struct {
 
 // CountOf returns the Count of a single job.
 func CountOf(j *model.Job) Count {
-	return Count{Group{j.Namespace, j.Queue, j.Type, j.ErrorGroup, j.Batch, j.ExcludedFromTypeCounts}, 1, record.StoredJobSize(j)}
+	return Count{
+		Group: Group{
+			Namespace:              j.Namespace,
+			Queue:                  j.Queue,
+			Type:                   j.Type,
+			ErrorGroup:             j.ErrorGroup,
+			Batch:                  j.Batch,
+			ExcludedFromTypeCounts: j.ExcludedFromTypeCounts,
+		},
+		Jobs:  1,
+		Bytes: record.StoredJobSize(j),
+	}
 }
 
 // Tally sums up completed jobs. The zero value is empty.

@@ -29,7 +29,8 @@ func hashGram(b []byte) uint16 {
 // MayMatch reports whether one of the filter's jobs may contain the text of p.
 func (f Filter) MayMatch(p *Pattern) bool {
 	for b := p.needle; len(f) > 0 && len(b) >= gramBytes; b = b[1:] {
-		if h := hashGram(b); f[int(h/8)%len(f)]&(1<<(h%8)) == 0 {
+		hash := hashGram(b)
+		if f[int(hash/8)%len(f)]&(1<<(hash%8)) == 0 {
 			return false
 		}
 	}
@@ -77,7 +78,9 @@ func (b *FilterBuilder) Build(maxBytes int) Filter {
 	if hasASCIILowercase(text) {
 		text = bytes.ToLower(text)
 	}
-	filter := make(Filter, 1<<(bits.Len(uint(min(maxBytes, maxFilterBytes)))-1))
+
+	sizeLog2 := bits.Len(uint(min(maxBytes, maxFilterBytes))) - 1
+	filter := make(Filter, 1<<sizeLog2)
 	for ; len(text) >= gramBytes; text = text[1:] {
 		hash := hashGram(text)
 		filter[int(hash/8)&(len(filter)-1)] |= 1 << (hash % 8)
@@ -87,7 +90,7 @@ func (b *FilterBuilder) Build(maxBytes int) Filter {
 	for _, c := range filter {
 		ones += bits.OnesCount8(c)
 	}
-	if ones > 8*len(filter)*3/4 {
+	if isSaturated := ones > 8*len(filter)*3/4; isSaturated {
 		return nil
 	}
 	return filter
