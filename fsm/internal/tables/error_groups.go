@@ -79,8 +79,7 @@ func (t *ErrorGroupTable) mayUseGroup(j *model.Job, id string, limit int) bool {
 // may be nil.
 func (t *ErrorGroupTable) UpdateForJobChange(old, next *model.Job, now job.Time) {
 	if old != nil && old.ErrorGroup != "" {
-		isDeleted := next == nil
-		t.subtractJob(old, isDeleted)
+		t.subtractJob(old, next == nil)
 	}
 	if next != nil && next.ErrorGroup != "" {
 		t.addJob(next, now)

@@ -226,8 +226,8 @@ func (t *HistoryTable) write(tx *database.Tx) error {
 		if err != nil {
 			return err
 		}
-		key := &row.key
-		err = tx.Exec(putSQL, row.step, row.seq, key.Namespace, key.Type, key.Queue, key.Schedule, row.stats.Activity(), doc)
+		err = tx.Exec(putSQL, row.step, row.seq,
+			row.key.Namespace, row.key.Type, row.key.Queue, row.key.Schedule, row.stats.Activity(), doc)
 		if err != nil {
 			return err
 		}

@@ -123,9 +123,8 @@ func RowBytes[V any, P record.DocumentPtr[V]](row *V) int {
 // OperationSize estimates the memory of an operation. The result decides which operations are evicted,
 // so it must be the same on all nodes.
 func OperationSize(o *model.Operation) int {
-	const overheadBytes, idBytes, errorBytes = 500, 8, 300
 	textBytes := len(o.Filter) + len(o.Reason) + len(o.Error) + len(o.Set.Payload) + len(o.Set.PayloadBytes)
-	return overheadBytes + textBytes + idBytes*len(o.JobsToRevisit) + errorBytes*len(o.Errors)
+	return 500 + textBytes + 8*len(o.JobsToRevisit) + 300*len(o.Errors)
 }
 
 // writeChanges inserts, replaces or deletes one row for each change.

@@ -54,8 +54,7 @@ func (t *TypeCountTable) load(ctx context.Context) error {
 // UpdateJobCounts adjusts the counts, given the old and new versions of a job. Either version may
 // be nil.
 func (t *TypeCountTable) UpdateJobCounts(old, next *model.Job, now job.Time) {
-	joinsQueue := next != nil && (old == nil || old.Queue != next.Queue)
-	if joinsQueue {
+	if next != nil && (old == nil || old.Queue != next.Queue) {
 		next.ExcludedFromTypeCounts = len(t.rows) >= MaxCountedTypes && t.rows[typeKeyOf(next)] == nil
 	}
 

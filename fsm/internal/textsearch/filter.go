@@ -90,7 +90,7 @@ func (b *FilterBuilder) Build(maxBytes int) Filter {
 	for _, c := range filter {
 		ones += bits.OnesCount8(c)
 	}
-	if isSaturated := ones > 8*len(filter)*3/4; isSaturated {
+	if ones > 8*len(filter)*3/4 { // more than three quarters of the bits are set
 		return nil
 	}
 	return filter

@@ -35,8 +35,6 @@ const (
 	auditExpiryInterval = job.Hour
 	// maxAuditDeletions is the maximum number of audit entries deleted per scan of the streams.
 	maxAuditDeletions = 128
-	// auditEvictionDivisor makes one scan evict about a sixteenth of the largest stream.
-	auditEvictionDivisor = 16
 )
 
 // accessStreams starts the names of the streams that record changes to identities and new API tokens.
@@ -231,7 +229,7 @@ func (a *AuditLog) Prune(limit int64) {
 			break
 		}
 
-		evictions := min(1+count/auditEvictionDivisor, maxAuditDeletions)
+		evictions := min(1+count/16, maxAuditDeletions)
 		state := a.accessState()
 		state.AuditEvictions += evictions
 		a.setAccessState(state)
