@@ -13,14 +13,15 @@ import (
 )
 
 func (h *Handler) explainBatch(x *rest.Exchange) (*api.BatchExplanation, error) {
-	b, err := h.FindBatch(x, x.ID)
+	batch, err := h.FindBatch(x, x.ID)
 	if err != nil {
 		return nil, err
 	}
-	e := &batchExplainer{Batch: b.ID, State: b.State, Reasons: []api.Reason{}, Suggestions: []job.Advice{}}
-	if b.State.Ended() {
-		e.explainFinishedBatch(b)
-	} else if err := h.explainUnfinishedBatch(x.Context(), x.Principal, e, b); err != nil {
+
+	e := &batchExplainer{Batch: batch.ID, State: batch.State, Reasons: []api.Reason{}, Suggestions: []job.Advice{}}
+	if batch.State.Ended() {
+		e.explainFinishedBatch(batch)
+	} else if err := h.explainUnfinishedBatch(x.Context(), x.Principal, e, batch); err != nil {
 		return nil, err
 	}
 	return (*api.BatchExplanation)(e), nil
@@ -38,32 +39,37 @@ func (e *batchExplainer) addNextStep(format string, args ...any) {
 }
 
 // explainFinishedBatch explains the outcome of a finished batch.
-func (e *batchExplainer) explainFinishedBatch(b *model.Batch) {
-	e.addReason(api.ReasonFinished, "the batch finished with state %s, and %d of %d jobs completed", b.State, b.Jobs[job.Completed], b.Jobs.Total())
-	if n := b.Jobs.Unfinished(); n > 0 {
+func (e *batchExplainer) explainFinishedBatch(batch *model.Batch) {
+	e.addReason(api.ReasonFinished, "the batch finished with state %s, and %d of %d jobs completed",
+		batch.State, batch.Jobs[job.Completed], batch.Jobs.Total())
+	if n := batch.Jobs.Unfinished(); n > 0 {
 		e.addReason(api.ReasonChildren, "%d of its jobs have since been retried and are unfinished", n)
 	}
-	if b.Jobs[job.Failed]+b.Jobs[job.TimedOut] > 0 && b.State == job.BatchFailed {
-		e.addNextStep("%s lists the failed jobs; the batch succeeds if you retry them and they all complete", job.ActionListJobs.Action().With("batch", b.ID).With("state", "failed,timed_out"))
+
+	if batch.Jobs[job.Failed]+batch.Jobs[job.TimedOut] > 0 && batch.State == job.BatchFailed {
+		e.addNextStep("%s lists the failed jobs; the batch succeeds if you retry them and they all complete",
+			job.ActionListJobs.Action().With("batch", batch.ID).With("state", "failed,timed_out"))
 	}
-	if b.Batches.Failed > 0 {
-		e.addNextStep("%s lists the nested batches that failed", job.ActionListBatches.Action().With("parent", b.ID).With("state", "failed,cancelled"))
+	if batch.Batches.Failed > 0 {
+		e.addNextStep("%s lists the nested batches that failed",
+			job.ActionListBatches.Action().With("parent", batch.ID).With("state", "failed,cancelled"))
 	}
 }
 
 // explainUnfinishedBatch explains why a batch has not finished.
-func (h *Handler) explainUnfinishedBatch(ctx context.Context, p access.Principal, e *batchExplainer, b *model.Batch) error {
-	switch b.State {
+func (h *Handler) explainUnfinishedBatch(ctx context.Context, viewer access.Principal, e *batchExplainer, batch *model.Batch) error {
+	switch batch.State {
 	case job.BatchOpen:
 		e.addReason(api.ReasonBatchOpen, "the batch is open and cannot finish until it is closed")
-		e.addNextStep("%s closes the batch", job.ActionCloseBatch.On(b.ID))
-		e.Stuck = b.Unfinished() == 0
+		e.addNextStep("%s closes the batch", job.ActionCloseBatch.On(batch.ID))
+		e.Stuck = batch.Unfinished() == 0
 	case job.BatchCancelling:
 		e.addReason(api.ReasonStopping, "the batch's jobs are being cancelled; the callback jobs of its nested batches are not cancelled")
 	default:
 	}
+
 	for _, s := range job.States {
-		if n := b.Jobs[s]; n > 0 && !s.Terminal() {
+		if n := batch.Jobs[s]; n > 0 && !s.Terminal() {
 			verb := "are"
 			if n == 1 {
 				verb = "is"
@@ -71,34 +77,36 @@ func (h *Handler) explainUnfinishedBatch(ctx context.Context, p access.Principal
 			e.addReason(api.ReasonChildren, "%d of its jobs %s %s", n, verb, s)
 		}
 	}
-	if n := b.Batches.Unfinished; n > 0 {
+
+	if n := batch.Batches.Unfinished; n > 0 {
 		e.addReason(api.ReasonChildren, "%d of its nested batches have not finished", n)
-		e.addNextStep("%s lists the unfinished batches", job.ActionListBatches.Action().With("parent", b.ID).With("state", "open,running,cancelling"))
+		e.addNextStep("%s lists the unfinished batches",
+			job.ActionListBatches.Action().With("parent", batch.ID).With("state", "open,running,cancelling"))
 	}
-	if b.Jobs.Unfinished() == 0 {
+	if batch.Jobs.Unfinished() == 0 {
 		return nil
 	}
-	e.addNextStep("%s lists the unfinished jobs", job.ActionListJobs.Action().With("batch", b.ID).With("state", "scheduled,pending,dispatched,running"))
+	e.addNextStep("%s lists the unfinished jobs", job.ActionListJobs.Action().With("batch", batch.ID).With("state", "scheduled,pending,dispatched,running"))
 	// Explain only one of the waiting jobs. The jobs in a batch usually all wait for the same
 	// reason.
 	if err := h.Machine.Flush(ctx); err != nil {
 		return err
 	}
 	f := model.JobFilter{
-		Namespace: b.Namespace,
-		Batches:   []job.ID{b.ID},
+		Namespace: batch.Namespace,
+		Batches:   []job.ID{batch.ID},
 		States:    []job.State{job.Scheduled, job.Pending},
 	}
 	jobs, _, err := h.Machine.Query().ListJobsWithoutTimeout(ctx, f, 0, 1)
-	if err != nil || len(jobs) == 0 || !p.Can(access.View, access.JobTarget(b.Namespace, jobs[0].Spec)) {
+	if err != nil || len(jobs) == 0 || !viewer.Can(access.View, access.JobTarget(batch.Namespace, jobs[0].Spec)) {
 		return err
 	}
-	if j := jobs[0]; b.State == job.BatchCancelling && j.CallbackOf != 0 {
+	if j := jobs[0]; batch.State == job.BatchCancelling && j.CallbackOf != 0 {
 		e.addReason(api.ReasonChildren, "job %d is a callback of batch %d and must finish first, because callbacks may perform cleanup", j.ID, j.CallbackOf)
 		e.addNextStep("%s cancels the callback", job.ActionCancelJob.On(j.ID))
 	}
 	one := &jobapi.Explainer{}
-	h.JobHandler.ExplainJobState(ctx, p, one, jobs[0], h.Machine.Now())
+	h.JobHandler.ExplainJobState(ctx, viewer, one, jobs[0], h.Machine.Now())
 	for _, reason := range one.Reasons {
 		nested := reason.Prefixed("job %d in the batch is waiting: ", jobs[0].ID).About(job.Subject{Kind: "job", ID: jobs[0].ID})
 		e.Reasons = append(e.Reasons, nested)
@@ -107,6 +115,6 @@ func (h *Handler) explainUnfinishedBatch(ctx context.Context, p access.Principal
 		}
 	}
 	e.Suggestions = append(e.Suggestions, one.Suggestions...)
-	e.Stuck = e.Stuck || one.Stuck && b.Jobs[job.Dispatched]+b.Jobs[job.Running] == 0
+	e.Stuck = e.Stuck || one.Stuck && batch.Jobs[job.Dispatched]+batch.Jobs[job.Running] == 0
 	return nil
 }

@@ -10,20 +10,20 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-func batchView(b *model.Batch) *api.Batch {
-	p := api.BatchProgress{Total: b.Jobs.Total()}
-	p.Ended = p.Total - b.Jobs.Unfinished()
-	if p.Total > 0 {
-		p.Percent = float64(p.Ended*1000/p.Total) / 10
+func batchView(batch *model.Batch) *api.Batch {
+	progress := api.BatchProgress{Total: batch.Jobs.Total()}
+	progress.Ended = progress.Total - batch.Jobs.Unfinished()
+	if progress.Total > 0 {
+		progress.Percent = float64(progress.Ended*1000/progress.Total) / 10 // rounded down to one decimal place
 	}
-	own := *b
-	for _, t := range []**model.Template{&own.OnSuccess, &own.OnFailure, &own.OnComplete} {
+	view := *batch
+	for _, t := range []**model.Template{&view.OnSuccess, &view.OnFailure, &view.OnComplete} {
 		if *t != nil { // omit the creator, so that the template is valid in another request
 			*t = new(**t)
 			(*t).CreatedBy = ""
 		}
 	}
-	return &api.Batch{Batch: *own.Public(), Progress: p}
+	return &api.Batch{Batch: *view.Public(), Progress: progress}
 }
 
 func (h *Handler) batchReadRoutes() []rest.Route {
@@ -69,36 +69,37 @@ func (h *Handler) batchReadRoutes() []rest.Route {
 
 func (h *Handler) listBatches(x *rest.Exchange) (*api.BatchList, error) {
 	q := x.Query
-	f := query.BatchFilter{
+	filter := query.BatchFilter{
 		Namespace:           x.Namespace,
 		Parent:              job.ID(q.Integer("parent", 0, 1, 1<<62)),
 		Tags:                q.List("tag"),
 		DescriptionContains: q.NonEmptyString("text", rest.MaxSearchTextBytes),
 	}
-	f.States = rest.ParseEnumListParam[job.BatchState](q, "state")
-	p := q.ParsePage("batches")
+	filter.States = rest.ParseEnumListParam[job.BatchState](q, "state")
+	page := q.ParsePage("batches")
+
 	if err := h.FlushForRead(x); err != nil {
 		return nil, err
 	}
-	rows, next, err := h.Machine.Query().Batches(x.Context(), f, p.AfterID, p.Limit)
+	rows, next, err := h.Machine.Query().Batches(x.Context(), filter, page.AfterID, page.Limit)
 	if err != nil {
 		return nil, err
 	}
-	return &api.BatchList{Batches: rest.Views(rows, batchView), NextCursor: x.LinkNextPage(next, p.CursorScope)}, nil
+	return &api.BatchList{Batches: rest.Views(rows, batchView), NextCursor: x.LinkNextPage(next, page.CursorScope)}, nil
 }
 
 func (h *Handler) getBatch(x *rest.Exchange) (*api.Batch, error) {
 	wait := x.Query.WaitDuration()
-	b, err := h.FindBatch(x, x.ID)
-	if err == nil && wait > 0 && !b.State.Ended() {
-		b, err = backend.AwaitRow(h.Backend, x, b.ID, wait, true, h.Machine.Batch, func(b *model.Batch) bool { return b.State.Ended() })
+	batch, err := h.FindBatch(x, x.ID)
+	if err == nil && wait > 0 && !batch.State.Ended() {
+		batch, err = backend.AwaitRow(h.Backend, x, batch.ID, wait, true, h.Machine.Batch, func(b *model.Batch) bool { return b.State.Ended() })
 	}
 	h.ReportAppliedIndex(x)
 	if err == nil {
-		err = x.ReserveEncodingMemory(b.Msgsize())
+		err = x.ReserveEncodingMemory(batch.Msgsize())
 	}
 	if err != nil {
 		return nil, err
 	}
-	return batchView(b), nil
+	return batchView(batch), nil
 }

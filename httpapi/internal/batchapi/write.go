@@ -114,30 +114,32 @@ func (h *Handler) batchWriteRoutes() []rest.Route {
 // parseCallerAttempt returns the job attempt that is identified by the from_job and fence
 // parameters, or nil if from_job is absent.
 func parseCallerAttempt(q *rest.Query) *command.AttemptRef {
-	at := &command.AttemptRef{Job: job.ID(q.Integer("from_job", 0, 1, 1<<62)), Fence: job.Fence(q.Integer("fence", 0, 1, 1<<62))}
+	attempt := &command.AttemptRef{Job: job.ID(q.Integer("from_job", 0, 1, 1<<62)), Fence: job.Fence(q.Integer("fence", 0, 1, 1<<62))}
 	switch {
-	case at.Job != 0:
-		return at
-	case at.Fence != 0:
+	case attempt.Job != 0:
+		return attempt
+	case attempt.Fence != 0:
 		q.AddErrorf("invalid_value", "fence", "requires from_job")
 	}
 	return nil
 }
 
 func (h *Handler) createBatch(x *rest.Exchange, body rest.Body[api.BatchDefinition]) (*api.CreatedBatch, error) {
-	from := parseCallerAttempt(x.Query)
+	caller := parseCallerAttempt(x.Query)
 	if err := x.Query.Err(); err != nil {
 		return nil, err
 	}
+
 	x.Traceparent = h.Tracer.StartGroup(x.Traceparent, "batch", x.Namespace)
-	c, err := h.decodeBatch(x, body.RawJSON, h.Machine.Now())
+	cmd, err := h.decodeBatch(x, body.RawJSON, h.Machine.Now())
 	if err == nil {
-		c.CallerAttempt = from
+		cmd.CallerAttempt = caller
 	}
-	res, err := h.ProposeChecked(x, 0, c, err)
+	res, err := h.ProposeChecked(x, 0, cmd, err)
 	if err != nil {
 		return nil, err
 	}
+
 	row, err := h.FindBatch(x, res.Job)
 	if err != nil {
 		return nil, err
@@ -150,61 +152,69 @@ func (h *Handler) createBatch(x *rest.Exchange, body rest.Body[api.BatchDefiniti
 // raw.
 func (h *Handler) decodeBatch(x *rest.Exchange, raw []byte, now job.Time) (*command.CreateBatch, error) {
 	var d rest.Decoder
-	c := &command.CreateBatch{}
-	var inner error
-	callback := func(d *rest.Decoder, p rest.FieldPath, value []byte) *model.Template {
+	cmd := &command.CreateBatch{}
+	var nestedErr error
+	decodeCallback := func(d *rest.Decoder, p rest.FieldPath, value []byte) *model.Template {
 		t, err := h.decodeCallbackTemplate(x, p, value)
-		inner = cmp.Or(inner, rest.MergeFieldErrors(d, err))
+		nestedErr = cmp.Or(nestedErr, rest.MergeFieldErrors(d, err))
 		return t
 	}
-	s := &c.Spec
+
+	spec := &cmd.Spec
 	d.Object(rest.FieldPath{}, raw, rest.Fields{
-		rest.StringField("description", &s.Description), rest.StringsField("tags", &s.Tags, job.MaxTags),
-		rest.ValueField("metadata", &s.Metadata, (*rest.Decoder).Labels), rest.IntField("parent", &s.Parent, 1, 1<<62), rest.BoolField("open", &c.KeepOpen),
+		rest.StringField("description", &spec.Description),
+		rest.StringsField("tags", &spec.Tags, job.MaxTags),
+		rest.ValueField("metadata", &spec.Metadata, (*rest.Decoder).Labels),
+		rest.IntField("parent", &spec.Parent, 1, 1<<62),
+		rest.BoolField("open", &cmd.KeepOpen),
 		rest.FuncField("jobs", func(d *rest.Decoder, p rest.FieldPath, value []byte) {
 			jobs, err := h.decodeBatchJobs(x, d, p, value, now)
-			c.Jobs = jobs
-			inner = cmp.Or(inner, rest.MergeFieldErrors(d, err))
+			cmd.Jobs = jobs
+			nestedErr = cmp.Or(nestedErr, rest.MergeFieldErrors(d, err))
 		}),
-		rest.ValueField("on_success", &s.OnSuccess, callback), rest.ValueField("on_failure", &s.OnFailure, callback), rest.ValueField("on_complete", &s.OnComplete, callback),
+		rest.ValueField("on_success", &spec.OnSuccess, decodeCallback),
+		rest.ValueField("on_failure", &spec.OnFailure, decodeCallback),
+		rest.ValueField("on_complete", &spec.OnComplete, decodeCallback),
 	})
-	if inner != nil {
-		return nil, inner
+	if nestedErr != nil {
+		return nil, nestedErr
 	}
 	if len(d.FieldErrors) == 0 {
-		d.AddInvalid(rest.FieldPath{}, model.ValidateBatchSpec(&c.Spec))
+		d.AddInvalid(rest.FieldPath{}, model.ValidateBatchSpec(&cmd.Spec))
 	}
 	if err := d.Err(); err != nil {
 		return nil, err
 	}
-	submits := make([]*command.Submit, len(c.Jobs))
-	for i := range c.Jobs {
-		submits[i] = &c.Jobs[i]
+
+	submits := make([]*command.Submit, len(cmd.Jobs))
+	for i := range cmd.Jobs {
+		submits[i] = &cmd.Jobs[i]
 	}
 	if err := submitapi.CheckDependencyCount(submits); err != nil {
 		return nil, err
 	}
+
 	// Mark the dependencies that have already completed, so that those dependencies do not count
 	// toward the related_jobs limit.
 	states := map[job.ID]job.State{}
-	for _, s := range submits {
-		if h.SubmitHandler.ResolveDependencies(x, rest.FieldPath{}, s, states) != nil {
+	for _, submit := range submits {
+		if h.SubmitHandler.ResolveDependencies(x, rest.FieldPath{}, submit, states) != nil {
 			break
 		}
 	}
-	return c, nil //nolint:nilerr // the state machine checks the dependencies again and reports a missing one
+	return cmd, nil //nolint:nilerr // the state machine checks the dependencies again and reports a missing one
 }
 
 // decodeCallbackTemplate decodes the job template of a batch callback and runs the admission checks
 // on it.
 func (h *Handler) decodeCallbackTemplate(x *rest.Exchange, p rest.FieldPath, raw []byte) (*model.Template, error) {
-	t, err := submission.DecodeTemplate(p, raw)
-	model.NormalizeSpec(&t.Spec)
+	template, err := submission.DecodeTemplate(p, raw)
+	model.NormalizeSpec(&template.Spec)
 	if err == nil {
-		err = h.SubmitHandler.AdmitTemplate(x.Principal, x.Namespace, &t, nil, p)
-		t.Traceparent = h.SubmitHandler.SampleJob(x, &t.Spec)
+		err = h.SubmitHandler.AdmitTemplate(x.Principal, x.Namespace, &template, nil, p)
+		template.Traceparent = h.SubmitHandler.SampleJob(x, &template.Spec)
 	}
-	return &t, err
+	return &template, err
 }
 
 // decodeBatchJobs decodes the jobs of a new batch and runs the admission checks on them.
@@ -218,18 +228,21 @@ func (h *Handler) decodeBatchJobs(x *rest.Exchange, d *rest.Decoder, p rest.Fiel
 		if stopErr != nil {
 			return
 		}
-		var c *command.Submit
-		s, itemErr := submission.Decode(p, raw)
-		if itemErr == nil && s.Spec.Batch != 0 {
-			itemErr = rest.InvalidField("invalid_value", rest.FieldAt(p.String(), "batch").String(), "is not allowed here, because the job belongs to the batch being created")
+
+		var submit *command.Submit
+		decoded, itemErr := submission.Decode(p, raw)
+		if itemErr == nil && decoded.Spec.Batch != 0 {
+			itemErr = rest.InvalidField("invalid_value", rest.FieldAt(p.String(), "batch").String(),
+				"is not allowed here, because the job belongs to the batch being created")
 		}
 		if itemErr == nil {
-			c, itemErr = h.SubmitHandler.AdmitSubmission(x, s, p, now)
+			submit, itemErr = h.SubmitHandler.AdmitSubmission(x, decoded, p, now)
 		}
-		stopErr = budget.ChargeJob(c, itemErr)
+		stopErr = budget.ChargeJob(submit, itemErr)
 		if stopErr != nil {
 			return
 		}
+
 		if itemErr != nil {
 			itemErr = rest.MergeFieldErrors(d, itemErr)
 			if itemErr != nil && err == nil {
@@ -237,7 +250,7 @@ func (h *Handler) decodeBatchJobs(x *rest.Exchange, d *rest.Decoder, p rest.Fiel
 			}
 			return
 		}
-		jobs = append(jobs, *c)
+		jobs = append(jobs, *submit)
 	})
 	return jobs, cmp.Or(stopErr, err)
 }
@@ -264,11 +277,11 @@ func (h *Handler) deleteBatch(x *rest.Exchange) error {
 		return err
 	}
 	if res.AffectedCount == 0 {
-		b, err := h.FindBatch(x, x.ID)
+		batch, err := h.FindBatch(x, x.ID)
 		if err != nil {
 			return err
 		}
-		return job.Errorf(job.Conflict, "batch_not_ended", "cannot delete batch %d because it is %s (unfinished jobs: %d)", x.ID, b.State, b.Unfinished()).
+		return job.Errorf(job.Conflict, "batch_not_ended", "cannot delete batch %d because it is %s (unfinished jobs: %d)", x.ID, batch.State, batch.Unfinished()).
 			WithHint("wait for the batch to finish, or cancel it first")
 	}
 	return nil

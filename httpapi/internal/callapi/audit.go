@@ -29,8 +29,9 @@ func (h *Handler) auditCall(ctx context.Context, c *activeCall) {
 	if len(c.targetAgents) == 0 {
 		return
 	}
-	e := c.auditEntry()
-	e.Changes = h.commandArguments(&c.callMessage)
+
+	entry := c.auditEntry()
+	entry.Changes = h.commandArguments(&c.callMessage)
 
 	privileged := access.IsAuditedType(c.callMessage.Type)
 	if privileged && len(c.targetAgents) > 1 {
@@ -38,10 +39,10 @@ func (h *Handler) auditCall(ctx context.Context, c *activeCall) {
 		for i, a := range c.targetAgents {
 			agents[i] = a.ID
 		}
-		e.Detail = "type " + c.callMessage.Type
-		e.Changes = append(e.Changes, model.AuditArgument("agents", agents...))
+		entry.Detail = "type " + c.callMessage.Type
+		entry.Changes = append(entry.Changes, model.AuditArgument("agents", agents...))
 	}
-	h.RecordRemoteCommand(ctx, e, !privileged)
+	h.RecordRemoteCommand(ctx, entry, !privileged)
 }
 
 // commandArguments returns the command that a call runs, if any, and the names of the payload's other fields,
@@ -51,6 +52,7 @@ func (h *Handler) commandArguments(call *wire.Call) []model.FieldChange {
 	if len(payload) == 0 {
 		payload = call.PayloadBytes
 	}
+
 	var exec payloads.Exec
 	if call.Type != model.CommandType || payloads.Decode(payload, &exec) != nil {
 		return nil
@@ -86,45 +88,51 @@ func (h *Handler) auditCallOutcome(ctx context.Context, c *activeCall, end *api.
 	if len(c.targetAgents) == 0 || !access.IsAuditedType(c.callMessage.Type) || c.callMessage.FireAndForget {
 		return
 	}
+
 	counts := map[api.TargetState]int{}
 	for _, t := range end.Targets {
 		counts[t.Status]++
 	}
-	e := c.auditEntry()
-	e.Category = job.AuditExecution
-	e.Detail = "type " + c.callMessage.Type
+
+	entry := c.auditEntry()
+	entry.Category = job.AuditExecution
+	entry.Detail = "type " + c.callMessage.Type
 	for _, status := range slices.Sorted(maps.Keys(counts)) {
-		e.Detail += fmt.Sprintf(", %d %s", counts[status], status)
+		entry.Detail += fmt.Sprintf(", %d %s", counts[status], status)
 	}
+
 	switch {
 	case counts[api.TargetUnknown] > 0:
-		e.Result = job.AuditUnknown
+		entry.Result = job.AuditUnknown
 	case counts[api.TargetFailed]+counts[api.TargetUnreachable] > 0 || counts[api.TargetSucceeded] == 0:
-		e.Result = job.AuditFailed
+		entry.Result = job.AuditFailed
 	default:
-		e.Result = job.AuditOK
+		entry.Result = job.AuditOK
 	}
-	e.Detail = rest.AuditText(e.Detail)
-	h.RecordAudit(ctx, e)
+
+	entry.Detail = rest.AuditText(entry.Detail)
+	h.RecordAudit(ctx, entry)
 }
 
 // auditEntry describes a call that has at least one target agent.
 func (c *activeCall) auditEntry() *model.AuditEntry {
-	var e model.AuditEntry
+	var entry model.AuditEntry
 	if c.audit != nil {
-		e = *c.audit
+		entry = *c.audit
 	}
+
 	var agents []string
 	for _, a := range c.targetAgents[:min(len(c.targetAgents), maxAuditedAgents)] {
 		agents = append(agents, a.ID)
 	}
-	e.Action = "call"
-	e.Namespace = cmp.Or(c.targetAgents[0].Namespace, job.DefaultNamespace)
-	e.Target = "/v1/agents/" + agents[0]
-	e.Detail = "type " + c.callMessage.Type
+
+	entry.Action = "call"
+	entry.Namespace = cmp.Or(c.targetAgents[0].Namespace, job.DefaultNamespace)
+	entry.Target = "/v1/agents/" + agents[0]
+	entry.Detail = "type " + c.callMessage.Type
 	if n := len(c.targetAgents); n > 1 {
-		e.Target = "/v1/agents"
-		e.Detail = fmt.Sprintf("%s on %d agents, including %s", e.Detail, n, strings.Join(agents, ", "))
+		entry.Target = "/v1/agents"
+		entry.Detail = fmt.Sprintf("%s on %d agents, including %s", entry.Detail, n, strings.Join(agents, ", "))
 	}
-	return &e
+	return &entry
 }

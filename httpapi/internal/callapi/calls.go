@@ -60,10 +60,9 @@ type Handler struct {
 // Time and memory limits of a call.
 const (
 	// defaultCallTimeout is how long agents have to reply if the request sets no timeout.
-	//
+	defaultCallTimeout = 30 * time.Second
 	// callTimeoutGracePeriod is how much longer the node waits after a call's timeout, so that the
 	// agent's own timeout error has time to arrive.
-	defaultCallTimeout     = 30 * time.Second
 	callTimeoutGracePeriod = 500 * time.Millisecond
 	// maxCollectedReplyBytes is the maximum total size of the replies in a non-streaming response.
 	maxCollectedReplyBytes = 16 << 20
@@ -203,11 +202,13 @@ type activeCall struct {
 	stallTimeout        time.Duration
 	stopAfterReplyCount int
 	stopSentinel        *stopSentinelValue
+
 	// streamedInput carries the request body to the running handlers. It is nil if the call has no
 	// input. If inputIsNDJSON is set, the body holds one JSON value per line. Otherwise, the body
 	// holds raw bytes.
 	streamedInput *agentconn.CallInput
 	inputIsNDJSON bool
+
 	// spareAgents are the candidates that were not chosen, in order of preference. One of them can
 	// replace a target agent that does not accept the call.
 	spareAgents []*model.Agent
@@ -225,19 +226,21 @@ type activeCall struct {
 // callAgent and callAgents.
 func (h *Handler) readCallRequest(x *rest.Exchange) (*activeCall, error) {
 	q := x.Query
-	typ := x.Request.PathValue("type")
-	if problem := job.ValidateName(typ); problem != "" {
-		return nil, rest.InvalidName(typ, "a job type", problem)
+	jobType := x.Request.PathValue("type")
+	if problem := job.ValidateName(jobType); problem != "" {
+		return nil, rest.InvalidName(jobType, "a job type", problem)
 	}
+
 	c := &activeCall{callMessage: wire.Call{
-		Type:          typ,
+		Type:          jobType,
 		FireAndForget: q.Choice("mode", "wait", "fire_and_forget") == "fire_and_forget",
-		Traceparent:   h.Tracer.Sample(x.Traceparent, typ),
+		Traceparent:   h.Tracer.Sample(x.Traceparent, jobType),
 	}}
 	c.audit = x.NewAuditEntry()
-	input := q.Boolean("input", false)
+
+	streamsInput := q.Boolean("input", false)
 	defaultTimeout := defaultCallTimeout
-	if input {
+	if streamsInput {
 		defaultTimeout = defaultInputCallTimeout
 	}
 	c.timeout = parseCallDuration(q, "timeout", defaultTimeout)
@@ -245,8 +248,9 @@ func (h *Handler) readCallRequest(x *rest.Exchange) (*activeCall, error) {
 	c.stopSentinel = parseSentinel(q)
 	c.offline = parseOfflinePolicy(q)
 	c.callMessage.TimeoutMillis = c.timeout.Milliseconds()
+
 	var err error
-	if input {
+	if streamsInput {
 		if c.callMessage.FireAndForget {
 			q.AddErrorf("invalid_value", "mode", "cannot be fire_and_forget when input is true")
 		}
@@ -269,11 +273,13 @@ func (h *Handler) callAgent(x *rest.Exchange) error {
 	if err := cmp.Or(err, x.Query.Err()); err != nil {
 		return err
 	}
+
 	agent, err := h.Machine.Agent(x.Key())
 	if err != nil {
 		return err
 	}
 	c.targetAgents = []*model.Agent{agent}
+
 	if format == rest.MediaJSON || format == rest.MediaBinary {
 		if c.offline == offlineSkip {
 			c.offline = offlineFail // this response format cannot report a skipped agent
@@ -292,6 +298,7 @@ func (h *Handler) callAgents(x *rest.Exchange) error {
 	if err != nil {
 		return err
 	}
+
 	c.stopAfterReplyCount = int(x.Query.Integer("max_replies", 0, 1, 1<<20))
 	err = h.chooseTargetsFromQuery(x.Context(), x.Namespace, c, x.Query)
 	if !x.Principal.CanViewAgents(x.Namespace) {
@@ -306,8 +313,8 @@ func (h *Handler) callAgents(x *rest.Exchange) error {
 
 // admitCall authorizes a call and validates its payload. The rules are the same as for a job's payload,
 // because an agent uses the same handler for calls and for jobs.
-func (h *Handler) admitCall(by access.Principal, namespace string, c *wire.Call) error {
-	return submission.RejectionError(rest.FieldPath{}, h.Admitter.AdmitCall(by, namespace, c.Type, c.Payload, c.PayloadBytes))
+func (h *Handler) admitCall(caller access.Principal, namespace string, call *wire.Call) error {
+	return submission.RejectionError(rest.FieldPath{}, h.Admitter.AdmitCall(caller, namespace, call.Type, call.Payload, call.PayloadBytes))
 }
 
 // readPayload reads a request body that is either JSON or raw bytes.

@@ -30,37 +30,41 @@ const (
 
 func (r endReason) Error() string { return "the call ended: " + string(r) }
 
-// executeCall runs a call and reports how the call ended. It passes every chunk and reply to
-// each().
+// executeCall runs a call and reports how the call ended. It passes every chunk and reply to onPart.
 //
-// When a timeout expires, executeCall calls stop(), which must cancel ctx.
-func (h *Handler) executeCall(ctx context.Context, stop context.CancelCauseFunc, c *activeCall, each func(p *api.CallPart) error) (end api.CallEnd, err error) {
+// When a timeout expires, executeCall calls stop, which must cancel ctx.
+func (h *Handler) executeCall(ctx context.Context, stop context.CancelCauseFunc, c *activeCall,
+	onPart func(p *api.CallPart) error,
+) (end api.CallEnd, err error) {
 	h.auditCall(ctx, c)
 	defer h.auditCallOutcome(ctx, c, &end)
 	endSpan := h.traceCall(c)
 	defer func() { endSpan(&end, err) }()
+
 	start := time.Now()
-	total := time.AfterFunc(c.timeout+callTimeoutGracePeriod, func() { stop(timedOut) })
-	defer total.Stop()
+	timeoutTimer := time.AfterFunc(c.timeout+callTimeoutGracePeriod, func() { stop(timedOut) })
+	defer timeoutTimer.Stop()
 	resetStallTimer := func() {}
 	if c.stallTimeout > 0 {
-		stall := time.AfterFunc(c.stallTimeout, func() { stop(stalled) })
-		defer stall.Stop()
-		resetStallTimer = func() { stall.Reset(c.stallTimeout) }
+		stallTimer := time.AfterFunc(c.stallTimeout, func() { stop(stalled) })
+		defer stallTimer.Stop()
+		resetStallTimer = func() { stallTimer.Reset(c.stallTimeout) }
 	}
+
 	report := callReport{call: c}
-	onMessage := func(agent model.Key, m *wire.Message) error {
+	onMessage := func(agent model.Key, msg *wire.Message) error {
 		resetStallTimer()
-		p := callPartFromMessage(agent, m, start)
-		if p.Reply != nil {
-			if report.addReply(p.Reply) {
+		part := callPartFromMessage(agent, msg, start)
+		if part.Reply != nil {
+			if report.addReply(part.Reply) {
 				return nil
 			}
 		}
-		if err := each(p); err != nil {
+		if err := onPart(part); err != nil {
 			return err
 		}
-		if c.stopSentinel.matches(m) {
+
+		if c.stopSentinel.matches(msg) {
 			return sentinelSeen
 		}
 		if c.stopAfterReplyCount > 0 && len(report.targets)-len(report.offlineReplies) >= c.stopAfterReplyCount {
@@ -68,6 +72,7 @@ func (h *Handler) executeCall(ctx context.Context, stop context.CancelCauseFunc,
 		}
 		return nil
 	}
+
 	if c.offline == offlineWait {
 		err = h.callWhenConnected(ctx, c, start.Add(c.timeout), onMessage)
 	} else {
@@ -83,9 +88,10 @@ func (h *Handler) executeCall(ctx context.Context, stop context.CancelCauseFunc,
 	case err != nil:
 		return end, err
 	}
+
 	if c.offline != offlineSkip {
 		for _, r := range report.offlineReplies {
-			if err := each(&api.CallPart{Agent: r.Agent, Reply: r}); err != nil {
+			if err := onPart(&api.CallPart{Agent: r.Agent, Reply: r}); err != nil {
 				return end, err
 			}
 		}
@@ -107,6 +113,7 @@ func (h *Handler) callNow(ctx context.Context, c *activeCall, onMessage func(mod
 			}
 		}
 	}
+
 	for {
 		retry := false
 		canRetry := len(c.targetAgents) == 1 && len(c.spareAgents) > 0 && c.spareAgents[0].Status == job.AgentReady
@@ -121,6 +128,7 @@ func (h *Handler) callNow(ctx context.Context, c *activeCall, onMessage func(mod
 		if !retry {
 			return err
 		}
+
 		c.targetAgents = c.spareAgents[:1]
 		c.spareAgents = c.spareAgents[1:]
 		h.auditCall(ctx, c)
@@ -134,43 +142,49 @@ func canTryAnotherAgent(r *wire.Reply) bool {
 	return r.Error != nil && slices.Contains([]string{"agent_not_connected", "agent_moving", "agent_busy", "no_handler", "draining", "too_many_streams", "node_unreachable"}, r.Error.Kind)
 }
 
-func callPartFromMessage(agent model.Key, m *wire.Message, start time.Time) *api.CallPart {
+func callPartFromMessage(agent model.Key, msg *wire.Message, start time.Time) *api.CallPart {
 	_, id := agent.Split()
-	p := &api.CallPart{Agent: id}
-	if r := m.Reply; r != nil {
-		p.Reply = &api.CallReply{
+	part := &api.CallPart{Agent: id}
+	if reply := msg.Reply; reply != nil {
+		part.Reply = &api.CallReply{
 			Agent:       id,
-			Outcome:     r.Outcome,
-			Result:      r.Result,
-			ResultBytes: r.ResultBytes,
+			Outcome:     reply.Outcome,
+			Result:      reply.Result,
+			ResultBytes: reply.ResultBytes,
 			DurationMS:  time.Since(start).Milliseconds(),
 		}
-		if e := r.Error; e != nil {
-			p.Reply.Error = e.Public()
+		if e := reply.Error; e != nil {
+			part.Reply.Error = e.Public()
 		}
-		return p
+		return part
 	}
-	c := m.Chunk
-	p.Data, p.DataBytes = c.Data, c.Bytes
-	if l := c.LogLine; l != nil {
-		p.Line = &job.LogLine{Time: job.Time(l.UnixMillis), Level: l.Level, Text: l.Text, Continued: l.Continued}
+
+	chunk := msg.Chunk
+	part.Data, part.DataBytes = chunk.Data, chunk.Bytes
+	if line := chunk.LogLine; line != nil {
+		part.Line = &job.LogLine{
+			Time:      job.Time(line.UnixMillis),
+			Level:     line.Level,
+			Text:      line.Text,
+			Continued: line.Continued,
+		}
 	}
-	if x := c.Progress; x != nil {
-		p.Progress = &job.Progress{
-			Percent: x.Percent,
-			Step:    x.CurrentStep,
-			Steps:   x.TotalSteps,
-			Message: x.Message,
+	if progress := chunk.Progress; progress != nil {
+		part.Progress = &job.Progress{
+			Percent: progress.Percent,
+			Step:    progress.CurrentStep,
+			Steps:   progress.TotalSteps,
+			Message: progress.Message,
 			At:      job.TimeOf(time.Now()),
 		}
 	}
-	return p
+	return part
 }
 
 // withSentBytes wraps a callback of executeCall for a caller that receives only replies. If a handler
 // sends raw bytes and returns nothing, the bytes become its result. They are cut off just past
 // maxBytes, so each() must reject a result that exceeds maxBytes.
-func withSentBytes(maxBytes int, each func(p *api.CallPart) error) func(p *api.CallPart) error {
+func withSentBytes(maxBytes int, onPart func(p *api.CallPart) error) func(p *api.CallPart) error {
 	sent := map[string][]byte{}
 	return func(p *api.CallPart) error {
 		switch r, b := p.Reply, sent[p.Agent]; {
@@ -179,23 +193,25 @@ func withSentBytes(maxBytes int, each func(p *api.CallPart) error) func(p *api.C
 		case r.Outcome == job.OutcomeCompleted.String() && len(r.Result)+len(r.ResultBytes) == 0:
 			r.ResultBytes = b
 		}
-		return each(p)
+		return onPart(p)
 	}
 }
 
 // errorFromCallReply converts a failed reply to an API error. A nil reply means that the agent did
 // not reply in time, and results in a timeout error. For a successful reply, errorFromCallReply
 // returns nil.
-func errorFromCallReply(a *api.CallReply, end api.CallEnd) error {
-	if a == nil {
-		return job.Errorf(job.Unknown, "call_timed_out", "timed out waiting for a reply from agent %s", strings.Join(end.UnresponsiveAgents, ", "))
+func errorFromCallReply(reply *api.CallReply, end api.CallEnd) error {
+	if reply == nil {
+		return job.Errorf(job.Unknown, "call_timed_out", "timed out waiting for a reply from agent %s",
+			strings.Join(end.UnresponsiveAgents, ", "))
 	}
-	if a.Outcome == job.OutcomeCompleted.String() {
+	if reply.Outcome == job.OutcomeCompleted.String() {
 		return nil
 	}
+
 	kind, message := "error", "the agent reported no error details"
-	if a.Error != nil {
-		kind, message = a.Error.Kind, a.Error.Message
+	if reply.Error != nil {
+		kind, message = reply.Error.Kind, reply.Error.Message
 	}
 	switch kind {
 	case "agent_not_connected", "agent_moving", "agent_gone", "draining", "too_many_streams", "node_unreachable":
@@ -205,8 +221,9 @@ func errorFromCallReply(a *api.CallReply, end api.CallEnd) error {
 	case "no_handler":
 		return job.Errorf(job.NotFound, kind, "%s", message)
 	}
-	if a.Outcome == job.OutcomeTimedOut.String() {
+	if reply.Outcome == job.OutcomeTimedOut.String() {
 		return job.Errorf(job.Unknown, "call_timed_out", "%s", message)
 	}
-	return rest.WithStatus(http.StatusBadGateway, job.Errorf(job.Invalid, "handler_failed", "handler failed: %s: %s", kind, message))
+	return rest.WithStatus(http.StatusBadGateway,
+		job.Errorf(job.Invalid, "handler_failed", "handler failed: %s: %s", kind, message))
 }

@@ -25,9 +25,8 @@ const (
 	inputChunkBytes = 64 << 10
 	// defaultInputCallTimeout is the default timeout of a call with streamed input.
 	defaultInputCallTimeout = 24 * time.Hour
-	// maxBufferedInputValues is how many input values a call can hold
-	// in memory at the same time. There can be three: one queued for the agent, one waiting in the
-	// buffer, and one being read from the request.
+	// maxBufferedInputValues is how many input values a call can hold in memory at the same time: one queued
+	// for the agent, one waiting in the buffer, and one being read from the request.
 	maxBufferedInputValues = 3
 )
 
@@ -45,6 +44,7 @@ func (c *activeCall) prepareInput(r *http.Request) error {
 	if media, err := rest.CheckContentType(r, rest.MediaNDJSON); err == nil {
 		c.inputIsNDJSON = media == rest.MediaNDJSON
 	}
+
 	payload := []byte(r.Header.Get(PayloadHeader))
 	if len(payload) == 0 {
 		return nil
@@ -60,18 +60,19 @@ func (c *activeCall) prepareInput(r *http.Request) error {
 // waits until an agent asks for input before it reads the body. If the copy fails, the returned
 // context is cancelled.
 //
-// The returned function stops the
-// goroutine, waits for it to exit and releases the reserved memory.
+// The returned function stops the goroutine, waits for it to exit and releases the reserved memory.
 func (c *activeCall) startStreamingInput(ctx context.Context, x *rest.Exchange) (_ context.Context, stop func()) {
 	if c.streamedInput == nil {
 		return ctx, func() {}
 	}
-	rc := http.NewResponseController(x.ResponseWriter)
-	_ = rc.EnableFullDuplex()           // ignore the error, because HTTP/2 is full duplex without this call
-	_ = rc.SetReadDeadline(time.Time{}) // the body is a stream that may outlast BodyTimeout
+
+	controller := http.NewResponseController(x.ResponseWriter)
+	_ = controller.EnableFullDuplex()           // ignore the error, because HTTP/2 is full duplex without this call
+	_ = controller.SetReadDeadline(time.Time{}) // the body is a stream that may outlast BodyTimeout
 	if x.Request.ProtoMajor == 1 {
 		x.Header().Set("Connection", "close") // otherwise unread input could be parsed as the next request on this connection
 	}
+
 	ctx, cancel := context.WithCancelCause(ctx)
 	done := make(chan struct{})
 	buffered := x.NewCharge()
@@ -80,6 +81,7 @@ func (c *activeCall) startStreamingInput(ctx context.Context, x *rest.Exchange) 
 		if c.streamedInput.WaitForReader(ctx) != nil {
 			return
 		}
+
 		copyTo := copyRawInput
 		if c.inputIsNDJSON {
 			copyTo = copyJSONLines
@@ -90,9 +92,10 @@ func (c *activeCall) startStreamingInput(ctx context.Context, x *rest.Exchange) 
 		}
 		c.streamedInput.End()
 	}()
+
 	return ctx, func() {
 		cancel(nil)
-		_ = rc.SetReadDeadline(time.Unix(1, 0)) // interrupt a blocked read
+		_ = controller.SetReadDeadline(time.Unix(1, 0)) // interrupt a blocked read
 		<-done
 		buffered.Release()
 	}
@@ -102,24 +105,27 @@ var errTruncatedInput = job.Errorf(job.Invalid, "incomplete_body", "the request 
 	WithHint("a proxy may have ended the input during a pause; in nginx, raise client_body_timeout")
 
 // copyRawInput copies raw bytes from the request body to the call's input as they arrive.
-func copyRawInput(ctx context.Context, in *agentconn.CallInput, body io.Reader, buffered *memory.Charge) error {
+func copyRawInput(ctx context.Context, input *agentconn.CallInput, body io.Reader, buffered *memory.Charge) error {
 	buf := make([]byte, inputChunkBytes)
 	for {
 		n, err := body.Read(buf)
 		if !buffered.Grow(memory.Unread, maxBufferedInputValues*int64(n)) {
 			return errNoInputMemory
 		}
+
 		if n > 0 {
+			// The input keeps part, so copy a short read, and replace the buffer after a long one.
 			part := buf[:n:n]
 			if n < inputChunkBytes/2 {
 				part = bytes.Clone(part)
 			} else {
 				buf = make([]byte, inputChunkBytes)
 			}
-			if err := in.Put(ctx, wire.Chunk{Bytes: part}); err != nil {
+			if err := input.Put(ctx, wire.Chunk{Bytes: part}); err != nil {
 				return err
 			}
 		}
+
 		if errors.Is(err, io.EOF) {
 			return nil
 		}
@@ -130,7 +136,7 @@ func copyRawInput(ctx context.Context, in *agentconn.CallInput, body io.Reader, 
 }
 
 // copyJSONLines copies JSON values, one per line, from the request body to the call's input.
-func copyJSONLines(ctx context.Context, in *agentconn.CallInput, body io.Reader, buffered *memory.Charge) error {
+func copyJSONLines(ctx context.Context, input *agentconn.CallInput, body io.Reader, buffered *memory.Charge) error {
 	lines := bufio.NewReaderSize(body, inputChunkBytes)
 	var line []byte
 	for {
@@ -146,11 +152,12 @@ func copyJSONLines(ctx context.Context, in *agentconn.CallInput, body io.Reader,
 		case err != nil && !errors.Is(err, io.EOF):
 			return errTruncatedInput
 		}
+
 		if value := jsonscan.Trim(line); len(value) > 0 {
 			if err := rest.CheckJSON("an input line", value); err != nil {
 				return err
 			}
-			if err := in.Put(ctx, wire.Chunk{Data: value}); err != nil {
+			if err := input.Put(ctx, wire.Chunk{Data: value}); err != nil {
 				return err
 			}
 			line = nil

@@ -58,18 +58,19 @@ func (h *Handler) messageRoutes() []rest.Route {
 }
 
 func (h *Handler) sendMessage(x *rest.Exchange) error {
-	p := &wire.AgentMessage{}
+	message := &wire.AgentMessage{}
 	if topic, ok := x.Query.String("topic"); ok {
 		if detail := job.ValidateName(topic); detail != "" {
 			x.Query.AddErrorf("invalid_value", "topic", "%s", detail)
 		}
-		p.Topic = topic
+		message.Topic = topic
 	}
 	if err := x.Query.Err(); err != nil {
 		return err
 	}
+
 	var err error
-	p.Data, p.Bytes, err = readPayload(x)
+	message.Data, message.Bytes, err = readPayload(x)
 	if err != nil {
 		return err
 	}
@@ -77,14 +78,16 @@ func (h *Handler) sendMessage(x *rest.Exchange) error {
 	if err != nil {
 		return err
 	}
+
 	entry := x.NewAuditEntry()
-	if p.Topic != "" {
-		entry.Detail = "topic " + p.Topic
+	if message.Topic != "" {
+		entry.Detail = "topic " + message.Topic
 	}
 	h.RecordRemoteCommand(x.Context(), entry, true)
+
 	ctx, cancel := context.WithTimeout(x.Context(), backend.ProposeTimeout)
 	defer cancel()
-	if err := h.Hub.SendUserMessage(ctx, agent, p); err != nil {
+	if err := h.Hub.SendUserMessage(ctx, agent, message); err != nil {
 		return err
 	}
 	x.WriteHeader(http.StatusAccepted)
@@ -97,12 +100,14 @@ func (h *Handler) streamAgentMessages(x *rest.Exchange) error {
 	if err := cmp.Or(err, missing); err != nil {
 		return err
 	}
+
 	messages := make(chan api.AgentMessage)
 	listening, stop := context.WithCancel(x.Context())
 	var listener sync.WaitGroup
 	defer listener.Wait()
 	defer stop()
 	listener.Go(func() { h.forwardAgentMessages(listening, x.Key(), messages) })
+
 	return h.Follow(x, format, func(ctx context.Context, s *rest.Stream) (err error) {
 		for err == nil {
 			select {

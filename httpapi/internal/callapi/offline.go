@@ -27,7 +27,12 @@ const (
 
 // offlineReasons has an entry for each error kind that shows that an agent is offline or draining.
 // The values are used for api.CallTarget.Reason.
-var offlineReasons = map[string]string{"agent_not_connected": "not connected", "agent_moving": "moving to another node", "draining": "draining", "node_unreachable": "its node is unreachable"}
+var offlineReasons = map[string]string{
+	"agent_not_connected": "not connected",
+	"agent_moving":        "moving to another node",
+	"draining":            "draining",
+	"node_unreachable":    "its node is unreachable",
+}
 
 // notConnectedReply returns the reply for an agent that is not called because it is offline.
 // executeCall only records such a reply, so passing it to onMessage cannot fail.
@@ -44,7 +49,9 @@ const reconnectPollInterval = 250 * time.Millisecond
 // agent_not_connected reply at the end.
 //
 // Streamed input cannot be replayed, so a call with input starts only when all targets are ready.
-func (h *Handler) callWhenConnected(ctx context.Context, c *activeCall, deadline time.Time, onMessage func(model.Key, *wire.Message) error) error {
+func (h *Handler) callWhenConnected(ctx context.Context, c *activeCall, deadline time.Time,
+	onMessage func(model.Key, *wire.Message) error,
+) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	candidates, want := slices.Concat(c.targetAgents, c.spareAgents), len(c.targetAgents)
@@ -56,6 +63,7 @@ func (h *Handler) callWhenConnected(ctx context.Context, c *activeCall, deadline
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
+
 		if r := m.Reply; r != nil {
 			if r.Error != nil && offlineReasons[r.Error.Kind] != "" && c.streamedInput == nil {
 				delete(called, agent) // the handler did not start, so it is safe to call the agent again
@@ -63,6 +71,7 @@ func (h *Handler) callWhenConnected(ctx context.Context, c *activeCall, deadline
 			}
 			replyCount++
 		}
+
 		if err := onMessage(agent, m); err != nil {
 			cancel(err)
 		} else if replyCount == want {
@@ -70,6 +79,7 @@ func (h *Handler) callWhenConnected(ctx context.Context, c *activeCall, deadline
 		}
 		return context.Cause(ctx)
 	}
+
 	var calls sync.WaitGroup
 	var ready []*model.Agent
 	for waiting := true; waiting; waiting = ctxutil.Sleep(ctx, reconnectPollInterval) {
@@ -104,6 +114,7 @@ func (h *Handler) callWhenConnected(ctx context.Context, c *activeCall, deadline
 			})
 		}
 	}
+
 	for _, a := range candidates {
 		if len(called) < want && !called[a.Key()] {
 			called[a.Key()] = true

@@ -34,53 +34,57 @@ func shuffle(agents []*model.Agent) {
 	rand.Shuffle(len(agents), func(i, j int) { agents[i], agents[j] = agents[j], agents[i] })
 }
 
-// sortByPlacement sorts agents in order of preference for a call to n of them. The order is random
-// if p is nil, and among agents that the strategy ranks equally.
+// sortByPlacement sorts agents in order of preference for a call to count of them. The order is random
+// if placement is nil, and among agents that the strategy ranks equally.
 //
 // Loads and gauges come from the leader, through a short-lived cache on the other nodes. While
 // there is no leader, strategies that use them rank all agents equally.
-func (h *Handler) sortByPlacement(agents []*model.Agent, p *model.Placement, n int) {
+func (h *Handler) sortByPlacement(agents []*model.Agent, placement *model.Placement, count int) {
 	shuffle(agents)
-	if p == nil {
+	if placement == nil {
 		return
 	}
+
 	ready := slices.DeleteFunc(slices.Clone(agents), func(a *model.Agent) bool { return a.Status != job.AgentReady })
-	if p.Strategy == model.RoundRobin {
-		ready = h.roundRobin.rotate(ready, n)
+	if placement.Strategy == model.RoundRobin {
+		ready = h.roundRobin.rotate(ready, count)
 	}
+
 	ranks := make(map[*model.Agent]float64, len(ready))
 	agentsPerZone := map[string]int{}
 	for i, a := range ready {
-		switch p.Strategy {
+		switch placement.Strategy {
 		case model.RoundRobin:
 			ranks[a] = float64(i)
 		case model.Spread: // one agent from each zone, then a second agent from each zone, and so on
-			zone, _ := a.Label(p.Argument)
+			zone, _ := a.Label(placement.Argument)
 			ranks[a] = float64(agentsPerZone[zone])
 			agentsPerZone[zone]++
 		case model.Sticky: // rendezvous hashing, so that all nodes agree without storing the key
-			sum := sha256.Sum256([]byte(p.Argument + "\n" + a.ID))
+			sum := sha256.Sum256([]byte(placement.Argument + "\n" + a.ID))
 			ranks[a] = float64(binary.BigEndian.Uint64(sum[:]))
 		default:
-			ranks[a] = h.rankByLoad(a, *p)
+			ranks[a] = h.rankByLoad(a, *placement)
 		}
 	}
+
 	slices.SortStableFunc(agents, func(a, b *model.Agent) int { return cmp.Compare(ranks[a], ranks[b]) })
 }
 
-// checkPlacementGauge returns an error if p ranks agents by a gauge that no ready agent reports. It
+// checkPlacementGauge returns an error if placement ranks agents by a gauge that no ready agent reports. It
 // returns nil if the gauges of any ready agent are not known.
-func (h *Handler) checkPlacementGauge(agents []*model.Agent, p *model.Placement) error {
-	if p == nil || p.Strategy != model.Lowest && p.Strategy != model.Highest {
+func (h *Handler) checkPlacementGauge(agents []*model.Agent, placement *model.Placement) error {
+	if placement == nil || placement.Strategy != model.Lowest && placement.Strategy != model.Highest {
 		return nil
 	}
+
 	var reported map[string]float64
 	for _, a := range agents {
 		if a.Status != job.AgentReady {
 			continue
 		}
 		load, _ := h.AgentHandler.Scheduler.AgentLoad(a.Key())
-		if _, ok := load.Gauges[p.Argument]; ok || load.Gauges == nil {
+		if _, ok := load.Gauges[placement.Argument]; ok || load.Gauges == nil {
 			return nil
 		}
 		reported = load.Gauges
@@ -88,7 +92,8 @@ func (h *Handler) checkPlacementGauge(agents []*model.Agent, p *model.Placement)
 	if reported == nil {
 		return nil
 	}
-	return job.Errorf(job.NotFound, "no_agent", "no matching agent reports the gauge %q%s", p.Argument, textutil.DidYouMean(p.Argument, slices.Sorted(maps.Keys(reported)))).
+
+	return job.Errorf(job.NotFound, "no_agent", "no matching agent reports the gauge %q%s", placement.Argument, textutil.DidYouMean(placement.Argument, slices.Sorted(maps.Keys(reported)))).
 		WithHint("list agents and their gauges with %s", job.ActionListAgents.Action())
 }
 
@@ -98,6 +103,7 @@ func (h *Handler) rankByLoad(a *model.Agent, p model.Placement) float64 {
 	if p.Strategy == model.Lowest || p.Strategy == model.Highest {
 		return p.GaugeRank(load.Gauges)
 	}
+
 	utilization := float64(load.Assigned) / float64(max(a.Slots, 1))
 	if p.Strategy == model.Pack {
 		return -utilization
@@ -115,12 +121,13 @@ func (r *roundRobinCounters) rotate(agents []*model.Agent, n int) []*model.Agent
 	if len(agents) == 0 {
 		return nil
 	}
+
 	slices.SortFunc(agents, func(a, b *model.Agent) int { return strings.Compare(a.ID, b.ID) })
-	var set uint32
+	var setHash uint32
 	for _, a := range agents {
-		set = crc32.Update(set, crc32.IEEETable, []byte(a.Key()))
+		setHash = crc32.Update(setHash, crc32.IEEETable, []byte(a.Key()))
 	}
 	step := uint64(n)
-	first := (r[set%uint32(len(r))].Add(step) - step) % uint64(len(agents))
+	first := (r[setHash%uint32(len(r))].Add(step) - step) % uint64(len(agents))
 	return slices.Concat(agents[first:], agents[:first])
 }

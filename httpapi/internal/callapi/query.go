@@ -19,23 +19,24 @@ func parseCallDuration(q *rest.Query, name string, fallback time.Duration) time.
 	return q.Duration(name, fallback, time.Millisecond, 24*time.Hour)
 }
 
-// parseTargetCount parses the target parameter and returns how many of the n candidate agents to
+// parseTargetCount parses the target parameter and returns how many of the candidate agents to
 // call. Percentages are rounded up.
-func parseTargetCount(q *rest.Query, text string, n int) int {
-	percent, isPercent := strings.CutSuffix(text, "%")
-	k, err := strconv.Atoi(percent)
+func parseTargetCount(q *rest.Query, text string, candidates int) int {
+	digits, isPercent := strings.CutSuffix(text, "%")
+	number, err := strconv.Atoi(digits)
 	switch {
 	case text == "", text == "one":
-		return min(1, n)
+		return min(1, candidates)
 	case text == "all":
-		return n
-	case err != nil, k < 1, isPercent && k > 100:
-		q.AddErrorf("invalid_value", "target", "must be a positive number, a percentage such as 20%%, or all, not %q", textutil.Excerpt(text))
+		return candidates
+	case err != nil, number < 1, isPercent && number > 100:
+		q.AddErrorf("invalid_value", "target", "must be a positive number, a percentage such as 20%%, or all, not %q",
+			textutil.Excerpt(text))
 		return 0
 	case isPercent:
-		return (n*k + 99) / 100
+		return (candidates*number + 99) / 100
 	}
-	return min(k, n)
+	return min(number, candidates)
 }
 
 // maxSentinelBytes is the maximum size of the sentinel parameter.
@@ -51,7 +52,8 @@ func parseSentinel(q *rest.Query) *stopSentinelValue {
 		return nil
 	}
 	if len(text) > maxSentinelBytes || !json.Valid([]byte(text)) {
-		q.AddErrorf("invalid_value", "sentinel", `must be a JSON value of at most 1 KiB, such as true or "done" (including the quotes), not %q`, textutil.Excerpt(text))
+		q.AddErrorf("invalid_value", "sentinel", `must be a JSON value of at most 1 KiB, such as true or "done" (including the quotes), not %q`,
+			textutil.Excerpt(text))
 		return nil
 	}
 	return &stopSentinelValue{decodeJSONKeepingNumbers([]byte(text))}

@@ -22,36 +22,38 @@ type callReport struct {
 
 // addReply records a reply. It reports whether it added the reply to offlineReplies.
 func (r *callReport) addReply(reply *api.CallReply) (offline bool) {
-	t := api.CallTarget{Agent: reply.Agent, Status: api.TargetFailed}
+	target := api.CallTarget{Agent: reply.Agent, Status: api.TargetFailed}
 	switch completed := reply.Outcome == job.OutcomeCompleted.String(); {
 	case completed && r.call.callMessage.FireAndForget:
-		t.Status = api.TargetUnknown
-		t.Reason = "sent without waiting for a reply"
+		target.Status = api.TargetUnknown
+		target.Reason = "sent without waiting for a reply"
 	case completed:
-		t.Status = api.TargetSucceeded
-	case reply.Error == nil:
+		target.Status = api.TargetSucceeded
+	case reply.Error == nil: // a failure without details
 	case offlineReasons[reply.Error.Kind] != "":
-		t.Reason = offlineReasons[reply.Error.Kind]
-		r.addOffline(t, reply)
+		target.Reason = offlineReasons[reply.Error.Kind]
+		r.addOffline(target, reply)
 		return true
 	case slices.Contains([]string{"agent_gone", "link_broken", "memory_full"}, reply.Error.Kind):
-		t.Status = api.TargetUnknown
-		t.Reason = "the reply was lost"
+		target.Status = api.TargetUnknown
+		target.Reason = "the reply was lost"
 	}
-	r.targets = append(r.targets, t)
+
+	r.targets = append(r.targets, target)
 	return false
 }
 
 // addOffline records a target whose handler did not start, as unreachable or skipped.
-func (r *callReport) addOffline(t api.CallTarget, reply *api.CallReply) {
-	t.Status = api.TargetUnreachable
+func (r *callReport) addOffline(target api.CallTarget, reply *api.CallReply) {
+	target.Status = api.TargetUnreachable
 	if r.call.offline == offlineSkip {
-		t.Status = api.TargetSkipped
+		target.Status = api.TargetSkipped
 	}
-	if slices.Contains(r.call.unregisteredIDs, t.Agent) {
-		t.Reason = "not registered"
+	if slices.Contains(r.call.unregisteredIDs, target.Agent) {
+		target.Reason = "not registered"
 	}
-	r.targets = append(r.targets, t)
+
+	r.targets = append(r.targets, target)
 	r.offlineReplies = append(r.offlineReplies, reply)
 }
 
@@ -78,6 +80,7 @@ func (r *callReport) end() api.CallEnd {
 	if c.offline == offlineSkip {
 		end.CalledAgentCount -= len(r.offlineReplies)
 	}
+
 	if len(r.targets) < len(c.targetAgents)+len(c.undecidedIDs) {
 		replied := make(map[string]bool, len(r.targets))
 		for _, t := range r.targets {
@@ -95,6 +98,7 @@ func (r *callReport) end() api.CallEnd {
 		}
 		slices.Sort(end.UnresponsiveAgents)
 	}
+
 	slices.SortFunc(end.Targets, func(a, b api.CallTarget) int { return strings.Compare(a.Agent, b.Agent) })
 	return end
 }

@@ -18,21 +18,23 @@ import (
 // handler's own result. With rest.MediaJSON, it lists the replies. Any other format streams each chunk
 // and reply as it arrives, followed by an end event.
 func (h *Handler) callAndRespond(x *rest.Exchange, c *activeCall, format string) error {
-	ctx, end, stop, err := x.RegisterCall()
+	ctx, cancel, stop, err := x.RegisterCall()
 	if err != nil {
 		return err
 	}
 	defer stop()
 	ctx, stopInput := c.startStreamingInput(ctx, x)
 	defer stopInput()
+
 	switch format {
 	case rest.MediaBinary:
-		return h.callAndWriteRawReply(ctx, end, x, c)
+		return h.callAndWriteRawReply(ctx, cancel, x, c)
 	case rest.MediaJSON:
-		return h.callAndCollectReplies(ctx, end, x, c)
+		return h.callAndCollectReplies(ctx, cancel, x, c)
 	}
+
 	x.Stream(ctx, format, func(s *rest.Stream) error {
-		callEnd, err := h.callAndStreamParts(ctx, end, c, s)
+		callEnd, err := h.callAndStreamParts(ctx, cancel, c, s)
 		if err != nil {
 			return err
 		}
@@ -41,9 +43,11 @@ func (h *Handler) callAndRespond(x *rest.Exchange, c *activeCall, format string)
 	return nil
 }
 
-// callAndStreamParts makes a call, and sends its parts and keep-alives to s.
-func (h *Handler) callAndStreamParts(ctx context.Context, end context.CancelCauseFunc, c *activeCall, s *rest.Stream) (api.CallEnd, error) {
-	var mu sync.Mutex // guards s
+// callAndStreamParts makes a call, and sends its parts and keep-alives to stream.
+func (h *Handler) callAndStreamParts(ctx context.Context, cancel context.CancelCauseFunc, c *activeCall,
+	stream *rest.Stream,
+) (api.CallEnd, error) {
+	var mu sync.Mutex // guards stream
 	var keepAlives sync.WaitGroup
 	done := make(chan struct{})
 	defer keepAlives.Wait()
@@ -53,27 +57,28 @@ func (h *Handler) callAndStreamParts(ctx context.Context, end context.CancelCaus
 			select {
 			case <-done:
 				return
-			case <-s.KeepAliveDue:
+			case <-stream.KeepAliveDue:
 			}
 			mu.Lock()
-			err := s.SendKeepAlive("")
+			err := stream.SendKeepAlive("")
 			mu.Unlock()
 			if err != nil && ctx.Err() == nil {
-				end(err)
+				cancel(err)
 			}
 		}
 	})
-	return h.executeCall(ctx, end, c, func(p *api.CallPart) error {
+
+	return h.executeCall(ctx, cancel, c, func(p *api.CallPart) error {
 		mu.Lock()
 		defer mu.Unlock()
-		return s.Send(p.EventName(), p)
+		return stream.Send(p.EventName(), p)
 	})
 }
 
 // callAndWriteRawReply calls a single agent and uses the agent's result as the response body, with
 // no wrapper object. If the agent sends data chunks before the result, each chunk is written as it
 // arrives. Each JSON chunk is written on a separate line.
-func (h *Handler) callAndWriteRawReply(ctx context.Context, end context.CancelCauseFunc, x *rest.Exchange, c *activeCall) error {
+func (h *Handler) callAndWriteRawReply(ctx context.Context, cancel context.CancelCauseFunc, x *rest.Exchange, c *activeCall) error {
 	var last *api.CallReply
 	rc := http.NewResponseController(x.ResponseWriter)
 	write := func(text job.JSON, raw []byte, more bool) error {
@@ -103,7 +108,7 @@ func (h *Handler) callAndWriteRawReply(ctx context.Context, end context.CancelCa
 		}
 		return nil
 	}
-	callEnd, err := h.executeCall(ctx, end, c, func(p *api.CallPart) error {
+	callEnd, err := h.executeCall(ctx, cancel, c, func(p *api.CallPart) error {
 		if p.Reply != nil {
 			last = p.Reply
 			return nil
@@ -111,6 +116,7 @@ func (h *Handler) callAndWriteRawReply(ctx context.Context, end context.CancelCa
 		if len(p.Data)+len(p.DataBytes) == 0 {
 			return nil
 		}
+
 		// Only a handler that streams needs this check, and its first chunk is the earliest sign of that.
 		if err := x.CheckAbortable(); err != nil {
 			return err
@@ -118,7 +124,7 @@ func (h *Handler) callAndWriteRawReply(ctx context.Context, end context.CancelCa
 		return write(p.Data, p.DataBytes, true)
 	})
 	if callEnd.Reason == "sentinel" && last == nil {
-		return nil // the call ended because the handler sent the sentinel value, which has already been written as the last chunk
+		return nil // the sentinel has already been written as the last chunk
 	}
 	if err == nil {
 		err = errorFromCallReply(last, callEnd)
@@ -135,7 +141,7 @@ func (h *Handler) callAndWriteRawReply(ctx context.Context, end context.CancelCa
 }
 
 // callAndCollectReplies waits for the call to end and writes all replies as one api.CallResult.
-func (h *Handler) callAndCollectReplies(ctx context.Context, end context.CancelCauseFunc, x *rest.Exchange, c *activeCall) error {
+func (h *Handler) callAndCollectReplies(ctx context.Context, cancel context.CancelCauseFunc, x *rest.Exchange, c *activeCall) error {
 	res, size := api.CallResult{Replies: []api.CallReply{}}, 0
 	collect := withSentBytes(maxCollectedReplyBytes, func(p *api.CallPart) error {
 		if p.Reply != nil {
@@ -143,19 +149,25 @@ func (h *Handler) callAndCollectReplies(ctx context.Context, end context.CancelC
 		}
 		return nil
 	})
+
 	var err error
-	res.CallEnd, err = h.executeCall(ctx, end, c, func(p *api.CallPart) error {
+	res.CallEnd, err = h.executeCall(ctx, cancel, c, func(p *api.CallPart) error {
 		if p.Reply != nil {
 			size += rest.EstimateFailureJSONSize(p.Reply.Error) + len(p.Reply.Result) + len(p.Reply.ResultBytes)
 		}
 		size += len(p.DataBytes)
+
 		if size > maxCollectedReplyBytes {
-			return job.Errorf(job.TooLarge, "too_large", "the total size of the replies exceeds the limit of %d bytes", maxCollectedReplyBytes).WithHint("stream them with Accept: %s", rest.MediaNDJSON)
+			return job.Errorf(job.TooLarge, "too_large", "the total size of the replies exceeds the limit of %d bytes",
+				maxCollectedReplyBytes).
+				WithHint("stream them with Accept: %s", rest.MediaNDJSON)
 		}
 		// If memory is short, report too_large instead of status 429. A 429 would make the
 		// client retry the call, and the handlers would run a second time.
 		if !x.Memory.Grow(memory.Unread, rest.EncodingCopies*int64(size)) {
-			return job.Errorf(job.TooLarge, "too_large", "the handlers ran, but this node does not have enough memory to collect %d bytes of replies", size).WithHint("stream them with Accept: %s", rest.MediaNDJSON)
+			return job.Errorf(job.TooLarge, "too_large",
+				"the handlers ran, but this node does not have enough memory to collect %d bytes of replies", size).
+				WithHint("stream them with Accept: %s", rest.MediaNDJSON)
 		}
 		return collect(p)
 	})

@@ -18,49 +18,52 @@ import (
 
 // chooseTargetsFromQuery sets the agents of c from the selector, target and placement parameters.
 func (h *Handler) chooseTargetsFromQuery(ctx context.Context, namespace string, c *activeCall, q *rest.Query) error {
-	typ, s := c.callMessage.Type, agentapi.ParseSelector(q)
+	jobType, sel := c.callMessage.Type, agentapi.ParseSelector(q)
 	if text, ok := q.Values["selector"]; ok && strings.TrimSpace(text[0]) == "" {
 		q.AddErrorf("invalid_selector", "selector", "is empty; omit it, or use id=* to match all agents")
 	}
 	target, _ := q.String("target")
-	all, one := target == "all" || target == "100%", target == "" || target == "one" || target == "1"
+	callsAll, callsOne := target == "all" || target == "100%", target == "" || target == "one" || target == "1"
 	placement := parsePlacement(q)
-	if all && placement != nil {
-		q.AddErrorf("invalid_value", "placement", "has no effect on a call to all agents; set target to the number of agents to choose")
+	if callsAll && placement != nil {
+		q.AddErrorf("invalid_value", "placement",
+			"has no effect on a call to all agents; set target to the number of agents to choose")
 	}
-	found, err := h.callCandidates(ctx, namespace, typ, s, one && c.offline == offlineFail, c.offline == offlineWait)
+	found, err := h.callCandidates(ctx, namespace, jobType, sel, callsOne && c.offline == offlineFail, c.offline == offlineWait)
 	candidates := found.Matching
-	n := parseTargetCount(q, target, len(candidates)+len(found.Unregistered)+len(found.UndecidedIDs()))
+	count := parseTargetCount(q, target, len(candidates)+len(found.Unregistered)+len(found.UndecidedIDs()))
 	if err := cmp.Or(q.Err(), err); err != nil {
 		return err
 	}
-	if all {
+
+	if callsAll {
 		for _, a := range found.withoutHandler {
 			c.skippedTargets = append(c.skippedTargets, api.CallTarget{
 				Agent:  a.ID,
 				Status: api.TargetSkipped,
-				Reason: "no handler for " + typ,
+				Reason: "no handler for " + jobType,
 			})
 		}
 	} else {
 		if err := h.checkPlacementGauge(candidates, placement); err != nil {
 			return err
 		}
-		h.sortByPlacement(candidates, placement, n)
+		h.sortByPlacement(candidates, placement, count)
 	}
+
 	for _, id := range found.Unregistered {
 		candidates = append(candidates, &model.Agent{Namespace: namespace, ID: id, Status: job.AgentLost})
 	}
 	c.unregisteredIDs = slices.Concat(found.Unregistered, found.UndecidedUnregistered)
-	c.undecidedIDs = found.UndecidedIDs()[:max(0, n-len(candidates))]
-	c.chooseTargets(candidates, min(n, len(candidates)))
+	c.undecidedIDs = found.UndecidedIDs()[:max(0, count-len(candidates))]
+	c.chooseTargets(candidates, min(count, len(candidates)))
 	return nil
 }
 
 // concealAgents replaces a no_agent error, which can name the labels, gauges and handlers of any agent.
-func concealAgents(err error, typ string) error {
+func concealAgents(err error, jobType string) error {
 	if e, ok := errors.AsType[*job.Error](err); ok && e.Code == "no_agent" {
-		return job.Errorf(e.Kind, e.Code, "no connected agent handles job type %q and matches the call's options", typ)
+		return job.Errorf(e.Kind, e.Code, "no connected agent handles job type %q and matches the call's options", jobType)
 	}
 	return err
 }
@@ -72,20 +75,23 @@ type candidateSet struct {
 	withoutHandler []*model.Agent
 }
 
-// callCandidates evaluates s for a call of the given type. If availableOnly is set, it excludes agents
+// callCandidates evaluates sel for a call of the given type. If availableOnly is set, it excludes agents
 // that are draining or are not expected to reconnect. It returns an error if no registered agent is
-// known to qualify, unless the call waits and s names an agent that could still register.
-func (h *Handler) callCandidates(ctx context.Context, namespace, typ string, s *selector.Selector, availableOnly, waits bool) (candidateSet, error) {
-	targets, err := h.AgentHandler.SelectTargets(ctx, namespace, s)
+// known to qualify, unless the call waits and sel names an agent that could still register.
+func (h *Handler) callCandidates(ctx context.Context, namespace, jobType string, sel *selector.Selector,
+	availableOnly, waits bool,
+) (candidateSet, error) {
+	targets, err := h.AgentHandler.SelectTargets(ctx, namespace, sel)
 	if err != nil {
 		return candidateSet{}, err
 	}
+
 	found := candidateSet{Targets: targets}
 	var unavailable []string
 	filter := func(agents []*model.Agent) (usable []*model.Agent) {
 		for _, a := range agents {
 			switch {
-			case !a.Handles(typ):
+			case !a.Handles(jobType):
 				found.withoutHandler = append(found.withoutHandler, a)
 			case availableOnly && !a.Available():
 				unavailable = append(unavailable, a.ID)
@@ -105,10 +111,12 @@ func (h *Handler) callCandidates(ctx context.Context, namespace, typ string, s *
 	case len(missing) > 0:
 		return found, agentapi.UnregisteredError("no_agent", missing)
 	case len(unavailable) == 0:
-		return found, h.AgentHandler.NoAgentForCallError(ctx, typ, s, h.AgentsInNamespace(namespace))
+		return found, h.AgentHandler.NoAgentForCallError(ctx, jobType, sel, h.AgentsInNamespace(namespace))
 	}
+
 	slices.Sort(unavailable)
-	return found, job.Errorf(job.NotFound, "no_agent", "every matching agent that handles job type %q is offline or draining: %s", typ, textutil.ListNames(unavailable)).
+	return found, job.Errorf(job.NotFound, "no_agent", "every matching agent that handles job type %q is offline or draining: %s",
+		jobType, textutil.ListNames(unavailable)).
 		WithHint("list agents and their states with %s", job.ActionListAgents.Action())
 }
 
@@ -124,6 +132,7 @@ func (c *activeCall) chooseTargets(candidates []*model.Agent, n int) {
 			others = append(others, a)
 		}
 	}
+
 	ready = append(ready, others...)
 	c.targetAgents = ready[:n:n]
 	c.spareAgents = ready[n:]

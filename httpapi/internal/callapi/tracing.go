@@ -10,14 +10,15 @@ import (
 // traceCall starts a call's span and makes it the parent of the handlers' spans. The returned
 // function ends the span, given the results of executeCall.
 func (h *Handler) traceCall(c *activeCall) func(*api.CallEnd, error) {
-	m, tracer := &c.callMessage, h.Tracer
+	call, tracer := &c.callMessage, h.Tracer
 	if tracer == nil || len(c.targetAgents) == 0 {
 		return func(*api.CallEnd, error) {}
 	}
-	parent, endSpan := tracer.StartRequest(m.Traceparent, "call "+m.Type, c.targetAgents[0].Namespace)
-	m.Traceparent = parent
+
+	parent, endSpan := tracer.StartRequest(call.Traceparent, "call "+call.Type, c.targetAgents[0].Namespace)
+	call.Traceparent = parent
 	return func(end *api.CallEnd, err error) {
-		attrs := []slog.Attr{slog.String("orrery.job.type", m.Type), slog.Int("orrery.call.agents", end.CalledAgentCount)}
+		attrs := []slog.Attr{slog.String("orrery.job.type", call.Type), slog.Int("orrery.call.agents", end.CalledAgentCount)}
 		if len(end.Targets) == 1 {
 			attrs = append(attrs, slog.String("orrery.agent.id", end.Targets[0].Agent))
 		}
@@ -33,6 +34,7 @@ func callErrorKind(end *api.CallEnd, err error) string {
 	case end.Reason == "timeout" || end.Reason == "idle_timeout":
 		return end.Reason
 	}
+
 	for _, t := range end.Targets {
 		if slices.Contains([]api.TargetState{api.TargetFailed, api.TargetUnreachable}, t.Status) || t.Status == api.TargetUnknown && end.Reason == "all_replied" {
 			return string(t.Status)

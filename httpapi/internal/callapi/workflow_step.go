@@ -20,7 +20,9 @@ import (
 )
 
 // retryableCallKinds are the kinds of temporary errors after which no handler has started.
-var retryableCallKinds = []string{"agent_not_connected", "agent_moving", "agent_busy", "too_many_streams", "node_unreachable", "selector_undecided"}
+var retryableCallKinds = []string{
+	"agent_not_connected", "agent_moving", "agent_busy", "too_many_streams", "node_unreachable", "selector_undecided",
+}
 
 // reconnectAllowance is added to the timeout of a step that waits for its agent to move to another node.
 const reconnectAllowance = 5 * time.Second
@@ -46,10 +48,11 @@ func (h *Handler) ExecuteCallStep(ctx context.Context, namespace string, step *w
 
 // tryCallStep sends the call of a workflow step to a randomly chosen matching agent.
 func (h *Handler) tryCallStep(ctx context.Context, namespace string, step *workflow.Call) (job.JSON, *job.RunError) {
-	s, err := selector.Parse(step.AgentSelector)
+	sel, err := selector.Parse(step.AgentSelector)
 	if err != nil {
 		return nil, &job.RunError{Kind: "invalid", Message: err.Error()}
 	}
+
 	call := wire.Call{
 		Type:          step.Type,
 		Payload:       step.Payload,
@@ -59,7 +62,8 @@ func (h *Handler) tryCallStep(ctx context.Context, namespace string, step *workf
 	if err := h.admitCall(access.Resolve(h.Machine, step.RunAs), namespace, &call); err != nil {
 		return nil, toRunError(err)
 	}
-	found, err := h.callCandidates(ctx, namespace, step.Type, s, true, false)
+
+	found, err := h.callCandidates(ctx, namespace, step.Type, sel, true, false)
 	if err != nil {
 		return nil, toRunError(concealAgents(err, step.Type)) // a narrowed role can read the step's error
 	}
@@ -81,6 +85,7 @@ func (h *Handler) tryCallStep(ctx context.Context, namespace string, step *workf
 		}
 		return nil
 	}))
+
 	switch {
 	case err != nil:
 		return nil, toRunError(err)
@@ -117,23 +122,23 @@ func (a *chunkArray) add(chunk []byte) {
 // The error gets the kind that a job would get for the same failure. A workflow's retry filters and
 // catch handlers therefore match calls and jobs alike.
 func runErrorFromReply(reply *api.CallReply, end api.CallEnd) *job.RunError {
-	e := toRunError(errorFromCallReply(reply, end))
+	runErr := toRunError(errorFromCallReply(reply, end))
 	switch {
 	case reply == nil || reply.Outcome == job.OutcomeTimedOut.String():
-		e.Kind = "timeout"
+		runErr.Kind = "timeout"
 	case reply.Error == nil:
-		e.Kind = "error"
+		runErr.Kind = "error"
 	default:
-		f := reply.Error
-		e = &job.RunError{
-			Kind:       cmp.Or(f.Kind, "error"),
-			BaseKinds:  f.BaseKinds,
-			Message:    f.Message,
-			ExitCode:   f.ExitCodeOrZero(),
-			HTTPStatus: f.HTTPStatus,
+		failure := reply.Error
+		runErr = &job.RunError{
+			Kind:       cmp.Or(failure.Kind, "error"),
+			BaseKinds:  failure.BaseKinds,
+			Message:    failure.Message,
+			ExitCode:   failure.ExitCodeOrZero(),
+			HTTPStatus: failure.HTTPStatus,
 		}
 	}
-	return e
+	return runErr
 }
 
 func toRunError(err error) *job.RunError {

@@ -109,27 +109,35 @@ func (h *Handler) getChannel(x *rest.Exchange) (*job.Channel, error) {
 }
 
 func (h *Handler) putChannel(x *rest.Exchange, body rest.Body[job.ChannelSpec]) (*job.Channel, error) {
-	var s model.ChannelSpec
+	var spec model.ChannelSpec
 	err := body.Decode(rest.Fields{
-		rest.StringField("type", &s.Type), rest.StringField("url", &s.URL), rest.StringField("url_secret", &s.URLSecret),
-		rest.StringField("signing_secret", &s.SigningSecret), rest.StringField("smtp", &s.SMTP), rest.StringField("tls", &s.TLS),
-		rest.StringField("username", &s.Username), rest.StringField("password_secret", &s.PasswordSecret), rest.StringField("routing_key_secret", &s.RoutingKeySecret),
-		rest.StringField("from", &s.From), rest.StringsField("to", &s.To, job.MaxChannelRecipients),
+		rest.StringField("type", &spec.Type),
+		rest.StringField("url", &spec.URL),
+		rest.StringField("url_secret", &spec.URLSecret),
+		rest.StringField("signing_secret", &spec.SigningSecret),
+		rest.StringField("smtp", &spec.SMTP),
+		rest.StringField("tls", &spec.TLS),
+		rest.StringField("username", &spec.Username),
+		rest.StringField("password_secret", &spec.PasswordSecret),
+		rest.StringField("routing_key_secret", &spec.RoutingKeySecret),
+		rest.StringField("from", &spec.From),
+		rest.StringsField("to", &spec.To, job.MaxChannelRecipients),
 	})
 	if err != nil {
 		return nil, err
 	}
-	if errs := channel.Validate(&s); len(errs) > 0 {
+	if errs := channel.Validate(&spec); len(errs) > 0 {
 		return nil, rest.InvalidFields("invalid_value", errs)
 	}
+
 	if err := h.CatchUpOnce(x); err != nil {
 		return nil, err
 	}
-	rejection := cmp.Or(h.checkSecretsExist(x.Namespace, &s), h.checkAddress(x, &s))
+	rejection := cmp.Or(h.checkSecretsExist(x.Namespace, &spec), h.checkAddress(x, &spec))
 	if err := h.Commit(x, &command.SetChannel{
 		Name:         x.Name,
 		Precondition: x.Precondition,
-		Spec:         s,
+		Spec:         spec,
 	}, rejection); err != nil {
 		return nil, err
 	}

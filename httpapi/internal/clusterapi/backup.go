@@ -142,6 +142,7 @@ func (h *Handler) downloadBackup(x *rest.Exchange) error {
 	if _, err := x.Negotiate(rest.MediaBinary); err != nil {
 		return err
 	}
+
 	if !h.backupMu.TryLock() {
 		return job.Errorf(job.Conflict, "backup_in_progress", "this node is already creating a backup").
 			WithHint("wait for it to finish, or send the request to another node")
@@ -151,11 +152,13 @@ func (h *Handler) downloadBackup(x *rest.Exchange) error {
 	if err := h.checkDiskSpace(h.Machine.Stats().DatabaseBytes, backupSpaceHint); err != nil {
 		return err
 	}
+
 	x.IsLongRunning = true
 	start := time.Now()
 	if err := h.catchUpOrMarkStale(x); err != nil {
 		return err
 	}
+
 	applied, _ := h.Machine.AppliedPosition()
 	ctx, stop := disk.CancelWhenLow(x.Context(), h.tempDirOrDefault(), h.DiskReserveBytes)
 	defer stop()
@@ -164,12 +167,14 @@ func (h *Handler) downloadBackup(x *rest.Exchange) error {
 	if err != nil {
 		return wrapBackupErrorIfDiskFull(ctx, err)
 	}
+
 	release := sync.OnceFunc(func() {
 		_ = file.Close() // close first, because the disk budget cannot see a deleted file that is still open
 		_ = bulkio.Remove(file.Name())
 		unlock()
 	})
 	defer release()
+
 	if err := x.CheckNotRevoked(); err != nil { // this node may have caught up since it checked the token
 		return err
 	}
@@ -209,6 +214,7 @@ func (h *Handler) downloadBackup(x *rest.Exchange) error {
 			<-interrupted
 		}
 	}()
+
 	chunk := make([]byte, transferChunkBytes)
 	for remaining := size; remaining > 0; {
 		n, err := io.ReadFull(file, chunk[:min(remaining, transferChunkBytes)])
@@ -221,6 +227,7 @@ func (h *Handler) downloadBackup(x *rest.Exchange) error {
 			// not time out while a huge file is deleted.
 			runAndWait(release, maxReleaseWait)
 		}
+
 		_ = rc.SetWriteDeadline(time.Now().Add(TransferChunkTimeout))
 		err = ctx.Err()
 		if err == nil {
@@ -231,7 +238,8 @@ func (h *Handler) downloadBackup(x *rest.Exchange) error {
 				h.Log.ErrorContext(ctx, "backup download aborted", obs.Err(spaceErr))
 				panic(http.ErrAbortHandler)
 			}
-			return fmt.Errorf("send the backup: failed after %s of %s: %w", textutil.FormatBytes(size-remaining), textutil.FormatBytes(size), err)
+			return fmt.Errorf("send the backup: failed after %s of %s: %w",
+				textutil.FormatBytes(size-remaining), textutil.FormatBytes(size), err)
 		}
 		remaining -= int64(n)
 	}
@@ -266,6 +274,7 @@ func (h *Handler) restoreBackup(x *rest.Exchange) (*api.ClusterInfo, error) {
 	if err := q.Err(); err != nil {
 		return nil, err
 	}
+
 	if !confirmed {
 		return nil, &rest.HTTPError{Cause: job.Errorf(job.Invalid, "not_confirmed", "a restore replaces all data in the cluster and must be confirmed").
 			WithHint("back up the current state first, then repeat the request with ?confirm=true")}
@@ -275,23 +284,28 @@ func (h *Handler) restoreBackup(x *rest.Exchange) (*api.ClusterInfo, error) {
 			return nil, err
 		}
 	}
-	want, err := parseDigestHeader(x.Request)
+
+	digest, err := parseDigestHeader(x.Request)
 	if err != nil {
 		return nil, err
 	}
+
 	if !h.restoreMu.TryLock() {
-		return nil, job.Errorf(job.Conflict, "restore_in_progress", "this node is already restoring a backup").WithHint("wait for it to finish")
+		return nil, job.Errorf(job.Conflict, "restore_in_progress", "this node is already restoring a backup").
+			WithHint("wait for it to finish")
 	}
 	defer h.restoreMu.Unlock()
+
 	x.IsLongRunning = true
 	x.Audit.AddArgument("paused", opts.Paused)
 	x.Audit.AddArgument("allow_diverged", opts.AllowDiverged)
 	x.Audit.AddArgument("allow_id_reuse", opts.AllowIDReuse)
-	file, err := h.receiveRestoreFile(x, want)
+	file, err := h.receiveRestoreFile(x, digest)
 	if err != nil {
 		return nil, err
 	}
 	defer os.Remove(file)
+
 	// Once the upload is complete, the restore continues even if the client disconnects.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(x.Context()), restoreTimeout)
 	defer cancel()
@@ -301,6 +315,7 @@ func (h *Handler) restoreBackup(x *rest.Exchange) (*api.ClusterInfo, error) {
 	if err := x.CheckNotRevoked(); err != nil {
 		return nil, err
 	}
+
 	anomalies, err := h.Cluster.Restore(ctx, file, opts)
 	if err != nil {
 		if errors.Is(err, job.ErrOutcomeUnknown) {
@@ -311,6 +326,7 @@ func (h *Handler) restoreBackup(x *rest.Exchange) (*api.ClusterInfo, error) {
 		}
 		return nil, err
 	}
+
 	info := h.clusterInfoAndSetIndex(x)
 	info.Anomalies = anomalies
 	return info, nil
@@ -338,10 +354,11 @@ func parseDigestHeader(r *http.Request) ([]byte, error) {
 // receiveRestoreFile writes the request body to a temporary file and returns the file's path. It
 // checks the file against the given SHA-256 digest, unless the digest is nil. The caller must
 // remove the file.
-func (h *Handler) receiveRestoreFile(x *rest.Exchange, want []byte) (_ string, err error) {
+func (h *Handler) receiveRestoreFile(x *rest.Exchange, digest []byte) (_ string, err error) {
 	if err := h.checkDiskSpace(x.Request.ContentLength, restoreSpaceHint); err != nil {
 		return "", err
 	}
+
 	file, err := os.CreateTemp(h.TempDir, "restore-*.db")
 	if err != nil {
 		return "", fmt.Errorf("create a temporary file for the restore: %w", err)
@@ -352,22 +369,25 @@ func (h *Handler) receiveRestoreFile(x *rest.Exchange, want []byte) (_ string, e
 			_ = os.Remove(file.Name())
 		}
 	}()
+
 	sum := sha256.New()
 	w := bulkio.NewWriter(file)
-	to := io.Writer(w)
-	if want != nil {
-		to = io.MultiWriter(to, sum)
+	dst := io.Writer(w)
+	if digest != nil {
+		dst = io.MultiWriter(dst, sum)
 	}
-	size, err := h.copyRestoreBody(x, to)
+	size, err := h.copyRestoreBody(x, dst)
 	err = cmp.Or(err, w.Wait())
+
 	switch {
 	case errors.Is(err, syscall.ENOSPC):
-		return "", newDiskFullError(restoreSpaceHint, "this node ran out of disk space after receiving %s of the backup", textutil.FormatBytes(size))
+		return "", newDiskFullError(restoreSpaceHint, "this node ran out of disk space after receiving %s of the backup",
+			textutil.FormatBytes(size))
 	case err != nil:
 		return "", err
 	case size == 0:
 		return "", rest.BadRequest("no_body", "the request body is empty; send a backup file")
-	case want != nil && !bytes.Equal(want, sum.Sum(nil)):
+	case digest != nil && !bytes.Equal(digest, sum.Sum(nil)):
 		return "", rest.BadRequest("digest_mismatch", "the body does not match its digest and may have been corrupted in transit; send it again")
 	}
 	return file.Name(), nil
@@ -375,7 +395,7 @@ func (h *Handler) receiveRestoreFile(x *rest.Exchange, want []byte) (_ string, e
 
 // copyRestoreBody copies the request body to the writer. It fails if the client stalls or
 // disk space runs low.
-func (h *Handler) copyRestoreBody(x *rest.Exchange, to io.Writer) (size int64, err error) {
+func (h *Handler) copyRestoreBody(x *rest.Exchange, dst io.Writer) (size int64, err error) {
 	rc := http.NewResponseController(x.ResponseWriter)
 	chunk := make([]byte, transferChunkBytes)
 	for {
@@ -386,10 +406,11 @@ func (h *Handler) copyRestoreBody(x *rest.Exchange, to io.Writer) (size int64, e
 			if err := h.checkDiskSpace(max(x.Request.ContentLength-size, 0)+int64(n), restoreSpaceHint); err != nil {
 				return size, err
 			}
-			if _, err := to.Write(chunk[:n]); err != nil {
+			if _, err := dst.Write(chunk[:n]); err != nil {
 				return size, fmt.Errorf("write the uploaded backup: %w", err)
 			}
 		}
+
 		switch {
 		case errors.Is(err, io.EOF): // the body is complete; a truncated body would cause a different error
 			return size, nil
@@ -397,7 +418,6 @@ func (h *Handler) copyRestoreBody(x *rest.Exchange, to io.Writer) (size int64, e
 			return size, rest.BadRequest("body_timeout", "the upload timed out: no data arrived for %s", TransferChunkTimeout)
 		case err != nil:
 			return size, rest.BadRequest("incomplete_body", "the request body was truncated")
-
 		}
 	}
 }
@@ -412,15 +432,16 @@ func (h *Handler) tempDirOrDefault() string { return cmp.Or(h.TempDir, os.TempDi
 // checkDiskSpace checks that a file of the given size in bytes fits in the temporary directory
 // without using the disk space that must remain free. If the file does not fit, it returns an error
 // with the given hint.
-func (h *Handler) checkDiskSpace(more int64, hint string) error {
+func (h *Handler) checkDiskSpace(size int64, hint string) error {
 	free, err := disk.FreeBytes(h.tempDirOrDefault())
 	if err != nil {
 		return err
 	}
-	more = max(more, 0)
-	if need := backupfile.FreeBytesNeeded(more, h.DiskReserveBytes()); free < need {
+
+	size = max(size, 0)
+	if need := backupfile.FreeBytesNeeded(size, h.DiskReserveBytes()); free < need {
 		return newDiskFullError(hint, "this node has %s of free disk space but needs %s: %s for the file and %s that must remain free",
-			textutil.FormatBytes(free), textutil.FormatBytes(need), textutil.FormatBytes(more), textutil.FormatBytes(need-more))
+			textutil.FormatBytes(free), textutil.FormatBytes(need), textutil.FormatBytes(size), textutil.FormatBytes(need-size))
 	}
 	return nil
 }
@@ -429,13 +450,15 @@ func (h *Handler) checkDiskSpace(more int64, hint string) error {
 // space (see disk.CancelWhenLow). Otherwise, it returns err unchanged.
 func wrapBackupErrorIfDiskFull(ctx context.Context, err error) error {
 	if spaceErr, ok := errors.AsType[*disk.CopySpaceError](context.Cause(ctx)); ok {
-		return newDiskFullError(backupSpaceHint, "the backup was aborted because free disk space on this node fell to %s", textutil.FormatBytes(spaceErr.FreeBytes))
+		return newDiskFullError(backupSpaceHint, "the backup was aborted because free disk space on this node fell to %s",
+			textutil.FormatBytes(spaceErr.FreeBytes))
 	}
 	return err
 }
 
 func newDiskFullError(hint, format string, args ...any) error {
-	return rest.WithStatus(http.StatusInsufficientStorage, job.Errorf(job.Unavailable, "disk_full", format, args...).WithHint("%s", hint))
+	return rest.WithStatus(http.StatusInsufficientStorage,
+		job.Errorf(job.Unavailable, "disk_full", format, args...).WithHint("%s", hint))
 }
 
 // Schema implements huma.SchemaProvider.

@@ -94,24 +94,24 @@ const (
 	verifyTimeout           = 10 * time.Minute
 )
 
-func newClusterInfo(version string, st cluster.Status) *api.ClusterInfo {
+func newClusterInfo(version string, status cluster.Status) *api.ClusterInfo {
 	return &api.ClusterInfo{
-		ClusterID:        st.ClusterID,
+		ClusterID:        status.ClusterID,
 		Version:          version,
-		Node:             st.ID,
-		Leader:           st.Leader,
-		State:            st.State,
-		Term:             st.Term,
-		Commit:           st.CommitIndex,
-		Applied:          st.AppliedIndex,
-		Synced:           st.SyncedIndex,
-		Snapshot:         st.SnapshotIndex,
-		LogFirst:         st.FirstLogIndex,
-		LogLast:          st.LastLogIndex,
-		LastContact:      st.LastLeaderContact,
-		Installing:       st.SnapshotProgress,
-		AwaitingSnapshot: st.AwaitingLostDatabase,
-		Servers:          append([]api.Server{}, st.Servers...),
+		Node:             status.ID,
+		Leader:           status.Leader,
+		State:            status.State,
+		Term:             status.Term,
+		Commit:           status.CommitIndex,
+		Applied:          status.AppliedIndex,
+		Synced:           status.SyncedIndex,
+		Snapshot:         status.SnapshotIndex,
+		LogFirst:         status.FirstLogIndex,
+		LogLast:          status.LastLogIndex,
+		LastContact:      status.LastLeaderContact,
+		Installing:       status.SnapshotProgress,
+		AwaitingSnapshot: status.AwaitingLostDatabase,
+		Servers:          append([]api.Server{}, status.Servers...),
 	}
 }
 
@@ -256,6 +256,7 @@ func (h *Handler) clusterInfoAndSetIndex(x *rest.Exchange) *api.ClusterInfo {
 	ctx, cancel := context.WithTimeout(x.Context(), listMembersTimeout)
 	defer cancel()
 	members, err := h.Cluster.Members(ctx)
+
 	// Read this node's status only after calling Members. Members contacts the leader and may
 	// discover that the leader is down. The status should reflect that discovery.
 	info := newClusterInfo(h.Version, h.Node.Status())
@@ -264,6 +265,7 @@ func (h *Handler) clusterInfoAndSetIndex(x *rest.Exchange) *api.ClusterInfo {
 	} else {
 		info.Members = members
 	}
+
 	if info.ClusterID != "" {
 		info.Paused = h.Machine.Settings().Paused
 		info.DispatchDelayedUntil = h.Machine.Settings().RestoreDelayEnd(h.Machine.Now())
@@ -273,6 +275,7 @@ func (h *Handler) clusterInfoAndSetIndex(x *rest.Exchange) *api.ClusterInfo {
 	if info.ClusterID == "" && !info.AwaitingSnapshot && h.BootstrapStatus != nil {
 		info.WaitingReason = h.BootstrapStatus()
 	}
+
 	x.SetIndexHeader(info.Applied)
 	return info
 }
@@ -283,10 +286,13 @@ func (h *Handler) joinNodeByAddress(x *rest.Exchange, body rest.Body[api.JoinReq
 	if err != nil {
 		return nil, err
 	}
+
 	host, port, _ := net.SplitHostPort(addr) // both are empty on error
 	if n, err := strconv.ParseUint(port, 10, 16); err != nil || host == "" || n == 0 {
-		return nil, rest.InvalidField("invalid_value", "/address", fmt.Sprintf("must be the address of a node's cluster port, such as 10.0.0.2:7701; got %.100q", addr))
+		return nil, rest.InvalidField("invalid_value", "/address",
+			fmt.Sprintf("must be the address of a node's cluster port, such as 10.0.0.2:7701; got %.100q", addr))
 	}
+
 	ctx, cancel := context.WithTimeout(x.Context(), joinTimeout)
 	defer cancel()
 	x.Audit.AddArgument("address", rest.AuditText(addr))
@@ -309,6 +315,7 @@ func (h *Handler) removeMember(x *rest.Exchange, body rest.Body[api.RemoveReques
 	case req.ID == "":
 		return nil, errMissingNodeID()
 	}
+
 	ctx, cancel := context.WithTimeout(x.Context(), membershipChangeTimeout)
 	defer cancel()
 	x.Audit.AddArgument("node", req.ID)
@@ -325,6 +332,7 @@ func (h *Handler) transferLeadership(x *rest.Exchange, body rest.Body[api.Transf
 	if err != nil {
 		return nil, err
 	}
+
 	ctx, cancel := context.WithTimeout(x.Context(), membershipChangeTimeout)
 	defer cancel()
 	x.Audit.AddArgument("to", to)
@@ -332,6 +340,7 @@ func (h *Handler) transferLeadership(x *rest.Exchange, body rest.Body[api.Transf
 	if err != nil {
 		return nil, err
 	}
+
 	applied, _ := h.Machine.AppliedPosition()
 	x.SetIndexHeader(applied)
 	return &api.TransferResult{Leader: leader}, nil
@@ -346,6 +355,7 @@ func (h *Handler) setNodeDraining(x *rest.Exchange, body rest.Body[api.DrainRequ
 	case id == "":
 		return nil, errMissingNodeID()
 	}
+
 	ctx, cancel := context.WithTimeout(x.Context(), membershipChangeTimeout)
 	defer cancel()
 	x.Audit.AddArgument("node", id)
@@ -360,12 +370,12 @@ func (h *Handler) verifyCluster(x *rest.Exchange) (*api.Verification, error) {
 	ctx, cancel := context.WithTimeout(x.Context(), verifyTimeout)
 	defer cancel()
 	x.IsLongRunning = true // exclude this slow request from API latency metrics
-	v, err := h.Cluster.Verify(ctx)
+	verification, err := h.Cluster.Verify(ctx)
 	if err != nil {
 		return nil, err
 	}
-	x.SetIndexHeader(v.Index)
-	return &v, nil
+	x.SetIndexHeader(verification.Index)
+	return &verification, nil
 }
 
 func (h *Handler) takeSnapshot(x *rest.Exchange) (*api.SnapshotResult, error) {

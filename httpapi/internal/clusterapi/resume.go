@@ -29,6 +29,7 @@ func (h *Handler) resumeCluster(x *rest.Exchange) (*api.ClusterInfo, error) {
 	if err := x.Query.Err(); err != nil {
 		return nil, err
 	}
+
 	h.TryCatchUp(x.Context()) // without a leader, the proposal fails
 	var overdue *api.OverdueWork
 	if settings := h.Machine.Settings(); settings.Paused {
@@ -39,11 +40,13 @@ func (h *Handler) resumeCluster(x *rest.Exchange) (*api.ClusterInfo, error) {
 			}
 		}
 	}
+
 	if !dryRun {
 		if _, err := h.Propose(x, &command.ResumeCluster{EndDelay: force}); err != nil {
 			return nil, err
 		}
 	}
+
 	info, err := h.getCluster(x)
 	if err != nil {
 		return nil, err
@@ -70,11 +73,13 @@ func checkNoTickMayRepeat(schedules []api.OverdueSchedule, restoredAt job.Time) 
 	if len(names) == 0 {
 		return nil
 	}
+
 	if more := len(names) - maxListed; more > 0 {
 		names = append(names[:maxListed], fmt.Sprintf("and %d more, which a dry run lists", more))
 	}
 	return job.Errorf(job.Conflict, "ticks_may_repeat",
-		"if the old cluster kept running after its backup ended, these schedules will run ticks a second time: %s", strings.Join(names, ", ")).
+		"if the old cluster kept running after its backup ended, these schedules will run ticks a second time: %s",
+		strings.Join(names, ", ")).
 		WithHint("set catch_up=true to run the ticks, or first pause their schedules to skip them")
 }
 
@@ -89,6 +94,7 @@ func (h *Handler) overdueWork(ctx context.Context, settings *model.SettingsRow, 
 			})
 		}
 	}
+
 	firstDispatch := now
 	if !endDelay {
 		firstDispatch = max(now, settings.RestoreDelayEnd(now))
@@ -100,47 +106,50 @@ func (h *Handler) overdueWork(ctx context.Context, settings *model.SettingsRow, 
 	return work
 }
 
-// overdueTicks predicts the outcomes of the due ticks of s. One entry covers all ticks that catch up.
-func overdueTicks(s *model.Schedule, now job.Time) (ticks []job.Tick) {
-	public := s.Public()
+// overdueTicks predicts the outcomes of the due ticks of schedule. One entry covers all ticks that catch up.
+func overdueTicks(schedule *model.Schedule, now job.Time) (ticks []job.Tick) {
+	public := schedule.Public()
 	rule, err := due.CompileRule(public)
-	if err != nil || len(s.PausesAt(now)) > 0 {
+	if err != nil || len(schedule.PausesAt(now)) > 0 {
 		return nil
 	}
-	if s.Queued != 0 && s.Queued <= s.UnknownThrough {
+
+	if schedule.Queued != 0 && schedule.Queued <= schedule.UnknownThrough {
 		ticks = append(ticks, job.Tick{
-			Planned: s.Queued,
+			Planned: schedule.Queued,
 			Count:   1,
 			Action:  job.TickUnknown,
 			Reason:  wording.Text(fact.TickMayHaveRun.Text()),
 		})
 	}
+
 	caughtUp := job.Tick{Action: job.TickCaughtUp}
 	progress := due.Progress{
-		Cursor:         s.TickCursor,
-		ResumedAt:      max(s.LastResumedAt, s.PausedUntil),
-		UnknownThrough: s.UnknownThrough,
+		Cursor:         schedule.TickCursor,
+		ResumedAt:      max(schedule.LastResumedAt, schedule.PausedUntil),
+		UnknownThrough: schedule.UnknownThrough,
 	}
 	for next := due.DecideTicks(public, rule, progress, now); len(next) > 0; next = due.DecideTicks(public, rule, progress, now) {
-		for _, t := range next {
-			progress.Cursor = max(t.Planned, t.Through)
+		for _, tick := range next {
+			progress.Cursor = max(tick.Planned, tick.Through)
 			switch {
-			case !t.Action.Fires():
-				ticks = append(ticks, t)
+			case !tick.Action.Fires():
+				ticks = append(ticks, tick)
 				continue
 			case caughtUp.Count == 0:
-				caughtUp.Planned = t.Planned
+				caughtUp.Planned = tick.Planned
 			default:
-				caughtUp.Through = t.Planned
+				caughtUp.Through = tick.Planned
 			}
 			caughtUp.Count++
 		}
 	}
+
 	if caughtUp.Count == 0 {
 		return ticks
 	}
-	if overlaps := caughtUp.Count > 1 || s.Open > 0; overlaps && s.Overlap != job.OverlapAllow {
-		caughtUp.Reason = "the overlap policy is " + s.Overlap.String() + ", so ticks may be dropped; check the schedule's history"
+	if overlaps := caughtUp.Count > 1 || schedule.Open > 0; overlaps && schedule.Overlap != job.OverlapAllow {
+		caughtUp.Reason = "the overlap policy is " + schedule.Overlap.String() + ", so ticks may be dropped; check the schedule's history"
 	}
 	return append(ticks, caughtUp)
 }
@@ -151,6 +160,7 @@ func (h *Handler) addJobDeadlines(ctx context.Context, work *api.OverdueWork, un
 	if max(len(expiring), len(waking)) == maxOverdueRows {
 		work.MoreDeadlines = true
 	}
+
 	ids := slices.Concat(expiring, waking)
 	slices.Sort(ids)
 	for _, id := range slices.Compact(ids) {
@@ -158,6 +168,7 @@ func (h *Handler) addJobDeadlines(ctx context.Context, work *api.OverdueWork, un
 		if err != nil {
 			return err
 		}
+
 		add := deadlineAdder(work, api.OverdueDeadline{Namespace: j.Namespace, Job: id}, until)
 		add(record.StartDeadline(j), "the job expires")
 		add(j.StepDeadline(), "a child step or the cleanup reaches its deadline")
@@ -178,18 +189,20 @@ func (h *Handler) addRunDeadlines(ctx context.Context, work *api.OverdueWork, un
 	if len(waking) == maxOverdueRows {
 		work.MoreDeadlines = true
 	}
+
 	for _, w := range waking {
-		r, err := h.Machine.WorkflowRun(ctx, w.ID)
+		run, err := h.Machine.WorkflowRun(ctx, w.ID)
 		if err != nil {
 			return err
 		}
-		if r.State == job.RunPaused || r.State.Ended() {
+		if run.State == job.RunPaused || run.State.Ended() {
 			continue
 		}
-		add := deadlineAdder(work, api.OverdueDeadline{Namespace: r.Namespace, Run: r.ID}, until)
-		add(r.Deadline, "the run times out")
-		for i := range r.Steps {
-			if s := &r.Steps[i]; s.State == job.StepRunning {
+
+		add := deadlineAdder(work, api.OverdueDeadline{Namespace: run.Namespace, Run: run.ID}, until)
+		add(run.Deadline, "the run times out")
+		for i := range run.Steps {
+			if s := &run.Steps[i]; s.State == job.StepRunning {
 				add(s.Until, "step "+s.ID+" times out")
 			} else if s.State == job.StepWaiting {
 				add(s.Until, "step "+s.ID+" stops waiting")
@@ -199,13 +212,13 @@ func (h *Handler) addRunDeadlines(ctx context.Context, work *api.OverdueWork, un
 	return err
 }
 
-// deadlineAdder returns a function that adds a deadline of the job or run in d, unless it is zero or after until.
-func deadlineAdder(work *api.OverdueWork, d api.OverdueDeadline, until job.Time) func(at job.Time, effect string) {
+// deadlineAdder returns a function that adds a copy of deadline with the given time, unless that is zero or after until.
+func deadlineAdder(work *api.OverdueWork, deadline api.OverdueDeadline, until job.Time) func(at job.Time, effect string) {
 	return func(at job.Time, effect string) {
 		if at != 0 && at <= until {
-			d.At = at
-			d.Effect = effect
-			work.Deadlines = append(work.Deadlines, d)
+			deadline.At = at
+			deadline.Effect = effect
+			work.Deadlines = append(work.Deadlines, deadline)
 		}
 	}
 }

@@ -16,36 +16,42 @@ func upgradeProgress(clusterVersion int, members []api.Member) *api.Upgrade {
 	if clusterVersion == 0 || len(members) == 0 || members[0].Stale {
 		return nil
 	}
+
 	newest := slices.MaxFunc(members, func(a, b api.Member) int {
 		return cmp.Or(cmp.Compare(a.MaxClusterVersion, b.MaxClusterVersion), selector.CompareVersions(a.Version, b.Version))
 	})
-	u := &api.Upgrade{Version: newest.Version, ClusterVersion: newest.MaxClusterVersion}
-	mixed := false
+	upgrade := &api.Upgrade{Version: newest.Version, ClusterVersion: newest.MaxClusterVersion}
+
+	hasMixedVersions := false
 	var waiting []string
 	for _, m := range members {
-		current := m.Version == u.Version && m.MaxClusterVersion == u.ClusterVersion
+		isUpgraded := m.Version == upgrade.Version && m.MaxClusterVersion == upgrade.ClusterVersion
 		// A member has no version if it has been down since the last election.
-		mixed = mixed || !current && m.Version != ""
+		hasMixedVersions = hasMixedVersions || !isUpgraded && m.Version != ""
 		switch {
 		case !m.Alive:
 			waiting = append(waiting, m.ID+" (down)")
-		case !current:
+		case !isUpgraded:
 			waiting = append(waiting, m.ID+" ("+m.Version+")")
 		default:
 			continue
 		}
-		u.Pending = append(u.Pending, m.ID)
+		upgrade.Pending = append(upgrade.Pending, m.ID)
 	}
-	raisesClusterVersion := u.ClusterVersion > clusterVersion
-	if !mixed && !raisesClusterVersion {
+
+	raisesClusterVersion := upgrade.ClusterVersion > clusterVersion
+	if !hasMixedVersions && !raisesClusterVersion {
 		return nil
 	}
-	u.Summary = fmt.Sprintf("Upgrade to %s: %d of %d nodes upgraded.", u.Version, len(members)-len(u.Pending), len(members))
+
+	upgrade.Summary = fmt.Sprintf("Upgrade to %s: %d of %d nodes upgraded.",
+		upgrade.Version, len(members)-len(upgrade.Pending), len(members))
 	if len(waiting) > 0 {
-		u.Summary += " Waiting for " + strings.Join(waiting, ", ") + "."
+		upgrade.Summary += " Waiting for " + strings.Join(waiting, ", ") + "."
 	}
 	if raisesClusterVersion {
-		u.Summary += fmt.Sprintf(" The cluster version rises from %d to %d as soon as every member runs the new build. After that, you cannot roll back.", clusterVersion, u.ClusterVersion)
+		upgrade.Summary += fmt.Sprintf(" The cluster version rises from %d to %d as soon as every member runs the new build. After that, you cannot roll back.",
+			clusterVersion, upgrade.ClusterVersion)
 	}
-	return u
+	return upgrade
 }

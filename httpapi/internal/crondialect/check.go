@@ -26,6 +26,7 @@ func Check(expression string) string {
 	if len(expression) > cron.MaxExpressionBytes {
 		return ""
 	}
+
 	dialect, readings := read(strings.Join(strings.Fields(expression), " "))
 	var advice []string
 	for _, r := range readings {
@@ -34,6 +35,7 @@ func Check(expression string) string {
 		}
 		advice = append(advice, r.String())
 	}
+
 	switch {
 	case len(readings) > 1:
 		return "schedulers disagree about this expression; " + strings.Join(advice, "; ")
@@ -54,6 +56,7 @@ func read(text string) (dialect string, readings []reading) {
 	if readings := readSystemd(text); readings != nil {
 		return "systemd OnCalendar", readings
 	}
+
 	switch words := strings.Fields(text); len(words) {
 	case 5, 6:
 		return "", splitFields(words).readings()
@@ -68,6 +71,7 @@ func (r reading) String() string {
 	for _, e := range r.expressions {
 		quoted = append(quoted, strconv.Quote(e))
 	}
+
 	text := "use " + strings.Join(quoted, " together with ")
 	switch {
 	case len(quoted) == 0:
@@ -75,6 +79,7 @@ func (r reading) String() string {
 	case len(r.settings) > 0:
 		text += " and set " + strings.Join(r.settings, ", and ")
 	}
+
 	if r.condition != "" {
 		return r.condition + ", " + text
 	}

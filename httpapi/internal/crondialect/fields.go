@@ -65,20 +65,20 @@ func (f fields) readings() []reading {
 }
 
 // weekdayReadings returns a reading for each way to number the weekdays, or one if they agree.
-func (f fields) weekdayReadings(sundayFirst string) []reading {
+func (f fields) weekdayReadings(sundayFirstSchedulers string) []reading {
 	theirs, ours := f.nameWeekdays(time.Sunday), f.nameWeekdays(time.Monday)
 	if canonical(theirs.String()) == canonical(ours.String()) {
 		return []reading{f.reading("")}
 	}
 	return []reading{
-		theirs.reading("if weekday 1 is Sunday, as in " + sundayFirst),
+		theirs.reading("if weekday 1 is Sunday, as in " + sundayFirstSchedulers),
 		ours.reading("if it is Monday, as in cron and Spring"),
 	}
 }
 
-// nameWeekdays replaces the numbers 1 to 7 by names. It changes nothing if the field has a 0 or a hashed
-// value, because no scheduler in which 1 is Sunday accepts those.
-func (f fields) nameWeekdays(one time.Weekday) fields {
+// nameWeekdays replaces the numbers 1 to 7 by names, counting from dayOne. It changes nothing if the field
+// has a 0 or a hashed value, because no scheduler in which 1 is Sunday accepts those.
+func (f fields) nameWeekdays(dayOne time.Weekday) fields {
 	valid := !isHashed(f.weekday)
 	named := numberPattern().ReplaceAllStringFunc(f.weekday, func(number string) string {
 		n, err := strconv.ParseUint(number, 10, 16)
@@ -86,7 +86,7 @@ func (f fields) nameWeekdays(one time.Weekday) fields {
 			return number
 		}
 		valid = valid && n >= 1 && n <= 7
-		return weekdayNames[(int(one)+int(n)+6)%7]
+		return weekdayNames[(int(dayOne)+int(n)+6)%7]
 	})
 	if valid {
 		f.weekday = named
@@ -99,12 +99,12 @@ func isHashed(field string) bool {
 }
 
 // dayReadings returns a reading for each way to combine the two day fields, or one if they agree.
-func (f fields) dayReadings(needBoth string) []reading {
+func (f fields) dayReadings(schedulersNeedingBoth string) []reading {
 	both := f.onBothDays()
 	if len(both.settings) == 0 && slices.Contains(both.expressions, f.withDays("*", "*").String()) {
 		return []reading{both}
 	}
-	both.condition = "if both day fields must match, as in " + needBoth
+	both.condition = "if both day fields must match, as in " + schedulersNeedingBoth
 	return []reading{both, {
 		condition:   "if either may match, as in cron",
 		expressions: []string{f.withDays(f.day, "*").String(), f.withDays("*", f.weekday).nameWeekdays(time.Monday).String()},
@@ -117,7 +117,9 @@ func (f fields) onBothDays() reading {
 	if days == "1-31" {
 		f.day = "*"
 	}
+
 	included, excluded := partitionWeekdays(f.weekday)
+	// If the days are the nth week of the month, each weekday becomes its nth occurrence, as in MON#2.
 	week := slices.Index([]string{"1-7", "8-14", "15-21", "22-28", "29-31"}, days) + 1
 	switch {
 	case len(included) == len(weekdayNames):
@@ -130,6 +132,7 @@ func (f fields) onBothDays() reading {
 		nth := "#" + strconv.Itoa(week)
 		return f.withDays("*", strings.Join(included, nth+",")+nth).reading("")
 	}
+
 	r := f.withDays(f.day, "*").reading("")
 	r.settings = []string{fmt.Sprintf("exclude to %q", strings.ToLower(strings.Join(excluded, ",")))}
 	return r
@@ -142,6 +145,7 @@ func partitionWeekdays(field string) (included, excluded []string) {
 	if err != nil || isHashed(field) || strings.ContainsAny(field, "L#") {
 		return nil, nil
 	}
+
 	sunday := time.Date(2023, 1, 1, 0, 0, 0, 0, time.UTC)
 	for i, name := range weekdayNames {
 		if next, _ := rule.Next(sunday.AddDate(0, 0, i)); int(next.Weekday()) == i {
@@ -159,12 +163,14 @@ func readWithYear(words []string) []reading {
 	if !yearsPattern().MatchString(years) || !isWildcard(f.day) && !isWildcard(f.weekday) {
 		return nil
 	}
+
 	if f.weekday == "L" {
 		f.weekday = "SAT"
 	}
 	if f.day == "?" { // only Quartz and AWS have both this and a year
 		f = f.nameWeekdays(time.Sunday)
 	}
+
 	readings := f.weekdayReadings("Quartz and AWS")
 	for i := range readings {
 		readings[i].limitToYears(years)

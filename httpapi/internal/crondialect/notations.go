@@ -40,6 +40,7 @@ func readAWS(text string) []reading {
 	if at, ok := cutCall(text, "at"); ok {
 		return []reading{{expressions: []string{"@at " + at}}}
 	}
+
 	rate, isRate := cutCall(text, "rate")
 	if m := awsRatePattern().FindStringSubmatch(rate); isRate && m != nil {
 		return []reading{{expressions: []string{"@every " + m[1] + m[2][:1]}}}
@@ -58,6 +59,7 @@ func readCelery(text string) []reading {
 	if !ok || pythonArgumentPattern().ReplaceAllString(arguments, "") != "" {
 		return nil
 	}
+
 	parameters := []string{"minute", "hour", "day_of_week", "day_of_month", "month_of_year"}
 	values := slices.Repeat([]string{"*"}, len(parameters))
 	for i, m := range pythonArgumentPattern().FindAllStringSubmatch(arguments, -1) {
@@ -78,18 +80,25 @@ func readSystemd(text string) []reading {
 	first, _, _ := strings.Cut(text, " ")
 	text = cmp.Or(systemdShorthands[first], first) + text[len(first):]
 	text = leadingZeroPattern().ReplaceAllString(longWeekdayPattern().ReplaceAllString(text, "$1"), "$1")
-	m := calendarEventPattern().FindStringSubmatch(text + " ")
-	if m == nil {
+
+	match := calendarEventPattern().FindStringSubmatch(text + " ")
+	if match == nil {
 		return nil
 	}
+
 	part := func(name, fallback string) string {
-		value := strings.TrimSuffix(m[calendarEventPattern().SubexpIndex(name)], ",")
+		value := strings.TrimSuffix(match[calendarEventPattern().SubexpIndex(name)], ",")
 		return cmp.Or(strings.ReplaceAll(value, "..", "-"), fallback)
 	}
-	f := splitFields([]string{part("second", "0"), part("minute", "0"), part("hour", "0"), part("day", "*"), part("month", "*"), part("weekday", "*")})
+
+	f := splitFields([]string{
+		part("second", "0"), part("minute", "0"), part("hour", "0"),
+		part("day", "*"), part("month", "*"), part("weekday", "*"),
+	})
 	if part("last", "") != "" {
 		f.day = "L"
 	}
+
 	r := f.onBothDays()
 	r.limitToYears(part("year", "*"))
 	if zone := part("zone", ""); zone != "" {

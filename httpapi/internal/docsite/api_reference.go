@@ -86,11 +86,15 @@ func apiReference(openAPI []byte) (map[string][]byte, error) {
 	if err := json.Unmarshal(openAPI, &doc); err != nil {
 		return nil, fmt.Errorf("decode the OpenAPI document: %w", err)
 	}
+
 	files := map[string][]byte{}
 	overview := apiPage{doc: &doc}
-	overview.printf("# HTTP API\n\n<!-- keywords: REST, OpenAPI, endpoints -->\n\n%s\n\n", descriptionMarkdown(doc.Info.Description))
-	overview.printf("This reference describes version %s. The node serves its OpenAPI document at `/openapi.json`. ", descriptionMarkdown(doc.Info.Version))
+	overview.printf("# HTTP API\n\n<!-- keywords: REST, OpenAPI, endpoints -->\n\n%s\n\n",
+		descriptionMarkdown(doc.Info.Description))
+	overview.printf("This reference describes version %s. The node serves its OpenAPI document at `/openapi.json`. ",
+		descriptionMarkdown(doc.Info.Version))
 	overview.printf("The examples expect the node's address in `ORRERY_ADDR`:\n\n```sh\nexport ORRERY_ADDR=http://127.0.0.1:7700\n```\n\n| Area | Description |\n|---|---|\n")
+
 	for _, tag := range doc.Tags {
 		memory.CollectSmallHeap()
 		title := apiAreaTitle(tag.Name)
@@ -101,11 +105,12 @@ func apiReference(openAPI []byte) (map[string][]byte, error) {
 		files["api/"+tag.Name+".md"] = bytes.Clone(area.Bytes())
 	}
 	files["api/README.md"] = overview.Bytes()
+
 	for name, schema := range doc.Components.Schemas {
-		p := apiPage{doc: &doc}
-		p.printf("# %s object\n\n%s\n\n", descriptionMarkdown(name), describeWithConstraints(schema.Description, schema))
-		p.writeFields(schema, false)
-		files["api/schemas/"+name+".md"] = bytes.Clone(p.Bytes())
+		object := apiPage{doc: &doc}
+		object.printf("# %s object\n\n%s\n\n", descriptionMarkdown(name), describeWithConstraints(schema.Description, schema))
+		object.writeFields(schema, false)
+		files["api/schemas/"+name+".md"] = bytes.Clone(object.Bytes())
 	}
 	return files, nil
 }
@@ -122,10 +127,11 @@ func (p *apiPage) printf(format string, args ...any) { fmt.Fprintf(&p.Buffer, fo
 
 func (p *apiPage) writeOperations(tag string) {
 	// List the area's main routes first. These are the routes whose path starts with /v1/<tag>.
-	own := func(route string) bool { return strings.HasPrefix(route, "/v1/"+tag) }
-	all := slices.Sorted(maps.Keys(p.doc.Paths))
-	first := slices.DeleteFunc(slices.Clone(all), func(route string) bool { return !own(route) })
-	for _, route := range slices.Concat(first, slices.DeleteFunc(all, own)) {
+	isMain := func(route string) bool { return strings.HasPrefix(route, "/v1/"+tag) }
+	routes := slices.Sorted(maps.Keys(p.doc.Paths))
+	mainRoutes := slices.DeleteFunc(slices.Clone(routes), func(route string) bool { return !isMain(route) })
+
+	for _, route := range slices.Concat(mainRoutes, slices.DeleteFunc(routes, isMain)) {
 		for _, method := range []string{"post", "get", "put", "patch", "delete"} {
 			if op := p.doc.Paths[route][method]; slices.Contains(op.Tags, tag) {
 				p.writeOperation(strings.ToUpper(method)+" "+route, &op)
@@ -135,10 +141,12 @@ func (p *apiPage) writeOperations(tag string) {
 }
 
 func (p *apiPage) writeOperation(route string, op *apiOperation) {
-	p.printf("## %s {#%s}\n\n**`%s`** · Permission: %s\n\n%s\n\n", descriptionMarkdown(op.Summary), op.OperationID, route, op.Permission, descriptionMarkdown(op.Description))
+	p.printf("## %s {#%s}\n\n**`%s`** · Permission: %s\n\n%s\n\n",
+		descriptionMarkdown(op.Summary), op.OperationID, route, op.Permission, descriptionMarkdown(op.Description))
 	if op.Curl != "" {
 		p.printf("```sh\ncurl %s\n```\n\n", strings.ReplaceAll(op.Curl, "$ORRERY/", "$ORRERY_ADDR/"))
 	}
+
 	if len(op.Parameters) > 0 {
 		p.printf("<details><summary>Parameters</summary>\n\n| Name | In | Type | Description |\n|---|---|---|---|\n")
 		for _, param := range op.Parameters {
@@ -148,18 +156,22 @@ func (p *apiPage) writeOperation(route string, op *apiOperation) {
 			if param.Required && param.In != "path" {
 				param.In += ", required"
 			}
-			p.printf("| `%s` | %s | %s | %s |\n", param.Name, param.In, p.typeName(param.Schema), describeWithConstraints(param.Description, param.Schema))
+			p.printf("| `%s` | %s | %s | %s |\n",
+				param.Name, param.In, p.typeName(param.Schema), describeWithConstraints(param.Description, param.Schema))
 		}
 		p.printf("\n</details>\n\n")
 	}
+
 	if content := op.RequestBody.Content; len(content) > 0 {
 		p.printf("<details><summary>Request body</summary>\n\n%s\n\n", p.mediaTypes(op.RequestBody))
 		p.writeFields(content["application/json"].Schema, true)
 		p.printf("</details>\n\n")
 	}
+
 	p.printf("<details><summary>Responses</summary>\n\n| Status | Description | Body |\n|---|---|---|\n")
 	for _, status := range slices.Sorted(maps.Keys(op.Responses)) {
-		p.printf("| %s | %s | %s |\n", status, descriptionMarkdown(op.Responses[status].Description), p.mediaTypes(op.Responses[status]))
+		p.printf("| %s | %s | %s |\n",
+			status, descriptionMarkdown(op.Responses[status].Description), p.mediaTypes(op.Responses[status]))
 	}
 	p.printf("\n</details>\n\n")
 }
@@ -175,19 +187,20 @@ func (p *apiPage) mediaTypes(body apiBody) string {
 
 // writeFields writes a table of an object's fields. If isRequest is true, it marks the required
 // fields and lists them first.
-func (p *apiPage) writeFields(s *apiSchema, isRequest bool) {
-	if s != nil && s.Ref != "" {
-		s = p.doc.Components.Schemas[path.Base(s.Ref)]
+func (p *apiPage) writeFields(schema *apiSchema, isRequest bool) {
+	if schema != nil && schema.Ref != "" {
+		schema = p.doc.Components.Schemas[path.Base(schema.Ref)]
 	}
-	if s == nil || len(s.Properties) == 0 {
+	if schema == nil || len(schema.Properties) == 0 {
 		return
 	}
+
 	var required, optional strings.Builder
-	for _, name := range slices.Sorted(maps.Keys(s.Properties)) {
-		field := s.Properties[name]
+	for _, name := range slices.Sorted(maps.Keys(schema.Properties)) {
+		field := schema.Properties[name]
 		rows := &optional
 		note := ""
-		if isRequest && slices.Contains(s.Required, name) {
+		if isRequest && slices.Contains(schema.Required, name) {
 			rows, note = &required, ", required"
 		}
 		fmt.Fprintf(rows, "| `%s` | %s%s | %s |\n", name, p.typeName(field), note, describeWithConstraints(field.Description, field))
@@ -196,54 +209,57 @@ func (p *apiPage) writeFields(s *apiSchema, isRequest bool) {
 }
 
 // typeName returns a short name for a schema, with links to named schemas.
-func (p *apiPage) typeName(s *apiSchema) string {
-	if s == nil {
+func (p *apiPage) typeName(schema *apiSchema) string {
+	if schema == nil {
 		return "any"
 	}
-	if s.Ref != "" {
-		return fmt.Sprintf("[%s](%s%[1]s.md)", path.Base(s.Ref), p.schemaDir)
+	if schema.Ref != "" {
+		return fmt.Sprintf("[%s](%s%[1]s.md)", path.Base(schema.Ref), p.schemaDir)
 	}
+
 	var names []string
-	for _, alternative := range s.OneOf {
+	for _, alternative := range schema.OneOf {
 		names = append(names, p.typeName(alternative))
 	}
-	types, ok := s.Type.([]any)
+	types, ok := schema.Type.([]any)
 	if !ok {
-		types = []any{s.Type}
+		types = []any{schema.Type}
 	}
 	for _, t := range types {
 		var values apiSchema
 		switch {
 		case t == nil:
 		case t == "array":
-			names = append(names, "array of "+p.typeName(s.Items))
-		case t == "object" && json.Unmarshal(s.AdditionalProperties, &values) == nil:
+			names = append(names, "array of "+p.typeName(schema.Items))
+		case t == "object" && json.Unmarshal(schema.AdditionalProperties, &values) == nil:
 			names = append(names, "map of "+p.typeName(&values))
-		case s.Format == "date-time":
+		case schema.Format == "date-time":
 			names = append(names, "timestamp")
 		default:
-			names = append(names, strings.TrimSpace(fmt.Sprint(s.ContentEncoding, " ", t)))
+			names = append(names, strings.TrimSpace(fmt.Sprint(schema.ContentEncoding, " ", t)))
 		}
 	}
 	return cmp.Or(strings.Join(names, " or "), "any")
 }
 
 // describeWithConstraints appends the schema's allowed values, default and limits to a description.
-func describeWithConstraints(description string, s *apiSchema) string {
-	if s == nil {
+func describeWithConstraints(description string, schema *apiSchema) string {
+	if schema == nil {
 		return descriptionMarkdown(description)
 	}
+
 	var values []string
-	for _, v := range slices.Concat(s.Enum, cmp.Or(s.Items, &apiSchema{}).Enum) {
+	for _, v := range slices.Concat(schema.Enum, cmp.Or(schema.Items, &apiSchema{}).Enum) {
 		values = append(values, fmt.Sprintf("`%v`", v))
 	}
+
 	for _, note := range [][2]string{
 		{" Values: %s.", strings.Join(values, ", ")},
-		{" Default: `%s`.", string(s.Default)},
-		{" Minimum: %s.", s.Minimum.String()},
-		{" Maximum: %s.", s.Maximum.String()},
-		{" At most %s bytes.", s.MaxLength.String()},
-		{" At most %s items.", s.MaxItems.String()},
+		{" Default: `%s`.", string(schema.Default)},
+		{" Minimum: %s.", schema.Minimum.String()},
+		{" Maximum: %s.", schema.Maximum.String()},
+		{" At most %s bytes.", schema.MaxLength.String()},
+		{" At most %s items.", schema.MaxItems.String()},
 	} {
 		if note[1] != "" {
 			description += fmt.Sprintf(note[0], note[1])

@@ -62,6 +62,7 @@ func (s *Site) layoutPage(p *page, body []byte) []byte {
 	w := newPageWriter(relativeRootURL(p.name), p.title, "")
 	w.buf.Write(body)
 	w.writeHTMLf(`<p><a href="%s">View as Markdown</a></p></main>`, w.root+pageURL(s.pageFile(p.name)))
+
 	if len(p.contents) > 0 {
 		w.writeHTMLf(`<nav class="contents" aria-label="On this page"><strong>On this page</strong>`)
 		for _, c := range p.contents {
@@ -117,15 +118,16 @@ func (w *pageWriter) writeResults(results []searchResult) {
 // finishWithSidebar writes the sidebar and returns the complete page. In the sidebar, only the group that
 // contains the current page is expanded.
 func (w *pageWriter) finishWithSidebar(nav []navGroup, current string) []byte {
-	open := max(0, slices.IndexFunc(nav, func(g navGroup) bool {
+	expanded := max(0, slices.IndexFunc(nav, func(g navGroup) bool {
 		return slices.ContainsFunc(g.links, func(l navLink) bool { return l.name == current })
 	}))
 	if isAPIReference(current) {
-		open = len(nav) - 1
+		expanded = len(nav) - 1 // the API reference is the last group
 	}
+
 	w.writeHTMLf(`<nav id="site-navigation" aria-label="Documentation">`)
 	for i, group := range nav {
-		if i == open {
+		if i == expanded {
 			w.writeHTMLf("<details open>")
 		} else {
 			w.writeHTMLf("<details>")

@@ -77,6 +77,7 @@ func renderPage(body io.Writer, file string, source []byte, hasFile func(string)
 	if isAPIReference(pagePath(file)) {
 		md.Parser().AddOptions(parser.WithHeadingAttribute()) // let headings set their own anchors; the API reference uses operation IDs
 	}
+
 	b := pageBuilder{
 		page:       &page{name: pagePath(file), sections: []*section{{}}},
 		file:       file,
@@ -89,12 +90,14 @@ func renderPage(body io.Writer, file string, source []byte, hasFile func(string)
 	if err := ast.Walk(doc, b.visit); err != nil {
 		return nil, err
 	}
+
 	for block, name := range b.codeBlocks {
 		caption := ast.NewParagraph()
 		caption.SetAttributeString("class", []byte("filename"))
 		caption.AppendChild(caption, ast.NewString([]byte(name)))
 		block.Parent().InsertBefore(block.Parent(), block, caption)
 	}
+
 	if err := md.Renderer().Render(body, b.source, doc); err != nil {
 		return nil, err
 	}
@@ -106,6 +109,7 @@ func (b *pageBuilder) visit(n ast.Node, entering bool) (ast.WalkStatus, error) {
 	if !entering {
 		return ast.WalkContinue, nil
 	}
+
 	current := b.sections[len(b.sections)-1]
 	switch n := n.(type) {
 	case *ast.Heading:
@@ -152,22 +156,23 @@ func (s *section) fullText() string { return string(s.text) + string(s.code) }
 
 // addHeading starts a section and gives it the same anchor that GitHub generates for the heading.
 func (b *pageBuilder) addHeading(n *ast.Heading) {
-	s := &section{heading: plainText(n, b.source), level: n.Level}
-	s.anchor = strings.ReplaceAll(strings.ToLower(anchorPunctuation().ReplaceAllString(s.heading, "")), " ", "-")
+	sec := &section{heading: plainText(n, b.source), level: n.Level}
+	sec.anchor = strings.ReplaceAll(strings.ToLower(anchorPunctuation().ReplaceAllString(sec.heading, "")), " ", "-")
 	if id, ok := n.AttributeString("id"); ok {
-		s.anchor = fmt.Sprintf("%s", id)
+		sec.anchor = fmt.Sprintf("%s", id)
 	}
-	b.anchors[s.anchor]++
-	if b.anchors[s.anchor] > 1 {
-		s.anchor = fmt.Sprintf("%s-%d", s.anchor, b.anchors[s.anchor]-1)
+	b.anchors[sec.anchor]++
+	if b.anchors[sec.anchor] > 1 {
+		sec.anchor = fmt.Sprintf("%s-%d", sec.anchor, b.anchors[sec.anchor]-1)
 	}
-	n.SetAttributeString("id", []byte(s.anchor))
-	b.sections = append(b.sections, s)
+	n.SetAttributeString("id", []byte(sec.anchor))
+
+	b.sections = append(b.sections, sec)
 	switch n.Level {
 	case 1:
-		b.title = cmp.Or(b.title, s.heading)
+		b.title = cmp.Or(b.title, sec.heading)
 	case 2, 3:
-		b.contents = append(b.contents, s)
+		b.contents = append(b.contents, sec)
 	}
 }
 
@@ -179,12 +184,14 @@ func (b *pageBuilder) addToLinkGroup(n *ast.Link) {
 	if !isPage || n.PreviousSibling() != nil || n.Parent().Parent().Kind() != ast.KindListItem {
 		return
 	}
+
 	title := b.title
 	for _, s := range b.contents {
 		if s.level == 2 {
 			title = s.heading
 		}
 	}
+
 	if len(b.linkGroups) == 0 || b.linkGroups[len(b.linkGroups)-1].title != title {
 		b.linkGroups = append(b.linkGroups, navGroup{title: title})
 	}
@@ -195,15 +202,16 @@ func (b *pageBuilder) addToLinkGroup(n *ast.Link) {
 // resolveLink returns the path of the file that a relative link points to. The returned path is
 // relative to the docs directory.
 func (b *pageBuilder) resolveLink(destination []byte) (file, fragment string, ok bool) {
-	u, err := url.Parse(string(destination))
-	if err != nil || u.Scheme+u.Host != "" || u.Path == "" {
+	link, err := url.Parse(string(destination))
+	if err != nil || link.Scheme+link.Host != "" || link.Path == "" {
 		return "", "", false
 	}
-	if u.Fragment != "" {
-		fragment = "#" + u.Fragment
+
+	if link.Fragment != "" {
+		fragment = "#" + link.Fragment
 	}
-	file = strings.TrimPrefix(path.Join(path.Dir(b.file), u.Path), "../docs/")
-	if fromRoot, ok := strings.CutPrefix(u.Path, "/docs/"); ok {
+	file = strings.TrimPrefix(path.Join(path.Dir(b.file), link.Path), "../docs/")
+	if fromRoot, ok := strings.CutPrefix(link.Path, "/docs/"); ok {
 		file = fromRoot
 	}
 	if readme := path.Join(file, "README.md"); b.hasFile(readme) {

@@ -93,6 +93,7 @@ func (x *searchIndex) addPage(p *page) {
 		key := strings.Join(x.terms(keyword), " ")
 		x.byKeyword[key] = append(x.byKeyword[key], p)
 	}
+
 	for _, s := range p.sections {
 		if s.heading != "" || len(s.text)+len(s.code) > 0 {
 			s.text, s.code = slices.Clone(s.text), slices.Clone(s.code) // release the unused capacity
@@ -108,9 +109,10 @@ func (x *searchIndex) addSection(p *page, s *section) {
 			weights[term] += weight
 		}
 	}
-	length := 1 - lengthEffect + lengthEffect*(float64(len(s.text))+codeWeight*float64(len(s.code)))/typicalSectionBytes
-	add(1/length, x.terms(string(s.text)))
-	add(codeWeight/length, x.terms(string(s.code)))
+	lengthNorm := 1 - lengthEffect + lengthEffect*(float64(len(s.text))+codeWeight*float64(len(s.code)))/typicalSectionBytes
+	add(1/lengthNorm, x.terms(string(s.text)))
+	add(codeWeight/lengthNorm, x.terms(string(s.code)))
+
 	phrases := [][]string{distinct(x.terms(s.heading))}
 	for _, keyword := range s.keywords {
 		phrases = append(phrases, distinct(x.terms(keyword)))
@@ -119,6 +121,7 @@ func (x *searchIndex) addSection(p *page, s *section) {
 	if s.level > 1 {
 		add(pageWeight, distinct(x.terms(p.title+" "+strings.Join(p.keywords, " "))))
 	}
+
 	for term, weight := range weights {
 		term = strings.Clone(term) // copy the term, so that the index does not keep the whole text in memory
 		x.postings[term] = append(x.postings[term], posting{int32(len(x.entries)), float32(weight / (weight + saturation))})
@@ -145,6 +148,7 @@ func (x *searchIndex) score(terms []string) []float64 {
 			scores[p.entry] += gain
 		}
 	}
+
 	for _, term := range distinct(terms) {
 		clear(best)
 		match(term, x.rarity(term))
@@ -152,6 +156,7 @@ func (x *searchIndex) score(terms []string) []float64 {
 			match(synonym, synonymWeight*min(x.rarity(term), x.rarity(synonym)))
 		}
 	}
+
 	for i, e := range x.entries {
 		if scores[i] > 0 {
 			scores[i] += phraseWeight * x.phraseScore(e.phrases, values)
@@ -190,6 +195,7 @@ func (x *searchIndex) queryTerms(query string) []string {
 		}
 		subject = append(subject, word)
 	}
+
 	terms := x.terms(strings.Join(subject, " "))
 	if len(terms) == 0 {
 		terms = x.terms(query)
@@ -201,12 +207,12 @@ func (x *searchIndex) queryTerms(query string) []string {
 func (x *searchIndex) rank(terms []string) (results []searchResult) {
 	declared := x.byKeyword[strings.Join(terms, " ")]
 	for i, score := range x.score(terms) {
-		e := x.entries[i]
-		if slices.Contains(declared, e.page) {
+		entry := x.entries[i]
+		if slices.Contains(declared, entry.page) {
 			score += pageKeywordScore
 		}
 		if score > 0 {
-			results = append(results, searchResult{indexEntry: e, score: score * (1 - directoryDiscounts[path.Dir(e.page.name)])})
+			results = append(results, searchResult{indexEntry: entry, score: score * (1 - directoryDiscounts[path.Dir(entry.page.name)])})
 		}
 	}
 	slices.SortStableFunc(results, byScore)
@@ -226,6 +232,7 @@ func groupByPage(ranked []searchResult) (results []searchResult) {
 			sections[r.page] = append(sections[r.page], r)
 		}
 	}
+
 	for i, best := range results {
 		others := sections[best.page][1:]
 		if len(others) > 0 {
@@ -246,6 +253,7 @@ func (x *searchIndex) search(query string) []searchResult {
 	terms := x.queryTerms(textutil.TruncateRunes(query, maxQueryRunes))
 	results := groupByPage(x.rank(terms))
 	results = results[:min(len(results), maxResults)]
+
 	for i := range results {
 		r := &results[i]
 		r.url = sectionURL(r.page, r.section)
@@ -268,6 +276,7 @@ func sectionURL(p *page, s *section) string {
 // snippet returns an excerpt of text that starts a few words before the first match.
 func (x *searchIndex) snippet(text string, terms []string) []snippetPart {
 	matches := func(word string) bool { return slices.Contains(terms, strings.Join(x.terms(word), "")) }
+
 	var starts []int
 	for start, word := range words(text) {
 		starts = append(starts, start)
@@ -278,6 +287,7 @@ func (x *searchIndex) snippet(text string, terms []string) []snippetPart {
 			break
 		}
 	}
+
 	text = textutil.TruncateRunes(text, snippetRunes)
 	var parts []snippetPart
 	end := 0

@@ -45,6 +45,7 @@ func (s *Site) Serve(x *rest.Exchange) error {
 	if len(escaped) > maxPathBytes {
 		return rest.RouteNotFound(r.Method, r.URL.Path, "/docs")
 	}
+
 	root := strings.Repeat("../", strings.Count(escaped, "/")-1)
 	name := strings.Trim(strings.TrimPrefix(r.URL.Path, "/docs"), "/")
 	x.Header().Set("Content-Security-Policy", pageCSP)
@@ -74,6 +75,7 @@ func (s *Site) Serve(x *rest.Exchange) error {
 		}
 		return writeBudgetedBody(x, http.StatusOK, s.layoutSearch(root, query, results))
 	}
+
 	results, err := s.suggest(name)
 	if err != nil {
 		return err
@@ -110,6 +112,7 @@ func (s *Site) suggest(name string) ([]searchResult, error) {
 			links = append(links, link)
 		}
 	}
+
 	var results []searchResult
 	closest := textutil.ClosestMatch(base, known)
 	for i, link := range links {
@@ -133,11 +136,11 @@ func (s *Site) writeStatic(x *rest.Exchange, mediaType, file string) error {
 }
 
 func writeBudgetedBody(x *rest.Exchange, status int, body []byte) error {
-	// Charge the response body. The body stays in memory until
-	// the client has read it, and the client may be slow.
+	// The body stays in memory until the client has read it, and the client may be slow.
 	if !x.TryReserveBodyMemory(int64(len(body))) {
 		return errTooManySearches
 	}
+
 	x.Header().Set("Content-Type", mediaHTML)
 	x.WriteHeader(status)
 	_, _ = x.Write(body)

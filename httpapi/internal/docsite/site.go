@@ -61,6 +61,7 @@ func New(fsys fs.FS, apiTags []string, openAPI func() ([]byte, error)) (*Site, e
 	if err != nil {
 		return nil, fmt.Errorf("read the documentation: %w", err)
 	}
+
 	s.responses = map[string][]byte{"style.css": slices.Concat(dashboard.Load().ThemeCSS(), styleCSS)}
 	s.index = sync.OnceValues(s.buildIndex)
 	s.apiFiles = sync.OnceValues(func() (map[string][]byte, error) {
@@ -71,6 +72,7 @@ func New(fsys fs.FS, apiTags []string, openAPI func() ([]byte, error)) (*Site, e
 		memory.CollectSmallHeap()
 		return apiReference(doc)
 	})
+
 	readme, err := s.loadPage("README.md", io.Discard)
 	if err != nil {
 		return nil, err
@@ -83,14 +85,14 @@ func New(fsys fs.FS, apiTags []string, openAPI func() ([]byte, error)) (*Site, e
 // markdownIndex lists the Markdown version of each page, in the format of https://llmstxt.org. Its
 // links are relative to the node's root.
 func (s *Site) markdownIndex() []byte {
-	b := []byte("# Orrery\n\n> Orrery is a job orchestrator in one binary. It runs background jobs, cron schedules and workflows.\n")
+	index := []byte("# Orrery\n\n> Orrery is a job orchestrator in one binary. It runs background jobs, cron schedules and workflows.\n")
 	for _, group := range s.nav {
-		b = fmt.Appendf(b, "\n## %s\n\n", group.title)
+		index = fmt.Appendf(index, "\n## %s\n\n", group.title)
 		for _, link := range group.links {
-			b = fmt.Appendf(b, "- [%s](%s.md)\n", link.title, pageURL(link.name))
+			index = fmt.Appendf(index, "- [%s](%s.md)\n", link.title, pageURL(link.name))
 		}
 	}
-	return b
+	return index
 }
 
 // hasFile reports whether file is in the documentation or the API reference.
@@ -126,6 +128,7 @@ func (s *Site) loadPage(file string, body io.Writer) (*page, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read the documentation: %w", err)
 	}
+
 	memory.CollectSmallHeap()
 	p, err := renderPage(body, file, source, s.hasFile)
 	if err != nil {
@@ -139,9 +142,11 @@ func (s *Site) loadPage(file string, body io.Writer) (*page, error) {
 func (s *Site) responseBody(name string) ([]byte, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	if body, ok := s.responses[name]; ok {
 		return body, nil
 	}
+
 	load, file := s.pageHTML, s.pageFile(name)
 	if file == "" {
 		load, file = s.readFile, name
@@ -177,7 +182,8 @@ func (s *Site) buildIndex() (*searchIndex, error) {
 	if err != nil {
 		return nil, err
 	}
-	x := newSearchIndex()
+
+	index := newSearchIndex()
 	for _, file := range files {
 		if file == "README.md" {
 			continue // README.md only repeats the titles of other pages
@@ -186,9 +192,9 @@ func (s *Site) buildIndex() (*searchIndex, error) {
 		if err != nil {
 			return nil, err
 		}
-		x.addPage(p)
+		index.addPage(p)
 	}
-	return x, nil
+	return index, nil
 }
 
 // pagePath returns the URL path of a Markdown file, relative to /docs/. For a README file, the

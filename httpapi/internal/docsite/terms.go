@@ -51,6 +51,7 @@ func loadVocabulary() vocabulary {
 			}
 			continue
 		}
+
 		group := v.terms(line)
 		for _, term := range group {
 			v.synonyms[term] = append(v.synonyms[term], group...)
@@ -60,22 +61,23 @@ func loadVocabulary() vocabulary {
 }
 
 // terms returns the stems of the words in text, without stop words and with aliases replaced.
-func (v vocabulary) terms(text string) (all []string) {
+func (v vocabulary) terms(text string) (terms []string) {
 	previous := ""
 	for _, word := range words(text) {
 		if slices.Contains(stopWords, strings.ToLower(word)) {
 			previous = ""
 			continue
 		}
+
 		term := stem(word)
 		term = cmp.Or(v.aliases[term], term)
 		if alias, ok := v.aliases[previous+" "+term]; ok {
-			all, term = all[:len(all)-1], alias
+			terms, term = terms[:len(terms)-1], alias
 		}
-		all = append(all, term)
+		terms = append(terms, term)
 		previous = term
 	}
-	return all
+	return terms
 }
 
 // words yields each word in text together with the word's byte offset. A word is a sequence of

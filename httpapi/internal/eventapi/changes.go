@@ -54,10 +54,13 @@ func (h *Handler) changesRoute() rest.Route {
 			{Name: "interval", Kind: "duration", DefaultValue: "1s", Doc: "The minimum time between messages, from 100ms to 1m."},
 		},
 		SuccessResponses: []rest.ResponseSpec{{
-			Status:          http.StatusOK,
-			Doc:             "The change summaries.",
-			JSONBodyType:    reflect.TypeFor[api.ChangeSummary](),
-			DocsByMediaType: map[string]string{rest.MediaSSE: "One server-sent event named changes for each message.", rest.MediaNDJSON: "One message per line."},
+			Status:       http.StatusOK,
+			Doc:          "The change summaries.",
+			JSONBodyType: reflect.TypeFor[api.ChangeSummary](),
+			DocsByMediaType: map[string]string{
+				rest.MediaSSE:    "One server-sent event named changes for each message.",
+				rest.MediaNDJSON: "One message per line.",
+			},
 		}},
 		CurlExample: `-N -H 'Accept: text/event-stream' "$ORRERY/v1/changes?interval=2s"`,
 		Handler:     rest.Raw(h.followChanges),
@@ -69,6 +72,7 @@ func (h *Handler) followChanges(x *rest.Exchange) error {
 	if err != nil {
 		return err
 	}
+
 	var namespaces []string
 	if name, _ := x.Query.String("namespace"); name != "" {
 		namespaces = []string{name}
@@ -81,10 +85,12 @@ func (h *Handler) followChanges(x *rest.Exchange) error {
 	if err != nil {
 		return err
 	}
+
 	interval := x.Query.Duration("interval", time.Second, 100*time.Millisecond, time.Minute)
 	if err := x.Query.Err(); err != nil {
 		return err
 	}
+
 	// Subscribe before the response starts. The client can then rely on being told about every
 	// change that happens after it sees the response.
 	aggregator := &changeAggregator{
@@ -95,21 +101,24 @@ func (h *Handler) followChanges(x *rest.Exchange) error {
 	if format == rest.MediaJSON {
 		return x.WriteJSON(http.StatusOK, h.takeChangesMessage(aggregator))
 	}
+
 	// The stream does not report changes from before the subscription. A client picks those up by
 	// reloading when the stream opens. Queue ages are read from the database, so wait until
 	// those changes have been flushed before opening the stream.
 	if err := h.Machine.WaitFlushed(x.Context()); err != nil {
 		return err
 	}
-	return h.Follow(x, format, func(ctx context.Context, s *rest.Stream) error { return h.streamChanges(ctx, s, aggregator, interval) })
+	return h.Follow(x, format, func(ctx context.Context, s *rest.Stream) error {
+		return h.streamChanges(ctx, s, aggregator, interval)
+	})
 }
 
 // streamChanges sends change summaries until ctx is done. It reports a change immediately, unless
 // the previous message was sent less than one interval ago. In that case, the change is reported
 // when the interval ends.
-func (h *Handler) streamChanges(ctx context.Context, s *rest.Stream, aggregator *changeAggregator, interval time.Duration) error {
+func (h *Handler) streamChanges(ctx context.Context, stream *rest.Stream, aggregator *changeAggregator, interval time.Duration) error {
 	// Send the first message immediately, to confirm the connection and report the current leader.
-	if err := s.Send("changes", h.takeChangesMessage(aggregator)); err != nil {
+	if err := stream.Send("changes", h.takeChangesMessage(aggregator)); err != nil {
 		return err
 	}
 	for next := time.Now(); ; {
@@ -123,7 +132,7 @@ func (h *Handler) streamChanges(ctx context.Context, s *rest.Stream, aggregator 
 			} else if err != nil {
 				return err
 			}
-			if err := s.Send("changes", h.takeChangesMessage(aggregator)); err != nil {
+			if err := stream.Send("changes", h.takeChangesMessage(aggregator)); err != nil {
 				return err
 			}
 		}
@@ -139,11 +148,11 @@ func (h *Handler) streamChanges(ctx context.Context, s *rest.Stream, aggregator 
 
 // takeChangesMessage returns a message with the aggregated changes and resets the aggregator.
 func (h *Handler) takeChangesMessage(aggregator *changeAggregator) *api.ChangeSummary {
-	c := aggregator.takeChanges()
-	c.At = h.Machine.Now()
-	c.Leader = h.Node.Status().Leader
-	c.Index, _ = h.Machine.AppliedPosition()
-	return c
+	summary := aggregator.takeChanges()
+	summary.At = h.Machine.Now()
+	summary.Leader = h.Node.Status().Leader
+	summary.Index, _ = h.Machine.AppliedPosition()
+	return summary
 }
 
 // changeAggregator counts events and collects the resources that they refer to.
@@ -172,15 +181,17 @@ func (c *changeAggregator) readEvents(ctx context.Context, until time.Time) erro
 	if c.hasChanges() && !c.hasBacklog {
 		ctxutil.Sleep(ctx, min(changesPollInterval, time.Until(until)))
 	}
-	limit, cancel := context.WithDeadline(ctx, until)
+
+	readCtx, cancel := context.WithDeadline(ctx, until)
 	defer cancel()
-	events, err := c.sub.Next(limit)
+	events, err := c.sub.Next(readCtx)
 	switch {
 	case ctx.Err() != nil || errors.Is(err, context.DeadlineExceeded):
 		return nil
 	case err != nil:
 		return err
 	}
+
 	for i := range events {
 		c.addEvent(&events[i])
 	}
@@ -192,6 +203,7 @@ func (c *changeAggregator) addEvent(e *model.Event) {
 	if !c.visible.includes(e) || e.Subject.Namespace != "" && !rest.Allows(c.namespaces, e.Subject.Namespace) {
 		return
 	}
+
 	c.eventCountsByCode[model.EventTypeCode(e.Type)]++
 	if c.changedByKind == nil {
 		c.changedByKind = map[string]*changedResourceSet{}
@@ -202,18 +214,20 @@ func (c *changeAggregator) addEvent(e *model.Event) {
 	}
 }
 
-func (c *changeAggregator) addResource(s *model.Subject) {
-	set := c.changedByKind[s.Kind]
+func (c *changeAggregator) addResource(subject *model.Subject) {
+	set := c.changedByKind[subject.Kind]
 	if set == nil {
 		set = &changedResourceSet{keys: map[string]struct{}{}}
-		c.changedByKind[s.Kind] = set
+		c.changedByKind[subject.Kind] = set
 	}
+
 	if set.truncated {
 		return
 	}
-	key := s.Name // the ID takes precedence below, because all runs of a workflow have the same name
-	if s.ID != 0 {
-		key = strconv.FormatInt(int64(s.ID), 10)
+
+	key := subject.Name // the ID takes precedence below, because all runs of a workflow have the same name
+	if subject.ID != 0 {
+		key = strconv.FormatInt(int64(subject.ID), 10)
 	}
 	if _, known := set.keys[key]; known {
 		return
@@ -234,6 +248,7 @@ func (c *changeAggregator) takeChanges() *api.ChangeSummary {
 			changes.Events[cmp.Or(t.String(), job.KindCustom)] = n
 		}
 	}
+
 	for kind, set := range c.changedByKind {
 		changes.Changed[kind] = set.orderedKeys
 		if set.truncated {
@@ -241,6 +256,7 @@ func (c *changeAggregator) takeChanges() *api.ChangeSummary {
 		}
 	}
 	slices.Sort(changes.TruncatedKinds)
+
 	*c = changeAggregator{namespaces: c.namespaces, visible: c.visible, sub: c.sub, hasBacklog: c.hasBacklog}
 	return changes
 }

@@ -34,17 +34,20 @@ func (h *Handler) emitRoute() rest.Route {
 }
 
 func (h *Handler) emitEvent(x *rest.Exchange, body rest.Body[api.EventRequest]) (*api.EmittedEvent, error) {
-	c := new(command.EmitEvent)
+	cmd := new(command.EmitEvent)
 	err := body.Decode(rest.Fields{
-		rest.StringField("type", &c.Event.Type), rest.StringField("subject", &c.Event.Subject), rest.RawJSONField("data", &c.Event.Data),
+		rest.StringField("type", &cmd.Event.Type),
+		rest.StringField("subject", &cmd.Event.Subject),
+		rest.RawJSONField("data", &cmd.Event.Data),
 	})
 	if err != nil {
 		return nil, err
 	}
-	if errs := c.Event.Validate(); len(errs) > 0 {
+	if errs := cmd.Event.Validate(); len(errs) > 0 {
 		return nil, rest.InvalidFields("invalid_value", errs)
 	}
-	res, err := h.Propose(x, c)
+
+	res, err := h.Propose(x, cmd)
 	if err != nil {
 		return nil, err
 	}

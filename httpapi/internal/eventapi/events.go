@@ -63,10 +63,13 @@ func (h *Handler) eventRoutes() []rest.Route {
 			{Name: "Last-Event-ID", In: "header", Doc: "Resume after this event ID. EventSource clients send it when they reconnect. Takes precedence over the after parameter."},
 		},
 		SuccessResponses: []rest.ResponseSpec{{
-			Status:          http.StatusOK,
-			Doc:             "The events.",
-			JSONBodyType:    reflect.TypeFor[api.EventList](),
-			DocsByMediaType: map[string]string{rest.MediaSSE: "One server-sent event for each feed event. The id field holds the event's ID, the event field holds its type, and the data field holds the event as JSON.", rest.MediaNDJSON: "One event per line. Empty lines are keep-alives."},
+			Status:       http.StatusOK,
+			Doc:          "The events.",
+			JSONBodyType: reflect.TypeFor[api.EventList](),
+			DocsByMediaType: map[string]string{
+				rest.MediaSSE:    "One server-sent event for each feed event. The id field holds the event's ID, the event field holds its type, and the data field holds the event as JSON.",
+				rest.MediaNDJSON: "One event per line. Empty lines are keep-alives.",
+			},
 		}},
 		ErrorStatuses: []int{http.StatusNotFound},
 		CurlExample:   `-N -H 'Accept: text/event-stream' "$ORRERY/v1/events?types=job.*"`,
@@ -84,6 +87,7 @@ func (h *Handler) parseStartEventID(r *http.Request, q *rest.Query, follow bool)
 		}
 		return id, nil
 	}
+
 	text, _ := q.String("after")
 	text = cmp.Or(q.ParseNameCursor(q.CursorScope("events")), text)
 	switch {
@@ -92,6 +96,7 @@ func (h *Handler) parseStartEventID(r *http.Request, q *rest.Query, follow bool)
 	case text == "oldest", text == "":
 		return h.Machine.Feed().OldestCursor(), nil
 	}
+
 	id, err := job.ParseEventID(text)
 	if err != nil {
 		q.AddErrorf("invalid_value", "after", "%v", err)
@@ -109,6 +114,7 @@ func (h *Handler) listOrFollowEvents(x *rest.Exchange) error {
 	if err != nil {
 		return err
 	}
+
 	filter := parseEventFilter(q)
 	filter.namespaces, err = namespacesOrHeader(x.Request, filter.namespaces)
 	if err != nil {
@@ -118,6 +124,7 @@ func (h *Handler) listOrFollowEvents(x *rest.Exchange) error {
 	if err != nil {
 		return err
 	}
+
 	limit := int(q.Integer("limit", 100, 1, 5000))
 	after, err := h.parseStartEventID(x.Request, q, follow)
 	if err := cmp.Or(err, q.Err()); err != nil {
@@ -126,6 +133,7 @@ func (h *Handler) listOrFollowEvents(x *rest.Exchange) error {
 	if err := h.rejectFutureEventID(x, after); err != nil {
 		return err
 	}
+
 	if follow {
 		return h.followEvents(x, format, after, filter)
 	}
@@ -160,11 +168,14 @@ func (h *Handler) rejectFutureEventID(x *rest.Exchange, after job.EventID) error
 	if applied, _ := h.Machine.AppliedPosition(); after.Index <= applied {
 		return nil
 	}
+
 	if err := h.CatchUpOnce(x); err != nil { // the request may have consistency=stale
 		return err
 	}
 	if applied, _ := h.Machine.AppliedPosition(); after.Index > applied {
-		return job.Errorf(job.NotFound, "events_trimmed", "event %s is not from this cluster: the event ID is past the end of the cluster's log (index %d)", feed.FormatCursor(after), applied).
+		return job.Errorf(job.NotFound, "events_trimmed",
+			"event %s is not from this cluster: the event ID is past the end of the cluster's log (index %d)",
+			feed.FormatCursor(after), applied).
 			WithHint("read the current state, then start again with after=oldest or after=latest")
 	}
 	return nil
@@ -178,15 +189,18 @@ func (h *Handler) streamStoredEvents(x *rest.Exchange, format string, after job.
 			return err
 		}
 	}
+
 	ctx, stop, err := x.RegisterLongRequest()
 	if err != nil {
 		return err
 	}
 	defer stop()
+
 	// Try the first read before the response starts, so that a trimmed position gets an error status.
 	if _, err := h.Machine.Feed().SubscribeWithoutRows(after).Poll(ctx); err != nil {
 		return err
 	}
+
 	end := h.Machine.Feed().LastEvent()
 	x.Stream(ctx, format, func(s *rest.Stream) error {
 		write := func(e *model.Event) (bool, error) {
@@ -199,6 +213,7 @@ func (h *Handler) streamStoredEvents(x *rest.Exchange, format string, after job.
 				return err
 			}
 			after = next
+
 			if !more || limit == 0 {
 				return s.WriteSSE("end", map[string]string{"resume_after": feed.FormatCursor(next)})
 			}
@@ -224,9 +239,11 @@ func (h *Handler) followEvents(x *rest.Exchange, format string, after job.EventI
 	})
 }
 
-// scanStoredEvents passes the matching events up to end to each, until each returns false or
+// scanStoredEvents passes the matching events up to end to visit, until visit returns false or
 // rest.MaxUnindexedScanTime has passed. It returns where to continue, and whether it stopped early.
-func (h *Handler) scanStoredEvents(ctx context.Context, after, end job.EventID, filter eventFilter, each func(*model.Event) (bool, error)) (next job.EventID, more bool, err error) {
+func (h *Handler) scanStoredEvents(ctx context.Context, after, end job.EventID, filter eventFilter,
+	visit func(*model.Event) (bool, error),
+) (next job.EventID, more bool, err error) {
 	start := time.Now()
 	sub := h.Machine.Feed().SubscribeWithoutRows(after)
 	for after.Less(end) {
@@ -238,15 +255,17 @@ func (h *Handler) scanStoredEvents(ctx context.Context, after, end job.EventID, 
 		if sub.Cursor() == before { // the end position is not always the ID of a stored event
 			break
 		}
+
 		for i := range events {
 			after = events[i].ID
 			if !filter.matches(&events[i]) {
 				continue
 			}
-			if more, err := each(&events[i]); err != nil || !more {
+			if more, err := visit(&events[i]); err != nil || !more {
 				return after, true, err
 			}
 		}
+
 		if len(events) > 0 && time.Since(start) >= rest.MaxUnindexedScanTime {
 			return after, after.Less(end), nil
 		}
@@ -268,7 +287,7 @@ func (eventIDSchema) Schema(huma.Registry) *huma.Schema {
 
 // forwardEvents sends matching events until a keep-alive is due. It returns the ID of the last event
 // that it examined, or else last.
-func forwardEvents(ctx context.Context, s *rest.Stream, sub *feed.Subscription, filter *eventFilter, last string) (string, error) {
+func forwardEvents(ctx context.Context, stream *rest.Stream, sub *feed.Subscription, filter *eventFilter, last string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, rest.KeepAliveInterval)
 	defer cancel()
 	for ctx.Err() == nil {
@@ -278,12 +297,13 @@ func forwardEvents(ctx context.Context, s *rest.Stream, sub *feed.Subscription, 
 		}
 		for i := range events {
 			if e := &events[i]; filter.matches(e) {
-				if err := s.WriteEvent(e.ID.String(), e.Type.String(), e); err != nil {
+				if err := stream.WriteEvent(e.ID.String(), e.Type.String(), e); err != nil {
 					return "", err
 				}
 			}
 		}
-		if err := s.Flush(); err != nil {
+
+		if err := stream.Flush(); err != nil {
 			return "", err
 		}
 		if n := len(events); n > 0 {

@@ -25,7 +25,8 @@ type eventFilter struct {
 }
 
 func (f *eventFilter) matches(e *model.Event) bool {
-	hasType := len(f.types) == 0 || slices.ContainsFunc(f.types, func(pattern string) bool { return typeMatches(pattern, string(e.Type)) })
+	hasType := len(f.types) == 0 ||
+		slices.ContainsFunc(f.types, func(pattern string) bool { return typeMatches(pattern, string(e.Type)) })
 	if !hasType || !f.visible.includes(e) {
 		return false
 	}
@@ -45,6 +46,7 @@ func parseEventFilter(q *rest.Query) eventFilter {
 			f.subjectIDs = append(f.subjectIDs, job.ID(id))
 		}
 	}
+
 	f.jobIDs = q.IDs("job", "a job")
 	f.types = parseTypePatterns(q)
 	f.kinds = q.Choices("kind", "a resource kind", job.EventKinds())
@@ -84,9 +86,9 @@ func (f *eventFilter) matchesSubject(s *model.Subject) bool {
 
 // matchesJob applies the filters on a job's fields. An event about a queue or schedule also matches its name.
 func (f *eventFilter) matchesJob(e *model.Event) bool {
-	in := func(names []string, ofJob, kind string) bool {
+	matchesName := func(names []string, ofJob, kind string) bool {
 		return rest.Allows(names, ofJob) || e.Subject.Kind == kind && slices.Contains(names, e.Subject.Name)
 	}
 	selected := rest.Allows(f.jobIDs, e.Job) && rest.Allows(f.jobTypes, e.JobType)
-	return selected && in(f.queues, e.Queue, job.KindQueue) && in(f.schedules, e.Schedule, job.KindSchedule)
+	return selected && matchesName(f.queues, e.Queue, job.KindQueue) && matchesName(f.schedules, e.Schedule, job.KindSchedule)
 }

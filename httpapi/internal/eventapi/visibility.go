@@ -20,18 +20,23 @@ type visibility struct {
 
 // visibilityFor returns the client's visibility. It returns an error if the client may view nothing
 // in one of the given namespaces, or nothing at all.
-func (h *Handler) visibilityFor(p access.Principal, namespaces []string) (visibility, error) {
+func (h *Handler) visibilityFor(principal access.Principal, namespaces []string) (visibility, error) {
 	for _, name := range namespaces {
-		if !p.CanInPartOf(access.View, name) {
-			return visibility{}, p.Denied(access.View, access.Target{Namespace: name})
+		if !principal.CanInPartOf(access.View, name) {
+			return visibility{}, principal.Denied(access.View, access.Target{Namespace: name})
 		}
 	}
-	if !p.CanInAnyNamespace(access.View) {
-		return visibility{}, p.Denied(access.View, access.Target{})
+	if !principal.CanInAnyNamespace(access.View) {
+		return visibility{}, principal.Denied(access.View, access.Target{})
 	}
-	v := visibility{principal: p, all: p.Can(access.View, access.Cluster()), createdAt: map[string]uint64{}}
-	for i := range p.Bindings {
-		name := p.Bindings[i].Namespace
+
+	v := visibility{
+		principal: principal,
+		all:       principal.Can(access.View, access.Cluster()),
+		createdAt: map[string]uint64{},
+	}
+	for i := range principal.Bindings {
+		name := principal.Bindings[i].Namespace
 		_, v.createdAt[name] = h.Machine.NamespaceCreatedAt(name)
 	}
 	return v, nil
@@ -41,18 +46,20 @@ func (v *visibility) includes(e *model.Event) bool {
 	if v.all {
 		return true
 	}
-	t := access.Target{Namespace: e.Subject.Namespace}
-	if t.Namespace == "" || e.ID.Index < v.createdAt[t.Namespace] {
+
+	target := access.Target{Namespace: e.Subject.Namespace}
+	if target.Namespace == "" || e.ID.Index < v.createdAt[target.Namespace] {
 		return false
 	}
+
 	switch e.Subject.Kind {
 	case job.KindJob:
-		t.Queue = e.Queue
-		t.Type = e.JobType
+		target.Queue = e.Queue
+		target.Type = e.JobType
 	case job.KindRun:
-		t.Workflow = e.Subject.Name
+		target.Workflow = e.Subject.Name
 	}
-	return v.principal.Can(access.View, t)
+	return v.principal.Can(access.View, target)
 }
 
 func namespaceHeaderParam() rest.Param {
@@ -64,6 +71,7 @@ func namespacesOrHeader(r *http.Request, fromQuery []string) ([]string, error) {
 	if len(fromQuery) > 0 {
 		return fromQuery, nil
 	}
+
 	names := r.Header.Values(job.NamespaceHeader)
 	for _, name := range names {
 		if problem := model.ValidateNamespace(name); problem != "" {

@@ -46,60 +46,65 @@ func (h *Handler) Resource() rest.Resource {
 }
 
 func (h *Handler) getHealth(x *rest.Exchange) (*api.HealthReport, error) {
-	p := x.Principal
-	only, _ := x.Query.String("namespace")
-	if !p.CanInAnyNamespace(access.View) || only != "" && !p.CanInPartOf(access.View, only) {
-		return nil, p.Denied(access.View, access.Target{Namespace: textutil.Excerpt(only)})
+	viewer := x.Principal
+	namespace, _ := x.Query.String("namespace")
+	if !viewer.CanInAnyNamespace(access.View) || namespace != "" && !viewer.CanInPartOf(access.View, namespace) {
+		return nil, viewer.Denied(access.View, access.Target{Namespace: textutil.Excerpt(namespace)})
 	}
+
 	report := api.HealthReport{CheckedAt: h.Machine.Now(), Unchecked: health.Kinds()}
 	if h.Check != nil {
 		report = h.Check(x.Context())
 	}
+
 	// A node that cannot check namespaces may also be missing the newest ones.
-	if model.StoredNamespace(only) != "" && report.Checked(api.ConditionAgentsOffline, only) && !h.Machine.HasNamespace(only) {
-		return nil, fsm.ErrNoNamespace(textutil.Excerpt(only))
+	if model.StoredNamespace(namespace) != "" && report.Checked(api.ConditionAgentsOffline, namespace) && !h.Machine.HasNamespace(namespace) {
+		return nil, fsm.ErrNoNamespace(textutil.Excerpt(namespace))
 	}
-	return h.filter(&report, p, only), nil
+	return h.filter(&report, viewer, namespace), nil
 }
 
-// filter returns the part of a report that p may view. Unless only is "", it omits all other namespaces.
-func (h *Handler) filter(all *api.HealthReport, p access.Principal, only string) *api.HealthReport {
-	out := &api.HealthReport{
-		CheckedAt:   all.CheckedAt,
+// filter returns the part of a report that the viewer may view. Unless onlyNamespace is "", it omits all others.
+func (h *Handler) filter(report *api.HealthReport, viewer access.Principal, onlyNamespace string) *api.HealthReport {
+	visible := &api.HealthReport{
+		CheckedAt:   report.CheckedAt,
 		Conditions:  []api.Condition{},
 		UncheckedIn: map[string][]string{},
 	}
-	viewsCluster := p.Can(access.View, access.Cluster())
-	hidden := func(namespace string) bool {
-		return only != "" && namespace != only || !p.CanInPartOf(access.View, namespace)
+	viewsCluster := viewer.Can(access.View, access.Cluster())
+	isHidden := func(namespace string) bool {
+		return onlyNamespace != "" && namespace != onlyNamespace || !viewer.CanInPartOf(access.View, namespace)
 	}
-	for _, c := range all.Conditions {
+
+	for _, c := range report.Conditions {
 		switch {
 		case c.Namespace == "" && !viewsCluster:
 			// A critical problem affects every namespace, so report it without the details of the nodes.
-			if c.Severity == api.SeverityCritical && !slices.ContainsFunc(out.Conditions, func(o api.Condition) bool { return o.ID == c.Kind }) {
-				out.Conditions = append(out.Conditions, redact(&c))
+			if c.Severity == api.SeverityCritical && !slices.ContainsFunc(visible.Conditions, func(o api.Condition) bool { return o.ID == c.Kind }) {
+				visible.Conditions = append(visible.Conditions, redact(&c))
 			}
-		case c.Namespace == "", !hidden(c.Namespace) && p.Can(access.View, h.target(&c)):
-			out.Conditions = append(out.Conditions, c)
+		case c.Namespace == "", !isHidden(c.Namespace) && viewer.Can(access.View, h.target(&c)):
+			visible.Conditions = append(visible.Conditions, c)
 		}
 	}
-	for _, kind := range all.Unchecked {
+
+	for _, kind := range report.Unchecked {
 		if !viewsCluster && kind != api.ConditionQuorumLost && slices.Contains(health.ClusterKinds(), kind) {
 			continue
 		}
-		if namespaces, ok := all.UncheckedIn[kind]; ok {
-			namespaces = slices.DeleteFunc(namespaces, hidden)
+		if namespaces, ok := report.UncheckedIn[kind]; ok {
+			namespaces = slices.DeleteFunc(namespaces, isHidden)
 			if len(namespaces) == 0 {
 				continue
 			}
-			out.UncheckedIn[kind] = namespaces
+			visible.UncheckedIn[kind] = namespaces
 		}
-		out.Unchecked = append(out.Unchecked, kind)
+		visible.Unchecked = append(visible.Unchecked, kind)
 	}
-	out.Conditions = health.Summarize(out.Conditions)
-	out.Status = health.Status(out)
-	return out
+
+	visible.Conditions = health.Summarize(visible.Conditions)
+	visible.Status = health.Status(visible)
+	return visible
 }
 
 func redact(c *api.Condition) api.Condition {

@@ -51,23 +51,23 @@ func (h *Handler) Route() rest.Route {
 }
 
 func (h *Handler) getHistory(x *rest.Exchange) (*api.History, error) {
-	hq := parseQuery(x.Query, h.Machine.Now())
-	hq.Namespace = x.Namespace
+	request := parseQuery(x.Query, h.Machine.Now())
+	request.Namespace = x.Namespace
 	if err := h.FlushForRead(x); err != nil {
 		return nil, err
 	}
 	if status := h.Node.Status(); status.Leader != "" {
-		hq.LeaderTerm = status.Term
+		request.LeaderTerm = status.Term
 	}
-	found, err := h.Machine.Query().History(x.Context(), hq)
+	found, err := h.Machine.Query().History(x.Context(), request)
 	if err != nil {
 		return nil, err
 	}
-	return toResponse(found, hq.GroupBy != ""), nil
+	return toResponse(found, request.GroupBy != ""), nil
 }
 
 func parseQuery(q *rest.Query, now job.Time) *query.HistoryQuery {
-	hq := &query.HistoryQuery{
+	request := &query.HistoryQuery{
 		Types:     q.ValidatedNames("type"),
 		Queues:    q.ValidatedNames("queue"),
 		Schedules: q.ValidatedNames("schedule"),
@@ -76,48 +76,51 @@ func parseQuery(q *rest.Query, now job.Time) *query.HistoryQuery {
 		Compare:   q.Boolean("compare", false),
 		Points:    q.Boolean("points", true),
 	}
-	hq.Until = min(cmp.Or(q.Timestamp("until", now), now+1), now+1)
-	hq.Since = cmp.Or(q.Timestamp("since", now), hq.Until.Add(-job.Hour))
+
+	request.Until = min(cmp.Or(q.Timestamp("until", now), now+1), now+1)
+	request.Since = cmp.Or(q.Timestamp("since", now), request.Until.Add(-job.Hour))
 	switch {
-	case hq.Since < 0 || hq.Since >= hq.Until:
-		q.AddErrorf("invalid_value", "since", "is %s, but must be after 1970, in the past and earlier than until", hq.Since)
-	case job.Duration(hq.Until-hq.Since) > maxRange+job.Minute:
+	case request.Since < 0 || request.Since >= request.Until:
+		q.AddErrorf("invalid_value", "since", "is %s, but must be after 1970, in the past and earlier than until", request.Since)
+	case job.Duration(request.Until-request.Since) > maxRange+job.Minute:
 		q.AddErrorf("invalid_value", "since", "gives a range of more than %s, which is how long history is kept", maxRange)
 	}
-	hq.Step = job.DurationOf(q.Duration("step", 0, time.Millisecond, maxRange.Duration()))
+
+	request.Step = job.DurationOf(q.Duration("step", 0, time.Millisecond, maxRange.Duration()))
 	if q.Values.Get("group_by") != "" {
-		hq.GroupBy = q.Choice("group_by", query.HistoryGroups()...)
+		request.GroupBy = q.Choice("group_by", query.HistoryGroups()...)
 	}
-	return hq
+	return request
 }
 
-func toResponse(h *query.History, grouped bool) *api.History {
-	out := &api.History{
-		Since:      h.Since,
-		Until:      h.Until,
-		Step:       h.Step,
-		Incomplete: h.Incomplete,
+func toResponse(history *query.History, grouped bool) *api.History {
+	response := &api.History{
+		Since:      history.Since,
+		Until:      history.Until,
+		Step:       history.Step,
+		Incomplete: history.Incomplete,
 		Series:     []api.HistorySeries{},
 		Gaps:       []api.HistoryGap{},
 	}
-	for _, gap := range h.Gaps {
-		out.Gaps = append(out.Gaps, api.HistoryGap(gap))
+	for _, gap := range history.Gaps {
+		response.Gaps = append(response.Gaps, api.HistoryGap(gap))
 	}
-	for _, s := range h.Series {
+
+	for _, s := range history.Series {
 		series := api.HistorySeries{Name: s.Name, Other: grouped && s.Name == "", Total: toStats(&s.Total)}
-		if h.HasPrevious {
+		if history.HasPrevious {
 			series.Previous = new(toStats(&s.Previous))
 		}
 		for i := range s.Points {
 			series.Points = append(series.Points, api.HistoryPoint{
-				At:           h.Since.Add(job.Duration(i) * h.Step),
-				NoData:       !h.HasData[i],
+				At:           history.Since.Add(job.Duration(i) * history.Step),
+				NoData:       !history.HasData[i],
 				HistoryStats: toStats(&s.Points[i]),
 			})
 		}
-		out.Series = append(out.Series, series)
+		response.Series = append(response.Series, series)
 	}
-	return out
+	return response
 }
 
 func toStats(s *record.HistoryStats) api.HistoryStats {

@@ -47,19 +47,20 @@ func (h *EnrollmentHandler) Resource() rest.Resource {
 }
 
 func (h *EnrollmentHandler) enrollmentRoutes() []rest.Route {
-	change := func(method, path, id, summary, description string, c func(agent string) command.Command) rest.Route {
+	change := func(method, path, operationID, summary, description string, newCommand func(agent string) command.Command) rest.Route {
 		return rest.Route{
 			Pattern:     method + " /v1/enrollments/{id}" + path,
-			OperationID: id,
+			OperationID: operationID,
 			Permission:  access.Admin,
 			Namespaced:  true,
 			Summary:     summary,
 			Description: description,
 			Returns:     "The enrollment was changed.",
 			CurlExample: "-X " + method + " $ORRERY/v1/enrollments/web-1" + path,
-			Handler:     rest.Do(func(x *rest.Exchange) error { return h.Commit(x, c(x.Name), nil) }),
+			Handler:     rest.Do(func(x *rest.Exchange) error { return h.Commit(x, newCommand(x.Name), nil) }),
 		}
 	}
+
 	return []rest.Route{
 		{
 			Pattern:     "POST /v1/enrollments",
@@ -86,79 +87,90 @@ func (h *EnrollmentHandler) enrollmentRoutes() []rest.Route {
 			CurlExample: `$ORRERY/v1/enrollments`,
 			Handler:     rest.Out(h.listEnrollments),
 		},
-		change(http.MethodPost, "/approve", "approveEnrollment", "Approve an agent", "Creates the agent's identity, so that its key starts to work.",
+		change(http.MethodPost, "/approve", "approveEnrollment", "Approve an agent",
+			"Creates the agent's identity, so that its key starts to work.",
 			func(agent string) command.Command { return &command.ApproveEnrollment{Agent: agent} }),
 		change(http.MethodPost, "/revoke", "revokeEnrollment", "Revoke or reject an agent",
 			"Deletes the agent's identity and disconnects the agent. No agent can use the ID until you delete the enrollment.",
 			func(agent string) command.Command { return &command.RevokeEnrollment{Agent: agent} }),
-		change(http.MethodDelete, "", "deleteEnrollment", "Delete a revoked enrollment", "An agent with a valid join token can then enroll under the ID again.",
+		change(http.MethodDelete, "", "deleteEnrollment", "Delete a revoked enrollment",
+			"An agent with a valid join token can then enroll under the ID again.",
 			func(agent string) command.Command { return &command.DeleteEnrollment{Agent: agent} }),
 	}
 }
 
 // decodeEnrollment returns the command for a request, and the namespace that its join token names.
 func decodeEnrollment(x *rest.Exchange, body rest.RawJSON) (_ *command.EnrollAgent, namespace string, err error) {
-	c := &command.EnrollAgent{}
+	cmd := &command.EnrollAgent{}
 	var secret, keyHash string
 	err = body.Decode(rest.Fields{
-		rest.StringField("join_token", &secret), rest.StringField("agent", &c.Agent), rest.StringField("key_hash", &keyHash), rest.BoolField("ephemeral", &c.Ephemeral),
+		rest.StringField("join_token", &secret),
+		rest.StringField("agent", &cmd.Agent),
+		rest.StringField("key_hash", &keyHash),
+		rest.BoolField("ephemeral", &cmd.Ephemeral),
 	})
 	if err != nil {
 		return nil, "", err
 	}
+
 	join, _ := token.ParseJoin(secret)
-	c.KeyHash, err = hex.DecodeString(keyHash)
-	switch problem := job.ValidateName(c.Agent); {
+	cmd.KeyHash, err = hex.DecodeString(keyHash)
+	switch problem := job.ValidateName(cmd.Agent); {
 	case model.ValidateNamespace(join.Namespace) != "":
 		return nil, "", job.Errorf(job.Unauthorized, fsm.CodeInvalidJoinToken, "the join token is missing or incomplete").
 			WithHint("copy the whole token that `orrery agent join-token create` prints")
 	case problem != "":
 		return nil, "", rest.InvalidField("invalid_value", "/agent", problem)
-	case len(access.AgentIdentity(join.Namespace, c.Agent)) > access.MaxNameBytes:
+	case len(access.AgentIdentity(join.Namespace, cmd.Agent)) > access.MaxNameBytes:
 		return nil, "", rest.InvalidField("invalid_value", "/agent", "is too long to be part of an identity's name; use a shorter ID")
-	case err != nil || len(c.KeyHash) != sha256.Size:
+	case err != nil || len(cmd.KeyHash) != sha256.Size:
 		return nil, "", rest.InvalidField("invalid_value", "/key_hash", "must be a SHA-256 hash in hexadecimal")
 	}
-	_, c.JoinTokenHash = token.Hash(secret)
+
+	_, cmd.JoinTokenHash = token.Hash(secret)
 	host, _, _ := net.SplitHostPort(x.Request.RemoteAddr)
-	c.Address = cmp.Or(host, x.Request.RemoteAddr)
+	cmd.Address = cmp.Or(host, x.Request.RemoteAddr)
 	if join.Namespace != job.DefaultNamespace {
 		namespace = join.Namespace
 	}
-	return c, namespace, nil
+	return cmd, namespace, nil
 }
 
 func (h *EnrollmentHandler) enroll(x *rest.Exchange, body rest.Body[api.EnrollRequest]) (*job.Enrollment, error) {
-	c, namespace, err := decodeEnrollment(x, body.RawJSON)
+	cmd, namespace, err := decodeEnrollment(x, body.RawJSON)
 	if err != nil {
 		return nil, err
 	}
+
 	// Check before proposing, so that an anonymous client cannot write to the log.
-	row, rejection := h.Machine.CheckEnrollment(namespace, c, h.Machine.Now())
+	row, rejection := h.Machine.CheckEnrollment(namespace, cmd, h.Machine.Now())
 	if rejection != nil {
 		ctx, cancel := context.WithTimeout(x.Context(), enrollCatchUpTimeout)
 		defer cancel()
 		if h.CatchUpWithLeader(ctx) != nil {
-			return nil, job.Errorf(job.Unavailable, "token_unverifiable", "this node cannot reach the leader to check the join token").WithHint("try again, or use another node")
+			return nil, job.Errorf(job.Unavailable, "token_unverifiable", "this node cannot reach the leader to check the join token").
+				WithHint("try again, or use another node")
 		}
-		row, rejection = h.Machine.CheckEnrollment(namespace, c, h.Machine.Now())
+
+		row, rejection = h.Machine.CheckEnrollment(namespace, cmd, h.Machine.Now())
 		if rejection != nil {
 			if rejection.Code != fsm.CodeInvalidJoinToken { // the client has a join token or key of this namespace
 				x.Namespace = namespace
-				x.Audit.EnrollingAgent = c.Agent
+				x.Audit.EnrollingAgent = cmd.Agent
 			}
 			return nil, rejection
 		}
 	}
+
 	if row == nil {
 		x.Namespace = namespace
-		x.Principal = access.Principal{Name: access.AgentIdentity(namespace, c.Agent)}
-		if _, err := h.ProposeItem(x.Context(), x, command.Item{Command: c}); err != nil {
+		x.Principal = access.Principal{Name: access.AgentIdentity(namespace, cmd.Agent)}
+		if _, err := h.ProposeItem(x.Context(), x, command.Item{Command: cmd}); err != nil {
 			return nil, err
 		}
-		row = h.Machine.Enrollment(model.KeyOf(namespace, c.Agent))
+		row = h.Machine.Enrollment(model.KeyOf(namespace, cmd.Agent))
 		if row == nil {
-			return nil, fsm.ErrNoEnrollment(c.Agent)
+			return nil, fsm.ErrNoEnrollment(cmd.Agent)
 		}
 	}
 	return row.Public(), nil

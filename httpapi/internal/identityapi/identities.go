@@ -94,48 +94,53 @@ func (h *Handler) getIdentity(x *rest.Exchange) (*job.Identity, error) {
 
 // patternsField decodes a list that narrows a role. It rejects an empty list, so that a client whose
 // computed list happens to be empty does not grant the whole namespace by accident.
-func patternsField(name string, to *[]string) rest.Field {
+func patternsField(name string, patterns *[]string) rest.Field {
 	return rest.FuncField(name, func(d *rest.Decoder, p rest.FieldPath, value []byte) {
-		*to = d.Strings(p, value, access.MaxPatternsPerBinding)
-		if len(*to) == 0 && value[0] == '[' {
+		*patterns = d.Strings(p, value, access.MaxPatternsPerBinding)
+		if len(*patterns) == 0 && value[0] == '[' {
 			d.AddErrorf("invalid_value", p, "is empty; list at least one name, or omit the field")
 		}
 	})
 }
 
-func decodeBinding(d *rest.Decoder, p rest.FieldPath, raw []byte) (b model.RoleBinding) {
-	before := len(d.FieldErrors)
+func decodeBinding(d *rest.Decoder, p rest.FieldPath, raw []byte) (binding model.RoleBinding) {
+	errorsBefore := len(d.FieldErrors)
 	d.Object(p, raw, rest.Fields{
-		rest.StringField("role", &b.Role), rest.StringField("namespace", &b.Namespace),
-		patternsField("queues", &b.Queues), patternsField("types", &b.Types), patternsField("workflows", &b.Workflows),
-		patternsField("secrets", &b.Secrets),
+		rest.StringField("role", &binding.Role),
+		rest.StringField("namespace", &binding.Namespace),
+		patternsField("queues", &binding.Queues),
+		patternsField("types", &binding.Types),
+		patternsField("workflows", &binding.Workflows),
+		patternsField("secrets", &binding.Secrets),
 	})
-	if len(d.FieldErrors) == before {
-		d.AddInvalid(p, access.ValidateBinding(&b))
+	if len(d.FieldErrors) == errorsBefore {
+		d.AddInvalid(p, access.ValidateBinding(&binding))
 	}
-	return b
+	return binding
 }
 
 func (h *Handler) putIdentity(x *rest.Exchange, body rest.Body[api.IdentityRequest]) (*job.Identity, error) {
-	c := &command.SetIdentity{Name: x.Name, Precondition: x.Precondition}
+	cmd := &command.SetIdentity{Name: x.Name, Precondition: x.Precondition}
 	err := body.Decode(rest.Fields{
-		rest.DescriptionField(&c.Description),
+		rest.DescriptionField(&cmd.Description),
 		rest.ArrayField("roles", "roles", access.MaxBindings, func(d *rest.Decoder, p rest.FieldPath, raw []byte) {
-			c.Roles = append(c.Roles, decodeBinding(d, p, raw))
+			cmd.Roles = append(cmd.Roles, decodeBinding(d, p, raw))
 		}),
 	})
 	if err != nil {
 		return nil, err
 	}
+
 	// Single sign-on and enrollment create identities with reserved names. An administrator may change
 	// those identities, but not create them.
 	if problem := access.ValidateName(x.Name); problem != "" {
 		if h.Machine.Identity(x.Name) == nil {
-			return nil, rest.BadRequest("invalid_name", "%q is not a valid identity name: it %s", textutil.Excerpt(rest.AuditText(x.Name)), problem)
+			return nil, rest.BadRequest("invalid_name", "%q is not a valid identity name: it %s",
+				textutil.Excerpt(rest.AuditText(x.Name)), problem)
 		}
-		c.Precondition.MustExist = true
+		cmd.Precondition.MustExist = true
 	}
-	return backend.Change(h.Backend, x, c, h.getIdentity)
+	return backend.Change(h.Backend, x, cmd, h.getIdentity)
 }
 
 func (h *Handler) deleteIdentity(x *rest.Exchange) error {

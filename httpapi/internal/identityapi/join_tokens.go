@@ -82,45 +82,58 @@ func (h *EnrollmentHandler) caRoute() rest.Route {
 	}
 }
 
-func decodeGrant(d *rest.Decoder, p rest.FieldPath, raw []byte) (g model.AgentGrant) {
-	before := len(d.FieldErrors)
+func decodeGrant(d *rest.Decoder, p rest.FieldPath, raw []byte) (grant model.AgentGrant) {
+	errorsBefore := len(d.FieldErrors)
 	d.Object(p, raw, rest.Fields{
-		rest.ValueField("labels", &g.Labels, (*rest.Decoder).Labels), rest.NameField("group", &g.Group),
-		patternsField("ids", &g.IDs), patternsField("queues", &g.Queues), patternsField("types", &g.Types),
+		rest.ValueField("labels", &grant.Labels, (*rest.Decoder).Labels),
+		rest.NameField("group", &grant.Group),
+		patternsField("ids", &grant.IDs),
+		patternsField("queues", &grant.Queues),
+		patternsField("types", &grant.Types),
 	})
-	if len(d.FieldErrors) == before {
-		problems := slices.Concat(access.ValidateBinding(new(access.AgentBinding("", &g))), access.ValidatePatterns("ids", g.IDs), validate.Labels("/labels", g.Labels))
+	if len(d.FieldErrors) == errorsBefore {
+		problems := slices.Concat(
+			access.ValidateBinding(new(access.AgentBinding("", &grant))),
+			access.ValidatePatterns("ids", grant.IDs),
+			validate.Labels("/labels", grant.Labels),
+		)
 		d.AddInvalid(p, problems)
 	}
-	return g
+	return grant
 }
 
 func (h *EnrollmentHandler) createJoinToken(x *rest.Exchange, body rest.Body[api.JoinTokenRequest]) (*api.CreatedJoinToken, error) {
-	c := &command.CreateJoinToken{}
-	t := &c.Token
+	cmd := &command.CreateJoinToken{}
+	joinToken := &cmd.Token
 	err := body.Decode(rest.Fields{
-		rest.DescriptionField(&t.Description), rest.ValueField("grant", &t.Grant, decodeGrant), rest.BoolField("require_approval", &t.RequireApproval),
-		rest.IntField("max_uses", &t.MaxUses, 1, maxJoinTokenUses), rest.DurationField("expires_in", &c.ExpiresIn),
+		rest.DescriptionField(&joinToken.Description),
+		rest.ValueField("grant", &joinToken.Grant, decodeGrant),
+		rest.BoolField("require_approval", &joinToken.RequireApproval),
+		rest.IntField("max_uses", &joinToken.MaxUses, 1, maxJoinTokenUses),
+		rest.DurationField("expires_in", &cmd.ExpiresIn),
 	})
 	if err != nil {
 		return nil, err
 	}
-	t.MaxUses = cmp.Or(t.MaxUses, 1)
-	c.ExpiresIn = cmp.Or(c.ExpiresIn, job.Hour)
+	joinToken.MaxUses = cmp.Or(joinToken.MaxUses, 1)
+	cmd.ExpiresIn = cmp.Or(cmd.ExpiresIn, job.Hour)
+
 	join := token.Join{Namespace: cmp.Or(x.Namespace, job.DefaultNamespace)}
 	if h.ClusterCAs != nil {
 		join.CAFingerprint = trust.Fingerprint(h.ClusterCAs()[0])
 	}
 	secret := join.Generate()
-	t.ID, t.Hash = token.Hash(secret)
+	joinToken.ID, joinToken.Hash = token.Hash(secret)
+
 	// Do not deduplicate by request ID. Each retry generates a new secret, which would not match the hash
 	// that the first request stored.
-	if _, err := h.ProposeItem(x.Context(), x, command.Item{Command: c}); err != nil {
+	if _, err := h.ProposeItem(x.Context(), x, command.Item{Command: cmd}); err != nil {
 		return nil, err
 	}
-	row := h.Machine.JoinToken(t.ID)
+
+	row := h.Machine.JoinToken(joinToken.ID)
 	if row == nil {
-		return nil, fsm.ErrNoToken(t.ID)
+		return nil, fsm.ErrNoToken(joinToken.ID)
 	}
 	x.Header().Set("Cache-Control", "no-store")
 	return &api.CreatedJoinToken{JoinToken: *row.Public(), Secret: secret}, nil

@@ -64,30 +64,34 @@ func (h *Handler) whoAmI(x *rest.Exchange) (*api.WhoAmI, error) {
 func checkPermission(x *rest.Exchange) (*api.PermissionCheck, error) {
 	q := x.Query
 	name, _ := q.String("permission")
-	i := slices.Index(permissionNames(), name)
-	if i < 0 {
-		q.AddErrorf("invalid_value", "permission", "is %q; use one of %s", textutil.Excerpt(name), strings.Join(permissionNames(), ", "))
+	permissionIndex := slices.Index(permissionNames(), name)
+	if permissionIndex < 0 {
+		q.AddErrorf("invalid_value", "permission", "is %q; use one of %s",
+			textutil.Excerpt(name), strings.Join(permissionNames(), ", "))
 	}
-	t := access.Target{
+
+	target := access.Target{
 		Namespace: q.NonEmptyString("namespace", job.MaxNameBytes),
 		Workflow:  q.NonEmptyString("workflow", job.MaxNameBytes),
 		Queue:     q.NonEmptyString("queue", job.MaxNameBytes),
 		Type:      q.NonEmptyString("type", job.MaxNameBytes),
 	}
-	if t.Namespace == "" {
-		t.Namespace = x.Request.Header.Get(job.NamespaceHeader)
+	if target.Namespace == "" {
+		target.Namespace = x.Request.Header.Get(job.NamespaceHeader)
 	}
-	if t.Workflow != "" && t.Queue+t.Type != "" {
+	if target.Workflow != "" && target.Queue+target.Type != "" {
 		q.AddErrorf("invalid_value", "workflow", "cannot be combined with queue or type")
 	}
 	if err := q.Err(); err != nil {
 		return nil, err
 	}
-	required := access.Permissions()[i]
-	denied := x.Principal.Check(required, t)
-	if required == access.Submit && t.Type != "" {
-		denied = x.Principal.CheckJob(t.Namespace, &model.Spec{Type: t.Type, Queue: t.Queue})
+
+	required := access.Permissions()[permissionIndex]
+	denied := x.Principal.Check(required, target)
+	if required == access.Submit && target.Type != "" {
+		denied = x.Principal.CheckJob(target.Namespace, &model.Spec{Type: target.Type, Queue: target.Queue})
 	}
+
 	result := api.PermissionCheck{Allowed: denied == nil}
 	if denied != nil {
 		result.Reason = denied.Message

@@ -56,30 +56,36 @@ func (h *Handler) tokenRoutes() []rest.Route {
 }
 
 func (h *Handler) createToken(x *rest.Exchange, body rest.Body[api.TokenRequest]) (*api.CreatedToken, error) {
-	c := &command.CreateToken{Token: model.Token{Kind: token.KindAPI}}
+	cmd := &command.CreateToken{Token: model.Token{Kind: token.KindAPI}}
 	err := body.Decode(rest.Fields{
-		rest.StringField("identity", &c.Token.Identity), rest.DescriptionField(&c.Token.Description), rest.DurationField("expires_in", &c.ExpiresIn),
+		rest.StringField("identity", &cmd.Token.Identity),
+		rest.DescriptionField(&cmd.Token.Description),
+		rest.DurationField("expires_in", &cmd.ExpiresIn),
 	})
 	switch {
 	case err != nil:
 		return nil, err
-	case c.Token.Identity == "":
+	case cmd.Token.Identity == "":
 		return nil, rest.InvalidField("invalid_value", "/identity", "is required")
-	case token.AppearsIn(c.Token.Identity):
+	case token.AppearsIn(cmd.Token.Identity):
 		return nil, rest.InvalidField("invalid_value", "/identity", "is a token; use the name of an identity")
-	case strings.Contains(c.Token.Identity, ":"):
-		return nil, rest.InvalidField("invalid_value", "/identity", "names a single sign-on user, a group or an enrolled agent, which cannot have API tokens; use an identity whose name has no colon")
+	case strings.Contains(cmd.Token.Identity, ":"):
+		return nil, rest.InvalidField("invalid_value", "/identity",
+			"names a single sign-on user, a group or an enrolled agent, which cannot have API tokens; use an identity whose name has no colon")
 	}
+
 	secret := token.Generate(token.KindAPI)
-	c.Token.ID, c.Token.Hash = token.Hash(secret)
+	cmd.Token.ID, cmd.Token.Hash = token.Hash(secret)
+
 	// Do not deduplicate by request ID. Each retry generates a new secret, which would not match the hash
 	// that the first request stored.
-	if _, err := h.ProposeItem(x.Context(), x, command.Item{Command: c}); err != nil {
+	if _, err := h.ProposeItem(x.Context(), x, command.Item{Command: cmd}); err != nil {
 		return nil, err
 	}
-	row := h.Machine.Token(c.Token.ID)
+
+	row := h.Machine.Token(cmd.Token.ID)
 	if row == nil {
-		return nil, fsm.ErrNoToken(c.Token.ID)
+		return nil, fsm.ErrNoToken(cmd.Token.ID)
 	}
 	x.Header().Set("Cache-Control", "no-store")
 	return &api.CreatedToken{Token: *row.Public(), Secret: secret}, nil
@@ -104,6 +110,7 @@ func (h *Handler) revokeToken(x *rest.Exchange) error {
 	if err := h.CatchUpOnce(x); err != nil {
 		return err
 	}
+
 	var rejection error
 	if row := h.Machine.Token(x.Name); row == nil || !mayManage(x.Principal, row) {
 		rejection = fsm.ErrNoToken(x.Name)

@@ -13,11 +13,11 @@ import (
 )
 
 func (h *Handler) cancelJob(x *rest.Exchange, body rest.Body[api.JobCancelRequest]) (*model.Job, error) {
-	c := &command.Cancel{Job: x.ID, ExpectedRev: x.Precondition.ExpectedRev}
-	if err := body.Decode(rest.Fields{rest.ReasonField(&c.Reason), rest.BoolField("force", &c.Force)}); err != nil {
+	cmd := &command.Cancel{Job: x.ID, ExpectedRev: x.Precondition.ExpectedRev}
+	if err := body.Decode(rest.Fields{rest.ReasonField(&cmd.Reason), rest.BoolField("force", &cmd.Force)}); err != nil {
 		return nil, err
 	}
-	return backend.Change(h.Backend, x, c, h.getJob)
+	return backend.Change(h.Backend, x, cmd, h.getJob)
 }
 
 func (h *Handler) jobPauseRoutes() []rest.Route {

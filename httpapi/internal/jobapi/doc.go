@@ -5,8 +5,9 @@
 //
 //   - read.go: get and list
 //   - filter.go: the job filter, which bulk operations also use
-//   - actions.go: cancel, retry, promote, release, pause and signal
+//   - actions.go: cancel, promote, release, pause and signal
+//   - retry.go: retry, and the preview of a retry
 //   - edit.go: patch and delete
-//   - explain.go, explain_children.go: why a job is not running
+//   - explain.go and explain_*.go: why a job is not running
 //   - steps.go, tree.go, tree_nodes.go: durable steps and descendants
 package jobapi

@@ -48,44 +48,45 @@ func (h *Handler) jobEditRoutes() []rest.Route {
 
 // DecodeJobPatch decodes a job edit. Setting run_at or delay to null makes the job ready to start
 // immediately. A null value for any other field is an error.
-func DecodeJobPatch(d *rest.Decoder, p rest.FieldPath, raw []byte) (c job.JobChange) {
+func DecodeJobPatch(d *rest.Decoder, p rest.FieldPath, raw []byte) (change job.JobChange) {
 	errorsBefore := len(d.FieldErrors)
 	d.Object(p, raw, rest.Fields{
 		rest.FuncField("priority", func(d *rest.Decoder, p rest.FieldPath, value []byte) {
-			c.Priority = new(int(d.Integer(p, value, 0, job.MaxPriority)))
+			change.Priority = new(int(d.Integer(p, value, 0, job.MaxPriority)))
 		}),
-		rest.ValueField("queue", &c.Queue, decodeNonEmptyString),
-		rest.ValueField("pinned_version", &c.PinnedVersion, decodeNonEmptyString),
-		rest.TimeField("run_at", &c.RunAt),
+		rest.ValueField("queue", &change.Queue, decodeNonEmptyString),
+		rest.ValueField("pinned_version", &change.PinnedVersion, decodeNonEmptyString),
+		rest.TimeField("run_at", &change.RunAt),
 		rest.FuncField("delay", func(d *rest.Decoder, p rest.FieldPath, value []byte) {
-			c.Delay = d.Duration(p, value, true)
-			if c.Delay == 0 {
-				c.RunAt = runImmediatelyTime
+			change.Delay = d.Duration(p, value, true)
+			if change.Delay == 0 {
+				change.RunAt = runImmediatelyTime
 			}
 		}),
-		rest.RawJSONField("payload", &c.Payload),
+		rest.RawJSONField("payload", &change.Payload),
 		rest.FuncField("payload_bytes", func(d *rest.Decoder, p rest.FieldPath, value []byte) {
 			before := len(d.FieldErrors)
-			c.PayloadBytes = d.Base64(p, value)
-			if len(c.PayloadBytes) == 0 && len(d.FieldErrors) == before {
+			change.PayloadBytes = d.Base64(p, value)
+			if len(change.PayloadBytes) == 0 && len(d.FieldErrors) == before {
 				d.AddErrorf("invalid_value", p, "is empty; specify a value or omit the field")
 			}
 		}),
 	})
 	if len(d.FieldErrors) > errorsBefore {
-		return c
+		return change
 	}
+
 	for name, value := range jsonscan.Fields(jsonscan.Trim(raw)) {
 		switch {
 		case !rest.IsNull(value):
 		case name == "run_at" || name == "delay":
-			c.RunAt = runImmediatelyTime
+			change.RunAt = runImmediatelyTime
 		default:
 			d.AddErrorf("invalid_value", rest.FieldAt(p.String(), name), "cannot be null; specify a value or omit the field")
 		}
 	}
-	d.AddInvalid(p, model.ValidateJobEdit(&c))
-	return c
+	d.AddInvalid(p, model.ValidateJobEdit(&change))
+	return change
 }
 
 func decodeNonEmptyString(d *rest.Decoder, p rest.FieldPath, value []byte) string {
@@ -101,20 +102,21 @@ const runImmediatelyTime job.Time = 1
 
 func (h *Handler) patchJob(x *rest.Exchange, body rest.Body[api.JobPatch]) (*model.Job, error) {
 	var d rest.Decoder
-	c := DecodeJobPatch(&d, rest.FieldPath{}, body.RawJSON)
+	change := DecodeJobPatch(&d, rest.FieldPath{}, body.RawJSON)
 	if err := d.Err(); err != nil {
 		return nil, err
 	}
+
 	// Validate the edit against the job's type before proposing it. A job's type never changes, so
 	// the check is still valid when the command is applied.
 	j, err := h.FindJob(x, x.ID)
 	if err == nil {
-		err = submission.AdmitEdit(h.Admitter.NewEditAdmitter(&c), j)
+		err = submission.AdmitEdit(h.Admitter.NewEditAdmitter(&change), j)
 	}
 	if err := h.Commit(x, &command.EditJob{
 		Job:         x.ID,
 		ExpectedRev: x.Precondition.ExpectedRev,
-		Change:      c,
+		Change:      change,
 	}, err); err != nil {
 		return nil, err
 	}

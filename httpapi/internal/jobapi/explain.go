@@ -33,6 +33,7 @@ func (h *Handler) explainJob(x *rest.Exchange) (*api.Explanation, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	e := &Explainer{
 		Job:         x.ID,
 		State:       j.State,
@@ -61,28 +62,33 @@ func (e *Explainer) explainRetryFilters(j *model.Job) {
 	if len(j.Attempts) == 0 || j.Failures >= j.MaxAttempts {
 		return
 	}
+
 	last := &j.Attempts[len(j.Attempts)-1]
-	f := last.Error
+	lastError := last.Error
 	failed := last.Outcome == job.OutcomeFailed || last.Outcome == job.OutcomeTimedOut
-	if f == nil || !failed || j.Retry.Allows(f) {
+	if lastError == nil || !failed || j.Retry.Allows(lastError) {
 		return
 	}
-	failure := "kind " + f.Kind
-	if f.ExitCode != nil {
-		failure += fmt.Sprintf(", exit code %d", *f.ExitCode)
+
+	description := "kind " + lastError.Kind
+	if lastError.ExitCode != nil {
+		description += fmt.Sprintf(", exit code %d", *lastError.ExitCode)
 	}
-	if f.HTTPStatus != 0 {
-		failure += fmt.Sprintf(", HTTP status %d", f.HTTPStatus)
+	if lastError.HTTPStatus != 0 {
+		description += fmt.Sprintf(", HTTP status %d", lastError.HTTPStatus)
 	}
-	if f.Matches(j.Retry.Except...) {
-		e.addReason(api.ReasonNotRetryable, "the job was not retried because its error (%s) matches retry.except: %s", failure, strings.Join(j.Retry.Except, ", "))
+
+	if lastError.Matches(j.Retry.Except...) {
+		e.addReason(api.ReasonNotRetryable, "the job was not retried because its error (%s) matches retry.except: %s",
+			description, strings.Join(j.Retry.Except, ", "))
 	} else {
-		e.addReason(api.ReasonNotRetryable, "the job was not retried because its error (%s) does not match retry.on: %s", failure, strings.Join(j.Retry.On, ", "))
+		e.addReason(api.ReasonNotRetryable, "the job was not retried because its error (%s) does not match retry.on: %s",
+			description, strings.Join(j.Retry.On, ", "))
 	}
 }
 
-// ExplainJobState adds the reasons for the state of j to e, without the details that p may not view.
-func (h *Handler) ExplainJobState(ctx context.Context, p access.Principal, e *Explainer, j *model.Job, now job.Time) {
+// ExplainJobState adds the reasons for the state of j to e, without the details that viewer may not view.
+func (h *Handler) ExplainJobState(ctx context.Context, viewer access.Principal, e *Explainer, j *model.Job, now job.Time) {
 	switch delayed := j.State == job.Scheduled && j.ReadyAt > now; {
 	case j.State.Terminal():
 		e.addReason(api.ReasonFinished, "the job finished with state %s", j.State)
@@ -90,21 +96,21 @@ func (h *Handler) ExplainJobState(ctx context.Context, p access.Principal, e *Ex
 			e.explainRetryFilters(j)
 		}
 		if j.State.DeadLetter() || j.State == job.Cancelled && j.Steps != nil {
-			h.suggestRetry(ctx, p, e, j)
+			h.suggestRetry(ctx, viewer, e, j)
 		}
 	case j.HeldOutcome != nil, delayed && j.ReadyAt == j.HeldUntil && j.Paused == nil: // the hold is the only reason
 	case j.State.Active():
 		h.explainActiveJob(ctx, e, j, now)
-		h.explainHang(ctx, p, e, j, now)
+		h.explainHang(ctx, viewer, e, j, now)
 	case j.Paused != nil:
 		e.explainPausedJob(j)
 	case j.AwaitsTurn:
 		h.explainTurn(e, j)
 	case j.IsSuspended():
 		e.explainSuspension(j, now)
-		h.explainChildSteps(ctx, p, e, j, now)
+		h.explainChildSteps(ctx, viewer, e, j, now)
 	case j.State == job.Scheduled && j.ReadyAt == 0:
-		h.explainDependencies(ctx, p, e, j)
+		h.explainDependencies(ctx, viewer, e, j)
 	case delayed && awaitsSubmissions(j) && j.AttemptCount() == 0:
 		explainDebounceOrCollect(e, j, now)
 	case delayed:
@@ -121,9 +127,10 @@ func (h *Handler) ExplainJobState(ctx context.Context, p access.Principal, e *Ex
 	default:
 		// The job is ready, so only the scheduler can explain why it has not been dispatched.
 		reasons, err := h.Scheduler.Explain(ctx, j.ID)
-		h.ExplainBusyAgents(ctx, p, e, j, reasons)
-		e.ExplainPending(j, VisibleReasons(p, j, reasons), err)
+		h.ExplainBusyAgents(ctx, viewer, e, j, reasons)
+		e.ExplainPending(j, VisibleReasons(viewer, j, reasons), err)
 	}
+
 	e.explainHold(j, now)
 	e.explainCleanup(j, now)
 	if j.PinnedVersion != "" && j.State != job.Pending && !j.State.Active() {
@@ -139,6 +146,7 @@ func (e *Explainer) explainHold(j *model.Job, now job.Time) {
 	if !j.IsHeld(now) {
 		return
 	}
+
 	effect := "the job cannot run again"
 	if j.HeldOutcome != nil {
 		effect = "the job is held, with its limits but without an agent,"
@@ -153,7 +161,8 @@ func (e *Explainer) explainHold(j *model.Job, now job.Time) {
 
 // explainTurn explains a job that the overlap policy of its schedule keeps waiting.
 func (h *Handler) explainTurn(e *Explainer, j *model.Job) {
-	e.addReason(api.ReasonQueued, "the job awaits its turn, because the overlap policy of schedule %s allows one job at a time", j.Schedule)
+	e.addReason(api.ReasonQueued, "the job awaits its turn, because the overlap policy of schedule %s allows one job at a time",
+		j.Schedule)
 	if s, err := h.Machine.Schedule(j.ScheduleKey()); err == nil && s.Overlap == job.OverlapCancelRunning && s.Active() {
 		e.addReason(api.ReasonQueued, "each tick cancels the job in progress, but no waiting job; pause the schedule to let every job finish")
 	}
@@ -161,7 +170,7 @@ func (h *Handler) explainTurn(e *Explainer, j *model.Job) {
 	e.suggestJobAction(j, job.ActionPromoteJob, "overrides the policy and runs the job now")
 }
 
-// explainPin reports a missing version before the job is ready, and so before the scheduler would.
+// explainPin reports that no agent has a job's pinned version. The scheduler reports that only for a ready job.
 func (e *Explainer) explainPin(j *model.Job, agents []*model.Agent) {
 	if !slices.ContainsFunc(agents, func(a *model.Agent) bool { return a.CanContinue(j) }) {
 		e.Reasons = append(e.Reasons, PublicReason(j, scheduler.VersionGoneReason(j)))
@@ -186,14 +195,14 @@ var concealedAgentReasons = map[api.ReasonKind]string{
 	api.ReasonAgentBusy:      "a suitable agent is busy",
 }
 
-// VisibleReasons returns the reasons why j waits, without the agents and tenants that p may not view.
-func VisibleReasons(p access.Principal, j *model.Job, reasons []scheduler.WaitReason) (visible []scheduler.WaitReason) {
+// VisibleReasons returns the reasons why j waits, without the agents and tenants that viewer may not view.
+func VisibleReasons(viewer access.Principal, j *model.Job, reasons []scheduler.WaitReason) (visible []scheduler.WaitReason) {
 	for _, r := range reasons {
-		if text, ok := concealedAgentReasons[r.Kind]; ok && !p.CanViewAgents(j.Namespace) {
+		if text, ok := concealedAgentReasons[r.Kind]; ok && !viewer.CanViewAgents(j.Namespace) {
 			r.Text = text
 			r.Agent = ""
 		}
-		if r.Kind == api.ReasonFairnessWait && !p.Can(access.View, access.Target{Namespace: j.Namespace, Queue: j.Queue}) {
+		if r.Kind == api.ReasonFairnessWait && !viewer.Can(access.View, access.Target{Namespace: j.Namespace, Queue: j.Queue}) {
 			r.Text = "queue " + j.Queue + " is serving other jobs first"
 		}
 		if !slices.Contains(visible, r) {
@@ -244,6 +253,7 @@ func (h *Handler) explainActiveJob(ctx context.Context, e *Explainer, j *model.J
 	if !j.CancelRequested && !timedOut && !diskLow && !mayBeOffline {
 		return
 	}
+
 	reasons, _ := h.Scheduler.Explain(ctx, j.ID) // on error, omit the extra reasons
 	for _, r := range reasons {
 		e.Reasons = append(e.Reasons, PublicReason(j, r))
@@ -253,8 +263,7 @@ func (h *Handler) explainActiveJob(ctx context.Context, e *Explainer, j *model.J
 	}
 }
 
-// suggestJobAction suggests an action on the job. In a dry run, the
-// job does not exist and has no ID, so suggestJobAction does nothing.
+// suggestJobAction suggests an action on the job. It does nothing in a dry run, in which the job has no ID.
 func (e *Explainer) suggestJobAction(j *model.Job, kind job.ActionKind, effect string) {
 	if j.ID != 0 {
 		e.addNextStep("%s %s", kind.On(j.ID), effect)
@@ -289,6 +298,7 @@ func (e *Explainer) explainPausedJob(j *model.Job) {
 	if j.Paused.Reason != "" {
 		text += ": " + j.Paused.Reason
 	}
+
 	e.addReason(api.ReasonPaused, "%s", text)
 	e.suggestJobAction(j, job.ActionResumeJob, "resumes the job")
 	e.Stuck = j.Paused.Until == 0
@@ -308,8 +318,9 @@ func (e *Explainer) ExplainPending(j *model.Job, reasons []scheduler.WaitReason,
 		e.addReason(api.ReasonReady, "an agent has a free slot, and the job is about to be dispatched")
 		return
 	}
+
 	e.Warnings = pauseWarnings(reasons)
-	start, wait := false, false
+	needsAgent, mayClear := false, false
 	for _, r := range reasons {
 		e.Reasons = append(e.Reasons, PublicReason(j, r))
 		switch r.Kind {
@@ -317,15 +328,15 @@ func (e *Explainer) ExplainPending(j *model.Job, reasons []scheduler.WaitReason,
 			e.Stuck = e.Stuck || r.Until == 0
 			e.addNextStep("%s resumes the queue", job.ActionResumeQueue.On(j.Queue))
 		case api.ReasonLimitFull:
-			wait = true
+			mayClear = true
 			e.addNextStep("%s raises the concurrency limit", job.ActionSetConcurrency.On(r.Key))
 		case api.ReasonHeld:
 			e.addNextStep(releaseAdvice, job.ActionReleaseJob.On(r.Job))
 		case api.ReasonRateLimited:
-			wait = true
+			mayClear = true
 			e.addNextStep("%s raises the rate limit", job.ActionSetRate.On(r.Key))
 		case api.ReasonFairnessWait:
-			wait = true
+			mayClear = true
 			e.addNextStep("%s gives the tenant a larger share of the queue", job.ActionSetWeight.On(j.FairnessKey))
 		case api.ReasonClusterPaused:
 			e.Stuck = true
@@ -341,13 +352,13 @@ func (e *Explainer) ExplainPending(j *model.Job, reasons []scheduler.WaitReason,
 			e.Stuck = e.Stuck || r.Until == 0
 			e.addNextStep("%s resumes the jobs with this key", job.ActionResumeLimit.On(r.Key))
 		case api.ReasonAgentCordoned:
-			start = start || r.Until == 0
-			wait = wait || r.Until != 0
+			needsAgent = needsAgent || r.Until == 0
+			mayClear = mayClear || r.Until != 0
 			e.addNextStep("%s lets the agent receive jobs again", job.ActionUncordonAgent.On(r.Agent))
 		case api.ReasonRestoreDelay:
 			e.addNextStep("wait until %s, when dispatching resumes automatically", r.Until)
 		case api.ReasonDiskFull:
-			wait = true
+			mayClear = true
 			e.addNextStep("free or add disk space on the nodes; dispatching then resumes automatically")
 		case api.ReasonVersionGone:
 			e.suggestVersion(j)
@@ -355,15 +366,16 @@ func (e *Explainer) ExplainPending(j *model.Job, reasons []scheduler.WaitReason,
 			e.Stuck = true
 			e.suggestJobAction(j, job.ActionCancelJob, "cancels the job; its selector cannot be edited, so submit it again with a valid selector")
 		case api.ReasonNoAgent, api.ReasonAgentDraining:
-			start = true
+			needsAgent = true
 		default:
-			wait = true
+			mayClear = true
 		}
 	}
+
 	switch {
-	case start && !wait && j.PinnedVersion != "":
+	case needsAgent && !mayClear && j.PinnedVersion != "":
 		e.suggestVersion(j)
-	case start && !wait:
+	case needsAgent && !mayClear:
 		e.Stuck = true
 		if j.Requires == "" {
 			e.addNextStep("start an agent that handles job type %s and serves queue %s", j.Type, j.Queue)

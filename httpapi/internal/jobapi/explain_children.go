@@ -13,40 +13,41 @@ import (
 
 // explainChildSteps explains the steps of a suspended job that wait for children, and one descendant that
 // holds them up.
-func (h *Handler) explainChildSteps(ctx context.Context, p access.Principal, e *Explainer, j *model.Job, now job.Time) {
+func (h *Handler) explainChildSteps(ctx context.Context, viewer access.Principal, e *Explainer, j *model.Job, now job.Time) {
 	steps := model.AwaitedChildSteps(j.Steps)
 	if len(steps) == 0 {
 		return
 	}
-	for _, s := range steps[:min(len(steps), maxExplainedWaits)] {
+
+	for _, step := range steps[:min(len(steps), maxExplainedWaits)] {
 		timeout := ""
-		if s.Until != 0 {
-			timeout = "; the step times out at " + describeDeadline(s.Until, now)
-		} else if at := model.ChildStepDeadline(s); at != 0 {
+		if step.Until != 0 {
+			timeout = "; the step times out at " + describeDeadline(step.Until, now)
+		} else if at := model.ChildStepDeadline(step); at != 0 {
 			timeout = "; the timer expires at " + describeDeadline(at, now)
 		}
-		e.addReason(api.ReasonChildren, "the job is %s%s", model.DescribeChildWait(s), timeout)
-		for _, w := range s.Waits {
+		e.addReason(api.ReasonChildren, "the job is %s%s", model.DescribeChildWait(step), timeout)
+		for _, w := range step.Waits {
 			e.suggestSignal(j, w)
 		}
 	}
 	if more := len(steps) - maxExplainedWaits; more > 0 {
 		e.addReason(api.ReasonChildren, "%d more steps are waiting for children", more)
 	}
-	switch d := h.newTreeReader(p, j).awaitedDescendant(ctx, j); {
-	case d.run != nil:
-		reason := api.Reasonf(api.ReasonChildren, "run %d of workflow %s has not finished", d.run.ID, d.run.Workflow)
-		e.Reasons = append(e.Reasons, reason.About(job.Subject{Kind: "run", ID: d.run.ID}))
-		e.addNextStep("%s explains the state of that run", job.ActionExplainRun.On(d.run.ID))
-	case d.job != j:
+	switch awaited := h.newTreeReader(viewer, j).awaitedDescendant(ctx, j); {
+	case awaited.run != nil:
+		reason := api.Reasonf(api.ReasonChildren, "run %d of workflow %s has not finished", awaited.run.ID, awaited.run.Workflow)
+		e.Reasons = append(e.Reasons, reason.About(job.Subject{Kind: "run", ID: awaited.run.ID}))
+		e.addNextStep("%s explains the state of that run", job.ActionExplainRun.On(awaited.run.ID))
+	case awaited.job != j:
 		var inner Explainer
-		h.ExplainJobState(ctx, p, &inner, d.job, now)
+		h.ExplainJobState(ctx, viewer, &inner, awaited.job, now)
 		for _, reason := range inner.Reasons {
-			e.Reasons = append(e.Reasons, reason.Prefixed("job %d (%s): ", d.job.ID, d.job.Type).About(job.Subject{Kind: "job", ID: d.job.ID}))
+			e.Reasons = append(e.Reasons, reason.Prefixed("job %d (%s): ", awaited.job.ID, awaited.job.Type).About(job.Subject{Kind: "job", ID: awaited.job.ID}))
 		}
 		e.Suggestions = append(e.Suggestions, inner.Suggestions...)
-		e.addNextStep("%s shows the descendant that the job is waiting for", job.ActionShowJob.On(d.job.ID))
-		e.Stuck = inner.Stuck && !d.optional
+		e.addNextStep("%s shows the descendant that the job is waiting for", job.ActionShowJob.On(awaited.job.ID))
+		e.Stuck = inner.Stuck && !awaited.optional
 		e.Warnings = inner.Warnings
 	}
 }
@@ -64,8 +65,9 @@ func (r *treeReader) awaitedDescendant(ctx context.Context, j *model.Job) descen
 	if len(steps) == 0 || j.State != job.Scheduled || j.Paused != nil {
 		return descendant{job: j}
 	}
-	s := steps[0]
-	children := r.selectChildren(ctx, j.ID, s.Name, &s.Children, min(s.Children.Failed+2, rest.MaxPageItems)) // failures come first
+
+	step := steps[0]
+	children := r.selectChildren(ctx, j.ID, step.Name, &step.Children, min(step.Children.Failed+2, rest.MaxPageItems)) // failures come first
 	if i := slices.IndexFunc(children, func(c job.Child) bool { return !c.State.Terminal() }); i >= 0 {
 		c := &children[i]
 		if c.Workflow != "" && r.mayViewRecord(c) {
@@ -73,7 +75,7 @@ func (r *treeReader) awaitedDescendant(ctx context.Context, j *model.Job) descen
 		}
 		if child := r.visibleJob(ctx, c); child != nil {
 			d := r.awaitedDescendant(ctx, child)
-			d.optional = d.optional || s.Kind == job.StepRace || s.Until != 0
+			d.optional = d.optional || step.Kind == job.StepRace || step.Until != 0
 			return d
 		}
 	}

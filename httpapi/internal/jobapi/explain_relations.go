@@ -17,7 +17,7 @@ const maxExplainedDependencies = 10
 // explainDependencies explains a job that is waiting for its dependencies. It marks the job as
 // stuck if every remaining dependency has finished unsuccessfully. Such a job keeps waiting until
 // those dependencies are retried.
-func (h *Handler) explainDependencies(ctx context.Context, p access.Principal, e *Explainer, j *model.Job) {
+func (h *Handler) explainDependencies(ctx context.Context, viewer access.Principal, e *Explainer, j *model.Job) {
 	e.Stuck = len(j.WaitingFor) > 0
 	for i, id := range j.WaitingFor {
 		if i == maxExplainedDependencies {
@@ -25,25 +25,28 @@ func (h *Handler) explainDependencies(ctx context.Context, p access.Principal, e
 			e.Stuck = false // the job may not be stuck, because its remaining dependencies were not checked
 			break
 		}
-		on, err := h.Machine.Job(ctx, id)
+
+		dependency, err := h.Machine.Job(ctx, id)
 		switch {
 		case errors.Is(err, job.ErrJobNotFound):
 			e.addDependency(id, ", which was just deleted")
 			e.Stuck = false
-		case err != nil || !p.Can(access.View, access.JobTarget(on.Namespace, on.Spec)):
+		case err != nil || !viewer.Can(access.View, access.JobTarget(dependency.Namespace, dependency.Spec)):
 			e.addDependency(id, "")
 			e.Stuck = false
-		case on.State.Terminal() && !on.NotifyingDependents():
-			e.addDependency(id, ", which finished with state %s; that job must be retried and complete successfully", on.State)
+		case dependency.State.Terminal() && !dependency.NotifyingDependents():
+			e.addDependency(id, ", which finished with state %s; that job must be retried and complete successfully",
+				dependency.State)
 			e.addNextStep("%s retries the dependency", job.ActionRetryJob.On(id))
-		case on.State.Terminal():
+		case dependency.State.Terminal():
 			e.addDependency(id, ", which has finished; the jobs that depend on it are about to be updated")
 			e.Stuck = false
 		default:
-			e.addDependency(id, ", which is %s", on.State)
+			e.addDependency(id, ", which is %s", dependency.State)
 			e.Stuck = false
 		}
 	}
+
 	if !e.Stuck && len(j.WaitingFor) == 1 {
 		e.addNextStep("%s explains the state of the dependency", job.ActionExplainJob.On(j.WaitingFor[0]))
 	}
@@ -59,14 +62,18 @@ func explainDebounceOrCollect(e *Explainer, j *model.Job, now job.Time) {
 		}
 		return `with the key "` + strings.ToValidUTF8(key, "?") + `"`
 	}
-	if d := j.Debounce; d != nil {
-		e.addReason(api.ReasonNotDue, "the job is debounced: it waits until no job %s has been submitted for %s; it will be ready at %s (in %s)", key(d.Key), d.Wait, j.ReadyAt, j.ReadyAt.Sub(now).Short())
-		if d.MaxWait != 0 {
-			e.addReason(api.ReasonNotDue, "later submissions can postpone the job until %s at the latest", j.CreatedAt.Add(d.MaxWait))
+
+	if debounce := j.Debounce; debounce != nil {
+		e.addReason(api.ReasonNotDue, "the job is debounced: it waits until no job %s has been submitted for %s; it will be ready at %s (in %s)",
+			key(debounce.Key), debounce.Wait, j.ReadyAt, j.ReadyAt.Sub(now).Short())
+		if debounce.MaxWait != 0 {
+			e.addReason(api.ReasonNotDue, "later submissions can postpone the job until %s at the latest",
+				j.CreatedAt.Add(debounce.MaxWait))
 		}
 	}
-	if c := j.Collect; c != nil && j.Collected != nil {
-		e.addReason(api.ReasonNotDue, "the job is collecting submissions %s and has %d of %d payloads; it will be ready at %s (in %s)", key(c.Key), len(j.Collected.Payloads), c.Max, j.ReadyAt, j.ReadyAt.Sub(now).Short())
+	if collect := j.Collect; collect != nil && j.Collected != nil {
+		e.addReason(api.ReasonNotDue, "the job is collecting submissions %s and has %d of %d payloads; it will be ready at %s (in %s)",
+			key(collect.Key), len(j.Collected.Payloads), collect.Max, j.ReadyAt, j.ReadyAt.Sub(now).Short())
 	}
 	e.suggestJobAction(j, job.ActionPromoteJob, "runs the job now")
 }

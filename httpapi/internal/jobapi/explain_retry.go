@@ -12,40 +12,40 @@ import (
 )
 
 // suggestRetry suggests the kind of retry that can recover an unsuccessful job, if there is one.
-func (h *Handler) suggestRetry(ctx context.Context, p access.Principal, e *Explainer, j *model.Job) {
+func (h *Handler) suggestRetry(ctx context.Context, viewer access.Principal, e *Explainer, j *model.Job) {
 	switch {
 	case j.Parent != nil:
 		e.addReason(api.ReasonNotRetryable, "a child job can be retried only together with its root, job %d", j.Parent.Root)
 		root, err := h.Machine.Job(ctx, j.Parent.Root)
-		if err == nil && isUnsuccessful(root) && mayView(p, root) {
-			h.suggestRetry(ctx, p, e, root)
+		if err == nil && isUnsuccessful(root) && mayView(viewer, root) {
+			h.suggestRetry(ctx, viewer, e, root)
 		}
 	case j.RunStep != nil:
 		e.addNextStep("%s explains the run, through which you can retry the job", job.ActionExplainRun.On(j.RunStep.Run))
 	case j.UnvalidatedInput:
 		e.addReason(api.ReasonNotRetryable, "the job cannot be retried, because its input did not pass validation")
 	default:
-		h.suggestRetryOfRoot(ctx, p, e, j)
+		h.suggestRetryOfRoot(ctx, viewer, e, j)
 	}
 }
 
-func (h *Handler) suggestRetryOfRoot(ctx context.Context, p access.Principal, e *Explainer, root *model.Job) {
+func (h *Handler) suggestRetryOfRoot(ctx context.Context, viewer access.Principal, e *Explainer, root *model.Job) {
 	_, err := h.Machine.Query().RetryPlan(ctx, root, retryplan.Options{})
 	refusal, isRefused := errors.AsType[*retryplan.Refusal](err)
 	switch origin, step := h.originOfFailure(ctx, root); {
 	case origin.Error != nil && origin.Error.Kind == job.DivergedKind && !isRefused:
-		if h.checkVisible(ctx, p, e, origin.ID) {
+		if h.checkVisible(ctx, viewer, e, origin.ID) {
 			e.explainDivergence(origin, step)
 		}
 	case isRefused:
-		if h.checkVisible(ctx, p, e, refusal.Job) {
+		if h.checkVisible(ctx, viewer, e, refusal.Job) {
 			e.explainRefusal(refusal)
 		}
 	case err != nil:
 		e.addReason(api.ReasonNotRetryable, "a retry cannot be planned: %s", err)
 	case root.Steps != nil:
 		e.advise(api.RetryAdvice{Job: root.ID}, "resumes the job, and keeps the steps and children that completed")
-		if origin.Error != nil && step == nil && origin.Steps.FinishedCount() > 0 && mayView(p, origin) {
+		if origin.Error != nil && step == nil && origin.Steps.FinishedCount() > 0 && mayView(viewer, origin) {
 			e.addNextStep("if a recorded outcome causes the error, %s runs that step again", job.ActionRetryJobFrom.On(origin.ID))
 		}
 	default:
@@ -59,6 +59,7 @@ func (h *Handler) originOfFailure(ctx context.Context, j *model.Job) (*model.Job
 	if j.Error == nil || j.Error.Step == "" {
 		return j, nil
 	}
+
 	step, _ := h.Machine.Query().JobStep(ctx, j, j.Error.Step) // on error, the advice is less specific
 	if step != nil && step.Children != nil && j.Error.Kind != job.DivergedKind {
 		if child, err := h.Machine.Job(ctx, step.Children.Child); err == nil && child.State.DeadLetter() {
@@ -68,9 +69,9 @@ func (h *Handler) originOfFailure(ctx context.Context, j *model.Job) (*model.Job
 	return j, step
 }
 
-// checkVisible reports whether p may view the job that prevents a plain retry, and adds a reason if not.
-func (h *Handler) checkVisible(ctx context.Context, p access.Principal, e *Explainer, id job.ID) bool {
-	if j, err := h.Machine.Job(ctx, id); err == nil && mayView(p, j) {
+// checkVisible reports whether viewer may view the job that prevents a plain retry, and adds a reason if not.
+func (h *Handler) checkVisible(ctx context.Context, viewer access.Principal, e *Explainer, id job.ID) bool {
+	if j, err := h.Machine.Job(ctx, id); err == nil && mayView(viewer, j) {
 		return true
 	}
 	e.addReason(api.ReasonNotRetryable, "a plain retry cannot help, because of a descendant that you may not view")
@@ -78,33 +79,39 @@ func (h *Handler) checkVisible(ctx context.Context, p access.Principal, e *Expla
 }
 
 func (e *Explainer) explainDivergence(j *model.Job, step *job.Step) {
-	e.addReason(api.ReasonNotRetryable, "the handler of job %d no longer matches its recorded step %q, so a plain retry helps only after you fix the handler", j.ID, j.Error.Step)
+	e.addReason(api.ReasonNotRetryable,
+		"the handler of job %d no longer matches its recorded step %q, so a plain retry helps only after you fix the handler",
+		j.ID, j.Error.Step)
+
 	// Recorded input cannot help a step that has none.
 	if step == nil || step.Digest == "" {
 		e.adviseRetryFrom(j.ID, j.Error.Step)
 		return
 	}
+
 	advice := api.RetryAdvice{Job: j.ID}
 	advice.UseRecorded = true
 	e.advise(advice, "resumes the job with the recorded input")
 	e.suggest(j.ID, api.JobRetryRequest{From: step.Name}, "repeats that step and the later steps with the new input")
 }
 
-func (e *Explainer) explainRefusal(r *retryplan.Refusal) {
-	e.addReason(api.ReasonNotRetryable, "%s", r.Err.Message)
-	if r.Run != 0 {
-		e.addNextStep("%s explains the run; after you retry the run, a plain retry of the job keeps the run's steps", job.ActionExplainRun.On(r.Run))
+func (e *Explainer) explainRefusal(refusal *retryplan.Refusal) {
+	e.addReason(api.ReasonNotRetryable, "%s", refusal.Err.Message)
+	if refusal.Run != 0 {
+		e.addNextStep("%s explains the run; after you retry the run, a plain retry of the job keeps the run's steps",
+			job.ActionExplainRun.On(refusal.Run))
 	}
-	e.adviseRetryFrom(r.Job, r.Step)
-	if r.AllowsOnly {
-		e.suggest(r.Job, api.JobRetryRequest{Only: r.Step}, "runs only the failed work again; use it only if nothing was reversed")
+	e.adviseRetryFrom(refusal.Job, refusal.Step)
+	if refusal.AllowsOnly {
+		e.suggest(refusal.Job, api.JobRetryRequest{Only: refusal.Step}, "runs only the failed work again; use it only if nothing was reversed")
 	}
 }
 
 func (e *Explainer) adviseRetryFrom(id job.ID, step string) {
 	advice := api.RetryAdvice{Job: id}
 	advice.From = step
-	e.addNextStep("if the handler has reversed earlier work, as with a refund, pass the first reversed step to %s", job.ActionRetryJobFrom.On(id))
+	e.addNextStep("if the handler has reversed earlier work, as with a refund, pass the first reversed step to %s",
+		job.ActionRetryJobFrom.On(id))
 	e.advise(advice, "repeats that step and the later steps; use it only if no earlier step was reversed")
 }
 

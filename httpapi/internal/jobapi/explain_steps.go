@@ -20,17 +20,22 @@ func describeDeadline(at, now job.Time) string {
 func (e *Explainer) explainSuspension(j *model.Job, now job.Time) {
 	waits := j.Steps.Waits
 	for _, w := range waits[:min(len(waits), maxExplainedWaits)] {
-		e.addReason(api.ReasonStepWait, "step %q of the job's handler is %s", w.Step, model.DescribeWait(w, describeDeadline(w.Until, now)))
+		e.addReason(api.ReasonStepWait, "step %q of the job's handler is %s",
+			w.Step, model.DescribeWait(w, describeDeadline(w.Until, now)))
 		e.suggestSignal(j, w)
 	}
 	if more := len(waits) - maxExplainedWaits; more > 0 {
 		e.addReason(api.ReasonStepWait, "%d more steps are sleeping or waiting", more)
 	}
+
 	endsWait := slices.ContainsFunc(waits, func(w job.StepWait) bool { return w.Until == j.ReadyAt })
-	endsChildStep := slices.ContainsFunc(j.Steps.ChildSteps, func(s job.ChildStep) bool { return model.ChildStepDeadline(&s) == j.ReadyAt })
+	endsChildStep := slices.ContainsFunc(j.Steps.ChildSteps, func(s job.ChildStep) bool {
+		return model.ChildStepDeadline(&s) == j.ReadyAt
+	})
 	if j.ReadyAt > now && !endsWait && !endsChildStep {
 		e.addReason(api.ReasonNotDue, "the job was rescheduled; it will be ready at %s", describeDeadline(j.ReadyAt, now))
 	}
+
 	if slices.ContainsFunc(waits, func(w job.StepWait) bool { return w.Retry != nil }) {
 		e.suggestJobAction(j, job.ActionRetryJob, "retries the failed steps now")
 	} else if len(waits) > 0 {

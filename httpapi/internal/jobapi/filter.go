@@ -87,17 +87,18 @@ func ParseFilter(q *rest.Query, now job.Time) (f model.JobFilter) {
 }
 
 func parseMetadataFilter(q *rest.Query) job.Labels {
-	m := map[string]string{}
+	metadata := map[string]string{}
 	for name := range q.Values {
 		key, ok := strings.CutPrefix(name, metadataParamPrefix)
 		if !ok || key == "" {
 			continue
 		}
 		if v, ok := q.String(name); ok {
-			m[key] = v
+			metadata[key] = v
 		}
 	}
-	labels := job.LabelsOf(m)
+
+	labels := job.LabelsOf(metadata)
 	for _, e := range validate.Labels("", labels) {
 		detail := e.Detail
 		if e.Pointer != "" { // the pointer names the key
@@ -113,7 +114,7 @@ func parseMetadataFilter(q *rest.Query) job.Labels {
 func DecodeFilter(d *rest.Decoder, p rest.FieldPath, raw []byte, now job.Time) model.JobFilter {
 	var q *rest.Query
 	var err error
-	before := len(d.FieldErrors)
+	errorsBefore := len(d.FieldErrors)
 	switch raw[0] {
 	case '"':
 		q, err = rest.ParseQuery(d.String(p, raw), jobFilterParamNames())
@@ -123,14 +124,16 @@ func DecodeFilter(d *rest.Decoder, p rest.FieldPath, raw []byte, now job.Time) m
 		d.AddWrongTypeError(p, "an object or a query string such as \"type=a&queue=b\"", raw)
 		return model.JobFilter{}
 	}
-	var f model.JobFilter
-	if len(d.FieldErrors) > before {
-		return f
+
+	var filter model.JobFilter
+	if len(d.FieldErrors) > errorsBefore {
+		return filter
 	}
 	if err == nil {
-		f = ParseFilter(q, now)
+		filter = ParseFilter(q, now)
 		err = q.Err()
 	}
+
 	if httpErr, ok := errors.AsType[*rest.HTTPError](err); ok {
 		if len(httpErr.FieldErrors) == 0 {
 			d.AddErrorf(httpErr.Cause.Code, p, "%s", httpErr.Cause.Message)
@@ -139,7 +142,7 @@ func DecodeFilter(d *rest.Decoder, p rest.FieldPath, raw []byte, now job.Time) m
 			d.AddErrorf(httpErr.Cause.Code, rest.FieldAt(p.String(), e.Pointer[1:]), "%s", e.Detail)
 		}
 	}
-	return f
+	return filter
 }
 
 // filterObjectToQuery converts the object form of a filter to query parameters.
@@ -148,28 +151,28 @@ func filterObjectToQuery(d *rest.Decoder, p rest.FieldPath, raw []byte) *rest.Qu
 	known := append(jobFilterParamNames(), "metadata")
 	parent := p.String()
 	for name, value := range jsonscan.Fields(raw) {
-		at := rest.FieldAt(parent, name)
+		field := rest.FieldAt(parent, name)
 		switch {
 		case !rest.MatchesNameOrWildcard(known, name):
-			d.AddErrorf("unknown_field", at, "is not a known field%s", rest.SpellingHint(d.FieldErrors, name, known))
+			d.AddErrorf("unknown_field", field, "is not a known field%s", rest.SpellingHint(d.FieldErrors, name, known))
 		case values[name] != nil:
-			d.AddErrorf("duplicate_field", at, "appears more than once")
+			d.AddErrorf("duplicate_field", field, "appears more than once")
 		case rest.IsNull(value):
 		case name == "metadata":
-			for _, l := range d.Labels(at, value) {
+			for _, l := range d.Labels(field, value) {
 				values[metadataParamPrefix+l.Key] = []string{l.Value}
 			}
 		case string(value) == "true" && (name == "retrying" || name == "owned"):
 			values.Set(name, "true")
 		case value[0] == '[':
-			d.ForEachElement(at, value, "strings", rest.MaxValuesPerParam, func(p rest.FieldPath, raw []byte) {
+			d.ForEachElement(field, value, "strings", rest.MaxValuesPerParam, func(p rest.FieldPath, raw []byte) {
 				values[name] = append(values[name], d.String(p, raw))
 			})
 			if values[name] == nil {
-				d.AddErrorf("invalid_value", at, "is an empty list; add a value, or omit the field to match all jobs")
+				d.AddErrorf("invalid_value", field, "is an empty list; add a value, or omit the field to match all jobs")
 			}
 		default:
-			values[name] = []string{d.String(at, value)}
+			values[name] = []string{d.String(field, value)}
 		}
 	}
 	return &rest.Query{Values: values}
@@ -185,17 +188,18 @@ func (jobFilterSchema) Schema(huma.Registry) *huma.Schema {
 		if strings.HasSuffix(p.Name, "*") {
 			continue
 		}
-		s := &huma.Schema{Description: p.Doc, Type: huma.TypeString}
+		schema := &huma.Schema{Description: p.Doc, Type: huma.TypeString}
 		if p.Kind == "list" {
-			s = &huma.Schema{
+			schema = &huma.Schema{
 				Description: p.Doc,
 				OneOf: []*huma.Schema{
 					{Type: huma.TypeString}, {Type: huma.TypeArray, Items: &huma.Schema{Type: huma.TypeString}},
 				},
 			}
 		}
-		props[p.Name] = s
+		props[p.Name] = schema
 	}
+
 	return &huma.Schema{
 		Description: "The filter parameters of GET /v1/jobs, as an object or as a query string such as type=a&queue=b.",
 		OneOf: []*huma.Schema{

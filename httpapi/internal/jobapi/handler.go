@@ -36,9 +36,12 @@ type Handler struct {
 // Resource returns the routes and documentation for jobs.
 func (h *Handler) Resource() rest.Resource {
 	return rest.Resource{
-		Tag:    "jobs",
-		Doc:    "Submit, watch and control jobs. " + builtinHandlersDoc,
-		Routes: slices.Concat(h.jobRoutes(), h.retryRoutes(), h.jobEditRoutes(), h.jobPauseRoutes(), h.explainRoutes(), h.signalRoutes(), h.stepRoutes()),
+		Tag: "jobs",
+		Doc: "Submit, watch and control jobs. " + builtinHandlersDoc,
+		Routes: slices.Concat(
+			h.jobRoutes(), h.retryRoutes(), h.jobEditRoutes(), h.jobPauseRoutes(),
+			h.explainRoutes(), h.signalRoutes(), h.stepRoutes(),
+		),
 		SchemaAliases: map[reflect.Type]reflect.Type{
 			reflect.TypeFor[api.JobFilter](): reflect.TypeFor[jobFilterSchema](),
 			reflect.TypeFor[job.Retry]():     reflect.TypeFor[api.RetryPolicy](),

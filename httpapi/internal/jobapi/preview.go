@@ -17,20 +17,21 @@ const payloadPreviewBytes = 120
 // preview summarizes a job for a list that omits large fields.
 func (h *Handler) preview(x *rest.Exchange, j *model.Job, handled func() map[string]bool) api.JobPreview {
 	start := j.Payload[:min(len(j.Payload), payloadPreviewBytes+1)]
-	p := api.JobPreview{Payload: textutil.Truncate(string(start), payloadPreviewBytes)}
+	preview := api.JobPreview{Payload: textutil.Truncate(string(start), payloadPreviewBytes)}
 	if len(j.PayloadBytes) > 0 {
-		p.Payload = textutil.FormatBytes(int64(len(j.PayloadBytes))) + " of binary data"
+		preview.Payload = textutil.FormatBytes(int64(len(j.PayloadBytes))) + " of binary data"
 	}
+
 	switch {
 	case j.Paused != nil:
 	case j.State.Waiting() && j.CleaningUp():
-		p.Waiting = "cleaning up after cancellation"
+		preview.Waiting = "cleaning up after cancellation"
 	case j.State == job.Scheduled:
-		p.Waiting = scheduledReason(j)
+		preview.Waiting = scheduledReason(j)
 	case j.State == job.Pending:
-		p.Waiting = h.pendingReason(x, j, handled)
+		preview.Waiting = h.pendingReason(x, j, handled)
 	}
-	return p
+	return preview
 }
 
 func scheduledReason(j *model.Job) string {

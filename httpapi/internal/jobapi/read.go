@@ -29,6 +29,7 @@ func (h *Handler) getJob(x *rest.Exchange) (*model.Job, error) {
 		x.SetIndexHeader(backend.JobLastChangeIndex(j))
 	}
 	x.SetETagRevision(j.Rev)
+
 	if h.Machine.AwaitsLease(j) {
 		j = new(*j)
 		j.AgentLost = true
@@ -37,19 +38,21 @@ func (h *Handler) getJob(x *rest.Exchange) (*model.Job, error) {
 }
 
 func (h *Handler) listJobs(x *rest.Exchange) (*api.JobList, error) {
-	f := ParseFilter(x.Query, h.Machine.Now())
-	f.Namespace = x.Namespace
+	filter := ParseFilter(x.Query, h.Machine.Now())
+	filter.Namespace = x.Namespace
 	brief := x.Query.Boolean("brief", false)
-	p := x.Query.ParsePage("jobs")
+	page := x.Query.ParsePage("jobs")
 	if err := h.FlushForRead(x); err != nil {
 		return nil, err
 	}
+
 	start := time.Now()
-	found, err := h.Machine.Query().ListJobs(x.Context(), f, p.AfterID, p.Limit, rest.MaxUnindexedScanTime)
+	found, err := h.Machine.Query().ListJobs(x.Context(), filter, page.AfterID, page.Limit, rest.MaxUnindexedScanTime)
 	if err != nil {
 		return nil, err
 	}
 	rest.SetSearchTiming(x, start)
+
 	list := api.JobList{Jobs: rest.Views(found.Jobs, (*model.Job).Public), Scanned: found.ScannedJobCount}
 	for i, j := range list.Jobs {
 		j.AgentLost = h.Machine.AwaitsLease(found.Jobs[i])
@@ -61,7 +64,7 @@ func (h *Handler) listJobs(x *rest.Exchange) (*api.JobList, error) {
 			list.Previews = append(list.Previews, h.preview(x, found.Jobs[i], handled))
 		}
 	}
-	list.NextCursor = x.LinkNextPage(found.NextAfterID, p.CursorScope)
+	list.NextCursor = x.LinkNextPage(found.NextAfterID, page.CursorScope)
 	return &list, nil
 }
 
@@ -79,6 +82,7 @@ func withoutLargeFields(j *job.Job) *job.Job {
 	}
 	short.Collected = nil
 	short.WaitingFor = nil
+
 	if n := len(j.Attempts); n > 0 {
 		short.Attempts = []job.Attempt{j.Attempts[n-1]}
 		short.Attempts[0].Error = nil

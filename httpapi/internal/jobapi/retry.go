@@ -51,23 +51,25 @@ func (h *Handler) retryRoutes() []rest.Route {
 
 // retryJob leaves the permissions for the options to the state machine, which has the final plan.
 func (h *Handler) retryJob(x *rest.Exchange, body rest.Body[api.JobRetryRequest]) (*model.Job, error) {
-	c := &command.Retry{Job: x.ID, ExpectedRev: x.Precondition.ExpectedRev}
-	if err := body.Decode(rest.Fields{rest.StringField("from", &c.From), rest.StringField("only", &c.Only), rest.BoolField("use_recorded", &c.UseRecorded)}); err != nil {
+	cmd := &command.Retry{Job: x.ID, ExpectedRev: x.Precondition.ExpectedRev}
+	if err := body.Decode(rest.Fields{rest.StringField("from", &cmd.From), rest.StringField("only", &cmd.Only), rest.BoolField("use_recorded", &cmd.UseRecorded)}); err != nil {
 		return nil, err
 	}
-	if problem := validate.StepName(c.From); c.From != "" && problem != "" {
+
+	if problem := validate.StepName(cmd.From); cmd.From != "" && problem != "" {
 		return nil, rest.InvalidField("invalid_value", "/from", problem)
 	}
-	if problem := validate.StepName(c.Only); c.Only != "" && problem != "" {
+	if problem := validate.StepName(cmd.Only); cmd.Only != "" && problem != "" {
 		return nil, rest.InvalidField("invalid_value", "/only", problem)
 	}
-	if c.From != "" && c.Only != "" {
+	if cmd.From != "" && cmd.Only != "" {
 		return nil, rest.InvalidField("invalid_value", "/only", "cannot be combined with from")
 	}
-	if c.From+c.Only != "" && c.UseRecorded {
+	if cmd.From+cmd.Only != "" && cmd.UseRecorded {
 		return nil, rest.InvalidField("invalid_value", "/use_recorded", "cannot be combined with from or only")
 	}
-	return backend.Change(h.Backend, x, c, h.getJob)
+
+	return backend.Change(h.Backend, x, cmd, h.getJob)
 }
 
 func (h *Handler) getRetryPlan(x *rest.Exchange) (*api.RetryPlan, error) {
@@ -79,50 +81,55 @@ func (h *Handler) getRetryPlan(x *rest.Exchange) (*api.RetryPlan, error) {
 	if err := cmp.Or(x.Query.Err(), h.CatchUpOnce(x)); err != nil {
 		return nil, err
 	}
+
 	j, err := h.FindJob(x, x.ID)
 	if err != nil {
 		return nil, err
 	}
 	if !isUnsuccessful(j) {
-		return nil, job.Errorf(job.Conflict, "wrong_state", "job %d is %s, and only an unsuccessful job can run its steps again", j.ID, j.State).
+		return nil, job.Errorf(job.Conflict, "wrong_state",
+			"job %d is %s, and only an unsuccessful job can run its steps again", j.ID, j.State).
 			WithHint("cancel an unfinished job first, or submit a new job")
 	}
+
 	plan, err := h.Machine.Query().RetryPlan(x.Context(), j, retryplan.Options{From: from, Only: only})
 	if err != nil {
 		return nil, err
 	}
+
 	view := &api.RetryPlan{Revision: j.Rev}
-	for _, p := range plan.Jobs {
-		if !mayView(x.Principal, p.Job) {
-			return nil, x.Principal.DeniedFor(access.View, "job "+p.Job.ID.String())
+	for _, jobPlan := range plan.Jobs {
+		if !mayView(x.Principal, jobPlan.Job) {
+			return nil, x.Principal.DeniedFor(access.View, "job "+jobPlan.Job.ID.String())
 		}
-		view.Jobs = append(view.Jobs, retriedJob(p))
+		view.Jobs = append(view.Jobs, retriedJob(jobPlan))
 	}
 	return view, nil
 }
 
-func retriedJob(p *retryplan.JobPlan) api.RetriedJob {
-	view := api.RetriedJob{ID: p.Job.ID, Type: p.Job.Type, Steps: []api.RetriedStep{}}
-	for _, c := range slices.Concat(p.Finished, p.Unfinished) {
-		state := stepState(&c.Step)
-		if c.Step.Number == 0 { // the job ended before the step did
+func retriedJob(plan *retryplan.JobPlan) api.RetriedJob {
+	view := api.RetriedJob{ID: plan.Job.ID, Type: plan.Job.Type, Steps: []api.RetriedStep{}}
+	for _, planned := range slices.Concat(plan.Finished, plan.Unfinished) {
+		state := stepState(&planned.Step)
+		if planned.Step.Number == 0 { // the job ended before the step did
 			state = stepCancelled
 		}
-		if c.Fate != retryplan.Keep {
-			keepsChildren := c.Fate == retryplan.Reopen && c.Step.Children != nil && c.Step.Children.Stored > 0
+		if planned.Fate != retryplan.Keep {
+			keepsChildren := planned.Fate == retryplan.Reopen && planned.Step.Children != nil && planned.Step.Children.Stored > 0
 			view.Steps = append(view.Steps, api.RetriedStep{
-				Name:          c.Step.Name,
-				Kind:          c.Step.Kind,
+				Name:          planned.Step.Name,
+				Kind:          planned.Step.Kind,
 				State:         state,
 				KeepsChildren: keepsChildren,
 			})
 		}
 	}
-	for _, step := range p.Reactions {
+
+	for _, step := range plan.Reactions {
 		view.Reactions = append(view.Reactions, step.Name)
 	}
-	if p.Rewinds() {
-		for _, s := range p.Job.Steps.Signals {
+	if plan.Rewinds() {
+		for _, s := range plan.Job.Steps.Signals {
 			view.DroppedSignals = append(view.DroppedSignals, s.Name)
 		}
 	}

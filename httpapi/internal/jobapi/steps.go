@@ -69,51 +69,55 @@ func countParam(x *rest.Exchange, name string, byDefault int) int {
 }
 
 func (h *Handler) listSteps(x *rest.Exchange) (*api.JobSteps, error) {
-	p := x.Query.ParsePage(x.Request.URL.Path)
-	offset := int(min(p.AfterNumber, job.MaxSteps))
+	paging := x.Query.ParsePage(x.Request.URL.Path)
+	offset := int(min(paging.AfterNumber, job.MaxSteps))
 	number := int(x.Query.Integer("number", 0, 1, job.MaxSteps))
 	if number > 0 {
 		offset = number - 1
-		p.Limit = 1
+		paging.Limit = 1
 	}
+
 	j, err := h.FindJob(x, x.ID)
 	if err != nil {
 		return nil, err
 	}
-	steps, err := h.Machine.Query().JobSteps(x.Context(), j, offset, p.Limit)
+
+	steps, err := h.Machine.Query().JobSteps(x.Context(), j, offset, paging.Limit)
 	page := &api.JobSteps{Steps: append([]job.Step{}, steps...)}
 	if next := offset + len(steps); number == 0 && len(steps) > 0 && next < j.Steps.FinishedCount() {
-		page.NextCursor = x.LinkNextNumberPage(int64(next), p.CursorScope)
+		page.NextCursor = x.LinkNextNumberPage(int64(next), paging.CursorScope)
 	}
 	return page, err
 }
 
 func (h *Handler) listChildren(x *rest.Exchange) (*api.JobChildren, error) {
-	p := x.Query.ParsePage(x.Request.URL.Path)
-	offset := int(min(p.AfterNumber, job.MaxChildren))
+	paging := x.Query.ParsePage(x.Request.URL.Path)
+	offset := int(min(paging.AfterNumber, job.MaxChildren))
 	step, _ := x.Query.String("step")
 	if step == "" {
 		x.Query.AddErrorf("invalid_value", "step", "is required; GET /v1/jobs/%d shows the job's steps", x.ID)
 	}
+
 	j, err := h.FindJob(x, x.ID)
 	if err != nil {
 		return nil, err
 	}
-	ctx, r := x.Context(), h.newTreeReader(x.Principal, j)
+	ctx, reader := x.Context(), h.newTreeReader(x.Principal, j)
 	page := &api.JobChildren{Children: []job.Child{}}
-	for _, c := range r.children(ctx, j.ID, step, offset, p.Limit) {
-		if r.bytes >= maxTreeBytes {
+	for _, child := range reader.children(ctx, j.ID, step, offset, paging.Limit) {
+		if reader.bytes >= maxTreeBytes {
 			break
 		}
 		offset++
-		if r.mayViewRecord(&c) || r.visibleJob(ctx, &c) != nil {
-			page.Children = append(page.Children, c)
+		if reader.mayViewRecord(&child) || reader.visibleJob(ctx, &child) != nil {
+			page.Children = append(page.Children, child)
 		}
 	}
-	if len(r.children(ctx, j.ID, step, offset, 1)) > 0 {
-		page.NextCursor = x.LinkNextNumberPage(int64(offset), p.CursorScope)
+
+	if len(reader.children(ctx, j.ID, step, offset, 1)) > 0 {
+		page.NextCursor = x.LinkNextNumberPage(int64(offset), paging.CursorScope)
 	}
-	return page, r.err
+	return page, reader.err
 }
 
 func (h *Handler) getTree(x *rest.Exchange) (*api.TreeNode, error) {
@@ -122,10 +126,10 @@ func (h *Handler) getTree(x *rest.Exchange) (*api.TreeNode, error) {
 	if err != nil {
 		return nil, err
 	}
-	start, r := time.Now(), h.newTreeReader(x.Principal, j)
-	r.nodesLeft = maxTreeNodes + limits.steps + limits.children
-	root := jobNode(j, r.now)
-	r.addSteps(x.Context(), root, j, limits)
+	start, reader := time.Now(), h.newTreeReader(x.Principal, j)
+	reader.nodesLeft = maxTreeNodes + limits.steps + limits.children
+	root := jobNode(j, reader.now)
+	reader.addSteps(x.Context(), root, j, limits)
 	rest.SetSearchTiming(x, start)
-	return root, r.err
+	return root, reader.err
 }

@@ -60,18 +60,19 @@ func (r *treeReader) check(err error) bool {
 	return err == nil
 }
 
-func (r *treeReader) add(parent, n *api.TreeNode) {
-	parent.Nodes = append(parent.Nodes, n)
+func (r *treeReader) add(parent, node *api.TreeNode) {
+	parent.Nodes = append(parent.Nodes, node)
 	parent.Omitted = max(0, parent.Omitted-1)
 	r.nodesLeft--
 }
 
 // addSteps adds the steps of j to its node, in the order in which they started. Steps with failed children
 // are selected and expanded first, so that the limits do not cut them off.
-func (r *treeReader) addSteps(ctx context.Context, n *api.TreeNode, j *model.Job, limits treeLimits) {
+func (r *treeReader) addSteps(ctx context.Context, node *api.TreeNode, j *model.Job, limits treeLimits) {
 	if j.Steps == nil {
 		return
 	}
+
 	steps := append(openSteps(j), r.latestSteps(ctx, j, limits.steps)...)
 	slices.SortStableFunc(steps, func(a, b treeStep) int { return a.rank(j) - b.rank(j) })
 	steps = steps[:min(len(steps), limits.steps)]
@@ -86,7 +87,7 @@ func (r *treeReader) addSteps(ctx context.Context, n *api.TreeNode, j *model.Job
 		return cmp.Or(cmp.Compare(a.StartedAt, b.StartedAt), cmp.Or(a.Number, job.MaxSteps)-cmp.Or(b.Number, job.MaxSteps))
 	})
 	for _, s := range steps {
-		r.add(n, s.TreeNode)
+		r.add(node, s.TreeNode)
 	}
 }
 
@@ -104,19 +105,19 @@ func (r *treeReader) latestSteps(ctx context.Context, j *model.Job, limit int) (
 	return steps
 }
 
-func (r *treeReader) addChildren(ctx context.Context, parent job.ID, s treeStep, limit int) {
-	for _, c := range r.selectChildren(ctx, parent, s.Name, s.children, limit) {
+func (r *treeReader) addChildren(ctx context.Context, parent job.ID, step treeStep, limit int) {
+	for _, child := range r.selectChildren(ctx, parent, step.Name, step.children, limit) {
 		if r.exhausted() {
 			return
 		}
-		if j := r.visibleJob(ctx, &c); j != nil {
-			n := jobNode(j, r.now)
-			r.add(s.TreeNode, n)
-			if len(s.Nodes) == 1 || s.children.Count <= maxExpandedChildren {
-				r.addSteps(ctx, n, j, descendantLimits)
+		if j := r.visibleJob(ctx, &child); j != nil {
+			node := jobNode(j, r.now)
+			r.add(step.TreeNode, node)
+			if len(step.Nodes) == 1 || step.children.Count <= maxExpandedChildren {
+				r.addSteps(ctx, node, j, descendantLimits)
 			}
-		} else if r.mayViewRecord(&c) {
-			r.add(s.TreeNode, r.recordNode(ctx, &c))
+		} else if r.mayViewRecord(&child) {
+			r.add(step.TreeNode, r.recordNode(ctx, &child))
 		}
 	}
 }
@@ -127,17 +128,19 @@ func (r *treeReader) selectChildren(ctx context.Context, parent job.ID, step str
 	if len(found) < counts.Created && counts.Completed < counts.Created {
 		found = slices.Concat(found, r.children(ctx, parent, step, counts.Index, 1), r.notableChildren(ctx, parent, step, limit))
 	}
+
 	slices.SortStableFunc(found, func(a, b job.Child) int { return a.Index - b.Index })
 	found = slices.CompactFunc(found, func(a, b job.Child) bool { return a.Index == b.Index })
 	slices.SortStableFunc(found, func(a, b job.Child) int { return childRank(&a, counts) - childRank(&b, counts) })
 	return found[:min(len(found), limit)]
 }
 
-func childRank(c *job.Child, of *job.Children) int {
-	if c.ID == of.Child {
+// childRank orders the child that decided the step first, then failed, pending, cancelled and completed children.
+func childRank(child *job.Child, counts *job.Children) int {
+	if child.ID == counts.Child {
 		return -2
 	}
-	return slices.Index([]job.State{job.Pending, job.Cancelled, job.Completed}, c.State) // -1 for a failure
+	return slices.Index([]job.State{job.Pending, job.Cancelled, job.Completed}, child.State) // -1 for a failure
 }
 
 func (r *treeReader) children(ctx context.Context, parent job.ID, step string, offset, limit int) []job.Child {
@@ -180,26 +183,27 @@ func (r *treeReader) visibleJob(ctx context.Context, c *job.Child) *model.Job {
 }
 
 // recordNode returns the node of a run or a deleted job.
-func (r *treeReader) recordNode(ctx context.Context, c *job.Child) *api.TreeNode {
-	n := &api.TreeNode{
+func (r *treeReader) recordNode(ctx context.Context, child *job.Child) *api.TreeNode {
+	node := &api.TreeNode{
 		Kind:       api.TreeJob,
-		Name:       c.Type,
-		ID:         c.ID,
+		Name:       child.Type,
+		ID:         child.ID,
 		Deleted:    true,
-		State:      c.State.String(),
-		Detail:     outcomeDetail(c.Result, c.Error),
-		StartedAt:  c.CreatedAt,
-		FinishedAt: c.FinishedAt,
+		State:      child.State.String(),
+		Detail:     outcomeDetail(child.Result, child.Error),
+		StartedAt:  child.CreatedAt,
+		FinishedAt: child.FinishedAt,
 	}
-	if c.Workflow != "" {
-		n.Kind = api.TreeRun
-		n.Name = c.Workflow
-		if run, err := r.machine.WorkflowRun(ctx, c.ID); r.check(err) {
+
+	if child.Workflow != "" {
+		node.Kind = api.TreeRun
+		node.Name = child.Workflow
+		if run, err := r.machine.WorkflowRun(ctx, child.ID); r.check(err) {
 			r.bytes += run.Msgsize()
-			n.Deleted = false
-			n.State = run.State.String()
-			n.FinishedAt = run.FinishedAt
+			node.Deleted = false
+			node.State = run.State.String()
+			node.FinishedAt = run.FinishedAt
 		}
 	}
-	return n
+	return node
 }

@@ -25,7 +25,7 @@ const (
 
 // jobNode returns the node of a job, with all its steps omitted.
 func jobNode(j *model.Job, now job.Time) *api.TreeNode {
-	n := &api.TreeNode{
+	node := &api.TreeNode{
 		Kind:       api.TreeJob,
 		Name:       j.Type,
 		ID:         j.ID,
@@ -33,31 +33,32 @@ func jobNode(j *model.Job, now job.Time) *api.TreeNode {
 		StartedAt:  j.CreatedAt,
 		FinishedAt: j.FinishedAt,
 	}
-	n.Periods, n.RunTimeMS = backend.SummarizePeriods(backend.AttemptPeriods(j), now)
+	node.Periods, node.RunTimeMS = backend.SummarizePeriods(backend.AttemptPeriods(j), now)
 	if s := j.Steps; s != nil {
-		n.Omitted = s.FinishedCount() + len(s.ChildSteps) + len(s.Waits)
+		node.Omitted = s.FinishedCount() + len(s.ChildSteps) + len(s.Waits)
 	}
+
 	switch {
 	case j.Paused != nil:
-		n.Detail = "paused"
+		node.Detail = "paused"
 	case j.CleaningUp():
-		n.Detail = "cleaning up after cancellation"
+		node.Detail = "cleaning up after cancellation"
 	case j.IsSuspended(): // its steps have the details
 	case j.State == job.Completed:
-		n.Detail = outcomeDetail(j.Result, nil)
+		node.Detail = outcomeDetail(j.Result, nil)
 	case j.State == job.Cancelled && !cleanupTimedOut(j):
-		n.Detail = textutil.Truncate(j.CancelReason, maxDetailBytes)
+		node.Detail = textutil.Truncate(j.CancelReason, maxDetailBytes)
 	case j.HeldOutcome != nil:
-		n.Detail = "held until " + j.HeldUntil.String()
+		node.Detail = "held until " + j.HeldUntil.String()
 	case j.State.Active():
-		n.Detail = "on " + j.Agent
+		node.Detail = "on " + j.Agent
 	default:
-		n.Detail = outcomeDetail(nil, j.Error)
+		node.Detail = outcomeDetail(nil, j.Error)
 		if j.Error != nil {
-			n.FailedStep = j.Error.Step
+			node.FailedStep = j.Error.Step
 		}
 	}
-	return n
+	return node
 }
 
 func outcomeDetail(result job.JSON, f *job.Failure) string {
@@ -97,31 +98,32 @@ func stepState(s *job.Step) string {
 	return stepFailed
 }
 
-func finishedStep(s *job.Step) treeStep {
-	n := &api.TreeNode{
-		Kind:       string(s.Kind),
-		Name:       s.Name,
-		Number:     s.Number,
-		State:      stepState(s),
-		Detail:     outcomeDetail(s.Result, s.Error),
-		StartedAt:  s.StartedAt,
-		FinishedAt: s.At,
+func finishedStep(step *job.Step) treeStep {
+	node := &api.TreeNode{
+		Kind:       string(step.Kind),
+		Name:       step.Name,
+		Number:     step.Number,
+		State:      stepState(step),
+		Detail:     outcomeDetail(step.Result, step.Error),
+		StartedAt:  step.StartedAt,
+		FinishedAt: step.At,
 	}
-	if s.Attempts > 1 {
-		n.Detail = labeled(fmt.Sprint("attempt ", s.Attempts), n.Detail)
+
+	if step.Attempts > 1 {
+		node.Detail = labeled(fmt.Sprint("attempt ", step.Attempts), node.Detail)
 	}
-	if s.Kind == job.StepFunction {
-		n.Periods, n.RunTimeMS = backend.SummarizePeriods([]api.TimelinePeriod{{
-			StartedAt:  s.StartedAt,
-			FinishedAt: s.At,
-			Failed:     s.Error != nil,
-		}}, s.At)
+	if step.Kind == job.StepFunction {
+		node.Periods, node.RunTimeMS = backend.SummarizePeriods([]api.TimelinePeriod{{
+			StartedAt:  step.StartedAt,
+			FinishedAt: step.At,
+			Failed:     step.Error != nil,
+		}}, step.At)
 	}
-	if s.Children != nil {
-		n.Omitted = s.Children.Count
-		n.Detail = childrenDetail(s)
+	if step.Children != nil {
+		node.Omitted = step.Children.Count
+		node.Detail = childrenDetail(step)
 	}
-	return treeStep{n, s.Children}
+	return treeStep{node, step.Children}
 }
 
 func labeled(label, detail string) string {
@@ -143,19 +145,20 @@ func raceDetail(s *job.Step) string {
 }
 
 // childrenDetail counts the children of a step, or shows the result of a race. A child's error is in its own node.
-func childrenDetail(s *job.Step) string {
-	if s.Kind == job.StepRace && s.Number != 0 && s.Error == nil {
-		return raceDetail(s)
+func childrenDetail(step *job.Step) string {
+	if step.Kind == job.StepRace && step.Number != 0 && step.Error == nil {
+		return raceDetail(step)
 	}
+
 	var parts []string
-	c := s.Children
-	if s.Error != nil && c.Child == 0 {
-		parts = append(parts, outcomeDetail(nil, s.Error))
+	counts := step.Children
+	if step.Error != nil && counts.Child == 0 {
+		parts = append(parts, outcomeDetail(nil, step.Error))
 	}
-	if s.Kind != job.StepInvoke && c.Count > 0 {
-		parts = append(parts, fmt.Sprintf("%d of %d completed", c.Completed, c.Count))
-		if c.Failed > 0 {
-			parts = append(parts, fmt.Sprintf("%d failed", c.Failed))
+	if step.Kind != job.StepInvoke && counts.Count > 0 {
+		parts = append(parts, fmt.Sprintf("%d of %d completed", counts.Completed, counts.Count))
+		if counts.Failed > 0 {
+			parts = append(parts, fmt.Sprintf("%d failed", counts.Failed))
 		}
 	}
 	return strings.Join(parts, ", ")
@@ -165,30 +168,31 @@ func childrenDetail(s *job.Step) string {
 func openSteps(j *model.Job) (steps []treeStep) {
 	for i := range j.Steps.ChildSteps {
 		open := &j.Steps.ChildSteps[i]
-		s := finishedStep(new(open.AsStep()))
-		s.State = string(open.State)
+		step := finishedStep(new(open.AsStep()))
+		step.State = string(open.State)
 		if open.State == job.ChildStepWaiting && (open.Blocked != "" || len(open.Waits) > 0) {
-			s.Detail = model.DescribeChildWait(open)
+			step.Detail = model.DescribeChildWait(open)
 			if at := model.ChildStepDeadline(open); at != 0 {
-				s.Detail += " until " + at.String()
+				step.Detail += " until " + at.String()
 			}
 		}
-		steps = append(steps, s)
+		steps = append(steps, step)
 	}
-	for _, w := range j.Steps.Waits {
-		n := &api.TreeNode{
-			Kind:      string(w.Kind()),
-			Name:      w.Step,
+
+	for _, wait := range j.Steps.Waits {
+		node := &api.TreeNode{
+			Kind:      string(wait.Kind()),
+			Name:      wait.Step,
 			State:     stepWaiting,
-			Detail:    model.DescribeWait(w, w.Until.String()),
-			StartedAt: w.StartedAt,
+			Detail:    model.DescribeWait(wait, wait.Until.String()),
+			StartedAt: wait.StartedAt,
 		}
 		if j.State.Terminal() {
-			n.State = stepCancelled
-			n.Detail = ""
-			n.FinishedAt = j.FinishedAt
+			node.State = stepCancelled
+			node.Detail = ""
+			node.FinishedAt = j.FinishedAt
 		}
-		steps = append(steps, treeStep{TreeNode: n})
+		steps = append(steps, treeStep{TreeNode: node})
 	}
 	return steps
 }

@@ -116,12 +116,14 @@ func (h *Handler) limitRoutes() []rest.Route {
 func (h *Handler) listLimits(x *rest.Exchange) (*api.LimitList, error) {
 	prefix, _ := x.Query.String("prefix")
 	maxKeys := int(x.Query.Integer("max_keys", 100, 0, 1000))
+
 	list := api.LimitList{Limits: []api.Limit{}}
-	uses, all, err := h.Scheduler.KeyUsage(x.Context(), x.Namespace, prefix, maxKeys)
-	if err != nil && !errors.Is(err, job.ErrNotLeader) {
-		return nil, err // if there is no leader (ErrNotLeader), continue and list the limits without their usage
+	usages, keyCount, err := h.Scheduler.KeyUsage(x.Context(), x.Namespace, prefix, maxKeys)
+	if err != nil && !errors.Is(err, job.ErrNotLeader) { // without a leader, list the limits without their usage
+		return nil, err
 	}
-	list.OmittedKeyCount = all - len(uses)
+	list.OmittedKeyCount = keyCount - len(usages)
+
 	var declared []*model.Limit
 	size := 0
 	for _, l := range h.Machine.Limits() {
@@ -133,15 +135,16 @@ func (h *Handler) listLimits(x *rest.Exchange) (*api.LimitList, error) {
 	if err := x.ReserveEncodingMemory(size); err != nil {
 		return nil, err
 	}
+
 	for _, l := range declared {
 		view := api.Limit{Limit: *l.Public(), Declared: l.Declared()}
-		if i := slices.IndexFunc(uses, func(u api.KeyUsage) bool { return u.Key == l.Key }); i >= 0 {
-			view.Usage = new(uses[i])
-			uses = slices.Delete(uses, i, i+1)
+		if i := slices.IndexFunc(usages, func(u api.KeyUsage) bool { return u.Key == l.Key }); i >= 0 {
+			view.Usage = new(usages[i])
+			usages = slices.Delete(usages, i, i+1)
 		}
 		list.Limits = append(list.Limits, view)
 	}
-	for _, u := range uses {
+	for _, u := range usages {
 		list.Limits = append(list.Limits, api.Limit{Limit: job.Limit{Namespace: x.Namespace, Key: u.Key}, Usage: &u})
 	}
 	slices.SortFunc(list.Limits, func(a, b api.Limit) int { return strings.Compare(a.Key, b.Key) })
@@ -167,23 +170,25 @@ func (h *Handler) limitView(x *rest.Exchange) (*api.Limit, error) {
 		view.Limit = *l.Public()
 		view.Declared = l.Declared()
 	}
-	uses, _, err := h.Scheduler.KeyUsage(x.Context(), x.Namespace, x.Name, 1000)
+
+	usages, _, err := h.Scheduler.KeyUsage(x.Context(), x.Namespace, x.Name, 1000)
 	if err != nil && !errors.Is(err, job.ErrNotLeader) {
 		return nil, err
 	}
-	if i := slices.IndexFunc(uses, func(u api.KeyUsage) bool { return u.Key == x.Name }); i >= 0 {
-		view.Usage = &uses[i]
+	if i := slices.IndexFunc(usages, func(u api.KeyUsage) bool { return u.Key == x.Name }); i >= 0 {
+		view.Usage = &usages[i]
 	}
+
 	x.SetETagRevision(view.Rev)
 	return view, nil
 }
 
 func (h *Handler) putLimit(x *rest.Exchange, body rest.Body[api.LimitRequest]) (*api.Limit, error) {
-	c, err := decodeLimit(x.Name, x.Precondition, body.RawJSON)
+	cmd, err := decodeLimit(x.Name, x.Precondition, body.RawJSON)
 	if err != nil {
 		return nil, err
 	}
-	return backend.Change(h.Backend, x, c, h.getLimit)
+	return backend.Change(h.Backend, x, cmd, h.getLimit)
 }
 
 // limitFields returns the rest.Fields that decode a request body into l.
@@ -212,13 +217,13 @@ func (h *Handler) revision(x *rest.Exchange) uint64 {
 }
 
 // decodeLimit returns the command that saves a definition.
-func decodeLimit(key string, cond command.Precondition, body rest.RawJSON) (command.Command, error) {
-	c := &command.SetLimit{Limit: model.Limit{Key: key}, Precondition: cond}
-	if err := body.Decode(limitFields(&c.Limit)); err != nil {
+func decodeLimit(key string, precondition command.Precondition, body rest.RawJSON) (command.Command, error) {
+	cmd := &command.SetLimit{Limit: model.Limit{Key: key}, Precondition: precondition}
+	if err := body.Decode(limitFields(&cmd.Limit)); err != nil {
 		return nil, err
 	}
-	if errs := model.ValidateLimit(&c.Limit); len(errs) > 0 {
+	if errs := model.ValidateLimit(&cmd.Limit); len(errs) > 0 {
 		return nil, rest.InvalidFields("invalid_value", errs)
 	}
-	return c, nil
+	return cmd, nil
 }

@@ -18,24 +18,26 @@ func (h *Handler) patchLimit(x *rest.Exchange, body rest.Body[api.LimitRequest])
 	if err := d.Err(); err != nil {
 		return nil, err
 	}
+
 	err := h.Update(x, func() (command.Command, error) {
-		l, ok := h.Machine.Limit(x.Key())
+		limit, ok := h.Machine.Limit(x.Key())
 		if !ok {
-			l = new(model.Limit)
+			limit = new(model.Limit)
 		}
 		current, err := json.Marshal(api.LimitRequest{
-			Description: l.Description,
-			Concurrency: l.Concurrency,
-			Rate:        l.Rate,
-			Weight:      l.Weight,
+			Description: limit.Description,
+			Concurrency: limit.Concurrency,
+			Rate:        limit.Rate,
+			Weight:      limit.Weight,
 		})
 		if err != nil {
 			return nil, err
 		}
+
 		merged := job.JSON(current).MergePatch(job.JSON(body.RawJSON))
-		cond := x.Precondition
-		cond.ExpectedRev = cmp.Or(cond.ExpectedRev, l.Rev)
-		return decodeLimit(x.Name, cond, rest.RawJSON(merged))
+		precondition := x.Precondition
+		precondition.ExpectedRev = cmp.Or(precondition.ExpectedRev, limit.Rev)
+		return decodeLimit(x.Name, precondition, rest.RawJSON(merged))
 	})
 	if err != nil {
 		return nil, err

@@ -40,7 +40,7 @@ func (h *Handler) limitPauseRoutes() []rest.Route {
 	}
 }
 
-func (h *Handler) setLimitPaused(x *rest.Exchange, p backend.PauseRequest) (*api.Limit, error) {
+func (h *Handler) setLimitPaused(x *rest.Exchange, req backend.PauseRequest) (*api.Limit, error) {
 	// A second way to pause a queue would be missing from the queue's state, backlog and alerts.
 	if _, ok := model.QueueOfLimitKey(x.Name); ok {
 		return nil, rest.InvalidFields("invalid_value", []job.FieldError{{
@@ -49,12 +49,12 @@ func (h *Handler) setLimitPaused(x *rest.Exchange, p backend.PauseRequest) (*api
 		}})
 	}
 
-	c := &command.PauseLimit{
+	cmd := &command.PauseLimit{
 		Key:         x.Name,
 		ExpectedRev: x.Precondition.ExpectedRev,
-		Paused:      p.Paused,
-		Reason:      p.Reason,
-		Until:       p.Until,
+		Paused:      req.Paused,
+		Reason:      req.Reason,
+		Until:       req.Until,
 	}
-	return backend.Change(h.Backend, x, c, h.limitView)
+	return backend.Change(h.Backend, x, cmd, h.limitView)
 }

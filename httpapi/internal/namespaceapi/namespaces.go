@@ -75,20 +75,20 @@ func (h *Handler) Resource() rest.Resource {
 	}
 }
 
-func namespaceView(n *fsm.NamespaceInfo) api.Namespace {
-	s := api.Namespace{
-		Namespace: *n.Namespace.Public(),
+func namespaceView(info *fsm.NamespaceInfo) api.Namespace {
+	view := api.Namespace{
+		Namespace: *info.Namespace.Public(),
 		Jobs:      map[job.State]int64{},
-		Schedules: n.Schedules,
-		Types:     n.Types,
-		Agents:    n.Agents,
+		Schedules: info.Schedules,
+		Types:     info.Types,
+		Agents:    info.Agents,
 	}
 	for _, state := range job.States {
-		if count := n.Jobs[state]; count != 0 {
-			s.Jobs[state] = count
+		if count := info.Jobs[state]; count != 0 {
+			view.Jobs[state] = count
 		}
 	}
-	return s
+	return view
 }
 
 func (h *Handler) listNamespaces(x *rest.Exchange) (*api.NamespaceList, error) {
@@ -108,6 +108,7 @@ func (h *Handler) getNamespace(x *rest.Exchange) (*api.Namespace, error) {
 	if err := x.Require(access.View, access.Target{Namespace: x.Name}); err != nil {
 		return nil, err
 	}
+
 	for _, n := range h.Machine.Namespaces() {
 		if n.Name == x.Name {
 			x.SetETagRevision(n.Rev)
@@ -118,15 +119,15 @@ func (h *Handler) getNamespace(x *rest.Exchange) (*api.Namespace, error) {
 }
 
 func (h *Handler) setNamespace(x *rest.Exchange, body rest.Body[api.NamespaceRequest]) (*api.Namespace, error) {
-	c := &command.SetNamespace{Name: x.Name, Precondition: x.Precondition}
+	cmd := &command.SetNamespace{Name: x.Name, Precondition: x.Precondition}
 	if old := h.Machine.Namespace(x.Name); old != nil && !x.BodyWasFetched {
-		c.Description = old.Description // keep the old description unless the body has a new one
+		cmd.Description = old.Description // keep the old description unless the body has a new one
 	}
-	err := body.Decode(rest.Fields{rest.DescriptionField(&c.Description)})
+	err := body.Decode(rest.Fields{rest.DescriptionField(&cmd.Description)})
 	if err != nil {
 		return nil, err
 	}
-	return backend.Change(h.Backend, x, c, h.getNamespace)
+	return backend.Change(h.Backend, x, cmd, h.getNamespace)
 }
 
 func (h *Handler) deleteNamespace(x *rest.Exchange) error {
@@ -152,6 +153,7 @@ func (h *Handler) setNamespaceRetention(x *rest.Exchange, body rest.Body[rest.Re
 	if err != nil {
 		return nil, err
 	}
+
 	selectNamespace(x)
 	return backend.Change(h.Backend, x, &command.SetRetention{Retention: retention, Precondition: x.Precondition}, h.getNamespace)
 }

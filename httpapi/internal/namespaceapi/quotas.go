@@ -57,6 +57,7 @@ func (h *Handler) setQuotas(x *rest.Exchange, body rest.Body[api.QuotaLimits]) (
 	if err := body.Decode(fields); err != nil {
 		return nil, err
 	}
+
 	selectNamespace(x)
 	return backend.Change(h.Backend, x, &command.SetQuotas{Limits: model.QuotaLimits(limits), Precondition: x.Precondition}, h.getQuotas)
 }
@@ -65,11 +66,13 @@ func (h *Handler) getQuotas(x *rest.Exchange) (*api.NamespaceQuotas, error) {
 	if err := x.Require(access.View, access.Target{Namespace: x.Name}); err != nil {
 		return nil, err
 	}
+
 	selectNamespace(x)
 	namespace := x.Namespace
 	if !h.Machine.HasNamespace(namespace) {
 		return nil, fsm.ErrNoNamespace(namespace)
 	}
+
 	rev := h.quotasRevision(x) // before the limits, so that the ETag is never newer than they are
 	x.SetETagRevision(rev)
 	limits := api.QuotaLimits(h.Machine.Quotas(namespace))

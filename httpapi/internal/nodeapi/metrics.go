@@ -20,8 +20,8 @@ const maxConcurrentScrapes = 4
 
 // namespacedLabels maps each metric whose series belong to namespaces to the label that holds a
 // model.Key. A series with a nonempty "namespace" label also belongs to a namespace. Every other
-// series describes the node or the cluster. That includes the metrics by job
-// type, which add up all namespaces.
+// series describes the node or the cluster. That includes the metrics by job type, which add up all
+// namespaces.
 var namespacedLabels = map[string]string{
 	"orrery_queue_backlog":                          "queue",
 	"orrery_scheduler_queue_jobs":                   "queue",
@@ -34,26 +34,31 @@ const overflowLabel = "_other"
 func (h *Handler) newMetricsHandler() func(*rest.Exchange) error {
 	everything := promhttp.HandlerFor(h.MetricsGatherer, promhttp.HandlerOpts{MaxRequestsInFlight: maxConcurrentScrapes})
 	filteredScrapes := make(chan struct{}, maxConcurrentScrapes)
+
 	return func(x *rest.Exchange) error {
-		p := x.Principal
+		principal := x.Principal
 		switch {
-		case p.Can(access.Metrics, access.Cluster()):
+		case principal.Can(access.Metrics, access.Cluster()):
 			everything.ServeHTTP(x, x.Request)
 			return nil
-		case !p.CanInAnyNamespace(access.Metrics):
-			return p.Denied(access.Metrics, access.Target{})
+		case !principal.CanInAnyNamespace(access.Metrics):
+			return principal.Denied(access.Metrics, access.Target{})
 		}
+
 		select {
 		case filteredScrapes <- struct{}{}:
 			defer func() { <-filteredScrapes }()
 		default:
-			return job.Errorf(job.Unavailable, "too_many_scrapes", "this node is already serving %d requests for metrics", maxConcurrentScrapes).WithHint("retry in a second")
+			return job.Errorf(job.Unavailable, "too_many_scrapes", "this node is already serving %d requests for metrics",
+				maxConcurrentScrapes).
+				WithHint("retry in a second")
 		}
+
 		families, err := h.MetricsGatherer.Gather()
 		if err != nil {
 			return err
 		}
-		visible := prometheus.GathererFunc(func() ([]*dto.MetricFamily, error) { return visibleSeries(families, p), nil })
+		visible := prometheus.GathererFunc(func() ([]*dto.MetricFamily, error) { return visibleSeries(families, principal), nil })
 		promhttp.HandlerFor(visible, promhttp.HandlerOpts{}).ServeHTTP(x, x.Request)
 		return nil
 	}

@@ -103,13 +103,13 @@ func (h *Handler) Resource() rest.Resource {
 				}, rest.NotModifiedResponse()},
 				CurlExample: `$ORRERY/openapi.json`,
 				Handler: rest.Raw(func(x *rest.Exchange) error {
-					b, err := h.OpenAPIDocument()
+					document, err := h.OpenAPIDocument()
 					if err != nil {
 						return err
 					}
-					if !x.Write304IfETagMatches(b) {
+					if !x.Write304IfETagMatches(document) {
 						x.Header().Set("Content-Type", rest.MediaJSON)
-						_, _ = x.Write(b)
+						_, _ = x.Write(document)
 					}
 					return nil
 				}),
@@ -142,29 +142,35 @@ func (h *Handler) serveReadiness(x *rest.Exchange) (*api.Health, error) {
 	if h.Server.Closed() {
 		return nil, job.ErrClosed
 	}
-	st := h.Node.Status()
+
+	status := h.Node.Status()
 	switch {
-	case st.StallCause != "":
-		return nil, job.Errorf(job.Unavailable, "write_path_stuck", "the write path of this node is stuck: %s", st.StallCause).
+	case status.StallCause != "":
+		return nil, job.Errorf(job.Unavailable, "write_path_stuck", "the write path of this node is stuck: %s", status.StallCause).
 			WithHint("use another node, and restart this node if it does not recover; to find the cause, see the goroutine stack traces in its log")
-	case st.SnapshotProgress != nil, st.Leader == "" && st.AwaitingLostDatabase, st.Leader == "" && st.ClusterID == "":
-		return nil, h.noDatabaseError(&st)
-	case st.Leader == "":
+	case status.SnapshotProgress != nil, status.Leader == "" && status.AwaitingLostDatabase, status.Leader == "" && status.ClusterID == "":
+		return nil, h.noDatabaseError(&status)
+	case status.Leader == "":
 		return nil, job.ErrNotLeader
-	case st.JoinPendingReason != "":
-		return nil, job.Errorf(job.Unavailable, "node_joining", "this node has not finished joining the cluster: %s", st.JoinPendingReason).
+	case status.JoinPendingReason != "":
+		return nil, job.Errorf(job.Unavailable, "node_joining", "this node has not finished joining the cluster: %s",
+			status.JoinPendingReason).
 			WithHint("do not stop another node yet; %s shows the progress", job.ActionShowCluster.Action().AsCommand())
 	case h.Draining():
-		return nil, job.Errorf(job.Unavailable, "draining", "this node is being drained").WithHint("use another node, or stop the drain with `orrery cluster drain %s --off`", st.ID)
+		return nil, job.Errorf(job.Unavailable, "draining", "this node is being drained").
+			WithHint("use another node, or stop the drain with `orrery cluster drain %s --off`", status.ID)
 	}
 	if err := h.checkWritable(); err != nil {
 		return nil, err
 	}
+
 	ctx, cancel := context.WithTimeout(x.Context(), readinessCatchUpTimeout)
 	defer cancel()
 	if _, err := h.Node.ReadIndex(ctx); err != nil {
 		if errors.Is(err, context.DeadlineExceeded) && x.Context().Err() == nil {
-			return nil, job.Errorf(job.Unavailable, "node_lagging", "this node could not catch up with the leader within %s; its applied log index is %d", readinessCatchUpTimeout, st.AppliedIndex).
+			return nil, job.Errorf(job.Unavailable, "node_lagging",
+				"this node could not catch up with the leader within %s; its applied log index is %d",
+				readinessCatchUpTimeout, status.AppliedIndex).
 				WithHint("use another node until this node has caught up")
 		}
 		return nil, err
@@ -198,27 +204,29 @@ func (h *Handler) checkHasDatabase() error {
 	if h.BootstrapStatus == nil || h.Machine.ClusterID() != "" {
 		return nil // the node is standalone, or it has already joined a cluster
 	}
-	st := h.Node.Status()
-	if st.ClusterID != "" {
+	status := h.Node.Status()
+	if status.ClusterID != "" {
 		return nil
 	}
-	return h.noDatabaseError(&st)
+	return h.noDatabaseError(&status)
 }
 
 // noDatabaseError returns an error that explains why this node has no database yet.
-func (h *Handler) noDatabaseError(st *cluster.Status) error {
+func (h *Handler) noDatabaseError(status *cluster.Status) error {
 	switch {
-	case st.SnapshotProgress != nil:
-		return job.Errorf(job.Unavailable, "receiving_database", "this node is receiving a copy of the database: %s", formatInstallProgress(st.SnapshotProgress)).
+	case status.SnapshotProgress != nil:
+		return job.Errorf(job.Unavailable, "receiving_database", "this node is receiving a copy of the database: %s",
+			formatInstallProgress(status.SnapshotProgress)).
 			WithHint("use another node until the transfer finishes")
-	case st.AwaitingLostDatabase:
+	case status.AwaitingLostDatabase:
 		return job.Errorf(job.Unavailable, "database_lost", "this node has lost its database and is waiting for a copy from the leader").
 			WithHint(remedy.AwaitingDatabaseAdvice)
-	case st.JoinRejection != "":
-		return job.Errorf(job.Unavailable, "no_cluster", "this node has not joined a cluster yet: %s", st.JoinRejection).
+	case status.JoinRejection != "":
+		return job.Errorf(job.Unavailable, "no_cluster", "this node has not joined a cluster yet: %s", status.JoinRejection).
 			WithHint("resolve the problem on that node or its cluster; this node keeps trying to join")
 	}
-	return job.Errorf(job.Unavailable, "no_cluster", "this node has not joined a cluster yet: %s", cmp.Or(h.bootstrapMessage(), "waiting for the other nodes")).
+	return job.Errorf(job.Unavailable, "no_cluster", "this node has not joined a cluster yet: %s",
+		cmp.Or(h.bootstrapMessage(), "waiting for the other nodes")).
 		WithHint("start the other nodes, and see this node's log for details")
 }
 
@@ -232,9 +240,10 @@ func (h *Handler) bootstrapMessage() string {
 }
 
 // formatInstallProgress formats the progress of a snapshot transfer for display.
-func formatInstallProgress(in *api.SnapshotProgress) string {
-	if in.Size <= 0 {
-		return textutil.FormatBytes(in.Bytes)
+func formatInstallProgress(progress *api.SnapshotProgress) string {
+	if progress.Size <= 0 {
+		return textutil.FormatBytes(progress.Bytes)
 	}
-	return fmt.Sprintf("%s of %s (%d %%)", textutil.FormatBytes(in.Bytes), textutil.FormatBytes(in.Size), 100*in.Bytes/in.Size)
+	return fmt.Sprintf("%s of %s (%d %%)",
+		textutil.FormatBytes(progress.Bytes), textutil.FormatBytes(progress.Size), 100*progress.Bytes/progress.Size)
 }

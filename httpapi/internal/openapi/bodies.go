@@ -12,18 +12,19 @@ import (
 )
 
 func buildRequestBody(reg huma.Registry, rt *rest.Route) *huma.RequestBody {
-	s := reg.Schema(rt.RequestBodyType, true, "")
-	normalize(s)
+	schema := reg.Schema(rt.RequestBodyType, true, "")
+	normalize(schema)
+
 	body := &huma.RequestBody{Required: !rt.BodyOptional, Content: map[string]*huma.MediaType{}}
 	for _, media := range rt.RequestMediaTypes {
 		switch {
 		case media == rest.MediaJSON, media == rest.MediaMergePatch:
-			body.Content[media] = &huma.MediaType{Schema: s}
-		case media == rest.MediaNDJSON && s.Items != nil:
+			body.Content[media] = &huma.MediaType{Schema: schema}
+		case media == rest.MediaNDJSON && schema.Items != nil:
 			// With the schema of a line, a generated client could send a single item as JSON.
 			body.Content[media] = opaqueContent(media, "One item of the JSON array per line.")
 		default:
-			body.Content[media] = opaqueContent(media, s.Description)
+			body.Content[media] = opaqueContent(media, schema.Description)
 		}
 	}
 	return body
@@ -33,18 +34,19 @@ func buildRequestBody(reg huma.Registry, rt *rest.Route) *huma.RequestBody {
 // only in the description. Generators return the union of all listed formats, and no field of such a
 // union is accessible.
 func buildResponse(reg huma.Registry, spec rest.ResponseSpec) *huma.Response {
-	r := &huma.Response{Description: spec.Doc, Content: map[string]*huma.MediaType{}}
+	response := &huma.Response{Description: spec.Doc, Content: map[string]*huma.MediaType{}}
 	if spec.JSONBodyType == nil {
 		for media, doc := range spec.DocsByMediaType {
-			r.Content[media] = opaqueContent(media, doc)
+			response.Content[media] = opaqueContent(media, doc)
 		}
-		return r
+		return response
 	}
-	r.Content[rest.MediaJSON] = &huma.MediaType{Schema: responseSchema(reg, spec.JSONBodyType)}
+
+	response.Content[rest.MediaJSON] = &huma.MediaType{Schema: responseSchema(reg, spec.JSONBodyType)}
 	for _, media := range slices.Sorted(maps.Keys(spec.DocsByMediaType)) {
-		r.Description += fmt.Sprintf(" With `Accept: %s`: %s", media, spec.DocsByMediaType[media])
+		response.Description += fmt.Sprintf(" With `Accept: %s`: %s", media, spec.DocsByMediaType[media])
 	}
-	return r
+	return response
 }
 
 func responseSchema(reg huma.Registry, t reflect.Type) *huma.Schema {
@@ -69,9 +71,14 @@ func responseHeaders(rt *rest.Route) map[string]*huma.Header {
 	if rt.Tag == "node" {
 		return nil
 	}
+
 	headers := map[string]*huma.Header{
-		"Orrery-Index": {Description: "The response reflects all writes up to at least this log index.", Schema: &huma.Schema{Type: huma.TypeInteger, Format: "int64"}},
+		"Orrery-Index": {
+			Description: "The response reflects all writes up to at least this log index.",
+			Schema:      &huma.Schema{Type: huma.TypeInteger, Format: "int64"},
+		},
 	}
+
 	add := func(applies bool, name, schemaType, description string) {
 		if applies {
 			headers[name] = &huma.Header{Description: description, Schema: &huma.Schema{Type: schemaType}}

@@ -46,6 +46,7 @@ func Build(version string, resources []rest.Resource) ([]byte, error) {
 		Servers:  []*huma.Server{{URL: "/"}},
 		Security: []map[string][]string{{"token": {}}, {}},
 	}
+
 	var patches []*huma.Schema
 	for _, res := range resources {
 		doc.Tags = append(doc.Tags, &huma.Tag{Name: res.Tag, Description: res.Doc})
@@ -57,6 +58,7 @@ func Build(version string, resources []rest.Resource) ([]byte, error) {
 			}
 		}
 	}
+
 	schemas := components(reg.Map())
 	describeFields(reg)
 	// The stored schema is raw JSON in Go. It needs the request's type, so that a client can PUT it back.
@@ -67,17 +69,22 @@ func Build(version string, resources []rest.Resource) ([]byte, error) {
 	for _, s := range schemas {
 		normalize(s)
 	}
-	var b bytes.Buffer
-	b.Grow(1 << 20) // about the size of the document
-	err := writeIndented(&b, "", incrementalJSONObject{
-		"openapi": doc.OpenAPI, "info": doc.Info, "servers": doc.Servers, "security": doc.Security, "tags": doc.Tags,
+
+	var buf bytes.Buffer
+	buf.Grow(1 << 20) // about the size of the document
+	err := writeIndented(&buf, "", incrementalJSONObject{
+		"openapi":    doc.OpenAPI,
+		"info":       doc.Info,
+		"servers":    doc.Servers,
+		"security":   doc.Security,
+		"tags":       doc.Tags,
 		"paths":      objectOf(doc.Paths),
 		"components": incrementalJSONObject{"schemas": objectOf(schemas), "securitySchemes": doc.Components.SecuritySchemes},
 	})
 	if err != nil {
 		return nil, fmt.Errorf("encode the OpenAPI document: %w", err)
 	}
-	return append(b.Bytes(), '\n'), nil
+	return append(buf.Bytes(), '\n'), nil
 }
 
 // An incrementalJSONObject is a JSON object that writeIndented encodes one member at a time, to save memory. If
@@ -93,66 +100,71 @@ func objectOf[T any](m map[string]T) incrementalJSONObject {
 	return o
 }
 
-// writeIndented writes the same text as json.MarshalIndent(v, prefix, " ").
-func writeIndented(b *bytes.Buffer, prefix string, v any) error {
-	o, ok := v.(incrementalJSONObject)
-	if !ok || len(o) == 0 {
+// writeIndented writes the same text as json.MarshalIndent(value, prefix, " ").
+func writeIndented(buf *bytes.Buffer, prefix string, value any) error {
+	object, ok := value.(incrementalJSONObject)
+	if !ok || len(object) == 0 {
 		memory.CollectSmallHeap()
-		text, err := json.Marshal(v)
+		text, err := json.Marshal(value)
 		if err != nil {
 			return err
 		}
-		return json.Indent(b, text, prefix, " ")
+		return json.Indent(buf, text, prefix, " ")
 	}
+
 	separator := "{"
-	for _, name := range slices.Sorted(maps.Keys(o)) {
-		fmt.Fprintf(b, "%s\n%s %q: ", separator, prefix, name)
-		if err := writeIndented(b, prefix+" ", o[name]); err != nil {
+	for _, name := range slices.Sorted(maps.Keys(object)) {
+		fmt.Fprintf(buf, "%s\n%s %q: ", separator, prefix, name)
+		if err := writeIndented(buf, prefix+" ", object[name]); err != nil {
 			return err
 		}
 		separator = ","
 	}
-	fmt.Fprintf(b, "\n%s}", prefix)
+	fmt.Fprintf(buf, "\n%s}", prefix)
 	return nil
 }
 
 // buildOperation returns the OpenAPI operation for a route, and adds the schemas of its bodies to reg.
-func buildOperation(reg huma.Registry, rt *rest.Route) *huma.Operation {
+func buildOperation(reg huma.Registry, route *rest.Route) *huma.Operation {
 	op := &huma.Operation{
-		Method:      rt.Method,
-		Path:        rt.Path,
-		OperationID: rt.OperationID,
-		Summary:     rt.Summary,
-		Description: rt.Description,
-		Tags:        []string{rt.Tag},
+		Method:      route.Method,
+		Path:        route.Path,
+		OperationID: route.OperationID,
+		Summary:     route.Summary,
+		Description: route.Description,
+		Tags:        []string{route.Tag},
 		Responses:   map[string]*huma.Response{},
 		Extensions:  map[string]any{},
 	}
-	if rt.CurlExample != "" {
-		op.Extensions["x-curl"] = rt.CurlExample
+
+	if route.CurlExample != "" {
+		op.Extensions["x-curl"] = route.CurlExample
 	}
-	op.Extensions["x-permission"] = rt.Permission.String()
-	if rt.Permission == access.Public {
+	op.Extensions["x-permission"] = route.Permission.String()
+	if route.Permission == access.Public {
 		op.Security = []map[string][]string{{}}
 	}
-	for _, name := range rt.PathParamNames() {
+
+	for _, name := range route.PathParamNames() {
 		s := &huma.Schema{Type: huma.TypeString}
-		if rt.IsNumericID(name) {
+		if route.IsNumericID(name) {
 			s = idSchema()
 		}
 		op.Parameters = append(op.Parameters, &huma.Param{Name: name, In: "path", Required: true, Schema: s})
 	}
-	for _, p := range rt.Params {
+	for _, p := range route.Params {
 		op.Parameters = append(op.Parameters, buildParameter(&p))
 	}
-	if rt.RequestBodyType != nil {
-		op.RequestBody = buildRequestBody(reg, rt)
+
+	if route.RequestBodyType != nil {
+		op.RequestBody = buildRequestBody(reg, route)
 	}
-	for _, resp := range rt.SuccessResponses {
+	for _, resp := range route.SuccessResponses {
 		r := buildResponse(reg, resp)
-		r.Headers = responseHeaders(rt)
+		r.Headers = responseHeaders(route)
 		op.Responses[strconv.Itoa(resp.Status)] = r
 	}
+
 	problem := responseSchema(reg, reflect.TypeFor[api.Problem]())
 	addErrorResponse := func(key, text string) {
 		op.Responses[key] = &huma.Response{
@@ -161,7 +173,7 @@ func buildOperation(reg huma.Registry, rt *rest.Route) *huma.Operation {
 		}
 	}
 	addErrorResponse("default", "An error occurred.")
-	for _, status := range allErrorStatuses(rt) {
+	for _, status := range allErrorStatuses(route) {
 		addErrorResponse(strconv.Itoa(status), cmp.Or(errorDescriptions[status], http.StatusText(status)))
 	}
 	return op
@@ -170,12 +182,13 @@ func buildOperation(reg huma.Registry, rt *rest.Route) *huma.Operation {
 // allErrorStatuses returns the error statuses of a route. It combines rt.ErrorStatuses with the
 // statuses that follow from the route's other properties, such as its permission and parameters.
 func allErrorStatuses(rt *rest.Route) []int {
-	all := append([]int{http.StatusBadRequest, http.StatusForbidden, http.StatusTooManyRequests}, rt.ErrorStatuses...)
+	result := append([]int{http.StatusBadRequest, http.StatusForbidden, http.StatusTooManyRequests}, rt.ErrorStatuses...)
 	add := func(applies bool, statuses ...int) {
 		if applies {
-			all = append(all, statuses...)
+			result = append(result, statuses...)
 		}
 	}
+
 	needsToken := rt.Permission != access.Public
 	hasResponseBody := rt.SuccessResponses[0].JSONBodyType != nil || len(rt.SuccessResponses[0].DocsByMediaType) > 0
 	add(needsToken, http.StatusUnauthorized)
@@ -186,7 +199,7 @@ func allErrorStatuses(rt *rest.Route) []int {
 	add(rt.RequestBodyType != nil, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType)
 	add(rt.HasParam(rest.RequestIDHeader), http.StatusUnprocessableEntity, http.StatusGatewayTimeout)
 	add(!rt.ServedWithoutCluster, http.StatusServiceUnavailable)
-	return all
+	return result
 }
 
 // errorDescriptions documents the error statuses.
@@ -209,52 +222,55 @@ var errorDescriptions = map[int]string{
 }
 
 func buildParameter(p *rest.Param) *huma.Param {
-	d := &huma.Param{
+	param := &huma.Param{
 		Name:        p.Name,
 		In:          cmp.Or(p.In, "query"),
 		Description: p.Doc,
 		Example:     p.Example,
 		Required:    p.Required,
 	}
-	s := &huma.Schema{Type: huma.TypeString, Default: p.DefaultValue}
+
+	schema := &huma.Schema{Type: huma.TypeString, Default: p.DefaultValue}
 	switch p.Kind {
 	case "integer":
-		s.Type = huma.TypeInteger
-		s.Format = "int64"
+		schema.Type = huma.TypeInteger
+		schema.Format = "int64"
 	case "boolean":
-		s.Type = huma.TypeBoolean
+		schema.Type = huma.TypeBoolean
 		if !p.NoDefault {
-			s.Default = cmp.Or(s.Default, any(false))
+			schema.Default = cmp.Or(schema.Default, any(false))
 		}
 	case "list":
-		s.Type = huma.TypeArray
-		s.Items = &huma.Schema{Type: huma.TypeString}
+		schema.Type = huma.TypeArray
+		schema.Items = &huma.Schema{Type: huma.TypeString}
 		if p.NumericIDs {
-			s.Items = idSchema()
+			schema.Items = idSchema()
 		}
-		d.Style = "form"
-		d.Explode = new(false)
+		param.Style = "form"
+		param.Explode = new(false)
 		if p.Example != nil {
-			d.Example = strings.Split(fmt.Sprint(p.Example), ",")
+			param.Example = strings.Split(fmt.Sprint(p.Example), ",")
 		}
 	}
+
 	if prefix, ok := strings.CutSuffix(p.Name, ".*"); ok {
 		// Document a parameter such as meta.* as an object. Clients send each field of the object
 		// as a separate parameter, either meta[env]=prod or meta.env=prod.
-		d.Name = prefix
-		d.Style = "deepObject"
-		d.Explode = new(true)
-		s = rest.LabelsSchema{}.Schema(nil)
+		param.Name = prefix
+		param.Style = "deepObject"
+		param.Explode = new(true)
+		schema = rest.LabelsSchema{}.Schema(nil)
 	}
+
 	for _, v := range p.Enum {
-		if s.Items != nil {
-			s.Items.Enum = append(s.Items.Enum, v)
+		if schema.Items != nil {
+			schema.Items.Enum = append(schema.Items.Enum, v)
 		} else {
-			s.Enum = append(s.Enum, v)
+			schema.Enum = append(schema.Enum, v)
 		}
 	}
-	d.Schema = s
-	return d
+	param.Schema = schema
+	return param
 }
 
 func idSchema() *huma.Schema {

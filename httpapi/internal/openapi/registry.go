@@ -47,6 +47,7 @@ func newSchemaRegistry(resources []rest.Resource) huma.Registry {
 	} {
 		reg.RegisterTypeAlias(from, to)
 	}
+
 	registerEnum[job.AgentStatus](reg)
 	registerEnum[job.BatchState](reg)
 	registerEnum[job.BulkAction](reg)
@@ -61,6 +62,7 @@ func newSchemaRegistry(resources []rest.Resource) huma.Registry {
 	registerEnum[job.State](reg)
 	registerEnum[job.TickAction](reg)
 	registerEnum[job.WhenFull](reg)
+
 	for _, r := range resources {
 		for from, to := range r.SchemaAliases {
 			reg.RegisterTypeAlias(from, to)
@@ -105,6 +107,7 @@ func describeFields(reg huma.Registry) {
 	for name, s := range reg.Map() {
 		describeStruct(s, reg.TypeFromRef(schemaPrefix+name))
 	}
+
 	// A template shares its Go fields with a job, but some of them mean something else.
 	template := reg.Map()["Template"]
 	for _, f := range api.SubmissionFields() {

@@ -17,14 +17,14 @@ type components map[string]*huma.Schema
 
 // children returns the schemas that s contains. It does not follow a reference.
 func children(s *huma.Schema) []*huma.Schema {
-	all := slices.AppendSeq(slices.Clone(s.OneOf), maps.Values(s.Properties))
+	nested := slices.AppendSeq(slices.Clone(s.OneOf), maps.Values(s.Properties))
 	if s.Items != nil {
-		all = append(all, s.Items)
+		nested = append(nested, s.Items)
 	}
 	if values, ok := s.AdditionalProperties.(*huma.Schema); ok {
-		all = append(all, values)
+		nested = append(nested, values)
 	}
-	return all
+	return nested
 }
 
 // allowNewFields permits additional properties in the named schemas that a response refers to,
@@ -49,6 +49,7 @@ func (c components) mergePatch(s *huma.Schema) *huma.Schema {
 	patch := *s
 	patch.Required = nil
 	patch.Default = nil
+
 	if s.Ref != "" {
 		patch.Ref += "Patch"
 		c[path.Base(patch.Ref)] = c.mergePatch(c[path.Base(s.Ref)])
@@ -59,6 +60,7 @@ func (c components) mergePatch(s *huma.Schema) *huma.Schema {
 	if len(s.Properties) == 0 {
 		return &patch
 	}
+
 	patch.AdditionalProperties = false
 	patch.Properties = map[string]*huma.Schema{}
 	for name, field := range s.Properties {
@@ -77,6 +79,7 @@ func orNull(s *huma.Schema) *huma.Schema {
 	if s.Type == "" && s.Ref == "" && s.OneOf == nil {
 		return s // any JSON value
 	}
+
 	value := *s
 	value.Description = ""
 	value.Nullable = false
@@ -100,12 +103,13 @@ func normalize(s *huma.Schema) {
 //
 // The schema's "default" keyword is deliberately not used. Client generators assume that a field
 // with that keyword is always present, so they would make the field required in requests.
-func appendDefaultToDescription(text string, def any) string {
-	if def == nil {
+func appendDefaultToDescription(text string, defaultValue any) string {
+	if defaultValue == nil {
 		return text
 	}
-	formatted := fmt.Sprint(reflect.Indirect(reflect.ValueOf(def)))
-	if s, ok := def.(string); ok {
+
+	formatted := fmt.Sprint(reflect.Indirect(reflect.ValueOf(defaultValue)))
+	if s, ok := defaultValue.(string); ok {
 		formatted = strconv.Quote(s)
 	}
 	return strings.TrimSpace(text + " Defaults to " + formatted + ".")

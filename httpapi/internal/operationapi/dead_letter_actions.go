@@ -40,7 +40,7 @@ func (r *deadLetterRequest) selectsAfter(id, last job.ID) bool {
 }
 
 // admitEdit checks that the request's new payload or queue is acceptable for j.
-func (r *deadLetterRequest) admitEdit(edit *admission.EditAdmitter, j *model.Job) error {
+func (r *deadLetterRequest) admitEdit(admitter *admission.EditAdmitter, j *model.Job) error {
 	if j.Owned() || j.UnvalidatedInput || !model.MayChangeKeys(&r.change) {
 		return nil
 	}
@@ -49,7 +49,7 @@ func (r *deadLetterRequest) admitEdit(edit *admission.EditAdmitter, j *model.Job
 			return err
 		}
 	}
-	return submission.AdmitEdit(edit, j)
+	return submission.AdmitEdit(admitter, j)
 }
 
 // MaxDeadLetterIDsPerRequest is the maximum number of job IDs in a retry or purge request.
@@ -62,6 +62,7 @@ func (h *Handler) readDeadLetterRequest(x *rest.Exchange, action job.BulkAction)
 	if err := x.Query.Err(); err != nil {
 		return nil, err
 	}
+
 	now := h.Machine.Now()
 	payloadSize := 0
 	fields := rest.Fields{
@@ -76,6 +77,7 @@ func (h *Handler) readDeadLetterRequest(x *rest.Exchange, action job.BulkAction)
 			request.filter = jobapi.DecodeFilter(d, p, value, now)
 		}),
 	}
+
 	if action == job.BulkRetry {
 		fields = append(fields, rest.FuncField("payload", func(d *rest.Decoder, _ rest.FieldPath, value []byte) {
 			payloadSize = len(value)
@@ -88,6 +90,7 @@ func (h *Handler) readDeadLetterRequest(x *rest.Exchange, action job.BulkAction)
 			}
 		}), rest.NameField("queue", &request.change.Queue))
 	}
+
 	err := x.DecodeBody(append(fields, dryRunField(&request.dryRun)))
 	request.filter.Namespace = x.Namespace
 	switch {
@@ -96,7 +99,8 @@ func (h *Handler) readDeadLetterRequest(x *rest.Exchange, action job.BulkAction)
 	case payloadSize > job.MaxPayloadBytes:
 		return nil, rest.PayloadTooLarge("/payload", payloadSize)
 	case request.hasIDs == request.hasFilter:
-		return nil, rest.InvalidField("invalid_value", "", `specify exactly one of ids and filter; use {"filter":{}} to select all dead letters`)
+		return nil, rest.InvalidField("invalid_value", "",
+			`specify exactly one of ids and filter; use {"filter":{}} to select all dead letters`)
 	case request.hasFilter && !restrictToDeadLetters(&request.filter):
 		return nil, rest.InvalidField("invalid_value", "/filter/state", "must be failed or timed_out, which are the only dead-letter states")
 	}
@@ -124,6 +128,7 @@ func (h *Handler) updateDeadLetters(x *rest.Exchange, request *deadLetterRequest
 	if err := h.CatchUpOnce(x); err != nil {
 		return err
 	}
+
 	result := &api.DeadLetterResult{DryRun: request.dryRun, IDs: []job.ID{}}
 	ids, err := h.selectDeadLetters(x.Context(), request, result)
 	if request.dryRun {
@@ -131,8 +136,10 @@ func (h *Handler) updateDeadLetters(x *rest.Exchange, request *deadLetterRequest
 	} else {
 		err = h.proposeChunks(x, request, ids, err, result)
 	}
+
 	if e, ok := errors.AsType[*job.Error](err); ok && e.Kind == job.Overloaded && result.Changed > 0 {
-		return job.Errorf(e.Kind, e.Code, "the request stopped after only %s changed: %s", textutil.FormatCount(result.Changed, "job"), e.Message)
+		return job.Errorf(e.Kind, e.Code, "the request stopped after only %s changed: %s",
+			textutil.FormatCount(result.Changed, "job"), e.Message)
 	}
 	if err != nil {
 		return err
@@ -161,11 +168,13 @@ func (h *Handler) serveDeadLetterAction(x *rest.Exchange, action job.BulkAction)
 	if !request.hasFilter || request.dryRun {
 		return h.updateDeadLetters(x, request)
 	}
-	c := &command.StartOperation{Action: action, JobChange: request.change}
-	if err := h.countJobs(x, c, &request.filter); err != nil {
+
+	cmd := &command.StartOperation{Action: action, JobChange: request.change}
+	if err := h.countJobs(x, cmd, &request.filter); err != nil {
 		return err
 	}
-	inline := !c.TotalIsLowerBound && c.MatchedJobCount <= MaxInlineDeadLetters
+
+	inline := !cmd.TotalIsLowerBound && cmd.MatchedJobCount <= MaxInlineDeadLetters
 	first, resent, err := h.RecordedResult(x, 0)
 	if err != nil {
 		return err
@@ -176,24 +185,32 @@ func (h *Handler) serveDeadLetterAction(x *rest.Exchange, action job.BulkAction)
 	if inline {
 		return h.updateDeadLetters(x, request)
 	}
-	o, err := h.proposeOperation(x, c)
+
+	operation, err := h.proposeOperation(x, cmd)
 	if err != nil {
 		return err
 	}
-	return x.WriteJSON(http.StatusAccepted, &api.DeadLetterResult{Matched: o.Total, IDs: []job.ID{}, Operation: o})
+	return x.WriteJSON(http.StatusAccepted, &api.DeadLetterResult{
+		Matched:   operation.Total,
+		IDs:       []job.ID{},
+		Operation: operation,
+	})
 }
 
 // proposeChunks proposes a command for each chunk of the selected IDs, and adds the outcomes to result.
 //
 // Each chunk is a part of the request, and a final, empty chunk marks the request as complete. A resent
 // request therefore gets the recorded chunks, whichever jobs it has selected, and continues after their last job.
-func (h *Handler) proposeChunks(x *rest.Exchange, request *deadLetterRequest, ids []job.ID, rejection error, result *api.DeadLetterResult) error {
+func (h *Handler) proposeChunks(x *rest.Exchange, request *deadLetterRequest, ids []job.ID, rejection error,
+	result *api.DeadLetterResult,
+) error {
 	for part := uint32(0); ; part++ {
 		chunk := ids[:min(len(ids), MaxDeadLettersPerCommand)]
 		chunk = chunk[:h.Machine.JobsFittingInCommand(chunk, len(request.change.Payload), rest.MaxPageBytes)]
 		if len(chunk) == 0 && x.Request.Header.Get(rest.RequestIDHeader) == "" {
 			return rejection
 		}
+
 		x.Header().Del(rest.ReplayedRequestHeader) // only the last part shows that the whole request is a replay
 		res, err := h.ProposeChecked(x, part, request.command(chunk), rejection)
 		if res.Replayed {
@@ -202,10 +219,12 @@ func (h *Handler) proposeChunks(x *rest.Exchange, request *deadLetterRequest, id
 		if err != nil || len(chunk) == 0 {
 			return err
 		}
+
 		addChunk(result, chunk, res.AffectedCount)
 		if request.action == job.BulkRetry {
 			result.AwaitingTurn += h.countAwaitingTurn(x.Context(), chunk)
 		}
+
 		last := chunk[len(chunk)-1]
 		for len(ids) > 0 && !request.selectsAfter(ids[0], last) {
 			ids = ids[1:]
@@ -230,36 +249,40 @@ func addChunk(result *api.DeadLetterResult, ids []job.ID, changed int) {
 
 // selectDeadLetters returns the IDs of the dead letters that the request selects. It fails if the
 // request's edit is invalid for any of them, so that such a request changes nothing.
-func (h *Handler) selectDeadLetters(ctx context.Context, r *deadLetterRequest, result *api.DeadLetterResult) (ids []job.ID, _ error) {
-	edit := h.Admitter.NewEditAdmitter(&r.change)
+func (h *Handler) selectDeadLetters(ctx context.Context, request *deadLetterRequest,
+	result *api.DeadLetterResult,
+) (ids []job.ID, _ error) {
+	admitter := h.Admitter.NewEditAdmitter(&request.change)
 	add := func(j *model.Job) error {
-		if r.dryRun && r.action == job.BulkRetry && j.Owned() {
+		if request.dryRun && request.action == job.BulkRetry && j.Owned() {
 			result.Owned++
 			return nil
 		}
-		if r.action == job.BulkRetry && len(result.NeedStep) < MaxIDsInResponse && h.needsStep(ctx, j) {
+		if request.action == job.BulkRetry && len(result.NeedStep) < MaxIDsInResponse && h.needsStep(ctx, j) {
 			result.NeedStep = append(result.NeedStep, j.ID)
 		}
 		ids = append(ids, j.ID)
-		return r.admitEdit(edit, j)
+		return request.admitEdit(admitter, j)
 	}
-	for _, id := range slices.Compact(slices.Sorted(slices.Values(r.jobIDs))) {
+
+	for _, id := range slices.Compact(slices.Sorted(slices.Values(request.jobIDs))) {
 		j, err := h.Machine.Job(ctx, id)
-		if err == nil && j.State.DeadLetter() && j.Namespace == r.filter.Namespace {
+		if err == nil && j.State.DeadLetter() && j.Namespace == request.filter.Namespace {
 			err = add(j)
 		}
 		if err != nil && !errors.Is(err, job.ErrJobNotFound) {
 			return nil, err
 		}
 	}
-	if r.hasIDs {
+	if request.hasIDs {
 		return ids, nil
 	}
+
 	if err := h.Machine.Flush(ctx); err != nil {
 		return nil, err
 	}
 	for after := job.ID(0); ; {
-		jobs, next, err := h.Machine.Query().ListJobsWithoutTimeout(ctx, r.filter, after, MaxDeadLettersPerCommand)
+		jobs, next, err := h.Machine.Query().ListJobsWithoutTimeout(ctx, request.filter, after, MaxDeadLettersPerCommand)
 		for _, j := range jobs {
 			if err := add(j); err != nil {
 				return nil, err
@@ -284,5 +307,7 @@ func (h *Handler) needsStep(ctx context.Context, j *model.Job) bool {
 // dryRunField returns the rest.Field that decodes dry_run in the request body. If the query string
 // has already requested a dry run, "dry_run": false in the body does not override it.
 func dryRunField(dryRun *bool) rest.Field {
-	return rest.FuncField("dry_run", func(d *rest.Decoder, p rest.FieldPath, value []byte) { *dryRun = d.Boolean(p, value) || *dryRun })
+	return rest.FuncField("dry_run", func(d *rest.Decoder, p rest.FieldPath, value []byte) {
+		*dryRun = d.Boolean(p, value) || *dryRun
+	})
 }

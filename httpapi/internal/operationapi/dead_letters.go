@@ -100,17 +100,18 @@ func restrictToDeadLetters(f *model.JobFilter) bool {
 }
 
 func (h *Handler) listDeadLetters(x *rest.Exchange) (*api.DeadLetters, error) {
-	f := jobapi.ParseFilter(x.Query, h.Machine.Now())
-	f.Namespace = x.Namespace
-	p := x.Query.ParsePage("dead-letters")
-	if !restrictToDeadLetters(&f) {
+	filter := jobapi.ParseFilter(x.Query, h.Machine.Now())
+	filter.Namespace = x.Namespace
+	page := x.Query.ParsePage("dead-letters")
+	if !restrictToDeadLetters(&filter) {
 		x.Query.AddErrorf("invalid_value", "state", "must be failed or timed_out, which are the only dead-letter states")
 	}
 	if err := h.FlushForRead(x); err != nil {
 		return nil, err
 	}
+
 	start := time.Now()
-	groups, err := h.Machine.Query().DeadLetterGroups(x.Context(), f, rest.MaxUnindexedScanTime)
+	groups, err := h.Machine.Query().DeadLetterGroups(x.Context(), filter, rest.MaxUnindexedScanTime)
 	if err != nil {
 		return nil, err
 	}
@@ -121,35 +122,37 @@ func (h *Handler) listDeadLetters(x *rest.Exchange) (*api.DeadLetters, error) {
 		Groups:            []api.DeadLetterGroup{},
 		Scanned:           groups.ScannedJobCount,
 	}
-	list.IncidentEndedAt = health.IncidentEnd(h.Machine, &f)
+	list.IncidentEndedAt = health.IncidentEnd(h.Machine, &filter)
+
 	shown := groups.Groups[:min(len(groups.Groups), maxDeadLetterGroups)]
 	list.OmittedGroupCount = len(groups.Groups) - len(shown)
 	hour := record.StartOfStep(h.Machine.Now(), job.Hour)
 	list.TrendSince = hour.Add(-(record.ErrorTrendHours - 1) * job.Hour)
-	for _, g := range shown {
-		trend := record.ShiftTrend(g.Trend[:], g.LastFailedAt, hour)
+	for _, group := range shown {
+		trend := record.ShiftTrend(group.Trend[:], group.LastFailedAt, hour)
 		slices.Reverse(trend[:])
 		list.Groups = append(list.Groups, api.DeadLetterGroup{
-			ErrorGroup: g.ID,
-			Type:       g.Type,
-			Title:      g.Title,
-			ErrorKind:  g.ErrorKind,
-			Message:    g.NewestMessage,
-			Count:      g.Count,
-			Oldest:     g.FirstFailedAt,
-			Newest:     g.LastFailedAt,
-			Owned:      g.Owned,
+			ErrorGroup: group.ID,
+			Type:       group.Type,
+			Title:      group.Title,
+			ErrorKind:  group.ErrorKind,
+			Message:    group.NewestMessage,
+			Count:      group.Count,
+			Oldest:     group.FirstFailedAt,
+			Newest:     group.LastFailedAt,
+			Owned:      group.Owned,
 			Trend:      trend[:],
 		})
 	}
-	found, err := h.Machine.Query().ListJobs(x.Context(), f, p.AfterID, p.Limit, rest.MaxUnindexedScanTime)
+
+	found, err := h.Machine.Query().ListJobs(x.Context(), filter, page.AfterID, page.Limit, rest.MaxUnindexedScanTime)
 	if err != nil {
 		return nil, err
 	}
 	rest.SetSearchTiming(x, start)
 	list.Jobs = rest.Views(found.Jobs, (*model.Job).Public)
 	list.Scanned = max(list.Scanned, found.ScannedJobCount)
-	list.NextCursor = x.LinkNextPage(found.NextAfterID, p.CursorScope)
+	list.NextCursor = x.LinkNextPage(found.NextAfterID, page.CursorScope)
 	return &list, nil
 }
 

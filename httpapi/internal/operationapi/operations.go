@@ -92,30 +92,31 @@ func (h *Handler) Resource() rest.Resource {
 	}
 }
 
-func operationView(o *model.Operation) api.Operation {
-	x := api.Operation{Operation: *o.Public()}
+func operationView(op *model.Operation) api.Operation {
+	view := api.Operation{Operation: *op.Public()}
 	switch {
-	case o.State == job.OperationCompleted:
-		x.Progress = 100
-	case o.Total > 0 && !o.TotalIsLowerBound:
-		x.Progress = min(99, 100*float64(o.Done+o.Skipped+o.Failed)/float64(o.Total))
-	case o.MaxJobID > 0:
-		x.Progress = min(99, 100*float64(o.Position)/float64(o.MaxJobID))
+	case op.State == job.OperationCompleted:
+		view.Progress = 100
+	case op.Total > 0 && !op.TotalIsLowerBound:
+		view.Progress = min(99, 100*float64(op.Done+op.Skipped+op.Failed)/float64(op.Total))
+	case op.MaxJobID > 0:
+		view.Progress = min(99, 100*float64(op.Position)/float64(op.MaxJobID))
 	}
-	x.Progress = float64(int(x.Progress*10)) / 10
-	return x
+	view.Progress = float64(int(view.Progress*10)) / 10 // rounded down to one decimal place
+	return view
 }
 
 func (h *Handler) listOperations(x *rest.Exchange) (*api.OperationList, error) {
 	list, size := api.OperationList{Operations: []api.Operation{}}, 0
-	for _, o := range h.Machine.Operations() {
-		if o.Namespace == x.Namespace {
-			shown := *o
+	for _, op := range h.Machine.Operations() {
+		if op.Namespace == x.Namespace {
+			shown := *op
 			shown.Set.Payload, shown.Set.PayloadBytes = nil, nil
 			list.Operations = append(list.Operations, operationView(&shown))
 			size += shown.Msgsize()
 		}
 	}
+
 	if err := x.ReserveEncodingMemory(size); err != nil {
 		return nil, err
 	}
@@ -124,146 +125,156 @@ func (h *Handler) listOperations(x *rest.Exchange) (*api.OperationList, error) {
 
 func (h *Handler) getOperation(x *rest.Exchange) (*api.Operation, error) {
 	wait := x.Query.WaitDuration()
-	o, err := h.Machine.Operation(model.BulkOperationKey(x.Namespace, x.ID))
+	op, err := h.Machine.Operation(model.BulkOperationKey(x.Namespace, x.ID))
 	if err == nil && wait > 0 {
-		o, err = h.awaitOperationFinished(x, o, wait)
+		op, err = h.awaitOperationFinished(x, op, wait)
 	}
 	if err != nil {
 		return nil, err
 	}
-	if err := x.ReserveEncodingMemory(o.Msgsize()); err != nil {
+
+	if err := x.ReserveEncodingMemory(op.Msgsize()); err != nil {
 		return nil, err
 	}
-	return new(operationView(o)), nil
+	return new(operationView(op)), nil
 }
 
-// awaitOperationFinished waits for the operation o to finish, and returns the updated operation. If
-// the duration d passes or the node shuts down first, it returns the operation's current state
-// without an error.
-func (h *Handler) awaitOperationFinished(x *rest.Exchange, o *model.Operation, d time.Duration) (*model.Operation, error) {
+// awaitOperationFinished waits for op to finish, and returns the updated operation. If the timeout passes or
+// the node shuts down first, it returns the operation's current state without an error.
+func (h *Handler) awaitOperationFinished(x *rest.Exchange, op *model.Operation, timeout time.Duration) (*model.Operation, error) {
 	ended := h.Machine.Feed().SubscribeTypes(h.Machine.Feed().LastEvent(), job.OperationEnded)
 	waiting, stop, err := h.FollowChanges(x)
 	if err != nil {
 		return nil, err
 	}
 	defer stop()
-	waiting, cancel := context.WithTimeout(waiting, d)
+	waiting, cancel := context.WithTimeout(waiting, timeout)
 	defer cancel()
+
 	for {
-		o, err = h.Machine.Operation(o.Key())
-		if err != nil || o.State != job.OperationRunning {
-			return o, err
+		op, err = h.Machine.Operation(op.Key())
+		if err != nil || op.State != job.OperationRunning {
+			return op, err
 		}
 		if _, err := ended.Next(waiting); err != nil {
 			if x.Context().Err() != nil {
 				return nil, x.Context().Err()
 			}
-			return h.Machine.Operation(o.Key()) // read the operation again, because a restore may have changed or deleted it
+			return h.Machine.Operation(op.Key()) // read the operation again, because a restore may have changed or deleted it
 		}
 	}
 }
 
 func (h *Handler) startOperation(x *rest.Exchange) (*api.Operation, error) {
-	c, _, err := h.planOperation(x)
+	cmd, _, err := h.planOperation(x)
 	if err != nil {
 		return nil, err
 	}
-	return h.proposeOperation(x, c)
+	return h.proposeOperation(x, cmd)
 }
 
 func (h *Handler) previewOperation(x *rest.Exchange) (*api.OperationPreview, error) {
-	c, f, err := h.planOperation(x)
+	cmd, filter, err := h.planOperation(x)
 	if err != nil {
 		return nil, err
 	}
-	p := &api.OperationPreview{Action: c.Action, Filter: c.Filter, MatchedIsLowerBound: c.TotalIsLowerBound}
-	if c.Action == job.BulkRetry {
-		f.Owned = true
-		p.Owned, _, err = h.Machine.Query().CountJobsWithin(x.Context(), *f, countJobsTimeout)
+
+	preview := &api.OperationPreview{Action: cmd.Action, Filter: cmd.Filter, MatchedIsLowerBound: cmd.TotalIsLowerBound}
+	if cmd.Action == job.BulkRetry {
+		filter.Owned = true
+		preview.Owned, _, err = h.Machine.Query().CountJobsWithin(x.Context(), *filter, countJobsTimeout)
 		if err != nil {
 			return nil, err
 		}
 	}
-	p.Matched = max(0, c.MatchedJobCount-p.Owned)
-	return p, nil
+	preview.Matched = max(0, cmd.MatchedJobCount-preview.Owned)
+	return preview, nil
 }
 
 // planOperation decodes the request and counts the jobs that match its filter.
 func (h *Handler) planOperation(x *rest.Exchange) (*command.StartOperation, *model.JobFilter, error) {
-	c := &command.StartOperation{}
-	f, err := h.readOperationRequest(x, c)
+	cmd := &command.StartOperation{}
+	filter, err := h.readOperationRequest(x, cmd)
 	if err != nil {
 		return nil, nil, err
 	}
-	if err := h.countJobs(x, c, f); err != nil {
+
+	if err := h.countJobs(x, cmd, filter); err != nil {
 		return nil, nil, err
 	}
-	if len(c.Filter) > job.MaxFilterBytes {
-		return nil, nil, rest.TooLarge("/filter", fmt.Sprintf("is %d bytes long; the limit is %d", len(c.Filter), job.MaxFilterBytes))
+	if len(cmd.Filter) > job.MaxFilterBytes {
+		return nil, nil, rest.TooLarge("/filter", fmt.Sprintf("is %d bytes long; the limit is %d", len(cmd.Filter), job.MaxFilterBytes))
 	}
-	return c, f, nil
+	return cmd, filter, nil
 }
 
 // countJobsTimeout limits the time spent counting the jobs that match an operation's filter.
 const countJobsTimeout = 2 * time.Second
 
-// readOperationRequest decodes the body of POST /v1/operations into c and returns the filter.
-func (h *Handler) readOperationRequest(x *rest.Exchange, c *command.StartOperation) (f *model.JobFilter, err error) {
+// readOperationRequest decodes the body of POST /v1/operations into cmd and returns the filter.
+func (h *Handler) readOperationRequest(x *rest.Exchange, cmd *command.StartOperation) (filter *model.JobFilter, err error) {
 	now := h.Machine.Now()
+
 	// A request that cancels or deletes jobs may free memory, so it is allowed even when the node
 	// is out of memory. The action is not known until the body is decoded. Therefore, accept any
 	// small body here, and reject the other actions below.
-	limit, full := int64(rest.MaxSubmissionBodyBytes), x.HeapNearLimit()
-	if full && x.Request.ContentLength <= rest.MaxSmallBodyBytes {
+	limit, isLowOnMemory := int64(rest.MaxSubmissionBodyBytes), x.HeapNearLimit()
+	if isLowOnMemory && x.Request.ContentLength <= rest.MaxSmallBodyBytes {
 		limit = rest.MaxSmallBodyBytes
 	}
 	body, _, err := x.ReadBytes(limit, rest.MediaJSON)
 	if err := cmp.Or(err, rest.CheckJSON("the body", body)); err != nil {
 		return nil, err
 	}
+
 	err = rest.RawJSON(body).Decode(rest.Fields{
-		rest.TextField("action", &c.Action),
-		rest.FuncField("filter", func(d *rest.Decoder, p rest.FieldPath, value []byte) { f = new(jobapi.DecodeFilter(d, p, value, now)) }),
-		rest.ValueField("set", &c.JobChange, jobapi.DecodeJobPatch),
-		rest.ReasonField(&c.Reason),
-		rest.BoolField("force", &c.Force),
-		rest.IntField("per_second", &c.MaxJobsPerSecond, 1, job.MaxOperationRate),
+		rest.TextField("action", &cmd.Action),
+		rest.FuncField("filter", func(d *rest.Decoder, p rest.FieldPath, value []byte) {
+			filter = new(jobapi.DecodeFilter(d, p, value, now))
+		}),
+		rest.ValueField("set", &cmd.JobChange, jobapi.DecodeJobPatch),
+		rest.ReasonField(&cmd.Reason),
+		rest.BoolField("force", &cmd.Force),
+		rest.IntField("per_second", &cmd.MaxJobsPerSecond, 1, job.MaxOperationRate),
 	})
 	if err != nil {
 		return nil, err
 	}
-	if full && c.Action != job.BulkCancel && c.Action != job.BulkDelete {
+
+	if isLowOnMemory && cmd.Action != job.BulkCancel && cmd.Action != job.BulkDelete {
 		return nil, rest.ErrNoMemory
 	}
-	return f, validateAndRestrictOperation(c, f, x.Namespace)
+	return filter, validateAndRestrictOperation(cmd, filter, x.Namespace)
 }
 
-// validateAndRestrictOperation validates c and narrows the filter f. Afterward, f matches only jobs
+// validateAndRestrictOperation validates cmd and narrows the filter. Afterward, the filter matches only jobs
 // that are in the given namespace and in a state that allows the action.
-func validateAndRestrictOperation(c *command.StartOperation, f *model.JobFilter, namespace string) error {
-	bad := func(pointer, format string, args ...any) error {
+func validateAndRestrictOperation(cmd *command.StartOperation, filter *model.JobFilter, namespace string) error {
+	invalid := func(pointer, format string, args ...any) error {
 		return rest.InvalidField("invalid_value", pointer, fmt.Sprintf(format, args...))
 	}
-	otherChanges := c.JobChange
+
+	otherChanges := cmd.JobChange
 	otherChanges.Queue = ""
 	otherChanges.Payload = nil
 	switch {
-	case c.Action == 0:
-		return bad("/action", "is required; use cancel, retry, delete or set")
-	case f == nil:
-		return bad("/filter", "is required; use {} to select all jobs")
-	case c.Force && c.Action != job.BulkCancel:
-		return bad("/force", "is allowed only with the cancel action")
-	case c.Action == job.BulkSet && c.JobChange.IsZero():
-		return bad("/set", "is required for the set action; specify the fields to change")
-	case c.Action == job.BulkRetry && !otherChanges.IsZero():
-		return bad("/set", "may contain only payload and queue for the retry action")
-	case c.Action != job.BulkSet && c.Action != job.BulkRetry && !c.JobChange.IsZero():
-		return bad("/set", "is not allowed with the %s action", c.Action)
+	case cmd.Action == 0:
+		return invalid("/action", "is required; use cancel, retry, delete or set")
+	case filter == nil:
+		return invalid("/filter", "is required; use {} to select all jobs")
+	case cmd.Force && cmd.Action != job.BulkCancel:
+		return invalid("/force", "is allowed only with the cancel action")
+	case cmd.Action == job.BulkSet && cmd.JobChange.IsZero():
+		return invalid("/set", "is required for the set action; specify the fields to change")
+	case cmd.Action == job.BulkRetry && !otherChanges.IsZero():
+		return invalid("/set", "may contain only payload and queue for the retry action")
+	case cmd.Action != job.BulkSet && cmd.Action != job.BulkRetry && !cmd.JobChange.IsZero():
+		return invalid("/set", "is not allowed with the %s action", cmd.Action)
 	}
-	f.Namespace = namespace
-	if err := model.RestrictFilterStates(c.Action, &c.JobChange, f); err != nil {
-		return bad("/filter/state", "is incompatible with the %s action: %v", c.Action, err)
+
+	filter.Namespace = namespace
+	if err := model.RestrictFilterStates(cmd.Action, &cmd.JobChange, filter); err != nil {
+		return invalid("/filter/state", "is incompatible with the %s action: %v", cmd.Action, err)
 	}
 	return nil
 }
@@ -272,15 +283,16 @@ func (h *Handler) cancelOperation(x *rest.Exchange) (*api.Operation, error) {
 	return backend.Change(h.Backend, x, &command.StopOperation{Operation: x.ID}, h.getOperation)
 }
 
-// countJobs sets the filter of c, and the number of jobs that currently match it.
-func (h *Handler) countJobs(x *rest.Exchange, c *command.StartOperation, f *model.JobFilter) error {
+// countJobs sets the filter of cmd, and the number of jobs that currently match it.
+func (h *Handler) countJobs(x *rest.Exchange, cmd *command.StartOperation, filter *model.JobFilter) error {
 	if err := cmp.Or(h.CatchUpOnce(x), h.FlushForRead(x)); err != nil {
 		return err
 	}
-	n, all, err := h.Machine.Query().CountJobsWithin(x.Context(), *f, countJobsTimeout)
-	c.Filter = f.String()
-	c.MatchedJobCount = n
-	c.TotalIsLowerBound = !all
+
+	count, isComplete, err := h.Machine.Query().CountJobsWithin(x.Context(), *filter, countJobsTimeout)
+	cmd.Filter = filter.String()
+	cmd.MatchedJobCount = count
+	cmd.TotalIsLowerBound = !isComplete
 	return err
 }
 
@@ -290,6 +302,7 @@ func (h *Handler) proposeOperation(x *rest.Exchange, c *command.StartOperation) 
 	if err != nil {
 		return nil, err
 	}
+
 	x.ID = res.Job
 	x.Header().Set("Location", x.NamespacedURL("/v1/operations/"+x.ID.String()))
 	return h.getOperation(x)
