@@ -86,35 +86,51 @@ func (h *Handler) explainUnfinishedBatch(ctx context.Context, viewer access.Prin
 	if batch.Jobs.Unfinished() == 0 {
 		return nil
 	}
-	e.addNextStep("%s lists the unfinished jobs", job.ActionListJobs.Action().With("batch", batch.ID).With("state", "scheduled,pending,dispatched,running"))
-	// Explain only one of the waiting jobs. The jobs in a batch usually all wait for the same
-	// reason.
+
+	e.addNextStep("%s lists the unfinished jobs",
+		job.ActionListJobs.Action().With("batch", batch.ID).With("state", "scheduled,pending,dispatched,running"))
+	return h.explainOneWaitingJob(ctx, viewer, e, batch)
+}
+
+// explainOneWaitingJob explains only one job, because the jobs in a batch usually all wait for the same reason.
+func (h *Handler) explainOneWaitingJob(ctx context.Context, viewer access.Principal, e *batchExplainer, batch *model.Batch) error {
 	if err := h.Machine.Flush(ctx); err != nil {
 		return err
 	}
-	f := model.JobFilter{
+	filter := model.JobFilter{
 		Namespace: batch.Namespace,
 		Batches:   []job.ID{batch.ID},
 		States:    []job.State{job.Scheduled, job.Pending},
 	}
-	jobs, _, err := h.Machine.Query().ListJobsWithoutTimeout(ctx, f, 0, 1)
-	if err != nil || len(jobs) == 0 || !viewer.Can(access.View, access.JobTarget(batch.Namespace, jobs[0].Spec)) {
+	jobs, _, err := h.Machine.Query().ListJobsWithoutTimeout(ctx, filter, 0, 1)
+	if err != nil || len(jobs) == 0 {
 		return err
 	}
-	if j := jobs[0]; batch.State == job.BatchCancelling && j.CallbackOf != 0 {
-		e.addReason(api.ReasonChildren, "job %d is a callback of batch %d and must finish first, because callbacks may perform cleanup", j.ID, j.CallbackOf)
-		e.addNextStep("%s cancels the callback", job.ActionCancelJob.On(j.ID))
+	waiting := jobs[0]
+	if !viewer.Can(access.View, access.JobTarget(batch.Namespace, waiting.Spec)) {
+		return nil
 	}
-	one := &jobapi.Explainer{}
-	h.JobHandler.ExplainJobState(ctx, viewer, one, jobs[0], h.Machine.Now())
-	for _, reason := range one.Reasons {
-		nested := reason.Prefixed("job %d in the batch is waiting: ", jobs[0].ID).About(job.Subject{Kind: "job", ID: jobs[0].ID})
+
+	if batch.State == job.BatchCancelling && waiting.CallbackOf != 0 {
+		e.addReason(api.ReasonChildren, "job %d is a callback of batch %d and must finish first, because callbacks may perform cleanup",
+			waiting.ID, waiting.CallbackOf)
+		e.addNextStep("%s cancels the callback", job.ActionCancelJob.On(waiting.ID))
+	}
+
+	ofJob := &jobapi.Explainer{}
+	h.JobHandler.ExplainJobState(ctx, viewer, ofJob, waiting, h.Machine.Now())
+	for _, reason := range ofJob.Reasons {
+		nested := reason.Prefixed("job %d in the batch is waiting: ", waiting.ID).About(job.Subject{Kind: "job", ID: waiting.ID})
 		e.Reasons = append(e.Reasons, nested)
-		if slices.Contains(one.Warnings, reason.Text) {
+		if slices.Contains(ofJob.Warnings, reason.Text) {
 			e.Warnings = append(e.Warnings, nested.Text)
 		}
 	}
-	e.Suggestions = append(e.Suggestions, one.Suggestions...)
-	e.Stuck = e.Stuck || one.Stuck && batch.Jobs[job.Dispatched]+batch.Jobs[job.Running] == 0
+	e.Suggestions = append(e.Suggestions, ofJob.Suggestions...)
+
+	activeJobs := batch.Jobs[job.Dispatched] + batch.Jobs[job.Running]
+	if ofJob.Stuck && activeJobs == 0 {
+		e.Stuck = true
+	}
 	return nil
 }

@@ -16,14 +16,22 @@ func batchView(batch *model.Batch) *api.Batch {
 	if progress.Total > 0 {
 		progress.Percent = float64(progress.Ended*1000/progress.Total) / 10 // rounded down to one decimal place
 	}
+
 	view := *batch
-	for _, t := range []**model.Template{&view.OnSuccess, &view.OnFailure, &view.OnComplete} {
-		if *t != nil { // omit the creator, so that the template is valid in another request
-			*t = new(**t)
-			(*t).CreatedBy = ""
-		}
-	}
+	view.OnSuccess = withoutCreator(batch.OnSuccess)
+	view.OnFailure = withoutCreator(batch.OnFailure)
+	view.OnComplete = withoutCreator(batch.OnComplete)
 	return &api.Batch{Batch: *view.Public(), Progress: progress}
+}
+
+// withoutCreator returns a copy of a template that is valid in another request.
+func withoutCreator(template *model.Template) *model.Template {
+	if template == nil {
+		return nil
+	}
+	reusable := *template
+	reusable.CreatedBy = ""
+	return &reusable
 }
 
 func (h *Handler) batchReadRoutes() []rest.Route {
@@ -92,13 +100,16 @@ func (h *Handler) getBatch(x *rest.Exchange) (*api.Batch, error) {
 	wait := x.Query.WaitDuration()
 	batch, err := h.FindBatch(x, x.ID)
 	if err == nil && wait > 0 && !batch.State.Ended() {
-		batch, err = backend.AwaitRow(h.Backend, x, batch.ID, wait, true, h.Machine.Batch, func(b *model.Batch) bool { return b.State.Ended() })
+		const terminalOnly = true
+		hasEnded := func(b *model.Batch) bool { return b.State.Ended() }
+		batch, err = backend.AwaitRow(h.Backend, x, batch.ID, wait, terminalOnly, h.Machine.Batch, hasEnded)
 	}
 	h.ReportAppliedIndex(x)
-	if err == nil {
-		err = x.ReserveEncodingMemory(batch.Msgsize())
-	}
 	if err != nil {
+		return nil, err
+	}
+
+	if err := x.ReserveEncodingMemory(batch.Msgsize()); err != nil {
 		return nil, err
 	}
 	return batchView(batch), nil

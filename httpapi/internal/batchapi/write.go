@@ -218,7 +218,9 @@ func (h *Handler) decodeCallbackTemplate(x *rest.Exchange, p rest.FieldPath, raw
 }
 
 // decodeBatchJobs decodes the jobs of a new batch and runs the admission checks on them.
-func (h *Handler) decodeBatchJobs(x *rest.Exchange, d *rest.Decoder, p rest.FieldPath, raw []byte, now job.Time) (jobs []command.Submit, err error) {
+func (h *Handler) decodeBatchJobs(x *rest.Exchange, d *rest.Decoder, p rest.FieldPath, raw []byte,
+	now job.Time,
+) (jobs []command.Submit, err error) {
 	budget := h.SubmitHandler.NewExpansionBudget(x, "jobs", rest.MaxAtomicBodyBytes)
 	var stopErr error
 	d.ForEachElement(p, raw, "jobs", job.MaxBatchJobs, func(p rest.FieldPath, raw []byte) {
@@ -244,10 +246,7 @@ func (h *Handler) decodeBatchJobs(x *rest.Exchange, d *rest.Decoder, p rest.Fiel
 		}
 
 		if itemErr != nil {
-			itemErr = rest.MergeFieldErrors(d, itemErr)
-			if itemErr != nil && err == nil {
-				err = itemErr
-			}
+			err = cmp.Or(err, rest.MergeFieldErrors(d, itemErr))
 			return
 		}
 		jobs = append(jobs, *submit)
@@ -276,13 +275,15 @@ func (h *Handler) deleteBatch(x *rest.Exchange) error {
 	if err != nil {
 		return err
 	}
-	if res.AffectedCount == 0 {
-		batch, err := h.FindBatch(x, x.ID)
-		if err != nil {
-			return err
-		}
-		return job.Errorf(job.Conflict, "batch_not_ended", "cannot delete batch %d because it is %s (unfinished jobs: %d)", x.ID, batch.State, batch.Unfinished()).
-			WithHint("wait for the batch to finish, or cancel it first")
+	if res.AffectedCount > 0 {
+		return nil
 	}
-	return nil
+
+	batch, err := h.FindBatch(x, x.ID)
+	if err != nil {
+		return err
+	}
+	return job.Errorf(job.Conflict, "batch_not_ended", "cannot delete batch %d because it is %s (unfinished jobs: %d)",
+		x.ID, batch.State, batch.Unfinished()).
+		WithHint("wait for the batch to finish, or cancel it first")
 }

@@ -68,18 +68,9 @@ const (
 	maxCollectedReplyBytes = 16 << 20
 )
 
-// Resource returns the routes and documentation for calls and messages.
-func (h *Handler) Resource() rest.Resource {
-	type text = map[string]string
-	streams := text{
-		rest.MediaNDJSON: "One CallPart per line, streamed as it arrives.",
-		rest.MediaSSE:    "Server-sent events of the types line, progress, data and reply, followed by a final end event.",
-		rest.MediaText:   "The handlers' log lines and replies, one per line.",
-	}
-	results := maps.Clone(streams)
-	results[rest.MediaJSON] = "The JSON value that the handler returned."
-	results[rest.MediaBinary] = "The raw bytes that the handler returned."
-	commonParams := []rest.Param{
+// commonCallParams documents the parameters of both kinds of call.
+func commonCallParams() []rest.Param {
+	return []rest.Param{
 		{
 			Name:         "timeout",
 			Kind:         "duration",
@@ -127,6 +118,19 @@ func (h *Handler) Resource() rest.Resource {
 		},
 		{Name: "traceparent", In: "header", Doc: "The W3C trace context to pass to the handler."},
 	}
+}
+
+// Resource returns the routes and documentation for calls and messages.
+func (h *Handler) Resource() rest.Resource {
+	streams := map[string]string{
+		rest.MediaNDJSON: "One CallPart per line, streamed as it arrives.",
+		rest.MediaSSE:    "Server-sent events of the types line, progress, data and reply, followed by a final end event.",
+		rest.MediaText:   "The handlers' log lines and replies, one per line.",
+	}
+	results := maps.Clone(streams)
+	results[rest.MediaJSON] = "The JSON value that the handler returned."
+	results[rest.MediaBinary] = "The raw bytes that the handler returned."
+
 	return rest.Resource{
 		Tag: "calls",
 		Doc: "Call handlers on agents and receive their replies directly. Unlike a job, a call is not stored, " +
@@ -141,7 +145,7 @@ func (h *Handler) Resource() rest.Resource {
 					"The request body is the payload, as JSON or raw bytes of up to 1 MiB. " +
 					"If the job type has a schema, the payload must match it. " +
 					"Returns 502 if the handler fails and 504 if the call times out.",
-				Params:            commonParams,
+				Params:            commonCallParams(),
 				RequestBodyType:   reflect.TypeFor[job.JSON](),
 				NoRequestID:       true,
 				RequestMediaTypes: []string{rest.MediaJSON, rest.MediaBinary, rest.MediaNDJSON},
@@ -173,7 +177,7 @@ func (h *Handler) Resource() rest.Resource {
 							"least_loaded, round_robin, pack, lowest GAUGE, highest GAUGE, spread LABEL or sticky KEY. By default, agents are chosen at random. Not allowed with target=all.",
 					},
 					{Name: "max_replies", Kind: "integer", Doc: "End the call after this many agents have replied."},
-				}, commonParams...),
+				}, commonCallParams()...),
 				RequestBodyType:   reflect.TypeFor[job.JSON](),
 				NoRequestID:       true,
 				RequestMediaTypes: []string{rest.MediaJSON, rest.MediaBinary, rest.MediaNDJSON},

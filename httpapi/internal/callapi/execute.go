@@ -56,7 +56,7 @@ func (h *Handler) executeCall(ctx context.Context, stop context.CancelCauseFunc,
 		resetStallTimer()
 		part := callPartFromMessage(agent, msg, start)
 		if part.Reply != nil {
-			if report.addReply(part.Reply) {
+			if isOffline := report.addReply(part.Reply); isOffline {
 				return nil
 			}
 		}
@@ -67,7 +67,8 @@ func (h *Handler) executeCall(ctx context.Context, stop context.CancelCauseFunc,
 		if c.stopSentinel.matches(msg) {
 			return sentinelSeen
 		}
-		if c.stopAfterReplyCount > 0 && len(report.targets)-len(report.offlineReplies) >= c.stopAfterReplyCount {
+		handlerReplies := len(report.targets) - len(report.offlineReplies)
+		if c.stopAfterReplyCount > 0 && handlerReplies >= c.stopAfterReplyCount {
 			return enoughReplies
 		}
 		return nil
@@ -78,10 +79,14 @@ func (h *Handler) executeCall(ctx context.Context, stop context.CancelCauseFunc,
 	} else {
 		err = h.callNow(ctx, c, onMessage)
 	}
+
 	report.addUndecided()
 	end = report.end()
-	switch reason, ended := errors.AsType[endReason](err); {
-	case (reason == timedOut || reason == stalled) && len(end.UnresponsiveAgents)+len(report.offlineReplies) == 0:
+	reason, ended := errors.AsType[endReason](err)
+	timerFired := reason == timedOut || reason == stalled
+	missingReplies := len(end.UnresponsiveAgents) + len(report.offlineReplies)
+	switch {
+	case timerFired && missingReplies == 0:
 	// The last reply arrived just as the timer fired.
 	case ended:
 		end.Reason = string(reason)
@@ -139,7 +144,10 @@ func (h *Handler) callNow(ctx context.Context, c *activeCall, onMessage func(mod
 // canTryAnotherAgent reports whether r holds an error that occurred before the agent's handler
 // started. After such an error, the call can go to another agent with no risk of running twice.
 func canTryAnotherAgent(r *wire.Reply) bool {
-	return r.Error != nil && slices.Contains([]string{"agent_not_connected", "agent_moving", "agent_busy", "no_handler", "draining", "too_many_streams", "node_unreachable"}, r.Error.Kind)
+	notStarted := []string{
+		"agent_not_connected", "agent_moving", "agent_busy", "no_handler", "draining", "too_many_streams", "node_unreachable",
+	}
+	return r.Error != nil && slices.Contains(notStarted, r.Error.Kind)
 }
 
 func callPartFromMessage(agent model.Key, msg *wire.Message, start time.Time) *api.CallPart {
@@ -183,15 +191,17 @@ func callPartFromMessage(agent model.Key, msg *wire.Message, start time.Time) *a
 
 // withSentBytes wraps a callback of executeCall for a caller that receives only replies. If a handler
 // sends raw bytes and returns nothing, the bytes become its result. They are cut off just past
-// maxBytes, so each() must reject a result that exceeds maxBytes.
+// maxBytes, so onPart must reject a result that exceeds maxBytes.
 func withSentBytes(maxBytes int, onPart func(p *api.CallPart) error) func(p *api.CallPart) error {
 	sent := map[string][]byte{}
 	return func(p *api.CallPart) error {
-		switch r, b := p.Reply, sent[p.Agent]; {
-		case r == nil:
-			sent[p.Agent] = append(b, p.DataBytes[:min(len(p.DataBytes), maxBytes+1-len(b))]...)
-		case r.Outcome == job.OutcomeCompleted.String() && len(r.Result)+len(r.ResultBytes) == 0:
-			r.ResultBytes = b
+		reply, collected := p.Reply, sent[p.Agent]
+		switch {
+		case reply == nil:
+			bytesLeft := maxBytes + 1 - len(collected)
+			sent[p.Agent] = append(collected, p.DataBytes[:min(len(p.DataBytes), bytesLeft)]...)
+		case reply.Outcome == job.OutcomeCompleted.String() && len(reply.Result)+len(reply.ResultBytes) == 0:
+			reply.ResultBytes = collected
 		}
 		return onPart(p)
 	}

@@ -1,7 +1,6 @@
 package callapi
 
 import (
-	"cmp"
 	"context"
 	"net/http"
 	"reflect"
@@ -96,8 +95,10 @@ func (h *Handler) sendMessage(x *rest.Exchange) error {
 
 func (h *Handler) streamAgentMessages(x *rest.Exchange) error {
 	format, err := x.Negotiate(rest.MediaNDJSON, rest.MediaSSE, rest.MediaText)
-	_, missing := h.Machine.Agent(x.Key())
-	if err := cmp.Or(err, missing); err != nil {
+	if err != nil {
+		return err
+	}
+	if _, err := h.Machine.Agent(x.Key()); err != nil {
 		return err
 	}
 
@@ -130,6 +131,18 @@ const agentMovePollInterval = 500 * time.Millisecond
 // channel, until ctx is done. It resubscribes when the agent moves to another node or the
 // subscription ends.
 func (h *Handler) forwardAgentMessages(ctx context.Context, key model.Key, messages chan<- api.AgentMessage) {
+	forward := func(batch []*wire.AgentMessage, dropped int) error {
+		for _, m := range batch {
+			select {
+			case messages <- api.AgentMessage{Topic: m.Topic, Data: m.Data, DataBytes: m.Bytes, Missing: dropped}:
+				dropped = 0
+			case <-ctx.Done():
+				return ctx.Err()
+			}
+		}
+		return nil
+	}
+
 	ticker := time.NewTicker(agentMovePollInterval)
 	defer ticker.Stop()
 	for ctx.Err() == nil {
@@ -137,40 +150,28 @@ func (h *Handler) forwardAgentMessages(ctx context.Context, key model.Key, messa
 		if agent, err := h.Machine.Agent(key); err == nil {
 			node = agent.Node
 		}
+
 		listenCtx, stopListening := context.WithCancel(ctx)
 		ended := make(chan struct{})
 		go func() {
 			defer close(ended)
-			_ = h.Hub.ListenForUserMessages(listenCtx, node, key, func(posts []*wire.AgentMessage, dropped int) error {
-				for _, p := range posts {
-					select {
-					case messages <- api.AgentMessage{
-						Topic:     p.Topic,
-						Data:      p.Data,
-						DataBytes: p.Bytes,
-						Missing:   dropped,
-					}:
-						dropped = 0
-					case <-ctx.Done():
-						return ctx.Err()
-					}
-				}
-				return nil
-			})
+			_ = h.Hub.ListenForUserMessages(listenCtx, node, key, forward)
 		}()
-		for moved := false; !moved && ctx.Err() == nil; {
+
+		for resubscribe := false; !resubscribe && ctx.Err() == nil; {
 			select {
 			case <-ctx.Done():
 			case <-ticker.C:
 				agent, err := h.Machine.Agent(key)
-				moved = err == nil && agent.Node != node
+				resubscribe = err == nil && agent.Node != node
 				select {
 				case <-ended:
-					moved = true
+					resubscribe = true
 				default:
 				}
 			}
 		}
+
 		stopListening()
 		<-ended
 	}

@@ -54,9 +54,13 @@ func (h *Handler) callWhenConnected(ctx context.Context, c *activeCall, deadline
 ) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	candidates, want := slices.Concat(c.targetAgents, c.spareAgents), len(c.targetAgents)
+
+	candidates := slices.Concat(c.targetAgents, c.spareAgents)
+	want := len(c.targetAgents)
+
 	var mu sync.Mutex // guards called and replyCount, and serializes onMessage
-	called, replyCount := map[model.Key]bool{}, 0
+	called := map[model.Key]bool{}
+	replyCount := 0
 	forward := func(agent model.Key, m *wire.Message) error {
 		mu.Lock()
 		defer mu.Unlock()
@@ -65,7 +69,8 @@ func (h *Handler) callWhenConnected(ctx context.Context, c *activeCall, deadline
 		}
 
 		if r := m.Reply; r != nil {
-			if r.Error != nil && offlineReasons[r.Error.Kind] != "" && c.streamedInput == nil {
+			isOffline := r.Error != nil && offlineReasons[r.Error.Kind] != ""
+			if isOffline && c.streamedInput == nil {
 				delete(called, agent) // the handler did not start, so it is safe to call the agent again
 				return nil
 			}
@@ -87,8 +92,8 @@ func (h *Handler) callWhenConnected(ctx context.Context, c *activeCall, deadline
 		ready = h.readyAgents(candidates, called, want-len(called))
 		req := &agentconn.CallAgentsRequest{Agents: ready, Call: c.callMessage, Input: c.streamedInput}
 		req.Call.TimeoutMillis = time.Until(deadline).Milliseconds()
-		enough := len(ready) > 0 && (c.streamedInput == nil || len(ready) == want)
-		if enough && req.Call.TimeoutMillis > 0 {
+		awaitsOthers := c.streamedInput != nil && len(ready) != want
+		if len(ready) > 0 && !awaitsOthers && req.Call.TimeoutMillis > 0 {
 			for _, a := range ready {
 				called[a.Key()] = true
 			}
@@ -105,7 +110,7 @@ func (h *Handler) callWhenConnected(ctx context.Context, c *activeCall, deadline
 
 	c.targetAgents = slices.DeleteFunc(slices.Clone(candidates), func(a *model.Agent) bool { return !called[a.Key()] })
 	if c.streamedInput != nil {
-		for _, a := range ready {
+		for _, a := range ready { // these agents were still waiting for the others
 			called[a.Key()] = true
 			c.skippedTargets = append(c.skippedTargets, api.CallTarget{
 				Agent:  a.ID,
@@ -143,5 +148,11 @@ func (h *Handler) readyAgents(candidates []*model.Agent, called map[model.Key]bo
 }
 
 func parseOfflinePolicy(q *rest.Query) offlinePolicy {
-	return map[string]offlinePolicy{"skip": offlineSkip, "wait": offlineWait}[q.Choice("offline", "fail", "skip", "wait")]
+	switch q.Choice("offline", "fail", "skip", "wait") {
+	case "skip":
+		return offlineSkip
+	case "wait":
+		return offlineWait
+	}
+	return offlineFail
 }

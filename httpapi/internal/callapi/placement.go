@@ -74,7 +74,7 @@ func (h *Handler) sortByPlacement(agents []*model.Agent, placement *model.Placem
 // checkPlacementGauge returns an error if placement ranks agents by a gauge that no ready agent reports. It
 // returns nil if the gauges of any ready agent are not known.
 func (h *Handler) checkPlacementGauge(agents []*model.Agent, placement *model.Placement) error {
-	if placement == nil || placement.Strategy != model.Lowest && placement.Strategy != model.Highest {
+	if placement == nil || !ranksByGauge(placement) {
 		return nil
 	}
 
@@ -93,14 +93,19 @@ func (h *Handler) checkPlacementGauge(agents []*model.Agent, placement *model.Pl
 		return nil
 	}
 
-	return job.Errorf(job.NotFound, "no_agent", "no matching agent reports the gauge %q%s", placement.Argument, textutil.DidYouMean(placement.Argument, slices.Sorted(maps.Keys(reported)))).
+	suggestion := textutil.DidYouMean(placement.Argument, slices.Sorted(maps.Keys(reported)))
+	return job.Errorf(job.NotFound, "no_agent", "no matching agent reports the gauge %q%s", placement.Argument, suggestion).
 		WithHint("list agents and their gauges with %s", job.ActionListAgents.Action())
+}
+
+func ranksByGauge(p *model.Placement) bool {
+	return p.Strategy == model.Lowest || p.Strategy == model.Highest
 }
 
 // rankByLoad ranks an agent by its jobs or gauges. Lower ranks are preferred.
 func (h *Handler) rankByLoad(a *model.Agent, p model.Placement) float64 {
 	load, _ := h.AgentHandler.Scheduler.AgentLoad(a.Key())
-	if p.Strategy == model.Lowest || p.Strategy == model.Highest {
+	if ranksByGauge(&p) {
 		return p.GaugeRank(load.Gauges)
 	}
 
@@ -127,7 +132,9 @@ func (r *roundRobinCounters) rotate(agents []*model.Agent, n int) []*model.Agent
 	for _, a := range agents {
 		setHash = crc32.Update(setHash, crc32.IEEETable, []byte(a.Key()))
 	}
+
+	counter := &r[setHash%uint32(len(r))]
 	step := uint64(n)
-	first := (r[setHash%uint32(len(r))].Add(step) - step) % uint64(len(agents))
+	first := (counter.Add(step) - step) % uint64(len(agents))
 	return slices.Concat(agents[first:], agents[:first])
 }

@@ -62,17 +62,20 @@ func parseSentinel(q *rest.Query) *stopSentinelValue {
 // matches reports whether a chunk or a reply equals the sentinel, ignoring field order and
 // whitespace.
 func (s *stopSentinelValue) matches(m *wire.Message) bool {
+	if s == nil {
+		return false
+	}
+
 	var data job.JSON
-	switch {
-	case s == nil:
-	case m.Reply != nil:
+	if m.Reply != nil {
 		data = m.Reply.Result
-	default:
+	} else {
 		data = m.Chunk.Data
 	}
-	// Skip the decoding if the data is too long to match the sentinel. The limit is
-	// 6*maxSentinelBytes, because JSON may write one byte as a six-byte escape such as \u0041.
-	return len(data) > 0 && len(data) <= 6*maxSentinelBytes && reflect.DeepEqual(decodeJSONKeepingNumbers(data), s.decodedJSON)
+
+	// Longer data cannot match, even if JSON writes each byte as a six-byte escape such as \u0041.
+	mayMatch := len(data) > 0 && len(data) <= 6*maxSentinelBytes
+	return mayMatch && reflect.DeepEqual(decodeJSONKeepingNumbers(data), s.decodedJSON)
 }
 
 // decodeJSONKeepingNumbers decodes valid JSON, using json.Number for numbers.

@@ -23,7 +23,8 @@ type callReport struct {
 // addReply records a reply. It reports whether it added the reply to offlineReplies.
 func (r *callReport) addReply(reply *api.CallReply) (offline bool) {
 	target := api.CallTarget{Agent: reply.Agent, Status: api.TargetFailed}
-	switch completed := reply.Outcome == job.OutcomeCompleted.String(); {
+	completed := reply.Outcome == job.OutcomeCompleted.String()
+	switch {
 	case completed && r.call.callMessage.FireAndForget:
 		target.Status = api.TargetUnknown
 		target.Reason = "sent without waiting for a reply"
@@ -60,7 +61,8 @@ func (r *callReport) addOffline(target api.CallTarget, reply *api.CallReply) {
 // addUndecided records the targets that were not called because their match is not known.
 func (r *callReport) addUndecided() {
 	for _, id := range r.call.undecidedIDs {
-		failure := &wire.Failure{Kind: "selector_undecided", Message: fmt.Sprintf("cannot determine whether agent %q matches the selector", id)}
+		message := fmt.Sprintf("cannot determine whether agent %q matches the selector", id)
+		failure := &wire.Failure{Kind: "selector_undecided", Message: message}
 		r.addOffline(api.CallTarget{Agent: id, Reason: "its gauges are not known"}, &api.CallReply{
 			Agent:   id,
 			Outcome: job.OutcomeFailed.String(),

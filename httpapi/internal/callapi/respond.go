@@ -75,39 +75,44 @@ func (h *Handler) callAndStreamParts(ctx context.Context, cancel context.CancelC
 	})
 }
 
+// writeRawPart writes a handler's chunk or result, which is either JSON text or raw bytes. The first part
+// determines the content type.
+func writeRawPart(x *rest.Exchange, text job.JSON, raw []byte, isChunk bool) error {
+	if x.Status == 0 {
+		mediaType := rest.MediaJSON
+		switch {
+		case isChunk && len(text) > 0:
+			mediaType = rest.MediaNDJSON
+		case len(raw) > 0:
+			mediaType = rest.MediaBinary
+		}
+		x.Header().Set("Content-Type", mediaType)
+		x.IsLongRunning = isChunk
+	}
+	if len(text) > 0 {
+		raw = append(slices.Clip([]byte(text)), '\n')
+	}
+
+	controller := http.NewResponseController(x.ResponseWriter)
+	if isChunk || len(raw) > rest.SocketBufferBytes {
+		_ = controller.SetWriteDeadline(time.Now().Add(rest.ResponseTimeout))
+		defer func() { _ = controller.SetWriteDeadline(time.Time{}) }()
+	}
+
+	if _, err := x.Write(raw); err != nil {
+		return errors.Join(rest.ErrClientWriteFailed, err)
+	}
+	if isChunk {
+		return controller.Flush()
+	}
+	return nil
+}
+
 // callAndWriteRawReply calls a single agent and uses the agent's result as the response body, with
 // no wrapper object. If the agent sends data chunks before the result, each chunk is written as it
 // arrives. Each JSON chunk is written on a separate line.
 func (h *Handler) callAndWriteRawReply(ctx context.Context, cancel context.CancelCauseFunc, x *rest.Exchange, c *activeCall) error {
 	var last *api.CallReply
-	rc := http.NewResponseController(x.ResponseWriter)
-	write := func(text job.JSON, raw []byte, more bool) error {
-		if x.Status == 0 {
-			switch header := x.Header(); {
-			case more && len(text) > 0:
-				header.Set("Content-Type", rest.MediaNDJSON)
-			case len(raw) > 0:
-				header.Set("Content-Type", rest.MediaBinary)
-			default:
-				header.Set("Content-Type", rest.MediaJSON)
-			}
-			x.IsLongRunning = more
-		}
-		if len(text) > 0 {
-			raw = append(slices.Clip([]byte(text)), '\n')
-		}
-		if more || len(raw) > rest.SocketBufferBytes {
-			_ = rc.SetWriteDeadline(time.Now().Add(rest.ResponseTimeout))
-			defer func() { _ = rc.SetWriteDeadline(time.Time{}) }()
-		}
-		if _, err := x.Write(raw); err != nil {
-			return errors.Join(rest.ErrClientWriteFailed, err)
-		}
-		if more {
-			return rc.Flush()
-		}
-		return nil
-	}
 	callEnd, err := h.executeCall(ctx, cancel, c, func(p *api.CallPart) error {
 		if p.Reply != nil {
 			last = p.Reply
@@ -121,7 +126,7 @@ func (h *Handler) callAndWriteRawReply(ctx context.Context, cancel context.Cance
 		if err := x.CheckAbortable(); err != nil {
 			return err
 		}
-		return write(p.Data, p.DataBytes, true)
+		return writeRawPart(x, p.Data, p.DataBytes, true)
 	})
 	if callEnd.Reason == "sentinel" && last == nil {
 		return nil // the sentinel has already been written as the last chunk
@@ -129,20 +134,23 @@ func (h *Handler) callAndWriteRawReply(ctx context.Context, cancel context.Cance
 	if err == nil {
 		err = errorFromCallReply(last, callEnd)
 	}
+
+	hasStarted := x.Status != 0
 	switch {
-	case err != nil && x.Status != 0:
+	case err != nil && hasStarted:
 		panic(http.ErrAbortHandler) // the response has started, so aborting is the only way to signal an error
 	case err != nil:
 		return err
-	case x.Status != 0 && len(last.Result)+len(last.ResultBytes) == 0:
+	case hasStarted && len(last.Result)+len(last.ResultBytes) == 0:
 		return nil
 	}
-	return write(last.Result, last.ResultBytes, false)
+	return writeRawPart(x, last.Result, last.ResultBytes, false)
 }
 
 // callAndCollectReplies waits for the call to end and writes all replies as one api.CallResult.
 func (h *Handler) callAndCollectReplies(ctx context.Context, cancel context.CancelCauseFunc, x *rest.Exchange, c *activeCall) error {
-	res, size := api.CallResult{Replies: []api.CallReply{}}, 0
+	res := api.CallResult{Replies: []api.CallReply{}}
+	size := 0
 	collect := withSentBytes(maxCollectedReplyBytes, func(p *api.CallPart) error {
 		if p.Reply != nil {
 			res.Replies = append(res.Replies, *p.Reply)

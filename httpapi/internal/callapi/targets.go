@@ -18,18 +18,23 @@ import (
 
 // chooseTargetsFromQuery sets the agents of c from the selector, target and placement parameters.
 func (h *Handler) chooseTargetsFromQuery(ctx context.Context, namespace string, c *activeCall, q *rest.Query) error {
-	jobType, sel := c.callMessage.Type, agentapi.ParseSelector(q)
+	jobType := c.callMessage.Type
+	sel := agentapi.ParseSelector(q)
 	if text, ok := q.Values["selector"]; ok && strings.TrimSpace(text[0]) == "" {
 		q.AddErrorf("invalid_selector", "selector", "is empty; omit it, or use id=* to match all agents")
 	}
+
 	target, _ := q.String("target")
-	callsAll, callsOne := target == "all" || target == "100%", target == "" || target == "one" || target == "1"
+	callsAll := target == "all" || target == "100%"
+	callsOne := target == "" || target == "one" || target == "1"
 	placement := parsePlacement(q)
 	if callsAll && placement != nil {
 		q.AddErrorf("invalid_value", "placement",
 			"has no effect on a call to all agents; set target to the number of agents to choose")
 	}
-	found, err := h.callCandidates(ctx, namespace, jobType, sel, callsOne && c.offline == offlineFail, c.offline == offlineWait)
+
+	availableOnly := callsOne && c.offline == offlineFail
+	found, err := h.callCandidates(ctx, namespace, jobType, sel, availableOnly, c.offline == offlineWait)
 	candidates := found.Matching
 	count := parseTargetCount(q, target, len(candidates)+len(found.Unregistered)+len(found.UndecidedIDs()))
 	if err := cmp.Or(q.Err(), err); err != nil {
@@ -103,7 +108,9 @@ func (h *Handler) callCandidates(ctx context.Context, namespace, jobType string,
 	}
 	found.Matching = filter(targets.Matching)
 	found.Undecided = filter(targets.Undecided)
-	switch missing := slices.Concat(found.Unregistered, found.UndecidedUnregistered); {
+
+	missing := slices.Concat(found.Unregistered, found.UndecidedUnregistered)
+	switch {
 	case len(found.Matching) > 0, waits && len(found.Unregistered) > 0:
 		return found, nil
 	case len(found.Undecided) > 0:
@@ -133,7 +140,7 @@ func (c *activeCall) chooseTargets(candidates []*model.Agent, n int) {
 		}
 	}
 
-	ready = append(ready, others...)
-	c.targetAgents = ready[:n:n]
-	c.spareAgents = ready[n:]
+	ordered := slices.Concat(ready, others)
+	c.targetAgents = ordered[:n:n]
+	c.spareAgents = ordered[n:]
 }

@@ -2,7 +2,6 @@ package callapi
 
 import (
 	"log/slog"
-	"slices"
 
 	"github.com/orrery-io/orrery/api"
 )
@@ -36,7 +35,9 @@ func callErrorKind(end *api.CallEnd, err error) string {
 	}
 
 	for _, t := range end.Targets {
-		if slices.Contains([]api.TargetState{api.TargetFailed, api.TargetUnreachable}, t.Status) || t.Status == api.TargetUnknown && end.Reason == "all_replied" {
+		failed := t.Status == api.TargetFailed || t.Status == api.TargetUnreachable
+		replyLost := t.Status == api.TargetUnknown && end.Reason == "all_replied"
+		if failed || replyLost {
 			return string(t.Status)
 		}
 	}

@@ -37,7 +37,9 @@ func (h *Handler) ExecuteCallStep(ctx context.Context, namespace string, step *w
 		if failed != nil && failed.Kind == "agent_moving" { // the agent's node limits this wait
 			deadline = time.Now().Add(step.Timeout.Duration() + reconnectAllowance)
 		}
-		if failed == nil || !slices.Contains(retryableCallKinds, failed.Kind) || time.Until(deadline) < backoff {
+
+		isRetryable := failed != nil && slices.Contains(retryableCallKinds, failed.Kind)
+		if !isRetryable || time.Until(deadline) < backoff {
 			return output, failed
 		}
 		if !ctxutil.Sleep(ctx, backoff/2+rand.N(backoff/2)) {
@@ -63,7 +65,8 @@ func (h *Handler) tryCallStep(ctx context.Context, namespace string, step *workf
 		return nil, toRunError(err)
 	}
 
-	found, err := h.callCandidates(ctx, namespace, step.Type, sel, true, false)
+	const availableOnly, waits = true, false
+	found, err := h.callCandidates(ctx, namespace, step.Type, sel, availableOnly, waits)
 	if err != nil {
 		return nil, toRunError(concealAgents(err, step.Type)) // a narrowed role can read the step's error
 	}
@@ -73,8 +76,14 @@ func (h *Handler) tryCallStep(ctx context.Context, namespace string, step *workf
 	if a := c.targetAgents[0]; a.Status.Offline() {
 		return nil, &job.RunError{Kind: "agent_not_connected", Message: fmt.Sprintf("agent %q is not connected", a.ID)}
 	}
+	return h.callForStepOutput(ctx, c)
+}
+
+// callForStepOutput makes a call, and converts its outcome to the output or error of a workflow step.
+func (h *Handler) callForStepOutput(ctx context.Context, c *activeCall) (job.JSON, *job.RunError) {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
+
 	var last *api.CallReply
 	var chunks chunkArray
 	end, err := h.executeCall(ctx, stop, c, withSentBytes(workflow.MaxCallOutputBytes, func(p *api.CallPart) error {
@@ -104,7 +113,8 @@ func (h *Handler) tryCallStep(ctx context.Context, namespace string, step *workf
 type chunkArray []byte
 
 func (a *chunkArray) add(chunk []byte) {
-	switch n := len(*a); {
+	n := len(*a)
+	switch {
 	case n > workflow.MaxCallOutputBytes:
 		return
 	case n == 0:

@@ -134,11 +134,8 @@ func (h *Handler) putChannel(x *rest.Exchange, body rest.Body[job.ChannelSpec]) 
 		return nil, err
 	}
 	rejection := cmp.Or(h.checkSecretsExist(x.Namespace, &spec), h.checkAddress(x, &spec))
-	if err := h.Commit(x, &command.SetChannel{
-		Name:         x.Name,
-		Precondition: x.Precondition,
-		Spec:         spec,
-	}, rejection); err != nil {
+	cmd := &command.SetChannel{Name: x.Name, Precondition: x.Precondition, Spec: spec}
+	if err := h.Commit(x, cmd, rejection); err != nil {
 		return nil, err
 	}
 	return h.getChannel(x)
@@ -146,9 +143,16 @@ func (h *Handler) putChannel(x *rest.Exchange, body rest.Body[job.ChannelSpec]) 
 
 // checkSecretsExist also keeps a credential out of the log if a client sends it in place of a name.
 func (h *Handler) checkSecretsExist(namespace string, s *model.ChannelSpec) error {
-	for _, f := range []struct{ pointer, name string }{{"/url_secret", s.URLSecret}, {"/signing_secret", s.SigningSecret}, {"/password_secret", s.PasswordSecret}, {"/routing_key_secret", s.RoutingKeySecret}} {
+	fields := []struct{ pointer, name string }{
+		{"/url_secret", s.URLSecret},
+		{"/signing_secret", s.SigningSecret},
+		{"/password_secret", s.PasswordSecret},
+		{"/routing_key_secret", s.RoutingKeySecret},
+	}
+	for _, f := range fields {
 		if f.name != "" && h.Machine.Secret(model.KeyOf(namespace, f.name)) == nil {
-			return rest.InvalidField("invalid_value", f.pointer, "names a secret that does not exist; create it with "+job.Mention("secret set").MentionsIn(namespace).Text)
+			return rest.InvalidField("invalid_value", f.pointer,
+				"names a secret that does not exist; create it with "+job.Mention("secret set").MentionsIn(namespace).Text)
 		}
 	}
 	return nil

@@ -47,16 +47,18 @@ func (h *Handler) testChannel(x *rest.Exchange) (*api.ChannelTest, error) {
 			Data:    job.JSON(`{"test":true}`),
 		},
 	}
-	req.Message.Incidents = []workflow.Incident{{Key: req.Message.ID, Summary: req.Message.Title}, {Key: req.Message.ID, Resolved: true}}
-	var result api.ChannelTest
+	req.Message.Incidents = []workflow.Incident{
+		{Key: req.Message.ID, Summary: req.Message.Title},
+		{Key: req.Message.ID, Resolved: true},
+	}
+
 	var err error
 	req.SecretValues, err = h.Keys.Values(h.Machine, channel.Namespace, channel.SecretNames()...)
 	if err != nil {
-		result.Error = err.Error()
-	} else if _, failed := h.Send(x.Context(), req); failed != nil {
-		result.Error = workflow.TruncateError(failed).Message
-	} else {
-		result.Delivered = true
+		return &api.ChannelTest{Error: err.Error()}, nil //nolint:nilerr // the failure is the test's outcome
 	}
-	return &result, nil
+	if _, failed := h.Send(x.Context(), req); failed != nil {
+		return &api.ChannelTest{Error: workflow.TruncateError(failed).Message}, nil
+	}
+	return &api.ChannelTest{Delivered: true}, nil
 }

@@ -185,6 +185,7 @@ func (h *Handler) downloadBackup(x *rest.Exchange) error {
 	if err != nil {
 		return wrapBackupErrorIfDiskFull(ctx, fmt.Errorf("read the backup: %w", err))
 	}
+
 	x.SetIndexHeader(applied)
 	header := x.Header()
 	header.Set("Content-Type", rest.MediaBinary)
@@ -196,11 +197,22 @@ func (h *Handler) downloadBackup(x *rest.Exchange) error {
 		header.Set("Orrery-Diverged", "true")
 	}
 	header.Set("Cache-Control", "no-store")
+
+	if err := h.sendBackup(ctx, x, file, size, release); err != nil {
+		return err
+	}
+	h.Log.InfoContext(x.Context(), "backup sent", obs.Bytes(size), obs.Elapsed(time.Since(start)))
+	return nil
+}
+
+// sendBackup writes the file as the response body. It calls release before it writes the last chunk.
+func (h *Handler) sendBackup(ctx context.Context, x *rest.Exchange, file io.Reader, size int64, release func()) error {
 	// Close the connection after this response. The write deadlines that are set below stay on the
 	// connection, and could make a later request fail.
-	header.Set("Connection", "close")
+	x.Header().Set("Connection", "close")
 	x.WriteHeader(http.StatusOK)
 	rc := http.NewResponseController(x.ResponseWriter)
+
 	// Interrupt any blocked write when ctx is cancelled. Low disk space cancels ctx, and the
 	// database copy must then be deleted promptly. A slow client could otherwise delay the deletion
 	// by keeping this handler blocked.
@@ -243,8 +255,8 @@ func (h *Handler) downloadBackup(x *rest.Exchange) error {
 		}
 		remaining -= int64(n)
 	}
-	_ = rc.Flush() // the deferred release may block
-	h.Log.InfoContext(x.Context(), "backup sent", obs.Bytes(size), obs.Elapsed(time.Since(start)))
+
+	_ = rc.Flush() // the caller's deferred release may block
 	return nil
 }
 
@@ -309,7 +321,8 @@ func (h *Handler) restoreBackup(x *rest.Exchange) (*api.ClusterInfo, error) {
 	// Once the upload is complete, the restore continues even if the client disconnects.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(x.Context()), restoreTimeout)
 	defer cancel()
-	if err := backupfile.Decompress(ctx, file, func(n int64) error { return h.checkDiskSpace(n, restoreSpaceHint) }); err != nil {
+	checkSpace := func(size int64) error { return h.checkDiskSpace(size, restoreSpaceHint) }
+	if err := backupfile.Decompress(ctx, file, checkSpace); err != nil {
 		return nil, err
 	}
 	if err := x.CheckNotRevoked(); err != nil {
@@ -317,13 +330,13 @@ func (h *Handler) restoreBackup(x *rest.Exchange) (*api.ClusterInfo, error) {
 	}
 
 	anomalies, err := h.Cluster.Restore(ctx, file, opts)
+	if errors.Is(err, job.ErrOutcomeUnknown) {
+		unknown := *job.ErrOutcomeUnknown
+		unknown.Message = "leadership changed during the restore; the cluster is either fully restored or unchanged"
+		unknown.Hint = "check the cluster's data; it is safe to restore the same file again"
+		return nil, &unknown
+	}
 	if err != nil {
-		if errors.Is(err, job.ErrOutcomeUnknown) {
-			e := *job.ErrOutcomeUnknown
-			e.Message = "leadership changed during the restore; the cluster is either fully restored or unchanged"
-			e.Hint = "check the cluster's data; it is safe to restore the same file again"
-			return nil, &e
-		}
 		return nil, err
 	}
 
@@ -403,7 +416,8 @@ func (h *Handler) copyRestoreBody(x *rest.Exchange, dst io.Writer) (size int64, 
 		n, err := x.Request.Body.Read(chunk)
 		size += int64(n)
 		if n > 0 {
-			if err := h.checkDiskSpace(max(x.Request.ContentLength-size, 0)+int64(n), restoreSpaceHint); err != nil {
+			unwritten := max(x.Request.ContentLength-size, 0) + int64(n)
+			if err := h.checkDiskSpace(unwritten, restoreSpaceHint); err != nil {
 				return size, err
 			}
 			if _, err := dst.Write(chunk[:n]); err != nil {

@@ -24,7 +24,8 @@ import (
 const maxOverdueRows = 1000
 
 func (h *Handler) resumeCluster(x *rest.Exchange) (*api.ClusterInfo, error) {
-	force, dryRun := x.Query.Boolean("force", false), x.Query.Boolean("dry_run", false)
+	force := x.Query.Boolean("force", false)
+	dryRun := x.Query.Boolean("dry_run", false)
 	catchUp := x.Query.Boolean("catch_up", false)
 	if err := x.Query.Err(); err != nil {
 		return nil, err
@@ -84,7 +85,8 @@ func checkNoTickMayRepeat(schedules []api.OverdueSchedule, restoredAt job.Time) 
 }
 
 func (h *Handler) overdueWork(ctx context.Context, settings *model.SettingsRow, endDelay bool) *api.OverdueWork {
-	work, now := &api.OverdueWork{}, h.Machine.Now()
+	now := h.Machine.Now()
+	work := &api.OverdueWork{}
 	for _, s := range h.Machine.Schedules() {
 		if ticks := overdueTicks(s, now); len(ticks) > 0 {
 			work.Schedules = append(work.Schedules, api.OverdueSchedule{
@@ -99,7 +101,11 @@ func (h *Handler) overdueWork(ctx context.Context, settings *model.SettingsRow, 
 	if !endDelay {
 		firstDispatch = max(now, settings.RestoreDelayEnd(now))
 	}
-	err := errors.Join(h.Machine.Flush(ctx), h.addJobDeadlines(ctx, work, firstDispatch), h.addRunDeadlines(ctx, work, firstDispatch))
+	err := errors.Join(
+		h.Machine.Flush(ctx),
+		h.addJobDeadlines(ctx, work, firstDispatch),
+		h.addRunDeadlines(ctx, work, firstDispatch),
+	)
 	if err != nil { // an unreadable row must not keep the cluster paused
 		work.MoreDeadlines = true
 	}
@@ -129,16 +135,22 @@ func overdueTicks(schedule *model.Schedule, now job.Time) (ticks []job.Tick) {
 		ResumedAt:      max(schedule.LastResumedAt, schedule.PausedUntil),
 		UnknownThrough: schedule.UnknownThrough,
 	}
-	for next := due.DecideTicks(public, rule, progress, now); len(next) > 0; next = due.DecideTicks(public, rule, progress, now) {
+
+	for {
+		next := due.DecideTicks(public, rule, progress, now)
+		if len(next) == 0 {
+			break
+		}
 		for _, tick := range next {
 			progress.Cursor = max(tick.Planned, tick.Through)
-			switch {
-			case !tick.Action.Fires():
+			if !tick.Action.Fires() {
 				ticks = append(ticks, tick)
 				continue
-			case caughtUp.Count == 0:
+			}
+
+			if caughtUp.Count == 0 {
 				caughtUp.Planned = tick.Planned
-			default:
+			} else {
 				caughtUp.Through = tick.Planned
 			}
 			caughtUp.Count++
@@ -202,10 +214,11 @@ func (h *Handler) addRunDeadlines(ctx context.Context, work *api.OverdueWork, un
 		add := deadlineAdder(work, api.OverdueDeadline{Namespace: run.Namespace, Run: run.ID}, until)
 		add(run.Deadline, "the run times out")
 		for i := range run.Steps {
-			if s := &run.Steps[i]; s.State == job.StepRunning {
-				add(s.Until, "step "+s.ID+" times out")
-			} else if s.State == job.StepWaiting {
-				add(s.Until, "step "+s.ID+" stops waiting")
+			step := &run.Steps[i]
+			if step.State == job.StepRunning {
+				add(step.Until, "step "+step.ID+" times out")
+			} else if step.State == job.StepWaiting {
+				add(step.Until, "step "+step.ID+" stops waiting")
 			}
 		}
 	}

@@ -27,7 +27,10 @@ func upgradeProgress(clusterVersion int, members []api.Member) *api.Upgrade {
 	for _, m := range members {
 		isUpgraded := m.Version == upgrade.Version && m.MaxClusterVersion == upgrade.ClusterVersion
 		// A member has no version if it has been down since the last election.
-		hasMixedVersions = hasMixedVersions || !isUpgraded && m.Version != ""
+		if !isUpgraded && m.Version != "" {
+			hasMixedVersions = true
+		}
+
 		switch {
 		case !m.Alive:
 			waiting = append(waiting, m.ID+" (down)")

@@ -57,7 +57,8 @@ func read(text string) (dialect string, readings []reading) {
 		return "systemd OnCalendar", readings
 	}
 
-	switch words := strings.Fields(text); len(words) {
+	words := strings.Fields(text)
+	switch len(words) {
 	case 5, 6:
 		return "", splitFields(words).readings()
 	case 7:

@@ -27,7 +27,7 @@ type fields struct{ clock, day, month, weekday string }
 func splitFields(words []string) fields {
 	words = strings.Split(strings.ToUpper(strings.Join(words, " ")), " ")
 	n := len(words)
-	return fields{strings.Join(words[:n-3], " "), words[n-3], words[n-2], words[n-1]}
+	return fields{clock: strings.Join(words[:n-3], " "), day: words[n-3], month: words[n-2], weekday: words[n-1]}
 }
 
 func (f fields) hasSeconds() bool { return strings.Count(f.clock, " ") == 2 }
@@ -40,7 +40,10 @@ func (f fields) String() string {
 	return strings.ReplaceAll(strings.Join([]string{f.clock, f.day, f.month, f.weekday}, " "), "?", "*")
 }
 
-func (f fields) withDays(day, weekday string) fields { return fields{f.clock, day, f.month, weekday} }
+func (f fields) withDays(day, weekday string) fields {
+	f.day, f.weekday = day, weekday
+	return f
+}
 
 func (f fields) reading(condition string) reading {
 	return reading{condition: condition, expressions: []string{f.String()}}
@@ -50,15 +53,16 @@ func isWildcard(field string) bool { return field == "*" || field == "?" }
 
 // readings returns the meanings of f in Orrery and in the schedulers that its syntax points to.
 func (f fields) readings() []reading {
+	hasQuartzLetters := strings.ContainsAny(f.day, "LW") || strings.ContainsAny(f.weekday, "L#")
 	switch {
-	case isWildcard(f.weekday):
+	case isWildcard(f.weekday): // every ambiguity involves the weekday field
 	case !isWildcard(f.day) && f.hasSeconds():
 		return f.dayReadings("Spring, NCRONTAB and node-cron")
 	case !isWildcard(f.day) && hashPattern().MatchString(f.String()):
 		return f.dayReadings("Jenkins")
 	case f.day == "?":
 		return f.weekdayReadings("Quartz and AWS")
-	case !f.hasSeconds() && (strings.ContainsAny(f.day, "LW") || strings.ContainsAny(f.weekday, "L#")):
+	case !f.hasSeconds() && hasQuartzLetters:
 		return f.weekdayReadings("Cloudflare and Quartz")
 	}
 	return []reading{f.reading("")}
@@ -101,19 +105,26 @@ func isHashed(field string) bool {
 // dayReadings returns a reading for each way to combine the two day fields, or one if they agree.
 func (f fields) dayReadings(schedulersNeedingBoth string) []reading {
 	both := f.onBothDays()
-	if len(both.settings) == 0 && slices.Contains(both.expressions, f.withDays("*", "*").String()) {
+	matchesEveryDay := len(both.settings) == 0 && slices.Contains(both.expressions, f.withDays("*", "*").String())
+	if matchesEveryDay {
 		return []reading{both}
 	}
+
 	both.condition = "if both day fields must match, as in " + schedulersNeedingBoth
-	return []reading{both, {
-		condition:   "if either may match, as in cron",
-		expressions: []string{f.withDays(f.day, "*").String(), f.withDays("*", f.weekday).nameWeekdays(time.Monday).String()},
-	}}
+	either := reading{
+		condition: "if either may match, as in cron",
+		expressions: []string{
+			f.withDays(f.day, "*").String(),
+			f.withDays("*", f.weekday).nameWeekdays(time.Monday).String(),
+		},
+	}
+	return []reading{both, either}
 }
 
 // onBothDays returns the reading in which a date must match both day fields.
 func (f fields) onBothDays() reading {
-	days := strings.TrimSuffix(strings.TrimPrefix(canonical("0 0 "+f.day+" * *"), "0 0 "), " * *")
+	daysOnly := canonical("0 0 " + f.day + " * *")
+	days := strings.TrimSuffix(strings.TrimPrefix(daysOnly, "0 0 "), " * *")
 	if days == "1-31" {
 		f.day = "*"
 	}
@@ -159,8 +170,10 @@ func partitionWeekdays(field string) (included, excluded []string) {
 
 // readWithYear reads five or six fields and a year. Quartz and AWS allow only one of the day fields.
 func readWithYear(words []string) []reading {
-	f, years := splitFields(words[:len(words)-1]), words[len(words)-1]
-	if !yearsPattern().MatchString(years) || !isWildcard(f.day) && !isWildcard(f.weekday) {
+	f := splitFields(words[:len(words)-1])
+	years := words[len(words)-1]
+	hasBothDayFields := !isWildcard(f.day) && !isWildcard(f.weekday)
+	if !yearsPattern().MatchString(years) || hasBothDayFields {
 		return nil
 	}
 
@@ -183,7 +196,9 @@ func (r *reading) limitToYears(years string) {
 	if !isRange {
 		through = from
 	}
-	switch last, err := strconv.Atoi(through); {
+
+	last, err := strconv.Atoi(through)
+	switch {
 	case years == "*":
 	case err == nil && len(from) == len("2006"):
 		r.settings = append(r.settings, fmt.Sprintf("start to %s-01-01T00:00:00Z and end to %d-01-01T00:00:00Z", from, last+1))

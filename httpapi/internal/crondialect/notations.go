@@ -43,11 +43,15 @@ func readAWS(text string) []reading {
 
 	rate, isRate := cutCall(text, "rate")
 	if m := awsRatePattern().FindStringSubmatch(rate); isRate && m != nil {
-		return []reading{{expressions: []string{"@every " + m[1] + m[2][:1]}}}
+		count, unitInitial := m[1], m[2][:1]
+		return []reading{{expressions: []string{"@every " + count + unitInitial}}}
 	}
+
 	text, isCron := cutCall(text, "cron")
 	words := strings.Fields(text)
-	if len(words) == 6 && (isCron || words[2] == "?" || words[4] == "?" || strings.HasPrefix(words[5], "20")) || isCron && len(words) == 7 {
+	hasBareFields := len(words) == 6 && (words[2] == "?" || words[4] == "?" || strings.HasPrefix(words[5], "20"))
+	hasWrappedFields := isCron && (len(words) == 6 || len(words) == 7)
+	if hasBareFields || hasWrappedFields {
 		return readWithYear(words)
 	}
 	return nil
@@ -63,15 +67,18 @@ func readCelery(text string) []reading {
 	parameters := []string{"minute", "hour", "day_of_week", "day_of_month", "month_of_year"}
 	values := slices.Repeat([]string{"*"}, len(parameters))
 	for i, m := range pythonArgumentPattern().FindAllStringSubmatch(arguments, -1) {
-		if m[1] != "" {
-			i = slices.Index(parameters, m[1])
+		keyword, literal := m[1], m[2]
+		if keyword != "" {
+			i = slices.Index(parameters, keyword)
 		}
 		if i < 0 || i >= len(values) {
 			return nil
 		}
-		values[i] = longWeekdayPattern().ReplaceAllString(strings.Trim(m[2], `'"[]`), "$1")
+		values[i] = longWeekdayPattern().ReplaceAllString(strings.Trim(literal, `'"[]`), "$1")
 	}
-	return []reading{splitFields([]string{values[0], values[1], values[3], values[4], values[2]}).onBothDays()}
+
+	minute, hour, weekday, day, month := values[0], values[1], values[2], values[3], values[4]
+	return []reading{splitFields([]string{minute, hour, day, month, weekday}).onBothDays()}
 }
 
 // readSystemd reads the value of a timer's OnCalendar setting.
@@ -79,7 +86,8 @@ func readSystemd(text string) []reading {
 	text = strings.TrimPrefix(text, "OnCalendar=")
 	first, _, _ := strings.Cut(text, " ")
 	text = cmp.Or(systemdShorthands[first], first) + text[len(first):]
-	text = leadingZeroPattern().ReplaceAllString(longWeekdayPattern().ReplaceAllString(text, "$1"), "$1")
+	text = longWeekdayPattern().ReplaceAllString(text, "$1")
+	text = leadingZeroPattern().ReplaceAllString(text, "$1")
 
 	match := calendarEventPattern().FindStringSubmatch(text + " ")
 	if match == nil {

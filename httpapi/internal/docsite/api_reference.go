@@ -253,17 +253,16 @@ func describeWithConstraints(description string, schema *apiSchema) string {
 		values = append(values, fmt.Sprintf("`%v`", v))
 	}
 
-	for _, note := range [][2]string{
-		{" Values: %s.", strings.Join(values, ", ")},
-		{" Default: `%s`.", string(schema.Default)},
-		{" Minimum: %s.", schema.Minimum.String()},
-		{" Maximum: %s.", schema.Maximum.String()},
-		{" At most %s bytes.", schema.MaxLength.String()},
-		{" At most %s items.", schema.MaxItems.String()},
-	} {
-		if note[1] != "" {
-			description += fmt.Sprintf(note[0], note[1])
+	addNote := func(format, value string) {
+		if value != "" {
+			description += fmt.Sprintf(format, value)
 		}
 	}
+	addNote(" Values: %s.", strings.Join(values, ", "))
+	addNote(" Default: `%s`.", string(schema.Default))
+	addNote(" Minimum: %s.", schema.Minimum.String())
+	addNote(" Maximum: %s.", schema.Maximum.String())
+	addNote(" At most %s bytes.", schema.MaxLength.String())
+	addNote(" At most %s items.", schema.MaxItems.String())
 	return descriptionMarkdown(description)
 }

@@ -68,10 +68,11 @@ type pageBuilder struct {
 // renderPage writes the HTML of a Markdown file to body. Raw HTML is allowed because the pages are
 // part of the program.
 func renderPage(body io.Writer, file string, source []byte, hasFile func(string) bool) (*page, error) {
+	// Align table cells with the align attribute. The default method uses style attributes,
+	// which the content security policy blocks.
+	tables := extension.NewTable(extension.WithTableCellAlignMethod(extension.TableCellAlignAttribute))
 	md := goldmark.New(
-		// Align table cells with the align attribute. The default method uses style attributes,
-		// which the content security policy blocks.
-		goldmark.WithExtensions(extension.NewTable(extension.WithTableCellAlignMethod(extension.TableCellAlignAttribute)), extension.Strikethrough),
+		goldmark.WithExtensions(tables, extension.Strikethrough),
 		goldmark.WithRendererOptions(goldmarkhtml.WithUnsafe()),
 	)
 	if isAPIReference(pagePath(file)) {
@@ -120,16 +121,7 @@ func (b *pageBuilder) visit(n ast.Node, entering bool) (ast.WalkStatus, error) {
 	case *ast.Image:
 		n.Destination = b.rewriteLink(n.Destination)
 	case *ast.HTMLBlock:
-		raw := n.Lines().Value(b.source)
-		if n.HasClosure() {
-			raw = append(raw, n.ClosureLine.Value(b.source)...)
-		}
-		if m := keywordsPattern().FindSubmatch(raw); m != nil {
-			current.keywords = append(current.keywords, strings.Split(string(m[1]), ",")...)
-			if current.level <= 1 {
-				b.keywords = current.keywords
-			}
-		}
+		b.addKeywords(current, n)
 	case *ast.FencedCodeBlock:
 		current.code = appendWords(current.code, string(n.Lines().Value(b.source)))
 		if n.Info != nil {
@@ -138,11 +130,27 @@ func (b *pageBuilder) visit(n ast.Node, entering bool) (ast.WalkStatus, error) {
 			}
 		}
 	default:
-		if n.Type() == ast.TypeBlock && n.HasChildren() && n.FirstChild().Type() == ast.TypeInline {
+		hasInlineText := n.Type() == ast.TypeBlock && n.HasChildren() && n.FirstChild().Type() == ast.TypeInline
+		if hasInlineText {
 			current.text = appendWords(current.text, plainText(n, b.source))
 		}
 	}
 	return ast.WalkContinue, nil
+}
+
+// addKeywords adds the keywords of an HTML comment to the section. Those under the title also apply to the page.
+func (b *pageBuilder) addKeywords(current *section, n *ast.HTMLBlock) {
+	raw := n.Lines().Value(b.source)
+	if n.HasClosure() {
+		raw = append(raw, n.ClosureLine.Value(b.source)...)
+	}
+
+	if m := keywordsPattern().FindSubmatch(raw); m != nil {
+		current.keywords = append(current.keywords, strings.Split(string(m[1]), ",")...)
+		if current.level <= 1 {
+			b.keywords = current.keywords
+		}
+	}
 }
 
 func appendWords(dst []byte, s string) []byte {
@@ -157,7 +165,8 @@ func (s *section) fullText() string { return string(s.text) + string(s.code) }
 // addHeading starts a section and gives it the same anchor that GitHub generates for the heading.
 func (b *pageBuilder) addHeading(n *ast.Heading) {
 	sec := &section{heading: plainText(n, b.source), level: n.Level}
-	sec.anchor = strings.ReplaceAll(strings.ToLower(anchorPunctuation().ReplaceAllString(sec.heading, "")), " ", "-")
+	words := anchorPunctuation().ReplaceAllString(sec.heading, "")
+	sec.anchor = strings.ReplaceAll(strings.ToLower(words), " ", "-")
 	if id, ok := n.AttributeString("id"); ok {
 		sec.anchor = fmt.Sprintf("%s", id)
 	}

@@ -109,7 +109,9 @@ func (x *searchIndex) addSection(p *page, s *section) {
 			weights[term] += weight
 		}
 	}
-	lengthNorm := 1 - lengthEffect + lengthEffect*(float64(len(s.text))+codeWeight*float64(len(s.code)))/typicalSectionBytes
+
+	weightedBytes := float64(len(s.text)) + codeWeight*float64(len(s.code))
+	lengthNorm := 1 - lengthEffect + lengthEffect*weightedBytes/typicalSectionBytes
 	add(1/lengthNorm, x.terms(string(s.text)))
 	add(codeWeight/lengthNorm, x.terms(string(s.code)))
 
@@ -124,9 +126,10 @@ func (x *searchIndex) addSection(p *page, s *section) {
 
 	for term, weight := range weights {
 		term = strings.Clone(term) // copy the term, so that the index does not keep the whole text in memory
-		x.postings[term] = append(x.postings[term], posting{int32(len(x.entries)), float32(weight / (weight + saturation))})
+		saturated := weight / (weight + saturation)
+		x.postings[term] = append(x.postings[term], posting{entry: int32(len(x.entries)), weight: float32(saturated)})
 	}
-	x.entries = append(x.entries, indexEntry{p, s, phrases})
+	x.entries = append(x.entries, indexEntry{page: p, section: s, phrases: phrases})
 }
 
 func distinct(terms []string) []string { return slices.Compact(slices.Sorted(slices.Values(terms))) }
@@ -138,7 +141,8 @@ func (x *searchIndex) rarity(term string) float64 {
 
 // score returns the score of each entry. A term counts once for an entry, through its best synonym.
 func (x *searchIndex) score(terms []string) []float64 {
-	scores, best := make([]float64, len(x.entries)), make([]float64, len(x.entries))
+	scores := make([]float64, len(x.entries))
+	best := make([]float64, len(x.entries)) // what the current term has added to each score
 	values := map[string]float64{}
 	match := func(term string, value float64) {
 		values[term] = max(values[term], value)
@@ -212,7 +216,8 @@ func (x *searchIndex) rank(terms []string) (results []searchResult) {
 			score += pageKeywordScore
 		}
 		if score > 0 {
-			results = append(results, searchResult{indexEntry: entry, score: score * (1 - directoryDiscounts[path.Dir(entry.page.name)])})
+			discount := directoryDiscounts[path.Dir(entry.page.name)]
+			results = append(results, searchResult{indexEntry: entry, score: score * (1 - discount)})
 		}
 	}
 	slices.SortStableFunc(results, byScore)
@@ -275,14 +280,15 @@ func sectionURL(p *page, s *section) string {
 
 // snippet returns an excerpt of text that starts a few words before the first match.
 func (x *searchIndex) snippet(text string, terms []string) []snippetPart {
+	const maxLeadingWords, keptWords = 10, 8 // both include the match
 	matches := func(word string) bool { return slices.Contains(terms, strings.Join(x.terms(word), "")) }
 
 	var starts []int
 	for start, word := range words(text) {
 		starts = append(starts, start)
 		if matches(word) {
-			if len(starts) > 10 {
-				text = "… " + text[starts[len(starts)-8]:]
+			if len(starts) > maxLeadingWords {
+				text = "… " + text[starts[len(starts)-keptWords]:]
 			}
 			break
 		}

@@ -68,7 +68,8 @@ func (s *Site) Serve(x *rest.Exchange) error {
 		x.Header().Set("Content-Security-Policy", fileCSP)
 		return s.writeStatic(x, cmp.Or(mediaTypes[path.Ext(name)], mediaText), name)
 	case name == "search":
-		query := textutil.TruncateRunes(strings.ToValidUTF8(r.URL.Query().Get("q"), ""), maxQueryRunes)
+		query := strings.ToValidUTF8(r.URL.Query().Get("q"), "")
+		query = textutil.TruncateRunes(query, maxQueryRunes)
 		results, err := s.search(query)
 		if err != nil {
 			return err
@@ -128,11 +129,15 @@ func (s *Site) suggest(name string) ([]searchResult, error) {
 
 func (s *Site) writeStatic(x *rest.Exchange, mediaType, file string) error {
 	body, err := s.responseBody(file)
-	if err == nil && !x.Write304IfETagMatches(body) {
+	if err != nil {
+		return err
+	}
+
+	if !x.Write304IfETagMatches(body) {
 		x.Header().Set("Content-Type", mediaType)
 		_, _ = x.Write(body)
 	}
-	return err
+	return nil
 }
 
 func writeBudgetedBody(x *rest.Exchange, status int, body []byte) error {

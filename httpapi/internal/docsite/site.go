@@ -97,7 +97,8 @@ func (s *Site) markdownIndex() []byte {
 
 // hasFile reports whether file is in the documentation or the API reference.
 func (s *Site) hasFile(file string) bool {
-	if s.fileNames[file] || !isAPIReference(file) || path.Ext(file) != ".md" {
+	mayBeGenerated := isAPIReference(file) && path.Ext(file) == ".md"
+	if s.fileNames[file] || !mayBeGenerated {
 		return s.fileNames[file]
 	}
 	files, _ := s.apiFiles() // ignore the error here; the same error is reported when a user runs a search
@@ -147,11 +148,13 @@ func (s *Site) responseBody(name string) ([]byte, error) {
 		return body, nil
 	}
 
-	load, file := s.pageHTML, s.pageFile(name)
-	if file == "" {
-		load, file = s.readFile, name
+	var body []byte
+	var err error
+	if file := s.pageFile(name); file != "" {
+		body, err = s.pageHTML(file)
+	} else {
+		body, err = s.readFile(name)
 	}
-	body, err := load(file)
 	if err == nil {
 		s.responses[name] = body
 	}
@@ -200,7 +203,9 @@ func (s *Site) buildIndex() (*searchIndex, error) {
 // pagePath returns the URL path of a Markdown file, relative to /docs/. For a README file, the
 // result is the path of its directory.
 func pagePath(file string) string {
-	return strings.TrimSuffix(strings.TrimSuffix(strings.TrimSuffix(file, ".md"), "README"), "/")
+	name := strings.TrimSuffix(file, ".md")
+	name = strings.TrimSuffix(name, "README")
+	return strings.TrimSuffix(name, "/")
 }
 
 // pageURL returns the URL of a page or file, relative to the node's root.

@@ -72,7 +72,8 @@ func (v vocabulary) terms(text string) (terms []string) {
 		term := stem(word)
 		term = cmp.Or(v.aliases[term], term)
 		if alias, ok := v.aliases[previous+" "+term]; ok {
-			terms, term = terms[:len(terms)-1], alias
+			terms = terms[:len(terms)-1] // the alias replaces both words
+			term = alias
 		}
 		terms = append(terms, term)
 		previous = term

@@ -121,24 +121,31 @@ func (h *Handler) streamChanges(ctx context.Context, stream *rest.Stream, aggreg
 	if err := stream.Send("changes", h.takeChangesMessage(aggregator)); err != nil {
 		return err
 	}
-	for next := time.Now(); ; {
-		if aggregator.hasChanges() && !time.Now().Before(next) || time.Since(next) >= rest.KeepAliveInterval-interval {
-			next = time.Now().Add(interval)
+
+	intervalEnd := time.Now()
+	for {
+		isSummaryDue := aggregator.hasChanges() && !time.Now().Before(intervalEnd)
+		isKeepAliveDue := time.Since(intervalEnd) >= rest.KeepAliveInterval-interval
+		if isSummaryDue || isKeepAliveDue {
+			intervalEnd = time.Now().Add(interval)
 			// Wait until the changes are flushed to the database before reporting them. The client
 			// may reload as soon as it receives the message, and queue ages reflect only flushed
 			// changes.
-			if err := h.Machine.WaitFlushed(ctx); ctx.Err() != nil {
+			err := h.Machine.WaitFlushed(ctx)
+			if ctx.Err() != nil {
 				return nil //nolint:nilerr // the stream has ended
-			} else if err != nil {
+			}
+			if err != nil {
 				return err
 			}
 			if err := stream.Send("changes", h.takeChangesMessage(aggregator)); err != nil {
 				return err
 			}
 		}
-		until := next.Add(rest.KeepAliveInterval - interval)
+
+		until := intervalEnd.Add(rest.KeepAliveInterval - interval)
 		if aggregator.hasChanges() {
-			until = next
+			until = intervalEnd
 		}
 		if err := aggregator.readEvents(ctx, until); err != nil || ctx.Err() != nil {
 			return err
@@ -200,7 +207,8 @@ func (c *changeAggregator) readEvents(ctx context.Context, until time.Time) erro
 }
 
 func (c *changeAggregator) addEvent(e *model.Event) {
-	if !c.visible.includes(e) || e.Subject.Namespace != "" && !rest.Allows(c.namespaces, e.Subject.Namespace) {
+	inOtherNamespace := e.Subject.Namespace != "" && !rest.Allows(c.namespaces, e.Subject.Namespace)
+	if inOtherNamespace || !c.visible.includes(e) {
 		return
 	}
 

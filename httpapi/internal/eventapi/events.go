@@ -138,26 +138,31 @@ func (h *Handler) listOrFollowEvents(x *rest.Exchange) error {
 		return h.followEvents(x, format, after, filter)
 	}
 	if format == rest.MediaJSON {
-		list := api.EventList{Events: []job.Event{}}
-		dataBytes := 0
-		next, more, err := h.scanStoredEvents(x.Context(), after, h.Machine.Feed().LastEvent(), filter, func(e *model.Event) (bool, error) {
-			list.Events = append(list.Events, *e.Public())
-			dataBytes += len(e.Data)
-			return len(list.Events) < limit && dataBytes < maxDataBytesPerPage, nil
-		})
-		if err != nil {
-			return err
-		}
-		list.ResumeAfter = feed.FormatCursor(next)
-		if more {
-			list.NextCursor = x.LinkNextNamePage(list.ResumeAfter, q.CursorScope("events"))
-		}
-		return x.WriteJSON(http.StatusOK, &list)
+		return h.writeEventPage(x, after, filter, limit)
 	}
 	if !q.Values.Has("limit") {
 		limit = math.MaxInt
 	}
 	return h.streamStoredEvents(x, format, after, filter, limit)
+}
+
+func (h *Handler) writeEventPage(x *rest.Exchange, after job.EventID, filter eventFilter, limit int) error {
+	page := api.EventList{Events: []job.Event{}}
+	dataBytes := 0
+	next, more, err := h.scanStoredEvents(x.Context(), after, h.Machine.Feed().LastEvent(), filter, func(e *model.Event) (bool, error) {
+		page.Events = append(page.Events, *e.Public())
+		dataBytes += len(e.Data)
+		return len(page.Events) < limit && dataBytes < maxDataBytesPerPage, nil
+	})
+	if err != nil {
+		return err
+	}
+
+	page.ResumeAfter = feed.FormatCursor(next)
+	if more {
+		page.NextCursor = x.LinkNextNamePage(page.ResumeAfter, x.Query.CursorScope("events"))
+	}
+	return x.WriteJSON(http.StatusOK, &page)
 }
 
 // rejectFutureEventID returns an error if the event ID is beyond the end of the Raft log, even

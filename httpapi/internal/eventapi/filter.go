@@ -68,7 +68,9 @@ func parseTypePatterns(q *rest.Query) []string {
 		if prefix, isPrefix := strings.CutSuffix(pattern, "*"); isPrefix {
 			example = prefix + "x.x"
 		}
-		if job.ValidateCustomEventType(example) != "" && !slices.ContainsFunc(builtin, func(name string) bool { return typeMatches(pattern, name) }) {
+		matchesCustom := job.ValidateCustomEventType(example) == ""
+		matchesBuiltin := slices.ContainsFunc(builtin, func(name string) bool { return typeMatches(pattern, name) })
+		if !matchesCustom && !matchesBuiltin {
 			q.AddErrorf("invalid_value", "types", "%s", rest.ErrorTextWithSuggestion(&job.EnumError{
 				Value:       pattern,
 				Description: "an event type",
@@ -89,6 +91,8 @@ func (f *eventFilter) matchesJob(e *model.Event) bool {
 	matchesName := func(names []string, ofJob, kind string) bool {
 		return rest.Allows(names, ofJob) || e.Subject.Kind == kind && slices.Contains(names, e.Subject.Name)
 	}
-	selected := rest.Allows(f.jobIDs, e.Job) && rest.Allows(f.jobTypes, e.JobType)
-	return selected && matchesName(f.queues, e.Queue, job.KindQueue) && matchesName(f.schedules, e.Schedule, job.KindSchedule)
+	return rest.Allows(f.jobIDs, e.Job) &&
+		rest.Allows(f.jobTypes, e.JobType) &&
+		matchesName(f.queues, e.Queue, job.KindQueue) &&
+		matchesName(f.schedules, e.Schedule, job.KindSchedule)
 }

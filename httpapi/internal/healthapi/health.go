@@ -48,7 +48,8 @@ func (h *Handler) Resource() rest.Resource {
 func (h *Handler) getHealth(x *rest.Exchange) (*api.HealthReport, error) {
 	viewer := x.Principal
 	namespace, _ := x.Query.String("namespace")
-	if !viewer.CanInAnyNamespace(access.View) || namespace != "" && !viewer.CanInPartOf(access.View, namespace) {
+	mayViewNamespace := namespace == "" || viewer.CanInPartOf(access.View, namespace)
+	if !viewer.CanInAnyNamespace(access.View) || !mayViewNamespace {
 		return nil, viewer.Denied(access.View, access.Target{Namespace: textutil.Excerpt(namespace)})
 	}
 
@@ -58,7 +59,8 @@ func (h *Handler) getHealth(x *rest.Exchange) (*api.HealthReport, error) {
 	}
 
 	// A node that cannot check namespaces may also be missing the newest ones.
-	if model.StoredNamespace(namespace) != "" && report.Checked(api.ConditionAgentsOffline, namespace) && !h.Machine.HasNamespace(namespace) {
+	isChecked := model.StoredNamespace(namespace) != "" && report.Checked(api.ConditionAgentsOffline, namespace)
+	if isChecked && !h.Machine.HasNamespace(namespace) {
 		return nil, fsm.ErrNoNamespace(textutil.Excerpt(namespace))
 	}
 	return h.filter(&report, viewer, namespace), nil
@@ -73,14 +75,16 @@ func (h *Handler) filter(report *api.HealthReport, viewer access.Principal, only
 	}
 	viewsCluster := viewer.Can(access.View, access.Cluster())
 	isHidden := func(namespace string) bool {
-		return onlyNamespace != "" && namespace != onlyNamespace || !viewer.CanInPartOf(access.View, namespace)
+		isOther := onlyNamespace != "" && namespace != onlyNamespace
+		return isOther || !viewer.CanInPartOf(access.View, namespace)
 	}
 
 	for _, c := range report.Conditions {
 		switch {
 		case c.Namespace == "" && !viewsCluster:
 			// A critical problem affects every namespace, so report it without the details of the nodes.
-			if c.Severity == api.SeverityCritical && !slices.ContainsFunc(visible.Conditions, func(o api.Condition) bool { return o.ID == c.Kind }) {
+			isListed := slices.ContainsFunc(visible.Conditions, func(other api.Condition) bool { return other.ID == c.Kind })
+			if c.Severity == api.SeverityCritical && !isListed {
 				visible.Conditions = append(visible.Conditions, redact(&c))
 			}
 		case c.Namespace == "", !isHidden(c.Namespace) && viewer.Can(access.View, h.target(&c)):
@@ -89,7 +93,8 @@ func (h *Handler) filter(report *api.HealthReport, viewer access.Principal, only
 	}
 
 	for _, kind := range report.Unchecked {
-		if !viewsCluster && kind != api.ConditionQuorumLost && slices.Contains(health.ClusterKinds(), kind) {
+		needsClusterView := kind != api.ConditionQuorumLost && slices.Contains(health.ClusterKinds(), kind)
+		if needsClusterView && !viewsCluster {
 			continue
 		}
 		if namespaces, ok := report.UncheckedIn[kind]; ok {

@@ -115,7 +115,8 @@ func decodeEnrollment(x *rest.Exchange, body rest.RawJSON) (_ *command.EnrollAge
 
 	join, _ := token.ParseJoin(secret)
 	cmd.KeyHash, err = hex.DecodeString(keyHash)
-	switch problem := job.ValidateName(cmd.Agent); {
+	problem := job.ValidateName(cmd.Agent)
+	switch {
 	case model.ValidateNamespace(join.Namespace) != "":
 		return nil, "", job.Errorf(job.Unauthorized, fsm.CodeInvalidJoinToken, "the join token is missing or incomplete").
 			WithHint("copy the whole token that `orrery agent join-token create` prints")
@@ -153,25 +154,28 @@ func (h *EnrollmentHandler) enroll(x *rest.Exchange, body rest.Body[api.EnrollRe
 		}
 
 		row, rejection = h.Machine.CheckEnrollment(namespace, cmd, h.Machine.Now())
-		if rejection != nil {
-			if rejection.Code != fsm.CodeInvalidJoinToken { // the client has a join token or key of this namespace
-				x.Namespace = namespace
-				x.Audit.EnrollingAgent = cmd.Agent
-			}
-			return nil, rejection
+	}
+	if rejection != nil {
+		if rejection.Code != fsm.CodeInvalidJoinToken { // the client has a join token or key of this namespace
+			x.Namespace = namespace
+			x.Audit.EnrollingAgent = cmd.Agent
 		}
+		return nil, rejection
 	}
 
+	if row != nil {
+		return row.Public(), nil
+	}
+
+	x.Namespace = namespace
+	x.Principal = access.Principal{Name: access.AgentIdentity(namespace, cmd.Agent)}
+	if _, err := h.ProposeItem(x.Context(), x, command.Item{Command: cmd}); err != nil {
+		return nil, err
+	}
+
+	row = h.Machine.Enrollment(model.KeyOf(namespace, cmd.Agent))
 	if row == nil {
-		x.Namespace = namespace
-		x.Principal = access.Principal{Name: access.AgentIdentity(namespace, cmd.Agent)}
-		if _, err := h.ProposeItem(x.Context(), x, command.Item{Command: cmd}); err != nil {
-			return nil, err
-		}
-		row = h.Machine.Enrollment(model.KeyOf(namespace, cmd.Agent))
-		if row == nil {
-			return nil, fsm.ErrNoEnrollment(cmd.Agent)
-		}
+		return nil, fsm.ErrNoEnrollment(cmd.Agent)
 	}
 	return row.Public(), nil
 }

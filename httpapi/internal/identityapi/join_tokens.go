@@ -70,16 +70,19 @@ func (h *EnrollmentHandler) caRoute() rest.Route {
 		Description:          "An agent that cannot verify the node yet must use only the certificate whose SHA-256 hash is in its join token.",
 		Returns:              "The certificates.",
 		CurlExample:          `$ORRERY/v1/ca`,
-		Handler: rest.Out(func(*rest.Exchange) (*api.CertificateAuthorities, error) {
-			body := &api.CertificateAuthorities{Certificates: []string{}}
-			if h.ClusterCAs != nil {
-				for _, der := range h.ClusterCAs() {
-					body.Certificates = append(body.Certificates, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})))
-				}
-			}
-			return body, nil
-		}),
+		Handler:              rest.Out(h.getCertificateAuthorities),
 	}
+}
+
+func (h *EnrollmentHandler) getCertificateAuthorities(*rest.Exchange) (*api.CertificateAuthorities, error) {
+	body := &api.CertificateAuthorities{Certificates: []string{}}
+	if h.ClusterCAs != nil {
+		for _, der := range h.ClusterCAs() {
+			certificate := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
+			body.Certificates = append(body.Certificates, string(certificate))
+		}
+	}
+	return body, nil
 }
 
 func decodeGrant(d *rest.Decoder, p rest.FieldPath, raw []byte) (grant model.AgentGrant) {
@@ -140,7 +143,8 @@ func (h *EnrollmentHandler) createJoinToken(x *rest.Exchange, body rest.Body[api
 }
 
 func (h *EnrollmentHandler) listJoinTokens(x *rest.Exchange) (*api.JoinTokenList, error) {
-	page, next := rest.List(x, "join-tokens", h.Machine.JoinTokens(x.Namespace, h.Machine.Now()), func(row *model.JoinToken) (string, bool) {
+	tokens := h.Machine.JoinTokens(x.Namespace, h.Machine.Now())
+	page, next := rest.List(x, "join-tokens", tokens, func(row *model.JoinToken) (string, bool) {
 		return row.ID, true
 	}, (*model.JoinToken).Public)
 	return &api.JoinTokenList{JoinTokens: page, NextCursor: next}, nil

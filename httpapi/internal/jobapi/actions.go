@@ -110,8 +110,9 @@ func (h *Handler) releaseJob(x *rest.Exchange) (*model.Job, error) {
 	}
 
 	// The leader ends a lost agent's attempt in a later entry. Wait for it, so that the response shows the outcome.
+	const terminalOnly = false
 	isSettled := func(j *model.Job) bool { return !h.Machine.AwaitsLease(j) }
-	if _, err := backend.AwaitRow(h.Backend, x, x.ID, releaseWait, false, h.Machine.Job, isSettled); err != nil {
+	if _, err := backend.AwaitRow(h.Backend, x, x.ID, releaseWait, terminalOnly, h.Machine.Job, isSettled); err != nil {
 		return nil, err
 	}
 	return h.getJob(x)

@@ -113,11 +113,8 @@ func (h *Handler) patchJob(x *rest.Exchange, body rest.Body[api.JobPatch]) (*mod
 	if err == nil {
 		err = submission.AdmitEdit(h.Admitter.NewEditAdmitter(&change), j)
 	}
-	if err := h.Commit(x, &command.EditJob{
-		Job:         x.ID,
-		ExpectedRev: x.Precondition.ExpectedRev,
-		Change:      change,
-	}, err); err != nil {
+	cmd := &command.EditJob{Job: x.ID, ExpectedRev: x.Precondition.ExpectedRev, Change: change}
+	if err := h.Commit(x, cmd, err); err != nil {
 		return nil, err
 	}
 	return h.getJob(x)
@@ -130,16 +127,19 @@ func (h *Handler) deleteJob(x *rest.Exchange) error {
 	if err != nil {
 		return err
 	}
-	if res.AffectedCount == 0 {
-		j, err := h.Machine.Job(x.Context(), x.ID)
-		if err != nil {
-			return err
-		}
-		if j.State.Terminal() {
-			return job.Errorf(job.Conflict, "job_has_dependents", "cannot delete job %d because dependent jobs are waiting for it to be retried", x.ID).
-				WithHint("retry the job, or cancel its dependents; %s lists waiting jobs", job.ActionListJobs.Action().With("state", "scheduled"))
-		}
-		return wording.Error(fact.WrongState.Reject(x.ID, j.State, model.ActDelete)).WithHint("cancel the job first with %s", job.ActionCancelJob.On(x.ID))
+	if res.AffectedCount > 0 {
+		return nil
 	}
-	return nil
+
+	j, err := h.Machine.Job(x.Context(), x.ID)
+	if err != nil {
+		return err
+	}
+	if j.State.Terminal() {
+		return job.Errorf(job.Conflict, "job_has_dependents",
+			"cannot delete job %d because dependent jobs are waiting for it to be retried", x.ID).
+			WithHint("retry the job, or cancel its dependents; %s lists waiting jobs", job.ActionListJobs.Action().With("state", "scheduled"))
+	}
+	return wording.Error(fact.WrongState.Reject(x.ID, j.State, model.ActDelete)).
+		WithHint("cancel the job first with %s", job.ActionCancelJob.On(x.ID))
 }

@@ -89,16 +89,19 @@ func (e *Explainer) explainRetryFilters(j *model.Job) {
 
 // ExplainJobState adds the reasons for the state of j to e, without the details that viewer may not view.
 func (h *Handler) ExplainJobState(ctx context.Context, viewer access.Principal, e *Explainer, j *model.Job, now job.Time) {
-	switch delayed := j.State == job.Scheduled && j.ReadyAt > now; {
+	delayed := j.State == job.Scheduled && j.ReadyAt > now
+	delayedByHold := delayed && j.ReadyAt == j.HeldUntil && j.Paused == nil
+	switch {
 	case j.State.Terminal():
 		e.addReason(api.ReasonFinished, "the job finished with state %s", j.State)
 		if j.State.DeadLetter() {
 			e.explainRetryFilters(j)
 		}
-		if j.State.DeadLetter() || j.State == job.Cancelled && j.Steps != nil {
+		cancelledWithSteps := j.State == job.Cancelled && j.Steps != nil
+		if j.State.DeadLetter() || cancelledWithSteps {
 			h.suggestRetry(ctx, viewer, e, j)
 		}
-	case j.HeldOutcome != nil, delayed && j.ReadyAt == j.HeldUntil && j.Paused == nil: // the hold is the only reason
+	case j.HeldOutcome != nil, delayedByHold: // explainHold gives the only reason
 	case j.State.Active():
 		h.explainActiveJob(ctx, e, j, now)
 		h.explainHang(ctx, viewer, e, j, now)
@@ -114,16 +117,7 @@ func (h *Handler) ExplainJobState(ctx context.Context, viewer access.Principal, 
 	case delayed && awaitsSubmissions(j) && j.AttemptCount() == 0:
 		explainDebounceOrCollect(e, j, now)
 	case delayed:
-		reason := "the job is scheduled for later"
-		if j.AttemptCount() > 0 {
-			reason = describeLastAttempt(j) + ", and the next attempt is not due yet"
-		}
-		e.addReason(api.ReasonNotDue, "%s; it will be ready at %s (in %s)", reason, j.ReadyAt, j.ReadyAt.Sub(now).Short())
-		if j.AttemptCount() > 0 {
-			e.suggestJobAction(j, job.ActionRetryJob, "runs the job now")
-		} else {
-			e.suggestJobAction(j, job.ActionPromoteJob, "runs the job now")
-		}
+		e.explainDelay(j, now)
 	default:
 		// The job is ready, so only the scheduler can explain why it has not been dispatched.
 		reasons, err := h.Scheduler.Explain(ctx, j.ID)
@@ -136,6 +130,17 @@ func (h *Handler) ExplainJobState(ctx context.Context, viewer access.Principal, 
 	if j.PinnedVersion != "" && j.State != job.Pending && !j.State.Active() {
 		e.explainPin(j, h.AgentsInNamespace(j.Namespace))
 	}
+}
+
+// explainDelay explains a job whose first or next attempt is not due yet.
+func (e *Explainer) explainDelay(j *model.Job, now job.Time) {
+	reason, action := "the job is scheduled for later", job.ActionPromoteJob
+	if j.AttemptCount() > 0 {
+		reason = describeLastAttempt(j) + ", and the next attempt is not due yet"
+		action = job.ActionRetryJob
+	}
+	e.addReason(api.ReasonNotDue, "%s; it will be ready at %s (in %s)", reason, j.ReadyAt, j.ReadyAt.Sub(now).Short())
+	e.suggestJobAction(j, action, "runs the job now")
 }
 
 // releaseAdvice is the format of the suggestion to release a job.
@@ -151,7 +156,7 @@ func (e *Explainer) explainHold(j *model.Job, now job.Time) {
 	if j.HeldOutcome != nil {
 		effect = "the job is held, with its limits but without an agent,"
 	}
-	text := fmt.Sprintf("attempt %d may still be running, so %s until %s (in %s)", j.AttemptCount(), effect, j.HeldUntil, max(0, j.HeldUntil.Sub(now)).Short())
+	text := fmt.Sprintf("attempt %d may still be running, so %s until %s", j.AttemptCount(), effect, describeDeadline(j.HeldUntil, now))
 	if j.Error != nil {
 		text += ": " + j.Error.Summary()
 	}
@@ -247,10 +252,14 @@ func (h *Handler) explainActiveJob(ctx context.Context, e *Explainer, j *model.J
 	if h.Machine.AwaitsLease(j) {
 		e.addNextStep("if the agent and its work have stopped, %s ends the attempt now", job.ActionReleaseJob.On(j.ID))
 	}
-	timedOut, diskLow := j.Timeout > 0 && elapsed > j.Timeout, h.DiskLow != nil && h.DiskLow()
+
+	timedOut := j.Timeout > 0 && elapsed > j.Timeout
+	diskLow := h.DiskLow != nil && h.DiskLow()
 	agent, err := h.Machine.Agent(j.AgentKey())
-	mayBeOffline := err != nil || agent.Status.Offline() || elapsed > h.Machine.Settings().EffectiveSettings().Lease // a failed node leaves its agents' rows online
-	if !j.CancelRequested && !timedOut && !diskLow && !mayBeOffline {
+	// A failed node leaves its agents' rows online, so the status alone is not enough.
+	mayBeOffline := err != nil || agent.Status.Offline() || elapsed > h.Machine.Settings().EffectiveSettings().Lease
+	needsLeader := j.CancelRequested || timedOut || diskLow || mayBeOffline
+	if !needsLeader {
 		return
 	}
 
@@ -273,17 +282,20 @@ func (e *Explainer) suggestJobAction(j *model.Job, kind job.ActionKind, effect s
 // describeLastAttempt describes the outcome of the job's last attempt, which either failed or was
 // postponed.
 func describeLastAttempt(j *model.Job) string {
-	if n := len(j.Attempts); n > 0 && j.Attempts[n-1].Outcome.Postpones() {
-		text := fmt.Sprintf("attempt %d was postponed", j.AttemptCount())
-		if j.Attempts[n-1].Outcome == job.OutcomeSnoozed {
-			text = fmt.Sprintf("attempt %d was snoozed (snooze %d)", j.AttemptCount(), j.Snoozed)
-		}
-		if f := j.Attempts[n-1].Error; f != nil {
-			text += " (" + f.Summary() + ")"
-		}
-		return text
+	n := len(j.Attempts)
+	if n == 0 || !j.Attempts[n-1].Outcome.Postpones() {
+		return fmt.Sprintf("attempt %d failed", j.AttemptCount())
 	}
-	return fmt.Sprintf("attempt %d failed", j.AttemptCount())
+
+	last := &j.Attempts[n-1]
+	text := fmt.Sprintf("attempt %d was postponed", j.AttemptCount())
+	if last.Outcome == job.OutcomeSnoozed {
+		text = fmt.Sprintf("attempt %d was snoozed (snooze %d)", j.AttemptCount(), j.Snoozed)
+	}
+	if last.Error != nil {
+		text += " (" + last.Error.Summary() + ")"
+	}
+	return text
 }
 
 // explainPausedJob explains a job that is itself paused, as opposed to being in a paused queue.
@@ -320,7 +332,28 @@ func (e *Explainer) ExplainPending(j *model.Job, reasons []scheduler.WaitReason,
 	}
 
 	e.Warnings = pauseWarnings(reasons)
-	needsAgent, mayClear := false, false
+	needsAgent, mayClear := e.addWaitReasons(j, reasons)
+
+	switch {
+	case needsAgent && !mayClear && j.PinnedVersion != "":
+		e.suggestVersion(j)
+	case needsAgent && !mayClear:
+		e.Stuck = true
+		if j.Requires == "" {
+			e.addNextStep("start an agent that handles job type %s and serves queue %s", j.Type, j.Queue)
+		} else {
+			e.addNextStep("start an agent that handles job type %s, serves queue %s and has labels that match %s",
+				j.Type, j.Queue, j.Requires)
+			e.addNextStep("%s adds labels to an agent that does not match the job's selector", job.ActionLabelAgent.Action())
+		}
+	case !e.Stuck && len(e.Suggestions) == 0:
+		e.addNextStep("the job will start when a slot is free and the jobs ahead of it have started; add slots or agents to shorten the wait")
+	}
+}
+
+// addWaitReasons adds each of the scheduler's reasons with its remedy. It reports whether any reason calls for
+// another agent, and whether any may clear without one.
+func (e *Explainer) addWaitReasons(j *model.Job, reasons []scheduler.WaitReason) (needsAgent, mayClear bool) {
 	for _, r := range reasons {
 		e.Reasons = append(e.Reasons, PublicReason(j, r))
 		switch r.Kind {
@@ -372,29 +405,16 @@ func (e *Explainer) ExplainPending(j *model.Job, reasons []scheduler.WaitReason,
 		}
 	}
 
-	switch {
-	case needsAgent && !mayClear && j.PinnedVersion != "":
-		e.suggestVersion(j)
-	case needsAgent && !mayClear:
-		e.Stuck = true
-		if j.Requires == "" {
-			e.addNextStep("start an agent that handles job type %s and serves queue %s", j.Type, j.Queue)
-		} else {
-			e.addNextStep("start an agent that handles job type %s, serves queue %s and has labels that match %s", j.Type, j.Queue, j.Requires)
-			e.addNextStep("%s adds labels to an agent that does not match the job's selector", job.ActionLabelAgent.Action())
-		}
-	case !e.Stuck && len(e.Suggestions) == 0:
-		e.addNextStep("the job will start when a slot is free and the jobs ahead of it have started; add slots or agents to shorten the wait")
-	}
+	return needsAgent, mayClear
 }
 
 // pauseWarnings returns the text of the reasons that describe a pause. It returns all reasons if
 // they all describe cordoned agents.
 func pauseWarnings(reasons []scheduler.WaitReason) (warnings []string) {
 	allCordoned := !slices.ContainsFunc(reasons, func(r scheduler.WaitReason) bool { return r.Kind != api.ReasonAgentCordoned })
+	pauseKinds := []api.ReasonKind{api.ReasonClusterPaused, api.ReasonQueuePaused, api.ReasonTypePaused, api.ReasonKeyPaused}
 	for _, r := range reasons {
-		paused := slices.Contains([]api.ReasonKind{api.ReasonClusterPaused, api.ReasonQueuePaused, api.ReasonTypePaused, api.ReasonKeyPaused}, r.Kind)
-		if allCordoned || paused {
+		if allCordoned || slices.Contains(pauseKinds, r.Kind) {
 			warnings = append(warnings, r.Text)
 		}
 	}

@@ -34,7 +34,9 @@ func (h *Handler) explainChildSteps(ctx context.Context, viewer access.Principal
 	if more := len(steps) - maxExplainedWaits; more > 0 {
 		e.addReason(api.ReasonChildren, "%d more steps are waiting for children", more)
 	}
-	switch awaited := h.newTreeReader(viewer, j).awaitedDescendant(ctx, j); {
+
+	awaited := h.newTreeReader(viewer, j).awaitedDescendant(ctx, j)
+	switch {
 	case awaited.run != nil:
 		reason := api.Reasonf(api.ReasonChildren, "run %d of workflow %s has not finished", awaited.run.ID, awaited.run.Workflow)
 		e.Reasons = append(e.Reasons, reason.About(job.Subject{Kind: "run", ID: awaited.run.ID}))
@@ -43,7 +45,8 @@ func (h *Handler) explainChildSteps(ctx context.Context, viewer access.Principal
 		var inner Explainer
 		h.ExplainJobState(ctx, viewer, &inner, awaited.job, now)
 		for _, reason := range inner.Reasons {
-			e.Reasons = append(e.Reasons, reason.Prefixed("job %d (%s): ", awaited.job.ID, awaited.job.Type).About(job.Subject{Kind: "job", ID: awaited.job.ID}))
+			reason = reason.Prefixed("job %d (%s): ", awaited.job.ID, awaited.job.Type)
+			e.Reasons = append(e.Reasons, reason.About(job.Subject{Kind: "job", ID: awaited.job.ID}))
 		}
 		e.Suggestions = append(e.Suggestions, inner.Suggestions...)
 		e.addNextStep("%s shows the descendant that the job is waiting for", job.ActionShowJob.On(awaited.job.ID))
@@ -67,17 +70,23 @@ func (r *treeReader) awaitedDescendant(ctx context.Context, j *model.Job) descen
 	}
 
 	step := steps[0]
-	children := r.selectChildren(ctx, j.ID, step.Name, &step.Children, min(step.Children.Failed+2, rest.MaxPageItems)) // failures come first
-	if i := slices.IndexFunc(children, func(c job.Child) bool { return !c.State.Terminal() }); i >= 0 {
-		c := &children[i]
-		if c.Workflow != "" && r.mayViewRecord(c) {
-			return descendant{job: j, run: c}
-		}
-		if child := r.visibleJob(ctx, c); child != nil {
-			d := r.awaitedDescendant(ctx, child)
-			d.optional = d.optional || step.Kind == job.StepRace || step.Until != 0
-			return d
-		}
+	limit := min(step.Children.Failed+2, rest.MaxPageItems) // failures come first
+	children := r.selectChildren(ctx, j.ID, step.Name, &step.Children, limit)
+	i := slices.IndexFunc(children, func(c job.Child) bool { return !c.State.Terminal() })
+	if i < 0 {
+		return descendant{job: j}
 	}
-	return descendant{job: j}
+
+	unfinished := &children[i]
+	if unfinished.Workflow != "" && r.mayViewRecord(unfinished) {
+		return descendant{job: j, run: unfinished}
+	}
+	child := r.visibleJob(ctx, unfinished)
+	if child == nil {
+		return descendant{job: j}
+	}
+
+	awaited := r.awaitedDescendant(ctx, child)
+	awaited.optional = awaited.optional || step.Kind == job.StepRace || step.Until != 0
+	return awaited
 }

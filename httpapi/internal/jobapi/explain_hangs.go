@@ -42,7 +42,8 @@ func (e *Explainer) explainHolders(viewer access.Principal, holders []*model.Job
 	if len(holders) == 0 {
 		return
 	}
-	mayView := func(j *model.Job) bool { return viewer.Can(access.View, access.JobTarget(j.Namespace, j.Spec)) }
-	e.addReason(api.ReasonSlotsHung, "the slots are occupied by jobs that are taking much longer than usual: %s", health.NameJobs(holders, mayView))
+	isVisible := func(j *model.Job) bool { return mayView(viewer, j) }
+	e.addReason(api.ReasonSlotsHung, "the slots are occupied by jobs that are taking much longer than usual: %s",
+		health.NameJobs(holders, isVisible))
 	e.suggestJobAction(holders[0], job.ActionCancelJob, "stops the oldest hung job and frees its slot")
 }

@@ -31,7 +31,7 @@ func (h *Handler) explainDependencies(ctx context.Context, viewer access.Princip
 		case errors.Is(err, job.ErrJobNotFound):
 			e.addDependency(id, ", which was just deleted")
 			e.Stuck = false
-		case err != nil || !viewer.Can(access.View, access.JobTarget(dependency.Namespace, dependency.Spec)):
+		case err != nil || !mayView(viewer, dependency):
 			e.addDependency(id, "")
 			e.Stuck = false
 		case dependency.State.Terminal() && !dependency.NotifyingDependents():

@@ -32,8 +32,11 @@ func (h *Handler) suggestRetry(ctx context.Context, viewer access.Principal, e *
 func (h *Handler) suggestRetryOfRoot(ctx context.Context, viewer access.Principal, e *Explainer, root *model.Job) {
 	_, err := h.Machine.Query().RetryPlan(ctx, root, retryplan.Options{})
 	refusal, isRefused := errors.AsType[*retryplan.Refusal](err)
-	switch origin, step := h.originOfFailure(ctx, root); {
-	case origin.Error != nil && origin.Error.Kind == job.DivergedKind && !isRefused:
+	origin, step := h.originOfFailure(ctx, root)
+	hasDiverged := origin.Error != nil && origin.Error.Kind == job.DivergedKind
+
+	switch {
+	case hasDiverged && !isRefused:
 		if h.checkVisible(ctx, viewer, e, origin.ID) {
 			e.explainDivergence(origin, step)
 		}
@@ -45,7 +48,8 @@ func (h *Handler) suggestRetryOfRoot(ctx context.Context, viewer access.Principa
 		e.addReason(api.ReasonNotRetryable, "a retry cannot be planned: %s", err)
 	case root.Steps != nil:
 		e.advise(api.RetryAdvice{Job: root.ID}, "resumes the job, and keeps the steps and children that completed")
-		if origin.Error != nil && step == nil && origin.Steps.FinishedCount() > 0 && mayView(viewer, origin) {
+		failedOutsideStep := origin.Error != nil && step == nil
+		if failedOutsideStep && origin.Steps.FinishedCount() > 0 && mayView(viewer, origin) {
 			e.addNextStep("if a recorded outcome causes the error, %s runs that step again", job.ActionRetryJobFrom.On(origin.ID))
 		}
 	default:

@@ -51,8 +51,12 @@ func (e *Explainer) suggestSignal(j *model.Job, w job.StepWait) {
 
 // explainCleanup explains a cleanup that is in progress, or that did not finish.
 func (e *Explainer) explainCleanup(j *model.Job, now job.Time) {
-	switch deadline := j.Steps.CleanupDeadline(); {
-	case deadline == 0, j.CancelRequested:
+	deadline := j.Steps.CleanupDeadline()
+	if deadline == 0 || j.CancelRequested {
+		return
+	}
+
+	switch {
 	case j.CleaningUp():
 		e.addReason(api.ReasonStopping, "the job was cancelled, and its handler may clean up until %s", describeDeadline(deadline, now))
 		e.suggestJobAction(j, job.ActionForceCancelJob, "stops the job without finishing the cleanup")

@@ -83,7 +83,8 @@ func (h *Handler) handledTypes(namespace string) func() map[string]bool {
 	return sync.OnceValue(func() map[string]bool {
 		types := make(map[string]bool)
 		for _, a := range h.Machine.Agents() {
-			if a.Namespace == namespace && (a.Status == job.AgentReady || a.Status == job.AgentDraining) {
+			isConnected := a.Status == job.AgentReady || a.Status == job.AgentDraining
+			if a.Namespace == namespace && isConnected {
 				for _, c := range a.Capabilities {
 					types[c.Type] = true
 				}

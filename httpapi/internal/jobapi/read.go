@@ -11,17 +11,22 @@ import (
 )
 
 func (h *Handler) getJob(x *rest.Exchange) (*model.Job, error) {
-	wait, minIndex := x.Query.WaitDuration(), backend.MinIndex(x)
+	wait := x.Query.WaitDuration()
+	minIndex := backend.MinIndex(x)
 	j, err := h.FindJob(x, x.ID)
 	if err == nil && wait > 0 && !j.State.Terminal() {
 		// In a long poll, min_index waits for a change of the job, not for the node.
-		j, err = backend.AwaitRow(h.Backend, x, x.ID, wait, minIndex == 0, h.Machine.Job, func(j *model.Job) bool {
-			return j.State.Terminal() || minIndex > 0 && backend.JobLastChangeIndex(j) >= minIndex
+		terminalOnly := minIndex == 0
+		j, err = backend.AwaitRow(h.Backend, x, x.ID, wait, terminalOnly, h.Machine.Job, func(j *model.Job) bool {
+			hasChanged := minIndex > 0 && backend.JobLastChangeIndex(j) >= minIndex
+			return j.State.Terminal() || hasChanged
 		})
 	}
-	if err == nil {
-		j, err = h.JobResponse(x, j)
+	if err != nil {
+		return nil, err
 	}
+
+	j, err = h.JobResponse(x, j)
 	if err != nil {
 		return nil, err
 	}
@@ -77,11 +82,12 @@ func withoutLargeFields(j *job.Job) *job.Job {
 	short.Result = nil
 	short.ResultBytes = nil
 	short.Attempts = nil
+	short.Collected = nil
+	short.WaitingFor = nil
+
 	if j.UsesSteps() {
 		short.Steps = &job.Steps{Suspended: j.Steps.IsSuspended()}
 	}
-	short.Collected = nil
-	short.WaitingFor = nil
 
 	if n := len(j.Attempts); n > 0 {
 		short.Attempts = []job.Attempt{j.Attempts[n-1]}

@@ -52,7 +52,12 @@ func (h *Handler) retryRoutes() []rest.Route {
 // retryJob leaves the permissions for the options to the state machine, which has the final plan.
 func (h *Handler) retryJob(x *rest.Exchange, body rest.Body[api.JobRetryRequest]) (*model.Job, error) {
 	cmd := &command.Retry{Job: x.ID, ExpectedRev: x.Precondition.ExpectedRev}
-	if err := body.Decode(rest.Fields{rest.StringField("from", &cmd.From), rest.StringField("only", &cmd.Only), rest.BoolField("use_recorded", &cmd.UseRecorded)}); err != nil {
+	err := body.Decode(rest.Fields{
+		rest.StringField("from", &cmd.From),
+		rest.StringField("only", &cmd.Only),
+		rest.BoolField("use_recorded", &cmd.UseRecorded),
+	})
+	if err != nil {
 		return nil, err
 	}
 

@@ -84,7 +84,9 @@ func (h *Handler) listSteps(x *rest.Exchange) (*api.JobSteps, error) {
 
 	steps, err := h.Machine.Query().JobSteps(x.Context(), j, offset, paging.Limit)
 	page := &api.JobSteps{Steps: append([]job.Step{}, steps...)}
-	if next := offset + len(steps); number == 0 && len(steps) > 0 && next < j.Steps.FinishedCount() {
+	next := offset + len(steps)
+	hasMore := len(steps) > 0 && next < j.Steps.FinishedCount()
+	if number == 0 && hasMore {
 		page.NextCursor = x.LinkNextNumberPage(int64(next), paging.CursorScope)
 	}
 	return page, err
@@ -102,7 +104,9 @@ func (h *Handler) listChildren(x *rest.Exchange) (*api.JobChildren, error) {
 	if err != nil {
 		return nil, err
 	}
-	ctx, reader := x.Context(), h.newTreeReader(x.Principal, j)
+
+	ctx := x.Context()
+	reader := h.newTreeReader(x.Principal, j)
 	page := &api.JobChildren{Children: []job.Child{}}
 	for _, child := range reader.children(ctx, j.ID, step, offset, paging.Limit) {
 		if reader.bytes >= maxTreeBytes {
@@ -126,7 +130,9 @@ func (h *Handler) getTree(x *rest.Exchange) (*api.TreeNode, error) {
 	if err != nil {
 		return nil, err
 	}
-	start, reader := time.Now(), h.newTreeReader(x.Principal, j)
+
+	start := time.Now()
+	reader := h.newTreeReader(x.Principal, j)
 	reader.nodesLeft = maxTreeNodes + limits.steps + limits.children
 	root := jobNode(j, reader.now)
 	reader.addSteps(x.Context(), root, j, limits)

@@ -84,7 +84,9 @@ func (r *treeReader) addSteps(ctx context.Context, node *api.TreeNode, j *model.
 	}
 
 	slices.SortStableFunc(steps, func(a, b treeStep) int {
-		return cmp.Or(cmp.Compare(a.StartedAt, b.StartedAt), cmp.Or(a.Number, job.MaxSteps)-cmp.Or(b.Number, job.MaxSteps))
+		// An unfinished step has no number, and comes last among the steps that started at the same time.
+		byNumber := cmp.Or(a.Number, job.MaxSteps) - cmp.Or(b.Number, job.MaxSteps)
+		return cmp.Or(cmp.Compare(a.StartedAt, b.StartedAt), byNumber)
 	})
 	for _, s := range steps {
 		r.add(node, s.TreeNode)
@@ -93,7 +95,8 @@ func (r *treeReader) addSteps(ctx context.Context, node *api.TreeNode, j *model.
 
 // latestSteps returns the last finished steps, newest first. It reads one at a time, because results can be large.
 func (r *treeReader) latestSteps(ctx context.Context, j *model.Job, limit int) (steps []treeStep) {
-	count, byteLimit := j.Steps.FinishedCount(), r.bytes+maxStepBytes
+	count := j.Steps.FinishedCount()
+	byteLimit := r.bytes + maxStepBytes
 	for len(steps) < min(limit, count) && r.bytes < byteLimit {
 		page, err := r.machine.Query().JobSteps(ctx, j, count-len(steps)-1, 1)
 		if !r.check(err) || len(page) == 0 {
@@ -126,7 +129,8 @@ func (r *treeReader) addChildren(ctx context.Context, parent job.ID, step treeSt
 func (r *treeReader) selectChildren(ctx context.Context, parent job.ID, step string, counts *job.Children, limit int) []job.Child {
 	found := r.children(ctx, parent, step, 0, limit)
 	if len(found) < counts.Created && counts.Completed < counts.Created {
-		found = slices.Concat(found, r.children(ctx, parent, step, counts.Index, 1), r.notableChildren(ctx, parent, step, limit))
+		deciding := r.children(ctx, parent, step, counts.Index, 1)
+		found = slices.Concat(found, deciding, r.notableChildren(ctx, parent, step, limit))
 	}
 
 	slices.SortStableFunc(found, func(a, b job.Child) int { return a.Index - b.Index })

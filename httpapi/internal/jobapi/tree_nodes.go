@@ -123,7 +123,7 @@ func finishedStep(step *job.Step) treeStep {
 		node.Omitted = step.Children.Count
 		node.Detail = childrenDetail(step)
 	}
-	return treeStep{node, step.Children}
+	return treeStep{TreeNode: node, children: step.Children}
 }
 
 func labeled(label, detail string) string {
@@ -146,7 +146,8 @@ func raceDetail(s *job.Step) string {
 
 // childrenDetail counts the children of a step, or shows the result of a race. A child's error is in its own node.
 func childrenDetail(step *job.Step) string {
-	if step.Kind == job.StepRace && step.Number != 0 && step.Error == nil {
+	isWonRace := step.Kind == job.StepRace && step.Number != 0 && step.Error == nil
+	if isWonRace {
 		return raceDetail(step)
 	}
 

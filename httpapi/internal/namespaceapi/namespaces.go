@@ -94,11 +94,12 @@ func namespaceView(info *fsm.NamespaceInfo) api.Namespace {
 func (h *Handler) listNamespaces(x *rest.Exchange) (*api.NamespaceList, error) {
 	list := api.NamespaceList{Namespaces: []api.Namespace{}}
 	for _, n := range h.Machine.Namespaces() {
-		switch p := x.Principal; {
-		case p.Can(access.View, access.Target{Namespace: n.Name}):
+		switch {
+		case x.Principal.Can(access.View, access.Target{Namespace: n.Name}):
 			list.Namespaces = append(list.Namespaces, namespaceView(&n))
-		case p.CanInPartOf(access.View, n.Name):
-			list.Namespaces = append(list.Namespaces, api.Namespace{Namespace: job.Namespace{Name: n.Name}, Jobs: map[job.State]int64{}})
+		case x.Principal.CanInPartOf(access.View, n.Name):
+			nameOnly := api.Namespace{Namespace: job.Namespace{Name: n.Name}, Jobs: map[job.State]int64{}}
+			list.Namespaces = append(list.Namespaces, nameOnly)
 		}
 	}
 	return &list, nil

@@ -59,7 +59,8 @@ func (h *Handler) setQuotas(x *rest.Exchange, body rest.Body[api.QuotaLimits]) (
 	}
 
 	selectNamespace(x)
-	return backend.Change(h.Backend, x, &command.SetQuotas{Limits: model.QuotaLimits(limits), Precondition: x.Precondition}, h.getQuotas)
+	cmd := &command.SetQuotas{Limits: model.QuotaLimits(limits), Precondition: x.Precondition}
+	return backend.Change(h.Backend, x, cmd, h.getQuotas)
 }
 
 func (h *Handler) getQuotas(x *rest.Exchange) (*api.NamespaceQuotas, error) {

@@ -67,16 +67,22 @@ func (h *Handler) newMetricsHandler() func(*rest.Exchange) error {
 // visibleSeries returns the series of the namespaces in which p may read metrics. It modifies families.
 func visibleSeries(families []*dto.MetricFamily, p access.Principal) []*dto.MetricFamily {
 	return slices.DeleteFunc(families, func(family *dto.MetricFamily) bool {
-		label := namespacedLabels[family.GetName()]
 		family.Metric = slices.DeleteFunc(family.Metric, func(series *dto.Metric) bool {
-			return !slices.ContainsFunc(series.GetLabel(), func(l *dto.LabelPair) bool {
-				if l.GetName() == "namespace" {
-					return l.GetValue() != "" && p.Can(access.Metrics, access.Target{Namespace: l.GetValue()})
-				}
-				namespace, _ := model.Key(l.GetValue()).Split()
-				return l.GetName() == label && l.GetValue() != overflowLabel && p.Can(access.Metrics, access.Target{Namespace: namespace})
-			})
+			return !mayReadSeries(p, series, namespacedLabels[family.GetName()])
 		})
 		return len(family.Metric) == 0
+	})
+}
+
+// mayReadSeries reports whether a series belongs to a namespace in which p may read metrics. keyLabel is the
+// metric's entry in namespacedLabels.
+func mayReadSeries(p access.Principal, series *dto.Metric, keyLabel string) bool {
+	return slices.ContainsFunc(series.GetLabel(), func(label *dto.LabelPair) bool {
+		name, value := label.GetName(), label.GetValue()
+		if name == "namespace" {
+			return value != "" && p.Can(access.Metrics, access.Target{Namespace: value})
+		}
+		namespace, _ := model.Key(value).Split()
+		return name == keyLabel && value != overflowLabel && p.Can(access.Metrics, access.Target{Namespace: namespace})
 	})
 }

@@ -144,11 +144,12 @@ func (h *Handler) serveReadiness(x *rest.Exchange) (*api.Health, error) {
 	}
 
 	status := h.Node.Status()
+	lacksDatabase := status.AwaitingLostDatabase || status.ClusterID == ""
 	switch {
 	case status.StallCause != "":
 		return nil, job.Errorf(job.Unavailable, "write_path_stuck", "the write path of this node is stuck: %s", status.StallCause).
 			WithHint("use another node, and restart this node if it does not recover; to find the cause, see the goroutine stack traces in its log")
-	case status.SnapshotProgress != nil, status.Leader == "" && status.AwaitingLostDatabase, status.Leader == "" && status.ClusterID == "":
+	case status.SnapshotProgress != nil, status.Leader == "" && lacksDatabase:
 		return nil, h.noDatabaseError(&status)
 	case status.Leader == "":
 		return nil, job.ErrNotLeader
@@ -183,10 +184,14 @@ func (h *Handler) CheckRouteAvailable(rt *rest.Route) error {
 	if rt.ServedWithoutCluster {
 		return nil
 	}
+	if err := h.checkHasDatabase(); err != nil {
+		return err
+	}
+
 	// A node that rejects writes still serves the cluster routes, except for a restore.
 	administrative := rt.Tag == "cluster" && rt.Path != "/v1/cluster/restore"
-	if err := h.checkHasDatabase(); err != nil || rt.Method == http.MethodGet || administrative {
-		return err
+	if rt.Method == http.MethodGet || administrative {
+		return nil
 	}
 	return h.checkWritable()
 }

@@ -69,7 +69,10 @@ func Build(version string, resources []rest.Resource) ([]byte, error) {
 	for _, s := range schemas {
 		normalize(s)
 	}
+	return encodeDocument(doc, schemas)
+}
 
+func encodeDocument(doc *huma.OpenAPI, schemas components) ([]byte, error) {
 	var buf bytes.Buffer
 	buf.Grow(1 << 20) // about the size of the document
 	err := writeIndented(&buf, "", incrementalJSONObject{
@@ -165,6 +168,11 @@ func buildOperation(reg huma.Registry, route *rest.Route) *huma.Operation {
 		op.Responses[strconv.Itoa(resp.Status)] = r
 	}
 
+	addErrorResponses(reg, op, route)
+	return op
+}
+
+func addErrorResponses(reg huma.Registry, op *huma.Operation, route *rest.Route) {
 	problem := responseSchema(reg, reflect.TypeFor[api.Problem]())
 	addErrorResponse := func(key, text string) {
 		op.Responses[key] = &huma.Response{
@@ -176,7 +184,6 @@ func buildOperation(reg huma.Registry, route *rest.Route) *huma.Operation {
 	for _, status := range allErrorStatuses(route) {
 		addErrorResponse(strconv.Itoa(status), cmp.Or(errorDescriptions[status], http.StatusText(status)))
 	}
-	return op
 }
 
 // allErrorStatuses returns the error statuses of a route. It combines rt.ErrorStatuses with the

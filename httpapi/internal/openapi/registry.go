@@ -27,7 +27,8 @@ func newSchemaRegistry(resources []rest.Resource) huma.Registry {
 		}
 		return huma.DefaultSchemaNamer(t, hint)
 	})
-	for from, to := range map[reflect.Type]reflect.Type{
+
+	aliases := map[reflect.Type]reflect.Type{
 		reflect.TypeFor[api.ScheduleTemplate](): template,
 
 		reflect.TypeFor[model.Job]():      reflect.TypeFor[job.Job](),  // has the same JSON encoding
@@ -43,8 +44,10 @@ func newSchemaRegistry(resources []rest.Resource) huma.Registry {
 		reflect.TypeFor[api.JSONObject]():      reflect.TypeFor[rest.ObjectSchema](),
 		reflect.TypeFor[api.RetentionPolicy](): reflect.TypeFor[rest.RetentionSchema](),
 
-		reflect.TypeFor[[]job.State](): reflect.TypeFor[[]enumSchema[job.State, *job.State]](), // without this alias, huma would document []job.State as []byte
-	} {
+		// Without this alias, huma would document []job.State as []byte.
+		reflect.TypeFor[[]job.State](): reflect.TypeFor[[]enumSchema[job.State, *job.State]](),
+	}
+	for from, to := range aliases {
 		reg.RegisterTypeAlias(from, to)
 	}
 

@@ -79,16 +79,19 @@ func (h *Handler) readDeadLetterRequest(x *rest.Exchange, action job.BulkAction)
 	}
 
 	if action == job.BulkRetry {
-		fields = append(fields, rest.FuncField("payload", func(d *rest.Decoder, _ rest.FieldPath, value []byte) {
+		payloadField := rest.FuncField("payload", func(d *rest.Decoder, _ rest.FieldPath, value []byte) {
 			payloadSize = len(value)
 			if payloadSize <= job.MaxPayloadBytes {
 				request.change.Payload = append(job.JSON(nil), value...)
 			}
+
+			// The other fields are valid placeholders, so any error is about the payload.
 			check := model.Spec{Type: "x", Queue: "x", MaxAttempts: 1, Payload: request.change.Payload}
 			for _, e := range model.ValidateSpec(&check) {
 				d.AddErrorf("invalid_value", rest.FieldAt(e.Pointer, ""), "%s", e.Detail)
 			}
-		}), rest.NameField("queue", &request.change.Queue))
+		})
+		fields = append(fields, payloadField, rest.NameField("queue", &request.change.Queue))
 	}
 
 	err := x.DecodeBody(append(fields, dryRunField(&request.dryRun)))
@@ -180,7 +183,7 @@ func (h *Handler) serveDeadLetterAction(x *rest.Exchange, action job.BulkAction)
 		return err
 	}
 	if resent {
-		inline = first.Job == 0 // do what the first try did; only an operation's result has an ID
+		inline = first.Job == 0 // repeat the original request's choice; only an operation's result has an ID
 	}
 	if inline {
 		return h.updateDeadLetters(x, request)

@@ -107,7 +107,8 @@ func operationView(op *model.Operation) api.Operation {
 }
 
 func (h *Handler) listOperations(x *rest.Exchange) (*api.OperationList, error) {
-	list, size := api.OperationList{Operations: []api.Operation{}}, 0
+	list := api.OperationList{Operations: []api.Operation{}}
+	size := 0
 	for _, op := range h.Machine.Operations() {
 		if op.Namespace == x.Namespace {
 			shown := *op
@@ -218,7 +219,8 @@ func (h *Handler) readOperationRequest(x *rest.Exchange, cmd *command.StartOpera
 	// A request that cancels or deletes jobs may free memory, so it is allowed even when the node
 	// is out of memory. The action is not known until the body is decoded. Therefore, accept any
 	// small body here, and reject the other actions below.
-	limit, isLowOnMemory := int64(rest.MaxSubmissionBodyBytes), x.HeapNearLimit()
+	isLowOnMemory := x.HeapNearLimit()
+	limit := int64(rest.MaxSubmissionBodyBytes)
 	if isLowOnMemory && x.Request.ContentLength <= rest.MaxSmallBodyBytes {
 		limit = rest.MaxSmallBodyBytes
 	}
@@ -241,7 +243,8 @@ func (h *Handler) readOperationRequest(x *rest.Exchange, cmd *command.StartOpera
 		return nil, err
 	}
 
-	if isLowOnMemory && cmd.Action != job.BulkCancel && cmd.Action != job.BulkDelete {
+	mayFreeMemory := cmd.Action == job.BulkCancel || cmd.Action == job.BulkDelete
+	if isLowOnMemory && !mayFreeMemory {
 		return nil, rest.ErrNoMemory
 	}
 	return filter, validateAndRestrictOperation(cmd, filter, x.Namespace)

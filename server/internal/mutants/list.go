@@ -204,7 +204,7 @@ func (p *Proposer) encodeEntry(`},
 	{
 		name: "again", removedSafeguard: "a call is retried after its agent disconnected while handling it",
 		testPackage: "./httpapi/featuretest", testNamePrefix: "TestCallAgents",
-		sourceEdits: []sourceEdit{{"httpapi/internal/callapi/execute.go", `[]string{"agent_not_connected",`, `[]string{ifElse(MUTATED, "agent_gone", "agent_not_connected"), "agent_not_connected",`}},
+		sourceEdits: []sourceEdit{{"httpapi/internal/callapi/execute.go", `notStarted := []string{`, `notStarted := []string{ifElse(MUTATED, "agent_gone", "agent_not_connected"),`}},
 	},
 	{
 		name: "reason", removedSafeguard: "a call that timed out is reported as all_replied",
