@@ -12,8 +12,8 @@ type CheckpointResults struct {
 	Subject         model.ResultSubject `msg:"s"`
 	ExpectedVersion uint64              `msg:"v"`
 	// Covered holds the values that the log's counts had when the leader read them. Later results remain.
-	Covered []int64 `msg:"n,omitempty"`
-	Summary []byte  `msg:"c,omitempty,limit=67108864"`
+	Covered   []int64 `msg:"n,omitempty"`
+	Aggregate []byte  `msg:"c,omitempty,limit=67108864"`
 }
 
 // Kind implements Command.

@@ -23,7 +23,7 @@ func (z *CheckpointResults) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
-	if len(z.Summary) == 0 {
+	if len(z.Aggregate) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
@@ -56,7 +56,7 @@ func (z *CheckpointResults) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x8) == 0 { // if not omitted
 			// string "c"
 			o = append(o, 0xa1, 0x63)
-			o = msgp.AppendBytes(o, z.Summary)
+			o = msgp.AppendBytes(o, z.Aggregate)
 		}
 	}
 	return
@@ -123,23 +123,23 @@ func (z *CheckpointResults) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			var zb0003 uint32
 			zb0003, bts, err = msgp.ReadBytesHeader(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Summary")
+				err = msgp.WrapError(err, "Aggregate")
 				return
 			}
 			if zb0003 > 67108864 {
 				err = msgp.ErrLimitExceeded
 				return
 			}
-			if z.Summary == nil || uint32(cap(z.Summary)) < zb0003 {
-				z.Summary = make([]byte, zb0003)
+			if z.Aggregate == nil || uint32(cap(z.Aggregate)) < zb0003 {
+				z.Aggregate = make([]byte, zb0003)
 			} else {
-				z.Summary = z.Summary[:zb0003]
+				z.Aggregate = z.Aggregate[:zb0003]
 			}
 			if uint32(len(bts)) < zb0003 {
 				err = msgp.ErrShortBytes
 				return
 			}
-			copy(z.Summary, bts[:zb0003])
+			copy(z.Aggregate, bts[:zb0003])
 			bts = bts[zb0003:]
 		default:
 			bts, err = msgp.Skip(bts)
@@ -155,6 +155,6 @@ func (z *CheckpointResults) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *CheckpointResults) Msgsize() (s int) {
-	s = 1 + 2 + z.Subject.Msgsize() + 2 + msgp.Uint64Size + 2 + msgp.ArrayHeaderSize + (len(z.Covered) * (msgp.Int64Size)) + 2 + msgp.BytesPrefixSize + len(z.Summary)
+	s = 1 + 2 + z.Subject.Msgsize() + 2 + msgp.Uint64Size + 2 + msgp.ArrayHeaderSize + (len(z.Covered) * (msgp.Int64Size)) + 2 + msgp.BytesPrefixSize + len(z.Aggregate)
 	return
 }

@@ -29,8 +29,8 @@ type ResultLog struct {
 	Version uint64 `msg:"v,omitempty"`
 	// UpdatedAt is the time of the latest result.
 	UpdatedAt job.Time `msg:"u,omitempty"`
-	// Summary is the leader's summary of all earlier results. The state machine does not interpret it.
-	Summary []byte `msg:"c,omitempty"`
+	// Aggregate is the leader's summary of all earlier results. The state machine does not interpret it.
+	Aggregate []byte `msg:"c,omitempty"`
 	// Counts is ordered from oldest to newest. A count keeps its position until the next summary.
 	Counts []ResultCount `msg:"n,omitempty"`
 }

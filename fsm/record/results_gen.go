@@ -328,7 +328,7 @@ func (z *ResultLog) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
-	if len(z.Summary) == 0 {
+	if len(z.Aggregate) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
@@ -366,7 +366,7 @@ func (z *ResultLog) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x10) == 0 { // if not omitted
 			// string "c"
 			o = append(o, 0xa1, 0x63)
-			o = msgp.AppendBytes(o, z.Summary)
+			o = msgp.AppendBytes(o, z.Aggregate)
 		}
 		if (zb0001Mask & 0x20) == 0 { // if not omitted
 			// string "n"
@@ -431,9 +431,9 @@ func (z *ResultLog) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				z.UpdatedAt = job.Time(zb0002)
 			}
 		case "c":
-			z.Summary, bts, err = msgp.ReadBytesBytes(bts, z.Summary)
+			z.Aggregate, bts, err = msgp.ReadBytesBytes(bts, z.Aggregate)
 			if err != nil {
-				err = msgp.WrapError(err, "Summary")
+				err = msgp.WrapError(err, "Aggregate")
 				return
 			}
 		case "n":
@@ -469,7 +469,7 @@ func (z *ResultLog) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *ResultLog) Msgsize() (s int) {
-	s = 1 + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + z.Subject.Msgsize() + 2 + msgp.Uint64Size + 2 + msgp.Int64Size + 2 + msgp.BytesPrefixSize + len(z.Summary) + 2 + msgp.ArrayHeaderSize
+	s = 1 + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + z.Subject.Msgsize() + 2 + msgp.Uint64Size + 2 + msgp.Int64Size + 2 + msgp.BytesPrefixSize + len(z.Aggregate) + 2 + msgp.ArrayHeaderSize
 	for za0001 := range z.Counts {
 		s += z.Counts[za0001].Msgsize()
 	}

@@ -94,7 +94,7 @@ func summarize(l *record.ResultLog, settings *model.Settings) (*command.Checkpoi
 	if err != nil {
 		return nil, fmt.Errorf("encode the statistics of %v: %w", l.Subject, err)
 	}
-	c := &command.CheckpointResults{Subject: l.Subject, ExpectedVersion: l.Version, Summary: encoded}
+	c := &command.CheckpointResults{Subject: l.Subject, ExpectedVersion: l.Version, Aggregate: encoded}
 	for i := range l.Counts {
 		c.Covered = append(c.Covered, l.Counts[i].Count)
 	}

@@ -30,7 +30,7 @@ func Of(m *fsm.Machine, namespace string, subject model.ResultSubject) *Stats {
 // Evaluate returns the statistics after all of a log's results.
 func Evaluate(l *record.ResultLog, settings *model.Settings) *Stats {
 	s := new(Stats)
-	if _, err := s.UnmarshalMsg(l.Summary); err != nil {
+	if _, err := s.UnmarshalMsg(l.Aggregate); err != nil {
 		// There is no summary yet, or an incompatible release wrote it. Learning the usual rates again
 		// is better than detecting nothing.
 		*s = Stats{}

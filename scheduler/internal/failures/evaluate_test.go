@@ -34,7 +34,7 @@ func TestBurstKeepsItsFailureRate(t *testing.T) {
 }
 
 func TestUnreadableSummaryIsIgnored(t *testing.T) {
-	l := record.ResultLog{Summary: []byte("another format")}
+	l := record.ResultLog{Aggregate: []byte("another format")}
 	l.Add(record.Result{Kind: record.ResultCompleted}, 0, "", 1)
 	if s := Evaluate(&l, &model.Settings{}); s.Results != 1 {
 		t.Errorf("got %d results, want 1", s.Results)

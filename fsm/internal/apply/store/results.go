@@ -28,7 +28,7 @@ func (a *resultRecorder) checkpointResults(c *command.CheckpointResults) *job.Er
 	}
 	a.rows.Update(a.Namespace, c.Subject, func(log *record.ResultLog) {
 		log.Subtract(c.Covered)
-		log.Summary = c.Summary
+		log.Aggregate = c.Aggregate
 		log.Version = max(log.Version+1, a.Index)
 	})
 	return nil
