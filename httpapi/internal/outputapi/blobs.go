@@ -29,14 +29,15 @@ var jobBlobRoutes = []jobBlobRoute{
 }
 
 func (h *Handler) blobRoutes() []rest.Route {
-	var all []rest.Route
+	var routes []rest.Route
 	for _, route := range jobBlobRoutes {
-		all = append(all, rest.Route{
+		routes = append(routes, rest.Route{
 			Pattern:     "GET /v1/jobs/{id}/" + route.pathSegment,
 			OperationID: route.operationID,
 			Permission:  access.View,
 			Summary:     "Get a job's " + route.pathSegment,
-			Description: "Returns " + route.doc + ", either as the original JSON or as raw bytes without base64 encoding. Send a Range header to get part of it.",
+			Description: "Returns " + route.doc +
+				", either as the original JSON or as raw bytes without base64 encoding. Send a Range header to get part of it.",
 			Params: []rest.Param{{
 				Name:    "Range",
 				In:      "header",
@@ -61,7 +62,7 @@ func (h *Handler) blobRoutes() []rest.Route {
 			Handler:       rest.Raw(func(x *rest.Exchange) error { return h.getBlob(x, &route) }),
 		})
 	}
-	return all
+	return routes
 }
 
 func (h *Handler) getBlob(x *rest.Exchange, route *jobBlobRoute) error {
@@ -72,13 +73,16 @@ func (h *Handler) getBlob(x *rest.Exchange, route *jobBlobRoute) error {
 	if err != nil {
 		return err
 	}
+
 	if j.Trimmed {
 		return errJobTrimmed(x.ID, route.pathSegment)
 	}
 	if j.ResultDiscarded && route.pathSegment == "result" {
-		return job.Errorf(job.NotFound, job.ResultDiscardedCode, "job %d completed, but its result was discarded: %s", x.ID, j.Warning).
+		return job.Errorf(job.NotFound, job.ResultDiscardedCode, "job %d completed, but its result was discarded: %s",
+			x.ID, j.Warning).
 			WithHint("change the handler's return value; the job's work is done, so it needs no retry")
 	}
+
 	text, raw := route.contentOf(j)
 	media, data := rest.MediaBinary, raw
 	if len(text) > 0 {
@@ -88,12 +92,15 @@ func (h *Handler) getBlob(x *rest.Exchange, route *jobBlobRoute) error {
 		return err
 	}
 	if len(data) == 0 {
-		return job.Errorf(job.NotFound, "no_"+route.pathSegment, "job %d has no %s", x.ID, route.pathSegment).WithHint("the job's state is %s", j.State)
+		return job.Errorf(job.NotFound, "no_"+route.pathSegment, "job %d has no %s", x.ID, route.pathSegment).
+			WithHint("the job's state is %s", j.State)
 	}
+
 	x.RaiseIndexHeader(backend.JobLastChangeIndex(j))
 	header := x.Header()
 	header.Set("Content-Type", media)
 	header.Set("ETag", fmt.Sprintf(`"%08x"`, crc32.Checksum(data, rest.ETagCRCTable)))
+
 	rc := http.NewResponseController(x.ResponseWriter)
 	_ = rc.SetWriteDeadline(time.Now().Add(rest.ResponseTimeout))
 	defer func() { _ = rc.SetWriteDeadline(time.Time{}) }()

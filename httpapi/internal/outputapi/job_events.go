@@ -18,21 +18,24 @@ func (h *Handler) getJobEvents(x *rest.Exchange) error {
 	if err != nil {
 		return err
 	}
-	var last job.EventID
+
+	var lastID job.EventID
 	if text := x.Request.Header.Get("Last-Event-ID"); text != "" {
-		last, err = job.ParseEventID(text)
+		lastID, err = job.ParseEventID(text)
 		if err != nil {
 			return rest.InvalidHeader("Last-Event-ID", err.Error())
 		}
 	}
+
 	if _, err := h.FindJob(x, x.ID); err != nil {
 		return err
 	}
-	if last != (job.EventID{}) {
-		if err := h.Machine.Feed().CheckCursorAfterRestore(last); err != nil {
+	if lastID != (job.EventID{}) {
+		if err := h.Machine.Feed().CheckCursorAfterRestore(lastID); err != nil {
 			return err
 		}
 	}
+
 	events, err := h.Machine.JobEvents(x.Context(), x.ID)
 	if err != nil {
 		return err
@@ -40,16 +43,20 @@ func (h *Handler) getJobEvents(x *rest.Exchange) error {
 	if format == rest.MediaJSON {
 		return x.WriteJSON(http.StatusOK, &api.JobEvents{Events: append([]job.Event{}, model.ToPublicEvents(events)...)})
 	}
+
 	stream := h.Follow
 	if follow {
 		stream = h.FollowJob
 	}
-	return stream(x, format, func(ctx context.Context, s *rest.Stream) error { return h.streamJobEvents(ctx, s, x.ID, last, follow) })
+	return stream(x, format, func(ctx context.Context, s *rest.Stream) error {
+		return h.streamJobEvents(ctx, s, x.ID, lastID, follow)
+	})
 }
 
-func (h *Handler) streamJobEvents(ctx context.Context, s *rest.Stream, id job.ID, last job.EventID, follow bool) error {
+func (h *Handler) streamJobEvents(ctx context.Context, stream *rest.Stream, id job.ID, lastID job.EventID, follow bool) error {
 	watch := h.NewWatcher(id, false)
 	defer watch.Close()
+
 	for {
 		// Read the job first and its events second. That way, if the job has finished, the events
 		// that are read include its final event. If the events were read first, the job could
@@ -65,20 +72,22 @@ func (h *Handler) streamJobEvents(ctx context.Context, s *rest.Stream, id job.ID
 		if err != nil && !errors.Is(err, job.ErrJobNotFound) {
 			return err
 		}
+
 		for i := range events {
-			e := &events[i]
-			if !last.Less(e.ID) {
+			event := &events[i]
+			if !lastID.Less(event.ID) {
 				continue
 			}
-			last = e.ID
-			if err := s.WriteEvent(e.ID.String(), e.Type.String(), e); err != nil {
+			lastID = event.ID
+			if err := stream.WriteEvent(event.ID.String(), event.Type.String(), event); err != nil {
 				return err
 			}
 		}
+
 		if j.State.Terminal() || !follow {
-			return s.WriteSSE("end", jobEndEvent{id, j.State})
+			return stream.WriteSSE("end", jobEndEvent{id, j.State})
 		}
-		if more, err := s.Wait(ctx, watch.WakeCh, last.String()); !more || err != nil {
+		if more, err := stream.Wait(ctx, watch.WakeCh, lastID.String()); !more || err != nil {
 			return err
 		}
 	}

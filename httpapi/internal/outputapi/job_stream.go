@@ -79,6 +79,7 @@ func (h *Handler) streamJob(x *rest.Exchange) error {
 			return err
 		}
 	}
+
 	s := &jobStream{dropOutputWhenSlow: x.Query.Boolean("drop_if_slow", false)}
 	s.logTailer = logTailer{h: h, jobID: x.ID, currentAttempt: int(x.Query.Integer("attempt", 0, 1, 1<<30)), sink: s}
 	s.choseAttempt = s.currentAttempt != 0
@@ -91,6 +92,7 @@ func (h *Handler) streamJob(x *rest.Exchange) error {
 		s.lastSentSeq = resume[1]
 		s.outputOffset = resume[2]
 	}
+
 	j, err := h.FindJob(x, x.ID)
 	if err != nil {
 		return err
@@ -98,10 +100,12 @@ func (h *Handler) streamJob(x *rest.Exchange) error {
 	if err := checkAttemptExists(j, s.currentAttempt); err != nil {
 		return err
 	}
+
 	s.liveLogSubscriber = h.Hub.SubscribeLog(x.ID)
 	defer s.liveLogSubscriber.Close()
 	s.jobWatcher = h.NewWatcher(x.ID, false)
 	defer s.jobWatcher.Close()
+
 	return h.FollowJob(x, format, func(ctx context.Context, stream *rest.Stream) error {
 		s.stream = stream
 		err := s.run(ctx)
@@ -117,18 +121,21 @@ func (h *Handler) streamJob(x *rest.Exchange) error {
 // goroutine may use it.
 type jobStream struct {
 	logTailer
+
 	stream             *rest.Stream
 	liveLogSubscriber  *agentconn.LogSubscriber
 	jobWatcher         *backend.Watcher
 	dropOutputWhenSlow bool
-	choseAttempt       bool
+	// choseAttempt is set if the request has the attempt parameter.
+	choseAttempt bool
 	// outputLimit is the offset from which the attempt's output is left out.
 	outputLimit int64
+
 	// lastSentState is the most recent job state that was sent to the client.
-	//
-	// outputOffset is the stream's position in the attempt's output, in bytes.
 	lastSentState job.State
-	outputOffset  int64
+	// outputOffset is the stream's position in the attempt's output, in bytes.
+	outputOffset int64
+
 	// chunkAwaitingLogLines holds back an output chunk that arrived out of order. The job wrote
 	// some log lines before this chunk, but they have not arrived yet. The chunk is sent after
 	// those lines, so that the client sees the original order.
@@ -153,25 +160,28 @@ func (s *jobStream) run(ctx context.Context) error {
 		if err := s.seekStoredAttempt(j); err != nil {
 			return err
 		}
+		// streamAttempt sets onlyAttempt, so this holds until the current attempt has been streamed.
 		if s.onlyAttempt < s.currentAttempt {
 			if err := s.streamAttempt(ctx, j); err != nil || ctx.Err() != nil {
 				return errors.Join(err, s.stream.Flush())
 			}
 			continue
 		}
-		replaced := s.outputOffset - AttemptOf(j, s.currentAttempt).KeptOutputBytes
-		if s.stream.MediaType == rest.MediaBinary && replaced > 0 {
+
+		replacedBytes := s.outputOffset - AttemptOf(j, s.currentAttempt).KeptOutputBytes
+		if s.stream.MediaType == rest.MediaBinary && replacedBytes > 0 {
 			return s.end(j) // a later attempt would repeat the output
 		}
 		if err := s.sendState(j); err != nil {
 			return err
 		}
 		if s.currentAttempt < j.LatestAttemptNumber() {
-			if err := s.nextAttempt(replaced); err != nil {
+			if err := s.nextAttempt(replacedBytes); err != nil {
 				return err
 			}
 			continue
 		}
+
 		if j.State.Terminal() {
 			return s.end(j)
 		}
@@ -200,21 +210,21 @@ func (s *jobStream) seekStoredAttempt(j *model.Job) error {
 
 // firstAttemptToStream returns the number of the attempt with which the job's output begins.
 func firstAttemptToStream(j *model.Job) int {
-	for _, at := range j.Attempts {
-		if at.KeptOutputBytes > 0 {
-			return at.Number
+	for _, attempt := range j.Attempts {
+		if attempt.KeptOutputBytes > 0 {
+			return attempt.Number
 		}
 	}
 	return j.LatestAttemptNumber()
 }
 
 // nextAttempt moves to the next attempt, which replaces the given number of bytes that were already sent.
-func (s *jobStream) nextAttempt(replaced int64) error {
-	part := &api.JobPart{Attempt: s.currentAttempt, Discard: replaced}
+func (s *jobStream) nextAttempt(replacedBytes int64) error {
+	part := &api.JobPart{Attempt: s.currentAttempt, Discard: replacedBytes}
 	s.currentAttempt++
 	s.lastSentSeq = 0
 	s.outputOffset = 0
-	if replaced <= 0 {
+	if replacedBytes <= 0 {
 		return nil
 	}
 
@@ -247,34 +257,38 @@ func (s *jobStream) streamAttempt(ctx context.Context, j *model.Job) error {
 			return err
 		}
 	}
+
 	s.onlyAttempt = s.currentAttempt
 	s.outputLimit = s.outputLimitOf(j)
 	output := s.h.OpenOutput(ctx, j, s.currentAttempt, agentconn.OutputOptions{Offset: s.outputOffset, Lossy: s.dropOutputWhenSlow})
 	defer output.Close()
-	parts := output.Chunks
-	receive := func(c *wire.Chunk, more bool) error {
+
+	chunks := output.Chunks
+	receive := func(chunk *wire.Chunk, more bool) error {
 		switch {
 		case !more:
-			parts = nil
-		case c.PrecedingLogSeq > s.lastSentSeq: // hold the chunk until the earlier log lines have been sent
-			s.chunkAwaitingLogLines = c
+			chunks = nil
+		case chunk.PrecedingLogSeq > s.lastSentSeq: // hold the chunk until the earlier log lines have been sent
+			s.chunkAwaitingLogLines = chunk
 			s.linesOverdue = time.After(3 * storedLogDelay)
 		default:
-			return s.sendChunk(c)
+			return s.sendChunk(chunk)
 		}
 		return nil
 	}
+
 	live := s.liveLogSubscriber.C
 	j, ended, err := s.catchUpFromStoredLog(ctx)
 	for err == nil && ctx.Err() == nil {
 		if ended {
 			output.MarkRecorded()
-			if parts == nil && s.chunkAwaitingLogLines == nil {
-				at := AttemptOf(j, s.currentAttempt)
-				size := max(at.OutputBytes, at.KeptOutputBytes) // a lost attempt reports no total
+			if chunks == nil && s.chunkAwaitingLogLines == nil {
+				attempt := AttemptOf(j, s.currentAttempt)
+				size := max(attempt.OutputBytes, attempt.KeptOutputBytes) // a lost attempt reports no total
 				return s.reportMissing(min(size, s.outputLimit) - s.outputOffset)
 			}
 		}
+
 		linesOverdue := ended || s.linesOverdue == nil
 		if held := s.chunkAwaitingLogLines; held != nil && (linesOverdue || held.PrecedingLogSeq <= s.lastSentSeq) {
 			err = s.sendChunk(s.chunkAwaitingLogLines)
@@ -282,33 +296,36 @@ func (s *jobStream) streamAttempt(ctx context.Context, j *model.Job) error {
 			s.linesOverdue = nil
 			continue
 		}
-		from := parts
+
+		incoming := chunks
 		if s.chunkAwaitingLogLines != nil {
-			from = nil
+			incoming = nil
 		}
 		if s.chunkAwaitingLogLines == nil && s.stream.Buf.Len() < rest.StreamBufferBytes/2 {
 			runtime.Gosched() // give fetchOutput a chance to send its next chunk
 			select {          // combine available chunks into one write
-			case c, more := <-parts:
-				err = receive(c, more)
+			case chunk, more := <-chunks:
+				err = receive(chunk, more)
 				continue
 			default:
 			}
 		}
+
 		err = s.stream.Flush()
 		if err != nil {
 			return err
 		}
+
 		select {
 		case <-ctx.Done():
-		case c, more := <-from:
-			err = receive(c, more)
-		case u, ok := <-live:
+		case chunk, more := <-incoming:
+			err = receive(chunk, more)
+		case update, ok := <-live:
 			if !ok {
 				live = nil // the hub has closed, so continue with the stored log
 				continue
 			}
-			j, ended, err = s.handleLiveUpdate(ctx, j, u)
+			j, ended, err = s.handleLiveUpdate(ctx, j, update)
 		case <-s.jobWatcher.WakeCh:
 			j, ended, err = s.catchUpFromStoredLog(ctx)
 			if err == nil && !ended {
@@ -343,11 +360,12 @@ func (h *Handler) OpenOutput(ctx context.Context, j *model.Job, number int, opts
 	recordedCtx, markRecorded := context.WithCancel(ctx)
 	chunks := make(chan *wire.Chunk)
 	namespace := j.Namespace
-	at := AttemptOf(j, number)
+	attempt := AttemptOf(j, number)
 	opts.Job = j.ID
+
 	go func() {
 		defer close(chunks)
-		h.fetchOutput(ctx, recordedCtx, namespace, at, opts, chunks)
+		h.fetchOutput(ctx, recordedCtx, namespace, attempt, opts, chunks)
 	}()
 	return Fetch{chunks, markRecorded, cancel}
 }
@@ -361,23 +379,26 @@ func (f *Fetch) Close() {
 }
 
 // fetchOutput fetches the output of an attempt from the agent's node, and sends each chunk to the
-// parts channel. It continues until the output ends. If the agent reconnects to another node,
+// chunks channel. It continues until the output ends. If the agent reconnects to another node,
 // fetchOutput switches to the new node.
-func (h *Handler) fetchOutput(ctx, recordedCtx context.Context, namespace string, at job.Attempt, opts agentconn.OutputOptions, parts chan<- *wire.Chunk) {
-	opts.Fence = at.Fence
-	opts.AttemptEnded = at.FinishedAt != 0
-	if at.Fence == 0 {
+func (h *Handler) fetchOutput(
+	ctx, recordedCtx context.Context, namespace string, attempt job.Attempt, opts agentconn.OutputOptions, chunks chan<- *wire.Chunk,
+) {
+	opts.Fence = attempt.Fence
+	opts.AttemptEnded = attempt.FinishedAt != 0
+	if attempt.Fence == 0 {
 		return // the attempt has been dropped from the job's history
 	}
-	if uint64(at.Fence) < h.Machine.Settings().ForeignRestoreIndex {
+	if uint64(attempt.Fence) < h.Machine.Settings().ForeignRestoreIndex {
 		return // the attempt ran in another cluster, so buffered output with its token is not its own
 	}
+
 	for retries := 0; ctx.Err() == nil; {
-		endedMeanwhile := opts.AttemptEnded && at.FinishedAt == 0
-		if a, err := h.Machine.Agent(model.KeyOf(namespace, at.Agent)); err == nil && a.Node != "" && !endedMeanwhile {
-			at.Node = a.Node
+		endedMeanwhile := opts.AttemptEnded && attempt.FinishedAt == 0
+		if a, err := h.Machine.Agent(model.KeyOf(namespace, attempt.Agent)); err == nil && a.Node != "" && !endedMeanwhile {
+			attempt.Node = a.Node
 		}
-		err := h.fetchOutputFromNode(ctx, recordedCtx, at.Node, &opts, parts)
+		err := h.fetchOutputFromNode(ctx, recordedCtx, attempt.Node, &opts, chunks)
 		switch {
 		case err == nil:
 			return
@@ -397,18 +418,22 @@ func (h *Handler) fetchOutput(ctx, recordedCtx context.Context, namespace string
 // The node should end the stream when the attempt finishes, but it may fail to do so. An idle timer
 // therefore starts when recordedCtx is cancelled, which means that the attempt has finished. The
 // timer cancels the stream if no chunk arrives for outputIdleTimeoutAfterEnd.
-func (h *Handler) fetchOutputFromNode(ctx, recordedCtx context.Context, node string, opts *agentconn.OutputOptions, parts chan<- *wire.Chunk) error {
+func (h *Handler) fetchOutputFromNode(
+	ctx, recordedCtx context.Context, node string, opts *agentconn.OutputOptions, chunks chan<- *wire.Chunk,
+) error {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
+
 	idleTimer := time.AfterFunc(outputIdleTimeoutAfterEnd, stop)
 	idleTimer.Stop()
 	defer idleTimer.Stop()
 	if !opts.AttemptEnded {
 		defer context.AfterFunc(recordedCtx, func() { idleTimer.Reset(outputIdleTimeoutAfterEnd) })()
 	}
+
 	return h.Hub.StreamOutput(ctx, node, *opts, func(c *wire.Chunk) error {
 		select {
-		case parts <- c:
+		case chunks <- c:
 			opts.Offset = c.OutputOffset + c.OutputLength()
 		case <-ctx.Done():
 			return ctx.Err()
@@ -444,10 +469,12 @@ func (s *jobStream) sendChunk(c *wire.Chunk) error {
 	if c.OutputOffset >= s.outputLimit {
 		return nil
 	}
+
 	missing := c.OutputOffset - s.outputOffset
 	if err := s.reportMissing(missing); err != nil {
 		return err
 	}
+
 	s.outputOffset = c.OutputOffset + c.OutputLength()
 	if s.stream.MediaType == rest.MediaBinary {
 		return s.stream.WriteOutputChunk(c)
@@ -455,13 +482,14 @@ func (s *jobStream) sendChunk(c *wire.Chunk) error {
 	return s.sendEvent("data", &api.JobPart{Data: c.Data, DataBytes: c.Bytes})
 }
 
-func (s *jobStream) sendEvent(name string, p *api.JobPart) error {
+func (s *jobStream) sendEvent(name string, part *api.JobPart) error {
 	if s.stream.MediaType == rest.MediaBinary {
 		return nil
 	}
-	p.ID = s.lastEventID()
-	p.Attempt = s.currentAttempt
-	return s.stream.WriteEvent(p.ID, name, p)
+
+	part.ID = s.lastEventID()
+	part.Attempt = s.currentAttempt
+	return s.stream.WriteEvent(part.ID, name, part)
 }
 
 // reportMissing notifies the client of a gap in the output, unless its size in bytes is not positive.
@@ -472,6 +500,7 @@ func (s *jobStream) reportMissing(size int64) error {
 	case s.stream.MediaType == rest.MediaBinary:
 		return errOutputGap
 	}
+
 	s.outputOffset += size
 	return s.sendEvent("missing", &api.JobPart{Missing: size})
 }

@@ -62,41 +62,44 @@ func (h *Handler) followLog(x *rest.Exchange, format string, req logRequest) err
 	defer live.Close()
 	watch := h.NewWatcher(req.jobID, false)
 	defer watch.Close()
-	return h.FollowJob(x, format, func(ctx context.Context, s *rest.Stream) error {
-		t := &logTailer{
+
+	return h.FollowJob(x, format, func(ctx context.Context, stream *rest.Stream) error {
+		tailer := &logTailer{
 			h:                    h,
-			sink:                 httpLogSink{s},
+			sink:                 httpLogSink{stream},
 			jobID:                req.jobID,
 			currentAttempt:       req.attempt,
 			lastSentSeq:          req.afterSeq,
 			initialTailLineCount: req.tailLineCount,
 		}
 		if req.singleAttempt {
-			t.onlyAttempt = req.attempt
+			tailer.onlyAttempt = req.attempt
 		}
-		if err := t.run(ctx, s, live.C, watch.WakeCh); !errors.Is(err, job.ErrJobNotFound) {
+
+		if err := tailer.run(ctx, stream, live.C, watch.WakeCh); !errors.Is(err, job.ErrJobNotFound) {
 			return err
 		}
 		return nil
 	})
 }
 
-func (t *logTailer) run(ctx context.Context, s *rest.Stream, live <-chan agentconn.LogUpdate, wake <-chan struct{}) error {
+func (t *logTailer) run(ctx context.Context, stream *rest.Stream, live <-chan agentconn.LogUpdate, wake <-chan struct{}) error {
 	j, finished, err := t.catchUpFromStoredLog(ctx)
 	for err == nil && !finished {
-		err = s.Flush()
+		err = stream.Flush()
 		if err != nil {
 			return err
 		}
+
 		select {
 		case <-ctx.Done():
 			return nil
-		case u, ok := <-live:
+		case update, ok := <-live:
 			if !ok {
 				live = nil // the hub has closed, so continue with the stored log
 				continue
 			}
-			j, finished, err = t.handleLiveUpdate(ctx, j, u)
+			j, finished, err = t.handleLiveUpdate(ctx, j, update)
 		case <-wake:
 			j, finished, err = t.catchUpFromStoredLog(ctx)
 		case <-t.logChanged:
@@ -104,14 +107,15 @@ func (t *logTailer) run(ctx context.Context, s *rest.Stream, live <-chan agentco
 			t.readDue = time.After(storedLogDelay)
 		case <-t.readDue:
 			j, finished, err = t.catchUpFromStoredLog(ctx)
-		case <-s.KeepAliveDue:
-			err = s.SendKeepAlive("")
+		case <-stream.KeepAliveDue:
+			err = stream.SendKeepAlive("")
 		}
 	}
+
 	if err != nil {
 		return err
 	}
-	return s.WriteSSE("end", jobEndEvent{t.jobID, j.State})
+	return stream.WriteSSE("end", jobEndEvent{t.jobID, j.State})
 }
 
 // catchUpFromStoredLog sends the stored lines that have not been sent yet, and reports whether the
@@ -125,6 +129,7 @@ func (t *logTailer) catchUpFromStoredLog(ctx context.Context) (j *model.Job, fin
 	if err != nil {
 		return nil, false, err
 	}
+
 	newest := j.LatestAttemptNumber()
 	if t.currentAttempt == 0 { // the job had not started when the stream did
 		t.currentAttempt = oldestAttempt(j)
@@ -139,6 +144,7 @@ func (t *logTailer) catchUpFromStoredLog(ctx context.Context) (j *model.Job, fin
 		t.currentAttempt++
 		t.lastSentSeq = 0
 	}
+
 	if err := t.sendContiguousLines(); err != nil {
 		return j, false, err
 	}
@@ -151,14 +157,14 @@ func (t *logTailer) catchUpFromStoredLog(ctx context.Context) (j *model.Job, fin
 func minimalJobCopy(j *model.Job) *model.Job {
 	skeleton := &model.Job{ID: j.ID, State: j.State, Attempts: make([]job.Attempt, len(j.Attempts))}
 	for i := range j.Attempts {
-		at := &j.Attempts[i]
+		attempt := &j.Attempts[i]
 		skeleton.Attempts[i] = job.Attempt{
-			Number:          at.Number,
-			Fence:           at.Fence,
-			FinishedAt:      at.FinishedAt,
-			OutputBytes:     at.OutputBytes,
-			KeptOutputBytes: at.KeptOutputBytes,
-			HasLog:          at.HasLog,
+			Number:          attempt.Number,
+			Fence:           attempt.Fence,
+			FinishedAt:      attempt.FinishedAt,
+			OutputBytes:     attempt.OutputBytes,
+			KeptOutputBytes: attempt.KeptOutputBytes,
+			HasLog:          attempt.HasLog,
 		}
 	}
 	return skeleton
@@ -179,30 +185,32 @@ func (t *logTailer) sendStoredLines(ctx context.Context, j *model.Job) error {
 
 // handleLiveUpdate sends the log lines and progress in an update from the hub. If earlier lines are
 // missing, it buffers the new lines until the missing lines have been read from the stored log.
-func (t *logTailer) handleLiveUpdate(ctx context.Context, j *model.Job, u agentconn.LogUpdate) (*model.Job, bool, error) {
-	number, finished := attemptNumberForFence(j, u.Fence), false
+func (t *logTailer) handleLiveUpdate(ctx context.Context, j *model.Job, update agentconn.LogUpdate) (*model.Job, bool, error) {
+	number, finished := attemptNumberForFence(j, update.Fence), false
 	if number == 0 || t.onlyAttempt == 0 && number > t.currentAttempt {
 		var err error
 		j, finished, err = t.catchUpFromStoredLog(ctx)
 		if err != nil || finished {
 			return j, finished, err
 		}
-		number = attemptNumberForFence(j, u.Fence)
+		number = attemptNumberForFence(j, update.Fence)
 	}
 	if number == 0 || number != t.currentAttempt {
 		return j, finished, nil
 	}
-	if u.Progress != nil {
-		if err := t.sink.sendProgress(u.Progress); err != nil {
+
+	if update.Progress != nil {
+		if err := t.sink.sendProgress(update.Progress); err != nil {
 			return j, finished, err
 		}
 	}
-	if u.DroppedLines > 0 {
+
+	if update.DroppedLines > 0 {
 		t.outOfOrderLines, t.outOfOrderBytes = nil, 0 // the dropped lines will be read from the stored log
 	}
-	for _, l := range u.Lines {
-		t.outOfOrderLines = append(t.outOfOrderLines, api.LogLine{Attempt: number, Fence: u.Fence, LogLine: l})
-		t.outOfOrderBytes += logLineMemoryBytes(l)
+	for _, line := range update.Lines {
+		t.outOfOrderLines = append(t.outOfOrderLines, api.LogLine{Attempt: number, Fence: update.Fence, LogLine: line})
+		t.outOfOrderBytes += logLineMemoryBytes(line)
 	}
 	return j, finished, t.sendContiguousLines()
 }
@@ -251,18 +259,19 @@ func attemptNumberForFence(j *model.Job, fence job.Fence) int {
 	return 0
 }
 
-func (t *logTailer) sendLine(l api.LogLine) error {
-	if l.Seq <= t.lastSentSeq {
+func (t *logTailer) sendLine(line api.LogLine) error {
+	if line.Seq <= t.lastSentSeq {
 		return nil
 	}
-	if missing := l.Seq - t.lastSentSeq - 1; missing < l.DroppedLines {
-		l.DroppedLines = missing // lines that the client has already received live do not count as dropped
+	if missing := line.Seq - t.lastSentSeq - 1; missing < line.DroppedLines {
+		line.DroppedLines = missing // lines that the client has already received live do not count as dropped
 		if missing == 0 {
-			l.DroppedBytes = 0
+			line.DroppedBytes = 0
 		}
 	}
-	t.lastSentSeq = l.Seq
-	return t.sink.sendLine(l)
+
+	t.lastSentSeq = line.Seq
+	return t.sink.sendLine(line)
 }
 
 // httpLogSink is a logSink that writes lines in the response format of GET /v1/jobs/{id}/logs.
@@ -270,13 +279,13 @@ type httpLogSink struct{ *rest.Stream }
 
 // sendLine writes a log line. In a server-sent event stream, it first writes a gap event if earlier
 // lines were dropped.
-func (s httpLogSink) sendLine(l api.LogLine) error {
-	if gap := l.GapBefore(); gap != nil {
+func (s httpLogSink) sendLine(line api.LogLine) error {
+	if gap := line.GapBefore(); gap != nil {
 		if err := s.WriteSSE("gap", gap); err != nil {
 			return err
 		}
 	}
-	return s.WriteEvent(fmt.Sprintf("%d.%d%s", l.Attempt, l.Seq, s.EventIDSuffix), "log", l)
+	return s.WriteEvent(fmt.Sprintf("%d.%d%s", line.Attempt, line.Seq, s.EventIDSuffix), "log", line)
 }
 
 // sendProgress writes a progress event. Only server-sent event streams include progress.

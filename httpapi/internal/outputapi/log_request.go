@@ -36,30 +36,32 @@ func (r *logRequest) resumeAfter(attempt int, seq int64) {
 }
 
 func (h *Handler) parseLogRequest(x *rest.Exchange, follow bool) (logRequest, error) {
-	q := x.Query
+	params := x.Query
 	req := logRequest{
 		jobID:         x.ID,
-		attempt:       int(q.Integer("attempt", 0, 1, math.MaxInt32)),
-		afterSeq:      q.Integer("after", 0, 0, math.MaxInt64),
-		beforeSeq:     q.Integer("before", 0, 1, math.MaxInt64),
-		tailLineCount: int(q.Integer("tail", 0, 1, maxLogLinesPerResponse)),
-		maxLines:      int(q.Integer("limit", 1000, 1, maxLogLinesPerResponse)),
+		attempt:       int(params.Integer("attempt", 0, 1, math.MaxInt32)),
+		afterSeq:      params.Integer("after", 0, 0, math.MaxInt64),
+		beforeSeq:     params.Integer("before", 0, 1, math.MaxInt64),
+		tailLineCount: int(params.Integer("tail", 0, 1, maxLogLinesPerResponse)),
+		maxLines:      int(params.Integer("limit", 1000, 1, maxLogLinesPerResponse)),
 	}
 	req.singleAttempt = req.attempt != 0
 	if req.beforeSeq > 0 && follow {
-		q.AddErrorf("invalid_value", "before", "cannot be combined with follow")
+		params.AddErrorf("invalid_value", "before", "cannot be combined with follow")
 	}
-	if cursor, _ := q.String("cursor"); cursor != "" {
+
+	if cursor, _ := params.String("cursor"); cursor != "" {
 		var attempt int
 		var seq int64
 		_, err := fmt.Sscanf(cursor, logCursorFormat, &attempt, &seq)
 		if err != nil || attempt < 1 || req.singleAttempt && attempt != req.attempt {
-			q.AddErrorf("invalid_cursor", "cursor", "must be the next_cursor value of a request with the same parameters")
+			params.AddErrorf("invalid_cursor", "cursor", "must be the next_cursor value of a request with the same parameters")
 		}
 		req.resumeAfter(attempt, seq)
 	}
+
 	resume, err := h.resumePosition(x, "1.42")
-	if err := cmp.Or(err, q.Err()); err != nil || len(resume) == 0 {
+	if err := cmp.Or(err, params.Err()); err != nil || len(resume) == 0 {
 		return req, err
 	}
 	if req.singleAttempt && int(resume[0]) != req.attempt {
@@ -69,7 +71,8 @@ func (h *Handler) parseLogRequest(x *rest.Exchange, follow bool) (logRequest, er
 	return req, nil
 }
 
-// selectAttempts completes the range of attempts in req.
+// selectAttempts completes the range of attempts in req. Only the log of a job with durable steps spans
+// several attempts, because each of them continues the previous one.
 func (h *Handler) selectAttempts(ctx context.Context, j *model.Job, req *logRequest) (err error) {
 	req.lastAttempt = j.LatestAttemptNumber()
 	switch {

@@ -45,6 +45,7 @@ func (h *Handler) logRoutes() []rest.Route {
 		Doc:       "Keep the stream open until the job finishes. Defaults to true for text/event-stream and to false otherwise.",
 	}
 	resume := rest.Param{Name: "Last-Event-ID", In: "header", Doc: "Resume a stream after the event with this ID."}
+
 	return []rest.Route{
 		h.jobStreamRoute(),
 		{
@@ -120,6 +121,7 @@ func (h *Handler) getLogs(x *rest.Exchange) error {
 	if err != nil {
 		return err
 	}
+
 	j, err := h.FindJob(x, x.ID)
 	if err != nil {
 		return err
@@ -133,6 +135,7 @@ func (h *Handler) getLogs(x *rest.Exchange) error {
 	if err := h.selectAttempts(x.Context(), j, &req); err != nil {
 		return err
 	}
+
 	if format == rest.MediaNDJSON || format == rest.MediaText { // these formats have no end event
 		if err := x.CheckAbortable(); err != nil {
 			return err
@@ -144,6 +147,7 @@ func (h *Handler) getLogs(x *rest.Exchange) error {
 	if format != rest.MediaJSON {
 		return h.streamStoredLog(x, format, minimalJobCopy(j), req)
 	}
+
 	page, err := h.readLogPage(x.Context(), j, req, rest.MaxPageBytes)
 	if err != nil {
 		return err
@@ -158,6 +162,7 @@ func (h *Handler) streamStoredLog(x *rest.Exchange, format string, j *model.Job,
 		return err
 	}
 	defer stop()
+
 	x.Stream(ctx, format, func(s *rest.Stream) error {
 		h.AbortStreamOnRestore(s)
 		if err := h.eachStoredLine(ctx, j, req, httpLogSink{s}.sendLine); err != nil {
@@ -172,32 +177,36 @@ func (h *Handler) streamStoredLog(x *rest.Exchange, format string, j *model.Job,
 const logStreamPageBytes = 128 << 10
 
 // readLogLines reads the stored lines for a page. If the log continues, it returns at least one line too many.
-func (h *Handler) readLogLines(ctx context.Context, j *model.Job, req logRequest, maxBytes int) (rows []query.JobLogLine, _ error) {
+func (h *Handler) readLogLines(
+	ctx context.Context, j *model.Job, req logRequest, maxBytes int,
+) (rows []query.JobLogLine, _ error) {
 	size := 0
-	for _, at := range j.Attempts {
-		if !at.HasLog || at.Number < req.attempt || at.Number > req.lastAttempt {
+	for _, attempt := range j.Attempts {
+		if !attempt.HasLog || attempt.Number < req.attempt || attempt.Number > req.lastAttempt {
 			continue
 		}
-		q := query.LogQuery{
-			AttemptNumber: at.Number,
+
+		logQuery := query.LogQuery{
+			AttemptNumber: attempt.Number,
 			BeforeSeq:     req.beforeSeq,
 			Limit:         req.maxLines + 1 - len(rows),
 			MaxBytes:      max(1, maxBytes-size),
 		}
-		if at.Number == req.attempt {
-			q.AfterSeq = req.afterSeq
-			q.TailLines = req.tailLineCount
+		if attempt.Number == req.attempt {
+			logQuery.AfterSeq = req.afterSeq
+			logQuery.TailLines = req.tailLineCount
 		}
-		lines, err := h.Machine.Query().JobLog(ctx, j.ID, q)
+		lines, err := h.Machine.Query().JobLog(ctx, j.ID, logQuery)
 		if err != nil {
 			return nil, err
 		}
-		for _, l := range lines {
-			rows = append(rows, l)
+
+		for _, line := range lines {
+			rows = append(rows, line)
 			if len(rows) > req.maxLines || size > maxBytes {
 				return rows, nil
 			}
-			size += len(l.Text)
+			size += len(line.Text)
 		}
 	}
 	return rows, nil
@@ -211,18 +220,20 @@ func (h *Handler) readLogPage(ctx context.Context, j *model.Job, req logRequest,
 	if err != nil {
 		return nil, err
 	}
-	n := 0
-	for size := 0; n < min(len(rows), req.maxLines) && size <= maxBytes; n++ {
-		size += rest.EstimateJSONStringSize(rows[n].Text)
+
+	count := 0
+	for size := 0; count < min(len(rows), req.maxLines) && size <= maxBytes; count++ {
+		size += rest.EstimateJSONStringSize(rows[count].Text)
 	}
-	if n < len(rows) {
-		rows = rows[:n]
-		page.NextCursor = fmt.Sprintf(logCursorFormat, rows[n-1].Attempt, rows[n-1].Seq)
+	if count < len(rows) {
+		rows = rows[:count]
+		page.NextCursor = fmt.Sprintf(logCursorFormat, rows[count-1].Attempt, rows[count-1].Seq)
 	}
+
 	for i := range rows {
 		row := &rows[i]
-		l := api.LogLine{Attempt: row.Attempt, Fence: row.Fence, LogLine: row.LogLine}
-		switch gap := l.GapBefore(); {
+		line := api.LogLine{Attempt: row.Attempt, Fence: row.Fence, LogLine: row.LogLine}
+		switch gap := line.GapBefore(); {
 		case gap == nil:
 		case page.Gap == nil:
 			page.Gap = gap
@@ -230,7 +241,7 @@ func (h *Handler) readLogPage(ctx context.Context, j *model.Job, req logRequest,
 			page.Gap.Lines += gap.Lines
 			page.Gap.Bytes += gap.Bytes
 		}
-		page.Lines = append(page.Lines, l)
+		page.Lines = append(page.Lines, line)
 	}
 	return page, nil
 }
@@ -249,6 +260,7 @@ func (h *Handler) resumePosition(x *rest.Exchange, example string) (numbers []in
 	if err != nil {
 		return nil, err
 	}
+
 	for part := range strings.SplitSeq(text, ".") {
 		n, err := strconv.ParseInt(part, 10, 64)
 		if err != nil || n < 0 || strings.Count(text, ".") != strings.Count(example, ".") {
@@ -261,14 +273,15 @@ func (h *Handler) resumePosition(x *rest.Exchange, example string) (numbers []in
 
 func checkAttemptExists(j *model.Job, number int) error {
 	if latest := j.LatestAttemptNumber(); number > latest {
-		return job.Errorf(job.NotFound, "attempt_not_found", "job %d has no attempt %d; the number of attempts so far is %d", j.ID, number, latest)
+		return job.Errorf(job.NotFound, "attempt_not_found", "job %d has no attempt %d; the number of attempts so far is %d",
+			j.ID, number, latest)
 	}
 	return nil
 }
 
 // AttemptOf returns the attempt with the given number, or the zero value if the job's history lacks it.
 func AttemptOf(j *model.Job, number int) job.Attempt {
-	if i := slices.IndexFunc(j.Attempts, func(at job.Attempt) bool { return at.Number == number }); i >= 0 {
+	if i := slices.IndexFunc(j.Attempts, func(a job.Attempt) bool { return a.Number == number }); i >= 0 {
 		return j.Attempts[i]
 	}
 	return job.Attempt{}
@@ -282,11 +295,13 @@ func (h *Handler) eachStoredLine(ctx context.Context, j *model.Job, req logReque
 		if err != nil {
 			return err
 		}
-		for _, l := range page.Lines {
-			if err := send(l); err != nil {
+
+		for _, line := range page.Lines {
+			if err := send(line); err != nil {
 				return err
 			}
 		}
+
 		remaining -= len(page.Lines)
 		if remaining == 0 || page.NextCursor == "" {
 			return nil
