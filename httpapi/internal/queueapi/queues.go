@@ -20,7 +20,7 @@ import (
 type Scheduler interface {
 	// Tenants returns at most limit tenants of a queue, starting with the tenant that is next in
 	// dispatch order. It also returns the total number of tenants.
-	Tenants(ctx context.Context, queue model.Key, limit int) (tenants []api.TenantStatus, all int, err error)
+	Tenants(ctx context.Context, queue model.Key, limit int) (tenants []api.TenantStatus, total int, err error)
 }
 
 // Handler serves /v1/queues and /v1/stats.
@@ -122,7 +122,7 @@ func (h *Handler) Resource() rest.Resource {
 }
 
 func queueView(info *record.QueueInfo, limits []*model.Limit) api.Queue {
-	q := api.Queue{
+	queue := api.Queue{
 		Queue:        *info.Queue.Public(),
 		QueueBacklog: api.QueueBacklog{Backlog: info.Backlog()},
 		Counts:       stateCountsToMap(&info.CountsByState),
@@ -131,11 +131,11 @@ func queueView(info *record.QueueInfo, limits []*model.Limit) api.Queue {
 	// The queue's own key takes precedence over patterns, and a longer pattern over a shorter one.
 	_, key := model.QueueLimitKey(info.Key()).Split()
 	for _, l := range limits {
-		if l.Matches(key) && (q.Limit == nil || l.Key == key || q.Limit.Key != key && len(l.Key) > len(q.Limit.Key)) {
-			q.Limit = &api.QueueLimit{Key: l.Key, Concurrency: l.Concurrency, Rate: l.Rate, Weight: l.Weight}
+		if l.Matches(key) && (queue.Limit == nil || l.Key == key || queue.Limit.Key != key && len(l.Key) > len(queue.Limit.Key)) {
+			queue.Limit = &api.QueueLimit{Key: l.Key, Concurrency: l.Concurrency, Rate: l.Rate, Weight: l.Weight}
 		}
 	}
-	return q
+	return queue
 }
 
 // queueLimits returns the limits that are declared for a namespace's queues.
@@ -152,12 +152,13 @@ func (h *Handler) listQueues(x *rest.Exchange) (*api.QueueList, error) {
 	activityByQueue, now := map[string]*api.QueueActivity{}, h.Machine.Now()
 	types := h.Machine.JobCountsByQueueAndType(x.Namespace)
 	for i := range types {
-		c := &types[i]
-		if activityByQueue[c.Queue] == nil {
-			activityByQueue[c.Queue] = new(api.QueueActivity)
+		counts := &types[i]
+		if activityByQueue[counts.Queue] == nil {
+			activityByQueue[counts.Queue] = new(api.QueueActivity)
 		}
-		addLastMinuteActivity(activityByQueue[c.Queue], c, now)
+		addLastMinuteActivity(activityByQueue[counts.Queue], counts, now)
 	}
+
 	list := api.QueueList{Queues: []api.Queue{}}
 	finder := &oldestPendingJobFinder{h: h, lookupsLeft: maxOldestJobLookups}
 	limits := h.queueLimits(x.Namespace)
@@ -165,13 +166,14 @@ func (h *Handler) listQueues(x *rest.Exchange) (*api.QueueList, error) {
 		if info.Namespace != x.Namespace {
 			continue
 		}
-		one := queueView(&info, limits)
-		if a := activityByQueue[info.Name]; a != nil {
-			one.QueueActivity = *a
+		queue := queueView(&info, limits)
+		if activity := activityByQueue[info.Name]; activity != nil {
+			queue.QueueActivity = *activity
 		}
-		one.OldestWaitingAt = finder.oldestReadyTimeInQueue(x.Context(), &info)
-		list.Queues = append(list.Queues, one)
+		queue.OldestWaitingAt = finder.oldestReadyTimeInQueue(x.Context(), &info)
+		list.Queues = append(list.Queues, queue)
 	}
+
 	h.countJobsWithoutAgent(x, list.Queues)
 	return &list, finder.firstErr
 }
@@ -210,22 +212,23 @@ func (h *Handler) getQueue(x *rest.Exchange) (*api.Queue, error) {
 
 	info.Namespace, info.Name = x.Key().Split()
 	x.SetETagRevision(max(info.RetentionRev, model.ImplicitRev))
-	q := queueView(&info, h.queueLimits(x.Namespace))
-	q.Unused = errors.Is(err, job.ErrQueueNotFound)
-	if q.Unused {
-		return &q, nil
+	queue := queueView(&info, h.queueLimits(x.Namespace))
+	queue.Unused = errors.Is(err, job.ErrQueueNotFound)
+	if queue.Unused {
+		return &queue, nil
 	}
 
 	finder := &oldestPendingJobFinder{h: h, lookupsLeft: maxOldestJobLookups}
-	q.OldestWaitingAt = finder.oldestReadyTimeInQueue(x.Context(), &info)
+	queue.OldestWaitingAt = finder.oldestReadyTimeInQueue(x.Context(), &info)
 	types := slices.DeleteFunc(h.Machine.JobCountsByQueueAndType(x.Namespace), func(c record.JobTypeCounts) bool { return c.Queue != x.Name })
-	q.Types, q.OmittedTypeCount, q.QueueActivity = h.typeStats(x.Context(), "", types, finder, q.QueueActivity)
+	queue.Types, queue.OmittedTypeCount, queue.QueueActivity = h.typeStats(x.Context(), "", types, finder, queue.QueueActivity)
+
 	// Tenant data comes from the leader, so it is omitted if there is no leader.
-	if tenants, all, err := h.Scheduler.Tenants(x.Context(), x.Key(), maxTenantsInResponse); err == nil {
-		q.Tenants = tenants
-		q.OmittedTenantCount = all - len(tenants)
+	if tenants, total, err := h.Scheduler.Tenants(x.Context(), x.Key(), maxTenantsInResponse); err == nil {
+		queue.Tenants = tenants
+		queue.OmittedTenantCount = total - len(tenants)
 	}
-	return &q, finder.firstErr
+	return &queue, finder.firstErr
 }
 
 func (h *Handler) getBacklog(x *rest.Exchange) (*api.QueueBacklog, error) {
@@ -252,17 +255,17 @@ func (h *Handler) setQueueRetention(x *rest.Exchange, body rest.Body[rest.Retent
 	}, h.getQueue)
 }
 
-func (h *Handler) setQueuePaused(x *rest.Exchange, p backend.PauseRequest) (*api.Queue, error) {
-	q, err := backend.Change(h.Backend, x, &command.PauseQueue{
+func (h *Handler) setQueuePaused(x *rest.Exchange, pause backend.PauseRequest) (*api.Queue, error) {
+	queue, err := backend.Change(h.Backend, x, &command.PauseQueue{
 		Queue:  x.Name,
-		Paused: p.Paused,
-		Reason: p.Reason,
-		Until:  p.Until,
+		Paused: pause.Paused,
+		Reason: pause.Reason,
+		Until:  pause.Until,
 	}, h.getQueue)
 	if errors.Is(err, job.ErrQueueNotFound) { // an unused queue is not paused, so there is nothing to resume
 		return h.getQueue(x)
 	}
-	return q, err
+	return queue, err
 }
 
 // retentionRevision implements rest.Route.Revision.

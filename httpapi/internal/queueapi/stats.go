@@ -15,10 +15,10 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// addLastMinuteActivity adds the last minute's completions and failures from c to the totals in a.
-func addLastMinuteActivity(a *api.QueueActivity, c *record.JobTypeCounts, now job.Time) {
-	a.CompletedLastMinute += record.SlidingWindowCounts(c.RecentCompleted).LastMinute(now)
-	a.FailedLastMinute += record.SlidingWindowCounts(c.RecentFailed).LastMinute(now)
+// addLastMinuteActivity adds the last minute's completions and failures in counts to activity.
+func addLastMinuteActivity(activity *api.QueueActivity, counts *record.JobTypeCounts, now job.Time) {
+	activity.CompletedLastMinute += record.SlidingWindowCounts(counts.RecentCompleted).LastMinute(now)
+	activity.FailedLastMinute += record.SlidingWindowCounts(counts.RecentFailed).LastMinute(now)
 }
 
 // maxTypesInResponse limits the number of job types in one response.
@@ -57,35 +57,38 @@ func stateCountsToMap(counts *[10]int64) map[job.State]int64 {
 
 func (h *Handler) getStats(x *rest.Exchange) (*api.Stats, error) {
 	text := strings.ToLower(x.Query.NonEmptyString("text", rest.MaxSearchTextBytes))
+
 	var counts [10]int64
-	var s api.Stats
+	var stats api.Stats
 	finder := &oldestPendingJobFinder{h: h, lookupsLeft: maxOldestJobLookups}
 	for _, info := range h.Machine.QueuesIncludingRemoved() {
 		if info.Namespace != x.Namespace {
 			continue
 		}
 		if !info.Removed {
-			s.Queues++
+			stats.Queues++
 		}
 		for state, n := range info.CountsByState {
 			counts[state] += n
-			s.Uncounted += n
+			stats.Uncounted += n
 		}
-		s.OldestWaitingAt = earliestNonZeroTime(s.OldestWaitingAt, finder.oldestReadyTimeInQueue(x.Context(), &info))
+		stats.OldestWaitingAt = earliestNonZeroTime(stats.OldestWaitingAt, finder.oldestReadyTimeInQueue(x.Context(), &info))
 	}
-	s.Counts = stateCountsToMap(&counts)
+	stats.Counts = stateCountsToMap(&counts)
+
 	types := h.Machine.JobCountsByQueueAndType(x.Namespace)
 	for i := range types {
 		for _, n := range types[i].CountsByState {
-			s.Uncounted -= n
+			stats.Uncounted -= n
 		}
 	}
 	// Uncounted is the per-queue total of jobs minus the per-type total. The per-type counters were
 	// read later, so they may include newer jobs and make the difference negative. Report zero in
 	// that case.
-	s.Uncounted = max(0, s.Uncounted)
-	s.Types, s.OmittedTypeCount, s.QueueActivity = h.typeStats(x.Context(), text, types, finder, s.QueueActivity)
-	return &s, finder.firstErr
+	stats.Uncounted = max(0, stats.Uncounted)
+
+	stats.Types, stats.OmittedTypeCount, stats.QueueActivity = h.typeStats(x.Context(), text, types, finder, stats.QueueActivity)
+	return &stats, finder.firstErr
 }
 
 // typeStats adds up the counters of each job type across queues. It returns three values:
