@@ -39,12 +39,11 @@ func (s *AuditState) AddArgument(name string, value any) {
 	}
 }
 
-// unauditedOperations lists the routes that do not only read, and still are not in the audit log.
-// They make or accompany ordinary submissions. The state machine records the privileged jobs among them, and
-// package callapi records calls.
+// unauditedOperations lists the writes that the audit log omits, because they make or accompany ordinary
+// submissions. The state machine records the privileged jobs among them, and package callapi records calls.
 var unauditedOperations = []string{
-	"submitJob", "submitBatch", "createBatch", "addToBatch", "closeBatch", "startRun", "startRuns", "emitEvent", "receiveWebhook", "uploadArtifact",
-	"callAgent", "callAgents", "sendMessage", "createWatchToken",
+	"submitJob", "submitBatch", "createBatch", "addToBatch", "closeBatch", "startRun", "startRuns", "emitEvent",
+	"receiveWebhook", "uploadArtifact", "callAgent", "callAgents", "sendMessage", "createWatchToken",
 }
 
 // IsAudited reports whether the request's commands belong in the audit log. That is the default.
@@ -56,31 +55,33 @@ func (x *Exchange) IsAudited() bool {
 // NewAuditEntry returns an entry without a result that describes the request and its client. Unlike
 // other methods, it may be called concurrently.
 func (x *Exchange) NewAuditEntry() *model.AuditEntry {
-	e := &model.AuditEntry{
+	entry := &model.AuditEntry{
 		Category: job.AuditAdmin,
 		Identity: x.Principal.Name,
 		Subject:  x.Audit.Subject,
 		Changes:  x.Audit.arguments,
 	}
 	if x.TokenGrant != nil && x.Principal.HasStoredIdentity() {
-		e.TokenID = x.TokenGrant.ID
+		entry.TokenID = x.TokenGrant.ID
 	}
+
 	if r := x.Request; r != nil {
-		e.Action = cmp.Or(x.Audit.Action, r.Pattern)
-		e.Target = AuditText(r.URL.Path)
-		e.Address, _, _ = net.SplitHostPort(r.RemoteAddr)
+		entry.Action = cmp.Or(x.Audit.Action, r.Pattern)
+		entry.Target = AuditText(r.URL.Path)
+		entry.Address, _, _ = net.SplitHostPort(r.RemoteAddr)
 	}
+
 	if rt := x.Route; rt != nil {
-		e.Action = rt.OperationID
+		entry.Action = rt.OperationID
 		// An enrollment has a namespace and an identity only once its join token has been accepted.
-		if rt.Namespaced || rt.OperationID == "enrollAgent" && e.Identity != "" {
-			e.Namespace = cmp.Or(x.Namespace, job.DefaultNamespace)
+		if rt.Namespaced || rt.OperationID == "enrollAgent" && entry.Identity != "" {
+			entry.Namespace = cmp.Or(x.Namespace, job.DefaultNamespace)
 		}
 		if rt.Namespaced && rt.Permission != access.Admin {
-			e.Category = job.AuditChange
+			entry.Category = job.AuditChange
 		}
 	}
-	return e
+	return entry
 }
 
 // AuditText makes text from a client fit for an audit entry. It removes a token that the client has

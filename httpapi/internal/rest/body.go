@@ -39,8 +39,9 @@ func (x *Exchange) ReadBody(limit int64) (*bytes.Buffer, error) {
 	if limit > MaxSmallBodyBytes && x.HeapNearLimit() {
 		return nil, ErrNoMemory
 	}
-	b, err := x.readWithReservation(GetBuffer(), io.LimitReader(x.Request.Body, limit+1), x.Request.ContentLength, limit)
-	switch n := int64(b.Len()); {
+
+	buf, err := x.readWithReservation(GetBuffer(), io.LimitReader(x.Request.Body, limit+1), x.Request.ContentLength, limit)
+	switch n := int64(buf.Len()); {
 	case errors.Is(err, ErrNoMemory):
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		timeout := BodyTimeout
@@ -56,12 +57,13 @@ func (x *Exchange) ReadBody(limit int64) (*bytes.Buffer, error) {
 		err = x.CheckNotRevoked()
 	}
 	if err != nil {
-		PutBuffer(b)
+		PutBuffer(buf)
 		return nil, err
 	}
+
 	x.BodyFullyRead = true
-	x.storeRequestBodyDigest(b.Bytes())
-	return b, nil
+	x.storeRequestBodyDigest(buf.Bytes())
+	return buf, nil
 }
 
 // ValueLimit is the size limit of the main value in a request body. The limit of the body itself is higher, to
@@ -76,6 +78,7 @@ func (x *Exchange) bodyTooLarge(limit int64) error {
 	if n := x.Request.ContentLength; n > limit {
 		size = fmt.Sprintf("the body is %d bytes", n)
 	}
+
 	switch rt := x.Route; {
 	case rt != nil && rt.ValueLimit.Bytes > 0:
 		return TooLarge("", fmt.Sprintf("%s; the limit for %s is %d bytes", size, rt.ValueLimit.Noun, rt.ValueLimit.Bytes))
@@ -121,15 +124,16 @@ func (x *Exchange) ReadBytes(limit int64, mediaTypes ...string) (body []byte, me
 	if err != nil {
 		return nil, "", err
 	}
-	b, err := x.ReadBody(limit)
+	buf, err := x.ReadBody(limit)
 	if err != nil {
 		return nil, "", err
 	}
-	if b.Cap() > maxLargeBufferBytes {
-		return b.Bytes(), media, nil // no pool would keep the buffer
+
+	if buf.Cap() > maxLargeBufferBytes {
+		return buf.Bytes(), media, nil // no pool would keep the buffer
 	}
-	defer PutBuffer(b)
-	return bytes.Clone(b.Bytes()), media, nil
+	defer PutBuffer(buf)
+	return bytes.Clone(buf.Bytes()), media, nil
 }
 
 // ReadJSON reads the JSON body that the route describes. A request without a route needs a small body.
@@ -142,6 +146,7 @@ func (x *Exchange) ReadJSON() (RawJSON, error) {
 		mediaTypes = rt.RequestMediaTypes
 		optional = rt.BodyOptional || rt.RequestBodyType == nil
 	}
+
 	if optional && x.hasNoBody() {
 		return RawJSON{}, nil
 	}

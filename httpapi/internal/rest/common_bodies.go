@@ -15,7 +15,10 @@ type SignalPayloadSchema struct{}
 
 // Schema implements huma.SchemaProvider.
 func (SignalPayloadSchema) Schema(huma.Registry) *huma.Schema {
-	return &huma.Schema{Description: "Any JSON value, which is passed to the handler. Defaults to null if the request has no body.", Examples: []any{map[string]any{"by": "ann"}}}
+	return &huma.Schema{
+		Description: "Any JSON value, which is passed to the handler. Defaults to null if the request has no body.",
+		Examples:    []any{map[string]any{"by": "ann"}},
+	}
 }
 
 // RetentionDoc describes the routes that set a retention policy.
@@ -29,20 +32,21 @@ var TerminalStates = []job.State{job.Completed, job.Failed, job.TimedOut, job.Ca
 // DecodeRetention decodes a retention policy: one duration, or an object with a duration for each
 // terminal state.
 func DecodeRetention(d *Decoder, p FieldPath, raw []byte) *job.Retention {
-	r := new(job.Retention)
+	retention := new(job.Retention)
 	if raw[0] == '"' {
 		period := d.Duration(p, raw, false)
-		for _, s := range TerminalStates {
-			*r.FieldForState(s) = period
+		for _, state := range TerminalStates {
+			*retention.FieldForState(state) = period
 		}
-		return r.OrNil()
+		return retention.OrNil()
 	}
+
 	var fields Fields
-	for _, s := range TerminalStates {
-		fields = append(fields, DurationField(s.String(), r.FieldForState(s)))
+	for _, state := range TerminalStates {
+		fields = append(fields, DurationField(state.String(), retention.FieldForState(state)))
 	}
 	d.Object(p, raw, fields)
-	return r.OrNil()
+	return retention.OrNil()
 }
 
 // RetentionSchema documents the values that DecodeRetention accepts.
@@ -50,12 +54,15 @@ type RetentionSchema struct{}
 
 // Schema implements huma.SchemaProvider.
 func (RetentionSchema) Schema(r huma.Registry) *huma.Schema {
-	one := DurationSchema{}.Schema(r)
-	each := &huma.Schema{Type: huma.TypeObject, Properties: map[string]*huma.Schema{}, AdditionalProperties: false}
-	for _, s := range TerminalStates {
-		each.Properties[s.String()] = one
+	duration := DurationSchema{}.Schema(r)
+	perState := &huma.Schema{Type: huma.TypeObject, Properties: map[string]*huma.Schema{}, AdditionalProperties: false}
+	for _, state := range TerminalStates {
+		perState.Properties[state.String()] = duration
 	}
-	return &huma.Schema{OneOf: []*huma.Schema{one, each}, Examples: []any{map[string]any{"completed": "1h", "failed": "30d"}}}
+	return &huma.Schema{
+		OneOf:    []*huma.Schema{duration, perState},
+		Examples: []any{map[string]any{"completed": "1h", "failed": "30d"}},
+	}
 }
 
 // readOnlyFieldHint returns extra text for the error that a client gets for setting a read-only

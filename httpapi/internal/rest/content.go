@@ -23,14 +23,14 @@ func (x *Exchange) ServeContent(content io.ReadSeeker, description string, size 
 		x.Request.Header.Del("Range")
 	}
 
-	to := &errorInterceptor{Exchange: x}
-	http.ServeContent(to, x.Request, "", time.Time{}, content)
+	interceptor := &errorInterceptor{Exchange: x}
+	http.ServeContent(interceptor, x.Request, "", time.Time{}, content)
 
-	switch to.errorStatus {
+	switch interceptor.errorStatus {
 	case http.StatusPreconditionFailed:
 		return PreconditionFailed(job.Errorf(job.Conflict, "precondition_failed", "%s does not match the ETag in If-Match", description), 0)
 	case http.StatusRequestedRangeNotSatisfiable:
-		return WithStatus(to.errorStatus, job.Errorf(job.Invalid, "range_not_satisfiable", "the requested range is outside %s, which is %d bytes long", description, size))
+		return WithStatus(interceptor.errorStatus, job.Errorf(job.Invalid, "range_not_satisfiable", "the requested range is outside %s, which is %d bytes long", description, size))
 	}
 	return nil
 }

@@ -117,24 +117,26 @@ func (d *Decoder) ForEachFieldIndex(p FieldPath, raw []byte, names []string, set
 		d.AddErrorf("wrong_type", p, "must be an object, not %s%s", JSONTypeName(raw), d.validFieldsHint(names))
 		return
 	}
-	var seen uint64
+
+	var seen uint64 // bit i is set once names[i] has appeared
 	for key, value := range jsonscan.Members(raw) {
-		n := indexOfQuoted(names, key)
-		if n < 0 {
+		index := indexOfQuoted(names, key)
+		if index < 0 {
 			name, err := jsonscan.Unquote(key)
-			n = slices.Index(names, name)
-			if n < 0 || err != nil {
+			index = slices.Index(names, name)
+			if index < 0 || err != nil {
 				d.AddErrorf("unknown_field", FieldAt(p.String(), name), "%s", d.unknownFieldMessage(name, names))
 				continue
 			}
 		}
-		if seen&(1<<n) != 0 {
-			d.AddErrorf("duplicate_field", FieldAt(p.String(), names[n]), "appears more than once")
+
+		if seen&(1<<index) != 0 {
+			d.AddErrorf("duplicate_field", FieldAt(p.String(), names[index]), "appears more than once")
 			continue
 		}
-		seen |= 1 << n
+		seen |= 1 << index
 		if !IsNull(value) {
-			set(n, value)
+			set(index, value)
 		}
 	}
 }
@@ -200,19 +202,21 @@ func (d *Decoder) Integer(p FieldPath, raw []byte, minimum, maximum int64) int64
 		d.AddWrongTypeError(p, "an integer", raw)
 		return minimum
 	}
+
 	n, err := strconv.ParseInt(string(raw), 10, 64)
 	if err != nil {
-		f, ferr := strconv.ParseFloat(string(raw), 64)
+		number, floatErr := strconv.ParseFloat(string(raw), 64)
 		switch {
-		case ferr == nil && f != math.Trunc(f):
+		case floatErr == nil && number != math.Trunc(number):
 			d.AddErrorf("wrong_type", p, "is %s; it must be an integer", textutil.Excerpt(string(raw)))
 			return minimum
-		case ferr != nil || f < float64(minimum) || f > float64(maximum):
+		case floatErr != nil || number < float64(minimum) || number > float64(maximum):
 			d.AddErrorf("out_of_range", p, "is %s; it must be %d to %d", textutil.Excerpt(string(raw)), minimum, maximum)
 			return minimum
 		}
-		n = int64(f) // 1e2, 4.0
+		n = int64(number) // an integer in another notation, such as 1e2 or 4.0
 	}
+
 	if n < minimum || n > maximum {
 		d.AddErrorf("out_of_range", p, "is %d; it must be %d to %d", n, minimum, maximum)
 		return minimum
@@ -248,14 +252,15 @@ func (d *Decoder) Duration(p FieldPath, raw []byte, allowZero bool) job.Duration
 		d.AddWrongTypeError(p, `a duration such as "250ms", "30s" or "1h30m"`, raw)
 		return 0
 	}
-	v, err := job.ParseDuration(d.String(p, raw))
+
+	duration, err := job.ParseDuration(d.String(p, raw))
 	switch {
 	case err != nil:
 		d.AddErrorf("invalid_value", p, "%v", err)
-	case v == 0 && !allowZero:
+	case duration == 0 && !allowZero:
 		d.AddErrorf("out_of_range", p, "must be greater than zero")
 	}
-	return v
+	return duration
 }
 
 // Timestamp decodes an RFC 3339 timestamp.
@@ -270,12 +275,12 @@ func (d *Decoder) Timestamp(p FieldPath, raw []byte) job.Time {
 }
 
 // DecodeTextValue decodes a JSON string and passes it to the destination's UnmarshalText method.
-func (d *Decoder) DecodeTextValue(p FieldPath, raw []byte, to encoding.TextUnmarshaler) {
+func (d *Decoder) DecodeTextValue(p FieldPath, raw []byte, dst encoding.TextUnmarshaler) {
 	if raw[0] != '"' {
 		d.AddWrongTypeError(p, "a string", raw)
 		return
 	}
-	if err := to.UnmarshalText([]byte(d.String(p, raw))); err != nil {
+	if err := dst.UnmarshalText([]byte(d.String(p, raw))); err != nil {
 		d.AddErrorf("invalid_value", p, "%s", ErrorTextWithSuggestion(err))
 	}
 }
@@ -311,6 +316,7 @@ func (d *Decoder) ForEachElement(p FieldPath, raw []byte, noun string, maxItems 
 		d.AddWrongTypeError(p, "an array of "+noun, raw)
 		return
 	}
+
 	count := 0
 	for range jsonscan.Elements(raw) {
 		count++
@@ -319,22 +325,23 @@ func (d *Decoder) ForEachElement(p FieldPath, raw []byte, noun string, maxItems 
 		d.AddErrorf("out_of_range", p, "has %d entries; the limit is %d", count, maxItems)
 		return
 	}
+
 	parent := p.String()
-	for n, value := range jsonscan.Elements(raw) {
-		at := FieldAt(parent, strconv.Itoa(n))
+	for i, value := range jsonscan.Elements(raw) {
+		path := FieldAt(parent, strconv.Itoa(i))
 		if IsNull(value) {
-			d.AddWrongTypeError(at, "one of the "+noun, value)
+			d.AddWrongTypeError(path, "one of the "+noun, value)
 			continue
 		}
-		each(at, value)
+		each(path, value)
 	}
 }
 
 // Strings reads an array of strings.
 func (d *Decoder) Strings(p FieldPath, raw []byte, maxItems int) []string {
-	var out []string
-	d.ForEachElement(p, raw, "strings", maxItems, func(p FieldPath, raw []byte) { out = append(out, d.String(p, raw)) })
-	return out
+	var values []string
+	d.ForEachElement(p, raw, "strings", maxItems, func(p FieldPath, raw []byte) { values = append(values, d.String(p, raw)) })
+	return values
 }
 
 // Labels reads an object whose values are strings.
@@ -343,6 +350,7 @@ func (d *Decoder) Labels(p FieldPath, raw []byte) job.Labels {
 		d.AddWrongTypeError(p, "an object whose values are strings", raw)
 		return nil
 	}
+
 	count := 0
 	for range jsonscan.Members(raw) {
 		count++
@@ -351,7 +359,8 @@ func (d *Decoder) Labels(p FieldPath, raw []byte) job.Labels {
 		d.AddErrorf("out_of_range", p, "has %d entries; the limit is %d", count, job.MaxLabels)
 		return nil
 	}
-	m := make(map[string]string, count)
+
+	labels := make(map[string]string, count)
 	parent := p.String()
 	for key, value := range jsonscan.Members(raw) {
 		name, err := jsonscan.Unquote(key)
@@ -359,14 +368,15 @@ func (d *Decoder) Labels(p FieldPath, raw []byte) job.Labels {
 			d.AddErrorf("wrong_type", p, "has a key that is not a valid string")
 			continue
 		}
-		at := FieldAt(parent, name)
-		if _, duplicate := m[name]; duplicate {
-			d.AddErrorf("duplicate_field", at, "appears more than once")
+
+		path := FieldAt(parent, name)
+		if _, duplicate := labels[name]; duplicate {
+			d.AddErrorf("duplicate_field", path, "appears more than once")
 			continue
 		}
-		m[name] = d.String(at, value)
+		labels[name] = d.String(path, value)
 	}
-	return job.LabelsOf(m)
+	return job.LabelsOf(labels)
 }
 
 // AddInvalid records the errors that a validation function has found in the value at p.

@@ -69,14 +69,24 @@ func statusForKind(k job.ErrorKind) int {
 
 // defaultHints holds hints for the errors that have none of their own, by code.
 var defaultHints = map[string]job.Advice{
-	job.ErrJobNotFound.Code:       job.Advisef("the job may be in another namespace, and finished jobs are deleted after their retention period; list jobs with %s", job.ActionListJobs.Action()),
-	job.ErrAgentNotFound.Code:     job.Advisef("list agents with %s", job.ActionListAgents.Action()),
-	job.ErrQueueNotFound.Code:     job.Advisef("a queue is created when its first job is submitted; list queues with %s", job.ActionListQueues.Action()),
-	job.ErrTypeNotFound.Code:      job.Advisef("list defined job types with %s; a type does not need a definition for its jobs to run", job.ActionListTypes.Action()),
-	job.ErrScheduleNotFound.Code:  job.Advisef("list schedules with %s", job.ActionListSchedules.Action()),
-	job.ErrBatchNotFound.Code:     job.Advisef("the batch may be in another namespace, and finished batches are deleted after their retention period; list batches with %s", job.ActionListBatches.Action()),
-	job.ErrOperationNotFound.Code: job.Advisef("operations are deleted a week after they finish; list the remaining operations with %s", job.ActionListOperations.Action()),
-	"events_trimmed":              job.Advisef("resume with after=oldest, and fetch the jobs directly to recover the state that you missed"),
+	job.ErrJobNotFound.Code: job.Advisef(
+		"the job may be in another namespace, and finished jobs are deleted after their retention period; list jobs with %s",
+		job.ActionListJobs.Action()),
+	job.ErrAgentNotFound.Code: job.Advisef("list agents with %s", job.ActionListAgents.Action()),
+	job.ErrQueueNotFound.Code: job.Advisef(
+		"a queue is created when its first job is submitted; list queues with %s",
+		job.ActionListQueues.Action()),
+	job.ErrTypeNotFound.Code: job.Advisef(
+		"list defined job types with %s; a type does not need a definition for its jobs to run",
+		job.ActionListTypes.Action()),
+	job.ErrScheduleNotFound.Code: job.Advisef("list schedules with %s", job.ActionListSchedules.Action()),
+	job.ErrBatchNotFound.Code: job.Advisef(
+		"the batch may be in another namespace, and finished batches are deleted after their retention period; list batches with %s",
+		job.ActionListBatches.Action()),
+	job.ErrOperationNotFound.Code: job.Advisef(
+		"operations are deleted a week after they finish; list the remaining operations with %s",
+		job.ActionListOperations.Action()),
+	"events_trimmed": job.Advisef("resume with after=oldest, and fetch the jobs directly to recover the state that you missed"),
 }
 
 // BadRequest returns a 400 error.
@@ -213,15 +223,15 @@ func setTypeAndTitle(p *api.Problem) {
 // contains the reference code but not the text of err. An operator can use the code to find the
 // details in the log.
 func (x *Exchange) logAndHideInternalError(ctx context.Context, err error, attrs ...any) *api.Problem {
-	p := &api.Problem{
+	problem := &api.Problem{
 		Status:    http.StatusInternalServerError,
 		Code:      "internal",
 		Reference: strings.ToLower(rand.Text()[:10]),
 	}
-	p.Detail = "internal error; for details, search the node's log for reference " + p.Reference
-	setTypeAndTitle(p)
-	x.server.log.ErrorContext(ctx, "request failed", append([]any{slog.String("reference", p.Reference), obs.Err(err), traceparent.LogAttr(x.Traceparent)}, attrs...)...)
-	return p
+	problem.Detail = "internal error; for details, search the node's log for reference " + problem.Reference
+	setTypeAndTitle(problem)
+	x.server.log.ErrorContext(ctx, "request failed", append([]any{slog.String("reference", problem.Reference), obs.Err(err), traceparent.LogAttr(x.Traceparent)}, attrs...)...)
+	return problem
 }
 
 // ToProblem converts any error to a response body. If err is an internal error, ToProblem logs it
@@ -249,51 +259,55 @@ func (x *Exchange) WriteError(err error) {
 		x.server.log.DebugContext(x.Context(), "response aborted", obs.Err(err), traceparent.LogAttr(x.Traceparent))
 		return
 	}
+
 	if revoked := x.CheckNotRevoked(); revoked != nil && errors.Is(err, context.Canceled) && x.Request.Method == http.MethodGet {
 		err = revoked
 	}
 	if x.Committed {
 		err = errorAfterCommit(x.Request.Method, err)
 	}
-	p, ok := ProblemFromError(err)
+
+	problem, ok := ProblemFromError(err)
 	if !ok {
-		p = x.logAndHideInternalError(x.Context(), err, MethodAttr(x.Request.Method), URLPathAttr(x.Request.URL.Path))
+		problem = x.logAndHideInternalError(x.Context(), err, MethodAttr(x.Request.Method), URLPathAttr(x.Request.URL.Path))
 	}
-	x.Audit.ErrorCode = p.Code
-	if p.Code == access.CodeDenied {
-		x.Audit.Denial = p.Detail
+	x.Audit.ErrorCode = problem.Code
+	if problem.Code == access.CodeDenied {
+		x.Audit.Denial = problem.Detail
 	}
-	h := x.Header()
-	switch p.Status {
+	header := x.Header()
+	switch problem.Status {
 	case http.StatusTooManyRequests, http.StatusServiceUnavailable:
-		h.Set("Retry-After", retryAfterSeconds)
+		header.Set("Retry-After", retryAfterSeconds)
 	case http.StatusUnauthorized:
-		h.Set("WWW-Authenticate", `Bearer realm="orrery"`)
+		header.Set("WWW-Authenticate", `Bearer realm="orrery"`)
 	}
+
 	for _, name := range []string{"Content-Encoding", "Cache-Control", "ETag", "Last-Modified", "Link", "Location", "Preference-Applied"} {
-		h.Del(name)
+		header.Del(name)
 	}
 	if e, isHTTPError := errors.AsType[*HTTPError](err); isHTTPError {
 		if e.allowHeaderValue != "" {
-			h.Set("Allow", e.allowHeaderValue)
+			header.Set("Allow", e.allowHeaderValue)
 		}
 		if e.CurrentRevision != 0 {
-			h.Set("ETag", fmt.Sprintf(`"%d"`, e.CurrentRevision))
+			header.Set("ETag", fmt.Sprintf(`"%d"`, e.CurrentRevision))
 		}
 	}
-	h.Set("Content-Type", "application/problem+json")
-	body, err := json.Marshal(p)
+	header.Set("Content-Type", "application/problem+json")
+	body, err := json.Marshal(problem)
 	if err != nil {
 		// Unreachable: a Problem contains only strings and numbers.
 		body = []byte(`{}`)
 	}
 	body = append(body, '\n')
-	h.Set("Content-Length", strconv.Itoa(len(body)))
+	header.Set("Content-Length", strconv.Itoa(len(body)))
+
 	unread := x.hasUnreadBody()
 	if unread { // set the deadline first: net/http may read the rest of the request body before it sends the response
 		_ = http.NewResponseController(x.ResponseWriter).SetReadDeadline(time.Now().Add(BodyDrainTimeout))
 	}
-	x.WriteHeader(p.Status)
+	x.WriteHeader(problem.Status)
 	_, _ = x.Write(body)
 	if unread {
 		x.drainBody()
@@ -304,18 +318,19 @@ func (x *Exchange) WriteError(err error) {
 // was committed. Clients treat 429 and 503 as proof that a request had no effect, so those errors
 // become outcome_unknown. An exceeded quota becomes a 409 instead, because retrying does not help.
 func errorAfterCommit(method string, err error) error {
-	p, ok := ProblemFromError(err)
+	problem, ok := ProblemFromError(err)
 	switch {
 	case !ok:
-	case p.Code == job.CodeQuotaExceeded:
-		return job.Errorf(job.Conflict, p.Code, "part of the request took effect before it reached a quota: %s", p.Detail).
+	case problem.Code == job.CodeQuotaExceeded:
+		return job.Errorf(job.Conflict, problem.Code, "part of the request took effect before it reached a quota: %s", problem.Detail).
 			WithHint("check what changed; before you send the rest, lower the usage or ask a cluster administrator to raise the quota")
-	case p.Status == http.StatusTooManyRequests, p.Status == http.StatusServiceUnavailable:
+	case problem.Status == http.StatusTooManyRequests, problem.Status == http.StatusServiceUnavailable:
 		e := *job.ErrOutcomeUnknown
-		e.Message = "some or all of the request took effect before it failed: " + p.Detail
+		e.Message = "some or all of the request took effect before it failed: " + problem.Detail
 		return &e
-	case p.Status == http.StatusNotFound && method != http.MethodDelete: // skip DELETE: its command commits even if the resource never existed
-		return job.Errorf(job.NotFound, p.Code, "%s", p.Detail).WithHint("the request took effect, but the resource no longer exists; do not repeat the request")
+	case problem.Status == http.StatusNotFound && method != http.MethodDelete: // DELETE commits even if the resource never existed
+		return job.Errorf(job.NotFound, problem.Code, "%s", problem.Detail).
+			WithHint("the request took effect, but the resource no longer exists; do not repeat the request")
 	}
 	return err
 }
@@ -347,12 +362,12 @@ func PrefixFieldErrorPointers(p FieldPath, fields []job.FieldError) []job.FieldE
 // MergeFieldErrors adds the field errors in inner to d and returns nil. If inner is not a
 // validation error, MergeFieldErrors returns it unchanged.
 func MergeFieldErrors(d *Decoder, inner error) error {
-	f, ok := inner.(*HTTPError) //nolint:errorlint // made by the decoder, never wrapped
-	if !ok || f.Cause.Kind != job.Invalid {
+	httpErr, ok := inner.(*HTTPError) //nolint:errorlint // made by the decoder, never wrapped
+	if !ok || httpErr.Cause.Kind != job.Invalid {
 		return inner
 	}
-	for _, e := range f.FieldErrors {
-		d.AddError(f.Cause.Code, e)
+	for _, e := range httpErr.FieldErrors {
+		d.AddError(httpErr.Cause.Code, e)
 	}
 	return nil
 }

@@ -36,10 +36,11 @@ func (x *Exchange) Write304IfETagMatches(body []byte) bool {
 	if x.Request.Method != http.MethodGet && x.Request.Method != http.MethodHead {
 		return false
 	}
+
 	for _, line := range x.Request.Header["If-None-Match"] {
-		for one := range strings.SplitSeq(line, ",") {
-			one = strings.TrimPrefix(strings.TrimSpace(one), "W/")
-			if one == tag || one == "*" {
+		for candidate := range strings.SplitSeq(line, ",") {
+			candidate = strings.TrimPrefix(strings.TrimSpace(candidate), "W/")
+			if candidate == tag || candidate == "*" {
 				x.WriteHeader(http.StatusNotModified)
 				return true
 			}
@@ -94,25 +95,25 @@ var errInvalidIfMatch = InvalidHeader("If-Match", `must be * or a single ETag, s
 
 // ParsePrecondition parses the If-Match and If-None-Match headers of a write (RFC 9110, section 13.1). It
 // reports whether they name a revision, which may be zero.
-func (x *Exchange) ParsePrecondition() (c command.Precondition, hasRevision bool, err error) {
-	match, none := x.Request.Header["If-Match"], x.Request.Header["If-None-Match"]
-	c.MustExist = len(match) > 0
-	c.MustNotExist = len(none) > 0
-	switch tag := strings.Join(slices.Concat(match, none), ","); {
-	case c.MustNotExist && !x.Route.HasParam("If-None-Match"):
+func (x *Exchange) ParsePrecondition() (precondition command.Precondition, hasRevision bool, err error) {
+	ifMatch, ifNoneMatch := x.Request.Header["If-Match"], x.Request.Header["If-None-Match"]
+	precondition.MustExist = len(ifMatch) > 0
+	precondition.MustNotExist = len(ifNoneMatch) > 0
+	switch tag := strings.Join(slices.Concat(ifMatch, ifNoneMatch), ","); {
+	case precondition.MustNotExist && !x.Route.HasParam("If-None-Match"):
 		err = InvalidHeader("If-None-Match", "is not supported by this endpoint")
-	case c.MustNotExist && c.MustExist:
+	case precondition.MustNotExist && precondition.MustExist:
 		err = InvalidHeader("If-None-Match", "cannot be combined with If-Match")
-	case tag == "*":
-	case c.MustNotExist:
+	case tag == "*": // names no revision
+	case precondition.MustNotExist:
 		err = InvalidHeader("If-None-Match", "must be *, which applies the request only if the resource does not exist")
-	case c.MustExist:
-		c.ExpectedRev, hasRevision = ParseETag(tag)
+	case precondition.MustExist:
+		precondition.ExpectedRev, hasRevision = ParseETag(tag)
 		if !hasRevision {
 			err = errInvalidIfMatch
 		}
 	}
-	return c, hasRevision, err
+	return precondition, hasRevision, err
 }
 
 // rejectPreconditions keeps a write from silently ignoring a condition that it cannot check.
@@ -132,9 +133,10 @@ func (x *Exchange) readPrecondition() error {
 	case rt.Revision == nil:
 		return x.rejectPreconditions()
 	}
-	c, hasRevision, err := x.ParsePrecondition()
-	x.Precondition = c
-	if hasRevision && c.ExpectedRev == 0 {
+
+	precondition, hasRevision, err := x.ParsePrecondition()
+	x.Precondition = precondition
+	if hasRevision && precondition.ExpectedRev == 0 {
 		return errInvalidIfMatch
 	}
 	return err
@@ -143,23 +145,24 @@ func (x *Exchange) readPrecondition() error {
 // preconditionError converts err to a 412 if it shows that x.Precondition does not hold. A missing
 // resource remains a 404, unless the route could have created it.
 func (x *Exchange) preconditionError(err error) error {
-	e, ok := errors.AsType[*job.Error](err)
+	cause, ok := errors.AsType[*job.Error](err)
 	if !ok || x.Committed || x.Precondition == (command.Precondition{}) {
 		return err
 	}
 	rev := x.Route.Revision(x)
-	switch conflict := IsRevisionConflict(e); {
+	switch conflict := IsRevisionConflict(cause); {
 	case conflict && x.Precondition.MustNotExist:
-		e = job.Errorf(job.Conflict, e.Code, "%s already exists", x.Request.URL.Path).WithHint("omit If-None-Match to replace it")
+		cause = job.Errorf(job.Conflict, cause.Code, "%s already exists", x.Request.URL.Path).WithHint("omit If-None-Match to replace it")
 	case conflict && rev == 0:
-		e = job.Errorf(job.Conflict, e.Code, "%s does not exist", x.Request.URL.Path).WithHint("omit If-Match to create it")
+		cause = job.Errorf(job.Conflict, cause.Code, "%s does not exist", x.Request.URL.Path).WithHint("omit If-Match to create it")
 	case conflict:
-	case e.Kind == job.NotFound && !x.Precondition.Holds(rev) && x.Route.HasParam("If-None-Match"):
-		e = x.describeNotFound(e).WithHint("omit If-Match to create it")
+	case cause.Kind == job.NotFound && !x.Precondition.Holds(rev) && x.Route.HasParam("If-None-Match"):
+		cause = x.describeNotFound(cause).WithHint("omit If-Match to create it")
 	default:
 		return err
 	}
-	return PreconditionFailed(e, rev)
+
+	return PreconditionFailed(cause, rev)
 }
 
 // PreconditionFailed returns a 412 error with the text of cause and the resource's current revision.

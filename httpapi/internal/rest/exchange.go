@@ -55,12 +55,14 @@ type Exchange struct {
 	indexHeaderValue uint64
 	// requestBodyDigest is the digest of the request body, if the request has an ID.
 	requestBodyDigest [32]byte
+
 	// Principal is the authenticated client.
 	Principal access.Principal
 	// Audit holds what the audit log needs to know about the request.
 	Audit AuditState
 	// AuthError explains why the client is not authenticated. It is nil if the client is.
 	AuthError error
+
 	// Namespace is the request's namespace. It is "" for the default one.
 	Namespace string
 	// Traceparent is the trace context for the work that the request starts, or "".
@@ -74,10 +76,12 @@ type Exchange struct {
 	WatchToken string
 	// OnStreamStart, if not nil, is called once the headers of a streamed response have been sent.
 	OnStreamStart func()
+
 	// etagRevision is the revision to put in the ETag header. The header is sent only if
 	// hasETagRevision is set.
 	etagRevision    uint64
 	hasETagRevision bool
+
 	// BodyFullyRead is set when the request body has been read completely.
 	BodyFullyRead bool
 	// CaughtUpWithLeader is set once this node has applied every write that was acknowledged before
@@ -166,17 +170,17 @@ func (c *revocableConn) Close() error {
 	return c.Conn.Close()
 }
 
-// SetIndexHeader sets the Orrery-Index header to i. The header promises that the response reflects
+// SetIndexHeader sets the Orrery-Index header. The header promises that the response reflects
 // all log entries up to that index.
-func (x *Exchange) SetIndexHeader(i uint64) {
-	x.indexHeaderValue = i
-	x.Header().Set("Orrery-Index", strconv.FormatUint(i, 10))
+func (x *Exchange) SetIndexHeader(index uint64) {
+	x.indexHeaderValue = index
+	x.Header().Set("Orrery-Index", strconv.FormatUint(index, 10))
 }
 
-// RaiseIndexHeader calls SetIndexHeader if i is higher than the index that is already set.
-func (x *Exchange) RaiseIndexHeader(i uint64) {
-	if i > x.indexHeaderValue {
-		x.SetIndexHeader(i)
+// RaiseIndexHeader calls SetIndexHeader if index is higher than the one that is already set.
+func (x *Exchange) RaiseIndexHeader(index uint64) {
+	if index > x.indexHeaderValue {
+		x.SetIndexHeader(index)
 	}
 }
 
@@ -191,33 +195,36 @@ func (x *Exchange) WriteJSON(status int, v any) error {
 	return nil
 }
 
-// WriteBody responds with the contents of b. If the response's ETag matches the request's
+// WriteBody responds with the contents of body. If the response's ETag matches the request's
 // If-None-Match header, WriteBody responds with 304 Not Modified instead.
-func (x *Exchange) WriteBody(status int, media string, b *bytes.Buffer) {
+func (x *Exchange) WriteBody(status int, media string, body *bytes.Buffer) {
 	var err error
 	if x.buildsPage && status == http.StatusOK {
-		err = x.ReserveEncodingMemory(b.Len())
+		err = x.ReserveEncodingMemory(body.Len())
 	}
 	err = cmp.Or(err, x.checkMaySendData(status))
 	if err != nil {
 		x.WriteError(err)
 		return
 	}
-	x.Memory.Shrink(int64(b.Cap()))
-	h := x.Header()
-	if x.hasETagRevision && x.Write304IfETagMatches(b.Bytes()) {
+
+	x.Memory.Shrink(int64(body.Cap()))
+	header := x.Header()
+	if x.hasETagRevision && x.Write304IfETagMatches(body.Bytes()) {
 		return
 	}
-	h.Set("Content-Type", media)
-	h.Set("Content-Length", strconv.Itoa(b.Len()))
+
+	header.Set("Content-Type", media)
+	header.Set("Content-Length", strconv.Itoa(body.Len()))
 	x.WriteHeader(status)
-	if b.Len() <= SocketBufferBytes {
-		_, _ = x.ResponseWriter.Write(b.Bytes())
+	if body.Len() <= SocketBufferBytes {
+		_, _ = x.ResponseWriter.Write(body.Bytes())
 		return
 	}
+
 	rc := http.NewResponseController(x.ResponseWriter)
 	_ = rc.SetWriteDeadline(time.Now().Add(ResponseTimeout))
-	_, _ = x.ResponseWriter.Write(b.Bytes())
+	_, _ = x.ResponseWriter.Write(body.Bytes())
 	_ = rc.SetWriteDeadline(time.Time{})
 }
 

@@ -23,7 +23,9 @@ func (fields Fields) Names() []string { return Views(fields, func(f Field) strin
 // Object decodes a JSON object into fields. It records an error for unknown and duplicate fields.
 func (d *Decoder) Object(p FieldPath, raw []byte, fields Fields) {
 	parent := p.String()
-	d.ForEachFieldIndex(p, raw, fields.Names(), func(n int, value []byte) { fields[n].decode(d, FieldAt(parent, fields[n].name), value) })
+	d.ForEachFieldIndex(p, raw, fields.Names(), func(i int, value []byte) {
+		fields[i].decode(d, FieldAt(parent, fields[i].name), value)
+	})
 }
 
 // FuncField returns a field that is decoded by calling decode. The decode function must not retain its

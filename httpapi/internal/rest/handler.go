@@ -49,6 +49,7 @@ func (rt *Route) Serve(x *Exchange) error {
 	if err := cmp.Or(x.Query.Err(), err); err != nil {
 		return err
 	}
+
 	result, err := rt.Handler.call(x, body)
 	err = cmp.Or(x.Query.Err(), err)
 	switch {
@@ -66,7 +67,8 @@ func (rt *Route) Serve(x *Exchange) error {
 
 // readRequest checks the request's headers, and returns its body if the handler takes one.
 func (rt *Route) readRequest(x *Exchange) (body RawJSON, err error) {
-	if rt.Handler.out != nil && rt.Permission != access.Public { // probes and webhook senders send all kinds of Accept headers
+	// Public routes are exempt, because probes and webhook senders send all kinds of Accept headers.
+	if rt.Handler.out != nil && rt.Permission != access.Public {
 		if _, err := x.Negotiate(MediaJSON); err != nil {
 			return nil, err
 		}
@@ -74,6 +76,7 @@ func (rt *Route) readRequest(x *Exchange) (body RawJSON, err error) {
 	if err := x.readPrecondition(); err != nil {
 		return nil, err
 	}
+
 	switch {
 	case rt.Handler.in != nil:
 		return x.ReadJSON()

@@ -9,19 +9,20 @@ import (
 	"github.com/orrery-io/orrery/internal/shared/jsonscan"
 )
 
-// CheckJSON returns an error unless b is one JSON value in valid UTF-8. The subject argument is the
+// CheckJSON returns an error unless text is one JSON value in valid UTF-8. The subject argument is the
 // phrase that the error message uses for the input, for example "the body".
-func CheckJSON(subject string, b []byte) error {
-	if job.JSON(b).Valid() {
+func CheckJSON(subject string, text []byte) error {
+	if job.JSON(text).Valid() {
 		return nil
 	}
-	if len(jsonscan.Trim(b)) == 0 {
+
+	if len(jsonscan.Trim(text)) == 0 {
 		return BadRequest("invalid_json", "%s is empty; it must be JSON", subject)
 	}
-	if !utf8.Valid(b) {
+	if !utf8.Valid(text) {
 		at := 0
-		for at < len(b) {
-			r, n := utf8.DecodeRune(b[at:])
+		for at < len(text) {
+			r, n := utf8.DecodeRune(text[at:])
 			if r == utf8.RuneError && n == 1 {
 				break
 			}
@@ -29,10 +30,11 @@ func CheckJSON(subject string, b []byte) error {
 		}
 		return BadRequest("invalid_utf8", "%s is not valid UTF-8 at byte %d", subject, at)
 	}
+
 	var ignored json.RawMessage
-	err := json.Unmarshal(b, &ignored)
+	err := json.Unmarshal(text, &ignored)
 	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
-		line, column := lineAndColumn(b, int(syntax.Offset))
+		line, column := lineAndColumn(text, int(syntax.Offset))
 		return BadRequest("invalid_json", "%s is not valid JSON at line %d, column %d: %s", subject, line, column, syntax.Error())
 	}
 	return BadRequest("invalid_json", "%s is not valid JSON: %v", subject, err)

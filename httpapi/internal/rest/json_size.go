@@ -8,23 +8,23 @@ import (
 
 // EstimateJobJSONSize estimates the size of a job as JSON, in bytes.
 func EstimateJobJSONSize(j *model.Job) int {
-	n := 512 + model.SpecSize(j.Spec) + len(j.PayloadBytes)/3 + len(j.Result) + len(j.ResultBytes)*4/3 + EstimateFailureJSONSize(j.Error) + len(j.Warning)
+	size := 512 + model.SpecSize(j.Spec) + len(j.PayloadBytes)/3 + len(j.Result) + len(j.ResultBytes)*4/3 + EstimateFailureJSONSize(j.Error) + len(j.Warning)
 	for i := range j.Attempts {
-		n += 200 + EstimateFailureJSONSize(j.Attempts[i].Error)
+		size += 200 + EstimateFailureJSONSize(j.Attempts[i].Error)
 	}
 	for i := range j.Metadata {
-		n += EstimateJSONStringSize(j.Metadata[i].Value) - len(j.Metadata[i].Value) // add only the cost of escaping; SpecSize already counts the value itself
+		size += EstimateJSONStringSize(j.Metadata[i].Value) - len(j.Metadata[i].Value) // add only the cost of escaping; SpecSize already counts the value itself
 	}
 	if j.Checkpoint != nil {
-		n += len(j.Checkpoint.Data) * 4 / 3
+		size += len(j.Checkpoint.Data) * 4 / 3
 	}
 	if j.Steps != nil {
-		n += (*jobcodec.Steps)(j.Steps).Msgsize()
+		size += (*jobcodec.Steps)(j.Steps).Msgsize()
 	}
 	if j.Collected != nil {
-		n += j.Collected.Bytes
+		size += j.Collected.Bytes
 	}
-	return n
+	return size
 }
 
 // EstimateFailureJSONSize estimates the size of f, which may be nil, as JSON.

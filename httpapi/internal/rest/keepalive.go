@@ -23,12 +23,14 @@ func (x *Exchange) KeepAliveIfPreferred() (stop func()) {
 	if _, ok := preference(r, "keep-alive"); !ok || x.AuthError != nil || r.Method == http.MethodHead || r.Header.Get("Upgrade") != "" {
 		return func() {}
 	}
+
 	w := &envelopeWriter{outer: x.ResponseWriter, header: x.Header().Clone(), isHTTP1: r.ProtoMajor == 1}
 	x.ResponseWriter = w
 	if r.ContentLength == 0 {
 		w.startTimer()
 		return w.stopTimer
 	}
+
 	// An early response would end the upload. Copy the request, because net/http inspects the original's body.
 	x.Request = r.WithContext(r.Context())
 	x.Request.Body = &watchedBody{ReadCloser: r.Body, remaining: r.ContentLength, onEnd: w.startTimer}
@@ -71,10 +73,12 @@ func (w *envelopeWriter) sendKeepAlive() {
 	if w.stopped {
 		return
 	}
+
 	if !w.enveloped {
 		w.enveloped = true
 		setStreamHeaders(w.outer.Header(), mediaHTTP, w.isHTTP1)
 	}
+
 	rc := http.NewResponseController(w.outer)
 	_ = rc.SetWriteDeadline(time.Now().Add(streamWriteTimeout))
 	_, _ = io.WriteString(w.outer, "\n") // a failure cancels the request's context
@@ -93,12 +97,14 @@ func (w *envelopeWriter) WriteHeader(status int) {
 	}
 	w.wroteHeader = true
 	w.stopTimer()
+
 	if !w.enveloped {
 		clear(w.outer.Header())
 		maps.Copy(w.outer.Header(), w.header)
 		w.outer.WriteHeader(status)
 		return
 	}
+
 	_, _ = fmt.Fprintf(w.outer, "HTTP/1.1 %d %s\r\n", status, http.StatusText(status))
 	_ = w.header.Write(w.outer)
 	_, _ = io.WriteString(w.outer, "\r\n")

@@ -15,9 +15,11 @@ import (
 // maxWatchersPerToken limits the streams that one watch token has on a node.
 const maxWatchersPerToken = 16
 
-var errTooManyWatchers = job.Errorf(job.Overloaded, "too_many_watchers", "this watch token already has %d streams on this node", maxWatchersPerToken)
+var errTooManyWatchers = job.Errorf(job.Overloaded, "too_many_watchers",
+	"this watch token already has %d streams on this node", maxWatchersPerToken)
 
-var errCallRevoked = job.Errorf(job.Unknown, job.ErrOutcomeUnknown.Code, "the call was cancelled, because your token was revoked or your roles changed; its handlers may have run")
+var errCallRevoked = job.Errorf(job.Unknown, job.ErrOutcomeUnknown.Code,
+	"the call was cancelled, because your token was revoked or your roles changed; its handlers may have run")
 
 // CheckNotRevoked returns an error if the client's token was revoked, or its roles changed, after
 // the request was authenticated. Call it after any wait whose length the client controls.
@@ -36,8 +38,8 @@ func (x *Exchange) CheckNotRevoked() error {
 // during the request can apply a revocation and later data together. The response to a write is always
 // sent, because the client needs its outcome.
 func (x *Exchange) checkMaySendData(status int) error {
-	reads := x.Route != nil && (x.Route.Method == http.MethodGet || x.Route.Permission == access.View)
-	if reads && status < http.StatusBadRequest {
+	isRead := x.Route != nil && (x.Route.Method == http.MethodGet || x.Route.Permission == access.View)
+	if isRead && status < http.StatusBadRequest {
 		return x.CheckNotRevoked()
 	}
 	return nil
@@ -58,15 +60,16 @@ func (x *Exchange) RegisterCall() (_ context.Context, end context.CancelCauseFun
 }
 
 func (x *Exchange) register(revokedCause func() error) (_ context.Context, end context.CancelCauseFunc, stop func(), _ error) {
-	s, namespace := x.server, cmp.Or(x.Namespace, x.StreamNamespace)
+	server, namespace := x.server, cmp.Or(x.Namespace, x.StreamNamespace)
 	if err := x.admitLongRequest(namespace); err != nil {
 		return nil, nil, nil, err
 	}
+
 	ctx, end := context.WithCancelCause(x.Context())
-	if s.Closed() {
+	if server.Closed() {
 		end(job.ErrClosed)
 	}
-	stopCloseWatch := context.AfterFunc(s.open, func() { end(job.ErrClosed) })
+	stopCloseWatch := context.AfterFunc(server.open, func() { end(job.ErrClosed) })
 	stopRevokeWatch := func() bool { return true }
 	if x.TokenGrant != nil {
 		stopRevokeWatch = context.AfterFunc(x.TokenGrant.RevocationCtx, func() { end(revokedCause()) })
@@ -75,8 +78,8 @@ func (x *Exchange) register(revokedCause func() error) (_ context.Context, end c
 		stopCloseWatch()
 		stopRevokeWatch()
 		end(nil)
-		s.mu.Lock()
-		defer s.mu.Unlock()
+		server.mu.Lock()
+		defer server.mu.Unlock()
 		x.countLongRequest(namespace, -1)
 	}, nil
 }
@@ -127,17 +130,17 @@ type requestGroup struct {
 	token               string
 }
 
-// countLongRequest adds n to the count of each of the request's groups. The caller holds Server.mu.
-func (x *Exchange) countLongRequest(namespace string, n int64) {
+// countLongRequest adds delta to the count of each of the request's groups. The caller holds Server.mu.
+func (x *Exchange) countLongRequest(namespace string, delta int64) {
 	counts, watchers := x.server.longRequests, x.WatchToken != ""
 	groups := []requestGroup{{watchers: watchers, wholeNode: true}, {watchers: watchers, namespace: namespace}}
 	if watchers {
 		groups = append(groups, requestGroup{token: x.WatchToken})
 	}
-	for _, g := range groups {
-		counts[g] += n
-		if counts[g] == 0 {
-			delete(counts, g)
+	for _, group := range groups {
+		counts[group] += delta
+		if counts[group] == 0 {
+			delete(counts, group)
 		}
 	}
 }

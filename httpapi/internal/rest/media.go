@@ -24,12 +24,13 @@ const (
 // the given types.
 func CheckContentType(r *http.Request, want ...string) (string, error) {
 	got := r.Header.Get("Content-Type")
-	if e := r.Header.Get("Content-Encoding"); e != "" && e != "identity" {
-		return "", errUnsupportedEncoding(e)
+	if encoding := r.Header.Get("Content-Encoding"); encoding != "" && encoding != "identity" {
+		return "", errUnsupportedEncoding(encoding)
 	}
 	if slices.Contains(want, got) {
 		return got, nil
 	}
+
 	media, params, err := mime.ParseMediaType(got)
 	if media == "application/ndjson" || media == "application/jsonl" {
 		media = MediaNDJSON

@@ -98,36 +98,38 @@ func (x *Exchange) EndPage() {
 	}
 }
 
-// readWithReservation reads src into b and returns the buffer that holds the data. If b is too
+// readWithReservation reads src into buf and returns the buffer that holds the data. If buf is too
 // small, the result is a new buffer.
 //
 // Memory is reserved as the data arrives, not up front. Otherwise a client could tie up memory by
 // announcing a large body and then sending very little.
-func (x *Exchange) readWithReservation(b *bytes.Buffer, src io.Reader, contentLength, limit int64) (*bytes.Buffer, error) {
+func (x *Exchange) readWithReservation(buf *bytes.Buffer, src io.Reader, contentLength, limit int64) (*bytes.Buffer, error) {
 	if contentLength > 0 {
 		limit = min(limit, contentLength)
 	}
+
 	for {
-		if b.Available() == 0 {
-			want := max(min(int64(4*b.Cap()), limit+bytes.MinRead), int64(b.Len()+bytes.MinRead))
+		if buf.Available() == 0 {
+			want := max(min(int64(4*buf.Cap()), limit+bytes.MinRead), int64(buf.Len()+bytes.MinRead))
 			if !x.TryReserveBodyMemory(want) {
-				return b, ErrNoMemory
+				return buf, ErrNoMemory
 			}
 			larger := getBufferFor(int(want))
-			larger.Write(b.Bytes())
-			PutBuffer(b)
-			b = larger
+			larger.Write(buf.Bytes())
+			PutBuffer(buf)
+			buf = larger
 		}
-		buf := b.AvailableBuffer()
-		n, err := src.Read(buf[:cap(buf)])
-		_, _ = b.Write(buf[:n])
+
+		free := buf.AvailableBuffer()
+		n, err := src.Read(free[:cap(free)])
+		_, _ = buf.Write(free[:n])
 		switch {
-		case !x.TryReserveBodyMemory(2 * int64(b.Len())): // the raw and the decoded body
-			return b, ErrNoMemory
+		case !x.TryReserveBodyMemory(2 * int64(buf.Len())): // the raw and the decoded body
+			return buf, ErrNoMemory
 		case errors.Is(err, io.EOF):
-			return b, nil
+			return buf, nil
 		case err != nil:
-			return b, err
+			return buf, err
 		}
 	}
 }

@@ -50,27 +50,27 @@ type PageRequest struct {
 
 // ParsePage parses the limit and cursor parameters for the named list.
 func (q *Query) ParsePage(list string) PageRequest {
-	p := PageRequest{Limit: int(q.Integer("limit", 50, 1, MaxPageItems)), CursorScope: q.CursorScope(list)}
-	p.After = q.ParseNameCursor(p.CursorScope)
-	id, _ := strconv.ParseUint(p.After, 10, 63)
-	p.AfterID = job.ID(id)
-	p.AfterNumber = int64(id)
-	return p
+	page := PageRequest{Limit: int(q.Integer("limit", 50, 1, MaxPageItems)), CursorScope: q.CursorScope(list)}
+	page.After = q.ParseNameCursor(page.CursorScope)
+	id, _ := strconv.ParseUint(page.After, 10, 63)
+	page.AfterID = job.ID(id)
+	page.AfterNumber = int64(id)
+	return page
 }
 
 // CursorScope returns a string that identifies a list query by its namespace, list name and filter
 // parameters. A page cursor is valid only for the scope that it was issued for, so a client cannot
 // reuse it with another list or filter.
 func (q *Query) CursorScope(list string) string {
-	v := url.Values{}
+	filter := url.Values{}
 	for name, values := range q.Values {
 		switch name {
 		case "cursor", "limit", "consistency", "min_index", "namespace":
 		default:
-			v[name] = values
+			filter[name] = values
 		}
 	}
-	return q.Namespace + "/" + list + "?" + v.Encode()
+	return q.Namespace + "/" + list + "?" + filter.Encode()
 }
 
 // ParseNameCursor parses the cursor of a list that is sorted by name. It returns the last name on
@@ -79,7 +79,8 @@ func (q *Query) ParseNameCursor(scope string) string {
 	text, given := q.String("cursor")
 	after, ok := decodeNameCursor(text, scope)
 	if given && !ok {
-		q.AddErrorf("invalid_cursor", "cursor", "is not valid for this list and these parameters; use the same parameters as for the previous page, or omit the cursor to start from the first page")
+		q.AddErrorf("invalid_cursor", "cursor",
+			"is not valid for this list and these parameters; use the same parameters as for the previous page, or omit the cursor to start from the first page")
 	}
 	return after
 }
@@ -115,22 +116,25 @@ func SetSearchTiming(x *Exchange, start time.Time) {
 }
 
 // List returns the requested page of a list of named resources, and the cursor of the next page. The rows
-// must be sorted by name. The function name also reports whether a row belongs in the list.
-func List[Row interface{ Msgsize() int }, View any](x *Exchange, list string, rows []Row, name func(Row) (string, bool), view func(Row) View) (page []View, next string) {
-	p := x.Query.ParsePage(list)
+// must be sorted by name. nameOf also reports whether a row belongs in the list.
+func List[Row interface{ Msgsize() int }, View any](
+	x *Exchange, list string, rows []Row, nameOf func(Row) (string, bool), view func(Row) View,
+) (page []View, next string) {
+	request := x.Query.ParsePage(list)
 	page = []View{}
-	last := p.After
+	last := request.After
 	size := 0
 	for _, row := range rows {
-		n, listed := name(row)
-		if !listed || n <= last {
+		rowName, listed := nameOf(row)
+		if !listed || rowName <= last {
 			continue
 		}
-		if len(page) == p.Limit || size >= MaxPageBytes {
-			return page, x.LinkNextNamePage(last, p.CursorScope)
+		if len(page) == request.Limit || size >= MaxPageBytes {
+			return page, x.LinkNextNamePage(last, request.CursorScope)
 		}
+
 		page = append(page, view(row))
-		last = n
+		last = rowName
 		size += row.Msgsize()
 	}
 	return page, ""

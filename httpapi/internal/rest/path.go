@@ -121,7 +121,7 @@ func (x *Exchange) ParsePath() error {
 			return InvalidName(text, p.noun, problem)
 		}
 	}
-	if !utf8.ValidString(x.Request.URL.Path) { // it could be mistaken for a fact
+	if !utf8.ValidString(x.Request.URL.Path) { // it could be mistaken for an encoded fact (see package fact)
 		return BadRequest("invalid_name", "the URL's path must be valid UTF-8")
 	}
 	return nil
@@ -141,12 +141,12 @@ func (x *Exchange) NameMissingResource(err error) error {
 }
 
 func (x *Exchange) describeNotFound(e *job.Error) *job.Error {
-	for _, p := range x.Route.pathParams {
-		if p.notFound != nil && e.Code == p.notFound.Code {
-			_, noun, _ := strings.Cut(p.noun, " ")
+	for _, param := range x.Route.pathParams {
+		if param.notFound != nil && e.Code == param.notFound.Code {
+			_, noun, _ := strings.Cut(param.noun, " ")
 			e = new(*e)
 			e.Message = fmt.Sprintf("%s %q not found", noun, x.Name)
-			if p.checkName == nil {
+			if param.checkName == nil {
 				e.Message = fmt.Sprintf("%s %d not found", noun, x.ID)
 			}
 		}

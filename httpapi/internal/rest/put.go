@@ -17,10 +17,13 @@ import (
 //
 // If the body is the current revision, unchanged, put is not called. Saving would make the client the
 // resource's author, and some resources use their author's permissions.
-func Put[Spec, View any](x *Exchange, body RawJSON, get func(*Exchange) (*View, error), put func(*Exchange, Body[Spec]) (*View, error)) (*View, error) {
+func Put[Spec, View any](
+	x *Exchange, body RawJSON, get func(*Exchange) (*View, error), put func(*Exchange, Body[Spec]) (*View, error),
+) (*View, error) {
 	if x.DefinitionOnly || !bytes.HasPrefix(body, []byte("{")) {
 		return put(x, Body[Spec]{body})
 	}
+
 	writable := JSONFieldNames(reflect.TypeFor[Spec]())
 	readOnly := slices.DeleteFunc(JSONFieldNames(reflect.TypeFor[View]()), func(name string) bool { return slices.Contains(writable, name) })
 	sent := splitResource(body, readOnly)
@@ -42,6 +45,7 @@ func Put[Spec, View any](x *Exchange, body RawJSON, get func(*Exchange) (*View, 
 		}
 		current = splitResource(encoded, readOnly)
 	}
+
 	isCurrent := func(name string) bool { return SameJSON(sent.readOnly[name], current.readOnly[name]) }
 	isLatest := x.BodyWasFetched && isCurrent("revision") && isCurrent("version")
 	// In an outdated copy, an edit cannot be distinguished from another client's change.
@@ -50,6 +54,7 @@ func Put[Spec, View any](x *Exchange, body RawJSON, get func(*Exchange) (*View, 
 			return nil, err
 		}
 	}
+
 	if isLatest && x.Precondition.Holds(x.etagRevision) && SameJSON(sent.writable, current.writable) {
 		x.hasETagRevision = true
 		return view, nil
@@ -64,16 +69,16 @@ type resourceFields struct {
 }
 
 func splitResource(object []byte, readOnly []string) resourceFields {
-	f := resourceFields{writable: RawJSON("{"), readOnly: map[string][]byte{}}
+	fields := resourceFields{writable: RawJSON("{"), readOnly: map[string][]byte{}}
 	for key, value := range jsonscan.Members(object) {
-		if n := indexOfQuoted(readOnly, key); n >= 0 {
-			f.readOnly[readOnly[n]] = value
+		if i := indexOfQuoted(readOnly, key); i >= 0 {
+			fields.readOnly[readOnly[i]] = value
 		} else {
-			f.writable = fmt.Appendf(f.writable, "%s:%s,", key, value)
+			fields.writable = fmt.Appendf(fields.writable, "%s:%s,", key, value)
 		}
 	}
-	f.writable = append(bytes.TrimSuffix(f.writable, []byte(",")), '}')
-	return f
+	fields.writable = append(bytes.TrimSuffix(fields.writable, []byte(",")), '}')
+	return fields
 }
 
 // indirectFields lists the read-only fields that a client can change by other means.

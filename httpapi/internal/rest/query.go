@@ -24,12 +24,13 @@ type Query struct {
 }
 
 // ParseQuery parses a query string. It rejects any parameter that is not in the list of known
-// names, and invalid UTF-8, which could be mistaken for a fact.
+// names, and invalid UTF-8, which could be mistaken for an encoded fact (see package fact).
 func ParseQuery(raw string, known []string) (*Query, error) {
 	values, err := url.ParseQuery(raw)
 	if err != nil {
 		return nil, BadRequest("invalid_query", "the query string is malformed: %s", textutil.Excerpt(err.Error()))
 	}
+
 	q := &Query{Values: normalizeDeepObjects(values, known)}
 	for _, name := range slices.Sorted(maps.Keys(values)) {
 		if !MatchesNameOrWildcard(known, name) {
@@ -44,12 +45,12 @@ func ParseQuery(raw string, known []string) (*Query, error) {
 // normalizeDeepObjects converts parameter names of the form meta[env] to the form meta.env.
 // Generated clients send the bracketed form.
 func normalizeDeepObjects(values url.Values, known []string) url.Values {
-	for name, all := range values {
+	for name, entries := range values {
 		object, key, ok := strings.Cut(strings.TrimSuffix(name, "]"), "[")
 		if ok && strings.HasSuffix(name, "]") && slices.Contains(known, object+".*") {
 			delete(values, name)
-			dot := object + "." + key
-			values[dot] = append(values[dot], all...)
+			dotted := object + "." + key
+			values[dotted] = append(values[dotted], entries...)
 		}
 	}
 	return values
@@ -58,11 +59,11 @@ func normalizeDeepObjects(values url.Values, known []string) url.Values {
 // MatchesNameOrWildcard reports whether a name is in the list of known names. An entry that ends in
 // * matches every name that starts with the text before the *.
 func MatchesNameOrWildcard(known []string, name string) bool {
-	for _, k := range known {
-		if k == name {
+	for _, pattern := range known {
+		if pattern == name {
 			return true
 		}
-		if prefix, ok := strings.CutSuffix(k, "*"); ok && len(name) > len(prefix) && strings.HasPrefix(name, prefix) {
+		if prefix, ok := strings.CutSuffix(pattern, "*"); ok && len(name) > len(prefix) && strings.HasPrefix(name, prefix) {
 			return true
 		}
 	}
@@ -81,35 +82,36 @@ func (q *Query) Err() error { return q.errorCollector.Err() }
 // String returns the value of a parameter and whether it is present. It records an error if the
 // parameter is repeated.
 func (q *Query) String(name string) (string, bool) {
-	all, ok := q.Values[name]
+	values, ok := q.Values[name]
 	if !ok {
 		return "", false
 	}
-	if len(all) > 1 {
-		q.AddErrorf("duplicate_parameter", name, "appears %d times; specify it only once", len(all))
+	if len(values) > 1 {
+		q.AddErrorf("duplicate_parameter", name, "appears %d times; specify it only once", len(values))
 		return "", false
 	}
-	return all[0], true
+	return values[0], true
 }
 
 // List returns the values of a parameter that may be repeated or comma-separated.
 func (q *Query) List(name string) []string {
-	var out []string
+	var entries []string
 	for _, v := range q.Values[name] {
 		for part := range strings.SplitSeq(v, ",") {
 			part = strings.TrimSpace(part)
 			if part != "" {
-				out = append(out, part)
+				entries = append(entries, part)
 			} else {
 				q.AddErrorf("invalid_value", name, "has an empty entry")
 			}
 		}
 	}
-	if len(out) > MaxValuesPerParam {
-		q.AddErrorf("out_of_range", name, "has %d entries; the limit is %d", len(out), MaxValuesPerParam)
+
+	if len(entries) > MaxValuesPerParam {
+		q.AddErrorf("out_of_range", name, "has %d entries; the limit is %d", len(entries), MaxValuesPerParam)
 		return nil
 	}
-	return out
+	return entries
 }
 
 // MaxValuesPerParam is the maximum number of values that one parameter may have.
@@ -118,13 +120,14 @@ const MaxValuesPerParam = 100
 // Integer returns an integer between minimum and maximum, inclusive, or fallback if the parameter is
 // absent.
 func (q *Query) Integer(name string, fallback, minimum, maximum int64) int64 {
-	v, ok := q.String(name)
+	text, ok := q.String(name)
 	if !ok {
 		return fallback
 	}
-	n, err := strconv.ParseInt(v, 10, 64)
+
+	n, err := strconv.ParseInt(text, 10, 64)
 	if err != nil || n < minimum || n > maximum {
-		q.AddErrorf("out_of_range", name, "is %q; it must be an integer from %d to %d", textutil.Excerpt(v), minimum, maximum)
+		q.AddErrorf("out_of_range", name, "is %q; it must be an integer from %d to %d", textutil.Excerpt(text), minimum, maximum)
 		return fallback
 	}
 	return n
@@ -133,17 +136,18 @@ func (q *Query) Integer(name string, fallback, minimum, maximum int64) int64 {
 // Boolean returns a boolean parameter, or fallback if it is absent. A parameter without a value, as
 // in "?name", is true.
 func (q *Query) Boolean(name string, fallback bool) bool {
-	v, ok := q.String(name)
+	text, ok := q.String(name)
 	if !ok {
 		return fallback
 	}
-	switch v {
+
+	switch text {
 	case "true", "1", "":
 		return true
 	case "false", "0":
 		return false
 	}
-	q.AddErrorf("invalid_value", name, "is %q; it must be true or false", textutil.Excerpt(v))
+	q.AddErrorf("invalid_value", name, "is %q; it must be true or false", textutil.Excerpt(text))
 	return fallback
 }
 
@@ -153,14 +157,14 @@ const MaxSearchTextBytes = 200
 // ValidatedNames parses a query parameter as a list of queue, job type or agent names. If a name is
 // invalid, it records an error and returns nil.
 func (q *Query) ValidatedNames(name string) []string {
-	all := q.List(name)
-	for _, v := range all {
+	names := q.List(name)
+	for _, v := range names {
 		if detail := job.ValidateName(v); detail != "" {
 			q.AddErrorf("invalid_value", name, "%q %s", textutil.Excerpt(v), detail)
 			return nil
 		}
 	}
-	return all
+	return names
 }
 
 // IDs parses a parameter that is a list of IDs. Pass a description such as "a batch", which appears
@@ -180,33 +184,35 @@ func (q *Query) IDs(name, description string) (ids []job.ID) {
 // NonEmptyString returns the value of a parameter, or "" if the parameter is absent. If the
 // parameter is present, its length must be between 1 and maxBytes bytes.
 func (q *Query) NonEmptyString(name string, maxBytes int) string {
-	v, ok := q.String(name)
+	text, ok := q.String(name)
 	switch {
-	case ok && v == "":
+	case ok && text == "":
 		q.AddErrorf("invalid_value", name, "is empty")
-	case len(v) > maxBytes:
-		q.AddErrorf("out_of_range", name, "is %d bytes long; the limit is %d", len(v), maxBytes)
+	case len(text) > maxBytes:
+		q.AddErrorf("out_of_range", name, "is %d bytes long; the limit is %d", len(text), maxBytes)
 		return ""
 	}
-	return v
+	return text
 }
 
 // Timestamp returns the value of a time parameter, or 0 if the parameter is absent. The parameter
 // can be an RFC 3339 time or a duration. A duration is subtracted from now, so "24h" means 24 hours
 // ago.
 func (q *Query) Timestamp(name string, now job.Time) job.Time {
-	v, ok := q.String(name)
+	text, ok := q.String(name)
 	if !ok {
 		return 0
 	}
-	if d, err := job.ParseDuration(v); err == nil {
+	if d, err := job.ParseDuration(text); err == nil {
 		return max(1, now-job.Time(d))
 	}
+
 	var t job.Time
 	// Restore the + of a time zone offset. If the client did not escape the + in the query string,
 	// it was decoded as a space.
-	if err := t.UnmarshalText([]byte(strings.Replace(v, " ", "+", 1))); err != nil || t == 0 {
-		q.AddErrorf("invalid_value", name, "%q must be a timestamp such as 2027-01-31T08:00:00Z or a duration such as 24h", textutil.Excerpt(v))
+	if err := t.UnmarshalText([]byte(strings.Replace(text, " ", "+", 1))); err != nil || t == 0 {
+		q.AddErrorf("invalid_value", name, "%q must be a timestamp such as 2027-01-31T08:00:00Z or a duration such as 24h",
+			textutil.Excerpt(text))
 		return 0
 	}
 	return t
@@ -215,12 +221,12 @@ func (q *Query) Timestamp(name string, now job.Time) job.Time {
 // ParseEnumListParam parses a list of enum values, such as states.
 func ParseEnumListParam[S any, P EnumPtrConstraint[S]](q *Query, name string) (list []S) {
 	for _, text := range q.List(name) {
-		var s S
-		if err := P(&s).UnmarshalText([]byte(text)); err != nil {
+		var value S
+		if err := P(&value).UnmarshalText([]byte(text)); err != nil {
 			q.AddErrorf("invalid_value", name, "%s", ErrorTextWithSuggestion(err))
 			continue
 		}
-		list = append(list, s)
+		list = append(list, value)
 	}
 	return list
 }
@@ -233,7 +239,8 @@ func (q *Query) Duration(name string, fallback, minimum, maximum time.Duration) 
 		return d.Duration()
 	}
 	if ok {
-		q.AddErrorf("invalid_value", name, "is %q; it must be a duration from %s to %s", textutil.Excerpt(text), job.DurationOf(minimum), job.DurationOf(maximum))
+		q.AddErrorf("invalid_value", name, "is %q; it must be a duration from %s to %s",
+			textutil.Excerpt(text), job.DurationOf(minimum), job.DurationOf(maximum))
 	}
 	return fallback
 }

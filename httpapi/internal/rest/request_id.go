@@ -27,7 +27,9 @@ func requestIDParam() Param {
 	return Param{
 		Name: RequestIDHeader,
 		In:   "header",
-		Doc: "A unique ID of up to 100 characters that makes the request safe to retry. If you repeat the request with the same ID on any node within " + command.RequestTTL.String() + " after the cluster recorded the ID, the request is not applied again, and you get the original result with Orrery-Replayed: true. " +
+		Doc: "A unique ID of up to 100 characters that makes the request safe to retry. If you repeat the request with the same ID on any node within " +
+			command.RequestTTL.String() +
+			" after the cluster recorded the ID, the request is not applied again, and you get the original result with Orrery-Replayed: true. " +
 			"Reusing the ID with a different method, path, query, precondition or body returns 422 (request_id_reused). " +
 			"If the cluster cannot store more IDs, requests with a new ID return 429 (request_ids_full).",
 	}
@@ -37,7 +39,8 @@ func requestIDParam() Param {
 func requestID(r *http.Request) (string, error) {
 	id := r.Header.Get(RequestIDHeader)
 	if len(id) > MaxRequestIDBytes || strings.ContainsFunc(id, func(c rune) bool { return c <= ' ' || c >= 0x7f }) {
-		return "", InvalidHeader(RequestIDHeader, "must be 1 to "+strconv.Itoa(MaxRequestIDBytes)+" printable ASCII characters without spaces")
+		return "", InvalidHeader(RequestIDHeader,
+			"must be 1 to "+strconv.Itoa(MaxRequestIDBytes)+" printable ASCII characters without spaces")
 	}
 	return id, nil
 }
@@ -52,6 +55,7 @@ func (x *Exchange) RequestIDAndDigest() (*command.IdempotentRequest, error) {
 	if id == "" || err != nil {
 		return nil, err
 	}
+
 	query := ""
 	if r.URL.RawQuery != "" {
 		q, _ := url.ParseQuery(r.URL.RawQuery) // rest.ParseQuery has already rejected a malformed query
@@ -59,6 +63,7 @@ func (x *Exchange) RequestIDAndDigest() (*command.IdempotentRequest, error) {
 		q.Del("namespace") // request IDs are stored per namespace, so the digest can omit the namespace
 		query = q.Encode() // Encode sorts by key
 	}
+
 	parts := [][]byte{[]byte(r.Method), []byte(r.URL.Path), []byte(query), x.requestBodyDigest[:]}
 	for _, name := range [...]string{"Idempotency-Key", "If-Match", "If-None-Match"} {
 		if values := r.Header[name]; len(values) > 0 {
@@ -76,20 +81,21 @@ func (x *Exchange) storeRequestBodyDigest(body []byte) {
 	if x.Request.Header.Get(RequestIDHeader) == "" {
 		return
 	}
-	b := getBufferFor(len(body) + len(body)/4)
-	defer PutBuffer(b)
-	text := b.AvailableBuffer()
+
+	buf := getBufferFor(len(body) + len(body)/4)
+	defer PutBuffer(buf)
+	canonical := buf.AvailableBuffer()
 	if media := x.Request.Header.Get("Content-Type"); strings.Contains(media, "ndjson") || strings.Contains(media, "jsonl") {
 		for line := range bytes.Lines(body) {
 			line = jsonscan.Trim(line)
 			if len(line) > 0 {
-				text = append(jsonscan.AppendCanonical(text, line), '\n')
+				canonical = append(jsonscan.AppendCanonical(canonical, line), '\n')
 			}
 		}
 	} else {
-		text = jsonscan.AppendCanonical(text, body)
+		canonical = jsonscan.AppendCanonical(canonical, body)
 	}
-	x.requestBodyDigest = sha256.Sum256(text)
+	x.requestBodyDigest = sha256.Sum256(canonical)
 }
 
 // ReplaceBodyDigest sets the digest that stands for the body in RequestIDAndDigest. The cluster stores

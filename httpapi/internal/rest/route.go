@@ -240,6 +240,7 @@ func (rt *Route) addSharedParams() {
 			rt.Params = slices.Concat(rt.Params, params)
 		}
 	}
+
 	add(rt.Paged, pageParams()...)
 	add(rt.IsRead(), consistencyParams()...)
 	add(rt.Cacheable, ifNoneMatchParam)
@@ -258,6 +259,7 @@ func (rt *Route) describeBodies() {
 	case rt.RequestMediaTypes == nil:
 		rt.RequestMediaTypes = []string{MediaJSON}
 	}
+
 	rt.Status = cmp.Or(rt.Status, rt.Handler.status)
 	if rt.Status != 0 {
 		rt.SuccessResponses = []ResponseSpec{{Status: rt.Status, Doc: rt.Returns, JSONBodyType: rt.Handler.out}}

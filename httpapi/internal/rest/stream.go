@@ -56,7 +56,8 @@ type Stream struct {
 // errClusterRestored ends a stream of a job's log or output when the cluster is restored. The
 // stream cannot continue, because a restore can cause attempt numbers and log line numbers to be
 // reused.
-var errClusterRestored = job.Errorf(job.NotFound, "events_trimmed", "the cluster was restored while this stream was open, so the data already sent may have been rolled back").
+var errClusterRestored = job.Errorf(job.NotFound, "events_trimmed",
+	"the cluster was restored while this stream was open, so the data already sent may have been rolled back").
 	WithHint("read the stream again from the start")
 
 // newStream sends the headers of a streamed response. The format argument is the response's media
@@ -64,11 +65,13 @@ var errClusterRestored = job.Errorf(job.NotFound, "events_trimmed", "the cluster
 func newStream(x *Exchange, format string) *Stream {
 	s := &Stream{w: x, rc: http.NewResponseController(x.ResponseWriter), MediaType: format, lastWrite: time.Now()}
 	setStreamHeaders(x.Header(), format, x.Request.ProtoMajor == 1)
+
 	x.IsLongRunning = true
 	x.WriteHeader(http.StatusOK)
 	if x.Request.Method == http.MethodHead {
 		return nil
 	}
+
 	_ = s.rc.Flush()
 	if x.OnStreamStart != nil {
 		x.OnStreamStart()
@@ -106,6 +109,7 @@ func (s *Stream) WriteEvent(id, name string, v any) (err error) {
 	default:
 		err = AppendJSONLine(&s.Buf, v)
 	}
+
 	if err == nil && s.Buf.Len() >= StreamBufferBytes {
 		return s.Flush()
 	}
@@ -113,18 +117,19 @@ func (s *Stream) WriteEvent(id, name string, v any) (err error) {
 }
 
 // WriteOutputChunk writes a chunk of job output unchanged. It does not copy large chunks.
-func (s *Stream) WriteOutputChunk(c *wire.Chunk) error {
-	if len(c.Data) > 0 {
-		s.Buf.Write(c.Data)
+func (s *Stream) WriteOutputChunk(chunk *wire.Chunk) error {
+	if len(chunk.Data) > 0 {
+		s.Buf.Write(chunk.Data)
 		s.Buf.WriteByte('\n')
-	} else if len(c.Bytes) < StreamBufferBytes/2 {
-		s.Buf.Write(c.Bytes)
+	} else if len(chunk.Bytes) < StreamBufferBytes/2 {
+		s.Buf.Write(chunk.Bytes)
 	} else {
 		if err := s.Flush(); err != nil {
 			return err
 		}
-		return s.writeToClient(c.Bytes)
+		return s.writeToClient(chunk.Bytes)
 	}
+
 	if s.Buf.Len() >= StreamBufferBytes {
 		return s.Flush()
 	}
@@ -164,6 +169,7 @@ func (s *Stream) Flush() error {
 		s.Buf.Reset()
 		return errClusterRestored
 	}
+
 	if s.Buf.Len() == 0 {
 		return nil
 	}
@@ -185,6 +191,7 @@ func (s *Stream) writeToClient(b []byte) error {
 		return errors.Join(ErrClientWriteFailed, ErrNoMemory)
 	}
 	defer unsent.Release()
+
 	_ = s.rc.SetWriteDeadline(time.Now().Add(streamWriteTimeout))
 	_, err := s.w.Write(b)
 	if err == nil {
@@ -194,6 +201,7 @@ func (s *Stream) writeToClient(b []byte) error {
 	if s.w.Request.ProtoMajor > 1 { // HTTP/2 resets a stream at its deadline, even if no write is in progress
 		_ = s.rc.SetWriteDeadline(time.Time{})
 	}
+
 	if err != nil {
 		return errors.Join(ErrClientWriteFailed, err)
 	}
@@ -215,6 +223,7 @@ func (s *Stream) EndWithError(ctx context.Context, err error) {
 		s.ClusterRestored = nil
 		s.Buf.Reset()
 	}
+
 	if errors.Is(err, ErrClientWriteFailed) || ctx.Err() != nil {
 		s.w.server.log.DebugContext(ctx, "stream ended", obs.Err(err), traceparent.LogAttr(s.w.Traceparent))
 	} else {
@@ -223,6 +232,7 @@ func (s *Stream) EndWithError(ctx context.Context, err error) {
 		}
 		_ = s.Flush()
 	}
+
 	if s.MediaType != MediaSSE {
 		panic(http.ErrAbortHandler)
 	}
@@ -234,7 +244,8 @@ func (x *Exchange) CheckAbortable() error {
 	if x.Request.ProtoAtLeast(1, 1) {
 		return nil
 	}
-	return job.Errorf(job.Invalid, "http_1_1_required", "cannot stream this response over HTTP/1.0, because a failure would look like success").
+	return job.Errorf(job.Invalid, "http_1_1_required",
+		"cannot stream this response over HTTP/1.0, because a failure would look like success").
 		WithHint("make your client and any proxy use HTTP/1.1; in nginx, set proxy_http_version 1.1")
 }
 
@@ -244,9 +255,11 @@ func (x *Exchange) Stream(ctx context.Context, format string, write func(*Stream
 	if s == nil {
 		return
 	}
+
 	keepAlive := time.NewTicker(KeepAliveInterval)
 	defer keepAlive.Stop()
 	s.KeepAliveDue = keepAlive.C
+
 	err := write(s)
 	if err == nil {
 		err = s.Flush()
