@@ -26,10 +26,12 @@ func (req *request) definition() (name string, source []byte, err error) {
 	} else {
 		step["steps"] = work
 	}
+
 	workflow := object{"description": description, "steps": []object{step}}
 	if req.rollsBack {
 		workflow["on_failure"] = "compensate"
 	}
+
 	body, err := yaml.Marshal(workflow) // sorts the keys, so the hash is stable
 	if err != nil {
 		return "", nil, fmt.Errorf("encode the rollout's workflow: %w", err)
@@ -44,6 +46,7 @@ func (req *request) agentsField() object {
 	for _, name := range []string{"match", "target", "batch", "offline", "unreachable_after", "tolerate", "tolerate_unreachable", "on_budget_exceeded"} {
 		agents[name] = inputField("agents." + name)
 	}
+
 	if req.Agents.Spread != "" {
 		agents["spread"] = inputField("agents.spread")
 	}
@@ -71,6 +74,7 @@ func (req *request) targetSteps() []object {
 		work["compensate"] = rollback
 	}
 	work["id"] = "apply"
+
 	if req.HealthCommand == nil {
 		return []object{work}
 	}

@@ -117,44 +117,46 @@ func readRequest(x *rest.Exchange, body rest.RawJSON) (*request, error) {
 	if err := body.Decode(req.fields()); err != nil {
 		return nil, err
 	}
+
 	if key := x.Request.Header.Get("Idempotency-Key"); key != "" {
 		if req.idempotencyKey != "" && req.idempotencyKey != key {
 			return nil, rest.InvalidHeader("Idempotency-Key", "differs from idempotency_key in the body; send only one of them")
 		}
 		req.idempotencyKey = key
 	}
-	o := &req.Agents
-	if len(o.Batch) == 0 {
-		o.Batch = []size{"100%"}
+
+	options := &req.Agents
+	if len(options.Batch) == 0 {
+		options.Batch = []size{"100%"}
 	}
-	req.rollsBack = o.OnBudgetExceeded == "rollback" || o.OnBudgetExceeded == "" && req.RollbackCommand != nil
-	if o.OnBudgetExceeded != "pause" {
-		o.OnBudgetExceeded = "fail"
+	req.rollsBack = options.OnBudgetExceeded == "rollback" || options.OnBudgetExceeded == "" && req.RollbackCommand != nil
+	if options.OnBudgetExceeded != "pause" {
+		options.OnBudgetExceeded = "fail"
 	}
 	return req, cmp.Or(req.validate(), runapi.CheckIdempotencyKey("", req.idempotencyKey))
 }
 
 func (req *request) fields() rest.Fields {
-	o := &req.Agents
+	options := &req.Agents
 	return rest.Fields{
-		rest.StringField("match", &o.Match),
+		rest.StringField("match", &options.Match),
 		commandField("command", &req.Command),
 		commandField("rollback_command", &req.RollbackCommand),
 		rest.NameField("workflow", &req.Workflow),
 		rest.RawJSONField("input", &req.Input),
 		rest.DurationField("timeout", &req.Timeout),
 		rest.NameField("queue", &req.Queue),
-		rest.ValueField("target", &o.Target, decodePositiveSize),
+		rest.ValueField("target", &options.Target, decodePositiveSize),
 		rest.ArrayField("batch", "sizes", maxBatchSizes, func(d *rest.Decoder, p rest.FieldPath, raw []byte) {
-			o.Batch = append(o.Batch, decodePositiveSize(d, p, raw))
+			options.Batch = append(options.Batch, decodePositiveSize(d, p, raw))
 		}),
-		rest.StringField("spread", &o.Spread),
-		choiceField("offline", &o.Offline, "fail", "skip", "wait"),
-		rest.DurationField("unreachable_after", &o.UnreachableAfter),
-		rest.ValueField("tolerate", &o.Tolerate, decodeSize),
-		rest.ValueField("tolerate_unreachable", &o.TolerateUnreachable, decodeSize),
-		choiceField("on_budget_exceeded", &o.OnBudgetExceeded, "fail", "pause", "rollback"),
-		rest.NameField("lock", &o.Lock),
+		rest.StringField("spread", &options.Spread),
+		choiceField("offline", &options.Offline, "fail", "skip", "wait"),
+		rest.DurationField("unreachable_after", &options.UnreachableAfter),
+		rest.ValueField("tolerate", &options.Tolerate, decodeSize),
+		rest.ValueField("tolerate_unreachable", &options.TolerateUnreachable, decodeSize),
+		choiceField("on_budget_exceeded", &options.OnBudgetExceeded, "fail", "pause", "rollback"),
+		rest.NameField("lock", &options.Lock),
 		commandField("health_command", &req.HealthCommand),
 		rest.DurationField("delay", &req.Delay),
 		rest.NameField("health_workflow", &req.healthWorkflow),
@@ -189,6 +191,7 @@ func (req *request) validate() error {
 			d.AddErrorf("invalid_value", rest.FieldAt("", rule.field), "%s", rule.detail)
 		}
 	}
+
 	var err error
 	req.selector, err = selector.Parse(req.Agents.Match)
 	if err != nil {

@@ -98,6 +98,7 @@ func (h *Handler) plan(x *rest.Exchange, req *request) ([]api.RolloutTarget, err
 	if err := h.checkWorkflows(x, req); err != nil {
 		return nil, err
 	}
+
 	selected, err := h.AgentHandler.SelectTargets(x.Context(), x.Namespace, req.selector)
 	if err := cmp.Or(err, agentapi.UndecidedError(selected)); err != nil {
 		return nil, err
@@ -106,6 +107,7 @@ func (h *Handler) plan(x *rest.Exchange, req *request) ([]api.RolloutTarget, err
 		return nil, job.Errorf(job.NotFound, "no_agent", "no registered agent matches the selector %.200q", req.Agents.Match).
 			WithHint("list agents and their labels with %s", job.ActionListAgents.Action())
 	}
+
 	options, err := json.Marshal(req.Agents)
 	if err != nil {
 		return nil, fmt.Errorf("encode the rollout's options: %w", err)
@@ -114,6 +116,7 @@ func (h *Handler) plan(x *rest.Exchange, req *request) ([]api.RolloutTarget, err
 	if err != nil {
 		return nil, job.Errorf(job.Invalid, "invalid_value", "%v", err)
 	}
+
 	if req.approval && isOneBatch(targets) {
 		return nil, rest.InvalidField("invalid_value", "/approval", needsBatches)
 	}
@@ -131,11 +134,13 @@ func checkSpread(label string, agents []*model.Agent) error {
 	if label == "" || len(agents) == 0 || slices.ContainsFunc(agents, func(a *model.Agent) bool { _, ok := a.Label(label); return ok }) {
 		return nil
 	}
+
 	var known []string
 	for _, l := range agents[0].AllLabels() {
 		known = append(known, l.Key)
 	}
-	return rest.InvalidField("invalid_value", "/spread", fmt.Sprintf("must be a label of a matching agent, not %.40q%s", label, textutil.DidYouMean(label, known)))
+	return rest.InvalidField("invalid_value", "/spread",
+		fmt.Sprintf("must be a label of a matching agent, not %.40q%s", label, textutil.DidYouMean(label, known)))
 }
 
 // checkCanRunCommands rejects a request if a connected agent that may become a target cannot receive its
@@ -144,22 +149,24 @@ func (h *Handler) checkCanRunCommands(x *rest.Exchange, req *request, agents []*
 	if req.Command == nil && req.HealthCommand == nil {
 		return nil
 	}
+
 	queue := req.Queue
-	if t := h.Machine.Type(x.NamespacedKey("exec")); t != nil && t.Defaults != nil {
-		queue = cmp.Or(queue, t.Defaults.Queue)
+	if execType := h.Machine.Type(x.NamespacedKey("exec")); execType != nil && execType.Defaults != nil {
+		queue = cmp.Or(queue, execType.Defaults.Queue)
 	}
 	queue = cmp.Or(queue, job.DefaultQueue)
 
 	var noHandler, noQueue []string
-	for _, a := range agents {
+	for _, agent := range agents {
 		switch {
-		case !a.Available():
-		case !a.Handles("exec"):
-			noHandler = append(noHandler, a.ID)
-		case !slices.Contains(a.Queues, queue):
-			noQueue = append(noQueue, a.ID)
+		case !agent.Available():
+		case !agent.Handles("exec"):
+			noHandler = append(noHandler, agent.ID)
+		case !slices.Contains(agent.Queues, queue):
+			noQueue = append(noQueue, agent.ID)
 		}
 	}
+
 	reject := func(ids []string, missing, fix string) error {
 		return rest.InvalidField("invalid_value", "/match", fmt.Sprintf("selects %s without %s, such as %s; %s",
 			textutil.FormatCount(len(ids), "agent"), missing, slices.Min(ids), fix))
@@ -198,7 +205,8 @@ func (h *Handler) checkWorkflows(x *rest.Exchange, req *request) error {
 	}
 	_, err := h.Definitions.NewRunSpecWithin(x.Context(), x.Namespace, req.healthWorkflow, 0, job.JSON(`{"batch":1,"agents":["agent-1"]}`), x.AdmissionWorkBudget)
 	if inputErr, ok := errors.AsType[*runs.RunInputError](err); ok {
-		return rest.InvalidField("invalid_input", "/health_workflow", "must accept an input with the fields batch (an integer) and agents (a list of strings), but "+inputErr.Error())
+		return rest.InvalidField("invalid_input", "/health_workflow",
+			"must accept an input with the fields batch (an integer) and agents (a list of strings), but "+inputErr.Error())
 	}
 	return err
 }
@@ -216,13 +224,16 @@ func (h *Handler) startRollout(x *rest.Exchange, body rest.Body[api.RolloutReque
 	if err != nil {
 		return nil, fmt.Errorf("encode the rollout's input: %w", err)
 	}
+
 	x.Audit.Subject = rest.AuditText("rollout of " + cmp.Or(req.Workflow, "a command"))
 	x.Audit.AddArgument("match", req.Agents.Match)
+
 	start := &command.StartRun{IdempotencyKey: req.idempotencyKey}
 	if start.IdempotencyKey != "" {
 		hash := sha256.Sum256(append([]byte(name+"\n"), jsonscan.Canonical(input)...))
 		start.BodyHash = hash[:]
 	}
+
 	started, err := h.RunAlreadyStarted(x, start.IdempotencyKey)
 	if err != nil {
 		return nil, err
@@ -232,6 +243,7 @@ func (h *Handler) startRollout(x *rest.Exchange, body rest.Body[api.RolloutReque
 	if !started {
 		rejection = h.prepareRun(x, req, start, name, source, input)
 	}
+
 	res, err := h.ProposeChecked(x, 0, start, rejection)
 	if err != nil {
 		return nil, err
@@ -247,6 +259,7 @@ func (h *Handler) prepareRun(x *rest.Exchange, req *request, start *command.Star
 	if err := h.saveWorkflow(x, name, source); err != nil {
 		return err
 	}
+
 	spec, err := h.Definitions.NewRolloutSpec(x.Context(), x.Principal, x.Namespace, name, input, x.AdmissionWorkBudget)
 	if inputErr, ok := errors.AsType[*runs.RunInputError](err); ok {
 		return rest.InvalidFields("invalid_value", inputErr.Fields)
@@ -254,6 +267,7 @@ func (h *Handler) prepareRun(x *rest.Exchange, req *request, start *command.Star
 	if err != nil {
 		return err
 	}
+
 	spec.Tags = append(spec.Tags, req.tags...)
 	start.Spec = *spec
 	return nil
@@ -267,7 +281,8 @@ func (h *Handler) saveWorkflow(x *rest.Exchange, name string, source []byte) err
 			return err
 		}
 	}
-	if d, problems := h.Definitions.Parse(x.Context(), source); d == nil {
+
+	if def, problems := h.Definitions.Parse(x.Context(), source); def == nil {
 		return fmt.Errorf("parse the generated workflow %s: %s: %s", name, problems[0].Path, problems[0].Message)
 	}
 	set := &command.SetWorkflow{Name: name, Description: description, Source: source}
