@@ -42,15 +42,20 @@ func (h *Handler) runControlRoutes() []rest.Route {
 			}),
 		}
 	}
+
 	return []rest.Route{
-		newRoute(model.RunPause, access.Operate, "pause", "pauseRun", "Pause a run", "You can pause any unfinished run. A paused run starts no steps, items, attempts or compensations until you resume it. "+
-			"Running jobs continue, and the run accepts signals and approvals. The pause extends to loop iterations and child workflows. "+
-			"Time spent paused does not count toward delays or timeouts. "+loopIterationDoc,
+		newRoute(model.RunPause, access.Operate, "pause", "pauseRun", "Pause a run",
+			"You can pause any unfinished run. A paused run starts no steps, items, attempts or compensations until you resume it. "+
+				"Running jobs continue, and the run accepts signals and approvals. The pause extends to loop iterations and child workflows. "+
+				"Time spent paused does not count toward delays or timeouts. "+loopIterationDoc,
 			`$ORRERY/v1/runs/42/pause --json '{"reason":"wrong night"}'`),
-		newRoute(model.RunResume, access.Operate, "resume", "resumeRun", "Resume a paused run", "Returns 409 (parent_paused) if the run's parent is paused. "+loopIterationDoc, `-X POST $ORRERY/v1/runs/42/resume`),
-		newRoute(model.RunCancel, access.Submit, "cancel", "cancelRun", "Cancel a run", "Requests cancellation of the run's active steps. The run then compensates its completed steps, "+
-			"if the workflow is defined to do so, and executes its finally steps. Compensations and finally steps cannot be cancelled; to skip them, terminate the run. "+
-			"Cancelling a run ends its pause. A run that has already failed still ends as failed. Cancelling a paused run, or one that a step started, needs the operate permission.",
+		newRoute(model.RunResume, access.Operate, "resume", "resumeRun", "Resume a paused run",
+			"Returns 409 (parent_paused) if the run's parent is paused. "+loopIterationDoc,
+			`-X POST $ORRERY/v1/runs/42/resume`),
+		newRoute(model.RunCancel, access.Submit, "cancel", "cancelRun", "Cancel a run",
+			"Requests cancellation of the run's active steps. The run then compensates its completed steps, "+
+				"if the workflow is defined to do so, and executes its finally steps. Compensations and finally steps cannot be cancelled; to skip them, terminate the run. "+
+				"Cancelling a run ends its pause. A run that has already failed still ends as failed. Cancelling a paused run, or one that a step started, needs the operate permission.",
 			`$ORRERY/v1/runs/42/cancel --json '{"reason":"wrong version"}'`),
 		{
 			Pattern:     "POST /v1/runs/{id}/rollback",
@@ -134,30 +139,30 @@ func (h *Handler) approvalRoute(verb string, approve bool, summary string) rest.
 		Returns:      "The run.",
 		CurlExample:  `$ORRERY/v1/runs/42/steps/verify/` + verb + ` --json '{"reason":"looks good"}'`,
 		Handler: rest.InOut(func(x *rest.Exchange, body rest.Body[api.VoteRequest]) (*api.Run, error) {
-			m := &model.RunMessage{
+			msg := &model.RunMessage{
 				Kind:    model.RunVote,
 				Step:    x.Request.PathValue("step"),
 				Approve: approve,
 				By:      x.Principal.Name,
 			}
-			err := body.Decode(rest.Fields{rest.StringField("request", &m.Name), rest.StringField("reason", &m.Text), rest.RawJSONField("form", &m.Payload)})
+			err := body.Decode(rest.Fields{rest.StringField("request", &msg.Name), rest.StringField("reason", &msg.Text), rest.RawJSONField("form", &msg.Payload)})
 			if err != nil {
 				return nil, err
 			}
-			if m.Payload.Depth() > job.MaxJSONDepth {
+			if msg.Payload.Depth() > job.MaxJSONDepth {
 				return nil, rest.BadRequest("too_deep", "the form is nested more than %d levels deep", job.MaxJSONDepth)
 			}
-			return h.sendRunMessage(x, m)
+			return h.sendRunMessage(x, msg)
 		}),
 	}
 }
 
 func (h *Handler) rollBackRun(x *rest.Exchange, body rest.Body[api.RollbackRequest]) (*api.Run, error) {
-	m := &model.RunMessage{Kind: model.RunCompensate}
-	if err := body.Decode(rest.Fields{rest.ReasonField(&m.Text), rest.BoolField("force", &m.Force)}); err != nil {
+	msg := &model.RunMessage{Kind: model.RunCompensate}
+	if err := body.Decode(rest.Fields{rest.ReasonField(&msg.Text), rest.BoolField("force", &msg.Force)}); err != nil {
 		return nil, err
 	}
-	return h.sendRunMessage(x, m)
+	return h.sendRunMessage(x, msg)
 }
 
 func (h *Handler) terminateRun(x *rest.Exchange, body rest.Body[api.ReasonRequest]) (*api.Run, error) {
@@ -169,11 +174,11 @@ func (h *Handler) terminateRun(x *rest.Exchange, body rest.Body[api.ReasonReques
 }
 
 func (h *Handler) retryRun(x *rest.Exchange, body rest.Body[api.RetryRunRequest]) (*api.Run, error) {
-	m := &model.RunMessage{Kind: model.RunRetry}
-	if err := body.Decode(rest.Fields{rest.StringField("from", &m.Step), rest.BoolField("force", &m.Force)}); err != nil {
+	msg := &model.RunMessage{Kind: model.RunRetry}
+	if err := body.Decode(rest.Fields{rest.StringField("from", &msg.Step), rest.BoolField("force", &msg.Force)}); err != nil {
 		return nil, err
 	}
-	return h.sendRunMessage(x, m)
+	return h.sendRunMessage(x, msg)
 }
 
 func (h *Handler) signalRun(x *rest.Exchange, body rest.Body[rest.SignalPayloadSchema]) (*api.Run, error) {
@@ -184,15 +189,16 @@ func (h *Handler) signalRun(x *rest.Exchange, body rest.Body[rest.SignalPayloadS
 	return h.sendRunMessage(x, &model.RunMessage{Kind: model.RunSignal, Name: x.Name, Payload: payload})
 }
 
-// sendRunMessage sends the message m to the workflow run whose ID is in the URL path. It validates
+// sendRunMessage sends msg to the workflow run whose ID is in the URL path. It validates
 // the message against the run's current state and proposes it to the cluster. It then waits briefly
 // for the leader to process the message, and responds with the updated run.
-func (h *Handler) sendRunMessage(x *rest.Exchange, m *model.RunMessage) (*api.Run, error) {
-	target, err := h.routeRunMessage(x, x.ID, m)
-	res, err := h.ProposeChecked(x, 0, &command.SendRunMessage{Run: target, Message: *m}, err)
+func (h *Handler) sendRunMessage(x *rest.Exchange, msg *model.RunMessage) (*api.Run, error) {
+	target, err := h.routeRunMessage(x, x.ID, msg)
+	res, err := h.ProposeChecked(x, 0, &command.SendRunMessage{Run: target, Message: *msg}, err)
 	if err != nil {
 		return nil, err
 	}
+
 	if res.Job != x.ID { // a loop iteration received the message
 		if _, err := h.awaitEmptyInbox(x, res.Job); err != nil && job.KindOf(err) != job.NotFound {
 			return nil, err
@@ -206,21 +212,22 @@ func (h *Handler) sendRunMessage(x *rest.Exchange, m *model.RunMessage) (*api.Ru
 	return h.runResponse(x, run, false)
 }
 
-// routeRunMessage validates m against the state of the given run, and returns the ID of the run
-// that must receive m.
+// routeRunMessage validates msg against the state of the given run, and returns the ID of the run
+// that must receive msg.
 //
 // Validation can fail just because this node is lagging. Before routeRunMessage rejects a message,
 // it therefore catches up with the leader and validates the message again.
-func (h *Handler) routeRunMessage(x *rest.Exchange, id job.ID, m *model.RunMessage) (job.ID, error) {
+func (h *Handler) routeRunMessage(x *rest.Exchange, id job.ID, msg *model.RunMessage) (job.ID, error) {
 	for {
 		run, err := h.FindRun(x, id)
 		if err != nil {
 			return 0, err
 		}
-		target, err := h.Definitions.RouteMessage(x.Context(), run, m)
+		target, err := h.Definitions.RouteMessage(x.Context(), run, msg)
 		if err == nil {
-			err = h.Definitions.AuthorizeMessage(x.Context(), x.Principal, run, m)
+			err = h.Definitions.AuthorizeMessage(x.Context(), x.Principal, run, msg)
 		}
+
 		if err == nil || x.CaughtUpWithLeader {
 			return target, err
 		}
@@ -241,6 +248,6 @@ func (h *Handler) awaitEmptyInbox(x *rest.Exchange, id job.ID) (*model.Run, erro
 
 // dropsWhenFull reports whether the run's workflow has the concurrency policy "when_full: drop".
 func (h *Handler) dropsWhenFull(ctx context.Context, run *model.Run) bool {
-	d, err := h.Definitions.ForRun(ctx, run)
-	return err == nil && d.Concurrency != nil && d.Concurrency.WhenFull == job.DropWhenFull
+	def, err := h.Definitions.ForRun(ctx, run)
+	return err == nil && def.Concurrency != nil && def.Concurrency.WhenFull == job.DropWhenFull
 }

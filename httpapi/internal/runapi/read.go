@@ -18,29 +18,29 @@ import (
 )
 
 // RunView converts a workflow run to its API form.
-func RunView(r *model.Run) *api.Run {
-	return &api.Run{Run: *displayedRun(r).Public(), Title: r.Title()}
+func RunView(run *model.Run) *api.Run {
+	return &api.Run{Run: *displayedRun(run).Public(), Title: run.Title()}
 }
 
-// visibleRun is like RunView, but omits the labels of the run's agent unless p may view agents.
-func visibleRun(p access.Principal, r *model.Run) *api.Run {
-	view := RunView(r)
-	if r.Agent != nil && !p.CanViewAgents(r.Namespace) {
-		view.Agent = &job.RunAgent{ID: r.Agent.ID}
+// visibleRun is like RunView, but omits the labels of the run's agent unless principal may view agents.
+func visibleRun(principal access.Principal, run *model.Run) *api.Run {
+	view := RunView(run)
+	if run.Agent != nil && !principal.CanViewAgents(run.Namespace) {
+		view.Agent = &job.RunAgent{ID: run.Agent.ID}
 	}
 	return view
 }
 
-// displayedRun is like r.ClientView, but also shows a finished run as compensating as soon as its
+// displayedRun is like run.ClientView, but also shows a finished run as compensating as soon as its
 // rollback is acknowledged. A client would otherwise take the earlier result for the rollback's.
-func displayedRun(r *model.Run) *model.Run {
-	r = r.ClientView()
-	if r.State.Ended() && r.HasMessage(model.RunCompensate) {
-		r = new(*r)
-		r.State = job.RunCompensating
-		r.FinishedAt = 0
+func displayedRun(run *model.Run) *model.Run {
+	run = run.ClientView()
+	if run.State.Ended() && run.HasMessage(model.RunCompensate) {
+		run = new(*run)
+		run.State = job.RunCompensating
+		run.FinishedAt = 0
 	}
-	return r
+	return run
 }
 
 func (h *Handler) runReadRoutes() []rest.Route {
@@ -124,21 +124,22 @@ func (h *Handler) runReadRoutes() []rest.Route {
 }
 
 func (h *Handler) listRuns(x *rest.Exchange) (*api.RunList, error) {
-	q := x.Query
-	f := query.RunFilter{
+	params := x.Query
+	filter := query.RunFilter{
 		Namespace:      x.Namespace,
-		Workflow:       q.NonEmptyString("workflow", job.MaxNameBytes),
-		Parent:         job.ID(q.Integer("parent", 0, 1, 1<<62)),
-		Tags:           q.List("tag"),
-		FinishedAfter:  q.Timestamp("finished_after", h.Machine.Now()),
-		FinishedBefore: q.Timestamp("finished_before", h.Machine.Now()),
+		Workflow:       params.NonEmptyString("workflow", job.MaxNameBytes),
+		Parent:         job.ID(params.Integer("parent", 0, 1, 1<<62)),
+		Tags:           params.List("tag"),
+		FinishedAfter:  params.Timestamp("finished_after", h.Machine.Now()),
+		FinishedBefore: params.Timestamp("finished_before", h.Machine.Now()),
 	}
-	f.States = rest.ParseEnumListParam[job.RunState](q, "state")
-	p := q.ParsePage("runs")
+	filter.States = rest.ParseEnumListParam[job.RunState](params, "state")
+	page := params.ParsePage("runs")
+
 	if err := h.FlushForRead(x); err != nil {
 		return nil, err
 	}
-	rows, next, err := h.Machine.Query().Runs(x.Context(), f, p.AfterID, p.Limit)
+	rows, next, err := h.Machine.Query().Runs(x.Context(), filter, page.AfterID, page.Limit)
 	if err != nil {
 		return nil, err
 	}
@@ -153,10 +154,11 @@ func (h *Handler) listRuns(x *rest.Exchange) (*api.RunList, error) {
 		views = append(views, visibleRun(x.Principal, &brief))
 		views[i].AwaitingApproval = h.awaitsApproval(x.Context(), row)
 	}
+
 	return &api.RunList{
 		Runs:            views,
-		IncidentEndedAt: health.RunIncidentEnd(h.Machine, &f),
-		NextCursor:      x.LinkNextPage(next, p.CursorScope),
+		IncidentEndedAt: health.RunIncidentEnd(h.Machine, &filter),
+		NextCursor:      x.LinkNextPage(next, page.CursorScope),
 	}, nil
 }
 
@@ -178,11 +180,12 @@ func (h *Handler) awaitsApproval(ctx context.Context, run *model.Run) bool {
 	if !mayWait {
 		return false
 	}
-	d, err := h.Definitions.ForRun(ctx, run)
+
+	def, err := h.Definitions.ForRun(ctx, run)
 	if err != nil {
 		return false
 	}
-	waiting, err := h.Definitions.WaitingSteps(ctx, d, run)
+	waiting, err := h.Definitions.WaitingSteps(ctx, def, run)
 	return err == nil && slices.ContainsFunc(waiting, func(w api.WaitingStep) bool { return w.Request != "" })
 }
 
@@ -261,21 +264,21 @@ func (h *Handler) runResponse(x *rest.Exchange, run *model.Run, graph bool) (*ap
 // running steps. The job that executes a workflow step can record durable steps of its own. The
 // summary describes these durable steps.
 func (h *Handler) withJobStepSummaries(steps []model.RunStep) []model.RunStep {
-	all := append(make([]model.RunStep, 0, len(steps)), steps...)
-	for i := range all {
-		if s := &all[i]; s.State == job.StepRunning && s.Job != 0 {
-			if j := h.Machine.JobInMemory(s.Job); j != nil {
-				s.JobSteps = model.SummarizeSteps(j.Steps)
+	summarized := append(make([]model.RunStep, 0, len(steps)), steps...)
+	for i := range summarized {
+		if step := &summarized[i]; step.State == job.StepRunning && step.Job != 0 {
+			if j := h.Machine.JobInMemory(step.Job); j != nil {
+				step.JobSteps = model.SummarizeSteps(j.Steps)
 			}
 		}
 	}
-	return all
+	return summarized
 }
 
 func (h *Handler) listRunItems(x *rest.Exchange) (*api.RunItems, error) {
 	step := x.Request.PathValue("step")
 	states := rest.ParseEnumListParam[job.RunStepState](x.Query, "state")
-	p := x.Query.ParsePage(x.Request.URL.Path)
+	page := x.Query.ParsePage(x.Request.URL.Path)
 	run, err := h.FindRun(x, x.ID)
 	if err != nil {
 		return nil, err
@@ -283,19 +286,21 @@ func (h *Handler) listRunItems(x *rest.Exchange) (*api.RunItems, error) {
 	if run.Step(step) == nil {
 		return nil, errStepNotStarted(run, step)
 	}
+
 	if err := h.Machine.Flush(x.Context()); err != nil {
 		return nil, err
 	}
-	items, more, err := h.Machine.Query().RunItems(x.Context(), run.ID, step, states, p.AfterNumber, p.Limit)
+	items, more, err := h.Machine.Query().RunItems(x.Context(), run.ID, step, states, page.AfterNumber, page.Limit)
 	if err != nil {
 		return nil, err
 	}
+
 	if i := slices.IndexFunc(items, func(it *model.RunItem) bool { return !isLoopItem(run.Step(step), it) }); i >= 0 {
 		items, more = items[:i], false
 	}
 	list := api.RunItems{Items: rest.Views(items, (*model.RunItem).Public)}
 	if more {
-		list.NextCursor = x.LinkNextNumberPage(items[len(items)-1].Item, p.CursorScope)
+		list.NextCursor = x.LinkNextNumberPage(items[len(items)-1].Item, page.CursorScope)
 	}
 	return &list, nil
 }
@@ -303,8 +308,8 @@ func (h *Handler) listRunItems(x *rest.Exchange) (*api.RunItems, error) {
 // isLoopItem reports whether a stored item row belongs to the current execution of a loop step. It
 // returns false if the step is not a loop, because the rows of such a step are internal. It also
 // returns false for a row that is left over from before the loop was restarted.
-func isLoopItem(st *model.RunStep, it *model.RunItem) bool {
-	return st.Loop != nil && (it.Item < st.Loop.NextItem || strings.HasPrefix(st.ID, job.CompensationPrefix))
+func isLoopItem(step *model.RunStep, item *model.RunItem) bool {
+	return step.Loop != nil && (item.Item < step.Loop.NextItem || strings.HasPrefix(step.ID, job.CompensationPrefix))
 }
 
 func errStepNotStarted(run *model.Run, step string) error {
@@ -326,6 +331,7 @@ func (h *Handler) explainRun(x *rest.Exchange) (*api.RunExplanation, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	reasons, err := h.Definitions.ExplainRun(x.Context(), run)
 	if err != nil {
 		return nil, err

@@ -62,7 +62,7 @@ func (h *Handler) runWriteRoutes() []rest.Route {
 // set and a run has the request's idempotency key, that is not an error. The command then has no spec,
 // so it finds the existing run and cannot start a new one.
 func (h *Handler) decodeStartRun(x *rest.Exchange, p rest.FieldPath, raw []byte, findExisting bool) (*command.StartRun, error) {
-	c := new(command.StartRun)
+	start := new(command.StartRun)
 	version := 0
 	parent := p.String()
 	var input job.JSON
@@ -73,7 +73,7 @@ func (h *Handler) decodeStartRun(x *rest.Exchange, p rest.FieldPath, raw []byte,
 			rest.RawJSONField("input", &input),
 			rest.IntField("version", &version, 1, job.HighestWorkflowVersion),
 			rest.StringsField("tags", &tags, job.MaxTags),
-			rest.StringField("idempotency_key", &c.IdempotencyKey),
+			rest.StringField("idempotency_key", &start.IdempotencyKey),
 		})
 	}
 
@@ -81,44 +81,46 @@ func (h *Handler) decodeStartRun(x *rest.Exchange, p rest.FieldPath, raw []byte,
 	if err := d.Err(); err != nil {
 		return nil, err
 	}
-	if err := CheckIdempotencyKey(parent, c.IdempotencyKey); err != nil {
+	if err := CheckIdempotencyKey(parent, start.IdempotencyKey); err != nil {
 		return nil, err
 	}
 
 	// Hash the requested version, not the resolved one, so that a retry still matches after the workflow changes.
-	if c.IdempotencyKey != "" {
+	if start.IdempotencyKey != "" {
 		hash := sha256.Sum256(append([]byte(x.Name+"\n"+strconv.Itoa(version)+"\n"), jsonscan.Canonical(input)...))
-		c.BodyHash = hash[:]
+		start.BodyHash = hash[:]
 	}
 
 	spec, err := h.Definitions.NewRunSpecWithin(x.Context(), x.Namespace, x.Name, version, input, x.AdmissionWorkBudget)
 	if err != nil {
 		if findExisting {
-			started, lookupErr := h.RunAlreadyStarted(x, c.IdempotencyKey)
+			started, lookupErr := h.RunAlreadyStarted(x, start.IdempotencyKey)
 			if lookupErr != nil {
 				return nil, lookupErr
 			}
 			if started {
-				return c, nil
+				return start, nil
 			}
 		}
 		return nil, InputError(p, err)
 	}
 
 	spec.Tags = append(tags, slices.DeleteFunc(spec.Tags, func(tag string) bool { return slices.Contains(tags, tag) })...)
-	c.Spec = *spec
-	return c, nil
+	start.Spec = *spec
+	return start, nil
 }
 
 // CheckIdempotencyKey validates the idempotency key of a run. The parent argument is the JSON
 // pointer of the object that contains the key.
 func CheckIdempotencyKey(parent, key string) error {
 	if len(key) > job.MaxKeyBytes {
-		return rest.InvalidField("invalid_value", parent+"/idempotency_key", "is too long; the limit is "+strconv.Itoa(job.MaxKeyBytes)+" bytes")
+		return rest.InvalidField("invalid_value", parent+"/idempotency_key",
+			"is too long; the limit is "+strconv.Itoa(job.MaxKeyBytes)+" bytes")
 	}
 	if model.IsTriggerIdempotencyKey(key) {
 		// A client could otherwise take the key of a future delivery or event, and so block its run.
-		return rest.InvalidField("invalid_value", parent+"/idempotency_key", `cannot start with "webhook/" or "trigger/", which are reserved for runs that triggers start`)
+		return rest.InvalidField("invalid_value", parent+"/idempotency_key",
+			`cannot start with "webhook/" or "trigger/", which are reserved for runs that triggers start`)
 	}
 	return nil
 }
@@ -127,11 +129,11 @@ func CheckIdempotencyKey(parent, key string) error {
 // empty, it is treated as an empty object.
 func prependJSONField(raw []byte, name string, value []byte) []byte {
 	members := bytes.TrimSpace(bytes.TrimPrefix(raw, []byte("{")))
-	out := slices.Concat([]byte(`{"`), []byte(name), []byte(`":`), value)
+	object := slices.Concat([]byte(`{"`), []byte(name), []byte(`":`), value)
 	if len(members) == 0 || members[0] == '}' {
-		return append(out, '}')
+		return append(object, '}')
 	}
-	return slices.Concat(out, []byte(","), members)
+	return slices.Concat(object, []byte(","), members)
 }
 
 func (h *Handler) startRun(x *rest.Exchange, body rest.Body[api.RunRequest]) (*api.Run, error) {

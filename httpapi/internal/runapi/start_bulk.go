@@ -73,6 +73,7 @@ func (h *Handler) startRuns(x *rest.Exchange, body rest.Body[[]api.RunRequest]) 
 	if err := cmp.Or(stopErr, d.Err()); err != nil {
 		return nil, err
 	}
+
 	results, err := h.ProposeItems(x.Context(), x, items...)
 	if err != nil {
 		return nil, err

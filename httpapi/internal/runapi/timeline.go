@@ -51,8 +51,9 @@ const timelinePageSize = 200
 func (h *Handler) getRunTimeline(x *rest.Exchange) (*api.RunTimeline, error) {
 	step, _ := x.Query.String("step")
 	order := x.Query.Choice("order", orderNumber, orderRunTime, orderDuration)
-	p := x.Query.ParsePage(x.Request.URL.Path)
-	top := &topSpans{order: cmp.Or(order, orderNumber), after: p.AfterNumber, limit: p.Limit}
+	page := x.Query.ParsePage(x.Request.URL.Path)
+	top := &topSpans{order: cmp.Or(order, orderNumber), after: page.AfterNumber, limit: page.Limit}
+
 	run, err := h.FindRun(x, x.ID)
 	if err != nil {
 		return nil, err
@@ -63,9 +64,10 @@ func (h *Handler) getRunTimeline(x *rest.Exchange) (*api.RunTimeline, error) {
 	if err := h.FlushForRead(x); err != nil {
 		return nil, err
 	}
+
 	start := time.Now()
 	top.now = h.Machine.Now()
-	t := &timelineReader{
+	reader := &timelineReader{
 		h:      h,
 		now:    top.now,
 		graphs: map[definitionKey]map[string]api.WorkflowStep{},
@@ -73,19 +75,21 @@ func (h *Handler) getRunTimeline(x *rest.Exchange) (*api.RunTimeline, error) {
 			return x.Principal.Can(access.View, access.Target{Namespace: child.Namespace, Workflow: child.Workflow})
 		},
 	}
+
 	var timeline api.RunTimeline
 	if step == "" {
-		timeline = t.steps(x.Context(), run)
+		timeline = reader.steps(x.Context(), run)
 	} else {
-		last := t.addExecutions(x.Context(), run, run.Step(step), top)
+		last := reader.addExecutions(x.Context(), run, run.Step(step), top)
 		timeline.Spans = append([]api.TimelineSpan{}, top.spans...)
 		timeline.Examined = top.examined
-		timeline.NextCursor = x.LinkNextNumberPage(last, p.CursorScope)
+		timeline.NextCursor = x.LinkNextNumberPage(last, page.CursorScope)
 	}
-	if t.err != nil {
-		return nil, t.err
+	if reader.err != nil {
+		return nil, reader.err
 	}
-	timeline.Partial = t.exhausted()
+
+	timeline.Partial = reader.exhausted()
 	rest.SetSearchTiming(x, start)
 	return &timeline, nil
 }
@@ -94,11 +98,12 @@ func (h *Handler) getRunTimeline(x *rest.Exchange) (*api.RunTimeline, error) {
 func (t *timelineReader) steps(ctx context.Context, run *model.Run) api.RunTimeline {
 	timeline := api.RunTimeline{Spans: []api.TimelineSpan{}}
 	for i := range run.Steps {
-		if st := &run.Steps[i]; hasStarted(st) {
-			timeline.Spans = append(timeline.Spans, t.stepSpan(ctx, run, st))
+		if step := &run.Steps[i]; hasStarted(step) {
+			timeline.Spans = append(timeline.Spans, t.stepSpan(ctx, run, step))
 		}
 	}
 	timeline.Examined = len(timeline.Spans)
+
 	counts := map[string]map[string]int64{}
 	t.countNestedSteps(ctx, run.ID, counts)
 	for _, step := range slices.Sorted(maps.Keys(counts)) {
@@ -108,19 +113,20 @@ func (t *timelineReader) steps(ctx context.Context, run *model.Run) api.RunTimel
 }
 
 // countNestedSteps counts the steps of a run's iterations, at any depth, by step ID and state.
-func (t *timelineReader) countNestedSteps(ctx context.Context, run job.ID, counts map[string]map[string]int64) {
-	t.eachChild(ctx, run, func(child *model.Run) {
+func (t *timelineReader) countNestedSteps(ctx context.Context, runID job.ID, counts map[string]map[string]int64) {
+	t.eachChild(ctx, runID, func(child *model.Run) {
 		if child.LoopStep == "" {
 			return
 		}
+
 		hasChildren := false
 		for i := range child.Steps {
-			st := &child.Steps[i]
-			if counts[st.ID] == nil {
-				counts[st.ID] = map[string]int64{}
+			step := &child.Steps[i]
+			if counts[step.ID] == nil {
+				counts[step.ID] = map[string]int64{}
 			}
-			counts[st.ID][st.State.String()]++
-			startedRuns := st.Loop != nil || st.Run != 0 || st.Repetitions+st.ConsecutiveFailures > 0
+			counts[step.ID][step.State.String()]++
+			startedRuns := step.Loop != nil || step.Run != 0 || step.Repetitions+step.ConsecutiveFailures > 0
 			hasChildren = hasChildren || startedRuns
 		}
 		if hasChildren {
@@ -130,16 +136,16 @@ func (t *timelineReader) countNestedSteps(ctx context.Context, run job.ID, count
 }
 
 // eachChild visits the child runs of a run, oldest first, until the reader is exhausted.
-func (t *timelineReader) eachChild(ctx context.Context, run job.ID, visit func(*model.Run)) {
+func (t *timelineReader) eachChild(ctx context.Context, runID job.ID, visit func(*model.Run)) {
 	for after := job.ID(0); !t.exhausted(); {
-		children, err := t.h.Machine.Query().ChildRuns(ctx, run, after, timelinePageSize)
+		children, err := t.h.Machine.Query().ChildRuns(ctx, runID, after, timelinePageSize)
 		t.check(err)
-		for _, c := range children {
-			after = c.ID
+		for _, entry := range children {
+			after = entry.ID
 			if t.exhausted() {
 				return
 			}
-			if child := readRow(ctx, t, c.ID, t.h.Machine.WorkflowRun); child != nil {
+			if child := readRow(ctx, t, entry.ID, t.h.Machine.WorkflowRun); child != nil {
 				visit(child)
 			}
 		}
@@ -151,18 +157,19 @@ func (t *timelineReader) eachChild(ctx context.Context, run job.ID, visit func(*
 
 // addExecutions adds the executions of one step. It returns the number after which the next page starts,
 // or 0 for the last page.
-func (t *timelineReader) addExecutions(ctx context.Context, run *model.Run, st *model.RunStep, top *topSpans) (last int64) {
+func (t *timelineReader) addExecutions(ctx context.Context, run *model.Run, step *model.RunStep, top *topSpans) (last int64) {
 	switch {
-	case st.Loop != nil:
-		last = t.addItems(ctx, run, st, nil, top)
+	case step.Loop != nil:
+		last = t.addItems(ctx, run, step, nil, top)
 		if last != 0 && top.order != orderNumber {
-			t.addLaterFailures(ctx, run, st, last, top)
+			t.addLaterFailures(ctx, run, step, last, top)
 		}
-	case st.Job != 0 || t.node(ctx, run, st.ID).Kind == "job":
-		t.addJobs(ctx, run, st, top)
+	case step.Job != 0 || t.node(ctx, run, step.ID).Kind == "job":
+		t.addJobs(ctx, run, step, top)
 	default:
-		t.addChildRuns(ctx, run, st, top)
+		t.addChildRuns(ctx, run, step, top)
 	}
+
 	top.trim()
 	if top.order == orderNumber && top.examined > top.limit {
 		return top.spans[top.limit-1].Number
@@ -171,35 +178,36 @@ func (t *timelineReader) addExecutions(ctx context.Context, run *model.Run, st *
 }
 
 // addLaterFailures adds the failed items that follow the examined part of a large loop.
-func (t *timelineReader) addLaterFailures(ctx context.Context, run *model.Run, st *model.RunStep, after int64, top *topSpans) {
+func (t *timelineReader) addLaterFailures(ctx context.Context, run *model.Run, step *model.RunStep, after int64, top *topSpans) {
 	fresh := &timelineReader{h: t.h, now: t.now, graphs: t.graphs, mayView: t.mayView}
 	failed := &topSpans{order: orderNumber, after: after, limit: top.limit}
-	fresh.addItems(ctx, run, st, []job.RunStepState{job.StepFailed, job.StepTimedOut}, failed)
+	fresh.addItems(ctx, run, step, []job.RunStepState{job.StepFailed, job.StepTimedOut}, failed)
 	t.check(fresh.err)
 	top.spans = append(top.spans, failed.spans...)
 }
 
 // addItems adds the items of a loop that are in the given states, or all items if there are none. If it
 // stops early, it returns the number of the last one added.
-func (t *timelineReader) addItems(ctx context.Context, run *model.Run, st *model.RunStep, states []job.RunStepState, top *topSpans) int64 {
+func (t *timelineReader) addItems(ctx context.Context, run *model.Run, step *model.RunStep, states []job.RunStepState, top *topSpans) int64 {
 	for after := top.after; ; {
-		items, more, err := t.h.Machine.Query().RunItems(ctx, run.ID, st.ID, states, after, timelinePageSize)
+		items, more, err := t.h.Machine.Query().RunItems(ctx, run.ID, step.ID, states, after, timelinePageSize)
 		t.check(err)
-		for _, it := range items {
-			if !isLoopItem(st, it) {
+		for _, item := range items {
+			if !isLoopItem(step, item) {
 				return 0
 			}
 			if t.exhausted() || top.order == orderNumber && top.examined == top.limit {
 				return after
 			}
-			t.charge(it.Msgsize())
-			span := t.jobOrRunSpan(ctx, it.Job, it.Child)
-			span.Step = st.ID
-			span.Number = it.Item
-			span.State = it.State.String()
-			span.FinishedAt = cmp.Or(span.FinishedAt, it.FinishedAt)
+
+			t.charge(item.Msgsize())
+			span := t.jobOrRunSpan(ctx, item.Job, item.Child)
+			span.Step = step.ID
+			span.Number = item.Item
+			span.State = item.State.String()
+			span.FinishedAt = cmp.Or(span.FinishedAt, item.FinishedAt)
 			top.add(&span)
-			after = it.Item
+			after = item.Item
 		}
 		if !more {
 			return 0
@@ -208,15 +216,15 @@ func (t *timelineReader) addItems(ctx context.Context, run *model.Run, st *model
 }
 
 // addChildRuns adds the child runs of a step that was repeated or retried.
-func (t *timelineReader) addChildRuns(ctx context.Context, run *model.Run, st *model.RunStep, top *topSpans) {
+func (t *timelineReader) addChildRuns(ctx context.Context, run *model.Run, step *model.RunStep, top *topSpans) {
 	var number int64
 	t.eachChild(ctx, run.ID, func(child *model.Run) {
 		// A rollback moves a child run to the step's compensation.
-		rolledBack := child.Parent.Step == job.CompensationPrefix+st.ID && child.CreatedAt < st.FinishedAt
-		if (child.Parent.Step == st.ID || rolledBack) && t.mayView(child) {
+		rolledBack := child.Parent.Step == job.CompensationPrefix+step.ID && child.CreatedAt < step.FinishedAt
+		if (child.Parent.Step == step.ID || rolledBack) && t.mayView(child) {
 			number = max(number, child.LoopIndex) + 1 // earlier repetitions may have been deleted
 			span := t.runSpan(ctx, child)
-			span.Step, span.Number = st.ID, number
+			span.Step, span.Number = step.ID, number
 			top.add(&span)
 		}
 	})
@@ -224,27 +232,30 @@ func (t *timelineReader) addChildRuns(ctx context.Context, run *model.Run, st *m
 
 // addJobs adds the jobs of a step that was repeated or retried. A run stores only the latest job's ID,
 // so addJobs searches the earlier jobs of the same type.
-func (t *timelineReader) addJobs(ctx context.Context, run *model.Run, st *model.RunStep, top *topSpans) {
+func (t *timelineReader) addJobs(ctx context.Context, run *model.Run, step *model.RunStep, top *topSpans) {
 	filter, before := model.JobFilter{Namespace: run.Namespace, CreatedAfter: run.CreatedAt}, job.ID(0)
-	if latest := readRow(ctx, t, st.Job, t.h.Machine.Job); latest != nil {
+	if latest := readRow(ctx, t, step.Job, t.h.Machine.Job); latest != nil {
 		filter.Types = []string{latest.Type}
 		before = latest.ID + 1
 	}
-	for number := int64(st.StartCount); number > 0 && !t.exhausted(); {
+
+	for number := int64(step.StartCount); number > 0 && !t.exhausted(); {
 		page, err := t.h.Machine.Query().ListJobs(ctx, filter, before, timelinePageSize, rest.MaxUnindexedScanTime)
 		if !t.check(err) {
 			return
 		}
+
 		t.rows += int(page.ScannedJobCount)
 		for _, j := range page.Jobs {
 			t.charge(j.Msgsize())
-			if j.RunStep != nil && j.RunStep.Run == run.ID && j.RunStep.Step == st.ID {
+			if j.RunStep != nil && j.RunStep.Run == run.ID && j.RunStep.Step == step.ID {
 				span := t.jobSpan(j)
-				span.Step, span.Number = st.ID, number
+				span.Step, span.Number = step.ID, number
 				top.add(&span)
 				number--
 			}
 		}
+
 		before = page.NextAfterID
 		if before == 0 {
 			return

@@ -51,28 +51,29 @@ func (t *timelineReader) check(err error) bool {
 }
 
 // node returns a step's definition. It is empty if the step is a compensation or the workflow was deleted.
-func (t *timelineReader) node(ctx context.Context, run *model.Run, step string) api.WorkflowStep {
+func (t *timelineReader) node(ctx context.Context, run *model.Run, stepID string) api.WorkflowStep {
 	key := definitionKey{run.Workflow, run.LoopStep, run.Version}
 	if t.graphs[key] == nil {
 		t.graphs[key] = map[string]api.WorkflowStep{}
-		if d, err := t.h.Definitions.ForRun(ctx, run); err == nil {
-			for _, node := range d.Graph() {
+		if def, err := t.h.Definitions.ForRun(ctx, run); err == nil {
+			for _, node := range def.Graph() {
 				t.graphs[key][node.ID] = node
 				t.charge(len(node.ID))
 			}
 		}
 	}
-	return t.graphs[key][step]
+	return t.graphs[key][stepID]
 }
 
 // firstStart estimates when a step first started, because a run stores only the start of the step's
 // latest attempt or repetition. The estimate is the time at which the step became ready.
-func (t *timelineReader) firstStart(ctx context.Context, run *model.Run, st *model.RunStep) job.Time {
-	node := t.node(ctx, run, st.ID)
+func (t *timelineReader) firstStart(ctx context.Context, run *model.Run, step *model.RunStep) job.Time {
+	node := t.node(ctx, run, step.ID)
 	startsHandler := len(node.Needs) == 0 && (node.Finally || strings.HasPrefix(node.Branch, "catch"))
-	if st.StartCount <= 1 || node.ID == "" || startsHandler {
-		return st.StartedAt
+	if step.StartCount <= 1 || node.ID == "" || startsHandler {
+		return step.StartedAt
 	}
+
 	ready := run.StartedAt
 	if parent := run.Step(node.ParentStep); parent != nil {
 		ready = parent.StartedAt
@@ -82,22 +83,24 @@ func (t *timelineReader) firstStart(ctx context.Context, run *model.Run, st *mod
 			ready = max(ready, need.FinishedAt)
 		}
 	}
-	return min(ready, st.StartedAt)
+	return min(ready, step.StartedAt)
 }
 
-func hasStarted(st *model.RunStep) bool { return st.StartedAt != 0 && st.State != job.StepSkipped }
+func hasStarted(step *model.RunStep) bool {
+	return step.StartedAt != 0 && step.State != job.StepSkipped
+}
 
 // executionCount returns the number of spans into which a step can be expanded.
-func executionCount(st *model.RunStep, kind string) int64 {
+func executionCount(step *model.RunStep, kind string) int64 {
 	switch {
-	case st.Loop != nil:
-		return st.Loop.Total
-	case st.Job != 0 || st.Run != 0:
-		if st.StartCount > 1 {
-			return int64(st.StartCount)
+	case step.Loop != nil:
+		return step.Loop.Total
+	case step.Job != 0 || step.Run != 0:
+		if step.StartCount > 1 {
+			return int64(step.StartCount)
 		}
-	case st.Repetitions+st.ConsecutiveFailures > 0 && slices.Contains([]string{"job", "workflow", "steps"}, kind):
-		return int64(st.StartCount) // the step is between two executions
+	case step.Repetitions+step.ConsecutiveFailures > 0 && slices.Contains([]string{"job", "workflow", "steps"}, kind):
+		return int64(step.StartCount) // the step is between two executions
 	}
 	return 0
 }
@@ -109,27 +112,28 @@ func isWait(kind string) bool {
 }
 
 // latestAttempt returns a period that covers a step's latest attempt.
-func latestAttempt(st *model.RunStep) api.TimelinePeriod {
-	return api.TimelinePeriod{StartedAt: st.StartedAt, FinishedAt: st.FinishedAt, Failed: st.State.Unsuccessful()}
+func latestAttempt(step *model.RunStep) api.TimelinePeriod {
+	return api.TimelinePeriod{StartedAt: step.StartedAt, FinishedAt: step.FinishedAt, Failed: step.State.Unsuccessful()}
 }
 
-func (t *timelineReader) stepSpan(ctx context.Context, run *model.Run, st *model.RunStep) (span api.TimelineSpan) {
-	kind := t.node(ctx, run, st.ID).Kind
-	switch n := executionCount(st, kind); {
-	case n > 0 || isGroup(kind) && st.Run == 0:
+func (t *timelineReader) stepSpan(ctx context.Context, run *model.Run, step *model.RunStep) (span api.TimelineSpan) {
+	kind := t.node(ctx, run, step.ID).Kind
+	switch n := executionCount(step, kind); {
+	case n > 0 || isGroup(kind) && step.Run == 0:
 		span.Executions = n
 		span.Group = true
-	case st.Job != 0 || st.Run != 0:
-		span = t.jobOrRunSpan(ctx, st.Job, st.Run)
+	case step.Job != 0 || step.Run != 0:
+		span = t.jobOrRunSpan(ctx, step.Job, step.Run)
 		span.Group = span.StartedAt == 0 // the wait and run times are unknown
 	case !isWait(kind):
-		span.Attempts = st.StartCount
-		span.Periods, span.RunTimeMS = backend.SummarizePeriods([]api.TimelinePeriod{latestAttempt(st)}, t.now)
+		span.Attempts = step.StartCount
+		span.Periods, span.RunTimeMS = backend.SummarizePeriods([]api.TimelinePeriod{latestAttempt(step)}, t.now)
 	}
-	span.Step = st.ID
-	span.State = st.State.String()
-	span.StartedAt = t.firstStart(ctx, run, st)
-	span.FinishedAt = st.FinishedAt
+
+	span.Step = step.ID
+	span.State = step.State.String()
+	span.StartedAt = t.firstStart(ctx, run, step)
+	span.FinishedAt = step.FinishedAt
 	return span
 }
 
@@ -171,33 +175,38 @@ func (t *timelineReader) runSpan(ctx context.Context, run *model.Run) api.Timeli
 	if run.Agent != nil {
 		span.Agent = run.Agent.ID
 	}
+
 	var periods []api.TimelinePeriod
 	for i := range run.Steps {
-		st := &run.Steps[i]
-		switch kind := t.node(ctx, run, st.ID).Kind; {
-		case !hasStarted(st) || isWait(kind):
-		case st.Run != 0 || executionCount(st, kind) > 0:
-			whole := latestAttempt(st)
-			whole.StartedAt = t.firstStart(ctx, run, st)
+		step := &run.Steps[i]
+		switch kind := t.node(ctx, run, step.ID).Kind; {
+		case !hasStarted(step) || isWait(kind):
+		case step.Run != 0 || executionCount(step, kind) > 0:
+			whole := latestAttempt(step)
+			whole.StartedAt = t.firstStart(ctx, run, step)
 			periods = append(periods, whole)
 		case !isGroup(kind):
-			if j := readRow(ctx, t, st.Job, t.h.Machine.Job); j != nil {
+			if j := readRow(ctx, t, step.Job, t.h.Machine.Job); j != nil {
 				periods = append(periods, backend.AttemptPeriods(j)...)
 			} else {
-				periods = append(periods, latestAttempt(st))
+				periods = append(periods, latestAttempt(step))
 			}
 		}
 	}
+
 	span.Periods, span.RunTimeMS = backend.SummarizePeriods(periods, t.now)
 	return span
 }
 
 // readRow returns nil if the row is unavailable. It reads beyond the limits, so that the span in
 // progress is normally completed.
-func readRow[Row interface{ Msgsize() int }](ctx context.Context, t *timelineReader, id job.ID, read func(context.Context, job.ID) (Row, error)) (none Row) {
+func readRow[Row interface{ Msgsize() int }](
+	ctx context.Context, t *timelineReader, id job.ID, read func(context.Context, job.ID) (Row, error),
+) (none Row) {
 	if farBeyond := t.rows >= 2*maxTimelineRows || t.bytes >= 2*maxTimelineBytes; farBeyond || id == 0 || t.err != nil {
 		return none
 	}
+
 	row, err := read(ctx, id)
 	if !t.check(err) {
 		t.charge(0)

@@ -12,7 +12,7 @@ import (
 const maxCheckedRetrySteps = 100
 
 // unavailableActions returns the value of api.Run.Unavailable.
-func (h *Handler) unavailableActions(ctx context.Context, d *workflow.Definition, run *model.Run) (actions []string) {
+func (h *Handler) unavailableActions(ctx context.Context, def *workflow.Definition, run *model.Run) (actions []string) {
 	add := func(action string, unavailable bool) {
 		if unavailable {
 			actions = append(actions, action)
@@ -23,6 +23,7 @@ func (h *Handler) unavailableActions(ctx context.Context, d *workflow.Definition
 		_, err := h.Definitions.RouteMessage(ctx, run, &model.RunMessage{Kind: kind, Force: true})
 		return err != nil
 	}
+
 	finishedRoot := run.Parent == nil && run.ClientView().State.Ended()
 	add("resume", run.PausedAt == 0 || run.PausedByParent)
 	add("rollback", rejects(model.RunCompensate))
@@ -30,9 +31,10 @@ func (h *Handler) unavailableActions(ctx context.Context, d *workflow.Definition
 	if !finishedRoot || rejects(model.RunRetry) {
 		return append(actions, "retry")
 	}
+
 	for i := range min(len(run.Steps), maxCheckedRetrySteps) {
 		id := run.Steps[i].ID
-		add("retry_from:"+id, d.CheckRetry(run, &model.RunMessage{Step: id}) != nil)
+		add("retry_from:"+id, def.CheckRetry(run, &model.RunMessage{Step: id}) != nil)
 	}
 	return actions
 }

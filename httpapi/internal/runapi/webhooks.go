@@ -73,19 +73,22 @@ func (h *Handler) receiveWebhook(x *rest.Exchange) error {
 		// The sender is not authenticated yet. An internal error makes it retry, and only the log gets the cause.
 		return errors.New("look up the webhook: " + err.Error())
 	}
+
 	// For an unknown webhook, owner is "", so the target is the whole namespace.
 	permitted := x.Principal.Can(access.Submit, access.Target{Namespace: x.Namespace, Workflow: owner})
 	signed := trigger != nil && trigger.Webhook.SecretName != ""
 	if !permitted && !signed {
-		b, err := x.ReadBody(rest.MaxSubmissionBodyBytes) // as for a signed webhook, because a client can tell whether its body was read
+		// Read the body as for a signed webhook, because a client can tell whether its body was read.
+		buf, err := x.ReadBody(rest.MaxSubmissionBodyBytes)
 		if err == nil {
-			rest.PutBuffer(b)
+			rest.PutBuffer(buf)
 		}
 		return concealWebhookError(x, err)
 	}
 	if trigger == nil {
 		return job.Errorf(job.NotFound, "webhook_not_found", "webhook %q not found; no workflow has a trigger with that name", x.Name)
 	}
+
 	body, delivery, err := h.readDelivery(x, trigger.Webhook, permitted)
 	if err != nil {
 		return err
@@ -158,17 +161,20 @@ func concealWebhookError(x *rest.Exchange, cause error) error {
 	case x.AuthError == nil:
 		return x.Principal.Denied(access.Submit, access.Target{Namespace: x.Namespace}).WithHint(hint)
 	}
-	return job.Errorf(job.Unauthorized, "webhook_rejected", "the request has no valid signature or token for this webhook, or the webhook does not exist").WithHint(hint)
+	return job.Errorf(job.Unauthorized, "webhook_rejected",
+		"the request has no valid signature or token for this webhook, or the webhook does not exist").WithHint(hint)
 }
 
 // readDelivery reads a webhook request and checks its signature. It returns the JSON payload. Unless
 // the client is permitted to start the workflow, it conceals every error until the signature is verified.
-func (h *Handler) readDelivery(x *rest.Exchange, hook *workflow.WebhookTrigger, permitted bool) (payload job.JSON, delivery webhook.Delivery, err error) {
+func (h *Handler) readDelivery(
+	x *rest.Exchange, hook *workflow.WebhookTrigger, permitted bool,
+) (payload job.JSON, delivery webhook.Delivery, err error) {
 	var body []byte
-	b, err := x.ReadBody(rest.MaxSubmissionBodyBytes)
+	buf, err := x.ReadBody(rest.MaxSubmissionBodyBytes)
 	if err == nil {
-		defer rest.PutBuffer(b)
-		body = b.Bytes()
+		defer rest.PutBuffer(buf)
+		body = buf.Bytes()
 		delivery, err = h.identifyDelivery(x.Namespace, hook, x.Request.Header, body)
 	}
 	if err != nil && !permitted {
@@ -177,14 +183,17 @@ func (h *Handler) readDelivery(x *rest.Exchange, hook *workflow.WebhookTrigger, 
 	if err != nil {
 		return nil, delivery, err
 	}
+
 	accepted := []string{rest.MediaJSON}
-	if hook.Scheme == webhook.GitHub { // GitHub can send form data; other schemes reject it, because any web page could post a form to an unsigned webhook
+	// GitHub can send form data. Other schemes reject it, because any web page could post a form to an unsigned webhook.
+	if hook.Scheme == webhook.GitHub {
 		accepted = append(accepted, mediaForm)
 	}
 	media, err := rest.CheckContentType(x.Request, accepted...)
 	if err != nil {
 		return nil, delivery, err
 	}
+
 	if media == mediaForm {
 		body, err = webhook.JSONFromFormBody(body)
 		if err != nil {
@@ -205,7 +214,7 @@ func (h *Handler) findWebhookTrigger(ctx context.Context, namespace, name string
 		if !row.HasTriggers || row.Namespace != namespace {
 			continue
 		}
-		d, err := h.Definitions.Get(ctx, row.Key(), row.Version)
+		def, err := h.Definitions.Get(ctx, row.Key(), row.Version)
 		if leader.IsReadError(err) {
 			readErr = err
 		} else if database.IsMissingOrDamaged(err) {
@@ -214,9 +223,10 @@ func (h *Handler) findWebhookTrigger(ctx context.Context, namespace, name string
 		if err != nil {
 			continue // an unusable definition must not disable the webhooks of other workflows
 		}
-		for i := range d.Triggers {
-			if t := &d.Triggers[i]; t.Webhook != nil && t.Webhook.Name == name {
-				return row.Name, t, nil
+
+		for i := range def.Triggers {
+			if trigger := &def.Triggers[i]; trigger.Webhook != nil && trigger.Webhook.Name == name {
+				return row.Name, trigger, nil
 			}
 		}
 	}
@@ -224,22 +234,23 @@ func (h *Handler) findWebhookTrigger(ctx context.Context, namespace, name string
 }
 
 // CheckWebhooksUnique returns an error if another workflow in the namespace already uses one of the
-// webhook names in the definition d.
-func (h *Handler) CheckWebhooksUnique(ctx context.Context, by access.Principal, namespace string, d *workflow.Definition) error {
-	for _, t := range d.Triggers {
-		if t.Webhook == nil {
+// webhook names in def.
+func (h *Handler) CheckWebhooksUnique(ctx context.Context, principal access.Principal, namespace string, def *workflow.Definition) error {
+	for _, wanted := range def.Triggers {
+		if wanted.Webhook == nil {
 			continue
 		}
-		owner, trigger, err := h.findWebhookTrigger(ctx, namespace, t.Webhook.Name)
+		owner, trigger, err := h.findWebhookTrigger(ctx, namespace, wanted.Webhook.Name)
 		if leader.IsReadError(err) { // a lost definition must not block the webhooks of other workflows
 			return err
 		}
-		if trigger != nil && owner != d.Name {
+
+		if trigger != nil && owner != def.Name {
 			user := "another workflow"
-			if by.Can(access.View, access.Target{Namespace: namespace, Workflow: owner}) {
+			if principal.Can(access.View, access.Target{Namespace: namespace, Workflow: owner}) {
 				user = "workflow " + owner
 			}
-			return job.Errorf(job.Conflict, "webhook_taken", "%s already uses the webhook name %q", user, t.Webhook.Name).
+			return job.Errorf(job.Conflict, "webhook_taken", "%s already uses the webhook name %q", user, wanted.Webhook.Name).
 				WithHint("choose a different webhook name")
 		}
 	}
@@ -248,15 +259,20 @@ func (h *Handler) CheckWebhooksUnique(ctx context.Context, by access.Principal, 
 
 // identifyDelivery returns the identity of a webhook request. If the webhook has a secret, it
 // returns an error unless the body is signed with that secret.
-func (h *Handler) identifyDelivery(namespace string, hook *workflow.WebhookTrigger, header http.Header, body []byte) (webhook.Delivery, error) {
+func (h *Handler) identifyDelivery(
+	namespace string, hook *workflow.WebhookTrigger, header http.Header, body []byte,
+) (webhook.Delivery, error) {
 	if hook.SecretName == "" {
 		return webhook.UnsignedDelivery(header), nil
 	}
+
 	values, err := h.SecretKeys.Values(h.Machine, namespace, hook.SecretName)
 	if err != nil {
-		return webhook.Delivery{}, job.Errorf(job.Unavailable, "no_secret", "the webhook's secret does not exist, or this node cannot decrypt it").
+		return webhook.Delivery{}, job.Errorf(job.Unavailable, "no_secret",
+			"the webhook's secret does not exist, or this node cannot decrypt it").
 			WithHint("create it with %s, and start every node with the same --secrets-key-file", job.Mention("secret set"))
 	}
+
 	delivery, err := hook.Scheme.Verify([]byte(values[hook.SecretName]), header, body, h.Machine.Now().Time())
 	if err != nil {
 		return delivery, job.Errorf(job.Unauthorized, "bad_signature", "invalid webhook signature: %s", err)
