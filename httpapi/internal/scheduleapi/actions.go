@@ -94,7 +94,10 @@ type jobOrRunSchema struct{}
 
 // Schema implements huma.SchemaProvider.
 func (jobOrRunSchema) Schema(r huma.Registry) *huma.Schema {
-	return &huma.Schema{OneOf: []*huma.Schema{r.Schema(reflect.TypeFor[job.Job](), true, ""), r.Schema(reflect.TypeFor[api.Run](), true, "")}}
+	return &huma.Schema{OneOf: []*huma.Schema{
+		r.Schema(reflect.TypeFor[job.Job](), true, ""),
+		r.Schema(reflect.TypeFor[api.Run](), true, ""),
+	}}
 }
 
 func (h *Handler) runSchedule(x *rest.Exchange, body rest.Body[api.ReasonRequest]) (jobOrRun, error) {
@@ -106,6 +109,7 @@ func (h *Handler) runSchedule(x *rest.Exchange, body rest.Body[api.ReasonRequest
 	if err != nil {
 		return nil, err
 	}
+
 	// Catch up with the leader before reading the schedule. The command includes the schedule's
 	// revision, and fails if that revision is out of date.
 	if err := h.CatchUpOnce(x); err != nil {
@@ -120,6 +124,7 @@ func (h *Handler) runSchedule(x *rest.Exchange, body rest.Body[api.ReasonRequest
 	if err != nil {
 		return nil, err
 	}
+
 	// res.Job can be the ID of a workflow run or of a job, so check whether such a run exists. The
 	// schedule's current definition is not a reliable guide. This request may be a retry, and the
 	// schedule may have been edited since the original request.
@@ -133,13 +138,13 @@ func (h *Handler) runSchedule(x *rest.Exchange, body rest.Body[api.ReasonRequest
 	return h.RunHandler.StartedRun(x, &res, wait)
 }
 
-func (h *Handler) setSchedulePaused(x *rest.Exchange, p backend.PauseRequest) (*api.Schedule, error) {
+func (h *Handler) setSchedulePaused(x *rest.Exchange, pause backend.PauseRequest) (*api.Schedule, error) {
 	c := &command.PauseSchedule{
 		Name:        x.Name,
 		ExpectedRev: x.Precondition.ExpectedRev,
-		Paused:      p.Paused,
-		Reason:      p.Reason,
-		Until:       p.Until,
+		Paused:      pause.Paused,
+		Reason:      pause.Reason,
+		Until:       pause.Until,
 	}
 	return backend.Change(h.Backend, x, c, h.getSchedule)
 }

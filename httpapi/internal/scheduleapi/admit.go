@@ -27,42 +27,43 @@ func (h *Handler) admitScheduleTarget(ctx context.Context, namespace string, s *
 	return h.runSpecForSchedule(ctx, namespace, s)
 }
 
-// requireOnTarget checks the client's permission for the job or workflow that s starts.
-func (h *Handler) requireOnTarget(x *rest.Exchange, required access.Permission, s *model.ScheduleSpec) error {
-	t := h.ScheduleTarget(x.Namespace, s)
-	err := x.Require(required, t)
-	if usesDefault := t.Queue != access.ScheduleTarget(x.Namespace, s, nil).Queue; err != nil && usesDefault {
-		t.Queue = "" // the client may not be allowed to see the type's defaults
-		return x.Principal.DeniedFor(required, "the default queue of "+t.String())
+// requireOnTarget checks the client's permission for the job or workflow that spec starts.
+func (h *Handler) requireOnTarget(x *rest.Exchange, required access.Permission, spec *model.ScheduleSpec) error {
+	target := h.ScheduleTarget(x.Namespace, spec)
+	err := x.Require(required, target)
+	if usesDefault := target.Queue != access.ScheduleTarget(x.Namespace, spec, nil).Queue; err != nil && usesDefault {
+		target.Queue = "" // the client may not be allowed to see the type's defaults
+		return x.Principal.DeniedFor(required, "the default queue of "+target.String())
 	}
 	return err
 }
 
-// authorizeStart checks that the client may operate the schedule s, and could start its job or run
+// authorizeStart checks that the client may operate the schedule spec, and could start its job or run
 // directly.
-func (h *Handler) authorizeStart(x *rest.Exchange, s *model.ScheduleSpec) error {
-	if err := h.requireOnTarget(x, access.Operate, s); err != nil {
+func (h *Handler) authorizeStart(x *rest.Exchange, spec *model.ScheduleSpec) error {
+	if err := h.requireOnTarget(x, access.Operate, spec); err != nil {
 		return err
 	}
-	if denied := h.Admitter.CheckSchedule(x.Principal, x.Namespace, s); denied != nil {
+	if denied := h.Admitter.CheckSchedule(x.Principal, x.Namespace, spec); denied != nil {
 		return denied
 	}
 	return nil
 }
 
-// authorizeRunAs checks that the client may name the identity in s.RunAs, and that the identity may
+// authorizeRunAs checks that the client may name the identity in spec.RunAs, and that the identity may
 // start the schedule's job or run.
-func (h *Handler) authorizeRunAs(x *rest.Exchange, s *model.ScheduleSpec) error {
-	if s.RunAs == "" {
+func (h *Handler) authorizeRunAs(x *rest.Exchange, spec *model.ScheduleSpec) error {
+	if spec.RunAs == "" {
 		return nil
 	}
 	if err := h.CatchUpOnce(x); err != nil { // the identity may be new
 		return err
 	}
-	if denied := x.Principal.CheckRunAs(h.Machine, x.Namespace, s.RunAs); denied != nil {
+
+	if denied := x.Principal.CheckRunAs(h.Machine, x.Namespace, spec.RunAs); denied != nil {
 		return denied
 	}
-	if denied := h.Admitter.CheckSchedule(access.Resolve(h.Machine, s.RunAs), x.Namespace, s); denied != nil {
+	if denied := h.Admitter.CheckSchedule(access.Resolve(h.Machine, spec.RunAs), x.Namespace, spec); denied != nil {
 		return denied
 	}
 	return nil
@@ -80,6 +81,7 @@ func (h *Handler) newRunScheduleCommand(x *rest.Exchange, row *model.Schedule, r
 	if err != nil {
 		return nil, err
 	}
+
 	return &command.TriggerSchedule{
 		Schedule:     row.Name,
 		ExpectedRev:  row.Rev,

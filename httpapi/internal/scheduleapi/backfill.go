@@ -29,10 +29,11 @@ const (
 )
 
 func (h *Handler) backfillSchedule(x *rest.Exchange, body rest.Body[api.BackfillRequest]) (*api.BackfillResult, error) {
-	b, err := h.readBackfillRequest(body.RawJSON)
+	req, err := h.readBackfillRequest(body.RawJSON)
 	if err != nil {
 		return nil, err
 	}
+
 	// Catch up so that the ticks are computed from the latest committed definition.
 	if err := h.CatchUpOnce(x); err != nil {
 		return nil, err
@@ -42,6 +43,7 @@ func (h *Handler) backfillSchedule(x *rest.Exchange, body rest.Body[api.Backfill
 	} else if found {
 		return h.recordedBackfill(x, &res)
 	}
+
 	row, err := h.Machine.Schedule(x.Key())
 	if err != nil {
 		return nil, err
@@ -50,27 +52,28 @@ func (h *Handler) backfillSchedule(x *rest.Exchange, body rest.Body[api.Backfill
 	if err != nil {
 		return nil, err
 	}
-	c, err := h.newRunScheduleCommand(x, row, b.reason)
+	trigger, err := h.newRunScheduleCommand(x, row, req.reason)
 	if err != nil {
 		return nil, err
 	}
 	size := row.Template.Msgsize()
-	if c.RunSpec != nil {
-		size = c.RunSpec.Msgsize()
+	if trigger.RunSpec != nil {
+		size = trigger.RunSpec.Msgsize()
 	} else if defaults := h.TypeDefaults(x.Namespace, row.Template.Type); defaults != nil {
 		size += (*jobcodec.Defaults)(defaults).Msgsize()
 	}
-	times, err := ticksBetween(x.Context(), rule, b.from, b.to, min(job.MaxBackfillJobs, max(1, maxBackfillCreatedBytes/size)), backfillSearchTimeout)
+	times, err := ticksBetween(x.Context(), rule, req.from, req.to, min(job.MaxBackfillJobs, max(1, maxBackfillCreatedBytes/size)), backfillSearchTimeout)
 	if err != nil {
 		return nil, err
 	}
-	resp := api.BackfillResult{Count: len(times), Jobs: []job.ID{}, Workflow: row.Workflow, DryRun: b.dryRun}
+
+	resp := api.BackfillResult{Count: len(times), Jobs: []job.ID{}, Workflow: row.Workflow, DryRun: req.dryRun}
 	if len(times) > 0 {
 		resp.First, resp.Last = times[0], times[len(times)-1]
 	}
-	if !b.dryRun && len(times) > 0 {
-		c.BackfillTimes = times
-		res, err := h.Propose(x, c)
+	if !req.dryRun && len(times) > 0 {
+		trigger.BackfillTimes = times
+		res, err := h.Propose(x, trigger)
 		if err != nil {
 			return nil, err
 		}
@@ -104,27 +107,28 @@ type backfillRequest struct {
 
 func (h *Handler) readBackfillRequest(body rest.RawJSON) (*backfillRequest, error) {
 	now := h.Machine.Now()
-	b := &backfillRequest{to: now}
+	req := &backfillRequest{to: now}
 	err := body.Decode(rest.Fields{
-		rest.TimeField("from", &b.from),
+		rest.TimeField("from", &req.from),
 		rest.FuncField("to", func(d *rest.Decoder, p rest.FieldPath, value []byte) {
-			b.to = d.Timestamp(p, value)
-			if b.to > now {
+			req.to = d.Timestamp(p, value)
+			if req.to > now {
 				d.AddErrorf("invalid_value", p, "must not be in the future; future ticks fire automatically")
 			}
 		}),
-		rest.ReasonField(&b.reason),
-		rest.BoolField("dry_run", &b.dryRun),
+		rest.ReasonField(&req.reason),
+		rest.BoolField("dry_run", &req.dryRun),
 	})
+
 	switch {
 	case err != nil:
 		return nil, err
-	case b.from == 0:
+	case req.from == 0:
 		return nil, rest.InvalidField("missing_field", "/from", "is required; specify the start of the time range")
-	case b.from >= b.to:
-		return nil, rest.InvalidField("invalid_value", "/from", `must be earlier than "to", which is `+b.to.String())
+	case req.from >= req.to:
+		return nil, rest.InvalidField("invalid_value", "/from", `must be earlier than "to", which is `+req.to.String())
 	}
-	return b, nil
+	return req, nil
 }
 
 // ticksBetween returns the planned times in the range [from, to). It returns an error in these
@@ -134,34 +138,37 @@ func (h *Handler) readBackfillRequest(body rest.RawJSON) (*backfillRequest, erro
 //   - ctx is cancelled.
 func ticksBetween(ctx context.Context, rule *cron.Rule, from, to job.Time, maxTicks int, timeout time.Duration) ([]job.Time, error) {
 	var times []job.Time
-	n := 0
+	found := 0
 	var firstExcess job.Time // the first tick beyond maxTicks
 	start, partial := time.Now(), false
-	for t := due.NextTick(rule, from-1); t != 0 && t < to; t = due.NextTick(rule, t) {
+
+	for tick := due.NextTick(rule, from-1); tick != 0 && tick < to; tick = due.NextTick(rule, tick) {
 		if ctx.Err() != nil {
 			return nil, context.Cause(ctx)
 		}
-		timedOut := n > 0 && time.Since(start) >= timeout
+		timedOut := found > 0 && time.Since(start) >= timeout
 		if timedOut && firstExcess == 0 {
 			return nil, rest.WithStatus(http.StatusUnprocessableEntity, job.Errorf(job.Invalid, "range_too_expensive", "finding the planned times in this range takes longer than %s", timeout).
-				WithHint("split the range at %q or earlier, or simplify the schedule's expressions and exclusions", t))
+				WithHint("split the range at %q or earlier, or simplify the schedule's expressions and exclusions", tick))
 		}
-		partial = timedOut || n == maxTicksCountedForError
+
+		partial = timedOut || found == maxTicksCountedForError
 		if partial {
 			break
 		}
 		switch {
-		case n < maxTicks:
-			times = append(times, t)
-		case n == maxTicks:
-			firstExcess = t
+		case found < maxTicks:
+			times = append(times, tick)
+		case found == maxTicks:
+			firstExcess = tick
 		}
-		n++
+		found++
 	}
 	if firstExcess == 0 {
 		return times, nil
 	}
-	count := strconv.Itoa(n)
+
+	count := strconv.Itoa(found)
 	if partial {
 		count = "more than " + count
 	}

@@ -30,9 +30,9 @@ func compileCronRule(row *model.Schedule) (*cron.Rule, error) {
 
 // checkDialect rejects expressions that were written for another scheduler. It accepts those that the
 // old schedule, which may be nil, already has, so that a stricter release cannot break a deployment.
-func checkDialect(s *model.ScheduleSpec, old *model.Schedule) error {
+func checkDialect(spec *model.ScheduleSpec, old *model.Schedule) error {
 	var fields []job.FieldError
-	for i, expression := range s.Expressions {
+	for i, expression := range spec.Expressions {
 		if old != nil && slices.Contains(old.Expressions, expression) {
 			continue
 		}
@@ -45,6 +45,7 @@ func checkDialect(s *model.ScheduleSpec, old *model.Schedule) error {
 			})
 		}
 	}
+
 	if len(fields) == 0 {
 		return nil
 	}
@@ -69,31 +70,34 @@ func initialLease(rule *cron.Rule, now job.Time) job.Duration {
 }
 
 // cronFieldErrors converts cron errors to errors for the fields of the request body.
-func cronFieldErrors(cronErr *cron.Error, s *model.ScheduleSpec) []job.FieldError {
+func cronFieldErrors(cronErr *cron.Error, spec *model.ScheduleSpec) []job.FieldError {
 	var fields []job.FieldError
-	for _, f := range cronErr.FieldErrors {
-		var list []string
-		pointer := "/" + f.Field
-		switch f.Field {
+	for _, problem := range cronErr.FieldErrors {
+		var expressions []string
+		pointer := "/" + problem.Field
+		switch problem.Field {
 		case cron.FieldExpressions:
-			list = s.Expressions
+			expressions = spec.Expressions
 		case cron.FieldExclude:
-			list = s.Exclude
+			expressions = spec.Exclude
 		case cron.FieldZone:
 			pointer = "/timezone"
 		case cron.FieldEnd:
 			pointer = "/end"
 		}
-		e := job.FieldError{Pointer: pointer, Detail: f.Message}
-		if f.Index >= 0 && f.Index < len(list) {
-			e.Pointer += "/" + strconv.Itoa(f.Index)
-			e.Position = runePosition(list[f.Index], f.Offset)
-			e.Detail = fmt.Sprintf("at position %d: %s", e.Position, f.Message)
-			e.Message = f.Message
-		} else if f.Field != cron.FieldZone { // the detail must read as a sentence after the field's name; a time zone message already does
-			e.Detail = "is invalid: " + f.Message
+
+		field := job.FieldError{Pointer: pointer, Detail: problem.Message}
+		if problem.Index >= 0 && problem.Index < len(expressions) {
+			field.Pointer += "/" + strconv.Itoa(problem.Index)
+			field.Position = runePosition(expressions[problem.Index], problem.Offset)
+			field.Detail = fmt.Sprintf("at position %d: %s", field.Position, problem.Message)
+			field.Message = problem.Message
+		} else if problem.Field != cron.FieldZone {
+			// The detail must read as a sentence after the field's name. A time zone message already does.
+			field.Detail = "is invalid: " + problem.Message
 		}
-		fields = append(fields, e)
+
+		fields = append(fields, field)
 		if len(fields) == rest.MaxFieldErrors {
 			break
 		}
@@ -109,28 +113,31 @@ func runePosition(text string, offset int) int {
 // nextTicksSearchTimeout is the maximum time to spend computing the planned times for one response.
 const nextTicksSearchTimeout = 500 * time.Millisecond
 
-// nextTicks returns up to n planned times after the given time. It fails if the search takes longer
+// nextTicks returns up to count planned times after the given time. It fails if the search takes longer
 // than timeout.
-func nextTicks(rule *cron.Rule, key model.Key, s *model.ScheduleSpec, after time.Time, n int, timeout time.Duration) ([]api.PlannedTime, error) {
-	list := []api.PlannedTime{}
-	for start := time.Now(); len(list) < n; {
-		if len(list) > 0 && time.Since(start) >= timeout {
-			return nil, rest.WithStatus(http.StatusUnprocessableEntity, job.Errorf(job.Invalid, "range_too_expensive", "finding %d planned times takes longer than %s", n, timeout).
-				WithHint("request at most %d, or simplify the schedule's expressions and exclusions", len(list)))
+func nextTicks(
+	rule *cron.Rule, key model.Key, spec *model.ScheduleSpec, after time.Time, count int, timeout time.Duration,
+) ([]api.PlannedTime, error) {
+	times := []api.PlannedTime{}
+	for start := time.Now(); len(times) < count; {
+		if len(times) > 0 && time.Since(start) >= timeout {
+			return nil, rest.WithStatus(http.StatusUnprocessableEntity, job.Errorf(job.Invalid, "range_too_expensive", "finding %d planned times takes longer than %s", count, timeout).
+				WithHint("request at most %d, or simplify the schedule's expressions and exclusions", len(times)))
 		}
-		t, ok := rule.Next(after)
+		tick, ok := rule.Next(after)
 		if !ok {
 			break
 		}
-		local := t.In(rule.Location())
+
+		local := tick.In(rule.Location())
 		zone, _ := local.Zone()
-		list = append(list, api.PlannedTime{
-			PlannedAt: job.TimeOf(t),
-			FiresAt:   job.TimeOf(t.Add(cron.Jitter(string(key), t, s.Jitter.Duration()))),
+		times = append(times, api.PlannedTime{
+			PlannedAt: job.TimeOf(tick),
+			FiresAt:   job.TimeOf(tick.Add(cron.Jitter(string(key), tick, spec.Jitter.Duration()))),
 			Local:     local.Format(time.RFC3339),
 			Zone:      zone,
 		})
-		after = t
+		after = tick
 	}
-	return list, nil
+	return times, nil
 }

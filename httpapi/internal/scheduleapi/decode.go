@@ -38,14 +38,19 @@ func writableScheduleFields() []string { return scheduleFields(new(model.Schedul
 // would be reported as unknown, with a misleading spelling suggestion.
 func readOnlyScheduleFields() []string {
 	return []string{
-		"id", "namespace", "name", "revision", "created_at", "updated_at", "updated_by", "anchor", "paused", "pause_reason", "paused_at", "paused_until", "paused_by",
-		"next_at", "queued", "open", "open_jobs", "ticks", "last_tick", "last_job", "outcomes", "overdue", "state", "summary", "warnings", "rejection",
-		"pauses", "failing", "command", "host", "last_duration",
+		"id", "namespace", "name", "revision", "created_at", "updated_at", "updated_by", "anchor",
+		"paused", "pause_reason", "paused_at", "paused_until", "paused_by",
+		"next_at", "queued", "open", "open_jobs", "ticks", "last_tick", "last_job", "outcomes", "overdue",
+		"state", "summary", "warnings", "rejection", "pauses", "failing", "command", "host", "last_duration",
 	}
 }
 
 func catchUpFields(c *job.CatchUp) rest.Fields {
-	return rest.Fields{rest.TextField("policy", &c.Policy), rest.DurationField("window", &c.Window), rest.IntField("max", &c.Max, 1, job.MaxCatchUpTicks)}
+	return rest.Fields{
+		rest.TextField("policy", &c.Policy),
+		rest.DurationField("window", &c.Window),
+		rest.IntField("max", &c.Max, 1, job.MaxCatchUpTicks),
+	}
 }
 
 // DecodeSchedule decodes, normalizes and validates a schedule definition. The input must have
@@ -58,29 +63,30 @@ func DecodeSchedule(raw []byte) (*model.ScheduleSpec, error) {
 // that the caller lists.
 func decodeScheduleWithExtraFields(raw []byte, extra rest.Fields) (*model.ScheduleSpec, error) {
 	var d rest.Decoder
-	s := &model.ScheduleSpec{}
-	var inner error // the error from decoding the template
+	spec := &model.ScheduleSpec{}
+	var templateErr error
 	hasTemplate := false
-	fields := scheduleFields(s, func(_ *rest.Decoder, p rest.FieldPath, value []byte) {
+	fields := scheduleFields(spec, func(_ *rest.Decoder, p rest.FieldPath, value []byte) {
 		hasTemplate = true
-		s.Template, inner = submission.DecodeTemplate(p, value)
+		spec.Template, templateErr = submission.DecodeTemplate(p, value)
 	})
 	d.Object(rest.FieldPath{}, raw, slices.Concat(fields, extra, rest.ReadOnlyFields(readOnlyScheduleFields()...)))
-	if isObject := len(d.FieldErrors) == 0 || d.FieldErrors[0].Pointer != ""; isObject && !hasTemplate && s.Workflow == "" {
+	if isObject := len(d.FieldErrors) == 0 || d.FieldErrors[0].Pointer != ""; isObject && !hasTemplate && spec.Workflow == "" {
 		d.AddErrorf("missing_field", rest.FieldAt("", "template"), "is required; specify the job that each tick creates, such as {\"type\":\"report\"}")
 	}
-	if hasInput := len(s.Input) > 0 && string(s.Input) != "null"; hasInput && hasTemplate && s.Workflow == "" {
+	if hasInput := len(spec.Input) > 0 && string(spec.Input) != "null"; hasInput && hasTemplate && spec.Workflow == "" {
 		d.AddErrorf("invalid_value", rest.FieldAt("", "input"), "applies only to a schedule that starts a workflow; remove it, or set template.payload instead")
 	}
-	model.NormalizeScheduleSpec(s)
-	if err := rest.MergeFieldErrors(&d, inner); err != nil {
+
+	model.NormalizeScheduleSpec(spec)
+	if err := rest.MergeFieldErrors(&d, templateErr); err != nil {
 		return nil, err
 	}
 	if len(d.FieldErrors) == 0 {
-		d.AddInvalid(rest.FieldPath{}, model.ValidateScheduleSpec(s))
+		d.AddInvalid(rest.FieldPath{}, model.ValidateScheduleSpec(spec))
 	}
-	checkScheduleTimes(&d, s)
-	return s, d.Err()
+	checkScheduleTimes(&d, spec)
+	return spec, d.Err()
 }
 
 // checkScheduleTimes compiles the schedule's cron rule and adds any errors to d. A translation from
@@ -98,13 +104,16 @@ func addNewFieldErrors(d *rest.Decoder, err error) {
 	if !ok {
 		return
 	}
+
 	before := d.FieldErrors
-	for _, f := range httpErr.FieldErrors {
-		known := slices.ContainsFunc(before, func(b job.FieldError) bool {
-			return b.Pointer == f.Pointer || strings.HasPrefix(b.Pointer, f.Pointer+"/") || strings.HasPrefix(f.Pointer, b.Pointer+"/")
+	for _, field := range httpErr.FieldErrors {
+		known := slices.ContainsFunc(before, func(old job.FieldError) bool {
+			return old.Pointer == field.Pointer ||
+				strings.HasPrefix(old.Pointer, field.Pointer+"/") ||
+				strings.HasPrefix(field.Pointer, old.Pointer+"/")
 		})
 		if !known {
-			d.AddError(httpErr.Cause.Code, f)
+			d.AddError(httpErr.Cause.Code, field)
 		}
 	}
 }

@@ -24,6 +24,7 @@ func (h *Handler) decodeEdit(x *rest.Exchange, old *model.Schedule, body []byte)
 	if err := errors.Join(json.Unmarshal(shown, &before), json.Unmarshal(body, &after)); err != nil {
 		return nil, err
 	}
+
 	isEdited := func(name string) bool { return !rest.SameJSON(before.Template[name], after.Template[name]) }
 	if after.Template != nil {
 		inherited := old.Template.OmittedFields &^ submission.DefaultFieldsWhere(isEdited)
@@ -36,11 +37,13 @@ func (h *Handler) decodeEdit(x *rest.Exchange, old *model.Schedule, body []byte)
 	if err != nil {
 		return nil, err
 	}
+
 	author := access.Resolve(h.Machine, old.UpdatedBy)
 	runsAsAuthor := old.RunAs == "" && spec.RunAs == "" && author.HasStoredIdentity()
 	if x.BodyWasFetched && runsAsAuthor && author.Name != x.Principal.Name {
 		if denied := x.Principal.CheckRunAs(h.Machine, x.Namespace, author.Name); denied != nil {
-			return nil, denied.WithHint("the schedule runs as %s, who saved it; set run_as to %q to run it as yourself", author.Name, x.Principal.Name)
+			return nil, denied.WithHint("the schedule runs as %s, who saved it; set run_as to %q to run it as yourself",
+				author.Name, x.Principal.Name)
 		}
 		spec.RunAs = author.Name
 	}

@@ -17,11 +17,12 @@ func (h *Handler) newFailingTest(x *rest.Exchange) failingTest {
 	now := h.Machine.Now()
 	settings := h.Machine.Settings().EffectiveSettings()
 	stuck := sync.OnceValue(func() map[string]bool { return h.stuckSchedules(x) })
-	return func(s *model.Schedule) bool {
-		if o := s.OutcomesOrZero(); o.ConsecutiveFailures > 0 || o.MissedTicks > 0 {
+
+	return func(row *model.Schedule) bool {
+		if outcomes := row.OutcomesOrZero(); outcomes.ConsecutiveFailures > 0 || outcomes.MissedTicks > 0 {
 			return true
 		}
-		return health.IsOverdue(h.Machine, s, now) || health.MayBeStuck(s, settings, now) && stuck()[s.Name]
+		return health.IsOverdue(h.Machine, row, now) || health.MayBeStuck(row, settings, now) && stuck()[row.Name]
 	}
 }
 
@@ -30,6 +31,7 @@ func (h *Handler) stuckSchedules(x *rest.Exchange) map[string]bool {
 	if h.CheckHealth == nil {
 		return nil
 	}
+
 	names := map[string]bool{}
 	for _, c := range h.CheckHealth(x.Context()).Conditions {
 		isStuck := c.Kind == api.ConditionScheduleHung || c.Kind == api.ConditionScheduleBlocked

@@ -18,7 +18,13 @@ func filterStates() []string { return []string{"active", "paused", "ended", stat
 
 func filterParams() []rest.Param {
 	return []rest.Param{
-		{Name: "state", Kind: "list", Doc: "Select only schedules in one of these states. A schedule in any state can also be failing.", Enum: filterStates(), Example: "active,paused"},
+		{
+			Name:    "state",
+			Kind:    "list",
+			Doc:     "Select only schedules in one of these states. A schedule in any state can also be failing.",
+			Enum:    filterStates(),
+			Example: "active,paused",
+		},
 		{Name: "name", Kind: "list", Doc: "Select only schedules that have one of these names."},
 		{Name: "prefix", Doc: "Select only schedules whose name starts with this prefix."},
 		{Name: "text", Doc: "Select only schedules whose name, description, command, host, agent selector, job type or workflow contains this string, ignoring case."},
@@ -57,32 +63,35 @@ func (f *scheduleFilter) hash() string {
 	return shortHash(parts...)
 }
 
-// matchingSchedules yields the schedules of the request's namespace that match f and follow the given name.
-func (h *Handler) matchingSchedules(x *rest.Exchange, f *scheduleFilter, isFailing failingTest, after string) iter.Seq[*model.Schedule] {
+// matchingSchedules yields the schedules of the request's namespace that match filter and follow the given name.
+func (h *Handler) matchingSchedules(
+	x *rest.Exchange, filter *scheduleFilter, isFailing failingTest, after string,
+) iter.Seq[*model.Schedule] {
 	return func(yield func(*model.Schedule) bool) {
 		for row := range h.Machine.SchedulesFrom(x.NamespacedKey(after)) {
-			if row.Namespace != x.Namespace || row.Name != after && h.matches(f, isFailing, row) && !yield(row) {
+			if row.Namespace != x.Namespace || row.Name != after && h.matches(filter, isFailing, row) && !yield(row) {
 				return
 			}
 		}
 	}
 }
 
-func (h *Handler) matches(f *scheduleFilter, isFailing failingTest, row *model.Schedule) bool {
-	hasName := strings.HasPrefix(row.Name, f.namePrefix) && rest.Allows(f.names, row.Name)
-	hasState := rest.Allows(f.states, scheduleState(row)) || slices.Contains(f.states, stateFailing) && isFailing(row)
+func (h *Handler) matches(filter *scheduleFilter, isFailing failingTest, row *model.Schedule) bool {
+	hasName := strings.HasPrefix(row.Name, filter.namePrefix) && rest.Allows(filter.names, row.Name)
+	hasState := rest.Allows(filter.states, scheduleState(row)) || slices.Contains(filter.states, stateFailing) && isFailing(row)
 	if !hasName || !hasState {
 		return false
 	}
-	s := h.withTypeDefaults(row)
-	t := &s.Template
-	lacksTag := func(tag string) bool { return !slices.Contains(t.Tags, tag) }
-	hasJob := rest.Allows(f.jobTypes, t.Type) && rest.Allows(f.queues, t.Queue) && !slices.ContainsFunc(f.tags, lacksTag)
-	if !hasJob || len(f.hosts) > 0 && !slices.Contains(f.hosts, h.hostOf(s)) {
+
+	effective := h.withTypeDefaults(row)
+	template := &effective.Template
+	lacksTag := func(tag string) bool { return !slices.Contains(template.Tags, tag) }
+	hasJob := rest.Allows(filter.jobTypes, template.Type) && rest.Allows(filter.queues, template.Queue) && !slices.ContainsFunc(filter.tags, lacksTag)
+	if !hasJob || len(filter.hosts) > 0 && !slices.Contains(filter.hosts, h.hostOf(effective)) {
 		return false
 	}
-	hasText := func(s string) bool { return strings.Contains(strings.ToLower(s), f.searchText) }
-	return slices.ContainsFunc([]string{s.Name, s.Description, t.Type, s.Workflow, t.Requires}, hasText) || hasText(commandOf(s))
+	hasText := func(s string) bool { return strings.Contains(strings.ToLower(s), filter.searchText) }
+	return slices.ContainsFunc([]string{effective.Name, effective.Description, template.Type, effective.Workflow, template.Requires}, hasText) || hasText(commandOf(effective))
 }
 
 func commandOf(s *model.Schedule) string {
@@ -98,6 +107,7 @@ func (h *Handler) hostOf(s *model.Schedule) string {
 	if err != nil {
 		return "" // the schedule's warnings report an invalid template
 	}
+
 	for _, field := range []string{"labels.host", "labels.hostname", "id", "name"} {
 		for _, key := range requires.IndexKeys() {
 			if key.Field == field {

@@ -45,7 +45,8 @@ func (h *Handler) Resource() rest.Resource {
 }
 
 func (h *Handler) scheduleRoutes() []rest.Route {
-	return slices.Concat(h.scheduleReadRoutes(), h.scheduleWriteRoutes(), h.scheduleActionRoutes(), h.maintenanceRoutes(), h.timelineRoutes())
+	return slices.Concat(h.scheduleReadRoutes(), h.scheduleWriteRoutes(), h.scheduleActionRoutes(),
+		h.maintenanceRoutes(), h.timelineRoutes())
 }
 
 // expressionsSchema describes the expressions field in the OpenAPI document. The field accepts a
@@ -54,10 +55,14 @@ type expressionsSchema struct{}
 
 // Schema implements huma.SchemaProvider.
 func (expressionsSchema) Schema(huma.Registry) *huma.Schema {
-	one := &huma.Schema{Type: huma.TypeString, MaxLength: new(job.MaxExpressionBytes), Examples: []any{"0 3 * * *"}}
-	return &huma.Schema{OneOf: []*huma.Schema{one, {
+	expression := &huma.Schema{
+		Type:      huma.TypeString,
+		MaxLength: new(job.MaxExpressionBytes),
+		Examples:  []any{"0 3 * * *"},
+	}
+	return &huma.Schema{OneOf: []*huma.Schema{expression, {
 		Type:     huma.TypeArray,
-		Items:    one,
+		Items:    expression,
 		MinItems: new(1),
 		MaxItems: new(job.MaxExpressions),
 	}}}

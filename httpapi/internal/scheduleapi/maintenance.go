@@ -31,6 +31,7 @@ func (h *Handler) maintenanceRoutes() []rest.Route {
 			rest.Param{Name: "window", Doc: windowDoc},
 			rest.Param{Name: "dry_run", Kind: "boolean", Doc: "Return the matching schedules without changing them."})
 	}
+
 	return []rest.Route{
 		{
 			Pattern:     "POST /v1/schedules/pause",
@@ -72,24 +73,25 @@ type maintenance struct {
 }
 
 func (h *Handler) pauseSchedules(x *rest.Exchange, body rest.Body[api.PauseRequest]) (*api.MaintenanceResult, error) {
-	p, err := h.DecodePause(x, body.RawJSON)
+	pause, err := h.DecodePause(x, body.RawJSON)
 	if err != nil {
 		return nil, err
 	}
-	return h.changeWindow(x, command.PauseSchedules{Paused: true, Reason: p.Reason, Until: p.Until})
+	return h.changeWindow(x, command.PauseSchedules{Paused: true, Reason: pause.Reason, Until: pause.Until})
 }
 
 func (h *Handler) resumeSchedules(x *rest.Exchange) (*api.MaintenanceResult, error) {
 	return h.changeWindow(x, command.PauseSchedules{})
 }
 
-// changeWindow completes c from the request's query, and commits it.
-func (h *Handler) changeWindow(x *rest.Exchange, c command.PauseSchedules) (*api.MaintenanceResult, error) {
-	m := &maintenance{PauseSchedules: c, now: h.Machine.Now()}
+// changeWindow completes cmd from the request's query, and commits it.
+func (h *Handler) changeWindow(x *rest.Exchange, cmd command.PauseSchedules) (*api.MaintenanceResult, error) {
+	m := &maintenance{PauseSchedules: cmd, now: h.Machine.Now()}
 	result := &api.MaintenanceResult{Schedules: []string{}, DryRun: x.Query.Boolean("dry_run", false)}
 	if err := m.parseQuery(x.Query); err != nil {
 		return nil, err
 	}
+
 	if err := h.CatchUpOnce(x); err != nil {
 		return nil, err
 	}
@@ -97,6 +99,7 @@ func (h *Handler) changeWindow(x *rest.Exchange, c command.PauseSchedules) (*api
 	if result.DryRun {
 		return result, rejection
 	}
+
 	m.Names = result.Schedules
 	res, err := h.ProposeChecked(x, 0, &m.PauseSchedules, rejection)
 	if res.Replayed && !m.Paused { // the window has ended, so the plan may be for another one
@@ -114,6 +117,7 @@ func (m *maintenance) parseQuery(q *rest.Query) error {
 	} else if len(windows) == 1 {
 		m.Window = windows[0]
 	}
+
 	selects := q.Boolean("all", false) || !reflect.ValueOf(m.filter).IsZero() || !m.Paused && m.Window != ""
 	if !selects && q.Err() == nil {
 		q.AddErrorf("missing_parameter", "all", "must be true if there is no filter")
@@ -126,10 +130,11 @@ func (h *Handler) planMaintenance(x *rest.Exchange, m *maintenance, result *api.
 	if err := h.checkNamedSchedules(x, m.filter.names); err != nil {
 		return err
 	}
+
 	var rows []*model.Schedule
 	rows, result.Denied = h.maintenanceTargets(x, m)
 	switch {
-	case m.Window != "":
+	case m.Window != "": // the request names the window
 	case m.Paused:
 		m.Window = shortHash(x.Principal.Name, m.FilterHash, m.Reason)
 	default:
@@ -138,13 +143,14 @@ func (h *Handler) planMaintenance(x *rest.Exchange, m *maintenance, result *api.
 	if err != nil {
 		return err
 	}
+
 	result.Window = m.Window
 	for _, row := range rows {
 		pauses := row.PausesAt(m.now)
 		var others []job.SchedulePause
-		for _, p := range pauses {
-			if p.Window == "" || p.Window != m.Window {
-				others = append(others, *p.Public())
+		for _, pause := range pauses {
+			if pause.Window == "" || pause.Window != m.Window {
+				others = append(others, *pause.Public())
 			}
 		}
 		if m.Paused || len(others) < len(pauses) {
@@ -154,6 +160,7 @@ func (h *Handler) planMaintenance(x *rest.Exchange, m *maintenance, result *api.
 			result.AlsoPaused = append(result.AlsoPaused, api.PausedSchedule{Name: row.Name, Pauses: others})
 		}
 	}
+
 	if n := len(result.Schedules); n > job.MaxWindowSchedules {
 		return rest.BadRequest("out_of_range", "%d schedules match, but the limit is %d; use a narrower filter", n, job.MaxWindowSchedules)
 	}
@@ -205,17 +212,19 @@ func (m *maintenance) chooseWindow(rows []*model.Schedule) (string, error) {
 	for _, row := range rows {
 		pauses = append(pauses, row.PausesAt(m.now)...)
 	}
+
 	byFilter := slices.ContainsFunc(pauses, m.hasSameFilter)
 	windows := map[string]string{} // descriptions by name
 	var chosen string
 	var overlapped bool
-	for _, p := range pauses {
-		if p.Window != "" && byFilter == m.hasSameFilter(p) {
-			windows[p.Window] = fmt.Sprintf("%s (%s)", p.Window, cmp.Or(p.Reason, "started "+p.At.String()))
-			chosen = p.Window
-			overlapped = overlapped || p.Overlapped
+	for _, pause := range pauses {
+		if pause.Window != "" && byFilter == m.hasSameFilter(pause) {
+			windows[pause.Window] = fmt.Sprintf("%s (%s)", pause.Window, cmp.Or(pause.Reason, "started "+pause.At.String()))
+			chosen = pause.Window
+			overlapped = overlapped || pause.Overlapped
 		}
 	}
+
 	switch {
 	case len(windows) > 1:
 		return "", job.Errorf(job.Conflict, "ambiguous_window", "the schedules are in %d maintenance windows: %s", len(windows), textutil.ListNames(slices.Sorted(maps.Values(windows)))).

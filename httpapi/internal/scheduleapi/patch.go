@@ -39,6 +39,7 @@ func (h *Handler) patchSchedule(x *rest.Exchange, body rest.Body[api.ScheduleDef
 	if err := rejectUnknownPatchFields(patch); err != nil {
 		return nil, err
 	}
+
 	return h.setSchedule(x, func(old *model.Schedule) (*model.ScheduleSpec, error) {
 		if old == nil {
 			return nil, job.ErrScheduleNotFound
@@ -79,23 +80,25 @@ func rejectUnknownPatchFields(patch []byte) error {
 
 // applySchedulePatch applies a merge patch to a definition. The fields in replace are not merged.
 func applySchedulePatch(old *model.ScheduleSpec, patch []byte, replace []string) (*model.ScheduleSpec, error) {
-	var b bytes.Buffer
-	if err := rest.AppendJSONLine(&b, old); err != nil {
+	var encoded bytes.Buffer
+	if err := rest.AppendJSONLine(&encoded, old); err != nil {
 		return nil, err
 	}
-	current := job.JSON(b.Bytes()).MergePatch(submission.PatchRemovingInheritedFields(old.Template.OmittedFields))
+	current := job.JSON(encoded.Bytes()).MergePatch(submission.PatchRemovingInheritedFields(old.Template.OmittedFields))
+
 	merged := current.MergePatch(patch)
 	for _, path := range replaceableFields() {
 		if slices.Contains(replace, path) {
 			merged = replaceField(merged, patch, strings.Split(path, "."))
 		}
 	}
+
 	spec, err := DecodeSchedule(merged)
 	if err != nil {
 		return nil, err
 	}
-	if p := old.Template.Payload; bytes.Equal(jsonscan.Canonical(p), jsonscan.Canonical(spec.Template.Payload)) {
-		spec.Template.Payload = p // the payload is unchanged, so keep its original formatting
+	if payload := old.Template.Payload; bytes.Equal(jsonscan.Canonical(payload), jsonscan.Canonical(spec.Template.Payload)) {
+		spec.Template.Payload = payload // the payload is unchanged, so keep its original formatting
 	}
 	return spec, nil
 }
@@ -107,12 +110,13 @@ func replaceField(merged, patch job.JSON, path []string) job.JSON {
 	if len(path) == 0 {
 		return patch
 	}
-	var from, to map[string]json.RawMessage
-	if err := errors.Join(json.Unmarshal(patch, &from), json.Unmarshal(merged, &to)); err != nil || from[path[0]] == nil || to[path[0]] == nil {
+	var from, mergedFields map[string]json.RawMessage
+	if err := errors.Join(json.Unmarshal(patch, &from), json.Unmarshal(merged, &mergedFields)); err != nil || from[path[0]] == nil || mergedFields[path[0]] == nil {
 		return merged // nothing to replace; if a value has the wrong type, DecodeSchedule reports that later
 	}
-	to[path[0]] = json.RawMessage(replaceField(job.JSON(to[path[0]]), job.JSON(from[path[0]]), path[1:]))
+
+	mergedFields[path[0]] = json.RawMessage(replaceField(job.JSON(mergedFields[path[0]]), job.JSON(from[path[0]]), path[1:]))
 	var b bytes.Buffer
-	_ = rest.AppendJSONLine(&b, to) // every value is valid JSON
+	_ = rest.AppendJSONLine(&b, mergedFields) // every value is valid JSON
 	return bytes.TrimSpace(b.Bytes())
 }

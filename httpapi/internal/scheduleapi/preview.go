@@ -9,49 +9,54 @@ import (
 )
 
 func (h *Handler) previewSchedule(x *rest.Exchange, body rest.Body[api.SchedulePreviewRequest]) (*api.SchedulePreview, error) {
-	p, err := decodePreviewRequest(body.RawJSON)
+	req, err := decodePreviewRequest(body.RawJSON)
 	if err != nil {
 		return nil, err
 	}
-	if err := h.requireOnTarget(x, access.View, p.spec); err != nil {
+
+	if err := h.requireOnTarget(x, access.View, req.spec); err != nil {
 		return nil, err
 	}
-	if err := h.authorizeRunAs(x, p.spec); err != nil {
+	if err := h.authorizeRunAs(x, req.spec); err != nil {
 		return nil, err
 	}
-	if _, err := h.admitScheduleTarget(x.Context(), x.Namespace, p.spec, nil); err != nil {
+	if _, err := h.admitScheduleTarget(x.Context(), x.Namespace, req.spec, nil); err != nil {
 		return nil, err
 	}
+
 	now := h.Machine.Now()
 	anchor := now - now%job.Time(job.Second)
-	old, err := h.Machine.Schedule(x.NamespacedKey(p.scheduleName))
+	old, err := h.Machine.Schedule(x.NamespacedKey(req.scheduleName))
 	if err == nil {
-		anchor = old.IntervalAnchor // as in a PUT request, "@every" intervals keep counting from the existing schedule's start time
+		// As in a PUT request, "@every" intervals keep counting from the existing schedule's start time.
+		anchor = old.IntervalAnchor
 	}
-	if err := checkDialect(p.spec, old); err != nil {
+	if err := checkDialect(req.spec, old); err != nil {
 		return nil, err
 	}
+
 	preview := &model.Schedule{
 		Namespace:      x.Namespace,
-		Name:           p.scheduleName,
+		Name:           req.scheduleName,
 		IntervalAnchor: anchor,
 		UpdatedBy:      x.Principal.Name,
-		ScheduleSpec:   *p.spec,
+		ScheduleSpec:   *req.spec,
 	}
 	rule, err := compileCronRule(preview)
 	if err != nil {
 		return nil, err
 	}
+
 	after := now
-	if p.from != 0 {
-		after = p.from - 1 // include a tick that falls exactly at p.from
+	if req.from != 0 {
+		after = req.from - 1 // include a tick that falls exactly at req.from
 	}
 	resp := api.SchedulePreview{Summary: rule.Describe(), ExpandedExpressions: rule.Expressions()}
 	resp.Warnings, _ = h.scheduleWarnings(x.Principal, rule, preview, now)
 	if resp.Warnings == nil {
 		resp.Warnings = []string{}
 	}
-	resp.Next, err = nextTicks(rule, preview.Key(), p.spec, after.Time(), p.tickCount, nextTicksSearchTimeout)
+	resp.Next, err = nextTicks(rule, preview.Key(), req.spec, after.Time(), req.tickCount, nextTicksSearchTimeout)
 	if err != nil {
 		return nil, err
 	}
@@ -75,8 +80,8 @@ func (p *previewRequest) extraFields() rest.Fields {
 }
 
 func decodePreviewRequest(raw []byte) (*previewRequest, error) {
-	p := &previewRequest{tickCount: 10}
+	req := &previewRequest{tickCount: 10}
 	var err error
-	p.spec, err = decodeScheduleWithExtraFields(raw, p.extraFields())
-	return p, err
+	req.spec, err = decodeScheduleWithExtraFields(raw, req.extraFields())
+	return req, err
 }

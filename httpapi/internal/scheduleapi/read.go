@@ -79,6 +79,7 @@ func (h *Handler) getSchedule(x *rest.Exchange) (*api.Schedule, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	h.ReportAppliedIndex(x)
 	if err := x.ReserveEncodingMemory(row.Msgsize()); err != nil {
 		return nil, err
@@ -93,14 +94,14 @@ func (h *Handler) getSchedule(x *rest.Exchange) (*api.Schedule, error) {
 var emptyScheduleSize = new(model.Schedule).Msgsize()
 
 func (h *Handler) listSchedules(x *rest.Exchange) (*api.ScheduleList, error) {
-	f := parseScheduleFilter(x.Query)
-	p := x.Query.ParsePage("schedules")
+	filter := parseScheduleFilter(x.Query)
+	page := x.Query.ParsePage("schedules")
 	list := api.ScheduleList{Schedules: []*api.Schedule{}}
 	now, size := h.Machine.Now(), 0
 	isFailing := h.newFailingTest(x)
-	for row := range h.matchingSchedules(x, &f, isFailing, p.After) {
-		if n := len(list.Schedules); n == p.Limit || size >= rest.MaxPageBytes {
-			list.NextCursor = x.LinkNextNamePage(list.Schedules[n-1].Name, p.CursorScope)
+	for row := range h.matchingSchedules(x, &filter, isFailing, page.After) {
+		if n := len(list.Schedules); n == page.Limit || size >= rest.MaxPageBytes {
+			list.NextCursor = x.LinkNextNamePage(list.Schedules[n-1].Name, page.CursorScope)
 			break
 		}
 		list.Schedules = append(list.Schedules, h.scheduleView(x.Principal, row, isFailing, now, false))
@@ -114,7 +115,8 @@ const maxNextTicks = 1000
 
 func (h *Handler) getNextTicks(x *rest.Exchange) (*api.NextTicks, error) {
 	now := h.Machine.Now()
-	n, from := int(x.Query.Integer("n", 10, 1, maxNextTicks)), parseFutureTimestamp(x.Query, "from", now)
+	count, from := int(x.Query.Integer("n", 10, 1, maxNextTicks)), parseFutureTimestamp(x.Query, "from", now)
+
 	row, err := h.Machine.Schedule(x.Key())
 	if err != nil {
 		return nil, err
@@ -123,6 +125,7 @@ func (h *Handler) getNextTicks(x *rest.Exchange) (*api.NextTicks, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	after := max(now, row.TickCursor)
 	if from != 0 {
 		after = from - 1 // include a tick that falls exactly at the "from" time
@@ -131,7 +134,7 @@ func (h *Handler) getNextTicks(x *rest.Exchange) (*api.NextTicks, error) {
 	if row.Paused {
 		after = max(after, row.PausedUntil)
 	}
-	list.Next, err = nextTicks(rule, row.Key(), &row.ScheduleSpec, after.Time(), n, nextTicksSearchTimeout)
+	list.Next, err = nextTicks(rule, row.Key(), &row.ScheduleSpec, after.Time(), count, nextTicksSearchTimeout)
 	if err != nil {
 		return nil, err
 	}
@@ -150,26 +153,29 @@ func parseFutureTimestamp(q *rest.Query, name string, now job.Time) job.Time {
 }
 
 func (h *Handler) listTicks(x *rest.Exchange) (*api.TickList, error) {
-	p := x.Query.ParsePage("ticks/" + x.Name + h.RestoreIndexSuffix()) // the suffix invalidates cursors from before a restore, because a restore can reuse tick sequence numbers
+	// The suffix invalidates cursors from before a restore, because a restore can reuse tick sequence numbers.
+	page := x.Query.ParsePage("ticks/" + x.Name + h.RestoreIndexSuffix())
 	if err := h.FlushForRead(x); err != nil {
 		return nil, err
 	}
 	if _, err := h.Machine.Schedule(x.Key()); err != nil {
 		return nil, err
 	}
-	ticks, err := h.Machine.Query().Ticks(x.Context(), x.Key(), int64(p.AfterID), p.Limit+1)
+	ticks, err := h.Machine.Query().Ticks(x.Context(), x.Key(), int64(page.AfterID), page.Limit+1)
 	if err != nil {
 		return nil, err
 	}
+
 	list := api.TickList{Ticks: []*api.Tick{}}
-	for i, t := range ticks {
-		if i == p.Limit {
-			list.NextCursor = x.LinkNextPage(job.ID(ticks[i-1].Seq), p.CursorScope)
+	for i, tick := range ticks {
+		if i == page.Limit {
+			list.NextCursor = x.LinkNextPage(job.ID(ticks[i-1].Seq), page.CursorScope)
 			break
 		}
-		entry := api.Tick{Tick: *t.Public()}
-		if t.Action == job.TickFired || t.Action == job.TickCaughtUp {
-			entry.Late = max(0, t.At.Sub(t.Planned))
+
+		entry := api.Tick{Tick: *tick.Public()}
+		if tick.Action == job.TickFired || tick.Action == job.TickCaughtUp {
+			entry.Late = max(0, tick.At.Sub(tick.Planned))
 		}
 		list.Ticks = append(list.Ticks, &entry)
 	}

@@ -44,30 +44,33 @@ func (h *Handler) timelineRoutes() []rest.Route {
 }
 
 func (h *Handler) getTimeline(x *rest.Exchange) (*api.ScheduleTimeline, error) {
-	f := parseScheduleFilter(x.Query)
-	p := x.Query.ParsePage("schedule-timeline")
-	limit := min(p.Limit, maxTimelineRows)
+	filter := parseScheduleFilter(x.Query)
+	page := x.Query.ParsePage("schedule-timeline")
+	limit := min(page.Limit, maxTimelineRows)
+
 	var rows []*model.Schedule
-	for row := range h.matchingSchedules(x, &f, h.newFailingTest(x), p.After) {
+	for row := range h.matchingSchedules(x, &filter, h.newFailingTest(x), page.After) {
 		rows = append(rows, row)
 		if len(rows) > limit {
 			break
 		}
 	}
+
 	if err := h.FlushForRead(x); err != nil {
 		return nil, err
 	}
-	t := &api.ScheduleTimeline{Now: h.Machine.Now(), Step: timelineStep, Schedules: []*api.TimelineRow{}}
-	t.Since = record.StartOfStep(t.Now.Add(-timelinePast), timelineStep)
-	t.Until = t.Since.Add(timelinePast + timelineFuture)
+	timeline := &api.ScheduleTimeline{Now: h.Machine.Now(), Step: timelineStep, Schedules: []*api.TimelineRow{}}
+	timeline.Since = record.StartOfStep(timeline.Now.Add(-timelinePast), timelineStep)
+	timeline.Until = timeline.Since.Add(timelinePast + timelineFuture)
 	if len(rows) == 0 {
-		return t, nil
+		return timeline, nil
 	}
+
 	stats, err := h.Machine.Query().History(x.Context(), &query.HistoryQuery{
 		Namespace: x.Namespace,
-		TimeRange: query.TimeRange{Since: t.Since, Until: t.Now + 1},
+		TimeRange: query.TimeRange{Since: timeline.Since, Until: timeline.Now + 1},
 		Step:      timelineStep,
-		Now:       t.Now,
+		Now:       timeline.Now,
 		Schedules: rest.Views(rows, func(s *model.Schedule) string { return s.Name }),
 		GroupBy:   "schedule",
 		Limit:     len(rows),
@@ -76,19 +79,20 @@ func (h *Handler) getTimeline(x *rest.Exchange) (*api.ScheduleTimeline, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	start := time.Now()
 	for i, row := range rows {
 		if i == limit || i > 0 && time.Since(start) > timelineTimeout {
-			t.NextCursor = x.LinkNextNamePage(rows[i-1].Name, p.CursorScope)
+			timeline.NextCursor = x.LinkNextNamePage(rows[i-1].Name, page.CursorScope)
 			break
 		}
 		ticks, err := h.Machine.Query().Ticks(x.Context(), row.Key(), row.LastHistorySeq+1, job.MaxTicksKept)
 		if err != nil {
 			return nil, err
 		}
-		t.Schedules = append(t.Schedules, timelineRow(t, row, ticks, stats))
+		timeline.Schedules = append(timeline.Schedules, timelineRow(timeline, row, ticks, stats))
 	}
-	return t, nil
+	return timeline, nil
 }
 
 // rowBuilder collects the slots of one schedule.
@@ -102,32 +106,38 @@ type rowBuilder struct {
 	incompleteBefore job.Time
 }
 
-// timelineRow returns the row of s. The ticks are its history, newest first.
-func timelineRow(t *api.ScheduleTimeline, s *model.Schedule, ticks []*model.Tick, stats *query.History) *api.TimelineRow {
-	row := &api.TimelineRow{Name: s.Name, Slots: []api.TimelineSlot{}}
-	rule, err := compileCronRule(s)
+// timelineRow returns the row of schedule. The ticks are its history, newest first.
+func timelineRow(timeline *api.ScheduleTimeline, schedule *model.Schedule, ticks []*model.Tick, stats *query.History) *api.TimelineRow {
+	row := &api.TimelineRow{Name: schedule.Name, Slots: []api.TimelineSlot{}}
+	rule, err := compileCronRule(schedule)
 	if err != nil { // the schedule's warnings report the error
-		row.IncompleteBefore = t.Until
+		row.IncompleteBefore = timeline.Until
 		return row
 	}
-	b := &rowBuilder{timeline: t, schedule: s, rule: rule, deadline: time.Now().Add(timelineTimeout)}
+
+	builder := &rowBuilder{
+		timeline: timeline,
+		schedule: schedule,
+		rule:     rule,
+		deadline: time.Now().Add(timelineTimeout),
+	}
 	if n := len(ticks); n > 0 && ticks[n-1].Seq > 1 {
-		b.incompleteBefore = ticks[n-1].At
+		builder.incompleteBefore = ticks[n-1].At
 	}
 	for _, tick := range slices.Backward(ticks) {
-		b.addTick(tick)
+		builder.addTick(tick)
 	}
-	b.addUnrecordedTicks()
-	b.addResults(stats)
-	b.linkResults()
+	builder.addUnrecordedTicks()
+	builder.addResults(stats)
+	builder.linkResults()
 
-	row.NextAt = nextUnpausedTick(s, rule)
-	if b.incompleteBefore > t.Since {
-		row.IncompleteBefore = b.incompleteBefore
+	row.NextAt = nextUnpausedTick(schedule, rule)
+	if builder.incompleteBefore > timeline.Since {
+		row.IncompleteBefore = builder.incompleteBefore
 	}
-	for i, slot := range b.slots[:] {
+	for i, slot := range builder.slots[:] {
 		if slot != (api.TimelineSlot{}) {
-			slot.At = t.Since.Add(job.Duration(i) * timelineStep)
+			slot.At = timeline.Since.Add(job.Duration(i) * timelineStep)
 			row.Slots = append(row.Slots, slot)
 		}
 	}
@@ -162,26 +172,27 @@ func (b *rowBuilder) plannedBetween(after, before job.Time) (times []job.Time) {
 	return times
 }
 
-func (b *rowBuilder) addTick(t *model.Tick) {
-	if id := max(t.Job, t.Run); id != 0 {
-		slot := b.slot(t.Planned)
-		if t.Action == job.TickBackfilled {
-			slot = b.slot(t.At)
+func (b *rowBuilder) addTick(tick *model.Tick) {
+	if id := max(tick.Job, tick.Run); id != 0 {
+		slot := b.slot(tick.Planned)
+		if tick.Action == job.TickBackfilled {
+			slot = b.slot(tick.At)
 		}
-		slot.Started += int64(t.Count)
-		slot.Job = t.Job
-		slot.Run = t.Run
+		slot.Started += int64(tick.Count)
+		slot.Job = tick.Job
+		slot.Run = tick.Run
 		if slices.Contains(b.schedule.OpenJobs, id) {
 			slot.Running++
 		}
 		return
 	}
-	times := []job.Time{t.Planned}
-	if t.Through > t.Planned {
-		times = append(b.plannedBetween(t.Planned, t.Through), t.Planned, t.Through)
+
+	times := []job.Time{tick.Planned}
+	if tick.Through > tick.Planned {
+		times = append(b.plannedBetween(tick.Planned, tick.Through), tick.Planned, tick.Through)
 	}
-	for _, at := range times {
-		switch slot := b.slot(at); t.Action {
+	for _, planned := range times {
+		switch slot := b.slot(planned); tick.Action {
 		case job.TickSkipped, job.TickChanged:
 			slot.Skipped++
 		case job.TickMissed:
@@ -198,13 +209,13 @@ func (b *rowBuilder) addTick(t *model.Tick) {
 // addUnrecordedTicks adds the ticks that have no outcome yet. They include past ticks if the schedule is
 // paused, or if its agent is offline.
 func (b *rowBuilder) addUnrecordedTicks() {
-	s := b.schedule
-	b.slot(s.Queued).Planned++
-	for _, at := range b.plannedBetween(s.TickCursor, b.timeline.Until) {
-		switch slot := b.slot(at); {
-		case s.Paused && (s.PausedUntil == 0 || at <= s.PausedUntil):
+	schedule := b.schedule
+	b.slot(schedule.Queued).Planned++
+	for _, planned := range b.plannedBetween(schedule.TickCursor, b.timeline.Until) {
+		switch slot := b.slot(planned); {
+		case schedule.Paused && (schedule.PausedUntil == 0 || planned <= schedule.PausedUntil):
 			slot.Paused++
-		case b.timeline.Now.Sub(at) > s.Jitter+job.TickGracePeriod:
+		case b.timeline.Now.Sub(planned) > schedule.Jitter+job.TickGracePeriod:
 			slot.Unknown++
 		default:
 			slot.Planned++
@@ -226,6 +237,7 @@ func (b *rowBuilder) addResults(stats *query.History) {
 			slot.Failed++
 		}
 	}
+
 	if truncated {
 		b.addStatistics(stats)
 	}
@@ -239,10 +251,11 @@ func (b *rowBuilder) addStatistics(stats *query.History) {
 	if i < 0 {
 		return
 	}
+
 	for n, point := range stats.Series[i].Points {
-		at := stats.Since.Add(job.Duration(n) * stats.Step)
-		if at.Add(stats.Step) > b.schedule.CreatedAt { // earlier points belong to a deleted schedule
-			slot := b.slot(at)
+		start := stats.Since.Add(job.Duration(n) * stats.Step)
+		if start.Add(stats.Step) > b.schedule.CreatedAt { // earlier points belong to a deleted schedule
+			slot := b.slot(start)
 			slot.Completed += point.Completed
 			slot.Failed += point.Failed + point.Expired
 		}
@@ -257,15 +270,16 @@ func (b *rowBuilder) linkResults() {
 			slot.Run = 0
 		}
 	}
-	o := b.schedule.OutcomesOrZero()
-	results := slices.Clone(o.Recent)
-	if o.LastFailure != nil {
-		results = append(results, *o.LastFailure)
+
+	outcomes := b.schedule.OutcomesOrZero()
+	results := slices.Clone(outcomes.Recent)
+	if outcomes.LastFailure != nil {
+		results = append(results, *outcomes.LastFailure)
 	}
-	for _, r := range slices.Backward(results) {
-		if slot := b.slot(r.FinishedAt); r.Failed() && slot.Failed > 0 || r.Succeeded() && slot.Failed+slot.Running == 0 {
-			slot.Job = r.Job
-			slot.Run = r.Run
+	for _, result := range slices.Backward(results) {
+		if slot := b.slot(result.FinishedAt); result.Failed() && slot.Failed > 0 || result.Succeeded() && slot.Failed+slot.Running == 0 {
+			slot.Job = result.Job
+			slot.Run = result.Run
 		}
 	}
 }

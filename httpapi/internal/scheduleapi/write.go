@@ -89,7 +89,9 @@ func (h *Handler) setSchedule(x *rest.Exchange, buildSpec scheduleSpecBuilder) (
 }
 
 // admitSchedule validates the definition from buildSpec and returns the command that saves it.
-func (h *Handler) admitSchedule(x *rest.Exchange, name string, old *model.Schedule, buildSpec scheduleSpecBuilder) (*command.SetSchedule, error) {
+func (h *Handler) admitSchedule(
+	x *rest.Exchange, name string, old *model.Schedule, buildSpec scheduleSpecBuilder,
+) (*command.SetSchedule, error) {
 	spec, err := buildSpec(old)
 	if err != nil {
 		return nil, err
@@ -97,48 +99,52 @@ func (h *Handler) admitSchedule(x *rest.Exchange, name string, old *model.Schedu
 	if err := checkDialect(spec, old); err != nil {
 		return nil, err
 	}
+
 	if err := h.authorizeStart(x, spec); err != nil {
 		return nil, err
 	}
 	if err := h.authorizeRunAs(x, spec); err != nil {
 		return nil, err
 	}
+
 	run, err := h.admitScheduleTarget(x.Context(), x.Namespace, spec, old)
 	if err != nil {
 		return nil, err
 	}
-	c, err := NewSetScheduleCommand(name, old, spec, h.Machine.Now())
+	cmd, err := NewSetScheduleCommand(name, old, spec, h.Machine.Now())
 	if err != nil {
 		return nil, err
 	}
-	c.QueuedRunSpec = run
-	return c, nil
+	cmd.QueuedRunSpec = run
+	return cmd, nil
 }
 
 // NewSetScheduleCommand returns the command that creates or replaces a schedule. If the schedule is
 // new or its timing has changed, the command sets the next tick to the first planned time after
 // now.
 func NewSetScheduleCommand(name string, old *model.Schedule, spec *model.ScheduleSpec, now job.Time) (*command.SetSchedule, error) {
-	c := &command.SetSchedule{Name: name, Spec: *spec, IntervalAnchor: now - now%job.Time(job.Second)}
+	cmd := &command.SetSchedule{Name: name, Spec: *spec, IntervalAnchor: now - now%job.Time(job.Second)}
 	if old != nil {
-		c.ExpectedRev = old.Rev
-		c.IntervalAnchor = old.IntervalAnchor
+		cmd.ExpectedRev = old.Rev
+		cmd.IntervalAnchor = old.IntervalAnchor
 	}
-	rule, err := compileCronRule(&model.Schedule{Name: name, IntervalAnchor: c.IntervalAnchor, ScheduleSpec: *spec})
+
+	rule, err := compileCronRule(&model.Schedule{Name: name, IntervalAnchor: cmd.IntervalAnchor, ScheduleSpec: *spec})
 	if err != nil {
 		return nil, err
 	}
 	if spec.Template.Type == model.CommandType || spec.Workflow != "" { // a workflow's steps may be commands
-		c.Spec.Template.InitialLease = initialLease(rule, now)
+		cmd.Spec.Template.InitialLease = initialLease(rule, now)
 	}
+
 	if old == nil || !due.SameTickTimes(old.ScheduleSpec.Public(), spec.Public()) {
-		c.TickCursor = now
+		cmd.TickCursor = now
 		if old != nil {
-			c.TickCursor = max(now, old.TickCursor)
+			cmd.TickCursor = max(now, old.TickCursor)
 		}
-		c.NextTickAt = due.NextTick(rule, c.TickCursor)
+		cmd.NextTickAt = due.NextTick(rule, cmd.TickCursor)
 	}
-	return c, nil
+	return cmd, nil
 }
 
 func (h *Handler) deleteSchedule(x *rest.Exchange) error {
