@@ -25,7 +25,9 @@ import (
 const maxAdmittedBytes = 2 << 20
 
 // admitPage admits as many of a page's children as fit into one command and one work budget.
-func (s *Session) admitPage(ctx context.Context, by access.Principal, parent *model.Job, page *wire.StepChildren) (children []command.Child, _ error) {
+func (s *Session) admitPage(
+	ctx context.Context, principal access.Principal, parent *model.Job, page *wire.StepChildren,
+) (children []command.Child, _ error) {
 	if page.Count == 0 {
 		return children, nil
 	}
@@ -34,7 +36,8 @@ func (s *Session) admitPage(ctx context.Context, by access.Principal, parent *mo
 		if i >= min(wire.MaxChildrenPerPage, page.Count-page.Offset) || size > maxAdmittedBytes {
 			break
 		}
-		child, err := s.admitChild(ctx, by, work, parent, page.Kind, raw)
+
+		child, err := s.admitChild(ctx, principal, work, parent, page.Kind, raw)
 		if err == nil && child.Job != nil && page.Kind != job.StepDetach {
 			err = checkAwaitable(&child.Job.Spec)
 		}
@@ -56,47 +59,55 @@ func (s *Session) childError(ctx context.Context, index int, err error) error {
 	if !ok {
 		return err
 	}
-	e := *cause
-	e.Message = fmt.Sprintf("child %d: %s", index, e.Message)
-	if e.Code == access.CodeDenied {
-		s.RecordDenial(ctx, new(*s.client), e.Code)
-		return e.WithHint("an agent submits children as its own identity; %s", e.Advice())
+
+	childErr := *cause
+	childErr.Message = fmt.Sprintf("child %d: %s", index, childErr.Message)
+	if childErr.Code == access.CodeDenied {
+		s.RecordDenial(ctx, new(*s.client), childErr.Code)
+		return childErr.WithHint("an agent submits children as its own identity; %s", childErr.Advice())
 	}
-	return &e
+	return &childErr
 }
 
-func (s *Session) admitChild(ctx context.Context, by access.Principal, work *budget.Budget, parent *model.Job, kind job.StepKind, raw []byte) (c command.Child, _ error) {
+// admitChild admits a job, or a run if raw is not a valid job and names a workflow.
+func (s *Session) admitChild(
+	ctx context.Context, principal access.Principal, work *budget.Budget, parent *model.Job, kind job.StepKind, raw []byte,
+) (child command.Child, _ error) {
 	sub, err := submission.Decode(rest.FieldPath{}, raw)
 	if err != nil {
 		var run struct{ Workflow string }
 		if json.Unmarshal(raw, &run) == nil && run.Workflow != "" {
-			c.Run, err = s.admitRun(ctx, by, work, parent, raw)
+			child.Run, err = s.admitRun(ctx, principal, work, parent, raw)
 		}
-		return c, err
+		return child, err
 	}
-	t := sub.Template()
+
+	template := sub.Template()
 	// A detached job has no parent, so a lookup by an inherited ID would mistake it for the job that started it.
 	if kind != job.StepDetach {
-		t.CorrelationID = cmp.Or(t.CorrelationID, parent.CorrelationID)
+		template.CorrelationID = cmp.Or(template.CorrelationID, parent.CorrelationID)
 	}
-	if t.OmittedFields&model.FieldPriority != 0 {
-		t.Priority = parent.Priority // the field stays omitted, so a default of the job type overrides it
+	if template.OmittedFields&model.FieldPriority != 0 {
+		template.Priority = parent.Priority // the field stays omitted, so a default of the job type overrides it
 	}
-	submit, rejection := s.Admitter.WithBudget(work).AdmitJob(by, s.namespace, &t, s.Machine.Now())
+
+	submit, rejection := s.Admitter.WithBudget(work).AdmitJob(principal, s.namespace, &template, s.Machine.Now())
 	if rejection != nil {
-		return c, submission.RejectionError(rest.FieldPath{}, rejection)
+		return child, submission.RejectionError(rest.FieldPath{}, rejection)
 	}
-	submit.Spec.Traceparent = cmp.Or(t.Traceparent, s.Tracer.ChildTraceparent(parent))
-	if t.IdempotencyKey != "" {
+	submit.Spec.Traceparent = cmp.Or(template.Traceparent, s.Tracer.ChildTraceparent(parent))
+	if template.IdempotencyKey != "" {
 		submit.BodyHash = sub.IdempotencyHash()
 	}
-	if t.Batch != 0 {
+	if template.Batch != 0 {
 		submit.CallerAttempt = &command.AttemptRef{Job: parent.ID, Fence: parent.Fence}
 	}
 	return command.Child{Job: submit}, nil
 }
 
-func (s *Session) admitRun(ctx context.Context, by access.Principal, work *budget.Budget, parent *model.Job, body rest.RawJSON) (*model.RunSpec, error) {
+func (s *Session) admitRun(
+	ctx context.Context, principal access.Principal, work *budget.Budget, parent *model.Job, body rest.RawJSON,
+) (*model.RunSpec, error) {
 	var run model.RunSpec
 	fields := rest.Fields{
 		rest.NameField("workflow", &run.Workflow),
@@ -107,16 +118,19 @@ func (s *Session) admitRun(ctx context.Context, by access.Principal, work *budge
 	if err := body.Decode(fields); err != nil {
 		return nil, err
 	}
-	if err := by.Check(access.Submit, access.Target{Namespace: s.namespace, Workflow: run.Workflow}); err != nil {
+
+	if err := principal.Check(access.Submit, access.Target{Namespace: s.namespace, Workflow: run.Workflow}); err != nil {
 		return nil, err
 	}
 	spec, err := s.Definitions.NewRunSpecWithin(ctx, s.namespace, run.Workflow, run.Version, run.Input, work)
 	if err != nil {
 		return nil, runapi.InputError(rest.FieldPath{}, err)
 	}
+
 	if err := s.checkNotStaleRollout(ctx, parent, spec); err != nil {
 		return nil, err
 	}
+
 	spec.Traceparent = s.Tracer.ChildTraceparent(parent)
 	if traceparent.Parse(run.Traceparent).IsValid() {
 		spec.Traceparent = run.Traceparent
@@ -134,34 +148,37 @@ func (s *Session) checkNotStaleRollout(ctx context.Context, parent *model.Job, r
 	if uint64(root) > s.Machine.Settings().RestoreIndex {
 		return nil
 	}
+
 	mayRollOut, err := s.Definitions.MayRollOut(ctx, model.KeyOf(s.namespace, run.Workflow), run.Version)
 	if err != nil || !mayRollOut {
 		return err
 	}
-	return job.Errorf(job.Invalid, "invalid_child", "job %d is from before a restore or recovery, so the rollout in workflow %s could replace a newer release", root, run.Workflow).
+	return job.Errorf(job.Invalid, "invalid_child",
+		"job %d is from before a restore or recovery, so the rollout in workflow %s could replace a newer release",
+		root, run.Workflow).
 		WithHint("submit a new job")
 }
 
 // checkAwaitable rejects the options with which a child could be merged into another job, or could wait
 // for its own parent.
-func checkAwaitable(s *model.Spec) error {
+func checkAwaitable(spec *model.Spec) error {
 	var field string
 	switch {
-	case s.Unique != nil:
+	case spec.Unique != nil:
 		field = "unique"
-	case s.Debounce != nil:
+	case spec.Debounce != nil:
 		field = "debounce"
-	case s.Collect != nil:
+	case spec.Collect != nil:
 		field = "collect"
-	case s.IdempotencyKey != "":
+	case spec.IdempotencyKey != "":
 		field = "idempotency_key"
-	case s.DependsOn != nil:
+	case spec.DependsOn != nil:
 		field = "depends_on"
-	case s.Batch != 0:
+	case spec.Batch != 0:
 		field = "batch"
 	default:
 		return nil
 	}
-	return job.Errorf(job.Invalid, "invalid_child", "%s has the option %s, which only a detached job can have", s.Type, field).
+	return job.Errorf(job.Invalid, "invalid_child", "%s has the option %s, which only a detached job can have", spec.Type, field).
 		WithHint("remove the option, because a step already creates each child once, or start the job with detach")
 }

@@ -13,7 +13,7 @@ import (
 
 // allowCleanup rejects the jobs whose replacement would not wait for their cleanup, which could then remove
 // what the replacement has created.
-func (s *Session) allowCleanup(ctx context.Context, j *model.Job, m *wire.Step) error {
+func (s *Session) allowCleanup(ctx context.Context, j *model.Job, req *wire.Step) error {
 	if cancelsOldest(j) {
 		return errReplacedEarly("when_full: cancel_oldest", "let the newer job wait instead")
 	}
@@ -22,7 +22,11 @@ func (s *Session) allowCleanup(ctx context.Context, j *model.Job, m *wire.Step) 
 	if isGone := e != nil && e.Kind == job.NotFound; err != nil && !isGone { // nothing can replace a deleted ancestor
 		return err
 	}
-	return s.commit(ctx, &command.AllowCleanup{Job: m.Job, Fence: m.Fence, Timeout: job.Duration(m.CleanupMillis)})
+	return s.commit(ctx, &command.AllowCleanup{
+		Job:     req.Job,
+		Fence:   req.Fence,
+		Timeout: job.Duration(req.CleanupMillis),
+	})
 }
 
 // checkAncestors checks the job or run that started a job or run, and everything above it. A cancelled run waits for
@@ -42,31 +46,32 @@ func (s *Session) checkAncestors(ctx context.Context, parent *job.Parent, step *
 		}
 		return s.checkAncestors(ctx, j.Parent, j.RunStep, true)
 	case step != nil:
-		r, err := s.Machine.WorkflowRun(ctx, step.Run)
+		run, err := s.Machine.WorkflowRun(ctx, step.Run)
 		if err != nil {
 			return err
 		}
 		if endsEarly {
-			if err := s.checkRun(ctx, r); err != nil {
+			if err := s.checkRun(ctx, run); err != nil {
 				return err
 			}
 		}
-		return s.checkAncestors(ctx, r.ParentJob, r.Parent, endsEarly)
+		return s.checkAncestors(ctx, run.ParentJob, run.Parent, endsEarly)
 	}
 	return nil
 }
 
-func (s *Session) checkRun(ctx context.Context, r *model.Run) error {
-	if r.ConcurrencyKey != "" {
-		def, err := s.Definitions.ForRun(ctx, r)
+func (s *Session) checkRun(ctx context.Context, run *model.Run) error {
+	if run.ConcurrencyKey != "" {
+		def, err := s.Definitions.ForRun(ctx, run)
 		if err != nil {
 			return err
 		}
 		if def.Concurrency != nil && def.Concurrency.WhenFull == job.CancelOldest {
-			return errReplacedEarly("when_full: cancel_oldest of workflow "+r.Workflow, "clean up in the step's own job instead of its child, or let the newer run wait")
+			return errReplacedEarly("when_full: cancel_oldest of workflow "+run.Workflow,
+				"clean up in the step's own job instead of its child, or let the newer run wait")
 		}
 	}
-	return s.checkSchedule(r.Namespace, r.Schedule)
+	return s.checkSchedule(run.Namespace, run.Schedule)
 }
 
 func (s *Session) checkSchedule(namespace, name string) error {
@@ -85,6 +90,7 @@ func cancelsOldest(j *model.Job) bool {
 }
 
 func errReplacedEarly(policy, fix string) error {
-	return job.Errorf(job.Invalid, "cleanup_not_allowed", "the job cannot allow cleanup, because %s could start a replacement before the cleanup ends", policy).
+	return job.Errorf(job.Invalid, "cleanup_not_allowed",
+		"the job cannot allow cleanup, because %s could start a replacement before the cleanup ends", policy).
 		WithHint("%s", fix)
 }

@@ -10,15 +10,16 @@ import (
 )
 
 // read returns a page of the job's steps, or of the outcomes of a map.
-func (s *Session) read(ctx context.Context, m *wire.Step, ack *wire.StepAck) error {
-	ack.Page = &wire.StepPage{Offset: m.Read.Offset}
+func (s *Session) read(ctx context.Context, req *wire.Step, ack *wire.StepAck) error {
+	ack.Page = &wire.StepPage{Offset: req.Read.Offset}
+
 	var step *job.Step
 	var readErr error
-	j, err := s.loadWhen(ctx, m, func(j *model.Job) bool {
-		if m.Name == "" {
-			return j.Steps.FinishedCount() > m.Read.Offset
+	j, err := s.loadWhen(ctx, req, func(j *model.Job) bool {
+		if req.Name == "" {
+			return j.Steps.FinishedCount() > req.Read.Offset
 		}
-		step, readErr = s.Machine.Query().JobStep(ctx, j, m.Name)
+		step, readErr = s.Machine.Query().JobStep(ctx, j, req.Name)
 		return readErr != nil || step != nil && step.Number > 0
 	})
 	if err := cmp.Or(err, readErr); err != nil {
@@ -35,6 +36,7 @@ func (s *Session) fillPage(ctx context.Context, j *model.Job, step *job.Step, pa
 	case <-ctx.Done():
 		return ctx.Err()
 	}
+
 	if step == nil {
 		steps, err := s.Machine.Query().JobSteps(ctx, j, page.Offset, maxPageEntries)
 		for i := range steps {
@@ -42,18 +44,20 @@ func (s *Session) fillPage(ctx context.Context, j *model.Job, step *job.Step, pa
 		}
 		return err
 	}
+
 	if step.Kind != job.StepMap || step.Children.Completed+step.Children.Failed < step.Children.Count {
 		return job.Errorf(job.Invalid, "invalid_step", "step %q is not a map whose children have all finished", step.Name)
 	}
+
 	limit := min(maxPageEntries, max(0, step.Children.Count-page.Offset))
 	children, err := s.Machine.Query().JobChildren(ctx, j.ID, step.Name, page.Offset, limit)
-	for _, c := range children {
+	for _, child := range children {
 		page.Outcomes = append(page.Outcomes, wire.CompletedStep{
-			Child:  c.ID,
-			Index:  c.Index,
-			Result: c.Result,
-			Binary: c.Binary,
-			Error:  wire.FailureOf(c.Error),
+			Child:  child.ID,
+			Index:  child.Index,
+			Result: child.Result,
+			Binary: child.Binary,
+			Error:  wire.FailureOf(child.Error),
 		})
 	}
 	return err

@@ -53,31 +53,34 @@ func (h *Handler) NewSession(x *rest.Exchange) *Session {
 
 // Serve answers a valid request of an attempt that the agent holds. It returns nil if the agent should
 // send the request again.
-func (s *Session) Serve(ctx context.Context, m *wire.Step) *wire.StepAck {
-	if s.Machine.WaitApplied(ctx, uint64(m.Fence)) != nil {
+func (s *Session) Serve(ctx context.Context, req *wire.Step) *wire.StepAck {
+	if s.Machine.WaitApplied(ctx, uint64(req.Fence)) != nil {
 		return nil
 	}
-	ack := m.Ack()
-	if s.predatesRestore(m) {
+
+	ack := req.Ack()
+	if s.predatesRestore(req) {
 		ack.Replay = true
 		return ack
 	}
-	err := s.serve(ctx, m, ack)
+
+	err := s.serve(ctx, req, ack)
 	if err == nil {
 		return ack
 	}
+
 	problem, ok := errors.AsType[*job.Error](err)
 	if !ok || errors.Is(err, job.ErrStaleFence) {
 		return nil
 	}
 	switch problem.Kind {
 	case job.Overloaded: // the job is suspended, and tries again later
-		if m.Children == nil {
+		if req.Children == nil {
 			return nil
 		}
 		ack.Pending = true
 	case job.Invalid, job.TooLarge, job.Forbidden, job.NotFound, job.Conflict, job.IdempotencyMismatch:
-		ack = m.Ack()
+		ack = req.Ack()
 		ack.Reject(problem)
 	default:
 		return nil
@@ -85,34 +88,35 @@ func (s *Session) Serve(ctx context.Context, m *wire.Step) *wire.StepAck {
 	return ack
 }
 
-func (s *Session) serve(ctx context.Context, m *wire.Step, ack *wire.StepAck) error {
-	j, err := s.load(ctx, m)
+func (s *Session) serve(ctx context.Context, req *wire.Step, ack *wire.StepAck) error {
+	j, err := s.load(ctx, req)
 	if err != nil {
 		return err
 	}
+
 	ack.CancelRequested = j.CancellationUndelivered()
 	switch {
-	case m.Read != nil:
-		return s.read(ctx, m, ack)
-	case m.Poll != nil:
-		return s.poll(ctx, m, ack)
-	case m.Continue != nil:
-		return s.continueJob(ctx, j, m)
-	case m.CleanupMillis > 0:
-		return s.allowCleanup(ctx, j, m)
-	case m.Children != nil:
-		return s.startChildren(ctx, j, m, ack)
+	case req.Read != nil:
+		return s.read(ctx, req, ack)
+	case req.Poll != nil:
+		return s.poll(ctx, req, ack)
+	case req.Continue != nil:
+		return s.continueJob(ctx, j, req)
+	case req.CleanupMillis > 0:
+		return s.allowCleanup(ctx, j, req)
+	case req.Children != nil:
+		return s.startChildren(ctx, j, req, ack)
 	}
-	return s.startWait(ctx, j, m, ack)
+	return s.startWait(ctx, j, req, ack)
 }
 
-// load returns the job of m, if the attempt is still current.
-func (s *Session) load(ctx context.Context, m *wire.Step) (*model.Job, error) {
-	j, err := s.Machine.Job(ctx, m.Job)
+// load returns the job of req, if the attempt is still current.
+func (s *Session) load(ctx context.Context, req *wire.Step) (*model.Job, error) {
+	j, err := s.Machine.Job(ctx, req.Job)
 	if err != nil {
 		return nil, err
 	}
-	if j.Namespace != s.namespace || j.Fence != m.Fence || !j.State.Active() || s.predatesRestore(m) {
+	if j.Namespace != s.namespace || j.Fence != req.Fence || !j.State.Active() || s.predatesRestore(req) {
 		return nil, job.ErrStaleFence
 	}
 	return j, nil
@@ -120,10 +124,10 @@ func (s *Session) load(ctx context.Context, m *wire.Step) (*model.Job, error) {
 
 // loadWhen is like load, but waits until the job is ready. The leader can report an outcome to the agent
 // before this node has applied it.
-func (s *Session) loadWhen(ctx context.Context, m *wire.Step, isReady func(*model.Job) bool) (*model.Job, error) {
+func (s *Session) loadWhen(ctx context.Context, req *wire.Step, isReady func(*model.Job) bool) (*model.Job, error) {
 	for {
 		applied, _ := s.Machine.AppliedPosition()
-		j, err := s.load(ctx, m)
+		j, err := s.load(ctx, req)
 		if err != nil || isReady(j) {
 			return j, err
 		}
@@ -135,8 +139,8 @@ func (s *Session) loadWhen(ctx context.Context, m *wire.Step, isReady func(*mode
 
 // predatesRestore reports whether the attempt may have seen steps that the cluster no longer has. It then
 // gets no outcomes, so that the next attempt replays the job from the restored state.
-func (s *Session) predatesRestore(m *wire.Step) bool {
-	return uint64(m.Fence) < s.Machine.Settings().EffectiveSettings().RestoreIndex
+func (s *Session) predatesRestore(req *wire.Step) bool {
+	return uint64(req.Fence) < s.Machine.Settings().EffectiveSettings().RestoreIndex
 }
 
 // reportOutcome puts the outcome of the step into ack, if the step has one.
@@ -150,8 +154,8 @@ func (s *Session) reportOutcome(ctx context.Context, j *model.Job, ack *wire.Ste
 
 // continueJob admits the new payload like an edit. Unlike an edit, it may differ in the fields from which
 // the job's keys were computed, because the job keeps those keys.
-func (s *Session) continueJob(ctx context.Context, j *model.Job, m *wire.Step) error {
-	next := model.Continuation{Payload: m.Continue.Payload, PayloadBytes: m.Continue.PayloadBytes}
+func (s *Session) continueJob(ctx context.Context, j *model.Job, req *wire.Step) error {
+	next := model.Continuation{Payload: req.Continue.Payload, PayloadBytes: req.Continue.PayloadBytes}
 	if next.SetsPayload() {
 		keyless := *j
 		keyless.MutableSpec().Unique = nil
@@ -161,24 +165,26 @@ func (s *Session) continueJob(ctx context.Context, j *model.Job, m *wire.Step) e
 			return err
 		}
 	}
+
 	return s.commitAs(ctx, access.Resolve(s.Machine, s.identity), &command.ContinueJob{
-		Job:   m.Job,
-		Fence: m.Fence,
+		Job:   req.Job,
+		Fence: req.Fence,
 		Next:  next,
 	})
 }
 
 // commitAs commits a command that needs the permissions of the agent's identity.
-func (s *Session) commitAs(ctx context.Context, by access.Principal, c command.Command) error {
+func (s *Session) commitAs(ctx context.Context, principal access.Principal, cmd command.Command) error {
 	item := command.Item{
 		Namespace: s.namespace,
 		Actor:     s.identity,
-		Command:   c,
+		Command:   cmd,
 		Audit:     &model.AuditEntry{Identity: s.client.Identity, TokenID: s.client.TokenID, Address: s.client.Address},
 	}
 	if s.tokenID != "" {
-		item.Credential = access.Credential(s.tokenID, by)
+		item.Credential = access.Credential(s.tokenID, principal)
 	}
+
 	if err := s.CheckRelatedJobsSize(item); err != nil {
 		return err
 	}
@@ -186,8 +192,8 @@ func (s *Session) commitAs(ctx context.Context, by access.Principal, c command.C
 }
 
 // commit commits a command that any holder of the attempt may send.
-func (s *Session) commit(ctx context.Context, c command.Command) error {
-	return s.commitItem(ctx, command.Item{Namespace: s.namespace, Command: c})
+func (s *Session) commit(ctx context.Context, cmd command.Command) error {
+	return s.commitItem(ctx, command.Item{Namespace: s.namespace, Command: cmd})
 }
 
 // commitItem returns when this node has applied the item.

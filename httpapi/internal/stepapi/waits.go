@@ -14,24 +14,25 @@ func waitOf(w wire.StepWait) command.Wait {
 }
 
 // startWait registers a sleep or wait, unless it is already stored, and reports its state.
-func (s *Session) startWait(ctx context.Context, j *model.Job, m *wire.Step, ack *wire.StepAck) (err error) {
-	if w, ok := model.FindWait(j.Steps, m.Name); !ok || w.Retry != nil || w.Signal != m.Wait.Signal {
+func (s *Session) startWait(ctx context.Context, j *model.Job, req *wire.Step, ack *wire.StepAck) (err error) {
+	if w, ok := model.FindWait(j.Steps, req.Name); !ok || w.Retry != nil || w.Signal != req.Wait.Signal {
 		if err := s.commit(ctx, &command.StartWait{
-			Job:   m.Job,
-			Fence: m.Fence,
-			Name:  m.Name,
-			After: m.After,
-			Wait:  waitOf(*m.Wait),
+			Job:   req.Job,
+			Fence: req.Fence,
+			Name:  req.Name,
+			After: req.After,
+			Wait:  waitOf(*req.Wait),
 		}); err != nil {
 			return err
 		}
-		j, err = s.load(ctx, m)
+		j, err = s.load(ctx, req)
 		if err != nil {
 			return err
 		}
 	}
-	if w, ok := model.FindWait(j.Steps, m.Name); ok {
-		ack.ReportPending(w.Until, s.Machine.Now())
+
+	if wait, ok := model.FindWait(j.Steps, req.Name); ok {
+		ack.ReportPending(wait.Until, s.Machine.Now())
 		return nil
 	}
 	return s.reportOutcome(ctx, j, ack)
@@ -39,9 +40,9 @@ func (s *Session) startWait(ctx context.Context, j *model.Job, m *wire.Step, ack
 
 // poll returns the outcomes that the agent does not have. It first ends the waits that
 // are due. Only that writes to the log.
-func (s *Session) poll(ctx context.Context, m *wire.Step, ack *wire.StepAck) error {
-	p := m.Poll
-	j, err := s.loadWhen(ctx, m, func(j *model.Job) bool { return j.Steps.FinishedCount() >= p.Seen })
+func (s *Session) poll(ctx context.Context, req *wire.Step, ack *wire.StepAck) error {
+	poll := req.Poll
+	j, err := s.loadWhen(ctx, req, func(j *model.Job) bool { return j.Steps.FinishedCount() >= poll.Seen })
 	if err != nil {
 		return err
 	}
@@ -50,25 +51,27 @@ func (s *Session) poll(ctx context.Context, m *wire.Step, ack *wire.StepAck) err
 			return err
 		}
 	}
-	cancels := p.Cancel && j.CancellationUndelivered() && j.Steps.FinishedCount() == p.Seen
-	if cancels || len(model.DueWaits(j.Steps, p.Waits, s.Machine.Now())) > 0 {
+
+	cancels := poll.Cancel && j.CancellationUndelivered() && j.Steps.FinishedCount() == poll.Seen
+	if cancels || len(model.DueWaits(j.Steps, poll.Waits, s.Machine.Now())) > 0 {
 		if err := s.commit(ctx, &command.EndWaits{
-			Job:    m.Job,
-			Fence:  m.Fence,
-			Seen:   p.Seen,
-			Waits:  p.Waits,
-			Cancel: p.Cancel,
+			Job:    req.Job,
+			Fence:  req.Fence,
+			Seen:   poll.Seen,
+			Waits:  poll.Waits,
+			Cancel: poll.Cancel,
 		}); err != nil {
 			return err
 		}
-		j, err = s.load(ctx, m)
+		j, err = s.load(ctx, req)
 		if err != nil {
 			return err
 		}
 	}
+
 	ack.CancelRequested = j.CancellationUndelivered()
-	ack.Page = &wire.StepPage{Offset: p.Seen}
-	if j.Steps.FinishedCount() == p.Seen {
+	ack.Page = &wire.StepPage{Offset: poll.Seen}
+	if j.Steps.FinishedCount() == poll.Seen {
 		return nil
 	}
 	return s.fillPage(ctx, j, nil, ack.Page)
