@@ -10,23 +10,23 @@ import (
 
 // RejectionError converts an admission rejection to an API error. The argument p is the location of
 // the rejected job in the request body.
-func RejectionError(p rest.FieldPath, r *admission.Rejection) error {
-	if r == nil {
+func RejectionError(p rest.FieldPath, rejection *admission.Rejection) error {
+	if rejection == nil {
 		return nil
 	}
-	if r.Denied != nil {
-		return r.Denied
+	if rejection.Denied != nil {
+		return rejection.Denied
 	}
-	return rest.InvalidFields(r.Code, rest.PrefixFieldErrorPointers(p, r.Fields))
+	return rest.InvalidFields(rejection.Code, rest.PrefixFieldErrorPointers(p, rejection.Fields))
 }
 
 // AdmitEdit validates an edit of the stored job j and converts a rejection to an API error.
 func AdmitEdit(edit *admission.EditAdmitter, j *model.Job) error {
-	r := edit.Admit(j)
-	if r == nil {
+	rejection := edit.Admit(j)
+	if rejection == nil {
 		return nil
 	}
-	e := rest.InvalidFields(r.Code, r.Fields)
-	e.Cause.Message += fmt.Sprintf(" (job %d, type %s)", j.ID, j.Type)
-	return e
+	err := rest.InvalidFields(rejection.Code, rejection.Fields)
+	err.Cause.Message += fmt.Sprintf(" (job %d, type %s)", j.ID, j.Type)
+	return err
 }

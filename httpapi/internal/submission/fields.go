@@ -32,21 +32,33 @@ type submissionField struct {
 // submissionFields is derived from the struct tags of api.Submission.
 var submissionFields = func() (fields []submissionField) {
 	typeDefaults := map[string]model.FieldSet{
-		"queue": model.FieldQueue, "priority": model.FieldPriority, "max_attempts": model.FieldMaxAttempts, "retry": model.FieldRetry,
-		"timeout": model.FieldTimeout, "lease": model.FieldLease, "tags": model.FieldTags, "concurrency": model.FieldConcurrency,
-		"rate": model.FieldRate, "fairness_key": model.FieldFairness, "fairness_key_from": model.FieldFairness,
-		"requires": model.FieldRequires, "placement": model.FieldPlacement, "on_failure": model.FieldOnFailure,
+		"queue":             model.FieldQueue,
+		"priority":          model.FieldPriority,
+		"max_attempts":      model.FieldMaxAttempts,
+		"retry":             model.FieldRetry,
+		"timeout":           model.FieldTimeout,
+		"lease":             model.FieldLease,
+		"tags":              model.FieldTags,
+		"concurrency":       model.FieldConcurrency,
+		"rate":              model.FieldRate,
+		"fairness_key":      model.FieldFairness,
+		"fairness_key_from": model.FieldFairness,
+		"requires":          model.FieldRequires,
+		"placement":         model.FieldPlacement,
+		"on_failure":        model.FieldOnFailure,
 	}
-	for _, f := range api.SubmissionFields() {
+
+	for _, public := range api.SubmissionFields() {
 		field := submissionField{
-			SubmissionField: f,
-			typeDefaultBit:  typeDefaults[f.Name],
-			destinationIn:   newFieldAccessor(f.Name),
+			SubmissionField: public,
+			typeDefaultBit:  typeDefaults[public.Name],
+			destinationIn:   newFieldAccessor(public.Name),
 		}
-		tag := f.Field.Tag
+
+		tag := public.Field.Tag
 		field.minValue, _ = strconv.ParseInt(tag.Get("minimum"), 10, 64) // zero if the field has no "minimum" tag
 		field.maxValueOrLength, _ = strconv.ParseInt(cmp.Or(tag.Get("maximum"), tag.Get("maxItems"), tag.Get("maxLength")), 10, 64)
-		if _, ok := field.destinationIn(new(Submission)).(*job.Duration); ok && f.Name != "delay" {
+		if _, ok := field.destinationIn(new(Submission)).(*job.Duration); ok && public.Name != "delay" {
 			field.minValue = 1
 		}
 		fields = append(fields, field)
@@ -66,6 +78,7 @@ func newFieldAccessor(name string) func(*Submission) any {
 	case "fairness_key_from":
 		return func(s *Submission) any { return &s.fairnessKeyFrom }
 	}
+
 	for f := range reflect.TypeFor[model.Spec]().Fields() {
 		if jsonName, _, _ := strings.Cut(f.Tag.Get("json"), ","); jsonName == name {
 			return func(s *Submission) any { return reflect.ValueOf(&s.Spec).Elem().Field(f.Index[0]).Addr().Interface() }

@@ -29,11 +29,19 @@ func uniquePolicyFields(u *model.Unique) rest.Fields {
 }
 
 func debouncePolicyFields(b *job.Debounce) rest.Fields {
-	return rest.Fields{rest.StringField("key", &b.Key), rest.DurationField("wait", &b.Wait), rest.DurationField("max_wait", &b.MaxWait)}
+	return rest.Fields{
+		rest.StringField("key", &b.Key),
+		rest.DurationField("wait", &b.Wait),
+		rest.DurationField("max_wait", &b.MaxWait),
+	}
 }
 
 func collectPolicyFields(c *job.Collect) rest.Fields {
-	return rest.Fields{rest.StringField("key", &c.Key), rest.IntField("max", &c.Max, 2, job.MaxCollectedPayloads), rest.DurationField("wait", &c.Wait)}
+	return rest.Fields{
+		rest.StringField("key", &c.Key),
+		rest.IntField("max", &c.Max, 2, job.MaxCollectedPayloads),
+		rest.DurationField("wait", &c.Wait),
+	}
 }
 
 func dependsOnFields(o *job.DependsOn) rest.Fields {

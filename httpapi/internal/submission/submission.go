@@ -53,19 +53,19 @@ func (s *Submission) Decode(p rest.FieldPath, raw []byte) error {
 	*s = Submission{}
 	s.Spec.Priority = job.DefaultPriority
 
-	payload := 0
+	payloadBytes := 0
 	parent := p.String()
-	d.ForEachFieldIndex(p, raw, FieldNames, func(n int, value []byte) {
-		s.presentFieldMask |= 1 << n
-		f := &submissionFields[n]
-		switch to := f.destinationIn(s).(type) {
+	d.ForEachFieldIndex(p, raw, FieldNames, func(i int, value []byte) {
+		s.presentFieldMask |= 1 << i
+		field := &submissionFields[i]
+		switch to := field.destinationIn(s).(type) {
 		case *job.JSON:
-			payload = len(value)
-			if payload <= job.MaxPayloadBytes { // a larger payload is rejected below, so don't copy it
+			payloadBytes = len(value)
+			if payloadBytes <= job.MaxPayloadBytes { // a larger payload is rejected below, so don't copy it
 				*to = append(job.JSON(nil), value...)
 			}
 		default:
-			f.decode(&d, rest.FieldAt(parent, f.Name), value, to)
+			field.decode(&d, rest.FieldAt(parent, field.Name), value, to)
 		}
 	})
 
@@ -75,8 +75,8 @@ func (s *Submission) Decode(p rest.FieldPath, raw []byte) error {
 		s.Spec.Retry.Initial = job.DefaultRetry.Initial
 	}
 
-	if n := max(payload, len(s.Spec.PayloadBytes)); n > job.MaxPayloadBytes {
-		return rest.PayloadTooLarge(rest.FieldAt(parent, "payload").String(), n)
+	if size := max(payloadBytes, len(s.Spec.PayloadBytes)); size > job.MaxPayloadBytes {
+		return rest.PayloadTooLarge(rest.FieldAt(parent, "payload").String(), size)
 	}
 	if s.presentFieldMask&runAtAndDelayMask == runAtAndDelayMask {
 		d.AddErrorf("invalid_value", rest.FieldAt(parent, "delay"), "cannot be combined with run_at; specify only one of them")
@@ -130,18 +130,18 @@ func (s *Submission) IdempotencyHash() []byte {
 
 	var inputBuf [2048]byte // avoids an allocation for a small submission
 	spec.Payload = jsonscan.Canonical(spec.Payload)
-	b := append(strconv.AppendInt(inputBuf[:0], int64(s.delay), 10), ' ')
-	b = append(strconv.AppendInt(b, int64(s.expiresIn), 10), ' ')
+	input := append(strconv.AppendInt(inputBuf[:0], int64(s.delay), 10), ' ')
+	input = append(strconv.AppendInt(input, int64(s.expiresIn), 10), ' ')
 	if s.fairnessKeyFrom != "" {
-		b = append(strconv.AppendQuote(b, s.fairnessKeyFrom), ' ')
+		input = append(strconv.AppendQuote(input, s.fairnessKeyFrom), ' ')
 	}
 
 	// Equal Specs have equal hashes. A Spec contains no maps, so its encoding is deterministic.
-	b, err := spec.MarshalMsg(b)
+	input, err := spec.MarshalMsg(input)
 	if err != nil {
 		// Unreachable: encoding a Spec cannot fail. This placeholder never equals a real hash.
 		return []byte{0}
 	}
-	sum := sha256.Sum256(b)
+	sum := sha256.Sum256(input)
 	return sum[:]
 }

@@ -22,15 +22,16 @@ func DecodeStepTemplate(raw []byte) (*model.Template, []job.FieldError) {
 	if err := rest.CheckJSON("the step", raw); err != nil {
 		return nil, fieldErrorsOf(err)
 	}
-	t, err := DecodeTemplate(rest.FieldPath{}, raw)
+	template, err := DecodeTemplate(rest.FieldPath{}, raw)
 	if err != nil {
 		return nil, fieldErrorsOf(err)
 	}
-	model.NormalizeSpec(&t.Spec)
-	if fieldErrs := model.ValidateStepSpec(&t.Spec); len(fieldErrs) > 0 {
+
+	model.NormalizeSpec(&template.Spec)
+	if fieldErrs := model.ValidateStepSpec(&template.Spec); len(fieldErrs) > 0 {
 		return nil, fieldErrs
 	}
-	return &t, nil
+	return &template, nil
 }
 
 // fieldErrorsOf returns the field errors in err. If there are none, it returns one error with the

@@ -27,15 +27,16 @@ func DecodeTypeDefaults(d *rest.Decoder, p rest.FieldPath, raw []byte) *job.Defa
 	var named model.FieldSet
 	parent := p.String()
 	d.ForEachFieldIndex(p, raw, TypeDefaultFieldNames, func(n int, value []byte) {
-		f := typeDefaultFields[n]
-		named |= f.typeDefaultBit
-		f.decode(d, rest.FieldAt(parent, f.Name), value, f.destinationIn(&s))
+		field := typeDefaultFields[n]
+		named |= field.typeDefaultBit
+		field.decode(d, rest.FieldAt(parent, field.Name), value, field.destinationIn(&s))
 	})
-	out := model.DefaultsOf(&s.Spec, named)
-	if out != nil {
-		out.FairnessKeyFrom = s.fairnessKeyFrom
+
+	defaults := model.DefaultsOf(&s.Spec, named)
+	if defaults != nil {
+		defaults.FairnessKeyFrom = s.fairnessKeyFrom
 	}
-	return out
+	return defaults
 }
 
 // DefaultFieldsWhere returns the fields that can have a default and whose JSON name satisfies the condition.
@@ -58,6 +59,7 @@ func PatchRemovingInheritedFields(fields model.FieldSet) []byte {
 	if fields == 0 {
 		return []byte("{}")
 	}
+
 	patch := []byte(`{"template":{`)
 	for _, f := range typeDefaultFields {
 		if f.typeDefaultBit&fields != 0 {
