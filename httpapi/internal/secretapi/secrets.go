@@ -125,23 +125,25 @@ func (h *Handler) putSecret(x *rest.Exchange, body rest.Body[api.SecretRequest])
 	if problem := job.ValidateSecretValue(value); problem != "" {
 		return nil, rest.BadRequest("invalid_value", "value is a required string that %s", problem)
 	}
-	e, err := h.Keys.Encrypter()
+
+	encrypter, err := h.Keys.Encrypter()
 	if err != nil {
 		return nil, err
 	}
-	x.ReplaceBodyDigest(e.Digest(value))
-	c := &command.SetSecret{
+	x.ReplaceBodyDigest(encrypter.Digest(value))
+	cmd := &command.SetSecret{
 		Name:         x.Name,
 		Precondition: x.Precondition,
-		KeyID:        e.KeyID(),
-		Ciphertext:   e.Encrypt(x.Key(), value),
+		KeyID:        encrypter.KeyID(),
+		Ciphertext:   encrypter.Encrypt(x.Key(), value),
 	}
-	if old := h.Machine.Secret(x.Key()); old != nil && old.KeyID == c.KeyID {
+
+	if old := h.Machine.Secret(x.Key()); old != nil && old.KeyID == cmd.KeyID {
 		if stored, err := h.Keys.Decrypt(old); err == nil && stored == value {
-			c.Ciphertext = old.Ciphertext // lets the state machine see that nothing has changed
+			cmd.Ciphertext = old.Ciphertext // lets the state machine see that nothing has changed
 		}
 	}
-	return backend.Change(h.Backend, x, c, h.getSecret)
+	return backend.Change(h.Backend, x, cmd, h.getSecret)
 }
 
 func (h *Handler) deleteSecret(x *rest.Exchange) error {
@@ -149,19 +151,20 @@ func (h *Handler) deleteSecret(x *rest.Exchange) error {
 }
 
 func (h *Handler) rotateSecrets(x *rest.Exchange) (*api.SecretRotation, error) {
-	e, err := h.Keys.Encrypter()
+	encrypter, err := h.Keys.Encrypter()
 	if err != nil {
 		return nil, err
 	}
 	if err := h.CatchUpOnce(x); err != nil {
 		return nil, err
 	}
+
 	outdated := func() []*model.Secret {
-		return slices.DeleteFunc(h.Machine.Secrets(), func(s *model.Secret) bool { return s.KeyID == e.KeyID() })
+		return slices.DeleteFunc(h.Machine.Secrets(), func(s *model.Secret) bool { return s.KeyID == encrypter.KeyID() })
 	}
-	result := &api.SecretRotation{KeyID: e.KeyID(), Remaining: []string{}}
+	result := &api.SecretRotation{KeyID: encrypter.KeyID(), Remaining: []string{}}
 	for batch := range slices.Chunk(outdated(), rotationBatchSize) {
-		items := h.reencrypt(e, batch)
+		items := h.reencrypt(encrypter, batch)
 		if len(items) == 0 {
 			continue
 		}
@@ -170,6 +173,7 @@ func (h *Handler) rotateSecrets(x *rest.Exchange) (*api.SecretRotation, error) {
 		}
 		result.Reencrypted += len(items)
 	}
+
 	if err := h.CatchUpWithLeader(x.Context()); err != nil {
 		return nil, err
 	}
@@ -180,15 +184,15 @@ func (h *Handler) rotateSecrets(x *rest.Exchange) (*api.SecretRotation, error) {
 }
 
 // reencrypt returns a command for each of the secrets that this node can decrypt.
-func (h *Handler) reencrypt(e *secret.Encrypter, secrets []*model.Secret) (items []command.Item) {
-	for _, s := range secrets {
-		if value, err := h.Keys.Decrypt(s); err == nil {
+func (h *Handler) reencrypt(encrypter *secret.Encrypter, secrets []*model.Secret) (items []command.Item) {
+	for _, row := range secrets {
+		if value, err := h.Keys.Decrypt(row); err == nil {
 			items = append(items, command.Item{Command: &command.ReencryptSecret{
-				Namespace:     s.Namespace,
-				Name:          s.Name,
-				OldCiphertext: s.Ciphertext,
-				KeyID:         e.KeyID(),
-				Ciphertext:    e.Encrypt(s.Key(), value),
+				Namespace:     row.Namespace,
+				Name:          row.Name,
+				OldCiphertext: row.Ciphertext,
+				KeyID:         encrypter.KeyID(),
+				Ciphertext:    encrypter.Encrypt(row.Key(), value),
 			}})
 		}
 	}

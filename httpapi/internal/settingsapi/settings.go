@@ -27,7 +27,7 @@ type settingsPatchSchema struct{}
 
 // Schema implements huma.SchemaProvider.
 func (settingsPatchSchema) Schema(huma.Registry) *huma.Schema {
-	s := &huma.Schema{
+	schema := &huma.Schema{
 		Type:                 huma.TypeObject,
 		Description:          "A JSON merge patch that maps setting names to values. Null resets a setting to its default.",
 		Properties:           map[string]*huma.Schema{},
@@ -35,13 +35,14 @@ func (settingsPatchSchema) Schema(huma.Registry) *huma.Schema {
 		Examples:             []any{map[string]any{"retention_completed": "7d", "cancel_grace": nil}},
 	}
 	for _, setting := range model.AllSettings() {
-		s.Properties[setting.Name] = &huma.Schema{
-			Type:        huma.TypeString,
-			Nullable:    true,
-			Description: setting.Description + " Range: " + setting.DescribeRange() + ". Default: " + setting.Format(setting.Default) + ".",
+		schema.Properties[setting.Name] = &huma.Schema{
+			Type:     huma.TypeString,
+			Nullable: true,
+			Description: setting.Description + " Range: " + setting.DescribeRange() +
+				". Default: " + setting.Format(setting.Default) + ".",
 		}
 	}
-	return s
+	return schema
 }
 
 // Resource returns the routes and documentation for settings and system limits.
@@ -85,33 +86,35 @@ func (h *Handler) getSettings(x *rest.Exchange) (*api.Settings, error) {
 	row := h.Machine.Settings()
 	h.ReportAppliedIndex(x)
 	x.SetETagRevision(row.Rev)
-	s := &api.Settings{Revision: row.Rev, UpdatedAt: row.UpdatedAt, UpdatedBy: row.UpdatedBy}
+
+	settings := &api.Settings{Revision: row.Rev, UpdatedAt: row.UpdatedAt, UpdatedBy: row.UpdatedBy}
 	for _, setting := range model.AllSettings() {
-		v, set := row.Value(setting.Name)
-		if !set {
-			v = row.Default(&setting)
+		value, isSet := row.Value(setting.Name)
+		if !isSet {
+			value = row.Default(&setting)
 		}
-		s.Settings = append(s.Settings, api.Setting{
+		settings.Settings = append(settings.Settings, api.Setting{
 			Name:        setting.Name,
-			Value:       setting.Format(v),
+			Value:       setting.Format(value),
 			Default:     setting.Format(row.Default(&setting)),
-			Overridden:  set,
+			Overridden:  isSet,
 			Unit:        setting.Unit.String(),
 			Range:       setting.DescribeRange(),
 			Description: setting.Description,
 		})
 	}
-	return s, nil
+	return settings, nil
 }
 
 // patchSettings handles If-Match itself, because only the settings exist at revision zero.
 func (h *Handler) patchSettings(x *rest.Exchange, body rest.Body[settingsPatchSchema]) (*api.Settings, error) {
 	precondition, hasRevision, err := x.ParsePrecondition()
-	c := &command.SetSettings{CheckRev: hasRevision, ExpectedRev: precondition.ExpectedRev}
-	if err := cmp.Or(err, decodeSettingsPatch(c, body.RawJSON)); err != nil {
+	cmd := &command.SetSettings{CheckRev: hasRevision, ExpectedRev: precondition.ExpectedRev}
+	if err := cmp.Or(err, decodeSettingsPatch(cmd, body.RawJSON)); err != nil {
 		return nil, err
 	}
-	res, err := h.Propose(x, c)
+
+	res, err := h.Propose(x, cmd)
 	if rest.IsRevisionConflict(err) {
 		err = rest.PreconditionFailed(res.Err, h.Machine.Settings().Rev)
 	}
@@ -121,33 +124,36 @@ func (h *Handler) patchSettings(x *rest.Exchange, body rest.Body[settingsPatchSc
 	return h.getSettings(x)
 }
 
-// decodeSettingsPatch decodes a JSON merge patch into c.
-func decodeSettingsPatch(c *command.SetSettings, patch []byte) error {
+// decodeSettingsPatch decodes a JSON merge patch into cmd.
+func decodeSettingsPatch(cmd *command.SetSettings, patch []byte) error {
 	d := rest.Decoder{FieldNoun: "setting"}
 	names, all := model.SettingNames(), model.AllSettings()
 	d.ForEachFieldIndex(rest.FieldPath{}, patch, names, func(n int, value []byte) {
-		s, p := &all[n], rest.FieldAt("", names[n])
+		setting, path := &all[n], rest.FieldAt("", names[n])
 		text := string(value)
 		switch {
 		case value[0] == '"':
-			text = d.String(p, value)
-		case rest.JSONTypeName(value) != "a number" || s.Unit == job.UnitDuration:
-			d.AddWrongTypeError(p, "a string such as "+strconv.Quote(s.Format(s.Default)), value)
+			text = d.String(path, value)
+		case rest.JSONTypeName(value) != "a number" || setting.Unit == job.UnitDuration:
+			d.AddWrongTypeError(path, "a string such as "+strconv.Quote(setting.Format(setting.Default)), value)
 			return
 		}
-		v, err := s.Parse(text)
+
+		parsed, err := setting.Parse(text)
 		if err != nil {
-			d.AddErrorf("invalid_value", p, "%v", err)
+			d.AddErrorf("invalid_value", path, "%v", err)
 			return
 		}
-		c.Set = append(c.Set, model.SettingValue{Name: s.Name, Value: v})
+		cmd.Set = append(cmd.Set, model.SettingValue{Name: setting.Name, Value: parsed})
 	})
 	if err := d.Err(); err != nil {
 		return err
 	}
+
+	// ForEachFieldIndex skips null values, which reset a setting.
 	for name, value := range jsonscan.Fields(jsonscan.Trim(patch)) {
 		if rest.IsNull(value) && slices.Contains(names, name) {
-			c.ResetNames = append(c.ResetNames, name)
+			cmd.ResetNames = append(cmd.ResetNames, name)
 		}
 	}
 	return nil

@@ -42,9 +42,9 @@ func (h *Handler) systemLimitRoutes() []rest.Route {
 		Returns:     "All system limits, sorted by name.",
 		CurlExample: `$ORRERY/v1/limits/system`,
 		Handler: rest.Out(func(*rest.Exchange) (*api.SystemLimits, error) {
-			all := slices.Concat(model.SystemLimits(), agentconn.SystemLimits(), fsm.SystemLimits(), httpRequestLimits())
-			slices.SortFunc(all, func(a, b job.SystemLimit) int { return strings.Compare(a.Name, b.Name) })
-			return &api.SystemLimits{Limits: all}, nil
+			limits := slices.Concat(model.SystemLimits(), agentconn.SystemLimits(), fsm.SystemLimits(), httpRequestLimits())
+			slices.SortFunc(limits, func(a, b job.SystemLimit) int { return strings.Compare(a.Name, b.Name) })
+			return &api.SystemLimits{Limits: limits}, nil
 		}),
 	}}
 }
