@@ -23,9 +23,24 @@ type jobBlobRoute struct {
 }
 
 var jobBlobRoutes = []jobBlobRoute{
-	{"payload", "getJobPayload", "the handler's input", func(j *model.Job) (job.JSON, []byte) { return j.Payload, j.PayloadBytes }},
-	{"result", "getJobResult", "the handler's return value", func(j *model.Job) (job.JSON, []byte) { return j.Result, j.ResultBytes }},
-	{"checkpoint", "getJobCheckpoint", "the data that an attempt saved for the next attempt", func(j *model.Job) (job.JSON, []byte) { return nil, j.CheckpointData() }},
+	{
+		pathSegment: "payload",
+		operationID: "getJobPayload",
+		doc:         "the handler's input",
+		contentOf:   func(j *model.Job) (job.JSON, []byte) { return j.Payload, j.PayloadBytes },
+	},
+	{
+		pathSegment: "result",
+		operationID: "getJobResult",
+		doc:         "the handler's return value",
+		contentOf:   func(j *model.Job) (job.JSON, []byte) { return j.Result, j.ResultBytes },
+	},
+	{
+		pathSegment: "checkpoint",
+		operationID: "getJobCheckpoint",
+		doc:         "the data that an attempt saved for the next attempt",
+		contentOf:   func(j *model.Job) (job.JSON, []byte) { return nil, j.CheckpointData() },
+	},
 }
 
 func (h *Handler) blobRoutes() []rest.Route {

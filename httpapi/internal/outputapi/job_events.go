@@ -44,12 +44,12 @@ func (h *Handler) getJobEvents(x *rest.Exchange) error {
 		return x.WriteJSON(http.StatusOK, &api.JobEvents{Events: append([]job.Event{}, model.ToPublicEvents(events)...)})
 	}
 
-	stream := h.Follow
+	serve := h.Follow
 	if follow {
-		stream = h.FollowJob
+		serve = h.FollowJob
 	}
-	return stream(x, format, func(ctx context.Context, s *rest.Stream) error {
-		return h.streamJobEvents(ctx, s, x.ID, lastID, follow)
+	return serve(x, format, func(ctx context.Context, stream *rest.Stream) error {
+		return h.streamJobEvents(ctx, stream, x.ID, lastID, follow)
 	})
 }
 

@@ -260,7 +260,8 @@ func (s *jobStream) streamAttempt(ctx context.Context, j *model.Job) error {
 
 	s.onlyAttempt = s.currentAttempt
 	s.outputLimit = s.outputLimitOf(j)
-	output := s.h.OpenOutput(ctx, j, s.currentAttempt, agentconn.OutputOptions{Offset: s.outputOffset, Lossy: s.dropOutputWhenSlow})
+	opts := agentconn.OutputOptions{Offset: s.outputOffset, Lossy: s.dropOutputWhenSlow}
+	output := s.h.OpenOutput(ctx, j, s.currentAttempt, opts)
 	defer output.Close()
 
 	chunks := output.Chunks
@@ -283,27 +284,25 @@ func (s *jobStream) streamAttempt(ctx context.Context, j *model.Job) error {
 		if ended {
 			output.MarkRecorded()
 			if chunks == nil && s.chunkAwaitingLogLines == nil {
-				attempt := AttemptOf(j, s.currentAttempt)
-				size := max(attempt.OutputBytes, attempt.KeptOutputBytes) // a lost attempt reports no total
-				return s.reportMissing(min(size, s.outputLimit) - s.outputOffset)
+				return s.reportMissingEnd(j)
 			}
 		}
 
-		linesOverdue := ended || s.linesOverdue == nil
-		if held := s.chunkAwaitingLogLines; held != nil && (linesOverdue || held.PrecedingLogSeq <= s.lastSentSeq) {
-			err = s.sendChunk(s.chunkAwaitingLogLines)
+		held := s.chunkAwaitingLogLines
+		if held != nil && (ended || !s.awaitsLogLines(held)) {
+			err = s.sendChunk(held)
 			s.chunkAwaitingLogLines = nil
 			s.linesOverdue = nil
 			continue
 		}
 
 		incoming := chunks
-		if s.chunkAwaitingLogLines != nil {
-			incoming = nil
-		}
-		if s.chunkAwaitingLogLines == nil && s.stream.Buf.Len() < rest.StreamBufferBytes/2 {
-			runtime.Gosched() // give fetchOutput a chance to send its next chunk
-			select {          // combine available chunks into one write
+		if held != nil {
+			incoming = nil // receive no more chunks until the held one has been sent
+		} else if s.stream.Buf.Len() < rest.StreamBufferBytes/2 {
+			// Combine available chunks into one write. Yielding gives fetchOutput a chance to send the next one.
+			runtime.Gosched()
+			select {
 			case chunk, more := <-chunks:
 				err = receive(chunk, more)
 				continue
@@ -345,6 +344,18 @@ func (s *jobStream) streamAttempt(ctx context.Context, j *model.Job) error {
 	return err
 }
 
+// awaitsLogLines reports whether the log lines that precede a held chunk are still missing, and not yet overdue.
+func (s *jobStream) awaitsLogLines(held *wire.Chunk) bool {
+	return s.linesOverdue != nil && held.PrecedingLogSeq > s.lastSentSeq
+}
+
+// reportMissingEnd reports a gap if the output ended before the size that the finished attempt has recorded.
+func (s *jobStream) reportMissingEnd(j *model.Job) error {
+	attempt := AttemptOf(j, s.currentAttempt)
+	size := max(attempt.OutputBytes, attempt.KeptOutputBytes) // a lost attempt reports no total
+	return s.reportMissing(min(size, s.outputLimit) - s.outputOffset)
+}
+
 // Fetch receives the output of one attempt from its agent's node.
 type Fetch struct {
 	// Chunks is closed when the output ends or the fetch is cancelled.
@@ -367,7 +378,7 @@ func (h *Handler) OpenOutput(ctx context.Context, j *model.Job, number int, opts
 		defer close(chunks)
 		h.fetchOutput(ctx, recordedCtx, namespace, attempt, opts, chunks)
 	}()
-	return Fetch{chunks, markRecorded, cancel}
+	return Fetch{Chunks: chunks, MarkRecorded: markRecorded, cancel: cancel}
 }
 
 // Close cancels the fetch, if any, and resets f.
@@ -395,10 +406,12 @@ func (h *Handler) fetchOutput(
 
 	for retries := 0; ctx.Err() == nil; {
 		endedMeanwhile := opts.AttemptEnded && attempt.FinishedAt == 0
-		if a, err := h.Machine.Agent(model.KeyOf(namespace, attempt.Agent)); err == nil && a.Node != "" && !endedMeanwhile {
-			attempt.Node = a.Node
+		agent, err := h.Machine.Agent(model.KeyOf(namespace, attempt.Agent))
+		if err == nil && agent.Node != "" && !endedMeanwhile {
+			attempt.Node = agent.Node
 		}
-		err := h.fetchOutputFromNode(ctx, recordedCtx, attempt.Node, &opts, chunks)
+
+		err = h.fetchOutputFromNode(ctx, recordedCtx, attempt.Node, &opts, chunks)
 		switch {
 		case err == nil:
 			return
@@ -428,7 +441,8 @@ func (h *Handler) fetchOutputFromNode(
 	idleTimer.Stop()
 	defer idleTimer.Stop()
 	if !opts.AttemptEnded {
-		defer context.AfterFunc(recordedCtx, func() { idleTimer.Reset(outputIdleTimeoutAfterEnd) })()
+		stopWatching := context.AfterFunc(recordedCtx, func() { idleTimer.Reset(outputIdleTimeoutAfterEnd) })
+		defer stopWatching()
 	}
 
 	return h.Hub.StreamOutput(ctx, node, *opts, func(c *wire.Chunk) error {

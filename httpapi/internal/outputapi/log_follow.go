@@ -148,8 +148,9 @@ func (t *logTailer) catchUpFromStoredLog(ctx context.Context) (j *model.Job, fin
 	if err := t.sendContiguousLines(); err != nil {
 		return j, false, err
 	}
-	finished = t.onlyAttempt != 0 && (t.onlyAttempt < newest || AttemptOf(j, t.onlyAttempt).FinishedAt != 0)
-	return minimalJobCopy(j), finished || j.State.Terminal(), nil
+
+	attemptEnded := t.onlyAttempt != 0 && (t.onlyAttempt < newest || AttemptOf(j, t.onlyAttempt).FinishedAt != 0)
+	return minimalJobCopy(j), attemptEnded || j.State.Terminal(), nil
 }
 
 // minimalJobCopy returns a copy of j without the large fields, such as the payload. A stream can
@@ -186,8 +187,10 @@ func (t *logTailer) sendStoredLines(ctx context.Context, j *model.Job) error {
 // handleLiveUpdate sends the log lines and progress in an update from the hub. If earlier lines are
 // missing, it buffers the new lines until the missing lines have been read from the stored log.
 func (t *logTailer) handleLiveUpdate(ctx context.Context, j *model.Job, update agentconn.LogUpdate) (*model.Job, bool, error) {
-	number, finished := attemptNumberForFence(j, update.Fence), false
-	if number == 0 || t.onlyAttempt == 0 && number > t.currentAttempt {
+	var finished bool
+	number := attemptNumberForFence(j, update.Fence)
+	isNewAttempt := number == 0 || t.onlyAttempt == 0 && number > t.currentAttempt
+	if isNewAttempt {
 		var err error
 		j, finished, err = t.catchUpFromStoredLog(ctx)
 		if err != nil || finished {
@@ -219,29 +222,29 @@ func (t *logTailer) handleLiveUpdate(ctx context.Context, j *model.Job, update a
 // sequence numbers. If the buffer is then still larger than maxOutOfOrderBytes, the oldest lines
 // are dropped from the buffer.
 func (t *logTailer) sendContiguousLines() error {
-	n := 0
-	for _, l := range t.outOfOrderLines {
-		if l.Attempt == t.currentAttempt && l.Seq-l.DroppedLines > t.lastSentSeq+1 {
+	handled := 0
+	for _, line := range t.outOfOrderLines {
+		if line.Attempt == t.currentAttempt {
+			followsGap := line.Seq-line.DroppedLines > t.lastSentSeq+1
+			if followsGap {
+				break
+			}
+			if err := t.sendLine(line); err != nil {
+				return err
+			}
+		}
+		handled++
+	}
+
+	removed := 0
+	for _, line := range t.outOfOrderLines {
+		if removed >= handled && t.outOfOrderBytes <= maxOutOfOrderBytes {
 			break
 		}
-		n++
-		if l.Attempt != t.currentAttempt {
-			continue
-		}
-		if err := t.sendLine(l); err != nil {
-			return err
-		}
+		t.outOfOrderBytes -= logLineMemoryBytes(line.LogLine)
+		removed++
 	}
-	for i := range t.outOfOrderLines {
-		if i >= n && t.outOfOrderBytes <= maxOutOfOrderBytes {
-			break
-		}
-		n = max(n, i+1)
-		t.outOfOrderBytes -= logLineMemoryBytes(t.outOfOrderLines[i].LogLine)
-	}
-	if n > 0 {
-		t.outOfOrderLines = slices.Delete(t.outOfOrderLines, 0, n)
-	}
+	t.outOfOrderLines = slices.Delete(t.outOfOrderLines, 0, removed)
 	return nil
 }
 

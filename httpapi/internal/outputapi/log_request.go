@@ -54,7 +54,8 @@ func (h *Handler) parseLogRequest(x *rest.Exchange, follow bool) (logRequest, er
 		var attempt int
 		var seq int64
 		_, err := fmt.Sscanf(cursor, logCursorFormat, &attempt, &seq)
-		if err != nil || attempt < 1 || req.singleAttempt && attempt != req.attempt {
+		isOtherAttempt := req.singleAttempt && attempt != req.attempt
+		if err != nil || attempt < 1 || isOtherAttempt {
 			params.AddErrorf("invalid_cursor", "cursor", "must be the next_cursor value of a request with the same parameters")
 		}
 		req.resumeAfter(attempt, seq)
@@ -64,10 +65,12 @@ func (h *Handler) parseLogRequest(x *rest.Exchange, follow bool) (logRequest, er
 	if err := cmp.Or(err, params.Err()); err != nil || len(resume) == 0 {
 		return req, err
 	}
-	if req.singleAttempt && int(resume[0]) != req.attempt {
-		return req, rest.InvalidHeader("Last-Event-ID", "belongs to a different attempt than the one in the \"attempt\" query parameter; omit the header or the parameter")
+	attempt, seq := int(resume[0]), resume[1]
+	if req.singleAttempt && attempt != req.attempt {
+		return req, rest.InvalidHeader("Last-Event-ID",
+			"belongs to a different attempt than the one in the \"attempt\" query parameter; omit the header or the parameter")
 	}
-	req.resumeAfter(int(resume[0]), resume[1])
+	req.resumeAfter(attempt, seq)
 	return req, nil
 }
 

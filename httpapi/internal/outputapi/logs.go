@@ -233,15 +233,15 @@ func (h *Handler) readLogPage(ctx context.Context, j *model.Job, req logRequest,
 	for i := range rows {
 		row := &rows[i]
 		line := api.LogLine{Attempt: row.Attempt, Fence: row.Fence, LogLine: row.LogLine}
-		switch gap := line.GapBefore(); {
-		case gap == nil:
-		case page.Gap == nil:
+		page.Lines = append(page.Lines, line)
+
+		gap := line.GapBefore()
+		if page.Gap == nil {
 			page.Gap = gap
-		default:
+		} else if gap != nil {
 			page.Gap.Lines += gap.Lines
 			page.Gap.Bytes += gap.Bytes
 		}
-		page.Lines = append(page.Lines, line)
 	}
 	return page, nil
 }
@@ -289,7 +289,8 @@ func AttemptOf(j *model.Job, number int) job.Attempt {
 
 // eachStoredLine calls send for up to req.maxLines lines. It reads one small page at a time.
 func (h *Handler) eachStoredLine(ctx context.Context, j *model.Job, req logRequest, send func(api.LogLine) error) error {
-	for remaining := req.maxLines; ; {
+	remaining := req.maxLines
+	for {
 		req.maxLines = min(remaining, 1000)
 		page, err := h.readLogPage(ctx, j, req, logStreamPageBytes)
 		if err != nil {
