@@ -125,14 +125,24 @@ func queueView(info *record.QueueInfo, limits []*model.Limit) api.Queue {
 	queue := api.Queue{
 		Queue:        *info.Queue.Public(),
 		QueueBacklog: api.QueueBacklog{Backlog: info.Backlog()},
-		Counts:       stateCountsToMap(&info.CountsByState),
+		Counts:       stateCountsToMap(info.CountsByState),
 	}
 
 	// The queue's own key takes precedence over patterns, and a longer pattern over a shorter one.
 	_, key := model.QueueLimitKey(info.Key()).Split()
-	for _, l := range limits {
-		if l.Matches(key) && (queue.Limit == nil || l.Key == key || queue.Limit.Key != key && len(l.Key) > len(queue.Limit.Key)) {
-			queue.Limit = &api.QueueLimit{Key: l.Key, Concurrency: l.Concurrency, Rate: l.Rate, Weight: l.Weight}
+	for _, limit := range limits {
+		if !limit.Matches(key) {
+			continue
+		}
+		best := queue.Limit
+		takesPrecedence := best == nil || limit.Key == key || best.Key != key && len(limit.Key) > len(best.Key)
+		if takesPrecedence {
+			queue.Limit = &api.QueueLimit{
+				Key:         limit.Key,
+				Concurrency: limit.Concurrency,
+				Rate:        limit.Rate,
+				Weight:      limit.Weight,
+			}
 		}
 	}
 	return queue
@@ -149,7 +159,8 @@ func (h *Handler) queueLimits(namespace string) (limits []*model.Limit) {
 }
 
 func (h *Handler) listQueues(x *rest.Exchange) (*api.QueueList, error) {
-	activityByQueue, now := map[string]*api.QueueActivity{}, h.Machine.Now()
+	activityByQueue := map[string]*api.QueueActivity{}
+	now := h.Machine.Now()
 	types := h.Machine.JobCountsByQueueAndType(x.Namespace)
 	for i := range types {
 		counts := &types[i]
@@ -220,8 +231,9 @@ func (h *Handler) getQueue(x *rest.Exchange) (*api.Queue, error) {
 
 	finder := &oldestPendingJobFinder{h: h, lookupsLeft: maxOldestJobLookups}
 	queue.OldestWaitingAt = finder.oldestReadyTimeInQueue(x.Context(), &info)
-	types := slices.DeleteFunc(h.Machine.JobCountsByQueueAndType(x.Namespace), func(c record.JobTypeCounts) bool { return c.Queue != x.Name })
-	queue.Types, queue.OmittedTypeCount, queue.QueueActivity = h.typeStats(x.Context(), "", types, finder, queue.QueueActivity)
+	types := h.Machine.JobCountsByQueueAndType(x.Namespace)
+	types = slices.DeleteFunc(types, func(c record.JobTypeCounts) bool { return c.Queue != x.Name })
+	queue.Types, queue.OmittedTypeCount, queue.QueueActivity = h.typeStats(x.Context(), "", types, finder)
 
 	// Tenant data comes from the leader, so it is omitted if there is no leader.
 	if tenants, total, err := h.Scheduler.Tenants(x.Context(), x.Key(), maxTenantsInResponse); err == nil {

@@ -45,7 +45,7 @@ func (h *Handler) StatsResource() rest.Resource {
 }
 
 // stateCountsToMap converts an array indexed by state to a map, omitting zero counts.
-func stateCountsToMap(counts *[10]int64) map[job.State]int64 {
+func stateCountsToMap(counts job.StateCounts) map[job.State]int64 {
 	named := map[job.State]int64{}
 	for _, s := range job.States {
 		if n := counts[s]; n != 0 {
@@ -58,7 +58,7 @@ func stateCountsToMap(counts *[10]int64) map[job.State]int64 {
 func (h *Handler) getStats(x *rest.Exchange) (*api.Stats, error) {
 	text := strings.ToLower(x.Query.NonEmptyString("text", rest.MaxSearchTextBytes))
 
-	var counts [10]int64
+	var counts job.StateCounts
 	var stats api.Stats
 	finder := &oldestPendingJobFinder{h: h, lookupsLeft: maxOldestJobLookups}
 	for _, info := range h.Machine.QueuesIncludingRemoved() {
@@ -74,7 +74,7 @@ func (h *Handler) getStats(x *rest.Exchange) (*api.Stats, error) {
 		}
 		stats.OldestWaitingAt = earliestNonZeroTime(stats.OldestWaitingAt, finder.oldestReadyTimeInQueue(x.Context(), &info))
 	}
-	stats.Counts = stateCountsToMap(&counts)
+	stats.Counts = stateCountsToMap(counts)
 
 	types := h.Machine.JobCountsByQueueAndType(x.Namespace)
 	for i := range types {
@@ -87,7 +87,7 @@ func (h *Handler) getStats(x *rest.Exchange) (*api.Stats, error) {
 	// that case.
 	stats.Uncounted = max(0, stats.Uncounted)
 
-	stats.Types, stats.OmittedTypeCount, stats.QueueActivity = h.typeStats(x.Context(), text, types, finder, stats.QueueActivity)
+	stats.Types, stats.OmittedTypeCount, stats.QueueActivity = h.typeStats(x.Context(), text, types, finder)
 	return &stats, finder.firstErr
 }
 
@@ -95,48 +95,64 @@ func (h *Handler) getStats(x *rest.Exchange) (*api.Stats, error) {
 //   - The statistics of up to maxTypesInResponse job types that contain the lowercase text. The
 //     types with the most unfinished jobs come first.
 //   - The number of job types that were left out.
-//   - The sum argument plus the activity of all job types, including those that were left out.
-func (h *Handler) typeStats(ctx context.Context, text string, types []record.JobTypeCounts, finder *oldestPendingJobFinder, sum api.QueueActivity) (list []api.TypeStats, more int, _ api.QueueActivity) {
+//   - The activity of all job types, including those that were left out.
+func (h *Handler) typeStats(
+	ctx context.Context, text string, types []record.JobTypeCounts, finder *oldestPendingJobFinder,
+) (listed []api.TypeStats, omitted int, activity api.QueueActivity) {
 	now := h.Machine.Now()
-	slices.SortStableFunc(types, func(a, b record.JobTypeCounts) int { return cmp.Compare(a.Type, b.Type) })
-	type total struct {
-		from   []record.JobTypeCounts
-		counts [10]int64
-		open   int64
-	}
-	var totals []total
 	for i := range types {
-		c := &types[i]
-		addLastMinuteActivity(&sum, c, now)
-		if !strings.Contains(strings.ToLower(c.Type), text) {
+		addLastMinuteActivity(&activity, &types[i], now)
+	}
+
+	totals := totalsByType(types, text)
+	slices.SortStableFunc(totals, func(a, b typeTotal) int { return cmp.Compare(b.unfinished, a.unfinished) })
+	isExactMatch := func(t typeTotal) bool { return strings.EqualFold(t.jobType, text) }
+	if i := slices.IndexFunc(totals, isExactMatch); i > 0 {
+		totals[0], totals[i] = totals[i], totals[0]
+	}
+
+	listed = []api.TypeStats{}
+	for _, total := range totals[:min(len(totals), maxTypesInResponse)] {
+		stats := api.TypeStats{Type: total.jobType, Counts: stateCountsToMap(total.counts)}
+		for _, counts := range total.perQueue {
+			addLastMinuteActivity(&stats.QueueActivity, counts, now)
+			stats.OldestWaitingAt = earliestNonZeroTime(stats.OldestWaitingAt, finder.oldestReadyTimeOfType(ctx, counts))
+		}
+		listed = append(listed, stats)
+	}
+	return listed, len(totals) - len(listed), activity
+}
+
+// typeTotal holds the counters of one job type across queues.
+type typeTotal struct {
+	jobType    string
+	perQueue   []*record.JobTypeCounts
+	counts     job.StateCounts
+	unfinished int64
+}
+
+// totalsByType sorts types by name, and adds up those whose name contains the lowercase text.
+func totalsByType(types []record.JobTypeCounts, text string) (totals []typeTotal) {
+	slices.SortStableFunc(types, func(a, b record.JobTypeCounts) int { return cmp.Compare(a.Type, b.Type) })
+	for i := range types {
+		counts := &types[i]
+		if !strings.Contains(strings.ToLower(counts.Type), text) {
 			continue
 		}
-		if i == 0 || types[i-1].Type != c.Type {
-			totals = append(totals, total{})
+		if i == 0 || types[i-1].Type != counts.Type {
+			totals = append(totals, typeTotal{jobType: counts.Type})
 		}
-		t := &totals[len(totals)-1]
-		t.from = append(t.from, *c)
-		for state, n := range c.CountsByState {
-			t.counts[state] += n
-			if !job.State(state).Terminal() { // state is less than 10
-				t.open += n
+
+		total := &totals[len(totals)-1]
+		total.perQueue = append(total.perQueue, counts)
+		for state, n := range counts.CountsByState {
+			total.counts[state] += n
+			if !job.State(state).Terminal() {
+				total.unfinished += n
 			}
 		}
 	}
-	slices.SortStableFunc(totals, func(a, b total) int { return cmp.Compare(b.open, a.open) })
-	if i := slices.IndexFunc(totals, func(t total) bool { return strings.EqualFold(t.from[0].Type, text) }); i > 0 {
-		totals[0], totals[i] = totals[i], totals[0]
-	}
-	list = []api.TypeStats{}
-	for _, t := range totals[:min(len(totals), maxTypesInResponse)] {
-		one := api.TypeStats{Type: t.from[0].Type, Counts: stateCountsToMap(&t.counts)}
-		for i := range t.from {
-			addLastMinuteActivity(&one.QueueActivity, &t.from[i], now)
-			one.OldestWaitingAt = earliestNonZeroTime(one.OldestWaitingAt, finder.oldestReadyTimeOfType(ctx, &t.from[i]))
-		}
-		list = append(list, one)
-	}
-	return list, len(totals) - len(list), sum
+	return totals
 }
 
 func earliestNonZeroTime(a, b job.Time) job.Time {
@@ -159,29 +175,32 @@ type oldestPendingJobFinder struct {
 	firstErr    error
 }
 
-func (j *oldestPendingJobFinder) lookupWithinBudget(ctx context.Context, waiting int64, f func() (job.Time, error)) job.Time {
-	if j.firstErr != nil || j.lookupsLeft == 0 || waiting == 0 {
+func (f *oldestPendingJobFinder) lookupWithinBudget(ctx context.Context, pending int64, lookup func() (job.Time, error)) job.Time {
+	if f.firstErr != nil || f.lookupsLeft == 0 || pending == 0 {
 		return 0
 	}
-	j.lookupsLeft--
-	j.firstErr = j.h.Machine.TryFlush(ctx)
-	at, err := f()
+
+	f.lookupsLeft--
+	f.firstErr = f.h.Machine.TryFlush(ctx)
+	readyAt, err := lookup()
 	if err != nil && !errors.Is(err, context.Canceled) {
-		j.firstErr = err
+		f.firstErr = err
 	}
-	return at
+	return readyAt
 }
 
 // maxSeeksPerLookup is the maximum number of database index seeks that one lookup may use to find
 // the oldest job of a queue or job type.
 const maxSeeksPerLookup = 100
 
-func (j *oldestPendingJobFinder) oldestReadyTimeInQueue(ctx context.Context, q *record.QueueInfo) job.Time {
-	return j.lookupWithinBudget(ctx, q.PendingCount(), func() (job.Time, error) { return j.h.Machine.Query().OldestReadyTime(ctx, q.Key(), maxSeeksPerLookup) })
+func (f *oldestPendingJobFinder) oldestReadyTimeInQueue(ctx context.Context, queue *record.QueueInfo) job.Time {
+	return f.lookupWithinBudget(ctx, queue.PendingCount(), func() (job.Time, error) {
+		return f.h.Machine.Query().OldestReadyTime(ctx, queue.Key(), maxSeeksPerLookup)
+	})
 }
 
-func (j *oldestPendingJobFinder) oldestReadyTimeOfType(ctx context.Context, c *record.JobTypeCounts) job.Time {
-	return j.lookupWithinBudget(ctx, c.CountsByState[job.Pending], func() (job.Time, error) {
-		return j.h.Machine.Query().OldestReadyTimeOfType(ctx, model.KeyOf(c.Namespace, c.Queue), c.Type, maxSeeksPerLookup)
+func (f *oldestPendingJobFinder) oldestReadyTimeOfType(ctx context.Context, c *record.JobTypeCounts) job.Time {
+	return f.lookupWithinBudget(ctx, c.CountsByState[job.Pending], func() (job.Time, error) {
+		return f.h.Machine.Query().OldestReadyTimeOfType(ctx, model.KeyOf(c.Namespace, c.Queue), c.Type, maxSeeksPerLookup)
 	})
 }
