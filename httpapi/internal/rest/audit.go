@@ -48,8 +48,10 @@ var unauditedOperations = []string{
 
 // IsAudited reports whether the request's commands belong in the audit log. That is the default.
 func (x *Exchange) IsAudited() bool {
-	rt := x.Route
-	return rt == nil || rt.Permission != access.View && !slices.Contains(unauditedOperations, rt.OperationID)
+	if x.Route == nil {
+		return true
+	}
+	return x.Route.Permission != access.View && !slices.Contains(unauditedOperations, x.Route.OperationID)
 }
 
 // NewAuditEntry returns an entry without a result that describes the request and its client. Unlike
@@ -74,7 +76,8 @@ func (x *Exchange) NewAuditEntry() *model.AuditEntry {
 	if rt := x.Route; rt != nil {
 		entry.Action = rt.OperationID
 		// An enrollment has a namespace and an identity only once its join token has been accepted.
-		if rt.Namespaced || rt.OperationID == "enrollAgent" && entry.Identity != "" {
+		isAcceptedEnrollment := rt.OperationID == "enrollAgent" && entry.Identity != ""
+		if rt.Namespaced || isAcceptedEnrollment {
 			entry.Namespace = cmp.Or(x.Namespace, job.DefaultNamespace)
 		}
 		if rt.Namespaced && rt.Permission != access.Admin {

@@ -41,8 +41,8 @@ func (x *Exchange) ReadBody(limit int64) (*bytes.Buffer, error) {
 	}
 
 	buf, err := x.readWithReservation(GetBuffer(), io.LimitReader(x.Request.Body, limit+1), x.Request.ContentLength, limit)
-	switch n := int64(buf.Len()); {
-	case errors.Is(err, ErrNoMemory):
+	switch {
+	case errors.Is(err, ErrNoMemory): // returned unchanged
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		timeout := BodyTimeout
 		if x.AuthError != nil {
@@ -51,7 +51,7 @@ func (x *Exchange) ReadBody(limit int64) (*bytes.Buffer, error) {
 		err = BadRequest("body_timeout", "the request body was not received within %s", timeout)
 	case err != nil:
 		err = BadRequest("incomplete_body", "the request body is incomplete")
-	case n > limit:
+	case int64(buf.Len()) > limit:
 		err = x.bodyTooLarge(limit)
 	default:
 		err = x.CheckNotRevoked()
@@ -79,10 +79,11 @@ func (x *Exchange) bodyTooLarge(limit int64) error {
 		size = fmt.Sprintf("the body is %d bytes", n)
 	}
 
-	switch rt := x.Route; {
-	case rt != nil && rt.ValueLimit.Bytes > 0:
-		return TooLarge("", fmt.Sprintf("%s; the limit for %s is %d bytes", size, rt.ValueLimit.Noun, rt.ValueLimit.Bytes))
-	case limit == MaxSubmissionBodyBytes, limit == job.MaxPayloadBytes:
+	if x.Route != nil && x.Route.ValueLimit.Bytes > 0 {
+		value := x.Route.ValueLimit
+		return TooLarge("", fmt.Sprintf("%s; the limit for %s is %d bytes", size, value.Noun, value.Bytes))
+	}
+	if limit == MaxSubmissionBodyBytes || limit == job.MaxPayloadBytes {
 		return largeDataError("", fmt.Sprintf("%s; the limit for a payload or input is %d bytes (1 MiB)", size, job.MaxPayloadBytes))
 	}
 	return TooLarge("", fmt.Sprintf("%s; the limit is %d", size, limit))
@@ -150,10 +151,14 @@ func (x *Exchange) ReadJSON() (RawJSON, error) {
 	if optional && x.hasNoBody() {
 		return RawJSON{}, nil
 	}
+
 	body, _, err := x.ReadBytes(limit, mediaTypes...)
-	trimmed := jsonscan.Trim(body)
-	if err != nil || optional && len(trimmed) == 0 {
+	if err != nil {
 		return nil, err
+	}
+	trimmed := jsonscan.Trim(body)
+	if optional && len(trimmed) == 0 {
+		return nil, nil
 	}
 	return trimmed, CheckJSON("the body", body)
 }

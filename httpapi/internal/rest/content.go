@@ -28,9 +28,12 @@ func (x *Exchange) ServeContent(content io.ReadSeeker, description string, size 
 
 	switch interceptor.errorStatus {
 	case http.StatusPreconditionFailed:
-		return PreconditionFailed(job.Errorf(job.Conflict, "precondition_failed", "%s does not match the ETag in If-Match", description), 0)
+		cause := job.Errorf(job.Conflict, "precondition_failed", "%s does not match the ETag in If-Match", description)
+		return PreconditionFailed(cause, 0)
 	case http.StatusRequestedRangeNotSatisfiable:
-		return WithStatus(interceptor.errorStatus, job.Errorf(job.Invalid, "range_not_satisfiable", "the requested range is outside %s, which is %d bytes long", description, size))
+		cause := job.Errorf(job.Invalid, "range_not_satisfiable", "the requested range is outside %s, which is %d bytes long",
+			description, size)
+		return WithStatus(interceptor.errorStatus, cause)
 	}
 	return nil
 }

@@ -1,6 +1,7 @@
 package rest
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/json"
@@ -97,13 +98,14 @@ func BadRequest(code, format string, args ...any) *HTTPError {
 // InvalidFields returns a 400 error for one or more validation errors.
 func InvalidFields(code string, fields []job.FieldError) *HTTPError {
 	detail := FormatFieldError(fields[0])
-	switch n := len(fields) - 1; {
-	case len(fields) == MaxFieldErrors:
-		detail += fmt.Sprintf(" (and at least %d more errors)", n) // there may be more, because the decoder records at most MaxFieldErrors
-	case n == 1:
+	others := len(fields) - 1
+	switch {
+	case len(fields) == MaxFieldErrors: // the decoder may have dropped further errors
+		detail += fmt.Sprintf(" (and at least %d more errors)", others)
+	case others == 1:
 		detail += " (and 1 more error)"
-	case n > 1:
-		detail += fmt.Sprintf(" (and %d more errors)", n)
+	case others > 1:
+		detail += fmt.Sprintf(" (and %d more errors)", others)
 	}
 	return &HTTPError{Cause: job.Errorf(job.Invalid, code, "%s", detail), FieldErrors: fields}
 }
@@ -127,9 +129,10 @@ func (e *HTTPError) AboutBody() *HTTPError {
 // TooLarge returns a 413 error for the field at the given JSON pointer, or for the whole body if
 // the pointer is empty.
 func TooLarge(pointer, detail string) *HTTPError {
+	field := job.FieldError{Pointer: pointer, Detail: detail}
 	return &HTTPError{
-		Cause:       job.Errorf(job.TooLarge, "too_large", "%s", FormatFieldError(job.FieldError{Pointer: pointer, Detail: detail})),
-		FieldErrors: []job.FieldError{{Pointer: pointer, Detail: detail}},
+		Cause:       job.Errorf(job.TooLarge, "too_large", "%s", FormatFieldError(field)),
+		FieldErrors: []job.FieldError{field},
 	}
 }
 
@@ -152,15 +155,20 @@ func MethodNotAllowed(method, path, allow, putPath string) *HTTPError {
 	if putPath != "" {
 		hint = "to create one, use PUT " + putPath + "; this path allows only " + allow
 	}
+
+	cause := job.Errorf(job.Invalid, "method_not_allowed", "method %s is not allowed for %s",
+		textutil.Excerpt(method), textutil.Excerpt(path))
 	return &HTTPError{
-		Cause:            job.Errorf(job.Invalid, "method_not_allowed", "method %s is not allowed for %s", textutil.Excerpt(method), textutil.Excerpt(path)).WithHint("%s", hint),
+		Cause:            cause.WithHint("%s", hint),
 		StatusOverride:   http.StatusMethodNotAllowed,
 		allowHeaderValue: allow,
 	}
 }
 
 func errNotAcceptable(offers []string) *HTTPError {
-	return WithStatus(http.StatusNotAcceptable, job.Errorf(job.Invalid, "not_acceptable", "the response is not available in any media type that the Accept header allows").WithHint("available media types: %s", strings.Join(offers, ", ")))
+	cause := job.Errorf(job.Invalid, "not_acceptable", "the response is not available in any media type that the Accept header allows").
+		WithHint("available media types: %s", strings.Join(offers, ", "))
+	return WithStatus(http.StatusNotAcceptable, cause)
 }
 
 func errUnsupportedMediaType(got string, want []string) *HTTPError {
@@ -168,50 +176,51 @@ func errUnsupportedMediaType(got string, want []string) *HTTPError {
 	if got == "" {
 		detail = "the request has no Content-Type header"
 	}
-	return WithStatus(http.StatusUnsupportedMediaType, job.Errorf(job.Invalid, "unsupported_media_type", "%s", detail).WithHint("send Content-Type: %s; with curl, use --json instead of -d", strings.Join(want, " or ")))
+	cause := job.Errorf(job.Invalid, "unsupported_media_type", "%s", detail).
+		WithHint("send Content-Type: %s; with curl, use --json instead of -d", strings.Join(want, " or "))
+	return WithStatus(http.StatusUnsupportedMediaType, cause)
 }
 
 func errUnsupportedEncoding(got string) *HTTPError {
-	return WithStatus(http.StatusUnsupportedMediaType, job.Errorf(job.Invalid, "unsupported_content_encoding", "unsupported Content-Encoding %s", textutil.Excerpt(got)).WithHint("send the body uncompressed, without a Content-Encoding header"))
+	cause := job.Errorf(job.Invalid, "unsupported_content_encoding", "unsupported Content-Encoding %s", textutil.Excerpt(got)).
+		WithHint("send the body uncompressed, without a Content-Encoding header")
+	return WithStatus(http.StatusUnsupportedMediaType, cause)
 }
 
 // ProblemFromError converts err to a response body. It returns false if err is an internal error,
 // because the text of such an error must not reach a client.
 func ProblemFromError(err error) (*api.Problem, bool) {
-	p := &api.Problem{}
-	f, isHTTPError := errors.AsType[*HTTPError](err)
-	e, ok := errors.AsType[*job.Error](err)
-	switch {
-	case ok:
-	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
-		e = job.Errorf(job.Unavailable, "timeout", "the request timed out").WithHint("retry with the same Orrery-Request-Id or idempotency key")
-	default:
-		return nil, false
-	}
-	if e.Kind == job.Internal {
-		return nil, false
-	}
-	p.Status = statusForKind(e.Kind)
-	p.Code = e.Code
-	p.Detail = e.Message
-	p.Job = e.Job
-	if isHTTPError {
-		p.Errors = f.FieldErrors
-		if f.StatusOverride != 0 {
-			p.Status = f.StatusOverride
+	cause, ok := errors.AsType[*job.Error](err)
+	if !ok {
+		if !errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, context.Canceled) {
+			return nil, false
 		}
+		cause = job.Errorf(job.Unavailable, "timeout", "the request timed out").
+			WithHint("retry with the same Orrery-Request-Id or idempotency key")
 	}
-	if p.Code == "" {
-		p.Code = "error"
+	if cause.Kind == job.Internal {
+		return nil, false
 	}
-	hint := e.Advice()
+
+	problem := &api.Problem{
+		Status: statusForKind(cause.Kind),
+		Code:   cmp.Or(cause.Code, "error"),
+		Detail: cause.Message,
+		Job:    cause.Job,
+	}
+	if httpErr, ok := errors.AsType[*HTTPError](err); ok {
+		problem.Errors = httpErr.FieldErrors
+		problem.Status = cmp.Or(httpErr.StatusOverride, problem.Status)
+	}
+	setTypeAndTitle(problem)
+
+	hint := cause.Advice()
 	if hint.Text == "" {
-		hint = defaultHints[p.Code]
+		hint = defaultHints[problem.Code]
 	}
-	p.Hint = hint.Text
-	p.HintParts = hint.Parts
-	setTypeAndTitle(p)
-	return p, true
+	problem.Hint = hint.Text
+	problem.HintParts = hint.Parts
+	return problem, true
 }
 
 func setTypeAndTitle(p *api.Problem) {
@@ -230,7 +239,9 @@ func (x *Exchange) logAndHideInternalError(ctx context.Context, err error, attrs
 	}
 	problem.Detail = "internal error; for details, search the node's log for reference " + problem.Reference
 	setTypeAndTitle(problem)
-	x.server.log.ErrorContext(ctx, "request failed", append([]any{slog.String("reference", problem.Reference), obs.Err(err), traceparent.LogAttr(x.Traceparent)}, attrs...)...)
+
+	common := []any{slog.String("reference", problem.Reference), obs.Err(err), traceparent.LogAttr(x.Traceparent)}
+	x.server.log.ErrorContext(ctx, "request failed", append(common, attrs...)...)
 	return problem
 }
 
@@ -275,8 +286,14 @@ func (x *Exchange) WriteError(err error) {
 	if problem.Code == access.CodeDenied {
 		x.Audit.Denial = problem.Detail
 	}
-	header := x.Header()
-	switch problem.Status {
+
+	setErrorHeaders(x.Header(), problem.Status, err)
+	x.writeProblem(problem)
+}
+
+// setErrorHeaders replaces the headers that the handler has set for a successful response.
+func setErrorHeaders(header http.Header, status int, err error) {
+	switch status {
 	case http.StatusTooManyRequests, http.StatusServiceUnavailable:
 		header.Set("Retry-After", retryAfterSeconds)
 	case http.StatusUnauthorized:
@@ -295,13 +312,17 @@ func (x *Exchange) WriteError(err error) {
 		}
 	}
 	header.Set("Content-Type", "application/problem+json")
+}
+
+// writeProblem sends the response, and then discards the unread part of the request body.
+func (x *Exchange) writeProblem(problem *api.Problem) {
 	body, err := json.Marshal(problem)
 	if err != nil {
 		// Unreachable: a Problem contains only strings and numbers.
 		body = []byte(`{}`)
 	}
 	body = append(body, '\n')
-	header.Set("Content-Length", strconv.Itoa(len(body)))
+	x.Header().Set("Content-Length", strconv.Itoa(len(body)))
 
 	unread := x.hasUnreadBody()
 	if unread { // set the deadline first: net/http may read the rest of the request body before it sends the response
@@ -319,8 +340,11 @@ func (x *Exchange) WriteError(err error) {
 // become outcome_unknown. An exceeded quota becomes a 409 instead, because retrying does not help.
 func errorAfterCommit(method string, err error) error {
 	problem, ok := ProblemFromError(err)
+	if !ok {
+		return err
+	}
+
 	switch {
-	case !ok:
 	case problem.Code == job.CodeQuotaExceeded:
 		return job.Errorf(job.Conflict, problem.Code, "part of the request took effect before it reached a quota: %s", problem.Detail).
 			WithHint("check what changed; before you send the rest, lower the usage or ask a cluster administrator to raise the quota")

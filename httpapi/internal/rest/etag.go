@@ -99,7 +99,9 @@ func (x *Exchange) ParsePrecondition() (precondition command.Precondition, hasRe
 	ifMatch, ifNoneMatch := x.Request.Header["If-Match"], x.Request.Header["If-None-Match"]
 	precondition.MustExist = len(ifMatch) > 0
 	precondition.MustNotExist = len(ifNoneMatch) > 0
-	switch tag := strings.Join(slices.Concat(ifMatch, ifNoneMatch), ","); {
+
+	tag := strings.Join(slices.Concat(ifMatch, ifNoneMatch), ",")
+	switch {
 	case precondition.MustNotExist && !x.Route.HasParam("If-None-Match"):
 		err = InvalidHeader("If-None-Match", "is not supported by this endpoint")
 	case precondition.MustNotExist && precondition.MustExist:
@@ -127,10 +129,10 @@ func (x *Exchange) rejectPreconditions() error {
 }
 
 func (x *Exchange) readPrecondition() error {
-	switch rt := x.Route; {
-	case rt.Method == http.MethodGet, rt.Permission == access.Public:
+	if x.Route.Method == http.MethodGet || x.Route.Permission == access.Public {
 		return nil
-	case rt.Revision == nil:
+	}
+	if x.Route.Revision == nil {
 		return x.rejectPreconditions()
 	}
 
@@ -149,13 +151,15 @@ func (x *Exchange) preconditionError(err error) error {
 	if !ok || x.Committed || x.Precondition == (command.Precondition{}) {
 		return err
 	}
+
 	rev := x.Route.Revision(x)
-	switch conflict := IsRevisionConflict(cause); {
-	case conflict && x.Precondition.MustNotExist:
+	isConflict := IsRevisionConflict(cause)
+	switch {
+	case isConflict && x.Precondition.MustNotExist:
 		cause = job.Errorf(job.Conflict, cause.Code, "%s already exists", x.Request.URL.Path).WithHint("omit If-None-Match to replace it")
-	case conflict && rev == 0:
+	case isConflict && rev == 0:
 		cause = job.Errorf(job.Conflict, cause.Code, "%s does not exist", x.Request.URL.Path).WithHint("omit If-Match to create it")
-	case conflict:
+	case isConflict: // keep the command's own message
 	case cause.Kind == job.NotFound && !x.Precondition.Holds(rev) && x.Route.HasParam("If-None-Match"):
 		cause = x.describeNotFound(cause).WithHint("omit If-Match to create it")
 	default:

@@ -139,16 +139,18 @@ func (x *Exchange) Unwrap() http.ResponseWriter { return x.ResponseWriter }
 // client's token is revoked.
 func (x *Exchange) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	conn, rw, err := http.NewResponseController(x.ResponseWriter).Hijack()
-	if g := x.TokenGrant; err == nil && g != nil {
-		g.AddUsers(1)
-		c := &revocableConn{Conn: conn, grant: g}
-		c.stopRevocationWatch = context.AfterFunc(g.RevocationCtx, func() {
-			g.AddUsers(-1)
-			_ = c.Conn.Close()
-		})
-		conn = c
+	grant := x.TokenGrant
+	if err != nil || grant == nil {
+		return conn, rw, err
 	}
-	return conn, rw, err
+
+	grant.AddUsers(1)
+	revocable := &revocableConn{Conn: conn, grant: grant}
+	revocable.stopRevocationWatch = context.AfterFunc(grant.RevocationCtx, func() {
+		grant.AddUsers(-1)
+		_ = conn.Close()
+	})
+	return revocable, rw, nil
 }
 
 // revocableConn is a connection that is closed when its token is revoked.

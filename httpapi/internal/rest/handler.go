@@ -22,7 +22,7 @@ type Handler struct {
 // InOut adapts a handler that has a request body and a response body.
 func InOut[I, O any](f func(*Exchange, Body[I]) (O, error)) Handler {
 	call := func(x *Exchange, body RawJSON) (any, error) { return f(x, Body[I]{body}) }
-	return Handler{reflect.TypeFor[I](), reflect.TypeFor[O](), http.StatusOK, call}
+	return Handler{in: reflect.TypeFor[I](), out: reflect.TypeFor[O](), status: http.StatusOK, call: call}
 }
 
 // Out adapts a handler that has only a response body, or that reads the Route's RequestBodyType itself.

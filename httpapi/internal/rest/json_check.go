@@ -20,15 +20,7 @@ func CheckJSON(subject string, text []byte) error {
 		return BadRequest("invalid_json", "%s is empty; it must be JSON", subject)
 	}
 	if !utf8.Valid(text) {
-		at := 0
-		for at < len(text) {
-			r, n := utf8.DecodeRune(text[at:])
-			if r == utf8.RuneError && n == 1 {
-				break
-			}
-			at += n
-		}
-		return BadRequest("invalid_utf8", "%s is not valid UTF-8 at byte %d", subject, at)
+		return BadRequest("invalid_utf8", "%s is not valid UTF-8 at byte %d", subject, validUTF8Length(text))
 	}
 
 	var ignored json.RawMessage
@@ -38,6 +30,18 @@ func CheckJSON(subject string, text []byte) error {
 		return BadRequest("invalid_json", "%s is not valid JSON at line %d, column %d: %s", subject, line, column, syntax.Error())
 	}
 	return BadRequest("invalid_json", "%s is not valid JSON: %v", subject, err)
+}
+
+// validUTF8Length returns the length of the longest prefix of text that is valid UTF-8.
+func validUTF8Length(text []byte) (length int) {
+	for length < len(text) {
+		r, size := utf8.DecodeRune(text[length:])
+		if r == utf8.RuneError && size == 1 {
+			break
+		}
+		length += size
+	}
+	return length
 }
 
 // lineAndColumn converts a byte offset to a 1-based line and column.

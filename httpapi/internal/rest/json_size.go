@@ -8,12 +8,18 @@ import (
 
 // EstimateJobJSONSize estimates the size of a job as JSON, in bytes.
 func EstimateJobJSONSize(j *model.Job) int {
-	size := 512 + model.SpecSize(j.Spec) + len(j.PayloadBytes)/3 + len(j.Result) + len(j.ResultBytes)*4/3 + EstimateFailureJSONSize(j.Error) + len(j.Warning)
-	for i := range j.Attempts {
-		size += 200 + EstimateFailureJSONSize(j.Attempts[i].Error)
+	const jobOverhead, attemptOverhead = 512, 200
+
+	// Base64 adds a third to binary data. SpecSize already counts the payload and the metadata, so add only the
+	// cost of encoding them.
+	size := jobOverhead + model.SpecSize(j.Spec) + len(j.PayloadBytes)/3
+	for _, label := range j.Metadata {
+		size += EstimateJSONStringSize(label.Value) - len(label.Value)
 	}
-	for i := range j.Metadata {
-		size += EstimateJSONStringSize(j.Metadata[i].Value) - len(j.Metadata[i].Value) // add only the cost of escaping; SpecSize already counts the value itself
+
+	size += len(j.Result) + len(j.ResultBytes)*4/3 + EstimateFailureJSONSize(j.Error) + len(j.Warning)
+	for i := range j.Attempts {
+		size += attemptOverhead + EstimateFailureJSONSize(j.Attempts[i].Error)
 	}
 	if j.Checkpoint != nil {
 		size += len(j.Checkpoint.Data) * 4 / 3

@@ -20,7 +20,9 @@ const mediaHTTP = "message/http"
 // the status 200 whose body is a newline for each interval, followed by the actual response.
 func (x *Exchange) KeepAliveIfPreferred() (stop func()) {
 	r := x.Request
-	if _, ok := preference(r, "keep-alive"); !ok || x.AuthError != nil || r.Method == http.MethodHead || r.Header.Get("Upgrade") != "" {
+	_, isPreferred := preference(r, "keep-alive")
+	isEligible := x.AuthError == nil && r.Method != http.MethodHead && r.Header.Get("Upgrade") == ""
+	if !isPreferred || !isEligible {
 		return func() {}
 	}
 

@@ -24,12 +24,15 @@ var errCallRevoked = job.Errorf(job.Unknown, job.ErrOutcomeUnknown.Code,
 // CheckNotRevoked returns an error if the client's token was revoked, or its roles changed, after
 // the request was authenticated. Call it after any wait whose length the client controls.
 func (x *Exchange) CheckNotRevoked() error {
-	switch g := x.TokenGrant; {
-	case g == nil:
-	case g.RevocationCtx.Err() != nil:
-		return context.Cause(g.RevocationCtx)
-	case g.Recheck != nil:
-		return g.Recheck()
+	grant := x.TokenGrant
+	if grant == nil {
+		return nil
+	}
+	if grant.RevocationCtx.Err() != nil {
+		return context.Cause(grant.RevocationCtx)
+	}
+	if grant.Recheck != nil {
+		return grant.Recheck()
 	}
 	return nil
 }
@@ -60,7 +63,8 @@ func (x *Exchange) RegisterCall() (_ context.Context, end context.CancelCauseFun
 }
 
 func (x *Exchange) register(revokedCause func() error) (_ context.Context, end context.CancelCauseFunc, stop func(), _ error) {
-	server, namespace := x.server, cmp.Or(x.Namespace, x.StreamNamespace)
+	server := x.server
+	namespace := cmp.Or(x.Namespace, x.StreamNamespace)
 	if err := x.admitLongRequest(namespace); err != nil {
 		return nil, nil, nil, err
 	}
@@ -74,14 +78,17 @@ func (x *Exchange) register(revokedCause func() error) (_ context.Context, end c
 	if x.TokenGrant != nil {
 		stopRevokeWatch = context.AfterFunc(x.TokenGrant.RevocationCtx, func() { end(revokedCause()) })
 	}
-	return ctx, end, func() {
+
+	stop = func() {
 		stopCloseWatch()
 		stopRevokeWatch()
 		end(nil)
+
 		server.mu.Lock()
 		defer server.mu.Unlock()
 		x.countLongRequest(namespace, -1)
-	}, nil
+	}
+	return ctx, end, stop, nil
 }
 
 // OpenStreams returns the number of streams, calls and waiting requests that the request's namespace
@@ -97,27 +104,34 @@ func (x *Exchange) admitLongRequest(namespace string) error {
 	if err := cmp.Or(x.Query.Err(), x.CheckNotRevoked()); err != nil {
 		return err
 	}
-	s, exhausted := x.server, x.HeapNearLimit()
+
+	server := x.server
+	isLowOnMemory := x.HeapNearLimit()
 	var quota int64
-	if s.Quotas != nil {
-		quota = s.Quotas(namespace).Streams
+	if server.Quotas != nil {
+		quota = server.Quotas(namespace).Streams
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	watchers, limit := x.WatchToken != "", s.MemoryBudget.MaxStreams
-	if watchers {
-		limit = s.MemoryBudget.MaxWatchers
+	isWatcher := x.WatchToken != ""
+	nodeLimit := server.MemoryBudget.MaxStreams
+	if isWatcher {
+		nodeLimit = server.MemoryBudget.MaxWatchers
 	}
-	switch open := s.longRequests[requestGroup{watchers: watchers, namespace: namespace}]; {
-	case watchers && s.longRequests[requestGroup{token: x.WatchToken}] >= maxWatchersPerToken:
+
+	server.mu.Lock()
+	defer server.mu.Unlock()
+	inNamespace := server.longRequests[requestGroup{watchers: isWatcher, namespace: namespace}]
+	onNode := server.longRequests[requestGroup{watchers: isWatcher, wholeNode: true}]
+	switch {
+	case isWatcher && server.longRequests[requestGroup{token: x.WatchToken}] >= maxWatchersPerToken:
 		return errTooManyWatchers
-	case quota > 0 && open >= quota:
-		return wording.Error(fact.QuotaExceeded.Reject(job.QuotaStreams, namespace, open, quota))
-	case exhausted, limit > 0 && s.longRequests[requestGroup{watchers: watchers, wholeNode: true}] >= int64(limit):
+	case quota > 0 && inNamespace >= quota:
+		return wording.Error(fact.QuotaExceeded.Reject(job.QuotaStreams, namespace, inNamespace, quota))
+	case isLowOnMemory, nodeLimit > 0 && onNode >= int64(nodeLimit):
 		return ErrTooManyStreams
-	case watchers && !connlimit.MarkGuest(x.Request): // last, so that a rejected watcher's connection can be evicted
+	case isWatcher && !connlimit.MarkGuest(x.Request): // last, so that a rejected watcher's connection can be evicted
 		return ErrTooManyStreams
 	}
+
 	x.countLongRequest(namespace, +1)
 	return nil
 }
@@ -132,11 +146,13 @@ type requestGroup struct {
 
 // countLongRequest adds delta to the count of each of the request's groups. The caller holds Server.mu.
 func (x *Exchange) countLongRequest(namespace string, delta int64) {
-	counts, watchers := x.server.longRequests, x.WatchToken != ""
-	groups := []requestGroup{{watchers: watchers, wholeNode: true}, {watchers: watchers, namespace: namespace}}
-	if watchers {
+	isWatcher := x.WatchToken != ""
+	groups := []requestGroup{{watchers: isWatcher, wholeNode: true}, {watchers: isWatcher, namespace: namespace}}
+	if isWatcher {
 		groups = append(groups, requestGroup{token: x.WatchToken})
 	}
+
+	counts := x.server.longRequests
 	for _, group := range groups {
 		counts[group] += delta
 		if counts[group] == 0 {

@@ -35,7 +35,8 @@ func CheckContentType(r *http.Request, want ...string) (string, error) {
 	if media == "application/ndjson" || media == "application/jsonl" {
 		media = MediaNDJSON
 	}
-	if err != nil || !slices.Contains(want, media) || !strings.EqualFold(cmp.Or(params["charset"], "utf-8"), "utf-8") {
+	isUTF8 := strings.EqualFold(cmp.Or(params["charset"], "utf-8"), "utf-8")
+	if err != nil || !slices.Contains(want, media) || !isUTF8 {
 		return "", errUnsupportedMediaType(got, want)
 	}
 	return media, nil
@@ -51,26 +52,31 @@ func (x *Exchange) Negotiate(offers ...string) (string, error) {
 	if len(lines) == 1 && (lines[0] == "*/*" || lines[0] == offers[0]) {
 		return offers[0], nil
 	}
-	best, bestQ := "", 0.0
+
+	best, bestQuality := "", 0.0
 	for _, offer := range offers {
-		quality, specific := 0.0, -1
-		for _, line := range lines {
-			for part := range strings.SplitSeq(line, ",") {
-				media, weight := parseMediaRange(part)
-				s := mediaSpecificity(media, offer)
-				if s > specific {
-					quality, specific = weight, s
-				}
-			}
-		}
-		if quality > bestQ {
-			best, bestQ = offer, quality
+		if quality := qualityOf(offer, lines); quality > bestQuality {
+			best, bestQuality = offer, quality
 		}
 	}
 	if best == "" {
 		return "", errNotAcceptable(offers)
 	}
 	return best, nil
+}
+
+// qualityOf returns the quality value of the most specific media range that matches offer, or 0 if none does.
+func qualityOf(offer string, acceptLines []string) (quality float64) {
+	bestSpecificity := -1
+	for _, line := range acceptLines {
+		for part := range strings.SplitSeq(line, ",") {
+			media, weight := parseMediaRange(part)
+			if specificity := mediaSpecificity(media, offer); specificity > bestSpecificity {
+				quality, bestSpecificity = weight, specificity
+			}
+		}
+	}
+	return quality
 }
 
 // parseMediaRange splits a media range such as "text/html;q=0.8" into its media type and quality

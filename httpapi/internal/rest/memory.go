@@ -110,7 +110,8 @@ func (x *Exchange) readWithReservation(buf *bytes.Buffer, src io.Reader, content
 
 	for {
 		if buf.Available() == 0 {
-			want := max(min(int64(4*buf.Cap()), limit+bytes.MinRead), int64(buf.Len()+bytes.MinRead))
+			grown := min(int64(4*buf.Cap()), limit+bytes.MinRead)
+			want := max(grown, int64(buf.Len()+bytes.MinRead))
 			if !x.TryReserveBodyMemory(want) {
 				return buf, ErrNoMemory
 			}

@@ -100,12 +100,13 @@ func (x *Exchange) LinkNextNumberPage(last int64, scope string) string {
 
 // LinkNextNamePage sets the Link header to the page that starts after the named item, and returns its cursor.
 func (x *Exchange) LinkNextNamePage(last, scope string) string {
-	cursor, v := EncodeNameCursor(last, scope), x.Request.URL.Query()
-	v.Set("cursor", cursor)
+	cursor := EncodeNameCursor(last, scope)
+	params := x.Request.URL.Query()
+	params.Set("cursor", cursor)
 	if x.Namespace != "" {
-		v.Set("namespace", x.Namespace)
+		params.Set("namespace", x.Namespace)
 	}
-	x.Header().Set("Link", "<"+x.Request.URL.EscapedPath()+"?"+v.Encode()+`>; rel="next"`)
+	x.Header().Set("Link", "<"+x.Request.URL.EscapedPath()+"?"+params.Encode()+`>; rel="next"`)
 	return cursor
 }
 
@@ -154,7 +155,8 @@ var NameTextParam = Param{Name: "text", Doc: "List only names that contain this 
 
 // NameMatcher returns a function that tests a name against the prefix and text parameters.
 func (q *Query) NameMatcher() func(name string) bool {
-	prefix, text := q.NonEmptyString("prefix", job.MaxNameBytes), strings.ToLower(q.NonEmptyString("text", MaxSearchTextBytes))
+	prefix := q.NonEmptyString("prefix", job.MaxNameBytes)
+	text := strings.ToLower(q.NonEmptyString("text", MaxSearchTextBytes))
 	return func(name string) bool {
 		return strings.HasPrefix(name, prefix) && strings.Contains(strings.ToLower(name), text)
 	}

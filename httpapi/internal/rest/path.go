@@ -82,7 +82,7 @@ func pathParamsOf(path string) (params []pathParam) {
 	segments := strings.Split(path, "/")
 	for i, next := range segments[1:] {
 		if c, ok := collections[segments[i]]; ok && strings.HasPrefix(next, "{") {
-			params = append(params, pathParam{strings.Trim(next, "{}"), segments[i], c})
+			params = append(params, pathParam{name: strings.Trim(next, "{}"), segment: segments[i], collection: c})
 		}
 	}
 	return params
@@ -100,27 +100,30 @@ func (rt *Route) IsNumericID(name string) bool {
 
 // ParsePath validates the path parameters that identify a resource, and sets x.ID and x.Name.
 func (x *Exchange) ParsePath() error {
-	for _, p := range x.Route.pathParams {
-		text := x.Request.PathValue(p.name)
-		if p.checkName == nil {
+	for _, param := range x.Route.pathParams {
+		text := x.Request.PathValue(param.name)
+		if param.checkName == nil {
 			id, err := strconv.ParseUint(text, 10, 63)
 			if err != nil || id == 0 {
-				return BadRequest("invalid_id", "%q is not %s ID; IDs are positive integers such as 42", textutil.Excerpt(text), p.noun)
+				return BadRequest("invalid_id", "%q is not %s ID; IDs are positive integers such as 42", textutil.Excerpt(text), param.noun)
 			}
 			x.ID = job.ID(id)
 			continue
 		}
-		switch problem := p.checkName(text); {
+
+		problem := param.checkName(text)
+		switch {
 		case problem == "":
 			x.Name = text
-		case p.segment == "artifacts":
+		case param.segment == "artifacts":
 			return BadRequest("invalid_digest", "%q is not a digest; %s", textutil.Excerpt(text), problem)
-		case p.segment == "secrets", p.segment == "channels": // the text may be a misplaced credential
-			return BadRequest("invalid_name", "%s's name %s", p.noun, problem)
+		case param.segment == "secrets", param.segment == "channels": // the text may be a misplaced credential
+			return BadRequest("invalid_name", "%s's name %s", param.noun, problem)
 		default:
-			return InvalidName(text, p.noun, problem)
+			return InvalidName(text, param.noun, problem)
 		}
 	}
+
 	if !utf8.ValidString(x.Request.URL.Path) { // it could be mistaken for an encoded fact (see package fact)
 		return BadRequest("invalid_name", "the URL's path must be valid UTF-8")
 	}

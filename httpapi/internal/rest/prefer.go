@@ -83,7 +83,8 @@ var (
 
 // preference returns the value of a preference in the Prefer header (RFC 7240), and whether it is present.
 func preference(r *http.Request, want string) (string, bool) {
-	for part := range strings.FieldsFuncSeq(strings.Join(r.Header["Prefer"], ","), func(c rune) bool { return c == ',' || c == ';' }) {
+	isSeparator := func(c rune) bool { return c == ',' || c == ';' }
+	for part := range strings.FieldsFuncSeq(strings.Join(r.Header["Prefer"], ","), isSeparator) {
 		if name, value, _ := strings.Cut(part, "="); strings.EqualFold(strings.TrimSpace(name), want) {
 			return strings.Trim(value, ` "`), true
 		}

@@ -25,7 +25,8 @@ func Put[Spec, View any](
 	}
 
 	writable := JSONFieldNames(reflect.TypeFor[Spec]())
-	readOnly := slices.DeleteFunc(JSONFieldNames(reflect.TypeFor[View]()), func(name string) bool { return slices.Contains(writable, name) })
+	isWritable := func(name string) bool { return slices.Contains(writable, name) }
+	readOnly := slices.DeleteFunc(JSONFieldNames(reflect.TypeFor[View]()), isWritable)
 	sent := splitResource(body, readOnly)
 	if len(sent.readOnly) == 0 {
 		return put(x, Body[Spec]{body})
@@ -49,7 +50,8 @@ func Put[Spec, View any](
 	isCurrent := func(name string) bool { return SameJSON(sent.readOnly[name], current.readOnly[name]) }
 	isLatest := x.BodyWasFetched && isCurrent("revision") && isCurrent("version")
 	// In an outdated copy, an edit cannot be distinguished from another client's change.
-	if isOutdated := x.BodyWasFetched && view != nil && !isLatest; !isOutdated {
+	isOutdated := x.BodyWasFetched && view != nil && !isLatest
+	if !isOutdated {
 		if err := sent.checkIndirectFields(current); err != nil {
 			return nil, err
 		}
@@ -86,12 +88,12 @@ var indirectFields = []struct {
 	name, instead string
 	derived       bool // from the writable fields, so a copy under a new name gets it too
 }{
-	{"paused", "use POST …/pause or …/resume", false},
-	{"retention", "use PUT …/retention", false},
-	{"command", "set template.payload", true},
-	{"description", "edit source", true},
-	{"input", "edit source", true},
-	{"steps", "edit source", true},
+	{name: "paused", instead: "use POST …/pause or …/resume"},
+	{name: "retention", instead: "use PUT …/retention"},
+	{name: "command", instead: "set template.payload", derived: true},
+	{name: "description", instead: "edit source", derived: true},
+	{name: "input", instead: "edit source", derived: true},
+	{name: "steps", instead: "edit source", derived: true},
 }
 
 // checkIndirectFields rejects an attempt to change one of indirectFields, which must not seem to succeed.
@@ -101,10 +103,12 @@ func (f resourceFields) checkIndirectFields(current resourceFields) error {
 	var d Decoder
 	for _, field := range indirectFields {
 		sent, stored := f.readOnly[field.name], current.readOnly[field.name]
-		switch {
-		case sent == nil, field.derived && current.readOnly == nil:
-		case isUnset(sent) && isUnset(stored), SameJSON(sent, stored):
-		default:
+		isIgnored := sent == nil || field.derived && current.readOnly == nil
+		if isIgnored {
+			continue
+		}
+		isUnchanged := isUnset(sent) && isUnset(stored) || SameJSON(sent, stored)
+		if !isUnchanged {
 			d.AddErrorf("read_only_field", FieldAt("", field.name), "is read-only; omit it and %s instead", field.instead)
 		}
 	}
@@ -113,7 +117,10 @@ func (f resourceFields) checkIndirectFields(current resourceFields) error {
 
 // SameJSON reports whether two valid JSON values differ only in formatting. Nil equals only nil.
 func SameJSON(a, b []byte) bool {
-	return bytes.Equal(a, b) || a != nil && b != nil && bytes.Equal(jsonscan.Canonical(a), jsonscan.Canonical(b))
+	if bytes.Equal(a, b) {
+		return true
+	}
+	return a != nil && b != nil && bytes.Equal(jsonscan.Canonical(a), jsonscan.Canonical(b))
 }
 
 // JSONFieldNames returns the JSON names of a struct's fields, including those of embedded structs.

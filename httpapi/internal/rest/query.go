@@ -34,7 +34,8 @@ func ParseQuery(raw string, known []string) (*Query, error) {
 	q := &Query{Values: normalizeDeepObjects(values, known)}
 	for _, name := range slices.Sorted(maps.Keys(values)) {
 		if !MatchesNameOrWildcard(known, name) {
-			q.AddErrorf("unknown_parameter", name, "is not a known parameter%s", SpellingHint(q.errorCollector.FieldErrors, name, known))
+			hint := SpellingHint(q.errorCollector.FieldErrors, name, known)
+			q.AddErrorf("unknown_parameter", name, "is not a known parameter%s", hint)
 		} else if !utf8.ValidString(strings.Join(values[name], ",")) {
 			q.AddErrorf("invalid_value", name, "must be valid UTF-8")
 		}
@@ -260,11 +261,8 @@ func (q *Query) Choices(name, description string, known []string) []string {
 	list := q.List(name)
 	for _, v := range list {
 		if !slices.Contains(known, v) {
-			q.AddErrorf("invalid_value", name, "%s", ErrorTextWithSuggestion(&job.EnumError{
-				Value:       v,
-				Description: description,
-				Known:       known,
-			}))
+			unknown := &job.EnumError{Value: v, Description: description, Known: known}
+			q.AddErrorf("invalid_value", name, "%s", ErrorTextWithSuggestion(unknown))
 		}
 	}
 	return list

@@ -85,7 +85,8 @@ func (x *Exchange) storeRequestBodyDigest(body []byte) {
 	buf := getBufferFor(len(body) + len(body)/4)
 	defer PutBuffer(buf)
 	canonical := buf.AvailableBuffer()
-	if media := x.Request.Header.Get("Content-Type"); strings.Contains(media, "ndjson") || strings.Contains(media, "jsonl") {
+	media := x.Request.Header.Get("Content-Type")
+	if strings.Contains(media, "ndjson") || strings.Contains(media, "jsonl") {
 		for line := range bytes.Lines(body) {
 			line = jsonscan.Trim(line)
 			if len(line) > 0 {

@@ -163,7 +163,12 @@ func (rt *Route) BuildsPage() bool {
 	case slices.Contains(names, "limit"):
 		return true
 	}
-	return len(rt.SuccessResponses) > 0 && rt.SuccessResponses[0].JSONBodyType != nil && len(rt.SuccessResponses[0].DocsByMediaType) == 0
+
+	if len(rt.SuccessResponses) == 0 {
+		return false
+	}
+	response := rt.SuccessResponses[0]
+	return response.JSONBodyType != nil && len(response.DocsByMediaType) == 0
 }
 
 // PathParamNames returns the names of the route's path parameters.

@@ -118,12 +118,13 @@ func (s *Stream) WriteEvent(id, name string, v any) (err error) {
 
 // WriteOutputChunk writes a chunk of job output unchanged. It does not copy large chunks.
 func (s *Stream) WriteOutputChunk(chunk *wire.Chunk) error {
-	if len(chunk.Data) > 0 {
+	switch {
+	case len(chunk.Data) > 0:
 		s.Buf.Write(chunk.Data)
 		s.Buf.WriteByte('\n')
-	} else if len(chunk.Bytes) < StreamBufferBytes/2 {
+	case len(chunk.Bytes) < StreamBufferBytes/2:
 		s.Buf.Write(chunk.Bytes)
-	} else {
+	default:
 		if err := s.Flush(); err != nil {
 			return err
 		}
@@ -183,7 +184,8 @@ func (s *Stream) Flush() error {
 
 // writeToClient holds a charge for b and its source until the client has accepted b.
 func (s *Stream) writeToClient(b []byte) error {
-	unsent, priority := s.w.NewCharge(), memory.Unread
+	unsent := s.w.NewCharge()
+	priority := memory.Unread
 	if s.w.WatchToken != "" {
 		priority = memory.Watcher
 	}
@@ -227,8 +229,9 @@ func (s *Stream) EndWithError(ctx context.Context, err error) {
 	if errors.Is(err, ErrClientWriteFailed) || ctx.Err() != nil {
 		s.w.server.log.DebugContext(ctx, "stream ended", obs.Err(err), traceparent.LogAttr(s.w.Traceparent))
 	} else {
-		if p := s.w.ToProblem(ctx, err); s.MediaType == MediaSSE {
-			_ = s.WriteEvent("", "error", p)
+		problem := s.w.ToProblem(ctx, err) // logs an internal error, so call it for every format
+		if s.MediaType == MediaSSE {
+			_ = s.WriteEvent("", "error", problem)
 		}
 		_ = s.Flush()
 	}
@@ -288,13 +291,15 @@ func (s *Stream) Send(name string, v any) error {
 // Wait flushes the stream, and then sends keep-alives with the given ID until wake has a value. It
 // returns false if ctx is done or a write fails.
 func (s *Stream) Wait(ctx context.Context, wake <-chan struct{}, id string) (more bool, err error) {
-	for err = s.Flush(); err == nil; err = s.SendKeepAlive(id) {
+	err = s.Flush()
+	for err == nil {
 		select {
 		case <-ctx.Done():
 			return false, nil
 		case <-wake:
 			return true, nil
 		case <-s.KeepAliveDue:
+			err = s.SendKeepAlive(id)
 		}
 	}
 	return false, err
