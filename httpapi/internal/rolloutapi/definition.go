@@ -43,7 +43,10 @@ func (req *request) definition() (name string, source []byte, err error) {
 
 func (req *request) agentsField() object {
 	agents := object{}
-	for _, name := range []string{"match", "target", "batch", "offline", "unreachable_after", "tolerate", "tolerate_unreachable", "on_budget_exceeded"} {
+	options := []string{
+		"match", "target", "batch", "offline", "unreachable_after", "tolerate", "tolerate_unreachable", "on_budget_exceeded",
+	}
+	for _, name := range options {
 		agents[name] = inputField("agents." + name)
 	}
 

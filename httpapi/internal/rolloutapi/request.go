@@ -129,7 +129,8 @@ func readRequest(x *rest.Exchange, body rest.RawJSON) (*request, error) {
 	if len(options.Batch) == 0 {
 		options.Batch = []size{"100%"}
 	}
-	req.rollsBack = options.OnBudgetExceeded == "rollback" || options.OnBudgetExceeded == "" && req.RollbackCommand != nil
+	rollsBackByDefault := options.OnBudgetExceeded == "" && req.RollbackCommand != nil
+	req.rollsBack = options.OnBudgetExceeded == "rollback" || rollsBackByDefault
 	if options.OnBudgetExceeded != "pause" {
 		options.OnBudgetExceeded = "fail"
 	}
@@ -169,28 +170,30 @@ func (req *request) fields() rest.Fields {
 // validate checks the rules that do not depend on the cluster's state, and parses the selector.
 func (req *request) validate() error {
 	var d rest.Decoder
-	hasCommand := req.Command != nil || req.HealthCommand != nil
-	oneBatch := req.Agents.Batch[0] == "100%"
-	for _, rule := range []struct {
-		broken        bool
-		field, detail string
-	}{
-		{strings.TrimSpace(req.Agents.Match) == "", "match", "is required; use id=* to select every agent"},
-		{req.Command == nil && req.Workflow == "", "command", "is required, unless workflow is set"},
-		{req.Command != nil && req.Workflow != "", "workflow", "cannot be combined with command"},
-		{req.Input != nil && req.Workflow == "", "input", "requires workflow"},
-		{req.RollbackCommand != nil && req.Workflow != "", "rollback_command", "cannot be combined with workflow; add compensate fields to the workflow's steps instead"},
-		{req.rollsBack && req.Command != nil && req.RollbackCommand == nil, "on_budget_exceeded", "cannot be rollback without a rollback command"},
-		{req.approval && oneBatch, "approval", needsBatches},
-		{req.Delay != 0 && oneBatch, "delay", needsBatches},
-		{req.healthWorkflow != "" && oneBatch, "health_workflow", needsBatches},
-		{req.Timeout != 0 && !hasCommand, "timeout", "applies only to commands; set it in the workflow instead"},
-		{req.Queue != "" && !hasCommand, "queue", "applies only to commands; set it in the workflow instead"},
-	} {
-		if rule.broken {
-			d.AddErrorf("invalid_value", rest.FieldAt("", rule.field), "%s", rule.detail)
+	rejectIf := func(broken bool, field, detail string) {
+		if broken {
+			d.AddErrorf("invalid_value", rest.FieldAt("", field), "%s", detail)
 		}
 	}
+
+	hasWorkflow := req.Workflow != ""
+	rejectIf(strings.TrimSpace(req.Agents.Match) == "", "match", "is required; use id=* to select every agent")
+	rejectIf(req.Command == nil && !hasWorkflow, "command", "is required, unless workflow is set")
+	rejectIf(req.Command != nil && hasWorkflow, "workflow", "cannot be combined with command")
+	rejectIf(req.Input != nil && !hasWorkflow, "input", "requires workflow")
+	rejectIf(req.RollbackCommand != nil && hasWorkflow, "rollback_command",
+		"cannot be combined with workflow; add compensate fields to the workflow's steps instead")
+	rejectIf(req.rollsBack && req.Command != nil && req.RollbackCommand == nil, "on_budget_exceeded",
+		"cannot be rollback without a rollback command")
+
+	oneBatch := req.Agents.Batch[0] == "100%"
+	rejectIf(req.approval && oneBatch, "approval", needsBatches)
+	rejectIf(req.Delay != 0 && oneBatch, "delay", needsBatches)
+	rejectIf(req.healthWorkflow != "" && oneBatch, "health_workflow", needsBatches)
+
+	hasCommand := req.Command != nil || req.HealthCommand != nil
+	rejectIf(req.Timeout != 0 && !hasCommand, "timeout", "applies only to commands; set it in the workflow instead")
+	rejectIf(req.Queue != "" && !hasCommand, "queue", "applies only to commands; set it in the workflow instead")
 
 	var err error
 	req.selector, err = selector.Parse(req.Agents.Match)

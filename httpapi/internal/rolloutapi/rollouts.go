@@ -103,7 +103,8 @@ func (h *Handler) plan(x *rest.Exchange, req *request) ([]api.RolloutTarget, err
 	if err := cmp.Or(err, agentapi.UndecidedError(selected)); err != nil {
 		return nil, err
 	}
-	if len(selected.Matching) == 0 && (len(selected.Unregistered) == 0 || req.Agents.Offline != "wait") {
+	waitsForAgents := len(selected.Unregistered) > 0 && req.Agents.Offline == "wait"
+	if len(selected.Matching) == 0 && !waitsForAgents {
 		return nil, job.Errorf(job.NotFound, "no_agent", "no registered agent matches the selector %.200q", req.Agents.Match).
 			WithHint("list agents and their labels with %s", job.ActionListAgents.Action())
 	}
@@ -120,7 +121,10 @@ func (h *Handler) plan(x *rest.Exchange, req *request) ([]api.RolloutTarget, err
 	if req.approval && isOneBatch(targets) {
 		return nil, rest.InvalidField("invalid_value", "/approval", needsBatches)
 	}
-	return targets, cmp.Or(checkSpread(req.Agents.Spread, selected.Matching), h.checkCanRunCommands(x, req, selected.Matching))
+	if err := checkSpread(req.Agents.Spread, selected.Matching); err != nil {
+		return nil, err
+	}
+	return targets, h.checkCanRunCommands(x, req, selected.Matching)
 }
 
 // isOneBatch reports whether a plan has a first batch, and no target that could start later.
@@ -131,7 +135,11 @@ func isOneBatch(targets []api.RolloutTarget) bool {
 
 // checkSpread rejects a label that none of the agents has. Such a label would have no effect.
 func checkSpread(label string, agents []*model.Agent) error {
-	if label == "" || len(agents) == 0 || slices.ContainsFunc(agents, func(a *model.Agent) bool { _, ok := a.Label(label); return ok }) {
+	hasLabel := func(agent *model.Agent) bool {
+		_, ok := agent.Label(label)
+		return ok
+	}
+	if label == "" || len(agents) == 0 || slices.ContainsFunc(agents, hasLabel) {
 		return nil
 	}
 
@@ -184,31 +192,44 @@ func (h *Handler) checkCanRunCommands(x *rest.Exchange, req *request, agents []*
 // Otherwise, a mistake in the health workflow would be found only after the first batch.
 func (h *Handler) checkWorkflows(x *rest.Exchange, req *request) error {
 	if req.Workflow != "" {
-		spec, err := h.Definitions.NewRunSpecWithin(x.Context(), x.Namespace, req.Workflow, 0, req.Input, x.AdmissionWorkBudget)
-		if err != nil {
-			return runapi.InputError(rest.FieldPath{}, err)
-		}
-		d, err := h.Definitions.Get(x.Context(), x.NamespacedKey(req.Workflow), spec.Version)
-		if err != nil {
+		if err := h.checkTargetWorkflow(x, req); err != nil {
 			return err
-		}
-		if req.rollsBack && !d.HasCompensation() {
-			return rest.InvalidField("invalid_value", "/on_budget_exceeded", "cannot be rollback, because the workflow's steps have no compensate fields")
-		}
-		if !d.CanRunPerTarget() {
-			return rest.InvalidField("invalid_value", "/workflow", fmt.Sprintf(
-				"has its own agents step, so it is already a rollout; start it with %s", job.Mention("workflow run "+req.Workflow).MentionsIn(x.Namespace)))
 		}
 	}
 	if req.healthWorkflow == "" {
 		return nil
 	}
-	_, err := h.Definitions.NewRunSpecWithin(x.Context(), x.Namespace, req.healthWorkflow, 0, job.JSON(`{"batch":1,"agents":["agent-1"]}`), x.AdmissionWorkBudget)
+
+	sampleInput := job.JSON(`{"batch":1,"agents":["agent-1"]}`)
+	_, err := h.Definitions.NewRunSpecWithin(x.Context(), x.Namespace, req.healthWorkflow, 0, sampleInput, x.AdmissionWorkBudget)
 	if inputErr, ok := errors.AsType[*runs.RunInputError](err); ok {
 		return rest.InvalidField("invalid_input", "/health_workflow",
 			"must accept an input with the fields batch (an integer) and agents (a list of strings), but "+inputErr.Error())
 	}
 	return err
+}
+
+// checkTargetWorkflow checks the workflow that runs for each target.
+func (h *Handler) checkTargetWorkflow(x *rest.Exchange, req *request) error {
+	spec, err := h.Definitions.NewRunSpecWithin(x.Context(), x.Namespace, req.Workflow, 0, req.Input, x.AdmissionWorkBudget)
+	if err != nil {
+		return runapi.InputError(rest.FieldPath{}, err)
+	}
+	def, err := h.Definitions.Get(x.Context(), x.NamespacedKey(req.Workflow), spec.Version)
+	if err != nil {
+		return err
+	}
+
+	if req.rollsBack && !def.HasCompensation() {
+		return rest.InvalidField("invalid_value", "/on_budget_exceeded",
+			"cannot be rollback, because the workflow's steps have no compensate fields")
+	}
+	if !def.CanRunPerTarget() {
+		startCommand := job.Mention("workflow run " + req.Workflow).MentionsIn(x.Namespace)
+		return rest.InvalidField("invalid_value", "/workflow",
+			fmt.Sprintf("has its own agents step, so it is already a rollout; start it with %s", startCommand))
+	}
+	return nil
 }
 
 func (h *Handler) startRollout(x *rest.Exchange, body rest.Body[api.RolloutRequest]) (*api.Run, error) {
@@ -276,9 +297,12 @@ func (h *Handler) prepareRun(x *rest.Exchange, req *request, start *command.Star
 // saveWorkflow makes source the latest version of the named workflow, unless it already is.
 func (h *Handler) saveWorkflow(x *rest.Exchange, name string, source []byte) error {
 	if row := h.Machine.Workflow(x.NamespacedKey(name)); row != nil {
-		v, err := h.Machine.WorkflowVersion(x.Context(), row.Key(), row.Version)
-		if err != nil || v != nil && bytes.Equal(v.Source, source) {
+		latest, err := h.Machine.WorkflowVersion(x.Context(), row.Key(), row.Version)
+		if err != nil {
 			return err
+		}
+		if latest != nil && bytes.Equal(latest.Source, source) {
+			return nil
 		}
 	}
 
