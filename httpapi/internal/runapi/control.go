@@ -145,7 +145,11 @@ func (h *Handler) approvalRoute(verb string, approve bool, summary string) rest.
 				Approve: approve,
 				By:      x.Principal.Name,
 			}
-			err := body.Decode(rest.Fields{rest.StringField("request", &msg.Name), rest.StringField("reason", &msg.Text), rest.RawJSONField("form", &msg.Payload)})
+			err := body.Decode(rest.Fields{
+				rest.StringField("request", &msg.Name),
+				rest.StringField("reason", &msg.Text),
+				rest.RawJSONField("form", &msg.Payload),
+			})
 			if err != nil {
 				return nil, err
 			}
@@ -193,8 +197,8 @@ func (h *Handler) signalRun(x *rest.Exchange, body rest.Body[rest.SignalPayloadS
 // the message against the run's current state and proposes it to the cluster. It then waits briefly
 // for the leader to process the message, and responds with the updated run.
 func (h *Handler) sendRunMessage(x *rest.Exchange, msg *model.RunMessage) (*api.Run, error) {
-	target, err := h.routeRunMessage(x, x.ID, msg)
-	res, err := h.ProposeChecked(x, 0, &command.SendRunMessage{Run: target, Message: *msg}, err)
+	target, rejection := h.routeRunMessage(x, x.ID, msg)
+	res, err := h.ProposeChecked(x, 0, &command.SendRunMessage{Run: target, Message: *msg}, rejection)
 	if err != nil {
 		return nil, err
 	}
@@ -241,9 +245,11 @@ func (h *Handler) routeRunMessage(x *rest.Exchange, id job.ID, msg *model.RunMes
 // If the concurrency policy may drop a queued retry, it also waits for that decision. It then
 // returns the run.
 func (h *Handler) awaitEmptyInbox(x *rest.Exchange, id job.ID) (*model.Run, error) {
-	return backend.AwaitRow(h.Backend, x, id, runMessageProcessingTimeout, false, h.Machine.WorkflowRun, func(run *model.Run) bool {
+	isProcessed := func(run *model.Run) bool {
 		return len(run.Inbox) == 0 && (run.QueuedRetry == nil || !h.dropsWhenFull(x.Context(), run))
-	})
+	}
+	const terminalOnly = false
+	return backend.AwaitRow(h.Backend, x, id, runMessageProcessingTimeout, terminalOnly, h.Machine.WorkflowRun, isProcessed)
 }
 
 // dropsWhenFull reports whether the run's workflow has the concurrency policy "when_full: drop".

@@ -143,7 +143,9 @@ func (h *Handler) listRuns(x *rest.Exchange) (*api.RunList, error) {
 	if err != nil {
 		return nil, err
 	}
-	views, start := []*api.Run{}, time.Now()
+
+	views := []*api.Run{}
+	start := time.Now()
 	for i, row := range rows {
 		if i > 0 && time.Since(start) >= rest.MaxUnindexedScanTime { // approvals in large loops are slow to find
 			next = rows[i-1].ID
@@ -167,12 +169,15 @@ func (h *Handler) listRuns(x *rest.Exchange) (*api.RunList, error) {
 func (h *Handler) awaitsApproval(ctx context.Context, run *model.Run) bool {
 	mayWait := false
 	for i := range run.Steps {
-		switch s := &run.Steps[i]; {
-		case s.State.Ended():
-		case s.State == job.StepWaiting, s.Loop != nil:
+		step := &run.Steps[i]
+		if step.State.Ended() {
+			continue
+		}
+		if step.State == job.StepWaiting || step.Loop != nil {
 			mayWait = true
-		case s.Run != 0:
-			if child, err := h.Machine.WorkflowRun(ctx, s.Run); err == nil && h.awaitsApproval(ctx, child) {
+		} else if step.Run != 0 {
+			child, err := h.Machine.WorkflowRun(ctx, step.Run)
+			if err == nil && h.awaitsApproval(ctx, child) {
 				return true
 			}
 		}
@@ -204,7 +209,8 @@ func StepsWithoutOutputs(steps []model.RunStep) []model.RunStep {
 }
 
 func (h *Handler) getRun(x *rest.Exchange) (*api.Run, error) {
-	wait, graph := x.Query.WaitDuration(), x.Query.Boolean("graph", false)
+	wait := x.Query.WaitDuration()
+	graph := x.Query.Boolean("graph", false)
 	run, err := h.FindRun(x, x.ID)
 	if err == nil && wait > 0 {
 		run, err = h.AwaitRunFinished(x, run.ID, wait)
@@ -218,7 +224,9 @@ func (h *Handler) getRun(x *rest.Exchange) (*api.Run, error) {
 // AwaitRunFinished waits for a workflow run to finish and returns the run. If the run has not
 // finished within the given duration, AwaitRunFinished returns the run in its current state.
 func (h *Handler) AwaitRunFinished(x *rest.Exchange, id job.ID, wait time.Duration) (*model.Run, error) {
-	run, err := backend.AwaitRow(h.Backend, x, id, wait, true, h.Machine.WorkflowRun, func(r *model.Run) bool { return r.State.Ended() && len(r.Inbox) == 0 })
+	isFinished := func(run *model.Run) bool { return run.State.Ended() && len(run.Inbox) == 0 }
+	const terminalOnly = true
+	run, err := backend.AwaitRow(h.Backend, x, id, wait, terminalOnly, h.Machine.WorkflowRun, isFinished)
 	h.ReportAppliedIndex(x)
 	return run, err
 }
@@ -243,21 +251,27 @@ func (h *Handler) runResponse(x *rest.Exchange, run *model.Run, graph bool) (*ap
 		h.ReportAppliedIndex(x)
 		return h.runResponse(x, reloaded, graph)
 	}
-	v := visibleRun(x.Principal, &shown)
-	v.AwaitingApproval = h.awaitsApproval(x.Context(), run)
-	if graph {
-		if d, err := h.Definitions.ForRun(x.Context(), run); err == nil {
-			v.Graph = d.Graph()
-			v.Unavailable = h.unavailableActions(x.Context(), d, run)
-			// Ignore a not-found error. The run may be deleted while WaitingSteps is reading it,
-			// and a deleted run has no waiting steps.
-			v.Waiting, err = h.Definitions.WaitingSteps(x.Context(), d, run)
-			if err != nil && job.KindOf(err) != job.NotFound {
-				return nil, err
-			}
-		}
+
+	view := visibleRun(x.Principal, &shown)
+	view.AwaitingApproval = h.awaitsApproval(x.Context(), run)
+	if !graph {
+		return view, nil
 	}
-	return v, nil
+
+	def, err := h.Definitions.ForRun(x.Context(), run)
+	if err != nil {
+		return view, nil //nolint:nilerr // a run without a readable definition is shown without its graph
+	}
+	view.Graph = def.Graph()
+	view.Unavailable = h.unavailableActions(x.Context(), def, run)
+
+	// Ignore a not-found error. The run may be deleted while WaitingSteps is reading it,
+	// and a deleted run has no waiting steps.
+	view.Waiting, err = h.Definitions.WaitingSteps(x.Context(), def, run)
+	if err != nil && job.KindOf(err) != job.NotFound {
+		return nil, err
+	}
+	return view, nil
 }
 
 // withJobStepSummaries returns a copy of a workflow run's steps, with summaries added to the
@@ -295,7 +309,8 @@ func (h *Handler) listRunItems(x *rest.Exchange) (*api.RunItems, error) {
 		return nil, err
 	}
 
-	if i := slices.IndexFunc(items, func(it *model.RunItem) bool { return !isLoopItem(run.Step(step), it) }); i >= 0 {
+	isForeign := func(item *model.RunItem) bool { return !isLoopItem(run.Step(step), item) }
+	if i := slices.IndexFunc(items, isForeign); i >= 0 {
 		items, more = items[:i], false
 	}
 	list := api.RunItems{Items: rest.Views(items, (*model.RunItem).Public)}
@@ -336,27 +351,41 @@ func (h *Handler) explainRun(x *rest.Exchange) (*api.RunExplanation, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	for _, j := range health.ReleasableJobsOfRun(x.Context(), h.Machine, run) {
-		if j.HeldOutcome == nil {
-			reasons = append(reasons, api.Reasonf(api.ReasonLeaseWait, "Job %d waits for the lease of its lost agent to expire. If that work has stopped, %s ends the attempt now.",
-				j.ID, job.ActionReleaseJob.On(j.ID)))
-			continue
-		}
-		reasons = append(reasons, api.Reasonf(api.ReasonHeld, "Job %d is held until %s, because its last attempt may still be running. If that work has stopped, %s ends the hold.",
-			j.ID, j.HeldUntil, job.ActionReleaseJob.On(j.ID)))
+		reasons = append(reasons, releasableJobReason(j))
 	}
 	if hang, hung := health.FindHungRun(x.Context(), h.Machine, h.Definitions, run); hung {
 		reasons = append(reasons, api.Reasonf(api.ReasonHung, "The run may be hung. It %s.", hang.Describe(h.Machine.Now())))
 	}
+
 	run = displayedRun(run)
-	switch {
-	case h.DiskLow == nil || !h.DiskLow() || run.State.Ended():
-	case run.HasMessage(model.RunCancel):
-		reasons = slices.Insert(reasons, 0, api.Reasonf(api.ReasonDiskFull, "The run was cancelled, but the cancellation may not take effect until more disk space is free. "+
-			"Delete artifacts, finished jobs and runs, or add disk space; `orrery cluster status` shows which nodes are low on space."))
-	default:
-		reasons = slices.Insert(reasons, 0, api.Reasonf(api.ReasonDiskFull, "Disk space is low, so the run may be paused and may not have processed its latest signals and results. "+
-			"Cancel and delete runs, delete artifacts and finished jobs, or add disk space; `orrery cluster status` shows which nodes are low on space."))
+	isDiskLow := h.DiskLow != nil && h.DiskLow()
+	if isDiskLow && !run.State.Ended() {
+		reasons = slices.Insert(reasons, 0, lowDiskReason(run))
 	}
 	return &api.RunExplanation{State: run.State, Reasons: reasons}, nil
+}
+
+func releasableJobReason(j *model.Job) api.Reason {
+	release := job.ActionReleaseJob.On(j.ID)
+	if j.HeldOutcome == nil {
+		return api.Reasonf(api.ReasonLeaseWait,
+			"Job %d waits for the lease of its lost agent to expire. If that work has stopped, %s ends the attempt now.",
+			j.ID, release)
+	}
+	return api.Reasonf(api.ReasonHeld,
+		"Job %d is held until %s, because its last attempt may still be running. If that work has stopped, %s ends the hold.",
+		j.ID, j.HeldUntil, release)
+}
+
+func lowDiskReason(run *model.Run) api.Reason {
+	if run.HasMessage(model.RunCancel) {
+		return api.Reasonf(api.ReasonDiskFull,
+			"The run was cancelled, but the cancellation may not take effect until more disk space is free. "+
+				"Delete artifacts, finished jobs and runs, or add disk space; `orrery cluster status` shows which nodes are low on space.")
+	}
+	return api.Reasonf(api.ReasonDiskFull,
+		"Disk space is low, so the run may be paused and may not have processed its latest signals and results. "+
+			"Cancel and delete runs, delete artifacts and finished jobs, or add disk space; `orrery cluster status` shows which nodes are low on space.")
 }

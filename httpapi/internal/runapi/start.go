@@ -87,25 +87,27 @@ func (h *Handler) decodeStartRun(x *rest.Exchange, p rest.FieldPath, raw []byte,
 
 	// Hash the requested version, not the resolved one, so that a retry still matches after the workflow changes.
 	if start.IdempotencyKey != "" {
-		hash := sha256.Sum256(append([]byte(x.Name+"\n"+strconv.Itoa(version)+"\n"), jsonscan.Canonical(input)...))
+		prefix := x.Name + "\n" + strconv.Itoa(version) + "\n"
+		hash := sha256.Sum256(append([]byte(prefix), jsonscan.Canonical(input)...))
 		start.BodyHash = hash[:]
 	}
 
 	spec, err := h.Definitions.NewRunSpecWithin(x.Context(), x.Namespace, x.Name, version, input, x.AdmissionWorkBudget)
-	if err != nil {
-		if findExisting {
-			started, lookupErr := h.RunAlreadyStarted(x, start.IdempotencyKey)
-			if lookupErr != nil {
-				return nil, lookupErr
-			}
-			if started {
-				return start, nil
-			}
+	if err != nil && findExisting {
+		started, lookupErr := h.RunAlreadyStarted(x, start.IdempotencyKey)
+		if lookupErr != nil {
+			return nil, lookupErr
 		}
+		if started {
+			return start, nil
+		}
+	}
+	if err != nil {
 		return nil, InputError(p, err)
 	}
 
-	spec.Tags = append(tags, slices.DeleteFunc(spec.Tags, func(tag string) bool { return slices.Contains(tags, tag) })...)
+	otherTags := slices.DeleteFunc(spec.Tags, func(tag string) bool { return slices.Contains(tags, tag) })
+	spec.Tags = append(tags, otherTags...)
 	start.Spec = *spec
 	return start, nil
 }
@@ -142,8 +144,9 @@ func (h *Handler) startRun(x *rest.Exchange, body rest.Body[api.RunRequest]) (*a
 		return nil, err
 	}
 
-	c, err := h.DecodeStartRequest(x, body.RawJSON, true)
-	res, err := h.ProposeChecked(x, 0, c, err)
+	const findExisting = true
+	start, rejection := h.DecodeStartRequest(x, body.RawJSON, findExisting)
+	res, err := h.ProposeChecked(x, 0, start, rejection)
 	if err != nil {
 		return nil, err
 	}
@@ -155,26 +158,32 @@ func (h *Handler) deleteRun(x *rest.Exchange) error {
 	if err != nil {
 		return err
 	}
+	if res.AffectedCount != 0 {
+		return nil
+	}
 
 	// The command skips a run that it cannot delete, and gives no reason. Work out the reason from the run.
-	if res.AffectedCount == 0 {
-		run, err := h.FindRun(x, x.ID)
-		if err != nil {
-			return err
-		}
-		run = run.ClientView()
-		if run.State.Ended() && run.Parent != nil {
-			return job.Errorf(job.Conflict, "run_in_use", "cannot delete run %d separately, because it is part of run %d", x.ID, run.Parent.Run).
-				WithHint("delete run %d instead, which also deletes its child runs", run.Parent.Run)
-		}
-		if run.State.Ended() && run.ChainTotals != nil && run.ChainTotals.OpenRuns > 0 {
-			return job.Errorf(job.Conflict, "run_in_use", "cannot delete run %d because it triggered %s", x.ID, textutil.FormatCount(run.ChainTotals.OpenRuns, "unfinished run")).
-				WithHint("cancel each unfinished run or wait until it finishes; terminate a run whose compensations or finally steps do not finish")
-		}
-		return job.Errorf(job.Conflict, "run_not_ended", "cannot delete run %d because it is %s", x.ID, run.State).
-			WithHint("wait for it to finish, or cancel it first; if its compensations or finally steps do not finish, use %s", job.ActionTerminateRun.On(x.ID))
+	run, err := h.FindRun(x, x.ID)
+	if err != nil {
+		return err
 	}
-	return nil
+	run = run.ClientView()
+	if run.State.Ended() && run.Parent != nil {
+		return job.Errorf(job.Conflict, "run_in_use", "cannot delete run %d separately, because it is part of run %d", x.ID, run.Parent.Run).
+			WithHint("delete run %d instead, which also deletes its child runs", run.Parent.Run)
+	}
+	if run.State.Ended() && hasOpenTriggeredRuns(run) {
+		triggered := textutil.FormatCount(run.ChainTotals.OpenRuns, "unfinished run")
+		return job.Errorf(job.Conflict, "run_in_use", "cannot delete run %d because it triggered %s", x.ID, triggered).
+			WithHint("cancel each unfinished run or wait until it finishes; terminate a run whose compensations or finally steps do not finish")
+	}
+	return job.Errorf(job.Conflict, "run_not_ended", "cannot delete run %d because it is %s", x.ID, run.State).
+		WithHint("wait for it to finish, or cancel it first; if its compensations or finally steps do not finish, use %s",
+			job.ActionTerminateRun.On(x.ID))
+}
+
+func hasOpenTriggeredRuns(run *model.Run) bool {
+	return run.ChainTotals != nil && run.ChainTotals.OpenRuns > 0
 }
 
 // DecodeStartRequest decodes the body and the idempotency key of a request to start the workflow in the path.
@@ -186,7 +195,8 @@ func (h *Handler) DecodeStartRequest(x *rest.Exchange, raw []byte, findExisting 
 
 	if key := x.Request.Header.Get("Idempotency-Key"); key != "" {
 		text, err := json.Marshal(key)
-		if err != nil || len(raw) > 0 && raw[0] != '{' {
+		isObject := len(raw) == 0 || raw[0] == '{'
+		if err != nil || !isObject {
 			return nil, rest.InvalidHeader("Idempotency-Key", "requires the request body to be a JSON object")
 		}
 		raw = prependJSONField(raw, "idempotency_key", text)

@@ -39,35 +39,46 @@ func (h *Handler) startRuns(x *rest.Exchange, body rest.Body[[]api.RunRequest]) 
 	if err != nil {
 		return nil, err
 	}
-	var d rest.Decoder
+
 	resp := api.StartRunsResult{Runs: []api.StartRunResult{}}
 	var items []command.Item
 	resultByIndex := map[int]command.Result{}
 	budget := h.SubmitHandler.NewExpansionBudget(x, "runs", maxBulkStartBodyBytes)
-	var stopErr error
-	d.ForEachElement(rest.FieldPath{}, body.RawJSON, "runs", MaxRunsPerRequest, func(p rest.FieldPath, raw []byte) {
-		stopErr = cmp.Or(stopErr, x.Context().Err())
-		if stopErr != nil {
-			return
+
+	// addRun returns only the errors that reject the whole request.
+	addRun := func(p rest.FieldPath, raw []byte) error {
+		if err := x.Context().Err(); err != nil {
+			return err
 		}
 		index := len(resp.Runs)
 		resp.Runs = append(resp.Runs, api.StartRunResult{})
-		c, err := h.decodeStartRun(x, p, raw, true)
-		stopErr = budget.ChargeRun(c, err)
-		if stopErr != nil {
-			return
+
+		const findExisting = true
+		start, rejection := h.decodeStartRun(x, p, raw, findExisting)
+		if err := budget.ChargeRun(start, rejection); err != nil {
+			return err
 		}
 		part := rest.ItemPartNumber(index)
-		if err == nil {
-			items = append(items, command.Item{Request: request, RequestPart: part, Command: c})
-			return
+		if rejection == nil {
+			items = append(items, command.Item{Request: request, RequestPart: part, Command: start})
+			return nil
 		}
-		res, found, lookupErr := h.RecordedResult(x, part)
-		stopErr = lookupErr
+
+		// An earlier try of this request may have started the run.
+		res, found, err := h.RecordedResult(x, part)
 		if found {
 			resultByIndex[index] = res
 		} else {
-			resp.Runs[index].Problem = x.ToProblem(x.Context(), err)
+			resp.Runs[index].Problem = x.ToProblem(x.Context(), rejection)
+		}
+		return err
+	}
+
+	var d rest.Decoder
+	var stopErr error
+	d.ForEachElement(rest.FieldPath{}, body.RawJSON, "runs", MaxRunsPerRequest, func(p rest.FieldPath, raw []byte) {
+		if stopErr == nil {
+			stopErr = addRun(p, raw)
 		}
 	})
 	if err := cmp.Or(stopErr, d.Err()); err != nil {
@@ -93,7 +104,8 @@ func addStartResults(x *rest.Exchange, resp *api.StartRunsResult, resultByIndex 
 	allReplayed := len(resultByIndex) > 0
 	for index, res := range resultByIndex {
 		allReplayed = allReplayed && res.Replayed
-		switch err := res.Error(); {
+		err := res.Error()
+		switch {
 		case err == nil:
 			resp.Runs[index].ID = res.Job
 			resp.Runs[index].Existing = res.Existing

@@ -137,7 +137,8 @@ func (t *timelineReader) countNestedSteps(ctx context.Context, runID job.ID, cou
 
 // eachChild visits the child runs of a run, oldest first, until the reader is exhausted.
 func (t *timelineReader) eachChild(ctx context.Context, runID job.ID, visit func(*model.Run)) {
-	for after := job.ID(0); !t.exhausted(); {
+	var after job.ID
+	for !t.exhausted() {
 		children, err := t.h.Machine.Query().ChildRuns(ctx, runID, after, timelinePageSize)
 		t.check(err)
 		for _, entry := range children {
@@ -188,15 +189,19 @@ func (t *timelineReader) addLaterFailures(ctx context.Context, run *model.Run, s
 
 // addItems adds the items of a loop that are in the given states, or all items if there are none. If it
 // stops early, it returns the number of the last one added.
-func (t *timelineReader) addItems(ctx context.Context, run *model.Run, step *model.RunStep, states []job.RunStepState, top *topSpans) int64 {
-	for after := top.after; ; {
+func (t *timelineReader) addItems(
+	ctx context.Context, run *model.Run, step *model.RunStep, states []job.RunStepState, top *topSpans,
+) int64 {
+	after := top.after
+	for {
 		items, more, err := t.h.Machine.Query().RunItems(ctx, run.ID, step.ID, states, after, timelinePageSize)
 		t.check(err)
 		for _, item := range items {
 			if !isLoopItem(step, item) {
 				return 0
 			}
-			if t.exhausted() || top.order == orderNumber && top.examined == top.limit {
+			isPageFull := top.order == orderNumber && top.examined == top.limit
+			if t.exhausted() || isPageFull {
 				return after
 			}
 
@@ -221,25 +226,30 @@ func (t *timelineReader) addChildRuns(ctx context.Context, run *model.Run, step 
 	t.eachChild(ctx, run.ID, func(child *model.Run) {
 		// A rollback moves a child run to the step's compensation.
 		rolledBack := child.Parent.Step == job.CompensationPrefix+step.ID && child.CreatedAt < step.FinishedAt
-		if (child.Parent.Step == step.ID || rolledBack) && t.mayView(child) {
-			number = max(number, child.LoopIndex) + 1 // earlier repetitions may have been deleted
-			span := t.runSpan(ctx, child)
-			span.Step, span.Number = step.ID, number
-			top.add(&span)
+		belongsToStep := child.Parent.Step == step.ID || rolledBack
+		if !belongsToStep || !t.mayView(child) {
+			return
 		}
+
+		number = max(number, child.LoopIndex) + 1 // earlier repetitions may have been deleted
+		span := t.runSpan(ctx, child)
+		span.Step, span.Number = step.ID, number
+		top.add(&span)
 	})
 }
 
 // addJobs adds the jobs of a step that was repeated or retried. A run stores only the latest job's ID,
 // so addJobs searches the earlier jobs of the same type.
 func (t *timelineReader) addJobs(ctx context.Context, run *model.Run, step *model.RunStep, top *topSpans) {
-	filter, before := model.JobFilter{Namespace: run.Namespace, CreatedAfter: run.CreatedAt}, job.ID(0)
+	filter := model.JobFilter{Namespace: run.Namespace, CreatedAfter: run.CreatedAt}
+	var before job.ID
 	if latest := readRow(ctx, t, step.Job, t.h.Machine.Job); latest != nil {
 		filter.Types = []string{latest.Type}
 		before = latest.ID + 1
 	}
 
-	for number := int64(step.StartCount); number > 0 && !t.exhausted(); {
+	number := int64(step.StartCount)
+	for number > 0 && !t.exhausted() {
 		page, err := t.h.Machine.Query().ListJobs(ctx, filter, before, timelinePageSize, rest.MaxUnindexedScanTime)
 		if !t.check(err) {
 			return
@@ -287,7 +297,8 @@ func (s *topSpans) add(span *api.TimelineSpan) {
 // trim sorts the spans and drops those beyond the limit.
 func (s *topSpans) trim() {
 	slices.SortFunc(s.spans, func(a, b api.TimelineSpan) int {
-		byNumber, byDuration := cmp.Compare(a.Number, b.Number), cmp.Compare(s.duration(&b), s.duration(&a))
+		byNumber := cmp.Compare(a.Number, b.Number)
+		byDuration := cmp.Compare(s.duration(&b), s.duration(&a))
 		byFailure := cmp.Compare(failureRank(&a), failureRank(&b))
 		switch s.order {
 		case orderRunTime:

@@ -52,7 +52,7 @@ func (t *timelineReader) check(err error) bool {
 
 // node returns a step's definition. It is empty if the step is a compensation or the workflow was deleted.
 func (t *timelineReader) node(ctx context.Context, run *model.Run, stepID string) api.WorkflowStep {
-	key := definitionKey{run.Workflow, run.LoopStep, run.Version}
+	key := definitionKey{workflow: run.Workflow, loopStep: run.LoopStep, version: run.Version}
 	if t.graphs[key] == nil {
 		t.graphs[key] = map[string]api.WorkflowStep{}
 		if def, err := t.h.Definitions.ForRun(ctx, run); err == nil {
@@ -118,9 +118,10 @@ func latestAttempt(step *model.RunStep) api.TimelinePeriod {
 
 func (t *timelineReader) stepSpan(ctx context.Context, run *model.Run, step *model.RunStep) (span api.TimelineSpan) {
 	kind := t.node(ctx, run, step.ID).Kind
-	switch n := executionCount(step, kind); {
-	case n > 0 || isGroup(kind) && step.Run == 0:
-		span.Executions = n
+	executions := executionCount(step, kind)
+	switch {
+	case executions > 0, isGroup(kind) && step.Run == 0:
+		span.Executions = executions
 		span.Group = true
 	case step.Job != 0 || step.Run != 0:
 		span = t.jobOrRunSpan(ctx, step.Job, step.Run)
@@ -179,8 +180,12 @@ func (t *timelineReader) runSpan(ctx context.Context, run *model.Run) api.Timeli
 	var periods []api.TimelinePeriod
 	for i := range run.Steps {
 		step := &run.Steps[i]
-		switch kind := t.node(ctx, run, step.ID).Kind; {
-		case !hasStarted(step) || isWait(kind):
+		kind := t.node(ctx, run, step.ID).Kind
+		if !hasStarted(step) || isWait(kind) {
+			continue
+		}
+
+		switch {
 		case step.Run != 0 || executionCount(step, kind) > 0:
 			whole := latestAttempt(step)
 			whole.StartedAt = t.firstStart(ctx, run, step)
@@ -203,7 +208,8 @@ func (t *timelineReader) runSpan(ctx context.Context, run *model.Run) api.Timeli
 func readRow[Row interface{ Msgsize() int }](
 	ctx context.Context, t *timelineReader, id job.ID, read func(context.Context, job.ID) (Row, error),
 ) (none Row) {
-	if farBeyond := t.rows >= 2*maxTimelineRows || t.bytes >= 2*maxTimelineBytes; farBeyond || id == 0 || t.err != nil {
+	isFarBeyondLimits := t.rows >= 2*maxTimelineRows || t.bytes >= 2*maxTimelineBytes
+	if isFarBeyondLimits || id == 0 || t.err != nil {
 		return none
 	}
 

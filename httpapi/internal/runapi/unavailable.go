@@ -27,7 +27,7 @@ func (h *Handler) unavailableActions(ctx context.Context, def *workflow.Definiti
 	finishedRoot := run.Parent == nil && run.ClientView().State.Ended()
 	add("resume", run.PausedAt == 0 || run.PausedByParent)
 	add("rollback", rejects(model.RunCompensate))
-	add("delete", !finishedRoot || run.ChainTotals != nil && run.ChainTotals.OpenRuns > 0)
+	add("delete", !finishedRoot || hasOpenTriggeredRuns(run))
 	if !finishedRoot || rejects(model.RunRetry) {
 		return append(actions, "retry")
 	}

@@ -93,57 +93,67 @@ func (h *Handler) receiveWebhook(x *rest.Exchange) error {
 	if err != nil {
 		return err
 	}
-	if s := trigger.Webhook.Scheme; (s == "" || s == webhook.GitHub) && webhook.IsGitHubPing(x.Request.Header, body) {
+	mayBeGitHub := trigger.Webhook.Scheme == "" || trigger.Webhook.Scheme == webhook.GitHub
+	if mayBeGitHub && webhook.IsGitHubPing(x.Request.Header, body) {
 		return x.WriteJSON(http.StatusOK, &api.WebhookResult{Skipped: api.WebhookPing})
 	}
 	return h.startDelivery(x, owner, trigger, delivery, body)
 }
 
 // startDelivery starts a run of the workflow named owner, unless the trigger's condition is false.
-func (h *Handler) startDelivery(x *rest.Exchange, owner string, trigger *workflow.Trigger, delivery webhook.Delivery, body job.JSON) (err error) {
-	c := new(command.StartRun)
+func (h *Handler) startDelivery(
+	x *rest.Exchange, owner string, trigger *workflow.Trigger, delivery webhook.Delivery, body job.JSON,
+) error {
+	start := new(command.StartRun)
 	if delivery.DedupKey != "" {
-		c.IdempotencyKey = "webhook/" + x.Name + "/" + delivery.DedupKey
+		start.IdempotencyKey = "webhook/" + x.Name + "/" + delivery.DedupKey
 	}
+
 	data := workflow.TriggerData{Payload: body, Headers: webhook.HeadersJSON(x.Request.Header)}
-	var spec *model.RunSpec
-	accepted, failed := trigger.Webhook.Accepts(data)
-	switch {
-	case failed != nil:
-		err = rest.BadRequest("invalid_webhook", "cannot evaluate the condition of webhook %s for this request: %s", x.Name, failed.Message)
-	case !accepted:
+	accepted, failure := trigger.Webhook.Accepts(data)
+	if failure != nil {
+		return h.rejectUnlessStarted(x, start,
+			rest.BadRequest("invalid_webhook", "cannot evaluate the condition of webhook %s for this request: %s", x.Name, failure.Message))
+	}
+	if !accepted {
 		return x.WriteJSON(http.StatusOK, &api.WebhookResult{Skipped: api.WebhookFiltered})
-	default:
-		spec, err = h.Definitions.TriggeredRunSpec(x.Context(), x.Namespace, owner, trigger, data)
-		if leader.IsReadError(err) || database.IsMissingOrDamaged(err) {
+	}
+
+	spec, err := h.Definitions.TriggeredRunSpec(x.Context(), x.Namespace, owner, trigger, data)
+	if leader.IsReadError(err) || database.IsMissingOrDamaged(err) {
+		return err
+	}
+	if err != nil {
+		return h.rejectUnlessStarted(x, start,
+			rest.BadRequest("invalid_webhook", "cannot start workflow %s with this request body: %s", owner, err))
+	}
+
+	start.Spec = *spec
+	start.Spec.Cause = model.RunCause{Kind: "webhook", Name: x.Name, ID: textutil.Excerpt(delivery.ID)}
+	if trigger.Webhook.SecretName != "" {
+		if err := h.Definitions.AuthorizeWebhook(x.Namespace, spec, trigger); err != nil {
 			return err
 		}
-		if err != nil {
-			err = rest.BadRequest("invalid_webhook", "cannot start workflow %s with this request body: %s", owner, err)
-		}
+		start.CreatedBy = spec.RunAs
 	}
-	switch {
-	case err != nil:
-		// The sender may be repeating a delivery that already started a run, and the workflow may
-		// have changed since then. In that case, ignore the error and return the existing run.
-		started, lookupErr := h.RunAlreadyStarted(x, c.IdempotencyKey)
-		if lookupErr != nil {
-			return lookupErr
-		}
-		if !started {
-			return err
-		}
-	default:
-		c.Spec = *spec
-		c.Spec.Cause = model.RunCause{Kind: "webhook", Name: x.Name, ID: textutil.Excerpt(delivery.ID)}
-		if trigger.Webhook.SecretName != "" {
-			if err := h.Definitions.AuthorizeWebhook(x.Namespace, spec, trigger); err != nil {
-				return err
-			}
-			c.CreatedBy = spec.RunAs
-		}
+	return h.proposeDelivery(x, start)
+}
+
+// rejectUnlessStarted returns rejection, unless the sender is repeating a delivery that already started a run.
+// The workflow may have changed since then, so that delivery gets the existing run instead.
+func (h *Handler) rejectUnlessStarted(x *rest.Exchange, start *command.StartRun, rejection error) error {
+	started, err := h.RunAlreadyStarted(x, start.IdempotencyKey)
+	if err != nil {
+		return err
 	}
-	res, err := h.ProposeItem(x.Context(), x, command.Item{Command: c})
+	if !started {
+		return rejection
+	}
+	return h.proposeDelivery(x, start)
+}
+
+func (h *Handler) proposeDelivery(x *rest.Exchange, start *command.StartRun) error {
+	res, err := h.ProposeItem(x.Context(), x, command.Item{Command: start})
 	if err != nil {
 		return err
 	}
