@@ -115,12 +115,12 @@ func (h *Handler) runSchedule(x *rest.Exchange, body rest.Body[api.ReasonRequest
 	if err := h.CatchUpOnce(x); err != nil {
 		return nil, err
 	}
-	var c *command.TriggerSchedule
-	row, err := h.Machine.Schedule(x.Key())
-	if err == nil {
-		c, err = h.newRunScheduleCommand(x, row, reason)
+	var trigger *command.TriggerSchedule
+	row, rejection := h.Machine.Schedule(x.Key())
+	if rejection == nil {
+		trigger, rejection = h.newRunScheduleCommand(x, row, reason)
 	}
-	res, err := h.ProposeChecked(x, 0, c, err)
+	res, err := h.ProposeChecked(x, 0, trigger, rejection)
 	if err != nil {
 		return nil, err
 	}

@@ -16,22 +16,27 @@ import (
 // creates jobs, it validates the job template and returns nil. If the schedule starts a workflow,
 // it validates the workflow's name and input. It then returns the spec of the workflow run that a
 // tick would start now. It checks no permissions. old is the stored schedule, or nil.
-func (h *Handler) admitScheduleTarget(ctx context.Context, namespace string, s *model.ScheduleSpec, old *model.Schedule) (*model.RunSpec, error) {
-	if s.Workflow == "" {
-		var stored *model.Template
-		if old != nil {
-			stored = &old.Template
-		}
-		return nil, h.SubmitHandler.AdmitTemplate(access.Local(), namespace, &s.Template, stored, rest.FieldPath{ParentPointer: "/template"})
+func (h *Handler) admitScheduleTarget(
+	ctx context.Context, namespace string, spec *model.ScheduleSpec, old *model.Schedule,
+) (*model.RunSpec, error) {
+	if spec.Workflow != "" {
+		return h.runSpecForSchedule(ctx, namespace, spec)
 	}
-	return h.runSpecForSchedule(ctx, namespace, s)
+
+	var stored *model.Template
+	if old != nil {
+		stored = &old.Template
+	}
+	path := rest.FieldPath{ParentPointer: "/template"}
+	return nil, h.SubmitHandler.AdmitTemplate(access.Local(), namespace, &spec.Template, stored, path)
 }
 
 // requireOnTarget checks the client's permission for the job or workflow that spec starts.
 func (h *Handler) requireOnTarget(x *rest.Exchange, required access.Permission, spec *model.ScheduleSpec) error {
 	target := h.ScheduleTarget(x.Namespace, spec)
 	err := x.Require(required, target)
-	if usesDefault := target.Queue != access.ScheduleTarget(x.Namespace, spec, nil).Queue; err != nil && usesDefault {
+	usesDefaultQueue := target.Queue != access.ScheduleTarget(x.Namespace, spec, nil).Queue
+	if err != nil && usesDefaultQueue {
 		target.Queue = "" // the client may not be allowed to see the type's defaults
 		return x.Principal.DeniedFor(required, "the default queue of "+target.String())
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/due"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/cron"
 	"github.com/orrery-io/orrery/internal/shared/jobcodec"
 )
@@ -38,10 +39,12 @@ func (h *Handler) backfillSchedule(x *rest.Exchange, body rest.Body[api.Backfill
 	if err := h.CatchUpOnce(x); err != nil {
 		return nil, err
 	}
-	if res, found, err := h.RecordedResult(x, 0); err != nil {
+	recorded, found, err := h.RecordedResult(x, 0)
+	if err != nil {
 		return nil, err
-	} else if found {
-		return h.recordedBackfill(x, &res)
+	}
+	if found {
+		return h.recordedBackfill(x, &recorded)
 	}
 
 	row, err := h.Machine.Schedule(x.Key())
@@ -56,13 +59,8 @@ func (h *Handler) backfillSchedule(x *rest.Exchange, body rest.Body[api.Backfill
 	if err != nil {
 		return nil, err
 	}
-	size := row.Template.Msgsize()
-	if trigger.RunSpec != nil {
-		size = trigger.RunSpec.Msgsize()
-	} else if defaults := h.TypeDefaults(x.Namespace, row.Template.Type); defaults != nil {
-		size += (*jobcodec.Defaults)(defaults).Msgsize()
-	}
-	times, err := ticksBetween(x.Context(), rule, req.from, req.to, min(job.MaxBackfillJobs, max(1, maxBackfillCreatedBytes/size)), backfillSearchTimeout)
+
+	times, err := ticksBetween(x.Context(), rule, req.from, req.to, h.maxBackfillTicks(row, trigger.RunSpec), backfillSearchTimeout)
 	if err != nil {
 		return nil, err
 	}
@@ -80,6 +78,17 @@ func (h *Handler) backfillSchedule(x *rest.Exchange, body rest.Body[api.Backfill
 		resp.Jobs = res.Jobs
 	}
 	return &resp, nil
+}
+
+// maxBackfillTicks returns how many jobs or runs one backfill may create. run is nil if the schedule creates jobs.
+func (h *Handler) maxBackfillTicks(row *model.Schedule, run *model.RunSpec) int {
+	size := row.Template.Msgsize()
+	if run != nil {
+		size = run.Msgsize()
+	} else if defaults := h.TypeDefaults(row.Namespace, row.Template.Type); defaults != nil {
+		size += (*jobcodec.Defaults)(defaults).Msgsize()
+	}
+	return min(job.MaxBackfillJobs, max(1, maxBackfillCreatedBytes/size))
 }
 
 // backfilledTick returns the planned time of the tick that created a job or run. For a run, it also
@@ -140,7 +149,8 @@ func ticksBetween(ctx context.Context, rule *cron.Rule, from, to job.Time, maxTi
 	var times []job.Time
 	found := 0
 	var firstExcess job.Time // the first tick beyond maxTicks
-	start, partial := time.Now(), false
+	partial := false
+	start := time.Now()
 
 	for tick := due.NextTick(rule, from-1); tick != 0 && tick < to; tick = due.NextTick(rule, tick) {
 		if ctx.Err() != nil {
@@ -148,8 +158,9 @@ func ticksBetween(ctx context.Context, rule *cron.Rule, from, to job.Time, maxTi
 		}
 		timedOut := found > 0 && time.Since(start) >= timeout
 		if timedOut && firstExcess == 0 {
-			return nil, rest.WithStatus(http.StatusUnprocessableEntity, job.Errorf(job.Invalid, "range_too_expensive", "finding the planned times in this range takes longer than %s", timeout).
-				WithHint("split the range at %q or earlier, or simplify the schedule's expressions and exclusions", tick))
+			cause := job.Errorf(job.Invalid, "range_too_expensive", "finding the planned times in this range takes longer than %s", timeout).
+				WithHint("split the range at %q or earlier, or simplify the schedule's expressions and exclusions", tick)
+			return nil, rest.WithStatus(http.StatusUnprocessableEntity, cause)
 		}
 
 		partial = timedOut || found == maxTicksCountedForError
@@ -172,8 +183,11 @@ func ticksBetween(ctx context.Context, rule *cron.Rule, from, to job.Time, maxTi
 	if partial {
 		count = "more than " + count
 	}
-	return nil, rest.WithStatus(http.StatusUnprocessableEntity, job.Errorf(job.Invalid, "too_many_ticks", "this range has %s planned times, but one backfill of this schedule can create at most %d jobs", count, maxTicks).
-		WithHint("split the range: set \"to\" to %q to cover %d planned times, then start the next backfill from that time", firstExcess, maxTicks))
+	cause := job.Errorf(job.Invalid, "too_many_ticks",
+		"this range has %s planned times, but one backfill of this schedule can create at most %d jobs", count, maxTicks).
+		WithHint("split the range: set \"to\" to %q to cover %d planned times, then start the next backfill from that time",
+			firstExcess, maxTicks)
+	return nil, rest.WithStatus(http.StatusUnprocessableEntity, cause)
 }
 
 // recordedBackfill returns the result of an earlier try of the request. Computing the ticks again could

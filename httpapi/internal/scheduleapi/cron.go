@@ -119,10 +119,12 @@ func nextTicks(
 	rule *cron.Rule, key model.Key, spec *model.ScheduleSpec, after time.Time, count int, timeout time.Duration,
 ) ([]api.PlannedTime, error) {
 	times := []api.PlannedTime{}
-	for start := time.Now(); len(times) < count; {
+	start := time.Now()
+	for len(times) < count {
 		if len(times) > 0 && time.Since(start) >= timeout {
-			return nil, rest.WithStatus(http.StatusUnprocessableEntity, job.Errorf(job.Invalid, "range_too_expensive", "finding %d planned times takes longer than %s", count, timeout).
-				WithHint("request at most %d, or simplify the schedule's expressions and exclusions", len(times)))
+			cause := job.Errorf(job.Invalid, "range_too_expensive", "finding %d planned times takes longer than %s", count, timeout).
+				WithHint("request at most %d, or simplify the schedule's expressions and exclusions", len(times))
+			return nil, rest.WithStatus(http.StatusUnprocessableEntity, cause)
 		}
 		tick, ok := rule.Next(after)
 		if !ok {

@@ -71,11 +71,16 @@ func decodeScheduleWithExtraFields(raw []byte, extra rest.Fields) (*model.Schedu
 		spec.Template, templateErr = submission.DecodeTemplate(p, value)
 	})
 	d.Object(rest.FieldPath{}, raw, slices.Concat(fields, extra, rest.ReadOnlyFields(readOnlyScheduleFields()...)))
-	if isObject := len(d.FieldErrors) == 0 || d.FieldErrors[0].Pointer != ""; isObject && !hasTemplate && spec.Workflow == "" {
-		d.AddErrorf("missing_field", rest.FieldAt("", "template"), "is required; specify the job that each tick creates, such as {\"type\":\"report\"}")
+
+	isObject := len(d.FieldErrors) == 0 || d.FieldErrors[0].Pointer != ""
+	if isObject && !hasTemplate && spec.Workflow == "" {
+		d.AddErrorf("missing_field", rest.FieldAt("", "template"),
+			"is required; specify the job that each tick creates, such as {\"type\":\"report\"}")
 	}
-	if hasInput := len(spec.Input) > 0 && string(spec.Input) != "null"; hasInput && hasTemplate && spec.Workflow == "" {
-		d.AddErrorf("invalid_value", rest.FieldAt("", "input"), "applies only to a schedule that starts a workflow; remove it, or set template.payload instead")
+	hasInput := len(spec.Input) > 0 && string(spec.Input) != "null"
+	if hasInput && hasTemplate && spec.Workflow == "" {
+		d.AddErrorf("invalid_value", rest.FieldAt("", "input"),
+			"applies only to a schedule that starts a workflow; remove it, or set template.payload instead")
 	}
 
 	model.NormalizeScheduleSpec(spec)

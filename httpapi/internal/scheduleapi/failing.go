@@ -22,7 +22,10 @@ func (h *Handler) newFailingTest(x *rest.Exchange) failingTest {
 		if outcomes := row.OutcomesOrZero(); outcomes.ConsecutiveFailures > 0 || outcomes.MissedTicks > 0 {
 			return true
 		}
-		return health.IsOverdue(h.Machine, row, now) || health.MayBeStuck(row, settings, now) && stuck()[row.Name]
+		if health.IsOverdue(h.Machine, row, now) {
+			return true
+		}
+		return health.MayBeStuck(row, settings, now) && stuck()[row.Name]
 	}
 }
 

@@ -69,7 +69,11 @@ func (h *Handler) matchingSchedules(
 ) iter.Seq[*model.Schedule] {
 	return func(yield func(*model.Schedule) bool) {
 		for row := range h.Machine.SchedulesFrom(x.NamespacedKey(after)) {
-			if row.Namespace != x.Namespace || row.Name != after && h.matches(filter, isFailing, row) && !yield(row) {
+			if row.Namespace != x.Namespace {
+				return
+			}
+			isSelected := row.Name != after && h.matches(filter, isFailing, row)
+			if isSelected && !yield(row) {
 				return
 			}
 		}
@@ -86,12 +90,17 @@ func (h *Handler) matches(filter *scheduleFilter, isFailing failingTest, row *mo
 	effective := h.withTypeDefaults(row)
 	template := &effective.Template
 	lacksTag := func(tag string) bool { return !slices.Contains(template.Tags, tag) }
-	hasJob := rest.Allows(filter.jobTypes, template.Type) && rest.Allows(filter.queues, template.Queue) && !slices.ContainsFunc(filter.tags, lacksTag)
-	if !hasJob || len(filter.hosts) > 0 && !slices.Contains(filter.hosts, h.hostOf(effective)) {
+	hasJob := rest.Allows(filter.jobTypes, template.Type) && rest.Allows(filter.queues, template.Queue)
+	if !hasJob || slices.ContainsFunc(filter.tags, lacksTag) {
 		return false
 	}
+	if len(filter.hosts) > 0 && !slices.Contains(filter.hosts, h.hostOf(effective)) {
+		return false
+	}
+
 	hasText := func(s string) bool { return strings.Contains(strings.ToLower(s), filter.searchText) }
-	return slices.ContainsFunc([]string{effective.Name, effective.Description, template.Type, effective.Workflow, template.Requires}, hasText) || hasText(commandOf(effective))
+	searched := []string{row.Name, row.Description, template.Type, row.Workflow, template.Requires}
+	return slices.ContainsFunc(searched, hasText) || hasText(commandOf(effective))
 }
 
 func commandOf(s *model.Schedule) string {

@@ -112,14 +112,17 @@ func (h *Handler) changeWindow(x *rest.Exchange, cmd command.PauseSchedules) (*a
 func (m *maintenance) parseQuery(q *rest.Query) error {
 	m.filter = parseScheduleFilter(q)
 	m.FilterHash = m.filter.hash()
-	if windows := q.ValidatedNames("window"); len(windows) > 1 {
+	windows := q.ValidatedNames("window")
+	if len(windows) > 1 {
 		q.AddErrorf("invalid_value", "window", "has %d names; specify one", len(windows))
 	} else if len(windows) == 1 {
 		m.Window = windows[0]
 	}
 
-	selects := q.Boolean("all", false) || !reflect.ValueOf(m.filter).IsZero() || !m.Paused && m.Window != ""
-	if !selects && q.Err() == nil {
+	hasFilter := !reflect.ValueOf(m.filter).IsZero()
+	endsNamedWindow := !m.Paused && m.Window != ""
+	hasSelection := q.Boolean("all", false) || hasFilter || endsNamedWindow
+	if !hasSelection && q.Err() == nil {
 		q.AddErrorf("missing_parameter", "all", "must be true if there is no filter")
 	}
 	return q.Err()
@@ -188,10 +191,15 @@ func (h *Handler) maintenanceTargets(x *rest.Exchange, m *maintenance) (rows []*
 	for row := range h.matchingSchedules(x, new(scheduleFilter), isFailing, "") {
 		selected := h.matches(&m.filter, isFailing, row)
 		if !m.Paused {
-			selected = selected && row.Paused || slices.ContainsFunc(row.PausesAt(m.now), m.hasSameFilter)
+			wasPausedByFilter := slices.ContainsFunc(row.PausesAt(m.now), m.hasSameFilter)
+			selected = selected && row.Paused || wasPausedByFilter
 		}
-		switch target := h.ScheduleTarget(row.Namespace, &row.ScheduleSpec); {
-		case !selected:
+		if !selected {
+			continue
+		}
+
+		target := h.ScheduleTarget(row.Namespace, &row.ScheduleSpec)
+		switch {
 		case x.Principal.Can(access.Operate, target):
 			rows = append(rows, row)
 		case x.Principal.Can(access.View, target):
@@ -227,7 +235,9 @@ func (m *maintenance) chooseWindow(rows []*model.Schedule) (string, error) {
 
 	switch {
 	case len(windows) > 1:
-		return "", job.Errorf(job.Conflict, "ambiguous_window", "the schedules are in %d maintenance windows: %s", len(windows), textutil.ListNames(slices.Sorted(maps.Values(windows)))).
+		descriptions := textutil.ListNames(slices.Sorted(maps.Values(windows)))
+		return "", job.Errorf(job.Conflict, "ambiguous_window", "the schedules are in %d maintenance windows: %s",
+			len(windows), descriptions).
 			WithHint("nothing was resumed; name the window to end, as in %s", job.Mention("schedule resume --window NAME"))
 	case overlapped && !byFilter:
 		return "", nil

@@ -58,21 +58,26 @@ func (h *Handler) patchSchedule(x *rest.Exchange, body rest.Body[api.ScheduleDef
 // a null value would otherwise go unnoticed.
 func rejectUnknownPatchFields(patch []byte) error {
 	var d rest.Decoder
-	top := writableScheduleFields()
-	none := func(int, []byte) {}
-	d.ForEachFieldIndex(rest.FieldPath{}, patch, append(top, readOnlyScheduleFields()...), func(n int, value []byte) {
-		if n >= len(top) || value[0] != '{' {
+	writable := writableScheduleFields()
+	checkNames := func(p rest.FieldPath, object []byte, names []string) {
+		d.ForEachFieldIndex(p, object, names, func(int, []byte) {})
+	}
+	checkTemplateField := func(i int, value []byte) {
+		field := submission.FieldNames[i]
+		if names := submission.NestedFieldNames(field); names != nil && value[0] == '{' {
+			checkNames(rest.FieldAt("/template", field), value, names)
+		}
+	}
+
+	d.ForEachFieldIndex(rest.FieldPath{}, patch, append(writable, readOnlyScheduleFields()...), func(i int, value []byte) {
+		if i >= len(writable) || value[0] != '{' {
 			return // DecodeSchedule validates this field after the merge
 		}
-		switch top[n] {
+		switch writable[i] {
 		case "catch_up":
-			d.ForEachFieldIndex(rest.FieldAt("", "catch_up"), value, catchUpFields(new(job.CatchUp)).Names(), none)
+			checkNames(rest.FieldAt("", "catch_up"), value, catchUpFields(new(job.CatchUp)).Names())
 		case "template":
-			d.ForEachFieldIndex(rest.FieldAt("", "template"), value, submission.FieldNames, func(n int, value []byte) {
-				if names := submission.NestedFieldNames(submission.FieldNames[n]); names != nil && value[0] == '{' {
-					d.ForEachFieldIndex(rest.FieldAt("/template", submission.FieldNames[n]), value, names, none)
-				}
-			})
+			d.ForEachFieldIndex(rest.FieldAt("", "template"), value, submission.FieldNames, checkTemplateField)
 		}
 	})
 	return d.Err()
@@ -110,12 +115,16 @@ func replaceField(merged, patch job.JSON, path []string) job.JSON {
 	if len(path) == 0 {
 		return patch
 	}
-	var from, mergedFields map[string]json.RawMessage
-	if err := errors.Join(json.Unmarshal(patch, &from), json.Unmarshal(merged, &mergedFields)); err != nil || from[path[0]] == nil || mergedFields[path[0]] == nil {
+
+	var patchFields, mergedFields map[string]json.RawMessage
+	name := path[0]
+	err := errors.Join(json.Unmarshal(patch, &patchFields), json.Unmarshal(merged, &mergedFields))
+	if err != nil || patchFields[name] == nil || mergedFields[name] == nil {
 		return merged // nothing to replace; if a value has the wrong type, DecodeSchedule reports that later
 	}
+	replaced := replaceField(job.JSON(mergedFields[name]), job.JSON(patchFields[name]), path[1:])
+	mergedFields[name] = json.RawMessage(replaced)
 
-	mergedFields[path[0]] = json.RawMessage(replaceField(job.JSON(mergedFields[path[0]]), job.JSON(from[path[0]]), path[1:]))
 	var b bytes.Buffer
 	_ = rest.AppendJSONLine(&b, mergedFields) // every value is valid JSON
 	return bytes.TrimSpace(b.Bytes())

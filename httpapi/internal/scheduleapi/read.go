@@ -85,7 +85,8 @@ func (h *Handler) getSchedule(x *rest.Exchange) (*api.Schedule, error) {
 		return nil, err
 	}
 	x.SetETagRevision(row.Rev)
-	return h.scheduleView(x.Principal, row, h.newFailingTest(x), h.Machine.Now(), true), nil
+	const withWarnings = true
+	return h.scheduleView(x.Principal, row, h.newFailingTest(x), h.Machine.Now(), withWarnings), nil
 }
 
 // emptyScheduleSize is the size that Schedule.Msgsize reports for an empty schedule. listSchedules
@@ -96,16 +97,20 @@ var emptyScheduleSize = new(model.Schedule).Msgsize()
 func (h *Handler) listSchedules(x *rest.Exchange) (*api.ScheduleList, error) {
 	filter := parseScheduleFilter(x.Query)
 	page := x.Query.ParsePage("schedules")
+
+	const withWarnings = false
+	const viewOverheadBytes = 1024
 	list := api.ScheduleList{Schedules: []*api.Schedule{}}
-	now, size := h.Machine.Now(), 0
+	size := 0
+	now := h.Machine.Now()
 	isFailing := h.newFailingTest(x)
 	for row := range h.matchingSchedules(x, &filter, isFailing, page.After) {
 		if n := len(list.Schedules); n == page.Limit || size >= rest.MaxPageBytes {
 			list.NextCursor = x.LinkNextNamePage(list.Schedules[n-1].Name, page.CursorScope)
 			break
 		}
-		list.Schedules = append(list.Schedules, h.scheduleView(x.Principal, row, isFailing, now, false))
-		size += 1024 + h.withTypeDefaults(row).Msgsize() - emptyScheduleSize
+		list.Schedules = append(list.Schedules, h.scheduleView(x.Principal, row, isFailing, now, withWarnings))
+		size += viewOverheadBytes + h.withTypeDefaults(row).Msgsize() - emptyScheduleSize
 	}
 	return &list, nil
 }
@@ -115,7 +120,8 @@ const maxNextTicks = 1000
 
 func (h *Handler) getNextTicks(x *rest.Exchange) (*api.NextTicks, error) {
 	now := h.Machine.Now()
-	count, from := int(x.Query.Integer("n", 10, 1, maxNextTicks)), parseFutureTimestamp(x.Query, "from", now)
+	count := int(x.Query.Integer("n", 10, 1, maxNextTicks))
+	from := parseFutureTimestamp(x.Query, "from", now)
 
 	row, err := h.Machine.Schedule(x.Key())
 	if err != nil {

@@ -82,7 +82,8 @@ func (h *Handler) getTimeline(x *rest.Exchange) (*api.ScheduleTimeline, error) {
 
 	start := time.Now()
 	for i, row := range rows {
-		if i == limit || i > 0 && time.Since(start) > timelineTimeout {
+		timedOut := i > 0 && time.Since(start) > timelineTimeout
+		if i == limit || timedOut {
 			timeline.NextCursor = x.LinkNextNamePage(rows[i-1].Name, page.CursorScope)
 			break
 		}
@@ -155,7 +156,8 @@ func (b *rowBuilder) slot(t job.Time) *api.TimelineSlot {
 // plannedBetween returns the timeline's planned times in an open interval, up to maxComputedTicks for each slot.
 func (b *rowBuilder) plannedBetween(after, before job.Time) (times []job.Time) {
 	before = min(before, b.timeline.Until)
-	for t := max(after, b.timeline.Since-1); t < before; {
+	t := max(after, b.timeline.Since-1)
+	for t < before {
 		if time.Now().After(b.deadline) {
 			b.incompleteBefore = b.timeline.Until
 			break
@@ -165,8 +167,11 @@ func (b *rowBuilder) plannedBetween(after, before job.Time) (times []job.Time) {
 			break
 		}
 		times = append(times, t)
-		if start := record.StartOfStep(t, timelineStep); len(times) >= maxComputedTicks && times[len(times)-maxComputedTicks] >= start {
-			t = start.Add(timelineStep) - 1
+
+		slotStart := record.StartOfStep(t, timelineStep)
+		isSlotFull := len(times) >= maxComputedTicks && times[len(times)-maxComputedTicks] >= slotStart
+		if isSlotFull {
+			t = slotStart.Add(timelineStep) - 1
 		}
 	}
 	return times
@@ -192,7 +197,8 @@ func (b *rowBuilder) addTick(tick *model.Tick) {
 		times = append(b.plannedBetween(tick.Planned, tick.Through), tick.Planned, tick.Through)
 	}
 	for _, planned := range times {
-		switch slot := b.slot(planned); tick.Action {
+		slot := b.slot(planned)
+		switch tick.Action {
 		case job.TickSkipped, job.TickChanged:
 			slot.Skipped++
 		case job.TickMissed:
@@ -212,7 +218,8 @@ func (b *rowBuilder) addUnrecordedTicks() {
 	schedule := b.schedule
 	b.slot(schedule.Queued).Planned++
 	for _, planned := range b.plannedBetween(schedule.TickCursor, b.timeline.Until) {
-		switch slot := b.slot(planned); {
+		slot := b.slot(planned)
+		switch {
 		case schedule.Paused && (schedule.PausedUntil == 0 || planned <= schedule.PausedUntil):
 			slot.Paused++
 		case b.timeline.Now.Sub(planned) > schedule.Jitter+job.TickGracePeriod:
@@ -228,12 +235,15 @@ func (b *rowBuilder) addUnrecordedTicks() {
 func (b *rowBuilder) addResults(stats *query.History) {
 	recent := b.schedule.OutcomesOrZero().Recent
 	truncated := len(recent) == job.MaxRecentResults && recent[len(recent)-1].FinishedAt >= b.timeline.Since
-	for _, r := range recent {
-		switch slot := b.slot(r.FinishedAt); {
-		case truncated && r.State != job.ResultRejected:
-		case r.Succeeded():
+	for _, result := range recent {
+		if truncated && result.State != job.ResultRejected {
+			continue
+		}
+		slot := b.slot(result.FinishedAt)
+		switch {
+		case result.Succeeded():
 			slot.Completed++
-		case r.Failed():
+		case result.Failed():
 			slot.Failed++
 		}
 	}
@@ -277,7 +287,10 @@ func (b *rowBuilder) linkResults() {
 		results = append(results, *outcomes.LastFailure)
 	}
 	for _, result := range slices.Backward(results) {
-		if slot := b.slot(result.FinishedAt); result.Failed() && slot.Failed > 0 || result.Succeeded() && slot.Failed+slot.Running == 0 {
+		slot := b.slot(result.FinishedAt)
+		explainsFailure := result.Failed() && slot.Failed > 0
+		explainsSuccess := result.Succeeded() && slot.Failed+slot.Running == 0
+		if explainsFailure || explainsSuccess {
 			slot.Job = result.Job
 			slot.Run = result.Run
 		}

@@ -100,7 +100,8 @@ func (h *Handler) scheduleWarnings(
 	principal access.Principal, rule *cron.Rule, schedule *model.Schedule, now job.Time,
 ) (warnings []string, rejection string) {
 	warnings = rule.Warnings(now.Time())
-	if denied := h.Admitter.CheckSchedule(access.Resolve(h.Machine, schedule.ResponsibleIdentity()), schedule.Namespace, &schedule.ScheduleSpec); denied != nil {
+	identity := access.Resolve(h.Machine, schedule.ResponsibleIdentity())
+	if denied := h.Admitter.CheckSchedule(identity, schedule.Namespace, &schedule.ScheduleSpec); denied != nil {
 		warnings = append(warnings, "the schedule cannot fire: "+denied.Message)
 	}
 
@@ -119,16 +120,19 @@ func (h *Handler) scheduleWarnings(
 	if len(schedule.Template.Payload) > maxRecheckedPayloadBytes {
 		admitter = admitter.WithoutBuiltinPayloads()
 	}
-	if _, invalid := admitter.AdmitJob(access.Local(), schedule.Namespace, &schedule.Template, now); invalid != nil {
-		problem := "the schedule's job template is no longer valid: "
-		if invalid.Code == admission.CodeInvalidPayload && h.Admitter.HasSchema(schedule.Namespace, schedule.Template.Type) {
-			problem = "the payload no longer matches the schema of job type " + schedule.Template.Type + ": "
-		}
-		for _, f := range invalid.Fields {
-			warning := problem + rest.FormatFieldError(f)
-			warnings = append(warnings, warning)
-			rejection = cmp.Or(rejection, warning)
-		}
+	_, invalid := admitter.AdmitJob(access.Local(), schedule.Namespace, &schedule.Template, now)
+	if invalid == nil {
+		return warnings, ""
+	}
+
+	problem := "the schedule's job template is no longer valid: "
+	if invalid.Code == admission.CodeInvalidPayload && h.Admitter.HasSchema(schedule.Namespace, schedule.Template.Type) {
+		problem = "the payload no longer matches the schema of job type " + schedule.Template.Type + ": "
+	}
+	for _, field := range invalid.Fields {
+		warning := problem + rest.FormatFieldError(field)
+		warnings = append(warnings, warning)
+		rejection = cmp.Or(rejection, warning)
 	}
 	return warnings, rejection
 }
@@ -146,7 +150,8 @@ func (h *Handler) outdatedJobWarnings(schedule *model.Schedule) []string {
 	if err != nil || j.State != job.Pending {
 		return nil
 	}
-	if j.Requires == schedule.Template.Requires && j.Type == schedule.Template.Type && j.Queue == schedule.Template.Queue {
+	isCurrent := j.Requires == schedule.Template.Requires && j.Type == schedule.Template.Type && j.Queue == schedule.Template.Queue
+	if isCurrent {
 		return nil
 	}
 	return []string{fmt.Sprintf("pending job %d has a different type, queue or agent selector than the schedule, "+
@@ -156,7 +161,8 @@ func (h *Handler) outdatedJobWarnings(schedule *model.Schedule) []string {
 // agentWarnings warns if no agent can run the schedule's jobs, without the details that principal may not view.
 func (h *Handler) agentWarnings(principal access.Principal, schedule *model.Schedule) []string {
 	viewsAgents := principal.CanViewAgents(schedule.Namespace)
-	switch text := scheduler.ExplainMissingHandler(h.Machine.Agents(), schedule.Namespace, &schedule.Template.Spec); {
+	text := scheduler.ExplainMissingHandler(h.Machine.Agents(), schedule.Namespace, &schedule.Template.Spec)
+	switch {
 	case text == "":
 		return h.selectorWarnings(viewsAgents, schedule)
 	case viewsAgents:
@@ -176,7 +182,9 @@ func (h *Handler) selectorWarnings(viewsAgents bool, schedule *model.Schedule) [
 		return nil // another warning reports the invalid template
 	}
 
-	switch text := scheduler.ExplainUnmatchedSelector(context.Background(), h.Machine.Agents(), schedule.Namespace, &schedule.Template.Spec, requires); {
+	text := scheduler.ExplainUnmatchedSelector(
+		context.Background(), h.Machine.Agents(), schedule.Namespace, &schedule.Template.Spec, requires)
+	switch {
 	case text == "":
 		return nil
 	case viewsAgents:

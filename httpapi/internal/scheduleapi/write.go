@@ -65,7 +65,8 @@ func (h *Handler) putSchedule(x *rest.Exchange, body rest.Body[api.ScheduleDefin
 		return nil, err
 	}
 	return h.setSchedule(x, func(old *model.Schedule) (*model.ScheduleSpec, error) {
-		if wasRead := x.BodyWasFetched || x.Precondition.ExpectedRev != 0; wasRead && old != nil {
+		wasRead := x.BodyWasFetched || x.Precondition.ExpectedRev != 0
+		if wasRead && old != nil {
 			return h.decodeEdit(x, old, body.RawJSON)
 		}
 		return spec, nil
