@@ -31,7 +31,9 @@ func (s *Session) admitPage(
 	if page.Count == 0 {
 		return children, nil
 	}
-	work, size := budget.New(ctx, admission.MaxRequestCost), 0
+
+	work := budget.New(ctx, admission.MaxRequestCost)
+	size := 0
 	for i, raw := range jsonscan.Elements(jsonscan.Trim(page.Jobs)) {
 		if i >= min(wire.MaxChildrenPerPage, page.Count-page.Offset) || size > maxAdmittedBytes {
 			break
@@ -41,7 +43,8 @@ func (s *Session) admitPage(
 		if err == nil && child.Job != nil && page.Kind != job.StepDetach {
 			err = checkAwaitable(&child.Job.Spec)
 		}
-		if ctx.Err() != nil || work.Err() != nil && i > 0 {
+		isBudgetSpent := work.Err() != nil && i > 0 // a first child that exceeds the budget is rejected instead
+		if ctx.Err() != nil || isBudgetSpent {
 			return children, ctx.Err()
 		}
 		if err != nil {

@@ -20,12 +20,17 @@ func (s *Session) startChildren(ctx context.Context, j *model.Job, req *wire.Ste
 	if err := s.reportChildren(ctx, j, req, ack); err != nil || !ack.Pending || ack.Digest != "" {
 		return err
 	}
-	step, page := j.Steps.ChildStep(req.Name), req.Children
-	begins := step == nil || step.Reopened
-	if isNext := len(page.Jobs) > 0 && page.Offset == ack.Created || page.Count == 0 && begins; !isNext {
+
+	step := j.Steps.ChildStep(req.Name)
+	page := req.Children
+	isNextPage := len(page.Jobs) > 0 && page.Offset == ack.Created
+	startsEmptyStep := page.Count == 0 && (step == nil || step.Reopened)
+	if !isNextPage && !startsEmptyStep {
 		return nil
 	}
-	principal, cmd := access.Resolve(s.Machine, s.identity), startCommand(req)
+
+	principal := access.Resolve(s.Machine, s.identity)
+	cmd := startCommand(req)
 	cmd.Children, err = s.admitPage(ctx, principal, j, page)
 	if err != nil {
 		return err
@@ -48,7 +53,8 @@ func (s *Session) startChildren(ctx context.Context, j *model.Job, req *wire.Ste
 func (s *Session) resumeRecorded(ctx context.Context, j *model.Job, req *wire.Step, ack *wire.StepAck) (err error) {
 	step := j.Steps.ChildStep(req.Name)
 	isIncomplete := func() bool { return step != nil && (step.Reopened || step.Children.Created < step.Children.Count) }
-	for offset := -1; isIncomplete() && step.Children.Created > offset; step = j.Steps.ChildStep(req.Name) {
+	offset := -1
+	for isIncomplete() && step.Children.Created > offset { // stops if a command makes no progress
 		offset = step.Children.Created
 		cmd := startCommand(req)
 		cmd.Offset = offset
@@ -59,6 +65,7 @@ func (s *Session) resumeRecorded(ctx context.Context, j *model.Job, req *wire.St
 		if err != nil {
 			return err
 		}
+		step = j.Steps.ChildStep(req.Name)
 	}
 
 	err = s.reportChildren(ctx, j, req, ack)
@@ -98,7 +105,8 @@ func (s *Session) reportChildren(ctx context.Context, j *model.Job, req *wire.St
 		ack.Pending = ack.Outcome == nil
 		return err
 	}
-	if err := cmp.Or(wording.Error(model.CheckStepKind(req.Name, step.Kind, req.Children.Kind)), checkWithinLimits(step)); err != nil {
+	kindErr := wording.Error(model.CheckStepKind(req.Name, step.Kind, req.Children.Kind))
+	if err := cmp.Or(kindErr, checkWithinLimits(step)); err != nil {
 		return err
 	}
 

@@ -17,9 +17,12 @@ func (s *Session) allowCleanup(ctx context.Context, j *model.Job, req *wire.Step
 	if cancelsOldest(j) {
 		return errReplacedEarly("when_full: cancel_oldest", "let the newer job wait instead")
 	}
-	err := s.checkAncestors(ctx, j.Parent, j.RunStep, false)
-	e, _ := errors.AsType[*job.Error](err)
-	if isGone := e != nil && e.Kind == job.NotFound; err != nil && !isGone { // nothing can replace a deleted ancestor
+
+	const endsEarly = false
+	err := s.checkAncestors(ctx, j.Parent, j.RunStep, endsEarly)
+	cause, _ := errors.AsType[*job.Error](err)
+	isGone := cause != nil && cause.Kind == job.NotFound // nothing can replace a deleted ancestor
+	if err != nil && !isGone {
 		return err
 	}
 	return s.commit(ctx, &command.AllowCleanup{

@@ -20,7 +20,8 @@ func (s *Session) read(ctx context.Context, req *wire.Step, ack *wire.StepAck) e
 			return j.Steps.FinishedCount() > req.Read.Offset
 		}
 		step, readErr = s.Machine.Query().JobStep(ctx, j, req.Name)
-		return readErr != nil || step != nil && step.Number > 0
+		isFinished := step != nil && step.Number > 0
+		return isFinished || readErr != nil
 	})
 	if err := cmp.Or(err, readErr); err != nil {
 		return err
@@ -45,7 +46,8 @@ func (s *Session) fillPage(ctx context.Context, j *model.Job, step *job.Step, pa
 		return err
 	}
 
-	if step.Kind != job.StepMap || step.Children.Completed+step.Children.Failed < step.Children.Count {
+	isFinishedMap := step.Kind == job.StepMap && step.Children.Completed+step.Children.Failed >= step.Children.Count
+	if !isFinishedMap {
 		return job.Errorf(job.Invalid, "invalid_step", "step %q is not a map whose children have all finished", step.Name)
 	}
 

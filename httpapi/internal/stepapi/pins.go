@@ -31,8 +31,12 @@ func pinChildren(parent *model.Job, children []command.Child, agents []*model.Ag
 // inheritedPin returns the pin of a child, or "" if no agent with the parent's version can run it.
 func inheritedPin(parent *model.Job, child *model.Spec, agents []*model.Agent) (pin string) {
 	for _, agent := range agents {
+		isUsable := !agent.Status.Offline() || agent.ID == parent.Agent
+		if !isUsable || !agent.Serves(child.Queue, child.Type) {
+			continue
+		}
+
 		switch {
-		case agent.Status.Offline() && agent.ID != parent.Agent, !agent.Serves(child.Queue, child.Type):
 		case agent.SatisfiesPin(parent.Type, parent.PinnedVersion):
 			return pinOnAgent(parent, child, agent)
 		case agent.SatisfiesPin(child.Type, parent.PinnedVersion): // a separate program with the same version

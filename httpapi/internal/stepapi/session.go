@@ -28,7 +28,13 @@ type Handler struct {
 
 // New returns a Handler.
 func New(b *backend.Backend, admitter *admission.Admitter, definitions *runs.DefinitionCache) *Handler {
-	return &Handler{b, admitter, definitions, make(chan struct{}, 4)}
+	const maxPageReaders = 4
+	return &Handler{
+		Backend:     b,
+		Admitter:    admitter,
+		Definitions: definitions,
+		readers:     make(chan struct{}, maxPageReaders),
+	}
 }
 
 // Session serves one agent's connection. It is safe for concurrent use.
@@ -116,7 +122,8 @@ func (s *Session) load(ctx context.Context, req *wire.Step) (*model.Job, error) 
 	if err != nil {
 		return nil, err
 	}
-	if j.Namespace != s.namespace || j.Fence != req.Fence || !j.State.Active() || s.predatesRestore(req) {
+	isCurrent := j.Namespace == s.namespace && j.Fence == req.Fence && j.State.Active()
+	if !isCurrent || s.predatesRestore(req) {
 		return nil, job.ErrStaleFence
 	}
 	return j, nil

@@ -15,14 +15,17 @@ func waitOf(w wire.StepWait) command.Wait {
 
 // startWait registers a sleep or wait, unless it is already stored, and reports its state.
 func (s *Session) startWait(ctx context.Context, j *model.Job, req *wire.Step, ack *wire.StepAck) (err error) {
-	if w, ok := model.FindWait(j.Steps, req.Name); !ok || w.Retry != nil || w.Signal != req.Wait.Signal {
-		if err := s.commit(ctx, &command.StartWait{
+	stored, ok := model.FindWait(j.Steps, req.Name)
+	isStored := ok && stored.Retry == nil && stored.Signal == req.Wait.Signal
+	if !isStored {
+		cmd := &command.StartWait{
 			Job:   req.Job,
 			Fence: req.Fence,
 			Name:  req.Name,
 			After: req.After,
 			Wait:  waitOf(*req.Wait),
-		}); err != nil {
+		}
+		if err := s.commit(ctx, cmd); err != nil {
 			return err
 		}
 		j, err = s.load(ctx, req)
@@ -54,13 +57,14 @@ func (s *Session) poll(ctx context.Context, req *wire.Step, ack *wire.StepAck) e
 
 	cancels := poll.Cancel && j.CancellationUndelivered() && j.Steps.FinishedCount() == poll.Seen
 	if cancels || len(model.DueWaits(j.Steps, poll.Waits, s.Machine.Now())) > 0 {
-		if err := s.commit(ctx, &command.EndWaits{
+		cmd := &command.EndWaits{
 			Job:    req.Job,
 			Fence:  req.Fence,
 			Seen:   poll.Seen,
 			Waits:  poll.Waits,
 			Cancel: poll.Cancel,
-		}); err != nil {
+		}
+		if err := s.commit(ctx, cmd); err != nil {
 			return err
 		}
 		j, err = s.load(ctx, req)
