@@ -57,8 +57,10 @@ var submissionFields = func() (fields []submissionField) {
 
 		tag := public.Field.Tag
 		field.minValue, _ = strconv.ParseInt(tag.Get("minimum"), 10, 64) // zero if the field has no "minimum" tag
-		field.maxValueOrLength, _ = strconv.ParseInt(cmp.Or(tag.Get("maximum"), tag.Get("maxItems"), tag.Get("maxLength")), 10, 64)
-		if _, ok := field.destinationIn(new(Submission)).(*job.Duration); ok && public.Name != "delay" {
+		maximum := cmp.Or(tag.Get("maximum"), tag.Get("maxItems"), tag.Get("maxLength"))
+		field.maxValueOrLength, _ = strconv.ParseInt(maximum, 10, 64)
+		_, isDuration := field.destinationIn(new(Submission)).(*job.Duration)
+		if isDuration && public.Name != "delay" {
 			field.minValue = 1
 		}
 		fields = append(fields, field)

@@ -4,7 +4,6 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 )
 
@@ -26,22 +25,25 @@ func DecodeRequest(r *http.Request, body []byte) (*Submission, error) {
 
 // applyHeaders copies the Idempotency-Key header into the submission.
 func (s *Submission) applyHeaders(r *http.Request) error {
-	if keys := r.Header.Values("Idempotency-Key"); len(keys) > 0 {
-		// Accept the key with or without quotes. The IETF draft requires them, but most clients
-		// omit them.
-		key := strings.TrimSpace(keys[0])
-		if n := len(key); n >= 2 && key[0] == '"' && key[n-1] == '"' {
-			key = key[1 : n-1]
-		}
-		switch {
-		case len(keys) > 1 || key == "":
-			return rest.InvalidHeader("Idempotency-Key", "must appear once and must not be empty")
-		case s.Spec.IdempotencyKey != "" && s.Spec.IdempotencyKey != key:
-			return rest.InvalidFields("idempotency_key_mismatch", []job.FieldError{
-				{Pointer: "/idempotency_key", Detail: "differs from the Idempotency-Key header; set only one of them, or use the same value"},
-			})
-		}
-		s.Spec.IdempotencyKey = key
+	keys := r.Header.Values("Idempotency-Key")
+	if len(keys) == 0 {
+		return nil
 	}
+
+	// Accept the key with or without quotes. The IETF draft requires them, but most clients
+	// omit them.
+	key := strings.TrimSpace(keys[0])
+	if n := len(key); n >= 2 && key[0] == '"' && key[n-1] == '"' {
+		key = key[1 : n-1]
+	}
+
+	switch {
+	case len(keys) > 1 || key == "":
+		return rest.InvalidHeader("Idempotency-Key", "must appear once and must not be empty")
+	case s.Spec.IdempotencyKey != "" && s.Spec.IdempotencyKey != key:
+		return rest.InvalidField("idempotency_key_mismatch", "/idempotency_key",
+			"differs from the Idempotency-Key header; set only one of them, or use the same value")
+	}
+	s.Spec.IdempotencyKey = key
 	return nil
 }

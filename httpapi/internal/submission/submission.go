@@ -71,7 +71,7 @@ func (s *Submission) Decode(p rest.FieldPath, raw []byte) error {
 
 	// A policy that only repeats the defaults, such as {"backoff":"exponential"}, decodes to the zero value.
 	// It must stay visible, because any policy gives a command more attempts.
-	if s.Spec.Type == model.CommandType && s.Spec.Retry.IsZero() && s.fieldsInheritedFromType()&model.FieldRetry == 0 {
+	if s.Spec.Type == model.CommandType && s.repeatsDefaultRetry() {
 		s.Spec.Retry.Initial = job.DefaultRetry.Initial
 	}
 
@@ -85,6 +85,11 @@ func (s *Submission) Decode(p rest.FieldPath, raw []byte) error {
 		d.AddErrorf("invalid_value", rest.FieldAt(parent, "expires_in"), "cannot be combined with expires_at; specify only one of them")
 	}
 	return d.Err()
+}
+
+// repeatsDefaultRetry reports whether the submission has a retry policy that decoded to the zero value.
+func (s *Submission) repeatsDefaultRetry() bool {
+	return s.Spec.Retry.IsZero() && s.fieldsInheritedFromType()&model.FieldRetry == 0
 }
 
 func retryFields(r *job.Retry) rest.Fields {
