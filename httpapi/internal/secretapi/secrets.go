@@ -114,12 +114,12 @@ func (h *Handler) getSecret(x *rest.Exchange) (*job.Secret, error) {
 
 func (h *Handler) putSecret(x *rest.Exchange, body rest.Body[api.SecretRequest]) (*job.Secret, error) {
 	var value string
-	err := body.Decode(rest.Fields{rest.FuncField("value", func(d *rest.Decoder, p rest.FieldPath, raw []byte) {
+	valueField := rest.FuncField("value", func(d *rest.Decoder, p rest.FieldPath, raw []byte) {
 		if raw[0] == '"' { // the decoder's error for another type would quote the value
 			value = d.String(p, raw)
 		}
-	})})
-	if err != nil {
+	})
+	if err := body.Decode(rest.Fields{valueField}); err != nil {
 		return nil, err
 	}
 	if problem := job.ValidateSecretValue(value); problem != "" {

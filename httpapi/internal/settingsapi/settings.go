@@ -127,9 +127,11 @@ func (h *Handler) patchSettings(x *rest.Exchange, body rest.Body[settingsPatchSc
 // decodeSettingsPatch decodes a JSON merge patch into cmd.
 func decodeSettingsPatch(cmd *command.SetSettings, patch []byte) error {
 	d := rest.Decoder{FieldNoun: "setting"}
-	names, all := model.SettingNames(), model.AllSettings()
-	d.ForEachFieldIndex(rest.FieldPath{}, patch, names, func(n int, value []byte) {
-		setting, path := &all[n], rest.FieldAt("", names[n])
+	names := model.SettingNames()
+	settings := model.AllSettings()
+	d.ForEachFieldIndex(rest.FieldPath{}, patch, names, func(i int, value []byte) {
+		setting := &settings[i]
+		path := rest.FieldAt("", names[i])
 		text := string(value)
 		switch {
 		case value[0] == '"':
