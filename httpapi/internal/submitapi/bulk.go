@@ -59,7 +59,7 @@ func maxBulkBodyBytes(atomic bool) int64 {
 
 // SubmitBulk submits the jobs in the request body, optionally into a batch, and responds with the
 // result for each.
-func (h *Handler) SubmitBulk(x *rest.Exchange, to BatchTarget) error {
+func (h *Handler) SubmitBulk(x *rest.Exchange, target BatchTarget) error {
 	atomic := x.Query.Boolean("atomic", false)
 	if err := x.Query.Err(); err != nil {
 		return err
@@ -71,23 +71,25 @@ func (h *Handler) SubmitBulk(x *rest.Exchange, to BatchTarget) error {
 	if err != nil {
 		return err
 	}
+
 	body, err := x.ReadBody(maxBulkBodyBytes(atomic))
 	if err != nil {
 		return err
 	}
-	b, err := h.decodeBulk(x, bulkBody{body.Bytes(), media == rest.MediaNDJSON, atomic}, to)
+	bulk, err := h.decodeBulk(x, bulkBody{body.Bytes(), media == rest.MediaNDJSON, atomic}, target)
 	rest.PutBuffer(body)
 	var result *api.BatchResult
 	switch {
 	case atomic:
-		result, err = h.proposeAtomic(x, b, err)
+		result, err = h.proposeAtomic(x, bulk, err)
 	case err == nil:
-		result = &b.response
-		err = h.proposeEach(x, b)
+		result = &bulk.response
+		err = h.proposeEach(x, bulk)
 	}
 	if err != nil {
 		return err
 	}
+
 	if rest.WantsRepresentation(x.Request) {
 		jobs := h.readSubmittedJobs(x, result.Items, !atomic && x.ApplyOmitPayload())
 		if allItemsCreated(result) && !slices.Contains(jobs, nil) && prefersRows(x) {
@@ -143,80 +145,85 @@ type bulkBody struct {
 }
 
 // decodeBulk decodes and admits the jobs of a bulk request. The result shares no memory with body.
-func (h *Handler) decodeBulk(x *rest.Exchange, body bulkBody, to BatchTarget) (*bulkSubmission, error) {
-	raw, err := body.splitItems()
+func (h *Handler) decodeBulk(x *rest.Exchange, body bulkBody, target BatchTarget) (*bulkSubmission, error) {
+	rawItems, err := body.splitItems()
 	if err != nil {
 		return nil, err
 	}
-	if len(raw) == 0 {
+	if len(rawItems) == 0 {
 		return nil, rest.BadRequest("empty_batch", "the request contains no jobs")
 	}
-	if !x.TryReserveBodyMemory(int64(len(raw)) * itemOverheadBytes) {
+	if !x.TryReserveBodyMemory(int64(len(rawItems)) * itemOverheadBytes) {
 		return nil, rest.ErrNoMemory
 	}
-	b := &bulkSubmission{
-		batchTarget:           to,
+
+	bulk := &bulkSubmission{
+		batchTarget:           target,
 		itemsNeedJSONCheck:    body.isNDJSON,
-		admittedSubmits:       make([]*command.Submit, 0, len(raw)),
-		responseIndexBySubmit: make([]int, 0, len(raw)),
+		admittedSubmits:       make([]*command.Submit, 0, len(rawItems)),
+		responseIndexBySubmit: make([]int, 0, len(rawItems)),
 	}
-	b.atomic = body.atomic
-	b.dependencyStates = map[job.ID]job.State{}
-	b.response.Items = make([]api.BatchItem, len(raw))
+	bulk.atomic = body.atomic
+	bulk.dependencyStates = map[job.ID]job.State{}
+	bulk.response.Items = make([]api.BatchItem, len(rawItems))
+
 	now := h.Machine.Now()
 	var fieldErrs []job.FieldError
-	var first error
+	var firstRejection error
 	expansion := h.NewExpansionBudget(x, "jobs", maxBulkBodyBytes(body.atomic))
-	for i := range raw {
+	for i := range rawItems {
 		// Check for cancellation before each job. Admitting a job can be slow, because it may
 		// evaluate a schema and expressions.
 		if err := x.Context().Err(); err != nil {
 			return nil, err
 		}
-		p := rest.FieldAt("", strconv.Itoa(i))
+
+		path := rest.FieldAt("", strconv.Itoa(i))
 		if !body.atomic {
 			// In a non-atomic request, each job gets its own result, so errors locate fields
 			// relative to the job: "/payload" instead of "/3/payload".
-			p = rest.FieldPath{}
+			path = rest.FieldPath{}
 		}
-		submit, err := h.decodeBulkItem(x, b, p, raw[i], now)
+		submit, err := h.decodeBulkItem(x, bulk, path, rawItems[i], now)
 		if err := expansion.ChargeJob(submit, err); err != nil {
 			return nil, err
 		}
+
 		switch {
 		case err == nil:
-			b.admittedSubmits = append(b.admittedSubmits, submit)
-			b.responseIndexBySubmit = append(b.responseIndexBySubmit, i)
+			bulk.admittedSubmits = append(bulk.admittedSubmits, submit)
+			bulk.responseIndexBySubmit = append(bulk.responseIndexBySubmit, i)
 		case body.atomic:
-			if first == nil {
-				first = err
+			if firstRejection == nil {
+				firstRejection = err
 			}
-			fieldErrs = append(fieldErrs, fieldErrorsOf(err, p)...)
+			fieldErrs = append(fieldErrs, fieldErrorsOf(err, path)...)
 		default:
-			if err := h.replayOrRejectItem(x, b, i, err); err != nil {
+			if err := h.replayOrRejectItem(x, bulk, i, err); err != nil {
 				return nil, err
 			}
 		}
 	}
-	if first != nil {
-		return nil, atomicBulkError(first, fieldErrs)
+
+	if firstRejection != nil {
+		return nil, atomicBulkError(firstRejection, fieldErrs)
 	}
-	if err := CheckDependencyCount(b.admittedSubmits); err != nil {
+	if err := CheckDependencyCount(bulk.admittedSubmits); err != nil {
 		return nil, err
 	}
-	return b, nil
+	return bulk, nil
 }
 
 // replayOrRejectItem handles an item of a non-atomic bulk request that is about to be rejected. If
 // the request is a retry and an earlier try recorded a result for the item, that result is
 // replayed. Otherwise, the item is rejected.
-func (h *Handler) replayOrRejectItem(x *rest.Exchange, b *bulkSubmission, index int, rejection error) error {
+func (h *Handler) replayOrRejectItem(x *rest.Exchange, bulk *bulkSubmission, index int, rejection error) error {
 	res, found, err := h.RecordedResult(x, rest.ItemPartNumber(index))
 	if found {
-		b.recordedResults = append(b.recordedResults, res)
-		b.responseIndexByRecorded = append(b.responseIndexByRecorded, index)
+		bulk.recordedResults = append(bulk.recordedResults, res)
+		bulk.responseIndexByRecorded = append(bulk.responseIndexByRecorded, index)
 	} else if err == nil {
-		b.rejectItem(index, x.ToProblem(x.Context(), rejection))
+		bulk.rejectItem(index, x.ToProblem(x.Context(), rejection))
 	}
 	return err
 }
@@ -242,6 +249,7 @@ func (h *Handler) readSubmittedJobs(x *rest.Exchange, items []api.BatchItem, omi
 		if omitPayloads && !item.Existing {
 			j = withoutPayload(j)
 		}
+
 		size += rest.EstimateJobJSONSize(j)
 		if size > rest.MaxPageBytes || !x.TryReserveEncodingMemory(size) {
 			return jobs
@@ -249,40 +257,46 @@ func (h *Handler) readSubmittedJobs(x *rest.Exchange, items []api.BatchItem, omi
 		jobs[i] = j
 		x.RaiseIndexHeader(backend.JobLastChangeIndex(j))
 	}
+
 	x.Header().Add("Preference-Applied", "return=representation")
 	return jobs
 }
 
-// decodeBulkItem decodes and admits the job at p.
-func (h *Handler) decodeBulkItem(x *rest.Exchange, b *bulkSubmission, p rest.FieldPath, raw []byte, now job.Time) (*command.Submit, error) {
-	if b.itemsNeedJSONCheck {
+// decodeBulkItem decodes and admits the job at path.
+func (h *Handler) decodeBulkItem(
+	x *rest.Exchange, bulk *bulkSubmission, path rest.FieldPath, raw []byte, now job.Time,
+) (*command.Submit, error) {
+	if bulk.itemsNeedJSONCheck {
 		if err := rest.CheckJSON("the job", raw); err != nil {
 			return nil, err
 		}
 	}
-	s, to := &b.scratchSubmission, &b.batchTarget
-	err := s.Decode(p, raw)
+
+	sub, target := &bulk.scratchSubmission, &bulk.batchTarget
+	err := sub.Decode(path, raw)
 	if err == nil {
-		err = to.assignToBatch(p, s)
+		err = target.assignToBatch(path, sub)
 	}
 	if err != nil {
 		return nil, err
 	}
-	c, err := h.AdmitSubmission(x, s, p, now)
-	if err == nil && !b.atomic {
-		err = rejectDependsOnItems(p, c)
+
+	submit, err := h.AdmitSubmission(x, sub, path, now)
+	if err == nil && !bulk.atomic {
+		err = rejectDependsOnItems(path, submit)
 	}
 	if err == nil {
-		err = h.ResolveDependencies(x, p, c, b.dependencyStates)
+		err = h.ResolveDependencies(x, path, submit, bulk.dependencyStates)
 	}
 	if err != nil {
-		c, err = h.admitResubmission(x, s, err)
+		submit, err = h.admitResubmission(x, sub, err)
 		if err != nil {
 			return nil, err
 		}
 	}
-	c.CallerAttempt = to.CallerAttempt
-	return c, nil
+
+	submit.CallerAttempt = target.CallerAttempt
+	return submit, nil
 }
 
 // splitItems returns the raw JSON of each job. If the body is a JSON array, splitItems validates
@@ -301,6 +315,7 @@ func (b bulkBody) splitItems() (items [][]byte, _ error) {
 		}
 		return items, nil
 	}
+
 	if err := rest.CheckJSON("the body", body); err != nil {
 		return nil, err
 	}
@@ -308,6 +323,7 @@ func (b bulkBody) splitItems() (items [][]byte, _ error) {
 	if body[0] != '[' {
 		return nil, rest.InvalidField("wrong_type", "", "must be an array of jobs, not "+rest.JSONTypeName(body)).AboutBody()
 	}
+
 	for _, item := range jsonscan.Elements(body) {
 		items = append(items, item)
 		if len(items) > job.MaxBatchJobs {
@@ -342,26 +358,30 @@ func atomicBulkError(first error, fieldErrs []job.FieldError) error {
 	if !ok {
 		return first
 	}
-	n := len(fieldErrs)
-	fieldErrs = fieldErrs[:min(n, rest.MaxFieldErrors)]
-	e := job.Errorf(job.KindOf(first), problem.Code, "%s; no jobs were created (errors in the request: %d)", rest.FormatFieldError(fieldErrs[0]), n)
-	return &rest.HTTPError{Cause: e, FieldErrors: fieldErrs}
+
+	total := len(fieldErrs)
+	fieldErrs = fieldErrs[:min(total, rest.MaxFieldErrors)]
+	cause := job.Errorf(job.KindOf(first), problem.Code, "%s; no jobs were created (errors in the request: %d)",
+		rest.FormatFieldError(fieldErrs[0]), total)
+	return &rest.HTTPError{Cause: cause, FieldErrors: fieldErrs}
 }
 
 // proposeAtomic proposes all jobs in one command, so that either all or none are created. The
 // caller passes in the two results of decodeBulk: the decoded request and its error, if any.
-func (h *Handler) proposeAtomic(x *rest.Exchange, b *bulkSubmission, rejection error) (*api.BatchResult, error) {
-	all := &command.SubmitAll{}
+func (h *Handler) proposeAtomic(x *rest.Exchange, bulk *bulkSubmission, rejection error) (*api.BatchResult, error) {
+	submitAll := &command.SubmitAll{}
 	if rejection == nil {
-		all.Jobs = make([]command.Submit, len(b.admittedSubmits))
-		for i, s := range b.admittedSubmits {
-			all.Jobs[i] = *s
+		submitAll.Jobs = make([]command.Submit, len(bulk.admittedSubmits))
+		for i, s := range bulk.admittedSubmits {
+			submitAll.Jobs[i] = *s
 		}
 	}
-	res, err := h.ProposeChecked(x, 0, all, rejection)
+
+	res, err := h.ProposeChecked(x, 0, submitAll, rejection)
 	if err != nil {
 		return nil, err
 	}
+
 	result := &api.BatchResult{Items: make([]api.BatchItem, len(res.Jobs)), Accepted: len(res.Jobs)}
 	for i, jobID := range res.Jobs {
 		result.Items[i] = acceptedItem(i, jobID, false, 0)
@@ -382,19 +402,21 @@ func acceptedItem(index int, id job.ID, existing bool, outcome job.DedupOutcome)
 
 // proposeEach proposes one command for each job, so that jobs are accepted or rejected
 // independently.
-func (h *Handler) proposeEach(x *rest.Exchange, b *bulkSubmission) error {
+func (h *Handler) proposeEach(x *rest.Exchange, bulk *bulkSubmission) error {
 	request, err := x.RequestIDAndDigest()
 	if err != nil {
 		return err
 	}
-	items := make([]command.Item, len(b.admittedSubmits))
-	for i, s := range b.admittedSubmits {
+
+	items := make([]command.Item, len(bulk.admittedSubmits))
+	for i, s := range bulk.admittedSubmits {
 		items[i] = command.Item{
 			Request:     request,
-			RequestPart: rest.ItemPartNumber(b.responseIndexBySubmit[i]),
+			RequestPart: rest.ItemPartNumber(bulk.responseIndexBySubmit[i]),
 			Command:     s,
 		}
 	}
+
 	var results []command.Result
 	if len(items) > 0 {
 		results, err = h.ProposeItems(x.Context(), x, items...)
@@ -402,35 +424,37 @@ func (h *Handler) proposeEach(x *rest.Exchange, b *bulkSubmission) error {
 			return err
 		}
 	}
-	b.responseIndexBySubmit = append(b.responseIndexBySubmit, b.responseIndexByRecorded...)
-	return h.addResults(x, b, append(results, b.recordedResults...))
+
+	bulk.responseIndexBySubmit = append(bulk.responseIndexBySubmit, bulk.responseIndexByRecorded...)
+	return h.addResults(x, bulk, append(results, bulk.recordedResults...))
 }
 
-// addResults adds each result to the response, at the position given by b.responseIndexBySubmit.
-func (h *Handler) addResults(x *rest.Exchange, b *bulkSubmission, results []command.Result) error {
-	var last uint64
+// addResults adds each result to the response, at the position given by bulk.responseIndexBySubmit.
+func (h *Handler) addResults(x *rest.Exchange, bulk *bulkSubmission, results []command.Result) error {
+	var lastIndex uint64
 	allReplayed := len(results) > 0
 	for i, res := range results {
-		index := b.responseIndexBySubmit[i]
+		index := bulk.responseIndexBySubmit[i]
 		allReplayed = allReplayed && res.Replayed
 		if err := res.Error(); err != nil {
-			if rest.IsRequestIDError(err) || b.response.Accepted == 0 && b.batchTarget.isRequestLevelError(err) {
+			if rest.IsRequestIDError(err) || bulk.response.Accepted == 0 && bulk.batchTarget.isRequestLevelError(err) {
 				return err
 			}
-			b.rejectItem(index, x.ToProblem(x.Context(), err))
+			bulk.rejectItem(index, x.ToProblem(x.Context(), err))
 			continue
 		}
-		b.response.Items[index] = acceptedItem(index, res.Job, res.Existing, res.DedupOutcome)
-		b.response.Accepted++
-		last = max(last, res.Index)
+		bulk.response.Items[index] = acceptedItem(index, res.Job, res.Existing, res.DedupOutcome)
+		bulk.response.Accepted++
+		lastIndex = max(lastIndex, res.Index)
 	}
+
 	if allReplayed {
 		x.SetReplayedHeader()
 	}
-	if last > 0 {
-		x.SetIndexHeader(last)
+	if lastIndex > 0 {
+		x.SetIndexHeader(lastIndex)
 	}
-	return h.Machine.WaitApplied(x.Context(), last)
+	return h.Machine.WaitApplied(x.Context(), lastIndex)
 }
 
 // CheckDependencyCount returns an error if the submissions of one request have too many

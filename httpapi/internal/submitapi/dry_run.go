@@ -15,13 +15,13 @@ import (
 )
 
 func (h *Handler) explainSubmission(x *rest.Exchange) (*api.SubmissionDryRun, error) {
-	b, err := h.readSubmissionBody(x)
+	body, err := h.readSubmissionBody(x)
 	if err != nil {
 		return nil, err
 	}
-	defer rest.PutBuffer(b)
+	defer rest.PutBuffer(body)
 	now := h.Machine.Now()
-	run, err := h.dryRunSubmission(x, b.Bytes(), now)
+	run, err := h.dryRunSubmission(x, body.Bytes(), now)
 	if err != nil {
 		p, ok := rest.ProblemFromError(err)
 		if !ok || p.Status >= http.StatusInternalServerError {
@@ -44,24 +44,26 @@ func (h *Handler) explainSubmission(x *rest.Exchange) (*api.SubmissionDryRun, er
 // dryRunSubmission predicts the outcome of a submission. If the submission would be rejected,
 // dryRunSubmission returns the rejection as its error.
 func (h *Handler) dryRunSubmission(x *rest.Exchange, body []byte, now job.Time) (*api.SubmissionDryRun, error) {
-	s, err := submission.DecodeRequest(x.Request, body)
+	sub, err := submission.DecodeRequest(x.Request, body)
 	if err != nil {
 		return nil, err
 	}
-	c, err := h.admitSingleSubmission(x, s, now)
+	submit, err := h.admitSingleSubmission(x, sub, now)
 	if err == nil {
-		err = h.CheckCommandSupported(x.Context(), c)
+		err = h.CheckCommandSupported(x.Context(), submit)
 	}
 	if err == nil {
-		err = h.CheckRelatedJobsSize(command.Item{Namespace: x.Namespace, Command: c})
+		err = h.CheckRelatedJobsSize(command.Item{Namespace: x.Namespace, Command: submit})
 	}
 	if err != nil {
 		return nil, err
 	}
-	result, err := h.Machine.DryRunSubmit(x.Context(), x.Namespace, c, now)
+
+	result, err := h.Machine.DryRunSubmit(x.Context(), x.Namespace, submit, now)
 	if err != nil {
 		return nil, err
 	}
+
 	run := &api.SubmissionDryRun{
 		Outcome:     "deduplicate",
 		Reasons:     []api.Reason{},
@@ -77,7 +79,8 @@ func (h *Handler) dryRunSubmission(x *rest.Exchange, body []byte, now job.Time) 
 	}
 	reason := api.Reasonf(api.ReasonDuplicate, "%s", describeDryRunDeduplication(result.ExistingJob, result.DedupOutcome))
 	run.Reasons = append(run.Reasons, reason.About(job.Subject{Kind: "job", ID: result.ExistingJob}))
-	run.Suggestions = append(run.Suggestions, job.Advisef("%s explains the state of the existing job", job.ActionExplainJob.On(result.ExistingJob)))
+	run.Suggestions = append(run.Suggestions,
+		job.Advisef("%s explains the state of the existing job", job.ActionExplainJob.On(result.ExistingJob)))
 	return run, nil
 }
 
@@ -100,27 +103,32 @@ func describeDryRunDeduplication(id job.ID, outcome job.DedupOutcome) string {
 
 // explainPredictedJob fills in the dry-run result for a submission that would create the new job j.
 // It uses the same explanations as for a stored job.
-func (h *Handler) explainPredictedJob(ctx context.Context, p access.Principal, run *api.SubmissionDryRun, j *model.Job, now job.Time) {
+func (h *Handler) explainPredictedJob(
+	ctx context.Context, principal access.Principal, run *api.SubmissionDryRun, j *model.Job, now job.Time,
+) {
 	spec := *j.Spec
 	spec.Payload, spec.PayloadBytes = nil, nil
 	run.Submission = spec.Public()
+
 	if j.State == job.Failed {
 		run.Outcome = "fail"
 		run.Reasons = append(run.Reasons, api.Reasonf(api.ReasonFailure, "%s", j.Error.Message))
 		run.Suggestions = append(run.Suggestions, job.Advisef("to keep the job from failing, set depends_on.on_failure to wait or continue"))
 		return
 	}
+
 	explainer := &jobapi.Explainer{Reasons: run.Reasons, Suggestions: run.Suggestions}
 	prediction, err := h.Scheduler.DryRun(ctx, j.Namespace, &spec)
-	prediction.Reasons = jobapi.VisibleReasons(p, j, prediction.Reasons)
+	prediction.Reasons = jobapi.VisibleReasons(principal, j, prediction.Reasons)
 	run.Outcome = "wait"
+
 	if j.State == job.Pending {
-		h.JobHandler.ExplainBusyAgents(ctx, p, explainer, j, prediction.Reasons)
+		h.JobHandler.ExplainBusyAgents(ctx, principal, explainer, j, prediction.Reasons)
 		explainer.ExplainPending(j, prediction.Reasons, err)
 		if prediction.Agent != "" {
 			run.Outcome = "start"
 			text := "an agent has a free slot"
-			if p.CanViewAgents(j.Namespace) {
+			if principal.CanViewAgents(j.Namespace) {
 				run.Agent = prediction.Agent
 				text = "agent " + prediction.Agent + " has a free slot"
 				if prediction.PlacementReason != "" {
@@ -130,13 +138,14 @@ func (h *Handler) explainPredictedJob(ctx context.Context, p access.Principal, r
 			explainer.Reasons = []api.Reason{api.Reasonf(api.ReasonReady, "%s", text)}
 		}
 	} else {
-		h.JobHandler.ExplainJobState(ctx, p, explainer, j, now)
+		h.JobHandler.ExplainJobState(ctx, principal, explainer, j, now)
 		for _, r := range prediction.Reasons {
 			if r.IsPersistent() {
 				explainer.Reasons = append(explainer.Reasons, jobapi.PublicReason(j, r).Prefixed("even if the job were ready now, it could not start: "))
 			}
 		}
 	}
+
 	run.Stuck = explainer.Stuck
 	run.Reasons = explainer.Reasons
 	run.Suggestions = explainer.Suggestions

@@ -80,6 +80,7 @@ func (e *BulkRequestBudget) countSelectorMatches(spec *model.Spec) {
 	if spec.Requires == "" || e.seenSelectors[key] {
 		return
 	}
+
 	if e.seenSelectors == nil {
 		e.seenSelectors = make(map[selectorKey]bool)
 	}
@@ -87,6 +88,7 @@ func (e *BulkRequestBudget) countSelectorMatches(spec *model.Spec) {
 	if len(e.seenSelectors) == 1 {
 		return // do not count the first selector, so that most requests do not have to load the agents
 	}
+
 	if e.agentCountByIndexKey == nil {
 		agents := e.handler.Backend.AgentsInNamespace(e.response.Namespace)
 		e.agentCountByIndexKey = map[selector.IndexKey]int{{}: len(agents)}
@@ -94,12 +96,13 @@ func (e *BulkRequestBudget) countSelectorMatches(spec *model.Spec) {
 			selector.EachIndexKey(agent, func(k selector.IndexKey) { e.agentCountByIndexKey[k]++ })
 		}
 	}
-	s, err := e.handler.Admitter.WithBudget(e.response.AdmissionWorkBudget).CompileSelector(spec.Requires)
+
+	compiled, err := e.handler.Admitter.WithBudget(e.response.AdmissionWorkBudget).CompileSelector(spec.Requires)
 	if err != nil {
 		return // the work budget is exhausted; chargeItem will report the error
 	}
 	matches := e.agentCountByIndexKey[selector.IndexKey{}]
-	for _, k := range s.IndexKeys() {
+	for _, k := range compiled.IndexKeys() {
 		matches = min(matches, e.agentCountByIndexKey[k])
 	}
 	e.selectorMatchCount += matches
@@ -121,12 +124,13 @@ func (e *BulkRequestBudget) ChargeRun(c *command.StartRun, rejection error) erro
 // If this item has already been rejected, the caller passes that error as well. Its message is
 // added to the size, because the message can be large when it quotes a stored schema.
 func (e *BulkRequestBudget) chargeItem(size int, rejection error) error {
-	if f, ok := errors.AsType[*rest.HTTPError](rejection); ok {
-		size += len(f.Cause.Message)
-		for _, field := range f.FieldErrors {
+	if httpErr, ok := errors.AsType[*rest.HTTPError](rejection); ok {
+		size += len(httpErr.Cause.Message)
+		for _, field := range httpErr.FieldErrors {
 			size += len(field.Pointer) + len(field.Detail)
 		}
 	}
+
 	e.itemCount++
 	e.usedBytes += int64(size)
 	switch err := e.response.AdmissionWorkBudget.Err(); {
@@ -145,7 +149,8 @@ func (e *BulkRequestBudget) chargeItem(size int, rejection error) error {
 }
 
 func (e *BulkRequestBudget) tooLargeError(limit, fix string) error {
-	f := rest.TooLarge("", fmt.Sprintf("the first %d %s exceed the limit of %s", e.itemCount, e.itemNoun, limit))
-	f.Cause = f.Cause.WithHint("nothing was created; send at most %d of these %s per request, or %s", max(1, e.itemCount-1), e.itemNoun, fix)
-	return f
+	err := rest.TooLarge("", fmt.Sprintf("the first %d %s exceed the limit of %s", e.itemCount, e.itemNoun, limit))
+	err.Cause = err.Cause.WithHint("nothing was created; send at most %d of these %s per request, or %s",
+		max(1, e.itemCount-1), e.itemNoun, fix)
+	return err
 }

@@ -32,11 +32,12 @@ type Handler struct {
 }
 
 func (h *Handler) submitRoutes() []rest.Route {
-	key := rest.Param{
+	idempotencyKey := rest.Param{
 		Name: "Idempotency-Key",
 		In:   "header",
 		Doc:  "An alternative to the idempotency_key field. If you set both, they must be equal.",
 	}
+
 	return []rest.Route{
 		{
 			Pattern:     "POST /v1/jobs",
@@ -48,7 +49,7 @@ func (h *Handler) submitRoutes() []rest.Route {
 			Params: []rest.Param{
 				rest.WaitParam,
 				{Name: "Prefer", In: "header", Doc: "Send wait=N to wait up to N seconds for the job to finish. The wait parameter takes precedence. Send omit-payload to leave the payload field out of a newly created job, unless the job uses collect.", Example: "wait=30"},
-				key,
+				idempotencyKey,
 				{Name: "traceparent", In: "header", Doc: "The W3C trace context, which is stored with the job and passed to the handler."},
 			},
 			RequestBodyType: reflect.TypeFor[api.Submission](),

@@ -43,14 +43,14 @@ func (h *Handler) submitJob(x *rest.Exchange) (*model.Job, error) {
 	if err := x.Query.Err(); err != nil {
 		return nil, err
 	}
-	s, err := h.readSubmission(x)
+	sub, err := h.readSubmission(x)
 	if err != nil {
 		return nil, err
 	}
 
-	submit, err := h.admitSingleSubmission(x, s, h.Machine.Now())
+	submit, err := h.admitSingleSubmission(x, sub, h.Machine.Now())
 	if err != nil {
-		submit, err = h.admitResubmission(x, s, err)
+		submit, err = h.admitResubmission(x, sub, err)
 	}
 
 	// Even a rejection goes through ProposeChecked, because an earlier try of this request may have succeeded.
@@ -136,9 +136,11 @@ func (h *Handler) admitResubmission(x *rest.Exchange, s *submission.Submission, 
 	return nil, rejection
 }
 
-func (h *Handler) admitWith(a *admission.Admitter, x *rest.Exchange, s *submission.Submission, now job.Time) (*command.Submit, *admission.Rejection) {
+func (h *Handler) admitWith(
+	admitter *admission.Admitter, x *rest.Exchange, s *submission.Submission, now job.Time,
+) (*command.Submit, *admission.Rejection) {
 	t := s.Template()
-	c, rejection := a.WithBudget(x.AdmissionWorkBudget).AdmitJob(x.Principal, x.Namespace, &t, now)
+	c, rejection := admitter.WithBudget(x.AdmissionWorkBudget).AdmitJob(x.Principal, x.Namespace, &t, now)
 	if rejection != nil {
 		return nil, rejection
 	}
@@ -155,25 +157,28 @@ func (h *Handler) SampleJob(x *rest.Exchange, s *model.Spec) string {
 	return h.Tracer.Sample(cmp.Or(s.Traceparent, x.Traceparent), s.Type)
 }
 
-// ResolveDependencies checks that the jobs that c depends on exist, and adds the completed ones to
-// c.CompletedDeps. A job that the client may not view is reported as missing.
+// ResolveDependencies checks that the jobs that submit depends on exist, and adds the completed ones to
+// submit.CompletedDeps. A job that the client may not view is reported as missing.
 //
 // The states argument is an optional cache of job states. Pass the same map for every item of a
 // bulk request, so that each dependency is read only once.
-func (h *Handler) ResolveDependencies(x *rest.Exchange, p rest.FieldPath, c *command.Submit, states map[job.ID]job.State) error {
-	if c.Spec.DependsOn == nil {
+func (h *Handler) ResolveDependencies(x *rest.Exchange, path rest.FieldPath, submit *command.Submit, states map[job.ID]job.State) error {
+	if submit.Spec.DependsOn == nil {
 		return nil
 	}
 
 	var fieldErrs []job.FieldError
-	for i, id := range c.Spec.DependsOn.Jobs {
+	for i, id := range submit.Spec.DependsOn.Jobs {
 		state, ok := states[id]
 		if !ok {
 			j, err := h.FindJob(x, id)
 			hidden := err == nil && !x.Principal.Can(access.View, access.JobTarget(j.Namespace, j.Spec))
 			if hidden || errors.Is(err, job.ErrJobNotFound) {
-				pointer := p.String() + "/depends_on/jobs/" + strconv.Itoa(i)
-				fieldErrs = append(fieldErrs, job.FieldError{Pointer: pointer, Detail: fmt.Sprintf("refers to job %d, which does not exist", id)})
+				pointer := path.String() + "/depends_on/jobs/" + strconv.Itoa(i)
+				fieldErrs = append(fieldErrs, job.FieldError{
+					Pointer: pointer,
+					Detail:  fmt.Sprintf("refers to job %d, which does not exist", id),
+				})
 				continue
 			}
 			if err != nil {
@@ -186,7 +191,7 @@ func (h *Handler) ResolveDependencies(x *rest.Exchange, p rest.FieldPath, c *com
 		}
 
 		if state == job.Completed {
-			c.CompletedDeps = append(c.CompletedDeps, id)
+			submit.CompletedDeps = append(submit.CompletedDeps, id)
 		}
 	}
 
@@ -202,7 +207,8 @@ func rejectDependsOnItems(p rest.FieldPath, c *command.Submit) error {
 	if d := c.Spec.DependsOn; d == nil || len(d.Items) == 0 {
 		return nil
 	}
-	return rest.InvalidField("invalid_value", p.String()+"/depends_on/items", "is allowed only in an atomic bulk request; use depends_on.jobs with the IDs of existing jobs")
+	return rest.InvalidField("invalid_value", p.String()+"/depends_on/items",
+		"is allowed only in an atomic bulk request; use depends_on.jobs with the IDs of existing jobs")
 }
 
 // SubmittedJob returns the job that a command has created or found, after waiting up to wait for it to finish.

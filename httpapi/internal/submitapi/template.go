@@ -12,11 +12,11 @@ import (
 // AdmitTemplate runs the admission checks on the job template at path p. It updates the template
 // with any keys that admission computes. stored is the template's current version, or nil. An unchanged
 // payload is not checked against the rules of a built-in handler again.
-func (h *Handler) AdmitTemplate(by access.Principal, namespace string, t, stored *model.Template, p rest.FieldPath) error {
+func (h *Handler) AdmitTemplate(principal access.Principal, namespace string, t, stored *model.Template, p rest.FieldPath) error {
 	admitter := h.Admitter
 	sameType := stored != nil && stored.Type == t.Type
 	if sameType && bytes.Equal(stored.Payload, t.Payload) && bytes.Equal(stored.PayloadBytes, t.PayloadBytes) {
 		admitter = admitter.WithoutBuiltinPayloads()
 	}
-	return submission.RejectionError(p, admitter.AdmitTemplate(by, namespace, t, h.Machine.Now()))
+	return submission.RejectionError(p, admitter.AdmitTemplate(principal, namespace, t, h.Machine.Now()))
 }

@@ -37,13 +37,14 @@ func WritableJobTypeFields() []string { return jobTypeFields(new(job.TypeSpec)).
 // rest.CheckJSON. The result shares no memory with raw.
 func decodeTypeSpec(raw []byte) (*job.TypeSpec, error) {
 	var d rest.Decoder
-	s := new(job.TypeSpec)
-	d.Object(rest.FieldPath{}, raw, jobTypeFields(s))
+	spec := new(job.TypeSpec)
+	d.Object(rest.FieldPath{}, raw, jobTypeFields(spec))
 	if len(d.FieldErrors) == 0 {
-		d.AddInvalid(rest.FieldPath{}, model.ValidateTypeSpec(s))
+		d.AddInvalid(rest.FieldPath{}, model.ValidateTypeSpec(spec))
 	}
-	if len(d.FieldErrors) == 0 && len(s.Schema) > 0 {
-		compiled, fieldErrs := schema.New(s.Schema)
+
+	if len(d.FieldErrors) == 0 && len(spec.Schema) > 0 {
+		compiled, fieldErrs := schema.New(spec.Schema)
 		if compiled != nil {
 			fieldErrs = compiled.CheckNew()
 		}
@@ -51,14 +52,18 @@ func decodeTypeSpec(raw []byte) (*job.TypeSpec, error) {
 			d.AddError("invalid_schema", job.FieldError{Pointer: "/schema" + f.Pointer, Detail: f.Detail})
 		}
 	}
-	return s, d.Err()
+	return spec, d.Err()
 }
 
 func decodeErrorPolicies(d *rest.Decoder, p rest.FieldPath, raw []byte) (policies []job.ErrorPolicy) {
 	d.ForEachElement(p, raw, "rules", job.MaxErrorPolicies, func(p rest.FieldPath, raw []byte) {
-		var e job.ErrorPolicy
-		d.Object(p, raw, rest.Fields{rest.StringField("match", &e.Match), rest.TextField("action", &e.Action), rest.DurationField("delay", &e.Delay)})
-		policies = append(policies, e)
+		var policy job.ErrorPolicy
+		d.Object(p, raw, rest.Fields{
+			rest.StringField("match", &policy.Match),
+			rest.TextField("action", &policy.Action),
+			rest.DurationField("delay", &policy.Delay),
+		})
+		policies = append(policies, policy)
 	})
 	return policies
 }

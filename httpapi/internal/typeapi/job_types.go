@@ -147,6 +147,7 @@ func (h *Handler) putType(x *rest.Exchange, body rest.Body[api.JobTypeDefinition
 	if errs := h.Admitter.CheckDefaults(spec.Defaults); len(errs) > 0 {
 		return nil, rest.InvalidFields("invalid_value", rest.PrefixFieldErrorPointers(rest.FieldAt("", "defaults"), errs))
 	}
+
 	return backend.Change(h.Backend, x, &command.SetJobType{
 		Name:         x.Name,
 		Precondition: x.Precondition,

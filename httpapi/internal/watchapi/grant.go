@@ -31,27 +31,30 @@ func (h *Handler) authorize(x *rest.Exchange, secret string) (context.Context, *
 	if err := h.CatchUpOnce(x); err != nil {
 		return nil, nil, err
 	}
+
 	id, hash := token.Hash(secret)
 	revoked := h.Machine.WatchTokenChanged(id)
-	t, err := h.findToken(x.Context(), hash)
+	grant, err := h.findToken(x.Context(), hash)
 	if err == nil {
-		err = conceal(h.checkIssuer(x.Context(), t))
+		err = conceal(h.checkIssuer(x.Context(), grant))
 	}
 	if err != nil {
 		return nil, nil, err
 	}
+
 	var fileTokenRemoved <-chan struct{}
-	if len(t.FileProof) > 0 {
-		fileToken := h.FileTokens.FindByProof(secret, t.FileProof)
+	if len(grant.FileProof) > 0 {
+		fileToken := h.FileTokens.FindByProof(secret, grant.FileProof)
 		if fileToken == nil {
 			return nil, nil, errInvalidToken
 		}
 		fileTokenRemoved = fileToken.RevocationCtx.Done()
 	}
-	x.Namespace = t.Namespace
+
+	x.Namespace = grant.Namespace
 	ctx, cancel := context.WithCancelCause(x.Context())
-	go func() { cancel(h.awaitInvalid(ctx, t, revoked, fileTokenRemoved)) }()
-	return ctx, t, nil
+	go func() { cancel(h.awaitInvalid(ctx, grant, revoked, fileTokenRemoved)) }()
+	return ctx, grant, nil
 }
 
 // findToken returns the token with the given hash, unless it has expired or predates a restore.
@@ -68,22 +71,24 @@ func (h *Handler) findToken(ctx context.Context, hash []byte) (*model.WatchToken
 	return t, nil
 }
 
-// awaitInvalid returns when t stops working, a check fails or ctx ends.
-func (h *Handler) awaitInvalid(ctx context.Context, t *model.WatchToken, revoked, fileTokenRemoved <-chan struct{}) error {
-	subject := h.NewWatcher(cmp.Or(t.Job, t.Run), false) // a job can be deleted, or moved out of the issuer's queues
+// awaitInvalid returns when grant stops working, a check fails or ctx ends.
+func (h *Handler) awaitInvalid(ctx context.Context, grant *model.WatchToken, revoked, fileTokenRemoved <-chan struct{}) error {
+	subject := h.NewWatcher(cmp.Or(grant.Job, grant.Run), false) // a job can be deleted, or moved out of the issuer's queues
 	defer subject.Close()
-	expired := time.After(t.ExpiresAt.Sub(h.Machine.Now()).Duration())
+	expired := time.After(grant.ExpiresAt.Sub(h.Machine.Now()).Duration())
+
 	for {
 		accessChanged := h.Machine.AccessChanged()
-		if err := h.checkIssuer(ctx, t); err != nil {
+		if err := h.checkIssuer(ctx, grant); err != nil {
 			return conceal(err)
 		}
+
 		select {
 		case <-accessChanged:
 		case <-subject.WakeCh:
 		case <-revoked:
-			revoked = h.Machine.WatchTokenChanged(tokenid.Of(t.Hash))
-			if _, err := h.findToken(ctx, t.Hash); err != nil {
+			revoked = h.Machine.WatchTokenChanged(tokenid.Of(grant.Hash))
+			if _, err := h.findToken(ctx, grant.Hash); err != nil {
 				return err
 			}
 		case <-fileTokenRemoved:
@@ -98,25 +103,25 @@ func (h *Handler) awaitInvalid(ctx context.Context, t *model.WatchToken, revoked
 
 // checkIssuer returns an error unless the token's parent is valid, its job or run exists in its namespace,
 // and the issuer's current roles cover that job or run. Every role with the Submit permission also has View.
-func (h *Handler) checkIssuer(ctx context.Context, t *model.WatchToken) error {
-	if h.parentRevoked(t) {
+func (h *Handler) checkIssuer(ctx context.Context, grant *model.WatchToken) error {
+	if h.parentRevoked(grant) {
 		return errInvalidToken
 	}
-	issuer := access.Resolve(h.Machine, t.CreatedBy)
-	if t.Run != 0 {
-		return h.checkRun(ctx, issuer, t.Namespace, t.Run)
+	issuer := access.Resolve(h.Machine, grant.CreatedBy)
+	if grant.Run != 0 {
+		return h.checkRun(ctx, issuer, grant.Namespace, grant.Run)
 	}
-	switch j, err := h.Machine.Job(ctx, t.Job); {
+	switch j, err := h.Machine.Job(ctx, grant.Job); {
 	case err != nil:
 		return err
-	case j.Namespace != t.Namespace:
+	case j.Namespace != grant.Namespace:
 		return job.ErrJobNotFound
 	case issuer.Can(access.Submit, access.JobTarget(j.Namespace, j.Spec)):
 		return nil
 	case j.RunStep != nil && h.checkRun(ctx, issuer, j.Namespace, j.RunStep.Run) == nil:
 		return nil // a client that may view a run may view its jobs
 	}
-	return issuer.DeniedFor(access.Submit, "job "+t.Job.String())
+	return issuer.DeniedFor(access.Submit, "job "+grant.Job.String())
 }
 
 // parentRevoked ignores the parent's expiry, because t expires no later.

@@ -36,9 +36,9 @@ func (w *jobWatch) run(ctx context.Context, changed <-chan struct{}) error {
 			return nil
 		case <-changed:
 			ended, err = w.refresh(ctx)
-		case c, more := <-w.output.Chunks:
+		case chunk, more := <-w.output.Chunks:
 			if more {
-				err = w.sendChunk(c)
+				err = w.sendChunk(chunk)
 			} else if ctx.Err() == nil { // otherwise the output was cut short
 				w.output.Close()
 				ended, err = w.refresh(ctx)
@@ -81,11 +81,11 @@ func (w *jobWatch) advanceOutput(ctx context.Context, j *model.Job) error {
 		return err
 	}
 
-	at := outputapi.AttemptOf(j, w.attempt)
+	attempt := outputapi.AttemptOf(j, w.attempt)
 	isLatest := w.attempt == j.LatestAttemptNumber()
 	w.limit = math.MaxInt64
 	if !isLatest {
-		w.limit = at.KeptOutputBytes
+		w.limit = attempt.KeptOutputBytes
 	}
 
 	switch {
@@ -95,15 +95,15 @@ func (w *jobWatch) advanceOutput(ctx context.Context, j *model.Job) error {
 		if w.offset == 0 && isLatest && checkpointSkipsOutput(j) {
 			return w.send("missing", event{})
 		}
-	case at.FinishedAt == 0:
+	case attempt.FinishedAt == 0: // still running
 	case w.output.Chunks != nil:
 		w.output.MarkRecorded()
 	case !isLatest:
 		return cmp.Or(w.skipTo(w.limit), w.advanceOutput(ctx, j))
-	case j.State.Terminal() && (at.Outcome == job.OutcomeLost || at.OutputBytes < w.offset):
+	case j.State.Terminal() && (attempt.Outcome == job.OutcomeLost || attempt.OutputBytes < w.offset):
 		return w.send("missing", event{}) // the agent never reported the size of the output
 	default:
-		return w.skipTo(at.OutputBytes)
+		return w.skipTo(attempt.OutputBytes)
 	}
 	return nil
 }
@@ -132,13 +132,13 @@ func (w *jobWatch) leaveEarlierAttempts(j *model.Job) (err error) {
 	return err
 }
 
-func (w *jobWatch) sendChunk(c *wire.Chunk) error {
-	if c.OutputOffset >= w.limit {
+func (w *jobWatch) sendChunk(chunk *wire.Chunk) error {
+	if chunk.OutputOffset >= w.limit {
 		return nil
 	}
-	err := w.skipTo(c.OutputOffset)
-	w.offset = c.OutputOffset + c.OutputLength()
-	return cmp.Or(err, w.send("output", event{Data: c.Data, DataBytes: c.Bytes}))
+	err := w.skipTo(chunk.OutputOffset)
+	w.offset = chunk.OutputOffset + chunk.OutputLength()
+	return cmp.Or(err, w.send("output", event{Data: chunk.Data, DataBytes: chunk.Bytes}))
 }
 
 // skipTo reports any unsent output before offset as missing.

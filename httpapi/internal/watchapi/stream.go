@@ -53,19 +53,20 @@ func (h *Handler) streamRoute() rest.Route {
 }
 
 func (h *Handler) serveStream(x *rest.Exchange) error {
-	valid, grant, err := h.authorize(x, x.Query.Values.Get("token"))
+	validCtx, grant, err := h.authorize(x, x.Query.Values.Get("token"))
 	if err != nil {
 		return err
 	}
-	x.WatchToken, x.TokenGrant = tokenid.Of(grant.Hash), &tokenset.Grant{RevocationCtx: valid}
+	x.WatchToken, x.TokenGrant = tokenid.Of(grant.Hash), &tokenset.Grant{RevocationCtx: validCtx}
 	after := cmp.Or(x.Request.Header.Get("Last-Event-ID"), x.Query.Values.Get("after"))
 	if after == endID {
 		x.Header().Set("Cache-Control", "no-store")
 		x.WriteHeader(http.StatusNoContent)
 		return nil
 	}
+
 	w := &watch{h: h, grant: grant, scope: scopeOf(grant)}
-	if err := w.seek(valid, cmp.Or(after, w.eventID())); err != nil {
+	if err := w.seek(validCtx, cmp.Or(after, w.eventID())); err != nil {
 		return err
 	}
 	return h.Follow(x, rest.MediaSSE, w.follow)
@@ -123,18 +124,20 @@ func (w *watch) seek(ctx context.Context, id string) error {
 	return nil
 }
 
-func (w *watch) follow(ctx context.Context, s *rest.Stream) error {
-	w.stream = s
+func (w *watch) follow(ctx context.Context, stream *rest.Stream) error {
+	w.stream = stream
 	changes := w.h.NewWatcher(cmp.Or(w.grant.Job, w.grant.Run), false)
 	defer changes.Close()
+
 	if w.grant.Job != 0 {
 		return conceal((&jobWatch{watch: w}).run(ctx, changes.WakeCh))
 	}
+
 	for {
 		if ended, err := w.refreshRun(ctx); ended || err != nil {
 			return conceal(err)
 		}
-		if more, err := s.Wait(ctx, changes.WakeCh, ""); !more {
+		if more, err := stream.Wait(ctx, changes.WakeCh, ""); !more {
 			return err
 		}
 	}
@@ -142,19 +145,21 @@ func (w *watch) follow(ctx context.Context, s *rest.Stream) error {
 
 // refreshRun sends what has changed in the run, and reports whether that ended the stream.
 func (w *watch) refreshRun(ctx context.Context) (ended bool, err error) {
-	r, err := w.h.Machine.WorkflowRun(ctx, w.grant.Run)
+	run, err := w.h.Machine.WorkflowRun(ctx, w.grant.Run)
 	if err != nil {
 		return false, err
 	}
+
 	var progress *job.Progress
-	if def, err := w.h.Definitions.ForRun(ctx, r); err == nil { // a finished run can outlive its workflow
-		progress = def.Progress(r)
+	if def, err := w.h.Definitions.ForRun(ctx, run); err == nil { // a finished run can outlive its workflow
+		progress = def.Progress(run)
 	}
-	r = r.ClientView()
-	if r.State.Ended() {
-		return true, cmp.Or(w.sendProgress(progress), w.sendEnd(r.State, event{Result: r.Output, ResultDiscarded: r.OutputOmitted}))
+
+	run = run.ClientView()
+	if run.State.Ended() {
+		return true, cmp.Or(w.sendProgress(progress), w.sendEnd(run.State, event{Result: run.Output, ResultDiscarded: run.OutputOmitted}))
 	}
-	return false, cmp.Or(w.sendState(r.State, 0), w.sendProgress(progress))
+	return false, cmp.Or(w.sendState(run.State, 0), w.sendProgress(progress))
 }
 
 func (w *watch) send(name string, data any) error {

@@ -74,75 +74,82 @@ func (h *Handler) Resource() rest.Resource {
 	}
 }
 
-func decodeRequest(body rest.Body[api.WatchTokenRequest]) (r api.WatchTokenRequest, err error) {
+func decodeRequest(body rest.Body[api.WatchTokenRequest]) (req api.WatchTokenRequest, err error) {
 	err = body.Decode(rest.Fields{
-		rest.IntField("job", &r.Job, 1, math.MaxInt64), rest.IntField("run", &r.Run, 1, math.MaxInt64),
-		rest.DurationField("ttl", &r.TTL), rest.BoolField("output", &r.Output), rest.BoolField("result", &r.Result),
+		rest.IntField("job", &req.Job, 1, math.MaxInt64),
+		rest.IntField("run", &req.Run, 1, math.MaxInt64),
+		rest.DurationField("ttl", &req.TTL),
+		rest.BoolField("output", &req.Output),
+		rest.BoolField("result", &req.Result),
 	})
 	switch {
 	case err != nil:
-	case (r.Job == 0) == (r.Run == 0):
+	case (req.Job == 0) == (req.Run == 0):
 		err = rest.BadRequest("invalid_value", `specify either "job" or "run"`)
-	case r.Run != 0 && r.Output:
+	case req.Run != 0 && req.Output:
 		err = rest.BadRequest("invalid_value", `a run has no live output; omit "output", or watch one of the run's jobs`)
-	case r.TTL > maxTTL:
-		err = rest.BadRequest("out_of_range", `"ttl" is %s; the limit is %s`, r.TTL, maxTTL)
+	case req.TTL > maxTTL:
+		err = rest.BadRequest("out_of_range", `"ttl" is %s; the limit is %s`, req.TTL, maxTTL)
 	}
-	return r, err
+	return req, err
 }
 
 func (h *Handler) createToken(x *rest.Exchange, body rest.Body[api.WatchTokenRequest]) (*api.WatchToken, error) {
-	r, err := decodeRequest(body)
+	req, err := decodeRequest(body)
 	if err != nil {
 		return nil, err
 	}
+
 	secret := token.Generate(token.KindWatch)
 	id, hash := token.Hash(secret)
-	t := model.WatchToken{
+	grant := model.WatchToken{
 		Hash:      hash,
 		Namespace: x.Namespace,
 		CreatedBy: x.Principal.Name,
-		Job:       r.Job,
-		Run:       r.Run,
-		Output:    r.Output,
-		Result:    r.Result,
-		ExpiresAt: h.Machine.Now().Add(cmp.Or(r.TTL, defaultTTL)),
+		Job:       req.Job,
+		Run:       req.Run,
+		Output:    req.Output,
+		Result:    req.Result,
+		ExpiresAt: h.Machine.Now().Add(cmp.Or(req.TTL, defaultTTL)),
 	}
-	if err := h.bindToParent(&t, secret, x.TokenGrant); err != nil {
+	if err := h.bindToParent(&grant, secret, x.TokenGrant); err != nil {
 		return nil, err
 	}
-	if h.checkIssuer(x.Context(), &t) != nil { // the job or run may have just been created through another node
-		if err := cmp.Or(h.CatchUpOnce(x), h.checkIssuer(x.Context(), &t)); err != nil {
+
+	if h.checkIssuer(x.Context(), &grant) != nil { // the job or run may have just been created through another node
+		if err := cmp.Or(h.CatchUpOnce(x), h.checkIssuer(x.Context(), &grant)); err != nil {
 			return nil, err
 		}
 	}
-	if _, err := h.ProposeItem(x.Context(), x, command.Item{Command: &command.CreateWatchToken{Token: t}}); err != nil {
+
+	if _, err := h.ProposeItem(x.Context(), x, command.Item{Command: &command.CreateWatchToken{Token: grant}}); err != nil {
 		return nil, err
 	}
 	x.Header().Set("Cache-Control", "no-store")
-	return &api.WatchToken{ID: id, Token: secret, ExpiresAt: t.ExpiresAt}, nil
+	return &api.WatchToken{ID: id, Token: secret, ExpiresAt: grant.ExpiresAt}, nil
 }
 
-// bindToParent makes t end no later than the credential that creates it.
-func (h *Handler) bindToParent(t *model.WatchToken, secret string, parent *tokenset.Grant) error {
+// bindToParent makes grant end no later than the credential that creates it.
+func (h *Handler) bindToParent(grant *model.WatchToken, secret string, parent *tokenset.Grant) error {
 	switch {
 	case parent == nil: // the node requires no token
 		return nil
 	case parent.ID == "" && parent.FileToken != nil:
 		return errLocalSession
 	case parent.ID == "":
-		t.FileProof = parent.Proof(secret)
+		grant.FileProof = parent.Proof(secret)
 		return nil
 	case parent.FileToken != nil:
-		t.FileProof = parent.FileToken.Proof(secret)
+		grant.FileProof = parent.FileToken.Proof(secret)
 	}
+
 	row := h.Machine.Token(parent.ID)
 	if row == nil {
 		return access.ErrTokenRevoked
 	}
-	t.Parent = row.ID
+	grant.Parent = row.ID
 	if row.ExpiresAt != 0 {
-		t.ExpiresAt = min(t.ExpiresAt, row.ExpiresAt)
+		grant.ExpiresAt = min(grant.ExpiresAt, row.ExpiresAt)
 	}
 	return nil
 }

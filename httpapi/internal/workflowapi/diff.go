@@ -39,17 +39,19 @@ func (h *Handler) diffWorkflow(x *rest.Exchange) (*api.WorkflowDiff, error) {
 	}
 	to = cmp.Or(to, row.Version)
 	from = cmp.Or(from, row.VersionBefore(to), to)
+
 	defer budget.ClientParsing.Acquire()()
-	old, oldErr := h.loadWorkflowVersion(x, row, from)
-	next, nextErr := h.loadWorkflowVersion(x, row, to)
-	if err := cmp.Or(x.Context().Err(), oldErr, nextErr); err != nil {
+	older, olderErr := h.loadWorkflowVersion(x, row, from)
+	newer, newerErr := h.loadWorkflowVersion(x, row, to)
+	if err := cmp.Or(x.Context().Err(), olderErr, newerErr); err != nil {
 		return nil, err
 	}
+
 	name := func(version int) string { return fmt.Sprintf("%s, version %d", row.Name, version) }
 	return &api.WorkflowDiff{
 		From: from,
 		To:   to,
-		Diff: string(diff.Diff(name(from), old.Source, name(to), next.Source)),
+		Diff: string(diff.Diff(name(from), older.Source, name(to), newer.Source)),
 	}, nil
 }
 

@@ -44,41 +44,42 @@ func (h *Handler) workflowPlanRoutes() []rest.Route {
 }
 
 func (h *Handler) planRun(x *rest.Exchange, body rest.Body[api.RunRequest]) (*api.WorkflowPlan, error) {
-	c, err := h.RunHandler.DecodeStartRequest(x, body.RawJSON, false)
+	start, err := h.RunHandler.DecodeStartRequest(x, body.RawJSON, false)
 	if err != nil {
 		return nil, err
 	}
-	d, err := h.Definitions.Get(x.Context(), x.Key(), c.Spec.Version)
+	def, err := h.Definitions.Get(x.Context(), x.Key(), start.Spec.Version)
 	if err != nil {
 		return nil, err
 	}
+
 	return &api.WorkflowPlan{
-		Version: c.Spec.Version,
-		Input:   c.Spec.Input,
-		Steps:   h.plannedSteps(x, d, c.Spec.Input),
+		Version: start.Spec.Version,
+		Input:   start.Spec.Input,
+		Steps:   h.plannedSteps(x, def, start.Spec.Input),
 	}, nil
 }
 
-// planForInput validates rawInput and returns the steps that the workflow definition d would
+// planForInput validates rawInput and returns the steps that the workflow definition def would
 // execute for that input.
-func (h *Handler) planForInput(x *rest.Exchange, d *workflow.Definition, rawInput []byte) ([]api.PlannedStep, error) {
+func (h *Handler) planForInput(x *rest.Exchange, def *workflow.Definition, rawInput []byte) ([]api.PlannedStep, error) {
 	if err := rest.CheckJSON("the input", rawInput); err != nil {
 		return nil, err
 	}
-	input, fieldErrs := d.ValidateInput(job.JSON(rawInput))
+	input, fieldErrs := def.ValidateInput(job.JSON(rawInput))
 	if len(fieldErrs) > 0 {
 		return nil, rest.InvalidFields("invalid_input", rest.PrefixFieldErrorPointers(rest.FieldAt("", "input"), fieldErrs))
 	}
-	return h.plannedSteps(x, d, input), nil
+	return h.plannedSteps(x, def, input), nil
 }
 
 // plannedSteps plans a run. The plan lists target agents only if the client may view all agents.
-func (h *Handler) plannedSteps(x *rest.Exchange, d *workflow.Definition, input job.JSON) []api.PlannedStep {
+func (h *Handler) plannedSteps(x *rest.Exchange, def *workflow.Definition, input job.JSON) []api.PlannedStep {
 	var agents workflow.AgentDirectory
 	if x.Principal.CanViewAgents(x.Namespace) {
 		agents = agentDirectory{h, x.Namespace}
 	}
-	return append([]api.PlannedStep{}, d.Plan(x.Context(), input, agents)...) // never nil, so that it encodes as []
+	return append([]api.PlannedStep{}, def.Plan(x.Context(), input, agents)...) // never nil, so that it encodes as []
 }
 
 // agentDirectory implements workflow.AgentDirectory.

@@ -38,6 +38,7 @@ func (h *Handler) putWorkflow(x *rest.Exchange) (*api.Workflow, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	if object := jsonscan.Trim(body); hasSource(object) {
 		return rest.Put(x, object, backend.Latest(h.Backend, h.getWorkflow), h.putSource)
 	}
@@ -58,9 +59,9 @@ func hasSource(body []byte) bool {
 }
 
 func (h *Handler) putSource(x *rest.Exchange, body rest.Body[api.WorkflowRequest]) (*api.Workflow, error) {
-	var r api.WorkflowRequest
-	if err := body.Decode(rest.Fields{rest.StringField("source", &r.Source), rest.StringField("run_as", &r.RunAs)}); err != nil {
+	var req api.WorkflowRequest
+	if err := body.Decode(rest.Fields{rest.StringField("source", &req.Source), rest.StringField("run_as", &req.RunAs)}); err != nil {
 		return nil, err
 	}
-	return h.saveWorkflow(x, []byte(r.Source), r.RunAs)
+	return h.saveWorkflow(x, []byte(req.Source), req.RunAs)
 }

@@ -171,48 +171,52 @@ func (h *Handler) getWorkflow(x *rest.Exchange) (*api.Workflow, error) {
 		return nil, err
 	}
 	version := int(x.Query.Integer("version", int64(row.Version), 1, job.HighestWorkflowVersion))
-	v, err := h.loadWorkflowVersion(x, row, version)
+	stored, err := h.loadWorkflowVersion(x, row, version)
 	if err != nil {
 		return nil, err
 	}
-	view := &api.Workflow{Workflow: *row.Public(), Source: string(v.Source)}
+
+	view := &api.Workflow{Workflow: *row.Public(), Source: string(stored.Source)}
 	view.Version = version
-	if access.Resolve(h.Machine, v.RunAs).HasStoredIdentity() {
-		view.RunAs = v.RunAs
+	if access.Resolve(h.Machine, stored.RunAs).HasStoredIdentity() {
+		view.RunAs = stored.RunAs
 	}
-	if d, err := h.Definitions.Get(x.Context(), row.Key(), version); err == nil {
-		view.Steps = d.Graph()
-		view.Input = api.JSONObject(d.InputSchema())
+	if def, err := h.Definitions.Get(x.Context(), row.Key(), version); err == nil {
+		view.Steps = def.Graph()
+		view.Input = api.JSONObject(def.InputSchema())
 	}
+
 	h.ReportAppliedIndex(x)
 	x.SetETagRevision(row.Rev)
 	return view, nil
 }
 
 func (h *Handler) listVersions(x *rest.Exchange) (*api.WorkflowVersions, error) {
-	p := x.Query.ParsePage(x.Request.URL.Path)
+	page := x.Query.ParsePage(x.Request.URL.Path)
 	row, err := h.workflowFromRequest(x)
 	if err != nil {
 		return nil, err
 	}
+
 	list := api.WorkflowVersions{Versions: []*job.WorkflowVersion{}}
-	n := row.Version
-	if p.AfterNumber > 0 && p.AfterNumber <= int64(n) {
-		n = row.VersionBefore(int(p.AfterNumber))
+	version := row.Version
+	if page.AfterNumber > 0 && page.AfterNumber <= int64(version) {
+		version = row.VersionBefore(int(page.AfterNumber))
 	}
-	for ; n > 0; n = row.VersionBefore(n) {
-		v, err := h.Machine.WorkflowVersion(x.Context(), row.Key(), n)
+
+	for ; version > 0; version = row.VersionBefore(version) {
+		stored, err := h.Machine.WorkflowVersion(x.Context(), row.Key(), version)
 		if err != nil {
 			return nil, err
 		}
-		if v == nil {
+		if stored == nil {
 			continue
 		}
-		if len(list.Versions) == p.Limit {
-			list.NextCursor = x.LinkNextNumberPage(int64(list.Versions[p.Limit-1].Version), p.CursorScope)
+		if len(list.Versions) == page.Limit {
+			list.NextCursor = x.LinkNextNumberPage(int64(list.Versions[page.Limit-1].Version), page.CursorScope)
 			break
 		}
-		list.Versions = append(list.Versions, v.Public())
+		list.Versions = append(list.Versions, stored.Public())
 	}
 	return &list, nil
 }
@@ -226,32 +230,33 @@ func (h *Handler) validateWorkflow(x *rest.Exchange) (*api.WorkflowValidation, e
 	if err != nil {
 		return nil, err
 	}
-	d, problems := h.parseDefinition(x.Context(), x.Namespace, source)
-	check := api.WorkflowValidation{Valid: d != nil, Problems: append([]api.WorkflowProblem{}, problems...)}
-	if d != nil {
-		check.Steps = d.Graph()
-		check.Input = api.JSONObject(d.InputSchema())
+
+	def, problems := h.parseDefinition(x.Context(), x.Namespace, source)
+	validation := api.WorkflowValidation{Valid: def != nil, Problems: append([]api.WorkflowProblem{}, problems...)}
+	if def != nil {
+		validation.Steps = def.Graph()
+		validation.Input = api.JSONObject(def.InputSchema())
 	}
-	if d != nil && dryRun {
-		check.Plan, err = h.planForInput(x, d, []byte(input))
+	if def != nil && dryRun {
+		validation.Plan, err = h.planForInput(x, def, []byte(input))
 		if err != nil {
 			return nil, err
 		}
 	}
-	return &check, nil
+	return &validation, nil
 }
 
 // parseDefinition parses a new definition and validates its payloads for built-in handlers. It returns
 // either the definition or its problems.
 func (h *Handler) parseDefinition(ctx context.Context, namespace string, source []byte) (*workflow.Definition, []api.WorkflowProblem) {
-	d, problems := h.Definitions.Parse(ctx, source)
-	if d != nil {
-		problems = d.BuiltinPayloadProblems(func(jobType string) bool { return h.Admitter.HasSchema(namespace, jobType) })
+	def, problems := h.Definitions.Parse(ctx, source)
+	if def != nil {
+		problems = def.BuiltinPayloadProblems(func(jobType string) bool { return h.Admitter.HasSchema(namespace, jobType) })
 	}
 	if len(problems) > 0 {
 		return nil, problems
 	}
-	return d, nil
+	return def, nil
 }
 
 // errInvalidDefinition converts the problems in a definition to an API error. The list must not be
@@ -266,39 +271,44 @@ func errInvalidDefinition(problems []api.WorkflowProblem) error {
 		}
 		fields = append(fields, field)
 	}
-	e := rest.InvalidFields("invalid_workflow", fields)
-	e.Cause.Message = fields[0].Detail
+
+	err := rest.InvalidFields("invalid_workflow", fields)
+	err.Cause.Message = fields[0].Detail
 	if n := len(problems) - 1; n > 0 {
-		e.Cause.Message += " (and " + strconv.Itoa(n) + " more)"
+		err.Cause.Message += " (and " + strconv.Itoa(n) + " more)"
 	}
-	return e
+	return err
 }
 
 // saveWorkflow saves a definition as the next version. identity is its run_as if it names none.
 func (h *Handler) saveWorkflow(x *rest.Exchange, source []byte, identity string) (*api.Workflow, error) {
-	d, problems := h.parseDefinition(x.Context(), x.Namespace, source)
-	if d == nil {
+	def, problems := h.parseDefinition(x.Context(), x.Namespace, source)
+	if def == nil {
 		return nil, errInvalidDefinition(problems)
 	}
-	if d.Name != "" && d.Name != x.Name {
-		return nil, rest.InvalidField("invalid_workflow", "workflow", fmt.Sprintf("%q differs from the name in the URL, %q; the names must match", d.Name, x.Name))
+	if def.Name != "" && def.Name != x.Name {
+		return nil, rest.InvalidField("invalid_workflow", "workflow",
+			fmt.Sprintf("%q differs from the name in the URL, %q; the names must match", def.Name, x.Name))
 	}
-	d.RunAs = cmp.Or(d.RunAs, identity)
-	if identity != "" && identity != d.RunAs {
-		return nil, rest.InvalidField("invalid_value", "/run_as", fmt.Sprintf("differs from the definition's run_as, %q; omit it", d.RunAs))
+	def.RunAs = cmp.Or(def.RunAs, identity)
+	if identity != "" && identity != def.RunAs {
+		return nil, rest.InvalidField("invalid_value", "/run_as",
+			fmt.Sprintf("differs from the definition's run_as, %q; omit it", def.RunAs))
 	}
-	runAs, rejection := h.authorizeDefinition(x, d)
+
+	runAs, rejection := h.authorizeDefinition(x, def)
 	set := command.SetWorkflow{
 		Name:         x.Name,
-		Description:  d.Description,
+		Description:  def.Description,
 		Source:       source,
-		HasTriggers:  len(d.Triggers) > 0,
+		HasTriggers:  len(def.Triggers) > 0,
 		Precondition: x.Precondition,
 		RunAs:        runAs,
 	}
-	if d.RunAs == "" && !x.Principal.HasStoredIdentity() && h.CheckCommandSupported(x.Context(), &set) != nil {
+	if def.RunAs == "" && !x.Principal.HasStoredIdentity() && h.CheckCommandSupported(x.Context(), &set) != nil {
 		set.RunAs = "" // some nodes cannot store an identity yet, and "" has the same permissions
 	}
+
 	err := h.Commit(x, new(set), rejection)
 	if errors.Is(err, command.ErrDiskFull) && !set.HasTriggers && x.Precondition == (command.Precondition{}) {
 		// The disk is full. The cluster still accepts an update that removes a workflow's triggers,
@@ -315,17 +325,17 @@ func (h *Handler) saveWorkflow(x *rest.Exchange, source []byte, identity string)
 	return h.getWorkflow(x)
 }
 
-// authorizeDefinition returns an error unless the client may save d. It returns the identity that the
+// authorizeDefinition returns an error unless the client may save def. It returns the identity that the
 // new version runs as.
-func (h *Handler) authorizeDefinition(x *rest.Exchange, d *workflow.Definition) (string, error) {
+func (h *Handler) authorizeDefinition(x *rest.Exchange, def *workflow.Definition) (string, error) {
 	if err := h.CatchUpOnce(x); err != nil { // the identity may have just changed through another node
 		return "", err
 	}
-	runAs, denied := h.Definitions.AuthorizeDefinition(x.Principal, x.Namespace, d, h.Admitter.WithBudget(budget.New(x.Context(), admission.MaxRequestCost)))
+	runAs, denied := h.Definitions.AuthorizeDefinition(x.Principal, x.Namespace, def, h.Admitter.WithBudget(budget.New(x.Context(), admission.MaxRequestCost)))
 	if denied != nil {
 		return "", denied
 	}
-	return runAs, h.RunHandler.CheckWebhooksUnique(x.Context(), x.Principal, x.Namespace, d)
+	return runAs, h.RunHandler.CheckWebhooksUnique(x.Context(), x.Principal, x.Namespace, def)
 }
 
 func (h *Handler) deleteWorkflow(x *rest.Exchange) error {
@@ -336,15 +346,16 @@ func (h *Handler) deleteWorkflow(x *rest.Exchange) error {
 	return err
 }
 
-// addOpenRunsHint returns e with a hint that lists the IDs of a few active runs of the workflow. A
+// addOpenRunsHint returns conflict with a hint that lists the IDs of a few active runs of the workflow. A
 // user may be unable to find these runs otherwise, because GET /v1/runs omits child runs by
-// default. If no active run is found, addOpenRunsHint returns e unchanged.
-func (h *Handler) addOpenRunsHint(ctx context.Context, e *job.Error, key model.Key) *job.Error {
+// default. If no active run is found, addOpenRunsHint returns conflict unchanged.
+func (h *Handler) addOpenRunsHint(ctx context.Context, conflict *job.Error, key model.Key) *job.Error {
 	const examples = 5
 	open, err := h.Machine.Query().OpenRunSummaries(ctx, key, examples)
 	if err != nil || len(open) == 0 {
-		return e
+		return conflict
 	}
+
 	names := make([]string, len(open))
 	for i, run := range open {
 		root := run
@@ -360,10 +371,12 @@ func (h *Handler) addOpenRunsHint(ctx context.Context, e *job.Error, key model.K
 			names[i] += " (part of run " + root.ID.String() + ")"
 		}
 	}
+
 	if len(names) == 1 {
-		return e.WithHint("cancel %s or wait until it finishes; terminate a run whose compensations or finally steps do not finish", names[0])
+		return conflict.WithHint("cancel %s or wait until it finishes; terminate a run whose compensations or finally steps do not finish", names[0])
 	}
-	return e.WithHint("cancel them or wait until they finish; they include %s; terminate a run whose compensations or finally steps do not finish", strings.Join(names, ", "))
+	return conflict.WithHint("cancel them or wait until they finish; they include %s; terminate a run whose compensations or finally steps do not finish",
+		strings.Join(names, ", "))
 }
 
 // revision implements rest.Route.Revision.
