@@ -54,12 +54,16 @@ func checkAlertIdentity(store IdentityStore, a *model.Alert, scope Target) *job.
 
 // resaveAdvice explains how to take over an alert or a channel without losing its definition.
 func resaveAdvice(noun, namespace, name string) string {
-	return fmt.Sprintf("run `orrery %s set --keep-definition --namespace %s -- %s`", noun, cmp.Or(namespace, job.DefaultNamespace), name)
+	return fmt.Sprintf("run `orrery %s set --keep-definition --namespace %s -- %s`",
+		noun, cmp.Or(namespace, job.DefaultNamespace), name)
 }
 
-func checkAlertViewer(store IdentityStore, scope Target, identity, role, fix string) *job.Error {
+// checkAlertViewer returns an error unless the identity may view the scope. The error states the
+// identity's involvement in the alert, and the fix.
+func checkAlertViewer(store IdentityStore, scope Target, identity, involvement, fix string) *job.Error {
 	if Resolve(store, identity).Can(View, scope) {
 		return nil
 	}
-	return job.Errorf(job.Forbidden, CodeDenied, "%s %s, but lacks the %q permission for %s; %s as an identity that has it", identity, role, View, scope, fix)
+	return job.Errorf(job.Forbidden, CodeDenied, "%s %s, but lacks the %q permission for %s; %s as an identity that has it",
+		identity, involvement, View, scope, fix)
 }

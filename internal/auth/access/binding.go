@@ -79,37 +79,43 @@ func namesType(b *model.RoleBinding, jobType string) bool {
 // ValidateBinding returns the problems of a role binding. The JSON pointers are relative to the
 // binding.
 func ValidateBinding(b *model.RoleBinding) (problems []job.FieldError) {
-	bad := func(pointer, format string, args ...any) {
+	reject := func(pointer, format string, args ...any) {
 		problems = append(problems, job.FieldError{Pointer: pointer, Detail: fmt.Sprintf(format, args...)})
 	}
+
 	switch {
 	case rolePermissions[b.Role] == nil:
-		bad("/role", "is %q; use one of %s", textutil.Excerpt(b.Role), strings.Join(Roles(), ", "))
+		reject("/role", "is %q; use one of %s", textutil.Excerpt(b.Role), strings.Join(Roles(), ", "))
 	case b.Role == RoleBackup && b.Namespace != AllNamespaces:
-		bad("/namespace", "must be * for the backup role, because a backup holds all namespaces")
+		reject("/namespace", "must be * for the backup role, because a backup holds all namespaces")
 	case isNarrowed(b) && slices.Contains([]string{RoleAdmin, RoleMetrics, RoleBackup}, b.Role):
-		bad("/role", "is %s, which cannot be narrowed to queues, types or workflows", b.Role)
+		reject("/role", "is %s, which cannot be narrowed to queues, types or workflows", b.Role)
 	case len(b.Secrets) > 0 && !roleGrants(b.Role, Submit):
-		bad("/secrets", "does not apply to the %s role, which cannot submit jobs", b.Role)
+		reject("/secrets", "does not apply to the %s role, which cannot submit jobs", b.Role)
 	case b.Role == RoleAgent && len(b.Workflows) > 0:
-		bad("/workflows", "does not apply to the agent role; narrow the role to queues or types")
+		reject("/workflows", "does not apply to the agent role; narrow the role to queues or types")
 	case b.Role == RoleApprover && isNarrowed(b) && len(b.Workflows) == 0:
-		bad("/workflows", "is required to narrow the approver role, because only workflows have approvals")
+		reject("/workflows", "is required to narrow the approver role, because only workflows have approvals")
 	}
+
 	if b.Namespace != AllNamespaces {
 		if problem := model.ValidateNamespace(b.Namespace); problem != "" {
-			bad("/namespace", "%s; use a namespace's name, or * for all namespaces", problem)
+			reject("/namespace", "%s; use a namespace's name, or * for all namespaces", problem)
 		}
 	}
-	return slices.Concat(problems, ValidatePatterns("queues", b.Queues), ValidatePatterns("types", b.Types),
-		ValidatePatterns("workflows", b.Workflows), ValidatePatterns("secrets", b.Secrets))
+
+	return slices.Concat(problems,
+		ValidatePatterns("queues", b.Queues),
+		ValidatePatterns("types", b.Types),
+		ValidatePatterns("workflows", b.Workflows),
+		ValidatePatterns("secrets", b.Secrets))
 }
 
 // ValidatePatterns returns the problems of the patterns in the named field. See Matches for their syntax.
 func ValidatePatterns(field string, patterns []string) (problems []job.FieldError) {
 	for i, pattern := range patterns {
 		if prefix, isPrefix := strings.CutSuffix(pattern, "*"); isPrefix {
-			pattern = prefix + "x"
+			pattern = prefix + "x" // validate a name that the pattern matches
 		}
 		if problem := job.ValidateName(pattern); problem != "" {
 			problems = append(problems, job.FieldError{Pointer: fmt.Sprintf("/%s/%d", field, i), Detail: problem})

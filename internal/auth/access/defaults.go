@@ -17,69 +17,72 @@ type DefaultsFunc func(namespace, jobType string) *job.Defaults
 //
 // The same rules apply to the job's failure handler. The argument fairnessFrom is the job's
 // unevaluated fairness key expression, if it has one.
-func (p Principal) CheckJobOfType(namespace string, s *model.Spec, fairnessFrom string, defaultsOf DefaultsFunc) *job.Error {
-	if err := p.checkJobWithDefaults(namespace, s, fairnessFrom, defaultsOf(namespace, s.Type)); err != nil {
+func (p Principal) CheckJobOfType(namespace string, spec *model.Spec, fairnessFrom string, defaultsOf DefaultsFunc) *job.Error {
+	if err := p.checkJobWithDefaults(namespace, spec, fairnessFrom, defaultsOf(namespace, spec.Type)); err != nil {
 		return err
 	}
-	return p.CheckFailureHandler(namespace, s, defaultsOf)
+	return p.CheckFailureHandler(namespace, spec, defaultsOf)
 }
 
-// checkJobWithDefaults is CheckJobOfType without the failure handler. The defaults d may be nil.
-func (p Principal) checkJobWithDefaults(namespace string, s *model.Spec, fairnessFrom string, d *job.Defaults) *job.Error {
-	err := p.CheckJob(namespace, s)
-	if d == nil {
+// checkJobWithDefaults is CheckJobOfType without the failure handler. The defaults may be nil.
+func (p Principal) checkJobWithDefaults(namespace string, spec *model.Spec, fairnessFrom string, defaults *job.Defaults) *job.Error {
+	err := p.CheckJob(namespace, spec)
+	if defaults == nil {
 		return err
 	}
-	t := JobTarget(namespace, s)
+
+	target := JobTarget(namespace, spec)
 	if err != nil {
-		if s.Queue == d.Queue && !p.Can(View, t) { // the principal may not learn the type's defaults
-			return p.DeniedFor(Submit, fact.DefaultQueueOf.Text(Target{Namespace: namespace, Type: s.Type}.fact()))
+		if spec.Queue == defaults.Queue && !p.Can(View, target) { // the principal may not learn the type's defaults
+			return p.DeniedFor(Submit, fact.DefaultQueueOf.Text(Target{Namespace: namespace, Type: spec.Type}.fact()))
 		}
 		return err
 	}
-	if p.Can(Operate, t) {
+
+	if p.Can(Operate, target) {
 		return nil
 	}
-	if field := overriddenDefault(s, fairnessFrom, d); field != "" {
-		return p.word(fact.DefaultOverridden.Wrap(p.denial(Operate, t), field))
+	if field := overriddenDefault(spec, fairnessFrom, defaults); field != "" {
+		return p.word(fact.DefaultOverridden.Wrap(p.denial(Operate, target), field))
 	}
 	return nil
 }
 
-// CheckFailureHandler returns an error unless the principal may submit the failure handler of s, if any.
-func (p Principal) CheckFailureHandler(namespace string, s *model.Spec, defaultsOf DefaultsFunc) *job.Error {
-	if s.OnFailure == "" || job.IsPrivilegedType(s.OnFailure) { // validation rejects the latter for everyone
+// CheckFailureHandler returns an error unless the principal may submit the failure handler of spec, if any.
+func (p Principal) CheckFailureHandler(namespace string, spec *model.Spec, defaultsOf DefaultsFunc) *job.Error {
+	if spec.OnFailure == "" || job.IsPrivilegedType(spec.OnFailure) { // validation rejects the latter for everyone
 		return nil
 	}
 
-	d := defaultsOf(namespace, s.OnFailure)
-	handler := model.Spec{Type: s.OnFailure, Queue: s.Queue}
-	model.ApplyDefaults(d, &handler, ^model.FieldOnFailure)
-	return p.checkJobWithDefaults(namespace, &handler, cmp.Or(d, new(job.Defaults)).FairnessKeyFrom, d)
+	defaults := defaultsOf(namespace, spec.OnFailure)
+	handler := model.Spec{Type: spec.OnFailure, Queue: spec.Queue}
+	model.ApplyDefaults(defaults, &handler, ^model.FieldOnFailure)
+	return p.checkJobWithDefaults(namespace, &handler, cmp.Or(defaults, new(job.Defaults)).FairnessKeyFrom, defaults)
 }
 
-// overriddenDefault returns the name of the first protected default that s does not follow, or "".
-func overriddenDefault(s *model.Spec, fairnessFrom string, d *job.Defaults) string {
+// overriddenDefault returns the name of the first protected default that spec does not follow, or "".
+func overriddenDefault(spec *model.Spec, fairnessFrom string, defaults *job.Defaults) string {
 	lacksConcurrency := func(want job.Concurrency) bool {
-		return !slices.ContainsFunc(s.Concurrency, func(c job.Concurrency) bool { return followsConcurrency(s, c, want) })
+		return !slices.ContainsFunc(spec.Concurrency, func(c job.Concurrency) bool { return followsConcurrency(spec, c, want) })
 	}
 	lacksRate := func(want job.Rate) bool {
-		return !slices.ContainsFunc(s.Rate, func(r job.Rate) bool {
-			keyed := followsKey(s, r.Key, r.KeyFrom, want.Key, want.KeyFrom)
+		return !slices.ContainsFunc(spec.Rate, func(r job.Rate) bool {
+			keyed := followsKey(spec, r.Key, r.KeyFrom, want.Key, want.KeyFrom)
 			r.Key, r.KeyFrom = want.Key, want.KeyFrom
 			return keyed && r == want
 		})
 	}
+
 	switch {
-	case d.Queue != "" && s.Queue != d.Queue:
+	case defaults.Queue != "" && spec.Queue != defaults.Queue:
 		return "queue"
-	case d.Requires != "" && s.Requires != d.Requires:
+	case defaults.Requires != "" && spec.Requires != defaults.Requires:
 		return "requires"
-	case slices.ContainsFunc(d.Concurrency, lacksConcurrency):
+	case slices.ContainsFunc(defaults.Concurrency, lacksConcurrency):
 		return "concurrency"
-	case slices.ContainsFunc(d.Rate, lacksRate):
+	case slices.ContainsFunc(defaults.Rate, lacksRate):
 		return "rate"
-	case d.FairnessKey+d.FairnessKeyFrom != "" && !followsKey(s, s.FairnessKey, fairnessFrom, d.FairnessKey, d.FairnessKeyFrom):
+	case defaults.FairnessKey+defaults.FairnessKeyFrom != "" && !followsKey(spec, spec.FairnessKey, fairnessFrom, defaults.FairnessKey, defaults.FairnessKeyFrom):
 		return "fairness_key"
 	}
 	return ""
@@ -93,24 +96,26 @@ func followsConcurrency(s *model.Spec, c, want job.Concurrency) bool {
 
 // followsKey reports whether one of the keys of s, or the expression that computes it, equals a
 // default. A stored job keeps its expressions in KeyExpressions instead of next to the keys.
-func followsKey(s *model.Spec, key, from, wantKey, wantFrom string) bool {
-	if wantFrom == "" {
-		return from == "" && key == wantKey
+func followsKey(s *model.Spec, key, expr, wantKey, wantExpr string) bool {
+	if wantExpr == "" {
+		return expr == "" && key == wantKey
 	}
-	return from == wantFrom || from == "" && slices.Contains(s.KeyExpressions, wantFrom)
+	return expr == wantExpr || expr == "" && slices.Contains(s.KeyExpressions, wantExpr)
 }
 
 // DisplacementScope returns the value for Spec.DisplacementScope of a job that the principal submits.
-// Call it before the job's key expressions are evaluated. The defaults d may be nil.
+// Call it before the job's key expressions are evaluated. The defaults may be nil.
 //
 // A limit key can be shared by any jobs in a namespace. A job may therefore displace the jobs of other
 // identities only if its submitter operates the whole namespace, or if its type defines the policy.
-func (p Principal) DisplacementScope(namespace string, s *model.Spec, d *job.Defaults) string {
-	for _, c := range s.Concurrency {
+func (p Principal) DisplacementScope(namespace string, spec *model.Spec, defaults *job.Defaults) string {
+	for _, c := range spec.Concurrency {
 		if c.WhenFull != job.CancelOldest && c.WhenFull != job.KeepNewest {
 			continue
 		}
-		fromType := d != nil && slices.ContainsFunc(d.Concurrency, func(want job.Concurrency) bool { return followsConcurrency(s, c, want) })
+		fromType := defaults != nil && slices.ContainsFunc(defaults.Concurrency, func(want job.Concurrency) bool {
+			return followsConcurrency(spec, c, want)
+		})
 		if !fromType && !p.Can(Operate, Target{Namespace: namespace}) {
 			return p.Name
 		}
@@ -139,6 +144,7 @@ func (p Principal) CheckTypeDefaults(namespace, jobType string, old, next *job.D
 	if old.Queue != next.Queue || old.Requires != next.Requires {
 		return p.word(fact.RoutingDefaultsDenied.Wrap(p.denial(Operate, whole)))
 	}
+
 	sameLimits := slices.Equal(old.Concurrency, next.Concurrency) && slices.Equal(old.Rate, next.Rate)
 	sameFairness := old.FairnessKey == next.FairnessKey && old.FairnessKeyFrom == next.FairnessKeyFrom
 	if !sameLimits || !sameFairness {

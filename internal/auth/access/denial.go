@@ -14,7 +14,7 @@ func (p Principal) WithCodedErrors() Principal {
 	return p
 }
 
-// word returns err in the form that p's user has asked for.
+// formatError turns the facts in err into sentences, unless p comes from WithCodedErrors.
 func (p Principal) word(err *job.Error) *job.Error {
 	if p.codedErrors {
 		return err

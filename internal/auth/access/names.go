@@ -37,6 +37,7 @@ func ValidateName(name string) string {
 	case len(name) > MaxNameBytes:
 		return fmt.Sprintf("is %d bytes long; the limit is %d", len(name), MaxNameBytes)
 	}
+
 	allowed := "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-@"
 	if isGroup {
 		allowed += " :/"

@@ -39,8 +39,18 @@ const (
 )
 
 var permissionNames = [...]string{
-	Public: "public", Authenticated: "authenticated", View: "view", Submit: "submit", Approve: "approve", Operate: "operate",
-	Admin: "admin", ConnectAgent: "connect", Metrics: "metrics", Download: "download", Upload: "upload", Backup: "backup",
+	Public:        "public",
+	Authenticated: "authenticated",
+	View:          "view",
+	Submit:        "submit",
+	Approve:       "approve",
+	Operate:       "operate",
+	Admin:         "admin",
+	ConnectAgent:  "connect",
+	Metrics:       "metrics",
+	Download:      "download",
+	Upload:        "upload",
+	Backup:        "backup",
 }
 
 // String returns the name of the permission.

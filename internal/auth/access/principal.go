@@ -132,6 +132,7 @@ func (p Principal) CheckSecrets(t Target, names []string) *job.Error {
 	if len(names) == 0 || p.Can(Operate, whole) {
 		return nil
 	}
+
 	for _, name := range names {
 		if !p.anyBinding(Submit, func(b *model.RoleBinding) bool { return covers(b, t) && Matches(b.Secrets, name) }) {
 			return p.word(fact.SecretDenied.Wrap(p.denial(Operate, whole), fact.Truncate(name, 100), t.fact()))

@@ -7,11 +7,11 @@ import (
 
 // CheckTemplate returns an error unless the principal may submit the job that t creates.
 func (p Principal) CheckTemplate(namespace string, t *model.Template, defaultsOf DefaultsFunc) *job.Error {
-	d := defaultsOf(namespace, t.Type)
+	defaults := defaultsOf(namespace, t.Type)
 	spec, fairnessFrom := model.TemplateSpecWithDefaults(t, nil), t.FairnessKeyFrom
-	model.ApplyDefaults(d, &spec, t.OmittedFields) // also keeps the limits whose keys t has not computed yet
-	if d != nil && t.OmittedFields&model.FieldFairness != 0 {
-		fairnessFrom = d.FairnessKeyFrom
+	model.ApplyDefaults(defaults, &spec, t.OmittedFields) // also keeps the limits whose keys t has not computed yet
+	if defaults != nil && t.OmittedFields&model.FieldFairness != 0 {
+		fairnessFrom = defaults.FairnessKeyFrom
 	}
 	return p.CheckJobOfType(namespace, &spec, fairnessFrom, defaultsOf)
 }

@@ -15,6 +15,7 @@ func stripANSI(s string) (visible string, offsets []int) {
 	if !strings.Contains(s, "\x1b") {
 		return "", nil
 	}
+
 	text := make([]byte, 0, len(s))
 	offsets = make([]int, 0, len(s))
 	for i := 0; i < len(s); {

@@ -28,6 +28,7 @@ func (e escaping) decode(s string) string {
 	if !strings.Contains(s, e.prefix) {
 		return s
 	}
+
 	decoded := make([]byte, 0, len(s))
 	for s != "" {
 		c, size := e.decodeFirst(s)

@@ -36,35 +36,44 @@ func confidentialParts(value string) []string {
 func textForms(value string) []string {
 	quoted, htmlSafe := quoteJSON(value, false), quoteJSON(value, true)
 	escaped := string(quoted[1 : len(quoted)-1])
-	list := []string{
-		value, strings.TrimPrefix(value, "Bearer "), decodeLatin1(value),
-		escaped, string(htmlSafe[1 : len(htmlSafe)-1]), textutil.EscapeNonASCII(escaped),
-		url.QueryEscape(value), strings.ReplaceAll(value, " ", "+"), // a query, before and after percent-decoding
+	forms := []string{
+		value,
+		strings.TrimPrefix(value, "Bearer "),
+		decodeLatin1(value),
+		escaped,
+		string(htmlSafe[1 : len(htmlSafe)-1]),
+		textutil.EscapeNonASCII(escaped),
+		url.QueryEscape(value),
+		strings.ReplaceAll(value, " ", "+"), // a query after percent-decoding
 	}
+
 	multiline := strings.Contains(strings.TrimSpace(value), "\n")
 	for line := range strings.Lines(value) {
 		line = strings.TrimSpace(line)
 		if multiline && structuralLine.MatchString(line) {
 			continue
 		}
-		list = append(list, line, strings.ReplaceAll(line, "'", `'\''`), strings.ReplaceAll(line, "'", `'"'"'`))
+		// The line itself, and its two common escapings inside a shell's single quotes.
+		forms = append(forms, line, strings.ReplaceAll(line, "'", `'\''`), strings.ReplaceAll(line, "'", `'"'"'`))
 	}
-	for _, form := range list {
-		list = append(list, strings.ReplaceAll(form, `\`, "")) // see decodeBackslashes
+
+	for _, form := range forms {
+		forms = append(forms, strings.ReplaceAll(form, `\`, "")) // see decodeBackslashes
 	}
-	return list
+	return forms
 }
 
 // base64Forms returns the base64 encoding of a value, and its encodings at each of the three possible
 // alignments in a longer text. Those omit the characters that also depend on the surrounding text.
 func base64Forms(value string) []string {
-	list := []string{base64.RawStdEncoding.EncodeToString([]byte(value))}
+	forms := []string{base64.RawStdEncoding.EncodeToString([]byte(value))}
 	for offset := range 3 {
 		encoded := base64.RawStdEncoding.EncodeToString([]byte(strings.Repeat(" ", offset) + value))
+		// Each character encodes 6 bits. Round the start up and the end down to whole characters.
 		start, end := (offset*8+5)/6, (offset+len(value))*8/6
-		list = append(list, encoded[min(start, end):end])
+		forms = append(forms, encoded[min(start, end):end])
 	}
-	return list
+	return forms
 }
 
 // decodeLatin1 returns s as many HTTP servers read it from a header, with one character for each byte.

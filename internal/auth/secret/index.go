@@ -18,8 +18,11 @@ const (
 	separator = "\xff"
 )
 
-// formIndex finds forms and their fragments in a text. Its size is linear in the size of the forms.
-// No lookup compares more than longFragmentBytes bytes, so a search takes time linear in the text.
+// formIndex finds forms and their fragments in a text. A form is one way to print a secret's value (see
+// forms.go), and a cut is a place where the text was truncated or split.
+//
+// The size of the index is linear in the size of the forms. No lookup compares more than
+// longFragmentBytes bytes, so a search takes time linear in the text.
 type formIndex struct {
 	substrings *suffixarray.Index
 	// short holds the forms that are shorter than longFragmentBytes. shortLengths maps a prefix of
@@ -39,17 +42,20 @@ func newFormIndex(values []string, formsOf func(string) []string) *formIndex {
 	}
 	slices.Sort(forms)
 	forms = slices.DeleteFunc(slices.Compact(forms), func(form string) bool { return len(form) < job.MinSecretBytes })
-	all := separator + strings.Join(forms, separator) + separator
+
+	joined := separator + strings.Join(forms, separator) + separator
 	x := &formIndex{
-		substrings:   suffixarray.New([]byte(all)),
+		substrings:   suffixarray.New([]byte(joined)),
 		short:        map[string]bool{},
 		shortLengths: map[string][]int{},
-		filter:       make([]uint32, len(all)/2),
+		filter:       make([]uint32, len(joined)/2),
 	}
-	for i := 0; i+minFragmentBytes <= len(all); i++ {
-		word, bit := x.filterBit(all[i:])
+
+	for i := 0; i+minFragmentBytes <= len(joined); i++ {
+		word, bit := x.filterBit(joined[i:])
 		*word |= bit
 	}
+
 	for _, form := range forms {
 		if len(form) >= longFragmentBytes {
 			continue
@@ -62,6 +68,7 @@ func newFormIndex(values []string, formsOf func(string) []string) *formIndex {
 	return x
 }
 
+// filterBit returns the position in the Bloom filter of the first minFragmentBytes bytes of s.
 func (x *formIndex) filterBit(s string) (word *uint32, bit uint32) {
 	hash := (uint64(s[0]) | uint64(s[1])<<8 | uint64(s[2])<<16 | uint64(s[3])<<24) * 0x9e3779b97f4a7c15 >> 32
 	return &x.filter[hash*uint64(len(x.filter))>>32], 1 << (hash % 32)
@@ -104,6 +111,8 @@ func (x *formIndex) markEdges(s string, marks []bool, cut Edges, minBytes int) {
 	if cutTwice := atStart && atEnd; cutTwice && len(s) < longFragmentBytes && x.contains(s) {
 		mark(marks[:len(s)])
 	}
+
+	// Look for the end of a form at the start of s, and for the start of a form at its end.
 	for n := minBytes; n <= len(s) && n < longFragmentBytes; n++ {
 		if atStart && x.contains(s[:n]+separator) {
 			mark(marks[:n])

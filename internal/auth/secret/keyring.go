@@ -68,6 +68,7 @@ func parseKeys(text string) (keys []key, _ error) {
 		if line == "" || line[0] == '#' {
 			continue
 		}
+
 		raw, err := base64.StdEncoding.DecodeString(line)
 		if err != nil || len(raw) != keyBytes {
 			return nil, fmt.Errorf("line %d is not a key of %d bytes in base64; generate one with `orrery secret keygen`", i+1, keyBytes)
@@ -78,6 +79,7 @@ func parseKeys(text string) (keys []key, _ error) {
 		}
 		keys = append(keys, k)
 	}
+
 	if len(keys) == 0 {
 		return nil, errors.New("it contains no key; generate one with `orrery secret keygen`")
 	}
@@ -112,10 +114,12 @@ func (k *Keyring) Reload() (changed bool, _ error) {
 	case err != nil:
 		return false, fmt.Errorf("cannot read the secrets key file: %w", err)
 	}
+
 	keys, err := parseKeys(string(text))
 	if err != nil {
 		return false, fmt.Errorf("the secrets key file %s is invalid: %w", k.path, err)
 	}
+
 	changed = !slices.EqualFunc(k.current(), keys, func(a, b key) bool { return a.id == b.id })
 	k.keys.Store(&keys)
 	return changed, nil
@@ -132,8 +136,8 @@ func (k *Keyring) current() []key {
 
 // IDs returns the IDs of the keys, in the order of the file. An ID is not secret.
 func (k *Keyring) IDs() (ids []string) {
-	for _, x := range k.current() {
-		ids = append(ids, x.id)
+	for _, key := range k.current() {
+		ids = append(ids, key.id)
 	}
 	return ids
 }
@@ -148,6 +152,7 @@ func (k *Keyring) Encrypter() (*Encrypter, error) {
 			return nil, fmt.Errorf("create the secrets key file: %w", err)
 		}
 	}
+
 	keys := k.current()
 	if len(keys) == 0 {
 		return nil, job.Errorf(job.Conflict, "no_secrets_key", "this node has no key to encrypt secrets with").
@@ -160,6 +165,7 @@ func (k *Keyring) Encrypter() (*Encrypter, error) {
 func (k *Keyring) createFile() error {
 	k.createMu.Lock()
 	defer k.createMu.Unlock()
+
 	if _, err := k.Reload(); err != nil || len(k.current()) > 0 {
 		return err
 	}
@@ -187,17 +193,19 @@ func (e *Encrypter) Digest(value string) [sha256.Size]byte {
 
 // Decrypt returns a secret's value. Its errors are written for the operator.
 func (k *Keyring) Decrypt(s *model.Secret) (string, error) {
-	for _, x := range k.current() {
-		if x.id != s.KeyID {
+	for _, key := range k.current() {
+		if key.id != s.KeyID {
 			continue
 		}
-		value, err := x.aead.Open(nil, nil, s.Ciphertext, []byte(s.Key()))
+		value, err := key.aead.Open(nil, nil, s.Ciphertext, []byte(s.Key()))
 		if err != nil {
-			return "", fmt.Errorf("secret %s is damaged; set it again with %s", s.Name, job.Mention("secret set "+s.Name).MentionsIn(s.Namespace))
+			return "", fmt.Errorf("secret %s is damaged; set it again with %s",
+				s.Name, job.Mention("secret set "+s.Name).MentionsIn(s.Namespace))
 		}
 		return string(value), nil
 	}
-	return "", fmt.Errorf("secret %s is encrypted with the key %s, which the node does not have; add the key to every node's --secrets-key-file, or set the secret again", s.Name, s.KeyID)
+	return "", fmt.Errorf("secret %s is encrypted with the key %s, which the node does not have; add the key to every node's --secrets-key-file, or set the secret again",
+		s.Name, s.KeyID)
 }
 
 // Store looks up encrypted secrets. *fsm.Machine implements it.
@@ -213,7 +221,8 @@ func (k *Keyring) Values(store Store, namespace string, names ...string) (map[st
 	for _, name := range names {
 		row := store.Secret(model.KeyOf(namespace, name))
 		if row == nil {
-			return nil, fmt.Errorf("secret %s does not exist; create it with `orrery secret set %s --namespace %s`", name, name, cmp.Or(namespace, job.DefaultNamespace))
+			return nil, fmt.Errorf("secret %s does not exist; create it with `orrery secret set %s --namespace %s`",
+				name, name, cmp.Or(namespace, job.DefaultNamespace))
 		}
 		value, err := k.Decrypt(row)
 		if err != nil {
@@ -222,6 +231,7 @@ func (k *Keyring) Values(store Store, namespace string, names ...string) (map[st
 		values[name] = value
 		size += len(value)
 	}
+
 	if size > job.MaxSecretBytesPerJob {
 		return nil, fmt.Errorf("the requested secrets total more than %d KiB; request fewer secrets", job.MaxSecretBytesPerJob>>10)
 	}

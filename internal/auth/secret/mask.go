@@ -35,16 +35,17 @@ type Masker struct {
 
 // With returns a Masker for m's values and the given ones. m may be nil.
 func (m *Masker) With(values map[string]string) *Masker {
-	all := slices.Collect(maps.Values(values))
+	combined := slices.Collect(maps.Values(values))
 	if m != nil {
-		all = append(all, m.values...)
+		combined = append(combined, m.values...)
 	}
-	slices.Sort(all)
-	all = slices.Compact(all)
+	slices.Sort(combined)
+	combined = slices.Compact(combined)
+
 	return &Masker{
-		values: all,
+		values: combined,
 		indexes: sync.OnceValues(func() (*formIndex, *formIndex) {
-			return newFormIndex(all, textForms), newFormIndex(all, base64Forms)
+			return newFormIndex(combined, textForms), newFormIndex(combined, base64Forms)
 		}),
 	}
 }
@@ -57,6 +58,7 @@ func (m *Masker) find(s string, cut Edges, cutMarker *regexp.Regexp) []bool {
 	if visible == "" {
 		return marks
 	}
+
 	visibleMarks := m.findEscaped(visible, cut, cutMarker)
 	for i, marked := range visibleMarks {
 		if !marked {
@@ -73,18 +75,19 @@ func (m *Masker) find(s string, cut Edges, cutMarker *regexp.Regexp) []bool {
 // findEscaped is like find, but treats ANSI codes as text.
 func (m *Masker) findEscaped(s string, cut Edges, cutMarker *regexp.Regexp) []bool {
 	marks := m.findForms(s, cut, cutMarker)
-	for _, e := range escapings {
-		decoded := e.decode(s)
+	for _, escaping := range escapings {
+		decoded := escaping.decode(s)
 		if len(decoded) == len(s) {
 			continue
 		}
-		i := 0
+
+		offset := 0
 		for _, marked := range m.findForms(decoded, cut, cutMarker) {
-			_, size := e.decodeFirst(s[i:])
+			_, size := escaping.decodeFirst(s[offset:])
 			if marked {
-				mark(marks[i : i+size])
+				mark(marks[offset : offset+size])
 			}
-			i += size
+			offset += size
 		}
 	}
 	return marks
@@ -93,19 +96,19 @@ func (m *Masker) findEscaped(s string, cut Edges, cutMarker *regexp.Regexp) []bo
 func (m *Masker) findForms(s string, cut Edges, cutMarker *regexp.Regexp) []bool {
 	marks := make([]bool, len(s))
 	text, base64 := m.indexes()
-	for _, x := range []*formIndex{text, base64} {
-		x.markAnywhere(s, marks)
-		x.markEdges(s, marks, cut, minFragmentBytes)
+	for _, index := range []*formIndex{text, base64} {
+		index.markAnywhere(s, marks)
+		index.markEdges(s, marks, cut, minFragmentBytes)
 		if cutMarker == nil {
 			continue
 		}
 		start := 0
 		for at := cutMarker.FindStringIndex(s); at != nil; at = cutMarker.FindStringIndex(s[start:]) {
-			x.markEdges(s[start:start+at[0]], marks[start:], Edges{Start: cut.Start || start > 0, End: true}, minFragmentBytes)
+			index.markEdges(s[start:start+at[0]], marks[start:], Edges{Start: cut.Start || start > 0, End: true}, minFragmentBytes)
 			start += at[1]
 		}
 		if start > 0 {
-			x.markEdges(s[start:], marks[start:], Edges{Start: true, End: cut.End}, minFragmentBytes)
+			index.markEdges(s[start:], marks[start:], Edges{Start: true, End: cut.End}, minFragmentBytes)
 		}
 	}
 	start := 0
@@ -162,34 +165,37 @@ func (m *Masker) JSON(doc job.JSON) job.JSON {
 		m.Overwrite(doc, Edges{})
 		return doc
 	}
+
 	const maskedValue = `"` + Mask + `"`
-	out := make(job.JSON, 0, len(doc))
+	result := make(job.JSON, 0, len(doc))
 	for rest := []byte(doc); len(rest) > 0; {
 		token := rest[:tokenLength(rest)]
 		rest = rest[len(token):]
 		if len(token) < job.MinSecretBytes {
-			out = append(out, token...)
+			result = append(result, token...)
 			continue
 		}
+
 		text := string(token)
 		if token[0] == '"' {
 			_ = json.Unmarshal(token, &text) // the document is valid
 		}
 		if masked := replaceMarked(text, m.find(text, Edges{}, dataCutMarker)); masked == text {
-			out = append(out, token...)
-		} else if before, ok := bytes.CutSuffix(out, []byte(`{"base64":`)); ok && rest[0] == '}' {
-			out = append(out[:len(before)], maskedValue...)
+			result = append(result, token...)
+		} else if before, ok := bytes.CutSuffix(result, []byte(`{"base64":`)); ok && rest[0] == '}' {
+			result = append(result[:len(before)], maskedValue...)
 			rest = rest[1:]
 		} else if quoted := quoteJSON(masked, false); token[0] == '"' && len(quoted) <= len(token) {
-			out = append(out, quoted...)
+			result = append(result, quoted...)
 		} else {
-			out = append(out, maskedValue...)
+			result = append(result, maskedValue...)
 		}
 	}
-	if m.Contains(out) { // a value that is itself JSON can span several tokens
+
+	if m.Contains(result) { // a value that is itself JSON can span several tokens
 		return job.JSON(maskedValue)
 	}
-	return out
+	return result
 }
 
 // tokenLength returns the length of the string or number at the start of valid JSON, or else 1.

@@ -33,9 +33,11 @@ func (s *Stream) Next(m *Masker, offset int64, chunk []byte) (start int64, maske
 	if offset > s.end {
 		*s = Stream{end: offset, afterGap: true, changed: s.changed}
 	}
+
 	s.recent += string(chunk)
 	s.heldBytes += len(chunk)
 	s.end += int64(len(chunk))
+
 	if len(chunk) == 0 {
 		return s.release(m, s.heldBytes)
 	}
@@ -55,8 +57,10 @@ func (s *Stream) release(m *Masker, keep int) (start int64, masked []byte) {
 	if s.heldBytes == keep {
 		return s.end - int64(keep), nil
 	}
+
 	marks := m.find(s.recent, Edges{Start: s.afterGap}, nil)
 	from, to := len(s.recent)-s.heldBytes, len(s.recent)-keep
+	// Omit the marked bytes that directly follow a gap (see Next).
 	for i := 0; s.afterGap && i < to && marks[i]; i++ {
 		from = max(from, i+1)
 	}
@@ -67,6 +71,7 @@ func (s *Stream) release(m *Masker, keep int) (start int64, masked []byte) {
 			s.changed = true
 		}
 	}
+
 	s.heldBytes = keep
 	if to > contextBytes {
 		s.recent = strings.Clone(s.recent[to-contextBytes:])
@@ -90,12 +95,13 @@ func (m *Masker) undecidedEscapedBytes(s string) int {
 	text, base64 := m.indexes()
 	fragment := func(s string) int { return max(text.trailingFragment(s), base64.trailingFragment(s)) }
 	longest := fragment(s)
-	for _, e := range escapings {
-		decoded := e.decode(strings.TrimSuffix(s, e.incomplete.FindString(lastBytes(s, maxEscapeBytes))))
+
+	for _, escaping := range escapings {
+		decoded := escaping.decode(strings.TrimSuffix(s, escaping.incomplete.FindString(lastBytes(s, maxEscapeBytes))))
 		if n := fragment(decoded); n > 0 {
 			rest := s
 			for range len(decoded) - n {
-				_, size := e.decodeFirst(rest)
+				_, size := escaping.decodeFirst(rest)
 				rest = rest[size:]
 			}
 			longest = max(longest, len(rest))

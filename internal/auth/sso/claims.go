@@ -28,7 +28,9 @@ type claimSets []map[string]any
 
 // readClaims asks the UserInfo endpoint if the ID token lacks a claim, because some providers put
 // only the subject in the ID token.
-func (p *Provider) readClaims(ctx context.Context, provider *oidc.Provider, idToken *oidc.IDToken, tokens *oauth2.Token) (claimSets, error) {
+func (p *Provider) readClaims(
+	ctx context.Context, provider *oidc.Provider, idToken *oidc.IDToken, tokens *oauth2.Token,
+) (claimSets, error) {
 	var fromToken, fromUserInfo map[string]any
 	if err := idToken.Claims(&fromToken); err != nil {
 		return nil, err
@@ -36,6 +38,7 @@ func (p *Provider) readClaims(ctx context.Context, provider *oidc.Provider, idTo
 	if isComplete(fromToken, p.cfg.UsernameClaim) && isComplete(fromToken, p.cfg.GroupsClaim) || provider.UserInfoEndpoint() == "" {
 		return claimSets{fromToken}, nil
 	}
+
 	info, err := provider.UserInfo(ctx, oauth2.StaticTokenSource(tokens))
 	if err != nil {
 		return nil, err
@@ -75,30 +78,34 @@ func (sets claimSets) user(usernameClaim, groupsClaim string) (User, error) {
 	if err != nil {
 		return User{}, err
 	}
+
 	name, _ := value.(string)
-	u := User{Identity: access.OIDCPrefix + name}
+	user := User{Identity: access.OIDCPrefix + name}
 	switch {
 	case name == "":
 		return User{}, Rejected("the identity provider did not report the claim %q as a string", usernameClaim).
 			WithHint("ask an administrator to check --oidc-username-claim and --oidc-scopes")
-	case len(u.Identity) > access.MaxNameBytes || strings.ContainsFunc(name, func(c rune) bool { return c <= ' ' || c > '~' }):
-		return User{}, Rejected("the username %q is too long, or contains spaces or characters other than printable ASCII", textutil.Excerpt(name)).
+	case len(user.Identity) > access.MaxNameBytes || strings.ContainsFunc(name, func(c rune) bool { return c <= ' ' || c > '~' }):
+		return User{}, Rejected("the username %q is too long, or contains spaces or characters other than printable ASCII",
+			textutil.Excerpt(name)).
 			WithHint("ask an administrator to choose another claim with --oidc-username-claim")
 	}
+
 	value, err = sets.value(groupsClaim)
 	if err != nil {
 		return User{}, err
 	}
-	list, isList := value.([]any)
+
+	groups, isList := value.([]any)
 	if !isList {
-		list = []any{value}
+		groups = []any{value}
 	}
-	for _, item := range list {
+	for _, item := range groups {
 		if group, _ := item.(string); access.ValidateName(access.GroupPrefix+group) == "" {
-			u.Groups = append(u.Groups, group)
+			user.Groups = append(user.Groups, group)
 		}
 	}
-	slices.Sort(u.Groups)
-	u.Groups = slices.Compact(u.Groups)
-	return u, nil
+	slices.Sort(user.Groups)
+	user.Groups = slices.Compact(user.Groups)
+	return user, nil
 }

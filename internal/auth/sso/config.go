@@ -41,7 +41,8 @@ func (c *Config) validate() error {
 	case !isSecureURL(c.Issuer):
 		return fmt.Errorf("--oidc-issuer %q is not an https URL such as https://login.example.com", c.Issuer)
 	case !isSecureURL(c.RedirectURL) || !strings.HasSuffix(c.RedirectURL, CallbackPath):
-		return fmt.Errorf("--oidc-redirect-url %q is not an https URL that ends with %[2]s, such as https://orrery.example.com%[2]s", c.RedirectURL, CallbackPath)
+		return fmt.Errorf("--oidc-redirect-url %q is not an https URL that ends with %[2]s, such as https://orrery.example.com%[2]s",
+			c.RedirectURL, CallbackPath)
 	}
 	_, err := c.readClientSecret()
 	return err
@@ -61,6 +62,7 @@ func (c *Config) readClientSecret() (string, error) {
 	if c.ClientSecretFile == "" {
 		return "", nil
 	}
+
 	text, err := os.ReadFile(c.ClientSecretFile)
 	if err != nil {
 		return "", fmt.Errorf("read --oidc-client-secret-file: %w", err)

@@ -98,6 +98,7 @@ func (p *Provider) BaseURL() string { return strings.TrimSuffix(p.cfg.RedirectUR
 func (p *Provider) discover(ctx context.Context) (*oidc.Provider, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	if p.discovered == nil && !time.Now().Before(p.retryAt) {
 		// Other requests share the result, so this request's cancellation must not affect it.
 		found, err := oidc.NewProvider(oidc.ClientContext(context.WithoutCancel(ctx), p.client), p.cfg.Issuer)
@@ -107,6 +108,7 @@ func (p *Provider) discover(ctx context.Context) (*oidc.Provider, error) {
 		p.discovered = found
 		p.retryAt = time.Now().Add(discoveryRetryDelay)
 	}
+
 	if p.discovered == nil {
 		return nil, errUnavailable
 	}
@@ -127,6 +129,7 @@ func (p *Provider) oauthConfig(provider *oidc.Provider) *oauth2.Config {
 	if !slices.Contains(scopes, oidc.ScopeOpenID) {
 		scopes = append([]string{oidc.ScopeOpenID}, scopes...)
 	}
+
 	return &oauth2.Config{
 		ClientID:    p.cfg.ClientID,
 		Endpoint:    provider.Endpoint(),
@@ -152,6 +155,7 @@ func (p *Provider) Exchange(ctx context.Context, flow Flow, code string) (User, 
 	if err != nil {
 		return User{}, err
 	}
+
 	ctx = oidc.ClientContext(ctx, p.client)
 	config := p.oauthConfig(provider)
 	config.ClientSecret, err = p.cfg.readClientSecret()
@@ -166,6 +170,7 @@ func (p *Provider) Exchange(ctx context.Context, flow Flow, code string) (User, 
 	if err != nil {
 		return User{}, p.unavailable(ctx, err)
 	}
+
 	raw, _ := tokens.Extra("id_token").(string)
 	idToken, err := provider.Verifier(&oidc.Config{ClientID: p.cfg.ClientID}).Verify(ctx, raw)
 	if err == nil {
@@ -178,11 +183,12 @@ func (p *Provider) Exchange(ctx context.Context, flow Flow, code string) (User, 
 	if idToken.Nonce != flow.nonce() {
 		return User{}, Rejected("the ID token belongs to another sign-in").WithHint("sign in again")
 	}
-	found, err := p.readClaims(ctx, provider, idToken, tokens)
+
+	claims, err := p.readClaims(ctx, provider, idToken, tokens)
 	if err != nil {
 		return User{}, p.unavailable(ctx, err)
 	}
-	return found.user(p.cfg.UsernameClaim, p.cfg.GroupsClaim)
+	return claims.user(p.cfg.UsernameClaim, p.cfg.GroupsClaim)
 }
 
 // checkParties checks the sub and azp claims, which go-oidc ignores. See OpenID Connect Core 1.0,

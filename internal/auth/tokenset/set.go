@@ -83,29 +83,32 @@ func (s *Set) Reload() (changed bool, err error) {
 func (s *Set) replace(tokens []token.Token) (changed bool) {
 	s.reloadMu.Lock()
 	defer s.reloadMu.Unlock()
+
 	var old []*Grant
 	if p := s.grants.Load(); p != nil {
 		old = *p
 	}
-	before := make(map[[sha256.Size]byte]*Grant, len(old))
+	unmatched := make(map[[sha256.Size]byte]*Grant, len(old))
 	for _, g := range old {
-		before[g.secretHash] = g
+		unmatched[g.secretHash] = g
 	}
-	all := make([]*Grant, 0, len(tokens))
+
+	grants := make([]*Grant, 0, len(tokens))
 	for _, t := range tokens {
 		sum := sha256.Sum256([]byte(t.Secret))
-		g := before[sum]
-		if g == nil || g.Name != t.Name {
-			g = newGrant(t.Name, sum, g)
-			g.secretLength = len(t.Secret)
+		grant := unmatched[sum]
+		if grant == nil || grant.Name != t.Name {
+			grant = newGrant(t.Name, sum, grant)
+			grant.secretLength = len(t.Secret)
 			changed = true
 		}
-		delete(before, sum)
-		all = append(all, g)
+		delete(unmatched, sum)
+		grants = append(grants, grant)
 	}
-	changed = changed || len(before) > 0
-	s.grants.Store(&all)
-	for _, g := range before {
+
+	changed = changed || len(unmatched) > 0
+	s.grants.Store(&grants)
+	for _, g := range unmatched {
 		g.revoke(access.ErrTokenRevoked)
 	}
 	return changed
@@ -114,11 +117,11 @@ func (s *Set) replace(tokens []token.Token) (changed bool) {
 // newGrant returns a grant for a token. The last argument is the token's previous grant if the
 // token was renamed, and nil otherwise. A renamed token keeps its revocation context. Revoking the
 // token later therefore also cancels the requests that started under its old name.
-func newGrant(name string, sum [sha256.Size]byte, before *Grant) *Grant {
+func newGrant(name string, sum [sha256.Size]byte, previous *Grant) *Grant {
 	g := &Grant{Name: name, secretHash: sum}
-	if before != nil {
-		g.RevocationCtx = before.RevocationCtx
-		g.revoke = before.revoke
+	if previous != nil {
+		g.RevocationCtx = previous.RevocationCtx
+		g.revoke = previous.revoke
 		return g
 	}
 	g.RevocationCtx, g.revoke = context.WithCancelCause(context.Background())

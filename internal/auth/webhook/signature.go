@@ -95,7 +95,9 @@ func verifyGitHub(secret []byte, h http.Header, body []byte) (Delivery, error) {
 	if signature, err := hex.DecodeString(text); err != nil || !hmac.Equal(signature, sign(secret, "", body)) {
 		return Delivery{}, signatureMismatchError("X-Hub-Signature-256")
 	}
-	return newDelivery(h.Get("X-GitHub-Delivery"), body), nil // derive the dedup key from the body, because GitHub's signature does not cover the delivery ID
+
+	// Derive the dedup key from the body, because GitHub's signature does not cover the delivery ID.
+	return newDelivery(h.Get("X-GitHub-Delivery"), body), nil
 }
 
 // verifyStripe checks a header of the form t=TIME,v1=HEX,v1=HEX. There are several v1 values while
@@ -111,16 +113,19 @@ func verifyStripe(secret []byte, h http.Header, body []byte, now time.Time) (Del
 			signatures = append(signatures, value)
 		}
 	}
+
 	if len(signatures) == 0 {
 		return Delivery{}, missingHeadersError("Stripe-Signature")
 	}
 	if err := checkTimestamp("the timestamp in Stripe-Signature", timestamp, now); err != nil {
 		return Delivery{}, err
 	}
+
 	// Unlike Svix, Stripe uses the whole secret as the key, including its "whsec_" prefix.
 	if !anySignatureMatches(signatures, hex.DecodeString, sign(secret, timestamp+".", body)) {
 		return Delivery{}, signatureMismatchError("Stripe-Signature")
 	}
+
 	// Derive the dedup key from the event ID in the body. When Stripe retries a request, the
 	// timestamp and signature change, but the event ID does not.
 	var event struct {
@@ -137,12 +142,14 @@ func verifyStandardWebhooks(secret []byte, h http.Header, body []byte, now time.
 	if h.Get("svix-signature") != "" {
 		prefix = "svix-"
 	}
+
 	var signatures []string
 	for field := range strings.FieldsSeq(h.Get(prefix + "signature")) {
 		if text, ok := strings.CutPrefix(field, "v1,"); ok {
 			signatures = append(signatures, text)
 		}
 	}
+
 	id, timestamp := h.Get(prefix+"id"), h.Get(prefix+"timestamp")
 	if len(signatures) == 0 || id == "" {
 		return Delivery{}, missingHeadersError(prefix + "id, " + prefix + "timestamp and " + prefix + "signature")
@@ -150,6 +157,7 @@ func verifyStandardWebhooks(secret []byte, h http.Header, body []byte, now time.
 	if err := checkTimestamp(prefix+"timestamp", timestamp, now); err != nil {
 		return Delivery{}, err
 	}
+
 	if text, ok := strings.CutPrefix(string(secret), "whsec_"); ok {
 		if key, err := base64.StdEncoding.DecodeString(text); err == nil && len(key) > 0 {
 			secret = key
