@@ -27,46 +27,49 @@ type Progress struct {
 // classifies each tick as paused, unknown, missed, fired or caught up. The schedule must not currently
 // be paused. The caller is responsible for applying the overlap policy.
 //
-// The result may not cover all due ticks. Advance p.Cursor past the returned ticks, and then
+// The result may not cover all due ticks. Advance progress.Cursor past the returned ticks, and then
 // call DecideTicks again.
-func DecideTicks(s *job.Schedule, rule *cron.Rule, p Progress, now job.Time) []job.Tick {
-	from := p.Cursor
-	if p.ResumedAt > from {
-		if paused := summarizeSkippedTicks(rule, from, p.ResumedAt, job.TickPaused, "the schedule was paused"); paused != nil {
+func DecideTicks(schedule *job.Schedule, rule *cron.Rule, progress Progress, now job.Time) []job.Tick {
+	from := progress.Cursor
+	if progress.ResumedAt > from {
+		if paused := summarizeSkippedTicks(rule, from, progress.ResumedAt, job.TickPaused, "the schedule was paused"); paused != nil {
 			return paused
 		}
-		from = p.ResumedAt
+		from = progress.ResumedAt
 	}
-	if p.UnknownThrough > from {
-		if unknown := summarizeSkippedTicks(rule, from, p.UnknownThrough, job.TickUnknown, "may have run between the backup and the restore"); unknown != nil {
+	if progress.UnknownThrough > from {
+		if unknown := summarizeSkippedTicks(rule, from, progress.UnknownThrough, job.TickUnknown, "may have run between the backup and the restore"); unknown != nil {
 			return unknown
 		}
 	}
+
 	next := NextTick(rule, from)
-	if next == 0 || JitteredFireTime(s, next) > now {
+	if next == 0 || JitteredFireTime(schedule, next) > now {
 		return nil
 	}
+
 	// Choose the latest planned time to consider. The range includes at least the next tick, which
 	// the check above found to be due.
 	//
 	// A later tick is included only after its planned time plus the maximum jitter. At that point,
 	// all earlier ticks are due too, so jitter cannot make ticks fire out of order.
-	through := max(next, now-job.Time(s.Jitter))
-	chosen := selectCatchUpTicks(s, rule, from, through, now)
+	through := max(next, now-job.Time(schedule.Jitter))
+	chosen := selectCatchUpTicks(schedule, rule, from, through, now)
 	if len(chosen) == 0 {
-		return summarizeSkippedTicks(rule, from, through, job.TickMissed, missedReason(s.CatchUp))
+		return summarizeSkippedTicks(rule, from, through, job.TickMissed, missedReason(schedule.CatchUp))
 	}
+
 	var ticks []job.Tick
 	if chosen[0] > next {
-		ticks = summarizeSkippedTicks(rule, from, chosen[0]-1, job.TickMissed, missedReason(s.CatchUp))
+		ticks = summarizeSkippedTicks(rule, from, chosen[0]-1, job.TickMissed, missedReason(schedule.CatchUp))
 	}
 	for i, planned := range chosen {
-		t := job.Tick{Planned: planned, Count: 1, Action: job.TickFired}
-		if now.Sub(JitteredFireTime(s, planned)) > job.TickGracePeriod || i < len(chosen)-1 {
-			t.Action = job.TickCaughtUp
-			t.Reason = fmt.Sprintf("%s late", now.Sub(planned))
+		tick := job.Tick{Planned: planned, Count: 1, Action: job.TickFired}
+		if now.Sub(JitteredFireTime(schedule, planned)) > job.TickGracePeriod || i < len(chosen)-1 {
+			tick.Action = job.TickCaughtUp
+			tick.Reason = fmt.Sprintf("%s late", now.Sub(planned))
 		}
-		ticks = append(ticks, t)
+		ticks = append(ticks, tick)
 	}
 	return ticks
 }
@@ -78,6 +81,7 @@ func summarizeSkippedTicks(rule *cron.Rule, from, through job.Time, action job.T
 	if first == 0 || first > through {
 		return nil
 	}
+
 	span := job.Tick{Planned: first, Count: 1, Action: action, Reason: reason}
 	for t := NextTick(rule, first); t != 0 && t <= through; t = NextTick(rule, t) {
 		span.Through = t
@@ -93,18 +97,19 @@ func summarizeSkippedTicks(rule *cron.Rule, from, through job.Time, action job.T
 
 // selectCatchUpTicks returns the ticks in (from, through] that fire under the schedule's catch-up
 // policy, oldest first.
-func selectCatchUpTicks(s *job.Schedule, rule *cron.Rule, from, through, now job.Time) []job.Time {
-	c := s.CatchUp
-	from = max(from, now-job.Time(c.Window)-1)
-	n := 1
-	if c.Policy == job.CatchUpAll {
-		n = c.Max
+func selectCatchUpTicks(schedule *job.Schedule, rule *cron.Rule, from, through, now job.Time) []job.Time {
+	catchUp := schedule.CatchUp
+	from = max(from, now-job.Time(catchUp.Window)-1)
+	limit := 1
+	if catchUp.Policy == job.CatchUpAll {
+		limit = catchUp.Max
 	}
-	list := newestTicks(rule, from, through, n)
-	if c.Policy == job.CatchUpNone && len(list) == 1 && now.Sub(JitteredFireTime(s, list[0])) > job.TickGracePeriod {
+
+	ticks := newestTicks(rule, from, through, limit)
+	if catchUp.Policy == job.CatchUpNone && len(ticks) == 1 && now.Sub(JitteredFireTime(schedule, ticks[0])) > job.TickGracePeriod {
 		return nil
 	}
-	return list
+	return ticks
 }
 
 func missedReason(c job.CatchUp) string {
@@ -112,7 +117,8 @@ func missedReason(c job.CatchUp) string {
 	case job.CatchUpNone:
 		return "not processed on time, and the catch_up policy is none"
 	case job.CatchUpAll:
-		return fmt.Sprintf("not processed on time, and the catch_up policy fires only the %d most recent ticks within the last %s", c.Max, c.Window)
+		return fmt.Sprintf("not processed on time, and the catch_up policy fires only the %d most recent ticks within the last %s",
+			c.Max, c.Window)
 	case job.CatchUpLast:
 	}
 	return fmt.Sprintf("not processed on time, and the catch_up policy fires only the most recent tick within the last %s", c.Window)
@@ -137,20 +143,20 @@ func NextTick(r tickIterator, after job.Time) job.Time {
 // A rule can only be iterated forward. To avoid visiting every tick, a range with more than n ticks
 // is split in half, and the later half is searched first. The search visits O(n log range) ticks,
 // even if the ticks are unevenly distributed.
-func newestTicks(r tickIterator, after, through job.Time, n int) []job.Time {
-	var list []job.Time
-	for t := NextTick(r, after); n > 0 && t != 0 && t <= through; t = NextTick(r, t) {
-		if len(list) == n {
-			middle := list[0] + (through-list[0])/2
-			later := newestTicks(r, middle, through, n)
+func newestTicks(rule tickIterator, after, through job.Time, n int) []job.Time {
+	var ticks []job.Time
+	for t := NextTick(rule, after); n > 0 && t != 0 && t <= through; t = NextTick(rule, t) {
+		if len(ticks) == n {
+			middle := ticks[0] + (through-ticks[0])/2
+			later := newestTicks(rule, middle, through, n)
 			if len(later) == n {
 				return later
 			}
-			return append(newestTicks(r, after, middle, n-len(later)), later...)
+			return append(newestTicks(rule, after, middle, n-len(later)), later...)
 		}
-		list = append(list, t)
+		ticks = append(ticks, t)
 	}
-	return list
+	return ticks
 }
 
 // JitteredFireTime returns the time at which a tick fires, which is its planned time plus the
@@ -186,7 +192,7 @@ func hashKey(s *job.Schedule) string {
 
 // SameTickTimes reports whether two schedules have the same expressions, time zone, exclusions and
 // bounds.
-func SameTickTimes(s, o *job.ScheduleSpec) bool {
-	samePeriod := s.Timezone == o.Timezone && s.Start == o.Start && s.End == o.End
-	return samePeriod && slices.Equal(s.Expressions, o.Expressions) && slices.Equal(s.Exclude, o.Exclude)
+func SameTickTimes(a, b *job.ScheduleSpec) bool {
+	samePeriod := a.Timezone == b.Timezone && a.Start == b.Start && a.End == b.End
+	return samePeriod && slices.Equal(a.Expressions, b.Expressions) && slices.Equal(a.Exclude, b.Exclude)
 }
