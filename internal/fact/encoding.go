@@ -57,6 +57,7 @@ func Cut(s string) (before string, f Fact, after string, found bool) {
 	if first < 0 {
 		return s, Fact{}, "", false
 	}
+
 	var fields []string
 	fieldStart := first + 1
 	depth := 0 // of nested facts
@@ -83,26 +84,29 @@ func Truncate(s string, n int) string {
 	if len(s) <= n {
 		return s
 	}
+	// Move back to the start of a character.
 	for lowest := max(0, n-utf8.UTFMax); n > lowest && !utf8.RuneStart(s[n]); {
 		n--
 	}
-	open := 0
-	nameStart := -1
+
+	openFacts := 0
+	nameStart := -1 // the start of the last fact, if the cut is within its name
 	for i := range n {
 		switch s[i] {
 		case start:
-			open++
+			openFacts++
 			nameStart = i
 		case separator:
 			nameStart = -1
 		case end:
-			open = max(0, open-1)
+			openFacts = max(0, openFacts-1)
 			nameStart = -1
 		}
 	}
+
 	if nameStart >= 0 {
 		n = nameStart
-		open--
+		openFacts--
 	}
-	return s[:n] + "…" + string(bytes.Repeat([]byte{end}, open))
+	return s[:n] + "…" + string(bytes.Repeat([]byte{end}, openFacts))
 }
