@@ -60,6 +60,7 @@ func (b *Budget) Spend(steps int) bool {
 		b.err = b.parent.err
 		return false
 	}
+
 	b.stepsUsed += steps
 	if b.contextErr != nil && b.stepsUsed >= b.nextCancelCheckStep {
 		b.nextCancelCheckStep = b.stepsUsed + stepsPerCancelCheck

@@ -147,6 +147,7 @@ func fromRat(r *big.Rat) ref.Val {
 		v, _ := parseNumber(text)
 		return v
 	}
+
 	f, _ := r.Float64()
 	if math.Abs(f) >= maxFraction {
 		return types.NewErr("the result, about %g, is too large to represent with a fractional part; use div(a, b) for integer division", f)
@@ -176,6 +177,7 @@ func negate(s *evalState, v ref.Val) ref.Val {
 	if !ok {
 		return subtraction.apply(s, types.IntZero, v)
 	}
+
 	// Flip the sign, because subtracting from zero could round the number. A long negative literal
 	// is evaluated as the negation of a positive literal, and it must not lose digits.
 	s.spendOrAbort(1 + byteLength(d)/bytesPerStep)
@@ -188,7 +190,7 @@ func negate(s *evalState, v ref.Val) ref.Val {
 }
 
 // comparisonFunc returns the implementation of a comparison operator. The operator is true if
-// compareValues returns a result in the range [lowest, highest]. For example, comparison(-1, 0)
+// compareValues returns a result in the range [lowest, highest]. For example, comparisonFunc(-1, 0)
 // implements <=.
 func comparisonFunc(lowest, highest types.Int) func(call) ref.Val {
 	return func(c call) ref.Val {
@@ -199,16 +201,17 @@ func comparisonFunc(lowest, highest types.Int) func(call) ref.Val {
 	}
 }
 
-// roundingFunc returns a function that rounds a number to an integer with f.
-func roundingFunc(f func(float64) float64) func(call) ref.Val {
+// roundingFunc returns a function that rounds a number to an integer with round.
+func roundingFunc(round func(float64) float64) func(call) ref.Val {
 	return func(c call) ref.Val {
 		switch x := c.args[0].(type) {
 		case types.Double:
-			return normalizeNumber(types.Double(f(float64(x))))
+			return normalizeNumber(types.Double(round(float64(x))))
 		case decimal:
 			if x.exponent >= 0 {
 				return x
 			}
+
 			// A decimal may not fit in a float64, so round only its fractional part, and add the
 			// result to the whole part. The exact fraction is not needed. Use 0.25 for any fraction
 			// below 0.5, and 0.75 for any other, with the sign of x.
@@ -220,7 +223,7 @@ func roundingFunc(f func(float64) float64) func(call) ref.Val {
 			if types.IsError(whole) {
 				return whole
 			}
-			return addition.apply(c.evalState, whole, types.Int(f(fraction*float64(x.sign()))))
+			return addition.apply(c.evalState, whole, types.Int(round(fraction*float64(x.sign()))))
 		}
 		return c.args[0]
 	}
@@ -247,15 +250,16 @@ func celSqrt(c call) ref.Val {
 // its argument is 1.
 func minMaxFunc(order types.Int) func(call) ref.Val {
 	return func(c call) ref.Val {
-		all := c.args
-		if _, ok := all[0].(traits.Lister); ok {
-			all = elementsOrKeys(all[0])
+		numbers := c.args
+		if _, ok := numbers[0].(traits.Lister); ok {
+			numbers = elementsOrKeys(numbers[0])
 		}
-		if len(all) == 0 {
+		if len(numbers) == 0 {
 			return types.NewErr("%s() requires at least one number, but the list is empty", c.node.name)
 		}
-		best := all[0]
-		for _, x := range all {
+
+		best := numbers[0]
+		for _, x := range numbers {
 			if !isNumber(x) {
 				return types.NewErr("%s() requires numbers, not a value of type %s", c.node.name, x.Type().TypeName())
 			}
@@ -286,7 +290,8 @@ func celInt(c call) ref.Val {
 		if v, ok := parseNumber(string(text)); ok && v.Type() == types.IntType {
 			return v
 		}
-		return types.NewErr("int(%q): the string is not an integer; use trim() to remove spaces, or double() for a fraction", valueExcerpt(text))
+		return types.NewErr("int(%q): the string is not an integer; use trim() to remove spaces, or double() for a fraction",
+			valueExcerpt(text))
 	}
 	if isNumber(c.args[0]) {
 		return roundingFunc(math.Trunc)(c)

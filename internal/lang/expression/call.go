@@ -53,20 +53,21 @@ func (n *callNode) Exec(frame *interpreter.ExecutionFrame) ref.Val {
 	return v
 }
 
-func (n *callNode) evalWithStack(s *evalState, frame *interpreter.ExecutionFrame) ref.Val {
-	base := len(s.argumentStack)
+func (n *callNode) evalWithStack(state *evalState, frame *interpreter.ExecutionFrame) ref.Val {
+	base := len(state.argumentStack)
 	for _, arg := range n.args {
 		v := arg.Exec(frame)
 		if types.IsError(v) {
 			return v
 		}
-		s.argumentStack = append(s.argumentStack, v)
+		state.argumentStack = append(state.argumentStack, v)
 	}
-	c := call{s, n, s.argumentStack[base:]}
-	if n.signatures != nil && !slices.ContainsFunc(n.signatures, func(s signature) bool { return s.accepts(c.args) }) {
+	c := call{state, n, state.argumentStack[base:]}
+	if n.signatures != nil && !slices.ContainsFunc(n.signatures, func(state signature) bool { return state.accepts(c.args) }) {
 		return c.wrongTypes()
 	}
-	s.spendOrAbort(n.cost(c.args, s.budget.Remaining()))
+	state.spendOrAbort(n.cost(c.args, state.budget.Remaining()))
+
 	run := n.run
 	if run == nil {
 		run = call.callBuiltin
@@ -87,7 +88,8 @@ func (c call) explainFraction(err *types.Err) ref.Val {
 	if i < 0 || isOperator || !strings.Contains(err.Error(), "no such overload") {
 		return err
 	}
-	return types.NewErr("%s() does not accept the fraction %s; if it needs an integer, use math.round(x)", c.node.name, valueExcerpt(c.args[i]))
+	return types.NewErr("%s() does not accept the fraction %s; if it needs an integer, use math.round(x)",
+		c.node.name, valueExcerpt(c.args[i]))
 }
 
 // callBuiltin calls cel-go's implementation of the function.
@@ -114,14 +116,14 @@ func (c call) callBuiltin() ref.Val {
 func (c call) wrongTypes() ref.Val { return types.NewErr("no such overload: %s", c.node.name) }
 
 // stringArg returns argument i as a Go string. The function's signature must declare that argument as a
-// string, or text may panic.
+// string, or stringArg may panic.
 func (c call) stringArg(i int) string { return string(c.args[i].(types.String)) }
 
 // builtinImplementation returns cel-go's implementation of the function f, or nil if there is none. That
 // implementation covers all overloads, and chooses one at run time from the types of the arguments.
 func builtinImplementation(f *decls.FunctionDecl) (*functions.Overload, error) {
-	all, err := f.Bindings()
-	for _, b := range slices.Backward(all) {
+	bindings, err := f.Bindings()
+	for _, b := range slices.Backward(bindings) {
 		if b.Operator == f.Name() {
 			return b, err
 		}
@@ -131,11 +133,11 @@ func builtinImplementation(f *decls.FunctionDecl) (*functions.Overload, error) {
 
 // declareFunction returns the declaration of a function for the type checker.
 func declareFunction(name string, signatures []signature) (*decls.FunctionDecl, error) {
-	var all []decls.FunctionOpt
+	var options []decls.FunctionOpt
 	for i, s := range signatures {
-		all = append(all, declareOverload(fmt.Sprint(name, "/", i), s))
+		options = append(options, declareOverload(fmt.Sprint(name, "/", i), s))
 	}
-	return decls.NewFunction(name, all...)
+	return decls.NewFunction(name, options...)
 }
 
 func declareOverload(id string, s signature) decls.FunctionOpt {
@@ -148,18 +150,19 @@ func declareOverload(id string, s signature) decls.FunctionOpt {
 // withStaticTypes returns a copy of a cel-go function declaration in which the parameter and result types
 // have been converted with staticType.
 func withStaticTypes(f *decls.FunctionDecl) (*decls.FunctionDecl, error) {
-	var all []decls.FunctionOpt
-	for _, o := range f.OverloadDecls() {
-		if slices.Contains(o.ArgTypes(), types.DoubleType) || slices.Contains(o.ArgTypes(), types.UintType) {
+	var options []decls.FunctionOpt
+	for _, overload := range f.OverloadDecls() {
+		if slices.Contains(overload.ArgTypes(), types.DoubleType) || slices.Contains(overload.ArgTypes(), types.UintType) {
 			continue // this overload cannot apply, because the type checker sees every number as numberType
 		}
-		s := signature{isMethod: o.IsMemberFunction(), result: staticType(o.ResultType(), maxTypeDepth)}
-		for _, t := range o.ArgTypes() {
-			s.params = append(s.params, staticType(t, maxTypeDepth))
+
+		sig := signature{isMethod: overload.IsMemberFunction(), result: staticType(overload.ResultType(), maxTypeDepth)}
+		for _, t := range overload.ArgTypes() {
+			sig.params = append(sig.params, staticType(t, maxTypeDepth))
 		}
-		all = append(all, declareOverload(o.ID(), s))
+		options = append(options, declareOverload(overload.ID(), sig))
 	}
-	return decls.NewFunction(f.Name(), all...)
+	return decls.NewFunction(f.Name(), options...)
 }
 
 // staticType returns the type that the type checker uses in place of t:

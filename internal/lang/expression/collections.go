@@ -13,15 +13,15 @@ import (
 // regex.extractAll() return.
 const maxListLength = 200_000
 
-func toList[T any](all []T) ref.Val { return types.DefaultTypeAdapter.NativeToValue(all) }
+func toList[T any](elements []T) ref.Val { return types.DefaultTypeAdapter.NativeToValue(elements) }
 
 // elementsOrKeys returns the elements of a list or the keys of a map.
 func elementsOrKeys(v ref.Val) []ref.Val {
-	all := make([]ref.Val, 0, elementCount(v))
+	elements := make([]ref.Val, 0, elementCount(v))
 	for it := v.(traits.Iterable).Iterator(); it.HasNext() == types.True; {
-		all = append(all, it.Next())
+		elements = append(elements, it.Next())
 	}
-	return all
+	return elements
 }
 
 // copyIfList replaces a list, which may be a view of other lists, with a flat copy.
@@ -39,30 +39,30 @@ func celRange(c call) ref.Val {
 	if !ok || n < 0 || n > maxListLength {
 		return types.NewErr("range(%s): the argument must be an integer from 0 to %d", valueExcerpt(c.args[0]), maxListLength)
 	}
-	all := make([]int64, n)
-	for i := range all {
-		all[i] = int64(i)
+	numbers := make([]int64, n)
+	for i := range numbers {
+		numbers[i] = int64(i)
 	}
-	return toList(all)
+	return toList(numbers)
 }
 
 func celFlatten(c call) ref.Val {
-	var all []ref.Val
+	var flat []ref.Val
 	for _, x := range elementsOrKeys(c.args[0]) {
 		if _, ok := x.(traits.Lister); ok {
-			all = append(all, elementsOrKeys(x)...)
+			flat = append(flat, elementsOrKeys(x)...)
 		} else {
-			all = append(all, x)
+			flat = append(flat, x)
 		}
-		if len(all) > maxListLength {
+		if len(flat) > maxListLength {
 			return types.NewErr("flatten() would return more than %d values", maxListLength)
 		}
 	}
-	return toList(all)
+	return toList(flat)
 }
 
 func celUnique(c call) ref.Val {
-	var all []ref.Val
+	var unique []ref.Val
 	seen := make(map[string]bool)
 	for _, x := range elementsOrKeys(c.args[0]) {
 		key, err := appendValue(nil, x, 0)
@@ -71,10 +71,10 @@ func celUnique(c call) ref.Val {
 		}
 		if !seen[string(key)] {
 			seen[string(key)] = true
-			all = append(all, x)
+			unique = append(unique, x)
 		}
 	}
-	return toList(all)
+	return toList(unique)
 }
 
 // celSort performs a stable sort. The call's first argument is the list to sort, and its last
@@ -92,6 +92,7 @@ func celSort(c call) ref.Val {
 	if len(keys) > 1 && types.IsError(compareValues(keys[0], keys[0])) {
 		return types.NewErr("sort() requires a list of numbers or strings")
 	}
+
 	slices.SortFunc(positions, func(a, b int) int {
 		order, _ := compareValues(keys[a], keys[b]).(types.Int)
 		return cmp.Or(int(order), a-b)
@@ -107,36 +108,36 @@ func celChunks(c call) ref.Val {
 	if n < 1 {
 		return types.NewErr("chunks(%s): the chunk size must be an integer of at least 1", valueExcerpt(c.args[1]))
 	}
-	var all []ref.Val
+	var chunks []ref.Val
 	for chunk := range slices.Chunk(elementsOrKeys(c.args[0]), int(n)) {
-		all = append(all, toList(chunk))
+		chunks = append(chunks, toList(chunk))
 	}
-	return toList(all)
+	return toList(chunks)
 }
 
 func celMerge(c call) ref.Val {
-	all := make(map[string]ref.Val)
+	merged := make(map[string]ref.Val)
 	for _, m := range c.args {
 		for _, key := range elementsOrKeys(m) {
 			name, ok := key.(types.String)
 			if !ok {
 				return types.NewErr("merge() requires objects with string keys")
 			}
-			all[string(name)] = m.(traits.Mapper).Get(key)
+			merged[string(name)] = m.(traits.Mapper).Get(key)
 		}
 	}
-	return types.DefaultTypeAdapter.NativeToValue(all)
+	return types.DefaultTypeAdapter.NativeToValue(merged)
 }
 
 func celKeys(c call) ref.Val {
-	var all []string
+	var names []string
 	for _, key := range elementsOrKeys(c.args[0]) {
 		if name, ok := key.(types.String); ok {
-			all = append(all, string(name))
+			names = append(names, string(name))
 		}
 	}
-	slices.Sort(all)
-	return toList(all)
+	slices.Sort(names)
+	return toList(names)
 }
 
 // celMapInsert adds the entries of one iteration to the result of transformMap() or
@@ -149,6 +150,7 @@ func celMapInsert(c call) ref.Val {
 	if !ok {
 		return c.wrongTypes()
 	}
+
 	result := c.args[0]
 	for _, key := range sortedKeys(entries) { // sort the keys, so that the error for duplicate keys is deterministic
 		if _, found := result.(traits.Mapper).Find(key); found {

@@ -77,18 +77,19 @@ type Env struct {
 }
 
 // NewEnv returns the environment for a language.
-func NewEnv(l Language) (*Env, error) {
+func NewEnv(lang Language) (*Env, error) {
 	e := &Env{
 		functions:      standardFunctions(),
 		bindings:       make(map[string]*functions.Overload),
-		libraryEnabled: l.EnableLibrary,
+		libraryEnabled: lang.EnableLibrary,
 	}
-	options := []cel.EnvOption{cel.Abbrevs(l.Abbreviations...)}
-	if l.EnableLibrary {
+
+	options := []cel.EnvOption{cel.Abbrevs(lang.Abbreviations...)}
+	if lang.EnableLibrary {
 		options = append(options, extensions()...)
 		maps.Copy(e.functions, libraryFunctions())
 	}
-	if l.EnableRecordedValues {
+	if lang.EnableRecordedValues {
 		for name, f := range recordedFunctions() {
 			e.functions[name] = f
 			// Give the function a placeholder implementation. CEL cannot build a program that calls
@@ -98,25 +99,32 @@ func NewEnv(l Language) (*Env, error) {
 				cel.FunctionBinding(func(...ref.Val) ref.Val { return recordedValue(nil, false) }))))
 		}
 	}
-	for name, f := range l.StringPredicates {
+	for name, f := range lang.StringPredicates {
 		e.functions[name] = function{
 			cost:       bytesCost(1),
 			signatures: methodSignature(types.BoolType, types.StringType, types.StringType),
 			run:        func(c call) ref.Val { return types.Bool(f(c.stringArg(0), c.stringArg(1))) },
 		}
 	}
+
 	var err error
 	e.celEnv, err = cel.NewEnv(options...)
 	if err != nil {
 		return nil, err
 	}
+
 	// Use the Pratt parser, because it runs in linear time and does not use a global cache. The
 	// default ANTLR parser can take more than linear time and does use a global cache.
-	e.parser, err = parser.NewParser(parser.EnablePrattParser(true), parser.Macros(e.celEnv.Macros()...), parser.EnableOptionalSyntax(l.EnableLibrary),
-		parser.MaxRecursionDepth(MaxNestingDepth), parser.MaxExpressionNodeCount(MaxSyntaxNodes))
+	e.parser, err = parser.NewParser(
+		parser.EnablePrattParser(true),
+		parser.Macros(e.celEnv.Macros()...),
+		parser.EnableOptionalSyntax(lang.EnableLibrary),
+		parser.MaxRecursionDepth(MaxNestingDepth),
+		parser.MaxExpressionNodeCount(MaxSyntaxNodes))
 	if err != nil {
 		return nil, err
 	}
+
 	e.checker, err = checker.NewEnv(e.celEnv.Container, e.celEnv.CELTypeProvider())
 	if err != nil {
 		return nil, err
@@ -124,7 +132,7 @@ func NewEnv(l Language) (*Env, error) {
 	if err := errors.Join(e.checker.AddIdents(e.celEnv.Variables()...), e.declareFunctions()); err != nil {
 		return nil, err
 	}
-	return e.WithVariables(l.Variables)
+	return e.WithVariables(lang.Variables)
 }
 
 // declareFunctions declares e.functions to the type checker. These are the only functions that an
@@ -150,10 +158,12 @@ func (e *Env) declareFunctions() error {
 		if err != nil {
 			return fmt.Errorf("declare %s: %w", name, err)
 		}
+
 		if !isOperator && !strings.ContainsAny(name, "_@") {
 			e.functionNames = append(e.functionNames, name)
 		}
 	}
+
 	for _, m := range e.celEnv.Macros() {
 		name := m.Function()
 		if name == "bind" {
@@ -172,17 +182,18 @@ func (e *Env) FunctionNames() []string { return e.functionNames }
 
 // WithVariables returns an environment that has additional variables.
 func (e *Env) WithVariables(variables map[string]*types.Type) (*Env, error) {
-	c, err := checker.NewEnv(e.celEnv.Container, e.celEnv.CELTypeProvider(), checker.ValidatedDeclarations(e.checker))
+	checkerEnv, err := checker.NewEnv(e.celEnv.Container, e.celEnv.CELTypeProvider(), checker.ValidatedDeclarations(e.checker))
 	if err != nil {
 		return nil, err
 	}
 	for name, t := range variables {
-		if err := c.AddIdents(decls.NewVariable(name, staticType(t, maxTypeDepth))); err != nil {
+		if err := checkerEnv.AddIdents(decls.NewVariable(name, staticType(t, maxTypeDepth))); err != nil {
 			return nil, err
 		}
 	}
+
 	extended := *e
-	extended.checker = c
+	extended.checker = checkerEnv
 	return &extended, nil
 }
 
@@ -253,60 +264,62 @@ func (t *Tree) wrapInCall(function string, e ast.Expr) ast.Expr {
 	return exprFactory.NewCall(t.lastNodeID, function, e)
 }
 
-// Parse parses an expression. It charges the budget b for the whole compilation, including the
+// Parse parses an expression. It charges workBudget for the whole compilation, including the
 // later calls to TypeCheck and BuildProgram. The budget may be nil.
-func (e *Env) Parse(text string, b *budget.Budget) (*Tree, *Error) {
+func (e *Env) Parse(text string, workBudget *budget.Budget) (*Tree, *Error) {
 	const exhausted = "the expressions together exceed the work limit; use fewer or shorter expressions"
 	if len(text) > MaxExpressionBytes {
 		return nil, &Error{Message: fmt.Sprintf("the expression is %d bytes long; the limit is %d", len(text), MaxExpressionBytes)}
 	}
-	if !b.Spend(baseCompileCost + 2*len(text)) {
+	if !workBudget.Spend(baseCompileCost + 2*len(text)) {
 		return nil, &Error{Message: exhausted}
 	}
+
 	maskedText, maskedNumbers := maskLongNumbers(text)
 	source := common.NewTextSource(maskedText)
 	parsed, issues := e.parser.Parse(source)
-	if all := issues.GetErrors(); len(all) > 0 {
-		err := celError(all[0])
+	if errs := issues.GetErrors(); len(errs) > 0 {
+		err := celError(errs[0])
 		if rest := text[errorOffset(text, err):]; strings.HasPrefix(rest, "=") && !strings.HasPrefix(rest, "==") {
 			err.Message = SingleEqualsMessage
 		}
 		return nil, err
 	}
-	t := &Tree{AST: parsed, source: source, lastNodeID: ast.MaxID(parsed)}
+
+	tree := &Tree{AST: parsed, source: source, lastNodeID: ast.MaxID(parsed)}
 	cost := 0
 	ast.PreOrderVisit(parsed.Expr(), ast.NewExprVisitor(func(x ast.Expr) {
 		normalizeLiteral(x, maskedNumbers)
-		t.NodeCount++
+		tree.NodeCount++
 		cost += nodeCompileCost
 		if x.Kind() == ast.CallKind && strings.ContainsAny(x.AsCall().FunctionName(), "<>") {
 			cost += comparisonCompileCost
 		}
 	}))
-	if t.NodeCount > MaxSyntaxNodes {
-		return nil, &Error{Message: fmt.Sprintf("the expression has %d literals, names and operations; the limit is %d", t.NodeCount, MaxSyntaxNodes)}
+	if tree.NodeCount > MaxSyntaxNodes {
+		return nil, &Error{Message: fmt.Sprintf("the expression has %d literals, names and operations; the limit is %d", tree.NodeCount, MaxSyntaxNodes)}
 	}
-	if !b.Spend(cost) {
+	if !workBudget.Spend(cost) {
 		return nil, &Error{Message: exhausted}
 	}
 	var err *Error
-	patterns := b.Child(maxPatternCompileSteps)
+	patterns := workBudget.Child(maxPatternCompileSteps)
 	ast.PreOrderVisit(parsed.Expr(), ast.NewExprVisitor(func(x ast.Expr) {
 		switch {
 		case err != nil:
 		case x.Kind() == ast.StructKind:
-			err = t.ErrorAt(x, `message literals are not supported; write an object as {"name": value}`)
+			err = tree.ErrorAt(x, `message literals are not supported; write an object as {"name": value}`)
 		case x.Kind() == ast.CallKind && x.AsCall().FunctionName() == "format":
-			err = t.checkFormatCall(x)
+			err = tree.checkFormatCall(x)
 		case x.Kind() == ast.CallKind:
 			e.qualifyFunctionName(x)
-			err = e.compilePattern(t, x, patterns)
+			err = e.compilePattern(tree, x, patterns)
 		}
 	}))
 	if err != nil {
 		return nil, err
 	}
-	return t, nil
+	return tree, nil
 }
 
 // SingleEqualsMessage is the syntax error message for an expression that uses "=" instead of "==".
@@ -317,15 +330,15 @@ const maxPatternCompileSteps = 300_000
 
 // errorOffset returns the byte offset in text of an error's line and column.
 func errorOffset(text string, err *Error) int {
-	at := 0
+	offset := 0
 	for range err.Line - 1 {
-		at += strings.IndexByte(text[at:], '\n') + 1
+		offset += strings.IndexByte(text[offset:], '\n') + 1
 	}
 	for range err.Column - 1 {
-		_, size := utf8.DecodeRuneInString(text[at:])
-		at += size
+		_, size := utf8.DecodeRuneInString(text[offset:])
+		offset += size
 	}
-	return at
+	return offset
 }
 
 // qualifyFunctionName fixes the parse of a call such as math.abs(x). The parser reads it as a call
@@ -343,36 +356,39 @@ func (e *Env) qualifyFunctionName(x ast.Expr) {
 }
 
 // compilePattern compiles the regular expression of a call, if its function takes one.
-func (e *Env) compilePattern(t *Tree, call ast.Expr, b *budget.Budget) *Error {
+func (e *Env) compilePattern(tree *Tree, call ast.Expr, b *budget.Budget) *Error {
 	name, args := call.AsCall().FunctionName(), call.AsCall().Args()
-	position := 1
+	patternIndex := 1
 	if call.AsCall().IsMemberFunction() {
-		position = 0
+		patternIndex = 0
 	}
 	switch {
 	case name != overloads.Matches && !strings.HasPrefix(name, "regex."):
 		return nil
 	case !e.libraryEnabled:
-		return t.ErrorAt(call, "matches() is not available here; use startsWith, endsWith or contains")
-	case position >= len(args):
+		return tree.ErrorAt(call, "matches() is not available here; use startsWith, endsWith or contains")
+	case patternIndex >= len(args):
 		return nil // leave the missing argument for the type checker to report
 	}
-	text, ok := args[position].AsLiteral().(types.String)
+
+	text, ok := args[patternIndex].AsLiteral().(types.String)
 	if !ok {
-		return t.ErrorAt(call, "the pattern passed to "+name+"() must be a string literal; "+
+		return tree.ErrorAt(call, "the pattern passed to "+name+"() must be a string literal; "+
 			"use startsWith, endsWith or contains with a computed string")
 	}
 	re, err := compileRegexp(string(text), name == "regex.extractAll" || name == "regex.replace", b)
 	if err != nil {
-		return t.ErrorAt(args[position], "the regular expression is invalid: "+err.Error())
+		return tree.ErrorAt(args[patternIndex], "the regular expression is invalid: "+err.Error())
 	}
 	if strings.HasPrefix(name, "regex.extract") && re.GroupCount() > 1 {
-		return t.ErrorAt(args[position], "the pattern passed to "+name+"() has more than one capturing group; keep one, and make the others non-capturing with (?:...)")
+		return tree.ErrorAt(args[patternIndex],
+			"the pattern passed to "+name+"() has more than one capturing group; keep one, and make the others non-capturing with (?:...)")
 	}
-	if t.regexpsByCallID == nil {
-		t.regexpsByCallID = make(map[int64]*compiledRegexp)
+
+	if tree.regexpsByCallID == nil {
+		tree.regexpsByCallID = make(map[int64]*compiledRegexp)
 	}
-	t.regexpsByCallID[call.ID()] = re
+	tree.regexpsByCallID[call.ID()] = re
 	return nil
 }
 
@@ -381,8 +397,8 @@ func (e *Env) TypeCheck(t *Tree) *Error {
 	t.eraseNestedTypes()
 	defer t.hideNumberLiterals()()
 	checked, issues := checker.Check(t.AST, t.source, e.checker)
-	if all := issues.GetErrors(); len(all) > 0 {
-		return celError(all[0])
+	if errs := issues.GetErrors(); len(errs) > 0 {
+		return celError(errs[0])
 	}
 	t.AST = checked
 	return nil
@@ -404,6 +420,7 @@ func (t *Tree) eraseNestedTypes() {
 		}
 		return t.wrapInCall(overloads.TypeConvertDyn, e)
 	}
+
 	accumulators := make(map[int64]bool)
 	var nodes []ast.Expr
 	ast.PreOrderVisit(t.Expr(), ast.NewExprVisitor(func(e ast.Expr) {
@@ -412,6 +429,7 @@ func (t *Tree) eraseNestedTypes() {
 			accumulators[e.AsComprehension().AccuInit().ID()] = true
 		}
 	}))
+
 	for _, e := range nodes {
 		switch kind := e.Kind(); {
 		case accumulators[e.ID()]:
@@ -456,7 +474,7 @@ type RequestFieldError struct {
 // Error returns the detail.
 func (f *RequestFieldError) Error() string { return f.Detail }
 
-// RequestFieldError converts e to a RequestFieldError whose detail starts with the given prefix. The text
+// FieldError converts e to a RequestFieldError whose detail starts with the given prefix. The text
 // argument is the source of the expression in which the error occurred.
 func (e *Error) FieldError(text, prefix string) *RequestFieldError {
 	if e.Line < 1 {

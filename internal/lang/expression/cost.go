@@ -121,8 +121,8 @@ func affixCost(args []ref.Val, _ int) int { return byteLength(args[1]) / bytesPe
 
 // indexOfCost is the cost of converting both strings to runes and comparing them at every offset.
 func indexOfCost(args []ref.Val, _ int) int {
-	n, m := byteLength(args[0]), byteLength(args[1])
-	return 2*(n+m)/bytesPerStep + n*min(n, m)/hashedBytesPerStep
+	textBytes, needleBytes := byteLength(args[0]), byteLength(args[1])
+	return 2*(textBytes+needleBytes)/bytesPerStep + textBytes*min(textBytes, needleBytes)/hashedBytesPerStep
 }
 
 func joinCost(args []ref.Val, limit int) int {
@@ -219,15 +219,16 @@ func sortMapKeysCost(v ref.Val, limit int) int {
 	if !ok {
 		return 0
 	}
-	n := elementCount(m)
-	size := mapEntryCost * n
+
+	count := elementCount(m)
+	size := mapEntryCost * count
 	if size > limit {
 		return size
 	}
 	for it := m.Iterator(); it.HasNext() == types.True; {
 		size += byteLength(it.Next()) / hashedBytesPerStep
 	}
-	return mapAllocationCost + sortCost(size, n)
+	return mapAllocationCost + sortCost(size, count)
 }
 
 // expandedSize returns the size of a value in work units. If the value contains the same list, map
@@ -302,9 +303,11 @@ func checkMapKey(s *evalState, key ref.Val) ref.Val {
 		s.spendOrAbort(byteLength(key) / hashedBytesPerStep)
 		return key
 	}
+
 	s.spendOrAbort(errorCost + byteLength(key)/bytesPerStep)
 	if isNumber(key) {
-		return types.NewErr("%s cannot be a key or index, because it is not a 64-bit integer; use div(a, b) for integer division, or string(x) to convert the number to a string key", valueExcerpt(key))
+		return types.NewErr("%s cannot be a key or index, because it is not a 64-bit integer; use div(a, b) for integer division, or string(x) to convert the number to a string key",
+			valueExcerpt(key))
 	}
 	return types.NewErr("a key or index must be a string, an integer or a boolean, not %s", key.Type().TypeName())
 }

@@ -48,6 +48,7 @@ func scanFormat(format string, literal func(string), clause func(formatClause) b
 			literal("%")
 			continue
 		}
+
 		format = strings.TrimLeft(rest, "-.0123456789")
 		if format == "" {
 			return errors.New("the format string ends with an incomplete % clause; write %% for a percent sign")
@@ -65,30 +66,32 @@ func scanFormat(format string, literal func(string), clause func(formatClause) b
 }
 
 // parseFormatClause parses the flags, width and precision that precede a verb.
-func parseFormatClause(options string, verb byte) (c formatClause, problem string) {
+func parseFormatClause(options string, verb byte) (clause formatClause, problem string) {
 	numbers := strings.TrimLeft(options, "-0")
 	flags := options[:len(options)-len(numbers)]
 	width, precision, hasPrecision := strings.Cut(numbers, ".")
-	c = formatClause{
+	clause = formatClause{
 		alignLeft:    strings.Contains(flags, "-"),
 		padWithZeros: strings.Contains(flags, "0"),
 		precision:    numbers[len(width):],
 		verb:         verb,
 	}
-	n, widthErr := strconv.ParseUint("0"+width, 10, 16)
+
+	parsedWidth, widthErr := strconv.ParseUint("0"+width, 10, 16)
 	digits, precisionErr := strconv.ParseUint(precision, 10, 16)
-	c.width = int(n)
+	clause.width = int(parsedWidth)
+
 	switch {
 	case strings.IndexByte("sdfexXob", verb) < 0:
-		return c, "is not supported; use %s, %d, %f, %e, %x, %X, %o or %b, or %% for a percent sign"
-	case widthErr != nil || n > maxFormatWidth:
-		return c, fmt.Sprintf("has an invalid width; use a number up to %d", maxFormatWidth)
-	case hasPrecision && !c.writesFloat():
-		return c, "cannot have a precision; only %f and %e can"
+		return clause, "is not supported; use %s, %d, %f, %e, %x, %X, %o or %b, or %% for a percent sign"
+	case widthErr != nil || parsedWidth > maxFormatWidth:
+		return clause, fmt.Sprintf("has an invalid width; use a number up to %d", maxFormatWidth)
+	case hasPrecision && !clause.writesFloat():
+		return clause, "cannot have a precision; only %f and %e can"
 	case hasPrecision && (precisionErr != nil || digits > maxFormatPrecision):
-		return c, fmt.Sprintf("has an invalid precision; use a number up to %d", maxFormatPrecision)
+		return clause, fmt.Sprintf("has an invalid precision; use a number up to %d", maxFormatPrecision)
 	}
-	return c, ""
+	return clause, ""
 }
 
 const tooFewFormatValues = "the format string has more clauses than the list has values (%d); add a value, or write %%%% for a percent sign"
@@ -99,6 +102,7 @@ func (t *Tree) checkFormatCall(x ast.Expr) *Error {
 	if !call.IsMemberFunction() || len(call.Args()) != 1 {
 		return nil
 	}
+
 	format, _ := call.Target().AsLiteral().(types.String)
 	clauses := 0
 	if err := scanFormat(string(format), func(string) {}, func(formatClause) bool { clauses++; return true }); err != nil {
@@ -119,6 +123,7 @@ func celFormat(c call) ref.Val {
 			failure = types.NewErr(tooFewFormatValues, used)
 			return false
 		}
+
 		c.spendOrAbort(2 * clause.width / bytesPerStep)
 		result := clause.formatValue(c, values[used])
 		text, ok := result.(types.String)
@@ -130,6 +135,7 @@ func celFormat(c call) ref.Val {
 		used++
 		return true
 	})
+
 	switch {
 	case err != nil:
 		return types.WrapErr(err)
@@ -147,7 +153,8 @@ func (f formatClause) formatValue(c call, v ref.Val) ref.Val {
 	case isContainer(v):
 		return types.NewErr("format() cannot insert a value of type %s; convert it with json(x)", v.Type().TypeName())
 	case isNumber(v) && f.verb == 'd' && toDecimal(v).exponent < 0:
-		return types.NewErr("format() cannot write the fraction %s with %%d; use %%s or %%f, or round it with math.round(x)", valueExcerpt(v))
+		return types.NewErr("format() cannot write the fraction %s with %%d; use %%s or %%f, or round it with math.round(x)",
+			valueExcerpt(v))
 	case isNumber(v) && (f.verb == 's' || f.verb == 'd'):
 		return toText(v)
 	case isDecimal && v.Type() == types.DoubleType && toDecimal(v).integerDigits() <= 15:
@@ -155,6 +162,7 @@ func (f formatClause) formatValue(c call, v ref.Val) ref.Val {
 	case isDecimal, isNumber(v) && math.IsNaN(toSmallFloat(v)) && f.writesFloat():
 		return types.NewErr("format() cannot write %s exactly with %%%c; use %%s", valueExcerpt(v), f.verb)
 	}
+
 	if f.precision != "" {
 		c.spendOrAbort(formatPrecisionCost)
 	}

@@ -39,6 +39,7 @@ func DecodeJSON(raw []byte) any {
 	if len(raw) == 0 {
 		return nil
 	}
+
 	d := json.NewDecoder(bytes.NewReader(raw))
 	d.UseNumber()
 	var v any
@@ -73,7 +74,7 @@ func convertNumbers(v any) any {
 // The budget b is charged for each rewritten number, but not for scanning the input. If b.Err()
 // returns an error afterward, ignore the result.
 func NormalizeNumbers(raw []byte, b *budget.Budget) []byte {
-	var out []byte
+	var normalized []byte
 	copied := 0
 	for i := 0; i < len(raw); i++ {
 		switch c := raw[i]; {
@@ -91,15 +92,16 @@ func NormalizeNumbers(raw []byte, b *budget.Budget) []byte {
 				if !b.Spend(1 + byteLength(d)/bytesPerStep) {
 					return nil
 				}
-				out = append(append(out, raw[copied:start]...), d.String()...)
+				normalized = append(append(normalized, raw[copied:start]...), d.String()...)
 				copied = i + 1
 			}
 		}
 	}
-	if out == nil {
+
+	if normalized == nil {
 		return raw
 	}
-	return append(out, raw[copied:]...)
+	return append(normalized, raw[copied:]...)
 }
 
 // isNormalizedNumber is a quick check that a JSON number is already in the form that EncodeJSON produces.
@@ -147,6 +149,7 @@ func appendValue(b []byte, v ref.Val, depth int) ([]byte, error) {
 	if len(b) > MaxJSONBytes {
 		return nil, errResultTooLarge
 	}
+
 	switch x := v.(type) {
 	case types.Null:
 		return append(b, "null"...), nil
@@ -195,6 +198,7 @@ func appendObject(b []byte, m traits.Mapper, depth int) ([]byte, error) {
 		if !ok {
 			return nil, errors.New("an object has a key that is not a string; convert the key with string(x)")
 		}
+
 		if i > 0 {
 			b = append(b, ',')
 		}

@@ -77,17 +77,17 @@ func (c *KeyCache) Check(text string) *RequestFieldError {
 // All work, including any compilation, is charged to the budget b, which may be nil. If b.Err()
 // returns an error afterward, ignore the result.
 func (c *KeyCache) Eval(text string, v *KeyVars, b *budget.Budget) (string, *RequestFieldError) {
-	p := c.lookupOrCompile(text, b)
-	if p.compileErr != nil {
-		return "", p.compileErr
+	program := c.lookupOrCompile(text, b)
+	if program.compileErr != nil {
+		return "", program.compileErr
 	}
-	out, err := p.compiled.Eval(b.Child(maxKeySteps), v.lookup)
+	result, err := program.compiled.Eval(b.Child(maxKeySteps), v.lookup)
 	if err != nil {
 		return "", evaluationError(text, err)
 	}
-	s, ok := out.(types.String)
+	s, ok := result.(types.String)
 	if !ok {
-		return "", &RequestFieldError{Detail: fmt.Sprintf("must return a string, not a value of type %s; use string(x) to convert a number", out.Type().TypeName())}
+		return "", &RequestFieldError{Detail: fmt.Sprintf("must return a string, not a value of type %s; use string(x) to convert a number", result.Type().TypeName())}
 	}
 	return string(s), nil
 }
@@ -114,6 +114,7 @@ func (p *cachedProgram) compile(text string, b *budget.Budget) {
 		p.compileErr = &RequestFieldError{Detail: "cannot be compiled: " + err.Error()} // only a programming error can cause this
 		return
 	}
+
 	tree, invalid := env.Parse(text, b)
 	if invalid == nil {
 		invalid = env.TypeCheck(tree)
@@ -129,6 +130,7 @@ func (p *cachedProgram) compile(text string, b *budget.Budget) {
 		p.compileErr = &RequestFieldError{Detail: fmt.Sprintf("must return a string, not a value of type %s; use string(x) to convert a number", t)}
 		return
 	}
+
 	p.compiled, invalid = env.BuildProgram(tree)
 	if invalid != nil {
 		p.compileErr = invalid.FieldError(text, "cannot be compiled")
@@ -138,7 +140,8 @@ func (p *cachedProgram) compile(text string, b *budget.Budget) {
 func evaluationError(text string, err error) *RequestFieldError {
 	e, ok := errors.AsType[*Error](err)
 	if !ok {
-		e = &Error{Message: fmt.Sprintf("the expression exceeds the limit of %d work units; use fewer loops or smaller values", maxKeySteps)}
+		e = &Error{Message: fmt.Sprintf("the expression exceeds the limit of %d work units; use fewer loops or smaller values",
+			maxKeySteps)}
 	}
 	if strings.Contains(e.Message, "no such overload") {
 		e.Message = "the operands have incompatible types; use string(x) to convert a number to a string"
@@ -151,7 +154,12 @@ func evaluationError(text string, err error) *RequestFieldError {
 func (v *KeyVars) lookup(name string) (any, bool) {
 	if v.cachedValues == nil {
 		v.cachedValues = map[string]any{
-			"job.type": v.Type, "queue": v.Queue, "priority": v.Priority, "payload": DecodeJSON(v.Payload), "tags": v.Tags, "metadata": v.Metadata,
+			"job.type": v.Type,
+			"queue":    v.Queue,
+			"priority": v.Priority,
+			"payload":  DecodeJSON(v.Payload),
+			"tags":     v.Tags,
+			"metadata": v.Metadata,
 		}
 	}
 	value, ok := v.cachedValues[name]

@@ -81,15 +81,19 @@ const (
 // and cannot be interrupted.
 func extensions() []cel.EnvOption {
 	return []cel.EnvOption{
-		cel.OptionalTypes(cel.OptionalTypesVersion(4)), ext.Strings(ext.StringsVersion(5)), ext.Lists(ext.ListsVersion(2)),
-		ext.Sets(ext.SetsVersion(0)), ext.Encoders(ext.EncodersVersion(0)), ext.Bindings(ext.BindingsVersion(0)),
+		cel.OptionalTypes(cel.OptionalTypesVersion(4)),
+		ext.Strings(ext.StringsVersion(5)),
+		ext.Lists(ext.ListsVersion(2)),
+		ext.Sets(ext.SetsVersion(0)),
+		ext.Encoders(ext.EncodersVersion(0)),
+		ext.Bindings(ext.BindingsVersion(0)),
 		ext.TwoVarComprehensions(ext.TwoVarComprehensionsVersion(0)),
 	}
 }
 
 // standardFunctions returns the functions of standard CEL, which every language has.
 func standardFunctions() map[string]function {
-	all := map[string]function{
+	table := map[string]function{
 		operators.Add:           {cost: concatenationCost, run: celAdd},
 		operators.Subtract:      {cost: noCost, run: subtraction.applyIfNumeric},
 		operators.Multiply:      {cost: noCost, run: multiplication.applyIfNumeric},
@@ -124,16 +128,17 @@ func standardFunctions() map[string]function {
 		"endsWith":   {cost: affixCost},
 		"matches":    {cost: noCost, run: celMatches}, // celMatches charges the budget itself, because the cost depends on the pattern
 	}
+
 	for _, name := range []string{
 		operators.LogicalAnd, operators.LogicalOr, operators.LogicalNot, operators.NotStrictlyFalse, operators.Conditional,
 		operators.Index, overloads.TypeConvertDyn,
 	} {
-		all[name] = function{inline: true}
+		table[name] = function{inline: true}
 	}
 	for part := range strings.FieldsSeq("FullYear Month DayOfYear DayOfMonth Date DayOfWeek Hours Minutes Seconds Milliseconds") {
-		all["get"+part] = function{cost: timeFunctionCost(1), run: celTimePart}
+		table["get"+part] = function{cost: timeFunctionCost(1), run: celTimePart}
 	}
-	return all
+	return table
 }
 
 // libraryFunctions returns the functions that Language.EnableLibrary enables.
@@ -145,9 +150,11 @@ func libraryFunctions() map[string]function {
 	texts := types.NewListType(text)
 	list := types.NewListType(dyn)
 	object := types.NewMapType(dyn, dyn)
+
 	unary := globalSignature(number, number)
 	numbers := append(globalSignature(number, list), withOptionalParam(withOptionalParam(globalSignature(number, number, number), number), number)...)
 	textOrBytes := append(globalSignature(text, text), globalSignature(text, types.BytesType)...)
+
 	return map[string]function{
 		"split":       {cost: splitCost, run: celSplit, signatures: methodSignature(texts, text, text)},
 		"join":        {cost: joinCost, run: celJoin, signatures: withOptionalParam(methodSignature(text, list), text)},
@@ -165,7 +172,11 @@ func libraryFunctions() map[string]function {
 		// These functions charge for each character as they read it.
 		"regex.extract":    {cost: noCost, run: celExtract, signatures: globalSignature(types.NewOptionalType(text), text, text)},
 		"regex.extractAll": {cost: noCost, run: celExtractAll, signatures: globalSignature(texts, text, text)},
-		"regex.replace":    {cost: bytesCost(1), run: celReplacePattern, signatures: withOptionalParam(globalSignature(text, text, text, text), number)},
+		"regex.replace": {
+			cost:       bytesCost(1),
+			run:        celReplacePattern,
+			signatures: withOptionalParam(globalSignature(text, text, text, text), number),
+		},
 
 		"json":          {cost: deepSizeCost(2), run: celToJSON, signatures: globalSignature(text, dyn)},
 		"parse":         {cost: parseJSONCost, run: celParseJSON, signatures: globalSignature(dyn, text)},
@@ -191,23 +202,43 @@ func libraryFunctions() map[string]function {
 		"sort":                  {cost: listSortCost, run: celSort, signatures: methodSignature(list, list)},
 		"@sortByAssociatedKeys": {cost: listSortCost, run: celSort, signatures: methodSignature(list, list, list)},
 		"sum":                   {cost: elementsCost(1), run: celSum, signatures: methodSignature(number, list)},
-		"chunks":                {cost: elementsCost(2 + listAllocationCost), run: celChunks, signatures: methodSignature(types.NewListType(list), list, number)},
-		"slice":                 {cost: sliceCost, run: builtinWithCopy},
-		"reverse":               {cost: elementsCost(2), run: builtinWithCopy},
-		"first":                 {cost: noCost},
-		"last":                  {cost: noCost},
-		"sets.contains":         {cost: pairwiseComparisonCost},
-		"sets.equivalent":       {cost: pairwiseComparisonCost},
-		"sets.intersects":       {cost: pairwiseComparisonCost},
+		"chunks": {
+			cost:       elementsCost(2 + listAllocationCost),
+			run:        celChunks,
+			signatures: methodSignature(types.NewListType(list), list, number),
+		},
+		"slice":           {cost: sliceCost, run: builtinWithCopy},
+		"reverse":         {cost: elementsCost(2), run: builtinWithCopy},
+		"first":           {cost: noCost},
+		"last":            {cost: noCost},
+		"sets.contains":   {cost: pairwiseComparisonCost},
+		"sets.equivalent": {cost: pairwiseComparisonCost},
+		"sets.intersects": {cost: pairwiseComparisonCost},
 
 		"keys":            {cost: mapKeysCost, run: celKeys, signatures: methodSignature(texts, object)},
 		"merge":           {cost: mapKeysCost, run: celMerge, signatures: methodSignature(types.NewMapType(text, dyn), object, object)},
 		mapInsertFunction: {cost: mapInsertCost, run: celMapInsert},
 
-		"parseTime":  {cost: timeFunctionCost(2), run: withTimeZone(2, celParseTime), signatures: withOptionalParam(globalSignature(timestamp, text, text), text)},
-		"formatTime": {cost: timeFunctionCost(2), run: withTimeZone(2, celFormatTime), signatures: withOptionalParam(methodSignature(text, timestamp, text), text)},
-		"startOf":    {cost: timeFunctionCost(2), run: withTimeZone(2, celStartOf), signatures: withOptionalParam(methodSignature(timestamp, timestamp, text), text)},
-		"addDate":    {cost: timeFunctionCost(4), run: withTimeZone(4, celAddDate), signatures: withOptionalParam(methodSignature(timestamp, timestamp, number, number, number), text)},
+		"parseTime": {
+			cost:       timeFunctionCost(2),
+			run:        withTimeZone(2, celParseTime),
+			signatures: withOptionalParam(globalSignature(timestamp, text, text), text),
+		},
+		"formatTime": {
+			cost:       timeFunctionCost(2),
+			run:        withTimeZone(2, celFormatTime),
+			signatures: withOptionalParam(methodSignature(text, timestamp, text), text),
+		},
+		"startOf": {
+			cost:       timeFunctionCost(2),
+			run:        withTimeZone(2, celStartOf),
+			signatures: withOptionalParam(methodSignature(timestamp, timestamp, text), text),
+		},
+		"addDate": {
+			cost:       timeFunctionCost(4),
+			run:        withTimeZone(4, celAddDate),
+			signatures: withOptionalParam(methodSignature(timestamp, timestamp, number, number, number), text),
+		},
 
 		operators.OptSelect:       {inline: true},
 		operators.OptIndex:        {inline: true},

@@ -34,6 +34,7 @@ func maskLongNumbers(text string) (string, map[string]ref.Val) {
 		if !ok {
 			return token
 		}
+
 		name := "_number" + strconv.Itoa(len(values))
 		name += strings.Repeat("_", len(token)-len(name))
 		values[name] = v

@@ -49,17 +49,19 @@ func parseDecimal(text string) (decimal, bool) {
 		}
 		text = text[:i]
 	}
+
 	text, d.negative = strings.CutPrefix(text, "-")
 	if !d.negative {
 		text = strings.TrimPrefix(text, "+")
 	}
 	whole, fraction, _ := strings.Cut(text, ".")
-	all := whole + fraction
-	if all == "" || strings.ContainsFunc(all, func(c rune) bool { return c < '0' || c > '9' }) {
+	digits := whole + fraction
+	if digits == "" || strings.ContainsFunc(digits, func(c rune) bool { return c < '0' || c > '9' }) {
 		return d, false
 	}
-	significant := strings.TrimRight(all, "0")
-	d.exponent += len(all) - len(significant) - len(fraction)
+
+	significant := strings.TrimRight(digits, "0")
+	d.exponent += len(digits) - len(significant) - len(fraction)
 	d.digits = strings.TrimLeft(significant, "0")
 	if d.digits == "" {
 		return decimal{}, true
@@ -73,6 +75,7 @@ func parseNumber(text string) (ref.Val, bool) {
 		n, err := strconv.ParseInt(text, 10, 64)
 		return types.Int(n), err == nil
 	}
+
 	d, ok := parseDecimal(text)
 	switch {
 	case !ok:
@@ -181,6 +184,7 @@ func (d decimal) String() string {
 	if d.negative {
 		sign = "-"
 	}
+
 	switch point := d.integerDigits(); {
 	case d.digits == "":
 		return "0"

@@ -30,14 +30,14 @@ type Program struct {
 
 // BuildProgram turns a checked tree into a program. The tree must not be used afterwards.
 func (e *Env) BuildProgram(t *Tree) (*Program, *Error) {
-	i := &meterInserter{
+	inserter := &meterInserter{
 		tree:          t,
 		env:           e,
 		hooksByNodeID: make(map[int64]meterHook),
 		callsByNodeID: make(map[int64]*callNode),
 	}
-	steps := i.instrument(t.Expr())
-	program, err := e.celEnv.PlanProgram(t.AST, cel.CustomDecoratorV2(i.replaceNode))
+	steps := inserter.instrument(t.Expr())
+	program, err := e.celEnv.PlanProgram(t.AST, cel.CustomDecoratorV2(inserter.replaceNode))
 	if err != nil {
 		return nil, &Error{Message: err.Error()}
 	}
@@ -67,11 +67,12 @@ func (p *Program) Eval(b *budget.Budget, variables VariableResolver) (ref.Val, e
 	if err == nil {
 		return v, nil
 	}
-	id := int64(0)
+
+	nodeID := int64(0)
 	if e, ok := errors.AsType[*types.Err](err); ok {
-		id = e.NodeID()
+		nodeID = e.NodeID()
 	}
-	return nil, errorAt(p.sourceInfo.GetStartLocation(id), err.Error())
+	return nil, errorAt(p.sourceInfo.GetStartLocation(nodeID), err.Error())
 }
 
 // evalState is the state of one evaluation.
@@ -97,6 +98,7 @@ func (s *evalState) ResolveName(name string) (any, bool) {
 	if name == stateVariableName {
 		return s, true
 	}
+
 	v, ok := s.variables[name]
 	if !ok {
 		if native, found := s.resolveVariable(name); found {
@@ -154,24 +156,24 @@ type meterInserter struct {
 	callsByNodeID map[int64]*callNode
 }
 
-func (p *meterInserter) insertMeter(e ast.Expr, h meterHook) ast.Expr {
-	call := p.tree.wrapInCall(meterFunctionName, e)
-	p.hooksByNodeID[call.ID()] = h
+func (m *meterInserter) insertMeter(e ast.Expr, hook meterHook) ast.Expr {
+	call := m.tree.wrapInCall(meterFunctionName, e)
+	m.hooksByNodeID[call.ID()] = hook
 	return call
 }
 
 // replaceNode substitutes this package's metered nodes for CEL's interpreter nodes:
 //   - A placeholder call that insertMeter added becomes a meterNode.
 //   - A call of a function that has a cost rule becomes a callNode.
-func (p *meterInserter) replaceNode(node interpreter.InterpretableV2) (interpreter.InterpretableV2, error) {
+func (m *meterInserter) replaceNode(node interpreter.InterpretableV2) (interpreter.InterpretableV2, error) {
 	call, ok := node.(interpreter.InterpretableCall)
 	if !ok {
 		return node, nil
 	}
-	if hook := p.hooksByNodeID[call.ID()]; hook != nil {
+	if hook := m.hooksByNodeID[call.ID()]; hook != nil {
 		return &meterNode{id: call.ID(), arg: call.Args()[0], hook: hook}, nil
 	}
-	if n := p.callsByNodeID[call.ID()]; n != nil {
+	if n := m.callsByNodeID[call.ID()]; n != nil {
 		n.args = call.Args()
 		return n, nil
 	}
@@ -180,68 +182,68 @@ func (p *meterInserter) replaceNode(node interpreter.InterpretableV2) (interpret
 
 // instrument inserts meters into the subexpressions of e. It returns the fixed cost of evaluating e
 // once, excluding the iterations of its loops.
-func (p *meterInserter) instrument(e ast.Expr) int {
+func (m *meterInserter) instrument(e ast.Expr) int {
 	steps := 1
 	switch e.Kind() {
 	case ast.IdentKind:
 		steps += len(e.AsIdent()) / hashedBytesPerStep
 	case ast.SelectKind:
-		steps += 1 + len(e.AsSelect().FieldName())/hashedBytesPerStep + p.instrument(e.AsSelect().Operand())
+		steps += 1 + len(e.AsSelect().FieldName())/hashedBytesPerStep + m.instrument(e.AsSelect().Operand())
 	case ast.ListKind:
 		steps += listAllocationCost
 		for _, x := range e.AsList().Elements() {
-			steps += p.instrument(x)
+			steps += m.instrument(x)
 		}
 	case ast.MapKind:
 		steps += mapAllocationCost
 		rewriteMapEntries(e, func(key ast.Expr) ast.Expr {
-			steps += mapEntryCost + p.instrument(key)
-			return p.insertMeter(key, checkMapKey)
+			steps += mapEntryCost + m.instrument(key)
+			return m.insertMeter(key, checkMapKey)
 		}, func(value ast.Expr) ast.Expr {
-			steps += p.instrument(value)
+			steps += m.instrument(value)
 			return value
 		})
 	case ast.CallKind:
-		steps += p.instrumentCall(e)
+		steps += m.instrumentCall(e)
 	case ast.ComprehensionKind:
 		c := e.AsComprehension()
-		steps += listAllocationCost + p.instrument(c.IterRange()) + p.instrument(c.AccuInit()) + p.instrument(c.Result())
-		iteration := p.instrument(c.LoopCondition()) + p.instrument(c.LoopStep())
-		condition := p.insertMeter(c.LoopCondition(), func(s *evalState, v ref.Val) ref.Val {
+		steps += listAllocationCost + m.instrument(c.IterRange()) + m.instrument(c.AccuInit()) + m.instrument(c.Result())
+		iteration := m.instrument(c.LoopCondition()) + m.instrument(c.LoopStep())
+		condition := m.insertMeter(c.LoopCondition(), func(s *evalState, v ref.Val) ref.Val {
 			s.spendOrAbort(iteration)
 			return v
 		})
-		e.SetKindCase(exprFactory.NewComprehensionTwoVar(e.ID(), p.insertMeter(c.IterRange(), sortIfMap), c.IterVar(), c.IterVar2(), c.AccuVar(),
+		e.SetKindCase(exprFactory.NewComprehensionTwoVar(e.ID(), m.insertMeter(c.IterRange(), sortIfMap), c.IterVar(), c.IterVar2(), c.AccuVar(),
 			c.AccuInit(), condition, c.LoopStep(), c.Result()))
 	default:
 	}
 	return steps
 }
 
-func (p *meterInserter) instrumentCall(e ast.Expr) (steps int) {
+func (m *meterInserter) instrumentCall(e ast.Expr) (steps int) {
 	call := e.AsCall()
 	name, args := call.FunctionName(), call.Args()
 	if call.IsMemberFunction() {
-		steps += p.instrument(call.Target())
+		steps += m.instrument(call.Target())
 	}
 	for _, arg := range args {
-		steps += p.instrument(arg)
+		steps += m.instrument(arg)
 	}
-	switch f := p.env.functions[name]; {
+	switch f := m.env.functions[name]; {
 	case name == operators.Index || name == operators.OptIndex:
-		args[1] = p.insertMeter(args[1], checkMapKey)
+		args[1] = m.insertMeter(args[1], checkMapKey)
 		return steps + 2
 	case name == operators.OptSelect:
 		return steps + 1 + byteLength(args[1].AsLiteral())/hashedBytesPerStep
 	case f.inline, name == operators.Add && isAccumulator(args[0]):
 		return steps
 	default:
-		p.callsByNodeID[e.ID()] = &callNode{
+		m.callsByNodeID[e.ID()] = &callNode{
 			function: f,
 			id:       e.ID(),
 			name:     name,
-			binding:  p.env.bindings[name],
-			regexp:   p.tree.regexpsByCallID[e.ID()],
+			binding:  m.env.bindings[name],
+			regexp:   m.tree.regexpsByCallID[e.ID()],
 		}
 		return steps + 1
 	}

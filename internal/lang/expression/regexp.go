@@ -62,18 +62,20 @@ func (re *compiledRegexp) find(s *evalState, text string, from int) []int {
 	if from == 0 {
 		return re.FindSubmatchIndex(reader)
 	}
+
 	_, size := utf8.DecodeLastRuneInString(text[:from])
 	reader.rest = text[from-size:]
 	match := re.afterOneRune.FindSubmatchIndex(reader)
 	if match == nil {
 		return nil
 	}
+
 	for i := range match {
 		if match[i] >= 0 {
 			match[i] += from - size
 		}
 	}
-	return match[2:]
+	return match[2:] // group 1 of afterOneRune is the pattern's whole match
 }
 
 // findAll yields successive matches. Like package regexp, it ignores an empty match that directly
@@ -118,20 +120,20 @@ func celExtract(c call) ref.Val {
 }
 
 func celExtractAll(c call) ref.Val {
-	all := []string{}
+	matches := []string{}
 	for match := range c.node.regexp.findAll(c.evalState, c.stringArg(0)) {
-		all = append(all, submatchText(c.stringArg(0), match, c.node.regexp.GroupCount()))
-		if len(all) > maxListLength {
+		matches = append(matches, submatchText(c.stringArg(0), match, c.node.regexp.GroupCount()))
+		if len(matches) > maxListLength {
 			return types.NewErr("regex.extractAll() would return more than %d matches", maxListLength)
 		}
 	}
-	return toList(all)
+	return toList(matches)
 }
 
 func celReplacePattern(c call) ref.Val {
 	text := c.stringArg(0)
 	replacement := c.stringArg(2)
-	remaining := types.IntNegOne
+	remaining := types.IntNegOne // a negative count replaces every match
 	if len(c.args) == 4 {
 		var ok bool
 		remaining, ok = c.args[3].(types.Int)
@@ -139,6 +141,7 @@ func celReplacePattern(c call) ref.Val {
 			return types.NewErr("the count of regex.replace() must be an integer, not %s", valueExcerpt(c.args[3]))
 		}
 	}
+
 	var b strings.Builder
 	copied := 0
 	for match := range c.node.regexp.findAll(c.evalState, text) {
@@ -169,8 +172,10 @@ func (c call) expandReplacement(b *strings.Builder, replacement string, match []
 		case rest != "" && isDigit(rest[0]) && int(rest[0]-'0') <= c.node.regexp.GroupCount():
 			piece, rest = submatchText(c.stringArg(0), match, int(rest[0]-'0')), rest[1:]
 		default:
-			return types.NewErr(`the replacement %q is invalid: \ must be followed by \ or by the number of a group`, valueExcerpt(c.args[2]))
+			return types.NewErr(`the replacement %q is invalid: \ must be followed by \ or by the number of a group`,
+				valueExcerpt(c.args[2]))
 		}
+
 		c.spendOrAbort(1 + len(piece)/bytesPerStep)
 		if b.Len()+len(piece) > MaxJSONBytes {
 			return c.resultTooLarge()

@@ -61,15 +61,19 @@ func celQuote(c call) ref.Val {
 	if _, ok := values[0].(traits.Lister); ok {
 		values = elementsOrKeys(values[0])
 	}
+
 	var b strings.Builder
 	for i, v := range values {
 		if v.Type() != types.StringType && !isNumber(v) {
-			return types.NewErr("quote() requires a string, a number or a list of them, not a value of type %s; convert it with json(x)", v.Type().TypeName())
+			return types.NewErr("quote() requires a string, a number or a list of them, not a value of type %s; convert it with json(x)",
+				v.Type().TypeName())
 		}
 		text := string(toText(v).(types.String))
 		if strings.Contains(text, "\x00") {
-			return types.NewErr("quote(%q): a shell word cannot contain a NUL character; encode it with base64.encode(x)", valueExcerpt(v))
+			return types.NewErr("quote(%q): a shell word cannot contain a NUL character; encode it with base64.encode(x)",
+				valueExcerpt(v))
 		}
+
 		if i > 0 {
 			b.WriteByte(' ')
 		}

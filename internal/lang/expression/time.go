@@ -22,7 +22,8 @@ var layoutsByDirective = map[byte]string{
 func isMachineZone(name string) bool { return name == "Local" || name == "localtime" }
 
 func unknownZoneError(name ref.Val) ref.Val {
-	return types.NewErr(`%q is not a known time zone; use an IANA name such as "Europe/Berlin", or an offset such as "+01:00"`, valueExcerpt(name))
+	return types.NewErr(`%q is not a known time zone; use an IANA name such as "Europe/Berlin", or an offset such as "+01:00"`,
+		valueExcerpt(name))
 }
 
 func toTimestamp(t time.Time) ref.Val {
@@ -41,10 +42,10 @@ func celTimePart(c call) ref.Val {
 	return c.callBuiltin()
 }
 
-// expandTimeFormat replaces each directive in a time format, such as %Y, with the string that f
-// returns for the directive's letter. If f returns "", the directive is unsupported, and
+// expandTimeFormat replaces each directive in a time format, such as %Y, with the string that expand
+// returns for the directive's letter. If expand returns "", the directive is unsupported, and
 // expandTimeFormat returns a CEL error value.
-func (c call) expandTimeFormat(format string, f func(directive byte) string) (string, ref.Val) {
+func (c call) expandTimeFormat(format string, expand func(directive byte) string) (string, ref.Val) {
 	var b strings.Builder
 	for {
 		literal, rest, found := strings.Cut(format, "%")
@@ -52,14 +53,16 @@ func (c call) expandTimeFormat(format string, f func(directive byte) string) (st
 		if !found {
 			return b.String(), nil
 		}
+
 		piece := ""
 		if strings.HasPrefix(rest, "%") {
 			piece = "%"
 		} else if rest != "" {
-			piece = f(rest[0])
+			piece = expand(rest[0])
 		}
 		if piece == "" {
-			return "", types.NewErr("%s() does not support %%%.1s; use directives such as %%Y-%%m-%%d %%H:%%M:%%S", c.node.name, rest)
+			return "", types.NewErr("%s() does not support %%%.1s; use directives such as %%Y-%%m-%%d %%H:%%M:%%S",
+				c.node.name, rest)
 		}
 		b.WriteString(piece)
 		format = rest[1:]
@@ -92,6 +95,7 @@ func celParseTime(c call, zone *time.Location) ref.Val {
 	if err != nil {
 		return err
 	}
+
 	// Reject a format whose literal text looks like part of a Go time layout, such as "Jan" or "1".
 	// Package time cannot escape such text.
 	//
@@ -100,11 +104,14 @@ func celParseTime(c call, zone *time.Location) ref.Val {
 	// Go's reference time in every field.
 	probe := time.Date(1987, 11, 28, 9, 48, 37, 123456789, time.UTC)
 	if want, _ := c.expandTimeFormat(c.stringArg(1), func(d byte) string { return probe.Format(layoutsByDirective[d]) }); probe.Format(layout) != want {
-		return types.NewErr("parseTime() cannot use the literal text in the format %q; remove the literal text, such as digits or month names, from both the format and the time string", valueExcerpt(c.args[1]))
+		return types.NewErr("parseTime() cannot use the literal text in the format %q; remove the literal text, such as digits or month names, from both the format and the time string",
+			valueExcerpt(c.args[1]))
 	}
+
 	t, parseErr := time.ParseInLocation(layout, c.stringArg(0), zone)
 	if parseErr != nil {
-		return types.NewErr("parseTime(): %q is not a valid time in the format %q", valueExcerpt(c.args[0]), valueExcerpt(c.args[1]))
+		return types.NewErr("parseTime(): %q is not a valid time in the format %q",
+			valueExcerpt(c.args[0]), valueExcerpt(c.args[1]))
 	}
 	return toTimestamp(t)
 }
@@ -119,9 +126,11 @@ func celAddDate(c call, zone *time.Location) ref.Val {
 		}
 		amounts[i] = int(n)
 	}
+
 	if amounts == [3]int{} {
 		return c.args[0] // the time of day can be ambiguous when daylight saving time ends
 	}
+
 	t := c.args[0].(types.Timestamp).In(zone)
 	// Day 0 of a month is the last day of the month before it.
 	last := time.Date(t.Year()+amounts[0], t.Month()+time.Month(amounts[1])+1, 0, 0, 0, 0, 0, time.UTC)
@@ -137,7 +146,7 @@ func celStartOf(c call, zone *time.Location) ref.Val {
 		return toTimestamp(t.Add(-time.Duration(t.Minute()*60+t.Second())*time.Second - time.Duration(t.Nanosecond())))
 	case "day":
 	case "week":
-		day -= (int(t.Weekday()) + 6) % 7
+		day -= (int(t.Weekday()) + 6) % 7 // weeks start on Monday
 	case "month":
 		day = 1
 	case "year":
@@ -145,8 +154,11 @@ func celStartOf(c call, zone *time.Location) ref.Val {
 	default:
 		return types.NewErr("startOf(%q): the unit must be hour, day, week, month or year", valueExcerpt(c.args[1]))
 	}
+
 	start := time.Date(year, month, day, 0, 0, 0, 0, zone)
-	if start.Hour() == 23 { // a clock change skipped midnight and time.Date fell back to the previous day; the day really starts at the clock change
+	if start.Hour() == 23 {
+		// A clock change skipped midnight, and time.Date fell back to the previous day. The day really
+		// starts at the clock change.
 		_, start = start.ZoneBounds()
 	}
 	return toTimestamp(start)
@@ -158,6 +170,7 @@ func withTimeZone(i int, f func(call, *time.Location) ref.Val) func(call) ref.Va
 		if i >= len(c.args) {
 			return f(c, time.UTC)
 		}
+
 		name := c.stringArg(i)
 		if t, err := time.ParseInLocation("-07:00", name, time.UTC); err == nil {
 			return f(c, t.Location())

@@ -54,10 +54,12 @@ func Compile(text string, b *budget.Budget) (*Pattern, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	size, ranges := programSize(parsed)
 	if size > MaxInstructions || !b.Spend(10*size+ranges) {
 		return nil, ErrTooLarge
 	}
+
 	// Prepend an empty group to disable the "one-pass" optimization that package regexp uses for
 	// anchored patterns. That optimization copies character classes into every instruction, which
 	// can take a hundred times as much memory.
@@ -79,6 +81,7 @@ func parseCost(text string) int {
 	if !caseInsensitiveFlagPattern.MatchString(text) {
 		return cost
 	}
+
 	for rest, ok := text, true; ok; {
 		_, rest, ok = strings.Cut(rest, "-")
 		switch last, _ := utf8.DecodeRuneInString(rest); {
@@ -100,18 +103,19 @@ var caseInsensitiveFlagPattern = regexp.MustCompile(`\(\?[a-zA-Z]*i`)
 // 1000.
 func programSize(re *syntax.Regexp) (size, ranges int) {
 	for _, sub := range re.Sub {
-		s, r := programSize(sub)
-		size += s
-		ranges += r
+		subSize, subRanges := programSize(sub)
+		size += subSize
+		ranges += subRanges
 	}
+
 	switch re.Op {
 	case syntax.OpLiteral:
 		return len(re.Rune), 0
 	case syntax.OpCharClass:
 		return 1, len(re.Rune) / 2
 	case syntax.OpRepeat:
-		n := max(re.Min, re.Max, 1)
-		return n*size + n - re.Min + 2, n * ranges
+		copies := max(re.Min, re.Max, 1)
+		return copies*size + copies - re.Min + 2, copies * ranges
 	case syntax.OpConcat:
 		return size, ranges
 	default:

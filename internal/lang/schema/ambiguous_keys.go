@@ -35,19 +35,20 @@ type propertyNames struct {
 }
 
 func propertyNamesOf(x *jsonschema.Schema) propertyNames {
-	n := propertyNames{exactNames: map[string]bool{}, byFoldedCase: map[string]string{}}
+	names := propertyNames{exactNames: map[string]bool{}, byFoldedCase: map[string]string{}}
 	add := func(name string) {
-		n.exactNames[name] = true
-		n.longestNameBytes = max(n.longestNameBytes, len(name))
-		n.byFoldedCase[foldCase(name)] = max(n.byFoldedCase[foldCase(name)], name)
+		names.exactNames[name] = true
+		names.longestNameBytes = max(names.longestNameBytes, len(name))
+		names.byFoldedCase[foldCase(name)] = max(names.byFoldedCase[foldCase(name)], name)
 	}
+
 	for name := range x.Properties {
 		add(name)
 	}
 	for _, name := range x.Required {
 		add(name)
 	}
-	return n
+	return names
 }
 
 func foldCase(s string) string { return strings.ToLower(strings.ToUpper(s)) }
@@ -60,6 +61,7 @@ func (n propertyNames) findCaseVariant(v any) (detail string) {
 	if !ok || len(n.exactNames) == 0 {
 		return ""
 	}
+
 	for key := range object {
 		// Skip keys that match a property name exactly. Also skip keys that are too long to match
 		// any name, to save the cost of case folding. Folding never shrinks a key to less than a
@@ -68,7 +70,8 @@ func (n propertyNames) findCaseVariant(v any) (detail string) {
 			continue
 		}
 		if name, ok := n.byFoldedCase[foldCase(key)]; ok {
-			detail = max(detail, fmt.Sprintf("has the key %.64q, which differs from the schema's %.64q only in case; write %.64[2]q", key, name))
+			detail = max(detail,
+				fmt.Sprintf("has the key %.64q, which differs from the schema's %.64q only in case; write %.64[2]q", key, name))
 		}
 	}
 	return detail

@@ -82,19 +82,21 @@ func compileCost(doc any) (int, *FieldError) {
 
 // measure adds the cost of the JSON value v and its descendants to the totals.
 //
-// The "key" argument is the name of the field that contains v. The "pointer" argument is the length
-// in bytes of v's location, which consists of a base URL and a JSON pointer.
-func (c *complexity) measure(v any, key string, depth, pointer int) {
+// key is the name of the field that contains v. locationBytes is the length of v's location, which
+// consists of a base URL and a JSON pointer.
+func (c *complexity) measure(v any, key string, depth, locationBytes int) {
 	c.deepestNesting = max(c.deepestNesting, depth)
 	if depth > maxDepth {
 		return
 	}
-	c.compileCost += 20 + 2*depth + pointer/8
+
+	c.compileCost += 20 + 2*depth + locationBytes/8
 	c.metaschemaCost += 20
+
 	// A subschema costs more if it is deeply nested or has a long JSON pointer. The library
 	// rebuilds that pointer many times, one segment at a time, while it compiles and validates the
 	// schema.
-	subschemaCost := 250 + (4+depth)*(10+pointer/8)
+	subschemaCost := 250 + (4+depth)*(10+locationBytes/8)
 	switch v := v.(type) {
 	case bool:
 		c.subschemaCount++
@@ -117,39 +119,43 @@ func (c *complexity) measure(v any, key string, depth, pointer int) {
 		c.subschemaCount++
 		c.compileCost += subschemaCost
 		c.metaschemaCost += 100
+
 		// Count the length of an "$id" or "id" value toward the length of this location. These
 		// keywords set the base URL, and the compiler copies that URL each time it resolves a
 		// nested ID or reference.
 		for _, keyword := range []string{"$id", "id"} {
 			if id, ok := v[keyword].(string); ok {
-				pointer += len(id)
+				locationBytes += len(id)
 			}
 		}
-		for name, x := range v {
-			c.measure(x, name, depth+1, pointer+1+len(name))
-			if !isSchema(x) && slices.Contains(subschemaObjectKeywords, key) {
-				c.compileCost += subschemaCost // x is an invalid subschema; charge extra, because the library reports this error once per metaschema vocabulary
+
+		for name, child := range v {
+			c.measure(child, name, depth+1, locationBytes+1+len(name))
+			if !isSchema(child) && slices.Contains(subschemaObjectKeywords, key) {
+				// The child is an invalid subschema, which the library reports once per metaschema vocabulary.
+				c.compileCost += subschemaCost
 			}
 		}
 	case []any:
-		before, containers := c.compileCost, 0
-		for _, x := range v {
-			c.measure(x, "", depth+1, pointer+4)
-			if !isSchema(x) && slices.Contains(subschemaArrayKeywords, key) {
+		costBefore, containers := c.compileCost, 0
+		for _, child := range v {
+			c.measure(child, "", depth+1, locationBytes+4)
+			if !isSchema(child) && slices.Contains(subschemaArrayKeywords, key) {
 				c.compileCost += subschemaCost
 			}
-			switch x.(type) {
+			switch child.(type) {
 			case []any, map[string]any:
 				containers++
 			}
 		}
+
 		// Charge for comparing the array's items pairwise. The metaschema requires most arrays to
 		// have unique items, and the library checks uniqueness with hashes. The hashes of arrays
 		// and objects collide easily, so the library may have to compare each such item with every
 		// other item.
 		allowsDuplicates := slices.Contains(subschemaArrayKeywords, key) || key == "examples" || key == "default"
 		if c.compileCost <= maxCompileCost && !allowsDuplicates {
-			comparisons := containers * (c.compileCost - before) / 2
+			comparisons := containers * (c.compileCost - costBefore) / 2
 			c.compileCost += comparisons
 			c.metaschemaCost += comparisons
 		}
@@ -172,7 +178,7 @@ func numberCost(n json.Number) int {
 //
 // Ordinary recursion, such as {"items": {"$ref": "#"}}, is not a cycle, because each round descends
 // into an item or property of the value.
-func hasRefCycle(all []*jsonschema.Schema) bool {
+func hasRefCycle(schemas []*jsonschema.Schema) bool {
 	const visiting, done = 1, 2
 	state := make(map[*jsonschema.Schema]int)
 	var visit func(x *jsonschema.Schema) bool
@@ -181,16 +187,18 @@ func hasRefCycle(all []*jsonschema.Schema) bool {
 			return state[x] == visiting
 		}
 		state[x] = visiting
+
 		next := slices.Concat([]*jsonschema.Schema{x.Ref, x.Not, x.If, x.Then, x.Else}, x.AllOf, x.AnyOf, x.OneOf)
 		next = slices.AppendSeq(next, maps.Values(x.DependentSchemas))
-		for _, y := range x.Dependencies {
-			if y, ok := y.(*jsonschema.Schema); ok {
-				next = append(next, y)
+		for _, dependency := range x.Dependencies {
+			if subschema, ok := dependency.(*jsonschema.Schema); ok {
+				next = append(next, subschema)
 			}
 		}
+
 		cycle := slices.ContainsFunc(next, visit)
 		state[x] = done
 		return cycle
 	}
-	return slices.ContainsFunc(all, visit)
+	return slices.ContainsFunc(schemas, visit)
 }

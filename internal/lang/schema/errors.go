@@ -23,54 +23,57 @@ func (e FieldError) IsUnknownField() bool { return e.Detail == unknownFieldDetai
 // describeErrors converts the validator's error tree to a list of readable errors, sorted by JSON
 // pointer.
 func describeErrors(e *jsonschema.ValidationError) []FieldError {
-	list := collectErrors(nil, e)
-	if len(list) == 0 {
+	errs := collectErrors(nil, e)
+	if len(errs) == 0 {
 		return []FieldError{{"", "does not match the schema"}}
 	}
-	slices.SortStableFunc(list, func(a, b FieldError) int {
+	slices.SortStableFunc(errs, func(a, b FieldError) int {
 		return cmp.Or(strings.Compare(a.Pointer, b.Pointer), strings.Compare(a.Detail, b.Detail))
 	})
-	return slices.Compact(list)
+	return slices.Compact(errs)
 }
 
-func collectErrors(list []FieldError, e *jsonschema.ValidationError) []FieldError {
-	if e == errOmitted || len(list) >= maxErrorWeight { //nolint:errorlint // never wrapped
-		return list
+func collectErrors(errs []FieldError, e *jsonschema.ValidationError) []FieldError {
+	if e == errOmitted || len(errs) >= maxErrorWeight { //nolint:errorlint // never wrapped
+		return errs
 	}
+
 	var pointer strings.Builder
 	for _, name := range e.InstanceLocation {
 		pointer.WriteString("/" + escapePointerToken(name))
 	}
-	at := pointer.String()
-	fields := func(names []string, detail string) {
-		for _, name := range names[:min(len(names), maxErrorWeight/(1+len(at)/maxQuotedBytes))] {
-			list = append(list, FieldError{at + "/" + escapePointerToken(name), detail})
+	location := pointer.String()
+
+	addFields := func(names []string, detail string) {
+		for _, name := range names[:min(len(names), maxErrorWeight/(1+len(location)/maxQuotedBytes))] {
+			errs = append(errs, FieldError{location + "/" + escapePointerToken(name), detail})
 		}
 	}
+
 	switch k := e.ErrorKind.(type) {
 	case *kind.Schema, *kind.Group, *kind.AllOf, *kind.Reference:
 		for _, cause := range e.Causes {
-			list = collectErrors(list, cause)
+			errs = collectErrors(errs, cause)
 		}
 	case *kind.AnyOf:
-		return append(append(list, FieldError{at, "does not match any of the allowed alternatives"}), closestAlternativeErrors(e.Causes)...)
+		return append(append(errs, FieldError{location, "does not match any of the allowed alternatives"}), closestAlternativeErrors(e.Causes)...)
 	case *kind.OneOf:
 		if k.Subschemas == nil {
-			return append(append(list, FieldError{at, "does not match any of the allowed alternatives"}), closestAlternativeErrors(e.Causes)...)
+			return append(append(errs, FieldError{location, "does not match any of the allowed alternatives"}), closestAlternativeErrors(e.Causes)...)
 		}
-		list = append(list, FieldError{at, "matches more than one oneOf alternative, but must match exactly one"})
+		errs = append(errs, FieldError{location, "matches more than one oneOf alternative, but must match exactly one"})
 	case *kind.Required:
-		fields(k.Missing, "is required")
+		addFields(k.Missing, "is required")
 	case *kind.Dependency:
-		fields(k.Missing, "is required together with "+textutil.Truncate(k.Prop, maxQuotedBytes))
+		addFields(k.Missing, "is required together with "+textutil.Truncate(k.Prop, maxQuotedBytes))
 	case *kind.DependentRequired:
-		fields(k.Missing, "is required together with "+textutil.Truncate(k.Prop, maxQuotedBytes))
+		addFields(k.Missing, "is required together with "+textutil.Truncate(k.Prop, maxQuotedBytes))
 	case *kind.AdditionalProperties:
-		fields(k.Properties, unknownFieldDetail)
+		addFields(k.Properties, unknownFieldDetail)
 	default:
-		list = append(list, FieldError{at, describeViolation(k)})
+		errs = append(errs, FieldError{location, describeViolation(k)})
 	}
-	return list
+	return errs
 }
 
 // describeViolation describes an error that has no causes and concerns the whole value.
@@ -114,7 +117,8 @@ func describeViolation(e jsonschema.ErrorKind) string {
 		return fmt.Sprintf("has %d fields; it must have at least %d", k.Got, k.Want)
 	case *kind.MaxProperties:
 		return fmt.Sprintf("has %d fields; it must have at most %d", k.Got, k.Want)
-	case *kind.Enum: // occurs only when a schema is validated against the metaschema; validating data against a user's schema produces valueError instead
+	case *kind.Enum:
+		// Only the metaschema produces this error. An enum in a user's schema produces a valueError.
 		return describeEnum(k.Want)
 	case *kind.Const:
 		return describeEnum([]any{k.Want})
@@ -126,9 +130,9 @@ func describeViolation(e jsonschema.ErrorKind) string {
 
 // closestAlternativeErrors picks the anyOf or oneOf alternative that has the fewest errors, and
 // returns those errors.
-func closestAlternativeErrors(forms []*jsonschema.ValidationError) (best []FieldError) {
-	for i, form := range forms {
-		if list := collectErrors(nil, form); i == 0 || len(list) > 0 && len(list) < len(best) {
+func closestAlternativeErrors(alternatives []*jsonschema.ValidationError) (best []FieldError) {
+	for i, alternative := range alternatives {
+		if list := collectErrors(nil, alternative); i == 0 || len(list) > 0 && len(list) < len(best) {
 			best = list
 		}
 	}

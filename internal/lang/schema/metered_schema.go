@@ -65,35 +65,42 @@ type meteredSchema struct {
 // meterSubschemas replaces every subschema with a meteredSchema.
 func (s *Schema) meterSubschemas() *FieldError {
 	seen := map[*jsonschema.Schema]bool{s.root: true}
-	all := []*jsonschema.Schema{s.root}
-	for i := 0; i < len(all); i++ {
-		x := all[i]
+	schemas := []*jsonschema.Schema{s.root}
+	for i := 0; i < len(schemas); i++ {
+		x := schemas[i]
 		if x.DynamicRef != nil || x.RecursiveRef != nil {
 			return &FieldError{"", "uses $dynamicRef or $recursiveRef, which is not supported; use $ref"}
 		}
-		if !strings.HasPrefix(x.Location, defaultSchemaURL+"#") { // reject a reference to a metaschema, because metaschemas are shared and this function would modify them
-			return &FieldError{"", "refers to " + textutil.Truncate(x.Location, maxQuotedBytes) + "; only references within the schema, such as #/$defs/name, are allowed"}
+		// Reject a reference to a metaschema, because metaschemas are shared and this function would modify them.
+		if !strings.HasPrefix(x.Location, defaultSchemaURL+"#") {
+			return &FieldError{"", "refers to " + textutil.Truncate(x.Location, maxQuotedBytes) +
+				"; only references within the schema, such as #/$defs/name, are allowed"}
 		}
+
 		s.usesUnevaluatedKeywords = s.usesUnevaluatedKeywords || x.UnevaluatedItems != nil || x.UnevaluatedProperties != nil
 		if x.Format == passwordFormat {
 			pointer, _ := url.PathUnescape(strings.TrimPrefix(x.Location, defaultSchemaURL+"#")) // the compiler escaped it
-			s.passwordPointer = max(s.passwordPointer, pointer+"/format")                        // the order of all is not stable
+			s.passwordPointer = max(s.passwordPointer, pointer+"/format")                        // the order of schemas is not stable
 		}
+
 		for _, child := range childSchemas(reflect.ValueOf(x).Elem()) {
 			if !seen[child] {
 				seen[child] = true
-				all = append(all, child)
+				schemas = append(schemas, child)
 			}
 		}
 	}
-	if hasRefCycle(all) {
+
+	if hasRefCycle(schemas) {
 		return &FieldError{"", "has a $ref cycle that would loop forever; a schema may refer to itself only for a nested property or array item"}
 	}
-	replacements := make([]*meteredSchema, len(all))
-	for i, x := range all { // build all replacements before overwriting any subschema, because newMeteredSchema reads the originals
+
+	replacements := make([]*meteredSchema, len(schemas))
+	// Build all replacements before overwriting any subschema, because newMeteredSchema reads the originals.
+	for i, x := range schemas {
 		replacements[i] = s.newMeteredSchema(*x)
 	}
-	for i, x := range all {
+	for i, x := range schemas {
 		*x = jsonschema.Schema{
 			DraftVersion: x.DraftVersion,
 			Location:     x.Location,
@@ -138,6 +145,7 @@ func (s *Schema) newMeteredSchema(x jsonschema.Schema) *meteredSchema {
 	x.Const = nil
 	x.Format = nil
 	x.UniqueItems = false
+
 	ignored := []string{"DraftVersion", "Location", "ID", "Anchor", "Title", "Description", "Default", "Comment", "Examples"}
 	for field, v := range reflect.ValueOf(x).Fields() {
 		if field.IsExported() && !v.IsZero() && !slices.Contains(ignored, field.Name) {
@@ -157,35 +165,36 @@ func propertyLookupCost(names []string) (steps int) {
 
 // childSchemas returns the direct subschemas of a schema. It finds them by examining the schema's
 // fields with reflection.
-func childSchemas(v reflect.Value) (list []*jsonschema.Schema) {
+func childSchemas(v reflect.Value) (children []*jsonschema.Schema) {
 	if v.Type() == reflect.TypeFor[*jsonschema.Schema]() {
 		if x, _ := reflect.TypeAssert[*jsonschema.Schema](v); x != nil {
-			list = append(list, x)
+			children = append(children, x)
 		}
-		return list
+		return children
 	}
+
 	switch v.Kind() {
 	case reflect.Struct:
 		for i := range v.NumField() {
 			if v.Type().Field(i).IsExported() {
-				list = append(list, childSchemas(v.Field(i))...)
+				children = append(children, childSchemas(v.Field(i))...)
 			}
 		}
 	case reflect.Interface:
 		if !v.IsNil() {
-			list = childSchemas(v.Elem())
+			children = childSchemas(v.Elem())
 		}
 	case reflect.Slice:
 		for i := range v.Len() {
-			list = append(list, childSchemas(v.Index(i))...)
+			children = append(children, childSchemas(v.Index(i))...)
 		}
 	case reflect.Map:
 		for _, key := range v.MapKeys() {
-			list = append(list, childSchemas(v.MapIndex(key))...)
+			children = append(children, childSchemas(v.MapIndex(key))...)
 		}
 	default: // other pointers lead to values, not to schemas
 	}
-	return list
+	return children
 }
 
 func (s *Schema) spendOrAbort(steps int) {
@@ -211,40 +220,46 @@ func (m *meteredSchema) Validate(ctx *jsonschema.ValidatorContext, v any) {
 			s.spendOrAbort(len(key) / 256)
 		}
 	}
-	if k := m.checkTypeEnumAndFormat(v); k != nil {
-		m.reportError(ctx, k)
+	if violation := m.checkTypeEnumAndFormat(v); violation != nil {
+		m.reportError(ctx, violation)
 		return
 	}
+
 	if items, ok := v.([]any); ok && m.uniqueItems {
-		if k := m.findDuplicateItems(items); k != nil {
-			m.reportError(ctx, k)
+		if violation := m.findDuplicateItems(items); violation != nil {
+			m.reportError(ctx, violation)
 		}
 	}
 	if n, ok := v.(json.Number); ok && len(m.bounds) > 0 {
 		m.checkBounds(ctx, n)
 	}
+
 	if m.remainingKeywords == nil {
 		return
 	}
+
 	s.activeSubschemas++
 	if s.activeSubschemas > maxActiveSubschemas {
 		panic(budgetExhaustedPanic{})
 	}
-	cost, before := m.remainingKeywordsCost(v), s.heldErrorWeight
+	cost, weightBefore := m.remainingKeywordsCost(v), s.heldErrorWeight
 	s.spendOrAbort(cost)
+
 	// Look for a key that matches a property name except for letter case. Save any such problem in
 	// s, so that Schema.check reports it after validation. Do not report it as a validation error
 	// here, because an enclosing "not" or "if" keyword could turn that error into a success.
 	s.caseVariantDetail = max(s.caseVariantDetail, m.propertyNames.findCaseVariant(v))
+
 	err := ctx.Validate(cmp.Or(m.union.schemaFor(v), m.remainingKeywords), v, nil)
 	s.activeSubschemas--
 	if err != nil {
 		s.spendOrAbort(2 + len(ctx.ValueLocation())/8)
 	}
+
 	switch {
 	case err == nil:
-		s.heldErrorWeight = before // validation succeeded, so the library has discarded any errors from nested alternatives
-	case before >= maxErrorWeight:
+		s.heldErrorWeight = weightBefore // validation succeeded, so the library has discarded any errors from nested alternatives
+	case weightBefore >= maxErrorWeight:
 		ctx.AddErr(errOmitted)
 	default:
 		s.heldErrorWeight += 1 + cost/100 // an error may list many property names, so its weight grows with the cost
@@ -275,21 +290,22 @@ type numberBound struct {
 func (m *meteredSchema) checkBounds(ctx *jsonschema.ValidatorContext, n json.Number) {
 	var exact *big.Rat
 	integer, err := n.Int64()
-	for _, b := range m.bounds {
+	for _, bound := range m.bounds {
 		var order int
-		if err == nil && b.limit.IsInt() && b.limit.Num().IsInt64() {
+		if err == nil && bound.limit.IsInt() && bound.limit.Num().IsInt64() {
 			m.rootSchema.spendOrAbort(1)
-			order = cmp.Compare(integer, b.limit.Num().Int64())
+			order = cmp.Compare(integer, bound.limit.Num().Int64())
 		} else {
 			if exact == nil {
 				m.rootSchema.spendOrAbort(numberCost(n))
 				exact, _ = new(big.Rat).SetString(string(n)) // decodeJSONWithNumberLimits has validated n
 			}
-			m.rootSchema.spendOrAbort(2 + ratCost(b.limit) + ratCost(exact))
-			order = exact.Cmp(b.limit)
+			m.rootSchema.spendOrAbort(2 + ratCost(bound.limit) + ratCost(exact))
+			order = exact.Cmp(bound.limit)
 		}
-		if order == b.violatingSign || order == 0 && b.exclusive {
-			m.reportError(ctx, b.errorKind)
+
+		if order == bound.violatingSign || order == 0 && bound.exclusive {
+			m.reportError(ctx, bound.errorKind)
 		}
 	}
 }
@@ -304,14 +320,16 @@ func (m *meteredSchema) checkTypeEnumAndFormat(v any) jsonschema.ErrorKind {
 	if m.enumKeysByType != nil && !m.inEnum(v) {
 		return &kind.Format{Err: m.enumError}
 	}
+
 	text, isText := v.(string)
 	if m.format == nil || !isText {
 		return nil
 	}
+
 	var err error
 	if m.format.Name == "regex" {
 		_, err = pattern.Compile(text, m.rootSchema.currentCheckBudget)
-		m.rootSchema.spendOrAbort(0)
+		m.rootSchema.spendOrAbort(0) // aborts if compiling has exhausted the budget
 	} else {
 		m.rootSchema.spendOrAbort(5 + len(text)/2)
 		err = m.format.Validate(v)
@@ -388,10 +406,12 @@ func (m *meteredSchema) remainingKeywordsCost(v any) int {
 		size := 0
 		for key := range v {
 			size += len(key) + 1
-			if len(m.propertyNames.exactNames) > 0 && !m.propertyNames.exactNames[key] { // an undeclared key costs extra, because findCaseVariant must case-fold it
+			// An undeclared key costs extra, because findCaseVariant must case-fold it.
+			if len(m.propertyNames.exactNames) > 0 && !m.propertyNames.exactNames[key] {
 				steps += 4 + min(len(key), 3*m.propertyNames.longestNameBytes)/3
 			}
 		}
+
 		steps += 2 + m.requiredNamesCost + 2*len(v) + size/256
 		for re := range x.PatternProperties {
 			steps += len(v) + re.(*pattern.Pattern).MatchCost(size)
@@ -472,7 +492,9 @@ func (m *meteredSchema) setEnum(values []any) {
 		}
 		m.enumKeysByType[typeName(v)][m.enumKey(v)] = true
 	}
-	m.enumError = sync.OnceValue(func() string { return describeEnum(slices.SortedStableFunc(slices.Values(values), stringsFirst)) })
+	m.enumError = sync.OnceValue(func() string {
+		return describeEnum(slices.SortedStableFunc(slices.Values(values), stringsFirst))
+	})
 }
 
 // stringsFirst orders strings alphabetically, and before all other values.

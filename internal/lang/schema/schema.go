@@ -82,6 +82,7 @@ func NewWithBudget(text []byte, b *budget.Budget) (*Schema, []FieldError) {
 	if len(fieldErrs) > 0 {
 		return nil, fieldErrs
 	}
+
 	cost, fieldErr := compileCost(doc)
 	if fieldErr != nil {
 		return nil, []FieldError{*fieldErr}
@@ -89,22 +90,25 @@ func NewWithBudget(text []byte, b *budget.Budget) (*Schema, []FieldError) {
 	if !b.Spend(cost) {
 		return nil, []FieldError{{"", "is too complex in combination with the rest of the definition"}}
 	}
-	c := jsonschema.NewCompiler()
-	c.UseLoader(rejectingLoader{})
-	c.AssertFormat()
-	c.RegisterFormat(passwordFormat)
+
+	compiler := jsonschema.NewCompiler()
+	compiler.UseLoader(rejectingLoader{})
+	compiler.AssertFormat()
+	compiler.RegisterFormat(passwordFormat)
 	patterns := patternCompiler{compiled: make(map[string]*pattern.Pattern), budget: b.Child(maxPatternCompileCost)}
-	c.UseRegexpEngine(patterns.compile)
-	if err := c.AddResource(defaultSchemaURL, doc); err != nil {
+	compiler.UseRegexpEngine(patterns.compile)
+	if err := compiler.AddResource(defaultSchemaURL, doc); err != nil {
 		return nil, []FieldError{{"", "is not a valid JSON Schema: " + err.Error()}}
 	}
-	root, err := c.Compile(defaultSchemaURL)
+
+	root, err := compiler.Compile(defaultSchemaURL)
 	if patterns.firstErr != nil {
 		return nil, []FieldError{*patterns.firstErr}
 	}
 	if err != nil {
 		return nil, describeCompileError(err)
 	}
+
 	s := &Schema{root: root}
 	if fieldErr := s.meterSubschemas(); fieldErr != nil {
 		return nil, []FieldError{*fieldErr}
@@ -164,14 +168,16 @@ func (s *Schema) check(value []byte, b *budget.Budget, wait bool) (fieldErrs []F
 		b.Spend(b.Remaining() + 1)
 		return budgetExceededErrors()
 	}
+
 	defer budget.AcquireForValue(len(value))()
-	v, fieldErrs := decodeJSONWithNumberLimits(value)
+	decoded, fieldErrs := decodeJSONWithNumberLimits(value)
 	if len(fieldErrs) > 0 {
 		return fieldErrs
 	}
 	if fieldErrs := checkDuplicateKeys(value); len(fieldErrs) > 0 {
 		return fieldErrs
 	}
+
 	if wait {
 		s.mu.Lock()
 	} else if !s.mu.TryLock() {
@@ -183,6 +189,7 @@ func (s *Schema) check(value []byte, b *budget.Budget, wait bool) (fieldErrs []F
 	s.currentCheckBudget = b.Child(baseValidationCost + validationCostPerByte*len(value))
 	s.activeSubschemas = 0
 	s.heldErrorWeight = 0
+
 	defer func() {
 		switch x := recover().(type) {
 		case nil:
@@ -192,7 +199,8 @@ func (s *Schema) check(value []byte, b *budget.Budget, wait bool) (fieldErrs []F
 			panic(x)
 		}
 	}()
-	err := s.root.Validate(v)
+
+	err := s.root.Validate(decoded)
 	if e, ok := errors.AsType[*jsonschema.ValidationError](err); ok {
 		return describeErrors(e)
 	}
@@ -236,8 +244,8 @@ func decodeJSONWithNumberLimits(text []byte) (any, []FieldError) {
 	if err := d.Decode(&v); err != nil {
 		return nil, []FieldError{{"", "is not valid JSON: " + err.Error()}}
 	}
-	if at, bad := findHugeNumber(v, ""); bad {
-		return nil, []FieldError{{at, "has too many digits, or an exponent of more than three digits, and cannot be validated"}}
+	if pointer, found := findHugeNumber(v, ""); found {
+		return nil, []FieldError{{pointer, "has too many digits, or an exponent of more than three digits, and cannot be validated"}}
 	}
 	return v, nil
 }
@@ -245,28 +253,28 @@ func decodeJSONWithNumberLimits(text []byte) (any, []FieldError) {
 // findHugeNumber reports whether v contains a number that exceeds maxNumberLength or
 // maxExponentDigits. If so, it also returns a partial JSON pointer that names only the innermost
 // field. For example, a huge number at /a/b/0 is reported as /b.
-func findHugeNumber(v any, at string) (string, bool) {
+func findHugeNumber(v any, location string) (string, bool) {
 	switch v := v.(type) {
 	case json.Number:
 		_, exponent, _ := strings.Cut(strings.ToLower(string(v)), "e")
-		return at, len(v) > maxNumberLength || len(strings.TrimLeft(exponent, "+-0")) > maxExponentDigits
+		return location, len(v) > maxNumberLength || len(strings.TrimLeft(exponent, "+-0")) > maxExponentDigits
 	case []any:
 		for i := range v {
-			if pointer, bad := findHugeNumber(v[i], at); bad {
+			if pointer, found := findHugeNumber(v[i], location); found {
 				return pointer, true
 			}
 		}
 	case map[string]any:
-		for key, x := range v {
-			if pointer, bad := findHugeNumber(x, at); bad {
-				if pointer == at {
+		for key, child := range v {
+			if pointer, found := findHugeNumber(child, location); found {
+				if pointer == location {
 					pointer += "/" + escapePointerToken(key)
 				}
 				return pointer, true
 			}
 		}
 	}
-	return at, false
+	return location, false
 }
 
 // maxQuotedBytes is the maximum length of a name or pattern that is quoted in an error message.
@@ -295,7 +303,8 @@ func (p *patternCompiler) compile(text string) (jsonschema.Regexp, error) {
 	re, err := pattern.Compile(text, p.budget)
 	if err != nil {
 		if p.firstErr == nil {
-			p.firstErr = &FieldError{"", fmt.Sprintf("has the invalid pattern %q: %s", textutil.Truncate(text, maxQuotedBytes), textutil.Truncate(err.Error(), maxQuotedBytes))}
+			p.firstErr = &FieldError{"", fmt.Sprintf("has the invalid pattern %q: %s",
+				textutil.Truncate(text, maxQuotedBytes), textutil.Truncate(err.Error(), maxQuotedBytes))}
 		}
 		return nil, err
 	}

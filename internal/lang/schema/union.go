@@ -38,6 +38,7 @@ func taggedUnionOf(x *jsonschema.Schema) *taggedUnion {
 	if len(alternatives) < 2 {
 		return nil
 	}
+
 	for _, tag := range slices.Sorted(maps.Keys(declaredProperties(alternatives[0]))) {
 		positions := alternativeIndexByTag(alternatives, tag)
 		if positions == nil {
@@ -66,6 +67,7 @@ func alternativeIndexByTag(alternatives []*jsonschema.Schema, name string) map[a
 	if len(name) > maxUnionTagBytes {
 		return nil
 	}
+
 	positions := make(map[any]int)
 	for i, alternative := range alternatives {
 		var constant any
@@ -79,8 +81,9 @@ func alternativeIndexByTag(alternatives []*jsonschema.Schema, name string) map[a
 		if !isTagValue(constant) {
 			return nil
 		}
+
 		positions[constant] = i
-		if len(positions) <= i {
+		if len(positions) <= i { // an earlier alternative has the same value
 			return nil
 		}
 	}

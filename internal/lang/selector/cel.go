@@ -55,9 +55,10 @@ func isCEL(text string) bool {
 			plain.WriteRune(c)
 		}
 	}
-	p := plain.String()
-	hasOperator := strings.Contains(p, "&&") || strings.Contains(p, "||") || slices.Contains(strings.Fields(p), "in")
-	return hasOperator || strings.ContainsAny(p, "([{?")
+
+	unquoted := plain.String()
+	hasOperator := strings.Contains(unquoted, "&&") || strings.Contains(unquoted, "||") || slices.Contains(strings.Fields(unquoted), "in")
+	return hasOperator || strings.ContainsAny(unquoted, "([{?")
 }
 
 // compileCEL compiles s.text as a CEL expression.
@@ -66,6 +67,7 @@ func (s *Selector) compileCEL(b *budget.Budget) error {
 	if err != nil {
 		return errorAt(0, "cannot be compiled: %v", err) // only a programming error can cause this
 	}
+
 	tree, invalid := env.Parse(s.text, b)
 	if invalid == nil {
 		invalid = rejectComputedCollections(tree)
@@ -77,6 +79,7 @@ func (s *Selector) compileCEL(b *budget.Budget) error {
 		invalid.Message = rewriteCELError(invalid.Message)
 		return invalid.FieldError(s.text, "is invalid")
 	}
+
 	if t := tree.Type(); !t.IsExactType(types.BoolType) {
 		return errorAt(0, "must return a boolean, not a value of type %s", t)
 	}
@@ -86,6 +89,7 @@ func (s *Selector) compileCEL(b *budget.Budget) error {
 	if estimateCost(ast.NavigateAST(tree.AST)) > maxCostPerAgent {
 		return errorAt(0, "is too expensive to evaluate for each agent; use fewer comparisons and avoid nested loops")
 	}
+
 	s.indexKeys = indexKeysOf(tree.Expr())
 	s.celProgram, invalid = env.BuildProgram(tree)
 	if invalid != nil {
@@ -124,6 +128,7 @@ func estimateCost(e ast.NavigableExpr) int {
 		}
 		n, children = estimateCost(children[0]), children[1:]
 	}
+
 	for _, child := range children {
 		n += iterations * estimateCost(child)
 	}
@@ -193,8 +198,8 @@ func stringLiteral(e ast.Expr) (string, bool) {
 // evaluateCEL reports whether the expression is true for an agent. An error, such as a missing label,
 // counts as false.
 func (s *Selector) evaluateCEL(a AgentAttributes, b *budget.Budget) bool {
-	out, err := s.celProgram.Eval(b, func(name string) (any, bool) { return a.celVariable(name, b) })
-	return err == nil && out == types.True
+	result, err := s.celProgram.Eval(b, func(name string) (any, bool) { return a.celVariable(name, b) })
+	return err == nil && result == types.True
 }
 
 // celVariable returns the value of a CEL variable.
@@ -219,11 +224,11 @@ func (a AgentAttributes) celVariable(name string, b *budget.Budget) (any, bool) 
 		return a.Gauges, true
 	case "capabilities":
 		b.Spend(len(a.Capabilities))
-		m := make(map[string]string, len(a.Capabilities))
+		versions := make(map[string]string, len(a.Capabilities))
 		for _, c := range a.Capabilities {
-			m[c.Type] = c.Version
+			versions[c.Type] = c.Version
 		}
-		return m, true
+		return versions, true
 	}
 	return nil, false
 }

@@ -41,6 +41,7 @@ func (t *term) indexKey() (k IndexKey, ok bool) {
 	if t.op != opEqual || len(t.operands) != 1 || !t.operands[0].isLiteral() {
 		return k, false
 	}
+
 	switch t.source {
 	case sourceID, sourceName, sourceGroup:
 		return IndexKey{builtinFieldNames[t.source-sourceID], t.operands[0].text}, t.operands[0].text != ""
@@ -57,21 +58,22 @@ func indexKeysOf(e ast.Expr) []IndexKey {
 	if e.Kind() != ast.CallKind {
 		return nil
 	}
+
 	args := e.AsCall().Args()
 	switch e.AsCall().FunctionName() {
 	case operators.LogicalAnd:
 		return append(indexKeysOf(args[0]), indexKeysOf(args[1])...)
 	case operators.Equals:
 		for i, side := range args {
-			is, ok := stringLiteral(args[1-i])
-			if !ok || is == "" {
+			value, ok := stringLiteral(args[1-i])
+			if !ok || value == "" {
 				continue
 			}
 			if group, name := parseMapAccess(side); group == "labels" {
-				return []IndexKey{{labelPrefix + name, is}}
+				return []IndexKey{{labelPrefix + name, value}}
 			}
 			if name := side.AsIdent(); name == "id" || name == "name" || name == "group" {
-				return []IndexKey{{name, is}}
+				return []IndexKey{{name, value}}
 			}
 		}
 	}

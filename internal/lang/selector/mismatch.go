@@ -74,6 +74,7 @@ func (t *term) describeAgentValue(a AgentAttributes) string {
 		return "the agent has no handler for " + t.lookupName
 	default:
 	}
+
 	name := t.lookupName
 	if name == "" {
 		name = builtinFieldNames[t.source-sourceID]
@@ -88,11 +89,12 @@ func (t *term) describeAgentValue(a AgentAttributes) string {
 // index keys. It describes the agent's value, as in `env is "dev"` or `env is not set`. It returns
 // "" if the agent matches all of the keys.
 func (s *Selector) describeIndexKeyMismatch(a AgentAttributes) string {
-	has := make(map[string]string)
-	EachIndexKey(a.Agent, func(k IndexKey) { has[k.Field] = k.Value })
+	agentValues := make(map[string]string)
+	EachIndexKey(a.Agent, func(k IndexKey) { agentValues[k.Field] = k.Value })
+
 	for _, k := range s.indexKeys {
 		name := strings.TrimPrefix(k.Field, labelPrefix)
-		switch is, ok := has[k.Field]; {
+		switch is, ok := agentValues[k.Field]; {
 		case !ok:
 			return name + " is not set"
 		case is != k.Value:

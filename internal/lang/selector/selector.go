@@ -92,6 +92,7 @@ func parse(text string, b *budget.Budget) (*Selector, error) {
 	case !utf8.ValidString(text):
 		return nil, errorAt(0, "is not valid UTF-8")
 	}
+
 	s := &Selector{text: text}
 	var err error
 	if isCEL(text) {
@@ -129,6 +130,7 @@ func (s *Selector) MatchesWithin(a AgentAttributes, b *budget.Budget) bool {
 	if s.celProgram != nil {
 		return s.evaluateCEL(a, b.Child(maxCostPerAgent))
 	}
+
 	subBudget := b.Child(maxCostPerAgent)
 	for i := range s.shortFormTerms {
 		if t := &s.shortFormTerms[i]; !subBudget.Spend(t.cost(a)) || !t.matches(a) {
@@ -170,12 +172,14 @@ func (s *Selector) DescribeUnknownNames(agents []AgentAttributes) string {
 	if s == nil {
 		return ""
 	}
+
 	labels, gauges := map[string]string{}, map[string]float64{}
 	for _, a := range agents {
 		maps.Copy(labels, a.AllLabels().Map())
 		maps.Copy(gauges, a.Gauges)
 	}
 	labelNames, gaugeNames := slices.Sorted(maps.Keys(labels)), slices.Sorted(maps.Keys(gauges))
+
 	for _, name := range s.labelNames {
 		switch {
 		case slices.Contains(labelNames, name):
@@ -185,6 +189,7 @@ func (s *Selector) DescribeUnknownNames(agents []AgentAttributes) string {
 			return fmt.Sprintf("no agent has the label %q%s", name, textutil.DidYouMean(name, append(labelNames, builtinFieldNames...)))
 		}
 	}
+
 	for _, name := range s.gaugeNames {
 		switch {
 		case slices.Contains(gaugeNames, name):

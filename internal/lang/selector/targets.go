@@ -38,35 +38,37 @@ func (t *Targets) UndecidedIDs() []string {
 // SelectTargets is like Select, but does not treat missing information as a mismatch. agents must
 // hold all registered agents.
 func (s *Selector) SelectTargets(ctx context.Context, agents []AgentAttributes) (Targets, error) {
-	var t Targets
+	var targets Targets
 	b := budget.New(ctx, maxCostPerSelect)
-	missing := map[string]bool{}
+	isUnregistered := map[string]bool{}
 	for _, id := range s.literalIDs {
-		missing[id] = job.ValidateName(id) == ""
+		isUnregistered[id] = job.ValidateName(id) == ""
 	}
+
 	for _, a := range agents {
-		delete(missing, a.ID)
+		delete(isUnregistered, a.ID)
 		if matches, decided := s.decide(a, true, b); !decided {
-			t.Undecided = append(t.Undecided, a.Agent)
+			targets.Undecided = append(targets.Undecided, a.Agent)
 		} else if matches {
-			t.Matching = append(t.Matching, a.Agent)
+			targets.Matching = append(targets.Matching, a.Agent)
 		}
 		if b.Err() != nil {
 			return Targets{}, selectError(b, len(agents))
 		}
 	}
+
 	for _, id := range s.literalIDs {
-		if !missing[id] {
+		if !isUnregistered[id] {
 			continue
 		}
-		delete(missing, id)
+		delete(isUnregistered, id)
 		if matches, decided := s.decide(AgentAttributes{Agent: &model.Agent{ID: id}}, false, b); !decided {
-			t.UndecidedUnregistered = append(t.UndecidedUnregistered, id)
+			targets.UndecidedUnregistered = append(targets.UndecidedUnregistered, id)
 		} else if matches {
-			t.Unregistered = append(t.Unregistered, id)
+			targets.Unregistered = append(targets.Unregistered, id)
 		}
 	}
-	return t, selectError(b, len(agents))
+	return targets, selectError(b, len(agents))
 }
 
 // NamesID reports whether s has a term such as id=a|b that names the given ID. s may be nil.
@@ -122,6 +124,7 @@ func literalIDsOf(e ast.Expr) (ids []string) {
 	if e.Kind() != ast.CallKind || !slices.Contains([]string{operators.Equals, operators.In}, e.AsCall().FunctionName()) {
 		return nil
 	}
+
 	args := e.AsCall().Args()
 	for i, side := range args {
 		if side.AsIdent() != "id" {

@@ -68,7 +68,15 @@ const (
 var operatorTokens = []struct {
 	text string
 	op   operator
-}{{"!=", opNotEqual}, {"==", opEqual}, {"=", opEqual}, {"<=", opLessOrEqual}, {">=", opGreaterOrEqual}, {"<", opLess}, {">", opGreater}}
+}{
+	{"!=", opNotEqual},
+	{"==", opEqual},
+	{"=", opEqual},
+	{"<=", opLessOrEqual},
+	{">=", opGreaterOrEqual},
+	{"<", opLess},
+	{">", opGreater},
+}
 
 // globValue is an operand that may contain wildcards. In an unquoted operand, * matches any
 // sequence of characters. A quoted operand is matched literally.
@@ -81,17 +89,18 @@ type globValue struct {
 func (v globValue) isLiteral() bool { return v.quoted || !strings.Contains(v.text, "*") }
 
 func (v globValue) matches(s string) bool {
-	first, rest, star := strings.Cut(v.text, "*")
+	literal, rest, hasStar := strings.Cut(v.text, "*")
 	if v.isLiteral() {
 		return s == v.text
 	}
-	s, ok := strings.CutPrefix(s, first)
-	for ok && star {
-		first, rest, star = strings.Cut(rest, "*")
-		if !star {
-			return strings.HasSuffix(s, first)
+
+	s, ok := strings.CutPrefix(s, literal)
+	for ok && hasStar {
+		literal, rest, hasStar = strings.Cut(rest, "*")
+		if !hasStar {
+			return strings.HasSuffix(s, literal)
 		}
-		_, s, ok = strings.Cut(s, first)
+		_, s, ok = strings.Cut(s, literal)
 	}
 	return false
 }
@@ -99,33 +108,34 @@ func (v globValue) matches(s string) bool {
 // cost returns an upper bound on the work units needed to match the term against an agent.
 func (t *term) cost(a AgentAttributes) int {
 	const bytesPerStep = 32
-	strs, size := 1, 0
+	valueCount, valueBytes := 1, 0
 	switch t.source {
 	case sourceQueue:
-		strs = len(a.Queues)
+		valueCount = len(a.Queues)
 		for _, q := range a.Queues {
-			size += len(q)
+			valueBytes += len(q)
 		}
 	case sourceType:
-		strs = len(a.Capabilities)
+		valueCount = len(a.Capabilities)
 		for _, c := range a.Capabilities {
-			size += len(c.Type)
+			valueBytes += len(c.Type)
 		}
 	case sourceCapability:
-		strs += len(a.Capabilities) / 10
+		valueCount += len(a.Capabilities) / 10
 		fallthrough
 	default:
 		text, _ := t.agentStringValue(a.Agent)
-		size = len(text)
+		valueBytes = len(text)
 	}
+
 	steps := 1
 	for _, v := range t.operands {
 		if t.op >= opLess { // versions are compared part by part
-			steps += (size + len(v.text)) / 4
+			steps += (valueBytes + len(v.text)) / 4
 		}
-		steps += strs*(1+len(v.text)/bytesPerStep) + size/bytesPerStep
+		steps += valueCount*(1+len(v.text)/bytesPerStep) + valueBytes/bytesPerStep
 	}
-	return max(steps, strs)
+	return max(steps, valueCount)
 }
 
 func (t *term) matches(a AgentAttributes) bool {
@@ -238,6 +248,7 @@ func (s *Selector) parseShortForm() error {
 		if err != nil {
 			return err
 		}
+
 		switch t.source {
 		case sourceLabel:
 			s.labelNames = append(s.labelNames, t.lookupName)
@@ -250,6 +261,7 @@ func (s *Selector) parseShortForm() error {
 		if k, ok := t.indexKey(); ok {
 			s.indexKeys = append(s.indexKeys, k)
 		}
+
 		p.skipSpaces()
 		if p.offset == len(p.text) {
 			return nil
@@ -287,12 +299,14 @@ func (p *termParser) parseTerm() (term, error) {
 		p.offset++
 		p.skipSpaces()
 	}
-	nameAt := p.offset
+
+	nameOffset := p.offset
 	name := p.readUntil("=!<>,")
-	t, err := p.resolveName(name, nameAt)
+	t, err := p.resolveName(name, nameOffset)
 	if err != nil {
 		return t, err
 	}
+
 	t.op = opExists
 	for _, o := range operatorTokens {
 		if p.isAt(o.text) {
@@ -301,6 +315,7 @@ func (p *termParser) parseTerm() (term, error) {
 			break
 		}
 	}
+
 	switch {
 	case t.op == opExists && p.isAt("!"):
 		return t, p.errorAt(p.offset, "expected != after %q", textutil.Excerpt(name))
@@ -318,37 +333,41 @@ func (p *termParser) parseTerm() (term, error) {
 	return t, err
 }
 
-// resolveName returns a term for the attribute with the given name. The second argument is the
-// name's byte offset in the selector, which is used in errors.
-func (p *termParser) resolveName(name string, at int) (t term, err error) {
+// resolveName returns a term for the attribute with the given name. Errors use offset, which is the
+// name's byte offset in the selector.
+func (p *termParser) resolveName(name string, offset int) (t term, err error) {
 	if name == "" {
-		return t, p.errorAt(at, "expected a name, as in env=prod,group!=web")
+		return t, p.errorAt(offset, "expected a name, as in env=prod,group!=web")
 	}
 	if strings.ContainsAny(name, "\"' \t\r\n") {
-		return t, p.errorAt(at, "%q is not a valid name, because it contains spaces or quotes; write a selector such as env=prod,group!=web", textutil.Excerpt(name))
+		return t, p.errorAt(offset, "%q is not a valid name, because it contains spaces or quotes; write a selector such as env=prod,group!=web",
+			textutil.Excerpt(name))
 	}
+
 	if i := slices.Index(builtinFieldNames, name); i >= 0 {
 		t.source = sourceID + attributeKind(i)
 		return t, nil
 	}
-	if typ, ok := strings.CutSuffix(name, "@"); ok && typ != "" {
+	if jobType, ok := strings.CutSuffix(name, "@"); ok && jobType != "" {
 		t.source = sourceCapability
-		t.lookupName = typ
+		t.lookupName = jobType
 		return t, nil
 	}
-	group, rest, dot := strings.Cut(name, ".")
+
+	group, rest, hasDot := strings.Cut(name, ".")
 	switch {
-	case dot && rest != "" && group == "labels":
+	case hasDot && rest != "" && group == "labels":
 		t.lookupName = rest
 		return t, nil
-	case dot && rest != "" && group == "gauges":
+	case hasDot && rest != "" && group == "gauges":
 		t.source = sourceGauge
 		t.lookupName = rest
 		return t, nil
-	case dot && textutil.ClosestMatch(group, []string{"labels", "gauges"}) != "":
-		return t, p.errorAt(at, "unknown prefix %q%s", textutil.Excerpt(group), textutil.DidYouMean(group, []string{"labels", "gauges"}))
+	case hasDot && textutil.ClosestMatch(group, []string{"labels", "gauges"}) != "":
+		return t, p.errorAt(offset, "unknown prefix %q%s",
+			textutil.Excerpt(group), textutil.DidYouMean(group, []string{"labels", "gauges"}))
 	case slices.Contains([]string{"queues", "types", "groups", "names", "ids", "nodes"}, name):
-		return t, p.errorAt(at, "use the singular form of %q%s", name, textutil.DidYouMean(name, builtinFieldNames))
+		return t, p.errorAt(offset, "use the singular form of %q%s", name, textutil.DidYouMean(name, builtinFieldNames))
 	}
 	t.lookupName = name
 	return t, nil
@@ -359,15 +378,16 @@ func (p *termParser) parseOperands(t *term, name string) error {
 	at := p.offset
 	for {
 		p.skipSpaces()
-		v, err := p.parseValue()
+		value, err := p.parseValue()
 		if err != nil {
 			return err
 		}
-		t.operands = append(t.operands, v)
+		t.operands = append(t.operands, value)
+
 		isLast := !p.isAt("|")
 		isBuiltin := t.source >= sourceID && t.source <= sourceType
 		needsValue := isBuiltin || !isLast || len(t.operands) > 1
-		if needsValue && v == (globValue{}) { // as in "id=a1|", after an unset variable was expanded
+		if needsValue && value == (globValue{}) { // as in "id=a1|", after an unset variable was expanded
 			return p.errorAt(p.offset, `expected a value; to match an empty value, write ""`)
 		}
 		if isLast {
@@ -375,6 +395,7 @@ func (p *termParser) parseOperands(t *term, name string) error {
 		}
 		p.offset++
 	}
+
 	var notNumber error
 	t.numericOperand, notNumber = strconv.ParseFloat(t.operands[0].text, 64)
 	ordering := t.op != opEqual && t.op != opNotEqual
@@ -398,6 +419,7 @@ func (p *termParser) parseValue() (globValue, error) {
 	if !p.isAt(`"`) && !p.isAt("'") {
 		return globValue{text: p.readUntil(",|")}, nil
 	}
+
 	start, quote := p.offset, p.text[p.offset:p.offset+1]
 	text, _, ok := strings.Cut(p.text[p.offset+1:], quote)
 	if !ok {
@@ -409,16 +431,16 @@ func (p *termParser) parseValue() (globValue, error) {
 }
 
 // errorAt returns an error at the given byte offset in the selector.
-func (p *termParser) errorAt(at int, format string, args ...any) error {
-	return errorAt(1+utf8.RuneCountInString(p.text[:at]), format, args...)
+func (p *termParser) errorAt(offset int, format string, args ...any) error {
+	return errorAt(1+utf8.RuneCountInString(p.text[:offset]), format, args...)
 }
 
 // errorAt returns an error at the given 1-based character position. Position zero refers to the
 // whole selector.
-func errorAt(at int, format string, args ...any) *expression.RequestFieldError {
-	f := &expression.RequestFieldError{Detail: fmt.Sprintf(format, args...), Position: at}
-	if at > 0 {
-		f.Detail = fmt.Sprintf("is invalid: character %d: %s", at, f.Detail)
+func errorAt(position int, format string, args ...any) *expression.RequestFieldError {
+	err := &expression.RequestFieldError{Detail: fmt.Sprintf(format, args...), Position: position}
+	if position > 0 {
+		err.Detail = fmt.Sprintf("is invalid: character %d: %s", position, err.Detail)
 	}
-	return f
+	return err
 }

@@ -42,17 +42,18 @@ func splitVersion(v string) (release, prerelease string) {
 
 func compareVersionParts(a, b string) int {
 	for a != "" || b != "" {
-		var x, y string
-		x, a, _ = strings.Cut(a, ".")
-		y, b, _ = strings.Cut(b, ".")
-		m, errX := strconv.ParseUint(cmp.Or(x, "0"), 10, 64)
-		n, errY := strconv.ParseUint(cmp.Or(y, "0"), 10, 64)
-		c := strings.Compare(x, y)
-		if errX == nil && errY == nil {
-			c = cmp.Compare(m, n)
+		var partA, partB string
+		partA, a, _ = strings.Cut(a, ".")
+		partB, b, _ = strings.Cut(b, ".")
+
+		numberA, errA := strconv.ParseUint(cmp.Or(partA, "0"), 10, 64)
+		numberB, errB := strconv.ParseUint(cmp.Or(partB, "0"), 10, 64)
+		order := strings.Compare(partA, partB)
+		if errA == nil && errB == nil {
+			order = cmp.Compare(numberA, numberB)
 		}
-		if c != 0 {
-			return c
+		if order != 0 {
+			return order
 		}
 	}
 	return 0
