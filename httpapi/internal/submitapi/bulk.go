@@ -76,11 +76,14 @@ func (h *Handler) SubmitBulk(x *rest.Exchange, target BatchTarget) error {
 	if err != nil {
 		return err
 	}
-	bulk, err := h.decodeBulk(x, bulkBody{body.Bytes(), media == rest.MediaNDJSON, atomic}, target)
+	undecoded := bulkBody{raw: body.Bytes(), isNDJSON: media == rest.MediaNDJSON, atomic: atomic}
+	bulk, err := h.decodeBulk(x, undecoded, target)
 	rest.PutBuffer(body)
+
 	var result *api.BatchResult
 	switch {
 	case atomic:
+		// Even a rejection is passed on, because an earlier try of this request may have succeeded.
 		result, err = h.proposeAtomic(x, bulk, err)
 	case err == nil:
 		result = &bulk.response
@@ -91,7 +94,8 @@ func (h *Handler) SubmitBulk(x *rest.Exchange, target BatchTarget) error {
 	}
 
 	if rest.WantsRepresentation(x.Request) {
-		jobs := h.readSubmittedJobs(x, result.Items, !atomic && x.ApplyOmitPayload())
+		omitPayloads := !atomic && x.ApplyOmitPayload()
+		jobs := h.readSubmittedJobs(x, result.Items, omitPayloads)
 		if allItemsCreated(result) && !slices.Contains(jobs, nil) && prefersRows(x) {
 			return writeJobRows(x, http.StatusOK, jobs...)
 		}
@@ -162,9 +166,9 @@ func (h *Handler) decodeBulk(x *rest.Exchange, body bulkBody, target BatchTarget
 		itemsNeedJSONCheck:    body.isNDJSON,
 		admittedSubmits:       make([]*command.Submit, 0, len(rawItems)),
 		responseIndexBySubmit: make([]int, 0, len(rawItems)),
+		atomic:                body.atomic,
+		dependencyStates:      map[job.ID]job.State{},
 	}
-	bulk.atomic = body.atomic
-	bulk.dependencyStates = map[job.ID]job.State{}
 	bulk.response.Items = make([]api.BatchItem, len(rawItems))
 
 	now := h.Machine.Now()
@@ -236,7 +240,9 @@ func (h *Handler) replayOrRejectItem(x *rest.Exchange, bulk *bulkSubmission, ind
 // The client has to fetch a missing job with a separate request.
 func (h *Handler) readSubmittedJobs(x *rest.Exchange, items []api.BatchItem, omitPayloads bool) []*model.Job {
 	x.Memory.Release()
-	jobs, size := make([]*model.Job, len(items)), 0
+
+	jobs := make([]*model.Job, len(items))
+	size := 0
 	for i := range items {
 		item := &items[i]
 		if item.ID == 0 {
@@ -437,7 +443,7 @@ func (h *Handler) addResults(x *rest.Exchange, bulk *bulkSubmission, results []c
 		index := bulk.responseIndexBySubmit[i]
 		allReplayed = allReplayed && res.Replayed
 		if err := res.Error(); err != nil {
-			if rest.IsRequestIDError(err) || bulk.response.Accepted == 0 && bulk.batchTarget.isRequestLevelError(err) {
+			if rest.IsRequestIDError(err) || bulk.isRejectedByBatch(err) {
 				return err
 			}
 			bulk.rejectItem(index, x.ToProblem(x.Context(), err))
@@ -494,10 +500,15 @@ func (t *BatchTarget) assignToBatch(p rest.FieldPath, s *submission.Submission) 
 	return nil
 }
 
-// isRequestLevelError reports whether err means that the target batch cannot accept any jobs from
-// this caller. Such an error rejects the whole request instead of a single job.
+// isRejectedByBatch reports whether an item's error means that the target batch accepts no jobs from
+// this caller. Such an error rejects the whole request, unless some jobs have already been accepted.
+func (b *bulkSubmission) isRejectedByBatch(err error) bool {
+	return b.response.Accepted == 0 && b.batchTarget.isRequestLevelError(err)
+}
+
+// isRequestLevelError reports whether err concerns the target batch or the caller, and not a single job.
 func (t *BatchTarget) isRequestLevelError(err error) bool {
-	p, ok := rest.ProblemFromError(err)
+	problem, ok := rest.ProblemFromError(err)
 	codes := []string{job.ErrBatchNotFound.Code, "batch_closed", "batch_cancelled", job.ErrJobNotFound.Code, job.ErrStaleFence.Code}
-	return ok && t.BatchID != 0 && slices.Contains(codes, p.Code)
+	return ok && t.BatchID != 0 && slices.Contains(codes, problem.Code)
 }

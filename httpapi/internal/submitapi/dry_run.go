@@ -20,23 +20,25 @@ func (h *Handler) explainSubmission(x *rest.Exchange) (*api.SubmissionDryRun, er
 		return nil, err
 	}
 	defer rest.PutBuffer(body)
-	now := h.Machine.Now()
-	run, err := h.dryRunSubmission(x, body.Bytes(), now)
-	if err != nil {
-		p, ok := rest.ProblemFromError(err)
-		if !ok || p.Status >= http.StatusInternalServerError {
-			return nil, err
-		}
-		run = &api.SubmissionDryRun{
-			Outcome:     "reject",
-			Reasons:     []api.Reason{api.Reasonf(api.ReasonRejected, "%s", p.Detail)},
-			Suggestions: []job.Advice{},
-			Job:         p.Job,
-			Problem:     p,
-		}
-		if p.Hint != "" {
-			run.Suggestions = append(run.Suggestions, job.Advice{Text: p.Hint, Parts: p.HintParts})
-		}
+
+	run, err := h.dryRunSubmission(x, body.Bytes(), h.Machine.Now())
+	if err == nil {
+		return run, nil
+	}
+	problem, ok := rest.ProblemFromError(err)
+	if !ok || problem.Status >= http.StatusInternalServerError {
+		return nil, err
+	}
+
+	run = &api.SubmissionDryRun{
+		Outcome:     "reject",
+		Reasons:     []api.Reason{api.Reasonf(api.ReasonRejected, "%s", problem.Detail)},
+		Suggestions: []job.Advice{},
+		Job:         problem.Job,
+		Problem:     problem,
+	}
+	if problem.Hint != "" {
+		run.Suggestions = append(run.Suggestions, job.Advice{Text: problem.Hint, Parts: problem.HintParts})
 	}
 	return run, nil
 }
@@ -74,9 +76,8 @@ func (h *Handler) dryRunSubmission(x *rest.Exchange, body []byte, now job.Time) 
 		h.explainPredictedJob(x.Context(), x.Principal, run, result.Job, now)
 		return run, nil
 	}
-	if result.DedupOutcome != 0 {
-		run.DedupOutcome = result.DedupOutcome
-	}
+
+	run.DedupOutcome = result.DedupOutcome
 	reason := api.Reasonf(api.ReasonDuplicate, "%s", describeDryRunDeduplication(result.ExistingJob, result.DedupOutcome))
 	run.Reasons = append(run.Reasons, reason.About(job.Subject{Kind: "job", ID: result.ExistingJob}))
 	run.Suggestions = append(run.Suggestions,
@@ -141,7 +142,8 @@ func (h *Handler) explainPredictedJob(
 		h.JobHandler.ExplainJobState(ctx, principal, explainer, j, now)
 		for _, r := range prediction.Reasons {
 			if r.IsPersistent() {
-				explainer.Reasons = append(explainer.Reasons, jobapi.PublicReason(j, r).Prefixed("even if the job were ready now, it could not start: "))
+				reason := jobapi.PublicReason(j, r).Prefixed("even if the job were ready now, it could not start: ")
+				explainer.Reasons = append(explainer.Reasons, reason)
 			}
 		}
 	}

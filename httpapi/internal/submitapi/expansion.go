@@ -29,7 +29,7 @@ var emptySubmitSize = new(command.Submit).Msgsize()
 // the stored defaults, and each item is validated against stored schemas.
 type BulkRequestBudget struct {
 	handler  *Handler
-	response *rest.Exchange
+	exchange *rest.Exchange
 	itemNoun string // "jobs" or "runs"
 	maxBytes int64
 
@@ -59,7 +59,7 @@ type selectorKey struct{ queue, jobType, selectorText string }
 // the request is cancelled.
 func (h *Handler) NewExpansionBudget(x *rest.Exchange, noun string, bodyLimit int64) *BulkRequestBudget {
 	x.AdmissionWorkBudget = budget.New(x.Context(), admission.MaxRequestCost)
-	return &BulkRequestBudget{handler: h, response: x, itemNoun: noun, maxBytes: maxBodyExpansionFactor * bodyLimit}
+	return &BulkRequestBudget{handler: h, exchange: x, itemNoun: noun, maxBytes: maxBodyExpansionFactor * bodyLimit}
 }
 
 // ChargeJob charges one job to the budget. c is the job's Submit command and may be nil. The
@@ -76,7 +76,7 @@ func (e *BulkRequestBudget) ChargeJob(c *command.Submit, rejection error) error 
 // countSelectorMatches estimates how many agents a job's selector can match, and adds the estimate
 // to selectorMatchCount. The estimate considers only the selector's equality tests.
 func (e *BulkRequestBudget) countSelectorMatches(spec *model.Spec) {
-	key := selectorKey{spec.Queue, spec.Type, spec.Requires}
+	key := selectorKey{queue: spec.Queue, jobType: spec.Type, selectorText: spec.Requires}
 	if spec.Requires == "" || e.seenSelectors[key] {
 		return
 	}
@@ -90,14 +90,14 @@ func (e *BulkRequestBudget) countSelectorMatches(spec *model.Spec) {
 	}
 
 	if e.agentCountByIndexKey == nil {
-		agents := e.handler.Backend.AgentsInNamespace(e.response.Namespace)
+		agents := e.handler.Backend.AgentsInNamespace(e.exchange.Namespace)
 		e.agentCountByIndexKey = map[selector.IndexKey]int{{}: len(agents)}
 		for _, agent := range agents {
 			selector.EachIndexKey(agent, func(k selector.IndexKey) { e.agentCountByIndexKey[k]++ })
 		}
 	}
 
-	compiled, err := e.handler.Admitter.WithBudget(e.response.AdmissionWorkBudget).CompileSelector(spec.Requires)
+	compiled, err := e.handler.Admitter.WithBudget(e.exchange.AdmissionWorkBudget).CompileSelector(spec.Requires)
 	if err != nil {
 		return // the work budget is exhausted; chargeItem will report the error
 	}
@@ -133,16 +133,21 @@ func (e *BulkRequestBudget) chargeItem(size int, rejection error) error {
 
 	e.itemCount++
 	e.usedBytes += int64(size)
-	switch err := e.response.AdmissionWorkBudget.Err(); {
+
+	err := e.exchange.AdmissionWorkBudget.Err()
+	switch {
 	case errors.Is(err, budget.ErrExceeded):
-		return e.tooLargeError(fmt.Sprintf("%d work units for one request", admission.MaxRequestCost), "simplify their schemas, key expressions and selectors")
+		limit := fmt.Sprintf("%d work units for one request", admission.MaxRequestCost)
+		return e.tooLargeError(limit, "simplify their schemas, key expressions and selectors")
 	case err != nil:
 		return err
 	case e.selectorMatchCount > MaxSelectorMatches:
-		return e.tooLargeError(fmt.Sprintf("%d selector checks (agents times distinct selectors) for one request", MaxSelectorMatches), "use fewer distinct selectors")
+		limit := fmt.Sprintf("%d selector checks (agents times distinct selectors) for one request", MaxSelectorMatches)
+		return e.tooLargeError(limit, "use fewer distinct selectors")
 	case e.usedBytes > e.maxBytes:
-		return e.tooLargeError(fmt.Sprintf("%d MiB for one request, including their defaults and validation errors", e.maxBytes>>20), "make the defaults smaller")
-	case !e.response.TryReserveBodyMemory(e.usedBytes + int64(e.itemCount)*itemOverheadBytes):
+		limit := fmt.Sprintf("%d MiB for one request, including their defaults and validation errors", e.maxBytes>>20)
+		return e.tooLargeError(limit, "make the defaults smaller")
+	case !e.exchange.TryReserveBodyMemory(e.usedBytes + int64(e.itemCount)*itemOverheadBytes):
 		return rest.ErrNoMemory
 	}
 	return nil

@@ -31,7 +31,8 @@ type Handler struct {
 	JobHandler *jobapi.Handler
 }
 
-func (h *Handler) submitRoutes() []rest.Route {
+// Routes returns the submission routes, which are part of the jobs resource.
+func (h *Handler) Routes() []rest.Route {
 	idempotencyKey := rest.Param{
 		Name: "Idempotency-Key",
 		In:   "header",
@@ -107,11 +108,7 @@ func (h *Handler) submitRoutes() []rest.Route {
 			Summary:     "Dry-run a job submission",
 			Description: "Takes the same body as POST /v1/jobs and predicts the outcome from the leader's current state, without storing anything. " +
 				"You can send the request to any node. If the submission would be rejected, the response is still 200, and the problem field has the errors.",
-			Params: []rest.Param{{
-				Name: "Idempotency-Key",
-				In:   "header",
-				Doc:  "An alternative to the idempotency_key field. If you set both, they must be equal.",
-			}},
+			Params:          []rest.Param{idempotencyKey},
 			RequestBodyType: reflect.TypeFor[api.Submission](),
 			Returns:         "The predicted outcome, with reasons and suggestions.",
 			CurlExample:     `$ORRERY/v1/explain --json '{"type":"echo","payload":{"hello":"world"}}'`,
@@ -123,6 +120,3 @@ func (h *Handler) submitRoutes() []rest.Route {
 // DedupOutcomeHeader is the response header that reports how a submission was merged into an
 // existing job.
 const DedupOutcomeHeader = "Orrery-Deduplication"
-
-// Routes returns the submission routes, which are part of the jobs resource.
-func (h *Handler) Routes() []rest.Route { return h.submitRoutes() }

@@ -25,9 +25,12 @@ func (h *Handler) serveSubmission(x *rest.Exchange) error {
 		return err
 	}
 
-	switch j, err := h.submitJob(x); {
-	case err != nil:
+	j, err := h.submitJob(x)
+	if err != nil {
 		return err
+	}
+
+	switch {
 	case !x.Created:
 		return x.WriteJSON(http.StatusOK, j)
 	case prefersRows(x):

@@ -121,9 +121,11 @@ func (h *Handler) typeView(row *model.Type) *api.JobType {
 
 func (h *Handler) listTypes(x *rest.Exchange) (*api.JobTypeList, error) {
 	matches := x.Query.NameMatcher()
-	filtered, paused := x.Query.Values.Has("paused"), x.Query.Boolean("paused", false)
+	filtersByPause := x.Query.Values.Has("paused")
+	paused := x.Query.Boolean("paused", false)
+
 	types, next := rest.List(x, "types", h.Machine.Types(), func(row *model.Type) (string, bool) {
-		stateMatches := !filtered || row.Paused == paused
+		stateMatches := !filtersByPause || row.Paused == paused
 		return row.Name, row.Namespace == x.Namespace && matches(row.Name) && stateMatches
 	}, h.typeView)
 	return &api.JobTypeList{Types: types, NextCursor: next}, nil

@@ -33,13 +33,13 @@ func (h *Handler) authorize(x *rest.Exchange, secret string) (context.Context, *
 	}
 
 	id, hash := token.Hash(secret)
-	revoked := h.Machine.WatchTokenChanged(id)
+	revoked := h.Machine.WatchTokenChanged(id) // before the lookup, so that no revocation is missed
 	grant, err := h.findToken(x.Context(), hash)
-	if err == nil {
-		err = conceal(h.checkIssuer(x.Context(), grant))
-	}
 	if err != nil {
 		return nil, nil, err
+	}
+	if err := h.checkIssuer(x.Context(), grant); err != nil {
+		return nil, nil, conceal(err)
 	}
 
 	var fileTokenRemoved <-chan struct{}
@@ -111,7 +111,9 @@ func (h *Handler) checkIssuer(ctx context.Context, grant *model.WatchToken) erro
 	if grant.Run != 0 {
 		return h.checkRun(ctx, issuer, grant.Namespace, grant.Run)
 	}
-	switch j, err := h.Machine.Job(ctx, grant.Job); {
+
+	j, err := h.Machine.Job(ctx, grant.Job)
+	switch {
 	case err != nil:
 		return err
 	case j.Namespace != grant.Namespace:
@@ -135,7 +137,8 @@ func (h *Handler) parentRevoked(t *model.WatchToken) bool {
 }
 
 func (h *Handler) checkRun(ctx context.Context, issuer access.Principal, namespace string, id job.ID) error {
-	switch run, err := h.Machine.WorkflowRun(ctx, id); {
+	run, err := h.Machine.WorkflowRun(ctx, id)
+	switch {
 	case err != nil:
 		return err
 	case run.Namespace != namespace:

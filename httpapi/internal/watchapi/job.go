@@ -1,7 +1,6 @@
 package watchapi
 
 import (
-	"cmp"
 	"context"
 	"math"
 	"slices"
@@ -27,10 +26,10 @@ type jobWatch struct {
 func (w *jobWatch) run(ctx context.Context, changed <-chan struct{}) error {
 	ended, err := w.refresh(ctx)
 	for err == nil && !ended {
-		err = w.stream.Flush()
-		if err != nil {
+		if err := w.stream.Flush(); err != nil {
 			return err
 		}
+
 		select {
 		case <-ctx.Done():
 			return nil
@@ -59,11 +58,19 @@ func (w *jobWatch) refresh(ctx context.Context) (ended bool, err error) {
 	if err := w.advanceOutput(ctx, j); err != nil {
 		return false, err
 	}
+
 	if !j.State.Terminal() {
-		return false, cmp.Or(w.sendState(j.State, j.AttemptCount()), w.sendProgress(j.Progress))
+		if err := w.sendState(j.State, j.AttemptCount()); err != nil {
+			return false, err
+		}
+		return false, w.sendProgress(j.Progress)
 	}
-	if err := w.sendProgress(j.Progress); err != nil || w.output.Chunks != nil {
+
+	if err := w.sendProgress(j.Progress); err != nil {
 		return false, err
+	}
+	if w.output.Chunks != nil { // the end event must follow the remaining output
+		return false, nil
 	}
 	return true, w.sendEnd(j.State, event{
 		Result:          j.Result,
@@ -99,7 +106,10 @@ func (w *jobWatch) advanceOutput(ctx context.Context, j *model.Job) error {
 	case w.output.Chunks != nil:
 		w.output.MarkRecorded()
 	case !isLatest:
-		return cmp.Or(w.skipTo(w.limit), w.advanceOutput(ctx, j))
+		if err := w.skipTo(w.limit); err != nil {
+			return err
+		}
+		return w.advanceOutput(ctx, j)
 	case j.State.Terminal() && (attempt.Outcome == job.OutcomeLost || attempt.OutputBytes < w.offset):
 		return w.send("missing", event{}) // the agent never reported the size of the output
 	default:
@@ -136,9 +146,11 @@ func (w *jobWatch) sendChunk(chunk *wire.Chunk) error {
 	if chunk.OutputOffset >= w.limit {
 		return nil
 	}
-	err := w.skipTo(chunk.OutputOffset)
+	if err := w.skipTo(chunk.OutputOffset); err != nil {
+		return err
+	}
 	w.offset = chunk.OutputOffset + chunk.OutputLength()
-	return cmp.Or(err, w.send("output", event{Data: chunk.Data, DataBytes: chunk.Bytes}))
+	return w.send("output", event{Data: chunk.Data, DataBytes: chunk.Bytes})
 }
 
 // skipTo reports any unsent output before offset as missing.

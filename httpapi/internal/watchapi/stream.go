@@ -57,7 +57,9 @@ func (h *Handler) serveStream(x *rest.Exchange) error {
 	if err != nil {
 		return err
 	}
-	x.WatchToken, x.TokenGrant = tokenid.Of(grant.Hash), &tokenset.Grant{RevocationCtx: validCtx}
+	x.WatchToken = tokenid.Of(grant.Hash)
+	x.TokenGrant = &tokenset.Grant{RevocationCtx: validCtx}
+
 	after := cmp.Or(x.Request.Header.Get("Last-Event-ID"), x.Query.Values.Get("after"))
 	if after == endID {
 		x.Header().Set("Cache-Control", "no-store")
@@ -117,8 +119,11 @@ func (w *watch) seek(ctx context.Context, id string) error {
 		}
 		latest = j.LatestAttemptNumber()
 	}
+
+	// Formatting the position again detects both a malformed ID and one from another stream.
 	_, _ = fmt.Sscanf(id, "%d.%d", &w.attempt, &w.offset)
-	if w.eventID() != id || strings.Contains(id, "-") || w.attempt > latest {
+	isValid := w.eventID() == id && !strings.Contains(id, "-") && w.attempt <= latest
+	if !isValid {
 		return rest.BadRequest("invalid_value", `"after" or Last-Event-ID must be an event ID from this stream`)
 	}
 	return nil
@@ -130,7 +135,8 @@ func (w *watch) follow(ctx context.Context, stream *rest.Stream) error {
 	defer changes.Close()
 
 	if w.grant.Job != 0 {
-		return conceal((&jobWatch{watch: w}).run(ctx, changes.WakeCh))
+		watcher := &jobWatch{watch: w}
+		return conceal(watcher.run(ctx, changes.WakeCh))
 	}
 
 	for {
@@ -157,9 +163,16 @@ func (w *watch) refreshRun(ctx context.Context) (ended bool, err error) {
 
 	run = run.ClientView()
 	if run.State.Ended() {
-		return true, cmp.Or(w.sendProgress(progress), w.sendEnd(run.State, event{Result: run.Output, ResultDiscarded: run.OutputOmitted}))
+		if err := w.sendProgress(progress); err != nil {
+			return true, err
+		}
+		return true, w.sendEnd(run.State, event{Result: run.Output, ResultDiscarded: run.OutputOmitted})
 	}
-	return false, cmp.Or(w.sendState(run.State, 0), w.sendProgress(progress))
+
+	if err := w.sendState(run.State, 0); err != nil {
+		return false, err
+	}
+	return false, w.sendProgress(progress)
 }
 
 func (w *watch) send(name string, data any) error {
@@ -187,7 +200,8 @@ func (w *watch) sendProgress(p *job.Progress) error {
 
 func (w *watch) sendEnd(state fmt.Stringer, result event) error {
 	var end event
-	if w.grant.Result && (state == job.Completed || state == job.RunCompleted) { // a failure's result can describe the error
+	succeeded := state == job.Completed || state == job.RunCompleted
+	if w.grant.Result && succeeded { // a failure's result can describe the error
 		end = result
 	}
 	end.State = state.String()

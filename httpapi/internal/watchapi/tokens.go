@@ -82,8 +82,11 @@ func decodeRequest(body rest.Body[api.WatchTokenRequest]) (req api.WatchTokenReq
 		rest.BoolField("output", &req.Output),
 		rest.BoolField("result", &req.Result),
 	})
+	if err != nil {
+		return req, err
+	}
+
 	switch {
-	case err != nil:
 	case (req.Job == 0) == (req.Run == 0):
 		err = rest.BadRequest("invalid_value", `specify either "job" or "run"`)
 	case req.Run != 0 && req.Output:
@@ -117,7 +120,10 @@ func (h *Handler) createToken(x *rest.Exchange, body rest.Body[api.WatchTokenReq
 	}
 
 	if h.checkIssuer(x.Context(), &grant) != nil { // the job or run may have just been created through another node
-		if err := cmp.Or(h.CatchUpOnce(x), h.checkIssuer(x.Context(), &grant)); err != nil {
+		if err := h.CatchUpOnce(x); err != nil {
+			return nil, err
+		}
+		if err := h.checkIssuer(x.Context(), &grant); err != nil {
 			return nil, err
 		}
 	}

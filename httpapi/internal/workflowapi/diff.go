@@ -32,7 +32,8 @@ func (h *Handler) workflowDiffRoute() rest.Route {
 }
 
 func (h *Handler) diffWorkflow(x *rest.Exchange) (*api.WorkflowDiff, error) {
-	from, to := int(x.Query.Integer("from", 0, 1, job.HighestWorkflowVersion)), int(x.Query.Integer("to", 0, 1, job.HighestWorkflowVersion))
+	from := int(x.Query.Integer("from", 0, 1, job.HighestWorkflowVersion))
+	to := int(x.Query.Integer("to", 0, 1, job.HighestWorkflowVersion))
 	row, err := h.workflowFromRequest(x)
 	if err != nil {
 		return nil, err

@@ -77,7 +77,7 @@ func (h *Handler) planForInput(x *rest.Exchange, def *workflow.Definition, rawIn
 func (h *Handler) plannedSteps(x *rest.Exchange, def *workflow.Definition, input job.JSON) []api.PlannedStep {
 	var agents workflow.AgentDirectory
 	if x.Principal.CanViewAgents(x.Namespace) {
-		agents = agentDirectory{h, x.Namespace}
+		agents = agentDirectory{handler: h, namespace: x.Namespace}
 	}
 	return append([]api.PlannedStep{}, def.Plan(x.Context(), input, agents)...) // never nil, so that it encodes as []
 }

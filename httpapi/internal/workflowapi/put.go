@@ -31,7 +31,8 @@ func (putSchema) Schema(r huma.Registry) *huma.Schema {
 
 func (h *Handler) putWorkflow(x *rest.Exchange) (*api.Workflow, error) {
 	limit := int64(job.MaxDefinitionBytes)
-	if media, _ := rest.CheckContentType(x.Request, definitionMediaTypes...); media == rest.MediaJSON && !x.DefinitionOnly {
+	media, _ := rest.CheckContentType(x.Request, definitionMediaTypes...) // ReadBytes repeats the check
+	if media == rest.MediaJSON && !x.DefinitionOnly {
 		limit = maxFetchedBytes
 	}
 	body, _, err := x.ReadBytes(limit, definitionMediaTypes...)
@@ -60,7 +61,8 @@ func hasSource(body []byte) bool {
 
 func (h *Handler) putSource(x *rest.Exchange, body rest.Body[api.WorkflowRequest]) (*api.Workflow, error) {
 	var req api.WorkflowRequest
-	if err := body.Decode(rest.Fields{rest.StringField("source", &req.Source), rest.StringField("run_as", &req.RunAs)}); err != nil {
+	fields := rest.Fields{rest.StringField("source", &req.Source), rest.StringField("run_as", &req.RunAs)}
+	if err := body.Decode(fields); err != nil {
 		return nil, err
 	}
 	return h.saveWorkflow(x, []byte(req.Source), req.RunAs)

@@ -150,10 +150,13 @@ func (h *Handler) workflowRoutes() []rest.Route {
 
 func (h *Handler) listWorkflows(x *rest.Exchange) (*api.WorkflowList, error) {
 	matches := x.Query.NameMatcher()
-	workflows, next := rest.List(x, "workflows", h.Machine.Workflows(), func(row *model.Workflow) (string, bool) {
+	filter := func(row *model.Workflow) (string, bool) {
 		selected := row.Namespace == x.Namespace && matches(row.Name) && !model.IsGeneratedWorkflow(row.Name)
 		return row.Name, selected && x.Principal.Can(access.View, access.Target{Namespace: row.Namespace, Workflow: row.Name})
-	}, func(row *model.Workflow) *api.Workflow { return &api.Workflow{Workflow: *row.Public()} })
+	}
+	view := func(row *model.Workflow) *api.Workflow { return &api.Workflow{Workflow: *row.Public()} }
+
+	workflows, next := rest.List(x, "workflows", h.Machine.Workflows(), filter, view)
 	return &api.WorkflowList{Workflows: workflows, NextCursor: next}, nil
 }
 
@@ -305,7 +308,8 @@ func (h *Handler) saveWorkflow(x *rest.Exchange, source []byte, identity string)
 		Precondition: x.Precondition,
 		RunAs:        runAs,
 	}
-	if def.RunAs == "" && !x.Principal.HasStoredIdentity() && h.CheckCommandSupported(x.Context(), &set) != nil {
+	runsUnrestricted := def.RunAs == "" && !x.Principal.HasStoredIdentity()
+	if runsUnrestricted && h.CheckCommandSupported(x.Context(), &set) != nil {
 		set.RunAs = "" // some nodes cannot store an identity yet, and "" has the same permissions
 	}
 
@@ -331,7 +335,9 @@ func (h *Handler) authorizeDefinition(x *rest.Exchange, def *workflow.Definition
 	if err := h.CatchUpOnce(x); err != nil { // the identity may have just changed through another node
 		return "", err
 	}
-	runAs, denied := h.Definitions.AuthorizeDefinition(x.Principal, x.Namespace, def, h.Admitter.WithBudget(budget.New(x.Context(), admission.MaxRequestCost)))
+
+	admitter := h.Admitter.WithBudget(budget.New(x.Context(), admission.MaxRequestCost))
+	runAs, denied := h.Definitions.AuthorizeDefinition(x.Principal, x.Namespace, def, admitter)
 	if denied != nil {
 		return "", denied
 	}
