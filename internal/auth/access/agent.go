@@ -40,8 +40,11 @@ func (p Principal) AgentOwner() string {
 // ID, and any other ID belongs to the owner that connected with it first.
 func CheckAgentID(owner string, key model.Key, row *model.Agent, enrollment *model.Enrollment) *job.Error {
 	namespace, id := key.Split()
-	switch enrolled := AgentIdentity(namespace, id); {
-	case strings.HasPrefix(owner, AgentPrefix) && (owner != enrolled || enrollment == nil):
+	enrolled := AgentIdentity(namespace, id)
+	isEnrolledAgent := enrollment != nil && owner == enrolled
+
+	switch {
+	case strings.HasPrefix(owner, AgentPrefix) && !isEnrolledAgent:
 		return job.Errorf(job.Forbidden, CodeDenied, "%s is not enrolled as agent %q in this namespace", owner, id).
 			WithHint("start the agent with the ID under which it enrolled")
 	case enrollment != nil && owner != enrolled, row != nil && row.Identity != owner:

@@ -36,12 +36,17 @@ func CheckAlertForCluster(store AlertStore, a *model.Alert) *job.Error {
 	if err := checkAlertIdentity(store, a, Cluster()); err != nil || channel == nil {
 		return err
 	}
-	if s := store.Secret(model.KeyOf(a.Namespace, cmp.Or(channel.URLSecret, channel.RoutingKeySecret))); s != nil {
-		if err := checkAlertViewer(store, Cluster(), s.UpdatedBy, "set the destination in secret "+s.Name, "set the secret again"); err != nil {
+
+	destinationKey := model.KeyOf(a.Namespace, cmp.Or(channel.URLSecret, channel.RoutingKeySecret))
+	if secret := store.Secret(destinationKey); secret != nil {
+		involvement := "set the destination in secret " + secret.Name
+		if err := checkAlertViewer(store, Cluster(), secret.UpdatedBy, involvement, "set the secret again"); err != nil {
 			return err
 		}
 	}
-	return checkAlertViewer(store, Cluster(), channel.UpdatedBy, "saved channel "+channel.Name, "check the channel's destination, and then "+resaveAdvice("channel", a.Namespace, channel.Name))
+
+	fix := "check the channel's destination, and then " + resaveAdvice("channel", a.Namespace, channel.Name)
+	return checkAlertViewer(store, Cluster(), channel.UpdatedBy, "saved channel "+channel.Name, fix)
 }
 
 func checkAlertIdentity(store IdentityStore, a *model.Alert, scope Target) *job.Error {

@@ -37,10 +37,11 @@ func Credential(tokenID string, p Principal) string {
 // roles. It does not check the token's expiry, which a node can do without being up to date.
 func CheckCredential(store TokenStore, credential string) *job.Error {
 	id, _, _ := strings.Cut(credential, " ")
-	switch t := store.Token(id); {
-	case t == nil:
+	token := store.Token(id)
+	switch {
+	case token == nil:
 		return ErrTokenRevoked
-	case Credential(id, Resolve(store, t.Identity)) != credential:
+	case Credential(id, Resolve(store, token.Identity)) != credential:
 		return ErrRolesChanged
 	}
 	return nil

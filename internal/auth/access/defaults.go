@@ -34,7 +34,8 @@ func (p Principal) checkJobWithDefaults(namespace string, spec *model.Spec, fair
 	target := JobTarget(namespace, spec)
 	if err != nil {
 		if spec.Queue == defaults.Queue && !p.Can(View, target) { // the principal may not learn the type's defaults
-			return p.DeniedFor(Submit, fact.DefaultQueueOf.Text(Target{Namespace: namespace, Type: spec.Type}.fact()))
+			jobType := Target{Namespace: namespace, Type: spec.Type}
+			return p.DeniedFor(Submit, fact.DefaultQueueOf.Text(jobType.fact()))
 		}
 		return err
 	}
@@ -43,7 +44,7 @@ func (p Principal) checkJobWithDefaults(namespace string, spec *model.Spec, fair
 		return nil
 	}
 	if field := overriddenDefault(spec, fairnessFrom, defaults); field != "" {
-		return p.word(fact.DefaultOverridden.Wrap(p.denial(Operate, target), field))
+		return p.formatError(fact.DefaultOverridden.Wrap(p.denial(Operate, target), field))
 	}
 	return nil
 }
@@ -72,6 +73,7 @@ func overriddenDefault(spec *model.Spec, fairnessFrom string, defaults *job.Defa
 			return keyed && r == want
 		})
 	}
+	hasDefaultFairness := defaults.FairnessKey != "" || defaults.FairnessKeyFrom != ""
 
 	switch {
 	case defaults.Queue != "" && spec.Queue != defaults.Queue:
@@ -82,7 +84,7 @@ func overriddenDefault(spec *model.Spec, fairnessFrom string, defaults *job.Defa
 		return "concurrency"
 	case slices.ContainsFunc(defaults.Rate, lacksRate):
 		return "rate"
-	case defaults.FairnessKey+defaults.FairnessKeyFrom != "" && !followsKey(spec, spec.FairnessKey, fairnessFrom, defaults.FairnessKey, defaults.FairnessKeyFrom):
+	case hasDefaultFairness && !followsKey(spec, spec.FairnessKey, fairnessFrom, defaults.FairnessKey, defaults.FairnessKeyFrom):
 		return "fairness_key"
 	}
 	return ""
@@ -142,13 +144,13 @@ func (p Principal) CheckTypeDefaults(namespace, jobType string, old, next *job.D
 		return nil
 	}
 	if old.Queue != next.Queue || old.Requires != next.Requires {
-		return p.word(fact.RoutingDefaultsDenied.Wrap(p.denial(Operate, whole)))
+		return p.formatError(fact.RoutingDefaultsDenied.Wrap(p.denial(Operate, whole)))
 	}
 
 	sameLimits := slices.Equal(old.Concurrency, next.Concurrency) && slices.Equal(old.Rate, next.Rate)
 	sameFairness := old.FairnessKey == next.FairnessKey && old.FairnessKeyFrom == next.FairnessKeyFrom
 	if !sameLimits || !sameFairness {
-		return p.word(fact.LimitDefaultsDenied.Wrap(p.denial(Operate, whole)))
+		return p.formatError(fact.LimitDefaultsDenied.Wrap(p.denial(Operate, whole)))
 	}
 	return nil
 }

@@ -15,7 +15,7 @@ func (p Principal) WithCodedErrors() Principal {
 }
 
 // formatError turns the facts in err into sentences, unless p comes from WithCodedErrors.
-func (p Principal) word(err *job.Error) *job.Error {
+func (p Principal) formatError(err *job.Error) *job.Error {
 	if p.codedErrors {
 		return err
 	}

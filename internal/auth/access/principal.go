@@ -38,18 +38,21 @@ func Local() Principal { return Principal{Bindings: everyPermission} }
 // Resolve returns the principal for an authenticated or recorded identity name. A deleted identity
 // has no roles. The empty name and names that start with FilePrefix have every permission.
 func Resolve(store IdentityStore, name string) Principal {
-	p := Principal{Name: name}
 	if isUnrestricted(name) {
-		p.Bindings = everyPermission
-	} else if identity := store.Identity(name); identity != nil {
-		p.Bindings = identity.Roles
-		for _, group := range identity.Groups {
-			if g := store.Identity(GroupPrefix + group); g != nil {
-				p.Bindings = slices.Concat(p.Bindings, g.Roles)
-			}
+		return Principal{Name: name, Bindings: everyPermission}
+	}
+	identity := store.Identity(name)
+	if identity == nil {
+		return Principal{Name: name}
+	}
+
+	bindings := identity.Roles
+	for _, groupName := range identity.Groups {
+		if group := store.Identity(GroupPrefix + groupName); group != nil {
+			bindings = slices.Concat(bindings, group.Roles)
 		}
 	}
-	return p
+	return Principal{Name: name, Bindings: bindings}
 }
 
 // IsAnonymous reports whether the principal has not authenticated.
@@ -103,12 +106,12 @@ func (p Principal) Check(required Permission, t Target) *job.Error {
 
 // Denied returns the error for a missing permission.
 func (p Principal) Denied(required Permission, t Target) *job.Error {
-	return p.word(p.denial(required, t))
+	return p.formatError(p.denial(required, t))
 }
 
 // DeniedFor is like Denied, but takes a description of the resource, such as "job 7".
 func (p Principal) DeniedFor(required Permission, resource string) *job.Error {
-	return p.word(fact.Denied.Reject(p.Name, required, resource))
+	return p.formatError(fact.Denied.Reject(p.Name, required, resource))
 }
 
 // CheckJob returns an error unless the principal may submit the job. Pass the final job, after
@@ -134,8 +137,9 @@ func (p Principal) CheckSecrets(t Target, names []string) *job.Error {
 	}
 
 	for _, name := range names {
-		if !p.anyBinding(Submit, func(b *model.RoleBinding) bool { return covers(b, t) && Matches(b.Secrets, name) }) {
-			return p.word(fact.SecretDenied.Wrap(p.denial(Operate, whole), fact.Truncate(name, 100), t.fact()))
+		listsSecret := func(b *model.RoleBinding) bool { return covers(b, t) && Matches(b.Secrets, name) }
+		if !p.anyBinding(Submit, listsSecret) {
+			return p.formatError(fact.SecretDenied.Wrap(p.denial(Operate, whole), fact.Truncate(name, 100), t.fact()))
 		}
 	}
 	return nil
@@ -150,10 +154,11 @@ func (p Principal) CheckCall(namespace, jobType string) *job.Error {
 // checkPrivileged requires the Operate permission, or a submitter role that lists the target's job
 // type explicitly.
 func (p Principal) checkPrivileged(t Target, reason string) *job.Error {
-	if p.Can(Operate, t) || p.anyBinding(Submit, func(b *model.RoleBinding) bool { return covers(b, t) && namesType(b, t.Type) }) {
+	listsType := func(b *model.RoleBinding) bool { return covers(b, t) && namesType(b, t.Type) }
+	if p.Can(Operate, t) || p.anyBinding(Submit, listsType) {
 		return nil
 	}
-	return p.word(fact.PrivilegeDenied.Wrap(p.denial(Operate, t), reason))
+	return p.formatError(fact.PrivilegeDenied.Wrap(p.denial(Operate, t), reason))
 }
 
 // CheckOwned returns an error unless the principal may act on a job, run or batch with the given
@@ -165,7 +170,7 @@ func (p Principal) CheckOwned(t Target, creator string) *job.Error {
 	if p.Can(Operate, t) {
 		return nil
 	}
-	return p.word(fact.NotOwner.Wrap(p.denial(Operate, t)))
+	return p.formatError(fact.NotOwner.Wrap(p.denial(Operate, t)))
 }
 
 // CheckRunAs returns an error unless the principal may save a definition in the namespace that runs
@@ -176,10 +181,10 @@ func (p Principal) CheckRunAs(store IdentityStore, namespace, name string) *job.
 		return nil
 	}
 	if t := (Target{Namespace: namespace}); !p.Can(Admin, t) {
-		return p.word(fact.RunAsDenied.Wrap(p.denial(Admin, t)))
+		return p.formatError(fact.RunAsDenied.Wrap(p.denial(Admin, t)))
 	}
 	if store.Identity(name) == nil {
-		return p.word(fact.UnknownRunAs.Reject(name))
+		return p.formatError(fact.UnknownRunAs.Reject(name))
 	}
 	return nil
 }

@@ -8,8 +8,10 @@ import (
 // CheckTemplate returns an error unless the principal may submit the job that t creates.
 func (p Principal) CheckTemplate(namespace string, t *model.Template, defaultsOf DefaultsFunc) *job.Error {
 	defaults := defaultsOf(namespace, t.Type)
-	spec, fairnessFrom := model.TemplateSpecWithDefaults(t, nil), t.FairnessKeyFrom
+	spec := model.TemplateSpecWithDefaults(t, nil)
 	model.ApplyDefaults(defaults, &spec, t.OmittedFields) // also keeps the limits whose keys t has not computed yet
+
+	fairnessFrom := t.FairnessKeyFrom
 	if defaults != nil && t.OmittedFields&model.FieldFairness != 0 {
 		fairnessFrom = defaults.FairnessKeyFrom
 	}

@@ -20,8 +20,8 @@ type escaping struct {
 }
 
 var escapings = []escaping{
-	{"%", decodePercent, regexp.MustCompile(`%[[:xdigit:]]?$`)},
-	{`\`, decodeBackslashes, regexp.MustCompile(`\\+$`)},
+	{prefix: "%", decodeFirst: decodePercent, incomplete: regexp.MustCompile(`%[[:xdigit:]]?$`)},
+	{prefix: `\`, decodeFirst: decodeBackslashes, incomplete: regexp.MustCompile(`\\+$`)},
 }
 
 func (e escaping) decode(s string) string {

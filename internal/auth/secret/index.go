@@ -70,8 +70,12 @@ func newFormIndex(values []string, formsOf func(string) []string) *formIndex {
 
 // filterBit returns the position in the Bloom filter of the first minFragmentBytes bytes of s.
 func (x *formIndex) filterBit(s string) (word *uint32, bit uint32) {
-	hash := (uint64(s[0]) | uint64(s[1])<<8 | uint64(s[2])<<16 | uint64(s[3])<<24) * 0x9e3779b97f4a7c15 >> 32
-	return &x.filter[hash*uint64(len(x.filter))>>32], 1 << (hash % 32)
+	const fibonacciMultiplier = 0x9e3779b97f4a7c15 // 2^64 divided by the golden ratio
+	prefix := uint64(s[0]) | uint64(s[1])<<8 | uint64(s[2])<<16 | uint64(s[3])<<24
+	hash := (prefix * fibonacciMultiplier) >> 32
+
+	index := (hash * uint64(len(x.filter))) >> 32 // scales the 32-bit hash to the filter's length
+	return &x.filter[index], 1 << (hash % 32)
 }
 
 // mayContain returns false only if no form contains the first minFragmentBytes bytes of s.
@@ -107,8 +111,11 @@ func (x *formIndex) markEdges(s string, marks []bool, cut Edges, minBytes int) {
 	if len(s) < minBytes {
 		return
 	}
-	atStart, atEnd := cut.Start && x.mayContain(s), cut.End && x.mayContain(s[len(s)-minFragmentBytes:])
-	if cutTwice := atStart && atEnd; cutTwice && len(s) < longFragmentBytes && x.contains(s) {
+
+	atStart := cut.Start && x.mayContain(s)
+	atEnd := cut.End && x.mayContain(s[len(s)-minFragmentBytes:])
+	isMiddleOfForm := atStart && atEnd && len(s) < longFragmentBytes && x.contains(s)
+	if isMiddleOfForm {
 		mark(marks[:len(s)])
 	}
 

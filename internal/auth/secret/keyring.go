@@ -217,7 +217,8 @@ type Store interface {
 // Values returns the values of a namespace's secrets, by name. It fails unless it can return all of
 // them. The caller must have checked that they may be used.
 func (k *Keyring) Values(store Store, namespace string, names ...string) (map[string]string, error) {
-	values, size := make(map[string]string, len(names)), 0
+	values := make(map[string]string, len(names))
+	size := 0
 	for _, name := range names {
 		row := store.Secret(model.KeyOf(namespace, name))
 		if row == nil {

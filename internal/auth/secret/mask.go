@@ -99,24 +99,30 @@ func (m *Masker) findForms(s string, cut Edges, cutMarker *regexp.Regexp) []bool
 	for _, index := range []*formIndex{text, base64} {
 		index.markAnywhere(s, marks)
 		index.markEdges(s, marks, cut, minFragmentBytes)
-		if cutMarker == nil {
-			continue
-		}
-		start := 0
-		for at := cutMarker.FindStringIndex(s); at != nil; at = cutMarker.FindStringIndex(s[start:]) {
-			index.markEdges(s[start:start+at[0]], marks[start:], Edges{Start: cut.Start || start > 0, End: true}, minFragmentBytes)
-			start += at[1]
-		}
-		if start > 0 {
-			index.markEdges(s[start:], marks[start:], Edges{Start: true, End: cut.End}, minFragmentBytes)
+		if cutMarker != nil {
+			index.markAroundCuts(s, marks, cut, cutMarker)
 		}
 	}
+
 	start := 0
 	for line := range strings.Lines(s) { // base64 is often wrapped, so every line break may be a cut
 		base64.markEdges(strings.TrimRight(line, "\r\n"), marks[start:], Edges{Start: true, End: true}, job.MinSecretBytes)
 		start += len(line)
 	}
 	return marks
+}
+
+// markAroundCuts marks the short fragments on both sides of each match of cutMarker.
+func (x *formIndex) markAroundCuts(s string, marks []bool, cut Edges, cutMarker *regexp.Regexp) {
+	start := 0
+	for match := cutMarker.FindStringIndex(s); match != nil; match = cutMarker.FindStringIndex(s[start:]) {
+		edges := Edges{Start: cut.Start || start > 0, End: true}
+		x.markEdges(s[start:start+match[0]], marks[start:], edges, minFragmentBytes)
+		start += match[1]
+	}
+	if start > 0 {
+		x.markEdges(s[start:], marks[start:], Edges{Start: true, End: cut.End}, minFragmentBytes)
+	}
 }
 
 // Contains reports whether b contains anything that Overwrite would mask.
@@ -180,12 +186,20 @@ func (m *Masker) JSON(doc job.JSON) job.JSON {
 		if token[0] == '"' {
 			_ = json.Unmarshal(token, &text) // the document is valid
 		}
-		if masked := replaceMarked(text, m.find(text, Edges{}, dataCutMarker)); masked == text {
+		masked := replaceMarked(text, m.find(text, Edges{}, dataCutMarker))
+		if masked == text {
 			result = append(result, token...)
-		} else if before, ok := bytes.CutSuffix(result, []byte(`{"base64":`)); ok && rest[0] == '}' {
+			continue
+		}
+
+		if before, ok := bytes.CutSuffix(result, []byte(`{"base64":`)); ok && rest[0] == '}' {
 			result = append(result[:len(before)], maskedValue...)
 			rest = rest[1:]
-		} else if quoted := quoteJSON(masked, false); token[0] == '"' && len(quoted) <= len(token) {
+			continue
+		}
+
+		quoted := quoteJSON(masked, false)
+		if token[0] == '"' && len(quoted) <= len(token) {
 			result = append(result, quoted...)
 		} else {
 			result = append(result, maskedValue...)

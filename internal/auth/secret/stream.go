@@ -41,7 +41,8 @@ func (s *Stream) Next(m *Masker, offset int64, chunk []byte) (start int64, maske
 	if len(chunk) == 0 {
 		return s.release(m, s.heldBytes)
 	}
-	return s.release(m, min(s.heldBytes, m.undecidedBytes(lastBytes(s.recent, contextBytes))))
+	undecided := m.undecidedBytes(lastBytes(s.recent, contextBytes))
+	return s.release(m, min(s.heldBytes, undecided))
 }
 
 // Flush returns the bytes that were held back, and their offset. The stream continues after skip bytes
@@ -64,7 +65,9 @@ func (s *Stream) release(m *Masker, keep int) (start int64, masked []byte) {
 	for i := 0; s.afterGap && i < to && marks[i]; i++ {
 		from = max(from, i+1)
 	}
-	start, masked = s.end-int64(len(s.recent)-from), []byte(s.recent[from:to])
+
+	start = s.end - int64(len(s.recent)-from)
+	masked = []byte(s.recent[from:to])
 	for i := range masked {
 		if marks[from+i] {
 			masked[i] = '*'
@@ -97,15 +100,20 @@ func (m *Masker) undecidedEscapedBytes(s string) int {
 	longest := fragment(s)
 
 	for _, escaping := range escapings {
-		decoded := escaping.decode(strings.TrimSuffix(s, escaping.incomplete.FindString(lastBytes(s, maxEscapeBytes))))
-		if n := fragment(decoded); n > 0 {
-			rest := s
-			for range len(decoded) - n {
-				_, size := escaping.decodeFirst(rest)
-				rest = rest[size:]
-			}
-			longest = max(longest, len(rest))
+		incomplete := escaping.incomplete.FindString(lastBytes(s, maxEscapeBytes))
+		decoded := escaping.decode(strings.TrimSuffix(s, incomplete))
+		fragmentBytes := fragment(decoded)
+		if fragmentBytes == 0 {
+			continue
 		}
+
+		// Find where the fragment starts in the encoded text.
+		rest := s
+		for range len(decoded) - fragmentBytes {
+			_, size := escaping.decodeFirst(rest)
+			rest = rest[size:]
+		}
+		longest = max(longest, len(rest))
 	}
 	return longest
 }

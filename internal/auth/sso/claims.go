@@ -35,7 +35,8 @@ func (p *Provider) readClaims(
 	if err := idToken.Claims(&fromToken); err != nil {
 		return nil, err
 	}
-	if isComplete(fromToken, p.cfg.UsernameClaim) && isComplete(fromToken, p.cfg.GroupsClaim) || provider.UserInfoEndpoint() == "" {
+	hasAllClaims := isComplete(fromToken, p.cfg.UsernameClaim) && isComplete(fromToken, p.cfg.GroupsClaim)
+	if hasAllClaims || provider.UserInfoEndpoint() == "" {
 		return claimSets{fromToken}, nil
 	}
 

@@ -92,7 +92,8 @@ func verifyGitHub(secret []byte, h http.Header, body []byte) (Delivery, error) {
 	if !ok {
 		return Delivery{}, missingHeadersError("X-Hub-Signature-256")
 	}
-	if signature, err := hex.DecodeString(text); err != nil || !hmac.Equal(signature, sign(secret, "", body)) {
+	signature, err := hex.DecodeString(text)
+	if err != nil || !hmac.Equal(signature, sign(secret, "", body)) {
 		return Delivery{}, signatureMismatchError("X-Hub-Signature-256")
 	}
 
@@ -106,7 +107,8 @@ func verifyStripe(secret []byte, h http.Header, body []byte, now time.Time) (Del
 	var timestamp string
 	var signatures []string
 	for field := range strings.SplitSeq(h.Get("Stripe-Signature"), ",") {
-		switch name, value, _ := strings.Cut(strings.TrimSpace(field), "="); name {
+		name, value, _ := strings.Cut(strings.TrimSpace(field), "=")
+		switch name {
 		case "t":
 			timestamp = value
 		case "v1":
@@ -163,7 +165,8 @@ func verifyStandardWebhooks(secret []byte, h http.Header, body []byte, now time.
 			secret = key
 		}
 	}
-	if !anySignatureMatches(signatures, base64.StdEncoding.DecodeString, sign(secret, id+"."+timestamp+".", body)) {
+	want := sign(secret, id+"."+timestamp+".", body)
+	if !anySignatureMatches(signatures, base64.StdEncoding.DecodeString, want) {
 		return Delivery{}, signatureMismatchError(prefix + "signature")
 	}
 	return newDelivery(id, []byte(id)), nil
