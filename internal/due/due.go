@@ -32,13 +32,16 @@ type Progress struct {
 func DecideTicks(schedule *job.Schedule, rule *cron.Rule, progress Progress, now job.Time) []job.Tick {
 	from := progress.Cursor
 	if progress.ResumedAt > from {
-		if paused := summarizeSkippedTicks(rule, from, progress.ResumedAt, job.TickPaused, "the schedule was paused"); paused != nil {
+		paused := summarizeSkippedTicks(rule, from, progress.ResumedAt, job.TickPaused, "the schedule was paused")
+		if paused != nil {
 			return paused
 		}
 		from = progress.ResumedAt
 	}
 	if progress.UnknownThrough > from {
-		if unknown := summarizeSkippedTicks(rule, from, progress.UnknownThrough, job.TickUnknown, "may have run between the backup and the restore"); unknown != nil {
+		unknown := summarizeSkippedTicks(rule, from, progress.UnknownThrough, job.TickUnknown,
+			"may have run between the backup and the restore")
+		if unknown != nil {
 			return unknown
 		}
 	}
@@ -65,13 +68,18 @@ func DecideTicks(schedule *job.Schedule, rule *cron.Rule, progress Progress, now
 	}
 	for i, planned := range chosen {
 		tick := job.Tick{Planned: planned, Count: 1, Action: job.TickFired}
-		if now.Sub(JitteredFireTime(schedule, planned)) > job.TickGracePeriod || i < len(chosen)-1 {
+		if isLate(schedule, planned, now) || i < len(chosen)-1 {
 			tick.Action = job.TickCaughtUp
 			tick.Reason = fmt.Sprintf("%s late", now.Sub(planned))
 		}
 		ticks = append(ticks, tick)
 	}
 	return ticks
+}
+
+// isLate reports whether the grace period of a tick has ended.
+func isLate(schedule *job.Schedule, planned, now job.Time) bool {
+	return now.Sub(JitteredFireTime(schedule, planned)) > job.TickGracePeriod
 }
 
 // summarizeSkippedTicks returns a single history entry that covers all ticks in (from, through], or
@@ -106,7 +114,7 @@ func selectCatchUpTicks(schedule *job.Schedule, rule *cron.Rule, from, through, 
 	}
 
 	ticks := newestTicks(rule, from, through, limit)
-	if catchUp.Policy == job.CatchUpNone && len(ticks) == 1 && now.Sub(JitteredFireTime(schedule, ticks[0])) > job.TickGracePeriod {
+	if catchUp.Policy == job.CatchUpNone && len(ticks) == 1 && isLate(schedule, ticks[0], now) {
 		return nil
 	}
 	return ticks
