@@ -89,18 +89,22 @@ func (o *arithmeticOperator) apply(s *evalState, a, b ref.Val) ref.Val {
 	if o.divides && b == types.IntZero {
 		return types.NewErr("division by zero")
 	}
-	if x, ok := a.(types.Int); ok {
-		if y, ok := b.(types.Int); ok {
-			if result, ok := o.onInts(x, y).(types.Int); ok {
-				return result
-			}
+
+	intA, isIntA := a.(types.Int)
+	intB, isIntB := b.(types.Int)
+	if isIntA && isIntB {
+		if result, ok := o.onInts(intA, intB).(types.Int); ok {
+			return result
 		}
 	}
-	if x, y := toSmallFloat(a), toSmallFloat(b); o.onFloats != nil {
-		if result := o.onFloats(x, y); math.Abs(result) < maxFraction { // false for NaN
+
+	if o.onFloats != nil {
+		result := o.onFloats(toSmallFloat(a), toSmallFloat(b))
+		if math.Abs(result) < maxFraction { // false for NaN
 			return normalizeNumber(types.Double(result))
 		}
 	}
+
 	s.spendOrAbort(exactArithmeticCost)
 	x, y := toRat(a), toRat(b)
 	if x == nil || y == nil {
@@ -182,7 +186,7 @@ func negate(s *evalState, v ref.Val) ref.Val {
 	// is evaluated as the negation of a positive literal, and it must not lose digits.
 	s.spendOrAbort(1 + byteLength(d)/bytesPerStep)
 	d.negative = !d.negative
-	if d.integerDigits() == 19 { // 2^63 (19 digits) does not fit in a types.Int but -2^63 does, so parse the negated number again
+	if d.integerDigits() == maxInt64Digits { // 2^63 does not fit in a types.Int but -2^63 does, so parse the number again
 		v, _ = parseNumber(d.String())
 		return v
 	}

@@ -62,8 +62,10 @@ func (n *callNode) evalWithStack(state *evalState, frame *interpreter.ExecutionF
 		}
 		state.argumentStack = append(state.argumentStack, v)
 	}
-	c := call{state, n, state.argumentStack[base:]}
-	if n.signatures != nil && !slices.ContainsFunc(n.signatures, func(state signature) bool { return state.accepts(c.args) }) {
+
+	c := call{evalState: state, node: n, args: state.argumentStack[base:]}
+	acceptsArgs := func(sig signature) bool { return sig.accepts(c.args) }
+	if n.signatures != nil && !slices.ContainsFunc(n.signatures, acceptsArgs) {
 		return c.wrongTypes()
 	}
 	state.spendOrAbort(n.cost(c.args, state.budget.Remaining()))
@@ -101,14 +103,22 @@ func (c call) callBuiltin() ref.Val {
 			return types.NewErr("no such overload: %s does not accept the number %s", c.node.name, valueExcerpt(d))
 		}
 	}
-	switch b := c.node.binding; {
-	case b == nil || b.OperandTrait != 0 && !c.args[0].Type().HasTrait(b.OperandTrait):
-	case len(c.args) == 1 && b.Unary != nil:
-		return b.Unary(c.args[0])
-	case len(c.args) == 2 && b.Binary != nil:
-		return b.Binary(c.args[0], c.args[1])
-	case b.Function != nil:
-		return b.Function(c.args...)
+
+	binding := c.node.binding
+	if binding == nil {
+		return c.wrongTypes()
+	}
+	if binding.OperandTrait != 0 && !c.args[0].Type().HasTrait(binding.OperandTrait) {
+		return c.wrongTypes()
+	}
+
+	switch {
+	case len(c.args) == 1 && binding.Unary != nil:
+		return binding.Unary(c.args[0])
+	case len(c.args) == 2 && binding.Binary != nil:
+		return binding.Binary(c.args[0], c.args[1])
+	case binding.Function != nil:
+		return binding.Function(c.args...)
 	}
 	return c.wrongTypes()
 }

@@ -85,7 +85,8 @@ func celSort(c call) ref.Val {
 	positions := make([]int, len(keys))
 	for i, key := range keys {
 		positions[i] = i
-		if key.Type() != keys[0].Type() && (!isNumber(key) || !isNumber(keys[0])) {
+		bothNumbers := isNumber(key) && isNumber(keys[0])
+		if key.Type() != keys[0].Type() && !bothNumbers {
 			return types.NewErr("sort() requires all values to have the same type")
 		}
 	}
@@ -97,10 +98,12 @@ func celSort(c call) ref.Val {
 		order, _ := compareValues(keys[a], keys[b]).(types.Int)
 		return cmp.Or(int(order), a-b)
 	})
+
+	sorted := keys // the keys are no longer needed, so reuse their memory
 	for i, from := range positions {
-		keys[i] = values[from]
+		sorted[i] = values[from]
 	}
-	return toList(keys)
+	return toList(sorted)
 }
 
 func celChunks(c call) ref.Val {

@@ -95,8 +95,8 @@ func NewEnv(lang Language) (*Env, error) {
 			// Give the function a placeholder implementation. CEL cannot build a program that calls
 			// a function without arguments if the function has no implementation. The placeholder
 			// never runs, because a callNode replaces the call.
-			options = append(options, cel.Function(name, cel.Overload(name, nil, f.signatures[0].result,
-				cel.FunctionBinding(func(...ref.Val) ref.Val { return recordedValue(nil, false) }))))
+			placeholder := cel.FunctionBinding(func(...ref.Val) ref.Val { return recordedValue(nil, false) })
+			options = append(options, cel.Function(name, cel.Overload(name, nil, f.signatures[0].result, placeholder)))
 		}
 	}
 	for name, f := range lang.StringPredicates {
@@ -140,11 +140,13 @@ func NewEnv(lang Language) (*Env, error) {
 func (e *Env) declareFunctions() error {
 	builtins := e.celEnv.Functions()
 	for name, f := range e.functions {
-		declaration, err := builtins[name], error(nil)
-		e.bindings[name], err = builtinImplementation(declaration)
+		declaration := builtins[name]
+		binding, err := builtinImplementation(declaration)
 		if err != nil {
 			return err
 		}
+		e.bindings[name] = binding
+
 		_, isOperator := operators.FindReverse(name)
 		switch {
 		case f.signatures != nil:
@@ -280,7 +282,8 @@ func (e *Env) Parse(text string, workBudget *budget.Budget) (*Tree, *Error) {
 	parsed, issues := e.parser.Parse(source)
 	if errs := issues.GetErrors(); len(errs) > 0 {
 		err := celError(errs[0])
-		if rest := text[errorOffset(text, err):]; strings.HasPrefix(rest, "=") && !strings.HasPrefix(rest, "==") {
+		rest := text[errorOffset(text, err):]
+		if strings.HasPrefix(rest, "=") && !strings.HasPrefix(rest, "==") {
 			err.Message = SingleEqualsMessage
 		}
 		return nil, err
@@ -297,29 +300,37 @@ func (e *Env) Parse(text string, workBudget *budget.Budget) (*Tree, *Error) {
 		}
 	}))
 	if tree.NodeCount > MaxSyntaxNodes {
-		return nil, &Error{Message: fmt.Sprintf("the expression has %d literals, names and operations; the limit is %d", tree.NodeCount, MaxSyntaxNodes)}
+		message := fmt.Sprintf("the expression has %d literals, names and operations; the limit is %d", tree.NodeCount, MaxSyntaxNodes)
+		return nil, &Error{Message: message}
 	}
 	if !workBudget.Spend(cost) {
 		return nil, &Error{Message: exhausted}
 	}
-	var err *Error
-	patterns := workBudget.Child(maxPatternCompileSteps)
-	ast.PreOrderVisit(parsed.Expr(), ast.NewExprVisitor(func(x ast.Expr) {
+
+	if err := e.prepareNodes(tree, workBudget.Child(maxPatternCompileSteps)); err != nil {
+		return nil, err
+	}
+	return tree, nil
+}
+
+// prepareNodes rejects unsupported syntax, resolves qualified function names and compiles the regular
+// expressions. It returns the first error.
+func (e *Env) prepareNodes(tree *Tree, patternBudget *budget.Budget) (err *Error) {
+	ast.PreOrderVisit(tree.Expr(), ast.NewExprVisitor(func(x ast.Expr) {
+		if err != nil {
+			return
+		}
 		switch {
-		case err != nil:
 		case x.Kind() == ast.StructKind:
 			err = tree.ErrorAt(x, `message literals are not supported; write an object as {"name": value}`)
 		case x.Kind() == ast.CallKind && x.AsCall().FunctionName() == "format":
 			err = tree.checkFormatCall(x)
 		case x.Kind() == ast.CallKind:
 			e.qualifyFunctionName(x)
-			err = e.compilePattern(tree, x, patterns)
+			err = e.compilePattern(tree, x, patternBudget)
 		}
 	}))
-	if err != nil {
-		return nil, err
-	}
-	return tree, nil
+	return err
 }
 
 // SingleEqualsMessage is the syntax error message for an expression that uses "=" instead of "==".
@@ -376,7 +387,8 @@ func (e *Env) compilePattern(tree *Tree, call ast.Expr, b *budget.Budget) *Error
 		return tree.ErrorAt(call, "the pattern passed to "+name+"() must be a string literal; "+
 			"use startsWith, endsWith or contains with a computed string")
 	}
-	re, err := compileRegexp(string(text), name == "regex.extractAll" || name == "regex.replace", b)
+	findsAll := name == "regex.extractAll" || name == "regex.replace"
+	re, err := compileRegexp(string(text), findsAll, b)
 	if err != nil {
 		return tree.ErrorAt(args[patternIndex], "the regular expression is invalid: "+err.Error())
 	}
@@ -395,7 +407,9 @@ func (e *Env) compilePattern(tree *Tree, call ast.Expr, b *budget.Budget) *Error
 // TypeCheck type-checks a tree in place. Call it once per tree.
 func (e *Env) TypeCheck(t *Tree) *Error {
 	t.eraseNestedTypes()
-	defer t.hideNumberLiterals()()
+	restoreLiterals := t.hideNumberLiterals()
+	defer restoreLiterals()
+
 	checked, issues := checker.Check(t.AST, t.source, e.checker)
 	if errs := issues.GetErrors(); len(errs) > 0 {
 		return celError(errs[0])
@@ -458,7 +472,8 @@ func rewriteExprs(list []ast.Expr, f func(ast.Expr) ast.Expr) {
 func rewriteMapEntries(m ast.Expr, key, value func(ast.Expr) ast.Expr) {
 	entries := m.AsMap().Entries()
 	for i, e := range entries {
-		entries[i] = exprFactory.NewMapEntry(e.ID(), key(e.AsMapEntry().Key()), value(e.AsMapEntry().Value()), e.AsMapEntry().IsOptional())
+		entry := e.AsMapEntry()
+		entries[i] = exprFactory.NewMapEntry(e.ID(), key(entry.Key()), value(entry.Value()), entry.IsOptional())
 	}
 }
 

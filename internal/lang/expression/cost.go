@@ -158,7 +158,10 @@ func flattenCost(args []ref.Val, limit int) int {
 
 func parseJSONCost(args []ref.Val, limit int) int {
 	text := args[0].(types.String)
-	return len(text)/bytesPerStep + DecodeCost([]byte(text[:min(len(text), (min(limit, len(text))+1)*bytesPerStep)]))
+
+	// Scan only as much of the text as the limit can pay for.
+	scannedBytes := min(len(text), (min(limit, len(text))+1)*bytesPerStep)
+	return len(text)/bytesPerStep + DecodeCost([]byte(text[:scannedBytes]))
 }
 
 func numberParsingCost(args []ref.Val, _ int) int {

@@ -54,12 +54,13 @@ func scanFormat(format string, literal func(string), clause func(formatClause) b
 			return errors.New("the format string ends with an incomplete % clause; write %% for a percent sign")
 		}
 		_, size := utf8.DecodeRuneInString(format)
-		c, problem := parseFormatClause(rest[:len(rest)-len(format)], format[0])
+		options := rest[:len(rest)-len(format)]
+		parsed, problem := parseFormatClause(options, format[0])
 		if problem != "" {
-			return fmt.Errorf("the format clause %%%.20s %s", rest[:len(rest)-len(format)+size], problem)
+			return fmt.Errorf("the format clause %%%.20s %s", options+format[:size], problem)
 		}
 		format = format[size:]
-		if !clause(c) {
+		if !clause(parsed) {
 			return nil
 		}
 	}
@@ -105,7 +106,11 @@ func (t *Tree) checkFormatCall(x ast.Expr) *Error {
 
 	format, _ := call.Target().AsLiteral().(types.String)
 	clauses := 0
-	if err := scanFormat(string(format), func(string) {}, func(formatClause) bool { clauses++; return true }); err != nil {
+	countClause := func(formatClause) bool {
+		clauses++
+		return true
+	}
+	if err := scanFormat(string(format), func(string) {}, countClause); err != nil {
 		return t.ErrorAt(call.Target(), err.Error())
 	}
 	if values := call.Args()[0]; values.Kind() == ast.ListKind && values.AsList().Size() < clauses {
@@ -117,8 +122,10 @@ func (t *Tree) checkFormatCall(x ast.Expr) *Error {
 func celFormat(c call) ref.Val {
 	var b strings.Builder
 	var failure ref.Val
-	values, used := elementsOrKeys(c.args[1]), 0
-	err := scanFormat(c.stringArg(0), func(text string) { b.WriteString(text) }, func(clause formatClause) bool {
+	values := elementsOrKeys(c.args[1])
+	used := 0
+	writeLiteral := func(text string) { b.WriteString(text) }
+	err := scanFormat(c.stringArg(0), writeLiteral, func(clause formatClause) bool {
 		if used == len(values) {
 			failure = types.NewErr(tooFewFormatValues, used)
 			return false
@@ -157,7 +164,7 @@ func (f formatClause) formatValue(c call, v ref.Val) ref.Val {
 			valueExcerpt(v))
 	case isNumber(v) && (f.verb == 's' || f.verb == 'd'):
 		return toText(v)
-	case isDecimal && v.Type() == types.DoubleType && toDecimal(v).integerDigits() <= 15:
+	case isDecimal && v.Type() == types.DoubleType && toDecimal(v).integerDigits() <= exactFloatDigits:
 		v = types.Double(parseFloat(formatNumber(v)))
 	case isDecimal, isNumber(v) && math.IsNaN(toSmallFloat(v)) && f.writesFloat():
 		return types.NewErr("format() cannot write %s exactly with %%%c; use %%s", valueExcerpt(v), f.verb)

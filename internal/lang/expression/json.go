@@ -85,16 +85,21 @@ func NormalizeNumbers(raw []byte, b *budget.Budget) []byte {
 			for i+1 < len(raw) && (isDigit(raw[i+1]) || strings.IndexByte(".eE+-", raw[i+1]) >= 0) {
 				i++
 			}
-			if isNormalizedNumber(raw[start : i+1]) {
+			number := raw[start : i+1]
+			if isNormalizedNumber(number) {
 				continue
 			}
-			if d, ok := parseDecimal(string(raw[start : i+1])); ok {
-				if !b.Spend(1 + byteLength(d)/bytesPerStep) {
-					return nil
-				}
-				normalized = append(append(normalized, raw[copied:start]...), d.String()...)
-				copied = i + 1
+			parsed, ok := parseDecimal(string(number))
+			if !ok {
+				continue
 			}
+
+			if !b.Spend(1 + byteLength(parsed)/bytesPerStep) {
+				return nil
+			}
+			normalized = append(normalized, raw[copied:start]...)
+			normalized = append(normalized, parsed.String()...)
+			copied = i + 1
 		}
 	}
 
@@ -119,7 +124,9 @@ func parseFloat(text string) float64 {
 	// 70 µs to parse 5e-324. big.ParseFloat has a better worst case, so use it for exponents from
 	// 100 to 500 and from -100 to -500.
 	if i := strings.IndexAny(text, "eE"); i >= 0 && len(text) <= 100 {
-		if n, err := strconv.Atoi(text[i+1:]); err == nil && max(n, -n) >= 100 && max(n, -n) <= 500 {
+		exponent, err := strconv.Atoi(text[i+1:])
+		magnitude := max(exponent, -exponent)
+		if err == nil && magnitude >= 100 && magnitude <= 500 {
 			if exact, _, err := big.ParseFloat(text, 10, 128, big.ToNearestEven); err == nil {
 				f, _ := exact.Float64()
 				return f
@@ -175,20 +182,24 @@ func appendValue(b []byte, v ref.Val, depth int) ([]byte, error) {
 	case traits.Mapper:
 		return appendObject(b, x, depth)
 	case traits.Lister:
-		b = append(b, '[')
-		for i, it := 0, x.Iterator(); it.HasNext() == types.True; i++ {
-			if i > 0 {
-				b = append(b, ',')
-			}
-			var err error
-			b, err = appendValue(b, it.Next(), depth+1)
-			if err != nil {
-				return nil, err
-			}
-		}
-		return append(b, ']'), nil
+		return appendArray(b, x, depth)
 	}
 	return nil, fmt.Errorf("a value of type %s cannot be represented in JSON", v.Type().TypeName())
+}
+
+func appendArray(b []byte, list traits.Lister, depth int) ([]byte, error) {
+	b = append(b, '[')
+	for i, it := 0, list.Iterator(); it.HasNext() == types.True; i++ {
+		if i > 0 {
+			b = append(b, ',')
+		}
+		var err error
+		b, err = appendValue(b, it.Next(), depth+1)
+		if err != nil {
+			return nil, err
+		}
+	}
+	return append(b, ']'), nil
 }
 
 func appendObject(b []byte, m traits.Mapper, depth int) ([]byte, error) {
@@ -220,7 +231,9 @@ func appendString(b []byte, s string) ([]byte, error) {
 	if len(b)+len(s) > MaxJSONBytes {
 		return nil, errResultTooLarge
 	}
-	if !strings.ContainsFunc(s, func(c rune) bool { return c < 0x20 || c >= 0x80 }) && !strings.ContainsAny(s, `"\`) {
+
+	mayNeedEscapes := strings.ContainsFunc(s, func(c rune) bool { return c < 0x20 || c >= 0x80 }) || strings.ContainsAny(s, `"\`)
+	if !mayNeedEscapes {
 		return append(append(append(b, '"'), s...), '"'), nil
 	}
 	text, err := json.Marshal(s)

@@ -85,11 +85,17 @@ func (c *KeyCache) Eval(text string, v *KeyVars, b *budget.Budget) (string, *Req
 	if err != nil {
 		return "", evaluationError(text, err)
 	}
-	s, ok := result.(types.String)
+
+	key, ok := result.(types.String)
 	if !ok {
-		return "", &RequestFieldError{Detail: fmt.Sprintf("must return a string, not a value of type %s; use string(x) to convert a number", result.Type().TypeName())}
+		return "", notStringError(result.Type().TypeName())
 	}
-	return string(s), nil
+	return string(key), nil
+}
+
+func notStringError(typeName string) *RequestFieldError {
+	detail := fmt.Sprintf("must return a string, not a value of type %s; use string(x) to convert a number", typeName)
+	return &RequestFieldError{Detail: detail}
 }
 
 func (c *KeyCache) lookupOrCompile(text string, b *budget.Budget) *cachedProgram {
@@ -123,11 +129,14 @@ func (p *cachedProgram) compile(text string, b *budget.Budget) {
 		p.compileErr = invalid.FieldError(text, "is invalid")
 		return
 	}
+
 	// Reject an expression that is known not to return a string. Skip this check if the expression
 	// reads the payload, because the type checker can only guess the types of payload fields. Eval
 	// checks the actual result instead.
-	if t := tree.Type(); !t.IsExactType(types.StringType) && !t.IsExactType(types.DynType) && !strings.Contains(text, "payload") {
-		p.compileErr = &RequestFieldError{Detail: fmt.Sprintf("must return a string, not a value of type %s; use string(x) to convert a number", t)}
+	resultType := tree.Type()
+	mayBeString := resultType.IsExactType(types.StringType) || resultType.IsExactType(types.DynType)
+	if !mayBeString && !strings.Contains(text, "payload") {
+		p.compileErr = notStringError(resultType.String())
 		return
 	}
 

@@ -41,11 +41,11 @@ type signature struct {
 }
 
 func globalSignature(result *types.Type, params ...*types.Type) []signature {
-	return []signature{{false, result, params}}
+	return []signature{{result: result, params: params}}
 }
 
 func methodSignature(result *types.Type, params ...*types.Type) []signature {
-	return []signature{{true, result, params}}
+	return []signature{{isMethod: true, result: result, params: params}}
 }
 
 // withOptionalParam adds an optional final parameter to a function. It appends a copy of the last
@@ -152,7 +152,8 @@ func libraryFunctions() map[string]function {
 	object := types.NewMapType(dyn, dyn)
 
 	unary := globalSignature(number, number)
-	numbers := append(globalSignature(number, list), withOptionalParam(withOptionalParam(globalSignature(number, number, number), number), number)...)
+	twoToFourNumbers := withOptionalParam(withOptionalParam(globalSignature(number, number, number), number), number)
+	numbers := append(globalSignature(number, list), twoToFourNumbers...)
 	textOrBytes := append(globalSignature(text, text), globalSignature(text, types.BytesType)...)
 
 	return map[string]function{

@@ -26,7 +26,7 @@ var tokenPattern = regexp.MustCompile(`(?is)` +
 func maskLongNumbers(text string) (string, map[string]ref.Val) {
 	const longestExactLiteral = 15
 	values := map[string]ref.Val{}
-	return tokenPattern.ReplaceAllStringFunc(text, func(token string) string {
+	masked := tokenPattern.ReplaceAllStringFunc(text, func(token string) string {
 		if len(token) <= longestExactLiteral {
 			return token
 		}
@@ -39,7 +39,8 @@ func maskLongNumbers(text string) (string, map[string]ref.Val) {
 		name += strings.Repeat("_", len(token)-len(name))
 		values[name] = v
 		return name
-	}), values
+	})
+	return masked, values
 }
 
 func isDigit(c byte) bool { return '0' <= c && c <= '9' }

@@ -27,6 +27,12 @@ const (
 	// expand to a megabyte.
 	maxPaddingZeros = 100
 	maxExponent     = 1_000_000_000
+
+	maxInt64Digits = 19
+	// A float64 preserves every number with exactFloatDigits significant digits, unless the number is
+	// extremely small. Its shortest form never has more than maxFloatDigits.
+	exactFloatDigits = 15
+	maxFloatDigits   = 17
 )
 
 // decimal represents a number exactly, as digits × 10^exponent. The digits have no leading or
@@ -71,7 +77,7 @@ func parseDecimal(text string) (decimal, bool) {
 
 // parseNumber returns the number that the text represents, or false if it is not a number.
 func parseNumber(text string) (ref.Val, bool) {
-	if len(text) <= 18 && !strings.ContainsAny(text, ".eE") {
+	if len(text) < maxInt64Digits && !strings.ContainsAny(text, ".eE") {
 		n, err := strconv.ParseInt(text, 10, 64)
 		return types.Int(n), err == nil
 	}
@@ -80,15 +86,15 @@ func parseNumber(text string) (ref.Val, bool) {
 	switch {
 	case !ok:
 		return nil, false
-	case d.exponent >= 0 && d.integerDigits() <= 19:
+	case d.exponent >= 0 && d.integerDigits() <= maxInt64Digits:
 		if n, err := strconv.ParseInt(d.String(), 10, 64); err == nil {
 			return types.Int(n), true
 		}
-	case d.exponent < 0 && len(d.digits) <= 17 && d.integerDigits() > -330:
-		// Use the float64 only if it preserves every digit. A float64 preserves up to 15 digits,
-		// unless the number is extremely small. For other numbers, convert the float64 back to a
-		// decimal and compare.
-		if f := types.Double(parseFloat(text)); len(d.digits) <= 15 && d.integerDigits() > -300 || toDecimal(f) == d {
+	case d.exponent < 0 && len(d.digits) <= maxFloatDigits && d.integerDigits() > -330:
+		// Use the float64 only if it preserves every digit. If in doubt, convert it back and compare.
+		f := types.Double(parseFloat(text))
+		isAlwaysExact := len(d.digits) <= exactFloatDigits && d.integerDigits() > -300
+		if isAlwaysExact || toDecimal(f) == d {
 			return f, true
 		}
 	}
@@ -102,13 +108,14 @@ func normalizeNumber(v ref.Val) ref.Val {
 	case types.Uint:
 		v, _ = parseNumber(strconv.FormatUint(uint64(x), 10))
 	case types.Double:
-		switch f := float64(x); {
-		case f != math.Trunc(f) || math.IsInf(f, 0):
-		case math.Abs(f) <= maxFraction:
-			return types.Int(f)
-		default:
-			v, _ = parseNumber(strconv.FormatFloat(f, 'e', -1, 64))
+		f := float64(x)
+		if f != math.Trunc(f) || math.IsInf(f, 0) {
+			return v
 		}
+		if math.Abs(f) <= maxFraction {
+			return types.Int(f)
+		}
+		v, _ = parseNumber(strconv.FormatFloat(f, 'e', -1, 64))
 	}
 	return v
 }

@@ -60,7 +60,9 @@ func (p *Program) Eval(b *budget.Budget, variables VariableResolver) (ref.Val, e
 	if !b.Spend(p.baseCost) {
 		return nil, b.Err()
 	}
-	v, _, err := p.program.Eval(&evalState{budget: b, resolveVariable: variables, variables: map[string]ref.Val{}})
+
+	state := &evalState{budget: b, resolveVariable: variables, variables: map[string]ref.Val{}}
+	v, _, err := p.program.Eval(state)
 	if b.Err() != nil {
 		return nil, b.Err()
 	}
@@ -140,7 +142,8 @@ func (m *meterNode) Eval(a interpreter.Activation) ref.Val {
 
 // Exec implements interpreter.InterpretableV2.
 func (m *meterNode) Exec(frame *interpreter.ExecutionFrame) ref.Val {
-	v, s := m.arg.Exec(frame), stateOf(frame)
+	v := m.arg.Exec(frame)
+	s := stateOf(frame)
 	if types.IsError(v) {
 		s.spendOrAbort(errorCost)
 		return v
@@ -206,17 +209,26 @@ func (m *meterInserter) instrument(e ast.Expr) int {
 	case ast.CallKind:
 		steps += m.instrumentCall(e)
 	case ast.ComprehensionKind:
-		c := e.AsComprehension()
-		steps += listAllocationCost + m.instrument(c.IterRange()) + m.instrument(c.AccuInit()) + m.instrument(c.Result())
-		iteration := m.instrument(c.LoopCondition()) + m.instrument(c.LoopStep())
-		condition := m.insertMeter(c.LoopCondition(), func(s *evalState, v ref.Val) ref.Val {
-			s.spendOrAbort(iteration)
-			return v
-		})
-		e.SetKindCase(exprFactory.NewComprehensionTwoVar(e.ID(), m.insertMeter(c.IterRange(), sortIfMap), c.IterVar(), c.IterVar2(), c.AccuVar(),
-			c.AccuInit(), condition, c.LoopStep(), c.Result()))
+		steps += m.instrumentLoop(e)
 	default:
 	}
+	return steps
+}
+
+// instrumentLoop makes each iteration of a comprehension charge the budget, and returns the cost of
+// the parts that run only once.
+func (m *meterInserter) instrumentLoop(e ast.Expr) int {
+	loop := e.AsComprehension()
+	steps := listAllocationCost + m.instrument(loop.IterRange()) + m.instrument(loop.AccuInit()) + m.instrument(loop.Result())
+	iterationSteps := m.instrument(loop.LoopCondition()) + m.instrument(loop.LoopStep())
+
+	condition := m.insertMeter(loop.LoopCondition(), func(s *evalState, v ref.Val) ref.Val {
+		s.spendOrAbort(iterationSteps)
+		return v
+	})
+	sortedRange := m.insertMeter(loop.IterRange(), sortIfMap)
+	e.SetKindCase(exprFactory.NewComprehensionTwoVar(e.ID(), sortedRange, loop.IterVar(), loop.IterVar2(),
+		loop.AccuVar(), loop.AccuInit(), condition, loop.LoopStep(), loop.Result()))
 	return steps
 }
 
@@ -229,7 +241,9 @@ func (m *meterInserter) instrumentCall(e ast.Expr) (steps int) {
 	for _, arg := range args {
 		steps += m.instrument(arg)
 	}
-	switch f := m.env.functions[name]; {
+
+	f := m.env.functions[name]
+	switch {
 	case name == operators.Index || name == operators.OptIndex:
 		args[1] = m.insertMeter(args[1], checkMapKey)
 		return steps + 2

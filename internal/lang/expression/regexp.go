@@ -58,7 +58,7 @@ func (r *meteredReader) ReadRune() (c rune, size int, err error) {
 // find returns the offsets of the first match that starts at or after from, followed by the
 // offsets of its groups. It returns nil if there is no match.
 func (re *compiledRegexp) find(s *evalState, text string, from int) []int {
-	reader := &meteredReader{s, text, re.MatchCost(0) * (1 + re.GroupCount()/8)}
+	reader := &meteredReader{state: s, rest: text, costPerRune: re.MatchCost(0) * (1 + re.GroupCount()/8)}
 	if from == 0 {
 		return re.FindSubmatchIndex(reader)
 	}
@@ -84,9 +84,14 @@ func (re *compiledRegexp) findAll(s *evalState, text string) iter.Seq[[]int] {
 	return func(yield func([]int) bool) {
 		for from, previousEnd := 0, -1; from <= len(text); {
 			match := re.find(s, text, from)
-			if match == nil || match[1] != previousEnd && !yield(match) {
+			if match == nil {
 				return
 			}
+			isEmptyAfterMatch := match[1] == previousEnd
+			if !isEmptyAfterMatch && !yield(match) {
+				return
+			}
+
 			from, previousEnd = match[1], match[1]
 			if match[0] == match[1] {
 				_, size := utf8.DecodeRuneInString(text[from:])

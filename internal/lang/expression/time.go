@@ -72,7 +72,8 @@ func (c call) expandTimeFormat(format string, expand func(directive byte) string
 func celFormatTime(c call, zone *time.Location) ref.Val {
 	t := c.args[0].(types.Timestamp).In(zone)
 	text, err := c.expandTimeFormat(c.stringArg(1), func(directive byte) string {
-		switch year, week := t.ISOWeek(); directive {
+		year, week := t.ISOWeek()
+		switch directive {
 		case 'G':
 			return strconv.Itoa(year)
 		case 'V':
@@ -103,7 +104,8 @@ func celParseTime(c call, zone *time.Location) ref.Val {
 	// directive. The results differ if Go interpreted any literal text. The test time differs from
 	// Go's reference time in every field.
 	probe := time.Date(1987, 11, 28, 9, 48, 37, 123456789, time.UTC)
-	if want, _ := c.expandTimeFormat(c.stringArg(1), func(d byte) string { return probe.Format(layoutsByDirective[d]) }); probe.Format(layout) != want {
+	want, _ := c.expandTimeFormat(c.stringArg(1), func(d byte) string { return probe.Format(layoutsByDirective[d]) })
+	if probe.Format(layout) != want {
 		return types.NewErr("parseTime() cannot use the literal text in the format %q; remove the literal text, such as digits or month names, from both the format and the time string",
 			valueExcerpt(c.args[1]))
 	}
@@ -132,10 +134,11 @@ func celAddDate(c call, zone *time.Location) ref.Val {
 	}
 
 	t := c.args[0].(types.Timestamp).In(zone)
+	years, months, days := amounts[0], amounts[1], amounts[2]
 	// Day 0 of a month is the last day of the month before it.
-	last := time.Date(t.Year()+amounts[0], t.Month()+time.Month(amounts[1])+1, 0, 0, 0, 0, 0, time.UTC)
-	day := min(t.Day(), last.Day()) + amounts[2]
-	return toTimestamp(time.Date(last.Year(), last.Month(), day, t.Hour(), t.Minute(), t.Second(), t.Nanosecond(), zone))
+	monthEnd := time.Date(t.Year()+years, t.Month()+time.Month(months)+1, 0, 0, 0, 0, 0, time.UTC)
+	day := min(t.Day(), monthEnd.Day()) + days
+	return toTimestamp(time.Date(monthEnd.Year(), monthEnd.Month(), day, t.Hour(), t.Minute(), t.Second(), t.Nanosecond(), zone))
 }
 
 func celStartOf(c call, zone *time.Location) ref.Val {
@@ -143,7 +146,8 @@ func celStartOf(c call, zone *time.Location) ref.Val {
 	year, month, day := t.Date()
 	switch c.stringArg(1) {
 	case "hour":
-		return toTimestamp(t.Add(-time.Duration(t.Minute()*60+t.Second())*time.Second - time.Duration(t.Nanosecond())))
+		sinceHour := time.Duration(t.Minute()*60+t.Second())*time.Second + time.Duration(t.Nanosecond())
+		return toTimestamp(t.Add(-sinceHour))
 	case "day":
 	case "week":
 		day -= (int(t.Weekday()) + 6) % 7 // weeks start on Monday

@@ -67,7 +67,7 @@ func Compile(text string, b *budget.Budget) (*Pattern, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Pattern{re, text, size + 5}, nil
+	return &Pattern{re: re, text: text, instructionCount: size + 5}, nil
 }
 
 // MatchCost returns the worst-case number of steps needed to match a string of n bytes.
@@ -82,14 +82,15 @@ func parseCost(text string) int {
 		return cost
 	}
 
+	// Any hyphen may be part of a range. Its cost is the range's last code point.
+	const maxCasedCodePoint = 130_000 // approximately; higher code points have no case mapping
 	for rest, ok := text, true; ok; {
 		_, rest, ok = strings.Cut(rest, "-")
-		switch last, _ := utf8.DecodeRuneInString(rest); {
-		case rest == "":
-		case strings.HasPrefix(rest, `\x{`):
-			cost += 130_000 // assume that the character range is as wide as possible; code points above about 130,000 have no case mapping
-		default:
-			cost += min(max(int(last), 512), 130_000)
+		if strings.HasPrefix(rest, `\x{`) {
+			cost += maxCasedCodePoint // assume that the range is as wide as possible
+		} else if rest != "" {
+			last, _ := utf8.DecodeRuneInString(rest)
+			cost += min(max(int(last), 512), maxCasedCodePoint)
 		}
 	}
 	return cost

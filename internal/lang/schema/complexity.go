@@ -68,7 +68,10 @@ func isSchema(v any) bool {
 func compileCost(doc any) (int, *FieldError) {
 	var c complexity
 	c.measure(doc, "", 0, 0)
-	steps := 500 + c.compileCost + c.subschemaCount*(c.subschemaCount/8+c.refCount) + c.metaschemaCost*min(c.irregularRefCount, c.deepestNesting)
+	lookupCost := c.subschemaCount * (c.subschemaCount/8 + c.refCount)
+	revalidationCost := c.metaschemaCost * min(c.irregularRefCount, c.deepestNesting)
+	steps := 500 + c.compileCost + lookupCost + revalidationCost
+
 	switch {
 	case c.deepestNesting > maxDepth:
 		return 0, &FieldError{"", fmt.Sprintf("is nested more than %d levels deep", maxDepth)}

@@ -45,7 +45,8 @@ func collectErrors(errs []FieldError, e *jsonschema.ValidationError) []FieldErro
 	location := pointer.String()
 
 	addFields := func(names []string, detail string) {
-		for _, name := range names[:min(len(names), maxErrorWeight/(1+len(location)/maxQuotedBytes))] {
+		limit := maxErrorWeight / (1 + len(location)/maxQuotedBytes) // list fewer fields at a long location
+		for _, name := range names[:min(len(names), limit)] {
 			errs = append(errs, FieldError{location + "/" + escapePointerToken(name), detail})
 		}
 	}
@@ -56,10 +57,10 @@ func collectErrors(errs []FieldError, e *jsonschema.ValidationError) []FieldErro
 			errs = collectErrors(errs, cause)
 		}
 	case *kind.AnyOf:
-		return append(append(errs, FieldError{location, "does not match any of the allowed alternatives"}), closestAlternativeErrors(e.Causes)...)
+		return appendNoAlternative(errs, location, e)
 	case *kind.OneOf:
 		if k.Subschemas == nil {
-			return append(append(errs, FieldError{location, "does not match any of the allowed alternatives"}), closestAlternativeErrors(e.Causes)...)
+			return appendNoAlternative(errs, location, e)
 		}
 		errs = append(errs, FieldError{location, "matches more than one oneOf alternative, but must match exactly one"})
 	case *kind.Required:
@@ -74,6 +75,12 @@ func collectErrors(errs []FieldError, e *jsonschema.ValidationError) []FieldErro
 		errs = append(errs, FieldError{location, describeViolation(k)})
 	}
 	return errs
+}
+
+// appendNoAlternative appends the errors for a value that matches no alternative of an anyOf or oneOf.
+func appendNoAlternative(errs []FieldError, location string, e *jsonschema.ValidationError) []FieldError {
+	errs = append(errs, FieldError{location, "does not match any of the allowed alternatives"})
+	return append(errs, closestAlternativeErrors(e.Causes)...)
 }
 
 // describeViolation describes an error that has no causes and concerns the whole value.
@@ -132,8 +139,10 @@ func describeViolation(e jsonschema.ErrorKind) string {
 // returns those errors.
 func closestAlternativeErrors(alternatives []*jsonschema.ValidationError) (best []FieldError) {
 	for i, alternative := range alternatives {
-		if list := collectErrors(nil, alternative); i == 0 || len(list) > 0 && len(list) < len(best) {
-			best = list
+		errs := collectErrors(nil, alternative)
+		isCloser := len(errs) > 0 && len(errs) < len(best)
+		if i == 0 || isCloser {
+			best = errs
 		}
 	}
 	return best

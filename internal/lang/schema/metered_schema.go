@@ -116,30 +116,24 @@ func (s *Schema) newMeteredSchema(x jsonschema.Schema) *meteredSchema {
 	if x.Types != nil {
 		schema.allowedTypes = x.Types.ToStrings()
 	}
-	schema.requiredNamesCost = propertyLookupCost(slices.Collect(maps.Keys(x.DependentSchemas))) + propertyLookupCost(x.Required)
-	for name, names := range x.DependentRequired {
-		schema.requiredNamesCost += propertyLookupCost(names) + propertyLookupCost([]string{name})
-	}
-	for name, names := range x.Dependencies {
-		names, _ := names.([]string)
-		schema.requiredNamesCost += propertyLookupCost(names) + propertyLookupCost([]string{name})
-	}
+	schema.requiredNamesCost = requiredNamesCost(&x)
 	schema.bounds = slices.DeleteFunc([]numberBound{
-		{x.Minimum, -1, false, &kind.Minimum{Want: x.Minimum}},
-		{x.Maximum, 1, false, &kind.Maximum{Want: x.Maximum}},
-		{x.ExclusiveMinimum, -1, true, &kind.ExclusiveMinimum{Want: x.ExclusiveMinimum}},
-		{x.ExclusiveMaximum, 1, true, &kind.ExclusiveMaximum{Want: x.ExclusiveMaximum}},
+		{limit: x.Minimum, violatingSign: -1, errorKind: &kind.Minimum{Want: x.Minimum}},
+		{limit: x.Maximum, violatingSign: 1, errorKind: &kind.Maximum{Want: x.Maximum}},
+		{limit: x.ExclusiveMinimum, violatingSign: -1, exclusive: true, errorKind: &kind.ExclusiveMinimum{Want: x.ExclusiveMinimum}},
+		{limit: x.ExclusiveMaximum, violatingSign: 1, exclusive: true, errorKind: &kind.ExclusiveMaximum{Want: x.ExclusiveMaximum}},
 	}, func(b numberBound) bool { return b.limit == nil })
-	// Clear the keywords that are handled here, so that x keeps only those for the library.
-	x.Minimum = nil
-	x.Maximum = nil
-	x.ExclusiveMinimum = nil
-	x.ExclusiveMaximum = nil
 	if x.Const != nil {
 		schema.setEnum([]any{*x.Const})
 	} else if x.Enum != nil {
 		schema.setEnum(x.Enum.Values)
 	}
+
+	// Clear the keywords that are handled here, so that x keeps only those for the library.
+	x.Minimum = nil
+	x.Maximum = nil
+	x.ExclusiveMinimum = nil
+	x.ExclusiveMaximum = nil
 	x.Types = nil
 	x.Enum = nil
 	x.Const = nil
@@ -154,6 +148,18 @@ func (s *Schema) newMeteredSchema(x jsonschema.Schema) *meteredSchema {
 	}
 	schema.union = taggedUnionOf(&x)
 	return schema
+}
+
+func requiredNamesCost(x *jsonschema.Schema) int {
+	steps := propertyLookupCost(slices.Collect(maps.Keys(x.DependentSchemas))) + propertyLookupCost(x.Required)
+	for name, names := range x.DependentRequired {
+		steps += propertyLookupCost(names) + propertyLookupCost([]string{name})
+	}
+	for name, dependency := range x.Dependencies {
+		names, _ := dependency.([]string)
+		steps += propertyLookupCost(names) + propertyLookupCost([]string{name})
+	}
+	return steps
 }
 
 func propertyLookupCost(names []string) (steps int) {
@@ -203,23 +209,28 @@ func (s *Schema) spendOrAbort(steps int) {
 	}
 }
 
-// Validate implements jsonschema.SchemaExt.
-func (m *meteredSchema) Validate(ctx *jsonschema.ValidatorContext, v any) {
-	s := m.rootSchema
+// chargeVisit charges for the work that the library does for a value in every subschema.
+func (s *Schema) chargeVisit(v any) {
 	s.spendOrAbort(1 + s.activeSubschemas/16)
-	switch v := v.(type) { // charge for the library's work: it copies every string and walks every object
+	switch v := v.(type) { // the library copies every string and walks every object
 	case string:
 		s.spendOrAbort(len(v) / 32)
 	case map[string]any:
 		s.spendOrAbort(len(v) / 4)
 	}
-	if s.usesUnevaluatedKeywords { // for the "unevaluated" keywords, the library builds two sets of the value's properties or items; charge for them
+
+	if s.usesUnevaluatedKeywords { // the library builds two sets of the value's properties or items
 		s.spendOrAbort(8 * elementCount(v))
 		object, _ := v.(map[string]any)
 		for key := range object {
 			s.spendOrAbort(len(key) / 256)
 		}
 	}
+}
+
+// Validate implements jsonschema.SchemaExt.
+func (m *meteredSchema) Validate(ctx *jsonschema.ValidatorContext, v any) {
+	m.rootSchema.chargeVisit(v)
 	if violation := m.checkTypeEnumAndFormat(v); violation != nil {
 		m.reportError(ctx, violation)
 		return
@@ -234,15 +245,21 @@ func (m *meteredSchema) Validate(ctx *jsonschema.ValidatorContext, v any) {
 		m.checkBounds(ctx, n)
 	}
 
-	if m.remainingKeywords == nil {
-		return
+	if m.remainingKeywords != nil {
+		m.checkRemainingKeywords(ctx, v)
 	}
+}
+
+// checkRemainingKeywords has the library validate v against m.remainingKeywords.
+func (m *meteredSchema) checkRemainingKeywords(ctx *jsonschema.ValidatorContext, v any) {
+	s := m.rootSchema
 
 	s.activeSubschemas++
 	if s.activeSubschemas > maxActiveSubschemas {
 		panic(budgetExhaustedPanic{})
 	}
-	cost, weightBefore := m.remainingKeywordsCost(v), s.heldErrorWeight
+	cost := m.remainingKeywordsCost(v)
+	weightBefore := s.heldErrorWeight
 	s.spendOrAbort(cost)
 
 	// Look for a key that matches a property name except for letter case. Save any such problem in
@@ -292,7 +309,8 @@ func (m *meteredSchema) checkBounds(ctx *jsonschema.ValidatorContext, n json.Num
 	integer, err := n.Int64()
 	for _, bound := range m.bounds {
 		var order int
-		if err == nil && bound.limit.IsInt() && bound.limit.Num().IsInt64() {
+		bothFitInt64 := err == nil && bound.limit.IsInt() && bound.limit.Num().IsInt64()
+		if bothFitInt64 {
 			m.rootSchema.spendOrAbort(1)
 			order = cmp.Compare(integer, bound.limit.Num().Int64())
 		} else {
@@ -446,7 +464,9 @@ func (m *meteredSchema) appendEqualityKey(key []byte, v any) []byte {
 		key = append(key, m.canonicalNumber(v)...)
 	case string:
 		m.rootSchema.spendOrAbort(len(v) / 32)
-		key = append(append(strconv.AppendInt(append(key, '"'), int64(len(v)), 10), ':'), v...)
+		key = strconv.AppendInt(append(key, '"'), int64(len(v)), 10)
+		key = append(key, ':')
+		key = append(key, v...)
 	case []any:
 		key = append(key, '[')
 		for _, x := range v {
@@ -457,7 +477,8 @@ func (m *meteredSchema) appendEqualityKey(key []byte, v any) []byte {
 		m.rootSchema.spendOrAbort(5 + 3*len(v))
 		key = append(key, '{')
 		for _, name := range slices.Sorted(maps.Keys(v)) {
-			key = m.appendEqualityKey(m.appendEqualityKey(key, name), v[name])
+			key = m.appendEqualityKey(key, name)
+			key = m.appendEqualityKey(key, v[name])
 		}
 		key = append(key, '}')
 	}
@@ -487,10 +508,11 @@ func (m *meteredSchema) enumKey(v any) string {
 func (m *meteredSchema) setEnum(values []any) {
 	m.enumKeysByType = map[string]map[string]bool{}
 	for _, v := range values {
-		if m.enumKeysByType[typeName(v)] == nil {
-			m.enumKeysByType[typeName(v)] = map[string]bool{}
+		valueType := typeName(v)
+		if m.enumKeysByType[valueType] == nil {
+			m.enumKeysByType[valueType] = map[string]bool{}
 		}
-		m.enumKeysByType[typeName(v)][m.enumKey(v)] = true
+		m.enumKeysByType[valueType][m.enumKey(v)] = true
 	}
 	m.enumError = sync.OnceValue(func() string {
 		return describeEnum(slices.SortedStableFunc(slices.Values(values), stringsFirst))

@@ -136,7 +136,8 @@ func describeCompileError(err error) []FieldError {
 		}
 	}
 	if e, ok := errors.AsType[*jsonschema.LoadURLError](err); ok {
-		return []FieldError{{"", fmt.Sprintf("refers to %s; only references within the schema, such as #/$defs/name, are allowed", strings.TrimPrefix(e.URL, "orrery://type/"))}}
+		target := strings.TrimPrefix(e.URL, "orrery://type/")
+		return []FieldError{{"", fmt.Sprintf("refers to %s; only references within the schema, such as #/$defs/name, are allowed", target)}}
 	}
 	return []FieldError{{"", "cannot be compiled: " + strings.ReplaceAll(err.Error(), defaultSchemaURL, "")}}
 }
@@ -160,7 +161,7 @@ func (s *Schema) CheckOrExhaustIfBusy(value []byte, b *budget.Budget) []FieldErr
 	return s.check(value, b, false)
 }
 
-func (s *Schema) check(value []byte, b *budget.Budget, wait bool) (fieldErrs []FieldError) {
+func (s *Schema) check(value []byte, b *budget.Budget, wait bool) []FieldError {
 	if !chargeDecoding(value, b) {
 		return budgetExceededErrors()
 	}
@@ -185,8 +186,13 @@ func (s *Schema) check(value []byte, b *budget.Budget, wait bool) (fieldErrs []F
 		return budgetExceededErrors()
 	}
 	defer s.mu.Unlock()
+	return s.validateLocked(decoded, b.Child(baseValidationCost+validationCostPerByte*len(value)))
+}
+
+// validateLocked validates a decoded value within the budget b. The caller must hold s.mu.
+func (s *Schema) validateLocked(decoded any, b *budget.Budget) (fieldErrs []FieldError) {
 	s.caseVariantDetail = ""
-	s.currentCheckBudget = b.Child(baseValidationCost + validationCostPerByte*len(value))
+	s.currentCheckBudget = b
 	s.activeSubschemas = 0
 	s.heldErrorWeight = 0
 
@@ -214,11 +220,17 @@ func (s *Schema) check(value []byte, b *budget.Budget, wait bool) (fieldErrs []F
 // objects or elements take several times longer to decode than a string of the same size.
 func chargeDecoding(value []byte, b *budget.Budget) bool {
 	const costPerObject = 10
-	if !b.Spend(len(value) / 4) {
+	sizeCost := len(value) / 4
+	if !b.Spend(sizeCost) {
 		return false
 	}
+
 	objects := min(bytes.Count(value, []byte("{")), bytes.Count(value, []byte(":")))
-	return objects <= maxJSONObjectsPerDocument && b.Spend(max(0, costPerObject*objects+bytes.Count(value, []byte(","))-len(value)/4))
+	if objects > maxJSONObjectsPerDocument {
+		return false
+	}
+	structureCost := costPerObject*objects + bytes.Count(value, []byte(","))
+	return b.Spend(max(0, structureCost-sizeCost))
 }
 
 func budgetExceededErrors() []FieldError {

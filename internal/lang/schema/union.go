@@ -44,7 +44,8 @@ func taggedUnionOf(x *jsonschema.Schema) *taggedUnion {
 		if positions == nil {
 			continue
 		}
-		u := &taggedUnion{tag, make(map[any]*jsonschema.Schema)}
+
+		union := &taggedUnion{tagProperty: tag, schemaByTag: make(map[any]*jsonschema.Schema)}
 		for constant, i := range positions {
 			narrowed := *x
 			if len(x.OneOf) > 0 {
@@ -52,9 +53,9 @@ func taggedUnionOf(x *jsonschema.Schema) *taggedUnion {
 			} else {
 				narrowed.AnyOf = alternatives[i : i+1]
 			}
-			u.schemaByTag[constant] = &narrowed
+			union.schemaByTag[constant] = &narrowed
 		}
-		return u
+		return union
 	}
 	return nil
 }
@@ -71,8 +72,10 @@ func alternativeIndexByTag(alternatives []*jsonschema.Schema, name string) map[a
 	positions := make(map[any]int)
 	for i, alternative := range alternatives {
 		var constant any
-		switch property := declaredProperties(alternative)[name]; {
+		property := declaredProperties(alternative)[name]
+		switch {
 		case property == nil:
+			return nil
 		case property.Const != nil:
 			constant = *property.Const
 		case property.Enum != nil && len(property.Enum.Values) == 1:

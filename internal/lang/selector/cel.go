@@ -119,20 +119,22 @@ func rejectComputedCollections(tree *expression.Tree) (err *expression.Error) {
 // Parse uses the estimate to reject nested loops early, with a clear error. The actual limit is
 // enforced during evaluation.
 func estimateCost(e ast.NavigableExpr) int {
-	n, children := 1, e.Children()
+	cost := 1
+	children := e.Children()
 	iterations := 1
 	if e.Kind() == ast.ComprehensionKind {
 		iterations = assumedCollectionSize
 		if children[0].Kind() == ast.ListKind {
 			iterations = children[0].AsList().Size()
 		}
-		n, children = estimateCost(children[0]), children[1:]
+		cost = estimateCost(children[0]) // the collection is evaluated only once
+		children = children[1:]
 	}
 
 	for _, child := range children {
-		n += iterations * estimateCost(child)
+		cost += iterations * estimateCost(child)
 	}
-	return min(n, maxCostPerAgent+1)
+	return min(cost, maxCostPerAgent+1)
 }
 
 // undeclaredNamePattern matches CEL's error for an unknown identifier.
@@ -140,15 +142,21 @@ var undeclaredNamePattern = regexp.MustCompile(`^undeclared reference to '([^']*
 
 // rewriteCELError replaces common CEL compilation errors with messages that explain the fix.
 func rewriteCELError(message string) string {
-	switch m := undeclaredNamePattern.FindStringSubmatch(message); {
-	case m != nil && textutil.ClosestMatch(m[1], celVariableNames) == "":
-		return "unknown variable \"" + m[1] + "\"; use labels." + m[1] + " for a label, or gauges." + m[1] + " for a gauge"
-	case m != nil:
-		return "unknown variable \"" + m[1] + "\"" + textutil.DidYouMean(m[1], celVariableNames)
-	case message == expression.SingleEqualsMessage:
+	if match := undeclaredNamePattern.FindStringSubmatch(message); match != nil {
+		name := match[1]
+		if textutil.ClosestMatch(name, celVariableNames) == "" {
+			return "unknown variable \"" + name + "\"; use labels." + name + " for a label, or gauges." + name + " for a gauge"
+		}
+		return "unknown variable \"" + name + "\"" + textutil.DidYouMean(name, celVariableNames)
+	}
+	if message == expression.SingleEqualsMessage {
 		return "use == in a CEL selector; a single = works only in the short form, as in env=prod,group=web"
 	}
 	return message
+}
+
+var stringOrderingOverloads = []string{
+	overloads.LessString, overloads.LessEqualsString, overloads.GreaterString, overloads.GreaterEqualsString,
 }
 
 // collectLabelAndGaugeNames records the labels and gauges that the expression reads, and the agent
@@ -158,18 +166,21 @@ func rewriteCELError(message string) string {
 // compare alphabetically, which gives the wrong order for versions.
 func (s *Selector) collectLabelAndGaugeNames(tree *ast.AST) (err error) {
 	ast.PreOrderVisit(tree.Expr(), ast.NewExprVisitor(func(e ast.Expr) {
-		if group, name := parseMapAccess(e); group == "labels" {
+		group, name := parseMapAccess(e)
+		switch {
+		case group == "labels":
 			s.labelNames = append(s.labelNames, name)
-		} else if group == "gauges" {
+		case group == "gauges":
 			s.gaugeNames = append(s.gaugeNames, name)
-		} else if e.Kind() == ast.IdentKind && e.AsIdent() == "gauges" && len(s.gaugeNames) == 0 {
+		case e.Kind() == ast.IdentKind && e.AsIdent() == "gauges" && len(s.gaugeNames) == 0:
 			s.readsAllGauges = true
 		}
 		s.literalIDs = append(s.literalIDs, literalIDsOf(e)...)
-		for _, o := range tree.GetOverloadIDs(e.ID()) {
-			if slices.Contains([]string{overloads.LessString, overloads.LessEqualsString, overloads.GreaterString, overloads.GreaterEqualsString}, o) {
-				at := tree.SourceInfo().GetStartLocation(e.ID())
-				err = errorAt(at.Column()+1, `this operator compares strings alphabetically; to compare versions, use version.atLeast("1.10")`)
+
+		for _, overload := range tree.GetOverloadIDs(e.ID()) {
+			if slices.Contains(stringOrderingOverloads, overload) {
+				column := tree.SourceInfo().GetStartLocation(e.ID()).Column()
+				err = errorAt(column+1, `this operator compares strings alphabetically; to compare versions, use version.atLeast("1.10")`)
 			}
 		}
 	}))

@@ -16,43 +16,49 @@ import (
 // For a CEL selector, it can explain only failed equality tests such as labels.env == "prod" (see
 // IndexKeys). If every agent passes those tests, it returns "".
 func (s *Selector) DescribeMismatches(agents []AgentAttributes) string {
-	by := make(map[string][]string)
-	for _, a := range agents {
-		if s == nil {
-			return ""
-		}
-		if s.celProgram != nil {
-			if text := s.describeIndexKeyMismatch(a); text != "" {
-				by[text] = append(by[text], a.ID)
-			}
-			continue
-		}
-		for i := range s.shortFormTerms {
-			if t := &s.shortFormTerms[i]; !t.matches(a) {
-				text := t.describeAgentValue(a)
-				by[text] = append(by[text], a.ID)
-				break
-			}
+	if s == nil {
+		return ""
+	}
+
+	idsByReason := make(map[string][]string)
+	for _, agent := range agents {
+		if reason := s.describeMismatch(agent); reason != "" {
+			idsByReason[reason] = append(idsByReason[reason], agent.ID)
 		}
 	}
+
 	const most = 5
-	texts := slices.SortedFunc(maps.Keys(by), func(x, y string) int {
-		return cmp.Or(cmp.Compare(len(by[y]), len(by[x])), strings.Compare(x, y))
+	reasons := slices.SortedFunc(maps.Keys(idsByReason), func(x, y string) int {
+		return cmp.Or(cmp.Compare(len(idsByReason[y]), len(idsByReason[x])), strings.Compare(x, y))
 	})
+
 	var parts []string
-	for _, text := range texts[:min(most, len(texts))] {
-		ids := by[text]
+	for _, reason := range reasons[:min(most, len(reasons))] {
+		ids := idsByReason[reason]
 		slices.Sort(ids)
-		more := ""
+		listed := strings.Join(ids[:min(most, len(ids))], ", ")
 		if len(ids) > most {
-			more = fmt.Sprintf(" and %d more", len(ids)-most)
+			listed += fmt.Sprintf(" and %d more", len(ids)-most)
 		}
-		parts = append(parts, fmt.Sprintf("%s (%s%s)", text, strings.Join(ids[:min(most, len(ids))], ", "), more))
+		parts = append(parts, fmt.Sprintf("%s (%s)", reason, listed))
 	}
-	if len(texts) > most {
-		parts = append(parts, fmt.Sprintf("%d other reasons", len(texts)-most))
+	if len(reasons) > most {
+		parts = append(parts, fmt.Sprintf("%d other reasons", len(reasons)-most))
 	}
 	return strings.Join(parts, "; ")
+}
+
+// describeMismatch returns the first reason that an agent does not match, or "" if it finds none.
+func (s *Selector) describeMismatch(agent AgentAttributes) string {
+	if s.celProgram != nil {
+		return s.describeIndexKeyMismatch(agent)
+	}
+	for i := range s.shortFormTerms {
+		if t := &s.shortFormTerms[i]; !t.matches(agent) {
+			return t.describeAgentValue(agent)
+		}
+	}
+	return ""
 }
 
 // describeAgentValue describes the agent's actual value of the attribute that the term tests.
@@ -94,11 +100,12 @@ func (s *Selector) describeIndexKeyMismatch(a AgentAttributes) string {
 
 	for _, k := range s.indexKeys {
 		name := strings.TrimPrefix(k.Field, labelPrefix)
-		switch is, ok := agentValues[k.Field]; {
+		value, ok := agentValues[k.Field]
+		switch {
 		case !ok:
 			return name + " is not set"
-		case is != k.Value:
-			return fmt.Sprintf("%s is %q", name, textutil.Excerpt(is))
+		case value != k.Value:
+			return fmt.Sprintf("%s is %q", name, textutil.Excerpt(value))
 		}
 	}
 	return ""

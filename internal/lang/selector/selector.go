@@ -133,7 +133,8 @@ func (s *Selector) MatchesWithin(a AgentAttributes, b *budget.Budget) bool {
 
 	subBudget := b.Child(maxCostPerAgent)
 	for i := range s.shortFormTerms {
-		if t := &s.shortFormTerms[i]; !subBudget.Spend(t.cost(a)) || !t.matches(a) {
+		t := &s.shortFormTerms[i]
+		if !subBudget.Spend(t.cost(a)) || !t.matches(a) {
 			return false
 		}
 	}
@@ -186,7 +187,8 @@ func (s *Selector) DescribeUnknownNames(agents []AgentAttributes) string {
 		case slices.Contains(gaugeNames, name):
 			return fmt.Sprintf("no agent has the label %q; to test the gauge, write gauges.%[1]s", name)
 		default:
-			return fmt.Sprintf("no agent has the label %q%s", name, textutil.DidYouMean(name, append(labelNames, builtinFieldNames...)))
+			hint := textutil.DidYouMean(name, append(labelNames, builtinFieldNames...))
+			return fmt.Sprintf("no agent has the label %q%s", name, hint)
 		}
 	}
 

@@ -47,7 +47,8 @@ func (s *Selector) SelectTargets(ctx context.Context, agents []AgentAttributes) 
 
 	for _, a := range agents {
 		delete(isUnregistered, a.ID)
-		if matches, decided := s.decide(a, true, b); !decided {
+		matches, decided := s.decide(a, true, b)
+		if !decided {
 			targets.Undecided = append(targets.Undecided, a.Agent)
 		} else if matches {
 			targets.Matching = append(targets.Matching, a.Agent)
@@ -62,7 +63,10 @@ func (s *Selector) SelectTargets(ctx context.Context, agents []AgentAttributes) 
 			continue
 		}
 		delete(isUnregistered, id)
-		if matches, decided := s.decide(AgentAttributes{Agent: &model.Agent{ID: id}}, false, b); !decided {
+
+		onlyID := AgentAttributes{Agent: &model.Agent{ID: id}}
+		matches, decided := s.decide(onlyID, false, b)
+		if !decided {
 			targets.UndecidedUnregistered = append(targets.UndecidedUnregistered, id)
 		} else if matches {
 			targets.Unregistered = append(targets.Unregistered, id)
@@ -76,37 +80,50 @@ func (s *Selector) NamesID(id string) bool { return s != nil && slices.Contains(
 
 // decide reports whether an agent matches, and whether the known attributes are enough to decide
 // that. If the agent is not registered, only its ID is known.
-func (s *Selector) decide(a AgentAttributes, registered bool, b *budget.Budget) (matches, decided bool) {
-	if registered && (a.Gauges != nil || !s.NeedsGauges()) {
+func (s *Selector) decide(a AgentAttributes, isRegistered bool, b *budget.Budget) (matches, decided bool) {
+	if isRegistered && (a.Gauges != nil || !s.NeedsGauges()) {
 		return s.MatchesWithin(a, b), true
 	}
+
 	b = b.Child(maxCostPerAgent)
-	decided = true
 	if s.celProgram != nil {
-		// An unknown variable is an error, which && and || ignore if the other operand decides the result.
-		out, err := s.celProgram.Eval(b, func(name string) (any, bool) {
-			if name == "gauges" || !registered && name != "id" {
-				decided = false
-				return nil, false
-			}
-			return a.celVariable(name, b)
-		})
-		if err == nil {
-			return out == types.True, true
-		}
-		// A missing label is also an error, so check separately whether it excludes the agent.
-		return false, decided || registered && s.describeIndexKeyMismatch(a) != ""
+		return s.decideCEL(a, isRegistered, b)
 	}
+
+	decided = true
 	for i := range s.shortFormTerms {
 		t := &s.shortFormTerms[i]
 		switch {
-		case t.source == sourceGauge, !registered && t.source != sourceID:
+		case t.source == sourceGauge, !isRegistered && t.source != sourceID:
 			decided = false
 		case !b.Spend(t.cost(a)) || !t.matches(a):
 			return false, true
 		}
 	}
 	return decided, decided
+}
+
+// decideCEL implements decide for a CEL selector and an agent with unknown attributes.
+func (s *Selector) decideCEL(a AgentAttributes, isRegistered bool, b *budget.Budget) (matches, decided bool) {
+	// An unknown variable is an error, which && and || ignore if the other operand decides the result.
+	readUnknown := false
+	result, err := s.celProgram.Eval(b, func(name string) (any, bool) {
+		isKnown := name != "gauges" && (isRegistered || name == "id")
+		if !isKnown {
+			readUnknown = true
+			return nil, false
+		}
+		return a.celVariable(name, b)
+	})
+	if err == nil {
+		return result == types.True, true
+	}
+	if !readUnknown {
+		return false, true
+	}
+
+	// A missing label is also an error, so check separately whether it excludes the agent.
+	return false, isRegistered && s.describeIndexKeyMismatch(a) != ""
 }
 
 // literalIDs returns the IDs that a term such as id=a|b names.

@@ -375,7 +375,7 @@ func (p *termParser) resolveName(name string, offset int) (t term, err error) {
 
 // parseOperands parses the values after an operator, which are separated by |.
 func (p *termParser) parseOperands(t *term, name string) error {
-	at := p.offset
+	start := p.offset
 	for {
 		p.skipSpaces()
 		value, err := p.parseValue()
@@ -396,20 +396,27 @@ func (p *termParser) parseOperands(t *term, name string) error {
 		p.offset++
 	}
 
-	var notNumber error
-	t.numericOperand, notNumber = strconv.ParseFloat(t.operands[0].text, 64)
-	ordering := t.op != opEqual && t.op != opNotEqual
-	if ordering && slices.Contains(builtinGaugeNames, name) {
+	return p.checkComparison(t, name, start)
+}
+
+// checkComparison validates a term whose operands begin at the offset start. It also parses the numeric
+// operand, and resolves a bare name such as cpu to a gauge.
+func (p *termParser) checkComparison(t *term, name string, start int) error {
+	var numberErr error
+	t.numericOperand, numberErr = strconv.ParseFloat(t.operands[0].text, 64)
+	isOrdering := t.op != opEqual && t.op != opNotEqual
+	if isOrdering && slices.Contains(builtinGaugeNames, name) {
 		t.source = sourceGauge
 	}
+
 	switch {
-	case t.source == sourceGauge && (notNumber != nil || len(t.operands) > 1):
-		return p.errorAt(at, "a gauge must be compared with a single number, not %q", textutil.Excerpt(strings.TrimSpace(p.text[at:p.offset])))
-	case ordering && (t.source == sourceQueue || t.source == sourceType):
-		return p.errorAt(at, "%s supports only the operators = and !=", name)
-	}
-	if ordering && (len(t.operands) > 1 || t.operands[0].text == "") {
-		return p.errorAt(at, "%s must be compared with a single number or version", textutil.Excerpt(name))
+	case t.source == sourceGauge && (numberErr != nil || len(t.operands) > 1):
+		operands := strings.TrimSpace(p.text[start:p.offset])
+		return p.errorAt(start, "a gauge must be compared with a single number, not %q", textutil.Excerpt(operands))
+	case isOrdering && (t.source == sourceQueue || t.source == sourceType):
+		return p.errorAt(start, "%s supports only the operators = and !=", name)
+	case isOrdering && (len(t.operands) > 1 || t.operands[0].text == ""):
+		return p.errorAt(start, "%s must be compared with a single number or version", textutil.Excerpt(name))
 	}
 	return nil
 }

@@ -19,10 +19,11 @@ func CompareVersions(a, b string) int {
 	if c := compareVersionParts(a, b); c != 0 || prereleaseA == prereleaseB {
 		return c
 	}
-	switch "" {
-	case prereleaseA:
+
+	switch {
+	case prereleaseA == "":
 		return 1
-	case prereleaseB:
+	case prereleaseB == "":
 		return -1
 	}
 	return compareVersionParts(prereleaseA, prereleaseB)
@@ -31,7 +32,8 @@ func CompareVersions(a, b string) int {
 // splitVersion splits a version such as "v1.2-rc.1+build" into "1.2" and "rc.1".
 func splitVersion(v string) (release, prerelease string) {
 	v, _, _ = strings.Cut(strings.TrimSpace(v), "+")
-	if strings.IndexAny(v, "vV") == 0 && strings.IndexAny(v, "0123456789") == 1 {
+	hasVPrefix := strings.IndexAny(v, "vV") == 0 && strings.IndexAny(v, "0123456789") == 1
+	if hasVPrefix {
 		v = v[1:]
 	}
 	if i := strings.IndexByte(v, '-'); i > 0 {
