@@ -9,12 +9,14 @@ export const defaultAddress = "http://127.0.0.1:7700";
 export function normalizeAddress(raw: string): string {
 	const text = raw.trim();
 	rejectCredentials(text);
+
 	let url: URL;
 	try {
 		url = new URL(text.includes("://") ? text : `http://${text}`);
 	} catch {
 		throw new TypeError(`invalid node address "${raw}": use a URL such as ${defaultAddress}`);
 	}
+
 	const scheme = { "http:": "http", "https:": "https", "ws:": "http", "wss:": "https" }[url.protocol];
 	if (scheme === undefined || url.hostname === "") {
 		throw new TypeError(`invalid node address "${raw}": use a URL such as ${defaultAddress}`);
@@ -37,6 +39,7 @@ export function normalizeAddresses(addresses: string | readonly string[] | undef
 	if (typeof addresses === "string") {
 		rejectCredentials(addresses); // before splitting, because a password can contain a comma
 	}
+
 	const list = typeof addresses === "string" ? addresses.split(",") : (addresses ?? []);
 	const all = new Set(list.filter((address) => address.trim() !== "").map(normalizeAddress));
 	return all.size > 0 ? [...all] : [defaultAddress];

@@ -57,6 +57,7 @@ export class App {
 		if (this.#schedules.has(name)) {
 			throw new Error(`the schedule ${name} is already declared; use another name`);
 		}
+
 		const given: ScheduleOptions = options ?? {};
 		checkOptions(given, [
 			"timezone",
@@ -84,8 +85,8 @@ export class App {
 	/**
 	 * Stores the declared schedules, and deletes those that the app no longer declares. Call it once
 	 * per deployment, with a name that only this app uses. The client needs the operator role for the
-	 * queues or types of those schedules. Paused schedules stay
-	 * paused. It rejects without making changes if a schedule is invalid or none is declared.
+	 * queues or types of those schedules. Paused schedules stay paused.
+	 * It rejects without making changes if a schedule is invalid or none is declared.
 	 * The schedules belong to the resource set `<appName>.schedules`.
 	 */
 	async applySchedules(client: Client, appName: string): Promise<ScheduleChange[]> {

@@ -112,6 +112,7 @@ export async function* watch<Output = unknown, Result = unknown>({
 	if (urls.length === 0) {
 		throw new TypeError("addrs is empty; pass the URL of at least one node");
 	}
+
 	// The cursor goes in the query, because a header would need a CORS preflight request.
 	const query = new URLSearchParams();
 	const counter = new OutputCounter();
@@ -127,6 +128,7 @@ export async function* watch<Output = unknown, Result = unknown>({
 				if (event === "error") {
 					throw new Error(`the node ended the stream: ${data}`);
 				}
+
 				// Each connection repeats a gap of unknown size, because such a gap does not advance the cursor.
 				if (event && data && message !== lastGap) {
 					if (event === "output" || event === "missing") {
@@ -138,6 +140,7 @@ export async function* watch<Output = unknown, Result = unknown>({
 					failures = 0;
 					rejections = 0;
 				}
+
 				if (event === "missing") {
 					lastGap = message;
 				}
@@ -153,6 +156,7 @@ export async function* watch<Output = unknown, Result = unknown>({
 			if (error instanceof WatchTokenError) {
 				throw error;
 			}
+
 			if (error instanceof TokenRejection) {
 				if (typeof token !== "function") {
 					throw new WatchTokenError(`${error.message}; to renew it, pass a function as the token`);
@@ -163,6 +167,7 @@ export async function* watch<Output = unknown, Result = unknown>({
 				}
 				query.delete("token");
 			}
+
 			yield { type: "reconnecting", error };
 		}
 		const delay = Math.min(250 * 2 ** failures++, 5000) * (0.5 + Math.random() / 2);
@@ -188,6 +193,7 @@ async function readTokenResponse(response: Response): Promise<string | { token: 
 		const temporary = status >= 500 || status === 408 || status === 429;
 		throw temporary ? new Error(message) : new WatchTokenError(message);
 	}
+
 	try {
 		return JSON.parse(text);
 	} catch {
@@ -202,6 +208,7 @@ async function withTimeout<T>(operation: () => Promise<T>, signal?: AbortSignal)
 	const interrupted = new Promise<never>((_, reject) => {
 		interrupt = () => reject(signal?.reason ?? new Error("the server stopped responding"));
 	});
+
 	const timer = setTimeout(interrupt, idleTimeout);
 	signal?.addEventListener("abort", interrupt);
 	try {
@@ -221,10 +228,12 @@ async function* readMessages(url: string, signal?: AbortSignal): AsyncGenerator<
 	const connection = new AbortController();
 	const close = () => connection.abort();
 	signal?.addEventListener("abort", close);
+
 	try {
 		const response = await withTimeout(() =>
 			fetch(url, { headers: { accept: "text/event-stream" }, signal: connection.signal }),
 		);
+
 		if (response.status === 401) {
 			throw new TokenRejection("the watch token is invalid, expired or revoked");
 		}
@@ -234,12 +243,14 @@ async function* readMessages(url: string, signal?: AbortSignal): AsyncGenerator<
 		if (response.status !== 200) {
 			throw new Error(`unexpected HTTP status ${response.status}`);
 		}
+
 		const reader = response.body!.pipeThrough(new TextDecoderStream()).getReader();
 		for (let partial = ""; ;) {
 			const { done, value } = await withTimeout(() => reader.read());
 			if (done) {
 				throw new Error("the node closed the stream");
 			}
+
 			const messages = (partial + value).split("\n\n");
 			partial = messages.pop()!;
 			yield* messages;
@@ -264,6 +275,7 @@ function decodeEvent(type: string, json: string): object {
 			},
 		});
 	}
+
 	const decode = (base64: string) => Uint8Array.from(atob(base64), (c) => c.charCodeAt(0));
 	return {
 		...fields,

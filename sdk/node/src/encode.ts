@@ -9,14 +9,14 @@ import type { Retry, Submission } from "./types.js";
 import { encodeData } from "./value.js";
 
 /** Formats a duration for the API. Numbers are rounded up to whole milliseconds. */
-export function formatDuration(d: Duration): string {
-	if (typeof d === "string") {
-		return d;
+export function formatDuration(duration: Duration): string {
+	if (typeof duration === "string") {
+		return duration;
 	}
-	if (!(d >= 0 && d < Infinity)) {
-		throw new RangeError(`invalid duration ${d}: use a finite, non-negative number of milliseconds`);
+	if (!(duration >= 0 && duration < Infinity)) {
+		throw new RangeError(`invalid duration ${duration}: use a finite, non-negative number of milliseconds`);
 	}
-	return `${Math.ceil(d)}ms`;
+	return `${Math.ceil(duration)}ms`;
 }
 
 /** Reports whether a string is a duration such as "90s" or "1h30m". */
@@ -31,13 +31,14 @@ const units: Record<string, number> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000,
  * Converts a duration to milliseconds. A string that cannot be parsed becomes 0. This function does
  * not validate the duration, but leaves that to the node.
  */
-export function toMilliseconds(d: Duration): number {
-	if (typeof d === "number") {
-		return d;
+export function toMilliseconds(duration: Duration): number {
+	if (typeof duration === "number") {
+		return duration;
 	}
+
 	let sum = 0;
-	for (const [, n, unit] of d.slice(0, maxDurationLength).matchAll(/([0-9.]+)(ms|[smhd])/g)) {
-		sum += Number(n) * units[unit!]!;
+	for (const [, amount, unit] of duration.slice(0, maxDurationLength).matchAll(/([0-9.]+)(ms|[smhd])/g)) {
+		sum += Number(amount) * units[unit!]!;
 	}
 	return sum;
 }
@@ -60,6 +61,7 @@ function encode(value: unknown, kind: string): string | undefined {
 			? encode({ jobs: value }, kind)
 			: `[${value.map((item) => encode(item, kind)).join()}]`;
 	}
+
 	switch (kind) {
 		case "duration":
 			return JSON.stringify(formatDuration(value as Duration));
@@ -70,6 +72,7 @@ function encode(value: unknown, kind: string): string | undefined {
 			return `"${Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString("base64")}"`;
 		}
 	}
+
 	if (typeof value !== "object") {
 		return JSON.stringify(value); // a simple value given in place of an object, as in `unique: true`
 	}
@@ -88,6 +91,7 @@ function encode(value: unknown, kind: string): string | undefined {
 		if (name === "onFailure" && kinds[name] === "json") {
 			checkIsJobType(field);
 		}
+
 		const json = encode(field, kinds[name]!);
 		if (json !== undefined) {
 			fields.push(`"${snakeCase(name)}":${json}`);
@@ -149,6 +153,7 @@ export function fieldPath(kind: string, path: string): string {
 	if (!kinds) {
 		return path;
 	}
+
 	const [name = "", ...rest] = path.split(".");
 	if (!Object.hasOwn(kinds, name)) {
 		throw unknownOption(name, Object.keys(kinds));

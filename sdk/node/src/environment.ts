@@ -83,6 +83,7 @@ function tokenFileSource(): (() => string) | undefined {
 	if (!file) {
 		return undefined;
 	}
+
 	const token = firstToken(file.text);
 	if (token === undefined) {
 		throw new Error(`invalid token file ${file.path}: its first entry must have the form "TOKEN" or "NAME: TOKEN"`);

@@ -72,6 +72,7 @@ export class OrreryError extends Error {
 				hint: `${problem.hint}; metadata counts too, so an enqueue hook should put a request ID in correlationId, if it is unset`,
 			};
 		}
+
 		super(formatProblem(problem), options.cause === undefined ? undefined : { cause: options.cause });
 		this.status = problem.status ?? 0;
 		this.code = problem.code ?? "";
@@ -103,21 +104,22 @@ export class OrreryError extends Error {
 }
 
 /** Formats a problem document, including its field errors and hint, as one line. */
-function formatProblem(p: Problem): string {
-	let text = p.detail ?? p.title?.toLowerCase() ?? `the node returned HTTP ${p.status}`;
-	const fields = (p.errors ?? []).filter((e) => !text.includes(e.detail));
+function formatProblem(problem: Problem): string {
+	let text = problem.detail ?? problem.title?.toLowerCase() ?? `the node returned HTTP ${problem.status}`;
+	const fields = (problem.errors ?? []).filter((e) => !text.includes(e.detail));
 	if (fields.length > 0) {
 		text += `: ${fields
 			.map((e) => `${e.pointer.replace(/^[/?]+/, "")} ${e.detail}`.trim())
 			.join("; ")
 			.replaceAll("?; ", "? ")}`;
 	}
-	return p.hint ? `${text} (${p.hint})` : text;
+	return problem.hint ? `${text} (${problem.hint})` : text;
 }
 
 /** Thrown by `Client.result` when the job finished in a state other than "completed". */
 export class JobEndedError extends Error {
 	override readonly name = "JobEndedError";
+
 	constructor(readonly job: Job) {
 		const detail = job.error ? `: ${job.error.kind}: ${job.error.message}` : "";
 		super(`job ${job.id} has no result because its state is ${job.state}${detail}`);
@@ -127,6 +129,7 @@ export class JobEndedError extends Error {
 /** Thrown by `Client.invoke` when the handler did not complete or no agent replied. */
 export class CallError extends Error {
 	override readonly name = "CallError";
+
 	constructor(
 		readonly reply: CallReply | undefined,
 		readonly end: CallEnd | undefined,
@@ -139,6 +142,7 @@ export class CallError extends Error {
 /** The error for when a node has rejected the agent and reconnecting will not help. */
 export class RejectedError extends Error {
 	override readonly name = "RejectedError";
+
 	constructor(
 		readonly addr: string,
 		/** A machine-readable error code, such as "invalid_hello" or "invalid_token". */

@@ -49,18 +49,19 @@ export function parseExact(text: string, userFields: ReadonlySet<string> = userD
 	return restoreBigInts(JSON.parse(marked), userFields, false);
 }
 
-function restoreBigInts(value: unknown, userFields: ReadonlySet<string>, user: boolean): unknown {
+function restoreBigInts(value: unknown, userFields: ReadonlySet<string>, inUserData: boolean): unknown {
 	if (typeof value === "string") {
 		if (!value.startsWith(bigIntMarker)) {
 			return value;
 		}
 		const digits = value.slice(bigIntMarker.length);
-		return user ? Number(digits) : digits;
+		return inUserData ? Number(digits) : digits;
 	}
+
 	if (typeof value === "object" && value !== null) {
 		const fields = value as Record<string, unknown>;
 		for (const key of Object.keys(fields)) {
-			setOwnProperty(fields, key, restoreBigInts(fields[key], userFields, user || userFields.has(key)));
+			setOwnProperty(fields, key, restoreBigInts(fields[key], userFields, inUserData || userFields.has(key)));
 		}
 	}
 	return value;
@@ -99,6 +100,7 @@ function convert(value: unknown, name: string, keepNames: boolean): unknown {
 	if (Array.isArray(value)) {
 		return value.map((item) => convert(item, name, keepNames));
 	}
+
 	const fields: Record<string, unknown> = {};
 	for (const [key, field] of Object.entries(value)) {
 		setOwnProperty(fields, keepNames || stateKeys.has(key) ? key : camelCase(key), convert(field, key, keepNames));

@@ -40,6 +40,7 @@ const traceSend: TracingHooks["send"] = async (submission, submit) => {
 	if (submission.traceparent) {
 		return submit(submission);
 	}
+
 	const span = startSpan("send", submission, context.active());
 	try {
 		const traceparent = traceparentOf(span);
@@ -62,6 +63,7 @@ const traceProcess: TracingHooks["process"] = async ({ dispatch, call }, run) =>
 		"messaging.destination.name": dispatch?.queue,
 		"orrery.job.attempt": dispatch?.attempt,
 	});
+
 	const outcome = await context.with(trace.setSpan(ROOT_CONTEXT, span), run);
 	if (isFailure(outcome)) {
 		markFailed(span, outcome.error.kind);

@@ -44,6 +44,7 @@ export interface PayloadIssue {
 /** Thrown when a task's payload cannot be encoded as JSON or does not match the task's schema. */
 export class PayloadError extends TypeError {
 	override readonly name = "PayloadError";
+
 	constructor(
 		type: string,
 		readonly issues: readonly PayloadIssue[],

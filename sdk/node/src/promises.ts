@@ -40,6 +40,7 @@ export function trackUnawaited<T>(source: Promise<T>, unawaited: Set<Promise<unk
 		}
 		throw error;
 	});
+
 	unawaited.add(result);
 	return Object.defineProperty(result, "constructor", { get: () => (unawaited.delete(result), Promise) });
 }

@@ -25,12 +25,14 @@ export function proxyFor(addr: string): URL | undefined {
 	if (!value || isLoopback(addr) || exceptions.some((entry) => matches(entry, addr))) {
 		return undefined;
 	}
+
 	const url = value.includes("://") ? value : `http://${value}`;
 	if (!/^https?:/i.test(url) || !URL.canParse(url)) {
 		throw new TypeError(
 			`invalid ${name}: use a URL such as http://proxy.example.com:3128, or add ${hostOf(addr)} to NO_PROXY`,
 		);
 	}
+
 	const proxy = new URL(url);
 	// The libraries decode the credentials strictly, so escape any stray "%".
 	proxy.username = encodeURIComponent(unescape(proxy.username));
@@ -61,6 +63,7 @@ function inNetwork(ip: string, network: string): boolean {
 	if (isIP(base) !== isIP(ip) || Number(bits) > maxBits) {
 		return false;
 	}
+
 	const list = new BlockList();
 	list.addSubnet(base, Number(bits), family);
 	return list.check(ip, family);
@@ -75,6 +78,7 @@ export function poolFor(
 	if (!proxy) {
 		return isSecure(addr) ? new https.Agent(options) : new http.Agent(options);
 	}
+
 	const pool: Pick<HttpsProxyAgent<string>, "connect" | "connectOpts"> & http.Agent =
 		isSecure(addr) || webSocket ? new HttpsProxyAgent(proxy, options) : new HttpProxyAgent(proxy, options);
 	const connect = pool.connect.bind(pool);
@@ -85,12 +89,14 @@ export function poolFor(
 		const timer = setTimeout(abort, proxyTimeout);
 		req.once("abandon", abort);
 		Object.assign(pool.connectOpts, { signal: dial.signal });
+
 		// They would also verify the certificate of an IP address against the proxy's name.
 		const tls = target as ConnectionOptions;
 		const verify = tls.checkServerIdentity ?? checkServerIdentity;
 		const identity: ConnectionOptions = {
 			checkServerIdentity: (_, certificate) => verify(tls.servername || hostOf(addr), certificate),
 		};
+
 		return connect(req, Object.assign({}, target, identity)).finally(() => {
 			clearTimeout(timer);
 			req.off("abandon", abort);
@@ -131,6 +137,7 @@ export function problemOf(
 			hint: `use ${addr.replace("http", "https")}`,
 		};
 	}
+
 	const proxy = headers.server ? `a proxy (${String(headers.server)})` : "a proxy";
 	const hint = proxyHints[status] ?? "check the proxy's log, and that the address leads to an Orrery node";
 	return { code: "proxy_error", status, detail: `${proxy} responded with HTTP ${status} for ${addr}`, hint };

@@ -106,6 +106,7 @@ export function createTask(type: string, options: TaskOptions<never>, appDefault
 		},
 		returns: <R>() => task as Task<unknown, R>,
 	};
+
 	const declared = Object.entries(defaults).filter(([name]) => options[name as keyof TaskDefaults] !== undefined);
 	ownOptions.set(task, declared);
 	return task;

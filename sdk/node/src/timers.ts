@@ -10,6 +10,7 @@ export function sleep(ms: number, signal?: AbortSignal): Promise<void> {
 			reject(signal.reason as Error);
 			return;
 		}
+
 		const stop = () => {
 			clearTimeout(timer);
 			reject(signal?.reason as Error);
@@ -71,6 +72,7 @@ export class Backoff {
 		if (now > this.#deadline) {
 			return false;
 		}
+
 		const wait = (this.#delay / 2) * (1 + Math.random());
 		this.#delay = Math.min(2 * this.#delay, maxBackoff);
 		await sleep(wait, signal);

@@ -11,7 +11,10 @@ const isObject = (value: unknown): value is Record<string, unknown> =>
 	typeof value === "object" && value !== null && !ArrayBuffer.isView(value);
 
 function* missingFields(input: unknown, output: unknown, prefix = ""): Generator<Field> {
-	if (input === output || !isObject(input) || !isObject(output)) return;
+	if (input === output || !isObject(input) || !isObject(output)) {
+		return;
+	}
+
 	for (const [key, value] of Object.entries(input)) {
 		if (key in output) {
 			yield* missingFields(value, output[key], `${prefix}${key}.`);
@@ -27,7 +30,10 @@ export async function unknownFields(
 	output: unknown,
 	parse: (input: unknown) => unknown,
 ): Promise<string[]> {
-	if (missingFields(input, output).next().done) return [];
+	if (missingFields(input, output).next().done) {
+		return [];
+	}
+
 	// A transform may have renamed the missing fields, so parse a copy that records which of them are read.
 	const copy: unknown = JSON.parse(JSON.stringify(input));
 	const unread = new Set(missingFields(copy, output));
@@ -43,6 +49,7 @@ export async function unknownFields(
 			},
 		});
 	}
+
 	await parse(copy);
 	return Array.from(unread, ({ path }) => path);
 }

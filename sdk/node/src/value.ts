@@ -53,6 +53,7 @@ class Encoder {
 		if (ArrayBuffer.isView(value)) {
 			return this.#reject(key, "binary data", "use a base64 string, or payloadBytes for a whole payload");
 		}
+
 		const converted = typeof value === "object" || typeof value === "bigint" ? applyToJSON(value, key) : value;
 		switch (typeof converted) {
 			case "number":
@@ -85,6 +86,7 @@ class Encoder {
 				? this.#reject(key, "a promise", "await it first")
 				: this.#reject(key, `of type ${object.constructor?.name}, whose content would be lost`);
 		}
+
 		const copy: Record<string, unknown> = { ...object };
 		for (const name of Object.keys(copy)) {
 			copy[name] = this.#copy(copy[name], name, depth);
@@ -104,6 +106,7 @@ function isOpaque(object: object): boolean {
 	if (prototype === Object.prototype || prototype === null) {
 		return false;
 	}
+
 	// A plain object from another context, such as a Jest test, has that context's Object.prototype.
 	const isInstance = Object.getPrototypeOf(prototype) !== null;
 	return (

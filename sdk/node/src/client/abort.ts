@@ -20,9 +20,11 @@ export function onAbort(signal: AbortSignal | undefined, callback: () => void): 
 	if (!signal) {
 		return () => {};
 	}
+
 	const callbacks = callbacksBySignal.get(signal) ?? new Set();
 	callbacksBySignal.set(signal, callbacks.add(callback));
 	signal.addEventListener("abort", notify); // has no effect if the listener is already registered
+
 	return () => {
 		if (callbacks.delete(callback) && callbacks.size === 0) {
 			signal.removeEventListener("abort", notify);

@@ -56,6 +56,7 @@ function preconditions({ ifRevision, ifAbsent }: PutOptions): Record<string, str
 	if (ifRevision !== undefined && !(Number.isSafeInteger(ifRevision) && ifRevision >= 0)) {
 		throw new TypeError(`invalid ifRevision ${inspect(ifRevision)}: use a non-negative integer`);
 	}
+
 	return {
 		...(ifRevision !== undefined && { "if-match": `"${ifRevision}"` }),
 		...(ifAbsent && { "if-none-match": "*" }),
@@ -110,6 +111,7 @@ export class API {
 			const detail = `the node returned ${result.items.length} results for ${count} submitted jobs`;
 			throw new OrreryError({ code: "bad_response", detail });
 		}
+
 		for (const item of result.items) {
 			item.id ??= item.job?.id;
 		}
@@ -120,13 +122,14 @@ export class API {
 	async pollUntil<T>(path: string, ended: (document: T) => boolean, options: Abortable): Promise<T> {
 		checkOptions(options, ["signal"]);
 		const { signal } = options;
+
 		let backoff = new Backoff();
-		let poll = longPollTimeout;
+		let pollTimeout = longPollTimeout;
 		for (;;) {
 			const startedAt = performance.now();
 			try {
-				const query = new URLSearchParams({ wait: formatDuration(poll) });
-				const document = await this.transport.json<T>({ method: "GET", path, query, wait: poll, signal });
+				const query = new URLSearchParams({ wait: formatDuration(pollTimeout) });
+				const document = await this.transport.json<T>({ method: "GET", path, query, wait: pollTimeout, signal });
 				if (ended(document)) {
 					return document;
 				}
@@ -140,13 +143,14 @@ export class API {
 					performance.now() - startedAt >= 500 &&
 					(error.code === "no_response" || error.status === 502 || error.status === 504)
 				) {
-					poll = Math.max(poll / 2, 500);
+					pollTimeout = Math.max(pollTimeout / 2, 500);
 				}
 				if (!(await backoff.retry(error, signal))) {
 					throw error;
 				}
 				continue;
 			}
+
 			if (performance.now() - startedAt < 1000) {
 				await sleep(100, signal); // avoid a tight loop if the node responds early
 			}
@@ -173,11 +177,13 @@ export class API {
 				{ signal: options.signal, linearizable: options.linearizable },
 				{ ...query, limit, cursor },
 			);
+
 			for (const item of (page[field] ?? []) as T[]) {
 				options.signal?.throwIfAborted();
 				remaining--;
 				yield item;
 			}
+
 			cursor = page["nextCursor"] as typeof cursor;
 			if (cursor === undefined || cursor === "") {
 				return;

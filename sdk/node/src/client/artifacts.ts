@@ -55,11 +55,13 @@ export class Artifacts {
 		const { name, retention, signal } = options;
 		const isFile = typeof source === "string";
 		const upload = isFile ? await fileUpload(source) : bytesUpload(source);
+
 		const hash = createHash("sha256");
 		for await (const chunk of upload.open()) {
 			signal?.throwIfAborted();
 			hash.update(chunk);
 		}
+
 		const query = toQuery({ name: name ?? (isFile && basename(source)), retention: optionalDuration(retention) });
 		return this.#api.transport.json({
 			method: "PUT",
@@ -102,6 +104,7 @@ export class Artifacts {
 			hash.update(chunk);
 			yield chunk;
 		}
+
 		const actual = `sha256:${hash.digest("hex")}`;
 		if (actual !== digest) {
 			throw new OrreryError({
@@ -133,6 +136,7 @@ function bytesUpload(bytes: Uint8Array): Upload {
 	if (!types.isUint8Array(bytes)) {
 		throw new TypeError("an artifact must be a file path or a Uint8Array; write a stream to a file first");
 	}
+
 	return {
 		size: bytes.length,
 		*open() {
@@ -148,6 +152,7 @@ async function fileUpload(file: string): Promise<Upload> {
 	if (!info.isFile()) {
 		throw new TypeError(`cannot upload ${file}: it is not a regular file`);
 	}
+
 	return {
 		size: info.size,
 		async *open() {

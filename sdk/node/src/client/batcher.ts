@@ -60,11 +60,13 @@ export class SubmissionBatcher {
 		if (body.length > maxBatchedJobSize) {
 			return this.submitter.submitOne(body, { signal, enqueuedAt });
 		}
+
 		return new Promise((resolve, reject) => {
 			if (signal?.aborted) {
 				reject(signal.reason);
 				return;
 			}
+
 			const cleanup = onAbort(signal, () => reject(signal?.reason));
 			this.#pending.push({
 				body,
@@ -73,6 +75,7 @@ export class SubmissionBatcher {
 				resolve: (job) => (cleanup(), resolve(job)),
 				reject: (error) => (cleanup(), reject(error)),
 			});
+
 			if (this.#inFlight < maxInFlight) {
 				this.#inFlight++;
 				// Defer the request so that more submissions can join the batch. Callers that
@@ -98,11 +101,12 @@ export class SubmissionBatcher {
 	/** Removes the next batch from the queue, skipping aborted and expired submissions. */
 	#takeBatch(): PendingSubmission[] {
 		let size = 0;
-		let n = 0;
+		let taken = 0;
 		const cutoff = performance.now() - this.submitter.timeout;
 		const batch: PendingSubmission[] = [];
-		while (n < this.#pending.length && batch.length < maxBatchJobs && size < maxBatchSize) {
-			const submission = this.#pending[n++]!;
+
+		while (taken < this.#pending.length && batch.length < maxBatchJobs && size < maxBatchSize) {
+			const submission = this.#pending[taken++]!;
 			if (submission.enqueuedAt <= cutoff) {
 				submission.reject(expiredBeforeSending());
 			} else if (!submission.signal?.aborted) {
@@ -110,7 +114,8 @@ export class SubmissionBatcher {
 				size += submission.body.length;
 			}
 		}
-		this.#pending.splice(0, n);
+
+		this.#pending.splice(0, taken);
 		return batch;
 	}
 
@@ -120,6 +125,7 @@ export class SubmissionBatcher {
 			await this.#resolveIndividually(batch[0]!);
 			return;
 		}
+
 		const batchAbort = new AbortController();
 		let remaining = batch.length;
 		const cleanups = batch.map(({ signal }) => onAbort(signal, () => --remaining === 0 && batchAbort.abort()));
@@ -139,6 +145,7 @@ export class SubmissionBatcher {
 		} finally {
 			cleanups.forEach((cleanup) => cleanup());
 		}
+
 		const followups: Promise<void>[] = [];
 		batch.forEach((submission, i) => {
 			const item = result?.items[i];

@@ -97,6 +97,7 @@ export class Client {
 		checkOptions(options, ["addrs", "token", "namespace", "insecure", "tls", "timeout", "enqueueTimeout"]);
 		checkMilliseconds("enqueueTimeout", options.enqueueTimeout);
 		checkMilliseconds("timeout", options.timeout);
+
 		this.#transport = new Transport(withEnvironment(options));
 		this.#api = new API(this.#transport);
 		this.artifacts = new Artifacts(this.#api);
@@ -107,6 +108,7 @@ export class Client {
 		this.schedules = new Schedules(this.#api);
 		this.twins = new Twins(this.#api);
 		this.workflows = new Workflows(this.#api);
+
 		this.#batcher = new SubmissionBatcher({
 			timeout: this.#transport.enqueueTimeout,
 			submitOne: (body, { signal, enqueuedAt }) =>
@@ -155,6 +157,7 @@ export class Client {
 				`invalid path ${JSON.stringify(path)}: start it with "/" and escape names with encodeURIComponent`,
 			);
 		}
+
 		const body = options.body === undefined ? undefined : encodeData(options.body);
 		const query = new URLSearchParams(options.query);
 		const wait = toMilliseconds(query.get("wait") ?? 0);
@@ -202,6 +205,7 @@ export class Client {
 		if (list.some((job) => typeof job !== "object")) {
 			throw new TypeError("each job must be an object, such as { payload: ... }");
 		}
+
 		const submissions = await Promise.all(list.map(async ({ payload, ...fields }) => task.submission(payload, fields)));
 		const { items } = await this.submitBatch(submissions, { atomic: true, signal: options.signal });
 		return items.map((item) => new JobHandle(this, task.type, item.id!, !item.existing));
@@ -279,6 +283,7 @@ export class Client {
 	async submit<P>(submission: Submission<P>, options: Abortable = {}): Promise<Job<P>> {
 		checkOptions(options, ["signal"]);
 		checkIsData(submission, "Submission");
+
 		const submit = (job: Submission) => {
 			const body = submissionBody(job);
 			// The batcher would mix the jobs of concurrent tests.
@@ -286,6 +291,7 @@ export class Client {
 				? this.#api.write<Job>("POST", "/v1/jobs", options, { body, jobs: [job] })
 				: this.#batcher.submit(body, options.signal);
 		};
+
 		const job = await (tracing.hooks?.send(submission, submit) ?? submit(submission));
 		checkNotCurrentJob(job.id, job.type);
 		return job as Job<P>;
@@ -314,6 +320,7 @@ export class Client {
 		if (jobs.length === 0) {
 			return { items: [], accepted: 0, rejected: 0 };
 		}
+
 		const query = new URLSearchParams(atomic ? { atomic: "true" } : {});
 		const result = await this.#api.postJobs("/v1/jobs/batch", jobs.length, options, {
 			query,
@@ -394,9 +401,9 @@ export class Client {
 	 */
 	async *watch(id: AnyID, options: Abortable = {}): AsyncGenerator<JobPart> {
 		checkOptions(options, ["signal"]);
-		const r: Request = { method: "GET", path: `${jobPath(id)}/stream`, signal: options.signal };
-		for await (const event of followEvents(this.#transport, r)) {
-			yield decodeResponse(event.data, r) as JobPart;
+		const request: Request = { method: "GET", path: `${jobPath(id)}/stream`, signal: options.signal };
+		for await (const event of followEvents(this.#transport, request)) {
+			yield decodeResponse(event.data, request) as JobPart;
 		}
 	}
 
@@ -420,12 +427,12 @@ export class Client {
 	async *logs(id: AnyID, options: LogOptions & Abortable = {}): AsyncGenerator<LogLine> {
 		checkOptions(options, ["attempt", "after", "tail", "follow", "signal"]);
 		const query = logQuery(options);
-		const r: Request = { method: "GET", path: `${jobPath(id)}/logs`, query, signal: options.signal };
+		const request: Request = { method: "GET", path: `${jobPath(id)}/logs`, query, signal: options.signal };
 		if (options.follow) {
 			query.set("follow", "true");
 			let [fence, seq] = [0n, 0];
-			for await (const event of followEvents(this.#transport, r)) {
-				const line = event.name === "log" ? (decodeResponse(event.data, r) as LogLine) : undefined;
+			for await (const event of followEvents(this.#transport, request)) {
+				const line = event.name === "log" ? (decodeResponse(event.data, request) as LogLine) : undefined;
 				const current = BigInt(line?.fence ?? 0);
 				// Skip lines that are sent again after a reconnect.
 				if (line && (current > fence || (current === fence && line.seq > seq))) {
@@ -435,8 +442,9 @@ export class Client {
 			}
 			return;
 		}
+
 		for (;;) {
-			const page = await this.#transport.json<{ lines?: LogLine[]; nextCursor?: string }>(r);
+			const page = await this.#transport.json<{ lines?: LogLine[]; nextCursor?: string }>(request);
 			yield* page.lines ?? [];
 			if (!page.nextCursor) {
 				return;
@@ -466,21 +474,23 @@ export class Client {
 			"stored",
 			"signal",
 		]);
+
 		const query = eventQuery(options);
-		const r: Request = { method: "GET", path: "/v1/events", query, signal: options.signal };
+		const request: Request = { method: "GET", path: "/v1/events", query, signal: options.signal };
 		if (options.after === undefined) {
 			// Resolve "latest" to an event ID first. Reconnecting with "latest" would skip the events
 			// that occurred while the client was disconnected.
 			query.set("after", "latest");
-			const page = await this.#transport.json<{ events?: Event[]; resumeAfter: string }>(r);
+			const page = await this.#transport.json<{ events?: Event[]; resumeAfter: string }>(request);
 			yield* page.events ?? [];
 			query.set("after", page.resumeAfter);
 		} else {
 			query.set("after", options.after);
 		}
-		for await (const event of followEvents(this.#transport, r)) {
+
+		for await (const event of followEvents(this.#transport, request)) {
 			if (event.name !== "end") {
-				yield decodeResponse(event.data, r) as Event;
+				yield decodeResponse(event.data, request) as Event;
 			}
 		}
 	}
@@ -496,6 +506,7 @@ export class Client {
 	async emitEvent(type: string, data?: unknown, options: Abortable & { subject?: string } = {}): Promise<string> {
 		checkOptions(options, ["subject", "signal"]);
 		const body = encodeData({ type, subject: options.subject, data });
+
 		const emitted = await this.#transport.json<{ id: string }>({
 			method: "POST",
 			path: "/v1/events",
@@ -529,25 +540,27 @@ export class Client {
 			"signal",
 		]);
 		const prefix = options.agent === undefined ? "/v1/call/" : `/v1/agents/${segment(options.agent)}/call/`;
-		const r: Request = {
+		const request: Request = {
 			method: "POST",
 			path: prefix + segment(type),
 			query: callQuery(options),
 			signal: options.signal,
 		};
-		r.wait = toMilliseconds(options.timeout ?? 30_000);
+		request.wait = toMilliseconds(options.timeout ?? 30_000);
 		if (types.isUint8Array(payload)) {
-			r.body = payload;
-			r.headers = { "content-type": "application/octet-stream" };
+			request.body = payload;
+			request.headers = { "content-type": "application/octet-stream" };
 		} else if (payload !== undefined) {
-			r.body = encodeData(payload);
+			request.body = encodeData(payload);
 		}
-		for await (const part of readNDJSON(this.#transport, r) as AsyncGenerator<CallPart>) {
+
+		for await (const part of readNDJSON(this.#transport, request) as AsyncGenerator<CallPart>) {
 			yield part;
 			if (part.end) {
 				return;
 			}
 		}
+
 		throw new OrreryError({
 			code: "no_response",
 			detail: "the connection closed before the call ended",
@@ -561,13 +574,14 @@ export class Client {
 	 * @throws {@link CallError} if the handler does not complete or no agent replies.
 	 */
 	async invoke<R = unknown>(type: string, payload?: unknown, options: CallOptions & Abortable = {}): Promise<R> {
-		const sent = new Map<string | undefined, Uint8Array[]>();
+		const chunksByAgent = new Map<string | undefined, Uint8Array[]>();
 		for await (const { agent, dataBytes, reply, end } of this.call(type, payload, options)) {
-			const chunks = sent.get(agent) ?? [];
+			const chunks = chunksByAgent.get(agent) ?? [];
 			if (dataBytes) {
 				chunks.push(dataBytes);
-				sent.set(agent, chunks);
+				chunksByAgent.set(agent, chunks);
 			}
+
 			if (reply?.outcome === "completed") {
 				return (reply.resultBytes ?? reply.result ?? (chunks.length > 0 ? Buffer.concat(chunks) : null)) as R;
 			}

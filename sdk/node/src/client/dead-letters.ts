@@ -87,6 +87,7 @@ export class DeadLetters {
 		if (ids?.length === 0) {
 			return { matched: 0, changed: 0, ids: [], dryRun: options.dryRun ?? false };
 		}
+
 		const body = requestBody("DeadLetterRetryRequest", { ...options, ids, filter: filter && filterBody(filter) });
 		return this.#api.post(`/v1/dead-letters/${action}`, { signal }, body);
 	}
@@ -101,6 +102,7 @@ function filterBody(filter: JobFilter): JobFilter {
 			'the filter is not a plain object: pass its fields directly, as in { filter: { queue: "mail" } }',
 		);
 	}
+
 	for (const [name, value] of Object.entries(filter)) {
 		const values = name === "metadata" ? Object.values(value ?? {}) : [value].flat();
 		if (values.length === 0 || values.some((item) => String(item ?? "").trim() === "")) {
@@ -110,5 +112,6 @@ function filterBody(filter: JobFilter): JobFilter {
 			throw new TypeError(`the filter field ${name} is a function or symbol: pass a JSON value`);
 		}
 	}
+
 	return filter.batch === undefined ? filter : { ...filter, batch: idList(filter.batch) };
 }

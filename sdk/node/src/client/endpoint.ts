@@ -103,50 +103,55 @@ export class Endpoint {
 	}
 
 	/** Sends a request once. The caller must limit how long it waits. `onProgress` is called while an upload is sent. */
-	send(r: Request, headers: Record<string, string>, onProgress = () => {}): Try {
-		const search = r.query?.toString(); // URLSearchParams has no size in older versions of jsdom
+	send(request: Request, headers: Record<string, string>, onProgress = () => {}): Try {
+		const search = request.query?.toString(); // URLSearchParams has no size in older versions of jsdom
 		const query = search ? `?${search}` : "";
-		const options = { ...this.#target, method: r.method, path: this.#prefix + r.path + query, headers };
-		const req = isSecure(this.addr) ? https.request({ ...this.tls(), ...options }) : http.request(options);
+		const options = { ...this.#target, method: request.method, path: this.#prefix + request.path + query, headers };
+		const outgoing = isSecure(this.addr) ? https.request({ ...this.tls(), ...options }) : http.request(options);
 		this.silentSince ??= performance.now();
+
 		let fail: (cause: Error) => void;
 		const reply = new Promise<Reply>((resolve, reject) => {
 			fail = (cause) => {
 				reject(networkError(this.addr, cause, attempt.sent, this.#proxy));
-				abandon(req, cause);
+				abandon(outgoing, cause);
 			};
-			req.on("error", fail).on("response", (response) => {
+			outgoing.on("error", fail).on("response", (response) => {
 				this.silentSince = undefined;
 				const ok = response.statusCode! >= 200 && response.statusCode! < 300;
-				if (ok && r.stream) {
+				if (ok && request.stream) {
 					resolve({ response, text: "" });
 					return;
 				}
+
 				const settle = (text: string) =>
 					ok ? resolve({ response, text }) : reject(responseError(this.addr, response, text));
 				readAll(response, ok ? Infinity : maxErrorBody).then(settle, fail);
 			});
-			if (r.upload) {
-				sendUpload(req, r.upload, onProgress, reject);
+
+			if (request.upload) {
+				sendUpload(outgoing, request.upload, onProgress, reject);
 			} else {
-				req.end(r.body);
+				outgoing.end(request.body);
 			}
 		});
-		const attempt: Try = { endpoint: this, reply, sent: req.reusedSocket, cancel: () => fail(timeoutError) };
+
+		const attempt: Try = { endpoint: this, reply, sent: outgoing.reusedSocket, cancel: () => fail(timeoutError) };
 		if (!attempt.sent) {
-			watchDial(req, () => (attempt.sent = true), fail!);
+			watchDial(outgoing, () => (attempt.sent = true), fail!);
 		}
 		return attempt;
 	}
 }
 
 /** Calls `onConnected` when the request's new connection is established, or `fail` after `dialTimeout`. */
-function watchDial(req: http.ClientRequest, onConnected: () => void, fail: (cause: Error) => void): void {
+function watchDial(outgoing: http.ClientRequest, onConnected: () => void, fail: (cause: Error) => void): void {
 	const cancel = deadline(dialTimeout, () => fail(new Error("the connection timed out")));
 	const established = () => (cancel(), onConnected());
 	let tunnelRefused = false;
-	req.on("proxyConnect", ({ statusCode }: { statusCode: number }) => (tunnelRefused = statusCode !== 200));
-	req
+	outgoing.on("proxyConnect", ({ statusCode }: { statusCode: number }) => (tunnelRefused = statusCode !== 200));
+
+	outgoing
 		.on("close", cancel)
 		.on("abandon", cancel)
 		.on("socket", (socket) => {

@@ -42,7 +42,7 @@ export interface Success extends Reply {
 }
 
 /** Reports whether a request may be sent again although a node may have received it. */
-export const isRetryable = (r: Request): boolean => r.retryable === true || r.method === "GET";
+export const isRetryable = (request: Request): boolean => request.retryable === true || request.method === "GET";
 
 /** All tries of one request, following docs/reference/connections.md. It leaves no timer or try behind. */
 export class Exchange {
@@ -113,6 +113,7 @@ export class Exchange {
 			this.#fail(error);
 			return;
 		}
+
 		this.#latest = endpoint;
 		this.#pending.add(attempt);
 		if (this.#pending.size === 1) {
@@ -140,15 +141,18 @@ export class Exchange {
 		this.endpoints.leaveSilent(oldest!.endpoint);
 		this.#resends++;
 		this.#startResendTimer();
+
 		const next = this.endpoints.after(this.#latest)[0]!;
 		next.closeIdle();
 		this.#try(next);
 	}
 
+	/** Arranges another try, or throws the error that ends the exchange. */
 	#handleFailure({ endpoint, sent }: Try, error: unknown, headers: Record<string, string>): void {
 		if (!(error instanceof OrreryError)) {
 			throw error;
 		}
+
 		if (this.#pending.size === 0 || error.status === 429) {
 			this.#cancelResend();
 		}
@@ -203,6 +207,7 @@ export class Exchange {
 		if (this.#retryTimer) {
 			return;
 		}
+
 		// Only silence sends a second try to an address, unless there is no other.
 		const busy = [...this.#pending].map((attempt) => attempt.endpoint);
 		const free = this.endpoints.after(endpoint).filter((other) => !busy.includes(other));
@@ -212,6 +217,7 @@ export class Exchange {
 			this.#backoff = Math.min(2 * this.#backoff, maxBackoff);
 			delay = (this.#backoff / 2) * (1 + Math.random());
 		}
+
 		if (this.#timeForRetry() >= Math.min(delay, minBackoff)) {
 			this.#retryIn(delay, free[0] ?? endpoint);
 		}
@@ -257,6 +263,7 @@ export class Exchange {
 				this.endpoints.leaveSilent(endpoint);
 			}
 		}
+
 		this.#stop();
 		this.#reject(this.r.signal!.reason);
 	}

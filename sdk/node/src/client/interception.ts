@@ -1,7 +1,7 @@
 import type { Request } from "./endpoint.js";
 
 /** Returns the decoded response to a request, in place of a node. */
-export type Responder = (r: Request) => unknown;
+export type Responder = (request: Request) => unknown;
 
 interface Interception {
 	/** Set by `recordJobs`. It returns undefined if the caller's requests go to a node. */

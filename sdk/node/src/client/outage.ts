@@ -41,6 +41,7 @@ export class OutageBreaker {
 	async admit(timeout: number, signal: AbortSignal | undefined): Promise<void> {
 		if (performance.now() - this.#failedAt >= failureLifetime) {
 			this.#check ??= this.#runCheck().finally(() => (this.#check = undefined));
+
 			const cleanups: (() => void)[] = [];
 			await new Promise<void>((resolve) => {
 				cleanups.push(deadline(timeout, resolve), onAbort(signal, resolve));
@@ -49,6 +50,7 @@ export class OutageBreaker {
 			cleanups.forEach((cleanup) => cleanup());
 			signal?.throwIfAborted();
 		}
+
 		if (this.open) {
 			const detail = `the request was not sent, because no node is ready at ${this.endpoints.all.map(({ addr }) => addr).join(", ")}`;
 			throw new OrreryError({ code: "unreachable", detail, hint: "check the cluster and the network" });
@@ -63,6 +65,7 @@ export class OutageBreaker {
 		const unfinished = new Set(tries);
 		const cancelAll = () => unfinished.forEach((attempt) => attempt.cancel());
 		const cancelTimeout = deadline(checkTimeout, cancelAll);
+
 		const checks = tries.map(async (attempt) => {
 			const status = await attempt.reply.then(
 				() => 200,
@@ -71,12 +74,14 @@ export class OutageBreaker {
 			unfinished.delete(attempt);
 			return status > 0 && status < 500 ? attempt.endpoint : Promise.reject();
 		});
+
 		try {
 			this.endpoints.current = await Promise.any(checks);
 			this.#openUntil = -Infinity;
 		} catch {
 			this.#failedAt = performance.now();
 		}
+
 		cancelTimeout();
 		cancelAll();
 	}

@@ -167,12 +167,13 @@ export function toQuery(values: QueryValues): URLSearchParams {
 	return query;
 }
 
-export const readQuery = (o: ReadOptions, values: QueryValues) =>
-	toQuery({ ...values, consistency: o.linearizable && "linearizable" });
+export const readQuery = (options: ReadOptions, values: QueryValues) =>
+	toQuery({ ...values, consistency: options.linearizable && "linearizable" });
 
 export const idList = (ids: OneOrMany<AnyID> | undefined) => [ids ?? []].flat().map((id) => rawID(id));
 
-export const optionalDuration = (d: Duration | undefined) => (d === undefined ? undefined : formatDuration(d));
+export const optionalDuration = (duration: Duration | undefined) =>
+	duration === undefined ? undefined : formatDuration(duration);
 
 /** Returns the fields of a filter without the SDK's own options. The node rejects unknown fields. */
 export function filterQuery({ limit, pageSize, linearizable, signal, ...filter }: ListOptions): QueryValues {
@@ -193,26 +194,26 @@ export const logQuery = ({ attempt, after, tail }: LogOptions) => toQuery({ atte
 export const eventQuery = ({ types, kind, subject, queue, job, jobType, schedule, stored }: EventOptions) =>
 	toQuery({ types, kind, subject, queue, job: idList(job), jobType, schedule, follow: stored && "false" });
 
-export function callQuery(o: CallOptions): URLSearchParams {
-	if (o.agent !== undefined) {
+export function callQuery(options: CallOptions): URLSearchParams {
+	if (options.agent !== undefined) {
 		rejectOptions(
-			givenOptions(o, ["selector", "target", "placement", "maxReplies"]),
+			givenOptions(options, ["selector", "target", "placement", "maxReplies"]),
 			'with "agent"; use only one of them',
 		);
 	}
-	if (o.fireAndForget) {
-		rejectOptions(givenOptions(o, ["sentinel"]), 'with "fireAndForget", which receives no replies');
+	if (options.fireAndForget) {
+		rejectOptions(givenOptions(options, ["sentinel"]), 'with "fireAndForget", which receives no replies');
 	}
 
 	return toQuery({
-		timeout: optionalDuration(o.timeout),
-		idleTimeout: optionalDuration(o.idleTimeout),
-		sentinel: encodeData(o.sentinel),
-		offline: o.offline,
-		mode: o.fireAndForget && "fire_and_forget",
-		selector: o.selector,
-		target: o.target,
-		placement: o.placement,
-		maxReplies: o.maxReplies,
+		timeout: optionalDuration(options.timeout),
+		idleTimeout: optionalDuration(options.idleTimeout),
+		sentinel: encodeData(options.sentinel),
+		offline: options.offline,
+		mode: options.fireAndForget && "fire_and_forget",
+		selector: options.selector,
+		target: options.target,
+		placement: options.placement,
+		maxReplies: options.maxReplies,
 	});
 }

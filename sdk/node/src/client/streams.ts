@@ -18,6 +18,7 @@ async function* readLines(response: IncomingMessage): AsyncGenerator<string> {
 	response.setEncoding("utf8");
 	let parts: string[] = [];
 	let size = 0;
+
 	for await (const chunk of response as AsyncIterable<string>) {
 		let from = 0;
 		for (let to = chunk.indexOf("\n"); to >= 0; to = chunk.indexOf("\n", from)) {
@@ -28,6 +29,7 @@ async function* readLines(response: IncomingMessage): AsyncGenerator<string> {
 			from = to + 1;
 			yield line.endsWith("\r") ? line.slice(0, -1) : line;
 		}
+
 		if (from < chunk.length) {
 			parts.push(chunk.slice(from));
 			size += chunk.length - from;
@@ -45,16 +47,19 @@ async function* readLines(response: IncomingMessage): AsyncGenerator<string> {
  * Sends a request and yields the documents of its NDJSON response. An interrupted stream is not
  * resumed.
  */
-export async function* readNDJSON(transport: Transport, r: Request): AsyncGenerator<unknown> {
-	const response = await transport.stream({ ...r, headers: { ...r.headers, accept: "application/x-ndjson" } });
+export async function* readNDJSON(transport: Transport, request: Request): AsyncGenerator<unknown> {
+	const response = await transport.stream({
+		...request,
+		headers: { ...request.headers, accept: "application/x-ndjson" },
+	});
 	try {
 		for await (const line of readLines(response)) {
 			if (line !== "") {
-				yield decodeResponse(line, r);
+				yield decodeResponse(line, request);
 			}
 		}
 	} catch (error) {
-		throw streamError(error, r);
+		throw streamError(error, request);
 	} finally {
 		response.destroy();
 	}
@@ -64,16 +69,17 @@ export async function* readNDJSON(transport: Transport, r: Request): AsyncGenera
  * Yields the body of an immutable resource. If the transfer breaks or stalls, the function tries for
  * up to a minute to resume it with a range request.
  */
-export async function* readResumable(transport: Transport, r: Request): AsyncGenerator<Buffer> {
+export async function* readResumable(transport: Transport, request: Request): AsyncGenerator<Buffer> {
 	let backoff: Backoff | undefined; // set once a response has arrived
 	for (let offset = 0; ;) {
 		try {
 			const response = await transport.stream({
-				...r,
+				...request,
 				headers: { accept: "*/*", ...(offset > 0 && { range: `bytes=${offset}-` }) },
 			});
 			backoff ??= new Backoff();
 			response.setTimeout(transport.timeout, () => response.destroy(new Error("the download stalled")));
+
 			let position = response.statusCode === 206 ? offset : 0; // a proxy may ignore the range
 			for await (const chunk of response as AsyncIterable<Buffer>) {
 				position += chunk.length;
@@ -85,11 +91,11 @@ export async function* readResumable(transport: Transport, r: Request): AsyncGen
 			}
 			return;
 		} catch (error) {
-			const cause = streamError(error, r);
+			const cause = streamError(error, request);
 			if (cause instanceof OrreryError && cause.status === 416) {
 				return; // the transfer broke after the last byte
 			}
-			if (!(cause instanceof OrreryError && cause.transient && (await backoff?.retry(cause, r.signal)))) {
+			if (!(cause instanceof OrreryError && cause.transient && (await backoff?.retry(cause, request.signal)))) {
 				throw cause;
 			}
 		}
@@ -109,22 +115,25 @@ export interface ServerEvent {
  * Last-Event-ID, on another node if necessary. If the stream cannot be opened in the first place,
  * the function throws immediately.
  */
-export async function* followEvents(transport: Transport, r: Request): AsyncGenerator<ServerEvent> {
+export async function* followEvents(transport: Transport, request: Request): AsyncGenerator<ServerEvent> {
 	let backoff = new Backoff();
 	let lastID = "";
 	let everOpened = false;
+
 	for (;;) {
 		const startedAt = performance.now();
-		const headers: Record<string, string> = { ...r.headers, accept: "text/event-stream" };
+		const headers: Record<string, string> = { ...request.headers, accept: "text/event-stream" };
 		if (lastID !== "") {
 			headers["last-event-id"] = lastID;
 		}
+
 		let opened = false;
 		let failure: OrreryError;
 		try {
-			const response = await transport.stream({ ...r, headers });
+			const response = await transport.stream({ ...request, headers });
 			everOpened = opened = true;
 			transport.leaveIfSilent(response);
+
 			try {
 				for await (const event of parseEvents(response, (id) => (lastID = id))) {
 					backoff = new Backoff();
@@ -141,16 +150,18 @@ export async function* followEvents(transport: Transport, r: Request): AsyncGene
 			}
 			failure = new OrreryError({ code: "no_response", detail: "the node ended the stream" });
 		} catch (error) {
-			const cause = streamError(error, r);
+			const cause = streamError(error, request);
 			if (!(cause instanceof OrreryError) || !everOpened || !cause.transient) {
 				throw cause;
 			}
 			failure = cause;
 		}
+
 		if (opened && performance.now() - startedAt >= 1000) {
-			backoff = new Backoff(); // the stream was open for at least a second, so treat this as a routine disconnect, such as by a proxy
+			// The stream was open for at least a second, so this is a routine disconnect, such as by a proxy.
+			backoff = new Backoff();
 		}
-		if (!(await backoff.retry(failure, r.signal))) {
+		if (!(await backoff.retry(failure, request.signal))) {
 			throw failure;
 		}
 	}
@@ -178,6 +189,7 @@ async function* parseEvents(response: IncomingMessage, onID: (id: string) => voi
 			data = [];
 			continue;
 		}
+
 		const colon = line.indexOf(":");
 		const field = colon < 0 ? line : line.slice(0, colon);
 		const value = colon < 0 ? "" : line.slice(colon + (line[colon + 1] === " " ? 2 : 1));

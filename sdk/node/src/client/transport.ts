@@ -68,10 +68,12 @@ export class Transport {
 				this.addrs.forEach(checkSecure);
 			}
 		}
+
 		this.timeout = Math.min(options.timeout ?? 30_000, maxTimerDelay);
 		const enqueueTimeout = options.enqueueTimeout ?? enqueueTimeoutFromEnvironment();
 		this.enqueueTimeout = Math.min(enqueueTimeout ?? 5000, maxTimerDelay);
 		this.#enqueueTimeoutGrows = enqueueTimeout === undefined;
+
 		this.#headers = { "user-agent": "orrery-node", accept: "application/json", "accept-encoding": "identity" };
 		if (options.namespace) {
 			if (!/^[\x21-\x7e]+$/.test(options.namespace)) {
@@ -81,6 +83,7 @@ export class Transport {
 			}
 			this.#headers["orrery-namespace"] = options.namespace;
 		}
+
 		const tls = tlsSource(options);
 		this.#endpoints = new Endpoints(this.addrs.map((addr) => new Endpoint(addr, tls)));
 		this.#outage = new OutageBreaker(this.#endpoints);
@@ -97,52 +100,57 @@ export class Transport {
 	}
 
 	/** Sends a request and decodes its JSON response. An empty response becomes undefined. */
-	async json<T>(r: Request): Promise<T> {
+	async json<T>(request: Request): Promise<T> {
 		const { responder } = this;
 		if (responder) {
-			return responder(r) as T;
+			return responder(request) as T;
 		}
-		const isEnqueue = r.enqueuedAt !== undefined || (r.method === "POST" && !r.wait && enqueuePath.test(r.path));
-		const { text } = await (isEnqueue ? this.#enqueue(r) : this.#send(r));
-		return (text === "" ? undefined : decodeResponse(text, r)) as T;
+		const isEnqueue =
+			request.enqueuedAt !== undefined ||
+			(request.method === "POST" && !request.wait && enqueuePath.test(request.path));
+		const { text } = await (isEnqueue ? this.#enqueue(request) : this.#send(request));
+		return (text === "" ? undefined : decodeResponse(text, request)) as T;
 	}
 
 	/** Sends a request, and resolves when the headers of its response have arrived. */
-	async stream(r: Request): Promise<IncomingMessage> {
-		this.responder?.(r); // throws, because a recorder has no streams
-		const { response } = await this.#send({ ...r, stream: true });
+	async stream(request: Request): Promise<IncomingMessage> {
+		this.responder?.(request); // throws, because a recorder has no streams
+		const { response } = await this.#send({ ...request, stream: true });
+
 		const abort = () => void response.destroy(new Error("the request was aborted"));
-		response.on("close", onAbort(r.signal, abort));
-		if (r.signal?.aborted) {
+		response.on("close", onAbort(request.signal, abort));
+		if (request.signal?.aborted) {
 			abort();
 		}
 		return response;
 	}
 
-	async #enqueue(r: Request): Promise<Reply> {
-		r.signal?.throwIfAborted();
-		const startedAt = r.enqueuedAt ?? performance.now();
-		const transferTime = 1000 * Math.floor(Buffer.byteLength(r.body ?? "") / bytesPerSecond);
+	async #enqueue(request: Request): Promise<Reply> {
+		request.signal?.throwIfAborted();
+		const startedAt = request.enqueuedAt ?? performance.now();
+		const transferTime = 1000 * Math.floor(Buffer.byteLength(request.body ?? "") / bytesPerSecond);
 		const endsAt = startedAt + this.enqueueTimeout + (this.#enqueueTimeoutGrows ? transferTime : 0);
 		const remaining = () => endsAt - performance.now();
-		const identity = this.#identify(r);
+		const identity = this.#identify(request);
+
 		if (this.#outage.open) {
-			await this.#outage.admit(remaining(), r.signal);
+			await this.#outage.admit(remaining(), request.signal);
 		}
 		const queued = !this.#turns.tryTake();
-		if (queued && !(await this.#turns.wait(remaining() - minTryTime, r.signal))) {
-			r.signal?.throwIfAborted();
+		if (queued && !(await this.#turns.wait(remaining() - minTryTime, request.signal))) {
+			request.signal?.throwIfAborted();
 			throw expiredBeforeSending();
 		}
 		const resendDelays = Array<number>(maxResends).fill(
 			Math.max(minResendDelay, 2 * this.#enqueueDuration) + transferTime,
 		);
-		const exchange = new Exchange(this.#endpoints, r, {
+		const exchange = new Exchange(this.#endpoints, request, {
 			...identity,
 			timeout: remaining(),
 			resendDelays,
 			persistent: true,
 		});
+
 		try {
 			if (remaining() <= (queued ? minTryTime : 0)) {
 				throw expiredBeforeSending();
@@ -161,34 +169,40 @@ export class Transport {
 		}
 	}
 
-	async #send(r: Request): Promise<Reply> {
-		const wait = r.wait ?? 0;
+	async #send(request: Request): Promise<Reply> {
+		const wait = request.wait ?? 0;
 		// A frozen node leaves its connections open, so give the next address half of the timeout.
-		const resendDelays = isRetryable(r) && this.addrs.length > 1 ? [wait + this.timeout / 2] : [];
-		const plan = { ...this.#identify(r), timeout: wait + this.timeout, resendDelays, persistent: false };
+		const resendDelays = isRetryable(request) && this.addrs.length > 1 ? [wait + this.timeout / 2] : [];
+		const plan = { ...this.#identify(request), timeout: wait + this.timeout, resendDelays, persistent: false };
 		const endsAt = performance.now() + plan.timeout;
-		const success = await new Exchange(this.#endpoints, r, plan).run();
+		const success = await new Exchange(this.#endpoints, request, plan).run();
+
 		if (isStale(success)) {
-			return this.#preferCurrent(success, r, plan, endsAt);
+			return this.#preferCurrent(success, request, plan, endsAt);
 		}
+
 		this.#warnedStale = false;
 		this.#outage.recordAccepted();
 		return success;
 	}
 
 	/** Returns the request ID and the headers that all tries of a request share. */
-	#identify(r: Request): Pick<Plan, "requestId" | "headers"> {
-		const headers = withTraceparent({ ...this.#headers, ...r.headers });
-		if (r.method !== "GET") {
+	#identify(request: Request): Pick<Plan, "requestId" | "headers"> {
+		const headers = withTraceparent({ ...this.#headers, ...request.headers });
+		if (request.method !== "GET") {
 			headers["orrery-request-id"] = randomUUID();
 		}
-		if (r.body !== undefined) {
+		if (request.body !== undefined) {
 			headers["content-type"] ??= "application/json";
-			headers["content-length"] = String(Buffer.byteLength(r.body));
+			headers["content-length"] = String(Buffer.byteLength(request.body));
 		}
-		if (r.upload) {
-			Object.assign(headers, { "content-type": "application/octet-stream", "content-length": String(r.upload.size) });
+		if (request.upload) {
+			Object.assign(headers, {
+				"content-type": "application/octet-stream",
+				"content-length": String(request.upload.size),
+			});
 		}
+
 		const withToken = () => {
 			const token = this.#token();
 			checkToken(token);
@@ -198,15 +212,16 @@ export class Transport {
 	}
 
 	/** Returns a current response from another address, or else the stale one. */
-	async #preferCurrent(stale: Success, r: Request, plan: Plan, endsAt: number): Promise<Reply> {
+	async #preferCurrent(stale: Success, request: Request, plan: Plan, endsAt: number): Promise<Reply> {
 		for (const endpoint of this.#endpoints.after(stale.endpoint).slice(0, -1)) {
-			const attempt = endpoint.send(r, plan.headers());
+			const attempt = endpoint.send(request, plan.headers());
 			const timeout = Math.min(
 				maxProbeTimeout,
 				this.timeout / 2 / this.addrs.length,
 				Math.max(0, endsAt - performance.now()),
 			);
-			const cleanups = [deadline(timeout, attempt.cancel), onAbort(r.signal, attempt.cancel)];
+			const cleanups = [deadline(timeout, attempt.cancel), onAbort(request.signal, attempt.cancel)];
+
 			try {
 				const other = await attempt.reply;
 				if (!isStale(other)) {
@@ -216,14 +231,15 @@ export class Transport {
 				}
 				other.response.destroy();
 			} catch (error) {
-				if (r.signal?.aborted || !(error instanceof OrreryError && error.transient)) {
+				if (request.signal?.aborted || !(error instanceof OrreryError && error.transient)) {
 					stale.response.destroy();
-					throw streamError(error, r);
+					throw streamError(error, request);
 				}
 			} finally {
 				cleanups.forEach((cleanup) => cleanup());
 			}
 		}
+
 		if (!this.#warnedStale) {
 			this.#warnedStale = true;
 			process.emitWarning(`${stale.endpoint.addr} cannot catch up with a leader, so its data may be stale`, {
@@ -258,22 +274,22 @@ export function expiredBeforeSending(): OrreryError {
 }
 
 /** Returns the error to throw when reading a response body fails. */
-export function streamError(error: unknown, r: Request): Error {
-	if (r.signal?.aborted) {
-		return r.signal.reason as Error;
+export function streamError(error: unknown, request: Request): Error {
+	if (request.signal?.aborted) {
+		return request.signal.reason as Error;
 	}
 	return error instanceof OrreryError ? error : networkError("the node", error as Error, true);
 }
 
 /**
- * Parses `text`, which is the JSON response to the request `r`. Throws an OrreryError with code
+ * Parses `text`, which is the JSON response to `request`. Throws an OrreryError with code
  * "bad_response" if the response is invalid.
  */
-export function decodeResponse(text: string, r: Request): unknown {
+export function decodeResponse(text: string, request: Request): unknown {
 	try {
-		return parseResponse(text, r.keepNames);
+		return parseResponse(text, request.keepNames);
 	} catch (cause) {
-		const detail = `cannot decode the response to ${r.method} ${r.path}: ${(cause as Error).message}`;
+		const detail = `cannot decode the response to ${request.method} ${request.path}: ${(cause as Error).message}`;
 		throw new OrreryError(
 			{ code: "bad_response", detail, hint: "check that the address belongs to an Orrery node" },
 			{ cause },

@@ -33,13 +33,16 @@ export function sendUpload(
 			source.on("data", onProgress).pipe(req);
 		}
 	};
+
 	// A proxy's pool rewrites the headers, so they must not be encoded before the request has a socket.
 	req.setHeader("expect", "100-continue").once("socket", () => req.flushHeaders());
+
 	const timer = setTimeout(start, continueTimeout);
 	const stop = () => {
 		clearTimeout(timer);
 		source?.off("data", onProgress).destroy();
 	};
+
 	req.once("continue", start).once("close", stop).once("abandon", stop);
 	req.once("response", (response) => {
 		stop();

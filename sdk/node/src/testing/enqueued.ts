@@ -42,6 +42,7 @@ export async function assertEnqueued<P, R, Input>(
 	if (matches.length === 1) {
 		return matches[0]!;
 	}
+
 	const all = await enqueuedJobs(client, task, { signal: filter.signal });
 	const lines = all.map(
 		(job) => `\n  job ${job.id} (${job.state}, queue ${job.queue}): ${JSON.stringify(job.payload)}`,

@@ -43,6 +43,7 @@ export class MemoryRecorder implements JobRecorder {
 		if (path === "/v1/jobs/batch" && jobs.length > 0) {
 			return { items: jobs.map((job) => ({ id: this.#add(job).id })), accepted: jobs.length, rejected: 0 };
 		}
+
 		// Only Client.find sets brief. Client.list has filters that the recorder cannot evaluate.
 		if (path === "/v1/jobs" && query?.has("brief") && query.has("correlation_id")) {
 			return { jobs: this.#find(query) };
@@ -53,6 +54,7 @@ export class MemoryRecorder implements JobRecorder {
 			const detail = `recordJobs cannot ${request}, because it only records jobs; use startTestNode for this test`;
 			throw new OrreryError({ status: 400, code: "not_recorded", detail });
 		}
+
 		const job = this.#entries[Number(id) - 1]?.job;
 		if (!job) {
 			throw new OrreryError({ status: 404, code: "job_not_found", detail: `job ${id} was not recorded` });
@@ -90,6 +92,7 @@ export class MemoryRecorder implements JobRecorder {
 			tags,
 			correlationId: submission.correlationId,
 		};
+
 		this.#entries.push({ submission, job });
 		return clone(job);
 	}

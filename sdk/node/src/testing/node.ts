@@ -48,6 +48,7 @@ export async function startTestNode(options: TestNodeOptions = {}): Promise<Test
 		signal = AbortSignal.timeout(60_000),
 	} = options;
 	signal.throwIfAborted();
+
 	const { child, stop } = spawnNode(binary, args);
 	const addr = await readAddress(child, signal).catch(async (error) => {
 		await stop();
@@ -56,6 +57,7 @@ export async function startTestNode(options: TestNodeOptions = {}): Promise<Test
 	for (const handle of [child, child.stdout as Socket, child.stderr as Socket]) {
 		handle.unref();
 	}
+
 	interception.testNodes.add(addr);
 	const client = new Client({ addrs: addr, namespace: "default", token: "" });
 	const createNamespace = async () => {
@@ -88,12 +90,14 @@ function spawnNode(binary: string, args: readonly string[]) {
 		["server", "--http", "127.0.0.1:0", "--data", join(dir, "data"), "--secrets-key-file", keyFile, ...args],
 		{ env },
 	);
+
 	const exited = new Promise((resolve) => child.once("exit", resolve).once("error", resolve));
 	const destroy = () => {
 		child.kill("SIGKILL");
 		rmSync(dir, { recursive: true, force: true, maxRetries: 5 });
 	};
 	process.once("exit", destroy);
+
 	const stop = async () => {
 		child.ref();
 		child.kill("SIGKILL");
@@ -108,6 +112,7 @@ function readAddress(child: ChildProcessWithoutNullStreams, signal: AbortSignal)
 	let log = "";
 	let unsubscribe: () => void;
 	child.stderr.on("data", (chunk) => (log = (log + chunk).slice(-maxLog)));
+
 	return new Promise<string>((resolve, reject) => {
 		unsubscribe = onAbort(signal, () => reject(signal.reason));
 		child.once("error", (cause) =>
@@ -121,6 +126,7 @@ function readAddress(child: ChildProcessWithoutNullStreams, signal: AbortSignal)
 			),
 		);
 		child.once("close", () => reject(new Error(`the node exited during startup:\n${log}`)));
+
 		createInterface(child.stdout).on("line", (line) => {
 			const addr = /^node ready at ([^\s,]+)/.exec(line)?.[1];
 			if (addr) {

@@ -61,6 +61,7 @@ export class PendingStep {
 		if (!signal) {
 			return [deadline];
 		}
+
 		const take = () => {
 			this.simulation.consume(signal);
 			return { ...this.identity, index, result: signal.payload };

@@ -36,6 +36,7 @@ class Router {
 		if (own && this.#scoped.has(own)) {
 			return own;
 		}
+
 		// The caller may be an HTTP server that was started before the test.
 		if (this.#scoped.size > 1) {
 			throw new Error(

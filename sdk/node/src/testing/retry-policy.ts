@@ -17,6 +17,7 @@ export function backoffDelay(
 	if (delays.length > 0) {
 		return toMilliseconds(delays[Math.min(failures, delays.length) - 1]!);
 	}
+
 	const factors = { exponential: multiplier ** (failures - 1), linear: failures, fixed: 1, list: 1 };
 	const first = toMilliseconds(initial);
 	return Math.min(first * factors[backoff ?? "exponential"], Math.max(first, toMilliseconds(max)));
@@ -26,6 +27,7 @@ function matchesPattern({ kind, base_kinds = [], message, exit_code, http_status
 	if ([`exit:${exit_code}`, `http:${http_status}`, `http:${String(http_status)[0]}xx`].includes(pattern)) {
 		return true;
 	}
+
 	const literals = pattern.split("*").map((text) => text.replace(/\W/g, "\\$&"));
 	const glob = new RegExp(`^${literals.join(".*")}$`, "s");
 	// A base kind matches only by its exact name.

@@ -52,6 +52,7 @@ export async function runHandler<Payload, Result>(
 	]);
 	Object.keys(options.job ?? {}).forEach(checkCamelCase);
 	requestBody("RetryPolicy", options.retry ?? {}); // rejects an unknown option
+
 	const { signal, signals = [], cancelAfter } = options;
 	const simulation = new Simulation(signals);
 	const job = new SimulatedJob(simulation, handler as Handler, payload, options as RunHandlerOptions);

@@ -118,6 +118,7 @@ export class SimulatedJob implements Process, StoreOwner, ChildJob {
 		this.run.replays = this.#attempts++;
 		this.run.steps = this.#store.reported;
 		const outcome = await this.#runAttempt();
+
 		this.run.elapsed = this.simulation.now - this.#startedAt;
 		this.#waits = outcome?.waits ?? [];
 		this.#shielded = outcome?.shielded ?? false;
@@ -140,6 +141,7 @@ export class SimulatedJob implements Process, StoreOwner, ChildJob {
 		if (this.#finished || this.isCleaningUp) {
 			return;
 		}
+
 		this.#cancelRequestedAt = this.simulation.now;
 		if (this.#current) {
 			this.#current.execution.handleStepAck({ cancel_requested: true });
@@ -170,6 +172,7 @@ export class SimulatedJob implements Process, StoreOwner, ChildJob {
 		if (!entry) {
 			return undefined;
 		}
+
 		const [target, handler] = entry;
 		const { parse } = target as { parse?: Parser };
 		const {
@@ -182,6 +185,7 @@ export class SimulatedJob implements Process, StoreOwner, ChildJob {
 		} = child;
 		const job = { type, queue, priority, metadata, tags, maxAttempts: child.maxAttempts, parent: this.#id };
 		const options = { job, retry, parse, children, middleware, maxContinuations, maxReplays };
+
 		const simulated = new SimulatedJob(this.simulation, handler, child.payload ?? child.input, options, onFinished);
 		child.run = simulated.run;
 		return simulated;
@@ -200,6 +204,7 @@ export class SimulatedJob implements Process, StoreOwner, ChildJob {
 		if (this.#stopReason) {
 			execution.stop(this.#stopReason);
 		}
+
 		// The dispatch has the current values of the fields that change between attempts.
 		const { attempt, maxAttempts, snoozed, lastCheckpoint, ...constants } = job;
 		const composed = compose(this.handler, parse, middleware);
@@ -233,11 +238,13 @@ export class SimulatedJob implements Process, StoreOwner, ChildJob {
 		if (step.name) {
 			return this.#store.handle(step);
 		}
+
 		if (step.poll) {
 			this.#poll(step.poll);
 		}
 		this.#cleanupTimeout = step.cleanup_ms ?? this.#cleanupTimeout;
 		this.#continuation ??= step.continue;
+
 		const offset = step.poll?.seen ?? step.read?.offset;
 		return offset === undefined ? {} : { page: { offset, outcomes: this.#store.history.slice(offset) } };
 	}
@@ -250,6 +257,7 @@ export class SimulatedJob implements Process, StoreOwner, ChildJob {
 		if (isRepeated) {
 			this.simulation.now += pollInterval;
 		}
+
 		if (isRepeated || poll.cancel || poll.waits.every((name) => this.#waits.includes(name))) {
 			this.#store.poll(poll);
 		}
@@ -262,8 +270,10 @@ export class SimulatedJob implements Process, StoreOwner, ChildJob {
 		}
 		this.run.continuations.push(decodeValue(this.#payload));
 		delete this.run.checkpoint;
+
 		this.#store.close();
 		this.#store = new StepStore(this.simulation, this, this.run.continuations.length);
+
 		if (this.run.continuations.length > (this.options.maxContinuations ?? 10)) {
 			this.run.outcome = "continued";
 			this.#leave();
@@ -278,11 +288,13 @@ export class SimulatedJob implements Process, StoreOwner, ChildJob {
 		if (!endsCancelled && !this.#store.wasCompensating(reported?.error)) {
 			return reported;
 		}
+
 		const step = this.#store.skippedCleanup();
 		if (step && !reported?.shielded) {
 			const message = `the cancellation stopped step "${step}", which may be part of the cleanup; if so, put it inside shield; if not, do not retry, because that undoes the cancellation`;
 			return { outcome: "failed", error: { kind: "cleanup_skipped", message, step, permanent: true } };
 		}
+
 		const failed = this.#store.failedCleanup();
 		if (failed) {
 			return { outcome: "failed", error: { ...failed.error!, step: failed.name, permanent: true } };
@@ -299,6 +311,7 @@ export class SimulatedJob implements Process, StoreOwner, ChildJob {
 	#finish(reported: Outcome | undefined): void {
 		const { outcome = "abandoned", result, result_bytes: bytes, error } = reported ?? {};
 		const data: unknown = result && JSON.parse(result);
+
 		this.run.outcome = outcome;
 		this.run.result = decodeValue({ data, bytes });
 		if (reported?.warning) {
@@ -314,6 +327,7 @@ export class SimulatedJob implements Process, StoreOwner, ChildJob {
 		}
 		this.run.error = error && renameFields(copy(error), camelCase);
 		this.run.elapsed = this.simulation.now - this.#startedAt;
+
 		this.#leave();
 		if (outcome !== "snoozed") {
 			this.#store.close();

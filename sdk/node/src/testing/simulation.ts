@@ -73,6 +73,7 @@ export class Simulation {
 			if (!next) {
 				return;
 			}
+
 			this.now = next.at;
 			await next.process.resume();
 		}

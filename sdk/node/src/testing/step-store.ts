@@ -73,9 +73,11 @@ export class StepStore {
 		if (recorded) {
 			return read ? { page: { outcomes: recorded.outcomes } } : { outcome: recorded };
 		}
+
 		if (!this.#calledAfter.has(name)) {
 			this.#calledAfter.set(name, step.after ?? 0);
 		}
+
 		if (wait) {
 			return this.#register(name, wait);
 		}
@@ -97,6 +99,7 @@ export class StepStore {
 		if (seen < this.history.length) {
 			return;
 		}
+
 		if (cancel) {
 			this.cancelledAt ??= this.simulation.now;
 			waits.forEach((name) =>
@@ -104,6 +107,7 @@ export class StepStore {
 			);
 			return;
 		}
+
 		const end = earliest(waits.flatMap((name) => this.#pending.get(name)?.nextEnd() ?? []));
 		if (end && end.at <= this.simulation.now) {
 			this.#record(end.take());
@@ -127,6 +131,7 @@ export class StepStore {
 		if (first < 0 || (first === 0 && this.epoch === 0)) {
 			return undefined;
 		}
+
 		const cancelled = this.history.filter(isCancellation);
 		const functions = cancelled.filter(({ kind = "step" }) => kind === "step"); // a step that never started has no kind
 		const child = this.history[first - 1]?.error && cancelled.find(({ kind }) => kind === "invoke" || kind === "map");
@@ -168,6 +173,7 @@ export class StepStore {
 		if (!snooze_ms && (failures >= max_attempts || !isRetryable(error, retry))) {
 			return { outcome: this.#record({ name, kind: "step", error }) };
 		}
+
 		const delay = snooze_ms ?? error.retry_after_ms ?? backoffDelay(failures, retry);
 		this.#retries.set(name, { attempts: attempt, failures, dueAt: this.simulation.now + delay });
 		return { pending: true, remaining_ms: reportedBackoff };
@@ -177,12 +183,14 @@ export class StepStore {
 		const { kind, count, offset, jobs = "[]" } = children;
 		const step = this.#pending.get(name) ?? this.#beginChildStep({ name, kind, digest }, children);
 		const page: object[] = offset === step.children.length ? (parseResponse(jobs) as object[]) : [];
+
 		for (const fields of page) {
 			const child: RecordedChild = { step: name, ...fields };
 			this.owner.run.children.push(child);
 			if (kind === "detach") {
 				return { outcome: this.#record({ name, child: this.simulation.newID() }) };
 			}
+
 			const index = step.children.length;
 			const job = this.owner.startChild(child, (outcome) =>
 				this.#endIfPending(step.finishChild({ ...outcome, index })),
@@ -223,11 +231,13 @@ export class StepStore {
 		// Tests read and supply a function's null as it is. Only the agent sees its recorded form.
 		const result = outcome.kind === "step" && outcome.result === null ? recordedNull : outcome.result;
 		const stored = { after: this.#calledAfter.get(name) ?? this.history.length, ...outcome, result };
+
 		this.history.push(stored);
 		this.reported.push(renameErrors(outcome, camelCase));
 		this.#recorded.set(name, stored);
 		this.#pending.delete(name);
 		this.#retries.delete(name);
+
 		pending?.children.forEach((child) => child.cancel());
 		if (pending?.identity.kind === "sleep" && !outcome.error) {
 			this.owner.run.sleeps.push({ name, duration: pending.waits[0]!.timeout_ms! });
