@@ -96,14 +96,17 @@ export class App {
 		if (this.#schedules.size === 0) {
 			throw new Error("the app declares no schedules; to delete the last one, run `orrery schedule rm NAME`");
 		}
+
 		const files = await Promise.all(
-			[...this.#schedules].map(async ([path, define]) => ({
-				path,
-				content: JSON.stringify({ name: path, ...JSON.parse(requestBody("ScheduleDefinition", await define())) }),
-			})),
+			[...this.#schedules].map(async ([name, define]) => {
+				const fields = JSON.parse(requestBody("ScheduleDefinition", await define()));
+				return { path: name, content: JSON.stringify({ name, ...fields }) };
+			}),
 		);
+
 		const body = { set: `${appName}.schedules`, prune: true, default_kind: "schedule", files };
-		return (await client.request<{ changes: ScheduleChange[] }>("POST", "/v1/apply", { body })).changes;
+		const { changes } = await client.request<{ changes: ScheduleChange[] }>("POST", "/v1/apply", { body });
+		return changes;
 	}
 
 	#runHooks(original: Submission): Submission {

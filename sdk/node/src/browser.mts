@@ -84,7 +84,9 @@ class OutputCounter {
 
 	/** Drops the events from an offset on, and returns the number that remain. */
 	truncate(offset = 0): number {
-		this.#count -= this.#starts.splice(0).filter((start) => start >= offset).length;
+		const dropped = this.#starts.filter((start) => start >= offset);
+		this.#starts = [];
+		this.#count -= dropped.length;
 		return this.#count;
 	}
 }
@@ -117,12 +119,18 @@ export async function* watch<Output = unknown, Result = unknown>({
 	const query = new URLSearchParams();
 	const counter = new OutputCounter();
 	let lastGap = "";
-	for (let tries = 0, failures = 0, rejections = 0; ; tries++) {
+	let failures = 0;
+	let rejections = 0;
+
+	for (let tries = 0; ; tries++) {
 		try {
 			if (!query.has("token")) {
-				query.set("token", typeof token === "function" ? await withTimeout(() => requestToken(token), signal) : token);
+				const current = typeof token === "function" ? await withTimeout(() => requestToken(token), signal) : token;
+				query.set("token", current);
 			}
-			for await (const message of readMessages(`${urls[tries % urls.length]}?${query.toString()}`, signal)) {
+
+			const url = `${urls[tries % urls.length]}?${query.toString()}`;
+			for await (const message of readMessages(url, signal)) {
 				signal?.throwIfAborted();
 				const { id = "", event, data } = parseFields(message);
 				if (event === "error") {
@@ -170,7 +178,9 @@ export async function* watch<Output = unknown, Result = unknown>({
 
 			yield { type: "reconnecting", error };
 		}
-		const delay = Math.min(250 * 2 ** failures++, 5000) * (0.5 + Math.random() / 2);
+
+		const delay = Math.min(250 * 2 ** failures, 5000) * (0.5 + Math.random() / 2);
+		failures++;
 		await new Promise((resolve) => setTimeout(resolve, delay));
 	}
 }
@@ -237,15 +247,19 @@ async function* readMessages(url: string, signal?: AbortSignal): AsyncGenerator<
 		if (response.status === 401) {
 			throw new TokenRejection("the watch token is invalid, expired or revoked");
 		}
-		if (response.status === 400 && (await withTimeout(() => response.text())).includes('"invalid_value"')) {
-			throw new WatchTokenError("cannot resume: the new token is for another job, or the cluster was restored");
+		if (response.status === 400) {
+			const problem = await withTimeout(() => response.text());
+			if (problem.includes('"invalid_value"')) {
+				throw new WatchTokenError("cannot resume: the new token is for another job, or the cluster was restored");
+			}
 		}
 		if (response.status !== 200) {
 			throw new Error(`unexpected HTTP status ${response.status}`);
 		}
 
 		const reader = response.body!.pipeThrough(new TextDecoderStream()).getReader();
-		for (let partial = ""; ;) {
+		let partial = "";
+		for (;;) {
 			const { done, value } = await withTimeout(() => reader.read());
 			if (done) {
 				throw new Error("the node closed the stream");

@@ -114,7 +114,8 @@ export function warnAboutOptions(names: readonly string[], reason: string): void
 
 /** Throws TypeError unless the option is omitted or is a non-negative number. */
 export function checkMilliseconds(name: string, value: number | undefined): void {
-	if (value !== undefined && !(typeof value === "number" && value >= 0)) {
+	const isNonNegative = typeof value === "number" && value >= 0;
+	if (value !== undefined && !isNonNegative) {
 		throw new TypeError(`${name} is the ${typeof value} ${value}; it must be a non-negative number of milliseconds`);
 	}
 }

@@ -12,7 +12,9 @@ interface CurrentJob {
 
 // The key is global because a bundled agent and its handler modules may load separate copies of the SDK.
 const key = Symbol.for("orrery.currentJob");
-const current = ((globalThis as { [key]?: AsyncLocalStorage<CurrentJob> })[key] ??= new AsyncLocalStorage());
+const globals = globalThis as { [key]?: AsyncLocalStorage<CurrentJob> };
+globals[key] ??= new AsyncLocalStorage();
+const current = globals[key];
 
 /** Runs an attempt, so that clients can recognize the submissions of its handler. */
 export async function withCurrentJob<T>(id: ID, type: string, run: () => Promise<T>): Promise<T> {
@@ -28,7 +30,8 @@ export async function withCurrentJob<T>(id: ID, type: string, run: () => Promise
 export function checkNotCurrentJob(id: ID | undefined, type?: string): void {
 	const job = current.getStore();
 	// The type rules out most jobs that have the same ID in another cluster.
-	if (job?.running && job.id === id && job.type === (type ?? job.type)) {
+	const isOwnJob = job?.running && job.id === id && job.type === (type ?? job.type);
+	if (isOwnJob) {
 		const fix = 'use job.continueAsNew, another idempotency key, or unique with onConflict: "replace"';
 		throw new JobError(`job ${id} submitted a duplicate of itself, so no job was created; ${fix}`, { permanent: true });
 	}

@@ -76,6 +76,11 @@ function encode(value: unknown, kind: string): string | undefined {
 	if (typeof value !== "object") {
 		return JSON.stringify(value); // a simple value given in place of an object, as in `unique: true`
 	}
+
+	return encodeObject(value, kind);
+}
+
+function encodeObject(value: object, kind: string): string {
 	checkIsData(value, kind);
 	if (kind === "RetryPolicy") {
 		warnAboutUnusedRetryFields(value);
@@ -114,7 +119,8 @@ function warnAboutUnusedRetryFields(retry: Retry): void {
 
 /** Throws RangeError for a value that JSON would encode as null, which selects a default or removes a value. */
 export function checkFinite<T>(name: string, value: T): T {
-	if ((typeof value === "number" || types.isDate(value)) && !Number.isFinite(Number(value))) {
+	const isNumeric = typeof value === "number" || types.isDate(value);
+	if (isNumeric && !Number.isFinite(Number(value))) {
 		throw new RangeError(`${name} is ${String(value)}; use a finite number or a valid date, or omit the field`);
 	}
 	return value;

@@ -63,10 +63,15 @@ export function withEnvironment<T extends ConnectOptions>(options: T): T & TLSSe
 /** Returns ORRERY_ENQUEUE_TIMEOUT in milliseconds, if it is set. Throws TypeError if it is invalid. */
 export function enqueueTimeoutFromEnvironment(): number | undefined {
 	const text = process.env["ORRERY_ENQUEUE_TIMEOUT"];
-	if (text && !(/^(\d*\.?\d+(ms|[smh]))+$/.test(text) && toMilliseconds(text) > 0)) {
+	if (!text) {
+		return undefined;
+	}
+
+	const isValid = /^(\d*\.?\d+(ms|[smh]))+$/.test(text) && toMilliseconds(text) > 0;
+	if (!isValid) {
 		throw new TypeError(`invalid ORRERY_ENQUEUE_TIMEOUT "${text}": use a positive duration with a unit, such as 5s`);
 	}
-	return text ? toMilliseconds(text) : undefined;
+	return toMilliseconds(text);
 }
 
 /** Returns a function that returns the TLS options, with the CA file's current contents. */

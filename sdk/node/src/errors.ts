@@ -85,11 +85,8 @@ export class OrreryError extends Error {
 
 	/** The category of the error, derived from its code and status. */
 	get kind(): ErrorKind {
-		return (
-			errorKinds[this.code] ??
-			errorKinds[this.status] ??
-			(this.status >= 400 && this.status < 500 ? "invalid" : "internal")
-		);
+		const isClientError = this.status >= 400 && this.status < 500;
+		return errorKinds[this.code] ?? errorKinds[this.status] ?? (isClientError ? "invalid" : "internal");
 	}
 
 	/** Whether the request definitely did not reach a node. */
@@ -99,19 +96,20 @@ export class OrreryError extends Error {
 
 	/** Whether the error is likely to be temporary. */
 	get transient(): boolean {
-		return this.status === 0 ? this.notSent || this.kind === "unknown" : [429, 502, 503, 504].includes(this.status);
+		if (this.status === 0) {
+			return this.notSent || this.kind === "unknown";
+		}
+		return [429, 502, 503, 504].includes(this.status);
 	}
 }
 
 /** Formats a problem document, including its field errors and hint, as one line. */
 function formatProblem(problem: Problem): string {
 	let text = problem.detail ?? problem.title?.toLowerCase() ?? `the node returned HTTP ${problem.status}`;
-	const fields = (problem.errors ?? []).filter((e) => !text.includes(e.detail));
-	if (fields.length > 0) {
-		text += `: ${fields
-			.map((e) => `${e.pointer.replace(/^[/?]+/, "")} ${e.detail}`.trim())
-			.join("; ")
-			.replaceAll("?; ", "? ")}`;
+	const unmentioned = (problem.errors ?? []).filter(({ detail }) => !text.includes(detail));
+	if (unmentioned.length > 0) {
+		const descriptions = unmentioned.map(({ pointer, detail }) => `${pointer.replace(/^[/?]+/, "")} ${detail}`.trim());
+		text += `: ${descriptions.join("; ").replaceAll("?; ", "? ")}`;
 	}
 	return problem.hint ? `${text} (${problem.hint})` : text;
 }

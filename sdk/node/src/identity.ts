@@ -9,9 +9,11 @@ export function shareIdentity(classes: Record<string, Function>): void {
 		Object.defineProperty(shared, Symbol.hasInstance, {
 			value(this: Function, value: unknown): boolean {
 				// An application's subclass inherits this method, and needs the ordinary check.
-				return this === shared
-					? Object(value) === value && brand in Object(Object.getPrototypeOf(value))
-					: Function.prototype[Symbol.hasInstance].call(this, value);
+				if (this !== shared) {
+					return Function.prototype[Symbol.hasInstance].call(this, value);
+				}
+				const isObject = Object(value) === value;
+				return isObject && brand in Object(Object.getPrototypeOf(value));
 			},
 		});
 	}

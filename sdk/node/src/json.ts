@@ -7,7 +7,8 @@ import type { AnyID } from "./scalars.js";
 /** Validates an ID and returns its decimal digits, for use in a URL or as a JSON integer. */
 export function rawID(id: AnyID): string {
 	const text = String(id);
-	if (!/^[0-9]{1,19}$/.test(text) || (typeof id === "number" && !Number.isSafeInteger(id))) {
+	const isInexact = typeof id === "number" && !Number.isSafeInteger(id);
+	if (!/^[0-9]{1,19}$/.test(text) || isInexact) {
 		throw new TypeError(
 			`invalid ID ${text}: use a non-negative integer, as a string or bigint if it is 2^53 or greater`,
 		);
@@ -43,9 +44,11 @@ export function parseExact(text: string, userFields: ReadonlySet<string> = userD
 	if (!longNumber.test(text)) {
 		return JSON.parse(text);
 	}
-	const marked = text.replace(jsonToken, (t) =>
-		integer.test(t) && !Number.isSafeInteger(Number(t)) ? `"${bigIntMarker}${t}"` : t,
-	);
+
+	const marked = text.replace(jsonToken, (token) => {
+		const isBigInt = integer.test(token) && !Number.isSafeInteger(Number(token));
+		return isBigInt ? `"${bigIntMarker}${token}"` : token;
+	});
 	return restoreBigInts(JSON.parse(marked), userFields, false);
 }
 
@@ -103,7 +106,8 @@ function convert(value: unknown, name: string, keepNames: boolean): unknown {
 
 	const fields: Record<string, unknown> = {};
 	for (const [key, field] of Object.entries(value)) {
-		setOwnProperty(fields, keepNames || stateKeys.has(key) ? key : camelCase(key), convert(field, key, keepNames));
+		const newKey = keepNames || stateKeys.has(key) ? key : camelCase(key);
+		setOwnProperty(fields, newKey, convert(field, key, keepNames));
 	}
 	return fields;
 }

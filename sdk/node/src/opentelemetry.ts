@@ -80,6 +80,8 @@ function startSpan(
 ): Span {
 	const [, traceId = "", spanId = "", flags = ""] = job.traceparent?.split("-") ?? [];
 	const parent = { traceId, spanId, traceFlags: parseInt(flags, 16), isRemote: true };
+	const parentContext = isSpanContextValid(parent) ? trace.setSpanContext(base, parent) : base;
+
 	const attributes = {
 		"messaging.system": "orrery",
 		"messaging.operation.name": operation,
@@ -87,21 +89,17 @@ function startSpan(
 		"orrery.job.type": job.type,
 	};
 	const kind = operation === "send" ? SpanKind.PRODUCER : SpanKind.CONSUMER;
-	return trace
-		.getTracer("orrery")
-		.startSpan(
-			`${operation} ${job.type}`,
-			{ kind, attributes },
-			isSpanContextValid(parent) ? trace.setSpanContext(base, parent) : base,
-		);
+	return trace.getTracer("orrery").startSpan(`${operation} ${job.type}`, { kind, attributes }, parentContext);
 }
 
 /** Orrery stores W3C trace contexts, whichever propagators the application has configured. */
 function traceparentOf(span: Span | undefined): string | undefined {
-	const c = span?.spanContext();
-	return c && isSpanContextValid(c)
-		? `00-${c.traceId}-${c.spanId}-${c.traceFlags.toString(16).padStart(2, "0")}`
-		: undefined;
+	const spanContext = span?.spanContext();
+	if (!spanContext || !isSpanContextValid(spanContext)) {
+		return undefined;
+	}
+	const { traceId, spanId, traceFlags } = spanContext;
+	return `00-${traceId}-${spanId}-${traceFlags.toString(16).padStart(2, "0")}`;
 }
 
 /** The error's message is omitted, because it may contain a secret. */
@@ -117,7 +115,8 @@ interface Provider {
 
 async function flush(): Promise<void> {
 	const provider = trace.getTracerProvider() as Provider;
-	await withTimeout(flushTimeout, Promise.resolve((provider.getDelegate?.() ?? provider).forceFlush?.()));
+	const delegate = provider.getDelegate?.() ?? provider;
+	await withTimeout(flushTimeout, Promise.resolve(delegate.forceFlush?.()));
 }
 
 removeRequire();

@@ -45,7 +45,9 @@ export async function enqueue(connection: Connection, submission: Submission, op
 			`invalid table name ${inspect(table)}: use a lowercase name such as orrery_outbox or app.outbox`,
 		);
 	}
-	await connection.query(`INSERT INTO "${table.replace(".", '"."')}" (job) VALUES ($1)`, [encode(submission)]);
+
+	const quotedTable = `"${table.replace(".", '"."')}"`;
+	await connection.query(`INSERT INTO ${quotedTable} (job) VALUES ($1)`, [encode(submission)]);
 }
 
 /**

@@ -49,9 +49,8 @@ export class PayloadError extends TypeError {
 		type: string,
 		readonly issues: readonly PayloadIssue[],
 	) {
-		super(
-			`invalid JSON payload for ${type}: ${issues.map(({ path, message }) => (path ? `${path}: ${message}` : message)).join("; ")}`,
-		);
+		const descriptions = issues.map(({ path, message }) => (path ? `${path}: ${message}` : message));
+		super(`invalid JSON payload for ${type}: ${descriptions.join("; ")}`);
 	}
 }
 
@@ -64,19 +63,21 @@ export async function validate(type: string, schema: Schema, payload: unknown): 
 	if (result.issues && (payload === undefined || payload === null)) {
 		result = await schema["~standard"].validate(null);
 	}
-	if (!result.issues) {
-		const [path] = await unknownFields(payload, result.value, (copy) => schema["~standard"].validate(copy));
-		if (path !== undefined) {
-			const message = "unknown field; add it to the schema, or allow extra fields, as z.looseObject does";
-			throw new PayloadError(type, [{ path, message }]);
-		}
-		return result.value;
+
+	if (result.issues) {
+		const issues = result.issues.map(({ path = [], message }) => ({
+			path: Array.from(path, (part) => String(typeof part === "object" ? part.key : part)).join("."),
+			message,
+		}));
+		throw new PayloadError(type, issues);
 	}
-	const issues = result.issues.map(({ path = [], message }) => ({
-		path: Array.from(path, (part) => String(typeof part === "object" ? part.key : part)).join("."),
-		message,
-	}));
-	throw new PayloadError(type, issues);
+
+	const [unknownPath] = await unknownFields(payload, result.value, (copy) => schema["~standard"].validate(copy));
+	if (unknownPath !== undefined) {
+		const message = "unknown field; add it to the schema, or allow extra fields, as z.looseObject does";
+		throw new PayloadError(type, [{ path: unknownPath, message }]);
+	}
+	return result.value;
 }
 
 /** Works like JSON.stringify, but throws a PayloadError for a value whose content would be lost. */

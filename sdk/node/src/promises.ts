@@ -42,7 +42,12 @@ export function trackUnawaited<T>(source: Promise<T>, unawaited: Set<Promise<unk
 	});
 
 	unawaited.add(result);
-	return Object.defineProperty(result, "constructor", { get: () => (unawaited.delete(result), Promise) });
+	return Object.defineProperty(result, "constructor", {
+		get() {
+			unawaited.delete(result);
+			return Promise;
+		},
+	});
 }
 
 /** Like String, but a promise that the caller forgot to await cannot cause an unhandled rejection. */

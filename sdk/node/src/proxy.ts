@@ -18,10 +18,8 @@ const proxyTimeout = 10_000;
 export function proxyFor(addr: string): URL | undefined {
 	const name = isSecure(addr) ? "HTTPS_PROXY" : "HTTP_PROXY";
 	const value = variable(name);
-	const exceptions =
-		variable("NO_PROXY")
-			.toLowerCase()
-			.match(/[^\s,]+/g) ?? [];
+	const noProxy = variable("NO_PROXY").toLowerCase();
+	const exceptions = noProxy.match(/[^\s,]+/g) ?? [];
 	if (!value || isLoopback(addr) || exceptions.some((entry) => matches(entry, addr))) {
 		return undefined;
 	}
@@ -42,7 +40,8 @@ export function proxyFor(addr: string): URL | undefined {
 
 function variable(name: string): string {
 	const isFromHeader = name === "HTTP_PROXY" && "REQUEST_METHOD" in process.env; // under CGI
-	return (!isFromHeader && process.env[name]) || process.env[name.toLowerCase()] || "";
+	const uppercase = isFromHeader ? undefined : process.env[name];
+	return uppercase || process.env[name.toLowerCase()] || "";
 }
 
 /** Matches an entry of NO_PROXY by the rules of Go's net/http. */
@@ -50,10 +49,15 @@ function matches(entry: string, addr: string): boolean {
 	const host = hostOf(addr);
 	const port = new URL(addr).port || (isSecure(addr) ? 443 : 80);
 	const name = entry.replace(new RegExp(`:${port}$`), "").replace(/^\[|\]$/g, "");
-	if (isIP(host)) {
-		return name === "*" || inNetwork(host, entry) || inNetwork(host, name);
+	if (name === "*") {
+		return true;
 	}
-	return name === "*" || name === host || host.endsWith(name.replace(/^(\*?\.)?/, "."));
+	if (isIP(host)) {
+		return inNetwork(host, entry) || inNetwork(host, name);
+	}
+
+	const subdomainSuffix = name.replace(/^(\*?\.)?/, ".");
+	return name === host || host.endsWith(subdomainSuffix);
 }
 
 /** Reports whether `network` is a CIDR or an IP address that includes `ip`. */
@@ -129,7 +133,9 @@ export function problemOf(
 			// The body is not a node's problem document.
 		}
 	}
-	if (status === 400 && !isSecure(addr) && /http request/i.test(text) && /https/i.test(text)) {
+
+	const requiresHTTPS = status === 400 && !isSecure(addr) && /http request/i.test(text) && /https/i.test(text);
+	if (requiresHTTPS) {
 		return {
 			code: "unreachable",
 			status,

@@ -85,12 +85,7 @@ export function createTask(type: string, options: TaskOptions<never>, appDefault
 	}
 	requestBody("Submission", defaults); // reports an invalid option at its declaration
 	if (typeof onFailure === "object" && onFailure) {
-		const inherited: Record<string, unknown> = { queue: defaults.queue || "default", priority: defaults.priority };
-		const ignored = ownOptions.get(onFailure)?.filter(([name, value]) => value !== inherited[name]) ?? [];
-		warnAboutOptions(
-			ignored.map(([name]) => name),
-			`when ${onFailure.type} handles a failure; set its job type's defaults with \`orrery type apply\``,
-		);
+		warnAboutFailureTask(onFailure, defaults);
 	}
 
 	const parse = schema && ((payload: unknown) => validate(type, schema, payload));
@@ -112,6 +107,16 @@ export function createTask(type: string, options: TaskOptions<never>, appDefault
 	return task;
 }
 
+/** Warns about the options that an `onFailure` task declares, unless its jobs inherit the same values anyway. */
+function warnAboutFailureTask(handler: { readonly type: string }, defaults: TaskDefaults): void {
+	const inherited: Record<string, unknown> = { queue: defaults.queue || "default", priority: defaults.priority };
+	const ignored = ownOptions.get(handler)?.filter(([name, value]) => value !== inherited[name]) ?? [];
+	warnAboutOptions(
+		ignored.map(([name]) => name),
+		`when ${handler.type} handles a failure; set its job type's defaults with \`orrery type apply\``,
+	);
+}
+
 /** Rejects the mistakes that encoding the submission would not reveal. */
 export function checkJobOptions(options: object): void {
 	checkIsOptions(options, "queue");
@@ -130,5 +135,6 @@ function withDefaults(options: JobOptions, defaults: TaskDefaults): JobOptions {
 	checkJobOptions(options);
 	const explicit = Object.fromEntries(Object.entries(options).filter(([, value]) => value !== undefined));
 	const replaced = alternatives.filter((pair) => pair.some((name) => name in explicit)).flat();
-	return { ...Object.fromEntries(Object.entries(defaults).filter(([name]) => !replaced.includes(name))), ...explicit };
+	const inherited = Object.fromEntries(Object.entries(defaults).filter(([name]) => !replaced.includes(name)));
+	return { ...inherited, ...explicit };
 }

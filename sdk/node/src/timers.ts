@@ -37,13 +37,17 @@ export async function withTimeout(ms: number, promise: Promise<void>): Promise<v
  * and can still cancel the timer.
  */
 export function deadline(ms: number, onTimeout: () => void): () => void {
-	let over = false;
-	const timer = setTimeout(
-		() => setImmediate(() => setImmediate(() => over || onTimeout())),
-		Math.min(ms, maxTimerDelay),
-	);
+	let cancelled = false;
+	const expire = () => {
+		if (!cancelled) {
+			onTimeout();
+		}
+	};
+	const expireAfterIO = () => setImmediate(() => setImmediate(expire));
+	const timer = setTimeout(expireAfterIO, Math.min(ms, maxTimerDelay));
+
 	return () => {
-		over = true;
+		cancelled = true;
 		clearTimeout(timer);
 	};
 }

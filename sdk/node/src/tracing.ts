@@ -17,9 +17,11 @@ export interface TracingHooks {
 
 // The key is global because a bundled agent and its handler modules may load separate copies of the SDK.
 const key = Symbol.for("orrery.tracing");
+const globals = globalThis as { [key]?: { hooks?: TracingHooks } };
+globals[key] ??= {};
 
 /** Holds the hooks of this thread. They are undefined unless the application has called `instrument`. */
-export const tracing = ((globalThis as { [key]?: { hooks?: TracingHooks } })[key] ??= {});
+export const tracing = globals[key];
 
 /** Returns headers or a submission with the active span as their parent, unless they have one already. */
 export function withTraceparent<T extends object>(carrier: T): T {

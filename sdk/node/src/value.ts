@@ -106,12 +106,13 @@ function isOpaque(object: object): boolean {
 	if (prototype === Object.prototype || prototype === null) {
 		return false;
 	}
+	if (Object.prototype.toString.call(object) !== "[object Object]") {
+		return true;
+	}
 
 	// A plain object from another context, such as a Jest test, has that context's Object.prototype.
 	const isInstance = Object.getPrototypeOf(prototype) !== null;
-	return (
-		Object.prototype.toString.call(object) !== "[object Object]" || (isInstance && Object.keys(object).length === 0)
-	);
+	return isInstance && Object.keys(object).length === 0;
 }
 
 /** Copies nested arrays, objects and dates. structuredClone is missing in jsdom, and returns another realm's objects in Jest. */

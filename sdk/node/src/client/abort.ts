@@ -22,7 +22,8 @@ export function onAbort(signal: AbortSignal | undefined, callback: () => void): 
 	}
 
 	const callbacks = callbacksBySignal.get(signal) ?? new Set();
-	callbacksBySignal.set(signal, callbacks.add(callback));
+	callbacks.add(callback);
+	callbacksBySignal.set(signal, callbacks);
 	signal.addEventListener("abort", notify); // has no effect if the listener is already registered
 
 	return () => {

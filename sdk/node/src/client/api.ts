@@ -46,14 +46,15 @@ export interface PutOptions extends UpdateOptions {
 /** Encodes a name as exactly one segment of a URL path, or throws TypeError. */
 export function segment(name: string): string {
 	// Servers and proxies remove these segments even if they are escaped, which selects another route.
-	if (typeof name !== "string" || name.split("/").some((part) => part === "." || part === "..") || name === "") {
+	const isDotSegment = (part: string) => part === "." || part === "..";
+	if (typeof name !== "string" || name === "" || name.split("/").some(isDotSegment)) {
 		throw new TypeError(`invalid name ${inspect(name)}: use a non-empty string without "." or ".." path segments`);
 	}
 	return encodeURIComponent(name);
 }
 
 function preconditions({ ifRevision, ifAbsent }: PutOptions): Record<string, string> {
-	if (ifRevision !== undefined && !(Number.isSafeInteger(ifRevision) && ifRevision >= 0)) {
+	if (ifRevision !== undefined && (!Number.isSafeInteger(ifRevision) || ifRevision < 0)) {
 		throw new TypeError(`invalid ifRevision ${inspect(ifRevision)}: use a non-negative integer`);
 	}
 
@@ -65,6 +66,7 @@ function preconditions({ ifRevision, ifAbsent }: PutOptions): Record<string, str
 
 /** The initial long-poll duration in milliseconds. It is short, so that the client soon notices a frozen node. */
 const longPollTimeout = 10_000;
+const minLongPollTimeout = 500;
 
 type Content = Pick<Request, "query" | "body" | "headers" | "enqueuedAt" | "jobs">;
 
@@ -138,13 +140,12 @@ export class API {
 				if (!(error instanceof OrreryError) || !error.transient) {
 					throw error;
 				}
-				// A proxy may have timed out the long poll, so use shorter polls.
-				if (
-					performance.now() - startedAt >= 500 &&
-					(error.code === "no_response" || error.status === 502 || error.status === 504)
-				) {
-					pollTimeout = Math.max(pollTimeout / 2, 500);
+
+				const mayBeProxyTimeout = error.code === "no_response" || error.status === 502 || error.status === 504;
+				if (mayBeProxyTimeout && performance.now() - startedAt >= minLongPollTimeout) {
+					pollTimeout = Math.max(pollTimeout / 2, minLongPollTimeout);
 				}
+
 				if (!(await backoff.retry(error, signal))) {
 					throw error;
 				}
@@ -170,7 +171,8 @@ export class API {
 	/** Yields the items of a list, fetching pages as needed. `field` names the array in each page, such as "jobs". */
 	async *paginate<T>(path: string, field: string, options: ListOptions, query: QueryValues = {}): AsyncGenerator<T> {
 		let cursor: string | undefined;
-		for (let remaining = options.limit ?? Infinity; remaining > 0;) {
+		let remaining = options.limit ?? Infinity;
+		while (remaining > 0) {
 			const limit = Math.min(options.pageSize ?? 100, remaining);
 			const page = await this.get<Record<string, unknown>>(
 				path,

@@ -95,12 +95,10 @@ export class Artifacts {
 	 */
 	async *stream(digest: string, options: Abortable = {}): AsyncGenerator<Buffer> {
 		checkOptions(options, ["signal"]);
+		const request = { method: "GET", path: `${path(digest)}/content`, signal: options.signal };
+
 		const hash = createHash("sha256");
-		for await (const chunk of readResumable(this.#api.transport, {
-			method: "GET",
-			path: `${path(digest)}/content`,
-			signal: options.signal,
-		})) {
+		for await (const chunk of readResumable(this.#api.transport, request)) {
 			hash.update(chunk);
 			yield chunk;
 		}
@@ -156,12 +154,14 @@ async function fileUpload(file: string): Promise<Upload> {
 	return {
 		size: info.size,
 		async *open() {
-			if (info.size > 0) {
-				const stream = createReadStream(file, { end: info.size - 1 });
-				yield* stream;
-				if (stream.bytesRead < info.size) {
-					throw new Error(`${file} was truncated during the upload`);
-				}
+			if (info.size === 0) {
+				return;
+			}
+
+			const stream = createReadStream(file, { end: info.size - 1 });
+			yield* stream;
+			if (stream.bytesRead < info.size) {
+				throw new Error(`${file} was truncated during the upload`);
 			}
 		},
 	};

@@ -72,8 +72,14 @@ export class SubmissionBatcher {
 				body,
 				signal,
 				enqueuedAt,
-				resolve: (job) => (cleanup(), resolve(job)),
-				reject: (error) => (cleanup(), reject(error)),
+				resolve(job) {
+					cleanup();
+					resolve(job);
+				},
+				reject(error) {
+					cleanup();
+					reject(error);
+				},
 			});
 
 			if (this.#inFlight < maxInFlight) {
@@ -89,9 +95,12 @@ export class SubmissionBatcher {
 	/** Sends batches until no submissions are pending. */
 	async #workerLoop(): Promise<void> {
 		for (let batch = this.#takeBatch(); batch.length > 0; batch = this.#takeBatch()) {
-			await new Promise((resolve) => {
+			await new Promise<void>((resolve) => {
 				const timer = setTimeout(resolve, Math.min(maxSlotTime, this.submitter.timeout / 20));
-				void this.#sendBatch(batch).finally(() => resolve(clearTimeout(timer)));
+				void this.#sendBatch(batch).finally(() => {
+					clearTimeout(timer);
+					resolve();
+				});
 			});
 			await new Promise(setImmediate);
 		}
@@ -128,15 +137,21 @@ export class SubmissionBatcher {
 
 		const batchAbort = new AbortController();
 		let remaining = batch.length;
-		const cleanups = batch.map(({ signal }) => onAbort(signal, () => --remaining === 0 && batchAbort.abort()));
+		// Submissions may share a signal, and onAbort ignores a duplicate callback, so each needs its own.
+		const cleanups = batch.map(({ signal }) =>
+			onAbort(signal, () => {
+				remaining--;
+				if (remaining === 0) {
+					batchAbort.abort();
+				}
+			}),
+		);
+
+		const body = `[${batch.map((submission) => submission.body).join()}]`;
 		const limits = { signal: batchAbort.signal, enqueuedAt: batch[0]!.enqueuedAt };
 		let result: BatchResult | undefined;
 		try {
-			result = await this.submitter.submitBatch(
-				`[${batch.map((submission) => submission.body).join()}]`,
-				batch.length,
-				limits,
-			);
+			result = await this.submitter.submitBatch(body, batch.length, limits);
 		} catch (error) {
 			if (!isClientError(error)) {
 				batch.forEach((submission) => submission.reject(error));
@@ -170,9 +185,10 @@ export class SubmissionBatcher {
 	 */
 	async #resolveIndividually(submission: PendingSubmission, id?: string): Promise<void> {
 		try {
-			submission.resolve(
-				await (id ? this.submitter.get(id, submission) : this.submitter.submitOne(submission.body, submission)),
-			);
+			const job = id
+				? await this.submitter.get(id, submission)
+				: await this.submitter.submitOne(submission.body, submission);
+			submission.resolve(job);
 		} catch (error) {
 			if (id && error instanceof OrreryError) {
 				// The read's own error, such as "unavailable", would wrongly mean that no job was created.

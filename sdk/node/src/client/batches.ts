@@ -12,6 +12,8 @@ export interface FromAttempt {
 	fence: AnyID;
 }
 
+const terminalStates: readonly Batch["state"][] = ["succeeded", "failed", "cancelled"];
+
 const path = (id: AnyID) => `/v1/batches/${rawID(id)}`;
 const fromQuery = (from: FromAttempt | undefined) =>
 	from ? { fromJob: rawID(from.job), fence: rawID(from.fence) } : {};
@@ -65,11 +67,7 @@ export class Batches {
 
 	/** Resolves with the batch when it has finished. Check its `state` to see whether it succeeded. */
 	async wait(id: AnyID, options: Abortable = {}): Promise<Batch> {
-		return this.#api.pollUntil<Batch>(
-			path(id),
-			(batch) => ["succeeded", "failed", "cancelled"].includes(batch.state),
-			options,
-		);
+		return this.#api.pollUntil<Batch>(path(id), (batch) => terminalStates.includes(batch.state), options);
 	}
 
 	/** Yields the batches that match a filter, newest first. */

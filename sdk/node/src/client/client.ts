@@ -185,7 +185,9 @@ export class Client {
 	): Promise<JobHandle<R, Serialized<Input>>> {
 		checkIsOptions(options ?? {}, "queue");
 		const { signal, ...jobOptions } = options ?? {};
-		const job = await this.submit(await checkTask(task).submission(payload as Input, jobOptions), { signal });
+
+		const submission = await checkTask(task).submission(payload as Input, jobOptions);
+		const job = await this.submit(submission, { signal });
 		return new JobHandle(this, task.type, job.id, job.type === task.type);
 	}
 
@@ -327,7 +329,12 @@ export class Client {
 			body: submissionsBody(jobs),
 			jobs,
 		});
-		result.items.filter(({ existing }) => existing).forEach(({ id }) => checkNotCurrentJob(id));
+
+		for (const item of result.items) {
+			if (item.existing) {
+				checkNotCurrentJob(item.id);
+			}
+		}
 		return result;
 	}
 
@@ -430,16 +437,7 @@ export class Client {
 		const request: Request = { method: "GET", path: `${jobPath(id)}/logs`, query, signal: options.signal };
 		if (options.follow) {
 			query.set("follow", "true");
-			let [fence, seq] = [0n, 0];
-			for await (const event of followEvents(this.#transport, request)) {
-				const line = event.name === "log" ? (decodeResponse(event.data, request) as LogLine) : undefined;
-				const current = BigInt(line?.fence ?? 0);
-				// Skip lines that are sent again after a reconnect.
-				if (line && (current > fence || (current === fence && line.seq > seq))) {
-					[fence, seq] = [current, line.seq];
-					yield line;
-				}
-			}
+			yield* followLog(this.#transport, request);
 			return;
 		}
 
@@ -600,6 +598,26 @@ export class Client {
 		checkOptions(options, ["selector", "signal"]);
 		const { selector, signal } = options;
 		return this.#api.all<AgentInfo>("/v1/agents", "agents", { signal }, { selector: selector || undefined });
+	}
+}
+
+/** Yields log lines until the job finishes, without those that a node sends again after a reconnect. */
+async function* followLog(transport: Transport, request: Request): AsyncGenerator<LogLine> {
+	let lastFence = 0n;
+	let lastSeq = 0;
+	for await (const event of followEvents(transport, request)) {
+		if (event.name !== "log") {
+			continue;
+		}
+
+		const line = decodeResponse(event.data, request) as LogLine;
+		const fence = BigInt(line.fence ?? 0);
+		const isNew = fence > lastFence || (fence === lastFence && line.seq > lastSeq);
+		if (isNew) {
+			lastFence = fence;
+			lastSeq = line.seq;
+			yield line;
+		}
 	}
 }
 

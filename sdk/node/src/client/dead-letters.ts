@@ -79,7 +79,8 @@ export class DeadLetters {
 	): Promise<DeadLetterResult> {
 		signal?.throwIfAborted();
 		const { ids, filter } = selection;
-		if (Object.keys(selection).length !== 1 || !(Array.isArray(ids) || (filter && typeof filter === "object"))) {
+		const hasIDsOrFilter = Array.isArray(ids) || (typeof filter === "object" && filter !== null);
+		if (Object.keys(selection).length !== 1 || !hasIDsOrFilter) {
 			throw new TypeError(
 				"select dead letters with either { ids } or { filter }, and pass options as the second argument",
 			);

@@ -116,7 +116,9 @@ export class Endpoint {
 				reject(networkError(this.addr, cause, attempt.sent, this.#proxy));
 				abandon(outgoing, cause);
 			};
-			outgoing.on("error", fail).on("response", (response) => {
+
+			outgoing.on("error", fail);
+			outgoing.on("response", (response) => {
 				this.silentSince = undefined;
 				const ok = response.statusCode! >= 200 && response.statusCode! < 300;
 				if (ok && request.stream) {
@@ -124,8 +126,13 @@ export class Endpoint {
 					return;
 				}
 
-				const settle = (text: string) =>
-					ok ? resolve({ response, text }) : reject(responseError(this.addr, response, text));
+				const settle = (text: string) => {
+					if (ok) {
+						resolve({ response, text });
+					} else {
+						reject(responseError(this.addr, response, text));
+					}
+				};
 				readAll(response, ok ? Infinity : maxErrorBody).then(settle, fail);
 			});
 
@@ -147,7 +154,11 @@ export class Endpoint {
 /** Calls `onConnected` when the request's new connection is established, or `fail` after `dialTimeout`. */
 function watchDial(outgoing: http.ClientRequest, onConnected: () => void, fail: (cause: Error) => void): void {
 	const cancel = deadline(dialTimeout, () => fail(new Error("the connection timed out")));
-	const established = () => (cancel(), onConnected());
+	const established = () => {
+		cancel();
+		onConnected();
+	};
+
 	let tunnelRefused = false;
 	outgoing.on("proxyConnect", ({ statusCode }: { statusCode: number }) => (tunnelRefused = statusCode !== 200));
 
@@ -169,14 +180,17 @@ function watchDial(outgoing: http.ClientRequest, onConnected: () => void, fail: 
 function readAll(response: http.IncomingMessage, limit: number): Promise<string> {
 	return new Promise((resolve, reject) => {
 		const chunks: Buffer[] = [];
+		let size = 0;
 		const finish = () => resolve(Buffer.concat(chunks).toString());
+
 		// Listeners cost much less than an async iterator.
 		response
 			.on("error", reject)
 			.on("end", finish)
 			.on("data", (chunk: Buffer) => {
 				chunks.push(chunk);
-				if ((limit -= chunk.length) < 0) {
+				size += chunk.length;
+				if (size > limit) {
 					finish();
 					response.destroy();
 				}
@@ -199,46 +213,29 @@ export function networkError(
 	connected: boolean,
 	proxy?: string,
 ): OrreryError {
+	const failure = (code: string, detail: string, hint: string) => new OrreryError({ code, detail, hint }, { cause });
+
 	if (connected && cause === timeoutError) {
-		return new OrreryError(
-			{
-				code: "no_response",
-				detail: `the request to ${addr} timed out`,
-				hint: "the node may be overloaded or partitioned",
-			},
-			{ cause },
-		);
+		return failure("no_response", `the request to ${addr} timed out`, "the node may be overloaded or partitioned");
 	}
 	if (connected) {
 		const detail = `${addr} closed the connection before sending a complete response`;
-		return new OrreryError({ code: "no_response", detail, hint: "the node may have stopped" }, { cause });
+		return failure("no_response", detail, "the node may have stopped");
 	}
+
 	if (/CERT|SELF_SIGNED|UNABLE_TO|SSL|TLS/.test(cause.code ?? "")) {
-		const hint = "if the node uses a private CA, pass its certificate as tls.ca";
-		return new OrreryError(
-			{ code: "untrusted", detail: `cannot establish a trusted TLS connection to ${addr}: ${cause.message}`, hint },
-			{ cause },
-		);
+		const detail = `cannot establish a trusted TLS connection to ${addr}: ${cause.message}`;
+		return failure("untrusted", detail, "if the node uses a private CA, pass its certificate as tls.ca");
 	}
 	if (proxy) {
 		const detail = `cannot reach ${addr} through the proxy ${proxy}: ${cause.message}`;
-		return new OrreryError(
-			{ code: "unreachable", detail, hint: "check HTTP_PROXY, HTTPS_PROXY and NO_PROXY" },
-			{ cause },
-		);
+		return failure("unreachable", detail, "check HTTP_PROXY, HTTPS_PROXY and NO_PROXY");
 	}
 	if (cause.code === "ECONNREFUSED") {
 		const hint = 'start a node with "orrery dev", or use the address of a running node';
-		return new OrreryError({ code: "unreachable", detail: `no node is listening at ${addr}`, hint }, { cause });
+		return failure("unreachable", `no node is listening at ${addr}`, hint);
 	}
-	return new OrreryError(
-		{
-			code: "unreachable",
-			detail: `cannot reach ${addr}: ${cause.message}`,
-			hint: "check the address and the network",
-		},
-		{ cause },
-	);
+	return failure("unreachable", `cannot reach ${addr}: ${cause.message}`, "check the address and the network");
 }
 
 /** The addresses of a cluster, and which of them to try first. */

@@ -70,7 +70,7 @@ export class Exchange {
 
 	constructor(
 		private readonly endpoints: Endpoints,
-		private readonly r: Request,
+		private readonly request: Request,
 		private readonly plan: Plan,
 	) {
 		this.#latest = endpoints.current;
@@ -79,10 +79,10 @@ export class Exchange {
 	/** Rejects with an OrreryError, or with the reason of the request's signal. */
 	run(): Promise<Success> {
 		return new Promise((resolve, reject) => {
-			this.r.signal?.throwIfAborted();
+			this.request.signal?.throwIfAborted();
 			this.#resolve = resolve;
 			this.#reject = reject;
-			this.#unsubscribe = onAbort(this.r.signal, () => this.#abort());
+			this.#unsubscribe = onAbort(this.request.signal, () => this.#abort());
 			this.#startDeadline();
 			this.#try(this.#latest);
 		});
@@ -108,7 +108,7 @@ export class Exchange {
 		let attempt: Try;
 		try {
 			headers = this.plan.headers();
-			attempt = endpoint.send(this.r, headers, () => this.#handleUploadProgress());
+			attempt = endpoint.send(this.request, headers, () => this.#handleUploadProgress());
 		} catch (error) {
 			this.#fail(error);
 			return;
@@ -119,14 +119,19 @@ export class Exchange {
 		if (this.#pending.size === 1) {
 			this.#startResendTimer();
 		}
-		attempt.reply
-			.then(
-				(reply) =>
-					this.#pending.delete(attempt) &&
-					this.#succeed({ ...reply, endpoint, duration: performance.now() - startedAt }),
-				(error: unknown) => this.#pending.delete(attempt) && this.#handleFailure(attempt, error, headers),
-			)
-			.catch((error: unknown) => this.#fail(error));
+
+		// A try that is no longer pending was cancelled, because the exchange has ended.
+		const onReply = (reply: Reply) => {
+			if (this.#pending.delete(attempt)) {
+				this.#succeed({ ...reply, endpoint, duration: performance.now() - startedAt });
+			}
+		};
+		const onError = (error: unknown) => {
+			if (this.#pending.delete(attempt)) {
+				this.#handleFailure(attempt, error, headers);
+			}
+		};
+		attempt.reply.then(onReply, onError).catch((error: unknown) => this.#fail(error));
 	}
 
 	#handleUploadProgress(): void {
@@ -156,18 +161,18 @@ export class Exchange {
 		if (this.#pending.size === 0 || error.status === 429) {
 			this.#cancelResend();
 		}
+
 		if (sent && mayHaveApplied(error)) {
 			this.#doubt ??= error;
 		}
-		if (!error.notSent || !this.#error || this.#error.notSent) {
+		const isLessInformative = error.notSent && this.#error !== undefined && !this.#error.notSent;
+		if (!isLessInformative) {
 			this.#error = error;
 		}
 		this.#unsent = sent && !error.notSent ? 0 : this.#unsent + 1;
-		if (
-			error.status === 401 &&
-			!this.#tokenRenewed &&
-			this.plan.headers()["authorization"] !== headers["authorization"]
-		) {
+
+		const mayRenewToken = error.status === 401 && !this.#tokenRenewed;
+		if (mayRenewToken && this.plan.headers()["authorization"] !== headers["authorization"]) {
 			this.#tokenRenewed = true;
 			this.#try(endpoint);
 		} else if (error.status === 429) {
@@ -191,14 +196,16 @@ export class Exchange {
 	}
 
 	#failOver(endpoint: Endpoint, error: OrreryError): void {
-		const count = this.endpoints.all.length;
-		if (error.status === 0 || isRetryable(this.r)) {
+		if (error.status === 0 || isRetryable(this.request)) {
 			this.endpoints.leave(endpoint);
 		}
-		if (this.#unsent === 0 && !isRetryable(this.r)) {
+
+		const mayHaveArrived = this.#unsent === 0;
+		if (mayHaveArrived && !isRetryable(this.request)) {
 			throw error;
 		}
-		if (this.#unsent >= count && !this.plan.persistent) {
+		const allUnreachable = this.#unsent >= this.endpoints.all.length;
+		if (allUnreachable && !this.plan.persistent) {
 			if (this.#pending.size === 0) {
 				throw this.#error;
 			}
@@ -211,8 +218,11 @@ export class Exchange {
 		// Only silence sends a second try to an address, unless there is no other.
 		const busy = [...this.#pending].map((attempt) => attempt.endpoint);
 		const free = this.endpoints.after(endpoint).filter((other) => !busy.includes(other));
+
 		let delay = 0;
-		if (++this.#failures >= free.length) {
+		this.#failures++;
+		const isEndOfRound = this.#failures >= free.length;
+		if (isEndOfRound) {
 			this.#failures = 0;
 			this.#backoff = Math.min(2 * this.#backoff, maxBackoff);
 			delay = (this.#backoff / 2) * (1 + Math.random());
@@ -246,33 +256,35 @@ export class Exchange {
 
 	#expire(): void {
 		this.expired = true;
-		const pending = [...this.#pending];
-		pending.forEach(({ endpoint }) => this.endpoints.leaveSilent(endpoint));
-		const silent = pending.find((attempt) => attempt.sent);
-		this.#fail(
-			silent
-				? networkError(silent.endpoint.addr, timeoutError, true)
-				: (this.#error ?? networkError(this.#latest.addr, timeoutError, false)),
-		);
+		for (const { endpoint } of this.#pending) {
+			this.endpoints.leaveSilent(endpoint);
+		}
+		this.#fail(this.#silenceError() ?? this.#error ?? networkError(this.#latest.addr, timeoutError, false));
+	}
+
+	/** Returns a timeout error if a try was sent and has no response yet. */
+	#silenceError(): OrreryError | undefined {
+		const silent = [...this.#pending].find((attempt) => attempt.sent);
+		return silent && networkError(silent.endpoint.addr, timeoutError, true);
 	}
 
 	#abort(): void {
 		// If the caller's deadlines are shorter than the client's, nothing else detects a frozen node.
 		for (const { endpoint } of this.#pending) {
-			if (performance.now() - (endpoint.silentSince ?? Infinity) > maxSilence + (this.r.wait ?? 0)) {
+			const silence = performance.now() - (endpoint.silentSince ?? Infinity);
+			if (silence > maxSilence + (this.request.wait ?? 0)) {
 				this.endpoints.leaveSilent(endpoint);
 			}
 		}
 
 		this.#stop();
-		this.#reject(this.r.signal!.reason);
+		this.#reject(this.request.signal!.reason);
 	}
 
 	/** Rejects with `error`, unless a try of a write may have taken effect. */
 	#fail(error: unknown): void {
 		const { requestId } = this.plan;
-		const silent = [...this.#pending].find((attempt) => attempt.sent);
-		const doubt = this.#doubt ?? (silent && networkError(silent.endpoint.addr, timeoutError, true));
+		const doubt = this.#doubt ?? this.#silenceError();
 		this.#stop();
 		this.#reject(requestId && doubt ? unknownOutcome(doubt, error, requestId) : error);
 	}

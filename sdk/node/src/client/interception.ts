@@ -12,5 +12,7 @@ interface Interception {
 
 // The key is global because a test that resets its modules loads several copies of the SDK.
 const key = Symbol.for("orrery.interception");
+const globals = globalThis as { [key]?: Interception };
+globals[key] ??= { testNodes: new Set() };
 
-export const interception = ((globalThis as { [key]?: Interception })[key] ??= { testNodes: new Set() });
+export const interception = globals[key];

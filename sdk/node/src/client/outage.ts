@@ -52,7 +52,8 @@ export class OutageBreaker {
 		}
 
 		if (this.open) {
-			const detail = `the request was not sent, because no node is ready at ${this.endpoints.all.map(({ addr }) => addr).join(", ")}`;
+			const addrs = this.endpoints.all.map(({ addr }) => addr).join(", ");
+			const detail = `the request was not sent, because no node is ready at ${addrs}`;
 			throw new OrreryError({ code: "unreachable", detail, hint: "check the cluster and the network" });
 		}
 	}
@@ -72,7 +73,8 @@ export class OutageBreaker {
 				(error: OrreryError) => error.status,
 			);
 			unfinished.delete(attempt);
-			return status > 0 && status < 500 ? attempt.endpoint : Promise.reject();
+			const isReady = status > 0 && status < 500;
+			return isReady ? attempt.endpoint : Promise.reject();
 		});
 
 		try {

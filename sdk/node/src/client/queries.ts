@@ -155,12 +155,12 @@ export function toQuery(values: QueryValues): URLSearchParams {
 		if (!isMetadata) {
 			checkCamelCase(name);
 		}
-		const text = [value ?? []]
-			.flat()
-			.map((v) => (types.isDate(v) ? v.toISOString() : String(v)))
-			.join();
+
+		const items = [value ?? []].flat();
+		const text = items.map((item) => (types.isDate(item) ? item.toISOString() : String(item))).join();
 		// An empty metadata value is a valid condition.
-		if (value !== false && (text !== "" || isMetadata)) {
+		const isOmitted = value === false || (text === "" && !isMetadata);
+		if (!isOmitted) {
 			query.set(isMetadata ? name : snakeCase(name), text);
 		}
 	}

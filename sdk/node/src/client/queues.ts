@@ -31,7 +31,8 @@ export class Queues {
 
 	/** Returns all queues of the namespace. */
 	async list(options: ReadOptions = {}): Promise<Queue[]> {
-		return (await this.#api.get<{ queues: Queue[] }>("/v1/queues", options)).queues;
+		const { queues } = await this.#api.get<{ queues: Queue[] }>("/v1/queues", options);
+		return queues;
 	}
 
 	/** Returns a queue and its job counts. If it has never had a job, the counts are empty and `unused` is true. */

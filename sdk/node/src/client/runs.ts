@@ -46,9 +46,9 @@ export class Runs {
 	/** Starts up to 1,000 runs independently. Each result has either an `id` or a `problem`. */
 	async startMany(workflow: string, runs: readonly RunRequest[], options: Abortable = {}): Promise<StartRunResult[]> {
 		const body = requestBody("RunRequest", runs);
-		return (
-			await this.#api.post<{ runs: StartRunResult[] }>(`/v1/workflows/${segment(workflow)}/runs/batch`, options, body)
-		).runs;
+		const batchPath = `/v1/workflows/${segment(workflow)}/runs/batch`;
+		const response = await this.#api.post<{ runs: StartRunResult[] }>(batchPath, options, body);
+		return response.runs;
 	}
 
 	/** Returns the current state of a run. With `graph`, it includes the workflow's step graph. */

@@ -156,11 +156,8 @@ export class Schedules {
 
 	/** Validates a definition and returns its next ticks, without storing it. */
 	async preview(definition: SchedulePreviewRequest, options: Abortable = {}): Promise<SchedulePreview> {
-		return this.#api.post(
-			"/v1/schedules/preview",
-			options,
-			requestBody("SchedulePreviewRequest", withoutStatus(definition)),
-		);
+		const body = requestBody("SchedulePreviewRequest", withoutStatus(definition));
+		return this.#api.post("/v1/schedules/preview", options, body);
 	}
 
 	/** Yields a schedule's past ticks, newest first. */

@@ -71,12 +71,11 @@ export async function* readNDJSON(transport: Transport, request: Request): Async
  */
 export async function* readResumable(transport: Transport, request: Request): AsyncGenerator<Buffer> {
 	let backoff: Backoff | undefined; // set once a response has arrived
-	for (let offset = 0; ;) {
+	let offset = 0;
+	for (;;) {
 		try {
-			const response = await transport.stream({
-				...request,
-				headers: { accept: "*/*", ...(offset > 0 && { range: `bytes=${offset}-` }) },
-			});
+			const headers = { accept: "*/*", ...(offset > 0 && { range: `bytes=${offset}-` }) };
+			const response = await transport.stream({ ...request, headers });
 			backoff ??= new Backoff();
 			response.setTimeout(transport.timeout, () => response.destroy(new Error("the download stalled")));
 
@@ -95,7 +94,11 @@ export async function* readResumable(transport: Transport, request: Request): As
 			if (cause instanceof OrreryError && cause.status === 416) {
 				return; // the transfer broke after the last byte
 			}
-			if (!(cause instanceof OrreryError && cause.transient && (await backoff?.retry(cause, request.signal)))) {
+			const isTransient = cause instanceof OrreryError && cause.transient;
+			if (!isTransient || !backoff) {
+				throw cause;
+			}
+			if (!(await backoff.retry(cause, request.signal))) {
 				throw cause;
 			}
 		}
@@ -131,7 +134,8 @@ export async function* followEvents(transport: Transport, request: Request): Asy
 		let failure: OrreryError;
 		try {
 			const response = await transport.stream({ ...request, headers });
-			everOpened = opened = true;
+			opened = true;
+			everOpened = true;
 			transport.leaveIfSilent(response);
 
 			try {
@@ -151,7 +155,8 @@ export async function* followEvents(transport: Transport, request: Request): Asy
 			failure = new OrreryError({ code: "no_response", detail: "the node ended the stream" });
 		} catch (error) {
 			const cause = streamError(error, request);
-			if (!(cause instanceof OrreryError) || !everOpened || !cause.transient) {
+			const canResume = everOpened && cause instanceof OrreryError && cause.transient;
+			if (!canResume) {
 				throw cause;
 			}
 			failure = cause;
@@ -190,9 +195,7 @@ async function* parseEvents(response: IncomingMessage, onID: (id: string) => voi
 			continue;
 		}
 
-		const colon = line.indexOf(":");
-		const field = colon < 0 ? line : line.slice(0, colon);
-		const value = colon < 0 ? "" : line.slice(colon + (line[colon + 1] === " " ? 2 : 1));
+		const [field, value] = splitField(line);
 		if (field === "event") {
 			name = value;
 		} else if (field === "data") {
@@ -201,4 +204,14 @@ async function* parseEvents(response: IncomingMessage, onID: (id: string) => voi
 			id = value;
 		}
 	}
+}
+
+/** Splits a line at its first colon. One space after the colon is not part of the value. */
+function splitField(line: string): [field: string, value: string] {
+	const colon = line.indexOf(":");
+	if (colon < 0) {
+		return [line, ""];
+	}
+	const valueStart = line[colon + 1] === " " ? colon + 2 : colon + 1;
+	return [line.slice(0, colon), line.slice(valueStart)];
 }

@@ -63,7 +63,9 @@ export class Transport {
 		const token = options.token ?? "";
 		this.#token = tokenSource(token);
 		if (token !== "") {
-			checkToken(typeof token === "string" ? token : "");
+			if (typeof token === "string") {
+				checkToken(token);
+			}
 			if (!options.insecure) {
 				this.addrs.forEach(checkSecure);
 			}
@@ -105,10 +107,8 @@ export class Transport {
 		if (responder) {
 			return responder(request) as T;
 		}
-		const isEnqueue =
-			request.enqueuedAt !== undefined ||
-			(request.method === "POST" && !request.wait && enqueuePath.test(request.path));
-		const { text } = await (isEnqueue ? this.#enqueue(request) : this.#send(request));
+
+		const { text } = await (isEnqueue(request) ? this.#enqueue(request) : this.#send(request));
 		return (text === "" ? undefined : decodeResponse(text, request)) as T;
 	}
 
@@ -141,9 +141,9 @@ export class Transport {
 			request.signal?.throwIfAborted();
 			throw expiredBeforeSending();
 		}
-		const resendDelays = Array<number>(maxResends).fill(
-			Math.max(minResendDelay, 2 * this.#enqueueDuration) + transferTime,
-		);
+
+		const resendDelay = Math.max(minResendDelay, 2 * this.#enqueueDuration) + transferTime;
+		const resendDelays = Array<number>(maxResends).fill(resendDelay);
 		const exchange = new Exchange(this.#endpoints, request, {
 			...identity,
 			timeout: remaining(),
@@ -197,10 +197,8 @@ export class Transport {
 			headers["content-length"] = String(Buffer.byteLength(request.body));
 		}
 		if (request.upload) {
-			Object.assign(headers, {
-				"content-type": "application/octet-stream",
-				"content-length": String(request.upload.size),
-			});
+			headers["content-type"] = "application/octet-stream";
+			headers["content-length"] = String(request.upload.size);
 		}
 
 		const withToken = () => {
@@ -213,7 +211,8 @@ export class Transport {
 
 	/** Returns a current response from another address, or else the stale one. */
 	async #preferCurrent(stale: Success, request: Request, plan: Plan, endsAt: number): Promise<Reply> {
-		for (const endpoint of this.#endpoints.after(stale.endpoint).slice(0, -1)) {
+		const others = this.#endpoints.after(stale.endpoint).slice(0, -1);
+		for (const endpoint of others) {
 			const attempt = endpoint.send(request, plan.headers());
 			const timeout = Math.min(
 				maxProbeTimeout,
@@ -231,7 +230,8 @@ export class Transport {
 				}
 				other.response.destroy();
 			} catch (error) {
-				if (request.signal?.aborted || !(error instanceof OrreryError && error.transient)) {
+				const isTransient = error instanceof OrreryError && error.transient;
+				if (request.signal?.aborted || !isTransient) {
 					stale.response.destroy();
 					throw streamError(error, request);
 				}
@@ -259,17 +259,20 @@ export class Transport {
 	}
 }
 
+function isEnqueue({ enqueuedAt, method, wait, path }: Request): boolean {
+	return enqueuedAt !== undefined || (method === "POST" && !wait && enqueuePath.test(path));
+}
+
 function isStale({ response }: Reply): boolean {
 	return "orrery-stale" in response.headers;
 }
 
 /** Returns the error for an enqueue that reached its deadline before its first try. */
 export function expiredBeforeSending(): OrreryError {
-	const hint = "submit fewer jobs concurrently, use submitBatch, or raise enqueueTimeout";
 	return new OrreryError({
 		code: "unreachable",
 		detail: "the request reached its deadline before it could be sent",
-		hint,
+		hint: "submit fewer jobs concurrently, use submitBatch, or raise enqueueTimeout",
 	});
 }
 

@@ -28,7 +28,9 @@ export class Turns {
 				resolve(taken);
 			};
 			const take = () => finish(true);
-			const cleanups = [deadline(Math.max(0, timeout), () => finish(false)), onAbort(signal, () => finish(false))];
+			const giveUp = () => finish(false);
+
+			const cleanups = [deadline(Math.max(0, timeout), giveUp), onAbort(signal, giveUp)];
 			this.#waiting.add(take);
 		});
 	}

@@ -24,14 +24,15 @@ export function sendUpload(
 ): void {
 	let source: Readable | undefined;
 	const start = () => {
-		if (!source) {
-			source = Readable.from(upload.open(), { objectMode: false });
-			source.on("error", (error) => {
-				onReadError(error);
-				req.destroy();
-			});
-			source.on("data", onProgress).pipe(req);
+		if (source) {
+			return;
 		}
+		source = Readable.from(upload.open(), { objectMode: false });
+		source.on("error", (error) => {
+			onReadError(error);
+			req.destroy();
+		});
+		source.on("data", onProgress).pipe(req);
 	};
 
 	// A proxy's pool rewrites the headers, so they must not be encoded before the request has a socket.
@@ -47,6 +48,10 @@ export function sendUpload(
 	req.once("response", (response) => {
 		stop();
 		// A connection with an incomplete request cannot be reused.
-		response.once("close", () => req.writableEnded || req.destroy());
+		response.once("close", () => {
+			if (!req.writableEnded) {
+				req.destroy();
+			}
+		});
 	});
 }

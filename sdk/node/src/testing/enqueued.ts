@@ -36,9 +36,8 @@ export async function assertEnqueued<P, R, Input>(
 	filter: Filter = {},
 ): Promise<TaskJob<Serialized<Input>, R>> {
 	const expected = (await task.submission(payload)).payload ?? null;
-	const matches = (await enqueuedJobs(client, task, filter)).filter((job) =>
-		isDeepStrictEqual(job.payload ?? null, expected),
-	);
+	const candidates = await enqueuedJobs(client, task, filter);
+	const matches = candidates.filter((job) => isDeepStrictEqual(job.payload ?? null, expected));
 	if (matches.length === 1) {
 		return matches[0]!;
 	}

@@ -48,8 +48,10 @@ export class MemoryRecorder implements JobRecorder {
 		if (path === "/v1/jobs" && query?.has("brief") && query.has("correlation_id")) {
 			return { jobs: this.#find(query) };
 		}
+
 		const [, id, cancel] = /^\/v1\/jobs\/(\d+)(\/cancel)?$/.exec(path) ?? [];
-		if (!id || wait || method !== (cancel ? "POST" : "GET")) {
+		const supportedMethod = cancel ? "POST" : "GET";
+		if (!id || wait || method !== supportedMethod) {
 			const request = wait ? "wait for a result" : `respond to ${method} ${path}`;
 			const detail = `recordJobs cannot ${request}, because it only records jobs; use startTestNode for this test`;
 			throw new OrreryError({ status: 400, code: "not_recorded", detail });
@@ -69,7 +71,8 @@ export class MemoryRecorder implements JobRecorder {
 		const matches = (name: string, value?: string) => !query.has(name) || query.get(name) === value;
 		return this.#entries
 			.map(({ job }) => job)
-			.filter((j) => matches("correlation_id", j.correlationId) && matches("type", j.type) && matches("queue", j.queue))
+			.filter((job) => matches("correlation_id", job.correlationId))
+			.filter((job) => matches("type", job.type) && matches("queue", job.queue))
 			.slice(-1);
 	}
 

@@ -85,11 +85,9 @@ function spawnNode(binary: string, args: readonly string[]) {
 	const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith("ORRERY_")));
 	const keyFile = join(dir, "secrets.key");
 	writeFileSync(keyFile, randomBytes(32).toString("base64"), { mode: 0o600 });
-	const child = spawn(
-		binary,
-		["server", "--http", "127.0.0.1:0", "--data", join(dir, "data"), "--secrets-key-file", keyFile, ...args],
-		{ env },
-	);
+
+	const flags = ["--http", "127.0.0.1:0", "--data", join(dir, "data"), "--secrets-key-file", keyFile];
+	const child = spawn(binary, ["server", ...flags, ...args], { env });
 
 	const exited = new Promise((resolve) => child.once("exit", resolve).once("error", resolve));
 	const destroy = () => {
@@ -115,16 +113,10 @@ function readAddress(child: ChildProcessWithoutNullStreams, signal: AbortSignal)
 
 	return new Promise<string>((resolve, reject) => {
 		unsubscribe = onAbort(signal, () => reject(signal.reason));
-		child.once("error", (cause) =>
-			reject(
-				new Error(
-					`cannot run ${child.spawnfile}: install @orrery-io/bin, add orrery to the PATH, or set ORRERY_BINARY`,
-					{
-						cause,
-					},
-				),
-			),
-		);
+		child.once("error", (cause) => {
+			const message = `cannot run ${child.spawnfile}: install @orrery-io/bin, add orrery to the PATH, or set ORRERY_BINARY`;
+			reject(new Error(message, { cause }));
+		});
 		child.once("close", () => reject(new Error(`the node exited during startup:\n${log}`)));
 
 		createInterface(child.stdout).on("line", (line) => {

@@ -35,23 +35,28 @@ export class PendingStep {
 	finishChild(child: StepOutcome): RecordedStep | undefined {
 		this.#finished.push(child);
 		const isMap = this.identity.kind === "map";
-		if (!isMap && (!child.error || child.error.kind === "result_discarded")) {
+		const succeeded = !child.error || child.error.kind === "result_discarded";
+		if (!isMap && succeeded) {
 			return { ...this.identity, ...child };
 		}
 		if (this.#finished.length < this.count) {
 			return undefined;
 		}
-		const outcome = { ...this.identity, ...this.#finished.find(({ error }) => error) };
-		return isMap
-			? { ...outcome, count: this.count, outcomes: this.#finished.toSorted((a, b) => a.index! - b.index!) }
-			: outcome;
+
+		const firstFailure = this.#finished.find(({ error }) => error);
+		const outcome = { ...this.identity, ...firstFailure };
+		if (!isMap) {
+			return outcome;
+		}
+		return { ...outcome, count: this.count, outcomes: this.#finished.toSorted((a, b) => a.index! - b.index!) };
 	}
 
 	/** Returns the first signal or deadline that ends the step. */
 	nextEnd(): StepEnd | undefined {
-		return earliest(
-			this.waits.flatMap((wait, i) => this.#endsOf(wait, this.identity.kind === "race" ? this.count + i : undefined)),
-		);
+		// In a race, the indexes of the waits follow those of the children.
+		const isRace = this.identity.kind === "race";
+		const ends = this.waits.flatMap((wait, i) => this.#endsOf(wait, isRace ? this.count + i : undefined));
+		return earliest(ends);
 	}
 
 	#endsOf({ signal: name, timeout_ms = Infinity }: StepWait, index: number | undefined): StepEnd[] {

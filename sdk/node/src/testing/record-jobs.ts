@@ -44,8 +44,15 @@ class Router {
 			);
 		}
 		const [only] = this.#scoped;
+		if (only) {
+			return only;
+		}
+
+		if (this.#unscoped && !this.#unscoped.stopped) {
+			return this.#unscoped;
+		}
 		// An enqueue that the function did not await must not reach a real cluster.
-		return only ?? (this.#unscoped?.stopped === false ? this.#unscoped : own);
+		return own;
 	}
 }
 

@@ -24,7 +24,8 @@ export function backoffDelay(
 }
 
 function matchesPattern({ kind, base_kinds = [], message, exit_code, http_status }: Failure, pattern: string): boolean {
-	if ([`exit:${exit_code}`, `http:${http_status}`, `http:${String(http_status)[0]}xx`].includes(pattern)) {
+	const codePatterns = [`exit:${exit_code}`, `http:${http_status}`, `http:${String(http_status)[0]}xx`];
+	if (codePatterns.includes(pattern)) {
 		return true;
 	}
 

@@ -59,7 +59,15 @@ export async function runHandler<Payload, Result>(
 	if (cancelAfter !== undefined) {
 		simulation.after(parseDuration(cancelAfter), () => job.cancel());
 	}
-	const stop = () => (signal!.reason instanceof StopError ? job.stop(signal!.reason.reason) : job.cancel());
+
+	const stop = () => {
+		const cause: unknown = signal!.reason;
+		if (cause instanceof StopError) {
+			job.stop(cause.reason);
+		} else {
+			job.cancel();
+		}
+	};
 	signal?.addEventListener("abort", stop);
 	if (signal?.aborted) {
 		stop();

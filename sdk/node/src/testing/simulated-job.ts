@@ -78,12 +78,10 @@ export class SimulatedJob implements Process, StoreOwner, ChildJob {
 		this.#createdAt = job.createdAt?.getTime() ?? Date.now();
 		this.#startedAt = simulation.now;
 		this.#payload = encodeValue(payload);
-		this.#store = new StepStore(
-			simulation,
-			this,
-			0,
-			steps?.map((step) => renameErrors(step, snakeCase)),
-		);
+
+		const history = steps?.map((step) => renameErrors(step, snakeCase));
+		const epoch = 0;
+		this.#store = new StepStore(simulation, this, epoch, history);
 		simulation.add(this);
 	}
 
@@ -93,15 +91,17 @@ export class SimulatedJob implements Process, StoreOwner, ChildJob {
 
 	/** The timeout starts again when the cancellation is delivered. */
 	get #cleanupDeadline(): number {
-		return this.#cancelRequestedAt === undefined
-			? Infinity
-			: (this.#store.cancelledAt ?? this.#cancelRequestedAt) + this.#cleanupTimeout!;
+		if (this.#cancelRequestedAt === undefined) {
+			return Infinity;
+		}
+		return (this.#store.cancelledAt ?? this.#cancelRequestedAt) + this.#cleanupTimeout!;
 	}
 
 	dueAt(): number {
-		return this.#waits.length === 0 || this.#wokenByCancellation
-			? 0
-			: Math.min(this.#cleanupDeadline, ...this.#waits.map((name) => this.#store.dueAt(name)));
+		if (this.#waits.length === 0 || this.#wokenByCancellation) {
+			return 0;
+		}
+		return Math.min(this.#cleanupDeadline, ...this.#waits.map((name) => this.#store.dueAt(name)));
 	}
 
 	async resume(): Promise<void> {
@@ -115,7 +115,9 @@ export class SimulatedJob implements Process, StoreOwner, ChildJob {
 			});
 			return;
 		}
-		this.run.replays = this.#attempts++;
+
+		this.run.replays = this.#attempts;
+		this.#attempts++;
 		this.run.steps = this.#store.reported;
 		const outcome = await this.#runAttempt();
 
@@ -123,11 +125,12 @@ export class SimulatedJob implements Process, StoreOwner, ChildJob {
 		this.#waits = outcome?.waits ?? [];
 		this.#shielded = outcome?.shielded ?? false;
 		this.#wokenByCancellation = false;
-		const isDelivered = this.#store.cancelledAt !== undefined;
-		if (this.#continuation && !isDelivered) {
+
+		const cancellationDelivered = this.#store.cancelledAt !== undefined;
+		if (this.#continuation && !cancellationDelivered) {
 			this.#continueAsNew(this.#continuation);
 		} else if (outcome?.outcome !== "suspended") {
-			this.#finish(isDelivered ? this.#outcomeOfCleanup(outcome) : outcome);
+			this.#finish(cancellationDelivered ? this.#outcomeOfCleanup(outcome) : outcome);
 		} else if (this.run.replays >= (this.options.maxReplays ?? 1000)) {
 			this.#leave();
 		}
@@ -193,8 +196,10 @@ export class SimulatedJob implements Process, StoreOwner, ChildJob {
 
 	async #runAttempt(): Promise<Outcome | undefined> {
 		const { parse, middleware = [], input = [], job = {} } = this.options;
-		const acknowledge = (step: Step) =>
-			execution.handleStepAck(copy({ ...this.#handle(step), name: step.name, seq: step.seq }));
+		const acknowledge = (step: Step) => {
+			const ack = this.#handle(step);
+			execution.handleStepAck(copy({ ...ack, name: step.name, seq: step.seq }));
+		};
 		const execution: Execution = new Execution(
 			{ dispatch: this.#dispatch() },
 			new Recorder(this.run, input, acknowledge),
@@ -215,7 +220,9 @@ export class SimulatedJob implements Process, StoreOwner, ChildJob {
 
 	#dispatch(): Dispatch {
 		const { attempt = 1, snoozed = 0, lastCheckpoint } = this.options.job ?? {};
-		const { replays, continuations, checkpoint = continuations.length === 0 ? lastCheckpoint : undefined } = this.run;
+		const { replays, continuations } = this.run;
+		const checkpoint = this.run.checkpoint ?? (continuations.length === 0 ? lastCheckpoint : undefined);
+
 		return copy({
 			...this.#store.describe(this.#waits),
 			job: this.#id,
@@ -258,7 +265,8 @@ export class SimulatedJob implements Process, StoreOwner, ChildJob {
 			this.simulation.now += pollInterval;
 		}
 
-		if (isRepeated || poll.cancel || poll.waits.every((name) => this.#waits.includes(name))) {
+		const hasSuspendedJob = (name: string) => this.#waits.includes(name);
+		if (isRepeated || poll.cancel || poll.waits.every(hasSuspendedJob)) {
 			this.#store.poll(poll);
 		}
 	}

@@ -67,9 +67,8 @@ export class Simulation {
 	/** Runs the processes one at a time, until `root` is removed and its descendants have cleaned up, or none can continue. */
 	async run(root: Process): Promise<void> {
 		while (this.#processes.has(root) || [...this.#processes].some((process) => process.isCleaningUp)) {
-			const next = earliest(
-				[...this.#processes].map((process) => ({ process, at: Math.max(this.now, process.dueAt()) })),
-			);
+			const turns = [...this.#processes].map((process) => ({ process, at: Math.max(this.now, process.dueAt()) }));
+			const next = earliest(turns);
 			if (!next) {
 				return;
 			}
@@ -82,8 +81,11 @@ export class Simulation {
 
 /** Returns the first of the earliest events, or undefined if none ever happens. */
 export function earliest<T extends { at: number }>(events: readonly T[]): T | undefined {
-	return events.reduce<T | undefined>(
-		(first, event) => (event.at < (first?.at ?? Infinity) ? event : first),
-		undefined,
-	);
+	let first: T | undefined;
+	for (const event of events) {
+		if (event.at < (first?.at ?? Infinity)) {
+			first = event;
+		}
+	}
+	return first;
 }

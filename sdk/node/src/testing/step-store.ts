@@ -61,9 +61,10 @@ export class StepStore {
 
 	/** Returns when a step wakes a job that waits for it. */
 	dueAt(name: string): number {
-		return this.#recorded.has(name)
-			? 0
-			: (this.#retries.get(name)?.dueAt ?? this.#pending.get(name)?.nextEnd()?.at ?? Infinity);
+		if (this.#recorded.has(name)) {
+			return 0;
+		}
+		return this.#retries.get(name)?.dueAt ?? this.#pending.get(name)?.nextEnd()?.at ?? Infinity;
 	}
 
 	/** Handles a message that has a name. */
@@ -84,14 +85,15 @@ export class StepStore {
 		if (children) {
 			return this.#addChildren(step, children);
 		}
-		if (error && error.kind !== "step_cancelled") {
+		if (error?.kind === "step_cancelled") {
+			return { outcome: this.#record({ name, error }) };
+		}
+		if (error) {
 			return this.#fail(step, error);
 		}
-		return {
-			outcome: this.#record(
-				error ? { name, error } : { name, kind: "step", result: isRecordedNull(result) ? null : (result ?? undefined) },
-			),
-		};
+
+		const value = isRecordedNull(result) ? null : (result ?? undefined);
+		return { outcome: this.#record({ name, kind: "step", result: value }) };
 	}
 
 	/** Ends the first of the polled steps that is due, or cancels all of them. */
@@ -134,17 +136,22 @@ export class StepStore {
 
 		const cancelled = this.history.filter(isCancellation);
 		const functions = cancelled.filter(({ kind = "step" }) => kind === "step"); // a step that never started has no kind
-		const child = this.history[first - 1]?.error && cancelled.find(({ kind }) => kind === "invoke" || kind === "map");
+		const followsFailure = Boolean(this.history[first - 1]?.error);
+		const child = followsFailure ? cancelled.find(({ kind }) => kind === "invoke" || kind === "map") : undefined;
 		return (functions.at(-1) ?? child)?.name;
 	}
 
 	/** Returns the last function or child step that failed after the cancellation. */
 	failedCleanup(): StepOutcome | undefined {
 		const first = this.history.findIndex(isCancellation);
-		return this.history.findLast(
-			(step, i) =>
-				first >= 0 && i > first && step.error && step.kind !== "sleep" && step.kind !== "wait" && !isCancellation(step),
-		);
+		if (first < 0) {
+			return undefined;
+		}
+
+		return this.history.slice(first + 1).findLast((step) => {
+			const isWait = step.kind === "sleep" || step.kind === "wait";
+			return step.error && !isWait && !isCancellation(step);
+		});
 	}
 
 	/** Cancels the unfinished children. */
@@ -157,20 +164,17 @@ export class StepStore {
 	/** The acknowledgment has no deadline, so that even a short sleep suspends the job. */
 	#register(name: string, wait: StepWait): StepAck {
 		if (!this.#pending.has(name)) {
-			this.#pending.set(
-				name,
-				new PendingStep(this.simulation, { name, kind: wait.signal ? "wait" : "sleep", signal: wait.signal }, [wait]),
-			);
+			const identity: RecordedStep = { name, kind: wait.signal ? "wait" : "sleep", signal: wait.signal };
+			this.#pending.set(name, new PendingStep(this.simulation, identity, [wait]));
 		}
 		return { pending: true };
 	}
 
-	#fail(
-		{ name, attempt = 1, snooze_ms, max_attempts = this.owner.maxAttempts, retry = this.owner.retry }: Step,
-		error: Failure,
-	): StepAck {
+	#fail(step: Step, error: Failure): StepAck {
+		const { name, attempt = 1, snooze_ms, max_attempts = this.owner.maxAttempts, retry = this.owner.retry } = step;
 		const failures = (this.#retries.get(name)?.failures ?? 0) + (snooze_ms ? 0 : 1);
-		if (!snooze_ms && (failures >= max_attempts || !isRetryable(error, retry))) {
+		const isFinal = !snooze_ms && (failures >= max_attempts || !isRetryable(error, retry));
+		if (isFinal) {
 			return { outcome: this.#record({ name, kind: "step", error }) };
 		}
 
@@ -202,9 +206,11 @@ export class StepStore {
 			}
 			step.children.push(job);
 		}
-		return kind === "map" && count === 0
-			? { outcome: this.#record({ name }) }
-			: { pending: true, created: step.children.length, digest: step.identity.digest };
+
+		if (kind === "map" && count === 0) {
+			return { outcome: this.#record({ name }) };
+		}
+		return { pending: true, created: step.children.length, digest: step.identity.digest };
 	}
 
 	#beginChildStep(identity: RecordedStep, { count, waits = [], timeout_ms }: StepChildren): PendingStep {
