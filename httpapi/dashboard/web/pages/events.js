@@ -28,21 +28,19 @@ const pageSize = 500;
 const maxEventsPerSecond = 200;
 
 /** @param {string} type */
-const eventColor = (type) =>
-  /failed|lost|timed_out|offline/.test(type)
-    ? "bad"
-    : /completed|ended|connected/.test(type)
-      ? "good"
-      : /paused|cancel|cordon|deleted|expired/.test(type)
-        ? "waiting"
-        : "";
+function eventColor(type) {
+  if (/failed|lost|timed_out|offline/.test(type)) return "bad";
+  if (/completed|ended|connected/.test(type)) return "good";
+  if (/paused|cancel|cordon|deleted|expired/.test(type)) return "waiting";
+  return "";
+}
 
 /**
  * Returns the URL of the page for an event's subject.
  * @param {Api<"Event">} e
  * @returns {string | undefined}
  */
-function eventLink({ subject: s, job, run }) {
+function eventLink({ subject, job, run }) {
   const pages = {
     job: "jobs",
     run: "runs",
@@ -54,9 +52,10 @@ function eventLink({ subject: s, job, run }) {
     limit: "limits",
     twin: "agents",
   };
-  const page = pages[/** @type {keyof typeof pages} */ (s.kind)];
-  if (s.kind === "workflow" && isGenerated(s.name ?? "")) return link("rollouts");
-  if (page) return link([page, s.id ?? s.name ?? ""]);
+
+  const page = pages[/** @type {keyof typeof pages} */ (subject.kind)];
+  if (subject.kind === "workflow" && isGenerated(subject.name ?? "")) return link("rollouts");
+  if (page) return link([page, subject.id ?? subject.name ?? ""]);
   if (run) return link(["runs", run]);
   return job ? link(["jobs", job]) : undefined;
 }
@@ -77,76 +76,107 @@ function eventDetail(e) {
 const subjectName = ({ kind, name = "", id }) =>
   isGenerated(name) ? `rollout ${id ?? ""}` : name || `${kind} ${id ?? ""}`;
 
-/** @param {{query: Record<string, string>}} props */
-export default function Events({ query }) {
-  const filter = query["filter"] ?? "";
+/**
+ * Loads the events that match a filter, and keeps them current unless the feed is paused.
+ * @param {string} filter
+ * @param {boolean} paused
+ */
+function useEvents(filter, paused) {
   const [events, setEvents] = useState(/** @type {Api<"Event">[] | null} */ (null));
   const [error, setError] = useState(/** @type {unknown} */ (null));
   // The page starts reading events this many entries before the end of the Raft log.
-  const [back, setBack] = useState(200);
-  const [paused, setPaused] = useState(false);
+  const [lookback, setLookback] = useState(200);
+
   useEffect(() => {
     if (paused) return;
-    const end = new AbortController();
+
+    const controller = new AbortController();
+    const { signal } = controller;
     let after = "";
     let busy = false;
-    let again = false;
+    let readAgain = false;
     let gap = false;
-    setEvents(null);
+    const newestIndex = async () => Number((await get("/v1/changes", {}, signal)).index);
+
     const read = async () => {
-      again = busy;
-      if (busy || end.signal.aborted) return;
+      readAgain = busy;
+      if (busy || signal.aborted) return;
+
       busy = true;
       try {
-        const newest = async () => Number((await get("/v1/changes", {}, end.signal)).index);
-        const first = !after;
-        if (first) after = `${Math.max(0, (await newest()) - back)}.0`;
-        for (let n = 1, more = true; more; n++) {
-          const asked = { ...toQuery(filter), namespace: namespace.value, after, limit: pageSize };
-          const response = await get("/v1/events", asked, end.signal);
+        const isFirstRead = !after;
+        if (isFirstRead) after = `${Math.max(0, (await newestIndex()) - lookback)}.0`;
+
+        for (let page = 1; ; page++) {
+          const query = { ...toQuery(filter), namespace: namespace.value, after, limit: pageSize };
+          const response = await get("/v1/events", query, signal);
           const fresh = response.events.toReversed();
-          // If the first request found only a few events, start again from farther back. The Raft
-          // log is shared by all namespaces, so its latest entries may contain few events that
-          // match this namespace and filter.
-          if (first && n === 1 && fresh.length < 100 && back < maxEvents) return setBack(maxEvents);
-          more = Boolean(response.next_cursor);
-          after = response.resume_after || after;
+
+          // The Raft log is shared by all namespaces, so its latest entries may contain few events
+          // that match this namespace and filter. If so, start again from farther back.
+          const foundFew = isFirstRead && page === 1 && fresh.length < 100;
+          if (foundFew && lookback < maxEvents) return setLookback(maxEvents);
+
           // Catch up faster if the page is far behind. The page keeps only maxEvents events. So
           // each time this loop has loaded that many, discard them and skip half of the remaining
           // Raft log entries.
-          const skips = fresh.length === pageSize && n % (maxEvents / pageSize) === 0;
-          if (skips) after = `${Math.ceil((parseInt(after) + (await newest())) / 2)}.0`;
+          const skips = fresh.length === pageSize && page % (maxEvents / pageSize) === 0;
+          after = response.resume_after || after;
+          if (skips) after = `${Math.ceil((parseInt(after) + (await newestIndex())) / 2)}.0`;
+
           if (gap && fresh.length) {
             setEvents([]);
             gap = false;
           }
           setEvents((old) => (skips ? [] : [...fresh, ...(old ?? [])].slice(0, maxEvents)));
+          if (!response.next_cursor) break;
         }
         setError(null);
       } catch (err) {
         // The feed starts later than the cursor, for example because the cluster was just restored.
-        if (/** @type {import("../lib/api.js").Problem} */ (err).code === "events_trimmed" && after !== "oldest")
-          [after, again, gap] = ["oldest", true, true];
-        else if (!end.signal.aborted) setError(err);
+        const isTrimmed = /** @type {import("../lib/api.js").Problem} */ (err).code === "events_trimmed";
+        if (isTrimmed && after !== "oldest") {
+          after = "oldest";
+          readAgain = true;
+          gap = true;
+        } else if (!signal.aborted) {
+          setError(err);
+        }
       }
+
       busy = false;
-      if (again) void read();
+      if (readAgain) void read();
     };
+
+    setEvents(null);
     void read();
+
     const unsubscribe = onChanges(({ all, events, index = 0 }) => {
       const happened = Object.values(events).reduce((sum, n) => sum + n, 0);
       const behind = index - parseInt(after);
-      if (!filter && !busy && happened > 2 * maxEventsPerSecond && behind > 1) {
+      const isFlooded = !filter && happened > 2 * maxEventsPerSecond && behind > 1;
+      if (isFlooded && !busy) {
         after = `${index - Math.ceil((behind * maxEventsPerSecond) / happened)}.0`;
         gap = true;
       }
       if (all || happened) void read();
     });
+
     return () => {
-      end.abort();
+      controller.abort();
       unsubscribe();
     };
-  }, [filter, paused, back, namespace.value]);
+  }, [filter, paused, lookback, namespace.value]);
+
+  return { events, error, loadOlder: () => setLookback(lookback * 10) };
+}
+
+/** @param {{query: Record<string, string>}} props */
+export default function Events({ query }) {
+  const filter = query["filter"] ?? "";
+  const [paused, setPaused] = useState(false);
+  const { events, error, loadOlder } = useEvents(filter, paused);
+
   return html`<${PageHeader} title="Events" />
     <div class="bar">
       <${Filter}
@@ -156,7 +186,7 @@ export default function Events({ query }) {
         onChange=${(/** @type {string} */ t) => setQuery({ filter: t })}
       />
       <button type="button" aria-pressed=${paused} onClick=${() => setPaused(!paused)}>Pause</button>
-      <button type="button" onClick=${() => setBack(back * 10)}>Load older</button>
+      <button type="button" onClick=${loadOlder}>Load older</button>
     </div>
     ${error && html`<${ErrorMessage} error=${error} />`}
     ${table({
