@@ -27,7 +27,6 @@ func (h *Handler) export(x *rest.Exchange) (*api.ResourceExport, error) {
 	}
 
 	x.EndPage() // an export can wait for minutes, and charges its own memory
-	files, totalBytes := map[string][]string{}, 0
 	ctx, task, finish, err := h.start(x)
 	if err != nil {
 		return nil, err
@@ -39,6 +38,8 @@ func (h *Handler) export(x *rest.Exchange) (*api.ResourceExport, error) {
 		return nil, err
 	}
 
+	files := map[string][]string{}
+	totalBytes := 0
 	for _, r := range refs {
 		if !wholeCluster && !h.exportsWith(x.Namespace, r) {
 			continue

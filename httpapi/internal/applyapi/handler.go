@@ -176,10 +176,10 @@ func (h *Handler) apply(x *rest.Exchange, body rest.Body[api.ApplyRequest]) (*ap
 	defer finish()
 
 	p, err := h.newPlan(ctx, task, request)
-	if err == nil {
-		err = p.build(ctx)
-	}
 	if err != nil {
+		return nil, err
+	}
+	if err := p.build(ctx); err != nil {
 		return nil, err
 	}
 

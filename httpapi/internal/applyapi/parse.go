@@ -10,6 +10,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/model"
@@ -26,6 +27,9 @@ type document struct {
 	source string
 }
 
+// headerFields identify a document's resource. The other fields define it.
+var headerFields = []string{"kind", "name", "namespace"}
+
 // problems collects validation errors. Each pointer is a location, such as "jobs.yaml:12".
 type problems []job.FieldError
 
@@ -37,7 +41,10 @@ const (
 
 func (p *problems) add(location, message string) {
 	if len(*p) < maxProblems {
-		*p = append(*p, job.FieldError{Pointer: textutil.Truncate(location, maxProblemBytes), Detail: textutil.Truncate(message, maxProblemBytes)})
+		*p = append(*p, job.FieldError{
+			Pointer: textutil.Truncate(location, maxProblemBytes),
+			Detail:  textutil.Truncate(message, maxProblemBytes),
+		})
 	}
 }
 
@@ -45,99 +52,132 @@ func (p *plan) problemsError() error {
 	if len(p.problems) == 0 {
 		return nil
 	}
-	first, errorKind := p.problems[0], job.Invalid
+
+	errorKind := job.Invalid
 	if p.denied {
 		errorKind = job.Forbidden
 	}
-	return &rest.HTTPError{Cause: job.Errorf(errorKind, "invalid_resources", "nothing was changed: %s: %s", first.Pointer, first.Detail), FieldErrors: p.problems}
+	first := p.problems[0]
+	return &rest.HTTPError{
+		Cause:       job.Errorf(errorKind, "invalid_resources", "nothing was changed: %s: %s", first.Pointer, first.Detail),
+		FieldErrors: p.problems,
+	}
 }
 
 // parseFiles returns the well-formed documents in dependency order, and reports the others.
 func (p *plan) parseFiles(ctx context.Context) (documents []*document, _ error) {
-	defined := map[ref]string{}
+	definedAt := map[ref]string{}
 	for _, file := range p.request.Files {
-		if p.request.Prune && strings.TrimSpace(file.Content) == "" { // the output of a generator that failed
-			p.problems.add(file.Path, "the file is empty; delete it to prune its resources")
+		inFile, err := p.parseFile(ctx, file, definedAt)
+		if err != nil {
+			return nil, err
 		}
-
-		var plainWorkflow *document
-		documentCount := 0
-		for s := range splitFile(textutil.Truncate(file.Path, maxPathBytes), file.Content) {
-			root, err := p.parseSection(ctx, s)
-			if err != nil {
-				return nil, err
-			}
-			if root == nil {
-				continue
-			}
-			documentCount++
-			if root.Tag == nullTag {
-				continue
-			}
-
-			d := &document{section: s, root: root}
-			if invalidField, problem := d.readHeader(p.request.DefaultKind, p.caller.Namespace); problem != "" {
-				p.problems.add(d.locate(invalidField), problem)
-				continue
-			}
-			if first := defined[d.ref]; first != "" {
-				p.problems.add(d.locate(""), fmt.Sprintf("%s is already defined at %s", d.ref, first))
-				continue
-			}
-
-			hasNoHeader := len(d.fields.Content) == len(root.Content)
-			if d.kind == kindWorkflow && hasNoHeader {
-				plainWorkflow = d
-			}
-			defined[d.ref] = d.locate("")
-			documents = append(documents, d)
-			d.unload()
-		}
-
-		if plainWorkflow != nil && documentCount == 1 {
-			plainWorkflow.source = file.Content
-		}
+		documents = append(documents, inFile...)
 	}
 
 	slices.SortFunc(documents, func(a, b *document) int { return a.compare(b.ref) })
 	return documents, nil
 }
 
-// parseSection parses a section and reserves memory for its resource. The root is nil if the section is
-// empty or has a problem. It returns an error if planning must stop.
-func (p *plan) parseSection(ctx context.Context, s section) (root *yaml.Node, _ error) {
-	if err := p.next(ctx); err != nil {
-		return nil, err
+// parseFile returns the well-formed documents of one file, and adds their locations to definedAt.
+func (p *plan) parseFile(ctx context.Context, file api.ResourceFile, definedAt map[ref]string) (documents []*document, _ error) {
+	if p.request.Prune && strings.TrimSpace(file.Content) == "" { // the output of a generator that failed
+		p.problems.add(file.Path, "the file is empty; delete it to prune its resources")
 	}
 
-	size := 0
-	if parsed, err := s.parse(); err != nil {
-		p.problems.add(s.describe(err))
-	} else if parsed != nil {
-		measured := measure(parsed)
-		root = parsed
-		size = measured.jsonBytes
-		if size > maxDocumentBytes {
-			p.problems.add(s.location(parsed.Line),
-				fmt.Sprintf("the document is larger than %d MiB as JSON, after aliases are expanded", maxDocumentBytes>>20))
-			root = nil
-			size = 0
-		} else if field(parsed, "steps") != nil { // a workflow is stored as YAML
-			size += min(measured.layoutBytes, job.MaxDefinitionBytes)
+	var plainWorkflow *document // a workflow without the fields kind, name and namespace
+	documentCount := 0
+	path := textutil.Truncate(file.Path, maxPathBytes)
+	for s := range splitFile(path, file.Content) {
+		if err := p.checkLimits(ctx); err != nil {
+			return nil, err
 		}
+		root, size := p.parseSection(s)
+		// The resource is held twice: as a request's body and as a row in the sandbox.
+		if err := p.task.reserve(documentOverheadBytes + len(path) + 2*size); err != nil {
+			return nil, err
+		}
+
+		if root == nil {
+			continue
+		}
+		documentCount++
+		d := &document{section: s, root: root}
+		if root.Tag == nullTag || !p.define(d, definedAt) {
+			continue
+		}
+
+		hasNoHeader := len(d.fields.Content) == len(root.Content)
+		if d.kind == kindWorkflow && hasNoHeader {
+			plainWorkflow = d
+		}
+		documents = append(documents, d)
+		d.unload()
 	}
 
-	return root, p.task.reserve(documentOverheadBytes + len(s.path) + 2*size) // the request's body and the sandbox's row
+	if plainWorkflow != nil && documentCount == 1 {
+		plainWorkflow.source = file.Content
+	}
+	return documents, nil
 }
 
-// load parses the document again.
+// define identifies a document's resource and adds it to definedAt. If the header is invalid or the
+// resource is a duplicate, it records a problem and returns false.
+func (p *plan) define(d *document, definedAt map[ref]string) bool {
+	invalidField, problem := d.readHeader(p.request.DefaultKind, p.caller.Namespace)
+	if problem != "" {
+		p.problems.add(d.locate(invalidField), problem)
+		return false
+	}
+	if paused := field(d.fields, "paused"); paused != nil && paused.Value != "false" { // the API would ignore this read-only field
+		p.problems.add(d.locate("paused"),
+			"a file cannot pause or resume a resource; remove the field paused, and use a command such as `orrery schedule pause`")
+		return false
+	}
+
+	location := d.locate("")
+	if first := definedAt[d.ref]; first != "" {
+		p.problems.add(location, fmt.Sprintf("%s is already defined at %s", d.ref, first))
+		return false
+	}
+	definedAt[d.ref] = location
+	return true
+}
+
+// parseSection returns a section's root and the estimated size of its resource in bytes. The root is nil
+// if the section is empty or has a problem.
+func (p *plan) parseSection(s section) (root *yaml.Node, size int) {
+	root, err := s.parse()
+	if err != nil {
+		p.problems.add(s.describe(err))
+		return nil, 0
+	}
+	if root == nil {
+		return nil, 0
+	}
+
+	measured := measure(root)
+	size = measured.jsonBytes
+	if size > maxDocumentBytes {
+		p.problems.add(s.location(root.Line),
+			fmt.Sprintf("the document is larger than %d MiB as JSON, after aliases are expanded", maxDocumentBytes>>20))
+		return nil, 0
+	}
+	if field(root, "steps") != nil { // a workflow is stored as YAML
+		size += min(measured.layoutBytes, job.MaxDefinitionBytes)
+	}
+	return root, size
+}
+
+// load parses the document again if it was unloaded.
 func (d *document) load() {
 	if d.root == nil {
 		d.root, _ = d.parse() // parseFiles has parsed the same text
-		d.fields = without(d.root, "kind", "name", "namespace")
+		d.fields = without(d.root, headerFields...)
 	}
 }
 
+// unload frees the parsed nodes, which can be far larger than the text.
 func (d *document) unload() {
 	d.root = nil
 	d.fields = nil
@@ -149,24 +189,35 @@ func (d *document) readHeader(defaultKind, namespace string) (invalidField, prob
 		return "", `a resource must be a mapping with a kind and a name; separate resources with "---"`
 	}
 
+	// An ordinary workflow file has no header, and gives its name as "workflow: NAME".
 	header := map[string]string{"kind": defaultKind}
 	expectWorkflow := defaultKind == kindWorkflow.String() && field(d.root, "kind") == nil
-	if name := field(d.root, "workflow"); name != nil && (expectWorkflow || field(d.root, "steps") != nil) {
+	isWorkflow := expectWorkflow || field(d.root, "steps") != nil
+	if name := field(d.root, "workflow"); name != nil && isWorkflow {
 		header["kind"] = kindWorkflow.String()
 		header["name"] = name.Value
 	}
-	for _, name := range []string{"kind", "name", "namespace"} {
-		if v := field(d.root, name); v != nil {
-			header[name] = v.Value
-			if v.Value == "" || v.Tag == nullTag {
-				return name, name + " must be a string that is not empty"
-			}
+
+	for _, name := range headerFields {
+		value := field(d.root, name)
+		if value == nil {
+			continue
 		}
+		if value.Value == "" || value.Tag == nullTag {
+			return name, name + " must be a string that is not empty"
+		}
+		header[name] = value.Value
 	}
 
+	d.fields = without(d.root, headerFields...)
+	return d.setRef(header, namespace, expectWorkflow)
+}
+
+// setRef sets d.ref from the values of the header fields. It returns problems like readHeader.
+func (d *document) setRef(header map[string]string, namespace string, expectWorkflow bool) (invalidField, problem string) {
 	d.kind = kind(slices.Index(kindNames(), header["kind"]))
 	d.name = header["name"]
-	d.fields = without(d.root, "kind", "name", "namespace")
+
 	switch {
 	case header["kind"] == "":
 		return "", "kind is required; use " + textutil.FormatChoices(kindNames())
@@ -182,10 +233,6 @@ func (d *document) readHeader(defaultKind, namespace string) (invalidField, prob
 		return "", "name is required"
 	case d.kind.isNamespaced():
 		d.namespace = model.StoredNamespace(cmp.Or(header["namespace"], namespace))
-	}
-
-	if v := field(d.fields, "paused"); v != nil && v.Value != "false" { // the API would ignore it as a read-only field
-		return "paused", "a file cannot pause or resume a resource; remove the field paused, and use a command such as `orrery schedule pause`"
 	}
 	return "", ""
 }
@@ -208,9 +255,12 @@ func (d *document) locate(pointer string) string {
 
 	d.load()
 	node, line := d.root, d.root.Line
-	for name := range strings.FieldsFuncSeq(pointer, func(c rune) bool { return strings.ContainsRune(separators, c) }) {
+	isSeparator := func(c rune) bool { return strings.ContainsRune(separators, c) }
+	for name := range strings.FieldsFuncSeq(pointer, isSeparator) {
 		key, value := entry(node, name)
-		if i, err := strconv.ParseUint(name, 10, 31); err == nil && node.Kind == yaml.SequenceNode && int(i) < len(node.Content) {
+		i, err := strconv.ParseUint(name, 10, 31)
+		isElement := err == nil && node.Kind == yaml.SequenceNode && int(i) < len(node.Content)
+		if isElement {
 			key, value = node.Content[i], node.Content[i]
 		}
 		if key == nil {

@@ -21,7 +21,8 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// plan is the list of changes for one request.
+// plan is the list of changes for one request. build finds the changes by applying the documents to a
+// sandbox, and execute repeats them in the cluster.
 type plan struct {
 	request          *api.ApplyRequest
 	caller           *rest.Exchange
@@ -29,17 +30,21 @@ type plan struct {
 	task             *task
 	asViewer         bool // see viewer.go
 
-	set       string // NAMESPACE/NAME, or "" if the request names no set
+	// set is the NAMESPACE/NAME of the request's set, or "" if it names none. A set owns the resources that
+	// were applied with it, and pruning deletes those that its files no longer define.
+	set string
+
 	changes   []*change
 	unchanged int
 	warnings  []string
 	problems  problems
 	denied    bool // whether any problem is a missing permission
 
-	// resultBytes is the encoded size of the changes. next reserves memory for them.
+	// resultBytes is the encoded size of the changes. checkLimits reserves memory for them.
 	resultBytes, reservedResultBytes int
 }
 
+// change is one action on a resource, with the API requests that perform it.
 type change struct {
 	ref
 	action   string
@@ -48,6 +53,7 @@ type change struct {
 	warnings []string
 }
 
+// owner returns the set that manages a resource, or "".
 func (t *Target) owner(r ref) string {
 	return t.Machine.ResourceOwner(r.kind.String(), r.namespace, r.name)
 }
@@ -65,9 +71,9 @@ func (p *plan) build(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	isEmpty := len(documents) == 0 && len(p.problems) == 0
 	onlyCompares := p.request.DryRun && !p.request.Prune
-	// A wrong path or a failed generator must not prune a whole set.
-	if len(documents)+len(p.problems) == 0 && !onlyCompares {
+	if isEmpty && !onlyCompares { // a wrong path or a failed generator must not prune a whole set
 		return rest.BadRequest("invalid_value", "the files define no resources")
 	}
 	if p.asViewer {
@@ -78,10 +84,11 @@ func (p *plan) build(ctx context.Context) error {
 	}
 
 	for _, d := range documents {
-		if err := p.next(ctx); err != nil {
+		if err := p.checkLimits(ctx); err != nil {
 			return err
 		}
-		if err := p.report(d.ref, d.locateError, p.put(ctx, d)); err != nil {
+		putErr := p.put(ctx, d)
+		if err := p.recordRejection(d.ref, d.locateError, putErr); err != nil {
 			return err
 		}
 		d.unload()
@@ -104,8 +111,9 @@ func (p *plan) build(ctx context.Context) error {
 	return p.problemsError()
 }
 
-// next prepares the plan to work on another resource. It returns an error if planning must stop.
-func (p *plan) next(ctx context.Context) error {
+// checkLimits returns an error if the plan has too many problems, or has run out of memory or time. It
+// reserves the memory for the changes that were added since the last call.
+func (p *plan) checkLimits(ctx context.Context) error {
 	if len(p.problems) == maxProblems {
 		return p.problemsError()
 	}
@@ -118,8 +126,9 @@ func (p *plan) next(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// report records err if it is a rejection of the resource. It returns an error if planning must stop.
-func (p *plan) report(r ref, locate func(job.FieldError) string, err error) error {
+// recordRejection adds err to the problems if it is a rejection of the resource. It returns an error if
+// planning must stop.
+func (p *plan) recordRejection(r ref, locate func(job.FieldError) string, err error) error {
 	problem, ok := rest.ProblemFromError(err)
 	if !ok || problem.Status >= http.StatusInternalServerError || errors.Is(err, rest.ErrNoMemory) {
 		return err
@@ -138,7 +147,8 @@ func (p *plan) report(r ref, locate func(job.FieldError) string, err error) erro
 		if problem.Code == "namespace_not_found" {
 			hint = `define it in a document with "kind: namespace"`
 		}
-		p.problems.add(locate(job.FieldError{}), strings.TrimSuffix(fmt.Sprintf("%s: %s; %s", r, problem.Detail, hint), "; "))
+		message := strings.TrimSuffix(fmt.Sprintf("%s: %s; %s", r, problem.Detail, hint), "; ")
+		p.problems.add(locate(job.FieldError{}), message)
 	}
 
 	if errors.Is(err, errLockout) { // every later request would be denied
@@ -163,7 +173,7 @@ func (p *plan) hintText(r ref, hint job.Advice) string {
 // matchesExport reports whether the document only repeats what is stored. Such a document is not
 // validated again, because it may refer to a resource that has since been changed or deleted.
 func (p *plan) matchesExport(ctx context.Context, d *document) (bool, error) {
-	if !p.mayInspect(d.ref) { // a narrower role may not learn what is stored
+	if !p.mayInspect(d.ref) { // a match would reveal the stored definition
 		return false, nil
 	}
 
@@ -188,10 +198,12 @@ func (p *plan) put(ctx context.Context, d *document) error {
 
 	d.load()
 	matches, err := p.matchesExport(ctx, d)
-	switch owner := p.sandbox.owner(d.ref); {
-	case err != nil:
+	if err != nil {
 		return err
-	case matches && (p.set == "" || owner == p.set):
+	}
+
+	staysInSet := p.set == "" || p.sandbox.owner(d.ref) == p.set
+	if matches && staysInSet {
 		p.unchanged++
 		return nil
 	}
@@ -199,73 +211,93 @@ func (p *plan) put(ctx context.Context, d *document) error {
 }
 
 // save saves a document in the sandbox, and compares the resource with its earlier definition.
-func (p *plan) save(ctx context.Context, d *document) (err error) {
-	machine := p.sandbox.Machine
-	c := &change{ref: d.ref, action: api.ResourceUpdate}
-	c.steps, err = d.putSteps(d.fields)
+func (p *plan) save(ctx context.Context, d *document) error {
+	steps, err := d.saveSteps()
 	if err != nil {
 		return err
 	}
-	if d.source != "" {
-		c.steps[0].Body = []byte(d.source)
+	before, ranAs, err := definitionOf(ctx, p.sandbox.Machine, d)
+	if err != nil {
+		return err
 	}
-	if d.kind == kindWorkflow { // free the nodes, because the workflow is parsed three more times
-		d.root = nil
-		d.fields = compact(d.fields)
-	}
+	oldOwner := p.sandbox.owner(d.ref)
 
-	before, ranAs, err := definitionOf(ctx, machine, d)
-	if err != nil {
-		return err
-	}
 	orphaned := before != nil && p.isOrphaned(ranAs)
 	if orphaned && d.kind == kindSchedule {
 		// Saving an identical schedule keeps its author, so first save it with the caller in run_as.
-		first, _ := d.putSteps(withDefault(d.fields, runAsField, stringNode(p.caller.Principal.Name))) // cannot fail for a schedule
-		c.steps = append(first, c.steps...)
+		asCaller := withDefault(d.fields, runAsField, stringNode(p.caller.Principal.Name))
+		first, _ := d.putSteps(asCaller) // cannot fail for a schedule
+		steps = append(first, steps...)
 	}
 
-	owner := p.sandbox.owner(d.ref)
-	oldEntry := crontabEntry(machine, d.ref)
-	// This checks the caller's permission, so it precedes every error that describes the resource.
-	if err := p.perform(ctx, p.sandbox, c); err != nil {
+	c := &change{ref: d.ref, action: api.ResourceUpdate, steps: steps}
+	if err := p.tryInSandbox(ctx, c, before, d.fields); err != nil {
 		return err
 	}
-
-	if err := p.checkMayTakeOver(d.ref, owner); err != nil {
-		return err
-	}
-	if entry := crontabEntry(machine, d.ref); before != nil && entry != "" && entry != oldEntry {
-		return errImportedNameInUse(d.ref)
-	}
-	if name := omittedRetention(before, d.fields); name != "" {
-		return conflictf("omitting %s would reset it, which can delete stored data; add its current value, or set it to null to reset it", name)
-	}
-
-	after, willRunAs, err := definitionOf(ctx, machine, d)
+	after, willRunAs, err := definitionOf(ctx, p.sandbox.Machine, d)
 	if err != nil {
 		return err
 	}
-	same := sameFields(before, after)
+
+	sameDefinition := sameFields(before, after)
 	if before != nil && ranAs.Name != willRunAs.Name {
-		same = same && !orphaned
+		sameDefinition = sameDefinition && !orphaned
 		c.warnings = append(c.warnings, fmt.Sprintf("%s will run as %s instead of %s",
 			d.ref, p.describeNewIdentity(willRunAs), describeIdentity(ranAs)))
 	}
 
 	switch {
-	case same && owner == p.sandbox.owner(d.ref):
+	case sameDefinition && oldOwner == p.sandbox.owner(d.ref):
 		p.unchanged++
 		return nil
-	case same:
-		c.action = api.ResourceAdopt
-		c.steps = nil
-		c.warnings = nil
+	case sameDefinition: // only its set changes
+		c = &change{ref: d.ref, action: api.ResourceAdopt}
 	case before == nil && !d.isImplicit():
 		c.action = api.ResourceCreate
 	}
 	c.warnings = append(c.warnings, p.alertCoverageWarnings(c)...)
-	p.add(c, before, after)
+	p.addChange(c, before, after)
+	return nil
+}
+
+// saveSteps returns the requests that save the document. It then frees the nodes of a workflow, because
+// saving parses the workflow three more times.
+func (d *document) saveSteps() ([]step, error) {
+	steps, err := d.putSteps(d.fields)
+	if err != nil {
+		return nil, err
+	}
+	if d.source != "" {
+		steps[0].Body = []byte(d.source)
+	}
+
+	if d.kind == kindWorkflow {
+		d.root = nil
+		d.fields = compact(d.fields)
+	}
+	return steps, nil
+}
+
+// tryInSandbox replaces the stored fields of a resource in the sandbox. It returns an error if the API
+// rejects the change, or if the change would overwrite something by accident.
+func (p *plan) tryInSandbox(ctx context.Context, c *change, stored, fields *yaml.Node) error {
+	oldOwner := p.sandbox.owner(c.ref)
+	oldEntry := crontabEntry(p.sandbox.Machine, c.ref)
+	// This checks the caller's permission, so it precedes every error that describes the resource.
+	if err := p.perform(ctx, p.sandbox, c); err != nil {
+		return err
+	}
+
+	if err := p.checkMayTakeOver(c.ref, oldOwner); err != nil {
+		return err
+	}
+	newEntry := crontabEntry(p.sandbox.Machine, c.ref)
+	if stored != nil && newEntry != "" && newEntry != oldEntry {
+		return errImportedNameInUse(c.ref)
+	}
+	if name := omittedRetention(stored, fields); name != "" {
+		return conflictf("omitting %s would reset it, which can delete stored data; add its current value, or set it to null to reset it", name)
+	}
 	return nil
 }
 
@@ -293,7 +325,8 @@ func sameFields(a, b *yaml.Node) bool {
 	return bytes.Equal(yamldoc.AppendJSON(nil, a), yamldoc.AppendJSON(nil, b))
 }
 
-func (p *plan) add(c *change, before, after *yaml.Node) {
+// addChange appends a change to the plan. In a dry run, it also computes the diff.
+func (p *plan) addChange(c *change, before, after *yaml.Node) {
 	p.resultBytes += changeOverheadBytes + len(c.name) + escapedSize(strings.Join(c.warnings, ""))
 	p.changes = append(p.changes, c)
 	if !p.request.DryRun {
@@ -325,11 +358,12 @@ var errLockout = job.Errorf(job.Conflict, "lockout", "this change would remove y
 
 // perform makes a change in the sandbox or the cluster, and then records the resource's owner.
 func (p *plan) perform(ctx context.Context, target *Target, c *change) error {
-	for _, s := range c.steps {
-		body, err := target.Send(ctx, p.caller, s.Request)
-		if e, ok := errors.AsType[*rest.HTTPError](err); ok && s.pointer != "" && len(e.FieldErrors) > 0 {
-			parent := rest.FieldPath{ParentPointer: s.pointer}
-			return rest.InvalidFields(e.Cause.Code, rest.PrefixFieldErrorPointers(parent, e.FieldErrors))
+	for _, step := range c.steps {
+		body, err := target.Send(ctx, p.caller, step.Request)
+		httpErr, ok := errors.AsType[*rest.HTTPError](err)
+		if ok && step.pointer != "" && len(httpErr.FieldErrors) > 0 { // make the pointers relative to the document
+			parent := rest.FieldPath{ParentPointer: step.pointer}
+			return rest.InvalidFields(httpErr.Cause.Code, rest.PrefixFieldErrorPointers(parent, httpErr.FieldErrors))
 		}
 		if err != nil && !errors.Is(err, job.ErrQueueNotFound) { // an unused queue has no retention policy to remove
 			return err
@@ -346,7 +380,11 @@ func (p *plan) perform(ctx context.Context, target *Target, c *change) error {
 	if c.kind == kindIdentity && !access.Resolve(target.Machine, p.caller.Principal.Name).Can(access.Admin, access.Cluster()) {
 		return errLockout
 	}
+	return p.recordOwner(ctx, target, c)
+}
 
+// recordOwner adds the changed resource to the request's set, or removes it if it was deleted.
+func (p *plan) recordOwner(ctx context.Context, target *Target, c *change) error {
 	owner := p.set
 	if c.action == api.ResourceDelete {
 		owner = ""
@@ -367,18 +405,7 @@ const changeTimeout = 30 * time.Second
 // execute makes the changes in the cluster, and stops at the first error.
 func (p *plan) execute(ctx context.Context) error {
 	for i, c := range p.changes {
-		var err error
-		if c.action == api.ResourceDelete {
-			err = p.checkPrunable(ctx, p.cluster, c.ref) // the cluster may have changed since the dry run
-		}
-		err = cmp.Or(err, context.Cause(ctx))
-		if err == nil {
-			// Finish the change even if the client disconnects, or the resource could be left outside its set.
-			changeCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), changeTimeout)
-			err = p.perform(changeCtx, p.cluster, c)
-			cancel()
-		}
-
+		err := p.executeChange(ctx, c)
 		if cause, ok := errors.AsType[*job.Error](err); ok {
 			stopped := *cause
 			stopped.Message = fmt.Sprintf("stopped after %d of %d changes (it is safe to apply the files again): %s %s: %s",
@@ -390,6 +417,22 @@ func (p *plan) execute(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+func (p *plan) executeChange(ctx context.Context, c *change) error {
+	if c.action == api.ResourceDelete { // the cluster may have changed since the dry run
+		if err := p.checkPrunable(ctx, p.cluster, c.ref); err != nil {
+			return err
+		}
+	}
+	if err := context.Cause(ctx); err != nil {
+		return err
+	}
+
+	// Finish the change even if the client disconnects, or the resource could be left outside its set.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), changeTimeout)
+	defer cancel()
+	return p.perform(ctx, p.cluster, c)
 }
 
 func (p *plan) result() *api.ApplyResult {

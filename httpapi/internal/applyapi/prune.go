@@ -31,7 +31,7 @@ func (p *plan) prune(ctx context.Context, documents []*document) error {
 		return err
 	}
 	for _, r := range slices.Backward(slices.SortedFunc(maps.Keys(obsolete), ref.compare)) {
-		if err := p.next(ctx); err != nil {
+		if err := p.checkLimits(ctx); err != nil {
 			return err
 		}
 		if !p.mayPrune(r) {
@@ -42,7 +42,7 @@ func (p *plan) prune(ctx context.Context, documents []*document) error {
 		if err == nil {
 			err = p.remove(ctx, r)
 		}
-		if err := p.report(r, func(job.FieldError) string { return "prune" }, err); err != nil {
+		if err := p.recordRejection(r, func(job.FieldError) string { return "prune" }, err); err != nil {
 			return err
 		}
 	}
@@ -63,6 +63,8 @@ func (p *plan) foreignSetError() error {
 	return job.Errorf(job.Forbidden, access.CodeDenied, "the set %s manages resources that you lack the permission to delete", p.set).
 		WithHint("if another application uses this name, choose a different one; otherwise, ask an operator to delete the resources that you no longer declare")
 }
+
+// A narrowed role is one that is limited to some of a namespace's queues, job types or workflows.
 
 // checkMayUseSet keeps a narrowed role out of another application's set. That application could not
 // prune the added schedules, so all of its deployments would fail.
@@ -124,7 +126,7 @@ func (p *plan) remove(ctx context.Context, r ref) error {
 		return err
 	}
 
-	p.add(c, before, nil)
+	p.addChange(c, before, nil)
 	if p.asViewer && r.kind == kindNamespace {
 		return nil // the result depends on the namespace's credentials
 	}
@@ -139,7 +141,8 @@ func (p *plan) checkPrunable(ctx context.Context, target *Target, r ref) error {
 		return err
 	}
 
-	switch retention := omittedRetention(fields, nil); {
+	retention := omittedRetention(fields, nil)
+	switch {
 	case target.owner(r) != p.set:
 		return conflictf("the set %s no longer manages it", p.set)
 	case retention != "" && (p.hasJobs(r) || !strings.HasPrefix(retention, "retention")): // artifact_retention, for example
@@ -164,7 +167,9 @@ func (p *plan) hasJobs(r ref) bool {
 	}
 
 	return slices.ContainsFunc(p.cluster.Machine.QueuesIncludingRemoved(), func(q record.QueueInfo) bool {
-		applies := r.kind == kindSettings || r == ref{kindNamespace, "", q.Namespace} || r == ref{kindQueue, q.Namespace, q.Name}
+		applies := r.kind == kindSettings ||
+			r == ref{kind: kindNamespace, name: q.Namespace} ||
+			r == ref{kindQueue, q.Namespace, q.Name}
 		return applies && slices.Max(q.CountsByState[:]) > 0
 	})
 }

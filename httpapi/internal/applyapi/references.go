@@ -18,7 +18,7 @@ const maxInspectedRuns, maxInspectedVersions = 10_000, 100
 func (p *plan) warnAboutMissingReferences(ctx context.Context) error {
 	machine := p.sandbox.Machine
 	for _, c := range p.changes {
-		if c.kind != kindWorkflow || !p.mayInspect(c.ref) { // a narrower role may not learn what exists
+		if c.kind != kindWorkflow || !p.mayInspect(c.ref) { // the warning would reveal which resources exist
 			continue
 		}
 		if err := ctx.Err(); err != nil {
@@ -144,7 +144,7 @@ func (p *plan) dependsOnChange(ctx context.Context, r ref) (bool, error) {
 		return false, nil
 	}
 	needs, err := p.sandbox.references(ctx, r)
-	if s, err := p.sandbox.Machine.Schedule(r.key()); err == nil && r.kind == kindSchedule {
+	if s, lookupErr := p.sandbox.Machine.Schedule(r.key()); lookupErr == nil && r.kind == kindSchedule {
 		needs = append(needs, ref{kindType, r.namespace, s.Template.Type})
 	}
 	return slices.ContainsFunc(needs, p.modifies), err
@@ -163,12 +163,15 @@ func (t *Target) references(ctx context.Context, r ref) (needs []ref, _ error) {
 	case kindIdentity:
 		if identity := m.Identity(r.name); identity != nil {
 			for i := range identity.Roles {
-				needs = append(needs, ref{kindNamespace, "", model.StoredNamespace(identity.Roles[i].Namespace)})
+				needs = append(needs, ref{kind: kindNamespace, name: model.StoredNamespace(identity.Roles[i].Namespace)})
 			}
 		}
 	case kindSchedule:
 		if schedule, err := m.Schedule(r.key()); err == nil {
-			needs = []ref{{kindWorkflow, r.namespace, schedule.Workflow}, {kindIdentity, "", schedule.ResponsibleIdentity()}}
+			needs = []ref{
+				{kindWorkflow, r.namespace, schedule.Workflow},
+				{kind: kindIdentity, name: schedule.ResponsibleIdentity()},
+			}
 		}
 	case kindAlert:
 		if alert := m.Alert(r.key()); alert != nil {
@@ -176,7 +179,7 @@ func (t *Target) references(ctx context.Context, r ref) (needs []ref, _ error) {
 				{kindChannel, r.namespace, alert.Channel},
 				{kindWorkflow, r.namespace, alert.Workflow},
 				{kindSchedule, r.namespace, alert.Schedule},
-				{kindIdentity, "", alert.RunAs},
+				{kind: kindIdentity, name: alert.RunAs},
 			}
 		}
 	case kindWorkflow:
@@ -210,7 +213,7 @@ func (t *Target) workflowReferences(ctx context.Context, r ref, version int) (ne
 			return nil, err
 		}
 
-		needs = append(needs, ref{kindIdentity, "", stored.RunAs})
+		needs = append(needs, ref{kind: kindIdentity, name: stored.RunAs})
 		for _, effect := range definition.Effects() {
 			switch effect.Kind {
 			case workflow.StartsWorkflow:

@@ -73,7 +73,7 @@ func (p *plan) checkRetentionOrder() {
 			if c.kind == kindQueue || c.kind == kindType {
 				return c.namespace == namespace
 			}
-			return c.ref == ref{kindNamespace, "", row.Name}
+			return c.ref == ref{kind: kindNamespace, name: row.Name}
 		}
 		if !slices.ContainsFunc(p.changes, affectsNamespace) {
 			continue

@@ -29,7 +29,8 @@ func addShorthands(schema []byte) ([]byte, error) {
 
 	cases, _ := root["allOf"].([]any)
 	for k := range kind(len(kinds)) {
-		if s := subschema(cases[k], "then"); k == kindWorkflow {
+		s := subschema(cases[k], "then")
+		if k == kindWorkflow {
 			allowUnquotedText(subschema(s, "properties", "defaults"))
 		} else {
 			allowUnquotedText(s)

@@ -18,33 +18,33 @@ import (
 func storedRefs(m *fsm.Machine) []ref {
 	refs := []ref{{kind: kindSettings}}
 	for _, n := range m.Namespaces() {
-		refs = append(refs, ref{kindNamespace, "", n.Name})
-		for _, x := range m.Channels(model.StoredNamespace(n.Name)) {
-			refs = append(refs, ref{kindChannel, x.Namespace, x.Name})
+		refs = append(refs, ref{kind: kindNamespace, name: n.Name})
+		for _, row := range m.Channels(model.StoredNamespace(n.Name)) {
+			refs = append(refs, ref{kindChannel, row.Namespace, row.Name})
 		}
 	}
-	for _, x := range m.Identities() {
-		if access.ValidateName(x.Name) == "" { // only enrollment and single sign-on can create the others
-			refs = append(refs, ref{kindIdentity, "", x.Name})
+	for _, row := range m.Identities() {
+		if access.ValidateName(row.Name) == "" { // only enrollment and single sign-on can create the others
+			refs = append(refs, ref{kind: kindIdentity, name: row.Name})
 		}
 	}
-	for _, x := range m.Queues() {
-		refs = append(refs, ref{kindQueue, x.Namespace, x.Name})
+	for _, row := range m.Queues() {
+		refs = append(refs, ref{kindQueue, row.Namespace, row.Name})
 	}
-	for _, x := range m.Limits() {
-		refs = append(refs, ref{kindLimit, x.Namespace, x.Key})
+	for _, row := range m.Limits() {
+		refs = append(refs, ref{kindLimit, row.Namespace, row.Key})
 	}
-	for _, x := range m.Types() {
-		refs = append(refs, ref{kindType, x.Namespace, x.Name})
+	for _, row := range m.Types() {
+		refs = append(refs, ref{kindType, row.Namespace, row.Name})
 	}
-	for _, x := range m.Workflows() {
-		refs = append(refs, ref{kindWorkflow, x.Namespace, x.Name})
+	for _, row := range m.Workflows() {
+		refs = append(refs, ref{kindWorkflow, row.Namespace, row.Name})
 	}
-	for _, x := range m.Schedules() {
-		refs = append(refs, ref{kindSchedule, x.Namespace, x.Name})
+	for _, row := range m.Schedules() {
+		refs = append(refs, ref{kindSchedule, row.Namespace, row.Name})
 	}
-	for _, x := range m.Alerts() {
-		refs = append(refs, ref{kindAlert, x.Namespace, x.Name})
+	for _, row := range m.Alerts() {
+		refs = append(refs, ref{kindAlert, row.Namespace, row.Name})
 	}
 
 	slices.SortFunc(refs, ref.compare)
@@ -117,38 +117,38 @@ func storedDefinition(m *fsm.Machine, r ref) any {
 	case kindNamespace:
 		return namespaceDefinition(m, r.name)
 	case kindIdentity:
-		if x := m.Identity(r.name); x != nil {
-			return api.IdentityRequest{Description: x.Description, Roles: x.Public().Roles}
+		if row := m.Identity(r.name); row != nil {
+			return api.IdentityRequest{Description: row.Description, Roles: row.Public().Roles}
 		}
 	case kindQueue:
-		if x, err := m.Queue(r.key()); err == nil {
-			return containerDefinition{Retention: x.Retention}
+		if row, err := m.Queue(r.key()); err == nil {
+			return containerDefinition{Retention: row.Retention}
 		}
 	case kindLimit:
-		if x, ok := m.Limit(r.key()); ok && x.Declared() {
+		if row, ok := m.Limit(r.key()); ok && row.Declared() {
 			return api.LimitRequest{
-				Description: x.Description,
-				Concurrency: x.Concurrency,
-				Rate:        x.Rate,
-				Weight:      x.Weight,
+				Description: row.Description,
+				Concurrency: row.Concurrency,
+				Rate:        row.Rate,
+				Weight:      row.Weight,
 			}
 		}
 	case kindType:
-		if x := m.Type(r.key()); x != nil {
-			return &x.TypeSpec
+		if row := m.Type(r.key()); row != nil {
+			return &row.TypeSpec
 		}
 	case kindChannel:
-		if x := m.Channel(r.key()); x != nil {
-			return &x.ChannelSpec
+		if row := m.Channel(r.key()); row != nil {
+			return &row.ChannelSpec
 		}
 	case kindSchedule:
-		if x, err := m.Schedule(r.key()); err == nil {
-			return scheduleDefinition{&x.ScheduleSpec}
+		if row, err := m.Schedule(r.key()); err == nil {
+			return scheduleDefinition{&row.ScheduleSpec}
 		}
 	case kindAlert:
-		if x := m.Alert(r.key()); x != nil {
-			spec := x.AlertSpec
-			if spec.RunAs == x.UpdatedBy { // unlike other resources, an alert stores the default
+		if row := m.Alert(r.key()); row != nil {
+			spec := row.AlertSpec
+			if spec.RunAs == row.UpdatedBy { // unlike other resources, an alert stores the default
 				spec.RunAs = ""
 			}
 			return &spec
@@ -161,17 +161,17 @@ func storedDefinition(m *fsm.Machine, r ref) any {
 func isPaused(m *fsm.Machine, r ref) bool {
 	switch r.kind {
 	case kindQueue:
-		x, err := m.Queue(r.key())
-		return err == nil && x.Paused
+		row, err := m.Queue(r.key())
+		return err == nil && row.Paused
 	case kindLimit:
-		x, ok := m.Limit(r.key())
-		return ok && x.Paused != nil
+		row, ok := m.Limit(r.key())
+		return ok && row.Paused != nil
 	case kindType:
-		x := m.Type(r.key())
-		return x != nil && x.Paused
+		row := m.Type(r.key())
+		return row != nil && row.Paused
 	case kindSchedule:
-		x, err := m.Schedule(r.key())
-		return err == nil && x.Paused
+		row, err := m.Schedule(r.key())
+		return err == nil && row.Paused
 	default:
 		return false
 	}

@@ -28,7 +28,8 @@ func (r ref) scope() access.Target {
 // mayInspect reports whether the plan's result may depend on what is stored for a resource. Except in a
 // viewer's dry run, that needs the permission to delete any resource in its scope.
 func (p *plan) mayInspect(r ref) bool {
-	switch caller := p.caller.Principal; {
+	caller := p.caller.Principal
+	switch {
 	case p.asViewer:
 		return r.kind != kindIdentity && caller.Can(access.View, r.scope())
 	case r.kind.isNamespaced():
