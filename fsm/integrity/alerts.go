@@ -31,8 +31,9 @@ func (c *checker) checkAlerts(ctx context.Context, v *dbView) error {
 			}
 		}
 
-		c.reportByKey("alert", key, problemIf(!channels[model.KeyOf(alert.Namespace, alert.Channel)], "sends to a channel that does not exist"),
-			"create the channel with `orrery channel set`")
+		if !channels[model.KeyOf(alert.Namespace, alert.Channel)] {
+			c.reportIfProblem("alert", key, "sends to a channel that does not exist", "create the channel with `orrery channel set`")
+		}
 		return nil
 	})
 }

@@ -29,21 +29,21 @@ func (f *Findings) reportAnomaly(resource, problem, repair string) {
 	f.Add(job.Anomaly{Resource: resource, Problem: record.TruncateEventDetail(problem), Repair: repair})
 }
 
-// reportByKey reports an anomaly in the resource that has the given key. It does nothing if the
-// problem string is empty.
-func (f *Findings) reportByKey(kind string, key model.Key, problem, repair string) {
+// reportIfProblem reports an anomaly in the resource that has the given key. It does nothing
+// if the problem string is empty.
+func (f *Findings) reportIfProblem(kind string, key model.Key, problem, repair string) {
 	if problem != "" {
 		namespace, name := key.Split()
 		f.reportAnomaly(describeInNamespace(fmt.Sprintf("%s %.200q", kind, name), namespace), problem, repair)
 	}
 }
 
-// reportByID reports an anomaly in a job, a batch or a workflow run. It does nothing if the problem
-// string is empty.
+// reportIfProblemByID reports an anomaly in a job, a batch or a workflow run. It does nothing if
+// the problem string is empty.
 //
 // The report suggests a command that deletes the resource. For example, kind="run", remove="rm" and
 // id=7 produce "orrery run rm 7".
-func (f *Findings) reportByID(kind, remove, namespace string, id job.ID, problem string) {
+func (f *Findings) reportIfProblemByID(kind, remove, namespace string, id job.ID, problem string) {
 	if problem == "" {
 		return
 	}
@@ -95,6 +95,9 @@ func addCorrection[T any, P record.DocumentPtr[T]](f *Findings, table, columns s
 		return database.EditDoc[T, P](ctx, tx, table, columns, key, change)
 	})
 }
+
+// deleteRow is a change for addCorrection that deletes the row.
+func deleteRow[T any](*T) (keep bool) { return false }
 
 // HasCorrections reports whether there are any corrections to apply.
 func (f *Findings) HasCorrections() bool { return len(f.corrections) > 0 }

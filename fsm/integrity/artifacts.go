@@ -77,7 +77,9 @@ func (c *checker) checkArtifactContent(ctx context.Context, v *dbView, artifact 
 	if !valid || size != artifact.Received {
 		return fmt.Errorf("artifact %.140q has a missing or misplaced chunk", artifact.Key())
 	}
-	problem := problemIf(artifact.Complete && api.FormatDigest(hash.Sum(nil)) != artifact.Digest, "has content that does not match its digest")
-	c.reportByKey("artifact", artifact.Key(), problem, "delete it with `orrery artifact rm` and upload it again")
+	if artifact.Complete && api.FormatDigest(hash.Sum(nil)) != artifact.Digest {
+		c.reportIfProblem("artifact", artifact.Key(), "has content that does not match its digest",
+			"delete it with `orrery artifact rm` and upload it again")
+	}
 	return nil
 }

@@ -32,9 +32,9 @@ func (c *checker) checkBatches(ctx context.Context, v *dbView) error {
 		if problem := c.batchCorruption(batch); problem != "" {
 			return fmt.Errorf("batch %d %s", id, problem)
 		}
-		c.reportByID("batch", "rm", batch.Namespace, id, batchAnomaly(batch))
+		c.reportIfProblemByID("batch", "rm", batch.Namespace, id, batchAnomaly(batch))
 
-		c.subtractBytes(batch.Namespace, record.StoredBatchSize(batch), false)
+		c.subtractBytes(batch.Namespace, record.StoredBatchSize(batch), notLive)
 		jobs := batch.Jobs
 		c.unmatchedBatchCounts[id] = &jobs
 		unmatchedChildren[id] += batch.Batches.Unfinished

@@ -24,7 +24,7 @@ type checker struct {
 	lastLogIndex uint64 // the newest log index that rows may refer to
 	lastID       job.ID
 
-	jobCountsByQueue   map[model.Key]*[10]int64 // each queue's number of jobs in each state
+	jobCountsByQueue   map[model.Key]*job.StateCounts // each queue's number of jobs in each state
 	openJobsBySchedule map[model.Key]*scheduleOpenJobs
 	scheduleByListedID map[job.ID]model.Key
 
@@ -66,7 +66,7 @@ func subtractFromHash[T comparable](h *multisetHash, x T) {
 func (v *dbView) inspect(ctx context.Context, index uint64) (*Findings, error) {
 	c := &checker{
 		lastLogIndex:         index,
-		jobCountsByQueue:     make(map[model.Key]*[10]int64),
+		jobCountsByQueue:     make(map[model.Key]*job.StateCounts),
 		openJobsBySchedule:   make(map[model.Key]*scheduleOpenJobs),
 		unmatchedBatchCounts: make(map[job.ID]*job.StateCounts),
 	}
@@ -96,16 +96,22 @@ func (c *checker) runAllChecks(ctx context.Context, v *dbView) error {
 		return err
 	}
 
-	for _, check := range []func(context.Context, *dbView) error{
-		c.loadStoredBytes, c.checkNamespaces, c.checkTypes,
-		c.checkSchedules, c.checkTicks, c.checkBatches,
-		c.loadCounters, c.checkJobs, c.checkStepRows, c.checkQueues, c.checkIdempotencyKeys,
-		c.checkLogHeads, c.checkLogChunks,
-		c.checkAgents, c.checkTwins,
-		c.checkWorkflows, c.checkRuns,
+	// A stored total is loaded before the rows that are subtracted from it. The order within a line does
+	// not matter.
+	checks := []func(context.Context, *dbView) error{
+		c.loadStoredBytes, // before batches, jobs, logs, workflows and runs
+		c.checkNamespaces, c.checkTypes,
+		c.checkSchedules, c.checkTicks, c.checkBatches, c.loadCounters, // load the counts that include jobs
+		c.checkJobs,
+		c.checkStepRows, c.checkQueues, // compare their rows with the totals from checkJobs
+		c.checkIdempotencyKeys, c.checkLogHeads, c.checkLogChunks, c.checkAgents, c.checkTwins,
+		c.checkWorkflows, // loads the counts that include runs
+		c.checkRuns,
 		c.checkLimits, c.checkStickyKeys, c.checkSettings, c.checkOperations, c.checkAlerts, c.checkRequests,
-		c.checkArtifacts, c.checkRetentionIndexes,
-	} {
+		c.checkArtifacts,
+		c.checkRetentionIndexes, // after batches, jobs and runs
+	}
+	for _, check := range checks {
 		if err := check(ctx, v); err != nil {
 			return err
 		}

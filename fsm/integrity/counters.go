@@ -17,21 +17,25 @@ import (
 
 // counterCheck compares the job type counters and dead-letter group counters with the stored jobs.
 type counterCheck struct {
-	unmatchedTypeCounts  map[record.QueueTypeKey]*[10]int64
+	unmatchedTypeCounts  map[record.QueueTypeKey]*job.StateCounts
 	unmatchedGroupCounts map[model.Key]int64
 }
 
 // loadCounters reads the stored counters. Call it before checkJobs, because checkJobs subtracts
 // each job from these counters.
 func (c *checker) loadCounters(ctx context.Context, v *dbView) error {
-	c.counterCheck = counterCheck{unmatchedTypeCounts: make(map[record.QueueTypeKey]*[10]int64), unmatchedGroupCounts: make(map[model.Key]int64)}
+	c.counterCheck = counterCheck{
+		unmatchedTypeCounts:  make(map[record.QueueTypeKey]*job.StateCounts),
+		unmatchedGroupCounts: make(map[model.Key]int64),
+	}
+
 	err := v.forEachRow(ctx, "SELECT queue, type, doc FROM type_counts", func(r database.RowScanner) error {
 		var key record.QueueTypeKey
 		counts, err := database.DecodeRow[record.JobTypeCounts](r, &key.Queue, &key.Type)
 		if err != nil {
 			return err
 		}
-		c.counterCheck.unmatchedTypeCounts[key] = &counts.CountsByState
+		c.unmatchedTypeCounts[key] = (*job.StateCounts)(&counts.CountsByState)
 		return nil
 	})
 	if err != nil {
@@ -39,12 +43,12 @@ func (c *checker) loadCounters(ctx context.Context, v *dbView) error {
 	}
 
 	return database.EachNamedDoc(ctx, v, "error_groups", func(key model.Key, group *record.DeadLetterGroup) error {
-		c.counterCheck.unmatchedGroupCounts[key] = group.Count
+		c.unmatchedGroupCounts[key] = group.Count
 		if record.ErrorGroupKey(model.KeyOf(group.Namespace, group.Queue), group.ID) != key {
 			return fmt.Errorf("dead-letter group %.40q does not match its key", key)
 		}
 		invalid := group.Count < 0 || !allTimesInRange(group.FirstFailedAt, group.LastFailedAt) || group.NewestJob > c.lastID
-		c.reportByKey("dead-letter group", key, problemIf(invalid, "has a count, timestamp or job ID that is out of range"),
+		c.reportIfProblem("dead-letter group", key, problemIf(invalid, "has a count, timestamp or job ID that is out of range"),
 			"retry or purge its jobs with `orrery dead`")
 		return nil
 	})
@@ -55,7 +59,7 @@ func (c *counterCheck) subtractJobs(state job.State, count tally.Count) {
 	if !count.ExcludedFromTypeCounts {
 		key := record.QueueTypeKey{Queue: count.QueueKey(), Type: count.Type}
 		if c.unmatchedTypeCounts[key] == nil {
-			c.unmatchedTypeCounts[key] = new([10]int64)
+			c.unmatchedTypeCounts[key] = new(job.StateCounts)
 		}
 		c.unmatchedTypeCounts[key][state] -= count.Jobs
 	}
@@ -73,18 +77,18 @@ func (c *checker) reconcileCounters() {
 	}
 	for _, key := range slices.SortedFunc(maps.Keys(c.unmatchedTypeCounts), byName) {
 		excess := *c.unmatchedTypeCounts[key]
-		if excess == [10]int64{} {
+		if excess == (job.StateCounts{}) {
 			continue
 		}
 
-		c.reportByKey("queue", key.Queue, fmt.Sprintf("has wrong job counts for type %.200q", key.Type), restoreRepairAdvice)
+		c.reportIfProblem("queue", key.Queue, fmt.Sprintf("has wrong job counts for type %.200q", key.Type), restoreRepairAdvice)
 		addCorrection(&c.Findings, "type_counts", "queue, type", []any{key.Queue, key.Type}, func(counts *record.JobTypeCounts) bool {
 			counts.Namespace, counts.Queue = key.Queue.Split()
 			counts.Type = key.Type
 			for state, n := range excess {
 				counts.CountsByState[state] -= n
 			}
-			return counts.CountsByState != [10]int64{}
+			return counts.CountsByState != job.StateCounts{}
 		})
 	}
 
@@ -94,7 +98,7 @@ func (c *checker) reconcileCounters() {
 			continue
 		}
 
-		c.reportByKey("dead-letter group", key, "has a wrong job count", restoreRepairAdvice)
+		c.reportIfProblem("dead-letter group", key, "has a wrong job count", restoreRepairAdvice)
 		addCorrection(&c.Findings, "error_groups", "name", []any{key}, func(g *record.DeadLetterGroup) bool {
 			if g.ID == "" { // the row is missing
 				queue, id, _ := strings.Cut(string(key), " ")

@@ -64,10 +64,12 @@ func jobAnomaly(j *model.Job) string {
 		spec.Unique.OnConflict = job.ConflictReturn
 	}
 
-	canWake := j.ReadyAt != 0 || len(j.WaitingFor) > 0 || j.Steps.IsSuspended()
-	switch problem := validationProblem(model.ValidateSpec(&spec)); {
-	case problem != "":
+	if problem := validationProblem(model.ValidateSpec(&spec)); problem != "" {
 		return problem
+	}
+
+	canWake := j.ReadyAt != 0 || len(j.WaitingFor) > 0 || j.Steps.IsSuspended()
+	switch {
 	case !allTimesInRange(j.RunAt, j.ExpiresAt, j.CreatedAt, j.ReadyAt, j.StartedAt, j.FinishedAt, j.Tick, j.HeldUntil):
 		return problemBadTimestamp
 	case j.Collected != nil && (j.State != job.Scheduled || j.Collect == nil):
@@ -114,7 +116,7 @@ func (c *checker) checkJobs(ctx context.Context, v *dbView) error {
 		if problem := jobCorruption(j, c.lastLogIndex); problem != "" {
 			return fmt.Errorf("job %d %s", j.ID, problem)
 		}
-		c.reportByID("job", "delete", j.Namespace, j.ID, jobAnomaly(j))
+		c.reportIfProblemByID("job", "delete", j.Namespace, j.ID, jobAnomaly(j))
 
 		c.countJobs(j.State, tally.CountOf(j))
 		c.balance.AddJob(j)
@@ -140,14 +142,14 @@ func (c *checker) addTally(t *tally.Tally) {
 func (c *checker) countJobs(state job.State, count tally.Count) {
 	queue := count.QueueKey()
 	if c.jobCountsByQueue[queue] == nil {
-		c.jobCountsByQueue[queue] = new([10]int64)
+		c.jobCountsByQueue[queue] = new(job.StateCounts)
 	}
 	c.jobCountsByQueue[queue][state] += count.Jobs
 
 	if counts := c.unmatchedBatchCounts[count.Batch]; counts != nil {
 		counts[state] -= count.Jobs
 	}
-	c.counterCheck.subtractJobs(state, count)
+	c.subtractJobs(state, count)
 	c.subtractBytes(count.Namespace, count.Bytes, !state.Terminal())
 }
 

@@ -33,17 +33,17 @@ func (c *checker) checkLogHeads(ctx context.Context, v *dbView) error {
 		}
 
 		c.balance.SubtractLogHead(attempt)
-		c.subtractBytes(manifest.Namespace, record.StoredLogSize(manifest), false)
-		if !c.checkLogHead(manifest, attempt.Fence) {
+		c.subtractBytes(manifest.Namespace, record.StoredLogSize(manifest), notLive)
+		if !c.addLogManifest(manifest, attempt.Fence) {
 			return fmt.Errorf("the log of job %d has inconsistent line or byte counts", attempt.Job)
 		}
 		return nil
 	})
 }
 
-// checkLogHead reports whether the counts in a manifest are consistent. It also adds the manifest's
-// chunks to logChunkBalance.
-func (c *checker) checkLogHead(manifest *record.LogManifest, fence job.Fence) bool {
+// addLogManifest adds a manifest's chunks to logChunkBalance, and reports whether its counts are
+// consistent.
+func (c *checker) addLogManifest(manifest *record.LogManifest, fence job.Fence) bool {
 	hasTail := manifest.HeadChunkCount < len(manifest.Chunks)
 	switch {
 	case outside(manifest.HeadChunkCount, 0, len(manifest.Chunks)),

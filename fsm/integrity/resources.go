@@ -25,8 +25,8 @@ func (c *checker) checkNamespaces(ctx context.Context, v *dbView) error {
 			problemIf(model.ValidateNamespace(n.Name) != "", problemInvalidName),
 			problemIf(!allTimesInRange(n.CreatedAt), problemBadTimestamp),
 		)
-		c.reportByKey("namespace", key, problem, "move its work to another namespace and run `orrery namespace rm`")
-		c.reportByKey("namespace", key, validationProblem(model.ValidateRetention(n.Retention, "/retention")),
+		c.reportIfProblem("namespace", key, problem, "move its work to another namespace and run `orrery namespace rm`")
+		c.reportIfProblem("namespace", key, validationProblem(model.ValidateRetention(n.Retention, "/retention")),
 			"set it again with `orrery namespace retention`")
 		return nil
 	})
@@ -50,7 +50,7 @@ func (c *checker) checkOperations(ctx context.Context, v *dbView) error {
 			validationProblem(model.ValidateJobEdit(&op.Set)),
 			problemIf(!allTimesInRange(op.CreatedAt, op.FinishedAt), problemBadTimestamp),
 		)
-		c.reportByKey("operation", key, problem,
+		c.reportIfProblem("operation", key, problem,
 			"if the operation is running, cancel it with `orrery operation cancel`; an operation is deleted automatically a week after it finishes")
 		return nil
 	})
@@ -68,7 +68,7 @@ func (c *checker) checkLimits(ctx context.Context, v *dbView) error {
 			validationProblem(model.ValidateLimit(limit)),
 			problemIf(!allTimesInRange(limit.UpdatedAt) || hasBadPause, problemBadTimestamp),
 		)
-		c.reportByKey("limit", key, problem, "delete it with `orrery limit rm` and set it again")
+		c.reportIfProblem("limit", key, problem, "delete it with `orrery limit rm` and set it again")
 		return nil
 	})
 	if err != nil {
@@ -77,8 +77,8 @@ func (c *checker) checkLimits(ctx context.Context, v *dbView) error {
 
 	return database.EachNamedDoc(ctx, v, "rates", func(key model.Key, r *record.RateLimiterRow) error {
 		if r.NextStartMicros < 0 || r.NextStartMicros/1000 > int64(record.MaxTimestamp) {
-			c.reportByKey("rate limiter", key, problemBadTimestamp, restoreRepairAdvice)
-			addCorrection(&c.Findings, "rates", "name", []any{key}, func(*record.RateLimiterRow) bool { return false })
+			c.reportIfProblem("rate limiter", key, problemBadTimestamp, restoreRepairAdvice)
+			addCorrection(&c.Findings, "rates", "name", []any{key}, deleteRow[record.RateLimiterRow])
 		}
 		return nil
 	})
@@ -87,35 +87,45 @@ func (c *checker) checkLimits(ctx context.Context, v *dbView) error {
 func (c *checker) checkStickyKeys(ctx context.Context, v *dbView) error {
 	return database.EachNamedDoc(ctx, v, "sticky", func(key model.Key, r *record.StickyRow) error {
 		if job.ValidateName(r.Agent) != "" || !allTimesInRange(r.UsedAt) {
-			c.reportByKey("sticky key", key, "has an invalid agent or timestamp", restoreRepairAdvice)
-			addCorrection(&c.Findings, "sticky", "name", []any{key}, func(*record.StickyRow) bool { return false })
+			c.reportIfProblem("sticky key", key, "has an invalid agent or timestamp", restoreRepairAdvice)
+			addCorrection(&c.Findings, "sticky", "name", []any{key}, deleteRow[record.StickyRow])
 		}
 		return nil
 	})
 }
 
+// checkTwins validates the twins, each of which holds an agent's desired and reported state.
 func (c *checker) checkTwins(ctx context.Context, v *dbView) error {
 	return database.EachNamedDoc(ctx, v, "twins", func(key model.Key, twin *model.Twin) error {
-		invalid := job.ValidateName(twin.Agent) != "" || twin.ObservedVersion > c.lastLogIndex || len(twin.Error) > job.MaxTwinErrorBytes
-		for _, side := range []*job.TwinState{&twin.Desired, &twin.Reported} {
-			if twin.Key() != key || side.Version > c.lastLogIndex || malformedJSON(side.State) {
-				return fmt.Errorf("twin %.40q does not match its key, has a version beyond the last log entry, or has a state that is not JSON", key)
-			}
-			isSet := side.Version != 0
-			hasState := len(side.State) > 0
-			badState := isSet != hasState || (isSet && validate.TwinState(side.State) != "")
-			invalid = invalid || badState || !allTimesInRange(side.UpdatedAt)
+		isCorrupt := func(side *job.TwinState) bool { return side.Version > c.lastLogIndex || malformedJSON(side.State) }
+		if twin.Key() != key || isCorrupt(&twin.Desired) || isCorrupt(&twin.Reported) {
+			return fmt.Errorf("twin %.40q does not match its key, has a version beyond the last log entry, or has a state that is not JSON", key)
 		}
 
-		c.reportByKey("twin", key, problemIf(invalid, "has an invalid name, version, timestamp or state"),
+		isValid := job.ValidateName(twin.Agent) == "" &&
+			twin.ObservedVersion <= c.lastLogIndex &&
+			len(twin.Error) <= job.MaxTwinErrorBytes &&
+			isValidTwinState(&twin.Desired) && isValidTwinState(&twin.Reported)
+		c.reportIfProblem("twin", key, problemIf(!isValid, "has an invalid name, version, timestamp or state"),
 			"delete it with `orrery twin rm` and set it again")
 		return nil
 	})
 }
 
+func isValidTwinState(side *job.TwinState) bool {
+	if !allTimesInRange(side.UpdatedAt) {
+		return false
+	}
+	if side.Version == 0 { // never set
+		return len(side.State) == 0
+	}
+	return len(side.State) > 0 && validate.TwinState(side.State) == ""
+}
+
 func (c *checker) checkTypes(ctx context.Context, v *dbView) error {
 	return database.EachNamedDoc(ctx, v, "types", func(key model.Key, jobType *model.Type) error {
-		switch defaults := jobType.Defaults; {
+		defaults := jobType.Defaults
+		switch {
 		case jobType.Key() != key:
 			return fmt.Errorf("type %.40q does not match its key", key)
 		case malformedJSON(jobType.Schema):
@@ -131,14 +141,14 @@ func (c *checker) checkTypes(ctx context.Context, v *dbView) error {
 			problemIf(job.ValidateName(jobType.Name) != "", problemInvalidName),
 			problemIf(!allTimesInRange(jobType.CreatedAt, jobType.UpdatedAt, jobType.PausedAt, jobType.PausedUntil), problemBadTimestamp),
 		)
-		c.reportByKey("type", key, problem, "replace it with `orrery type apply`, or delete it with `orrery type rm`")
+		c.reportIfProblem("type", key, problem, "replace it with `orrery type apply`, or delete it with `orrery type rm`")
 		return nil
 	})
 }
 
 func (c *checker) checkQueues(ctx context.Context, v *dbView) error {
-	recount := func(key model.Key, counts [10]int64) {
-		c.reportByKey("queue", key, "has wrong job counts", restoreRepairAdvice)
+	recount := func(key model.Key, counts job.StateCounts) {
+		c.reportIfProblem("queue", key, "has wrong job counts", restoreRepairAdvice)
 		addCorrection(&c.Findings, "queues", "name", []any{key}, func(q *record.QueueInfo) bool {
 			q.Namespace, q.Name = key.Split()
 			q.CountsByState = counts
@@ -151,11 +161,11 @@ func (c *checker) checkQueues(ctx context.Context, v *dbView) error {
 			return fmt.Errorf("queue %.40q does not match its key", key)
 		}
 
-		c.reportByKey("queue", key, validationProblem(model.ValidateRetention(q.Retention, "/retention")),
+		c.reportIfProblem("queue", key, validationProblem(model.ValidateRetention(q.Retention, "/retention")),
 			"set it again with `orrery queue retention`")
-		c.reportByKey("queue", key, problemIf(!allTimesInRange(q.PausedAt, q.PausedUntil), problemBadTimestamp),
+		c.reportIfProblem("queue", key, problemIf(!allTimesInRange(q.PausedAt, q.PausedUntil), problemBadTimestamp),
 			"run `orrery queue resume`")
-		if counts := cmp.Or(c.jobCountsByQueue[key], new([10]int64)); q.CountsByState != *counts {
+		if counts := cmp.Or(c.jobCountsByQueue[key], new(job.StateCounts)); q.CountsByState != *counts {
 			recount(key, *counts)
 		}
 		delete(c.jobCountsByQueue, key)
@@ -185,14 +195,15 @@ func (c *checker) checkAgents(ctx context.Context, v *dbView) error {
 			problemIf(job.ValidateName(agent.ID) != "", problemInvalidName),
 			problemIf(!allTimesInRange(agent.FirstSeenAt, agent.ConnectedAt, agent.DisconnectedAt), problemBadTimestamp),
 		)
-		c.reportByKey("agent", key, problem, "stop the agent and run `orrery agent rm`")
+		c.reportIfProblem("agent", key, problem, "stop the agent and run `orrery agent rm`")
 		return nil
 	})
 }
 
 func (c *checker) checkSettings(ctx context.Context, v *dbView) error {
 	return database.EachNamedDoc(ctx, v, "settings", func(name model.Key, row *model.SettingsRow) error {
-		switch corruption := row.Validate(); {
+		corruption := row.Validate()
+		switch {
 		case corruption != "":
 			return fmt.Errorf("the settings have %s", corruption)
 		case name != record.SettingsKey || max(row.Rev, row.RestoreIndex, row.ForeignRestoreIndex) > c.lastLogIndex:

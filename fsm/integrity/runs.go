@@ -28,8 +28,9 @@ func (c *checker) checkWorkflows(ctx context.Context, view *dbView) error {
 			problemIf(len(version.Source) > job.MaxDefinitionBytes, "has a version that is too large"),
 			problemIf(!allTimesInRange(version.CreatedAt), problemBadTimestamp),
 		)
-		c.reportByKey("workflow", model.KeyOf(version.Namespace, version.Name), problem, repair)
-		versions[model.KeyOf(version.Namespace, version.Name)]++
+		workflowKey := model.KeyOf(version.Namespace, version.Name)
+		c.reportIfProblem("workflow", workflowKey, problem, repair)
+		versions[workflowKey]++
 		return nil
 	})
 	if err != nil {
@@ -37,80 +38,107 @@ func (c *checker) checkWorkflows(ctx context.Context, view *dbView) error {
 	}
 
 	return database.EachNamedDoc(ctx, view, "workflows", func(key model.Key, workflow *model.Workflow) error {
-		c.subtractBytes(workflow.Namespace, workflow.VersionBytes, true)
+		c.subtractBytes(workflow.Namespace, workflow.VersionBytes, live)
 		if workflow.Key() != key || workflow.Rev > c.lastLogIndex {
 			return fmt.Errorf("workflow %.40q does not match its key or has a revision beyond the last log entry", key)
 		}
-
-		want, previousGapEnd := workflow.Version, 0
-		for _, gap := range workflow.VersionGaps {
-			if gap.LastBefore < previousGapEnd || gap.FirstAfter <= gap.LastBefore || gap.FirstAfter > workflow.Version {
-				return fmt.Errorf("workflow %.40q has invalid version numbers", key)
-			}
-			want -= gap.FirstAfter - gap.LastBefore - 1
-			previousGapEnd = gap.FirstAfter
-		}
-		if versions[key] != want {
-			return fmt.Errorf("expected %d versions of workflow %.40q, found %d", want, key, versions[key])
+		if err := checkVersionCount(workflow, versions[key]); err != nil {
+			return err
 		}
 
-		c.reportByKey("workflow", key, cmp.Or(
+		problem := cmp.Or(
 			problemIf(job.ValidateName(workflow.Name) != "", problemInvalidName),
 			problemIf(!allTimesInRange(workflow.CreatedAt, workflow.UpdatedAt), problemBadTimestamp),
-		), repair)
-		unmatched := *workflow
-		c.workflowsToReconcile[key] = &unmatched
+		)
+		c.reportIfProblem("workflow", key, problem, repair)
+		c.workflowsToReconcile[key] = new(*workflow)
 		return nil
 	})
+}
+
+// checkVersionCount checks that a workflow has one stored version for each number outside its gaps.
+func checkVersionCount(workflow *model.Workflow, found int) error {
+	want := workflow.Version
+	previousGapEnd := 0
+	for _, gap := range workflow.VersionGaps {
+		inOrder := previousGapEnd <= gap.LastBefore && gap.LastBefore < gap.FirstAfter && gap.FirstAfter <= workflow.Version
+		if !inOrder {
+			return fmt.Errorf("workflow %.40q has invalid version numbers", workflow.Key())
+		}
+		want -= gap.FirstAfter - gap.LastBefore - 1
+		previousGapEnd = gap.FirstAfter
+	}
+
+	if found != want {
+		return fmt.Errorf("expected %d versions of workflow %.40q, found %d", want, workflow.Key(), found)
+	}
+	return nil
 }
 
 // checkRuns validates the workflow runs and their items. It also helps to verify the run counts
 // that workflows and schedules store. The checker has a copy of each count, and checkRuns
 // decrements the copy for each matching run.
 func (c *checker) checkRuns(ctx context.Context, v *dbView) error {
-	var itemBytes map[job.ID]int64
-	nextWindow := job.ID(math.MinInt64)
-	const query = "SELECT id, namespace, workflow, state, coalesce(parent, 0), coalesce(wake, 0), doc FROM runs ORDER BY id"
-	err := v.forEachRow(ctx, query, func(r database.RowScanner) error {
-		var id, parent job.ID
-		var wake job.Time
-		var namespace, workflow string
-		var state job.RunState
-		run, err := database.DecodeRow[model.Run](r, &id, &namespace, &workflow, &state, &parent, &wake)
-		switch {
-		case err != nil:
+	// To limit memory, the items are read for one window of run IDs at a time. The runs arrive in ID order.
+	var itemBytes map[job.ID]int64     // for the runs in the current window
+	windowEnd := job.ID(math.MinInt64) // the items of all lower IDs have been checked
+
+	err := v.forEachRow(ctx, sqlRunRows, func(r database.RowScanner) error {
+		run, err := decodeRun(r)
+		if err != nil {
 			return err
-		case run.ID != id, run.Namespace != namespace, run.Workflow != workflow, run.State != state,
-			record.ParentRunID(run) != parent, record.RunWakeTime(run) != wake:
-			return fmt.Errorf("the columns of run %d do not match its document", id)
 		}
-
 		if problem := c.runCorruption(run); problem != "" {
-			return fmt.Errorf("run %d %s", id, problem)
+			return fmt.Errorf("run %d %s", run.ID, problem)
 		}
-		c.reportByID("run", "rm", namespace, id, c.runAnomaly(run))
+		c.reportIfProblemByID("run", "rm", run.Namespace, run.ID, c.runAnomaly(run))
 
-		if id >= nextWindow {
-			itemBytes, err = c.checkRunItems(ctx, v, "run >= ? AND run < ?", nextWindow, id+itemWindow)
+		if run.ID >= windowEnd {
+			windowStart := windowEnd
+			windowEnd = run.ID + itemWindow
+			itemBytes, err = c.checkRunItems(ctx, v, "run >= ? AND run < ?", windowStart, windowEnd)
 			if err != nil {
 				return err
 			}
-			nextWindow = id + itemWindow
 		}
-		c.subtractRun(run, itemBytes[id])
-		c.countRun(run)
+
+		c.subtractRunBytes(run, itemBytes[run.ID])
+		c.subtractFromRunCounts(run)
 		return c.retention.addRun(ctx, v, run)
 	})
 	if err != nil {
 		return err
 	}
 
-	_, err = c.checkRunItems(ctx, v, "run >= ?", nextWindow)
+	// Items beyond the last window belong to no stored run, but they must still be valid.
+	_, err = c.checkRunItems(ctx, v, "run >= ?", windowEnd)
 	return err
 }
 
-// countRun matches a run with its idempotency key, and with the schedule and workflows that count it.
-func (c *checker) countRun(run *model.Run) {
+const sqlRunRows = "SELECT id, namespace, workflow, state, coalesce(parent, 0), coalesce(wake, 0), doc FROM runs ORDER BY id"
+
+// decodeRun decodes a row of sqlRunRows, and checks that its columns match its document.
+func decodeRun(r database.RowScanner) (*model.Run, error) {
+	var id, parent job.ID
+	var wake job.Time
+	var namespace, workflow string
+	var state job.RunState
+	run, err := database.DecodeRow[model.Run](r, &id, &namespace, &workflow, &state, &parent, &wake)
+	if err != nil {
+		return nil, err
+	}
+
+	columnsMatch := run.ID == id && run.Namespace == namespace && run.Workflow == workflow && run.State == state &&
+		record.ParentRunID(run) == parent && record.RunWakeTime(run) == wake
+	if !columnsMatch {
+		return nil, fmt.Errorf("the columns of run %d do not match its document", id)
+	}
+	return run, nil
+}
+
+// subtractFromRunCounts subtracts a run from the schedule and the workflows that count it. It also adds
+// the run's idempotency key to the balance, from which checkIdempotencyKeys subtracts the stored keys.
+func (c *checker) subtractFromRunCounts(run *model.Run) {
 	if run.IdempotencyKey != "" {
 		c.balance.AddKey(record.RunIdempotencyKey(run.Namespace, run.IdempotencyKey), run.ID)
 	}
@@ -123,12 +151,14 @@ func (c *checker) countRun(run *model.Run) {
 		}
 	}
 
-	if w := c.workflowsToReconcile[model.KeyOf(run.Namespace, run.Workflow)]; w != nil && w.OwnsRun(run) {
-		model.AdjustRunCount(w, run, -1)
+	workflow := c.workflowsToReconcile[model.KeyOf(run.Namespace, run.Workflow)]
+	if workflow != nil && workflow.OwnsRun(run) {
+		model.AdjustRunCount(workflow, run, -1)
 	}
 	for _, retained := range run.UndeletableWorkflows() {
-		if w := c.workflowsToReconcile[model.KeyOf(run.Namespace, retained.Name)]; w != nil && w.Matches(retained) {
-			w.RetainingRunCount--
+		used := c.workflowsToReconcile[model.KeyOf(run.Namespace, retained.Name)]
+		if used != nil && used.Matches(retained) {
+			used.RetainingRunCount--
 		}
 	}
 }
@@ -143,13 +173,16 @@ func (c *checker) checkRunItems(ctx context.Context, v *dbView, where string, ar
 		var ref job.StepRef
 		var state job.RunStepState
 		item, err := database.DecodeRow[model.RunItem](r, &ref.Run, &ref.Step, &ref.Item, &state)
-		switch {
-		case err != nil:
+		if err != nil {
 			return err
-		case item.StepRef != ref || item.State != state:
+		}
+		if item.StepRef != ref || item.State != state {
 			return fmt.Errorf("the columns of item %d in run %d do not match its document", ref.Item, ref.Run)
-		case ref.Item < model.ItemListRunItemNumber || max(item.Job, item.Child) > c.lastID || !allTimesInRange(item.FinishedAt):
-			c.reportByID("run", "rm", "", ref.Run,
+		}
+
+		hasValidIDs := ref.Item >= model.ItemListRunItemNumber && max(item.Job, item.Child) <= c.lastID
+		if !hasValidIDs || !allTimesInRange(item.FinishedAt) {
+			c.reportIfProblemByID("run", "rm", "", ref.Run,
 				fmt.Sprintf("has an out-of-range ID or timestamp in item %d of step %.200q", ref.Item, ref.Step))
 		}
 
@@ -158,41 +191,47 @@ func (c *checker) checkRunItems(ctx context.Context, v *dbView, where string, ar
 	}
 
 	query := "SELECT run, step, item, state, doc FROM run_items WHERE " + where
-	return bytesByRun, database.QueryRows(ctx, v, query, args, func(r database.RowScanner) (bool, error) { return true, check(r) })
+	err := database.QueryRows(ctx, v, query, args, func(r database.RowScanner) (more bool, _ error) {
+		return true, check(r)
+	})
+	return bytesByRun, err
 }
 
 // runCorruption describes the first corrupt value in a workflow run, or returns "" if there is
 // none. See jobCorruption for what counts as corrupt.
-func (c *checker) runCorruption(r *model.Run) string {
+func (c *checker) runCorruption(run *model.Run) string {
 	switch {
-	case outside(r.ID, 1, c.lastID) || record.ParentRunID(r) < 0 || record.ParentRunID(r) >= r.ID:
+	case outside(run.ID, 1, c.lastID) || outside(record.ParentRunID(run), 0, run.ID-1):
 		return "contains an ID that was never issued"
-	case outside(r.State, job.RunPending, job.RunTimedOut):
+	case outside(run.State, job.RunPending, job.RunTimedOut):
 		return "has an unknown state"
 	}
 	return ""
 }
 
 // runAnomaly describes the first rule that a stored workflow run breaks, or returns "".
-func (c *checker) runAnomaly(r *model.Run) string {
+func (c *checker) runAnomaly(run *model.Run) string {
 	switch {
-	case outside(r.Depth, 0, job.MaxRunDepth):
+	case outside(run.Depth, 0, job.MaxRunDepth):
 		return "is nested too deeply"
-	case !allTimesInRange(r.CreatedAt, r.StartedAt, r.FinishedAt, r.Deadline, r.PausedAt):
+	case !allTimesInRange(run.CreatedAt, run.StartedAt, run.FinishedAt, run.Deadline, run.PausedAt):
 		return problemBadTimestamp
 	}
 
-	for i := range r.Steps {
-		step := &r.Steps[i]
-		hasBadTime := !allTimesInRange(step.StartedAt, step.FinishedAt, step.Until)
-		if outside(step.State, job.StepRunning, job.StepTimedOut) || max(step.Job, step.Run) > c.lastID || hasBadTime {
+	for i := range run.Steps {
+		step := &run.Steps[i]
+		inRange := !outside(step.State, job.StepRunning, job.StepTimedOut) &&
+			max(step.Job, step.Run) <= c.lastID &&
+			allTimesInRange(step.StartedAt, step.FinishedAt, step.Until)
+		if !inRange {
 			return "has a step with a state, ID or timestamp that is out of range"
 		}
 	}
 	return ""
 }
 
-// reconcileRuns reports each workflow whose stored number of runs is wrong.
+// reconcileRuns reports each workflow whose stored number of runs is wrong. Every run has been subtracted,
+// so a correct count is now zero.
 func (c *checker) reconcileRuns() {
 	for _, key := range slices.Sorted(maps.Keys(c.workflowsToReconcile)) {
 		excess := c.workflowsToReconcile[key]
@@ -200,7 +239,7 @@ func (c *checker) reconcileRuns() {
 			continue
 		}
 
-		c.reportByKey("workflow", key, "has wrong run counts", restoreRepairAdvice)
+		c.reportIfProblem("workflow", key, "has wrong run counts", restoreRepairAdvice)
 		addCorrection(&c.Findings, "workflows", "name", []any{key}, func(w *model.Workflow) bool {
 			for state, n := range excess.Runs {
 				w.Runs[state] -= n

@@ -21,7 +21,8 @@ type scheduleOpenJobs struct {
 	unmatchedCount   int64
 	listedJobIDs     []job.ID
 	confirmedOpenIDs []job.ID // the IDs from listedJobIDs whose job rows are in fact unfinished
-	// listedWaiting is the schedule's Waiting field, and foundWaiting holds the rows that await their turn.
+	// listedWaiting is the schedule's Waiting field, and foundWaiting holds the rows that wait for an
+	// earlier job or run of the schedule to finish.
 	listedWaiting, foundWaiting []job.ID
 }
 
@@ -32,7 +33,7 @@ func (c *checker) checkSchedules(ctx context.Context, v *dbView) error {
 			return fmt.Errorf("schedule %.40q %s", key, problem)
 		}
 
-		c.reportByKey("schedule", key, scheduleAnomaly(schedule), scheduleRepairAdvice)
+		c.reportIfProblem("schedule", key, scheduleAnomaly(schedule), scheduleRepairAdvice)
 		c.openJobsBySchedule[key] = &scheduleOpenJobs{
 			scheduleID:     schedule.ID,
 			unmatchedCount: schedule.Open,
@@ -51,7 +52,8 @@ const scheduleRepairAdvice = "delete it with `orrery schedule rm` and create it 
 // scheduleCorruption describes the first corrupt value in a schedule, or returns "" if there is
 // none. See jobCorruption for what counts as corrupt.
 func (c *checker) scheduleCorruption(key model.Key, s *model.Schedule) string {
-	switch template := &s.Template; {
+	template := &s.Template
+	switch {
 	case s.Key() != key:
 		return "does not match its key"
 	case malformedJSON(template.Payload), outside(template.Priority, 0, job.MaxPriority):
@@ -87,17 +89,8 @@ func scheduleAnomaly(s *model.Schedule) string {
 // checkTicks checks each schedule's tick history. The history must have no gaps, and its last entry
 // must be the one that the schedule records as its latest.
 func (c *checker) checkTicks(ctx context.Context, v *dbView) error {
-	const fromOrphans = " FROM ticks WHERE schedule NOT IN (SELECT name FROM schedules)"
-	var orphans int64
-	switch err := v.QueryRowContext(ctx, "SELECT count(*)"+fromOrphans).Scan(&orphans); {
-	case err != nil:
+	if err := c.checkOrphanedTicks(ctx, v); err != nil {
 		return err
-	case orphans > 0:
-		c.reportAnomaly("schedule history", fmt.Sprintf("has %d entries that belong to deleted schedules", orphans), restoreRepairAdvice)
-		c.corrections = append(c.corrections, func(ctx context.Context, tx *sql.Tx) error {
-			_, err := tx.ExecContext(ctx, "DELETE"+fromOrphans)
-			return err
-		})
 	}
 
 	newestSeq := make(map[model.Key]int64)
@@ -109,13 +102,14 @@ func (c *checker) checkTicks(ctx context.Context, v *dbView) error {
 			return err
 		}
 
-		previous, hasPrevious := newestSeq[key]
 		if tick.Seq != seq || outside(tick.Action, job.TickFired, job.TickUnknown) {
 			return fmt.Errorf("history entry %d of schedule %.40q has the wrong number or an unknown action", seq, key)
 		}
+
+		previous, hasPrevious := newestSeq[key]
 		hasGap := hasPrevious && seq != previous+1
 		if hasGap || tick.Job > c.lastID || !allTimesInRange(tick.Planned, tick.Through, tick.At) {
-			c.reportByKey("schedule", key, fmt.Sprintf("has a gap or an invalid value at history entry %d", seq), scheduleRepairAdvice)
+			c.reportIfProblem("schedule", key, fmt.Sprintf("has a gap or an invalid value at history entry %d", seq), scheduleRepairAdvice)
 		}
 		newestSeq[key] = seq
 		return nil
@@ -125,21 +119,40 @@ func (c *checker) checkTicks(ctx context.Context, v *dbView) error {
 	}
 
 	return database.EachNamedDoc(ctx, v, "schedules", func(key model.Key, schedule *model.Schedule) error {
-		c.reportByKey("schedule", key, problemIf(newestSeq[key] != schedule.LastHistorySeq, "has an incomplete history"),
-			scheduleRepairAdvice)
+		if newestSeq[key] != schedule.LastHistorySeq {
+			c.reportIfProblem("schedule", key, "has an incomplete history", scheduleRepairAdvice)
+		}
 		return nil
 	})
 }
 
 const sqlTickRows = "SELECT schedule, seq, doc FROM ticks ORDER BY schedule, seq"
 
+// checkOrphanedTicks reports the history entries of deleted schedules.
+func (c *checker) checkOrphanedTicks(ctx context.Context, v *dbView) error {
+	const fromOrphans = " FROM ticks WHERE schedule NOT IN (SELECT name FROM schedules)"
+	var orphans int64
+	err := v.QueryRowContext(ctx, "SELECT count(*)"+fromOrphans).Scan(&orphans)
+	if err != nil || orphans == 0 {
+		return err
+	}
+
+	c.reportAnomaly("schedule history", fmt.Sprintf("has %d entries that belong to deleted schedules", orphans), restoreRepairAdvice)
+	c.corrections = append(c.corrections, func(ctx context.Context, tx *sql.Tx) error {
+		_, err := tx.ExecContext(ctx, "DELETE"+fromOrphans)
+		return err
+	})
+	return nil
+}
+
+// reconcileSchedules reports each schedule whose record of unfinished jobs disagrees with the rows.
 func (c *checker) reconcileSchedules() {
 	for _, key := range slices.Sorted(maps.Keys(c.openJobsBySchedule)) {
 		open := c.openJobsBySchedule[key]
 		slices.Sort(open.foundWaiting)
 		sameWaiting := slices.Equal(open.foundWaiting, slices.Sorted(slices.Values(open.listedWaiting)))
 		if !sameWaiting || open.unmatchedCount != 0 || len(open.confirmedOpenIDs) != len(open.listedJobIDs) {
-			c.reportByKey("schedule", key, "has an incorrect count or list of unfinished jobs", restoreRepairAdvice)
+			c.reportIfProblem("schedule", key, "has an incorrect count or list of unfinished jobs", restoreRepairAdvice)
 			addCorrection(&c.Findings, "schedules", "name", []any{key}, func(schedule *model.Schedule) bool {
 				schedule.Open -= open.unmatchedCount
 				schedule.Waiting = open.foundWaiting
@@ -150,13 +163,14 @@ func (c *checker) reconcileSchedules() {
 	}
 }
 
-// subtractStraggler counts an unfinished child job or run, if it has inherited the turn of a schedule.
+// subtractStraggler subtracts an unfinished child job or run from the schedule that lists it, if any. When
+// a schedule's job or run finishes before its descendants, the schedule can list and count them instead.
 func (c *checker) subtractStraggler(id job.ID) {
 	c.subtractFromSchedule(c.scheduleByListedID[id], id, false)
 }
 
-// subtractFromSchedule counts an unfinished job or run. One that is older than the schedule belongs to
-// a deleted schedule that had the same name.
+// subtractFromSchedule subtracts an unfinished job or run from a schedule's count. One that is older than
+// the schedule belongs to a deleted schedule that had the same name.
 func (c *checker) subtractFromSchedule(key model.Key, id job.ID, awaitsTurn bool) {
 	if s := c.openJobsBySchedule[key]; s != nil && id > s.scheduleID {
 		s.unmatchedCount--

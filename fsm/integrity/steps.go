@@ -19,7 +19,8 @@ type stepRowTotal struct {
 
 const sqlStepRows = "SELECT job, step, 0, doc FROM job_steps UNION ALL SELECT job, step, 1, doc FROM job_children ORDER BY 1"
 
-// checkStepRows must run after checkJobs.
+// checkStepRows compares the size of each job's step and child rows with the size that the job records. It
+// must run after checkJobs.
 func (c *checker) checkStepRows(ctx context.Context, v *dbView) error {
 	var total stepRowTotal
 	startJob := func(id job.ID) {

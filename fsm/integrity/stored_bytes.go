@@ -39,19 +39,23 @@ func (c *checker) reconcileStoredBytes() {
 	}
 }
 
-func (c *checker) subtractBytes(namespace string, bytes int64, live bool) {
+// Values for the last parameter of subtractBytes. Live bytes also count toward StoredBytesRow.LiveBytes.
+const live, notLive = true, false
+
+// subtractBytes subtracts the size of a row from its namespace's stored total.
+func (c *checker) subtractBytes(namespace string, bytes int64, isLive bool) {
 	row := c.unmatchedBytes[namespace]
-	row.Add(-bytes, live)
+	row.Add(-bytes, isLive)
 	c.unmatchedBytes[namespace] = row
 }
 
-// subtractRun subtracts a run whose item rows have the given total size.
-func (c *checker) subtractRun(r *model.Run, itemBytes int64) {
-	c.subtractBytes(r.Namespace, record.StoredRunSize(r)-r.ItemBytes+itemBytes, !r.State.Ended())
-	if r.ItemBytes != itemBytes {
-		c.reportAnomaly(describeInNamespace("run "+r.ID.String(), r.Namespace),
+// subtractRunBytes subtracts a run whose item rows have the given total size.
+func (c *checker) subtractRunBytes(run *model.Run, itemBytes int64) {
+	c.subtractBytes(run.Namespace, record.StoredRunSize(run)-run.ItemBytes+itemBytes, !run.State.Ended())
+	if run.ItemBytes != itemBytes {
+		c.reportAnomaly(describeInNamespace("run "+run.ID.String(), run.Namespace),
 			"has a wrong total size for its items", restoreRepairAdvice)
-		addCorrection(&c.Findings, "runs", "id", []any{r.ID}, func(stored *model.Run) bool {
+		addCorrection(&c.Findings, "runs", "id", []any{run.ID}, func(stored *model.Run) bool {
 			stored.ItemBytes = itemBytes
 			return true
 		})
