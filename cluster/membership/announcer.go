@@ -1,7 +1,6 @@
 package membership
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -60,8 +59,9 @@ func (m *Manager) RunAnnouncer(ctx context.Context, r *raft.Raft) {
 
 // announceIfNeeded sends a join request if announceReason returns a reason for sending one. If
 // announceIfNeeded returns an error, the node stops.
-func (an *joinRequester) announceIfNeeded(ctx context.Context) error {
-	if err := an.recordMembership(); err != nil {
+func (jr *joinRequester) announceIfNeeded(ctx context.Context) error {
+	m := jr.manager
+	if err := jr.recordMembership(); err != nil {
 		return err
 	}
 
@@ -69,32 +69,32 @@ func (an *joinRequester) announceIfNeeded(ctx context.Context) error {
 	// the newer one and the cluster has a single member, assume that this process is the copy and
 	// stop it. In a larger cluster, the leader decides which process is the copy. See
 	// checkDuplicateID.
-	if an.manager.cfg.Conflicts.HasOlderClone() && len(RaftServers(an.raft)) == 1 {
-		return cmp.Or(an.manager.markRemovedAndStop(removalReasonDuplicateID), errDuplicateID)
+	if m.cfg.Conflicts.HasOlderClone() && len(RaftServers(jr.raft)) == 1 {
+		return jr.stopAsRemoved(removalReasonDuplicateID)
 	}
 
-	an.reportSecondGroup(ctx)
-	self, isMember := FindServer(RaftServers(an.raft), an.manager.cfg.ID)
-	if isMember && !self.Voter && an.manager.storedJoinPendingReason.Load() == nil {
-		if err := an.manager.setJoinPendingReason(reasonNotVoter); err != nil {
+	jr.reportSecondGroup(ctx)
+	self, isMember := FindServer(RaftServers(jr.raft), m.cfg.ID)
+	if isMember && !self.Voter && m.storedJoinPendingReason.Load() == nil {
+		if err := m.setJoinPendingReason(reasonNotVoter); err != nil {
 			return err
 		}
 	}
 
-	reason := an.announceReason()
+	reason := jr.announceReason()
 	if reason == "" {
-		if an.announcing {
-			an.manager.log.InfoContext(ctx, "this node is a member of the cluster", obs.Addr(an.manager.cfg.Address))
-			an.announcing = false
+		if jr.announcing {
+			m.log.InfoContext(ctx, "this node is a member of the cluster", obs.Addr(m.cfg.Address))
+			jr.announcing = false
 		}
 		return nil
 	}
 
-	if time.Now().Before(an.nextAnnounceAt) {
+	if time.Now().Before(jr.nextAnnounceAt) {
 		return nil
 	}
-	an.announcing = true
-	return an.requestJoin(ctx, reason)
+	jr.announcing = true
+	return jr.requestJoin(ctx, reason)
 }
 
 // reportSecondGroup checks whether the cluster has split into two groups. This happens when a node
@@ -104,14 +104,14 @@ func (an *joinRequester) announceIfNeeded(ctx context.Context) error {
 // The other group has its own leader, so its nodes do not reveal themselves by asking to join. This
 // leader therefore polls each seed node that has never been a member. It records a conflict if the
 // node has this cluster's ID but follows another leader.
-func (an *joinRequester) reportSecondGroup(ctx context.Context) {
-	m := an.manager
+func (jr *joinRequester) reportSecondGroup(ctx context.Context) {
+	m := jr.manager
 	if !m.node.IsLeader() || m.cfg.SeedNodeIDs == nil || m.cfg.WasMember == nil {
 		return
 	}
 
 	for _, id := range m.cfg.SeedNodeIDs() {
-		if _, isMember := FindServer(RaftServers(an.raft), id); isMember || m.cfg.WasMember(id) {
+		if _, isMember := FindServer(RaftServers(jr.raft), id); isMember || m.cfg.WasMember(id) {
 			continue
 		}
 
@@ -120,7 +120,7 @@ func (an *joinRequester) reportSecondGroup(ctx context.Context) {
 		hasOtherLeader := report.Leader != "" && report.Leader != m.cfg.ID
 		if err == nil && report.ClusterID == m.cfg.Machine.ClusterID() && hasOtherLeader {
 			// This call records a conflict if a quorum confirms that the other node is not a member.
-			_ = m.rejectFormerMember(timeoutCtx, an.raft, id, report.Address)
+			_ = m.rejectFormerMember(timeoutCtx, jr.raft, id, report.Address)
 		}
 		cancel()
 	}
@@ -128,13 +128,13 @@ func (an *joinRequester) reportSecondGroup(ctx context.Context) {
 
 // recordMembership stores logstore.KeyWasMember once this node has become a member. From then on,
 // the node can no longer join a cluster as a new node.
-func (an *joinRequester) recordMembership() error {
-	m := an.manager
-	if an.membershipRecorded || !m.isAppliedMember(m.cfg.ID) {
+func (jr *joinRequester) recordMembership() error {
+	m := jr.manager
+	if jr.membershipRecorded || !m.isAppliedMember(m.cfg.ID) {
 		return nil
 	}
 
-	an.membershipRecorded = true
+	jr.membershipRecorded = true
 	if id, err := m.cfg.LogStore.StringOrEmpty(logstore.KeyWasMember); err != nil || id != "" {
 		return err
 	}
@@ -142,38 +142,38 @@ func (an *joinRequester) recordMembership() error {
 }
 
 // announceReason returns the reason why this node must send a join request, or "" if there is none.
-func (an *joinRequester) announceReason() string {
-	m := an.manager
+func (jr *joinRequester) announceReason() string {
+	m := jr.manager
 	if leader, _ := m.node.CurrentLeader(); leader != "" {
-		an.leaderLastSeenAt = time.Now()
+		jr.leaderLastSeenAt = time.Now()
 	}
 
-	self, isMember := FindServer(RaftServers(an.raft), m.cfg.ID)
+	self, isMember := FindServer(RaftServers(jr.raft), m.cfg.ID)
 	switch {
 	case !isMember:
 		return "it is not a member yet"
 	case m.storedJoinPendingReason.Load() != nil:
 		return "it has not finished joining"
-	case an.raft.State() == raft.Leader:
+	case jr.raft.State() == raft.Leader:
 		return "" // the leader corrects its own address in updateOwnAddress
 	case self.Address != m.cfg.Address:
 		return fmt.Sprintf("the cluster has its old address %s", self.Address)
-	case time.Since(an.leaderLastSeenAt) >= leaderlessCheckDelay:
+	case time.Since(jr.leaderLastSeenAt) >= leaderlessCheckDelay:
 		return "it has no contact with a leader"
 	}
 	return ""
 }
 
 // requestJoin sends a join request to each known node in turn until one accepts it.
-func (an *joinRequester) requestJoin(ctx context.Context, announceReason string) error {
-	m := an.manager
-	request, err := an.joinRequest()
+func (jr *joinRequester) requestJoin(ctx context.Context, announceReason string) error {
+	m := jr.manager
+	request, err := jr.joinRequest()
 	if err != nil {
 		return err
 	}
 
 	failure := "no other node is known; specify one with --join"
-	for _, id := range an.nodesToAsk() {
+	for _, id := range jr.nodesToAsk() {
 		timeoutCtx, cancel := context.WithTimeout(ctx, announceTimeout)
 		var reply JoinReply
 		if id == m.cfg.ID {
@@ -185,14 +185,14 @@ func (an *joinRequester) requestJoin(ctx context.Context, announceReason string)
 
 		switch {
 		case err == nil:
-			return an.handleJoinReply(ctx, reply)
+			return jr.handleJoinReply(ctx, reply)
 		case ctx.Err() != nil:
 			return nil //nolint:nilerr // this node is shutting down
 		}
-		if fatal := an.fatalJoinError(request, err); fatal != nil {
+		if fatal := jr.fatalJoinError(request, err); fatal != nil {
 			return fatal
 		}
-		an.recordRejection(id, err)
+		jr.recordRejection(id, err)
 		failure = fmt.Sprintf("the request to node %s failed: %s", id, errorWithHint(err))
 	}
 
@@ -204,24 +204,25 @@ func (an *joinRequester) requestJoin(ctx context.Context, announceReason string)
 
 // recordRejection stores the reason why the node with the given ID rejected this node's join
 // request. JoinRejection returns that reason. Network errors are not stored.
-func (an *joinRequester) recordRejection(id string, err error) {
-	switch _, responded := errors.AsType[*job.Error](err); {
+func (jr *joinRequester) recordRejection(id string, err error) {
+	_, responded := errors.AsType[*job.Error](err)
+	switch {
 	case errors.Is(err, job.ErrNotLeader):
-		an.manager.joinRejection.Store(new("node " + id + " is running, but its cluster has no leader to admit this node; start any members that are stopped; " +
+		jr.manager.joinRejection.Store(new("node " + id + " is running, but its cluster has no leader to admit this node; start any members that are stopped; " +
 			"if a majority of the members have lost their data, empty nodes cannot replace them: see `orrery cluster recover --help` and /docs/operations/disaster-recovery"))
 	case responded:
-		an.manager.joinRejection.Store(new(fmt.Sprintf("node %s rejected the join request and reported: %s", id, errorWithHint(err))))
+		jr.manager.joinRejection.Store(new(fmt.Sprintf("node %s rejected the join request and reported: %s", id, errorWithHint(err))))
 	}
 }
 
 // handleJoinReply handles the leader's reply. A joining node repeats its request until the reply
 // has no PendingReason.
-func (an *joinRequester) handleJoinReply(ctx context.Context, reply JoinReply) error {
-	m := an.manager
+func (jr *joinRequester) handleJoinReply(ctx context.Context, reply JoinReply) error {
+	m := jr.manager
 	m.joinRejection.Store(nil)
 	switch {
 	case reply.Voter && m.storedJoinPendingReason.Load() == nil:
-		an.nextAnnounceAt = time.Now().Add(reannounceDelayAfterJoin)
+		jr.nextAnnounceAt = time.Now().Add(reannounceDelayAfterJoin)
 		if m.repeats.Allow("admitted by " + reply.LeaderID) {
 			m.log.InfoContext(ctx, "the leader has admitted this node; waiting for log entries",
 				obs.Leader(reply.LeaderID), obs.Cluster(reply.ClusterID))
@@ -234,8 +235,8 @@ func (an *joinRequester) handleJoinReply(ctx context.Context, reply JoinReply) e
 	return m.setJoinPendingReason(reply.PendingReason)
 }
 
-func (an *joinRequester) joinRequest() (JoinRequest, error) {
-	m := an.manager
+func (jr *joinRequester) joinRequest() (JoinRequest, error) {
+	m := jr.manager
 	memberID, err := m.cfg.LogStore.StringOrEmpty(logstore.KeyWasMember)
 	return JoinRequest{
 		ID:                m.cfg.ID,
@@ -250,8 +251,8 @@ func (an *joinRequester) joinRequest() (JoinRequest, error) {
 
 // nodesToAsk returns the nodes to send a join request to: first the leader, then the members in the
 // local configuration, then the seed nodes.
-func (an *joinRequester) nodesToAsk() (ids []string) {
-	m := an.manager
+func (jr *joinRequester) nodesToAsk() (ids []string) {
+	m := jr.manager
 	if m.node.IsLeader() {
 		// The leader asks itself: it can be elected before it has finished joining, and there may be no
 		// other member to ask.
@@ -266,7 +267,7 @@ func (an *joinRequester) nodesToAsk() (ids []string) {
 
 	leader, _ := m.node.CurrentLeader()
 	add(leader)
-	for _, s := range RaftServers(an.raft) {
+	for _, s := range RaftServers(jr.raft) {
 		add(s.ID)
 	}
 	if m.cfg.SeedNodeIDs != nil {
@@ -279,7 +280,7 @@ func (an *joinRequester) nodesToAsk() (ids []string) {
 
 // fatalJoinError returns the error that must stop this node after a rejected join request, or nil
 // if the node may retry.
-func (an *joinRequester) fatalJoinError(request JoinRequest, err error) error {
+func (jr *joinRequester) fatalJoinError(request JoinRequest, err error) error {
 	rejection, ok := errors.AsType[*job.Error](err)
 	if !ok {
 		return nil
@@ -287,18 +288,26 @@ func (an *joinRequester) fatalJoinError(request JoinRequest, err error) error {
 
 	switch rejection.Code {
 	case codeNodeRemoved:
-		return cmp.Or(an.manager.markRemovedAndStop(request.ClusterID), ErrRemoved)
+		return jr.stopAsRemoved(request.ClusterID)
 	case codeDuplicateNode:
 		// This process runs on a copy of another node's data directory. Record permanently that the
 		// copy must not run. Otherwise, the copy could be restarted while the original node is
 		// down. It would then take the original's place with a stale log.
-		return cmp.Or(an.manager.markRemovedAndStop(removalReasonDuplicateID), errDuplicateID)
+		return jr.stopAsRemoved(removalReasonDuplicateID)
 	case codeSchemaTooNew:
 		if request.NeverJoined {
 			return errors.New(errorWithHint(err))
 		}
 	}
 	return nil
+}
+
+// stopAsRemoved calls markRemovedAndStop, and returns the error that ends the announcer. It never returns nil.
+func (jr *joinRequester) stopAsRemoved(mark string) error {
+	if err := jr.manager.markRemovedAndStop(mark); err != nil {
+		return err
+	}
+	return removalError(mark)
 }
 
 // errorWithHint returns the message of err, followed by its hint if it has one.

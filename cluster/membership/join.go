@@ -155,7 +155,7 @@ func (m *Manager) joinPendingReason(servers []api.Server, health *peerHealth, jo
 	}
 
 	configIndex, _ := m.cfg.Machine.Configuration()
-	followers := health.followers(0)
+	followers := health.followers()
 	var voters, healthy int
 	problem := ""
 
@@ -244,7 +244,7 @@ func (m *Manager) addOrMoveServer(ctx context.Context, r *raft.Raft, health *pee
 
 		runsThere := func(f Follower) bool { return f.ID == other.ID && f.Alive && f.LastReport.Address == server.Address }
 		leaderRunsThere := other.ID == m.cfg.ID && m.cfg.Address == server.Address
-		if leaderRunsThere || slices.ContainsFunc(health.followers(0), runsThere) {
+		if leaderRunsThere || slices.ContainsFunc(health.followers(), runsThere) {
 			return job.Errorf(job.Conflict, "address_taken",
 				"nodes %s and %s both advertise the address %s", other.ID, server.ID, server.Address).
 				WithHint("give each node its own address with --cluster or --advertise")

@@ -246,7 +246,9 @@ func (m *Manager) listMembers(ctx context.Context) ([]api.Member, error) {
 	var members []api.Member
 	for _, server := range RaftServers(r) {
 		if server.ID == m.cfg.ID {
-			members = append(members, m.selfMember(server, true))
+			leader := m.selfMember(server)
+			leader.Leader = true
+			members = append(members, leader)
 			continue
 		}
 
@@ -263,35 +265,34 @@ func (m *Manager) listMembers(ctx context.Context) ([]api.Member, error) {
 }
 
 // selfMember returns the api.Member for this node.
-func (m *Manager) selfMember(s api.Server, isLeader bool) api.Member {
+func (m *Manager) selfMember(s api.Server) api.Member {
 	f := Follower{Server: s, LastReport: m.localStatusReport(), LastContact: time.Now(), Alive: true}
-	member := f.toMember()
-	member.Leader = isLeader
-	return member
+	return f.toMember()
 }
 
 func (f *Follower) toMember() api.Member {
+	report := &f.LastReport
 	member := api.Member{
 		Server:            f.Server,
-		HTTP:              f.LastReport.HTTPAddress,
-		Version:           f.LastReport.Version,
+		HTTP:              report.HTTPAddress,
+		Version:           report.Version,
 		Alive:             f.Alive,
 		LastContact:       f.LastContact,
-		Applied:           f.LastReport.AppliedIndex,
+		Applied:           report.AppliedIndex,
 		Lag:               f.LagEntries,
-		Installing:        f.LastReport.SnapshotProgress,
-		Draining:          f.LastReport.Draining,
-		DiskProblem:       f.LastReport.DiskProblem,
-		Divergence:        f.LastReport.DivergenceAlarm,
-		Stuck:             f.LastReport.StallCause,
-		Conflicts:         f.LastReport.Conflicts,
-		Memory:            f.LastReport.Memory,
-		Backup:            f.LastReport.Backup,
+		Installing:        report.SnapshotProgress,
+		Draining:          report.Draining,
+		DiskProblem:       report.DiskProblem,
+		Divergence:        report.DivergenceAlarm,
+		Stuck:             report.StallCause,
+		Conflicts:         report.Conflicts,
+		Memory:            report.Memory,
+		Backup:            report.Backup,
 		State:             f.state(),
-		MaxClusterVersion: f.LastReport.MaxSchemaVersion,
+		MaxClusterVersion: report.MaxSchemaVersion,
 	}
 
-	if disk := f.LastReport.DiskSpeed; disk.Slow && f.Alive {
+	if disk := report.DiskSpeed; disk.Slow && f.Alive {
 		member.SlowDisk = job.DurationOf(max(disk.Latency, time.Millisecond))
 	}
 	member.Address = AddressUnlessPlaceholder(member.Server)
@@ -305,26 +306,27 @@ const firstContactGrace = 30 * time.Second
 // state derives the member's state from its last status report. If several switch cases match, the
 // first one wins.
 func (f *Follower) state() api.MemberState {
+	report := &f.LastReport
 	switch {
-	case f.LastReport.Stopping && f.Alive:
+	case report.Stopping && f.Alive:
 		return api.MemberStopping
-	case f.LastReport.Stopping:
+	case report.Stopping:
 		return api.MemberStopped
 	case f.LastContact.IsZero() && !f.Voter && time.Since(f.FirstPolledAt) < firstContactGrace:
 		return api.MemberJoining
 	case !f.Alive:
 		return api.MemberUnreachable
-	case f.LastReport.SnapshotProgress != nil:
+	case report.SnapshotProgress != nil:
 		return api.MemberInstalling
-	case f.LastReport.RestoringBackup:
+	case report.RestoringBackup:
 		return api.MemberRestoring
-	case f.LastReport.DiskProblem != "",
-		f.LastReport.DiskSpeed.Slow,
-		f.LastReport.DivergenceAlarm != "",
-		f.LastReport.StallCause != "",
-		len(f.LastReport.Conflicts) > 0:
+	case report.DiskProblem != "",
+		report.DiskSpeed.Slow,
+		report.DivergenceAlarm != "",
+		report.StallCause != "",
+		len(report.Conflicts) > 0:
 		return api.MemberDegraded
-	case f.LastReport.Draining:
+	case report.Draining:
 		return api.MemberDraining
 	case !f.Voter:
 		return api.MemberJoining
@@ -348,7 +350,7 @@ func (m *Manager) LocallyKnownMembers() []api.Member {
 		}
 	}
 
-	members = append([]api.Member{m.selfMember(self, false)}, members...)
+	members = append([]api.Member{m.selfMember(self)}, members...)
 	for i := range members {
 		members[i].Stale = true
 		if !members[i].Alive {

@@ -77,18 +77,24 @@ func (m *Manager) Followers() []Follower {
 	if h == nil {
 		return nil
 	}
-	return h.followers(m.node.LastAppliedCommandIndex())
+
+	applied := m.node.LastAppliedCommandIndex()
+	followers := h.followers()
+	for i, f := range followers {
+		followers[i].LagEntries = applied - min(applied, f.LastReport.AppliedIndex)
+	}
+	return followers
 }
 
-func (h *peerHealth) followers(applied uint64) []Follower {
+// followers is like Manager.Followers, but leaves LagEntries zero.
+func (h *peerHealth) followers() []Follower {
 	h.mu.Lock()
-
 	defer h.mu.Unlock()
+
 	followers := make([]Follower, 0, len(h.stateByServerID))
 	for _, s := range h.stateByServerID {
 		f := s.Follower
 		f.Alive = s.alive()
-		f.LagEntries = applied - min(applied, f.LastReport.AppliedIndex)
 		followers = append(followers, f)
 	}
 
@@ -154,7 +160,7 @@ func (m *Manager) pollLoop(ctx context.Context, r *raft.Raft, health *peerHealth
 func (m *Manager) PollAll(ctx context.Context, r *raft.Raft) []Follower {
 	health := newPeerHealth()
 	m.pollRound(ctx, r, health)
-	return health.followers(0)
+	return health.followers()
 }
 
 // beginPoll updates the set of servers from conf and records the leader's applied index. It returns

@@ -125,27 +125,31 @@ func (h *peerHealth) promotionBlocker(id, self string, schema int) string {
 	defer h.mu.Unlock()
 
 	peer := h.stateByServerID[id]
-	catchUpIndex, leaderApplied := h.leaderAppliedHistory[0], h.leaderAppliedHistory[appliedHistoryLen-1]
-	switch {
-	case peer == nil || peer.LastContact.IsZero():
+	if peer == nil || peer.LastContact.IsZero() {
 		return "it has not responded yet"
+	}
+
+	report := &peer.LastReport
+	catchUpIndex, leaderApplied := h.leaderAppliedHistory[0], h.leaderAppliedHistory[appliedHistoryLen-1]
+	hasCaughtUp := report.ClusterID != "" && h.pollCount >= appliedHistoryLen && report.AppliedIndex >= catchUpIndex
+	switch {
 	case !peer.alive():
 		return "it has stopped responding"
-	case peer.LastReport.SnapshotProgress != nil:
+	case report.SnapshotProgress != nil:
 		return "it has not installed the snapshot yet"
-	case peer.LastReport.Stopping:
+	case report.Stopping:
 		return "it is shutting down"
-	case peer.LastReport.StallCause != "":
-		return "its write path is stuck: " + peer.LastReport.StallCause
-	case peer.LastReport.DiskProblem != "":
-		return "it has a disk problem: " + peer.LastReport.DiskProblem
-	case peer.LastReport.MaxSchemaVersion < schema:
+	case report.StallCause != "":
+		return "its write path is stuck: " + report.StallCause
+	case report.DiskProblem != "":
+		return "it has a disk problem: " + report.DiskProblem
+	case report.MaxSchemaVersion < schema:
 		return fmt.Sprintf("it runs version %s, which supports schema versions only up to %d",
-			peer.LastReport.Version, peer.LastReport.MaxSchemaVersion)
-	case peer.LastReport.ClusterID == "" || h.pollCount < appliedHistoryLen || peer.LastReport.AppliedIndex < catchUpIndex:
-		percent := peer.LastReport.AppliedIndex * 100 / max(leaderApplied, peer.LastReport.AppliedIndex, 1)
+			report.Version, report.MaxSchemaVersion)
+	case !hasCaughtUp:
+		percent := report.AppliedIndex * 100 / max(leaderApplied, report.AppliedIndex, 1)
 		return fmt.Sprintf("it has applied %d%% of the log", percent)
-	case peer.LastReport.Leader != self || peer.LastReport.SinceLeaderContact > livenessTimeout:
+	case report.Leader != self || report.SinceLeaderContact > livenessTimeout:
 		return "it is not in contact with the leader"
 	case peer.respondingSince.IsZero() || time.Since(peer.respondingSince) < promotionStablePeriod:
 		return "it started responding only recently"
@@ -156,7 +160,8 @@ func (h *peerHealth) promotionBlocker(id, self string, schema int) string {
 // removeDeadServer removes at most one server that has been unresponsive for too long. It removes a
 // voter only if the voter has a successor.
 func (r *reconciler) removeDeadServer(ctx context.Context) error {
-	m, conf := r.manager, RaftServers(r.raft)
+	m := r.manager
+	conf := RaftServers(r.raft)
 	for _, server := range conf {
 		if server.ID == m.cfg.ID || r.deadNodeCleanupAfter() < 0 || !r.isDead(server) {
 			continue
@@ -246,12 +251,20 @@ func (r *reconciler) migrateSchema(ctx context.Context) error {
 
 // run performs the reconciler's steps every PollInterval until ctx is done.
 func (r *reconciler) run(ctx context.Context) {
-	for ok := r.health.awaitFirstPoll(ctx) == nil; ok; ok = ctxutil.Tick(ctx, PollInterval) {
+	if r.health.awaitFirstPoll(ctx) != nil {
+		return
+	}
+
+	for {
 		r.step(ctx, "cannot record this node's address", r.updateOwnAddress)
 		r.step(ctx, "cannot promote node to voter", r.promoteCaughtUpNonVoter)
 		r.step(ctx, "cannot remove dead node", r.removeDeadServer)
 		r.step(ctx, "cannot transfer leadership away from a slow disk", r.handOverIfSlow)
 		r.step(ctx, "schema migration failed", r.migrateSchema)
+
+		if !ctxutil.Tick(ctx, PollInterval) {
+			return
+		}
 	}
 }
 

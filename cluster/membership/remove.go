@@ -1,7 +1,6 @@
 package membership
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -89,8 +88,11 @@ func (m *Manager) removePeerOrResign(ctx context.Context, r *raft.Raft, health *
 		if err := m.cfg.Handover.Drain(ctx, request.ID, true); err != nil {
 			m.log.WarnContext(ctx, "could not drain a node before its removal", obs.PeerNode(request.ID), obs.Err(err))
 		}
+		if err := context.Cause(ctx); err != nil {
+			return err
+		}
 		// Other nodes may have failed during the drain.
-		if err := cmp.Or(context.Cause(ctx), m.checkRemovable(health, conf, request)); err != nil {
+		if err := m.checkRemovable(health, conf, request); err != nil {
 			return err
 		}
 	}

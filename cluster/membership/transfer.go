@@ -72,7 +72,8 @@ func (m *Manager) transferTo(ctx context.Context, r *raft.Raft, health *peerHeal
 		if targetID != "" {
 			return validateTransferTarget(RaftServers(r), health, targetID)
 		}
-		return m.chooseTransferTarget(ctx, r, PollTimeout, false)
+		const allowUnfit = false
+		return m.chooseTransferTarget(ctx, r, PollTimeout, allowUnfit)
 	}
 
 	if m.cfg.Handover != nil {
@@ -117,7 +118,8 @@ func (m *Manager) transferTo(ctx context.Context, r *raft.Raft, health *peerHeal
 // stopping or stuck.
 func (m *Manager) TransferToAnyVoter(ctx context.Context, r *raft.Raft) error {
 	_, err := m.transferWithRetry(ctx, r, func() (api.Server, error) {
-		return m.chooseTransferTarget(ctx, r, resignTargetProbeTimeout, true)
+		const allowUnfit = true
+		return m.chooseTransferTarget(ctx, r, resignTargetProbeTimeout, allowUnfit)
 	})
 	return err
 }
