@@ -31,23 +31,24 @@ type config struct {
 // parseConfig reads the flags and the environment. Its errors do not quote positional arguments,
 // because a misplaced URL may contain a password.
 func parseConfig(command string, args []string) (*config, error) {
-	c := &config{}
+	cfg := &config{}
 	flags := pflag.NewFlagSet(command, pflag.ContinueOnError)
 	flags.SortFlags = false
 	flags.Usage = func() {
 		fmt.Printf("Usage: orrery-relay %s [flags]\n\n%s", command, flags.FlagUsagesWrapped(110))
 	}
-	nameFlag := c.addSourceFlags(flags, command)
+
+	nameFlag := cfg.addSourceFlags(flags, command)
 	if nameFlag == "" {
 		return nil, errors.New("the first argument must be postgres, redis, rabbitmq, kafka or schema; see --help")
 	}
 	if command != "schema" {
-		c.addRelayFlags(flags)
+		cfg.addRelayFlags(flags)
 	}
 	variables := map[*pflag.Flag]string{}
 	nameVariables(flags, "ORRERY_RELAY_", variables)
 	if command != "schema" {
-		c.addClusterFlags(flags)
+		cfg.addClusterFlags(flags)
 		nameVariables(flags, "ORRERY_", variables)
 	}
 	if err := flags.Parse(args); err != nil {
@@ -67,13 +68,14 @@ func parseConfig(command string, args []string) (*config, error) {
 	if flags.NArg() > 0 {
 		return nil, errors.New("unexpected argument after the command; use flags such as --url (see --help)")
 	}
+
 	if command == "schema" {
-		return c, nil
+		return cfg, nil
 	}
-	if c.rejected == "" {
-		c.rejected = c.name + ".rejected"
+	if cfg.rejected == "" {
+		cfg.rejected = cfg.name + ".rejected"
 	}
-	return c, c.validate(flags, nameFlag)
+	return cfg, cfg.validate(flags, nameFlag)
 }
 
 // nameVariables assigns an environment variable to each flag that has none yet.
@@ -87,71 +89,75 @@ func nameVariables(flags *pflag.FlagSet, prefix string, variables map[*pflag.Fla
 }
 
 // addSourceFlags returns the flag that sets c.name, or "" if the command is unknown.
-func (c *config) addSourceFlags(f *pflag.FlagSet, command string) (nameFlag string) {
+func (c *config) addSourceFlags(flags *pflag.FlagSet, command string) (nameFlag string) {
 	switch command {
 	case "postgres":
 		c.newConnector = postgresConnector
-		f.StringVar(&c.endpoint.url, "url", "", "postgres://USER:PASSWORD@HOST/DATABASE?sslmode=verify-full; the PG* variables also apply")
-		c.addClaimFlag(f)
+		flags.StringVar(&c.endpoint.url, "url", "",
+			"postgres://USER:PASSWORD@HOST/DATABASE?sslmode=verify-full; the PG* variables also apply")
+		c.addClaimFlag(flags)
 		fallthrough
 	case "schema":
-		f.StringVar(&c.name, "table", outbox.DefaultTable, "the outbox table, optionally with a schema")
+		flags.StringVar(&c.name, "table", outbox.DefaultTable, "the outbox table, optionally with a schema")
 		return "table"
 	case "redis":
 		c.newConnector = redisConnector
 		nameFlag = "stream"
-		c.addBrokerFlags(f, nameFlag, "redis://USER:PASSWORD@HOST:6379/DB, or rediss:// for TLS")
-		c.addGroupFlags(f)
-		f.StringVar(&c.field, "field", "job", "the entry field that holds the message, or * for a JSON object of all fields")
+		c.addBrokerFlags(flags, nameFlag, "redis://USER:PASSWORD@HOST:6379/DB, or rediss:// for TLS")
+		c.addGroupFlags(flags)
+		flags.StringVar(&c.field, "field", "job", "the entry field that holds the message, or * for a JSON object of all fields")
 	case "rabbitmq":
 		c.newConnector = rabbitConnector
 		nameFlag = "queue"
-		c.addBrokerFlags(f, nameFlag, "amqp://USER:PASSWORD@HOST:5672/VHOST, or amqps:// for TLS")
-		f.BoolVar(&c.format.allowMissingID, "allow-missing-id", false, "accept messages without a message_id, although a redelivery then creates a second job")
-		f.StringVar(&c.format.keyScope, "key-scope", "", "a permanent name for this broker, if another broker has the same queue and message IDs")
+		c.addBrokerFlags(flags, nameFlag, "amqp://USER:PASSWORD@HOST:5672/VHOST, or amqps:// for TLS")
+		flags.BoolVar(&c.format.allowMissingID, "allow-missing-id", false,
+			"accept messages without a message_id, although a redelivery then creates a second job")
+		flags.StringVar(&c.format.keyScope, "key-scope", "",
+			"a permanent name for this broker, if another broker has the same queue and message IDs")
 	case "kafka":
 		c.newConnector = kafkaConnector
 		nameFlag = "topic"
-		c.addBrokerFlags(f, nameFlag, "kafka://USER:PASSWORD@HOST:9092?sasl=scram-sha-512&broker=HOST2:9092, or kafkas:// for TLS")
-		c.addGroupFlags(f)
+		c.addBrokerFlags(flags, nameFlag, "kafka://USER:PASSWORD@HOST:9092?sasl=scram-sha-512&broker=HOST2:9092, or kafkas:// for TLS")
+		c.addGroupFlags(flags)
 	}
 	return nameFlag
 }
 
-func (c *config) addBrokerFlags(f *pflag.FlagSet, noun, urlUsage string) {
-	f.StringVar(&c.endpoint.url, "url", "", urlUsage)
-	f.StringVar(&c.name, noun, "", "the "+noun+" to read")
-	f.StringVar(&c.rejected, "rejected", "", "the "+noun+" for invalid messages (default "+strings.ToUpper(noun)+".rejected)")
-	f.StringVar(&c.endpoint.caFile, "source-ca-file", "", "PEM file with the CAs that verify the broker (default: the system's)")
-	f.StringVar(&c.endpoint.certFile, "source-cert-file", "", "PEM file with a client certificate for the broker")
-	f.StringVar(&c.endpoint.keyFile, "source-key-file", "", "PEM file with the client certificate's key")
+func (c *config) addBrokerFlags(flags *pflag.FlagSet, noun, urlUsage string) {
+	flags.StringVar(&c.endpoint.url, "url", "", urlUsage)
+	flags.StringVar(&c.name, noun, "", "the "+noun+" to read")
+	flags.StringVar(&c.rejected, "rejected", "", "the "+noun+" for invalid messages (default "+strings.ToUpper(noun)+".rejected)")
+	flags.StringVar(&c.endpoint.caFile, "source-ca-file", "", "PEM file with the CAs that verify the broker (default: the system's)")
+	flags.StringVar(&c.endpoint.certFile, "source-cert-file", "", "PEM file with a client certificate for the broker")
+	flags.StringVar(&c.endpoint.keyFile, "source-key-file", "", "PEM file with the client certificate's key")
 }
 
-func (c *config) addGroupFlags(f *pflag.FlagSet) {
-	f.StringVar(&c.group, "group", "orrery-relay", "the consumer group that the relays share")
-	c.addClaimFlag(f)
+func (c *config) addGroupFlags(flags *pflag.FlagSet) {
+	flags.StringVar(&c.group, "group", "orrery-relay", "the consumer group that the relays share")
+	c.addClaimFlag(flags)
 }
 
-func (c *config) addClaimFlag(f *pflag.FlagSet) {
-	f.DurationVar(&c.claimTimeout, "claim-timeout", 30*time.Second, "how long until a crashed relay's messages are delivered again")
+func (c *config) addClaimFlag(flags *pflag.FlagSet) {
+	flags.DurationVar(&c.claimTimeout, "claim-timeout", 30*time.Second, "how long until a crashed relay's messages are delivered again")
 }
 
-func (c *config) addRelayFlags(f *pflag.FlagSet) {
-	f.StringVar(&c.format.jobType, "type", "", "treat each message as the JSON payload of a job of this type")
-	f.BoolVar(&c.format.binary, "binary", false, "with --type, treat each message as a binary payload")
-	f.BoolVar(&c.format.allowMerging, "allow-merging", false, "accept messages with unique, debounce or collect, although they can take effect twice or out of order")
-	f.IntVar(&c.batchSize, "batch-size", 200, "the maximum number of messages to fetch at a time")
-	f.StringVar(&c.healthAddr, "health", "", "serve GET /healthz at this `address`, such as 127.0.0.1:7790")
+func (c *config) addRelayFlags(flags *pflag.FlagSet) {
+	flags.StringVar(&c.format.jobType, "type", "", "treat each message as the JSON payload of a job of this type")
+	flags.BoolVar(&c.format.binary, "binary", false, "with --type, treat each message as a binary payload")
+	flags.BoolVar(&c.format.allowMerging, "allow-merging", false,
+		"accept messages with unique, debounce or collect, although they can take effect twice or out of order")
+	flags.IntVar(&c.batchSize, "batch-size", 200, "the maximum number of messages to fetch at a time")
+	flags.StringVar(&c.healthAddr, "health", "", "serve GET /healthz at this `address`, such as 127.0.0.1:7790")
 }
 
-func (c *config) addClusterFlags(f *pflag.FlagSet) {
-	f.StringSliceVar(&c.cluster.Addrs, "addr", []string{client.DefaultAddr}, "the Orrery nodes, separated by commas")
-	f.StringVar(&c.cluster.Namespace, "namespace", "default", "the namespace of the jobs")
-	f.StringVar(&c.cluster.Token, "token", "", "the Orrery token")
-	f.StringVar(&c.cluster.TokenFile, "token-file", "", "a file that contains the Orrery token")
-	f.StringVar(&c.cluster.CAFile, "ca-file", "", "PEM file with the CAs that verify the nodes")
-	f.StringSliceVar(&c.cluster.Pins, "pin", nil, "the accepted public keys of the nodes, as sha256/...")
-	f.BoolVar(&c.cluster.Insecure, "insecure", false, "allow sending the token to another machine over plain HTTP")
+func (c *config) addClusterFlags(flags *pflag.FlagSet) {
+	flags.StringSliceVar(&c.cluster.Addrs, "addr", []string{client.DefaultAddr}, "the Orrery nodes, separated by commas")
+	flags.StringVar(&c.cluster.Namespace, "namespace", "default", "the namespace of the jobs")
+	flags.StringVar(&c.cluster.Token, "token", "", "the Orrery token")
+	flags.StringVar(&c.cluster.TokenFile, "token-file", "", "a file that contains the Orrery token")
+	flags.StringVar(&c.cluster.CAFile, "ca-file", "", "PEM file with the CAs that verify the nodes")
+	flags.StringSliceVar(&c.cluster.Pins, "pin", nil, "the accepted public keys of the nodes, as sha256/...")
+	flags.BoolVar(&c.cluster.Insecure, "insecure", false, "allow sending the token to another machine over plain HTTP")
 }
 
 func (c *config) validate(flags *pflag.FlagSet, nameFlag string) error {

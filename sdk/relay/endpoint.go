@@ -35,8 +35,8 @@ func (e endpoint) parse(scheme string) (*url.URL, *tls.Config, error) {
 	case err != nil || u.Host == "" || e.hasStrayAt():
 		return nil, nil, errInvalidURL
 	case u.Scheme == scheme+"s":
-		secure, err := e.loadTLS()
-		return u, secure, err
+		tlsConfig, err := e.loadTLS()
+		return u, tlsConfig, err
 	case u.Scheme != scheme:
 		return nil, nil, fmt.Errorf("--url must start with %s:// or %[1]ss://", scheme)
 	case e.caFile != "" || e.certFile != "" || e.keyFile != "":
@@ -46,23 +46,24 @@ func (e endpoint) parse(scheme string) (*url.URL, *tls.Config, error) {
 }
 
 func (e endpoint) loadTLS() (*tls.Config, error) {
-	secure := &tls.Config{MinVersion: tls.VersionTLS12}
+	tlsConfig := &tls.Config{MinVersion: tls.VersionTLS12}
 	if e.caFile != "" {
 		pem, err := os.ReadFile(e.caFile)
 		if err != nil {
 			return nil, fmt.Errorf("read --source-ca-file: %w", err)
 		}
-		secure.RootCAs = x509.NewCertPool()
-		if !secure.RootCAs.AppendCertsFromPEM(pem) {
+		tlsConfig.RootCAs = x509.NewCertPool()
+		if !tlsConfig.RootCAs.AppendCertsFromPEM(pem) {
 			return nil, fmt.Errorf("%s contains no PEM certificate", e.caFile)
 		}
 	}
+
 	if e.certFile != "" || e.keyFile != "" {
 		cert, err := tls.LoadX509KeyPair(e.certFile, e.keyFile)
 		if err != nil {
 			return nil, fmt.Errorf("load --source-cert-file and --source-key-file: %w", err)
 		}
-		secure.Certificates = []tls.Certificate{cert}
+		tlsConfig.Certificates = []tls.Certificate{cert}
 	}
-	return secure, nil
+	return tlsConfig, nil
 }

@@ -59,11 +59,12 @@ func (s *kafkaSource) Fetch(ctx context.Context) ([]*message, error) {
 	pollCtx, cancel := context.WithTimeout(ctx, fetchWait)
 	defer cancel()
 	fetches := s.client.PollRecords(pollCtx, s.cfg.batchSize)
-	for _, e := range fetches.Errors() {
-		if !errors.Is(e.Err, context.DeadlineExceeded) {
-			return nil, e.Err
+	for _, failure := range fetches.Errors() {
+		if !errors.Is(failure.Err, context.DeadlineExceeded) {
+			return nil, failure.Err
 		}
 	}
+
 	revoked := s.revoked.Swap(false)
 	if revoked && len(s.uncommitted) > 0 {
 		return nil, errors.New("partitions were reassigned while records were postponed")
@@ -94,28 +95,28 @@ func (s *kafkaSource) Fetch(ctx context.Context) ([]*message, error) {
 }
 
 func (s *kafkaSource) addRecords(topicID [16]byte, fetched kgo.FetchPartition) {
-	for _, r := range fetched.Records {
-		s.addGap(r.Partition, min(fetched.LogStartOffset, r.Offset))
-		s.positions.set(r.Partition, r.Offset+1)
+	for _, record := range fetched.Records {
+		s.addGap(record.Partition, min(fetched.LogStartOffset, record.Offset))
+		s.positions.set(record.Partition, record.Offset+1)
 
 		m := &message{
-			id: fmt.Sprintf("%d/%d", r.Partition, r.Offset),
+			id: fmt.Sprintf("%d/%d", record.Partition, record.Offset),
 			// The topic ID distinguishes clusters and recreated topics. The timestamp does so
 			// before Kafka 3.1, and when an offset is reused after an unclean leader election.
-			origin:  fmt.Sprintf("kafka %s %x %d", r.Topic, topicID, r.Timestamp.UnixMilli()),
-			body:    r.Value,
-			receipt: r,
+			origin:  fmt.Sprintf("kafka %s %x %d", record.Topic, topicID, record.Timestamp.UnixMilli()),
+			body:    record.Value,
+			receipt: record,
 		}
-		for _, header := range r.Headers {
+		for _, header := range record.Headers {
 			if header.Key == copyOfField {
 				m.copyOf = string(header.Value)
 			}
 		}
 
 		switch {
-		case r.Attrs.IsControl():
+		case record.Attrs.IsControl():
 			m.outcome = accepted // a transaction marker needs no job
-		case r.Value == nil:
+		case record.Value == nil:
 			m.reason = "the record's value is null, as in a tombstone or a relay's report; to create a job, publish a record with a value"
 		}
 		s.uncommitted = append(s.uncommitted, m)
@@ -126,7 +127,7 @@ func (s *kafkaSource) addRecords(topicID [16]byte, fetched kgo.FetchPartition) {
 func (s *kafkaSource) Settle(ctx context.Context, batch []*message) error {
 	postponed := s.setAsideAll(ctx, withOutcome(batch, rejected))
 	var blocked []int32
-	lastFinished := map[int32]*kgo.Record{}
+	lastSettled := map[int32]*kgo.Record{}
 	var remaining []*message
 	for _, m := range s.uncommitted {
 		switch r := m.receipt.(*kgo.Record); {
@@ -136,26 +137,29 @@ func (s *kafkaSource) Settle(ctx context.Context, batch []*message) error {
 			blocked = append(blocked, r.Partition)
 			remaining = append(remaining, m)
 		default:
-			lastFinished[r.Partition] = r
+			lastSettled[r.Partition] = r
 		}
 	}
+
 	s.uncommitted = remaining
 	s.client.ResumeFetchPartitions(s.client.PauseFetchPartitions(nil))
 	if len(blocked) > 0 {
 		s.client.PauseFetchPartitions(map[string][]int32{s.cfg.name: blocked})
 	}
-	return cmp.Or(s.client.CommitRecords(ctx, slices.Collect(maps.Values(lastFinished))...), postponed)
+	return cmp.Or(s.client.CommitRecords(ctx, slices.Collect(maps.Values(lastSettled))...), postponed)
 }
 
 // setAsideAll stops at the first failure, marks the remaining records as pending and returns a postponedError.
 func (s *kafkaSource) setAsideAll(ctx context.Context, invalid []*message) error {
 	ctx, cancel := context.WithTimeout(ctx, sourceTimeout/2) // leaves time to commit the other records
 	defer cancel()
+
 	for i, m := range invalid {
 		err := s.setAside(ctx, m)
 		if err == nil {
 			continue
 		}
+
 		for _, m := range invalid[i:] {
 			m.outcome = pending
 		}

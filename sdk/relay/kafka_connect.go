@@ -16,7 +16,7 @@ import (
 )
 
 func kafkaConnector(cfg *config) (connector, error) {
-	u, secure, err := cfg.endpoint.parse("kafka")
+	u, tlsConfig, err := cfg.endpoint.parse("kafka")
 	if err != nil {
 		return nil, err
 	}
@@ -24,21 +24,30 @@ func kafkaConnector(cfg *config) (connector, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	options = append(options,
-		kgo.DialTLSConfig(secure), kgo.ClientID("orrery-relay"),
-		kgo.ConsumeTopics(cfg.name), kgo.ConsumerGroup(cfg.group), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
-		kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.FetchMaxWait(fetchWait),
+		kgo.DialTLSConfig(tlsConfig),
+		kgo.ClientID("orrery-relay"),
+		kgo.ConsumeTopics(cfg.name),
+		kgo.ConsumerGroup(cfg.group),
+		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
+		kgo.FetchIsolationLevel(kgo.ReadCommitted()),
+		kgo.FetchMaxWait(fetchWait),
 		// The relay commits past transaction markers. Otherwise a deleted marker would look like a lost record.
 		kgo.KeepControlRecords(),
 		kgo.MetadataMaxAge(30*time.Second), // limits how long an added partition stays unread
-		kgo.DisableAutoCommit(), kgo.BlockRebalanceOnPoll(),
-		kgo.SessionTimeout(cfg.claimTimeout), kgo.HeartbeatInterval(cfg.claimTimeout/10),
+		kgo.DisableAutoCommit(),
+		kgo.BlockRebalanceOnPoll(),
+		kgo.SessionTimeout(cfg.claimTimeout),
+		kgo.HeartbeatInterval(cfg.claimTimeout/10),
 		// The relay retries failed writes itself. The client's retries would hide the cause behind a timeout.
-		kgo.DisableIdempotentWrite(), kgo.RecordRetries(0),
+		kgo.DisableIdempotentWrite(),
+		kgo.RecordRetries(0),
 	)
 	if err := kgo.ValidateOpts(options...); err != nil {
 		return nil, fmt.Errorf("configure the Kafka client: %w", err)
 	}
+
 	return func(ctx context.Context) (_ source, err error) {
 		s := &kafkaSource{cfg: cfg}
 		callbacks := []kgo.Opt{
@@ -65,10 +74,12 @@ func kafkaURLOptions(u *url.URL) ([]kgo.Opt, error) {
 			return nil, fmt.Errorf("--url has the unknown parameter %q; use broker or sasl", name)
 		}
 	}
+
 	options := []kgo.Opt{kgo.SeedBrokers(append(query["broker"], u.Host)...)}
 	if u.User == nil && !query.Has("sasl") {
 		return options, nil
 	}
+
 	user := u.User.Username()
 	password, _ := u.User.Password()
 	switch query.Get("sasl") {
@@ -87,22 +98,26 @@ func (s *kafkaSource) checkTopics(ctx context.Context) error {
 	admin := kadm.NewClient(s.client)
 	topics, err := admin.ListTopics(ctx, s.cfg.name, s.cfg.rejected)
 	if errors.Is(err, kerr.TopicAuthorizationFailed) {
-		return fmt.Errorf("the relay needs the Read permission for the topic %s and the Write permission for %s: %w", s.cfg.name, s.cfg.rejected, err)
+		return fmt.Errorf("the relay needs the Read permission for the topic %s and the Write permission for %s: %w",
+			s.cfg.name, s.cfg.rejected, err)
 	}
 	if err != nil {
 		return err
 	}
+
 	if err := topics[s.cfg.name].Err; err != nil {
 		return fmt.Errorf("topic %s: %w", s.cfg.name, err)
 	}
 	if topics.Has(s.cfg.rejected) {
 		return nil
 	}
+
 	const defaultReplication = -1
 	keepForever := map[string]*string{"retention.ms": new("-1"), "cleanup.policy": new("delete")}
 	_, err = admin.CreateTopic(ctx, 1, defaultReplication, keepForever, s.cfg.rejected)
 	if err != nil && !errors.Is(err, kerr.TopicAlreadyExists) {
-		return fmt.Errorf("cannot create the topic %s for invalid messages; create it yourself, or choose another topic with --rejected: %w", s.cfg.rejected, err)
+		return fmt.Errorf("cannot create the topic %s for invalid messages; create it yourself, or choose another topic with --rejected: %w",
+			s.cfg.rejected, err)
 	}
 	return nil
 }

@@ -38,7 +38,8 @@ func (s *kafkaSource) addGap(partition int32, logStart int64) {
 	} else {
 		gap.id = fmt.Sprintf("%d/%d-%d", partition, first, last)
 		gap.reason = fmt.Sprintf("Kafka deleted offsets %d to %d of partition %d before the consumer group %s committed them, "+
-			"so their jobs may not exist; publish those records again, and raise the topic's retention", first, last, partition, s.cfg.group)
+			"so their jobs may not exist; publish those records again, and raise the topic's retention",
+			first, last, partition, s.cfg.group)
 	}
 	s.uncommitted = append(s.uncommitted, gap)
 }

@@ -59,6 +59,7 @@ func run(ctx context.Context, args []string) error {
 		fmt.Print(sql)
 		return err
 	}
+
 	r := &relay{format: cfg.format}
 	r.connect, err = cfg.newConnector(cfg)
 	if err != nil {
@@ -68,6 +69,7 @@ func run(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
+
 	if cfg.healthAddr != "" {
 		stop, err := r.status.serve(cfg.healthAddr)
 		if err != nil {

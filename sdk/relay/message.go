@@ -93,6 +93,7 @@ func (f format) encode(m *message) ([]byte, error) {
 		return nil, fmt.Errorf("the message sets %s, so a redelivery could take effect twice; "+
 			"remove that option, or run the relay with --allow-merging to submit such messages at least once", option)
 	}
+
 	// The cluster does not accept an idempotency key together with debounce or collect.
 	if !isSet(fields["idempotency_key"]) && !isSet(fields["debounce"]) && !isSet(fields["collect"]) {
 		if m.id == "" && !f.allowMissingID {
@@ -113,6 +114,7 @@ func mergingOption(fields map[string]jsontext.Value) string {
 		OnConflict string `json:"on_conflict"`
 	}
 	_ = json.Unmarshal(fields["unique"], &unique) // fails for "unique": true, which selects the defaults
+
 	switch {
 	case isSet(fields["debounce"]):
 		return "debounce"
@@ -130,9 +132,14 @@ func (f format) decode(body []byte) (map[string]jsontext.Value, error) {
 	if len(body) > maxMessageBytes {
 		return nil, fmt.Errorf("the message is larger than %d bytes; store large data elsewhere and send a reference", maxMessageBytes)
 	}
+
 	if f.binary {
-		return map[string]jsontext.Value{"type": quote(f.jobType), "payload_bytes": quote(base64.StdEncoding.EncodeToString(body))}, nil
+		return map[string]jsontext.Value{
+			"type":          quote(f.jobType),
+			"payload_bytes": quote(base64.StdEncoding.EncodeToString(body)),
+		}, nil
 	}
+
 	if !utf8.Valid(body) {
 		return nil, errors.New("the message is not valid UTF-8; to relay binary payloads, use --type and --binary")
 	}
@@ -143,6 +150,7 @@ func (f format) decode(body []byte) (map[string]jsontext.Value, error) {
 	if job.JSON(value).Depth() > job.MaxJSONDepth+1 {
 		return nil, fmt.Errorf("the message is nested too deeply; a payload can have up to %d levels", job.MaxJSONDepth)
 	}
+
 	if f.jobType != "" {
 		return map[string]jsontext.Value{"type": quote(f.jobType), "payload": value}, nil
 	}

@@ -40,6 +40,7 @@ func outboxSchema(table string) (string, error) {
 	if err != nil {
 		return "", err
 	}
+
 	index := table[strings.Index(table, ".")+1:] + "_ready"
 	if len(index) > maxIdentifierBytes {
 		index = fmt.Sprintf("orrery_outbox_%x", crc32.ChecksumIEEE([]byte(index)))
@@ -60,6 +61,7 @@ func postgresConnector(cfg *config) (connector, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	options, err := pgx.ParseConfig(cfg.endpoint.url)
 	if unreadable, ok := errors.AsType[*fs.PathError](err); ok {
 		return nil, unreadable
@@ -71,10 +73,12 @@ func postgresConnector(cfg *config) (connector, error) {
 		return nil, errors.New("invalid --url (not shown, because it may contain a password); " +
 			"use a URL that starts with postgres:// or postgresql://, or KEY=VALUE pairs separated by spaces")
 	}
+
 	// Avoid prepared statements. Some connection poolers do not support them, and a plan that was
 	// cached for an empty table is slow for a backlog.
 	options.DefaultQueryExecMode = pgx.QueryExecModeExec
 	options.RuntimeParams["client_encoding"] = "UTF8"
+
 	return func(ctx context.Context) (source, error) {
 		conn, err := pgx.ConnectConfig(ctx, options)
 		return &postgresSource{cfg: cfg, conn: conn, table: table}, err
@@ -135,10 +139,11 @@ func (s *postgresSource) claim(ctx context.Context, maxLength int) ([]*message, 
 // claimAndReadEach reads each job with a separate query, so that a job that PostgreSQL cannot
 // convert to UTF-8 does not block the others. SQL_ASCII and WIN1252 databases can store such text.
 func (s *postgresSource) claimAndReadEach(ctx context.Context) ([]*message, error) {
-	claimed, err := s.claim(ctx, 0)
+	claimed, err := s.claim(ctx, 0) // reads none of the jobs' text
 	if err != nil {
 		return nil, err
 	}
+
 	var batch []*message
 	query := "SELECT left(job::text, $3) FROM " + s.table + " WHERE id = $1 AND message_id = $2"
 	for _, m := range claimed {
@@ -166,14 +171,17 @@ func isEncodingError(err error) bool {
 func (s *postgresSource) Settle(ctx context.Context, batch []*message) error {
 	var statements pgx.Batch
 	for _, m := range withOutcome(batch, rejected) {
-		statements.Queue("UPDATE "+s.table+" SET error = $3, next_try = now() WHERE id = $1 AND message_id = $2", m.receipt, m.id, s.storable(m.reason))
+		statements.Queue("UPDATE "+s.table+" SET error = $3, next_try = now() WHERE id = $1 AND message_id = $2",
+			m.receipt, m.id, s.storable(m.reason))
 	}
+
 	var ids []int64
 	var messageIDs []string
 	for _, m := range withOutcome(batch, accepted) {
 		ids = append(ids, m.receipt.(int64))
 		messageIDs = append(messageIDs, m.id)
 	}
+
 	submitted := s.table + " WHERE id = ANY ($1) AND message_id = ANY ($2)"
 	var deleted int64
 	statements.Queue("DELETE FROM "+submitted, ids, messageIDs).Exec(func(tag pgconn.CommandTag) error {
@@ -183,6 +191,7 @@ func (s *postgresSource) Settle(ctx context.Context, batch []*message) error {
 	if err := s.conn.SendBatch(ctx, &statements).Close(); err != nil || deleted == int64(len(ids)) {
 		return s.withAdvice(err)
 	}
+
 	// Either another relay deleted the other rows, or DELETE skipped them without an error. A skipped
 	// row would create another job each time its idempotency key expires.
 	var remaining int
@@ -198,6 +207,7 @@ func (s *postgresSource) storable(text string) string {
 	if s.conn.PgConn().ParameterStatus("server_encoding") == "UTF8" {
 		return text
 	}
+
 	var escaped strings.Builder
 	for _, r := range text {
 		if r < utf8.RuneSelf {
@@ -214,9 +224,11 @@ func (s *postgresSource) withAdvice(err error) error {
 	if e, ok := errors.AsType[*pgconn.PgError](err); ok {
 		switch e.Code {
 		case undefinedTable:
-			return fmt.Errorf("%w; check --url and --table, or create the table with: orrery-relay schema --table %s | psql YOUR_DATABASE_URL", err, s.cfg.name)
+			return fmt.Errorf("%w; check --url and --table, or create the table with: orrery-relay schema --table %s | psql YOUR_DATABASE_URL",
+				err, s.cfg.name)
 		case undefinedColumn:
-			return fmt.Errorf("%w; check --table, or compare the columns of %s with the output of: orrery-relay schema", err, s.cfg.name)
+			return fmt.Errorf("%w; check --table, or compare the columns of %s with the output of: orrery-relay schema",
+				err, s.cfg.name)
 		case insufficientPrivilege:
 			return fmt.Errorf("%w; grant the relay's role SELECT, UPDATE and DELETE on %s, and USAGE on its schema", err, s.cfg.name)
 		}

@@ -27,7 +27,7 @@ type rabbitSource struct {
 }
 
 func rabbitConnector(cfg *config) (connector, error) {
-	_, secure, err := cfg.endpoint.parse("amqp")
+	_, tlsConfig, err := cfg.endpoint.parse("amqp")
 	if err != nil {
 		return nil, err
 	}
@@ -35,12 +35,14 @@ func rabbitConnector(cfg *config) (connector, error) {
 	if err != nil {
 		return nil, errInvalidURL
 	}
-	dial := func() (*amqp.Connection, error) { return amqp.DialTLS(cfg.endpoint.url, secure.Clone()) }
+
+	dial := func() (*amqp.Connection, error) { return amqp.DialTLS(cfg.endpoint.url, tlsConfig.Clone()) }
 	return func(ctx context.Context) (source, error) {
 		conn, err := dial()
 		if err != nil {
 			return nil, err
 		}
+
 		s := &rabbitSource{cfg: cfg, conn: conn, origin: fmt.Sprintf("rabbitmq %+q %+q", uri.Vhost, cfg.name)}
 		s.publisher = rabbitPublisher{cfg: cfg, dial: dial}
 		if err := s.subscribe(ctx); err != nil {
@@ -56,13 +58,15 @@ func (s *rabbitSource) subscribe(ctx context.Context) error {
 	if err := s.publisher.connect(ctx); err != nil {
 		return err
 	}
+
 	channel, err := s.conn.Channel()
 	if err != nil {
 		return err
 	}
-	if err := channel.Qos(s.cfg.batchSize, 0, false); err != nil {
+	if err := channel.Qos(s.cfg.batchSize, 0, false); err != nil { // limits the number of unacknowledged deliveries
 		return err
 	}
+	// The flags autoAck, exclusive, noLocal and noWait are all off.
 	s.deliveries, err = channel.Consume(s.cfg.name, "", false, false, false, false, nil)
 	return err
 }
@@ -79,16 +83,22 @@ func (s *rabbitSource) Fetch(context.Context) ([]*message, error) {
 func (s *rabbitSource) receive() (batch []*message, _ error) {
 	timer := time.NewTimer(fetchWait)
 	defer timer.Stop()
+
 	for len(batch) < s.cfg.batchSize {
 		select {
-		case d, open := <-s.deliveries:
+		case delivery, open := <-s.deliveries:
 			if !open {
 				return nil, errors.New("the connection was closed or the queue was deleted")
 			}
 			if len(batch) == 0 {
 				timer.Reset(batchLinger)
 			}
-			batch = append(batch, &message{id: d.MessageId, origin: s.origin, body: d.Body, receipt: &d})
+			batch = append(batch, &message{
+				id:      delivery.MessageId,
+				origin:  s.origin,
+				body:    delivery.Body,
+				receipt: &delivery,
+			})
 		case <-timer.C:
 			return batch, nil
 		}
@@ -103,6 +113,7 @@ func (s *rabbitSource) Settle(ctx context.Context, batch []*message) error {
 	if err := acknowledge(withOutcome(batch, accepted)); err != nil {
 		return err
 	}
+
 	postponed, postponeErr := s.publisher.publish(ctx, withOutcome(batch, pending), s.cfg.name)
 	setAside, setAsideErr := s.publisher.publish(ctx, withOutcome(batch, rejected), s.cfg.rejected)
 	moved := slices.Concat(postponed, setAside)
@@ -112,6 +123,7 @@ func (s *rabbitSource) Settle(ctx context.Context, batch []*message) error {
 	if postponeErr == nil && setAsideErr == nil {
 		return nil
 	}
+
 	if len(s.held) == 0 {
 		s.retryAt = time.Now().Add(maxBackoff)
 	}

@@ -28,6 +28,7 @@ func (p *rabbitPublisher) connect(ctx context.Context) error {
 	if p.conn != nil && !p.channel.IsClosed() {
 		return nil
 	}
+
 	p.close()
 	conn, err := p.dial()
 	if err != nil {
@@ -47,6 +48,7 @@ func (p *rabbitPublisher) openChannel(conn *amqp.Connection) (err error) {
 	if err != nil {
 		return err
 	}
+
 	// Accept an existing queue of any type. A failed check closes the channel.
 	if _, err := p.channel.QueueDeclarePassive(p.cfg.rejected, true, false, false, false, nil); err != nil {
 		p.channel, err = conn.Channel()
@@ -57,6 +59,7 @@ func (p *rabbitPublisher) openChannel(conn *amqp.Connection) (err error) {
 			return err
 		}
 	}
+
 	p.returns = p.channel.NotifyReturn(make(chan amqp.Return, p.cfg.batchSize))
 	return p.channel.Confirm(false)
 }
@@ -79,12 +82,14 @@ func (p *rabbitPublisher) publish(ctx context.Context, batch []*message, queue s
 		}
 		confirmations = append(confirmations, c)
 	}
-	for i, c := range confirmations {
+
+	for i, confirmation := range confirmations {
 		// A confirmation is not enough: the broker sends an unroutable message to p.returns and then confirms it.
-		if ok, _ := c.WaitContext(ctx); ok && len(p.returns) == 0 {
+		if ok, _ := confirmation.WaitContext(ctx); ok && len(p.returns) == 0 {
 			stored = append(stored, batch[i])
 		}
 	}
+
 	if len(stored) < len(batch) {
 		p.close()
 		return stored, fmt.Errorf("the broker did not store a message in %s; check that the queue exists and is not full, "+
@@ -104,9 +109,9 @@ func (p *rabbitPublisher) close() {
 // It also omits the original headers if they might not fit in frameSize bytes (0 means no limit),
 // because the broker closes a connection that sends a larger frame.
 func copyDelivery(m *message, frameSize int) amqp.Publishing {
-	d := m.receipt.(*amqp.Delivery)
+	delivery := m.receipt.(*amqp.Delivery)
 	headers := amqp.Table{}
-	maps.Copy(headers, d.Headers)
+	maps.Copy(headers, delivery.Headers)
 	delete(headers, "CC")
 	delete(headers, "x-delivery-count")
 	if frameSize > 0 && fieldSize(headers)+len(m.reason)+maxPropertyBytes > frameSize {
@@ -115,17 +120,18 @@ func copyDelivery(m *message, frameSize int) amqp.Publishing {
 	if m.outcome == rejected {
 		headers[reasonField] = m.reason
 	}
+
 	return amqp.Publishing{
-		Body:            d.Body,
+		Body:            delivery.Body,
 		Headers:         headers,
 		DeliveryMode:    amqp.Persistent,
-		MessageId:       d.MessageId,
-		ContentType:     d.ContentType,
-		ContentEncoding: d.ContentEncoding,
-		CorrelationId:   d.CorrelationId,
-		Timestamp:       d.Timestamp,
-		Type:            d.Type,
-		AppId:           d.AppId,
+		MessageId:       delivery.MessageId,
+		ContentType:     delivery.ContentType,
+		ContentEncoding: delivery.ContentEncoding,
+		CorrelationId:   delivery.CorrelationId,
+		Timestamp:       delivery.Timestamp,
+		Type:            delivery.Type,
+		AppId:           delivery.AppId,
 	}
 }
 

@@ -22,7 +22,7 @@ type redisSource struct {
 }
 
 func redisConnector(cfg *config) (connector, error) {
-	u, secure, err := cfg.endpoint.parse("redis")
+	u, tlsConfig, err := cfg.endpoint.parse("redis")
 	if err != nil {
 		return nil, err
 	}
@@ -30,13 +30,15 @@ func redisConnector(cfg *config) (connector, error) {
 	if err != nil {
 		return nil, errInvalidURL
 	}
-	if secure != nil {
-		secure.ServerName = u.Hostname()
-		options.TLSConfig = secure
+
+	if tlsConfig != nil {
+		tlsConfig.ServerName = u.Hostname()
+		options.TLSConfig = tlsConfig
 	}
 	// A large batch can exceed the default timeout on every attempt, and would never be delivered.
 	options.ReadTimeout = cmp.Or(options.ReadTimeout, sourceTimeout)
 	logging.Disable() // the relay logs the same errors
+
 	return func(ctx context.Context) (source, error) {
 		s := &redisSource{
 			cfg:         cfg,
@@ -120,6 +122,7 @@ func (s *redisSource) reclaim(ctx context.Context) (batch []*message, err error)
 		Count:    int64(max(s.cfg.batchSize/2, 1)),
 	}).Result()
 	s.claimCursor = cursor
+
 	for _, entry := range entries {
 		batch = append(batch, s.toMessage(entry))
 	}

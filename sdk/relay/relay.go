@@ -55,12 +55,14 @@ type relay struct {
 func (r *relay) Run(ctx context.Context) {
 	var wg sync.WaitGroup
 	wg.Go(func() { r.status.logProgress(ctx) })
+
 	for ctx.Err() == nil {
 		if err := r.consume(ctx); err != nil {
 			r.status.fail("source failed; reconnecting", err)
 			r.backOff(ctx)
 		}
 	}
+
 	wg.Wait()
 	r.status.log("relay stopped")
 }
@@ -91,7 +93,9 @@ func (r *relay) relayBatch(ctx context.Context, src source) error {
 	if len(batch) == 0 {
 		return nil
 	}
+
 	r.deliver(ctx, batch)
+
 	settleCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), sourceTimeout)
 	defer cancel()
 	if err := src.Settle(settleCtx, batch); errors.As(err, new(postponedError)) {
@@ -99,6 +103,7 @@ func (r *relay) relayBatch(ctx context.Context, src source) error {
 	} else if err != nil {
 		return fmt.Errorf("acknowledge messages: %w", err)
 	}
+
 	r.status.record(batch)
 	if len(withOutcome(batch, pending)) == len(batch) {
 		r.backOff(ctx)
@@ -117,6 +122,7 @@ func (r *relay) deliver(ctx context.Context, batch []*message) {
 			m.reject(err.Error())
 		}
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, retryWindow)
 	defer cancel()
 	for {

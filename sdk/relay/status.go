@@ -41,7 +41,10 @@ func (s *status) record(batch []*message) {
 }
 
 func (s *status) log(event string) {
-	slog.Info(event, "accepted", s.counts[accepted].Load(), "rejected", s.counts[rejected].Load(), "postponed", s.counts[pending].Load())
+	slog.Info(event,
+		"accepted", s.counts[accepted].Load(),
+		"rejected", s.counts[rejected].Load(),
+		"postponed", s.counts[pending].Load())
 }
 
 func (s *status) logProgress(ctx context.Context) {
@@ -56,6 +59,7 @@ func (s *status) serve(addr string) (stop func() error, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("serve --health: %w", err)
 	}
+
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /healthz", s.writeHealth)
 	server := &http.Server{Handler: mux, ReadTimeout: 10 * time.Second}
@@ -66,6 +70,7 @@ func (s *status) serve(addr string) (stop func() error, err error) {
 func (s *status) writeHealth(w http.ResponseWriter, _ *http.Request) {
 	failure := s.lastFailure.Load()
 	healthy := failure == nil || time.Since(*failure) > unhealthyPeriod
+
 	w.Header().Set("Content-Type", "application/json")
 	if !healthy {
 		w.WriteHeader(http.StatusServiceUnavailable)

@@ -25,6 +25,7 @@ func (r *relay) submit(ctx context.Context, batch []*message) error {
 	if size > maxRequestBytes && len(batch) > 1 {
 		return r.submitHalves(ctx, batch)
 	}
+
 	result, err := r.client.SubmitBatchJSON(ctx, jobs, client.BatchOptions{})
 	if e, ok := errors.AsType[*client.Error](err); ok && e.Status == http.StatusRequestEntityTooLarge {
 		switch {
@@ -64,6 +65,7 @@ func (r *relay) recordOutcomes(batch []*message, items []api.BatchItem) {
 			postponed = client.ProblemError(p)
 		}
 	}
+
 	if postponed != nil {
 		r.status.fail("messages postponed", postponed)
 	}

@@ -26,9 +26,9 @@ func (s *AgentsService) Get(ctx context.Context, id string) (*api.Agent, error) 
 
 // History returns the recorded changes to an agent, oldest first.
 func (s *AgentsService) History(ctx context.Context, id string) ([]job.AgentChange, error) {
-	var h api.AgentHistory
-	err := s.client.do(ctx, get(agentPath(id)+"/history", nil), &h)
-	return h.Changes, err
+	var history api.AgentHistory
+	err := s.client.do(ctx, get(agentPath(id)+"/history", nil), &history)
+	return history.Changes, err
 }
 
 // Label updates an agent's server-assigned labels, which take precedence over the labels that
@@ -55,8 +55,8 @@ func (s *AgentsService) Uncordon(ctx context.Context, id string) (*api.Agent, er
 
 // Stop asks an agent to drain, shut down or restart, depending on the action. By default, the
 // agent first waits for its running jobs to finish. Set r.Timeout or r.Immediate to limit the wait.
-func (s *AgentsService) Stop(ctx context.Context, id string, to job.StopAction, r api.AgentStopRequest) (*api.Agent, error) {
-	return s.change(ctx, http.MethodPost, id, "/"+to.String(), r)
+func (s *AgentsService) Stop(ctx context.Context, id string, action job.StopAction, r api.AgentStopRequest) (*api.Agent, error) {
+	return s.change(ctx, http.MethodPost, id, "/"+action.String(), r)
 }
 
 func (s *AgentsService) change(ctx context.Context, method, id, verb string, body any) (*api.Agent, error) {
@@ -95,8 +95,8 @@ func (s *SelectedAgents) Uncordon(ctx context.Context) (*api.AgentActionResult, 
 }
 
 // Stop asks all matching agents to drain, shut down or restart. See [AgentsService.Stop].
-func (s *SelectedAgents) Stop(ctx context.Context, to job.StopAction, r api.AgentStopRequest) (*api.AgentActionResult, error) {
-	return s.applyAction(ctx, http.MethodPost, "/"+to.String(), r)
+func (s *SelectedAgents) Stop(ctx context.Context, action job.StopAction, r api.AgentStopRequest) (*api.AgentActionResult, error) {
+	return s.applyAction(ctx, http.MethodPost, "/"+action.String(), r)
 }
 
 func (s *SelectedAgents) applyAction(ctx context.Context, method, verb string, body any) (*api.AgentActionResult, error) {

@@ -47,9 +47,10 @@ func (s *ArtifactsService) Upload(ctx context.Context, content io.ReaderAt, size
 	if _, err := io.CopyN(sum, io.NewSectionReader(content, 0, size), size); err != nil {
 		return nil, fmt.Errorf("read the artifact: %w", err)
 	}
+
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	stall := time.AfterFunc(uploadStallTimeout, func() {
+	stallTimer := time.AfterFunc(uploadStallTimeout, func() {
 		cancel(&Error{
 			Code:   CodeNoResponse,
 			Detail: fmt.Sprintf("the upload made no progress for %s", uploadStallTimeout),
@@ -57,7 +58,8 @@ func (s *ArtifactsService) Upload(ctx context.Context, content io.ReaderAt, size
 			cause:  errRequestTimeout,
 		})
 	})
-	defer stall.Stop()
+	defer stallTimer.Stop()
+
 	r := request{
 		method:       http.MethodPut,
 		path:         artifactPath(api.FormatDigest(sum.Sum(nil))),
@@ -74,7 +76,7 @@ func (s *ArtifactsService) Upload(ctx context.Context, content io.ReaderAt, size
 				r:          io.NewSectionReader(content, 0, size),
 				totalBytes: size,
 				onProgress: func(done, total int64) {
-					stall.Reset(uploadStallTimeout)
+					stallTimer.Reset(uploadStallTimeout)
 					if opts.Progress != nil {
 						opts.Progress(done, total)
 					}
@@ -82,6 +84,7 @@ func (s *ArtifactsService) Upload(ctx context.Context, content io.ReaderAt, size
 			}
 		},
 	}.keptAlive()
+
 	if size >= minExpectContinueBytes {
 		r.header.Set("Expect", "100-continue")
 	}

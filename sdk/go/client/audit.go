@@ -26,12 +26,18 @@ type AuditOptions struct {
 
 // List iterates over the audit log, newest first. The client needs the admin permission in the
 // selected namespace.
-func (s *AuditService) List(ctx context.Context, o AuditOptions) iter.Seq2[*job.AuditEntry, error] {
+func (s *AuditService) List(ctx context.Context, opts AuditOptions) iter.Seq2[*job.AuditEntry, error] {
 	q := params{
-		"namespace": o.Namespace, "identity": o.Identity, "action": o.Action, "result": o.Result, "category": o.Category, "target": o.TargetPrefix,
-		"since": o.Since, "until": o.Until,
+		"namespace": opts.Namespace,
+		"identity":  opts.Identity,
+		"action":    opts.Action,
+		"result":    opts.Result,
+		"category":  opts.Category,
+		"target":    opts.TargetPrefix,
+		"since":     opts.Since,
+		"until":     opts.Until,
 	}.encode()
-	return paginate(ctx, s.client, get("/v1/audit", q), o.Limit, 500, func(l *api.AuditList) ([]*job.AuditEntry, string) {
+	return paginate(ctx, s.client, get("/v1/audit", q), opts.Limit, 500, func(l *api.AuditList) ([]*job.AuditEntry, string) {
 		return l.Entries, l.NextCursor
 	})
 }

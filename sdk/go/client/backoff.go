@@ -32,15 +32,17 @@ func (b *reconnectBackoff) waitIfRetryable(ctx context.Context, err error) bool 
 	if ctx.Err() != nil || !isTransient(err) {
 		return false
 	}
+
 	if b.giveUpAt.IsZero() || isLeaderless(err) {
 		b.giveUpAt = time.Now().Add(reconnectGiveUpAfter)
 	}
 	if time.Now().After(b.giveUpAt) {
 		return false
 	}
-	d := b.nextDelay/2 + rand.N(b.nextDelay/2+1)
+
+	delay := b.nextDelay/2 + rand.N(b.nextDelay/2+1)
 	b.nextDelay = min(2*b.nextDelay, maxReconnectDelay)
-	return sleep(ctx, d) == nil
+	return sleep(ctx, delay) == nil
 }
 
 // isProxyTimeout reports whether err could mean that a proxy timed out a long poll.

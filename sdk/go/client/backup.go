@@ -68,32 +68,36 @@ func (s *ClusterService) Backup(ctx context.Context, path string, progress Progr
 func (s *ClusterService) BackupTo(ctx context.Context, w io.Writer, progress ProgressFunc) (info BackupInfo, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
+
 	resp, err := s.requestBackup(ctx)
 	if err != nil {
 		return info, err
 	}
 	defer resp.Body.Close()
+
 	info.Anomalies, _ = strconv.Atoi(resp.Header.Get("Orrery-Anomalies")) // zero if a proxy removed the header
 	info.Diverged = resp.Header.Get("Orrery-Diverged") == "true"
 	info.StaleSince, _ = time.Parse(time.RFC3339, resp.Header.Get(staleSinceHeader))
-	stalled := time.AfterFunc(backupStallTimeout, func() { cancel(errRequestTimeout) })
-	defer stalled.Stop()
+
+	stallTimer := time.AfterFunc(backupStallTimeout, func() { cancel(errRequestTimeout) })
+	defer stallTimer.Stop()
 	sum := sha256.New()
-	from := &progressReader{
+	source := &progressReader{
 		r:          resp.Body,
 		totalBytes: resp.ContentLength,
 		onProgress: func(done, total int64) {
-			stalled.Reset(backupStallTimeout)
+			stallTimer.Reset(backupStallTimeout)
 			if progress != nil {
 				progress(done, total)
 			}
 		},
 	}
-	to := &errorTrackingWriter{w: io.MultiWriter(sum, w)}
-	info.Size, err = io.Copy(to, from)
+	dest := &errorTrackingWriter{w: io.MultiWriter(sum, w)}
+
+	info.Size, err = io.Copy(dest, source)
 	switch {
-	case to.err != nil:
-		return info, fmt.Errorf("back up: %w", to.err)
+	case dest.err != nil:
+		return info, fmt.Errorf("back up: %w", dest.err)
 	case errors.Is(context.Cause(ctx), errRequestTimeout):
 		return info, interruptedBackupError(resp, info.Size, errRequestTimeout)
 	case ctx.Err() != nil:
@@ -104,8 +108,9 @@ func (s *ClusterService) BackupTo(ctx context.Context, w io.Writer, progress Pro
 		return info, &Error{
 			Status: resp.StatusCode,
 			Code:   CodeBadResponse,
-			Detail: fmt.Sprintf("the backup was corrupted in transit: its checksum does not match the one sent by %s", responseNodeAddr(resp)),
-			Hint:   "try again, and check any proxies between this client and the node",
+			Detail: fmt.Sprintf("the backup was corrupted in transit: its checksum does not match the one sent by %s",
+				responseNodeAddr(resp)),
+			Hint: "try again, and check any proxies between this client and the node",
 		}
 	}
 	return info, nil
@@ -131,10 +136,11 @@ func (s *ClusterService) requestBackup(ctx context.Context) (*http.Response, err
 
 func interruptedBackupError(resp *http.Response, size int64, err error) *Error {
 	return &Error{
-		Code:   CodeNoResponse,
-		cause:  err,
-		Detail: fmt.Sprintf("the backup download was interrupted after %d of %d bytes from %s", size, resp.ContentLength, responseNodeAddr(resp)),
-		Hint:   "try again, and check the node's log for the cause",
+		Code:  CodeNoResponse,
+		cause: err,
+		Detail: fmt.Sprintf("the backup download was interrupted after %d of %d bytes from %s",
+			size, resp.ContentLength, responseNodeAddr(resp)),
+		Hint: "try again, and check the node's log for the cause",
 	}
 }
 
@@ -180,12 +186,19 @@ func (s *ClusterService) Restore(ctx context.Context, path string, opts RestoreO
 		return nil, fmt.Errorf("restore: %w", err)
 	}
 	defer file.Close()
+
 	sum := sha256.New()
 	size, err := io.Copy(sum, file)
 	if err != nil {
 		return nil, fmt.Errorf("restore: %w", err)
 	}
-	query := params{"confirm": true, "paused": opts.Paused, "allow_diverged": opts.AllowDiverged, "allow_id_reuse": opts.AllowIDReuse}.encode()
+
+	query := params{
+		"confirm":        true,
+		"paused":         opts.Paused,
+		"allow_diverged": opts.AllowDiverged,
+		"allow_id_reuse": opts.AllowIDReuse,
+	}.encode()
 	r := request{
 		method:       http.MethodPost,
 		path:         "/v1/cluster/restore",

@@ -54,10 +54,12 @@ func (s *BatchesService) Add(ctx context.Context, id job.ID, jobs []api.Submissi
 	if len(jobs) == 0 {
 		return &api.BatchResult{}, nil
 	}
+
 	encoded, err := encodeSubmissions(jobs)
 	if err != nil {
 		return nil, err
 	}
+
 	r := enqueue(batchPath(id)+"/jobs", jsonArray(encoded)).with(params{"from_job": opts.From.Job, "fence": uint64(opts.From.Fence), "atomic": opts.Atomic})
 	return s.client.submitCallersBatch(ctx, len(jobs), r)
 }
@@ -120,7 +122,10 @@ type BatchListOptions struct {
 // and stops after yielding an error.
 func (s *BatchesService) List(ctx context.Context, opts BatchListOptions) iter.Seq2[*api.Batch, error] {
 	q := params{
-		"state": stringsOf(opts.States), "tag": opts.Tags, "text": opts.Text, "parent": opts.Parent,
+		"state":       stringsOf(opts.States),
+		"tag":         opts.Tags,
+		"text":        opts.Text,
+		"parent":      opts.Parent,
 		"consistency": consistency(opts.Linearizable),
 	}.encode()
 	return paginate(ctx, s.client, get("/v1/batches", q), opts.Limit, opts.PageSize, func(l *api.BatchList) ([]*api.Batch, string) {

@@ -16,20 +16,25 @@ import (
 // If the handler fails or times out, the iterator yields a [*CallError] and stops.
 func Stream[P any](ctx context.Context, c *Client, typ string, args any, opts CallOptions) iter.Seq2[P, error] {
 	return func(yield func(P, error) bool) {
-		for p, err := range c.Call(ctx, typ, args, opts) {
-			var part P
+		for part, err := range c.Call(ctx, typ, args, opts) {
+			var value P
 			switch {
-			case err != nil:
-			case p.Reply != nil && p.Reply.Outcome != job.Completed.String():
-				err = &CallError{Reply: p.Reply}
-			case p.End != nil && p.End.TimedOut():
-				err = &CallError{End: p.End}
-			case len(p.Data)+len(p.DataBytes) > 0:
-				err = decodeCallReply(&api.CallReply{Agent: p.Agent, Result: p.Data, ResultBytes: p.DataBytes}, &part)
+			case err != nil: // yielded below
+			case part.Reply != nil && part.Reply.Outcome != job.Completed.String():
+				err = &CallError{Reply: part.Reply}
+			case part.End != nil && part.End.TimedOut():
+				err = &CallError{End: part.End}
+			case len(part.Data)+len(part.DataBytes) > 0:
+				err = decodeCallReply(&api.CallReply{
+					Agent:       part.Agent,
+					Result:      part.Data,
+					ResultBytes: part.DataBytes,
+				}, &value)
 			default:
 				continue
 			}
-			if !yield(part, err) || err != nil {
+
+			if !yield(value, err) || err != nil {
 				return
 			}
 		}
@@ -53,43 +58,44 @@ type BroadcastResult[R any] struct {
 // call as a whole failed. Even then, the result holds the replies that arrived before the error.
 func Broadcast[R any](ctx context.Context, c *Client, typ string, args any, opts CallOptions) (BroadcastResult[R], error) {
 	opts.Target = cmp.Or(opts.Target, "all")
-	all := BroadcastResult[R]{Results: map[string]R{}, Failures: map[string]error{}}
-	for p, err := range withSentBytes(c.Call(ctx, typ, args, opts)) {
+	result := BroadcastResult[R]{Results: map[string]R{}, Failures: map[string]error{}}
+
+	for part, err := range withSentBytes(c.Call(ctx, typ, args, opts)) {
 		switch {
 		case err != nil:
-			return all, err
-		case p.End != nil:
-			all.CallEnd = *p.End
-			if all.TimedOut() {
-				for _, id := range all.UnresponsiveAgents {
-					all.Failures[id] = &CallError{End: p.End}
+			return result, err
+		case part.End != nil:
+			result.CallEnd = *part.End
+			if result.TimedOut() {
+				for _, id := range result.UnresponsiveAgents {
+					result.Failures[id] = &CallError{End: part.End}
 				}
 			}
-		case p.Reply == nil:
-		case p.Reply.Outcome != job.Completed.String():
-			all.Failures[p.Agent] = &CallError{Reply: p.Reply}
+		case part.Reply == nil: // streamed output
+		case part.Reply.Outcome != job.Completed.String():
+			result.Failures[part.Agent] = &CallError{Reply: part.Reply}
 		default:
-			var r R
-			if err := decodeCallReply(p.Reply, &r); err != nil {
-				all.Failures[p.Agent] = err
+			var value R
+			if err := decodeCallReply(part.Reply, &value); err != nil {
+				result.Failures[part.Agent] = err
 			} else {
-				all.Results[p.Agent] = r
+				result.Results[part.Agent] = value
 			}
 		}
 	}
-	return all, nil
+	return result, nil
 }
 
 // withSentBytes uses the raw bytes that a handler sent as its result, if it returned nothing.
 func withSentBytes(parts iter.Seq2[api.CallPart, error]) iter.Seq2[api.CallPart, error] {
 	return func(yield func(api.CallPart, error) bool) {
 		sent := map[string][]byte{}
-		for p, err := range parts {
-			sent[p.Agent] = append(sent[p.Agent], p.DataBytes...)
-			if r := p.Reply; r != nil && len(r.Result)+len(r.ResultBytes) == 0 {
-				r.ResultBytes = sent[p.Agent]
+		for part, err := range parts {
+			sent[part.Agent] = append(sent[part.Agent], part.DataBytes...)
+			if reply := part.Reply; reply != nil && len(reply.Result)+len(reply.ResultBytes) == 0 {
+				reply.ResultBytes = sent[part.Agent]
 			}
-			if !yield(p, err) {
+			if !yield(part, err) {
 				return
 			}
 		}

@@ -75,6 +75,7 @@ type CallOptions struct {
 func (o *CallOptions) validate() error {
 	choosesAgents := o.Selector != "" || o.Placement != "" || o.Target != "" && o.Target != "all"
 	awaitsReplies := o.MaxReplies != 0 || len(o.Sentinel) > 0 || o.IdleTimeout != 0
+
 	switch {
 	case o.Timeout < 0, o.IdleTimeout < 0, o.MaxReplies < 0:
 		return errors.New("a call's Timeout, IdleTimeout and MaxReplies must not be negative")
@@ -105,8 +106,8 @@ func (o *CallOptions) withProxyHint(err error) error {
 // Values returns a reader that encodes each value in the sequence as one line of JSON. Use the
 // reader as [CallOptions.Input] to stream values to a handler. The reader can be used for only one
 // call. When that call ends, iteration over the sequence stops.
-func Values[T any](all iter.Seq[T]) io.Reader {
-	next, stop := iter.Pull(all)
+func Values[T any](values iter.Seq[T]) io.Reader {
+	next, stop := iter.Pull(values)
 	return &jsonLinesReader{nextValue: func() (any, bool) { return next() }, stopIterator: stop}
 }
 
@@ -132,21 +133,24 @@ func (r *jsonLinesReader) stop() {
 func (r *jsonLinesReader) Read(p []byte) (int, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	if r.stopped {
 		return 0, errors.New("cannot read more input, because the call has ended")
 	}
+
 	if len(r.unread) == 0 {
-		one, ok := r.nextValue()
+		value, ok := r.nextValue()
 		if !ok {
 			return 0, io.EOF
 		}
-		b, err := encodeJSON(one)
+		encoded, err := encodeJSON(value)
 		if err != nil {
 			r.stopIterator()
 			return 0, err
 		}
-		r.unread = append(b, '\n')
+		r.unread = append(encoded, '\n')
 	}
+
 	n := copy(p, r.unread)
 	r.unread = r.unread[n:]
 	return n, nil
@@ -180,12 +184,14 @@ func (c *Client) Call(ctx context.Context, typ string, args any, opts CallOption
 			// progress, and that Read may itself be waiting for the sequence's next value.
 			defer func() { go values.stop() }()
 		}
+
 		r, err := newCallRequest(typ, args, opts)
 		if err != nil {
 			yield(api.CallPart{}, err)
 			return
 		}
 		r.header.Set("Accept", "application/x-ndjson")
+
 		callCtx, cancel := context.WithCancel(ctx)
 		defer cancel()
 		resp, err := c.openStream(callCtx, r)
@@ -194,19 +200,20 @@ func (c *Client) Call(ctx context.Context, typ string, args any, opts CallOption
 			return
 		}
 		defer resp.Body.Close()
+
 		deadline := time.Now().Add(opts.effectiveTimeout())
 		dec := json.NewDecoder(resp.Body)
 		for {
-			var p api.CallPart
+			var part api.CallPart
 			// The timer runs only during a read, so that a slow caller still receives the parts that have arrived.
 			overdue := time.AfterFunc(max(time.Until(deadline), 0)+callEndGracePeriod, cancel)
-			err := dec.Decode(&p)
+			err := dec.Decode(&part)
 			overdue.Stop()
 			if err != nil {
 				yield(api.CallPart{}, opts.withProxyHint(callStreamError(ctx, err, callCtx.Err() != nil)))
 				return
 			}
-			if !yield(p, nil) || p.End != nil {
+			if !yield(part, nil) || part.End != nil {
 				return
 			}
 		}
@@ -241,15 +248,28 @@ func newCallRequest(typ string, args any, opts CallOptions) (request, error) {
 
 	r := request{method: http.MethodPost, path: "/v1/call/" + url.PathEscape(typ), header: http.Header{}}
 	r.longPollWait = cmp.Or(opts.Timeout, defaultCallTimeout)
-	r.query = params{"offline": opts.Offline, "timeout": opts.Timeout, "idle_timeout": opts.IdleTimeout, "sentinel": string(opts.Sentinel)}.encode()
+	r.query = params{
+		"offline":      opts.Offline,
+		"timeout":      opts.Timeout,
+		"idle_timeout": opts.IdleTimeout,
+		"sentinel":     string(opts.Sentinel),
+	}.encode()
+
 	if opts.Agent != "" {
 		r.path = agentPath(opts.Agent) + "/call/" + url.PathEscape(typ)
 	} else {
-		params{"selector": opts.Selector, "target": opts.Target, "placement": opts.Placement, "max_replies": opts.MaxReplies}.addTo(r.query)
+		params{
+			"selector":    opts.Selector,
+			"target":      opts.Target,
+			"placement":   opts.Placement,
+			"max_replies": opts.MaxReplies,
+		}.addTo(r.query)
 	}
+
 	if opts.FireAndForget {
 		r.query.Set("mode", "fire_and_forget")
 	}
+
 	if opts.Input != nil {
 		return withStreamingInput(r, args, opts.Input)
 	}
@@ -268,6 +288,7 @@ func withStreamingInput(r request, args any, input io.Reader) (request, error) {
 	if _, ok := args.([]byte); ok {
 		return r, errors.New("a call with Input cannot have a binary payload; send the bytes as input")
 	}
+
 	r.query.Set("input", "true")
 	if args != nil {
 		payload, err := encodeJSON(args)
@@ -276,10 +297,12 @@ func withStreamingInput(r request, args any, input io.Reader) (request, error) {
 		}
 		r.header.Set("Orrery-Payload", textutil.EscapeNonASCII(string(payload)))
 	}
+
 	r.header.Set("Content-Type", "application/octet-stream")
 	if _, ok := input.(*jsonLinesReader); ok {
 		r.header.Set("Content-Type", "application/x-ndjson")
 	}
+
 	body := &readTracker{Reader: input}
 	r.openBody = func() io.Reader { return io.NopCloser(body) }
 	r.bodySize = -1
@@ -291,18 +314,18 @@ func withStreamingInput(r request, args any, input io.Reader) (request, error) {
 // is []byte, the result is not decoded. If the handler fails or no agent replies, the error is a
 // [*CallError].
 func Invoke[R any](ctx context.Context, c *Client, typ string, args any, opts CallOptions) (R, error) {
-	var r R
+	var result R
 	reply, end, err := c.firstCallReply(ctx, typ, args, opts)
 	switch {
 	case err != nil:
-		return r, err
+		return result, err
 	case reply == nil:
-		return r, &CallError{End: end}
+		return result, &CallError{End: end}
 	case reply.Outcome != job.Completed.String():
-		return r, &CallError{Reply: reply}
+		return result, &CallError{Reply: reply}
 	}
-	err = decodeCallReply(reply, &r)
-	return r, err
+	err = decodeCallReply(reply, &result)
+	return result, err
 }
 
 // firstCallReply makes a call and returns its first reply. If no agent replies, it returns a
@@ -319,13 +342,14 @@ func (c *Client) firstCallReply(ctx context.Context, typ string, args any, opts 
 	}
 
 	if opts.Input != nil {
-		for p, err := range withSentBytes(c.Call(ctx, typ, args, opts)) {
-			if err != nil || p.Reply != nil || p.End != nil {
-				return p.Reply, p.End, err
+		for part, err := range withSentBytes(c.Call(ctx, typ, args, opts)) {
+			if err != nil || part.Reply != nil || part.End != nil {
+				return part.Reply, part.End, err
 			}
 		}
 		return nil, nil, context.Cause(ctx)
 	}
+
 	if opts.Agent != "" {
 		opts.Selector = "id=" + opts.Agent
 		opts.Target = "1"
@@ -336,29 +360,31 @@ func (c *Client) firstCallReply(ctx context.Context, typ string, args any, opts 
 	if err != nil {
 		return nil, nil, err
 	}
-	var all api.CallResult
-	if err := c.do(ctx, r.keptAlive(), &all); err != nil || len(all.Replies) == 0 {
-		return nil, &all.CallEnd, err
+
+	var result api.CallResult
+	if err := c.do(ctx, r.keptAlive(), &result); err != nil || len(result.Replies) == 0 {
+		return nil, &result.CallEnd, err
 	}
-	return &all.Replies[0], nil, nil
+	return &result.Replies[0], nil, nil
 }
 
-func decodeCallReply(a *api.CallReply, into any) error {
-	if raw, ok := into.(*[]byte); ok {
-		*raw = a.ResultBytes
+func decodeCallReply(reply *api.CallReply, target any) error {
+	if raw, ok := target.(*[]byte); ok {
+		*raw = reply.ResultBytes
 		if *raw == nil {
-			*raw = a.Result
+			*raw = reply.Result
 		}
 		return nil
 	}
-	if len(a.ResultBytes) > 0 {
-		return fmt.Errorf("agent %s returned raw bytes, which can only be decoded into a []byte", a.Agent)
+
+	if len(reply.ResultBytes) > 0 {
+		return fmt.Errorf("agent %s returned raw bytes, which can only be decoded into a []byte", reply.Agent)
 	}
-	if len(a.Result) == 0 {
+	if len(reply.Result) == 0 {
 		return nil
 	}
-	if err := jsonvalue.Decode(a.Result, into); err != nil {
-		return fmt.Errorf("decode the reply from agent %s: %w", a.Agent, err)
+	if err := jsonvalue.Decode(reply.Result, target); err != nil {
+		return fmt.Errorf("decode the reply from agent %s: %w", reply.Agent, err)
 	}
 	return nil
 }

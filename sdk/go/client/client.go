@@ -271,6 +271,7 @@ func (cfg Config) enqueueTimeout() (time.Duration, error) {
 	if cfg.EnqueueTimeout > 0 {
 		return cfg.EnqueueTimeout, nil
 	}
+
 	text := os.Getenv("ORRERY_ENQUEUE_TIMEOUT")
 	if text == "" {
 		return 0, nil
@@ -311,6 +312,7 @@ func baseURL(addr string) (string, error) {
 	if !strings.Contains(text, "://") {
 		text = "http://" + text
 	}
+
 	u, err := url.Parse(text)
 	switch {
 	// The first two cases may hold credentials, so their errors do not quote the address.

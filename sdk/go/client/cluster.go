@@ -25,19 +25,19 @@ func (s *ClusterService) Get(ctx context.Context) (*api.ClusterInfo, error) {
 // Members returns the members of the cluster as seen by the leader. If there is no leader, it
 // returns the members as seen by the responding node, and each member's Stale field is true.
 func (s *ClusterService) Members(ctx context.Context) ([]api.Member, error) {
-	cl, err := s.Get(ctx)
+	info, err := s.Get(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if cl.MembersError != "" {
+	if info.MembersError != "" {
 		return nil, &Error{
 			Status: http.StatusServiceUnavailable,
 			Code:   job.ErrNotLeader.Code,
-			Detail: cl.MembersError,
+			Detail: info.MembersError,
 			Hint:   "try again in a second",
 		}
 	}
-	return cl.Members, nil
+	return info.Members, nil
 }
 
 // Join adds a new node to a cluster. The address is the cluster address of another node, where that

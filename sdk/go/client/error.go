@@ -93,7 +93,8 @@ func ProblemError(p *api.Problem) *Error {
 // Message returns a one-line description of the error. The description includes the field errors in
 // e.Errors, but omits e.Hint.
 func (e *Error) Message() string {
-	text := cmp.Or(e.Detail, strings.ToLower(e.Title), fmt.Sprintf("the node responded with %d %s", e.Status, http.StatusText(e.Status)))
+	text := cmp.Or(e.Detail, strings.ToLower(e.Title),
+		fmt.Sprintf("the node responded with %d %s", e.Status, http.StatusText(e.Status)))
 	if len(e.Errors) > 0 && strings.Contains(e.Detail, e.Errors[0].Detail) {
 		// Detail already includes the first field error, so avoid repeating it.
 		if len(e.Errors) == 1 {
@@ -101,7 +102,8 @@ func (e *Error) Message() string {
 		}
 		text = ""
 	}
-	for i, f := range e.Errors {
+
+	for i, field := range e.Errors {
 		sep := "; "
 		switch {
 		case text == "":
@@ -111,11 +113,12 @@ func (e *Error) Message() string {
 		case i == 0:
 			sep = ": "
 		}
-		if f.Pointer == "" || f.Pointer == "/" {
-			text += sep + f.Detail
+
+		if field.Pointer == "" || field.Pointer == "/" {
+			text += sep + field.Detail
 			continue
 		}
-		text += sep + strings.TrimLeft(f.Pointer, "/?") + " " + f.Detail
+		text += sep + strings.TrimLeft(field.Pointer, "/?") + " " + field.Detail
 	}
 	return text
 }
@@ -163,6 +166,7 @@ func (e *Error) Kind() job.ErrorKind {
 			return job.Unavailable
 		}
 	}
+
 	switch e.Status {
 	case http.StatusUnauthorized:
 		return job.Unauthorized
@@ -179,6 +183,7 @@ func (e *Error) Kind() job.ErrorKind {
 	case http.StatusServiceUnavailable:
 		return job.Unavailable
 	}
+
 	if e.Status >= 400 && e.Status < 500 {
 		return job.Invalid
 	}
@@ -240,6 +245,7 @@ func connectError(addr string, err error) *Error {
 		}
 		return e
 	}
+
 	e := transportError(addr, err)
 	if e.Code == CodeNoResponse {
 		e.Code = CodeUnreachable
@@ -264,7 +270,8 @@ func transportError(addr string, err error) *Error {
 		e.Hint = hint
 		return e
 	}
-	var cert *net.OpError
+
+	var opErr *net.OpError
 	switch {
 	case errors.Is(err, errRequestTimeout):
 		e.Detail = fmt.Sprintf("%s did not respond in time", addr)
@@ -273,7 +280,7 @@ func transportError(addr string, err error) *Error {
 		e.Code = CodeUnreachable
 		e.Detail = trust.ExplainRefusedConnection(addr)
 		e.Hint = `start a node with "orrery dev", or specify the address of a running node`
-	case errors.As(err, &cert) && cert.Op == "dial":
+	case errors.As(err, &opErr) && opErr.Op == "dial":
 		e.Code = CodeUnreachable
 		e.Detail = fmt.Sprintf("cannot connect to %s: %s", addr, rootCauseMessage(err))
 		e.Hint = "check the address and the network"

@@ -42,8 +42,14 @@ const (
 // query encodes the options as URL query parameters. It omits the starting position, o.After.
 func (o EventOptions) query() url.Values {
 	q := params{
-		"types": stringsOf(o.Types), "kind": o.Kinds, "namespace": o.Namespaces, "subject": o.Subjects,
-		"queue": o.Queues, "job": stringsOf(o.Jobs), "job_type": o.JobTypes, "schedule": o.Schedules,
+		"types":     stringsOf(o.Types),
+		"kind":      o.Kinds,
+		"namespace": o.Namespaces,
+		"subject":   o.Subjects,
+		"queue":     o.Queues,
+		"job":       stringsOf(o.Jobs),
+		"job_type":  o.JobTypes,
+		"schedule":  o.Schedules,
 	}.encode()
 	if o.NoFollow {
 		q.Set("follow", "false")
@@ -84,7 +90,7 @@ func (s *EventsService) Emit(ctx context.Context, e api.EventRequest) (job.Event
 
 // follow passes each event in the stream to the yield function.
 func (s *EventsService) follow(ctx context.Context, opts EventOptions, yield func(job.Event, error) bool) error {
-	var last job.EventID
+	var lastID job.EventID
 	q := opts.query()
 	if opts.After == nil {
 		// Fetch the feed's current position first, and start the stream there. Otherwise, if the
@@ -95,30 +101,32 @@ func (s *EventsService) follow(ctx context.Context, opts EventOptions, yield fun
 		if err != nil {
 			return err
 		}
-		for _, e := range page.Events {
-			last = e.ID
-			if !yield(e, nil) {
+		for _, event := range page.Events {
+			lastID = event.ID
+			if !yield(event, nil) {
 				return nil
 			}
 		}
 		q.Set("after", page.ResumeAfter)
 	} else {
-		last = *opts.After
-		q.Set("after", formatEventCursor(last))
+		lastID = *opts.After
+		q.Set("after", formatEventCursor(lastID))
 	}
-	onEvent := func(ev sseEvent) (bool, error) {
-		if ev.Name == "end" {
+
+	onEvent := func(message sseEvent) (bool, error) {
+		if message.Name == "end" {
 			return false, nil
 		}
-		var e job.Event
-		if err := json.Unmarshal(ev.Data, &e); err != nil {
+		var event job.Event
+		if err := json.Unmarshal(message.Data, &event); err != nil {
 			return false, unreadableStreamError(err)
 		}
-		if !last.Less(e.ID) {
+
+		if !lastID.Less(event.ID) {
 			return true, nil
 		}
-		last = e.ID
-		return yield(e, nil), nil
+		lastID = event.ID
+		return yield(event, nil), nil
 	}
 	return s.client.followSSE(ctx, get("/v1/events", q), onEvent)
 }

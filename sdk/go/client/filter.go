@@ -49,13 +49,14 @@ type Filter struct {
 // query returns the filter as URL query parameters. If a condition cannot be encoded, query returns
 // an error. Omitting the condition instead would select more jobs than intended.
 func (f Filter) query() (url.Values, error) {
-	q, err := url.ParseQuery(f.Query)
+	query, err := url.ParseQuery(f.Query)
 	if err != nil {
 		return nil, fmt.Errorf("invalid filter query %q: %w", f.Query, err)
 	}
+
 	set := func(key, value string) {
 		if value != "" {
-			q.Add(key, value)
+			query.Add(key, value)
 		}
 	}
 	setList := func(key string, values []string) {
@@ -64,6 +65,7 @@ func (f Filter) query() (url.Values, error) {
 		}
 		set(key, strings.Join(values, ","))
 	}
+
 	setList("state", stringsOf(f.States))
 	setList("queue", f.Queues)
 	setList("type", f.Types)
@@ -72,13 +74,15 @@ func (f Filter) query() (url.Values, error) {
 	setList("schedule", f.Schedules)
 	setList("batch", stringsOf(f.Batches))
 	setList("error_kind", f.ErrorKinds)
+
 	if f.Retrying {
 		set("retrying", "true")
 	}
 	set("error_group", f.ErrorGroup)
-	for k, v := range f.Metadata {
-		q.Add("meta."+k, v)
+	for key, value := range f.Metadata {
+		query.Add("meta."+key, value)
 	}
+
 	set("correlation_id", f.CorrelationID)
 	set("pinned_version", f.PinnedVersion)
 	set("text", f.Text)
@@ -86,7 +90,7 @@ func (f Filter) query() (url.Values, error) {
 	set("created_before", job.TimeOf(f.CreatedBefore).String())
 	set("finished_after", job.TimeOf(f.FinishedAfter).String())
 	set("finished_before", job.TimeOf(f.FinishedBefore).String())
-	return q, err
+	return query, err
 }
 
 // body returns the filter for use in a request body, normally as a JSON object. If the filter has
@@ -97,20 +101,21 @@ func (f Filter) body() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	m := make(map[string]string, len(q))
-	for k, values := range q {
+
+	object := make(map[string]string, len(q))
+	for key, values := range q {
 		if len(values) > 1 {
 			return q.Encode(), nil
 		}
-		m[k] = values[0]
+		object[key] = values[0]
 	}
-	return m, nil
+	return object, nil
 }
 
 func stringsOf[T fmt.Stringer](items []T) []string {
-	out := make([]string, len(items))
-	for i, x := range items {
-		out[i] = x.String()
+	texts := make([]string, len(items))
+	for i, item := range items {
+		texts[i] = item.String()
 	}
-	return out
+	return texts
 }

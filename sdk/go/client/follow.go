@@ -42,11 +42,14 @@ func (c *Client) followSSE(ctx context.Context, r request, onEvent func(sseEvent
 
 // readSSEStream reads events from one connection until it ends. It reports whether the node
 // responded and how many events were received. The error is nil only if onEvent ended the stream.
-func (c *Client) readSSEStream(ctx context.Context, r request, lastID *string, onEvent func(sseEvent) (bool, error)) (connected bool, n int, err error) {
+func (c *Client) readSSEStream(
+	ctx context.Context, r request, lastID *string, onEvent func(sseEvent) (bool, error),
+) (connected bool, eventCount int, err error) {
 	r.header = http.Header{"Accept": {"text/event-stream"}}
 	if *lastID != "" {
 		r.header.Set("Last-Event-Id", *lastID)
 	}
+
 	streamCtx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	resp, err := c.openStream(streamCtx, r)
@@ -54,33 +57,36 @@ func (c *Client) readSSEStream(ctx context.Context, r request, lastID *string, o
 		return false, 0, err
 	}
 	defer resp.Body.Close()
-	at := c.currentAddrIndex.Load()
+
+	addrIndex := c.currentAddrIndex.Load()
 	events := newSSEReader(silenceDetector{resp.Body, func() {
-		c.avoidSilent(at, time.Now().Add(-maxStreamSilence))
+		c.avoidSilent(addrIndex, time.Now().Add(-maxStreamSilence))
 		cancel(errRequestTimeout)
 	}})
 	events.lastEventID = *lastID
 	// Save the last event ID on return, even if no event was delivered. When the node skips events
 	// that the filter excludes, it may advance the position by sending an ID without data.
 	defer func() { *lastID = events.lastEventID }()
+
 	for {
 		ev, err := events.Next()
 		switch {
 		case errors.Is(err, errEventTooLong):
-			return true, n, unreadableStreamError(err)
+			return true, eventCount, unreadableStreamError(err)
 		case err != nil && ctx.Err() != nil:
-			return true, n, context.Cause(ctx)
+			return true, eventCount, context.Cause(ctx)
 		case errors.Is(err, io.EOF):
-			return true, n, &Error{Code: CodeNoResponse, Detail: responseNodeAddr(resp) + " closed the stream"}
+			return true, eventCount, &Error{Code: CodeNoResponse, Detail: responseNodeAddr(resp) + " closed the stream"}
 		case err != nil:
-			return true, n, transportError(responseNodeAddr(resp), err)
+			return true, eventCount, transportError(responseNodeAddr(resp), err)
 		}
-		n++
+
+		eventCount++
 		if ev.Name == "error" {
-			return true, n, decodeErrorEvent(ev.Data)
+			return true, eventCount, decodeErrorEvent(ev.Data)
 		}
 		if more, err := onEvent(ev); err != nil || !more {
-			return true, n, err
+			return true, eventCount, err
 		}
 	}
 }
@@ -108,11 +114,11 @@ func (d silenceDetector) Read(p []byte) (int, error) {
 func followJSON[T any](ctx context.Context, c *Client, r request, isLast func(T) bool) iter.Seq2[T, error] {
 	return func(yield func(T, error) bool) {
 		err := c.followSSE(ctx, r, func(ev sseEvent) (more bool, err error) {
-			var v T
-			if err := json.Unmarshal(ev.Data, &v); err != nil {
+			var value T
+			if err := json.Unmarshal(ev.Data, &value); err != nil {
 				return false, unreadableStreamError(err)
 			}
-			return yield(v, nil) && (isLast == nil || !isLast(v)), nil
+			return yield(value, nil) && (isLast == nil || !isLast(value)), nil
 		})
 		if err != nil {
 			var none T

@@ -35,9 +35,15 @@ func (s *MonitoringService) History(ctx context.Context, opts HistoryOptions) (*
 	if err != nil {
 		return nil, err
 	}
+
 	params{
-		"since": opts.Since, "until": opts.Until, "step": job.DurationOf(opts.Step), "group_by": opts.GroupBy,
-		"max_series": opts.MaxSeries, "compare": opts.Compare, "consistency": consistency(opts.Linearizable),
+		"since":       opts.Since,
+		"until":       opts.Until,
+		"step":        job.DurationOf(opts.Step),
+		"group_by":    opts.GroupBy,
+		"max_series":  opts.MaxSeries,
+		"compare":     opts.Compare,
+		"consistency": consistency(opts.Linearizable),
 	}.addTo(q)
 	if opts.TotalsOnly {
 		q.Set("points", "false")

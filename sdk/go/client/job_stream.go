@@ -49,6 +49,7 @@ func (s *JobsService) Output(ctx context.Context, id job.ID, opts WatchOptions) 
 	if opts.After != "" {
 		r.header.Set("Last-Event-Id", opts.After)
 	}
+
 	resp, err := s.client.openStream(ctx, r)
 	if err != nil {
 		return nil, err

@@ -81,7 +81,7 @@ func (s *TypesService) Resume(ctx context.Context, name string) (*api.JobType, e
 
 // SystemLimits returns the built-in limits, sorted by name. These limits cannot be configured.
 func (s *SettingsService) SystemLimits(ctx context.Context) ([]job.SystemLimit, error) {
-	var all api.SystemLimits
-	err := s.client.do(ctx, get("/v1/limits/system", nil), &all)
-	return all.Limits, err
+	var list api.SystemLimits
+	err := s.client.do(ctx, get("/v1/limits/system", nil), &list)
+	return list.Limits, err
 }

@@ -35,6 +35,7 @@ func (s *JobsService) Find(ctx context.Context, correlationID string, opts FindO
 	if correlationID == "" {
 		return 0, errors.New("the correlation ID is empty; pass the ID with which the job was submitted")
 	}
+
 	q := url.Values{"correlation_id": {correlationID}, "brief": {"true"}, "consistency": {"linearizable"}}
 	if opts.Type != "" {
 		q.Set("type", opts.Type)
@@ -62,6 +63,7 @@ func (s *JobsService) Find(ctx context.Context, correlationID string, opts FindO
 		skipped += len(page.Jobs)
 		q.Set("cursor", page.NextCursor)
 	}
+
 	return 0, &Error{
 		Status: http.StatusNotFound,
 		Code:   job.ErrJobNotFound.Code,
@@ -107,10 +109,12 @@ func pollUntilFinished[T any](ctx context.Context, get func(poll time.Duration) 
 			}
 			continue
 		}
+
 		last = x
 		if ended(x) {
 			return x, nil
 		}
+
 		backoff = newReconnectBackoff()
 		// Avoid a busy loop if the node answers the long poll without waiting.
 		if time.Since(start) < time.Second {
@@ -197,8 +201,8 @@ func (s *JobsService) act(ctx context.Context, id job.ID, verb string, body any,
 }
 
 func preconditionOf(opts []ActionOption) (when Precondition) {
-	for _, o := range opts {
-		o(&when)
+	for _, apply := range opts {
+		apply(&when)
 	}
 	return when
 }
@@ -269,6 +273,7 @@ func (s *JobsService) List(ctx context.Context, opts ListOptions) iter.Seq2[*job
 	if opts.Linearizable {
 		q.Set("consistency", "linearizable")
 	}
+
 	return paginate(ctx, s.client, get("/v1/jobs", q), opts.Limit, opts.PageSize, func(l *api.JobList) ([]*job.Job, string) {
 		if opts.OnScan != nil && l.Scanned > 0 {
 			opts.OnScan(l.Scanned)

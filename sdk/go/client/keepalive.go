@@ -36,6 +36,7 @@ func (t envelopeTransport) RoundTrip(req *http.Request) (*http.Response, error) 
 	if err != nil || envelope.Header.Get("Content-Type") != "message/http" {
 		return envelope, err
 	}
+
 	body := bufio.NewReader(envelope.Body)
 	for {
 		if next, err := body.Peek(1); err != nil || next[0] != '\n' {
@@ -43,11 +44,13 @@ func (t envelopeTransport) RoundTrip(req *http.Request) (*http.Response, error) 
 		}
 		_, _ = body.Discard(1)
 	}
+
 	resp, err := http.ReadResponse(body, req)
 	if err != nil {
 		_ = envelope.Body.Close()
 		return nil, fmt.Errorf("wait for the response: %w", err)
 	}
+
 	resp.Body = struct {
 		io.Reader
 		io.Closer

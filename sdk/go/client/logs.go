@@ -59,9 +59,9 @@ func (o LogOptions) query() url.Values {
 	return params{"attempt": o.Attempt, "after": o.After, "before": o.Before, "tail": max(o.Tail, 0)}.encode()
 }
 
-// reportGap calls OnGap if lines are missing before l.
-func (o LogOptions) reportGap(l api.LogLine) {
-	if gap := l.GapBefore(); gap != nil && o.OnGap != nil {
+// reportGap calls OnGap if lines are missing before line.
+func (o LogOptions) reportGap(line api.LogLine) {
+	if gap := line.GapBefore(); gap != nil && o.OnGap != nil {
 		o.OnGap(*gap)
 	}
 }
@@ -70,26 +70,29 @@ const logPageSize = 1000
 
 func (s *JobsService) readLog(ctx context.Context, id job.ID, opts LogOptions, yield func(api.LogLine, error) bool) {
 	q := opts.query()
-	left := opts.Limit
+	remaining := opts.Limit
 	for {
 		size := logPageSize
 		if opts.Limit > 0 {
-			size = min(size, left)
+			size = min(size, remaining)
 		}
 		q.Set("limit", strconv.Itoa(size))
+
 		var page api.JobLog
 		if err := s.client.do(ctx, get(jobPath(id)+"/logs", q), &page); err != nil {
 			yield(api.LogLine{}, err)
 			return
 		}
-		for _, l := range page.Lines {
-			opts.reportGap(l)
-			if !yield(l, nil) {
+
+		for _, line := range page.Lines {
+			opts.reportGap(line)
+			if !yield(line, nil) {
 				return
 			}
 		}
-		left -= len(page.Lines)
-		if page.NextCursor == "" || opts.Limit > 0 && left <= 0 {
+
+		remaining -= len(page.Lines)
+		if page.NextCursor == "" || opts.Limit > 0 && remaining <= 0 {
 			return
 		}
 		q.Set("cursor", page.NextCursor)
@@ -99,34 +102,37 @@ func (s *JobsService) readLog(ctx context.Context, id job.ID, opts LogOptions, y
 func (s *JobsService) followLog(ctx context.Context, id job.ID, opts LogOptions, yield func(api.LogLine, error) bool) {
 	q := opts.query()
 	q.Set("follow", "true")
-	var seen api.LogLine
+
+	var last api.LogLine
 	onEvent := func(ev sseEvent) (more bool, err error) {
 		switch ev.Name {
 		case "log":
-			var l api.LogLine
-			if err := json.Unmarshal(ev.Data, &l); err != nil {
+			var line api.LogLine
+			if err := json.Unmarshal(ev.Data, &line); err != nil {
 				return false, unreadableStreamError(err)
 			}
+
 			// Skip lines that are sent again after a reconnect.
-			if l.Fence < seen.Fence || l.Fence == seen.Fence && l.Seq <= seen.Seq {
+			if line.Fence < last.Fence || line.Fence == last.Fence && line.Seq <= last.Seq {
 				return true, nil
 			}
-			seen = l
-			opts.reportGap(l)
-			return yield(l, nil), nil
+			last = line
+			opts.reportGap(line)
+			return yield(line, nil), nil
 		case "progress":
-			var p job.Progress
-			if err := json.Unmarshal(ev.Data, &p); err != nil {
+			var progress job.Progress
+			if err := json.Unmarshal(ev.Data, &progress); err != nil {
 				return false, unreadableStreamError(err)
 			}
 			if opts.OnProgress != nil {
-				opts.OnProgress(p)
+				opts.OnProgress(progress)
 			}
 		case "end":
 			return false, nil
 		}
 		return true, nil
 	}
+
 	if err := s.client.followSSE(ctx, get(jobPath(id)+"/logs", q), onEvent); err != nil {
 		yield(api.LogLine{}, err)
 	}

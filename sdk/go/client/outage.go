@@ -22,8 +22,8 @@ const (
 // outageDetector is a circuit breaker that makes enqueues fail quickly while the cluster is down.
 type outageDetector struct {
 	mu         sync.Mutex
-	acceptedAt time.Time
-	checkUntil time.Time
+	acceptedAt time.Time    // when a request last succeeded
+	checkUntil time.Time    // until when an enqueue must pass a check before it is sent
 	check      *outageCheck // the latest, or nil
 }
 
@@ -41,6 +41,7 @@ func (o *outageDetector) recordAccepted() {
 	o.acceptedAt = time.Now()
 }
 
+// beginUnlessAcceptedSince starts an outage, unless another request has succeeded since start.
 func (o *outageDetector) beginUnlessAcceptedSince(start time.Time) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -84,26 +85,31 @@ func (c *Client) checkOutage(ctx context.Context, deadline time.Time) error {
 	if isNew {
 		go c.runOutageCheck(context.WithoutCancel(ctx), check)
 	}
+
 	select {
 	case <-check.done:
 	case <-time.After(time.Until(deadline)):
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
+
 	if check.passed.Load() {
 		return nil
 	}
 	return &Error{
-		Code:   CodeUnreachable,
-		Detail: fmt.Sprintf("the request was not sent, because an earlier one timed out and no node is ready (%s)", strings.Join(c.nodeAddrs, ", ")),
-		Hint:   "check the cluster and the network, and try again",
+		Code: CodeUnreachable,
+		Detail: fmt.Sprintf("the request was not sent, because an earlier one timed out and no node is ready (%s)",
+			strings.Join(c.nodeAddrs, ", ")),
+		Hint: "check the cluster and the network, and try again",
 	}
 }
 
+// runOutageCheck probes all nodes concurrently, and switches to the first one that responds without a server error.
 func (c *Client) runOutageCheck(ctx context.Context, check *outageCheck) {
 	defer c.outage.finish(check)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+
 	var probes sync.WaitGroup
 	for i, addr := range c.nodeAddrs {
 		probes.Go(func() {

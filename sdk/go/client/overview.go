@@ -25,6 +25,9 @@ func (s *MonitoringService) Overview(ctx context.Context) (*api.Overview, error)
 // If the connection is lost, Changes reconnects like [EventsService.List]. It does not report changes
 // that occurred while it was disconnected. The iterator stops after yielding an error.
 func (s *MonitoringService) Changes(ctx context.Context, every time.Duration) iter.Seq2[api.ChangeSummary, error] {
-	q := url.Values{"interval": {job.DurationOf(every).String()}, "namespace": {cmp.Or(s.client.namespace, job.DefaultNamespace)}}
+	q := url.Values{
+		"interval":  {job.DurationOf(every).String()},
+		"namespace": {cmp.Or(s.client.namespace, job.DefaultNamespace)},
+	}
 	return followJSON[api.ChangeSummary](ctx, s.client, get("/v1/changes", q), nil)
 }

@@ -13,14 +13,14 @@ const maxPageSize = 500
 
 // fetchAll returns the items of all pages of a list.
 func fetchAll[Page, T any](ctx context.Context, c *Client, r request, contents func(*Page) ([]T, string)) ([]T, error) {
-	all := []T{}
+	items := []T{}
 	for item, err := range paginate(ctx, c, r, 0, maxPageSize, contents) {
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, item)
+		items = append(items, item)
 	}
-	return all, nil
+	return items, nil
 }
 
 // paginate returns an iterator over a paginated list. The limit argument is the maximum number of

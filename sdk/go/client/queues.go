@@ -114,6 +114,7 @@ func (s *DeadLettersService) act(ctx context.Context, verb string, selection Dea
 	if _, ok := selection.Payload.([]byte); ok {
 		return api.DeadLetterResult{}, errors.New("a new payload cannot be binary; for encoded JSON, use json.RawMessage")
 	}
+
 	body := api.DeadLetterRetryRequest{IDs: selection.IDs, Payload: selection.Payload, Queue: selection.Queue}
 	if selection.Filter != nil {
 		var err error
@@ -122,13 +123,14 @@ func (s *DeadLettersService) act(ctx context.Context, verb string, selection Dea
 			return api.DeadLetterResult{}, err
 		}
 	}
+
 	r := request{
 		method:     http.MethodPost,
 		path:       "/v1/dead-letters/" + verb,
 		body:       body,
 		idempotent: selection.DryRun,
 	}.with(params{"dry_run": selection.DryRun})
-	var a api.DeadLetterResult
-	err := s.client.do(ctx, r, &a)
-	return a, err
+	var result api.DeadLetterResult
+	err := s.client.do(ctx, r, &result)
+	return result, err
 }

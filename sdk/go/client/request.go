@@ -111,11 +111,11 @@ func longPoll(path string, wait time.Duration) request {
 
 // fetch sends a request and decodes the response into a new T.
 func fetch[T any](ctx context.Context, c *Client, r request) (*T, error) {
-	out := new(T)
-	if err := c.do(ctx, r, out); err != nil {
+	result := new(T)
+	if err := c.do(ctx, r, result); err != nil {
 		return nil, err
 	}
-	return out, nil
+	return result, nil
 }
 
 // do sends a request and decodes the response into out. If out is nil, the response body
@@ -125,32 +125,35 @@ func (c *Client) do(ctx context.Context, r request, out any) error {
 	if err != nil {
 		return err
 	}
+
 	if r.responseHeaderOut != nil {
 		*r.responseHeaderOut = resp.Header
 	}
 	if out == nil {
 		return nil
 	}
+
 	if err := decodeResponse(resp.Header.Get("Content-Type"), resp.data, out); err != nil {
 		return &Error{
 			Status: resp.StatusCode,
 			Code:   CodeBadResponse,
 			cause:  err,
-			Detail: fmt.Sprintf("cannot decode the response from %s for the request %s %s: %v", responseNodeAddr(resp.Response), r.method, r.path, err),
-			Hint:   "check that the address points to an Orrery node with a compatible version",
+			Detail: fmt.Sprintf("cannot decode the response from %s for the request %s %s: %v",
+				responseNodeAddr(resp.Response), r.method, r.path, err),
+			Hint: "check that the address points to an Orrery node with a compatible version",
 		}
 	}
 	return nil
 }
 
 // decodeResponse decodes a response body with the given media type into out.
-func decodeResponse(media string, data []byte, out any) (err error) {
+func decodeResponse(mediaType string, data []byte, out any) (err error) {
 	switch out := out.(type) {
 	case *storedJob:
-		out.job, err = decodeSubmittedJob(media, data)
+		out.job, err = decodeSubmittedJob(mediaType, data)
 		return err
 	case *api.BatchResult:
-		if media == jobcodec.MediaType {
+		if mediaType == jobcodec.MediaType {
 			return decodeBatchResultRows(out, data)
 		}
 	}
@@ -196,6 +199,7 @@ func (r *request) prepare() (err error) {
 			return err
 		}
 	}
+
 	if r.header == nil {
 		r.header = http.Header{}
 	}
@@ -216,6 +220,7 @@ func validatePathName(path string) error {
 	if !named || !slices.Contains([]string{"queue", "schedule", "agent"}, kind) {
 		return nil
 	}
+
 	escaped, _, _ := strings.Cut(rest, "/")
 	name, err := url.PathUnescape(escaped)
 	if err != nil {
@@ -241,6 +246,7 @@ func (c *Client) newHTTPRequest(ctx context.Context, addr string, r *request, to
 		req.ContentLength = r.bodySize
 	}
 	req.URL.RawQuery = r.query.Encode()
+
 	maps.Copy(req.Header, r.header)
 	req.Header.Set("User-Agent", c.userAgent)
 	if parent := c.traceparent(ctx); parent != "" {
@@ -263,15 +269,21 @@ func (c *Client) newHTTPRequest(ctx context.Context, addr string, r *request, to
 
 // sendOnce sends a request to one address, without retries. It calls cancel, which must belong to ctx, when
 // it no longer needs the connection. To time out the request, cancel ctx with errRequestTimeout.
-func (c *Client) sendOnce(ctx context.Context, cancel context.CancelCauseFunc, addr string, r *request, token string) (result *response, err error) {
+func (c *Client) sendOnce(
+	ctx context.Context, cancel context.CancelCauseFunc, addr string, r *request, token string,
+) (result *response, err error) {
 	defer func() {
 		if err != nil || !r.streamsResponse {
 			cancel(nil)
 		}
 	}()
-	// A custom transport may report neither event.
+
+	// A request that got no connection was never sent. A custom transport may report neither event.
 	var connecting, connected atomic.Bool
-	trace := &httptrace.ClientTrace{GetConn: func(string) { connecting.Store(true) }, GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }}
+	trace := &httptrace.ClientTrace{
+		GetConn: func(string) { connecting.Store(true) },
+		GotConn: func(httptrace.GotConnInfo) { connected.Store(true) },
+	}
 	req, err := c.newHTTPRequest(httptrace.WithClientTrace(ctx, trace), addr, r, token)
 	if err != nil {
 		return nil, err
@@ -279,7 +291,8 @@ func (c *Client) sendOnce(ctx context.Context, cancel context.CancelCauseFunc, a
 	if r.method != http.MethodGet && req.Header.Get("Idempotency-Key") != "" {
 		req.GetBody = nil // net/http would repeat the request, and hide that it may have arrived
 	}
-	failure := func(err error) error {
+
+	explain := func(err error) error {
 		if cause := context.Cause(ctx); cause != nil {
 			err = cause
 		}
@@ -288,22 +301,25 @@ func (c *Client) sendOnce(ctx context.Context, cancel context.CancelCauseFunc, a
 		}
 		return transportError(addr, err)
 	}
+
 	resp, err := c.roundTrip(req)
 	if err != nil {
-		return nil, failure(err)
+		return nil, explain(err)
 	}
+
 	isSuccess := resp.StatusCode/100 == 2
 	if isSuccess && r.streamsResponse {
 		resp.Body = &cancelOnCloseBody{ReadCloser: resp.Body, release: func() { cancel(nil) }}
 		return &response{Response: resp}, nil
 	}
+
 	defer resp.Body.Close()
 	if !isSuccess {
 		return nil, errorFromResponse(addr, resp)
 	}
 	data, err := readBody(resp)
 	if err != nil {
-		return nil, failure(err)
+		return nil, explain(err)
 	}
 	return &response{resp, data}, nil
 }

@@ -94,22 +94,24 @@ func (c *Client) send(ctx context.Context, r request) (*response, error) {
 			return nil, err
 		}
 	}
-	s := &retrier{client: c, request: &r, finished: make(chan *try, 1)}
-	t, err := s.run(ctx)
+
+	tries := &retrier{client: c, request: &r, finished: make(chan *try, 1)}
+	winner, err := tries.run(ctx)
 	if err != nil {
-		if r.isEnqueue && s.outOfTime && ctx.Err() == nil && s.lastErr.Status != http.StatusTooManyRequests {
+		if r.isEnqueue && tries.outOfTime && ctx.Err() == nil && tries.lastErr.Status != http.StatusTooManyRequests {
 			c.outage.beginUnlessAcceptedSince(start)
 		}
 		return nil, err
 	}
+
 	c.outage.recordAccepted()
 	if r.isEnqueue {
-		c.enqueueLatency.Store(int64(time.Since(t.startedAt)))
+		c.enqueueLatency.Store(int64(time.Since(winner.startedAt)))
 	}
-	if s.hedgeCount+s.failureCount > 0 {
-		c.currentAddrIndex.Store(t.addrIndex)
+	if tries.hedgeCount+tries.failureCount > 0 {
+		c.currentAddrIndex.Store(winner.addrIndex)
 	}
-	return c.preferCurrent(ctx, &r, t.addrIndex, t.resp)
+	return c.preferCurrent(ctx, &r, winner.addrIndex, winner.resp)
 }
 
 // uploadTime returns the whole seconds that body takes at slowUploadRate.
@@ -133,6 +135,7 @@ func (c *Client) acquireEnqueueSlot(ctx context.Context, deadline time.Time) err
 		return nil
 	default:
 	}
+
 	select {
 	case c.enqueueSlots <- struct{}{}:
 		return nil
@@ -140,9 +143,10 @@ func (c *Client) acquireEnqueueSlot(ctx context.Context, deadline time.Time) err
 		return context.Cause(ctx)
 	case <-time.After(time.Until(deadline) - minRetryBackoff):
 		return &Error{
-			Code:   CodeUnreachable,
-			Detail: fmt.Sprintf("the request was not sent, because it timed out waiting behind %d enqueue requests in flight", maxInflightEnqueues),
-			Hint:   "submit fewer jobs concurrently, or increase ORRERY_ENQUEUE_TIMEOUT",
+			Code: CodeUnreachable,
+			Detail: fmt.Sprintf("the request was not sent, because it timed out waiting behind %d enqueue requests in flight",
+				maxInflightEnqueues),
+			Hint: "submit fewer jobs concurrently, or increase ORRERY_ENQUEUE_TIMEOUT",
 		}
 	}
 }
@@ -158,6 +162,7 @@ func (s *retrier) run(ctx context.Context) (*try, error) {
 		err    error
 	}
 	supervisor.Add(1)
+
 	tryCtx, first := s.addTry(ctx, s.client.currentAddrIndex.Load())
 	timer := time.AfterFunc(time.Until(s.nextEventAt()), func() {
 		defer supervisor.Done()
@@ -183,32 +188,35 @@ func (s *retrier) supervise(ctx context.Context) (*try, error) {
 	defer s.abandonTries()
 	timer := time.NewTimer(time.Until(s.nextEventAt()))
 	defer timer.Stop()
+
 	for len(s.inFlight) > 0 || !s.retryAt.IsZero() {
-		var t *try
+		var finished *try
 		select {
-		case t = <-s.finished:
-			s.inFlight = slices.DeleteFunc(s.inFlight, func(other *try) bool { return other == t })
+		case finished = <-s.finished:
+			s.inFlight = slices.DeleteFunc(s.inFlight, func(other *try) bool { return other == finished })
 		case <-timer.C:
 			s.handleTimer(ctx)
 		case <-ctx.Done():
 		}
+
 		switch {
-		case t != nil && t.err == nil:
-			return t, nil
+		case finished != nil && finished.err == nil:
+			return finished, nil
 		case ctx.Err() != nil:
 			// A caller whose deadline is shorter than the client's would otherwise never leave a frozen node.
-			if wasWaiting := t != nil || len(s.inFlight) > 0; wasWaiting && time.Since(s.latest.startedAt) >= minSilence+s.request.longPollWait {
+			if wasWaiting := finished != nil || len(s.inFlight) > 0; wasWaiting && time.Since(s.latest.startedAt) >= minSilence+s.request.longPollWait {
 				s.client.avoidSilent(s.latest.addrIndex, s.latest.startedAt)
 			}
 			return nil, context.Cause(ctx)
-		case t != nil:
-			e, ok := errors.AsType[*Error](t.err)
-			if !ok || e.isVerdict() {
-				return nil, t.err
+		case finished != nil:
+			failure, ok := errors.AsType[*Error](finished.err)
+			if !ok || failure.isVerdict() {
+				return nil, finished.err
 			}
-			s.recordFailure(t, e)
-			s.planRetry(ctx, t, e)
+			s.recordFailure(finished, failure)
+			s.planRetry(ctx, finished, failure)
 		}
+
 		if !s.expired {
 			timer.Reset(time.Until(s.nextEventAt()))
 		}
@@ -216,6 +224,7 @@ func (s *retrier) supervise(ctx context.Context) (*try, error) {
 	return nil, s.finalError()
 }
 
+// nextEventAt returns the earliest of the deadline, the planned retry and the planned hedge.
 func (s *retrier) nextEventAt() time.Time {
 	next := s.request.deadline
 	for _, at := range []time.Time{s.retryAt, s.hedgeAt} {
@@ -256,23 +265,25 @@ func (s *retrier) stopTrying() {
 
 // retryAddrIndex returns the next address, preferring one that has no try in flight.
 func (s *retrier) retryAddrIndex() int64 {
-	last, n := s.latest.addrIndex, int64(len(s.client.nodeAddrs))
+	last, addrCount := s.latest.addrIndex, int64(len(s.client.nodeAddrs))
 	if s.retriesSameAddr {
 		return last
 	}
-	for step := range n {
-		i := (last + 1 + step) % n
+
+	for step := range addrCount {
+		i := (last + 1 + step) % addrCount
 		if !slices.ContainsFunc(s.inFlight, func(t *try) bool { return t.addrIndex == i }) {
 			return i
 		}
 	}
-	return (last + 1) % n
+	return (last + 1) % addrCount
 }
 
 // addTry records a try as in flight, and returns it with its context.
 func (s *retrier) addTry(ctx context.Context, addrIndex int64) (context.Context, *try) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	t := &try{addrIndex: addrIndex, startedAt: time.Now(), cancel: cancel}
+
 	if len(s.inFlight) == 0 {
 		s.silentSince = t.startedAt
 		s.hedgeCount = 0
@@ -303,6 +314,7 @@ func (s *retrier) planHedge() {
 	}
 }
 
+// abandonTries cancels the tries in flight, waits for them and discards their responses.
 func (s *retrier) abandonTries() {
 	for _, t := range s.inFlight {
 		t.cancel(nil)
@@ -314,47 +326,50 @@ func (s *retrier) abandonTries() {
 	}
 }
 
-func (s *retrier) recordFailure(t *try, e *Error) {
-	s.lastErr = e
-	s.sawRestart = s.sawRestart || e.nodeIsRestarting()
-	timedOut := errors.Is(e, errRequestTimeout)
-	if s.request.method != http.MethodGet && e.mayHaveTakenEffect() {
-		s.unknownErr = e
+func (s *retrier) recordFailure(failed *try, failure *Error) {
+	s.lastErr = failure
+	s.sawRestart = s.sawRestart || failure.nodeIsRestarting()
+	timedOut := errors.Is(failure, errRequestTimeout)
+
+	if s.request.method != http.MethodGet && failure.mayHaveTakenEffect() {
+		s.unknownErr = failure
 	}
-	if e.Code != CodeUnreachable && (!timedOut || s.reachedErr == nil) {
-		s.reachedErr = e
-		s.reachedAddr = s.client.nodeAddrs[t.addrIndex]
+	if failure.Code != CodeUnreachable && (!timedOut || s.reachedErr == nil) {
+		s.reachedErr = failure
+		s.reachedAddr = s.client.nodeAddrs[failed.addrIndex]
 	}
+
 	if timedOut {
-		s.client.avoidSilent(t.addrIndex, t.startedAt)
-	} else if e.isFailureOfAddr() {
-		s.client.failOverFrom(t.addrIndex)
+		s.client.avoidSilent(failed.addrIndex, failed.startedAt)
+	} else if failure.isFailureOfAddr() {
+		s.client.failOverFrom(failed.addrIndex)
 	}
 	if len(s.inFlight) == 0 {
 		s.hedgeAt = time.Time{}
 	}
 }
 
-// planRetry sets retryAt after the try t has failed with e, if the request may and should be repeated.
-func (s *retrier) planRetry(ctx context.Context, t *try, e *Error) {
+// planRetry sets retryAt after a try has failed, if the request may and should be repeated.
+func (s *retrier) planRetry(ctx context.Context, failed *try, failure *Error) {
 	c, r := s.client, s.request
 	if s.expired || r.bodyConsumed != nil && r.bodyConsumed() {
 		return
 	}
+
 	var delay, expectedDuration time.Duration
-	s.retriesSameAddr = !e.isFailureOfAddr()
+	s.retriesSameAddr = !failure.isFailureOfAddr()
 	switch {
-	case e.Status == http.StatusTooManyRequests:
+	case failure.Status == http.StatusTooManyRequests:
 		// Any other node would reject the request too, so wait instead of failing over.
 		s.hedgeAt = time.Time{}
-		delay = overloadDelay(e.RetryAfter)
-	case e.Status == http.StatusUnauthorized:
-		if token, _ := c.tokens.Reload(ctx); token == t.token {
+		delay = overloadDelay(failure.RetryAfter)
+	case failure.Status == http.StatusUnauthorized:
+		if token, _ := c.tokens.Reload(ctx); token == failed.token {
 			s.stopTrying()
 			return
 		}
-	case e.neverSent(), r.idempotent && e.isFailureOfAddr():
-		if s.countFailure(e) {
+	case failure.neverSent(), r.idempotent && failure.isFailureOfAddr():
+		if s.countFailure(failure) {
 			s.stopTrying()
 			return
 		}
@@ -362,24 +377,26 @@ func (s *retrier) planRetry(ctx context.Context, t *try, e *Error) {
 			s.reportStalledWait(ctx)
 			delay = retryBackoff(s.failureCount / n)
 			if !r.isEnqueue {
-				expectedDuration = time.Since(t.startedAt)
+				expectedDuration = time.Since(failed.startedAt)
 			}
 		}
 	default:
 		s.stopTrying()
 		return
 	}
+
 	// A try that the deadline interrupts would turn a clear error into an unknown outcome.
-	at := time.Now().Add(delay)
-	if r.deadline.Sub(at) < minRetryBackoff+expectedDuration {
+	retryAt := time.Now().Add(delay)
+	if r.deadline.Sub(retryAt) < minRetryBackoff+expectedDuration {
 		s.outOfTime = true
 		return
 	}
-	if e.Status == http.StatusTooManyRequests && c.onThrottled != nil {
-		c.onThrottled(e)
+
+	if failure.Status == http.StatusTooManyRequests && c.onThrottled != nil {
+		c.onThrottled(failure)
 	}
-	if at.After(s.retryAt) {
-		s.retryAt = at
+	if retryAt.After(s.retryAt) {
+		s.retryAt = retryAt
 	}
 }
 
@@ -389,6 +406,7 @@ func (s *retrier) countFailure(e *Error) (giveUp bool) {
 	isMisconfigured := e.Code == CodeUntrusted || e.Code == CodeUnreachable && e.Status == http.StatusBadRequest
 	isDown := e.neverSent() && !r.isEnqueue && !s.sawRestart
 	isPollTooLong := r.method == http.MethodGet && r.longPollWait > 0 && isProxyTimeout(e) // the caller shortens it
+
 	s.failureCount++
 	s.hopelessCount++
 	if !isMisconfigured && !isDown && !isPollTooLong {
@@ -412,6 +430,7 @@ func (s *retrier) finalError() *Error {
 	if s.unknownErr != nil {
 		return unknownOutcomeError(s.request, s.unknownErr)
 	}
+
 	e := cmp.Or(s.reachedErr, s.lastErr)
 	if addrs := s.client.nodeAddrs; e.Code == CodeUnreachable && len(addrs) > 1 && s.failureCount >= len(addrs) {
 		e.Detail = fmt.Sprintf("all nodes are unreachable (%s): %s", strings.Join(addrs, ", "), e.Detail)

@@ -42,9 +42,9 @@ func (s *RunsService) Start(ctx context.Context, workflow string, input any, opt
 // assuming that every step succeeds. If version is 0, Plan uses the workflow's latest version.
 func (s *RunsService) Plan(ctx context.Context, workflow string, input any, version int) ([]api.PlannedStep, error) {
 	body := api.RunRequest{Input: input, Version: version}
-	var p api.WorkflowPlan
-	err := s.client.do(ctx, post(workflowPath(workflow)+"/plan", body), &p)
-	return p.Steps, err
+	var plan api.WorkflowPlan
+	err := s.client.do(ctx, post(workflowPath(workflow)+"/plan", body), &plan)
+	return plan.Steps, err
 }
 
 // Get returns the run with the given ID, including its steps, the graph of its workflow and the
@@ -142,9 +142,9 @@ func (s *RunsService) Delete(ctx context.Context, id job.ID) error {
 // Explain returns human-readable sentences that explain why a run has not finished and suggest
 // what to do next.
 func (s *RunsService) Explain(ctx context.Context, id job.ID) ([]api.Reason, error) {
-	var e api.RunExplanation
-	err := s.client.do(ctx, get(runPath(id)+"/explain", nil), &e)
-	return e.Reasons, err
+	var explanation api.RunExplanation
+	err := s.client.do(ctx, get(runPath(id)+"/explain", nil), &explanation)
+	return explanation.Reasons, err
 }
 
 // Items returns an iterator over the items of a loop step, such as a foreach step, in order. If
@@ -176,9 +176,13 @@ type RunListOptions struct {
 // stops after yielding an error.
 func (s *RunsService) List(ctx context.Context, opts RunListOptions) iter.Seq2[*api.Run, error] {
 	q := params{
-		"workflow": opts.Workflow, "state": stringsOf(opts.States), "tag": opts.Tags, "parent": opts.Parent,
-		"finished_after": opts.FinishedAfter, "finished_before": opts.FinishedBefore,
-		"consistency": consistency(opts.Linearizable),
+		"workflow":        opts.Workflow,
+		"state":           stringsOf(opts.States),
+		"tag":             opts.Tags,
+		"parent":          opts.Parent,
+		"finished_after":  opts.FinishedAfter,
+		"finished_before": opts.FinishedBefore,
+		"consistency":     consistency(opts.Linearizable),
 	}.encode()
 	return paginate(ctx, s.client, get("/v1/runs", q), opts.Limit, opts.PageSize, func(l *api.RunList) ([]*api.Run, string) {
 		return l.Runs, l.NextCursor
@@ -188,7 +192,7 @@ func (s *RunsService) List(ctx context.Context, opts RunListOptions) iter.Seq2[*
 // StartMany starts up to 1,000 workflow runs in one request. Each run is accepted or rejected
 // independently, so check each result. An error means that the request as a whole failed.
 func (s *RunsService) StartMany(ctx context.Context, workflow string, runs []api.RunRequest) ([]api.StartRunResult, error) {
-	var r api.StartRunsResult
-	err := s.client.do(ctx, enqueue(workflowPath(workflow)+"/runs/batch", runs), &r)
-	return r.Runs, err
+	var result api.StartRunsResult
+	err := s.client.do(ctx, enqueue(workflowPath(workflow)+"/runs/batch", runs), &result)
+	return result.Runs, err
 }

@@ -38,8 +38,14 @@ type ScheduleOptions struct {
 
 func (o *ScheduleOptions) query() url.Values {
 	return params{
-		"state": o.States, "name": o.Names, "host": o.Hosts, "prefix": o.Prefix, "text": o.Text,
-		"type": o.Types, "queue": o.Queues, "tag": o.Tags,
+		"state":       o.States,
+		"name":        o.Names,
+		"host":        o.Hosts,
+		"prefix":      o.Prefix,
+		"text":        o.Text,
+		"type":        o.Types,
+		"queue":       o.Queues,
+		"tag":         o.Tags,
 		"consistency": consistency(o.Linearizable),
 	}.encode()
 }
@@ -131,6 +137,7 @@ func (x *JobOrRun) UnmarshalJSON(data []byte) error {
 	if err := json.Unmarshal(data, &kind); err != nil {
 		return err
 	}
+
 	if kind.Workflow != "" {
 		*x = JobOrRun{Run: new(api.Run)}
 		return json.Unmarshal(data, x.Run)
@@ -178,6 +185,7 @@ func (s *SchedulesService) changeWindow(ctx context.Context, path string, opts M
 	if opts.Filter.Limit != 0 || opts.Filter.PageSize != 0 {
 		return nil, errors.New("a maintenance window covers every matching schedule; remove Limit and PageSize from the filter")
 	}
+
 	opts.Filter.Linearizable = false
 	r := post(path, body)
 	r.query = params{"all": opts.All, "window": opts.Window, "dry_run": opts.DryRun}.addTo(opts.Filter.query())

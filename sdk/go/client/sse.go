@@ -49,7 +49,7 @@ func newSSEReader(r io.Reader) *sseReader {
 
 // Next returns the next event. It returns io.EOF at the end of the stream.
 func (s *sseReader) Next() (sseEvent, error) {
-	ev := sseEvent{}
+	event := sseEvent{}
 	hasData := false
 	size := 0
 	id := s.lastEventID
@@ -62,30 +62,33 @@ func (s *sseReader) Next() (sseEvent, error) {
 		if size > s.maxEventBytes {
 			return sseEvent{}, errEventTooLong
 		}
+
+		// A blank line ends an event.
 		if len(line) == 0 {
 			s.lastEventID = id
 			if !hasData {
-				ev.Name = ""
+				event.Name = ""
 				size = 0
 				continue
 			}
-			ev.ID = s.lastEventID
-			if ev.Name == "" {
-				ev.Name = "message"
+			event.ID = s.lastEventID
+			if event.Name == "" {
+				event.Name = "message"
 			}
-			return ev, nil
+			return event, nil
 		}
+
 		field, value, _ := bytes.Cut(line, []byte(":"))
 		value = bytes.TrimPrefix(value, []byte(" "))
 		switch string(field) {
 		case "data":
 			if hasData {
-				ev.Data = append(ev.Data, '\n')
+				event.Data = append(event.Data, '\n')
 			}
-			ev.Data = append(ev.Data, value...)
+			event.Data = append(event.Data, value...)
 			hasData = true
 		case "event":
-			ev.Name = strings.Clone(string(value))
+			event.Name = strings.Clone(string(value))
 		case "id":
 			if !bytes.ContainsRune(value, 0) {
 				id = string(value)
@@ -105,10 +108,11 @@ func (s *sseReader) readLine() ([]byte, error) {
 			}
 			return nil, err
 		}
-		skip := b == '\n' && s.afterCR
+
+		completesCRLF := b == '\n' && s.afterCR
 		s.afterCR = b == '\r'
 		switch {
-		case skip:
+		case completesCRLF:
 			continue
 		case b == '\n' || b == '\r':
 			if !s.checkedBOM {

@@ -22,14 +22,14 @@ func isLeaderless(err error) bool {
 
 // preferCurrent returns resp, which came from the node at the given index, unless it is stale and another
 // node has a current response. In that case, the client switches to that node.
-func (c *Client) preferCurrent(ctx context.Context, r *request, at int64, resp *response) (*response, error) {
+func (c *Client) preferCurrent(ctx context.Context, r *request, index int64, resp *response) (*response, error) {
 	if !isStale(resp) {
 		c.loggedStale.Store(false)
 		return resp, nil
 	}
 	nodes := int64(len(c.nodeAddrs))
 	timeout := min(maxProbeTimeout, c.requestTimeout/time.Duration(2*nodes))
-	for i := (at + 1) % nodes; i != at; i = (i + 1) % nodes {
+	for i := (index + 1) % nodes; i != index; i = (i + 1) % nodes {
 		other, err := c.probe(ctx, c.nodeAddrs[i], r, min(timeout, time.Until(r.deadline)))
 		if err == nil && isStale(other) {
 			_ = other.Body.Close()
@@ -43,7 +43,7 @@ func (c *Client) preferCurrent(ctx context.Context, r *request, at int64, resp *
 		_ = resp.Body.Close()
 		return nil, context.Cause(ctx)
 	}
-	c.reportStale(ctx, c.nodeAddrs[at])
+	c.reportStale(ctx, c.nodeAddrs[index])
 	return resp, nil
 }
 
@@ -63,6 +63,7 @@ func (c *Client) reportStale(ctx context.Context, addr string) {
 	if c.onStale != nil {
 		c.onStale(addr)
 	} else if !c.loggedStale.Swap(true) {
-		slog.Default().WarnContext(ctx, "the Orrery node cannot catch up with a leader, so reads may be stale", slog.String("addr", addr))
+		slog.Default().WarnContext(ctx, "the Orrery node cannot catch up with a leader, so reads may be stale",
+			slog.String("addr", addr))
 	}
 }

@@ -47,10 +47,11 @@ func (c *Client) Submit(ctx context.Context, s api.Submission) (*job.Job, error)
 // is zero if a new job was created, and [job.DedupReturned] if the idempotency key matched an
 // existing job. If a unique, debounce or collect policy merged the submission into an existing job,
 // the outcome describes how.
-func (c *Client) SubmitWithOutcome(ctx context.Context, s api.Submission) (j *job.Job, _ job.DedupOutcome, err error) {
-	ctx, endSpan := c.traceSubmit(ctx, &s)
+func (c *Client) SubmitWithOutcome(ctx context.Context, submission api.Submission) (j *job.Job, _ job.DedupOutcome, err error) {
+	ctx, endSpan := c.traceSubmit(ctx, &submission)
 	defer func() { endSpan(j, err) }()
-	body, err := encodeSubmission(&s)
+
+	body, err := encodeSubmission(&submission)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -58,6 +59,7 @@ func (c *Client) SubmitWithOutcome(ctx context.Context, s api.Submission) (j *jo
 	if err != nil {
 		return nil, 0, err
 	}
+
 	if stored.outcome != 0 && currentjob.Is(ctx, stored.job.ID) {
 		return nil, 0, ErrDuplicateOfCaller
 	}
@@ -95,6 +97,7 @@ func (c *Client) submitUnbatched(ctx context.Context, body encodedBody, deadline
 	if err := c.do(ctx, r, &stored); err != nil {
 		return storedJob{}, err
 	}
+
 	stored.outcome = dedupOutcome(header)
 	if stored.outcome == 0 {
 		restorePayload(stored.job, body)
@@ -135,6 +138,7 @@ func (c *Client) SubmitAndWait(ctx context.Context, s api.Submission) (*job.Job,
 	if err != nil || j.State.Terminal() {
 		return j, err
 	}
+
 	ended, err := c.Wait(ctx, j.ID)
 	if ended != nil {
 		j = ended
@@ -152,11 +156,12 @@ type BatchOptions struct {
 const acceptRows = jobcodec.MediaType + ", application/json"
 
 // decodeSubmittedJob decodes the response to one submission.
-func decodeSubmittedJob(media string, data []byte) (*job.Job, error) {
-	if media != jobcodec.MediaType {
+func decodeSubmittedJob(mediaType string, data []byte) (*job.Job, error) {
+	if mediaType != jobcodec.MediaType {
 		j := newJobToDecodeInto()
 		return j, json.Unmarshal(data, j)
 	}
+
 	jobs, err := jobcodec.DecodeList(data)
 	if len(jobs) != 1 {
 		return nil, cmp.Or(err, fmt.Errorf("it has %d jobs instead of one", len(jobs)))
@@ -166,12 +171,12 @@ func decodeSubmittedJob(media string, data []byte) (*job.Job, error) {
 
 // decodeBatchResultRows decodes a batch response in the binary row format. A node uses this format
 // only if every submission created a new job, so every item gets the status 201 Created.
-func decodeBatchResultRows(r *api.BatchResult, data []byte) error {
+func decodeBatchResultRows(result *api.BatchResult, data []byte) error {
 	jobs, err := jobcodec.DecodeList(data)
-	r.Items = make([]api.BatchItem, len(jobs))
-	r.Accepted = len(jobs)
+	result.Items = make([]api.BatchItem, len(jobs))
+	result.Accepted = len(jobs)
 	for i, j := range jobs {
-		r.Items[i] = api.BatchItem{Status: http.StatusCreated, ID: j.ID, Job: j}
+		result.Items[i] = api.BatchItem{Status: http.StatusCreated, ID: j.ID, Job: j}
 	}
 	return err
 }
@@ -201,11 +206,12 @@ func (c *Client) SubmitBatchJSON(ctx context.Context, jobs [][]byte, opts BatchO
 }
 
 // submitCallersBatch is like submitBatch, for jobs that all come from the caller that owns ctx.
-func (c *Client) submitCallersBatch(ctx context.Context, n int, r request) (*api.BatchResult, error) {
-	res, err := c.submitBatch(ctx, n, r)
+func (c *Client) submitCallersBatch(ctx context.Context, jobCount int, r request) (*api.BatchResult, error) {
+	res, err := c.submitBatch(ctx, jobCount, r)
 	if err != nil {
 		return nil, err
 	}
+
 	for i, item := range res.Items {
 		if item.Existing && currentjob.Is(ctx, item.ID) {
 			return res, fmt.Errorf("job %d of the batch: %w", i, ErrDuplicateOfCaller)
@@ -214,22 +220,23 @@ func (c *Client) submitCallersBatch(ctx context.Context, n int, r request) (*api
 	return res, nil
 }
 
-// submitBatch sends a request that submits n jobs, and checks that the response has n items.
-func (c *Client) submitBatch(ctx context.Context, n int, r request) (*api.BatchResult, error) {
+// submitBatch sends a request that submits jobCount jobs, and checks that the response has jobCount items.
+func (c *Client) submitBatch(ctx context.Context, jobCount int, r request) (*api.BatchResult, error) {
 	res := new(api.BatchResult)
 	if err := c.do(ctx, r, res); err != nil {
 		return nil, err
 	}
-	if len(res.Items) != n {
+	if len(res.Items) != jobCount {
 		return nil, &Error{
 			Code:   CodeBadResponse,
-			Detail: fmt.Sprintf("the node returned %d results for a batch of %d jobs", len(res.Items), n),
+			Detail: fmt.Sprintf("the node returned %d results for a batch of %d jobs", len(res.Items), jobCount),
 		}
 	}
+
 	for i := range res.Items {
-		it := &res.Items[i]
-		if it.ID == 0 && it.Job != nil {
-			it.ID = it.Job.ID
+		item := &res.Items[i]
+		if item.ID == 0 && item.Job != nil {
+			item.ID = item.Job.ID
 		}
 	}
 	return res, nil
@@ -262,6 +269,7 @@ func jsonArray(values [][]byte) encodedBody {
 	for _, value := range values {
 		size += len(value) + len(",")
 	}
+
 	body := append(make(encodedBody, 0, size), '[')
 	for i, value := range values {
 		if i > 0 {

@@ -69,6 +69,7 @@ func (s *submitBatcher) submit(ctx context.Context, body encodedBody) (storedJob
 	if len(body) > maxBatchableJobBytes {
 		return s.client.submitUnbatched(ctx, body, deadline)
 	}
+
 	s.mu.Lock()
 	if s.inflightRequestCount == 0 {
 		s.inflightRequestCount++
@@ -76,18 +77,21 @@ func (s *submitBatcher) submit(ctx context.Context, body encodedBody) (storedJob
 		defer s.handOffOrReleaseSlot()
 		return s.client.submitUnbatched(ctx, body, deadline)
 	}
+
 	submit := &pendingSubmit{ctx: ctx, body: body, deadline: deadline, done: make(chan struct{})}
 	s.queuedSubmits = append(s.queuedSubmits, submit)
 	s.queuedBytes += len(body)
-	n, filledBatch := len(s.queuedSubmits), s.queuedBytes%maxBatchBytes < len(body)
-	if n == 1 {
+	queueLength, filledBatch := len(s.queuedSubmits), s.queuedBytes%maxBatchBytes < len(body)
+	if queueLength == 1 {
 		s.oldestQueuedAt = time.Now()
 		s.flushTimer = time.AfterFunc(batchMaxDelay, s.startSender)
 	}
 	s.mu.Unlock()
-	if n%batchFlushThreshold == 0 || filledBatch {
+
+	if queueLength%batchFlushThreshold == 0 || filledBatch {
 		s.startSender()
 	}
+
 	select {
 	case <-submit.done:
 		return submit.stored, submit.err
@@ -112,6 +116,7 @@ func (s *submitBatcher) waitForSlot(inflight int) bool {
 	if inflight < maxInflightBatches || len(s.queuedSubmits) == 0 {
 		return false
 	}
+
 	wait := time.Until(s.queuedSubmits[0].deadline) - s.client.enqueueTimeout/10*9
 	if wait > 0 {
 		s.flushTimer.Reset(wait)
@@ -172,6 +177,7 @@ func (s *submitBatcher) nextBatch() (batch []*pendingSubmit) {
 		s.inflightRequestCount-- // another active sender will pick up the queued submissions
 		return nil
 	}
+
 	batch = make([]*pendingSubmit, 0, min(len(s.queuedSubmits), maxBatchJobs))
 	size, n := 0, 0
 	for n < len(s.queuedSubmits) && len(batch) < maxBatchJobs && size < maxBatchBytes {
@@ -183,6 +189,7 @@ func (s *submitBatcher) nextBatch() (batch []*pendingSubmit) {
 			size += len(submit.body)
 		}
 	}
+
 	clear(s.queuedSubmits[:n])
 	s.queuedSubmits = s.queuedSubmits[n:]
 	if len(s.queuedSubmits) == 0 {
@@ -203,10 +210,12 @@ func (s *submitBatcher) sendBatch(batch []*pendingSubmit) {
 		s.sendUnbatched(batch[0], 0)
 		return
 	}
+
 	ctx, cancel := contextUntilAllCancel(batch)
 	defer cancel()
 	res, err := s.client.submitPendingAsBatch(ctx, batch)
-	var rest sync.WaitGroup
+
+	var followUps sync.WaitGroup
 	for i, submit := range batch {
 		var item api.BatchItem
 		if err == nil {
@@ -215,6 +224,7 @@ func (s *submitBatcher) sendBatch(batch []*pendingSubmit) {
 		if item.Existing {
 			submit.stored.outcome = cmp.Or(item.DedupOutcome, job.DedupReturned)
 		}
+
 		switch {
 		case err != nil && !isRequestRejected(err):
 			submit.err = err
@@ -229,12 +239,12 @@ func (s *submitBatcher) sendBatch(batch []*pendingSubmit) {
 			// This submission needs a request of its own. Either the cluster did not store the job,
 			// so it must be submitted again, or the response has only the job's ID, so the full job
 			// must be fetched.
-			rest.Go(func() { s.sendUnbatched(submit, item.ID) })
+			followUps.Go(func() { s.sendUnbatched(submit, item.ID) })
 			continue
 		}
 		close(submit.done)
 	}
-	rest.Wait()
+	followUps.Wait()
 }
 
 // sendUnbatched completes one submission of a batch with a separate request. If id is nonzero, the
@@ -274,15 +284,17 @@ func isRequestRejected(err error) bool {
 // response.
 func (c *Client) submitPendingAsBatch(ctx context.Context, batch []*pendingSubmit) (*api.BatchResult, error) {
 	bodies := make([][]byte, len(batch))
-	for i, s := range batch {
-		bodies[i] = s.body
+	for i, submit := range batch {
+		bodies[i] = submit.body
 	}
+
 	body := jsonArray(bodies)
 	r := enqueue("/v1/jobs/batch", body)
 	r.deadline = batch[0].deadline
-	for _, s := range batch {
-		s.deadline = s.deadline.Add(c.extraEnqueueTime(body)) // for a request that follows the batch
+	for _, submit := range batch {
+		submit.deadline = submit.deadline.Add(c.extraEnqueueTime(body)) // for a request that follows the batch
 	}
+
 	r.header = http.Header{"Prefer": {"return=representation"}, "Accept": {acceptRows}}
 	if len(body) >= len(batch)*minOmittedPayloadBytes {
 		r.header.Add("Prefer", preferOmitPayload)
@@ -296,9 +308,9 @@ func contextUntilAllCancel(batch []*pendingSubmit) (context.Context, context.Can
 	ctx, cancel := context.WithCancel(context.Background()) // a shared request belongs to no caller's trace
 	stop := context.AfterFunc(batch[0].ctx, func() {
 		defer cancel()
-		for _, s := range batch[1:] {
+		for _, submit := range batch[1:] {
 			select {
-			case <-s.ctx.Done():
+			case <-submit.ctx.Done():
 			case <-ctx.Done():
 				return
 			}

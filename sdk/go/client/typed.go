@@ -15,27 +15,29 @@ import (
 // other than completed, or its result was trimmed or discarded, the error is
 // a [*NoResultError].
 func Result[R any](j *job.Job) (R, error) {
-	var r R
+	var result R
 	if j.State != job.Completed || j.Trimmed || j.ResultDiscarded {
-		return r, &NoResultError{Job: j}
+		return result, &NoResultError{Job: j}
 	}
-	if raw, ok := any(&r).(*[]byte); ok {
+
+	if raw, ok := any(&result).(*[]byte); ok {
 		*raw = j.ResultBytes
 		if *raw == nil {
 			*raw = j.Result
 		}
-		return r, nil
+		return result, nil
 	}
+
 	if len(j.Result) == 0 {
 		if len(j.ResultBytes) > 0 {
-			return r, fmt.Errorf("the result of job %d is raw bytes; decode it into []byte", j.ID)
+			return result, fmt.Errorf("the result of job %d is raw bytes; decode it into []byte", j.ID)
 		}
-		return r, nil
+		return result, nil
 	}
-	if err := jsonvalue.Decode(j.Result, &r); err != nil {
-		return r, fmt.Errorf("decode the result of job %d: %w", j.ID, err)
+	if err := jsonvalue.Decode(j.Result, &result); err != nil {
+		return result, fmt.Errorf("decode the result of job %d: %w", j.ID, err)
 	}
-	return r, nil
+	return result, nil
 }
 
 // NoResultError is returned by [Result] and task.Handle.Result when a job has no result because it has not
@@ -54,6 +56,7 @@ func (e *NoResultError) Error() string {
 	if e.Job.Trimmed {
 		return fmt.Sprintf("job %d completed, but its result was removed because the database reached retention_size", e.Job.ID)
 	}
+
 	text := fmt.Sprintf("job %d has no result because its state is %s", e.Job.ID, e.Job.State)
 	if failure := e.Job.Error; failure != nil && failure.Message != "" {
 		text += ": " + failure.Message

@@ -21,9 +21,9 @@ func (d WorkflowDefinition) Source() ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	var b bytes.Buffer
-	err = json.Indent(&b, text, "", "  ")
-	return b.Bytes(), err
+	var indented bytes.Buffer
+	err = json.Indent(&indented, text, "", "  ")
+	return indented.Bytes(), err
 }
 
 // MarshalJSON encodes the definition as a workflow document. It returns an error if two Go fields
@@ -35,14 +35,14 @@ func (d WorkflowDefinition) MarshalJSON() ([]byte, error) {
 // MarshalJSON encodes the step as it appears in a workflow document. It returns the same errors as
 // [WorkflowDefinition.MarshalJSON].
 func (s StepDefinition) MarshalJSON() ([]byte, error) {
-	o := definitionObject{}
+	object := definitionObject{}
 	if s.NoWait {
-		o["wait"] = false
+		object["wait"] = false
 	}
 	if s.ContinueOnError {
-		o["on_error"] = "continue"
+		object["on_error"] = "continue"
 	}
-	return o.marshalWith(s)
+	return object.marshalWith(s)
 }
 
 // definitionObject is a JSON object in a workflow document.
@@ -72,6 +72,7 @@ func (o definitionObject) addStruct(v reflect.Value) error {
 		if name == ",inline" {
 			entries, _ = value.(map[string]any)
 		}
+
 		for _, key := range slices.Sorted(maps.Keys(entries)) {
 			if _, ok := o[key]; ok {
 				return fmt.Errorf("workflow field %q is set twice; remove it from %s or from the other field that sets it", key, v.Type().Field(i).Name)
@@ -88,6 +89,7 @@ func definitionValue(v reflect.Value) (any, error) {
 	if v.Kind() == reflect.Interface {
 		return v.Interface(), nil
 	}
+
 	switch x := v.Interface().(type) {
 	case time.Duration:
 		return job.DurationOf(x), nil
@@ -96,25 +98,26 @@ func definitionValue(v reflect.Value) (any, error) {
 	case []StepDefinition, *api.EventRequest: // these types have their own JSON encoding
 		return x, nil
 	}
+
 	switch v.Kind() {
 	case reflect.Pointer:
 		return definitionValue(v.Elem())
 	case reflect.Struct:
-		o := definitionObject{}
+		object := definitionObject{}
 		if repeat, ok := reflect.TypeAssert[RepeatDefinition](v); ok && repeat.Unlimited {
-			o["max"] = "unlimited"
+			object["max"] = "unlimited"
 		}
-		return o, o.addStruct(v)
+		return object, object.addStruct(v)
 	case reflect.Slice:
-		list := make([]any, v.Len())
-		for i := range list {
+		items := make([]any, v.Len())
+		for i := range items {
 			var err error
-			list[i], err = definitionValue(v.Index(i))
+			items[i], err = definitionValue(v.Index(i))
 			if err != nil {
 				return nil, err
 			}
 		}
-		return list, nil
+		return items, nil
 	default:
 		return v.Interface(), nil
 	}
@@ -132,6 +135,7 @@ func submissionFields(s *api.Submission) (map[string]any, error) {
 	if err := json.Unmarshal(raw, &encoded); err != nil {
 		return nil, err
 	}
+
 	fields := make(map[string]any, len(encoded))
 	for name, value := range encoded {
 		switch {

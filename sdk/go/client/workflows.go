@@ -53,7 +53,9 @@ func (s *WorkflowsService) Get(ctx context.Context, name string, version int) (*
 // Versions returns the versions of a workflow, newest first, without their source text.
 func (s *WorkflowsService) Versions(ctx context.Context, name string) ([]*job.WorkflowVersion, error) {
 	r := get(workflowPath(name)+"/versions", nil)
-	return fetchAll(ctx, s.client, r, func(p *api.WorkflowVersions) ([]*job.WorkflowVersion, string) { return p.Versions, p.NextCursor })
+	return fetchAll(ctx, s.client, r, func(p *api.WorkflowVersions) ([]*job.WorkflowVersion, string) {
+		return p.Versions, p.NextCursor
+	})
 }
 
 // Diff returns a unified diff between two versions of a workflow. If newer is 0, it is the

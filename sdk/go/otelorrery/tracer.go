@@ -53,22 +53,25 @@ func (t *Tracer) StartSubmit(ctx context.Context, jobType string) (context.Conte
 // Middleware runs each handler in the consumer span "process TYPE". Pass it to [agent.Agent.Use] before
 // other middleware. The handler's context holds the span, and its job's Traceparent refers to it.
 func (t *Tracer) Middleware(next agent.HandlerFunc) agent.HandlerFunc {
-	observed := agent.Observe(func(ctx context.Context, _ *agent.RawJob, o agent.HandlerOutcome) {
+	observed := agent.Observe(func(ctx context.Context, _ *agent.RawJob, outcome agent.HandlerOutcome) {
 		span := trace.SpanFromContext(ctx)
-		span.SetAttributes(attribute.String("orrery.outcome", cmp.Or(o.Outcome, "lost")))
-		if o.ErrorKind != "" {
-			setError(span, o.ErrorKind)
+		span.SetAttributes(attribute.String("orrery.outcome", cmp.Or(outcome.Outcome, "lost")))
+		if outcome.ErrorKind != "" {
+			setError(span, outcome.ErrorKind)
 		}
 	})(next)
+
 	return func(ctx context.Context, j *agent.RawJob) (any, error) {
 		ctx = trace.ContextWithSpanContext(ctx, trace.SpanContext{}) // a span around Agent.Run is not the parent
 		ctx = propagation.TraceContext{}.Extract(ctx, propagation.MapCarrier{"traceparent": j.Traceparent})
 		ctx, span := t.start(ctx, "process", j.Type, trace.SpanKindConsumer)
 		defer span.End()
+
 		if j.ID != 0 && span.IsRecording() {
 			setJob(span, j.ID, j.Queue)
 			span.SetAttributes(attribute.Int("orrery.job.attempt", j.Attempt))
 		}
+
 		traced := *j
 		traced.Traceparent = t.Traceparent(ctx)
 		return observed(ctx, &traced)
@@ -77,12 +80,18 @@ func (t *Tracer) Middleware(next agent.HandlerFunc) agent.HandlerFunc {
 
 func (t *Tracer) start(ctx context.Context, operation, jobType string, kind trace.SpanKind) (context.Context, trace.Span) {
 	return t.tracer.Start(ctx, operation+" "+jobType, trace.WithSpanKind(kind), trace.WithAttributes(
-		attribute.String("messaging.system", "orrery"), attribute.String("messaging.operation.name", operation),
-		attribute.String("messaging.operation.type", operation), attribute.String("orrery.job.type", jobType)))
+		attribute.String("messaging.system", "orrery"),
+		attribute.String("messaging.operation.name", operation),
+		attribute.String("messaging.operation.type", operation),
+		attribute.String("orrery.job.type", jobType),
+	))
 }
 
 func setJob(span trace.Span, id job.ID, queue string) {
-	span.SetAttributes(attribute.String("messaging.message.id", id.String()), attribute.String("messaging.destination.name", queue))
+	span.SetAttributes(
+		attribute.String("messaging.message.id", id.String()),
+		attribute.String("messaging.destination.name", queue),
+	)
 }
 
 func setError(span trace.Span, kind string) {

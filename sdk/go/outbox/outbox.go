@@ -39,10 +39,12 @@ func EnqueueTo[Result any](ctx context.Context, exec Exec[Result], table string,
 	if s.Type == "" {
 		return fmt.Errorf("the job has no type; set Submission.Type")
 	}
+
 	body, err := jsonvalue.EncodeSubmission(&s)
 	if err != nil {
 		return fmt.Errorf("encode the %s job: %w", s.Type, err)
 	}
+
 	// Pass a string, because some drivers would send []byte as bytea.
 	if _, err := exec(ctx, "INSERT INTO "+quoted+" (job) VALUES ($1)", string(body)); err != nil {
 		return fmt.Errorf("insert the %s job into %s: %w", s.Type, table, err)

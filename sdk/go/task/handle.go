@@ -29,11 +29,12 @@ func (d Definition[In, Out]) HandleFor(c *client.Client, id job.ID) Handle[Out] 
 // [client.JobsService.Find]. It searches every queue, unless you pass [InQueue]. The error matches
 // [job.ErrJobNotFound] if there is no such job.
 func (d Definition[In, Out]) Find(ctx context.Context, c *client.Client, correlationID string, options ...FindOption) (Handle[Out], error) {
-	o := client.FindOptions{Type: d.Type}
+	opts := client.FindOptions{Type: d.Type}
 	for _, apply := range options {
-		apply(&o)
+		apply(&opts)
 	}
-	id, err := c.Jobs.Find(ctx, correlationID, o)
+
+	id, err := c.Jobs.Find(ctx, correlationID, opts)
 	if err != nil {
 		return Handle[Out]{}, fmt.Errorf("find %s: %w", d.Type, err)
 	}

@@ -52,9 +52,9 @@ func (d Definition[In, Out]) Enqueue(ctx context.Context, c *client.Client, payl
 	if err != nil {
 		return Handle[Out]{}, fmt.Errorf("enqueue %s: %w", d.Type, err)
 	}
-	h := d.HandleFor(c, j.ID)
-	h.Deduplicated = outcome != 0
-	return h, nil
+	handle := d.HandleFor(c, j.ID)
+	handle.Deduplicated = outcome != 0
+	return handle, nil
 }
 
 // EnqueueMany submits one job for each payload, and returns their handles in order. It accepts up to
@@ -65,10 +65,12 @@ func (d Definition[In, Out]) EnqueueMany(ctx context.Context, c *client.Client, 
 	for i, payload := range payloads {
 		jobs[i] = d.Submission(payload, options...)
 	}
+
 	result, err := c.SubmitBatch(ctx, jobs, client.BatchOptions{Atomic: true})
 	if err != nil {
 		return nil, fmt.Errorf("enqueue %s: %w", d.Type, err)
 	}
+
 	handles := make([]Handle[Out], len(jobs))
 	for i, item := range result.Items {
 		handles[i] = d.HandleFor(c, item.ID)
@@ -83,11 +85,12 @@ func (d Definition[In, Out]) EnqueueMany(ctx context.Context, c *client.Client, 
 // Every replica of your program can call Schedule at every start: each tick still creates one job, and a
 // paused schedule stays paused. The cluster keeps the schedule until you delete it.
 func (d Definition[In, Out]) Schedule(ctx context.Context, c *client.Client, name, expression string, payload In, options ...ScheduleOption) error {
-	s := api.ScheduleDefinition{Expressions: []string{expression}, Template: api.ScheduleTemplate(d.Submission(payload))}
+	schedule := api.ScheduleDefinition{Expressions: []string{expression}, Template: api.ScheduleTemplate(d.Submission(payload))}
 	for _, apply := range options {
-		apply(&s)
+		apply(&schedule)
 	}
-	if _, err := c.Schedules.Put(ctx, name, s, client.Precondition{}); err != nil {
+
+	if _, err := c.Schedules.Put(ctx, name, schedule, client.Precondition{}); err != nil {
 		return fmt.Errorf("store schedule %q: %w", name, err)
 	}
 	return nil
@@ -97,19 +100,20 @@ func (d Definition[In, Out]) Schedule(ctx context.Context, c *client.Client, nam
 // stored or retried, and of the task's options only Timeout and Requires apply, the latter unless you
 // name an agent. Others cause one warning in log/slog. If the handler fails, the error is a [*client.CallError].
 func (d Definition[In, Out]) Call(ctx context.Context, c *client.Client, payload In, options ...CallOption) (Out, error) {
-	o := client.CallOptions{Selector: d.Requires, Timeout: d.Timeout}
+	opts := client.CallOptions{Selector: d.Requires, Timeout: d.Timeout}
 	for _, apply := range options {
-		apply(&o)
+		apply(&opts)
 	}
 
 	used := []string{"Timeout", "Requires"}
-	if o.Agent != "" && o.Selector == d.Requires {
-		o.Selector = ""
+	if opts.Agent != "" && opts.Selector == d.Requires {
+		opts.Selector = ""
 		used = []string{"Timeout"}
 	}
-	d.warnAboutOptions("some of a task's options do not apply to a call", used, "enqueue the task, or call a definition without them")
+	d.warnAboutOptions("some of a task's options do not apply to a call", used,
+		"enqueue the task, or call a definition without them")
 
-	return client.Invoke[Out](ctx, c, d.Type, payload, o)
+	return client.Invoke[Out](ctx, c, d.Type, payload, opts)
 }
 
 // Submission returns a job without submitting it. Use it to enqueue the task in a database transaction
@@ -120,6 +124,7 @@ func (d Definition[In, Out]) Submission(payload In, options ...Option) api.Submi
 	d.warnAboutPayload()
 	s := api.Submission(d)
 	s.Payload = payload
+
 	// Options commonly add to these fields, which must not change the shared definition.
 	s.Tags = slices.Clone(s.Tags)
 	s.Metadata = maps.Clone(s.Metadata)

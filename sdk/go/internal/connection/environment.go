@@ -30,6 +30,7 @@ func ApplyEnvironment(s Settings) {
 	if len(*s.Addrs) == 0 {
 		*s.Addrs = []string{DefaultAddr}
 	}
+
 	if s.IgnoreEnvironment {
 		return
 	}
@@ -40,6 +41,7 @@ func ApplyEnvironment(s Settings) {
 			*s.Token = strings.TrimSpace(os.Getenv("ORRERY_TOKEN"))
 		}
 	}
+
 	if !s.CustomTrust {
 		*s.CAFile = cmp.Or(*s.CAFile, os.Getenv("ORRERY_CA_FILE"))
 	}

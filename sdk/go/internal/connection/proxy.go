@@ -69,6 +69,7 @@ func tunnelIfNeeded(pool *http.Transport, req *http.Request) *http.Transport {
 	if err != nil || proxy == nil || proxy.Scheme != "http" {
 		return pool
 	}
+
 	dial := pool.DialContext
 	if dial == nil {
 		dial = new(net.Dialer).DialContext
@@ -97,6 +98,7 @@ func requestTunnel(conn net.Conn, proxy *url.URL, addr string) error {
 	if err := req.Write(conn); err != nil {
 		return err
 	}
+
 	// The buffer cannot hold data from the node, which sends nothing before it gets a request.
 	resp, err := http.ReadResponse(bufio.NewReader(conn), req)
 	if err == nil && resp.StatusCode != http.StatusOK {

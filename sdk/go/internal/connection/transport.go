@@ -35,6 +35,7 @@ func NewTransport(template *http.Transport, trusted trust.Config) (*Transport, e
 	}
 	template.ForceAttemptHTTP2 = true
 	template.OnProxyConnectResponse = checkTunnelResponse
+
 	t := new(Transport)
 	t.pool.Store(template)
 	var loaded []byte
@@ -43,6 +44,7 @@ func NewTransport(template *http.Transport, trusted trust.Config) (*Transport, e
 		if err != nil || bytes.Equal(text, loaded) {
 			return err
 		}
+
 		roots := x509.NewCertPool()
 		if roots.AppendCertsFromPEM(text) && !roots.Equal(t.pool.Load().TLSClientConfig.RootCAs) {
 			t.replacePool(func(next *http.Transport) { next.TLSClientConfig.RootCAs = roots })
@@ -73,5 +75,6 @@ func (t *Transport) replacePool(change func(*http.Transport)) {
 	change(next)
 	t.pool.Store(next)
 	t.mu.Unlock()
+
 	old.CloseIdleConnections()
 }

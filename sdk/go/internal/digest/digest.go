@@ -13,7 +13,8 @@ import (
 	"github.com/orrery-io/orrery/internal/shared/jsonvalue"
 )
 
-// Further fields, and those with longer names, share one hash. This bounds the size of a digest.
+// A digest names at most maxFields fields, each with a name of at most maxNameBytes. The other fields
+// share one hash, which bounds the size of a digest.
 const (
 	maxFields    = 12
 	maxNameBytes = 48
@@ -41,11 +42,13 @@ func (b *Builder) AddPayload(position int, payload any) error {
 		b.add(propertyPrefix+"payload", position, text)
 		return nil
 	}
+
 	var value any
 	if err := jsonvalue.Decode(text, &value); err != nil {
 		return err
 	}
 	removeZeroFields(value)
+
 	fields, isObject := value.(map[string]any)
 	if !isObject {
 		b.add(propertyPrefix+"payload", position, canonical(value))
@@ -112,6 +115,7 @@ func (b *Builder) String() string {
 			others = append(others, pair)
 		}
 	}
+
 	if len(others) > 0 {
 		var folded Builder
 		folded.AddProperty("fields", strings.Join(others, ","))

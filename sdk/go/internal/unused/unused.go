@@ -41,6 +41,7 @@ func CheckRetry(policy api.RetryPolicy) {
 	}
 
 	if len(fields) > 0 {
-		Warn("a retry policy has fields that its backoff does not use", "backoff", policy.Backoff.String(), "fields", strings.Join(fields, ", "))
+		Warn("a retry policy has fields that its backoff does not use",
+			"backoff", policy.Backoff.String(), "fields", strings.Join(fields, ", "))
 	}
 }
