@@ -64,10 +64,12 @@ func (s *Server) setDraining(ctx context.Context, on bool) error {
 		s.peerNetwork.UpdateGossipMeta()
 		s.log.InfoContext(ctx, "draining state changed", obs.Node(s.dataDir.NodeID()), obs.Draining(on))
 	}
+
 	if !on {
 		return nil
 	}
 	s.moveAgents(context.WithoutCancel(ctx)) // a client that disconnects must not interrupt calls
+
 	if !s.raftNode.IsLeader() {
 		return nil
 	}
@@ -84,6 +86,7 @@ func (a clusterAdmin) Backup(ctx context.Context, hash io.Writer) (file *os.File
 	if err != nil {
 		return nil, 0, err
 	}
+
 	if _, err := backupfile.CompressAndHash(ctx, path, hash, a.backupRecipients); err != nil {
 		return nil, 0, errors.Join(err, os.Remove(path))
 	}

@@ -20,19 +20,21 @@ const alertSendTimeout = 20 * job.Second
 
 func (s *Server) newAlertService() *alerts.Service {
 	return alerts.New(alerts.Config{
-		Machine:      s.stateMachine,
-		Propose:      s.proposeBackground,
-		Send:         s.sendAlertMessage,
-		Log:          s.cfg.Log,
-		Registerer:   s.metricsRegistry,
-		CheckHealth:  func(ctx context.Context) api.HealthReport { return s.healthChecker.Check(ctx) }, // the checker does not exist yet
+		Machine:    s.stateMachine,
+		Propose:    s.proposeBackground,
+		Send:       s.sendAlertMessage,
+		Log:        s.cfg.Log,
+		Registerer: s.metricsRegistry,
+
+		// The health checker does not exist yet, so only closures may refer to it.
+		CheckHealth:  func(ctx context.Context) api.HealthReport { return s.healthChecker.Check(ctx) },
 		BaseURL:      func() string { return s.advertisedURL },
 		NodeStatuses: func() map[string]*health.NodeStatus { return s.healthChecker.NodeStatuses() },
 	})
 }
 
 // sendAlertMessage sends a message in the same way as a notify step.
-func (s *Server) sendAlertMessage(ctx context.Context, alert *model.Alert, m *alerts.Message) error {
+func (s *Server) sendAlertMessage(ctx context.Context, alert *model.Alert, message *alerts.Message) error {
 	channel, unusable := runs.ResolveChannel(s.stateMachine, alert.Namespace, alert.Channel)
 	if unusable != nil {
 		return unusable
@@ -41,36 +43,39 @@ func (s *Server) sendAlertMessage(ctx context.Context, alert *model.Alert, m *al
 	if err != nil {
 		return err
 	}
+
 	// Check only now, so that a concurrent change of the destination cannot escape the check.
 	if denied := access.CheckAlert(s.stateMachine, alert); denied != nil {
 		return denied
 	}
-	if slices.ContainsFunc(m.Data.Problems, func(p *job.AlertProblem) bool { return p.Namespace == "" }) {
+	if slices.ContainsFunc(message.Data.Problems, func(p *job.AlertProblem) bool { return p.Namespace == "" }) {
 		if denied := access.CheckAlertForCluster(s.stateMachine, alert); denied != nil {
 			return denied
 		}
 	}
-	data, err := json.Marshal(&m.Data)
+
+	data, err := json.Marshal(&message.Data)
 	if err != nil {
 		return err
 	}
-	text := m.Text
+	text := message.Text
 	if channel.Type == job.ChannelSlack || channel.Type == job.ChannelTeams {
-		text = m.ChatText
+		text = message.ChatText
 	}
+
 	return s.notifySender.SendMessage(ctx, &workflow.NotifyRequest{
 		Timeout:      alertSendTimeout,
 		SecretValues: secrets,
 		Message: &workflow.ChannelMessage{
-			ID:        m.ID,
+			ID:        message.ID,
 			Channel:   channel,
-			Title:     m.Title,
+			Title:     message.Title,
 			Text:      text,
 			Data:      data,
-			Link:      m.Link,
-			Incidents: m.Incidents,
+			Link:      message.Link,
+			Incidents: message.Incidents,
 		},
-	}, m.Accepted)
+	}, message.Accepted)
 }
 
 // checkChannel returns an error if this node's keys or flags prevent every delivery to a channel.

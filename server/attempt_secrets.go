@@ -16,7 +16,9 @@ const attemptCatchUpTimeout = 3 * time.Second
 
 // attemptSecrets implements agentconn.Config.AttemptSecrets. The cluster keeps only the current value
 // of a secret, so the values are unknown if one was set after the dispatch.
-func (s *Server) attemptSecrets(ctx context.Context, namespace string, id job.ID, fence job.Fence) (jobType string, values map[string]string, err error) {
+func (s *Server) attemptSecrets(
+	ctx context.Context, namespace string, id job.ID, fence job.Fence,
+) (jobType string, values map[string]string, err error) {
 	j, err := s.stateMachine.Job(ctx, id)
 	if mayLag := err != nil || j.Fence < fence; mayLag && (s.secrets.Keys != nil || len(s.stateMachine.Secrets()) > 0) {
 		timeoutCtx, cancel := context.WithTimeout(ctx, attemptCatchUpTimeout)
@@ -26,19 +28,22 @@ func (s *Server) attemptSecrets(ctx context.Context, namespace string, id job.ID
 		}
 		j, err = s.stateMachine.Job(ctx, id)
 	}
+
 	switch {
 	case err != nil && !errors.Is(err, job.ErrJobNotFound):
 		return "", nil, err
 	case err != nil || j.Namespace != namespace || len(j.Secrets) == 0:
 		return "", nil, nil // there is nothing to mask, and the leader discards the messages for an unknown job
 	}
-	i := slices.IndexFunc(j.Attempts, func(a job.Attempt) bool { return a.Fence == fence })
+
+	attemptIndex := slices.IndexFunc(j.Attempts, func(a job.Attempt) bool { return a.Fence == fence })
 	values, err = s.secrets.Keys.Values(s.stateMachine, namespace, j.Secrets...)
-	if i < 0 || err != nil {
+	if attemptIndex < 0 || err != nil {
 		return "", nil, agentconn.ErrSecretsUnknown
 	}
+
 	for _, name := range j.Secrets {
-		if row := s.stateMachine.Secret(model.KeyOf(namespace, name)); row == nil || row.UpdatedAt > j.Attempts[i].DispatchedAt {
+		if row := s.stateMachine.Secret(model.KeyOf(namespace, name)); row == nil || row.UpdatedAt > j.Attempts[attemptIndex].DispatchedAt {
 			return "", nil, agentconn.ErrSecretsUnknown
 		}
 	}

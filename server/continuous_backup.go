@@ -21,7 +21,7 @@ import (
 )
 
 // openShipper sets up the continuous backup. Without BackupTo, the shipper only exports its metrics.
-func (s *Server) openShipper(conf *cluster.Config) (err error) {
+func (s *Server) openShipper(clusterCfg *cluster.Config) (err error) {
 	cfg := backup.ShipperConfig{
 		Location:    s.cfg.BackupTo,
 		EncryptTo:   s.cfg.BackupEncryptTo,
@@ -44,21 +44,24 @@ func (s *Server) openShipper(conf *cluster.Config) (err error) {
 		Log:               s.log,
 		Registerer:        s.metricsRegistry,
 	}
+
 	if cfg.Location != "" {
 		if !strings.Contains(cfg.Location, "://") && isWithin(cfg.Location, s.dataDir.EntryPath(".")) {
-			return fmt.Errorf("%w: backup-to: %s is inside the data directory, and would be lost with it; use a bucket or a directory on another disk", ErrConfig, cfg.Location)
+			return fmt.Errorf("%w: backup-to: %s is inside the data directory, and would be lost with it; use a bucket or a directory on another disk",
+				ErrConfig, cfg.Location)
 		}
 		cfg.Store, err = objectstore.Open(cfg.Location)
 		if err != nil {
 			return fmt.Errorf("%w: backup-to: %w", ErrConfig, err)
 		}
 	}
+
 	s.shipper, err = backup.NewShipper(cfg)
 	if err != nil || cfg.Store == nil {
 		return err
 	}
 	s.leaderServiceList = append(s.leaderServiceList, leader.Service{Name: "continuous backup", Lead: s.shipper.Lead})
-	conf.BackupStatus = s.shipper.Status
+	clusterCfg.BackupStatus = s.shipper.Status
 	return nil
 }
 
@@ -93,6 +96,7 @@ func (s *Server) recordBackupLocation(ctx context.Context) {
 		if !slices.ContainsFunc(members, hasBackup) || s.stateMachine.ClusterID() == "" {
 			continue
 		}
+
 		state := s.backupState()
 		state.Location = s.cfg.BackupTo
 		if err := s.dataDir.SetBackupState(state); err != nil {

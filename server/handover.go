@@ -30,7 +30,8 @@ func (a handover) Quiesce(ctx context.Context) (resume func(), err error) {
 	defer cancel()
 	if !a.runs.Quiesce(ctx) {
 		a.runs.Resume()
-		return nil, job.Errorf(job.Conflict, "steps_in_flight", "call or notify steps are still in flight after %s, and a new leader would have to fail them", handoverTimeout).
+		return nil, job.Errorf(job.Conflict, "steps_in_flight",
+			"call or notify steps are still in flight after %s, and a new leader would have to fail them", handoverTimeout).
 			WithHint("try again when they have finished, or cancel their runs")
 	}
 	return a.runs.Resume, nil
@@ -39,14 +40,17 @@ func (a handover) Quiesce(ctx context.Context) (resume func(), err error) {
 // prepareToStop finishes the steps and calls that depend on this node, and moves its agents.
 func (s *Server) prepareToStop(ctx context.Context) {
 	s.stopping.Store(true)
-	limit, cancel := context.WithTimeout(ctx, handoverTimeout)
+	waitCtx, cancel := context.WithTimeout(ctx, handoverTimeout)
 	defer cancel()
-	notice := time.AfterFunc(slowStopThreshold, func() { s.log.InfoContext(ctx, "waiting for calls and notify steps before stopping") })
+	notice := time.AfterFunc(slowStopThreshold, func() {
+		s.log.InfoContext(ctx, "waiting for calls and notify steps before stopping")
+	})
 	defer notice.Stop()
-	s.runs.Quiesce(limit)
+
+	s.runs.Quiesce(waitCtx)
 	s.httpAPI.Close()
-	s.agentHub.Shutdown(limit)
-	if limit.Err() != nil {
+	s.agentHub.Shutdown(waitCtx)
+	if waitCtx.Err() != nil {
 		s.log.WarnContext(ctx, "interrupting the calls and notify steps that did not finish in time")
 	}
 	s.awaitAgentDeparture(ctx)
@@ -54,9 +58,9 @@ func (s *Server) prepareToStop(ctx context.Context) {
 
 // moveAgents moves the agents off a draining node.
 func (s *Server) moveAgents(ctx context.Context) {
-	limit, cancel := context.WithTimeout(ctx, handoverTimeout)
+	waitCtx, cancel := context.WithTimeout(ctx, handoverTimeout)
 	defer cancel()
-	s.agentHub.MoveAgents(limit)
+	s.agentHub.MoveAgents(waitCtx)
 	s.awaitAgentDeparture(ctx)
 }
 
@@ -66,6 +70,7 @@ func (s *Server) awaitAgentDeparture(ctx context.Context) {
 	departed := func() bool {
 		return !slices.ContainsFunc(s.stateMachine.Agents(), func(a *model.Agent) bool { return a.Node == s.ID() && !a.Status.Offline() })
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, departureTimeout)
 	defer cancel()
 	if !departed() && ctxutil.Poll(ctx, departurePollInterval, departed) {

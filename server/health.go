@@ -22,6 +22,7 @@ func (s *Server) openHealthChecker(context.Context) error {
 	if s.peerNetwork != nil {
 		cfg.CallNode = s.peerNetwork.Mesh().Call
 	}
+
 	s.healthChecker = health.New(cfg)
 	if s.peerNetwork != nil {
 		s.peerNetwork.Mesh().Handle(health.StatusMethod, s.healthChecker.ServeStatus)
@@ -48,6 +49,7 @@ func (s *Server) nodeStatus() health.NodeStatus {
 		Handlers:          s.scheduler.HandlerStatuses(),
 		ContestedAgentIDs: s.scheduler.ContestedAgentIDs(),
 	}
+
 	status.DatabaseBytes, status.SizeLimitUnmet = s.retention.SizeStatus()
 	status.DatabaseDamage = s.stateMachine.Damage()
 	if s.secrets.Certificate != nil {

@@ -16,17 +16,19 @@ func (s *Server) addHeartbeatService() error {
 	if s.cfg.HeartbeatURLFile == "" || s.cfg.HeartbeatEvery < 0 {
 		return nil
 	}
-	h := &notify.Heartbeat{
+
+	heartbeat := &notify.Heartbeat{
 		Sender:   s.notifySender,
 		URLFile:  s.cfg.HeartbeatURLFile,
 		Interval: cmp.Or(s.cfg.HeartbeatEvery, time.Minute),
 		Check:    s.checkCanRecordAlerts,
 		Log:      s.log,
 	}
-	if err := h.Validate(); err != nil {
+	if err := heartbeat.Validate(); err != nil {
 		return fmt.Errorf("%w: %w", ErrConfig, err)
 	}
-	s.leaderServiceList = append(s.leaderServiceList, s.unlessDrill(leader.Service{Name: "heartbeat", Lead: h.Lead}))
+
+	s.leaderServiceList = append(s.leaderServiceList, s.unlessDrill(leader.Service{Name: "heartbeat", Lead: heartbeat.Lead}))
 	return nil
 }
 

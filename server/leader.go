@@ -115,11 +115,13 @@ func (s *Server) runLeaderTerm(ctx context.Context, term uint64) error {
 	if err := s.dataDir.SetClusterID(s.stateMachine.ClusterID()); err != nil {
 		return err
 	}
+
 	for {
 		err := s.runLeaderServices(ctx, term)
 		if err == nil || ctx.Err() != nil {
 			return nil //nolint:nilerr // the term is over
 		}
+
 		s.log.ErrorContext(ctx, "a leader service failed; restarting all leader services", obs.Term(term), obs.Err(err))
 		if s.peerNetwork != nil {
 			// The failure may be specific to this node, so try to let another node lead.
@@ -139,8 +141,9 @@ const serviceRestartDelay = time.Second
 // runLeaderServices runs the leader's services until the term is over or one of them fails.
 func (s *Server) runLeaderServices(ctx context.Context, term uint64) error {
 	services := append(s.tracingServices(), s.leaderServiceList...)
-	end := s.agentRelay.BeginTerm(term)
-	defer end()
+	endTerm := s.agentRelay.BeginTerm(term)
+	defer endTerm()
+
 	s.readyOnce.Do(func() { close(s.ready) })
 	if !s.cfg.ReadOnlyAt.IsZero() {
 		<-ctx.Done()
@@ -177,6 +180,7 @@ func (s *Server) newRunService() (*runs.Service, error) {
 		return nil, fmt.Errorf("%w: notify-allow: %w", ErrConfig, err)
 	}
 	s.notifySender = sender
+
 	return runs.New(withRunsMemoryLimits(s.memoryBudget, runs.Config{
 		Machine:     s.stateMachine,
 		Propose:     s.proposeBackground,

@@ -87,9 +87,11 @@ func withClusterMemoryLimits(b *memory.Budget, cfg cluster.Config) cluster.Confi
 	// its live size between garbage collections.
 	cfg.MaxLogCacheBytes = memoryShareBytes(b, 64, 2, 4)
 	cfg.MaxEntryTouchedRowBytes = memoryShareBytes(b, 64, 2, 32)
+
 	cfg.HeapNearLimit = b.NearLimit
 	cfg.MemoryUsage = func() api.Memory { return api.Memory{Limit: b.Limit(), Used: b.LiveHeap(), Full: b.NearLimit()} }
-	cfg.SnapshotThresholdBytes = b.ClampedShare(8, 16*mib, 64*mib) // keep the log small, because a follower may have to apply all of it
+	// Keep the log small, because a follower may have to apply all of it.
+	cfg.SnapshotThresholdBytes = b.ClampedShare(8, 16*mib, 64*mib)
 	return cfg
 }
 

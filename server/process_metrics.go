@@ -17,17 +17,17 @@ func registerStorageWrites(r prometheus.Registerer) {
 		return
 	}
 	metric.CounterFunc(r, "process_storage_written_bytes_total", "Bytes that the process has written to storage.", func() float64 {
-		n, _ := storageBytesWritten()
-		return n
+		written, _ := storageBytesWritten()
+		return written
 	})
 }
 
-func storageBytesWritten() (n float64, err error) {
-	b, err := os.ReadFile("/proc/self/io")
+func storageBytesWritten() (written float64, err error) {
+	stats, err := os.ReadFile("/proc/self/io")
 	if err != nil {
 		return 0, err
 	}
-	_, value, _ := strings.Cut(string(b), "\nwrite_bytes:")
-	_, err = fmt.Sscan(value, &n)
-	return n, err
+	_, value, _ := strings.Cut(string(stats), "\nwrite_bytes:")
+	_, err = fmt.Sscan(value, &written)
+	return written, err
 }

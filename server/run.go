@@ -158,6 +158,7 @@ func (s *Server) stopComponents(ctx context.Context, components []*component) (e
 			c.cancel()
 		}
 	}
+
 	for _, c := range slices.Backward(components) {
 		since := time.Now()
 		err = errors.Join(err, c.stopAndWait())
@@ -165,6 +166,7 @@ func (s *Server) stopComponents(ctx context.Context, components []*component) (e
 			s.log.WarnContext(ctx, "a component was slow to stop", obs.Component(c.name), obs.Elapsed(took))
 		}
 	}
+
 	s.log.InfoContext(ctx, "node stopped", obs.Node(s.dataDir.NodeID()), obs.Elapsed(time.Since(start)))
 	return err
 }
@@ -180,6 +182,7 @@ func (s *Server) serveHTTP(ctx context.Context) error {
 	case <-ctx.Done():
 		return nil
 	}
+
 	cfg := httpserver.Config{Handler: s.trustedProxies.Handler(s.httpAPI), ReadTimeout: httpapi.BodyTimeout, Log: s.log}
 	if s.secrets.Certificate != nil {
 		cfg.TLS = s.secrets.Certificate.TLSConfig()
@@ -195,7 +198,8 @@ func (s *Server) runDatabase(ctx context.Context) error {
 // to the Raft node, which stops this node if other nodes have a copy of the data.
 func (s *Server) onDatabaseDamage(err error) {
 	if s.raftNode != nil {
-		go s.raftNode.ReportCorruption(err) // use a goroutine to avoid a deadlock: the caller may hold a lock that is needed to read the log
+		// Use a goroutine to avoid a deadlock: the caller may hold a lock that is needed to read the log.
+		go s.raftNode.ReportCorruption(err)
 	}
 }
 

@@ -44,20 +44,22 @@ import (
 
 // Server is one node of a cluster, or a standalone node.
 type Server struct {
-	cfg             Config
-	log             *slog.Logger
-	logQueue        *logqueue.Queue
-	dataDir         *datadir.Dir
-	newClusterErr   error // why the node must not form a new cluster, or nil if it may
+	cfg           Config
+	log           *slog.Logger
+	logQueue      *logqueue.Queue
+	dataDir       *datadir.Dir
+	newClusterErr error // why the node must not form a new cluster, or nil if it may
+
 	httpListener    net.Listener
 	trustedProxies  httpserver.TrustedProxies
 	secrets         *secrets.Secrets
 	notifySender    *notify.Sender
 	ssoProvider     *sso.Provider // nil unless Config.OIDC is set
 	profileListener net.Listener  // nil unless Config.PprofAddr is set
-	clock           wallclock.Clock
-	stateMachine    *fsm.Machine
-	admitter        *admission.Admitter
+
+	clock        wallclock.Clock
+	stateMachine *fsm.Machine
+	admitter     *admission.Admitter
 	// workflowDefinitionCache caches parsed workflows for the API and the runs service.
 	workflowDefinitionCache *runs.DefinitionCache
 	peerNetwork             *peers.Network // nil on a standalone node
@@ -68,24 +70,28 @@ type Server struct {
 	leaderServiceList       []leader.Service
 	agentHub                *agentconn.Hub
 	agentRelay              *relay.Relay
-	backupRecipients        backupfile.Recipients
-	localBackups            *localbackup.Service
-	shipper                 *backup.Shipper
-	healthChecker           *health.Checker
-	httpAPI                 *httpapi.API
-	advertisedURL           string
-	memoryBudget            *memory.Budget
-	diskBudget              *disk.Budget
-	socketLimits            fdbudget.Limits
-	metricsRegistry         *prometheus.Registry
-	spanPipeline            *otlp.Pipeline  // nil if tracing is off
-	tracer                  *tracing.Tracer // nil if tracing is off
-	draining                atomic.Bool
-	stopping                atomic.Bool // set when shutdown starts
-	ready                   chan struct{}
-	configReloader          *reload.Registry
-	readyOnce               sync.Once
-	closeOnce               sync.Once
+
+	backupRecipients backupfile.Recipients
+	localBackups     *localbackup.Service
+	shipper          *backup.Shipper
+
+	healthChecker *health.Checker
+	httpAPI       *httpapi.API
+	advertisedURL string
+
+	memoryBudget    *memory.Budget
+	diskBudget      *disk.Budget
+	socketLimits    fdbudget.Limits
+	metricsRegistry *prometheus.Registry
+	spanPipeline    *otlp.Pipeline  // nil if tracing is off
+	tracer          *tracing.Tracer // nil if tracing is off
+
+	draining       atomic.Bool
+	stopping       atomic.Bool // set when shutdown starts
+	ready          chan struct{}
+	configReloader *reload.Registry
+	readyOnce      sync.Once
+	closeOnce      sync.Once
 }
 
 // New validates cfg, opens the data directory and the listeners, and builds the node. It starts
@@ -97,6 +103,7 @@ func New(cfg Config) (_ *Server, err error) {
 	cfg.HTTP = cmp.Or(cfg.HTTP, "127.0.0.1:7700")
 	cfg.Version = cmp.Or(cfg.Version, buildinfo.Version())
 	cfg.Log = obs.OrDiscard(cfg.Log)
+
 	s := &Server{
 		cfg:             cfg,
 		memoryBudget:    memory.New(cfg.Memory),
@@ -107,6 +114,7 @@ func New(cfg Config) (_ *Server, err error) {
 	s.clock.StoppedAt = cfg.ReadOnlyAt
 	s.installLogQueue()
 	s.configReloader = reload.NewRegistry(s.log)
+
 	defer func() {
 		if err != nil {
 			s.Close()
@@ -119,6 +127,7 @@ func New(cfg Config) (_ *Server, err error) {
 			return nil, err
 		}
 	}
+
 	s.httpAPI = s.newAPI()
 	s.memoryBudget.RegisterMetrics(s.metricsRegistry)
 	return s, nil
@@ -163,6 +172,7 @@ func (s *Server) Close() {
 	s.closeOnce.Do(func() {
 		defer s.logQueue.Flush()
 		defer s.spanPipeline.Close()
+
 		if s.httpListener != nil {
 			_ = s.httpListener.Close()
 		}

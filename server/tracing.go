@@ -39,13 +39,17 @@ type TracingConfig struct {
 func (s *Server) openTracing(ctx context.Context) (err error) {
 	s.log = slog.New(traceIDHandler{s.log.Handler(), s.stateMachine})
 	s.cfg.Log = s.log
+
 	recorded := metric.Counter(s.metricsRegistry, "orrery_server_spans_recorded_total", "Tracing spans that this node has recorded.")
-	metric.CounterFunc(s.metricsRegistry, "orrery_server_spans_exported_total", "Tracing spans that the collector has accepted. The other recorded spans are still buffered, or were dropped.",
+	metric.CounterFunc(s.metricsRegistry, "orrery_server_spans_exported_total",
+		"Tracing spans that the collector has accepted. The other recorded spans are still buffered, or were dropped.",
 		func() float64 { return float64(s.spanPipeline.ExportedSpans()) })
+
 	cfg := s.cfg.Tracing
 	if cfg.Exporter == nil && !cfg.FromEnvironment {
 		return nil
 	}
+
 	s.spanPipeline, err = otlp.Open(ctx, otlp.Config{
 		Exporter:   cfg.Exporter,
 		Service:    "orrery",
@@ -90,8 +94,8 @@ type traceIDHandler struct {
 }
 
 func (h traceIDHandler) Handle(ctx context.Context, r slog.Record) error {
-	for a := range r.Attrs {
-		if stored := h.traceparentOf(a); stored != "" {
+	for attr := range r.Attrs {
+		if stored := h.traceparentOf(attr); stored != "" {
 			r = r.Clone()
 			r.AddAttrs(traceparent.LogAttr(stored))
 			break
@@ -100,15 +104,15 @@ func (h traceIDHandler) Handle(ctx context.Context, r slog.Record) error {
 	return h.Handler.Handle(ctx, r)
 }
 
-func (h traceIDHandler) traceparentOf(a slog.Attr) string {
+func (h traceIDHandler) traceparentOf(attr slog.Attr) string {
 	switch {
-	case a.Value.Kind() != slog.KindInt64:
-	case a.Key == "job_id":
-		if j := h.machine.JobInMemory(job.ID(a.Value.Int64())); j != nil {
+	case attr.Value.Kind() != slog.KindInt64:
+	case attr.Key == "job_id":
+		if j := h.machine.JobInMemory(job.ID(attr.Value.Int64())); j != nil {
 			return j.Traceparent
 		}
-	case a.Key == "run_id":
-		if r := h.machine.RunInMemory(job.ID(a.Value.Int64())); r != nil {
+	case attr.Key == "run_id":
+		if r := h.machine.RunInMemory(job.ID(attr.Value.Int64())); r != nil {
 			return r.Traceparent
 		}
 	}

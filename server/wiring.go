@@ -43,6 +43,7 @@ func (s *Server) loadSecrets(ctx context.Context) (err error) {
 	if err != nil {
 		return configerr.Errorf("--backup-encrypt-to: %v", err)
 	}
+
 	s.secrets, err = secrets.Load(ctx, secrets.Config{
 		Token:            s.cfg.Token,
 		TokenFile:        s.cfg.TokenFile,
@@ -69,6 +70,7 @@ func (s *Server) configureSSO(context.Context) (err error) {
 	if s.secrets.Tokens == nil {
 		return configerr.Errorf("single sign-on needs --token-file, because a node without tokens lets every local client in without signing in")
 	}
+
 	s.ssoProvider, err = sso.New(s.cfg.OIDC, nil, s.log)
 	if err != nil {
 		return configerr.Errorf("%v", err)
@@ -89,6 +91,7 @@ func (s *Server) openHTTPListeners(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+
 	s.httpListener, err = httpserver.Listen(ctx, s.network(), s.cfg.HTTP, security)
 	if err != nil {
 		return err
@@ -109,18 +112,21 @@ func (s *Server) openDataDir(ctx context.Context) (err error) {
 		s.log.WarnContext(ctx, "found a rescue file, which may be more recent than every node's data; compare its term and index with those of the nodes before you recover or restore",
 			obs.Path(f.Path), obs.Term(f.Term), obs.LogIndex(f.Index))
 	}
+
 	// Check only at startup. Otherwise, moving a rescue file in order to rebuild from it would make
 	// the waiting nodes form an empty cluster.
 	s.newClusterErr = datadir.CheckNewClusterAllowed(s.cfg.Data)
 	if s.newClusterErr != nil && s.isStandalone() && datadir.LacksDatabaseAndLog(s.cfg.Data) {
 		return s.newClusterErr // return before creating any file, because a rebuild needs an empty directory
 	}
+
 	s.dataDir, err = datadir.Open(s.cfg.Data, s.cfg.Version)
 	if err != nil {
 		return err
 	}
 	if s.dataDir.IsNew() {
-		s.log.InfoContext(ctx, "the data directory is empty, so this is a new node; if it should have data, stop the node and check that its volume is mounted", obs.Path(s.dataDir.Path()))
+		s.log.InfoContext(ctx, "the data directory is empty, so this is a new node; if it should have data, stop the node and check that its volume is mounted",
+			obs.Path(s.dataDir.Path()))
 	}
 	return peers.CheckDataDir(s.dataDir, s.isStandalone())
 }
@@ -130,8 +136,12 @@ func (s *Server) openStateMachine(ctx context.Context) (err error) {
 	// Also export the size of the live heap. The default metrics report the heap in use, which
 	// includes garbage that has not been collected yet.
 	live := collectors.GoRuntimeMetricsRule{Matcher: regexp.MustCompile("^/gc/heap/live:bytes$")}
-	s.metricsRegistry.MustRegister(collectors.NewGoCollector(collectors.WithGoCollectorRuntimeMetrics(live)), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	s.metricsRegistry.MustRegister(
+		collectors.NewGoCollector(collectors.WithGoCollectorRuntimeMetrics(live)),
+		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
+	)
 	registerStorageWrites(s.metricsRegistry)
+
 	conf := withFSMMemoryLimits(s.memoryBudget, fsm.Config{
 		Dir:         s.dataDir.EntryPath(datadir.DatabaseDir),
 		FileChecker: s.dataDir.FileChecker(),
@@ -147,6 +157,7 @@ func (s *Server) openStateMachine(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+
 	err = s.dataDir.SetClusterID(s.stateMachine.ClusterID())
 	if err != nil {
 		return err
@@ -165,6 +176,7 @@ func (s *Server) openClusterComponents(context.Context) (err error) {
 			return err
 		}
 	}
+
 	s.advertisedURL, err = httpserver.AdvertisedURL(s.cfg.HTTPAdvertise, s.Addr(), s.ClusterAddr(), s.secrets.Certificate != nil)
 	if err != nil {
 		return err
@@ -213,6 +225,7 @@ func (s *Server) openClusterComponents(context.Context) (err error) {
 	if err := s.openShipper(&conf); err != nil {
 		return err
 	}
+
 	s.raftNode, err = s.newRaftNode(conf)
 	if err != nil {
 		return err
@@ -283,6 +296,7 @@ func (s *Server) clusterConfig(prepare func([]command.Item) func([]command.Resul
 		Log:                   s.log,
 		Registerer:            s.metricsRegistry,
 	}
+
 	if s.peerNetwork != nil {
 		s.peerNetwork.ConfigureRaftNode(&conf)
 		conf.HTTPAddress = s.advertisedURL
@@ -354,10 +368,11 @@ func (s *Server) openBackups(context.Context) (err error) {
 
 func (s *Server) newAPI() *httpapi.API {
 	var bootstrapStatus func() string
-	readOnly := func() error { return nil }
+	checkWritable := func() error { return nil }
 	if s.peerNetwork != nil {
-		bootstrapStatus, readOnly = s.peerNetwork.BootstrapStatus, s.peerNetwork.CheckSplitBrain
+		bootstrapStatus, checkWritable = s.peerNetwork.BootstrapStatus, s.peerNetwork.CheckSplitBrain
 	}
+
 	return httpapi.New(httpapi.Config{
 		CaughtUp:            s.ready,
 		Machine:             s.stateMachine,
@@ -376,7 +391,7 @@ func (s *Server) newAPI() *httpapi.API {
 		Version:             s.cfg.Version,
 		Draining:            s.draining.Load,
 		BootstrapStatus:     bootstrapStatus,
-		CheckWritable:       readOnly,
+		CheckWritable:       checkWritable,
 		BackupTime:          job.TimeOf(s.cfg.ReadOnlyAt),
 		CheckHealth:         s.healthChecker.Check,
 		ChannelError:        s.healthChecker.ChannelError,
