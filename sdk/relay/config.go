@@ -45,25 +45,16 @@ func parseConfig(command string, args []string) (*config, error) {
 	if command != "schema" {
 		cfg.addRelayFlags(flags)
 	}
+
 	variables := map[*pflag.Flag]string{}
 	nameVariables(flags, "ORRERY_RELAY_", variables)
 	if command != "schema" {
 		cfg.addClusterFlags(flags)
 		nameVariables(flags, "ORRERY_", variables)
 	}
-	if err := flags.Parse(args); err != nil {
-		if unknown, ok := errors.AsType[*pflag.NotExistError](err); ok && unknown.GetSpecifiedShortnames() != "" {
-			// pflag's error would quote the flag's value.
-			return nil, errors.New("flags must start with two dashes, as in --url; see --help")
-		}
+
+	if err := parseFlags(flags, args, variables); err != nil {
 		return nil, err
-	}
-	for f, variable := range variables {
-		if value := os.Getenv(variable); value != "" && !f.Changed {
-			if err := f.Value.Set(value); err != nil {
-				return nil, fmt.Errorf("invalid %s: %w", variable, err)
-			}
-		}
 	}
 	if flags.NArg() > 0 {
 		return nil, errors.New("unexpected argument after the command; use flags such as --url (see --help)")
@@ -76,6 +67,28 @@ func parseConfig(command string, args []string) (*config, error) {
 		cfg.rejected = cfg.name + ".rejected"
 	}
 	return cfg, cfg.validate(flags, nameFlag)
+}
+
+// parseFlags parses args, and then sets each omitted flag from its environment variable.
+func parseFlags(flags *pflag.FlagSet, args []string, variables map[*pflag.Flag]string) error {
+	if err := flags.Parse(args); err != nil {
+		if unknown, ok := errors.AsType[*pflag.NotExistError](err); ok && unknown.GetSpecifiedShortnames() != "" {
+			// pflag's error would quote the flag's value.
+			return errors.New("flags must start with two dashes, as in --url; see --help")
+		}
+		return err
+	}
+
+	for flag, variable := range variables {
+		value := os.Getenv(variable)
+		if value == "" || flag.Changed {
+			continue
+		}
+		if err := flag.Value.Set(value); err != nil {
+			return fmt.Errorf("invalid %s: %w", variable, err)
+		}
+	}
+	return nil
 }
 
 // nameVariables assigns an environment variable to each flag that has none yet.
@@ -161,7 +174,8 @@ func (c *config) addClusterFlags(flags *pflag.FlagSet) {
 }
 
 func (c *config) validate(flags *pflag.FlagSet, nameFlag string) error {
-	switch jobType := c.format.jobType; {
+	jobType := c.format.jobType
+	switch {
 	case c.endpoint.url == "":
 		return errors.New("the source's address is missing; set --url or ORRERY_RELAY_URL")
 	case c.name == "":

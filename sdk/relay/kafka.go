@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -126,11 +125,13 @@ func (s *kafkaSource) addRecords(topicID [16]byte, fetched kgo.FetchPartition) {
 // Settle commits each partition up to its first pending record.
 func (s *kafkaSource) Settle(ctx context.Context, batch []*message) error {
 	postponed := s.setAsideAll(ctx, withOutcome(batch, rejected))
-	var blocked []int32
+
+	var blocked []int32 // the partitions that have a pending record
 	lastSettled := map[int32]*kgo.Record{}
 	var remaining []*message
 	for _, m := range s.uncommitted {
-		switch r := m.receipt.(*kgo.Record); {
+		r := m.receipt.(*kgo.Record)
+		switch {
 		case slices.Contains(blocked, r.Partition):
 			remaining = append(remaining, m)
 		case m.outcome == pending:
@@ -140,13 +141,18 @@ func (s *kafkaSource) Settle(ctx context.Context, batch []*message) error {
 			lastSettled[r.Partition] = r
 		}
 	}
-
 	s.uncommitted = remaining
-	s.client.ResumeFetchPartitions(s.client.PauseFetchPartitions(nil))
+
+	paused := s.client.PauseFetchPartitions(nil) // only lists them
+	s.client.ResumeFetchPartitions(paused)
 	if len(blocked) > 0 {
 		s.client.PauseFetchPartitions(map[string][]int32{s.cfg.name: blocked})
 	}
-	return cmp.Or(s.client.CommitRecords(ctx, slices.Collect(maps.Values(lastSettled))...), postponed)
+
+	if err := s.client.CommitRecords(ctx, slices.Collect(maps.Values(lastSettled))...); err != nil {
+		return err
+	}
+	return postponed
 }
 
 // setAsideAll stops at the first failure, marks the remaining records as pending and returns a postponedError.

@@ -112,9 +112,9 @@ func (s *kafkaSource) checkTopics(ctx context.Context) error {
 		return nil
 	}
 
-	const defaultReplication = -1
+	const partitionCount, defaultReplication = 1, -1
 	keepForever := map[string]*string{"retention.ms": new("-1"), "cleanup.policy": new("delete")}
-	_, err = admin.CreateTopic(ctx, 1, defaultReplication, keepForever, s.cfg.rejected)
+	_, err = admin.CreateTopic(ctx, partitionCount, defaultReplication, keepForever, s.cfg.rejected)
 	if err != nil && !errors.Is(err, kerr.TopicAlreadyExists) {
 		return fmt.Errorf("cannot create the topic %s for invalid messages; create it yourself, or choose another topic with --rejected: %w",
 			s.cfg.rejected, err)

@@ -50,11 +50,13 @@ func run(ctx context.Context, args []string) error {
 		fmt.Print(usage)
 		return nil
 	}
-	cfg, err := parseConfig(args[0], args[1:])
+
+	command := args[0]
+	cfg, err := parseConfig(command, args[1:])
 	if err != nil {
 		return err
 	}
-	if args[0] == "schema" {
+	if command == "schema" {
 		sql, err := outboxSchema(cfg.name)
 		fmt.Print(sql)
 		return err
@@ -77,7 +79,8 @@ func run(ctx context.Context, args []string) error {
 		}
 		defer stop()
 	}
-	slog.Info("relay started", "source", args[0], "name", cfg.name, "nodes", r.client.Addrs())
+
+	slog.Info("relay started", "source", command, "name", cfg.name, "nodes", r.client.Addrs())
 	r.Run(ctx)
 	return nil
 }

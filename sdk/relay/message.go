@@ -95,7 +95,8 @@ func (f format) encode(m *message) ([]byte, error) {
 	}
 
 	// The cluster does not accept an idempotency key together with debounce or collect.
-	if !isSet(fields["idempotency_key"]) && !isSet(fields["debounce"]) && !isSet(fields["collect"]) {
+	needsKey := !isSet(fields["idempotency_key"]) && !isSet(fields["debounce"]) && !isSet(fields["collect"])
+	if needsKey {
 		if m.id == "" && !f.allowMissingID {
 			return nil, errors.New("the message has no message_id, so a redelivery would create a second job; " +
 				"set message_id or idempotency_key, or run the relay with --allow-missing-id")

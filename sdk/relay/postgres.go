@@ -91,14 +91,15 @@ var settingName = regexp.MustCompile(`^[\w.$]+$`)
 // connection errors quote. pgx reads a URL with an unknown scheme, such as postgresql+psycopg, as
 // the name of a setting, and does not split KEY=VALUE pairs at semicolons.
 func isMisparsed(options *pgx.ConnConfig) bool {
-	quoted := options.Host + " " + options.User + " " + options.Database
-	for _, fallback := range options.Fallbacks {
-		quoted += " " + fallback.Host
-	}
 	for name := range options.RuntimeParams {
 		if !settingName.MatchString(name) {
 			return true
 		}
+	}
+
+	quoted := options.Host + " " + options.User + " " + options.Database
+	for _, fallback := range options.Fallbacks {
+		quoted += " " + fallback.Host
 	}
 	return strings.Contains(strings.ToLower(quoted), "password=")
 }
@@ -188,17 +189,24 @@ func (s *postgresSource) Settle(ctx context.Context, batch []*message) error {
 		deleted = tag.RowsAffected()
 		return nil
 	})
-	if err := s.conn.SendBatch(ctx, &statements).Close(); err != nil || deleted == int64(len(ids)) {
+	if err := s.conn.SendBatch(ctx, &statements).Close(); err != nil {
 		return s.withAdvice(err)
+	}
+	if deleted == int64(len(ids)) {
+		return nil
 	}
 
 	// Either another relay deleted the other rows, or DELETE skipped them without an error. A skipped
 	// row would create another job each time its idempotency key expires.
 	var remaining int
-	if err := s.conn.QueryRow(ctx, "SELECT count(*) FROM "+submitted, ids, messageIDs).Scan(&remaining); err != nil || remaining == 0 {
+	if err := s.conn.QueryRow(ctx, "SELECT count(*) FROM "+submitted, ids, messageIDs).Scan(&remaining); err != nil {
 		return err
 	}
-	return fmt.Errorf("DELETE left %d of the submitted rows in %s; make sure that the table's row-level security policies and triggers let the relay delete rows", remaining, s.cfg.name)
+	if remaining > 0 {
+		return fmt.Errorf("DELETE left %d of the submitted rows in %s; make sure that the table's row-level security policies and triggers let the relay delete rows",
+			remaining, s.cfg.name)
+	}
+	return nil
 }
 
 // storable escapes non-ASCII characters unless the database uses UTF-8. PostgreSQL rejects a

@@ -54,7 +54,8 @@ func rabbitConnector(cfg *config) (connector, error) {
 }
 
 func (s *rabbitSource) subscribe(ctx context.Context) error {
-	defer closeRabbitWhenDone(ctx, s.conn)()
+	stop := closeRabbitWhenDone(ctx, s.conn)
+	defer stop()
 	if err := s.publisher.connect(ctx); err != nil {
 		return err
 	}

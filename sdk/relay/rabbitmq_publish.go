@@ -34,7 +34,9 @@ func (p *rabbitPublisher) connect(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	defer closeRabbitWhenDone(ctx, conn)()
+
+	stop := closeRabbitWhenDone(ctx, conn)
+	defer stop()
 	if err := p.openChannel(conn); err != nil {
 		closeRabbit(conn)
 		return err
@@ -50,12 +52,13 @@ func (p *rabbitPublisher) openChannel(conn *amqp.Connection) (err error) {
 	}
 
 	// Accept an existing queue of any type. A failed check closes the channel.
-	if _, err := p.channel.QueueDeclarePassive(p.cfg.rejected, true, false, false, false, nil); err != nil {
+	const durable = true // autoDelete, exclusive and noWait are off
+	if _, err := p.channel.QueueDeclarePassive(p.cfg.rejected, durable, false, false, false, nil); err != nil {
 		p.channel, err = conn.Channel()
 		if err != nil {
 			return err
 		}
-		if _, err := p.channel.QueueDeclare(p.cfg.rejected, true, false, false, false, nil); err != nil {
+		if _, err := p.channel.QueueDeclare(p.cfg.rejected, durable, false, false, false, nil); err != nil {
 			return err
 		}
 	}
@@ -73,14 +76,18 @@ func (p *rabbitPublisher) publish(ctx context.Context, batch []*message, queue s
 	if err := p.connect(ctx); err != nil {
 		return nil, fmt.Errorf("publish to %s: %w", queue, err)
 	}
-	defer closeRabbitWhenDone(ctx, p.conn)()
+	stop := closeRabbitWhenDone(ctx, p.conn)
+	defer stop()
+
+	const mandatory, immediate = true, false
 	var confirmations []*amqp.DeferredConfirmation
 	for _, m := range batch {
-		c, err := p.channel.PublishWithDeferredConfirmWithContext(ctx, "", queue, true, false, copyDelivery(m, p.conn.Config.FrameSize))
+		publishing := copyDelivery(m, p.conn.Config.FrameSize)
+		confirmation, err := p.channel.PublishWithDeferredConfirmWithContext(ctx, "", queue, mandatory, immediate, publishing)
 		if err != nil {
 			break
 		}
-		confirmations = append(confirmations, c)
+		confirmations = append(confirmations, confirmation)
 	}
 
 	for i, confirmation := range confirmations {

@@ -167,12 +167,7 @@ func (s *redisSource) Settle(ctx context.Context, batch []*message) error {
 	var postponed error
 	for _, m := range batch {
 		if m.outcome == rejected {
-			fields := map[string]any{}
-			maps.Copy(fields, m.receipt.(map[string]any))
-			fields[reasonField] = m.reason
-			fields[originField] = m.id
-			fields[copyOfField] = m.identity()
-			if err := s.client.XAdd(ctx, &redis.XAddArgs{Stream: s.cfg.rejected, Values: fields}).Err(); err != nil {
+			if err := s.setAside(ctx, m); err != nil {
 				m.outcome = pending
 				postponed = postponedError{fmt.Errorf("add an entry to %s: %w", s.cfg.rejected, err)}
 			}
@@ -181,11 +176,30 @@ func (s *redisSource) Settle(ctx context.Context, batch []*message) error {
 			ids = append(ids, m.id)
 		}
 	}
-	// If the stream was recreated, the IDs may now belong to other entries.
-	if origin, err := s.identity(ctx); err != nil || origin != batch[0].origin || len(ids) == 0 {
-		return cmp.Or(err, postponed)
+
+	origin, err := s.identity(ctx)
+	if err != nil {
+		return err
 	}
-	return cmp.Or(s.client.XAck(ctx, s.cfg.name, s.cfg.group, ids...).Err(), postponed)
+	// If the stream was recreated, the IDs may now belong to other entries.
+	if origin != batch[0].origin || len(ids) == 0 {
+		return postponed
+	}
+
+	if err := s.client.XAck(ctx, s.cfg.name, s.cfg.group, ids...).Err(); err != nil {
+		return err
+	}
+	return postponed
+}
+
+// setAside copies an entry to the stream for rejected entries, and adds the reason.
+func (s *redisSource) setAside(ctx context.Context, m *message) error {
+	fields := map[string]any{}
+	maps.Copy(fields, m.receipt.(map[string]any))
+	fields[reasonField] = m.reason
+	fields[originField] = m.id
+	fields[copyOfField] = m.identity()
+	return s.client.XAdd(ctx, &redis.XAddArgs{Stream: s.cfg.rejected, Values: fields}).Err()
 }
 
 func (s *redisSource) Close() { _ = s.client.Close() }

@@ -46,7 +46,8 @@ func (s *redisSource) read(ctx context.Context, count int) (batch []*message, po
 	// XREADGROUP skips removed entries without an error, and can erase the evidence. A pipeline leaves
 	// a producer almost no chance to trim between the commands. MULTI would fail if Redis is out of memory.
 	pipe := s.client.Pipeline()
-	keys, args := []string{s.cfg.name}, []any{s.cfg.group, s.cfg.rejected, reasonField}
+	keys := []string{s.cfg.name}
+	args := []any{s.cfg.group, s.cfg.rejected, reasonField}
 	before := reportTrimmedScript.Eval(ctx, pipe, keys, args...)
 	unread := pipe.XReadGroup(ctx, &redis.XReadGroupArgs{
 		Streams:  []string{s.cfg.name, ">"},

@@ -76,10 +76,13 @@ func (r *relay) consume(ctx context.Context) error {
 	}
 	defer src.Close()
 	slog.Info("connected to the source")
-	for ctx.Err() == nil && err == nil {
-		err = r.relayBatch(ctx, src)
+
+	for ctx.Err() == nil {
+		if err := r.relayBatch(ctx, src); err != nil {
+			return err
+		}
 	}
-	return err
+	return nil
 }
 
 func (r *relay) relayBatch(ctx context.Context, src source) error {
@@ -98,7 +101,8 @@ func (r *relay) relayBatch(ctx context.Context, src source) error {
 
 	settleCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), sourceTimeout)
 	defer cancel()
-	if err := src.Settle(settleCtx, batch); errors.As(err, new(postponedError)) {
+	err = src.Settle(settleCtx, batch)
+	if errors.As(err, new(postponedError)) {
 		r.status.fail("messages postponed", err)
 	} else if err != nil {
 		return fmt.Errorf("acknowledge messages: %w", err)

@@ -48,7 +48,11 @@ func (s *status) log(event string) {
 }
 
 func (s *status) logProgress(ctx context.Context) {
-	for sleep(ctx, progressInterval); ctx.Err() == nil; sleep(ctx, progressInterval) {
+	for {
+		sleep(ctx, progressInterval)
+		if ctx.Err() != nil {
+			return
+		}
 		s.log("progress")
 	}
 }

@@ -17,7 +17,8 @@ const maxRequestBytes = 4 << 20
 // from the relay's configuration or a proxy, so it rejects a message only if a node reports that the
 // message alone is too large.
 func (r *relay) submit(ctx context.Context, batch []*message) error {
-	jobs, size := make([][]byte, len(batch)), 0
+	jobs := make([][]byte, len(batch))
+	size := 0
 	for i, m := range batch {
 		jobs[i] = m.job
 		size += len(m.job)
@@ -38,10 +39,12 @@ func (r *relay) submit(ctx context.Context, batch []*message) error {
 		}
 		return nil
 	}
-	if err == nil {
-		r.recordOutcomes(batch, result.Items)
+	if err != nil {
+		return err
 	}
-	return err
+
+	r.recordOutcomes(batch, result.Items)
+	return nil
 }
 
 func (r *relay) submitHalves(ctx context.Context, batch []*message) error {
@@ -54,15 +57,16 @@ func (r *relay) submitHalves(ctx context.Context, batch []*message) error {
 func (r *relay) recordOutcomes(batch []*message, items []api.BatchItem) {
 	var postponed error
 	for i, item := range items {
-		switch p := item.Problem; {
-		case p == nil && item.ID != 0:
+		problem := item.Problem
+		switch {
+		case problem == nil && item.ID != 0:
 			batch[i].outcome = accepted
-		case p == nil:
+		case problem == nil:
 			postponed = errors.New("the response has no job ID; check that --addr points to an Orrery node")
-		case isCausedByJob(p):
-			batch[i].reject(p.Code + ": " + client.ProblemError(p).Error())
+		case isCausedByJob(problem):
+			batch[i].reject(problem.Code + ": " + client.ProblemError(problem).Error())
 		default:
-			postponed = client.ProblemError(p)
+			postponed = client.ProblemError(problem)
 		}
 	}
 

@@ -36,7 +36,8 @@ func (s *AuthService) CheckPermission(ctx context.Context, p PermissionQuery) (*
 
 // List iterates over all identities, sorted by name.
 func (s *IdentitiesService) List(ctx context.Context) iter.Seq2[*job.Identity, error] {
-	return paginate(ctx, s.client, get("/v1/identities", nil), 0, 0, func(l *api.IdentityList) ([]*job.Identity, string) {
+	r := get("/v1/identities", nil)
+	return paginate(ctx, s.client, r, noLimit, defaultPageSize, func(l *api.IdentityList) ([]*job.Identity, string) {
 		return l.Identities, l.NextCursor
 	})
 }
@@ -55,7 +56,8 @@ func (s *IdentitiesService) Put(ctx context.Context, name string, body api.Ident
 // Update is like [IdentitiesService.Put], but only if the identity has the given revision.
 // Revision zero means that it must not exist. Otherwise, the error's code is "precondition_failed".
 func (s *IdentitiesService) Update(ctx context.Context, name string, revision uint64, body api.IdentityRequest) (*job.Identity, error) {
-	return fetch[job.Identity](ctx, s.client, put(identityPath(name), body).onlyIf(Precondition{Revision: revision, Absent: revision == 0}))
+	when := Precondition{Revision: revision, Absent: revision == 0}
+	return fetch[job.Identity](ctx, s.client, put(identityPath(name), body).onlyIf(when))
 }
 
 // Delete deletes an identity and revokes its tokens.
@@ -73,7 +75,8 @@ func (s *TokensService) Create(ctx context.Context, body api.TokenRequest) (*api
 // List iterates over the unexpired tokens of an identity. If identity is "", it iterates over all
 // tokens that the client may see.
 func (s *TokensService) List(ctx context.Context, identity string) iter.Seq2[*job.Token, error] {
-	return paginate(ctx, s.client, get("/v1/tokens", params{"identity": identity}.encode()), 0, 0, func(l *api.TokenList) ([]*job.Token, string) {
+	r := get("/v1/tokens", params{"identity": identity}.encode())
+	return paginate(ctx, s.client, r, noLimit, defaultPageSize, func(l *api.TokenList) ([]*job.Token, string) {
 		return l.Tokens, l.NextCursor
 	})
 }

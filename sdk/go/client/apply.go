@@ -31,7 +31,8 @@ func (s *ResourcesService) Schema(ctx context.Context) (api.JSONObject, error) {
 // it returns those of the whole cluster, which requires the admin role. Secrets and tokens are never
 // exported.
 func (s *ResourcesService) Export(ctx context.Context, all bool) ([]api.ResourceFile, error) {
+	r := get("/v1/export", params{"all": all}.encode()).waiting(applyWait).keptAlive()
 	var export api.ResourceExport
-	err := s.client.do(ctx, get("/v1/export", params{"all": all}.encode()).waiting(applyWait).keptAlive(), &export)
+	err := s.client.do(ctx, r, &export)
 	return export.Files, err
 }

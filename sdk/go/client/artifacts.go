@@ -60,6 +60,13 @@ func (s *ArtifactsService) Upload(ctx context.Context, content io.ReaderAt, size
 	})
 	defer stallTimer.Stop()
 
+	onProgress := func(done, total int64) {
+		stallTimer.Reset(uploadStallTimeout)
+		if opts.Progress != nil {
+			opts.Progress(done, total)
+		}
+	}
+
 	r := request{
 		method:       http.MethodPut,
 		path:         artifactPath(api.FormatDigest(sum.Sum(nil))),
@@ -72,16 +79,7 @@ func (s *ArtifactsService) Upload(ctx context.Context, content io.ReaderAt, size
 			if size == 0 {
 				return http.NoBody
 			}
-			return &progressReader{
-				r:          io.NewSectionReader(content, 0, size),
-				totalBytes: size,
-				onProgress: func(done, total int64) {
-					stallTimer.Reset(uploadStallTimeout)
-					if opts.Progress != nil {
-						opts.Progress(done, total)
-					}
-				},
-			}
+			return &progressReader{r: io.NewSectionReader(content, 0, size), totalBytes: size, onProgress: onProgress}
 		},
 	}.keptAlive()
 
@@ -133,7 +131,8 @@ func (s *ArtifactsService) Get(ctx context.Context, digest string) (*api.Artifac
 // List returns the namespace's artifacts, ordered by digest. It yields at most limit
 // artifacts, or all of them if limit is zero.
 func (s *ArtifactsService) List(ctx context.Context, limit int) iter.Seq2[api.Artifact, error] {
-	return paginate(ctx, s.client, get("/v1/artifacts", nil), limit, 0, func(l *api.ArtifactList) ([]api.Artifact, string) {
+	r := get("/v1/artifacts", nil)
+	return paginate(ctx, s.client, r, limit, defaultPageSize, func(l *api.ArtifactList) ([]api.Artifact, string) {
 		return l.Artifacts, l.NextCursor
 	})
 }

@@ -37,7 +37,7 @@ func (s *AuditService) List(ctx context.Context, opts AuditOptions) iter.Seq2[*j
 		"since":     opts.Since,
 		"until":     opts.Until,
 	}.encode()
-	return paginate(ctx, s.client, get("/v1/audit", q), opts.Limit, 500, func(l *api.AuditList) ([]*job.AuditEntry, string) {
+	return paginate(ctx, s.client, get("/v1/audit", q), opts.Limit, maxPageSize, func(l *api.AuditList) ([]*job.AuditEntry, string) {
 		return l.Entries, l.NextCursor
 	})
 }

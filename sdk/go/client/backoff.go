@@ -61,7 +61,7 @@ func isTransient(err error) bool {
 		return false
 	}
 	switch e.Status {
-	case 0:
+	case 0: // no response
 		return e.Code != CodeBadResponse
 	case http.StatusTooManyRequests, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout:
 		return true

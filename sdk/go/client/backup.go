@@ -126,12 +126,17 @@ func (s *ClusterService) requestBackup(ctx context.Context) (*http.Response, err
 		longPollWait: backupTimeout,
 		header:       http.Header{"Accept": {"application/octet-stream"}},
 	}.keptAlive()
+
 	resp, err := s.client.openStream(ctx, r)
-	if err != nil || resp.Header.Get(staleSinceHeader) == "" || !s.client.switchToReadyNode(ctx) {
-		return resp, err
+	if err != nil {
+		return nil, err
 	}
-	_ = resp.Body.Close()
-	return s.client.openStream(ctx, r)
+
+	if resp.Header.Get(staleSinceHeader) != "" && s.client.switchToReadyNode(ctx) {
+		_ = resp.Body.Close()
+		return s.client.openStream(ctx, r)
+	}
+	return resp, nil
 }
 
 func interruptedBackupError(resp *http.Response, size int64, err error) *Error {

@@ -60,7 +60,8 @@ func (s *BatchesService) Add(ctx context.Context, id job.ID, jobs []api.Submissi
 		return nil, err
 	}
 
-	r := enqueue(batchPath(id)+"/jobs", jsonArray(encoded)).with(params{"from_job": opts.From.Job, "fence": uint64(opts.From.Fence), "atomic": opts.Atomic})
+	query := params{"from_job": opts.From.Job, "fence": uint64(opts.From.Fence), "atomic": opts.Atomic}
+	r := enqueue(batchPath(id)+"/jobs", jsonArray(encoded)).with(query)
 	return s.client.submitCallersBatch(ctx, len(jobs), r)
 }
 
@@ -90,9 +91,10 @@ func (s *BatchesService) Get(ctx context.Context, id job.ID) (*api.Batch, error)
 // batch was unsuccessful, so check the batch's State. Wait retries requests and reports errors
 // in the same way as [Client.Wait].
 func (s *BatchesService) Wait(ctx context.Context, id job.ID) (*api.Batch, error) {
-	return pollUntilFinished(ctx, func(poll time.Duration) (*api.Batch, error) {
-		return fetch[api.Batch](ctx, s.client, longPoll(batchPath(id), poll))
-	}, func(b *api.Batch) bool { return b.State.Ended() })
+	poll := func(wait time.Duration) (*api.Batch, error) {
+		return fetch[api.Batch](ctx, s.client, longPoll(batchPath(id), wait))
+	}
+	return pollUntilFinished(ctx, poll, func(b *api.Batch) bool { return b.State.Ended() })
 }
 
 // Explain reports why a batch has not finished yet.

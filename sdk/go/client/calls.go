@@ -73,7 +73,8 @@ type CallOptions struct {
 
 // validate rejects the options that would have no effect.
 func (o *CallOptions) validate() error {
-	choosesAgents := o.Selector != "" || o.Placement != "" || o.Target != "" && o.Target != "all"
+	targetsSome := o.Target != "" && o.Target != "all"
+	choosesAgents := o.Selector != "" || o.Placement != "" || targetsSome
 	awaitsReplies := o.MaxReplies != 0 || len(o.Sentinel) > 0 || o.IdleTimeout != 0
 
 	switch {
@@ -210,7 +211,8 @@ func (c *Client) Call(ctx context.Context, typ string, args any, opts CallOption
 			err := dec.Decode(&part)
 			overdue.Stop()
 			if err != nil {
-				yield(api.CallPart{}, opts.withProxyHint(callStreamError(ctx, err, callCtx.Err() != nil)))
+				isOverdue := callCtx.Err() != nil
+				yield(api.CallPart{}, opts.withProxyHint(callStreamError(ctx, err, isOverdue)))
 				return
 			}
 			if !yield(part, nil) || part.End != nil {
@@ -276,9 +278,9 @@ func newCallRequest(typ string, args any, opts CallOptions) (request, error) {
 	if raw, ok := args.([]byte); ok {
 		r.header.Set("Content-Type", "application/octet-stream")
 		r.body = encodedBody(raw)
-		return r, nil
+	} else {
+		r.body = args
 	}
-	r.body = args
 	return r, nil
 }
 

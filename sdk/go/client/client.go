@@ -165,61 +165,60 @@ type Client struct {
 // does not connect to the cluster.
 func New(cfg Config) (*Client, error) {
 	if cfg.Timeout < 0 || cfg.EnqueueTimeout < 0 {
-		return nil, fmt.Errorf("the Timeout (%s) and EnqueueTimeout (%s) must not be negative; use zero for the default", cfg.Timeout, cfg.EnqueueTimeout)
+		return nil, fmt.Errorf("the Timeout (%s) and EnqueueTimeout (%s) must not be negative; use zero for the default",
+			cfg.Timeout, cfg.EnqueueTimeout)
 	}
-	configuresTLS := cfg.CAFile != "" || len(cfg.Pins) > 0
+	configuresTLS := cfg.CAFile != "" || len(cfg.Pins) > 0 // checked first, so that ORRERY_CA_FILE does not count
 	cfg.applyEnvironment()
-	c := &Client{
-		httpClient:     cfg.HTTP,
-		requestTimeout: cfg.Timeout,
-		userAgent:      cmp.Or(cfg.UserAgent, "orrery-client"),
-		namespace:      cfg.Namespace,
-		tracer:         cfg.Tracer,
-	}
-	c.initServices()
-	c.batcher.client = c
-	c.onThrottled = cfg.OnThrottled
-	c.onStale = cfg.OnStale
-	for _, a := range cfg.Addrs {
-		if a == "" {
-			continue
-		}
-		base, err := baseURL(a)
-		if err != nil {
-			return nil, err
-		}
-		if !slices.Contains(c.nodeAddrs, base) {
-			c.nodeAddrs = append(c.nodeAddrs, base)
-		}
-	}
-	if len(c.nodeAddrs) == 0 {
-		c.nodeAddrs = []string{DefaultAddr}
-	}
-	if strings.ContainsFunc(cfg.Token, func(r rune) bool { return r <= ' ' || r >= 0x7f }) {
-		return nil, fmt.Errorf("the token must contain only printable ASCII characters and no spaces")
-	}
-	if c.requestTimeout == 0 {
-		c.requestTimeout = 30 * time.Second
-	}
-	var err error
-	c.enqueueTimeout, err = cfg.enqueueTimeout()
+
+	addrs, err := baseURLs(cfg.Addrs)
 	if err != nil {
 		return nil, err
 	}
-	if c.enqueueTimeout == 0 {
-		c.enqueueTimeout = 5 * time.Second
-		c.enqueueTimeoutGrows = true
+	if strings.ContainsFunc(cfg.Token, func(r rune) bool { return r <= ' ' || r > '~' }) {
+		return nil, fmt.Errorf("the token must contain only printable ASCII characters and no spaces")
 	}
-	c.enqueueSlots = make(chan struct{}, maxInflightEnqueues)
+	enqueueTimeout, err := cfg.enqueueTimeout()
+	if err != nil {
+		return nil, err
+	}
+	tokens, err := cfg.tokenSource(addrs)
+	if err != nil {
+		return nil, err
+	}
+
+	c := &Client{
+		nodeAddrs:           addrs,
+		tokens:              tokens,
+		requestTimeout:      cmp.Or(cfg.Timeout, 30*time.Second),
+		enqueueTimeout:      cmp.Or(enqueueTimeout, 5*time.Second),
+		enqueueTimeoutGrows: enqueueTimeout == 0,
+		enqueueSlots:        make(chan struct{}, maxInflightEnqueues),
+		userAgent:           cmp.Or(cfg.UserAgent, "orrery-client"),
+		onThrottled:         cfg.OnThrottled,
+		onStale:             cfg.OnStale,
+		namespace:           cfg.Namespace,
+		tracer:              cfg.Tracer,
+	}
+	c.initServices()
+	c.batcher.client = c
+	if err := c.initHTTPClient(cfg, configuresTLS); err != nil {
+		return nil, err
+	}
+	return c, nil
+}
+
+// tokenSource returns the source of the client's token. It fails if one of addrs would expose the token.
+func (cfg Config) tokenSource(addrs []string) (_ *connection.TokenSource, err error) {
 	if cfg.Token == "" && cfg.TokenFile != "" {
 		cfg.Token, err = token.ReadFirstSecret(cfg.TokenFile)
 		if err != nil {
 			return nil, err
 		}
 	}
-	c.tokens = connection.NewTokenSource(cfg.Token, cfg.TokenFile)
+
 	if cfg.Token != "" && !cfg.Insecure {
-		for _, addr := range c.nodeAddrs {
+		for _, addr := range addrs {
 			if err := trust.RejectRemotePlaintext(addr); err != nil {
 				return nil, err
 			}
@@ -228,25 +227,32 @@ func New(cfg Config) (*Client, error) {
 			}
 		}
 	}
-	if c.httpClient != nil {
+	return connection.NewTokenSource(cfg.Token, cfg.TokenFile), nil
+}
+
+// initHTTPClient sets httpClient and roundTrip. configuresTLS reports whether the caller set CAFile or Pins.
+func (c *Client) initHTTPClient(cfg Config, configuresTLS bool) error {
+	if cfg.HTTP != nil {
 		if configuresTLS || cfg.Dial != nil {
-			return nil, fmt.Errorf("cannot combine CAFile, Pins or Dial with a custom HTTP client; configure its transport instead")
+			return fmt.Errorf("cannot combine CAFile, Pins or Dial with a custom HTTP client; configure its transport instead")
 		}
-		c.httpClient = withEnvelopes(trust.WithoutRedirects(c.httpClient))
+		c.httpClient = withEnvelopes(trust.WithoutRedirects(cfg.HTTP))
 		c.roundTrip = c.httpClient.Do
-		return c, nil
+		return nil
 	}
+
 	transport, err := connection.NewTransport(cfg.transportSettings(), trust.Config{CAFile: cfg.CAFile, Pins: cfg.Pins})
 	if err != nil {
-		return nil, err
+		return err
 	}
 	usesTLS := slices.ContainsFunc(c.nodeAddrs, func(addr string) bool { return strings.HasPrefix(addr, "https://") })
 	if configuresTLS && !usesTLS {
 		slog.Warn("CAFile and Pins are ignored, because no address uses https://", "addrs", c.nodeAddrs)
 	}
+
 	c.httpClient = withEnvelopes(&http.Client{Transport: transport})
 	c.roundTrip = c.httpClient.Transport.RoundTrip // Do would copy the headers for redirects, which are never followed
-	return c, nil
+	return nil
 }
 
 // applyEnvironment adds Addr to Addrs, and fills in the defaults from the environment.
@@ -304,6 +310,28 @@ func (cfg Config) transportSettings() *http.Transport {
 		// before sending the body. This lets the node reject a large upload before it starts.
 		ExpectContinueTimeout: 2 * time.Second,
 	}
+}
+
+// baseURLs normalizes addresses, and drops empty ones and duplicates. If none remains, it returns DefaultAddr.
+func baseURLs(addrs []string) ([]string, error) {
+	var urls []string
+	for _, addr := range addrs {
+		if addr == "" {
+			continue
+		}
+		base, err := baseURL(addr)
+		if err != nil {
+			return nil, err
+		}
+		if !slices.Contains(urls, base) {
+			urls = append(urls, base)
+		}
+	}
+
+	if len(urls) == 0 {
+		return []string{DefaultAddr}, nil
+	}
+	return urls, nil
 }
 
 // baseURL normalizes a node address to the form scheme://host[:port][/prefix].

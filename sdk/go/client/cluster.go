@@ -47,45 +47,38 @@ func (s *ClusterService) Members(ctx context.Context) ([]api.Member, error) {
 // node's address, or send it to the new node and pass a member's address. The new node must never
 // have been in a cluster.
 func (s *ClusterService) Join(ctx context.Context, address string) (*api.ClusterInfo, error) {
-	return s.changeMembership(ctx, "join", api.JoinRequest{Address: address}, true)
+	return fetch[api.ClusterInfo](ctx, s.client, membershipChange("join", api.JoinRequest{Address: address}))
 }
 
 // RemoveMember permanently removes a node from the cluster. The request is rejected if too few of
 // the remaining nodes are reachable to form a quorum. If force is true, the removal is attempted
 // anyway, and it takes effect once enough nodes are reachable.
 func (s *ClusterService) RemoveMember(ctx context.Context, id string, force bool) (*api.ClusterInfo, error) {
-	return s.changeMembership(ctx, "remove", api.RemoveRequest{ID: id, Force: force}, false)
+	r := membershipChange("remove", api.RemoveRequest{ID: id, Force: force})
+	r.idempotent = false
+	return fetch[api.ClusterInfo](ctx, s.client, r)
 }
 
 // DrainNode starts draining a node if "on" is true, and stops draining it otherwise. A draining
 // node moves its agents to other nodes and accepts no new agents.
 func (s *ClusterService) DrainNode(ctx context.Context, id string, on bool) (*api.ClusterInfo, error) {
-	return s.changeMembership(ctx, "drain", api.DrainRequest{ID: id, Enabled: &on}, true)
+	return fetch[api.ClusterInfo](ctx, s.client, membershipChange("drain", api.DrainRequest{ID: id, Enabled: &on}))
 }
 
-func (s *ClusterService) changeMembership(ctx context.Context, verb string, body any, repeat bool) (*api.ClusterInfo, error) {
-	r := request{
-		method:       http.MethodPost,
-		path:         "/v1/cluster/" + verb,
-		body:         body,
-		longPollWait: membershipChangeTimeout,
-		idempotent:   repeat,
-	}.keptAlive()
-	return fetch[api.ClusterInfo](ctx, s.client, r)
+func membershipChange(verb string, body any) request {
+	return post("/v1/cluster/"+verb, body).waiting(membershipChangeTimeout).keptAlive()
 }
 
 // TransferLeadership transfers leadership to the node with the given ID and returns the new
 // leader's ID. If the given ID is empty, the cluster chooses the node.
 func (s *ClusterService) TransferLeadership(ctx context.Context, to string) (leader string, err error) {
-	var result api.TransferResult
-	r := request{
-		method:       http.MethodPost,
-		path:         "/v1/cluster/transfer",
-		longPollWait: membershipChangeTimeout,
-	}.keptAlive()
+	r := membershipChange("transfer", nil)
+	r.idempotent = false
 	if to != "" {
 		r.body = api.TransferRequest{To: to}
 	}
+
+	var result api.TransferResult
 	err = s.client.do(ctx, r, &result)
 	return result.Leader, err
 }
@@ -113,8 +106,7 @@ type ResumeOptions struct {
 // [api.ClusterInfo.Overdue] lists the ticks and deadlines since the backup. Resources that were paused
 // individually stay paused.
 func (s *ClusterService) Resume(ctx context.Context, opts ResumeOptions) (*api.ClusterInfo, error) {
-	r := post("/v1/cluster/resume", nil)
-	r.query = params{"dry_run": opts.DryRun, "catch_up": opts.CatchUp, "force": opts.Force}.encode()
+	r := post("/v1/cluster/resume", nil).with(params{"dry_run": opts.DryRun, "catch_up": opts.CatchUp, "force": opts.Force})
 	return fetch[api.ClusterInfo](ctx, s.client, r)
 }
 

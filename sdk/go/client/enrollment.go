@@ -22,7 +22,8 @@ func (s *JoinTokensService) Create(ctx context.Context, body api.JoinTokenReques
 
 // List iterates over the unexpired join tokens, sorted by ID.
 func (s *JoinTokensService) List(ctx context.Context) iter.Seq2[*job.JoinToken, error] {
-	return paginate(ctx, s.client, get("/v1/join-tokens", nil), 0, 0, func(l *api.JoinTokenList) ([]*job.JoinToken, string) {
+	r := get("/v1/join-tokens", nil)
+	return paginate(ctx, s.client, r, noLimit, defaultPageSize, func(l *api.JoinTokenList) ([]*job.JoinToken, string) {
 		return l.JoinTokens, l.NextCursor
 	})
 }
@@ -41,7 +42,8 @@ func (s *EnrollmentsService) Create(ctx context.Context, body api.EnrollRequest)
 
 // List iterates over the enrollments, sorted by agent ID.
 func (s *EnrollmentsService) List(ctx context.Context) iter.Seq2[*job.Enrollment, error] {
-	return paginate(ctx, s.client, get("/v1/enrollments", nil), 0, 0, func(l *api.EnrollmentList) ([]*job.Enrollment, string) {
+	r := get("/v1/enrollments", nil)
+	return paginate(ctx, s.client, r, noLimit, defaultPageSize, func(l *api.EnrollmentList) ([]*job.Enrollment, string) {
 		return l.Enrollments, l.NextCursor
 	})
 }

@@ -190,17 +190,17 @@ func (e *Error) Kind() job.ErrorKind {
 	return job.Internal
 }
 
-// maxErrorBodyBytes is the maximum number of bytes read from an error response.
-const maxErrorBodyBytes = 1 << 20
+const (
+	// maxErrorBodyBytes is the maximum number of bytes read from an error response.
+	maxErrorBodyBytes = 1 << 20
+	// maxRetryAfterSeconds is the value from which a Retry-After header is ignored.
+	maxRetryAfterSeconds = 1 << 20
+)
 
 // errorFromResponse converts a non-2xx response to an Error. It reads the body but does not close
 // it.
 func errorFromResponse(addr string, resp *http.Response) *Error {
-	e := &Error{}
 	body, _ := io.ReadAll(io.LimitReader(resp.Body, maxErrorBodyBytes))
-	kind, _, _ := mime.ParseMediaType(resp.Header.Get("Content-Type"))
-	// API gateways send their own errors as plain JSON.
-	isProblem := json.Unmarshal(body, e) == nil && (kind == "application/problem+json" || kind == "application/json" && e.Code != "")
 	if trust.IsHTTPSRequiredResponse(resp.StatusCode, body) {
 		return &Error{
 			Code:   CodeUnreachable,
@@ -209,25 +209,44 @@ func errorFromResponse(addr string, resp *http.Response) *Error {
 			Hint:   "use https" + strings.TrimPrefix(addr, "http"),
 		}
 	}
-	if !isProblem {
+
+	e := decodeErrorBody(addr, resp, body)
+	e.Status = resp.StatusCode
+	seconds, err := strconv.Atoi(resp.Header.Get("Retry-After"))
+	if err == nil && seconds >= 0 && seconds < maxRetryAfterSeconds {
+		e.RetryAfter = time.Duration(seconds) * time.Second
+	}
+	if e.Status == http.StatusUnauthorized && e.Hint == "" {
+		e.Hint = "provide a valid token"
+	}
+	return e
+}
+
+// decodeErrorBody returns the problem that a node sent, or describes a response from another server.
+func decodeErrorBody(addr string, resp *http.Response, body []byte) *Error {
+	contentType := resp.Header.Get("Content-Type")
+	mediaType, _, _ := mime.ParseMediaType(contentType)
+
+	e := &Error{}
+	if json.Unmarshal(body, e) == nil {
+		// API gateways send their own errors as plain JSON, but without a code.
+		isPlainProblem := mediaType == "application/json" && e.Code != ""
+		if mediaType == "application/problem+json" || isPlainProblem {
+			return e
+		}
+	}
+
+	if connection.IsProxyStatus(resp.StatusCode) {
+		e = proxyError(addr, connection.NewProxyError(resp))
+	} else {
 		e = &Error{
 			Code:   CodeBadResponse,
 			Detail: fmt.Sprintf("%s returned %s, which is not an Orrery API response", addr, resp.Status),
 			Hint:   "check that the address points to an Orrery node",
 		}
-		if connection.IsProxyStatus(resp.StatusCode) {
-			e = proxyError(addr, connection.NewProxyError(resp))
-		}
-		if summary := trust.PlainTextFirstLine(resp.Header.Get("Content-Type"), body); summary != "" {
-			e.Detail += ": " + summary
-		}
 	}
-	e.Status = resp.StatusCode
-	if s, err := strconv.Atoi(resp.Header.Get("Retry-After")); err == nil && s >= 0 && s < 1<<20 {
-		e.RetryAfter = time.Duration(s) * time.Second
-	}
-	if e.Status == http.StatusUnauthorized && e.Hint == "" {
-		e.Hint = "provide a valid token"
+	if summary := trust.PlainTextFirstLine(contentType, body); summary != "" {
+		e.Detail += ": " + summary
 	}
 	return e
 }
@@ -326,13 +345,15 @@ func (e *Error) isFailureOfAddr() bool {
 
 // mayHaveTakenEffect reports whether the cluster may have applied the try that failed with e.
 func (e *Error) mayHaveTakenEffect() bool {
-	return e.Kind() == job.Unknown || e.Code == CodeProxyError && e.Status >= http.StatusInternalServerError
+	isGatewayFailure := e.Code == CodeProxyError && e.Status >= http.StatusInternalServerError
+	return e.Kind() == job.Unknown || isGatewayFailure
 }
 
-// isVerdict reports whether e is a rejection that also holds for the request's earlier tries. If one of them
+// isFinalRejection reports whether e is a rejection that also holds for the request's earlier tries. If one of them
 // had been applied, the cluster would have replayed its result.
-func (e *Error) isVerdict() bool {
-	if e.Status/100 != 4 || e.neverSent() || e.Code == CodeProxyError || e.Code == CodeBadResponse {
+func (e *Error) isFinalRejection() bool {
+	isFromNode := !e.neverSent() && e.Code != CodeProxyError && e.Code != CodeBadResponse
+	if !isFromNode || e.Status/100 != 4 {
 		return false
 	}
 	return !slices.Contains([]job.ErrorKind{job.Unauthorized, job.Forbidden, job.Overloaded}, e.Kind())

@@ -23,15 +23,21 @@ const minHealthyStreamAge = time.Second
 // made it stop reconnecting.
 func (c *Client) followSSE(ctx context.Context, r request, onEvent func(sseEvent) (more bool, err error)) error {
 	backoff := newReconnectBackoff()
-	lastID, connected := r.lastEventID, false
+	lastID := r.lastEventID
+	everConnected := false
 	for {
 		start := time.Now()
-		answered, events, err := c.readSSEStream(ctx, r, &lastID, onEvent)
-		connected = connected || answered
-		switch {
-		case err == nil, ctx.Err() != nil, !connected, !isTransient(err):
+		connected, eventCount, err := c.readSSEStream(ctx, r, &lastID, onEvent)
+		if err == nil || ctx.Err() != nil {
 			return err
-		case events > 0, answered && time.Since(start) >= minHealthyStreamAge:
+		}
+		everConnected = everConnected || connected
+		if !everConnected || !isTransient(err) {
+			return err
+		}
+
+		stayedOpen := connected && time.Since(start) >= minHealthyStreamAge
+		if eventCount > 0 || stayedOpen {
 			backoff = newReconnectBackoff()
 		}
 		if !backoff.waitIfRetryable(ctx, err) {
@@ -59,10 +65,11 @@ func (c *Client) readSSEStream(
 	defer resp.Body.Close()
 
 	addrIndex := c.currentAddrIndex.Load()
-	events := newSSEReader(silenceDetector{resp.Body, func() {
+	onSilence := func() {
 		c.avoidSilent(addrIndex, time.Now().Add(-maxStreamSilence))
 		cancel(errRequestTimeout)
-	}})
+	}
+	events := newSSEReader(silenceDetector{stream: resp.Body, onSilence: onSilence})
 	events.lastEventID = *lastID
 	// Save the last event ID on return, even if no event was delivered. When the node skips events
 	// that the filter excludes, it may advance the position by sending an ID without data.
@@ -118,7 +125,10 @@ func followJSON[T any](ctx context.Context, c *Client, r request, isLast func(T)
 			if err := json.Unmarshal(ev.Data, &value); err != nil {
 				return false, unreadableStreamError(err)
 			}
-			return yield(value, nil) && (isLast == nil || !isLast(value)), nil
+			if !yield(value, nil) {
+				return false, nil
+			}
+			return isLast == nil || !isLast(value), nil
 		})
 		if err != nil {
 			var none T

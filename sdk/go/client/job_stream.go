@@ -44,8 +44,8 @@ func (s *JobsService) Watch(ctx context.Context, id job.ID, opts WatchOptions) i
 // The reader returns io.EOF only after all the output of a job that completed. In every other
 // case, including output that is no longer retained or that a retry replaces, it returns another error.
 func (s *JobsService) Output(ctx context.Context, id job.ID, opts WatchOptions) (io.ReadCloser, error) {
-	r := request{method: http.MethodGet, path: jobPath(id) + "/stream", query: opts.query(), header: http.Header{}}
-	r.header.Set("Accept", "application/octet-stream")
+	r := get(jobPath(id)+"/stream", opts.query())
+	r.header = http.Header{"Accept": {"application/octet-stream"}}
 	if opts.After != "" {
 		r.header.Set("Last-Event-Id", opts.After)
 	}

@@ -45,8 +45,10 @@ func (s *JobsService) Find(ctx context.Context, correlationID string, opts FindO
 	}
 
 	// The node searches its whole history to fill a page, so pages grow only as jobs are skipped.
-	for skipped := 0; ; {
-		q.Set("limit", strconv.Itoa(min(max(skipped, 1), 100)))
+	skipped := 0
+	for {
+		pageSize := min(max(skipped, 1), defaultPageSize)
+		q.Set("limit", strconv.Itoa(pageSize))
 		page, err := fetch[api.JobList](ctx, s.client, get("/v1/jobs", q))
 		if err != nil {
 			return 0, err
@@ -88,21 +90,23 @@ func newJobToDecodeInto() *job.Job { return &job.Job{Spec: new(job.Spec)} }
 // through proxies that close idle connections. If Wait returns an error, it also returns the most
 // recently received version of the job. The job is nil if no version was received.
 func (c *Client) Wait(ctx context.Context, id job.ID) (*job.Job, error) {
-	return pollUntilFinished(ctx, func(poll time.Duration) (*job.Job, error) { return c.fetchJob(ctx, longPoll(jobPath(id), poll)) }, func(j *job.Job) bool { return j.State.Terminal() })
+	poll := func(wait time.Duration) (*job.Job, error) { return c.fetchJob(ctx, longPoll(jobPath(id), wait)) }
+	return pollUntilFinished(ctx, poll, func(j *job.Job) bool { return j.State.Terminal() })
 }
 
-// pollUntilFinished long-polls a job, batch or run until it finishes. The get callback sends one
-// poll with the given maximum wait. The ended callback reports whether the received value is in a
+// pollUntilFinished long-polls a job, batch or run until it finishes. The poll callback sends one
+// request with the given maximum wait. The ended callback reports whether the received value is in a
 // final state. On error, pollUntilFinished also returns the last value that it received.
-func pollUntilFinished[T any](ctx context.Context, get func(poll time.Duration) (*T, error), ended func(*T) bool) (*T, error) {
+func pollUntilFinished[T any](ctx context.Context, poll func(wait time.Duration) (*T, error), ended func(*T) bool) (*T, error) {
 	var last *T
-	backoff, poll := newReconnectBackoff(), maxPollWait
+	backoff := newReconnectBackoff()
+	wait := maxPollWait
 	for {
 		start := time.Now()
-		x, err := get(poll)
+		current, err := poll(wait)
 		if err != nil {
 			if time.Since(start) >= minPollWait && isProxyTimeout(err) {
-				poll = max(poll/2, minPollWait)
+				wait = max(wait/2, minPollWait)
 			}
 			if !backoff.waitIfRetryable(ctx, err) {
 				return last, err
@@ -110,9 +114,9 @@ func pollUntilFinished[T any](ctx context.Context, get func(poll time.Duration) 
 			continue
 		}
 
-		last = x
-		if ended(x) {
-			return x, nil
+		last = current
+		if ended(current) {
+			return current, nil
 		}
 
 		backoff = newReconnectBackoff()
@@ -142,7 +146,8 @@ func (s *JobsService) ForceCancel(ctx context.Context, id job.ID, reason string,
 // the first step that waits for a signal with that name. If no step is waiting yet, the signal is
 // buffered.
 func (s *JobsService) Signal(ctx context.Context, id job.ID, name string, payload any, opts ...ActionOption) (*job.Job, error) {
-	return s.client.fetchJob(ctx, enqueue(jobPath(id)+"/signals/"+url.PathEscape(name), payload).onlyIf(preconditionOf(opts)))
+	r := enqueue(jobPath(id)+"/signals/"+url.PathEscape(name), payload)
+	return s.client.fetchJob(ctx, r.onlyIf(preconditionOf(opts)))
 }
 
 // Retry runs a finished job again. If the job is waiting for its next attempt, Retry skips the rest
@@ -161,7 +166,8 @@ func (s *JobsService) RetryWith(ctx context.Context, id job.ID, how api.JobRetry
 
 // PlanRetry returns what a retry with how.From or how.Only would run again. It changes nothing.
 func (s *JobsService) PlanRetry(ctx context.Context, id job.ID, how api.JobRetryRequest) (*api.RetryPlan, error) {
-	return fetch[api.RetryPlan](ctx, s.client, get(jobPath(id)+"/retry-plan", url.Values{"from": {how.From}, "only": {how.Only}}))
+	r := get(jobPath(id)+"/retry-plan", url.Values{"from": {how.From}, "only": {how.Only}})
+	return fetch[api.RetryPlan](ctx, s.client, r)
 }
 
 // Promote makes a delayed job ready to run immediately.

@@ -50,8 +50,9 @@ func (c LimitChange) MarshalJSON() ([]byte, error) {
 	addToPatch(patch, "description", c.Description)
 	addToPatch(patch, "concurrency", c.Concurrency)
 	addToPatch(patch, "rate", c.Rate)
-	if r := c.Rate; patch["rate"] != nil && r.Burst == 0 { // send "burst": null, because a merge patch that omits the field would keep the old burst
-		patch["rate"] = map[string]any{"n": r.N, "per": r.Per, "burst": nil}
+	if patch["rate"] != nil && c.Rate.Burst == 0 {
+		// Send "burst": null, because a merge patch that omits the field would keep the old burst.
+		patch["rate"] = map[string]any{"n": c.Rate.N, "per": c.Rate.Per, "burst": nil}
 	}
 	addToPatch(patch, "weight", c.Weight)
 	return json.Marshal(patch)
@@ -60,13 +61,16 @@ func (c LimitChange) MarshalJSON() ([]byte, error) {
 // addToPatch adds one field of a LimitChange to a JSON merge patch. A nil pointer adds nothing,
 // which leaves the stored value unchanged. A pointer to a zero value adds null, which removes the
 // stored value.
-func addToPatch[T comparable](patch map[string]any, name string, to *T) {
-	switch {
-	case to == nil:
-	case *to == *new(T):
+func addToPatch[T comparable](patch map[string]any, name string, value *T) {
+	if value == nil {
+		return
+	}
+
+	var zero T
+	if *value == zero {
 		patch[name] = nil
-	default:
-		patch[name] = to
+	} else {
+		patch[name] = value
 	}
 }
 

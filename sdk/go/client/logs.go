@@ -92,7 +92,8 @@ func (s *JobsService) readLog(ctx context.Context, id job.ID, opts LogOptions, y
 		}
 
 		remaining -= len(page.Lines)
-		if page.NextCursor == "" || opts.Limit > 0 && remaining <= 0 {
+		reachedLimit := opts.Limit > 0 && remaining <= 0
+		if page.NextCursor == "" || reachedLimit {
 			return
 		}
 		q.Set("cursor", page.NextCursor)
@@ -113,7 +114,8 @@ func (s *JobsService) followLog(ctx context.Context, id job.ID, opts LogOptions,
 			}
 
 			// Skip lines that are sent again after a reconnect.
-			if line.Fence < last.Fence || line.Fence == last.Fence && line.Seq <= last.Seq {
+			isRepeat := line.Fence < last.Fence || (line.Fence == last.Fence && line.Seq <= last.Seq)
+			if isRepeat {
 				return true, nil
 			}
 			last = line

@@ -85,12 +85,14 @@ func (s *OperationsService) List(ctx context.Context) ([]api.Operation, error) {
 // failures like [Client.Wait].
 func (s *OperationsService) Get(ctx context.Context, id job.ID, wait time.Duration) (*api.Operation, error) {
 	r := request{method: http.MethodGet, path: operationPath(id), longPollWait: wait}.keptAlive()
-	get := func(time.Duration) (*api.Operation, error) { return fetch[api.Operation](ctx, s.client, r) }
+	poll := func(time.Duration) (*api.Operation, error) { return fetch[api.Operation](ctx, s.client, r) }
 	if wait <= 0 {
-		return get(0)
+		return poll(wait)
 	}
+
+	// Any response ends the call. pollUntilFinished is used only for its retries.
 	r.query = url.Values{"wait": {job.DurationOf(wait).String()}}
-	return pollUntilFinished(ctx, get, func(*api.Operation) bool { return true })
+	return pollUntilFinished(ctx, poll, func(*api.Operation) bool { return true })
 }
 
 // Cancel stops a bulk operation. Changes that it has already made are not rolled back.

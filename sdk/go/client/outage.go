@@ -57,11 +57,15 @@ func (o *outageDetector) currentCheck() (check *outageCheck, isNew bool) {
 	if !time.Now().Before(o.checkUntil) {
 		return nil, false
 	}
-	isNew = o.check == nil || !o.check.failedAt.IsZero() && time.Since(o.check.failedAt) >= outageCheckReuse
-	if isNew {
-		o.check = &outageCheck{done: make(chan struct{})}
+
+	if o.check != nil {
+		isExpired := !o.check.failedAt.IsZero() && time.Since(o.check.failedAt) >= outageCheckReuse
+		if !isExpired {
+			return o.check, false
+		}
 	}
-	return o.check, isNew
+	o.check = &outageCheck{done: make(chan struct{})}
+	return o.check, true
 }
 
 func (o *outageDetector) finish(check *outageCheck) {
@@ -115,7 +119,8 @@ func (c *Client) runOutageCheck(ctx context.Context, check *outageCheck) {
 		probes.Go(func() {
 			_, err := c.probe(ctx, addr, &request{method: http.MethodGet, path: "/readyz"}, outageCheckTimeout)
 			e, ok := errors.AsType[*Error](err)
-			responded := err == nil || ok && e.Status > 0 && e.Status < http.StatusInternalServerError
+			isRejection := ok && e.Status > 0 && e.Status < http.StatusInternalServerError
+			responded := err == nil || isRejection
 			if responded && !check.passed.Swap(true) {
 				c.currentAddrIndex.Store(int64(i))
 				cancel()

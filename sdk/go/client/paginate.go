@@ -8,13 +8,19 @@ import (
 	"strconv"
 )
 
-// maxPageSize is the largest page size that every list accepts.
-const maxPageSize = 500
+const (
+	// noLimit makes paginate yield every item.
+	noLimit = 0
+
+	defaultPageSize = 100
+	// maxPageSize is the largest page size that every list accepts.
+	maxPageSize = 500
+)
 
 // fetchAll returns the items of all pages of a list.
 func fetchAll[Page, T any](ctx context.Context, c *Client, r request, contents func(*Page) ([]T, string)) ([]T, error) {
 	items := []T{}
-	for item, err := range paginate(ctx, c, r, 0, maxPageSize, contents) {
+	for item, err := range paginate(ctx, c, r, noLimit, maxPageSize, contents) {
 		if err != nil {
 			return nil, err
 		}
@@ -23,40 +29,47 @@ func fetchAll[Page, T any](ctx context.Context, c *Client, r request, contents f
 	return items, nil
 }
 
-// paginate returns an iterator over a paginated list. The limit argument is the maximum number of
-// items to yield, or zero for all items. The size argument is the page size, which defaults to 100.
-// The contents function returns a page's items and the next cursor, which is empty
+// paginate returns an iterator over up to limit items of a paginated list. A pageSize of zero selects
+// defaultPageSize. The contents function returns a page's items and the next cursor, which is empty
 // after the last page.
-func paginate[Page, T any](ctx context.Context, c *Client, r request, limit, size int, contents func(*Page) ([]T, string)) iter.Seq2[T, error] {
+func paginate[Page, T any](
+	ctx context.Context, c *Client, r request, limit, pageSize int, contents func(*Page) ([]T, string),
+) iter.Seq2[T, error] {
+	if pageSize <= 0 {
+		pageSize = defaultPageSize
+	}
+
 	return func(yield func(T, error) bool) {
-		q := url.Values{}
-		maps.Copy(q, r.query) // copy, so that the iterator can be used more than once
-		if size <= 0 {
-			size = 100
-		}
-		for left := limit; ; {
-			ask := size
+		query := url.Values{}
+		maps.Copy(query, r.query) // copy, so that the iterator can be used more than once
+		remaining := limit
+		for {
+			size := pageSize
 			if limit > 0 {
-				ask = min(size, left)
+				size = min(size, remaining)
 			}
-			q.Set("limit", strconv.Itoa(ask))
-			page, err := fetch[Page](ctx, c, get(r.path, q))
+			query.Set("limit", strconv.Itoa(size))
+
+			page, err := fetch[Page](ctx, c, get(r.path, query))
 			if err != nil {
-				var none T
-				yield(none, err)
+				var zero T
+				yield(zero, err)
 				return
 			}
+
 			items, cursor := contents(page)
-			for _, x := range items {
-				if !yield(x, nil) {
+			for _, item := range items {
+				if !yield(item, nil) {
 					return
 				}
 			}
-			left -= len(items)
-			if cursor == "" || limit > 0 && left <= 0 {
+
+			remaining -= len(items)
+			reachedLimit := limit > 0 && remaining <= 0
+			if cursor == "" || reachedLimit {
 				return
 			}
-			q.Set("cursor", cursor)
+			query.Set("cursor", cursor)
 		}
 	}
 }

@@ -178,7 +178,8 @@ func (c *Client) openStream(ctx context.Context, r request) (*http.Response, err
 
 func readBody(resp *http.Response) ([]byte, error) {
 	const maxPrealloc = 1 << 20 // limit the initial buffer, in case Content-Length is wrong
-	data := bytes.NewBuffer(make([]byte, 0, min(max(resp.ContentLength, 0), maxPrealloc)+bytes.MinRead))
+	size := min(max(resp.ContentLength, 0), maxPrealloc)
+	data := bytes.NewBuffer(make([]byte, 0, size+bytes.MinRead))
 	_, err := data.ReadFrom(resp.Body)
 	return data.Bytes(), err
 }
@@ -321,7 +322,7 @@ func (c *Client) sendOnce(
 	if err != nil {
 		return nil, explain(err)
 	}
-	return &response{resp, data}, nil
+	return &response{Response: resp, data: data}, nil
 }
 
 // probe sends a request to one address, without retries and with its own timeout.

@@ -60,8 +60,8 @@ type retrier struct {
 	expired, outOfTime bool
 
 	failureCount int
-	// hopelessCount counts the consecutive failures that waiting is unlikely to fix.
-	hopelessCount int
+	// persistentFailures counts the consecutive failures that waiting is unlikely to fix.
+	persistentFailures int
 	// sawRestart is set if a node reported that it is starting or stopping, so it will soon be back.
 	sawRestart, reportedStall bool
 	// unknownErr is from a write that may have taken effect. reachedErr is from an address that accepted
@@ -76,14 +76,16 @@ func (c *Client) send(ctx context.Context, r request) (*response, error) {
 	if err := r.prepare(); err != nil {
 		return nil, err
 	}
+
 	start := time.Now()
-	switch {
-	case !r.deadline.IsZero():
-	case r.isEnqueue:
-		r.deadline = start.Add(c.enqueueTimeout)
-	default:
-		r.deadline = start.Add(c.requestTimeout + r.longPollWait)
+	if r.deadline.IsZero() {
+		timeout := c.requestTimeout + r.longPollWait
+		if r.isEnqueue {
+			timeout = c.enqueueTimeout
+		}
+		r.deadline = start.Add(timeout)
 	}
+
 	if r.isEnqueue {
 		r.deadline = r.deadline.Add(c.extraEnqueueTime(r.encoded))
 		if err := c.acquireEnqueueSlot(ctx, r.deadline); err != nil {
@@ -98,7 +100,8 @@ func (c *Client) send(ctx context.Context, r request) (*response, error) {
 	tries := &retrier{client: c, request: &r, finished: make(chan *try, 1)}
 	winner, err := tries.run(ctx)
 	if err != nil {
-		if r.isEnqueue && tries.outOfTime && ctx.Err() == nil && tries.lastErr.Status != http.StatusTooManyRequests {
+		timedOut := tries.outOfTime && ctx.Err() == nil
+		if r.isEnqueue && timedOut && tries.lastErr.Status != http.StatusTooManyRequests {
 			c.outage.beginUnlessAcceptedSince(start)
 		}
 		return nil, err
@@ -155,7 +158,7 @@ func (c *Client) acquireEnqueueSlot(ctx context.Context, deadline time.Time) err
 //
 // The first try runs on the caller's goroutine, because a new one would have to grow its stack for every
 // request. There is nothing to supervise until that try fails, or a hedge or the deadline is due.
-func (s *retrier) run(ctx context.Context) (*try, error) {
+func (rt *retrier) run(ctx context.Context) (*try, error) {
 	var supervisor struct {
 		sync.WaitGroup
 		winner *try
@@ -163,39 +166,39 @@ func (s *retrier) run(ctx context.Context) (*try, error) {
 	}
 	supervisor.Add(1)
 
-	tryCtx, first := s.addTry(ctx, s.client.currentAddrIndex.Load())
-	timer := time.AfterFunc(time.Until(s.nextEventAt()), func() {
+	tryCtx, first := rt.addTry(ctx, rt.client.currentAddrIndex.Load())
+	timer := time.AfterFunc(time.Until(rt.nextEventAt()), func() {
 		defer supervisor.Done()
-		supervisor.winner, supervisor.err = s.supervise(ctx)
+		supervisor.winner, supervisor.err = rt.supervise(ctx)
 	})
 	defer timer.Stop() // a custom transport may panic
 
-	s.transmit(tryCtx, first)
+	rt.transmit(tryCtx, first)
 	switch {
 	case !timer.Stop():
-		// The timer's goroutine owns s. It has cancelled the first try if a hedge won.
+		// The timer's goroutine owns rt. It has cancelled the first try if a hedge won.
 		supervisor.Wait()
 		return supervisor.winner, supervisor.err
 	case first.err != nil:
-		return s.supervise(ctx)
+		return rt.supervise(ctx)
 	default:
 		return first, nil
 	}
 }
 
 // supervise starts retries and hedges until the request has an outcome, and then stops the remaining tries.
-func (s *retrier) supervise(ctx context.Context) (*try, error) {
-	defer s.abandonTries()
-	timer := time.NewTimer(time.Until(s.nextEventAt()))
+func (rt *retrier) supervise(ctx context.Context) (*try, error) {
+	defer rt.abandonTries()
+	timer := time.NewTimer(time.Until(rt.nextEventAt()))
 	defer timer.Stop()
 
-	for len(s.inFlight) > 0 || !s.retryAt.IsZero() {
+	for len(rt.inFlight) > 0 || !rt.retryAt.IsZero() {
 		var finished *try
 		select {
-		case finished = <-s.finished:
-			s.inFlight = slices.DeleteFunc(s.inFlight, func(other *try) bool { return other == finished })
+		case finished = <-rt.finished:
+			rt.inFlight = slices.DeleteFunc(rt.inFlight, func(other *try) bool { return other == finished })
 		case <-timer.C:
-			s.handleTimer(ctx)
+			rt.handleTimer(ctx)
 		case <-ctx.Done():
 		}
 
@@ -204,30 +207,31 @@ func (s *retrier) supervise(ctx context.Context) (*try, error) {
 			return finished, nil
 		case ctx.Err() != nil:
 			// A caller whose deadline is shorter than the client's would otherwise never leave a frozen node.
-			if wasWaiting := finished != nil || len(s.inFlight) > 0; wasWaiting && time.Since(s.latest.startedAt) >= minSilence+s.request.longPollWait {
-				s.client.avoidSilent(s.latest.addrIndex, s.latest.startedAt)
+			wasWaiting := finished != nil || len(rt.inFlight) > 0
+			if wasWaiting && time.Since(rt.latest.startedAt) >= minSilence+rt.request.longPollWait {
+				rt.client.avoidSilent(rt.latest.addrIndex, rt.latest.startedAt)
 			}
 			return nil, context.Cause(ctx)
 		case finished != nil:
 			failure, ok := errors.AsType[*Error](finished.err)
-			if !ok || failure.isVerdict() {
+			if !ok || failure.isFinalRejection() {
 				return nil, finished.err
 			}
-			s.recordFailure(finished, failure)
-			s.planRetry(ctx, finished, failure)
+			rt.recordFailure(finished, failure)
+			rt.planRetry(ctx, finished, failure)
 		}
 
-		if !s.expired {
-			timer.Reset(time.Until(s.nextEventAt()))
+		if !rt.expired {
+			timer.Reset(time.Until(rt.nextEventAt()))
 		}
 	}
-	return nil, s.finalError()
+	return nil, rt.finalError()
 }
 
 // nextEventAt returns the earliest of the deadline, the planned retry and the planned hedge.
-func (s *retrier) nextEventAt() time.Time {
-	next := s.request.deadline
-	for _, at := range []time.Time{s.retryAt, s.hedgeAt} {
+func (rt *retrier) nextEventAt() time.Time {
+	next := rt.request.deadline
+	for _, at := range []time.Time{rt.retryAt, rt.hedgeAt} {
 		if isDue(at, next) {
 			next = at
 		}
@@ -237,42 +241,44 @@ func (s *retrier) nextEventAt() time.Time {
 
 func isDue(at, now time.Time) bool { return !at.IsZero() && !at.After(now) }
 
-func (s *retrier) handleTimer(ctx context.Context) {
-	switch now := time.Now(); {
-	case isDue(s.request.deadline, now):
-		s.expired = true
-		s.outOfTime = true
-		s.stopTrying()
-		for _, t := range s.inFlight {
+func (rt *retrier) handleTimer(ctx context.Context) {
+	now := time.Now()
+	switch {
+	case isDue(rt.request.deadline, now):
+		rt.expired = true
+		rt.outOfTime = true
+		rt.stopTrying()
+		for _, t := range rt.inFlight {
 			t.cancel(errRequestTimeout)
 		}
-	case isDue(s.retryAt, now):
-		s.retryAt = time.Time{}
-		go s.transmit(s.addTry(ctx, s.retryAddrIndex()))
-	case isDue(s.hedgeAt, now):
-		silent := s.inFlight[len(s.inFlight)-1]
-		s.client.avoidSilent(silent.addrIndex, silent.startedAt)
-		s.hedgeCount++
-		s.planHedge()
-		go s.transmit(s.addTry(ctx, (s.latest.addrIndex+1)%int64(len(s.client.nodeAddrs))))
+	case isDue(rt.retryAt, now):
+		rt.retryAt = time.Time{}
+		go rt.transmit(rt.addTry(ctx, rt.retryAddrIndex()))
+	case isDue(rt.hedgeAt, now):
+		silent := rt.inFlight[len(rt.inFlight)-1]
+		rt.client.avoidSilent(silent.addrIndex, silent.startedAt)
+		rt.hedgeCount++
+		rt.planHedge()
+		next := (rt.latest.addrIndex + 1) % int64(len(rt.client.nodeAddrs))
+		go rt.transmit(rt.addTry(ctx, next))
 	}
 }
 
-func (s *retrier) stopTrying() {
-	s.retryAt = time.Time{}
-	s.hedgeAt = time.Time{}
+func (rt *retrier) stopTrying() {
+	rt.retryAt = time.Time{}
+	rt.hedgeAt = time.Time{}
 }
 
 // retryAddrIndex returns the next address, preferring one that has no try in flight.
-func (s *retrier) retryAddrIndex() int64 {
-	last, addrCount := s.latest.addrIndex, int64(len(s.client.nodeAddrs))
-	if s.retriesSameAddr {
+func (rt *retrier) retryAddrIndex() int64 {
+	last, addrCount := rt.latest.addrIndex, int64(len(rt.client.nodeAddrs))
+	if rt.retriesSameAddr {
 		return last
 	}
 
 	for step := range addrCount {
 		i := (last + 1 + step) % addrCount
-		if !slices.ContainsFunc(s.inFlight, func(t *try) bool { return t.addrIndex == i }) {
+		if !slices.ContainsFunc(rt.inFlight, func(t *try) bool { return t.addrIndex == i }) {
 			return i
 		}
 	}
@@ -280,159 +286,177 @@ func (s *retrier) retryAddrIndex() int64 {
 }
 
 // addTry records a try as in flight, and returns it with its context.
-func (s *retrier) addTry(ctx context.Context, addrIndex int64) (context.Context, *try) {
+func (rt *retrier) addTry(ctx context.Context, addrIndex int64) (context.Context, *try) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	t := &try{addrIndex: addrIndex, startedAt: time.Now(), cancel: cancel}
 
-	if len(s.inFlight) == 0 {
-		s.silentSince = t.startedAt
-		s.hedgeCount = 0
-		s.planHedge()
+	if len(rt.inFlight) == 0 {
+		rt.silentSince = t.startedAt
+		rt.hedgeCount = 0
+		rt.planHedge()
 	}
-	s.latest = t
-	s.inFlight = append(s.inFlight, t)
+	rt.latest = t
+	rt.inFlight = append(rt.inFlight, t)
 	return ctx, t
 }
 
-// transmit sends t and passes it to s.finished. It may run concurrently with supervise.
-func (s *retrier) transmit(ctx context.Context, t *try) {
-	t.token = s.client.tokens.Current(ctx)
-	t.resp, t.err = s.client.sendOnce(ctx, t.cancel, s.client.nodeAddrs[t.addrIndex], s.request, t.token)
-	s.finished <- t
+// transmit sends t and passes it to rt.finished. It may run concurrently with supervise.
+func (rt *retrier) transmit(ctx context.Context, t *try) {
+	t.token = rt.client.tokens.Current(ctx)
+	t.resp, t.err = rt.client.sendOnce(ctx, t.cancel, rt.client.nodeAddrs[t.addrIndex], rt.request, t.token)
+	rt.finished <- t
 }
 
 // planHedge sets hedgeAt. A request other than an enqueue may be expensive, so it has one late hedge.
-func (s *retrier) planHedge() {
-	switch r := s.request; {
-	case r.isEnqueue && s.hedgeCount < maxEnqueueHedges:
-		delay := max(minSilence, 2*time.Duration(s.client.enqueueLatency.Load())) + uploadTime(r.encoded)
-		s.hedgeAt = s.silentSince.Add(delay * time.Duration(s.hedgeCount+1))
-	case r.idempotent && s.hedgeCount == 0:
-		s.hedgeAt = s.silentSince.Add(s.client.requestTimeout/2 + r.longPollWait)
+func (rt *retrier) planHedge() {
+	r := rt.request
+	switch {
+	case r.isEnqueue && rt.hedgeCount < maxEnqueueHedges:
+		delay := max(minSilence, 2*time.Duration(rt.client.enqueueLatency.Load())) + uploadTime(r.encoded)
+		rt.hedgeAt = rt.silentSince.Add(delay * time.Duration(rt.hedgeCount+1))
+	case r.idempotent && rt.hedgeCount == 0:
+		rt.hedgeAt = rt.silentSince.Add(rt.client.requestTimeout/2 + r.longPollWait)
 	default:
-		s.hedgeAt = time.Time{}
+		rt.hedgeAt = time.Time{}
 	}
 }
 
 // abandonTries cancels the tries in flight, waits for them and discards their responses.
-func (s *retrier) abandonTries() {
-	for _, t := range s.inFlight {
+func (rt *retrier) abandonTries() {
+	for _, t := range rt.inFlight {
 		t.cancel(nil)
 	}
-	for range s.inFlight {
-		if t := <-s.finished; t.err == nil {
+	for range rt.inFlight {
+		if t := <-rt.finished; t.err == nil {
 			_ = t.resp.Body.Close()
 		}
 	}
 }
 
-func (s *retrier) recordFailure(failed *try, failure *Error) {
-	s.lastErr = failure
-	s.sawRestart = s.sawRestart || failure.nodeIsRestarting()
+func (rt *retrier) recordFailure(failed *try, failure *Error) {
+	rt.lastErr = failure
+	rt.sawRestart = rt.sawRestart || failure.nodeIsRestarting()
 	timedOut := errors.Is(failure, errRequestTimeout)
 
-	if s.request.method != http.MethodGet && failure.mayHaveTakenEffect() {
-		s.unknownErr = failure
+	if rt.request.method != http.MethodGet && failure.mayHaveTakenEffect() {
+		rt.unknownErr = failure
 	}
-	if failure.Code != CodeUnreachable && (!timedOut || s.reachedErr == nil) {
-		s.reachedErr = failure
-		s.reachedAddr = s.client.nodeAddrs[failed.addrIndex]
+	if failure.Code != CodeUnreachable && (!timedOut || rt.reachedErr == nil) {
+		rt.reachedErr = failure
+		rt.reachedAddr = rt.client.nodeAddrs[failed.addrIndex]
 	}
 
 	if timedOut {
-		s.client.avoidSilent(failed.addrIndex, failed.startedAt)
+		rt.client.avoidSilent(failed.addrIndex, failed.startedAt)
 	} else if failure.isFailureOfAddr() {
-		s.client.failOverFrom(failed.addrIndex)
+		rt.client.failOverFrom(failed.addrIndex)
 	}
-	if len(s.inFlight) == 0 {
-		s.hedgeAt = time.Time{}
+	if len(rt.inFlight) == 0 {
+		rt.hedgeAt = time.Time{}
 	}
 }
 
 // planRetry sets retryAt after a try has failed, if the request may and should be repeated.
-func (s *retrier) planRetry(ctx context.Context, failed *try, failure *Error) {
-	c, r := s.client, s.request
-	if s.expired || r.bodyConsumed != nil && r.bodyConsumed() {
+func (rt *retrier) planRetry(ctx context.Context, failed *try, failure *Error) {
+	r := rt.request
+	isBodyLost := r.bodyConsumed != nil && r.bodyConsumed()
+	if rt.expired || isBodyLost {
 		return
 	}
 
 	var delay, expectedDuration time.Duration
-	s.retriesSameAddr = !failure.isFailureOfAddr()
+	rt.retriesSameAddr = !failure.isFailureOfAddr()
 	switch {
 	case failure.Status == http.StatusTooManyRequests:
 		// Any other node would reject the request too, so wait instead of failing over.
-		s.hedgeAt = time.Time{}
+		rt.hedgeAt = time.Time{}
 		delay = overloadDelay(failure.RetryAfter)
 	case failure.Status == http.StatusUnauthorized:
-		if token, _ := c.tokens.Reload(ctx); token == failed.token {
-			s.stopTrying()
+		// A retry helps only if the token file has changed.
+		if token, _ := rt.client.tokens.Reload(ctx); token == failed.token {
+			rt.stopTrying()
 			return
 		}
 	case failure.neverSent(), r.idempotent && failure.isFailureOfAddr():
-		if s.countFailure(failure) {
-			s.stopTrying()
+		if rt.countFailure(failure) {
+			rt.stopTrying()
 			return
 		}
-		if n := len(c.nodeAddrs); s.failureCount%n == 0 || len(s.inFlight) > 0 && s.failureCount > n {
-			s.reportStalledWait(ctx)
-			delay = retryBackoff(s.failureCount / n)
+		if rt.hasFinishedRound() {
+			rt.reportStalledWait(ctx)
+			delay = retryBackoff(rt.failureCount / len(rt.client.nodeAddrs))
 			if !r.isEnqueue {
 				expectedDuration = time.Since(failed.startedAt)
 			}
 		}
 	default:
-		s.stopTrying()
+		rt.stopTrying()
 		return
 	}
 
 	// A try that the deadline interrupts would turn a clear error into an unknown outcome.
 	retryAt := time.Now().Add(delay)
 	if r.deadline.Sub(retryAt) < minRetryBackoff+expectedDuration {
-		s.outOfTime = true
+		rt.outOfTime = true
 		return
 	}
 
-	if failure.Status == http.StatusTooManyRequests && c.onThrottled != nil {
-		c.onThrottled(failure)
+	if failure.Status == http.StatusTooManyRequests && rt.client.onThrottled != nil {
+		rt.client.onThrottled(failure)
 	}
-	if retryAt.After(s.retryAt) {
-		s.retryAt = retryAt
+	if retryAt.After(rt.retryAt) {
+		rt.retryAt = retryAt
 	}
 }
 
+// hasFinishedRound reports whether every address has had its turn, so that the next retry must back off.
+// While other tries are in flight, that holds for every failure after the first round.
+func (rt *retrier) hasFinishedRound() bool {
+	addrCount := len(rt.client.nodeAddrs)
+	if len(rt.inFlight) > 0 && rt.failureCount > addrCount {
+		return true
+	}
+	return rt.failureCount%addrCount == 0
+}
+
 // countFailure counts a failure of an address, and reports whether to give up before the deadline.
-func (s *retrier) countFailure(e *Error) (giveUp bool) {
-	r := s.request
-	isMisconfigured := e.Code == CodeUntrusted || e.Code == CodeUnreachable && e.Status == http.StatusBadRequest
-	isDown := e.neverSent() && !r.isEnqueue && !s.sawRestart
+func (rt *retrier) countFailure(e *Error) (giveUp bool) {
+	r := rt.request
+	requiresHTTPS := e.Code == CodeUnreachable && e.Status == http.StatusBadRequest
+	isMisconfigured := e.Code == CodeUntrusted || requiresHTTPS
+	isDown := e.neverSent() && !r.isEnqueue && !rt.sawRestart
 	isPollTooLong := r.method == http.MethodGet && r.longPollWait > 0 && isProxyTimeout(e) // the caller shortens it
 
-	s.failureCount++
-	s.hopelessCount++
-	if !isMisconfigured && !isDown && !isPollTooLong {
-		s.hopelessCount = 0
+	rt.failureCount++
+	if isMisconfigured || isDown || isPollTooLong {
+		rt.persistentFailures++
+	} else {
+		rt.persistentFailures = 0
 	}
-	return s.hopelessCount >= max(2, len(s.client.nodeAddrs))
+	return rt.persistentFailures >= max(2, len(rt.client.nodeAddrs))
 }
 
 // reportStalledWait warns once if a wait or stream has been rejected for lack of a leader. Such a request
 // is repeated until a leader exists, so the user sees no error.
-func (s *retrier) reportStalledWait(ctx context.Context) {
-	r := s.request
+func (rt *retrier) reportStalledWait(ctx context.Context) {
+	r := rt.request
 	waits := r.method == http.MethodGet && (r.longPollWait > 0 || r.streamsResponse)
-	if waits && !s.reportedStall && s.reachedErr != nil && isLeaderless(s.reachedErr) {
-		s.reportedStall = true
-		s.client.reportStale(ctx, s.reachedAddr)
+	lacksLeader := rt.reachedErr != nil && isLeaderless(rt.reachedErr)
+	if waits && lacksLeader && !rt.reportedStall {
+		rt.reportedStall = true
+		rt.client.reportStale(ctx, rt.reachedAddr)
 	}
 }
 
-func (s *retrier) finalError() *Error {
-	if s.unknownErr != nil {
-		return unknownOutcomeError(s.request, s.unknownErr)
+func (rt *retrier) finalError() *Error {
+	if rt.unknownErr != nil {
+		return unknownOutcomeError(rt.request, rt.unknownErr)
 	}
 
-	e := cmp.Or(s.reachedErr, s.lastErr)
-	if addrs := s.client.nodeAddrs; e.Code == CodeUnreachable && len(addrs) > 1 && s.failureCount >= len(addrs) {
+	e := cmp.Or(rt.reachedErr, rt.lastErr)
+	addrs := rt.client.nodeAddrs
+	triedAll := len(addrs) > 1 && rt.failureCount >= len(addrs)
+	if e.Code == CodeUnreachable && triedAll {
 		e.Detail = fmt.Sprintf("all nodes are unreachable (%s): %s", strings.Join(addrs, ", "), e.Detail)
 	}
 	return e
@@ -452,7 +476,8 @@ func unknownOutcomeError(r *request, e *Error) *Error {
 
 // retryBackoff returns the delay after every address has failed the given number of times.
 func retryBackoff(rounds int) time.Duration {
-	limit := min(minRetryBackoff<<min(max(rounds, 1), 4), maxRetryBackoff)
+	doublings := min(max(rounds, 1), 4)
+	limit := min(minRetryBackoff<<doublings, maxRetryBackoff)
 	return limit/2 + rand.N(limit/2)
 }
 
@@ -473,8 +498,12 @@ func (c *Client) failOverFrom(index int64) {
 // given time. The address may be a load balancer, so they also avoid the connections that existed then.
 func (c *Client) avoidSilent(index int64, sentAt time.Time) {
 	c.failOverFrom(index)
-	last := c.connectionsClosedAt.Load()
-	if (last == nil || !last.After(sentAt)) && c.connectionsClosedAt.CompareAndSwap(last, new(time.Now())) {
+
+	closedAt := c.connectionsClosedAt.Load()
+	if closedAt != nil && closedAt.After(sentAt) {
+		return
+	}
+	if c.connectionsClosedAt.CompareAndSwap(closedAt, new(time.Now())) {
 		c.httpClient.CloseIdleConnections()
 	}
 }

@@ -57,9 +57,10 @@ func (s *RunsService) Get(ctx context.Context, id job.ID) (*api.Run, error) {
 // the run was unsuccessful, so check the run's State. Wait retries requests and reports errors
 // in the same way as [Client.Wait].
 func (s *RunsService) Wait(ctx context.Context, id job.ID) (*api.Run, error) {
-	return pollUntilFinished(ctx, func(poll time.Duration) (*api.Run, error) {
-		return fetch[api.Run](ctx, s.client, longPoll(runPath(id), poll))
-	}, func(r *api.Run) bool { return r.State.Ended() })
+	poll := func(wait time.Duration) (*api.Run, error) {
+		return fetch[api.Run](ctx, s.client, longPoll(runPath(id), wait))
+	}
+	return pollUntilFinished(ctx, poll, func(r *api.Run) bool { return r.State.Ended() })
 }
 
 // act sends a command to a run and returns the updated run.
@@ -151,7 +152,9 @@ func (s *RunsService) Explain(ctx context.Context, id job.ID) ([]api.Reason, err
 // states are given, it yields only the items in those states. It stops after yielding an error.
 func (s *RunsService) Items(ctx context.Context, id job.ID, step string, states ...job.RunStepState) iter.Seq2[*job.RunItem, error] {
 	r := get(runPath(id)+"/steps/"+url.PathEscape(step)+"/items", params{"state": stringsOf(states)}.encode())
-	return paginate(ctx, s.client, r, 0, maxPageSize, func(p *api.RunItems) ([]*job.RunItem, string) { return p.Items, p.NextCursor })
+	return paginate(ctx, s.client, r, noLimit, maxPageSize, func(p *api.RunItems) ([]*job.RunItem, string) {
+		return p.Items, p.NextCursor
+	})
 }
 
 // RunListOptions holds the filters and paging options for [RunsService.List]. The zero value lists all

@@ -53,7 +53,8 @@ func (o *ScheduleOptions) query() url.Values {
 // List returns an iterator over the matching schedules, sorted by name. It fetches pages as
 // needed and stops after yielding an error.
 func (s *SchedulesService) List(ctx context.Context, opts ScheduleOptions) iter.Seq2[*api.Schedule, error] {
-	return paginate(ctx, s.client, get("/v1/schedules", opts.query()), opts.Limit, opts.PageSize, func(l *api.ScheduleList) ([]*api.Schedule, string) {
+	r := get("/v1/schedules", opts.query())
+	return paginate(ctx, s.client, r, opts.Limit, opts.PageSize, func(l *api.ScheduleList) ([]*api.Schedule, string) {
 		return l.Schedules, l.NextCursor
 	})
 }
@@ -61,7 +62,8 @@ func (s *SchedulesService) List(ctx context.Context, opts ScheduleOptions) iter.
 // Timeline returns an iterator over the matching schedules' ticks and results, for the last 24
 // hours and the next 3, in slots of 10 minutes. It stops after yielding an error.
 func (s *SchedulesService) Timeline(ctx context.Context, opts ScheduleOptions) iter.Seq2[*api.TimelineRow, error] {
-	return paginate(ctx, s.client, get("/v1/schedule-timeline", opts.query()), opts.Limit, opts.PageSize, func(t *api.ScheduleTimeline) ([]*api.TimelineRow, string) {
+	r := get("/v1/schedule-timeline", opts.query())
+	return paginate(ctx, s.client, r, opts.Limit, opts.PageSize, func(t *api.ScheduleTimeline) ([]*api.TimelineRow, string) {
 		return t.Schedules, t.NextCursor
 	})
 }
@@ -114,7 +116,8 @@ func (s *SchedulesService) PutBody(ctx context.Context, name string, body any, w
 // 7396) for an [api.ScheduleDefinition]. An object in the patch is merged with the old one, unless
 // replace lists its field, such as "input" or "template.payload".
 func (s *SchedulesService) Patch(ctx context.Context, name string, patch any, when Precondition, replace ...string) (*api.Schedule, error) {
-	return fetch[api.Schedule](ctx, s.client, write(http.MethodPatch, schedulePath(name), patch).with(params{"replace": replace}).onlyIf(when))
+	r := write(http.MethodPatch, schedulePath(name), patch).with(params{"replace": replace}).onlyIf(when)
+	return fetch[api.Schedule](ctx, s.client, r)
 }
 
 // Delete deletes a schedule and its history. It does not delete the jobs that the schedule
@@ -181,7 +184,9 @@ type MaintenanceOptions struct {
 	DryRun bool
 }
 
-func (s *SchedulesService) changeWindow(ctx context.Context, path string, opts MaintenanceOptions, body any) (*api.MaintenanceResult, error) {
+func (s *SchedulesService) changeWindow(
+	ctx context.Context, path string, opts MaintenanceOptions, body any,
+) (*api.MaintenanceResult, error) {
 	if opts.Filter.Limit != 0 || opts.Filter.PageSize != 0 {
 		return nil, errors.New("a maintenance window covers every matching schedule; remove Limit and PageSize from the filter")
 	}
@@ -194,7 +199,9 @@ func (s *SchedulesService) changeWindow(ctx context.Context, path string, opts M
 
 // PauseMany atomically starts a maintenance window for the matching schedules. Their existing pauses
 // are unchanged. If until is nonzero, the window ends automatically at that time.
-func (s *SchedulesService) PauseMany(ctx context.Context, opts MaintenanceOptions, reason string, until time.Time) (*api.MaintenanceResult, error) {
+func (s *SchedulesService) PauseMany(
+	ctx context.Context, opts MaintenanceOptions, reason string, until time.Time,
+) (*api.MaintenanceResult, error) {
 	return s.changeWindow(ctx, "/v1/schedules/pause", opts, api.PauseRequest{Reason: reason, Until: until})
 }
 
@@ -257,7 +264,8 @@ type TickOptions struct {
 // Ticks returns an iterator over the history of a schedule, newest first. Each entry describes what
 // the cluster did for one tick, and why. The iterator stops after yielding an error.
 func (s *SchedulesService) Ticks(ctx context.Context, name string, opts TickOptions) iter.Seq2[*api.Tick, error] {
-	return paginate(ctx, s.client, get(schedulePath(name)+"/ticks", params{"consistency": consistency(opts.Linearizable)}.encode()), opts.Limit, opts.PageSize, func(l *api.TickList) ([]*api.Tick, string) {
+	r := get(schedulePath(name)+"/ticks", params{"consistency": consistency(opts.Linearizable)}.encode())
+	return paginate(ctx, s.client, r, opts.Limit, opts.PageSize, func(l *api.TickList) ([]*api.Tick, string) {
 		return l.Ticks, l.NextCursor
 	})
 }

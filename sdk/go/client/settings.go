@@ -33,15 +33,10 @@ func (s *SettingsService) Patch(ctx context.Context, change SettingsChange) (*ap
 	for _, name := range change.Reset {
 		patch[name] = nil
 	}
-	h := http.Header{}
+
+	r := write(http.MethodPatch, "/v1/settings", patch)
 	if change.Revision != nil {
-		h.Set("If-Match", `"`+strconv.FormatUint(*change.Revision, 10)+`"`)
+		r.header = http.Header{"If-Match": {`"` + strconv.FormatUint(*change.Revision, 10) + `"`}}
 	}
-	return fetch[api.Settings](ctx, s.client, request{
-		method:     http.MethodPatch,
-		path:       "/v1/settings",
-		body:       patch,
-		header:     h,
-		idempotent: true,
-	})
+	return fetch[api.Settings](ctx, s.client, r)
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"net/http"
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -27,18 +26,25 @@ func (c *Client) preferCurrent(ctx context.Context, r *request, index int64, res
 		c.loggedStale.Store(false)
 		return resp, nil
 	}
-	nodes := int64(len(c.nodeAddrs))
-	timeout := min(maxProbeTimeout, c.requestTimeout/time.Duration(2*nodes))
-	for i := (index + 1) % nodes; i != index; i = (i + 1) % nodes {
+
+	nodeCount := int64(len(c.nodeAddrs))
+	timeout := min(maxProbeTimeout, c.requestTimeout/time.Duration(2*nodeCount))
+	for step := int64(1); step < nodeCount; step++ {
+		i := (index + step) % nodeCount
 		other, err := c.probe(ctx, c.nodeAddrs[i], r, min(timeout, time.Until(r.deadline)))
+		if isTransient(err) {
+			continue
+		}
 		if err == nil && isStale(other) {
 			_ = other.Body.Close()
-		} else if !isTransient(err) {
-			_ = resp.Body.Close()
-			c.currentAddrIndex.Store(i)
-			return other, err
+			continue
 		}
+
+		_ = resp.Body.Close()
+		c.currentAddrIndex.Store(i)
+		return other, err
 	}
+
 	if ctx.Err() != nil {
 		_ = resp.Body.Close()
 		return nil, context.Cause(ctx)
@@ -49,9 +55,12 @@ func (c *Client) preferCurrent(ctx context.Context, r *request, index int64, res
 
 // switchToReadyNode switches to another node that has caught up with a leader, and reports whether there is one.
 func (c *Client) switchToReadyNode(ctx context.Context) bool {
-	at, nodes := c.currentAddrIndex.Load(), int64(len(c.nodeAddrs))
-	for i := (at + 1) % nodes; i != at; i = (i + 1) % nodes {
-		if _, err := c.probe(ctx, c.nodeAddrs[i], &request{method: http.MethodGet, path: "/readyz"}, maxProbeTimeout); err == nil {
+	index := c.currentAddrIndex.Load()
+	nodeCount := int64(len(c.nodeAddrs))
+	for step := int64(1); step < nodeCount; step++ {
+		i := (index + step) % nodeCount
+		_, err := c.probe(ctx, c.nodeAddrs[i], new(get("/readyz", nil)), maxProbeTimeout)
+		if err == nil {
 			c.currentAddrIndex.Store(i)
 			return true
 		}

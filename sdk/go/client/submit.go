@@ -85,7 +85,6 @@ func dedupOutcome(header http.Header) job.DedupOutcome {
 
 // submitUnbatched submits one job in a separate request.
 func (c *Client) submitUnbatched(ctx context.Context, body encodedBody, deadline time.Time) (storedJob, error) {
-	var stored storedJob
 	var header http.Header
 	r := enqueue("/v1/jobs", body)
 	r.deadline = deadline
@@ -94,6 +93,8 @@ func (c *Client) submitUnbatched(ctx context.Context, body encodedBody, deadline
 	if len(body) >= minOmittedPayloadBytes {
 		r.header.Set("Prefer", preferOmitPayload)
 	}
+
+	var stored storedJob
 	if err := c.do(ctx, r, &stored); err != nil {
 		return storedJob{}, err
 	}
@@ -114,9 +115,14 @@ const (
 
 // restorePayload sets the payload of a new job from its submission, if the node omitted it.
 func restorePayload(j *job.Job, submission encodedBody) {
-	if j.Spec == nil || j.Collect != nil || len(j.Payload)+len(j.PayloadBytes) > 0 {
+	if j.Spec == nil {
 		return
 	}
+	hasPayload := len(j.Payload)+len(j.PayloadBytes) > 0
+	if hasPayload || j.Collect != nil {
+		return
+	}
+
 	for key, value := range jsonscan.Members(submission) {
 		if string(key) == `"payload"` && string(value) != "null" {
 			j.Payload = slices.Clip(value)

@@ -81,7 +81,8 @@ func (s *submitBatcher) submit(ctx context.Context, body encodedBody) (storedJob
 	submit := &pendingSubmit{ctx: ctx, body: body, deadline: deadline, done: make(chan struct{})}
 	s.queuedSubmits = append(s.queuedSubmits, submit)
 	s.queuedBytes += len(body)
-	queueLength, filledBatch := len(s.queuedSubmits), s.queuedBytes%maxBatchBytes < len(body)
+	queueLength := len(s.queuedSubmits)
+	filledBatch := s.queuedBytes%maxBatchBytes < len(body) // this body crossed a multiple of maxBatchBytes
 	if queueLength == 1 {
 		s.oldestQueuedAt = time.Now()
 		s.flushTimer = time.AfterFunc(batchMaxDelay, s.startSender)
@@ -117,7 +118,8 @@ func (s *submitBatcher) waitForSlot(inflight int) bool {
 		return false
 	}
 
-	wait := time.Until(s.queuedSubmits[0].deadline) - s.client.enqueueTimeout/10*9
+	timeForRequest := s.client.enqueueTimeout / 10 * 9
+	wait := time.Until(s.queuedSubmits[0].deadline) - timeForRequest
 	if wait > 0 {
 		s.flushTimer.Reset(wait)
 	}
@@ -168,38 +170,50 @@ func (s *submitBatcher) yieldToSubmitters() {
 //
 // An empty result means that the calling sendLoop must exit. In that case, nextBatch has already
 // decremented inflightRequestCount.
-func (s *submitBatcher) nextBatch() (batch []*pendingSubmit) {
+func (s *submitBatcher) nextBatch() []*pendingSubmit {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.yieldToSubmitters()
-	isDue := len(s.queuedSubmits) >= batchFlushThreshold || s.queuedBytes >= maxBatchBytes || time.Since(s.oldestQueuedAt) >= batchMaxDelay
-	if s.inflightRequestCount > 1 && !isDue || s.waitForSlot(s.inflightRequestCount-1) {
+
+	isFull := len(s.queuedSubmits) >= batchFlushThreshold || s.queuedBytes >= maxBatchBytes
+	isDue := isFull || time.Since(s.oldestQueuedAt) >= batchMaxDelay
+	otherRequests := s.inflightRequestCount - 1
+	canWait := otherRequests > 0 && !isDue
+	if canWait || s.waitForSlot(otherRequests) {
 		s.inflightRequestCount-- // another active sender will pick up the queued submissions
 		return nil
 	}
 
-	batch = make([]*pendingSubmit, 0, min(len(s.queuedSubmits), maxBatchJobs))
-	size, n := 0, 0
-	for n < len(s.queuedSubmits) && len(batch) < maxBatchJobs && size < maxBatchBytes {
-		submit := s.queuedSubmits[n]
+	batch := s.dequeueBatch()
+	if len(batch) == 0 {
+		s.inflightRequestCount--
+	}
+	return batch
+}
+
+// dequeueBatch removes as many submissions as fit in a batch, and updates flushTimer. The caller must hold s.mu.
+func (s *submitBatcher) dequeueBatch() []*pendingSubmit {
+	batch := make([]*pendingSubmit, 0, min(len(s.queuedSubmits), maxBatchJobs))
+	var batchBytes, removed int
+	for _, submit := range s.queuedSubmits {
+		if len(batch) >= maxBatchJobs || batchBytes >= maxBatchBytes {
+			break
+		}
 		s.queuedBytes -= len(submit.body)
-		n++
+		removed++
 		if submit.ctx.Err() == nil {
 			batch = append(batch, submit)
-			size += len(submit.body)
+			batchBytes += len(submit.body)
 		}
 	}
 
-	clear(s.queuedSubmits[:n])
-	s.queuedSubmits = s.queuedSubmits[n:]
+	clear(s.queuedSubmits[:removed])
+	s.queuedSubmits = s.queuedSubmits[removed:]
 	if len(s.queuedSubmits) == 0 {
 		s.queuedSubmits = nil
 		s.flushTimer.Stop()
 	} else {
 		s.flushTimer.Reset(0) // start another sender for the remaining submissions
-	}
-	if len(batch) == 0 {
-		s.inflightRequestCount--
 	}
 	return batch
 }

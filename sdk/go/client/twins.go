@@ -9,16 +9,17 @@ import (
 
 // List returns a summary of every twin, sorted by agent ID.
 func (s *TwinsService) List(ctx context.Context) ([]api.TwinSummary, error) {
-	var all []api.TwinSummary
-	for t, err := range paginate(ctx, s.client, get("/v1/twins", nil), 0, 0, func(l *api.TwinList) ([]api.TwinSummary, string) {
-		return l.Twins, l.NextCursor
-	}) {
+	r := get("/v1/twins", nil)
+	contents := func(l *api.TwinList) ([]api.TwinSummary, string) { return l.Twins, l.NextCursor }
+
+	var twins []api.TwinSummary
+	for twin, err := range paginate(ctx, s.client, r, noLimit, defaultPageSize, contents) {
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, t)
+		twins = append(twins, twin)
 	}
-	return all, nil
+	return twins, nil
 }
 
 // PatchDesired applies a JSON merge patch to the desired state of all matching agents. It is like

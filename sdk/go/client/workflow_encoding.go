@@ -60,10 +60,12 @@ func (o definitionObject) marshalWith(definition any) ([]byte, error) {
 // If the tag is ",inline", the entries inside the field are added directly to o.
 func (o definitionObject) addStruct(v reflect.Value) error {
 	for i := range v.NumField() {
-		name := v.Type().Field(i).Tag.Get("workflow")
+		field := v.Type().Field(i)
+		name := field.Tag.Get("workflow")
 		if name == "" || v.Field(i).IsZero() {
 			continue
 		}
+
 		value, err := definitionValue(v.Field(i))
 		if err != nil {
 			return err
@@ -75,7 +77,7 @@ func (o definitionObject) addStruct(v reflect.Value) error {
 
 		for _, key := range slices.Sorted(maps.Keys(entries)) {
 			if _, ok := o[key]; ok {
-				return fmt.Errorf("workflow field %q is set twice; remove it from %s or from the other field that sets it", key, v.Type().Field(i).Name)
+				return fmt.Errorf("workflow field %q is set twice; remove it from %s or from the other field that sets it", key, field.Name)
 			}
 			o[key] = entries[key]
 		}

@@ -22,7 +22,6 @@ func withDefinitionBody(r request, source []byte) request {
 	r.header.Set("Content-Type", "application/yaml")
 	r.openBody = func() io.Reader { return bytes.NewReader(source) }
 	r.bodySize = int64(len(source))
-	r.idempotent = true
 	return r
 }
 
@@ -30,17 +29,15 @@ func withDefinitionBody(r request, source []byte) request {
 // same text again has no effect. If the definition is invalid, the returned error is an [*Error]
 // whose Errors field lists the problems.
 func (s *WorkflowsService) Put(ctx context.Context, name string, source []byte, when Precondition) (*api.Workflow, error) {
-	return fetch[api.Workflow](ctx, s.client, withDefinitionBody(request{
-		method: http.MethodPut,
-		path:   workflowPath(name),
-		header: when.header(),
-	}, source))
+	r := put(workflowPath(name), nil).onlyIf(when)
+	return fetch[api.Workflow](ctx, s.client, withDefinitionBody(r, source))
 }
 
 // Validate checks a YAML or JSON workflow definition without storing it. The returned
 // WorkflowValidation lists any problems in the definition.
 func (s *WorkflowsService) Validate(ctx context.Context, source []byte) (*api.WorkflowValidation, error) {
-	return fetch[api.WorkflowValidation](ctx, s.client, withDefinitionBody(request{method: http.MethodPost, path: "/v1/workflows/validate"}, source))
+	r := post("/v1/workflows/validate", nil)
+	return fetch[api.WorkflowValidation](ctx, s.client, withDefinitionBody(r, source))
 }
 
 // Get returns the named workflow, including the requested version of its definition. Version 0
@@ -74,7 +71,8 @@ func (s *WorkflowsService) Delete(ctx context.Context, name string, when Precond
 // List returns an iterator over all workflows, sorted by name. It fetches pages as needed and
 // stops after yielding an error.
 func (s *WorkflowsService) List(ctx context.Context) iter.Seq2[*api.Workflow, error] {
-	return paginate(ctx, s.client, get("/v1/workflows", nil), 0, 0, func(l *api.WorkflowList) ([]*api.Workflow, string) {
+	r := get("/v1/workflows", nil)
+	return paginate(ctx, s.client, r, noLimit, defaultPageSize, func(l *api.WorkflowList) ([]*api.Workflow, string) {
 		return l.Workflows, l.NextCursor
 	})
 }

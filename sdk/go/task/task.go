@@ -84,7 +84,9 @@ func (d Definition[In, Out]) EnqueueMany(ctx context.Context, c *client.Client, 
 //
 // Every replica of your program can call Schedule at every start: each tick still creates one job, and a
 // paused schedule stays paused. The cluster keeps the schedule until you delete it.
-func (d Definition[In, Out]) Schedule(ctx context.Context, c *client.Client, name, expression string, payload In, options ...ScheduleOption) error {
+func (d Definition[In, Out]) Schedule(
+	ctx context.Context, c *client.Client, name, expression string, payload In, options ...ScheduleOption,
+) error {
 	schedule := api.ScheduleDefinition{Expressions: []string{expression}, Template: api.ScheduleTemplate(d.Submission(payload))}
 	for _, apply := range options {
 		apply(&schedule)

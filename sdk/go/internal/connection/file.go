@@ -35,7 +35,10 @@ func (f *watchedFile) rereadIfDue(ctx context.Context) {
 	if f.path == "" {
 		return
 	}
-	if last := f.readAt.Load(); time.Since(*last) >= rereadInterval && f.readAt.CompareAndSwap(last, new(time.Now())) {
+
+	// Of several concurrent callers, only the one that updates readAt reads the file.
+	last := f.readAt.Load()
+	if time.Since(*last) >= rereadInterval && f.readAt.CompareAndSwap(last, new(time.Now())) {
 		_ = f.reread(ctx) // the previous contents stay in use
 	}
 }

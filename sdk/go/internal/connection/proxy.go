@@ -75,11 +75,14 @@ func tunnelIfNeeded(pool *http.Transport, req *http.Request) *http.Transport {
 		dial = new(net.Dialer).DialContext
 	}
 	tunnel := func(ctx context.Context, network, addr string) (net.Conn, error) {
-		conn, err := dial(ctx, network, net.JoinHostPort(proxy.Hostname(), cmp.Or(proxy.Port(), "80")))
+		proxyAddr := net.JoinHostPort(proxy.Hostname(), cmp.Or(proxy.Port(), "80"))
+		conn, err := dial(ctx, network, proxyAddr)
 		if err != nil {
 			return nil, &net.OpError{Op: "proxyconnect", Net: network, Err: err}
 		}
-		defer context.AfterFunc(req.Context(), func() { _ = conn.Close() })()
+
+		stop := context.AfterFunc(req.Context(), func() { _ = conn.Close() })
+		defer stop()
 		if err := requestTunnel(conn, proxy, addr); err != nil {
 			_ = conn.Close()
 			return nil, err
@@ -93,7 +96,8 @@ func requestTunnel(conn net.Conn, proxy *url.URL, addr string) error {
 	req := &http.Request{Method: http.MethodConnect, URL: &url.URL{Opaque: addr}, Host: addr, Header: http.Header{}}
 	if user := proxy.User; user != nil {
 		password, _ := user.Password()
-		req.Header.Set("Proxy-Authorization", "Basic "+base64.StdEncoding.EncodeToString([]byte(user.Username()+":"+password)))
+		credentials := base64.StdEncoding.EncodeToString([]byte(user.Username() + ":" + password))
+		req.Header.Set("Proxy-Authorization", "Basic "+credentials)
 	}
 	if err := req.Write(conn); err != nil {
 		return err
@@ -101,8 +105,11 @@ func requestTunnel(conn net.Conn, proxy *url.URL, addr string) error {
 
 	// The buffer cannot hold data from the node, which sends nothing before it gets a request.
 	resp, err := http.ReadResponse(bufio.NewReader(conn), req)
-	if err == nil && resp.StatusCode != http.StatusOK {
+	if err != nil {
+		return err
+	}
+	if resp.StatusCode != http.StatusOK {
 		return NewProxyError(resp)
 	}
-	return err
+	return nil
 }

@@ -41,8 +41,11 @@ func NewTransport(template *http.Transport, trusted trust.Config) (*Transport, e
 	var loaded []byte
 	t.caFile = newWatchedFile(trusted.CAFile, func() error {
 		text, err := os.ReadFile(trusted.CAFile)
-		if err != nil || bytes.Equal(text, loaded) {
+		if err != nil {
 			return err
+		}
+		if bytes.Equal(text, loaded) {
+			return nil
 		}
 
 		roots := x509.NewCertPool()
