@@ -46,14 +46,14 @@ func (a clusterAdmin) TransferLeadership(ctx context.Context, to string) (string
 }
 
 // Drain implements httpapi.Cluster and membership.Handover.
-func (a handover) Drain(ctx context.Context, id string, on bool) error {
-	if a.peerNetwork == nil {
+func (h handover) Drain(ctx context.Context, id string, on bool) error {
+	if h.peerNetwork == nil {
 		return httpapi.ErrStandalone
 	}
-	if id == a.dataDir.NodeID() {
-		return a.setDraining(ctx, on)
+	if id == h.dataDir.NodeID() {
+		return h.setDraining(ctx, on)
 	}
-	return a.peerNetwork.DrainPeer(ctx, id, on)
+	return h.peerNetwork.DrainPeer(ctx, id, on)
 }
 
 // setDraining starts or stops draining. A draining node moves its agents to other nodes, rejects
@@ -81,7 +81,8 @@ func (s *Server) setDraining(ctx context.Context, on bool) error {
 
 // Backup implements httpapi.Cluster.
 func (a clusterAdmin) Backup(ctx context.Context, hash io.Writer) (file *os.File, anomalies int, err error) {
-	path := a.dataDir.EntryPath(datadir.ScratchDir) + "/backup-" + time.Now().UTC().Format("20060102T150405.000000000") + ".db"
+	name := "backup-" + time.Now().UTC().Format("20060102T150405.000000000") + ".db"
+	path := a.dataDir.EntryPath(datadir.ScratchDir) + "/" + name
 	info, err := a.raftNode.Backup(ctx, path)
 	if err != nil {
 		return nil, 0, err

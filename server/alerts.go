@@ -48,7 +48,8 @@ func (s *Server) sendAlertMessage(ctx context.Context, alert *model.Alert, messa
 	if denied := access.CheckAlert(s.stateMachine, alert); denied != nil {
 		return denied
 	}
-	if slices.ContainsFunc(message.Data.Problems, func(p *job.AlertProblem) bool { return p.Namespace == "" }) {
+	hasClusterProblem := slices.ContainsFunc(message.Data.Problems, func(p *job.AlertProblem) bool { return p.Namespace == "" })
+	if hasClusterProblem {
 		if denied := access.CheckAlertForCluster(s.stateMachine, alert); denied != nil {
 			return denied
 		}

@@ -20,7 +20,8 @@ func (s *Server) attemptSecrets(
 	ctx context.Context, namespace string, id job.ID, fence job.Fence,
 ) (jobType string, values map[string]string, err error) {
 	j, err := s.stateMachine.Job(ctx, id)
-	if mayLag := err != nil || j.Fence < fence; mayLag && (s.secrets.Keys != nil || len(s.stateMachine.Secrets()) > 0) {
+	mayLag := err != nil || j.Fence < fence
+	if mayLag && s.usesSecrets() {
 		timeoutCtx, cancel := context.WithTimeout(ctx, attemptCatchUpTimeout)
 		defer cancel()
 		if _, err := s.raftNode.ReadIndex(timeoutCtx); err != nil {
@@ -43,9 +44,14 @@ func (s *Server) attemptSecrets(
 	}
 
 	for _, name := range j.Secrets {
-		if row := s.stateMachine.Secret(model.KeyOf(namespace, name)); row == nil || row.UpdatedAt > j.Attempts[attemptIndex].DispatchedAt {
+		secret := s.stateMachine.Secret(model.KeyOf(namespace, name))
+		if secret == nil || secret.UpdatedAt > j.Attempts[attemptIndex].DispatchedAt {
 			return "", nil, agentconn.ErrSecretsUnknown
 		}
 	}
 	return j.Type, values, nil
+}
+
+func (s *Server) usesSecrets() bool {
+	return s.secrets.Keys != nil || len(s.stateMachine.Secrets()) > 0
 }

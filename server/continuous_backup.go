@@ -46,7 +46,8 @@ func (s *Server) openShipper(clusterCfg *cluster.Config) (err error) {
 	}
 
 	if cfg.Location != "" {
-		if !strings.Contains(cfg.Location, "://") && isWithin(cfg.Location, s.dataDir.EntryPath(".")) {
+		isDirectory := !strings.Contains(cfg.Location, "://")
+		if isDirectory && isWithin(cfg.Location, s.dataDir.EntryPath(".")) {
 			return fmt.Errorf("%w: backup-to: %s is inside the data directory, and would be lost with it; use a bucket or a directory on another disk",
 				ErrConfig, cfg.Location)
 		}
@@ -88,10 +89,14 @@ func (s *Server) usedBackupLocation() bool { return s.backupState().Location == 
 // recordBackupLocation waits until the leader has a backup, and stores that fact. If this node later
 // leads and finds the location empty, it can tell a missing mount from a new backup.
 func (s *Server) recordBackupLocation(ctx context.Context) {
+	if s.cfg.BackupTo == "" {
+		return
+	}
+
 	hasBackup := func(m api.Member) bool {
 		return m.Backup != nil && m.Backup.Location == s.cfg.BackupTo && m.Backup.Index > 0
 	}
-	for s.cfg.BackupTo != "" && !s.usedBackupLocation() && ctxutil.Sleep(ctx, time.Second) {
+	for !s.usedBackupLocation() && ctxutil.Sleep(ctx, time.Second) {
 		members, _ := s.raftNode.Members(ctx) // the loop retries
 		if !slices.ContainsFunc(members, hasBackup) || s.stateMachine.ClusterID() == "" {
 			continue

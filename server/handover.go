@@ -25,16 +25,16 @@ const (
 type handover struct{ *Server }
 
 // Quiesce implements membership.Handover.
-func (a handover) Quiesce(ctx context.Context) (resume func(), err error) {
+func (h handover) Quiesce(ctx context.Context) (resume func(), err error) {
 	ctx, cancel := context.WithTimeout(ctx, handoverTimeout)
 	defer cancel()
-	if !a.runs.Quiesce(ctx) {
-		a.runs.Resume()
+	if !h.runs.Quiesce(ctx) {
+		h.runs.Resume()
 		return nil, job.Errorf(job.Conflict, "steps_in_flight",
 			"call or notify steps are still in flight after %s, and a new leader would have to fail them", handoverTimeout).
 			WithHint("try again when they have finished, or cancel their runs")
 	}
-	return a.runs.Resume, nil
+	return h.runs.Resume, nil
 }
 
 // prepareToStop finishes the steps and calls that depend on this node, and moves its agents.
@@ -67,9 +67,8 @@ func (s *Server) moveAgents(ctx context.Context) {
 // awaitAgentDeparture gives the leader time to revoke the dispatches that this node did not deliver.
 // A later leader could not rule out that those jobs started, and would fail any with max_attempts 1.
 func (s *Server) awaitAgentDeparture(ctx context.Context) {
-	departed := func() bool {
-		return !slices.ContainsFunc(s.stateMachine.Agents(), func(a *model.Agent) bool { return a.Node == s.ID() && !a.Status.Offline() })
-	}
+	isConnectedHere := func(a *model.Agent) bool { return a.Node == s.ID() && !a.Status.Offline() }
+	departed := func() bool { return !slices.ContainsFunc(s.stateMachine.Agents(), isConnectedHere) }
 
 	ctx, cancel := context.WithTimeout(ctx, departureTimeout)
 	defer cancel()

@@ -28,7 +28,8 @@ func (s *Server) addHeartbeatService() error {
 		return fmt.Errorf("%w: %w", ErrConfig, err)
 	}
 
-	s.leaderServiceList = append(s.leaderServiceList, s.unlessDrill(leader.Service{Name: "heartbeat", Lead: heartbeat.Lead}))
+	service := s.afterResumeIfRebuilt(leader.Service{Name: "heartbeat", Lead: heartbeat.Lead})
+	s.leaderServiceList = append(s.leaderServiceList, service)
 	return nil
 }
 

@@ -34,69 +34,59 @@ func (s *Server) leaderServices(workflows *runs.Service) []leader.Service {
 		Log:                s.cfg.Log,
 		Registerer:         s.metricsRegistry,
 	})
+
+	ticks := schedules.New(schedules.Config{
+		Machine:         s.stateMachine,
+		Admitter:        s.admitter,
+		Propose:         s.proposeBackground,
+		Log:             s.cfg.Log,
+		Registerer:      s.metricsRegistry,
+		Tracer:          s.tracer,
+		MaxMetricLabels: s.cfg.MetricsLabelLimit,
+		NewRunSpec: func(ctx context.Context, namespace, workflow string, input job.JSON) (*model.RunSpec, error) {
+			const latestVersion = 0
+			return workflows.Definitions.NewRunSpec(ctx, namespace, workflow, latestVersion, input)
+		},
+	})
+	batchService := batches.New(batches.Config{
+		Machine:    s.stateMachine,
+		Propose:    s.proposeBackground,
+		DiskFull:   s.diskFullFunc(),
+		Log:        s.cfg.Log,
+		Registerer: s.metricsRegistry,
+	})
+	pauseService := pauses.New(pauses.Config{Machine: s.stateMachine, Propose: s.proposeBackground, Log: s.cfg.Log})
+	detectorService := detector.New(detector.Config{
+		Machine: s.stateMachine,
+		Propose: s.proposeBackground,
+		Log:     s.cfg.Log,
+	})
+	alertService := s.newAlertService()
+	operationService := operations.New(operations.Config{
+		Machine:    s.stateMachine,
+		Admitter:   s.admitter,
+		Propose:    s.proposeBackground,
+		DiskLow:    s.diskLow,
+		Log:        s.cfg.Log,
+		Registerer: s.metricsRegistry,
+	})
+
 	return []leader.Service{
 		{Name: "scheduler", Lead: s.scheduler.Lead},
-		leader.AfterResume(s.stateMachine, leader.Service{
-			Name: "ticks",
-			Lead: schedules.New(schedules.Config{
-				Machine:         s.stateMachine,
-				Admitter:        s.admitter,
-				Propose:         s.proposeBackground,
-				Log:             s.cfg.Log,
-				Registerer:      s.metricsRegistry,
-				Tracer:          s.tracer,
-				MaxMetricLabels: s.cfg.MetricsLabelLimit,
-				NewRunSpec: func(ctx context.Context, namespace, workflow string, input job.JSON) (*model.RunSpec, error) {
-					return workflows.Definitions.NewRunSpec(ctx, namespace, workflow, 0, input)
-				},
-			}).Lead,
-		}),
-		{
-			Name: "batches",
-			Lead: batches.New(batches.Config{
-				Machine:    s.stateMachine,
-				Propose:    s.proposeBackground,
-				DiskFull:   s.diskFullFunc(),
-				Log:        s.cfg.Log,
-				Registerer: s.metricsRegistry,
-			}).Lead,
-		},
-		leader.AfterResume(s.stateMachine, leader.Service{
-			Name: "pauses",
-			Lead: pauses.New(pauses.Config{
-				Machine: s.stateMachine,
-				Propose: s.proposeBackground,
-				Log:     s.cfg.Log,
-			}).Lead,
-		}),
+		leader.AfterResume(s.stateMachine, leader.Service{Name: "ticks", Lead: ticks.Lead}),
+		{Name: "batches", Lead: batchService.Lead},
+		leader.AfterResume(s.stateMachine, leader.Service{Name: "pauses", Lead: pauseService.Lead}),
 		{Name: "retention", Lead: s.retention.Lead},
 		leader.AfterResume(s.stateMachine, leader.Service{Name: "runs", Lead: workflows.Lead}),
-		{
-			Name: "detector",
-			Lead: detector.New(detector.Config{
-				Machine: s.stateMachine,
-				Propose: s.proposeBackground,
-				Log:     s.cfg.Log,
-			}).Lead,
-		},
-		s.unlessDrill(leader.Service{Name: "alerts", Lead: s.newAlertService().Lead}),
-		{
-			Name: "operations",
-			Lead: operations.New(operations.Config{
-				Machine:    s.stateMachine,
-				Admitter:   s.admitter,
-				Propose:    s.proposeBackground,
-				DiskLow:    s.diskLow,
-				Log:        s.cfg.Log,
-				Registerer: s.metricsRegistry,
-			}).Lead,
-		},
+		{Name: "detector", Lead: detectorService.Lead},
+		s.afterResumeIfRebuilt(leader.Service{Name: "alerts", Lead: alertService.Lead}),
+		{Name: "operations", Lead: operationService.Lead},
 	}
 }
 
-// unlessDrill holds back a service while a rebuilt cluster is paused. The original may still be running,
+// afterResumeIfRebuilt holds back a service while a rebuilt cluster is paused. The original may still be running,
 // and a copy must not resolve its incidents or hide its outage from a monitor.
-func (s *Server) unlessDrill(service leader.Service) leader.Service {
+func (s *Server) afterResumeIfRebuilt(service leader.Service) leader.Service {
 	return leader.Service{
 		Name: service.Name,
 		Lead: func(ctx context.Context, term uint64) error {
@@ -208,7 +198,8 @@ func (s *Server) newRunService() (*runs.Service, error) {
 // ready.
 func (s *Server) prepareEntryFunc(workflows *runs.Service) func([]command.Item) func([]command.Result, error) {
 	return func(items []command.Item) func([]command.Result, error) {
-		runsDone, schedulerDone := workflows.PrepareEntry(items), s.scheduler.PrepareEntry(items)
+		runsDone := workflows.PrepareEntry(items)
+		schedulerDone := s.scheduler.PrepareEntry(items)
 		return func(results []command.Result, err error) {
 			schedulerDone(results, err)
 			runsDone(results, err)

@@ -65,7 +65,10 @@ func withRunsMemoryLimits(b *memory.Budget, cfg runs.Config) runs.Config {
 // createCaches creates the caches that the API and the leader's services share.
 func (s *Server) createCaches() {
 	s.admitter = admission.NewWithCacheSize(s.stateMachine, 3*memoryShareBytes(s.memoryBudget, 128, 1, 32))
-	s.workflowDefinitionCache = runs.NewDefinitionCache(s.stateMachine, workflow.ParseOptions{ParseSubmission: httpapi.DecodeStepTemplate}, memoryShareBytes(s.memoryBudget, 32, 4, 128))
+
+	parseOptions := workflow.ParseOptions{ParseSubmission: httpapi.DecodeStepTemplate}
+	cacheBytes := memoryShareBytes(s.memoryBudget, 32, 4, 128)
+	s.workflowDefinitionCache = runs.NewDefinitionCache(s.stateMachine, parseOptions, cacheBytes)
 	s.workflowDefinitionCache.IsDataLost = func(err error) bool { return s.raftNode.IsDataLost(err) } // raftNode is created later
 }
 
@@ -117,10 +120,11 @@ func httpConnLimitConfig(sockets fdbudget.Limits) connlimit.Config {
 // returns true, agents should not send more results. On the leader, it checks the size of the
 // scheduler's backlog. On a follower, it checks the size of the queue of messages to the leader.
 func (s *Server) resultsCongested() bool {
-	if limit := s.memoryBudget.ClampedShare(32, 4*mib, 64*mib); s.peerNetwork == nil || s.raftNode.IsLeader() {
-		return s.scheduler.ResultBacklogBytes() > limit
+	if s.peerNetwork == nil || s.raftNode.IsLeader() {
+		return s.scheduler.ResultBacklogBytes() > s.memoryBudget.ClampedShare(32, 4*mib, 64*mib)
 	}
-	return int64(s.peerNetwork.Mesh().QueuedBytes(s.raftNode.Leader())) > s.memoryBudget.ClampedShare(64, 2*mib, 32*mib)
+	queuedBytes := s.peerNetwork.Mesh().QueuedBytes(s.raftNode.Leader())
+	return int64(queuedBytes) > s.memoryBudget.ClampedShare(64, 2*mib, 32*mib)
 }
 
 // withSchedulerMemoryLimits sets the memory limits of the scheduler.

@@ -71,10 +71,35 @@ func (s *Server) Run(ctx context.Context) error {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 
-	// Components start in dependency order and stop in reverse order. While a component stops, its
-	// dependencies are therefore still running. The component can use them to finish its in-flight
-	// work and report that work to the other nodes.
-	components := []*component{startComponent("memory", s.memoryBudget.WatchHeap, fail), startComponent("database", s.runDatabase, fail), startComponent("caches", s.pruneCaches, fail)}
+	components := s.startComponents(fail)
+	s.log.InfoContext(ctx, "node started", obs.Node(s.dataDir.NodeID()), obs.Addr(s.Addr()), obs.Path(s.dataDir.Path()))
+
+	<-ctx.Done()
+	cause := context.Cause(ctx)
+	stopCtx := context.WithoutCancel(ctx)
+	if errors.Is(cause, context.Cause(parent)) { // no component has failed
+		s.prepareToStop(stopCtx)
+	}
+	err := s.stopComponents(stopCtx, components)
+
+	if lost := s.dataDir.FileChecker().Check(); lost != nil {
+		return s.rescueDatabase(stopCtx, lost)
+	}
+	if !errors.Is(cause, context.Canceled) {
+		return s.adviseOnFatalEntry(cause)
+	}
+	if err != nil {
+		return fmt.Errorf("stop: %w", err)
+	}
+	return nil
+}
+
+// startComponents starts the node's components in dependency order, and returns them in that order.
+//
+// They stop in reverse order. While a component stops, its dependencies are therefore still running. The
+// component can use them to finish its in-flight work and report that work to the other nodes.
+func (s *Server) startComponents(fail context.CancelCauseFunc) []*component {
+	var components []*component
 	start := func(name string, run func(context.Context) error) {
 		components = append(components, startComponent(name, run, fail))
 	}
@@ -82,8 +107,13 @@ func (s *Server) Run(ctx context.Context) error {
 		start(name, run)
 		components[len(components)-1].stopEarly = true
 	}
+
+	start("memory", s.memoryBudget.WatchHeap)
+	start("database", s.runDatabase)
+	start("caches", s.pruneCaches)
 	start("disk", s.diskBudget.Run)
 	start("data directory", s.dataDir.FileChecker().Watch)
+
 	if s.peerNetwork != nil {
 		s.peerNetwork.StartComponents(start)
 	}
@@ -96,6 +126,7 @@ func (s *Server) Run(ctx context.Context) error {
 	if s.peerNetwork != nil {
 		start("members", s.peerNetwork.SyncMembersLoop)
 	}
+
 	startFrontend("backups", s.localBackups.Run)
 	startFrontend("free pages", s.reclaimSpace)
 	if s.profileListener != nil {
@@ -105,33 +136,21 @@ func (s *Server) Run(ctx context.Context) error {
 	}
 	start("files", s.configReloader.Run)
 	startFrontend("http", s.serveHTTP)
-	s.log.InfoContext(ctx, "node started", obs.Node(s.dataDir.NodeID()), obs.Addr(s.Addr()), obs.Path(s.dataDir.Path()))
+	return components
+}
 
-	<-ctx.Done()
-	cause := context.Cause(ctx)
-	if errors.Is(cause, context.Cause(parent)) {
-		s.prepareToStop(context.WithoutCancel(ctx))
-	}
-	err := s.stopComponents(context.WithoutCancel(ctx), components)
-	if lost := s.dataDir.FileChecker().Check(); lost != nil {
-		ctx := context.WithoutCancel(ctx)
-		s.log.ErrorContext(ctx, "the data directory has lost a file; saving a backup of the open database", obs.Err(lost))
-		index, term := s.stateMachine.AppliedPosition()
-		return s.dataDir.RescueAndExplainLostFiles(lost, s.isStandalone(), datadir.RescuableDatabase{
-			ClusterID:        s.stateMachine.ClusterID(),
-			FormerClusterIDs: s.stateMachine.Settings().FormerClusterIDs,
-			Index:            index,
-			Term:             term,
-			Backup:           func(path string) error { return s.stateMachine.BackupFromWriter(ctx, path, time.Now(), s.cfg.Version) },
-		})
-	}
-	if errors.Is(cause, context.Canceled) && err == nil {
-		return nil
-	}
-	if errors.Is(cause, context.Canceled) {
-		return fmt.Errorf("stop: %w", err)
-	}
-	return s.adviseOnFatalEntry(cause)
+// rescueDatabase backs up the open database after the data directory has lost a file. It returns the
+// error for the operator.
+func (s *Server) rescueDatabase(ctx context.Context, lost error) error {
+	s.log.ErrorContext(ctx, "the data directory has lost a file; saving a backup of the open database", obs.Err(lost))
+	index, term := s.stateMachine.AppliedPosition()
+	return s.dataDir.RescueAndExplainLostFiles(lost, s.isStandalone(), datadir.RescuableDatabase{
+		ClusterID:        s.stateMachine.ClusterID(),
+		FormerClusterIDs: s.stateMachine.Settings().FormerClusterIDs,
+		Index:            index,
+		Term:             term,
+		Backup:           func(path string) error { return s.stateMachine.BackupFromWriter(ctx, path, time.Now(), s.cfg.Version) },
+	})
 }
 
 // adviseOnFatalEntry adds the operator's options to err if a log entry has stopped the node.
@@ -209,27 +228,37 @@ func (s *Server) onDatabaseDamage(err error) {
 // If this node is the only member, nothing is pruned, because the node may have just been recovered
 // and the operator may still need an earlier copy of the database.
 func (s *Server) signalReadyAndPruneQuarantine(ctx context.Context) error {
+	if !s.awaitCatchUp(ctx) {
+		return nil
+	}
+
+	if s.peerNetwork != nil {
+		s.peerNetwork.SaveMembersOrWarn(ctx)
+	}
+	s.readyOnce.Do(func() { close(s.ready) })
+	if s.peerNetwork != nil && len(s.peerNetwork.PeerIDs()) > 0 {
+		database.PruneQuarantine(ctx, s.dataDir.EntryPath(datadir.DatabaseDir), s.log)
+	}
+
+	<-ctx.Done()
+	return nil
+}
+
+// awaitCatchUp waits until this node has caught up with a leader. It returns false if ctx ends first.
+func (s *Server) awaitCatchUp(ctx context.Context) bool {
 	const pause = 100 * time.Millisecond
 	for {
 		_, err := s.raftNode.ReadIndex(ctx)
 		switch {
 		case err == nil:
-			if s.peerNetwork != nil {
-				s.peerNetwork.SaveMembersOrWarn(ctx)
-			}
-			s.readyOnce.Do(func() { close(s.ready) })
-			if s.peerNetwork != nil && len(s.peerNetwork.PeerIDs()) > 0 {
-				database.PruneQuarantine(ctx, s.dataDir.EntryPath(datadir.DatabaseDir), s.log)
-			}
-			<-ctx.Done()
-			return nil
+			return true
 		case ctx.Err() != nil:
-			return nil //nolint:nilerr // cancellation is not an error
+			return false
 		case !errors.Is(err, job.ErrNotLeader):
 			s.log.DebugContext(ctx, "not ready yet", obs.Err(err))
 		}
 		if !ctxutil.Sleep(ctx, pause) {
-			return nil
+			return false
 		}
 	}
 }

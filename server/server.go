@@ -120,10 +120,24 @@ func New(cfg Config) (_ *Server, err error) {
 			s.Close()
 		}
 	}()
-	ctx := context.Background()
-	for _, open := range []func(context.Context) error{s.computeSocketLimits, s.loadSecrets, s.configureSSO, s.openHTTPListeners, s.openDataDir, s.openDiskBudget, s.openStateMachine, s.openTracing, s.openClusterComponents, s.openAgentHub, s.openBackups, s.openHealthChecker} {
-		err = open(ctx)
-		if err != nil {
+
+	// The order matters, because a step uses the components that the earlier ones have created.
+	steps := []func(context.Context) error{
+		s.computeSocketLimits,
+		s.loadSecrets,
+		s.configureSSO,
+		s.openHTTPListeners,
+		s.openDataDir,
+		s.openDiskBudget,
+		s.openStateMachine,
+		s.openTracing,
+		s.openClusterComponents,
+		s.openAgentHub,
+		s.openBackups,
+		s.openHealthChecker,
+	}
+	for _, step := range steps {
+		if err := step(context.Background()); err != nil {
 			return nil, err
 		}
 	}

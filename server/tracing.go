@@ -73,11 +73,9 @@ func (s *Server) tracingServices() []leader.Service {
 	if s.tracer == nil {
 		return nil
 	}
-	service, start := &jobspans.Service{
-		Machine: s.stateMachine,
-		Tracer:  s.tracer,
-		Log:     s.log,
-	}, s.stateMachine.Feed().LastEvent()
+
+	service := &jobspans.Service{Machine: s.stateMachine, Tracer: s.tracer, Log: s.log}
+	start := s.stateMachine.Feed().LastEvent()
 	return []leader.Service{{
 		Name: "job spans",
 		Lead: func(ctx context.Context, _ uint64) error {
@@ -105,14 +103,18 @@ func (h traceIDHandler) Handle(ctx context.Context, r slog.Record) error {
 }
 
 func (h traceIDHandler) traceparentOf(attr slog.Attr) string {
-	switch {
-	case attr.Value.Kind() != slog.KindInt64:
-	case attr.Key == "job_id":
-		if j := h.machine.JobInMemory(job.ID(attr.Value.Int64())); j != nil {
+	if attr.Value.Kind() != slog.KindInt64 {
+		return ""
+	}
+
+	id := job.ID(attr.Value.Int64())
+	switch attr.Key {
+	case "job_id":
+		if j := h.machine.JobInMemory(id); j != nil {
 			return j.Traceparent
 		}
-	case attr.Key == "run_id":
-		if r := h.machine.RunInMemory(job.ID(attr.Value.Int64())); r != nil {
+	case "run_id":
+		if r := h.machine.RunInMemory(id); r != nil {
 			return r.Traceparent
 		}
 	}

@@ -153,7 +153,9 @@ func (s *Server) openStateMachine(ctx context.Context) (err error) {
 	conf.Clock = &s.clock
 	conf.BackupRecipients = s.backupRecipients
 	conf.MaxDirtyBytes = int(s.capToDiskReserve(int64(conf.MaxDirtyBytes)))
-	s.stateMachine, err = cluster.OpenOrQuarantineMachine(ctx, conf, s.dataDir.EntryPath(datadir.RaftDir), s.dataDir.NodeID(), s.isStandalone())
+
+	raftDir := s.dataDir.EntryPath(datadir.RaftDir)
+	s.stateMachine, err = cluster.OpenOrQuarantineMachine(ctx, conf, raftDir, s.dataDir.NodeID(), s.isStandalone())
 	if err != nil {
 		return err
 	}
@@ -187,8 +189,17 @@ func (s *Server) openClusterComponents(context.Context) (err error) {
 			return err
 		}
 	}
+
 	s.agentRelay = s.newRelay()
 	s.createCaches()
+	if err := s.createLeaderServices(); err != nil {
+		return err
+	}
+	return s.openRaftNode()
+}
+
+// createLeaderServices creates the scheduler and the other services that run on the leader.
+func (s *Server) createLeaderServices() (err error) {
 	s.scheduler = scheduler.New(withSchedulerMemoryLimits(s.memoryBudget, scheduler.Config{
 		MaxGroupBytes:     s.cfg.simulationOverrides.SchedulerMaxGroupBytes,
 		Admitter:          s.admitter,
@@ -203,16 +214,19 @@ func (s *Server) openClusterComponents(context.Context) (err error) {
 		Log:               s.log,
 		Registerer:        s.metricsRegistry,
 	}))
-	workflows, err := s.newRunService()
+
+	s.runs, err = s.newRunService()
 	if err != nil {
 		return err
 	}
-	s.runs = workflows
-	s.leaderServiceList = s.leaderServices(workflows)
-	if err := s.addHeartbeatService(); err != nil {
-		return err
-	}
-	conf := withClusterMemoryLimits(s.memoryBudget, s.clusterConfig(s.prepareEntryFunc(workflows)))
+	s.leaderServiceList = s.leaderServices(s.runs)
+	return s.addHeartbeatService()
+}
+
+// openRaftNode creates the Raft node and its continuous backup, and connects the node to the peer network
+// and the relay.
+func (s *Server) openRaftNode() (err error) {
+	conf := withClusterMemoryLimits(s.memoryBudget, s.clusterConfig(s.prepareEntryFunc(s.runs)))
 	conf.DiskReserveBytes = s.diskBudget.ReserveBytes
 	conf.DiskAllowance = s.diskBudget.WriteAllowance
 	conf.RefreshDiskAllowance = s.diskBudget.RefreshWriteAllowance
@@ -370,7 +384,8 @@ func (s *Server) newAPI() *httpapi.API {
 	var bootstrapStatus func() string
 	checkWritable := func() error { return nil }
 	if s.peerNetwork != nil {
-		bootstrapStatus, checkWritable = s.peerNetwork.BootstrapStatus, s.peerNetwork.CheckSplitBrain
+		bootstrapStatus = s.peerNetwork.BootstrapStatus
+		checkWritable = s.peerNetwork.CheckSplitBrain
 	}
 
 	return httpapi.New(httpapi.Config{
@@ -379,7 +394,7 @@ func (s *Server) newAPI() *httpapi.API {
 		Node:                s.raftNode,
 		Admitter:            s.admitter,
 		WorkflowDefinitions: s.workflowDefinitionCache,
-		Cluster:             clusterAdmin{handover{s}, s.raftNode},
+		Cluster:             clusterAdmin{handover: handover{s}, Node: s.raftNode},
 		Scheduler:           s.agentRelay,
 		Hub:                 s.agentRelay,
 		Caller:              s.agentRelay,
