@@ -41,19 +41,20 @@ func PublicDialer(allow []string) (*net.Dialer, error) {
 
 // dialControl implements net.Dialer.Control. It runs before each connection attempt.
 func (f *addressFilter) dialControl(_, address string, _ syscall.RawConn) error {
-	to, err := netip.ParseAddrPort(address)
+	target, err := netip.ParseAddrPort(address)
 	if err != nil {
 		return notAllowedError("%s is not a valid IP address and port", address)
 	}
-	if !f.allows(netip.AddrPortFrom(to.Addr().Unmap().WithZone(""), to.Port())) {
-		return notAllowedError("%s is not a public address; allow it with --http-allow on the agent", to.Addr())
+
+	if !f.allows(netip.AddrPortFrom(target.Addr().Unmap().WithZone(""), target.Port())) {
+		return notAllowedError("%s is not a public address; allow it with --http-allow on the agent", target.Addr())
 	}
 	return nil
 }
 
-func (f *addressFilter) allows(to netip.AddrPort) bool {
-	return slices.Contains(f.allowedAddrPorts, to) || isPublicAddr(to.Addr()) ||
-		slices.ContainsFunc(f.allowedNetworks, func(n netip.Prefix) bool { return n.Contains(to.Addr()) })
+func (f *addressFilter) allows(target netip.AddrPort) bool {
+	return slices.Contains(f.allowedAddrPorts, target) || isPublicAddr(target.Addr()) ||
+		slices.ContainsFunc(f.allowedNetworks, func(n netip.Prefix) bool { return n.Contains(target.Addr()) })
 }
 
 var (
@@ -73,25 +74,26 @@ var (
 )
 
 func mustParsePrefixes(texts ...string) []netip.Prefix {
-	list := make([]netip.Prefix, len(texts))
+	prefixes := make([]netip.Prefix, len(texts))
 	for i, text := range texts {
-		list[i] = netip.MustParsePrefix(text)
+		prefixes[i] = netip.MustParsePrefix(text)
 	}
-	return list
+	return prefixes
 }
 
 // isPublicAddr reports whether addr is on the public internet.
 func isPublicAddr(addr netip.Addr) bool {
-	b := addr.As16()
+	octets := addr.As16()
 	switch {
 	case addr.Is4():
 	case nat64Prefix.Contains(addr):
-		return isPublicAddr(netip.AddrFrom4([4]byte(b[12:])))
+		return isPublicAddr(netip.AddrFrom4([4]byte(octets[12:])))
 	case sixToFourPrefix.Contains(addr):
-		return isPublicAddr(netip.AddrFrom4([4]byte(b[2:6])))
+		return isPublicAddr(netip.AddrFrom4([4]byte(octets[2:6])))
 	case !globalUnicastIPv6.Contains(addr):
 		return false
 	}
+
 	for _, n := range specialPurposeNetworks {
 		if n.Contains(addr) {
 			return false

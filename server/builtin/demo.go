@@ -36,21 +36,23 @@ type sleepPayload struct {
 
 // handleSleep sleeps for the duration in the payload, such as {"for":"2s"}, and reports its
 // progress. It returns immediately when it is cancelled.
-func handleSleep(ctx context.Context, j *agent.RawJob, p *sleepPayload) (sleepResult, error) {
-	if p.For == nil {
+func handleSleep(ctx context.Context, j *agent.RawJob, payload *sleepPayload) (sleepResult, error) {
+	if payload.For == nil {
 		return sleepResult{}, badPayloadError("must specify a duration, such as {\"for\":\"2s\"}")
 	}
-	length := p.For.Duration()
+
+	length := payload.For.Duration()
 	start := time.Now()
 	done := time.NewTimer(length)
 	defer done.Stop()
 	tick := time.NewTicker(max(length/100, 100*time.Millisecond))
 	defer tick.Stop()
+
 	for {
 		select {
 		case <-done.C:
-			j.Progress(100, "slept "+p.For.String())
-			return sleepResult{*p.For}, nil
+			j.Progress(100, "slept "+payload.For.String())
+			return sleepResult{*payload.For}, nil
 		case <-tick.C:
 			j.Progress(100*float64(time.Since(start))/float64(length), "sleeping")
 		case <-ctx.Done():
@@ -75,18 +77,19 @@ type failPayload struct {
 
 // handleFail returns the error that the payload describes. If "times" is set, only that many
 // attempts fail. Otherwise every attempt fails.
-func handleFail(_ context.Context, j *agent.RawJob, p *failPayload) (failHandlerResult, error) {
-	if p.Times != nil && *p.Times < 0 {
-		return failHandlerResult{}, badPayloadError("sets \"times\" to %d; it must not be negative", *p.Times)
+func handleFail(_ context.Context, j *agent.RawJob, payload *failPayload) (failHandlerResult, error) {
+	if payload.Times != nil && *payload.Times < 0 {
+		return failHandlerResult{}, badPayloadError("sets \"times\" to %d; it must not be negative", *payload.Times)
 	}
-	if p.Times != nil && j.Attempt > *p.Times {
+	if payload.Times != nil && j.Attempt > *payload.Times {
 		return failHandlerResult{j.Attempt}, nil
 	}
-	err := error(&agent.Error{Kind: p.Kind, Message: cmp.Or(p.Message, "failed as requested by the payload")})
-	if p.Snooze != nil {
-		err = &agent.Error{Kind: p.Kind, Err: fmt.Errorf("%s: %w", cmp.Or(p.Message, "requested by the payload"), agent.Snooze(p.Snooze.Duration()))}
+
+	err := error(&agent.Error{Kind: payload.Kind, Message: cmp.Or(payload.Message, "failed as requested by the payload")})
+	if payload.Snooze != nil {
+		err = &agent.Error{Kind: payload.Kind, Err: fmt.Errorf("%s: %w", cmp.Or(payload.Message, "requested by the payload"), agent.Snooze(payload.Snooze.Duration()))}
 	}
-	if p.Permanent {
+	if payload.Permanent {
 		err = agent.Permanent(err)
 	}
 	return failHandlerResult{}, err

@@ -140,15 +140,18 @@ func RegisterExec(a *agent.Agent, cfg ExecConfig) {
 	if !supervise.Ready() {
 		panic("builtin: RegisterExec requires a call to builtin.Main at the start of main")
 	}
+
 	cfg.Grace = cmp.Or(cfg.Grace, 5*time.Second)
 	cfg.MaxOutput = cmp.Or(cfg.MaxOutput, job.MaxPayloadBytes)
 	cfg.Log = cmp.Or(cfg.Log, slog.Default())
 	cfg.Env = append(slices.Clone(cfg.Env), defaultInheritedEnv...)
+
 	h := &execHandler{cfg: cfg, agent: a, artifacts: newArtifactStore(a, cfg.Dialer)}
 	h.cgroups, h.cgroupsErr = supervise.OpenCgroups(cfg.Cgroup)
 	if h.cgroupsErr != nil && cfg.Cgroup != "" {
 		cfg.Log.Warn("cannot use the configured cgroup; exec programs will run without cgroups", "error", h.cgroupsErr)
 	}
+
 	if err := supervise.HideProcess("ORRERY_TOKEN"); err != nil {
 		h.cfg.Log.Warn("cannot hide the agent's memory and environment from exec programs", "error", err)
 	}
@@ -164,7 +167,8 @@ func waitForPreviousAgent(a *agent.Agent, pool *supervise.Pool, log *slog.Logger
 	// attempts of a job could run at the same time.
 	name := strings.Join(append(a.Addrs(), a.Namespace(), a.ID()), " ")
 	for timeout := previousAgentWarningDelay; !pool.Claim(name, timeout); timeout = time.Minute {
-		log.Warn("waiting for another agent with this ID, or its programs, to exit on this machine; to run both, give each a unique ID", "agent", a.ID())
+		log.Warn("waiting for another agent with this ID, or its programs, to exit on this machine; to run both, give each a unique ID",
+			"agent", a.ID())
 	}
 }
 
@@ -204,11 +208,11 @@ func clusterEnv(a *agent.Agent) []string {
 		addrs = []string{current}
 	}
 
-	list := []string{"ORRERY_ADDR=" + strings.Join(addrs, ",")}
+	env := []string{"ORRERY_ADDR=" + strings.Join(addrs, ",")}
 	if a.Namespace() != "" {
-		list = append(list, "ORRERY_NAMESPACE="+a.Namespace())
+		env = append(env, "ORRERY_NAMESPACE="+a.Namespace())
 	}
-	return list
+	return env
 }
 
 var errPayloadTimeout = errors.New("the program took longer than the payload's timeout")
@@ -219,30 +223,34 @@ func (h *execHandler) run(ctx context.Context, j *agent.RawJob, payload *payload
 		ctx, cancel = context.WithTimeoutCause(ctx, payload.Timeout.Duration(), errPayloadTimeout)
 		defer cancel()
 	}
-	p := execProcess{
+
+	proc := execProcess{
 		job:    j,
 		stdout: newOutputCapture(h.cfg.MaxOutput, j.LogWriter("stdout")),
 		stderr: newOutputCapture(h.cfg.MaxOutput, j.LogWriter("stderr")),
 	}
-	defer p.cleanup()
-	if err := h.prepareProcess(ctx, payload, &p); err != nil {
+	defer proc.cleanup()
+
+	if err := h.prepareProcess(ctx, payload, &proc); err != nil {
 		return nil, err
 	}
-	if err := h.artifacts.copyInputs(ctx, j, payload.Inputs, p.workdir); err != nil {
+	if err := h.artifacts.copyInputs(ctx, j, payload.Inputs, proc.workdir); err != nil {
 		return nil, err
 	}
+
 	run := h.runOnHost
-	if p.container != nil {
+	if proc.container != nil {
 		run = h.runInContainer
 	}
-	err := run(ctx, payload, &p)
-	if p.exitStatus.DeadlineExceeded {
+	err := run(ctx, payload, &proc)
+	if proc.exitStatus.DeadlineExceeded {
 		return nil, fmt.Errorf("the program was stopped: %w", agent.ErrLeaseLost)
 	}
 	if err != nil {
 		return nil, &agent.Error{Kind: "not_started", Message: describeStartError(payload, err), Err: err}
 	}
-	return h.buildResult(ctx, payload, &p)
+
+	return h.buildResult(ctx, payload, &proc)
 }
 
 // execProcess holds the state of one program run by exec.
@@ -281,12 +289,12 @@ func (p *execProcess) cleanup() {
 
 // prepareProcess resolves the program's limits and user, and creates its temporary directory if it
 // needs one.
-func (h *execHandler) prepareProcess(ctx context.Context, payload *payloads.Exec, p *execProcess) (err error) {
-	p.limits, err = Limits(payload.Limits).boundedBy(h.cfg.Limits)
+func (h *execHandler) prepareProcess(ctx context.Context, payload *payloads.Exec, proc *execProcess) (err error) {
+	proc.limits, err = Limits(payload.Limits).boundedBy(h.cfg.Limits)
 	if err != nil {
 		return err
 	}
-	p.runAsUser, err = resolveUser(string(payload.User), string(payload.Group), h.cfg.Users)
+	proc.runAsUser, err = resolveUser(string(payload.User), string(payload.Group), h.cfg.Users)
 	if err != nil {
 		return err
 	}
@@ -298,17 +306,17 @@ func (h *execHandler) prepareProcess(ctx context.Context, payload *payloads.Exec
 			return notAllowedError(`"image" can give a job root access, but this agent runs programs only as %s; `+
 				`remove "image", or add root to the agent's --exec-user`, strings.Join(h.cfg.Users, " or "))
 		}
-		p.container, err = newContainer(ctx)
+		proc.container, err = newContainer(ctx)
 		if err != nil {
 			return newHandlerError("not_started", "%s", err)
 		}
-		parent = p.container.dir
+		parent = proc.container.dir
 	}
 
 	if !payload.NeedsWorkdir() {
 		return nil
 	}
-	p.workdir, err = newWorkdir(parent, payload.Files, p.runAsUser)
+	proc.workdir, err = newWorkdir(parent, payload.Files, proc.runAsUser)
 	if err != nil {
 		return newHandlerError("not_started", "cannot create the program's temporary directory: %s", err)
 	}
@@ -317,32 +325,35 @@ func (h *execHandler) prepareProcess(ctx context.Context, payload *payloads.Exec
 
 // runOnHost runs the program and waits for it and all of its descendants to exit. It returns an
 // error if the program could not be started.
-func (h *execHandler) runOnHost(ctx context.Context, payload *payloads.Exec, p *execProcess) error {
-	cmd, err := h.buildCommand(payload, p)
+func (h *execHandler) runOnHost(ctx context.Context, payload *payloads.Exec, proc *execProcess) error {
+	cmd, err := h.buildCommand(payload, proc)
 	if err != nil {
 		return err
 	}
-	if err := p.limits.applyToCommand(cmd, h.cgroups, h.cgroupsErr); err != nil {
+	if err := proc.limits.applyToCommand(cmd, h.cgroups, h.cgroupsErr); err != nil {
 		return err
 	}
-	p.cgroupPath = cmd.CgroupDir
-	return h.runWithStdio(ctx, payload, p, cmd, h.supervisorPool.Run)
+	proc.cgroupPath = cmd.CgroupDir
+	return h.runWithStdio(ctx, payload, proc, cmd, h.supervisorPool.Run)
 }
 
 // runFunc runs a command under a supervisor.
 type runFunc func(*supervise.Command, supervise.Lifetime) (supervise.Exit, error)
 
 // runWithStdio connects the command's standard streams to the job, and runs it for as long as the job may run.
-func (h *execHandler) runWithStdio(ctx context.Context, payload *payloads.Exec, p *execProcess, cmd *supervise.Command, run runFunc) error {
+func (h *execHandler) runWithStdio(
+	ctx context.Context, payload *payloads.Exec, proc *execProcess, cmd *supervise.Command, run runFunc,
+) error {
 	var stdin io.Reader
-	if payload.Stdin != "" || p.job.IsCall() {
-		stdin = io.MultiReader(strings.NewReader(payload.Stdin), p.job.Input())
+	if payload.Stdin != "" || proc.job.IsCall() {
+		stdin = io.MultiReader(strings.NewReader(payload.Stdin), proc.job.Input())
 	}
-	stdout := io.Writer(p.stdout)
+	stdout := io.Writer(proc.stdout)
 	if payload.Raw {
-		stdout = rawOutputWriter{p.job}
+		stdout = rawOutputWriter{proc.job}
 	}
-	pipes, err := connectStdio(cmd, stdin, stdout, p.stderr)
+
+	pipes, err := connectStdio(cmd, stdin, stdout, proc.stderr)
 	if err != nil {
 		return err
 	}
@@ -350,10 +361,11 @@ func (h *execHandler) runWithStdio(ctx context.Context, payload *payloads.Exec, 
 	if payload.KeepBackground {
 		detach = pipes.detach()
 	}
-	p.exitStatus, err = run(cmd, supervise.Lifetime{
+
+	proc.exitStatus, err = run(cmd, supervise.Lifetime{
 		Deadline: func() (supervise.Time, <-chan struct{}) {
 			now := supervise.Now()
-			left, changed := p.job.Lease()
+			left, changed := proc.job.Lease()
 			return now.Add(left), changed
 		},
 		Stop:               ctx.Done(),
@@ -363,9 +375,10 @@ func (h *execHandler) runWithStdio(ctx context.Context, payload *payloads.Exec, 
 		OutputDrainTimeout: h.cfg.Grace + time.Second,
 		Detach:             detach,
 	})
+
 	pipes.drainAndClose(h.cfg.Grace + time.Second)
-	p.stdout.flush()
-	p.stderr.flush()
+	proc.stdout.flush()
+	proc.stderr.flush()
 	return err
 }
 
@@ -380,81 +393,84 @@ func gracePeriodFor(cause error, grace time.Duration) time.Duration {
 }
 
 // buildResult converts the program's exit status and output to a result or an error.
-func (h *execHandler) buildResult(ctx context.Context, payload *payloads.Exec, p *execProcess) (any, error) {
-	if alive := p.exitStatus.UnkillableProcesses; len(alive) > 0 {
+func (h *execHandler) buildResult(ctx context.Context, payload *payloads.Exec, proc *execProcess) (any, error) {
+	if alive := proc.exitStatus.UnkillableProcesses; len(alive) > 0 {
 		names := strings.Join(alive, ", ")
-		p.job.LogLine("error", "cannot kill processes started by the program; they are still running: "+names)
-		h.cfg.Log.With(traceparent.LogAttr(p.job.Traceparent)).Error("cannot kill processes started by a program; they are still running", "processes", names, "job_id", int64(p.job.ID), "fence", uint64(p.job.Fence))
+		proc.job.LogLine("error", "cannot kill processes started by the program; they are still running: "+names)
+		h.cfg.Log.With(traceparent.LogAttr(proc.job.Traceparent)).Error("cannot kill processes started by a program; they are still running", "processes", names, "job_id", int64(proc.job.ID), "fence", uint64(proc.job.Fence))
 	}
-	if p.exitStatus.SupervisorLost {
+
+	if proc.exitStatus.SupervisorLost {
 		text := "the program's supervisor process " + supervise.ProcessTitle + " was killed; "
 		switch {
-		case p.exitStatus.MayHaveOrphans:
+		case proc.exitStatus.MayHaveOrphans:
 			text += "the agent could not search for processes started by the program, so they may still be running"
-		case len(p.exitStatus.UnkillableProcesses) > 0:
-			text += "the agent could not kill these processes: " + strings.Join(p.exitStatus.UnkillableProcesses, ", ")
+		case len(proc.exitStatus.UnkillableProcesses) > 0:
+			text += "the agent could not kill these processes: " + strings.Join(proc.exitStatus.UnkillableProcesses, ", ")
 		default:
 			text += "the agent killed the program and all of its descendants"
 		}
-		h.cfg.Log.With(traceparent.LogAttr(p.job.Traceparent)).Error("a program's supervisor process was killed", "job_id", int64(p.job.ID), "fence", uint64(p.job.Fence), "outcome", text)
-		return nil, &agent.Error{Kind: "supervisor_killed", Message: killedMessage(text, p.findError())}
+		h.cfg.Log.With(traceparent.LogAttr(proc.job.Traceparent)).Error("a program's supervisor process was killed", "job_id", int64(proc.job.ID), "fence", uint64(proc.job.Fence), "outcome", text)
+		return nil, &agent.Error{Kind: "supervisor_killed", Message: killedMessage(text, proc.findError())}
 	}
+
 	// Return an error if the program was stopped.
 	//
 	// For a cancelled call or raw output, return an error even if the program had already exited
 	// normally. The client may not have received all of the output.
-	streamsOutput := p.job.IsCall() || payload.Raw
-	if cause := context.Cause(ctx); p.exitStatus.Stopped || cause != nil && streamsOutput {
+	streamsOutput := proc.job.IsCall() || payload.Raw
+	if cause := context.Cause(ctx); proc.exitStatus.Stopped || cause != nil && streamsOutput {
 		switch {
 		case errors.Is(cause, errPayloadTimeout):
-			return nil, &agent.Error{Kind: "timeout", Message: killedMessage(errPayloadTimeout.Error(), p.findError())}
+			return nil, &agent.Error{Kind: "timeout", Message: killedMessage(errPayloadTimeout.Error(), proc.findError())}
 		case errors.Is(cause, agent.ErrTimeout):
-			if output := killedMessage("", p.findError()); output != "" { // the SDK prepends the reason
+			if output := killedMessage("", proc.findError()); output != "" { // the SDK prepends the reason
 				return nil, &agent.Error{Message: output}
 			}
 		}
 		return nil, fmt.Errorf("the program was stopped: %w", cause)
 	}
-	if p.exitStatus.KilledLeftoverChildren {
+
+	if proc.exitStatus.KilledLeftoverChildren {
 		warning := `background processes were killed when the command exited; end the script with "wait"`
 		if payload.Image == "" {
 			warning += ", or set keep_background in the payload"
 		}
-		p.warn(warning)
+		proc.warn(warning)
 	}
-	if p.exitStatus.Detached {
-		if warning := serviceKillWarning(ctx, p.cgroupPath); warning != "" {
-			p.warn(warning)
+	if proc.exitStatus.Detached {
+		if warning := serviceKillWarning(ctx, proc.cgroupPath); warning != "" {
+			proc.warn(warning)
 		}
 	}
-	if p.exitStatus.Code != 0 && (p.exitStatus.ContainerOutOfMemory || supervise.OutOfMemory(p.cgroupPath)) {
+	if proc.exitStatus.Code != 0 && (proc.exitStatus.ContainerOutOfMemory || supervise.OutOfMemory(proc.cgroupPath)) {
 		return nil, &agent.Error{
 			Kind:     "out_of_memory",
-			Message:  killedMessage("the program was killed because it exceeded its memory limit of "+p.limits.Memory.String(), p.findError()),
-			ExitCode: &p.exitStatus.Code,
+			Message:  killedMessage("the program was killed because it exceeded its memory limit of "+proc.limits.Memory.String(), proc.findError()),
+			ExitCode: &proc.exitStatus.Code,
 		}
 	}
-	if p.exitStatus.Code != 0 {
+	if proc.exitStatus.Code != 0 {
 		return nil, &agent.Error{
 			Kind:     "exit",
-			Message:  exitMessage(p.exitStatus, describeExit(p.exitStatus), p.findError()),
-			ExitCode: &p.exitStatus.Code,
+			Message:  exitMessage(proc.exitStatus, describeExit(proc.exitStatus), proc.findError()),
+			ExitCode: &proc.exitStatus.Code,
 		}
 	}
-	out := execResult{Warning: p.callWarning}
+	out := execResult{Warning: proc.callWarning}
 	var filesErr error
 	if len(payload.Outputs) > 0 {
-		out.Files, filesErr = p.workdir.collectOutputs(payload.Outputs)
+		out.Files, filesErr = proc.workdir.collectOutputs(payload.Outputs)
 	}
 	if filesErr != nil && !errors.Is(filesErr, errOutputsTooLarge) {
 		return nil, filesErr
 	}
 	var err error
-	out.Artifacts, err = h.artifacts.uploadOutputs(ctx, p.job, payload.Artifacts, p.workdir)
+	out.Artifacts, err = h.artifacts.uploadOutputs(ctx, proc.job, payload.Artifacts, proc.workdir)
 	if err != nil {
 		return nil, err
 	}
-	result, err := out.encodeToFit(h.cfg.MaxOutput, p.stdout, p.stderr)
+	result, err := out.encodeToFit(h.cfg.MaxOutput, proc.stdout, proc.stderr)
 	if err := cmp.Or(filesErr, err); err != nil {
 		return wire.UnusableResult(err.Error() + `; list large files in "artifacts" instead`), nil //nolint:nilerr // the command succeeded
 	}
@@ -473,17 +489,18 @@ func (p *execProcess) findError() errorline.Report {
 // encodeToFit halves maxBytes and tries again.
 func (r execResult) encodeToFit(maxBytes int, stdout, stderr *outputCapture) (job.JSON, error) {
 	for {
-		var b bytes.Buffer
-		enc := json.NewEncoder(&b)
+		var buf bytes.Buffer
+		enc := json.NewEncoder(&buf)
 		enc.SetEscapeHTML(false)
 		r.Stdout, r.Stderr = new(stdout.truncatedText(maxBytes)), stderr.truncatedText(maxBytes)
 		if !stdout.fitsIn(maxBytes) {
 			r.StdoutTruncated = *r.Stdout
 			r.Stdout = nil
 		}
+
 		err := enc.Encode(r)
-		if err != nil || b.Len() <= job.MaxPayloadBytes {
-			return bytes.TrimSuffix(b.Bytes(), []byte("\n")), err
+		if err != nil || buf.Len() <= job.MaxPayloadBytes {
+			return bytes.TrimSuffix(buf.Bytes(), []byte("\n")), err
 		}
 		if maxBytes < 1<<10 {
 			return nil, errOutputsTooLarge

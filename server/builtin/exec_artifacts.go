@@ -82,6 +82,7 @@ func createCacheDir(kind, name string) (string, error) {
 			return dir, nil
 		}
 	}
+
 	// Another user may have created this path first.
 	dir := filepath.Join(os.TempDir(), fmt.Sprintf("orrery-%s-%d-%s", kind, os.Geteuid(), name))
 	_ = os.Mkdir(dir, 0o700)
@@ -120,15 +121,16 @@ func (s *artifactStore) newClient(ctx context.Context) (*client.Client, error) {
 // logTransferWait returns a function that explains in the job's log why a transfer is delayed.
 func logTransferWait(j *agent.RawJob, verb, name string) func(error) {
 	return func(err error) {
-		j.LogLine("warn", fmt.Sprintf("cannot %s %s; retrying for up to %s: %s", verb, name, job.DurationOf(transferRetryTimeout), err))
+		j.LogLine("warn", fmt.Sprintf("cannot %s %s; retrying for up to %s: %s",
+			verb, name, job.DurationOf(transferRetryTimeout), err))
 	}
 }
 
 // copyInputs copies the input files into the working directory. The program gets its own copies, so it
 // cannot change the cache.
 func (s *artifactStore) copyInputs(ctx context.Context, j *agent.RawJob, inputs map[string]payloads.Input, w *workdir) error {
-	for name, in := range inputs {
-		src, err := s.open(ctx, in, logTransferWait(j, "download", name))
+	for name, input := range inputs {
+		src, err := s.open(ctx, input, logTransferWait(j, "download", name))
 		if err == nil {
 			err = errors.Join(w.copyFile(name, src), src.Close())
 		}
@@ -137,6 +139,7 @@ func (s *artifactStore) copyInputs(ctx context.Context, j *agent.RawJob, inputs 
 				evictOldest(dir, 0) // make room for the next attempt
 			}
 		}
+
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		} else if e, ok := errors.AsType[*agent.Error](err); ok && e.Kind == "not_allowed" {
@@ -149,15 +152,16 @@ func (s *artifactStore) copyInputs(ctx context.Context, j *agent.RawJob, inputs 
 }
 
 // open opens the cached copy of an input, and downloads the input first if necessary.
-func (s *artifactStore) open(ctx context.Context, in payloads.Input, onWait func(error)) (*os.File, error) {
+func (s *artifactStore) open(ctx context.Context, input payloads.Input, onWait func(error)) (*os.File, error) {
 	dir, err := s.cacheDir()
 	if err != nil {
 		return nil, err
 	}
-	path := filepath.Join(dir, strings.TrimPrefix(in.Digest(), api.DigestPrefix))
+
+	path := filepath.Join(dir, strings.TrimPrefix(input.Digest(), api.DigestPrefix))
 	source := ""
-	if in.URL.Parsed != nil {
-		source = redactURL(in.URL.Parsed) // a new signature must not prevent resuming
+	if input.URL.Parsed != nil {
+		source = redactURL(input.URL.Parsed) // a new signature must not prevent resuming
 	}
 	downloadPath := path + "-" + shortHash(source)
 	for size, grownAt := int64(0), time.Now(); ; {
@@ -170,6 +174,7 @@ func (s *artifactStore) open(ctx context.Context, in payloads.Input, onWait func
 			_ = os.Chtimes(path, time.Time{}, time.Now())
 			return f, nil
 		}
+
 		unlock, err := atomicfs.TryLock(downloadPath + lockSuffix)
 		if err != nil {
 			return nil, err
@@ -182,12 +187,14 @@ func (s *artifactStore) open(ctx context.Context, in payloads.Input, onWait func
 			return nil, context.Cause(ctx)
 		}
 	}
+
 	if f := openIntact(path); f != nil {
 		return f, nil // another job downloaded it in the meantime
 	}
+
 	evictOldest(dir, maxCacheBytes)
 	err = retryTransfer(ctx, onWait, func(ctx context.Context, progress func(int64)) error {
-		return s.download(ctx, in, downloadPath, progress)
+		return s.download(ctx, input, downloadPath, progress)
 	})
 	if err != nil {
 		if errors.Is(err, errTooLarge) || errors.Is(err, syscall.ENOSPC) {
@@ -195,6 +202,7 @@ func (s *artifactStore) open(ctx context.Context, in payloads.Input, onWait func
 		}
 		return nil, err
 	}
+
 	// Open the file first, because another job may evict it as soon as it is renamed. Unlike os.Open,
 	// OpenInRoot lets Windows rename the open file.
 	f, err := os.OpenInRoot(dir, filepath.Base(downloadPath))
@@ -204,31 +212,35 @@ func (s *artifactStore) open(ctx context.Context, in payloads.Input, onWait func
 
 // download writes an input to path. It fails with errTooLarge if the input exceeds its max_size, or if
 // the disk has no space for the program's copy even after the cache is emptied.
-func (s *artifactStore) download(ctx context.Context, in payloads.Input, path string, progress func(done int64)) error {
+func (s *artifactStore) download(ctx context.Context, input payloads.Input, path string, progress func(done int64)) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
+
 	dir := filepath.Dir(path)
 	onProgress := func(done, total int64) {
 		progress(done)
 		size := max(done, total)
+		// The disk needs room for the rest of the download, and then for the program's copy.
 		fits := func() bool { return size <= s.freeBytes(dir)/2+done/2 }
-		if in.MaxSize > 0 && Size(size) > in.MaxSize {
-			cancel(fmt.Errorf("%w: it exceeds its max_size of %s", errTooLarge, in.MaxSize))
+		if input.MaxSize > 0 && Size(size) > input.MaxSize {
+			cancel(fmt.Errorf("%w: it exceeds its max_size of %s", errTooLarge, input.MaxSize))
 		} else if !fits() {
 			evictOldest(dir, 0)
 			if !fits() {
-				cancel(fmt.Errorf("%w: it has at least %s, and the disk of %s has no space for two copies", errTooLarge, Size(size), dir))
+				cancel(fmt.Errorf("%w: it has at least %s, and the disk of %s has no space for two copies",
+					errTooLarge, Size(size), dir))
 			}
 		}
 	}
-	if in.URL.Parsed != nil {
-		return downloadURL(ctx, s.urlClient, in, path, onProgress)
+
+	if input.URL.Parsed != nil {
+		return downloadURL(ctx, s.urlClient, input, path, onProgress)
 	}
 	c, err := s.newClient(ctx)
 	if err != nil {
 		return err
 	}
-	return c.Artifacts.Download(ctx, in.Digest(), path, onProgress)
+	return c.Artifacts.Download(ctx, input.Digest(), path, onProgress)
 }
 
 // openIntact opens a cache file, whose name is the SHA-256 hash of its content. It returns nil if the
@@ -257,14 +269,15 @@ func evictOldest(dir string, maxBytes int64) {
 		}
 	}
 	slices.SortFunc(files, func(a, b fs.FileInfo) int { return b.ModTime().Compare(a.ModTime()) })
-	for _, f := range files {
-		maxBytes -= f.Size()
+
+	for _, file := range files {
+		maxBytes -= file.Size()
 		if maxBytes >= 0 {
 			continue
 		}
-		name, _, _ := strings.Cut(f.Name(), ".")
+		name, _, _ := strings.Cut(file.Name(), ".")
 		if !strings.Contains(name, "-") { // not a download
-			_ = os.Remove(filepath.Join(dir, f.Name()))
+			_ = os.Remove(filepath.Join(dir, file.Name()))
 		} else if unlock, _ := atomicfs.TryLock(filepath.Join(dir, name+lockSuffix)); unlock != nil {
 			_ = os.Remove(filepath.Join(dir, name+download.PartialSuffix))
 			_ = os.Remove(filepath.Join(dir, name))
@@ -275,7 +288,9 @@ func evictOldest(dir string, maxBytes int64) {
 
 // uploadOutputs uploads the files that the patterns select, and returns their digests by name. If there are
 // no patterns, w may be nil.
-func (s *artifactStore) uploadOutputs(ctx context.Context, j *agent.RawJob, patterns []string, w *workdir) (map[string]string, error) {
+func (s *artifactStore) uploadOutputs(
+	ctx context.Context, j *agent.RawJob, patterns []string, w *workdir,
+) (map[string]string, error) {
 	names, err := w.findArtifacts(patterns)
 	if err != nil {
 		return nil, err
@@ -293,14 +308,16 @@ func (s *artifactStore) uploadOutputs(ctx context.Context, j *agent.RawJob, patt
 }
 
 func (s *artifactStore) uploadOutput(ctx context.Context, name string, w *workdir, onWait func(error)) (*api.Artifact, error) {
-	f, err := w.root.OpenFile(name, os.O_RDONLY|openNonblockFlag, 0)
+	file, err := w.root.OpenFile(name, os.O_RDONLY|openNonblockFlag, 0)
 	if err != nil {
 		return nil, newHandlerError("output_file_missing", "cannot read the output file %s: %s", name, unwrapPathError(err))
 	}
-	defer f.Close()
-	info, err := f.Stat()
+	defer file.Close()
+
+	info, err := file.Stat()
 	if err != nil || !info.Mode().IsRegular() || !w.owns(info) {
-		return nil, newHandlerError("output_file_missing", "the output file %s is not a regular file that the program's user owns; to keep links, put the files in an archive with tar", name)
+		return nil, newHandlerError("output_file_missing",
+			"the output file %s is not a regular file that the program's user owns; to keep links, put the files in an archive with tar", name)
 	}
 
 	// An artifact is identified by its digest, so a repeated upload stores no second copy.
@@ -310,7 +327,7 @@ func (s *artifactStore) uploadOutput(ctx context.Context, name string, w *workdi
 		if err != nil {
 			return err
 		}
-		artifact, err = c.Artifacts.Upload(ctx, f, info.Size(), client.UploadOptions{
+		artifact, err = c.Artifacts.Upload(ctx, file, info.Size(), client.UploadOptions{
 			Name:     filepath.Base(name),
 			Progress: func(done, _ int64) { progress(done) },
 		})
@@ -324,7 +341,8 @@ func (s *artifactStore) uploadOutput(ctx context.Context, name string, w *workdi
 	case cause != nil:
 		return nil, cause
 	}
-	return nil, newHandlerError(wire.KindUploadFailed, "the command succeeded, but the agent cannot upload the output file %s: %s", name, err)
+	return nil, newHandlerError(wire.KindUploadFailed,
+		"the command succeeded, but the agent cannot upload the output file %s: %s", name, err)
 }
 
 // copyFile is like writeFile, but reads the content from src.

@@ -21,15 +21,16 @@ import (
 )
 
 // buildCommand resolves the program's path, working directory and environment.
-func (h *execHandler) buildCommand(payload *payloads.Exec, p *execProcess) (*supervise.Command, error) {
-	account, err := loginAccount(string(payload.User), p.runAsUser)
+func (h *execHandler) buildCommand(payload *payloads.Exec, proc *execProcess) (*supervise.Command, error) {
+	account, err := loginAccount(string(payload.User), proc.runAsUser)
 	if err != nil {
 		return nil, err
 	}
+
 	dir, base := payload.Dir, ""
 	switch {
-	case p.workdir != nil:
-		base = p.workdir.path
+	case proc.workdir != nil:
+		base = proc.workdir.path
 	case dir == "" && account != nil:
 		base = account.defaultDir()
 	}
@@ -40,19 +41,21 @@ func (h *execHandler) buildCommand(payload *payloads.Exec, p *execProcess) (*sup
 	if err != nil {
 		return nil, err
 	}
+
 	path, err := findProgram(payload, dir)
 	if err != nil {
 		return nil, err
 	}
+
 	cmd := &supervise.Command{Path: path, Argv: payload.ArgvStrings(), Dir: dir}
-	own := h.inheritedEnv(os.Environ())
-	if p.runAsUser != nil {
-		cmd.User = &p.runAsUser.User
+	inherited := h.inheritedEnv(os.Environ())
+	if proc.runAsUser != nil {
+		cmd.User = &proc.runAsUser.User
 	}
 	if account != nil {
-		own = append(own, "HOME="+account.home, "USER="+account.name, "LOGNAME="+account.name)
+		inherited = append(inherited, "HOME="+account.home, "USER="+account.name, "LOGNAME="+account.name)
 	}
-	cmd.Env = buildEnv(append(own, clusterEnv(h.agent)...), dir, payload.Env, p.job)
+	cmd.Env = buildEnv(append(inherited, clusterEnv(h.agent)...), dir, payload.Env, proc.job)
 	return cmd, nil
 }
 
@@ -63,6 +66,7 @@ func findProgram(payload *payloads.Exec, dir string) (string, error) {
 	if filepath.Base(name) != name {
 		return name, nil
 	}
+
 	searchPath, ok := payloadSearchPath(payload)
 	if !ok {
 		path, err := exec.LookPath(name)
@@ -71,6 +75,7 @@ func findProgram(payload *payloads.Exec, dir string) (string, error) {
 		}
 		return filepath.Abs(path) // the program may not start in the agent's working directory
 	}
+
 	for _, entry := range filepath.SplitList(searchPath) {
 		if entry == "" {
 			continue // a stray separator must not add the working directory
@@ -96,18 +101,18 @@ func payloadSearchPath(payload *payloads.Exec) (string, bool) {
 }
 
 // inheritedEnv filters the agent's environment down to the variables that a program inherits.
-func (h *execHandler) inheritedEnv(own []string) (list []string) {
-	for _, kv := range own {
-		key, _, _ := strings.Cut(kv, "=")
+func (h *execHandler) inheritedEnv(environ []string) (inherited []string) {
+	for _, entry := range environ {
+		key, _, _ := strings.Cut(entry, "=")
 		key = foldEnvName(key)
 		if strings.HasPrefix(key, "ORRERY_") || key == "OLDPWD" {
 			continue // ORRERY_* may hold the agent's token, and OLDPWD is shell state
 		}
 		if slices.ContainsFunc(h.cfg.Env, func(pattern string) bool { return matchesEnvPattern(foldEnvName(pattern), key) }) {
-			list = append(list, kv)
+			inherited = append(inherited, entry)
 		}
 	}
-	return list
+	return inherited
 }
 
 // defaultInheritedEnv lists variables that only describe the machine and are safe for every program
@@ -140,20 +145,21 @@ func matchesEnvPattern(pattern, name string) bool {
 
 // buildEnv returns the program's environment. It merges four sources, and a later source overrides
 // an earlier one:
-//   - The inherited variables, from the "own" parameter.
+//   - The inherited variables.
 //   - The job's secrets.
 //   - The variables that describe the job.
-//   - The payload's variables, from the "added" parameter.
-func buildEnv(own []string, dir string, added map[string]payloads.Scalar, j *agent.RawJob) []string {
-	env := make(map[string]string, len(own)+8)
+//   - The payload's variables.
+func buildEnv(inherited []string, dir string, payloadEnv map[string]payloads.Scalar, j *agent.RawJob) []string {
+	env := make(map[string]string, len(inherited)+8)
 	set := func(key, value string) { env[foldEnvName(key)] = key + "=" + value }
-	for _, kv := range own {
-		key, value, _ := strings.Cut(kv, "=")
+	for _, entry := range inherited {
+		key, value, _ := strings.Cut(entry, "=")
 		set(key, value)
 	}
 	for key, value := range j.Secrets() {
 		set(key, value)
 	}
+
 	set("PWD", dir)
 	if parent := traceparent.Sanitize(j.Traceparent); parent != "" {
 		set("TRACEPARENT", parent)
@@ -177,36 +183,39 @@ func buildEnv(own []string, dir string, added map[string]payloads.Scalar, j *age
 	if j.CallbackOf != 0 {
 		set("ORRERY_CALLBACK_OF", j.CallbackOf.String())
 	}
-	for key, value := range added {
+
+	for key, value := range payloadEnv {
 		set(key, string(value))
 	}
 	return slices.Sorted(maps.Values(env))
 }
 
 // describeStartError explains why a program could not be started.
-func describeStartError(p *payloads.Exec, err error) string {
-	if p.Image != "" {
-		return fmt.Sprintf("cannot start %s in image %s: %s", p.Argv[0], p.Image, err)
+func describeStartError(payload *payloads.Exec, err error) string {
+	if payload.Image != "" {
+		return fmt.Sprintf("cannot start %s in image %s: %s", payload.Argv[0], payload.Image, err)
 	}
-	if p.Dir != "" {
-		if info, statErr := os.Stat(p.Dir); statErr != nil || !info.IsDir() {
-			return fmt.Sprintf("cannot start %s: directory %s does not exist on this agent", p.Argv[0], p.Dir)
+	if payload.Dir != "" {
+		if info, statErr := os.Stat(payload.Dir); statErr != nil || !info.IsDir() {
+			return fmt.Sprintf("cannot start %s: directory %s does not exist on this agent", payload.Argv[0], payload.Dir)
 		}
 	}
-	text := fmt.Sprintf("cannot start %s: %s", p.Argv[0], err)
+
+	text := fmt.Sprintf("cannot start %s: %s", payload.Argv[0], err)
 	if errors.Is(err, exec.ErrNotFound) {
-		text = fmt.Sprintf("program %s was not found in this agent's PATH", p.Argv[0])
-		if _, ok := payloadSearchPath(p); ok {
-			text = fmt.Sprintf("program %s was not found in the payload's env.PATH, which replaces the agent's PATH", p.Argv[0])
+		text = fmt.Sprintf("program %s was not found in this agent's PATH", payload.Argv[0])
+		if _, ok := payloadSearchPath(payload); ok {
+			text = fmt.Sprintf("program %s was not found in the payload's env.PATH, which replaces the agent's PATH", payload.Argv[0])
 		}
 	}
+
 	if errors.Is(err, os.ErrPermission) {
 		return text + `; the program must be executable, and its user must be able to enter the working directory, which "dir" sets`
 	}
 	if errors.Is(err, syscall.E2BIG) {
 		return text + `; the operating system limits the size of argv and env, so pass large values in "stdin" or "files"`
 	}
-	if strings.ContainsAny(p.ArgvStrings()[0], " |;>") {
+	if strings.ContainsAny(payload.ArgvStrings()[0], " |;>") {
 		text += "; commands run without a shell, so pass each argument separately or use sh -c 'COMMAND'"
 	}
 	return text

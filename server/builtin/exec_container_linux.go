@@ -87,6 +87,7 @@ func (c *container) listen(parent string) (err error) {
 	if err != nil {
 		return err
 	}
+
 	c.dir, err = os.MkdirTemp(parent, containerPrefix)
 	if err != nil {
 		return err
@@ -166,7 +167,7 @@ func (c *container) engineCommand(ctx context.Context, args ...string) *exec.Cmd
 }
 
 // runArgs returns the engine's arguments. self is the path of this executable.
-func (c *container) runArgs(image, self string, p *execProcess) []string {
+func (c *container) runArgs(image, self string, proc *execProcess) []string {
 	args := []string{
 		"run", "--rm", "--name=" + filepath.Base(c.dir), "--entrypoint=" + supervise.ContainerSupervisor,
 		"--log-driver=none", "--stop-timeout=0",
@@ -178,8 +179,8 @@ func (c *container) runArgs(image, self string, p *execProcess) []string {
 		"--mount=type=bind,readonly,source=" + self + ",target=" + supervise.ContainerSupervisor,
 		"--mount=type=bind,source=" + filepath.Join(c.dir, "socket") + ",target=" + supervise.ContainerSocket,
 	}
-	if p.workdir != nil {
-		args = append(args, "--mount=type=bind,source="+p.workdir.path+",target="+containerWorkdir)
+	if proc.workdir != nil {
+		args = append(args, "--mount=type=bind,source="+proc.workdir.path+",target="+containerWorkdir)
 	}
 
 	isPodman := filepath.Base(c.engine) == "podman"
@@ -192,34 +193,35 @@ func (c *container) runArgs(image, self string, p *execProcess) []string {
 		args = append(args, "--userns=host", "--user=0:0") // the supervisor switches to the program's user
 	}
 
-	if memory := int64(p.limits.Memory); memory > 0 {
+	if memory := int64(proc.limits.Memory); memory > 0 {
 		args = append(args, fmt.Sprintf("--memory=%d", memory), fmt.Sprintf("--memory-swap=%d", memory))
 	}
-	if p.limits.CPUs > 0 {
-		args = append(args, "--cpus="+strconv.FormatFloat(p.limits.CPUs, 'f', 3, 64))
+	if proc.limits.CPUs > 0 {
+		args = append(args, "--cpus="+strconv.FormatFloat(proc.limits.CPUs, 'f', 3, 64))
 	}
-	if p.limits.Processes > 0 {
-		args = append(args, fmt.Sprintf("--pids-limit=%d", p.limits.Processes+supervisorThreads))
+	if proc.limits.Processes > 0 {
+		args = append(args, fmt.Sprintf("--pids-limit=%d", proc.limits.Processes+supervisorThreads))
 	}
 	return append(args, image)
 }
 
 // runInContainer is like runOnHost, but runs the program in the payload's image. It returns after the
 // engine has removed the container.
-func (h *execHandler) runInContainer(ctx context.Context, payload *payloads.Exec, p *execProcess) error {
-	c := p.container
+func (h *execHandler) runInContainer(ctx context.Context, payload *payloads.Exec, proc *execProcess) error {
+	c := proc.container
 	self, err := os.Executable()
 	if err != nil {
 		return err
 	}
-	output := newOutputCapture(errorSearchBytes, p.job.LogWriter("info"))
-	conn, finish, err := c.start(ctx, c.runArgs(payload.Image, self, p), output)
+
+	output := newOutputCapture(errorSearchBytes, proc.job.LogWriter("info"))
+	conn, finish, err := c.start(ctx, c.runArgs(payload.Image, self, proc), output)
 	if err != nil {
 		return err
 	}
 
 	if conn != nil {
-		err = h.runConnected(ctx, payload, p, conn)
+		err = h.runConnected(ctx, payload, proc, conn)
 		_ = conn.Close()
 	}
 	finish()
@@ -228,11 +230,11 @@ func (h *execHandler) runInContainer(ctx context.Context, payload *payloads.Exec
 	text := strings.TrimSpace(output.truncatedText(2 << 10))
 	switch {
 	case conn == nil && ctx.Err() != nil:
-		p.exitStatus.Stopped = true
+		proc.exitStatus.Stopped = true
 	case conn == nil:
 		return fmt.Errorf("%s failed; %s\n%s", filepath.Base(c.engine), c.suggestFix(text, payload.Image, self), text)
 	case ignoredLimit().MatchString(text):
-		p.warn("the container ran without a limit: " + ignoredLimit().FindString(text))
+		proc.warn("the container ran without a limit: " + ignoredLimit().FindString(text))
 	}
 	return err
 }
@@ -242,7 +244,9 @@ var ignoredLimit = lazyregexp.New(`(?i).*(discarded|limits .* ignored).*`)
 
 // start runs the engine and waits for the supervisor to connect. The connection is nil if the engine exits
 // or ctx ends first. After closing the connection, call finish to wait until the container is removed.
-func (c *container) start(ctx context.Context, args []string, output *outputCapture) (conn *net.UnixConn, finish func(), err error) {
+func (c *container) start(
+	ctx context.Context, args []string, output *outputCapture,
+) (conn *net.UnixConn, finish func(), err error) {
 	engineCtx, killEngine := context.WithCancel(context.WithoutCancel(ctx))
 	engine := c.engineCommand(engineCtx, args...)
 	engine.Stdout, engine.Stderr = output, output
@@ -250,6 +254,7 @@ func (c *container) start(ctx context.Context, args []string, output *outputCapt
 		killEngine()
 		return nil, nil, err
 	}
+
 	exited := make(chan error, 1)
 	go func() {
 		exited <- engine.Wait()
@@ -282,7 +287,8 @@ func (c *container) suggestFix(output, image, self string) string {
 	repository, _, _ := strings.Cut(image, ":")
 	switch {
 	case strings.Contains(output, c.dir) || strings.Contains(output, self) || strings.Contains(output, supervise.ContainerSocket):
-		return fmt.Sprintf("it must see %s and %s as the agent does, so run the agent directly on the engine's host, and set TMPDIR if its /tmp is private", self, filepath.Dir(c.dir))
+		return fmt.Sprintf("it must see %s and %s as the agent does, so run the agent directly on the engine's host, and set TMPDIR if its /tmp is private",
+			self, filepath.Dir(c.dir))
 	case strings.Contains(output, repository):
 		return fmt.Sprintf(`check the image's name, and that "%s pull %s" works for the agent's user`, engine, image)
 	}
@@ -290,17 +296,18 @@ func (c *container) suggestFix(output, image, self string) string {
 }
 
 // runConnected runs the program under the supervisor that has connected from the container.
-func (h *execHandler) runConnected(ctx context.Context, payload *payloads.Exec, p *execProcess, conn *net.UnixConn) error {
+func (h *execHandler) runConnected(ctx context.Context, payload *payloads.Exec, proc *execProcess, conn *net.UnixConn) error {
 	supervisorUID, err := peerUID(conn)
 	if err != nil {
 		return err
 	}
-	user, err := containerUser(supervisorUID, p.runAsUser)
+	user, err := containerUser(supervisorUID, proc.runAsUser)
 	if err != nil {
 		return err
 	}
+
 	dir := payload.Dir
-	if p.workdir != nil {
+	if proc.workdir != nil {
 		dir = path.Join(containerWorkdir, dir)
 	}
 
@@ -309,16 +316,17 @@ func (h *execHandler) runConnected(ctx context.Context, payload *payloads.Exec, 
 		name, _, _ := strings.Cut(entry, "=")
 		return slices.ContainsFunc(defaultInheritedEnv, func(pattern string) bool { return matchesEnvPattern(pattern, name) })
 	})
+
 	cmd := &supervise.Command{
 		Path:   string(payload.Argv[0]),
 		Argv:   payload.ArgvStrings(),
 		Dir:    dir,
 		User:   user,
-		Limits: p.limits.rlimits(),
-		Env:    buildEnv(append(inherited, clusterEnv(h.agent)...), dir, payload.Env, p.job),
+		Limits: proc.limits.rlimits(),
+		Env:    buildEnv(append(inherited, clusterEnv(h.agent)...), dir, payload.Env, proc.job),
 	}
 
-	err = h.runWithStdio(ctx, payload, p, cmd, func(cmd *supervise.Command, lifetime supervise.Lifetime) (supervise.Exit, error) {
+	err = h.runWithStdio(ctx, payload, proc, cmd, func(cmd *supervise.Command, lifetime supervise.Lifetime) (supervise.Exit, error) {
 		return h.supervisorPool.RunInContainer(conn, cmd, lifetime)
 	})
 	switch {
@@ -349,8 +357,11 @@ func peerUID(conn *net.UnixConn) (uint32, error) {
 	if err != nil {
 		return 0, err
 	}
+
 	var peer *unix.Ucred
-	controlErr := raw.Control(func(fd uintptr) { peer, err = unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED) })
+	controlErr := raw.Control(func(fd uintptr) {
+		peer, err = unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED)
+	})
 	if err := errors.Join(controlErr, err); err != nil {
 		return 0, err
 	}

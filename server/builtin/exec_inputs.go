@@ -24,17 +24,20 @@ func newURLClient(dialer *net.Dialer) *http.Client {
 
 // downloadURL downloads an input to the file at path, and verifies its digest. Its errors omit the
 // URL's user information and query.
-func downloadURL(ctx context.Context, client *http.Client, in payloads.Input, path string, progress func(done, total int64)) error {
+func downloadURL(
+	ctx context.Context, client *http.Client, input payloads.Input, path string, progress func(done, total int64),
+) error {
 	return download.ToPath(ctx, path, download.Source{
-		Digest:   in.Digest(),
+		Digest:   input.Digest(),
 		Progress: progress,
 		Get: func(ctx context.Context, header http.Header) (*http.Response, error) {
-			req, err := http.NewRequestWithContext(ctx, http.MethodGet, in.URL.Parsed.String(), nil)
+			req, err := http.NewRequestWithContext(ctx, http.MethodGet, input.URL.Parsed.String(), nil)
 			if err != nil {
-				return nil, fmt.Errorf("%s is not a valid URL", redactURL(in.URL.Parsed))
+				return nil, fmt.Errorf("%s is not a valid URL", redactURL(input.URL.Parsed))
 			}
 			req.Header = header
 			req.Header.Set("User-Agent", "orrery")
+
 			resp, err := client.Do(req)
 			if e, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
 				return nil, fmt.Errorf("%s: %w", redactURL(req.URL), e) // not retryable
@@ -42,6 +45,7 @@ func downloadURL(ctx context.Context, client *http.Client, in payloads.Input, pa
 			if err != nil {
 				return nil, transportError(ctx, req, err)
 			}
+
 			if resp.StatusCode == http.StatusOK || resp.StatusCode == http.StatusPartialContent {
 				return resp, nil
 			}

@@ -23,14 +23,16 @@ func serviceKillWarning(ctx context.Context, cgroupPath string) string {
 	if service == "" {
 		return ""
 	}
+
 	manager := "--system"
 	if strings.Contains(cgroupPath, "/user@") {
 		manager = "--user"
 	}
 	ctx, cancel := context.WithTimeout(ctx, killModeTimeout)
 	defer cancel()
-	out, _ := exec.CommandContext(ctx, "systemctl", manager, "show", "--property=KillMode,PrivateTmp", "--", service).Output()
-	properties := strings.Fields(string(out))
+	output, _ := exec.CommandContext(ctx, "systemctl", manager, "show", "--property=KillMode,PrivateTmp", "--", service).Output()
+	properties := strings.Fields(string(output))
+
 	var loss string
 	switch {
 	case len(properties) == 0: // without D-Bus, only root can query systemd
@@ -49,6 +51,7 @@ func serviceKillWarning(ctx context.Context, cgroupPath string) string {
 func ownSystemdCgroup() string {
 	groups, _ := os.ReadFile("/proc/self/cgroup") // exists only on Linux
 	for line := range strings.Lines(string(groups)) {
+		// A line has the form ID:CONTROLLERS:PATH. The controllers are empty for cgroup v2.
 		fields := strings.SplitN(strings.TrimSpace(line), ":", 3)
 		if len(fields) == 3 && (fields[1] == "" || fields[1] == "name=systemd") {
 			return fields[2]

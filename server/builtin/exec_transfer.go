@@ -31,13 +31,15 @@ var errTransferIncomplete = errors.New("the server is unavailable or keeps inter
 // most once, with the first failure. The transfer must report the number of bytes transferred.
 //
 // A command usually has one attempt, so the job's retry policy cannot repeat the transfer.
-func retryTransfer(ctx context.Context, onWait func(error), transfer func(ctx context.Context, progress func(done int64)) error) error {
+func retryTransfer(
+	ctx context.Context, onWait func(error), transfer func(ctx context.Context, progress func(done int64)) error,
+) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	var watcher sync.WaitGroup
 	defer watcher.Wait()
 	defer cancel(nil)
 
-	m := &transferMonitor{
+	monitor := &transferMonitor{
 		onWait:     onWait,
 		cancel:     cancel,
 		activeAt:   time.Now(),
@@ -45,16 +47,16 @@ func retryTransfer(ctx context.Context, onWait func(error), transfer func(ctx co
 	}
 	watcher.Go(func() {
 		for ctxutil.Sleep(ctx, transferRetryDelay) {
-			m.checkIdle()
+			monitor.checkIdle()
 		}
 	})
 
 	for {
-		err := transfer(ctx, m.recordProgress)
+		err := transfer(ctx, monitor.recordProgress)
 		if ctx.Err() != nil || !isOutage(err) {
 			return err
 		}
-		m.recordFailure(err)
+		monitor.recordFailure(err)
 		if !ctxutil.Sleep(ctx, transferRetryDelay) {
 			return context.Cause(ctx)
 		}

@@ -46,6 +46,7 @@ func RegisterFile(a *agent.Agent, cfg FileConfig) error {
 	if err != nil {
 		return err
 	}
+
 	f := &fileHandler{rootDir: root, syncDir: filetree.SyncDir}
 	handle(a, "file.info", f.handleInfo)
 	handle(a, "file.list", f.handleList)
@@ -84,8 +85,9 @@ func handlerErrorFromFSError(name string, err error) error {
 	if _, ok := errors.AsType[*agent.Error](err); ok {
 		return err
 	}
+
 	name = filetree.EncodeName(name)
-	f := newHandlerError("file", "%s: %s", name, unwrapPathError(err))
+	fileErr := newHandlerError("file", "%s: %s", name, unwrapPathError(err))
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return agent.Permanent(newHandlerError("not_found", "%s does not exist in the agent's file directory", name))
@@ -94,52 +96,54 @@ func handlerErrorFromFSError(name string, err error) error {
 	case errors.Is(err, filetree.ErrChecksum):
 		return newHandlerError("checksum", "%s: %s; upload the whole file again", name, err)
 	case errors.Is(err, fs.ErrPermission):
-		return agent.Permanent(f)
+		return agent.Permanent(fileErr)
 	}
-	return f
+	return fileErr
 }
 
-// stat describes a file. If sum is set, it includes the checksum. If follow is set, it describes
-// the target of a symbolic link. With an error, it still returns the fields that it could read.
-func (f *fileHandler) stat(ctx context.Context, name string, sum, follow bool) (*FileInfo, error) {
-	i := &FileInfo{Path: filetree.EncodeName(name), Type: "other", Mode: fs.FileMode(0).String()}
+// stat describes a file. If follow is set, it describes the target of a symbolic link. With an error, it
+// still returns the fields that it could read.
+func (f *fileHandler) stat(ctx context.Context, name string, withChecksum, follow bool) (*FileInfo, error) {
+	entry := &FileInfo{Path: filetree.EncodeName(name), Type: "other", Mode: fs.FileMode(0).String()}
 	stat := f.rootDir.Lstat
 	if follow {
 		stat = f.rootDir.Stat
 	}
 	info, err := stat(name)
 	if err != nil {
-		return i, err
+		return entry, err
 	}
-	i.Type = filetree.Type(info)
-	i.Mode = filetree.Mode(info).String()
-	i.Modified = info.ModTime().UTC()
+
+	entry.Type = filetree.Type(info)
+	entry.Mode = filetree.Mode(info).String()
+	entry.Modified = info.ModTime().UTC()
+
 	switch {
-	case i.Type == "link":
+	case entry.Type == "link":
 		target, err := f.rootDir.Readlink(name)
-		i.Target = filetree.EncodeName(target)
-		return i, err
-	case i.Type == "file" && sum:
+		entry.Target = filetree.EncodeName(target)
+		return entry, err
+	case entry.Type == "file" && withChecksum:
 		file, err := filetree.OpenRegular(f.rootDir.OpenFile, name)
 		if err != nil {
-			return i, err
+			return entry, err
 		}
 		defer file.Close()
-		i.SHA256, i.Size, err = filetree.Checksum(ctx, file)
-		return i, err
-	case i.Type == "file":
-		i.Size = info.Size()
+		entry.SHA256, entry.Size, err = filetree.Checksum(ctx, file)
+		return entry, err
+	case entry.Type == "file":
+		entry.Size = info.Size()
 	}
-	return i, nil
+	return entry, nil
 }
 
-func (f *fileHandler) handleInfo(ctx context.Context, _ *agent.RawJob, p *payloads.FileInfo) (*FileInfo, error) {
-	name := p.Path.Name()
-	i, err := f.stat(ctx, name, p.Checksum, p.Follow)
+func (f *fileHandler) handleInfo(ctx context.Context, _ *agent.RawJob, payload *payloads.FileInfo) (*FileInfo, error) {
+	name := payload.Path.Name()
+	entry, err := f.stat(ctx, name, payload.Checksum, payload.Follow)
 	if err != nil {
 		return nil, handlerErrorFromFSError(name, err)
 	}
-	return i, nil
+	return entry, nil
 }
 
 // FileList is the result of file.list. It holds one page of directory entries, sorted by name.
@@ -157,21 +161,21 @@ const (
 	maxListBytes   = job.MaxPayloadBytes / 4
 )
 
-func (f *fileHandler) handleList(ctx context.Context, _ *agent.RawJob, p *payloads.FileList) (*FileList, error) {
-	top := p.Path.Name()
-	after, _ := filetree.DecodeName(p.After)
-	l, bytes := &FileList{Files: []*FileInfo{}}, 0
-	err := filetree.Walk(f.rootDir, top, func(name string, d fs.DirEntry, err error) error {
+func (f *fileHandler) handleList(ctx context.Context, _ *agent.RawJob, payload *payloads.FileList) (*FileList, error) {
+	top := payload.Path.Name()
+	after, _ := filetree.DecodeName(payload.After)
+	page, pageBytes := &FileList{Files: []*FileInfo{}}, 0
+	err := filetree.Walk(f.rootDir, top, func(name string, dirEntry fs.DirEntry, err error) error {
 		switch {
 		case err != nil && name == top:
 			return err
-		case name == top && d.IsDir():
+		case name == top && dirEntry.IsDir():
 			return nil
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
 		case err != nil: // the walk visits a directory a second time if it cannot read the entries
-			if n := len(l.Files); n > 0 && l.Files[n-1].Path == filetree.EncodeName(name) {
-				l.Files[n-1].Error = fmt.Sprint(unwrapPathError(err))
+			if n := len(page.Files); n > 0 && page.Files[n-1].Path == filetree.EncodeName(name) {
+				page.Files[n-1].Error = fmt.Sprint(unwrapPathError(err))
 				return fs.SkipDir
 			}
 			if name == after {
@@ -179,42 +183,46 @@ func (f *fileHandler) handleList(ctx context.Context, _ *agent.RawJob, p *payloa
 			}
 			return err
 		}
+
 		skip := error(nil)
-		if d.IsDir() && !p.Recursive {
+		if dirEntry.IsDir() && !payload.Recursive {
 			skip = fs.SkipDir
 		}
 		if !sortsAfterInWalk(name, after) {
-			if d.IsDir() && name != after && !isInsideDir(after, name) {
+			if dirEntry.IsDir() && name != after && !isInsideDir(after, name) {
 				return fs.SkipDir
 			}
 			return skip
 		}
-		if len(l.Files) == maxListEntries || bytes > maxListBytes {
-			l.Next = l.Files[len(l.Files)-1].Path
+
+		if len(page.Files) == maxListEntries || pageBytes > maxListBytes {
+			page.Next = page.Files[len(page.Files)-1].Path
 			return fs.SkipAll
 		}
-		i, err := f.stat(ctx, name, p.Checksum, false)
+
+		entry, err := f.stat(ctx, name, payload.Checksum, false)
 		if errors.Is(err, fs.ErrNotExist) { // the file was just deleted
-			if d.IsDir() {
+			if dirEntry.IsDir() {
 				return fs.SkipDir
 			}
 			return nil
 		}
 		if err != nil {
-			i.Error = fmt.Sprint(unwrapPathError(err))
-			if d.IsDir() {
+			entry.Error = fmt.Sprint(unwrapPathError(err))
+			if dirEntry.IsDir() {
 				skip = fs.SkipDir
 			}
 		}
-		l.Files = append(l.Files, i)
-		encoded, _ := json.Marshal(i)
-		bytes += len(encoded)
+
+		page.Files = append(page.Files, entry)
+		encoded, _ := json.Marshal(entry)
+		pageBytes += len(encoded)
 		return skip
 	})
 	if err != nil {
 		return nil, handlerErrorFromFSError(top, err)
 	}
-	return l, nil
+	return page, nil
 }
 
 // sortsAfterInWalk reports whether fs.WalkDir visits the first path later than the second. It
@@ -224,8 +232,8 @@ func sortsAfterInWalk(name, after string) bool {
 }
 
 func isInsideDir(name, dir string) bool {
-	a, b := splitPath(name), splitPath(dir)
-	return len(a) > len(b) && slices.Equal(a[:len(b)], b)
+	nameParts, dirParts := splitPath(name), splitPath(dir)
+	return len(nameParts) > len(dirParts) && slices.Equal(nameParts[:len(dirParts)], dirParts)
 }
 
 // downloadChunkSize is the number of bytes in each part that file.get streams to a caller.
@@ -234,8 +242,8 @@ const downloadChunkSize = 256 << 10
 // handleGet reads a file, starting at the payload's offset. For a job, the data is returned as the
 // result and must fit the result size limit. For a call, the data is streamed to the caller and can
 // be any size.
-func (f *fileHandler) handleGet(ctx context.Context, j *agent.RawJob, p *payloads.FileGet) ([]byte, error) {
-	name := p.Path.Name()
+func (f *fileHandler) handleGet(ctx context.Context, j *agent.RawJob, payload *payloads.FileGet) ([]byte, error) {
+	name := payload.Path.Name()
 	file, err := filetree.OpenRegular(f.rootDir.OpenFile, name)
 	if err != nil {
 		return nil, handlerErrorFromFSError(name, err)
@@ -245,16 +253,18 @@ func (f *fileHandler) handleGet(ctx context.Context, j *agent.RawJob, p *payload
 	if err != nil {
 		return nil, handlerErrorFromFSError(name, err)
 	}
-	left := max(cmp.Or(info.Size(), math.MaxInt64)-p.Offset, 0) // files in /proc have content but no size
-	if p.Size > 0 {
-		left = min(left, int64(p.Size))
+
+	remaining := max(cmp.Or(info.Size(), math.MaxInt64)-payload.Offset, 0) // files in /proc have content but no size
+	if payload.Size > 0 {
+		remaining = min(remaining, int64(payload.Size))
 	}
 	var data []byte
-	if from := io.NewSectionReader(file, p.Offset, left); j.IsCall() {
-		err = sendAll(j, ctxutil.NewReader(ctx, from))
+	if section := io.NewSectionReader(file, payload.Offset, remaining); j.IsCall() {
+		err = sendAll(j, ctxutil.NewReader(ctx, section))
 	} else {
-		data, err = io.ReadAll(io.LimitReader(from, job.MaxPayloadBytes+1))
+		data, err = io.ReadAll(io.LimitReader(section, job.MaxPayloadBytes+1))
 	}
+
 	switch {
 	case ctx.Err() != nil:
 		return nil, context.Cause(ctx)
@@ -292,10 +302,10 @@ func sendAll(j *agent.RawJob, r io.Reader) error {
 	}
 }
 
-func (f *fileHandler) handleDelete(_ context.Context, _ *agent.RawJob, p *payloads.FileDelete) (any, error) {
-	name := p.Path.Name()
+func (f *fileHandler) handleDelete(_ context.Context, _ *agent.RawJob, payload *payloads.FileDelete) (any, error) {
+	name := payload.Path.Name()
 	var err error
-	if p.Recursive {
+	if payload.Recursive {
 		err = f.rootDir.RemoveAll(name)
 	} else {
 		err = f.rootDir.Remove(name)

@@ -26,48 +26,52 @@ type FilePutResult struct {
 
 func splitPath(name string) []string { return strings.Split(name, "/") }
 
-func (f *fileHandler) handlePut(ctx context.Context, j *agent.RawJob, p *payloads.FilePut) (*FilePutResult, error) {
-	mode, err := normalizeAndParseMode(p)
+func (f *fileHandler) handlePut(ctx context.Context, j *agent.RawJob, payload *payloads.FilePut) (*FilePutResult, error) {
+	mode, err := normalizeAndParseMode(payload)
 	if err != nil {
 		return nil, err
 	}
+
 	f.putMu.Lock()
 	defer f.putMu.Unlock()
-	r, err := f.writePartAndMaybeCommit(ctx, p, mode)
+	result, err := f.writePartAndMaybeCommit(ctx, payload, mode)
 	if err != nil {
-		return nil, handlerErrorFromFSError(p.Path.Name(), err)
+		return nil, handlerErrorFromFSError(payload.Path.Name(), err)
 	}
-	if len(p.Data) > 0 && p.Offset > r.Received && !j.IsCall() { // a caller resumes from r.Received instead
-		return nil, newHandlerError("file", "the part of %s at offset %d was not written, because only %d bytes have arrived; send the parts in order", r.Path, p.Offset, r.Received)
+	if len(payload.Data) > 0 && payload.Offset > result.Received && !j.IsCall() { // a caller resumes from result.Received instead
+		return nil, newHandlerError("file", "the part of %s at offset %d was not written, because only %d bytes have arrived; send the parts in order", result.Path, payload.Offset, result.Received)
 	}
-	return r, nil
+	return result, nil
 }
 
 // normalizeAndParseMode checks the part's data, fills in defaults and returns the file mode. If the
 // payload has neither a size nor an offset, its data is the whole file.
-func normalizeAndParseMode(p *payloads.FilePut) (fs.FileMode, error) {
-	sum := sha256.Sum256(p.Data)
+func normalizeAndParseMode(payload *payloads.FilePut) (fs.FileMode, error) {
+	sum := sha256.Sum256(payload.Data)
 	dataSum := hex.EncodeToString(sum[:])
-	if p.DataSHA256 != "" && p.DataSHA256 != dataSum {
+	if payload.DataSHA256 != "" && payload.DataSHA256 != dataSum {
 		return 0, newHandlerError("checksum", "the data does not match the checksum in data_sha256")
 	}
-	if p.Size == nil && p.Offset == 0 {
-		size := int64(len(p.Data))
-		p.Size = &size
-		if p.SHA256 == "" {
-			p.SHA256 = dataSum
+
+	if payload.Size == nil && payload.Offset == 0 {
+		size := int64(len(payload.Data))
+		payload.Size = &size
+		if payload.SHA256 == "" {
+			payload.SHA256 = dataSum
 		}
 	}
-	if _, err := hex.DecodeString(p.SHA256); err != nil || len(p.SHA256) != 2*sha256.Size || p.Size == nil {
+	if _, err := hex.DecodeString(payload.SHA256); err != nil || len(payload.SHA256) != 2*sha256.Size || payload.Size == nil {
 		return 0, badPayloadError("must include the \"sha256\" and \"size\" of the whole file when it uploads a part")
 	}
-	p.SHA256 = strings.ToLower(p.SHA256)
-	if p.Offset < 0 || p.Offset+int64(len(p.Data)) > *p.Size {
+	payload.SHA256 = strings.ToLower(payload.SHA256)
+	if payload.Offset < 0 || payload.Offset+int64(len(payload.Data)) > *payload.Size {
 		return 0, badPayloadError("has a negative offset, or data that extends past the file size given in \"size\"")
 	}
+
+	// The mode is a string of octal digits, in which 1000 is the sticky bit.
 	mode := fs.FileMode(0)
-	for _, c := range p.Mode {
-		mode = mode<<3 | fs.FileMode(c-'0')
+	for _, digit := range payload.Mode {
+		mode = mode<<3 | fs.FileMode(digit-'0')
 	}
 	if mode&0o1000 != 0 {
 		return mode.Perm() | fs.ModeSticky, nil
@@ -77,41 +81,47 @@ func normalizeAndParseMode(p *payloads.FilePut) (fs.FileMode, error) {
 
 // writePartAndMaybeCommit writes one part. If the upload is then complete, it moves the file to its
 // final path.
-func (f *fileHandler) writePartAndMaybeCommit(ctx context.Context, p *payloads.FilePut, mode fs.FileMode) (*FilePutResult, error) {
-	r := &FilePutResult{Path: filetree.EncodeName(p.Path.Name()), Done: p.Directory}
-	if p.Directory && p.Mode == "" {
-		return r, f.mkdirAll(p.Path.Name())
+func (f *fileHandler) writePartAndMaybeCommit(
+	ctx context.Context, payload *payloads.FilePut, mode fs.FileMode,
+) (*FilePutResult, error) {
+	result := &FilePutResult{Path: filetree.EncodeName(payload.Path.Name()), Done: payload.Directory}
+	if payload.Directory && payload.Mode == "" {
+		return result, f.mkdirAll(payload.Path.Name())
 	}
-	dir := path.Dir(p.Path.Name())
+
+	dir := path.Dir(payload.Path.Name())
 	if err := f.mkdirAll(dir); err != nil {
 		return nil, err
 	}
-	if p.Directory {
+	if payload.Directory {
 		defer f.syncDir(f.rootDir, dir)
-		return r, filetree.EnsureDir(f.rootDir, p.Path.Name(), mode)
+		return result, filetree.EnsureDir(f.rootDir, payload.Path.Name(), mode)
 	}
-	if p.Offset == 0 {
+
+	if payload.Offset == 0 {
 		filetree.RemoveStaleParts(f.rootDir, dir)
 	}
-	part, err := filetree.OpenPart(f.rootDir, p.Path.Name(), p.SHA256, *p.Size)
+	part, err := filetree.OpenPart(f.rootDir, payload.Path.Name(), payload.SHA256, *payload.Size)
 	if err != nil {
 		return nil, err
 	}
 	defer part.Close()
-	r.Received = part.Received
-	if p.Offset > r.Received {
-		return r, nil // this part starts beyond the data received so far, so skip it; the client must resume from r.Received
+
+	result.Received = part.Received
+	if payload.Offset > result.Received {
+		return result, nil // skip a part that would leave a gap; the client must resume from result.Received
 	}
-	if _, err := part.WriteAt(p.Data, p.Offset); err != nil {
+	if _, err := part.WriteAt(payload.Data, payload.Offset); err != nil {
 		return nil, err
 	}
-	r.Received = max(r.Received, p.Offset+int64(len(p.Data)))
-	if r.Received < *p.Size {
-		return r, nil
+	result.Received = max(result.Received, payload.Offset+int64(len(payload.Data)))
+	if result.Received < *payload.Size {
+		return result, nil
 	}
-	if p.Mode == "" {
+
+	if payload.Mode == "" {
 		mode = 0o644
-		if old, err := f.rootDir.Lstat(p.Path.Name()); err == nil {
+		if old, err := f.rootDir.Lstat(payload.Path.Name()); err == nil {
 			mode = filetree.Mode(old)
 		}
 	}
@@ -119,9 +129,9 @@ func (f *fileHandler) writePartAndMaybeCommit(ctx context.Context, p *payloads.F
 		return nil, err
 	}
 	f.syncDir(f.rootDir, dir)
-	r.Done = true
-	r.SHA256 = p.SHA256
-	return r, nil
+	result.Done = true
+	result.SHA256 = payload.SHA256
+	return result, nil
 }
 
 // mkdirAll creates dir and any missing parents. For each new directory, it syncs the parent
@@ -134,6 +144,7 @@ func (f *fileHandler) mkdirAll(dir string) error {
 		}
 		missing = append(missing, d)
 	}
+
 	if err := f.rootDir.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}

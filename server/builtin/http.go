@@ -97,25 +97,28 @@ type httpResult struct {
 	Body    json.RawMessage   `json:"body,omitempty"` // an encoded payloads.Content
 }
 
-func (h *httpHandler) run(ctx context.Context, j *agent.RawJob, p *payloads.HTTP) (any, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, cmp.Or(p.Timeout.Duration(), defaultHTTPTimeout), errRequestTimeout)
+func (h *httpHandler) run(ctx context.Context, j *agent.RawJob, payload *payloads.HTTP) (any, error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, cmp.Or(payload.Timeout.Duration(), defaultHTTPTimeout), errRequestTimeout)
 	defer cancel()
-	req, err := buildRequest(ctx, p, j)
+
+	req, err := buildRequest(ctx, payload, j)
 	if err != nil {
 		return nil, err
 	}
-	client := &http.Client{Transport: h, CheckRedirect: (*redirectPolicy)(p).checkRedirect}
+	client := &http.Client{Transport: h, CheckRedirect: (*redirectPolicy)(payload).checkRedirect}
 	resp, err := client.Do(req)
 	if err != nil {
 		return nil, transportError(ctx, req, err)
 	}
 	defer resp.Body.Close()
-	maxBytes := cmp.Or(p.MaxBody, payloads.MaxResponseBodyBytes)
+
+	maxBytes := cmp.Or(payload.MaxBody, payloads.MaxResponseBodyBytes)
 	body, err := io.ReadAll(io.LimitReader(resp.Body, int64(maxBytes)+1))
 	if err != nil {
 		return nil, transportError(ctx, req, err)
 	}
-	if !p.ExpectsStatus(resp.StatusCode) {
+
+	if !payload.ExpectsStatus(resp.StatusCode) {
 		return nil, unexpectedStatusError(resp, body)
 	}
 	if Size(len(body)) > maxBytes {
@@ -124,17 +127,18 @@ func (h *httpHandler) run(ctx context.Context, j *agent.RawJob, p *payloads.HTTP
 	return newHTTPResult(resp, body)
 }
 
-func buildRequest(ctx context.Context, p *payloads.HTTP, j *agent.RawJob) (*http.Request, error) {
-	body := []byte(p.Body)
-	if p.JSON != nil {
-		body = p.JSON
+func buildRequest(ctx context.Context, payload *payloads.HTTP, j *agent.RawJob) (*http.Request, error) {
+	body := []byte(payload.Body)
+	if payload.JSON != nil {
+		body = payload.JSON
 	}
-	req, err := http.NewRequestWithContext(ctx, p.RequestMethod(), p.URL.Parsed.String(), bytes.NewReader(body))
+	req, err := http.NewRequestWithContext(ctx, payload.RequestMethod(), payload.URL.Parsed.String(), bytes.NewReader(body))
 	if err != nil {
 		return nil, badPayloadError("has an invalid URL") // err would repeat the URL, which may contain secrets
 	}
+
 	req.Header.Set("User-Agent", "orrery")
-	if p.JSON != nil {
+	if payload.JSON != nil {
 		req.Header.Set("Content-Type", "application/json")
 	}
 	if j.Traceparent != "" {
@@ -145,25 +149,27 @@ func buildRequest(ctx context.Context, p *payloads.HTTP, j *agent.RawJob) (*http
 		// that supports the header then processes the request only once.
 		req.Header.Set("Idempotency-Key", fmt.Sprintf("orrery-%d-%s", j.CreatedAt.UnixMilli(), j.ID))
 	}
-	for name, value := range p.Headers {
+
+	for name, value := range payload.Headers {
 		req.Header.Set(name, string(value))
 		if strings.EqualFold(name, "Host") {
 			req.Host = string(value)
 		}
 	}
-	return req, setSecretHeaders(req.Header, p.SecretHeaders, j.Secrets())
+	return req, setSecretHeaders(req.Header, payload.SecretHeaders, j.Secrets())
 }
 
-func setSecretHeaders(to http.Header, headers map[string]payloads.SecretHeader, secrets map[string]string) error {
-	for name, h := range headers {
-		value, ok := secrets[h.Name()]
+func setSecretHeaders(target http.Header, headers map[string]payloads.SecretHeader, secrets map[string]string) error {
+	for name, header := range headers {
+		value, ok := secrets[header.Name()]
 		if !ok {
 			return badPayloadError("needs a secret for the header %s, but the job does not list it; calls cannot use secrets", name)
 		}
 		if !payloads.IsHeaderValue(value) {
-			return newHandlerError("secret_unavailable", "secret %s contains a line break or another control character; set it to a single line", h.Name())
+			return newHandlerError("secret_unavailable",
+				"secret %s contains a line break or another control character; set it to a single line", header.Name())
 		}
-		to.Set(name, h.Expand(secrets))
+		target.Set(name, header.Expand(secrets))
 	}
 	return nil
 }
@@ -173,37 +179,39 @@ type redirectPolicy payloads.HTTP
 
 // checkRedirect enforces the redirect limit and keeps credentials from leaking. It stops at a redirect
 // that changes the method, because a successful GET of a login page does not show that a POST succeeded.
-func (p *redirectPolicy) checkRedirect(next *http.Request, before []*http.Request) error {
+func (p *redirectPolicy) checkRedirect(next *http.Request, via []*http.Request) error {
 	limit := defaultMaxRedirects
 	if p.MaxRedirects != nil {
 		limit = *p.MaxRedirects
 	}
-	if len(before) > limit {
+	if len(via) > limit {
 		if p.MaxRedirects != nil {
 			return http.ErrUseLastResponse
 		}
 		return newHandlerError("redirects", "more than %d redirects", limit)
 	}
-	if next.Method != before[0].Method {
+
+	if next.Method != via[0].Method {
 		return http.ErrUseLastResponse
 	}
-	p.dropCredentials(next, before)
+	p.dropCredentials(next, via)
 	return nil
 }
 
 // dropCredentials removes the secret headers once a redirect has left the first origin, even if a later
 // one returns to it. If next goes to another host or from HTTPS to HTTP, it also removes the payload's
 // other headers, except Accept, Accept-Language, Content-Type and User-Agent.
-func (p *redirectPolicy) dropCredentials(next *http.Request, before []*http.Request) {
-	if slices.ContainsFunc(before, func(r *http.Request) bool { return r.URL.Scheme != next.URL.Scheme || r.URL.Host != next.URL.Host }) {
+func (p *redirectPolicy) dropCredentials(next *http.Request, via []*http.Request) {
+	if slices.ContainsFunc(via, func(r *http.Request) bool { return r.URL.Scheme != next.URL.Scheme || r.URL.Host != next.URL.Host }) {
 		for name := range p.SecretHeaders {
 			next.Header.Del(name)
 		}
 	}
-	if before[0].Referer() == "" {
+
+	if via[0].Referer() == "" {
 		next.Header.Del("Referer") // net/http sets it to the previous URL, which may contain a secret
 	}
-	if first := before[0].URL; next.URL.Host != first.Host || next.URL.Scheme != first.Scheme && next.URL.Scheme != "https" {
+	if first := via[0].URL; next.URL.Host != first.Host || next.URL.Scheme != first.Scheme && next.URL.Scheme != "https" {
 		for name := range p.Headers {
 			if !slices.Contains([]string{"Accept", "Accept-Language", "Content-Type", "User-Agent"}, http.CanonicalHeaderKey(name)) {
 				next.Header.Del(name)
@@ -221,12 +229,14 @@ func transportError(ctx context.Context, req *http.Request, err error) error {
 	} else if ok && e.Kind == "redirects" {
 		return newHandlerError(e.Kind, "%s: %s", redactURL(req.URL), e.Message)
 	}
+
 	if cause := context.Cause(ctx); cause != nil {
 		if errors.Is(cause, errRequestTimeout) {
 			return newHandlerError("timeout", "%s: %s", redactURL(req.URL), cause)
 		}
 		return cause
 	}
+
 	if e, ok := errors.AsType[*url.Error](err); ok {
 		err = e.Err // omit the URL, which may contain a secret
 	}
@@ -252,6 +262,7 @@ func unexpectedStatusError(resp *http.Response, body []byte) error {
 	if strings.HasPrefix(text, "<") && htmlPage.MatchString(text) { // a debug page may list the server's secrets
 		text = "an HTML page"
 	}
+
 	message := fmt.Sprintf("%s returned %s", redactURL(resp.Request.URL), resp.Status)
 	if target, err := resp.Location(); err == nil && resp.StatusCode/100 == 3 {
 		text = "the redirect to " + redactURL(target) + " was not followed; correct the URL or credentials, or add the status to expected_status"
@@ -259,6 +270,7 @@ func unexpectedStatusError(resp *http.Response, body []byte) error {
 	if text != "" {
 		message += ": " + text
 	}
+
 	err := error(&agent.Error{Kind: "status", Message: message, HTTPStatus: resp.StatusCode})
 	if !isRetryableStatus(resp.StatusCode) {
 		return agent.Permanent(err)
@@ -280,22 +292,23 @@ func isRetryableStatus(code int) bool {
 // newHTTPResult builds the job's result. A JSON body is embedded as JSON instead of as a string,
 // if the result is then still valid.
 func newHTTPResult(resp *http.Response, body []byte) (*httpResult, error) {
-	r := &httpResult{Status: resp.StatusCode, Headers: make(map[string]string, len(resp.Header))}
+	result := &httpResult{Status: resp.StatusCode, Headers: make(map[string]string, len(resp.Header))}
 	for name, values := range resp.Header {
-		r.Headers[strings.ToLower(name)] = toValidUTF8(strings.Join(values, ", "))
+		result.Headers[strings.ToLower(name)] = toValidUTF8(strings.Join(values, ", "))
 	}
-	kind, _, _ := mime.ParseMediaType(resp.Header.Get("Content-Type"))
-	isJSON := kind == "application/json" || strings.HasSuffix(kind, "+json")
+
+	mediaType, _, _ := mime.ParseMediaType(resp.Header.Get("Content-Type"))
+	isJSON := mediaType == "application/json" || strings.HasSuffix(mediaType, "+json")
 	var err error
 	switch {
 	case len(body) == 0:
 	case isJSON && job.JSON(body).Valid() && job.JSON(body).Depth() < job.MaxJSONDepth:
-		r.JSON = body
+		result.JSON = body
 	default:
-		r.Body, err = payloads.Content(body).MarshalJSON()
-		if len(r.Body) > maxEncodedBodyBytes {
-			r.Body, err = payloads.Content(body).MarshalBase64()
+		result.Body, err = payloads.Content(body).MarshalJSON()
+		if len(result.Body) > maxEncodedBodyBytes {
+			result.Body, err = payloads.Content(body).MarshalBase64()
 		}
 	}
-	return r, err
+	return result, err
 }

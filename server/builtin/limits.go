@@ -46,13 +46,14 @@ func ParseLimits(values map[string]string) (Limits, error) {
 			fields[name] = json.Number(value)
 		}
 	}
-	var l Limits
-	b, err := json.Marshal(fields)
+
+	var limits Limits
+	encoded, err := json.Marshal(fields)
 	if err != nil {
-		return l, errors.New("the values of cpus, processes and open_files must be numbers")
+		return limits, errors.New("the values of cpus, processes and open_files must be numbers")
 	}
-	err = l.UnmarshalJSON(b)
-	return l, err
+	err = limits.UnmarshalJSON(encoded)
+	return limits, err
 }
 
 // boundedBy checks the limits that a job requested (l) against the agent's limits (ceiling), and
@@ -72,7 +73,9 @@ func (l Limits) boundedBy(ceiling Limits) (Limits, error) {
 	return l, err
 }
 
-func defaultOrCheckCeiling[T Size | float64 | int64 | job.Duration](requested *T, ceiling T, name string, reject func(name string, requested, allowed any)) {
+func defaultOrCheckCeiling[T Size | float64 | int64 | job.Duration](
+	requested *T, ceiling T, name string, reject func(name string, requested, allowed any),
+) {
 	switch {
 	case ceiling == 0:
 	case *requested == 0:
@@ -84,34 +87,41 @@ func defaultOrCheckCeiling[T Size | float64 | int64 | job.Duration](requested *T
 
 // rlimits returns the limits that apply to each process separately.
 func (l Limits) rlimits() map[string]uint64 {
-	limits := map[string]uint64{"cpu": uint64((l.CPUTime + job.Second - 1) / job.Second), "nofile": uint64(l.OpenFiles), "fsize": uint64(l.FileSize)}
+	limits := map[string]uint64{
+		"cpu":    uint64((l.CPUTime + job.Second - 1) / job.Second),
+		"nofile": uint64(l.OpenFiles),
+		"fsize":  uint64(l.FileSize),
+	}
 	maps.DeleteFunc(limits, func(_ string, limit uint64) bool { return limit == 0 })
 	return limits
 }
 
 // applyToCommand sets the command's resource limits. If cgroups are available, it also creates a
 // cgroup for the command. The caller must remove the cgroup afterward.
-func (l Limits) applyToCommand(c *supervise.Command, groups *supervise.Cgroups, cgroupsErr error) error {
-	all := supervise.CgroupLimits{Memory: int64(l.Memory), CPUs: l.CPUs, Processes: l.Processes}
-	c.Limits = l.rlimits()
-	if groups.MissingController(supervise.CgroupLimits{Memory: all.Memory}) != "" {
-		c.Limits["data"] = uint64(all.Memory)
-		all.Memory = 0
+func (l Limits) applyToCommand(cmd *supervise.Command, cgroups *supervise.Cgroups, cgroupsErr error) error {
+	cgroupLimits := supervise.CgroupLimits{Memory: int64(l.Memory), CPUs: l.CPUs, Processes: l.Processes}
+	cmd.Limits = l.rlimits()
+	if cgroups.MissingController(supervise.CgroupLimits{Memory: cgroupLimits.Memory}) != "" {
+		// Without the memory controller, limit each process separately.
+		cmd.Limits["data"] = uint64(cgroupLimits.Memory)
+		cgroupLimits.Memory = 0
 	}
-	if missing := groups.MissingController(all); missing != "" {
+
+	if missing := cgroups.MissingController(cgroupLimits); missing != "" {
 		reason := "the controller is not enabled in the agent's cgroup"
 		if cgroupsErr != nil {
 			reason = cgroupsErr.Error()
 		}
 		return fmt.Errorf("the limits require the cgroup v2 controller %s: %s", missing, reason)
 	}
-	if groups == nil {
+
+	if cgroups == nil {
 		return nil
 	}
-	group, err := groups.New(all)
+	group, err := cgroups.New(cgroupLimits)
 	if err != nil {
 		return fmt.Errorf("create a cgroup: %w", err)
 	}
-	c.CgroupDir = group
+	cmd.CgroupDir = group
 	return nil
 }

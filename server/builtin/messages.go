@@ -51,7 +51,7 @@ type jobMessage struct {
 // verbatim, so it may contain newlines.
 func encodeJob(ctx context.Context, j *agent.RawJob, id job.ID) ([]byte, error) {
 	deadline, _ := ctx.Deadline()
-	m := jobMessage{
+	msg := jobMessage{
 		ID:          id,
 		Type:        j.Type,
 		Queue:       j.Queue,
@@ -69,13 +69,14 @@ func encodeJob(ctx context.Context, j *agent.RawJob, id job.ID) ([]byte, error) 
 		Traceparent: j.Traceparent,
 	}
 	if job.JSON(j.LastCheckpoint).Valid() { // an SDK handler may have saved arbitrary bytes
-		m.Checkpoint = j.LastCheckpoint
+		msg.Checkpoint = j.LastCheckpoint
 	}
-	b, err := json.Marshal(map[string]jobMessage{"job": m})
+
+	encoded, err := json.Marshal(map[string]jobMessage{"job": msg})
 	if err != nil || len(j.Payload) == 0 {
-		return b, err
+		return encoded, err
 	}
-	return slices.Concat(bytes.TrimSuffix(b, []byte("}}")), []byte(`,"payload":`), j.Payload, []byte("}}")), nil
+	return slices.Concat(bytes.TrimSuffix(encoded, []byte("}}")), []byte(`,"payload":`), j.Payload, []byte("}}")), nil
 }
 
 // encodeJobLine is like encodeJob, but removes the white space between tokens.
@@ -140,20 +141,23 @@ var (
 type messageDecoder func([]byte) (message, error)
 
 // parseMessage is like decode, but accepts a success whose only defect is the value of its result.
-// Beyond maxMessageBytes, b may be incomplete.
-func parseMessage(b []byte, decode messageDecoder) (message, error) {
-	if len(b) > maxMessageBytes {
+// Beyond maxMessageBytes, data may be incomplete.
+func parseMessage(data []byte, decode messageDecoder) (message, error) {
+	if len(data) > maxMessageBytes {
+		// Replace the result with 0, so that the message's ID and fence can still be decoded.
 		err := fmt.Errorf("it is too large; the limit for a result is %d bytes", job.MaxPayloadBytes)
 		reason := fmt.Sprintf("the result is too large; the limit is %d bytes", job.MaxPayloadBytes)
-		suffix := cmp.Or(string(resultSuffix.Find(b[len(b)-messageTailBytes:])), "}")
-		return decode.repaired(slices.Concat(resultPrefix.Find(b), []byte("0"+suffix)), reason, err)
+		suffix := cmp.Or(string(resultSuffix.Find(data[len(data)-messageTailBytes:])), "}")
+		return decode.repaired(slices.Concat(resultPrefix.Find(data), []byte("0"+suffix)), reason, err)
 	}
-	m, err := decode(b)
+
+	msg, err := decode(data)
 	if err != nil {
-		repaired := nonFiniteNumber.ReplaceAll(bytes.ToValidUTF8(b, []byte("?")), []byte("0"))
-		return decode.repaired(repaired, "the result contains NaN, Infinity, invalid UTF-8 or another value that JSON cannot represent", err)
+		repaired := nonFiniteNumber.ReplaceAll(bytes.ToValidUTF8(data, []byte("?")), []byte("0"))
+		return decode.repaired(repaired,
+			"the result contains NaN, Infinity, invalid UTF-8 or another value that JSON cannot represent", err)
 	}
-	return m, nil
+	return msg, nil
 }
 
 // repaired returns a success with an unusable result, or original if b is any other message.
@@ -192,16 +196,22 @@ func describeJSONError(err error) error {
 	if e, ok := errors.AsType[*jsontext.SyntacticError](err); ok {
 		return fmt.Errorf("invalid JSON at byte %d: %w", e.ByteOffset, e.Err)
 	}
-	e, ok := errors.AsType[*jsonv2.SemanticError](err)
-	if !ok || e.JSONPointer == "" {
+
+	semanticErr, ok := errors.AsType[*jsonv2.SemanticError](err)
+	if !ok || semanticErr.JSONPointer == "" {
 		return errors.New("the value is not a JSON object")
 	}
-	field := string(e.JSONPointer[1:])
+	field := string(semanticErr.JSONPointer[1:])
 	if errors.Is(err, jsonv2.ErrUnknownName) {
 		return fmt.Errorf("unknown field %q", field)
 	}
+
 	want := map[string]string{
-		"types": "a list of strings", "progress": "a number", "id": "an integer", "fence": "an integer", "permanent": "true or false",
+		"types":       "a list of strings",
+		"progress":    "a number",
+		"id":          "an integer",
+		"fence":       "an integer",
+		"permanent":   "true or false",
 		"retry_after": `a number of seconds or a duration such as "5m"`,
 	}
 	return fmt.Errorf("%q must be %s", field, cmp.Or(want[field], "a string"))
@@ -219,7 +229,7 @@ type reporter struct {
 	outputErr error
 }
 
-// record blocks until any checkpoint is stored.
+// record passes a message's reports to the job. It blocks until any checkpoint is stored.
 func (r *reporter) record(ctx context.Context, j *agent.RawJob, m *message) {
 	if m.Log != nil {
 		j.LogLine(m.Level, *m.Log)
@@ -245,7 +255,7 @@ func (m *message) needsID() bool {
 	return m.isFinal() || m.Part != nil || m.Progress != nil || m.Checkpoint != nil
 }
 
-// matches reports whether the message may belong to the assignment.
+// matches reports whether the message may belong to the assignment. An absent ID or fence matches any.
 func (m *message) matches(a *assignment) bool {
 	return cmp.Or(m.ID, a.id) == a.id && cmp.Or(m.Fence, a.job.Fence) == a.job.Fence
 }
@@ -258,6 +268,7 @@ func (m *message) outcome() (any, error) {
 	if m.Error == nil {
 		return job.JSON(m.Result), nil
 	}
+
 	err := newHandlerError(m.Kind, "%s", *m.Error)
 	if m.RetryAfter != nil {
 		err = agent.RetryAfter(err, job.Duration(*m.RetryAfter).Duration())

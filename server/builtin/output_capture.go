@@ -74,6 +74,7 @@ func (c *outputCapture) truncatedText(maxBytes int) string {
 	if c.fitsIn(maxBytes) {
 		return toValidUTF8(string(c.head) + string(c.tail))
 	}
+
 	half := min(maxBytes/2, c.maxBytesPerEnd)
 	head := trimPartialRuneEnd(c.head[:min(half, len(c.head))])
 	tail := append(append([]byte(nil), c.head[len(head):]...), c.tail...)
@@ -84,15 +85,16 @@ func (c *outputCapture) truncatedText(maxBytes int) string {
 // lastLines returns the end of the output, limited to errorSearchBytes.
 // An ellipsis marks a partial first line, so that the node can mask the rest of a secret there.
 func (c *outputCapture) lastLines() string {
-	b, isCut := c.tail, c.totalBytes > len(c.head)+len(c.tail)
+	text, isCut := c.tail, c.totalBytes > len(c.head)+len(c.tail)
 	if !isCut {
-		b = slices.Concat(c.head, c.tail)
+		text = slices.Concat(c.head, c.tail)
 	}
-	b = bytes.TrimRight(b, "\r\n\t ")
-	if isCut || len(b) > errorSearchBytes {
-		b = append([]byte("…"), trimPartialRuneStart(b[max(0, len(b)+len("…")-errorSearchBytes):])...)
+	text = bytes.TrimRight(text, "\r\n\t ")
+
+	if isCut || len(text) > errorSearchBytes {
+		text = append([]byte("…"), trimPartialRuneStart(text[max(0, len(text)+len("…")-errorSearchBytes):])...)
 	}
-	return toValidUTF8(string(b))
+	return toValidUTF8(string(text))
 }
 
 func toValidUTF8(s string) string { return strings.ToValidUTF8(s, "\uFFFD") }

@@ -12,11 +12,11 @@ import (
 // handle registers a handler whose payload is decoded strictly into a P, and validated.
 func handle[P, R any](a *agent.Agent, jobType string, run func(context.Context, *agent.RawJob, *P) (R, error)) {
 	agent.Handle(a, jobType, func(ctx context.Context, j *agent.Job[job.JSON]) (any, error) {
-		var p P
-		if e := payloads.Decode(j.Args, &p); e != nil {
+		var payload P
+		if e := payloads.Decode(j.Args, &payload); e != nil {
 			return nil, agent.Permanent(newHandlerError("bad_payload", "payload%s %s", e.Pointer, e.Detail))
 		}
-		return run(ctx, j.RawJob, &p)
+		return run(ctx, j.RawJob, &payload)
 	})
 }
 

@@ -22,24 +22,25 @@ type stdioPipes struct {
 // connectStdio connects the standard streams of cmd to stdin, stdout and stderr through pipes, and
 // starts copying data. stdin may be nil. Call drainAndClose to stop the copying.
 func connectStdio(cmd *supervise.Command, stdin io.Reader, stdout, stderr io.Writer) (*stdioPipes, error) {
-	p := &stdioPipes{outputDrained: make(chan struct{})}
-	out, err := p.newOutputPipe()
+	pipes := &stdioPipes{outputDrained: make(chan struct{})}
+	stdoutPipe, err := pipes.newOutputPipe()
 	if err != nil {
 		return nil, err
 	}
-	errs, err := p.newOutputPipe()
+	stderrPipe, err := pipes.newOutputPipe()
 	if err != nil {
 		return nil, err
 	}
-	cmd.Stdout, cmd.Stderr = p.childEnds[0], p.childEnds[1]
+	cmd.Stdout, cmd.Stderr = pipes.childEnds[0], pipes.childEnds[1]
+
 	if stdin != nil {
 		r, w, err := os.Pipe()
 		if err != nil {
-			p.closeAll()
+			pipes.closeAll()
 			return nil, err
 		}
-		p.childEnds = append(p.childEnds, r)
-		p.parentEnds = append(p.parentEnds, w)
+		pipes.childEnds = append(pipes.childEnds, r)
+		pipes.parentEnds = append(pipes.parentEnds, w)
 		cmd.Stdin = r
 		go func() {
 			// After an error, the pipe stays open until the program has been stopped. Otherwise the
@@ -49,21 +50,23 @@ func connectStdio(cmd *supervise.Command, stdin io.Reader, stdout, stderr io.Wri
 			}
 		}()
 	}
+
 	if cmd.User != nil {
 		// On Linux, only a pipe's owner can reopen it through a path such as /dev/stderr. If the owner
 		// cannot be changed, the inherited descriptors still work.
-		for _, end := range p.childEnds {
+		for _, end := range pipes.childEnds {
 			_ = end.Chown(int(cmd.User.UID), int(cmd.User.GID))
 		}
 	}
+
 	var reading sync.WaitGroup
-	reading.Go(func() { copyOutput(stdout, out) })
-	reading.Go(func() { copyOutput(stderr, errs) })
+	reading.Go(func() { copyOutput(stdout, stdoutPipe) })
+	reading.Go(func() { copyOutput(stderr, stderrPipe) })
 	go func() {
 		reading.Wait()
-		close(p.outputDrained)
+		close(pipes.outputDrained)
 	}()
-	return p, nil
+	return pipes, nil
 }
 
 // maxPipeBytes is the largest expected capacity of a pipe.
@@ -106,12 +109,14 @@ func (p *stdioPipes) closeChildEnds() {
 // the timeout, because EOF never arrives while an unrelated process holds a pipe open.
 func (p *stdioPipes) drainAndClose(timeout time.Duration) {
 	p.closeChildEnds()
+
 	timer := time.NewTimer(timeout)
 	defer timer.Stop()
 	select {
 	case <-p.outputDrained:
 	case <-timer.C:
 	}
+
 	for _, f := range p.parentEnds {
 		if f.SetDeadline(time.Now()) != nil {
 			_ = f.Close()

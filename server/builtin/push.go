@@ -55,19 +55,20 @@ func RegisterPush(a *agent.Agent, cfg PushConfig) (err error) {
 	if len(routes) > 0 && cfg.KeyFile == "" && !cfg.AllowUnsigned {
 		cfg.Log.Warn("push requests are unsigned, so anyone who can reach the application's route can run jobs; set --push-key-file")
 	}
+
 	transport := newPushTransport()
 	defer recoverDuplicateHandler(&err)
 	for _, route := range routes {
-		e := &pushEndpoint{
+		endpoint := &pushEndpoint{
 			agent:  a,
 			client: &pushClient{url: route.url, transport: transport, credentials: credentials},
 		}
-		e.prober = &pushProber{client: e.client}
-		for _, typ := range route.types {
-			agent.Handle(a, typ, e.handleJob)
-			a.MarkRemote(typ, defaultPushTimeout)
+		endpoint.prober = &pushProber{client: endpoint.client}
+		for _, jobType := range route.types {
+			agent.Handle(a, jobType, endpoint.handleJob)
+			a.MarkRemote(jobType, defaultPushTimeout)
 		}
-		e.readiness = a.NewReadiness(e.prober.probe, route.types...)
+		endpoint.readiness = a.NewReadiness(endpoint.prober.probe, route.types...)
 	}
 	return nil
 }
@@ -81,43 +82,47 @@ type pushRoute struct {
 // routes validates cfg.URLs and groups the types by URL.
 func (cfg *PushConfig) routes() ([]pushRoute, error) {
 	var routes []pushRoute
-	for _, typ := range slices.Sorted(maps.Keys(cfg.URLs)) {
-		u, err := cfg.parseURL(typ)
+	for _, jobType := range slices.Sorted(maps.Keys(cfg.URLs)) {
+		target, err := cfg.parseURL(jobType)
 		if err != nil {
 			return nil, err
 		}
-		i := slices.IndexFunc(routes, func(r pushRoute) bool { return r.url.String() == u.String() })
+
+		i := slices.IndexFunc(routes, func(r pushRoute) bool { return r.url.String() == target.String() })
 		if i >= 0 {
-			routes[i].types = append(routes[i].types, typ)
+			routes[i].types = append(routes[i].types, jobType)
 			continue
 		}
-		routes = append(routes, pushRoute{u, []string{typ}})
-		if first := routes[0].url; cfg.HeaderFile != "" && (first.Host != u.Host || first.Scheme != u.Scheme) {
-			return nil, fmt.Errorf("the header file would be sent to both %s://%s and %s://%s; run one agent for each", first.Scheme, first.Host, u.Scheme, u.Host)
+		routes = append(routes, pushRoute{target, []string{jobType}})
+		if first := routes[0].url; cfg.HeaderFile != "" && (first.Host != target.Host || first.Scheme != target.Scheme) {
+			return nil, fmt.Errorf("the header file would be sent to both %s://%s and %s://%s; run one agent for each", first.Scheme, first.Host, target.Scheme, target.Host)
 		}
 	}
 	return routes, nil
 }
 
+// secondEndpoint matches a URL that is followed by another TYPE=URL pair.
 var secondEndpoint = regexp.MustCompile(`,[^=&]+=https?://`)
 
 // parseURL validates an entry of cfg.URLs. Its errors omit whatever may contain credentials.
-func (cfg *PushConfig) parseURL(typ string) (*url.URL, error) {
-	if detail := job.ValidateTypePattern(typ); detail != "" {
+func (cfg *PushConfig) parseURL(jobType string) (*url.URL, error) {
+	if detail := job.ValidateTypePattern(jobType); detail != "" {
 		return nil, fmt.Errorf("the job type before a URL %s", detail)
 	}
-	u, err := url.Parse(cfg.URLs[typ])
-	if err != nil || u.Hostname() == "" || !slices.Contains([]string{"http", "https"}, u.Scheme) {
-		return nil, fmt.Errorf("the URL for %s must look like https://app.example.com/jobs", typ)
+
+	target, err := url.Parse(cfg.URLs[jobType])
+	if err != nil || target.Hostname() == "" || !slices.Contains([]string{"http", "https"}, target.Scheme) {
+		return nil, fmt.Errorf("the URL for %s must look like https://app.example.com/jobs", jobType)
 	}
-	if secondEndpoint.MatchString(cfg.URLs[typ]) {
-		return nil, fmt.Errorf("the URL for %s contains a second TYPE=URL after a comma; specify each type separately", typ)
+	if secondEndpoint.MatchString(cfg.URLs[jobType]) {
+		return nil, fmt.Errorf("the URL for %s contains a second TYPE=URL after a comma; specify each type separately", jobType)
 	}
-	isLoopback := u.Hostname() == "localhost" || net.ParseIP(u.Hostname()).IsLoopback()
+
+	isLoopback := target.Hostname() == "localhost" || net.ParseIP(target.Hostname()).IsLoopback()
 	if cfg.KeyFile == "" && !cfg.AllowUnsigned && !isLoopback {
-		return nil, fmt.Errorf("requests to %s must be signed, but there is no key file", u.Host)
+		return nil, fmt.Errorf("requests to %s must be signed, but there is no key file", target.Host)
 	}
-	return u, nil
+	return target, nil
 }
 
 // pushEndpoint is the handler for the job types of one URL.
@@ -136,10 +141,12 @@ func (e *pushEndpoint) handleJob(ctx context.Context, j *agent.Job[[]byte]) (any
 		ctx, cancel = context.WithDeadline(ctx, deadline)
 		defer cancel()
 	}
+
 	body, err := encodeJob(ctx, j.RawJob, j.ID)
 	if err != nil {
 		return nil, err
 	}
+
 	err = e.prober.preflight(ctx, time.Until(deadline), j.IsCall())
 	if ctx.Err() != nil {
 		return nil, e.unsent(ctx)
@@ -147,14 +154,15 @@ func (e *pushEndpoint) handleJob(ctx context.Context, j *agent.Job[[]byte]) (any
 	if err != nil {
 		return nil, e.readiness.NotStarted(err)
 	}
-	r := e.prober.postJob(ctx, pushMessageID(e.agent, j.RawJob), body, j.RawJob)
+
+	resp := e.prober.postJob(ctx, pushMessageID(e.agent, j.RawJob), body, j.RawJob)
 	switch {
-	case r.final != nil:
-		return r.outcome()
-	case r.err != nil && ctx.Err() != nil:
-		return nil, e.interrupted(ctx, r, deadline)
+	case resp.final != nil:
+		return resp.outcome()
+	case resp.err != nil && ctx.Err() != nil:
+		return nil, e.interrupted(ctx, resp, deadline)
 	}
-	return nil, e.unanswered(ctx, r, deadline)
+	return nil, e.unanswered(ctx, resp, deadline)
 }
 
 // unsent returns the error for a job whose context ended before its request was sent.
@@ -167,30 +175,32 @@ func (e *pushEndpoint) unsent(ctx context.Context) error {
 }
 
 // interrupted returns the error for a request whose connection the agent closed. The handler may not notice.
-func (e *pushEndpoint) interrupted(ctx context.Context, r *pushResponse, deadline time.Time) error {
-	if !r.connected {
+func (e *pushEndpoint) interrupted(ctx context.Context, resp *pushResponse, deadline time.Time) error {
+	if !resp.connected {
 		return e.unsent(ctx)
 	}
+
 	err := context.Cause(ctx)
 	if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, agent.ErrTimeout) {
-		err = newHandlerError("timeout", "%s did not finish by the deadline; if the job needs longer, increase its timeout", r.host)
+		err = newHandlerError("timeout", "%s did not finish by the deadline; if the job needs longer, increase its timeout", resp.host)
 		e.readiness.Doubt(err)
 	}
 	return agent.MayStillRun(err, deadline)
 }
 
 // unanswered returns the error for a request that ended without the handler's result or error.
-func (e *pushEndpoint) unanswered(ctx context.Context, r *pushResponse, deadline time.Time) error {
-	failure := r.failure()
-	if !r.connected {
+func (e *pushEndpoint) unanswered(ctx context.Context, resp *pushResponse, deadline time.Time) error {
+	failure := resp.failure()
+	if !resp.connected {
 		return e.readiness.NotStarted(failure)
 	}
+
 	e.readiness.Doubt(failure)
 	switch {
-	case r.mayStillRun():
-		return agent.MayStillRun(r.withRetryAfter(failure), deadline)
-	case e.prober.confirmsRejection(ctx, r):
+	case resp.mayStillRun():
+		return agent.MayStillRun(resp.withRetryAfter(failure), deadline)
+	case e.prober.confirmsRejection(ctx, resp):
 		return e.readiness.NotStarted(failure)
 	}
-	return r.withRetryAfter(failure)
+	return resp.withRetryAfter(failure)
 }

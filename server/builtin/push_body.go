@@ -16,7 +16,7 @@ import (
 // follows another object, and may span lines. A JSON decoder could not resume after the text.
 type bodyScanner struct {
 	r *bufio.Reader
-	// token is valid until the next scan. Of a longer one, it keeps maxMessageBytes and a tail.
+	// token is valid until the next scan. An oversized token keeps only its first maxMessageBytes and a tail.
 	token    []byte
 	isObject bool
 	err      error
@@ -45,6 +45,7 @@ func (s *bodyScanner) scan() bool {
 
 // readObject reads up to the closing brace, or up to a newline that no object could contain.
 func (s *bodyScanner) readObject() {
+	// hasText means that something else came before the first key, so the brace did not start a JSON object.
 	var inString, escaped, hasKey, hasText bool
 	for depth := 1; depth > 0 && s.readByte(); {
 		switch c := s.token[len(s.token)-1]; {
@@ -76,6 +77,7 @@ func (s *bodyScanner) readByte() bool {
 		s.err = err
 		return false
 	}
+
 	if len(s.token) == maxMessageBytes+2*messageTailBytes {
 		s.token = slices.Delete(s.token, maxMessageBytes, maxMessageBytes+messageTailBytes)
 	}
@@ -106,7 +108,7 @@ func fieldAs[T any](o jsonObject, name string) T {
 // message ignores unknown fields and fields of other types, because rejecting the message would repeat
 // finished work.
 func (o jsonObject) message() message {
-	m := message{
+	msg := message{
 		Result:     o["result"],
 		Part:       o["part"],
 		Checkpoint: o["checkpoint"],
@@ -118,32 +120,34 @@ func (o jsonObject) message() message {
 		Permanent:  fieldAs[bool](o, "permanent"),
 		RetryAfter: fieldAs[*retryDelay](o, "retry_after"),
 	}
+
 	switch string(o["error"]) {
-	case "", "null", "false", "0", "[]":
+	case "", "null", "false", "0", "[]": // no error
 	case `""`:
-		if m.Result == nil && !m.isReport() {
-			m.Error = new("")
+		if msg.Result == nil && !msg.isReport() {
+			msg.Error = new("")
 		}
 	default:
-		m.Error = cmp.Or(fieldAs[*string](o, "error"), new(o.reason()))
+		msg.Error = cmp.Or(fieldAs[*string](o, "error"), new(o.reason()))
 	}
-	return m
+	return msg
 }
 
 // isUnmistakableMessage reports whether a framework or proxy would not have sent the object as its own
 // error. Many of them use the fields "error" and "message", and some use "result".
 func (o jsonObject) isUnmistakableMessage() bool {
-	m := o.message()
+	msg := o.message()
 	fields := len(o)
 	for _, name := range []string{"id", "fence"} {
 		if o[name] != nil {
 			fields--
 		}
 	}
+
 	switch {
-	case m.Error != nil:
-		return m.Kind != "" || o["permanent"] != nil || m.RetryAfter != nil && fields == 2
-	case m.Result != nil:
+	case msg.Error != nil:
+		return msg.Kind != "" || o["permanent"] != nil || msg.RetryAfter != nil && fields == 2
+	case msg.Result != nil:
 		return fields == 1 || fieldAs[bool](o, "success")
 	}
 	return fields <= 2
@@ -161,6 +165,7 @@ func (o jsonObject) reason() string {
 			}
 		}
 	}
+
 	if len(parts) == 0 {
 		parts = slices.DeleteFunc(fieldAs[[]string](o, "errors"), htmlPage.MatchString)
 	}

@@ -52,31 +52,36 @@ type pushClient struct {
 
 // post sends a signed request, and records the response's reports in j. For a probe, j is nil.
 func (c *pushClient) post(ctx context.Context, id string, body []byte, j *agent.RawJob) *pushResponse {
-	req, r := c.prepare(ctx, body)
-	if r.err != nil {
-		return r
+	req, resp := c.prepare(ctx, body)
+	if resp.err != nil {
+		return resp
 	}
+
 	maps.Copy(req.Header, c.credentials.signature(ctx, id, body))
 	req.Header.Set("Content-Type", "application/json")
 	if j != nil && j.Traceparent != "" {
 		req.Header.Set("Traceparent", j.Traceparent)
 	}
-	r.job = j
-	c.send(req, r)
-	return r
+	resp.job = j
+	c.send(req, resp)
+	return resp
 }
 
 // prepare returns a request and its empty response, which holds any error.
 func (c *pushClient) prepare(ctx context.Context, body []byte) (*http.Request, *pushResponse) {
 	headers := c.credentials.headers.current(ctx)
 	keys := c.credentials.keys.current(ctx)
-	r := &pushResponse{host: c.url.Host, path: c.url.Path}
-	r.masker = sync.OnceValue(func() *secret.Masker { return newCredentialMasker(c.url, headers, keys).With(r.job.Secrets()) })
+	resp := &pushResponse{host: c.url.Host, path: c.url.Path}
+	resp.masker = sync.OnceValue(func() *secret.Masker {
+		return newCredentialMasker(c.url, headers, keys).With(resp.job.Secrets())
+	})
+
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, c.url.String(), bytes.NewReader(body))
 	if err != nil {
-		r.err = errors.New("the URL is invalid") // err would repeat it
-		return nil, r
+		resp.err = errors.New("the URL is invalid") // err would repeat it
+		return nil, resp
 	}
+
 	req.Header = http.Header{
 		"Accept":          {"application/json"}, // selects the JSON errors of frameworks
 		"Accept-Encoding": {"identity"},         // compression would buffer a stream
@@ -88,13 +93,14 @@ func (c *pushClient) prepare(ctx context.Context, body []byte) (*http.Request, *
 	}
 	maps.Copy(req.Header, headers)
 	req.Host = cmp.Or(headers.Get("Host"), req.Host)
-	return req, r
+	return req, resp
 }
 
-// send makes one request and fills in r.
-func (c *pushClient) send(req *http.Request, r *pushResponse) {
+// send makes one request and fills in response.
+func (c *pushClient) send(req *http.Request, response *pushResponse) {
 	ctx, cancel := context.WithCancelCause(req.Context())
 	defer cancel(nil)
+
 	// Connecting must fail before the job times out, or an unreachable endpoint would cost an attempt.
 	connectTimeout := pushConnectTimeout
 	if deadline, ok := ctx.Deadline(); ok {
@@ -106,17 +112,18 @@ func (c *pushClient) send(req *http.Request, r *pushResponse) {
 			cancel(os.ErrDeadlineExceeded)
 		}
 	}).Stop()
-	resp, err := c.transport.RoundTrip(req.WithContext(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
+	httpResp, err := c.transport.RoundTrip(req.WithContext(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
 		GetConn: func(string) { connected.Store(false) }, // called again only if nothing was written
 		GotConn: func(httptrace.GotConnInfo) { connected.Store(true) },
 	})))
-	r.connected = connected.Load()
+	response.connected = connected.Load()
 	if err != nil {
-		r.err = err
+		response.err = err
 		return
 	}
-	defer resp.Body.Close()
-	r.err = r.read(ctx, resp)
+	defer httpResp.Body.Close()
+
+	response.err = response.read(ctx, httpResp)
 	defer time.AfterFunc(pushDrainTimeout, func() { cancel(nil) }).Stop()
-	_, _ = io.CopyN(io.Discard, resp.Body, maxMessageBytes)
+	_, _ = io.CopyN(io.Discard, httpResp.Body, maxMessageBytes)
 }

@@ -37,11 +37,11 @@ func newPushCredentials(cfg *PushConfig) (pushCredentials, error) {
 // signature returns the headers that https://www.standardwebhooks.com specifies.
 func (c pushCredentials) signature(ctx context.Context, id string, body []byte) http.Header {
 	timestamp := strconv.FormatInt(time.Now().Unix(), 10)
-	h := http.Header{"Webhook-Id": {id}, "Webhook-Timestamp": {timestamp}}
+	header := http.Header{"Webhook-Id": {id}, "Webhook-Timestamp": {timestamp}}
 	if keys := c.keys.current(ctx); keys != nil {
-		h.Set("Webhook-Signature", webhook.Sign(id, timestamp, body, keys...))
+		header.Set("Webhook-Signature", webhook.Sign(id, timestamp, body, keys...))
 	}
-	return h
+	return header
 }
 
 // pushMessageID returns an ID that all attempts of a job share, and that no job of any other cluster has.
@@ -75,7 +75,7 @@ var (
 
 // parsePushHeaders parses a header file. Its errors quote no value.
 func parsePushHeaders(text string) (http.Header, error) {
-	h := http.Header{}
+	header := http.Header{}
 	for i, line := range strings.Split(text, "\n") {
 		line = strings.TrimSpace(line)
 		match := headerLine.FindStringSubmatch(line)
@@ -86,13 +86,14 @@ func parsePushHeaders(text string) (http.Header, error) {
 		case reservedHeader.MatchString(match[1]):
 			return nil, fmt.Errorf("the header %s is reserved; remove line %d", match[1], i+1)
 		default:
-			h.Add(match[1], match[2])
+			header.Add(match[1], match[2])
 		}
 	}
-	if len(h) == 0 {
+
+	if len(header) == 0 {
 		return nil, errors.New("the file contains no header")
 	}
-	return h, nil
+	return header, nil
 }
 
 // reloadedFile caches the parsed contents of a file. With an empty path, they are the zero value.
@@ -123,12 +124,14 @@ func (f *reloadedFile[T]) current(ctx context.Context) T {
 	if f.path == "" || time.Since(f.readAt) < time.Second {
 		return f.value
 	}
+
 	value, err := blocking.CallRejectingPipes(ctx, f.guard, f.read, f.path)
 	if err == nil {
 		f.value = value
 	} else if f.readErr == nil {
 		f.log.WarnContext(ctx, "cannot reload push credentials; using the previous contents", "error", err)
 	}
+
 	f.readAt = time.Now()
 	f.readErr = err
 	return f.value

@@ -11,26 +11,28 @@ import (
 )
 
 // newCredentialMasker returns a masker for the values that only the agent has, so nodes cannot mask them.
-func newCredentialMasker(u *url.URL, headers http.Header, keys [][]byte) *secret.Masker {
+func newCredentialMasker(target *url.URL, headers http.Header, keys [][]byte) *secret.Masker {
 	values := map[string]string{}
-	add := func(list ...string) {
-		for _, value := range list {
+	add := func(candidates ...string) {
+		for _, value := range candidates {
 			if len(value) >= job.MinSecretBytes && value != "Bearer" {
 				values[value] = value
 			}
 		}
 	}
-	password, _ := u.User.Password()
-	add(u.RawQuery, password, u.User.Username()+":"+password)
+
+	password, _ := target.User.Password()
+	add(target.RawQuery, password, target.User.Username()+":"+password)
 	if password == "" {
-		add(u.User.Username())
+		add(target.User.Username())
 	}
-	for _, list := range u.Query() {
-		add(list...)
+	for _, params := range target.Query() {
+		add(params...)
 	}
-	for _, list := range headers {
-		add(list...)
-		add(strings.FieldsFunc(strings.Join(list, " "), func(r rune) bool { return strings.ContainsRune(` =;,"`, r) })...)
+
+	for _, lines := range headers {
+		add(lines...)
+		add(strings.FieldsFunc(strings.Join(lines, " "), func(r rune) bool { return strings.ContainsRune(` =;,"`, r) })...)
 	}
 	for _, key := range keys {
 		add(base64.StdEncoding.EncodeToString(key))

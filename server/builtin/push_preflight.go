@@ -52,41 +52,46 @@ func (l *pushLiveness) probeIfStale(probe func() error) *sharedProbe {
 	if time.Since(l.aliveAt) < aliveWindow {
 		return nil
 	}
+
 	if l.latest == nil || time.Since(l.latest.sentAt) >= aliveWindow {
-		s := &sharedProbe{sentAt: time.Now(), done: make(chan struct{})}
-		l.latest = s
+		shared := &sharedProbe{sentAt: time.Now(), done: make(chan struct{})}
+		l.latest = shared
 		go func() {
-			defer close(s.done)
-			s.err = probe()
+			defer close(shared.done)
+			shared.err = probe()
 		}()
 	}
 	return l.latest
 }
 
-// preflight returns nil if a job or call with the given time left may be sent. Behind a proxy, a job
-// that discovered an outage would be held until its deadline.
+// preflight returns nil if a job or call with the given time left may be sent. It probes first, because behind
+// a proxy an outage looks like an unknown outcome, and a job that met it would be held until its deadline.
 func (p *pushProber) preflight(ctx context.Context, timeLeft time.Duration, isCall bool) error {
-	s := p.liveness.probeIfStale(func() error {
+	shared := p.liveness.probeIfStale(func() error {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), preflightTimeout)
 		defer cancel()
 		return probeError(p.post(ctx))
 	})
-	if s == nil {
+	if shared == nil {
 		return nil
 	}
-	// A single-threaded application cannot respond during a job, and a call cannot go back during a cold start.
+
+	// Silence is no reason to wait in two cases. A single-threaded application cannot respond while it runs
+	// a job, and a call has no queue to return to during a cold start.
 	sendIfSlow := p.openJobs.Load() > 0 || isCall
 	wait := idleProbeWait
 	if sendIfSlow {
 		wait = busyProbeWait
 	}
+
 	select {
-	case <-s.done:
-		return s.err
+	case <-shared.done:
+		return shared.err
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	case <-time.After(min(wait, timeLeft/4)):
 	}
+
 	if sendIfSlow || p.openJobs.Load() > 0 {
 		return nil
 	}

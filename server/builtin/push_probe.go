@@ -48,16 +48,17 @@ func (p *pushProber) probe(ctx context.Context) error {
 	}
 
 	// A route that has never been ready may ignore the body, and do its work for every probe.
-	r := p.post(ctx)
-	p.wasReady = r.isReady()
-	mayHaveWorked := r.isSuccess() && r.object["ready"] == nil || errors.Is(ctx.Err(), context.DeadlineExceeded)
+	resp := p.post(ctx)
+	p.wasReady = resp.isReady()
+	mayHaveWorked := resp.isSuccess() && resp.object["ready"] == nil || errors.Is(ctx.Err(), context.DeadlineExceeded)
 	if p.wasReady || !mayHaveWorked {
-		return probeError(r)
+		return probeError(resp)
 	}
 
 	p.pause = min(max(4*p.pause, minProbePause), maxProbePause)
 	p.pausedUntil = time.Now().Add(p.pause)
-	p.pauseCause = fmt.Errorf("%w; the next probe is due at %s, or when you restart the agent", probeError(r), p.pausedUntil.UTC().Format(time.RFC3339))
+	p.pauseCause = fmt.Errorf("%w; the next probe is due at %s, or when you restart the agent",
+		probeError(resp), p.pausedUntil.UTC().Format(time.RFC3339))
 	return p.pauseCause
 }
 
@@ -73,26 +74,26 @@ func (p *pushProber) postOverlapping(ctx context.Context) *pushResponse {
 	var once sync.Once
 	for {
 		requests.Go(func() {
-			r := p.post(ctx)
-			once.Do(func() { first <- r })
+			resp := p.post(ctx)
+			once.Do(func() { first <- resp })
 		})
 		select {
-		case r := <-first:
-			return r
+		case resp := <-first:
+			return resp
 		case <-time.After(probeOverlapInterval):
 		}
 	}
 }
 
 // probeError returns nil if the response to a probe allows jobs to be sent.
-func probeError(r *pushResponse) error {
+func probeError(resp *pushResponse) error {
 	switch {
-	case r.isReady():
+	case resp.isReady():
 		return nil
-	case r.isUnreachable():
-		return errors.New(r.describe())
+	case resp.isUnreachable():
+		return errors.New(resp.describe())
 	}
-	return fmt.Errorf("%s; %s", r.describe(), probeAdvice(r.status))
+	return fmt.Errorf("%s; %s", resp.describe(), probeAdvice(resp.status))
 }
 
 func probeAdvice(status int) string {
@@ -113,27 +114,28 @@ func probeAdvice(status int) string {
 // post sends a probe, and records whether the endpoint is ready.
 func (p *pushProber) post(ctx context.Context) *pushResponse {
 	sentAt := time.Now()
-	r := p.client.post(ctx, "probe_"+rand.Text(), []byte(probeBody), nil)
+	resp := p.client.post(ctx, "probe_"+rand.Text(), []byte(probeBody), nil)
 	if ctx.Err() == nil { // an abandoned probe shows nothing
-		p.liveness.record(sentAt, r.isReady())
+		p.liveness.record(sentAt, resp.isReady())
 	}
-	return r
+	return resp
 }
 
 // postJob sends a job or call, and records what its response shows about the endpoint.
 func (p *pushProber) postJob(ctx context.Context, id string, body []byte, j *agent.RawJob) *pushResponse {
 	p.openJobs.Add(1)
 	defer p.openJobs.Add(-1)
+
 	sentAt := time.Now()
-	r := p.client.post(ctx, id, body, j)
-	r.acceptLooseResult()
-	p.liveness.record(sentAt, r.hasResult())
-	return r
+	resp := p.client.post(ctx, id, body, j)
+	resp.acceptLooseResult()
+	p.liveness.record(sentAt, resp.hasResult())
+	return resp
 }
 
 // confirmsRejection reports whether a job was rejected before it reached its handler. A status cannot show
 // that, because a handler may also return 404. The same rejection of a request without a job does.
-func (p *pushProber) confirmsRejection(ctx context.Context, r *pushResponse) bool {
-	isRejection := r.status/100 == 3 || r.status/100 == 4
-	return isRejection && p.post(ctx).describe() == r.describe()
+func (p *pushProber) confirmsRejection(ctx context.Context, resp *pushResponse) bool {
+	isRejection := resp.status/100 == 3 || resp.status/100 == 4
+	return isRejection && p.post(ctx).describe() == resp.describe()
 }

@@ -71,6 +71,7 @@ func (r *pushResponse) read(ctx context.Context, resp *http.Response) (err error
 		r.final = &message{}
 		return nil
 	}
+
 	body := resp.Body
 	if resp.Header.Get("Content-Encoding") == "gzip" { // despite Accept-Encoding
 		body, err = gzip.NewReader(body)
@@ -78,23 +79,25 @@ func (r *pushResponse) read(ctx context.Context, resp *http.Response) (err error
 			return err
 		}
 	}
-	s := &bodyScanner{r: bufio.NewReader(body)}
-	for r.final == nil && s.scan() {
+
+	scanner := &bodyScanner{r: bufio.NewReader(body)}
+	for r.final == nil && scanner.scan() {
 		if r.job == nil && r.opening == "" {
-			r.opening = shorten(string(bytes.TrimSpace(s.token)), maxOpeningBytes)
+			r.opening = shorten(string(bytes.TrimSpace(scanner.token)), maxOpeningBytes)
 		}
-		if s.isObject {
-			r.handleObject(ctx, s.token)
-		} else if !r.skipText(s.token) {
-			rest, _ := io.ReadAll(io.LimitReader(s.r, maxPageBytes))
-			r.timedOut = timeoutText.Match(s.token) || timeoutText.Match(rest)
+		if scanner.isObject {
+			r.handleObject(ctx, scanner.token)
+		} else if !r.skipText(scanner.token) {
+			rest, _ := io.ReadAll(io.LimitReader(scanner.r, maxPageBytes))
+			r.timedOut = timeoutText.Match(scanner.token) || timeoutText.Match(rest)
 			break
 		}
 	}
-	if r.final != nil || errors.Is(s.err, io.EOF) {
+
+	if r.final != nil || errors.Is(scanner.err, io.EOF) {
 		return nil
 	}
-	return s.err
+	return scanner.err
 }
 
 // skipText handles a line that is not a JSON object, and reports whether messages can follow. They cannot
@@ -105,10 +108,12 @@ func (r *pushResponse) skipText(line []byte) bool {
 		r.isStream = r.isStream || r.object == nil && !r.hasText // a keep-alive
 		return true
 	}
+
 	r.isPage = htmlPage.Match(line)
 	if r.isPage || !r.isSuccess() || string(line) == "[" {
 		return false
 	}
+
 	if !r.hasText {
 		r.job.LogLine("warn", "ignoring text in the response that is not a message; see the application's log")
 	}
@@ -117,37 +122,40 @@ func (r *pushResponse) skipText(line []byte) bool {
 	return true
 }
 
+// checkLostPart fails the attempt's output if the skipped bytes appear to hold one of its parts.
 func (r *pushResponse) checkLostPart(skipped []byte, reason error) {
 	if bytes.Contains(skipped, []byte(`"part":`)) && r.reporter.outputErr == nil {
 		r.reporter.outputErr = newHandlerError("bad_result", "%s sent an invalid part: %s", r.host, reason)
 	}
 }
 
-func (r *pushResponse) handleObject(ctx context.Context, b []byte) {
-	m, err := parseMessage(b, func(b []byte) (m message, err error) {
+// handleObject records a JSON object if it is one of the handler's messages.
+func (r *pushResponse) handleObject(ctx context.Context, data []byte) {
+	msg, err := parseMessage(data, func(b []byte) (m message, err error) {
 		r.object, err = decodeObject(b)
 		m = r.object.message()
 		return m, cmp.Or(err, m.validateUTF8())
 	})
 	if err != nil {
 		r.invalid = err
-		r.checkLostPart(b, err)
+		r.checkLostPart(data, err)
 		r.job.LogLine("warn", "ignoring an invalid message: "+r.mask(err.Error()))
 		return
 	}
-	isMessage := m.isReport() || m.isFinal()
+	isMessage := msg.isReport() || msg.isFinal()
 	if !isMessage || !r.isSuccess() && r.reports == 0 && !r.object.isUnmistakableMessage() {
-		r.timedOut = timeoutText.Match(b)
+		r.timedOut = timeoutText.Match(data)
 		return
 	}
-	for _, text := range []*string{m.Log, m.Error, &m.Message} {
+
+	for _, text := range []*string{msg.Log, msg.Error, &msg.Message} {
 		if text != nil && *text != "" {
 			*text = r.mask(*text)
 		}
 	}
-	r.reporter.record(ctx, r.job, &m)
-	if m.isFinal() {
-		r.final = &m
+	r.reporter.record(ctx, r.job, &msg)
+	if msg.isFinal() {
+		r.final = &msg
 	} else {
 		r.reports++
 	}
@@ -168,9 +176,10 @@ func (r *pushResponse) acceptLooseResult() {
 	if r.final != nil || !isIntact || !r.isSuccess() || r.status == http.StatusAccepted {
 		return
 	}
-	m := jsonObject{"result": r.object["Result"], "error": r.object["Error"]}.message()
-	if m.Result != nil && m.Error == nil && m.validateUTF8() == nil {
-		r.final = &m
+
+	msg := jsonObject{"result": r.object["Result"], "error": r.object["Error"]}.message()
+	if msg.Result != nil && msg.Error == nil && msg.validateUTF8() == nil {
+		r.final = &msg
 	}
 }
 
@@ -178,7 +187,8 @@ func (r *pushResponse) acceptLooseResult() {
 // middleware abandon a request.
 func (r *pushResponse) isUnreachable() bool {
 	const clientClosedRequest = 499
-	return r.err != nil || r.status == http.StatusRequestTimeout || r.status == clientClosedRequest || r.status >= http.StatusBadGateway
+	return r.err != nil ||
+		r.status == http.StatusRequestTimeout || r.status == clientClosedRequest || r.status >= http.StatusBadGateway
 }
 
 // mayStillRun reports whether the handler may have outlived a response without a final message.
@@ -197,6 +207,7 @@ func (r *pushResponse) outcome() (any, error) {
 	if err == nil {
 		return result, r.reporter.outputErr
 	}
+
 	if e, ok := errors.AsType[*agent.Error](err); ok {
 		e.HTTPStatus = r.status
 		if e.Kind == wire.KindNotStarted { // the job waits for a deployment, as it does with an SDK
@@ -219,18 +230,18 @@ func (r *pushResponse) withRetryAfter(err error) error {
 
 // failure returns the error for a response without a final message.
 func (r *pushResponse) failure() *agent.Error {
-	e := &agent.Error{Kind: "status", Message: r.describe(), HTTPStatus: r.status}
+	failure := &agent.Error{Kind: "status", Message: r.describe(), HTTPStatus: r.status}
 	if r.isSuccess() && r.err == nil {
-		e.Kind = "bad_result"
-		e.Message += `; the response must end with {"result":...} or {"error":"..."} on a line of its own`
+		failure.Kind = "bad_result"
+		failure.Message += `; the response must end with {"result":...} or {"error":"..."} on a line of its own`
 		if r.object != nil && len(r.object) == 0 {
-			e.Message += "; it was {}, so send null instead of an undefined result"
+			failure.Message += "; it was {}, so send null instead of an undefined result"
 		}
 	}
 	if r.mayStillRun() {
-		e.Kind = "unknown_outcome"
+		failure.Kind = "unknown_outcome"
 	}
-	return e
+	return failure
 }
 
 // describe summarizes the response. It names only the host, because the rest of the URL may contain credentials.
@@ -238,6 +249,7 @@ func (r *pushResponse) describe() string {
 	if r.err != nil {
 		return fmt.Sprintf("the request to %s failed: %s", r.host, responseExcerpt.ReplaceAllString(r.err.Error(), "…"))
 	}
+
 	text := strings.TrimSpace(fmt.Sprintf("%s returned %d %s", r.host, r.status, http.StatusText(r.status)))
 	reason := r.object.reason()
 	switch {

@@ -26,7 +26,9 @@ type ServiceConfig struct {
 }
 
 // unitSuffixes lists the suffixes of the systemd unit types.
-var unitSuffixes = []string{".service", ".socket", ".timer", ".target", ".path", ".mount", ".automount", ".slice", ".scope", ".swap", ".device"}
+var unitSuffixes = []string{
+	".service", ".socket", ".timer", ".target", ".path", ".mount", ".automount", ".slice", ".scope", ".swap", ".device",
+}
 
 // serviceHandler implements the service.* job types.
 type serviceHandler struct{ allowedUnits []string }
@@ -51,6 +53,7 @@ func RegisterService(a *agent.Agent, cfg ServiceConfig) error {
 		}
 		s.allowedUnits = append(s.allowedUnits, normalizeUnitName(pattern))
 	}
+
 	handle(a, "service.status", func(ctx context.Context, _ *agent.RawJob, p *payloads.Service) (*ServiceStatus, error) {
 		return s.run(ctx, p, "")
 	})
@@ -92,16 +95,19 @@ type ServiceStatus struct {
 
 // run performs an action, such as "restart", on the unit named in the payload, and returns the
 // unit's new status. If the action is empty, run only reads the status.
-func (s *serviceHandler) run(ctx context.Context, p *payloads.Service, action string) (*ServiceStatus, error) {
-	unit := normalizeUnitName(p.Unit)
+func (s *serviceHandler) run(ctx context.Context, payload *payloads.Service, action string) (*ServiceStatus, error) {
+	unit := normalizeUnitName(payload.Unit)
 	if !slices.ContainsFunc(s.allowedUnits, func(pattern string) bool { ok, _ := path.Match(pattern, unit); return ok }) {
 		return nil, notAllowedError("this agent allows only the units %s, not %s", strings.Join(s.allowedUnits, ", "), unit)
 	}
+
 	conn, err := dbus.NewWithContext(ctx)
 	if err != nil {
-		return nil, agent.Permanent(newHandlerError("no_systemd", "the service handlers require systemd, but the agent cannot connect to it: %s", err))
+		return nil, agent.Permanent(newHandlerError("no_systemd",
+			"the service handlers require systemd, but the agent cannot connect to it: %s", err))
 	}
 	defer conn.Close()
+
 	result := ""
 	if action != "" {
 		result, err = runUnitAction(ctx, conn, unit, action)
@@ -109,14 +115,15 @@ func (s *serviceHandler) run(ctx context.Context, p *payloads.Service, action st
 			return nil, err
 		}
 	}
-	st, err := readUnitStatus(ctx, conn, unit)
+
+	status, err := readUnitStatus(ctx, conn, unit)
 	if err != nil {
 		return nil, systemdError(unit, err)
 	}
 	if action == "" {
-		return st, nil
+		return status, nil
 	}
-	return st, st.check(action, result)
+	return status, status.check(action, result)
 }
 
 // unitPollInterval is how often runUnitAction checks that its job still exists.
@@ -128,6 +135,7 @@ func runUnitAction(ctx context.Context, conn *dbus.Conn, unit, action string) (s
 	if _, err := dbusMethodsByAction[action](conn, ctx, unit, "replace", done); err != nil {
 		return "", systemdError(unit, err)
 	}
+
 	// The result never arrives if the bus or systemd restarts, so also poll the unit. The result may
 	// still be in transit when the first poll finds no job.
 	for misses := 0; misses < 2; {
@@ -143,12 +151,14 @@ func runUnitAction(ctx context.Context, conn *dbus.Conn, unit, action string) (s
 			misses = 0
 		}
 	}
-	return "", newHandlerError("service", "the outcome of the %s of %s is unknown, because systemd did not report it; systemd or D-Bus may have restarted", action, unit)
+	return "", newHandlerError("service", "the outcome of the %s of %s is unknown, because systemd did not report it; systemd or D-Bus may have restarted",
+		action, unit)
 }
 
+// hasPendingJob reports whether systemd has a job for the unit. The job ID 0 means that there is none.
 func hasPendingJob(ctx context.Context, conn *dbus.Conn, unit string) bool {
-	p, err := conn.GetUnitPropertiesContext(ctx, unit)
-	idAndPath, _ := p["Job"].([]any)
+	properties, err := conn.GetUnitPropertiesContext(ctx, unit)
+	idAndPath, _ := properties["Job"].([]any)
 	return err == nil && !slices.Contains(idAndPath, any(uint32(0)))
 }
 
@@ -161,18 +171,20 @@ func (s *ServiceStatus) check(action, result string) error {
 		return newHandlerError("service", "%s of %s finished with result %q, and the unit's state is %s (%s); "+
 			"run `journalctl -u %s` on the machine for details", action, s.Unit, result, s.Active, s.Result, s.Unit)
 	case action != "stop" && s.skipped:
-		return newHandlerError("service", "systemd skipped the %s of %s because a condition is not met; run `systemctl status %s` on the machine for details", action, s.Unit, s.Unit)
+		return newHandlerError("service", "systemd skipped the %s of %s because a condition is not met; run `systemctl status %s` on the machine for details",
+			action, s.Unit, s.Unit)
 	}
 	return nil
 }
 
 // systemdError converts an error from systemd to a job error.
 func systemdError(unit string, err error) error {
-	e, ok := errors.AsType[godbus.Error](err)
+	busErr, ok := errors.AsType[godbus.Error](err)
 	if !ok {
 		return newHandlerError("service", "%s: %s", unit, err)
 	}
-	switch e.Name {
+
+	switch busErr.Name {
 	case "org.freedesktop.systemd1.NoSuchUnit":
 		return agent.Permanent(newHandlerError("not_found", "unit %s does not exist", unit))
 	case "org.freedesktop.DBus.Error.AccessDenied", "org.freedesktop.DBus.Error.InteractiveAuthorizationRequired":
@@ -183,50 +195,55 @@ func systemdError(unit string, err error) error {
 		return notAllowedError("systemd denied access to %s; run the agent as root, "+
 			"or grant its user org.freedesktop.systemd1.manage-units in polkit", username)
 	}
-	return newHandlerError("service", "%s: %s", unit, e.Error())
+	return newHandlerError("service", "%s: %s", unit, busErr.Error())
 }
 
 func readUnitStatus(ctx context.Context, conn *dbus.Conn, unit string) (*ServiceStatus, error) {
-	p, err := conn.GetUnitPropertiesContext(ctx, unit)
+	properties, err := conn.GetUnitPropertiesContext(ctx, unit)
 	if err != nil {
 		return nil, err
 	}
-	s := &ServiceStatus{Unit: unit}
-	set := func(to any, name string) {
-		if v, ok := p[name]; ok {
-			_ = godbus.Store([]any{v}, to) // skip a property of an unexpected type; types can vary by systemd version
+
+	status := &ServiceStatus{Unit: unit}
+	set := func(field any, name string) {
+		if v, ok := properties[name]; ok {
+			_ = godbus.Store([]any{v}, field) // skip a property of an unexpected type; types can vary by systemd version
 		}
 	}
-	set(&s.Description, "Description")
-	set(&s.Load, "LoadState")
-	set(&s.Active, "ActiveState")
-	set(&s.Sub, "SubState")
-	set(&s.Enabled, "UnitFileState")
+
+	set(&status.Description, "Description")
+	set(&status.Load, "LoadState")
+	set(&status.Active, "ActiveState")
+	set(&status.Sub, "SubState")
+	set(&status.Enabled, "UnitFileState")
+
 	var since uint64 // microseconds
 	set(&since, "StateChangeTimestamp")
 	if since > 0 {
-		s.Since = time.UnixMicro(int64(since)).UTC()
+		status.Since = time.UnixMicro(int64(since)).UTC()
 	}
+
 	checkedAt, met := uint64(0), true
 	set(&checkedAt, "ConditionTimestamp")
 	set(&met, "ConditionResult")
-	s.skipped = s.Active == "inactive" && checkedAt > 0 && !met
-	if s.Load == "not-found" {
+	status.skipped = status.Active == "inactive" && checkedAt > 0 && !met
+	if status.Load == "not-found" {
 		return nil, godbus.Error{Name: "org.freedesktop.systemd1.NoSuchUnit"}
 	}
+
 	if !strings.HasSuffix(unit, ".service") {
-		return s, nil
+		return status, nil
 	}
-	p, err = conn.GetUnitTypePropertiesContext(ctx, unit, "Service")
+	properties, err = conn.GetUnitTypePropertiesContext(ctx, unit, "Service")
 	if err != nil {
 		return nil, err
 	}
-	set(&s.PID, "MainPID")
-	set(&s.Restarts, "NRestarts")
-	set(&s.ExitCode, "ExecMainStatus")
-	set(&s.Result, "Result")
-	if s.Result == "success" {
-		s.Result = ""
+	set(&status.PID, "MainPID")
+	set(&status.Restarts, "NRestarts")
+	set(&status.ExitCode, "ExecMainStatus")
+	set(&status.Result, "Result")
+	if status.Result == "success" {
+		status.Result = ""
 	}
-	return s, nil
+	return status, nil
 }

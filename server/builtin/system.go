@@ -60,69 +60,73 @@ type Disk struct {
 }
 
 func handleSystemInfo(ctx context.Context, _ *agent.RawJob, _ *struct{}) (*SystemInfo, error) {
-	i := &SystemInfo{OS: runtime.GOOS, Arch: runtime.GOARCH, CPUs: runtime.NumCPU(), Addresses: interfaceAddresses()}
-	i.Hostname, _ = os.Hostname()
-	if h, err := host.InfoWithContext(ctx); err == nil {
-		i.Platform = strings.TrimSpace(h.Platform + " " + h.PlatformVersion)
-		i.Kernel = h.KernelVersion
-		i.Booted = time.Unix(int64(h.BootTime), 0).UTC()
+	info := &SystemInfo{OS: runtime.GOOS, Arch: runtime.GOARCH, CPUs: runtime.NumCPU(), Addresses: interfaceAddresses()}
+	info.Hostname, _ = os.Hostname()
+	if hostInfo, err := host.InfoWithContext(ctx); err == nil {
+		info.Platform = strings.TrimSpace(hostInfo.Platform + " " + hostInfo.PlatformVersion)
+		info.Kernel = hostInfo.KernelVersion
+		info.Booted = time.Unix(int64(hostInfo.BootTime), 0).UTC()
 	}
-	if c, err := cpu.InfoWithContext(ctx); err == nil && len(c) > 0 {
-		i.CPU = c[0].ModelName
+
+	if cpus, err := cpu.InfoWithContext(ctx); err == nil && len(cpus) > 0 {
+		info.CPU = cpus[0].ModelName
 	}
 	if m, err := mem.VirtualMemoryWithContext(ctx); err == nil {
-		i.Memory = m.Total
+		info.Memory = m.Total
 	}
 	if m, err := mem.SwapMemoryWithContext(ctx); err == nil {
-		i.Swap = m.Total
+		info.Swap = m.Total
 	}
-	i.Disks = listDisks(ctx)
-	return i, ctx.Err()
+
+	info.Disks = listDisks(ctx)
+	return info, ctx.Err()
 }
 
 // listDisks returns the file systems on physical devices, one per device.
 func listDisks(ctx context.Context) []Disk {
-	all := []Disk{}
-	parts, err := disk.PartitionsWithContext(ctx, false)
+	disks := []Disk{}
+	partitions, err := disk.PartitionsWithContext(ctx, false)
 	if err != nil {
-		return all
+		return disks
 	}
-	for _, p := range parts {
-		if slices.ContainsFunc(all, func(d Disk) bool { return d.Device == p.Device }) {
+
+	for _, partition := range partitions {
+		if slices.ContainsFunc(disks, func(d Disk) bool { return d.Device == partition.Device }) {
 			continue
 		}
-		if u, err := disk.UsageWithContext(ctx, p.Mountpoint); err == nil && u.Total > 0 {
-			all = append(all, Disk{
-				Path:   toValidUTF8(p.Mountpoint),
-				Device: toValidUTF8(p.Device),
-				Type:   p.Fstype,
-				Size:   u.Total,
-				Free:   u.Free,
+		if usage, err := disk.UsageWithContext(ctx, partition.Mountpoint); err == nil && usage.Total > 0 {
+			disks = append(disks, Disk{
+				Path:   toValidUTF8(partition.Mountpoint),
+				Device: toValidUTF8(partition.Device),
+				Type:   partition.Fstype,
+				Size:   usage.Total,
+				Free:   usage.Free,
 			})
 		}
 	}
-	return all
+	return disks
 }
 
 // interfaceAddresses returns the global unicast addresses of each network interface.
 func interfaceAddresses() map[string][]string {
-	all := make(map[string][]string)
+	byInterface := make(map[string][]string)
 	interfaces, err := net.Interfaces()
 	if err != nil {
-		return all
+		return byInterface
 	}
-	for _, i := range interfaces {
-		list, err := i.Addrs()
+
+	for _, iface := range interfaces {
+		addrs, err := iface.Addrs()
 		if err != nil {
 			continue
 		}
-		for _, a := range list {
-			if n, ok := a.(*net.IPNet); ok && n.IP.IsGlobalUnicast() {
-				all[i.Name] = append(all[i.Name], n.IP.String())
+		for _, addr := range addrs {
+			if network, ok := addr.(*net.IPNet); ok && network.IP.IsGlobalUnicast() {
+				byInterface[iface.Name] = append(byInterface[iface.Name], network.IP.String())
 			}
 		}
 	}
-	return all
+	return byInterface
 }
 
 // SystemMetrics describes a machine's resource usage. It is the result of system.metrics. Sizes are
@@ -143,26 +147,29 @@ type SystemMetrics struct {
 const cpuSampleDuration = 250 * time.Millisecond
 
 func handleSystemMetrics(ctx context.Context, _ *agent.RawJob, _ *struct{}) (*SystemMetrics, error) {
-	var busy cpuSampler
-	busy.sampleBusyFraction()
+	var sampler cpuSampler
+	sampler.sampleBusyFraction()
 	if !ctxutil.Sleep(ctx, cpuSampleDuration) {
 		return nil, context.Cause(ctx)
 	}
-	m := &SystemMetrics{CPU: busy.sampleBusyFraction(), Disks: listDisks(ctx)}
-	if l, err := load.AvgWithContext(ctx); err == nil {
-		m.Load = []float64{l.Load1, l.Load5, l.Load15}
+
+	metrics := &SystemMetrics{CPU: sampler.sampleBusyFraction(), Disks: listDisks(ctx)}
+	if average, err := load.AvgWithContext(ctx); err == nil {
+		metrics.Load = []float64{average.Load1, average.Load5, average.Load15}
 	}
-	v, err := mem.VirtualMemoryWithContext(ctx)
+
+	memory, err := mem.VirtualMemoryWithContext(ctx)
 	if err != nil {
 		return nil, newHandlerError("system", "cannot read the machine's metrics: %s", err)
 	}
-	m.MemoryUsed = v.Total - v.Available
-	m.MemoryAvailable = v.Available
-	if s, err := mem.SwapMemoryWithContext(ctx); err == nil {
-		m.SwapUsed = s.Used
+	metrics.MemoryUsed = memory.Total - memory.Available
+	metrics.MemoryAvailable = memory.Available
+	if swap, err := mem.SwapMemoryWithContext(ctx); err == nil {
+		metrics.SwapUsed = swap.Used
 	}
-	m.UptimeSeconds, _ = host.UptimeWithContext(ctx)
-	return m, ctx.Err()
+
+	metrics.UptimeSeconds, _ = host.UptimeWithContext(ctx)
+	return metrics, ctx.Err()
 }
 
 type pingResult struct {
@@ -184,16 +191,18 @@ func (s *cpuSampler) sampleBusyFraction() float64 {
 	if err != nil || len(times) == 0 {
 		return 0
 	}
+
 	t := times[0]
 	idle := t.Idle + t.Iowait
 	total := t.User + t.System + t.Nice + t.Irq + t.Softirq + t.Steal + idle
-	spent, idleDelta := total-s.lastTotalSeconds, idle-s.lastIdleSeconds
+	totalDelta, idleDelta := total-s.lastTotalSeconds, idle-s.lastIdleSeconds
 	s.lastTotalSeconds = total
 	s.lastIdleSeconds = idle
-	if spent <= 0 {
+
+	if totalDelta <= 0 {
 		return 0
 	}
-	return roundToHundredths(min(max(1-idleDelta/spent, 0), 1))
+	return roundToHundredths(min(max(1-idleDelta/totalDelta, 0), 1))
 }
 
 func roundToHundredths(f float64) float64 { return math.Round(f*100) / 100 }
@@ -203,18 +212,20 @@ func roundToHundredths(f float64) float64 { return math.Round(f*100) / 100 }
 // average. The function is safe for concurrent use.
 func Gauges() func() map[string]float64 {
 	var mu sync.Mutex
-	var busy cpuSampler
-	busy.sampleBusyFraction()
+	var sampler cpuSampler
+	sampler.sampleBusyFraction()
+
 	return func() map[string]float64 {
 		mu.Lock()
 		defer mu.Unlock()
-		g := map[string]float64{"cpu": busy.sampleBusyFraction()}
+
+		gauges := map[string]float64{"cpu": sampler.sampleBusyFraction()}
 		if m, err := mem.VirtualMemory(); err == nil && m.Total > 0 {
-			g["memory"] = roundToHundredths(float64(m.Total-m.Available) / float64(m.Total))
+			gauges["memory"] = roundToHundredths(float64(m.Total-m.Available) / float64(m.Total))
 		}
 		if l, err := load.Avg(); err == nil {
-			g["load"] = l.Load1
+			gauges["load"] = l.Load1
 		}
-		return g
+		return gauges
 	}
 }

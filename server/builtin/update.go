@@ -68,11 +68,11 @@ func ParseUpdateKey(text []byte) (ed25519.PublicKey, error) {
 	if err != nil {
 		return nil, err
 	}
-	k, ok := key.(ed25519.PublicKey)
+	publicKey, ok := key.(ed25519.PublicKey)
 	if !ok {
 		return nil, errors.New("not an Ed25519 public key")
 	}
-	return k, nil
+	return publicKey, nil
 }
 
 // updateHandler implements the agent.update job type.
@@ -103,11 +103,12 @@ func RegisterUpdate(a *agent.Agent, cfg UpdateConfig) error {
 	if err != nil {
 		return err
 	}
+
 	cfg.Log = cmp.Or(cfg.Log, slog.Default())
-	u := &updateHandler{cfg: cfg, agent: a, client: newURLClient(dial)}
-	u.runningSum = fileChecksum(context.Background(), cfg.Path)
-	u.uninstalledSum = fileChecksum(context.Background(), updater.NextVersionPath(cfg.Path))
-	handle(a, "agent.update", u.run)
+	handler := &updateHandler{cfg: cfg, agent: a, client: newURLClient(dial)}
+	handler.runningSum = fileChecksum(context.Background(), cfg.Path)
+	handler.uninstalledSum = fileChecksum(context.Background(), updater.NextVersionPath(cfg.Path))
+	handle(a, "agent.update", handler.run)
 	return nil
 }
 
@@ -118,41 +119,45 @@ type updateResult struct {
 	Running bool `json:"running"`
 }
 
-func (u *updateHandler) run(ctx context.Context, j *agent.RawJob, p *payloads.Update) (*updateResult, error) {
+func (u *updateHandler) run(ctx context.Context, j *agent.RawJob, payload *payloads.Update) (*updateResult, error) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	program, err := u.download(ctx, p.URL, maxBinaryBytes)
+
+	program, err := u.download(ctx, payload.URL, maxBinaryBytes)
 	if err != nil {
 		return nil, err
 	}
-	if p.Signature == nil {
-		p.Signature, err = u.download(ctx, p.URL+".sig", 1<<10)
+	if payload.Signature == nil {
+		payload.Signature, err = u.download(ctx, payload.URL+".sig", 1<<10)
 		if err != nil {
 			return nil, err
 		}
 	}
-	if !ed25519.Verify(u.cfg.Key, program, p.Signature) {
-		return nil, agent.Permanent(newHandlerError("signature", "the signature of %s does not match this agent's update key", p.URL))
+	if !ed25519.Verify(u.cfg.Key, program, payload.Signature) {
+		return nil, agent.Permanent(newHandlerError("signature",
+			"the signature of %s does not match this agent's update key", payload.URL))
 	}
+
 	sum := sha256.Sum256(program)
-	r := &updateResult{SHA256: hex.EncodeToString(sum[:])}
-	if !u.isRestartPending && r.SHA256 == u.runningSum && r.SHA256 == fileChecksum(ctx, u.cfg.Path) {
-		r.Running = true
-		return r, nil
+	result := &updateResult{SHA256: hex.EncodeToString(sum[:])}
+	if !u.isRestartPending && result.SHA256 == u.runningSum && result.SHA256 == fileChecksum(ctx, u.cfg.Path) {
+		result.Running = true
+		return result, nil
 	}
-	if err := u.checkEarlierUpdate(ctx, r.SHA256); err != nil {
+	if err := u.checkEarlierUpdate(ctx, result.SHA256); err != nil {
 		return nil, err
 	}
 
 	// The checkpoint holds the version that this job set out to replace. Without this check, two jobs for
 	// different versions would replace each other's version forever.
 	if len(j.LastCheckpoint) > 0 && string(j.LastCheckpoint) != u.runningSum {
-		return nil, agent.Permanent(newHandlerError("superseded", "the agent restarted with another version, probably because of a concurrent update; submit a new job to install this version"))
+		return nil, agent.Permanent(newHandlerError("superseded",
+			"the agent restarted with another version, probably because of a concurrent update; submit a new job to install this version"))
 	}
 	if err := j.Checkpoint(ctx, []byte(u.runningSum)); err != nil {
 		return nil, err
 	}
-	if err := u.stage(ctx, program, p.AllowDowngrade); err != nil {
+	if err := u.stage(ctx, program, payload.AllowDowngrade); err != nil {
 		return nil, err
 	}
 
@@ -161,9 +166,10 @@ func (u *updateHandler) run(ctx context.Context, j *agent.RawJob, p *payloads.Up
 	u.isRestartPending = true
 	go u.restartAfterJobs(context.WithoutCancel(ctx))
 	if j.IsCall() {
-		return r, nil
+		return result, nil
 	}
-	return nil, fmt.Errorf("the agent restarts with the new version when its jobs have finished: %w", agent.Snooze(restartRecheckDelay))
+	return nil, fmt.Errorf("the agent restarts with the new version when its jobs have finished: %w",
+		agent.Snooze(restartRecheckDelay))
 }
 
 // restartAfterJobs drains the agent and then requests the restart. Running calls get only the drain timeout
@@ -214,6 +220,7 @@ func (u *updateHandler) download(ctx context.Context, url string, maxBytes int64
 		cancel(newHandlerError("timeout", "the download received no data for %s", updateStallTimeout))
 	})
 	defer stall.Stop()
+
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, payloads.EscapeURL(url), nil)
 	if err != nil {
 		return nil, badPayloadError("has an invalid URL in \"url\"")
@@ -223,6 +230,7 @@ func (u *updateHandler) download(ctx context.Context, url string, maxBytes int64
 		return nil, transportError(ctx, req, err)
 	}
 	defer resp.Body.Close()
+
 	data, err := io.ReadAll(io.LimitReader(stallReader{resp.Body, stall}, maxBytes+1))
 	switch {
 	case err != nil:

@@ -38,27 +38,29 @@ func resolveUser(name, group string, allowed []string) (*processUser, error) {
 	if name == "" && group == "" {
 		return nil, nil // nil means the agent's user
 	}
+
 	own, err := user.Current()
 	if err != nil {
 		return nil, fmt.Errorf("look up the agent's user: %w", err)
 	}
-	u := own
+	account := own
 	if name != "" && name != own.Username {
-		u, err = user.Lookup(name)
+		account, err = user.Lookup(name)
 		if err != nil {
-			u, err = user.LookupId(name)
+			account, err = user.LookupId(name)
 		}
 		if err != nil {
 			return nil, notAllowedError("user %s does not exist on this agent", name)
 		}
 	}
-	if u.Uid == own.Uid && group == "" {
+
+	if account.Uid == own.Uid && group == "" {
 		return nil, nil // nil means the agent's user
 	}
 	if os.Geteuid() != 0 {
 		return nil, notAllowedError("the agent runs as %s, but must run as root to start programs as another user or group", own.Username)
 	}
-	return newProcessUser(u, group, len(allowed) > 0)
+	return newProcessUser(account, group, len(allowed) > 0)
 }
 
 // forbidsRoot reports whether a list of allowed users excludes root. An empty list allows any user.
@@ -80,49 +82,50 @@ func loginAccount(requested string, runAs *processUser) (*processUser, error) {
 	return &processUser{name: own.Username, home: own.HomeDir}, nil
 }
 
-// newProcessUser returns a processUser with the user and group IDs of u. If the "group" argument is
-// not empty, that group replaces the user's primary group. If "members" is true, u must be a member
-// of that group.
-func newProcessUser(u *user.User, group string, members bool) (*processUser, error) {
-	ids, err := u.GroupIds()
+// newProcessUser returns a processUser with the user and group IDs of account. A group that is not empty
+// replaces the account's primary group. If requireMembership is set, the account must belong to that group.
+func newProcessUser(account *user.User, group string, requireMembership bool) (*processUser, error) {
+	groupIDs, err := account.GroupIds()
 	if err != nil {
-		return nil, fmt.Errorf("look up the groups of %s: %w", u.Username, err)
+		return nil, fmt.Errorf("look up the groups of %s: %w", account.Username, err)
 	}
-	first := u.Gid
+
+	primaryGID := account.Gid
 	if group != "" {
-		g, err := user.LookupGroup(group)
+		requested, err := user.LookupGroup(group)
 		if err != nil {
-			g, err = user.LookupGroupId(group)
+			requested, err = user.LookupGroupId(group)
 		}
 		if err != nil {
 			return nil, notAllowedError("group %s does not exist on this agent", group)
 		}
-		if members && !slices.Contains(ids, g.Gid) {
-			return nil, notAllowedError("user %s is not a member of group %s", u.Username, group)
+		if requireMembership && !slices.Contains(groupIDs, requested.Gid) {
+			return nil, notAllowedError("user %s is not a member of group %s", account.Username, group)
 		}
-		first = g.Gid
+		primaryGID = requested.Gid
 	}
-	all, err := parseIDs(append([]string{u.Uid, first}, ids...))
+
+	ids, err := parseIDs(append([]string{account.Uid, primaryGID}, groupIDs...))
 	if err != nil {
 		return nil, errors.New("this system does not have numeric user and group IDs")
 	}
 	return &processUser{
-		User: supervise.User{UID: all[0], GID: all[1], Groups: all[2:]},
-		name: u.Username,
-		home: u.HomeDir,
+		User: supervise.User{UID: ids[0], GID: ids[1], Groups: ids[2:]},
+		name: account.Username,
+		home: account.HomeDir,
 	}, nil
 }
 
 func parseIDs(ids []string) ([]uint32, error) {
-	all := make([]uint32, len(ids))
+	parsed := make([]uint32, len(ids))
 	for i, id := range ids {
 		n, err := strconv.ParseUint(id, 10, 32)
 		if err != nil {
 			return nil, err
 		}
-		all[i] = uint32(n)
+		parsed[i] = uint32(n)
 	}
-	return all, nil
+	return parsed, nil
 }
 
 // defaultDir returns the default working directory for a program that runs as this user. The

@@ -37,6 +37,7 @@ func newWorkdir(parent string, files map[string]payloads.Content, owner *process
 			w.remove()
 		}
 	}()
+
 	w.root, err = os.OpenRoot(dir)
 	if err != nil {
 		return w, err
@@ -44,6 +45,7 @@ func newWorkdir(parent string, files map[string]payloads.Content, owner *process
 	if err := w.chown("."); err != nil {
 		return w, err
 	}
+
 	for name, data := range files {
 		if err := w.writeFile(name, data, inlineFileMode); err != nil {
 			return w, err
@@ -83,6 +85,7 @@ func (w *workdir) writeFile(name string, data []byte, mode fs.FileMode) error {
 			return err
 		}
 	}
+
 	if err := w.root.WriteFile(name, data, mode); err != nil {
 		return err
 	}
@@ -96,7 +99,7 @@ func (w *workdir) writeFile(name string, data []byte, mode fs.FileMode) error {
 // user, collectOutputs also requires each file to belong to that user.
 func (w *workdir) collectOutputs(patterns []string) (map[string]payloads.Content, error) {
 	files := make(map[string]payloads.Content)
-	left := int64(job.MaxPayloadBytes)
+	remaining := int64(job.MaxPayloadBytes)
 	for _, pattern := range patterns {
 		isLiteral := !strings.ContainsAny(pattern, `*?[`)
 		names, err := w.glob(pattern)
@@ -106,16 +109,18 @@ func (w *workdir) collectOutputs(patterns []string) (map[string]payloads.Content
 		if len(names) == 0 && isLiteral {
 			return nil, newHandlerError("output_file_missing", "the program did not create the output file %s", pattern)
 		}
+
 		for _, name := range names {
-			data, err := w.readFile(name, left)
+			data, err := w.readFile(name, remaining)
 			if err != nil {
 				return nil, err
 			}
 			if data != nil {
 				files[name] = data
-				left -= int64(len(data))
+				remaining -= int64(len(data))
 			} else if isLiteral {
-				return nil, newHandlerError("output_file_missing", "the output %s is not a regular file; for the files in a directory, use the pattern %s/*", name, name)
+				return nil, newHandlerError("output_file_missing",
+					"the output %s is not a regular file; for the files in a directory, use the pattern %s/*", name, name)
 			}
 		}
 	}
@@ -160,7 +165,8 @@ func (w *workdir) findArtifacts(patterns []string) ([]string, error) {
 				found = true
 			}
 			if len(files) > maxArtifactFiles {
-				return newHandlerError(wire.KindUploadFailed, `"artifacts" matches more than %d files; put them in an archive with tar`, maxArtifactFiles)
+				return newHandlerError(wire.KindUploadFailed,
+					`"artifacts" matches more than %d files; put them in an archive with tar`, maxArtifactFiles)
 			}
 			return nil
 		}
@@ -171,7 +177,8 @@ func (w *workdir) findArtifacts(patterns []string) ([]string, error) {
 		}
 
 		if !found {
-			return nil, newHandlerError("output_file_missing", `the program did not create a file that matches %s in "artifacts"`, pattern)
+			return nil, newHandlerError("output_file_missing",
+				`the program did not create a file that matches %s in "artifacts"`, pattern)
 		}
 	}
 	return slices.Sorted(maps.Keys(files)), nil
@@ -180,19 +187,21 @@ func (w *workdir) findArtifacts(patterns []string) ([]string, error) {
 // readFile returns the content of an output file, or nil if it is not a regular file.
 func (w *workdir) readFile(name string, maxBytes int64) ([]byte, error) {
 	// Without O_NONBLOCK, opening a named pipe would block forever.
-	f, err := w.root.OpenFile(name, os.O_RDONLY|openNonblockFlag, 0)
+	file, err := w.root.OpenFile(name, os.O_RDONLY|openNonblockFlag, 0)
 	if err != nil {
 		return nil, newHandlerError("output_file_missing", "cannot read the output file %s: %s", name, unwrapPathError(err))
 	}
-	defer f.Close()
-	info, err := f.Stat()
+	defer file.Close()
+
+	info, err := file.Stat()
 	if err != nil || !info.Mode().IsRegular() {
 		return nil, err
 	}
 	if !w.owns(info) {
 		return nil, newHandlerError("output_file_missing", "the output file %s is not owned by %s", name, w.owner.name)
 	}
-	data, err := io.ReadAll(io.LimitReader(f, maxBytes+1))
+
+	data, err := io.ReadAll(io.LimitReader(file, maxBytes+1))
 	if err != nil {
 		return nil, err
 	}
@@ -215,6 +224,7 @@ func (w *workdir) remove() {
 	if !errors.Is(err, fs.ErrPermission) || os.Geteuid() == 0 {
 		return
 	}
+
 	_ = filepath.WalkDir(w.path, func(name string, d fs.DirEntry, _ error) error {
 		if d != nil && d.IsDir() {
 			_ = os.Chmod(name, 0o700)

@@ -69,9 +69,11 @@ func RegisterWorker(a *agent.Agent, cfg WorkerConfig) (*Worker, error) {
 	if !supervise.Ready() {
 		panic("builtin: RegisterWorker requires a call to builtin.Main at the start of main")
 	}
+
 	cfg.MaxCalls = cmp.Or(cfg.MaxCalls, runtime.NumCPU())
 	cfg.Grace = cmp.Or(cfg.Grace, 5*time.Second)
 	cfg.Log = cmp.Or(cfg.Log, slog.Default()).With("worker", filepath.Base(cfg.Argv[0]))
+
 	w := &Worker{cfg: cfg, agent: a, callSem: make(chan struct{}, cfg.MaxCalls)}
 	waitForPreviousAgent(a, &w.supervisorPool, cfg.Log)
 	if err := w.addHandlers(a); err != nil {
@@ -83,20 +85,21 @@ func RegisterWorker(a *agent.Agent, cfg WorkerConfig) (*Worker, error) {
 
 // addHandlers starts the first process and adds a handler for each type that it announces.
 func (w *Worker) addHandlers(a *agent.Agent) (err error) {
-	p, err := w.acquire()
+	proc, err := w.acquire()
 	if err != nil {
 		return err
 	}
-	defer w.release(p)
-	if err := p.waitReady(context.Background()); err != nil {
+	defer w.release(proc)
+	if err := proc.waitReady(context.Background()); err != nil {
 		return err
 	}
+
 	defer recoverDuplicateHandler(&err)
-	for _, typ := range p.jobTypes {
-		if detail := job.ValidateName(typ); detail != "" {
-			return fmt.Errorf("the worker announced the job type %q, which %s", typ, detail)
+	for _, jobType := range proc.jobTypes {
+		if detail := job.ValidateName(jobType); detail != "" {
+			return fmt.Errorf("the worker announced the job type %q, which %s", jobType, detail)
 		}
-		w.addHandler(a, typ)
+		w.addHandler(a, jobType)
 	}
 	return nil
 }
@@ -130,90 +133,96 @@ func (w *Worker) handleJob(ctx context.Context, j *agent.Job[[]byte], readiness 
 			return nil, context.Cause(ctx)
 		}
 	}
+
 	for {
-		p, err := w.acquire()
+		proc, err := w.acquire()
 		if err != nil {
 			return nil, readiness.NotStarted(err)
 		}
-		o := p.runJob(ctx, j.RawJob)
-		w.release(p)
-		switch o.delivery {
+		outcome := proc.runJob(ctx, j.RawJob)
+		w.release(proc)
+
+		switch outcome.delivery {
 		case jobDelivered:
-			return o.result, o.err
+			return outcome.result, outcome.err
 		case workerNotReady:
 			if ctx.Err() != nil {
 				return nil, context.Cause(ctx)
 			}
-			return nil, readiness.NotStarted(o.err)
+			return nil, readiness.NotStarted(outcome.err)
 		case workerRecycled: // try another process
 		}
 	}
 }
 
 // addHandler gives each type its own readiness, because a new version of the program may drop one type.
-func (w *Worker) addHandler(a *agent.Agent, typ string) {
+func (w *Worker) addHandler(a *agent.Agent, jobType string) {
 	justAnnounced := true
 	readiness := a.NewReadiness(func(ctx context.Context) error {
 		if justAnnounced {
 			justAnnounced = false
 			return nil
 		}
-		return w.probe(ctx, typ)
-	}, typ)
-	agent.Handle(a, typ, func(ctx context.Context, j *agent.Job[[]byte]) (any, error) {
+		return w.probe(ctx, jobType)
+	}, jobType)
+
+	agent.Handle(a, jobType, func(ctx context.Context, j *agent.Job[[]byte]) (any, error) {
 		return w.handleJob(ctx, j, readiness)
 	})
 }
 
 // probe returns an error unless a process announces the job type.
-func (w *Worker) probe(ctx context.Context, typ string) error {
-	p, err := w.acquire()
+func (w *Worker) probe(ctx context.Context, jobType string) error {
+	proc, err := w.acquire()
 	if err != nil {
 		return err
 	}
-	defer w.release(p)
-	return p.waitReadyFor(ctx, typ)
+	defer w.release(proc)
+	return proc.waitReadyFor(ctx, jobType)
 }
 
 // acquire returns an idle or new process, which may not be ready yet.
 func (w *Worker) acquire() (*workerProcess, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+
 	n := len(w.idle)
 	if n == 0 {
 		return w.startProcessLocked()
 	}
-	p := w.idle[n-1]
+	proc := w.idle[n-1]
 	w.idle = w.idle[:n-1]
-	return p, nil
+	return proc, nil
 }
 
 // release returns a process to the pool, unless it is stopping.
-func (w *Worker) release(p *workerProcess) {
+func (w *Worker) release(proc *workerProcess) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.closed {
-		p.terminate()
+		proc.terminate()
 	}
-	if !isClosed(p.stopping) {
-		w.idle = append(w.idle, p)
+	if !isClosed(proc.stopping) {
+		w.idle = append(w.idle, proc)
 	}
 }
 
 // remove removes an exited process from the pool. It replaces the last process ahead of the next job,
 // but only if that process finished a job, so that a broken program does not restart in a loop.
-func (w *Worker) remove(p *workerProcess) {
+func (w *Worker) remove(proc *workerProcess) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.idle = slices.DeleteFunc(w.idle, func(idle *workerProcess) bool { return idle == p })
+
+	w.idle = slices.DeleteFunc(w.idle, func(idle *workerProcess) bool { return idle == proc })
 	w.running--
 	if w.closed {
 		return
 	}
-	if p.exitStatus.Code != 0 {
-		w.cfg.Log.Warn("worker process exited", "exit", describeExit(p.exitStatus))
+
+	if proc.exitStatus.Code != 0 {
+		w.cfg.Log.Warn("worker process exited", "exit", describeExit(proc.exitStatus))
 	}
-	if w.running == 0 && p.lastJob != nil {
+	if w.running == 0 && proc.lastJob != nil {
 		if next, err := w.startProcessLocked(); err == nil { // otherwise, the next job reports the error
 			w.idle = append(w.idle, next)
 		}
@@ -236,10 +245,11 @@ func (w *Worker) buildCommand() (*supervise.Command, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	cmd := &supervise.Command{Path: path, Argv: w.cfg.Argv, Dir: dir}
-	for _, kv := range os.Environ() {
-		if !strings.HasPrefix(foldEnvName(kv), "ORRERY_") {
-			cmd.Env = append(cmd.Env, kv)
+	for _, entry := range os.Environ() {
+		if !strings.HasPrefix(foldEnvName(entry), "ORRERY_") {
+			cmd.Env = append(cmd.Env, entry)
 		}
 	}
 	cmd.Env = append(cmd.Env, clusterEnv(w.agent)...)

@@ -94,25 +94,27 @@ func (w *Worker) startProcessLocked() (*workerProcess, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &workerProcess{
+
+	proc := &workerProcess{
 		cfg:      &w.cfg,
 		stopping: make(chan struct{}),
 		ready:    make(chan struct{}),
 		exited:   make(chan struct{}),
 	}
-	p.terminate = sync.OnceFunc(func() { close(p.stopping) })
-	p.assign(nil, 0)
-	pipes, err := p.connect(cmd)
+	proc.terminate = sync.OnceFunc(func() { close(proc.stopping) })
+	proc.assign(nil, 0)
+	pipes, err := proc.connect(cmd)
 	if err != nil {
 		return nil, err
 	}
+
 	w.running++
 	go func() {
-		p.supervise(&w.supervisorPool, cmd, pipes)
-		w.remove(p)
-		close(p.exited)
+		proc.supervise(&w.supervisorPool, cmd, pipes)
+		w.remove(proc)
+		close(proc.exited)
 	}()
-	return p, nil
+	return proc, nil
 }
 
 // supervise runs the process until it exits.
@@ -130,6 +132,7 @@ func (p *workerProcess) supervise(pool *supervise.Pool, cmd *supervise.Command, 
 		OutputDrained:      pipes.outputDrained,
 		OutputDrainTimeout: time.Second,
 	})
+
 	p.terminate()
 	pipes.drainAndClose(time.Second)
 	p.exitStatus = exit
@@ -145,6 +148,7 @@ func (p *workerProcess) waitReady(ctx context.Context) error {
 	case <-p.exited:
 	case <-ctx.Done():
 	}
+
 	switch {
 	case ctx.Err() != nil, isClosed(p.ready):
 		return context.Cause(ctx)
@@ -156,18 +160,18 @@ func (p *workerProcess) waitReady(ctx context.Context) error {
 	return p.exitError("the worker exited before announcing its job types")
 }
 
-// waitReadyFor is like waitReady, but the process must announce typ.
-func (p *workerProcess) waitReadyFor(ctx context.Context, typ string) error {
+// waitReadyFor is like waitReady, but the process must announce jobType.
+func (p *workerProcess) waitReadyFor(ctx context.Context, jobType string) error {
 	if err := p.waitReady(ctx); err != nil {
 		return err
 	}
-	if !slices.Contains(p.jobTypes, typ) {
-		return fmt.Errorf("the worker no longer announces the job type %q; restart the agent", typ)
+	if !slices.Contains(p.jobTypes, jobType) {
+		return fmt.Errorf("the worker no longer announces the job type %q; restart the agent", jobType)
 	}
 	return nil
 }
 
-// exitError describes the exit, after the error on stderr during the current assignment.
+// exitError returns an error with the failure that the process printed during the current assignment, and its exit.
 func (p *workerProcess) exitError(summary string) error {
 	output := errorline.Find("", p.assignment.Load().stderr.lastLines())
 	return errors.New(exitMessage(p.exitStatus, summary+": "+describeExit(p.exitStatus), output))
@@ -181,6 +185,7 @@ func (p *workerProcess) assign(j *agent.RawJob, id job.ID) *assignment {
 		secrets = j.Secrets()
 		stdout, stderr = j.LogWriter("stdout"), j.LogWriter("stderr")
 	}
+
 	next := &assignment{
 		job:    j,
 		id:     id,
@@ -189,6 +194,7 @@ func (p *workerProcess) assign(j *agent.RawJob, id job.ID) *assignment {
 		stderr: newOutputCapture(16<<10, stderr),
 		ended:  make(chan struct{}),
 	}
+
 	if previous := p.assignment.Swap(next); previous != nil {
 		_ = previous.stdout.Close()
 		_ = previous.stderr.logWriter.Close()
@@ -202,25 +208,27 @@ func (p *workerProcess) runJob(ctx context.Context, j *agent.RawJob) workerOutco
 	if err := p.waitReadyFor(ctx, j.Type); err != nil {
 		return workerOutcome{delivery: workerNotReady, err: err}
 	}
+
 	p.offered++
 	id := cmp.Or(j.ID, -p.offered) // a call has no ID of its own
 	line, err := encodeJobLine(ctx, j, id)
 	if err != nil {
 		return workerOutcome{err: err}
 	}
-	a := p.assign(j, id)
+
+	current := p.assign(j, id)
 	written := p.send(line)
 	done, graceExpired := ctx.Done(), (<-chan time.Time)(nil)
 	for {
 		select {
-		case <-a.ended:
-			return a.outcome
+		case <-current.ended:
+			return current.outcome
 		case <-p.exited:
-			if !isClosed(a.ended) {
-				a.outcome = p.exitOutcome(ctx, <-written)
+			if !isClosed(current.ended) {
+				current.outcome = p.exitOutcome(ctx, <-written)
 				p.assign(nil, 0)
 			}
-			return a.outcome
+			return current.outcome
 		case <-done:
 			done = nil
 			graceExpired = time.After(gracePeriodFor(context.Cause(ctx), p.cfg.Grace))
@@ -240,7 +248,7 @@ func (p *workerProcess) exitOutcome(ctx context.Context, jobBytes int) workerOut
 		return workerOutcome{err: fmt.Errorf("the worker was stopped: %w", agent.ErrLeaseLost)}
 	case ctx.Err() != nil:
 		return workerOutcome{err: context.Cause(ctx)}
-	case p.unreadBytes < int64(jobBytes):
+	case p.unreadBytes < int64(jobBytes): // the process read at least a part of the job
 		return workerOutcome{err: newHandlerError("worker", "%s", err)}
 	case p.lastJob != nil:
 		return workerOutcome{delivery: workerRecycled}
@@ -255,6 +263,7 @@ func (p *workerProcess) send(line []byte) <-chan int {
 	ended := make(chan struct{})
 	written := make(chan int, 1)
 	p.lastWrite = ended
+
 	go func() {
 		defer close(ended)
 		if previous != nil {
@@ -269,17 +278,18 @@ func (p *workerProcess) send(line []byte) <-chan int {
 // leaseDeadline returns the time at which the process must be killed, and a channel that is closed
 // when that time may have changed. An idle process has no deadline.
 func (p *workerProcess) leaseDeadline() (supervise.Time, <-chan struct{}) {
-	a, now := p.assignment.Load(), supervise.Now()
-	left, renewed := a.job.Lease()
+	current, now := p.assignment.Load(), supervise.Now()
+	left, renewed := current.job.Lease()
 	if renewed == nil {
-		return now.Add(left), a.ended
+		return now.Add(left), current.ended
 	}
+
 	changed := make(chan struct{})
 	go func() {
 		defer close(changed)
 		select {
 		case <-renewed:
-		case <-a.ended:
+		case <-current.ended:
 		}
 	}()
 	return now.Add(left), changed

@@ -40,11 +40,13 @@ func (p *workerProcess) connect(cmd *supervise.Command) (*stdioPipes, error) {
 	cmd.Stdout = pipes.childEnds[0]
 	cmd.Stderr = pipes.childEnds[1]
 	cmd.Env = append(cmd.Env, prefixVariable+"="+prefix)
+
 	synced := make(chan struct{})
 	p.syncStderr = func() {
 		_, _ = cmd.Stderr.WriteString(marker) // fails only after the exit, and synced is then closed
 		<-synced
 	}
+
 	go p.readStderr(stderr, prefix, marker, synced)
 	go func() {
 		p.readStdout(stdout, prefix)
@@ -60,6 +62,7 @@ func (p *workerProcess) connect(cmd *supervise.Command) (*stdioPipes, error) {
 func (p *workerProcess) readStderr(pipe *os.File, prefix, marker string, synced chan<- struct{}) {
 	defer close(synced)
 	defer pipe.Close()
+
 	text := &splitter{
 		separator:   []byte(prefix),
 		onSeparator: func() {},
@@ -76,6 +79,7 @@ func (p *workerProcess) readStderr(pipe *os.File, prefix, marker string, synced 
 			synced <- struct{}{}
 		},
 	}
+
 	copyOutput(jobs, pipe)
 	jobs.flush()
 	text.flush()
@@ -83,17 +87,18 @@ func (p *workerProcess) readStderr(pipe *os.File, prefix, marker string, synced 
 
 // readStdout handles the messages on stdout, and logs the rest.
 func (p *workerProcess) readStdout(pipe *os.File, prefix string) {
-	m := &messageScanner{
+	scanner := &messageScanner{
 		onMessage: p.receive,
 		onOutput: func(b []byte) {
 			a := p.assignment.Load()
 			_, _ = a.stdout.Write(a.mask(b))
 		},
 	}
-	s := &splitter{separator: []byte(prefix), onSeparator: m.start, onText: m.scan}
-	copyOutput(s, pipe)
-	s.flush()
-	m.end()
+	messages := &splitter{separator: []byte(prefix), onSeparator: scanner.start, onText: scanner.scan}
+
+	copyOutput(messages, pipe)
+	messages.flush()
+	scanner.end()
 }
 
 // receive handles a message. After an invalid one, it stops the process, which might otherwise continue
@@ -102,20 +107,22 @@ func (p *workerProcess) receive(line []byte) {
 	if p.fault != nil {
 		return
 	}
-	a := p.assignment.Load()
-	m, err := parseMessage(line, decodeMessage)
-	if m.Log != nil {
-		*m.Log = string(a.mask([]byte(*m.Log)))
+
+	current := p.assignment.Load()
+	msg, err := parseMessage(line, decodeMessage)
+	if msg.Log != nil {
+		*msg.Log = string(current.mask([]byte(*msg.Log)))
 	}
+
 	switch {
-	case a.job == nil && isClosed(p.ready):
-		p.cfg.Log.Warn("ignoring a message from an idle worker", "log", *cmp.Or(m.Log, new("")))
+	case current.job == nil && isClosed(p.ready):
+		p.cfg.Log.Warn("ignoring a message from an idle worker", "log", *cmp.Or(msg.Log, new("")))
 		return
-	case err != nil:
-	case a.job == nil:
-		err = p.handleHello(&m)
+	case err != nil: // handled below
+	case current.job == nil:
+		err = p.handleHello(&msg)
 	default:
-		err = p.handleJobMessage(a, &m)
+		err = p.handleJobMessage(current, &msg)
 	}
 	if err != nil {
 		p.fault = fmt.Errorf("the worker sent an invalid message: %w", err)
@@ -124,14 +131,14 @@ func (p *workerProcess) receive(line []byte) {
 }
 
 // handleHello handles a message from a process that is starting.
-func (p *workerProcess) handleHello(m *message) error {
+func (p *workerProcess) handleHello(msg *message) error {
 	switch {
-	case len(m.Types) > 0:
+	case len(msg.Types) > 0:
 		p.syncStderr()
-		p.jobTypes = m.Types
+		p.jobTypes = msg.Types
 		close(p.ready)
-	case m.Log != nil:
-		p.cfg.Log.Info("worker output", "text", *m.Log)
+	case msg.Log != nil:
+		p.cfg.Log.Info("worker output", "text", *msg.Log)
 	default:
 		return errors.New(`it must first announce at least one job type in "types"`)
 	}
@@ -139,25 +146,26 @@ func (p *workerProcess) handleHello(m *message) error {
 }
 
 // handleJobMessage handles a message from a process that is running a job.
-func (p *workerProcess) handleJobMessage(a *assignment, m *message) error {
+func (p *workerProcess) handleJobMessage(current *assignment, msg *message) error {
 	switch {
-	case m.Types != nil:
+	case msg.Types != nil:
 		return errors.New(`it announced "types" again; to restart, exit the process`)
-	case m.ID == 0 && m.needsID():
+	case msg.ID == 0 && msg.needsID():
 		return errors.New(`it has no "id"; copy the "id" of the job`)
-	case m.matches(a):
-	case p.lastJob != nil && m.matches(p.lastJob):
+	case msg.matches(current): // recorded below
+	case p.lastJob != nil && msg.matches(p.lastJob):
 		p.cfg.Log.Warn("ignoring a worker's message about a finished job", "job_id", int64(p.lastJob.id))
 		return nil
 	default:
 		return errors.New(`its "id" or "fence" differs from the job's`)
 	}
-	a.reporter.record(context.Background(), a.job, m) // returns when the attempt ends
-	if m.isFinal() {
-		result, err := m.outcome()
-		a.outcome.result = result
-		a.outcome.err = cmp.Or(err, a.reporter.outputErr)
-		p.lastJob = a
+
+	current.reporter.record(context.Background(), current.job, msg) // returns when the attempt ends
+	if msg.isFinal() {
+		result, err := msg.outcome()
+		current.outcome.result = result
+		current.outcome.err = cmp.Or(err, current.reporter.outputErr)
+		p.lastJob = current
 		p.syncStderr()
 		p.assign(nil, 0)
 	}
@@ -185,6 +193,7 @@ func (s *splitter) split(b []byte) {
 		s.onText(text)
 		s.onSeparator()
 	}
+
 	end := bytes.LastIndexByte(text, s.separator[0])
 	if end < 0 || !bytes.HasPrefix(s.separator, text[end:]) {
 		end = len(text)
@@ -213,10 +222,12 @@ func (s *messageScanner) start() { s.inMessage = true }
 // scan handles text without a prefix.
 func (s *messageScanner) scan(text []byte) {
 	if s.inMessage && len(text) > 0 {
+		// A process that prints its environment also prints the prefix, which then starts no message.
 		isEnvironmentDump := text[0] != '{' && bytes.Contains(s.recentOutput, []byte(prefixVariable))
 		s.inMessage = !isEnvironmentDump
 		s.recentOutput = nil
 	}
+
 	if s.inMessage {
 		line, rest, complete := bytes.Cut(text, []byte("\n"))
 		s.message = append(s.message, line...)
@@ -228,6 +239,7 @@ func (s *messageScanner) scan(text []byte) {
 			s.end()
 		}
 	}
+
 	const window = 256 // the most bytes from a variable's name to its value
 	s.recentOutput = append(s.recentOutput, text...)
 	s.recentOutput = s.recentOutput[max(0, len(s.recentOutput)-window):]

@@ -18,20 +18,23 @@ type secretHistory struct {
 
 // advance records the secrets of the next job. It returns a masker for all secrets so far, or nil if the
 // job has all of them itself.
-func (h *secretHistory) advance(own map[string]string) *secret.Masker {
+func (h *secretHistory) advance(jobSecrets map[string]string) *secret.Masker {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+
 	if h.values == nil {
 		h.values = map[string]bool{}
 	}
+
 	known := len(h.values)
-	distinct := slices.Compact(slices.Sorted(maps.Values(own)))
+	distinct := slices.Compact(slices.Sorted(maps.Values(jobSecrets)))
 	for _, value := range distinct {
 		h.values[value] = true
 	}
 	if len(h.values) > known {
-		h.masker = h.masker.With(own)
+		h.masker = h.masker.With(jobSecrets)
 	}
+
 	if len(h.values) == len(distinct) {
 		return nil
 	}
