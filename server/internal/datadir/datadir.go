@@ -57,6 +57,7 @@ func Open(path, version string) (*Dir, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	if err := d.loadIdentity(); err != nil {
 		_ = d.Close()
 		return nil, err
@@ -73,10 +74,13 @@ func Open(path, version string) (*Dir, error) {
 //
 // If readOnly is set, OpenForRecovery changes and creates no files, and the caller must not change
 // the directory either.
-func OpenForRecovery(path, version string, readOnly bool, logOwner func(raftDir string) string) (d *Dir, identityLost bool, err error) {
+func OpenForRecovery(
+	path, version string, readOnly bool, logOwner func(raftDir string) string,
+) (d *Dir, identityLost bool, err error) {
 	if err := checkIsDataDir(path); err != nil {
 		return nil, false, err
 	}
+
 	lock := lockDir
 	if readOnly {
 		lock = lockDirReadOnly
@@ -87,6 +91,7 @@ func OpenForRecovery(path, version string, readOnly bool, logOwner func(raftDir 
 	if err != nil {
 		return nil, false, err
 	}
+
 	err = d.loadIdentity()
 	_, identityLost = errors.AsType[*identityError](err)
 	if identityLost {
@@ -112,6 +117,7 @@ func lockDir(path, version, inUseAdvice string) (*Dir, error) {
 	if err != nil {
 		return nil, fmt.Errorf("data directory %s: %w", path, err)
 	}
+
 	if err := checkMounted(abs); err != nil {
 		return nil, err
 	}
@@ -126,6 +132,7 @@ func lockDir(path, version, inUseAdvice string) (*Dir, error) {
 		}
 		return nil, explainPathError(abs, err)
 	}
+
 	// Check the directory before creating the lock file. If the path turns out to be an unrelated
 	// directory, no lock file is then left behind in it.
 	if err := checkEmptyOrDataDir(abs); err != nil {
@@ -139,6 +146,7 @@ func lockDir(path, version, inUseAdvice string) (*Dir, error) {
 	if err := d.acquireLock(lockExclusive, inUseAdvice); err != nil {
 		return nil, err
 	}
+
 	// Write the process ID to the lock file, so that an operator can find the process that holds
 	// the lock. Write errors can be ignored, because the kernel enforces the lock regardless of the
 	// file's content.
@@ -156,6 +164,7 @@ func lockDirReadOnly(path, version, inUseAdvice string) (*Dir, error) {
 	if err != nil {
 		return nil, fmt.Errorf("data directory %s: %w", path, err)
 	}
+
 	d := &Dir{path: abs, programVersion: version}
 	d.lockFile, err = os.Open(d.EntryPath("LOCK"))
 	switch {
@@ -176,6 +185,7 @@ func (d *Dir) acquireLock(mode int, inUseAdvice string) error {
 	if err == nil {
 		return nil
 	}
+
 	defer d.lockFile.Close()
 	if errors.Is(err, syscall.EWOULDBLOCK) {
 		return fmt.Errorf("the data directory %s is in use by another node%s; %s", d.path, d.describeLockHolder(), inUseAdvice)
@@ -188,8 +198,8 @@ func (d *Dir) describeLockHolder() string {
 	if tryLock(d.lockFile, lockShared) == nil {
 		return " or a recovery dry run" // a shared lock means a dry run, which does not write its process ID to the lock file
 	}
-	b, err := os.ReadFile(d.lockFile.Name())
-	if pid := strings.TrimSpace(string(b)); err == nil && pid != "" {
+	content, err := os.ReadFile(d.lockFile.Name())
+	if pid := strings.TrimSpace(string(content)); err == nil && pid != "" {
 		return " (process " + pid + ")"
 	}
 	return ""
@@ -238,6 +248,7 @@ func checkEmptyOrDataDir(path string) error {
 	if HasDatabaseOrLog(path) || slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() == IdentityFile }) {
 		return nil
 	}
+
 	for _, e := range entries {
 		if isDataEntry(e) {
 			return fmt.Errorf("%s is not a data directory and is not empty (it contains %s); "+

@@ -56,7 +56,8 @@ func (f RescueFile) Describe() string {
 	if f.UnverifiedOwner == "" {
 		return f.Path
 	}
-	return fmt.Sprintf("%s (owned by the user %s; if the node did not run as that user, do not use the file and move it to another directory)", f.Path, f.UnverifiedOwner)
+	return fmt.Sprintf("%s (owned by the user %s; if the node did not run as that user, do not use the file and move it to another directory)",
+		f.Path, f.UnverifiedOwner)
 }
 
 // dataDirTag identifies a data directory by its absolute path. It distinguishes the rescue files of
@@ -85,41 +86,46 @@ func findRescueFilesAndMarkers(dataDir string) (files, markers []RescueFile) {
 	if err != nil || dataDir == "" {
 		return nil, nil
 	}
+
 	for _, parent := range rescueDirCandidates(abs) {
 		entries, _ := os.ReadDir(parent) // an unreadable directory must not prevent a start or a recovery
 		for _, entry := range entries {
-			m := rescueNamePattern().FindStringSubmatch(entry.Name())
-			if m == nil {
+			match := rescueNamePattern().FindStringSubmatch(entry.Name())
+			if match == nil {
 				continue
 			}
-			f := RescueFile{
+			file := RescueFile{
 				Path:        filepath.Join(parent, entry.Name()),
-				ClusterID:   m[3],
-				NodeID:      m[4],
-				SameDataDir: m[5] == dataDirTag(abs),
+				ClusterID:   match[3],
+				NodeID:      match[4],
+				SameDataDir: match[5] == dataDirTag(abs),
 			}
+
 			var accepted bool
-			f.UnverifiedOwner, accepted = checkRescueOwner(f.Path, abs, os.Geteuid())
+			file.UnverifiedOwner, accepted = checkRescueOwner(file.Path, abs, os.Geteuid())
 			if !accepted {
 				continue
 			}
-			f.Index, _ = strconv.ParseUint(m[1], 10, 64) // the pattern allows only valid numbers
-			f.Term, _ = strconv.ParseUint(m[2], 10, 64)
-			if m[6] == "" {
-				f.Path = rescueFileIn(f.Path)
+
+			file.Index, _ = strconv.ParseUint(match[1], 10, 64) // the pattern allows only valid numbers
+			file.Term, _ = strconv.ParseUint(match[2], 10, 64)
+			if match[6] == "" {
+				file.Path = rescueFileIn(file.Path)
 			}
-			info, err := os.Stat(f.Path)
+			info, err := os.Stat(file.Path)
 			if err != nil {
 				continue
 			}
-			f.SavedAt = info.ModTime()
-			if m[6] == lossMarkerSuffix || f.Index == 0 { // an empty database only proves the loss
-				markers = append(markers, f)
+			file.SavedAt = info.ModTime()
+
+			if match[6] == lossMarkerSuffix || file.Index == 0 { // an empty database only proves the loss
+				markers = append(markers, file)
 			} else {
-				files = append(files, f)
+				files = append(files, file)
 			}
 		}
 	}
+
 	slices.SortStableFunc(files, func(a, b RescueFile) int {
 		return cmp.Or(cmp.Compare(a.ClusterID, b.ClusterID), cmp.Compare(b.Term, a.Term), cmp.Compare(b.Index, a.Index))
 	})
@@ -150,11 +156,13 @@ func CheckNewClusterAllowed(dataDir string) error {
 		source = "the most recent rescue file of any node (highest term, then highest index, within the cluster that had your data), or from a backup if that is more recent"
 	}
 	if paths := sameDataDirPaths(markers, RescueFile.Describe); len(paths) > 0 {
-		evidence = append(evidence, "left the marker "+strings.Join(paths, " and ")+" after a rescue that did not finish (neither a marker nor a *.db.part file is a usable backup)")
+		evidence = append(evidence, "left the marker "+strings.Join(paths, " and ")+
+			" after a rescue that did not finish (neither a marker nor a *.db.part file is a usable backup)")
 	}
 	if len(evidence) == 0 {
 		return nil
 	}
+
 	return fmt.Errorf("this node will not start an empty cluster, because it lost the data in %s and %s, and an empty cluster would reuse job IDs. "+
 		"If the data still exists, stop the node, put the data back or mount its volume, and start the node again, unless the node has already rejoined its cluster. "+
 		"If other nodes still have their data, start them and let this node join with --join; if they are a minority, see `orrery cluster recover --help`. "+
@@ -190,7 +198,8 @@ type RescuableDatabase struct {
 // saves the database outside the data directory, unless it is empty.
 func (d *Dir) RescueAndExplainLostFiles(lost error, standalone bool, db RescuableDatabase) error {
 	return fmt.Errorf("the node stopped because it can no longer keep its data: %w. "+
-		"If the files still exist, put them back or mount the volume, and start the node again, unless the node has already rejoined its cluster. Otherwise %s", lost, d.saveRescueFile(standalone, db))
+		"If the files still exist, put them back or mount the volume, and start the node again, unless the node has already rejoined its cluster. Otherwise %s",
+		lost, d.saveRescueFile(standalone, db))
 }
 
 // saveRescueFile saves the database and returns the advice for an operator who cannot put the files back.
@@ -201,23 +210,30 @@ func (d *Dir) saveRescueFile(standalone bool, db RescuableDatabase) string {
 	if db.ClusterID == "" { // leave only a loss marker, because the node did belong to a cluster
 		db = RescuableDatabase{ClusterID: d.ClusterID(), Backup: func(string) error { return errors.New("it is empty") }}
 	}
+
 	path, err := d.saveRescueBackup(db)
 	if err != nil {
-		return fmt.Sprintf("use another node's data or a backup, because the open database could not be saved (%v): %s", err, remedy.LostDatabaseAdvice)
+		return fmt.Sprintf("use another node's data or a backup, because the open database could not be saved (%v): %s",
+			err, remedy.LostDatabaseAdvice)
 	}
+
 	saved := fmt.Sprintf("This node's rescue file has term %d, index %d and was saved to %s", db.Term, db.Index, path)
 	if split, found := d.SplitBrain(); found {
 		return fmt.Sprintf("move the rest of the directory aside and start the node with --join %s and without --bootstrap-expect. "+
-			"This node was running separately from cluster %s, so do not rebuild that cluster from this node's rescue file. %s", split.Address, split.ClusterID, saved)
+			"This node was running separately from cluster %s, so do not rebuild that cluster from this node's rescue file. %s",
+			split.Address, split.ClusterID, saved)
 	}
 	if other, found := d.findCompetingRescueFile(db); found && standalone {
 		return fmt.Sprintf("rebuild the cluster from the rescue file that has your data: "+remedy.RebuildSteps+". "+
-			"The rescue file %s is more recent than this node's or is from another cluster, so it may have data that this node lacked. %s", other.Describe(), saved)
+			"The rescue file %s is more recent than this node's or is from another cluster, so it may have data that this node lacked. %s",
+			other.Describe(), saved)
 	}
+
 	const replacedCluster = "If this cluster started empty after an earlier loss, its rescue files lack the earlier data; " +
 		"move them to another directory, and use the earlier cluster's rescue file or backup instead"
 	if standalone { // rely on the caller's flag, because the peer list in node.json can be outdated
-		return fmt.Sprintf("move the rest of the directory aside, run %s, and then start the node; that backup was just saved from the open database. %s", remedy.RebuildCommand(d.path, path), replacedCluster)
+		return fmt.Sprintf("move the rest of the directory aside, run %s, and then start the node; that backup was just saved from the open database. %s",
+			remedy.RebuildCommand(d.path, path), replacedCluster)
 	}
 	return "move the rest of the directory aside and let the node join again, provided that a majority of the nodes still have their data. " +
 		"If only a minority still have their data, run `orrery cluster recover` on the node with the most recent data (compare the nodes with --dry-run), unless a rescue file is more recent. " +
@@ -248,7 +264,9 @@ func (d *Dir) findCompetingRescueFile(db RescuableDatabase) (RescueFile, bool) {
 // The path includes the log position, so that an operator can compare the backups of several nodes.
 // File times are misleading, because a lagging node may be the last to write its backup.
 func (d *Dir) saveRescueBackup(db RescuableDatabase) (string, error) {
-	name := fmt.Sprintf(rescueNameFormat, db.Index, db.Term, db.ClusterID, d.NodeID(), dataDirTag(d.path), rand.Uint32()) // only avoids name clashes
+	// The random number only avoids name clashes.
+	name := fmt.Sprintf(rescueNameFormat, db.Index, db.Term, db.ClusterID, d.NodeID(), dataDirTag(d.path), rand.Uint32())
+
 	var markers, failures []string
 	for _, parent := range rescueDirCandidates(d.path) {
 		dir := filepath.Join(parent, name)
@@ -261,6 +279,7 @@ func (d *Dir) saveRescueBackup(db RescuableDatabase) (string, error) {
 			failures = append(failures, err.Error())
 			continue
 		}
+
 		_ = atomicfs.SyncDir(parent)
 		for _, marker := range markers {
 			_ = os.Remove(marker)

@@ -35,12 +35,12 @@ type nodeIdentity struct {
 	// SeenMemberIDs are the IDs of all other nodes that this node has ever seen as members. The
 	// list includes former members.
 	SeenMemberIDs []string `json:"members,omitempty"`
-	// SplitBrainEvidence is set if the node has discovered that it is running as a one-node cluster,
+	// SplitBrain is set if the node has discovered that it is running as a one-node cluster,
 	// separate from the real cluster.
 	SplitBrain *SplitBrainEvidence `json:"split_brain,omitempty"`
 	// DismissedClusterIDs lists the rival clusters that the operator has chosen to ignore. If the
 	// operator recovers this node to keep its data after a split brain, the cluster named in
-	// SplitBrainEvidence is added here.
+	// SplitBrain is added here.
 	DismissedClusterIDs []string `json:"dismissed_clusters,omitempty"`
 	// Backup is empty until the cluster is recovered on this node, or has a continuous backup.
 	Backup BackupState `json:"backup,omitzero"`
@@ -55,7 +55,7 @@ func (e *identityError) Error() string { return e.problem + "; " + remedy.Rejoin
 
 func (d *Dir) loadIdentity() error {
 	file := filepath.Join(d.path, IdentityFile)
-	b, err := os.ReadFile(file)
+	content, err := os.ReadFile(file)
 	switch {
 	case errors.Is(err, fs.ErrNotExist) && HasDatabaseOrLog(d.path):
 		return &identityError{fmt.Sprintf("the data directory %s has a db or raft directory but no node.json", d.path), d.path}
@@ -74,12 +74,13 @@ func (d *Dir) loadIdentity() error {
 	case err != nil:
 		return explainPathError(file, err)
 	}
-	if err := json.Unmarshal(b, &d.identity); err != nil || d.identity.NodeID == "" || d.identity.LayoutVersion == 0 {
+	if err := json.Unmarshal(content, &d.identity); err != nil || d.identity.NodeID == "" || d.identity.LayoutVersion == 0 {
 		return &identityError{file + " is damaged", d.path}
 	}
 	if d.identity.LayoutVersion > layoutVersion {
 		return fmt.Errorf("the data directory %s was written by Orrery %s with layout %d, but this version (%s) supports only layout %d; "+
-			"start the node with that version or a newer one", d.path, d.identity.WriterVersion, d.identity.LayoutVersion, d.programVersion, layoutVersion)
+			"start the node with that version or a newer one",
+			d.path, d.identity.WriterVersion, d.identity.LayoutVersion, d.programVersion, layoutVersion)
 	}
 	return nil
 }
@@ -110,8 +111,10 @@ func (d *Dir) SetClusterID(id string) error {
 		}
 		return nil
 	}
+
 	if d.identity.ClusterID != "" {
-		return fmt.Errorf("%s; put the original db directory back if you have it; %s", d.ClusterMismatchMessage(id), remedy.RejoinOrRecoverAdvice(d.path))
+		return fmt.Errorf("%s; put the original db directory back if you have it; %s",
+			d.ClusterMismatchMessage(id), remedy.RejoinOrRecoverAdvice(d.path))
 	}
 	d.identity.ClusterID = id
 	d.identity.WriterVersion = d.programVersion
@@ -121,7 +124,8 @@ func (d *Dir) SetClusterID(id string) error {
 // ClusterMismatchMessage describes a database whose cluster ID differs from that of the data
 // directory.
 func (d *Dir) ClusterMismatchMessage(database string) string {
-	return fmt.Sprintf("parts of two clusters were mixed: the data directory %s belongs to cluster %s, but its database belongs to cluster %s", d.path, d.identity.ClusterID, database)
+	return fmt.Sprintf("parts of two clusters were mixed: the data directory %s belongs to cluster %s, but its database belongs to cluster %s",
+		d.path, d.identity.ClusterID, database)
 }
 
 // LeaveCluster clears the cluster ID and the list of members. It also clears the SplitBrainEvidence record.
@@ -133,6 +137,7 @@ func (d *Dir) LeaveCluster() error {
 	if s := d.identity.SplitBrain; s != nil {
 		d.identity.DismissedClusterIDs = append(d.identity.DismissedClusterIDs, s.ClusterID)
 	}
+
 	d.identity.ClusterID = ""
 	d.identity.PeerAddresses = nil
 	d.identity.SeenMemberIDs = nil
@@ -146,6 +151,7 @@ func (d *Dir) SetPeers(ids, addrs []string) error {
 	addrs = slices.Sorted(slices.Values(addrs))
 	d.mu.Lock()
 	defer d.mu.Unlock()
+
 	ids = slices.Compact(slices.Sorted(slices.Values(slices.Concat(ids, d.identity.SeenMemberIDs))))
 	if slices.Equal(d.identity.PeerAddresses, addrs) && slices.Equal(d.identity.SeenMemberIDs, ids) {
 		return nil
@@ -179,16 +185,18 @@ func (d *Dir) HasSeenAnyMember() bool {
 // saveIdentity replaces node.json atomically. If the write fails, the next call to SetClusterID
 // tries to write the file again.
 func (d *Dir) saveIdentity() error {
-	b, err := json.MarshalIndent(d.identity, "", "  ")
+	content, err := json.MarshalIndent(d.identity, "", "  ")
 	if err != nil {
 		return fmt.Errorf("encode node.json: %w", err)
 	}
+
 	file := filepath.Join(d.path, IdentityFile)
 	if err := d.fileChecker.Check(); err != nil {
 		return err // the directory was moved or replaced, so writing could overwrite another node's file
 	}
+	// The write replaces the file, which the checker would report as a loss. Stop watching it meanwhile.
 	d.fileChecker.SetGroup("identity")
-	err = atomicfs.WriteFile(file, append(b, '\n'))
+	err = atomicfs.WriteFile(file, append(content, '\n'))
 	d.fileChecker.SetGroup("identity", file)
 	d.lastSaveFailed = err != nil
 	if err != nil {

@@ -17,7 +17,8 @@ func checkMounted(dir string) error {
 		return nil //nolint:nilerr // Open reports an unreadable directory
 	}
 	if point := UnmountedVolume(dir); point != "" {
-		return fmt.Errorf("the data directory %s has no data, and the volume that /etc/fstab lists for %s is not mounted; mount it and start the node again, or remove that line from /etc/fstab to start a new, empty node", dir, point)
+		return fmt.Errorf("the data directory %s has no data, and the volume that /etc/fstab lists for %s is not mounted; mount it and start the node again, or remove that line from /etc/fstab to start a new, empty node",
+			dir, point)
 	}
 	return nil
 }

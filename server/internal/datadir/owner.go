@@ -24,6 +24,7 @@ func checkNodeUser(path string) error {
 	if owner == "" || path == "" {
 		return nil
 	}
+
 	if err := checkEmptyOrDataDir(path); err != nil {
 		return err // never advise changing the owner of an unrelated directory
 	}
@@ -38,7 +39,8 @@ func checkNodeUser(path string) error {
 // It checks the owner of the files, not of the data directory. The directory may be a mount point,
 // which often belongs to a different user than the node.
 func checkRecoveryUser(path string) error {
-	owner, sudoUser := firstNonRootOwner(path, IdentityFile, filepath.Join(DatabaseDir, "CURRENT"), filepath.Join(RaftDir, "raft.db"))
+	owner, sudoUser := firstNonRootOwner(path,
+		IdentityFile, filepath.Join(DatabaseDir, "CURRENT"), filepath.Join(RaftDir, "raft.db"))
 	if owner == "" {
 		return nil
 	}
@@ -60,12 +62,14 @@ func checkRebuildUser(path string) error {
 			"create the directory with %s and run the command as that user, for example with `sudo -u %s`; if the node now runs as root, create the directory as root first",
 			path, owner, remedy.CreateDataDirCommand(path, owner), sudoUser)
 	}
+
 	owner, sudoUser := firstNonRootOwner(path, ".")
 	if owner == "" {
 		return nil
 	}
 	return fmt.Errorf("%s belongs to the user %s, and a rebuild as root would create files that this user cannot open; "+
-		"run the command as that user, for example with `sudo -u %s`; if the node runs as root, make root the owner of the directory first", path, owner, sudoUser)
+		"run the command as that user, for example with `sudo -u %s`; if the node runs as root, make root the owner of the directory first",
+		path, owner, sudoUser)
 }
 
 // firstNonRootOwner returns the first owner other than root of the named entries in path, both as a name
@@ -74,6 +78,7 @@ func firstNonRootOwner(path string, names ...string) (owner, sudoUser string) {
 	if os.Geteuid() != 0 {
 		return "", ""
 	}
+
 	for _, name := range names {
 		info, err := os.Stat(filepath.Join(path, name))
 		if err != nil {
@@ -82,8 +87,9 @@ func firstNonRootOwner(path string, names ...string) (owner, sudoUser string) {
 		if ownerID(info) == 0 {
 			continue
 		}
+
 		owner = userName(ownerID(info))
-		if _, err := strconv.Atoi(owner); err == nil {
+		if _, err := strconv.Atoi(owner); err == nil { // sudo needs a # before a numeric ID
 			return owner, "'#" + owner + "'"
 		}
 		return owner, owner
@@ -101,10 +107,12 @@ func checkRescueOwner(path, dataDir string, euid int) (unverifiedOwner string, a
 	if parent, err := os.Stat(filepath.Dir(path)); err == nil && parent.Mode().Perm()&0o002 == 0 {
 		return "", true
 	}
+
 	info, err := os.Lstat(path) // anyone can create a symbolic link to a file that root owns
 	if err != nil {
 		return "", false
 	}
+
 	owner := ownerID(info)
 	nodeUser, known := dataDirOwner(dataDir)
 	switch {
@@ -124,6 +132,7 @@ func dataDirOwner(path string) (uid int, known bool) {
 	if err != nil {
 		return 0, false
 	}
+
 	_, err = os.Lstat(filepath.Join(path, RebuildDir))
 	rebuilding := err == nil
 	return ownerID(info), ownerID(info) != 0 || !rebuilding

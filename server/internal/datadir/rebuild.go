@@ -19,13 +19,15 @@ func checkEmptyForRebuild(path string) error {
 	if path == "" {
 		return errors.New("no data directory was specified; set the node's data directory with --data DIR")
 	}
+
 	entries, err := os.ReadDir(path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return explainPathError(path, err)
 	}
 	if i := slices.IndexFunc(entries, isDataEntry); i >= 0 {
 		return fmt.Errorf("a rebuild from a backup needs an empty data directory, but %s contains %s; "+
-			"stop the node, move the directory aside (or its contents, if it is a mount point) and run the command again", path, entries[i].Name())
+			"stop the node, move the directory aside (or its contents, if it is a mount point) and run the command again",
+			path, entries[i].Name())
 	}
 	return nil
 }
@@ -41,6 +43,7 @@ func checkBackupOutsideRebuildDir(path, backup string) error {
 	if err != nil {
 		return nil //nolint:nilerr // the caller reports an unreadable backup
 	}
+
 	// Let the kernel resolve "..", because the working directory may be reached through a symlink.
 	var child fs.FileInfo
 	for dir := filepath.Dir(file); ; dir += "/.." {
@@ -70,10 +73,12 @@ func OpenForRebuild(path, backup, version string) (*Dir, error) {
 		_, err := os.Lstat(p)
 		return !errors.Is(err, fs.ErrNotExist)
 	})
+
 	d, err := lockDir(path, version, "stop that process, then run the command again")
 	if err != nil {
 		return nil, err
 	}
+
 	// Check again under the lock, because another process may have used the directory since.
 	if err := checkEmptyForRebuild(d.path); err != nil {
 		return nil, errors.Join(err, d.Close())
@@ -81,6 +86,7 @@ func OpenForRebuild(path, backup, version string) (*Dir, error) {
 	if err := errors.Join(atomicfs.MkdirAll(d.EntryPath(RebuildDir)), d.EmptyRebuildDir()); err != nil {
 		return nil, errors.Join(explainPathError(d.path, err), d.Close())
 	}
+
 	d.identity = nodeIdentity{LayoutVersion: layoutVersion, NodeID: newNodeID(), WriterVersion: version}
 	d.createdForRebuild = missing
 	return d, nil

@@ -17,7 +17,7 @@ type SplitBrainEvidence struct {
 	OutdatedCopy bool `json:"outdated_copy,omitempty"`
 }
 
-// SplitBrainEvidence returns the evidence that RecordSplitBrain stored, and whether there is any.
+// SplitBrain returns the evidence that RecordSplitBrain stored, and whether there is any.
 func (d *Dir) SplitBrain() (SplitBrainEvidence, bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -27,18 +27,18 @@ func (d *Dir) SplitBrain() (SplitBrainEvidence, bool) {
 	return *d.identity.SplitBrain, true
 }
 
-// RecordSplitBrain stores s as evidence of a split brain. The evidence is kept until LeaveCluster
+// RecordSplitBrain stores evidence as evidence of a split brain. The evidence is kept until LeaveCluster
 // is called. RecordSplitBrain does nothing if evidence is already stored, or if LeaveCluster has
-// dismissed the cluster s.ClusterID.
+// dismissed the cluster evidence.ClusterID.
 //
 // If the disk write fails, the evidence stays in memory, so [Dir.SplitBrain] still returns it. The
 // next call to SetClusterID retries the write.
-func (d *Dir) RecordSplitBrain(s SplitBrainEvidence) error {
+func (d *Dir) RecordSplitBrain(evidence SplitBrainEvidence) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.identity.SplitBrain != nil || slices.Contains(d.identity.DismissedClusterIDs, s.ClusterID) {
+	if d.identity.SplitBrain != nil || slices.Contains(d.identity.DismissedClusterIDs, evidence.ClusterID) {
 		return nil
 	}
-	d.identity.SplitBrain = &s
+	d.identity.SplitBrain = &evidence
 	return d.saveIdentity()
 }

@@ -49,24 +49,25 @@ func (l Limits) MaxAgentConns() int {
 
 // allocateDescriptors divides the available file descriptors among the kinds of sockets. Its
 // arguments are:
-//   - b: the memory budget, which also caps every kind of socket except client connections.
+//   - budget: the memory budget, which also caps every kind of socket except client connections.
 //   - limit: the process's limit on open files.
 //   - inUse: the number of files that are already open.
 //   - clients: the maximum number of client connections.
-func allocateDescriptors(b *memory.Budget, limit, inUse, clients int) (Limits, error) {
+func allocateDescriptors(budget *memory.Budget, limit, inUse, clients int) (Limits, error) {
 	shared := limit - inUse - reservedDescriptors
 	if shared < minSharedDescriptors {
 		return Limits{}, fmt.Errorf("the limit on open files is %d, and a node needs at least %d; raise it with `ulimit -n %[3]d`, or with LimitNOFILE=%[3]d in a systemd unit",
 			limit, inUse+reservedDescriptors+minSharedDescriptors, recommendedDescriptors)
 	}
-	anonymous := int(b.ClampedShare(32, 8*mib, 64*mib)) / anonymousConnBytes
-	l := Limits{
+
+	anonymous := int(budget.ClampedShare(32, 8*mib, 64*mib)) / anonymousConnBytes
+	limits := Limits{
 		MaxAnonymousConns:    min(anonymous, shared/5),
 		MaxClusterHandshakes: min(anonymous, shared/8),
-		MaxNotifyRequests:    min(int(b.ClampedShare(16, 8*mib, 2048*mib))/notify.BytesPerRequest, shared/8/descriptorsPerNotify),
+		MaxNotifyRequests:    min(int(budget.ClampedShare(16, 8*mib, 2048*mib))/notify.BytesPerRequest, shared/8/descriptorsPerNotify),
 	}
-	l.MaxClientConns = min(clients, shared-l.MaxAnonymousConns-l.MaxClusterHandshakes-l.MaxNotifyRequests*descriptorsPerNotify)
-	return l, nil
+	limits.MaxClientConns = min(clients, shared-limits.MaxAnonymousConns-limits.MaxClusterHandshakes-limits.MaxNotifyRequests*descriptorsPerNotify)
+	return limits, nil
 }
 
 // Compute returns the socket limits of this process. The "requested" parameter is the configured
@@ -75,27 +76,30 @@ func allocateDescriptors(b *memory.Budget, limit, inUse, clients int) (Limits, e
 //
 // Compute does not try to raise the open file limit, because the Go runtime has already raised the
 // soft limit to the hard limit.
-func Compute(ctx context.Context, b *memory.Budget, requested int, log *slog.Logger) (l Limits, err error) {
+func Compute(ctx context.Context, budget *memory.Budget, requested int, log *slog.Logger) (limits Limits, err error) {
 	limit, err := openFileLimit()
 	if err != nil {
-		return l, err
+		return limits, err
 	}
-	open, _ := os.ReadDir("/dev/fd") // count the descriptors that are already open, such as inherited ones or those of an embedding program
-	available := b.Limit() - max(b.Limit()/4, memory.MinBudgetBytes)
+
+	// Some descriptors are already open, such as inherited ones or those of an embedding program.
+	open, _ := os.ReadDir("/dev/fd")
+	available := budget.Limit() - max(budget.Limit()/4, memory.MinBudgetBytes)
 	desired := cmp.Or(requested, int(min(max(available/connBytes, 256), 1<<16)))
-	l, err = allocateDescriptors(b, limit, len(open), desired)
+	limits, err = allocateDescriptors(budget, limit, len(open), desired)
 	if err != nil {
-		return l, err
+		return limits, err
 	}
-	attrs := []any{slog.Int("open_file_limit", limit), slog.Int("max_connections", l.MaxClientConns)}
+
+	attrs := []any{slog.Int("open_file_limit", limit), slog.Int("max_connections", limits.MaxClientConns)}
 	switch {
-	case l.MaxClientConns < requested:
+	case limits.MaxClientConns < requested:
 		log.WarnContext(ctx, "--max-connections was lowered to fit the limit on open files; raise that limit with `ulimit -n` or LimitNOFILE=",
 			append(attrs, slog.Int("requested", desired))...)
-	case l.MaxClientConns < desired:
+	case limits.MaxClientConns < desired:
 		log.InfoContext(ctx, "the limit on open files determines the number of connections; to allow more connections, raise that limit with `ulimit -n` or LimitNOFILE=", attrs...)
 	}
-	return l, nil
+	return limits, nil
 }
 
 const mib = 1 << 20

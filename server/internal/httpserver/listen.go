@@ -30,30 +30,33 @@ type Security struct {
 
 // Listen opens the address of the HTTP API. If the address is not a loopback address, the API must
 // require a long token. The API must then also use TLS to protect the token, unless
-// s.AllowPublicPlaintext is set.
-func Listen(ctx context.Context, network sockets.Network, addr string, s Security) (net.Listener, error) {
+// security.AllowPublicPlaintext is set.
+func Listen(ctx context.Context, network sockets.Network, addr string, security Security) (net.Listener, error) {
 	host, _, err := net.SplitHostPort(addr)
 	if err != nil {
 		return nil, configerr.Errorf("%q is not an address such as 127.0.0.1:7700 or :7700; set a valid address with --http", addr)
 	}
-	if !s.RequiresToken && !trust.IsLoopback(host) {
+
+	if !security.RequiresToken && !trust.IsLoopback(host) {
 		return nil, configerr.Errorf("--http %s is reachable from other machines and no token is set, so anyone could run jobs. "+
 			"Listen on 127.0.0.1 only, or create a token file, for example: head -c 24 /dev/urandom | base64 > token && "+
 			"orrery server --http %s --token-file token --tls-cert FILE --tls-key FILE", addr, addr)
 	}
-	if s.HasShortToken && !trust.IsLoopback(host) {
+	if security.HasShortToken && !trust.IsLoopback(host) {
 		return nil, configerr.Errorf("--http %s is reachable from other machines, and the token is short enough to guess. "+
-			"Set ORRERY_TOKEN to at least %d characters, for example: export ORRERY_TOKEN=$(openssl rand -hex 16)", addr, token.MinSecretLength)
+			"Set ORRERY_TOKEN to at least %d characters, for example: export ORRERY_TOKEN=$(openssl rand -hex 16)",
+			addr, token.MinSecretLength)
 	}
-	if !s.UsesTLS && !s.AllowPublicPlaintext && !trust.IsLoopback(host) {
+	if !security.UsesTLS && !security.AllowPublicPlaintext && !trust.IsLoopback(host) {
 		return nil, configerr.Errorf("--http %s is reachable from other machines, and without TLS anyone on the network path can read the token. "+
 			"Set a certificate and key with --tls-cert FILE and --tls-key FILE, listen on 127.0.0.1 behind an HTTPS proxy, "+
 			"or use --insecure on a trusted private network", addr)
 	}
-	l, err := network.Listen(ctx, "tcp", addr)
+
+	listener, err := network.Listen(ctx, "tcp", addr)
 	switch {
 	case err == nil:
-		return l, nil
+		return listener, nil
 	case errors.Is(err, syscall.EADDRINUSE):
 		return nil, fmt.Errorf("the address %s is in use; stop the program that is using it, or choose another address with --http HOST:PORT", addr)
 	case errors.Is(err, syscall.EACCES):
@@ -68,21 +71,21 @@ func Listen(ctx context.Context, network sockets.Network, addr string, s Securit
 // LimitConnections wraps a listener to enforce the limits in cfg, and registers the connection
 // metrics. One limit applies to the total number of connections, including agent connections. The
 // amount of unauthenticated traffic is also limited.
-func LimitConnections(inner net.Listener, cfg connlimit.Config, r prometheus.Registerer) *connlimit.Listener {
-	l := connlimit.NewListener(inner, cfg)
-	metric.GaugeFunc(r, "orrery_server_connections",
+func LimitConnections(inner net.Listener, cfg connlimit.Config, registerer prometheus.Registerer) *connlimit.Listener {
+	listener := connlimit.NewListener(inner, cfg)
+	metric.GaugeFunc(registerer, "orrery_server_connections",
 		"Open connections of clients and agents.",
-		func() float64 { return float64(l.Stats().OpenConns) })
-	metric.CounterFunc(r, "orrery_server_connections_rejected_total",
+		func() float64 { return float64(listener.Stats().OpenConns) })
+	metric.CounterFunc(registerer, "orrery_server_connections_rejected_total",
 		"Connections rejected because the connection limit was reached.",
-		func() float64 { return float64(l.Stats().RejectedConns) })
-	metric.GaugeFunc(r, "orrery_server_unauthenticated_connections",
+		func() float64 { return float64(listener.Stats().RejectedConns) })
+	metric.GaugeFunc(registerer, "orrery_server_unauthenticated_connections",
 		"Open connections that have not authenticated.",
-		func() float64 { return float64(l.Stats().AnonymousConns) })
-	metric.CounterFunc(r, "orrery_server_connections_evicted_total",
+		func() float64 { return float64(listener.Stats().AnonymousConns) })
+	metric.CounterFunc(registerer, "orrery_server_connections_evicted_total",
 		"Unauthenticated connections closed to make room for others.",
-		func() float64 { return float64(l.Stats().EvictedConns) })
-	return l
+		func() float64 { return float64(listener.Stats().EvictedConns) })
+	return listener
 }
 
 // CheckAdvertisedWithoutToken returns an error if a node without tokens advertises an address other
@@ -96,7 +99,8 @@ func CheckAdvertisedWithoutToken(httpURL, clusterAddr string) error {
 		return configerr.Errorf("this node advertises %s to other machines and no token is set, so anyone could run jobs. %s", httpURL, fix)
 	}
 	if host, _, _ := net.SplitHostPort(clusterAddr); clusterAddr != "" && !trust.IsLoopback(host) {
-		return configerr.Errorf("this node advertises the cluster address %s to other machines and no token is set, so any user of this machine would control the whole cluster. %s", clusterAddr, fix)
+		return configerr.Errorf("this node advertises the cluster address %s to other machines and no token is set, so any user of this machine would control the whole cluster. %s",
+			clusterAddr, fix)
 	}
 	return nil
 }
@@ -115,7 +119,8 @@ func AdvertisedURL(explicit, listening, clusterAddr string, tls bool) (string, e
 		}
 		return u.Scheme + "://" + u.Host, nil
 	}
-	host, p, err := net.SplitHostPort(listening)
+
+	host, port, err := net.SplitHostPort(listening)
 	if err != nil {
 		return "", err
 	}
@@ -125,10 +130,11 @@ func AdvertisedURL(explicit, listening, clusterAddr string, tls bool) (string, e
 			return "", err
 		}
 	}
+
 	if tls {
-		return "https://" + net.JoinHostPort(host, p), nil
+		return "https://" + net.JoinHostPort(host, port), nil
 	}
-	return "http://" + net.JoinHostPort(host, p), nil
+	return "http://" + net.JoinHostPort(host, port), nil
 }
 
 // isHTTPOrigin reports whether u consists of only an HTTP or HTTPS scheme and a host.

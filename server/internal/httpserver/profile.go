@@ -34,6 +34,7 @@ func ListenPprof(ctx context.Context, addr string) (net.Listener, error) {
 	if err != nil || !trust.IsLoopback(host) {
 		return nil, configerr.Errorf("--pprof-addr %s is not a loopback address such as 127.0.0.1:6060; profiles must not be exposed to other machines", addr)
 	}
+
 	l, err := (&net.ListenConfig{}).Listen(ctx, "tcp", addr)
 	if err != nil {
 		return nil, fmt.Errorf("--pprof-addr %s: %w", addr, err)
@@ -56,17 +57,19 @@ func rejectForeignPages(next http.Handler) http.Handler {
 	})
 }
 
-// ServePprof serves /debug/pprof on l until ctx ends.
-func ServePprof(ctx context.Context, l net.Listener, readTimeout time.Duration) error {
+// ServePprof serves /debug/pprof on listener until ctx ends.
+func ServePprof(ctx context.Context, listener net.Listener, readTimeout time.Duration) error {
 	runtime.SetMutexProfileFraction(mutexProfileFraction)
 	runtime.SetBlockProfileRate(blockProfileRate)
+
 	mux := http.NewServeMux()
 	mux.HandleFunc("/debug/pprof/", pprof.Index)
 	mux.HandleFunc("/debug/pprof/profile", pprof.Profile)
 	mux.HandleFunc("/debug/pprof/trace", pprof.Trace)
+
 	srv := newServer(rejectForeignPages(mux), readTimeout)
 	defer context.AfterFunc(ctx, func() { _ = srv.Close() })()
-	err := srv.Serve(l)
+	err := srv.Serve(listener)
 	if ctx.Err() != nil {
 		return nil //nolint:nilerr // the server was closed because ctx ended
 	}

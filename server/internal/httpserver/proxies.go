@@ -13,20 +13,21 @@ import (
 type TrustedProxies []netip.Prefix
 
 // ParseTrustedProxies parses CIDRs and IP addresses. It rejects any proxy for a node without a token.
-func ParseTrustedProxies(list []string, s Security) (TrustedProxies, error) {
+func ParseTrustedProxies(entries []string, security Security) (TrustedProxies, error) {
 	var proxies TrustedProxies
-	for _, text := range list {
+	for _, text := range entries {
 		text = strings.TrimSpace(text)
 		network, err := netip.ParsePrefix(text)
 		if addr, ok := parseAddr(text); ok {
 			network, err = addr.Prefix(addr.BitLen())
 		}
+
 		switch {
 		case err != nil:
 			return nil, configerr.Errorf("--trusted-proxies %q is not valid; use a CIDR such as 10.0.0.0/24, or an IP address", text)
 		case network.Bits() == 0:
 			return nil, configerr.Errorf("--trusted-proxies %s would let every client choose its own address; list only the networks of your proxies", text)
-		case !s.RequiresToken:
+		case !security.RequiresToken:
 			return nil, configerr.Errorf("--trusted-proxies is set and no token is set, so anyone who can reach the proxy could run jobs; start the node with --token-file")
 		}
 		proxies = append(proxies, network)

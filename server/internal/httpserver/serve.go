@@ -38,27 +38,30 @@ type Config struct {
 	Log         *slog.Logger
 }
 
-// Serve serves HTTP on l until ctx ends, and then shuts down within shutdownTimeout.
-func Serve(ctx context.Context, l net.Listener, cfg Config) error {
+// Serve serves HTTP on listener until ctx ends, and then shuts down within shutdownTimeout.
+func Serve(ctx context.Context, listener net.Listener, cfg Config) error {
 	srv := newServer(cfg.Handler, cfg.ReadTimeout)
 	srv.ErrorLog = slog.NewLogLogger(cfg.Log.With(obs.Component("http")).Handler(), slog.LevelDebug)
 	srv.TLSConfig = cfg.TLS
+
 	failed := make(chan error, 1)
 	go func() {
 		if cfg.TLS == nil {
-			failed <- srv.Serve(l)
+			failed <- srv.Serve(listener)
 			return
 		}
-		failed <- srv.ServeTLS(l, "", "")
+		failed <- srv.ServeTLS(listener, "", "")
 	}()
+
 	select {
 	case err := <-failed:
 		return err
 	case <-ctx.Done():
 	}
-	limit, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownTimeout)
+
+	shutdownCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownTimeout)
 	defer cancel()
-	if err := srv.Shutdown(limit); err != nil {
+	if err := srv.Shutdown(shutdownCtx); err != nil {
 		_ = srv.Close() // the remaining clients see a broken connection
 	}
 	return nil

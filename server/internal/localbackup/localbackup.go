@@ -93,16 +93,19 @@ func (s *Service) Prune(ctx context.Context, target int64) {
 func (s *Service) Run(ctx context.Context) error {
 	done := make(chan error, 1)
 	go func() { done <- s.periodicBackups.Run(ctx) }()
+
 	select {
 	case err := <-done:
 		return err
 	case <-ctx.Done():
 	}
+
 	select {
 	case err := <-done:
 		return err
 	case <-time.After(stopTimeout):
-		s.cfg.Log.WarnContext(ctx, "the backups directory is not responding; stopping without waiting for it", obs.Path(s.cfg.DataDir.EntryPath(datadir.BackupsDir)))
+		s.cfg.Log.WarnContext(ctx, "the backups directory is not responding; stopping without waiting for it",
+			obs.Path(s.cfg.DataDir.EntryPath(datadir.BackupsDir)))
 		return nil
 	}
 }
@@ -124,6 +127,7 @@ func (s *Service) Write(ctx context.Context, path string, madeAt time.Time) (bac
 	if datadir.SameFileSystem(scratch, filepath.Dir(path)) || backupfile.CheckFreeSpace(staged, s.requiredFreeBytes(), s.cfg.DiskBudget.ReserveBytes()) != nil {
 		return s.cfg.Machine.CompressedBackup(ctx, path, madeAt, s.cfg.ProgramVersion)
 	}
+
 	ctx, stop := disk.CancelWhenLow(ctx, scratch, s.cfg.DiskBudget.ReserveBytes)
 	defer stop()
 	info, err := s.cfg.Machine.CompressedBackup(ctx, staged, madeAt, s.cfg.ProgramVersion)
@@ -135,18 +139,20 @@ func (s *Service) Write(ctx context.Context, path string, madeAt time.Time) (bac
 }
 
 // copyDurably copies a file and syncs the copy. The target appears only when it is complete.
-func copyDurably(ctx context.Context, from, to string) error {
-	src, err := os.Open(from)
+func copyDurably(ctx context.Context, source, target string) error {
+	src, err := os.Open(source)
 	if err != nil {
 		return err
 	}
 	defer src.Close()
-	part := to + ".part"
+
+	part := target + ".part"
 	dst, err := os.OpenFile(part, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
 	}
 	defer os.Remove(part)
+
 	err = bulkio.Copy(dst, ctxutil.NewReader(ctx, src))
 	if err == nil {
 		err = dst.Sync()
@@ -154,10 +160,11 @@ func copyDurably(ctx context.Context, from, to string) error {
 	if err := errors.Join(err, dst.Close()); err != nil {
 		return err
 	}
-	if err := os.Rename(part, to); err != nil {
+
+	if err := os.Rename(part, target); err != nil {
 		return err
 	}
-	return atomicfs.SyncDir(filepath.Dir(to))
+	return atomicfs.SyncDir(filepath.Dir(target))
 }
 
 // requiredFreeBytes returns the free space in bytes that an automatic backup needs.

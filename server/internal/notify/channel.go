@@ -23,90 +23,95 @@ import (
 
 // SendMessage sends the Message of an alert's request, except to the email recipients in accepted. It
 // fails if any recipient is rejected. Its error has RetryAfter and Accepted methods.
-func (s *Sender) SendMessage(ctx context.Context, n *workflow.NotifyRequest, accepted []string) error {
-	ctx, cancel := context.WithTimeout(ctx, n.Timeout.Duration())
+func (s *Sender) SendMessage(ctx context.Context, request *workflow.NotifyRequest, accepted []string) error {
+	ctx, cancel := context.WithTimeout(ctx, request.Timeout.Duration())
 	defer cancel()
-	r, err := s.deliver(ctx, n.Message, n.SecretValues, accepted)
-	if len(r.rejected) > 0 {
-		err = r.partialError(n.Message.Channel.SMTP)
+
+	replies, err := s.deliver(ctx, request.Message, request.SecretValues, accepted)
+	if len(replies.rejected) > 0 {
+		err = replies.partialError(request.Message.Channel.SMTP)
 	}
 	if err != nil {
-		return maskError(err, n.SecretValues)
+		return maskError(err, request.SecretValues)
 	}
 	return nil
 }
 
 // sendToChannel delivers the message of a step or a channel test, and returns the step's output. The
 // output omits the response, which the sender of a message has no need to read.
-func (s *Sender) sendToChannel(ctx context.Context, m *workflow.ChannelMessage, secrets map[string]string) (job.JSON, error) {
-	r, err := s.deliver(ctx, m, secrets, nil)
-	isTest := m.ChannelName == "" // only a step refers to its channel by name
+func (s *Sender) sendToChannel(ctx context.Context, msg *workflow.ChannelMessage, secrets map[string]string) (job.JSON, error) {
+	replies, err := s.deliver(ctx, msg, secrets, nil)
+	isTest := msg.ChannelName == "" // only a step refers to its channel by name
 	switch {
 	case err != nil:
 		return nil, err
-	case len(r.rejected) == 0:
-		return encodeJSON(object{"id": m.ID})
-	case isTest, r.deferred: // a step fails only if a retry can help, because a retry sends duplicates
-		return nil, r.partialError(m.Channel.SMTP)
+	case len(replies.rejected) == 0:
+		return encodeJSON(object{"id": msg.ID})
+	case isTest, replies.deferred: // a step fails only if a retry can help, because a retry sends duplicates
+		return nil, replies.partialError(msg.Channel.SMTP)
 	}
-	return encodeJSON(object{"id": m.ID, "rejected": r.rejected})
+	return encodeJSON(object{"id": msg.ID, "rejected": replies.rejected})
 }
 
 // deliver sends a message. Only email uses accepted and returns recipients.
-func (s *Sender) deliver(ctx context.Context, m *workflow.ChannelMessage, secrets map[string]string, accepted []string) (r recipients, err error) {
-	switch m.Channel.Type {
+func (s *Sender) deliver(
+	ctx context.Context, msg *workflow.ChannelMessage, secrets map[string]string, accepted []string,
+) (replies recipients, err error) {
+	switch msg.Channel.Type {
 	case job.ChannelPagerDuty:
-		err = s.sendToPagerDuty(ctx, m, secrets)
+		err = s.sendToPagerDuty(ctx, msg, secrets)
 	case job.ChannelEmail:
-		r, err = s.sendEmail(ctx, m, secrets, accepted)
+		replies, err = s.sendEmail(ctx, msg, secrets, accepted)
 	default:
-		err = s.postMessage(ctx, m, secrets)
+		err = s.postMessage(ctx, msg, secrets)
 	}
+
 	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) { // err may only report a closed connection
 		err = errors.New("timed out waiting for the destination; check its address, port and TLS settings")
 	}
-	return r, err
+	return replies, err
 }
 
-func (s *Sender) postMessage(ctx context.Context, m *workflow.ChannelMessage, secrets map[string]string) (err error) {
-	c := m.Channel
-	r := &workflow.NotifyRequest{Method: http.MethodPost, URL: c.URL, SecretValues: map[string]string{}}
-	if c.URLSecret != "" {
-		r.URL = strings.TrimSpace(secrets[c.URLSecret])
-		u, problem := channel.ParseURL(r.URL)
+func (s *Sender) postMessage(ctx context.Context, msg *workflow.ChannelMessage, secrets map[string]string) (err error) {
+	destination := msg.Channel
+	request := &workflow.NotifyRequest{Method: http.MethodPost, URL: destination.URL, SecretValues: map[string]string{}}
+	if destination.URLSecret != "" {
+		request.URL = strings.TrimSpace(secrets[destination.URLSecret])
+		u, problem := channel.ParseURL(request.URL)
 		if problem != "" {
-			return &sendError{kind: secret.ErrorKind, message: fmt.Sprintf("the value of secret %s %s", c.URLSecret, problem)}
+			return &sendError{kind: secret.ErrorKind, message: fmt.Sprintf("the value of secret %s %s", destination.URLSecret, problem)}
 		}
-		r.SecretValues = secretURLParts(u)
+		request.SecretValues = secretURLParts(u)
 	}
-	switch now := time.Now(); c.Type {
+	switch now := time.Now(); destination.Type {
 	case job.ChannelSlack:
-		r.Body, err = encodeJSON(slackMessage(m))
+		request.Body, err = encodeJSON(slackMessage(msg))
 	case job.ChannelTeams:
-		r.Body, err = encodeJSON(teamsMessage(m))
+		request.Body, err = encodeJSON(teamsMessage(msg))
 	default:
-		key := signingKey(secrets[c.SigningSecret])
+		key := signingKey(secrets[destination.SigningSecret])
 		if key != "" {
-			r.SecretValues[key] = key
+			request.SecretValues[key] = key
 		}
-		r.Body, err = encodeJSON(webhookMessage(m, now))
+		request.Body, err = encodeJSON(webhookMessage(msg, now))
 		if err == nil {
-			r.Headers, err = webhookHeaders(m, now, r.Body, key)
+			request.Headers, err = webhookHeaders(msg, now, request.Body, key)
 		}
 	}
 	if err != nil {
 		return err
 	}
-	return s.sendWithoutRevealingURL(ctx, r)
+	return s.sendWithoutRevealingURL(ctx, request)
 }
 
 // sendWithoutRevealingURL sends a request and discards the response. Its error contains neither the
-// URL nor any of r.SecretValues.
-func (s *Sender) sendWithoutRevealingURL(ctx context.Context, r *workflow.NotifyRequest) error {
-	output, err := roundTrip(ctx, newSingleUseClient(ctx, s.dial), r)
+// URL nor any of request.SecretValues.
+func (s *Sender) sendWithoutRevealingURL(ctx context.Context, request *workflow.NotifyRequest) error {
+	output, err := roundTrip(ctx, newSingleUseClient(ctx, s.dial), request)
 	if errors.Is(err, errIncompleteSuccess) {
 		return nil
 	}
+
 	if strings.Contains(string(output), `"body":"Webhook message delivery failed`) { // Teams connectors send this with status 200
 		err = errors.New("the Teams connector could not deliver the message; it may be rate limited")
 	}
@@ -114,7 +119,7 @@ func (s *Sender) sendWithoutRevealingURL(ctx context.Context, r *workflow.Notify
 		err = e.Err
 	}
 	if err != nil {
-		return maskError(err, r.SecretValues)
+		return maskError(err, request.SecretValues)
 	}
 	return nil
 }
@@ -131,6 +136,7 @@ func secretURLParts(u *url.URL) map[string]string {
 			}
 		}
 	}
+
 	password, _ := u.User.Password()
 	add(job.MinSecretBytes, u.Path, u.RawQuery, u.User.Username(), password)
 	add(minTokenBytes, strings.Split(u.Path, "/")...)
@@ -153,6 +159,7 @@ func (s *Sender) CheckChannel(c *model.Channel, secrets map[string]string) error
 			return err
 		}
 	}
+
 	address := channelAddress(c, secrets)
 	if address == "" {
 		return errors.New("its URL is invalid")
@@ -160,6 +167,8 @@ func (s *Sender) CheckChannel(c *model.Channel, secrets map[string]string) error
 	if _, err := netip.ParseAddrPort(address); err == nil && s.restrictedDialer.Control("tcp", address, nil) != nil {
 		return errors.New("its address is neither public nor listed in --notify-allow")
 	}
+
+	// Sign an empty message to check the signing key.
 	_, err := webhookHeaders(&workflow.ChannelMessage{Channel: c}, time.Now(), nil, signingKey(secrets[c.SigningSecret]))
 	return err
 }
@@ -173,6 +182,7 @@ func channelAddress(c *model.Channel, secrets map[string]string) string {
 	if problem != "" {
 		return ""
 	}
+
 	port := "443"
 	if u.Scheme == "http" {
 		port = "80"

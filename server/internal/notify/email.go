@@ -40,104 +40,117 @@ func (r recipients) partialError(server string) error {
 	return &sendError{
 		kind:     rejectedKind,
 		accepted: r.accepted,
-		message:  fmt.Sprintf("mail server %s rejected %s, but accepted the message for the other recipients", server, strings.Join(r.rejected, ", ")),
+		message: fmt.Sprintf("mail server %s rejected %s, but accepted the message for the other recipients",
+			server, strings.Join(r.rejected, ", ")),
 	}
 }
 
-// sendEmail sends m to the recipients that are not in accepted. It succeeds if any recipient has the message.
-func (s *Sender) sendEmail(ctx context.Context, m *workflow.ChannelMessage, secrets map[string]string, accepted []string) (r recipients, err error) {
-	client, err := s.newMailClient(ctx, m.Channel, secrets[m.Channel.PasswordSecret])
+// sendEmail sends message to the recipients that are not in accepted. It succeeds if any recipient has the message.
+func (s *Sender) sendEmail(
+	ctx context.Context, message *workflow.ChannelMessage, secrets map[string]string, accepted []string,
+) (replies recipients, err error) {
+	client, err := s.newMailClient(ctx, message.Channel, secrets[message.Channel.PasswordSecret])
 	if err != nil {
-		return r, err
+		return replies, err
 	}
+
 	session, err := client.DialToSMTPClientWithContext(ctx)
 	if err == nil {
-		r, err = submitEmail(session, m, accepted)
+		replies, err = submitEmail(session, message, accepted)
 		_ = client.CloseWithSMTPClient(session) // this error must not cause a duplicate
 	}
 	if err == nil {
-		return r, nil
+		return replies, nil
 	}
-	failure := &sendError{kind: unreachableKind, message: fmt.Sprintf("mail server %s: %v", m.Channel.SMTP, err)}
+
+	failure := &sendError{kind: unreachableKind, message: fmt.Sprintf("mail server %s: %v", message.Channel.SMTP, err)}
 	if _, isReply := errors.AsType[*textproto.Error](err); isReply {
 		failure.kind = rejectedKind
 	}
 	return recipients{}, failure
 }
 
-// submitEmail runs one mail transaction. The library's own aborts if any recipient is rejected.
-func submitEmail(session *smtp.Client, m *workflow.ChannelMessage, accepted []string) (r recipients, err error) {
-	msg, err := newEmail(m)
+// submitEmail runs one mail transaction. It replaces the library's, which aborts if any recipient is rejected.
+func submitEmail(session *smtp.Client, message *workflow.ChannelMessage, accepted []string) (replies recipients, err error) {
+	msg, err := newEmail(message)
 	if err != nil {
-		return r, err
+		return replies, err
 	}
-	r, err = sendEnvelope(session, msg, accepted)
-	if err != nil || len(r.accepted) == len(accepted) {
-		return r, err
+
+	replies, err = sendEnvelope(session, msg, accepted)
+	if err != nil || len(replies.accepted) == len(accepted) {
+		return replies, err
 	}
-	text := cmp.Or(m.Text, m.Title)
-	if len(r.rejected) > 0 {
-		text += fmt.Sprintf("\n\nThe mail server rejected this message for %s. Check the recipients of channel %s.", strings.Join(r.rejected, ", "), m.Channel.Name)
+
+	text := cmp.Or(message.Text, message.Title)
+	if len(replies.rejected) > 0 {
+		text += fmt.Sprintf("\n\nThe mail server rejected this message for %s. Check the recipients of channel %s.",
+			strings.Join(replies.rejected, ", "), message.Channel.Name)
 	}
 	msg.SetBodyString(mail.TypeTextPlain, text)
-	w, err := session.Data()
+
+	body, err := session.Data()
 	if err != nil {
-		return r, err
+		return replies, err
 	}
-	if _, err := msg.WriteTo(w); err != nil {
+	if _, err := msg.WriteTo(body); err != nil {
 		_ = session.Close() // any further command would complete the truncated message
-		return r, err
+		return replies, err
 	}
-	return r, w.Close()
+	return replies, body.Close()
 }
 
 // sendEnvelope sends the sender, and the recipients that are not in accepted. It fails if every
 // recipient of msg is rejected.
-func sendEnvelope(session *smtp.Client, msg *mail.Msg, accepted []string) (r recipients, err error) {
+func sendEnvelope(session *smtp.Client, msg *mail.Msg, accepted []string) (replies recipients, err error) {
 	from, err := msg.GetSender(false)
 	if err != nil {
-		return r, err
+		return replies, err
 	}
 	addresses, err := msg.GetRecipients()
 	if err != nil {
-		return r, err
+		return replies, err
 	}
+
 	if err := session.Mail(from); err != nil {
-		return r, fmt.Errorf("sender %s: %w", from, err)
+		return replies, fmt.Errorf("sender %s: %w", from, err)
 	}
-	r.accepted = slices.Clone(accepted)
-	for _, to := range addresses {
-		if slices.Contains(accepted, to) {
+
+	replies.accepted = slices.Clone(accepted)
+	for _, address := range addresses {
+		if slices.Contains(accepted, address) {
 			continue
 		}
-		err := session.Rcpt(to)
+		err := session.Rcpt(address)
 		if err == nil {
-			r.accepted = append(r.accepted, to)
+			replies.accepted = append(replies.accepted, address)
 			continue
 		}
+
 		reply, ok := errors.AsType[*textproto.Error](err)
 		if !ok {
-			return r, err
+			return replies, err
 		}
-		r.rejected = append(r.rejected, fmt.Sprintf("%s (status %d)", to, reply.Code))
-		r.deferred = r.deferred || reply.Code/100 == 4
-		if len(r.rejected) == len(addresses) {
-			return r, fmt.Errorf("every recipient was rejected: %s: %w", to, err)
+		replies.rejected = append(replies.rejected, fmt.Sprintf("%s (status %d)", address, reply.Code))
+		replies.deferred = replies.deferred || reply.Code/100 == 4
+		if len(replies.rejected) == len(addresses) {
+			return replies, fmt.Errorf("every recipient was rejected: %s: %w", address, err)
 		}
 	}
-	return r, nil
+	return replies, nil
 }
 
 // newEmail returns an email without a body.
-func newEmail(m *workflow.ChannelMessage) (*mail.Msg, error) {
+func newEmail(message *workflow.ChannelMessage) (*mail.Msg, error) {
 	msg := mail.NewMsg(mail.WithNoDefaultUserAgent())
-	if err := errors.Join(msg.From(m.Channel.From), msg.To(m.Channel.To...)); err != nil {
+	if err := errors.Join(msg.From(message.Channel.From), msg.To(message.Channel.To...)); err != nil {
 		return nil, err
 	}
+
 	from := msg.GetFrom()[0].Address
-	msg.SetMessageIDWithValue(m.ID + from[strings.LastIndex(from, "@"):])
+	msg.SetMessageIDWithValue(message.ID + from[strings.LastIndex(from, "@"):])
 	msg.SetGenHeader("Auto-Submitted", "auto-generated") // prevents out-of-office replies (RFC 3834)
-	msg.Subject(singleLine(m.Title))
+	msg.Subject(singleLine(message.Title))
 	return msg, nil
 }
 
@@ -146,6 +159,7 @@ func (s *Sender) newMailClient(ctx context.Context, c *model.Channel, password s
 	host, port := channel.SplitHostPort(c.SMTP)
 	implicitTLS := c.TLS == job.SMTPImplicitTLS || c.TLS == "" && port == mail.DefaultPortSSL
 	tlsConfig := &tls.Config{ServerName: host, RootCAs: s.mailRootCAs}
+
 	dial := func(context.Context, string, string) (net.Conn, error) {
 		conn, err := s.dial(ctx, "tcp", c.SMTP)
 		if err != nil {
@@ -158,13 +172,17 @@ func (s *Sender) newMailClient(ctx context.Context, c *model.Channel, password s
 		}
 		return limited, nil
 	}
+
 	startTLS := mail.TLSMandatory
 	if implicitTLS || c.TLS == job.SMTPNoTLS {
 		startTLS = mail.NoTLS
 	}
+
 	deadline, _ := ctx.Deadline()
 	options := []mail.Option{
-		mail.WithDialContextFunc(dial), mail.WithTLSConfig(tlsConfig), mail.WithTLSPolicy(startTLS),
+		mail.WithDialContextFunc(dial),
+		mail.WithTLSConfig(tlsConfig),
+		mail.WithTLSPolicy(startTLS),
 		mail.WithTimeout(time.Until(deadline) + time.Second),
 	}
 	if c.Username != "" {

@@ -29,31 +29,36 @@ func singleLine(s string) string {
 	return strings.Join(strings.FieldsFunc(s, func(r rune) bool { return unicode.IsSpace(r) || unicode.IsControl(r) }), " ")
 }
 
-func webhookMessage(m *workflow.ChannelMessage, now time.Time) object {
-	data := json.RawMessage(m.Data)
+func webhookMessage(msg *workflow.ChannelMessage, now time.Time) object {
+	data := json.RawMessage(msg.Data)
 	if len(data) == 0 {
 		data = json.RawMessage("{}")
 	}
 	return object{
-		"type": "orrery.notification", "timestamp": now.UTC().Format(time.RFC3339),
-		"namespace": cmp.Or(m.Channel.Namespace, job.DefaultNamespace), "channel": m.Channel.Name,
-		"title": m.Title, "text": m.Text, "data": data,
+		"type":      "orrery.notification",
+		"timestamp": now.UTC().Format(time.RFC3339),
+		"namespace": cmp.Or(msg.Channel.Namespace, job.DefaultNamespace),
+		"channel":   msg.Channel.Name,
+		"title":     msg.Title,
+		"text":      msg.Text,
+		"data":      data,
 	}
 }
 
 // webhookHeaders returns the headers that https://www.standardwebhooks.com specifies.
-func webhookHeaders(m *workflow.ChannelMessage, now time.Time, body []byte, base64Key string) (job.Labels, error) {
-	headers := map[string]string{"webhook-id": m.ID, "webhook-timestamp": strconv.FormatInt(now.Unix(), 10)}
-	if name := m.Channel.SigningSecret; name != "" {
+func webhookHeaders(msg *workflow.ChannelMessage, now time.Time, body []byte, base64Key string) (job.Labels, error) {
+	headers := map[string]string{"webhook-id": msg.ID, "webhook-timestamp": strconv.FormatInt(now.Unix(), 10)}
+	if name := msg.Channel.SigningSecret; name != "" {
 		key, ok := webhook.ParseKey(base64Key)
 		if !ok {
 			return nil, &sendError{
 				kind: secret.ErrorKind,
 				message: fmt.Sprintf(
-					"secret %s must hold a base64 key of at least %d bytes; create one with `orrery channel set --generate-signing-key`", name, webhook.MinKeyBytes),
+					"secret %s must hold a base64 key of at least %d bytes; create one with `orrery channel set --generate-signing-key`",
+					name, webhook.MinKeyBytes),
 			}
 		}
-		headers["webhook-signature"] = webhook.Sign(m.ID, headers["webhook-timestamp"], body, key)
+		headers["webhook-signature"] = webhook.Sign(msg.ID, headers["webhook-timestamp"], body, key)
 	}
 	return job.LabelsOf(headers), nil
 }
@@ -66,8 +71,8 @@ var (
 )
 
 // chatText returns the text for a chat service. It replaces invalid bytes, each of which takes six in JSON.
-func chatText(m *workflow.ChannelMessage) string {
-	return textutil.Truncate(strings.ToValidUTF8(m.Text, "?"), workflow.MaxChatTextBytes)
+func chatText(msg *workflow.ChannelMessage) string {
+	return textutil.Truncate(strings.ToValidUTF8(msg.Text, "?"), workflow.MaxChatTextBytes)
 }
 
 func escapeSlack(text string) string {
@@ -75,27 +80,31 @@ func escapeSlack(text string) string {
 }
 
 // slackMessage uses no blocks, because most Slack-compatible services ignore them.
-func slackMessage(m *workflow.ChannelMessage) object {
-	text := "*" + escapeSlack(singleLine(m.Title)) + "*\n" + textutil.Truncate(escapeSlack(chatText(m)), workflow.MaxChatTextBytes)
+func slackMessage(msg *workflow.ChannelMessage) object {
+	text := "*" + escapeSlack(singleLine(msg.Title)) + "*\n" + textutil.Truncate(escapeSlack(chatText(msg)), workflow.MaxChatTextBytes)
 	return object{"text": strings.TrimSpace(text), "unfurl_links": false, "unfurl_media": false}
 }
 
 // teamsMessage returns an Adaptive Card. It uses TextRun elements, which never interpret Markdown.
-func teamsMessage(m *workflow.ChannelMessage) object {
-	title := object{"type": "TextRun", "text": singleLine(m.Title), "weight": "Bolder", "size": "Medium"}
+func teamsMessage(msg *workflow.ChannelMessage) object {
+	title := object{"type": "TextRun", "text": singleLine(msg.Title), "weight": "Bolder", "size": "Medium"}
 	body := []object{{"type": "RichTextBlock", "inlines": []object{title}}}
-	for _, line := range strings.SplitN(chatText(m), "\n", maxTeamsLines) {
+	for _, line := range strings.SplitN(chatText(msg), "\n", maxTeamsLines) {
 		line = singleLine(line)
 		if line != "" {
 			body = append(body, object{"type": "RichTextBlock", "spacing": "Small", "inlines": []object{{"type": "TextRun", "text": line}}})
 		}
 	}
+
 	card := object{
-		"$schema": "http://adaptivecards.io/schemas/adaptive-card.json", "type": "AdaptiveCard", "version": "1.2",
-		"body": body, "msteams": object{"width": "Full"},
+		"$schema": "http://adaptivecards.io/schemas/adaptive-card.json",
+		"type":    "AdaptiveCard",
+		"version": "1.2",
+		"body":    body,
+		"msteams": object{"width": "Full"},
 	}
-	if m.Link != "" {
-		card["actions"] = []object{{"type": "Action.OpenUrl", "title": linkLabel, "url": m.Link}}
+	if msg.Link != "" {
+		card["actions"] = []object{{"type": "Action.OpenUrl", "title": linkLabel, "url": msg.Link}}
 	}
 	return object{"type": "message", "attachments": []object{{"contentType": "application/vnd.microsoft.card.adaptive", "contentUrl": nil, "content": card}}}
 }

@@ -44,6 +44,7 @@ func (h *Heartbeat) readRequest() (*workflow.NotifyRequest, error) {
 	if strings.Contains(h.URLFile, "://") { // the error of ReadFile would quote the URL
 		return nil, fmt.Errorf("%s takes the path of a file that contains the URL, not the URL itself", heartbeatFlag)
 	}
+
 	data, err := os.ReadFile(h.URLFile)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", heartbeatFlag, err)
@@ -78,12 +79,13 @@ func (h *Heartbeat) Lead(ctx context.Context, term uint64) error {
 func (h *Heartbeat) send(ctx context.Context, term uint64) error {
 	ctx, cancel := context.WithTimeout(ctx, heartbeatTimeout)
 	defer cancel()
-	r, err := h.readRequest()
+
+	request, err := h.readRequest()
 	if err != nil {
 		return err
 	}
 	if err := h.Check(ctx, term); err != nil {
 		return fmt.Errorf("the cluster cannot record alerts: %w", err)
 	}
-	return h.Sender.sendWithoutRevealingURL(ctx, r)
+	return h.Sender.sendWithoutRevealingURL(ctx, request)
 }

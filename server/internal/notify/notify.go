@@ -57,6 +57,7 @@ func NewSender(network sockets.Network, allow []string) (*Sender, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	check := dialer.Control
 	dialer.Control = func(network, address string, c syscall.RawConn) error {
 		if check(network, address, c) != nil { // that error's advice is for agents
@@ -73,21 +74,23 @@ func (s *Sender) dial(ctx context.Context, _, addr string) (net.Conn, error) {
 
 // Send sends one request and returns the step's output. The caller must limit the number of
 // requests in flight.
-func (s *Sender) Send(ctx context.Context, n *workflow.NotifyRequest) (job.JSON, *job.RunError) {
-	ctx, cancel := context.WithTimeout(ctx, n.Timeout.Duration())
+func (s *Sender) Send(ctx context.Context, request *workflow.NotifyRequest) (job.JSON, *job.RunError) {
+	ctx, cancel := context.WithTimeout(ctx, request.Timeout.Duration())
 	defer cancel()
+
 	var output job.JSON
 	var err error
-	if n.Message != nil {
-		output, err = s.sendToChannel(ctx, n.Message, n.SecretValues)
+	if request.Message != nil {
+		output, err = s.sendToChannel(ctx, request.Message, request.SecretValues)
 	} else {
-		output, err = roundTrip(ctx, newSingleUseClient(ctx, s.dial), n)
+		output, err = roundTrip(ctx, newSingleUseClient(ctx, s.dial), request)
 	}
 	if err == nil {
 		return output, nil
 	}
-	e := maskError(err, n.SecretValues)
-	return nil, &job.RunError{Kind: e.kind, Message: e.message, HTTPStatus: e.httpStatus}
+
+	masked := maskError(err, request.SecretValues)
+	return nil, &job.RunError{Kind: masked.kind, Message: masked.message, HTTPStatus: masked.httpStatus}
 }
 
 // newSingleUseClient returns a client for a single request. The client's sockets are closed when
@@ -160,27 +163,29 @@ func maskError(err error, secrets map[string]string) *sendError {
 }
 
 // roundTrip sends one request, and returns the status and body of the response as JSON.
-func roundTrip(ctx context.Context, client *http.Client, n *workflow.NotifyRequest) (job.JSON, error) {
-	req, err := http.NewRequestWithContext(ctx, n.Method, n.URL, bytes.NewReader(n.Body))
+func roundTrip(ctx context.Context, client *http.Client, request *workflow.NotifyRequest) (job.JSON, error) {
+	req, err := http.NewRequestWithContext(ctx, request.Method, request.URL, bytes.NewReader(request.Body))
 	if err != nil {
 		return nil, err
 	}
-	if len(n.Body) > 0 {
+
+	if len(request.Body) > 0 {
 		req.Header.Set("Content-Type", "application/json")
 	}
 	req.Header.Set("User-Agent", "orrery")
-	if n.Traceparent != "" {
-		req.Header.Set(traceparent.Header, n.Traceparent)
+	if request.Traceparent != "" {
+		req.Header.Set(traceparent.Header, request.Traceparent)
 	}
-	for _, l := range n.Headers {
-		req.Header.Set(l.Key, l.Value)
+	for _, header := range request.Headers {
+		req.Header.Set(header.Key, header.Value)
 	}
-	for _, l := range n.SecretHeaders {
-		req.Header.Set(l.Key, payloads.SecretHeader(l.Value).Expand(n.SecretValues))
+	for _, header := range request.SecretHeaders {
+		req.Header.Set(header.Key, payloads.SecretHeader(header.Value).Expand(request.SecretValues))
 	}
-	if n.SigningSecret != "" {
-		mac := hmac.New(sha256.New, []byte(n.SecretValues[n.SigningSecret]))
-		_, _ = mac.Write(n.Body)
+
+	if request.SigningSecret != "" {
+		mac := hmac.New(sha256.New, []byte(request.SecretValues[request.SigningSecret]))
+		_, _ = mac.Write(request.Body)
 		req.Header.Set("X-Hub-Signature-256", "sha256="+hex.EncodeToString(mac.Sum(nil)))
 	}
 	resp, err := client.Do(req)
@@ -188,6 +193,7 @@ func roundTrip(ctx context.Context, client *http.Client, n *workflow.NotifyReque
 		return nil, err
 	}
 	defer resp.Body.Close()
+
 	retryAfter, _ := retryafter.Parse(resp.Header)
 	resp.Header, resp.Trailer = nil, nil // free the headers, because the body may be slow to arrive
 	body, err := io.ReadAll(io.LimitReader(resp.Body, maxResponseBytes))
@@ -197,13 +203,15 @@ func roundTrip(ctx context.Context, client *http.Client, n *workflow.NotifyReque
 		}
 		return nil, err
 	}
-	if len(n.SecretValues) > 0 {
-		masker := new(secret.Masker).With(n.SecretValues)
+
+	if len(request.SecretValues) > 0 {
+		masker := new(secret.Masker).With(request.SecretValues)
 		if len(body) == maxResponseBytes {
 			masker.Overwrite(body, secret.Edges{End: true})
 		}
 		body = masker.JSON(body) // also masks a body that is not JSON
 	}
+
 	if resp.StatusCode < 200 || resp.StatusCode > 299 {
 		if strings.HasPrefix(http.DetectContentType(body), "text/html") { // a debug page can reveal the receiver's secrets
 			body = []byte("an HTML page")

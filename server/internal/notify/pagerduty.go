@@ -22,26 +22,28 @@ const (
 )
 
 // sendToPagerDuty sends one event for each incident. PagerDuty deduplicates the events of a repeated attempt.
-func (s *Sender) sendToPagerDuty(ctx context.Context, m *workflow.ChannelMessage, secrets map[string]string) error {
-	key, err := routingKey(m.Channel, secrets)
+func (s *Sender) sendToPagerDuty(ctx context.Context, msg *workflow.ChannelMessage, secrets map[string]string) error {
+	key, err := routingKey(msg.Channel, secrets)
 	if err != nil {
 		return err
 	}
-	incidents := m.Incidents
+
+	incidents := msg.Incidents
 	if incidents == nil {
-		incidents = []workflow.Incident{{Key: m.ID, Summary: m.Title, Details: m.Text}}
+		incidents = []workflow.Incident{{Key: msg.ID, Summary: msg.Title, Details: msg.Text}}
 	}
-	r := &workflow.NotifyRequest{
+
+	request := &workflow.NotifyRequest{
 		Method:       http.MethodPost,
-		URL:          cmp.Or(m.Channel.URL, pagerDutyURL),
+		URL:          cmp.Or(msg.Channel.URL, pagerDutyURL),
 		SecretValues: map[string]string{key: key},
 	}
 	for _, incident := range incidents {
-		r.Body, err = encodeJSON(pagerDutyEvent(key, m.Channel.Namespace, incident))
+		request.Body, err = encodeJSON(pagerDutyEvent(key, msg.Channel.Namespace, incident))
 		if err != nil {
 			return err
 		}
-		if err := s.sendWithoutRevealingURL(ctx, r); err != nil {
+		if err := s.sendWithoutRevealingURL(ctx, request); err != nil {
 			return err
 		}
 	}
@@ -65,6 +67,7 @@ func pagerDutyEvent(key, namespace string, incident workflow.Incident) object {
 	if incident.Resolved {
 		return event
 	}
+
 	summary := cmp.Or(singleLine(incident.Summary), "Message from Orrery")
 	event["event_action"] = "trigger"
 	event["payload"] = object{

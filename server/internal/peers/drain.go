@@ -13,7 +13,7 @@ import (
 const drainRPCMethod = "server.drain"
 
 // DrainPeer asks another member to start or stop draining.
-func (n *Network) DrainPeer(ctx context.Context, id string, on bool) error {
+func (n *Network) DrainPeer(ctx context.Context, id string, draining bool) error {
 	members, err := n.raftNode.Members(ctx) // ask the leader for the members, because this node's list may be outdated
 	if err != nil {
 		return err
@@ -22,7 +22,7 @@ func (n *Network) DrainPeer(ctx context.Context, id string, on bool) error {
 		return job.Errorf(job.NotFound, "node_not_found", "this cluster has no node with ID %q", id).
 			WithHint("list the nodes with %s", job.ActionShowCluster.Action())
 	}
-	_, err = n.linkMesh.Call(ctx, id, drainRPCMethod, strconv.AppendBool(nil, on))
+	_, err = n.linkMesh.Call(ctx, id, drainRPCMethod, strconv.AppendBool(nil, draining))
 	return err
 }
 

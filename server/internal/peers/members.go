@@ -31,9 +31,9 @@ func (n *Network) PeerIDs() []string {
 // directory, its configuration can lack members even after the node has caught up.
 func (n *Network) AgentHostIDs() []string {
 	ids, clusterID := n.PeerIDs(), n.storedClusterID()
-	for _, p := range n.gossip.Peers() {
-		if sameCluster := clusterID != "" && p.ClusterID == clusterID; sameCluster && p.Alive && !slices.Contains(ids, p.NodeID) {
-			ids = append(ids, p.NodeID)
+	for _, peer := range n.gossip.Peers() {
+		if sameCluster := clusterID != "" && peer.ClusterID == clusterID; sameCluster && peer.Alive && !slices.Contains(ids, peer.NodeID) {
+			ids = append(ids, peer.NodeID)
 		}
 	}
 	return ids
@@ -53,34 +53,37 @@ func (n *Network) SyncMembersLoop(ctx context.Context) error {
 	})
 	tick := time.NewTicker(peerSyncInterval)
 	defer tick.Stop()
+
 	var linked []string
 	warned := false
 	for {
 		if err := CheckDataDir(n.cfg.DataDir, false); err != nil {
 			return err
 		}
-		nodes := n.PeerIDs()
-		for _, id := range nodes {
+		peerIDs := n.PeerIDs()
+		for _, id := range peerIDs {
 			if !slices.Contains(linked, id) {
 				n.linkMesh.KeepConnected(id)
 			}
 		}
 		for _, id := range linked {
-			if !slices.Contains(nodes, id) {
+			if !slices.Contains(peerIDs, id) {
 				n.linkMesh.Disconnect(id)
 			}
 		}
-		linked = nodes
+		linked = peerIDs
 		n.cfg.OnMembersSynced()
-		if len(nodes) > 0 && n.cfg.BootstrapExpect == 1 && !warned {
+
+		if len(peerIDs) > 0 && n.cfg.BootstrapExpect == 1 && !warned {
 			warned = true
 			n.cfg.Log.WarnContext(ctx, "replace --bootstrap-expect 1 with --join now that the cluster has other nodes; otherwise, this node will start a second cluster if it loses its data while the other nodes are unreachable")
 		}
-		if err := n.writeMembersToIdentityFile(nodes); isOutOfDescriptors(err) {
+		if err := n.writeMembersToIdentityFile(peerIDs); isOutOfDescriptors(err) {
 			n.cfg.Log.WarnContext(ctx, "node.json could not be updated; retrying", obs.Err(err))
 		} else if err != nil {
 			return err
 		}
+
 		n.gossip.UpdateMeta()
 		select {
 		case <-ctx.Done():
@@ -93,15 +96,15 @@ func (n *Network) SyncMembersLoop(ctx context.Context) error {
 }
 
 // writeMembersToIdentityFile writes the cluster ID and the members' addresses to node.json.
-func (n *Network) writeMembersToIdentityFile(nodes []string) error {
-	if len(nodes) > 0 {
+func (n *Network) writeMembersToIdentityFile(peerIDs []string) error {
+	if len(peerIDs) > 0 {
 		var addrs []string
-		for _, id := range nodes {
-			if a := n.addressOf(id); a != "" {
-				addrs = append(addrs, a)
+		for _, id := range peerIDs {
+			if addr := n.addressOf(id); addr != "" {
+				addrs = append(addrs, addr)
 			}
 		}
-		if err := n.cfg.DataDir.SetPeers(nodes, addrs); err != nil {
+		if err := n.cfg.DataDir.SetPeers(peerIDs, addrs); err != nil {
 			return err
 		}
 	}
@@ -126,20 +129,21 @@ func (n *Network) PeerURLs() []string { return urlsForAgents(n.gossip.Peers(), n
 // urlsForAgents omits dead members only if a majority is alive. Otherwise, this node may be the one
 // that is cut off, and its agents need the other addresses to leave it. memberIDs excludes this node.
 func urlsForAgents(peers []gossip.Peer, memberIDs []string) (urls []string) {
-	alive := 1
-	for _, p := range peers {
-		if p.Alive && slices.Contains(memberIDs, p.NodeID) {
+	alive := 1 // this node
+	for _, peer := range peers {
+		if peer.Alive && slices.Contains(memberIDs, peer.NodeID) {
 			alive++
 		}
 	}
 	inMinority := 2*alive <= 1+len(memberIDs)
-	for _, p := range peers {
-		usable := p.Alive && !p.BootstrapUndecided
-		if slices.Contains(memberIDs, p.NodeID) { // gossip may still report a new member as undecided
-			usable = p.Alive || inMinority
+
+	for _, peer := range peers {
+		usable := peer.Alive && !peer.BootstrapUndecided
+		if slices.Contains(memberIDs, peer.NodeID) { // gossip may still report a new member as undecided
+			usable = peer.Alive || inMinority
 		}
-		if usable && p.HTTPAddress != "" && !p.Draining {
-			urls = append(urls, p.HTTPAddress)
+		if usable && peer.HTTPAddress != "" && !peer.Draining {
+			urls = append(urls, peer.HTTPAddress)
 		}
 	}
 	slices.Sort(urls)

@@ -123,12 +123,13 @@ func (n *Network) open() (err error) {
 		cfg.Log.Warn("the cluster key file is readable or writable by all users; restrict it with chmod 600", obs.Path(cfg.KeyFile))
 	}
 	cfg.Reloader.Add("cluster key", n.reloadKeys, cfg.KeyFile)
-	id := n.localNodeID
+
+	nodeID := n.localNodeID
 	n.clusterPort, err = port.Listen(port.Config{
 		Network:              cfg.Sockets,
 		Listen:               cfg.ListenAddr,
 		AdvertiseAddress:     cfg.AdvertiseAddr,
-		NodeID:               id,
+		NodeID:               nodeID,
 		Version:              cfg.ProgramVersion,
 		ClusterID:            n.storedOrPendingClusterID,
 		Keyring:              n.keyring,
@@ -143,24 +144,27 @@ func (n *Network) open() (err error) {
 	if err != nil {
 		return err
 	}
+
 	n.linkMesh = link.New(link.Config{
 		MaxSendQueueBytes:     cfg.LinkQueueBytes,
 		MaxActiveRequestBytes: cfg.LinkRequestBytes,
-		NodeID:                id,
+		NodeID:                nodeID,
 		Dial:                  n.dialLink,
 		Listener:              n.clusterPort.Listener(port.ProtoLink),
 		PeerID:                peerNodeID,
 		Log:                   cfg.Log,
 		Registerer:            cfg.Registerer,
 	})
+
 	n.raftTransport = transport.New(transport.Config{
 		Listener:      n.clusterPort.Listener(port.ProtoRaft),
 		Dial:          n.dialRaft,
 		LookupAddress: n.addressOf,
 		Log:           cfg.Log,
 	})
+
 	n.gossip, err = gossip.New(gossip.Config{
-		NodeID:           id,
+		NodeID:           nodeID,
 		AdvertiseAddress: n.clusterPort.AdvertisedAddress(),
 		PacketConn:       n.clusterPort.PacketConn(),
 		Listener:         n.clusterPort.Listener(port.ProtoGossip),
@@ -174,8 +178,9 @@ func (n *Network) open() (err error) {
 	if err != nil {
 		return err
 	}
+
 	n.bootstrapper, err = bootstrap.New(bootstrap.Config{
-		NodeID:               id,
+		NodeID:               nodeID,
 		Address:              n.clusterPort.AdvertisedAddress(),
 		StateFile:            n.cfg.DataDir.EntryPath(datadir.BootstrapFile),
 		ExpectedNodes:        cfg.BootstrapExpect,
@@ -211,11 +216,13 @@ func (cfg *Config) validate() error {
 	case cfg.BootstrapExpect == 1 && len(cfg.JoinAddrs) > 0:
 		return configerr.Errorf("--bootstrap-expect 1 starts a new cluster, and --join joins an existing one; use only one of the two (--join, if the cluster already exists)")
 	case cfg.BootstrapExpect < 0:
-		return configerr.Errorf("--bootstrap-expect %d must not be negative; set it to the number of nodes that bootstrap the cluster together, such as 3", cfg.BootstrapExpect)
+		return configerr.Errorf("--bootstrap-expect %d must not be negative; set it to the number of nodes that bootstrap the cluster together, such as 3",
+			cfg.BootstrapExpect)
 	case cfg.BootstrapExpect == 0 && len(cfg.JoinAddrs) == 0 && !wasMember:
 		return configerr.Errorf("this node has no other node to contact; specify one with --join HOST:PORT, " +
 			"or start a new cluster with --bootstrap-expect 3 and --join on each of its first three nodes")
 	}
+
 	for _, addr := range cfg.JoinAddrs {
 		if host, p, err := net.SplitHostPort(addr); err != nil || host == "" || p == "" {
 			return configerr.Errorf("--join %q is not a valid cluster address; use HOST:PORT, such as 10.0.0.1:7701", addr)
@@ -286,14 +293,16 @@ func (n *Network) addressOf(node string) string {
 		return ""
 	}
 	if node == n.localNodeID {
-		return n.clusterPort.AdvertisedAddress() // skip the gossip lookup, because Raft asks for this node's own address for every message
+		// Skip the gossip lookup, because Raft asks for this node's own address for every message.
+		return n.clusterPort.AdvertisedAddress()
 	}
-	p, _ := n.gossip.Peer(node)
-	if p.Address != "" && !p.AliveAtOtherAddress {
-		return p.Address
+
+	peer, _ := n.gossip.Peer(node)
+	if peer.Address != "" && !peer.AliveAtOtherAddress {
+		return peer.Address
 	}
 	member, _ := membership.FindServer(n.raftNode.Status().Servers, node)
-	return cmp.Or(membership.AddressUnlessPlaceholder(member), p.Address)
+	return cmp.Or(membership.AddressUnlessPlaceholder(member), peer.Address)
 }
 
 // StartComponents calls the start function for each of the network's components, in dependency
@@ -366,6 +375,7 @@ func explainJoinError(addr string, err error) error {
 	} else if errors.Is(err, context.DeadlineExceeded) {
 		err = fmt.Errorf("%s did not respond in time", addr)
 	}
+
 	hint := "check that the other node is running, and that the address is its cluster port (--cluster), not its HTTP port"
 	switch {
 	case errors.Is(err, port.ErrForeignCluster):

@@ -63,8 +63,8 @@ func (c *addressConflict) recentClaimant() (port.PeerMismatch, bool) {
 
 // seedAddresses returns the --join addresses and the members' last known addresses.
 //
-// A paused node without peers waits to be contacted, because it may be a drill with production's
-// --join. It would raise a conflict in production, and could recruit production's empty nodes.
+// A paused node without peers waits to be contacted, because it may be a recovery drill that still has the
+// --join addresses of production. It would raise a conflict there, and could recruit production's empty nodes.
 func (n *Network) seedAddresses() []string {
 	members := n.cfg.DataDir.PeerAddresses()
 	if len(members) == 0 && n.cfg.Machine.Settings().Paused {
@@ -80,10 +80,12 @@ func (n *Network) onPeerMismatch(peer port.PeerMismatch) {
 	if peer.ClusterID == "" || peer.ClusterID == ownClusterID {
 		return
 	}
+
 	if peer.ExpectedNodeID != "" {
 		n.addressConflict.set(peer)
 		n.detectSecondCluster()
 	}
+
 	if ownClusterID == "" {
 		n.gossip.JoinInBackground(peer.Address)
 		return
@@ -110,6 +112,7 @@ func (n *Network) admitPeerUnlessDataOutdated(node, address string, memberAtInde
 	if n.cfg.DataDir.HasSeenMember(node) {
 		return true
 	}
+
 	servers := n.raftNode.Status().Servers
 	if len(servers) == 0 { // Raft has not started, so do not stop this node yet; its log may list more members
 		_, stored := n.cfg.Machine.Configuration()
@@ -118,9 +121,11 @@ func (n *Network) admitPeerUnlessDataOutdated(node, address string, memberAtInde
 	if len(servers) > 1 || servers[0].ID != n.localNodeID {
 		return true
 	}
+
 	if !n.raftNode.IsLeader() {
 		return false // the stored configuration may be behind the log; decide when the peer reconnects
 	}
+
 	if aloneSince, _ := n.cfg.Machine.Configuration(); memberAtIndex > aloneSince {
 		n.recordSplitBrain(datadir.SplitBrainEvidence{
 			NodeID:       node,
@@ -147,8 +152,10 @@ func (n *Network) memberAtIndex(node string) uint64 {
 // argument is the time since the node started looking for other nodes.
 func (n *Network) bootstrapDelayReason(waited time.Duration) string {
 	if peer, ok := n.addressConflict.recentClaimant(); ok {
-		return fmt.Sprintf("cluster %s lists this node's address as a member; contacting node %s at %s to join that cluster", peer.ClusterID, peer.NodeID, peer.Address)
+		return fmt.Sprintf("cluster %s lists this node's address as a member; contacting node %s at %s to join that cluster",
+			peer.ClusterID, peer.NodeID, peer.Address)
 	}
+
 	switch {
 	case n.cfg.NewClusterErr != nil:
 		return n.cfg.NewClusterErr.Error()
@@ -170,7 +177,8 @@ func (n *Network) CheckSplitBrain() error {
 		return job.Errorf(job.Unavailable, "node_joining", "this node is starting and has not tried its --join addresses yet").WithHint("try again in a few seconds")
 	}
 	if n.identityConflictTracker.HasOlderClone() && len(n.PeerIDs()) == 0 {
-		return job.Errorf(job.Unavailable, "duplicate_node", "this node is a copy of another running node, and is about to stop").WithHint("use the other node")
+		return job.Errorf(job.Unavailable, "duplicate_node", "this node is a copy of another running node, and is about to stop").
+			WithHint("use the other node")
 	}
 	return n.CheckSecondCluster()
 }
@@ -187,6 +195,7 @@ func (n *Network) CheckSecondCluster() error {
 	if !found {
 		return nil
 	}
+
 	problem, advice := describeSplitBrain(evidence)
 	n.identityConflictTracker.RecordPermanent(problem + "; " + advice)
 	return job.Errorf(job.Unavailable, "second_cluster", "%s", problem).WithHint("%s", advice)
@@ -206,6 +215,7 @@ func (n *Network) detectSecondCluster() {
 	if !ok || n.cfg.DataDir.HasSeenAnyMember() || len(n.cfg.Machine.Settings().FormerClusterIDs) > 0 {
 		return
 	}
+
 	if ownClusterID := n.storedOrPendingClusterID(); ownClusterID == "" || ownClusterID == peer.ClusterID {
 		return
 	}
@@ -229,8 +239,7 @@ func (n *Network) recordSplitBrain(evidence datadir.SplitBrainEvidence) {
 //
 //   - If dir is an outdated copy of a data directory, the node must not start.
 //   - If dir belongs to a second cluster, the node may start so that the operator can read its
-//     jobs.
-//     It must not start in standalone mode, because it would then accept writes.
+//     jobs. It must not start in standalone mode, because it would then accept writes.
 func CheckDataDir(dir *datadir.Dir, standalone bool) error {
 	evidence, found := dir.SplitBrain()
 	if !found || !evidence.OutdatedCopy && !standalone {
@@ -242,13 +251,13 @@ func CheckDataDir(dir *datadir.Dir, standalone bool) error {
 
 // describeSplitBrain returns a description of the split brain, and advice for the operator. The
 // advice offers two options: rejoin the original cluster, or keep this node as a separate cluster.
-func describeSplitBrain(s datadir.SplitBrainEvidence) (problem, advice string) {
-	if s.OutdatedCopy {
+func describeSplitBrain(evidence datadir.SplitBrainEvidence) (problem, advice string) {
+	if evidence.OutdatedCopy {
 		return fmt.Sprintf("this data directory is a copy from before node %s at %s joined the cluster; "+
-				"any jobs that this node has accepted since it started exist only here", s.NodeID, s.Address),
+				"any jobs that this node has accepted since it started exist only here", evidence.NodeID, evidence.Address),
 			remedy.RejoinAdvice + "; to keep this copy as a separate cluster instead, run `orrery cluster recover` on it"
 	}
-	return fmt.Sprintf("this node has started a new cluster, but node %s at %s expects member %s of cluster %s at this address", s.NodeID, s.Address, s.ExpectedNodeID, s.ClusterID),
+	return fmt.Sprintf("this node has started a new cluster, but node %s at %s expects member %s of cluster %s at this address", evidence.NodeID, evidence.Address, evidence.ExpectedNodeID, evidence.ClusterID),
 		fmt.Sprintf("to rejoin that cluster, make sure that a majority of its members are running, save a list of this node's jobs (`orrery job ls`), stop the node, move its data directory aside and start it with --join %s and without --bootstrap-expect; "+
-			"to keep the new cluster and its jobs, stop this node, run `orrery cluster recover` on it and start it again", s.Address)
+			"to keep the new cluster and its jobs, stop this node, run `orrery cluster recover` on it and start it again", evidence.Address)
 }

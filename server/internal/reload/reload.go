@@ -70,19 +70,21 @@ func (re *Registry) Reload(ctx context.Context) {
 func (re *Registry) readAll(ctx context.Context, verbose bool) {
 	re.mu.Lock()
 	defer re.mu.Unlock()
+
 	for i := range re.sources {
-		r := &re.sources[i]
-		changed, err := r.reread(ctx)
+		source := &re.sources[i]
+		changed, err := source.reread(ctx)
 		switch {
 		case ctx.Err() != nil:
 			return
-		case err != nil && (verbose || err.Error() != r.lastPollError):
-			re.log.ErrorContext(ctx, "cannot reload a configuration file; keeping the previous value", obs.Component(r.name), obs.Err(err))
+		case err != nil && (verbose || err.Error() != source.lastPollError):
+			re.log.ErrorContext(ctx, "cannot reload a configuration file; keeping the previous value",
+				obs.Component(source.name), obs.Err(err))
 		case changed:
-			re.log.InfoContext(ctx, "reloaded a changed configuration file", obs.Component(r.name))
+			re.log.InfoContext(ctx, "reloaded a changed configuration file", obs.Component(source.name))
 		case verbose:
-			re.log.InfoContext(ctx, "the configuration file is unchanged", obs.Component(r.name))
+			re.log.InfoContext(ctx, "the configuration file is unchanged", obs.Component(source.name))
 		}
-		r.lastPollError = fmt.Sprint(err)
+		source.lastPollError = fmt.Sprint(err)
 	}
 }

@@ -38,25 +38,29 @@ func (s *Secrets) loadAutoTLS(ctx context.Context) error {
 			return configerr.Errorf("--tls-names contains %q; use a host name or IP address without a scheme or port, such as orrery.example.com", name)
 		}
 	}
+
 	ring, err := keyring.Load(cfg.ClusterKeyFile)
 	if err != nil {
 		return err
 	}
 	hosts := append(certificateHosts(cfg.Addresses), cfg.TLSNames...)
-	c := NewCertificate("", "", cfg.Registerer)
-	c.issue = func() (*tls.Certificate, error) { return ring.IssueHTTPSCert(hosts, time.Now()) }
-	if err := c.reissue(); err != nil {
+	cert := NewCertificate("", "", cfg.Registerer)
+	cert.issue = func() (*tls.Certificate, error) { return ring.IssueHTTPSCert(hosts, time.Now()) }
+	if err := cert.reissue(); err != nil {
 		return err
 	}
-	s.Certificate = c
+
+	s.Certificate = cert
 	s.ClusterCAs = ring.HTTPSCAs
 	s.ClusterCAIDs = ring.KeyIDs
+
 	s.warnIfWorldAccessible(ctx, "the cluster key file", cfg.ClusterKeyFile)
-	cfg.Log.InfoContext(ctx, "the API is using HTTPS with a certificate from the cluster's CA; `orrery cluster ca` prints the CA's certificate", obs.Path(cfg.ClusterKeyFile))
+	cfg.Log.InfoContext(ctx, "the API is using HTTPS with a certificate from the cluster's CA; `orrery cluster ca` prints the CA's certificate",
+		obs.Path(cfg.ClusterKeyFile))
 	cfg.Reloader.Add("HTTPS CA", func() (bool, error) {
 		changed, err := ring.Reload()
 		if changed {
-			err = c.reissue()
+			err = cert.reissue()
 		}
 		return changed, err
 	}, cfg.ClusterKeyFile)
@@ -97,12 +101,14 @@ func certificateHosts(addresses []string) []string {
 			hosts = append(hosts, u.Hostname())
 		}
 	}
+
 	local, _ := net.InterfaceAddrs()
 	for _, addr := range local {
 		if network, ok := addr.(*net.IPNet); ok && network.IP.IsGlobalUnicast() {
 			hosts = append(hosts, network.IP.String())
 		}
 	}
+
 	slices.Sort(hosts)
 	return slices.DeleteFunc(slices.Compact(hosts), func(host string) bool {
 		return host == "" || net.ParseIP(host).IsUnspecified() || strings.ContainsFunc(host, func(r rune) bool { return r > unicode.MaxASCII })

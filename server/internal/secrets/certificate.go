@@ -32,8 +32,8 @@ func NewCertificate(certFile, keyFile string, reg prometheus.Registerer) *Certif
 		"Failed attempts to reload the TLS certificate. The previous certificate stays in use.")
 	metric.GaugeFunc(reg, "orrery_server_certificate_expiry_timestamp_seconds",
 		"Expiry time of the API's TLS certificate, in seconds since the Unix epoch.", func() float64 {
-			if p := c.keyPair.Load(); p != nil {
-				return float64(p.Leaf.NotAfter.Unix())
+			if pair := c.keyPair.Load(); pair != nil {
+				return float64(pair.Leaf.NotAfter.Unix())
 			}
 			return 0
 		})
@@ -45,6 +45,7 @@ func NewCertificate(certFile, keyFile string, reg prometheus.Registerer) *Certif
 func (c *Certificate) reload() (changed bool, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	pair, err := tls.LoadX509KeyPair(c.certFile, c.keyFile)
 	old := c.keyPair.Load()
 	if err == nil && old != nil {
@@ -54,6 +55,7 @@ func (c *Certificate) reload() (changed bool, err error) {
 		c.reloadFailures.Inc()
 		return false, fmt.Errorf("cannot use the certificate %s with the key %s: %w", c.certFile, c.keyFile, err)
 	}
+
 	if old != nil && slices.EqualFunc(old.Certificate, pair.Certificate, bytes.Equal) {
 		return false, nil
 	}

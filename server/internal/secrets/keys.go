@@ -18,6 +18,7 @@ func (s *Secrets) loadKeys(ctx context.Context) (err error) {
 	if rel, err := filepath.Rel(resolvePath(s.cfg.DataDir), resolvePath(path)); err == nil && filepath.IsLocal(rel) {
 		return configerr.Errorf("the secrets key file %s is in the data directory, so a copy of that directory would reveal the secrets; move the file elsewhere", path)
 	}
+
 	s.Keys, err = secret.Load(path, s.cfg.CreateSecretsKey)
 	if err != nil {
 		if s.cfg.CreateSecretsKey { // nobody asked for this file, and its directory may be read-only
@@ -26,6 +27,7 @@ func (s *Secrets) loadKeys(ctx context.Context) (err error) {
 		}
 		return configerr.Errorf("%v", err)
 	}
+
 	s.warnIfWorldAccessible(ctx, "the secrets key file", path)
 	s.cfg.Reloader.Add("secrets key file", s.Keys.Reload, path)
 	return nil

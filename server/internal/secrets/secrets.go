@@ -84,20 +84,24 @@ func (s *Secrets) load(ctx context.Context) (err error) {
 	case cfg.TLSCert == "" || cfg.TLSKey == "":
 		return configerr.Errorf("TLS needs a certificate and its key; set both --tls-cert FILE and --tls-key FILE")
 	}
-	c := NewCertificate(cfg.TLSCert, cfg.TLSKey, cfg.Registerer)
-	_, err = c.reload()
+
+	cert := NewCertificate(cfg.TLSCert, cfg.TLSKey, cfg.Registerer)
+	_, err = cert.reload()
 	if err != nil {
 		return err
 	}
-	s.Certificate = c
+	s.Certificate = cert
 	s.warnIfWorldAccessible(ctx, "the TLS key", cfg.TLSKey)
-	leaf := c.keyPair.Load().Leaf
-	s.cfg.Log.InfoContext(ctx, "the API is using HTTPS", obs.Path(cfg.TLSCert), obs.CertificatePin(trust.PublicKeyPin(leaf)), obs.CertificateExpiry(leaf.NotAfter))
+
+	leaf := cert.keyPair.Load().Leaf
+	s.cfg.Log.InfoContext(ctx, "the API is using HTTPS",
+		obs.Path(cfg.TLSCert), obs.CertificatePin(trust.PublicKeyPin(leaf)), obs.CertificateExpiry(leaf.NotAfter))
 	if err := validateCertificate(leaf, time.Now()); err != nil {
 		// Log the invalid certificate but start anyway, because the cluster still needs this node.
 		s.cfg.Log.ErrorContext(ctx, "clients will reject the TLS certificate", obs.Path(cfg.TLSCert), obs.Err(err))
 	}
-	cfg.Reloader.Add("TLS certificate", c.reload, cfg.TLSCert, cfg.TLSKey)
+
+	cfg.Reloader.Add("TLS certificate", cert.reload, cfg.TLSCert, cfg.TLSKey)
 	return nil
 }
 
