@@ -58,6 +58,7 @@ func (r *Recovery) convertBackup(ctx context.Context) error {
 	if err := decompressBackup(ctx, path); err != nil {
 		return err
 	}
+
 	info, err := r.validateBackup(ctx, path)
 	if err != nil {
 		return err
@@ -65,11 +66,13 @@ func (r *Recovery) convertBackup(ctx context.Context) error {
 	if err := errors.Join(fsm.CreateDatabaseFromBackup(ctx, r.dbDir, path, info), os.Remove(path)); err != nil {
 		return err
 	}
+
 	r.Backup = &info
 	r.Node = r.dataDir.NodeID()
 	r.Cluster = info.ClusterID
 	r.LastUsableTerm = info.AppliedTerm
 	r.LastUsableIndex = info.AppliedIndex
+
 	r.machine, err = fsm.Open(ctx, fsm.Config{Dir: r.dbDir, ReadOnly: true, Log: r.cfg.Log})
 	if err != nil {
 		return err
@@ -94,27 +97,29 @@ func (r *Recovery) lockEmptyDataDir() (err error) {
 }
 
 // copyBackup copies a backup file, after checking that the disk has space for two copies.
-func copyBackup(ctx context.Context, from, to string) error {
-	src, err := os.Open(from)
+func copyBackup(ctx context.Context, source, target string) error {
+	src, err := os.Open(source)
 	if err != nil {
-		return explainUnreadableBackup(from, err)
+		return explainUnreadableBackup(source, err)
 	}
 	defer src.Close()
+
 	stat, err := src.Stat()
 	if err != nil {
 		return err
 	}
-	if err := backupfile.CheckFreeSpace(to, 2*stat.Size(), 0); err != nil {
+	if err := backupfile.CheckFreeSpace(target, 2*stat.Size(), 0); err != nil {
 		return err
 	}
-	dst, err := os.OpenFile(to, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
+
+	dst, err := os.OpenFile(target, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
 	}
 	err = bulkio.Copy(dst, ctxutil.NewReader(ctx, src))
 	err = errors.Join(err, dst.Close())
 	if err != nil {
-		return fmt.Errorf("copy the backup %s: %w", from, err)
+		return fmt.Errorf("copy the backup %s: %w", source, err)
 	}
 	return nil
 }

@@ -96,12 +96,14 @@ func Open(ctx context.Context, cfg Config) (_ *Recovery, err error) {
 			_ = r.Close()
 		}
 	}()
+
 	if cfg.Backup != "" {
 		if err := r.openBackup(ctx); err != nil {
 			return nil, err
 		}
 		return r, nil
 	}
+
 	r.dataDir, r.identityFileLost, err = datadir.OpenForRecovery(cfg.Data, cfg.Version, cfg.DryRun, logstore.OwnerNodeID)
 	if err != nil {
 		return nil, err
@@ -112,6 +114,7 @@ func Open(ctx context.Context, cfg Config) (_ *Recovery, err error) {
 	}
 	r.Cluster = cmp.Or(r.machine.ClusterID(), r.dataDir.ClusterID())
 	r.LastCommandTime = r.machine.LastEntryTime()
+
 	r.logFromOtherCluster = r.dataDir.ClusterID() != "" && r.dataDir.ClusterID() != r.Cluster
 	if r.logFromOtherCluster {
 		// The log belongs to a different cluster than the database, so it must never be replayed.
@@ -120,6 +123,7 @@ func Open(ctx context.Context, cfg Config) (_ *Recovery, err error) {
 		r.RecoveryInspection = cluster.RecoveryInspection{UnusableLogReason: r.dataDir.ClusterMismatchMessage(r.Cluster), OtherServers: r.OtherServers}
 		r.LastUsableIndex, r.LastUsableTerm = r.machine.AppliedPosition()
 	}
+
 	if r.identityFileLost {
 		r.Warnings = append(r.Warnings, "node.json is missing or damaged and will be written again.")
 	}
@@ -142,10 +146,12 @@ func (r *Recovery) chooseDatabase(ctx context.Context) error {
 	if err != nil && !errors.Is(err, cluster.ErrNothingToRecover) {
 		return err
 	}
+
 	quarantined := database.LatestQuarantine(live)
 	if applied, _ := r.machine.AppliedPosition(); applied > 0 || quarantined == "" {
 		return err
 	}
+
 	if err != nil {
 		return r.openDatabaseAndChooseLog(ctx, quarantined)
 	}
@@ -161,10 +167,12 @@ func (r *Recovery) openDatabaseAndChooseLog(ctx context.Context, dbDir string) (
 	if err := r.closeMachine(); err != nil {
 		return err
 	}
+
 	r.machine, err = fsm.Open(ctx, fsm.Config{Dir: dbDir, ReadOnly: true, Log: r.cfg.Log})
 	if err != nil {
 		return err
 	}
+
 	r.dbDir = dbDir
 	r.raftLogDir = r.dataDir.EntryPath(datadir.RaftDir)
 	r.RecoveryInspection, err = cluster.InspectForRecovery(r.clusterConfig(r.raftLogDir))
@@ -180,8 +188,8 @@ func (r *Recovery) openDatabaseAndChooseLog(ctx context.Context, dbDir string) (
 	return err
 }
 
-func lastUsableLogPosition(in cluster.RecoveryInspection) logstore.Position {
-	return logstore.Position{Term: in.LastUsableTerm, Index: in.LastUsableIndex}
+func lastUsableLogPosition(inspection cluster.RecoveryInspection) logstore.Position {
+	return logstore.Position{Term: inspection.LastUsableTerm, Index: inspection.LastUsableIndex}
 }
 
 func (r *Recovery) clusterConfig(logDir string) cluster.Config {
@@ -231,27 +239,30 @@ func (r *Recovery) errOtherCluster(ctx context.Context, f RescueFile) error {
 	return fmt.Errorf("this data directory was also used by cluster %[2]s, which has no known relation to cluster %[3]s and left the rescue file %[1]s; "+
 		"only one cluster's data can be kept, and a cluster that started empty after a loss has none of the earlier data; "+
 		"to keep cluster %[3]s, stop the clients that used cluster %[2]s, move that rescue file to another directory and run the command again; "+
-		"only if cluster %[2]s has the data that you need, pass its most recent rescue file to --from-backup instead", f.Describe(), f.ClusterID, r.Cluster)
+		"only if cluster %[2]s has the data that you need, pass its most recent rescue file to --from-backup instead",
+		f.Describe(), f.ClusterID, r.Cluster)
 }
 
 // CheckRescueFiles returns an error if one of the RescueFiles is more recent than the data to
 // recover, or belongs to a different cluster.
 func (r *Recovery) CheckRescueFiles(ctx context.Context) error {
-	for _, f := range r.RescueFiles(ctx) {
-		if r.Cluster != "" && f.ClusterID != r.Cluster { // the log positions of two clusters cannot be compared
-			return r.errOtherCluster(ctx, f)
+	for _, file := range r.RescueFiles(ctx) {
+		if r.Cluster != "" && file.ClusterID != r.Cluster { // the log positions of two clusters cannot be compared
+			return r.errOtherCluster(ctx, file)
 		}
-		if !lastUsableLogPosition(r.RecoveryInspection).Before(logstore.Position{Term: f.Term, Index: f.Index}) {
+
+		if !lastUsableLogPosition(r.RecoveryInspection).Before(logstore.Position{Term: file.Term, Index: file.Index}) {
 			continue
 		}
 		if r.Backup != nil {
 			return fmt.Errorf("the rescue file %s (term %d, index %d) is more recent than the backup (term %d, index %d), so a rebuild could lose acknowledged changes; "+
 				"pass the most recent rescue file to --from-backup; to use this backup anyway, first move the rescue file to another directory",
-				f.Describe(), f.Term, f.Index, r.LastUsableTerm, r.LastUsableIndex)
+				file.Describe(), file.Term, file.Index, r.LastUsableTerm, r.LastUsableIndex)
 		}
 		return fmt.Errorf("the rescue file %s (term %d, index %d) is more recent than this node (term %d, index %d), so a recovery could lose acknowledged changes; "+
 			"recover a node that is at least as recent, or rebuild the cluster from the most recent rescue file: "+remedy.RebuildSteps+"; "+
-			"to recover this node anyway, first move the file to another directory", f.Describe(), f.Term, f.Index, r.LastUsableTerm, r.LastUsableIndex)
+			"to recover this node anyway, first move the file to another directory",
+			file.Describe(), file.Term, file.Index, r.LastUsableTerm, r.LastUsableIndex)
 	}
 	return nil
 }
@@ -275,29 +286,32 @@ func (r *Recovery) formCluster(ctx context.Context) (cluster.RecoveryResult, err
 	if err != nil {
 		return cluster.RecoveryResult{}, err
 	}
+
 	// Clear the data directory's cluster ID before the database gets a new ID. At the next start, a
 	// directory without a cluster ID adopts the ID of its database. The directory and the database
 	// therefore agree even if the recovery is interrupted.
 	if err := r.dataDir.LeaveCluster(); err != nil {
 		return cluster.RecoveryResult{}, err
 	}
-	done, err := cluster.Recover(ctx, r.clusterConfig(r.dataDir.EntryPath(datadir.RaftDir)))
-	done.MovedAsidePaths = append(moved, done.MovedAsidePaths...)
+
+	result, err := cluster.Recover(ctx, r.clusterConfig(r.dataDir.EntryPath(datadir.RaftDir)))
+	result.MovedAsidePaths = append(moved, result.MovedAsidePaths...)
 	if err != nil {
-		return done, err
+		return result, err
 	}
 	if r.Backup != nil {
-		done.LastIndex = r.Backup.AppliedIndex
+		result.LastIndex = r.Backup.AppliedIndex
 	}
+
 	// Delete the bootstrap record, because it refers to the former cluster. It holds no user data,
 	// so it does not need to be kept.
 	if err := r.dataDir.RemoveBootstrapFile(); err != nil {
-		return done, err
+		return result, err
 	}
-	if err := r.dataDir.SetBackupState(datadir.BackupState{ClusterID: done.ClusterID, BranchIndex: done.LastIndex}); err != nil {
-		return done, err
+	if err := r.dataDir.SetBackupState(datadir.BackupState{ClusterID: result.ClusterID, BranchIndex: result.LastIndex}); err != nil {
+		return result, err
 	}
-	return done, r.dataDir.SetClusterID(done.ClusterID)
+	return result, r.dataDir.SetClusterID(result.ClusterID)
 }
 
 // moveFilesIntoPlace puts the selected database and log in their normal locations in the data
