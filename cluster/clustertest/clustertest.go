@@ -84,6 +84,7 @@ func Start(t testing.TB, cfg Config) *Cluster {
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelInfo}))
 	}
+
 	c := &Cluster{t: t, cfg: cfg, Net: NewNetwork(cfg.NetworkSeed)}
 	for i := range cfg.NodeCount {
 		n := &Node{ID: "n" + strconv.Itoa(i+1), c: c, dir: t.TempDir(), fakeDisk: &machinetest.DurableState{}}
@@ -93,19 +94,20 @@ func Start(t testing.TB, cfg Config) *Cluster {
 	for i := range c.Nodes {
 		c.StartNode(i)
 	}
+
 	t.Cleanup(func() {
-		var all sync.WaitGroup
+		var stopping sync.WaitGroup
 		for _, n := range c.Nodes {
 			if n.Node == nil {
 				continue
 			}
-			all.Go(func() {
+			stopping.Go(func() {
 				if err := n.Stop(); err != nil {
 					t.Errorf("node %s: %v", n.ID, err)
 				}
 			})
 		}
-		all.Wait()
+		stopping.Wait()
 	})
 	return c
 }
@@ -115,18 +117,20 @@ func (c *Cluster) StartNode(i int) {
 	c.t.Helper()
 	n := c.Nodes[i]
 	nodeCtx, kill := context.WithCancel(context.WithoutCancel(c.t.Context()))
-	e := &endpoint{processCtx: nodeCtx}
-	e.transport = &transport{net: c.Net, id: n.ID, incoming: make(chan raft.RPC, 16), ctx: nodeCtx}
+	attachment := &endpoint{processCtx: nodeCtx}
+	attachment.transport = &transport{net: c.Net, id: n.ID, incoming: make(chan raft.RPC, 16), ctx: nodeCtx}
+
 	cfg := cluster.Config{
 		ID:            n.ID,
 		LogDir:        filepath.Join(n.dir, "raft"),
 		Version:       "test",
 		Log:           c.cfg.Log,
-		Transport:     e.transport,
+		Transport:     attachment.transport,
 		InitialVoters: c.initialVoters,
 		RaftAddress:   n.ID,
 		Peers:         &peerClient{net: c.Net, id: n.ID, processCtx: nodeCtx},
 	}
+
 	n.closeMachine = func() error { return nil }
 	if c.cfg.RealFSM {
 		n.openRealFSM(nodeCtx, &cfg)
@@ -138,16 +142,19 @@ func (c *Cluster) StartNode(i int) {
 	if c.cfg.Configure != nil {
 		c.cfg.Configure(i, &cfg)
 	}
+
 	node, err := cluster.New(cfg)
 	if err != nil {
 		kill()
 		c.t.Fatal(errors.Join(err, n.closeMachine()))
 	}
-	e.handlers = node.Handlers()
+
+	attachment.handlers = node.Handlers()
 	c.Net.mu.Lock()
-	c.Net.endpoints[n.ID] = e
+	c.Net.endpoints[n.ID] = attachment
 	c.Net.mu.Unlock()
-	run, stop := context.WithCancel(nodeCtx)
+
+	runCtx, stop := context.WithCancel(nodeCtx)
 	n.Node = node
 	n.done = make(chan struct{})
 	n.stop = stop
@@ -155,29 +162,32 @@ func (c *Cluster) StartNode(i int) {
 	if c.cfg.BeforeRun != nil {
 		c.cfg.BeforeRun(n)
 	}
+
 	n.stopping.Store(false)
 	n.runningNode.Store(node)
 	go func() {
 		defer close(n.done)
-		n.runErr = node.Run(run)
+		n.runErr = node.Run(runCtx)
 		kill() // disconnect the stopped node from the network
 	}()
 }
 
 // openRealFSM opens and runs an on-disk state machine for the node.
 func (n *Node) openRealFSM(nodeCtx context.Context, cfg *cluster.Config) {
-	m, err := fsm.Open(nodeCtx, fsm.Config{Dir: filepath.Join(n.dir, "db"), Log: cfg.Log})
+	machine, err := fsm.Open(nodeCtx, fsm.Config{Dir: filepath.Join(n.dir, "db"), Log: cfg.Log})
 	if err != nil {
 		n.c.t.Fatal(err)
 	}
+
 	ctx, cancel := context.WithCancel(context.WithoutCancel(nodeCtx))
 	done := make(chan error, 1)
-	go func() { done <- m.Run(ctx) }()
-	n.RealMachine = m
-	cfg.Machine = m
+	go func() { done <- machine.Run(ctx) }()
+
+	n.RealMachine = machine
+	cfg.Machine = machine
 	n.closeMachine = func() error {
 		cancel()
-		return errors.Join(<-done, m.Close())
+		return errors.Join(<-done, machine.Close())
 	}
 }
 
@@ -229,10 +239,10 @@ func (c *Cluster) currentLeader() *Node {
 // NodeIndex returns the index of n in c.Nodes.
 func (c *Cluster) NodeIndex(n *Node) int { return slices.Index(c.Nodes, n) }
 
-// await polls f until it returns true.
-func (c *Cluster) await(description string, f func() bool) {
+// await polls condition until it returns true.
+func (c *Cluster) await(description string, condition func() bool) {
 	c.t.Helper()
-	for !f() {
+	for !condition() {
 		if c.t.Context().Err() != nil {
 			c.t.Fatalf("the test ended before %s", description)
 		}
@@ -284,13 +294,13 @@ func (c *Cluster) CallCount(method string) int {
 // NewSubmitItem returns a command that submits a job with the given payload. The request ID may be
 // empty.
 func NewSubmitItem(payload, requestID string) command.Item {
-	it := command.Item{Command: &command.Submit{
+	item := command.Item{Command: &command.Submit{
 		Spec: model.Spec{Type: "noop", Queue: "default", Payload: job.JSON(payload), Priority: 4, MaxAttempts: 5},
 	}}
 	if requestID != "" {
-		it.Request = command.NewIdempotentRequest(requestID, []byte(payload))
+		item.Request = command.NewIdempotentRequest(requestID, []byte(payload))
 	}
-	return it
+	return item
 }
 
 // MustProposeWithRetry proposes items on a node and retries as a client would. It retries after an
@@ -317,6 +327,7 @@ func (c *Cluster) AwaitConvergence() {
 	hashes := map[string]string{}
 	results := c.MustProposeWithRetry(c.AwaitLeader(), command.Item{Command: &command.VerifyState{}})
 	index := results[0].Index
+
 	for _, n := range c.Nodes {
 		if n.Node == nil {
 			continue
@@ -325,6 +336,7 @@ func (c *Cluster) AwaitConvergence() {
 		if err := m.WaitApplied(c.t.Context(), index); err != nil {
 			c.t.Fatalf("node %s did not apply entry %d: %v", n.ID, index, err)
 		}
+
 		if n.FakeMachine != nil {
 			hashes[n.FakeMachine.JobsChecksum()] += " " + n.ID
 			continue
@@ -338,6 +350,7 @@ func (c *Cluster) AwaitConvergence() {
 		}
 		hashes[hex.EncodeToString(hash)] += " " + n.ID
 	}
+
 	if len(hashes) > 1 {
 		c.t.Errorf("the replicas differ: %s", fmt.Sprint(hashes))
 	}

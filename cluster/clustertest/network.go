@@ -127,6 +127,7 @@ func (n *Network) Partition(groups ...[]string) {
 			group[id] = i + 1
 		}
 	}
+
 	for _, a := range n.nodeIDs() {
 		for _, b := range n.nodeIDs() {
 			if a < b && (group[a] == 0 || group[a] != group[b]) {
@@ -136,14 +137,14 @@ func (n *Network) Partition(groups ...[]string) {
 	}
 }
 
-func (n *Network) updateFaults(from, to string, f func(*LinkFaults)) {
+func (n *Network) updateFaults(from, to string, update func(*LinkFaults)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	faults, ok := n.faults[directedLink{from, to}]
 	if !ok {
 		faults = n.defaultFaults
 	}
-	f(&faults)
+	update(&faults)
 	n.faults[directedLink{from, to}] = faults
 }
 
@@ -180,27 +181,28 @@ func (n *Network) planDelivery(from, to string) messageFaults {
 	if !ok {
 		faults = n.defaultFaults
 	}
-	p := messageFaults{lost: faults.DropAll, delay: faults.Delay}
+
+	plan := messageFaults{lost: faults.DropAll, delay: faults.Delay}
 	if faults.LossRate > 0 && n.rand.Float64() < faults.LossRate {
-		p.lost = true
+		plan.lost = true
 	}
 	if faults.DuplicateRate > 0 && n.rand.Float64() < faults.DuplicateRate {
-		p.duplicated = true
+		plan.duplicated = true
 	}
 	if faults.Jitter > 0 {
-		p.delay += time.Duration(n.rand.Int64N(int64(faults.Jitter)))
+		plan.delay += time.Duration(n.rand.Int64N(int64(faults.Jitter)))
 	}
-	return p
+	return plan
 }
 
 // planRaftDelivery chooses the faults for one Raft message, as planDelivery does. It also drops the
 // message if SetRaftBlocked is in effect for the sender or the receiver.
 func (n *Network) planRaftDelivery(from, to string) messageFaults {
-	p := n.planDelivery(from, to)
+	plan := n.planDelivery(from, to)
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	p.lost = p.lost || n.raftBlockedNodes[from] || n.raftBlockedNodes[to]
-	return p
+	plan.lost = plan.lost || n.raftBlockedNodes[from] || n.raftBlockedNodes[to]
+	return plan
 }
 
 // isCut reports whether the link drops all messages.

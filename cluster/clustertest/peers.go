@@ -34,8 +34,10 @@ func (p *peerClient) Send(node, method string, body []byte) bool {
 // Call implements cluster.Peers.
 func (p *peerClient) Call(ctx context.Context, node, method string, body []byte) ([]byte, error) {
 	if len(body) > maxMessageBytes {
-		return nil, job.Errorf(job.TooLarge, "message_too_large", "a message of %d bytes exceeds the limit of %d bytes between nodes", len(body), maxMessageBytes)
+		return nil, job.Errorf(job.TooLarge, "message_too_large", "a message of %d bytes exceeds the limit of %d bytes between nodes",
+			len(body), maxMessageBytes)
 	}
+
 	delivery := p.net.planDelivery(p.id, node)
 	switch {
 	case p.net.isCut(p.id, node):
@@ -46,33 +48,37 @@ func (p *peerClient) Call(ctx context.Context, node, method string, body []byte)
 	case !sleep(ctx, delivery.delay):
 		return nil, context.Cause(ctx)
 	}
+
 	target := p.net.liveEndpoint(node)
 	if target == nil || p.processCtx.Err() != nil {
 		return nil, unreachableError(node)
 	}
-	h := target.handlers[method]
-	if h == nil {
+	handler := target.handlers[method]
+	if handler == nil {
 		return nil, job.Errorf(job.Invalid, "unknown_method", "node %s does not support method %s", node, method)
 	}
+
 	p.net.mu.Lock()
 	p.net.callCountByMethod[method]++
 	p.net.mu.Unlock()
+
 	type response struct {
 		body []byte
 		err  error
 	}
-	got := make(chan response, 1)
+	responses := make(chan response, 1)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	go func() {
-		b, err := h(ctx, p.id, append([]byte(nil), body...))
+		b, err := handler(ctx, p.id, append([]byte(nil), body...))
 		if _, ok := errors.AsType[*job.Error](err); err != nil && !ok {
 			err = job.Errorf(job.Internal, "internal", "node %s: %v", node, err)
 		}
-		got <- response{b, err}
+		responses <- response{b, err}
 	}()
+
 	select {
-	case a := <-got:
+	case resp := <-responses:
 		if p.net.isCut(node, p.id) {
 			sleep(ctx, deadConnDetectionDelay)
 			return nil, job.ErrOutcomeUnknown
@@ -80,7 +86,7 @@ func (p *peerClient) Call(ctx context.Context, node, method string, body []byte)
 		if !sleep(ctx, p.net.planDelivery(node, p.id).delay) || target.processCtx.Err() != nil || p.processCtx.Err() != nil {
 			return nil, job.ErrOutcomeUnknown
 		}
-		return a.body, a.err
+		return resp.body, resp.err
 	case <-target.processCtx.Done():
 	case <-p.processCtx.Done():
 	case <-ctx.Done():

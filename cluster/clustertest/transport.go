@@ -61,15 +61,16 @@ func (t *transport) SetHeartbeatHandler(f func(raft.RPC)) {
 
 // deliver passes a request to Raft. Heartbeats bypass the queue and go to the heartbeat handler.
 func (t *transport) deliver(ctx context.Context, rpc raft.RPC) bool {
-	if a, ok := rpc.Command.(*raft.AppendEntriesRequest); ok && raftquirks.IsHeartbeat(a) {
+	if request, ok := rpc.Command.(*raft.AppendEntriesRequest); ok && raftquirks.IsHeartbeat(request) {
 		t.mu.Lock()
-		f := t.heartbeatHandler
+		handler := t.heartbeatHandler
 		t.mu.Unlock()
-		if f != nil {
-			f(rpc)
+		if handler != nil {
+			handler(rpc)
 			return true
 		}
 	}
+
 	select {
 	case t.incoming <- rpc:
 		return true
@@ -87,7 +88,9 @@ type timedResponse struct {
 
 // send delivers a request to another node after the link's delay. The delay starts at the given
 // send time, which may be in the past. If the request is lost, send returns a nil channel.
-func (t *transport) send(ctx context.Context, sent time.Time, to string, command any, r io.Reader, idempotent bool) (response <-chan timedResponse, err error) {
+func (t *transport) send(
+	ctx context.Context, sent time.Time, to string, command any, data io.Reader, idempotent bool,
+) (response <-chan timedResponse, err error) {
 	plan := t.net.planRaftDelivery(t.id, to)
 	if plan.lost {
 		return nil, nil
@@ -95,24 +98,26 @@ func (t *transport) send(ctx context.Context, sent time.Time, to string, command
 	if !sleep(ctx, plan.delay-time.Since(sent)) {
 		return nil, nil //nolint:nilerr // a message delayed past the timeout counts as lost
 	}
-	e := t.net.liveEndpoint(to)
-	if e == nil {
+
+	target := t.net.liveEndpoint(to)
+	if target == nil {
 		return nil, errConnRefused
 	}
-	ch := make(chan raft.RPCResponse, 1)
-	if !e.transport.deliver(ctx, raft.RPC{Command: command, Reader: r, RespChan: ch}) {
+	responses := make(chan raft.RPCResponse, 1)
+	if !target.transport.deliver(ctx, raft.RPC{Command: command, Reader: data, RespChan: responses}) {
 		return nil, nil
 	}
 	if plan.duplicated && idempotent {
-		e.transport.deliver(ctx, raft.RPC{Command: command, RespChan: make(chan raft.RPCResponse, 1)})
+		target.transport.deliver(ctx, raft.RPC{Command: command, RespChan: make(chan raft.RPCResponse, 1)})
 	}
+
 	replies := make(chan timedResponse, 1)
 	go func() {
 		select {
-		case got := <-ch:
+		case got := <-responses:
 			replies <- timedResponse{got, time.Now()}
 		case <-t.ctx.Done():
-		case <-e.processCtx.Done():
+		case <-target.processCtx.Done():
 		}
 	}()
 	return replies, nil
@@ -126,10 +131,11 @@ func (t *transport) awaitResponse(ctx context.Context, from string, response <-c
 		<-ctx.Done()
 		return nil, errTimeout
 	}
+
 	select {
 	case got := <-response:
-		p := t.net.planRaftDelivery(from, t.id)
-		if p.lost || !sleep(ctx, p.delay-time.Since(got.respondedAt)) {
+		plan := t.net.planRaftDelivery(from, t.id)
+		if plan.lost || !sleep(ctx, plan.delay-time.Since(got.respondedAt)) {
 			<-ctx.Done()
 			return nil, errTimeout
 		}
@@ -140,45 +146,58 @@ func (t *transport) awaitResponse(ctx context.Context, from string, response <-c
 }
 
 // roundTrip sends a request and waits for the response.
-func roundTrip[A any](t *transport, to raft.ServerAddress, timeout time.Duration, command any, r io.Reader, idempotent bool, into *A) error {
+func roundTrip[A any](
+	t *transport, to raft.ServerAddress, timeout time.Duration, command any, data io.Reader, idempotent bool, resp *A,
+) error {
 	ctx, cancel := context.WithTimeout(t.ctx, timeout)
 	defer cancel()
-	response, err := t.send(ctx, time.Now(), string(to), command, r, idempotent)
+	response, err := t.send(ctx, time.Now(), string(to), command, data, idempotent)
 	if err != nil {
 		return err
 	}
+
 	got, err := t.awaitResponse(ctx, string(to), response)
 	if err != nil {
 		return err
 	}
-	*into = *got.(*A) //nolint:errcheck // each request type has one response type
+	*resp = *got.(*A) //nolint:errcheck // each request type has one response type
 	return nil
 }
 
 // AppendEntries implements raft.Transport. It copies the request, because Raft reuses the request
 // struct.
-func (t *transport) AppendEntries(_ raft.ServerID, to raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	own := *args
-	return roundTrip(t, to, rpcTimeout, &own, nil, true, resp)
+func (t *transport) AppendEntries(
+	_ raft.ServerID, to raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
+) error {
+	copied := *args
+	return roundTrip(t, to, rpcTimeout, &copied, nil, true, resp)
 }
 
 // RequestVote implements raft.Transport.
-func (t *transport) RequestVote(_ raft.ServerID, to raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
+func (t *transport) RequestVote(
+	_ raft.ServerID, to raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse,
+) error {
 	return roundTrip(t, to, rpcTimeout, args, nil, true, resp)
 }
 
 // RequestPreVote implements raft.WithPreVote.
-func (t *transport) RequestPreVote(_ raft.ServerID, to raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
+func (t *transport) RequestPreVote(
+	_ raft.ServerID, to raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse,
+) error {
 	return roundTrip(t, to, rpcTimeout, args, nil, true, resp)
 }
 
 // InstallSnapshot implements raft.Transport.
-func (t *transport) InstallSnapshot(_ raft.ServerID, to raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
+func (t *transport) InstallSnapshot(
+	_ raft.ServerID, to raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader,
+) error {
 	return roundTrip(t, to, installSnapshotTimeout, args, data, false, resp)
 }
 
 // TimeoutNow implements raft.Transport.
-func (t *transport) TimeoutNow(_ raft.ServerID, to raft.ServerAddress, args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
+func (t *transport) TimeoutNow(
+	_ raft.ServerID, to raft.ServerAddress, args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse,
+) error {
 	return roundTrip(t, to, rpcTimeout, args, nil, false, resp)
 }
 
@@ -219,7 +238,10 @@ type appendFuture struct {
 }
 
 // Error implements raft.Future.
-func (a *appendFuture) Error() error { <-a.ready; return a.err }
+func (a *appendFuture) Error() error {
+	<-a.ready
+	return a.err
+}
 
 // Start implements raft.AppendFuture.
 func (a *appendFuture) Start() time.Time { return a.start }
@@ -232,10 +254,10 @@ func (a *appendFuture) Response() *raft.AppendEntriesResponse { return a.resp }
 
 // AppendEntries implements raft.AppendPipeline.
 func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
-	a := &appendFuture{start: time.Now(), args: args, resp: resp, ready: make(chan struct{})}
+	future := &appendFuture{start: time.Now(), args: args, resp: resp, ready: make(chan struct{})}
 	select {
-	case p.toSend <- a:
-		return a, nil
+	case p.toSend <- future:
+		return future, nil
 	case <-p.ctx.Done():
 		return nil, raft.ErrPipelineShutdown
 	}
@@ -245,18 +267,21 @@ func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.App
 func (p *pipeline) Consumer() <-chan raft.AppendFuture { return p.completed }
 
 // Close implements raft.AppendPipeline.
-func (p *pipeline) Close() error { p.cancel(); return nil }
+func (p *pipeline) Close() error {
+	p.cancel()
+	return nil
+}
 
 func (p *pipeline) sendLoop() {
 	for {
 		select {
-		case a := <-p.toSend:
+		case future := <-p.toSend:
 			ctx, cancel := context.WithTimeout(p.ctx, rpcTimeout)
-			own := *a.args
-			a.responseCh, a.err = p.t.send(ctx, a.start, p.peerID, &own, nil, true)
+			copied := *future.args
+			future.responseCh, future.err = p.t.send(ctx, future.start, p.peerID, &copied, nil, true)
 			cancel()
 			select {
-			case p.awaitingResponse <- a:
+			case p.awaitingResponse <- future:
 			case <-p.ctx.Done():
 				return
 			}
@@ -268,24 +293,26 @@ func (p *pipeline) sendLoop() {
 
 func (p *pipeline) responseLoop() {
 	for {
-		var a *appendFuture
+		var future *appendFuture
 		select {
-		case a = <-p.awaitingResponse:
+		case future = <-p.awaitingResponse:
 		case <-p.ctx.Done():
 			return
 		}
-		if a.err == nil {
+
+		if future.err == nil {
 			ctx, cancel := context.WithTimeout(p.ctx, rpcTimeout)
-			got, err := p.t.awaitResponse(ctx, p.peerID, a.responseCh)
+			got, err := p.t.awaitResponse(ctx, p.peerID, future.responseCh)
 			cancel()
-			a.err = err
+			future.err = err
 			if err == nil {
-				*a.resp = *got.(*raft.AppendEntriesResponse) //nolint:errcheck // each request type has one response type
+				*future.resp = *got.(*raft.AppendEntriesResponse) //nolint:errcheck // each request type has one response type
 			}
 		}
-		close(a.ready)
+
+		close(future.ready)
 		select {
-		case p.completed <- a:
+		case p.completed <- future:
 		case <-p.ctx.Done():
 			return
 		}
