@@ -53,8 +53,9 @@ func (f *addressFilter) dialControl(_, address string, _ syscall.RawConn) error 
 }
 
 func (f *addressFilter) allows(target netip.AddrPort) bool {
-	return slices.Contains(f.allowedAddrPorts, target) || isPublicAddr(target.Addr()) ||
+	isAllowlisted := slices.Contains(f.allowedAddrPorts, target) ||
 		slices.ContainsFunc(f.allowedNetworks, func(n netip.Prefix) bool { return n.Contains(target.Addr()) })
+	return isAllowlisted || isPublicAddr(target.Addr())
 }
 
 var (

@@ -87,7 +87,8 @@ func handleFail(_ context.Context, j *agent.RawJob, payload *failPayload) (failH
 
 	err := error(&agent.Error{Kind: payload.Kind, Message: cmp.Or(payload.Message, "failed as requested by the payload")})
 	if payload.Snooze != nil {
-		err = &agent.Error{Kind: payload.Kind, Err: fmt.Errorf("%s: %w", cmp.Or(payload.Message, "requested by the payload"), agent.Snooze(payload.Snooze.Duration()))}
+		reason := cmp.Or(payload.Message, "requested by the payload")
+		err = &agent.Error{Kind: payload.Kind, Err: fmt.Errorf("%s: %w", reason, agent.Snooze(payload.Snooze.Duration()))}
 	}
 	if payload.Permanent {
 		err = agent.Permanent(err)

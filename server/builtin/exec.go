@@ -397,21 +397,13 @@ func (h *execHandler) buildResult(ctx context.Context, payload *payloads.Exec, p
 	if alive := proc.exitStatus.UnkillableProcesses; len(alive) > 0 {
 		names := strings.Join(alive, ", ")
 		proc.job.LogLine("error", "cannot kill processes started by the program; they are still running: "+names)
-		h.cfg.Log.With(traceparent.LogAttr(proc.job.Traceparent)).Error("cannot kill processes started by a program; they are still running", "processes", names, "job_id", int64(proc.job.ID), "fence", uint64(proc.job.Fence))
+		log := h.cfg.Log.With(traceparent.LogAttr(proc.job.Traceparent))
+		log.Error("cannot kill processes started by a program; they are still running",
+			"processes", names, "job_id", int64(proc.job.ID), "fence", uint64(proc.job.Fence))
 	}
 
 	if proc.exitStatus.SupervisorLost {
-		text := "the program's supervisor process " + supervise.ProcessTitle + " was killed; "
-		switch {
-		case proc.exitStatus.MayHaveOrphans:
-			text += "the agent could not search for processes started by the program, so they may still be running"
-		case len(proc.exitStatus.UnkillableProcesses) > 0:
-			text += "the agent could not kill these processes: " + strings.Join(proc.exitStatus.UnkillableProcesses, ", ")
-		default:
-			text += "the agent killed the program and all of its descendants"
-		}
-		h.cfg.Log.With(traceparent.LogAttr(proc.job.Traceparent)).Error("a program's supervisor process was killed", "job_id", int64(proc.job.ID), "fence", uint64(proc.job.Fence), "outcome", text)
-		return nil, &agent.Error{Kind: "supervisor_killed", Message: killedMessage(text, proc.findError())}
+		return nil, h.reportLostSupervisor(proc)
 	}
 
 	// Return an error if the program was stopped.
@@ -419,16 +411,10 @@ func (h *execHandler) buildResult(ctx context.Context, payload *payloads.Exec, p
 	// For a cancelled call or raw output, return an error even if the program had already exited
 	// normally. The client may not have received all of the output.
 	streamsOutput := proc.job.IsCall() || payload.Raw
-	if cause := context.Cause(ctx); proc.exitStatus.Stopped || cause != nil && streamsOutput {
-		switch {
-		case errors.Is(cause, errPayloadTimeout):
-			return nil, &agent.Error{Kind: "timeout", Message: killedMessage(errPayloadTimeout.Error(), proc.findError())}
-		case errors.Is(cause, agent.ErrTimeout):
-			if output := killedMessage("", proc.findError()); output != "" { // the SDK prepends the reason
-				return nil, &agent.Error{Message: output}
-			}
-		}
-		return nil, fmt.Errorf("the program was stopped: %w", cause)
+	cause := context.Cause(ctx)
+	isOutputCut := cause != nil && streamsOutput
+	if proc.exitStatus.Stopped || isOutputCut {
+		return nil, proc.stoppedError(cause)
 	}
 
 	if proc.exitStatus.KilledLeftoverChildren {
@@ -443,38 +429,83 @@ func (h *execHandler) buildResult(ctx context.Context, payload *payloads.Exec, p
 			proc.warn(warning)
 		}
 	}
-	if proc.exitStatus.Code != 0 && (proc.exitStatus.ContainerOutOfMemory || supervise.OutOfMemory(proc.cgroupPath)) {
-		return nil, &agent.Error{
-			Kind:     "out_of_memory",
-			Message:  killedMessage("the program was killed because it exceeded its memory limit of "+proc.limits.Memory.String(), proc.findError()),
-			ExitCode: &proc.exitStatus.Code,
-		}
-	}
+
 	if proc.exitStatus.Code != 0 {
-		return nil, &agent.Error{
-			Kind:     "exit",
-			Message:  exitMessage(proc.exitStatus, describeExit(proc.exitStatus), proc.findError()),
-			ExitCode: &proc.exitStatus.Code,
+		return nil, proc.exitError()
+	}
+	return h.collectResult(ctx, payload, proc)
+}
+
+// reportLostSupervisor logs that the program's supervisor was killed, and returns the attempt's error.
+func (h *execHandler) reportLostSupervisor(proc *execProcess) error {
+	text := "the program's supervisor process " + supervise.ProcessTitle + " was killed; "
+	switch {
+	case proc.exitStatus.MayHaveOrphans:
+		text += "the agent could not search for processes started by the program, so they may still be running"
+	case len(proc.exitStatus.UnkillableProcesses) > 0:
+		text += "the agent could not kill these processes: " + strings.Join(proc.exitStatus.UnkillableProcesses, ", ")
+	default:
+		text += "the agent killed the program and all of its descendants"
+	}
+
+	log := h.cfg.Log.With(traceparent.LogAttr(proc.job.Traceparent))
+	log.Error("a program's supervisor process was killed",
+		"job_id", int64(proc.job.ID), "fence", uint64(proc.job.Fence), "outcome", text)
+	return &agent.Error{Kind: "supervisor_killed", Message: killedMessage(text, proc.findError())}
+}
+
+// stoppedError returns the error for a program whose context ended with the given cause.
+func (p *execProcess) stoppedError(cause error) error {
+	switch {
+	case errors.Is(cause, errPayloadTimeout):
+		return &agent.Error{Kind: "timeout", Message: killedMessage(errPayloadTimeout.Error(), p.findError())}
+	case errors.Is(cause, agent.ErrTimeout):
+		if output := killedMessage("", p.findError()); output != "" { // the SDK prepends the reason
+			return &agent.Error{Message: output}
 		}
 	}
-	out := execResult{Warning: proc.callWarning}
+	return fmt.Errorf("the program was stopped: %w", cause)
+}
+
+// exitError returns the error for a program with a nonzero exit code.
+func (p *execProcess) exitError() error {
+	if p.exitStatus.ContainerOutOfMemory || supervise.OutOfMemory(p.cgroupPath) {
+		reason := "the program was killed because it exceeded its memory limit of " + p.limits.Memory.String()
+		return &agent.Error{
+			Kind:     "out_of_memory",
+			Message:  killedMessage(reason, p.findError()),
+			ExitCode: &p.exitStatus.Code,
+		}
+	}
+	return &agent.Error{
+		Kind:     "exit",
+		Message:  exitMessage(p.exitStatus, describeExit(p.exitStatus), p.findError()),
+		ExitCode: &p.exitStatus.Code,
+	}
+}
+
+// collectResult reads the output files of a program that succeeded, uploads its artifacts, and encodes its result.
+func (h *execHandler) collectResult(ctx context.Context, payload *payloads.Exec, proc *execProcess) (any, error) {
+	result := execResult{Warning: proc.callWarning}
 	var filesErr error
 	if len(payload.Outputs) > 0 {
-		out.Files, filesErr = proc.workdir.collectOutputs(payload.Outputs)
+		result.Files, filesErr = proc.workdir.collectOutputs(payload.Outputs)
 	}
 	if filesErr != nil && !errors.Is(filesErr, errOutputsTooLarge) {
 		return nil, filesErr
 	}
+
 	var err error
-	out.Artifacts, err = h.artifacts.uploadOutputs(ctx, proc.job, payload.Artifacts, proc.workdir)
+	result.Artifacts, err = h.artifacts.uploadOutputs(ctx, proc.job, payload.Artifacts, proc.workdir)
 	if err != nil {
 		return nil, err
 	}
-	result, err := out.encodeToFit(h.cfg.MaxOutput, proc.stdout, proc.stderr)
+
+	encoded, err := result.encodeToFit(h.cfg.MaxOutput, proc.stdout, proc.stderr)
 	if err := cmp.Or(filesErr, err); err != nil {
 		return wire.UnusableResult(err.Error() + `; list large files in "artifacts" instead`), nil //nolint:nilerr // the command succeeded
 	}
-	return result, nil
+	return encoded, nil
 }
 
 var errOutputsTooLarge = fmt.Errorf("the output files exceed the result size limit of %s", Size(job.MaxPayloadBytes))
@@ -492,7 +523,8 @@ func (r execResult) encodeToFit(maxBytes int, stdout, stderr *outputCapture) (jo
 		var buf bytes.Buffer
 		enc := json.NewEncoder(&buf)
 		enc.SetEscapeHTML(false)
-		r.Stdout, r.Stderr = new(stdout.truncatedText(maxBytes)), stderr.truncatedText(maxBytes)
+		r.Stdout = new(stdout.truncatedText(maxBytes))
+		r.Stderr = stderr.truncatedText(maxBytes)
 		if !stdout.fitsIn(maxBytes) {
 			r.StdoutTruncated = *r.Stdout
 			r.Stdout = nil

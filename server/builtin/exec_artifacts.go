@@ -78,7 +78,8 @@ func shortHash(text string) string { return fmt.Sprintf("%.8x", sha256.Sum256([]
 
 func createCacheDir(kind, name string) (string, error) {
 	if base, err := os.UserCacheDir(); err == nil {
-		if dir := filepath.Join(base, "orrery", kind, name); os.MkdirAll(dir, 0o700) == nil {
+		dir := filepath.Join(base, "orrery", kind, name)
+		if os.MkdirAll(dir, 0o700) == nil {
 			return dir, nil
 		}
 	}
@@ -142,9 +143,11 @@ func (s *artifactStore) copyInputs(ctx context.Context, j *agent.RawJob, inputs 
 
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
-		} else if e, ok := errors.AsType[*agent.Error](err); ok && e.Kind == "not_allowed" {
+		}
+		if e, ok := errors.AsType[*agent.Error](err); ok && e.Kind == "not_allowed" {
 			return notAllowedError("cannot get the input file %s: %s", name, e.Message)
-		} else if err != nil {
+		}
+		if err != nil {
 			return newHandlerError("input_unavailable", "cannot get the input file %s: %s", name, err)
 		}
 	}
@@ -164,12 +167,19 @@ func (s *artifactStore) open(ctx context.Context, input payloads.Input, onWait f
 		source = redactURL(input.URL.Parsed) // a new signature must not prevent resuming
 	}
 	downloadPath := path + "-" + shortHash(source)
-	for size, grownAt := int64(0), time.Now(); ; {
-		if info, err := os.Stat(downloadPath + download.PartialSuffix); err == nil && info.Size() != size {
-			size, grownAt = info.Size(), time.Now()
+
+	// Wait until the file is cached, or until this job holds the lock of a download.
+	var lastSize int64
+	grownAt := time.Now()
+	for {
+		if info, err := os.Stat(downloadPath + download.PartialSuffix); err == nil && info.Size() != lastSize {
+			lastSize = info.Size()
+			grownAt = time.Now()
 		} else if time.Since(grownAt) > lockedDownloadTimeout {
-			downloadPath, grownAt = path+"-"+shortHash(downloadPath), time.Now() // all waiting jobs choose the same name
+			downloadPath = path + "-" + shortHash(downloadPath) // all waiting jobs choose the same name
+			grownAt = time.Now()
 		}
+
 		if f := openIntact(path); f != nil {
 			_ = os.Chtimes(path, time.Time{}, time.Now())
 			return f, nil
@@ -250,8 +260,10 @@ func openIntact(path string) *os.File {
 	if err != nil {
 		return nil
 	}
+
 	hash := sha256.New()
-	if _, err := io.Copy(hash, io.NewSectionReader(f, 0, math.MaxInt64)); err != nil || hex.EncodeToString(hash.Sum(nil)) != filepath.Base(path) {
+	_, err = io.Copy(hash, io.NewSectionReader(f, 0, math.MaxInt64))
+	if err != nil || hex.EncodeToString(hash.Sum(nil)) != filepath.Base(path) {
 		_ = f.Close()
 		return nil
 	}
@@ -275,10 +287,13 @@ func evictOldest(dir string, maxBytes int64) {
 		if maxBytes >= 0 {
 			continue
 		}
+
 		name, _, _ := strings.Cut(file.Name(), ".")
-		if !strings.Contains(name, "-") { // not a download
+		if isDownload := strings.Contains(name, "-"); !isDownload {
 			_ = os.Remove(filepath.Join(dir, file.Name()))
-		} else if unlock, _ := atomicfs.TryLock(filepath.Join(dir, name+lockSuffix)); unlock != nil {
+			continue
+		}
+		if unlock, _ := atomicfs.TryLock(filepath.Join(dir, name+lockSuffix)); unlock != nil {
 			_ = os.Remove(filepath.Join(dir, name+download.PartialSuffix))
 			_ = os.Remove(filepath.Join(dir, name))
 			unlock()
@@ -333,12 +348,14 @@ func (s *artifactStore) uploadOutput(ctx context.Context, name string, w *workdi
 		})
 		return err
 	})
-	switch cause := context.Cause(ctx); {
-	case err == nil:
+	if err == nil {
 		return artifact, nil
-	case errors.Is(cause, agent.ErrStopped):
+	}
+
+	cause := context.Cause(ctx)
+	if errors.Is(cause, agent.ErrStopped) {
 		err = cause
-	case cause != nil:
+	} else if cause != nil {
 		return nil, cause
 	}
 	return nil, newHandlerError(wire.KindUploadFailed,

@@ -108,7 +108,8 @@ func (h *execHandler) inheritedEnv(environ []string) (inherited []string) {
 		if strings.HasPrefix(key, "ORRERY_") || key == "OLDPWD" {
 			continue // ORRERY_* may hold the agent's token, and OLDPWD is shell state
 		}
-		if slices.ContainsFunc(h.cfg.Env, func(pattern string) bool { return matchesEnvPattern(foldEnvName(pattern), key) }) {
+		matchesKey := func(pattern string) bool { return matchesEnvPattern(foldEnvName(pattern), key) }
+		if slices.ContainsFunc(h.cfg.Env, matchesKey) {
 			inherited = append(inherited, entry)
 		}
 	}

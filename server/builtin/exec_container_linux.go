@@ -267,7 +267,7 @@ func (c *container) start(
 	stop()
 	_ = c.listener.Close()
 
-	return conn, func() {
+	finish = func() {
 		defer killEngine()
 		if conn == nil {
 			killEngine() // it may be pulling the image
@@ -278,15 +278,18 @@ func (c *container) start(
 			c.forceRemove(ctx)
 		}
 		supervise.ReapOrphans()
-	}, nil
+	}
+	return conn, finish, nil
 }
 
 // suggestFix returns advice for an engine that failed with the given output.
 func (c *container) suggestFix(output, image, self string) string {
 	engine := filepath.Base(c.engine)
 	repository, _, _ := strings.Cut(image, ":")
+	namesMount := strings.Contains(output, c.dir) || strings.Contains(output, self) ||
+		strings.Contains(output, supervise.ContainerSocket)
 	switch {
-	case strings.Contains(output, c.dir) || strings.Contains(output, self) || strings.Contains(output, supervise.ContainerSocket):
+	case namesMount:
 		return fmt.Sprintf("it must see %s and %s as the agent does, so run the agent directly on the engine's host, and set TMPDIR if its /tmp is private",
 			self, filepath.Dir(c.dir))
 	case strings.Contains(output, repository):
@@ -326,9 +329,10 @@ func (h *execHandler) runConnected(ctx context.Context, payload *payloads.Exec, 
 		Env:    buildEnv(append(inherited, clusterEnv(h.agent)...), dir, payload.Env, proc.job),
 	}
 
-	err = h.runWithStdio(ctx, payload, proc, cmd, func(cmd *supervise.Command, lifetime supervise.Lifetime) (supervise.Exit, error) {
+	run := func(cmd *supervise.Command, lifetime supervise.Lifetime) (supervise.Exit, error) {
 		return h.supervisorPool.RunInContainer(conn, cmd, lifetime)
-	})
+	}
+	err = h.runWithStdio(ctx, payload, proc, cmd, run)
 	switch {
 	case errors.Is(err, syscall.ENOTDIR) && dir != "":
 		return fmt.Errorf("directory %s does not exist in the container", dir)

@@ -30,7 +30,8 @@ func serviceKillWarning(ctx context.Context, cgroupPath string) string {
 	}
 	ctx, cancel := context.WithTimeout(ctx, killModeTimeout)
 	defer cancel()
-	output, _ := exec.CommandContext(ctx, "systemctl", manager, "show", "--property=KillMode,PrivateTmp", "--", service).Output()
+	show := exec.CommandContext(ctx, "systemctl", manager, "show", "--property=KillMode,PrivateTmp", "--", service)
+	output, _ := show.Output()
 	properties := strings.Fields(string(output))
 
 	var loss string

@@ -12,7 +12,8 @@ import (
 
 // exitMessage returns the error message of a program that ended by itself. exitText describes the exit.
 func exitMessage(exit supervise.Exit, exitText string, output errorline.Report) string {
-	if output.Error == "" || output.IsGuess && wasInterrupted(exit) {
+	isOnlyProgress := output.IsGuess && wasInterrupted(exit)
+	if output.Error == "" || isOnlyProgress {
 		return killedMessage(exitText, output)
 	}
 	return joinLines(output.Error, strings.Join(output.Context, "\n"), exitText)
@@ -26,7 +27,8 @@ func wasInterrupted(exit supervise.Exit) bool {
 		signalBase = 128 // a shell adds the number of the signal that killed its command
 		maxSignal  = 31
 	)
-	return exit.Signal != 0 || exit.Code == timedOut || exit.Code > signalBase && exit.Code <= signalBase+maxSignal
+	isSignalCode := exit.Code > signalBase && exit.Code <= signalBase+maxSignal
+	return exit.Signal != 0 || exit.Code == timedOut || isSignalCode
 }
 
 // killedMessage returns the error message of a program that was stopped for the given reason.

@@ -164,7 +164,9 @@ const (
 func (f *fileHandler) handleList(ctx context.Context, _ *agent.RawJob, payload *payloads.FileList) (*FileList, error) {
 	top := payload.Path.Name()
 	after, _ := filetree.DecodeName(payload.After)
-	page, pageBytes := &FileList{Files: []*FileInfo{}}, 0
+	page := &FileList{Files: []*FileInfo{}}
+	pageBytes := 0
+
 	err := filetree.Walk(f.rootDir, top, func(name string, dirEntry fs.DirEntry, err error) error {
 		switch {
 		case err != nil && name == top:
@@ -184,12 +186,13 @@ func (f *fileHandler) handleList(ctx context.Context, _ *agent.RawJob, payload *
 			return err
 		}
 
-		skip := error(nil)
+		var skip error // keeps the walk out of a directory that is not to be listed
 		if dirEntry.IsDir() && !payload.Recursive {
 			skip = fs.SkipDir
 		}
 		if !sortsAfterInWalk(name, after) {
-			if dirEntry.IsDir() && name != after && !isInsideDir(after, name) {
+			leadsToCursor := name == after || isInsideDir(after, name)
+			if dirEntry.IsDir() && !leadsToCursor {
 				return fs.SkipDir
 			}
 			return skip
@@ -258,8 +261,10 @@ func (f *fileHandler) handleGet(ctx context.Context, j *agent.RawJob, payload *p
 	if payload.Size > 0 {
 		remaining = min(remaining, int64(payload.Size))
 	}
+	section := io.NewSectionReader(file, payload.Offset, remaining)
+
 	var data []byte
-	if section := io.NewSectionReader(file, payload.Offset, remaining); j.IsCall() {
+	if j.IsCall() {
 		err = sendAll(j, ctxutil.NewReader(ctx, section))
 	} else {
 		data, err = io.ReadAll(io.LimitReader(section, job.MaxPayloadBytes+1))
@@ -286,7 +291,8 @@ func hasShrunk(file *os.File, before fs.FileInfo) bool {
 
 // sendAll streams the content of r to the caller.
 func sendAll(j *agent.RawJob, r io.Reader) error {
-	for buf := make([]byte, downloadChunkSize); ; {
+	buf := make([]byte, downloadChunkSize)
+	for {
 		n, err := io.ReadFull(r, buf)
 		if n > 0 {
 			if err := j.Send(slices.Clone(buf[:n])); err != nil {

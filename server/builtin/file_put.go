@@ -38,8 +38,11 @@ func (f *fileHandler) handlePut(ctx context.Context, j *agent.RawJob, payload *p
 	if err != nil {
 		return nil, handlerErrorFromFSError(payload.Path.Name(), err)
 	}
-	if len(payload.Data) > 0 && payload.Offset > result.Received && !j.IsCall() { // a caller resumes from result.Received instead
-		return nil, newHandlerError("file", "the part of %s at offset %d was not written, because only %d bytes have arrived; send the parts in order", result.Path, payload.Offset, result.Received)
+
+	wasSkipped := len(payload.Data) > 0 && payload.Offset > result.Received
+	if wasSkipped && !j.IsCall() { // a caller resumes from result.Received instead
+		return nil, newHandlerError("file", "the part of %s at offset %d was not written, because only %d bytes have arrived; send the parts in order",
+			result.Path, payload.Offset, result.Received)
 	}
 	return result, nil
 }
@@ -60,7 +63,10 @@ func normalizeAndParseMode(payload *payloads.FilePut) (fs.FileMode, error) {
 			payload.SHA256 = dataSum
 		}
 	}
-	if _, err := hex.DecodeString(payload.SHA256); err != nil || len(payload.SHA256) != 2*sha256.Size || payload.Size == nil {
+
+	checksum, err := hex.DecodeString(payload.SHA256)
+	hasChecksum := err == nil && len(checksum) == sha256.Size
+	if !hasChecksum || payload.Size == nil {
 		return 0, badPayloadError("must include the \"sha256\" and \"size\" of the whole file when it uploads a part")
 	}
 	payload.SHA256 = strings.ToLower(payload.SHA256)

@@ -98,7 +98,8 @@ type httpResult struct {
 }
 
 func (h *httpHandler) run(ctx context.Context, j *agent.RawJob, payload *payloads.HTTP) (any, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, cmp.Or(payload.Timeout.Duration(), defaultHTTPTimeout), errRequestTimeout)
+	timeout := cmp.Or(payload.Timeout.Duration(), defaultHTTPTimeout)
+	ctx, cancel := context.WithTimeoutCause(ctx, timeout, errRequestTimeout)
 	defer cancel()
 
 	req, err := buildRequest(ctx, payload, j)
@@ -122,7 +123,8 @@ func (h *httpHandler) run(ctx context.Context, j *agent.RawJob, payload *payload
 		return nil, unexpectedStatusError(resp, body)
 	}
 	if Size(len(body)) > maxBytes {
-		return wire.UnusableResult(fmt.Sprintf("the response body from %s is larger than %s", redactURL(resp.Request.URL), maxBytes)), nil
+		reason := fmt.Sprintf("the response body from %s is larger than %s", redactURL(resp.Request.URL), maxBytes)
+		return wire.UnusableResult(reason), nil
 	}
 	return newHTTPResult(resp, body)
 }
@@ -202,7 +204,10 @@ func (p *redirectPolicy) checkRedirect(next *http.Request, via []*http.Request) 
 // one returns to it. If next goes to another host or from HTTPS to HTTP, it also removes the payload's
 // other headers, except Accept, Accept-Language, Content-Type and User-Agent.
 func (p *redirectPolicy) dropCredentials(next *http.Request, via []*http.Request) {
-	if slices.ContainsFunc(via, func(r *http.Request) bool { return r.URL.Scheme != next.URL.Scheme || r.URL.Host != next.URL.Host }) {
+	hasLeftOrigin := slices.ContainsFunc(via, func(r *http.Request) bool {
+		return r.URL.Scheme != next.URL.Scheme || r.URL.Host != next.URL.Host
+	})
+	if hasLeftOrigin {
 		for name := range p.SecretHeaders {
 			next.Header.Del(name)
 		}
@@ -211,9 +216,13 @@ func (p *redirectPolicy) dropCredentials(next *http.Request, via []*http.Request
 	if via[0].Referer() == "" {
 		next.Header.Del("Referer") // net/http sets it to the previous URL, which may contain a secret
 	}
-	if first := via[0].URL; next.URL.Host != first.Host || next.URL.Scheme != first.Scheme && next.URL.Scheme != "https" {
+
+	first := via[0].URL
+	isDowngrade := next.URL.Scheme != first.Scheme && next.URL.Scheme != "https"
+	if next.URL.Host != first.Host || isDowngrade {
+		harmless := []string{"Accept", "Accept-Language", "Content-Type", "User-Agent"}
 		for name := range p.Headers {
-			if !slices.Contains([]string{"Accept", "Accept-Language", "Content-Type", "User-Agent"}, http.CanonicalHeaderKey(name)) {
+			if !slices.Contains(harmless, http.CanonicalHeaderKey(name)) {
 				next.Header.Del(name)
 			}
 		}
@@ -224,10 +233,13 @@ var errRequestTimeout = errors.New("the request took longer than the payload's t
 
 // transportError returns the job error for a request that did not receive a complete response.
 func transportError(ctx context.Context, req *http.Request, err error) error {
-	if e, ok := errors.AsType[*agent.Error](err); ok && e.Kind == "not_allowed" {
-		return agent.Permanent(e)
-	} else if ok && e.Kind == "redirects" {
-		return newHandlerError(e.Kind, "%s: %s", redactURL(req.URL), e.Message)
+	if e, ok := errors.AsType[*agent.Error](err); ok {
+		switch e.Kind {
+		case "not_allowed":
+			return agent.Permanent(e)
+		case "redirects":
+			return newHandlerError(e.Kind, "%s: %s", redactURL(req.URL), e.Message)
+		}
 	}
 
 	if cause := context.Cause(ctx); cause != nil {

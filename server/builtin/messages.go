@@ -76,7 +76,9 @@ func encodeJob(ctx context.Context, j *agent.RawJob, id job.ID) ([]byte, error) 
 	if err != nil || len(j.Payload) == 0 {
 		return encoded, err
 	}
-	return slices.Concat(bytes.TrimSuffix(encoded, []byte("}}")), []byte(`,"payload":`), j.Payload, []byte("}}")), nil
+
+	unclosed := bytes.TrimSuffix(encoded, []byte("}}"))
+	return slices.Concat(unclosed, []byte(`,"payload":`), j.Payload, []byte("}}")), nil
 }
 
 // encodeJobLine is like encodeJob, but removes the white space between tokens.
@@ -163,7 +165,8 @@ func parseMessage(data []byte, decode messageDecoder) (message, error) {
 // repaired returns a success with an unusable result, or original if b is any other message.
 func (decode messageDecoder) repaired(b []byte, reason string, original error) (message, error) {
 	m, err := decode(b)
-	if err != nil || m.Result == nil || m.Error != nil || m.Part != nil {
+	isSuccess := err == nil && m.Result != nil && m.Error == nil && m.Part == nil
+	if !isSuccess {
 		return message{}, original
 	}
 	return message{ID: m.ID, Fence: m.Fence, Result: m.Result, unusable: wire.UnusableResult(reason)}, nil

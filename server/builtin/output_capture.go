@@ -77,22 +77,26 @@ func (c *outputCapture) truncatedText(maxBytes int) string {
 
 	half := min(maxBytes/2, c.maxBytesPerEnd)
 	head := trimPartialRuneEnd(c.head[:min(half, len(c.head))])
-	tail := append(append([]byte(nil), c.head[len(head):]...), c.tail...)
+	tail := slices.Concat(c.head[len(head):], c.tail)
 	tail = trimPartialRuneStart(tail[max(0, len(tail)-half):])
-	return toValidUTF8(string(head)) + fmt.Sprintf("\n[… %d bytes omitted …]\n", c.totalBytes-len(head)-len(tail)) + toValidUTF8(string(tail))
+
+	note := fmt.Sprintf("\n[… %d bytes omitted …]\n", c.totalBytes-len(head)-len(tail))
+	return toValidUTF8(string(head)) + note + toValidUTF8(string(tail))
 }
 
 // lastLines returns the end of the output, limited to errorSearchBytes.
 // An ellipsis marks a partial first line, so that the node can mask the rest of a secret there.
 func (c *outputCapture) lastLines() string {
-	text, isCut := c.tail, c.totalBytes > len(c.head)+len(c.tail)
+	text := c.tail
+	isCut := c.totalBytes > len(c.head)+len(c.tail)
 	if !isCut {
 		text = slices.Concat(c.head, c.tail)
 	}
 	text = bytes.TrimRight(text, "\r\n\t ")
 
 	if isCut || len(text) > errorSearchBytes {
-		text = append([]byte("…"), trimPartialRuneStart(text[max(0, len(text)+len("…")-errorSearchBytes):])...)
+		start := max(0, len(text)+len("…")-errorSearchBytes)
+		text = append([]byte("…"), trimPartialRuneStart(text[start:])...)
 	}
 	return toValidUTF8(string(text))
 }

@@ -93,9 +93,13 @@ func (cfg *PushConfig) routes() ([]pushRoute, error) {
 			routes[i].types = append(routes[i].types, jobType)
 			continue
 		}
-		routes = append(routes, pushRoute{target, []string{jobType}})
-		if first := routes[0].url; cfg.HeaderFile != "" && (first.Host != target.Host || first.Scheme != target.Scheme) {
-			return nil, fmt.Errorf("the header file would be sent to both %s://%s and %s://%s; run one agent for each", first.Scheme, first.Host, target.Scheme, target.Host)
+
+		routes = append(routes, pushRoute{url: target, types: []string{jobType}})
+		first := routes[0].url
+		isSameOrigin := first.Host == target.Host && first.Scheme == target.Scheme
+		if cfg.HeaderFile != "" && !isSameOrigin {
+			return nil, fmt.Errorf("the header file would be sent to both %s://%s and %s://%s; run one agent for each",
+				first.Scheme, first.Host, target.Scheme, target.Host)
 		}
 	}
 	return routes, nil

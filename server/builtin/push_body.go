@@ -48,7 +48,8 @@ func (s *bodyScanner) readObject() {
 	// hasText means that something else came before the first key, so the brace did not start a JSON object.
 	var inString, escaped, hasKey, hasText bool
 	for depth := 1; depth > 0 && s.readByte(); {
-		switch c := s.token[len(s.token)-1]; {
+		c := s.token[len(s.token)-1]
+		switch {
 		case c == '\n' && (inString || hasText):
 			return
 		case escaped:
@@ -146,7 +147,8 @@ func (o jsonObject) isUnmistakableMessage() bool {
 
 	switch {
 	case msg.Error != nil:
-		return msg.Kind != "" || o["permanent"] != nil || msg.RetryAfter != nil && fields == 2
+		hasOnlyRetryAfter := msg.RetryAfter != nil && fields == 2
+		return msg.Kind != "" || o["permanent"] != nil || hasOnlyRetryAfter
 	case msg.Result != nil:
 		return fields == 1 || fieldAs[bool](o, "success")
 	}
@@ -156,11 +158,15 @@ func (o jsonObject) isUnmistakableMessage() bool {
 // reason joins the fields in which frameworks describe an error. It omits the others, which hold stack
 // traces and request headers in development.
 func (o jsonObject) reason() string {
+	const maxObjects = 4
+	names := []string{"title", "error", "Error", "message", "Message", "errorMessage", "error_description", "detail", "exception"}
 	objects := append([]jsonObject{o, fieldAs[jsonObject](o, "error")}, fieldAs[[]jsonObject](o, "errors")...)
+
 	var parts []string
-	for _, object := range objects[:min(len(objects), 4)] {
-		for _, name := range []string{"title", "error", "Error", "message", "Message", "errorMessage", "error_description", "detail", "exception"} {
-			if text := fieldAs[string](object, name); text != "" && !htmlPage.MatchString(text) && !slices.Contains(parts, text) {
+	for _, object := range objects[:min(len(objects), maxObjects)] {
+		for _, name := range names {
+			text := fieldAs[string](object, name)
+			if text != "" && !htmlPage.MatchString(text) && !slices.Contains(parts, text) {
 				parts = append(parts, text)
 			}
 		}

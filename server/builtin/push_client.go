@@ -96,8 +96,8 @@ func (c *pushClient) prepare(ctx context.Context, body []byte) (*http.Request, *
 	return req, resp
 }
 
-// send makes one request and fills in response.
-func (c *pushClient) send(req *http.Request, response *pushResponse) {
+// send makes one request and fills in resp.
+func (c *pushClient) send(req *http.Request, resp *pushResponse) {
 	ctx, cancel := context.WithCancelCause(req.Context())
 	defer cancel(nil)
 
@@ -107,23 +107,28 @@ func (c *pushClient) send(req *http.Request, response *pushResponse) {
 		connectTimeout = min(connectTimeout, time.Until(deadline)/2)
 	}
 	var connected atomic.Bool
-	defer time.AfterFunc(connectTimeout, func() {
+	connectTimer := time.AfterFunc(connectTimeout, func() {
 		if !connected.Load() {
 			cancel(os.ErrDeadlineExceeded)
 		}
-	}).Stop()
-	httpResp, err := c.transport.RoundTrip(req.WithContext(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
+	})
+	defer connectTimer.Stop()
+
+	tracedCtx := httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
 		GetConn: func(string) { connected.Store(false) }, // called again only if nothing was written
 		GotConn: func(httptrace.GotConnInfo) { connected.Store(true) },
-	})))
-	response.connected = connected.Load()
+	})
+	httpResp, err := c.transport.RoundTrip(req.WithContext(tracedCtx))
+	resp.connected = connected.Load()
 	if err != nil {
-		response.err = err
+		resp.err = err
 		return
 	}
 	defer httpResp.Body.Close()
 
-	response.err = response.read(ctx, httpResp)
-	defer time.AfterFunc(pushDrainTimeout, func() { cancel(nil) }).Stop()
+	resp.err = resp.read(ctx, httpResp)
+
+	drainTimer := time.AfterFunc(pushDrainTimeout, func() { cancel(nil) })
+	defer drainTimer.Stop()
 	_, _ = io.CopyN(io.Discard, httpResp.Body, maxMessageBytes)
 }

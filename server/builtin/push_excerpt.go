@@ -32,7 +32,8 @@ func newCredentialMasker(target *url.URL, headers http.Header, keys [][]byte) *s
 
 	for _, lines := range headers {
 		add(lines...)
-		add(strings.FieldsFunc(strings.Join(lines, " "), func(r rune) bool { return strings.ContainsRune(` =;,"`, r) })...)
+		words := strings.FieldsFunc(strings.Join(lines, " "), func(r rune) bool { return strings.ContainsRune(` =;,"`, r) })
+		add(words...)
 	}
 	for _, key := range keys {
 		add(base64.StdEncoding.EncodeToString(key))

@@ -50,7 +50,8 @@ func (p *pushProber) probe(ctx context.Context) error {
 	// A route that has never been ready may ignore the body, and do its work for every probe.
 	resp := p.post(ctx)
 	p.wasReady = resp.isReady()
-	mayHaveWorked := resp.isSuccess() && resp.object["ready"] == nil || errors.Is(ctx.Err(), context.DeadlineExceeded)
+	ignoredProbe := resp.isSuccess() && resp.object["ready"] == nil
+	mayHaveWorked := ignoredProbe || errors.Is(ctx.Err(), context.DeadlineExceeded)
 	if p.wasReady || !mayHaveWorked {
 		return probeError(resp)
 	}

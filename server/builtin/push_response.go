@@ -105,7 +105,8 @@ func (r *pushResponse) read(ctx context.Context, resp *http.Response) (err error
 func (r *pushResponse) skipText(line []byte) bool {
 	line = bytes.TrimSpace(line)
 	if len(line) == 0 {
-		r.isStream = r.isStream || r.object == nil && !r.hasText // a keep-alive
+		isKeepAlive := r.object == nil && !r.hasText
+		r.isStream = r.isStream || isKeepAlive
 		return true
 	}
 
@@ -142,8 +143,10 @@ func (r *pushResponse) handleObject(ctx context.Context, data []byte) {
 		r.job.LogLine("warn", "ignoring an invalid message: "+r.mask(err.Error()))
 		return
 	}
+
 	isMessage := msg.isReport() || msg.isFinal()
-	if !isMessage || !r.isSuccess() && r.reports == 0 && !r.object.isUnmistakableMessage() {
+	isFrameworkError := isMessage && !r.isSuccess() && r.reports == 0 && !r.object.isUnmistakableMessage()
+	if !isMessage || isFrameworkError {
 		r.timedOut = timeoutText.Match(data)
 		return
 	}
@@ -194,7 +197,8 @@ func (r *pushResponse) isUnreachable() bool {
 // mayStillRun reports whether the handler may have outlived a response without a final message.
 // A proxy that uses HTTP/1.0 upstream, as nginx does by default, ends a broken stream cleanly.
 func (r *pushResponse) mayStillRun() bool {
-	mayBeCut := r.reports > 0 || r.isSuccess() && (r.isStream || errors.Is(r.invalid, io.ErrUnexpectedEOF))
+	isOpenEnded := r.isStream || errors.Is(r.invalid, io.ErrUnexpectedEOF)
+	mayBeCut := r.reports > 0 || (r.isSuccess() && isOpenEnded)
 	return r.connected && (r.isUnreachable() || r.timedOut || mayBeCut || r.status == http.StatusAccepted)
 }
 

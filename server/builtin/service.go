@@ -97,7 +97,11 @@ type ServiceStatus struct {
 // unit's new status. If the action is empty, run only reads the status.
 func (s *serviceHandler) run(ctx context.Context, payload *payloads.Service, action string) (*ServiceStatus, error) {
 	unit := normalizeUnitName(payload.Unit)
-	if !slices.ContainsFunc(s.allowedUnits, func(pattern string) bool { ok, _ := path.Match(pattern, unit); return ok }) {
+	isAllowed := slices.ContainsFunc(s.allowedUnits, func(pattern string) bool {
+		ok, _ := path.Match(pattern, unit)
+		return ok
+	})
+	if !isAllowed {
 		return nil, notAllowedError("this agent allows only the units %s, not %s", strings.Join(s.allowedUnits, ", "), unit)
 	}
 
@@ -165,12 +169,18 @@ func hasPendingJob(ctx context.Context, conn *dbus.Conn, unit string) bool {
 // check returns an error unless an action took effect. The result "done" is not enough: systemd
 // also reports it for a unit that it skipped, or whose process exited immediately.
 func (s *ServiceStatus) check(action, result string) error {
-	crashed := s.Active == "failed" || s.Sub == "auto-restart" && s.Result != ""
+	isStop := action == "stop"
+	crashed := s.Active == "failed" || (s.Sub == "auto-restart" && s.Result != "")
+	isWrongState := crashed
+	if isStop {
+		isWrongState = s.Active == "active"
+	}
+
 	switch {
-	case result != "done", action != "stop" && crashed, action == "stop" && s.Active == "active":
+	case result != "done", isWrongState:
 		return newHandlerError("service", "%s of %s finished with result %q, and the unit's state is %s (%s); "+
 			"run `journalctl -u %s` on the machine for details", action, s.Unit, result, s.Active, s.Result, s.Unit)
-	case action != "stop" && s.skipped:
+	case !isStop && s.skipped:
 		return newHandlerError("service", "systemd skipped the %s of %s because a condition is not met; run `systemctl status %s` on the machine for details",
 			action, s.Unit, s.Unit)
 	}
@@ -223,7 +233,8 @@ func readUnitStatus(ctx context.Context, conn *dbus.Conn, unit string) (*Service
 		status.Since = time.UnixMicro(int64(since)).UTC()
 	}
 
-	checkedAt, met := uint64(0), true
+	var checkedAt uint64
+	met := true
 	set(&checkedAt, "ConditionTimestamp")
 	set(&met, "ConditionResult")
 	status.skipped = status.Active == "inactive" && checkedAt > 0 && !met

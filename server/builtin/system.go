@@ -195,7 +195,8 @@ func (s *cpuSampler) sampleBusyFraction() float64 {
 	t := times[0]
 	idle := t.Idle + t.Iowait
 	total := t.User + t.System + t.Nice + t.Irq + t.Softirq + t.Steal + idle
-	totalDelta, idleDelta := total-s.lastTotalSeconds, idle-s.lastIdleSeconds
+	totalDelta := total - s.lastTotalSeconds
+	idleDelta := idle - s.lastIdleSeconds
 	s.lastTotalSeconds = total
 	s.lastIdleSeconds = idle
 

@@ -140,7 +140,8 @@ func (u *updateHandler) run(ctx context.Context, j *agent.RawJob, payload *paylo
 
 	sum := sha256.Sum256(program)
 	result := &updateResult{SHA256: hex.EncodeToString(sum[:])}
-	if !u.isRestartPending && result.SHA256 == u.runningSum && result.SHA256 == fileChecksum(ctx, u.cfg.Path) {
+	isInstalled := !u.isRestartPending && result.SHA256 == u.runningSum && result.SHA256 == fileChecksum(ctx, u.cfg.Path)
+	if isInstalled {
 		result.Running = true
 		return result, nil
 	}
@@ -186,14 +187,15 @@ func (u *updateHandler) restartAfterJobs(ctx context.Context) {
 
 // checkEarlierUpdate returns an error if the last update to the version with this checksum failed.
 func (u *updateHandler) checkEarlierUpdate(ctx context.Context, sum string) error {
-	switch rejected := updater.RejectedVersionPath(u.cfg.Path); sum {
+	rejected := updater.RejectedVersionPath(u.cfg.Path)
+	switch sum {
 	case fileChecksum(ctx, rejected):
 		return agent.Permanent(newHandlerError("rolled_back", "this version was rolled back on this agent because it did not connect to the cluster in time after the update; "+
 			"the rejected executable is at %s", rejected))
 	case u.uninstalledSum:
 		u.uninstalledSum = "" // the next attempt tries again
-		return errors.Join(newHandlerError("update", "the agent restarted, but the updater did not install this version; see the agent's log"),
-			os.RemoveAll(updater.NextVersionPath(u.cfg.Path)))
+		err := newHandlerError("update", "the agent restarted, but the updater did not install this version; see the agent's log")
+		return errors.Join(err, os.RemoveAll(updater.NextVersionPath(u.cfg.Path)))
 	}
 	return nil
 }
@@ -204,10 +206,13 @@ func (u *updateHandler) stage(ctx context.Context, program []byte, allowDowngrad
 	if err := writeExecutable(next, program); err != nil {
 		return newHandlerError("update", "cannot write the new version: %s; the agent's user needs write access to the executable's directory", err)
 	}
-	if u.cfg.CheckDowngrade != nil && !allowDowngrade {
-		if err := u.cfg.CheckDowngrade(ctx, next); err != nil {
-			return errors.Join(agent.Permanent(newHandlerError("older", "%s; set \"allow_downgrade\":true in the payload to install it anyway", err)), os.Remove(next))
-		}
+
+	if u.cfg.CheckDowngrade == nil || allowDowngrade {
+		return nil
+	}
+	if err := u.cfg.CheckDowngrade(ctx, next); err != nil {
+		rejection := newHandlerError("older", "%s; set \"allow_downgrade\":true in the payload to install it anyway", err)
+		return errors.Join(agent.Permanent(rejection), os.Remove(next))
 	}
 	return nil
 }

@@ -60,7 +60,8 @@ func resolveUser(name, group string, allowed []string) (*processUser, error) {
 	if os.Geteuid() != 0 {
 		return nil, notAllowedError("the agent runs as %s, but must run as root to start programs as another user or group", own.Username)
 	}
-	return newProcessUser(account, group, len(allowed) > 0)
+	requireMembership := len(allowed) > 0
+	return newProcessUser(account, group, requireMembership)
 }
 
 // forbidsRoot reports whether a list of allowed users excludes root. An empty list allows any user.
@@ -131,9 +132,9 @@ func parseIDs(ids []string) ([]uint32, error) {
 // defaultDir returns the default working directory for a program that runs as this user. The
 // default is the user's home directory, or "/" if the home directory does not exist. The agent's
 // own working directory would be a poor default, because the user may not have access to it.
-func (id *processUser) defaultDir() string {
-	if info, err := os.Stat(id.home); err == nil && info.IsDir() {
-		return id.home
+func (u *processUser) defaultDir() string {
+	if info, err := os.Stat(u.home); err == nil && info.IsDir() {
+		return u.home
 	}
 	return "/"
 }

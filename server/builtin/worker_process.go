@@ -119,11 +119,13 @@ func (w *Worker) startProcessLocked() (*workerProcess, error) {
 
 // supervise runs the process until it exits.
 func (p *workerProcess) supervise(pool *supervise.Pool, cmd *supervise.Command, pipes *stdioPipes) {
-	defer time.AfterFunc(workerHelloTimeout, func() {
+	helloTimer := time.AfterFunc(workerHelloTimeout, func() {
 		if !isClosed(p.ready) {
 			p.terminate()
 		}
-	}).Stop()
+	})
+	defer helloTimer.Stop()
+
 	exit, err := pool.Run(cmd, supervise.Lifetime{
 		Deadline:           p.leaseDeadline,
 		Stop:               p.stopping,
@@ -218,7 +220,9 @@ func (p *workerProcess) runJob(ctx context.Context, j *agent.RawJob) workerOutco
 
 	current := p.assign(j, id)
 	written := p.send(line)
-	done, graceExpired := ctx.Done(), (<-chan time.Time)(nil)
+
+	done := ctx.Done()
+	var graceExpired <-chan time.Time
 	for {
 		select {
 		case <-current.ended:
@@ -278,7 +282,8 @@ func (p *workerProcess) send(line []byte) <-chan int {
 // leaseDeadline returns the time at which the process must be killed, and a channel that is closed
 // when that time may have changed. An idle process has no deadline.
 func (p *workerProcess) leaseDeadline() (supervise.Time, <-chan struct{}) {
-	current, now := p.assignment.Load(), supervise.Now()
+	current := p.assignment.Load()
+	now := supervise.Now()
 	left, renewed := current.job.Lease()
 	if renewed == nil {
 		return now.Add(left), current.ended

@@ -25,18 +25,23 @@ const prefixVariable = "ORRERY_MESSAGE_PREFIX"
 // had read its job. A marker written to cmd.Stderr separates the output of consecutive jobs.
 func (p *workerProcess) connect(cmd *supervise.Command) (*stdioPipes, error) {
 	pipes := &stdioPipes{outputDrained: make(chan struct{})}
-	stdout, err1 := pipes.newOutputPipe()
-	stderr, err2 := pipes.newOutputPipe()
-	err := cmp.Or(err1, err2)
-	if err == nil {
-		cmd.Stdin, p.stdin, err = os.Pipe()
+	stdout, err := pipes.newOutputPipe()
+	if err != nil {
+		return nil, err
 	}
+	stderr, err := pipes.newOutputPipe()
+	if err != nil {
+		return nil, err
+	}
+	cmd.Stdin, p.stdin, err = os.Pipe()
 	if err != nil {
 		pipes.closeAll()
 		return nil, err
 	}
 	pipes.parentEnds = append(pipes.parentEnds, p.stdin)
-	prefix, marker := "@"+rand.Text()+":", "\x00"+rand.Text()
+
+	prefix := "@" + rand.Text() + ":"
+	marker := "\x00" + rand.Text()
 	cmd.Stdout = pipes.childEnds[0]
 	cmd.Stderr = pipes.childEnds[1]
 	cmd.Env = append(cmd.Env, prefixVariable+"="+prefix)
@@ -189,9 +194,10 @@ func (s *splitter) Write(b []byte) (int, error) {
 
 func (s *splitter) split(b []byte) {
 	text, rest, found := bytes.Cut(append(s.held, b...), s.separator)
-	for ; found; text, rest, found = bytes.Cut(rest, s.separator) {
+	for found {
 		s.onText(text)
 		s.onSeparator()
+		text, rest, found = bytes.Cut(rest, s.separator)
 	}
 
 	end := bytes.LastIndexByte(text, s.separator[0])

@@ -187,7 +187,7 @@ func (p *Proposer) encodeEntry(`},
 		name: "grace", removedSafeguard: "a command gets its grace period after its lease has expired",
 		testPackage: "./server/builtin", testNamePrefix: "TestExecStopsWithAgentBeforeLeaseExpires",
 		sourceEdits: []sourceEdit{
-			{"server/builtin/exec.go", "			left, changed := p.job.Lease()\n", "			left, changed := p.job.Lease()\n			if MUTATED { left += h.cfg.Grace }\n"},
+			{"server/builtin/exec.go", "			left, changed := proc.job.Lease()\n", "			left, changed := proc.job.Lease()\n			if MUTATED { left += h.cfg.Grace }\n"},
 			{"server/builtin/exec.go", "if errors.Is(cause, agent.ErrLeaseLost) || errors.Is(cause, agent.ErrDropped) {\n		return 0\n", "if !MUTATED && (errors.Is(cause, agent.ErrLeaseLost) || errors.Is(cause, agent.ErrDropped)) {\n		return 0\n"},
 		},
 	},
