@@ -125,7 +125,8 @@ func lockDir(path, version, inUseAdvice string) (*Dir, error) {
 		return nil, err
 	}
 	if err := atomicfs.MkdirAll(abs); err != nil {
-		if _, statErr := os.Lstat(abs); errors.Is(err, fs.ErrPermission) && errors.Is(statErr, fs.ErrNotExist) {
+		_, statErr := os.Lstat(abs)
+		if errors.Is(err, fs.ErrPermission) && errors.Is(statErr, fs.ErrNotExist) {
 			return nil, fmt.Errorf("the data directory cannot be created: no permission for %s; if the directory should exist, check the path and mount its volume; "+
 				"otherwise create it for the user that runs Orrery with %s and try again; for a new node, you can instead choose another directory with --data DIR",
 				abs, remedy.CreateDataDirCommand(abs, userName(os.Geteuid())))
@@ -245,7 +246,9 @@ func checkEmptyOrDataDir(path string) error {
 	if err != nil {
 		return explainPathError(path, err)
 	}
-	if HasDatabaseOrLog(path) || slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() == IdentityFile }) {
+
+	hasIdentity := slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() == IdentityFile })
+	if HasDatabaseOrLog(path) || hasIdentity {
 		return nil
 	}
 

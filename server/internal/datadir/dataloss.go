@@ -94,11 +94,12 @@ func findRescueFilesAndMarkers(dataDir string) (files, markers []RescueFile) {
 			if match == nil {
 				continue
 			}
+			index, term, clusterID, nodeID, dirTag, suffix := match[1], match[2], match[3], match[4], match[5], match[6]
 			file := RescueFile{
 				Path:        filepath.Join(parent, entry.Name()),
-				ClusterID:   match[3],
-				NodeID:      match[4],
-				SameDataDir: match[5] == dataDirTag(abs),
+				ClusterID:   clusterID,
+				NodeID:      nodeID,
+				SameDataDir: dirTag == dataDirTag(abs),
 			}
 
 			var accepted bool
@@ -107,9 +108,9 @@ func findRescueFilesAndMarkers(dataDir string) (files, markers []RescueFile) {
 				continue
 			}
 
-			file.Index, _ = strconv.ParseUint(match[1], 10, 64) // the pattern allows only valid numbers
-			file.Term, _ = strconv.ParseUint(match[2], 10, 64)
-			if match[6] == "" {
+			file.Index, _ = strconv.ParseUint(index, 10, 64) // the pattern allows only valid numbers
+			file.Term, _ = strconv.ParseUint(term, 10, 64)
+			if suffix == "" { // a rescue directory
 				file.Path = rescueFileIn(file.Path)
 			}
 			info, err := os.Stat(file.Path)
@@ -118,7 +119,7 @@ func findRescueFilesAndMarkers(dataDir string) (files, markers []RescueFile) {
 			}
 			file.SavedAt = info.ModTime()
 
-			if match[6] == lossMarkerSuffix || file.Index == 0 { // an empty database only proves the loss
+			if suffix == lossMarkerSuffix || file.Index == 0 { // an empty database only proves the loss
 				markers = append(markers, file)
 			} else {
 				files = append(files, file)
@@ -247,9 +248,10 @@ func (d *Dir) saveRescueFile(standalone bool, db RescuableDatabase) string {
 // descend from.
 func (d *Dir) findCompetingRescueFile(db RescuableDatabase) (RescueFile, bool) {
 	for _, f := range FindRescueFiles(d.path) {
-		newer := f.ClusterID == db.ClusterID && cmp.Or(cmp.Compare(f.Term, db.Term), cmp.Compare(f.Index, db.Index)) > 0
-		unrelated := f.ClusterID != db.ClusterID && !slices.Contains(db.FormerClusterIDs, f.ClusterID)
-		if newer || unrelated && f.SameDataDir {
+		isSameCluster := f.ClusterID == db.ClusterID
+		isNewer := isSameCluster && cmp.Or(cmp.Compare(f.Term, db.Term), cmp.Compare(f.Index, db.Index)) > 0
+		isUnrelated := !isSameCluster && !slices.Contains(db.FormerClusterIDs, f.ClusterID)
+		if isNewer || (isUnrelated && f.SameDataDir) {
 			return f, true
 		}
 	}

@@ -58,7 +58,8 @@ func (d *Dir) loadIdentity() error {
 	content, err := os.ReadFile(file)
 	switch {
 	case errors.Is(err, fs.ErrNotExist) && HasDatabaseOrLog(d.path):
-		return &identityError{fmt.Sprintf("the data directory %s has a db or raft directory but no node.json", d.path), d.path}
+		problem := fmt.Sprintf("the data directory %s has a db or raft directory but no node.json", d.path)
+		return &identityError{problem: problem, dir: d.path}
 	case errors.Is(err, fs.ErrNotExist):
 		if err := d.checkNoUnfinishedRebuild(); err != nil {
 			return err
@@ -74,8 +75,10 @@ func (d *Dir) loadIdentity() error {
 	case err != nil:
 		return explainPathError(file, err)
 	}
-	if err := json.Unmarshal(content, &d.identity); err != nil || d.identity.NodeID == "" || d.identity.LayoutVersion == 0 {
-		return &identityError{file + " is damaged", d.path}
+
+	err = json.Unmarshal(content, &d.identity)
+	if err != nil || d.identity.NodeID == "" || d.identity.LayoutVersion == 0 {
+		return &identityError{problem: file + " is damaged", dir: d.path}
 	}
 	if d.identity.LayoutVersion > layoutVersion {
 		return fmt.Errorf("the data directory %s was written by Orrery %s with layout %d, but this version (%s) supports only layout %d; "+

@@ -41,7 +41,9 @@ func missingMount(dir, configured, mounted string) string {
 	if mounted == "" {
 		return ""
 	}
-	dir, present := resolveLinks(dir), mountPoints(mounted)
+
+	dir = resolveLinks(dir)
+	present := mountPoints(mounted)
 	for _, point := range mountPoints(configured) {
 		point = resolveLinks(point)
 		if strings.HasPrefix(dir+"/", point+"/") && !slices.Contains(present, point) {
@@ -53,8 +55,9 @@ func missingMount(dir, configured, mounted string) string {
 
 func mountPoints(table string) (points []string) {
 	for line := range strings.Lines(table) {
-		if f := strings.Fields(line); len(f) > 1 && !strings.HasPrefix(f[0], "#") && filepath.IsAbs(f[1]) {
-			points = append(points, filepath.Clean(strings.ReplaceAll(f[1], `\040`, " ")))
+		fields := strings.Fields(line)
+		if len(fields) > 1 && !strings.HasPrefix(fields[0], "#") && filepath.IsAbs(fields[1]) {
+			points = append(points, filepath.Clean(strings.ReplaceAll(fields[1], `\040`, " "))) // fstab(5) escapes spaces
 		}
 	}
 	return points

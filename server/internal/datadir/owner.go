@@ -54,7 +54,8 @@ func checkRecoveryUser(path string) error {
 func checkRebuildUser(path string) error {
 	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
 		files, markers := findRescueFilesAndMarkers(path)
-		owner, sudoUser := firstNonRootOwner("", sameDataDirPaths(slices.Concat(files, markers), func(f RescueFile) string { return f.Path })...)
+		paths := sameDataDirPaths(slices.Concat(files, markers), func(f RescueFile) string { return f.Path })
+		owner, sudoUser := firstNonRootOwner("", paths...)
 		if owner == "" {
 			return nil
 		}
@@ -104,7 +105,8 @@ func firstNonRootOwner(path string, names ...string) (owner, sudoUser string) {
 // If euid is root and the data directory does not identify the node's user, checkRescueOwner accepts
 // any other owner too, and returns that owner's name.
 func checkRescueOwner(path, dataDir string, euid int) (unverifiedOwner string, accepted bool) {
-	if parent, err := os.Stat(filepath.Dir(path)); err == nil && parent.Mode().Perm()&0o002 == 0 {
+	const worldWritable = 0o002
+	if parent, err := os.Stat(filepath.Dir(path)); err == nil && parent.Mode().Perm()&worldWritable == 0 {
 		return "", true
 	}
 

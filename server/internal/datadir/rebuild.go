@@ -66,10 +66,15 @@ func checkBackupOutsideRebuildDir(path, backup string) error {
 // It also creates an empty RebuildDir. A node refuses to start while that directory exists, so an
 // interrupted rebuild cannot turn into an empty cluster.
 func OpenForRebuild(path, backup, version string) (*Dir, error) {
-	if err := cmp.Or(CheckForRebuild(path), checkBackupOutsideRebuildDir(path, backup)); err != nil {
+	if err := CheckForRebuild(path); err != nil {
 		return nil, err
 	}
-	missing := slices.DeleteFunc([]string{filepath.Join(path, RebuildDir), filepath.Join(path, "LOCK"), path}, func(p string) bool {
+	if err := checkBackupOutsideRebuildDir(path, backup); err != nil {
+		return nil, err
+	}
+
+	needed := []string{filepath.Join(path, RebuildDir), filepath.Join(path, "LOCK"), path}
+	missing := slices.DeleteFunc(needed, func(p string) bool {
 		_, err := os.Lstat(p)
 		return !errors.Is(err, fs.ErrNotExist)
 	})

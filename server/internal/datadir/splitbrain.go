@@ -27,7 +27,7 @@ func (d *Dir) SplitBrain() (SplitBrainEvidence, bool) {
 	return *d.identity.SplitBrain, true
 }
 
-// RecordSplitBrain stores evidence as evidence of a split brain. The evidence is kept until LeaveCluster
+// RecordSplitBrain stores the evidence of a split brain. The evidence is kept until LeaveCluster
 // is called. RecordSplitBrain does nothing if evidence is already stored, or if LeaveCluster has
 // dismissed the cluster evidence.ClusterID.
 //

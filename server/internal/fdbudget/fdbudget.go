@@ -61,12 +61,15 @@ func allocateDescriptors(budget *memory.Budget, limit, inUse, clients int) (Limi
 	}
 
 	anonymous := int(budget.ClampedShare(32, 8*mib, 64*mib)) / anonymousConnBytes
+	notifyRequests := int(budget.ClampedShare(16, 8*mib, 2048*mib)) / notify.BytesPerRequest
 	limits := Limits{
 		MaxAnonymousConns:    min(anonymous, shared/5),
 		MaxClusterHandshakes: min(anonymous, shared/8),
-		MaxNotifyRequests:    min(int(budget.ClampedShare(16, 8*mib, 2048*mib))/notify.BytesPerRequest, shared/8/descriptorsPerNotify),
+		MaxNotifyRequests:    min(notifyRequests, shared/8/descriptorsPerNotify),
 	}
-	limits.MaxClientConns = min(clients, shared-limits.MaxAnonymousConns-limits.MaxClusterHandshakes-limits.MaxNotifyRequests*descriptorsPerNotify)
+
+	allocated := limits.MaxAnonymousConns + limits.MaxClusterHandshakes + limits.MaxNotifyRequests*descriptorsPerNotify
+	limits.MaxClientConns = min(clients, shared-allocated)
 	return limits, nil
 }
 
@@ -85,7 +88,8 @@ func Compute(ctx context.Context, budget *memory.Budget, requested int, log *slo
 	// Some descriptors are already open, such as inherited ones or those of an embedding program.
 	open, _ := os.ReadDir("/dev/fd")
 	available := budget.Limit() - max(budget.Limit()/4, memory.MinBudgetBytes)
-	desired := cmp.Or(requested, int(min(max(available/connBytes, 256), 1<<16)))
+	const minConns, maxConns = 256, 1 << 16
+	desired := cmp.Or(requested, int(min(max(available/connBytes, minConns), maxConns)))
 	limits, err = allocateDescriptors(budget, limit, len(open), desired)
 	if err != nil {
 		return limits, err

@@ -124,7 +124,7 @@ func AdvertisedURL(explicit, listening, clusterAddr string, tls bool) (string, e
 	if err != nil {
 		return "", err
 	}
-	if ip := net.ParseIP(host); host == "" || ip != nil && ip.IsUnspecified() {
+	if host == "" || net.ParseIP(host).IsUnspecified() {
 		host, _, err = net.SplitHostPort(cmp.Or(clusterAddr, "127.0.0.1:0"))
 		if err != nil {
 			return "", err

@@ -46,7 +46,8 @@ func ListenPprof(ctx context.Context, addr string) (net.Listener, error) {
 // DNS rebinding.
 func rejectForeignPages(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		switch site := r.Header.Get("Sec-Fetch-Site"); {
+		site := r.Header.Get("Sec-Fetch-Site")
+		switch {
 		case !trust.IsLoopback((&url.URL{Host: r.Host}).Hostname()):
 			http.Error(w, "this host name is not allowed; use 127.0.0.1 or localhost", http.StatusForbidden)
 		case site == "cross-site" || site == "same-site":
@@ -68,7 +69,8 @@ func ServePprof(ctx context.Context, listener net.Listener, readTimeout time.Dur
 	mux.HandleFunc("/debug/pprof/trace", pprof.Trace)
 
 	srv := newServer(rejectForeignPages(mux), readTimeout)
-	defer context.AfterFunc(ctx, func() { _ = srv.Close() })()
+	stop := context.AfterFunc(ctx, func() { _ = srv.Close() })
+	defer stop()
 	err := srv.Serve(listener)
 	if ctx.Err() != nil {
 		return nil //nolint:nilerr // the server was closed because ctx ended

@@ -55,7 +55,8 @@ func (p TrustedProxies) Handler(next http.Handler) http.Handler {
 // clientAddr returns the rightmost address that is not a trusted proxy. Each proxy appends the address of
 // its own peer, so anything further left comes from the client. An invalid entry ends the search.
 func (p TrustedProxies) clientAddr(peer netip.Addr, forwardedFor []string) netip.Addr {
-	client, entries := peer, strings.Join(forwardedFor, ",")
+	client := peer
+	entries := strings.Join(forwardedFor, ",")
 	for slices.ContainsFunc(p, func(network netip.Prefix) bool { return network.Contains(client) }) {
 		comma := strings.LastIndexByte(entries, ',')
 		addr, ok := parseAddr(strings.TrimSpace(entries[comma+1:]))

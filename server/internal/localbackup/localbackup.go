@@ -122,9 +122,12 @@ func (s *Service) Write(ctx context.Context, path string, madeAt time.Time) (bac
 			return backupfile.Info{}, context.Cause(ctx)
 		}
 	}
+
 	scratch := s.cfg.DataDir.EntryPath(datadir.ScratchDir)
 	staged := filepath.Join(scratch, filepath.Base(path))
-	if datadir.SameFileSystem(scratch, filepath.Dir(path)) || backupfile.CheckFreeSpace(staged, s.requiredFreeBytes(), s.cfg.DiskBudget.ReserveBytes()) != nil {
+	shouldStage := !datadir.SameFileSystem(scratch, filepath.Dir(path)) &&
+		backupfile.CheckFreeSpace(staged, s.requiredFreeBytes(), s.cfg.DiskBudget.ReserveBytes()) == nil
+	if !shouldStage {
 		return s.cfg.Machine.CompressedBackup(ctx, path, madeAt, s.cfg.ProgramVersion)
 	}
 

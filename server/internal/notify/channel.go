@@ -83,7 +83,8 @@ func (s *Sender) postMessage(ctx context.Context, msg *workflow.ChannelMessage, 
 		}
 		request.SecretValues = secretURLParts(u)
 	}
-	switch now := time.Now(); destination.Type {
+
+	switch destination.Type {
 	case job.ChannelSlack:
 		request.Body, err = encodeJSON(slackMessage(msg))
 	case job.ChannelTeams:
@@ -93,10 +94,12 @@ func (s *Sender) postMessage(ctx context.Context, msg *workflow.ChannelMessage, 
 		if key != "" {
 			request.SecretValues[key] = key
 		}
+		now := time.Now()
 		request.Body, err = encodeJSON(webhookMessage(msg, now))
-		if err == nil {
-			request.Headers, err = webhookHeaders(msg, now, request.Body, key)
+		if err != nil {
+			return err
 		}
+		request.Headers, err = webhookHeaders(msg, now, request.Body, key)
 	}
 	if err != nil {
 		return err

@@ -157,7 +157,7 @@ func newEmail(message *workflow.ChannelMessage) (*mail.Msg, error) {
 // newMailClient returns a client whose connection is closed when ctx ends. ctx must have a deadline.
 func (s *Sender) newMailClient(ctx context.Context, c *model.Channel, password string) (*mail.Client, error) {
 	host, port := channel.SplitHostPort(c.SMTP)
-	implicitTLS := c.TLS == job.SMTPImplicitTLS || c.TLS == "" && port == mail.DefaultPortSSL
+	implicitTLS := c.TLS == job.SMTPImplicitTLS || (c.TLS == "" && port == mail.DefaultPortSSL)
 	tlsConfig := &tls.Config{ServerName: host, RootCAs: s.mailRootCAs}
 
 	dial := func(context.Context, string, string) (net.Conn, error) {

@@ -81,7 +81,8 @@ func escapeSlack(text string) string {
 
 // slackMessage uses no blocks, because most Slack-compatible services ignore them.
 func slackMessage(msg *workflow.ChannelMessage) object {
-	text := "*" + escapeSlack(singleLine(msg.Title)) + "*\n" + textutil.Truncate(escapeSlack(chatText(msg)), workflow.MaxChatTextBytes)
+	body := textutil.Truncate(escapeSlack(chatText(msg)), workflow.MaxChatTextBytes)
+	text := "*" + escapeSlack(singleLine(msg.Title)) + "*\n" + body
 	return object{"text": strings.TrimSpace(text), "unfurl_links": false, "unfurl_media": false}
 }
 
@@ -92,7 +93,8 @@ func teamsMessage(msg *workflow.ChannelMessage) object {
 	for _, line := range strings.SplitN(chatText(msg), "\n", maxTeamsLines) {
 		line = singleLine(line)
 		if line != "" {
-			body = append(body, object{"type": "RichTextBlock", "spacing": "Small", "inlines": []object{{"type": "TextRun", "text": line}}})
+			run := object{"type": "TextRun", "text": line}
+			body = append(body, object{"type": "RichTextBlock", "spacing": "Small", "inlines": []object{run}})
 		}
 	}
 
@@ -106,5 +108,7 @@ func teamsMessage(msg *workflow.ChannelMessage) object {
 	if msg.Link != "" {
 		card["actions"] = []object{{"type": "Action.OpenUrl", "title": linkLabel, "url": msg.Link}}
 	}
-	return object{"type": "message", "attachments": []object{{"contentType": "application/vnd.microsoft.card.adaptive", "contentUrl": nil, "content": card}}}
+
+	attachment := object{"contentType": "application/vnd.microsoft.card.adaptive", "contentUrl": nil, "content": card}
+	return object{"type": "message", "attachments": []object{attachment}}
 }

@@ -62,15 +62,18 @@ const heartbeatFlag = "--heartbeat-url-file"
 func (h *Heartbeat) Lead(ctx context.Context, term uint64) error {
 	var warnedAt time.Time
 	retryDelay := min(h.Interval, heartbeatRetryDelay)
-	for delay := retryDelay; ctxutil.Sleep(ctx, delay); {
+	delay := retryDelay
+	for ctxutil.Sleep(ctx, delay) {
 		err := h.send(ctx, term)
-		delay = h.Interval
-		if err != nil {
-			delay = retryDelay
-			if ctx.Err() == nil && time.Since(warnedAt) >= time.Minute {
-				warnedAt = time.Now()
-				h.Log.WarnContext(ctx, "could not send a heartbeat to the external monitor", obs.Err(err))
-			}
+		if err == nil {
+			delay = h.Interval
+			continue
+		}
+
+		delay = retryDelay
+		if ctx.Err() == nil && time.Since(warnedAt) >= time.Minute {
+			warnedAt = time.Now()
+			h.Log.WarnContext(ctx, "could not send a heartbeat to the external monitor", obs.Err(err))
 		}
 	}
 	return nil

@@ -162,8 +162,8 @@ func maskError(err error, secrets map[string]string) *sendError {
 	return masked
 }
 
-// roundTrip sends one request, and returns the status and body of the response as JSON.
-func roundTrip(ctx context.Context, client *http.Client, request *workflow.NotifyRequest) (job.JSON, error) {
+// newHTTPRequest builds a request with its headers and signature.
+func newHTTPRequest(ctx context.Context, request *workflow.NotifyRequest) (*http.Request, error) {
 	req, err := http.NewRequestWithContext(ctx, request.Method, request.URL, bytes.NewReader(request.Body))
 	if err != nil {
 		return nil, err
@@ -187,6 +187,15 @@ func roundTrip(ctx context.Context, client *http.Client, request *workflow.Notif
 		mac := hmac.New(sha256.New, []byte(request.SecretValues[request.SigningSecret]))
 		_, _ = mac.Write(request.Body)
 		req.Header.Set("X-Hub-Signature-256", "sha256="+hex.EncodeToString(mac.Sum(nil)))
+	}
+	return req, nil
+}
+
+// roundTrip sends one request, and returns the status and body of the response as JSON.
+func roundTrip(ctx context.Context, client *http.Client, request *workflow.NotifyRequest) (job.JSON, error) {
+	req, err := newHTTPRequest(ctx, request)
+	if err != nil {
+		return nil, err
 	}
 	resp, err := client.Do(req)
 	if err != nil {

@@ -30,9 +30,11 @@ func (n *Network) PeerIDs() []string {
 // The Raft configuration alone is not enough. If this node started from an old copy of a data
 // directory, its configuration can lack members even after the node has caught up.
 func (n *Network) AgentHostIDs() []string {
-	ids, clusterID := n.PeerIDs(), n.storedClusterID()
+	ids := n.PeerIDs()
+	clusterID := n.storedClusterID()
 	for _, peer := range n.gossip.Peers() {
-		if sameCluster := clusterID != "" && peer.ClusterID == clusterID; sameCluster && peer.Alive && !slices.Contains(ids, peer.NodeID) {
+		isSameCluster := clusterID != "" && peer.ClusterID == clusterID
+		if isSameCluster && peer.Alive && !slices.Contains(ids, peer.NodeID) {
 			ids = append(ids, peer.NodeID)
 		}
 	}
@@ -60,17 +62,9 @@ func (n *Network) SyncMembersLoop(ctx context.Context) error {
 		if err := CheckDataDir(n.cfg.DataDir, false); err != nil {
 			return err
 		}
+
 		peerIDs := n.PeerIDs()
-		for _, id := range peerIDs {
-			if !slices.Contains(linked, id) {
-				n.linkMesh.KeepConnected(id)
-			}
-		}
-		for _, id := range linked {
-			if !slices.Contains(peerIDs, id) {
-				n.linkMesh.Disconnect(id)
-			}
-		}
+		n.updateLinks(linked, peerIDs)
 		linked = peerIDs
 		n.cfg.OnMembersSynced()
 
@@ -78,7 +72,9 @@ func (n *Network) SyncMembersLoop(ctx context.Context) error {
 			warned = true
 			n.cfg.Log.WarnContext(ctx, "replace --bootstrap-expect 1 with --join now that the cluster has other nodes; otherwise, this node will start a second cluster if it loses its data while the other nodes are unreachable")
 		}
-		if err := n.writeMembersToIdentityFile(peerIDs); isOutOfDescriptors(err) {
+
+		err := n.writeMembersToIdentityFile(peerIDs)
+		if isOutOfDescriptors(err) {
 			n.cfg.Log.WarnContext(ctx, "node.json could not be updated; retrying", obs.Err(err))
 		} else if err != nil {
 			return err
@@ -91,6 +87,20 @@ func (n *Network) SyncMembersLoop(ctx context.Context) error {
 			return nil
 		case <-tick.C:
 		case <-changed:
+		}
+	}
+}
+
+// updateLinks connects to the nodes that are only in wanted, and disconnects from those that are only in linked.
+func (n *Network) updateLinks(linked, wanted []string) {
+	for _, id := range wanted {
+		if !slices.Contains(linked, id) {
+			n.linkMesh.KeepConnected(id)
+		}
+	}
+	for _, id := range linked {
+		if !slices.Contains(wanted, id) {
+			n.linkMesh.Disconnect(id)
 		}
 	}
 }

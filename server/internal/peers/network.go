@@ -191,10 +191,11 @@ func (n *Network) open() (err error) {
 		Call:                 n.linkMesh.Call,
 		Log:                  cfg.Log,
 	})
-	if err == nil {
-		n.bootstrapper.OnChange(n.gossip.UpdateMeta)
+	if err != nil {
+		return err
 	}
-	return err
+	n.bootstrapper.OnChange(n.gossip.UpdateMeta)
+	return nil
 }
 
 func (n *Network) reloadKeys() (changed bool, err error) {

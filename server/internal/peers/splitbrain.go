@@ -173,8 +173,10 @@ func (n *Network) CheckSplitBrain() error {
 	// Keep the next two checks in this order. The first checks that the search for clones of this
 	// node has finished. The second checks whether the search found a clone. In the opposite order,
 	// the search could find a clone and finish between the checks, and the clone would be missed.
-	if !n.gossip.TriedAllSeeds() && time.Since(n.openedAt) < cloneSearchTimeout && len(n.PeerIDs()) == 0 {
-		return job.Errorf(job.Unavailable, "node_joining", "this node is starting and has not tried its --join addresses yet").WithHint("try again in a few seconds")
+	isSearching := !n.gossip.TriedAllSeeds() && time.Since(n.openedAt) < cloneSearchTimeout
+	if isSearching && len(n.PeerIDs()) == 0 {
+		return job.Errorf(job.Unavailable, "node_joining", "this node is starting and has not tried its --join addresses yet").
+			WithHint("try again in a few seconds")
 	}
 	if n.identityConflictTracker.HasOlderClone() && len(n.PeerIDs()) == 0 {
 		return job.Errorf(job.Unavailable, "duplicate_node", "this node is a copy of another running node, and is about to stop").
@@ -242,7 +244,8 @@ func (n *Network) recordSplitBrain(evidence datadir.SplitBrainEvidence) {
 //     jobs. It must not start in standalone mode, because it would then accept writes.
 func CheckDataDir(dir *datadir.Dir, standalone bool) error {
 	evidence, found := dir.SplitBrain()
-	if !found || !evidence.OutdatedCopy && !standalone {
+	forbidsStart := found && (evidence.OutdatedCopy || standalone)
+	if !forbidsStart {
 		return nil
 	}
 	problem, advice := describeSplitBrain(evidence)
@@ -253,11 +256,15 @@ func CheckDataDir(dir *datadir.Dir, standalone bool) error {
 // advice offers two options: rejoin the original cluster, or keep this node as a separate cluster.
 func describeSplitBrain(evidence datadir.SplitBrainEvidence) (problem, advice string) {
 	if evidence.OutdatedCopy {
-		return fmt.Sprintf("this data directory is a copy from before node %s at %s joined the cluster; "+
-				"any jobs that this node has accepted since it started exist only here", evidence.NodeID, evidence.Address),
-			remedy.RejoinAdvice + "; to keep this copy as a separate cluster instead, run `orrery cluster recover` on it"
+		problem = fmt.Sprintf("this data directory is a copy from before node %s at %s joined the cluster; "+
+			"any jobs that this node has accepted since it started exist only here", evidence.NodeID, evidence.Address)
+		advice = remedy.RejoinAdvice + "; to keep this copy as a separate cluster instead, run `orrery cluster recover` on it"
+		return problem, advice
 	}
-	return fmt.Sprintf("this node has started a new cluster, but node %s at %s expects member %s of cluster %s at this address", evidence.NodeID, evidence.Address, evidence.ExpectedNodeID, evidence.ClusterID),
-		fmt.Sprintf("to rejoin that cluster, make sure that a majority of its members are running, save a list of this node's jobs (`orrery job ls`), stop the node, move its data directory aside and start it with --join %s and without --bootstrap-expect; "+
-			"to keep the new cluster and its jobs, stop this node, run `orrery cluster recover` on it and start it again", evidence.Address)
+
+	problem = fmt.Sprintf("this node has started a new cluster, but node %s at %s expects member %s of cluster %s at this address",
+		evidence.NodeID, evidence.Address, evidence.ExpectedNodeID, evidence.ClusterID)
+	advice = fmt.Sprintf("to rejoin that cluster, make sure that a majority of its members are running, save a list of this node's jobs (`orrery job ls`), stop the node, move its data directory aside and start it with --join %s and without --bootstrap-expect; "+
+		"to keep the new cluster and its jobs, stop this node, run `orrery cluster recover` on it and start it again", evidence.Address)
+	return problem, advice
 }

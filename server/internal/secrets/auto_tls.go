@@ -82,7 +82,9 @@ func (c *Certificate) reissue() error {
 // current returns the certificate, after renewing it if it is automatic and either close to its
 // expiry or issued while the clock was ahead.
 func (c *Certificate) current() *tls.Certificate {
-	if leaf := c.keyPair.Load().Leaf; c.issue != nil && (time.Until(leaf.NotAfter) < renewBefore || time.Now().Before(leaf.NotBefore)) {
+	leaf := c.keyPair.Load().Leaf
+	needsRenewal := c.issue != nil && (time.Until(leaf.NotAfter) < renewBefore || time.Now().Before(leaf.NotBefore))
+	if needsRenewal {
 		_ = c.reissue() // a failure is counted, and the previous certificate stays in use
 	}
 	return c.keyPair.Load()
@@ -111,6 +113,7 @@ func certificateHosts(addresses []string) []string {
 
 	slices.Sort(hosts)
 	return slices.DeleteFunc(slices.Compact(hosts), func(host string) bool {
-		return host == "" || net.ParseIP(host).IsUnspecified() || strings.ContainsFunc(host, func(r rune) bool { return r > unicode.MaxASCII })
+		isASCII := !strings.ContainsFunc(host, func(r rune) bool { return r > unicode.MaxASCII })
+		return host == "" || net.ParseIP(host).IsUnspecified() || !isASCII
 	})
 }

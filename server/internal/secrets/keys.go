@@ -15,7 +15,9 @@ func (s *Secrets) loadKeys(ctx context.Context) (err error) {
 	if path == "" {
 		return nil
 	}
-	if rel, err := filepath.Rel(resolvePath(s.cfg.DataDir), resolvePath(path)); err == nil && filepath.IsLocal(rel) {
+
+	relative, err := filepath.Rel(resolvePath(s.cfg.DataDir), resolvePath(path))
+	if err == nil && filepath.IsLocal(relative) {
 		return configerr.Errorf("the secrets key file %s is in the data directory, so a copy of that directory would reveal the secrets; move the file elsewhere", path)
 	}
 

@@ -54,14 +54,17 @@ func Load(ctx context.Context, cfg Config) (*Secrets, error) {
 	if err := s.loadKeys(ctx); err != nil {
 		return nil, err
 	}
-	if err := s.load(ctx); err != nil {
+	if err := s.loadTokens(ctx); err != nil {
+		return nil, err
+	}
+	if err := s.loadCertificate(ctx); err != nil {
 		return nil, err
 	}
 	return s, nil
 }
 
-// load reads the tokens and the certificate, and registers their files for reloading.
-func (s *Secrets) load(ctx context.Context) (err error) {
+// loadTokens reads the tokens, and registers their file for reloading.
+func (s *Secrets) loadTokens(ctx context.Context) (err error) {
 	cfg := &s.cfg
 	switch {
 	case cfg.TokenFile != "":
@@ -74,6 +77,12 @@ func (s *Secrets) load(ctx context.Context) (err error) {
 	case cfg.Token != "":
 		s.Tokens = tokenset.New(token.Token{Name: "default", Secret: cfg.Token})
 	}
+	return nil
+}
+
+// loadCertificate reads or issues the certificate, if there is one, and registers its files for reloading.
+func (s *Secrets) loadCertificate(ctx context.Context) error {
+	cfg := &s.cfg
 	switch {
 	case len(cfg.TLSNames) > 0 && !cfg.TLSAuto:
 		return configerr.Errorf("--tls-names applies only to automatic certificates; add --tls-auto or remove --tls-names")
@@ -86,8 +95,7 @@ func (s *Secrets) load(ctx context.Context) (err error) {
 	}
 
 	cert := NewCertificate(cfg.TLSCert, cfg.TLSKey, cfg.Registerer)
-	_, err = cert.reload()
-	if err != nil {
+	if _, err := cert.reload(); err != nil {
 		return err
 	}
 	s.Certificate = cert
