@@ -63,7 +63,8 @@ func (r *Recovery) convertBackup(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(fsm.CreateDatabaseFromBackup(ctx, r.dbDir, path, info), os.Remove(path)); err != nil {
+	err = fsm.CreateDatabaseFromBackup(ctx, r.dbDir, path, info)
+	if err := errors.Join(err, os.Remove(path)); err != nil {
 		return err
 	}
 
@@ -150,30 +151,50 @@ func decompressBackup(ctx context.Context, path string) error {
 // validateBackup checks the backup at path and applies Config.Paused. It modifies the file.
 func (r *Recovery) validateBackup(ctx context.Context, path string) (backupfile.Info, error) {
 	info, err := backupfile.Verify(ctx, path)
-	if err == nil {
-		err = info.CheckHasData()
+	if err != nil {
+		return info, err
 	}
-	if err == nil && !r.cfg.AllowDiverged {
-		err = info.CheckNotDiverged()
+	if err := info.CheckHasData(); err != nil {
+		return info, err
 	}
-	if err == nil { // reject a backup with too few IDs left now, before it is installed
-		_, err = fsm.NextCounterBase(max(info.AppliedIndex+1, uint64(info.LastID)), time.Now())
+	if !r.cfg.AllowDiverged {
+		if err := info.CheckNotDiverged(); err != nil {
+			return info, err
+		}
 	}
-	if err == nil && r.cfg.Paused {
-		err = backupfile.Pause(ctx, path)
+	// Reject a backup with too few IDs left now, before it is installed.
+	if _, err := fsm.NextCounterBase(max(info.AppliedIndex+1, uint64(info.LastID)), time.Now()); err != nil {
+		return info, err
 	}
-	if err == nil && !r.cfg.readOnly {
-		err = backupfile.TerminateRollouts(ctx, path)
+
+	if err := r.adjustBackup(ctx, path); err != nil {
+		return info, err
 	}
-	mayCatchUp := r.cfg.BackupIsLatest && r.cfg.Paused
-	if err == nil && !mayCatchUp && !r.cfg.readOnly {
-		err = backupfile.MarkTicksUnknown(ctx, path, job.TimeOf(time.Now()))
-	}
-	if err == nil {
-		info.Anomalies, err = fsm.DryRunRestore(ctx, path, info)
-		integrity.LogAnomalies(ctx, r.cfg.Log, info.Anomalies)
-	}
+
+	info.Anomalies, err = fsm.DryRunRestore(ctx, path, info)
+	integrity.LogAnomalies(ctx, r.cfg.Log, info.Anomalies)
 	return info, err
+}
+
+// adjustBackup applies Config.Paused to the backup at path. Unless the node will be read-only, it also
+// terminates the rollouts, and marks the missed ticks as unknown if they may not catch up.
+func (r *Recovery) adjustBackup(ctx context.Context, path string) error {
+	if r.cfg.Paused {
+		if err := backupfile.Pause(ctx, path); err != nil {
+			return err
+		}
+	}
+	if r.cfg.readOnly {
+		return nil
+	}
+
+	if err := backupfile.TerminateRollouts(ctx, path); err != nil {
+		return err
+	}
+	if mayCatchUp := r.cfg.BackupIsLatest && r.cfg.Paused; mayCatchUp {
+		return nil
+	}
+	return backupfile.MarkTicksUnknown(ctx, path, job.TimeOf(time.Now()))
 }
 
 // installBackupDatabase durably makes the converted backup the node's database.

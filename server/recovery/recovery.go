@@ -120,7 +120,10 @@ func Open(ctx context.Context, cfg Config) (_ *Recovery, err error) {
 		// The log belongs to a different cluster than the database, so it must never be replayed.
 		// Mark it as unusable even if it appears to continue the database: the terms and indexes of
 		// two clusters can match by chance.
-		r.RecoveryInspection = cluster.RecoveryInspection{UnusableLogReason: r.dataDir.ClusterMismatchMessage(r.Cluster), OtherServers: r.OtherServers}
+		r.RecoveryInspection = cluster.RecoveryInspection{
+			UnusableLogReason: r.dataDir.ClusterMismatchMessage(r.Cluster),
+			OtherServers:      r.OtherServers,
+		}
 		r.LastUsableIndex, r.LastUsableTerm = r.machine.AppliedPosition()
 	}
 
@@ -155,7 +158,11 @@ func (r *Recovery) chooseDatabase(ctx context.Context) error {
 	if err != nil {
 		return r.openDatabaseAndChooseLog(ctx, quarantined)
 	}
-	if fromLog := lastUsableLogPosition(r.RecoveryInspection); r.openDatabaseAndChooseLog(ctx, quarantined) == nil && fromLog.Before(lastUsableLogPosition(r.RecoveryInspection)) {
+
+	// Each call of openDatabaseAndChooseLog replaces r.RecoveryInspection.
+	livePosition := lastUsableLogPosition(r.RecoveryInspection)
+	err = r.openDatabaseAndChooseLog(ctx, quarantined)
+	if err == nil && livePosition.Before(lastUsableLogPosition(r.RecoveryInspection)) {
 		return nil
 	}
 	return r.openDatabaseAndChooseLog(ctx, live)
@@ -176,16 +183,23 @@ func (r *Recovery) openDatabaseAndChooseLog(ctx context.Context, dbDir string) (
 	r.dbDir = dbDir
 	r.raftLogDir = r.dataDir.EntryPath(datadir.RaftDir)
 	r.RecoveryInspection, err = cluster.InspectForRecovery(r.clusterConfig(r.raftLogDir))
-	quarantined := filepath.Join(r.raftLogDir, logstore.QuarantineDir)
-	if err != nil && !errors.Is(err, cluster.ErrNothingToRecover) || logstore.FileSize(quarantined) == 0 {
+	if err != nil && !errors.Is(err, cluster.ErrNothingToRecover) {
 		return err
 	}
-	if in, failed := cluster.InspectForRecovery(r.clusterConfig(quarantined)); failed == nil && lastUsableLogPosition(r.RecoveryInspection).Before(lastUsableLogPosition(in)) {
-		r.RecoveryInspection = in
-		r.raftLogDir = quarantined
-		err = nil
+
+	quarantined := filepath.Join(r.raftLogDir, logstore.QuarantineDir)
+	if logstore.FileSize(quarantined) == 0 {
+		return err
 	}
-	return err
+	inspection, inspectErr := cluster.InspectForRecovery(r.clusterConfig(quarantined))
+	isMoreRecent := inspectErr == nil && lastUsableLogPosition(r.RecoveryInspection).Before(lastUsableLogPosition(inspection))
+	if !isMoreRecent {
+		return err
+	}
+
+	r.RecoveryInspection = inspection
+	r.raftLogDir = quarantined
+	return nil
 }
 
 func lastUsableLogPosition(inspection cluster.RecoveryInspection) logstore.Position {
@@ -308,7 +322,8 @@ func (r *Recovery) formCluster(ctx context.Context) (cluster.RecoveryResult, err
 	if err := r.dataDir.RemoveBootstrapFile(); err != nil {
 		return result, err
 	}
-	if err := r.dataDir.SetBackupState(datadir.BackupState{ClusterID: result.ClusterID, BranchIndex: result.LastIndex}); err != nil {
+	backupState := datadir.BackupState{ClusterID: result.ClusterID, BranchIndex: result.LastIndex}
+	if err := r.dataDir.SetBackupState(backupState); err != nil {
 		return result, err
 	}
 	return result, r.dataDir.SetClusterID(result.ClusterID)
@@ -317,42 +332,48 @@ func (r *Recovery) formCluster(ctx context.Context) (cluster.RecoveryResult, err
 // moveFilesIntoPlace puts the selected database and log in their normal locations in the data
 // directory, and reopens the database for writing. It returns the paths that it moved aside.
 func (r *Recovery) moveFilesIntoPlace(ctx context.Context) (moved []string, err error) {
-	// The "replace" helper moves the named entry of the data directory aside. The second argument
-	// is optional, and names a subdirectory of that entry. The subdirectory is moved up to take the
-	// entry's place.
-	replace := func(name, from string) {
-		if err != nil {
-			return
-		}
-		var aside string
-		aside, err = atomicfs.MoveAside(r.dataDir.EntryPath(name))
+	// replace moves an entry of the data directory aside. If subdir is not empty, it names a subdirectory
+	// of that entry, which is moved up to take the entry's place.
+	replace := func(name, subdir string) error {
+		entry := r.dataDir.EntryPath(name)
+		aside, err := atomicfs.MoveAside(entry)
 		if err != nil || aside == "" {
-			return
+			return err
 		}
 		moved = append(moved, aside)
-		if from != "" {
-			err = errors.Join(os.Rename(filepath.Join(aside, filepath.Base(from)), r.dataDir.EntryPath(name)), atomicfs.SyncDir(r.dataDir.Path()))
+		if subdir == "" {
+			return nil
 		}
+		err = os.Rename(filepath.Join(aside, filepath.Base(subdir)), entry)
+		return errors.Join(err, atomicfs.SyncDir(r.dataDir.Path()))
 	}
-	err = r.closeMachine()
+
+	if err := r.closeMachine(); err != nil {
+		return nil, err
+	}
 	live := r.dataDir.EntryPath(datadir.DatabaseDir)
 	switch {
-	case r.Backup != nil && err == nil:
+	case r.Backup != nil:
 		err = r.installBackupDatabase()
 	case r.dbDir != live:
-		replace(datadir.DatabaseDir, r.dbDir)
+		err = replace(datadir.DatabaseDir, r.dbDir)
 	}
-	if err == nil {
-		r.machine, err = fsm.Open(ctx, fsm.Config{Dir: live, Log: r.cfg.Log})
+	if err != nil {
+		return moved, err
 	}
+	r.machine, err = fsm.Open(ctx, fsm.Config{Dir: live, Log: r.cfg.Log})
+	if err != nil {
+		return moved, err
+	}
+
 	switch {
 	case r.logFromOtherCluster:
-		replace(datadir.RaftDir, "")
+		err = replace(datadir.RaftDir, "")
 	case r.raftLogDir != r.dataDir.EntryPath(datadir.RaftDir):
-		replace(datadir.RaftDir, r.raftLogDir)
+		err = replace(datadir.RaftDir, r.raftLogDir)
 	}
-	if r.identityFileLost {
-		replace(datadir.IdentityFile, "")
+	if err == nil && r.identityFileLost {
+		err = replace(datadir.IdentityFile, "")
 	}
 	return moved, err
 }
