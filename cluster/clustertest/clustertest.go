@@ -255,7 +255,10 @@ func (c *Cluster) AwaitLeader(except ...*Node) (leader *Node) {
 	c.t.Helper()
 	c.await("a leader was elected", func() bool {
 		for _, n := range c.Nodes {
-			if leads := n.Node != nil && !slices.Contains(except, n) && n.IsLeader(); leads && (leader == nil || n.Status().Term > leader.Status().Term) {
+			if n.Node == nil || slices.Contains(except, n) || !n.IsLeader() {
+				continue
+			}
+			if leader == nil || n.Status().Term > leader.Status().Term {
 				leader = n // a replaced leader may not have stepped down yet
 			}
 		}
@@ -314,7 +317,8 @@ func (c *Cluster) MustProposeWithRetry(n *Node, items ...command.Item) []command
 		if err == nil {
 			return results
 		}
-		if job.KindOf(err) != job.Unavailable && (!idempotent || !errors.Is(err, job.ErrOutcomeUnknown)) {
+		canRetry := job.KindOf(err) == job.Unavailable || (idempotent && errors.Is(err, job.ErrOutcomeUnknown))
+		if !canRetry {
 			c.t.Fatalf("propose on %s: %v", n.ID, err)
 		}
 	}

@@ -140,12 +140,17 @@ func (n *Network) Partition(groups ...[]string) {
 func (n *Network) updateFaults(from, to string, update func(*LinkFaults)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	faults, ok := n.faults[directedLink{from, to}]
-	if !ok {
-		faults = n.defaultFaults
-	}
+	faults := n.faultsLocked(from, to)
 	update(&faults)
 	n.faults[directedLink{from, to}] = faults
+}
+
+// faultsLocked returns the faults of one direction of a link.
+func (n *Network) faultsLocked(from, to string) LinkFaults {
+	if faults, ok := n.faults[directedLink{from, to}]; ok {
+		return faults
+	}
+	return n.defaultFaults
 }
 
 func (n *Network) nodeIDs() []string {
@@ -177,10 +182,8 @@ type messageFaults struct {
 func (n *Network) planDelivery(from, to string) messageFaults {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	faults, ok := n.faults[directedLink{from, to}]
-	if !ok {
-		faults = n.defaultFaults
-	}
+
+	faults := n.faultsLocked(from, to)
 
 	plan := messageFaults{lost: faults.DropAll, delay: faults.Delay}
 	if faults.LossRate > 0 && n.rand.Float64() < faults.LossRate {
@@ -209,11 +212,7 @@ func (n *Network) planRaftDelivery(from, to string) messageFaults {
 func (n *Network) isCut(from, to string) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	f, ok := n.faults[directedLink{from, to}]
-	if !ok {
-		f = n.defaultFaults
-	}
-	return f.DropAll
+	return n.faultsLocked(from, to).DropAll
 }
 
 // sleep waits for d. It returns false if ctx is cancelled first.

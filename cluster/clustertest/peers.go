@@ -39,13 +39,13 @@ func (p *peerClient) Call(ctx context.Context, node, method string, body []byte)
 	}
 
 	delivery := p.net.planDelivery(p.id, node)
-	switch {
-	case p.net.isCut(p.id, node):
+	if p.net.isCut(p.id, node) {
 		if !sleep(ctx, deadConnDetectionDelay) {
 			return nil, context.Cause(ctx)
 		}
 		return nil, unreachableError(node)
-	case !sleep(ctx, delivery.delay):
+	}
+	if !sleep(ctx, delivery.delay) {
 		return nil, context.Cause(ctx)
 	}
 
@@ -83,7 +83,8 @@ func (p *peerClient) Call(ctx context.Context, node, method string, body []byte)
 			sleep(ctx, deadConnDetectionDelay)
 			return nil, job.ErrOutcomeUnknown
 		}
-		if !sleep(ctx, p.net.planDelivery(node, p.id).delay) || target.processCtx.Err() != nil || p.processCtx.Err() != nil {
+		arrived := sleep(ctx, p.net.planDelivery(node, p.id).delay)
+		if !arrived || target.processCtx.Err() != nil || p.processCtx.Err() != nil {
 			return nil, job.ErrOutcomeUnknown
 		}
 		return resp.body, resp.err

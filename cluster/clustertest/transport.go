@@ -18,6 +18,12 @@ const (
 	installSnapshotTimeout = time.Minute
 )
 
+// Whether the network may deliver a request twice.
+const (
+	mayDuplicate = true
+	atMostOnce   = false
+)
+
 var (
 	errTimeout     = errors.New("timed out waiting for a response")
 	errConnRefused = errors.New("connection refused")
@@ -170,35 +176,35 @@ func (t *transport) AppendEntries(
 	_ raft.ServerID, to raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
 ) error {
 	copied := *args
-	return roundTrip(t, to, rpcTimeout, &copied, nil, true, resp)
+	return roundTrip(t, to, rpcTimeout, &copied, nil, mayDuplicate, resp)
 }
 
 // RequestVote implements raft.Transport.
 func (t *transport) RequestVote(
 	_ raft.ServerID, to raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse,
 ) error {
-	return roundTrip(t, to, rpcTimeout, args, nil, true, resp)
+	return roundTrip(t, to, rpcTimeout, args, nil, mayDuplicate, resp)
 }
 
 // RequestPreVote implements raft.WithPreVote.
 func (t *transport) RequestPreVote(
 	_ raft.ServerID, to raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse,
 ) error {
-	return roundTrip(t, to, rpcTimeout, args, nil, true, resp)
+	return roundTrip(t, to, rpcTimeout, args, nil, mayDuplicate, resp)
 }
 
 // InstallSnapshot implements raft.Transport.
 func (t *transport) InstallSnapshot(
 	_ raft.ServerID, to raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader,
 ) error {
-	return roundTrip(t, to, installSnapshotTimeout, args, data, false, resp)
+	return roundTrip(t, to, installSnapshotTimeout, args, data, atMostOnce, resp)
 }
 
 // TimeoutNow implements raft.Transport.
 func (t *transport) TimeoutNow(
 	_ raft.ServerID, to raft.ServerAddress, args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse,
 ) error {
-	return roundTrip(t, to, rpcTimeout, args, nil, false, resp)
+	return roundTrip(t, to, rpcTimeout, args, nil, atMostOnce, resp)
 }
 
 // AppendEntriesPipeline implements raft.Transport.
@@ -278,7 +284,7 @@ func (p *pipeline) sendLoop() {
 		case future := <-p.toSend:
 			ctx, cancel := context.WithTimeout(p.ctx, rpcTimeout)
 			copied := *future.args
-			future.responseCh, future.err = p.t.send(ctx, future.start, p.peerID, &copied, nil, true)
+			future.responseCh, future.err = p.t.send(ctx, future.start, p.peerID, &copied, nil, mayDuplicate)
 			cancel()
 			select {
 			case p.awaitingResponse <- future:
