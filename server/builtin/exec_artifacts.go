@@ -201,9 +201,16 @@ func (s *artifactStore) open(ctx context.Context, input payloads.Input, onWait f
 	if f := openIntact(path); f != nil {
 		return f, nil // another job downloaded it in the meantime
 	}
+	return s.downloadToCache(ctx, input, downloadPath, path, onWait)
+}
 
+// downloadToCache downloads an input, moves it to path and opens it. The caller holds the lock of downloadPath.
+func (s *artifactStore) downloadToCache(
+	ctx context.Context, input payloads.Input, downloadPath, path string, onWait func(error),
+) (*os.File, error) {
+	dir := filepath.Dir(path)
 	evictOldest(dir, maxCacheBytes)
-	err = retryTransfer(ctx, onWait, func(ctx context.Context, progress func(int64)) error {
+	err := retryTransfer(ctx, onWait, func(ctx context.Context, progress func(int64)) error {
 		return s.download(ctx, input, downloadPath, progress)
 	})
 	if err != nil {

@@ -176,14 +176,7 @@ func (f *fileHandler) handleList(ctx context.Context, _ *agent.RawJob, payload *
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
 		case err != nil: // the walk visits a directory a second time if it cannot read the entries
-			if n := len(page.Files); n > 0 && page.Files[n-1].Path == filetree.EncodeName(name) {
-				page.Files[n-1].Error = fmt.Sprint(unwrapPathError(err))
-				return fs.SkipDir
-			}
-			if name == after {
-				return fs.SkipDir // the previous page reported the error
-			}
-			return err
+			return page.recordReadError(name, after, err)
 		}
 
 		var skip error // keeps the walk out of a directory that is not to be listed
@@ -226,6 +219,19 @@ func (f *fileHandler) handleList(ctx context.Context, _ *agent.RawJob, payload *
 		return nil, handlerErrorFromFSError(top, err)
 	}
 	return page, nil
+}
+
+// recordReadError adds an error to the entry of a directory that cannot be read, and returns fs.SkipDir. It returns
+// err if neither this page nor the previous one, which ended at after, ends with that directory.
+func (l *FileList) recordReadError(dir, after string, err error) error {
+	if n := len(l.Files); n > 0 && l.Files[n-1].Path == filetree.EncodeName(dir) {
+		l.Files[n-1].Error = fmt.Sprint(unwrapPathError(err))
+		return fs.SkipDir
+	}
+	if dir == after {
+		return fs.SkipDir // the previous page reported the error
+	}
+	return err
 }
 
 // sortsAfterInWalk reports whether fs.WalkDir visits the first path later than the second. It
