@@ -98,19 +98,25 @@ func Open(ctx context.Context, cfg Config) (_ *Recovery, err error) {
 	}()
 
 	if cfg.Backup != "" {
-		if err := r.openBackup(ctx); err != nil {
-			return nil, err
-		}
-		return r, nil
+		err = r.openBackup(ctx)
+	} else {
+		err = r.openDataDir(ctx)
 	}
-
-	r.dataDir, r.identityFileLost, err = datadir.OpenForRecovery(cfg.Data, cfg.Version, cfg.DryRun, logstore.OwnerNodeID)
 	if err != nil {
 		return nil, err
 	}
+	return r, nil
+}
+
+// openDataDir locks the node's data directory, and selects the database and the log to recover.
+func (r *Recovery) openDataDir(ctx context.Context) (err error) {
+	r.dataDir, r.identityFileLost, err = datadir.OpenForRecovery(r.cfg.Data, r.cfg.Version, r.cfg.DryRun, logstore.OwnerNodeID)
+	if err != nil {
+		return err
+	}
 	r.Node = r.dataDir.NodeID()
 	if err := r.chooseDatabase(ctx); err != nil {
-		return nil, err
+		return err
 	}
 	r.Cluster = cmp.Or(r.machine.ClusterID(), r.dataDir.ClusterID())
 	r.LastCommandTime = r.machine.LastEntryTime()
@@ -134,7 +140,7 @@ func Open(ctx context.Context, cfg Config) (_ *Recovery, err error) {
 		r.Warnings = append(r.Warnings, fmt.Sprintf("The recovery uses %s, which this node quarantined because it was damaged, outdated or different from the majority's. "+
 			"Run `orrery cluster verify` after the recovery.", r.dbDir))
 	}
-	return r, nil
+	return nil
 }
 
 // chooseDatabase selects the database to recover, and opens and inspects it. It normally selects

@@ -90,36 +90,11 @@ func findRescueFilesAndMarkers(dataDir string) (files, markers []RescueFile) {
 	for _, parent := range rescueDirCandidates(abs) {
 		entries, _ := os.ReadDir(parent) // an unreadable directory must not prevent a start or a recovery
 		for _, entry := range entries {
-			match := rescueNamePattern().FindStringSubmatch(entry.Name())
-			if match == nil {
+			file, ok := inspectRescueEntry(filepath.Join(parent, entry.Name()), abs)
+			if !ok {
 				continue
 			}
-			index, term, clusterID, nodeID, dirTag, suffix := match[1], match[2], match[3], match[4], match[5], match[6]
-			file := RescueFile{
-				Path:        filepath.Join(parent, entry.Name()),
-				ClusterID:   clusterID,
-				NodeID:      nodeID,
-				SameDataDir: dirTag == dataDirTag(abs),
-			}
-
-			var accepted bool
-			file.UnverifiedOwner, accepted = checkRescueOwner(file.Path, abs, os.Geteuid())
-			if !accepted {
-				continue
-			}
-
-			file.Index, _ = strconv.ParseUint(index, 10, 64) // the pattern allows only valid numbers
-			file.Term, _ = strconv.ParseUint(term, 10, 64)
-			if suffix == "" { // a rescue directory
-				file.Path = rescueFileIn(file.Path)
-			}
-			info, err := os.Stat(file.Path)
-			if err != nil {
-				continue
-			}
-			file.SavedAt = info.ModTime()
-
-			if suffix == lossMarkerSuffix || file.Index == 0 { // an empty database only proves the loss
+			if strings.HasSuffix(file.Path, lossMarkerSuffix) || file.Index == 0 { // an empty database only proves the loss
 				markers = append(markers, file)
 			} else {
 				files = append(files, file)
@@ -131,6 +106,40 @@ func findRescueFilesAndMarkers(dataDir string) (files, markers []RescueFile) {
 		return cmp.Or(cmp.Compare(a.ClusterID, b.ClusterID), cmp.Compare(b.Term, a.Term), cmp.Compare(b.Index, a.Index))
 	})
 	return files, markers
+}
+
+// inspectRescueEntry describes the rescue file, rescue directory or loss marker at path. It returns false if
+// path is none of these, or cannot be trusted or read. dataDir must be absolute.
+func inspectRescueEntry(path, dataDir string) (RescueFile, bool) {
+	match := rescueNamePattern().FindStringSubmatch(filepath.Base(path))
+	if match == nil {
+		return RescueFile{}, false
+	}
+	index, term, clusterID, nodeID, dirTag, suffix := match[1], match[2], match[3], match[4], match[5], match[6]
+	file := RescueFile{
+		Path:        path,
+		ClusterID:   clusterID,
+		NodeID:      nodeID,
+		SameDataDir: dirTag == dataDirTag(dataDir),
+	}
+
+	var accepted bool
+	file.UnverifiedOwner, accepted = checkRescueOwner(file.Path, dataDir, os.Geteuid())
+	if !accepted {
+		return RescueFile{}, false
+	}
+
+	file.Index, _ = strconv.ParseUint(index, 10, 64) // the pattern allows only valid numbers
+	file.Term, _ = strconv.ParseUint(term, 10, 64)
+	if suffix == "" { // a rescue directory
+		file.Path = rescueFileIn(file.Path)
+	}
+	info, err := os.Stat(file.Path)
+	if err != nil {
+		return RescueFile{}, false
+	}
+	file.SavedAt = info.ModTime()
+	return file, true
 }
 
 // sameDataDirPaths applies format to each file whose SameDataDir field is set.

@@ -55,19 +55,25 @@ func (s *Sender) sendEmail(
 	}
 
 	session, err := client.DialToSMTPClientWithContext(ctx)
-	if err == nil {
-		replies, err = submitEmail(session, message, accepted)
-		_ = client.CloseWithSMTPClient(session) // this error must not cause a duplicate
-	}
-	if err == nil {
-		return replies, nil
+	if err != nil {
+		return recipients{}, mailServerError(message.Channel.SMTP, err)
 	}
 
-	failure := &sendError{kind: unreachableKind, message: fmt.Sprintf("mail server %s: %v", message.Channel.SMTP, err)}
+	replies, err = submitEmail(session, message, accepted)
+	_ = client.CloseWithSMTPClient(session) // this error must not cause a duplicate
+	if err != nil {
+		return recipients{}, mailServerError(message.Channel.SMTP, err)
+	}
+	return replies, nil
+}
+
+// mailServerError classifies err as a rejection if it is the server's reply, and otherwise as a connection failure.
+func mailServerError(server string, err error) error {
+	failure := &sendError{kind: unreachableKind, message: fmt.Sprintf("mail server %s: %v", server, err)}
 	if _, isReply := errors.AsType[*textproto.Error](err); isReply {
 		failure.kind = rejectedKind
 	}
-	return recipients{}, failure
+	return failure
 }
 
 // submitEmail runs one mail transaction. It replaces the library's, which aborts if any recipient is rejected.
