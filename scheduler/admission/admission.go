@@ -58,8 +58,8 @@ func NewWithCacheSize(types JobTypeStore, cacheBytes int) *Admitter {
 // PruneSchemaCache evicts the compiled schemas of job types that were deleted or have a new schema.
 func (a *Admitter) PruneSchemaCache() {
 	a.schemas.compiled.Prune(func(key model.Key) bool {
-		row, s := a.jobTypes.Type(key), a.schemas.compiled.GetIfRetained(key)
-		return row == nil || s != nil && !sameBackingArray(s.source, row.Schema)
+		row, cached := a.jobTypes.Type(key), a.schemas.compiled.GetIfRetained(key)
+		return row == nil || cached != nil && !sameBackingArray(cached.source, row.Schema)
 	})
 }
 
@@ -139,22 +139,24 @@ func newRejection(code string, fields []job.FieldError) *Rejection {
 // AdmitJob validates the job that the template t describes and returns the command that submits the
 // job. It does not modify t. It checks the job's delay and deadline against the given current time.
 // It rejects a job that the principal may not submit, and records the principal as the job's creator.
-func (a *Admitter) AdmitJob(by access.Principal, namespace string, t *model.Template, now job.Time) (*command.Submit, *Rejection) {
-	return a.admit(by, namespace, a.jobTypeOrEmpty(namespace, t), t, now)
+func (a *Admitter) AdmitJob(
+	principal access.Principal, namespace string, t *model.Template, now job.Time,
+) (*command.Submit, *Rejection) {
+	return a.admit(principal, namespace, a.jobTypeOrEmpty(namespace, t), t, now)
 }
 
 // AdmitSimpleJob is like AdmitJob, but never evaluates a schema, expression or selector. This makes
 // it cheap enough for the Raft proposer to call. It returns nil if the job needs such an
 // evaluation. It also returns nil if the job would be rejected. It implies WithoutBuiltinPayloads.
-func (a *Admitter) AdmitSimpleJob(by access.Principal, namespace string, t *model.Template, now job.Time) *command.Submit {
+func (a *Admitter) AdmitSimpleJob(principal access.Principal, namespace string, t *model.Template, now job.Time) *command.Submit {
 	typ := a.jobTypeOrEmpty(namespace, t)
 	spec, fairness := specWithTypeDefaults(typ, t)
 	if len(typ.Schema) > 0 || spec.Requires != "" || hasKeyExpressions(&spec, fairness) {
 		return nil
 	}
 
-	c, _ := a.WithoutBuiltinPayloads().admit(by, namespace, typ, t, now)
-	return c
+	submit, _ := a.WithoutBuiltinPayloads().admit(principal, namespace, typ, t, now)
+	return submit
 }
 
 // AdmitTemplate validates the job that the template t would create at the given time. If the job is
@@ -163,28 +165,28 @@ func (a *Admitter) AdmitSimpleJob(by access.Principal, namespace string, t *mode
 //
 // You may pass a shallow copy of a stored template. AdmitTemplate replaces the slices and pointers
 // in t, and never modifies the data that they point to.
-func (a *Admitter) AdmitTemplate(by access.Principal, namespace string, t *model.Template, now job.Time) *Rejection {
+func (a *Admitter) AdmitTemplate(principal access.Principal, namespace string, t *model.Template, now job.Time) *Rejection {
 	typ := a.jobTypeOrEmpty(namespace, t)
-	c, rejection := a.admit(by, namespace, typ, t, now)
+	submit, rejection := a.admit(principal, namespace, typ, t, now)
 	if rejection != nil {
 		return rejection
 	}
 
-	copyKeysToTemplate(t, typ, &c.Spec)
-	t.Unique = c.Spec.Unique
-	t.CreatedBy = by.Name
+	copyKeysToTemplate(t, typ, &submit.Spec)
+	t.Unique = submit.Spec.Unique
+	t.CreatedBy = principal.Name
 	return nil
 }
 
 // CheckSchedule returns an error unless the principal may start the job or run that a tick of s
 // would start now.
-func (a *Admitter) CheckSchedule(by access.Principal, namespace string, s *model.ScheduleSpec) *job.Error {
-	return by.CheckSchedule(namespace, s, a.typeDefaults)
+func (a *Admitter) CheckSchedule(principal access.Principal, namespace string, s *model.ScheduleSpec) *job.Error {
+	return principal.CheckSchedule(namespace, s, a.typeDefaults)
 }
 
 // AdmitCall admits a call to agents. At most one of the payload and raw arguments may be set.
-func (a *Admitter) AdmitCall(by access.Principal, namespace, jobType string, payload job.JSON, raw []byte) *Rejection {
-	if err := by.CheckCall(namespace, jobType); err != nil {
+func (a *Admitter) AdmitCall(principal access.Principal, namespace, jobType string, payload job.JSON, raw []byte) *Rejection {
+	if err := principal.CheckCall(namespace, jobType); err != nil {
 		return denial(err)
 	}
 	return a.WithoutBuiltinPayloads().validatePayload(namespace, model.Spec{
@@ -202,22 +204,22 @@ func (a *Admitter) validatePayload(namespace string, s model.Spec) *Rejection {
 
 // CheckDefaults validates the expressions and the selector in a job type's defaults, which may be
 // nil. The JSON pointers in the returned errors are relative to the defaults.
-func (a *Admitter) CheckDefaults(d *job.Defaults) (fieldErrs []job.FieldError) {
-	if d == nil {
+func (a *Admitter) CheckDefaults(defaults *job.Defaults) (fieldErrs []job.FieldError) {
+	if defaults == nil {
 		return nil
 	}
 
-	s := model.Spec{Concurrency: d.Concurrency, Rate: d.Rate}
-	for _, e := range keyExpressions(&s, &d.FairnessKeyFrom) {
-		if f := a.keyExpressionCache.Check(*e.expressionPtr); f != nil {
+	spec := model.Spec{Concurrency: defaults.Concurrency, Rate: defaults.Rate}
+	for _, expr := range keyExpressions(&spec, &defaults.FairnessKeyFrom) {
+		if problem := a.keyExpressionCache.Check(*expr.expressionPtr); problem != nil {
 			fieldErrs = append(fieldErrs, job.FieldError{
-				Pointer:  e.jsonPointer,
-				Detail:   f.Detail,
-				Position: f.Position,
+				Pointer:  expr.jsonPointer,
+				Detail:   problem.Detail,
+				Position: problem.Position,
 			})
 		}
 	}
-	return append(fieldErrs, a.validateSelector(d.Requires)...)
+	return append(fieldErrs, a.validateSelector(defaults.Requires)...)
 }
 
 // typeDefaults returns the defaults of a job type, or nil if it has none.
@@ -256,15 +258,17 @@ func specWithTypeDefaults(typ *model.Type, t *model.Template) (spec model.Spec, 
 
 // admit implements AdmitJob. The Admitter's other methods for admitting a job or a payload call it
 // too.
-func (a *Admitter) admit(by access.Principal, namespace string, typ *model.Type, t *model.Template, now job.Time) (*command.Submit, *Rejection) {
+func (a *Admitter) admit(
+	principal access.Principal, namespace string, typ *model.Type, t *model.Template, now job.Time,
+) (*command.Submit, *Rejection) {
 	if a.workBudget.Err() != nil {
 		return nil, workLimitRejection()
 	}
 
-	c := &command.Submit{Delay: t.Delay, ExpiresIn: t.ExpiresIn}
+	submit := &command.Submit{Delay: t.Delay, ExpiresIn: t.ExpiresIn}
 	var fairness string
-	c.Spec, fairness = specWithTypeDefaults(typ, t)
-	c.Spec.CreatedBy = by.Name
+	submit.Spec, fairness = specWithTypeDefaults(typ, t)
+	submit.Spec.CreatedBy = principal.Name
 
 	// Check permissions after applying the defaults, so that the check sees the job as it will be stored.
 	defaultsOf := func(namespace, jobType string) *job.Defaults {
@@ -273,16 +277,16 @@ func (a *Admitter) admit(by access.Principal, namespace string, typ *model.Type,
 		}
 		return a.typeDefaults(namespace, jobType)
 	}
-	if err := by.CheckJobOfType(namespace, &c.Spec, fairness, defaultsOf); err != nil {
+	if err := principal.CheckJobOfType(namespace, &submit.Spec, fairness, defaultsOf); err != nil {
 		return nil, denial(err)
 	}
-	c.Spec.DisplacementScope = by.DisplacementScope(namespace, &c.Spec, typ.Defaults)
-	computed := slices.Concat(setUniqueDigest(&c.Spec), a.computeLimitKeys(&c.Spec, fairness), a.validateSelector(c.Spec.Requires))
+	submit.Spec.DisplacementScope = principal.DisplacementScope(namespace, &submit.Spec, typ.Defaults)
+	computed := slices.Concat(setUniqueDigest(&submit.Spec), a.computeLimitKeys(&submit.Spec, fairness), a.validateSelector(submit.Spec.Requires))
 
 	// ValidateSpec checks absolute times, so convert the relative delay and expiry using this
 	// node's clock. Do this on a copy of the spec. This node's clock is close enough for
 	// validation, but the times that get stored are computed later from the leader's clock.
-	spec := c.Spec
+	spec := submit.Spec
 	model.ResolveRelativeTimes(&spec, now, t.Delay, t.ExpiresIn)
 	if a.resubmission {
 		spec.RunAt = 0
@@ -296,7 +300,7 @@ func (a *Admitter) admit(by access.Principal, namespace string, typ *model.Type,
 	code := codeInvalidValue
 	if len(fieldErrs) == 0 && !a.resubmission {
 		code = CodeInvalidPayload
-		fieldErrs = append(a.validatePayloadSchema(typ, &c.Spec), a.validateBuiltinPayload(typ, &c.Spec)...)
+		fieldErrs = append(a.validatePayloadSchema(typ, &submit.Spec), a.validateBuiltinPayload(typ, &submit.Spec)...)
 	}
 
 	// A check that ran out of budget is incomplete, so its errors do not show that the job is invalid.
@@ -306,7 +310,7 @@ func (a *Admitter) admit(by access.Principal, namespace string, typ *model.Type,
 	if len(fieldErrs) > 0 {
 		return nil, newRejection(code, fieldErrs)
 	}
-	return c, nil
+	return submit, nil
 }
 
 func workLimitRejection() *Rejection {

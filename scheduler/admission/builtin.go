@@ -31,19 +31,19 @@ func (a *Admitter) HasSchema(namespace, jobType string) bool {
 	return typ != nil && len(typ.Schema) > 0
 }
 
-func (a *Admitter) validateBuiltinPayload(typ *model.Type, s *model.Spec) []job.FieldError {
+func (a *Admitter) validateBuiltinPayload(typ *model.Type, spec *model.Spec) []job.FieldError {
 	switch {
-	case a.skipBuiltinPayloads || len(typ.Schema) > 0 || !payloads.IsBuiltin(s.Type):
+	case a.skipBuiltinPayloads || len(typ.Schema) > 0 || !payloads.IsBuiltin(spec.Type):
 		return nil
-	case len(s.PayloadBytes) > 0:
-		return []job.FieldError{{Pointer: "/payload_bytes", Detail: "cannot be used with the built-in handler " + s.Type + "; send JSON in payload instead"}}
-	case s.Collect != nil:
-		return []job.FieldError{{Pointer: "/collect", Detail: "cannot be used with the built-in handler " + s.Type + ", which does not accept an array of payloads"}}
-	case !a.workBudget.Spend(len(s.Payload)/builtinBytesPerCostUnit + builtinCostPerValue*bytes.Count(s.Payload, []byte(","))):
+	case len(spec.PayloadBytes) > 0:
+		return []job.FieldError{{Pointer: "/payload_bytes", Detail: "cannot be used with the built-in handler " + spec.Type + "; send JSON in payload instead"}}
+	case spec.Collect != nil:
+		return []job.FieldError{{Pointer: "/collect", Detail: "cannot be used with the built-in handler " + spec.Type + ", which does not accept an array of payloads"}}
+	case !a.workBudget.Spend(len(spec.Payload)/builtinBytesPerCostUnit + builtinCostPerValue*bytes.Count(spec.Payload, []byte(","))):
 		return workLimitRejection().Fields
 	}
-	defer budget.AcquireForValue(len(s.Payload))()
-	if e := payloads.Validate(s.Type, s.Payload, s.Secrets...); e != nil {
+	defer budget.AcquireForValue(len(spec.Payload))()
+	if e := payloads.Validate(spec.Type, spec.Payload, spec.Secrets...); e != nil {
 		return []job.FieldError{{Pointer: "/payload" + e.Pointer, Detail: e.Detail}}
 	}
 	return nil

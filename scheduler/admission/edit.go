@@ -49,6 +49,7 @@ func (e *EditAdmitter) Admit(j *model.Job) *Rejection {
 		rejection = e.admit(j)
 		e.cachedRejections[target] = rejection
 	}
+
 	if rejection != nil {
 		return rejection
 	}
@@ -59,35 +60,38 @@ func (e *EditAdmitter) Admit(j *model.Job) *Rejection {
 // computed keys. An edit does not recompute the stored digest and keys. If such a change were
 // allowed, the job could bypass deduplication or a limit.
 func (e *EditAdmitter) checkKeysUnchanged(stored *model.Spec) *Rejection {
-	c := e.change
-	if !model.MayChangeKeys(c) || stored.Unique == nil && len(stored.KeyExpressions) == 0 {
+	change := e.change
+	if !model.MayChangeKeys(change) || stored.Unique == nil && len(stored.KeyExpressions) == 0 {
 		return nil
 	}
+
 	before := *stored
 	after := *stored
 	pointer := ""
-	if c.Priority != nil {
-		after.Priority = *c.Priority
+	if change.Priority != nil {
+		after.Priority = *change.Priority
 		pointer = "/priority"
 	}
-	if c.Queue != "" {
-		after.Queue = c.Queue
+	if change.Queue != "" {
+		after.Queue = change.Queue
 		pointer = "/queue"
 	}
-	if c.SetsPayload() {
-		after.Payload = c.Payload
-		after.PayloadBytes = c.PayloadBytes
+	if change.SetsPayload() {
+		after.Payload = change.Payload
+		after.PayloadBytes = change.PayloadBytes
 		pointer = "/payload"
 	}
-	changes := func(description string) *Rejection {
+
+	reject := func(description string) *Rejection {
 		return newRejection(codeKeyChanged, []job.FieldError{{Pointer: pointer, Detail: "cannot be set: the edit would change " + description + "; submit a new job instead"}})
 	}
 	if stored.Unique != nil {
-		old, _ := uniqueDigest(&before)
-		if digest, _ := uniqueDigest(&after); digest != old {
-			return changes("a value that is used to detect duplicates of the job")
+		oldDigest, _ := uniqueDigest(&before)
+		if digest, _ := uniqueDigest(&after); digest != oldDigest {
+			return reject("a value that is used to detect duplicates of the job")
 		}
 	}
+
 	if stored.Collect != nil { // the payload is an array of collected payloads, and only the first one determines the keys
 		before.Payload, _ = valueAtPointer(before.Payload, "/0")
 		after.Payload, _ = valueAtPointer(after.Payload, "/0")
@@ -95,40 +99,43 @@ func (e *EditAdmitter) checkKeysUnchanged(stored *model.Spec) *Rejection {
 	if len(stored.KeyExpressions) == 0 {
 		return nil
 	}
+
 	defer budget.AcquireForValue(len(before.Payload) + len(after.Payload))()
 	oldVars, newVars := keyExpressionVars(&before), keyExpressionVars(&after)
 	for _, text := range stored.KeyExpressions {
 		// It is safe to ignore the errors. If an expression fails, Eval returns "", which is not a
 		// valid key. So an edit that breaks an expression still shows up as a changed key.
-		old, _ := e.admitter.keyExpressionCache.Eval(text, oldVars, nil)
-		if key, _ := e.admitter.keyExpressionCache.Eval(text, newVars, nil); key != old {
-			return changes("the key " + strconv.Quote(textutil.Excerpt(old)) + ", which is computed from " + textutil.Excerpt(text))
+		oldKey, _ := e.admitter.keyExpressionCache.Eval(text, oldVars, nil)
+		if key, _ := e.admitter.keyExpressionCache.Eval(text, newVars, nil); key != oldKey {
+			return reject("the key " + strconv.Quote(textutil.Excerpt(oldKey)) +
+				", which is computed from " + textutil.Excerpt(text))
 		}
 	}
 	return nil
 }
 
 func (e *EditAdmitter) admit(j *model.Job) *Rejection {
-	c := e.change
-	if fieldErrs := model.ValidateJobEdit(c); len(fieldErrs) > 0 || !c.SetsPayload() {
+	change := e.change
+	if fieldErrs := model.ValidateJobEdit(change); len(fieldErrs) > 0 || !change.SetsPayload() {
 		return newRejection(codeInvalidValue, fieldErrs)
 	}
+
 	typ := e.admitter.jobTypes.Type(model.KeyOf(j.Namespace, j.Type))
 	if j.Collect == nil || typ == nil || len(typ.Schema) == 0 {
 		return e.admitter.validatePayload(j.Namespace, model.Spec{
 			Type:         j.Type,
-			Payload:      c.Payload,
-			PayloadBytes: c.PayloadBytes,
+			Payload:      change.Payload,
+			PayloadBytes: change.PayloadBytes,
 			Secrets:      j.Secrets,
 		})
 	}
 	// The job was submitted with the collect option, so its payload is an array of submitted
 	// payloads. Validate each element against the schema.
-	list := jsonscan.Trim(c.Payload)
-	if len(list) == 0 || list[0] != '[' {
+	payloads := jsonscan.Trim(change.Payload)
+	if len(payloads) == 0 || payloads[0] != '[' {
 		return newRejection(CodeInvalidPayload, []job.FieldError{{Pointer: "/payload", Detail: "must be an array of payloads, because the job was submitted with collect"}})
 	}
-	for i, item := range jsonscan.Elements(list) {
+	for i, item := range jsonscan.Elements(payloads) {
 		if i == job.MaxCollectedPayloads {
 			return newRejection(CodeInvalidPayload, []job.FieldError{{Pointer: "/payload", Detail: "has more than " + strconv.Itoa(job.MaxCollectedPayloads) + " payloads, which is the limit for collect"}})
 		}

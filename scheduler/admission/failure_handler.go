@@ -16,23 +16,24 @@ const maxRejectionBytes = 1000
 //
 // The state machine checks the permissions. A denied handler thus has all of its limits, and can be retried.
 func (a *Admitter) AdmitFailureHandler(j *model.Job, now job.Time) *command.CreateFailureHandler {
-	c := &command.CreateFailureHandler{Job: j.ID, FailureRev: j.Relations.UnhandledFailures[0].Rev}
-	t := model.FailureHandlerTemplate(j, a.typeDefaults(j.Namespace, j.OnFailure))
+	create := &command.CreateFailureHandler{Job: j.ID, FailureRev: j.Relations.UnhandledFailures[0].Rev}
+	template := model.FailureHandlerTemplate(j, a.typeDefaults(j.Namespace, j.OnFailure))
 
-	submit, rejection := a.AdmitJob(access.Local(), j.Namespace, t, now)
+	submit, rejection := a.AdmitJob(access.Local(), j.Namespace, template, now)
 	if j.UnvalidatedInput {
 		rejection = newRejection(CodeInvalidPayload, []job.FieldError{{Pointer: "/payload", Detail: "was reported by an agent, and the job does not match its schedule"}})
 	}
+
 	if rejection == nil {
-		c.Spec = submit.Spec
+		create.Spec = submit.Spec
 	} else {
 		// Whoever may view the handler's own queue should find the rejection there.
-		c.Spec = t.Spec
-		model.NormalizeSpec(&c.Spec)
-		model.ApplyDefaults(a.jobTypeOrEmpty(j.Namespace, t).Defaults, &c.Spec, model.FieldQueue)
-		c.Rejection = &job.Failure{Kind: rejection.Code, Message: fact.Truncate(rejection.Error(), maxRejectionBytes)}
+		create.Spec = template.Spec
+		model.NormalizeSpec(&create.Spec)
+		model.ApplyDefaults(a.jobTypeOrEmpty(j.Namespace, template).Defaults, &create.Spec, model.FieldQueue)
+		create.Rejection = &job.Failure{Kind: rejection.Code, Message: fact.Truncate(rejection.Error(), maxRejectionBytes)}
 	}
 
-	c.Spec.CreatedBy = j.CreatedBy
-	return c
+	create.Spec.CreatedBy = j.CreatedBy
+	return create
 }

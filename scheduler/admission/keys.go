@@ -24,21 +24,21 @@ type keyExpression struct {
 
 // keyExpressions returns the key expressions of the concurrency and rate limits in s. If there is a
 // fairness key expression, it comes last.
-func keyExpressions(s *model.Spec, fairness *string) (list []keyExpression) {
+func keyExpressions(s *model.Spec, fairness *string) (expressions []keyExpression) {
 	for i := range s.Concurrency {
 		if c := &s.Concurrency[i]; c.KeyFrom != "" {
-			list = append(list, keyExpression{fmt.Sprintf("/concurrency/%d/key_from", i), &c.KeyFrom, &c.Key})
+			expressions = append(expressions, keyExpression{fmt.Sprintf("/concurrency/%d/key_from", i), &c.KeyFrom, &c.Key})
 		}
 	}
 	for i := range s.Rate {
 		if r := &s.Rate[i]; r.KeyFrom != "" {
-			list = append(list, keyExpression{fmt.Sprintf("/rate/%d/key_from", i), &r.KeyFrom, &r.Key})
+			expressions = append(expressions, keyExpression{fmt.Sprintf("/rate/%d/key_from", i), &r.KeyFrom, &r.Key})
 		}
 	}
 	if *fairness != "" {
-		list = append(list, keyExpression{"/fairness_key_from", fairness, &s.FairnessKey})
+		expressions = append(expressions, keyExpression{"/fairness_key_from", fairness, &s.FairnessKey})
 	}
-	return list
+	return expressions
 }
 
 func hasKeyExpressions(s *model.Spec, fairness string) bool {
@@ -47,21 +47,22 @@ func hasKeyExpressions(s *model.Spec, fairness string) bool {
 		slices.ContainsFunc(s.Rate, func(r job.Rate) bool { return r.KeyFrom != "" })
 }
 
-// computeLimitKeys evaluates the key expressions in s and stores the resulting keys in s. On
-// success, it also moves the expressions from their individual fields to the list s.KeyExpressions.
+// computeLimitKeys evaluates the key expressions in spec and stores the resulting keys in spec. On
+// success, it also moves the expressions from their individual fields to the list spec.KeyExpressions.
 // If any expression fails, it returns validation errors and leaves the expressions where they are.
-func (a *Admitter) computeLimitKeys(s *model.Spec, fairness string) []job.FieldError {
-	if !hasKeyExpressions(s, fairness) {
+func (a *Admitter) computeLimitKeys(spec *model.Spec, fairness string) []job.FieldError {
+	if !hasKeyExpressions(spec, fairness) {
 		return nil
 	}
+
 	// Clone the slices, because they may be shared with the job type's defaults.
-	s.Concurrency = slices.Clone(s.Concurrency)
-	s.Rate = slices.Clone(s.Rate)
-	list := keyExpressions(s, new(fairness)) // new(fairness) copies the string here; &fairness would cause a heap allocation even on calls that return early
-	fieldErrs := a.evaluateKeyExpressions(s, list)
+	spec.Concurrency = slices.Clone(spec.Concurrency)
+	spec.Rate = slices.Clone(spec.Rate)
+	expressions := keyExpressions(spec, new(fairness)) // new(fairness) copies the string here; &fairness would cause a heap allocation even on calls that return early
+	fieldErrs := a.evaluateKeyExpressions(spec, expressions)
 	if len(fieldErrs) == 0 {
-		for _, e := range list {
-			s.KeyExpressions = append(s.KeyExpressions, *e.expressionPtr)
+		for _, e := range expressions {
+			spec.KeyExpressions = append(spec.KeyExpressions, *e.expressionPtr)
 			*e.expressionPtr = ""
 		}
 	}
@@ -71,39 +72,42 @@ func (a *Admitter) computeLimitKeys(s *model.Spec, fairness string) []job.FieldE
 // keyExpressionVars returns the variables that are available to the key expressions of s.
 func keyExpressionVars(s *model.Spec) *expression.KeyVars {
 	vars := &expression.KeyVars{Type: s.Type, Queue: s.Queue, Priority: s.Priority, Payload: s.Payload, Tags: s.Tags}
-	for _, l := range s.Metadata {
+	for _, label := range s.Metadata {
 		if vars.Metadata == nil {
 			vars.Metadata = make(map[string]string, len(s.Metadata))
 		}
-		vars.Metadata[l.Key] = l.Value
+		vars.Metadata[label.Key] = label.Value
 	}
 	return vars
 }
 
-// evaluateKeyExpressions evaluates each expression in list against s, then validates and stores the
+// evaluateKeyExpressions evaluates each expression against spec, then validates and stores the
 // resulting key.
-func (a *Admitter) evaluateKeyExpressions(s *model.Spec, list []keyExpression) (fieldErrs []job.FieldError) {
-	defer budget.AcquireForValue(len(s.Payload))()
-	vars := keyExpressionVars(s)
-	for _, e := range list {
-		key, fieldErr := a.keyExpressionCache.Eval(*e.expressionPtr, vars, a.workBudget)
+func (a *Admitter) evaluateKeyExpressions(spec *model.Spec, expressions []keyExpression) (fieldErrs []job.FieldError) {
+	defer budget.AcquireForValue(len(spec.Payload))()
+	vars := keyExpressionVars(spec)
+
+	for _, expr := range expressions {
+		key, fieldErr := a.keyExpressionCache.Eval(*expr.expressionPtr, vars, a.workBudget)
 		if fieldErr == nil {
 			if problem := model.ValidateLimitKey(key); problem != "" {
 				fieldErr = &expression.RequestFieldError{Detail: fmt.Sprintf("evaluates to %q, which %s", textutil.Excerpt(key), problem)}
 			}
 		}
+
 		if fieldErr != nil {
 			// Include the expression and the job type in the error. The expression may come from
 			// the type's defaults, so the client may never have seen it.
-			detail := fmt.Sprintf("%s (in the expression %s, for job type %s)", fieldErr.Detail, textutil.Excerpt(*e.expressionPtr), s.Type)
+			detail := fmt.Sprintf("%s (in the expression %s, for job type %s)",
+				fieldErr.Detail, textutil.Excerpt(*expr.expressionPtr), spec.Type)
 			fieldErrs = append(fieldErrs, job.FieldError{
-				Pointer:  e.jsonPointer,
+				Pointer:  expr.jsonPointer,
 				Detail:   detail,
 				Position: fieldErr.Position,
 			})
 			continue
 		}
-		*e.resultKeyPtr = key
+		*expr.resultKeyPtr = key
 	}
 	return fieldErrs
 }
@@ -117,6 +121,7 @@ func copyKeysToTemplate(t *model.Template, typ *model.Type, admitted *model.Spec
 	spec, fairness := specWithTypeDefaults(typ, t)
 	t.Concurrency = nil
 	t.Rate = nil
+
 	for i, c := range spec.Concurrency {
 		c.Key = admitted.Concurrency[i].Key
 		if c.KeyFrom != "" || t.OmittedFields&model.FieldConcurrency == 0 {
@@ -129,6 +134,7 @@ func copyKeysToTemplate(t *model.Template, typ *model.Type, admitted *model.Spec
 			t.Rate = append(t.Rate, r)
 		}
 	}
+
 	t.FairnessKeyFrom = fairness
 	t.FairnessKey = admitted.FairnessKey
 	if fairness == "" && t.OmittedFields&model.FieldFairness != 0 {

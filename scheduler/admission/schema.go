@@ -15,23 +15,25 @@ const maxPayloadErrors = 20
 
 // validatePayloadSchema validates a job's payload against the schema of its type. A missing payload is
 // validated as null.
-func (a *Admitter) validatePayloadSchema(typ *model.Type, s *model.Spec) (fieldErrs []job.FieldError) {
+func (a *Admitter) validatePayloadSchema(typ *model.Type, spec *model.Spec) (fieldErrs []job.FieldError) {
 	if len(typ.Schema) == 0 {
 		return nil
 	}
-	if len(s.PayloadBytes) > 0 {
+	if len(spec.PayloadBytes) > 0 {
 		return []job.FieldError{{Pointer: "/payload_bytes", Detail: "cannot be used, because job type " + typ.Name + " has a schema; send JSON in payload instead"}}
 	}
+
 	compiled := a.schemas.getOrCompile(typ, a.workBudget)
 	if compiled == nil {
 		return []job.FieldError{{Pointer: "/payload", Detail: "cannot be validated, because this version of Orrery cannot compile the schema of type " + typ.Name + "; update the type"}}
 	}
-	payload := s.Payload
+
+	payload := spec.Payload
 	if len(payload) == 0 {
 		payload = job.JSON("null")
 	}
-	for _, f := range compiled.CheckWithin(payload, a.workBudget) {
-		fieldErrs = append(fieldErrs, job.FieldError{Pointer: "/payload" + f.Pointer, Detail: f.Detail})
+	for _, violation := range compiled.CheckWithin(payload, a.workBudget) {
+		fieldErrs = append(fieldErrs, job.FieldError{Pointer: "/payload" + violation.Pointer, Detail: violation.Detail})
 		if len(fieldErrs) == maxPayloadErrors {
 			break
 		}
@@ -60,27 +62,28 @@ type compiledSchema struct {
 }
 
 // getOrCompile returns the compiled schema of a job type. The type must have a schema. The cost of
-// compilation is charged to b.
+// compilation is charged to requestBudget.
 //
 // It returns nil if the schema does not compile. This can happen if another version of Orrery
 // stored the schema.
-func (c *schemaCache) getOrCompile(row *model.Type, b *budget.Budget) *schema.Schema {
+func (c *schemaCache) getOrCompile(row *model.Type, requestBudget *budget.Budget) *schema.Schema {
 	size := schemaBaseBytes + schemaBytesPerSourceByte*len(row.Schema)
-	s := c.compiled.Get(row.Key())
-	if s == nil || !sameBackingArray(s.source, row.Schema) {
-		s = &compiledSchema{source: row.Schema}
-		c.compiled.Put(row.Key(), s, size)
+	entry := c.compiled.Get(row.Key())
+	if entry == nil || !sameBackingArray(entry.source, row.Schema) {
+		entry = &compiledSchema{source: row.Schema}
+		c.compiled.Put(row.Key(), entry, size)
 	}
-	s.compileOnce.Do(func() {
+
+	entry.compileOnce.Do(func() {
 		defer budget.StoredParsing.Acquire()()
-		// Compile without a limit and charge b afterward. The result is cached for other requests,
+		// Compile without a limit and charge requestBudget afterward. The result is cached for other requests,
 		// so it must not depend on how much budget this request has left.
 		work := budget.Unlimited()
-		s.schema, _ = schema.NewWithBudget(s.source, work)
-		b.Spend(work.Used())
-		c.compiled.Put(row.Key(), s, size+schemaBytesPerCostUnit*work.Used())
+		entry.schema, _ = schema.NewWithBudget(entry.source, work)
+		requestBudget.Spend(work.Used())
+		c.compiled.Put(row.Key(), entry, size+schemaBytesPerCostUnit*work.Used())
 	})
-	return s.schema
+	return entry.schema
 }
 
 // sameBackingArray reports whether a and b are the same non-empty slice in memory. This is a cheap

@@ -22,10 +22,11 @@ import (
 // "collect" options, and returns any validation errors.
 func setUniqueDigest(s *model.Spec) (fieldErrs []job.FieldError) {
 	if s.Unique != nil {
-		u := *s.Unique
-		u.Digest, fieldErrs = uniqueDigest(s)
-		s.Unique = &u
+		unique := *s.Unique
+		unique.Digest, fieldErrs = uniqueDigest(s)
+		s.Unique = &unique
 	}
+
 	if s.Collect != nil {
 		// A collected payload is wrapped in an array, which adds two bytes and one level of
 		// nesting.
@@ -41,61 +42,63 @@ func setUniqueDigest(s *model.Spec) (fieldErrs []job.FieldError) {
 
 // uniqueDigest returns the digest that identifies duplicates of a unique job. The digest is the
 // first half of a SHA-256 hash. The input to the hash is the job type, followed by the fields in
-// s.Unique.By, sorted by name. JSON values are canonicalized first, but numbers keep their original
+// spec.Unique.By, sorted by name. JSON values are canonicalized first, but numbers keep their original
 // spelling.
 //
 // Never change the format of this input. New digests are compared with the digests of stored jobs,
 // and would no longer match.
-func uniqueDigest(s *model.Spec) (digest string, fieldErrs []job.FieldError) {
-	by := s.Unique.By
-	if len(by) == 0 {
-		by = []string{"payload"}
+func uniqueDigest(spec *model.Spec) (digest string, fieldErrs []job.FieldError) {
+	fields := spec.Unique.By
+	if len(fields) == 0 {
+		fields = []string{"payload"}
 	}
+
 	h := sha256.New()
-	hashNamedValue(h, "type", []byte(s.Type))
-	for _, name := range slices.Compact(slices.Sorted(slices.Values(by))) {
+	hashNamedValue(h, "type", []byte(spec.Type))
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(fields))) {
 		switch {
-		case name == "payload" && s.PayloadBytes != nil:
-			hashNamedValue(h, "payload_bytes", s.PayloadBytes)
+		case name == "payload" && spec.PayloadBytes != nil:
+			hashNamedValue(h, "payload_bytes", spec.PayloadBytes)
 		case name == "payload":
-			hashNamedValue(h, name, jsonscan.Canonical(s.Payload))
+			hashNamedValue(h, name, jsonscan.Canonical(spec.Payload))
 		case name == "queue":
-			hashNamedValue(h, name, []byte(cmp.Or(s.Queue, job.DefaultQueue)))
+			hashNamedValue(h, name, []byte(cmp.Or(spec.Queue, job.DefaultQueue)))
 		case name == "tags":
-			for _, tag := range slices.Compact(slices.Sorted(slices.Values(s.Tags))) {
+			for _, tag := range slices.Compact(slices.Sorted(slices.Values(spec.Tags))) {
 				hashNamedValue(h, name, []byte(tag))
 			}
 		case name == "metadata":
-			for _, l := range s.ApplicationMetadata() {
-				hashNamedValue(h, "metadata."+l.Key, []byte(l.Value))
+			for _, label := range spec.ApplicationMetadata() {
+				hashNamedValue(h, "metadata."+label.Key, []byte(label.Value))
 			}
 		case name == "correlation_id":
-			if s.CorrelationID == "" {
+			if spec.CorrelationID == "" {
 				// Otherwise, all jobs without an ID would be duplicates of each other.
 				fieldErrs = append(fieldErrs, job.FieldError{Pointer: "/correlation_id", Detail: "is empty, but unique.by lists it; set it, or remove it from unique.by"})
 			}
-			hashNamedValue(h, name, []byte(s.CorrelationID))
+			hashNamedValue(h, name, []byte(spec.CorrelationID))
 		case strings.HasPrefix(name, "/"):
-			value, ok := valueAtPointer(s.Payload, name)
+			value, ok := valueAtPointer(spec.Payload, name)
 			if !ok {
 				// Reject the job. Treating a missing field as empty or null would make all jobs
 				// that lack the field duplicates of each other.
-				pointer := "/unique/by/" + strconv.Itoa(slices.Index(by, name))
+				pointer := "/unique/by/" + strconv.Itoa(slices.Index(fields, name))
 				fieldErrs = append(fieldErrs, job.FieldError{Pointer: pointer, Detail: "is " + strconv.Quote(textutil.Excerpt(name)) + ", but the payload has no value at that path"})
 			}
 			hashNamedValue(h, name, jsonscan.Canonical(value))
 		}
 	}
+
 	return base64.RawURLEncoding.EncodeToString(h.Sum(nil)[:16]), fieldErrs
 }
 
 // hashNamedValue writes name and value to h, each prefixed with its length.
 func hashNamedValue(h hash.Hash, name string, value []byte) {
-	var b [8]byte
-	for _, x := range [][]byte{[]byte(name), value} {
-		binary.BigEndian.PutUint64(b[:], uint64(len(x)))
-		_, _ = h.Write(b[:])
-		_, _ = h.Write(x)
+	var length [8]byte
+	for _, part := range [][]byte{[]byte(name), value} {
+		binary.BigEndian.PutUint64(length[:], uint64(len(part)))
+		_, _ = h.Write(length[:])
+		_, _ = h.Write(part)
 	}
 }
 
