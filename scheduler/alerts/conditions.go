@@ -97,8 +97,8 @@ func (x problemIndex) selectFor(k *tracker) (selected []*model.AlertProblem) {
 	return selected
 }
 
-func (t *term) observeConditions(ctx context.Context, all []*tracker) {
-	list := slices.DeleteFunc(slices.Clone(all), func(k *tracker) bool { return k.row.WatchesEvents() })
+func (t *term) observeConditions(ctx context.Context, trackers []*tracker) {
+	list := slices.DeleteFunc(slices.Clone(trackers), func(k *tracker) bool { return k.row.WatchesEvents() })
 	if len(list) == 0 {
 		return
 	}
@@ -169,6 +169,7 @@ func (k *tracker) noSuccessProblem(s *model.Schedule, now job.Time) *model.Alert
 	if k.row.NoSuccessFor == 0 {
 		return nil
 	}
+
 	name := k.row.Schedule
 	p := &model.AlertProblem{
 		ID:        noSuccessID,
@@ -180,13 +181,16 @@ func (k *tracker) noSuccessProblem(s *model.Schedule, now job.Time) *model.Alert
 	}
 	if s == nil {
 		p.Cause = fmt.Sprintf("Schedule %s was deleted, but is expected to succeed every %s.", name, k.row.NoSuccessFor)
-		p.Fix = "Create the schedule again. If the alert is no longer needed, run " + health.Command(p.Namespace, "alert rm", k.row.Name) + "."
+		p.Fix = "Create the schedule again. If the alert is no longer needed, run " +
+			health.Command(p.Namespace, "alert rm", k.row.Name) + "."
 		return p
 	}
+
 	p.Since = lastSuccessTime(s, k.row.NoSuccessFor)
 	if now.Sub(p.Since) <= k.row.NoSuccessFor {
 		return nil
 	}
+
 	p.Cause = fmt.Sprintf("Schedule %s has not succeeded in %s.", name, k.row.NoSuccessFor)
 	p.Fix = "Check its results and ticks with " + health.Command(p.Namespace, "schedule show", name) + "."
 	if s.Paused {
@@ -218,35 +222,37 @@ func (k *tracker) updateConditions(ctx context.Context, current []*model.AlertPr
 			continue
 		}
 		seen[p.ID] = true
-		e := k.entryFor(p)
-		members[e.ID]++
-		if members[e.ID] > 1 {
+
+		entry := k.entryFor(p)
+		members[entry.ID]++
+		if members[entry.ID] > 1 {
 			continue
 		}
-		isNew, worse := e.Kind == "", isWorse(p, e) || recovery.failedDifferently(p, e)
-		k.mustSave = k.mustSave || worse || isResolved(*e)
-		e.Announced = e.Announced && !worse
-		refresh(e, *p)
+		isNew, worse := entry.Kind == "", isWorse(p, entry) || recovery.failedDifferently(p, entry)
+		k.mustSave = k.mustSave || worse || isResolved(*entry)
+		entry.Announced = entry.Announced && !worse
+		refresh(entry, *p)
 		if isNew {
-			k.joinOutage(e)
+			k.joinOutage(entry)
 		}
 	}
+
 	for i := range k.state.Problems {
-		e := &k.state.Problems[i]
-		n := members[e.ID]
-		disappeared, announcedOverflow := n == 0 && !isResolved(*e), e.Overflow && e.Announced
+		entry := &k.state.Problems[i]
+		count := members[entry.ID]
+		disappeared, announcedOverflow := count == 0 && !isResolved(*entry), entry.Overflow && entry.Announced
 		switch {
-		case disappeared && recovery.isFlapping(e):
-		case disappeared && !recovery.isHidden(e, k.row.AllNamespaces) && !k.outageContinues(e, members):
-			e.ResolvedAt = recovery.now
-			e.EndReason = recovery.endReason(ctx, e)
+		case disappeared && recovery.isFlapping(entry): // keep it open
+		case disappeared && !recovery.isHidden(entry, k.row.AllNamespaces) && !k.outageContinues(entry, members):
+			entry.ResolvedAt = recovery.now
+			entry.EndReason = recovery.endReason(ctx, entry)
 			k.mustSave = true
-		case e.Overflow && n > e.Total:
-			e.Total = n
-			e.Announced = false
+		case entry.Overflow && count > entry.Total:
+			entry.Total = count
+			entry.Announced = false
 			k.mustSave = true
-		case announcedOverflow && n > 0 && !recovery.isHidden(e, k.row.AllNamespaces):
-			e.Total = n
+		case announcedOverflow && count > 0 && !recovery.isHidden(entry, k.row.AllNamespaces):
+			entry.Total = count
 		}
 	}
 }

@@ -59,23 +59,27 @@ func (t *term) startAttempts(ctx context.Context) {
 	if len(due) == 0 {
 		return
 	}
+
 	order := t.newSendOrder()
 	slices.SortFunc(due, order.compare)
+
 	now := t.cfg.Machine.Now()
 	for _, k := range due {
-		row, d := k.row, k.state.PendingDelivery()
+		row, delivery := k.row, k.state.PendingDelivery()
 		channel := t.cfg.Machine.Channel(model.KeyOf(row.Namespace, row.Channel))
-		if channel == nil || !isDue(d, t.lastEditTime(row, channel), now) || !t.hasSlotFor(row, order.channelOf(row).status) {
+		if channel == nil || !isDue(delivery, t.lastEditTime(row, channel), now) || !t.hasSlotFor(row, order.channelOf(row).status) {
 			continue
 		}
+
 		t.sending[row.Key()] = row.Channel
 		a, m := attempt{
 			alert:      row.Key(),
-			deliveryID: d.ID,
-			number:     d.Attempts + 1,
+			deliveryID: delivery.ID,
+			number:     delivery.Attempts + 1,
 			started:    now,
-		}, newMessage(row, d, t.cfg.BaseURL())
-		m.Accepted = k.acceptedRecipients(d)
+		}, newMessage(row, delivery, t.cfg.BaseURL())
+		m.Accepted = k.acceptedRecipients(delivery)
+
 		t.senders.Go(func() {
 			a.err = t.cfg.Send(ctx, row, m)
 			a.accepted = acceptedAfter(m, a.err)
@@ -120,6 +124,7 @@ func (t *term) hasSlotFor(row *model.Alert, status channelStatus) bool {
 			inNamespace++
 		}
 	}
+
 	free := maxConcurrentSends - len(t.sending)
 	if inNamespace > 0 {
 		free -= reservedSends
@@ -138,37 +143,42 @@ func (t *term) finishAttempt(ctx context.Context, a *attempt) {
 	if k == nil || ctx.Err() != nil {
 		return
 	}
+
 	k.lastAttempt = a
 	k.recordAttempt()
 	if a.err != nil {
 		t.failedAttempts.Inc()
-		t.cfg.Log.WarnContext(ctx, "failed to deliver the message of an alert", slog.String("namespace", k.namespace()), slog.String("alert", k.row.Name), obs.Err(a.err))
+		t.cfg.Log.WarnContext(ctx, "failed to deliver the message of an alert",
+			slog.String("namespace", k.namespace()), slog.String("alert", k.row.Name), obs.Err(a.err))
 		return
 	}
+
 	t.delivered.Inc()
 	t.save(ctx, []*tracker{k})
 }
 
 // recordAttempt applies lastAttempt to the pending delivery, unless it has already been applied.
 func (k *tracker) recordAttempt() {
-	a, d := k.lastAttempt, k.state.PendingDelivery()
-	sameDelivery := a != nil && d != nil && d.ID == a.deliveryID
-	if !sameDelivery || d.Attempts >= a.number {
+	last, delivery := k.lastAttempt, k.state.PendingDelivery()
+	sameDelivery := last != nil && delivery != nil && delivery.ID == last.deliveryID
+	if !sameDelivery || delivery.Attempts >= last.number {
 		return
 	}
-	d.Attempts = a.number
-	d.LastAttemptAt = a.started
+
+	delivery.Attempts = last.number
+	delivery.LastAttemptAt = last.started
 	k.mustSave = true
-	if a.err == nil {
-		markDelivered(d)
-		d.Error = ""
+	if last.err == nil {
+		markDelivered(delivery)
+		delivery.Error = ""
 		return
 	}
-	d.Error = textutil.Truncate(a.err.Error(), maxTextBytes)
-	d.NextAttemptAt = a.finished.Add(min(minBackoff<<min(a.number-1, 10), maxBackoff))
+
+	delivery.Error = textutil.Truncate(last.err.Error(), maxTextBytes)
+	delivery.NextAttemptAt = last.finished.Add(min(minBackoff<<min(last.number-1, 10), maxBackoff))
 	var throttled interface{ RetryAfter() time.Duration }
-	if errors.As(a.err, &throttled) {
-		d.NextAttemptAt = max(d.NextAttemptAt, job.TimeOf(a.finished.Time().Add(min(throttled.RetryAfter(), maxRetryAfter))))
+	if errors.As(last.err, &throttled) {
+		delivery.NextAttemptAt = max(delivery.NextAttemptAt, job.TimeOf(last.finished.Time().Add(min(throttled.RetryAfter(), maxRetryAfter))))
 	}
 }
 

@@ -32,9 +32,9 @@ type subscriber struct {
 }
 
 // subscribersOf indexes the alerts by topic. It also returns the event types to read.
-func subscribersOf(list []*tracker) (byTopic map[topic][]subscriber, types []job.EventType) {
+func subscribersOf(trackers []*tracker) (byTopic map[topic][]subscriber, types []job.EventType) {
 	byTopic = map[topic][]subscriber{}
-	for _, k := range list {
+	for _, k := range trackers {
 		for _, kind := range slices.Concat(k.row.Events, k.row.CustomEvents) {
 			eventType := cmp.Or(feedTypes[kind], job.EventType(kind))
 			types = append(types, eventType)
@@ -48,42 +48,46 @@ func subscribersOf(list []*tracker) (byTopic map[topic][]subscriber, types []job
 
 // observeEvents counts the new events for all alerts in one pass over the feed. If there is a backlog,
 // it returns after evaluationInterval and resolves nothing.
-func (t *term) observeEvents(ctx context.Context, all []*tracker) error {
-	list := slices.DeleteFunc(slices.Clone(all), func(k *tracker) bool { return !k.row.WatchesEvents() })
-	if len(list) == 0 {
+func (t *term) observeEvents(ctx context.Context, trackers []*tracker) error {
+	watchers := slices.DeleteFunc(slices.Clone(trackers), func(k *tracker) bool { return !k.row.WatchesEvents() })
+	if len(watchers) == 0 {
 		return nil
 	}
-	f := t.cfg.Machine.Feed()
+
+	eventFeed := t.cfg.Machine.Feed()
 	started := time.Now()
 	now := t.cfg.Machine.Now()
-	end := f.LastEvent().Index
-	cursor := slices.MinFunc(list, func(a, b *tracker) int { return cmp.Compare(a.state.Cursor, b.state.Cursor) }).state.Cursor
-	byTopic, types := subscribersOf(list)
-	sub := f.SubscribeIncludingTrimmed(job.EventID{Index: cursor, N: math.MaxUint32}, types...)
+	end := eventFeed.LastEvent().Index
+	cursor := slices.MinFunc(watchers, func(a, b *tracker) int { return cmp.Compare(a.state.Cursor, b.state.Cursor) }).state.Cursor
+	byTopic, types := subscribersOf(watchers)
+	sub := eventFeed.SubscribeIncludingTrimmed(job.EventID{Index: cursor, N: math.MaxUint32}, types...)
+
 	for sub.Cursor().Index < end {
 		events, err := sub.Poll(ctx)
 		if feed.IsTrimmed(err) {
-			for _, k := range list {
-				k.skipTrimmed(f.TrimmedIndex(), now)
+			for _, k := range watchers {
+				k.skipTrimmed(eventFeed.TrimmedIndex(), now)
 			}
 			return nil
 		}
 		if err != nil {
 			return err
 		}
+
 		for i := range events {
 			e := &events[i]
 			t.countEvent(ctx, e, byTopic[topic{e.Subject.Namespace, e.Type}])
 			t.countEvent(ctx, e, byTopic[topic{anyNamespace, e.Type}])
 		}
-		for _, k := range list {
+
+		for _, k := range watchers {
 			k.state.Cursor = max(k.state.Cursor, sub.Cursor().Index)
 		}
 		if time.Since(started) > evaluationInterval {
 			return nil
 		}
 	}
-	for _, k := range list {
+	for _, k := range watchers {
 		if time.Since(k.observingSince) < k.row.ResolveAfter.Duration() {
 			continue
 		}
@@ -101,6 +105,7 @@ func (k *tracker) skipTrimmed(trimmed uint64, now job.Time) {
 	if k.state.Cursor >= trimmed {
 		return
 	}
+
 	k.state.Cursor = trimmed
 	k.observingSince = time.Now()
 	k.mustSave = true
@@ -118,26 +123,28 @@ func (k *tracker) skipTrimmed(trimmed uint64, now job.Time) {
 	}
 }
 
-func (t *term) countEvent(ctx context.Context, e *model.Event, subscribers []subscriber) {
+func (t *term) countEvent(ctx context.Context, event *model.Event, subscribers []subscriber) {
 	var asEmitted, asFailure model.AlertProblem // described on first use
-	for _, s := range subscribers {
-		if e.ID.Index <= s.state.Cursor || s.kind != string(e.Type) && !reportsFailure(e) {
+	for _, sub := range subscribers {
+		if event.ID.Index <= sub.state.Cursor || sub.kind != string(event.Type) && !reportsFailure(event) {
 			continue
 		}
 		described := &asEmitted
-		if s.kind != string(e.Type) {
+		if sub.kind != string(event.Type) {
 			described = &asFailure
 		}
+
 		if described.Kind == "" {
-			name, isIteration := t.subjectName(ctx, e)
+			name, isIteration := t.subjectName(ctx, event)
 			if isIteration {
 				return
 			}
-			*described = eventProblem(s.kind, name, e)
-			described.Run = cmp.Or(described.Run, t.runOfFailedJob(ctx, e))
+			*described = eventProblem(sub.kind, name, event)
+			described.Run = cmp.Or(described.Run, t.runOfFailedJob(ctx, event))
 		}
-		if !s.excludes(*described) {
-			entry := s.entryFor(described)
+
+		if !sub.excludes(*described) {
+			entry := sub.entryFor(described)
 			refresh(entry, *described)
 			entry.Count++
 			entry.Total++
@@ -183,6 +190,7 @@ func (t *term) subjectName(ctx context.Context, e *model.Event) (name string, is
 	if e.Subject.Kind != job.KindRun {
 		return e.Subject.Name, false
 	}
+
 	r, err := t.cfg.Machine.WorkflowRun(ctx, e.Subject.ID)
 	if err == nil {
 		return r.Title(), r.LoopStep != ""
@@ -206,46 +214,51 @@ func (t *term) jobTitle(ctx context.Context, e *model.Event) string {
 }
 
 // eventProblem describes an event. Events that belong to the same group get the same ID.
-func eventProblem(kind, subject string, e *model.Event) model.AlertProblem {
-	p := model.AlertProblem{
+func eventProblem(kind, subject string, event *model.Event) model.AlertProblem {
+	problem := model.AlertProblem{
 		Kind:      kind,
-		Namespace: e.Subject.Namespace,
-		Queue:     e.Queue,
-		Type:      e.JobType,
-		Schedule:  e.Schedule,
-		Job:       e.Job,
-		Run:       e.Run,
-		Since:     e.Time,
-		LastEvent: e.Time,
+		Namespace: event.Subject.Namespace,
+		Queue:     event.Queue,
+		Type:      event.JobType,
+		Schedule:  event.Schedule,
+		Job:       event.Job,
+		Run:       event.Run,
+		Since:     event.Time,
+		LastEvent: event.Time,
 	}
-	canShow := slices.Contains([]string{job.KindJob, job.KindRun, job.KindBatch}, e.Subject.Kind) && e.Type != job.JobDeleted && e.Type != job.RunDeleted
+
+	canShow := slices.Contains([]string{job.KindJob, job.KindRun, job.KindBatch}, event.Subject.Kind) && event.Type != job.JobDeleted && event.Type != job.RunDeleted
 	if canShow {
-		p.Fix = fmt.Sprintf("Inspect the latest %[1]s with `orrery %[1]s show %d%s`.", e.Subject.Kind, e.Subject.ID, namespaceFlag(p.Namespace))
+		problem.Fix = fmt.Sprintf("Inspect the latest %[1]s with `orrery %[1]s show %d%s`.", event.Subject.Kind, event.Subject.ID, namespaceFlag(problem.Namespace))
 	}
+
 	var jobTitle string
-	switch e.Subject.Kind {
+	switch event.Subject.Kind {
 	case job.KindJob:
 		jobTitle = subject
 	case job.KindRun, "workflow":
-		p.Workflow = e.Subject.Name
-		p.Run = e.Subject.ID
+		problem.Workflow = event.Subject.Name
+		problem.Run = event.Subject.ID
 	case job.KindQueue:
-		p.Queue = subject
+		problem.Queue = subject
 	case job.KindType:
-		p.Type = subject
+		problem.Type = subject
 	case job.KindSchedule:
-		p.Schedule = subject
+		problem.Schedule = subject
 	}
-	detail := e.Detail
+
+	detail := event.Detail
 	if kind == job.AlertRunFailed {
-		if state, cause := e.Ending(); state == job.RunFailed.String() {
+		if state, cause := event.Ending(); state == job.RunFailed.String() {
 			detail = cmp.Or(cause, state)
 		}
 	}
 	detail, _, _ = strings.Cut(strings.TrimSpace(detail), "\n")
-	p.Cause = plainCause(joinNonEmpty(": ", subject, detail))
-	p.ID = problemID(kind, p.Namespace, p.Type, jobTitle, p.Workflow, p.Schedule, model.NormalizeErrorMessage(detail))
-	return p
+
+	problem.Cause = plainCause(joinNonEmpty(": ", subject, detail))
+	problem.ID = problemID(kind, problem.Namespace, problem.Type, jobTitle, problem.Workflow, problem.Schedule,
+		model.NormalizeErrorMessage(detail))
+	return problem
 }
 
 // namespaceFlag returns the flag that a suggested command needs. Even the default namespace is named,

@@ -54,6 +54,7 @@ func merge(problems []model.AlertProblem) []model.AlertProblem {
 			others = append(others, p)
 		}
 	}
+
 	for _, key := range slices.Sorted(maps.Keys(byStatus)) {
 		for _, c := range health.Summarize(byStatus[key]) {
 			p := byID[c.ID]
@@ -67,6 +68,7 @@ func merge(problems []model.AlertProblem) []model.AlertProblem {
 			merged = append(merged, p)
 		}
 	}
+
 	merged = append(merged, others...)
 	sortForMessage(merged)
 	return merged
@@ -88,6 +90,7 @@ func (k *tracker) updateIncidents(messageID string, selected func(model.AlertPro
 			}
 		}
 	}
+
 	summaryIDs := health.SummaryIDs(conditions)
 	bySubject := map[string]string{}
 	for _, p := range opening {
@@ -97,6 +100,7 @@ func (k *tracker) updateIncidents(messageID string, selected func(model.AlertPro
 		p.Incident = problemID(messageID, bySubject[subject])
 		incidents[p.Incident] = true
 	}
+
 	delete(incidents, "")
 	for _, p := range k.state.Problems {
 		if !isResolved(p) {
@@ -107,31 +111,33 @@ func (k *tracker) updateIncidents(messageID string, selected func(model.AlertPro
 }
 
 // incidentsOf returns the changes that a delivery makes to incidents. The result is never nil.
-func incidentsOf(d *model.AlertDelivery, baseURL string) []workflow.Incident {
+func incidentsOf(delivery *model.AlertDelivery, baseURL string) []workflow.Incident {
 	members := map[string][]model.AlertProblem{}
-	for _, p := range d.Problems {
+	for _, p := range delivery.Problems {
 		if !isResolved(p) || !p.Announced {
 			members[p.Incident] = append(members[p.Incident], p)
 		}
 	}
-	list := []workflow.Incident{}
+
+	incidents := []workflow.Incident{}
 	for _, key := range slices.Sorted(maps.Keys(members)) {
 		problems := merge(members[key])
-		p := &problems[0]
+		first := &problems[0]
 		details := describeAll(members[key], baseURL)
 		if len(details) > workflow.MaxMessageTextBytes {
 			details = shortText(members[key], baseURL, "")
 		}
-		list = append(list, workflow.Incident{
+		incidents = append(incidents, workflow.Incident{
 			Key:      key,
-			Severity: p.Severity,
-			Summary:  joinNonEmpty(" ", headline(p), errorLine(p)),
+			Severity: first.Severity,
+			Summary:  joinNonEmpty(" ", headline(first), errorLine(first)),
 			Details:  details,
-			Link:     baseURL + page(p),
+			Link:     baseURL + page(first),
 		})
 	}
-	for _, key := range d.EndedIncidents {
-		list = append(list, workflow.Incident{Key: key, Resolved: true})
+
+	for _, key := range delivery.EndedIncidents {
+		incidents = append(incidents, workflow.Incident{Key: key, Resolved: true})
 	}
-	return list
+	return incidents
 }

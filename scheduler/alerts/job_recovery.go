@@ -37,18 +37,20 @@ func (r *recoveryCheck) waitingJobsEndReason(ctx context.Context, p *model.Alert
 	if j.QueueChanged && j.Queue != p.Queue {
 		return fmt.Sprintf("job %d was moved to another queue", j.ID)
 	}
+
 	pending, err := r.machine.Query().FirstPendingJobs(ctx, queueKey(p), p.Type, query.SampleSize(1))
 	if err != nil {
 		return unconfirmed
 	}
+
 	reason := jobEndReason(j, p)
 	switch p.Kind {
 	case api.ConditionNoAgent:
 		work := budget.New(ctx, selectorBudget)
 		agents := slices.DeleteFunc(slices.Clone(r.machine.Agents()), func(a *model.Agent) bool { return !serves(a, p) })
-		for _, g := range pending {
-			if !anyMatches(agents, g.Selector, work) {
-				return fmt.Sprintf("job %d is still pending", g.Job)
+		for _, group := range pending {
+			if !anyMatches(agents, group.Selector, work) {
+				return fmt.Sprintf("job %d is still pending", group.Job)
 			}
 		}
 		return reasonUnless(anyMatches(agents, j.Requires, work), reason)
@@ -98,9 +100,9 @@ func (r *recoveryCheck) failuresEndReason(p *model.AlertProblem) string {
 		Workflow: p.Workflow,
 		Step:     p.Step,
 	}
-	s := failures.Of(r.machine, model.StoredNamespace(p.Namespace), subject)
-	if s.AcceptedSince(p.Since) {
+	stats := failures.Of(r.machine, model.StoredNamespace(p.Namespace), subject)
+	if stats.AcceptedSince(p.Since) {
 		return "the failure rate has lasted a day, and now counts as usual"
 	}
-	return reasonUnless(s.RecoveredSince(p.Since), "nothing has succeeded since")
+	return reasonUnless(stats.RecoveredSince(p.Since), "nothing has succeeded since")
 }

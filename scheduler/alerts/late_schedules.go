@@ -47,6 +47,7 @@ func (r *recoveryCheck) onlySchedulesWait(ctx context.Context, p *model.AlertPro
 	if err != nil || !r.belongsToSchedule(example) {
 		return false
 	}
+
 	filter := model.JobFilter{
 		Namespace: example.Namespace,
 		States:    []job.State{job.Pending},
@@ -90,16 +91,17 @@ func (r *recoveryCheck) isStillOverrunning(ctx context.Context, s *model.Schedul
 	if s.Overlap == job.OverlapCancelRunning { // the row does not list that work
 		return true
 	}
-	o := s.OutcomesOrZero()
-	if len(s.OpenJobs) == 0 || o.OpenSince > o.LastOverrun {
+	outcomes := s.OutcomesOrZero()
+	if len(s.OpenJobs) == 0 || outcomes.OpenSince > outcomes.LastOverrun {
 		return false
 	}
+
 	j, err := r.machine.Job(ctx, s.OpenJobs[0])
 	if err != nil { // it may be a run
 		return true
 	}
 	return j.State == job.Scheduled || slices.ContainsFunc(j.Attempts, func(a job.Attempt) bool {
-		return a.Outcome != job.OutcomeRevoked && a.Outcome != job.OutcomeLost && a.DispatchedAt <= o.LastOverrun
+		return a.Outcome != job.OutcomeRevoked && a.Outcome != job.OutcomeLost && a.DispatchedAt <= outcomes.LastOverrun
 	})
 }
 

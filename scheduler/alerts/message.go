@@ -33,38 +33,39 @@ type Message struct {
 	Accepted []string
 }
 
-func newMessage(row *model.Alert, d *model.AlertDelivery, baseURL string) *Message {
-	m := &Message{
-		ID:    d.ID,
-		Title: title(row.Name, d),
+func newMessage(row *model.Alert, delivery *model.AlertDelivery, baseURL string) *Message {
+	message := &Message{
+		ID:    delivery.ID,
+		Title: title(row.Name, delivery),
 		Data: api.AlertMessage{
 			Alert:       row.Name,
 			Namespace:   cmp.Or(row.Namespace, job.DefaultNamespace),
 			Status:      api.AlertResolved,
-			StillFiring: d.StillFiring,
+			StillFiring: delivery.StillFiring,
 		},
 	}
-	if d.StillFiring+countFiringExcept(d.Problems, nil) > 0 {
-		m.Data.Status = api.AlertFiring
+	if delivery.StillFiring+countFiringExcept(delivery.Problems, nil) > 0 {
+		message.Data.Status = api.AlertFiring
 	}
-	for i := range d.Problems {
-		m.Data.Problems = append(m.Data.Problems, d.Problems[i].Public())
+	for i := range delivery.Problems {
+		message.Data.Problems = append(message.Data.Problems, delivery.Problems[i].Public())
 	}
-	m.Link = baseURL + page(&merge(d.Problems)[0])
-	m.Incidents = incidentsOf(d, baseURL)
+	message.Link = baseURL + page(&merge(delivery.Problems)[0])
+	message.Incidents = incidentsOf(delivery, baseURL)
 
 	var footer string
-	if d.StillFiring > 0 {
+	if delivery.StillFiring > 0 {
 		footer = fmt.Sprintf("Still unresolved: %s. See `orrery alert show %s%s`.",
-			textutil.FormatCount(d.StillFiring, "other problem"), row.Name, namespaceFlag(m.Data.Namespace))
+			textutil.FormatCount(delivery.StillFiring, "other problem"), row.Name, namespaceFlag(message.Data.Namespace))
 	}
-	m.Text = joinNonEmpty("\n", describeAll(d.Problems, baseURL), footer)
-	m.ChatText = m.Text
-	if !fitsInChat(m.Text) {
-		footer = m.Link + "\n" + cmp.Or(footer, fmt.Sprintf("For details, see `orrery alert show %s%s`.", row.Name, namespaceFlag(m.Data.Namespace)))
-		m.ChatText = shortText(d.Problems, baseURL, footer)
+	message.Text = joinNonEmpty("\n", describeAll(delivery.Problems, baseURL), footer)
+
+	message.ChatText = message.Text
+	if !fitsInChat(message.Text) {
+		footer = message.Link + "\n" + cmp.Or(footer, fmt.Sprintf("For details, see `orrery alert show %s%s`.", row.Name, namespaceFlag(message.Data.Namespace)))
+		message.ChatText = shortText(delivery.Problems, baseURL, footer)
 	}
-	return m
+	return message
 }
 
 // fitsInChat allows for the characters that Slack needs escaped.
@@ -78,17 +79,17 @@ func shortText(problems []model.AlertProblem, baseURL, footer string) string {
 
 // shorten returns one line for each problem. The lines share maxBytes.
 func shorten(problems []model.AlertProblem, maxBytes int) string {
-	var b strings.Builder
-	mixed := slices.ContainsFunc(problems, func(p model.AlertProblem) bool { return p.Namespace != problems[0].Namespace })
+	var text strings.Builder
+	spansNamespaces := slices.ContainsFunc(problems, func(p model.AlertProblem) bool { return p.Namespace != problems[0].Namespace })
 	for i, p := range problems {
 		var prefix string
-		if mixed && p.Namespace != "" {
+		if spansNamespaces && p.Namespace != "" {
 			prefix = "[" + p.Namespace + "] "
 		}
-		share := (maxBytes - b.Len()) / (len(problems) - i)
-		b.WriteString(textutil.Truncate(prefix+joinNonEmpty(" ", headline(&p), errorLine(&p)), max(share-len("…\n"), 0)) + "\n")
+		share := (maxBytes - text.Len()) / (len(problems) - i)
+		text.WriteString(textutil.Truncate(prefix+joinNonEmpty(" ", headline(&p), errorLine(&p)), max(share-len("…\n"), 0)) + "\n")
 	}
-	return b.String()
+	return text.String()
 }
 
 // compareUrgency sorts new and worsening problems first, then those that ended without a recovery, then
@@ -105,12 +106,14 @@ func compareUrgency(a, b model.AlertProblem) int {
 func title(alert string, d *model.AlertDelivery) string {
 	problems := merge(d.Problems)
 	text := "[" + alert + "] " + textutil.TruncateRunes(joinNonEmpty(" ", headline(&problems[0]), errorLine(&problems[0])), maxHeadlineRunes)
+
 	more, firing := len(problems)-1, 0
 	if isResolved(problems[0]) {
 		listed := countFiringExcept(problems, nil)
 		more -= listed
 		firing = listed + d.StillFiring
 	}
+
 	if more > 0 {
 		text += fmt.Sprintf(" (and %d more)", more)
 	}
@@ -215,17 +218,19 @@ func describeSubject(problems []model.AlertProblem, baseURL string) string {
 	}
 
 	p := &problems[0]
-	format := func(t job.Time) string { return t.Time().UTC().Format("2006-01-02 15:04:05 UTC") }
-	facts := []string{"since " + format(p.Since)}
-	add := func(present bool, format string, value any) {
+	formatTime := func(t job.Time) string { return t.Time().UTC().Format("2006-01-02 15:04:05 UTC") }
+	facts := []string{"since " + formatTime(p.Since)}
+	addIf := func(present bool, format string, value any) {
 		if present {
 			facts = append(facts, fmt.Sprintf(format, value))
 		}
 	}
-	add(isResolved(*p), "until %s", format(cmp.Or(p.LastEvent, p.ResolvedAt)))
-	add(p.Count > 0 && p.Total > p.Count, "%d events in total", p.Total)
-	add(p.Namespace != "" && p.Namespace != job.DefaultNamespace, "namespace %s", p.Namespace)
-	add(p.Schedule != "" && p.LastEvent != 0, "schedule %s", p.Schedule) // a condition's cause names it
+
+	addIf(isResolved(*p), "until %s", formatTime(cmp.Or(p.LastEvent, p.ResolvedAt)))
+	addIf(p.Count > 0 && p.Total > p.Count, "%d events in total", p.Total)
+	addIf(p.Namespace != "" && p.Namespace != job.DefaultNamespace, "namespace %s", p.Namespace)
+	addIf(p.Schedule != "" && p.LastEvent != 0, "schedule %s", p.Schedule) // a condition's cause names it
+
 	return fmt.Sprintf("%s (%s) %s", strings.Join(parts, " | "), strings.Join(facts, ", "), baseURL+page(p))
 }
 

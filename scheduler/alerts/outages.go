@@ -16,49 +16,50 @@ func sameOutage(a, b *model.AlertProblem) bool {
 	return !a.Overflow && !b.Overflow && health.SameOutage(new(asCondition(a)), new(asCondition(b)))
 }
 
-// isWorse reports whether p is more severe than the entry e, or has a new kind of error that e has not shown.
-func isWorse(p, e *model.AlertProblem) bool {
-	return severityRank[p.Severity] > severityRank[e.Severity] || p.NewErrorAt > e.NewErrorAt && !health.SameError(p.Error, e.Error)
+// isWorse reports whether p is more severe than its entry, or has a new kind of error that the entry has not shown.
+func isWorse(p, entry *model.AlertProblem) bool {
+	return severityRank[p.Severity] > severityRank[entry.Severity] || p.NewErrorAt > entry.NewErrorAt && !health.SameError(p.Error, entry.Error)
 }
 
-// addsNews reports whether e needs a message although a symptom of the same outage has been sent.
-func addsNews(e, sent *model.AlertProblem) bool {
+// addsNews reports whether entry needs a message although a symptom of the same outage has been sent.
+func addsNews(entry, sent *model.AlertProblem) bool {
 	switch {
-	case isWorse(e, sent), e.Schedule != "":
+	case isWorse(entry, sent), entry.Schedule != "":
 		return true
-	case e.Step != "" && sent.Kind == api.ConditionRunsFailing && e.Workflow == sent.Workflow: // the same runs
+	case entry.Step != "" && sent.Kind == api.ConditionRunsFailing && entry.Workflow == sent.Workflow: // the same runs
 		return false
-	case e.Kind == api.ConditionCircuitOpen, e.Kind == api.ConditionDeadLetters: // jobs have stopped, or need a retry
+	case entry.Kind == api.ConditionCircuitOpen, entry.Kind == api.ConditionDeadLetters: // jobs have stopped, or need a retry
 		return true
 	}
-	return e.Workflow != "" && !health.SameSubject(new(asCondition(e)), new(asCondition(sent)))
+	return entry.Workflow != "" && !health.SameSubject(new(asCondition(entry)), new(asCondition(sent)))
 }
 
 // joinOutage treats a new entry as announced if a message has reported its outage.
-func (k *tracker) joinOutage(e *model.AlertProblem) {
+func (k *tracker) joinOutage(entry *model.AlertProblem) {
 	i := slices.IndexFunc(k.state.Problems, func(other model.AlertProblem) bool {
-		return !hasChanged(other) && sameOutage(e, &other) && !addsNews(e, &other)
+		return !hasChanged(other) && sameOutage(entry, &other) && !addsNews(entry, &other)
 	})
 	if i >= 0 {
-		e.Announced = true
-		e.Incident = k.state.Problems[i].Incident
+		entry.Announced = true
+		entry.Incident = k.state.Problems[i].Incident
 	}
 }
 
-// outageContinues reports whether another symptom of e's outage is among the reported problems.
-func (k *tracker) outageContinues(e *model.AlertProblem, reported map[string]int64) bool {
-	if e.Schedule != "" && e.Step == "" {
+// outageContinues reports whether another symptom of entry's outage is among the reported problems.
+func (k *tracker) outageContinues(entry *model.AlertProblem, reported map[string]int64) bool {
+	if entry.Schedule != "" && entry.Step == "" {
 		return false // an entry that outlived the schedule's recovery would hide its next failure
 	}
+
 	return slices.ContainsFunc(k.state.Problems, func(other model.AlertProblem) bool {
-		if e.Kind == api.ConditionAgentsOffline { // ends with the backlog that it was announced with
-			sentTogether := e.Incident != "" && other.Incident == e.Incident && other.Kind == api.ConditionNoAgent
+		if entry.Kind == api.ConditionAgentsOffline { // ends with the backlog that it was announced with
+			sentTogether := entry.Incident != "" && other.Incident == entry.Incident && other.Kind == api.ConditionNoAgent
 			return sentTogether && !isResolved(other) && (reported[other.ID] > 0 || k.outageContinues(&other, reported))
 		}
 		if reported[other.ID] > 0 {
-			return sameOutage(e, &other)
+			return sameOutage(entry, &other)
 		}
 		// A circuit that has closed still links its backlog to the failures.
-		return !isResolved(other) && health.CircuitExplains(new(asCondition(&other)), new(asCondition(e))) && k.outageContinues(&other, reported)
+		return !isResolved(other) && health.CircuitExplains(new(asCondition(&other)), new(asCondition(entry))) && k.outageContinues(&other, reported)
 	})
 }

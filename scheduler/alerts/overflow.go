@@ -21,16 +21,17 @@ func (k *tracker) announceNewMembers(current []*model.AlertProblem, appearedAt m
 	if len(k.state.Deliveries) == 0 {
 		return
 	}
+
 	for _, p := range current {
 		if appearedAt[p.ID] <= k.state.Deliveries[0].CreatedAt || severityRank[p.Severity] < severityRank[k.row.MinSeverity] {
 			continue
 		}
-		if e := k.entryFor(p); e.Overflow {
-			highest := e.Severity
-			refresh(e, *p)
-			k.mustSave = k.mustSave || e.Announced
-			e.Severity = highest
-			e.Announced = false
+		if entry := k.entryFor(p); entry.Overflow {
+			highest := entry.Severity
+			refresh(entry, *p)
+			k.mustSave = k.mustSave || entry.Announced
+			entry.Severity = highest
+			entry.Announced = false
 		}
 	}
 }
@@ -61,6 +62,7 @@ func countUnnamed(problems []model.AlertProblem, baseURL string) string {
 			link = health.OverviewPage(p.Namespace)
 		}
 	}
+
 	if total == 0 {
 		return ""
 	}

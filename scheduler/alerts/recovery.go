@@ -39,6 +39,7 @@ func (r *recoveryCheck) isHidden(p *model.AlertProblem, allNamespaces bool) bool
 	unchecked := func(kind string) bool {
 		return !r.report.Checked(kind, p.Namespace) || scope == anyNamespace && slices.Contains(r.report.Unchecked, kind)
 	}
+
 	switch {
 	case p.ID == noSuccessID:
 		return false
@@ -63,6 +64,7 @@ func (r *recoveryCheck) isHidden(p *model.AlertProblem, allNamespaces bool) bool
 	if s == nil || succeededSince(s, p.Since) {
 		return false
 	}
+
 	// A schedule stays paused until the leader updates it, which can be later than LastResumedAt.
 	mayHaveBeenPaused := s.LastResumedAt != 0 && s.UpdatedAt >= r.report.CheckedAt
 	// An overdue tick is reported as one of four kinds, depending on the state of the schedule's agent.
@@ -106,6 +108,7 @@ func (r *recoveryCheck) endReason(ctx context.Context, p *model.AlertProblem) st
 	case slices.ContainsFunc(r.conditions[p.Namespace], func(c *model.AlertProblem) bool { return c.ID == p.ID }):
 		return "it no longer matches the alert's filters"
 	}
+
 	switch p.Kind {
 	case api.ConditionScheduleFailing, api.ConditionScheduleMissed, api.ConditionScheduleOverrunning:
 		return reasonUnless(r.workflowWasRestored(p), scheduleEndReason(r.schedule(p), p))
@@ -143,7 +146,8 @@ func (r *recoveryCheck) endReason(ctx context.Context, p *model.AlertProblem) st
 		return r.backupEndReason()
 	case api.ConditionSizeLimitExceeded:
 		return r.sizeLimitEndReason()
-	case api.ConditionNodeDown, api.ConditionNodeLagging, api.ConditionNodeDegraded, api.ConditionDiskLow, api.ConditionDiskSlow, api.ConditionBackupStale, api.ConditionCertificateExpiring:
+	case api.ConditionNodeDown, api.ConditionNodeLagging, api.ConditionNodeDegraded,
+		api.ConditionDiskLow, api.ConditionDiskSlow, api.ConditionBackupStale, api.ConditionCertificateExpiring:
 		return r.nodeEndReason(p)
 	case api.ConditionClockSkew:
 		if p.ID != p.Kind { // the condition names a node
@@ -209,17 +213,19 @@ func (r *recoveryCheck) nodeEndReason(p *model.AlertProblem) string {
 	if len(nodes) == 0 {
 		return unconfirmed
 	}
-	for id, s := range nodes {
+
+	for id, node := range nodes {
 		switch {
 		case p.ID != problemID(p.Kind+"/"+id):
-		case s == nil:
+		case node == nil:
 			return "the node is not responding"
 		case p.Kind == api.ConditionDiskLow:
-			return reasonUnless(hasMoreSpace(p.DiskFreeBytes, s.DiskFreeBytes), "the free space is above the threshold, but has not grown much")
+			return reasonUnless(hasMoreSpace(p.DiskFreeBytes, node.DiskFreeBytes),
+				"the free space is above the threshold, but has not grown much")
 		case p.Kind == api.ConditionBackupStale:
-			return reasonUnless(s.LastBackup >= p.Since, "the settings changed, but there is no new backup")
+			return reasonUnless(node.LastBackup >= p.Since, "the settings changed, but there is no new backup")
 		case p.Kind == api.ConditionCertificateExpiring:
-			return reasonUnless(s.CertificateExpiry != 0 && s.CertificateExpiry != p.CertificateExpiry, "the settings changed, but the certificate was not renewed")
+			return reasonUnless(node.CertificateExpiry != 0 && node.CertificateExpiry != p.CertificateExpiry, "the settings changed, but the certificate was not renewed")
 		default:
 			return "" // the node responded and passed the check
 		}
@@ -248,8 +254,10 @@ func (r *recoveryCheck) deliveryEndReason(p *model.AlertProblem) string {
 		delivered := func(d model.AlertDelivery) bool {
 			return d.State == job.DeliveryDelivered && d.LastAttemptAt >= p.Since
 		}
-		return reasonUnless(slices.ContainsFunc(a.State.Deliveries, delivered), "the configuration changed, but no message has been delivered since")
+		return reasonUnless(slices.ContainsFunc(a.State.Deliveries, delivered),
+			"the configuration changed, but no message has been delivered since")
 	}
+
 	if a := r.alert(p, health.ClusterCoverageSuffix); a != nil {
 		return reasonUnless(access.AlertViewsCluster(r.machine, a), "the alert no longer covers the cluster")
 	}
@@ -263,6 +271,7 @@ func (r *recoveryCheck) agentsEndReason(p *model.AlertProblem) string {
 	if r.hasOfflineAgent(p) {
 		return "an agent is still offline"
 	}
+
 	for _, id := range p.OfflineAgents {
 		if a, err := r.machine.Agent(model.KeyOf(model.StoredNamespace(p.Namespace), id)); err != nil || a.ConnectedAt < p.Since {
 			return "an agent was deleted or has not reconnected"
@@ -281,22 +290,24 @@ func scheduleEndReason(s *model.Schedule, p *model.AlertProblem) string {
 	if s == nil {
 		return "the schedule was deleted"
 	}
-	o, ended := s.OutcomesOrZero(), !s.Active() && !s.Paused
+	outcomes, ended := s.OutcomesOrZero(), !s.Active() && !s.Paused
 	missed := p.Kind == api.ConditionScheduleMissed && p.ID != noSuccessID
-	firingAgain := s.Open > 0 || p.Since <= s.LastMissAt && o.MissedTicks == 0
+	firingAgain := s.Open > 0 || p.Since <= s.LastMissAt && outcomes.MissedTicks == 0
 	tickFailed := p.Kind == api.ConditionScheduleFailing && p.Job+p.Run != 0
+
 	switch {
-	case missed && o.MissedTicks > 0 && ended:
+	case missed && outcomes.MissedTicks > 0 && ended:
 		return "the schedule has ended"
 	case p.Kind == api.ConditionScheduleOverrunning && succeededSince(s, p.Since):
-		return reasonUnless(succeededSince(s, s.UpdatedAt) && s.Outcomes.OverrunTicks == 0, "the schedule was changed or has ended")
+		return reasonUnless(succeededSince(s, s.UpdatedAt) && s.Outcomes.OverrunTicks == 0,
+			"the schedule was changed or has ended")
 	case succeededSince(s, p.Since):
 		return ""
 	case missed && firingAgain:
 		return ""
 	case ended:
 		return "the schedule has ended"
-	case tickFailed && o.LastSuccess != nil && o.ConsecutiveFailures == 0:
+	case tickFailed && outcomes.LastSuccess != nil && outcomes.ConsecutiveFailures == 0:
 		return "a newer tick had already succeeded"
 	}
 	return "the schedule has yet to succeed"

@@ -23,18 +23,23 @@ type reportHistory struct {
 	uncheckedSince map[kindInNamespace]job.Time
 }
 
-func (h *reportHistory) record(r *api.HealthReport, now job.Time) {
-	next := reportHistory{latest: r, appearedAt: map[string]job.Time{}, uncheckedSince: map[kindInNamespace]job.Time{}}
-	for i := range r.Conditions {
-		c := &r.Conditions[i]
-		id := problemID(c.ID)
-		at, known := h.appearedAt[id]
-		if !known && h.latest != nil && h.latest.Checked(c.Kind, c.Namespace) {
-			at = now
-		}
-		next.appearedAt[id] = min(at, now)
+func (h *reportHistory) record(report *api.HealthReport, now job.Time) {
+	next := reportHistory{
+		latest:         report,
+		appearedAt:     map[string]job.Time{},
+		uncheckedSince: map[kindInNamespace]job.Time{},
 	}
-	for kind, namespaces := range r.UncheckedIn {
+	for i := range report.Conditions {
+		c := &report.Conditions[i]
+		id := problemID(c.ID)
+		appearedAt, known := h.appearedAt[id]
+		if !known && h.latest != nil && h.latest.Checked(c.Kind, c.Namespace) {
+			appearedAt = now
+		}
+		next.appearedAt[id] = min(appearedAt, now)
+	}
+
+	for kind, namespaces := range report.UncheckedIn {
 		for _, namespace := range namespaces {
 			key := kindInNamespace{kind, namespace}
 			next.uncheckedSince[key] = cmp.Or(h.uncheckedSince[key], now)
@@ -47,7 +52,7 @@ func (h *reportHistory) record(r *api.HealthReport, now job.Time) {
 func uncheckedID(p *model.AlertProblem) string { return problemID("unchecked", p.Kind, p.Namespace) }
 
 // uncheckedProblems returns a problem for each incomplete check that may hide a condition from an alert.
-func (h *reportHistory) uncheckedProblems(k *tracker, now job.Time) (list []*model.AlertProblem) {
+func (h *reportHistory) uncheckedProblems(k *tracker, now job.Time) (problems []*model.AlertProblem) {
 	for _, kind := range h.latest.Unchecked {
 		filter := func(subject, value string) string {
 			if health.CanName(kind, subject) {
@@ -69,11 +74,13 @@ func (h *reportHistory) uncheckedProblems(k *tracker, now job.Time) (list []*mod
 			if k.excludes(p) || !hasElapsed(p.Since, now, uncheckedGrace) {
 				continue
 			}
+
 			p.ID = uncheckedID(&p)
 			p.Cause = fmt.Sprintf("The check for %s is incomplete, so this alert may miss problems.", kind)
-			p.Fix = fmt.Sprintf("The namespace has too many problems, or takes too long to check. Fix those that `orrery doctor%s` lists.", namespaceFlag(namespace))
-			list = append(list, new(p))
+			p.Fix = fmt.Sprintf("The namespace has too many problems, or takes too long to check. Fix those that `orrery doctor%s` lists.",
+				namespaceFlag(namespace))
+			problems = append(problems, new(p))
 		}
 	}
-	return list
+	return problems
 }

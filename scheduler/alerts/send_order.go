@@ -29,23 +29,24 @@ type sendOrder struct {
 }
 
 func (t *term) newSendOrder() sendOrder {
-	o := sendOrder{channels: map[model.Key]channelUse{}, lastAttemptByNamespace: map[string]job.Time{}}
+	order := sendOrder{channels: map[model.Key]channelUse{}, lastAttemptByNamespace: map[string]job.Time{}}
 	for _, k := range t.trackers {
 		namespace := k.row.Namespace
 		for i := range min(len(k.state.Deliveries), 2) { // the first one may have no attempt yet
-			d := &k.state.Deliveries[i]
-			if d.LastAttemptAt <= o.channelOf(k.row).lastAttemptAt {
+			delivery := &k.state.Deliveries[i]
+			if delivery.LastAttemptAt <= order.channelOf(k.row).lastAttemptAt {
 				continue
 			}
-			use := channelUse{channelFailing, d.LastAttemptAt}
-			if d.State == job.DeliveryDelivered {
+
+			use := channelUse{channelFailing, delivery.LastAttemptAt}
+			if delivery.State == job.DeliveryDelivered {
 				use.status = channelWorking
 			}
-			o.channels[model.KeyOf(namespace, k.row.Channel)] = use
-			o.lastAttemptByNamespace[namespace] = max(o.lastAttemptByNamespace[namespace], d.LastAttemptAt)
+			order.channels[model.KeyOf(namespace, k.row.Channel)] = use
+			order.lastAttemptByNamespace[namespace] = max(order.lastAttemptByNamespace[namespace], delivery.LastAttemptAt)
 		}
 	}
-	return o
+	return order
 }
 
 func (o sendOrder) channelOf(row *model.Alert) channelUse {
@@ -53,15 +54,19 @@ func (o sendOrder) channelOf(row *model.Alert) channelUse {
 }
 
 func (o sendOrder) compare(a, b *tracker) int {
-	x, y := a.state.PendingDelivery(), b.state.PendingDelivery()
+	deliveryA, deliveryB := a.state.PendingDelivery(), b.state.PendingDelivery()
 	channelA, channelB := o.channelOf(a.row), o.channelOf(b.row)
-	byAge := cmp.Compare(x.CreatedAt, y.CreatedAt)
+	byAge := cmp.Compare(deliveryA.CreatedAt, deliveryB.CreatedAt)
 	if channelA.status == channelUntried {
 		byAge = -byAge // a new message should not wait until every channel in a backlog has timed out
 	}
+
 	return cmp.Or(
 		cmp.Compare(o.lastAttemptByNamespace[a.row.Namespace], o.lastAttemptByNamespace[b.row.Namespace]),
-		cmp.Compare(channelB.status, channelA.status), cmp.Compare(channelA.lastAttemptAt, channelB.lastAttemptAt),
-		cmp.Compare(x.LastAttemptAt, y.LastAttemptAt), byAge, a.row.Key().Compare(b.row.Key()),
+		cmp.Compare(channelB.status, channelA.status),
+		cmp.Compare(channelA.lastAttemptAt, channelB.lastAttemptAt),
+		cmp.Compare(deliveryA.LastAttemptAt, deliveryB.LastAttemptAt),
+		byAge,
+		a.row.Key().Compare(b.row.Key()),
 	)
 }

@@ -63,12 +63,15 @@ func New(cfg Config) *Service {
 	}
 	cfg.Log = obs.OrDiscard(cfg.Log)
 	cfg.Propose = leader.WithRetryExceptDiskFull(cfg.Propose, cfg.Log)
-	attempts := metric.CounterVec(cfg.Registerer, "orrery_alert_delivery_attempts_total", "Attempts to deliver the messages of alerts, by result.", []string{"result"})
+
+	attempts := metric.CounterVec(cfg.Registerer, "orrery_alert_delivery_attempts_total",
+		"Attempts to deliver the messages of alerts, by result.", []string{"result"})
 	return &Service{
 		cfg:            cfg,
 		delivered:      attempts.WithLabelValues("delivered"),
 		failedAttempts: attempts.WithLabelValues("failed"),
-		pending:        metric.Gauge(cfg.Registerer, "orrery_alert_pending_deliveries", "Alerts that have an undelivered message. Only the leader reports a nonzero value."),
+		pending: metric.Gauge(cfg.Registerer, "orrery_alert_pending_deliveries",
+			"Alerts that have an undelivered message. Only the leader reports a nonzero value."),
 	}
 }
 
@@ -95,6 +98,7 @@ func (s *Service) Lead(ctx context.Context, _ uint64) error {
 	}
 	defer s.pending.Set(0)
 	defer t.senders.Wait()
+
 	ticker := time.NewTicker(evaluationInterval)
 	defer ticker.Stop()
 	for {
@@ -112,27 +116,29 @@ func (s *Service) Lead(ctx context.Context, _ uint64) error {
 
 // evaluate updates the problems of all alerts, creates the messages that are due and saves the changes.
 func (t *term) evaluate(ctx context.Context) {
-	list := t.loadTrackers()
+	trackers := t.loadTrackers()
 	if time.Since(t.healthCheckedAt) >= healthInterval {
 		t.healthCheckedAt = time.Now()
-		t.observeConditions(ctx, list)
+		t.observeConditions(ctx, trackers)
 	}
-	if err := t.observeEvents(ctx, list); err != nil && ctx.Err() == nil {
+	if err := t.observeEvents(ctx, trackers); err != nil && ctx.Err() == nil {
 		t.cfg.Log.ErrorContext(ctx, "failed to read the event feed for alerts", obs.Err(err))
 	}
+
 	pending := 0
-	for _, k := range list {
+	for _, k := range trackers {
 		k.createMessageIfDue(t.cfg.Machine.Now())
 		if k.state.PendingDelivery() != nil {
 			pending++
 		}
 	}
 	t.pending.Set(float64(pending))
-	t.save(ctx, list)
+
+	t.save(ctx, trackers)
 }
 
 // loadTrackers returns an up-to-date tracker for each stored alert.
-func (t *term) loadTrackers() (list []*tracker) {
+func (t *term) loadTrackers() (trackers []*tracker) {
 	old := t.trackers
 	t.trackers = make(map[model.Key]*tracker, len(old))
 	for _, row := range t.cfg.Machine.Alerts() {
@@ -143,27 +149,33 @@ func (t *term) loadTrackers() (list []*tracker) {
 		k.load(row, access.AlertViewsCluster(t.cfg.Machine, row))
 		k.announceAfterRestore(t.cfg.Machine.Settings().EffectiveSettings().RestoreIndex)
 		t.trackers[row.Key()] = k
-		list = append(list, k)
+		trackers = append(trackers, k)
 	}
-	return list
+	return trackers
 }
 
 // save proposes the state of the trackers that need it. It does not need the results: if a row has
 // changed, its tracker reloads it, and otherwise the tracker proposes its state again.
-func (t *term) save(ctx context.Context, list []*tracker) {
-	slices.SortStableFunc(list, func(a, b *tracker) int { return a.loadedAt.Compare(b.loadedAt) })
+func (t *term) save(ctx context.Context, trackers []*tracker) {
+	slices.SortStableFunc(trackers, func(a, b *tracker) int { return a.loadedAt.Compare(b.loadedAt) })
+
 	var items []command.Item
-	size := map[string]int{}
-	for _, k := range list {
-		if namespace := k.row.Namespace; k.needsSave() && size[namespace] < maxSaveBytes {
-			c := &command.AdvanceAlert{Name: k.row.Name, ExpectedVersion: k.row.Version, State: cloneState(&k.state)}
-			items = append(items, command.Item{Namespace: namespace, Command: c})
-			size[namespace] += c.Msgsize()
+	bytesByNamespace := map[string]int{}
+	for _, k := range trackers {
+		if namespace := k.row.Namespace; k.needsSave() && bytesByNamespace[namespace] < maxSaveBytes {
+			advance := &command.AdvanceAlert{
+				Name:            k.row.Name,
+				ExpectedVersion: k.row.Version,
+				State:           cloneState(&k.state),
+			}
+			items = append(items, command.Item{Namespace: namespace, Command: advance})
+			bytesByNamespace[namespace] += advance.Msgsize()
 		}
 	}
 	if len(items) == 0 {
 		return
 	}
+
 	if _, err := t.cfg.Propose(ctx, items...); err != nil && ctx.Err() == nil {
 		t.cfg.Log.ErrorContext(ctx, "failed to save the state of alerts", obs.Count(len(items)), obs.Err(err))
 	}

@@ -27,6 +27,7 @@ func (r *recoveryCheck) mayPass(ctx context.Context, k *tracker, p *model.AlertP
 	if k.row.MinSeverity != api.SeverityCritical && r.onlySchedulesWait(ctx, p) {
 		return true
 	}
+
 	switch p.Kind {
 	case api.ConditionNoAgent, api.ConditionAgentsOffline, api.ConditionAgentIDInUse, api.ConditionHandlerNotReady:
 		startIsKnown := p.Since < r.now && p.ID != uncheckedID(p)
@@ -48,17 +49,19 @@ func (r *recoveryCheck) mayPass(ctx context.Context, k *tracker, p *model.AlertP
 
 // isIsolatedFailure reports whether a frequent schedule has failed so few times that its next tick should decide.
 func isIsolatedFailure(s *model.Schedule) bool {
-	o := s.OutcomesOrZero()
-	if !s.Active() || o.LastSuccess == nil || len(o.Recent) == 0 {
+	outcomes := s.OutcomesOrZero()
+	if !s.Active() || outcomes.LastSuccess == nil || len(outcomes.Recent) == 0 {
 		return false
 	}
+
 	failed := 0
-	for _, result := range o.Recent[:min(len(o.Recent), settlingResults)] {
+	for _, result := range outcomes.Recent[:min(len(outcomes.Recent), settlingResults)] {
 		if !result.Succeeded() {
 			failed++
 		}
 	}
-	return failed <= settlingResults/2 && s.Next.Sub(o.Recent[0].PlannedAt) <= health.SettlingTime
+
+	return failed <= settlingResults/2 && s.Next.Sub(outcomes.Recent[0].PlannedAt) <= health.SettlingTime
 }
 
 // isFlapping reports whether p's schedule has recovered more than once lately. Its problem then stays open,
@@ -68,6 +71,7 @@ func (r *recoveryCheck) isFlapping(p *model.AlertProblem) bool {
 	if s == nil || p.Kind != api.ConditionScheduleFailing {
 		return false
 	}
+
 	recent, recoveries := s.OutcomesOrZero().Recent, 0
 	for i := 1; i < len(recent) && r.now.Sub(recent[i].FinishedAt) < flappingWindow; i++ {
 		if next := recent[i-1]; recent[i].Failed() && next.Succeeded() && !next.Manual {
@@ -81,12 +85,13 @@ func (r *recoveryCheck) isFlapping(p *model.AlertProblem) bool {
 const rareResults = 2 * job.Hour
 
 // failedDifferently reports whether an infrequent schedule has failed again, with another error than that of
-// its entry e. The first cause may have been fixed long ago, with no tick since to prove it.
-func (r *recoveryCheck) failedDifferently(p, e *model.AlertProblem) bool {
-	failedAgain := e.Kind == api.ConditionScheduleFailing && !e.Overflow && p.Job+p.Run > e.Job+e.Run
-	if !failedAgain || p.Error == "" || health.SameError(p.Error, e.Error) {
+// its entry. The first cause may have been fixed long ago, with no tick since to prove it.
+func (r *recoveryCheck) failedDifferently(p, entry *model.AlertProblem) bool {
+	failedAgain := entry.Kind == api.ConditionScheduleFailing && !entry.Overflow && p.Job+p.Run > entry.Job+entry.Run
+	if !failedAgain || p.Error == "" || health.SameError(p.Error, entry.Error) {
 		return false
 	}
+
 	s := r.schedule(p)
 	if s == nil {
 		return false

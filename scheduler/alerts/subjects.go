@@ -51,7 +51,7 @@ const newNamesLabel = "Affected: "
 // listNames returns a line of names for the new problems, one for those that have ended, and one for the rest.
 func listNames(problems []model.AlertProblem) string {
 	var text string
-	line := func(label string, match func(model.AlertProblem) bool) {
+	addLine := func(label string, match func(model.AlertProblem) bool) {
 		var names []string
 		for _, p := range problems {
 			if match(p) && nameOf(&p) != "" {
@@ -63,9 +63,10 @@ func listNames(problems []model.AlertProblem) string {
 			text = joinNonEmpty("\n", text, label+strings.Join(slices.Compact(names), ", "))
 		}
 	}
-	line(newNamesLabel, func(p model.AlertProblem) bool { return !isResolved(p) && !p.Announced })
-	line("Ended: ", isResolved)
-	line("Still unresolved: ", func(p model.AlertProblem) bool { return !isResolved(p) && p.Announced })
+
+	addLine(newNamesLabel, func(p model.AlertProblem) bool { return !isResolved(p) && !p.Announced })
+	addLine("Ended: ", isResolved)
+	addLine("Still unresolved: ", func(p model.AlertProblem) bool { return !isResolved(p) && p.Announced })
 	return textutil.Truncate(text, maxNameListBytes)
 }
 
@@ -94,11 +95,11 @@ func groupBySubject(problems []model.AlertProblem) (groups [][]model.AlertProble
 			others = append(others, p)
 		}
 	}
-	all := append(merge(others), named...)
-	sortForMessage(all)
+	sorted := append(merge(others), named...)
+	sortForMessage(sorted)
 
 	positions := map[string]int{}
-	for _, p := range all {
+	for _, p := range sorted {
 		i, exists := positions[subjectOf(&p)]
 		if !exists {
 			i = len(groups)
@@ -130,5 +131,7 @@ func failedRunOf(p *model.AlertProblem, problems []model.AlertProblem) *model.Al
 
 // withoutFailedSteps omits the failures of steps whose runs are listed as failed.
 func withoutFailedSteps(problems []model.AlertProblem) []model.AlertProblem {
-	return slices.DeleteFunc(slices.Clone(problems), func(p model.AlertProblem) bool { return failedRunOf(&p, problems) != nil })
+	return slices.DeleteFunc(slices.Clone(problems), func(p model.AlertProblem) bool {
+		return failedRunOf(&p, problems) != nil
+	})
 }

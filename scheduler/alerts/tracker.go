@@ -50,18 +50,20 @@ func (k *tracker) load(row *model.Alert, viewsCluster bool) {
 		k.mustSave = false
 		k.recordAttempt()
 	}
+
 	k.viewsCluster = viewsCluster
 	if slices.ContainsFunc(k.state.Problems, k.excludes) {
 		k.state.Problems = slices.DeleteFunc(k.state.Problems, k.excludes)
 		k.mustSave = true
 	}
-	if d := k.state.PendingDelivery(); d != nil && slices.ContainsFunc(d.Problems, k.outOfScope) {
-		d.StillFiring = countFiringExcept(k.state.Problems, d.Problems)
-		d.Problems = slices.DeleteFunc(slices.Clone(d.Problems), k.outOfScope) // the stored row shares the slice
+
+	if pending := k.state.PendingDelivery(); pending != nil && slices.ContainsFunc(pending.Problems, k.outOfScope) {
+		pending.StillFiring = countFiringExcept(k.state.Problems, pending.Problems)
+		pending.Problems = slices.DeleteFunc(slices.Clone(pending.Problems), k.outOfScope) // the stored row shares the slice
 		k.mustSave = true
-		if len(d.Problems) == 0 {
-			d.State = job.DeliveryDropped
-			d.NextAttemptAt = 0
+		if len(pending.Problems) == 0 {
+			pending.State = job.DeliveryDropped
+			pending.NextAttemptAt = 0
 		}
 	}
 }
@@ -72,6 +74,7 @@ func (k *tracker) announceAfterRestore(restoreIndex uint64) {
 	if k.state.RestoreIndex == restoreIndex {
 		return
 	}
+
 	k.state.RestoreIndex = restoreIndex
 	for i := range k.state.Problems {
 		if p := &k.state.Problems[i]; p.Announced && !isResolved(*p) && !k.row.WatchesEvents() {
@@ -131,21 +134,21 @@ func (k *tracker) outOfScope(p model.AlertProblem) bool {
 // excludes reports whether the alert's scope, kinds or filters rule out p. It ignores the severity, so
 // a condition is not reported as resolved when it only becomes less severe.
 func (k *tracker) excludes(p model.AlertProblem) bool {
-	s := &k.row.AlertSpec
+	spec := &k.row.AlertSpec
 	differs := func(filter, value string) bool { return filter != "" && filter != value }
 	switch {
 	case p.Kind == job.AlertEventsMissed && p.LastEvent == 0:
 		return false
-	case k.outOfScope(p), differs(s.Schedule, p.Schedule):
+	case k.outOfScope(p), differs(spec.Schedule, p.Schedule):
 		return true
 	case p.ID == noSuccessID:
-		return s.NoSuccessFor == 0
-	case differs(s.Queue, p.Queue), differs(s.Type, p.Type), differs(s.Workflow, p.Workflow):
+		return spec.NoSuccessFor == 0
+	case differs(spec.Queue, p.Queue), differs(spec.Type, p.Type), differs(spec.Workflow, p.Workflow):
 		return true
 	case p.LastEvent != 0:
-		return !slices.Contains(s.Events, p.Kind) && !slices.Contains(s.CustomEvents, p.Kind)
+		return !slices.Contains(spec.Events, p.Kind) && !slices.Contains(spec.CustomEvents, p.Kind)
 	}
-	return s.WatchesEvents() || len(s.Conditions) > 0 && !slices.ContainsFunc(s.Conditions, func(kind string) bool { return countsAs(&p, kind) })
+	return spec.WatchesEvents() || len(spec.Conditions) > 0 && !slices.ContainsFunc(spec.Conditions, func(kind string) bool { return countsAs(&p, kind) })
 }
 
 // countsAs reports whether an alert for a kind of condition covers p. A schedule's dead letters and failed
@@ -205,27 +208,28 @@ func (k *tracker) entryFor(p *model.AlertProblem) *model.AlertProblem {
 		added.ID = namespaceOverflowID(p)
 		added.Overflow = true
 	}
+
 	k.state.Problems = append(k.state.Problems, added)
 	k.mustSave = true
 	return &k.state.Problems[len(k.state.Problems)-1]
 }
 
-// refresh copies the description of p to the entry e, and marks e as unresolved.
-func refresh(e *model.AlertProblem, p model.AlertProblem) {
-	p.ID = e.ID
-	p.Overflow = e.Overflow
-	p.Since = e.Since
-	p.Count = e.Count
-	p.Total = e.Total
-	p.Announced = e.Announced
-	p.Incident = e.Incident
-	p.NewErrorAt = max(p.NewErrorAt, e.NewErrorAt)
-	if e.Announced && p.ErrorGroup != e.ErrorGroup {
+// refresh copies the description of p to its entry, and marks the entry as unresolved.
+func refresh(entry *model.AlertProblem, p model.AlertProblem) {
+	p.ID = entry.ID
+	p.Overflow = entry.Overflow
+	p.Since = entry.Since
+	p.Count = entry.Count
+	p.Total = entry.Total
+	p.Announced = entry.Announced
+	p.Incident = entry.Incident
+	p.NewErrorAt = max(p.NewErrorAt, entry.NewErrorAt)
+	if entry.Announced && p.ErrorGroup != entry.ErrorGroup {
 		// A new error is compared with the one that was sent.
-		p.Error = e.Error
-		p.ErrorGroup = e.ErrorGroup
+		p.Error = entry.Error
+		p.ErrorGroup = entry.ErrorGroup
 	}
-	*e = p
+	*entry = p
 }
 
 func isResolved(p model.AlertProblem) bool { return p.ResolvedAt != 0 }
@@ -250,66 +254,73 @@ func hasElapsed(since, now job.Time, d job.Duration) bool {
 
 // createMessageIfDue moves the changed problems into a new delivery, unless the alert has to wait.
 func (k *tracker) createMessageIfDue(now job.Time) {
-	s := &k.state
+	state := &k.state
 	muted, isNews := k.row.IsMuted(now), hasChanged
 	if muted {
 		k.applyMute()
 		isNews = isResolved
 	}
 	reminds := k.row.RemindEvery > 0 && !muted
-	s.ChangedAt = cmp.Or(s.ChangedAt, now)
-	if !slices.ContainsFunc(s.Problems, isNews) {
-		s.ChangedAt = 0
+
+	state.ChangedAt = cmp.Or(state.ChangedAt, now)
+	if !slices.ContainsFunc(state.Problems, isNews) {
+		state.ChangedAt = 0
 	}
+
 	var previous job.Time
-	if len(s.Deliveries) > 0 {
-		previous = s.Deliveries[0].CreatedAt
+	if len(state.Deliveries) > 0 {
+		previous = state.Deliveries[0].CreatedAt
 	}
-	due := reminds && len(s.Problems) > 0 && hasElapsed(previous, now, k.row.RemindEvery)
-	if s.ChangedAt != 0 {
-		due = hasElapsed(s.ChangedAt, now, k.row.GroupWait) && hasElapsed(previous, now, k.row.Interval)
+	due := reminds && len(state.Problems) > 0 && hasElapsed(previous, now, k.row.RemindEvery)
+	if state.ChangedAt != 0 {
+		due = hasElapsed(state.ChangedAt, now, k.row.GroupWait) && hasElapsed(previous, now, k.row.Interval)
 	}
 	if !due {
 		return
 	}
+
 	// Every message postpones the next reminder, so with reminders, it has to list every problem.
 	listsAll := reminds
-	if d := s.PendingDelivery(); d != nil {
-		if len(k.acceptedRecipients(d)) == 0 {
+	if pending := state.PendingDelivery(); pending != nil {
+		if len(k.acceptedRecipients(pending)) == 0 {
 			return
 		}
 		// A rejected recipient must not delay the others. The new message replaces the one that
 		// the recipient has missed.
-		markDelivered(d)
+		markDelivered(pending)
 		listsAll = !muted
 	}
+
 	postponed := k.excessNames()
 	k.createMessage(now, func(p model.AlertProblem) bool { return (listsAll || isNews(p)) && !postponed[p.ID] })
 }
 
 // createMessage adds a delivery with the selected problems, which must include all resolved ones.
 func (k *tracker) createMessage(now job.Time, selected func(model.AlertProblem) bool) {
-	s := &k.state
-	d := model.AlertDelivery{
+	state := &k.state
+	delivery := model.AlertDelivery{
 		ID:          "msg_" + rand.Text(),
 		State:       job.DeliveryPending,
 		CreatedAt:   now,
 		ClusterWide: k.row.AllNamespaces,
 	}
-	d.EndedIncidents = k.updateIncidents(d.ID, selected)
-	for i := range s.Problems {
-		if p := &s.Problems[i]; selected(*p) {
-			d.Problems = append(d.Problems, *p)
-			d.ClusterWide = d.ClusterWide || p.Namespace == ""
+	delivery.EndedIncidents = k.updateIncidents(delivery.ID, selected)
+
+	for i := range state.Problems {
+		if p := &state.Problems[i]; selected(*p) {
+			delivery.Problems = append(delivery.Problems, *p)
+			delivery.ClusterWide = delivery.ClusterWide || p.Namespace == ""
 			p.Announced = true
 			p.Count = 0
 		}
 	}
-	sortForMessage(d.Problems)
-	d.StillFiring = countFiringExcept(s.Problems, d.Problems)
-	d.Title = title(k.row.Name, &d)
-	s.Problems = slices.DeleteFunc(s.Problems, isResolved)
-	s.ChangedAt = 0
+
+	sortForMessage(delivery.Problems)
+	delivery.StillFiring = countFiringExcept(state.Problems, delivery.Problems)
+	delivery.Title = title(k.row.Name, &delivery)
+
+	state.Problems = slices.DeleteFunc(state.Problems, isResolved)
+	state.ChangedAt = 0
 	k.mustSave = true
-	s.Deliveries = slices.Insert(s.Deliveries[:min(len(s.Deliveries), job.MaxAlertDeliveries-1)], 0, d)
+	state.Deliveries = slices.Insert(state.Deliveries[:min(len(state.Deliveries), job.MaxAlertDeliveries-1)], 0, delivery)
 }
