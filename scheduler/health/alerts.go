@@ -92,31 +92,34 @@ func followsPartialDelivery(s *model.AlertState) bool {
 
 // checkAlertSubject reports an alert whose schedule or workflow was deleted. The condition names the
 // schedule, so that an alert on the schedule's conditions can send it.
-func (c *Checker) checkAlertSubject(n *namespace, a *model.Alert) {
+func (c *Checker) checkAlertSubject(n *namespace, alert *model.Alert) {
 	var subject string
-	switch s, _ := c.cfg.Machine.Schedule(model.KeyOf(a.Namespace, a.Schedule)); {
-	case a.Schedule != "" && s == nil && a.NoSuccessFor == 0: // NoSuccessFor causes its own problem
-		subject = "schedule " + a.Schedule
-	case a.Workflow != "" && c.cfg.Machine.Workflow(model.KeyOf(a.Namespace, a.Workflow)) == nil:
-		subject = "workflow " + a.Workflow
+	switch s, _ := c.cfg.Machine.Schedule(model.KeyOf(alert.Namespace, alert.Schedule)); {
+	case alert.Schedule != "" && s == nil && alert.NoSuccessFor == 0: // NoSuccessFor causes its own problem
+		subject = "schedule " + alert.Schedule
+	case alert.Workflow != "" && c.cfg.Machine.Workflow(model.KeyOf(alert.Namespace, alert.Workflow)) == nil:
+		subject = "workflow " + alert.Workflow
 	default:
-		c.checkAlertGap(n, a)
+		c.checkAlertGap(n, alert)
 		return
 	}
+
 	found := api.Condition{
-		ID:       DeliveryConditionID(a) + DeletedSubjectSuffix,
+		ID:       DeliveryConditionID(alert) + DeletedSubjectSuffix,
 		Kind:     api.ConditionDeliveryFailing,
 		Severity: api.SeverityWarning,
-		Schedule: a.Schedule,
-		Cause:    fmt.Sprintf("Alert %s watches nothing, because %s was deleted.", a.Name, subject),
+		Schedule: alert.Schedule,
+		Cause:    fmt.Sprintf("Alert %s watches nothing, because %s was deleted.", alert.Name, subject),
 	}
-	setFix(&found, "Create %s again. If the alert is no longer needed, run %s.", subject, n.command(job.ActionDeleteAlert.On(a.Name)))
+	setFix(&found, "Create %s again. If the alert is no longer needed, run %s.",
+		subject, n.command(job.ActionDeleteAlert.On(alert.Name)))
 	n.add(found)
 }
 
 // deniedFix starts with the channel's destination, because restoring the permission sends problems there.
 func deniedFix(a *model.Alert, denied *job.Error) job.Advice {
-	return job.Advisef("First see where messages go with %s. %s.", job.ActionShowChannel.On(a.Channel).In(a.Namespace).AsCommand(), denied.Message)
+	return job.Advisef("First see where messages go with %s. %s.",
+		job.ActionShowChannel.On(a.Channel).In(a.Namespace).AsCommand(), denied.Message)
 }
 
 // missingSecret returns the name of a deleted secret that an alert's channel needs, or "".
@@ -133,20 +136,22 @@ func (c *Checker) missingSecret(a *model.Alert) string {
 
 // checkClusterCoverage reports an alert that was meant to cover the cluster, but may report only on its
 // namespace. The condition has its own ID, so that the alert itself can send it.
-func (c *Checker) checkClusterCoverage(n *namespace, a *model.Alert) {
-	kinds := slices.Concat(a.Conditions, a.Events, a.CustomEvents)
-	selectsCluster := a.Schedule+a.Queue+a.Type+a.Workflow == "" && (len(kinds) == 0 || slices.ContainsFunc(kinds, IsAboutCluster))
-	if !selectsCluster || !a.AuthorViewsCluster || access.CheckAlert(c.cfg.Machine, a) != nil {
+func (c *Checker) checkClusterCoverage(n *namespace, alert *model.Alert) {
+	kinds := slices.Concat(alert.Conditions, alert.Events, alert.CustomEvents)
+	selectsCluster := alert.Schedule+alert.Queue+alert.Type+alert.Workflow == "" && (len(kinds) == 0 || slices.ContainsFunc(kinds, IsAboutCluster))
+	if !selectsCluster || !alert.AuthorViewsCluster || access.CheckAlert(c.cfg.Machine, alert) != nil {
 		return
 	}
-	if denied := access.CheckAlertForCluster(c.cfg.Machine, a); denied != nil {
+
+	if denied := access.CheckAlertForCluster(c.cfg.Machine, alert); denied != nil {
 		found := api.Condition{
-			ID:       DeliveryConditionID(a) + ClusterCoverageSuffix,
+			ID:       DeliveryConditionID(alert) + ClusterCoverageSuffix,
 			Kind:     api.ConditionDeliveryFailing,
 			Severity: api.SeverityWarning,
-			Cause:    fmt.Sprintf("Alert %s is not permitted to report problems of the cluster.", a.Name),
+			Cause:    fmt.Sprintf("Alert %s is not permitted to report problems of the cluster.", alert.Name),
 		}
-		setFix(&found, "%s To cover only the namespace, run %s as one of its operators.", deniedFix(a, denied), Command(n.name, "alert set --keep-definition", a.Name))
+		setFix(&found, "%s To cover only the namespace, run %s as one of its operators.",
+			deniedFix(alert, denied), Command(n.name, "alert set --keep-definition", alert.Name))
 		n.add(found)
 	}
 }
@@ -158,6 +163,7 @@ func LatestScheduleFailure(m *fsm.Machine, s *model.Schedule) (api.Condition, bo
 	if last == nil {
 		return api.Condition{}, false
 	}
+
 	c := newScheduleCondition(api.ConditionScheduleFailing, s)
 	if t := m.Type(model.KeyOf(s.Namespace, s.Template.Type)); t != nil {
 		c.Queue = access.ScheduleTarget(s.Namespace, &s.ScheduleSpec, t.Defaults).Queue
@@ -174,16 +180,18 @@ func LatestScheduleFailure(m *fsm.Machine, s *model.Schedule) (api.Condition, bo
 
 // LatestScheduleMiss is like LatestScheduleFailure, but for the schedule_missed condition.
 func LatestScheduleMiss(m *fsm.Machine, s *model.Schedule) (api.Condition, bool) {
-	t := s.LastMiss
-	if t == nil {
+	tick := s.LastMiss
+	if tick == nil {
 		return api.Condition{}, false
 	}
+
 	c := newScheduleCondition(api.ConditionScheduleMissed, s)
 	c.Queue = access.ScheduleTarget(s.Namespace, &s.ScheduleSpec, typeDefaults(m, s)).Queue
 	c.Since = s.LastMissAt
-	c.Cause = fmt.Sprintf("Schedule %s missed %s, starting at %s.", s.Name, textutil.FormatCount(int64(t.Count), "tick"), t.Planned)
-	if t.Action == job.TickUnknown {
-		c.Cause = unknownTicksText(s, t) + "."
+	c.Cause = fmt.Sprintf("Schedule %s missed %s, starting at %s.",
+		s.Name, textutil.FormatCount(int64(tick.Count), "tick"), tick.Planned)
+	if tick.Action == job.TickUnknown {
+		c.Cause = unknownTicksText(s, tick) + "."
 	}
 	setFix(&c, "See why with %s.", scheduleCommand(job.ActionListTicks, s))
 	return c, true
@@ -191,20 +199,23 @@ func LatestScheduleMiss(m *fsm.Machine, s *model.Schedule) (api.Condition, bool)
 
 // ScheduleMismatch returns a field of an alert that its schedule, as it is now, cannot match, and an
 // explanation. Both are "" if there is no such field.
-func ScheduleMismatch(m *fsm.Machine, a *model.Alert) (field, problem string) {
-	s, _ := m.Schedule(model.KeyOf(a.Namespace, a.Schedule))
+func ScheduleMismatch(m *fsm.Machine, alert *model.Alert) (field, problem string) {
+	s, _ := m.Schedule(model.KeyOf(alert.Namespace, alert.Schedule))
 	if s == nil {
 		return "", ""
 	}
+
 	target := access.ScheduleTarget(s.Namespace, &s.ScheduleSpec, typeDefaults(m, s))
-	for _, f := range []struct{ field, filter, actual string }{{"queue", a.Queue, target.Queue}, {"type", a.Type, target.Type}, {"workflow", a.Workflow, target.Workflow}} {
+	for _, f := range []struct{ field, filter, actual string }{{"queue", alert.Queue, target.Queue}, {"type", alert.Type, target.Type}, {"workflow", alert.Workflow, target.Workflow}} {
 		if f.filter != "" && f.filter != f.actual {
 			return f.field, "never matches, because the schedule does not use it; remove this filter"
 		}
 	}
+
 	// Accept a list such as job.failed,run.failed, which suits every schedule.
 	hasOnly := func(prefix string) bool {
-		return len(a.Events) > 0 && !slices.ContainsFunc(a.Events, func(e string) bool { return !strings.HasPrefix(e, prefix) })
+		return len(alert.Events) > 0 &&
+			!slices.ContainsFunc(alert.Events, func(e string) bool { return !strings.HasPrefix(e, prefix) })
 	}
 	switch {
 	case s.Workflow == "" && hasOnly("run."):

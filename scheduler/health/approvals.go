@@ -63,6 +63,7 @@ func (c *Checker) checkApprovals(ctx context.Context, n *namespace) error {
 	if scan.truncated {
 		n.skip(api.ConditionApprovalsPending)
 	}
+
 	byWorkflow := map[string]api.Condition{}
 	for run, since := range scan.sinceByRun {
 		found := byWorkflow[run.workflow]
@@ -73,6 +74,7 @@ func (c *Checker) checkApprovals(ctx context.Context, n *namespace) error {
 		}
 		byWorkflow[run.workflow] = found
 	}
+
 	for workflow, found := range byWorkflow {
 		found.Kind = api.ConditionApprovalsPending
 		found.Severity = api.SeverityInfo
@@ -111,17 +113,18 @@ func (c *Checker) scanApprovals(ctx context.Context, namespace string) (sinceByR
 		if next != 0 {
 			read = maxApprovalScanRuns
 		}
-		for _, r := range running {
-			since, ok := awaitsApproval(ctx, c.cfg.Definitions, r)
-			for ok && r.LoopStep != "" {
-				r, err = c.cfg.Machine.WorkflowRun(ctx, r.Parent.Run)
+
+		for _, run := range running {
+			since, isWaiting := awaitsApproval(ctx, c.cfg.Definitions, run)
+			for isWaiting && run.LoopStep != "" {
+				run, err = c.cfg.Machine.WorkflowRun(ctx, run.Parent.Run)
 				if err != nil && job.KindOf(err) != job.NotFound {
 					return nil, 0, err
 				}
-				ok = err == nil
+				isWaiting = err == nil
 			}
-			if ok {
-				key := runRef{r.Workflow, r.ID}
+			if isWaiting {
+				key := runRef{run.Workflow, run.ID}
 				sinceByRun[key] = min(since, cmp.Or(sinceByRun[key], since))
 			}
 		}
@@ -132,14 +135,14 @@ func (c *Checker) scanApprovals(ctx context.Context, namespace string) (sinceByR
 // awaitsApproval reports whether a step of r is waiting for approval, and when that step started.
 func awaitsApproval(ctx context.Context, definitions *runs.DefinitionCache, r *model.Run) (since job.Time, ok bool) {
 	for i := range r.Steps {
-		s := &r.Steps[i]
-		if s.State != job.StepWaiting {
+		step := &r.Steps[i]
+		if step.State != job.StepWaiting {
 			continue
 		}
 		// If the workflow definition cannot be loaded, ignore the error and skip the step. Without
 		// the definition, nobody could approve the step anyway.
-		if d, err := definitions.ForRun(ctx, r); err == nil && d.ApprovalSettings(s.ID) != nil {
-			return s.StartedAt, true
+		if definition, err := definitions.ForRun(ctx, r); err == nil && definition.ApprovalSettings(step.ID) != nil {
+			return step.StartedAt, true
 		}
 	}
 	return 0, false

@@ -26,23 +26,27 @@ func (c *Checker) reportChannels() *channelReport {
 	if c.cfg.CallNode == nil || c.cfg.Cluster.Leader() != c.cfg.NodeID {
 		return nil
 	}
+
 	start := time.Now()
-	if r := c.latestChannels.Load(); r != nil && start.Before(r.expiry) {
-		return r
+	if report := c.latestChannels.Load(); report != nil && start.Before(report.expiry) {
+		return report
 	}
-	r := &channelReport{Errors: map[string]string{}}
+
+	report := &channelReport{Errors: map[string]string{}}
 	for id, alerts := range groupBy(c.cfg.Machine.Alerts(), channelID) {
 		if problem := c.localChannelError(alerts[0]); problem != "" {
-			r.Truncated = len(r.Errors) == maxChannelErrors
-			if r.Truncated {
+			report.Truncated = len(report.Errors) == maxChannelErrors
+			if report.Truncated {
 				break
 			}
-			r.Errors[id] = problem
+			report.Errors[id] = problem
 		}
 	}
-	r.expiry = time.Now().Add(min(100*time.Since(start), maxCacheLifetime))
-	c.latestChannels.Store(r)
-	return r
+
+	// An expensive report is reused for longer.
+	report.expiry = time.Now().Add(min(100*time.Since(start), maxCacheLifetime))
+	c.latestChannels.Store(report)
+	return report
 }
 
 func (c *Checker) localChannelError(a *model.Alert) string {
@@ -60,10 +64,11 @@ func (c *Checker) ChannelError(a *model.Alert) (problem string, known bool) {
 	if c.cfg.CallNode == nil || c.cfg.Cluster.Leader() == c.cfg.NodeID {
 		return c.localChannelError(a), true
 	}
-	r := cmp.Or(c.NodeStatuses()[c.cfg.Cluster.Leader()], &NodeStatus{}).Channels
-	if r == nil {
+
+	report := cmp.Or(c.NodeStatuses()[c.cfg.Cluster.Leader()], &NodeStatus{}).Channels
+	if report == nil {
 		return "", false
 	}
-	problem = r.Errors[channelID(a)]
-	return problem, problem != "" || !r.Truncated
+	problem = report.Errors[channelID(a)]
+	return problem, problem != "" || !report.Truncated
 }

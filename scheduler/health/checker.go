@@ -86,6 +86,7 @@ func New(cfg Config) *Checker {
 func (c *Checker) Run(ctx context.Context) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
+
 	standalone := c.cfg.CallNode == nil
 	if !standalone {
 		wg.Go(func() {
@@ -94,6 +95,7 @@ func (c *Checker) Run(ctx context.Context) error {
 			}
 		})
 	}
+
 	var cached *findings
 	var expiry time.Time
 	for {
@@ -129,11 +131,13 @@ func (c *Checker) Check(ctx context.Context) api.HealthReport {
 func (c *Checker) awaitNamespaces(ctx context.Context) *findings {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
+
 	reply := make(chan *findings, 1)
 	select {
 	case c.requests <- reply:
 	case <-ctx.Done():
 	}
+
 	select {
 	case f := <-reply:
 		return f
@@ -144,13 +148,13 @@ func (c *Checker) awaitNamespaces(ctx context.Context) *findings {
 
 // currentCluster returns the latest results of the cluster checks, unless they are outdated.
 func (c *Checker) currentCluster() *clusterFindings {
-	f := c.latestCluster.Load()
-	recent := f != nil && time.Since(f.startedAt) <= maxClusterAge
-	if !recent || f.caughtUp && c.cfg.Cluster.Leader() == "" {
-		f = &clusterFindings{findings: findings{now: c.cfg.Machine.Now()}}
-		f.skip(ClusterKinds()...)
+	latest := c.latestCluster.Load()
+	recent := latest != nil && time.Since(latest.startedAt) <= maxClusterAge
+	if !recent || latest.caughtUp && c.cfg.Cluster.Leader() == "" {
+		latest = &clusterFindings{findings: findings{now: c.cfg.Machine.Now()}}
+		latest.skip(ClusterKinds()...)
 	}
-	return f
+	return latest
 }
 
 // NodeStatuses returns each member's latest status, which is nil if the member did not respond. The

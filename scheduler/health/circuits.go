@@ -16,10 +16,12 @@ func (c *Checker) checkCircuits(_ context.Context, n *namespace) error {
 	if len(open) == 0 {
 		return nil
 	}
+
 	pending := map[string]int64{}
 	for _, row := range c.cfg.Machine.JobCountsByQueueAndType(n.storedName) {
 		pending[row.Type] += row.CountsByState[job.Pending]
 	}
+
 	for _, t := range open {
 		n.add(api.Condition{
 			Kind:     api.ConditionCircuitOpen,

@@ -24,14 +24,19 @@ const (
 // The kinds that depend on the leader's view of a member, and on the member's NodeStatus.
 var (
 	memberKinds = []string{api.ConditionNodeDiverged, api.ConditionNodeLagging, api.ConditionNodeDegraded, api.ConditionDiskSlow}
-	statusKinds = []string{api.ConditionDiskLow, api.ConditionSizeLimitExceeded, api.ConditionHistoryEvicted, api.ConditionBackupStale, api.ConditionBackupLagging, api.ConditionCertificateExpiring, api.ConditionClockSkew}
+	statusKinds = []string{
+		api.ConditionDiskLow, api.ConditionSizeLimitExceeded, api.ConditionHistoryEvicted, api.ConditionBackupStale,
+		api.ConditionBackupLagging, api.ConditionCertificateExpiring, api.ConditionClockSkew,
+	}
 )
 
 var showCluster = job.ActionShowCluster.Action().AsCommand()
 
 // ClusterKinds returns the kinds of condition that belong to no namespace.
 func ClusterKinds() []string {
-	return slices.Concat([]string{api.ConditionQuorumLost, api.ConditionClusterPaused, api.ConditionDispatchDelayed, api.ConditionNodeDown}, memberKinds, statusKinds)
+	return slices.Concat(
+		[]string{api.ConditionQuorumLost, api.ConditionClusterPaused, api.ConditionDispatchDelayed, api.ConditionNodeDown},
+		memberKinds, statusKinds)
 }
 
 type clusterFindings struct {
@@ -55,6 +60,7 @@ func (f *clusterFindings) addAfter(grace job.Duration, c api.Condition) {
 	since := cmp.Or(f.seenBefore[key], f.startedAt)
 	f.firstSeen[key] = since
 	c.Since = job.TimeOf(since)
+
 	if f.startedAt.Sub(since) < grace.Duration() {
 		f.skip(c.Kind)
 		return
@@ -84,6 +90,7 @@ func (c *Checker) checkCluster(ctx context.Context) {
 		f.skip(api.ConditionNodeDown)
 		f.skip(statusKinds...)
 	}
+
 	replies := make([]*statusReply, len(members))
 	var wg sync.WaitGroup
 	for i := range members {
@@ -92,6 +99,7 @@ func (c *Checker) checkCluster(ctx context.Context) {
 		}
 	}
 	wg.Wait()
+
 	reachable := 0
 	f.statusByNode = map[string]*NodeStatus{}
 	for i := range members {
@@ -101,20 +109,24 @@ func (c *Checker) checkCluster(ctx context.Context) {
 			reachable++
 		}
 	}
+
 	for i := range members {
 		f.checkMember(&members[i], replies[i], index != 0)
 	}
-	if s := f.statusByNode[c.cfg.Cluster.Leader()]; s != nil {
-		f.leaderStatus = s
-		f.checkSizeLimit(s)
+
+	if leaderStatus := f.statusByNode[c.cfg.Cluster.Leader()]; leaderStatus != nil {
+		f.leaderStatus = leaderStatus
+		f.checkSizeLimit(leaderStatus)
 	}
 	f.checkClockReset(c.cfg.Machine.Settings().LastClockReset)
 	f.checkEvictions()
 	f.checkContinuousBackup(c.cfg.Cluster.Leader())
 	f.checkBackupDisk(c.cfg.Cluster.Leader())
 	f.checkPause(c.cfg.Machine.Settings())
+
 	if index == 0 {
-		cause := fmt.Sprintf("Node %s cannot reach a leader that has a quorum, so it accepts no writes and starts no jobs.", c.cfg.NodeID)
+		cause := fmt.Sprintf("Node %s cannot reach a leader that has a quorum, so it accepts no writes and starts no jobs.",
+			c.cfg.NodeID)
 		if len(members) > 1 {
 			cause += fmt.Sprintf(" It can reach %d of %d nodes, including itself.", reachable, len(members))
 		}
@@ -123,7 +135,8 @@ func (c *Checker) checkCluster(ctx context.Context) {
 			Severity: api.SeverityCritical,
 			Cause:    cause,
 		}
-		setFix(&found, "Run %s, and start or reconnect the missing nodes. If a majority is permanently lost, see `orrery cluster recover --help`.", showCluster)
+		setFix(&found, "Run %s, and start or reconnect the missing nodes. If a majority is permanently lost, see `orrery cluster recover --help`.",
+			showCluster)
 		f.addAfter(min(f.settings.HealthGrace, maxQuorumGrace), found)
 	}
 }
@@ -166,78 +179,84 @@ func (c *Checker) queryLeader(ctx context.Context) (members []api.Member, index 
 }
 
 // checkMember checks one member. reply is nil if the member did not send its status.
-func (f *clusterFindings) checkMember(m *api.Member, reply *statusReply, hasQuorum bool) {
+func (f *clusterFindings) checkMember(member *api.Member, reply *statusReply, hasQuorum bool) {
 	if reply == nil {
 		f.skip(memberKinds...)
 		f.skip(statusKinds...)
 	} else {
-		f.checkDisk(m, &reply.NodeStatus)
-		f.checkBackups(m.ID, &reply.NodeStatus)
-		f.checkClock(m.ID, reply.ClockSkew)
-		f.checkCertificate(m.ID, reply.CertificateExpiry)
+		f.checkDisk(member, &reply.NodeStatus)
+		f.checkBackups(member.ID, &reply.NodeStatus)
+		f.checkClock(member.ID, reply.ClockSkew)
+		f.checkCertificate(member.ID, reply.CertificateExpiry)
 	}
+
 	warn := func(kind, cause, fixFormat string, args ...any) {
 		c := api.Condition{
 			Kind:     kind,
 			Severity: api.SeverityWarning,
-			Node:     m.ID,
-			Cause:    "Node " + m.ID + " " + cause + ".",
+			Node:     member.ID,
+			Cause:    "Node " + member.ID + " " + cause + ".",
 		}
 		setFix(&c, fixFormat, args...)
 		f.addAfter(f.settings.HealthGrace, c)
 	}
-	if !m.Alive && reply == nil {
+
+	if !member.Alive && reply == nil {
 		fix := "Start the node, or repair its network connection."
 		if hasQuorum {
-			fix += " If it is permanently lost, run `orrery cluster remove " + m.ID + "`."
+			fix += " If it is permanently lost, run `orrery cluster remove " + member.ID + "`."
 		}
-		warn(api.ConditionNodeDown, "at "+m.Address+" is not responding", "%s", fix)
+		warn(api.ConditionNodeDown, "at "+member.Address+" is not responding", "%s", fix)
 		return
 	}
-	if m.Divergence != "" {
+
+	if member.Divergence != "" {
 		f.add(api.Condition{
 			Kind:     api.ConditionNodeDiverged,
 			Severity: api.SeverityCritical,
-			Node:     m.ID,
-			Cause:    fmt.Sprintf("Node %s found that the nodes' data differs, and no majority agrees: %s.", m.ID, m.Divergence),
-			Fix:      "Keep all data directories, start any nodes that are down, and run `orrery cluster verify`.",
+			Node:     member.ID,
+			Cause: fmt.Sprintf("Node %s found that the nodes' data differs, and no majority agrees: %s.",
+				member.ID, member.Divergence),
+			Fix: "Keep all data directories, start any nodes that are down, and run `orrery cluster verify`.",
 		})
 	} else if reply != nil && reply.DatabaseDamage != "" {
 		f.add(api.Condition{
 			Kind:     api.ConditionNodeDiverged,
 			Severity: api.SeverityCritical,
-			Node:     m.ID,
-			Cause:    fmt.Sprintf("Node %s found damaged data: %s", m.ID, withPeriod(reply.DatabaseDamage)),
+			Node:     member.ID,
+			Cause:    fmt.Sprintf("Node %s found damaged data: %s", member.ID, withPeriod(reply.DatabaseDamage)),
 			Fix:      "Check the disk, keep all data directories, and run `orrery cluster verify`. If no node has an intact copy, restore a backup.",
 		})
 	}
-	if m.SlowDisk != 0 { // no grace period, because the node reports only sustained slowness
+
+	if member.SlowDisk != 0 { // no grace period, because the node reports only sustained slowness
 		f.add(api.Condition{
 			Kind:     api.ConditionDiskSlow,
 			Severity: api.SeverityWarning,
-			Node:     m.ID,
-			Cause:    fmt.Sprintf("Node %s has a slow disk: a write takes about %s.", m.ID, m.SlowDisk),
+			Node:     member.ID,
+			Cause:    fmt.Sprintf("Node %s has a slow disk: a write takes about %s.", member.ID, member.SlowDisk),
 			Fix:      "Check the disk for errors, exhausted IOPS or burst credits, and other heavy users, or move the node to a faster disk.",
 		})
 	}
+
 	switch {
-	case m.Stuck != "":
-		warn(api.ConditionNodeLagging, "has a stuck write path: "+m.Stuck, "Check the node's log and disk, and restart the node if it does not recover.")
-	case m.Installing != nil:
+	case member.Stuck != "":
+		warn(api.ConditionNodeLagging, "has a stuck write path: "+member.Stuck, "Check the node's log and disk, and restart the node if it does not recover.")
+	case member.Installing != nil:
 		warn(api.ConditionNodeLagging, "is receiving a snapshot of the database", "Wait for the transfer to finish. %s shows its progress.", showCluster)
 	case reply != nil && !reply.CaughtUp:
 		warn(api.ConditionNodeLagging, "is not keeping up with the leader, so it serves outdated data", "Check the node's log, disk, CPU and network. %s shows its lag.", showCluster)
 	}
-	switch missingKey := f.describeMissingKey(m.ID); {
-	case len(m.Conflicts) > 0:
-		warn(api.ConditionNodeDegraded, "reports a conflict: "+strings.Join(m.Conflicts, "; "), "Resolve the conflict as described, and then check %s.", showCluster)
-	case m.Memory != nil && m.Memory.Full:
+	switch missingKey := f.describeMissingKey(member.ID); {
+	case len(member.Conflicts) > 0:
+		warn(api.ConditionNodeDegraded, "reports a conflict: "+strings.Join(member.Conflicts, "; "), "Resolve the conflict as described, and then check %s.", showCluster)
+	case member.Memory != nil && member.Memory.Full:
 		warn(api.ConditionNodeDegraded, "is low on memory and is rejecting new jobs", "Reduce the load, or restart the node with a higher --memory.")
 	case missingKey != "":
 		f.add(api.Condition{
 			Kind:     api.ConditionNodeDegraded,
 			Severity: api.SeverityWarning,
-			Node:     m.ID,
+			Node:     member.ID,
 			Cause:    missingKey,
 			Fix:      "Give every node the same --secrets-key-file, with the current key first. Keep every key that `orrery secret ls` lists in any namespace. If a key is lost, set its secrets again.",
 		})

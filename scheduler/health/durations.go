@@ -37,12 +37,13 @@ func (b baseline) isExceeded(elapsed, slack job.Duration) bool {
 // scheduleBaseline tolerates 2.5 to 3 times the median, depending on the variation. Its precedent is the
 // second longest duration, so that one hang that ended in a success does not hide the next.
 func scheduleBaseline(s *model.Schedule) baseline {
-	o := s.OutcomesOrZero()
-	usual, ok := o.UsualDuration()
+	outcomes := s.OutcomesOrZero()
+	usual, ok := outcomes.UsualDuration()
 	if !ok {
 		return baseline{}
 	}
-	sorted := slices.Sorted(slices.Values(o.Durations))
+
+	sorted := slices.Sorted(slices.Values(outcomes.Durations))
 	longest, second := sorted[len(sorted)-1], sorted[len(sorted)-2]
 	return baseline{known: true, usual: usual, tolerated: min(max(usual*5/2, longest*3/2), usual*3), precedent: second}
 }
@@ -62,11 +63,11 @@ func typeBaseline(s *record.HistoryStats) baseline {
 }
 
 // stepBaseline tolerates three times a step's longest duration, because each run has different input.
-func stepBaseline(completed []*model.Run, id string) baseline {
+func stepBaseline(completed []*model.Run, stepID string) baseline {
 	var durations []job.Duration
 	for _, r := range completed {
 		for i := range r.Steps {
-			if step := &r.Steps[i]; step.ID == id && step.State == job.StepCompleted && step.StartedAt != 0 {
+			if step := &r.Steps[i]; step.ID == stepID && step.State == job.StepCompleted && step.StartedAt != 0 {
 				durations = append(durations, step.FinishedAt.Sub(step.StartedAt))
 			}
 		}
@@ -74,6 +75,7 @@ func stepBaseline(completed []*model.Run, id string) baseline {
 	if len(durations) < minStepSamples {
 		return baseline{}
 	}
+
 	slices.Sort(durations)
 	return baseline{known: true, usual: durations[len(durations)/2], tolerated: 3 * slices.Max(durations)}
 }

@@ -35,19 +35,19 @@ func errorPattern(message string) string {
 
 // SameError reports whether two messages have the same pattern, or one wraps the other.
 func SameError(a, b string) bool {
-	x, y := errorChain(a), errorChain(b)
-	return len(x) > 0 && len(y) > 0 && (slices.Contains(x, y[0]) || slices.Contains(y, x[0]))
+	chainA, chainB := errorChain(a), errorChain(b)
+	return len(chainA) > 0 && len(chainB) > 0 && (slices.Contains(chainA, chainB[0]) || slices.Contains(chainB, chainA[0]))
 }
 
 // errorIndex is the set of the patterns of some conditions' errors.
 type errorIndex map[string]bool
 
-func newErrorIndex(list []api.Condition) errorIndex {
-	x := errorIndex{}
-	for i := range list {
-		x[errorPattern(list[i].Error)] = true
+func newErrorIndex(conditions []api.Condition) errorIndex {
+	index := errorIndex{}
+	for i := range conditions {
+		index[errorPattern(conditions[i].Error)] = true
 	}
-	return x
+	return index
 }
 
 // root returns the pattern of the innermost error in message that is in the index, or "".

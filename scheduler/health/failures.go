@@ -21,26 +21,26 @@ func (c *Checker) checkFailures(ctx context.Context, n *namespace) error {
 		counts[[2]string{row.Queue, row.Type}] = row
 	}
 	lastResults := map[[2]string]job.Time{}
-	for _, s := range failures.InNamespace(c.cfg.Machine, n.storedName) {
-		key := [2]string{s.Queue, s.Type}
-		lastResults[key] = max(lastResults[key], s.UpdatedAt)
+	for _, stats := range failures.InNamespace(c.cfg.Machine, n.storedName) {
+		key := [2]string{stats.Queue, stats.Type}
+		lastResults[key] = max(lastResults[key], stats.UpdatedAt)
 		switch jobs := counts[key].CountsByState; {
-		case s.Workflow != "" && c.cfg.Machine.Workflow(model.KeyOf(n.storedName, s.Workflow)) == nil:
-		case s.Step != "":
-			c.checkStep(ctx, n, s)
-		case s.Schedule != "":
-			c.checkScheduleRetries(ctx, n, s) // checkSchedules reports final results
-		case s.Workflow != "":
-			c.checkRuns(ctx, n, s)
+		case stats.Workflow != "" && c.cfg.Machine.Workflow(model.KeyOf(n.storedName, stats.Workflow)) == nil:
+		case stats.Step != "":
+			c.checkStep(ctx, n, stats)
+		case stats.Schedule != "":
+			c.checkScheduleRetries(ctx, n, stats) // checkSchedules reports final results
+		case stats.Workflow != "":
+			c.checkRuns(ctx, n, stats)
 		default:
-			n.checkFailureRate(s, jobs)
-			c.checkDeadLetters(ctx, n, s, jobs)
-			n.checkExpiredJobs(s, jobs)
+			n.checkFailureRate(stats, jobs)
+			c.checkDeadLetters(ctx, n, stats, jobs)
+			n.checkExpiredJobs(stats, jobs)
 		}
 	}
-	for key, at := range lastResults {
-		if done := record.SlidingWindowCounts(counts[key].RecentCompleted); done.LastMinute(at.Add(-20*job.Second)) > 0 {
-			n.idleSince[key] = at
+	for key, lastResult := range lastResults {
+		if done := record.SlidingWindowCounts(counts[key].RecentCompleted); done.LastMinute(lastResult.Add(-20*job.Second)) > 0 {
+			n.idleSince[key] = lastResult
 		}
 	}
 	return ctx.Err()
@@ -48,43 +48,46 @@ func (c *Checker) checkFailures(ctx context.Context, n *namespace) error {
 
 // incident returns a condition, without a cause or a fix, for the first of the episodes that is an incident.
 // It also returns that episode, or nil if there is none.
-func (n *namespace) incident(kind string, s *failures.Stats, episodes ...*failures.Episode) (c api.Condition, first *failures.Episode) {
-	for _, e := range episodes {
-		if e == nil || !e.IsIncident(n.now, n.settings.HealthWindow) {
+func (n *namespace) incident(
+	kind string, stats *failures.Stats, episodes ...*failures.Episode,
+) (found api.Condition, first *failures.Episode) {
+	for _, episode := range episodes {
+		if episode == nil || !episode.IsIncident(n.now, n.settings.HealthWindow) {
 			continue
 		}
 		if first == nil {
-			first = e
-			c = api.Condition{
+			first = episode
+			found = api.Condition{
 				Kind:      kind,
 				Severity:  api.SeverityWarning,
-				Count:     e.Failed,
-				Since:     e.Since,
+				Count:     episode.Failed,
+				Since:     episode.Since,
 				Namespace: n.name,
-				Queue:     s.Queue,
-				Type:      s.Type,
-				Schedule:  s.Schedule,
-				Workflow:  s.Workflow,
-				Step:      s.Step,
+				Queue:     stats.Queue,
+				Type:      stats.Type,
+				Schedule:  stats.Schedule,
+				Workflow:  stats.Workflow,
+				Step:      stats.Step,
 			}
 		}
-		c.LastFailedAt = max(c.LastFailedAt, e.LastAt)
+		found.LastFailedAt = max(found.LastFailedAt, episode.LastAt)
 
-		appearedDuringIncident := e == &s.NewError && e.RaisedAt >= first.Since
-		if e != first && !appearedDuringIncident {
+		appearedDuringIncident := episode == &stats.NewError && episode.RaisedAt >= first.Since
+		if episode != first && !appearedDuringIncident {
 			continue // keep the prevailing error
 		}
-		c.Job = e.Example.ID
-		c.Error = singleLine(e.Example.Error)
-		c.ErrorGroup = e.Example.Group
-		if e == &s.NewError {
-			c.NewErrorAt = e.Since
+		found.Job = episode.Example.ID
+		found.Error = singleLine(episode.Example.Error)
+		found.ErrorGroup = episode.Example.Group
+		if episode == &stats.NewError {
+			found.NewErrorAt = episode.Since
 		}
 	}
-	if first != nil && n.isOutage(s, first) {
-		c.Severity = MaxSeverity(kind)
+
+	if first != nil && n.isOutage(stats, first) {
+		found.Severity = MaxSeverity(kind)
 	}
-	return c, first
+	return found, first
 }
 
 // isOutage reports whether an incident is large, or has recently become much worse.
@@ -113,94 +116,111 @@ func countUnfinished(jobs [10]int64) int64 {
 	return jobs[job.Scheduled] + jobs[job.Pending] + jobs[job.Dispatched] + jobs[job.Running]
 }
 
-func (n *namespace) checkFailureRate(s *failures.Stats, jobs [10]int64) {
-	c, e := n.incident(api.ConditionFailureRate, s, &s.Meters[failures.FailedAttempts].Episode, &s.Meters[failures.LostAttempts].Episode, newError(s, false))
-	if e == nil {
+func (n *namespace) checkFailureRate(stats *failures.Stats, jobs [10]int64) {
+	found, episode := n.incident(api.ConditionFailureRate, stats, &stats.Meters[failures.FailedAttempts].Episode, &stats.Meters[failures.LostAttempts].Episode, newError(stats, false))
+	if episode == nil {
 		return
 	}
-	c.Cause = fmt.Sprintf("Attempts failed for %s of type %s in queue %s%s", textutil.FormatCount(e.Failed, "job"), s.Type, s.Queue, endCause(&c))
-	setFix(&c, "See an example with %s, and fix the cause.", n.command(job.ActionShowJob.On(c.Job)))
-	if !job.IsGenericType(s.Type) { // a pause would stop unrelated work
-		setFix(&c, "%s To keep jobs from using up their attempts, run %s.", fixOf(&c), n.command(job.ActionPauseType.On(s.Type)))
+
+	found.Cause = fmt.Sprintf("Attempts failed for %s of type %s in queue %s%s",
+		textutil.FormatCount(episode.Failed, "job"), stats.Type, stats.Queue, endCause(&found))
+	setFix(&found, "See an example with %s, and fix the cause.", n.command(job.ActionShowJob.On(found.Job)))
+	if !job.IsGenericType(stats.Type) { // a pause would stop unrelated work
+		setFix(&found, "%s To keep jobs from using up their attempts, run %s.",
+			fixOf(&found), n.command(job.ActionPauseType.On(stats.Type)))
 	}
-	if e.Example.Final || countUnfinished(jobs) == 0 && jobs[job.Failed]+jobs[job.TimedOut] > 0 {
-		c.Reason = api.HealthReasonAttemptsExhausted
+
+	if episode.Example.Final || countUnfinished(jobs) == 0 && jobs[job.Failed]+jobs[job.TimedOut] > 0 {
+		found.Reason = api.HealthReasonAttemptsExhausted
 	}
-	n.add(c)
+	n.add(found)
 }
 
-func (c *Checker) checkDeadLetters(ctx context.Context, n *namespace, s *failures.Stats, jobs [10]int64) {
-	meter, stored := &s.Meters[failures.DeadLetters], jobs[job.Failed]+jobs[job.TimedOut]
-	found, e := n.incident(api.ConditionDeadLetters, s, &meter.Episode, newError(s, true))
-	if e == nil {
-		n.addUsual(api.ConditionDeadLetters, s, meter, stored, "failed permanently")
+func (c *Checker) checkDeadLetters(ctx context.Context, n *namespace, stats *failures.Stats, jobs [10]int64) {
+	meter, stored := &stats.Meters[failures.DeadLetters], jobs[job.Failed]+jobs[job.TimedOut]
+	found, episode := n.incident(api.ConditionDeadLetters, stats, &meter.Episode, newError(stats, true))
+	if episode == nil {
+		n.addUsual(api.ConditionDeadLetters, stats, meter, stored, "failed permanently")
 		return
 	}
-	if stored+countUnfinished(jobs) == 0 && n.now.Sub(e.LastAt) > e.LastAt.Sub(e.Since) {
+	if stored+countUnfinished(jobs) == 0 && n.now.Sub(episode.LastAt) > episode.LastAt.Sub(episode.Since) {
 		return // a short burst, whose jobs have all been purged or have completed
 	}
-	found.Cause = fmt.Sprintf("%s of type %s in queue %s failed permanently%s", textutil.FormatCount(e.Failed, "job"), s.Type, s.Queue, endCause(&found))
-	if dead := max(meter.Failed, 1); dead < e.Failed { // a new error also counts the jobs that were retried
+
+	found.Cause = fmt.Sprintf("%s of type %s in queue %s failed permanently%s",
+		textutil.FormatCount(episode.Failed, "job"), stats.Type, stats.Queue, endCause(&found))
+	if dead := max(meter.Failed, 1); dead < episode.Failed { // a new error also counts the jobs that were retried
 		found.Count = dead
 		found.CountIsLowerBound = true
-		found.Cause = fmt.Sprintf("%s of type %s in queue %s had a new kind of error, and at least %d failed permanently.", textutil.FormatCount(e.Failed, "job"), s.Type, s.Queue, dead)
+		found.Cause = fmt.Sprintf("%s of type %s in queue %s had a new kind of error, and at least %d failed permanently.",
+			textutil.FormatCount(episode.Failed, "job"), stats.Type, stats.Queue, dead)
 	}
+
 	// An outage can have several errors. But only the group separates generic jobs from those of schedules.
-	terms := []string{"type=" + s.Type}
-	if found.ErrorGroup != "" && (job.IsGenericType(s.Type) || e == &s.NewError || s.CountErrorsSince(e.Since) <= 1) {
+	terms := []string{"type=" + stats.Type}
+	if found.ErrorGroup != "" && (job.IsGenericType(stats.Type) || episode == &stats.NewError || stats.CountErrorsSince(episode.Since) <= 1) {
 		terms = append(terms, "error_group="+found.ErrorGroup)
 	}
 	found.Page = deadLetterPage(&found, strings.Join(terms, " "))
-	list := job.ActionListDeadLetters.Action().With("type", s.Type).With("queue", s.Queue)
+
+	list := job.ActionListDeadLetters.Action().With("type", stats.Type).With("queue", stats.Queue)
 	setFix(&found, "See the errors with %s. After you fix the cause, run %s. %s.",
 		n.command(list), n.command(retryAction(&found, terms...)), c.ownedJobAdvice(ctx, n, found.Job))
 	n.add(found)
 }
 
-func (n *namespace) checkExpiredJobs(s *failures.Stats, jobs [10]int64) {
-	meter := &s.Meters[failures.ExpiredJobs]
-	c, e := n.incident(api.ConditionJobsExpired, s, &meter.Episode)
-	if e == nil {
-		n.addUsual(api.ConditionJobsExpired, s, meter, jobs[job.Expired], "expired without starting")
+func (n *namespace) checkExpiredJobs(stats *failures.Stats, jobs [10]int64) {
+	meter := &stats.Meters[failures.ExpiredJobs]
+	found, episode := n.incident(api.ConditionJobsExpired, stats, &meter.Episode)
+	if episode == nil {
+		n.addUsual(api.ConditionJobsExpired, stats, meter, jobs[job.Expired], "expired without starting")
 		return
 	}
-	c.Cause = fmt.Sprintf("%s of type %s in queue %s expired without starting.", textutil.FormatCount(e.Failed, "job"), s.Type, s.Queue)
-	setFix(&c, "Check with %s that enough agents handle them, or give the jobs more time to start.", n.command(job.ActionListAgents.Action()))
-	n.add(c)
+
+	found.Cause = fmt.Sprintf("%s of type %s in queue %s expired without starting.",
+		textutil.FormatCount(episode.Failed, "job"), stats.Type, stats.Queue)
+	setFix(&found, "Check with %s that enough agents handle them, or give the jobs more time to start.",
+		n.command(job.ActionListAgents.Action()))
+	n.add(found)
 }
 
 // addUsual reports recent failures that are not an incident. The condition has its own ID, so that it does
 // not keep an incident's alert open.
-func (n *namespace) addUsual(kind string, s *failures.Stats, m *failures.Meter, stored int64, outcome string) {
-	if stored == 0 || n.now.Sub(m.FailedAt) >= n.settings.HealthWindow {
+func (n *namespace) addUsual(kind string, stats *failures.Stats, meter *failures.Meter, stored int64, outcome string) {
+	if stored == 0 || n.now.Sub(meter.FailedAt) >= n.settings.HealthWindow {
 		return
 	}
-	c := api.Condition{
-		ID:       fmt.Sprintf("%s/%s/%s/%s/usual", kind, n.name, s.Queue, s.Type),
+
+	found := api.Condition{
+		ID:       fmt.Sprintf("%s/%s/%s/%s/usual", kind, n.name, stats.Queue, stats.Type),
 		Kind:     kind,
 		Severity: api.SeverityInfo,
-		Queue:    s.Queue,
-		Type:     s.Type,
+		Queue:    stats.Queue,
+		Type:     stats.Type,
 		Count:    stored,
-		Cause:    fmt.Sprintf("%s of type %s in queue %s %s, most recently %s ago.", textutil.FormatCount(stored, "job"), s.Type, s.Queue, outcome, n.age(m.FailedAt)),
+		Cause: fmt.Sprintf("%s of type %s in queue %s %s, most recently %s ago.",
+			textutil.FormatCount(stored, "job"), stats.Type, stats.Queue, outcome, n.age(meter.FailedAt)),
 	}
-	setFix(&c, "List them with %s.", n.command(summaryTexts[kind].list.With("type", s.Type).With("queue", s.Queue)))
-	n.add(c)
+	setFix(&found, "List them with %s.", n.command(summaryTexts[kind].list.With("type", stats.Type).With("queue", stats.Queue)))
+	n.add(found)
 }
 
-func (c *Checker) checkRuns(ctx context.Context, n *namespace, s *failures.Stats) {
-	found, e := n.incident(api.ConditionRunsFailing, s, &s.Meters[failures.FailedRuns].Episode, &s.NewError)
-	if e == nil {
+func (c *Checker) checkRuns(ctx context.Context, n *namespace, stats *failures.Stats) {
+	found, episode := n.incident(api.ConditionRunsFailing, stats, &stats.Meters[failures.FailedRuns].Episode, &stats.NewError)
+	if episode == nil {
 		return
 	}
+
 	// The example is a run, and only jobs can be listed by error group.
 	found.Run = found.Job
 	found.Job = 0
 	found.ErrorGroup = ""
-	found.Cause = fmt.Sprintf("%s of workflow %s failed%s", textutil.FormatCount(e.Failed, "run"), s.Workflow, endCause(&found))
-	if model.IsGeneratedWorkflow(s.Workflow) {
-		found.Cause = textutil.FormatCount(e.Failed, "rollout") + " failed."
+	found.Cause = fmt.Sprintf("%s of workflow %s failed%s",
+		textutil.FormatCount(episode.Failed, "run"), stats.Workflow, endCause(&found))
+	if model.IsGeneratedWorkflow(stats.Workflow) {
+		found.Cause = textutil.FormatCount(episode.Failed, "rollout") + " failed."
 	}
+
 	recovery := job.Advice{Text: "start new runs"}
 	if root := c.rootRun(ctx, found.Run); c.canRetry(ctx, root) {
 		recovery = job.Advisef("retry each run, as in %s", n.command(job.ActionRetryRun.On(root)))

@@ -62,6 +62,7 @@ func (f *findings) merge(namespace string, from *findings) {
 		}
 		f.conditions = append(f.conditions, c)
 	}
+
 	for kind := range from.unchecked {
 		f.unchecked[kind] = append(f.unchecked[kind], namespace)
 		slices.Sort(f.unchecked[kind])
@@ -78,24 +79,25 @@ func compareConditions(a, b api.Condition) int {
 }
 
 func newReport(cluster, namespaces *findings) api.HealthReport {
-	r := api.HealthReport{
+	report := api.HealthReport{
 		CheckedAt:   min(cluster.now, namespaces.now),
 		Conditions:  []api.Condition{},
 		UncheckedIn: map[string][]string{},
 	}
 	for _, f := range []*findings{cluster, namespaces} {
-		r.Conditions = append(r.Conditions, f.conditions...)
-		r.Unchecked = slices.AppendSeq(r.Unchecked, maps.Keys(f.unchecked))
+		report.Conditions = append(report.Conditions, f.conditions...)
+		report.Unchecked = slices.AppendSeq(report.Unchecked, maps.Keys(f.unchecked))
 		for kind, names := range f.unchecked {
 			if names != nil {
-				r.UncheckedIn[kind] = slices.Clone(names)
+				report.UncheckedIn[kind] = slices.Clone(names)
 			}
 		}
 	}
-	slices.SortFunc(r.Conditions, compareConditions)
-	slices.Sort(r.Unchecked)
-	r.Status = Status(&r)
-	return r
+
+	slices.SortFunc(report.Conditions, compareConditions)
+	slices.Sort(report.Unchecked)
+	report.Status = Status(&report)
+	return report
 }
 
 // Status computes the status of a report from its sorted conditions and its unchecked kinds.

@@ -69,20 +69,21 @@ func newPools(agents []*model.Agent) map[handler][]*pool {
 	seed := maphash.MakeSeed()
 	byHash := map[uint64]*pool{}
 	byHandler := map[handler][]*pool{}
-	for _, a := range agents {
+	for _, agent := range agents {
 		var hash uint64
-		for i := range a.Capabilities {
-			hash += maphash.Comparable(seed, handler{a.Capabilities[i].Type, a.Capabilities[i].Version})
+		for i := range agent.Capabilities {
+			hash += maphash.Comparable(seed, handler{agent.Capabilities[i].Type, agent.Capabilities[i].Version})
 		}
+
 		p := byHash[hash]
 		if p == nil {
 			p = &pool{supplies: map[demand]supply{}}
 			byHash[hash] = p
-			for _, h := range indexKeysOf(a) {
+			for _, h := range indexKeysOf(agent) {
 				byHandler[h] = append(byHandler[h], p)
 			}
 		}
-		p.agents = append(p.agents, a)
+		p.agents = append(p.agents, agent)
 	}
 	return byHandler
 }
@@ -99,25 +100,29 @@ func indexKeysOf(a *model.Agent) (keys []handler) {
 
 // supplyFor counts the agents for the jobs that have a queue, a handler and a selector. It returns an
 // error if the selector is invalid. Ignore the results if the budget is exhausted.
-func (c *Checker) supplyFor(n *namespace, queue string, h handler, requires string, work *budget.Budget) (sum supply, err error) {
+func (c *Checker) supplyFor(
+	n *namespace, queue string, h handler, requires string, work *budget.Budget,
+) (sum supply, err error) {
 	parsed, err := c.selectors.ParseWithin(requires, work)
 	if err != nil {
 		return sum, err
 	}
+
 	// Waiting for a gauge, such as the load, is normal. If it takes too long, the backlog is old.
 	matches := func(a *model.Agent) bool {
 		return requires == "" || parsed.NeedsGauges() || parsed.MatchesWithin(selector.AgentAttributes{Agent: a}, work)
 	}
-	d := demand{requires, h.version != ""}
+
+	wanted := demand{requires, h.version != ""}
 	for _, p := range n.pools(queue, h) {
-		s, ok := p.supplies[d]
+		counts, ok := p.supplies[wanted]
 		if !ok {
-			s = n.countSupply(p.agents, d.pinned, matches)
+			counts = n.countSupply(p.agents, wanted.pinned, matches)
 			if work.Err() == nil {
-				p.supplies[d] = s
+				p.supplies[wanted] = counts
 			}
 		}
-		sum = supply{sum.usable + s.usable, sum.cordoned + s.cordoned, sum.offline + s.offline, sum.mismatched + s.mismatched, sum.returning + s.returning}
+		sum = supply{sum.usable + counts.usable, sum.cordoned + counts.cordoned, sum.offline + counts.offline, sum.mismatched + counts.mismatched, sum.returning + counts.returning}
 		if sum.usable >= enoughAgents {
 			break
 		}
@@ -129,26 +134,26 @@ func (c *Checker) supplyFor(n *namespace, queue string, h handler, requires stri
 const enoughAgents = 100
 
 // countSupply classifies agents. One that was only just disconnected or cordoned is usable, because it may be restarting.
-func (n *namespace) countSupply(agents []*model.Agent, pinned bool, matches func(*model.Agent) bool) (s supply) {
+func (n *namespace) countSupply(agents []*model.Agent, pinned bool, matches func(*model.Agent) bool) (counts supply) {
 	for _, a := range agents {
 		switch grace := n.settings.HealthGrace; {
-		case s.usable == enoughAgents:
-			return s
+		case counts.usable == enoughAgents:
+			return counts
 		case n.wentOffline(a) && matches(a):
-			s.offline++
+			counts.offline++
 		case a.Status.Offline() && n.now.Sub(a.DisconnectedAt) >= grace:
 		case !matches(a):
-			s.mismatched++
+			counts.mismatched++
 		case a.CordonBlocks(pinned) && n.now.Sub(a.Cordoned.At) >= grace:
-			s.cordoned++
+			counts.cordoned++
 			if a.Cordoned.Until != 0 {
-				s.returning++
+				counts.returning++
 			}
 		default:
-			s.usable++
+			counts.usable++
 		}
 	}
-	return s
+	return counts
 }
 
 // wentOffline reports whether an agent recently disconnected without shutting down. Cordoned agents are

@@ -46,19 +46,21 @@ func (c gapCache) get(s *model.Schedule, now job.Time) job.Duration {
 
 // checkAlertGap reports an alert whose NoSuccessFor has become too short for its schedule. As in
 // checkAlertSubject, the alert itself can send the condition.
-func (c *Checker) checkAlertGap(n *namespace, a *model.Alert) {
-	s, _ := c.cfg.Machine.Schedule(model.KeyOf(a.Namespace, a.Schedule))
-	if s == nil || a.NoSuccessFor == 0 {
+func (c *Checker) checkAlertGap(n *namespace, alert *model.Alert) {
+	s, _ := c.cfg.Machine.Schedule(model.KeyOf(alert.Namespace, alert.Schedule))
+	if s == nil || alert.NoSuccessFor == 0 {
 		return
 	}
-	if gap := c.gaps.get(s, n.now); a.NoSuccessFor <= gap {
+
+	if gap := c.gaps.get(s, n.now); alert.NoSuccessFor <= gap {
 		n.add(api.Condition{
-			ID:       DeliveryConditionID(a) + DeletedSubjectSuffix,
+			ID:       DeliveryConditionID(alert) + DeletedSubjectSuffix,
 			Kind:     api.ConditionDeliveryFailing,
 			Severity: api.SeverityWarning,
 			Schedule: s.Name,
-			Cause:    fmt.Sprintf("Alert %s expects a success every %s, but the ticks of schedule %s can be %s apart.", a.Name, a.NoSuccessFor, s.Name, gap),
-			Fix:      fmt.Sprintf("To avoid false alarms, set the alert again with --no-success-for %s.", SuggestNoSuccessFor(gap)),
+			Cause: fmt.Sprintf("Alert %s expects a success every %s, but the ticks of schedule %s can be %s apart.",
+				alert.Name, alert.NoSuccessFor, s.Name, gap),
+			Fix: fmt.Sprintf("To avoid false alarms, set the alert again with --no-success-for %s.", SuggestNoSuccessFor(gap)),
 		})
 	}
 }

@@ -20,39 +20,41 @@ func (c *Checker) checkHandlers(_ context.Context, n *namespace) error {
 	if len(statuses) == 0 {
 		return nil
 	}
+
 	counts := c.cfg.Machine.JobCountsByQueueAndType(n.storedName)
-	for _, s := range statuses {
-		if !s.NotReady {
+	for _, status := range statuses {
+		if !status.NotReady {
 			continue
 		}
 		var pending int64
 		for _, row := range counts {
-			if job.MatchesType(s.Type, row.Type) {
+			if job.MatchesType(status.Type, row.Type) {
 				pending += row.CountsByState[job.Pending]
 			}
 		}
-		n.addUnreadyHandler(&s, pending)
+		n.addUnreadyHandler(&status, pending)
 	}
 	return nil
 }
 
 // addUnreadyHandler warns only while jobs wait. Without jobs the probe is not repeated, so its result may be outdated.
-func (n *namespace) addUnreadyHandler(s *api.HandlerStatus, pending int64) {
-	c := api.Condition{
+func (n *namespace) addUnreadyHandler(status *api.HandlerStatus, pending int64) {
+	found := api.Condition{
 		Kind:     api.ConditionHandlerNotReady,
 		Severity: api.SeverityInfo,
-		Type:     s.Type,
+		Type:     status.Type,
 		Count:    pending,
-		Since:    s.Since,
-		Error:    singleLine(s.Cause),
-		Cause:    fmt.Sprintf("An agent's handler for %s was not ready at its last probe.", s.Type),
+		Since:    status.Since,
+		Error:    singleLine(status.Cause),
+		Cause:    fmt.Sprintf("An agent's handler for %s was not ready at its last probe.", status.Type),
 		Fix:      "Fix the cause of the error. Dispatch resumes automatically when a probe succeeds.",
 	}
-	if s.JobsWaiting {
-		c.Cause = fmt.Sprintf("Jobs of type %s are waiting, and an agent's handler for them is not ready.", s.Type)
-		if s.FailingFor >= n.settings.HealthGrace/3 {
-			c.Severity = api.SeverityWarning
+
+	if status.JobsWaiting {
+		found.Cause = fmt.Sprintf("Jobs of type %s are waiting, and an agent's handler for them is not ready.", status.Type)
+		if status.FailingFor >= n.settings.HealthGrace/3 {
+			found.Severity = api.SeverityWarning
 		}
 	}
-	n.add(c)
+	n.add(found)
 }

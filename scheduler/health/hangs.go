@@ -47,6 +47,7 @@ func (h *Hang) Describe(now job.Time) string {
 	if h.Job != nil && h.Job.RunStep != nil && isTimedBySchedule(h.Job) {
 		usual += " together with the other steps"
 	}
+
 	text := fmt.Sprintf("has been running for %s, but usually takes %s", now.Sub(h.StartedAt).Short(), usual)
 	if h.Step != "" {
 		text += "; it is in step " + h.Step
@@ -89,56 +90,61 @@ func (f *HangFinder) Job(ctx context.Context, m *fsm.Machine, j *model.Job) (Han
 }
 
 // examine compares j with the earlier jobs of its schedule, or else of its peer group. The caller must hold f.mu.
-func (f *HangFinder) examine(ctx context.Context, m *fsm.Machine, j *model.Job, slack job.Duration) (h Hang, hung bool, err error) {
-	h = Hang{Job: j, StartedAt: j.StartedAt}
+func (f *HangFinder) examine(
+	ctx context.Context, m *fsm.Machine, j *model.Job, slack job.Duration,
+) (hang Hang, hung bool, err error) {
+	hang = Hang{Job: j, StartedAt: j.StartedAt}
 	now := m.Now()
 	switch {
-	case j.State != job.Running, j.HeldOutcome != nil, now.Sub(j.StartedAt) <= slack:
+	case j.State != job.Running, j.HeldOutcome != nil, now.Sub(j.StartedAt) <= slack: // no baseline is needed
 	case isTimedBySchedule(j):
 		if s, _ := m.Schedule(model.KeyOf(j.Namespace, j.Schedule)); s != nil {
-			h.baseline = scheduleBaseline(s)
+			hang.baseline = scheduleBaseline(s)
 		}
 	case !job.IsGenericType(j.Type), peerGroupOf(j).step != "" && !model.IsGeneratedWorkflow(j.Workflow):
-		h.baseline, err = f.baselineOf(ctx, m, peerGroupOf(j))
+		hang.baseline, err = f.baselineOf(ctx, m, peerGroupOf(j))
 	}
-	return h, h.exceeds(now, slack), err
+	return hang, hang.exceeds(now, slack), err
 }
 
 // isTimedBySchedule reports whether a schedule's durations include j's run time. They omit child jobs.
 func isTimedBySchedule(j *model.Job) bool { return j.Schedule != "" && j.Parent == nil }
 
 // baselineOf caches its results. A scan adds at most maxScannedJobs of them, and only for jobs older than holderSlack.
-func (f *HangFinder) baselineOf(ctx context.Context, m *fsm.Machine, g peerGroup) (baseline, error) {
+func (f *HangFinder) baselineOf(ctx context.Context, m *fsm.Machine, group peerGroup) (baseline, error) {
 	start := time.Now()
-	if cached := f.baselines[g]; start.Before(cached.expiresAt) {
+	if cached := f.baselines[group]; start.Before(cached.expiresAt) {
 		return cached.baseline, nil
 	}
+
 	maps.DeleteFunc(f.baselines, func(_ peerGroup, b cachedBaseline) bool { return !start.Before(b.expiresAt) })
-	b, err := readBaseline(ctx, m, g)
+	b, err := readBaseline(ctx, m, group)
 	if err != nil {
 		return baseline{}, err
 	}
+
 	if f.baselines == nil {
 		f.baselines = map[peerGroup]cachedBaseline{}
 	}
-	f.baselines[g] = cachedBaseline{b, start.Add(baselineLifetime)}
+	f.baselines[group] = cachedBaseline{b, start.Add(baselineLifetime)}
 	return b, nil
 }
 
-func readBaseline(ctx context.Context, m *fsm.Machine, g peerGroup) (baseline, error) {
-	if g.step != "" {
+func readBaseline(ctx context.Context, m *fsm.Machine, group peerGroup) (baseline, error) {
+	if group.step != "" {
 		filter := query.RunFilter{
-			Namespace: g.namespace,
-			Workflow:  g.workflow,
+			Namespace: group.namespace,
+			Workflow:  group.workflow,
 			States:    []job.RunState{job.RunCompleted},
 		}
 		completed, _, err := m.Query().Runs(ctx, filter, 0, job.MaxRecentDurations)
-		return stepBaseline(completed, g.step), err
+		return stepBaseline(completed, group.step), err
 	}
+
 	now := m.Now()
 	history, err := m.Query().History(ctx, &query.HistoryQuery{
-		Namespace: g.namespace,
-		Types:     []string{g.jobType},
+		Namespace: group.namespace,
+		Types:     []string{group.jobType},
 		TimeRange: query.TimeRange{Since: now.Add(-typeHistory), Until: now},
 		Step:      6 * job.Hour,
 		Now:       now,
@@ -156,41 +162,44 @@ func (f *HangFinder) slowJobs(ctx context.Context, m *fsm.Machine, namespace str
 	if time.Now().Before(f.scanExpiresAt) {
 		return f.slowByNamespace[namespace], nil
 	}
+
 	slow := map[string][]Hang{}
 	lifetime := scanLifetimePerJob
 	err := m.Query().EachOldestRunningJob(ctx, maxScannedJobs, func(j *model.Job) error {
 		lifetime += scanLifetimePerJob
-		h, isSlow, err := f.examine(ctx, m, j, holderSlack)
+		hang, isSlow, err := f.examine(ctx, m, j, holderSlack)
 		if isSlow {
-			slow[j.Namespace] = append(slow[j.Namespace], h)
+			slow[j.Namespace] = append(slow[j.Namespace], hang)
 		}
 		return err
 	})
 	if err != nil {
 		return nil, err
 	}
+
 	f.slowByNamespace = slow
 	f.scanExpiresAt = time.Now().Add(lifetime)
 	return slow[namespace], nil
 }
 
-// FindHungRun reports whether a schedule started r, and r is hung. One step must have lasted longer than a
+// FindHungRun reports whether a schedule started run, and run is hung. One step must have lasted longer than a
 // whole run usually does, so that an earlier pause or approval does not count.
-func FindHungRun(ctx context.Context, m *fsm.Machine, definitions *runs.DefinitionCache, r *model.Run) (Hang, bool) {
-	s, _ := m.Schedule(model.KeyOf(r.Namespace, r.Schedule))
-	if s == nil || r.Parent != nil || s.Workflow != r.Workflow || r.State.Ended() {
+func FindHungRun(ctx context.Context, m *fsm.Machine, definitions *runs.DefinitionCache, run *model.Run) (Hang, bool) {
+	schedule, _ := m.Schedule(model.KeyOf(run.Namespace, run.Schedule))
+	if schedule == nil || run.Parent != nil || schedule.Workflow != run.Workflow || run.State.Ended() {
 		return Hang{}, false
 	}
-	h, now := Hang{StartedAt: max(r.StartedAt, r.RetriedAt), baseline: scheduleBaseline(s)}, m.Now()
-	if !h.exceeds(now, hangSlack) {
+	hang, now := Hang{StartedAt: max(run.StartedAt, run.RetriedAt), baseline: scheduleBaseline(schedule)}, m.Now()
+	if !hang.exceeds(now, hangSlack) {
 		return Hang{}, false
 	}
-	for i := range r.Steps {
-		step := &r.Steps[i]
+
+	for i := range run.Steps {
+		step := &run.Steps[i]
 		openEnded := step.State == job.StepRunning || step.State == job.StepWaiting && step.Until == 0
-		if openEnded && now.Sub(step.StartedAt) > h.baseline.usual+hangSlack {
-			h.Step = step.ID
-			return h, !awaitsPerson(ctx, m, definitions, r) && len(ReleasableJobsOfRun(ctx, m, r)) == 0
+		if openEnded && now.Sub(step.StartedAt) > hang.baseline.usual+hangSlack {
+			hang.Step = step.ID
+			return hang, !awaitsPerson(ctx, m, definitions, run) && len(ReleasableJobsOfRun(ctx, m, run)) == 0
 		}
 	}
 	return Hang{}, false
@@ -227,13 +236,13 @@ const maxRunSample = 20
 func openWorkOfRun(ctx context.Context, m *fsm.Machine, root *model.Run) (tree []*model.Run, jobs []job.ID, err error) {
 	tree = []*model.Run{root}
 	for next := 0; next < len(tree); next++ {
-		r := tree[next]
-		for i := range r.Steps {
-			step := &r.Steps[i]
+		run := tree[next]
+		for i := range run.Steps {
+			step := &run.Steps[i]
 			if step.State != job.StepRunning || len(tree)+len(jobs) >= maxRunSample {
 				continue
 			}
-			jobID, childID, err := workOfStep(ctx, m, r.ID, step)
+			jobID, childID, err := workOfStep(ctx, m, run.ID, step)
 			switch {
 			case err != nil:
 				return tree, jobs, err

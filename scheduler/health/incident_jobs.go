@@ -44,7 +44,7 @@ func retryAction(c *api.Condition, terms ...string) job.Action {
 // IncidentEnd returns a time just after the last failure of the incident that f's job types had at
 // f.FinishedAfter. It returns zero if there was no such incident, or if it continues.
 func IncidentEnd(m *fsm.Machine, f *model.JobFilter) job.Time {
-	accepts := func(list []string, name string) bool { return len(list) == 0 || slices.Contains(list, name) }
+	accepts := func(filter []string, name string) bool { return len(filter) == 0 || slices.Contains(filter, name) }
 	return incidentEnd(m, f.Namespace, f.FinishedAfter, func(s model.ResultSubject) bool {
 		return s.Workflow == "" && accepts(f.Types, s.Type) && accepts(f.Queues, s.Queue)
 	})
@@ -61,14 +61,15 @@ func incidentEnd(m *fsm.Machine, namespace string, start job.Time, selected func
 	if start == 0 {
 		return 0
 	}
-	for _, s := range failures.InNamespace(m, namespace) {
-		p, found := s.IncidentDuring(start, start.Add(maxSpread))
+
+	for _, stats := range failures.InNamespace(m, namespace) {
+		period, found := stats.IncidentDuring(start, start.Add(maxSpread))
 		switch {
-		case !found, s.Schedule != "", !selected(s.ResultSubject):
-		case s.IsOngoing(p, m.Now(), m.Settings().EffectiveSettings().HealthWindow):
+		case !found, stats.Schedule != "", !selected(stats.ResultSubject):
+		case stats.IsOngoing(period, m.Now(), m.Settings().EffectiveSettings().HealthWindow):
 			return 0
 		default:
-			end = max(end, p.LastAt.Add(job.Second))
+			end = max(end, period.LastAt.Add(job.Second))
 		}
 	}
 	return end

@@ -21,13 +21,26 @@ func MaxSeverity(kind string) string {
 }
 
 var subjectsByKind = map[string][]string{
-	api.ConditionCircuitOpen: {"type"}, api.ConditionHandlerNotReady: {"type"},
-	api.ConditionNoAgent: {"queue", "type"}, api.ConditionBacklogOld: {"queue", "type"}, api.ConditionDeadLetters: {"queue", "type", "workflow"}, api.ConditionJobsExpired: {"queue", "type"},
-	api.ConditionVersionGone: {"queue", "type"}, api.ConditionQueuePaused: {"queue"}, api.ConditionTypePaused: {"type"}, api.ConditionApprovalsPending: {"workflow"},
-	api.ConditionFailureRate: {"queue", "type", "workflow"}, api.ConditionRunsFailing: {"workflow"},
-	api.ConditionJobsHeld: {"queue", "type"}, api.ConditionJobsAwaitingLease: {"queue", "type"},
-	api.ConditionScheduleFailing: allSubjects, api.ConditionScheduleMissed: allSubjects, api.ConditionScheduleOverrunning: allSubjects,
-	api.ConditionScheduleHung: allSubjects, api.ConditionScheduleBlocked: allSubjects, api.ConditionJobsHung: {"queue", "type", "workflow"},
+	api.ConditionCircuitOpen:         {"type"},
+	api.ConditionHandlerNotReady:     {"type"},
+	api.ConditionNoAgent:             {"queue", "type"},
+	api.ConditionBacklogOld:          {"queue", "type"},
+	api.ConditionDeadLetters:         {"queue", "type", "workflow"},
+	api.ConditionJobsExpired:         {"queue", "type"},
+	api.ConditionVersionGone:         {"queue", "type"},
+	api.ConditionQueuePaused:         {"queue"},
+	api.ConditionTypePaused:          {"type"},
+	api.ConditionApprovalsPending:    {"workflow"},
+	api.ConditionFailureRate:         {"queue", "type", "workflow"},
+	api.ConditionRunsFailing:         {"workflow"},
+	api.ConditionJobsHeld:            {"queue", "type"},
+	api.ConditionJobsAwaitingLease:   {"queue", "type"},
+	api.ConditionScheduleFailing:     allSubjects,
+	api.ConditionScheduleMissed:      allSubjects,
+	api.ConditionScheduleOverrunning: allSubjects,
+	api.ConditionScheduleHung:        allSubjects,
+	api.ConditionScheduleBlocked:     allSubjects,
+	api.ConditionJobsHung:            {"queue", "type", "workflow"},
 }
 
 var allSubjects = []string{"schedule", "queue", "type", "workflow"}
@@ -55,9 +68,10 @@ func (n *namespace) escalate() {
 			byCause[key] = append(byCause[key], c)
 		}
 	}
-	for _, list := range byCause {
-		if total(list) >= criticalBacklog {
-			for _, c := range list {
+
+	for _, related := range byCause {
+		if total(related) >= criticalBacklog {
+			for _, c := range related {
 				c.Severity = api.SeverityCritical
 			}
 		}

@@ -9,9 +9,12 @@ import (
 )
 
 var (
-	conditionsDesc = prometheus.NewDesc("orrery_health_conditions", "Current health conditions. The namespace is empty for conditions of the cluster or a node. "+
-		"Except for quorum_lost, a series exists only while it has conditions.", []string{"kind", "severity", "namespace", "schedule", "workflow"}, nil)
-	uncheckedDesc = prometheus.NewDesc("orrery_health_unchecked", "1 if this node could not completely check a kind of condition, and 0 otherwise.", []string{"kind"}, nil)
+	conditionsDesc = prometheus.NewDesc("orrery_health_conditions",
+		"Current health conditions. The namespace is empty for conditions of the cluster or a node. "+
+			"Except for quorum_lost, a series exists only while it has conditions.",
+		[]string{"kind", "severity", "namespace", "schedule", "workflow"}, nil)
+	uncheckedDesc = prometheus.NewDesc("orrery_health_unchecked",
+		"1 if this node could not completely check a kind of condition, and 0 otherwise.", []string{"kind"}, nil)
 )
 
 // Describe implements prometheus.Collector.
@@ -30,6 +33,7 @@ func (c *Checker) Collect(out chan<- prometheus.Metric) {
 	for labels, n := range counts {
 		out <- prometheus.MustNewConstMetric(conditionsDesc, prometheus.GaugeValue, n, labels[:]...)
 	}
+
 	for _, kind := range Kinds() {
 		value := 0.0
 		if slices.Contains(report.Unchecked, kind) {

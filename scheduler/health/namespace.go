@@ -26,12 +26,21 @@ var namespaceChecks = []struct {
 	{[]string{api.ConditionAgentsOffline}, (*Checker).checkOfflineAgents},
 	{[]string{api.ConditionAgentsOldCA}, (*Checker).checkTrustedCAs},
 	{[]string{api.ConditionAgentIDInUse}, (*Checker).checkContestedIDs},
-	{[]string{api.ConditionScheduleFailing, api.ConditionScheduleMissed, api.ConditionScheduleOverrunning}, (*Checker).checkSchedules},
-	{[]string{api.ConditionFailureRate, api.ConditionDeadLetters, api.ConditionJobsExpired, api.ConditionRunsFailing}, (*Checker).checkFailures},
+	{
+		[]string{api.ConditionScheduleFailing, api.ConditionScheduleMissed, api.ConditionScheduleOverrunning},
+		(*Checker).checkSchedules,
+	},
+	{
+		[]string{api.ConditionFailureRate, api.ConditionDeadLetters, api.ConditionJobsExpired, api.ConditionRunsFailing},
+		(*Checker).checkFailures,
+	},
 	{[]string{api.ConditionCircuitOpen}, (*Checker).checkCircuits},
 	{[]string{api.ConditionHandlerNotReady}, (*Checker).checkHandlers},
 	{[]string{api.ConditionDeliveryFailing}, (*Checker).checkDeliveries},
-	{[]string{api.ConditionNoAgent, api.ConditionBacklogOld, api.ConditionQueuePaused, api.ConditionTypePaused}, (*Checker).checkPendingJobs},
+	{
+		[]string{api.ConditionNoAgent, api.ConditionBacklogOld, api.ConditionQueuePaused, api.ConditionTypePaused},
+		(*Checker).checkPendingJobs,
+	},
 	{[]string{api.ConditionVersionGone}, (*Checker).checkPinnedJobs},
 	{[]string{api.ConditionScheduleHung, api.ConditionScheduleBlocked}, (*Checker).checkOpenWork},
 	{[]string{api.ConditionJobsHung}, (*Checker).checkHungJobs},
@@ -87,30 +96,35 @@ func (c *Checker) checkNamespaces(ctx context.Context) *findings {
 	if !c.currentCluster().caughtUp || c.cfg.Machine.WaitFlushed(ctx) != nil {
 		return uncheckedNamespaces()
 	}
-	all := &findings{
+
+	combined := &findings{
 		now:       c.cfg.Machine.Now(),
 		settings:  c.cfg.Machine.Settings().EffectiveSettings(),
 		unchecked: map[string][]string{},
 	}
-	list := c.listNamespaces(all)
+	namespaces := c.listNamespaces(combined)
 	// Check expensive namespaces last, so that they cannot use up the time of the others.
-	slices.SortStableFunc(list, func(a, b *namespace) int { return cmp.Compare(c.costByNamespace[a.name], c.costByNamespace[b.name]) })
-	costs := make(map[string]time.Duration, len(list))
+	slices.SortStableFunc(namespaces, func(a, b *namespace) int {
+		return cmp.Compare(c.costByNamespace[a.name], c.costByNamespace[b.name])
+	})
+
+	costs := make(map[string]time.Duration, len(namespaces))
 	c.releasable = nil
-	for _, n := range list {
+	for _, n := range namespaces {
 		start := time.Now()
 		c.checkNamespace(ctx, n)
-		all.merge(n.name, &n.findings)
+		combined.merge(n.name, &n.findings)
 		costs[n.name] = time.Since(start)
 		if ctx.Err() != nil {
 			costs[n.name] = max(costs[n.name], c.costByNamespace[n.name])
 		}
 	}
+
 	c.costByNamespace = costs
 	maps.DeleteFunc(c.openWork, func(name string, _ map[job.ID]openWork) bool {
 		return !c.cfg.Machine.HasNamespace(model.StoredNamespace(name))
 	})
-	return all
+	return combined
 }
 
 func (c *Checker) checkNamespace(ctx context.Context, n *namespace) {
@@ -124,17 +138,18 @@ func (c *Checker) checkNamespace(ctx context.Context, n *namespace) {
 	n.escalate()
 }
 
-func (c *Checker) listNamespaces(all *findings) (list []*namespace) {
+func (c *Checker) listNamespaces(combined *findings) (namespaces []*namespace) {
 	m := c.cfg.Machine
 	queues := groupBy(m.Queues(), func(q record.QueueInfo) string { return q.Namespace })
 	agents := groupBy(m.Agents(), func(a *model.Agent) string { return a.Namespace })
 	schedules := groupBy(m.Schedules(), func(s *model.Schedule) string { return s.Namespace })
 	types := groupBy(m.Types(), func(t *model.Type) string { return t.Namespace })
 	alerts := groupBy(m.Alerts(), func(a *model.Alert) string { return a.Namespace })
+
 	for _, info := range m.Namespaces() {
 		stored := model.StoredNamespace(info.Name)
-		list = append(list, &namespace{
-			findings:   findings{now: all.now, settings: all.settings},
+		namespaces = append(namespaces, &namespace{
+			findings:   findings{now: combined.now, settings: combined.settings},
 			name:       info.Name,
 			storedName: stored,
 			jobCounts:  info.Jobs,
@@ -145,13 +160,13 @@ func (c *Checker) listNamespaces(all *findings) (list []*namespace) {
 			types:      types[stored],
 		})
 	}
-	return list
+	return namespaces
 }
 
-func groupBy[T any](list []T, key func(T) string) map[string][]T {
+func groupBy[T any](items []T, key func(T) string) map[string][]T {
 	groups := map[string][]T{}
-	for _, x := range list {
-		groups[key(x)] = append(groups[key(x)], x)
+	for _, item := range items {
+		groups[key(item)] = append(groups[key(item)], item)
 	}
 	return groups
 }
@@ -169,26 +184,30 @@ func (c *Checker) checkOfflineAgents(_ context.Context, n *namespace) error {
 	if len(ids) == 0 {
 		return nil
 	}
+
 	slices.Sort(ids)
 	shown := ids[:min(len(ids), 5)]
-	names, all := strings.Join(shown, ", "), ids
+	names, completeIDs := strings.Join(shown, ", "), ids
 	if more := len(ids) - len(shown); more > 0 {
 		names += fmt.Sprintf(" and %d more", more)
-		all = nil
+		completeIDs = nil
 	}
+
 	remove := n.command(job.ActionDeleteAgent.On(ids[0]))
 	if len(ids) > 1 { // an action has only one subject
 		remove = job.Advice{Text: Command(n.name, "agent rm", shown...)}
 	}
+
 	found := api.Condition{
 		Kind:          api.ConditionAgentsOffline,
 		Severity:      api.SeverityWarning,
 		Count:         int64(len(ids)),
 		Since:         since,
-		OfflineAgents: all,
+		OfflineAgents: completeIDs,
 		Cause:         fmt.Sprintf("%s went offline unexpectedly: %s.", textutil.FormatCount(len(ids), "agent"), names),
 	}
-	setFix(&found, "Restart the agents with the same --id. If they have new IDs or are no longer needed, delete them and their labels with %s.", remove)
+	setFix(&found, "Restart the agents with the same --id. If they have new IDs or are no longer needed, delete them and their labels with %s.",
+		remove)
 	n.add(found)
 	return nil
 }
@@ -199,6 +218,7 @@ func (c *Checker) checkTrustedCAs(_ context.Context, n *namespace) error {
 	if c.cfg.ClusterCAIDs == nil {
 		return nil
 	}
+
 	var ids []string
 	current := c.cfg.ClusterCAIDs()[0]
 	for _, a := range n.agents {
@@ -209,12 +229,14 @@ func (c *Checker) checkTrustedCAs(_ context.Context, n *namespace) error {
 	if len(ids) == 0 {
 		return nil
 	}
+
 	slices.Sort(ids)
 	found := api.Condition{
 		Kind:     api.ConditionAgentsOldCA,
 		Severity: api.SeverityWarning,
 		Count:    int64(len(ids)),
-		Cause:    fmt.Sprintf("The cluster's CA has changed, and %s cannot reconnect without the old cluster key: %s.", textutil.FormatCount(len(ids), "agent"), textutil.ListNames(ids)),
+		Cause: fmt.Sprintf("The cluster's CA has changed, and %s cannot reconnect without the old cluster key: %s.",
+			textutil.FormatCount(len(ids), "agent"), textutil.ListNames(ids)),
 	}
 	setFix(&found, "Restart each agent with a new join token, CA file or pin. Until then, keep the old key on the second line of every node's cluster key file. "+
 		"Delete agents that no longer exist with %s.", n.command(job.ActionDeleteAgent.Action()))
@@ -231,10 +253,10 @@ func (c *Checker) checkContestedIDs(_ context.Context, n *namespace) error {
 
 	var ids []string
 	since := n.now
-	for key, at := range leader.ContestedAgentIDs {
+	for key, contestedAt := range leader.ContestedAgentIDs {
 		if name, id := key.Split(); name == n.storedName {
 			ids = append(ids, id)
-			since = min(since, at)
+			since = min(since, contestedAt)
 		}
 	}
 
@@ -245,8 +267,9 @@ func (c *Checker) checkContestedIDs(_ context.Context, n *namespace) error {
 			Severity: api.SeverityWarning,
 			Count:    int64(len(ids)),
 			Since:    since,
-			Cause:    fmt.Sprintf("A second process is waiting for an agent ID that is in use, and receives no jobs: %s.", textutil.ListNames(ids)),
-			Fix:      "If two processes are running, stop one, or give each its own ID. In a rolling deployment, omit the ID so that each process generates one.",
+			Cause: fmt.Sprintf("A second process is waiting for an agent ID that is in use, and receives no jobs: %s.",
+				textutil.ListNames(ids)),
+			Fix: "If two processes are running, stop one, or give each its own ID. In a rolling deployment, omit the ID so that each process generates one.",
 		})
 	}
 	return nil
@@ -314,6 +337,7 @@ func (n *namespace) replacedAgents() map[*model.Agent]bool {
 		missing := slices.DeleteFunc(slices.Clone(pool), func(a *model.Agent) bool { return !isMissing(a) })
 		slices.SortStableFunc(missing, func(a, b *model.Agent) int { return cmp.Compare(b.DisconnectedAt, a.DisconnectedAt) })
 		slices.SortFunc(pool, func(a, b *model.Agent) int { return cmp.Compare(b.FirstSeenAt, a.FirstSeenAt) })
+
 		for _, a := range missing {
 			if pool[0].FirstSeenAt > min(a.DisconnectedAt, max(a.DisconnectedAt.Add(-overlap), a.FirstSeenAt.Add(overlap))) {
 				replaced[a] = true

@@ -102,6 +102,7 @@ func (c *Checker) fetchStatus(ctx context.Context, node string, index uint64) *s
 	if c.cfg.CallNode == nil {
 		return nil
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, rpcTimeout)
 	defer cancel()
 	var reply statusReply
@@ -111,21 +112,22 @@ func (c *Checker) fetchStatus(ctx context.Context, node string, index uint64) *s
 	return &reply
 }
 
-func (f *clusterFindings) checkDisk(m *api.Member, s *NodeStatus) {
-	c := api.Condition{
+func (f *clusterFindings) checkDisk(member *api.Member, status *NodeStatus) {
+	found := api.Condition{
 		Kind:          api.ConditionDiskLow,
 		Severity:      api.SeverityWarning,
-		Node:          m.ID,
-		DiskFreeBytes: s.DiskFreeBytes,
-		Cause:         fmt.Sprintf("Node %s has only %s of free disk space. New jobs will be rejected if the disk keeps filling.", m.ID, textutil.FormatBytes(s.DiskFreeBytes)),
-		Fix:           "Add disk space. If you no longer need finished jobs, runs or artifacts, delete them, or lower retention_size or the retention periods that `orrery settings` lists.",
+		Node:          member.ID,
+		DiskFreeBytes: status.DiskFreeBytes,
+		Cause: fmt.Sprintf("Node %s has only %s of free disk space. New jobs will be rejected if the disk keeps filling.",
+			member.ID, textutil.FormatBytes(status.DiskFreeBytes)),
+		Fix: "Add disk space. If you no longer need finished jobs, runs or artifacts, delete them, or lower retention_size or the retention periods that `orrery settings` lists.",
 	}
-	if m.DiskProblem != "" {
-		c.Severity = api.SeverityCritical
-		c.Cause = fmt.Sprintf("Node %s has too little disk space for new work: %s.", m.ID, m.DiskProblem)
+	if member.DiskProblem != "" {
+		found.Severity = api.SeverityCritical
+		found.Cause = fmt.Sprintf("Node %s has too little disk space for new work: %s.", member.ID, member.DiskProblem)
 	}
-	if m.DiskProblem != "" || s.DiskRunningLow {
-		f.add(c)
+	if member.DiskProblem != "" || status.DiskRunningLow {
+		f.add(found)
 	}
 }
 
@@ -156,35 +158,38 @@ func (f *clusterFindings) checkEvictions() {
 	f.add(api.Condition{
 		Kind:     api.ConditionHistoryEvicted,
 		Severity: api.SeverityWarning,
-		Cause:    fmt.Sprintf("The database reached retention_size, so finished work was evicted before its retention ended, most recently %s ago.", f.age(last)),
-		Fix:      "Raise retention_size if the disks have room, or shorten the retention of the work that you need least. `orrery settings` lists the current values.",
+		Cause: fmt.Sprintf("The database reached retention_size, so finished work was evicted before its retention ended, most recently %s ago.",
+			f.age(last)),
+		Fix: "Raise retention_size if the disks have room, or shorten the retention of the work that you need least. `orrery settings` lists the current values.",
 	})
 }
 
-func (f *clusterFindings) checkBackups(node string, s *NodeStatus) {
-	due := cmp.Or(s.LastBackup, s.CreatedAt).Add(s.BackupInterval)
-	if s.BackupInterval == 0 || f.now.Sub(due) < min(s.BackupInterval, maxBackupDelay)+f.settings.HealthGrace {
+func (f *clusterFindings) checkBackups(node string, status *NodeStatus) {
+	due := cmp.Or(status.LastBackup, status.CreatedAt).Add(status.BackupInterval)
+	if status.BackupInterval == 0 || f.now.Sub(due) < min(status.BackupInterval, maxBackupDelay)+f.settings.HealthGrace {
 		return
 	}
-	if s.BackupStarting {
+	if status.BackupStarting {
 		f.skip(api.ConditionBackupStale)
 		return
 	}
-	c := api.Condition{
+
+	found := api.Condition{
 		Kind:     api.ConditionBackupStale,
 		Severity: api.SeverityWarning,
 		Node:     node,
 		Cause:    "Node " + node + " has no automatic backup.",
 		Fix:      "Make sure that the node's backups directory is writable and has enough space. The node retries within an hour. Until then, take a backup with `orrery backup orrery-backup.db`.",
 	}
-	if s.LastBackup != 0 {
-		c.Since = due
-		c.Cause = fmt.Sprintf("The newest automatic backup of node %s is %s old, but one is due every %s.", node, f.age(s.LastBackup), s.BackupInterval)
+	if status.LastBackup != 0 {
+		found.Since = due
+		found.Cause = fmt.Sprintf("The newest automatic backup of node %s is %s old, but one is due every %s.",
+			node, f.age(status.LastBackup), status.BackupInterval)
 	}
-	if s.BackupError != "" {
-		c.Cause += " The last attempt failed: " + withPeriod(s.BackupError)
+	if status.BackupError != "" {
+		found.Cause += " The last attempt failed: " + withPeriod(status.BackupError)
 	}
-	f.add(c)
+	f.add(found)
 }
 
 // checkContinuousBackup names no node in its condition, so that the condition survives a failover.
@@ -192,34 +197,39 @@ func (f *clusterFindings) checkContinuousBackup(leader string) {
 	if f.statusByNode[leader] == nil {
 		return
 	}
-	b := f.statusByNode[leader].ContinuousBackup
+	backup := f.statusByNode[leader].ContinuousBackup
 	damage := f.statusByNode[leader].BackupDamage
-	c := api.Condition{
+
+	found := api.Condition{
 		Kind:     api.ConditionBackupLagging,
 		Severity: api.SeverityWarning,
 		Fix:      "Check the location, and the leader's credentials and connection to it. The backup then catches up by itself.",
 	}
-	switch mismatch := f.describeBackupMismatch(leader, b.Location); {
-	case b.Error != "":
-		c.Cause = fmt.Sprintf("The continuous backup to %s is failing on node %s, and is %s behind: %s", b.Location, leader, b.Lag.Short(), withPeriod(b.Error))
-	case b.Location != "" && b.Index == 0:
-		c.Cause = fmt.Sprintf("The continuous backup to %s has been waiting for a full copy of the database for %s.", b.Location, b.Lag.Short())
-	case b.Lag > maxBackupLag:
-		c.Cause = fmt.Sprintf("The continuous backup to %s is %s behind.", b.Location, b.Lag.Short())
+	switch mismatch := f.describeBackupMismatch(leader, backup.Location); {
+	case backup.Error != "":
+		found.Cause = fmt.Sprintf("The continuous backup to %s is failing on node %s, and is %s behind: %s",
+			backup.Location, leader, backup.Lag.Short(), withPeriod(backup.Error))
+	case backup.Location != "" && backup.Index == 0:
+		found.Cause = fmt.Sprintf("The continuous backup to %s has been waiting for a full copy of the database for %s.",
+			backup.Location, backup.Lag.Short())
+	case backup.Lag > maxBackupLag:
+		found.Cause = fmt.Sprintf("The continuous backup to %s is %s behind.", backup.Location, backup.Lag.Short())
 	case mismatch != "":
-		c.Cause = mismatch
-		c.Fix = "Start every node with the same --backup-to."
+		found.Cause = mismatch
+		found.Fix = "Start every node with the same --backup-to."
 	case damage != "":
-		c.Cause = fmt.Sprintf("The continuous backup to %s is up to date, but was damaged in the last hour: %s", b.Location, withPeriod(damage))
-		c.Fix = "Find out what changed the location, such as a lifecycle rule. `orrery backup ls` lists the times that you can still restore."
+		found.Cause = fmt.Sprintf("The continuous backup to %s is up to date, but was damaged in the last hour: %s",
+			backup.Location, withPeriod(damage))
+		found.Fix = "Find out what changed the location, such as a lifecycle rule. `orrery backup ls` lists the times that you can still restore."
 	default:
 		return
 	}
+
 	grace := f.settings.HealthGrace
-	if b.Lag > maxBackupLag+grace || damage != "" { // checks run on demand, so the first one may come late
+	if backup.Lag > maxBackupLag+grace || damage != "" { // checks run on demand, so the first one may come late
 		grace = 0
 	}
-	f.addAfter(grace, c)
+	f.addAfter(grace, found)
 }
 
 // checkBackupDisk gives its condition a separate ID, so that it cannot hide a failing backup from alerts.
@@ -229,8 +239,9 @@ func (f *clusterFindings) checkBackupDisk(leader string) {
 			ID:       api.ConditionBackupLagging + "/local_disk",
 			Kind:     api.ConditionBackupLagging,
 			Severity: api.SeverityWarning,
-			Cause:    fmt.Sprintf("The continuous backup to %s is on the data or root file system of node %s, and would be lost with that node.", s.ContinuousBackup.Location, leader),
-			Fix:      "Mount the backup's volume there, or set --backup-to to a bucket.",
+			Cause: fmt.Sprintf("The continuous backup to %s is on the data or root file system of node %s, and would be lost with that node.",
+				s.ContinuousBackup.Location, leader),
+			Fix: "Mount the backup's volume there, or set --backup-to to a bucket.",
 		})
 	}
 }
@@ -253,7 +264,8 @@ func (f *clusterFindings) checkCertificate(node string, expiry job.Time) {
 	if expiry == 0 || left > notice {
 		return
 	}
-	c := api.Condition{
+
+	found := api.Condition{
 		Kind:              api.ConditionCertificateExpiring,
 		Severity:          api.SeverityWarning,
 		Node:              node,
@@ -262,27 +274,30 @@ func (f *clusterFindings) checkCertificate(node string, expiry job.Time) {
 		Fix:               "Replace the node's --tls-cert and --tls-key files. The node reloads them without a restart.",
 	}
 	if left < notice/7 {
-		c.Severity = api.SeverityCritical
+		found.Severity = api.SeverityCritical
 	}
 	if left <= 0 {
-		c.Cause = fmt.Sprintf("The TLS certificate of node %s expired at %s.", node, expiry)
+		found.Cause = fmt.Sprintf("The TLS certificate of node %s expired at %s.", node, expiry)
 	}
-	f.add(c)
+	f.add(found)
 }
 
 // describeMissingKey describes a secrets key that a node needs but lacks. It returns "" if there is none.
 func (f *clusterFindings) describeMissingKey(node string) string {
-	s := f.statusByNode[node]
-	if s == nil || s.SecretKeyIDs == nil {
+	status := f.statusByNode[node]
+	if status == nil || status.SecretKeyIDs == nil {
 		return ""
 	}
+
 	for _, id := range f.storedKeyIDs {
-		if !slices.Contains(s.SecretKeyIDs, id) {
-			return fmt.Sprintf("Node %s lacks the secrets key %s, so it cannot decrypt some stored secrets. Jobs that need them fail while it is the leader.", node, id)
+		if !slices.Contains(status.SecretKeyIDs, id) {
+			return fmt.Sprintf("Node %s lacks the secrets key %s, so it cannot decrypt some stored secrets. Jobs that need them fail while it is the leader.",
+				node, id)
 		}
 	}
+
 	for _, other := range slices.Sorted(maps.Keys(f.statusByNode)) {
-		if o := f.statusByNode[other]; o != nil && len(o.SecretKeyIDs) > 0 && !slices.Contains(s.SecretKeyIDs, o.SecretKeyIDs[0]) {
+		if o := f.statusByNode[other]; o != nil && len(o.SecretKeyIDs) > 0 && !slices.Contains(status.SecretKeyIDs, o.SecretKeyIDs[0]) {
 			return fmt.Sprintf("Node %s lacks the secrets key %s, with which node %s encrypts new secrets.", node, o.SecretKeyIDs[0], other)
 		}
 	}
@@ -302,6 +317,7 @@ func (f *clusterFindings) checkClock(node string, skew time.Duration) {
 	if skew == 0 {
 		return
 	}
+
 	direction := "ahead of"
 	if skew < 0 {
 		direction = "behind"
@@ -310,8 +326,10 @@ func (f *clusterFindings) checkClock(node string, skew time.Duration) {
 		Kind:     api.ConditionClockSkew,
 		Severity: api.SeverityWarning,
 		Node:     node,
-		Cause:    fmt.Sprintf("The system clock of node %s is %s %s the cluster's time, so the node is ignoring it.", node, job.DurationOf(skew.Abs().Round(time.Second)), direction),
-		Fix:      fmt.Sprintf("Check the time synchronization of every node. The cluster accepts a new time once a majority of nodes has shown it for %s.", wallclock.SettleTime),
+		Cause: fmt.Sprintf("The system clock of node %s is %s %s the cluster's time, so the node is ignoring it.",
+			node, job.DurationOf(skew.Abs().Round(time.Second)), direction),
+		Fix: fmt.Sprintf("Check the time synchronization of every node. The cluster accepts a new time once a majority of nodes has shown it for %s.",
+			wallclock.SettleTime),
 	})
 }
 
@@ -324,7 +342,8 @@ func (f *clusterFindings) checkClockReset(reset model.TimeRange) {
 		Kind:     api.ConditionClockSkew,
 		Severity: api.SeverityWarning,
 		Since:    reset.From,
-		Cause:    fmt.Sprintf("The cluster's clock was set back from %s to %s. Delays and expiry times that were computed before then may end late.", reset.Through, reset.From),
-		Fix:      "Check that the time is now correct. Then review `orrery job ls --state scheduled`, waiting runs and `orrery token ls`.",
+		Cause: fmt.Sprintf("The cluster's clock was set back from %s to %s. Delays and expiry times that were computed before then may end late.",
+			reset.Through, reset.From),
+		Fix: "Check that the time is now correct. Then review `orrery job ls --state scheduled`, waiting runs and `orrery token ls`.",
 	})
 }

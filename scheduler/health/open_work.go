@@ -46,8 +46,11 @@ func (c *Checker) checkOpenWork(ctx context.Context, n *namespace) error {
 		}
 	}
 	c.openWork[n.name] = results
+
 	c.round++
-	slices.SortFunc(candidates, func(a, b *model.Schedule) int { return cmp.Compare(results[a.ID].round, results[b.ID].round) })
+	slices.SortFunc(candidates, func(a, b *model.Schedule) int { // least recently examined first
+		return cmp.Compare(results[a.ID].round, results[b.ID].round)
+	})
 	var firstErr error
 	for _, s := range candidates[:min(len(candidates), maxExaminedSchedules)] {
 		if ctx.Err() != nil {
@@ -59,6 +62,7 @@ func (c *Checker) checkOpenWork(ctx context.Context, n *namespace) error {
 			results[s.ID] = openWork{c.round, conditions}
 		}
 	}
+
 	for _, result := range results {
 		if result.round == 0 {
 			n.skip(api.ConditionScheduleHung, api.ConditionScheduleBlocked)
@@ -89,7 +93,7 @@ func (n *namespace) dropExplainedOverruns() {
 }
 
 // examineOpenWork returns a condition for the oldest hung job or run of s, and one for the oldest that cannot start.
-func (c *Checker) examineOpenWork(ctx context.Context, n *namespace, s *model.Schedule) (list []api.Condition, _ error) {
+func (c *Checker) examineOpenWork(ctx context.Context, n *namespace, s *model.Schedule) (conditions []api.Condition, _ error) {
 	examine := c.examineJob
 	if s.Workflow != "" {
 		examine = c.examineRun
@@ -100,14 +104,14 @@ func (c *Checker) examineOpenWork(ctx context.Context, n *namespace, s *model.Sc
 		case err != nil && job.KindOf(err) != job.NotFound:
 			return nil, err
 		case found.Kind == api.ConditionScheduleBlocked && s.Paused:
-			return list, nil
+			return conditions, nil
 		case found.Kind == api.ConditionScheduleBlocked:
-			return append(list, found), nil // the later ones wait behind it
-		case found.Kind == api.ConditionScheduleHung && list == nil:
-			list = append(list, found)
+			return append(conditions, found), nil // the later ones wait behind it
+		case found.Kind == api.ConditionScheduleHung && conditions == nil:
+			conditions = append(conditions, found)
 		}
 	}
-	return list, nil
+	return conditions, nil
 }
 
 func (c *Checker) newWorkCondition(kind string, s *model.Schedule, since job.Time) api.Condition {
@@ -131,13 +135,15 @@ func (c *Checker) examineJob(ctx context.Context, n *namespace, s *model.Schedul
 	if n.isLateToStart(j) {
 		return c.scheduleBlocked(ctx, n, s, j), nil
 	}
-	h, hung, err := c.hangs.Job(ctx, c.cfg.Machine, j)
+
+	hang, hung, err := c.hangs.Job(ctx, c.cfg.Machine, j)
 	if !hung {
 		return api.Condition{}, err
 	}
-	found := c.newWorkCondition(api.ConditionScheduleHung, s, h.StartedAt)
+
+	found := c.newWorkCondition(api.ConditionScheduleHung, s, hang.StartedAt)
 	found.Job = id
-	found.Cause = fmt.Sprintf("Schedule %s may be hung: job %d on agent %s %s.", s.Name, id, j.Agent, h.Describe(n.now))
+	found.Cause = fmt.Sprintf("Schedule %s may be hung: job %d on agent %s %s.", s.Name, id, j.Agent, hang.Describe(n.now))
 	n.adviseOnHungJob(&found)
 	return found, nil
 }
@@ -145,11 +151,12 @@ func (c *Checker) examineJob(ctx context.Context, n *namespace, s *model.Schedul
 // examineRun is like examineJob. A run is also blocked if the job of one of its steps is.
 func (c *Checker) examineRun(ctx context.Context, n *namespace, s *model.Schedule, id job.ID) (found api.Condition, _ error) {
 	m := c.cfg.Machine
-	r, err := m.WorkflowRun(ctx, id)
-	if err != nil || r.State == job.RunPaused || r.AwaitsTurn {
+	run, err := m.WorkflowRun(ctx, id)
+	if err != nil || run.State == job.RunPaused || run.AwaitsTurn {
 		return found, err
 	}
-	_, jobs, err := openWorkOfRun(ctx, m, r)
+
+	_, jobs, err := openWorkOfRun(ctx, m, run)
 	if err != nil {
 		return found, err
 	}
@@ -163,18 +170,21 @@ func (c *Checker) examineRun(ctx context.Context, n *namespace, s *model.Schedul
 			late = append(late, j)
 		}
 	}
+
 	explain := n.command(job.ActionExplainRun.On(id))
-	switch h, hung := FindHungRun(ctx, m, c.cfg.Definitions, r); {
+	switch hang, hung := FindHungRun(ctx, m, c.cfg.Definitions, run); {
 	case len(late) > 0 && len(late) == len(jobs): // otherwise the run may be waiting for its own slots
 		found = c.scheduleBlocked(ctx, n, s, late[0])
-	case r.State == job.RunPending && r.ConcurrencyKey != "" && n.now.Sub(max(r.CreatedAt, r.RetriedAt)) >= StartGrace(n.settings):
-		found = c.newWorkCondition(api.ConditionScheduleBlocked, s, max(r.CreatedAt, r.RetriedAt))
+	case run.State == job.RunPending && run.ConcurrencyKey != "" && n.now.Sub(max(run.CreatedAt, run.RetriedAt)) >= StartGrace(n.settings):
+		found = c.newWorkCondition(api.ConditionScheduleBlocked, s, max(run.CreatedAt, run.RetriedAt))
 		found.Cause = fmt.Sprintf("Schedule %s is late: run %d has waited %s to start.", s.Name, id, n.age(found.Since))
 		setFix(&found, "Find out why with %s.", explain)
 	case hung:
-		found = c.newWorkCondition(api.ConditionScheduleHung, s, h.StartedAt)
-		found.Cause = fmt.Sprintf("Schedule %s may be hung: run %d of workflow %s %s.", s.Name, id, displayName(r.Workflow), h.Describe(n.now))
-		setFix(&found, "See what it is waiting for with %s. If it is stuck, cancel it. To stop such runs automatically, give the step a timeout.", explain)
+		found = c.newWorkCondition(api.ConditionScheduleHung, s, hang.StartedAt)
+		found.Cause = fmt.Sprintf("Schedule %s may be hung: run %d of workflow %s %s.",
+			s.Name, id, displayName(run.Workflow), hang.Describe(n.now))
+		setFix(&found, "See what it is waiting for with %s. If it is stuck, cancel it. To stop such runs automatically, give the step a timeout.",
+			explain)
 	}
 	found.Run = id
 	return found, nil
@@ -195,30 +205,34 @@ func (c *Checker) scheduleBlocked(ctx context.Context, n *namespace, s *model.Sc
 			found.Severity = api.SeverityInfo
 		}
 	}
+
 	work := "job " + j.ID.String()
 	if j.RunStep != nil {
 		work = fmt.Sprintf("step %s of run %d", j.RunStep.Step, j.RunStep.Run)
 	}
-	found.Cause = fmt.Sprintf("Schedule %s is late: %s has waited %s to start%s.", s.Name, work, n.age(found.Since), becauseClause(&found))
+	found.Cause = fmt.Sprintf("Schedule %s is late: %s has waited %s to start%s.",
+		s.Name, work, n.age(found.Since), becauseClause(&found))
 	return found
 }
 
-// blamePause is like blameHungJobs. A pause with an end time is planned maintenance, but one without
-// may have been forgotten. A paused cluster has a condition of its own.
+// blamePause sets a condition's reason and fix if a pause keeps j from starting, and reports whether one does.
+// A pause with an end time is planned maintenance, but one without may have been forgotten. A paused cluster
+// has a condition of its own.
 func (c *Checker) blamePause(n *namespace, found *api.Condition, j *model.Job) bool {
 	var resume job.Action
 	var planned bool
-	q, err := c.cfg.Machine.Queue(model.KeyOf(j.Namespace, j.Queue))
-	switch t := c.cfg.Machine.Type(model.KeyOf(j.Namespace, j.Type)); {
+	queue, err := c.cfg.Machine.Queue(model.KeyOf(j.Namespace, j.Queue))
+	switch jobType := c.cfg.Machine.Type(model.KeyOf(j.Namespace, j.Type)); {
 	case n.settings.Paused:
 		resume, planned = job.ActionResumeCluster.Action(), true
-	case err == nil && q.Paused:
-		resume, planned = job.ActionResumeQueue.On(j.Queue), q.PausedUntil != 0
-	case t != nil && t.Paused:
-		resume, planned = job.ActionResumeType.On(j.Type), t.PausedUntil != 0
+	case err == nil && queue.Paused:
+		resume, planned = job.ActionResumeQueue.On(j.Queue), queue.PausedUntil != 0
+	case jobType != nil && jobType.Paused:
+		resume, planned = job.ActionResumeType.On(j.Type), jobType.PausedUntil != 0
 	default:
 		return false
 	}
+
 	found.Reason = api.HealthReasonPaused
 	if planned {
 		found.Severity = api.SeverityInfo
@@ -227,14 +241,15 @@ func (c *Checker) blamePause(n *namespace, found *api.Condition, j *model.Job) b
 	return true
 }
 
-// blameAgents is like blameHungJobs, for a job that no agent can take.
+// blameAgents sets a condition's reason and fix if no agent can take j, and reports whether that is the case.
 func (c *Checker) blameAgents(ctx context.Context, n *namespace, found *api.Condition, j *model.Job) bool {
 	work := budget.New(ctx, selectorBudget)
-	agents, invalid := c.supplyFor(n, j.Queue, handler{j.Type, j.PinnedVersion}, j.Requires, work)
-	reason, fix := explainNoAgent(j.Type, &query.PendingGroup{PinnedVersion: j.PinnedVersion}, agents, invalid)
+	agents, selectorErr := c.supplyFor(n, j.Queue, handler{j.Type, j.PinnedVersion}, j.Requires, work)
+	reason, fix := explainNoAgent(j.Type, &query.PendingGroup{PinnedVersion: j.PinnedVersion}, agents, selectorErr)
 	if reason == "" || work.Err() != nil {
 		return false
 	}
+
 	found.Reason = reason
 	if reason == api.HealthReasonSelectorUnmatched {
 		found.Selector = textutil.TruncateRunes(j.Requires, maxSelectorRunes)

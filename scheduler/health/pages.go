@@ -15,19 +15,20 @@ func Page(c *api.Condition) string {
 	if hasNoFilter && c.Job != 0 { // a list would include unrelated jobs of the same type
 		return itemPage(c, "jobs", c.Job.String())
 	}
-	jobs := term("type", c.Type) + term("queue", c.Queue)
+
+	jobTerms := term("type", c.Type) + term("queue", c.Queue)
 	switch c.Kind {
 	case api.ConditionNoAgent, api.ConditionBacklogOld:
-		return listPage(c, "jobs", "state=pending"+jobs)
+		return listPage(c, "jobs", "state=pending"+jobTerms)
 	case api.ConditionVersionGone:
-		return listPage(c, "jobs", "state=scheduled,pending"+jobs+term("pinned_version", c.PinnedVersion))
+		return listPage(c, "jobs", "state=scheduled,pending"+jobTerms+term("pinned_version", c.PinnedVersion))
 	case api.ConditionJobsExpired:
-		return listPage(c, "jobs", "state=expired"+jobs+term("finished_after", c.Since.String()))
+		return listPage(c, "jobs", "state=expired"+jobTerms+term("finished_after", c.Since.String()))
 	case api.ConditionFailureRate:
 		if c.Reason == api.HealthReasonAttemptsExhausted {
 			return deadLetterPage(c, term("type", c.Type))
 		}
-		return incidentPage(c, "jobs", "retrying=true"+jobs)
+		return incidentPage(c, "jobs", "retrying=true"+jobTerms)
 	case api.ConditionDeadLetters:
 		return deadLetterPage(c, term("type", c.Type)+term("error_group", c.ErrorGroup))
 	case api.ConditionRunsFailing:
@@ -46,11 +47,11 @@ func Page(c *api.Condition) string {
 	case api.ConditionScheduleHung, api.ConditionScheduleBlocked:
 		return scheduleWorkPage(c)
 	case api.ConditionJobsHeld:
-		return listPage(c, "jobs", "state=scheduled,running"+jobs)
+		return listPage(c, "jobs", "state=scheduled,running"+jobTerms)
 	case api.ConditionJobsAwaitingLease:
-		return listPage(c, "jobs", "state=dispatched,running"+jobs)
+		return listPage(c, "jobs", "state=dispatched,running"+jobTerms)
 	case api.ConditionJobsHung:
-		return listPage(c, "jobs", "state=running"+jobs)
+		return listPage(c, "jobs", "state=running"+jobTerms)
 	case api.ConditionClusterPaused, api.ConditionDispatchDelayed:
 		return "/#/"
 	case api.ConditionAgentsOffline, api.ConditionAgentsOldCA, api.ConditionAgentIDInUse, api.ConditionHandlerNotReady:

@@ -30,35 +30,39 @@ func (c *Checker) checkPendingJobs(ctx context.Context, n *namespace) error {
 	if n.jobCounts[job.Pending] == 0 {
 		return nil
 	}
+
 	m := c.cfg.Machine
-	backlogs, count, err := c.listBacklogs(ctx, n)
+	backlogs, backlogCount, err := c.listBacklogs(ctx, n)
 	if err != nil {
 		return err
 	}
+
 	pausedTypes := map[*model.Type]int64{}
 	for i := range n.queues {
-		q := &n.queues[i]
-		if q.PendingCount() == 0 {
+		queue := &n.queues[i]
+		if queue.PendingCount() == 0 {
 			continue
 		}
-		if q.Paused {
+		if queue.Paused {
 			n.addPause(api.Condition{
 				Kind:  api.ConditionQueuePaused,
-				Queue: q.Name,
-				Count: q.PendingCount(),
-				Since: q.PausedAt,
-			}, "queue", job.ActionResumeQueue.On(q.Name))
+				Queue: queue.Name,
+				Count: queue.PendingCount(),
+				Since: queue.PausedAt,
+			}, "queue", job.ActionResumeQueue.On(queue.Name))
 		}
-		for _, b := range backlogs[q.Name] {
+
+		for _, b := range backlogs[queue.Name] {
 			if t := m.Type(model.KeyOf(n.storedName, b.jobType)); t != nil && t.Paused {
 				pausedTypes[t] += b.count
-			} else if !q.Paused && !n.settings.Paused {
-				if err := cmp.Or(c.checkBacklog(ctx, n, b, query.SampleSize(count)), ctx.Err()); err != nil {
+			} else if !queue.Paused && !n.settings.Paused {
+				if err := cmp.Or(c.checkBacklog(ctx, n, b, query.SampleSize(backlogCount)), ctx.Err()); err != nil {
 					return err
 				}
 			}
 		}
 	}
+
 	for t, count := range pausedTypes {
 		n.addPause(api.Condition{
 			Kind:  api.ConditionTypePaused,
@@ -84,39 +88,43 @@ func (c *Checker) checkBacklog(ctx context.Context, n *namespace, b backlog, sam
 	if err != nil || len(groups) == 0 {
 		return err
 	}
+
 	noAgent := api.Condition{Kind: api.ConditionNoAgent, Severity: api.SeverityWarning, Queue: b.queue, Type: b.jobType}
 	var examined int64
 	work := budget.New(ctx, selectorBudget)
 	for i := range groups {
-		g := &groups[i]
-		examined += g.Count
-		s, invalid := c.supplyFor(n, b.queue, handler{b.jobType, g.PinnedVersion}, g.Selector, work)
+		group := &groups[i]
+		examined += group.Count
+		agents, selectorErr := c.supplyFor(n, b.queue, handler{b.jobType, group.PinnedVersion}, group.Selector, work)
 		if work.Err() != nil {
 			n.skip(api.ConditionNoAgent, api.ConditionBacklogOld)
 			return ctx.Err()
 		}
 		if i == 0 {
-			n.checkBacklogAge(b, g, s)
+			n.checkBacklogAge(b, group, agents)
 		}
-		reason, fix := explainNoAgent(b.jobType, g, s, invalid)
-		if reason == "" || n.now.Sub(g.ReadyAt) < n.settings.HealthGrace/3 {
+
+		reason, fix := explainNoAgent(b.jobType, group, agents, selectorErr)
+		if reason == "" || n.now.Sub(group.ReadyAt) < n.settings.HealthGrace/3 {
 			continue
 		}
-		noAgent.Count += g.Count
+		noAgent.Count += group.Count
 		if noAgent.Reason != "" {
 			continue // the group that has waited longest is the example
 		}
+
 		noAgent.Reason = reason
-		noAgent.Job = g.Job
-		noAgent.Since = g.ReadyAt
+		noAgent.Job = group.Job
+		noAgent.Since = group.ReadyAt
 		if reason == api.HealthReasonSelectorUnmatched {
-			noAgent.Selector = textutil.TruncateRunes(g.Selector, maxSelectorRunes)
+			noAgent.Selector = textutil.TruncateRunes(group.Selector, maxSelectorRunes)
 		}
-		setFix(&noAgent, "%s For details, run %s.", fix, n.command(job.ActionExplainJob.On(g.Job)))
+		setFix(&noAgent, "%s For details, run %s.", fix, n.command(job.ActionExplainJob.On(group.Job)))
 	}
 	if noAgent.Reason == "" {
 		return nil
 	}
+
 	allStuck := !c.isServed(ctx, n, b.queue, handler{jobType: b.jobType})
 	if !allStuck && examined < b.count {
 		allStuck, err = c.cfg.Machine.Query().PendingJobsAreAlike(ctx, model.KeyOf(n.storedName, b.queue), b.jobType)
@@ -125,12 +133,14 @@ func (c *Checker) checkBacklog(ctx context.Context, n *namespace, b backlog, sam
 	if allStuck {
 		noAgent.Count = max(noAgent.Count, b.count)
 	}
-	noAgent.Cause = fmt.Sprintf("%s of type %s in queue %s cannot start%s.", formatJobCount(noAgent.Count, noAgent.CountIsLowerBound), b.jobType, b.queue, becauseClause(&noAgent))
+
+	noAgent.Cause = fmt.Sprintf("%s of type %s in queue %s cannot start%s.",
+		formatJobCount(noAgent.Count, noAgent.CountIsLowerBound), b.jobType, b.queue, becauseClause(&noAgent))
 	n.add(noAgent)
 	return err
 }
 
-func (n *namespace) checkBacklogAge(b backlog, oldest *query.PendingGroup, s supply) {
+func (n *namespace) checkBacklogAge(b backlog, oldest *query.PendingGroup, agents supply) {
 	limit := n.settings.HealthBacklogAge
 	if limit == model.SettingOff {
 		return
@@ -141,7 +151,8 @@ func (n *namespace) checkBacklogAge(b backlog, oldest *query.PendingGroup, s sup
 	if n.now.Sub(oldest.ReadyAt) < limit {
 		return
 	}
-	c := api.Condition{
+
+	found := api.Condition{
 		Kind:     api.ConditionBacklogOld,
 		Severity: api.SeverityWarning,
 		Queue:    b.queue,
@@ -150,28 +161,29 @@ func (n *namespace) checkBacklogAge(b backlog, oldest *query.PendingGroup, s sup
 		Count:    b.count,
 		Since:    oldest.ReadyAt.Add(limit),
 	}
-	if s.offline >= max(s.usable, 1) {
-		c.Reason = api.HealthReasonAgentsOffline
+	if agents.offline >= max(agents.usable, 1) {
+		found.Reason = api.HealthReasonAgentsOffline
 	}
-	c.Cause = fmt.Sprintf("Queue %s has %s of type %s, and the oldest has waited %s%s.",
-		b.queue, textutil.FormatCount(b.count, "pending job"), b.jobType, n.age(oldest.ReadyAt), becauseClause(&c))
-	setFix(&c, "Find out why with %s, and then add agents or raise the limit that it names.", n.command(job.ActionExplainJob.On(oldest.Job)))
-	n.add(c)
+	found.Cause = fmt.Sprintf("Queue %s has %s of type %s, and the oldest has waited %s%s.",
+		b.queue, textutil.FormatCount(b.count, "pending job"), b.jobType, n.age(oldest.ReadyAt), becauseClause(&found))
+	setFix(&found, "Find out why with %s, and then add agents or raise the limit that it names.",
+		n.command(job.ActionExplainJob.On(oldest.Job)))
+	n.add(found)
 }
 
 // explainNoAgent returns the reason why no agent can take a group's jobs, and the fix. Both are "" if an
 // agent can take them. They name no agent, because a narrowed role can read them.
-func explainNoAgent(jobType string, g *query.PendingGroup, s supply, selectorErr error) (reason, fix string) {
+func explainNoAgent(jobType string, group *query.PendingGroup, agents supply, selectorErr error) (reason, fix string) {
 	switch {
 	case selectorErr != nil:
 		return api.HealthReasonSelectorInvalid, "Change the selector."
-	case s.usable > 0, s.connected() == 0 && g.PinnedVersion != "": // the latter is version_gone
+	case agents.usable > 0, agents.connected() == 0 && group.PinnedVersion != "": // the latter is version_gone
 		return "", ""
-	case s.offline > 0:
+	case agents.offline > 0:
 		return api.HealthReasonAgentsOffline, "Restart the agents, or start others."
-	case s.cordoned > 0:
+	case agents.cordoned > 0:
 		return api.HealthReasonAgentsCordoned, "Start or uncordon an agent."
-	case s.mismatched > 0:
+	case agents.mismatched > 0:
 		return api.HealthReasonSelectorUnmatched, "Start or label a matching agent."
 	}
 	if hint := builtinhint.For(jobType); hint != "" {
@@ -191,6 +203,7 @@ func (c *Checker) listBacklogs(ctx context.Context, n *namespace) (byQueue map[s
 			counted[row.Queue] += pending
 		}
 	}
+
 	count = len(known)
 	for i := range n.queues {
 		q := &n.queues[i]

@@ -18,12 +18,13 @@ func (c *Checker) checkPinnedJobs(ctx context.Context, n *namespace) error {
 		if q.CountsByState[job.Scheduled]+q.CountsByState[job.Pending] == 0 {
 			continue
 		}
+
 		pins, err := c.cfg.Machine.Query().Pins(ctx, q.Key())
 		if err != nil {
 			return err
 		}
-		for _, p := range pins {
-			if err := c.checkPin(ctx, n, q.Name, p); err != nil {
+		for _, pin := range pins {
+			if err := c.checkPin(ctx, n, q.Name, pin); err != nil {
 				return err
 			}
 		}
@@ -31,31 +32,31 @@ func (c *Checker) checkPinnedJobs(ctx context.Context, n *namespace) error {
 	return nil
 }
 
-func (c *Checker) checkPin(ctx context.Context, n *namespace, queue string, p query.Pin) error {
-	if c.isServed(ctx, n, queue, handler{p.Type, p.Version}) {
+func (c *Checker) checkPin(ctx context.Context, n *namespace, queue string, pin query.Pin) error {
+	if c.isServed(ctx, n, queue, handler{pin.Type, pin.Version}) {
 		return nil
 	}
-	ids, more, err := c.cfg.Machine.Query().WaitingPinnedJobs(ctx, model.KeyOf(n.storedName, queue), p)
+	ids, more, err := c.cfg.Machine.Query().WaitingPinnedJobs(ctx, model.KeyOf(n.storedName, queue), pin)
 	if err != nil || len(ids) == 0 {
 		return err
 	}
 	count, filter := int64(len(ids)), &model.JobFilter{
 		Queues:        []string{queue},
-		Types:         []string{p.Type},
-		PinnedVersion: p.Version,
+		Types:         []string{pin.Type},
+		PinnedVersion: pin.Version,
 	}
 	found := api.Condition{
 		Kind:              api.ConditionVersionGone,
 		Severity:          api.SeverityWarning,
 		Queue:             queue,
-		Type:              p.Type,
-		PinnedVersion:     p.Version,
+		Type:              pin.Type,
+		PinnedVersion:     pin.Version,
 		Job:               ids[0],
 		Count:             count,
 		CountIsLowerBound: more,
 		Reason:            api.HealthReasonVersionGone,
 	}
-	found.Cause = fmt.Sprintf("%s of type %s in queue %s cannot continue%s.", formatJobCount(count, more), p.Type, queue, becauseClause(&found))
+	found.Cause = fmt.Sprintf("%s of type %s in queue %s cannot continue%s.", formatJobCount(count, more), pin.Type, queue, becauseClause(&found))
 	setFix(&found, "Start an agent with that version. If another version has compatible steps, move the jobs with %s.",
 		Command(n.name, fmt.Sprintf("job set --filter '%s' --pinned-version VERSION", filter)))
 	n.add(found)

@@ -32,15 +32,21 @@ func (c *Checker) findReleasableJobs(ctx context.Context) ([]query.ReleasableJob
 // an operator, so the conditions are informational.
 func (c *Checker) checkReleasableJobs(ctx context.Context, n *namespace) error {
 	groups, err := c.findReleasableJobs(ctx)
-	for _, g := range groups {
-		namespace, queue := g.Queue.Split()
+	for _, group := range groups {
+		namespace, queue := group.Queue.Split()
 		if namespace != n.storedName {
 			continue
 		}
 
-		found := api.Condition{Severity: api.SeverityInfo, Queue: queue, Type: g.Type, Job: g.Oldest, Count: g.Count}
-		jobs := fmt.Sprintf("%s of type %s in queue %s", textutil.FormatCount(g.Count, "job"), g.Type, queue)
-		if g.Held {
+		found := api.Condition{
+			Severity: api.SeverityInfo,
+			Queue:    queue,
+			Type:     group.Type,
+			Job:      group.Oldest,
+			Count:    group.Count,
+		}
+		jobs := fmt.Sprintf("%s of type %s in queue %s", textutil.FormatCount(group.Count, "job"), group.Type, queue)
+		if group.Held {
 			found.Kind = api.ConditionJobsHeld
 			found.Cause = jobs + " must wait for a hold to end, because the last attempt may still be running."
 		} else {
@@ -48,7 +54,7 @@ func (c *Checker) checkReleasableJobs(ctx context.Context, n *namespace) error {
 			found.Cause = jobs + " must wait for the lease of a lost agent to expire."
 		}
 		setFix(&found, "See how long with %s. If you know that the work has stopped, run %s.",
-			n.command(job.ActionExplainJob.On(g.Oldest)), n.command(job.ActionReleaseJob.On(g.Oldest)))
+			n.command(job.ActionExplainJob.On(group.Oldest)), n.command(job.ActionReleaseJob.On(group.Oldest)))
 		n.add(found)
 	}
 	return err

@@ -63,8 +63,8 @@ func typeDefaults(m *fsm.Machine, s *model.Schedule) *job.Defaults {
 
 // isReportable reports whether a problem that s had at the given time still counts. An ended schedule
 // has no tick that could clear the problem, so it counts only for the given window.
-func isReportable(s *model.Schedule, at, now job.Time, window job.Duration) bool {
-	return s.Active() || s.Paused || now.Sub(at) < window
+func isReportable(s *model.Schedule, occurredAt, now job.Time, window job.Duration) bool {
+	return s.Active() || s.Paused || now.Sub(occurredAt) < window
 }
 
 // isOverrunning reports whether s has an overrun. The window applies only if all its work has finished.
@@ -95,14 +95,17 @@ func keepsBeingCancelled(s *model.Schedule) bool {
 	if len(o.Recent) < minCancellations || s.Overlap == job.OverlapCancelRunning && o.OverrunTicks > 0 {
 		return false
 	}
-	return !slices.ContainsFunc(o.Recent[:minCancellations], func(r job.ScheduleResult) bool { return r.Succeeded() || r.Failed() })
+	return !slices.ContainsFunc(o.Recent[:minCancellations], func(r job.ScheduleResult) bool {
+		return r.Succeeded() || r.Failed()
+	})
 }
 
 func scheduleWithoutWorkflow(s *model.Schedule) api.Condition {
 	c := newScheduleCondition(api.ConditionScheduleFailing, s)
 	c.DeletedWorkflow = s.Workflow
 	c.Cause = fmt.Sprintf("Schedule %s cannot fire, because workflow %s was deleted.", s.Name, s.Workflow)
-	setFix(&c, "Create the workflow again. If the schedule is no longer needed, run %s.", scheduleCommand(job.ActionDeleteSchedule, s))
+	setFix(&c, "Create the workflow again. If the schedule is no longer needed, run %s.",
+		scheduleCommand(job.ActionDeleteSchedule, s))
 	return c
 }
 
@@ -112,7 +115,8 @@ func scheduleCancelled(s *model.Schedule) api.Condition {
 	c.Job = last.Job
 	c.Run = last.Run
 	c.Cause = fmt.Sprintf("The last %d jobs or runs of schedule %s were cancelled.", minCancellations, s.Name)
-	setFix(&c, "List them with %s, and check what cancelled them. If the schedule should not run, pause it.", scheduleCommand(job.ActionShowSchedule, s))
+	setFix(&c, "List them with %s, and check what cancelled them. If the schedule should not run, pause it.",
+		scheduleCommand(job.ActionShowSchedule, s))
 	return c
 }
 
@@ -137,24 +141,27 @@ func failureDetail(o *job.ScheduleOutcomes) string {
 }
 
 func scheduleFailing(s *model.Schedule) api.Condition {
-	c, o := newScheduleCondition(api.ConditionScheduleFailing, s), s.Outcomes
-	c.Count = o.ConsecutiveFailures
-	c.Since = o.FailingSince
-	c.LastFailedAt = o.LastFailure.FinishedAt
-	c.Job = o.LastFailure.Job
-	c.Run = o.LastFailure.Run
+	c, outcomes := newScheduleCondition(api.ConditionScheduleFailing, s), s.Outcomes
+	c.Count = outcomes.ConsecutiveFailures
+	c.Since = outcomes.FailingSince
+	c.LastFailedAt = outcomes.LastFailure.FinishedAt
+	c.Job = outcomes.LastFailure.Job
+	c.Run = outcomes.LastFailure.Run
 	c.Page = scheduleWorkPage(&c)
+
 	c.Cause = "Schedule " + s.Name + " failed"
 	if c.Count > 1 {
 		c.Cause += fmt.Sprintf(" %d times in a row", c.Count)
 	}
-	c.Cause += failureDetail(o)
-	c.Error = singleLine(o.LastError)
+	c.Cause += failureDetail(outcomes)
+	c.Error = singleLine(outcomes.LastError)
+
 	var orWait string
 	if s.Active() {
 		orWait = " or wait for the next tick"
 	}
-	setFix(&c, "See its results with %s. After you fix the cause, run %s%s.", scheduleCommand(job.ActionShowSchedule, s), scheduleCommand(job.ActionRunSchedule, s), orWait)
+	setFix(&c, "See its results with %s. After you fix the cause, run %s%s.",
+		scheduleCommand(job.ActionShowSchedule, s), scheduleCommand(job.ActionRunSchedule, s), orWait)
 	return c
 }
 
@@ -162,14 +169,18 @@ func scheduleMissed(s *model.Schedule) api.Condition {
 	c := newScheduleCondition(api.ConditionScheduleMissed, s)
 	c.Count = s.Outcomes.MissedTicks
 	c.Since = s.Outcomes.MissedSince
-	c.Cause = fmt.Sprintf("Schedule %s missed %s, starting at %s, and has not fired since.", s.Name, textutil.FormatCount(c.Count, "tick"), c.Since)
-	setFix(&c, "Run it now with %s. To fire late ticks automatically, change its catch-up policy.", scheduleCommand(job.ActionRunSchedule, s))
-	if t := s.LastMiss; t != nil && t.Action == job.TickSkipped {
-		c.Cause += " The latest was skipped because " + t.Reason + "."
+	c.Cause = fmt.Sprintf("Schedule %s missed %s, starting at %s, and has not fired since.",
+		s.Name, textutil.FormatCount(c.Count, "tick"), c.Since)
+	setFix(&c, "Run it now with %s. To fire late ticks automatically, change its catch-up policy.",
+		scheduleCommand(job.ActionRunSchedule, s))
+
+	if miss := s.LastMiss; miss != nil && miss.Action == job.TickSkipped {
+		c.Cause += " The latest was skipped because " + miss.Reason + "."
 		setFix(&c, "If a stuck job holds the unique key, cancel it. Then run %s.", scheduleCommand(job.ActionRunSchedule, s))
-	} else if t != nil && t.Action == job.TickUnknown {
-		c.Cause = unknownTicksText(s, t) + ", and has not fired since."
-		setFix(&c, "Check outside the restored cluster whether the job ran. Run %s only if it did not, or if it is safe to repeat.", scheduleCommand(job.ActionRunSchedule, s))
+	} else if miss != nil && miss.Action == job.TickUnknown {
+		c.Cause = unknownTicksText(s, miss) + ", and has not fired since."
+		setFix(&c, "Check outside the restored cluster whether the job ran. Run %s only if it did not, or if it is safe to repeat.",
+			scheduleCommand(job.ActionRunSchedule, s))
 	}
 	return c
 }
@@ -183,23 +194,28 @@ func unknownTicksText(s *model.Schedule, t *model.Tick) string {
 
 func scheduleAhead(s *model.Schedule) api.Condition {
 	c := newScheduleCondition(api.ConditionScheduleMissed, s)
-	c.Cause = fmt.Sprintf("Schedule %s will not fire until after %s, because a clock has already shown that time.", s.Name, s.TickCursor)
+	c.Cause = fmt.Sprintf("Schedule %s will not fire until after %s, because a clock has already shown that time.",
+		s.Name, s.TickCursor)
 	c.Fix = "Correct the clock. To fire sooner, delete and recreate the schedule; ticks that fired early will then fire again."
 	return c
 }
 
 func scheduleOverrunning(s *model.Schedule) api.Condition {
-	c, o := newScheduleCondition(api.ConditionScheduleOverrunning, s), s.Outcomes
-	c.Count = o.OverrunTicks
-	c.Since = o.OverrunSince
-	c.Cause = fmt.Sprintf("Schedule %s had %s while an earlier job or run was unfinished.", s.Name, textutil.FormatCount(c.Count, "tick"))
-	setFix(&c, "See its durations with %s. Cancel stuck work, speed it up, or make the schedule less frequent.", scheduleCommand(job.ActionShowSchedule, s))
+	c, outcomes := newScheduleCondition(api.ConditionScheduleOverrunning, s), s.Outcomes
+	c.Count = outcomes.OverrunTicks
+	c.Since = outcomes.OverrunSince
+	c.Cause = fmt.Sprintf("Schedule %s had %s while an earlier job or run was unfinished.",
+		s.Name, textutil.FormatCount(c.Count, "tick"))
+	setFix(&c, "See its durations with %s. Cancel stuck work, speed it up, or make the schedule less frequent.",
+		scheduleCommand(job.ActionShowSchedule, s))
+
 	switch {
 	case s.Template.Unique != nil: // a manual run is rejected while the unfinished job holds the key
 		setFix(&c, "%s The warning clears when a later job finishes in time.", fixOf(&c))
 	case s.Overlap != job.OverlapAllow:
-		setFix(&c, "%s The warning clears when a later job or run finishes in time. To start one, run %s.", fixOf(&c), scheduleCommand(job.ActionRunSchedule, s))
-	case keepsFinishing(o):
+		setFix(&c, "%s The warning clears when a later job or run finishes in time. To start one, run %s.",
+			fixOf(&c), scheduleCommand(job.ActionRunSchedule, s))
+	case keepsFinishing(outcomes):
 		c.Severity = api.SeverityInfo // the schedule loses no ticks, and the overlap may be intended
 	}
 	return c
@@ -222,10 +238,12 @@ func checkNextTick(m *fsm.Machine, s *model.Schedule, now job.Time) (api.Conditi
 	if s.TickCursor.Sub(now) > job.TickGracePeriod {
 		return scheduleAhead(s), true
 	}
+
 	isLate := func(planned job.Time) bool { return planned != 0 && now.Sub(planned) > s.Jitter+job.TickGracePeriod }
 	if !isLate(s.Next) || m.Settings().Paused {
 		return api.Condition{}, false
 	}
+
 	next := s.Next
 	if rule, err := due.CompileRule(s.Public()); err == nil && next <= s.LastResumedAt {
 		next = due.NextTick(rule, s.LastResumedAt)
@@ -237,7 +255,8 @@ func checkNextTick(m *fsm.Machine, s *model.Schedule, now job.Time) (api.Conditi
 	c := newScheduleCondition(api.ConditionScheduleMissed, s)
 	c.Since = next
 	c.Cause = fmt.Sprintf("The tick of schedule %s for %s has not fired.", s.Name, next)
-	setFix(&c, "Check the leader's disk space and load, and look for warnings in %s.", scheduleCommand(job.ActionShowSchedule, s))
+	setFix(&c, "Check the leader's disk space and load, and look for warnings in %s.",
+		scheduleCommand(job.ActionShowSchedule, s))
 	return c, true
 }
 

@@ -22,11 +22,13 @@ func (f *HangFinder) SlotHolders(ctx context.Context, m *fsm.Machine, agents []*
 	if len(slow) == 0 {
 		return nil
 	}
+
 	work := budget.New(ctx, selectorBudget)
 	requires, err := f.selectors.ParseWithin(j.Requires, work)
 	if err != nil {
 		return nil
 	}
+
 	suitable, slots := map[string]bool{}, 0
 	for _, a := range agents {
 		if !a.CanContinue(j) || a.CordonBlocks(j.PinnedVersion != "") {
@@ -37,9 +39,10 @@ func (f *HangFinder) SlotHolders(ctx context.Context, m *fsm.Machine, agents []*
 			slots += a.Slots
 		}
 	}
-	for _, h := range slow {
-		if suitable[h.Job.Agent] {
-			holders = append(holders, h.Job)
+
+	for _, hang := range slow {
+		if suitable[hang.Job.Agent] {
+			holders = append(holders, hang.Job)
 		}
 	}
 	if 2*len(holders) <= slots || work.Err() != nil {
@@ -70,10 +73,12 @@ func (c *Checker) blameHungJobs(ctx context.Context, n *namespace, found *api.Co
 	if len(holders) == 0 {
 		return false
 	}
+
 	found.Reason = api.HealthReasonSlotsHung
 	// A reader's role may cover only the condition's own queue and type.
 	names := NameJobs(holders, func(h *model.Job) bool { return h.Queue == found.Queue && h.Type == found.Type })
-	setFix(found, "Check the hung jobs: %s. Free their slots, starting with %s.", names, n.command(job.ActionCancelJob.On(holders[0].ID)))
+	setFix(found, "Check the hung jobs: %s. Free their slots, starting with %s.",
+		names, n.command(job.ActionCancelJob.On(holders[0].ID)))
 	return true
 }
 
@@ -87,6 +92,7 @@ func (c *Checker) checkHungJobs(ctx context.Context, n *namespace) error {
 	if len(slow) == 0 {
 		return err
 	}
+
 	for i := range n.conditions {
 		found := &n.conditions[i]
 		if found.Kind != api.ConditionBacklogOld && found.Kind != api.ConditionJobsExpired || found.Reason != "" || ctx.Err() != nil {
@@ -112,6 +118,7 @@ func (c *Checker) checkHungJobs(ctx context.Context, n *namespace) error {
 			Count:    int64(len(list)),
 			Since:    j.StartedAt,
 		}
+
 		subject := "type " + j.Type + " in queue " + j.Queue
 		if g := peerGroupOf(j); g.step != "" {
 			found.Workflow = g.workflow

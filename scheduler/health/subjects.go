@@ -21,21 +21,24 @@ func (c *Checker) checkScheduleRetries(ctx context.Context, n *namespace, stats 
 	if stats.FailingSince == 0 || stats.Latest.Final || n.now.Sub(stats.FailingSince) < SettlingTime {
 		return
 	}
-	s, err := c.cfg.Machine.Schedule(model.KeyOf(n.storedName, stats.Schedule))
-	if err != nil || s.Paused {
+
+	schedule, err := c.cfg.Machine.Schedule(model.KeyOf(n.storedName, stats.Schedule))
+	if err != nil || schedule.Paused {
 		return
 	}
 	j, err := c.cfg.Machine.Job(ctx, stats.Latest.ID)
 	if err != nil || j.State.Terminal() {
 		return
 	}
+
 	// A long job that was retried at once may be about to succeed. Durable steps start attempts without a failure.
 	retriedLate := j.Steps == nil && j.DispatchedAt().Sub(stats.FailingSince) >= SettlingTime
-	found := newScheduleCondition(api.ConditionScheduleFailing, s)
+	found := newScheduleCondition(api.ConditionScheduleFailing, schedule)
 	if !j.Retrying() && !retriedLate || slices.ContainsFunc(n.conditions, func(other api.Condition) bool { return other.ID == found.ID }) {
 		return
 	}
-	if s.Workflow == "" {
+
+	if schedule.Workflow == "" {
 		found.Queue = j.Queue
 	}
 	found.Count = 1
@@ -44,19 +47,20 @@ func (c *Checker) checkScheduleRetries(ctx context.Context, n *namespace, stats 
 	found.Job = j.ID
 	found.Page = scheduleWorkPage(&found)
 	found.Error = singleLine(stats.Latest.Error)
-	found.Cause = fmt.Sprintf("Schedule %s failed and is still retrying.", s.Name)
+	found.Cause = fmt.Sprintf("Schedule %s failed and is still retrying.", schedule.Name)
 	setFix(&found, "See the attempts with %s, and fix the cause.", n.command(job.ActionShowJob.On(j.ID)))
 	n.add(found)
 }
 
 // checkStep reports the failures of a workflow step's generic jobs, unless its schedule reports them.
-func (c *Checker) checkStep(ctx context.Context, n *namespace, s *failures.Stats) {
+func (c *Checker) checkStep(ctx context.Context, n *namespace, stats *failures.Stats) {
 	report := func(kind, format string, episodes ...*failures.Episode) {
-		found, e := n.incident(kind, s, episodes...)
-		if e == nil || c.scheduleFailedSince(n, s.Schedule, e.Since) {
+		found, episode := n.incident(kind, stats, episodes...)
+		if episode == nil || c.scheduleFailedSince(n, stats.Schedule, episode.Since) {
 			return
 		}
-		jobs := fmt.Sprintf("%s of step %s/%s", textutil.FormatCount(e.Failed, "job"), s.Workflow, s.Step)
+
+		jobs := fmt.Sprintf("%s of step %s/%s", textutil.FormatCount(episode.Failed, "job"), stats.Workflow, stats.Step)
 		found.Cause = fmt.Sprintf(format, jobs) + endCause(&found)
 		setFix(&found, "See an example with %s, and fix the cause.", n.command(job.ActionShowJob.On(found.Job)))
 		if kind == api.ConditionDeadLetters {
@@ -64,13 +68,15 @@ func (c *Checker) checkStep(ctx context.Context, n *namespace, s *failures.Stats
 		}
 		n.add(found)
 	}
-	if s.Schedule != "" {
-		c.checkScheduleRetries(ctx, n, s)
+
+	if stats.Schedule != "" {
+		c.checkScheduleRetries(ctx, n, stats)
 	} else {
-		report(api.ConditionFailureRate, "Attempts failed for %s", &s.Meters[failures.FailedAttempts].Episode, &s.Meters[failures.LostAttempts].Episode, &s.NewError)
+		report(api.ConditionFailureRate, "Attempts failed for %s",
+			&stats.Meters[failures.FailedAttempts].Episode, &stats.Meters[failures.LostAttempts].Episode, &stats.NewError)
 	}
-	report(api.ConditionDeadLetters, "%s failed permanently", &s.Meters[failures.DeadLetters].Episode)
-	report(api.ConditionJobsExpired, "%s expired without starting", &s.Meters[failures.ExpiredJobs].Episode)
+	report(api.ConditionDeadLetters, "%s failed permanently", &stats.Meters[failures.DeadLetters].Episode)
+	report(api.ConditionJobsExpired, "%s expired without starting", &stats.Meters[failures.ExpiredJobs].Episode)
 }
 
 func (c *Checker) scheduleFailedSince(n *namespace, name string, t job.Time) bool {

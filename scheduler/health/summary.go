@@ -30,13 +30,13 @@ type problem struct {
 // Summarize never merges across namespaces or nodes, and does not modify its argument.
 func Summarize(conditions []api.Condition) []api.Condition {
 	summaries := []api.Condition{}
-	for namespace, list := range groupBy(conditions, func(c api.Condition) string { return c.Namespace }) {
+	for namespace, group := range groupBy(conditions, func(c api.Condition) string { return c.Namespace }) {
 		if namespace == "" {
-			summaries = append(summaries, list...)
+			summaries = append(summaries, group...)
 			continue
 		}
-		slices.SortFunc(list, compareImpact)
-		for _, p := range limitCauses(findProblems(list)) {
+		slices.SortFunc(group, compareImpact)
+		for _, p := range limitCauses(findProblems(group)) {
 			summaries = append(summaries, p.summary())
 		}
 	}
@@ -48,9 +48,9 @@ func Summarize(conditions []api.Condition) []api.Condition {
 func SummaryIDs(conditions []api.Condition) map[string]string {
 	ids, byNamespace := map[string]string{}, groupBy(conditions, func(c api.Condition) string { return c.Namespace })
 	delete(byNamespace, "")
-	for _, list := range byNamespace {
-		slices.SortFunc(list, compareImpact)
-		for _, p := range limitCauses(findProblems(list)) {
+	for _, group := range byNamespace {
+		slices.SortFunc(group, compareImpact)
+		for _, p := range limitCauses(findProblems(group)) {
 			for _, c := range slices.Concat(p.members, p.effects) {
 				ids[c.ID] = p.members[0].ID
 			}
@@ -81,22 +81,24 @@ func compareImpact(a, b api.Condition) int {
 }
 
 // findProblems groups the conditions of one namespace, which must be sorted by impact.
-func findProblems(list []api.Condition) (problems []*problem) {
-	slices.SortStableFunc(list, func(a, b api.Condition) int {
+func findProblems(conditions []api.Condition) (problems []*problem) {
+	slices.SortStableFunc(conditions, func(a, b api.Condition) int {
 		return slices.Index(causalOrder, a.Kind) - slices.Index(causalOrder, b.Kind)
 	})
-	errs := newErrorIndex(list)
+
+	errs := newErrorIndex(conditions)
 	byCause := map[causeKey]*problem{}
 	byMember := map[*api.Condition]*problem{}
 	bySubject := map[string][]*api.Condition{}
-	for i := range list {
-		c := &list[i]
+	for i := range conditions {
+		c := &conditions[i]
 		related := slices.Concat(bySubject[subject(c, "")], bySubject[subject(c, c.Queue)])
 		if k := slices.IndexFunc(related, func(cause *api.Condition) bool { return accountsFor(cause, c) }); k >= 0 {
 			p := byMember[related[k]]
 			p.effects = append(p.effects, c)
 			continue
 		}
+
 		key := causeOf(c, errs)
 		p := byCause[key]
 		if p == nil {
@@ -106,6 +108,7 @@ func findProblems(list []api.Condition) (problems []*problem) {
 		}
 		p.members = append(p.members, c)
 		byMember[c] = p
+
 		if c.Severity != api.SeverityInfo {
 			bySubject[subject(c, c.Queue)] = append(bySubject[subject(c, c.Queue)], c)
 		}
@@ -131,7 +134,7 @@ func subject(c *api.Condition, queue string) string {
 }
 
 // limitCauses merges the smallest problems of each kind and severity, so that maxCausesPerKind remain.
-func limitCauses(all []*problem) (kept []*problem) {
+func limitCauses(problems []*problem) (kept []*problem) {
 	class := func(p *problem) string {
 		first := p.members[0]
 		if first.Step != "" {
@@ -139,25 +142,27 @@ func limitCauses(all []*problem) (kept []*problem) {
 		}
 		return first.Kind + first.Severity
 	}
-	for _, list := range groupBy(all, class) {
-		slices.SortStableFunc(list, func(a, b *problem) int { return cmp.Compare(total(b.members), total(a.members)) })
-		n := min(len(list), maxCausesPerKind)
-		if list[0].members[0].Schedule != "" {
-			n = min(len(list), maxScheduleCauses)
+
+	for _, group := range groupBy(problems, class) {
+		slices.SortStableFunc(group, func(a, b *problem) int { return cmp.Compare(total(b.members), total(a.members)) })
+		limit := min(len(group), maxCausesPerKind)
+		if group[0].members[0].Schedule != "" {
+			limit = min(len(group), maxScheduleCauses)
 		}
-		last := list[n-1]
-		for _, p := range list[n:] {
+
+		last := group[limit-1]
+		for _, p := range group[limit:] {
 			last.members = append(last.members, p.members...)
 			last.effects = append(last.effects, p.effects...)
 			last.mixed = true
 		}
-		kept = append(kept, list[:n]...)
+		kept = append(kept, group[:limit]...)
 	}
 	return kept
 }
 
-func total(list []*api.Condition) (n int64) {
-	for _, c := range list {
+func total(conditions []*api.Condition) (n int64) {
+	for _, c := range conditions {
 		n += c.Count
 	}
 	return n

@@ -44,56 +44,60 @@ var summaryTexts = map[string]struct {
 
 // summary returns the condition that reports p.
 func (p *problem) summary() api.Condition {
-	s := p.mergeMembers()
+	summary := p.mergeMembers()
 	for _, c := range p.effects {
-		s.Merged = len(p.members) + len(p.effects)
-		s.Error = cmp.Or(s.Error, c.Error)
-		s.LastFailedAt = max(s.LastFailedAt, c.LastFailedAt)
+		summary.Merged = len(p.members) + len(p.effects)
+		summary.Error = cmp.Or(summary.Error, c.Error)
+		summary.LastFailedAt = max(summary.LastFailedAt, c.LastFailedAt)
 		if c.Severity == api.SeverityCritical {
-			s.Severity = c.Severity
+			summary.Severity = c.Severity
 		}
 	}
+
 	// Describe the effects that need an action of their own.
 	effects := groupBy(p.effects, func(c *api.Condition) string { return c.Kind })
 	for _, c := range effects[api.ConditionAgentsOffline] {
-		s.Cause += " " + c.Cause
-		s.Fix = c.Fix
-		s.FixParts = c.FixParts
-		s.OfflineAgents = c.OfflineAgents
+		summary.Cause += " " + c.Cause
+		summary.Fix = c.Fix
+		summary.FixParts = c.FixParts
+		summary.OfflineAgents = c.OfflineAgents
 	}
+
 	if expired := effects[api.ConditionJobsExpired]; expired != nil {
-		s.Cause += " " + formatTotal(expired) + " expired."
+		summary.Cause += " " + formatTotal(expired) + " expired."
 	}
 	if dead := effects[api.ConditionDeadLetters]; dead != nil {
-		s.Cause += " " + formatTotal(dead) + " failed permanently."
+		summary.Cause += " " + formatTotal(dead) + " failed permanently."
 		if !p.advisesRetry() {
 			rootError := errorPattern(dead[0].Error)
 			deadLetters := (&problem{members: dead, rootError: rootError, mixed: p.mixed}).mergeMembers()
-			setFix(&s, "%s %s", fixOf(&s), fixOf(&deadLetters))
-			if s.Kind == api.ConditionFailureRate {
-				s.Page = deadLetters.Page // the list of retrying jobs will soon be empty
+			setFix(&summary, "%s %s", fixOf(&summary), fixOf(&deadLetters))
+			if summary.Kind == api.ConditionFailureRate {
+				summary.Page = deadLetters.Page // the list of retrying jobs will soon be empty
 			}
 		}
 	}
-	return s
+	return summary
 }
 
 // mergeMembers returns a condition that describes all of p's members. It keeps only the subjects that they share.
 func (p *problem) mergeMembers() api.Condition {
 	first := p.members[0]
-	s := *first
+	merged := *first
 	if len(p.members) == 1 {
-		return s
+		return merged
 	}
-	s.Merged = len(p.members)
-	s.Count = total(p.members)
-	s.Run = 0
+
+	merged.Merged = len(p.members)
+	merged.Count = total(p.members)
+	merged.Run = 0
+
 	names := map[string][]string{}
-	shared := subjectFields(&s)
+	shared := subjectFields(&merged)
 	for _, c := range p.members {
-		s.Since = min(cmp.Or(s.Since, c.Since), cmp.Or(c.Since, s.Since))
-		s.LastFailedAt = max(s.LastFailedAt, c.LastFailedAt)
-		s.CountIsLowerBound = s.CountIsLowerBound || c.CountIsLowerBound
+		merged.Since = min(cmp.Or(merged.Since, c.Since), cmp.Or(c.Since, merged.Since)) // the earliest nonzero time
+		merged.LastFailedAt = max(merged.LastFailedAt, c.LastFailedAt)
+		merged.CountIsLowerBound = merged.CountIsLowerBound || c.CountIsLowerBound
 		for noun, value := range subjectFields(c) {
 			names[noun] = append(names[noun], displayName(*value))
 			if *value != *shared[noun] {
@@ -101,15 +105,16 @@ func (p *problem) mergeMembers() api.Condition {
 			}
 		}
 	}
-	text := summaryTexts[s.Kind]
-	s.Cause = p.describe(text.cause, names)
-	s.Page = Page(&s)
+
+	text := summaryTexts[merged.Kind]
+	merged.Cause = p.describe(text.cause, names)
+	merged.Page = Page(&merged)
 	example := cmp.Or(first.Schedule, displayName(first.Workflow), first.Type, first.Queue, "the first")
-	setFix(&s, "List them with %s. For %s: %s", text.list.In(s.Namespace).AsCommand(), example, fixOf(first))
+	setFix(&merged, "List them with %s. For %s: %s", text.list.In(merged.Namespace).AsCommand(), example, fixOf(first))
 	if p.advisesRetry() {
-		p.adviseRetry(&s, distinct(names["type"]))
+		p.adviseRetry(&merged, distinct(names["type"]))
 	}
-	return s
+	return merged
 }
 
 // advisesRetry reports whether merging p's members gives a fix that retries their dead letters.
@@ -128,9 +133,15 @@ func displayName(name string) string {
 
 func subjectFields(c *api.Condition) map[string]*string {
 	return map[string]*string{
-		"type": &c.Type, "queue": &c.Queue, "schedule": &c.Schedule, "workflow": &c.Workflow,
-		"version": &c.PinnedVersion, "error group": &c.ErrorGroup, "deleted workflow": &c.DeletedWorkflow,
-		"reason": &c.Reason, "selector": &c.Selector,
+		"type":             &c.Type,
+		"queue":            &c.Queue,
+		"schedule":         &c.Schedule,
+		"workflow":         &c.Workflow,
+		"version":          &c.PinnedVersion,
+		"error group":      &c.ErrorGroup,
+		"deleted workflow": &c.DeletedWorkflow,
+		"reason":           &c.Reason,
+		"selector":         &c.Selector,
 	}
 }
 
@@ -163,9 +174,10 @@ const maxTypesInCommand = 5
 var plainPhrase = lazyregexp.New(`\w{1,30}( \w{1,30}){0,3}`)
 
 // adviseRetry sets the fix and the page of a summary of dead letters.
-func (p *problem) adviseRetry(s *api.Condition, types []string) {
+func (p *problem) adviseRetry(summary *api.Condition, types []string) {
 	phrases := append(plainPhrase().FindAllString(p.rootError, -1), "")
-	phrase := slices.MaxFunc(phrases, func(a, b string) int { return len(a) - len(b) })
+	longestPhrase := slices.MaxFunc(phrases, func(a, b string) int { return len(a) - len(b) })
+
 	list := job.ActionListDeadLetters.Action()
 	var selector, filter string
 	switch joined := strings.Join(types, ","); {
@@ -173,22 +185,25 @@ func (p *problem) adviseRetry(s *api.Condition, types []string) {
 		list = list.With("type", joined)
 		selector = "type=" + joined
 		filter = term("type", joined)
-	case !p.mixed && phrase != "":
-		selector = "text=" + url.QueryEscape(phrase)
-		filter = term("text", phrase)
+	case !p.mixed && longestPhrase != "":
+		selector = "text=" + url.QueryEscape(longestPhrase)
+		filter = term("text", longestPhrase)
 	}
-	retry := retryAction(s, selector).In(s.Namespace).AsCommand()
+
+	retry := retryAction(summary, selector).In(summary.Namespace).AsCommand()
 	isBroad := p.mixed || selector == "" || slices.ContainsFunc(types, job.IsGenericType)
-	if isBroad || s.Severity == api.SeverityInfo {
-		retry = job.Advice{Text: Command(s.Namespace, "dead retry --error-group GROUP")} // no filter selects the jobs of one cause
+	if isBroad || summary.Severity == api.SeverityInfo {
+		// No filter selects the jobs of one cause.
+		retry = job.Advice{Text: Command(summary.Namespace, "dead retry --error-group GROUP")}
 	}
-	s.Page = deadLetterPage(s, filter)
-	setFix(s, "See the errors with %s. After you fix the cause, run %s. For jobs of workflow steps, retry their runs.",
-		list.In(s.Namespace).AsCommand(), retry)
+
+	summary.Page = deadLetterPage(summary, filter)
+	setFix(summary, "See the errors with %s. After you fix the cause, run %s. For jobs of workflow steps, retry their runs.",
+		list.In(summary.Namespace).AsCommand(), retry)
 }
 
-func formatTotal(list []*api.Condition) string {
-	return formatJobCount(total(list), slices.ContainsFunc(list, func(c *api.Condition) bool { return c.CountIsLowerBound }))
+func formatTotal(conditions []*api.Condition) string {
+	return formatJobCount(total(conditions), slices.ContainsFunc(conditions, func(c *api.Condition) bool { return c.CountIsLowerBound }))
 }
 
 // formatNames returns a phrase such as "type a" or "9 types (a, b, c, ...)". Schedules and workflows are
@@ -206,13 +221,13 @@ func formatNames(noun string, names []string) string {
 }
 
 // distinct returns the first occurrence of each name.
-func distinct(names []string) (list []string) {
+func distinct(names []string) (unique []string) {
 	seen := map[string]bool{}
 	for _, name := range names {
 		if !seen[name] {
 			seen[name] = true
-			list = append(list, name)
+			unique = append(unique, name)
 		}
 	}
-	return list
+	return unique
 }

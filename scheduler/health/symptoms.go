@@ -30,7 +30,8 @@ func causeOf(c *api.Condition, errs errorIndex) causeKey {
 		key.id = c.ID // a summary would name only the job type
 	}
 	switch c.Kind {
-	case api.ConditionNoAgent, api.ConditionVersionGone, api.ConditionBacklogOld, api.ConditionJobsExpired, api.ConditionScheduleBlocked:
+	case api.ConditionNoAgent, api.ConditionVersionGone, api.ConditionBacklogOld,
+		api.ConditionJobsExpired, api.ConditionScheduleBlocked:
 		key.reason = c.Reason
 		key.selector = c.Selector
 		key.pinnedVersion = c.PinnedVersion
@@ -46,7 +47,10 @@ func causeOf(c *api.Condition, errs errorIndex) causeKey {
 }
 
 // causalOrder lists the kinds that another kind can account for. Causes precede their effects.
-var causalOrder = []string{api.ConditionFailureRate, api.ConditionRunsFailing, api.ConditionDeadLetters, api.ConditionBacklogOld, api.ConditionJobsExpired, api.ConditionAgentsOffline}
+var causalOrder = []string{
+	api.ConditionFailureRate, api.ConditionRunsFailing, api.ConditionDeadLetters,
+	api.ConditionBacklogOld, api.ConditionJobsExpired, api.ConditionAgentsOffline,
+}
 
 // accountsFor reports whether effect is part of the problem that cause reports. They have the same subject.
 func accountsFor(cause, effect *api.Condition) bool {
@@ -56,12 +60,13 @@ func accountsFor(cause, effect *api.Condition) bool {
 	if effect.Severity == api.SeverityInfo {
 		return false
 	}
-	is := func(kinds ...string) bool { return slices.Contains(kinds, effect.Kind) }
+
+	effectIs := func(kinds ...string) bool { return slices.Contains(kinds, effect.Kind) }
 	switch cause.Kind {
 	case api.ConditionCircuitOpen, api.ConditionFailureRate:
-		return is(api.ConditionFailureRate, api.ConditionDeadLetters, api.ConditionBacklogOld, api.ConditionJobsExpired)
+		return effectIs(api.ConditionFailureRate, api.ConditionDeadLetters, api.ConditionBacklogOld, api.ConditionJobsExpired)
 	case api.ConditionNoAgent, api.ConditionVersionGone: // a few stuck jobs do not explain a large backlog
-		return is(api.ConditionJobsExpired) || is(api.ConditionBacklogOld) && cause.Count >= effect.Count/2
+		return effectIs(api.ConditionJobsExpired) || effectIs(api.ConditionBacklogOld) && cause.Count >= effect.Count/2
 	}
 	return false
 }
@@ -70,7 +75,10 @@ func accountsFor(cause, effect *api.Condition) bool {
 const maxSpread = 15 * job.Minute
 
 var (
-	failingKinds = []string{api.ConditionFailureRate, api.ConditionDeadLetters, api.ConditionRunsFailing, api.ConditionScheduleFailing, api.ConditionCircuitOpen, api.ConditionHandlerNotReady}
+	failingKinds = []string{
+		api.ConditionFailureRate, api.ConditionDeadLetters, api.ConditionRunsFailing,
+		api.ConditionScheduleFailing, api.ConditionCircuitOpen, api.ConditionHandlerNotReady,
+	}
 	waitingKinds = []string{api.ConditionNoAgent, api.ConditionBacklogOld, api.ConditionJobsExpired, api.ConditionJobsHung}
 )
 
@@ -79,6 +87,7 @@ func SameOutage(a, b *api.Condition) bool {
 	both := func(kinds []string) bool { return slices.Contains(kinds, a.Kind) && slices.Contains(kinds, b.Kind) }
 	sameSubject := a.Kind != b.Kind && SameSubject(a, b)
 	concurrent := max(a.Since.Sub(b.Since), b.Since.Sub(a.Since)) < maxSpread
+
 	switch {
 	case a.Namespace != b.Namespace, a.Severity == api.SeverityInfo, b.Severity == api.SeverityInfo:
 		return false
@@ -92,10 +101,10 @@ func SameOutage(a, b *api.Condition) bool {
 	return false
 }
 
-// handlerExplains reports whether c is a handler that is not ready, and p is about the jobs that wait for it.
-func handlerExplains(c, p *api.Condition) bool {
-	isWaiting := p.Kind == api.ConditionBacklogOld || p.Kind == api.ConditionJobsExpired
-	return c.Kind == api.ConditionHandlerNotReady && isWaiting && job.MatchesType(c.Type, p.Type)
+// handlerExplains reports whether cause is a handler that is not ready, and effect is about the jobs that wait for it.
+func handlerExplains(cause, effect *api.Condition) bool {
+	isWaiting := effect.Kind == api.ConditionBacklogOld || effect.Kind == api.ConditionJobsExpired
+	return cause.Kind == api.ConditionHandlerNotReady && isWaiting && job.MatchesType(cause.Type, effect.Type)
 }
 
 // SameSubject reports whether two conditions are about the same work. A workflow includes its steps.
@@ -109,16 +118,16 @@ func SameSubject(a, b *api.Condition) bool {
 	return a.Queue == b.Queue && a.Type == b.Type
 }
 
-// CircuitExplains reports whether c is an open circuit and p is its cause or its effect, in any queue.
-func CircuitExplains(c, p *api.Condition) bool {
-	if c.Kind != api.ConditionCircuitOpen || c.Type != p.Type {
+// CircuitExplains reports whether circuit is an open circuit and other is its cause or its effect, in any queue.
+func CircuitExplains(circuit, other *api.Condition) bool {
+	if circuit.Kind != api.ConditionCircuitOpen || circuit.Type != other.Type {
 		return false
 	}
-	switch p.Kind {
+	switch other.Kind {
 	case api.ConditionFailureRate, api.ConditionDeadLetters:
 		return true
 	case api.ConditionBacklogOld, api.ConditionJobsExpired:
-		return p.Since >= c.Since
+		return other.Since >= circuit.Since
 	}
 	return false
 }
