@@ -35,6 +35,7 @@ func (s *Service) expireArtifactsLoop(ctx context.Context, _ uint64) error {
 		} else if slices.ContainsFunc(due, isComplete) {
 			nextScan = time.Now().Add(referenceScanInterval)
 		}
+
 		if err == nil {
 			err = s.expireArtifacts(ctx, due)
 		}
@@ -59,19 +60,21 @@ func (s *Service) expireArtifacts(ctx context.Context, due []*model.Artifact) (e
 			return err
 		}
 	}
+
 	var items []command.Item
 	var bytes int64
 	for i, a := range due {
-		c := &command.ExpireArtifact{Name: a.KeyName(), ExpiresAt: a.ExpiresAt}
+		expire := &command.ExpireArtifact{Name: a.KeyName(), ExpiresAt: a.ExpiresAt}
 		if a.Complete && !unreferenced[a.Key()] {
-			c.KeepUntil = s.machine.Now().Add(referencedArtifactGrace)
+			expire.KeepUntil = s.machine.Now().Add(referencedArtifactGrace)
 		} else {
 			bytes += a.Received
 		}
-		items = append(items, command.Item{Namespace: a.Namespace, Command: c})
+		items = append(items, command.Item{Namespace: a.Namespace, Command: expire})
 		if i < len(due)-1 && len(items) < maxDeletesPerCommand && bytes < artifactBytesPerPause {
 			continue
 		}
+
 		if _, err := s.propose(ctx, items...); err != nil {
 			return err
 		}

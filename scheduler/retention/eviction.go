@@ -51,11 +51,12 @@ func (e *eviction) collect(ctx context.Context, scan *evictionScan, minAge job.D
 	if !scan.restartAt.IsZero() && time.Now().After(scan.restartAt) {
 		scan.restart()
 	}
+
 	keptBefore := e.rowsRead - e.rowsChosen()
 	reader := e.service.machine.Query()
-	err := reader.EachFinished(ctx, &scan.FinishedScan, e.now.Add(-minAge), func(f *query.Finished) bool {
-		e.rowsRead += max(f.NeededJobs, 1-len(f.Jobs))
-		for _, j := range f.Jobs {
+	err := reader.EachFinished(ctx, &scan.FinishedScan, e.now.Add(-minAge), func(finished *query.Finished) bool {
+		e.rowsRead += max(finished.NeededJobs, 1-len(finished.Jobs))
+		for _, j := range finished.Jobs {
 			if over := e.bytes - min(e.excessBytes, maxEvictionBytes); over >= segmentSlackBytes || over >= 0 && j.Bytes > largeJobBytes {
 				scan.Unread()
 				return false
@@ -65,16 +66,18 @@ func (e *eviction) collect(ctx context.Context, scan *evictionScan, minAge job.D
 				e.addJob(ctx, j)
 			}
 		}
-		if r := f.Run; r != nil && e.mayEvictRun(ctx, r) && scan.selects(reader.RecentResultOfRun(ctx, r)) {
+
+		if r := finished.Run; r != nil && e.mayEvictRun(ctx, r) && scan.selects(reader.RecentResultOfRun(ctx, r)) {
 			e.runs = append(e.runs, r.ID)
-			e.bytes += f.Bytes
+			e.bytes += finished.Bytes
 		}
-		if b := f.Batch; b != nil && !scan.evictsRecent && !e.batchInUse(ctx, b.ID) {
+		if b := finished.Batch; b != nil && !scan.evictsRecent && !e.batchInUse(ctx, b.ID) {
 			e.batches = append(e.batches, b.ID)
-			e.bytes += f.Bytes
+			e.bytes += finished.Bytes
 		}
 		return e.hasRoom()
 	})
+
 	scan.keptRows += e.rowsRead - e.rowsChosen() - keptBefore
 	if scan.restartAt.IsZero() && !e.isFull() {
 		scan.restartAt = time.Now().Add(min(sweepInterval+time.Duration(scan.keptRows)*rescanDelayPerKeptRow, maxRescanDelay))
@@ -140,7 +143,9 @@ func (e *eviction) batchInUse(ctx context.Context, id job.ID) bool {
 }
 
 // cachedInUse checks a row once per step. A row that exists but cannot be read counts as in use.
-func cachedInUse[T any](ctx context.Context, e *eviction, id job.ID, read func(context.Context, job.ID) (*T, error), check func(*T) bool) bool {
+func cachedInUse[T any](
+	ctx context.Context, e *eviction, id job.ID, read func(context.Context, job.ID) (*T, error), check func(*T) bool,
+) bool {
 	if _, ok := e.inUse[id]; !ok {
 		row, err := read(ctx, id)
 		e.inUse[id] = job.KindOf(err) != job.NotFound && (err != nil || check(row))
@@ -173,9 +178,10 @@ func (e *eviction) apply(ctx context.Context) error {
 			s.recordEvictions(int64(results[0].AffectedCount), e.now)
 		}
 	}
-	for n := len(e.runs); n > 0; {
+
+	for deleted := len(e.runs); deleted > 0; {
 		var err error
-		n, err = s.deleteOrphanRuns(ctx)
+		deleted, err = s.deleteOrphanRuns(ctx)
 		if err != nil {
 			return err
 		}

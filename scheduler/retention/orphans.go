@@ -24,6 +24,7 @@ func (s *Service) deleteOrphanRunsLoop(ctx context.Context, _ uint64) error {
 			// The timeout covers orphans that were unfinished, and deleted namespaces, which have no events.
 			awaitDeletion(sweepInterval)
 		}
+
 		if !ctxutil.Sleep(ctx, pause) {
 			return nil
 		}

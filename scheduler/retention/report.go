@@ -42,12 +42,14 @@ func (l *evictionLog) flushIfDue(ctx context.Context) {
 func (l *evictionLog) flush(ctx context.Context) {
 	s := l.service
 	if n := s.evictions.Load(); n > l.loggedWork {
-		s.log.WarnContext(ctx, "evicted finished work before its retention ended, because the database reached retention_size", obs.Count(int(n-l.loggedWork)))
+		s.log.WarnContext(ctx, "evicted finished work before its retention ended, because the database reached retention_size",
+			obs.Count(int(n-l.loggedWork)))
 		l.loggedWork = n
 		l.loggedAt = time.Now()
 	}
 	if n := s.machine.AuditEvictions(); n > l.loggedAudit {
-		s.log.WarnContext(ctx, "evicted audit entries before their retention ended, because the audit log is full", obs.Count(int(n-l.loggedAudit)))
+		s.log.WarnContext(ctx, "evicted audit entries before their retention ended, because the audit log is full",
+			obs.Count(int(n-l.loggedAudit)))
 		l.loggedAudit = n
 		l.loggedAt = time.Now()
 	}

@@ -42,7 +42,9 @@ func (s *Service) sweepLoop(ctx context.Context, _ uint64) error {
 			wait /= backlogSweepSpeedup
 		}
 
-		err = errors.Join(err, s.pruneAgents(ctx), s.pruneEnrollments(ctx), s.sweepRuns(ctx), s.pruneStickyKeys(ctx), s.sweepBatches(ctx), s.pruneWatchTokens(ctx))
+		err = errors.Join(err,
+			s.pruneAgents(ctx), s.pruneEnrollments(ctx), s.sweepRuns(ctx),
+			s.pruneStickyKeys(ctx), s.sweepBatches(ctx), s.pruneWatchTokens(ctx))
 		if err != nil && ctx.Err() == nil {
 			s.log.ErrorContext(ctx, "failed to delete expired data", obs.Err(err))
 		}
@@ -95,10 +97,10 @@ func (s *Service) deleteExpiredJobs(ctx context.Context, ids []job.ID, sweepStar
 // those that enrolled with a key file. If the state machine's in-memory rows have reached their size
 // limit, pruneAgents frees memory by deleting offline agents regardless of age and enrollment.
 func (s *Service) pruneAgents(ctx context.Context) error {
-	before := s.machine.Now()
+	cutoff := s.machine.Now()
 	memoryFull := s.machine.ResidentMemoryFull()
 	if !memoryFull {
-		before = before.Add(-s.machine.Settings().EffectiveSettings().AgentRetention)
+		cutoff = cutoff.Add(-s.machine.Settings().EffectiveSettings().AgentRetention)
 	}
 
 	var ids []string
@@ -106,7 +108,7 @@ func (s *Service) pruneAgents(ctx context.Context) error {
 		// If an operator has changed an agent's settings, keep the agent. The settings must still
 		// be in effect when the agent reconnects.
 		gone := row.Status.Offline() && !row.HasOperatorSettings()
-		if gone && row.DisconnectedAt <= before && (memoryFull || !s.hasKeyFile(row)) {
+		if gone && row.DisconnectedAt <= cutoff && (memoryFull || !s.hasKeyFile(row)) {
 			ids = append(ids, string(row.Key()))
 		}
 	}
@@ -132,6 +134,7 @@ func (s *Service) pruneEnrollments(ctx context.Context) error {
 	if len(ids) == 0 {
 		return nil
 	}
+
 	_, err := s.propose(ctx, command.Item{Command: &command.PruneEnrollments{IDs: ids[:min(len(ids), maxDeletesPerCommand)]}})
 	return err
 }
@@ -164,12 +167,12 @@ func (s *Service) pruneStickyKeys(ctx context.Context) error {
 	if s.machine.ResidentMemoryFull() {
 		keep = 2 * job.Hour
 	}
-	before := s.machine.Now().Add(-keep)
-	if !s.machine.HasPrunableStickyKeys(before) {
+	cutoff := s.machine.Now().Add(-keep)
+	if !s.machine.HasPrunableStickyKeys(cutoff) {
 		return nil
 	}
 
-	_, err := s.propose(ctx, command.Item{Command: &command.PruneStickyKeys{UnusedSince: before}})
+	_, err := s.propose(ctx, command.Item{Command: &command.PruneStickyKeys{UnusedSince: cutoff}})
 	return err
 }
 

@@ -15,6 +15,7 @@ func (s *Service) sweepRuns(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	sweep := s.newSweep(ctx)
 	d := deleter{
 		service: s,
@@ -23,10 +24,14 @@ func (s *Service) sweepRuns(ctx context.Context) error {
 			return &command.DeleteRuns{Runs: ids, AllNamespaces: true, OldestRun: oldest, FinishedBy: sweep.Now}
 		},
 	}
-	err = s.machine.Query().EachRunOfDeletedNamespaces(ctx, func(r query.RowSize) error { return d.add(ctx, r.ID, r.StoredBytes) })
+
+	err = s.machine.Query().EachRunOfDeletedNamespaces(ctx, func(r query.RowSize) error {
+		return d.add(ctx, r.ID, r.StoredBytes)
+	})
 	if err != nil {
 		return err
 	}
+
 	err = s.machine.Query().EachExpiredRun(ctx, d.sweep, func(r *model.Run) error {
 		if s.isRunNeeded(ctx, r, d.sweep.Now) {
 			return nil
@@ -58,6 +63,7 @@ func (s *Service) isRunNeeded(ctx context.Context, run *model.Run, now job.Time)
 	if run.HasUnprocessedRetry() || recent && chained {
 		return true
 	}
+
 	if run.Parent == nil {
 		return false
 	}

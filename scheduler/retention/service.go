@@ -58,8 +58,10 @@ func New(cfg Config) *Service {
 	if cfg.EventWaitIndex == nil {
 		cfg.EventWaitIndex = func() uint64 { return math.MaxUint64 }
 	}
+
 	metric.CounterFunc(cfg.Registerer, "orrery_scheduler_audit_evictions_total",
-		"Audit entries that the cluster deleted because the audit log was full.", func() float64 { return float64(cfg.Machine.AuditEvictions()) })
+		"Audit entries that the cluster deleted because the audit log was full.",
+		func() float64 { return float64(cfg.Machine.AuditEvictions()) })
 	return &Service{
 		machine:            cfg.Machine,
 		propose:            leader.WithRetry(cfg.Propose, log),

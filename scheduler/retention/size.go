@@ -91,8 +91,10 @@ func (s *Service) mayEvictRecent(scans []evictionScan) (found bool) {
 func (s *Service) limitSizeLoop(ctx context.Context, _ uint64) error {
 	defer s.usedBytes.Store(0)
 	defer s.sizeLimitUnmet.Store(false)
+
 	failed := query.FinishedScan{Failed: true}
 	scans := []evictionScan{{}, {FinishedScan: failed}, {evictsRecent: true}, {FinishedScan: failed, evictsRecent: true}} // in order of eviction
+
 	report := s.newEvictionLog()
 	defer report.flush(ctx)
 	for {
@@ -104,6 +106,7 @@ func (s *Service) limitSizeLoop(ctx context.Context, _ uint64) error {
 				scans[i].restart()
 			}
 		}
+
 		report.flushIfDue(ctx)
 		if !ctxutil.Sleep(ctx, wait) {
 			return nil
@@ -134,6 +137,7 @@ func (s *Service) limitSize(ctx context.Context, scans []evictionScan) (time.Dur
 	if err != nil {
 		return 0, err
 	}
+
 	for i := range scans {
 		if scan := &scans[i]; scan.limit != limit || scan.keyLifetime != settings.IdempotencyKeyLifetime {
 			scan.limit = limit
@@ -141,6 +145,7 @@ func (s *Service) limitSize(ctx context.Context, scans []evictionScan) (time.Dur
 			scan.restart()
 		}
 	}
+
 	s.usedBytes.Store(used)
 	if limit == model.SettingOff || used <= limit {
 		s.sizeLimitUnmet.Store(false)
@@ -148,31 +153,34 @@ func (s *Service) limitSize(ctx context.Context, scans []evictionScan) (time.Dur
 	if limit == model.SettingOff || used < limit/2 {
 		return idleSizeCheckInterval, nil
 	}
+
 	// Half of the limit is reserved for history. Otherwise, data that cannot be evicted, such as a
 	// backlog or the event feed, could displace all of it.
 	evictable := s.machine.HistoryBytes() - limit/2
-	e := eviction{
+	step := eviction{
 		service:     s,
 		now:         s.machine.Now(),
 		keyLifetime: settings.IdempotencyKeyLifetime,
 		excessBytes: min(used-target, evictable),
 		inUse:       map[job.ID]bool{},
 	}
-	err = e.collect(ctx, &scans[0], minKeep)
-	if err == nil && !e.isFull() && used-e.bytes > limit { // evict failed work only down to the limit, not the lower target
-		e.excessBytes = min(used-limit, evictable)
-		err = e.collectFailedThenRecent(ctx, scans)
-		if err == nil && !e.isFull() && used-e.bytes > limit {
+
+	err = step.collect(ctx, &scans[0], minKeep)
+	if err == nil && !step.isFull() && used-step.bytes > limit { // evict failed work only down to the limit, not the lower target
+		step.excessBytes = min(used-limit, evictable)
+		err = step.collectFailedThenRecent(ctx, scans)
+		if err == nil && !step.isFull() && used-step.bytes > limit {
 			s.sizeLimitUnmet.Store(true)
 		}
 	}
 	if err == nil {
-		err = e.apply(ctx)
+		err = step.apply(ctx)
 	}
-	if e.isFull() {
+
+	if step.isFull() {
 		return pauseBetweenSweepPages, err
 	}
-	if used > limit && e.rowsChosen() == 0 {
+	if used > limit && step.rowsChosen() == 0 {
 		return idleSizeCheckInterval, err
 	}
 	return sizeCheckInterval, err

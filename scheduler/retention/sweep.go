@@ -46,6 +46,7 @@ func (d *deleter) flush(ctx context.Context) error {
 	if len(d.ids) == 0 {
 		return nil
 	}
+
 	results, err := d.service.propose(ctx, command.Item{Command: d.newCommand(d.ids)})
 	if err != nil {
 		return err
@@ -53,6 +54,7 @@ func (d *deleter) flush(ctx context.Context) error {
 	d.ids = nil
 	d.bytes = 0
 	d.deletedCount += results[0].AffectedCount
+
 	ctxutil.Sleep(ctx, pauseBetweenSweepPages)
 	if d.sweep != nil {
 		d.sweep.Rules = d.service.currentRules()
