@@ -64,6 +64,7 @@ func (s *Service) Lead(ctx context.Context, _ uint64) error {
 		if err != nil && ctx.Err() == nil {
 			s.log.ErrorContext(ctx, "failed to list cancelling batches", obs.Err(err))
 		}
+
 		for _, id := range ids {
 			if err := s.cancelBatch(ctx, id); err != nil && ctx.Err() == nil {
 				s.log.ErrorContext(ctx, "failed to cancel batch", obs.BatchID(id), obs.Err(err))
@@ -93,16 +94,16 @@ const maxBatchRowBytesPerEntry = 4 << 20
 //
 // The batch accepts no new jobs, and its state has been flushed, so a database query finds all of its jobs.
 func (s *Service) cancelBatch(ctx context.Context, id job.ID) error {
-	b, err := s.machine.Batch(ctx, id)
-	if job.KindOf(err) == job.NotFound || err == nil && b.State != job.BatchCancelling {
+	batch, err := s.machine.Batch(ctx, id)
+	if job.KindOf(err) == job.NotFound || err == nil && batch.State != job.BatchCancelling {
 		return nil // the batch has already finished
 	}
 	if err != nil {
 		return err
 	}
-	err = s.cancelNestedBatches(ctx, b)
+	err = s.cancelNestedBatches(ctx, batch)
 	filter := model.JobFilter{
-		Namespace: b.Namespace,
+		Namespace: batch.Namespace,
 		Batches:   []job.ID{id},
 		States:    []job.State{job.Scheduled, job.Pending, job.Dispatched, job.Running},
 	}
@@ -115,7 +116,7 @@ func (s *Service) cancelBatch(ctx context.Context, id job.ID) error {
 		var items []command.Item
 		for _, j := range jobs {
 			if j.CallbackOf == 0 && !j.Stopping() {
-				items = append(items, command.Item{Namespace: b.Namespace, Command: &command.Cancel{Job: j.ID, Reason: model.TruncateReason(b.CancelReason)}})
+				items = append(items, command.Item{Namespace: batch.Namespace, Command: &command.Cancel{Job: j.ID, Reason: model.TruncateReason(batch.CancelReason)}})
 			}
 		}
 		n, e := s.proposeAndCountApplied(ctx, items)
@@ -128,30 +129,32 @@ func (s *Service) cancelBatch(ctx context.Context, id job.ID) error {
 	return err
 }
 
-// cancelNestedBatches cancels the open and running batches whose parent is b.
-func (s *Service) cancelNestedBatches(ctx context.Context, b *model.Batch) error {
+// cancelNestedBatches cancels the open and running children of a batch.
+func (s *Service) cancelNestedBatches(ctx context.Context, parent *model.Batch) error {
 	filter := query.BatchFilter{
-		Namespace: b.Namespace,
-		Parent:    b.ID,
+		Namespace: parent.Namespace,
+		Parent:    parent.ID,
 		States:    []job.BatchState{job.BatchOpen, job.BatchRunning},
 	}
 	for after := job.ID(0); ; {
-		list, next, err := s.machine.Query().Batches(ctx, filter, after, cancelPageSize)
+		children, next, err := s.machine.Query().Batches(ctx, filter, after, cancelPageSize)
 		if err != nil {
 			return err
 		}
+
 		var items []command.Item
 		size := 0
-		for i, child := range list {
-			items = append(items, command.Item{Namespace: b.Namespace, Command: &command.CancelBatch{Batch: child.ID, Reason: model.TruncateReason(b.CancelReason)}})
+		for i, child := range children {
+			items = append(items, command.Item{Namespace: parent.Namespace, Command: &command.CancelBatch{Batch: child.ID, Reason: model.TruncateReason(parent.CancelReason)}})
 			size += child.Msgsize()
-			if size > maxBatchRowBytesPerEntry || i == len(list)-1 {
+			if size > maxBatchRowBytesPerEntry || i == len(children)-1 {
 				if _, err := s.proposeAndCountApplied(ctx, items); err != nil {
 					return err
 				}
 				items, size = nil, 0
 			}
 		}
+
 		if next == 0 {
 			return nil
 		}
@@ -162,20 +165,22 @@ func (s *Service) cancelNestedBatches(ctx context.Context, b *model.Batch) error
 // proposeAndCountApplied proposes items and returns the number that were applied. A rejected
 // command does not count as an error. A rejection means that the job or batch no longer needs to be
 // cancelled.
-func (s *Service) proposeAndCountApplied(ctx context.Context, items []command.Item) (n int, err error) {
+func (s *Service) proposeAndCountApplied(ctx context.Context, items []command.Item) (applied int, err error) {
 	if len(items) == 0 {
 		return 0, nil
 	}
+
 	for s.diskFull != nil && s.diskFull() {
 		if !ctxutil.Sleep(ctx, diskPollInterval) {
 			return 0, ctx.Err()
 		}
 	}
+
 	results, err := s.propose(ctx, items...)
 	for i := range results {
 		if results[i].Err == nil {
-			n++
+			applied++
 		}
 	}
-	return n, err
+	return applied, err
 }

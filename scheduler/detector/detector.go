@@ -67,12 +67,13 @@ func (s *Service) saveSummaries(ctx context.Context) error {
 		settings := s.cfg.Machine.Settings().EffectiveSettings()
 		items := make([]command.Item, len(logs))
 		for i := range logs {
-			c, err := summarize(&logs[i], settings)
+			summary, err := summarize(&logs[i], settings)
 			if err != nil {
 				return err
 			}
-			items[i] = command.Item{Namespace: logs[i].Namespace, Command: c}
+			items[i] = command.Item{Namespace: logs[i].Namespace, Command: summary}
 		}
+
 		if _, err := s.cfg.Propose(ctx, items...); err != nil {
 			return err
 		}
@@ -80,23 +81,24 @@ func (s *Service) saveSummaries(ctx context.Context) error {
 	return nil
 }
 
-func isDue(l *record.ResultLog) bool {
+func isDue(log *record.ResultLog) bool {
 	var results int64
-	for i := range l.Counts {
-		results += l.Counts[i].Count
+	for i := range log.Counts {
+		results += log.Counts[i].Count
 	}
-	return len(l.Counts) >= dueCounts || results >= dueResults
+	return len(log.Counts) >= dueCounts || results >= dueResults
 }
 
-// summarize returns the command that summarizes all of l's results.
-func summarize(l *record.ResultLog, settings *model.Settings) (*command.CheckpointResults, error) {
-	encoded, err := failures.Evaluate(l, settings).MarshalMsg(nil)
+// summarize returns the command that summarizes all of a log's results.
+func summarize(log *record.ResultLog, settings *model.Settings) (*command.CheckpointResults, error) {
+	encoded, err := failures.Evaluate(log, settings).MarshalMsg(nil)
 	if err != nil {
-		return nil, fmt.Errorf("encode the statistics of %v: %w", l.Subject, err)
+		return nil, fmt.Errorf("encode the statistics of %v: %w", log.Subject, err)
 	}
-	c := &command.CheckpointResults{Subject: l.Subject, ExpectedVersion: l.Version, Aggregate: encoded}
-	for i := range l.Counts {
-		c.Covered = append(c.Covered, l.Counts[i].Count)
+
+	c := &command.CheckpointResults{Subject: log.Subject, ExpectedVersion: log.Version, Aggregate: encoded}
+	for i := range log.Counts {
+		c.Covered = append(c.Covered, log.Counts[i].Count)
 	}
 	return c, nil
 }

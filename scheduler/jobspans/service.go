@@ -52,6 +52,7 @@ func (s *Service) Lead(ctx context.Context, after job.EventID) {
 func (s *Service) catchUp(ctx context.Context, after job.EventID, limit time.Duration) (job.EventID, error) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
+
 	for sub := s.Machine.Feed().Subscribe(after); ctx.Err() == nil; after = sub.Cursor() {
 		events, err := sub.Poll(ctx)
 		if err != nil || sub.Cursor() == after {
@@ -71,6 +72,7 @@ func (s *Service) record(ctx context.Context, e *model.Event) {
 	if !e.EndsJob() && !slices.Contains(requeueEvents, e.Type) {
 		return
 	}
+
 	j := e.Row
 	if j == nil {
 		j, _ = s.Machine.Job(ctx, e.Job) // a job that cannot be read has no spans
@@ -78,6 +80,7 @@ func (s *Service) record(ctx context.Context, e *model.Event) {
 	if j == nil || !s.Tracer.Records(j.Traceparent) {
 		return
 	}
+
 	if e.Fence != 0 {
 		s.Tracer.RecordAttempt(j, e.Fence)
 	}
@@ -92,6 +95,7 @@ func (s *Service) endedBefore(ctx context.Context, j *model.Job, id job.EventID)
 	if j.LatestAttemptNumber() <= 1 && j.ReadyAt == max(j.CreatedAt, j.RunAt) {
 		return false // retrying would have changed ReadyAt
 	}
+
 	events, _ := s.Machine.Feed().JobEvents(ctx, j) // at worst, the span is recorded twice
 	if len(events) > 0 && events[0].Type == job.JobRetried {
 		return true // a dead letter can outlive the event that ended it

@@ -36,6 +36,7 @@ func Run(ctx context.Context, term uint64, services []Service) error {
 	parent := ctx
 	ctx, cancel := context.WithCancelCause(parent)
 	defer cancel(nil)
+
 	var wg sync.WaitGroup
 	for _, s := range services {
 		wg.Go(func() {
@@ -47,6 +48,7 @@ func Run(ctx context.Context, term uint64, services []Service) error {
 		})
 	}
 	wg.Wait()
+
 	if parent.Err() != nil {
 		return nil //nolint:nilerr // the term is over
 	}
@@ -119,6 +121,7 @@ func (r retryingProposer) proposeRetryingDiskFull(ctx context.Context, items ...
 	if err != nil {
 		return results, err
 	}
+
 	for pause := retryDelay; ; pause = min(2*pause, maxDiskFullBackoff) {
 		var (
 			rejected []command.Item
@@ -133,6 +136,7 @@ func (r retryingProposer) proposeRetryingDiskFull(ctx context.Context, items ...
 		if len(rejected) == 0 {
 			return results, nil
 		}
+
 		if !ctxutil.Sleep(ctx, pause) {
 			return nil, ctx.Err()
 		}
@@ -140,6 +144,7 @@ func (r retryingProposer) proposeRetryingDiskFull(ctx context.Context, items ...
 		if err != nil {
 			return nil, err
 		}
+
 		for i, index := range indexes {
 			results[index] = retried[i]
 		}
@@ -157,6 +162,7 @@ func (r retryingProposer) propose(ctx context.Context, items ...command.Item) ([
 		if err == nil || ctx.Err() != nil {
 			return results, err
 		}
+
 		rejection, _ := errors.AsType[*job.Error](err)
 		switch kind := job.KindOf(err); {
 		case rejection != nil && concernsItems(rejection):
@@ -200,6 +206,7 @@ func (r retryingProposer) isolate(ctx context.Context, items []command.Item, rej
 		}
 		return slices.Repeat([]command.Result{{Err: rejection}}, len(items)), nil
 	}
+
 	half := len(items) / 2
 	first, err := r.propose(ctx, items[:half]...)
 	if err != nil {

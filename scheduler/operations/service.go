@@ -54,10 +54,12 @@ func New(cfg Config) *Service {
 		diskLow:  cfg.DiskLow,
 		log:      log,
 	}
+
 	s.jobOutcomesCounter = metric.CounterVec(cfg.Registerer, "orrery_scheduler_operation_jobs_total",
 		"Jobs processed by bulk operations, by outcome: done, skipped or failed.", []string{"outcome"})
 	metric.GaugeFunc(cfg.Registerer, "orrery_scheduler_operations",
-		"Running bulk operations, according to this node's state.", func() float64 { return float64(len(s.runningOperations())) })
+		"Running bulk operations, according to this node's state.",
+		func() float64 { return float64(len(s.runningOperations())) })
 	return s
 }
 
@@ -78,45 +80,48 @@ func (s *Service) Lead(ctx context.Context, _ uint64) error {
 		if !settings.Paused {
 			s.prune(ctx)
 		}
+
 		running, wait := make(map[model.Key]*operationWorker), pruneInterval
-		for _, o := range s.runningOperations() {
-			if settings.Paused && o.CreatedAt < settings.RestoredAt {
+		for _, op := range s.runningOperations() {
+			if settings.Paused && op.CreatedAt < settings.RestoredAt {
 				continue // it may be the mistake that the restore undid
 			}
-			w := cmp.Or(workers[o.Key()], &operationWorker{service: s, operationKey: o.Key()})
-			running[o.Key()] = w
-			wait = min(wait, w.runStepIfDue(ctx))
+			worker := cmp.Or(workers[op.Key()], &operationWorker{service: s, operationKey: op.Key()})
+			running[op.Key()] = worker
+			wait = min(wait, worker.runStepIfDue(ctx))
 		}
 		workers = running
+
 		awaitStart(wait)
 	}
 	return nil
 }
 
 // runningOperations returns the running operations, oldest first.
-func (s *Service) runningOperations() (list []*model.Operation) {
+func (s *Service) runningOperations() (running []*model.Operation) {
 	for _, o := range slices.Backward(s.machine.Operations()) {
 		if o.State == job.OperationRunning {
-			list = append(list, o)
+			running = append(running, o)
 		}
 	}
-	return list
+	return running
 }
 
 func operationLogAttr(key model.Key) slog.Attr { return slog.String("operation", string(key)) }
 
 // prune deletes finished operations that have expired.
 func (s *Service) prune(ctx context.Context) {
-	before := s.machine.Now().Add(-finishedOperationTTL)
+	cutoff := s.machine.Now().Add(-finishedOperationTTL)
 	var keys []string
 	for _, o := range s.machine.Operations() {
-		if o.State != job.OperationRunning && o.FinishedAt <= before {
+		if o.State != job.OperationRunning && o.FinishedAt <= cutoff {
 			keys = append(keys, string(o.Key()))
 		}
 	}
 	if len(keys) == 0 {
 		return
 	}
+
 	if _, err := s.propose(ctx, command.Item{Command: &command.PruneOperations{Keys: keys}}); err != nil && ctx.Err() == nil {
 		s.log.ErrorContext(ctx, "failed to prune finished operations", obs.Err(err))
 	}

@@ -67,6 +67,7 @@ func (w *operationWorker) runStepIfDue(ctx context.Context) time.Duration {
 	if wait := time.Until(w.nextStepAt); wait > 0 {
 		return wait
 	}
+
 	start := time.Now()
 	minDuration, err := w.step(ctx)
 	took := time.Since(start)
@@ -84,6 +85,7 @@ func (w *operationWorker) runStepIfDue(ctx context.Context) time.Duration {
 		w.discardSelection()
 		minDuration = stepRetryDelay
 	}
+
 	wait := max(minStepDelay, pauseToWorkRatio*took, minDuration-took)
 	w.nextStepAt = time.Now().Add(wait)
 	return wait
@@ -102,62 +104,67 @@ func (w *operationWorker) discardSelection() {
 // The result enforces the operation's rate limit. The caller must leave at least minDuration
 // between the start of this step and the start of the next.
 func (w *operationWorker) step(ctx context.Context) (minDuration time.Duration, err error) {
-	o, err := w.service.machine.Operation(w.operationKey)
-	if err != nil || o.State != job.OperationRunning {
+	op, err := w.service.machine.Operation(w.operationKey)
+	if err != nil || op.State != job.OperationRunning {
 		return 0, nil //nolint:nilerr // the operation has finished or was deleted
 	}
-	growsRows := o.Set.SetsPayload() || len(o.Set.Queue) > maxQueueNameBytesOnLowDisk
+
+	growsRows := op.Set.SetsPayload() || len(op.Set.Queue) > maxQueueNameBytesOnLowDisk
 	if growsRows && w.service.diskLow != nil && w.service.diskLow() {
 		return stepRetryDelay, nil // wait for disk space, because the change would make every job's row larger
 	}
+
 	if w.jobFilter == nil {
-		f, err := model.ParseJobFilter(o.Filter)
+		filter, err := model.ParseJobFilter(op.Filter)
 		if err != nil {
-			return 0, w.failOperation(ctx, o, err)
+			return 0, w.failOperation(ctx, op, err)
 		}
-		f.Namespace = o.Namespace
-		w.jobFilter = &f
+		filter.Namespace = op.Namespace
+		w.jobFilter = &filter
 	}
-	if o.Rev != w.operationRev {
+
+	if op.Rev != w.operationRev {
 		// The operation's revision differs from the one that this worker expects, so discard the
 		// selected jobs and restart from the stored position. This happens in three cases: the
 		// worker is new, the worker has already discarded its selection, or a previous leader's
 		// step was applied.
 		w.selectedJobs = nil
-		w.scannedThroughJobID = o.Position
-		w.operationRev = o.Rev
+		w.scannedThroughJobID = op.Position
+		w.operationRev = op.Rev
 		w.cursorCommittedAt = time.Now()
 	}
-	reselected, err := w.changedJobsStillMatching(ctx, o)
+
+	reselected, err := w.changedJobsStillMatching(ctx, op)
 	if err != nil {
 		return 0, err
 	}
-	if len(w.selectedJobs) == 0 && w.scannedThroughJobID < o.MaxJobID {
-		if err := w.selectJobs(ctx, o); err != nil {
+	if len(w.selectedJobs) == 0 && w.scannedThroughJobID < op.MaxJobID {
+		if err := w.selectJobs(ctx, op); err != nil {
 			return 0, err
 		}
 	}
-	last := w.scannedThroughJobID >= o.MaxJobID
-	if len(w.selectedJobs)+len(o.JobsToRevisit) == 0 && !last && time.Since(w.cursorCommittedAt) < cursorCommitInterval {
+	last := w.scannedThroughJobID >= op.MaxJobID
+	if len(w.selectedJobs)+len(op.JobsToRevisit) == 0 && !last && time.Since(w.cursorCommittedAt) < cursorCommitInterval {
 		return 0, nil // no matching jobs yet, and the cursor is not due to be committed
 	}
-	return w.proposeStep(ctx, o, reselected)
+	return w.proposeStep(ctx, op, reselected)
 }
 
 // selectJobs reads the next page of matching jobs from the database.
-func (w *operationWorker) selectJobs(ctx context.Context, o *model.Operation) (err error) {
+func (w *operationWorker) selectJobs(ctx context.Context, op *model.Operation) (err error) {
 	if err := w.service.machine.Flush(ctx); err != nil {
 		return err
 	}
-	w.selectedJobs, w.scannedThroughJobID, err = w.service.machine.Query().SelectJobRevisions(ctx, *w.jobFilter, w.scannedThroughJobID, o.MaxJobID, jobSelectionPageSize, jobSelectionTimeout)
+	w.selectedJobs, w.scannedThroughJobID, err = w.service.machine.Query().SelectJobRevisions(
+		ctx, *w.jobFilter, w.scannedThroughJobID, op.MaxJobID, jobSelectionPageSize, jobSelectionTimeout)
 	return err
 }
 
-// changedJobsStillMatching rechecks the jobs in o.JobsToRevisit, which the operation skipped
+// changedJobsStillMatching rechecks the jobs in op.JobsToRevisit, which the operation skipped
 // because they changed after it selected them. It returns the current revision of each job that
 // still matches the filter.
-func (w *operationWorker) changedJobsStillMatching(ctx context.Context, o *model.Operation) (reselected []query.JobRevision, err error) {
-	for _, id := range o.JobsToRevisit {
+func (w *operationWorker) changedJobsStillMatching(ctx context.Context, op *model.Operation) (reselected []query.JobRevision, err error) {
+	for _, id := range op.JobsToRevisit {
 		j, err := w.service.machine.Job(ctx, id)
 		if errors.Is(err, job.ErrJobNotFound) {
 			continue
@@ -175,18 +182,21 @@ func (w *operationWorker) changedJobsStillMatching(ctx context.Context, o *model
 // proposeStep proposes one step of the operation. The step first takes the given jobs, which
 // changedJobsStillMatching selected a second time. It then takes as many jobs from w.selectedJobs
 // as fit.
-func (w *operationWorker) proposeStep(ctx context.Context, o *model.Operation, reselected []query.JobRevision) (minDuration time.Duration, err error) {
-	n := w.nextStepJobCount(o, len(reselected))
-	c := &command.AdvanceOperation{Operation: o.ID, ExpectedRev: o.Rev, ScannedThroughID: w.scannedThroughJobID}
-	if err := w.admitIntoStep(ctx, o, append(reselected, w.selectedJobs[:n]...), c); err != nil {
+func (w *operationWorker) proposeStep(
+	ctx context.Context, op *model.Operation, reselected []query.JobRevision,
+) (minDuration time.Duration, err error) {
+	count := w.nextStepJobCount(op, len(reselected))
+	advance := &command.AdvanceOperation{Operation: op.ID, ExpectedRev: op.Rev, ScannedThroughID: w.scannedThroughJobID}
+	if err := w.admitIntoStep(ctx, op, append(reselected, w.selectedJobs[:count]...), advance); err != nil {
 		return 0, err
 	}
-	if n < len(w.selectedJobs) {
-		c.ScannedThroughID = max(o.Position, w.selectedJobs[n].ID-1)
+	if count < len(w.selectedJobs) {
+		advance.ScannedThroughID = max(op.Position, w.selectedJobs[count].ID-1)
 	} else {
-		c.IsLastStep = w.scannedThroughJobID >= o.MaxJobID
+		advance.IsLastStep = w.scannedThroughJobID >= op.MaxJobID
 	}
-	results, err := w.service.propose(ctx, command.Item{Namespace: o.Namespace, Command: c})
+
+	results, err := w.service.propose(ctx, command.Item{Namespace: op.Namespace, Command: advance})
 	if err == nil {
 		err = results[0].Error()
 	}
@@ -194,79 +204,83 @@ func (w *operationWorker) proposeStep(ctx context.Context, o *model.Operation, r
 		// The step may or may not have been applied, so restart from the stored cursor.
 		w.discardSelection()
 		if leader.IsPermanent(err) {
-			return 0, w.failOperation(ctx, o, err)
+			return 0, w.failOperation(ctx, op, err)
 		}
 		if job.KindOf(err) == job.Conflict || job.KindOf(err) == job.NotFound {
 			err = nil
 		}
 		return 0, err
 	}
-	w.selectedJobs = w.selectedJobs[n:]
-	w.operationRev = o.Rev + 1
+
+	w.selectedJobs = w.selectedJobs[count:]
+	w.operationRev = op.Rev + 1
 	w.cursorCommittedAt = time.Now()
-	w.updateMetrics(o)
-	if o.PerSecond > 0 {
-		minDuration = time.Duration(len(c.Jobs)) * time.Second / time.Duration(o.PerSecond)
+	w.updateMetrics(op)
+	if op.PerSecond > 0 {
+		minDuration = time.Duration(len(advance.Jobs)) * time.Second / time.Duration(op.PerSecond)
 	}
 	return minDuration, nil
 }
 
 // admitIntoStep runs the admission checks for the operation's edit on each selected job. It adds
-// the jobs that pass to c.Jobs, and the others to c.RejectedJobs.
+// the jobs that pass to advance.Jobs, and the others to advance.RejectedJobs.
 //
 // It skips the checks if the edit affects only timing. The validity of such an edit does not depend
 // on the job, so the edit was validated once, when the operation started.
-func (w *operationWorker) admitIntoStep(ctx context.Context, o *model.Operation, selected []query.JobRevision, c *command.AdvanceOperation) error {
-	edit := w.service.admitter.NewEditAdmitter(&o.Set)
-	for _, r := range selected {
-		if model.MayChangeKeys(&o.Set) {
-			j, err := w.service.machine.Job(ctx, r.ID)
+func (w *operationWorker) admitIntoStep(
+	ctx context.Context, op *model.Operation, selected []query.JobRevision, advance *command.AdvanceOperation,
+) error {
+	edit := w.service.admitter.NewEditAdmitter(&op.Set)
+	for _, revision := range selected {
+		if model.MayChangeKeys(&op.Set) {
+			j, err := w.service.machine.Job(ctx, revision.ID)
 			switch {
 			case errors.Is(err, job.ErrJobNotFound): // the state machine counts the missing job as skipped
 			case err != nil:
 				return err
 			default:
 				if rejection := edit.Admit(j); rejection != nil {
-					c.RejectedJobs = append(c.RejectedJobs, job.JobError{Job: r.ID, Message: rejection.Error()})
+					advance.RejectedJobs = append(advance.RejectedJobs, job.JobError{Job: revision.ID, Message: rejection.Error()})
 					continue
 				}
 			}
 		}
-		c.Jobs = append(c.Jobs, r.ID)
-		c.JobRevs = append(c.JobRevs, r.Rev)
+		advance.Jobs = append(advance.Jobs, revision.ID)
+		advance.JobRevs = append(advance.JobRevs, revision.Rev)
 	}
 	return nil
 }
 
 // nextStepJobCount returns how many jobs from w.selectedJobs fit into the operation's next step.
 // The last argument is the number of jobs that are already in that step.
-func (w *operationWorker) nextStepJobCount(o *model.Operation, others int) int {
+func (w *operationWorker) nextStepJobCount(op *model.Operation, others int) int {
 	limit := job.MaxOperationStepJobs
-	if o.PerSecond > 0 {
-		limit = min(limit, max(1, o.PerSecond/10))
+	if op.PerSecond > 0 {
+		limit = min(limit, max(1, op.PerSecond/10))
 	}
 	limit = min(len(w.selectedJobs), max(0, limit-others))
+
 	ids := make([]job.ID, limit)
 	for i := range ids {
 		ids[i] = w.selectedJobs[i].ID
 	}
-	return w.service.machine.JobsFittingInCommand(ids, len(o.Set.Payload)+len(o.Set.PayloadBytes), maxStepBytes)
+	return w.service.machine.JobsFittingInCommand(ids, len(op.Set.Payload)+len(op.Set.PayloadBytes), maxStepBytes)
 }
 
 // updateMetrics counts the outcomes of a step by comparing the operation's current row with its row
 // from before the step.
 func (w *operationWorker) updateMetrics(before *model.Operation) {
-	o, err := w.service.machine.Operation(w.operationKey)
+	after, err := w.service.machine.Operation(w.operationKey)
 	if err != nil {
 		return
 	}
-	w.service.jobOutcomesCounter.WithLabelValues("done").Add(float64(o.Done - before.Done))
-	w.service.jobOutcomesCounter.WithLabelValues("skipped").Add(float64(o.Skipped - before.Skipped))
-	w.service.jobOutcomesCounter.WithLabelValues("failed").Add(float64(o.Failed - before.Failed))
+	w.service.jobOutcomesCounter.WithLabelValues("done").Add(float64(after.Done - before.Done))
+	w.service.jobOutcomesCounter.WithLabelValues("skipped").Add(float64(after.Skipped - before.Skipped))
+	w.service.jobOutcomesCounter.WithLabelValues("failed").Add(float64(after.Failed - before.Failed))
 }
 
 // failOperation marks the operation as failed with the given cause.
-func (w *operationWorker) failOperation(ctx context.Context, o *model.Operation, cause error) error {
-	_, err := w.service.propose(ctx, command.Item{Namespace: o.Namespace, Command: &command.StopOperation{Operation: o.ID, Error: cause.Error()}})
+func (w *operationWorker) failOperation(ctx context.Context, op *model.Operation, cause error) error {
+	_, err := w.service.propose(ctx, command.Item{Namespace: op.Namespace, Command: &command.StopOperation{Operation: op.ID, Error: cause.Error()}})
 	return err
 }

@@ -52,6 +52,7 @@ func (s *Service) Lead(ctx context.Context, _ uint64) error {
 				next = now.Add(job.Second)
 			}
 		}
+
 		if next == 0 {
 			awaitPause(time.Hour)
 		} else {
@@ -73,6 +74,7 @@ func (s *Service) dueResumeCommands(now job.Time) (items []command.Item, next jo
 			next = until
 		}
 	}
+
 	for _, q := range s.machine.Queues() {
 		if q.Paused {
 			consider(q.PausedUntil, q.Namespace, &command.PauseQueue{Queue: q.Name, Until: q.PausedUntil})
@@ -90,7 +92,8 @@ func (s *Service) dueResumeCommands(now job.Time) (items []command.Item, next jo
 	}
 	for _, a := range s.machine.Agents() {
 		if a.Cordoned != nil {
-			consider(a.Cordoned.Until, a.Namespace, &command.CordonAgents{IDs: []string{string(a.Key())}, Until: a.Cordoned.Until})
+			consider(a.Cordoned.Until, a.Namespace,
+				&command.CordonAgents{IDs: []string{string(a.Key())}, Until: a.Cordoned.Until})
 		}
 	}
 	return items, next

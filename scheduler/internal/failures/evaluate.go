@@ -11,11 +11,11 @@ import (
 func InNamespace(m *fsm.Machine, namespace string) []*Stats {
 	logs := m.ResultLogs(func(l *record.ResultLog) bool { return l.Namespace == namespace })
 	settings := m.Settings().EffectiveSettings()
-	list := make([]*Stats, len(logs))
+	stats := make([]*Stats, len(logs))
 	for i := range logs {
-		list[i] = Evaluate(&logs[i], settings)
+		stats[i] = Evaluate(&logs[i], settings)
 	}
-	return list
+	return stats
 }
 
 // Of returns the current statistics of one subject. They are empty if it has no results.
@@ -28,24 +28,25 @@ func Of(m *fsm.Machine, namespace string, subject model.ResultSubject) *Stats {
 }
 
 // Evaluate returns the statistics after all of a log's results.
-func Evaluate(l *record.ResultLog, settings *model.Settings) *Stats {
-	s := new(Stats)
-	if _, err := s.UnmarshalMsg(l.Aggregate); err != nil {
+func Evaluate(log *record.ResultLog, settings *model.Settings) *Stats {
+	stats := new(Stats)
+	if _, err := stats.UnmarshalMsg(log.Aggregate); err != nil {
 		// There is no summary yet, or an incompatible release wrote it. Learning the usual rates again
 		// is better than detecting nothing.
-		*s = Stats{}
+		*stats = Stats{}
 	}
-	s.ResultSubject = l.Subject
-	s.UpdatedAt = l.UpdatedAt
-	for counts := l.Counts; len(counts) > 0; {
-		n := 1
-		for counts[0].Unordered && n < len(counts) && counts[n].Unordered {
-			n++
+	stats.ResultSubject = log.Subject
+	stats.UpdatedAt = log.UpdatedAt
+
+	for counts := log.Counts; len(counts) > 0; {
+		groupLen := 1
+		for counts[0].Unordered && groupLen < len(counts) && counts[groupLen].Unordered {
+			groupLen++
 		}
-		s.addInterleaved(counts[:n], settings)
-		counts = counts[n:]
+		stats.addInterleaved(counts[:groupLen], settings)
+		counts = counts[groupLen:]
 	}
-	return s
+	return stats
 }
 
 // addInterleaved spreads the results of each count evenly among the others. Adding one count after
@@ -57,6 +58,7 @@ func (s *Stats) addInterleaved(counts []record.ResultCount, settings *model.Sett
 		rounds = max(rounds, counts[i].Count)
 		end = max(end, counts[i].LastAt)
 	}
+
 	for round := range rounds {
 		// Assume the earliest time until the last round. The start of an incident selects the jobs to
 		// retry, so it must not be late.
@@ -73,18 +75,18 @@ func (s *Stats) addInterleaved(counts []record.ResultCount, settings *model.Sett
 	}
 }
 
-// add applies the rules to one of c's results.
-func (s *Stats) add(c *record.ResultCount, now job.Time, settings *model.Settings) {
+// add applies the rules to one of a count's results.
+func (s *Stats) add(count *record.ResultCount, now job.Time, settings *model.Settings) {
 	f := failure{
-		Example:  Example{ID: c.ID, Error: c.Error, Group: c.ErrorGroup, Final: c.Final},
-		Repeated: c.Repeated || c.Retried,
+		Example:  Example{ID: count.ID, Error: count.Error, Group: count.ErrorGroup, Final: count.Final},
+		Repeated: count.Repeated || count.Retried,
 	}
-	switch c.Kind {
+	switch count.Kind {
 	case record.ResultCompleted:
 		s.addSuccess(now, settings)
 		return
 	case record.ResultAttemptFailed:
-		if c.Retried {
+		if count.Retried {
 			return // old dead letters that fail again are not a new problem
 		}
 		f.Class = FailedAttempts
@@ -97,6 +99,7 @@ func (s *Stats) add(c *record.ResultCount, now job.Time, settings *model.Setting
 	case record.ResultRunFailed:
 		f.Class = FailedRuns
 	}
+
 	s.addFailure(f, now, settings)
 	s.recordIncident(&s.Meters[f.Class].Episode, now)
 	s.recordIncident(&s.NewError, now)

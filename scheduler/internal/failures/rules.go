@@ -69,13 +69,14 @@ func (s *Stats) addSuccess(now job.Time, settings *model.Settings) {
 	s.Results++
 	s.SucceededAt = now
 	s.FailingSince = 0
+
 	for class := range s.Meters {
-		m := &s.Meters[class]
-		m.closeIfOver(now, settings.HealthWindow)
-		m.Passed++
-		m.Surge = max(m.Surge-m.SurgeRate, 0)
-		m.Streak = 0
-		m.Excess = max(m.Excess-2*m.usualOdds()-rules[class].margin, 0)
+		meter := &s.Meters[class]
+		meter.closeIfOver(now, settings.HealthWindow)
+		meter.Passed++
+		meter.Surge = max(meter.Surge-meter.SurgeRate, 0)
+		meter.Streak = 0
+		meter.Excess = max(meter.Excess-2*meter.usualOdds()-rules[class].margin, 0)
 	}
 	s.NewError.Passed++
 }
@@ -88,26 +89,29 @@ func (s *Stats) addFailure(f failure, now job.Time, settings *model.Settings) {
 		s.addError(f, now, settings.HealthWindow)
 		s.Results++
 	}
-	m, rule := &s.Meters[f.Class], rules[f.Class]
-	m.closeIfOver(now, settings.HealthWindow)
-	m.FailedAt = now
-	rule.limit += m.slack()
-	unbroken := m.Streak >= 3+m.usualRate()/(2*percent)
-	rare := rule.graces == 0 && now.Sub(s.SucceededAt) > rareSuccess
+
+	meter, rule := &s.Meters[f.Class], rules[f.Class]
+	meter.closeIfOver(now, settings.HealthWindow)
+	meter.FailedAt = now
+	rule.limit += meter.slack()
+
+	unbroken := meter.Streak >= 3+meter.usualRate()/(2*percent)
+	rarelySucceeds := rule.graces == 0 && now.Sub(s.SucceededAt) > rareSuccess
 	if !f.Repeated {
-		m.Streak++
+		meter.Streak++
 		s.extendSurge(f.Class, now, settings.HealthWindow)
-		m.Excess = min(m.Excess+oneFailure, rule.limit+2*oneFailure)
+		meter.Excess = min(meter.Excess+oneFailure, rule.limit+2*oneFailure)
 	}
-	high := m.Excess >= rule.limit || unbroken || rare || s.isLostToIncident(f, now, settings.HealthWindow)
-	if !high && (f.Repeated || m.RaisedAt != 0) {
+	high := meter.Excess >= rule.limit || unbroken || rarelySucceeds || s.isLostToIncident(f, now, settings.HealthWindow)
+	if !high && (f.Repeated || meter.RaisedAt != 0) {
 		return
 	}
-	m.extend(f, now)
-	m.vote(f.Example)
-	if high && now.Sub(m.Since) >= rule.graces*settings.HealthGrace {
-		m.RaisedAt = cmp.Or(m.RaisedAt, now)
-		m.Excess = rule.limit + 2*oneFailure
+
+	meter.extend(f, now)
+	meter.vote(f.Example)
+	if high && now.Sub(meter.Since) >= rule.graces*settings.HealthGrace {
+		meter.RaisedAt = cmp.Or(meter.RaisedAt, now)
+		meter.Excess = rule.limit + 2*oneFailure
 	}
 }
 
@@ -120,16 +124,17 @@ func (s *Stats) isLostToIncident(f failure, now job.Time, window job.Duration) b
 
 // extendSurge counts a failure, and detects that an open incident has become much worse.
 func (s *Stats) extendSurge(class Class, now job.Time, window job.Duration) {
-	m := &s.Meters[class]
-	if m.Surge == 0 {
+	meter := &s.Meters[class]
+	if meter.Surge == 0 {
 		rate, known := s.incidentRate(now, window)
 		if !known || class == LostAttempts { // a restart of the agents loses many attempts at once
 			return
 		}
-		m.SurgeRate = min(2*max(rate, m.usualRate())+rules[class].margin, oneFailure)
+		meter.SurgeRate = min(2*max(rate, meter.usualRate())+rules[class].margin, oneFailure)
 	}
-	m.Surge = min(m.Surge+oneFailure-m.SurgeRate, surgeLimit)
-	if m.Surge == surgeLimit {
+
+	meter.Surge = min(meter.Surge+oneFailure-meter.SurgeRate, surgeLimit)
+	if meter.Surge == surgeLimit {
 		s.WorsenedAt = now
 	}
 }
@@ -182,13 +187,14 @@ func (m *Meter) closeIfOver(now job.Time, window job.Duration) {
 		m.AcceptedAt = now
 	case m.IsIncident(now, window):
 		return
-	case m.RaisedAt != 0:
+	case m.RaisedAt != 0: // an incident that has ended
 	case m.Excess > 0 && !m.hasRecovered(now):
 		return
 	case m.Failed < 5+m.slack()/oneFailure || m.Total > 5*m.Failed:
 		m.UsualFailed += m.Failed
 		m.UsualTotal += m.Total + m.Passed
 	}
+
 	if m.UsualTotal >= maxUsualTotal {
 		m.UsualFailed /= 2
 		m.UsualTotal /= 2
@@ -202,9 +208,10 @@ func (m *Meter) closeIfOver(now job.Time, window job.Duration) {
 	}
 }
 
-func (m *Meter) vote(x Example) {
-	if m.Lead == 0 || x.Group == m.Example.Group {
-		m.Example = x
+// vote updates Example with the Boyer-Moore majority vote, so that it shows the prevailing error.
+func (m *Meter) vote(example Example) {
+	if m.Lead == 0 || example.Group == m.Example.Group {
+		m.Example = example
 		m.Lead = min(m.Lead+1, 10)
 	} else {
 		m.Lead--
@@ -235,8 +242,8 @@ func (e *Episode) IsIncident(now job.Time, window job.Duration) bool {
 	if e.RaisedAt == 0 || e.hasRecovered(now) {
 		return false
 	}
-	gap := e.LastAt.Sub(e.Since) / job.Duration(max(e.Failed, 1))
-	return max(now.Sub(e.LastAt), e.LastAt.Sub(now)) < window+3*gap // the clock may have been set back
+	averageGap := e.LastAt.Sub(e.Since) / job.Duration(max(e.Failed, 1))
+	return max(now.Sub(e.LastAt), e.LastAt.Sub(now)) < window+3*averageGap // the clock may have been set back
 }
 
 // addError counts an error, and raises an incident if it is new. An error is new for at most a day.
@@ -244,32 +251,43 @@ func (s *Stats) addError(f failure, now job.Time, window job.Duration) {
 	if f.Group == "" {
 		return // the result log had too many groups
 	}
-	e := &s.NewError
-	k := s.knownError(f.Group, now)
-	if k == nil {
+
+	episode := &s.NewError
+	known := s.knownError(f.Group, now)
+	if known == nil {
 		return
 	}
-	k.LastAt = now
+
+	known.LastAt = now
 	if !f.Repeated {
-		k.Count++
+		known.Count++
 	}
-	results := s.Results + 1 - k.ResultsBefore
+
+	results := s.Results + 1 - known.ResultsBefore
 	// A type with few jobs shows an outage only through its retries.
-	persists := s.SucceededAt < k.FirstAt && now.Sub(k.FirstAt) >= 2*job.Minute
-	recurs := k.Count >= 3 || persists && len(s.KnownErrors) < maxKnownErrors
+	persists := s.SucceededAt < known.FirstAt && now.Sub(known.FirstAt) >= 2*job.Minute
+	recurs := known.Count >= 3 || persists && len(s.KnownErrors) < maxKnownErrors
 	// An ordinary error also has a first occurrence, but it then recurs about as slowly as it appeared.
-	sudden := recurs && k.ResultsBefore >= 20*results
-	prevailing := k.Count >= 10 && 2*k.Count > results
-	isRecent := k.FirstAt > e.RaisedAt && now.Sub(k.FirstAt) < job.Hour
+	sudden := recurs && known.ResultsBefore >= 20*results
+	prevailing := known.Count >= 10 && 2*known.Count > results
+	isRecent := known.FirstAt > episode.RaisedAt && now.Sub(known.FirstAt) < job.Hour
+
 	switch {
-	case f.Group == e.Example.Group:
-		if e.IsIncident(now, window) && now.Sub(e.Since) < job.Day {
-			e.extend(f, now)
-			f.Final = f.Final || e.Example.Final
-			e.Example = f.Example
+	case f.Group == episode.Example.Group:
+		if episode.IsIncident(now, window) && now.Sub(episode.Since) < job.Day {
+			episode.extend(f, now)
+			f.Final = f.Final || episode.Example.Final
+			episode.Example = f.Example
 		}
 	case isRecent && (sudden || prevailing):
-		*e = Episode{Since: k.FirstAt, RaisedAt: now, LastAt: now, Failed: k.Count, Total: results, Example: f.Example}
+		*episode = Episode{
+			Since:    known.FirstAt,
+			RaisedAt: now,
+			LastAt:   now,
+			Failed:   known.Count,
+			Total:    results,
+			Example:  f.Example,
+		}
 	}
 }
 
@@ -279,6 +297,7 @@ func (s *Stats) knownError(group string, now job.Time) *KnownError {
 	if i := slices.IndexFunc(s.KnownErrors, func(k KnownError) bool { return k.Group == group }); i >= 0 {
 		return &s.KnownErrors[i]
 	}
+
 	if len(s.KnownErrors) >= maxKnownErrors {
 		s.KnownErrors = slices.DeleteFunc(s.KnownErrors, func(k KnownError) bool { return now.Sub(k.LastAt) > job.Day })
 	}
@@ -289,6 +308,7 @@ func (s *Stats) knownError(group string, now job.Time) *KnownError {
 		}
 		s.KnownErrors = slices.Delete(s.KnownErrors, i, i+1)
 	}
+
 	s.KnownErrors = append(s.KnownErrors, KnownError{Group: group, FirstAt: now, ResultsBefore: s.Results})
 	return &s.KnownErrors[len(s.KnownErrors)-1]
 }

@@ -31,13 +31,14 @@ func Remove[S ~[]E, E element](h *S, x E, less func(a, b E) bool) {
 	if !p.InHeap() {
 		return
 	}
-	s := *h
+
+	elements := *h
 	i := p.indexPlusOne - 1
 	last := len(*h) - 1
 	p.indexPlusOne = 0
-	s[i] = s[last]
-	clear(s[last:])
-	*h = s[:last]
+	elements[i] = elements[last]
+	clear(elements[last:])
+	*h = elements[:last]
 	if i < last {
 		siftDown(*h, siftUp(*h, i, less), less)
 	}

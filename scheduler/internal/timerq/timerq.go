@@ -36,11 +36,11 @@ func New() *Queue { return &Queue{wakeup: make(chan struct{}, 1)} }
 func (q *Queue) WakeupChan() <-chan struct{} { return q.wakeup }
 
 // Set schedules tm to expire at the given time, replacing any previous deadline.
-func (q *Queue) Set(tm *Timer, at time.Duration) {
-	tm.deadline = at
+func (q *Queue) Set(tm *Timer, deadline time.Duration) {
+	tm.deadline = deadline
 	minheap.Put(&q.heap, tm, dueBefore)
-	if at < q.nextWakeAt {
-		q.nextWakeAt = at
+	if deadline < q.nextWakeAt {
+		q.nextWakeAt = deadline
 		chanutil.Notify(q.wakeup)
 	}
 }

@@ -46,21 +46,21 @@ type Job struct {
 
 // Before reports whether j is dispatched before the given job. Jobs are ordered by descending
 // priority, then by ready time, then by ID.
-func (j Job) Before(job Job) bool {
-	if j.Priority != job.Priority {
-		return j.Priority > job.Priority
+func (j Job) Before(other Job) bool {
+	if j.Priority != other.Priority {
+		return j.Priority > other.Priority
 	}
-	if j.ReadyAt != job.ReadyAt {
-		return j.ReadyAt < job.ReadyAt
+	if j.ReadyAt != other.ReadyAt {
+		return j.ReadyAt < other.ReadyAt
 	}
-	return j.ID < job.ID
+	return j.ID < other.ID
 }
 
-func (j Job) compare(job Job) int {
+func (j Job) compare(other Job) int {
 	switch {
-	case j.Before(job):
+	case j.Before(other):
 		return -1
-	case job.Before(j):
+	case other.Before(j):
 		return 1
 	default:
 		return 0
@@ -140,6 +140,7 @@ func (w *Window) Add(j Job) bool {
 		return false
 	}
 	w.insertOrUpdate(j)
+
 	maxLen := 2 * w.Capacity()
 	if w.SharedUsageOverBudget() {
 		maxLen = w.Capacity() * 5 / 4
@@ -154,6 +155,7 @@ func (w *Window) insertOrUpdate(j Job) {
 	if at, ok := w.sortPositionByJob[j.ID]; ok && at == j.sortKey() {
 		return
 	}
+
 	if w.sortPositionByJob == nil {
 		w.sortPositionByJob = make(map[job.ID]sortKey)
 	}
@@ -172,6 +174,7 @@ func (w *Window) Remove(id job.ID) {
 	}
 	delete(w.sortPositionByJob, id)
 	w.addUsage(len(w.sortPositionByJob) - before)
+
 	if len(w.heap) > 2*len(w.sortPositionByJob)+64 {
 		w.heap = slices.DeleteFunc(w.heap, func(j Job) bool { return !w.isLiveEntry(j) })
 		w.heapify()
@@ -179,8 +182,8 @@ func (w *Window) Remove(id job.ID) {
 }
 
 func (w *Window) isLiveEntry(j Job) bool {
-	at, ok := w.sortPositionByJob[j.ID]
-	return ok && at == j.sortKey()
+	current, ok := w.sortPositionByJob[j.ID]
+	return ok && current == j.sortKey()
 }
 
 // Head returns the first job.
@@ -228,17 +231,16 @@ func (w *Window) NeedsRefill() bool {
 // Fill inserts jobs that were read from the database. It skips jobs that are already in the window,
 // because the window's copy is more recent.
 //
-// Pass all=true if the read reached the end of the group's jobs. Fill then sets HoldsAllJobs.
-// Otherwise, Fill sets CoveredThrough to the "reached" argument, which is the position where the
-// read stopped.
-func (w *Window) Fill(rows []Job, reached Job, all bool) {
+// If reachedEnd is true, the read reached the end of the group's jobs, and Fill sets HoldsAllJobs.
+// Otherwise, Fill sets CoveredThrough to reached, which is the position where the read stopped.
+func (w *Window) Fill(rows []Job, reached Job, reachedEnd bool) {
 	for _, j := range rows {
 		if _, ok := w.sortPositionByJob[j.ID]; !ok {
 			w.insertOrUpdate(j)
 		}
 	}
-	w.HoldsAllJobs = all
-	if !all {
+	w.HoldsAllJobs = reachedEnd
+	if !reachedEnd {
 		w.CoveredThrough = reached
 	}
 }
@@ -254,6 +256,7 @@ func (w *Window) truncateToCapacity() {
 	w.heap = slices.DeleteFunc(w.heap, func(e Job) bool { return !w.isLiveEntry(e) })
 	slices.SortFunc(w.heap, Job.compare)
 	w.heap = slices.CompactFunc(w.heap, func(a, b Job) bool { return a.ID == b.ID })
+
 	size := w.Capacity()
 	for _, e := range w.heap[size:] {
 		delete(w.sortPositionByJob, e.ID)
@@ -302,8 +305,8 @@ func (w *Window) siftDown(i int) {
 		if child >= len(w.heap) {
 			break
 		}
-		if r := child + 1; r < len(w.heap) && w.heap[r].Before(w.heap[child]) {
-			child = r
+		if right := child + 1; right < len(w.heap) && w.heap[right].Before(w.heap[child]) {
+			child = right
 		}
 		if !w.heap[child].Before(j) {
 			break
