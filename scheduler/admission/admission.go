@@ -59,7 +59,10 @@ func NewWithCacheSize(types JobTypeStore, cacheBytes int) *Admitter {
 func (a *Admitter) PruneSchemaCache() {
 	a.schemas.compiled.Prune(func(key model.Key) bool {
 		row, cached := a.jobTypes.Type(key), a.schemas.compiled.GetIfRetained(key)
-		return row == nil || cached != nil && !sameBackingArray(cached.source, row.Schema)
+		if row == nil {
+			return true
+		}
+		return cached != nil && !sameBackingArray(cached.source, row.Schema)
 	})
 }
 
@@ -134,6 +137,11 @@ func newRejection(code string, fields []job.FieldError) *Rejection {
 		return nil
 	}
 	return &Rejection{Code: code, Fields: fields}
+}
+
+// fieldError returns a list with one validation error.
+func fieldError(pointer, detail string) []job.FieldError {
+	return []job.FieldError{{Pointer: pointer, Detail: detail}}
 }
 
 // AdmitJob validates the job that the template t describes and returns the command that submits the
@@ -281,7 +289,10 @@ func (a *Admitter) admit(
 		return nil, denial(err)
 	}
 	submit.Spec.DisplacementScope = principal.DisplacementScope(namespace, &submit.Spec, typ.Defaults)
-	computed := slices.Concat(setUniqueDigest(&submit.Spec), a.computeLimitKeys(&submit.Spec, fairness), a.validateSelector(submit.Spec.Requires))
+
+	digestErrs := setUniqueDigest(&submit.Spec)
+	keyErrs := a.computeLimitKeys(&submit.Spec, fairness)
+	selectorErrs := a.validateSelector(submit.Spec.Requires)
 
 	// ValidateSpec checks absolute times, so convert the relative delay and expiry using this
 	// node's clock. Do this on a copy of the spec. This node's clock is close enough for
@@ -292,7 +303,7 @@ func (a *Admitter) admit(
 		spec.RunAt = 0
 		spec.ExpiresAt = 0
 	}
-	fieldErrs := append(model.ValidateSpec(&spec), computed...)
+	fieldErrs := slices.Concat(model.ValidateSpec(&spec), digestErrs, keyErrs, selectorErrs)
 	if spec.ExpiresAt != 0 && spec.ExpiresAt <= now {
 		fieldErrs = append(fieldErrs, job.FieldError{Pointer: "/expires_at", Detail: "is in the past"})
 	}
@@ -314,7 +325,8 @@ func (a *Admitter) admit(
 }
 
 func workLimitRejection() *Rejection {
-	return newRejection(codeInvalidValue, []job.FieldError{{Pointer: "/payload", Detail: "was not validated, because the request exceeds its work limit; use a smaller payload, a simpler schema or fewer jobs"}})
+	return newRejection(codeInvalidValue, fieldError("/payload",
+		"was not validated, because the request exceeds its work limit; use a smaller payload, a simpler schema or fewer jobs"))
 }
 
 func (a *Admitter) validateSelector(text string) []job.FieldError {
@@ -322,7 +334,7 @@ func (a *Admitter) validateSelector(text string) []job.FieldError {
 		return nil
 	}
 	if _, err := a.CompileSelector(text); err != nil {
-		return []job.FieldError{{Pointer: "/requires", Detail: err.Error()}}
+		return fieldError("/requires", err.Error())
 	}
 	return nil
 }

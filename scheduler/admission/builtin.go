@@ -32,19 +32,25 @@ func (a *Admitter) HasSchema(namespace, jobType string) bool {
 }
 
 func (a *Admitter) validateBuiltinPayload(typ *model.Type, spec *model.Spec) []job.FieldError {
-	switch {
-	case a.skipBuiltinPayloads || len(typ.Schema) > 0 || !payloads.IsBuiltin(spec.Type):
+	if a.skipBuiltinPayloads || len(typ.Schema) > 0 || !payloads.IsBuiltin(spec.Type) {
 		return nil
-	case len(spec.PayloadBytes) > 0:
-		return []job.FieldError{{Pointer: "/payload_bytes", Detail: "cannot be used with the built-in handler " + spec.Type + "; send JSON in payload instead"}}
-	case spec.Collect != nil:
-		return []job.FieldError{{Pointer: "/collect", Detail: "cannot be used with the built-in handler " + spec.Type + ", which does not accept an array of payloads"}}
-	case !a.workBudget.Spend(len(spec.Payload)/builtinBytesPerCostUnit + builtinCostPerValue*bytes.Count(spec.Payload, []byte(","))):
+	}
+	if len(spec.PayloadBytes) > 0 {
+		return fieldError("/payload_bytes", "cannot be used with the built-in handler "+spec.Type+"; send JSON in payload instead")
+	}
+	if spec.Collect != nil {
+		return fieldError("/collect",
+			"cannot be used with the built-in handler "+spec.Type+", which does not accept an array of payloads")
+	}
+
+	estimatedValues := bytes.Count(spec.Payload, []byte(","))
+	if !a.workBudget.Spend(len(spec.Payload)/builtinBytesPerCostUnit + builtinCostPerValue*estimatedValues) {
 		return workLimitRejection().Fields
 	}
+
 	defer budget.AcquireForValue(len(spec.Payload))()
-	if e := payloads.Validate(spec.Type, spec.Payload, spec.Secrets...); e != nil {
-		return []job.FieldError{{Pointer: "/payload" + e.Pointer, Detail: e.Detail}}
+	if problem := payloads.Validate(spec.Type, spec.Payload, spec.Secrets...); problem != nil {
+		return fieldError("/payload"+problem.Pointer, problem.Detail)
 	}
 	return nil
 }

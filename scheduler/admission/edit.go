@@ -43,7 +43,11 @@ func (a *Admitter) NewEditAdmitter(c *job.JobChange) *EditAdmitter {
 
 // Admit returns nil if the change may be applied to j.
 func (e *EditAdmitter) Admit(j *model.Job) *Rejection {
-	target := editCacheKey{model.KeyOf(j.Namespace, j.Type), strings.Join(j.Secrets, " "), j.Collect != nil}
+	target := editCacheKey{
+		jobType:          model.KeyOf(j.Namespace, j.Type),
+		secrets:          strings.Join(j.Secrets, " "),
+		collectsPayloads: j.Collect != nil,
+	}
 	rejection, ok := e.cachedRejections[target]
 	if !ok {
 		rejection = e.admit(j)
@@ -61,7 +65,8 @@ func (e *EditAdmitter) Admit(j *model.Job) *Rejection {
 // allowed, the job could bypass deduplication or a limit.
 func (e *EditAdmitter) checkKeysUnchanged(stored *model.Spec) *Rejection {
 	change := e.change
-	if !model.MayChangeKeys(change) || stored.Unique == nil && len(stored.KeyExpressions) == 0 {
+	hasComputedKeys := stored.Unique != nil || len(stored.KeyExpressions) > 0
+	if !model.MayChangeKeys(change) || !hasComputedKeys {
 		return nil
 	}
 
@@ -83,7 +88,8 @@ func (e *EditAdmitter) checkKeysUnchanged(stored *model.Spec) *Rejection {
 	}
 
 	reject := func(description string) *Rejection {
-		return newRejection(codeKeyChanged, []job.FieldError{{Pointer: pointer, Detail: "cannot be set: the edit would change " + description + "; submit a new job instead"}})
+		detail := "cannot be set: the edit would change " + description + "; submit a new job instead"
+		return newRejection(codeKeyChanged, fieldError(pointer, detail))
 	}
 	if stored.Unique != nil {
 		oldDigest, _ := uniqueDigest(&before)
@@ -129,20 +135,27 @@ func (e *EditAdmitter) admit(j *model.Job) *Rejection {
 			Secrets:      j.Secrets,
 		})
 	}
-	// The job was submitted with the collect option, so its payload is an array of submitted
-	// payloads. Validate each element against the schema.
-	payloads := jsonscan.Trim(change.Payload)
+	return e.validateCollectedPayloads(j)
+}
+
+// validateCollectedPayloads validates the new payload of a job that was submitted with the collect
+// option. That payload is an array, and the schema applies to each element.
+func (e *EditAdmitter) validateCollectedPayloads(j *model.Job) *Rejection {
+	payloads := jsonscan.Trim(e.change.Payload)
 	if len(payloads) == 0 || payloads[0] != '[' {
-		return newRejection(CodeInvalidPayload, []job.FieldError{{Pointer: "/payload", Detail: "must be an array of payloads, because the job was submitted with collect"}})
+		return newRejection(CodeInvalidPayload,
+			fieldError("/payload", "must be an array of payloads, because the job was submitted with collect"))
 	}
+
 	for i, item := range jsonscan.Elements(payloads) {
 		if i == job.MaxCollectedPayloads {
-			return newRejection(CodeInvalidPayload, []job.FieldError{{Pointer: "/payload", Detail: "has more than " + strconv.Itoa(job.MaxCollectedPayloads) + " payloads, which is the limit for collect"}})
+			detail := "has more than " + strconv.Itoa(job.MaxCollectedPayloads) + " payloads, which is the limit for collect"
+			return newRejection(CodeInvalidPayload, fieldError("/payload", detail))
 		}
 		if rejection := e.admitter.validatePayload(j.Namespace, model.Spec{Type: j.Type, Payload: item}); rejection != nil {
 			for k := range rejection.Fields {
-				f := &rejection.Fields[k]
-				f.Pointer = "/payload/" + strconv.Itoa(i) + strings.TrimPrefix(f.Pointer, "/payload")
+				field := &rejection.Fields[k]
+				field.Pointer = "/payload/" + strconv.Itoa(i) + strings.TrimPrefix(field.Pointer, "/payload")
 			}
 			return rejection
 		}

@@ -21,7 +21,8 @@ func (a *Admitter) AdmitFailureHandler(j *model.Job, now job.Time) *command.Crea
 
 	submit, rejection := a.AdmitJob(access.Local(), j.Namespace, template, now)
 	if j.UnvalidatedInput {
-		rejection = newRejection(CodeInvalidPayload, []job.FieldError{{Pointer: "/payload", Detail: "was reported by an agent, and the job does not match its schedule"}})
+		rejection = newRejection(CodeInvalidPayload,
+			fieldError("/payload", "was reported by an agent, and the job does not match its schedule"))
 	}
 
 	if rejection == nil {

@@ -58,15 +58,18 @@ func (a *Admitter) computeLimitKeys(spec *model.Spec, fairness string) []job.Fie
 	// Clone the slices, because they may be shared with the job type's defaults.
 	spec.Concurrency = slices.Clone(spec.Concurrency)
 	spec.Rate = slices.Clone(spec.Rate)
-	expressions := keyExpressions(spec, new(fairness)) // new(fairness) copies the string here; &fairness would cause a heap allocation even on calls that return early
-	fieldErrs := a.evaluateKeyExpressions(spec, expressions)
-	if len(fieldErrs) == 0 {
-		for _, e := range expressions {
-			spec.KeyExpressions = append(spec.KeyExpressions, *e.expressionPtr)
-			*e.expressionPtr = ""
-		}
+
+	// Unlike &fairness, new(fairness) causes no heap allocation in calls that return early.
+	expressions := keyExpressions(spec, new(fairness))
+	if fieldErrs := a.evaluateKeyExpressions(spec, expressions); len(fieldErrs) > 0 {
+		return fieldErrs
 	}
-	return fieldErrs
+
+	for _, expr := range expressions {
+		spec.KeyExpressions = append(spec.KeyExpressions, *expr.expressionPtr)
+		*expr.expressionPtr = ""
+	}
+	return nil
 }
 
 // keyExpressionVars returns the variables that are available to the key expressions of s.
@@ -91,7 +94,8 @@ func (a *Admitter) evaluateKeyExpressions(spec *model.Spec, expressions []keyExp
 		key, fieldErr := a.keyExpressionCache.Eval(*expr.expressionPtr, vars, a.workBudget)
 		if fieldErr == nil {
 			if problem := model.ValidateLimitKey(key); problem != "" {
-				fieldErr = &expression.RequestFieldError{Detail: fmt.Sprintf("evaluates to %q, which %s", textutil.Excerpt(key), problem)}
+				detail := fmt.Sprintf("evaluates to %q, which %s", textutil.Excerpt(key), problem)
+				fieldErr = &expression.RequestFieldError{Detail: detail}
 			}
 		}
 

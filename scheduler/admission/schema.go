@@ -20,12 +20,14 @@ func (a *Admitter) validatePayloadSchema(typ *model.Type, spec *model.Spec) (fie
 		return nil
 	}
 	if len(spec.PayloadBytes) > 0 {
-		return []job.FieldError{{Pointer: "/payload_bytes", Detail: "cannot be used, because job type " + typ.Name + " has a schema; send JSON in payload instead"}}
+		return fieldError("/payload_bytes",
+			"cannot be used, because job type "+typ.Name+" has a schema; send JSON in payload instead")
 	}
 
 	compiled := a.schemas.getOrCompile(typ, a.workBudget)
 	if compiled == nil {
-		return []job.FieldError{{Pointer: "/payload", Detail: "cannot be validated, because this version of Orrery cannot compile the schema of type " + typ.Name + "; update the type"}}
+		return fieldError("/payload",
+			"cannot be validated, because this version of Orrery cannot compile the schema of type "+typ.Name+"; update the type")
 	}
 
 	payload := spec.Payload

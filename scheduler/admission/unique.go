@@ -30,11 +30,14 @@ func setUniqueDigest(s *model.Spec) (fieldErrs []job.FieldError) {
 	if s.Collect != nil {
 		// A collected payload is wrapped in an array, which adds two bytes and one level of
 		// nesting.
-		if n := len(s.Payload) + 2; n > job.MaxPayloadBytes {
-			fieldErrs = append(fieldErrs, job.FieldError{Pointer: "/payload", Detail: fmt.Sprintf("is %d bytes; the limit for a collected payload is %d", n-2, job.MaxPayloadBytes-2)})
+		const maxBytes, maxDepth = job.MaxPayloadBytes - 2, job.MaxJSONDepth - 1
+		if size := len(s.Payload); size > maxBytes {
+			detail := fmt.Sprintf("is %d bytes; the limit for a collected payload is %d", size, maxBytes)
+			fieldErrs = append(fieldErrs, job.FieldError{Pointer: "/payload", Detail: detail})
 		}
-		if d := s.Payload.Depth() + 1; d > job.MaxJSONDepth {
-			fieldErrs = append(fieldErrs, job.FieldError{Pointer: "/payload", Detail: fmt.Sprintf("is nested %d levels deep; the limit for a collected payload is %d", d-1, job.MaxJSONDepth-1)})
+		if depth := s.Payload.Depth(); depth > maxDepth {
+			detail := fmt.Sprintf("is nested %d levels deep; the limit for a collected payload is %d", depth, maxDepth)
+			fieldErrs = append(fieldErrs, job.FieldError{Pointer: "/payload", Detail: detail})
 		}
 	}
 	return fieldErrs
@@ -82,8 +85,10 @@ func uniqueDigest(spec *model.Spec) (digest string, fieldErrs []job.FieldError) 
 			if !ok {
 				// Reject the job. Treating a missing field as empty or null would make all jobs
 				// that lack the field duplicates of each other.
-				pointer := "/unique/by/" + strconv.Itoa(slices.Index(fields, name))
-				fieldErrs = append(fieldErrs, job.FieldError{Pointer: pointer, Detail: "is " + strconv.Quote(textutil.Excerpt(name)) + ", but the payload has no value at that path"})
+				fieldErrs = append(fieldErrs, job.FieldError{
+					Pointer: "/unique/by/" + strconv.Itoa(slices.Index(fields, name)),
+					Detail:  "is " + strconv.Quote(textutil.Excerpt(name)) + ", but the payload has no value at that path",
+				})
 			}
 			hashNamedValue(h, name, jsonscan.Canonical(value))
 		}
@@ -108,28 +113,32 @@ func valueAtPointer(raw []byte, pointer string) (value []byte, ok bool) {
 	value = jsonscan.Trim(raw)
 	for name := range strings.SplitSeq(pointer[1:], "/") {
 		name = strings.ReplaceAll(strings.ReplaceAll(name, "~1", "/"), "~0", "~")
-		in := value
-		value, ok = nil, false
-		if len(in) == 0 {
-			return nil, false
-		}
-		switch in[0] {
-		case '{':
-			for key, x := range jsonscan.Fields(in) {
-				if key == name {
-					value, ok = x, true
-				}
-			}
-		case '[':
-			for n, x := range jsonscan.Elements(in) {
-				if strconv.Itoa(n) == name {
-					value, ok = x, true
-					break
-				}
-			}
-		}
+		value, ok = childValue(value, name)
 		if !ok {
 			return nil, false
+		}
+	}
+	return value, true
+}
+
+// childValue returns the named field of a JSON object, or the element of an array whose index is name.
+func childValue(parent []byte, name string) (value []byte, ok bool) {
+	if len(parent) == 0 {
+		return nil, false
+	}
+
+	switch parent[0] {
+	case '{':
+		for key, field := range jsonscan.Fields(parent) {
+			if key == name {
+				value, ok = field, true
+			}
+		}
+	case '[':
+		for i, element := range jsonscan.Elements(parent) {
+			if strconv.Itoa(i) == name {
+				return element, true
+			}
 		}
 	}
 	return value, ok
