@@ -85,11 +85,11 @@ func truncateFix(fix string) string {
 
 // selectFor returns the problems that an alert selects. An alert does not report its own failing
 // delivery, because that message could only arrive after the failure has ended.
-func (x problemIndex) selectFor(k *tracker) (selected []*model.AlertProblem) {
-	own := problemID(health.DeliveryConditionID(k.row))
-	for _, namespace := range k.sources() {
+func (x problemIndex) selectFor(tr *tracker) (selected []*model.AlertProblem) {
+	own := problemID(health.DeliveryConditionID(tr.row))
+	for _, namespace := range tr.sources() {
 		for _, p := range x[namespace] {
-			if p.ID != own && !k.excludes(*p) {
+			if p.ID != own && !tr.excludes(*p) {
 				selected = append(selected, p)
 			}
 		}
@@ -98,20 +98,50 @@ func (x problemIndex) selectFor(k *tracker) (selected []*model.AlertProblem) {
 }
 
 func (t *term) observeConditions(ctx context.Context, trackers []*tracker) {
-	list := slices.DeleteFunc(slices.Clone(trackers), func(k *tracker) bool { return k.row.WatchesEvents() })
-	if len(list) == 0 {
+	watchers := slices.DeleteFunc(slices.Clone(trackers), func(tr *tracker) bool { return tr.row.WatchesEvents() })
+	if len(watchers) == 0 {
 		return
 	}
+
 	report := t.cfg.CheckHealth(ctx)
 	conditions := problemIndex{}
-	failures := problemIndex{}
 	now := t.cfg.Machine.Now()
 	for i := range report.Conditions {
 		conditions.add(&report.Conditions[i], now)
 	}
 	t.reports.record(&report, now)
-	// A schedule can fail or miss a tick, and then recover, between two reports, or while there is no leader.
-	stillFailing, window := map[string]bool{}, t.cfg.Machine.Settings().EffectiveSettings().HealthWindow
+
+	failures, stillFailing := t.latestScheduleFailures(now)
+	recovery := &recoveryCheck{
+		machine:    t.cfg.Machine,
+		report:     &report,
+		conditions: conditions,
+		nodes:      t.cfg.NodeStatuses,
+		now:        now,
+	}
+
+	for _, tr := range watchers {
+		current := conditions.selectFor(tr)
+		current = append(current, tr.examineFailures(failures, stillFailing, now)...)
+		if p := tr.noSuccessProblem(t.schedule(tr), now); p != nil {
+			current = append(current, p)
+		}
+		current = append(current, t.reports.uncheckedProblems(tr, now)...)
+		current = slices.DeleteFunc(current, func(p *model.AlertProblem) bool {
+			return tr.find(p.ID) == nil && recovery.mayEndByItself(ctx, tr, p)
+		})
+
+		tr.updateConditions(ctx, current, recovery)
+		tr.announceNewMembers(current, t.reports.appearedAt)
+	}
+}
+
+// latestScheduleFailures returns the latest failure and the latest missed tick of every schedule. A health
+// report is not enough, because a schedule can fail and recover between two reports, or while there is no
+// leader. stillFailing is indexed by problem ID.
+func (t *term) latestScheduleFailures(now job.Time) (failures problemIndex, stillFailing map[string]bool) {
+	failures, stillFailing = problemIndex{}, map[string]bool{}
+	window := t.cfg.Machine.Settings().EffectiveSettings().HealthWindow
 	for _, s := range t.cfg.Machine.Schedules() {
 		if c, ok := health.LatestScheduleFailure(t.cfg.Machine, s); ok {
 			failures.add(&c, now)
@@ -122,76 +152,69 @@ func (t *term) observeConditions(ctx context.Context, trackers []*tracker) {
 			stillFailing[problemID(c.ID)] = health.HasMissedTicks(s, now, window)
 		}
 	}
-	recovery := &recoveryCheck{
-		machine:    t.cfg.Machine,
-		report:     &report,
-		conditions: conditions,
-		nodes:      t.cfg.NodeStatuses,
-		now:        now,
+	return failures, stillFailing
+}
+
+// examineFailures returns the schedule failures that are new to the alert, and the tracked ones that
+// continue. It advances FailuresThrough past the new ones.
+func (tr *tracker) examineFailures(
+	failures problemIndex, stillFailing map[string]bool, now job.Time,
+) (current []*model.AlertProblem) {
+	tr.state.FailuresThrough = min(tr.state.FailuresThrough, now) // the clock may have been set back
+	examined := tr.state.FailuresThrough
+	if cutoff := tr.row.UpdatedAt.Add(-editLookback); cutoff <= now {
+		examined = max(examined, cutoff)
 	}
-	for _, k := range list {
-		current := conditions.selectFor(k)
-		k.state.FailuresThrough = min(k.state.FailuresThrough, now) // the clock may have been set back
-		examined := k.state.FailuresThrough
-		if cutoff := k.row.UpdatedAt.Add(-editLookback); cutoff <= now {
-			examined = max(examined, cutoff)
-		}
-		for _, p := range failures.selectFor(k) {
+
+	for _, p := range failures.selectFor(tr) {
+		isNew := examined < p.Since && p.Since <= now
+		if isNew {
+			current = append(current, p)
+			tr.state.FailuresThrough = max(tr.state.FailuresThrough, p.Since)
+			tr.mustSave = true
+		} else if stillFailing[p.ID] && tr.existingEntry(p) != nil {
 			// Only a success resolves a failure. The report may be outdated, and it omits paused schedules.
-			isNew := examined < p.Since && p.Since <= now
-			if isNew || stillFailing[p.ID] && k.existingEntry(p) != nil {
-				current = append(current, p)
-			}
-			if isNew {
-				k.state.FailuresThrough = max(k.state.FailuresThrough, p.Since)
-				k.mustSave = true
-			}
-		}
-		if p := k.noSuccessProblem(t.schedule(k), now); p != nil {
 			current = append(current, p)
 		}
-		current = append(current, t.reports.uncheckedProblems(k, now)...)
-		current = slices.DeleteFunc(current, func(p *model.AlertProblem) bool { return k.find(p.ID) == nil && recovery.mayPass(ctx, k, p) })
-		k.updateConditions(ctx, current, recovery)
-		k.announceNewMembers(current, t.reports.appearedAt)
 	}
+	return current
 }
 
 // schedule returns the schedule that an alert names, or nil.
-func (t *term) schedule(k *tracker) *model.Schedule {
-	s, _ := t.cfg.Machine.Schedule(model.KeyOf(k.row.Namespace, k.row.Schedule))
+func (t *term) schedule(tr *tracker) *model.Schedule {
+	s, _ := t.cfg.Machine.Schedule(model.KeyOf(tr.row.Namespace, tr.row.Schedule))
 	return s
 }
 
 // noSuccessProblem returns a problem if the alert expects s to have succeeded by now. Pausing or resuming
 // the schedule does not change that. If the schedule was deleted, s is nil.
-func (k *tracker) noSuccessProblem(s *model.Schedule, now job.Time) *model.AlertProblem {
-	if k.row.NoSuccessFor == 0 {
+func (tr *tracker) noSuccessProblem(s *model.Schedule, now job.Time) *model.AlertProblem {
+	if tr.row.NoSuccessFor == 0 {
 		return nil
 	}
 
-	name := k.row.Schedule
+	name := tr.row.Schedule
 	p := &model.AlertProblem{
 		ID:        noSuccessID,
 		Kind:      api.ConditionScheduleMissed,
 		Severity:  api.SeverityCritical,
-		Namespace: k.namespace(),
+		Namespace: tr.namespace(),
 		Schedule:  name,
 		Since:     now,
 	}
 	if s == nil {
-		p.Cause = fmt.Sprintf("Schedule %s was deleted, but is expected to succeed every %s.", name, k.row.NoSuccessFor)
+		p.Cause = fmt.Sprintf("Schedule %s was deleted, but is expected to succeed every %s.", name, tr.row.NoSuccessFor)
 		p.Fix = "Create the schedule again. If the alert is no longer needed, run " +
-			health.Command(p.Namespace, "alert rm", k.row.Name) + "."
+			health.Command(p.Namespace, "alert rm", tr.row.Name) + "."
 		return p
 	}
 
-	p.Since = lastSuccessTime(s, k.row.NoSuccessFor)
-	if now.Sub(p.Since) <= k.row.NoSuccessFor {
+	p.Since = lastSuccessTime(s, tr.row.NoSuccessFor)
+	if now.Sub(p.Since) <= tr.row.NoSuccessFor {
 		return nil
 	}
 
-	p.Cause = fmt.Sprintf("Schedule %s has not succeeded in %s.", name, k.row.NoSuccessFor)
+	p.Cause = fmt.Sprintf("Schedule %s has not succeeded in %s.", name, tr.row.NoSuccessFor)
 	p.Fix = "Check its results and ticks with " + health.Command(p.Namespace, "schedule show", name) + "."
 	if s.Paused {
 		p.Cause += " It is paused."
@@ -203,55 +226,61 @@ func (k *tracker) noSuccessProblem(s *model.Schedule, now job.Time) *model.Alert
 // lastSuccessTime returns when s last succeeded, or else when it starts. A tick that started more than
 // maxDelay late, such as a backfill, counts as of its planned time.
 func lastSuccessTime(s *model.Schedule, maxDelay job.Duration) job.Time {
-	switch r := s.OutcomesOrZero().LastSuccess; {
-	case r == nil:
+	last := s.OutcomesOrZero().LastSuccess
+	if last == nil {
 		return max(s.CreatedAt, s.Start)
-	case !r.Manual && r.FinishedAt.Sub(r.PlannedAt)-r.Duration-s.Jitter-s.Template.Delay > maxDelay:
-		return max(r.PlannedAt, s.CreatedAt)
-	default:
-		return r.FinishedAt
 	}
+
+	startDelay := last.FinishedAt.Sub(last.PlannedAt) - last.Duration - s.Jitter - s.Template.Delay
+	if !last.Manual && startDelay > maxDelay {
+		return max(last.PlannedAt, s.CreatedAt)
+	}
+	return last.FinishedAt
 }
 
 // updateConditions adds and refreshes the current problems, which must be sorted by descending severity
 // within each kind. It ends the other problems, unless they are only hidden.
-func (k *tracker) updateConditions(ctx context.Context, current []*model.AlertProblem, recovery *recoveryCheck) {
+func (tr *tracker) updateConditions(ctx context.Context, current []*model.AlertProblem, recovery *recoveryCheck) {
 	seen, members := map[string]bool{}, map[string]int64{}
 	for _, p := range current {
-		if seen[p.ID] || severityRank[p.Severity] < severityRank[k.row.MinSeverity] && k.find(p.ID) == nil {
+		isIgnored := severityRank[p.Severity] < severityRank[tr.row.MinSeverity] && tr.find(p.ID) == nil
+		if seen[p.ID] || isIgnored {
 			continue
 		}
 		seen[p.ID] = true
 
-		entry := k.entryFor(p)
+		entry := tr.entryFor(p)
 		members[entry.ID]++
 		if members[entry.ID] > 1 {
 			continue
 		}
-		isNew, worse := entry.Kind == "", isWorse(p, entry) || recovery.failedDifferently(p, entry)
-		k.mustSave = k.mustSave || worse || isResolved(*entry)
+
+		isNew := entry.Kind == ""
+		worse := isWorse(p, entry) || recovery.failedDifferently(p, entry)
+		tr.mustSave = tr.mustSave || worse || isResolved(*entry)
 		entry.Announced = entry.Announced && !worse
 		refresh(entry, *p)
 		if isNew {
-			k.joinOutage(entry)
+			tr.joinOutage(entry)
 		}
 	}
 
-	for i := range k.state.Problems {
-		entry := &k.state.Problems[i]
+	for i := range tr.state.Problems {
+		entry := &tr.state.Problems[i]
 		count := members[entry.ID]
-		disappeared, announcedOverflow := count == 0 && !isResolved(*entry), entry.Overflow && entry.Announced
+		disappeared := count == 0 && !isResolved(*entry)
+		announcedOverflow := entry.Overflow && entry.Announced
 		switch {
 		case disappeared && recovery.isFlapping(entry): // keep it open
-		case disappeared && !recovery.isHidden(entry, k.row.AllNamespaces) && !k.outageContinues(entry, members):
+		case disappeared && !recovery.isHidden(entry, tr.row.AllNamespaces) && !tr.outageContinues(entry, members):
 			entry.ResolvedAt = recovery.now
 			entry.EndReason = recovery.endReason(ctx, entry)
-			k.mustSave = true
+			tr.mustSave = true
 		case entry.Overflow && count > entry.Total:
 			entry.Total = count
 			entry.Announced = false
-			k.mustSave = true
-		case announcedOverflow && count > 0 && !recovery.isHidden(entry, k.row.AllNamespaces):
+			tr.mustSave = true
+		case announcedOverflow && count > 0 && !recovery.isHidden(entry, tr.row.AllNamespaces):
 			entry.Total = count
 		}
 	}

@@ -40,20 +40,21 @@ type attempt struct {
 }
 
 // acceptedRecipients returns the recipients that already have a pending delivery's message.
-func (k *tracker) acceptedRecipients(d *model.AlertDelivery) []string {
-	if k.lastAttempt == nil || k.lastAttempt.deliveryID != d.ID {
+func (tr *tracker) acceptedRecipients(d *model.AlertDelivery) []string {
+	if tr.lastAttempt == nil || tr.lastAttempt.deliveryID != d.ID {
 		return nil
 	}
-	return k.lastAttempt.accepted
+	return tr.lastAttempt.accepted
 }
 
 // startAttempts sends the messages that are due.
 func (t *term) startAttempts(ctx context.Context) {
 	var due []*tracker
-	for _, k := range t.trackers {
+	for _, tr := range t.trackers {
 		// A message is sent only in its committed form.
-		if d, saved := k.state.PendingDelivery(), k.row.State.PendingDelivery(); d != nil && saved != nil && saved.ID == d.ID {
-			due = append(due, k)
+		pending, saved := tr.state.PendingDelivery(), tr.row.State.PendingDelivery()
+		if pending != nil && saved != nil && saved.ID == pending.ID {
+			due = append(due, tr)
 		}
 	}
 	if len(due) == 0 {
@@ -64,27 +65,26 @@ func (t *term) startAttempts(ctx context.Context) {
 	slices.SortFunc(due, order.compare)
 
 	now := t.cfg.Machine.Now()
-	for _, k := range due {
-		row, delivery := k.row, k.state.PendingDelivery()
+	for _, tr := range due {
+		row, delivery := tr.row, tr.state.PendingDelivery()
 		channel := t.cfg.Machine.Channel(model.KeyOf(row.Namespace, row.Channel))
-		if channel == nil || !isDue(delivery, t.lastEditTime(row, channel), now) || !t.hasSlotFor(row, order.channelOf(row).status) {
+		if channel == nil || !isDue(delivery, t.lastEditTime(row, channel), now) {
+			continue
+		}
+		if !t.hasSlotFor(row, order.channelOf(row).status) {
 			continue
 		}
 
 		t.sending[row.Key()] = row.Channel
-		a, m := attempt{
-			alert:      row.Key(),
-			deliveryID: delivery.ID,
-			number:     delivery.Attempts + 1,
-			started:    now,
-		}, newMessage(row, delivery, t.cfg.BaseURL())
-		m.Accepted = k.acceptedRecipients(delivery)
+		result := attempt{alert: row.Key(), deliveryID: delivery.ID, number: delivery.Attempts + 1, started: now}
+		message := newMessage(row, delivery, t.cfg.BaseURL())
+		message.Accepted = tr.acceptedRecipients(delivery)
 
 		t.senders.Go(func() {
-			a.err = t.cfg.Send(ctx, row, m)
-			a.accepted = acceptedAfter(m, a.err)
-			a.finished = t.cfg.Machine.Now()
-			t.finished <- a
+			result.err = t.cfg.Send(ctx, row, message)
+			result.accepted = acceptedAfter(message, result.err)
+			result.finished = t.cfg.Machine.Now()
+			t.finished <- result
 		})
 	}
 }
@@ -111,7 +111,9 @@ func (t *term) lastEditTime(row *model.Alert, channel *model.Channel) job.Time {
 
 // isDue reports whether the next attempt may start. An edit ends the backoff.
 func isDue(d *model.AlertDelivery, editedAt, now job.Time) bool {
-	return hasElapsed(d.LastAttemptAt, now, d.NextAttemptAt.Sub(d.LastAttemptAt)) || d.LastAttemptAt < editedAt && editedAt <= now
+	backoff := d.NextAttemptAt.Sub(d.LastAttemptAt)
+	editedSinceAttempt := d.LastAttemptAt < editedAt && editedAt <= now
+	return hasElapsed(d.LastAttemptAt, now, backoff) || editedSinceAttempt
 }
 
 func (t *term) hasSlotFor(row *model.Alert, status channelStatus) bool {
@@ -139,27 +141,27 @@ func (t *term) hasSlotFor(row *model.Alert, status channelStatus) bool {
 // message again.
 func (t *term) finishAttempt(ctx context.Context, a *attempt) {
 	delete(t.sending, a.alert)
-	k := t.trackers[a.alert]
-	if k == nil || ctx.Err() != nil {
+	tr := t.trackers[a.alert]
+	if tr == nil || ctx.Err() != nil {
 		return
 	}
 
-	k.lastAttempt = a
-	k.recordAttempt()
+	tr.lastAttempt = a
+	tr.recordAttempt()
 	if a.err != nil {
 		t.failedAttempts.Inc()
 		t.cfg.Log.WarnContext(ctx, "failed to deliver the message of an alert",
-			slog.String("namespace", k.namespace()), slog.String("alert", k.row.Name), obs.Err(a.err))
+			slog.String("namespace", tr.namespace()), slog.String("alert", tr.row.Name), obs.Err(a.err))
 		return
 	}
 
 	t.delivered.Inc()
-	t.save(ctx, []*tracker{k})
+	t.save(ctx, []*tracker{tr})
 }
 
 // recordAttempt applies lastAttempt to the pending delivery, unless it has already been applied.
-func (k *tracker) recordAttempt() {
-	last, delivery := k.lastAttempt, k.state.PendingDelivery()
+func (tr *tracker) recordAttempt() {
+	last, delivery := tr.lastAttempt, tr.state.PendingDelivery()
 	sameDelivery := last != nil && delivery != nil && delivery.ID == last.deliveryID
 	if !sameDelivery || delivery.Attempts >= last.number {
 		return
@@ -167,7 +169,7 @@ func (k *tracker) recordAttempt() {
 
 	delivery.Attempts = last.number
 	delivery.LastAttemptAt = last.started
-	k.mustSave = true
+	tr.mustSave = true
 	if last.err == nil {
 		markDelivered(delivery)
 		delivery.Error = ""
@@ -175,10 +177,12 @@ func (k *tracker) recordAttempt() {
 	}
 
 	delivery.Error = textutil.Truncate(last.err.Error(), maxTextBytes)
-	delivery.NextAttemptAt = last.finished.Add(min(minBackoff<<min(last.number-1, 10), maxBackoff))
+	backoff := min(minBackoff<<min(last.number-1, 10), maxBackoff)
+	delivery.NextAttemptAt = last.finished.Add(backoff)
 	var throttled interface{ RetryAfter() time.Duration }
 	if errors.As(last.err, &throttled) {
-		delivery.NextAttemptAt = max(delivery.NextAttemptAt, job.TimeOf(last.finished.Time().Add(min(throttled.RetryAfter(), maxRetryAfter))))
+		retryAt := last.finished.Time().Add(min(throttled.RetryAfter(), maxRetryAfter))
+		delivery.NextAttemptAt = max(delivery.NextAttemptAt, job.TimeOf(retryAt))
 	}
 }
 

@@ -34,12 +34,13 @@ type subscriber struct {
 // subscribersOf indexes the alerts by topic. It also returns the event types to read.
 func subscribersOf(trackers []*tracker) (byTopic map[topic][]subscriber, types []job.EventType) {
 	byTopic = map[topic][]subscriber{}
-	for _, k := range trackers {
-		for _, kind := range slices.Concat(k.row.Events, k.row.CustomEvents) {
+	for _, tr := range trackers {
+		for _, kind := range slices.Concat(tr.row.Events, tr.row.CustomEvents) {
 			eventType := cmp.Or(feedTypes[kind], job.EventType(kind))
 			types = append(types, eventType)
-			for _, namespace := range k.sources() {
-				byTopic[topic{namespace, eventType}] = append(byTopic[topic{namespace, eventType}], subscriber{k, kind})
+			for _, namespace := range tr.sources() {
+				key := topic{namespace, eventType}
+				byTopic[key] = append(byTopic[key], subscriber{tr, kind})
 			}
 		}
 	}
@@ -49,7 +50,7 @@ func subscribersOf(trackers []*tracker) (byTopic map[topic][]subscriber, types [
 // observeEvents counts the new events for all alerts in one pass over the feed. If there is a backlog,
 // it returns after evaluationInterval and resolves nothing.
 func (t *term) observeEvents(ctx context.Context, trackers []*tracker) error {
-	watchers := slices.DeleteFunc(slices.Clone(trackers), func(k *tracker) bool { return !k.row.WatchesEvents() })
+	watchers := slices.DeleteFunc(slices.Clone(trackers), func(tr *tracker) bool { return !tr.row.WatchesEvents() })
 	if len(watchers) == 0 {
 		return nil
 	}
@@ -58,15 +59,15 @@ func (t *term) observeEvents(ctx context.Context, trackers []*tracker) error {
 	started := time.Now()
 	now := t.cfg.Machine.Now()
 	end := eventFeed.LastEvent().Index
-	cursor := slices.MinFunc(watchers, func(a, b *tracker) int { return cmp.Compare(a.state.Cursor, b.state.Cursor) }).state.Cursor
+	slowest := slices.MinFunc(watchers, func(a, b *tracker) int { return cmp.Compare(a.state.Cursor, b.state.Cursor) })
 	byTopic, types := subscribersOf(watchers)
-	sub := eventFeed.SubscribeIncludingTrimmed(job.EventID{Index: cursor, N: math.MaxUint32}, types...)
+	sub := eventFeed.SubscribeIncludingTrimmed(job.EventID{Index: slowest.state.Cursor, N: math.MaxUint32}, types...)
 
 	for sub.Cursor().Index < end {
 		events, err := sub.Poll(ctx)
 		if feed.IsTrimmed(err) {
-			for _, k := range watchers {
-				k.skipTrimmed(eventFeed.TrimmedIndex(), now)
+			for _, tr := range watchers {
+				tr.skipTrimmed(eventFeed.TrimmedIndex(), now)
 			}
 			return nil
 		}
@@ -80,41 +81,47 @@ func (t *term) observeEvents(ctx context.Context, trackers []*tracker) error {
 			t.countEvent(ctx, e, byTopic[topic{anyNamespace, e.Type}])
 		}
 
-		for _, k := range watchers {
-			k.state.Cursor = max(k.state.Cursor, sub.Cursor().Index)
+		for _, tr := range watchers {
+			tr.state.Cursor = max(tr.state.Cursor, sub.Cursor().Index)
 		}
 		if time.Since(started) > evaluationInterval {
 			return nil
 		}
 	}
-	for _, k := range watchers {
-		if time.Since(k.observingSince) < k.row.ResolveAfter.Duration() {
-			continue
-		}
-		for i := range k.state.Problems {
-			if p := &k.state.Problems[i]; p.ResolvedAt == 0 && now.Sub(p.LastEvent) >= k.row.ResolveAfter {
-				p.ResolvedAt = now
-			}
-		}
+
+	for _, tr := range watchers {
+		tr.resolveQuietProblems(now)
 	}
 	return nil
 }
 
+// resolveQuietProblems resolves the problems that have had no event for ResolveAfter.
+func (tr *tracker) resolveQuietProblems(now job.Time) {
+	if time.Since(tr.observingSince) < tr.row.ResolveAfter.Duration() {
+		return
+	}
+	for i := range tr.state.Problems {
+		if p := &tr.state.Problems[i]; p.ResolvedAt == 0 && now.Sub(p.LastEvent) >= tr.row.ResolveAfter {
+			p.ResolvedAt = now
+		}
+	}
+}
+
 // skipTrimmed moves the cursor past events that no longer exist, and reports the gap.
-func (k *tracker) skipTrimmed(trimmed uint64, now job.Time) {
-	if k.state.Cursor >= trimmed {
+func (tr *tracker) skipTrimmed(trimmed uint64, now job.Time) {
+	if tr.state.Cursor >= trimmed {
 		return
 	}
 
-	k.state.Cursor = trimmed
-	k.observingSince = time.Now()
-	k.mustSave = true
-	if k.find(job.AlertEventsMissed) == nil {
-		k.state.Problems = append(k.state.Problems, model.AlertProblem{
+	tr.state.Cursor = trimmed
+	tr.observingSince = time.Now()
+	tr.mustSave = true
+	if tr.find(job.AlertEventsMissed) == nil {
+		tr.state.Problems = append(tr.state.Problems, model.AlertProblem{
 			ID:         job.AlertEventsMissed,
 			Kind:       job.AlertEventsMissed,
 			Severity:   api.SeverityWarning,
-			Namespace:  k.namespace(),
+			Namespace:  tr.namespace(),
 			Since:      now,
 			ResolvedAt: now,
 			Cause:      "The event feed was trimmed before this alert had read it, so the alert may have missed events.",
@@ -126,11 +133,16 @@ func (k *tracker) skipTrimmed(trimmed uint64, now job.Time) {
 func (t *term) countEvent(ctx context.Context, event *model.Event, subscribers []subscriber) {
 	var asEmitted, asFailure model.AlertProblem // described on first use
 	for _, sub := range subscribers {
-		if event.ID.Index <= sub.state.Cursor || sub.kind != string(event.Type) && !reportsFailure(event) {
+		failuresOnly := sub.kind != string(event.Type) // see feedTypes
+		if event.ID.Index <= sub.state.Cursor {
 			continue
 		}
+		if failuresOnly && !reportsFailure(event) {
+			continue
+		}
+
 		described := &asEmitted
-		if sub.kind != string(event.Type) {
+		if failuresOnly {
 			described = &asFailure
 		}
 
@@ -166,7 +178,8 @@ func (t *term) runOfFailedJob(ctx context.Context, e *model.Event) job.ID {
 		return 0
 	}
 
-	for id := j.RunStep.Run; ; {
+	id := j.RunStep.Run
+	for {
 		r, err := t.cfg.Machine.WorkflowRun(ctx, id)
 		if err != nil || r.LoopStep == "" {
 			return id
@@ -227,9 +240,11 @@ func eventProblem(kind, subject string, event *model.Event) model.AlertProblem {
 		LastEvent: event.Time,
 	}
 
-	canShow := slices.Contains([]string{job.KindJob, job.KindRun, job.KindBatch}, event.Subject.Kind) && event.Type != job.JobDeleted && event.Type != job.RunDeleted
-	if canShow {
-		problem.Fix = fmt.Sprintf("Inspect the latest %[1]s with `orrery %[1]s show %d%s`.", event.Subject.Kind, event.Subject.ID, namespaceFlag(problem.Namespace))
+	hasShowCommand := slices.Contains([]string{job.KindJob, job.KindRun, job.KindBatch}, event.Subject.Kind)
+	isDeleted := event.Type == job.JobDeleted || event.Type == job.RunDeleted
+	if hasShowCommand && !isDeleted {
+		problem.Fix = fmt.Sprintf("Inspect the latest %[1]s with `orrery %[1]s show %d%s`.",
+			event.Subject.Kind, event.Subject.ID, namespaceFlag(problem.Namespace))
 	}
 
 	var jobTitle string

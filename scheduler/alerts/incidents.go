@@ -76,25 +76,27 @@ func merge(problems []model.AlertProblem) []model.AlertProblem {
 
 // updateIncidents opens one incident for each cause or subject among the selected problems that are new or worse.
 // Updating an open incident would page nobody. It returns the incidents that have no unresolved problem left.
-func (k *tracker) updateIncidents(messageID string, selected func(model.AlertProblem) bool) (ended []string) {
+func (tr *tracker) updateIncidents(messageID string, selected func(model.AlertProblem) bool) (ended []string) {
 	var opening []*model.AlertProblem
 	var conditions []api.Condition
 	incidents := map[string]bool{}
-	for i := range k.state.Problems {
-		p := &k.state.Problems[i]
+	for i := range tr.state.Problems {
+		p := &tr.state.Problems[i]
 		incidents[p.Incident] = true
-		if worse := !p.Announced && !isResolved(*p); selected(*p) && (p.Incident == "" || worse) {
-			opening = append(opening, p)
-			if isFromReport(p) {
-				conditions = append(conditions, asCondition(p))
-			}
+		isNewOrWorse := p.Incident == "" || !p.Announced && !isResolved(*p)
+		if !selected(*p) || !isNewOrWorse {
+			continue
+		}
+		opening = append(opening, p)
+		if isFromReport(p) {
+			conditions = append(conditions, asCondition(p))
 		}
 	}
 
 	summaryIDs := health.SummaryIDs(conditions)
 	bySubject := map[string]string{}
 	for _, p := range opening {
-		reported := cmp.Or(failedRunOf(p, k.state.Problems), p)
+		reported := cmp.Or(failedRunOf(p, tr.state.Problems), p)
 		subject := subjectOf(reported)
 		bySubject[subject] = cmp.Or(bySubject[subject], summaryIDs[reported.ID], reported.ID)
 		p.Incident = problemID(messageID, bySubject[subject])
@@ -102,7 +104,7 @@ func (k *tracker) updateIncidents(messageID string, selected func(model.AlertPro
 	}
 
 	delete(incidents, "")
-	for _, p := range k.state.Problems {
+	for _, p := range tr.state.Problems {
 		if !isResolved(p) {
 			delete(incidents, p.Incident)
 		}
@@ -130,7 +132,7 @@ func incidentsOf(delivery *model.AlertDelivery, baseURL string) []workflow.Incid
 		incidents = append(incidents, workflow.Incident{
 			Key:      key,
 			Severity: first.Severity,
-			Summary:  joinNonEmpty(" ", headline(first), errorLine(first)),
+			Summary:  headlineWithError(first),
 			Details:  details,
 			Link:     baseURL + page(first),
 		})

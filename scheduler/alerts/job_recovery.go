@@ -75,7 +75,8 @@ func (r *recoveryCheck) pinnedJobsEndReason(ctx context.Context, p *model.AlertP
 	case j.State.Terminal():
 		return jobEndReason(j, p)
 	}
-	return reasonUnless(slices.ContainsFunc(r.machine.Agents(), func(a *model.Agent) bool { return a.CanContinue(j) }), unconfirmed)
+	hasAgent := slices.ContainsFunc(r.machine.Agents(), func(a *model.Agent) bool { return a.CanContinue(j) })
+	return reasonUnless(hasAgent, unconfirmed)
 }
 
 // serves reports whether an agent accepts jobs of p's queue and type. Unlike the health check, it has no grace period.
@@ -85,10 +86,16 @@ func serves(a *model.Agent, p *model.AlertProblem) bool {
 }
 
 func anyMatches(agents []*model.Agent, requires string, work *budget.Budget) bool {
-	s, err := (&selector.Cache{MaxBytes: 1 << 20}).ParseWithin(requires, work)
-	return err == nil && slices.ContainsFunc(agents, func(a *model.Agent) bool {
-		return s.NeedsGauges() || s.MatchesWithin(selector.AgentAttributes{Agent: a}, work)
-	}) && work.Err() == nil
+	cache := selector.Cache{MaxBytes: 1 << 20}
+	parsed, err := cache.ParseWithin(requires, work)
+	if err != nil {
+		return false
+	}
+
+	matched := slices.ContainsFunc(agents, func(a *model.Agent) bool {
+		return parsed.NeedsGauges() || parsed.MatchesWithin(selector.AgentAttributes{Agent: a}, work)
+	})
+	return matched && work.Err() == nil
 }
 
 // failuresEndReason handles the conditions about jobs and runs that failed.

@@ -10,28 +10,33 @@ import (
 	"github.com/orrery-io/orrery/scheduler/health"
 )
 
-// overrunMayPass implements mayPass for schedule_overrunning.
-func (r *recoveryCheck) overrunMayPass(ctx context.Context, p *model.AlertProblem) bool {
+// overrunMayEndByItself implements mayEndByItself for schedule_overrunning.
+func (r *recoveryCheck) overrunMayEndByItself(ctx context.Context, p *model.AlertProblem) bool {
 	s := r.schedule(p)
 	if s == nil {
 		return false
 	}
-	o, grace := s.OutcomesOrZero(), health.StartGrace(r.machine.Settings().EffectiveSettings())
-	_, hasBaseline := o.UsualDuration()
-	recent := r.now.Sub(p.Since) < grace
+
+	outcomes := s.OutcomesOrZero()
+	_, hasBaseline := outcomes.UsualDuration()
+	withinGrace := r.now.Sub(p.Since) < health.StartGrace(r.machine.Settings().EffectiveSettings())
+	catchesUpSoon := s.Overlap == job.OverlapQueueOne || s.Next != 0 && s.Next.Sub(outcomes.LastOverrun) < job.Hour
+	results := outcomes.Recent
+	alwaysOverruns := len(results) == job.MaxRecentResults && results[len(results)-1].PlannedAt >= outcomes.OverrunSince
+
 	switch {
 	case s.Open > int64(len(s.OpenJobs)): // the health check cannot examine the oldest jobs
-		return recent
+		return withinGrace
 	case !r.isStillOverrunning(ctx, s):
 		return true
 	case s.Overlap == job.OverlapAllow && s.Template.Unique == nil: // no tick is lost, so only a hang matters
-		return recent || hasBaseline
-	case s.Overlap != job.OverlapQueueOne && (s.Next == 0 || s.Next.Sub(o.LastOverrun) >= job.Hour):
-		return false // no tick will make up for this one soon
-	case len(o.Recent) == job.MaxRecentResults && o.Recent[len(o.Recent)-1].PlannedAt >= o.OverrunSince:
-		return recent // the schedule overruns every time
+		return withinGrace || hasBaseline
+	case !catchesUpSoon:
+		return false
+	case alwaysOverruns, s.Overlap == job.OverlapCancelRunning:
+		return withinGrace
 	}
-	return recent || s.Overlap != job.OverlapCancelRunning && health.IsUsualDuration(s, r.now.Sub(o.OpenSince))
+	return withinGrace || health.IsUsualDuration(s, r.now.Sub(outcomes.OpenSince))
 }
 
 // maxScheduledBacklog limits the jobs that onlySchedulesWait reads. A larger backlog is always reported.
@@ -55,8 +60,12 @@ func (r *recoveryCheck) onlySchedulesWait(ctx context.Context, p *model.AlertPro
 		Types:     []string{p.Type},
 	}
 	pending, next, err := r.machine.Query().ListJobsWithoutTimeout(ctx, filter, 0, maxScheduledBacklog)
+	if err != nil || next != 0 {
+		return false
+	}
+
 	grace := r.machine.Settings().EffectiveSettings().HealthGrace // every job is pending briefly
-	return err == nil && next == 0 && !slices.ContainsFunc(pending, func(j *model.Job) bool {
+	return !slices.ContainsFunc(pending, func(j *model.Job) bool {
 		return j.Paused == nil && r.now.Sub(j.WaitingSince()) >= grace && !r.belongsToSchedule(j)
 	})
 }
@@ -68,9 +77,12 @@ func (r *recoveryCheck) belongsToSchedule(j *model.Job) bool {
 }
 
 // expiredWhileBlocked reports whether the latest failure of s is an expiry, and the alert already reports s as blocked.
-func (k *tracker) expiredWhileBlocked(s *model.Schedule) bool {
+func (tr *tracker) expiredWhileBlocked(s *model.Schedule) bool {
 	last := s.OutcomesOrZero().LastFailure
-	return last != nil && last.State == job.Expired.String() && slices.ContainsFunc(k.state.Problems, func(e model.AlertProblem) bool {
+	if last == nil || last.State != job.Expired.String() {
+		return false
+	}
+	return slices.ContainsFunc(tr.state.Problems, func(e model.AlertProblem) bool {
 		return e.Kind == api.ConditionScheduleBlocked && e.Schedule == s.Name && model.StoredNamespace(e.Namespace) == s.Namespace
 	})
 }
@@ -107,7 +119,10 @@ func (r *recoveryCheck) isStillOverrunning(ctx context.Context, s *model.Schedul
 
 // overrunIsExplained reports whether a more specific condition has replaced the overrun p.
 func (r *recoveryCheck) overrunIsExplained(p *model.AlertProblem) bool {
-	return p.Kind == api.ConditionScheduleOverrunning && slices.ContainsFunc(r.conditions[p.Namespace], func(c *model.AlertProblem) bool {
+	if p.Kind != api.ConditionScheduleOverrunning {
+		return false
+	}
+	return slices.ContainsFunc(r.conditions[p.Namespace], func(c *model.AlertProblem) bool {
 		return c.Schedule == p.Schedule && health.ExplainsOverrun(c.Kind)
 	})
 }
@@ -117,12 +132,13 @@ func (r *recoveryCheck) openWorkEndReason(ctx context.Context, p *model.AlertPro
 	if p.Job == 0 {
 		return scheduleEndReason(r.schedule(p), p)
 	}
-	switch j, err := r.machine.Job(ctx, p.Job); {
-	case err != nil:
+
+	j, err := r.machine.Job(ctx, p.Job)
+	if err != nil {
 		return unreadableJobReason(p.Job, err)
-	case p.Kind == api.ConditionScheduleBlocked:
-		return jobEndReason(j, p)
-	default:
-		return reasonUnless(j.State == job.Completed, "the state of job "+j.ID.String()+" is "+j.State.String())
 	}
+	if p.Kind == api.ConditionScheduleBlocked {
+		return jobEndReason(j, p)
+	}
+	return reasonUnless(j.State == job.Completed, "the state of job "+j.ID.String()+" is "+j.State.String())
 }

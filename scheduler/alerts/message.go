@@ -62,7 +62,9 @@ func newMessage(row *model.Alert, delivery *model.AlertDelivery, baseURL string)
 
 	message.ChatText = message.Text
 	if !fitsInChat(message.Text) {
-		footer = message.Link + "\n" + cmp.Or(footer, fmt.Sprintf("For details, see `orrery alert show %s%s`.", row.Name, namespaceFlag(message.Data.Namespace)))
+		footer = cmp.Or(footer,
+			fmt.Sprintf("For details, see `orrery alert show %s%s`.", row.Name, namespaceFlag(message.Data.Namespace)))
+		footer = message.Link + "\n" + footer
 		message.ChatText = shortText(delivery.Problems, baseURL, footer)
 	}
 	return message
@@ -74,7 +76,8 @@ func fitsInChat(text string) bool { return len(html.EscapeString(text)) <= workf
 // shortText fits in a chat message. It drops the links, but keeps the names of schedules and workflows.
 func shortText(problems []model.AlertProblem, baseURL, footer string) string {
 	names := joinNonEmpty("\n", listNames(problems), countUnnamed(problems, baseURL))
-	return joinNonEmpty("\n", names, shorten(merge(problems), workflow.MaxChatTextBytes-len(names+"\n"+footer))+footer)
+	remainingBytes := workflow.MaxChatTextBytes - len(names+"\n"+footer)
+	return joinNonEmpty("\n", names, shorten(merge(problems), remainingBytes)+footer)
 }
 
 // shorten returns one line for each problem. The lines share maxBytes.
@@ -87,7 +90,8 @@ func shorten(problems []model.AlertProblem, maxBytes int) string {
 			prefix = "[" + p.Namespace + "] "
 		}
 		share := (maxBytes - text.Len()) / (len(problems) - i)
-		text.WriteString(textutil.Truncate(prefix+joinNonEmpty(" ", headline(&p), errorLine(&p)), max(share-len("…\n"), 0)) + "\n")
+		line := textutil.Truncate(prefix+headlineWithError(&p), max(share-len("…\n"), 0))
+		text.WriteString(line + "\n")
 	}
 	return text.String()
 }
@@ -96,7 +100,15 @@ func shorten(problems []model.AlertProblem, maxBytes int) string {
 // recovered ones, and then unchanged ones.
 func compareUrgency(a, b model.AlertProblem) int {
 	group := func(p model.AlertProblem) int {
-		return slices.Index([]bool{hasChanged(p) && !isResolved(p), p.EndReason != "", isResolved(p), true}, true)
+		switch {
+		case hasChanged(p) && !isResolved(p):
+			return 0
+		case p.EndReason != "":
+			return 1
+		case isResolved(p):
+			return 2
+		}
+		return 3
 	}
 	return cmp.Or(cmp.Compare(group(a), group(b)), cmp.Compare(severityRank[b.Severity], severityRank[a.Severity]))
 }
@@ -105,7 +117,7 @@ func compareUrgency(a, b model.AlertProblem) int {
 // ended and the firing problems separately.
 func title(alert string, d *model.AlertDelivery) string {
 	problems := merge(d.Problems)
-	text := "[" + alert + "] " + textutil.TruncateRunes(joinNonEmpty(" ", headline(&problems[0]), errorLine(&problems[0])), maxHeadlineRunes)
+	text := "[" + alert + "] " + textutil.TruncateRunes(headlineWithError(&problems[0]), maxHeadlineRunes)
 
 	more, firing := len(problems)-1, 0
 	if isResolved(problems[0]) {
@@ -155,12 +167,12 @@ func headline(p *model.AlertProblem) string {
 	return inert(joinNonEmpty(": ", cmp.Or(status(p), severityLabels[p.Severity]), amount, p.Cause))
 }
 
-// errorLine returns the error of a problem, or "" if it has none.
-func errorLine(p *model.AlertProblem) string {
+// headlineWithError returns the headline of a problem, followed by its error if it has one.
+func headlineWithError(p *model.AlertProblem) string {
 	if p.Error == "" {
-		return ""
+		return headline(p)
 	}
-	return "Error: " + inert(p.Error)
+	return joinNonEmpty(" ", headline(p), "Error: "+inert(p.Error))
 }
 
 var mentionSign = regexp.MustCompile(`\B@\b`)
@@ -198,7 +210,8 @@ func describeAll(problems []model.AlertProblem, baseURL string) string {
 	}
 
 	merged := merge(problems)
-	switch first := &merged[0]; {
+	first := &merged[0]
+	switch {
 	case isResolved(*first) && first.Kind != job.AlertEventsMissed: // its fix may no longer be possible
 	case len(subjects) == 1 || len(merged) == 1:
 		if first.Fix != "" {
@@ -214,7 +227,7 @@ func describeAll(problems []model.AlertProblem, baseURL string) string {
 func describeSubject(problems []model.AlertProblem, baseURL string) string {
 	var parts []string
 	for i := range problems {
-		parts = append(parts, joinNonEmpty(" ", headline(&problems[i]), errorLine(&problems[i])))
+		parts = append(parts, headlineWithError(&problems[i]))
 	}
 
 	p := &problems[0]

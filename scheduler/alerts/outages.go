@@ -18,7 +18,8 @@ func sameOutage(a, b *model.AlertProblem) bool {
 
 // isWorse reports whether p is more severe than its entry, or has a new kind of error that the entry has not shown.
 func isWorse(p, entry *model.AlertProblem) bool {
-	return severityRank[p.Severity] > severityRank[entry.Severity] || p.NewErrorAt > entry.NewErrorAt && !health.SameError(p.Error, entry.Error)
+	hasNewError := p.NewErrorAt > entry.NewErrorAt && !health.SameError(p.Error, entry.Error)
+	return severityRank[p.Severity] > severityRank[entry.Severity] || hasNewError
 }
 
 // addsNews reports whether entry needs a message although a symptom of the same outage has been sent.
@@ -35,31 +36,35 @@ func addsNews(entry, sent *model.AlertProblem) bool {
 }
 
 // joinOutage treats a new entry as announced if a message has reported its outage.
-func (k *tracker) joinOutage(entry *model.AlertProblem) {
-	i := slices.IndexFunc(k.state.Problems, func(other model.AlertProblem) bool {
+func (tr *tracker) joinOutage(entry *model.AlertProblem) {
+	i := slices.IndexFunc(tr.state.Problems, func(other model.AlertProblem) bool {
 		return !hasChanged(other) && sameOutage(entry, &other) && !addsNews(entry, &other)
 	})
 	if i >= 0 {
 		entry.Announced = true
-		entry.Incident = k.state.Problems[i].Incident
+		entry.Incident = tr.state.Problems[i].Incident
 	}
 }
 
 // outageContinues reports whether another symptom of entry's outage is among the reported problems.
-func (k *tracker) outageContinues(entry *model.AlertProblem, reported map[string]int64) bool {
+func (tr *tracker) outageContinues(entry *model.AlertProblem, reported map[string]int64) bool {
 	if entry.Schedule != "" && entry.Step == "" {
 		return false // an entry that outlived the schedule's recovery would hide its next failure
 	}
 
-	return slices.ContainsFunc(k.state.Problems, func(other model.AlertProblem) bool {
+	return slices.ContainsFunc(tr.state.Problems, func(other model.AlertProblem) bool {
 		if entry.Kind == api.ConditionAgentsOffline { // ends with the backlog that it was announced with
 			sentTogether := entry.Incident != "" && other.Incident == entry.Incident && other.Kind == api.ConditionNoAgent
-			return sentTogether && !isResolved(other) && (reported[other.ID] > 0 || k.outageContinues(&other, reported))
+			if !sentTogether || isResolved(other) {
+				return false
+			}
+			return reported[other.ID] > 0 || tr.outageContinues(&other, reported)
 		}
 		if reported[other.ID] > 0 {
 			return sameOutage(entry, &other)
 		}
 		// A circuit that has closed still links its backlog to the failures.
-		return !isResolved(other) && health.CircuitExplains(new(asCondition(&other)), new(asCondition(entry))) && k.outageContinues(&other, reported)
+		isLinkingCircuit := !isResolved(other) && health.CircuitExplains(new(asCondition(&other)), new(asCondition(entry)))
+		return isLinkingCircuit && tr.outageContinues(&other, reported)
 	})
 }

@@ -17,19 +17,20 @@ func sharedOverflowID(kind string) string { return "other_" + kind }
 
 // announceNewMembers marks an overflow entry as changed if a condition has joined it since the last
 // message, and makes that condition its example. The count misses a condition that replaces another.
-func (k *tracker) announceNewMembers(current []*model.AlertProblem, appearedAt map[string]job.Time) {
-	if len(k.state.Deliveries) == 0 {
+func (tr *tracker) announceNewMembers(current []*model.AlertProblem, appearedAt map[string]job.Time) {
+	if len(tr.state.Deliveries) == 0 {
 		return
 	}
 
 	for _, p := range current {
-		if appearedAt[p.ID] <= k.state.Deliveries[0].CreatedAt || severityRank[p.Severity] < severityRank[k.row.MinSeverity] {
+		isNew := appearedAt[p.ID] > tr.state.Deliveries[0].CreatedAt
+		if !isNew || severityRank[p.Severity] < severityRank[tr.row.MinSeverity] {
 			continue
 		}
-		if entry := k.entryFor(p); entry.Overflow {
+		if entry := tr.entryFor(p); entry.Overflow {
 			highest := entry.Severity
 			refresh(entry, *p)
-			k.mustSave = k.mustSave || entry.Announced
+			tr.mustSave = tr.mustSave || entry.Announced
 			entry.Severity = highest
 			entry.Announced = false
 		}

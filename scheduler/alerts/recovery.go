@@ -37,7 +37,7 @@ func (r *recoveryCheck) isHidden(p *model.AlertProblem, allNamespaces bool) bool
 		scope = anyNamespace
 	}
 	unchecked := func(kind string) bool {
-		return !r.report.Checked(kind, p.Namespace) || scope == anyNamespace && slices.Contains(r.report.Unchecked, kind)
+		return !r.report.Checked(kind, p.Namespace) || (scope == anyNamespace && slices.Contains(r.report.Unchecked, kind))
 	}
 
 	switch {
@@ -49,17 +49,26 @@ func (r *recoveryCheck) isHidden(p *model.AlertProblem, allNamespaces bool) bool
 		return false
 	case r.overrunIsExplained(p):
 		return true
-	case health.ExplainsOverrun(p.Kind) && p.Job+p.Run != 0:
+	case health.ExplainsOverrun(p.Kind) && namesJobOrRun(p):
 		return r.keepsExpiring(p)
 	case p.Kind == api.ConditionHandlerNotReady: // a new leader may not have the agents' reports yet
 		return !r.typeHasSucceeded(p) && r.typeHasPendingJobs(p)
 	case p.Kind == api.ConditionDeliveryFailing:
-		a := r.alert(p, "")
-		return a != nil && a.State.PendingDelivery() != nil && a.State.PendingDelivery().CreatedAt <= p.Since
+		alert := r.alert(p, "")
+		if alert == nil {
+			return false
+		}
+		pending := alert.State.PendingDelivery()
+		return pending != nil && pending.CreatedAt <= p.Since
 	case p.Kind == api.ConditionNoAgent, p.Kind == api.ConditionBacklogOld:
 		return unchecked(api.ConditionQueuePaused) || unchecked(api.ConditionTypePaused) ||
 			slices.ContainsFunc(r.conditions[scope], func(c *model.AlertProblem) bool { return pauses(c, p) })
 	}
+	return r.scheduleHides(p)
+}
+
+// scheduleHides reports whether p is about a schedule whose current state keeps p out of the report.
+func (r *recoveryCheck) scheduleHides(p *model.AlertProblem) bool {
 	s := r.schedule(p)
 	if s == nil || succeededSince(s, p.Since) {
 		return false
@@ -67,7 +76,6 @@ func (r *recoveryCheck) isHidden(p *model.AlertProblem, allNamespaces bool) bool
 
 	// A schedule stays paused until the leader updates it, which can be later than LastResumedAt.
 	mayHaveBeenPaused := s.LastResumedAt != 0 && s.UpdatedAt >= r.report.CheckedAt
-	// An overdue tick is reported as one of four kinds, depending on the state of the schedule's agent.
 	return s.Paused || mayHaveBeenPaused || health.IsOverdue(r.machine, s, r.now)
 }
 
@@ -168,13 +176,17 @@ func (r *recoveryCheck) workflowWasRestored(p *model.AlertProblem) bool {
 // wasDecided reports whether a run's approvals have ended with a decision after the given time.
 func wasDecided(run *model.Run, since job.Time) (decided bool) {
 	for i := range run.Steps {
-		switch s := &run.Steps[i]; {
-		case s.State == job.StepWaiting && run.State == job.RunPaused:
+		step := &run.Steps[i]
+		endedByVote := len(step.Votes) > 0 && (step.State == job.StepCompleted || step.State == job.StepFailed)
+		isCompletedLoop := step.Loop != nil && step.State == job.StepCompleted
+		switch {
+		case step.State == job.StepWaiting && run.State == job.RunPaused:
 			return false
-		case s.FinishedAt <= since:
-		case s.State == job.StepTimedOut:
+		case step.FinishedAt <= since:
+			continue
+		case step.State == job.StepTimedOut:
 			return false
-		case len(s.Votes) > 0 && (s.State == job.StepCompleted || s.State == job.StepFailed), s.Loop != nil && s.State == job.StepCompleted:
+		case endedByVote, isCompletedLoop:
 			decided = true
 		}
 	}
@@ -217,6 +229,7 @@ func (r *recoveryCheck) nodeEndReason(p *model.AlertProblem) string {
 	for id, node := range nodes {
 		switch {
 		case p.ID != problemID(p.Kind+"/"+id):
+			continue
 		case node == nil:
 			return "the node is not responding"
 		case p.Kind == api.ConditionDiskLow:
@@ -225,7 +238,8 @@ func (r *recoveryCheck) nodeEndReason(p *model.AlertProblem) string {
 		case p.Kind == api.ConditionBackupStale:
 			return reasonUnless(node.LastBackup >= p.Since, "the settings changed, but there is no new backup")
 		case p.Kind == api.ConditionCertificateExpiring:
-			return reasonUnless(node.CertificateExpiry != 0 && node.CertificateExpiry != p.CertificateExpiry, "the settings changed, but the certificate was not renewed")
+			isRenewed := node.CertificateExpiry != 0 && node.CertificateExpiry != p.CertificateExpiry
+			return reasonUnless(isRenewed, "the settings changed, but the certificate was not renewed")
 		default:
 			return "" // the node responded and passed the check
 		}
@@ -273,7 +287,8 @@ func (r *recoveryCheck) agentsEndReason(p *model.AlertProblem) string {
 	}
 
 	for _, id := range p.OfflineAgents {
-		if a, err := r.machine.Agent(model.KeyOf(model.StoredNamespace(p.Namespace), id)); err != nil || a.ConnectedAt < p.Since {
+		agent, err := r.machine.Agent(model.KeyOf(model.StoredNamespace(p.Namespace), id))
+		if err != nil || agent.ConnectedAt < p.Since {
 			return "an agent was deleted or has not reconnected"
 		}
 	}
@@ -290,10 +305,12 @@ func scheduleEndReason(s *model.Schedule, p *model.AlertProblem) string {
 	if s == nil {
 		return "the schedule was deleted"
 	}
-	outcomes, ended := s.OutcomesOrZero(), !s.Active() && !s.Paused
+
+	outcomes := s.OutcomesOrZero()
+	ended := !s.Active() && !s.Paused
 	missed := p.Kind == api.ConditionScheduleMissed && p.ID != noSuccessID
 	firingAgain := s.Open > 0 || p.Since <= s.LastMissAt && outcomes.MissedTicks == 0
-	tickFailed := p.Kind == api.ConditionScheduleFailing && p.Job+p.Run != 0
+	tickFailed := p.Kind == api.ConditionScheduleFailing && namesJobOrRun(p)
 
 	switch {
 	case missed && outcomes.MissedTicks > 0 && ended:

@@ -52,7 +52,7 @@ func (h *reportHistory) record(report *api.HealthReport, now job.Time) {
 func uncheckedID(p *model.AlertProblem) string { return problemID("unchecked", p.Kind, p.Namespace) }
 
 // uncheckedProblems returns a problem for each incomplete check that may hide a condition from an alert.
-func (h *reportHistory) uncheckedProblems(k *tracker, now job.Time) (problems []*model.AlertProblem) {
+func (h *reportHistory) uncheckedProblems(tr *tracker, now job.Time) (problems []*model.AlertProblem) {
 	for _, kind := range h.latest.Unchecked {
 		filter := func(subject, value string) string {
 			if health.CanName(kind, subject) {
@@ -66,12 +66,12 @@ func (h *reportHistory) uncheckedProblems(k *tracker, now job.Time) (problems []
 				Severity:  health.MaxSeverity(kind),
 				Namespace: namespace,
 				Since:     h.uncheckedSince[kindInNamespace{kind, namespace}],
-				Schedule:  filter("schedule", k.row.Schedule),
-				Queue:     filter("queue", k.row.Queue),
-				Type:      filter("type", k.row.Type),
-				Workflow:  filter("workflow", k.row.Workflow),
+				Schedule:  filter("schedule", tr.row.Schedule),
+				Queue:     filter("queue", tr.row.Queue),
+				Type:      filter("type", tr.row.Type),
+				Workflow:  filter("workflow", tr.row.Workflow),
 			}
-			if k.excludes(p) || !hasElapsed(p.Since, now, uncheckedGrace) {
+			if tr.excludes(p) || !hasElapsed(p.Since, now, uncheckedGrace) {
 				continue
 			}
 

@@ -30,11 +30,11 @@ type sendOrder struct {
 
 func (t *term) newSendOrder() sendOrder {
 	order := sendOrder{channels: map[model.Key]channelUse{}, lastAttemptByNamespace: map[string]job.Time{}}
-	for _, k := range t.trackers {
-		namespace := k.row.Namespace
-		for i := range min(len(k.state.Deliveries), 2) { // the first one may have no attempt yet
-			delivery := &k.state.Deliveries[i]
-			if delivery.LastAttemptAt <= order.channelOf(k.row).lastAttemptAt {
+	for _, tr := range t.trackers {
+		namespace := tr.row.Namespace
+		for i := range min(len(tr.state.Deliveries), 2) { // the first one may have no attempt yet
+			delivery := &tr.state.Deliveries[i]
+			if delivery.LastAttemptAt <= order.channelOf(tr.row).lastAttemptAt {
 				continue
 			}
 
@@ -42,7 +42,7 @@ func (t *term) newSendOrder() sendOrder {
 			if delivery.State == job.DeliveryDelivered {
 				use.status = channelWorking
 			}
-			order.channels[model.KeyOf(namespace, k.row.Channel)] = use
+			order.channels[model.KeyOf(namespace, tr.row.Channel)] = use
 			order.lastAttemptByNamespace[namespace] = max(order.lastAttemptByNamespace[namespace], delivery.LastAttemptAt)
 		}
 	}

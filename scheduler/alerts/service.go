@@ -126,9 +126,9 @@ func (t *term) evaluate(ctx context.Context) {
 	}
 
 	pending := 0
-	for _, k := range trackers {
-		k.createMessageIfDue(t.cfg.Machine.Now())
-		if k.state.PendingDelivery() != nil {
+	for _, tr := range trackers {
+		tr.createMessageIfDue(t.cfg.Machine.Now())
+		if tr.state.PendingDelivery() != nil {
 			pending++
 		}
 	}
@@ -142,14 +142,14 @@ func (t *term) loadTrackers() (trackers []*tracker) {
 	old := t.trackers
 	t.trackers = make(map[model.Key]*tracker, len(old))
 	for _, row := range t.cfg.Machine.Alerts() {
-		k := old[row.Key()]
-		if k == nil {
-			k = &tracker{observingSince: time.Now()}
+		tr := old[row.Key()]
+		if tr == nil {
+			tr = &tracker{observingSince: time.Now()}
 		}
-		k.load(row, access.AlertViewsCluster(t.cfg.Machine, row))
-		k.announceAfterRestore(t.cfg.Machine.Settings().EffectiveSettings().RestoreIndex)
-		t.trackers[row.Key()] = k
-		trackers = append(trackers, k)
+		tr.load(row, access.AlertViewsCluster(t.cfg.Machine, row))
+		tr.announceAfterRestore(t.cfg.Machine.Settings().EffectiveSettings().RestoreIndex)
+		t.trackers[row.Key()] = tr
+		trackers = append(trackers, tr)
 	}
 	return trackers
 }
@@ -161,12 +161,12 @@ func (t *term) save(ctx context.Context, trackers []*tracker) {
 
 	var items []command.Item
 	bytesByNamespace := map[string]int{}
-	for _, k := range trackers {
-		if namespace := k.row.Namespace; k.needsSave() && bytesByNamespace[namespace] < maxSaveBytes {
+	for _, tr := range trackers {
+		if namespace := tr.row.Namespace; tr.needsSave() && bytesByNamespace[namespace] < maxSaveBytes {
 			advance := &command.AdvanceAlert{
-				Name:            k.row.Name,
-				ExpectedVersion: k.row.Version,
-				State:           cloneState(&k.state),
+				Name:            tr.row.Name,
+				ExpectedVersion: tr.row.Version,
+				State:           cloneState(&tr.state),
 			}
 			items = append(items, command.Item{Namespace: namespace, Command: advance})
 			bytesByNamespace[namespace] += advance.Msgsize()

@@ -18,13 +18,13 @@ const settlingResults = 5
 // flappingWindow is how long a failure counts toward flapping.
 const flappingWindow = 30 * job.Minute
 
-// mayPass reports whether a problem is likely to end by itself. An alert waits for such a problem to
+// mayEndByItself reports whether a problem is likely to end by itself. An alert waits for such a problem to
 // persist, unless it names the kind or the schedule.
-func (r *recoveryCheck) mayPass(ctx context.Context, k *tracker, p *model.AlertProblem) bool {
-	if len(k.row.Conditions) > 0 || k.row.Schedule != "" {
+func (r *recoveryCheck) mayEndByItself(ctx context.Context, tr *tracker, p *model.AlertProblem) bool {
+	if len(tr.row.Conditions) > 0 || tr.row.Schedule != "" {
 		return false
 	}
-	if k.row.MinSeverity != api.SeverityCritical && r.onlySchedulesWait(ctx, p) {
+	if tr.row.MinSeverity != api.SeverityCritical && r.onlySchedulesWait(ctx, p) {
 		return true
 	}
 
@@ -33,13 +33,13 @@ func (r *recoveryCheck) mayPass(ctx context.Context, k *tracker, p *model.AlertP
 		startIsKnown := p.Since < r.now && p.ID != uncheckedID(p)
 		return startIsKnown && r.now.Sub(p.Since) < restartGraces*r.machine.Settings().EffectiveSettings().HealthGrace
 	case api.ConditionScheduleOverrunning:
-		return r.overrunMayPass(ctx, p)
+		return r.overrunMayEndByItself(ctx, p)
 	case api.ConditionScheduleFailing:
 		s := r.schedule(p)
-		if s == nil || p.Job+p.Run == 0 {
+		if s == nil || !namesJobOrRun(p) {
 			return false
 		}
-		if p.Error == "" && k.expiredWhileBlocked(s) {
+		if p.Error == "" && tr.expiredWhileBlocked(s) {
 			return true
 		}
 		return r.now.Sub(p.Since) < health.SettlingTime && isIsolatedFailure(s)

@@ -25,9 +25,9 @@ func nameOf(p *model.AlertProblem) string {
 	return joinNonEmpty("/", p.Workflow, p.Step)
 }
 
-func (k *tracker) countNamed() (n int) {
-	for i := range k.state.Problems {
-		if nameOf(&k.state.Problems[i]) != "" {
+func (tr *tracker) countNamed() (n int) {
+	for i := range tr.state.Problems {
+		if nameOf(&tr.state.Problems[i]) != "" {
 			n++
 		}
 	}
@@ -35,10 +35,11 @@ func (k *tracker) countNamed() (n int) {
 }
 
 // excessNames returns the IDs of the new problems whose names do not fit, and so belong in the next message.
-func (k *tracker) excessNames() map[string]bool {
+func (tr *tracker) excessNames() map[string]bool {
 	excess, size := map[string]bool{}, 0
-	for i := range k.state.Problems {
-		if p := &k.state.Problems[i]; !p.Announced && !isResolved(*p) && nameOf(p) != "" {
+	for i := range tr.state.Problems {
+		p := &tr.state.Problems[i]
+		if !p.Announced && !isResolved(*p) && nameOf(p) != "" {
 			size += len(nameOf(p) + ", ")
 			excess[p.ID] = size > maxNameListBytes-len(newNamesLabel)
 		}
@@ -113,16 +114,21 @@ func groupBySubject(problems []model.AlertProblem) (groups [][]model.AlertProble
 
 // failedRunOf returns the problem that reports the failed runs in which p's jobs failed, or nil.
 func failedRunOf(p *model.AlertProblem, problems []model.AlertProblem) *model.AlertProblem {
-	isStepEvent, isStepCondition := p.LastEvent != 0 && p.Job != 0 && p.Run != 0, p.Step != "" && p.Kind != api.ConditionRunsFailing
-	if p.Overflow || !isStepEvent && !isStepCondition {
+	isStepEvent := p.LastEvent != 0 && p.Job != 0 && p.Run != 0
+	isStepCondition := p.Step != "" && p.Kind != api.ConditionRunsFailing
+	if p.Overflow || (!isStepEvent && !isStepCondition) {
 		return nil
 	}
 
 	for i := range problems {
-		switch run := &problems[i]; {
-		case run.Overflow, isResolved(*run) != isResolved(*p):
-		case isStepEvent && run.Kind == job.AlertRunFailed && run.Run == p.Run,
-			isStepCondition && run.Kind == api.ConditionRunsFailing && subjectOf(run) == subjectOf(p):
+		run := &problems[i]
+		if run.Overflow || isResolved(*run) != isResolved(*p) {
+			continue
+		}
+		if isStepEvent && run.Kind == job.AlertRunFailed && run.Run == p.Run {
+			return run
+		}
+		if isStepCondition && run.Kind == api.ConditionRunsFailing && subjectOf(run) == subjectOf(p) {
 			return run
 		}
 	}

@@ -42,25 +42,25 @@ func cloneState(s *model.AlertState) model.AlertState {
 
 // load discards the unsaved state if the row has changed. It then removes the problems that the alert
 // no longer covers. They get no recovery message, because they may still exist.
-func (k *tracker) load(row *model.Alert, viewsCluster bool) {
-	if k.row == nil || k.row.Version != row.Version {
-		k.row = row
-		k.state = cloneState(&row.State)
-		k.loadedAt = time.Now()
-		k.mustSave = false
-		k.recordAttempt()
+func (tr *tracker) load(row *model.Alert, viewsCluster bool) {
+	if tr.row == nil || tr.row.Version != row.Version {
+		tr.row = row
+		tr.state = cloneState(&row.State)
+		tr.loadedAt = time.Now()
+		tr.mustSave = false
+		tr.recordAttempt()
 	}
 
-	k.viewsCluster = viewsCluster
-	if slices.ContainsFunc(k.state.Problems, k.excludes) {
-		k.state.Problems = slices.DeleteFunc(k.state.Problems, k.excludes)
-		k.mustSave = true
+	tr.viewsCluster = viewsCluster
+	if slices.ContainsFunc(tr.state.Problems, tr.excludes) {
+		tr.state.Problems = slices.DeleteFunc(tr.state.Problems, tr.excludes)
+		tr.mustSave = true
 	}
 
-	if pending := k.state.PendingDelivery(); pending != nil && slices.ContainsFunc(pending.Problems, k.outOfScope) {
-		pending.StillFiring = countFiringExcept(k.state.Problems, pending.Problems)
-		pending.Problems = slices.DeleteFunc(slices.Clone(pending.Problems), k.outOfScope) // the stored row shares the slice
-		k.mustSave = true
+	if pending := tr.state.PendingDelivery(); pending != nil && slices.ContainsFunc(pending.Problems, tr.outOfScope) {
+		pending.StillFiring = countFiringExcept(tr.state.Problems, pending.Problems)
+		pending.Problems = slices.DeleteFunc(slices.Clone(pending.Problems), tr.outOfScope) // the stored row shares the slice
+		tr.mustSave = true
 		if len(pending.Problems) == 0 {
 			pending.State = job.DeliveryDropped
 			pending.NextAttemptAt = 0
@@ -70,27 +70,29 @@ func (k *tracker) load(row *model.Alert, viewsCluster bool) {
 
 // announceAfterRestore puts the open conditions into the next message, once per restore. They may
 // have been announced as resolved after the backup was taken.
-func (k *tracker) announceAfterRestore(restoreIndex uint64) {
-	if k.state.RestoreIndex == restoreIndex {
+func (tr *tracker) announceAfterRestore(restoreIndex uint64) {
+	if tr.state.RestoreIndex == restoreIndex {
 		return
 	}
 
-	k.state.RestoreIndex = restoreIndex
-	for i := range k.state.Problems {
-		if p := &k.state.Problems[i]; p.Announced && !isResolved(*p) && !k.row.WatchesEvents() {
+	tr.state.RestoreIndex = restoreIndex
+	for i := range tr.state.Problems {
+		if p := &tr.state.Problems[i]; p.Announced && !isResolved(*p) && !tr.row.WatchesEvents() {
 			p.Announced = false
-			k.mustSave = true
+			tr.mustSave = true
 		}
 	}
 }
 
-func (k *tracker) needsSave() bool {
-	saved := &k.row.State
-	if k.mustSave {
+func (tr *tracker) needsSave() bool {
+	saved := &tr.row.State
+	if tr.mustSave {
 		return true
 	}
-	return time.Since(k.loadedAt) >= saveInterval &&
-		(k.state.Cursor != saved.Cursor || !slices.EqualFunc(k.state.Problems, saved.Problems, isEquivalent))
+	if time.Since(tr.loadedAt) < saveInterval {
+		return false
+	}
+	return tr.state.Cursor != saved.Cursor || !slices.EqualFunc(tr.state.Problems, saved.Problems, isEquivalent)
 }
 
 // isEquivalent ignores the differences that arise constantly and do not need to be saved: text, which
@@ -111,35 +113,35 @@ func isEquivalent(a, b model.AlertProblem) bool {
 	return reflect.DeepEqual(a, b)
 }
 
-func (k *tracker) namespace() string { return cmp.Or(k.row.Namespace, job.DefaultNamespace) }
+func (tr *tracker) namespace() string { return cmp.Or(tr.row.Namespace, job.DefaultNamespace) }
 
 const anyNamespace = "*"
 
 // sources returns the namespaces in which to look for the alert's problems. The empty name stands for
 // the cluster itself, and anyNamespace for everything.
-func (k *tracker) sources() []string {
-	if k.row.AllNamespaces {
+func (tr *tracker) sources() []string {
+	if tr.row.AllNamespaces {
 		return []string{anyNamespace}
 	}
-	return []string{"", k.namespace()}
+	return []string{"", tr.namespace()}
 }
 
 // outOfScope reports whether p belongs to a namespace, or to the cluster, that the alert does not cover.
 // An alert for all namespaces covers everything, and access.CheckAlert decides whether it may send.
-func (k *tracker) outOfScope(p model.AlertProblem) bool {
-	visibleClusterProblem := p.Namespace == "" && k.viewsCluster
-	return !k.row.AllNamespaces && p.Namespace != k.namespace() && !visibleClusterProblem
+func (tr *tracker) outOfScope(p model.AlertProblem) bool {
+	visibleClusterProblem := p.Namespace == "" && tr.viewsCluster
+	return !tr.row.AllNamespaces && p.Namespace != tr.namespace() && !visibleClusterProblem
 }
 
 // excludes reports whether the alert's scope, kinds or filters rule out p. It ignores the severity, so
 // a condition is not reported as resolved when it only becomes less severe.
-func (k *tracker) excludes(p model.AlertProblem) bool {
-	spec := &k.row.AlertSpec
+func (tr *tracker) excludes(p model.AlertProblem) bool {
+	spec := &tr.row.AlertSpec
 	differs := func(filter, value string) bool { return filter != "" && filter != value }
 	switch {
 	case p.Kind == job.AlertEventsMissed && p.LastEvent == 0:
 		return false
-	case k.outOfScope(p), differs(spec.Schedule, p.Schedule):
+	case tr.outOfScope(p), differs(spec.Schedule, p.Schedule):
 		return true
 	case p.ID == noSuccessID:
 		return spec.NoSuccessFor == 0
@@ -148,7 +150,9 @@ func (k *tracker) excludes(p model.AlertProblem) bool {
 	case p.LastEvent != 0:
 		return !slices.Contains(spec.Events, p.Kind) && !slices.Contains(spec.CustomEvents, p.Kind)
 	}
-	return spec.WatchesEvents() || len(spec.Conditions) > 0 && !slices.ContainsFunc(spec.Conditions, func(kind string) bool { return countsAs(&p, kind) })
+
+	coversKind := slices.ContainsFunc(spec.Conditions, func(kind string) bool { return countsAs(&p, kind) })
+	return spec.WatchesEvents() || (len(spec.Conditions) > 0 && !coversKind)
 }
 
 // countsAs reports whether an alert for a kind of condition covers p. A schedule's dead letters and failed
@@ -171,9 +175,9 @@ func problemID(parts ...string) string {
 	return hex.EncodeToString(sum[:8])
 }
 
-func (k *tracker) find(id string) *model.AlertProblem {
-	for i := range k.state.Problems {
-		if p := &k.state.Problems[i]; p.ID == id {
+func (tr *tracker) find(id string) *model.AlertProblem {
+	for i := range tr.state.Problems {
+		if p := &tr.state.Problems[i]; p.ID == id {
 			return p
 		}
 	}
@@ -185,20 +189,24 @@ func namespaceOverflowID(p *model.AlertProblem) string {
 }
 
 // existingEntry returns p's own entry, or the overflow entry that covers p, or nil.
-func (k *tracker) existingEntry(p *model.AlertProblem) *model.AlertProblem {
-	return cmp.Or(k.find(p.ID), k.find(namespaceOverflowID(p)), k.find(sharedOverflowID(p.Kind)))
+func (tr *tracker) existingEntry(p *model.AlertProblem) *model.AlertProblem {
+	return cmp.Or(tr.find(p.ID), tr.find(namespaceOverflowID(p)), tr.find(sharedOverflowID(p.Kind)))
 }
 
 // entryFor returns the entry that tracks p, and adds one if necessary. The result is valid until the
 // next call. An overflow entry keeps its unnamed members when there is room again, because it would otherwise
 // be reported as resolved.
-func (k *tracker) entryFor(p *model.AlertProblem) *model.AlertProblem {
-	if e := k.find(p.ID); e != nil {
+func (tr *tracker) entryFor(p *model.AlertProblem) *model.AlertProblem {
+	if e := tr.find(p.ID); e != nil {
 		return e
 	}
-	added, named := model.AlertProblem{ID: p.ID, Since: p.Since}, k.countNamed()
-	switch overflow, others := k.existingEntry(p), len(k.state.Problems)-named; {
-	case nameOf(p) != "" && named < job.MaxAlertSubjects:
+
+	added := model.AlertProblem{ID: p.ID, Since: p.Since}
+	named := tr.countNamed()
+	others := len(tr.state.Problems) - named
+	overflow := tr.existingEntry(p)
+	switch {
+	case nameOf(p) != "" && named < job.MaxAlertSubjects: // p gets its own entry
 	case overflow != nil:
 		return overflow
 	case others >= maxEntries:
@@ -209,9 +217,9 @@ func (k *tracker) entryFor(p *model.AlertProblem) *model.AlertProblem {
 		added.Overflow = true
 	}
 
-	k.state.Problems = append(k.state.Problems, added)
-	k.mustSave = true
-	return &k.state.Problems[len(k.state.Problems)-1]
+	tr.state.Problems = append(tr.state.Problems, added)
+	tr.mustSave = true
+	return &tr.state.Problems[len(tr.state.Problems)-1]
 }
 
 // refresh copies the description of p to its entry, and marks the entry as unresolved.
@@ -234,6 +242,9 @@ func refresh(entry *model.AlertProblem, p model.AlertProblem) {
 
 func isResolved(p model.AlertProblem) bool { return p.ResolvedAt != 0 }
 
+func namesJobOrRun(p *model.AlertProblem) bool { return p.Job != 0 || p.Run != 0 }
+
+// hasChanged reports whether p has anything that no message has reported yet.
 func hasChanged(p model.AlertProblem) bool { return !p.Announced || p.Count > 0 || isResolved(p) }
 
 // countFiringExcept counts the unresolved problems that are not in listed.
@@ -253,14 +264,14 @@ func hasElapsed(since, now job.Time, d job.Duration) bool {
 }
 
 // createMessageIfDue moves the changed problems into a new delivery, unless the alert has to wait.
-func (k *tracker) createMessageIfDue(now job.Time) {
-	state := &k.state
-	muted, isNews := k.row.IsMuted(now), hasChanged
+func (tr *tracker) createMessageIfDue(now job.Time) {
+	state := &tr.state
+	muted, isNews := tr.row.IsMuted(now), hasChanged
 	if muted {
-		k.applyMute()
+		tr.applyMute()
 		isNews = isResolved
 	}
-	reminds := k.row.RemindEvery > 0 && !muted
+	reminds := tr.row.RemindEvery > 0 && !muted
 
 	state.ChangedAt = cmp.Or(state.ChangedAt, now)
 	if !slices.ContainsFunc(state.Problems, isNews) {
@@ -271,9 +282,9 @@ func (k *tracker) createMessageIfDue(now job.Time) {
 	if len(state.Deliveries) > 0 {
 		previous = state.Deliveries[0].CreatedAt
 	}
-	due := reminds && len(state.Problems) > 0 && hasElapsed(previous, now, k.row.RemindEvery)
+	due := reminds && len(state.Problems) > 0 && hasElapsed(previous, now, tr.row.RemindEvery)
 	if state.ChangedAt != 0 {
-		due = hasElapsed(state.ChangedAt, now, k.row.GroupWait) && hasElapsed(previous, now, k.row.Interval)
+		due = hasElapsed(state.ChangedAt, now, tr.row.GroupWait) && hasElapsed(previous, now, tr.row.Interval)
 	}
 	if !due {
 		return
@@ -282,7 +293,7 @@ func (k *tracker) createMessageIfDue(now job.Time) {
 	// Every message postpones the next reminder, so with reminders, it has to list every problem.
 	listsAll := reminds
 	if pending := state.PendingDelivery(); pending != nil {
-		if len(k.acceptedRecipients(pending)) == 0 {
+		if len(tr.acceptedRecipients(pending)) == 0 {
 			return
 		}
 		// A rejected recipient must not delay the others. The new message replaces the one that
@@ -291,20 +302,20 @@ func (k *tracker) createMessageIfDue(now job.Time) {
 		listsAll = !muted
 	}
 
-	postponed := k.excessNames()
-	k.createMessage(now, func(p model.AlertProblem) bool { return (listsAll || isNews(p)) && !postponed[p.ID] })
+	postponed := tr.excessNames()
+	tr.createMessage(now, func(p model.AlertProblem) bool { return (listsAll || isNews(p)) && !postponed[p.ID] })
 }
 
 // createMessage adds a delivery with the selected problems, which must include all resolved ones.
-func (k *tracker) createMessage(now job.Time, selected func(model.AlertProblem) bool) {
-	state := &k.state
+func (tr *tracker) createMessage(now job.Time, selected func(model.AlertProblem) bool) {
+	state := &tr.state
 	delivery := model.AlertDelivery{
 		ID:          "msg_" + rand.Text(),
 		State:       job.DeliveryPending,
 		CreatedAt:   now,
-		ClusterWide: k.row.AllNamespaces,
+		ClusterWide: tr.row.AllNamespaces,
 	}
-	delivery.EndedIncidents = k.updateIncidents(delivery.ID, selected)
+	delivery.EndedIncidents = tr.updateIncidents(delivery.ID, selected)
 
 	for i := range state.Problems {
 		if p := &state.Problems[i]; selected(*p) {
@@ -317,10 +328,11 @@ func (k *tracker) createMessage(now job.Time, selected func(model.AlertProblem) 
 
 	sortForMessage(delivery.Problems)
 	delivery.StillFiring = countFiringExcept(state.Problems, delivery.Problems)
-	delivery.Title = title(k.row.Name, &delivery)
+	delivery.Title = title(tr.row.Name, &delivery)
 
 	state.Problems = slices.DeleteFunc(state.Problems, isResolved)
 	state.ChangedAt = 0
-	k.mustSave = true
-	state.Deliveries = slices.Insert(state.Deliveries[:min(len(state.Deliveries), job.MaxAlertDeliveries-1)], 0, delivery)
+	tr.mustSave = true
+	older := state.Deliveries[:min(len(state.Deliveries), job.MaxAlertDeliveries-1)]
+	state.Deliveries = slices.Insert(older, 0, delivery)
 }
