@@ -71,7 +71,8 @@ func (s *Service) expireArtifacts(ctx context.Context, due []*model.Artifact) (e
 			bytes += a.Received
 		}
 		items = append(items, command.Item{Namespace: a.Namespace, Command: expire})
-		if i < len(due)-1 && len(items) < maxDeletesPerCommand && bytes < artifactBytesPerPause {
+		isPageComplete := i == len(due)-1 || len(items) >= maxDeletesPerCommand || bytes >= artifactBytesPerPause
+		if !isPageComplete {
 			continue
 		}
 

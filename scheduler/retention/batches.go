@@ -16,10 +16,14 @@ func deleteBatchesCommand(ids []job.ID) command.Command {
 // sweepBatches deletes the batches that have expired or whose namespace no longer exists.
 func (s *Service) sweepBatches(ctx context.Context) error {
 	d := deleter{service: s, sweep: s.newSweep(ctx), newCommand: deleteBatchesCommand}
-	err := s.machine.Query().EachBatchOfDeletedNamespaces(ctx, func(r query.RowSize) error { return d.add(ctx, r.ID, r.StoredBytes) })
-	if err == nil {
-		err = s.machine.Query().EachExpiredBatch(ctx, d.sweep, func(b *model.Batch) error { return d.add(ctx, b.ID, b.Msgsize()) })
+	err := s.machine.Query().EachBatchOfDeletedNamespaces(ctx, func(r query.RowSize) error {
+		return d.add(ctx, r.ID, r.StoredBytes)
+	})
+	if err != nil {
+		return err
 	}
+
+	err = s.machine.Query().EachExpiredBatch(ctx, d.sweep, func(b *model.Batch) error { return d.add(ctx, b.ID, b.Msgsize()) })
 	if err != nil {
 		return err
 	}

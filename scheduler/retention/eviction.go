@@ -57,7 +57,8 @@ func (e *eviction) collect(ctx context.Context, scan *evictionScan, minAge job.D
 	err := reader.EachFinished(ctx, &scan.FinishedScan, e.now.Add(-minAge), func(finished *query.Finished) bool {
 		e.rowsRead += max(finished.NeededJobs, 1-len(finished.Jobs))
 		for _, j := range finished.Jobs {
-			if over := e.bytes - min(e.excessBytes, maxEvictionBytes); over >= segmentSlackBytes || over >= 0 && j.Bytes > largeJobBytes {
+			overshoot := e.bytes - min(e.excessBytes, maxEvictionBytes)
+			if overshoot >= segmentSlackBytes || (overshoot >= 0 && j.Bytes > largeJobBytes) {
 				scan.Unread()
 				return false
 			}
@@ -80,20 +81,25 @@ func (e *eviction) collect(ctx context.Context, scan *evictionScan, minAge job.D
 
 	scan.keptRows += e.rowsRead - e.rowsChosen() - keptBefore
 	if scan.restartAt.IsZero() && !e.isFull() {
-		scan.restartAt = time.Now().Add(min(sweepInterval+time.Duration(scan.keptRows)*rescanDelayPerKeptRow, maxRescanDelay))
+		delay := min(sweepInterval+time.Duration(scan.keptRows)*rescanDelayPerKeptRow, maxRescanDelay)
+		scan.restartAt = time.Now().Add(delay)
 	}
 	return err
 }
 
 // collectFailedThenRecent continues after the first scan, with the work that is evicted last.
 func (e *eviction) collectFailedThenRecent(ctx context.Context, scans []evictionScan) error {
-	if err := e.collect(ctx, &scans[1], minKeepFailed); err != nil || !e.hasRoom() || !e.service.mayEvictRecent(scans) {
+	if err := e.collect(ctx, &scans[scanFailed], minKeepFailed); err != nil {
 		return err
 	}
-	if err := e.collect(ctx, &scans[2], minKeep); err != nil {
+	if !e.hasRoom() || !e.service.mayEvictRecent(scans) {
+		return nil
+	}
+
+	if err := e.collect(ctx, &scans[scanRecent], minKeep); err != nil {
 		return err
 	}
-	return e.collect(ctx, &scans[3], minKeepFailed)
+	return e.collect(ctx, &scans[scanRecentFailed], minKeepFailed)
 }
 
 func (e *eviction) keyIsLive(key string, createdAt job.Time) bool {
@@ -105,9 +111,17 @@ func (e *eviction) mayEvictRun(ctx context.Context, r *model.Run) bool {
 }
 
 func (e *eviction) addJob(ctx context.Context, j query.FinishedJob) {
+	if j.RunStep != nil && e.runInUse(ctx, j.RunStep.Run) {
+		return
+	}
+	if j.Batch != 0 && e.batchInUse(ctx, j.Batch) {
+		return
+	}
+
+	detectsDuplicates := e.keyIsLive(j.IdempotencyKey, j.CreatedAt) ||
+		record.DedupKeyExpiry(j.Job) > e.now || record.IsUniqueByState(j.Job)
 	switch {
-	case j.RunStep != nil && e.runInUse(ctx, j.RunStep.Run), j.Batch != 0 && e.batchInUse(ctx, j.Batch):
-	case !e.keyIsLive(j.IdempotencyKey, j.CreatedAt) && record.DedupKeyExpiry(j.Job) <= e.now && !record.IsUniqueByState(j.Job):
+	case !detectsDuplicates:
 		e.deletedJobs = append(e.deletedJobs, j.ID)
 		e.bytes += j.Bytes
 	case j.State == job.Completed: // other jobs can be retried, so they need their payload
@@ -158,8 +172,9 @@ func (e *eviction) apply(ctx context.Context) error {
 	if e.rowsChosen() == 0 {
 		return nil
 	}
-	s, by := e.service, e.now.Add(-minKeep)
-	for _, part := range []struct {
+
+	s := e.service
+	parts := []struct {
 		ids        []job.ID
 		newCommand func([]job.ID) command.Command
 	}{
@@ -167,9 +182,10 @@ func (e *eviction) apply(ctx context.Context) error {
 			return &command.DeleteRuns{Runs: ids, AllNamespaces: true, FinishedBy: e.now}
 		}},
 		{e.batches, deleteBatchesCommand},
-		{e.deletedJobs, func(ids []job.ID) command.Command { return &command.Delete{Jobs: ids, FinishedBy: by} }},
+		{e.deletedJobs, func(ids []job.ID) command.Command { return &command.Delete{Jobs: ids, FinishedBy: e.now.Add(-minKeep)} }},
 		{e.trimmedJobs, func(ids []job.ID) command.Command { return &command.Delete{Jobs: ids, Trim: true, FinishedBy: e.now} }},
-	} {
+	}
+	for _, part := range parts {
 		for ids := range slices.Chunk(part.ids, maxDeletesPerCommand) {
 			results, err := s.propose(ctx, command.Item{Command: part.newCommand(ids)})
 			if err != nil {

@@ -36,31 +36,47 @@ func (s *Service) deleteOrphanRuns(ctx context.Context) (int, error) {
 	if err := s.machine.Flush(ctx); err != nil {
 		return 0, err
 	}
-	d := deleter{service: s, newCommand: func(ids []job.ID) command.Command { return &command.DeleteRuns{Runs: ids, AllNamespaces: true} }}
-	for after, more := job.ID(0), true; more; {
+
+	d := deleter{
+		service:    s,
+		newCommand: func(ids []job.ID) command.Command { return &command.DeleteRuns{Runs: ids, AllNamespaces: true} },
+	}
+	var after job.ID
+	for {
 		parents, err := s.machine.Query().DeletedParentRunIDs(ctx, after, sweepPageSize)
-		for i := 0; i < len(parents) && err == nil; i++ {
-			after = parents[i]
-			err = s.deleteChildRuns(ctx, &d, parents[i])
-		}
 		if err != nil {
 			return 0, err
 		}
-		more = len(parents) == sweepPageSize
+		for _, parent := range parents {
+			if err := s.deleteChildRuns(ctx, &d, parent); err != nil {
+				return 0, err
+			}
+			after = parent
+		}
+		if len(parents) < sweepPageSize {
+			break
+		}
 	}
+
 	err := d.flush(ctx)
 	return d.deletedCount, err
 }
 
 func (s *Service) deleteChildRuns(ctx context.Context, d *deleter, parent job.ID) error {
-	for after := job.ID(0); ; {
+	var after job.ID
+	for {
 		children, err := s.machine.Query().ChildRuns(ctx, parent, after, maxDeletesPerCommand)
-		for i := 0; i < len(children) && err == nil; i++ {
-			after = children[i].ID
-			err = d.add(ctx, children[i].ID, children[i].StoredBytes)
-		}
-		if err != nil || len(children) < maxDeletesPerCommand {
+		if err != nil {
 			return err
+		}
+		for _, child := range children {
+			if err := d.add(ctx, child.ID, child.StoredBytes); err != nil {
+				return err
+			}
+			after = child.ID
+		}
+		if len(children) < maxDeletesPerCommand {
+			return nil
 		}
 	}
 }

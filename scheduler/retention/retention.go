@@ -130,7 +130,8 @@ func (s *Service) hasKeyFile(a *model.Agent) bool {
 // pruneEnrollments deletes the enrollments of agents without a key file, once pruneAgents has deleted
 // the agents. An agent that never connected keeps its enrollment for the agent retention period.
 func (s *Service) pruneEnrollments(ctx context.Context) error {
-	ids := s.machine.AbandonedEnrollments(s.machine.Now().Add(-s.machine.Settings().EffectiveSettings().AgentRetention))
+	retention := s.machine.Settings().EffectiveSettings().AgentRetention
+	ids := s.machine.AbandonedEnrollments(s.machine.Now().Add(-retention))
 	if len(ids) == 0 {
 		return nil
 	}
@@ -141,7 +142,8 @@ func (s *Service) pruneEnrollments(ctx context.Context) error {
 
 // pruneWatchTokens deletes the watch tokens that have expired.
 func (s *Service) pruneWatchTokens(ctx context.Context) error {
-	for now := s.machine.Now(); ; {
+	now := s.machine.Now()
+	for {
 		ids, err := s.machine.Query().ExpiredWatchTokens(ctx, now, maxDeletesPerCommand)
 		if err != nil || len(ids) == 0 {
 			return err
@@ -187,7 +189,8 @@ func (s *Service) trimFeedLoop(ctx context.Context, _ uint64) error {
 			continue
 		}
 
-		if _, err := s.propose(ctx, command.Item{Command: &command.TrimFeed{ThroughIndex: through}}); err != nil && ctx.Err() == nil {
+		_, err := s.propose(ctx, command.Item{Command: &command.TrimFeed{ThroughIndex: through}})
+		if err != nil && ctx.Err() == nil {
 			s.log.ErrorContext(ctx, "failed to trim the event feed", obs.Err(err))
 		}
 	}

@@ -60,7 +60,7 @@ const minChainedRunRetention = 10 * job.Minute
 func (s *Service) isRunNeeded(ctx context.Context, run *model.Run, now job.Time) bool {
 	recent := now < run.FinishedAt.Add(minChainedRunRetention)
 	chained := run.Cause.Kind == "event" || run.Cause.Kind == "run"
-	if run.HasUnprocessedRetry() || recent && chained {
+	if run.HasUnprocessedRetry() || (recent && chained) {
 		return true
 	}
 

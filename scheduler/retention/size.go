@@ -52,6 +52,14 @@ type evictionScan struct {
 	keyLifetime job.Duration
 }
 
+// The indexes of the scans, in order of eviction.
+const (
+	scanOrdinary = iota
+	scanFailed
+	scanRecent
+	scanRecentFailed
+)
+
 func (s *evictionScan) restart() {
 	*s = evictionScan{
 		FinishedScan: query.FinishedScan{Failed: s.Failed},
@@ -93,7 +101,12 @@ func (s *Service) limitSizeLoop(ctx context.Context, _ uint64) error {
 	defer s.sizeLimitUnmet.Store(false)
 
 	failed := query.FinishedScan{Failed: true}
-	scans := []evictionScan{{}, {FinishedScan: failed}, {evictsRecent: true}, {FinishedScan: failed, evictsRecent: true}} // in order of eviction
+	scans := []evictionScan{
+		scanOrdinary:     {},
+		scanFailed:       {FinishedScan: failed},
+		scanRecent:       {evictsRecent: true},
+		scanRecentFailed: {FinishedScan: failed, evictsRecent: true},
+	}
 
 	report := s.newEvictionLog()
 	defer report.flush(ctx)
@@ -118,14 +131,17 @@ func (s *Service) limitSizeLoop(ctx context.Context, _ uint64) error {
 func (s *Service) measure(ctx context.Context, target int64) (int64, error) {
 	artifacts := s.machine.ArtifactBytes()
 	usage, err := s.machine.DiskUsage(ctx)
-	if err == nil && target != model.SettingOff && usage.UsedBytes-artifacts > target {
+	exceedsTarget := target != model.SettingOff && usage.UsedBytes-artifacts > target
+	if err == nil && exceedsTarget {
 		// A deleted artifact keeps its pages until the next flush.
 		err = s.machine.Flush(ctx)
 		if err == nil {
 			usage, err = s.machine.DiskUsage(ctx)
 		}
 	}
-	return max(1, usage.UsedBytes-max(artifacts, s.machine.ArtifactBytes())), err // an upload counts before it is stored
+
+	artifacts = max(artifacts, s.machine.ArtifactBytes()) // an upload counts before it is stored
+	return max(1, usage.UsedBytes-artifacts), err
 }
 
 // limitSize measures the database, removes at most the excess, and returns the time until the next step.
@@ -165,11 +181,12 @@ func (s *Service) limitSize(ctx context.Context, scans []evictionScan) (time.Dur
 		inUse:       map[job.ID]bool{},
 	}
 
-	err = step.collect(ctx, &scans[0], minKeep)
-	if err == nil && !step.isFull() && used-step.bytes > limit { // evict failed work only down to the limit, not the lower target
-		step.excessBytes = min(used-limit, evictable)
+	fallsShort := func() bool { return !step.isFull() && used-step.bytes > limit }
+	err = step.collect(ctx, &scans[scanOrdinary], minKeep)
+	if err == nil && fallsShort() {
+		step.excessBytes = min(used-limit, evictable) // evict failed work only down to the limit, not the lower target
 		err = step.collectFailedThenRecent(ctx, scans)
-		if err == nil && !step.isFull() && used-step.bytes > limit {
+		if err == nil && fallsShort() {
 			s.sizeLimitUnmet.Store(true)
 		}
 	}
