@@ -41,48 +41,64 @@ func (c *Checker) checkDeliveries(ctx context.Context, n *namespace) error {
 		}
 		c.checkClusterCoverage(n, a)
 		c.checkAlertSubject(n, a)
-		missing := c.missingSecret(a)
-		unusable, known := c.ChannelError(a)
-		if !known {
-			n.skip(api.ConditionDeliveryFailing)
-		}
-		field, mismatch := ScheduleMismatch(c.cfg.Machine, a)
-		found := api.Condition{
-			ID:       DeliveryConditionID(a),
-			Kind:     api.ConditionDeliveryFailing,
-			Severity: api.SeverityWarning,
-		}
-		switch d, denied := a.State.PendingDelivery(), access.CheckAlert(c.cfg.Machine, a); {
-		case denied != nil:
-			found.Cause = fmt.Sprintf("Alert %s is not permitted to send messages.", a.Name)
-			setFix(&found, "%s", deniedFix(a, denied))
-		case missing != "":
-			found.Cause = fmt.Sprintf("Alert %s cannot send messages, because secret %s of channel %s does not exist.", a.Name, missing, a.Channel)
-			found.Fix = "Create it with " + Command(n.name, "secret set", missing) + "."
-		case unusable != "":
-			found.Cause = fmt.Sprintf("Alert %s cannot send messages, because %s.", a.Name, unusable)
-			setFix(&found, "Correct the channel, its secrets or the node's flags, and then run %s against that node.", n.command(job.ActionTestChannel.On(a.Channel)))
-		case d != nil && d.Attempts >= minFailedAttempts:
-			// The receiver's error is left out, because it can quote a message about other namespaces.
-			found.Since = d.CreatedAt
-			found.Cause = fmt.Sprintf("Alert %s has failed %d times to deliver a message to channel %s.", a.Name, d.Attempts, a.Channel)
-			setFix(&found, "See the error with %s, and repair the channel or its receiver. The message is retried automatically.", n.command(job.ActionListDeliveries.On(a.Name)))
-		case d != nil && n.now.Sub(d.CreatedAt) >= maxDeliveryAge:
-			found.Since = d.CreatedAt
-			found.Cause = fmt.Sprintf("Alert %s has waited %s to deliver a message to channel %s.", a.Name, n.age(d.CreatedAt), a.Channel)
-			setFix(&found, "Find the failing channels with %s, and repair their receivers. A receiver that hangs delays other messages.", n.command(job.ActionListAlerts.Action()))
-		case d != nil && followsPartialDelivery(&a.State):
-			found.Cause = fmt.Sprintf("The previous message of alert %s did not reach every recipient of channel %s.", a.Name, a.Channel)
-			setFix(&found, "See the error with %s, and check the channel's recipients.", n.command(job.ActionListDeliveries.On(a.Name)))
-		case field != "":
-			found.Cause = fmt.Sprintf("Alert %s cannot fire, because schedule %s has changed.", a.Name, a.Schedule)
-			setFix(&found, "Set the alert again. Its %s field %s.", field, mismatch)
-		default:
-			continue
-		}
-		n.add(found)
+		c.checkDelivery(n, a)
 	}
 	return nil
+}
+
+// checkDelivery reports the first obstacle to an alert's messages, if there is one.
+func (c *Checker) checkDelivery(n *namespace, alert *model.Alert) {
+	missing := c.missingSecret(alert)
+	unusable, known := c.ChannelError(alert)
+	if !known {
+		n.skip(api.ConditionDeliveryFailing)
+	}
+	field, mismatch := ScheduleMismatch(c.cfg.Machine, alert)
+	pending := alert.State.PendingDelivery()
+	denied := access.CheckAlert(c.cfg.Machine, alert)
+
+	found := api.Condition{
+		ID:       DeliveryConditionID(alert),
+		Kind:     api.ConditionDeliveryFailing,
+		Severity: api.SeverityWarning,
+	}
+	switch {
+	case denied != nil:
+		found.Cause = fmt.Sprintf("Alert %s is not permitted to send messages.", alert.Name)
+		setFix(&found, "%s", deniedFix(alert, denied))
+	case missing != "":
+		found.Cause = fmt.Sprintf("Alert %s cannot send messages, because secret %s of channel %s does not exist.",
+			alert.Name, missing, alert.Channel)
+		found.Fix = "Create it with " + Command(n.name, "secret set", missing) + "."
+	case unusable != "":
+		found.Cause = fmt.Sprintf("Alert %s cannot send messages, because %s.", alert.Name, unusable)
+		setFix(&found, "Correct the channel, its secrets or the node's flags, and then run %s against that node.",
+			n.command(job.ActionTestChannel.On(alert.Channel)))
+	case pending != nil && pending.Attempts >= minFailedAttempts:
+		// The receiver's error is left out, because it can quote a message about other namespaces.
+		found.Since = pending.CreatedAt
+		found.Cause = fmt.Sprintf("Alert %s has failed %d times to deliver a message to channel %s.",
+			alert.Name, pending.Attempts, alert.Channel)
+		setFix(&found, "See the error with %s, and repair the channel or its receiver. The message is retried automatically.",
+			n.command(job.ActionListDeliveries.On(alert.Name)))
+	case pending != nil && n.now.Sub(pending.CreatedAt) >= maxDeliveryAge:
+		found.Since = pending.CreatedAt
+		found.Cause = fmt.Sprintf("Alert %s has waited %s to deliver a message to channel %s.",
+			alert.Name, n.age(pending.CreatedAt), alert.Channel)
+		setFix(&found, "Find the failing channels with %s, and repair their receivers. A receiver that hangs delays other messages.",
+			n.command(job.ActionListAlerts.Action()))
+	case pending != nil && followsPartialDelivery(&alert.State):
+		found.Cause = fmt.Sprintf("The previous message of alert %s did not reach every recipient of channel %s.",
+			alert.Name, alert.Channel)
+		setFix(&found, "See the error with %s, and check the channel's recipients.",
+			n.command(job.ActionListDeliveries.On(alert.Name)))
+	case field != "":
+		found.Cause = fmt.Sprintf("Alert %s cannot fire, because schedule %s has changed.", alert.Name, alert.Schedule)
+		setFix(&found, "Set the alert again. Its %s field %s.", field, mismatch)
+	default:
+		return
+	}
+	n.add(found)
 }
 
 // followsPartialDelivery reports whether the latest delivery replaced one that was still failing for some recipients.
@@ -94,8 +110,9 @@ func followsPartialDelivery(s *model.AlertState) bool {
 // schedule, so that an alert on the schedule's conditions can send it.
 func (c *Checker) checkAlertSubject(n *namespace, alert *model.Alert) {
 	var subject string
-	switch s, _ := c.cfg.Machine.Schedule(model.KeyOf(alert.Namespace, alert.Schedule)); {
-	case alert.Schedule != "" && s == nil && alert.NoSuccessFor == 0: // NoSuccessFor causes its own problem
+	schedule, _ := c.cfg.Machine.Schedule(model.KeyOf(alert.Namespace, alert.Schedule))
+	switch {
+	case alert.Schedule != "" && schedule == nil && alert.NoSuccessFor == 0: // NoSuccessFor causes its own problem
 		subject = "schedule " + alert.Schedule
 	case alert.Workflow != "" && c.cfg.Machine.Workflow(model.KeyOf(alert.Namespace, alert.Workflow)) == nil:
 		subject = "workflow " + alert.Workflow
@@ -138,7 +155,8 @@ func (c *Checker) missingSecret(a *model.Alert) string {
 // namespace. The condition has its own ID, so that the alert itself can send it.
 func (c *Checker) checkClusterCoverage(n *namespace, alert *model.Alert) {
 	kinds := slices.Concat(alert.Conditions, alert.Events, alert.CustomEvents)
-	selectsCluster := alert.Schedule+alert.Queue+alert.Type+alert.Workflow == "" && (len(kinds) == 0 || slices.ContainsFunc(kinds, IsAboutCluster))
+	isUnfiltered := alert.Schedule+alert.Queue+alert.Type+alert.Workflow == ""
+	selectsCluster := isUnfiltered && (len(kinds) == 0 || slices.ContainsFunc(kinds, IsAboutCluster))
 	if !selectsCluster || !alert.AuthorViewsCluster || access.CheckAlert(c.cfg.Machine, alert) != nil {
 		return
 	}
@@ -186,7 +204,7 @@ func LatestScheduleMiss(m *fsm.Machine, s *model.Schedule) (api.Condition, bool)
 	}
 
 	c := newScheduleCondition(api.ConditionScheduleMissed, s)
-	c.Queue = access.ScheduleTarget(s.Namespace, &s.ScheduleSpec, typeDefaults(m, s)).Queue
+	c.Queue = scheduleQueue(m, s)
 	c.Since = s.LastMissAt
 	c.Cause = fmt.Sprintf("Schedule %s missed %s, starting at %s.",
 		s.Name, textutil.FormatCount(int64(tick.Count), "tick"), tick.Planned)
@@ -206,7 +224,12 @@ func ScheduleMismatch(m *fsm.Machine, alert *model.Alert) (field, problem string
 	}
 
 	target := access.ScheduleTarget(s.Namespace, &s.ScheduleSpec, typeDefaults(m, s))
-	for _, f := range []struct{ field, filter, actual string }{{"queue", alert.Queue, target.Queue}, {"type", alert.Type, target.Type}, {"workflow", alert.Workflow, target.Workflow}} {
+	filters := []struct{ field, filter, actual string }{
+		{"queue", alert.Queue, target.Queue},
+		{"type", alert.Type, target.Type},
+		{"workflow", alert.Workflow, target.Workflow},
+	}
+	for _, f := range filters {
 		if f.filter != "" && f.filter != f.actual {
 			return f.field, "never matches, because the schedule does not use it; remove this filter"
 		}

@@ -43,23 +43,7 @@ type approvalScan struct {
 
 // checkApprovals reports each workflow that has at least one run waiting for approval.
 func (c *Checker) checkApprovals(ctx context.Context, n *namespace) error {
-	cache, start := &c.approvals, time.Now()
-	if loads := c.cfg.Machine.StateLoadCount(); cache.scansByNamespace == nil || loads != cache.stateLoadCountAtScan {
-		cache.scansByNamespace = map[string]approvalScan{}
-		cache.stateLoadCountAtScan = loads
-	}
-	maps.DeleteFunc(cache.scansByNamespace, func(_ string, s approvalScan) bool { return !start.Before(s.expiresAt) })
-	scan, ok := cache.scansByNamespace[n.name]
-	if !ok {
-		var read int
-		scan.sinceByRun, read, scan.err = c.scanApprovals(ctx, n.storedName)
-		if scan.err != nil {
-			read = maxApprovalScanRuns
-		}
-		scan.truncated = read == maxApprovalScanRuns
-		scan.expiresAt = start.Add(time.Duration(read) * approvalCacheTTLPerRun)
-		cache.scansByNamespace[n.name] = scan
-	}
+	scan := c.cachedApprovalScan(ctx, n)
 	if scan.truncated {
 		n.skip(api.ConditionApprovalsPending)
 	}
@@ -87,6 +71,32 @@ func (c *Checker) checkApprovals(ctx context.Context, n *namespace) error {
 		n.add(found)
 	}
 	return scan.err
+}
+
+// cachedApprovalScan returns the latest scan of a namespace, and scans again if that one has expired.
+func (c *Checker) cachedApprovalScan(ctx context.Context, n *namespace) approvalScan {
+	cache, start := &c.approvals, time.Now()
+	if loads := c.cfg.Machine.StateLoadCount(); cache.scansByNamespace == nil || loads != cache.stateLoadCountAtScan {
+		cache.scansByNamespace = map[string]approvalScan{}
+		cache.stateLoadCountAtScan = loads
+	}
+	maps.DeleteFunc(cache.scansByNamespace, func(_ string, s approvalScan) bool { return !start.Before(s.expiresAt) })
+	if scan, ok := cache.scansByNamespace[n.name]; ok {
+		return scan
+	}
+
+	sinceByRun, read, err := c.scanApprovals(ctx, n.storedName)
+	if err != nil {
+		read = maxApprovalScanRuns
+	}
+	scan := approvalScan{
+		sinceByRun: sinceByRun,
+		truncated:  read == maxApprovalScanRuns,
+		err:        err,
+		expiresAt:  start.Add(time.Duration(read) * approvalCacheTTLPerRun),
+	}
+	cache.scansByNamespace[n.name] = scan
+	return scan
 }
 
 type runRef struct {

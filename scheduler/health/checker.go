@@ -90,7 +90,8 @@ func (c *Checker) Run(ctx context.Context) error {
 	standalone := c.cfg.CallNode == nil
 	if !standalone {
 		wg.Go(func() {
-			for running := true; running; running = ctxutil.Sleep(ctx, refreshInterval) {
+			c.checkCluster(ctx)
+			for ctxutil.Sleep(ctx, refreshInterval) {
 				c.checkCluster(ctx)
 			}
 		})
@@ -108,7 +109,8 @@ func (c *Checker) Run(ctx context.Context) error {
 					c.checkCluster(ctx)
 				}
 				cached = c.checkNamespaces(ctx)
-				expiry = time.Now().Add(min(max(10*time.Since(start), refreshInterval), maxCacheLifetime))
+				lifetime := min(max(10*time.Since(start), refreshInterval), maxCacheLifetime)
+				expiry = time.Now().Add(lifetime)
 			}
 			reply <- cached
 		}
@@ -150,7 +152,7 @@ func (c *Checker) awaitNamespaces(ctx context.Context) *findings {
 func (c *Checker) currentCluster() *clusterFindings {
 	latest := c.latestCluster.Load()
 	recent := latest != nil && time.Since(latest.startedAt) <= maxClusterAge
-	if !recent || latest.caughtUp && c.cfg.Cluster.Leader() == "" {
+	if !recent || (latest.caughtUp && c.cfg.Cluster.Leader() == "") {
 		latest = &clusterFindings{findings: findings{now: c.cfg.Machine.Now()}}
 		latest.skip(ClusterKinds()...)
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -30,7 +29,7 @@ func (c *Checker) checkCircuits(_ context.Context, n *namespace) error {
 			Count:    pending[t.Name],
 			Since:    t.CircuitOpenedAt,
 			Cause:    fmt.Sprintf("The circuit breaker has stopped jobs of type %s because most of them failed.", t.Name),
-			Error:    strings.Join(strings.Fields(t.CircuitError), " "),
+			Error:    singleLine(t.CircuitError),
 			Fix:      "Fix the cause of the error. Dispatch resumes automatically when a probe job succeeds.",
 		})
 	}

@@ -91,14 +91,7 @@ func (c *Checker) checkCluster(ctx context.Context) {
 		f.skip(statusKinds...)
 	}
 
-	replies := make([]*statusReply, len(members))
-	var wg sync.WaitGroup
-	for i := range members {
-		if m := &members[i]; m.Alive || m.Stale {
-			wg.Go(func() { replies[i] = c.fetchStatus(ctx, m.ID, index) })
-		}
-	}
-	wg.Wait()
+	replies := c.fetchStatuses(ctx, members, index)
 
 	reachable := 0
 	f.statusByNode = map[string]*NodeStatus{}
@@ -139,6 +132,19 @@ func (c *Checker) checkCluster(ctx context.Context) {
 			showCluster)
 		f.addAfter(min(f.settings.HealthGrace, maxQuorumGrace), found)
 	}
+}
+
+// fetchStatuses queries the members concurrently. A member that is down or does not respond has a nil reply.
+func (c *Checker) fetchStatuses(ctx context.Context, members []api.Member, index uint64) []*statusReply {
+	replies := make([]*statusReply, len(members))
+	var wg sync.WaitGroup
+	for i := range members {
+		if m := &members[i]; m.Alive || m.Stale {
+			wg.Go(func() { replies[i] = c.fetchStatus(ctx, m.ID, index) })
+		}
+	}
+	wg.Wait()
+	return replies
 }
 
 func (f *clusterFindings) checkPause(row *model.SettingsRow) {
@@ -190,26 +196,33 @@ func (f *clusterFindings) checkMember(member *api.Member, reply *statusReply, ha
 		f.checkCertificate(member.ID, reply.CertificateExpiry)
 	}
 
-	warn := func(kind, cause, fixFormat string, args ...any) {
-		c := api.Condition{
-			Kind:     kind,
-			Severity: api.SeverityWarning,
-			Node:     member.ID,
-			Cause:    "Node " + member.ID + " " + cause + ".",
-		}
-		setFix(&c, fixFormat, args...)
-		f.addAfter(f.settings.HealthGrace, c)
-	}
-
 	if !member.Alive && reply == nil {
 		fix := "Start the node, or repair its network connection."
 		if hasQuorum {
 			fix += " If it is permanently lost, run `orrery cluster remove " + member.ID + "`."
 		}
-		warn(api.ConditionNodeDown, "at "+member.Address+" is not responding", "%s", fix)
+		f.warnAfterGrace(member, api.ConditionNodeDown, "at "+member.Address+" is not responding", "%s", fix)
 		return
 	}
 
+	f.checkIntegrity(member, reply)
+	f.checkSpeed(member, reply)
+	f.checkDegradation(member)
+}
+
+// warnAfterGrace reports a problem of a member once it has lasted for health_grace.
+func (f *clusterFindings) warnAfterGrace(member *api.Member, kind, cause, fixFormat string, args ...any) {
+	c := api.Condition{
+		Kind:     kind,
+		Severity: api.SeverityWarning,
+		Node:     member.ID,
+		Cause:    "Node " + member.ID + " " + cause + ".",
+	}
+	setFix(&c, fixFormat, args...)
+	f.addAfter(f.settings.HealthGrace, c)
+}
+
+func (f *clusterFindings) checkIntegrity(member *api.Member, reply *statusReply) {
 	if member.Divergence != "" {
 		f.add(api.Condition{
 			Kind:     api.ConditionNodeDiverged,
@@ -228,7 +241,9 @@ func (f *clusterFindings) checkMember(member *api.Member, reply *statusReply, ha
 			Fix:      "Check the disk, keep all data directories, and run `orrery cluster verify`. If no node has an intact copy, restore a backup.",
 		})
 	}
+}
 
+func (f *clusterFindings) checkSpeed(member *api.Member, reply *statusReply) {
 	if member.SlowDisk != 0 { // no grace period, because the node reports only sustained slowness
 		f.add(api.Condition{
 			Kind:     api.ConditionDiskSlow,
@@ -241,17 +256,26 @@ func (f *clusterFindings) checkMember(member *api.Member, reply *statusReply, ha
 
 	switch {
 	case member.Stuck != "":
-		warn(api.ConditionNodeLagging, "has a stuck write path: "+member.Stuck, "Check the node's log and disk, and restart the node if it does not recover.")
+		f.warnAfterGrace(member, api.ConditionNodeLagging, "has a stuck write path: "+member.Stuck,
+			"Check the node's log and disk, and restart the node if it does not recover.")
 	case member.Installing != nil:
-		warn(api.ConditionNodeLagging, "is receiving a snapshot of the database", "Wait for the transfer to finish. %s shows its progress.", showCluster)
+		f.warnAfterGrace(member, api.ConditionNodeLagging, "is receiving a snapshot of the database",
+			"Wait for the transfer to finish. %s shows its progress.", showCluster)
 	case reply != nil && !reply.CaughtUp:
-		warn(api.ConditionNodeLagging, "is not keeping up with the leader, so it serves outdated data", "Check the node's log, disk, CPU and network. %s shows its lag.", showCluster)
+		f.warnAfterGrace(member, api.ConditionNodeLagging, "is not keeping up with the leader, so it serves outdated data",
+			"Check the node's log, disk, CPU and network. %s shows its lag.", showCluster)
 	}
-	switch missingKey := f.describeMissingKey(member.ID); {
+}
+
+func (f *clusterFindings) checkDegradation(member *api.Member) {
+	missingKey := f.describeMissingKey(member.ID)
+	switch {
 	case len(member.Conflicts) > 0:
-		warn(api.ConditionNodeDegraded, "reports a conflict: "+strings.Join(member.Conflicts, "; "), "Resolve the conflict as described, and then check %s.", showCluster)
+		f.warnAfterGrace(member, api.ConditionNodeDegraded, "reports a conflict: "+strings.Join(member.Conflicts, "; "),
+			"Resolve the conflict as described, and then check %s.", showCluster)
 	case member.Memory != nil && member.Memory.Full:
-		warn(api.ConditionNodeDegraded, "is low on memory and is rejecting new jobs", "Reduce the load, or restart the node with a higher --memory.")
+		f.warnAfterGrace(member, api.ConditionNodeDegraded, "is low on memory and is rejecting new jobs",
+			"Reduce the load, or restart the node with a higher --memory.")
 	case missingKey != "":
 		f.add(api.Condition{
 			Kind:     api.ConditionNodeDegraded,

@@ -67,7 +67,8 @@ func stepBaseline(completed []*model.Run, stepID string) baseline {
 	var durations []job.Duration
 	for _, r := range completed {
 		for i := range r.Steps {
-			if step := &r.Steps[i]; step.ID == stepID && step.State == job.StepCompleted && step.StartedAt != 0 {
+			step := &r.Steps[i]
+			if step.ID == stepID && step.State == job.StepCompleted && step.StartedAt != 0 {
 				durations = append(durations, step.FinishedAt.Sub(step.StartedAt))
 			}
 		}

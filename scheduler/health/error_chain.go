@@ -36,7 +36,10 @@ func errorPattern(message string) string {
 // SameError reports whether two messages have the same pattern, or one wraps the other.
 func SameError(a, b string) bool {
 	chainA, chainB := errorChain(a), errorChain(b)
-	return len(chainA) > 0 && len(chainB) > 0 && (slices.Contains(chainA, chainB[0]) || slices.Contains(chainB, chainA[0]))
+	if len(chainA) == 0 || len(chainB) == 0 {
+		return false
+	}
+	return slices.Contains(chainA, chainB[0]) || slices.Contains(chainB, chainA[0])
 }
 
 // errorIndex is the set of the patterns of some conditions' errors.

@@ -13,19 +13,27 @@ import (
 	"github.com/orrery-io/orrery/scheduler/internal/failures"
 )
 
+// queueAndType identifies the jobs of one type in one queue.
+type queueAndType struct{ queue, jobType string }
+
+// countsByState holds numbers of jobs, indexed by job.State.
+type countsByState = [10]int64
+
 // checkFailures describes the incidents in the failure statistics. Package failures has the rules.
 func (c *Checker) checkFailures(ctx context.Context, n *namespace) error {
-	counts := map[[2]string]record.JobTypeCounts{}
-	n.idleSince = map[[2]string]job.Time{}
+	counts := map[queueAndType]record.JobTypeCounts{}
 	for _, row := range c.cfg.Machine.JobCountsByQueueAndType(n.storedName) {
-		counts[[2]string{row.Queue, row.Type}] = row
+		counts[queueAndType{row.Queue, row.Type}] = row
 	}
-	lastResults := map[[2]string]job.Time{}
+
+	lastResults := map[queueAndType]job.Time{}
 	for _, stats := range failures.InNamespace(c.cfg.Machine, n.storedName) {
-		key := [2]string{stats.Queue, stats.Type}
+		key := queueAndType{stats.Queue, stats.Type}
 		lastResults[key] = max(lastResults[key], stats.UpdatedAt)
-		switch jobs := counts[key].CountsByState; {
+		jobs := counts[key].CountsByState
+		switch {
 		case stats.Workflow != "" && c.cfg.Machine.Workflow(model.KeyOf(n.storedName, stats.Workflow)) == nil:
+			continue // the workflow was deleted
 		case stats.Step != "":
 			c.checkStep(ctx, n, stats)
 		case stats.Schedule != "":
@@ -38,8 +46,12 @@ func (c *Checker) checkFailures(ctx context.Context, n *namespace) error {
 			n.checkExpiredJobs(stats, jobs)
 		}
 	}
+
+	n.idleSince = map[queueAndType]job.Time{}
 	for key, lastResult := range lastResults {
-		if done := record.SlidingWindowCounts(counts[key].RecentCompleted); done.LastMinute(lastResult.Add(-20*job.Second)) > 0 {
+		completed := record.SlidingWindowCounts(counts[key].RecentCompleted)
+		wasBusy := completed.LastMinute(lastResult.Add(-20*job.Second)) > 0
+		if wasBusy {
 			n.idleSince[key] = lastResult
 		}
 	}
@@ -93,12 +105,20 @@ func (n *namespace) incident(
 // isOutage reports whether an incident is large, or has recently become much worse.
 func (n *namespace) isOutage(s *failures.Stats, e *failures.Episode) bool {
 	worsened := s.WorsenedAt >= e.Since && n.now.Sub(s.WorsenedAt) < n.settings.HealthWindow
-	return worsened || e.Failed >= criticalBacklog && !e.IsMild()
+	return worsened || (e.Failed >= criticalBacklog && !e.IsMild())
 }
 
-// newError returns the episode of the latest new error if its example's Final field equals final, and otherwise nil.
-func newError(s *failures.Stats, final bool) *failures.Episode {
-	if s.NewError.Example.Final != final {
+// newFinalError returns the episode of the latest new error if its example will not be retried, and otherwise nil.
+func newFinalError(s *failures.Stats) *failures.Episode {
+	if !s.NewError.Example.Final {
+		return nil
+	}
+	return &s.NewError
+}
+
+// newRetryableError returns the episode of the latest new error if its example will be retried, and otherwise nil.
+func newRetryableError(s *failures.Stats) *failures.Episode {
+	if s.NewError.Example.Final {
 		return nil
 	}
 	return &s.NewError
@@ -112,12 +132,13 @@ func endCause(c *api.Condition) string {
 	return "."
 }
 
-func countUnfinished(jobs [10]int64) int64 {
+func countUnfinished(jobs countsByState) int64 {
 	return jobs[job.Scheduled] + jobs[job.Pending] + jobs[job.Dispatched] + jobs[job.Running]
 }
 
-func (n *namespace) checkFailureRate(stats *failures.Stats, jobs [10]int64) {
-	found, episode := n.incident(api.ConditionFailureRate, stats, &stats.Meters[failures.FailedAttempts].Episode, &stats.Meters[failures.LostAttempts].Episode, newError(stats, false))
+func (n *namespace) checkFailureRate(stats *failures.Stats, jobs countsByState) {
+	found, episode := n.incident(api.ConditionFailureRate, stats,
+		&stats.Meters[failures.FailedAttempts].Episode, &stats.Meters[failures.LostAttempts].Episode, newRetryableError(stats))
 	if episode == nil {
 		return
 	}
@@ -130,15 +151,16 @@ func (n *namespace) checkFailureRate(stats *failures.Stats, jobs [10]int64) {
 			fixOf(&found), n.command(job.ActionPauseType.On(stats.Type)))
 	}
 
-	if episode.Example.Final || countUnfinished(jobs) == 0 && jobs[job.Failed]+jobs[job.TimedOut] > 0 {
+	onlyDeadLettersRemain := countUnfinished(jobs) == 0 && jobs[job.Failed]+jobs[job.TimedOut] > 0
+	if episode.Example.Final || onlyDeadLettersRemain {
 		found.Reason = api.HealthReasonAttemptsExhausted
 	}
 	n.add(found)
 }
 
-func (c *Checker) checkDeadLetters(ctx context.Context, n *namespace, stats *failures.Stats, jobs [10]int64) {
+func (c *Checker) checkDeadLetters(ctx context.Context, n *namespace, stats *failures.Stats, jobs countsByState) {
 	meter, stored := &stats.Meters[failures.DeadLetters], jobs[job.Failed]+jobs[job.TimedOut]
-	found, episode := n.incident(api.ConditionDeadLetters, stats, &meter.Episode, newError(stats, true))
+	found, episode := n.incident(api.ConditionDeadLetters, stats, &meter.Episode, newFinalError(stats))
 	if episode == nil {
 		n.addUsual(api.ConditionDeadLetters, stats, meter, stored, "failed permanently")
 		return
@@ -158,7 +180,8 @@ func (c *Checker) checkDeadLetters(ctx context.Context, n *namespace, stats *fai
 
 	// An outage can have several errors. But only the group separates generic jobs from those of schedules.
 	terms := []string{"type=" + stats.Type}
-	if found.ErrorGroup != "" && (job.IsGenericType(stats.Type) || episode == &stats.NewError || stats.CountErrorsSince(episode.Since) <= 1) {
+	filtersByGroup := job.IsGenericType(stats.Type) || episode == &stats.NewError || stats.CountErrorsSince(episode.Since) <= 1
+	if found.ErrorGroup != "" && filtersByGroup {
 		terms = append(terms, "error_group="+found.ErrorGroup)
 	}
 	found.Page = deadLetterPage(&found, strings.Join(terms, " "))
@@ -169,7 +192,7 @@ func (c *Checker) checkDeadLetters(ctx context.Context, n *namespace, stats *fai
 	n.add(found)
 }
 
-func (n *namespace) checkExpiredJobs(stats *failures.Stats, jobs [10]int64) {
+func (n *namespace) checkExpiredJobs(stats *failures.Stats, jobs countsByState) {
 	meter := &stats.Meters[failures.ExpiredJobs]
 	found, episode := n.incident(api.ConditionJobsExpired, stats, &meter.Episode)
 	if episode == nil {

@@ -75,7 +75,11 @@ func (f *findings) age(t job.Time) string { return max(f.now.Sub(t), 0).Short() 
 var severityOrder = []string{api.SeverityCritical, api.SeverityWarning, api.SeverityInfo}
 
 func compareConditions(a, b api.Condition) int {
-	return cmp.Or(slices.Index(severityOrder, a.Severity)-slices.Index(severityOrder, b.Severity), cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.ID, b.ID))
+	return cmp.Or(
+		slices.Index(severityOrder, a.Severity)-slices.Index(severityOrder, b.Severity),
+		cmp.Compare(a.Namespace, b.Namespace),
+		cmp.Compare(a.ID, b.ID),
+	)
 }
 
 func newReport(cluster, namespaces *findings) api.HealthReport {

@@ -48,7 +48,7 @@ func (s supply) connected() int { return s.usable + s.cordoned + s.mismatched }
 func (n *namespace) pools(queue string, h handler) []*pool {
 	f := &n.fleet
 	if f.agentsByQueue == nil {
-		*f = fleet{map[string][]*model.Agent{}, map[string]map[handler][]*pool{}}
+		*f = fleet{agentsByQueue: map[string][]*model.Agent{}, poolsByQueue: map[string]map[handler][]*pool{}}
 		for _, a := range n.agents {
 			for _, q := range a.Queues {
 				f.agentsByQueue[q] = append(f.agentsByQueue[q], a)
@@ -58,11 +58,13 @@ func (n *namespace) pools(queue string, h handler) []*pool {
 	if f.poolsByQueue[queue] == nil {
 		f.poolsByQueue[queue] = newPools(f.agentsByQueue[queue])
 	}
-	if withPatterns := f.poolsByQueue[queue][anyPattern]; len(withPatterns) > 0 || model.MayNameAncestor(h.version) {
-		ofType := slices.Concat(withPatterns, f.poolsByQueue[queue][handler{jobType: h.jobType}])
+
+	byHandler := f.poolsByQueue[queue]
+	if withPatterns := byHandler[anyPattern]; len(withPatterns) > 0 || model.MayNameAncestor(h.version) {
+		ofType := slices.Concat(withPatterns, byHandler[handler{jobType: h.jobType}])
 		return slices.DeleteFunc(ofType, func(p *pool) bool { return !p.agents[0].SatisfiesPin(h.jobType, h.version) })
 	}
-	return f.poolsByQueue[queue][h]
+	return byHandler[h]
 }
 
 func newPools(agents []*model.Agent) map[handler][]*pool {
@@ -113,7 +115,7 @@ func (c *Checker) supplyFor(
 		return requires == "" || parsed.NeedsGauges() || parsed.MatchesWithin(selector.AgentAttributes{Agent: a}, work)
 	}
 
-	wanted := demand{requires, h.version != ""}
+	wanted := demand{selector: requires, pinned: h.version != ""}
 	for _, p := range n.pools(queue, h) {
 		counts, ok := p.supplies[wanted]
 		if !ok {
@@ -122,7 +124,12 @@ func (c *Checker) supplyFor(
 				p.supplies[wanted] = counts
 			}
 		}
-		sum = supply{sum.usable + counts.usable, sum.cordoned + counts.cordoned, sum.offline + counts.offline, sum.mismatched + counts.mismatched, sum.returning + counts.returning}
+
+		sum.usable += counts.usable
+		sum.cordoned += counts.cordoned
+		sum.offline += counts.offline
+		sum.mismatched += counts.mismatched
+		sum.returning += counts.returning
 		if sum.usable >= enoughAgents {
 			break
 		}
@@ -135,13 +142,15 @@ const enoughAgents = 100
 
 // countSupply classifies agents. One that was only just disconnected or cordoned is usable, because it may be restarting.
 func (n *namespace) countSupply(agents []*model.Agent, pinned bool, matches func(*model.Agent) bool) (counts supply) {
+	grace := n.settings.HealthGrace
 	for _, a := range agents {
-		switch grace := n.settings.HealthGrace; {
+		switch {
 		case counts.usable == enoughAgents:
 			return counts
 		case n.wentOffline(a) && matches(a):
 			counts.offline++
 		case a.Status.Offline() && n.now.Sub(a.DisconnectedAt) >= grace:
+			continue
 		case !matches(a):
 			counts.mismatched++
 		case a.CordonBlocks(pinned) && n.now.Sub(a.Cordoned.At) >= grace:

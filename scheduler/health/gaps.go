@@ -37,7 +37,8 @@ func (c gapCache) get(s *model.Schedule, now job.Time) job.Duration {
 	if len(c) >= maxCachedGaps {
 		clear(c)
 	}
-	key := gapKey{s.ID, s.Rev, now.Sub(s.CreatedAt) / (24 * job.Hour)}
+
+	key := gapKey{schedule: s.ID, revision: s.Rev, day: now.Sub(s.CreatedAt) / job.Day}
 	if _, ok := c[key]; !ok {
 		c[key] = LongestGap(s, now)
 	}

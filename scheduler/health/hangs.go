@@ -74,7 +74,7 @@ type peerGroup struct{ namespace, jobType, workflow, step string }
 
 func peerGroupOf(j *model.Job) peerGroup {
 	s := j.ResultSubject()
-	return peerGroup{j.Namespace, j.Type, s.Workflow, s.Step}
+	return peerGroup{namespace: j.Namespace, jobType: j.Type, workflow: s.Workflow, step: s.Step}
 }
 
 type cachedBaseline struct {
@@ -189,7 +189,9 @@ func FindHungRun(ctx context.Context, m *fsm.Machine, definitions *runs.Definiti
 	if schedule == nil || run.Parent != nil || schedule.Workflow != run.Workflow || run.State.Ended() {
 		return Hang{}, false
 	}
-	hang, now := Hang{StartedAt: max(run.StartedAt, run.RetriedAt), baseline: scheduleBaseline(schedule)}, m.Now()
+
+	hang := Hang{StartedAt: max(run.StartedAt, run.RetriedAt), baseline: scheduleBaseline(schedule)}
+	now := m.Now()
 	if !hang.exceeds(now, hangSlack) {
 		return Hang{}, false
 	}

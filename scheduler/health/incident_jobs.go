@@ -64,13 +64,13 @@ func incidentEnd(m *fsm.Machine, namespace string, start job.Time, selected func
 
 	for _, stats := range failures.InNamespace(m, namespace) {
 		period, found := stats.IncidentDuring(start, start.Add(maxSpread))
-		switch {
-		case !found, stats.Schedule != "", !selected(stats.ResultSubject):
-		case stats.IsOngoing(period, m.Now(), m.Settings().EffectiveSettings().HealthWindow):
-			return 0
-		default:
-			end = max(end, period.LastAt.Add(job.Second))
+		if !found || stats.Schedule != "" || !selected(stats.ResultSubject) {
+			continue
 		}
+		if stats.IsOngoing(period, m.Now(), m.Settings().EffectiveSettings().HealthWindow) {
+			return 0
+		}
+		end = max(end, period.LastAt.Add(job.Second))
 	}
 	return end
 }

@@ -10,11 +10,12 @@ import (
 // MaxSeverity returns the highest severity that a kind of condition can have.
 func MaxSeverity(kind string) string {
 	switch kind {
-	case api.ConditionQuorumLost, api.ConditionNodeDiverged, api.ConditionDiskLow, api.ConditionCertificateExpiring, api.ConditionNoAgent, api.ConditionCircuitOpen:
+	case api.ConditionQuorumLost, api.ConditionNodeDiverged, api.ConditionDiskLow, api.ConditionCertificateExpiring,
+		api.ConditionNoAgent, api.ConditionCircuitOpen, api.ConditionHandlerNotReady,
+		api.ConditionFailureRate, api.ConditionDeadLetters, api.ConditionRunsFailing:
 		return api.SeverityCritical
-	case api.ConditionFailureRate, api.ConditionDeadLetters, api.ConditionRunsFailing, api.ConditionHandlerNotReady:
-		return api.SeverityCritical
-	case api.ConditionQueuePaused, api.ConditionTypePaused, api.ConditionApprovalsPending, api.ConditionJobsHeld, api.ConditionJobsAwaitingLease:
+	case api.ConditionQueuePaused, api.ConditionTypePaused, api.ConditionApprovalsPending,
+		api.ConditionJobsHeld, api.ConditionJobsAwaitingLease:
 		return api.SeverityInfo
 	}
 	return api.SeverityWarning
@@ -50,7 +51,8 @@ func CanName(kind, subject string) bool { return slices.Contains(subjectsByKind[
 
 // IsAboutCluster reports whether a kind of condition or an event type belongs to no namespace.
 func IsAboutCluster(name string) bool {
-	return slices.Contains(ClusterKinds(), name) || slices.Contains([]job.EventType{job.SettingsChanged, job.NamespaceSet, job.NamespaceDeleted}, job.EventType(name))
+	clusterEvents := []job.EventType{job.SettingsChanged, job.NamespaceSet, job.NamespaceDeleted}
+	return slices.Contains(ClusterKinds(), name) || slices.Contains(clusterEvents, job.EventType(name))
 }
 
 // criticalBacklog is the number of stopped or failed jobs at which a namespace has an outage.

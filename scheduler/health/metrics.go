@@ -26,9 +26,11 @@ func (c *Checker) Describe(out chan<- *prometheus.Desc) {
 // Collect implements prometheus.Collector.
 func (c *Checker) Collect(out chan<- prometheus.Metric) {
 	report := c.Check(context.Background())
-	counts := map[[5]string]float64{{api.ConditionQuorumLost, api.SeverityCritical}: 0}
-	for _, condition := range report.Conditions {
-		counts[[5]string{condition.Kind, condition.Severity, condition.Namespace, condition.Schedule, displayName(condition.Workflow)}]++
+
+	type labelValues [5]string // in the order of conditionsDesc
+	counts := map[labelValues]float64{{api.ConditionQuorumLost, api.SeverityCritical}: 0}
+	for _, found := range report.Conditions {
+		counts[labelValues{found.Kind, found.Severity, found.Namespace, found.Schedule, displayName(found.Workflow)}]++
 	}
 	for labels, n := range counts {
 		out <- prometheus.MustNewConstMetric(conditionsDesc, prometheus.GaugeValue, n, labels[:]...)

@@ -59,14 +59,14 @@ type namespace struct {
 	findings
 	// name is the namespace's name. storedName is the same, except that it is "" for the default namespace.
 	name, storedName string
-	jobCounts        [10]int64 // by job.State
+	jobCounts        countsByState
 	queues           []record.QueueInfo
 	agents           []*model.Agent
 	fleet            fleet
 	schedules        []*model.Schedule
 	alerts           []*model.Alert
 	// idleSince holds the time of the last result of each queue and type that was busy until then.
-	idleSince map[[2]string]job.Time
+	idleSince map[queueAndType]job.Time
 	types     []*model.Type
 }
 
@@ -186,7 +186,8 @@ func (c *Checker) checkOfflineAgents(_ context.Context, n *namespace) error {
 	}
 
 	slices.Sort(ids)
-	shown := ids[:min(len(ids), 5)]
+	const maxShown = 5
+	shown := ids[:min(len(ids), maxShown)]
 	names, completeIDs := strings.Join(shown, ", "), ids
 	if more := len(ids) - len(shown); more > 0 {
 		names += fmt.Sprintf(" and %d more", more)
@@ -278,18 +279,25 @@ func (c *Checker) checkContestedIDs(_ context.Context, n *namespace) error {
 // ownedJobAdvice explains how to retry the dead letters that a retry skips. They can share a type and
 // queue with ordinary jobs.
 func (c *Checker) ownedJobAdvice(ctx context.Context, n *namespace, example job.ID) job.Advice {
-	advice := job.Advisef("For jobs of workflow steps, retry each affected run in %s", n.command(job.ActionListRuns.Action().With("state", "failed,timed_out")))
-	switch j, err := c.cfg.Machine.Job(ctx, example); {
-	case err == nil && j.Parent != nil:
+	advice := job.Advisef("For jobs of workflow steps, retry each affected run in %s",
+		n.command(job.ActionListRuns.Action().With("state", "failed,timed_out")))
+	j, err := c.cfg.Machine.Job(ctx, example)
+	if err != nil {
+		return advice
+	}
+
+	switch {
+	case j.Parent != nil:
 		advice = job.Advice{Text: "For child jobs, retry each root job that failed"}
 		if root, err := c.cfg.Machine.Job(ctx, j.Parent.Root); err == nil && root.State.DeadLetter() {
 			return job.Advisef("%s, as in %s", advice, n.command(job.ActionRetryJob.On(root.ID)))
 		}
-	case err == nil && j.RunStep != nil:
+	case j.RunStep != nil:
 		if root := c.rootRun(ctx, j.RunStep.Run); c.canRetry(ctx, root) {
 			return job.Advisef("%s, as in %s", advice, n.command(job.ActionRetryRun.On(root)))
 		}
-		return job.Advisef("For jobs of workflow steps, check each affected run, as in %s", n.command(job.ActionShowRun.On(j.RunStep.Run)))
+		return job.Advisef("For jobs of workflow steps, check each affected run, as in %s",
+			n.command(job.ActionShowRun.On(j.RunStep.Run)))
 	}
 	return advice
 }
@@ -339,7 +347,8 @@ func (n *namespace) replacedAgents() map[*model.Agent]bool {
 		slices.SortFunc(pool, func(a, b *model.Agent) int { return cmp.Compare(b.FirstSeenAt, a.FirstSeenAt) })
 
 		for _, a := range missing {
-			if pool[0].FirstSeenAt > min(a.DisconnectedAt, max(a.DisconnectedAt.Add(-overlap), a.FirstSeenAt.Add(overlap))) {
+			overlapStart := max(a.DisconnectedAt.Add(-overlap), a.FirstSeenAt.Add(overlap))
+			if newest := pool[0]; newest.FirstSeenAt > min(a.DisconnectedAt, overlapStart) {
 				replaced[a] = true
 				pool = pool[1:]
 			}

@@ -105,8 +105,13 @@ func (c *Checker) fetchStatus(ctx context.Context, node string, index uint64) *s
 
 	ctx, cancel := context.WithTimeout(ctx, rpcTimeout)
 	defer cancel()
+
+	body, err := c.cfg.CallNode(ctx, node, StatusMethod, fmt.Append(nil, index))
+	if err != nil {
+		return nil
+	}
 	var reply statusReply
-	if body, err := c.cfg.CallNode(ctx, node, StatusMethod, fmt.Append(nil, index)); err != nil || json.Unmarshal(body, &reply) != nil {
+	if err := json.Unmarshal(body, &reply); err != nil {
 		return nil
 	}
 	return &reply
@@ -166,7 +171,8 @@ func (f *clusterFindings) checkEvictions() {
 
 func (f *clusterFindings) checkBackups(node string, status *NodeStatus) {
 	due := cmp.Or(status.LastBackup, status.CreatedAt).Add(status.BackupInterval)
-	if status.BackupInterval == 0 || f.now.Sub(due) < min(status.BackupInterval, maxBackupDelay)+f.settings.HealthGrace {
+	tolerance := min(status.BackupInterval, maxBackupDelay) + f.settings.HealthGrace
+	if status.BackupInterval == 0 || f.now.Sub(due) < tolerance {
 		return
 	}
 	if status.BackupStarting {
@@ -194,18 +200,19 @@ func (f *clusterFindings) checkBackups(node string, status *NodeStatus) {
 
 // checkContinuousBackup names no node in its condition, so that the condition survives a failover.
 func (f *clusterFindings) checkContinuousBackup(leader string) {
-	if f.statusByNode[leader] == nil {
+	status := f.statusByNode[leader]
+	if status == nil {
 		return
 	}
-	backup := f.statusByNode[leader].ContinuousBackup
-	damage := f.statusByNode[leader].BackupDamage
+	backup, damage := status.ContinuousBackup, status.BackupDamage
 
 	found := api.Condition{
 		Kind:     api.ConditionBackupLagging,
 		Severity: api.SeverityWarning,
 		Fix:      "Check the location, and the leader's credentials and connection to it. The backup then catches up by itself.",
 	}
-	switch mismatch := f.describeBackupMismatch(leader, backup.Location); {
+	mismatch := f.describeBackupMismatch(leader, backup.Location)
+	switch {
 	case backup.Error != "":
 		found.Cause = fmt.Sprintf("The continuous backup to %s is failing on node %s, and is %s behind: %s",
 			backup.Location, leader, backup.Lag.Short(), withPeriod(backup.Error))
@@ -248,13 +255,16 @@ func (f *clusterFindings) checkBackupDisk(leader string) {
 
 func (f *clusterFindings) describeBackupMismatch(leader, location string) string {
 	for _, node := range slices.Sorted(maps.Keys(f.statusByNode)) {
-		switch s := f.statusByNode[node]; {
-		case s == nil || s.ContinuousBackup.Location == location:
-		case location == "":
-			return fmt.Sprintf("The continuous backup to %s has stopped, because the leader, node %s, runs without --backup-to.", s.ContinuousBackup.Location, leader)
-		default:
-			return fmt.Sprintf("The continuous backup to %s will stop if node %s becomes the leader, because its --backup-to differs.", location, node)
+		status := f.statusByNode[node]
+		if status == nil || status.ContinuousBackup.Location == location {
+			continue
 		}
+		if location == "" {
+			return fmt.Sprintf("The continuous backup to %s has stopped, because the leader, node %s, runs without --backup-to.",
+				status.ContinuousBackup.Location, leader)
+		}
+		return fmt.Sprintf("The continuous backup to %s will stop if node %s becomes the leader, because its --backup-to differs.",
+			location, node)
 	}
 	return ""
 }
@@ -297,8 +307,12 @@ func (f *clusterFindings) describeMissingKey(node string) string {
 	}
 
 	for _, other := range slices.Sorted(maps.Keys(f.statusByNode)) {
-		if o := f.statusByNode[other]; o != nil && len(o.SecretKeyIDs) > 0 && !slices.Contains(status.SecretKeyIDs, o.SecretKeyIDs[0]) {
-			return fmt.Sprintf("Node %s lacks the secrets key %s, with which node %s encrypts new secrets.", node, o.SecretKeyIDs[0], other)
+		peer := f.statusByNode[other]
+		if peer == nil || len(peer.SecretKeyIDs) == 0 {
+			continue
+		}
+		if id := peer.SecretKeyIDs[0]; !slices.Contains(status.SecretKeyIDs, id) {
+			return fmt.Sprintf("Node %s lacks the secrets key %s, with which node %s encrypts new secrets.", node, id, other)
 		}
 	}
 	return ""

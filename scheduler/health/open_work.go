@@ -9,7 +9,6 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/query"
-	"github.com/orrery-io/orrery/internal/auth/access"
 	"github.com/orrery-io/orrery/internal/lang/budget"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/textutil"
@@ -116,7 +115,7 @@ func (c *Checker) examineOpenWork(ctx context.Context, n *namespace, s *model.Sc
 
 func (c *Checker) newWorkCondition(kind string, s *model.Schedule, since job.Time) api.Condition {
 	found := newScheduleCondition(kind, s)
-	found.Queue = access.ScheduleTarget(s.Namespace, &s.ScheduleSpec, typeDefaults(c.cfg.Machine, s)).Queue
+	found.Queue = scheduleQueue(c.cfg.Machine, s)
 	found.Page = "" // it depends on the job or run
 	found.Since = since
 	found.Count = 1
@@ -172,11 +171,14 @@ func (c *Checker) examineRun(ctx context.Context, n *namespace, s *model.Schedul
 	}
 
 	explain := n.command(job.ActionExplainRun.On(id))
-	switch hang, hung := FindHungRun(ctx, m, c.cfg.Definitions, run); {
+	hang, hung := FindHungRun(ctx, m, c.cfg.Definitions, run)
+	waitingSince := max(run.CreatedAt, run.RetriedAt)
+	awaitsConcurrencySlot := run.State == job.RunPending && run.ConcurrencyKey != ""
+	switch {
 	case len(late) > 0 && len(late) == len(jobs): // otherwise the run may be waiting for its own slots
 		found = c.scheduleBlocked(ctx, n, s, late[0])
-	case run.State == job.RunPending && run.ConcurrencyKey != "" && n.now.Sub(max(run.CreatedAt, run.RetriedAt)) >= StartGrace(n.settings):
-		found = c.newWorkCondition(api.ConditionScheduleBlocked, s, max(run.CreatedAt, run.RetriedAt))
+	case awaitsConcurrencySlot && n.now.Sub(waitingSince) >= StartGrace(n.settings):
+		found = c.newWorkCondition(api.ConditionScheduleBlocked, s, waitingSince)
 		found.Cause = fmt.Sprintf("Schedule %s is late: run %d has waited %s to start.", s.Name, id, n.age(found.Since))
 		setFix(&found, "Find out why with %s.", explain)
 	case hung:
@@ -192,14 +194,16 @@ func (c *Checker) examineRun(ctx context.Context, n *namespace, s *model.Schedul
 
 // isLateToStart includes a dispatched job, which may be waiting in its agent's queue.
 func (n *namespace) isLateToStart(j *model.Job) bool {
-	waiting := j.State == job.Pending && j.Paused == nil || j.State == job.Dispatched && n.now.Sub(j.DispatchedAt()) >= n.settings.Lease
-	return waiting && n.now.Sub(j.WaitingSince()) >= StartGrace(n.settings)
+	isPending := j.State == job.Pending && j.Paused == nil
+	isQueuedOnAgent := j.State == job.Dispatched && n.now.Sub(j.DispatchedAt()) >= n.settings.Lease
+	return (isPending || isQueuedOnAgent) && n.now.Sub(j.WaitingSince()) >= StartGrace(n.settings)
 }
 
 func (c *Checker) scheduleBlocked(ctx context.Context, n *namespace, s *model.Schedule, j *model.Job) api.Condition {
 	found := c.newWorkCondition(api.ConditionScheduleBlocked, s, j.WaitingSince())
 	found.Job = j.ID
-	if !c.blamePause(n, &found, j) && !c.blameAgents(ctx, n, &found, j) && !c.blameHungJobs(ctx, n, &found, j) {
+	explained := c.blamePause(n, &found, j) || c.blameAgents(ctx, n, &found, j) || c.blameHungJobs(ctx, n, &found, j)
+	if !explained {
 		setFix(&found, "Find out which agents or limits are busy with %s.", n.command(job.ActionExplainJob.On(j.ID)))
 		if n.settings.HealthBacklogAge == model.SettingOff { // long waits are normal
 			found.Severity = api.SeverityInfo
@@ -222,7 +226,8 @@ func (c *Checker) blamePause(n *namespace, found *api.Condition, j *model.Job) b
 	var resume job.Action
 	var planned bool
 	queue, err := c.cfg.Machine.Queue(model.KeyOf(j.Namespace, j.Queue))
-	switch jobType := c.cfg.Machine.Type(model.KeyOf(j.Namespace, j.Type)); {
+	jobType := c.cfg.Machine.Type(model.KeyOf(j.Namespace, j.Type))
+	switch {
 	case n.settings.Paused:
 		resume, planned = job.ActionResumeCluster.Action(), true
 	case err == nil && queue.Paused:

@@ -11,7 +11,7 @@ import (
 
 // Page returns the dashboard page on which an operator can act on a condition.
 func Page(c *api.Condition) string {
-	hasNoFilter := c.Step != "" || c.Kind == api.ConditionFailureRate && job.IsGenericType(c.Type)
+	hasNoFilter := c.Step != "" || (c.Kind == api.ConditionFailureRate && job.IsGenericType(c.Type))
 	if hasNoFilter && c.Job != 0 { // a list would include unrelated jobs of the same type
 		return itemPage(c, "jobs", c.Job.String())
 	}
@@ -32,7 +32,8 @@ func Page(c *api.Condition) string {
 	case api.ConditionDeadLetters:
 		return deadLetterPage(c, term("type", c.Type)+term("error_group", c.ErrorGroup))
 	case api.ConditionRunsFailing:
-		return incidentPage(c, "runs", "state=failed,timed_out"+term("workflow", c.Workflow)+term("finished_after", incidentStart(c).String()))
+		filter := "state=failed,timed_out" + term("workflow", c.Workflow) + term("finished_after", incidentStart(c).String())
+		return incidentPage(c, "runs", filter)
 	case api.ConditionApprovalsPending:
 		if c.Run == 0 {
 			return listPage(c, "runs", "state=running")

@@ -1,7 +1,6 @@
 package health
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 
@@ -55,10 +54,16 @@ func (c *Checker) checkPendingJobs(ctx context.Context, n *namespace) error {
 		for _, b := range backlogs[queue.Name] {
 			if t := m.Type(model.KeyOf(n.storedName, b.jobType)); t != nil && t.Paused {
 				pausedTypes[t] += b.count
-			} else if !queue.Paused && !n.settings.Paused {
-				if err := cmp.Or(c.checkBacklog(ctx, n, b, query.SampleSize(backlogCount)), ctx.Err()); err != nil {
-					return err
-				}
+				continue
+			}
+			if queue.Paused || n.settings.Paused {
+				continue
+			}
+			if err := c.checkBacklog(ctx, n, b, query.SampleSize(backlogCount)); err != nil {
+				return err
+			}
+			if err := ctx.Err(); err != nil {
+				return err
 			}
 		}
 	}
@@ -145,8 +150,12 @@ func (n *namespace) checkBacklogAge(b backlog, oldest *query.PendingGroup, agent
 	if limit == model.SettingOff {
 		return
 	}
-	if idle := n.idleSince[[2]string{b.queue, b.jobType}]; n.now.Sub(idle) >= limit/5 && oldest.ReadyAt.Sub(idle) < limit {
-		limit /= 5 // a busy type has stalled
+
+	stallLimit := limit / 5
+	idleSince := n.idleSince[queueAndType{b.queue, b.jobType}]
+	busyTypeStalled := n.now.Sub(idleSince) >= stallLimit && oldest.ReadyAt.Sub(idleSince) < limit
+	if busyTypeStalled {
+		limit = stallLimit
 	}
 	if n.now.Sub(oldest.ReadyAt) < limit {
 		return
@@ -195,11 +204,11 @@ func explainNoAgent(jobType string, group *query.PendingGroup, agents supply, se
 // listBacklogs returns the backlogs of a namespace by queue, and their number.
 func (c *Checker) listBacklogs(ctx context.Context, n *namespace) (byQueue map[string][]backlog, count int, err error) {
 	byQueue = map[string][]backlog{}
-	counted, known := map[string]int64{}, map[[2]string]bool{}
+	counted, known := map[string]int64{}, map[queueAndType]bool{}
 	for _, row := range c.cfg.Machine.JobCountsByQueueAndType(n.storedName) {
 		if pending := row.CountsByState[job.Pending]; pending > 0 {
 			byQueue[row.Queue] = append(byQueue[row.Queue], backlog{row.Queue, row.Type, pending})
-			known[[2]string{row.Queue, row.Type}] = true
+			known[queueAndType{row.Queue, row.Type}] = true
 			counted[row.Queue] += pending
 		}
 	}
@@ -214,8 +223,8 @@ func (c *Checker) listBacklogs(ctx context.Context, n *namespace) (byQueue map[s
 			if err != nil {
 				return nil, 0, err
 			}
-			if !known[[2]string{q.Name, jobType}] {
-				byQueue[q.Name] = append(byQueue[q.Name], backlog{q.Name, jobType, 1})
+			if !known[queueAndType{q.Name, jobType}] {
+				byQueue[q.Name] = append(byQueue[q.Name], backlog{queue: q.Name, jobType: jobType, count: 1})
 				count++
 			}
 		}

@@ -40,11 +40,8 @@ func (c *Checker) checkPin(ctx context.Context, n *namespace, queue string, pin 
 	if err != nil || len(ids) == 0 {
 		return err
 	}
-	count, filter := int64(len(ids)), &model.JobFilter{
-		Queues:        []string{queue},
-		Types:         []string{pin.Type},
-		PinnedVersion: pin.Version,
-	}
+
+	count := int64(len(ids))
 	found := api.Condition{
 		Kind:              api.ConditionVersionGone,
 		Severity:          api.SeverityWarning,
@@ -56,7 +53,10 @@ func (c *Checker) checkPin(ctx context.Context, n *namespace, queue string, pin 
 		CountIsLowerBound: more,
 		Reason:            api.HealthReasonVersionGone,
 	}
-	found.Cause = fmt.Sprintf("%s of type %s in queue %s cannot continue%s.", formatJobCount(count, more), pin.Type, queue, becauseClause(&found))
+	found.Cause = fmt.Sprintf("%s of type %s in queue %s cannot continue%s.",
+		formatJobCount(count, more), pin.Type, queue, becauseClause(&found))
+
+	filter := &model.JobFilter{Queues: []string{queue}, Types: []string{pin.Type}, PinnedVersion: pin.Version}
 	setFix(&found, "Start an agent with that version. If another version has compatible steps, move the jobs with %s.",
 		Command(n.name, fmt.Sprintf("job set --filter '%s' --pinned-version VERSION", filter)))
 	n.add(found)

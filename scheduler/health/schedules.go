@@ -22,46 +22,56 @@ func (c *Checker) checkSchedules(ctx context.Context, n *namespace) error {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		if s.Paused {
-			continue
-		}
-		workflowDeleted := s.Workflow != "" && c.cfg.Machine.Workflow(model.KeyOf(s.Namespace, s.Workflow)) == nil
-		add := func(condition api.Condition) {
-			if workflowDeleted { // the usual advice to run the schedule would be rejected
-				setFix(&condition, "%s", fixOf(new(scheduleWithoutWorkflow(s))))
-			}
-			condition.Queue = access.ScheduleTarget(s.Namespace, &s.ScheduleSpec, typeDefaults(c.cfg.Machine, s)).Queue
-			n.add(condition)
-		}
-		late, isLate := checkNextTick(c.cfg.Machine, s, n.now)
-		if isLate {
-			add(late)
-		}
-		o := s.OutcomesOrZero()
-		switch {
-		case late.Kind == api.ConditionScheduleFailing:
-		case IsFailing(s, n.now, n.settings.HealthWindow):
-			add(c.withFailedStep(ctx, scheduleFailing(s)))
-		case s.Active() && workflowDeleted:
-			add(scheduleWithoutWorkflow(s))
-		case keepsBeingCancelled(s) && isReportable(s, o.Recent[0].FinishedAt, n.now, n.settings.HealthWindow):
-			add(scheduleCancelled(s))
-		}
-		if HasMissedTicks(s, n.now, n.settings.HealthWindow) && late.Kind != api.ConditionScheduleMissed {
-			add(scheduleMissed(s))
-		}
-		if isOverrunning(s, n.now, n.settings.HealthWindow) && late.Kind != api.ConditionScheduleOverrunning {
-			add(scheduleOverrunning(s))
+		if !s.Paused {
+			c.checkSchedule(ctx, n, s)
 		}
 	}
 	return nil
+}
+
+func (c *Checker) checkSchedule(ctx context.Context, n *namespace, s *model.Schedule) {
+	workflowDeleted := s.Workflow != "" && c.cfg.Machine.Workflow(model.KeyOf(s.Namespace, s.Workflow)) == nil
+	add := func(condition api.Condition) {
+		if workflowDeleted { // the usual advice to run the schedule would be rejected
+			setFix(&condition, "%s", fixOf(new(scheduleWithoutWorkflow(s))))
+		}
+		condition.Queue = scheduleQueue(c.cfg.Machine, s)
+		n.add(condition)
+	}
+
+	late, isLate := checkNextTick(c.cfg.Machine, s, n.now)
+	if isLate {
+		add(late)
+	}
+
+	window := n.settings.HealthWindow
+	switch {
+	case IsFailing(s, n.now, window):
+		add(c.withFailedStep(ctx, scheduleFailing(s)))
+	case s.Active() && workflowDeleted:
+		add(scheduleWithoutWorkflow(s))
+	case keepsBeingCancelled(s) && isReportable(s, s.Outcomes.Recent[0].FinishedAt, n.now, window):
+		add(scheduleCancelled(s))
+	}
+
+	if HasMissedTicks(s, n.now, window) && !isLate { // both conditions would have the same ID
+		add(scheduleMissed(s))
+	}
+	if isOverrunning(s, n.now, window) {
+		add(scheduleOverrunning(s))
+	}
+}
+
+// scheduleQueue returns the queue of a schedule's jobs, after the defaults of their type apply.
+func scheduleQueue(m *fsm.Machine, s *model.Schedule) string {
+	return access.ScheduleTarget(s.Namespace, &s.ScheduleSpec, typeDefaults(m, s)).Queue
 }
 
 func typeDefaults(m *fsm.Machine, s *model.Schedule) *job.Defaults {
 	return m.TypeDefaults(s.Namespace, s.Template.Type)
 }
 
-// isReportable reports whether a problem that s had at the given time still counts. An ended schedule
+// isReportable reports whether a problem that s had at occurredAt still counts. An ended schedule
 // has no tick that could clear the problem, so it counts only for the given window.
 func isReportable(s *model.Schedule, occurredAt, now job.Time, window job.Duration) bool {
 	return s.Active() || s.Paused || now.Sub(occurredAt) < window
@@ -92,7 +102,8 @@ const minCancellations = 3
 // keepsBeingCancelled reports whether the latest results of s were all cancelled, other than by an overrun.
 func keepsBeingCancelled(s *model.Schedule) bool {
 	o := s.OutcomesOrZero()
-	if len(o.Recent) < minCancellations || s.Overlap == job.OverlapCancelRunning && o.OverrunTicks > 0 {
+	cancelledByOverrun := s.Overlap == job.OverlapCancelRunning && o.OverrunTicks > 0
+	if len(o.Recent) < minCancellations || cancelledByOverrun {
 		return false
 	}
 	return !slices.ContainsFunc(o.Recent[:minCancellations], func(r job.ScheduleResult) bool {
@@ -228,8 +239,11 @@ func keepsFinishing(o *job.ScheduleOutcomes) bool {
 	if len(o.Recent) == 0 {
 		return false
 	}
-	last, interval := o.Recent[0], o.LastOverrun.Sub(o.OpenSince)/job.Duration(o.OverrunTicks)
-	return o.LastOverrun.Sub(last.FinishedAt) < interval+interval/2+last.FinishedAt.Sub(last.PlannedAt)
+
+	last := o.Recent[0]
+	interval := o.LastOverrun.Sub(o.OpenSince) / job.Duration(o.OverrunTicks)
+	limit := interval + interval/2 + last.FinishedAt.Sub(last.PlannedAt)
+	return o.LastOverrun.Sub(last.FinishedAt) < limit
 }
 
 // checkNextTick returns a condition if the next tick of s should have been recorded by now, or was

@@ -95,7 +95,8 @@ func (c *Checker) checkHungJobs(ctx context.Context, n *namespace) error {
 
 	for i := range n.conditions {
 		found := &n.conditions[i]
-		if found.Kind != api.ConditionBacklogOld && found.Kind != api.ConditionJobsExpired || found.Reason != "" || ctx.Err() != nil {
+		isAboutWaiting := found.Kind == api.ConditionBacklogOld || found.Kind == api.ConditionJobsExpired
+		if !isAboutWaiting || found.Reason != "" || ctx.Err() != nil {
 			continue
 		}
 		example, err := c.cfg.Machine.Job(ctx, found.Job)
@@ -106,30 +107,39 @@ func (c *Checker) checkHungJobs(ctx context.Context, n *namespace) error {
 			found.Cause += " Hung jobs hold the slots."
 		}
 	}
-	hung := slices.DeleteFunc(slices.Clone(slow), func(h Hang) bool { return isTimedBySchedule(h.Job) || !h.exceeds(n.now, hangSlack) })
-	for _, list := range groupBy(hung, func(h Hang) string { return fmt.Sprintln(h.Job.Queue, peerGroupOf(h.Job)) }) {
-		j := list[0].Job
-		found := api.Condition{
-			Kind:     api.ConditionJobsHung,
-			Severity: api.SeverityWarning,
-			Queue:    j.Queue,
-			Type:     j.Type,
-			Job:      j.ID,
-			Count:    int64(len(list)),
-			Since:    j.StartedAt,
-		}
 
-		subject := "type " + j.Type + " in queue " + j.Queue
-		if g := peerGroupOf(j); g.step != "" {
-			found.Workflow = g.workflow
-			found.Step = g.step
-			subject = "step " + g.workflow + "/" + g.step
-		}
-		found.Cause = fmt.Sprintf("%s of %s may be hung. Job %d %s.", textutil.FormatCount(len(list), "job"), subject, j.ID, list[0].Describe(n.now))
-		n.adviseOnHungJob(&found)
-		n.add(found)
+	hung := slices.DeleteFunc(slices.Clone(slow), func(h Hang) bool {
+		return isTimedBySchedule(h.Job) || !h.exceeds(n.now, hangSlack)
+	})
+	for _, peers := range groupBy(hung, func(h Hang) string { return fmt.Sprintln(h.Job.Queue, peerGroupOf(h.Job)) }) {
+		n.addHungJobs(peers)
 	}
 	return nil
+}
+
+// addHungJobs reports the hung jobs of one queue and peer group. The first is the example.
+func (n *namespace) addHungJobs(hangs []Hang) {
+	j := hangs[0].Job
+	found := api.Condition{
+		Kind:     api.ConditionJobsHung,
+		Severity: api.SeverityWarning,
+		Queue:    j.Queue,
+		Type:     j.Type,
+		Job:      j.ID,
+		Count:    int64(len(hangs)),
+		Since:    j.StartedAt,
+	}
+
+	subject := "type " + j.Type + " in queue " + j.Queue
+	if group := peerGroupOf(j); group.step != "" {
+		found.Workflow = group.workflow
+		found.Step = group.step
+		subject = "step " + group.workflow + "/" + group.step
+	}
+	found.Cause = fmt.Sprintf("%s of %s may be hung. Job %d %s.",
+		textutil.FormatCount(len(hangs), "job"), subject, j.ID, hangs[0].Describe(n.now))
+	n.adviseOnHungJob(&found)
+	n.add(found)
 }
 
 func (n *namespace) adviseOnHungJob(c *api.Condition) {

@@ -33,8 +33,11 @@ func (c *Checker) checkScheduleRetries(ctx context.Context, n *namespace, stats 
 
 	// A long job that was retried at once may be about to succeed. Durable steps start attempts without a failure.
 	retriedLate := j.Steps == nil && j.DispatchedAt().Sub(stats.FailingSince) >= SettlingTime
+	if !j.Retrying() && !retriedLate {
+		return
+	}
 	found := newScheduleCondition(api.ConditionScheduleFailing, schedule)
-	if !j.Retrying() && !retriedLate || slices.ContainsFunc(n.conditions, func(other api.Condition) bool { return other.ID == found.ID }) {
+	if slices.ContainsFunc(n.conditions, func(other api.Condition) bool { return other.ID == found.ID }) {
 		return
 	}
 

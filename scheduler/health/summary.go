@@ -93,8 +93,9 @@ func findProblems(conditions []api.Condition) (problems []*problem) {
 	for i := range conditions {
 		c := &conditions[i]
 		related := slices.Concat(bySubject[subject(c, "")], bySubject[subject(c, c.Queue)])
-		if k := slices.IndexFunc(related, func(cause *api.Condition) bool { return accountsFor(cause, c) }); k >= 0 {
-			p := byMember[related[k]]
+		causeIndex := slices.IndexFunc(related, func(cause *api.Condition) bool { return accountsFor(cause, c) })
+		if causeIndex >= 0 {
+			p := byMember[related[causeIndex]]
 			p.effects = append(p.effects, c)
 			continue
 		}

@@ -70,7 +70,8 @@ func (p *problem) summary() api.Condition {
 		summary.Cause += " " + formatTotal(dead) + " failed permanently."
 		if !p.advisesRetry() {
 			rootError := errorPattern(dead[0].Error)
-			deadLetters := (&problem{members: dead, rootError: rootError, mixed: p.mixed}).mergeMembers()
+			deadProblem := problem{members: dead, rootError: rootError, mixed: p.mixed}
+			deadLetters := deadProblem.mergeMembers()
 			setFix(&summary, "%s %s", fixOf(&summary), fixOf(&deadLetters))
 			if summary.Kind == api.ConditionFailureRate {
 				summary.Page = deadLetters.Page // the list of retrying jobs will soon be empty
@@ -156,7 +157,9 @@ func (p *problem) describe(template string, names map[string][]string) string {
 		}
 		return formatNames(noun, distinct(names[noun]))
 	})
-	switch first := p.members[0]; {
+
+	first := p.members[0]
+	switch {
 	case first.Error != "" && p.mixed:
 		cause += " with various errors"
 	case first.Error != "":
@@ -180,7 +183,8 @@ func (p *problem) adviseRetry(summary *api.Condition, types []string) {
 
 	list := job.ActionListDeadLetters.Action()
 	var selector, filter string
-	switch joined := strings.Join(types, ","); {
+	joined := strings.Join(types, ",")
+	switch {
 	case len(types) <= maxTypesInCommand:
 		list = list.With("type", joined)
 		selector = "type=" + joined
@@ -203,7 +207,8 @@ func (p *problem) adviseRetry(summary *api.Condition, types []string) {
 }
 
 func formatTotal(conditions []*api.Condition) string {
-	return formatJobCount(total(conditions), slices.ContainsFunc(conditions, func(c *api.Condition) bool { return c.CountIsLowerBound }))
+	isLowerBound := slices.ContainsFunc(conditions, func(c *api.Condition) bool { return c.CountIsLowerBound })
+	return formatJobCount(total(conditions), isLowerBound)
 }
 
 // formatNames returns a phrase such as "type a" or "9 types (a, b, c, ...)". Schedules and workflows are

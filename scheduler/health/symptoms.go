@@ -66,7 +66,7 @@ func accountsFor(cause, effect *api.Condition) bool {
 	case api.ConditionCircuitOpen, api.ConditionFailureRate:
 		return effectIs(api.ConditionFailureRate, api.ConditionDeadLetters, api.ConditionBacklogOld, api.ConditionJobsExpired)
 	case api.ConditionNoAgent, api.ConditionVersionGone: // a few stuck jobs do not explain a large backlog
-		return effectIs(api.ConditionJobsExpired) || effectIs(api.ConditionBacklogOld) && cause.Count >= effect.Count/2
+		return effectIs(api.ConditionJobsExpired) || (effectIs(api.ConditionBacklogOld) && cause.Count >= effect.Count/2)
 	}
 	return false
 }
@@ -94,9 +94,9 @@ func SameOutage(a, b *api.Condition) bool {
 	case CircuitExplains(a, b), CircuitExplains(b, a), handlerExplains(a, b), handlerExplains(b, a):
 		return true
 	case both(waitingKinds):
-		return sameSubject || concurrent && a.Queue == b.Queue
+		return sameSubject || (concurrent && a.Queue == b.Queue)
 	case both(failingKinds):
-		return sameSubject || concurrent && SameError(a.Error, b.Error)
+		return sameSubject || (concurrent && SameError(a.Error, b.Error))
 	}
 	return false
 }

@@ -51,7 +51,8 @@ func (n *namespace) command(a job.Action) job.Advice { return a.In(n.name).AsCom
 
 // Command formats a command line that has no equivalent action. Its arguments are names, which may look like flags.
 func Command(namespace, verb string, names ...string) string {
-	namespace, args := cmp.Or(namespace, job.DefaultNamespace), strings.Join(names, " ")
+	namespace = cmp.Or(namespace, job.DefaultNamespace)
+	args := strings.Join(names, " ")
 	if strings.Contains(" "+args, " -") {
 		return fmt.Sprintf("`orrery %s --namespace %s -- %s`", verb, namespace, args)
 	}
