@@ -95,38 +95,50 @@ const maxBatchRowBytesPerEntry = 4 << 20
 // The batch accepts no new jobs, and its state has been flushed, so a database query finds all of its jobs.
 func (s *Service) cancelBatch(ctx context.Context, id job.ID) error {
 	batch, err := s.machine.Batch(ctx, id)
-	if job.KindOf(err) == job.NotFound || err == nil && batch.State != job.BatchCancelling {
-		return nil // the batch has already finished
+	if job.KindOf(err) == job.NotFound {
+		return nil
 	}
 	if err != nil {
 		return err
 	}
-	err = s.cancelNestedBatches(ctx, batch)
+	if batch.State != job.BatchCancelling {
+		return nil // the batch has already finished
+	}
+
+	if err := s.cancelNestedBatches(ctx, batch); err != nil {
+		return err
+	}
+	return s.cancelJobs(ctx, batch)
+}
+
+// cancelJobs cancels the unfinished jobs of a batch, except for callbacks.
+func (s *Service) cancelJobs(ctx context.Context, batch *model.Batch) error {
 	filter := model.JobFilter{
 		Namespace: batch.Namespace,
-		Batches:   []job.ID{id},
+		Batches:   []job.ID{batch.ID},
 		States:    []job.State{job.Scheduled, job.Pending, job.Dispatched, job.Running},
 	}
-	for after := job.ID(0); err == nil; {
-		var jobs []*model.Job
-		jobs, after, err = s.machine.Query().ListJobsWithoutTimeout(ctx, filter, after, cancelPageSize)
+	for after := job.ID(0); ; {
+		jobs, next, err := s.machine.Query().ListJobsWithoutTimeout(ctx, filter, after, cancelPageSize)
 		if err != nil {
-			break
+			return err
 		}
+
 		var items []command.Item
 		for _, j := range jobs {
 			if j.CallbackOf == 0 && !j.Stopping() {
-				items = append(items, command.Item{Namespace: batch.Namespace, Command: &command.Cancel{Job: j.ID, Reason: model.TruncateReason(batch.CancelReason)}})
+				cancel := &command.Cancel{Job: j.ID, Reason: model.TruncateReason(batch.CancelReason)}
+				items = append(items, command.Item{Namespace: batch.Namespace, Command: cancel})
 			}
 		}
-		n, e := s.proposeAndCountApplied(ctx, items)
-		s.cancelledJobsCounter.Add(float64(n))
-		err = e
-		if after == 0 {
-			break
+
+		cancelled, err := s.proposeAndCountApplied(ctx, items)
+		s.cancelledJobsCounter.Add(float64(cancelled))
+		if err != nil || next == 0 {
+			return err
 		}
+		after = next
 	}
-	return err
 }
 
 // cancelNestedBatches cancels the open and running children of a batch.
@@ -145,7 +157,8 @@ func (s *Service) cancelNestedBatches(ctx context.Context, parent *model.Batch) 
 		var items []command.Item
 		size := 0
 		for i, child := range children {
-			items = append(items, command.Item{Namespace: parent.Namespace, Command: &command.CancelBatch{Batch: child.ID, Reason: model.TruncateReason(parent.CancelReason)}})
+			cancel := &command.CancelBatch{Batch: child.ID, Reason: model.TruncateReason(parent.CancelReason)}
+			items = append(items, command.Item{Namespace: parent.Namespace, Command: cancel})
 			size += child.Msgsize()
 			if size > maxBatchRowBytesPerEntry || i == len(children)-1 {
 				if _, err := s.proposeAndCountApplied(ctx, items); err != nil {

@@ -164,13 +164,15 @@ func (r retryingProposer) propose(ctx context.Context, items ...command.Item) ([
 		}
 
 		rejection, _ := errors.AsType[*job.Error](err)
-		switch kind := job.KindOf(err); {
-		case rejection != nil && concernsItems(rejection):
+		if rejection != nil && concernsItems(rejection) {
 			return r.isolate(ctx, items, rejection)
-		case kind != job.Unavailable && kind != job.Overloaded:
+		}
+
+		if kind := job.KindOf(err); kind != job.Unavailable && kind != job.Overloaded {
 			r.log.ErrorContext(ctx, "proposal failed", obs.Count(len(items)), obs.Err(err))
 			return nil, err
-		case !ctxutil.Sleep(ctx, retryDelay):
+		}
+		if !ctxutil.Sleep(ctx, retryDelay) {
 			return nil, err
 		}
 	}
@@ -200,7 +202,8 @@ func exceedsEncodedSize(items []command.Item, limit int) bool {
 
 // isolate finds the items that caused a rejection, by proposing the two halves of items in order.
 func (r retryingProposer) isolate(ctx context.Context, items []command.Item, rejection *job.Error) ([]command.Result, error) {
-	if len(items) <= 1 || IsDiskFull(rejection) && !exceedsEncodedSize(items, minDiskFullSplitBytes) {
+	cannotSplit := len(items) <= 1 || (IsDiskFull(rejection) && !exceedsEncodedSize(items, minDiskFullSplitBytes))
+	if cannotSplit {
 		if IsPermanent(rejection) {
 			r.log.ErrorContext(ctx, "proposal failed", obs.Count(len(items)), obs.Err(rejection))
 		}

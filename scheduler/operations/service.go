@@ -122,7 +122,8 @@ func (s *Service) prune(ctx context.Context) {
 		return
 	}
 
-	if _, err := s.propose(ctx, command.Item{Command: &command.PruneOperations{Keys: keys}}); err != nil && ctx.Err() == nil {
+	_, err := s.propose(ctx, command.Item{Command: &command.PruneOperations{Keys: keys}})
+	if err != nil && ctx.Err() == nil {
 		s.log.ErrorContext(ctx, "failed to prune finished operations", obs.Err(err))
 	}
 }

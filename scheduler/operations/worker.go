@@ -143,8 +143,10 @@ func (w *operationWorker) step(ctx context.Context) (minDuration time.Duration, 
 			return 0, err
 		}
 	}
-	last := w.scannedThroughJobID >= op.MaxJobID
-	if len(w.selectedJobs)+len(op.JobsToRevisit) == 0 && !last && time.Since(w.cursorCommittedAt) < cursorCommitInterval {
+
+	hasJobs := len(w.selectedJobs)+len(op.JobsToRevisit) > 0
+	scanFinished := w.scannedThroughJobID >= op.MaxJobID
+	if !hasJobs && !scanFinished && time.Since(w.cursorCommittedAt) < cursorCommitInterval {
 		return 0, nil // no matching jobs yet, and the cursor is not due to be committed
 	}
 	return w.proposeStep(ctx, op, reselected)
@@ -281,6 +283,7 @@ func (w *operationWorker) updateMetrics(before *model.Operation) {
 
 // failOperation marks the operation as failed with the given cause.
 func (w *operationWorker) failOperation(ctx context.Context, op *model.Operation, cause error) error {
-	_, err := w.service.propose(ctx, command.Item{Namespace: op.Namespace, Command: &command.StopOperation{Operation: op.ID, Error: cause.Error()}})
+	stop := &command.StopOperation{Operation: op.ID, Error: cause.Error()}
+	_, err := w.service.propose(ctx, command.Item{Namespace: op.Namespace, Command: stop})
 	return err
 }

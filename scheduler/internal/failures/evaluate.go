@@ -68,7 +68,8 @@ func (s *Stats) addInterleaved(counts []record.ResultCount, settings *model.Sett
 		for i := range counts {
 			c := &counts[i]
 			phase := rounds * int64(i) / int64(len(counts)) // keeps small counts out of the same round
-			if (round*c.Count+phase)%rounds < c.Count {
+			isDue := (round*c.Count+phase)%rounds < c.Count // true in c.Count of the rounds
+			if isDue {
 				s.add(c, now, settings)
 			}
 		}

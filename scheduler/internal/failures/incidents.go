@@ -14,12 +14,16 @@ func (s *Stats) recordIncident(e *Episode, now job.Time) {
 	if e.RaisedAt == 0 || e.LastAt != now {
 		return
 	}
-	joined, n := Period{Since: e.Since, LastAt: now}, len(s.Incidents)
-	for n > 0 && s.Incidents[n-1].LastAt >= joined.Since {
-		n--
-		joined.Since = min(joined.Since, s.Incidents[n].Since)
+
+	joined := Period{Since: e.Since, LastAt: now}
+	earlier := len(s.Incidents) // the number of incidents that ended before joined started
+	for earlier > 0 && s.Incidents[earlier-1].LastAt >= joined.Since {
+		earlier--
+		joined.Since = min(joined.Since, s.Incidents[earlier].Since)
 	}
-	s.Incidents = append(s.Incidents[max(n+1-maxIncidents, 0):n], joined)
+
+	dropped := max(earlier+1-maxIncidents, 0)
+	s.Incidents = append(s.Incidents[dropped:earlier], joined)
 }
 
 // IncidentDuring returns the first incident that overlaps the time between from and until.

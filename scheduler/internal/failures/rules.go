@@ -29,11 +29,11 @@ type meterRule struct {
 }
 
 var rules = [...]meterRule{
-	FailedAttempts: {4 * percent, 5 * oneFailure, 1},
-	LostAttempts:   {4 * percent, 5 * oneFailure, 3}, // outlasts a restart of the agents
-	DeadLetters:    {1 * percent, 9 * oneFailure, 0},
-	ExpiredJobs:    {1 * percent, 9 * oneFailure, 0},
-	FailedRuns:     {5 * percent, 5 * oneFailure, 0},
+	FailedAttempts: {margin: 4 * percent, limit: 5 * oneFailure, graces: 1},
+	LostAttempts:   {margin: 4 * percent, limit: 5 * oneFailure, graces: 3}, // outlasts a restart of the agents
+	DeadLetters:    {margin: 1 * percent, limit: 9 * oneFailure},
+	ExpiredJobs:    {margin: 1 * percent, limit: 9 * oneFailure},
+	FailedRuns:     {margin: 5 * percent, limit: 5 * oneFailure},
 }
 
 // Rates are fixed-point numbers, so that every node reports the same incidents.
@@ -53,6 +53,8 @@ const (
 	minRecovery = 10 * job.Minute
 	// After rareSuccess without a success, as for a nightly job, one final failure is an incident.
 	rareSuccess = 6 * job.Hour
+	// minStreak is the fewest consecutive failures that count as a streak.
+	minStreak = 3
 )
 
 // failure is a failed attempt, job or run.
@@ -95,21 +97,22 @@ func (s *Stats) addFailure(f failure, now job.Time, settings *model.Settings) {
 	meter.FailedAt = now
 	rule.limit += meter.slack()
 
-	unbroken := meter.Streak >= 3+meter.usualRate()/(2*percent)
+	isStreak := meter.Streak >= minStreak+meter.usualRate()/(2*percent)
 	rarelySucceeds := rule.graces == 0 && now.Sub(s.SucceededAt) > rareSuccess
 	if !f.Repeated {
 		meter.Streak++
 		s.extendSurge(f.Class, now, settings.HealthWindow)
 		meter.Excess = min(meter.Excess+oneFailure, rule.limit+2*oneFailure)
 	}
-	high := meter.Excess >= rule.limit || unbroken || rarelySucceeds || s.isLostToIncident(f, now, settings.HealthWindow)
-	if !high && (f.Repeated || meter.RaisedAt != 0) {
+
+	isHigh := meter.Excess >= rule.limit || isStreak || rarelySucceeds || s.isLostToIncident(f, now, settings.HealthWindow)
+	if !isHigh && (f.Repeated || meter.RaisedAt != 0) {
 		return
 	}
 
 	meter.extend(f, now)
 	meter.vote(f.Example)
-	if high && now.Sub(meter.Since) >= rule.graces*settings.HealthGrace {
+	if isHigh && now.Sub(meter.Since) >= rule.graces*settings.HealthGrace {
 		meter.RaisedAt = cmp.Or(meter.RaisedAt, now)
 		meter.Excess = rule.limit + 2*oneFailure
 	}
@@ -149,7 +152,7 @@ func (s *Stats) incidentRate(now job.Time, window job.Duration) (rate int64, kno
 	for i := range s.Meters {
 		m := &s.Meters[i]
 		rate = max(rate, m.rate())
-		known = known || m.IsIncident(now, window) && m.hasKnownRate()
+		known = known || (m.IsIncident(now, window) && m.hasKnownRate())
 	}
 	return rate, known
 }
@@ -179,8 +182,10 @@ func (m *Meter) usualRate() int64 {
 // closeIfOver clears an episode that has ended. Unless it was an incident or a burst, its results become
 // part of the usual rate. A mild incident that lasts a day replaces the usual rate.
 func (m *Meter) closeIfOver(now job.Time, window job.Duration) {
+	isLastingMildIncident := m.RaisedAt != 0 && m.IsMild() && m.LastAt.Sub(m.RaisedAt) >= job.Day
+	isBurst := m.Failed >= 5+m.slack()/oneFailure && m.Total <= 5*m.Failed
 	switch {
-	case m.RaisedAt != 0 && m.IsMild() && m.LastAt.Sub(m.RaisedAt) >= job.Day:
+	case isLastingMildIncident:
 		scale := m.Total/maxUsualTotal + 1
 		m.UsualFailed = m.Failed / scale
 		m.UsualTotal = m.Total / scale
@@ -190,7 +195,7 @@ func (m *Meter) closeIfOver(now job.Time, window job.Duration) {
 	case m.RaisedAt != 0: // an incident that has ended
 	case m.Excess > 0 && !m.hasRecovered(now):
 		return
-	case m.Failed < 5+m.slack()/oneFailure || m.Total > 5*m.Failed:
+	case !isBurst:
 		m.UsualFailed += m.Failed
 		m.UsualTotal += m.Total + m.Passed
 	}
@@ -330,5 +335,5 @@ func (s *Stats) AcceptedSince(t job.Time) bool {
 
 // RecoveredSince reports whether a job or run has succeeded after t, and no streak of failures has followed.
 func (s *Stats) RecoveredSince(t job.Time) bool {
-	return s.SucceededAt > t && !slices.ContainsFunc(s.Meters[:], func(m Meter) bool { return m.Streak >= 3 })
+	return s.SucceededAt > t && !slices.ContainsFunc(s.Meters[:], func(m Meter) bool { return m.Streak >= minStreak })
 }

@@ -152,7 +152,7 @@ func (w *Window) Add(j Job) bool {
 }
 
 func (w *Window) insertOrUpdate(j Job) {
-	if at, ok := w.sortPositionByJob[j.ID]; ok && at == j.sortKey() {
+	if w.isLiveEntry(j) {
 		return
 	}
 
