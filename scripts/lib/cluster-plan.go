@@ -29,6 +29,7 @@ func main() {
 	if err != nil || size < 1 {
 		log.Fatalf("cluster-plan: SIZE is %q; it must be a positive integer", os.Args[3])
 	}
+
 	nodes, err := processtest.PrepareCluster(context.Background(), os.Args[1], os.Args[2], size)
 	if err != nil {
 		log.Fatalf("cluster-plan: %s", err)

@@ -39,6 +39,7 @@ func main() {
 	if len(os.Args) != 3 {
 		log.Fatal("usage: go run scripts/lib/history-backup.go DIR INCIDENT")
 	}
+
 	ctx := context.Background()
 	incident, err := time.Parse(time.RFC3339, os.Args[2])
 	check(err)
@@ -49,7 +50,11 @@ func main() {
 	g := &generator{machine: machine, now: incident.Add(-15 * day), random: rand.New(rand.NewPCG(1, 1))}
 	g.apply(&command.Migrate{ToVersion: schema.NewestSupportedVersion})
 	g.apply(&command.InitCluster{ClusterID: "history"})
-	export := model.ScheduleSpec{Expressions: []string{"@every 6h"}, Template: model.Template{Spec: spec("report.export", "default")}}
+
+	export := model.ScheduleSpec{
+		Expressions: []string{"@every 6h"},
+		Template:    model.Template{Spec: spec("report.export", "default")},
+	}
 	model.NormalizeScheduleSpec(&export)
 	present := job.TimeOf(time.Now())
 	g.apply(&command.SetSchedule{
@@ -59,10 +64,12 @@ func main() {
 		TickCursor:     present,
 		NextTickAt:     present.Add(6 * job.Hour),
 	})
-	for at := g.now; time.Since(at) > time.Minute; at = at.Add(5 * time.Minute) {
-		g.now = at
-		g.runMinute(at.Sub(incident))
+
+	for minute := g.now; time.Since(minute) > time.Minute; minute = minute.Add(5 * time.Minute) {
+		g.now = minute
+		g.runMinute(minute.Sub(incident))
 	}
+
 	_, err = machine.Backup(ctx, filepath.Join(os.Args[1], "backup.db"), time.Now(), "test")
 	check(err)
 }
@@ -92,6 +99,7 @@ func (g *generator) apply(c command.Command) command.Result {
 	entry := command.Entry{LeaderTime: job.TimeOf(g.now), WriterVersion: "test", Items: []command.Item{{Command: c}}}
 	data, err := entry.Append(nil)
 	check(err)
+
 	results, err := g.machine.Apply([]fsm.Entry{{Index: g.index, Term: 1, Data: data}})
 	check(err)
 	if failure := results[0][0].Err; failure != nil {
@@ -100,15 +108,18 @@ func (g *generator) apply(c command.Command) command.Result {
 	return results[0][0]
 }
 
-// runMinute applies the commands of the minute that starts at an offset from the incident.
+// runMinute applies the commands of the minute that starts at an offset from the incident. The comment at the top
+// of this file lists the periods.
 func (g *generator) runMinute(offset time.Duration) {
 	if offset >= -60*time.Hour && offset < -48*time.Hour {
 		return
 	}
 	g.apply(&command.RecordUptime{})
+
 	if offset%(10*time.Minute) != 0 {
 		return
 	}
+
 	var chargeError, emailError string
 	if offset >= -40*time.Minute && offset < time.Hour {
 		chargeError = fmt.Sprintf("gateway refused order %d: certificate expired", g.index)
@@ -120,6 +131,7 @@ func (g *generator) runMinute(offset time.Duration) {
 	if offset > -4*day {
 		renderTime *= 3
 	}
+
 	g.runJob(&command.Submit{Spec: spec("payment.charge", "billing")}, 800*time.Millisecond, chargeError)
 	// Traffic is lowest at night.
 	if load := 0.55 - 0.4*math.Cos(2*math.Pi*offset.Hours()/24); g.random.Float64() < load {
@@ -131,10 +143,11 @@ func (g *generator) runMinute(offset time.Duration) {
 	}
 }
 
-// runJob creates a job and runs one attempt, which fails unless message is empty.
-func (g *generator) runJob(create command.Command, runTime time.Duration, message string) {
+// runJob creates a job and runs one attempt, which fails unless errorMessage is empty.
+func (g *generator) runJob(create command.Command, runTime time.Duration, errorMessage string) {
 	id := g.apply(create).Job
 	g.waitAbout(60 * time.Millisecond)
+
 	fence := job.Fence(g.apply(&command.Dispatch{
 		Job:           id,
 		ExpectedQueue: queueOf(create),
@@ -142,17 +155,19 @@ func (g *generator) runJob(create command.Command, runTime time.Duration, messag
 	}).Index)
 	g.apply(&command.StartAttempt{Job: id, Fence: fence})
 	g.waitAbout(runTime)
-	if message != "" {
+
+	if errorMessage != "" {
 		g.apply(&command.FinishAttempt{
 			Job:          id,
 			Fence:        fence,
 			Outcome:      job.OutcomeFailed,
 			NextState:    job.Failed,
-			Error:        &job.Failure{Kind: "error", Message: message},
-			ErrorPattern: model.NormalizeErrorMessage(message),
+			Error:        &job.Failure{Kind: "error", Message: errorMessage},
+			ErrorPattern: model.NormalizeErrorMessage(errorMessage),
 		})
 		return
 	}
+
 	g.apply(&command.FinishAttempt{Job: id, Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed})
 	if time.Since(g.now) > day {
 		g.apply(&command.Delete{Jobs: []job.ID{id}})

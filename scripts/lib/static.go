@@ -29,11 +29,13 @@ func check(name string) error {
 		return fmt.Errorf("%s: %w", name, err)
 	}
 	defer f.Close()
+
 	for _, p := range f.Progs {
 		if p.Type == elf.PT_INTERP {
 			return fmt.Errorf("%s needs a dynamic loader; build it with CGO_ENABLED=0", name)
 		}
 	}
+
 	libs, err := f.ImportedLibraries()
 	if err != nil {
 		return fmt.Errorf("%s: %w", name, err)

@@ -34,6 +34,7 @@ func asynqSystem() system {
 			if err != nil {
 				return nil, err
 			}
+
 			redis := asynq.RedisClientOpt{Addr: addr, PoolSize: asynqConnections}
 			return startProducer(ctx, env, &asynqQueue{env, redis, asynq.NewClient(redis), asynq.NewInspector(redis)}), nil
 		},
@@ -51,6 +52,7 @@ func (a *asynqQueue) Submit(ctx context.Context, _ int, jobs []submission) error
 	if len(jobs) == 1 {
 		return a.enqueue(ctx, jobs[0])
 	}
+
 	var calls errgroup.Group
 	calls.SetLimit(asynqConnections / a.env.shape.Callers)
 	for _, j := range jobs {
@@ -74,6 +76,7 @@ func (a *asynqQueue) StartWorker(_ context.Context, handle handler) error {
 	if a.env.shape.work > 0 {
 		concurrency = slots
 	}
+
 	for range asynqServers {
 		err := asynq.NewServer(a.redis, asynq.Config{
 			Concurrency:       concurrency / asynqServers,

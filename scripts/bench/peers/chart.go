@@ -73,6 +73,7 @@ func (r *results) points(g group, other system) (points []point) {
 			if sh.measuresLatency() {
 				continue
 			}
+
 			ours := r.summarize(row{profile, sh.name, g.systems[0].name}).rates
 			theirs := r.summarize(row{profile, sh.name, other.name}).rates
 			if hasWord(g.shapes, sh.name) && len(ours) > 0 && len(theirs) > 0 {
@@ -90,6 +91,7 @@ type chart struct {
 	span int
 }
 
+// x returns the horizontal position of a ratio.
 func (c *chart) x(ratio float64) int {
 	return plotLeft + int(math.Round(plotWidth/2*(1+math.Log2(ratio)/float64(2*c.span))))
 }
@@ -108,21 +110,24 @@ func (c *chart) drawAxis(bottom int) {
 		fmt.Fprintf(c, "<path d=\"M%d %dV%d\" class=\"grid\"/>\n", c.x(ratio), plotTop, bottom)
 		c.text(c.x(ratio), bottom+16, "middle", label)
 	}
+
 	fmt.Fprintf(c, "<path d=\"M%d %dV%d\"/>\n", c.x(1), plotTop, bottom)
 	c.text(c.x(1)-10, plotTop-8, "loss end", "← Orrery is slower")
 	c.text(c.x(1)+10, plotTop-8, "win", "Orrery is faster →")
 	c.text(notesLeft, plotTop-8, "", "Orrery's worst and best result")
 }
 
-func (c *chart) drawRow(top int, r chartRow) {
+func (c *chart) drawRow(top int, row chartRow) {
 	fmt.Fprintf(c, "<path d=\"M16 %dH884\" class=\"grid\"/>\n", top)
-	c.text(16, top+17, "name", r.system.title)
-	c.text(16, top+31, "", r.system.durability)
-	for _, p := range r.points {
+	c.text(16, top+17, "name", row.system.title)
+	c.text(16, top+31, "", row.system.durability)
+
+	for _, p := range row.points {
 		y := top + 14 + 11*slices.Index(profiles, p.profile)
 		fmt.Fprintf(c, "<circle cx=\"%d\" cy=\"%d\" r=\"4\" class=\"%s %s\"/>\n", c.x(p.ratio), y, p.outcome(), p.profile)
 	}
-	for i, p := range slices.Compact([]point{r.points[0], r.points[len(r.points)-1]}) {
+
+	for i, p := range slices.Compact([]point{row.points[0], row.points[len(row.points)-1]}) {
 		c.text(notesLeft, top+17+14*i, p.outcome(), fmt.Sprintf("%.2f× %s (%s)", p.ratio, p.shape, p.profile))
 	}
 }
@@ -136,13 +141,16 @@ func (r *results) renderChart() string {
 			c.span = max(c.span, int(math.Ceil(math.Abs(math.Log2(p.ratio))/2)))
 		}
 	}
+
 	bottom := plotTop + rowHeight*len(rows)
 	fmt.Fprintf(c, chartHeader, bottom+30)
 	c.text(16, 28, "name", "Orrery's jobs per second, relative to each system")
 	if len(rows) > 0 {
-		c.text(16, 48, "", "One dot per workload: ● local, ○ with simulated cloud latency. Orrery always uses fsync. Measured on one machine, "+
-			r.Trials[0].Time.Format(time.DateOnly)+".")
+		c.text(16, 48, "",
+			"One dot per workload: ● local, ○ with simulated cloud latency. Orrery always uses fsync. Measured on one machine, "+
+				r.Trials[0].Time.Format(time.DateOnly)+".")
 	}
+
 	c.drawAxis(bottom)
 	for i, row := range rows {
 		c.drawRow(plotTop+i*rowHeight, row)

@@ -13,8 +13,8 @@ const clockTick = time.Second / 100
 
 // cpuTime returns the total CPU time of the given processes and their descendants. Descendants
 // matter because PostgreSQL does its work in child processes.
-func cpuTime(proc string, pids []int) (time.Duration, error) {
-	tree, err := processTree(proc, pids)
+func cpuTime(procDir string, pids []int) (time.Duration, error) {
+	tree, err := processTree(procDir, pids)
 	var sum time.Duration
 	for _, p := range tree {
 		sum += time.Duration(int(p.stat.UTime+p.stat.STime)+p.stat.CUTime+p.stat.CSTime) * clockTick
@@ -24,11 +24,12 @@ func cpuTime(proc string, pids []int) (time.Duration, error) {
 
 // proportionalMemory returns the total proportional set size (PSS) of the given processes and their
 // descendants, in bytes. Unlike RSS, it counts the pages that a forked pool shares only once.
-func proportionalMemory(proc string, pids []int) (uint64, error) {
-	tree, err := processTree(proc, pids)
+func proportionalMemory(procDir string, pids []int) (uint64, error) {
+	tree, err := processTree(procDir, pids)
 	if err != nil {
 		return 0, err
 	}
+
 	var sum uint64
 	for _, p := range tree {
 		if p.stat.State == "Z" { // a zombie has no memory map to read
@@ -49,23 +50,25 @@ type processInfo struct {
 }
 
 // processTree returns the given processes and their descendants.
-func processTree(proc string, pids []int) (tree []processInfo, err error) {
-	fs, err := procfs.NewFS(proc)
+func processTree(procDir string, pids []int) (tree []processInfo, err error) {
+	fs, err := procfs.NewFS(procDir)
 	if err != nil {
 		return nil, err
 	}
-	all, err := fs.AllProcs()
+	processes, err := fs.AllProcs()
 	if err != nil {
 		return nil, err
 	}
+
 	byPID, children := map[int]processInfo{}, map[int][]int{}
-	for _, p := range all {
+	for _, p := range processes {
 		// If a process has just exited, its time now counts toward its parent's CUTime and CSTime.
-		if s, err := p.Stat(); err == nil {
-			byPID[s.PID] = processInfo{p, s}
-			children[s.PPID] = append(children[s.PPID], s.PID)
+		if stat, err := p.Stat(); err == nil {
+			byPID[stat.PID] = processInfo{p, stat}
+			children[stat.PPID] = append(children[stat.PPID], stat.PID)
 		}
 	}
+
 	for len(pids) > 0 {
 		p, ok := byPID[pids[0]]
 		if !ok {

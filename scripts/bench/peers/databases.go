@@ -23,6 +23,7 @@ func startRedis(ctx context.Context, env *environment, appendfsync string) (stri
 	if err != nil {
 		return "", err
 	}
+
 	err = env.start(command{
 		program: "redis-server",
 		args: []string{
@@ -32,13 +33,14 @@ func startRedis(ctx context.Context, env *environment, appendfsync string) (stri
 	if err != nil {
 		return "", err
 	}
+
 	addr := "127.0.0.1:" + ports[0]
 	return addr, retryUntilReady(ctx, func(ctx context.Context) error {
-		c, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
+		conn, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
 		if err != nil {
 			return err
 		}
-		return c.Close()
+		return conn.Close()
 	})
 }
 
@@ -49,13 +51,16 @@ func startPostgres(ctx context.Context, env *environment) (string, error) {
 	if err := os.Chown(env.dir, int(owner.Uid), int(owner.Gid)); err != nil {
 		return "", err
 	}
-	initdb := exec.CommandContext(ctx, "initdb", "--pgdata", data, "--username", "bench", "--auth", "trust", "--encoding", "UTF8", "--no-locale", "--no-sync")
+
+	initdb := exec.CommandContext(ctx, "initdb",
+		"--pgdata", data, "--username", "bench", "--auth", "trust", "--encoding", "UTF8", "--no-locale", "--no-sync")
 	initdb.Dir = env.dir
 	initdb.Stderr = os.Stderr
 	initdb.SysProcAttr = &syscall.SysProcAttr{Credential: owner}
 	if err := initdb.Run(); err != nil {
 		return "", fmt.Errorf("initdb: %w", err)
 	}
+
 	ports, err := processtest.FreePorts(1)
 	if err != nil {
 		return "", err
@@ -69,13 +74,14 @@ func startPostgres(ctx context.Context, env *environment) (string, error) {
 	if err != nil {
 		return "", err
 	}
+
 	url := "postgres://bench@127.0.0.1:" + ports[0] + "/postgres?sslmode=disable"
 	return url, retryUntilReady(ctx, func(ctx context.Context) error {
-		c, err := pgx.Connect(ctx, url)
+		conn, err := pgx.Connect(ctx, url)
 		if err != nil {
 			return err
 		}
-		return c.Close(ctx)
+		return conn.Close(ctx)
 	})
 }
 

@@ -21,11 +21,13 @@ func writeSection(file, text string) error {
 	} else if err != nil {
 		return err
 	}
+
 	head, rest, _ := strings.Cut(string(doc), sectionBegin)
 	_, tail, ok := strings.Cut(rest, sectionEnd)
 	if !ok {
 		return fmt.Errorf("%s: missing %s followed by %s; add both markers where the table should go", file, sectionBegin, sectionEnd)
 	}
+
 	changed := head + sectionBegin + "\n\n" + strings.TrimSpace(text) + "\n\n" + sectionEnd + tail
 	return os.WriteFile(file, []byte(changed), 0o644)
 }

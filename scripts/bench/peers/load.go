@@ -64,11 +64,11 @@ func startProducer(ctx context.Context, env *environment, q queue) *goApplicatio
 	return a
 }
 
-func (a *goApplication) send(ctx context.Context, r workload.Request) error {
+func (a *goApplication) send(ctx context.Context, request workload.Request) error {
 	sh, random := a.env.shape, workload.New(rand.Uint64())
-	jobs := make([]submission, r.Jobs)
-	for i := range r.Jobs {
-		jobs[i].payload = random.NumberedJSON(sh.Payload, numberDigits, r.FirstJob+i)
+	jobs := make([]submission, request.Jobs)
+	for i := range request.Jobs {
+		jobs[i].payload = random.NumberedJSON(sh.Payload, numberDigits, request.FirstJob+i)
 		if sh.Keys {
 			jobs[i].key = random.Key()
 		}
@@ -76,10 +76,10 @@ func (a *goApplication) send(ctx context.Context, r workload.Request) error {
 
 	if sh.measuresLatency() {
 		a.mu.Lock()
-		a.dueTimes[int(r.FirstJob)] = r.Due
+		a.dueTimes[int(request.FirstJob)] = request.Due
 		a.mu.Unlock()
 	}
-	return a.Submit(ctx, r.Caller, jobs)
+	return a.Submit(ctx, request.Caller, jobs)
 }
 
 func (a *goApplication) handle(payload []byte, log func(string)) []byte {
@@ -92,6 +92,7 @@ func (a *goApplication) handle(payload []byte, log func(string)) []byte {
 	if err != nil {
 		a.env.fail(err)
 	}
+
 	if sh.measuresLatency() {
 		a.mu.Lock()
 		a.latencies[int(number)] = time.Since(a.dueTimes[int(number)])
@@ -104,9 +105,11 @@ func (a *goApplication) handle(payload []byte, log func(string)) []byte {
 	for range sh.LogLines {
 		log(random.LogLine())
 	}
+
 	a.mu.Lock()
 	a.executions = append(a.executions, int(number))
 	a.mu.Unlock()
+
 	if sh.Result == 0 {
 		return nil
 	}

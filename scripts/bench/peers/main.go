@@ -30,6 +30,7 @@ func main() {
 	// Because of Pdeathsig, Linux kills a server when the thread that started it exits. Only the
 	// main thread is certain to live as long as the process.
 	runtime.LockOSThread()
+
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	err := run(ctx, os.Args[1:])
 	stop()
@@ -43,6 +44,7 @@ func run(ctx context.Context, args []string) error {
 	if len(args) == 2 && args[0] == "trial" {
 		return trialMain(ctx, args[1])
 	}
+
 	var selected selection
 	var cfg trialConfig
 	flags := flag.NewFlagSet("peers.sh", flag.ContinueOnError)
@@ -51,8 +53,9 @@ func run(ctx context.Context, args []string) error {
 	flags.IntVar(&cfg.Backlog, "backlog", 100_000, "number of jobs for the backlog shape")
 	flags.StringVar(&cfg.Dir, "dir", "/var/tmp", "data directory, which must be on a real disk")
 	rounds := flags.Int("rounds", 3, "trials of each row; 0 only renders the saved results")
-	out := flags.String("out", publishedDocument, "document to update or create; the results are saved next to it as JSON")
-	keep := flags.Bool("append", false, "add to the saved results instead of replacing them")
+	document := flags.String("out", publishedDocument, "document to update or create; the results are saved next to it as JSON")
+	appends := flags.Bool("append", false, "add to the saved results instead of replacing them")
+
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
@@ -61,17 +64,20 @@ func run(ctx context.Context, args []string) error {
 	}
 	wholeBatches := cfg.Backlog > 0 && cfg.Backlog%batchSize == 0
 	if *rounds < 0 || cfg.Duration <= 0 || !wholeBatches {
-		return fmt.Errorf("--rounds must not be negative, --duration must be positive, and --backlog must be a positive multiple of %d", batchSize)
+		return fmt.Errorf("--rounds must not be negative, --duration must be positive, and --backlog must be a positive multiple of %d",
+			batchSize)
 	}
-	r := &results{}
-	if *keep || *rounds == 0 {
-		if err := r.load(*out); err != nil {
+
+	saved := &results{}
+	if *appends || *rounds == 0 {
+		if err := saved.load(*document); err != nil {
 			return err
 		}
 	}
 	if *rounds == 0 {
-		return r.save(*out)
+		return saved.save(*document)
 	}
+
 	plan := selected.plan()
 	if len(plan) == 0 {
 		return errors.New("the selected systems run none of the selected shapes; see --help")
@@ -80,11 +86,12 @@ func run(ctx context.Context, args []string) error {
 	if err := errors.Join(err, rejectRAMDisk(cfg.Dir), checkCloudProfile(ctx, plan)); err != nil {
 		return err
 	}
-	if *keep && r.Setup != setup {
-		return fmt.Errorf("cannot append to results from a different setup:\n%s\nThe current setup is:\n%s", r.Setup, setup)
+
+	if *appends && saved.Setup != setup {
+		return fmt.Errorf("cannot append to results from a different setup:\n%s\nThe current setup is:\n%s", saved.Setup, setup)
 	}
-	r.Setup = setup
-	return runPlan(ctx, slices.Repeat(plan, *rounds), cfg, r, *out)
+	saved.Setup = setup
+	return runPlan(ctx, slices.Repeat(plan, *rounds), cfg, saved, *document)
 }
 
 // checkCloudProfile returns an error if the plan needs the cloud profile and this machine cannot run it.
@@ -100,44 +107,49 @@ func checkCloudProfile(ctx context.Context, plan [][]row) error {
 }
 
 // runPlan measures the tables in order. A failed trial is recorded, and does not stop the others.
-func runPlan(ctx context.Context, plan [][]row, cfg trialConfig, r *results, out string) error {
+func runPlan(ctx context.Context, plan [][]row, cfg trialConfig, saved *results, document string) error {
 	start := time.Now()
 	var failures error
 	for i, rows := range plan {
-		for _, cfg.Row = range r.nextOrder(rows) {
+		for _, cfg.Row = range saved.nextOrder(rows) {
 			began := time.Now()
-			t, err := spawnTrial(ctx, cfg)
+			result, err := spawnTrial(ctx, cfg)
 			if ctx.Err() != nil {
 				return errors.New("interrupted; the finished trials are saved")
 			}
-			t.row = cfg.Row
-			t.Time = began.UTC().Truncate(time.Second)
-			t.Failed = err != nil
+
+			result.row = cfg.Row
+			result.Time = began.UTC().Truncate(time.Second)
+			result.Failed = err != nil
 			if err != nil {
 				failures = errors.Join(failures, fmt.Errorf("%v failed: %w", cfg.Row, err))
 			}
-			fmt.Printf("%d/%d  %-5s %-10s %-13s %s  (%.1fs)\n", i+1, len(plan), t.Profile, t.Shape, t.System, t.headline(), time.Since(began).Seconds())
-			r.Trials = append(r.Trials, t)
-			if err := r.save(out); err != nil {
+			fmt.Printf("%d/%d  %-5s %-10s %-13s %s  (%.1fs)\n",
+				i+1, len(plan), result.Profile, result.Shape, result.System, result.headline(), time.Since(began).Seconds())
+
+			saved.Trials = append(saved.Trials, result)
+			if err := saved.save(document); err != nil {
 				return err
 			}
 		}
 	}
-	fmt.Printf("wrote %s after %s\n", out, time.Since(start).Round(time.Second))
+
+	fmt.Printf("wrote %s after %s\n", document, time.Since(start).Round(time.Second))
 	return failures
 }
 
 // spawnTrial runs a trial in a new process, so that the profile also applies to the clients and
 // no goroutines or garbage remain from earlier trials.
-func spawnTrial(ctx context.Context, cfg trialConfig) (t trial, err error) {
+func spawnTrial(ctx context.Context, cfg trialConfig) (result trial, err error) {
 	self, err := os.Executable()
 	if err != nil {
-		return t, err
+		return result, err
 	}
 	config, err := json.Marshal(cfg)
 	if err != nil {
-		return t, err
+		return result, err
 	}
+
 	args := []string{self, "trial", string(config)}
 	if cfg.Row.Profile == cloudProfile {
 		args = slices.Insert(args, 0, "scripts/bench/cloud/cloud.sh")
@@ -145,11 +157,12 @@ func spawnTrial(ctx context.Context, cfg trialConfig) (t trial, err error) {
 	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	cmd.WaitDelay = stallTimeout // an orphaned process may keep standard error open
+
 	output, err := cmd.Output()
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 		fmt.Fprintf(os.Stderr, "%s", exit.Stderr)
 	} else if err == nil {
-		err = json.Unmarshal(output, &t)
+		err = json.Unmarshal(output, &result)
 	}
-	return t, err
+	return result, err
 }

@@ -17,21 +17,23 @@ import (
 )
 
 func natsSystem(name string, nodes int, fsync bool) system {
-	s := system{name: name, title: "NATS JetStream", durability: "No fsync (every 2 minutes)"}
+	sys := system{name: name, title: "NATS JetStream", durability: "No fsync (every 2 minutes)"}
 	if nodes > 1 {
-		s.title += fmt.Sprintf(", %d nodes", nodes)
+		sys.title += fmt.Sprintf(", %d nodes", nodes)
 	}
-	interval := ""
+
+	syncInterval := ""
 	if fsync {
-		s.durability = synced
-		interval = "always"
+		sys.durability = synced
+		syncInterval = "always"
 		if nodes > 1 {
-			s.durability = syncedMajority
+			sys.durability = syncedMajority
 		}
 	}
+
 	// A single server syncs once per message, unless the messages form an atomic batch.
 	atomic := fsync && nodes == 1
-	s.note = func(sh shape) (string, bool) {
+	sys.note = func(sh shape) (string, bool) {
 		switch {
 		case sh.LogLines > 0:
 			return "No job logs, progress or results", false
@@ -42,8 +44,9 @@ func natsSystem(name string, nodes int, fsync bool) system {
 		}
 		return "", true
 	}
-	s.start = func(ctx context.Context, env *environment) (application, error) {
-		ports, err := startNATS(env, nodes, interval)
+
+	sys.start = func(ctx context.Context, env *environment) (application, error) {
+		ports, err := startNATS(env, nodes, syncInterval)
 		if err != nil {
 			return nil, err
 		}
@@ -53,7 +56,8 @@ func natsSystem(name string, nodes int, fsync bool) system {
 		}
 		return startProducer(ctx, env, n), nil
 	}
-	return s
+
+	return sys
 }
 
 // startNATS starts the servers and returns their client ports.
@@ -63,11 +67,11 @@ func startNATS(env *environment, nodes int, syncInterval string) ([]string, erro
 		return nil, err
 	}
 	for i := range nodes {
-		data := filepath.Join(env.dir, "nats-"+strconv.Itoa(i))
-		if err := os.WriteFile(data+".conf", []byte(natsConfig(i, ports[:nodes], ports[nodes:], data, syncInterval)), 0o600); err != nil {
+		dataDir := filepath.Join(env.dir, "nats-"+strconv.Itoa(i))
+		if err := os.WriteFile(dataDir+".conf", []byte(natsConfig(i, ports[:nodes], ports[nodes:], dataDir, syncInterval)), 0o600); err != nil {
 			return nil, err
 		}
-		if err := env.start(command{program: "nats-server", args: []string{"--config", data + ".conf"}}); err != nil {
+		if err := env.start(command{program: "nats-server", args: []string{"--config", dataDir + ".conf"}}); err != nil {
 			return nil, err
 		}
 	}
@@ -75,22 +79,24 @@ func startNATS(env *environment, nodes int, syncInterval string) ([]string, erro
 }
 
 // natsConfig returns the configuration file of server i.
-func natsConfig(i int, ports, clusterPorts []string, data, sync string) string {
-	var b strings.Builder
-	fmt.Fprintf(&b, "server_name: bench-%d\nlisten: 127.0.0.1:%s\n", i+1, ports[i])
-	fmt.Fprintf(&b, "jetstream {\n  store_dir: %q\n", data)
-	if sync != "" {
-		fmt.Fprintf(&b, "  sync_interval: %s\n", sync)
+func natsConfig(i int, ports, clusterPorts []string, dataDir, syncInterval string) string {
+	var config strings.Builder
+	fmt.Fprintf(&config, "server_name: bench-%d\nlisten: 127.0.0.1:%s\n", i+1, ports[i])
+	fmt.Fprintf(&config, "jetstream {\n  store_dir: %q\n", dataDir)
+	if syncInterval != "" {
+		fmt.Fprintf(&config, "  sync_interval: %s\n", syncInterval)
 	}
-	b.WriteString("}\n")
+	config.WriteString("}\n")
+
 	if len(ports) > 1 {
 		var routes []string
 		for _, p := range clusterPorts {
 			routes = append(routes, "nats://127.0.0.1:"+p)
 		}
-		fmt.Fprintf(&b, "cluster {\n  name: bench\n  listen: 127.0.0.1:%s\n  routes: [%s]\n}\n", clusterPorts[i], strings.Join(routes, ", "))
+		fmt.Fprintf(&config, "cluster {\n  name: bench\n  listen: 127.0.0.1:%s\n  routes: [%s]\n}\n",
+			clusterPorts[i], strings.Join(routes, ", "))
 	}
-	return b.String()
+	return config.String()
 }
 
 type natsQueue struct {
@@ -101,6 +107,7 @@ type natsQueue struct {
 }
 
 func (n *natsQueue) connect(ctx context.Context, ports []string) error {
+	// The first client is for the worker, and the others are for the callers.
 	clients := make([]jetstream.JetStream, 1+clientCount(n.env.shape, len(ports)))
 	for i := range clients {
 		err := retryUntilReady(ctx, func(context.Context) error {
@@ -115,10 +122,12 @@ func (n *natsQueue) connect(ctx context.Context, ports []string) error {
 		}
 	}
 	n.producers = clients[1:]
+
 	return retryUntilReady(ctx, func(ctx context.Context) error {
 		// A cluster may not respond to requests that it receives before it has elected a leader.
 		ctx, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
 		defer cancel()
+
 		stream, err := clients[0].CreateStream(ctx, jetstream.StreamConfig{
 			Name:               jobType,
 			Storage:            jetstream.FileStorage,
@@ -154,6 +163,7 @@ func (n *natsQueue) Submit(ctx context.Context, caller int, jobs []submission) (
 	if n.atomic {
 		return publishAtomically(ctx, js.Conn(), jobs)
 	}
+
 	acks := make([]jetstream.PubAckFuture, len(jobs))
 	for i, j := range jobs {
 		acks[i], err = js.PublishMsgAsync(natsMessage(j))
@@ -161,6 +171,7 @@ func (n *natsQueue) Submit(ctx context.Context, caller int, jobs []submission) (
 			return err
 		}
 	}
+
 	for _, ack := range acks {
 		select {
 		case <-ack.Ok():
@@ -172,21 +183,22 @@ func (n *natsQueue) Submit(ctx context.Context, caller int, jobs []submission) (
 }
 
 // publishAtomically publishes one batch, which its last message commits.
-func publishAtomically(ctx context.Context, c *nats.Conn, jobs []submission) error {
-	id := string(jobs[0].payload[1 : 1+numberDigits])
-	var m *nats.Msg
+func publishAtomically(ctx context.Context, conn *nats.Conn, jobs []submission) error {
+	id := string(jobs[0].payload[1 : 1+numberDigits]) // the first job's number, which follows the opening quote
+	var msg *nats.Msg
 	for i, j := range jobs {
-		m = natsMessage(j)
-		m.Header.Set("Nats-Batch-Id", id)
-		m.Header.Set("Nats-Batch-Sequence", strconv.Itoa(i+1))
+		msg = natsMessage(j)
+		msg.Header.Set("Nats-Batch-Id", id)
+		msg.Header.Set("Nats-Batch-Sequence", strconv.Itoa(i+1))
 		if i+1 < len(jobs) {
-			if err := c.PublishMsg(m); err != nil {
+			if err := conn.PublishMsg(msg); err != nil {
 				return err
 			}
 		}
 	}
-	m.Header.Set("Nats-Batch-Commit", "1")
-	resp, err := c.RequestMsgWithContext(ctx, m)
+
+	msg.Header.Set("Nats-Batch-Commit", "1")
+	resp, err := conn.RequestMsgWithContext(ctx, msg)
 	if err != nil {
 		return err
 	}
@@ -223,6 +235,7 @@ func (n *natsQueue) StartWorker(_ context.Context, handle handler) error {
 			}
 		}()
 	}
+
 	_, err := n.consumer.Consume(func(m jetstream.Msg) { messages <- m }, jetstream.PullMaxMessages(heldJobs))
 	return err
 }

@@ -15,15 +15,17 @@ import (
 )
 
 func orrerySystem(name string, nodes int) system {
-	s := system{name: name, title: "Orrery", durability: synced, note: orreryNote}
+	sys := system{name: name, title: "Orrery", durability: synced, note: orreryNote}
 	if nodes > 1 {
-		s.durability = syncedMajority
+		sys.durability = syncedMajority
 	}
-	s.start = func(ctx context.Context, env *environment) (application, error) {
+
+	sys.start = func(ctx context.Context, env *environment) (application, error) {
 		urls, err := startOrrery(ctx, env, nodes)
 		if err != nil {
 			return nil, err
 		}
+
 		o := &orrery{env: env, urls: urls, clients: make([]*client.Client, clientCount(env.shape, nodes))}
 		for i := range o.clients {
 			o.clients[i], err = client.New(client.Config{
@@ -37,7 +39,7 @@ func orrerySystem(name string, nodes int) system {
 		}
 		return startProducer(ctx, env, o), nil
 	}
-	return s
+	return sys
 }
 
 // clientCount returns the number of clients among which the callers are divided.
@@ -59,18 +61,20 @@ func orreryNote(sh shape) (string, bool) {
 }
 
 // startOrrery starts a cluster with the default settings and returns the URLs of its nodes.
-func startOrrery(ctx context.Context, env *environment, n int) (urls []string, err error) {
+func startOrrery(ctx context.Context, env *environment, size int) (urls []string, err error) {
 	program := os.Getenv("ORRERY_BINARY")
-	nodes, err := processtest.PrepareCluster(ctx, program, env.dir, n)
+	nodes, err := processtest.PrepareCluster(ctx, program, env.dir, size)
 	if err != nil {
 		return nil, err
 	}
+
 	for _, node := range nodes {
 		if err := env.start(command{program: program, args: node.Args}); err != nil {
 			return nil, err
 		}
 		urls = append(urls, node.URL)
 	}
+
 	for _, url := range urls {
 		if err := retryUntilReady(ctx, func(ctx context.Context) error { return processtest.CheckReady(ctx, url) }); err != nil {
 			return nil, err
@@ -90,10 +94,12 @@ func (o *orrery) Submit(ctx context.Context, caller int, jobs []submission) erro
 	for i, j := range jobs {
 		batch[i] = api.Submission{Type: jobType, Payload: job.JSON(j.payload), IdempotencyKey: j.key}
 	}
+
 	if len(batch) == 1 {
 		_, err := c.Submit(ctx, batch[0])
 		return err
 	}
+
 	result, err := c.SubmitBatch(ctx, batch, client.BatchOptions{})
 	if err == nil && result.Rejected > 0 {
 		err = fmt.Errorf("%d of %d jobs were rejected", result.Rejected, len(jobs))
@@ -102,17 +108,19 @@ func (o *orrery) Submit(ctx context.Context, caller int, jobs []submission) erro
 }
 
 func (o *orrery) StartWorker(ctx context.Context, handle handler) error {
-	a, err := agent.New(agent.Config{Addrs: o.urls, Slots: slots, Log: slog.Default(), IgnoreEnvironment: true})
+	worker, err := agent.New(agent.Config{Addrs: o.urls, Slots: slots, Log: slog.Default(), IgnoreEnvironment: true})
 	if err != nil {
 		return err
 	}
-	agent.Handle(a, jobType, func(_ context.Context, j *agent.Job[job.JSON]) (job.JSON, error) {
+
+	agent.Handle(worker, jobType, func(_ context.Context, j *agent.Job[job.JSON]) (job.JSON, error) {
 		if o.env.shape.Result > 0 {
 			j.Progress(50, "")
 		}
 		return handle(j.Args, func(line string) { j.LogLine("info", line) }), nil
 	})
-	go func() { o.env.fail(a.Run(ctx)) }()
+
+	go func() { o.env.fail(worker.Run(ctx)) }()
 	return nil
 }
 

@@ -195,7 +195,7 @@ func (r row) resolve() (shape, system, error) {
 type selection struct{ profiles, shapes, systems []string }
 
 func (s *selection) addFlags(flags *flag.FlagSet) {
-	add := func(list *[]string, name string, known []string) {
+	addListFlag := func(list *[]string, name string, known []string) {
 		choices := "all, " + strings.Join(known, ", ")
 		flags.Func(name, "comma-separated `list` of: "+choices, func(text string) error {
 			*list = strings.Split(text, ",")
@@ -210,6 +210,7 @@ func (s *selection) addFlags(flags *flag.FlagSet) {
 			return nil
 		})
 	}
+
 	var shapeNames, systemNames []string
 	for _, sh := range shapes {
 		shapeNames = append(shapeNames, sh.name)
@@ -220,9 +221,10 @@ func (s *selection) addFlags(flags *flag.FlagSet) {
 		}
 	}
 	slices.Sort(systemNames)
-	add(&s.profiles, "profiles", profiles)
-	add(&s.shapes, "shapes", shapeNames)
-	add(&s.systems, "systems", slices.Compact(systemNames))
+
+	addListFlag(&s.profiles, "profiles", profiles)
+	addListFlag(&s.shapes, "shapes", shapeNames)
+	addListFlag(&s.systems, "systems", slices.Compact(systemNames))
 }
 
 func selects(list []string, name string) bool { return len(list) == 0 || slices.Contains(list, name) }
@@ -242,6 +244,7 @@ func (s *selection) plan() (tables [][]row) {
 	return tables
 }
 
+// table returns the selected rows of one results table, or nil if the table is not selected.
 func (s *selection) table(profile string, g group, sh shape) (rows []row) {
 	available := g.local
 	if len(s.shapes) > 0 {
@@ -252,6 +255,7 @@ func (s *selection) table(profile string, g group, sh shape) (rows []row) {
 	if !selects(s.profiles, profile) || !selects(s.shapes, sh.name) || !hasWord(available, sh.name) {
 		return nil
 	}
+
 	for _, sys := range g.systems {
 		if _, supported := sys.remark(sh); supported && selects(s.systems, sys.name) {
 			rows = append(rows, row{profile, sh.name, sys.name})

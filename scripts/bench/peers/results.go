@@ -70,6 +70,7 @@ func (r *results) save(document string) error {
 	if err != nil {
 		return err
 	}
+
 	file := resultsFile(document)
 	if err := os.WriteFile(file+".tmp", append(data, '\n'), 0o644); err != nil {
 		return err
@@ -77,6 +78,7 @@ func (r *results) save(document string) error {
 	if err := os.Rename(file+".tmp", file); err != nil {
 		return err
 	}
+
 	if err := os.WriteFile(chartFile(document), []byte(r.renderChart()), 0o644); err != nil {
 		return err
 	}
@@ -114,6 +116,7 @@ func (r *results) summarize(id row) (s summary) {
 			s.jobs = t.Jobs
 		}
 	}
+
 	slices.Sort(s.rates)
 	slices.Sort(s.micros)
 	slices.Sort(s.workerMiB)
@@ -122,35 +125,43 @@ func (r *results) summarize(id row) (s summary) {
 	return s
 }
 
-func median(sorted []float64) float64 { return (sorted[(len(sorted)-1)/2] + sorted[len(sorted)/2]) / 2 }
+func median(sorted []float64) float64 {
+	return (sorted[(len(sorted)-1)/2] + sorted[len(sorted)/2]) / 2
+}
 
-func describeSetup(ctx context.Context, d time.Duration) (string, error) {
+// describeSetup returns the text for results.Setup.
+func describeSetup(ctx context.Context, duration time.Duration) (string, error) {
 	binary, err := os.ReadFile(os.Getenv("ORRERY_BINARY"))
 	if err != nil {
 		return "", fmt.Errorf("read ORRERY_BINARY: %w", err)
 	}
-	versions := []string{fmt.Sprintf("Orrery's SDKs at `%s`, a server binary with SHA-256 `%.6x`", os.Getenv("PEERS_REVISION"), sha256.Sum256(binary))}
+	versions := []string{fmt.Sprintf("Orrery's SDKs at `%s`, a server binary with SHA-256 `%.6x`",
+		os.Getenv("PEERS_REVISION"), sha256.Sum256(binary))}
+
 	for _, program := range []string{"nats-server", "postgres", "redis-server", "node", "python", "celery"} {
-		out, err := exec.CommandContext(ctx, program, "--version").Output()
+		output, err := exec.CommandContext(ctx, program, "--version").Output()
 		if err != nil {
 			return "", fmt.Errorf("%s --version: %w", program, err)
 		}
-		versions = append(versions, fmt.Sprintf("`%s@%s`", program, regexp.MustCompile(`\d+(\.\d+)+`).Find(out)))
+		versions = append(versions, fmt.Sprintf("`%s@%s`", program, regexp.MustCompile(`\d+(\.\d+)+`).Find(output)))
 	}
+
 	if info, ok := debug.ReadBuildInfo(); ok {
-		for _, m := range info.Deps {
-			if name := strings.TrimPrefix(m.Path, "github.com/"); hasWord("riverqueue/river hibiken/asynq nats-io/nats.go", name) {
-				versions = append(versions, "`"+name+"@"+m.Version+"`")
+		for _, module := range info.Deps {
+			if name := strings.TrimPrefix(module.Path, "github.com/"); hasWord("riverqueue/river hibiken/asynq nats-io/nats.go", name) {
+				versions = append(versions, "`"+name+"@"+module.Version+"`")
 			}
 		}
 	}
 	for name := range strings.FieldsSeq(os.Getenv("PEERS_NPM_PACKAGES")) {
 		versions = append(versions, "`"+name+"`")
 	}
+
 	cpu := "an unknown CPU"
 	info, err := os.ReadFile("/proc/cpuinfo")
-	if m := regexp.MustCompile(`model name\s*: (.*)`).FindSubmatch(info); m != nil {
-		cpu = string(m[1])
+	if match := regexp.MustCompile(`model name\s*: (.*)`).FindSubmatch(info); match != nil {
+		cpu = string(match[1])
 	}
-	return fmt.Sprintf("All processes shared %d cores of %s, and each trial was measured for %s.\n\nVersions: %s.", runtime.NumCPU(), cpu, d, strings.Join(versions, ", ")), err
+	return fmt.Sprintf("All processes shared %d cores of %s, and each trial was measured for %s.\n\nVersions: %s.",
+		runtime.NumCPU(), cpu, duration, strings.Join(versions, ", ")), err
 }

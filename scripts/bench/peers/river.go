@@ -41,8 +41,9 @@ func startRiver(ctx context.Context, env *environment) (application, error) {
 	if err != nil {
 		return nil, err
 	}
-	size := min(env.shape.Callers, env.postgresPoolSize())
-	pool, err := pgxpool.New(ctx, fmt.Sprintf("%s&pool_min_conns=%d&pool_max_conns=%[2]d", url, size))
+
+	poolSize := min(env.shape.Callers, env.postgresPoolSize())
+	pool, err := pgxpool.New(ctx, fmt.Sprintf("%s&pool_min_conns=%d&pool_max_conns=%[2]d", url, poolSize))
 	if err != nil {
 		return nil, err
 	}
@@ -51,6 +52,7 @@ func startRiver(ctx context.Context, env *environment) (application, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	migrator, err := rivermigrate.New(riverpgxv5.New(pool), &rivermigrate.Config{Logger: slog.Default()})
 	if err != nil {
 		return nil, err
@@ -91,6 +93,7 @@ func (r *riverQueue) Submit(ctx context.Context, _ int, jobs []submission) (err 
 	for i, j := range jobs {
 		batch[i] = river.InsertManyParams{Args: riverArgs{j.payload, j.key}, InsertOpts: options}
 	}
+
 	switch {
 	case len(batch) == 1:
 		_, err = r.producer.Insert(ctx, batch[0].Args, options)
@@ -118,6 +121,7 @@ func (r *riverQueue) StartWorker(ctx context.Context, handle handler) error {
 	if r.env.shape.LogLines > 0 {
 		config.Middleware = append(config.Middleware, riverlog.NewMiddleware(func(w io.Writer) slog.Handler { return slog.NewTextHandler(w, nil) }, nil))
 	}
+
 	river.AddWorker(config.Workers, river.WorkFunc(func(ctx context.Context, j *river.Job[riverArgs]) error {
 		result := handle(j.Args.Data, func(line string) { riverlog.Logger(ctx).InfoContext(ctx, line) })
 		if result == nil {
@@ -125,12 +129,14 @@ func (r *riverQueue) StartWorker(ctx context.Context, handle handler) error {
 		}
 		return river.RecordOutput(ctx, json.RawMessage(result))
 	}))
+
 	if r.env.shape.backlog {
 		// Autovacuum would have collected statistics while a real backlog grew.
 		if _, err := r.workerPool.Exec(ctx, "ANALYZE river_job (state, queue, priority, scheduled_at)"); err != nil {
 			return err
 		}
 	}
+
 	c, err := river.NewClient(riverpgxv5.New(r.workerPool), config)
 	if err != nil {
 		return err

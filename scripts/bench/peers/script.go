@@ -79,7 +79,9 @@ func bullMQSystem(name, appendfsync string) system {
 type serverStarter func(context.Context, *environment) (string, error)
 
 func redisServer(appendfsync string) serverStarter {
-	return func(ctx context.Context, env *environment) (string, error) { return startRedis(ctx, env, appendfsync) }
+	return func(ctx context.Context, env *environment) (string, error) {
+		return startRedis(ctx, env, appendfsync)
+	}
 }
 
 func startOneNode(ctx context.Context, env *environment) (string, error) {
@@ -94,6 +96,7 @@ func startRestate(_ context.Context, env *environment) (string, error) {
 	if err != nil {
 		return "", err
 	}
+
 	return strings.Join(ports[:3], ","), env.start(command{
 		program: "restate-server",
 		args: []string{
@@ -139,8 +142,13 @@ func (s *script) writeFiles() error {
 	for i := range lines {
 		lines[i] = random.LogLine()
 	}
+
 	config, err := json.Marshal(map[string]any{
-		"shape": s.env.shape, "addr": s.addr, "slots": slots, "poolSize": s.env.postgresPoolSize(), "logLines": lines,
+		"shape":    s.env.shape,
+		"addr":     s.addr,
+		"slots":    slots,
+		"poolSize": s.env.postgresPoolSize(),
+		"logLines": lines,
 	})
 	return errors.Join(err, os.WriteFile(filepath.Join(s.env.dir, "config.json"), config, 0o600), os.WriteFile(s.executionsFile(), nil, 0o600))
 }
@@ -149,17 +157,20 @@ func (s *script) startProducer() (err error) {
 	if err := s.writeFiles(); err != nil {
 		return err
 	}
+
 	var commands, replies *os.File
 	commands, s.commands, err = os.Pipe()
 	if err != nil {
 		return err
 	}
 	defer commands.Close()
+
 	s.replies, replies, err = os.Pipe()
 	if err != nil {
 		return err
 	}
 	defer replies.Close()
+
 	return s.env.start(command{
 		program:  s.interpreter,
 		args:     []string{s.file, "produce"},

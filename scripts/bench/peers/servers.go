@@ -62,26 +62,28 @@ const (
 )
 
 // start starts a server, which runs until close is called.
-func (env *environment) start(c command) error {
-	c.stopSignal = cmp.Or(c.stopSignal, syscall.SIGKILL)
-	cmd := exec.Command(c.program, c.args...) //nolint:noctx // close stops the server with stopSignal
+func (env *environment) start(spec command) error {
+	spec.stopSignal = cmp.Or(spec.stopSignal, syscall.SIGKILL)
+	cmd := exec.Command(spec.program, spec.args...) //nolint:noctx // close stops the server with stopSignal
 	cmd.Dir = env.dir
 	cmd.Stdout = os.Stderr
 	cmd.Stderr = os.Stderr
-	cmd.Env = append(os.Environ(), c.env...)
-	cmd.ExtraFiles = c.files
+	cmd.Env = append(os.Environ(), spec.env...)
+	cmd.ExtraFiles = spec.files
+
 	// Start the server in its own process group, so that Ctrl-C does not reach it directly. The
 	// clients can then be stopped before the server. Pdeathsig stops the server if this process
 	// exits unexpectedly.
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: c.stopSignal, Credential: c.user}
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: spec.stopSignal, Credential: spec.user}
 	p, err := processtest.Start(cmd, nil)
 	if err != nil {
 		return err
 	}
-	env.running = append(env.running, &process{p, c.isClient, c.isWorker, c.stopSignal})
+
+	env.running = append(env.running, &process{p, spec.isClient, spec.isWorker, spec.stopSignal})
 	go func() {
 		<-p.Exited
-		env.fail(errors.Join(fmt.Errorf("%s exited", c.program), p.ExitErr))
+		env.fail(errors.Join(fmt.Errorf("%s exited", spec.program), p.ExitErr))
 	}()
 	return nil
 }
@@ -91,9 +93,10 @@ func (env *environment) start(c command) error {
 func retryUntilReady(ctx context.Context, try func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
+
 	for {
-		attempt, endAttempt := context.WithTimeout(ctx, attemptTimeout)
-		err := try(attempt)
+		attemptCtx, endAttempt := context.WithTimeout(ctx, attemptTimeout)
+		err := try(attemptCtx)
 		endAttempt()
 		if err == nil {
 			return nil
@@ -133,6 +136,7 @@ func (env *environment) close() error {
 	for _, p := range env.running {
 		_ = syscall.Kill(-p.PID(), p.stopSignal) // an error means that the process group has already exited
 	}
+
 	deadline := time.Now().Add(stopTimeout)
 	for _, p := range env.running {
 		p.WaitExit(time.Until(deadline))

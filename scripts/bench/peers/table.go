@@ -23,8 +23,9 @@ func (r *results) render() string {
 	if len(r.Trials) == 0 {
 		return ""
 	}
-	var b strings.Builder
-	fmt.Fprintf(&b, "Measured on %s. %s\n", r.Trials[0].Time.Format(time.DateOnly), r.Setup)
+
+	var section strings.Builder
+	fmt.Fprintf(&section, "Measured on %s. %s\n", r.Trials[0].Time.Format(time.DateOnly), r.Setup)
 	for _, g := range groups {
 		for _, profile := range profiles {
 			header := tableHeader
@@ -40,11 +41,11 @@ func (r *results) render() string {
 				}
 			}
 			if len(lines) > 0 {
-				fmt.Fprintf(&b, "\n### %s, %s profile\n\n%s%s", g.title, profile, header, strings.Join(lines, ""))
+				fmt.Fprintf(&section, "\n### %s, %s profile\n\n%s%s", g.title, profile, header, strings.Join(lines, ""))
 			}
 		}
 	}
-	return b.String()
+	return section.String()
 }
 
 func (r *results) renderShape(profile string, g group, sh shape) (lines []string) {
@@ -55,33 +56,35 @@ func (r *results) renderShape(profile string, g group, sh shape) (lines []string
 	if !slices.ContainsFunc(summaries, func(s summary) bool { return len(s.rates)+s.failures > 0 }) {
 		return nil
 	}
+
 	title := sh.title
 	for i, sys := range g.systems {
-		s := summaries[i]
+		measured := summaries[i]
 		rate := "Not measured"
 		ratio := ""
 		cpu := ""
 		note, supported := sys.remark(sh)
 		if !supported {
 			rate = "No equivalent"
-		} else if len(s.rates)+s.failures == 0 {
+		} else if len(measured.rates)+measured.failures == 0 {
 			continue
 		}
-		if n := len(s.rates); n > 0 {
-			rate = fmt.Sprintf("%s (%s to %s; %d)", thousands(median(s.rates)), thousands(s.rates[0]), thousands(s.rates[n-1]), n)
-			cpu = thousands(median(s.micros))
+		if n := len(measured.rates); n > 0 {
+			rate = fmt.Sprintf("%s (%s to %s; %d)", thousands(median(measured.rates)), thousands(measured.rates[0]), thousands(measured.rates[n-1]), n)
+			cpu = thousands(median(measured.micros))
 			if i > 0 {
-				ratio = compare(summaries[0].rates, s.rates)
+				ratio = compare(summaries[0].rates, measured.rates)
 			}
 			if sh.backlog {
-				note = thousands(float64(s.jobs)) + " jobs"
+				note = thousands(float64(measured.jobs)) + " jobs"
 			}
-			if mib := median(s.workerMiB); mib > 0 {
+			if mib := median(measured.workerMiB); mib > 0 {
 				note = strings.TrimPrefix(note+". Worker memory: "+thousands(mib)+" MiB", ". ")
 			}
 		}
-		if s.failures > 0 {
-			rate += fmt.Sprintf(", **%d failed**", s.failures)
+
+		if measured.failures > 0 {
+			rate += fmt.Sprintf(", **%d failed**", measured.failures)
 		}
 		lines = append(lines, "| "+strings.Join([]string{title, sys.title, sys.durability, rate, ratio, cpu, note}, " | ")+" |\n")
 		title = ""
@@ -92,22 +95,22 @@ func (r *results) renderShape(profile string, g group, sh shape) (lines []string
 func (r *results) renderLatency(profile string, g group, sh shape) (lines []string) {
 	ours := r.summarize(row{profile, sh.name, g.systems[0].name})
 	for i, sys := range g.systems {
-		s := r.summarize(row{profile, sh.name, sys.name})
-		if len(s.rates)+s.failures == 0 {
+		measured := r.summarize(row{profile, sh.name, sys.name})
+		if len(measured.rates)+measured.failures == 0 {
 			continue
 		}
 
 		var p50Ratio, p99Ratio string
 		if i > 0 {
-			p50Ratio = compare(s.p50Millis, ours.p50Millis)
-			p99Ratio = compare(s.p99Millis, ours.p99Millis)
+			p50Ratio = compare(measured.p50Millis, ours.p50Millis)
+			p99Ratio = compare(measured.p99Millis, ours.p99Millis)
 		}
-		trials := fmt.Sprint(len(s.rates))
-		if s.failures > 0 {
-			trials += fmt.Sprintf(", **%d failed**", s.failures)
+		trials := fmt.Sprint(len(measured.rates))
+		if measured.failures > 0 {
+			trials += fmt.Sprintf(", **%d failed**", measured.failures)
 		}
 
-		cells := []string{sys.title, sys.durability, formatMillis(s.p50Millis), p50Ratio, formatMillis(s.p99Millis), p99Ratio, trials}
+		cells := []string{sys.title, sys.durability, formatMillis(measured.p50Millis), p50Ratio, formatMillis(measured.p99Millis), p99Ratio, trials}
 		lines = append(lines, "| "+strings.Join(cells, " | ")+" |\n")
 	}
 	return lines
@@ -125,6 +128,7 @@ func compare(dividend, divisor []float64) string {
 	if len(dividend) == 0 || len(divisor) == 0 {
 		return ""
 	}
+
 	ratio := median(dividend) / median(divisor)
 	text := fmt.Sprintf("%.2f", ratio)
 	if ratio < 1 {

@@ -62,6 +62,7 @@ func trialMain(ctx context.Context, config string) (err error) {
 	if err != nil {
 		return err
 	}
+
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	env := &environment{shape: sh, cloud: cfg.Row.Profile == cloudProfile, fail: fail}
@@ -70,29 +71,32 @@ func trialMain(ctx context.Context, config string) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, env.close()) }()
+
 	slog.SetLogLoggerLevel(slog.LevelWarn)
 	app, err := sys.start(ctx, env)
 	if err != nil {
 		return err
 	}
+
 	m := &meter{app: app, shape: sh, cpu: env.cpu}
-	var t trial
+	var result trial
 	switch {
 	case sh.backlog:
-		t, err = m.measureBacklog(ctx, cfg.Backlog)
+		result, err = m.measureBacklog(ctx, cfg.Backlog)
 	case sh.measuresLatency():
-		t, err = m.measureLatency(ctx, latencyTimeFactor*cfg.Duration)
+		result, err = m.measureLatency(ctx, latencyTimeFactor*cfg.Duration)
 	default:
-		t, err = m.measure(ctx, cfg.Duration)
+		result, err = m.measure(ctx, cfg.Duration)
 	}
 	if err != nil {
 		return err
 	}
-	t.WorkerMiB, err = env.workerMiB()
+
+	result.WorkerMiB, err = env.workerMiB()
 	if err != nil {
 		return fmt.Errorf("measure the worker's memory: %w", err)
 	}
-	return json.NewEncoder(os.Stdout).Encode(t)
+	return json.NewEncoder(os.Stdout).Encode(result)
 }
 
 // meter paces, measures and verifies an application.
@@ -122,24 +126,27 @@ func (m *meter) sample(ctx context.Context, minJobs int) sample {
 }
 
 // measure returns the rate while jobs are submitted and processed concurrently.
-func (m *meter) measure(ctx context.Context, d time.Duration) (trial, error) {
+func (m *meter) measure(ctx context.Context, duration time.Duration) (trial, error) {
 	warmUp, err := m.app.Start(ctx)
 	if err != nil {
 		return trial{}, err
 	}
 	if m.shape.Steps > 0 || m.shape.FanOut { // these jobs are slow, so they need more time for a stable rate
-		warmUp, d = 2*warmUp, 2*d
+		warmUp, duration = 2*warmUp, 2*duration
 	}
+
 	// Start the clock only after the clients have loaded their code and opened their connections.
 	jobs := max(m.shape.Batch, m.shape.Callers)
 	if err := errors.Join(m.allow(jobs), waitForCount(ctx, "executed", jobs, m.app.Executed)); err != nil {
 		return trial{}, err
 	}
-	window := workload.Window{Warmup: min(d, max(warmUp, d/3)), Duration: d}
+
+	window := workload.Window{Warmup: min(duration, max(warmUp, duration/3)), Duration: duration}
 	if m.shape.FanOut {
 		first := m.runParents(ctx, window.Warmup)
-		return m.finish(ctx, first, m.runParents(ctx, d))
+		return m.finish(ctx, first, m.runParents(ctx, duration))
 	}
+
 	first, last, err := workload.Measure(ctx, window, m.pace, func(ctx context.Context) sample {
 		return m.sample(ctx, m.sampled+1) // a window without jobs would have no cost per job
 	})
@@ -169,6 +176,7 @@ func (m *meter) measureBacklog(ctx context.Context, jobs int) (trial, error) {
 	if err := errors.Join(m.allow(jobs), waitForCount(ctx, "submitted", jobs, m.app.Submitted)); err != nil {
 		return trial{}, err
 	}
+
 	first := m.sample(ctx, 0)
 	if _, err := m.app.Start(ctx); err != nil {
 		return trial{}, err
@@ -176,8 +184,8 @@ func (m *meter) measureBacklog(ctx context.Context, jobs int) (trial, error) {
 	return m.finish(ctx, first, m.sample(ctx, jobs))
 }
 
-// measureLatency returns the latency of the jobs that are due during d, after a warm-up.
-func (m *meter) measureLatency(ctx context.Context, d time.Duration) (trial, error) {
+// measureLatency returns the latency of the jobs that are due during the given duration, after a warm-up.
+func (m *meter) measureLatency(ctx context.Context, duration time.Duration) (trial, error) {
 	started := time.Now()
 	warmUp, err := m.app.Start(ctx)
 	if err != nil {
@@ -191,10 +199,10 @@ func (m *meter) measureLatency(ctx context.Context, d time.Duration) (trial, err
 	warmUp += time.Since(started)
 	jobsIn := func(d time.Duration) int { return int(math.Ceil(d.Seconds() * float64(m.shape.Rate))) }
 	firstJob := jobsIn(warmUp)
-	if err := m.allow(firstJob + jobsIn(d)); err != nil {
+	if err := m.allow(firstJob + jobsIn(duration)); err != nil {
 		return trial{}, err
 	}
-	ctxutil.Sleep(ctx, warmUp+d) // polling would compete with the jobs for the CPU
+	ctxutil.Sleep(ctx, warmUp+duration) // polling would compete with the jobs for the CPU
 	if err := m.verify(ctx); err != nil {
 		return trial{}, err
 	}
@@ -206,6 +214,7 @@ func (m *meter) measureLatency(ctx context.Context, d time.Duration) (trial, err
 	if len(latencies) != m.allowed {
 		return trial{}, fmt.Errorf("only %d of %d jobs have a latency", len(latencies), m.allowed)
 	}
+
 	histogram := workload.NewHistogram("start")
 	for number := firstJob; number < m.allowed; number++ {
 		histogram.Add(latencies[number])
@@ -220,6 +229,7 @@ func (m *meter) measureLatency(ctx context.Context, d time.Duration) (trial, err
 	}, nil
 }
 
+// allow lets the producer submit the jobs below total, rounded down to whole batches.
 func (m *meter) allow(total int) error {
 	total -= total % m.shape.Batch
 	if total <= m.allowed {
@@ -234,9 +244,9 @@ func (m *meter) pace(ctx context.Context) error {
 	started := time.Now()
 	minLead := max(16, 2*m.shape.Callers, m.shape.Callers*m.shape.Batch)
 	for ctxutil.Sleep(ctx, workload.PollInterval) {
-		jobs, err := m.app.Executed()
-		lead := jobs * int(leadTime) / int(max(leadTime/3, time.Since(started)))
-		if err := errors.Join(err, m.allow(jobs+min(maxLead, max(minLead, lead)))); err != nil {
+		executed, err := m.app.Executed()
+		lead := executed * int(leadTime) / int(max(leadTime/3, time.Since(started)))
+		if err := errors.Join(err, m.allow(executed+min(maxLead, max(minLead, lead)))); err != nil {
 			return err
 		}
 	}

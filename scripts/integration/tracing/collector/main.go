@@ -17,18 +17,19 @@ import (
 )
 
 func main() {
-	in, out := otlpreceiver.NewFactory(), otlphttpexporter.NewFactory()
+	receiverFactory, exporterFactory := otlpreceiver.NewFactory(), otlphttpexporter.NewFactory()
 	settings := otelcol.CollectorSettings{
 		BuildInfo: component.NewDefaultBuildInfo(),
 		Factories: func() (otelcol.Factories, error) {
 			return otelcol.Factories{
-				Receivers: map[component.Type]receiver.Factory{in.Type(): in},
-				Exporters: map[component.Type]exporter.Factory{out.Type(): out},
+				Receivers: map[component.Type]receiver.Factory{receiverFactory.Type(): receiverFactory},
+				Exporters: map[component.Type]exporter.Factory{exporterFactory.Type(): exporterFactory},
 				Telemetry: telemetry.NewFactory(func() component.Config { return &struct{}{} }),
 			}, nil
 		},
 	}
 	settings.ConfigProviderSettings.ResolverSettings.ProviderFactories = []confmap.ProviderFactory{envprovider.NewFactory()}
+
 	if err := otelcol.NewCommand(settings).Execute(); err != nil {
 		log.Fatal(err)
 	}
