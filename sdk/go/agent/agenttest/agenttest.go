@@ -172,34 +172,36 @@ type Failure struct {
 // []byte, it receives the binary result or the undecoded JSON. An empty result decodes to the zero
 // value. Result returns an error if the attempt did not complete or the result cannot be decoded
 // into R.
-func Result[R any](o Outcome) (R, error) {
-	var r R
-	if o.State != "completed" {
-		if o.Failure != nil {
-			return r, errors.New("the attempt ended in state " + o.State + ": " + o.Failure.Message)
+func Result[R any](outcome Outcome) (R, error) {
+	var result R
+	if outcome.State != "completed" {
+		if outcome.Failure != nil {
+			return result, errors.New("the attempt ended in state " + outcome.State + ": " + outcome.Failure.Message)
 		}
-		return r, errors.New("the attempt reported no result; a cluster would count it as lost")
+		return result, errors.New("the attempt reported no result; a cluster would count it as lost")
 	}
-	if o.ResultDiscarded {
-		return r, errors.New("the attempt completed, but its result was discarded: " + o.Warning)
+	if outcome.ResultDiscarded {
+		return result, errors.New("the attempt completed, but its result was discarded: " + outcome.Warning)
 	}
-	if raw, ok := any(&r).(*[]byte); ok {
-		*raw = o.ResultBytes
+
+	if raw, ok := any(&result).(*[]byte); ok {
+		*raw = outcome.ResultBytes
 		if *raw == nil {
-			*raw = o.Result
+			*raw = outcome.Result
 		}
-		return r, nil
+		return result, nil
 	}
-	if len(o.Result) == 0 {
-		if len(o.ResultBytes) > 0 {
-			return r, errors.New("the result is raw bytes; decode it into []byte")
+
+	if len(outcome.Result) == 0 {
+		if len(outcome.ResultBytes) > 0 {
+			return result, errors.New("the result is raw bytes; decode it into []byte")
 		}
-		return r, nil
+		return result, nil
 	}
-	if err := jsonvalue.Decode(o.Result, &r); err != nil {
-		return r, fmt.Errorf("decode the result: %w", err)
+	if err := jsonvalue.Decode(outcome.Result, &result); err != nil {
+		return result, fmt.Errorf("decode the result: %w", err)
 	}
-	return r, nil
+	return result, nil
 }
 
 // Run executes j with the handler fn and returns its outcome. It replays the handler after each
@@ -237,64 +239,70 @@ func Start[In, Out any](t testing.TB, fn func(context.Context, *agent.Job[In]) (
 // cfg.Log is nil, the agent's log is discarded.
 func StartAgent(t testing.TB, cfg agent.Config, register func(*agent.Agent), j Job) *Attempt {
 	t.Helper()
-	d, err := j.toDispatch()
+	dispatch, err := j.toDispatch()
 	if err != nil {
 		t.Fatalf("agenttest: encode the payload: %v", err)
 	}
-	c, err := newCluster(&j, d)
+	simulated, err := newCluster(&j, dispatch)
 	if err != nil {
 		t.Fatalf("agenttest: %v", err)
 	}
-	at := &Attempt{
+
+	attempt := &Attempt{
 		t:              t,
-		node:           newFakeNode(d, c, j.IsCall, cmp.Or(j.Lease, 15*time.Second)),
+		node:           newFakeNode(dispatch, simulated, j.IsCall, cmp.Or(j.Lease, 15*time.Second)),
 		handlerStarted: make(chan struct{}),
 		handlerSlot:    make(chan struct{}, 1),
 		agentDone:      make(chan struct{}),
 	}
+
 	cfg.Addrs = []string{"http://agenttest"}
 	cfg.Slots = 10_000 // a parent with a running step keeps its slot
 	cfg.ID = cmp.Or(cfg.ID, "agenttest")
-	cfg.HTTP = &http.Client{Transport: at.node}
+	cfg.HTTP = &http.Client{Transport: attempt.node}
 	cfg.HealthAddr = "off"
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
 	cfg.IgnoreEnvironment = true
-	at.agent, err = agent.New(cfg)
+	attempt.agent, err = agent.New(cfg)
 	if err != nil {
 		t.Fatalf("agenttest: %v", err)
 	}
-	at.agent.Use(at.trackHandler)
-	register(at.agent)
+	attempt.agent.Use(attempt.trackHandler)
+
+	register(attempt.agent)
 	if j.Children != nil {
-		j.Children(at.agent)
+		j.Children(attempt.agent)
 	}
+
 	ctx, cancel := context.WithCancel(t.Context())
-	at.requestDrain = cancel
+	attempt.requestDrain = cancel
 	go func() {
-		defer close(at.agentDone)
-		if err := at.agent.Run(ctx); err != nil && ctx.Err() == nil {
+		defer close(attempt.agentDone)
+		if err := attempt.agent.Run(ctx); err != nil && ctx.Err() == nil {
 			t.Errorf("agenttest: %v", err)
 		}
 	}()
 	t.Cleanup(func() {
 		cancel()
-		_ = at.agent.Close()
-		<-at.agentDone
-		at.node.close()
+		_ = attempt.agent.Close()
+		<-attempt.agentDone
+		attempt.node.close()
 	})
-	return at
+	return attempt
 }
 
 // trackHandler is the outermost middleware. It observes the handler of the job under test.
 func (at *Attempt) trackHandler(next agent.HandlerFunc) agent.HandlerFunc {
 	return func(ctx context.Context, j *agent.RawJob) (any, error) {
-		if j.ID > at.node.jobDispatch.Job {
+		if j.ID > at.node.jobDispatch.Job { // a descendant
 			return next(ctx, j)
 		}
+
 		at.handlerSlot <- struct{}{}
 		defer func() { <-at.handlerSlot }()
+
 		at.startedOnce.Do(func() { close(at.handlerStarted) })
 		context.AfterFunc(ctx, func() {
 			if errors.Is(context.Cause(ctx), agent.ErrLeaseLost) { // also if the handler returned that error
@@ -366,6 +374,8 @@ func (at *Attempt) Wait() Outcome {
 		at.t.Fatalf("agenttest: the agent rejected the job: %s", at.node.getRejectReason())
 	case <-at.agentDone:
 	}
+
+	// The slot is free once the handler has returned.
 	select {
 	case at.handlerSlot <- struct{}{}:
 		<-at.handlerSlot
@@ -377,6 +387,7 @@ func (at *Attempt) Wait() Outcome {
 		case <-at.agentDone:
 		}
 	}
+
 	select {
 	case <-at.node.allowConnections():
 		at.requestDrain()
@@ -389,7 +400,7 @@ func (at *Attempt) Wait() Outcome {
 
 // toDispatch converts j to a dispatch message and applies the defaults.
 func (j *Job) toDispatch() (*wire.Dispatch, error) {
-	d := &wire.Dispatch{
+	dispatch := &wire.Dispatch{
 		Job:               cmp.Or(j.ID, 1),
 		Fence:             cmp.Or(j.Fence, 1),
 		Type:              cmp.Or(j.Type, "test"),
@@ -412,32 +423,34 @@ func (j *Job) toDispatch() (*wire.Dispatch, error) {
 		Batch:             j.Batch,
 		CallbackOfBatch:   j.CallbackOf,
 	}
-	if f := j.FailureOf; f != nil {
-		cause := cmp.Or(f.Error, new(job.Failure))
-		d.FailureOf = &wire.FailedJob{
-			ID:           f.ID,
-			State:        f.State.String(),
+
+	if failed := j.FailureOf; failed != nil {
+		cause := cmp.Or(failed.Error, new(job.Failure))
+		dispatch.FailureOf = &wire.FailedJob{
+			ID:           failed.ID,
+			State:        failed.State.String(),
 			ErrorKind:    cause.Kind,
 			ErrorMessage: cause.Message,
 		}
 	}
 	if !j.Tick.IsZero() {
-		d.PlannedTickMillis = int64(job.TimeOf(j.Tick))
+		dispatch.PlannedTickMillis = int64(job.TimeOf(j.Tick))
 	}
-	switch p := j.Payload.(type) {
+
+	switch payload := j.Payload.(type) {
 	case nil:
 	case job.JSON:
-		d.Payload = p
+		dispatch.Payload = payload
 	case json.RawMessage:
-		d.Payload = job.JSON(p)
+		dispatch.Payload = job.JSON(payload)
 	case []byte:
-		d.PayloadBytes = p
+		dispatch.PayloadBytes = payload
 	default:
-		text, err := jsonvalue.Encode(p)
+		text, err := jsonvalue.Encode(payload)
 		if err != nil {
 			return nil, err
 		}
-		d.Payload = text
+		dispatch.Payload = text
 	}
-	return d, nil
+	return dispatch, nil
 }

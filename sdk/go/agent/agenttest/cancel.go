@@ -12,25 +12,30 @@ import (
 
 // cancel cancels a job, and lets it clean up if its handler has asked for that.
 func (c *cluster) cancel(j *simJob, reason string) {
-	d := &j.dispatch
+	dispatch := &j.dispatch
 	if j.result != nil || j.cancelReason != "" {
 		return
 	}
+
 	j.cancelReason = cmp.Or(reason, agent.ErrCancelled.Error())
 	switch {
-	case d.CleanupMillis > 0:
-		d.CancelRequested = true
+	case dispatch.CleanupMillis > 0:
+		dispatch.CancelRequested = true
 		c.outbox = append(c.outbox, wire.Message{StepAck: &wire.StepAck{
-			Job:             d.Job,
-			Fence:           d.Fence,
+			Job:             dispatch.Job,
+			Fence:           dispatch.Fence,
 			CancelRequested: true,
 		}})
-		j.cleanupDeadline = c.now + millis(d.CleanupMillis)
+		j.cleanupDeadline = c.now + millis(dispatch.CleanupMillis)
 		if j.isShielded && slices.Contains(c.suspended, j) {
 			c.resume(j)
 		}
 	case j.isRunning && j == c.root:
-		c.outbox = append(c.outbox, wire.Message{Cancel: &wire.Cancel{Job: d.Job, Fence: d.Fence, Reason: reason}})
+		c.outbox = append(c.outbox, wire.Message{Cancel: &wire.Cancel{
+			Job:    dispatch.Job,
+			Fence:  dispatch.Fence,
+			Reason: reason,
+		}})
 	default:
 		c.finish(j, failedResult("cancelled", "cancelled", j.cancelReason))
 	}
@@ -38,6 +43,7 @@ func (c *cluster) cancel(j *simJob, reason string) {
 
 func (j *simJob) isCleaningUp() bool { return j.result == nil && j.dispatch.CancelRequested }
 
+// deliverCancellation ends the named steps with the job's cancellation, and restarts the time limit for its cleanup.
 func (c *cluster) deliverCancellation(j *simJob, names []string) {
 	j.cleanupDeadline = c.now + millis(j.dispatch.CleanupMillis)
 	for _, name := range names {
@@ -49,38 +55,43 @@ func (j *simJob) hasReceivedCancellation() bool {
 	return slices.ContainsFunc(j.history, isCancellation)
 }
 
+// isCancellation reports whether a step ended because its own job, rather than a child, was cancelled.
 func isCancellation(o wire.CompletedStep) bool {
 	return o.Error != nil && o.Error.Kind == job.JobCancelledKind && o.Child == 0
 }
 
-// incompleteCleanup returns the job's failure if its cleanup has failed or may have received the cancellation, or nil.
-func (j *simJob) incompleteCleanup(r *wire.Result) *wire.Failure {
-	hasContinued := j.continuation != nil && r.Outcome != "failed"
-	if r.Outcome != "completed" && !hasContinued && !j.isCausedByCancellation(r.Error) && !j.wasCompensating(r.Error) {
+// incompleteCleanup returns the failure to record if a cancelled job's cleanup has failed, or if the cancellation
+// may have stopped one of its steps. Otherwise, it returns nil.
+func (j *simJob) incompleteCleanup(result *wire.Result) *wire.Failure {
+	hasContinued := j.continuation != nil && result.Outcome != "failed"
+	if result.Outcome != "completed" && !hasContinued && !j.isCausedByCancellation(result.Error) && !j.wasCompensating(result.Error) {
 		return nil
 	}
+
 	name := j.possibleCleanup()
-	if r.Shielded || name == "" {
+	if result.Shielded || name == "" {
 		return j.failedCleanup()
 	}
 	return &wire.Failure{
 		Kind:      "cleanup_skipped",
 		Step:      name,
 		Permanent: true,
-		Message:   fmt.Sprintf("the cancellation stopped step %q, which may be part of the cleanup; pass agent.Shield(ctx) to all cleanup steps", name),
+		Message: fmt.Sprintf(
+			"the cancellation stopped step %q, which may be part of the cleanup; pass agent.Shield(ctx) to all cleanup steps", name),
 	}
 }
 
 // failedCleanup returns the error of the last function or child step that failed after the cancellation, or nil.
 func (j *simJob) failedCleanup() *wire.Failure {
-	first := slices.IndexFunc(j.history, isCancellation)
-	if first < 0 {
+	firstCancelled := slices.IndexFunc(j.history, isCancellation)
+	if firstCancelled < 0 {
 		return nil
 	}
-	for _, o := range slices.Backward(j.history[first:]) {
-		if o.Error != nil && o.Kind != job.StepSleep && o.Kind != job.StepSignal && !isCancellation(o) {
-			failure := *o.Error
-			failure.Step = o.Name
+
+	for _, outcome := range slices.Backward(j.history[firstCancelled:]) {
+		if outcome.Error != nil && outcome.Kind != job.StepSleep && outcome.Kind != job.StepSignal && !isCancellation(outcome) {
+			failure := *outcome.Error
+			failure.Step = outcome.Name
 			failure.Permanent = true
 			return &failure
 		}
@@ -88,37 +99,42 @@ func (j *simJob) failedCleanup() *wire.Failure {
 	return nil
 }
 
-// wasCompensating reports whether f blames a step that failed before the cancellation arrived.
-func (j *simJob) wasCompensating(f *wire.Failure) bool {
-	first := slices.IndexFunc(j.history, isCancellation)
-	if f == nil || first < 0 {
+// wasCompensating reports whether failure blames a step that failed before the cancellation arrived.
+func (j *simJob) wasCompensating(failure *wire.Failure) bool {
+	firstCancelled := slices.IndexFunc(j.history, isCancellation)
+	if failure == nil || firstCancelled < 0 {
 		return false
 	}
-	return slices.ContainsFunc(j.history[:first], func(o wire.CompletedStep) bool { return o.Name == f.Step && o.Error != nil })
+	return slices.ContainsFunc(j.history[:firstCancelled], func(o wire.CompletedStep) bool {
+		return o.Name == failure.Step && o.Error != nil
+	})
 }
 
 // possibleCleanup returns the name of a cancelled step that may have been cleaning up, or "".
 func (j *simJob) possibleCleanup() (name string) {
-	first := slices.IndexFunc(j.history, isCancellation)
-	if first < 0 || first == 0 && j.dispatch.Epoch == 0 {
+	firstCancelled := slices.IndexFunc(j.history, isCancellation)
+	if firstCancelled < 0 || firstCancelled == 0 && j.dispatch.Epoch == 0 {
 		return ""
 	}
-	followsFailure := first > 0 && j.history[first-1].Error != nil
-	for _, o := range slices.Backward(j.history[first:]) {
+
+	followsFailure := firstCancelled > 0 && j.history[firstCancelled-1].Error != nil
+	for _, outcome := range slices.Backward(j.history[firstCancelled:]) {
 		switch {
-		case !isCancellation(o):
-		case o.Kind == job.StepFunction:
-			return o.Name
-		case followsFailure && (o.Kind == job.StepInvoke || o.Kind == job.StepMap):
-			name = o.Name
+		case !isCancellation(outcome):
+		case outcome.Kind == job.StepFunction:
+			return outcome.Name
+		case followsFailure && (outcome.Kind == job.StepInvoke || outcome.Kind == job.StepMap):
+			name = outcome.Name
 		}
 	}
 	return name
 }
 
-func (j *simJob) isCausedByCancellation(f *wire.Failure) bool {
-	if f == nil || f.Kind == job.DivergedKind {
+func (j *simJob) isCausedByCancellation(failure *wire.Failure) bool {
+	if failure == nil || failure.Kind == job.DivergedKind {
 		return false
 	}
-	return slices.ContainsFunc(j.history, func(o wire.CompletedStep) bool { return o.Name == f.Step && isCancellation(o) })
+	return slices.ContainsFunc(j.history, func(o wire.CompletedStep) bool {
+		return o.Name == failure.Step && isCancellation(o)
+	})
 }

@@ -24,6 +24,7 @@ type childSpec struct {
 	Tags, Secrets         []string
 }
 
+// addChildren creates one page of a step's children. Detached children are recorded, but do not run.
 func (c *cluster) addChildren(s *step, request *wire.StepChildren) error {
 	if request.Offset < len(s.children) {
 		return nil // a resent page
@@ -32,11 +33,13 @@ func (c *cluster) addChildren(s *step, request *wire.StepChildren) error {
 	if err := json.Unmarshal(request.Jobs, &page); err != nil && request.Offset < request.Count {
 		return err
 	}
+
 	for _, spec := range page {
 		if spec.Workflow != "" {
 			spec.Type = spec.Workflow
 			spec.Payload = spec.Input
 		}
+
 		c.lastID++
 		s.owner.children = append(s.owner.children, Child{
 			Step:         s.name,
@@ -50,6 +53,7 @@ func (c *cluster) addChildren(s *step, request *wire.StepChildren) error {
 			c.createChild(s, c.lastID, &spec)
 		}
 	}
+
 	if s.kind == job.StepMap && s.count == 0 {
 		c.endStep(s, wire.CompletedStep{})
 	}
@@ -62,6 +66,7 @@ func (c *cluster) createChild(s *step, id job.ID, spec *childSpec) {
 	for _, name := range spec.Secrets {
 		secrets[name] = c.root.dispatch.Secrets[name]
 	}
+
 	child := &simJob{
 		parent:      s,
 		index:       len(s.children),
@@ -88,6 +93,7 @@ func (c *cluster) createChild(s *step, id job.ID, spec *childSpec) {
 			Traceparent:       parent.Traceparent,
 		},
 	}
+
 	s.children = append(s.children, child)
 	c.jobs[id] = child
 	c.ready = append(c.ready, child)
@@ -95,15 +101,15 @@ func (c *cluster) createChild(s *step, id job.ID, spec *childSpec) {
 
 // outcome describes a finished child to its parent.
 func (j *simJob) outcome() wire.CompletedStep {
-	o := wire.CompletedStep{Child: j.dispatch.Job, Index: j.index, Result: j.result.Result, Error: j.result.Error}
+	outcome := wire.CompletedStep{Child: j.dispatch.Job, Index: j.index, Result: j.result.Result, Error: j.result.Error}
 	if j.result.ResultDiscarded {
-		o.Error = &wire.Failure{Kind: job.ResultDiscardedCode, Message: j.result.Warning}
+		outcome.Error = &wire.Failure{Kind: job.ResultDiscardedCode, Message: j.result.Warning}
 	}
 	if len(j.result.ResultBytes) > 0 {
-		o.Binary = true
-		o.Result = job.JSON(strconv.Quote(base64.StdEncoding.EncodeToString(j.result.ResultBytes)))
+		outcome.Binary = true
+		outcome.Result = job.JSON(strconv.Quote(base64.StdEncoding.EncodeToString(j.result.ResultBytes)))
 	}
-	return o
+	return outcome
 }
 
 // reportChild ends the step of a finished child, if that child decides it.
@@ -114,6 +120,7 @@ func (c *cluster) reportChild(child *simJob) {
 	if outcome.Error != nil && s.firstFailure == nil {
 		s.firstFailure = &outcome
 	}
+
 	switch {
 	case child.result.Error == nil && s.kind != job.StepMap:
 		c.endStep(s, outcome)

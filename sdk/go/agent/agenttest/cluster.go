@@ -43,8 +43,9 @@ type simJob struct {
 	// maxAttempts and retry are the defaults for the job's steps.
 	maxAttempts int
 	retry       job.Retry
-	parent      *step
-	index       int
+	// parent is the step that started the job, or nil for the root. index is the job's position among its children.
+	parent *step
+	index  int
 
 	history []wire.CompletedStep
 	steps   map[string]*step
@@ -66,14 +67,15 @@ type simJob struct {
 	children   []Child
 }
 
-func newCluster(j *Job, d *wire.Dispatch) (*cluster, error) {
+func newCluster(j *Job, dispatch *wire.Dispatch) (*cluster, error) {
 	signals, err := encodeSignals(j.Signals)
 	if err != nil {
 		return nil, err
 	}
+
 	root := &simJob{
-		dispatch:    *d,
-		maxAttempts: d.MaxAttempts,
+		dispatch:    *dispatch,
+		maxAttempts: dispatch.MaxAttempts,
 		retry:       j.Retry,
 		steps:       make(map[string]*step),
 		isRunning:   true,
@@ -81,8 +83,8 @@ func newCluster(j *Job, d *wire.Dispatch) (*cluster, error) {
 	return &cluster{
 		root:          root,
 		active:        root,
-		jobs:          map[job.ID]*simJob{d.Job: root},
-		lastID:        d.Job,
+		jobs:          map[job.ID]*simJob{dispatch.Job: root},
+		lastID:        dispatch.Job,
 		signals:       signals,
 		cancelAt:      j.CancelAfter,
 		continuations: j.Continuations,
@@ -97,34 +99,35 @@ func (c *cluster) runningJob(id job.ID, fence job.Fence) *simJob {
 	return nil
 }
 
-func (c *cluster) handleResult(r *wire.Result) {
-	j := c.runningJob(r.Job, r.Fence)
+func (c *cluster) handleResult(result *wire.Result) {
+	j := c.runningJob(result.Job, result.Fence)
 	if j == nil {
 		return
 	}
 	c.stopRunning(j)
-	if failure := j.incompleteCleanup(r); failure != nil {
+
+	if failure := j.incompleteCleanup(result); failure != nil {
 		c.finish(j, &wire.Result{Outcome: "failed", Error: failure})
 		return
 	}
 	switch {
-	case j.cancelReason != "" && !j.dispatch.CancelRequested && r.ParsedOutcome().Postpones(),
-		j.isCausedByCancellation(r.Error),
-		j.hasReceivedCancellation() && (r.Outcome == "completed" || r.Outcome == "replay"):
+	case j.cancelReason != "" && !j.dispatch.CancelRequested && result.ParsedOutcome().Postpones(),
+		j.isCausedByCancellation(result.Error),
+		j.hasReceivedCancellation() && (result.Outcome == "completed" || result.Outcome == "replay"):
 		c.finish(j, failedResult("cancelled", "cancelled", j.cancelReason))
-	case r.Outcome == "replay" && j.continuation != nil:
+	case result.Outcome == "replay" && j.continuation != nil:
 		c.continueAsNew(j)
-	case r.Outcome == "suspended" && !c.isHalted:
-		j.awaited = r.Waits
-		j.isShielded = r.Shielded
+	case result.Outcome == "suspended" && !c.isHalted:
+		j.awaited = result.Waits
+		j.isShielded = result.Shielded
 		c.suspended = append(c.suspended, j)
-	case r.ParsedOutcome().Postpones() && j != c.root:
+	case result.ParsedOutcome().Postpones() && j != c.root:
 		// Only a cancellation wakes a child that snoozes.
 		j.awaited = nil
 		j.isShielded = true
 		c.suspended = append(c.suspended, j)
 	default:
-		c.finish(j, r)
+		c.finish(j, result)
 	}
 }
 
@@ -144,12 +147,12 @@ func (c *cluster) stopRunning(j *simJob) {
 
 // abort ends the test because of a mistake in it.
 func (c *cluster) abort(message string) {
-	r := failedResult("failed", "error", message)
-	c.finish(c.root, r)
+	result := failedResult("failed", "error", message)
+	c.finish(c.root, result)
 	for _, j := range c.jobs {
-		c.finish(j, r)
+		c.finish(j, result)
 	}
-	c.root.result = r // the root may have finished before a child's cleanup
+	c.root.result = result // the root may have finished before a child's cleanup
 }
 
 // isDone reports whether the root has finished, and no descendant can continue its cleanup.
@@ -166,7 +169,7 @@ func (c *cluster) isDone() bool {
 }
 
 // finish ends a job and cancels its unfinished children.
-func (c *cluster) finish(j *simJob, r *wire.Result) {
+func (c *cluster) finish(j *simJob, result *wire.Result) {
 	if j.result != nil {
 		return
 	}
@@ -174,7 +177,8 @@ func (c *cluster) finish(j *simJob, r *wire.Result) {
 		c.outbox = append(c.outbox, wire.Message{Cancel: &wire.Cancel{Job: j.dispatch.Job, Fence: j.dispatch.Fence}})
 		c.stopRunning(j)
 	}
-	j.result = r
+
+	j.result = result
 	j.finishedAt = c.now
 	c.suspended = slices.DeleteFunc(c.suspended, func(other *simJob) bool { return other == j })
 	c.discardSteps(j)
@@ -200,6 +204,7 @@ func (c *cluster) continueAsNew(j *simJob) {
 		}
 		c.continuations--
 	}
+
 	c.discardSteps(j)
 	j.dispatch.Payload = j.continuation.Payload
 	j.dispatch.PayloadBytes = j.continuation.PayloadBytes
@@ -212,14 +217,17 @@ func (c *cluster) continueAsNew(j *simJob) {
 // replay queues the next attempt of a job.
 func (c *cluster) replay(j *simJob) {
 	if j.replays == maxReplays {
-		message := fmt.Sprintf("agenttest: job %d was replayed %d times; end its loop with Job.Signals or Job.CancelAfter", j.dispatch.Job, maxReplays)
+		message := fmt.Sprintf("agenttest: job %d was replayed %d times; end its loop with Job.Signals or Job.CancelAfter",
+			j.dispatch.Job, maxReplays)
 		c.abort(message)
 		return
 	}
+
 	j.replays++
 	j.dispatch.Fence++
 	j.dispatch.Attempt++
 	j.dispatch.MaxAttempts++
+
 	if j != c.root && j.isCleaningUp() {
 		c.ready = append(c.ready, j) // its parent does not wait for the cleanup
 		return
@@ -242,6 +250,7 @@ func (c *cluster) flush() []wire.Message {
 		}
 		c.advanceClock()
 	}
+
 	messages := c.outbox
 	c.outbox = nil
 	return messages
@@ -277,7 +286,8 @@ func (c *cluster) resume(j *simJob) {
 	c.replay(j)
 }
 
-// canResume ends the job's awaited steps as far as the clock or a cancellation allows.
+// canResume ends the job's awaited steps as far as the clock or a cancellation allows, and reports whether
+// the job can continue.
 func (c *cluster) canResume(j *simJob) bool {
 	if slices.ContainsFunc(j.awaited, func(name string) bool { return j.step(name).isClosed }) {
 		return true
@@ -286,6 +296,7 @@ func (c *cluster) canResume(j *simJob) bool {
 		c.deliverCancellation(j, j.awaited)
 		return true
 	}
+
 	e, ok := c.nextEvent(j, j.awaited)
 	if !ok || e.at > c.now {
 		return false
@@ -300,24 +311,26 @@ func (c *cluster) startNextJob() {
 	if j.result != nil {
 		return
 	}
-	d := j.dispatch
-	d.MoreSteps = len(j.history)
+
+	dispatch := j.dispatch
+	dispatch.MoreSteps = len(j.history)
 	for name, s := range j.steps {
 		if !s.isClosed && slices.Contains(j.awaited, name) {
-			d.PendingWaits = append(d.PendingWaits, name)
+			dispatch.PendingWaits = append(dispatch.PendingWaits, name)
 		}
 		if !s.isClosed && s.attempts > 0 {
-			d.StepRetries = append(d.StepRetries, wire.StepRetry{
+			dispatch.StepRetries = append(dispatch.StepRetries, wire.StepRetry{
 				Name:            name,
 				Attempts:        s.attempts,
-				Epoch:           d.Epoch,
+				Epoch:           dispatch.Epoch,
 				RemainingMillis: c.backoffMillis(s),
 			})
 		}
 	}
+
 	j.isRunning = true
 	c.active = j
-	c.outbox = append(c.outbox, wire.Message{Dispatch: &d})
+	c.outbox = append(c.outbox, wire.Message{Dispatch: &dispatch})
 }
 
 // advanceClock moves to the next event. If there is none, the test ends with the root suspended.
@@ -331,6 +344,7 @@ func (c *cluster) advanceClock() {
 			times = append(times, j.cleanupDeadline)
 		}
 	}
+
 	switch {
 	case c.cancelAt > 0 && (len(times) == 0 || c.cancelAt < slices.Min(times)):
 		c.now = c.cancelAt

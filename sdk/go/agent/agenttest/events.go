@@ -41,6 +41,7 @@ func encodeSignals(byName map[string][]any) (signals []signal, err error) {
 			signals = append(signals, signal{name, encoded, delayed.delay})
 		}
 	}
+
 	slices.SortStableFunc(signals, func(a, b signal) int { return cmp.Compare(a.at, b.at) })
 	return signals, nil
 }
@@ -61,15 +62,17 @@ func (c *cluster) nextEvent(j *simJob, names []string) (event, bool) {
 		if s.isClosed {
 			continue
 		}
-		for branch, w := range s.waits {
-			if i := slices.IndexFunc(c.signals, func(x signal) bool { return x.name == w.Signal }); i >= 0 {
+
+		for branch, wait := range s.waits {
+			if i := slices.IndexFunc(c.signals, func(x signal) bool { return x.name == wait.Signal }); i >= 0 {
 				events = append(events, event{c.signals[i].at, s, branch, i})
 			}
-			if w.Signal == "" || w.TimeoutMillis > 0 {
-				events = append(events, event{s.startedAt + millis(w.TimeoutMillis), s, branch, -1})
+			if wait.Signal == "" || wait.TimeoutMillis > 0 {
+				events = append(events, event{s.startedAt + millis(wait.TimeoutMillis), s, branch, -1})
 			}
 		}
 	}
+
 	if len(events) == 0 {
 		return event{}, false
 	}
@@ -79,6 +82,7 @@ func (c *cluster) nextEvent(j *simJob, names []string) (event, bool) {
 	}), true
 }
 
+// fire ends the event's step, unless the event is the end of a backoff.
 func (c *cluster) fire(e event) {
 	s := e.step
 	var outcome wire.CompletedStep
@@ -91,6 +95,7 @@ func (c *cluster) fire(e event) {
 	case s.kind != job.StepSleep && s.kind != job.StepRace:
 		outcome.Error = &wire.Failure{Kind: "timeout", Message: "the step timed out"}
 	}
+
 	if s.kind == job.StepRace {
 		outcome.Index = s.count + e.branch
 	}

@@ -12,22 +12,25 @@ import (
 // RunWithFailureHandler is like [Run], and then runs onFailure if the attempt failed or timed out, as a cluster
 // does after the last attempt. Outcome.FailureHandler holds its outcome.
 func RunWithFailureHandler[In, Out, HandlerOut any](
-	t testing.TB, fn func(context.Context, *agent.Job[In]) (Out, error), onFailure func(context.Context, *agent.Job[In]) (HandlerOut, error), j Job,
+	t testing.TB,
+	fn func(context.Context, *agent.Job[In]) (Out, error),
+	onFailure func(context.Context, *agent.Job[In]) (HandlerOut, error),
+	j Job,
 ) Outcome {
 	t.Helper()
-	o := Run(t, fn, j)
+	outcome := Run(t, fn, j)
 
 	failed := &job.FailedJob{ID: cmp.Or(j.ID, 1)}
-	switch o.State {
+	switch outcome.State {
 	case "failed":
 		failed.State = job.Failed
 	case "timed_out":
 		failed.State = job.TimedOut
 	default:
-		return o
+		return outcome
 	}
-	if o.Failure != nil {
-		failed.Error = &job.Failure{Kind: o.Failure.Kind, Message: o.Failure.Message}
+	if outcome.Failure != nil {
+		failed.Error = &job.Failure{Kind: outcome.Failure.Kind, Message: outcome.Failure.Message}
 	}
 
 	handler := Job{
@@ -41,6 +44,6 @@ func RunWithFailureHandler[In, Out, HandlerOut any](
 		Metadata:      j.Metadata,
 		FailureOf:     failed,
 	}
-	o.FailureHandler = new(Run(t, onFailure, handler))
-	return o
+	outcome.FailureHandler = new(Run(t, onFailure, handler))
+	return outcome
 }

@@ -74,9 +74,11 @@ var errPartitioned = errors.New("agenttest: simulated network partition")
 func (n *fakeNode) RoundTrip(r *http.Request) (*http.Response, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
+
 	if n.partitioned || n.ctx.Err() != nil {
 		return nil, errPartitioned
 	}
+
 	serverConn, clientConn := net.Pipe()
 	recorder := &upgradeRecorder{httptest.NewRecorder(), serverConn}
 	ws, err := websocket.Accept(recorder, r, &websocket.AcceptOptions{Subprotocols: wire.Subprotocols()})
@@ -84,6 +86,7 @@ func (n *fakeNode) RoundTrip(r *http.Request) (*http.Response, error) {
 		return nil, err
 	}
 	ws.SetReadLimit(wire.MaxFrameSize)
+
 	n.currentConn = ws
 	n.connWG.Go(func() { n.serve(ws) })
 	response := recorder.Result()
@@ -114,6 +117,7 @@ func (n *fakeNode) serve(ws *websocket.Conn) {
 		if err != nil {
 			return
 		}
+
 		var replies []wire.Message
 		for i := range msgs {
 			replies = n.handleMessage(replies, &msgs[i])
@@ -121,6 +125,7 @@ func (n *fakeNode) serve(ws *websocket.Conn) {
 		for _, reply := range replies {
 			n.send(ws, reply)
 		}
+
 		for i := range msgs {
 			if msgs[i].Hello != nil {
 				n.markConnected()
@@ -135,6 +140,7 @@ func (n *fakeNode) send(ws *websocket.Conn, msgs ...wire.Message) {
 	if err != nil {
 		panic(err) // the node's own messages are always valid
 	}
+
 	kind := websocket.MessageBinary
 	if format == wire.JSON {
 		kind = websocket.MessageText
@@ -142,13 +148,14 @@ func (n *fakeNode) send(ws *websocket.Conn, msgs ...wire.Message) {
 	_ = ws.Write(n.ctx, kind, frame) // the serve method detects a broken connection
 }
 
-// handleMessage records m and appends the node's responses to replies.
-func (n *fakeNode) handleMessage(replies []wire.Message, m *wire.Message) []wire.Message {
+// handleMessage records msg and appends the node's responses to replies.
+func (n *fakeNode) handleMessage(replies []wire.Message, msg *wire.Message) []wire.Message {
 	n.mu.Lock()
 	defer n.mu.Unlock()
+
 	root := n.jobDispatch.Job
 	switch {
-	case m.Hello != nil:
+	case msg.Hello != nil:
 		ms := n.leaseDuration.Milliseconds()
 		replies = append(replies, wire.Message{Welcome: &wire.Welcome{
 			SessionID:               "agenttest",
@@ -162,53 +169,53 @@ func (n *fakeNode) handleMessage(replies []wire.Message, m *wire.Message) []wire
 			n.jobDispatched = true
 			replies = append(replies, n.dispatchOrCallMessage())
 		}
-	case m.Heartbeat != nil:
-		replies = append(replies, wire.Message{HeartbeatAck: &wire.HeartbeatAck{HeartbeatSeq: m.Heartbeat.Seq}})
-	case m.Log != nil:
-		if m.Log.Job == root {
-			n.recordLogLines(m.Log.Fence, m.Log.Lines)
+	case msg.Heartbeat != nil:
+		replies = append(replies, wire.Message{HeartbeatAck: &wire.HeartbeatAck{HeartbeatSeq: msg.Heartbeat.Seq}})
+	case msg.Log != nil:
+		if msg.Log.Job == root {
+			n.recordLogLines(msg.Log.Fence, msg.Log.Lines)
 		}
 		replies = append(replies, wire.Message{LogAck: &wire.LogAck{
-			Job:             m.Log.Job,
-			Fence:           m.Log.Fence,
-			AckedThroughSeq: m.Log.Lines[len(m.Log.Lines)-1].Seq,
+			Job:             msg.Log.Job,
+			Fence:           msg.Log.Fence,
+			AckedThroughSeq: msg.Log.Lines[len(msg.Log.Lines)-1].Seq,
 		}})
-	case m.Step != nil:
-		n.cluster.handleStep(m.Step)
-	case m.Checkpoint != nil:
-		n.cluster.jobs[m.Checkpoint.Job].dispatch.Checkpoint = m.Checkpoint.Data
-		if m.Checkpoint.Job == root {
-			n.recordedOutcome.Checkpoint = m.Checkpoint.Data
+	case msg.Step != nil:
+		n.cluster.handleStep(msg.Step)
+	case msg.Checkpoint != nil:
+		n.cluster.jobs[msg.Checkpoint.Job].dispatch.Checkpoint = msg.Checkpoint.Data
+		if msg.Checkpoint.Job == root {
+			n.recordedOutcome.Checkpoint = msg.Checkpoint.Data
 		}
 		replies = append(replies, wire.Message{CheckpointAck: &wire.CheckpointAck{
-			Job:   m.Checkpoint.Job,
-			Fence: m.Checkpoint.Fence,
-			Seq:   m.Checkpoint.Seq,
+			Job:   msg.Checkpoint.Job,
+			Fence: msg.Checkpoint.Fence,
+			Seq:   msg.Checkpoint.Seq,
 		}})
-	case m.Progress != nil && m.Progress.Job == root:
-		n.recordProgress(m.Progress)
-	case m.Result != nil:
-		n.cluster.handleResult(m.Result)
+	case msg.Progress != nil && msg.Progress.Job == root:
+		n.recordProgress(msg.Progress)
+	case msg.Result != nil:
+		n.cluster.handleResult(msg.Result)
 		replies = append(replies, wire.Message{ResultAck: &wire.ResultAck{
-			Job:      m.Result.Job,
-			Fence:    m.Result.Fence,
+			Job:      msg.Result.Job,
+			Fence:    msg.Result.Fence,
 			Accepted: true,
 		}})
-	case m.Chunk != nil:
-		n.recordChunk(m.Chunk)
-		replies = append(replies, wire.Message{Credit: &wire.Credit{CallID: m.Chunk.CallID, Bytes: m.Chunk.CreditCost()}})
-	case m.Reply != nil:
-		r := m.Reply
+	case msg.Chunk != nil:
+		n.recordChunk(msg.Chunk)
+		replies = append(replies, wire.Message{Credit: &wire.Credit{CallID: msg.Chunk.CallID, Bytes: msg.Chunk.CreditCost()}})
+	case msg.Reply != nil:
+		reply := msg.Reply
 		n.recordResult(&wire.Result{
-			Outcome:       r.Outcome,
-			HandlerResult: job.HandlerResult{Result: r.Result, ResultBytes: r.ResultBytes},
-			Error:         r.Error,
+			Outcome:       reply.Outcome,
+			HandlerResult: job.HandlerResult{Result: reply.Result, ResultBytes: reply.ResultBytes},
+			Error:         reply.Error,
 		})
-	case m.Reject != nil && (m.Reject.Job != root || m.Reject.Fence != n.jobDispatch.Fence):
-		n.cluster.handleReject(m.Reject)
-	case m.Reject != nil:
+	case msg.Reject != nil && (msg.Reject.Job != root || msg.Reject.Fence != n.jobDispatch.Fence):
+		n.cluster.handleReject(msg.Reject)
+	case msg.Reject != nil:
 		if n.rejectReason == "" {
-			n.rejectReason = m.Reject.Reason
+			n.rejectReason = msg.Reject.Reason
 			close(n.jobRejectedCh)
 		}
 	}
@@ -242,16 +249,16 @@ func (n *fakeNode) dispatchOrCallMessage() wire.Message {
 
 // recordChunk records one chunk of a call's response. The chunk is a log line, a progress report or
 // a response part.
-func (n *fakeNode) recordChunk(c *wire.Chunk) {
+func (n *fakeNode) recordChunk(chunk *wire.Chunk) {
 	switch {
-	case c.LogLine != nil:
-		line := *c.LogLine
+	case chunk.LogLine != nil:
+		line := *chunk.LogLine
 		line.Seq = n.lastLogSeq[0] + 1
 		n.recordLogLines(0, []wire.LogLine{line})
-	case c.Progress != nil:
-		n.recordProgress(c.Progress)
+	case chunk.Progress != nil:
+		n.recordProgress(chunk.Progress)
 	default:
-		n.recordedOutcome.Parts = append(n.recordedOutcome.Parts, Part{Data: c.Data, Bytes: c.Bytes})
+		n.recordedOutcome.Parts = append(n.recordedOutcome.Parts, Part{Data: chunk.Data, Bytes: chunk.Bytes})
 	}
 }
 
@@ -266,46 +273,47 @@ func (n *fakeNode) recordProgress(p *wire.Progress) {
 
 // recordLogLines records log lines, skipping those that were already received.
 func (n *fakeNode) recordLogLines(fence job.Fence, lines []wire.LogLine) {
-	for _, l := range lines {
-		if l.Seq <= n.lastLogSeq[fence] {
+	for _, line := range lines {
+		if line.Seq <= n.lastLogSeq[fence] {
 			continue
 		}
-		n.lastLogSeq[fence] = l.Seq
+		n.lastLogSeq[fence] = line.Seq
 		n.recordedOutcome.Logs = append(n.recordedOutcome.Logs, job.LogLine{
-			Seq:          l.Seq,
-			Time:         job.Time(l.UnixMillis),
-			Level:        l.Level,
-			Text:         l.Text,
-			Continued:    l.Continued,
-			DroppedLines: l.DroppedLinesBefore,
-			DroppedBytes: l.DroppedBytesBefore,
+			Seq:          line.Seq,
+			Time:         job.Time(line.UnixMillis),
+			Level:        line.Level,
+			Text:         line.Text,
+			Continued:    line.Continued,
+			DroppedLines: line.DroppedLinesBefore,
+			DroppedBytes: line.DroppedBytesBefore,
 		})
 	}
 }
 
 // recordResult records the first result and ignores later ones.
-func (n *fakeNode) recordResult(r *wire.Result) {
+func (n *fakeNode) recordResult(result *wire.Result) {
 	if n.hasResult {
 		return
 	}
 	n.hasResult = true
 	close(n.resultReady)
-	n.recordedOutcome.State = r.Outcome
-	n.recordedOutcome.Result = r.Result
-	n.recordedOutcome.ResultBytes = r.ResultBytes
-	n.recordedOutcome.ResultDiscarded = r.ResultDiscarded
-	n.recordedOutcome.Warning = r.Warning
-	n.recordedOutcome.Snooze = time.Duration(r.SnoozeMillis) * time.Millisecond
-	if f := r.Error; f != nil {
+
+	n.recordedOutcome.State = result.Outcome
+	n.recordedOutcome.Result = result.Result
+	n.recordedOutcome.ResultBytes = result.ResultBytes
+	n.recordedOutcome.ResultDiscarded = result.ResultDiscarded
+	n.recordedOutcome.Warning = result.Warning
+	n.recordedOutcome.Snooze = time.Duration(result.SnoozeMillis) * time.Millisecond
+	if failure := result.Error; failure != nil {
 		n.recordedOutcome.Failure = &Failure{
-			Kind:       f.Kind,
-			Message:    f.Message,
-			Stack:      f.Stack,
-			ExitCode:   f.ExitCode,
-			HTTPStatus: f.HTTPStatus,
-			Step:       f.Step,
-			Permanent:  f.Permanent,
-			RetryAfter: time.Duration(f.RetryAfterMillis) * time.Millisecond,
+			Kind:       failure.Kind,
+			Message:    failure.Message,
+			Stack:      failure.Stack,
+			ExitCode:   failure.ExitCode,
+			HTTPStatus: failure.HTTPStatus,
+			Step:       failure.Step,
+			Permanent:  failure.Permanent,
+			RetryAfter: time.Duration(failure.RetryAfterMillis) * time.Millisecond,
 		}
 	}
 }
@@ -324,6 +332,7 @@ func (n *fakeNode) handleDisconnect(ws *websocket.Conn) {
 	_ = ws.CloseNow()
 	n.mu.Lock()
 	defer n.mu.Unlock()
+
 	if n.currentConn == ws {
 		n.currentConn = nil
 		n.markDisconnected()
@@ -352,6 +361,7 @@ func (n *fakeNode) sendCancel(reason string, drop bool) {
 	case <-n.ctx.Done():
 		return
 	}
+
 	n.mu.Lock()
 	ws := n.currentConn
 	messages := n.cancelMessages(reason, drop)
@@ -414,19 +424,20 @@ func (n *fakeNode) getRejectReason() string {
 func (n *fakeNode) outcome() Outcome {
 	n.mu.Lock()
 	defer n.mu.Unlock()
+
 	root := n.cluster.root
-	o := n.recordedOutcome
-	o.Steps = root.endedSteps
-	o.Children = root.children
-	o.Replays = root.replays
-	o.Elapsed = n.cluster.now
+	outcome := n.recordedOutcome
+	outcome.Steps = root.endedSteps
+	outcome.Children = root.children
+	outcome.Replays = root.replays
+	outcome.Elapsed = n.cluster.now
 	if root.result != nil {
-		o.Elapsed = root.finishedAt
+		outcome.Elapsed = root.finishedAt
 	}
 	if root.continuation != nil {
-		o.NextPayload = root.continuation.Payload
+		outcome.NextPayload = root.continuation.Payload
 	}
-	return o
+	return outcome
 }
 
 // close closes all connections and waits for their goroutines to exit.

@@ -44,29 +44,30 @@ func (j *simJob) step(name string) *step {
 	return j.steps[name]
 }
 
-func (c *cluster) handleStep(m *wire.Step) {
-	j := c.runningJob(m.Job, m.Fence)
+func (c *cluster) handleStep(msg *wire.Step) {
+	j := c.runningJob(msg.Job, msg.Fence)
 	if j == nil {
 		return
 	}
-	ack := m.Ack()
+
+	ack := msg.Ack()
 	ack.CancelRequested = j.dispatch.CancelRequested
 	switch {
-	case m.Read != nil && m.Name != "":
-		ack.Page = &wire.StepPage{Offset: m.Read.Offset, Outcomes: []wire.CompletedStep{j.step(m.Name).children[m.Read.Offset].outcome()}}
-	case m.Read != nil:
-		ack.Page = j.historyPage(m.Read.Offset)
-	case m.Poll != nil:
-		c.poll(j, m.Poll)
-		ack.Page = j.historyPage(m.Poll.Seen)
-	case m.Continue != nil:
-		j.continuation = m.Continue
-	case m.CleanupMillis > 0:
-		j.dispatch.CleanupMillis = m.CleanupMillis
-	case j.steps[m.Name] == nil && len(j.steps) >= job.MaxSteps:
+	case msg.Read != nil && msg.Name != "":
+		ack.Page = &wire.StepPage{Offset: msg.Read.Offset, Outcomes: []wire.CompletedStep{j.step(msg.Name).children[msg.Read.Offset].outcome()}}
+	case msg.Read != nil:
+		ack.Page = j.historyPage(msg.Read.Offset)
+	case msg.Poll != nil:
+		c.poll(j, msg.Poll)
+		ack.Page = j.historyPage(msg.Poll.Seen)
+	case msg.Continue != nil:
+		j.continuation = msg.Continue
+	case msg.CleanupMillis > 0:
+		j.dispatch.CleanupMillis = msg.CleanupMillis
+	case j.steps[msg.Name] == nil && len(j.steps) >= job.MaxSteps:
 		ack.RejectionReason = fmt.Sprintf("a job can have at most %d steps; continue as new", job.MaxSteps)
 	default:
-		c.updateStep(j.step(m.Name), m, ack)
+		c.updateStep(j.step(msg.Name), msg, ack)
 	}
 	c.outbox = append(c.outbox, wire.Message{StepAck: ack})
 }
@@ -79,45 +80,49 @@ func (j *simJob) historyPage(offset int) *wire.StepPage {
 	return &wire.StepPage{Offset: offset, Outcomes: j.history[offset:end]}
 }
 
-// poll normally ends no wait, so that the job is suspended and replayed.
-func (c *cluster) poll(j *simJob, p *wire.StepPoll) {
-	if p.Seen < len(j.history) {
+// poll answers an agent that asks about its waits. It ends a wait only for a cancellation or after stallTime,
+// so that the job is normally suspended and replayed.
+func (c *cluster) poll(j *simJob, request *wire.StepPoll) {
+	if request.Seen < len(j.history) {
 		return
 	}
-	if p.Cancel {
-		c.deliverCancellation(j, p.Waits)
+	if request.Cancel {
+		c.deliverCancellation(j, request.Waits)
 		return
 	}
-	if !slices.ContainsFunc(p.Waits, func(name string) bool { return time.Since(j.step(name).requestedAt) >= stallTime }) {
+	if !slices.ContainsFunc(request.Waits, func(name string) bool { return time.Since(j.step(name).requestedAt) >= stallTime }) {
 		return
 	}
+
 	if c.active == j {
 		c.active = nil // let the children run
 	}
-	if e, ok := c.nextEvent(j, p.Waits); ok && e.at <= c.now+time.Since(e.step.requestedAt) {
+	if e, ok := c.nextEvent(j, request.Waits); ok && e.at <= c.now+time.Since(e.step.requestedAt) {
 		c.fire(e)
 	}
 }
 
-func (c *cluster) updateStep(s *step, m *wire.Step, ack *wire.StepAck) {
+func (c *cluster) updateStep(s *step, msg *wire.Step, ack *wire.StepAck) {
 	if s.kind == "" {
-		c.beginStep(s, m)
+		c.beginStep(s, msg)
 	}
 	s.requestedAt = time.Now()
+
 	var err error
 	switch {
-	case s.isClosed, m.Wait != nil:
-	case m.Children != nil && m.Digest != s.digest:
+	case s.isClosed, msg.Wait != nil: // nothing to update
+	case msg.Children != nil && msg.Digest != s.digest:
 		ack.Digest = s.digest
-	case m.Children != nil:
-		err = c.addChildren(s, m.Children)
+	case msg.Children != nil:
+		err = c.addChildren(s, msg.Children)
 		ack.Created = len(s.children)
-	case m.Error != nil && m.Error.Kind != job.StepCancelledKind:
-		err = c.failAttempt(s, m)
+	case msg.Error != nil && msg.Error.Kind != job.StepCancelledKind:
+		err = c.failAttempt(s, msg)
 		ack.RemainingMillis = c.backoffMillis(s)
 	default:
-		c.endStep(s, wire.CompletedStep{Result: m.Result, Error: m.Error})
+		c.endStep(s, wire.CompletedStep{Result: msg.Result, Error: msg.Error})
 	}
+
 	if err != nil {
 		ack.RejectionReason = err.Error()
 	}
@@ -125,20 +130,20 @@ func (c *cluster) updateStep(s *step, m *wire.Step, ack *wire.StepAck) {
 	ack.Pending = s.outcome == nil
 }
 
-func (c *cluster) beginStep(s *step, m *wire.Step) {
+func (c *cluster) beginStep(s *step, msg *wire.Step) {
 	s.startedAt = c.now
-	s.digest = m.Digest
+	s.digest = msg.Digest
 	switch {
-	case m.Wait != nil:
-		s.kind = job.StepWait{Signal: m.Wait.Signal}.Kind()
-		s.signal = m.Wait.Signal
-		s.waits = []wire.StepWait{*m.Wait}
-	case m.Children != nil:
-		s.kind = m.Children.Kind
-		s.count = m.Children.Count
-		s.waits = m.Children.Waits
-		if m.Children.TimeoutMillis > 0 {
-			s.waits = []wire.StepWait{{TimeoutMillis: m.Children.TimeoutMillis}}
+	case msg.Wait != nil:
+		s.kind = job.StepWait{Signal: msg.Wait.Signal}.Kind()
+		s.signal = msg.Wait.Signal
+		s.waits = []wire.StepWait{*msg.Wait}
+	case msg.Children != nil:
+		s.kind = msg.Children.Kind
+		s.count = msg.Children.Count
+		s.waits = msg.Children.Waits
+		if msg.Children.TimeoutMillis > 0 {
+			s.waits = []wire.StepWait{{TimeoutMillis: msg.Children.TimeoutMillis}}
 		}
 	default:
 		s.kind = job.StepFunction
@@ -146,26 +151,29 @@ func (c *cluster) beginStep(s *step, m *wire.Step) {
 }
 
 // failAttempt starts a backoff, without jitter, or makes the failure final.
-func (c *cluster) failAttempt(s *step, m *wire.Step) error {
-	if m.Attempt <= s.attempts {
+func (c *cluster) failAttempt(s *step, msg *wire.Step) error {
+	if msg.Attempt <= s.attempts {
 		return nil // a resent message
 	}
+
 	policy := s.owner.retry
-	if len(m.Retry) > 0 {
+	if len(msg.Retry) > 0 {
 		policy = job.Retry{}
-		if err := json.Unmarshal(m.Retry, &policy); err != nil {
+		if err := json.Unmarshal(msg.Retry, &policy); err != nil {
 			return err
 		}
 	}
-	s.attempts = m.Attempt
-	delay := max(m.SnoozeMillis, time.Second.Milliseconds())
-	if m.SnoozeMillis == 0 {
+
+	s.attempts = msg.Attempt
+	delay := max(msg.SnoozeMillis, time.Second.Milliseconds())
+	if msg.SnoozeMillis == 0 {
 		s.failures++
-		delay = cmp.Or(m.Error.RetryAfterMillis, int64(policy.Delay(s.failures)))
-		if m.Error.Permanent || !policy.Allows(m.Error.Public()) || s.failures >= cmp.Or(m.MaxAttempts, s.owner.maxAttempts) {
-			c.endStep(s, wire.CompletedStep{Error: m.Error})
+		delay = cmp.Or(msg.Error.RetryAfterMillis, int64(policy.Delay(s.failures)))
+		if msg.Error.Permanent || !policy.Allows(msg.Error.Public()) || s.failures >= cmp.Or(msg.MaxAttempts, s.owner.maxAttempts) {
+			c.endStep(s, wire.CompletedStep{Error: msg.Error})
 		}
 	}
+
 	s.startedAt = c.now
 	s.waits = []wire.StepWait{{TimeoutMillis: delay}}
 	return nil
@@ -186,6 +194,7 @@ func (c *cluster) endStep(s *step, outcome wire.CompletedStep) {
 	if s.isClosed {
 		return
 	}
+
 	j := s.owner
 	outcome.Number = len(j.history) + 1
 	outcome.Name = s.name
@@ -193,6 +202,7 @@ func (c *cluster) endStep(s *step, outcome wire.CompletedStep) {
 	outcome.Signal = s.signal
 	outcome.Digest = s.digest
 	outcome.Count = s.count
+
 	s.outcome = &outcome
 	j.history = append(j.history, outcome)
 	j.endedSteps = append(j.endedSteps, s.name)

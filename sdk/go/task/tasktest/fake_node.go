@@ -31,6 +31,7 @@ func (n *fakeNode) RoundTrip(r *http.Request) (*http.Response, error) {
 	if err := r.Context().Err(); err != nil {
 		return nil, err
 	}
+
 	w := httptest.NewRecorder()
 	w.Header().Set("Content-Type", "application/json")
 	body, err := n.serve(r)
@@ -39,6 +40,7 @@ func (n *fakeNode) RoundTrip(r *http.Request) (*http.Response, error) {
 		w.WriteHeader(problem.Status)
 		body = problem
 	}
+
 	if err := json.NewEncoder(w).Encode(body); err != nil {
 		return nil, err
 	}
@@ -52,6 +54,7 @@ func newProblem(err error) *api.Problem {
 func (n *fakeNode) serve(r *http.Request) (any, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
+
 	route := r.Method + " " + r.URL.Path
 	switch name, isSchedule := strings.CutPrefix(route, "PUT /v1/schedules/"); {
 	case r.URL.Query().Has("dry_run"):
@@ -66,14 +69,14 @@ func (n *fakeNode) serve(r *http.Request) (any, error) {
 }
 
 func (n *fakeNode) submit(r *http.Request) (*job.Job, error) {
-	var s api.Submission
-	if err := json.NewDecoder(r.Body).Decode(&s); err != nil {
+	var submission api.Submission
+	if err := json.NewDecoder(r.Body).Decode(&submission); err != nil {
 		return nil, err
 	}
-	if err := validateSubmission(&s); err != nil {
+	if err := validateSubmission(&submission); err != nil {
 		return nil, err
 	}
-	return n.record(&s), nil
+	return n.record(&submission), nil
 }
 
 func (n *fakeNode) submitBatch(r *http.Request) (*api.BatchResult, error) {
@@ -81,6 +84,7 @@ func (n *fakeNode) submitBatch(r *http.Request) (*api.BatchResult, error) {
 	if atomic && r.ContentLength > maxAtomicBytes {
 		return nil, fmt.Errorf("the jobs total %d bytes; the limit is %d, so enqueue fewer at a time", r.ContentLength, maxAtomicBytes)
 	}
+
 	var jobs []api.Submission
 	if err := json.NewDecoder(r.Body).Decode(&jobs); err != nil {
 		return nil, err
@@ -88,6 +92,7 @@ func (n *fakeNode) submitBatch(r *http.Request) (*api.BatchResult, error) {
 	if len(jobs) > job.MaxBatchJobs {
 		return nil, fmt.Errorf("the batch has %d jobs; the limit is %d", len(jobs), job.MaxBatchJobs)
 	}
+
 	result := new(api.BatchResult)
 	for i := range jobs {
 		switch err := validateSubmission(&jobs[i]); {
@@ -96,7 +101,7 @@ func (n *fakeNode) submitBatch(r *http.Request) (*api.BatchResult, error) {
 			result.Items = append(result.Items, api.BatchItem{Index: i, Status: http.StatusCreated, ID: j.ID, Job: j})
 			result.Accepted++
 		case atomic:
-			n.jobs = n.jobs[:len(n.jobs)-result.Accepted]
+			n.jobs = n.jobs[:len(n.jobs)-result.Accepted] // undo the batch
 			return nil, fmt.Errorf("job %d: %w", i, err)
 		default:
 			problem := newProblem(err)
@@ -117,13 +122,13 @@ func (n *fakeNode) record(s *api.Submission) *job.Job {
 }
 
 func (n *fakeNode) putSchedule(r *http.Request, name string) (any, error) {
-	var s api.ScheduleDefinition
-	if err := json.NewDecoder(r.Body).Decode(&s); err != nil {
+	var schedule api.ScheduleDefinition
+	if err := json.NewDecoder(r.Body).Decode(&schedule); err != nil {
 		return nil, err
 	}
-	if err := validateSchedule(name, &s); err != nil {
+	if err := validateSchedule(name, &schedule); err != nil {
 		return nil, err
 	}
-	n.schedules[name] = s
+	n.schedules[name] = schedule
 	return map[string]string{"name": name, "state": "active"}, nil
 }

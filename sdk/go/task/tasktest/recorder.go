@@ -58,11 +58,11 @@ type Job[In any] struct {
 
 // Enqueued returns the task's jobs in order, including those that were submitted by name. It fails the
 // test if a payload cannot be decoded.
-func Enqueued[In, Out any](r *Recorder, d task.Definition[In, Out]) []Job[In] {
+func Enqueued[In, Out any](r *Recorder, definition task.Definition[In, Out]) []Job[In] {
 	r.t.Helper()
 	var jobs []Job[In]
 	for i, s := range r.Submissions() {
-		if s.Type == d.Type {
+		if s.Type == definition.Type {
 			jobs = append(jobs, Job[In]{ID: job.ID(i + 1), Args: decodeArgs[In](r.t, &s), Options: s})
 		}
 	}
@@ -79,13 +79,14 @@ type Schedule[In any] struct {
 
 // Scheduled returns the latest version of each of the task's schedules, sorted by name. It fails the test
 // if a payload cannot be decoded.
-func Scheduled[In, Out any](r *Recorder, d task.Definition[In, Out]) []Schedule[In] {
+func Scheduled[In, Out any](r *Recorder, definition task.Definition[In, Out]) []Schedule[In] {
 	r.t.Helper()
 	r.node.mu.Lock()
 	defer r.node.mu.Unlock()
+
 	var schedules []Schedule[In]
 	for _, name := range slices.Sorted(maps.Keys(r.node.schedules)) {
-		if s := r.node.schedules[name]; s.Template.Type == d.Type {
+		if s := r.node.schedules[name]; s.Template.Type == definition.Type {
 			schedules = append(schedules, Schedule[In]{
 				Name:    name,
 				Args:    decodeArgs[In](r.t, (*api.Submission)(&s.Template)),
@@ -96,17 +97,17 @@ func Scheduled[In, Out any](r *Recorder, d task.Definition[In, Out]) []Schedule[
 	return schedules
 }
 
-func decodeArgs[In any](t testing.TB, s *api.Submission) (args In) {
+func decodeArgs[In any](t testing.TB, submission *api.Submission) (args In) {
 	t.Helper()
-	text, _ := s.Payload.(json.RawMessage)
+	text, _ := submission.Payload.(json.RawMessage)
 	switch raw, wantsBytes := any(&args).(*[]byte); {
 	case wantsBytes:
-		*raw = slices.Concat(s.PayloadBytes, []byte(text)) // at most one is set
-	case len(s.PayloadBytes) > 0:
-		t.Fatalf("tasktest: the payload of %s is raw bytes, but the task expects JSON", s.Type)
+		*raw = slices.Concat(submission.PayloadBytes, []byte(text)) // at most one is set
+	case len(submission.PayloadBytes) > 0:
+		t.Fatalf("tasktest: the payload of %s is raw bytes, but the task expects JSON", submission.Type)
 	case len(text) > 0:
 		if err := jsonvalue.Decode(text, &args); err != nil {
-			t.Fatalf("tasktest: decode the payload of %s: %v", s.Type, err)
+			t.Fatalf("tasktest: decode the payload of %s: %v", submission.Type, err)
 		}
 	}
 	return args

@@ -17,41 +17,47 @@ import (
 
 // A test in server/servertest compares these checks with those of a node.
 
-func validateSubmission(s *api.Submission) error {
-	text, _ := s.Payload.(json.RawMessage)
-	if size := len(text) + len(s.PayloadBytes); size > job.MaxPayloadBytes {
+func validateSubmission(submission *api.Submission) error {
+	text, _ := submission.Payload.(json.RawMessage)
+	if size := len(text) + len(submission.PayloadBytes); size > job.MaxPayloadBytes {
 		return fmt.Errorf("payload is %d bytes; the limit is %d; %s", size, job.MaxPayloadBytes, job.LargeDataHint)
 	}
 	if depth := job.JSON(text).Depth(); depth > job.MaxJSONDepth {
 		return fmt.Errorf("payload is nested %d levels deep; the limit is %d", depth, job.MaxJSONDepth)
 	}
-	if errs := validate.Labels("metadata", job.LabelsOf(s.Metadata)); len(errs) > 0 {
+	if errs := validate.Labels("metadata", job.LabelsOf(submission.Metadata)); len(errs) > 0 {
 		return fmt.Errorf("%s %s", errs[0].Pointer, errs[0].Detail)
 	}
-	return cmp.Or(validateName("type", s.Type), validateName("queue", cmp.Or(s.Queue, job.DefaultQueue)), validateFields(reflect.ValueOf(*s)))
+	return cmp.Or(
+		validateName("type", submission.Type),
+		validateName("queue", cmp.Or(submission.Queue, job.DefaultQueue)),
+		validateFields(reflect.ValueOf(*submission)),
+	)
 }
 
-func validateSchedule(name string, s *api.ScheduleDefinition) error {
-	if err := cmp.Or(validateName("name", name), validateFields(reflect.ValueOf(*s))); err != nil {
+func validateSchedule(name string, schedule *api.ScheduleDefinition) error {
+	if err := cmp.Or(validateName("name", name), validateFields(reflect.ValueOf(*schedule))); err != nil {
 		return err
 	}
+
 	_, err := cron.New(cron.Config{
-		Expressions: s.Expressions,
-		Zone:        s.Timezone,
+		Expressions: schedule.Expressions,
+		Zone:        schedule.Timezone,
 		HashKey:     name,
-		Start:       s.Start,
-		End:         s.End,
-		Exclude:     s.Exclude,
+		Start:       schedule.Start,
+		End:         schedule.End,
+		Exclude:     schedule.Exclude,
 	})
-	if err != nil || s.Workflow != "" {
+	if err != nil || schedule.Workflow != "" {
 		return err
 	}
-	for _, f := range api.SubmissionFields() {
-		if f.NotInTemplate && !reflect.ValueOf(s.Template).FieldByIndex(f.Field.Index).IsZero() {
-			return fmt.Errorf("the job of a schedule cannot set %s", f.Name)
+
+	for _, field := range api.SubmissionFields() {
+		if field.NotInTemplate && !reflect.ValueOf(schedule.Template).FieldByIndex(field.Field.Index).IsZero() {
+			return fmt.Errorf("the job of a schedule cannot set %s", field.Name)
 		}
 	}
-	return validateSubmission((*api.Submission)(&s.Template))
+	return validateSubmission((*api.Submission)(&schedule.Template))
 }
 
 func validateName(field, name string) error {
@@ -63,30 +69,30 @@ func validateName(field, name string) error {
 
 // validateFields enforces the bounds in a request struct's tags, which also define the OpenAPI document.
 func validateFields(request reflect.Value) error {
-	for f, v := range request.Fields() {
-		if !f.IsExported() || v.IsZero() {
+	for field, value := range request.Fields() {
+		if !field.IsExported() || value.IsZero() {
 			continue
 		}
-		if err := validateField(f.Tag, reflect.Indirect(v)); err != nil {
-			name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
+		if err := validateField(field.Tag, reflect.Indirect(value)); err != nil {
+			name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
 			return fmt.Errorf("%s %w", name, err)
 		}
 	}
 	return nil
 }
 
-func validateField(tag reflect.StructTag, v reflect.Value) error {
-	switch d, isDuration := reflect.TypeAssert[time.Duration](v); {
-	case isDuration && (d < 0 || d.Milliseconds() > int64(job.MaxDuration)):
-		return fmt.Errorf("is %s; it must be 0 to %s", d, job.MaxDuration)
-	case v.Kind() == reflect.Struct:
-		return validateFields(v)
-	case v.Kind() == reflect.String, v.Kind() == reflect.Slice:
-		return validateRange("length is", float64(v.Len()), "", cmp.Or(tag.Get("maxLength"), tag.Get("maxItems")))
-	case v.CanInt():
-		return validateRange("is", float64(v.Int()), tag.Get("minimum"), tag.Get("maximum"))
-	case v.CanFloat():
-		return validateRange("is", v.Float(), tag.Get("minimum"), tag.Get("maximum"))
+func validateField(tag reflect.StructTag, value reflect.Value) error {
+	switch duration, isDuration := reflect.TypeAssert[time.Duration](value); {
+	case isDuration && (duration < 0 || duration.Milliseconds() > int64(job.MaxDuration)):
+		return fmt.Errorf("is %s; it must be 0 to %s", duration, job.MaxDuration)
+	case value.Kind() == reflect.Struct:
+		return validateFields(value)
+	case value.Kind() == reflect.String, value.Kind() == reflect.Slice:
+		return validateRange("length is", float64(value.Len()), "", cmp.Or(tag.Get("maxLength"), tag.Get("maxItems")))
+	case value.CanInt():
+		return validateRange("is", float64(value.Int()), tag.Get("minimum"), tag.Get("maximum"))
+	case value.CanFloat():
+		return validateRange("is", value.Float(), tag.Get("minimum"), tag.Get("maximum"))
 	}
 	return nil
 }
