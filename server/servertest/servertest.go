@@ -33,22 +33,24 @@ func Start(t testing.TB) *Node {
 	if err != nil {
 		t.Fatalf("servertest: %v", err)
 	}
+
 	// Detach from the test's context, which is cancelled before the test's cleanup functions run.
 	// Those functions may still need the node.
-	ctx, end := context.WithCancel(context.WithoutCancel(t.Context()))
+	ctx, stop := context.WithCancel(context.WithoutCancel(t.Context()))
 	ended := make(chan error, 1)
 	go func() { ended <- node.Run(ctx) }()
 	t.Cleanup(func() {
-		end()
+		stop()
 		if err := <-ended; err != nil {
 			t.Errorf("servertest: the node failed: %v", err)
 		}
 	})
+
 	c, err := client.New(client.Config{
 		Addr:              node.URL(),
-		EnqueueTimeout:    30 * time.Second,
+		EnqueueTimeout:    30 * time.Second, // a test machine may be busy
 		IgnoreEnvironment: true,
-	}) // a test machine may be busy
+	})
 	if err != nil {
 		t.Fatalf("servertest: %v", err)
 	}
@@ -72,6 +74,7 @@ func (n *Node) AgentWith(cfg agent.Config, register func(*agent.Agent)) *agent.A
 		cfg.Addrs = []string{n.URL}
 	}
 	cfg.Log = obs.OrDiscard(cfg.Log)
+
 	connected := make(chan struct{}, 1)
 	onConnected := cfg.Hooks.Connected
 	cfg.Hooks.Connected = func(addr string) {
@@ -81,11 +84,13 @@ func (n *Node) AgentWith(cfg agent.Config, register func(*agent.Agent)) *agent.A
 		}
 	}
 	cfg.IgnoreEnvironment = true
+
 	a, err := agent.New(cfg)
 	if err != nil {
 		n.t.Fatalf("servertest: %v", err)
 	}
 	register(a)
+
 	ended := make(chan error, 1)
 	go func() { ended <- a.Run(context.WithoutCancel(n.t.Context())) }()
 	n.t.Cleanup(func() {
@@ -94,10 +99,11 @@ func (n *Node) AgentWith(cfg agent.Config, register func(*agent.Agent)) *agent.A
 			n.t.Errorf("servertest: the agent failed: %v", err)
 		}
 	})
+
 	select {
 	case <-connected:
 	case err := <-ended:
-		ended <- err
+		ended <- err // for the cleanup function
 		n.t.Fatalf("servertest: the agent stopped before it connected: %v", err)
 	case <-time.After(time.Minute):
 		n.t.Fatal("servertest: the agent did not connect within a minute")

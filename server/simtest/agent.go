@@ -27,6 +27,7 @@ func (c *Cluster) StartAgent(cfg agent.Config, register func(*agent.Agent)) *Age
 			onConnected(addr)
 		}
 	}
+
 	a := c.LaunchAgent(cfg, register)
 	select {
 	case <-connected:
@@ -54,9 +55,11 @@ func (c *Cluster) LaunchAgent(cfg agent.Config, register func(*agent.Agent)) *Ag
 	}
 	cfg.Log = obs.OrDiscard(cfg.Log)
 	cfg.IgnoreEnvironment = true
+
 	inner, err := agent.New(cfg)
 	c.check(err)
 	register(inner)
+
 	a := &Agent{Agent: inner, process: startProcess(host, inner.Run)}
 	c.t.Cleanup(a.Crash)
 	return a

@@ -72,6 +72,7 @@ func (c *Cluster) close() {
 			c.t.Logf("end of the log of %s:\n%s", n.IP(), strings.Join(lines[max(0, len(lines)-30):], "\n"))
 		}
 	}
+
 	c.Host.Close()
 	for _, n := range c.Running() {
 		n.process.kill()
@@ -102,6 +103,7 @@ func (c *Cluster) Start(size int, configure ...func(*server.Config)) []*Node {
 		nodes = append(nodes, n)
 		addrs = append(addrs, n.Config.Cluster)
 	}
+
 	for _, n := range nodes {
 		n.Config.BootstrapExpect = size
 		if size > 1 {
@@ -109,6 +111,7 @@ func (c *Cluster) Start(size int, configure ...func(*server.Config)) []*Node {
 		}
 		c.check(n.Launch())
 	}
+
 	for _, n := range nodes {
 		n.AwaitReady()
 	}
@@ -137,6 +140,7 @@ func (c *Cluster) Leader(among ...*Node) (leader *Node) {
 	if len(among) == 0 {
 		among = c.Running()
 	}
+
 	c.Eventually("a leader", func() error {
 		leader = nil
 		var reported []string
@@ -150,6 +154,7 @@ func (c *Cluster) Leader(among ...*Node) (leader *Node) {
 				leader = n
 			}
 		}
+
 		reported = slices.Compact(reported)
 		if leader == nil || len(reported) > 1 {
 			return fmt.Errorf("the nodes report the leaders %q", reported)
@@ -173,6 +178,7 @@ func (c *Cluster) AwaitVoters(nodes ...*Node) {
 		i := slices.IndexFunc(nodes, func(n *Node) bool { return n.ID() == m.ID && n.ClusterAddr() == m.Address })
 		return i < 0 || !m.Voter || !m.Alive
 	}
+
 	for _, n := range nodes {
 		c.Eventually(fmt.Sprint(len(nodes), " voters"), func() error {
 			info, err := n.Client.Cluster.Get(c.t.Context())
@@ -224,6 +230,7 @@ func (c *Cluster) NewClient(cfg client.Config) *client.Client {
 	}
 	cfg.EnqueueTimeout = cmp.Or(cfg.EnqueueTimeout, cfg.Timeout, 30*time.Second) // most tests wait out faults and overload
 	cfg.IgnoreEnvironment = true
+
 	cl, err := client.New(cfg)
 	c.check(err)
 	return cl

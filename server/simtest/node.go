@@ -76,6 +76,7 @@ func (c *Cluster) AddNode(configure ...func(*server.Config)) *Node {
 		Log:            slog.New(slog.NewTextHandler(n.Log, nil)),
 	}
 	n.MoveTo(ip)
+
 	for _, f := range configure {
 		f(&n.Config)
 	}
@@ -95,6 +96,7 @@ func (n *Node) IP() string {
 	return ip
 }
 
+// token returns the first token in the node's token file, or else Config.Token.
 func (n *Node) token() string {
 	text, _ := os.ReadFile(n.Config.TokenFile)
 	for line := range strings.Lines(string(text)) {
@@ -117,17 +119,19 @@ func (n *Node) Launch() error {
 	n.reportUnexpectedExit()
 	host := n.cluster.Net.Host(n.IP())
 	n.Overrides.Network = host
-	s, components, err := server.NewSimulated(n.Config, n.Overrides)
+	srv, components, err := server.NewSimulated(n.Config, n.Overrides)
 	if err != nil {
 		return err
 	}
-	n.Server = s
+
+	n.Server = srv
 	n.Components = components
-	n.process = startProcess(host, s.Run)
+	n.process = startProcess(host, srv.Run)
+
 	transport := n.cluster.Host.Transport()
 	transport.TLSClientConfig = &tls.Config{InsecureSkipVerify: true} // tests of TLS use NewClient
 	n.Client = n.cluster.NewClient(client.Config{
-		Addr:     s.URL(),
+		Addr:     srv.URL(),
 		Token:    n.token(),
 		Insecure: true,
 		HTTP:     &http.Client{Transport: transport},
@@ -205,6 +209,7 @@ func (n *Node) Crash() {
 	if !n.IsRunning() {
 		c.t.Fatalf("%s cannot crash, because it is not running", n.IP())
 	}
+
 	c.check(os.CopyFS(dir+".crashed", os.DirFS(dir)))
 	n.process.kill()
 	n.process = nil

@@ -12,6 +12,7 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/task"
 )
 
+// stepSpec is one step in the job's payload. The fields that are set select its kind; see the run method.
 type stepSpec struct {
 	Name, Signal, Fail string
 	Value              any
@@ -91,7 +92,7 @@ func Run(ctx context.Context, j *agent.Job[struct{ Steps []stepSpec }]) ([]any, 
 }
 
 func (s stepSpec) run(ctx context.Context) (any, error) {
-	d := time.Duration(s.MS) * time.Millisecond
+	duration := time.Duration(s.MS) * time.Millisecond
 	switch {
 	case s.Invoke != nil:
 		return agent.Invoke(ctx, s.Name, s.Invoke.child(), s.options()...)
@@ -106,12 +107,12 @@ func (s stepSpec) run(ctx context.Context) (any, error) {
 		return "detached", err
 	case s.Abort != "":
 		return nil, agent.Permanent(errors.New(s.Abort))
-	case s.Signal != "" && d > 0:
-		return agent.WaitForTimeout(ctx, s.Name, s.Signal, d)
+	case s.Signal != "" && duration > 0:
+		return agent.WaitForTimeout(ctx, s.Name, s.Signal, duration)
 	case s.Signal != "":
 		return agent.WaitFor(ctx, s.Name, s.Signal)
-	case d > 0:
-		return nil, agent.Sleep(ctx, s.Name, d)
+	case duration > 0:
+		return nil, agent.Sleep(ctx, s.Name, duration)
 	case s.Fail != "":
 		return agent.Step(ctx, s.Name, func(context.Context) (any, error) { return nil, errors.New(s.Fail) })
 	}

@@ -18,26 +18,31 @@ import (
 // limit, its workflow run is assumed never to finish.
 const maxEventsPerCase = 1_000_000
 
-// Run simulates a run of the workflow d and compares the outcome with c.Want. If the workflow
+// Run simulates a run of the workflow definition and compares the outcome with c.Want. If the workflow
 // starts child runs, pass their definitions in the "others" map, keyed by workflow name. Otherwise,
 // the map may be nil.
-func (c *Case) Run(d *Definition, others map[string]*Definition) Result {
-	res := Result{Name: c.Name}
-	failf := func(format string, args ...any) { res.Failures = append(res.Failures, fmt.Sprintf(format, args...)) }
+func (c *Case) Run(definition *Definition, others map[string]*Definition) Result {
+	result := Result{Name: c.Name}
+	failf := func(format string, args ...any) {
+		result.Failures = append(result.Failures, fmt.Sprintf(format, args...))
+	}
+
 	if _, err := jsonvalue.Encode(c); err != nil {
 		failf("the case has a value that cannot be encoded as JSON: %v", err)
-		return res
+		return result
 	}
-	in, fieldErrs := d.ValidateInput(toJSON(c.Input))
+
+	input, fieldErrs := definition.ValidateInput(toJSON(c.Input))
 	if len(fieldErrs) > 0 {
-		for _, f := range fieldErrs {
-			if c.Want.State != "rejected" || !strings.Contains(f.Error(), c.Want.Error) {
-				failf("the input is invalid: %s", f.Error())
+		for _, fieldErr := range fieldErrs {
+			if c.Want.State != "rejected" || !strings.Contains(fieldErr.Error(), c.Want.Error) {
+				failf("the input is invalid: %s", fieldErr.Error())
 			}
 		}
-		return res
+		return result
 	}
-	r := &caseRunner{
+
+	runner := &caseRunner{
 		testCase: c,
 		sim: &Simulator{
 			Workflows:   others,
@@ -45,29 +50,31 @@ func (c *Case) Run(d *Definition, others map[string]*Definition) Result {
 			AgentLabels: c.AgentLabels,
 		},
 	}
-	r.sim.Execute = r.executeStub
-	r.sim.OnTransition = r.onTransition
-	r.runID = r.sim.StartScheduled(d, in, c.Schedule, c.ScheduledAt)
+	runner.sim.Execute = runner.executeStub
+	runner.sim.OnTransition = runner.onTransition
+	runner.runID = runner.sim.StartScheduled(definition, input, c.Schedule, c.ScheduledAt)
 	for i := range c.Commands {
 		command := &c.Commands[i]
 		if command.Approve == "" && command.Reject == "" && command.After == "" {
-			r.sim.ScheduleAt(StartTime.Add(command.At), func() { r.sendCommand(command, r.runID) })
+			runner.sim.ScheduleAt(StartTime.Add(command.At), func() { runner.sendCommand(command, runner.runID) })
 		} else {
-			r.deferredCommands = append(r.deferredCommands, &deferredCommand{Command: command})
+			runner.deferredCommands = append(runner.deferredCommands, &deferredCommand{Command: command})
 		}
 	}
-	if r.sim.RunEvents(maxEventsPerCase) == maxEventsPerCase {
+
+	if runner.sim.RunEvents(maxEventsPerCase) == maxEventsPerCase {
 		failf("the run did not finish within %d simulated events", maxEventsPerCase)
 	}
-	res.Run = r.sim.Run(r.runID)
-	res.Started = r.sim.Started()
-	for _, command := range r.deferredCommands {
+	result.Run = runner.sim.Run(runner.runID)
+	result.Started = runner.sim.Started()
+	for _, command := range runner.deferredCommands {
 		if len(command.sentFor) == 0 {
-			failf("the command for step %s was never sent, because the step never started or never waited for approval", command.awaitedStepID())
+			failf("the command for step %s was never sent, because the step never started or never waited for approval",
+				command.awaitedStepID())
 		}
 	}
-	c.checkExpectations(&res, r.sim, r.runID, failf)
-	return res
+	c.checkExpectations(&result, runner.sim, runner.runID, failf)
+	return result
 }
 
 // caseRunner drives one test case. It supplies the stub results and sends the case's commands to
@@ -97,36 +104,38 @@ func (c *Command) isVote() bool { return c.Approve != "" || c.Reject != "" }
 // a loop iteration number, as in "review[2]".
 func (c *Command) awaitedStepID() string { return cmp.Or(c.Approve, c.Reject, c.After) }
 
-func (r *caseRunner) executeStub(w Work) Outcome {
-	for _, name := range []string{StartedStep{Step: w.Step, Item: w.Item}.String(), w.Step, w.Type} {
+func (r *caseRunner) executeStub(work Work) Outcome {
+	for _, name := range []string{StartedStep{Step: work.Step, Item: work.Item}.String(), work.Step, work.Type} {
 		stubs := r.testCase.Stubs[name]
 		if len(stubs) == 0 {
 			continue
 		}
+
 		if r.stubUseCounts == nil {
 			r.stubUseCounts = make(map[string]int)
 		}
-		s := stubs[min(r.stubUseCounts[name], len(stubs)-1)]
+		stub := stubs[min(r.stubUseCounts[name], len(stubs)-1)]
 		r.stubUseCounts[name]++
-		o := Outcome{
-			Output:     toJSON(s.Output),
-			Fail:       s.Fail,
-			Kind:       s.Kind,
-			ExitCode:   s.ExitCode,
-			HTTPStatus: s.HTTPStatus,
-			Duration:   s.Duration,
-			Hangs:      s.Hangs,
+
+		outcome := Outcome{
+			Output:     toJSON(stub.Output),
+			Fail:       stub.Fail,
+			Kind:       stub.Kind,
+			ExitCode:   stub.ExitCode,
+			HTTPStatus: stub.HTTPStatus,
+			Duration:   stub.Duration,
+			Hangs:      stub.Hangs,
 		}
-		if s.Kind != "" || s.ExitCode != 0 || s.HTTPStatus != 0 {
-			o.Fail = cmp.Or(o.Fail, "the stub failed")
+		if stub.Kind != "" || stub.ExitCode != 0 || stub.HTTPStatus != 0 {
+			outcome.Fail = cmp.Or(outcome.Fail, "the stub failed")
 		}
-		if s.Echo {
-			o.Output = w.Payload
+		if stub.Echo {
+			outcome.Output = work.Payload
 		}
-		if o.Duration == 0 {
-			o.Duration = job.Second
+		if outcome.Duration == 0 {
+			outcome.Duration = job.Second
 		}
-		return o
+		return outcome
 	}
 	return Outcome{Duration: job.Second}
 }
@@ -138,10 +147,10 @@ func (r *caseRunner) onTransition(_ *Definition, _, after *model.Run, _ *Transit
 	if len(r.deferredCommands) == 0 || !r.isOwnRun(after) {
 		return
 	}
-	for _, c := range r.deferredCommands {
-		if c.isDue(after) {
-			c.sentFor = append(c.sentFor, after.ID)
-			r.sim.ScheduleAt(r.sim.Now().Add(c.At), func() { r.sendCommand(c.Command, after.ID) })
+	for _, command := range r.deferredCommands {
+		if command.isDue(after) {
+			command.sentFor = append(command.sentFor, after.ID)
+			r.sim.ScheduleAt(r.sim.Now().Add(command.At), func() { r.sendCommand(command.Command, after.ID) })
 		}
 	}
 }
@@ -160,11 +169,11 @@ func (r *caseRunner) isOwnRun(run *model.Run) bool {
 // review[2], other iterations are ignored.
 func (c *deferredCommand) isDue(run *model.Run) bool {
 	id, _, selectsIteration := strings.Cut(c.awaitedStepID(), "[")
-	switch s := run.Step(id); {
-	case s == nil, selectsIteration && c.awaitedStepID() != StartedStep{Step: id, Item: run.LoopIndex + 1}.String():
+	switch step := run.Step(id); {
+	case step == nil, selectsIteration && c.awaitedStepID() != StartedStep{Step: id, Item: run.LoopIndex + 1}.String():
 		return false
 	case c.isVote():
-		return s.State == job.StepWaiting && !slices.Contains(c.sentFor, run.ID)
+		return step.State == job.StepWaiting && !slices.Contains(c.sentFor, run.ID)
 	}
 	return len(c.sentFor) == 0
 }
@@ -172,55 +181,57 @@ func (c *deferredCommand) isDue(run *model.Run) bool {
 // sendCommand sends a command to the run under test. If the command is a vote, it goes to stepRun
 // instead, which is the run that contains the approval step. The two runs differ if the step is
 // inside a loop, because each iteration is a separate run.
-func (r *caseRunner) sendCommand(c *Command, stepRun job.ID) {
-	m := model.RunMessage{By: c.By, Text: c.Reason, Payload: toJSON(c.Payload)}
+func (r *caseRunner) sendCommand(command *Command, stepRun job.ID) {
+	msg := model.RunMessage{By: command.By, Text: command.Reason, Payload: toJSON(command.Payload)}
 	switch {
-	case c.Signal != "":
-		m.Kind = model.RunSignal
-		m.Name = c.Signal
-	case c.isVote():
-		m.Kind = model.RunVote
-		m.Approve = c.Approve != ""
-		m.Step, _, _ = strings.Cut(c.awaitedStepID(), "[")
-		r.sim.Send(stepRun, m)
+	case command.Signal != "":
+		msg.Kind = model.RunSignal
+		msg.Name = command.Signal
+	case command.isVote():
+		msg.Kind = model.RunVote
+		msg.Approve = command.Approve != ""
+		msg.Step, _, _ = strings.Cut(command.awaitedStepID(), "[")
+		r.sim.Send(stepRun, msg)
 		return
-	case c.Pause:
-		m.Kind = model.RunPause
-	case c.Resume:
-		m.Kind = model.RunResume
-	case c.Cancel:
-		m.Kind = model.RunCancel
-	case c.Retry:
-		m.Kind = model.RunRetry
-		m.Step = c.From
-	case c.Event != nil:
-		r.sim.PublishEvent(toJSON(c.Event))
+	case command.Pause:
+		msg.Kind = model.RunPause
+	case command.Resume:
+		msg.Kind = model.RunResume
+	case command.Cancel:
+		msg.Kind = model.RunCancel
+	case command.Retry:
+		msg.Kind = model.RunRetry
+		msg.Step = command.From
+	case command.Event != nil:
+		r.sim.PublishEvent(toJSON(command.Event))
 		return
 	default:
 		return
 	}
-	r.sim.Send(r.runID, m)
+	r.sim.Send(r.runID, msg)
 }
 
 // checkExpectations calls failf for each difference between the run and c.Want.
-func (c *Case) checkExpectations(res *Result, m *Simulator, id job.ID, failf func(string, ...any)) {
-	r, want := res.Run, c.Want
+func (c *Case) checkExpectations(result *Result, sim *Simulator, id job.ID, failf func(string, ...any)) {
+	run, want := result.Run, c.Want
 	suffix := ""
-	if r.Error != nil {
-		suffix = ": " + r.Error.Message
+	if run.Error != nil {
+		suffix = ": " + run.Error.Message
 	}
-	if want.State != "" && r.State.String() != want.State {
-		failf("got run state %s%s; want %s", r.State, suffix, want.State)
+
+	if want.State != "" && run.State.String() != want.State {
+		failf("got run state %s%s; want %s", run.State, suffix, want.State)
 	}
-	if want.Output != nil && !jsonEqual(r.Output, toJSON(want.Output)) {
-		failf("got output %s, want %s", r.Output, toJSON(want.Output))
+	if want.Output != nil && !jsonEqual(run.Output, toJSON(want.Output)) {
+		failf("got output %s, want %s", run.Output, toJSON(want.Output))
 	}
 	if want.Error != "" && !strings.Contains(suffix, want.Error) {
 		failf("got error %q, want it to contain %q", strings.TrimPrefix(suffix, ": "), want.Error)
 	}
+
 	for _, step := range slices.Sorted(maps.Keys(want.Steps)) {
 		state, detail := "none", ""
-		if s := r.Step(step); s != nil {
+		if s := run.Step(step); s != nil {
 			state = s.State.String()
 			if s.Error != nil {
 				detail = ": " + s.Error.Message
@@ -230,23 +241,24 @@ func (c *Case) checkExpectations(res *Result, m *Simulator, id job.ID, failf fun
 			failf("step %s: got state %s%s; want %s", step, state, detail, want.Steps[step])
 		}
 	}
+
 	if want.Order != nil {
-		startedSteps := make([]string, 0, len(res.Started))
-		for _, b := range res.Started {
-			startedSteps = append(startedSteps, b.String())
+		startedSteps := make([]string, 0, len(result.Started))
+		for _, started := range result.Started {
+			startedSteps = append(startedSteps, started.String())
 		}
 		if !slices.Equal(startedSteps, want.Order) {
 			failf("got start order [%s], want [%s]", strings.Join(startedSteps, ", "), strings.Join(want.Order, ", "))
 		}
 	}
-	switch took := r.FinishedAt.Sub(r.StartedAt); {
+	switch took := run.FinishedAt.Sub(run.StartedAt); {
 	case want.Duration <= 0:
-	case !r.State.Ended():
-		failf("the run is still %s, want it to finish after %s", r.State, want.Duration)
+	case !run.State.Ended():
+		failf("the run is still %s, want it to finish after %s", run.State, want.Duration)
 	case took != want.Duration:
 		failf("got duration %s, want %s", took, want.Duration)
 	}
-	if explanation := strings.Join(m.Explain(id), " "); want.Explain != "" && !strings.Contains(explanation, want.Explain) {
+	if explanation := strings.Join(sim.Explain(id), " "); want.Explain != "" && !strings.Contains(explanation, want.Explain) {
 		failf("got explanation %q, want it to contain %q", explanation, want.Explain)
 	}
 }

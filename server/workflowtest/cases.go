@@ -78,9 +78,9 @@ func (s *Stubs) UnmarshalYAML(n *yaml.Node) error {
 	if n.Kind == yaml.SequenceNode {
 		return yamldoc.Decode(n, (*[]Stub)(s))
 	}
-	var one Stub
-	err := yamldoc.Decode(n, &one)
-	*s = Stubs{one}
+	var stub Stub
+	err := yamldoc.Decode(n, &stub)
+	*s = Stubs{stub}
 	return err
 }
 
@@ -156,21 +156,23 @@ type Options struct {
 // Load reads a test file and parses the workflows that it refers to. It returns the file, the
 // workflow under test, and all loaded workflows by name. If a definition is invalid, the error
 // lists its problems with their positions.
-func Load(path string, o Options) (f *CaseFile, d *Definition, others map[string]*Definition, err error) {
+func Load(path string, options Options) (file *CaseFile, definition *Definition, others map[string]*Definition, err error) {
 	text, err := os.ReadFile(path)
 	if err != nil {
 		return nil, nil, nil, err
 	}
-	f = new(CaseFile)
-	if err := yamldoc.Unmarshal(text, f); err != nil {
+
+	file = new(CaseFile)
+	if err := yamldoc.Unmarshal(text, file); err != nil {
 		if isDefinition(text) {
 			ext := filepath.Ext(path)
-			return nil, nil, nil, fmt.Errorf("%s is a workflow definition, but a test file is expected, such as %s.test%s", path, strings.TrimSuffix(path, ext), ext)
+			return nil, nil, nil, fmt.Errorf("%s is a workflow definition, but a test file is expected, such as %s.test%s",
+				path, strings.TrimSuffix(path, ext), ext)
 		}
 		return nil, nil, nil, fmt.Errorf("%s: %w", path, err)
 	}
-	if f.Workflow == "" {
-		f.Workflow = strings.Replace(filepath.Base(path), ".test.", ".", 1)
+	if file.Workflow == "" {
+		file.Workflow = strings.Replace(filepath.Base(path), ".test.", ".", 1)
 	}
 	read := func(name string) (*Definition, error) {
 		name = filepath.Join(filepath.Dir(path), name)
@@ -178,38 +180,39 @@ func Load(path string, o Options) (f *CaseFile, d *Definition, others map[string
 		if err != nil {
 			return nil, err
 		}
-		d, problems := Parse(text, o)
+		d, problems := Parse(text, options)
 		var all []error
 		for _, p := range problems {
 			all = append(all, fmt.Errorf("%s:%d:%d: %s", name, p.Line, p.Column, p.Message))
 		}
 		return d, errors.Join(all...)
 	}
-	d, err = read(f.Workflow)
+
+	definition, err = read(file.Workflow)
 	if err != nil {
 		return nil, nil, nil, err
 	}
-	others = map[string]*Definition{d.Name: d}
-	for _, name := range f.ChildWorkflows {
+	others = map[string]*Definition{definition.Name: definition}
+	for _, name := range file.ChildWorkflows {
 		other, err := read(name)
 		if err != nil {
 			return nil, nil, nil, err
 		}
 		others[other.Name] = other
 	}
-	return f, d, others, nil
+	return file, definition, others, nil
 }
 
 // RunFile runs all cases in a test file. It returns an error only if the file or its workflows
 // cannot be loaded. Failed expectations are reported in the results.
-func RunFile(path string, o Options) ([]Result, error) {
-	f, d, others, err := Load(path, o)
+func RunFile(path string, options Options) ([]Result, error) {
+	file, definition, others, err := Load(path, options)
 	if err != nil {
 		return nil, err
 	}
-	results := make([]Result, 0, len(f.Cases))
-	for i := range f.Cases {
-		results = append(results, f.Cases[i].Run(d, others))
+	results := make([]Result, 0, len(file.Cases))
+	for i := range file.Cases {
+		results = append(results, file.Cases[i].Run(definition, others))
 	}
 	return results, nil
 }
@@ -229,8 +232,8 @@ func Test(t T, path string) {
 		t.Fatalf("%v", err)
 	}
 	for _, r := range results {
-		for _, w := range r.Failures {
-			t.Errorf("%s: %s", r.Name, w)
+		for _, failure := range r.Failures {
+			t.Errorf("%s: %s", r.Name, failure)
 		}
 	}
 }

@@ -123,11 +123,15 @@ type timedEvent struct {
 type eventHeap []timedEvent
 
 func (e eventHeap) Len() int { return len(e) }
+
 func (e eventHeap) Less(i, j int) bool {
 	return cmp.Or(cmp.Compare(e[i].dueAt, e[j].dueAt), e[i].insertionSeq-e[j].insertionSeq) < 0
 }
+
 func (e eventHeap) Swap(i, j int) { e[i], e[j] = e[j], e[i] }
-func (e *eventHeap) Push(x any)   { *e = append(*e, x.(timedEvent)) }
+
+func (e *eventHeap) Push(x any) { *e = append(*e, x.(timedEvent)) }
+
 func (e *eventHeap) Pop() any {
 	old := *e
 	event := old[len(old)-1]
@@ -141,9 +145,9 @@ func (si *Simulator) Now() job.Time { return cmp.Or(si.now, StartTime) }
 // ScheduleAt schedules a function to be called at the given simulated time. If that time has
 // passed, the function is scheduled for the current time. Functions that are due at the same time
 // are called in the order in which they were scheduled.
-func (si *Simulator) ScheduleAt(at job.Time, do func()) {
+func (si *Simulator) ScheduleAt(at job.Time, callback func()) {
 	si.lastEventSeq++
-	heap.Push(&si.eventQueue, timedEvent{max(at, si.Now()), si.lastEventSeq, do})
+	heap.Push(&si.eventQueue, timedEvent{max(at, si.Now()), si.lastEventSeq, callback})
 }
 
 // Start creates a run and returns its ID. The input must be a value returned by
@@ -165,24 +169,25 @@ func (si *Simulator) StartScheduled(d *Definition, input job.JSON, schedule stri
 	})
 }
 
-func (si *Simulator) start(d *Definition, spec model.RunSpec) job.ID {
+func (si *Simulator) start(definition *Definition, spec model.RunSpec) job.ID {
 	if si.runs == nil {
 		si.runs = make(map[job.ID]*simulatedRun)
 	}
+
 	si.lastRunOrJobID++
-	r := &model.Run{ID: si.lastRunOrJobID, RunSpec: spec, CreatedAt: si.Now()}
-	r.State = job.RunRunning
-	si.runs[r.ID] = &simulatedRun{
+	row := &model.Run{ID: si.lastRunOrJobID, RunSpec: spec, CreatedAt: si.Now()}
+	row.State = job.RunRunning
+	si.runs[row.ID] = &simulatedRun{
 		sim:                  si,
-		definition:           d,
-		runRow:               r,
+		definition:           definition,
+		runRow:               row,
 		itemsByStep:          make(map[string]map[int64]*model.RunItem),
 		attemptCounts:        make(map[string]int),
 		stepsByUnfinishedJob: make(map[job.ID]job.StepRef),
 		performedActions:     make(map[int]bool),
 	}
-	si.scheduleAdvance(r.ID)
-	return r.ID
+	si.scheduleAdvance(row.ID)
+	return row.ID
 }
 
 // Run returns the current state of a run, or nil if there is no such run.
@@ -232,6 +237,7 @@ func (si *Simulator) Send(id job.ID, msg Message) {
 	if r == nil {
 		return
 	}
+
 	if msg.Kind == model.RunVote {
 		msg.Name = cmp.Or(msg.Name, r.currentRequest(msg.Step))
 		target, err := r.definition.RouteVote(r.runRow, r, &msg)
@@ -240,6 +246,7 @@ func (si *Simulator) Send(id job.ID, msg Message) {
 		}
 		r = si.runs[target]
 	}
+
 	if msg.Kind == model.RunStepEnded && si.DuplicateMessage != nil && si.DuplicateMessage() {
 		si.ScheduleAt(si.Now().Add(job.Second), func() { si.appendToInbox(r, msg) })
 	}
@@ -292,44 +299,47 @@ func (si *Simulator) RunEvents(limit int) (n int) {
 // it is new, when it has messages, or when one of its timers is due.
 func (si *Simulator) advance(r *simulatedRun) {
 	row := r.runRow
-	due := row.WakeAt > 0 && row.WakeAt <= si.Now()
+	isDue := row.WakeAt > 0 && row.WakeAt <= si.Now()
 	isNew := row.StartedAt == 0 && row.State == job.RunRunning
-	if len(row.Inbox) == 0 && !due && !isNew {
+	if len(row.Inbox) == 0 && !isDue && !isNew {
 		return
 	}
+
 	si.transitionCount++
-	t := workflow.Terminate(row, r)
-	if t == nil {
-		t = workflow.Advance(r.definition, row, r)
+	transition := workflow.Terminate(row, r)
+	if transition == nil {
+		transition = workflow.Advance(r.definition, row, r)
 	}
 	if si.LoseTransition != nil && si.LoseTransition() {
 		si.scheduleAdvance(row.ID)
 		return
 	}
-	next := model.ApplyTransition(row, &t.RunTransition)
+
+	next := model.ApplyTransition(row, &transition.RunTransition)
 	r.runRow = next
-	for i := range t.ChangedItems {
-		r.setItem(t.ChangedItems[i].Step, t.ChangedItems[i].Item, &t.ChangedItems[i])
+	for i := range transition.ChangedItems {
+		r.setItem(transition.ChangedItems[i].Step, transition.ChangedItems[i].Item, &transition.ChangedItems[i])
 	}
-	for _, s := range t.ChangedSteps {
+	for _, step := range transition.ChangedSteps {
 		// Each simulated event has its own log index, so a wait starts at the index of the last
 		// event up to and including this transition. That index can be zero.
-		if old := row.Step(s.ID); s.State == job.StepWaiting && (old == nil || old.AttemptID != s.AttemptID) {
-			next.Step(s.ID).WaitStartLogIndex = uint64(len(si.events) + len(t.Events))
+		if old := row.Step(step.ID); step.State == job.StepWaiting && (old == nil || old.AttemptID != step.AttemptID) {
+			next.Step(step.ID).WaitStartLogIndex = uint64(len(si.events) + len(transition.Events))
 		}
 	}
-	r.applyEffects(t)
+
+	r.applyEffects(transition)
 	if si.OnTransition != nil {
-		si.OnTransition(r.definition, row, r.runRow, t)
+		si.OnTransition(r.definition, row, r.runRow, transition)
 	}
-	if t.RunEnded {
+	if transition.RunEnded {
 		r.notifyParent()
 	}
-	if w := r.runRow.WakeAt; w > 0 {
-		si.ScheduleAt(w, func() { si.advance(r) })
+	if wakeAt := r.runRow.WakeAt; wakeAt > 0 {
+		si.ScheduleAt(wakeAt, func() { si.advance(r) })
 	}
-	for i := range t.Events {
-		r.emit(&t.Events[i])
+	for i := range transition.Events {
+		r.emit(&transition.Events[i])
 	}
-	r.performActions(t.Actions)
+	r.performActions(transition.Actions)
 }

@@ -14,8 +14,8 @@ import (
 
 // applyEffects carries out a transition's requests to start, reopen or cancel jobs and child
 // workflow runs.
-func (r *simulatedRun) applyEffects(t *Transition) {
-	for _, j := range t.JobsToSubmit {
+func (r *simulatedRun) applyEffects(transition *Transition) {
+	for _, j := range transition.JobsToSubmit {
 		r.sim.lastRunOrJobID++
 		id := r.sim.lastRunOrJobID
 		r.recordStart(j.Step, j.Item, id, 0)
@@ -27,199 +27,217 @@ func (r *simulatedRun) applyEffects(t *Transition) {
 			Payload: j.Template.Payload,
 		}, model.RunMessage{Step: j.Step, Item: j.Item, Job: id})
 	}
-	for _, c := range t.RunsToStart {
+
+	for _, c := range transition.RunsToStart {
 		r.startChild(c)
 	}
-	for _, run := range t.RunsToReopen {
+	for _, run := range transition.RunsToReopen {
 		r.recordStart(run.Step, run.Item, 0, run.Run)
 		child := r.sim.runs[run.Run]
 		child.runRow = new(*child.runRow)
 		child.runRow.Parent = &job.StepRef{Run: r.runRow.ID, Step: run.Step, Item: run.Item}
 		r.sim.Send(run.Run, model.RunMessage{Kind: run.MessageKind})
 	}
-	for i := range t.Messages {
-		r.sim.appendToInbox(r.sim.runs[t.Messages[i].Run], t.Messages[i].Message)
+
+	for i := range transition.Messages {
+		r.sim.appendToInbox(r.sim.runs[transition.Messages[i].Run], transition.Messages[i].Message)
 	}
-	for _, s := range t.Cancellations {
-		r.applyCancellation(s)
+	for _, cancellation := range transition.Cancellations {
+		r.applyCancellation(cancellation)
 	}
-	if t.MessageForChildRuns != 0 {
+	if transition.MessageForChildRuns != 0 {
 		for _, id := range r.runningChildren() {
-			r.sim.Send(id, model.RunMessage{Kind: t.MessageForChildRuns, Run: r.runRow.ID})
+			r.sim.Send(id, model.RunMessage{Kind: transition.MessageForChildRuns, Run: r.runRow.ID})
 		}
 	}
 }
 
 // recordStart stores the ID of the job or child run that was started for a step or item.
-func (r *simulatedRun) recordStart(step string, item int64, id, child job.ID) {
+func (r *simulatedRun) recordStart(step string, item int64, jobID, childRun job.ID) {
 	r.sim.startedSteps = append(r.sim.startedSteps, StartedStep{r.sim.Now(), r.runRow.ID, step, item})
+
 	if item > 0 {
 		r.setItem(step, item, &model.RunItem{
 			StepRef: job.StepRef{Run: r.runRow.ID, Step: step, Item: item},
 			State:   job.StepRunning,
-			Job:     id,
-			Child:   child,
+			Job:     jobID,
+			Child:   childRun,
 		})
 		return
 	}
+
 	s := r.runRow.Step(step)
-	s.Job = id
-	s.Run = child
+	s.Job = jobID
+	s.Run = childRun
 }
 
-func (r *simulatedRun) setItem(step string, n int64, it *model.RunItem) {
+func (r *simulatedRun) setItem(step string, number int64, item *model.RunItem) {
 	if r.itemsByStep[step] == nil {
 		r.itemsByStep[step] = make(map[int64]*model.RunItem)
 	}
-	r.itemsByStep[step][n] = it
-	if it.Removed {
-		delete(r.itemsByStep[step], n)
+	r.itemsByStep[step][number] = item
+	if item.Removed {
+		delete(r.itemsByStep[step], number)
 	}
 }
 
 // executeWork simulates a job, call or HTTP request. It gets the outcome from Simulator.Execute and
-// stores it in the message "end". The run receives that message once Outcome.Duration has passed.
-// If Outcome.Hangs is set, the message is not sent.
-func (r *simulatedRun) executeWork(w Work, end model.RunMessage) {
-	w.Run = r.runRow.ID
-	key := fmt.Sprint(w.Step, w.Item)
+// adds it to result, a message that identifies the work. The run receives that message once
+// Outcome.Duration has passed. If Outcome.Hangs is set, the message is not sent.
+func (r *simulatedRun) executeWork(work Work, result model.RunMessage) {
+	work.Run = r.runRow.ID
+	key := fmt.Sprint(work.Step, work.Item)
 	r.attemptCounts[key]++
-	w.Attempt = r.attemptCounts[key]
-	var o Outcome
+	work.Attempt = r.attemptCounts[key]
+
+	var outcome Outcome
 	if r.sim.Execute != nil {
-		o = r.sim.Execute(w)
+		outcome = r.sim.Execute(work)
 	}
-	end.Kind = model.RunStepEnded
-	end.State = job.StepCompleted
-	end.Payload = o.Output
-	if o.Fail != "" {
-		end.State = job.StepFailed
-		end.Payload = nil
-		end.Error = &job.RunError{
-			Kind:       cmp.Or(o.Kind, "stub"),
-			Message:    o.Fail,
-			ExitCode:   o.ExitCode,
-			HTTPStatus: o.HTTPStatus,
+
+	result.Kind = model.RunStepEnded
+	result.State = job.StepCompleted
+	result.Payload = outcome.Output
+	if outcome.Fail != "" {
+		result.State = job.StepFailed
+		result.Payload = nil
+		result.Error = &job.RunError{
+			Kind:       cmp.Or(outcome.Kind, "stub"),
+			Message:    outcome.Fail,
+			ExitCode:   outcome.ExitCode,
+			HTTPStatus: outcome.HTTPStatus,
 		}
 	}
-	if end.Job != 0 {
-		r.stepsByUnfinishedJob[end.Job] = job.StepRef{Step: end.Step, Item: end.Item}
+
+	if result.Job != 0 {
+		r.stepsByUnfinishedJob[result.Job] = job.StepRef{Step: result.Step, Item: result.Item}
 	}
-	if o.Hangs {
+	if outcome.Hangs {
 		return
 	}
-	r.sim.ScheduleAt(r.sim.Now().Add(o.Duration), func() {
-		if end.Job != 0 {
-			if _, open := r.stepsByUnfinishedJob[end.Job]; !open {
+	r.sim.ScheduleAt(r.sim.Now().Add(outcome.Duration), func() {
+		if result.Job != 0 {
+			if _, open := r.stepsByUnfinishedJob[result.Job]; !open {
 				return // the job was cancelled
 			}
-			delete(r.stepsByUnfinishedJob, end.Job)
+			delete(r.stepsByUnfinishedJob, result.Job)
 		}
-		r.sim.Send(r.runRow.ID, end)
+		r.sim.Send(r.runRow.ID, result)
 	})
 }
 
 // startChild starts a child run. If the child's workflow is unknown or its input is invalid,
 // startChild fails the step instead.
-func (r *simulatedRun) startChild(c workflow.ChildRun) {
-	d, spec := r.definition.LoopBody(c.LoopBodyStepID), model.RunSpec{
-		Workflow:    c.Workflow,
-		Version:     max(c.Version, 1),
-		LoopStep:    c.LoopBodyStepID,
-		Input:       c.Input,
+func (r *simulatedRun) startChild(child workflow.ChildRun) {
+	d, spec := r.definition.LoopBody(child.LoopBodyStepID), model.RunSpec{
+		Workflow:    child.Workflow,
+		Version:     max(child.Version, 1),
+		LoopStep:    child.LoopBodyStepID,
+		Input:       child.Input,
 		Depth:       r.runRow.Depth,
-		LoopIndex:   c.LoopIndex,
-		EventCursor: c.EventCursor,
-		Agent:       c.Agent,
+		LoopIndex:   child.LoopIndex,
+		EventCursor: child.EventCursor,
+		Agent:       child.Agent,
 	}
-	spec.Parent = &job.StepRef{Run: r.runRow.ID, Step: c.Step, Item: c.Item}
+	spec.Parent = &job.StepRef{Run: r.runRow.ID, Step: child.Step, Item: child.Item}
 	fail := ""
-	if c.LoopBodyStepID == "" {
+	if child.LoopBodyStepID == "" {
 		spec.Depth++
-		d = r.sim.Workflows[c.Workflow]
+		d = r.sim.Workflows[child.Workflow]
 		if d == nil {
-			fail = "unknown workflow " + c.Workflow
-		} else if in, fieldErrs := d.ValidateInput(c.Input); len(fieldErrs) > 0 {
+			fail = "unknown workflow " + child.Workflow
+		} else if in, fieldErrs := d.ValidateInput(child.Input); len(fieldErrs) > 0 {
 			fail = "the input is invalid: " + fieldErrs[0].Error()
 		} else {
 			spec.Input = in
 		}
 	}
-	if c.Detached {
+	if child.Detached {
 		spec.Parent = nil
 	}
 	if fail == "" {
 		spec.InheritSchedule(r.runRow)
 		id := r.sim.start(d, spec)
-		if c.Detached {
-			r.sim.Send(r.runRow.ID, model.RunMessage{Kind: model.RunStepEnded, Step: c.Step, State: job.StepCompleted})
+		if child.Detached {
+			r.sim.Send(r.runRow.ID, model.RunMessage{
+				Kind:  model.RunStepEnded,
+				Step:  child.Step,
+				State: job.StepCompleted,
+			})
 		} else {
-			r.recordStart(c.Step, c.Item, 0, id)
+			r.recordStart(child.Step, child.Item, 0, id)
 		}
 		return
 	}
-	r.recordStart(c.Step, c.Item, 0, 0)
+	r.recordStart(child.Step, child.Item, 0, 0)
 	r.sim.Send(r.runRow.ID, model.RunMessage{
 		Kind:  model.RunStepEnded,
-		Step:  c.Step,
-		Item:  c.Item,
+		Step:  child.Step,
+		Item:  child.Item,
 		State: job.StepFailed,
 		Error: &job.RunError{Kind: "run", Message: fail},
 	})
 }
 
 // runningChildren returns the sorted IDs of the child runs that this run is waiting for.
-func (r *simulatedRun) runningChildren() (all []job.ID) {
+func (r *simulatedRun) runningChildren() (ids []job.ID) {
 	for i := range r.runRow.Steps {
-		s := &r.runRow.Steps[i]
-		if s.State == job.StepRunning && s.Run != 0 && !s.InHandler() {
-			all = append(all, s.Run)
+		step := &r.runRow.Steps[i]
+		if step.State == job.StepRunning && step.Run != 0 && !step.InHandler() {
+			ids = append(ids, step.Run)
 		}
-		for _, it := range r.itemsByStep[s.ID] {
-			if it.State == job.StepRunning && it.Child != 0 {
-				all = append(all, it.Child)
+		for _, item := range r.itemsByStep[step.ID] {
+			if item.State == job.StepRunning && item.Child != 0 {
+				ids = append(ids, item.Child)
 			}
 		}
 	}
-	slices.Sort(all)
-	return all
+	slices.Sort(ids)
+	return ids
 }
 
 // applyCancellation cancels the jobs and child runs of a step. Simulated jobs stop immediately.
-func (r *simulatedRun) applyCancellation(c workflow.Cancellation) {
-	if c.Run != 0 {
-		r.sim.Send(c.Run, model.RunMessage{
-			Kind:      c.MessageKind,
+func (r *simulatedRun) applyCancellation(cancellation workflow.Cancellation) {
+	if cancellation.Run != 0 {
+		r.sim.Send(cancellation.Run, model.RunMessage{
+			Kind:      cancellation.MessageKind,
 			Run:       r.runRow.ID,
-			Text:      c.Reason,
-			Terminate: c.Terminate,
+			Text:      cancellation.Reason,
+			Terminate: cancellation.Terminate,
 		})
 		return
 	}
+
 	var ids []job.ID
-	for id, of := range r.stepsByUnfinishedJob {
-		if id == c.Job || c.Job == 0 && of.Step == c.Step {
+	for id, ref := range r.stepsByUnfinishedJob {
+		if id == cancellation.Job || cancellation.Job == 0 && ref.Step == cancellation.Step {
 			ids = append(ids, id)
 		}
 	}
 	slices.Sort(ids)
+
 	for _, id := range ids {
-		of := r.stepsByUnfinishedJob[id]
+		ref := r.stepsByUnfinishedJob[id]
 		delete(r.stepsByUnfinishedJob, id)
 		r.sim.Send(r.runRow.ID, model.RunMessage{
 			Kind:  model.RunStepEnded,
-			Step:  of.Step,
-			Item:  of.Item,
+			Step:  ref.Step,
+			Item:  ref.Item,
 			Job:   id,
 			State: job.StepCancelled,
-			Error: &job.RunError{Kind: "cancelled", Message: c.Reason},
+			Error: &job.RunError{Kind: "cancelled", Message: cancellation.Reason},
 		})
 	}
-	if c.Job != 0 {
+
+	if cancellation.Job != 0 {
 		return
 	}
-	r.EachItem(c.Step, job.StepRunning, func(it *model.RunItem) bool {
-		r.sim.Send(it.Child, model.RunMessage{Kind: c.MessageKind, Run: r.runRow.ID, Text: c.Reason})
+	r.EachItem(cancellation.Step, job.StepRunning, func(it *model.RunItem) bool {
+		r.sim.Send(it.Child, model.RunMessage{
+			Kind: cancellation.MessageKind,
+			Run:  r.runRow.ID,
+			Text: cancellation.Reason,
+		})
 		return true
 	})
 }
@@ -236,18 +254,19 @@ func (r *simulatedRun) notifyParent() {
 func (r *simulatedRun) performActions(actions []workflow.LeaderAction) {
 	var matches []eventMatch
 	for i := range actions {
-		a := &actions[i]
+		action := &actions[i]
 		switch {
-		case r.performedActions[a.Attempt], a.Kind == workflow.WatchAction:
-		case a.Kind == workflow.EventAction:
-			if match, ok := r.findEvent(a); ok {
-				r.performedActions[a.Attempt] = true
+		case r.performedActions[action.Attempt], action.Kind == workflow.WatchAction: // nothing to do
+		case action.Kind == workflow.EventAction:
+			if match, ok := r.findEvent(action); ok {
+				r.performedActions[action.Attempt] = true
 				matches = append(matches, match)
 			}
 		default:
-			r.sendRequest(a)
+			r.sendRequest(action)
 		}
 	}
+
 	// Like the leader, deliver the events in the order of the feed.
 	slices.SortStableFunc(matches, func(a, b eventMatch) int { return a.position - b.position })
 	for _, match := range matches {
@@ -256,37 +275,38 @@ func (r *simulatedRun) performActions(actions []workflow.LeaderAction) {
 }
 
 // sendRequest simulates the call or HTTP request of a step.
-func (r *simulatedRun) sendRequest(a *workflow.LeaderAction) {
-	r.performedActions[a.Attempt] = true
-	w := Work{Step: a.Step}
-	switch rendered := r.definition.RenderAction(r.runRow, r, a.Step, a.Attempt); {
+func (r *simulatedRun) sendRequest(action *workflow.LeaderAction) {
+	r.performedActions[action.Attempt] = true
+	work := Work{Step: action.Step}
+	switch rendered := r.definition.RenderAction(r.runRow, r, action.Step, action.Attempt); {
 	case rendered == nil:
 		return
 	case rendered.Error != nil:
 		r.sim.Send(r.runRow.ID, model.RunMessage{
 			Kind:      model.RunStepEnded,
-			Step:      a.Step,
-			AttemptID: a.Attempt,
+			Step:      action.Step,
+			AttemptID: action.Attempt,
 			State:     job.StepFailed,
 			Error:     rendered.Error,
 		})
 		return
 	case rendered.Call != nil:
-		w.Kind = "call"
-		w.Type = rendered.Call.Type
-		w.Payload = rendered.Call.Payload
+		work.Kind = "call"
+		work.Type = rendered.Call.Type
+		work.Payload = rendered.Call.Payload
 	case rendered.Notify.Message != nil:
 		m := rendered.Notify.Message
-		w.Kind = "notify"
-		w.Type = m.ChannelName
-		w.Payload, _ = json.Marshal(map[string]any{"title": m.Title, "text": m.Text, "data": json.RawMessage(m.Data)})
+		work.Kind = "notify"
+		work.Type = m.ChannelName
+		work.Payload, _ = json.Marshal(map[string]any{"title": m.Title, "text": m.Text, "data": json.RawMessage(m.Data)})
 	default:
-		w.Kind = "notify"
-		w.Type = rendered.Notify.URL
-		w.Payload = rendered.Notify.Body
+		work.Kind = "notify"
+		work.Type = rendered.Notify.URL
+		work.Payload = rendered.Notify.Body
 	}
-	r.sim.startedSteps = append(r.sim.startedSteps, StartedStep{At: r.sim.Now(), Run: r.runRow.ID, Step: a.Step})
-	r.executeWork(w, model.RunMessage{Step: a.Step, AttemptID: a.Attempt})
+
+	r.sim.startedSteps = append(r.sim.startedSteps, StartedStep{At: r.sim.Now(), Run: r.runRow.ID, Step: action.Step})
+	r.executeWork(work, model.RunMessage{Step: action.Step, AttemptID: action.Attempt})
 }
 
 // eventMatch is the message for a waiting step, and the position of its event in the feed.
@@ -296,11 +316,17 @@ type eventMatch struct {
 }
 
 // findEvent returns the first event in the feed that a waiting step matches, if there is one.
-func (r *simulatedRun) findEvent(a *workflow.LeaderAction) (match eventMatch, ok bool) {
-	unread := r.sim.events[r.runRow.Step(a.Step).EventCursor.Index:]
-	for i, e := range unread {
-		if matched, matchErr := a.Event.Matches(e, nil); matched || matchErr != nil {
-			m := model.RunMessage{Kind: model.RunEvent, Step: a.Step, AttemptID: a.Attempt, Payload: e, Error: matchErr}
+func (r *simulatedRun) findEvent(action *workflow.LeaderAction) (match eventMatch, ok bool) {
+	unread := r.sim.events[r.runRow.Step(action.Step).EventCursor.Index:]
+	for i, event := range unread {
+		if matched, matchErr := action.Event.Matches(event, nil); matched || matchErr != nil {
+			m := model.RunMessage{
+				Kind:      model.RunEvent,
+				Step:      action.Step,
+				AttemptID: action.Attempt,
+				Payload:   event,
+				Error:     matchErr,
+			}
 			return eventMatch{len(r.sim.events) - len(unread) + i, m}, true
 		}
 	}
@@ -308,16 +334,18 @@ func (r *simulatedRun) findEvent(a *workflow.LeaderAction) (match eventMatch, ok
 }
 
 // PublishEvent adds an event to the simulated feed, and delivers it to the steps that wait for it.
-// The argument e is the event's JSON object, in the format that the API uses. PublishEvent sets its
+// The argument event is the event's JSON object, in the format that the API uses. PublishEvent sets its
 // "id" field.
-func (si *Simulator) PublishEvent(e job.JSON) {
+func (si *Simulator) PublishEvent(event job.JSON) {
 	var fields map[string]json.RawMessage
-	if json.Unmarshal(e, &fields) != nil || fields == nil {
+	if json.Unmarshal(event, &fields) != nil || fields == nil {
 		return // an event that is not an object has no type, and matches no step
 	}
+
 	fields["id"] = fmt.Appendf(nil, `"%d.0"`, len(si.events)+1)
-	e, _ = json.Marshal(fields) // the fields are valid JSON
-	si.events = append(si.events, e)
+	event, _ = json.Marshal(fields) // the fields are valid JSON
+	si.events = append(si.events, event)
+
 	for _, id := range slices.Sorted(maps.Keys(si.runs)) {
 		r := si.runs[id]
 		r.performActions(r.definition.LeaderActions(r.runRow, r))
@@ -330,6 +358,7 @@ func (r *simulatedRun) emit(e *model.CustomEvent) {
 	for origin.LoopStep != "" {
 		origin = r.sim.runs[origin.Parent.Run].runRow
 	}
+
 	text, _ := json.Marshal(job.Event{ // an event can always be encoded
 		Time:    r.sim.Now(),
 		Type:    job.EventType(e.Type),
@@ -363,8 +392,8 @@ func (r *simulatedRun) Run(id job.ID) (*model.Run, workflow.Env) {
 // EachItem implements workflow.Env.
 func (r *simulatedRun) EachItem(step string, state job.RunStepState, f func(*model.RunItem) bool) {
 	items := r.itemsByStep[step]
-	for _, n := range slices.Sorted(maps.Keys(items)) {
-		if selected := n > 0 && (state == 0 || items[n].State == state); selected && !f(items[n]) {
+	for _, number := range slices.Sorted(maps.Keys(items)) {
+		if selected := number > 0 && (state == 0 || items[number].State == state); selected && !f(items[number]) {
 			return
 		}
 	}

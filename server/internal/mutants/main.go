@@ -57,31 +57,34 @@ func ifElse[T any](condition bool, a, b T) T {
 
 // mutatedFiles applies the Go edits of all the mutants, and the other edits of the active mutant.
 // It returns the contents of the changed files, keyed by path relative to root.
-func mutatedFiles(root string, all []mutant, active string) (map[string]string, error) {
-	out := map[string]string{}
-	for _, m := range all {
-		for _, e := range m.sourceEdits {
-			text, ok := out[e.file]
+func mutatedFiles(root string, allMutants []mutant, active string) (map[string]string, error) {
+	files := map[string]string{}
+	for _, m := range allMutants {
+		for _, edit := range m.sourceEdits {
+			text, ok := files[edit.file]
 			if !ok {
-				b, err := os.ReadFile(filepath.Join(root, e.file))
+				data, err := os.ReadFile(filepath.Join(root, edit.file))
 				if err != nil {
 					return nil, fmt.Errorf("mutant %s: %w", m.name, err)
 				}
-				text = string(b)
+				text = string(data)
 			}
-			if n := strings.Count(text, e.oldText); n != 1 {
-				return nil, fmt.Errorf("mutant %s: %s contains %q %d times, want exactly once; update the edit in server/internal/mutants/list.go", m.name, e.file, e.oldText, n)
+
+			if n := strings.Count(text, edit.oldText); n != 1 {
+				return nil, fmt.Errorf("mutant %s: %s contains %q %d times, want exactly once; update the edit in server/internal/mutants/list.go",
+					m.name, edit.file, edit.oldText, n)
 			}
-			if dir := filepath.Dir(e.file); filepath.Ext(e.file) == ".go" {
-				out[filepath.Join(dir, "mutant.go")] = "package " + filepath.Base(dir) + support
+
+			if dir := filepath.Dir(edit.file); filepath.Ext(edit.file) == ".go" {
+				files[filepath.Join(dir, "mutant.go")] = "package " + filepath.Base(dir) + support
 			} else if m.name != active {
 				continue
 			}
-			newText := strings.ReplaceAll(e.newText, "MUTATED", fmt.Sprintf("(activeMutant == %q)", m.name))
-			out[e.file] = strings.Replace(text, e.oldText, newText, 1)
+			newText := strings.ReplaceAll(edit.newText, "MUTATED", fmt.Sprintf("(activeMutant == %q)", m.name))
+			files[edit.file] = strings.Replace(text, edit.oldText, newText, 1)
 		}
 	}
-	return out, nil
+	return files, nil
 }
 
 // writeOverlay writes the changed files to dir and returns the path of the go build overlay file.
@@ -90,14 +93,16 @@ func (m *mutant) writeOverlay(root, dir string) (string, error) {
 	if err != nil {
 		return "", err
 	}
+
 	replace := map[string]string{}
 	for name, text := range files {
-		to := filepath.Join(dir, strings.ReplaceAll(name, "/", "_"))
-		if err := os.WriteFile(to, []byte(text), 0o600); err != nil {
+		mutatedPath := filepath.Join(dir, strings.ReplaceAll(name, "/", "_"))
+		if err := os.WriteFile(mutatedPath, []byte(text), 0o600); err != nil {
 			return "", err
 		}
-		replace[filepath.Join(root, name)] = to
+		replace[filepath.Join(root, name)] = mutatedPath
 	}
+
 	text, err := json.Marshal(map[string]any{"Replace": replace})
 	if err != nil {
 		return "", err
