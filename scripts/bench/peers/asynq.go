@@ -36,7 +36,12 @@ func asynqSystem() system {
 			}
 
 			redis := asynq.RedisClientOpt{Addr: addr, PoolSize: asynqConnections}
-			return startProducer(ctx, env, &asynqQueue{env, redis, asynq.NewClient(redis), asynq.NewInspector(redis)}), nil
+			return startProducer(ctx, env, &asynqQueue{
+				env:       env,
+				redis:     redis,
+				client:    asynq.NewClient(redis),
+				inspector: asynq.NewInspector(redis),
+			}), nil
 		},
 	}
 }
@@ -78,11 +83,12 @@ func (a *asynqQueue) StartWorker(_ context.Context, handle handler) error {
 	}
 
 	for range asynqServers {
-		err := asynq.NewServer(a.redis, asynq.Config{
+		server := asynq.NewServer(a.redis, asynq.Config{
 			Concurrency:       concurrency / asynqServers,
 			LogLevel:          asynq.WarnLevel,
 			TaskCheckInterval: 20 * time.Millisecond, // by default, Asynq sleeps for a second when the queue is empty
-		}).Start(asynq.HandlerFunc(func(_ context.Context, t *asynq.Task) error {
+		})
+		err := server.Start(asynq.HandlerFunc(func(_ context.Context, t *asynq.Task) error {
 			handle(t.Payload(), nil)
 			return nil
 		}))

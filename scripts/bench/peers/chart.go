@@ -70,13 +70,13 @@ func (r *results) chartRows() (rows []chartRow) {
 func (r *results) points(g group, other system) (points []point) {
 	for _, profile := range profiles {
 		for _, sh := range shapes {
-			if sh.measuresLatency() {
+			if sh.measuresLatency() || !hasWord(g.shapes, sh.name) {
 				continue
 			}
 
 			ours := r.summarize(row{profile, sh.name, g.systems[0].name}).rates
 			theirs := r.summarize(row{profile, sh.name, other.name}).rates
-			if hasWord(g.shapes, sh.name) && len(ours) > 0 && len(theirs) > 0 {
+			if len(ours) > 0 && len(theirs) > 0 {
 				points = append(points, point{sh.title, profile, median(ours) / median(theirs)})
 			}
 		}
@@ -127,7 +127,8 @@ func (c *chart) drawRow(top int, row chartRow) {
 		fmt.Fprintf(c, "<circle cx=\"%d\" cy=\"%d\" r=\"4\" class=\"%s %s\"/>\n", c.x(p.ratio), y, p.outcome(), p.profile)
 	}
 
-	for i, p := range slices.Compact([]point{row.points[0], row.points[len(row.points)-1]}) {
+	worst, best := row.points[0], row.points[len(row.points)-1]
+	for i, p := range slices.Compact([]point{worst, best}) {
 		c.text(notesLeft, top+17+14*i, p.outcome(), fmt.Sprintf("%.2f× %s (%s)", p.ratio, p.shape, p.profile))
 	}
 }

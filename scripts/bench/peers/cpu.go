@@ -17,7 +17,8 @@ func cpuTime(procDir string, pids []int) (time.Duration, error) {
 	tree, err := processTree(procDir, pids)
 	var sum time.Duration
 	for _, p := range tree {
-		sum += time.Duration(int(p.stat.UTime+p.stat.STime)+p.stat.CUTime+p.stat.CSTime) * clockTick
+		ticks := int(p.stat.UTime+p.stat.STime) + p.stat.CUTime + p.stat.CSTime
+		sum += time.Duration(ticks) * clockTick
 	}
 	return sum, err
 }
@@ -60,7 +61,8 @@ func processTree(procDir string, pids []int) (tree []processInfo, err error) {
 		return nil, err
 	}
 
-	byPID, children := map[int]processInfo{}, map[int][]int{}
+	byPID := map[int]processInfo{}
+	children := map[int][]int{}
 	for _, p := range processes {
 		// If a process has just exited, its time now counts toward its parent's CUTime and CSTime.
 		if stat, err := p.Stat(); err == nil {

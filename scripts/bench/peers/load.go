@@ -65,7 +65,8 @@ func startProducer(ctx context.Context, env *environment, q queue) *goApplicatio
 }
 
 func (a *goApplication) send(ctx context.Context, request workload.Request) error {
-	sh, random := a.env.shape, workload.New(rand.Uint64())
+	sh := a.env.shape
+	random := workload.New(rand.Uint64())
 	jobs := make([]submission, request.Jobs)
 	for i := range request.Jobs {
 		jobs[i].payload = random.NumberedJSON(sh.Payload, numberDigits, request.FirstJob+i)
@@ -83,7 +84,8 @@ func (a *goApplication) send(ctx context.Context, request workload.Request) erro
 }
 
 func (a *goApplication) handle(payload []byte, log func(string)) []byte {
-	sh, random := a.env.shape, workload.New(rand.Uint64())
+	sh := a.env.shape
+	random := workload.New(rand.Uint64())
 	if len(payload) != sh.Payload {
 		a.env.fail(fmt.Errorf("received a payload of %d bytes instead of %d", len(payload), sh.Payload))
 		return nil

@@ -83,7 +83,10 @@ func run(ctx context.Context, args []string) error {
 		return errors.New("the selected systems run none of the selected shapes; see --help")
 	}
 	setup, err := describeSetup(ctx, cfg.Duration)
-	if err := errors.Join(err, rejectRAMDisk(cfg.Dir), checkCloudProfile(ctx, plan)); err != nil {
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(rejectRAMDisk(cfg.Dir), checkCloudProfile(ctx, plan)); err != nil {
 		return err
 	}
 
@@ -96,7 +99,8 @@ func run(ctx context.Context, args []string) error {
 
 // checkCloudProfile returns an error if the plan needs the cloud profile and this machine cannot run it.
 func checkCloudProfile(ctx context.Context, plan [][]row) error {
-	if !slices.ContainsFunc(slices.Concat(plan...), func(r row) bool { return r.Profile == cloudProfile }) {
+	usesCloud := slices.ContainsFunc(slices.Concat(plan...), func(r row) bool { return r.Profile == cloudProfile })
+	if !usesCloud {
 		return nil
 	}
 	output, err := exec.CommandContext(ctx, "scripts/bench/cloud/cloud.sh", "true").CombinedOutput()
@@ -111,7 +115,8 @@ func runPlan(ctx context.Context, plan [][]row, cfg trialConfig, saved *results,
 	start := time.Now()
 	var failures error
 	for i, rows := range plan {
-		for _, cfg.Row = range saved.nextOrder(rows) {
+		for _, row := range saved.nextOrder(rows) {
+			cfg.Row = row
 			began := time.Now()
 			result, err := spawnTrial(ctx, cfg)
 			if ctx.Err() != nil {
@@ -161,8 +166,10 @@ func spawnTrial(ctx context.Context, cfg trialConfig) (result trial, err error) 
 	output, err := cmd.Output()
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 		fmt.Fprintf(os.Stderr, "%s", exit.Stderr)
-	} else if err == nil {
-		err = json.Unmarshal(output, &result)
 	}
+	if err != nil {
+		return result, err
+	}
+	err = json.Unmarshal(output, &result)
 	return result, err
 }

@@ -66,16 +66,19 @@ func startNATS(env *environment, nodes int, syncInterval string) ([]string, erro
 	if err != nil {
 		return nil, err
 	}
+
+	clientPorts, clusterPorts := ports[:nodes], ports[nodes:]
 	for i := range nodes {
 		dataDir := filepath.Join(env.dir, "nats-"+strconv.Itoa(i))
-		if err := os.WriteFile(dataDir+".conf", []byte(natsConfig(i, ports[:nodes], ports[nodes:], dataDir, syncInterval)), 0o600); err != nil {
+		config := natsConfig(i, clientPorts, clusterPorts, dataDir, syncInterval)
+		if err := os.WriteFile(dataDir+".conf", []byte(config), 0o600); err != nil {
 			return nil, err
 		}
 		if err := env.start(command{program: "nats-server", args: []string{"--config", dataDir + ".conf"}}); err != nil {
 			return nil, err
 		}
 	}
-	return ports[:nodes], nil
+	return clientPorts, nil
 }
 
 // natsConfig returns the configuration file of server i.
@@ -111,10 +114,11 @@ func (n *natsQueue) connect(ctx context.Context, ports []string) error {
 	clients := make([]jetstream.JetStream, 1+clientCount(n.env.shape, len(ports)))
 	for i := range clients {
 		err := retryUntilReady(ctx, func(context.Context) error {
-			c, err := nats.Connect("127.0.0.1:" + ports[i%len(ports)])
-			if err == nil {
-				clients[i], err = jetstream.New(c)
+			conn, err := nats.Connect("127.0.0.1:" + ports[i%len(ports)])
+			if err != nil {
+				return err
 			}
+			clients[i], err = jetstream.New(conn)
 			return err
 		})
 		if err != nil {
@@ -134,13 +138,15 @@ func (n *natsQueue) connect(ctx context.Context, ports []string) error {
 			Replicas:           len(ports),
 			AllowAtomicPublish: n.atomic,
 		})
-		if err == nil {
-			n.consumer, err = stream.CreateOrUpdateConsumer(ctx, jetstream.ConsumerConfig{
-				Durable:       "worker",
-				AckPolicy:     jetstream.AckExplicitPolicy,
-				MaxAckPending: heldJobs,
-			})
+		if err != nil {
+			return err
 		}
+
+		n.consumer, err = stream.CreateOrUpdateConsumer(ctx, jetstream.ConsumerConfig{
+			Durable:       "worker",
+			AckPolicy:     jetstream.AckExplicitPolicy,
+			MaxAckPending: heldJobs,
+		})
 		return err
 	})
 }

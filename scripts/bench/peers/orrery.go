@@ -76,7 +76,8 @@ func startOrrery(ctx context.Context, env *environment, size int) (urls []string
 	}
 
 	for _, url := range urls {
-		if err := retryUntilReady(ctx, func(ctx context.Context) error { return processtest.CheckReady(ctx, url) }); err != nil {
+		err := retryUntilReady(ctx, func(ctx context.Context) error { return processtest.CheckReady(ctx, url) })
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -90,7 +91,8 @@ type orrery struct {
 }
 
 func (o *orrery) Submit(ctx context.Context, caller int, jobs []submission) error {
-	c, batch := o.clients[caller%len(o.clients)], make([]api.Submission, len(jobs))
+	c := o.clients[caller%len(o.clients)]
+	batch := make([]api.Submission, len(jobs))
 	for i, j := range jobs {
 		batch[i] = api.Submission{Type: jobType, Payload: job.JSON(j.payload), IdempotencyKey: j.key}
 	}
@@ -101,10 +103,13 @@ func (o *orrery) Submit(ctx context.Context, caller int, jobs []submission) erro
 	}
 
 	result, err := c.SubmitBatch(ctx, batch, client.BatchOptions{})
-	if err == nil && result.Rejected > 0 {
-		err = fmt.Errorf("%d of %d jobs were rejected", result.Rejected, len(jobs))
+	if err != nil {
+		return err
 	}
-	return err
+	if result.Rejected > 0 {
+		return fmt.Errorf("%d of %d jobs were rejected", result.Rejected, len(jobs))
+	}
+	return nil
 }
 
 func (o *orrery) StartWorker(ctx context.Context, handle handler) error {

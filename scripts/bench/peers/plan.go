@@ -100,23 +100,33 @@ type group struct {
 
 const goShapes = "batch log keys realistic backlog work single single-16k shared shared-16k sequential"
 
+// The values of natsSystem's fsync parameter.
+const withFsync, withoutFsync = true, false
+
 var groups = []group{
 	{
 		title: "Go, one node",
 		systems: []system{
-			orrerySystem("orrery", 1), natsSystem("nats", 1, false), natsSystem("nats-sync", 1, true),
-			riverSystem(), asynqSystem(),
+			orrerySystem("orrery", 1),
+			natsSystem("nats", 1, withoutFsync),
+			natsSystem("nats-sync", 1, withFsync),
+			riverSystem(),
+			asynqSystem(),
 		},
 		shapes: goShapes,
 		local:  "batch realistic backlog single single-16k sequential",
 		cloud:  "batch realistic single sequential",
 	},
 	{
-		title:   "Go, three nodes",
-		systems: []system{orrerySystem("orrery3", 3), natsSystem("nats3", 3, false), natsSystem("nats3-sync", 3, true)},
-		shapes:  goShapes,
-		local:   "batch single single-16k",
-		cloud:   "batch single",
+		title: "Go, three nodes",
+		systems: []system{
+			orrerySystem("orrery3", 3),
+			natsSystem("nats3", 3, withoutFsync),
+			natsSystem("nats3-sync", 3, withFsync),
+		},
+		shapes: goShapes,
+		local:  "batch single single-16k",
+		cloud:  "batch single",
 	},
 	{
 		title:   "Node.js, one node",
@@ -252,7 +262,8 @@ func (s *selection) table(profile string, g group, sh shape) (rows []row) {
 	} else if profile == cloudProfile {
 		available = g.cloud
 	}
-	if !selects(s.profiles, profile) || !selects(s.shapes, sh.name) || !hasWord(available, sh.name) {
+	isSelected := selects(s.profiles, profile) && selects(s.shapes, sh.name) && hasWord(available, sh.name)
+	if !isSelected {
 		return nil
 	}
 

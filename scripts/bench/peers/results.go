@@ -88,7 +88,7 @@ func (r *results) save(document string) error {
 // nextOrder returns the rows of a table in the opposite order of its previous round.
 func (r *results) nextOrder(rows []row) []row {
 	rows = slices.Clone(rows)
-	if s := r.summarize(rows[0]); (len(s.rates)+s.failures)%2 == 1 {
+	if r.summarize(rows[0]).trials()%2 == 1 {
 		slices.Reverse(rows)
 	}
 	return rows
@@ -101,20 +101,25 @@ type summary struct {
 	jobs, failures           int
 }
 
+// trials returns the number of trials, including the failed ones.
+func (s summary) trials() int { return len(s.rates) + s.failures }
+
 func (r *results) summarize(id row) (s summary) {
 	for _, t := range r.Trials {
-		switch {
-		case t.row != id:
-		case t.Failed:
-			s.failures++
-		default:
-			s.rates = append(s.rates, t.Rate)
-			s.micros = append(s.micros, t.ServerMicros)
-			s.workerMiB = append(s.workerMiB, t.WorkerMiB)
-			s.p50Millis = append(s.p50Millis, t.P50Millis)
-			s.p99Millis = append(s.p99Millis, t.P99Millis)
-			s.jobs = t.Jobs
+		if t.row != id {
+			continue
 		}
+		if t.Failed {
+			s.failures++
+			continue
+		}
+
+		s.rates = append(s.rates, t.Rate)
+		s.micros = append(s.micros, t.ServerMicros)
+		s.workerMiB = append(s.workerMiB, t.WorkerMiB)
+		s.p50Millis = append(s.p50Millis, t.P50Millis)
+		s.p99Millis = append(s.p99Millis, t.P99Millis)
+		s.jobs = t.Jobs
 	}
 
 	slices.Sort(s.rates)
@@ -143,12 +148,14 @@ func describeSetup(ctx context.Context, duration time.Duration) (string, error) 
 		if err != nil {
 			return "", fmt.Errorf("%s --version: %w", program, err)
 		}
-		versions = append(versions, fmt.Sprintf("`%s@%s`", program, regexp.MustCompile(`\d+(\.\d+)+`).Find(output)))
+		version := regexp.MustCompile(`\d+(\.\d+)+`).Find(output)
+		versions = append(versions, fmt.Sprintf("`%s@%s`", program, version))
 	}
 
 	if info, ok := debug.ReadBuildInfo(); ok {
 		for _, module := range info.Deps {
-			if name := strings.TrimPrefix(module.Path, "github.com/"); hasWord("riverqueue/river hibiken/asynq nats-io/nats.go", name) {
+			name := strings.TrimPrefix(module.Path, "github.com/")
+			if hasWord("riverqueue/river hibiken/asynq nats-io/nats.go", name) {
 				versions = append(versions, "`"+name+"@"+module.Version+"`")
 			}
 		}

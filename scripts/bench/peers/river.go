@@ -119,7 +119,8 @@ func (r *riverQueue) StartWorker(ctx context.Context, handle handler) error {
 		FetchPollInterval: 20 * time.Millisecond,
 	}
 	if r.env.shape.LogLines > 0 {
-		config.Middleware = append(config.Middleware, riverlog.NewMiddleware(func(w io.Writer) slog.Handler { return slog.NewTextHandler(w, nil) }, nil))
+		newHandler := func(w io.Writer) slog.Handler { return slog.NewTextHandler(w, nil) }
+		config.Middleware = append(config.Middleware, riverlog.NewMiddleware(newHandler, nil))
 	}
 
 	river.AddWorker(config.Workers, river.WorkFunc(func(ctx context.Context, j *river.Job[riverArgs]) error {

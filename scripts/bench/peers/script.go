@@ -138,7 +138,8 @@ func (s *script) executionsFile() string { return filepath.Join(s.env.dir, "exec
 func (s *script) writeFiles() error {
 	// The handlers cycle through 4 MB of log text, so that lines do not repeat within a compressed
 	// block.
-	lines, random := make([]string, 50_000*min(1, s.env.shape.LogLines)), workload.New(1)
+	lines := make([]string, 50_000*min(1, s.env.shape.LogLines)) // empty if the shape has no log lines
+	random := workload.New(1)
 	for i := range lines {
 		lines[i] = random.LogLine()
 	}
@@ -150,7 +151,13 @@ func (s *script) writeFiles() error {
 		"poolSize": s.env.postgresPoolSize(),
 		"logLines": lines,
 	})
-	return errors.Join(err, os.WriteFile(filepath.Join(s.env.dir, "config.json"), config, 0o600), os.WriteFile(s.executionsFile(), nil, 0o600))
+	if err != nil {
+		return err
+	}
+	return errors.Join(
+		os.WriteFile(filepath.Join(s.env.dir, "config.json"), config, 0o600),
+		os.WriteFile(s.executionsFile(), nil, 0o600),
+	)
 }
 
 func (s *script) startProducer() (err error) {
@@ -199,11 +206,15 @@ func (s *script) Executed() (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	return int(info.Size()) / (numberDigits + 1), nil
+	return int(info.Size()) / (numberDigits + 1), nil // each line holds one number
 }
 
 func (s *script) Executions() (numbers []int, err error) {
 	text, err := os.ReadFile(s.executionsFile())
+	if err != nil {
+		return nil, err
+	}
+
 	for word := range strings.FieldsSeq(string(text)) {
 		n, err := strconv.Atoi(word)
 		if err != nil {
@@ -211,7 +222,7 @@ func (s *script) Executions() (numbers []int, err error) {
 		}
 		numbers = append(numbers, n)
 	}
-	return numbers, err
+	return numbers, nil
 }
 
 func (s *script) Latencies() (map[int]time.Duration, error) {
@@ -238,8 +249,10 @@ func (s *script) Completed(context.Context) (int, error) { return s.query("count
 func (s *script) Submitted() (int, error) { return s.query("submitted") }
 
 func (s *script) query(counter string) (n int, err error) {
-	_, err = fmt.Fprintln(s.commands, counter)
-	if err := errors.Join(err, s.replies.SetReadDeadline(time.Now().Add(stallTimeout))); err != nil {
+	if _, err := fmt.Fprintln(s.commands, counter); err != nil {
+		return 0, err
+	}
+	if err := s.replies.SetReadDeadline(time.Now().Add(stallTimeout)); err != nil {
 		return 0, err
 	}
 	_, err = fmt.Fscanln(s.replies, &n)

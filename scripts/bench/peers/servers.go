@@ -80,7 +80,12 @@ func (env *environment) start(spec command) error {
 		return err
 	}
 
-	env.running = append(env.running, &process{p, spec.isClient, spec.isWorker, spec.stopSignal})
+	env.running = append(env.running, &process{
+		Process:    p,
+		isClient:   spec.isClient,
+		isWorker:   spec.isWorker,
+		stopSignal: spec.stopSignal,
+	})
 	go func() {
 		<-p.Exited
 		env.fail(errors.Join(fmt.Errorf("%s exited", spec.program), p.ExitErr))

@@ -28,19 +28,7 @@ func (r *results) render() string {
 	fmt.Fprintf(&section, "Measured on %s. %s\n", r.Trials[0].Time.Format(time.DateOnly), r.Setup)
 	for _, g := range groups {
 		for _, profile := range profiles {
-			header := tableHeader
-			var lines []string
-			for _, sh := range shapes {
-				switch {
-				case !hasWord(g.shapes, sh.name):
-				case sh.measuresLatency(): // such a shape is the only one in its group
-					header = latencyHeader
-					lines = r.renderLatency(profile, g, sh)
-				default:
-					lines = append(lines, r.renderShape(profile, g, sh)...)
-				}
-			}
-			if len(lines) > 0 {
+			if header, lines := r.renderTable(profile, g); len(lines) > 0 {
 				fmt.Fprintf(&section, "\n### %s, %s profile\n\n%s%s", g.title, profile, header, strings.Join(lines, ""))
 			}
 		}
@@ -48,29 +36,44 @@ func (r *results) render() string {
 	return section.String()
 }
 
+func (r *results) renderTable(profile string, g group) (header string, lines []string) {
+	for _, sh := range shapes {
+		if !hasWord(g.shapes, sh.name) {
+			continue
+		}
+		if sh.measuresLatency() { // such a shape is the only one in its group
+			return latencyHeader, r.renderLatency(profile, g, sh)
+		}
+		lines = append(lines, r.renderShape(profile, g, sh)...)
+	}
+	return tableHeader, lines
+}
+
 func (r *results) renderShape(profile string, g group, sh shape) (lines []string) {
 	summaries := make([]summary, len(g.systems))
 	for i, sys := range g.systems {
 		summaries[i] = r.summarize(row{profile, sh.name, sys.name})
 	}
-	if !slices.ContainsFunc(summaries, func(s summary) bool { return len(s.rates)+s.failures > 0 }) {
+	if !slices.ContainsFunc(summaries, func(s summary) bool { return s.trials() > 0 }) {
 		return nil
 	}
 
 	title := sh.title
 	for i, sys := range g.systems {
 		measured := summaries[i]
-		rate := "Not measured"
-		ratio := ""
-		cpu := ""
 		note, supported := sys.remark(sh)
-		if !supported {
-			rate = "No equivalent"
-		} else if len(measured.rates)+measured.failures == 0 {
+		if supported && measured.trials() == 0 {
 			continue
 		}
-		if n := len(measured.rates); n > 0 {
-			rate = fmt.Sprintf("%s (%s to %s; %d)", thousands(median(measured.rates)), thousands(measured.rates[0]), thousands(measured.rates[n-1]), n)
+
+		var ratio, cpu string
+		rate := "Not measured"
+		if !supported {
+			rate = "No equivalent"
+		}
+		if rates := measured.rates; len(rates) > 0 {
+			rate = fmt.Sprintf("%s (%s to %s; %d)",
+				thousands(median(rates)), thousands(rates[0]), thousands(rates[len(rates)-1]), len(rates))
 			cpu = thousands(median(measured.micros))
 			if i > 0 {
 				ratio = compare(summaries[0].rates, measured.rates)
@@ -86,7 +89,8 @@ func (r *results) renderShape(profile string, g group, sh shape) (lines []string
 		if measured.failures > 0 {
 			rate += fmt.Sprintf(", **%d failed**", measured.failures)
 		}
-		lines = append(lines, "| "+strings.Join([]string{title, sys.title, sys.durability, rate, ratio, cpu, note}, " | ")+" |\n")
+
+		lines = append(lines, tableLine(title, sys.title, sys.durability, rate, ratio, cpu, note))
 		title = ""
 	}
 	return lines
@@ -96,7 +100,7 @@ func (r *results) renderLatency(profile string, g group, sh shape) (lines []stri
 	ours := r.summarize(row{profile, sh.name, g.systems[0].name})
 	for i, sys := range g.systems {
 		measured := r.summarize(row{profile, sh.name, sys.name})
-		if len(measured.rates)+measured.failures == 0 {
+		if measured.trials() == 0 {
 			continue
 		}
 
@@ -110,11 +114,13 @@ func (r *results) renderLatency(profile string, g group, sh shape) (lines []stri
 			trials += fmt.Sprintf(", **%d failed**", measured.failures)
 		}
 
-		cells := []string{sys.title, sys.durability, formatMillis(measured.p50Millis), p50Ratio, formatMillis(measured.p99Millis), p99Ratio, trials}
-		lines = append(lines, "| "+strings.Join(cells, " | ")+" |\n")
+		p50, p99 := formatMillis(measured.p50Millis), formatMillis(measured.p99Millis)
+		lines = append(lines, tableLine(sys.title, sys.durability, p50, p50Ratio, p99, p99Ratio, trials))
 	}
 	return lines
 }
+
+func tableLine(cells ...string) string { return "| " + strings.Join(cells, " | ") + " |\n" }
 
 func formatMillis(sorted []float64) string {
 	if len(sorted) == 0 {
@@ -134,7 +140,9 @@ func compare(dividend, divisor []float64) string {
 	if ratio < 1 {
 		text = "**" + text + ", Orrery loses**"
 	}
-	if dividend[0] <= divisor[len(divisor)-1] && divisor[0] <= dividend[len(dividend)-1] {
+
+	rangesOverlap := dividend[0] <= divisor[len(divisor)-1] && divisor[0] <= dividend[len(dividend)-1]
+	if rangesOverlap {
 		text += " (ranges overlap)"
 	}
 	return text

@@ -122,7 +122,7 @@ func (m *meter) sample(ctx context.Context, minJobs int) sample {
 	cpu, cpuErr := m.cpu()
 	jobs, err := m.app.Executed()
 	m.sampled = jobs
-	return sample{time.Now(), jobs, cpu, cmp.Or(waitErr, cpuErr, err)}
+	return sample{at: time.Now(), jobs: jobs, cpu: cpu, err: cmp.Or(waitErr, cpuErr, err)}
 }
 
 // measure returns the rate while jobs are submitted and processed concurrently.
@@ -132,12 +132,13 @@ func (m *meter) measure(ctx context.Context, duration time.Duration) (trial, err
 		return trial{}, err
 	}
 	if m.shape.Steps > 0 || m.shape.FanOut { // these jobs are slow, so they need more time for a stable rate
-		warmUp, duration = 2*warmUp, 2*duration
+		warmUp *= 2
+		duration *= 2
 	}
 
 	// Start the clock only after the clients have loaded their code and opened their connections.
 	jobs := max(m.shape.Batch, m.shape.Callers)
-	if err := errors.Join(m.allow(jobs), waitForCount(ctx, "executed", jobs, m.app.Executed)); err != nil {
+	if err := m.runJobs(ctx, jobs); err != nil {
 		return trial{}, err
 	}
 
@@ -156,12 +157,23 @@ func (m *meter) measure(ctx context.Context, duration time.Duration) (trial, err
 	return m.finish(ctx, first, last)
 }
 
+// runJobs lets the producer submit the jobs below total, and waits until they have run.
+func (m *meter) runJobs(ctx context.Context, total int) error {
+	if err := m.allow(total); err != nil {
+		return err
+	}
+	return waitForCount(ctx, "executed", total, m.app.Executed)
+}
+
 // runParents starts parents for d, and takes a sample when all have finished. Children run in bursts,
 // so a sample at a fixed time would count children without the work of their parents.
 func (m *meter) runParents(ctx context.Context, d time.Duration) sample {
 	pacing, cancel := context.WithTimeout(ctx, d)
 	defer cancel()
-	if err := errors.Join(m.pace(pacing), m.awaitCompletions(ctx)); err != nil {
+	if err := m.pace(pacing); err != nil {
+		return sample{err: err}
+	}
+	if err := m.awaitCompletions(ctx); err != nil {
 		return sample{err: err}
 	}
 	return m.sample(ctx, m.allowed)
@@ -173,7 +185,10 @@ func (m *meter) awaitCompletions(ctx context.Context) error {
 
 // measureBacklog returns the rate from the start of the worker until its last job.
 func (m *meter) measureBacklog(ctx context.Context, jobs int) (trial, error) {
-	if err := errors.Join(m.allow(jobs), waitForCount(ctx, "submitted", jobs, m.app.Submitted)); err != nil {
+	if err := m.allow(jobs); err != nil {
+		return trial{}, err
+	}
+	if err := waitForCount(ctx, "submitted", jobs, m.app.Submitted); err != nil {
 		return trial{}, err
 	}
 
@@ -191,7 +206,7 @@ func (m *meter) measureLatency(ctx context.Context, duration time.Duration) (tri
 	if err != nil {
 		return trial{}, err
 	}
-	if err := errors.Join(m.allow(1), waitForCount(ctx, "executed", 1, m.app.Executed)); err != nil {
+	if err := m.runJobs(ctx, 1); err != nil {
 		return trial{}, err
 	}
 
@@ -245,8 +260,14 @@ func (m *meter) pace(ctx context.Context) error {
 	minLead := max(16, 2*m.shape.Callers, m.shape.Callers*m.shape.Batch)
 	for ctxutil.Sleep(ctx, workload.PollInterval) {
 		executed, err := m.app.Executed()
-		lead := executed * int(leadTime) / int(max(leadTime/3, time.Since(started)))
-		if err := errors.Join(err, m.allow(executed+min(maxLead, max(minLead, lead)))); err != nil {
+		if err != nil {
+			return err
+		}
+
+		elapsed := max(leadTime/3, time.Since(started))
+		lead := executed * int(leadTime) / int(elapsed)
+		lead = min(maxLead, max(minLead, lead))
+		if err := m.allow(executed + lead); err != nil {
 			return err
 		}
 	}
