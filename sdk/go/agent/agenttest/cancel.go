@@ -64,7 +64,9 @@ func isCancellation(o wire.CompletedStep) bool {
 // may have stopped one of its steps. Otherwise, it returns nil.
 func (j *simJob) incompleteCleanup(result *wire.Result) *wire.Failure {
 	hasContinued := j.continuation != nil && result.Outcome != "failed"
-	if result.Outcome != "completed" && !hasContinued && !j.isCausedByCancellation(result.Error) && !j.wasCompensating(result.Error) {
+	mayHaveCleanedUp := result.Outcome == "completed" || hasContinued ||
+		j.isCausedByCancellation(result.Error) || j.wasCompensating(result.Error)
+	if !mayHaveCleanedUp {
 		return nil
 	}
 
@@ -89,7 +91,8 @@ func (j *simJob) failedCleanup() *wire.Failure {
 	}
 
 	for _, outcome := range slices.Backward(j.history[firstCancelled:]) {
-		if outcome.Error != nil && outcome.Kind != job.StepSleep && outcome.Kind != job.StepSignal && !isCancellation(outcome) {
+		isWait := outcome.Kind == job.StepSleep || outcome.Kind == job.StepSignal
+		if outcome.Error != nil && !isWait && !isCancellation(outcome) {
 			failure := *outcome.Error
 			failure.Step = outcome.Name
 			failure.Permanent = true
@@ -113,17 +116,20 @@ func (j *simJob) wasCompensating(failure *wire.Failure) bool {
 // possibleCleanup returns the name of a cancelled step that may have been cleaning up, or "".
 func (j *simJob) possibleCleanup() (name string) {
 	firstCancelled := slices.IndexFunc(j.history, isCancellation)
-	if firstCancelled < 0 || firstCancelled == 0 && j.dispatch.Epoch == 0 {
+	isFirstStepOfJob := firstCancelled == 0 && j.dispatch.Epoch == 0
+	if firstCancelled < 0 || isFirstStepOfJob {
 		return ""
 	}
 
 	followsFailure := firstCancelled > 0 && j.history[firstCancelled-1].Error != nil
 	for _, outcome := range slices.Backward(j.history[firstCancelled:]) {
-		switch {
-		case !isCancellation(outcome):
-		case outcome.Kind == job.StepFunction:
+		if !isCancellation(outcome) {
+			continue
+		}
+		if outcome.Kind == job.StepFunction {
 			return outcome.Name
-		case followsFailure && (outcome.Kind == job.StepInvoke || outcome.Kind == job.StepMap):
+		}
+		if followsFailure && (outcome.Kind == job.StepInvoke || outcome.Kind == job.StepMap) {
 			name = outcome.Name
 		}
 	}

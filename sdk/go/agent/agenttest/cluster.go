@@ -110,10 +110,12 @@ func (c *cluster) handleResult(result *wire.Result) {
 		c.finish(j, &wire.Result{Outcome: "failed", Error: failure})
 		return
 	}
+
+	postpones := result.ParsedOutcome().Postpones()
+	isCancelledWithoutCleanup := j.cancelReason != "" && !j.dispatch.CancelRequested
+	hasCleanedUp := j.hasReceivedCancellation() && (result.Outcome == "completed" || result.Outcome == "replay")
 	switch {
-	case j.cancelReason != "" && !j.dispatch.CancelRequested && result.ParsedOutcome().Postpones(),
-		j.isCausedByCancellation(result.Error),
-		j.hasReceivedCancellation() && (result.Outcome == "completed" || result.Outcome == "replay"):
+	case isCancelledWithoutCleanup && postpones, j.isCausedByCancellation(result.Error), hasCleanedUp:
 		c.finish(j, failedResult("cancelled", "cancelled", j.cancelReason))
 	case result.Outcome == "replay" && j.continuation != nil:
 		c.continueAsNew(j)
@@ -121,7 +123,7 @@ func (c *cluster) handleResult(result *wire.Result) {
 		j.awaited = result.Waits
 		j.isShielded = result.Shielded
 		c.suspended = append(c.suspended, j)
-	case result.ParsedOutcome().Postpones() && j != c.root:
+	case postpones && j != c.root:
 		// Only a cancellation wakes a child that snoozes.
 		j.awaited = nil
 		j.isShielded = true
@@ -157,9 +159,13 @@ func (c *cluster) abort(message string) {
 
 // isDone reports whether the root has finished, and no descendant can continue its cleanup.
 func (c *cluster) isDone() bool {
-	if c.root.result == nil || c.isHalted {
-		return c.root.result != nil
+	if c.root.result == nil {
+		return false
 	}
+	if c.isHalted {
+		return true
+	}
+
 	for _, j := range c.jobs {
 		if j.isCleaningUp() {
 			return false
@@ -292,7 +298,9 @@ func (c *cluster) canResume(j *simJob) bool {
 	if slices.ContainsFunc(j.awaited, func(name string) bool { return j.step(name).isClosed }) {
 		return true
 	}
-	if j.dispatch.CancelRequested && !j.hasReceivedCancellation() && !j.isShielded {
+
+	mustDeliverCancellation := j.dispatch.CancelRequested && !j.hasReceivedCancellation() && !j.isShielded
+	if mustDeliverCancellation {
 		c.deliverCancellation(j, j.awaited)
 		return true
 	}
@@ -315,10 +323,13 @@ func (c *cluster) startNextJob() {
 	dispatch := j.dispatch
 	dispatch.MoreSteps = len(j.history)
 	for name, s := range j.steps {
-		if !s.isClosed && slices.Contains(j.awaited, name) {
+		if s.isClosed {
+			continue
+		}
+		if slices.Contains(j.awaited, name) {
 			dispatch.PendingWaits = append(dispatch.PendingWaits, name)
 		}
-		if !s.isClosed && s.attempts > 0 {
+		if s.attempts > 0 {
 			dispatch.StepRetries = append(dispatch.StepRetries, wire.StepRetry{
 				Name:            name,
 				Attempts:        s.attempts,
@@ -345,8 +356,9 @@ func (c *cluster) advanceClock() {
 		}
 	}
 
+	isCancellationNext := c.cancelAt > 0 && (len(times) == 0 || c.cancelAt < slices.Min(times))
 	switch {
-	case c.cancelAt > 0 && (len(times) == 0 || c.cancelAt < slices.Min(times)):
+	case isCancellationNext:
 		c.now = c.cancelAt
 		c.cancelAt = 0
 		c.cancel(c.root, "")

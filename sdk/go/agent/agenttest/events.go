@@ -65,10 +65,15 @@ func (c *cluster) nextEvent(j *simJob, names []string) (event, bool) {
 
 		for branch, wait := range s.waits {
 			if i := slices.IndexFunc(c.signals, func(x signal) bool { return x.name == wait.Signal }); i >= 0 {
-				events = append(events, event{c.signals[i].at, s, branch, i})
+				events = append(events, event{at: c.signals[i].at, step: s, branch: branch, signal: i})
 			}
 			if wait.Signal == "" || wait.TimeoutMillis > 0 {
-				events = append(events, event{s.startedAt + millis(wait.TimeoutMillis), s, branch, -1})
+				events = append(events, event{
+					at:     s.startedAt + millis(wait.TimeoutMillis),
+					step:   s,
+					branch: branch,
+					signal: -1,
+				})
 			}
 		}
 	}

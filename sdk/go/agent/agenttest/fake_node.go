@@ -60,10 +60,10 @@ func newFakeNode(d *wire.Dispatch, c *cluster, isCall bool, lease time.Duration)
 		leaseDuration:  lease,
 		jobRejectedCh:  make(chan struct{}),
 		sessionReadyCh: make(chan struct{}),
+		haltedCh:       make(chan struct{}),
+		lastLogSeq:     make(map[job.Fence]int64),
+		cluster:        c,
 	}
-	n.cluster = c
-	n.haltedCh = make(chan struct{})
-	n.lastLogSeq = make(map[job.Fence]int64)
 	n.ctx, n.cancelCtx = context.WithCancel(context.Background())
 	return n
 }
@@ -156,15 +156,7 @@ func (n *fakeNode) handleMessage(replies []wire.Message, msg *wire.Message) []wi
 	root := n.jobDispatch.Job
 	switch {
 	case msg.Hello != nil:
-		ms := n.leaseDuration.Milliseconds()
-		replies = append(replies, wire.Message{Welcome: &wire.Welcome{
-			SessionID:               "agenttest",
-			NodeID:                  "agenttest",
-			ClusterID:               "agenttest",
-			LeaseMillis:             ms,
-			LeaseMarginMillis:       ms / 5,
-			HeartbeatIntervalMillis: max(ms/3, 1),
-		}})
+		replies = append(replies, n.welcomeMessage())
 		if !n.jobDispatched {
 			n.jobDispatched = true
 			replies = append(replies, n.dispatchOrCallMessage())
@@ -229,6 +221,18 @@ func (n *fakeNode) flushCluster() []wire.Message {
 		n.recordResult(n.cluster.root.result)
 	}
 	return messages
+}
+
+func (n *fakeNode) welcomeMessage() wire.Message {
+	leaseMillis := n.leaseDuration.Milliseconds()
+	return wire.Message{Welcome: &wire.Welcome{
+		SessionID:               "agenttest",
+		NodeID:                  "agenttest",
+		ClusterID:               "agenttest",
+		LeaseMillis:             leaseMillis,
+		LeaseMarginMillis:       leaseMillis / 5,
+		HeartbeatIntervalMillis: max(leaseMillis/3, 1),
+	}}
 }
 
 // dispatchOrCallMessage returns the message that sends the job or call to the agent.
@@ -303,7 +307,7 @@ func (n *fakeNode) recordResult(result *wire.Result) {
 	n.recordedOutcome.ResultBytes = result.ResultBytes
 	n.recordedOutcome.ResultDiscarded = result.ResultDiscarded
 	n.recordedOutcome.Warning = result.Warning
-	n.recordedOutcome.Snooze = time.Duration(result.SnoozeMillis) * time.Millisecond
+	n.recordedOutcome.Snooze = millis(result.SnoozeMillis)
 	if failure := result.Error; failure != nil {
 		n.recordedOutcome.Failure = &Failure{
 			Kind:       failure.Kind,
@@ -313,7 +317,7 @@ func (n *fakeNode) recordResult(result *wire.Result) {
 			HTTPStatus: failure.HTTPStatus,
 			Step:       failure.Step,
 			Permanent:  failure.Permanent,
-			RetryAfter: time.Duration(failure.RetryAfterMillis) * time.Millisecond,
+			RetryAfter: millis(failure.RetryAfterMillis),
 		}
 	}
 }
@@ -372,12 +376,14 @@ func (n *fakeNode) sendCancel(reason string, drop bool) {
 }
 
 func (n *fakeNode) cancelMessages(reason string, drop bool) []wire.Message {
-	switch d := &n.cluster.root.dispatch; {
-	case n.isCall:
+	if n.isCall {
 		return []wire.Message{{CancelCall: &wire.CancelCall{CallID: 1, Reason: reason}}}
-	case drop:
-		return []wire.Message{{Cancel: &wire.Cancel{Job: d.Job, Fence: d.Fence, Revoked: true}}}
 	}
+	if drop {
+		dispatch := &n.cluster.root.dispatch
+		return []wire.Message{{Cancel: &wire.Cancel{Job: dispatch.Job, Fence: dispatch.Fence, Revoked: true}}}
+	}
+
 	n.cluster.cancel(n.cluster.root, reason)
 	return n.flushCluster()
 }

@@ -54,7 +54,8 @@ func (c *cluster) handleStep(msg *wire.Step) {
 	ack.CancelRequested = j.dispatch.CancelRequested
 	switch {
 	case msg.Read != nil && msg.Name != "":
-		ack.Page = &wire.StepPage{Offset: msg.Read.Offset, Outcomes: []wire.CompletedStep{j.step(msg.Name).children[msg.Read.Offset].outcome()}}
+		child := j.step(msg.Name).children[msg.Read.Offset]
+		ack.Page = &wire.StepPage{Offset: msg.Read.Offset, Outcomes: []wire.CompletedStep{child.outcome()}}
 	case msg.Read != nil:
 		ack.Page = j.historyPage(msg.Read.Offset)
 	case msg.Poll != nil:
@@ -90,14 +91,17 @@ func (c *cluster) poll(j *simJob, request *wire.StepPoll) {
 		c.deliverCancellation(j, request.Waits)
 		return
 	}
-	if !slices.ContainsFunc(request.Waits, func(name string) bool { return time.Since(j.step(name).requestedAt) >= stallTime }) {
+
+	isStalled := func(name string) bool { return time.Since(j.step(name).requestedAt) >= stallTime }
+	if !slices.ContainsFunc(request.Waits, isStalled) {
 		return
 	}
 
 	if c.active == j {
 		c.active = nil // let the children run
 	}
-	if e, ok := c.nextEvent(j, request.Waits); ok && e.at <= c.now+time.Since(e.step.requestedAt) {
+	e, ok := c.nextEvent(j, request.Waits)
+	if ok && e.at <= c.now+time.Since(e.step.requestedAt) {
 		c.fire(e)
 	}
 }
@@ -169,7 +173,9 @@ func (c *cluster) failAttempt(s *step, msg *wire.Step) error {
 	if msg.SnoozeMillis == 0 {
 		s.failures++
 		delay = cmp.Or(msg.Error.RetryAfterMillis, int64(policy.Delay(s.failures)))
-		if msg.Error.Permanent || !policy.Allows(msg.Error.Public()) || s.failures >= cmp.Or(msg.MaxAttempts, s.owner.maxAttempts) {
+		isFinal := msg.Error.Permanent || !policy.Allows(msg.Error.Public()) ||
+			s.failures >= cmp.Or(msg.MaxAttempts, s.owner.maxAttempts)
+		if isFinal {
 			c.endStep(s, wire.CompletedStep{Error: msg.Error})
 		}
 	}

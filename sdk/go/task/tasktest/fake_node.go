@@ -56,8 +56,9 @@ func (n *fakeNode) serve(r *http.Request) (any, error) {
 	defer n.mu.Unlock()
 
 	route := r.Method + " " + r.URL.Path
-	switch name, isSchedule := strings.CutPrefix(route, "PUT /v1/schedules/"); {
-	case r.URL.Query().Has("dry_run"):
+	name, isSchedule := strings.CutPrefix(route, "PUT /v1/schedules/")
+	switch {
+	case r.URL.Query().Has("dry_run"): // not supported
 	case isSchedule:
 		return n.putSchedule(r, name)
 	case route == "POST /v1/jobs":
@@ -95,7 +96,8 @@ func (n *fakeNode) submitBatch(r *http.Request) (*api.BatchResult, error) {
 
 	result := new(api.BatchResult)
 	for i := range jobs {
-		switch err := validateSubmission(&jobs[i]); {
+		err := validateSubmission(&jobs[i])
+		switch {
 		case err == nil:
 			j := n.record(&jobs[i])
 			result.Items = append(result.Items, api.BatchItem{Index: i, Status: http.StatusCreated, ID: j.ID, Job: j})

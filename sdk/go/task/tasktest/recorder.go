@@ -100,7 +100,8 @@ func Scheduled[In, Out any](r *Recorder, definition task.Definition[In, Out]) []
 func decodeArgs[In any](t testing.TB, submission *api.Submission) (args In) {
 	t.Helper()
 	text, _ := submission.Payload.(json.RawMessage)
-	switch raw, wantsBytes := any(&args).(*[]byte); {
+	raw, wantsBytes := any(&args).(*[]byte)
+	switch {
 	case wantsBytes:
 		*raw = slices.Concat(submission.PayloadBytes, []byte(text)) // at most one is set
 	case len(submission.PayloadBytes) > 0:

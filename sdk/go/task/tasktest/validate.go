@@ -82,7 +82,8 @@ func validateFields(request reflect.Value) error {
 }
 
 func validateField(tag reflect.StructTag, value reflect.Value) error {
-	switch duration, isDuration := reflect.TypeAssert[time.Duration](value); {
+	duration, isDuration := reflect.TypeAssert[time.Duration](value)
+	switch {
 	case isDuration && (duration < 0 || duration.Milliseconds() > int64(job.MaxDuration)):
 		return fmt.Errorf("is %s; it must be 0 to %s", duration, job.MaxDuration)
 	case value.Kind() == reflect.Struct:
