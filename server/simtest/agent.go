@@ -20,7 +20,8 @@ type Agent struct {
 // log is discarded.
 func (c *Cluster) StartAgent(cfg agent.Config, register func(*agent.Agent)) *Agent {
 	c.t.Helper()
-	connected, onConnected := make(chan struct{}, 1), cfg.Hooks.Connected
+	connected := make(chan struct{}, 1)
+	onConnected := cfg.Hooks.Connected
 	cfg.Hooks.Connected = func(addr string) {
 		chanutil.Notify(connected)
 		if onConnected != nil {

@@ -69,7 +69,8 @@ func (c *Cluster) close() {
 	if c.t.Failed() {
 		for _, n := range c.Nodes {
 			lines := strings.Split(n.Log.String(), "\n")
-			c.t.Logf("end of the log of %s:\n%s", n.IP(), strings.Join(lines[max(0, len(lines)-30):], "\n"))
+			tail := lines[max(0, len(lines)-30):]
+			c.t.Logf("end of the log of %s:\n%s", n.IP(), strings.Join(tail, "\n"))
 		}
 	}
 
@@ -175,17 +176,20 @@ func (c *Cluster) Followers() []*Node {
 func (c *Cluster) AwaitVoters(nodes ...*Node) {
 	c.t.Helper()
 	isUnexpected := func(m api.Member) bool {
-		i := slices.IndexFunc(nodes, func(n *Node) bool { return n.ID() == m.ID && n.ClusterAddr() == m.Address })
-		return i < 0 || !m.Voter || !m.Alive
+		isKnown := slices.ContainsFunc(nodes, func(n *Node) bool { return n.ID() == m.ID && n.ClusterAddr() == m.Address })
+		return !isKnown || !m.Voter || !m.Alive
 	}
 
 	for _, n := range nodes {
 		c.Eventually(fmt.Sprint(len(nodes), " voters"), func() error {
 			info, err := n.Client.Cluster.Get(c.t.Context())
-			if err == nil && (len(info.Members) != len(nodes) || slices.ContainsFunc(info.Members, isUnexpected)) {
+			if err != nil {
+				return err
+			}
+			if len(info.Members) != len(nodes) || slices.ContainsFunc(info.Members, isUnexpected) {
 				return fmt.Errorf("%s lists %+v", n.IP(), info.Members)
 			}
-			return err
+			return nil
 		})
 	}
 }
@@ -194,7 +198,8 @@ func (c *Cluster) AwaitVoters(nodes ...*Node) {
 // last error.
 func (c *Cluster) Eventually(what string, check func() error) {
 	c.t.Helper()
-	for start := time.Now(); ; time.Sleep(10*time.Millisecond + time.Since(start)/10) {
+	start := time.Now()
+	for {
 		err := check()
 		if err == nil {
 			return
@@ -202,6 +207,7 @@ func (c *Cluster) Eventually(what string, check func() error) {
 		if time.Since(start) > Timeout {
 			c.t.Fatalf("timed out waiting for %s: %v", what, err)
 		}
+		time.Sleep(10*time.Millisecond + time.Since(start)/10)
 	}
 }
 

@@ -67,7 +67,8 @@ func (p *process) kill() {
 // AddNode adds a machine with an empty data directory, without starting the node. Set its
 // Config.Join or Config.BootstrapExpect before you start it.
 func (c *Cluster) AddNode(configure ...func(*server.Config)) *Node {
-	n, ip := &Node{cluster: c, Log: new(testenv.LogBuffer)}, c.NewIP()
+	ip := c.NewIP()
+	n := &Node{cluster: c, Log: new(testenv.LogBuffer)}
 	n.Config = server.Config{
 		Data:           filepath.Join(c.dir, ip, "data"),
 		ClusterKeyFile: c.KeyFile,
@@ -203,7 +204,8 @@ func (n *Node) Stop() {
 // its files. Goroutines cannot be killed, so Crash copies the data directory while all of them are
 // blocked, shuts the server down without a network, and then puts the copy back.
 func (n *Node) Crash() {
-	c, dir := n.cluster, n.Config.Data
+	c := n.cluster
+	dir := n.Config.Data
 	c.t.Helper()
 	synctest.Wait()
 	if !n.IsRunning() {

@@ -53,14 +53,7 @@ func (c *Case) Run(definition *Definition, others map[string]*Definition) Result
 	runner.sim.Execute = runner.executeStub
 	runner.sim.OnTransition = runner.onTransition
 	runner.runID = runner.sim.StartScheduled(definition, input, c.Schedule, c.ScheduledAt)
-	for i := range c.Commands {
-		command := &c.Commands[i]
-		if command.Approve == "" && command.Reject == "" && command.After == "" {
-			runner.sim.ScheduleAt(StartTime.Add(command.At), func() { runner.sendCommand(command, runner.runID) })
-		} else {
-			runner.deferredCommands = append(runner.deferredCommands, &deferredCommand{Command: command})
-		}
-	}
+	runner.scheduleCommands()
 
 	if runner.sim.RunEvents(maxEventsPerCase) == maxEventsPerCase {
 		failf("the run did not finish within %d simulated events", maxEventsPerCase)
@@ -88,6 +81,18 @@ type caseRunner struct {
 	stubUseCounts map[string]int
 }
 
+// scheduleCommands schedules the commands that have a fixed time, and defers those that wait for a step.
+func (r *caseRunner) scheduleCommands() {
+	for i := range r.testCase.Commands {
+		command := &r.testCase.Commands[i]
+		if command.awaitedStepID() == "" {
+			r.sim.ScheduleAt(StartTime.Add(command.At), func() { r.sendCommand(command, r.runID) })
+		} else {
+			r.deferredCommands = append(r.deferredCommands, &deferredCommand{Command: command})
+		}
+	}
+}
+
 // deferredCommand is a command that cannot be scheduled until a particular step has started or is
 // waiting for approval.
 type deferredCommand struct {
@@ -105,7 +110,8 @@ func (c *Command) isVote() bool { return c.Approve != "" || c.Reject != "" }
 func (c *Command) awaitedStepID() string { return cmp.Or(c.Approve, c.Reject, c.After) }
 
 func (r *caseRunner) executeStub(work Work) Outcome {
-	for _, name := range []string{StartedStep{Step: work.Step, Item: work.Item}.String(), work.Step, work.Type} {
+	itemName := StartedStep{Step: work.Step, Item: work.Item}.String()
+	for _, name := range []string{itemName, work.Step, work.Type} {
 		stubs := r.testCase.Stubs[name]
 		if len(stubs) == 0 {
 			continue
@@ -126,7 +132,8 @@ func (r *caseRunner) executeStub(work Work) Outcome {
 			Duration:   stub.Duration,
 			Hangs:      stub.Hangs,
 		}
-		if stub.Kind != "" || stub.ExitCode != 0 || stub.HTTPStatus != 0 {
+		describesError := stub.Kind != "" || stub.ExitCode != 0 || stub.HTTPStatus != 0
+		if describesError {
 			outcome.Fail = cmp.Or(outcome.Fail, "the stub failed")
 		}
 		if stub.Echo {
@@ -169,10 +176,16 @@ func (r *caseRunner) isOwnRun(run *model.Run) bool {
 // review[2], other iterations are ignored.
 func (c *deferredCommand) isDue(run *model.Run) bool {
 	id, _, selectsIteration := strings.Cut(c.awaitedStepID(), "[")
-	switch step := run.Step(id); {
-	case step == nil, selectsIteration && c.awaitedStepID() != StartedStep{Step: id, Item: run.LoopIndex + 1}.String():
+	step := run.Step(id)
+	if step == nil {
 		return false
-	case c.isVote():
+	}
+	iteration := StartedStep{Step: id, Item: run.LoopIndex + 1}.String()
+	if selectsIteration && c.awaitedStepID() != iteration {
+		return false
+	}
+
+	if c.isVote() {
 		return step.State == job.StepWaiting && !slices.Contains(c.sentFor, run.ID)
 	}
 	return len(c.sentFor) == 0
@@ -251,14 +264,18 @@ func (c *Case) checkExpectations(result *Result, sim *Simulator, id job.ID, fail
 			failf("got start order [%s], want [%s]", strings.Join(startedSteps, ", "), strings.Join(want.Order, ", "))
 		}
 	}
-	switch took := run.FinishedAt.Sub(run.StartedAt); {
-	case want.Duration <= 0:
-	case !run.State.Ended():
-		failf("the run is still %s, want it to finish after %s", run.State, want.Duration)
-	case took != want.Duration:
-		failf("got duration %s, want %s", took, want.Duration)
+
+	if want.Duration > 0 {
+		took := run.FinishedAt.Sub(run.StartedAt)
+		if !run.State.Ended() {
+			failf("the run is still %s, want it to finish after %s", run.State, want.Duration)
+		} else if took != want.Duration {
+			failf("got duration %s, want %s", took, want.Duration)
+		}
 	}
-	if explanation := strings.Join(sim.Explain(id), " "); want.Explain != "" && !strings.Contains(explanation, want.Explain) {
+
+	explanation := strings.Join(sim.Explain(id), " ")
+	if want.Explain != "" && !strings.Contains(explanation, want.Explain) {
 		failf("got explanation %q, want it to contain %q", explanation, want.Explain)
 	}
 }

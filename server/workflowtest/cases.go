@@ -174,33 +174,34 @@ func Load(path string, options Options) (file *CaseFile, definition *Definition,
 	if file.Workflow == "" {
 		file.Workflow = strings.Replace(filepath.Base(path), ".test.", ".", 1)
 	}
-	read := func(name string) (*Definition, error) {
-		name = filepath.Join(filepath.Dir(path), name)
-		text, err := os.ReadFile(name)
-		if err != nil {
-			return nil, err
-		}
-		d, problems := Parse(text, options)
-		var all []error
-		for _, p := range problems {
-			all = append(all, fmt.Errorf("%s:%d:%d: %s", name, p.Line, p.Column, p.Message))
-		}
-		return d, errors.Join(all...)
-	}
-
-	definition, err = read(file.Workflow)
+	definition, err = loadDefinition(filepath.Join(filepath.Dir(path), file.Workflow), options)
 	if err != nil {
 		return nil, nil, nil, err
 	}
 	others = map[string]*Definition{definition.Name: definition}
 	for _, name := range file.ChildWorkflows {
-		other, err := read(name)
+		other, err := loadDefinition(filepath.Join(filepath.Dir(path), name), options)
 		if err != nil {
 			return nil, nil, nil, err
 		}
 		others[other.Name] = other
 	}
 	return file, definition, others, nil
+}
+
+// loadDefinition reads and parses a workflow. Its error lists the problems with their positions.
+func loadDefinition(path string, options Options) (*Definition, error) {
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return nil, err
+	}
+
+	definition, problems := Parse(text, options)
+	var errs []error
+	for _, p := range problems {
+		errs = append(errs, fmt.Errorf("%s:%d:%d: %s", path, p.Line, p.Column, p.Message))
+	}
+	return definition, errors.Join(errs...)
 }
 
 // RunFile runs all cases in a test file. It returns an error only if the file or its workflows

@@ -140,26 +140,26 @@ func (e *eventHeap) Pop() any {
 }
 
 // Now returns the simulated time.
-func (si *Simulator) Now() job.Time { return cmp.Or(si.now, StartTime) }
+func (sim *Simulator) Now() job.Time { return cmp.Or(sim.now, StartTime) }
 
 // ScheduleAt schedules a function to be called at the given simulated time. If that time has
 // passed, the function is scheduled for the current time. Functions that are due at the same time
 // are called in the order in which they were scheduled.
-func (si *Simulator) ScheduleAt(at job.Time, callback func()) {
-	si.lastEventSeq++
-	heap.Push(&si.eventQueue, timedEvent{max(at, si.Now()), si.lastEventSeq, callback})
+func (sim *Simulator) ScheduleAt(at job.Time, callback func()) {
+	sim.lastEventSeq++
+	heap.Push(&sim.eventQueue, timedEvent{dueAt: max(at, sim.Now()), insertionSeq: sim.lastEventSeq, callback: callback})
 }
 
 // Start creates a run and returns its ID. The input must be a value returned by
 // Definition.ValidateInput. Call [Simulator.RunEvents] or [Simulator.RunUntil] to execute the run.
-func (si *Simulator) Start(d *Definition, input job.JSON) job.ID {
-	return si.StartScheduled(d, input, "", 0)
+func (sim *Simulator) Start(d *Definition, input job.JSON) job.ID {
+	return sim.StartScheduled(d, input, "", 0)
 }
 
 // StartScheduled is like [Simulator.Start], but simulates a run that the named schedule started for
 // the tick with the given planned time.
-func (si *Simulator) StartScheduled(d *Definition, input job.JSON, schedule string, tick job.Time) job.ID {
-	return si.start(d, model.RunSpec{
+func (sim *Simulator) StartScheduled(d *Definition, input job.JSON, schedule string, tick job.Time) job.ID {
+	return sim.start(d, model.RunSpec{
 		Workflow: d.Name,
 		Version:  1,
 		Input:    input,
@@ -169,16 +169,16 @@ func (si *Simulator) StartScheduled(d *Definition, input job.JSON, schedule stri
 	})
 }
 
-func (si *Simulator) start(definition *Definition, spec model.RunSpec) job.ID {
-	if si.runs == nil {
-		si.runs = make(map[job.ID]*simulatedRun)
+func (sim *Simulator) start(definition *Definition, spec model.RunSpec) job.ID {
+	if sim.runs == nil {
+		sim.runs = make(map[job.ID]*simulatedRun)
 	}
 
-	si.lastRunOrJobID++
-	row := &model.Run{ID: si.lastRunOrJobID, RunSpec: spec, CreatedAt: si.Now()}
+	sim.lastRunOrJobID++
+	row := &model.Run{ID: sim.lastRunOrJobID, RunSpec: spec, CreatedAt: sim.Now()}
 	row.State = job.RunRunning
-	si.runs[row.ID] = &simulatedRun{
-		sim:                  si,
+	sim.runs[row.ID] = &simulatedRun{
+		sim:                  sim,
 		definition:           definition,
 		runRow:               row,
 		itemsByStep:          make(map[string]map[int64]*model.RunItem),
@@ -186,24 +186,24 @@ func (si *Simulator) start(definition *Definition, spec model.RunSpec) job.ID {
 		stepsByUnfinishedJob: make(map[job.ID]job.StepRef),
 		performedActions:     make(map[int]bool),
 	}
-	si.scheduleAdvance(row.ID)
+	sim.scheduleAdvance(row.ID)
 	return row.ID
 }
 
 // Run returns the current state of a run, or nil if there is no such run.
-func (si *Simulator) Run(id job.ID) *job.Run { return si.StoredRun(id).Public() }
+func (sim *Simulator) Run(id job.ID) *job.Run { return sim.StoredRun(id).Public() }
 
 // StoredRun is like Run, but includes the engine's internal state.
-func (si *Simulator) StoredRun(id job.ID) *StoredRun {
-	if r := si.runs[id]; r != nil {
+func (sim *Simulator) StoredRun(id job.ID) *StoredRun {
+	if r := sim.runs[id]; r != nil {
 		return r.runRow
 	}
 	return nil
 }
 
 // Item returns an item of a loop step by its 1-based number, or nil if the item has not started.
-func (si *Simulator) Item(id job.ID, step string, item int64) *job.RunItem {
-	if r := si.runs[id]; r != nil {
+func (sim *Simulator) Item(id job.ID, step string, item int64) *job.RunItem {
+	if r := sim.runs[id]; r != nil {
 		return r.itemsByStep[step][item].Public()
 	}
 	return nil
@@ -211,16 +211,16 @@ func (si *Simulator) Item(id job.ID, step string, item int64) *job.RunItem {
 
 // Started returns the steps and loop items that have started a job, child run, call or HTTP
 // request, oldest first. The list covers all runs in the simulator, and has one entry per start.
-func (si *Simulator) Started() []StartedStep { return si.startedSteps }
+func (sim *Simulator) Started() []StartedStep { return sim.startedSteps }
 
 // Transitions returns the number of transitions computed so far, including those that
 // LoseTransition discarded.
-func (si *Simulator) Transitions() int { return si.transitionCount }
+func (sim *Simulator) Transitions() int { return sim.transitionCount }
 
 // Explain returns sentences that describe the status of a run, such as why it is waiting. The run
 // must exist.
-func (si *Simulator) Explain(id job.ID) []string {
-	r := si.runs[id]
+func (sim *Simulator) Explain(id job.ID) []string {
+	r := sim.runs[id]
 	var lines []string
 	for _, reason := range workflow.Explain(r.definition, r.runRow, r) {
 		lines = append(lines, reason.Text)
@@ -232,8 +232,8 @@ func (si *Simulator) Explain(id job.ID) []string {
 // vote for an approval step inside a loop is forwarded to the iteration that is waiting for the
 // vote. Send does nothing if the run does not exist, or if the message is a vote that the API would
 // reject.
-func (si *Simulator) Send(id job.ID, msg Message) {
-	r := si.runs[id]
+func (sim *Simulator) Send(id job.ID, msg Message) {
+	r := sim.runs[id]
 	if r == nil {
 		return
 	}
@@ -244,52 +244,53 @@ func (si *Simulator) Send(id job.ID, msg Message) {
 		if err != nil {
 			return
 		}
-		r = si.runs[target]
+		r = sim.runs[target]
 	}
 
-	if msg.Kind == model.RunStepEnded && si.DuplicateMessage != nil && si.DuplicateMessage() {
-		si.ScheduleAt(si.Now().Add(job.Second), func() { si.appendToInbox(r, msg) })
+	if msg.Kind == model.RunStepEnded && sim.DuplicateMessage != nil && sim.DuplicateMessage() {
+		sim.ScheduleAt(sim.Now().Add(job.Second), func() { sim.appendToInbox(r, msg) })
 	}
-	si.appendToInbox(r, msg)
+	sim.appendToInbox(r, msg)
 }
 
 // currentRequest returns the ID of a step's request for approval, or "" unless exactly one is waiting.
 func (r *simulatedRun) currentRequest(step string) string {
-	waiting := slices.DeleteFunc(r.definition.WaitingSteps(r.runRow, r), func(w api.WaitingStep) bool { return w.Step != step })
+	waiting := r.definition.WaitingSteps(r.runRow, r)
+	waiting = slices.DeleteFunc(waiting, func(w api.WaitingStep) bool { return w.Step != step })
 	if len(waiting) != 1 {
 		return ""
 	}
 	return waiting[0].Request
 }
 
-func (si *Simulator) appendToInbox(r *simulatedRun, msg model.RunMessage) {
-	msg.At = cmp.Or(msg.At, si.Now())
+func (sim *Simulator) appendToInbox(r *simulatedRun, msg model.RunMessage) {
+	msg.At = cmp.Or(msg.At, sim.Now())
 	row := new(*r.runRow)
 	row.Inbox = append(slices.Clip(row.Inbox), msg)
 	r.runRow = row
-	si.scheduleAdvance(row.ID)
+	sim.scheduleAdvance(row.ID)
 }
 
-func (si *Simulator) scheduleAdvance(id job.ID) {
-	si.ScheduleAt(si.Now(), func() { si.advance(si.runs[id]) })
+func (sim *Simulator) scheduleAdvance(id job.ID) {
+	sim.ScheduleAt(sim.Now(), func() { sim.advance(sim.runs[id]) })
 }
 
 // RunUntil processes all events that are due at or before the given time, and advances the clock to
 // that time.
-func (si *Simulator) RunUntil(end job.Time) {
-	for si.eventQueue.Len() > 0 && si.eventQueue[0].dueAt <= end {
-		si.RunEvents(1)
+func (sim *Simulator) RunUntil(end job.Time) {
+	for sim.eventQueue.Len() > 0 && sim.eventQueue[0].dueAt <= end {
+		sim.RunEvents(1)
 	}
-	si.now = max(si.Now(), end)
+	sim.now = max(sim.Now(), end)
 }
 
 // RunEvents processes scheduled events in time order and advances the clock. It stops when no
 // events remain or when the given limit on the number of events is reached. It returns the number
 // of events processed.
-func (si *Simulator) RunEvents(limit int) (n int) {
-	for ; si.eventQueue.Len() > 0 && n < limit; n++ {
-		e := heap.Pop(&si.eventQueue).(timedEvent)
-		si.now = max(si.Now(), e.dueAt)
+func (sim *Simulator) RunEvents(limit int) (n int) {
+	for ; sim.eventQueue.Len() > 0 && n < limit; n++ {
+		e := heap.Pop(&sim.eventQueue).(timedEvent)
+		sim.now = max(sim.Now(), e.dueAt)
 		e.callback()
 	}
 	return n
@@ -297,46 +298,49 @@ func (si *Simulator) RunEvents(limit int) (n int) {
 
 // advance computes and applies one transition if the run needs one. A run needs a transition when
 // it is new, when it has messages, or when one of its timers is due.
-func (si *Simulator) advance(r *simulatedRun) {
+func (sim *Simulator) advance(r *simulatedRun) {
 	row := r.runRow
-	isDue := row.WakeAt > 0 && row.WakeAt <= si.Now()
+	isDue := row.WakeAt > 0 && row.WakeAt <= sim.Now()
 	isNew := row.StartedAt == 0 && row.State == job.RunRunning
 	if len(row.Inbox) == 0 && !isDue && !isNew {
 		return
 	}
 
-	si.transitionCount++
+	sim.transitionCount++
 	transition := workflow.Terminate(row, r)
 	if transition == nil {
 		transition = workflow.Advance(r.definition, row, r)
 	}
-	if si.LoseTransition != nil && si.LoseTransition() {
-		si.scheduleAdvance(row.ID)
+	if sim.LoseTransition != nil && sim.LoseTransition() {
+		sim.scheduleAdvance(row.ID)
 		return
 	}
 
 	next := model.ApplyTransition(row, &transition.RunTransition)
 	r.runRow = next
 	for i := range transition.ChangedItems {
-		r.setItem(transition.ChangedItems[i].Step, transition.ChangedItems[i].Item, &transition.ChangedItems[i])
+		item := &transition.ChangedItems[i]
+		r.setItem(item.Step, item.Item, item)
 	}
 	for _, step := range transition.ChangedSteps {
-		// Each simulated event has its own log index, so a wait starts at the index of the last
-		// event up to and including this transition. That index can be zero.
-		if old := row.Step(step.ID); step.State == job.StepWaiting && (old == nil || old.AttemptID != step.AttemptID) {
-			next.Step(step.ID).WaitStartLogIndex = uint64(len(si.events) + len(transition.Events))
+		old := row.Step(step.ID)
+		startsWaiting := step.State == job.StepWaiting && (old == nil || old.AttemptID != step.AttemptID)
+		if startsWaiting {
+			// Each simulated event has its own log index, so a wait starts at the index of the last
+			// event up to and including this transition. That index can be zero.
+			next.Step(step.ID).WaitStartLogIndex = uint64(len(sim.events) + len(transition.Events))
 		}
 	}
 
 	r.applyEffects(transition)
-	if si.OnTransition != nil {
-		si.OnTransition(r.definition, row, r.runRow, transition)
+	if sim.OnTransition != nil {
+		sim.OnTransition(r.definition, row, r.runRow, transition)
 	}
 	if transition.RunEnded {
 		r.notifyParent()
 	}
 	if wakeAt := r.runRow.WakeAt; wakeAt > 0 {
-		si.ScheduleAt(wakeAt, func() { si.advance(r) })
+		sim.ScheduleAt(wakeAt, func() { sim.advance(r) })
 	}
 	for i := range transition.Events {
 		r.emit(&transition.Events[i])

@@ -54,7 +54,12 @@ func (r *simulatedRun) applyEffects(transition *Transition) {
 
 // recordStart stores the ID of the job or child run that was started for a step or item.
 func (r *simulatedRun) recordStart(step string, item int64, jobID, childRun job.ID) {
-	r.sim.startedSteps = append(r.sim.startedSteps, StartedStep{r.sim.Now(), r.runRow.ID, step, item})
+	r.sim.startedSteps = append(r.sim.startedSteps, StartedStep{
+		At:   r.sim.Now(),
+		Run:  r.runRow.ID,
+		Step: step,
+		Item: item,
+	})
 
 	if item > 0 {
 		r.setItem(step, item, &model.RunItem{
@@ -129,7 +134,8 @@ func (r *simulatedRun) executeWork(work Work, result model.RunMessage) {
 // startChild starts a child run. If the child's workflow is unknown or its input is invalid,
 // startChild fails the step instead.
 func (r *simulatedRun) startChild(child workflow.ChildRun) {
-	d, spec := r.definition.LoopBody(child.LoopBodyStepID), model.RunSpec{
+	definition := r.definition.LoopBody(child.LoopBodyStepID)
+	spec := model.RunSpec{
 		Workflow:    child.Workflow,
 		Version:     max(child.Version, 1),
 		LoopStep:    child.LoopBodyStepID,
@@ -139,43 +145,43 @@ func (r *simulatedRun) startChild(child workflow.ChildRun) {
 		EventCursor: child.EventCursor,
 		Agent:       child.Agent,
 	}
-	spec.Parent = &job.StepRef{Run: r.runRow.ID, Step: child.Step, Item: child.Item}
-	fail := ""
+	if !child.Detached {
+		spec.Parent = &job.StepRef{Run: r.runRow.ID, Step: child.Step, Item: child.Item}
+	}
+
 	if child.LoopBodyStepID == "" {
+		definition = r.sim.Workflows[child.Workflow]
+		if definition == nil {
+			r.failChild(child, "unknown workflow "+child.Workflow)
+			return
+		}
+		input, fieldErrs := definition.ValidateInput(child.Input)
+		if len(fieldErrs) > 0 {
+			r.failChild(child, "the input is invalid: "+fieldErrs[0].Error())
+			return
+		}
+		spec.Input = input
 		spec.Depth++
-		d = r.sim.Workflows[child.Workflow]
-		if d == nil {
-			fail = "unknown workflow " + child.Workflow
-		} else if in, fieldErrs := d.ValidateInput(child.Input); len(fieldErrs) > 0 {
-			fail = "the input is invalid: " + fieldErrs[0].Error()
-		} else {
-			spec.Input = in
-		}
 	}
+
+	spec.InheritSchedule(r.runRow)
+	id := r.sim.start(definition, spec)
 	if child.Detached {
-		spec.Parent = nil
+		r.sim.Send(r.runRow.ID, model.RunMessage{Kind: model.RunStepEnded, Step: child.Step, State: job.StepCompleted})
+	} else {
+		r.recordStart(child.Step, child.Item, 0, id)
 	}
-	if fail == "" {
-		spec.InheritSchedule(r.runRow)
-		id := r.sim.start(d, spec)
-		if child.Detached {
-			r.sim.Send(r.runRow.ID, model.RunMessage{
-				Kind:  model.RunStepEnded,
-				Step:  child.Step,
-				State: job.StepCompleted,
-			})
-		} else {
-			r.recordStart(child.Step, child.Item, 0, id)
-		}
-		return
-	}
+}
+
+// failChild fails the step or item of a child run that cannot start.
+func (r *simulatedRun) failChild(child workflow.ChildRun, message string) {
 	r.recordStart(child.Step, child.Item, 0, 0)
 	r.sim.Send(r.runRow.ID, model.RunMessage{
 		Kind:  model.RunStepEnded,
 		Step:  child.Step,
 		Item:  child.Item,
 		State: job.StepFailed,
-		Error: &job.RunError{Kind: "run", Message: fail},
+		Error: &job.RunError{Kind: "run", Message: message},
 	})
 }
 
@@ -210,7 +216,8 @@ func (r *simulatedRun) applyCancellation(cancellation workflow.Cancellation) {
 
 	var ids []job.ID
 	for id, ref := range r.stepsByUnfinishedJob {
-		if id == cancellation.Job || cancellation.Job == 0 && ref.Step == cancellation.Step {
+		isCancelled := id == cancellation.Job || (cancellation.Job == 0 && ref.Step == cancellation.Step)
+		if isCancelled {
 			ids = append(ids, id)
 		}
 	}
@@ -277,10 +284,13 @@ func (r *simulatedRun) performActions(actions []workflow.LeaderAction) {
 // sendRequest simulates the call or HTTP request of a step.
 func (r *simulatedRun) sendRequest(action *workflow.LeaderAction) {
 	r.performedActions[action.Attempt] = true
-	work := Work{Step: action.Step}
-	switch rendered := r.definition.RenderAction(r.runRow, r, action.Step, action.Attempt); {
-	case rendered == nil:
+	rendered := r.definition.RenderAction(r.runRow, r, action.Step, action.Attempt)
+	if rendered == nil {
 		return
+	}
+
+	work := Work{Step: action.Step}
+	switch {
 	case rendered.Error != nil:
 		r.sim.Send(r.runRow.ID, model.RunMessage{
 			Kind:      model.RunStepEnded,
@@ -319,35 +329,36 @@ type eventMatch struct {
 func (r *simulatedRun) findEvent(action *workflow.LeaderAction) (match eventMatch, ok bool) {
 	unread := r.sim.events[r.runRow.Step(action.Step).EventCursor.Index:]
 	for i, event := range unread {
-		if matched, matchErr := action.Event.Matches(event, nil); matched || matchErr != nil {
-			m := model.RunMessage{
+		matched, matchErr := action.Event.Matches(event, nil)
+		if matched || matchErr != nil {
+			msg := model.RunMessage{
 				Kind:      model.RunEvent,
 				Step:      action.Step,
 				AttemptID: action.Attempt,
 				Payload:   event,
 				Error:     matchErr,
 			}
-			return eventMatch{len(r.sim.events) - len(unread) + i, m}, true
+			return eventMatch{position: len(r.sim.events) - len(unread) + i, message: msg}, true
 		}
 	}
 	return match, false
 }
 
 // PublishEvent adds an event to the simulated feed, and delivers it to the steps that wait for it.
-// The argument event is the event's JSON object, in the format that the API uses. PublishEvent sets its
+// The event is a JSON object in the format that the API uses. PublishEvent sets its
 // "id" field.
-func (si *Simulator) PublishEvent(event job.JSON) {
+func (sim *Simulator) PublishEvent(event job.JSON) {
 	var fields map[string]json.RawMessage
 	if json.Unmarshal(event, &fields) != nil || fields == nil {
 		return // an event that is not an object has no type, and matches no step
 	}
 
-	fields["id"] = fmt.Appendf(nil, `"%d.0"`, len(si.events)+1)
+	fields["id"] = fmt.Appendf(nil, `"%d.0"`, len(sim.events)+1)
 	event, _ = json.Marshal(fields) // the fields are valid JSON
-	si.events = append(si.events, event)
+	sim.events = append(sim.events, event)
 
-	for _, id := range slices.Sorted(maps.Keys(si.runs)) {
-		r := si.runs[id]
+	for _, id := range slices.Sorted(maps.Keys(sim.runs)) {
+		r := sim.runs[id]
 		r.performActions(r.definition.LeaderActions(r.runRow, r))
 	}
 }
@@ -393,7 +404,8 @@ func (r *simulatedRun) Run(id job.ID) (*model.Run, workflow.Env) {
 func (r *simulatedRun) EachItem(step string, state job.RunStepState, f func(*model.RunItem) bool) {
 	items := r.itemsByStep[step]
 	for _, number := range slices.Sorted(maps.Keys(items)) {
-		if selected := number > 0 && (state == 0 || items[number].State == state); selected && !f(items[number]) {
+		isSelected := number > 0 && (state == 0 || items[number].State == state)
+		if isSelected && !f(items[number]) {
 			return
 		}
 	}

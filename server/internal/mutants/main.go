@@ -114,32 +114,48 @@ func (m *mutant) writeOverlay(root, dir string) (string, error) {
 func run(args []string) error {
 	switch {
 	case len(args) == 1 && args[0] == "list":
-		for i := range mutants {
-			m := &mutants[i]
-			fmt.Println(strings.Join([]string{m.name, m.removedSafeguard, m.detectingInvariants, m.chaosFaults, m.chaosRunDuration, m.testPackage, m.testNamePrefix, m.needsRootReason, m.sdkScenarios}, "|"))
-		}
+		printList()
 		return nil
 	case len(args) == 3 && args[0] == "make":
-		root, err := os.Getwd()
-		if err != nil {
-			return err
-		}
-		dir, err := filepath.Abs(args[2])
-		if err != nil {
-			return err
-		}
-		for i := range mutants {
-			if mutants[i].name == args[1] {
-				file, err := mutants[i].writeOverlay(root, dir)
-				if err == nil {
-					fmt.Println(file)
-				}
-				return err
-			}
-		}
-		return fmt.Errorf("unknown mutant %q; the list command prints the valid names", args[1])
+		return makeMutant(args[1], args[2])
 	}
 	return fmt.Errorf("usage: go run ./server/internal/mutants (list | make NAME DIR), from the repository root")
+}
+
+func printList() {
+	for _, m := range mutants {
+		fmt.Println(strings.Join([]string{
+			m.name, m.removedSafeguard,
+			m.detectingInvariants, m.chaosFaults, m.chaosRunDuration,
+			m.testPackage, m.testNamePrefix,
+			m.needsRootReason, m.sdkScenarios,
+		}, "|"))
+	}
+}
+
+// makeMutant writes the named mutant's overlay to dir and prints its path.
+func makeMutant(name, dir string) error {
+	root, err := os.Getwd()
+	if err != nil {
+		return err
+	}
+	dir, err = filepath.Abs(dir)
+	if err != nil {
+		return err
+	}
+
+	for _, m := range mutants {
+		if m.name != name {
+			continue
+		}
+		file, err := m.writeOverlay(root, dir)
+		if err != nil {
+			return err
+		}
+		fmt.Println(file)
+		return nil
+	}
+	return fmt.Errorf("unknown mutant %q; the list command prints the valid names", name)
 }
 
 func main() {
