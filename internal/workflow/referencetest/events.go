@@ -54,19 +54,22 @@ func (at execContext) waitForEvent(s *Step, x *execution) result {
 		race.waits = append(race.waits, w)
 		defer func() { race.waits = slices.DeleteFunc(race.waits, func(other *eventWait) bool { return other == w }) }()
 	}
+
 	due := at.timeout(s.Timeout)
 	at.moveToBack()
 	hasEvent := func() bool { return w.match() > 0 && !race.holdsBack(w) }
 	at.await(func() bool { return due() || at.scope.stopped() || hasEvent() })
 	defer at.endSlowStep()
+
 	// A loop's iteration receives a cancellation as a message, which an event can overtake.
 	mayOvertake := at.frame.parent != nil && race == nil && w.match() > 0
 	if at.scope.stopped() && (!mayOvertake || !at.inSomeOrders()) {
 		return stoppedResult
 	}
-	if n := w.match(); n > 0 {
-		x.cursor = n
-		return success(at.feed[n-1].output())
+
+	if position := w.match(); position > 0 {
+		x.cursor = position
+		return success(at.feed[position-1].output())
 	}
 	x.cursor = feedAtStart
 	if s.OnTimeout == "continue" {
@@ -97,9 +100,10 @@ func (r *raceEvents) holdsBack(w *eventWait) bool {
 		if i < 0 {
 			return t.ready()
 		}
+
 		other := r.waits[i]
-		n := other.match()
-		hasOlderEvent := n > 0 && n < w.match()
+		position := other.match()
+		hasOlderEvent := position > 0 && position < w.match()
 		startedInTime := !other.late || other.startedAt < w.at.now
 		return other.at.scope.stopped() || hasOlderEvent && startedInTime
 	})
@@ -108,7 +112,8 @@ func (r *raceEvents) holdsBack(w *eventWait) bool {
 // isSlow reports whether the events of a race can overtake s, even if s finishes in the millisecond
 // in which it starts.
 func (s *Step) isSlow() bool {
-	return s.copiesNestedSteps() || slices.Contains([]string{"job", "call", "notify", "workflow", "wait", "approval", "delay", "until"}, s.Kind)
+	return s.copiesNestedSteps() ||
+		slices.Contains([]string{"job", "call", "notify", "workflow", "wait", "approval", "delay", "until"}, s.Kind)
 }
 
 // beginSlowStep takes the current task out of its race until the returned function is called.

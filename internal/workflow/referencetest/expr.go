@@ -44,7 +44,9 @@ func not(a *Expr) *Expr {
 
 // concat appends the text of b to the string a.
 func concat(a, b *Expr) *Expr {
-	return &Expr{a.cel + " + string(" + b.cel + ")", func(at execContext) any { return fmt.Sprint(a.eval(at), b.eval(at)) }}
+	return &Expr{a.cel + " + string(" + b.cel + ")", func(at execContext) any {
+		return fmt.Sprint(a.eval(at), b.eval(at))
+	}}
 }
 
 // lessThan returns an expression that tests whether the string a sorts before the given limit.

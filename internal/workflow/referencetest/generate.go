@@ -19,6 +19,7 @@ func Generate(seed uint64) *Program {
 	if g.failingRollbacks {
 		p.CompensationFailPercent = pick(g, 30, 50, 70)
 	}
+
 	p.Commands = g.commands(p.Workflow)
 	if g.chance(15) {
 		g.addTermination(p)
@@ -40,6 +41,7 @@ func Generate(seed uint64) *Program {
 func GenerateUntimed(seed uint64) *Program {
 	g := &generator{Rand: rand.New(rand.NewPCG(seed, 0)), untimed: true, stepPrefix: fmt.Sprintf("s%d_", seed)}
 	p := g.program(seed)
+
 	for range UntimedSignalCount {
 		p.Commands = append(p.Commands, Command{At: 1, Kind: "signal", Name: "go", Value: "sent"})
 	}
@@ -143,11 +145,14 @@ func (g *generator) workflow(prefix string, at stepContext) *Workflow {
 	if !g.untimed && g.chance(12) {
 		w.Timeout = g.duration(60)
 	}
+
 	cleanup := at.with(runStateExpr)
 	cleanup.deepen = at.deepen && g.chance(12)
 	cleanup.inFinally = true
 	at.deepen = at.deepen && !cleanup.deepen
+
 	w.Steps = g.stepList(w, at)
+
 	rollsBack := g.failingRollbacks && at.inChild && w.OnFailure == "compensate"
 	if rollsBack {
 		first := &Step{ID: g.name(g.stepPrefix), Kind: "job"}
@@ -155,6 +160,7 @@ func (g *generator) workflow(prefix string, at stepContext) *Workflow {
 		g.compensation(first, at)
 		w.Steps = append([]*Step{first}, w.Steps...)
 	}
+
 	mayFail := !at.inChild || rollsBack
 	if mayFail && w.OnFailure == "compensate" && g.chance(40) {
 		// Add a step that fails after all other steps, so that the rollback has as much as possible
@@ -165,6 +171,7 @@ func (g *generator) workflow(prefix string, at stepContext) *Workflow {
 		}
 		w.Steps = append(w.Steps, last)
 	}
+
 	cleanup.readable = readableSteps(w.Steps...)
 	if cleanup.deepen || g.chance(35) {
 		w.Finally = g.stepList(w, cleanup)
@@ -179,18 +186,20 @@ func (g *generator) workflow(prefix string, at stepContext) *Workflow {
 // stepList generates a list of steps. They usually run in sequence, but sometimes have explicit "needs"
 // fields.
 func (g *generator) stepList(w *Workflow, at stepContext) (steps []*Step) {
-	n := pick(g, 1, 1, 2, 2, 3)
+	count := pick(g, 1, 1, 2, 2, 3)
 	if at.depth == 0 && !at.inFinally {
-		n++
+		count++
 	}
-	graph := n > 1 && g.chance(20)
-	at.concurrent = at.concurrent || graph
-	deepest := g.IntN(n)
-	before := make(map[string][]*Step)
-	for i := range n {
+	isGraph := count > 1 && g.chance(20)
+	at.concurrent = at.concurrent || isGraph
+	deepest := g.IntN(count)
+
+	predecessors := make(map[string][]*Step)
+	for i := range count {
 		s := &Step{ID: g.name(g.stepPrefix)}
 		steps = append(steps, s)
-		if graph && i > 0 {
+
+		if isGraph && i > 0 {
 			s.Needs = []string{}
 			for _, earlier := range steps[:i] {
 				if g.chance(40) {
@@ -198,31 +207,33 @@ func (g *generator) stepList(w *Workflow, at stepContext) (steps []*Step) {
 				}
 			}
 		}
+
 		for _, earlier := range steps[:i] {
 			if slices.Contains(needs(steps, i), earlier.ID) {
-				before[s.ID] = slices.Concat(before[s.ID], before[earlier.ID], []*Step{earlier})
+				predecessors[s.ID] = slices.Concat(predecessors[s.ID], predecessors[earlier.ID], []*Step{earlier})
 			}
 		}
+
 		here := at
 		here.deepen = at.deepen && i == deepest
-		here.readable = slices.Concat(at.readable, readableSteps(before[s.ID]...))
+		here.readable = slices.Concat(at.readable, readableSteps(predecessors[s.ID]...))
 		g.step(w, s, here)
-		s.Continue = s.Continue || g.untimed && graph
+		s.Continue = s.Continue || g.untimed && isGraph
 	}
 	return steps
 }
 
 // readableSteps returns the steps whose results a later expression can read. These are the given steps
 // and the steps nested in them, except for those in the body of a foreach step.
-func readableSteps(steps ...*Step) (all []*Step) {
+func readableSteps(steps ...*Step) (readable []*Step) {
 	for _, s := range steps {
 		lists := s.nestedLists()
 		if s.Foreach != nil {
 			lists = lists[len(s.Lists):]
 		}
-		all = append(append(all, s), readableSteps(slices.Concat(lists...)...)...)
+		readable = append(append(readable, s), readableSteps(slices.Concat(lists...)...)...)
 	}
-	return all
+	return readable
 }
 
 // value returns a list expression for use as a payload or output. The first elements of the list
@@ -233,12 +244,14 @@ func (g *generator) value(label string, at stepContext, more ...*Expr) *Expr {
 	if len(at.variables) > 0 {
 		elements = append(elements, pick(g, at.variables...))
 	}
+
 	for _, s := range slices.Backward(at.readable) {
 		if s.Kind == "event" { // reveal which event the latest wait received
 			elements = append(elements, outputOrNull(s))
 			break
 		}
 	}
+
 	for range min(len(at.readable), g.IntN(3)) {
 		// Prefer recent steps.
 		s := at.readable[len(at.readable)-1-g.IntN(1+g.IntN(len(at.readable)))]
@@ -271,21 +284,29 @@ func (g *generator) condition(at stepContext) *Expr {
 // commands generates the commands to send to a run. They come in several phases. A phase ends
 // by cancelling the run, in case the run is still waiting. The next phase starts by retrying the
 // run.
-func (g *generator) commands(w *Workflow) (all []Command) {
+func (g *generator) commands(w *Workflow) (commands []Command) {
 	steps := allSteps(w.Steps, w.Finally)
 	phases := pick[int64](g, 1, 2, 2, 3)
 	if g.failingRollbacks {
 		phases += 2 // a run resumes only after a retry has completed the rollbacks
 	}
-	for n := range phases {
-		add := func(at int64, kind, name, value string) {
-			all = append(all, Command{At: n*runRetryInterval + at, Kind: kind, Name: name, Value: value})
+
+	for phase := range phases {
+		add := func(offset int64, kind, name, value string) {
+			commands = append(commands, Command{
+				At:    phase*runRetryInterval + offset,
+				Kind:  kind,
+				Name:  name,
+				Value: value,
+			})
 		}
 		soon := func() int64 { return g.duration(pick[int64](g, 5, 20, 60)) }
-		if n > 0 {
+
+		if phase > 0 {
 			retry := g.retry(w)
 			add(0, "retry", retry.Name, retry.Value)
 		}
+
 		for _, s := range steps {
 			takesCommands := slices.Contains([]string{"wait", "approval"}, s.Kind) || s.Kind == "race" && isSignalRace(s)
 			for i := 0; i < 4 && takesCommands && g.chance(80); i++ {
@@ -301,13 +322,15 @@ func (g *generator) commands(w *Workflow) (all []Command) {
 				}
 			}
 		}
+
 		if g.eventPrefix != "" {
-			all = append(all, g.eventCommands(n*runRetryInterval)...)
+			commands = append(commands, g.eventCommands(phase*runRetryInterval)...)
 		}
+
 		for g.chance(25) {
-			at := soon()
-			add(at, "pause", "", "")
-			add(at+soon(), "resume", "", "")
+			pausedAt := soon()
+			add(pausedAt, "pause", "", "")
+			add(pausedAt+soon(), "resume", "", "")
 		}
 		for _, kind := range []string{"cancel", "retry"} {
 			if g.chance(15) {
@@ -316,7 +339,7 @@ func (g *generator) commands(w *Workflow) (all []Command) {
 		}
 		add(runRetryInterval/2, "cancel", "", "")
 	}
-	return sortCommands(all)
+	return sortCommands(commands)
 }
 
 // addTermination adds commands that terminate the run and then try to retry it. A random time would
@@ -333,9 +356,9 @@ func (g *generator) addTermination(p *Program) {
 }
 
 // sortCommands sorts commands by time, and keeps only the first of several simultaneous commands.
-func sortCommands(all []Command) []Command {
-	slices.SortStableFunc(all, func(a, b Command) int { return cmp.Compare(a.At, b.At) })
-	return slices.CompactFunc(all, func(a, b Command) bool { return a.At == b.At })
+func sortCommands(commands []Command) []Command {
+	slices.SortStableFunc(commands, func(a, b Command) int { return cmp.Compare(a.At, b.At) })
+	return slices.CompactFunc(commands, func(a, b Command) bool { return a.At == b.At })
 }
 
 func (g *generator) retry(w *Workflow) (c Command) {

@@ -21,6 +21,7 @@ var eventSubjects = []string{"k0", "k1"}
 func (g *generator) emit(s *Step, at stepContext) {
 	at.readable = nil // events that contain earlier outputs could exceed the size limit
 	at.variables = slices.DeleteFunc(slices.Clone(at.variables), func(e *Expr) bool { return e == previousExpr })
+
 	s.EventTypes = []string{g.eventType()}
 	s.Value = g.value(s.ID, at)
 	if g.chance(80) {
@@ -36,6 +37,7 @@ func (g *generator) eventWait(s *Step, at stepContext) {
 	if g.chance(20) {
 		s.Subject = g.subject(at)
 	}
+
 	// A finally step cannot be cancelled, and an untimed program receives no events from outside.
 	needsTimeout := at.inFinally || at.inChild || g.untimed
 	if needsTimeout || g.chance(70) {
@@ -70,19 +72,19 @@ func (g *generator) outputEchoJob(s *Step, at stepContext) *Step {
 
 // eventCommands generates the events to publish in the phase that begins at the given time. Some
 // arrive before the first waits start, and some while the run is finished and awaits its retry.
-func (g *generator) eventCommands(start int64) (all []Command) {
+func (g *generator) eventCommands(start int64) (commands []Command) {
 	for range g.IntN(16) {
-		at := start + g.duration(pick[int64](g, 1, 5, 20, 60))
+		publishAt := start + g.duration(pick[int64](g, 1, 5, 20, 60))
 		if start > 0 && g.chance(20) {
-			at = start - g.duration(1)
+			publishAt = start - g.duration(1)
 		}
-		all = append(all, Command{
-			At:      at,
+		commands = append(commands, Command{
+			At:      publishAt,
 			Kind:    "event",
 			Name:    g.eventType(),
 			Value:   g.name("v"),
 			Subject: pick(g, eventSubjects...),
 		})
 	}
-	return all
+	return commands
 }

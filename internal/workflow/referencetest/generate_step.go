@@ -21,11 +21,13 @@ func (g *generator) step(w *Workflow, s *Step, at stepContext) {
 	deepHandler := mayDeepen && g.chance(12)
 	deepFinally := mayDeepen && !deepHandler && g.chance(10)
 	at.deepen = at.deepen && !deepHandler && !deepFinally
+
 	s.Kind = g.kind(at)
 	s.Continue = g.chance(12)
 	if g.chance(12) || s.Kind == "fail" || s.Kind == "succeed" {
 		s.If = g.condition(at)
 	}
+
 	inner := g.loop(s, at)
 	inner.depth++
 	g.body(w, s, inner)
@@ -33,13 +35,16 @@ func (g *generator) step(w *Workflow, s *Step, at stepContext) {
 	if isLimitedLoop && g.chance(30) {
 		s.Repeat.Until = equal(stateOf(pick(g, readableSteps(s.Lists[0]...)...)), completed)
 	}
+
 	if slices.Contains([]string{"job", "call", "notify", "workflow"}, s.Kind) && !at.inFinally && g.chance(map[bool]int{true: 25, false: 50}[s.Child != nil]) {
 		g.compensation(s, inner)
 	}
+
 	at.deepen = deepHandler
 	if deepHandler || at.depth < NestingDepth && g.chance(12) {
 		g.catchHandlers(w, s, at)
 	}
+
 	at.deepen = deepFinally
 	if deepFinally || at.depth < NestingDepth && g.chance(10) {
 		at.depth++
@@ -49,6 +54,7 @@ func (g *generator) step(w *Workflow, s *Step, at stepContext) {
 	}
 }
 
+// kind picks the kind of a step. It picks again if the kind is not allowed at the site.
 func (g *generator) kind(at stepContext) string {
 	for {
 		kind := pick(g, leafKinds...)
@@ -61,6 +67,7 @@ func (g *generator) kind(at stepContext) string {
 				kind = pick(g, "workflow", "workflow", "race")
 			}
 		}
+
 		switch {
 		case g.untimed && slices.Contains([]string{"race", "call", "notify"}, kind):
 		case g.untimed && at.concurrent && slices.Contains([]string{"succeed", "emit"}, kind):
@@ -71,9 +78,8 @@ func (g *generator) kind(at stepContext) string {
 	}
 }
 
-// loop randomly adds "foreach", "repeat" and "retry" fields to step s. It returns the site (the
-// generator's context) for generating the step's other fields. That site includes the new loop's
-// variables.
+// loop randomly adds "foreach", "repeat" and "retry" fields to step s. It returns the context for
+// generating the step's other fields, which includes the new loop's variables.
 func (g *generator) loop(s *Step, at stepContext) stepContext {
 	percent := map[string]int{"job": 12, "call": 15, "notify": 15, "workflow": 20, "steps": 35}[s.Kind]
 	switch n := g.IntN(100); {
@@ -108,6 +114,7 @@ func (g *generator) loop(s *Step, at stepContext) stepContext {
 		}
 		at = at.with(indexExpr, previousExpr)
 	}
+
 	// Do not give a job step a retry policy, because the workflow engine does not handle the
 	// retries of jobs.
 	if percent > 0 && s.Kind != "job" && g.chance(30) {
@@ -176,6 +183,7 @@ func (g *generator) body(w *Workflow, s *Step, at stepContext) {
 	case "steps", "switch", "parallel", "race":
 		g.nestedLists(w, s, at)
 	}
+
 	hasNestedSteps := s.Lists != nil || s.Child != nil
 	if hasNestedSteps && !g.untimed && g.chance(15) {
 		s.Timeout = g.duration(20)
@@ -196,6 +204,7 @@ func (g *generator) wait(s *Step, at stepContext) {
 			s.OnTimeout = pick(g, "fail", "approve", "approve", "reject")
 		}
 	}
+
 	if s.Kind == "approval" {
 		return
 	}
@@ -209,29 +218,32 @@ func (g *generator) wait(s *Step, at stepContext) {
 
 // nestedLists adds the nested lists of a group, switch, parallel step or race.
 func (g *generator) nestedLists(w *Workflow, s *Step, at stepContext) {
-	n := pick(g, 2, 2, 2, 3)
+	count := pick(g, 2, 2, 2, 3)
 	switch s.Kind {
 	case "steps":
-		n = 1
+		count = 1
 		if !s.copiesNestedSteps() && g.chance(40) {
-			n = 2
+			count = 2
 			s.If = g.condition(at)
 		}
 	case "switch":
-		for range n - pick(g, 0, 1, 1) {
+		for range count - pick(g, 0, 1, 1) {
 			s.Cases = append(s.Cases, g.condition(at))
 		}
 	default:
 		at.concurrent = true
 	}
-	deepest, deepen := g.IntN(n), at.deepen
-	for i := range n {
+
+	deepest, deepen := g.IntN(count), at.deepen
+	for i := range count {
 		at.deepen = deepen && i == deepest
 		s.Lists = append(s.Lists, g.stepList(w, at))
 	}
+
 	if isInvalidRace(s) {
 		s.Kind = "parallel"
 	}
+
 	mayAddRace := s.Kind == "steps" && !g.untimed && at.depth < NestingDepth
 	if mayAddRace && !at.inChild && g.chance(15) {
 		s.Lists[0] = append(s.Lists[0], g.signalRace(at)...)
@@ -264,12 +276,13 @@ func (g *generator) catchHandlers(w *Workflow, s *Step, at stepContext) {
 	if s.Foreach == nil {
 		at.readable = slices.Concat(at.readable, readableSteps(slices.Concat(s.Lists...)...))
 	}
-	for n := pick(g, 1, 1, 1, 2); n > 0; n-- {
-		h := &CatchHandler{On: g.pickErrorPatterns(30 * n), Steps: g.stepList(w, at)}
-		if g.chance(15) || n > 1 && h.On == nil {
-			h.If = not(equal(errorKindExpr, "red"))
+
+	for remaining := pick(g, 1, 1, 1, 2); remaining > 0; remaining-- {
+		handler := &CatchHandler{On: g.pickErrorPatterns(30 * remaining), Steps: g.stepList(w, at)}
+		if g.chance(15) || remaining > 1 && handler.On == nil {
+			handler.If = not(equal(errorKindExpr, "red"))
 		}
-		s.Catch = append(s.Catch, h)
+		s.Catch = append(s.Catch, handler)
 		at.deepen = false
 	}
 }

@@ -7,6 +7,7 @@ func (at execContext) loop(s *Step, rec *stepRecord) result {
 	if s.isSlow() {
 		defer at.beginSlowStep()()
 	}
+
 	switch {
 	case s.isRollout():
 		return at.runWithTimeout(s, func(at execContext) result { return at.withChildScope().rollout(s, rec) })
@@ -28,6 +29,7 @@ func (at execContext) foreach(s *Step, rec *stepRecord) result {
 	for _, x := range rec.executions {
 		at.noteExit(x.result) // an item may have run a succeed step before the run was retried
 	}
+
 	var firstErr *Error
 	running := 0
 	failures := 0
@@ -42,6 +44,7 @@ func (at execContext) foreach(s *Step, rec *stepRecord) result {
 		if exhausted() {
 			continue
 		}
+
 		running++
 		iteration := at
 		iteration.item = rec.items[i]
@@ -52,6 +55,7 @@ func (at execContext) foreach(s *Step, rec *stepRecord) result {
 			if !r.stopped() {
 				ended++
 			}
+
 			at.noteExit(r)
 			if r.failed() {
 				firstErr = firstError(firstErr, r.err)
@@ -62,6 +66,7 @@ func (at execContext) foreach(s *Step, rec *stepRecord) result {
 			}
 		})
 	}
+
 	at.await(func() bool { return running == 0 })
 	switch {
 	case at.scope.err != nil:
@@ -69,6 +74,7 @@ func (at execContext) foreach(s *Step, rec *stepRecord) result {
 	case ended < len(rec.items) && at.scope.exit == nil:
 		return stoppedResult
 	}
+
 	outputs := []any{}
 	for _, x := range rec.executions {
 		outputs = append(outputs, x.output)
@@ -90,10 +96,12 @@ func (at execContext) repeat(s *Step, rec *stepRecord) result {
 				at.previous = x.output
 			}
 		}
+
 		r := at.runWithRetries(s, rec)
 		if r.state != completed || r.exit {
 			return r
 		}
+
 		rec.current().superseded = true
 		rec.repetitions++
 		at.output = r.output
@@ -110,14 +118,15 @@ func (at execContext) repeat(s *Step, rec *stepRecord) result {
 
 // runWithRetries runs a step until it completes or its retry policy gives up.
 func (at execContext) runWithRetries(s *Step, rec *stepRecord) result {
-	for n := 1; ; n++ {
+	for attempt := 1; ; attempt++ {
 		x := rec.current()
 		at.cursor = at.maxExecutionFeedPosition(rec.executions[:len(rec.executions)-1])
 		r := at.runWithTimeout(s, func(at execContext) result { return at.execute(s, rec, x) })
 		isFinal := !r.failed() || x.invalidOutput != nil || isFailedRollback(r.err)
-		if isFinal || !s.Retry.allows(n, r.err) {
+		if isFinal || !s.Retry.allows(attempt, r.err) {
 			return r
 		}
+
 		if !at.sleep(s.Retry.Delay) || !at.mayStart() {
 			return stoppedResult
 		}

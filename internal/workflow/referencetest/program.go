@@ -166,21 +166,21 @@ func (s *Step) nestedLists() [][]*Step {
 }
 
 // allSteps returns the steps of the lists at every depth, without entering child workflows.
-func allSteps(lists ...[]*Step) (all []*Step) {
+func allSteps(lists ...[]*Step) (steps []*Step) {
 	for _, s := range slices.Concat(lists...) {
-		all = append(append(all, s), allSteps(s.nestedLists()...)...)
+		steps = append(append(steps, s), allSteps(s.nestedLists()...)...)
 	}
-	return all
+	return steps
 }
 
 // WithDescendants returns w and all its descendants, with each child before its parent.
-func (w *Workflow) WithDescendants() (all []*Workflow) {
+func (w *Workflow) WithDescendants() (workflows []*Workflow) {
 	for _, s := range allSteps(w.Steps, w.Finally) {
 		if s.Child != nil {
-			all = append(all, s.Child.WithDescendants()...)
+			workflows = append(workflows, s.Child.WithDescendants()...)
 		}
 	}
-	return append(all, w)
+	return append(workflows, w)
 }
 
 // Error is the error of a job, step or run.
@@ -214,11 +214,11 @@ var workErrors = []Error{{Kind: "red"}, {Kind: "blue"}, {Kind: "exit", ExitCode:
 func (p *Program) SimulateOutcome(payload string, n int) Outcome {
 	sum := sha256.Sum256(fmt.Append(nil, p.Seed, payload, n))
 	draw := func(i, limit int) int { return int(binary.BigEndian.Uint32(sum[4*i:]) % uint32(limit)) }
-	o := Outcome{Duration: int64(1 + draw(0, 10_000)), Output: fmt.Sprintf("%x", sum[30:])}
+	outcome := Outcome{Duration: int64(1 + draw(0, 10_000)), Output: fmt.Sprintf("%x", sum[30:])}
 	if n := draw(1, 100); n < p.FailPercent || n < p.CompensationFailPercent && isCompensation(payload) {
-		o.Error = new(workErrors[draw(2, len(workErrors))])
+		outcome.Error = new(workErrors[draw(2, len(workErrors))])
 	}
-	return o
+	return outcome
 }
 
 func isCompensation(payload string) bool { return strings.HasPrefix(payload, `["undo`) }

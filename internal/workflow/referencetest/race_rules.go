@@ -3,7 +3,7 @@ package referencetest
 import "slices"
 
 // isInvalidRace reports whether s is a race that validation must reject. The rules are in the
-// section "Waits in a race" of the document.
+// section "Waits in a race" of docs/reference/workflow-execution.md.
 func isInvalidRace(s *Step) bool {
 	if s.Kind != "race" || len(s.Lists) < 2 {
 		return false

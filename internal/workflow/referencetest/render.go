@@ -38,10 +38,18 @@ func formatOptionalDuration(ms int64) string {
 
 // YAML returns the definition. Jobs and calls have the type "work".
 func (w *Workflow) YAML() string {
-	o := object{"workflow": w.Name, "input": object{"p": object{"type": "string"}}, "on_failure": w.OnFailure, "steps": renderList(w.Steps)}
-	o.with("finally", renderList(w.Finally)).with("timeout", formatOptionalDuration(w.Timeout)).with("output", formatTemplate(w.Output))
+	fields := object{
+		"workflow":   w.Name,
+		"input":      object{"p": object{"type": "string"}},
+		"on_failure": w.OnFailure,
+		"steps":      renderList(w.Steps),
+	}
+	fields.with("finally", renderList(w.Finally)).
+		with("timeout", formatOptionalDuration(w.Timeout)).
+		with("output", formatTemplate(w.Output))
+
 	var b strings.Builder
-	writeObject(&b, o, "", "")
+	writeObject(&b, fields, "", "")
 	return b.String()
 }
 
@@ -55,55 +63,56 @@ func (p *Program) String() string {
 	return b.String()
 }
 
-func renderList(steps []*Step) (list []object) {
+func renderList(steps []*Step) (rendered []object) {
 	for _, s := range steps {
 		o := object{"id": s.ID}.with("needs", s.Needs).with("if", formatTemplate(s.If))
 		renderKind(o, s)
 		renderModifiers(o, s)
-		list = append(list, o)
+		rendered = append(rendered, o)
 	}
-	return list
+	return rendered
 }
 
 func branchName(i int) string { return fmt.Sprint("b", i) }
 
-func renderKind(o object, s *Step) {
-	timed := o
+func renderKind(fields object, s *Step) {
+	timed := fields // the object that receives the timeout
 	switch s.Kind {
 	case "job", "call":
-		o.with(s.Kind, "work").with("with", formatTemplate(s.Value))
+		fields.with(s.Kind, "work").with("with", formatTemplate(s.Value))
 	case "notify":
-		o["notify"] = object{"url": "https://example.com/work", "body": formatTemplate(s.Value)}
+		fields["notify"] = object{"url": "https://example.com/work", "body": formatTemplate(s.Value)}
 	case "emit":
-		o["emit"] = object{"type": s.EventTypes[0], "data": formatTemplate(s.Value)}.with("subject", formatTemplate(s.Subject))
+		fields["emit"] = object{"type": s.EventTypes[0], "data": formatTemplate(s.Value)}.
+			with("subject", formatTemplate(s.Subject))
 	case "event":
 		event := object{"type": s.EventTypes}
 		if s.Subject != nil {
 			event["if"] = "${{ event.subject.name == " + s.Subject.cel + " }}"
 		}
 		timed = object{"event": event}
-		o["wait"] = timed
+		fields["wait"] = timed
 	case "until":
-		o["until"] = "${{ now() + duration('" + formatDuration(s.Delay) + "') }}"
+		fields["until"] = "${{ now() + duration('" + formatDuration(s.Delay) + "') }}"
 	case "workflow":
-		o.with("workflow", s.Child.Name).with("with", object{"p": formatTemplate(s.Value)})
+		fields.with("workflow", s.Child.Name).with("with", object{"p": formatTemplate(s.Value)})
 	case "set", "succeed":
-		o[s.Kind] = formatTemplate(s.Value)
+		fields[s.Kind] = formatTemplate(s.Value)
 	case "log":
-		o["log"] = s.ID
+		fields["log"] = s.ID
 	case "fail":
-		o["fail"] = object{"kind": s.ErrorKind, "message": s.ID}
+		fields["fail"] = object{"kind": s.ErrorKind, "message": s.ID}
 	case "delay":
-		o["delay"] = formatDuration(s.Delay)
+		fields["delay"] = formatDuration(s.Delay)
 	case "wait":
 		timed = object{"signal": formatTemplate(s.Value)}
-		o["wait"] = timed
+		fields["wait"] = timed
 	case "approval":
 		timed = object{"message": s.ID}
-		o["approval"] = timed
+		fields["approval"] = timed
 	case "steps":
 		for i, list := range s.Lists {
-			o[[]string{"steps", "else"}[i]] = renderList(list)
+			fields[[]string{"steps", "else"}[i]] = renderList(list)
 		}
 	case "switch":
 		var cases []object
@@ -114,50 +123,58 @@ func renderKind(o object, s *Step) {
 				cases = append(cases, object{"else": renderList(list)})
 			}
 		}
-		o["switch"] = cases
+		fields["switch"] = cases
 	case "parallel", "race":
 		branches := object{}
 		for i, list := range s.Lists {
 			branches[branchName(i)] = renderList(list)
 		}
-		o["parallel"] = branches
+		fields["parallel"] = branches
 		if s.Kind == "race" {
-			o["mode"] = "race"
+			fields["mode"] = "race"
 		}
 	}
+
 	timed.with("timeout", formatOptionalDuration(s.Timeout)).with("on_timeout", s.OnTimeout)
 }
 
-func renderModifiers(o object, s *Step) {
+func renderModifiers(fields object, s *Step) {
 	if s.Continue {
-		o["on_error"] = "continue"
+		fields["on_error"] = "continue"
 	}
 	if s.Returns {
-		o["returns"] = object{"type": "string", "pattern": validOutputPattern.String()}
+		fields["returns"] = object{"type": "string", "pattern": validOutputPattern.String()}
 	}
-	if f := s.Foreach; s.isRollout() {
-		agents := object{"match": "id=*", "batch": f.Batch}.with("tolerate", f.Tolerate)
-		o["agents"] = agents
-		if f.Between != nil {
-			agents["between"] = renderList([]*Step{f.Between})
+
+	if loop := s.Foreach; s.isRollout() {
+		agents := object{"match": "id=*", "batch": loop.Batch}.with("tolerate", loop.Tolerate)
+		fields["agents"] = agents
+		if loop.Between != nil {
+			agents["between"] = renderList([]*Step{loop.Between})
 		}
-	} else if f != nil {
-		o.with("foreach", formatTemplate(f.Items)).with("limit", f.Limit).with("tolerate", f.Tolerate)
+	} else if loop != nil {
+		fields.with("foreach", formatTemplate(loop.Items)).with("limit", loop.Limit).with("tolerate", loop.Tolerate)
 	}
+
 	if r := s.Repeat; r != nil {
-		o["repeat"] = object{"until": formatTemplate(r.Until), "delay": formatDuration(r.Delay), "max": "unlimited"}.with("max", r.Max).with("initial", r.Initial)
+		fields["repeat"] = object{"until": formatTemplate(r.Until), "delay": formatDuration(r.Delay), "max": "unlimited"}.
+			with("max", r.Max).
+			with("initial", r.Initial)
 	}
 	if r := s.Retry; r != nil {
-		o["retry"] = object{"max_attempts": r.Attempts, "backoff": "fixed", "initial": formatDuration(r.Delay)}.with("on", r.On).with("except", r.Except)
+		fields["retry"] = object{"max_attempts": r.Attempts, "backoff": "fixed", "initial": formatDuration(r.Delay)}.
+			with("on", r.On).
+			with("except", r.Except)
 	}
 	if c := s.Compensate; c != nil {
-		o["compensate"] = object{"job": "work", "with": formatTemplate(c.With)}.with("always", c.Always)
+		fields["compensate"] = object{"job": "work", "with": formatTemplate(c.With)}.with("always", c.Always)
 	}
+
 	var handlers []object
 	for _, h := range s.Catch {
 		handlers = append(handlers, object{"steps": renderList(h.Steps)}.with("on", h.On).with("if", formatTemplate(h.If)))
 	}
-	o.with("catch", handlers).with("finally", renderList(s.Finally))
+	fields.with("catch", handlers).with("finally", renderList(s.Finally))
 }
 
 // writeObject writes o as a block mapping whose first line starts with prefix. The ID comes first
@@ -172,6 +189,7 @@ func writeObject(b *strings.Builder, o object, prefix, indent string) {
 	}
 	keys := slices.Sorted(maps.Keys(o))
 	slices.SortStableFunc(keys, func(x, y string) int { return rank(x) - rank(y) })
+
 	for _, key := range keys {
 		b.WriteString(prefix + key + ":")
 		prefix = indent

@@ -18,6 +18,7 @@ func (r *run) reopen(c Command) bool {
 	if c.Name != "" && !r.rewind(c.Name) {
 		return false
 	}
+
 	r.reset()
 	return true
 }
@@ -36,6 +37,7 @@ func (r *run) rewind(id string) bool {
 	if rec := r.frame.find(id); discarded == nil || rec == nil || rec.state == "" {
 		return false
 	}
+
 	isDiscarded := func(rec *stepRecord) bool { return slices.Contains(discarded, rec.step) }
 	for _, rec := range r.frame.records {
 		isKept := rec.rollbackSortKey() > 0 || slices.ContainsFunc(rec.executions, func(x *execution) bool { return x.endedUncompensated })
@@ -43,6 +45,7 @@ func (r *run) rewind(id string) bool {
 			return false
 		}
 	}
+
 	r.frame.discard(discarded)
 	for _, s := range enclosing {
 		rec := r.frame.find(s.ID)
@@ -71,6 +74,7 @@ func stepsAffectedByRetry(list []*Step, id string) (steps, enclosing []*Step) {
 			steps = append(steps, allSteps([]*Step{s})...)
 			continue
 		}
+
 		for n, nested := range s.nestedLists()[:len(s.Lists)+len(s.Catch)] { // A retry cannot start in finally.
 			if inner, outer := stepsAffectedByRetry(nested, id); inner != nil {
 				affected[s.ID] = true
@@ -102,6 +106,7 @@ func (r *stepRecord) resumes() bool {
 func (r *run) reusesApproval(from string) bool {
 	discarded, enclosing := stepsAffectedByRetry(r.workflow.Steps, from)
 	repeated := slices.Concat(discarded, r.rolledBackChildren(r.workflow.Steps, enclosing))
+
 	for _, approval := range r.frame.records {
 		if slices.Contains(repeated, approval.step) || !approval.isApproved() {
 			continue

@@ -73,6 +73,7 @@ func (r *stepRecord) rollBackExecutions(executions []*execution, limit int) bool
 		if x.compensated || !x.ownCompensation(r.step) && !x.nestedFrame().compensable() {
 			continue
 		}
+
 		at = x.at
 		at.await(func() bool { return running < limit && !at.paused })
 		running++
@@ -82,6 +83,7 @@ func (r *stepRecord) rollBackExecutions(executions []*execution, limit int) bool
 			running--
 		})
 	}
+
 	if running > 0 {
 		at.await(func() bool { return running == 0 })
 	}
@@ -98,6 +100,7 @@ func (x *execution) rollBack(s *Step) bool {
 		recoverChildren(true, frames...)
 		return x.nestedFrame().rollBack() && !hasIncompleteChild(frames...)
 	}
+
 	at := x.at
 	at.output = x.output
 	if x.invalidOutput != nil {
@@ -130,6 +133,7 @@ func recoverChildren(beforeRollback bool, frames ...*frame) {
 			if !x.incomplete || reachedByRollback && x.nestedFrame().compensable() {
 				continue
 			}
+
 			x.at.awaitResume()
 			if x.child != nil {
 				x.child.repeatFailedCompensations()

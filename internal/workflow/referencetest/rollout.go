@@ -47,10 +47,12 @@ func (at execContext) rollout(s *Step, rec *stepRecord) result {
 			round.due = append(round.due, i)
 		}
 	}
+
 	// After a retry, one batch of failed targets runs before a gate that has not started.
 	if rec.rollout.gateStarted < len(rec.rollout.batches) && round.mayContinue() {
 		round.runBatch(slices.DeleteFunc(slices.Clone(round.due), func(i int) bool { return rec.executions[i].state == "" }))
 	}
+
 	for round.mayContinue() {
 		if r := round.runGate(); r.state != completed {
 			if isFailedRollback(round.firstErr) { // outranks the gate's error
@@ -80,13 +82,16 @@ func (r *rolloutRound) runBatch(candidates []int) {
 	if len(batch) == 0 {
 		return
 	}
+
 	r.due = r.due[len(batch):]
 	r.rec.rollout.batches = append(r.rec.rollout.batches, batch)
+
 	var tasks []func() bool
 	for _, i := range batch {
 		tasks = append(tasks, r.spawn(func() { r.runTarget(i) }))
 	}
 	r.join(tasks)
+
 	if len(r.sizes) > 1 && slices.ContainsFunc(batch, r.hasSucceeded) {
 		r.sizes = r.sizes[1:]
 	}
@@ -113,10 +118,12 @@ func (r *rolloutRound) runGate() result {
 	if gate == nil || history.checked == len(history.batches) {
 		return success(nil)
 	}
+
 	at := r.withChildScope()
 	at.frame = &frame{parent: at.frame}
 	at.batch = []any{len(history.batches), r.uncheckedAgents(), !history.canaryPassed}
 	history.gateStarted = len(history.batches)
+
 	result := at.runSteps([]*Step{gate})
 	if result.state == completed {
 		history.checked = len(history.batches)
@@ -145,14 +152,15 @@ func (r *rolloutRound) outcome() result {
 	case r.scope.exit == nil && (r.interrupted || len(r.due) > 0):
 		return stoppedResult
 	}
+
 	outputs, byAgent := []any{}, map[string]any{}
 	for i, x := range r.rec.executions {
 		outputs = append(outputs, x.output)
 		byAgent[Agents[i]] = map[string]any{"succeeded": x.state == completed, "output": x.output}
 	}
-	out := *cmp.Or(r.scope.exit, new(success(byAgent)))
-	out.outputs = outputs
-	return out
+	outcome := *cmp.Or(r.scope.exit, new(success(byAgent)))
+	outcome.outputs = outputs
+	return outcome
 }
 
 // rollBackBatches compensates one batch at a time, newest first. A retried target belongs to its latest batch.

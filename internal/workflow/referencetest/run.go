@@ -116,34 +116,36 @@ type waiter struct {
 	received *Command
 }
 
-// interpret executes p and returns its trace. The order o decides which task runs first when
+// interpret executes p and returns its trace. The order decides which task runs first when
 // several are ready at once. The second result lists the times at which that happened. At those
 // times, a different order could change the trace.
-func interpret(p *Program, o taskOrder) (Trace, []int64) {
-	in := runProgram(p, o)
+func interpret(p *Program, order taskOrder) (Trace, []int64) {
+	in := runProgram(p, order)
 	return in.trace.Sorted(), in.ties
 }
 
-func runProgram(p *Program, o taskOrder) *interpreter {
+func runProgram(p *Program, order taskOrder) *interpreter {
 	in := &interpreter{program: p, performed: make(map[string]int), failedRollbackIn: make(map[string]bool)}
-	in.order = o
+	in.order = order
 	r := in.newRun(p.Workflow, InitialInput)
+
 	in.spawn(func() {
 		finished := r.start()
-		for _, c := range p.Commands {
-			in.await(in.after(c.At-in.now, false))
+		for _, cmd := range p.Commands {
+			in.await(in.after(cmd.At-in.now, false))
 			switch {
-			case c.Kind == "event":
-				in.feed = append(in.feed, feedEvent{c.Name, c.Subject, c.Value})
+			case cmd.Kind == "event":
+				in.feed = append(in.feed, feedEvent{cmd.Name, cmd.Subject, cmd.Value})
 			case !finished() && !in.terminated:
-				r.receive(c)
-			case c.Kind == "retry" && r.reopen(c):
+				r.receive(cmd)
+			case cmd.Kind == "retry" && r.reopen(cmd):
 				finished = r.start()
-			case c.Kind == "retry":
+			case cmd.Kind == "retry":
 				in.trace.Add(in.now, RetryRejected)
 			}
 		}
 	})
+
 	in.runTasks()
 	return in
 }
@@ -170,16 +172,17 @@ func (r *run) start() (finished func() bool) {
 
 // receive handles a command for the unfinished top-level run. All runs share one paused flag,
 // because only the top-level run receives pause commands and its pause extends to its children.
-func (r *run) receive(c Command) {
+func (r *run) receive(cmd Command) {
 	var waiting []*waiter
 	for _, w := range r.waiting {
-		if w.name == c.Name && w.received == nil {
+		if w.name == cmd.Name && w.received == nil {
 			waiting = append(waiting, w)
 		}
 	}
-	switch c.Kind {
+
+	switch cmd.Kind {
 	case "pause", "resume":
-		r.paused = c.Kind == "pause"
+		r.paused = cmd.Kind == "pause"
 	case "cancel":
 		r.paused = false
 		r.cancelMainSteps(stoppedResult)
@@ -189,22 +192,22 @@ func (r *run) receive(c Command) {
 		r.receive(Command{Kind: "cancel"}) // lets the remaining tasks return, without any effects
 	case "signal":
 		if len(waiting) == 0 {
-			r.signals = append(r.signals, c)
+			r.signals = append(r.signals, cmd)
 		} else {
-			waiting[0].received = &c
+			waiting[0].received = &cmd
 		}
 	case "approve", "reject":
 		if len(waiting) == 1 {
-			waiting[0].received = &c
+			waiting[0].received = &cmd
 		}
 	}
 }
 
 // cancelMainSteps cancels the main steps. The given result becomes the run's result, unless an earlier
 // failure, cancellation or timeout has already decided it.
-func (r *run) cancelMainSteps(with result) {
+func (r *run) cancelMainSteps(outcome result) {
 	if draining := r.scope.err != nil && r.workflow.OnFailure != "continue"; r.decided.state == "" && !draining {
-		r.decided = with
+		r.decided = outcome
 	}
 	r.scope.stop = cancel
 }
@@ -217,6 +220,7 @@ func (r *run) execute() {
 		r.repeatFailedCompensations()
 		return
 	}
+
 	at := execContext{run: r, frame: r.frame, scope: r.scope, onFailure: r.workflow.OnFailure, cursor: r.feedAtStart}
 	r.mainSteps(at)
 	r.result = r.decided
@@ -225,6 +229,7 @@ func (r *run) execute() {
 		r.rollbackStarted = true
 		r.rolledBack = r.frame.rollBack()
 	}
+
 	r.finallyFrame = &frame{parent: r.frame}
 	r.updateResult()
 	at.cursor = at.maxStepFeedPosition(r.workflow.Steps)
@@ -261,12 +266,15 @@ func (r *run) updateResult() {
 func (r *run) awaitResume() { r.await(func() bool { return !r.paused }) }
 
 func (r *run) mainSteps(at execContext) {
-	stopTimer := r.callWhen(r.timeout(r.workflow.Timeout), func() { r.cancelMainSteps(result{state: timedOut, err: &Error{Kind: "timeout"}}) })
+	stopTimer := r.callWhen(r.timeout(r.workflow.Timeout), func() {
+		r.cancelMainSteps(result{state: timedOut, err: &Error{Kind: "timeout"}})
+	})
 	steps := at.runSteps(r.workflow.Steps)
 	stopTimer()
 	if !steps.failed() {
 		r.awaitResume()
 	}
+
 	switch {
 	case r.decided.state != "":
 	case steps.failed():
@@ -287,6 +295,7 @@ func (at execContext) runChildWorkflow(s *Step, x *execution) result {
 	} else {
 		x.child.reset()
 	}
+
 	x.started = true
 	at.yield()
 	if isNew {
@@ -311,6 +320,7 @@ func (at execContext) runJobOrCall(s *Step, payload *Expr, abandon func() bool) 
 			return stoppedResult
 		}
 	}
+
 	text := encode(payload.eval(at))
 	at.recordEvent(text)
 	at.performed[text]++
@@ -320,6 +330,7 @@ func (at execContext) runJobOrCall(s *Step, payload *Expr, abandon func() bool) 
 	if abandon() {
 		return stoppedResult
 	}
+
 	if outcome.Error != nil {
 		outcome.Error.Step = s.ID
 		return result{state: failed, err: outcome.Error}
@@ -338,6 +349,7 @@ func (at execContext) wait(s *Step, name string) result {
 			return stoppedResult
 		}
 	}
+
 	if i := slices.IndexFunc(at.signals, matches); i >= 0 {
 		w.received = new(at.signals[i])
 		at.signals = slices.Delete(at.signals, i, i+1)
@@ -347,18 +359,18 @@ func (at execContext) wait(s *Step, name string) result {
 		at.await(func() bool { return w.received != nil || due() || at.scope.stopped() })
 		at.waiting = slices.DeleteFunc(at.waiting, func(other *waiter) bool { return other == w })
 	}
-	switch c := cmp.Or(w.received, &Command{Kind: s.OnTimeout}); {
+	switch cmd := cmp.Or(w.received, &Command{Kind: s.OnTimeout}); {
 	case w.received == nil && at.scope.stopped():
 		return stoppedResult
-	case c.Kind == "signal":
-		return success(c.Value)
-	case c.Kind == "continue":
+	case cmd.Kind == "signal":
+		return success(cmd.Value)
+	case cmd.Kind == "continue":
 		return success(nil)
-	case c.Kind == "approve" && w.received == nil:
+	case cmd.Kind == "approve" && w.received == nil:
 		return success(approvedBy())
-	case c.Kind == "approve":
-		return success(approvedBy(c.Value))
-	case c.Kind == "reject":
+	case cmd.Kind == "approve":
+		return success(approvedBy(cmd.Value))
+	case cmd.Kind == "reject":
 		return failure(failed, "rejected", s)
 	}
 	return failure(timedOut, "timeout", s)

@@ -25,7 +25,7 @@ type scheduler struct {
 	ties   []int64
 }
 
-// An taskOrder determines the sequence in which simultaneous tasks run. It maps a virtual time to a
+// A taskOrder determines the sequence in which simultaneous tasks run. It maps a virtual time to a
 // random seed, which orders the tasks that are ready at that time. If a time has no seed, its tasks
 // run depth first until they yield.
 type taskOrder map[int64]uint64
@@ -67,6 +67,7 @@ func (s *scheduler) spawnWhen(ready func() bool, body func()) (finished func() b
 		body()
 		done = true
 	})
+
 	// Keep the tasks in depth-first order.
 	i := slices.Index(s.tasks, s.current) + 1
 	if parent := s.current; parent != nil {
@@ -185,12 +186,14 @@ func (s *scheduler) pick() (best *task) {
 		if !t.ready() {
 			continue
 		}
+
 		if s.random == nil && s.order[s.now] != 0 {
 			s.random = rand.New(rand.NewPCG(s.order[s.now], 0))
 		}
 		if s.random != nil && (t.priority == 0 || s.random.IntN(16) == 0) {
 			t.priority = s.randomPriority()
 		}
+
 		if best != nil && !slices.Contains(s.ties, s.now) {
 			s.ties = append(s.ties, s.now)
 		}
@@ -201,7 +204,7 @@ func (s *scheduler) pick() (best *task) {
 	return best
 }
 
-// randomPriority returns a random priority for a task. If the seed for the current time is even, draw usually
+// randomPriority returns a random priority for a task. If the seed for the current time is even, it usually
 // returns the same priority, so that tasks run almost in their default order.
 func (s *scheduler) randomPriority() float64 {
 	if s.order[s.now]%2 == 0 && s.random.IntN(8) > 0 {
@@ -217,23 +220,26 @@ func (s *scheduler) advance() {
 	if len(running) == 0 {
 		panic("the program never finishes")
 	}
-	step := int64(math.MaxInt64)
+
+	elapsed := int64(math.MaxInt64)
 	for _, t := range running {
-		step = min(step, t.left)
+		elapsed = min(elapsed, t.left)
 	}
-	if step <= 0 {
+	if elapsed <= 0 {
 		for _, t := range running {
-			t.overdue = t.overdue && t.left > step
+			t.overdue = t.overdue && t.left > elapsed
 		}
 		return
 	}
+
 	for _, t := range s.timers {
 		if !t.pausable || !s.paused {
-			t.left -= step
+			t.left -= elapsed
 			t.overdue = t.isUntil && s.paused && t.left <= 0
 		}
 	}
-	s.now += step
+
+	s.now += elapsed
 	s.random = nil
 	for _, t := range s.tasks {
 		t.priority = 0

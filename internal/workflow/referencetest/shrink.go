@@ -22,7 +22,7 @@ type shrinker struct {
 }
 
 // trySet sets a field to the given value, and reports whether the program still fails. If the program
-// no longer fails, try restores the old value.
+// no longer fails, trySet restores the old value.
 func trySet[T any](sh *shrinker, field *T, value T) bool {
 	old := *field
 	*field = value
@@ -78,6 +78,7 @@ func (sh *shrinker) step(s *Step) {
 	if len(s.EventTypes) > 1 && !trySet(sh, &s.EventTypes, s.EventTypes[:1]) {
 		trySet(sh, &s.EventTypes, s.EventTypes[1:])
 	}
+
 	tryRemove(sh, &s.Subject)
 	tryRemove(sh, &s.If)
 	tryRemove(sh, &s.Continue)
@@ -86,6 +87,7 @@ func (sh *shrinker) step(s *Step) {
 	tryRemove(sh, &s.Repeat)
 	tryRemove(sh, &s.Retry)
 	tryRemove(sh, &s.Compensate)
+
 	for i := range s.Lists {
 		sh.list(&s.Lists[i])
 	}

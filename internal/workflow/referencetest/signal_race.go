@@ -10,15 +10,20 @@ func (at execContext) raceOfStoredSignals(s *Step) (r result, decided bool) {
 	if !isSignalRace(s) || slices.ContainsFunc(s.Lists, func(list []*Step) bool { return at.frame.find(list[0].ID) != nil }) {
 		return result{}, false
 	}
+
 	at.await(always)
 	if at.paused || at.scope.stopped() {
 		return result{}, false
 	}
+
 	for i, signal := range at.signals {
-		winner := slices.IndexFunc(s.Lists, func(list []*Step) bool { return isPlainWait(list) && list[0].Value.eval(at) == signal.Name })
+		winner := slices.IndexFunc(s.Lists, func(list []*Step) bool {
+			return isPlainWait(list) && list[0].Value.eval(at) == signal.Name
+		})
 		if winner < 0 {
 			continue
 		}
+
 		at.signals = slices.Delete(at.signals, i, i+1)
 		for n, list := range s.Lists {
 			rec := &stepRecord{step: list[0], inFinally: at.onFailure == "finally", result: stoppedResult}
@@ -64,6 +69,7 @@ func (g *generator) signalRace(at stepContext) []*Step {
 		wait.Value = literal(raceSignals[i])
 		race.Lists = append(race.Lists, []*Step{wait})
 	}
+
 	if g.chance(50) {
 		other := &Step{ID: g.name(g.stepPrefix), Kind: pick(g, "set", "job")}
 		other.Value = g.value(other.ID, at)

@@ -45,7 +45,7 @@ func (s *cancelScope) stopped() bool { return s != nil && (s.stop >= drain || s.
 
 func (s *cancelScope) cancelled() bool { return s != nil && (s.stop == cancel || s.parent.cancelled()) }
 
-// withChildScope returns a copy of the position with a new scope, which is nested in the current scope.
+// withChildScope returns a copy of the context with a new scope, which is nested in the current scope.
 func (at execContext) withChildScope() execContext {
 	at.scope = &cancelScope{parent: at.scope}
 	return at
@@ -183,12 +183,14 @@ func (at execContext) runSteps(steps []*Step) result {
 	// are skipped.
 	broken := make(map[string]bool)
 	var tasks []func() bool
+
 	for i, s := range steps {
 		if at.frame.find(s.ID) == nil {
 			at.frame.records = append(at.frame.records, &stepRecord{step: s, inFinally: at.onFailure == "finally"})
 		}
 		rec, needs := at.frame.find(s.ID), needs(steps, i)
 		at.noteExit(rec.result) // if the run was retried, a "succeed" step may already have run before the retry
+
 		blocked := func() bool {
 			return slices.ContainsFunc(needs, func(id string) bool { return broken[id] }) && (at.onFailure != "finally" || s.Needs != nil)
 		}
@@ -239,16 +241,17 @@ func (at execContext) listResult(steps []*Step) result {
 	if at.scope.exit != nil {
 		return *at.scope.exit
 	}
-	out := result{state: completed}
+
+	outcome := result{state: completed}
 	for _, s := range steps {
 		switch rec := at.frame.find(s.ID); {
 		case !rec.final:
 			return stoppedResult
 		case rec.hasOutput || rec.failed():
-			out = success(rec.output)
+			outcome = success(rec.output)
 		}
 	}
-	return out
+	return outcome
 }
 
 // stepAndFinally runs a step and then its finally steps. When a run is retried, a step that has
@@ -265,6 +268,7 @@ func (at execContext) stepAndFinally(s *Step, rec *stepRecord) result {
 	if s.Finally == nil || r.state == skipped {
 		return r
 	}
+
 	rec.result = r
 	rec.beforeFinally = r
 	at.scope = &cancelScope{}
@@ -276,13 +280,14 @@ func (at execContext) stepAndFinally(s *Step, rec *stepRecord) result {
 	return r
 }
 
-// The runStep method runs s. If s fails, it runs the first matching catch handler.
+// runStep runs s. If s fails, it runs the first matching catch handler.
 func (at execContext) runStep(s *Step, rec *stepRecord) result {
 	if rec.handler == nil {
 		if !rec.resumes() && !at.selectBranch(s, rec) {
 			rec.cursor = at.cursor
 			return result{state: skipped}
 		}
+
 		r := at.loop(s, rec)
 		at.noteFailedRollback(r, "retry", s.Retry != nil)
 		at.noteFailedRollback(r, "repeat", s.Repeat != nil)
@@ -294,14 +299,18 @@ func (at execContext) runStep(s *Step, rec *stepRecord) result {
 		if !r.failed() || isFailedRollback(r.err) {
 			return r
 		}
+
 		at.caught = r.err
-		i := slices.IndexFunc(s.Catch, func(h *CatchHandler) bool { return (h.On == nil || r.err.matches(h.On)) && h.If.holds(at) })
+		i := slices.IndexFunc(s.Catch, func(h *CatchHandler) bool {
+			return (h.On == nil || r.err.matches(h.On)) && h.If.holds(at)
+		})
 		if i < 0 {
 			return r
 		}
 		rec.handler = s.Catch[i]
 		rec.caught = r.err
 	}
+
 	at.caught = rec.caught
 	at.cursor = at.maxExecutionFeedPosition(rec.executions)
 	r := at.withChildScope().runSteps(rec.handler.Steps)
@@ -331,6 +340,7 @@ func (at execContext) runWithTimeout(s *Step, body func(execContext) result) res
 	if s.Timeout == 0 || s.isWait() {
 		return body(at)
 	}
+
 	at = at.withChildScope()
 	due := at.timeout(s.Timeout)
 	defer at.callWhen(func() bool { return due() && !at.scope.cancelled() }, func() { at.scope.stop = cancel })()
@@ -352,10 +362,12 @@ func (at execContext) execute(s *Step, rec *stepRecord, x *execution) result {
 	if s.Foreach != nil {
 		x.cursor = max(x.cursor, beforeRetry)
 	}
+
 	if s.Returns && x.state == completed && !validOutputPattern.MatchString(x.output.(string)) {
 		x.invalidOutput = x.output
 		x.result = failure(failed, "output", s)
 	}
+
 	at.endedExecutions++
 	x.order = at.endedExecutions
 	x.incomplete = isFailedRollback(x.err) && (x.child != nil || x.body != nil)
@@ -434,6 +446,7 @@ func (at execContext) parallel(s *Step) result {
 		tasks = append(tasks, at.spawn(func() { at.runSteps(branch) }))
 	}
 	at.join(tasks)
+
 	outputs := make(map[string]any)
 	for i, branch := range s.Lists {
 		r := at.listResult(branch)
@@ -450,6 +463,7 @@ func (at execContext) race(s *Step, x *execution) result {
 	if r, decided := at.raceOfStoredSignals(s); decided {
 		return r
 	}
+
 	at = at.withChildScope()
 	if t := at.current; t.race == nil {
 		t.race = &raceEvents{slowStepEndedAt: -1}
@@ -458,6 +472,7 @@ func (at execContext) race(s *Step, x *execution) result {
 	owner := at.current
 	owner.raceDepth++
 	defer func() { owner.raceDepth-- }()
+
 	winner, counted := stoppedResult, s.Lists
 	var tasks []func() bool
 	for i, branch := range s.Lists {
@@ -470,6 +485,7 @@ func (at execContext) race(s *Step, x *execution) result {
 				}
 				return
 			}
+
 			counted = s.Lists[i : i+1]
 			winner = r
 			at.scope.stop = cancel
@@ -478,6 +494,7 @@ func (at execContext) race(s *Step, x *execution) result {
 			}
 		}))
 	}
+
 	at.join(tasks)
 	x.cursor = at.maxStepFeedPosition(counted...)
 	return winner

@@ -47,7 +47,9 @@ func (t *Trace) Add(at int64, text string) { *t = append(*t, Event{at, text}) }
 
 // Sorted returns the events sorted by time. Simultaneous events are sorted by text.
 func (t Trace) Sorted() Trace {
-	return slices.SortedFunc(slices.Values(t), func(a, b Event) int { return cmp.Or(cmp.Compare(a.At, b.At), cmp.Compare(a.Text, b.Text)) })
+	return slices.SortedFunc(slices.Values(t), func(a, b Event) int {
+		return cmp.Or(cmp.Compare(a.At, b.At), cmp.Compare(a.Text, b.Text))
+	})
 }
 
 // String returns one line for each event.
@@ -71,17 +73,17 @@ type Verdict int
 const (
 	// Legal means that the interpreter produced the same trace.
 	Legal Verdict = iota
-	// Illegal means that the trace has an extra or missing event. Check tried different orderings
+	// Illegal means that the trace has an extra or missing event. CheckTrace tried different orderings
 	// of simultaneous events, and none of them explains the difference.
 	Illegal
-	// Undecided means that the trace may still be legal, although Check could not reproduce it.
+	// Undecided means that the trace may still be legal, although CheckTrace could not reproduce it.
 	// Reordering simultaneous events changed the event at which the traces first differ, so an
-	// order that Check did not try might match.
+	// order that CheckTrace did not try might match.
 	Undecided
 )
 
 // CheckTrace searches for an order of simultaneous events that makes the interpreter produce the given
-// sorted trace. The last argument limits the number of orders to try. Check returns the verdict and
+// sorted trace. The last argument limits the number of orders to try. It returns the verdict and
 // the closest trace that the interpreter produced.
 //
 // Each try reorders the events at one or two points in time. These points lie at or before the
@@ -93,11 +95,12 @@ func CheckTrace(p *Program, got Trace, tries int) (Verdict, Trace) {
 	want, ties := interpret(p, best)
 	verdict := Illegal
 	for ; !slices.Equal(got, want); tries-- {
-		matched, at := firstDifference(got, want)
-		candidates := slices.DeleteFunc(slices.Clone(ties), func(t int64) bool { return t > at })
+		matched, differsAt := firstDifference(got, want)
+		candidates := slices.DeleteFunc(slices.Clone(ties), func(t int64) bool { return t > differsAt })
 		if tries == 0 || len(candidates) == 0 {
 			return verdict, want
 		}
+
 		next := maps.Clone(best)
 		for range 1 + random.IntN(2) {
 			// Prefer to change the order of events shortly before the traces first differ. Those
@@ -108,15 +111,17 @@ func CheckTrace(p *Program, got Trace, tries int) (Verdict, Trace) {
 			}
 			next[candidates[len(candidates)-1-back]] = random.Uint64()
 		}
+
 		trace, nextTies := interpret(p, next)
-		n, _ := firstDifference(got, trace)
-		if n < matched {
+		nextMatched, _ := firstDifference(got, trace)
+		if nextMatched < matched {
 			if matched < len(got) && slices.Contains(trace, got[matched]) && !slices.Contains(want, got[matched]) {
 				verdict = Undecided // this order produces the missing event, although it differs elsewhere
 			}
 			continue
 		}
-		if same, _ := firstDifference(want, trace); n > matched {
+
+		if same, _ := firstDifference(want, trace); nextMatched > matched {
 			verdict = Illegal
 		} else if same == matched && len(trace) > matched {
 			verdict = Undecided
@@ -134,6 +139,7 @@ func firstDifference(a, b Trace) (n int, at int64) {
 	for n < min(len(a), len(b)) && a[n] == b[n] {
 		n++
 	}
+
 	at = math.MaxInt64
 	for _, t := range []Trace{a, b} {
 		if n < len(t) {
