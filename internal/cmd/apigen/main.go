@@ -54,6 +54,7 @@ func generate(modelDir string) (map[string][]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	g := generator{fset: token.NewFileSet(), imports: map[string]bool{}}
 	for _, path := range paths {
 		if strings.HasSuffix(path, "_test.go") || strings.HasSuffix(path, "_gen.go") {
@@ -63,6 +64,7 @@ func generate(modelDir string) (map[string][]byte, error) {
 			return nil, err
 		}
 	}
+
 	imports := strings.Join(slices.Sorted(maps.Keys(g.imports)), "\n")
 	resources, err := format.Source(fmt.Appendf(nil, "%spackage job\n\nimport (\n%s\n)\n\n%s", header, imports, &g.public))
 	if err != nil {
@@ -72,10 +74,12 @@ func generate(modelDir string) (map[string][]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("format the conversions: %w", err)
 	}
+
 	docs, err := fieldDocsSource(filepath.Join(modelDir, "../../api"), resources)
 	if err != nil {
 		return nil, fmt.Errorf("collect the field descriptions: %w", err)
 	}
+
 	return map[string][]byte{
 		filepath.Join(modelDir, "../../httpapi/internal/openapi/field_docs_gen.go"): docs,
 		filepath.Join(modelDir, "../../api/job/resources_gen.go"):                   resources,
@@ -110,6 +114,7 @@ func (g *generator) copyFile(path string) error {
 	if err != nil {
 		return err
 	}
+
 	var code strings.Builder
 	for _, decl := range file.Decls {
 		switch decl := decl.(type) {
@@ -129,6 +134,7 @@ func (g *generator) copyFile(path string) error {
 			}
 		}
 	}
+
 	g.public.WriteString(jobQualifierPattern.ReplaceAllString(code.String(), "$1"))
 	return nil
 }
@@ -154,44 +160,49 @@ func (g *generator) copyStruct(decl *ast.GenDecl) (string, error) {
 	if !ok {
 		return "", errors.New(directive + " must mark a struct or a method")
 	}
-	r := publicStruct{name: spec.Name.Name}
-	var b strings.Builder
-	fmt.Fprintf(&b, "type %s struct {\n", r.name)
+
+	row := publicStruct{name: spec.Name.Name}
+	var code strings.Builder
+	fmt.Fprintf(&code, "type %s struct {\n", row.name)
 	lastLine := g.fset.Position(spec.Pos()).Line
 	for _, field := range structType.Fields.List {
 		if len(field.Names) > 1 || field.Tag == nil {
-			return "", fmt.Errorf("each field of %s must be declared separately and have a tag", r.name)
+			return "", fmt.Errorf("each field of %s must be declared separately and have a tag", row.name)
 		}
+
 		start := field.Pos()
 		if field.Doc != nil {
 			start = field.Doc.Pos()
 		}
 		if g.fset.Position(start).Line > lastLine+1 {
-			b.WriteString("\n") // preserve blank lines between groups of fields
+			code.WriteString("\n") // preserve blank lines between groups of fields
 		}
 		lastLine = g.fset.Position(field.End()).Line
+
 		tags := reflect.StructTag(strings.Trim(field.Tag.Value, "`"))
 		jsonTag, tagged := tags.Lookup("json")
 		if jsonTag == "-" {
 			continue
 		}
-		r.fields = append(r.fields, field)
-		b.WriteString(firstParagraph(field.Doc))
+
+		row.fields = append(row.fields, field)
+		code.WriteString(firstParagraph(field.Doc))
 		if field.Names != nil {
-			b.WriteString(field.Names[0].Name + " ")
+			code.WriteString(field.Names[0].Name + " ")
 		}
-		b.WriteString(types.ExprString(field.Type))
+		code.WriteString(types.ExprString(field.Type))
 		if tagged {
-			fmt.Fprintf(&b, " `json:%q", jsonTag)
+			fmt.Fprintf(&code, " `json:%q", jsonTag)
 			if value, ok := tags.Lookup("enum"); ok { // for the OpenAPI document
-				fmt.Fprintf(&b, " enum:%q", value)
+				fmt.Fprintf(&code, " enum:%q", value)
 			}
-			b.WriteByte('`')
+			code.WriteByte('`')
 		}
-		b.WriteString("\n")
+		code.WriteString("\n")
 	}
-	g.rows = append(g.rows, r)
-	return b.String() + "}", nil
+
+	g.rows = append(g.rows, row)
+	return code.String() + "}", nil
 }
 
 const publicMethodTemplate = `// Public returns the row as the API shows it, or nil for a nil row. The result shares memory with the row.
@@ -212,9 +223,9 @@ func (r *%[1]s) publicValue() job.%[1]s {
 // publicMethodsSource returns the Go source of the Public method for each row type.
 func (g *generator) publicMethodsSource() string {
 	var b strings.Builder
-	for _, r := range g.rows {
+	for _, row := range g.rows {
 		var fields strings.Builder
-		for _, field := range r.fields {
+		for _, field := range row.fields {
 			fieldType := types.ExprString(field.Type)
 			name := strings.TrimPrefix(strings.TrimPrefix(fieldType, "*"), "job.")
 			if field.Names != nil {
@@ -222,7 +233,7 @@ func (g *generator) publicMethodsSource() string {
 			}
 			fmt.Fprintf(&fields, "%s: %s,\n", name, g.convert("r."+name, fieldType))
 		}
-		fmt.Fprintf(&b, publicMethodTemplate, r.name, &fields)
+		fmt.Fprintf(&b, publicMethodTemplate, row.name, &fields)
 	}
 	return b.String()
 }
@@ -231,14 +242,14 @@ func (g *generator) publicMethodsSource() string {
 // becomes "r.Loop.Public()". If the expression's type needs no conversion, convert returns the
 // expression unchanged.
 func (g *generator) convert(value, valueType string) string {
-	for _, r := range g.rows {
+	for _, row := range g.rows {
 		switch valueType {
-		case r.name:
+		case row.name:
 			return value + ".publicValue()"
-		case "*" + r.name:
+		case "*" + row.name:
 			return value + ".Public()"
-		case "[]" + r.name:
-			return fmt.Sprintf("convertSlice(%s, (*%s).publicValue)", value, r.name)
+		case "[]" + row.name:
+			return fmt.Sprintf("convertSlice(%s, (*%s).publicValue)", value, row.name)
 		}
 	}
 	return value

@@ -49,18 +49,22 @@ func expectHandlerStopped(ctx context.Context, r *caseRun, args []string) error 
 // expectAssignedWhileRunning watches a job for a given time. If the agent sends the job's result or
 // stops listing the job, the handler must have stopped.
 func expectAssignedWhileRunning(ctx context.Context, r *caseRun, args []string) error {
-	d, err := time.ParseDuration(args[1])
+	duration, err := time.ParseDuration(args[1])
 	if err != nil {
 		return err
 	}
-	isJob := func(h wire.AssignedAttempt) bool { return fmt.Sprint(int64(h.Job)) == args[0] }
+
+	isJob := func(attempt wire.AssignedAttempt) bool { return fmt.Sprint(int64(attempt.Job)) == args[0] }
 	endsAttempt := func(m *agentMessage) bool {
-		if h := m.decoded.Heartbeat; h != nil {
-			return !slices.ContainsFunc(h.AssignedAttempts, isJob)
+		if heartbeat := m.decoded.Heartbeat; heartbeat != nil {
+			return !slices.ContainsFunc(heartbeat.AssignedAttempts, isJob)
 		}
 		return m.decoded.Result != nil && isJob(wire.AssignedAttempt{Job: m.decoded.Result.Job})
 	}
-	ended, err := r.processEvents(ctx, d, func() (bool, error) { return slices.ContainsFunc(r.unmatchedMessages, endsAttempt), nil })
+
+	ended, err := r.processEvents(ctx, duration, func() (bool, error) {
+		return slices.ContainsFunc(r.unmatchedMessages, endsAttempt), nil
+	})
 	if !ended || err != nil {
 		return err
 	}

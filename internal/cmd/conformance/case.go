@@ -37,27 +37,29 @@ func LoadCases() ([]Case, error) {
 	if err != nil {
 		return nil, err
 	}
-	all := make([]Case, 0, len(entries))
-	for _, e := range entries {
-		b, err := caseFiles.ReadFile(path.Join("cases", e.Name()))
+
+	cases := make([]Case, 0, len(entries))
+	for _, entry := range entries {
+		script, err := caseFiles.ReadFile(path.Join("cases", entry.Name()))
 		if err != nil {
 			return nil, err
 		}
-		c, err := parseCase(strings.TrimSuffix(e.Name(), ".txt"), string(b))
+		c, err := parseCase(strings.TrimSuffix(entry.Name(), ".txt"), string(script))
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, c)
+		cases = append(cases, c)
 	}
-	return all, nil
+	return cases, nil
 }
 
 // parseCase parses the script of a case. The script's leading comment, before the first step,
 // becomes the case's RuleDescription.
-func parseCase(name, text string) (Case, error) {
-	c := Case{Name: name, hasLargeFrames: strings.HasPrefix(name, "hostile-") || largeStringPattern.MatchString(text)}
+func parseCase(name, script string) (Case, error) {
+	c := Case{Name: name, hasLargeFrames: strings.HasPrefix(name, "hostile-") || largeStringPattern.MatchString(script)}
+
 	var rule []string
-	for i, line := range strings.Split(strings.TrimRight(text, "\n"), "\n") {
+	for i, line := range strings.Split(strings.TrimRight(script, "\n"), "\n") {
 		switch mark, text, _ := strings.Cut(line, " "); mark {
 		case "<", ">", "!", "--":
 			c.steps = append(c.steps, scriptStep{i + 1, mark, text})
@@ -65,7 +67,7 @@ func parseCase(name, text string) (Case, error) {
 			if len(c.steps) == 0 {
 				rule = append(rule, text)
 			}
-		case "":
+		case "": // a blank line, or the continuation of a step
 			text = strings.TrimSpace(text)
 			if text != "" && len(c.steps) > 0 {
 				c.steps[len(c.steps)-1].text += " " + text
@@ -74,10 +76,12 @@ func parseCase(name, text string) (Case, error) {
 			return c, fmt.Errorf("case %s, line %d: unknown line prefix %q", name, i+1, mark)
 		}
 	}
+
 	c.RuleDescription = strings.Join(rule, " ")
 	if c.RuleDescription == "" || len(c.steps) == 0 {
 		return c, fmt.Errorf("case %s: the script must have a leading comment and at least one step", name)
 	}
+
 	for _, s := range c.steps {
 		if err := s.validate(); err != nil {
 			return c, fmt.Errorf("case %s, line %d: %w", name, s.lineNumber, err)

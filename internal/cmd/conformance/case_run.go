@@ -24,11 +24,13 @@ const agentStartTimeout = time.Minute
 type caseRun struct {
 	startAgent func(ctx context.Context, env ...string) (*agentProcess, error)
 	agentID    string
+
 	// jobReleaseFileDir is the directory for the marker files that let jobs finish. A
 	// conformance.sleep job keeps running until its marker file exists.
 	jobReleaseFileDir string
 	// stepTimeout is how long the agent has to perform each expected action.
-	stepTimeout  time.Duration
+	stepTimeout time.Duration
+
 	nodes        [2]*fakeNode
 	connEvents   chan connEvent
 	agentProcess *agentProcess
@@ -36,21 +38,25 @@ type caseRun struct {
 	// currentConn is the connection that sent the latest hello.
 	currentConn *agentConn
 	allConns    []*agentConn
+
 	// unmatchedMessages holds the received messages that no step has matched yet. forbiddenPatterns
 	// holds the patterns from "!" steps. If the agent sends a message that matches a forbidden
 	// pattern, the case fails.
 	unmatchedMessages []*agentMessage
 	forbiddenPatterns []scriptMessage
+
 	// lastMatchedSeq is the seq field of the message that the script matched last. It is the default
 	// seq of a step_ack or twin_ack. previousSeq is that of the message before it.
 	lastMatchedSeq, previousSeq any
 	// digest is the digest of the child step that the script matched last.
 	digest string
+
 	// welcomeLeaseFields holds the lease_ms, margin_ms and heartbeat_ms values of the latest
 	// welcome message. They are the defaults for the next welcome message in the script.
 	welcomeLeaseFields map[string]any
 	// nextHeartbeatAckFields holds extra fields to include in the next heartbeat_ack.
 	nextHeartbeatAckFields map[string]any
+
 	// While leaderless is set, the nodes do not respond to heartbeat or hello messages.
 	//
 	// While autoWelcome is set, the nodes automatically respond to each hello with a welcome
@@ -61,7 +67,8 @@ type caseRun struct {
 	// exitAllowed is true if the agent may exit without failing the case.
 	exitAllowed bool
 	// processSuspended is true between SIGSTOP and SIGCONT.
-	processSuspended   bool
+	processSuspended bool
+
 	rejectedConnEvents []connEvent
 	startTime          time.Time
 	transcript         []string
@@ -101,6 +108,7 @@ func (s *caseRun) runScript(ctx context.Context, c *Case) error {
 			return err
 		}
 	}
+
 	for _, step := range c.steps {
 		err := s.runStep(ctx, step)
 		if errors.Is(err, errNoConnection) {
@@ -116,28 +124,34 @@ func (s *caseRun) runScript(ctx context.Context, c *Case) error {
 func (s *caseRun) runStep(ctx context.Context, step scriptStep) error {
 	if step.linePrefix == "--" {
 		s.appendTranscript("-- %s", step.text)
-		event, args, err := findDirective(step.text)
+		directive, args, err := findDirective(step.text)
 		if err != nil {
 			return err
 		}
-		return event(ctx, s, args)
+		return directive(ctx, s, args)
 	}
-	variables := strings.NewReplacer(`"$digest"`, formatTruncatedJSON(s.digest), `"$previous_seq"`, formatTruncatedJSON(s.previousSeq))
+
+	variables := strings.NewReplacer(
+		`"$digest"`, formatTruncatedJSON(s.digest),
+		`"$previous_seq"`, formatTruncatedJSON(s.previousSeq),
+	)
 	script, err := parseScriptMessages(variables.Replace(step.text))
 	if err != nil {
 		return err
 	}
+
 	switch step.linePrefix {
 	case "<":
 		return s.sendScriptMessages(ctx, script)
 	case "!":
-		for _, no := range script {
-			if err := s.forbidMessage(no); err != nil {
+		for _, pattern := range script {
+			if err := s.forbidMessage(pattern); err != nil {
 				return err
 			}
 		}
 		return nil
 	}
+
 	for _, want := range script {
 		wait := s.stepTimeout
 		if s.currentConn == nil {
@@ -157,22 +171,24 @@ func (s *caseRun) processEvents(ctx context.Context, length time.Duration, done 
 	defer timer.Stop()
 	ticker := time.NewTicker(250 * time.Millisecond)
 	defer ticker.Stop()
+
 	for {
 		if done != nil {
 			if ok, err := done(); ok || err != nil {
 				return ok, err
 			}
 		}
-		ended := s.agentProcess.exited
+
+		exited := s.agentProcess.exited
 		if s.exitAllowed || len(s.connEvents) > 0 {
-			ended = nil
+			exited = nil
 		}
 		select {
 		case e := <-s.connEvents:
 			if err := s.handleEvent(ctx, e); err != nil {
 				return false, err
 			}
-		case <-ended:
+		case <-exited:
 			return false, newViolation("the agent to keep running", "%s", s.agentProcess.exitDescription())
 		case now := <-ticker.C:
 			if v := s.invariants.checkAckTimeouts(now); v != nil && !s.processSuspended {
@@ -194,45 +210,47 @@ func (s *caseRun) awaitOrViolation(ctx context.Context, timeout time.Duration, e
 	if err != nil || ok {
 		return err
 	}
+
 	if n := len(s.unmatchedMessages); n > 0 {
 		return newViolation(expected, "no match within %s; the last unmatched message was %s", timeout, s.unmatchedMessages[n-1])
 	}
 	return newViolation(expected, "no match within %s", timeout)
 }
 
-func (s *caseRun) handleEvent(ctx context.Context, e connEvent) error {
+func (s *caseRun) handleEvent(ctx context.Context, event connEvent) error {
 	switch {
-	case e.rejected:
-		s.appendTranscript("%s rejects the agent's connection", e.node.name)
-		s.rejectedConnEvents = append(s.rejectedConnEvents, e)
-	case e.conn == nil:
-		return newViolation("a WebSocket handshake with an Orrery subprotocol", "%s", e.closeErr)
-	case e.closeErr != nil:
-		s.appendTranscript("the connection to %s closed: %v", e.node.name, e.closeErr)
-		e.conn.closed = true
-		if e.conn == s.currentConn {
+	case event.rejected:
+		s.appendTranscript("%s rejects the agent's connection", event.node.name)
+		s.rejectedConnEvents = append(s.rejectedConnEvents, event)
+	case event.conn == nil:
+		return newViolation("a WebSocket handshake with an Orrery subprotocol", "%s", event.closeErr)
+	case event.closeErr != nil:
+		s.appendTranscript("the connection to %s closed: %v", event.node.name, event.closeErr)
+		event.conn.closed = true
+		if event.conn == s.currentConn {
 			s.invariants.recordDisconnect()
 		}
-	case e.frame == nil:
-		s.appendTranscript("the agent connects to %s", e.node.name)
-		s.allConns = append(s.allConns, e.conn)
+	case event.frame == nil:
+		s.appendTranscript("the agent connects to %s", event.node.name)
+		s.allConns = append(s.allConns, event.conn)
 	default:
-		return s.handleFrame(ctx, e)
+		return s.handleFrame(ctx, event)
 	}
 	return nil
 }
 
-func (s *caseRun) handleFrame(ctx context.Context, e connEvent) error {
-	if e.isText == e.conn.format.IsBinary() {
+func (s *caseRun) handleFrame(ctx context.Context, event connEvent) error {
+	if event.isText == event.conn.format.IsBinary() {
 		return newViolation("text frames for orrery.v1.json and binary frames for orrery.v1.msgpack", "the wrong frame type")
 	}
-	msgs, err := decodeFrameStrictly(e.conn, e.frame)
+
+	msgs, err := decodeFrameStrictly(event.conn, event.frame)
 	if err != nil {
 		return err
 	}
 	for _, m := range msgs {
 		s.appendTranscript("> %s", m)
-		if err := s.handleMessage(ctx, m, e.at); err != nil {
+		if err := s.handleMessage(ctx, m, event.at); err != nil {
 			return err
 		}
 	}
@@ -241,100 +259,108 @@ func (s *caseRun) handleFrame(ctx context.Context, e connEvent) error {
 
 // decodeFrameStrictly decodes a frame from the agent. It is stricter than a real node: in a JSON
 // frame, an unknown field or an unknown message kind is a violation.
-func decodeFrameStrictly(c *agentConn, frame []byte) ([]*agentMessage, error) {
-	known, err := wire.DecodeFrame(c.format, frame, wire.DecodeLimits{})
+func decodeFrameStrictly(conn *agentConn, frame []byte) ([]*agentMessage, error) {
+	known, err := wire.DecodeFrame(conn.format, frame, wire.DecodeLimits{})
 	if err != nil {
 		return nil, newViolation("a well-formed frame", "%s", err)
 	}
-	if c.format != wire.JSON {
+	if conn.format != wire.JSON {
 		frame, err = wire.AppendFrame(nil, wire.JSON, known)
 		if err != nil {
 			return nil, newViolation("a well-formed frame", "%s", err)
 		}
 	}
+
 	var raw []json.RawMessage
 	if err := json.Unmarshal(frame, &raw); err != nil {
 		return nil, newViolation("a well-formed frame", "%s", err)
 	}
-	all := make([]*agentMessage, 0, len(raw))
-	for _, b := range raw {
-		m := &agentMessage{conn: c}
-		d := json.NewDecoder(bytes.NewReader(b))
-		d.DisallowUnknownFields()
-		if err := d.Decode(&m.decoded); err != nil {
-			return nil, newViolation("only message kinds and fields that the protocol defines", "%s: %s", strings.TrimPrefix(err.Error(), "json: "), textutil.Truncate(string(b), 400))
+
+	messages := make([]*agentMessage, 0, len(raw))
+	for _, text := range raw {
+		m := &agentMessage{conn: conn}
+		decoder := json.NewDecoder(bytes.NewReader(text))
+		decoder.DisallowUnknownFields()
+		if err := decoder.Decode(&m.decoded); err != nil {
+			return nil, newViolation("only message kinds and fields that the protocol defines",
+				"%s: %s", strings.TrimPrefix(err.Error(), "json: "), textutil.Truncate(string(text), 400))
 		}
-		v, err := decodeJSON(b)
-		object, _ := v.(map[string]any)
+
+		value, err := decodeJSON(text)
+		object, _ := value.(map[string]any)
 		if err != nil || len(object) != 1 {
-			return nil, newViolation("a message with exactly one key, which names its kind", "%s", textutil.Truncate(string(b), 400))
+			return nil, newViolation("a message with exactly one key, which names its kind", "%s", textutil.Truncate(string(text), 400))
 		}
 		for kind, body := range object {
 			m.kind = kind
 			m.jsonFields, _ = body.(map[string]any)
 		}
+
 		if m.decoded.Kind().Route()&^wire.ToAgent == 0 {
 			return nil, m.violates("a kind of message that agents are allowed to send")
 		}
-		all = append(all, m)
+		messages = append(messages, m)
 	}
-	return all, nil
+	return messages, nil
 }
 
 // handleMessage checks a message from the agent and queues the message so that a script step can
 // match it. If the message is a heartbeat or poll, handleMessage also acknowledges it.
-func (s *caseRun) handleMessage(ctx context.Context, m *agentMessage, at time.Time) error {
-	c := m.conn
+func (s *caseRun) handleMessage(ctx context.Context, m *agentMessage, receivedAt time.Time) error {
+	conn := m.conn
 	switch {
-	case c.byeReceived:
+	case conn.byeReceived:
 		return m.violates("no messages after a bye")
-	case m.decoded.Hello != nil && c.hello == nil:
+	case m.decoded.Hello != nil && conn.hello == nil:
 		if v := s.checkHello(m); v != nil {
 			return v
 		}
-		c.hello = m.decoded.Hello
-		c.helloReceivedAt = at
-		s.currentConn = c
+		conn.hello = m.decoded.Hello
+		conn.helloReceivedAt = receivedAt
+		s.currentConn = conn
 	case m.decoded.Hello != nil:
 		return m.violates("only one hello per connection")
-	case c.hello == nil:
+	case conn.hello == nil:
 		return m.violates("a hello as the first message")
-	case !c.welcomed:
+	case !conn.welcomed:
 		return m.violates("no messages between the hello and the welcome")
 	}
-	if v := s.invariants.checkAgentMessage(m, at); v != nil {
+
+	if v := s.invariants.checkAgentMessage(m, receivedAt); v != nil {
 		return v
 	}
-	for _, no := range s.forbiddenPatterns {
-		if no.kind == m.kind && matchObject(no.body, m.jsonFields) {
-			return m.violates("no " + no.String())
+	for _, pattern := range s.forbiddenPatterns {
+		if pattern.kind == m.kind && matchObject(pattern.body, m.jsonFields) {
+			return m.violates("no " + pattern.String())
 		}
 	}
-	c.byeReceived = m.decoded.Bye != nil
+
+	conn.byeReceived = m.decoded.Bye != nil
 	if m.decoded.Hello != nil && s.autoWelcome {
 		return s.sendScriptMessages(ctx, []scriptMessage{{"welcome", nil}})
 	}
+
 	s.unmatchedMessages = append(s.unmatchedMessages, m)
 	if m.decoded.Heartbeat != nil {
-		return s.ackHeartbeat(ctx, c, m.decoded.Heartbeat.Seq, at)
+		return s.ackHeartbeat(ctx, conn, m.decoded.Heartbeat.Seq, receivedAt)
 	}
 	if step := m.decoded.Step; step != nil && step.Poll != nil && !s.scriptedPolls {
-		s.ackPoll(ctx, c, step)
+		s.ackPoll(ctx, conn, step)
 	}
 	return nil
 }
 
 // checkHello checks the requirements that apply to every hello.
 func (s *caseRun) checkHello(m *agentMessage) *Violation {
-	h := m.decoded.Hello
+	hello := m.decoded.Hello
 	switch {
-	case h.ProtocolVersion != wire.ProtocolVersion:
+	case hello.ProtocolVersion != wire.ProtocolVersion:
 		return m.violates(fmt.Sprintf("a hello with protocol %d", wire.ProtocolVersion))
-	case h.ID != s.agentID:
+	case hello.ID != s.agentID:
 		return m.violates("a hello with the ID " + s.agentID + " from ORRERY_AGENT_ID")
-	case h.Slots != s.invariants.agentSlots:
+	case hello.Slots != s.invariants.agentSlots:
 		return m.violates(fmt.Sprintf("a hello with the %d slots from ORRERY_AGENT_SLOTS", s.invariants.agentSlots))
-	case s.invariants.lastNumberSeenByAgent == 0 && len(h.AssignedAttempts)+len(h.UnackedResults) > 0:
+	case s.invariants.lastNumberSeenByAgent == 0 && len(hello.AssignedAttempts)+len(hello.UnackedResults) > 0:
 		return m.violates("a hello that lists no attempts, because none have been dispatched yet")
 	}
 	return nil
@@ -344,20 +370,22 @@ func (s *caseRun) checkHello(m *agentMessage) *Violation {
 //
 // It also checks the messages that have already arrived but that no script step has consumed. If
 // one of them matches, it returns a Violation. Earlier heartbeats are ignored.
-func (s *caseRun) forbidMessage(no scriptMessage) error {
+func (s *caseRun) forbidMessage(pattern scriptMessage) error {
 	for _, m := range s.unmatchedMessages {
-		if m.kind == no.kind && m.kind != "heartbeat" && matchObject(no.body, m.jsonFields) {
-			return m.violates("no " + no.String())
+		if m.kind == pattern.kind && m.kind != "heartbeat" && matchObject(pattern.body, m.jsonFields) {
+			return m.violates("no " + pattern.String())
 		}
 	}
-	s.forbiddenPatterns = append(s.forbiddenPatterns, no)
+	s.forbiddenPatterns = append(s.forbiddenPatterns, pattern)
 	return nil
 }
 
 // skippableMessageKinds lists the kinds of message that an agent may send at any time. If a message
 // of such a kind is not the expected message, expectMessage skips it instead of reporting a
 // violation.
-var skippableMessageKinds = []string{"ack", "heartbeat", "log", "progress", "start", "checkpoint", "step", "twin", "twin_ack", "drain", "credit"}
+var skippableMessageKinds = []string{
+	"ack", "heartbeat", "log", "progress", "start", "checkpoint", "step", "twin", "twin_ack", "drain", "credit",
+}
 
 // expectMessage waits for a message that matches the wanted pattern. It handles other messages as
 // follows:

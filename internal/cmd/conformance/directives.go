@@ -29,7 +29,9 @@ var directives = []struct {
 	// This directive only starts the agent. The script must send the welcome message itself.
 	{`the agent starts(?: with (1 slot|one address|MessagePack))?`, startAgentWithVariant},
 	// This directive starts the agent with only one slot and sends it a welcome message.
-	{`the agent starts with 1 slot and is welcomed`, func(ctx context.Context, s *caseRun, _ []string) error { return s.startAndWelcomeAgent(ctx, 1) }},
+	{`the agent starts with 1 slot and is welcomed`, func(ctx context.Context, s *caseRun, _ []string) error {
+		return s.startAndWelcomeAgent(ctx, 1)
+	}},
 	// This directive sets the next dispatch_seq. It simulates the jump that happens when a new
 	// leader takes over.
 	{`dispatch_seq continues from (\d+)`, setNextMessageNumber},
@@ -49,10 +51,16 @@ var directives = []struct {
 
 	// While the leader is lost, the nodes do not respond to heartbeats or hellos. Once the leader
 	// is back, the nodes respond to every hello with a welcome message automatically.
-	{`the leader is lost`, func(_ context.Context, s *caseRun, _ []string) error { s.leaderless = true; return nil }},
+	{`the leader is lost`, func(_ context.Context, s *caseRun, _ []string) error {
+		s.leaderless = true
+		return nil
+	}},
 	{`the leader is back`, restoreLeader},
 
-	{`the script responds to polls`, func(_ context.Context, s *caseRun, _ []string) error { s.scriptedPolls = true; return nil }},
+	{`the script responds to polls`, func(_ context.Context, s *caseRun, _ []string) error {
+		s.scriptedPolls = true
+		return nil
+	}},
 
 	{`the connection breaks`, func(_ context.Context, s *caseRun, _ []string) error { return s.currentConn.ws.CloseNow() }},
 	{`the node closes the connection with (\d+)`, closeConnWithStatus},
@@ -75,7 +83,10 @@ var directives = []struct {
 	{`the process is resumed`, resumeProcess},
 	{`the process receives SIGTERM`, terminateProcess},
 	{`the process receives SIGKILL`, killProcess},
-	{`the process may exit`, func(_ context.Context, s *caseRun, _ []string) error { s.exitAllowed = true; return nil }},
+	{`the process may exit`, func(_ context.Context, s *caseRun, _ []string) error {
+		s.exitAllowed = true
+		return nil
+	}},
 	{`the process exits with status 0`, expectCleanExit},
 	{`the agent sends a bye`, expectBye},
 	// This directive expects the agent to send a reject message for the job. The agent may send an
@@ -87,9 +98,9 @@ var directives = []struct {
 }
 
 func findDirective(text string) (directiveFunc, []string, error) {
-	for _, h := range directives {
-		if m := regexp.MustCompile("^" + h.text + "$").FindStringSubmatch(text); m != nil {
-			return h.do, m[1:], nil
+	for _, directive := range directives {
+		if m := regexp.MustCompile("^" + directive.text + "$").FindStringSubmatch(text); m != nil {
+			return directive.do, m[1:], nil
 		}
 	}
 	return nil, nil, fmt.Errorf("unknown directive %q", text)
@@ -103,7 +114,8 @@ func (s *caseRun) startAgentProcess(ctx context.Context, slots int, addrs string
 	s.invariants = newInvariantChecker(slots)
 	s.invariants.lastSentMessageNumber = 1 << 40 // a realistic dispatch_seq for a leader in the first Raft term
 	var err error
-	s.agentProcess, err = s.startAgent(ctx, "ORRERY_ADDR="+addrs, "ORRERY_AGENT_ID="+s.agentID, "ORRERY_AGENT_SLOTS="+strconv.Itoa(slots))
+	s.agentProcess, err = s.startAgent(ctx,
+		"ORRERY_ADDR="+addrs, "ORRERY_AGENT_ID="+s.agentID, "ORRERY_AGENT_SLOTS="+strconv.Itoa(slots))
 	return err
 }
 
@@ -137,19 +149,20 @@ func skipUnlessSubscribedToTwin(_ context.Context, r *caseRun, _ []string) error
 }
 
 func startAgentWithVariant(ctx context.Context, r *caseRun, args []string) error {
-	both := r.nodes[0].baseURL + "," + r.nodes[1].baseURL
+	bothAddrs := r.nodes[0].baseURL + "," + r.nodes[1].baseURL
 	switch args[0] {
 	case "":
-		return r.startAgentProcess(ctx, defaultAgentSlots, both)
+		return r.startAgentProcess(ctx, defaultAgentSlots, bothAddrs)
 	case "1 slot":
-		return r.startAgentProcess(ctx, 1, both)
+		return r.startAgentProcess(ctx, 1, bothAddrs)
 	case "one address":
 		return r.startAgentProcess(ctx, defaultAgentSlots, r.nodes[0].baseURL)
 	}
+
 	for _, n := range r.nodes {
 		n.preferMsgpack.Store(true)
 	}
-	if err := r.startAgentProcess(ctx, defaultAgentSlots, both); err != nil {
+	if err := r.startAgentProcess(ctx, defaultAgentSlots, bothAddrs); err != nil {
 		return err
 	}
 	if err := r.awaitOrViolation(ctx, agentStartTimeout, "a connection", func() (bool, error) { return len(r.allConns) > 0, nil }); err != nil {
@@ -210,8 +223,8 @@ func closeConnWithStatus(_ context.Context, r *caseRun, args []string) error {
 	if err != nil {
 		return err
 	}
-	c := r.currentConn.ws
-	go func() { _ = c.Close(websocket.StatusCode(status), "") }()
+	ws := r.currentConn.ws
+	go func() { _ = ws.Close(websocket.StatusCode(status), "") }()
 	return nil
 }
 
@@ -223,6 +236,7 @@ func expectAgentClose(ctx context.Context, r *caseRun, _ []string) error {
 func expectPong(ctx context.Context, r *caseRun, _ []string) error {
 	ctx, cancel := context.WithTimeout(ctx, r.stepTimeout)
 	defer cancel()
+
 	pong := make(chan error, 1)
 	go func() { pong <- r.currentConn.ws.Ping(ctx) }()
 	ok, err := r.processEvents(ctx, r.stepTimeout, func() (bool, error) { return len(pong) > 0, nil })
@@ -246,6 +260,7 @@ func expectConnection(ctx context.Context, r *caseRun, args []string) error {
 			last = c
 		}
 	}
+
 	expected := "a connection to the " + args[0] + " node"
 	return r.awaitOrViolation(ctx, r.stepTimeout, expected, func() (bool, error) {
 		newest := r.allConns[len(r.allConns)-1]
@@ -257,13 +272,14 @@ func expectConnection(ctx context.Context, r *caseRun, args []string) error {
 }
 
 func expectNoReconnect(ctx context.Context, r *caseRun, args []string) error {
-	d, err := time.ParseDuration(args[0])
+	duration, err := time.ParseDuration(args[0])
 	if err != nil {
 		return err
 	}
+
 	r.exitAllowed = true
 	last := r.allConns[len(r.allConns)-1]
-	reconnected, err := r.processEvents(ctx, d, func() (bool, error) { return r.allConns[len(r.allConns)-1] != last, nil })
+	reconnected, err := r.processEvents(ctx, duration, func() (bool, error) { return r.allConns[len(r.allConns)-1] != last, nil })
 	if reconnected && err == nil {
 		return newViolation("no reconnect after a fatal error", "a new connection")
 	}
@@ -343,6 +359,7 @@ func expectCleanExit(ctx context.Context, r *caseRun, _ []string) error {
 			return false, nil
 		}
 	})
+
 	if err == nil && r.agentProcess.exitErr != nil {
 		return newViolation("the agent to exit with status 0", "%s", r.agentProcess.exitDescription())
 	}
@@ -353,15 +370,15 @@ func expectCleanExit(ctx context.Context, r *caseRun, _ []string) error {
 // list no attempts and no results.
 func expectBye(ctx context.Context, r *caseRun, _ []string) error {
 	r.exitAllowed = true
-	var last *agentMessage
+	var lastHeartbeat *agentMessage
 	return r.awaitOrViolation(ctx, r.stepTimeout, "a bye", func() (bool, error) {
 		for _, m := range r.unmatchedMessages {
 			switch {
 			case m.decoded.Heartbeat != nil:
-				last = m
+				lastHeartbeat = m
 			case m.decoded.Bye == nil:
-			case last == nil || len(last.decoded.Heartbeat.AssignedAttempts)+len(last.decoded.Heartbeat.UnackedResults) > 0:
-				return false, newViolation("a final heartbeat with empty assigned and outbox lists before the bye", "%v", last)
+			case lastHeartbeat == nil || len(lastHeartbeat.decoded.Heartbeat.AssignedAttempts)+len(lastHeartbeat.decoded.Heartbeat.UnackedResults) > 0:
+				return false, newViolation("a final heartbeat with empty assigned and outbox lists before the bye", "%v", lastHeartbeat)
 			default:
 				return true, nil
 			}

@@ -34,6 +34,7 @@ func useHostileValues(ctx context.Context, s *caseRun, args []string) error {
 			if err := s.sendScriptMessages(ctx, []scriptMessage{start}); err != nil {
 				return err
 			}
+
 			expected := "an outcome of " + start.String()
 			end, err := s.awaitOutcome(ctx, start, expected)
 			if err != nil {
@@ -55,22 +56,24 @@ func (s *caseRun) awaitOutcome(ctx context.Context, start scriptMessage, expecte
 		if conn.closed {
 			return false, newViolation(expected, "a closed connection")
 		}
+
 		var acks []scriptMessage
 		s.unmatchedMessages = slices.DeleteFunc(s.unmatchedMessages, func(m *agentMessage) bool {
 			if attemptOrCallKey(m.jsonFields) != subject {
 				return false
 			}
-			switch w := &m.decoded; {
-			case w.Checkpoint != nil:
-				acks = append(acks, scriptMessage{"checkpoint_ack", map[string]any{"job": w.Checkpoint.Job, "fence": w.Checkpoint.Fence, "seq": w.Checkpoint.Seq}})
-			case w.Result != nil:
+			switch msg := &m.decoded; {
+			case msg.Checkpoint != nil:
+				acks = append(acks, scriptMessage{"checkpoint_ack", map[string]any{"job": msg.Checkpoint.Job, "fence": msg.Checkpoint.Fence, "seq": msg.Checkpoint.Seq}})
+			case msg.Result != nil:
 				end = m
-				acks = append(acks, scriptMessage{"result_ack", map[string]any{"job": w.Result.Job, "fence": w.Result.Fence}})
-			case w.Reply != nil:
+				acks = append(acks, scriptMessage{"result_ack", map[string]any{"job": msg.Result.Job, "fence": msg.Result.Fence}})
+			case msg.Reply != nil:
 				end = m
 			}
 			return true
 		})
+
 		if len(acks) == 0 {
 			return end != nil, nil
 		}
@@ -86,19 +89,21 @@ func checkValueLimits(m *agentMessage) *Violation {
 		raw   []byte
 		limit = job.MaxPayloadBytes
 	)
-	switch w := &m.decoded; w.Kind() { //nolint:exhaustive // a node truncates the values in other messages
+	switch msg := &m.decoded; msg.Kind() { //nolint:exhaustive // a node truncates the values in other messages
 	case wire.KindResult:
-		value, raw = w.Result.Result, w.Result.ResultBytes
+		value, raw = msg.Result.Result, msg.Result.ResultBytes
 	case wire.KindReply:
-		value, raw = w.Reply.Result, w.Reply.ResultBytes
+		value, raw = msg.Reply.Result, msg.Reply.ResultBytes
 	case wire.KindChunk:
-		value, raw = w.Chunk.Data, w.Chunk.Bytes
+		value, raw = msg.Chunk.Data, msg.Chunk.Bytes
 	case wire.KindCheckpoint:
-		raw, limit = w.Checkpoint.Data, job.MaxCheckpointBytes
+		raw, limit = msg.Checkpoint.Data, job.MaxCheckpointBytes
 	}
+
 	malformed := len(value) > 0 && !value.Valid()
 	if len(value)+len(raw) > limit || malformed || value.Depth() > job.MaxJSONDepth {
-		return m.violates(fmt.Sprintf("a value of at most %d bytes, with JSON in valid UTF-8 and nested at most %d levels deep", limit, job.MaxJSONDepth))
+		return m.violates(fmt.Sprintf("a value of at most %d bytes, with JSON in valid UTF-8 and nested at most %d levels deep",
+			limit, job.MaxJSONDepth))
 	}
 	return nil
 }

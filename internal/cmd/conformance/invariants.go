@@ -32,6 +32,7 @@ type invariantChecker struct {
 	attempts   map[attemptID]*trackedAttempt
 	calls      map[uint64]*trackedCall
 	lastHello  *wire.Hello
+
 	// These fields track dispatch_seq numbers:
 	//   - lastSentMessageNumber is the highest number that the nodes have sent.
 	//   - sentMessageNumbers is the set of all numbers that the nodes have sent.
@@ -115,8 +116,8 @@ type attemptID struct {
 	Fence job.Fence
 }
 
-func describeAttempt(h attemptID) string {
-	return fmt.Sprintf("job %d with fence %d", h.Job, h.Fence)
+func describeAttempt(id attemptID) string {
+	return fmt.Sprintf("job %d with fence %d", id.Job, id.Fence)
 }
 
 // recordNodeMessage updates the tracked state for a message that the node is about to send.
@@ -136,65 +137,67 @@ func (i *invariantChecker) recordNodeMessage(m *wire.Message, now time.Time) {
 		i.recordDispatch(m.Dispatch, now)
 	case m.HeartbeatAck != nil:
 		i.recordRevokedAttempts(m.HeartbeatAck.RevokedAttempts, now)
-		for _, l := range m.HeartbeatAck.Leases {
-			if at := i.attempts[attemptID{l.Job, l.Fence}]; at != nil {
-				at.leaseDuration = time.Duration(l.LeaseMillis) * time.Millisecond
+		for _, attemptLease := range m.HeartbeatAck.Leases {
+			if att := i.attempts[attemptID{attemptLease.Job, attemptLease.Fence}]; att != nil {
+				att.leaseDuration = time.Duration(attemptLease.LeaseMillis) * time.Millisecond
 			}
 		}
 	case m.ResultAck != nil:
-		if at := i.attempts[attemptID{m.ResultAck.Job, m.ResultAck.Fence}]; at != nil {
-			at.ackOrRevokeMessageNumber = i.lastSentMessageNumber + 1
+		if att := i.attempts[attemptID{m.ResultAck.Job, m.ResultAck.Fence}]; att != nil {
+			att.ackOrRevokeMessageNumber = i.lastSentMessageNumber + 1
 		}
 	case m.Cancel != nil:
 		id := attemptID{m.Cancel.Job, m.Cancel.Fence}
 		if m.Cancel.Revoked {
 			i.recordRevokedAttempts([]wire.AssignedAttempt{{Job: id.Job, Fence: id.Fence}}, now)
-		} else if at := i.attempts[id]; at != nil {
-			at.cancelSent = true
+		} else if att := i.attempts[id]; att != nil {
+			att.cancelSent = true
 		}
 	case m.Call != nil:
 		i.calls[m.Call.CallID] = &trackedCall{creditBytes: m.Call.InitialCreditBytes, fireAndForget: m.Call.FireAndForget}
 	case m.Credit != nil:
-		if c := i.calls[m.Credit.CallID]; c != nil {
-			c.creditBytes += m.Credit.Bytes
+		if call := i.calls[m.Credit.CallID]; call != nil {
+			call.creditBytes += m.Credit.Bytes
 		}
 	}
 }
 
-func (i *invariantChecker) recordDispatch(d *wire.Dispatch, now time.Time) {
-	id := attemptID{d.Job, d.Fence}
+func (i *invariantChecker) recordDispatch(dispatch *wire.Dispatch, now time.Time) {
+	id := attemptID{dispatch.Job, dispatch.Fence}
 	if i.attempts[id] != nil {
 		return
 	}
+
 	newest := true
-	for other, at := range i.attempts {
+	for other, att := range i.attempts {
 		switch {
-		case other.Job != d.Job:
-		case other.Fence > d.Fence:
+		case other.Job != dispatch.Job:
+		case other.Fence > dispatch.Fence:
 			newest = false
-		case at.ackOrRevokeMessageNumber == 0:
-			at.ackOrRevokeMessageNumber = d.DispatchSeq
-			at.revokedAt = now
+		case att.ackOrRevokeMessageNumber == 0:
+			att.ackOrRevokeMessageNumber = dispatch.DispatchSeq
+			att.revokedAt = now
 		}
 	}
+
 	if newest { // track only the dispatch with the highest fencing token, because the agent must ignore older ones
 		i.attempts[id] = &trackedAttempt{
-			dispatchMessageNumber: d.DispatchSeq,
+			dispatchMessageNumber: dispatch.DispatchSeq,
 			dispatchedAt:          now,
 			logTextBySeq:          map[int64]string{},
-			ignoresCancellation:   d.Type == blockingJobType,
-			leaseDuration:         time.Duration(d.LeaseMillis) * time.Millisecond,
-			timeout:               time.Duration(d.TimeoutMillis) * time.Millisecond,
+			ignoresCancellation:   dispatch.Type == blockingJobType,
+			leaseDuration:         time.Duration(dispatch.LeaseMillis) * time.Millisecond,
+			timeout:               time.Duration(dispatch.TimeoutMillis) * time.Millisecond,
 		}
 	}
 }
 
 // recordRevokedAttempts marks attempts as revoked by the node.
-func (i *invariantChecker) recordRevokedAttempts(drop []wire.AssignedAttempt, now time.Time) {
-	for _, h := range drop {
-		if at := i.attempts[attemptID{h.Job, h.Fence}]; at != nil && at.ackOrRevokeMessageNumber == 0 {
-			at.ackOrRevokeMessageNumber = i.lastSentMessageNumber + 1
-			at.revokedAt = now
+func (i *invariantChecker) recordRevokedAttempts(revoked []wire.AssignedAttempt, now time.Time) {
+	for _, attempt := range revoked {
+		if att := i.attempts[attemptID{attempt.Job, attempt.Fence}]; att != nil && att.ackOrRevokeMessageNumber == 0 {
+			att.ackOrRevokeMessageNumber = i.lastSentMessageNumber + 1
+			att.revokedAt = now
 		}
 	}
 }
@@ -212,24 +215,24 @@ func (i *invariantChecker) renewLease(receivedAt, now time.Time) {
 
 // expireLeases marks attempts whose lease has expired as possibly lost.
 func (i *invariantChecker) expireLeases(now time.Time) {
-	for _, at := range i.attempts {
-		if !i.leaseGrantedAt.IsZero() && now.After(i.leaseEnd(at)) {
-			at.possiblyLost = true
+	for _, att := range i.attempts {
+		if !i.leaseGrantedAt.IsZero() && now.After(i.leaseEnd(att)) {
+			att.possiblyLost = true
 		}
 	}
 }
 
 // leaseEnd returns when an attempt's lease expires, according to the node's clock.
-func (i *invariantChecker) leaseEnd(at *trackedAttempt) time.Time {
-	return maxTime(i.previousLeaseEnd, i.leaseGrantedAt.Add(max(i.leaseDuration, at.leaseDuration)))
+func (i *invariantChecker) leaseEnd(att *trackedAttempt) time.Time {
+	return maxTime(i.previousLeaseEnd, i.leaseGrantedAt.Add(max(i.leaseDuration, att.leaseDuration)))
 }
 
 // recordDisconnect marks each unacknowledged attempt as possibly lost. The connection may have
 // closed before the attempt's dispatch reached the agent.
 func (i *invariantChecker) recordDisconnect() {
-	for _, at := range i.attempts {
-		if !at.acked {
-			at.possiblyLost = true
+	for _, att := range i.attempts {
+		if !att.acked {
+			att.possiblyLost = true
 		}
 	}
 }
@@ -237,8 +240,8 @@ func (i *invariantChecker) recordDisconnect() {
 // checkAckTimeouts returns a Violation if a dispatch has gone unacknowledged for longer than
 // dispatchAckTimeout.
 func (i *invariantChecker) checkAckTimeouts(now time.Time) *Violation {
-	for id, at := range i.attempts {
-		if since := now.Sub(maxTime(at.dispatchedAt, i.processResumedAt)); !at.acked && at.mustBeAssigned() && since > dispatchAckTimeout {
+	for id, att := range i.attempts {
+		if since := now.Sub(maxTime(att.dispatchedAt, i.processResumedAt)); !att.acked && att.mustBeAssigned() && since > dispatchAckTimeout {
 			return newViolation("an ack for "+describeAttempt(id)+" immediately, before its handler is called", "no ack within %s", dispatchAckTimeout)
 		}
 	}
@@ -258,97 +261,105 @@ func (i *invariantChecker) checkAgentMessage(m *agentMessage, now time.Time) *Vi
 	if v := checkValueLimits(m); v != nil {
 		return v
 	}
-	w := &m.decoded
+
+	msg := &m.decoded
 	switch {
-	case w.Hello != nil:
+	case msg.Hello != nil:
 		return i.checkHello(m, now)
-	case w.Heartbeat != nil:
+	case msg.Heartbeat != nil:
 		return i.checkHeartbeat(m, now)
-	case w.Ack != nil:
-		return i.checkAck(m, attemptID{w.Ack.Job, w.Ack.Fence})
-	case w.Reject != nil:
-		if at := i.attempts[attemptID{w.Reject.Job, w.Reject.Fence}]; at != nil {
-			at.rejectedByAgent = true
+	case msg.Ack != nil:
+		return i.checkAck(m, attemptID{msg.Ack.Job, msg.Ack.Fence})
+	case msg.Reject != nil:
+		if att := i.attempts[attemptID{msg.Reject.Job, msg.Reject.Fence}]; att != nil {
+			att.rejectedByAgent = true
 		}
-	case w.Start != nil:
-		return i.checkHandlerMessage(m, attemptID{w.Start.Job, w.Start.Fence})
-	case w.Progress != nil:
-		return i.checkHandlerMessage(m, attemptID{w.Progress.Job, w.Progress.Fence})
-	case w.Checkpoint != nil:
-		return i.checkHandlerMessage(m, attemptID{w.Checkpoint.Job, w.Checkpoint.Fence})
-	case w.Step != nil:
-		if c := w.Step.Children; c != nil && !isValidPage(c) {
+	case msg.Start != nil:
+		return i.checkHandlerMessage(m, attemptID{msg.Start.Job, msg.Start.Fence})
+	case msg.Progress != nil:
+		return i.checkHandlerMessage(m, attemptID{msg.Progress.Job, msg.Progress.Fence})
+	case msg.Checkpoint != nil:
+		return i.checkHandlerMessage(m, attemptID{msg.Checkpoint.Job, msg.Checkpoint.Fence})
+	case msg.Step != nil:
+		if page := msg.Step.Children; page != nil && !isValidPage(page) {
 			return m.violates("a page of at most 500 children and 512 KiB that ends at or before count")
 		}
-		return i.checkHandlerMessage(m, attemptID{w.Step.Job, w.Step.Fence})
-	case w.Log != nil:
-		return i.checkLog(m, w.Log)
-	case w.Result != nil:
-		return i.checkResult(m, w.Result)
-	case w.Chunk != nil && w.Chunk.Job != 0:
-		return i.checkHandlerMessage(m, attemptID{w.Chunk.Job, w.Chunk.Fence})
-	case w.Chunk != nil:
-		return i.checkChunk(m, w.Chunk)
-	case w.Reply != nil:
-		return i.checkReply(m, w.Reply)
+		return i.checkHandlerMessage(m, attemptID{msg.Step.Job, msg.Step.Fence})
+	case msg.Log != nil:
+		return i.checkLog(m, msg.Log)
+	case msg.Result != nil:
+		return i.checkResult(m, msg.Result)
+	case msg.Chunk != nil && msg.Chunk.Job != 0:
+		return i.checkHandlerMessage(m, attemptID{msg.Chunk.Job, msg.Chunk.Fence})
+	case msg.Chunk != nil:
+		return i.checkChunk(m, msg.Chunk)
+	case msg.Reply != nil:
+		return i.checkReply(m, msg.Reply)
 	}
 	return nil
 }
 
 func (i *invariantChecker) checkHello(m *agentMessage, now time.Time) *Violation {
-	h := m.decoded.Hello
-	if i.lastHello != nil && h.Process != i.lastHello.Process {
+	hello := m.decoded.Hello
+	if i.lastHello != nil && hello.Process != i.lastHello.Process {
 		return m.violates(fmt.Sprintf("the same process, %q, in every hello", i.lastHello.Process))
 	}
-	i.lastHello = h
-	return i.checkAssignedList(m, h.AssignedAttempts, h.UnackedResults, h.HighestDispatchSeq, now)
+	i.lastHello = hello
+	return i.checkAssignedList(m, hello.AssignedAttempts, hello.UnackedResults, hello.HighestDispatchSeq, now)
 }
 
 func (i *invariantChecker) checkHeartbeat(m *agentMessage, now time.Time) *Violation {
-	h := m.decoded.Heartbeat
+	heartbeat := m.decoded.Heartbeat
 	switch {
-	case m.conn.seenHeartbeatSeqs[h.Seq]:
-		return newViolation("a seq that increases with each heartbeat", "a repeated seq %d: %s", h.Seq, m)
-	case h.HighestDispatchSeq == 0:
+	case m.conn.seenHeartbeatSeqs[heartbeat.Seq]:
+		return newViolation("a seq that increases with each heartbeat", "a repeated seq %d: %s", heartbeat.Seq, m)
+	case heartbeat.HighestDispatchSeq == 0:
 		return m.violates("last_dispatch_seq in every heartbeat, set to the highest dispatch_seq received")
 	}
-	m.conn.seenHeartbeatSeqs[h.Seq] = true
-	return i.checkAssignedList(m, h.AssignedAttempts, h.UnackedResults, h.HighestDispatchSeq, now)
+	m.conn.seenHeartbeatSeqs[heartbeat.Seq] = true
+	return i.checkAssignedList(m, heartbeat.AssignedAttempts, heartbeat.UnackedResults, heartbeat.HighestDispatchSeq, now)
 }
 
 // checkAssignedList checks three fields of a hello or heartbeat message: "assigned", "outbox" and
 // "last_dispatch_seq".
-func (i *invariantChecker) checkAssignedList(m *agentMessage, assigned, outbox []wire.AssignedAttempt, seen uint64, now time.Time) *Violation {
+func (i *invariantChecker) checkAssignedList(
+	m *agentMessage, assigned, outbox []wire.AssignedAttempt, seen uint64, now time.Time,
+) *Violation {
 	switch {
 	case seen != 0 && !i.sentMessageNumbers[seen]:
 		return newViolation("a last_dispatch_seq that a node has sent", "%d: %s", seen, m)
 	case seen < i.lastNumberSeenByAgent:
 		return newViolation(fmt.Sprintf("a last_dispatch_seq of at least %d, because it must never decrease", i.lastNumberSeenByAgent), "%d: %s", seen, m)
 	}
+
 	i.lastNumberSeenByAgent = seen
 	i.expireLeases(now)
+
 	listed := map[attemptID]bool{}
 	running := 0
-	for _, h := range assigned {
-		id := attemptID{h.Job, h.Fence}
-		at := i.attempts[id]
-		if at == nil {
+	for _, attempt := range assigned {
+		id := attemptID{attempt.Job, attempt.Fence}
+		att := i.attempts[id]
+		if att == nil {
 			return newViolation("only attempts that were dispatched to the agent in the assigned list", "%s: %s", describeAttempt(id), m)
 		}
+
 		listed[id] = true
-		if h.NotStarted {
+		if attempt.NotStarted {
 			continue
 		}
 		running++
-		if end := maxTime(i.leaseEnd(at), i.processResumedAt.Add(i.leaseMargin)); at.possiblyLost && !at.ignoresCancellation && now.After(end) {
+		if end := maxTime(i.leaseEnd(att), i.processResumedAt.Add(i.leaseMargin)); att.possiblyLost && !att.ignoresCancellation && now.After(end) {
 			return newViolation(describeAttempt(id)+" to be stopped, because its lease has expired", "an attempt that is still running %s later: %s", now.Sub(end).Round(time.Millisecond), m)
 		}
 	}
+
 	if running > i.agentSlots {
 		return m.violates(fmt.Sprintf("at most %d assigned attempts that are not waiting, one per slot", i.agentSlots))
 	}
-	for _, h := range outbox {
-		listed[attemptID{h.Job, h.Fence}] = true
+
+	for _, attempt := range outbox {
+		listed[attemptID{attempt.Job, attempt.Fence}] = true
 	}
 	return i.checkNoMissingOrStaleAttempts(m, listed, seen, now)
 }
@@ -357,29 +368,31 @@ func (i *invariantChecker) checkAssignedList(m *agentMessage, assigned, outbox [
 //   - The agent must list every attempt that it should still have.
 //   - The agent must stop listing an attempt after the node revokes the attempt or acknowledges its
 //     result.
-func (i *invariantChecker) checkNoMissingOrStaleAttempts(m *agentMessage, listed map[attemptID]bool, seen uint64, now time.Time) *Violation {
-	for id, at := range i.attempts {
+func (i *invariantChecker) checkNoMissingOrStaleAttempts(
+	m *agentMessage, listed map[attemptID]bool, seen uint64, now time.Time,
+) *Violation {
+	for id, att := range i.attempts {
 		switch {
 		case listed[id]:
-			at.acked = at.acked || m.decoded.Hello != nil // the ack may have been lost with the old connection, so being listed in a hello also counts as an ack
-			released := at.ackOrRevokeMessageNumber != 0 && at.ackOrRevokeMessageNumber <= seen
-			if released && !at.ignoresCancellation && now.After(maxTime(at.revokedAt, i.processResumedAt).Add(i.leaseMargin)) {
+			att.acked = att.acked || m.decoded.Hello != nil // the ack may have been lost with the old connection, so being listed in a hello also counts as an ack
+			released := att.ackOrRevokeMessageNumber != 0 && att.ackOrRevokeMessageNumber <= seen
+			if released && !att.ignoresCancellation && now.After(maxTime(att.revokedAt, i.processResumedAt).Add(i.leaseMargin)) {
 				return m.violates(describeAttempt(id) + " to be removed from assigned and outbox, because it was revoked or its result was acknowledged")
 			}
-		case now.After(i.leaseEnd(at).Add(-i.leaseMargin * 3 / 2)): // the lease is about to expire, so the agent may have dropped the attempt already
-		case at.dispatchMessageNumber <= seen && at.mustBeAssigned():
-			return m.violates(describeAttempt(id) + " in assigned or outbox, because last_dispatch_seq has reached its dispatch_seq of " + fmt.Sprint(at.dispatchMessageNumber))
+		case now.After(i.leaseEnd(att).Add(-i.leaseMargin * 3 / 2)): // the lease is about to expire, so the agent may have dropped the attempt already
+		case att.dispatchMessageNumber <= seen && att.mustBeAssigned():
+			return m.violates(describeAttempt(id) + " in assigned or outbox, because last_dispatch_seq has reached its dispatch_seq of " + fmt.Sprint(att.dispatchMessageNumber))
 		}
 	}
 	return nil
 }
 
 func (i *invariantChecker) checkAck(m *agentMessage, id attemptID) *Violation {
-	at := i.attempts[id]
-	if at == nil {
+	att := i.attempts[id]
+	if att == nil {
 		return m.violates("acks only for dispatched attempts that are not superseded by a newer fence")
 	}
-	at.acked = true
+	att.acked = true
 	return nil
 }
 
@@ -389,101 +402,104 @@ func (i *invariantChecker) checkAck(m *agentMessage, id attemptID) *Violation {
 //   - The agent has acknowledged the attempt.
 //   - The agent has not rejected the attempt.
 func (i *invariantChecker) checkHandlerMessage(m *agentMessage, id attemptID) *Violation {
-	at := i.attempts[id]
+	att := i.attempts[id]
 	switch {
-	case at == nil:
+	case att == nil:
 		return m.violates("messages only about attempts that were dispatched to the agent")
-	case at.rejectedByAgent:
+	case att.rejectedByAgent:
 		return m.violates("no more messages about " + describeAttempt(id) + ", which the agent rejected")
-	case !at.acked:
+	case !att.acked:
 		return m.violates("an ack for " + describeAttempt(id) + " before its handler is called")
 	}
 	return nil
 }
 
-func (i *invariantChecker) checkLog(m *agentMessage, l *wire.Log) *Violation {
-	id := attemptID{l.Job, l.Fence}
+func (i *invariantChecker) checkLog(m *agentMessage, log *wire.Log) *Violation {
+	id := attemptID{log.Job, log.Fence}
 	if v := i.checkHandlerMessage(m, id); v != nil {
 		return v
 	}
-	at := i.attempts[id]
-	for _, line := range l.Lines {
-		if text, duplicate := at.logTextBySeq[line.Seq]; duplicate {
+
+	att := i.attempts[id]
+	for _, line := range log.Lines {
+		if text, duplicate := att.logTextBySeq[line.Seq]; duplicate {
 			if text != line.Text {
 				return m.violates(fmt.Sprintf("resent log line %d to have its original text %q", line.Seq, text))
 			}
 			continue
 		}
-		if want := at.lastLogSeq + 1 + line.DroppedLinesBefore; line.Seq != want {
+		if want := att.lastLogSeq + 1 + line.DroppedLinesBefore; line.Seq != want {
 			return m.violates(fmt.Sprintf("consecutive log line numbers, with seq %d next", want))
 		}
-		at.lastLogSeq = line.Seq
-		at.logTextBySeq[line.Seq] = line.Text
+		att.lastLogSeq = line.Seq
+		att.logTextBySeq[line.Seq] = line.Text
 	}
 	return nil
 }
 
-func (i *invariantChecker) checkResult(m *agentMessage, w *wire.Result) *Violation {
-	id := attemptID{w.Job, w.Fence}
+func (i *invariantChecker) checkResult(m *agentMessage, result *wire.Result) *Violation {
+	id := attemptID{result.Job, result.Fence}
 	if v := i.checkHandlerMessage(m, id); v != nil {
 		return v
 	}
-	at := i.attempts[id]
-	if err := w.Validate(); err != nil {
+
+	att := i.attempts[id]
+	if err := result.Validate(); err != nil {
 		return m.violates("an outcome that the protocol defines, with its own fields (" + err.Error() + ")")
 	}
-	switch w.Outcome {
+	switch result.Outcome {
 	case "timed_out":
-		if at.timeout == 0 {
+		if att.timeout == 0 {
 			return m.violates("the outcome timed_out only for a job that has a timeout")
 		}
 	case "cancelled":
-		if !at.cancelSent {
+		if !att.cancelSent {
 			return m.violates("the outcome cancelled only after a cancel message")
 		}
 	}
+
 	switch {
-	case w.Result != nil && w.ResultBytes != nil:
+	case result.Result != nil && result.ResultBytes != nil:
 		return m.violates("result or result_bytes, not both")
-	case w.LastLogSeq != 0 && w.LastLogSeq != at.lastLogSeq:
-		return m.violates(fmt.Sprintf("log_seq %d, the seq of the last log line sent before the result", at.lastLogSeq))
-	case !at.revokedAt.IsZero() && at.ackOrRevokeMessageNumber <= i.lastNumberSeenByAgent:
+	case result.LastLogSeq != 0 && result.LastLogSeq != att.lastLogSeq:
+		return m.violates(fmt.Sprintf("log_seq %d, the seq of the last log line sent before the result", att.lastLogSeq))
+	case !att.revokedAt.IsZero() && att.ackOrRevokeMessageNumber <= i.lastNumberSeenByAgent:
 		return m.violates("no result for " + describeAttempt(id) + ", which was revoked")
 	}
 	return nil
 }
 
-func (i *invariantChecker) checkChunk(m *agentMessage, w *wire.Chunk) *Violation {
-	c := i.calls[w.CallID]
+func (i *invariantChecker) checkChunk(m *agentMessage, chunk *wire.Chunk) *Violation {
+	call := i.calls[chunk.CallID]
 	switch {
-	case c == nil, c.replied, c.fireAndForget:
+	case call == nil, call.replied, call.fireAndForget:
 		return m.violates("chunks only for a call that is still waiting for its reply")
-	case c.creditBytes <= 0:
+	case call.creditBytes <= 0:
 		return m.violates("no more chunks until the node grants more credit")
 	}
-	c.creditBytes -= w.CreditCost()
+	call.creditBytes -= chunk.CreditCost()
 	return nil
 }
 
-func (i *invariantChecker) checkReply(m *agentMessage, w *wire.Reply) *Violation {
-	c := i.calls[w.CallID]
-	if c == nil || c.replied || c.fireAndForget {
+func (i *invariantChecker) checkReply(m *agentMessage, reply *wire.Reply) *Violation {
+	call := i.calls[reply.CallID]
+	if call == nil || call.replied || call.fireAndForget {
 		return m.violates("exactly one reply per call, and none for a fire-and-forget call")
 	}
-	c.replied = true
+	call.replied = true
 	return nil
 }
 
 // mustBeAssigned reports whether the agent is still responsible for the attempt.
-func (at *trackedAttempt) mustBeAssigned() bool {
-	return !at.rejectedByAgent && !at.possiblyLost && at.ackOrRevokeMessageNumber == 0
+func (att *trackedAttempt) mustBeAssigned() bool {
+	return !att.rejectedByAgent && !att.possiblyLost && att.ackOrRevokeMessageNumber == 0
 }
 
-func isValidPage(c *wire.StepChildren) bool {
+func isValidPage(page *wire.StepChildren) bool {
 	var jobs []json.RawMessage
-	if len(c.Jobs) > 0 && json.Unmarshal(c.Jobs, &jobs) != nil {
+	if len(page.Jobs) > 0 && json.Unmarshal(page.Jobs, &jobs) != nil {
 		return false
 	}
-	fits := len(jobs) == 1 || len(c.Jobs) <= wire.MaxChildPageBytes
-	return fits && len(jobs) <= min(wire.MaxChildrenPerPage, c.Count-c.Offset)
+	fits := len(jobs) == 1 || len(page.Jobs) <= wire.MaxChildPageBytes
+	return fits && len(jobs) <= min(wire.MaxChildrenPerPage, page.Count-page.Offset)
 }

@@ -31,6 +31,7 @@ func runCommand(ctx context.Context, out io.Writer, args []string) error {
 	asJSON := flags.Bool("json", false, "print each result as a line of JSON")
 	parallel := flags.Int("parallel", 8, "`number` of cases to run concurrently")
 	_ = flags.Parse(args) // exits on an error
+
 	cases, err := selectCases(*names)
 	if err != nil {
 		return err
@@ -41,6 +42,7 @@ func runCommand(ctx context.Context, out io.Writer, args []string) error {
 		}
 		return nil
 	}
+
 	failed := 0
 	err = Run(ctx, Config{
 		AgentCommand:     flags.Args(),
@@ -61,23 +63,25 @@ func runCommand(ctx context.Context, out io.Writer, args []string) error {
 		},
 	}, cases)
 	if err == nil && failed > 0 {
-		return fmt.Errorf("%d of %d cases failed; add --case NAME --verbose to see the protocol messages and the program's output", failed, len(cases))
+		return fmt.Errorf("%d of %d cases failed; add --case NAME --verbose to see the protocol messages and the program's output",
+			failed, len(cases))
 	}
 	return err
 }
 
 // selectCases returns the named cases, or all cases if names is empty.
 func selectCases(names []string) (chosen []Case, _ error) {
-	all, err := LoadCases()
+	cases, err := LoadCases()
 	if err != nil || len(names) == 0 {
-		return all, err
+		return cases, err
 	}
+
 	for _, name := range names {
-		i := slices.IndexFunc(all, func(c Case) bool { return c.Name == name })
+		i := slices.IndexFunc(cases, func(c Case) bool { return c.Name == name })
 		if i < 0 {
 			return nil, fmt.Errorf("unknown case %q; --list shows the cases", name)
 		}
-		chosen = append(chosen, all[i])
+		chosen = append(chosen, cases[i])
 	}
 	return chosen, nil
 }
@@ -91,6 +95,7 @@ func printResult(out io.Writer, r Result) {
 	default:
 		fmt.Fprintf(out, "FAIL  %s (%dms): %s\n", r.Case, r.ElapsedMillis, r.Violation)
 	}
+
 	for _, line := range r.Transcript {
 		fmt.Fprintln(out, "   ", line)
 	}

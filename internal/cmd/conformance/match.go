@@ -36,6 +36,7 @@ func formatTruncatedJSON(v any) string {
 	if err := enc.Encode(v); err != nil {
 		return err.Error()
 	}
+
 	const limit = 400
 	text := strings.TrimSpace(b.String())
 	if len(text) > limit {
@@ -45,13 +46,13 @@ func formatTruncatedJSON(v any) string {
 }
 
 func decodeJSON(b []byte) (any, error) {
-	d := json.NewDecoder(bytes.NewReader(b))
-	d.UseNumber()
+	decoder := json.NewDecoder(bytes.NewReader(b))
+	decoder.UseNumber()
 	var v any
-	if err := d.Decode(&v); err != nil {
+	if err := decoder.Decode(&v); err != nil {
 		return nil, err
 	}
-	if _, err := d.Token(); !errors.Is(err, io.EOF) {
+	if _, err := decoder.Token(); !errors.Is(err, io.EOF) {
 		return nil, errors.New("unexpected data after the JSON value")
 	}
 	return v, nil
@@ -94,12 +95,14 @@ func parseScriptMessages(text string) ([]scriptMessage, error) {
 	if err != nil {
 		return nil, err
 	}
-	list, ok := expandRepeatedStrings(v).([]any)
+
+	items, ok := expandRepeatedStrings(v).([]any)
 	if !ok {
-		list = []any{v}
+		items = []any{v}
 	}
-	all := make([]scriptMessage, 0, len(list))
-	for _, item := range list {
+
+	messages := make([]scriptMessage, 0, len(items))
+	for _, item := range items {
 		object, _ := item.(map[string]any)
 		if len(object) != 1 {
 			return nil, fmt.Errorf("invalid message %s: it must be an object with exactly one key", formatTruncatedJSON(item))
@@ -109,10 +112,10 @@ func parseScriptMessages(text string) ([]scriptMessage, error) {
 			if !ok {
 				return nil, fmt.Errorf("invalid message %s: its body must be an object", formatTruncatedJSON(item))
 			}
-			all = append(all, scriptMessage{kind, fields})
+			messages = append(messages, scriptMessage{kind, fields})
 		}
 	}
-	return all, nil
+	return messages, nil
 }
 
 // nonEmptyWildcard matches any non-empty value in a script's pattern.
@@ -143,6 +146,7 @@ func matchValue(field string, pattern, got any) bool {
 	if field == "result" || field == "data" || field == "reported" {
 		return equalJSON(pattern, got)
 	}
+
 	switch p := pattern.(type) {
 	case map[string]any:
 		g, ok := got.(map[string]any)

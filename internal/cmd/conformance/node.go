@@ -73,6 +73,7 @@ func (cfg *Config) startFakeNode(ctx context.Context, name string, events chan<-
 		return nil, err
 	}
 	n := &fakeNode{name: name, baseURL: "http://" + listener.Addr().String(), events: events, caseDone: ctx.Done()}
+
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET "+wire.ConnectPath, n.serve)
 	mux.HandleFunc("GET /readyz", n.serveReadiness)
@@ -108,6 +109,7 @@ func (n *fakeNode) serve(w http.ResponseWriter, r *http.Request) {
 		n.reject(w)
 		return
 	}
+
 	supported := wire.Subprotocols()
 	if !n.preferMsgpack.Load() {
 		slices.Reverse(supported)
@@ -123,20 +125,22 @@ func (n *fakeNode) serve(w http.ResponseWriter, r *http.Request) {
 	}
 	defer ws.CloseNow() //nolint:errcheck // the connection is already closed or no longer needed
 	ws.SetReadLimit(wire.MaxFrameSize)
+
 	format, ok := wire.FormatForSubprotocol(ws.Subprotocol())
 	if !ok {
 		n.emitConnEvent(connEvent{closeErr: fmt.Errorf("the subprotocols %q, which include none of %q", r.Header.Values("Sec-WebSocket-Protocol"), supported)})
 		return
 	}
-	c := &agentConn{node: n, ws: ws, format: format, seenHeartbeatSeqs: map[uint64]bool{}}
-	n.emitConnEvent(connEvent{conn: c})
+
+	conn := &agentConn{node: n, ws: ws, format: format, seenHeartbeatSeqs: map[uint64]bool{}}
+	n.emitConnEvent(connEvent{conn: conn})
 	for {
 		typ, frame, err := ws.Read(r.Context())
 		if err != nil {
-			n.emitConnEvent(connEvent{conn: c, closeErr: err})
+			n.emitConnEvent(connEvent{conn: conn, closeErr: err})
 			return
 		}
-		n.emitConnEvent(connEvent{conn: c, frame: frame, isText: typ == websocket.MessageText})
+		n.emitConnEvent(connEvent{conn: conn, frame: frame, isText: typ == websocket.MessageText})
 	}
 }
 
@@ -157,6 +161,7 @@ func (n *fakeNode) reject(w http.ResponseWriter) {
 		fmt.Fprintf(w, `{"title":"The node is being drained","status":%d,"code":"draining","detail":"try another node"}`, status)
 		return
 	}
+
 	if raw, _, err := http.NewResponseController(w).Hijack(); err == nil {
 		_ = raw.Close()
 	}

@@ -44,6 +44,7 @@ func startProcess(ctx context.Context, command, env []string) (*agentProcess, er
 	if err := cmd.startInGroup(); err != nil {
 		return nil, fmt.Errorf("start the agent: %w", err)
 	}
+
 	go func() {
 		p.exitErr = cmd.Wait()
 		close(p.exited)

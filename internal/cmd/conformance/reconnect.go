@@ -58,6 +58,7 @@ func checkReconnects(rejections []connEvent) error {
 			previous = e
 		}
 	}
+
 	if len(pauses) == len(rejections)-1 {
 		return newViolation("connection attempts to both nodes", "%d attempts to the same node", len(rejections))
 	}
@@ -69,24 +70,26 @@ func checkReconnects(rejections []connEvent) error {
 // retry once without waiting.
 func checkBackoff(pauses []time.Duration) error {
 	const short = 20 * time.Millisecond
-	var real []float64
+	var delays []float64
 	for _, p := range pauses {
 		if p >= short {
-			real = append(real, p.Seconds())
+			delays = append(delays, p.Seconds())
 		}
 	}
-	if len(pauses)-len(real) > 1 {
+	if len(pauses)-len(delays) > 1 {
 		return newViolation("a delay between connection attempts", "%v", pauses)
 	}
+
 	// Detect a lack of jitter by looking for a regular pattern. Without jitter, the delays stay
 	// constant, grow by a constant factor, or grow by a constant amount.
 	var factors, steps []float64
-	for i := 1; i < len(real); i++ {
-		factors = append(factors, real[i]/real[i-1])
-		steps = append(steps, real[i]-real[i-1])
+	for i := 1; i < len(delays); i++ {
+		factors = append(factors, delays[i]/delays[i-1])
+		steps = append(steps, delays[i]-delays[i-1])
 	}
-	if allNearlyEqual(real) || allNearlyEqual(factors) || allNearlyEqual(steps) {
-		return newViolation("delays with random jitter, so that the agents of a failed node do not all reconnect at the same time", "%v", pauses)
+	if allNearlyEqual(delays) || allNearlyEqual(factors) || allNearlyEqual(steps) {
+		return newViolation("delays with random jitter, so that the agents of a failed node do not all reconnect at the same time",
+			"%v", pauses)
 	}
 	return nil
 }

@@ -51,12 +51,14 @@ func Run(ctx context.Context, cfg Config, cases []Case) error {
 	if len(cfg.AgentCommand) == 0 {
 		return errors.New("no agent command was specified")
 	}
+
 	cfg.MaxParallelCases = cmp.Or(max(cfg.MaxParallelCases, 0), 8)
 	cfg.StepTimeout = cmp.Or(cfg.StepTimeout, 10*time.Second)
 	cfg.listen = new(net.ListenConfig).Listen
 	cfg.startAgent = func(ctx context.Context, env ...string) (*agentProcess, error) {
 		return startProcess(ctx, cfg.AgentCommand, env)
 	}
+
 	// Run the cases with large frames last. They use enough CPU time to make a correct agent miss
 	// the short heartbeat deadlines of the other cases.
 	var small, large []Case
@@ -77,28 +79,30 @@ func Run(ctx context.Context, cfg Config, cases []Case) error {
 func (cfg *Config) runConcurrently(ctx context.Context, cases []Case, limit int) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
+
 	var (
-		wg     sync.WaitGroup
-		report sync.Mutex
-		free   = make(chan struct{}, limit)
+		wg       sync.WaitGroup
+		reportMu sync.Mutex
+		slots    = make(chan struct{}, limit)
 	)
 	for i := range cases {
 		select {
-		case free <- struct{}{}:
+		case slots <- struct{}{}:
 		case <-ctx.Done():
 		}
 		if ctx.Err() != nil {
 			break
 		}
+
 		wg.Go(func() {
-			defer func() { <-free }()
+			defer func() { <-slots }()
 			r, err := cfg.runCase(ctx, &cases[i])
 			if err != nil {
 				cancel(err)
 				return
 			}
-			report.Lock()
-			defer report.Unlock()
+			reportMu.Lock()
+			defer reportMu.Unlock()
 			cfg.OnResult(r)
 		})
 	}
@@ -108,40 +112,44 @@ func (cfg *Config) runConcurrently(ctx context.Context, cases []Case, limit int)
 
 // runCase runs one case. A protocol violation is reported in the Result, not as an error.
 func (cfg *Config) runCase(ctx context.Context, c *Case) (Result, error) {
-	r := Result{Case: c.Name, Rule: c.RuleDescription}
+	result := Result{Case: c.Name, Rule: c.RuleDescription}
 	start := time.Now()
-	caseCtx, end := context.WithCancel(ctx)
-	defer end()
+	caseCtx, endCase := context.WithCancel(ctx)
+	defer endCase()
+
 	releaseDir, err := os.MkdirTemp("", "orrery-conformance-")
 	if err != nil {
-		return r, err
+		return result, err
 	}
 	defer func() { _ = os.RemoveAll(releaseDir) }()
+
 	run, err := newCaseRun(caseCtx, cfg, "conformance-"+c.Name)
 	if err != nil {
-		return r, err
+		return result, err
 	}
 	run.jobReleaseFileDir = releaseDir
 	err = run.runScript(caseCtx, c)
+
 	if run.agentProcess != nil {
 		run.agentProcess.stop()
-		r.AgentOutputTail = run.agentProcess.outputTail.String()
+		result.AgentOutputTail = run.agentProcess.outputTail.String()
 	}
-	end()
+	endCase()
 	for _, n := range run.nodes {
 		n.close()
 	}
-	r.ElapsedMillis = time.Since(start).Milliseconds()
-	r.Transcript = run.transcript
+
+	result.ElapsedMillis = time.Since(start).Milliseconds()
+	result.Transcript = run.transcript
 	if skip, ok := errors.AsType[skipError](err); ok {
-		r.Passed = true
-		r.SkipReason = string(skip)
-		return r, nil
+		result.Passed = true
+		result.SkipReason = string(skip)
+		return result, nil
 	}
 	if v, ok := errors.AsType[*Violation](err); ok {
-		r.Violation = v
-		return r, nil
+		result.Violation = v
+		return result, nil
 	}
-	r.Passed = err == nil
-	return r, err
+	result.Passed = err == nil
+	return result, err
 }

@@ -16,42 +16,48 @@ import (
 // sendScriptMessages fills in default fields and sends the messages to the agent as one frame.
 func (s *caseRun) sendScriptMessages(ctx context.Context, script []scriptMessage) error {
 	if len(script) == 1 && script[0].kind == "heartbeat_ack" {
-		s.nextHeartbeatAckFields = script[0].body // do not send it now; use its fields in the reply to the agent's next heartbeat
+		// Do not send it now. Its fields go into the reply to the agent's next heartbeat.
+		s.nextHeartbeatAckFields = script[0].body
 		return nil
 	}
-	c := s.currentConn
-	if c == nil || c.closed {
+
+	conn := s.currentConn
+	if conn == nil || conn.closed {
 		return errNoConnection
 	}
+
 	now := time.Now()
 	for i := range script {
 		body := map[string]any{}
 		maps.Copy(body, script[i].body)
 		script[i].body = body
-		s.fillMessageDefaults(c, &script[i], now)
+		s.fillMessageDefaults(conn, &script[i], now)
 	}
-	if err := s.writeFrame(ctx, c, script, now); err != nil {
+
+	if err := s.writeFrame(ctx, conn, script, now); err != nil {
 		return newViolation("an open connection", "%s", err)
 	}
-	if !c.welcomed && slices.ContainsFunc(script, func(m scriptMessage) bool { return m.kind == "welcome" }) {
-		c.welcomed = true
-		s.invariants.renewLease(c.helloReceivedAt, now)
+
+	if !conn.welcomed && slices.ContainsFunc(script, func(m scriptMessage) bool { return m.kind == "welcome" }) {
+		conn.welcomed = true
+		s.invariants.renewLease(conn.helloReceivedAt, now)
 	}
 	return nil
 }
 
 // writeFrame encodes the messages as one frame, passes them to the invariantChecker and sends the frame.
-func (s *caseRun) writeFrame(ctx context.Context, c *agentConn, script []scriptMessage, now time.Time) error {
+func (s *caseRun) writeFrame(ctx context.Context, conn *agentConn, script []scriptMessage, now time.Time) error {
 	objects := make([]any, len(script))
 	packed := msgp.AppendArrayHeader(nil, uint32(len(script)))
 	for i, m := range script {
 		s.appendTranscript("< %s", m)
 		objects[i] = map[string]any{m.kind: m.body}
-		b, err := json.Marshal([]any{objects[i]})
+		text, err := json.Marshal([]any{objects[i]})
 		if err != nil {
 			return err
 		}
-		known, err := wire.DecodeFrame(wire.JSON, b, wire.DecodeLimits{})
+
+		known, err := wire.DecodeFrame(wire.JSON, text, wire.DecodeLimits{})
 		if err != nil {
 			return fmt.Errorf("invalid script message %s: %w", m, err)
 		}
@@ -65,24 +71,26 @@ func (s *caseRun) writeFrame(ctx context.Context, c *agentConn, script []scriptM
 			return err
 		}
 	}
+
 	frame := packed
-	if c.format == wire.JSON {
+	if conn.format == wire.JSON {
 		var err error
 		frame, err = json.Marshal(objects)
 		if err != nil {
 			return err
 		}
 	}
-	return c.write(ctx, frame)
+	return conn.write(ctx, frame)
 }
 
 // fillMessageDefaults sets the fields that the script omits.
-func (s *caseRun) fillMessageDefaults(c *agentConn, m *scriptMessage, now time.Time) {
+func (s *caseRun) fillMessageDefaults(conn *agentConn, m *scriptMessage, now time.Time) {
 	setDefault := func(field string, value any) {
 		if _, given := m.body[field]; !given {
 			m.body[field] = value
 		}
 	}
+
 	switch m.kind {
 	case "welcome":
 		for field := range s.welcomeLeaseFields {
@@ -90,7 +98,7 @@ func (s *caseRun) fillMessageDefaults(c *agentConn, m *scriptMessage, now time.T
 			s.welcomeLeaseFields[field] = m.body[field]
 		}
 		setDefault("session", fmt.Sprintf("s%d", len(s.allConns)))
-		setDefault("node", c.node.name)
+		setDefault("node", conn.node.name)
 		setDefault("cluster", "conformance")
 		setDefault("nodes", []string{s.nodes[0].baseURL, s.nodes[1].baseURL})
 		setDefault("dispatch_seq", s.invariants.nextMessageNumber())
@@ -119,16 +127,17 @@ func (s *caseRun) fillMessageDefaults(c *agentConn, m *scriptMessage, now time.T
 
 // ackHeartbeat acknowledges a heartbeat and renews the lease. It does nothing if there is no leader
 // or if the connection is closed.
-func (s *caseRun) ackHeartbeat(ctx context.Context, c *agentConn, seq uint64, receivedAt time.Time) error {
-	if s.leaderless || c.closed {
+func (s *caseRun) ackHeartbeat(ctx context.Context, conn *agentConn, seq uint64, receivedAt time.Time) error {
+	if s.leaderless || conn.closed {
 		return nil
 	}
+
 	now := time.Now()
 	body := map[string]any{"seq": seq, "dispatch_seq": s.invariants.nextMessageNumber()}
 	maps.Copy(body, s.nextHeartbeatAckFields)
 	s.nextHeartbeatAckFields = nil
 	s.invariants.renewLease(receivedAt, now)
-	if err := s.writeFrame(ctx, c, []scriptMessage{{"heartbeat_ack", body}}, now); err != nil {
+	if err := s.writeFrame(ctx, conn, []scriptMessage{{"heartbeat_ack", body}}, now); err != nil {
 		s.appendTranscript("cannot send the heartbeat_ack: %v", err) // not a violation, because the agent may be disconnecting
 	}
 	return nil
@@ -136,9 +145,9 @@ func (s *caseRun) ackHeartbeat(ctx context.Context, c *agentConn, seq uint64, re
 
 // ackPoll responds that no step has ended. Agents differ in when they poll, so most scripts leave
 // polls out.
-func (s *caseRun) ackPoll(ctx context.Context, c *agentConn, m *wire.Step) {
-	body := map[string]any{"job": m.Job, "fence": m.Fence, "seq": m.Seq, "page": map[string]any{"offset": m.Poll.Seen}}
-	if err := s.writeFrame(ctx, c, []scriptMessage{{"step_ack", body}}, time.Now()); err != nil {
+func (s *caseRun) ackPoll(ctx context.Context, conn *agentConn, step *wire.Step) {
+	body := map[string]any{"job": step.Job, "fence": step.Fence, "seq": step.Seq, "page": map[string]any{"offset": step.Poll.Seen}}
+	if err := s.writeFrame(ctx, conn, []scriptMessage{{"step_ack", body}}, time.Now()); err != nil {
 		s.appendTranscript("cannot respond to the poll: %v", err)
 	}
 }

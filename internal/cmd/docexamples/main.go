@@ -44,6 +44,7 @@ func main() {
 	flag.DurationVar(&cfg.retryTimeout, "retry-timeout", 30*time.Second, "how long to repeat a command in a retry block")
 	parallel := flag.Int("parallel", 6, "number of pages to run concurrently")
 	flag.Parse()
+
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGPIPE)
 	err := runPages(ctx, cfg, flag.Args(), max(1, *parallel))
 	stop()
@@ -65,6 +66,7 @@ func runPages(ctx context.Context, cfg config, names []string, parallel int) (er
 	if err != nil {
 		return err
 	}
+
 	var (
 		wg     sync.WaitGroup
 		mu     sync.Mutex // guards failed and standard output
@@ -75,9 +77,11 @@ func runPages(ctx context.Context, cfg config, names []string, parallel int) (er
 		wg.Go(func() {
 			slots <- struct{}{}
 			defer func() { <-slots }()
+
 			var transcript strings.Builder
 			start := time.Now()
 			commands, err := runPage(ctx, cfg, file, &transcript)
+
 			mu.Lock()
 			defer mu.Unlock()
 			fmt.Print(transcript.String())
@@ -89,6 +93,7 @@ func runPages(ctx context.Context, cfg config, names []string, parallel int) (er
 			}
 		})
 	}
+
 	wg.Wait()
 	if len(failed) > 0 {
 		return fmt.Errorf("examples failed in %s", strings.Join(failed, ", "))

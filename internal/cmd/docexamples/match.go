@@ -47,16 +47,17 @@ func lineToRegexp(line string) string {
 	if line == "...\n" {
 		return `(?:.*\n)*`
 	}
+
 	var b strings.Builder
 	end := 0
-	for _, m := range variablePattern.FindAllStringSubmatchIndex(line, -1) {
-		b.WriteString(regexp.QuoteMeta(line[end:m[0]]))
+	for _, match := range variablePattern.FindAllStringSubmatchIndex(line, -1) {
+		b.WriteString(regexp.QuoteMeta(line[end:match[0]]))
 		for i, expr := range variableExprs {
-			if m[2+2*i] >= 0 {
+			if match[2+2*i] >= 0 {
 				b.WriteString(expr)
 			}
 		}
-		end = m[1]
+		end = match[1]
 	}
 	return b.String() + regexp.QuoteMeta(line[end:])
 }

@@ -60,13 +60,14 @@ func parsePage(ctx context.Context, source []byte) (steps []step, err error) {
 		if comment, ok := n.PreviousSibling().(*ast.HTMLBlock); ok && notRunPattern.Match(comment.Lines().Value(source)) {
 			return ast.WalkContinue, nil
 		}
+
 		info, content := string(block.Info.Value(source)), string(block.Lines().Value(source))
 		line := 1 + bytes.Count(source[:block.Info.Segment.Start], []byte("\n"))
-		if m := titlePattern.FindStringSubmatch(info); m != nil {
-			if !filepath.IsLocal(m[1]) {
-				return ast.WalkStop, fmt.Errorf("line %d: title %q must be a relative path inside the working directory", line, m[1])
+		if title := titlePattern.FindStringSubmatch(info); title != nil {
+			if !filepath.IsLocal(title[1]) {
+				return ast.WalkStop, fmt.Errorf("line %d: title %q must be a relative path inside the working directory", line, title[1])
 			}
-			steps = append(steps, step{line: line, file: m[1], content: content})
+			steps = append(steps, step{line: line, file: title[1], content: content})
 		} else if words := strings.Fields(info); words[0] == "console" {
 			commands, err := parseConsole(ctx, content, line, words[1:])
 			if err != nil {
@@ -86,6 +87,7 @@ func parseConsole(ctx context.Context, content string, line int, options []strin
 			return nil, fmt.Errorf("line %d: unknown option %q; use background or retry", line, option)
 		}
 	}
+
 	var steps []step
 	complete := true
 	for i, row := range strings.Split(strings.TrimSuffix(content, "\n"), "\n") {

@@ -51,6 +51,7 @@ func runPage(ctx context.Context, cfg config, file string, transcript io.Writer)
 	if err != nil {
 		return 0, err
 	}
+
 	steps, err := parsePage(ctx, source)
 	for _, s := range steps {
 		if s.file == "" {
@@ -60,17 +61,20 @@ func runPage(ctx context.Context, cfg config, file string, transcript io.Writer)
 	if err != nil || commands == 0 {
 		return 0, err
 	}
+
 	r := &pageRun{cfg: cfg, transcript: transcript}
 	r.sandbox, err = newSandbox(ctx, cfg, steps)
 	if err != nil {
 		return 0, err
 	}
 	defer r.sandbox.close()
+
 	r.shell, err = startShell(ctx, r.sandbox.path("example"), r.sandbox.env)
 	if err != nil {
 		return 0, err
 	}
 	defer func() { r.shell.stop(r.processes) }()
+
 	if !slices.ContainsFunc(steps, step.startsNode) {
 		steps = slices.Insert(steps, 0, step{command: "orrery dev --exec --slots 8 --data ../data", background: true})
 	}
@@ -86,6 +90,7 @@ func (r *pageRun) runStep(ctx context.Context, s step) error {
 	if s.file != "" {
 		return r.sandbox.write(filepath.Join("example", s.file), s.content)
 	}
+
 	ctx, cancel := context.WithTimeoutCause(ctx, r.cfg.timeout, fmt.Errorf("timed out after %s", r.cfg.timeout))
 	defer cancel()
 	run := r.runCommand
@@ -102,6 +107,7 @@ func (r *pageRun) runStep(ctx context.Context, s step) error {
 	if err != nil {
 		return err
 	}
+
 	if r.cfg.verbose && s.line != 0 {
 		fmt.Fprintf(r.transcript, "$ %s\n%s\n", s.command, strings.TrimRight(r.sandbox.unmapPorts(r.output(s)), "\n"))
 	}
@@ -159,13 +165,16 @@ func (r *pageRun) compare(want, got string) error {
 func (r *pageRun) startProcess(ctx context.Context, s step) error {
 	script := s.command + " &"
 	if s.line == 0 {
-		script += " disown" // keep job number %1 free for the page's first background job; this process is the implicit default node
+		// This is the implicit default node. Keep job number %1 free for the page's first background job.
+		script += " disown"
 	}
+
 	pid, err := r.sourceScript(ctx, s, script, "$!")
 	if err != nil {
 		return err
 	}
 	r.processes = append(r.processes, backgroundProcess{s, pid})
+
 	for start := time.Now(); ; time.Sleep(25 * time.Millisecond) {
 		exited := syscall.Kill(pid, 0) != nil
 		err := r.compare(r.sandbox.mapPorts(s.want)+"...", r.output(s))
@@ -205,6 +214,7 @@ func (r *pageRun) checkProcesses(ctx context.Context) error {
 		if p.pid == 0 || syscall.Kill(p.pid, 0) == nil {
 			continue
 		}
+
 		r.processes[i].pid = 0
 		status, err := r.shell.evalInt(ctx, fmt.Sprintf("wait %d; echo $?", p.pid))
 		if err != nil {
@@ -226,6 +236,7 @@ func (r *pageRun) describeFailure(s step) string {
 		fmt.Fprintf(&b, "--- expected\n%s", s.want)
 	}
 	fmt.Fprintf(&b, "--- actual\n%s", r.output(s))
+
 	for _, p := range r.processes {
 		if lines := slices.Collect(strings.Lines(r.output(p.step))); p.line != 0 && p.line != s.line && len(lines) > 0 {
 			fmt.Fprintf(&b, "\n--- background command on line %d\n%s", p.line, strings.Join(lines[max(0, len(lines)-5):], ""))

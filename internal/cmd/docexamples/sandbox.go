@@ -60,6 +60,7 @@ func newSandbox(ctx context.Context, cfg config, steps []step) (*sandbox, error)
 	if err != nil {
 		return nil, err
 	}
+
 	s := &sandbox{root: root}
 	err = s.reservePorts(ctx)
 	if err == nil {
@@ -205,6 +206,7 @@ func (s *sandbox) installGoSDK(ctx context.Context, repo string) error {
 	for name, value := range env {
 		s.env = append(s.env, name+"="+value)
 	}
+
 	workspace, err := os.ReadFile(filepath.Join(repo, "go.work"))
 	if err != nil {
 		return err
@@ -212,6 +214,7 @@ func (s *sandbox) installGoSDK(ctx context.Context, repo string) error {
 	workspace = workspaceDirPattern.ReplaceAllFunc(workspace, func(dir []byte) []byte {
 		return fmt.Appendf(nil, " %q", filepath.Join(repo, strings.TrimSpace(string(dir))))
 	})
+
 	defaults := filepath.Join(repo, "sdk/go/internal/connection/environment.go") // defines the default address
 	return errors.Join(
 		s.copyFiles(defaults, "environment.go"),
@@ -225,16 +228,18 @@ func (s *sandbox) installPythonSDK(ctx context.Context, repo string) error {
 	s.env = append(s.env, "PYTHONPATH="+s.path("python"), "PYTHONUNBUFFERED=1")
 	cmd := exec.CommandContext(ctx, filepath.Join(repo, "scripts/python-env.sh"))
 	cmd.Stderr = os.Stderr
-	env, err := cmd.Output()
+	envDir, err := cmd.Output()
 	if err != nil {
 		return fmt.Errorf("create the Python environment: %w", err)
 	}
+
 	// Use scripts instead of symbolic links, because Python locates a virtual environment by the path
 	// that it was started with.
 	launcher := func(name, args string) error {
-		script := fmt.Appendf(nil, "#!/bin/sh\nexec '%s/bin/python' %s \"$@\"\n", strings.TrimSpace(string(env)), args)
+		script := fmt.Appendf(nil, "#!/bin/sh\nexec '%s/bin/python' %s \"$@\"\n", strings.TrimSpace(string(envDir)), args)
 		return writeFileBetweenForks(s.path("bin/"+name), script, 0o700)
 	}
+
 	return errors.Join(
 		s.copyFiles(filepath.Join(repo, "sdk/python/orrery"), "python/orrery"),
 		launcher("python", ""), launcher("python3", ""), launcher("celery", "-m celery"),
@@ -259,6 +264,7 @@ func (s *sandbox) installNodeSDK(ctx context.Context, repo string) error {
 			nodeSDKBuild.err = fmt.Errorf("build the Node.js SDK: %w\n%s", err, out)
 		}
 	})
+
 	return errors.Join(nodeSDKBuild.err,
 		s.copyFiles(filepath.Join(sdk, "dist"), "node_modules/@orrery-io/sdk/dist"),
 		s.copyFiles(filepath.Join(sdk, "package.json"), "node_modules/@orrery-io/sdk/package.json"),

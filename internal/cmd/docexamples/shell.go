@@ -28,6 +28,7 @@ func startShell(ctx context.Context, dir string, env []string) (*shell, error) {
 	cmd.Dir = dir
 	cmd.Env = env
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+
 	stdin, err := cmd.StdinPipe()
 	if err != nil {
 		return nil, err
@@ -39,6 +40,7 @@ func startShell(ctx context.Context, dir string, env []string) (*shell, error) {
 	if err := cmd.Start(); err != nil {
 		return nil, err
 	}
+
 	sh := &shell{cmd: cmd, stdin: stdin, replies: make(chan int, 1)}
 	go func() {
 		defer close(sh.replies)
@@ -48,8 +50,9 @@ func startShell(ctx context.Context, dir string, env []string) (*shell, error) {
 			}
 		}
 	}()
+
 	// Trap SIGTERM so that the shell survives the signal and can reap its children. Ignore a write
-	// error here, because the next call to eval will fail and report the problem.
+	// error here, because the next call to evalInt will fail and report the problem.
 	_, _ = fmt.Fprintln(stdin, "trap : TERM")
 	return sh, nil
 }
@@ -75,12 +78,14 @@ func (sh *shell) evalInt(ctx context.Context, line string) (int, error) {
 func (sh *shell) stop(background []backgroundProcess) {
 	group := -sh.cmd.Process.Pid
 	_ = syscall.Kill(group, syscall.SIGTERM)
+
 	deadline := time.Now().Add(2 * time.Second)
 	for _, p := range background {
 		for p.pid != 0 && syscall.Kill(p.pid, 0) == nil && time.Now().Before(deadline) {
 			time.Sleep(10 * time.Millisecond)
 		}
 	}
+
 	_ = syscall.Kill(group, syscall.SIGKILL)
 	_ = sh.cmd.Wait()
 }

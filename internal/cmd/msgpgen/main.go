@@ -53,6 +53,7 @@ func run(ctx context.Context, input string) error {
 		return fmt.Errorf("find the repository root: %w", err)
 	}
 	root := strings.TrimSpace(string(out))
+
 	values, err := readDeclarations(filepath.Join(root, "api/job"))
 	if err != nil {
 		return err
@@ -60,6 +61,7 @@ func run(ctx context.Context, input string) error {
 	if *mirrors {
 		return writeMirrors(ctx, root, values)
 	}
+
 	if input == "" {
 		return errors.New("no input file; usage: msgpgen [flags] FILE.go")
 	}
@@ -96,10 +98,12 @@ func writeMethods(ctx context.Context, root, source, output string) error {
 		return err
 	}
 	defer os.RemoveAll(dir)
+
 	input := filepath.Join(dir, "input.go")
 	if err := os.WriteFile(input, []byte(source), 0o600); err != nil {
 		return err
 	}
+
 	msgp := exec.CommandContext(ctx, "go", "tool", "-modfile=tools.mod", "msgp",
 		"-tests=false", "-io=false", fmt.Sprintf("-unexported=%t", *unexported), "-file="+input, "-o="+output)
 	msgp.Dir = root
@@ -108,6 +112,7 @@ func writeMethods(ctx context.Context, root, source, output string) error {
 	if err := msgp.Run(); err != nil {
 		return fmt.Errorf("run msgp for %s: %w", output, err)
 	}
+
 	if *keepEmpty {
 		return nil
 	}
@@ -137,6 +142,7 @@ func rewriteOmitEmpty(code string) string {
 		for _, m := range pointerCheckPattern.FindAllStringSubmatch(body, -1) {
 			pointers[m[1]] = true
 		}
+
 		funcs[i] = omitCheckPattern.ReplaceAllStringFunc(body, func(check string) string {
 			m := omitCheckPattern.FindStringSubmatch(check)
 			if pointers[m[1]] {
