@@ -64,19 +64,21 @@ func (d device) measure(ctx context.Context, j *agent.Job[MeasureArgs]) ([]float
 		}
 		j.Logf("resuming after %d samples", len(samples))
 	}
-	every := time.NewTicker(max(j.Args.Every, time.Millisecond))
-	defer every.Stop()
+
+	ticker := time.NewTicker(max(j.Args.Every, time.Millisecond))
+	defer ticker.Stop()
 	for len(samples) < j.Args.Samples {
 		select {
-		case <-every.C:
+		case <-ticker.C:
 		case <-ctx.Done():
 			return nil, context.Cause(ctx)
 		}
-		v, err := d.readSensor(ctx)
+
+		sample, err := d.readSensor(ctx)
 		if err != nil {
 			return nil, err
 		}
-		samples = append(samples, v)
+		samples = append(samples, sample)
 		d.saveCheckpoint(ctx, j, samples)
 		j.ProgressStep(len(samples), j.Args.Samples, "")
 	}

@@ -45,11 +45,13 @@ func run(ctx context.Context, args []string) error {
 	addrs := strings.Split(cmp.Or(os.Getenv("ORRERY_ADDR"), client.DefaultAddr), ",")
 	flags := flag.NewFlagSet("edge", flag.ExitOnError)
 	id := flags.String("id", "", "the device's `name`")
+
 	switch {
 	case len(args) > 0 && args[0] == "device":
 		sensor := flags.String("sensor", "", "`file` that starts with the sensor's value")
 		dir := flags.String("folder", "edge-data", "`directory` for undelivered results")
 		_ = flags.Parse(args[1:])
+
 		cfg := deviceConfig(*id, addrs...)
 		cfg.Outbox = *dir
 		a, err := agent.New(cfg)
@@ -58,12 +60,14 @@ func run(ctx context.Context, args []string) error {
 		}
 		device{readSensor: fileSensor(*sensor), checkpointTimeout: time.Second}.registerHandlers(a)
 		return a.Run(ctx)
+
 	case len(args) > 0 && args[0] == "measure":
 		var m MeasureArgs
 		flags.IntVar(&m.Samples, "samples", 10, "`number` of samples to take")
 		flags.DurationVar(&m.Every, "every", time.Second, "`interval` between samples")
 		cronExpr := flags.String("schedule", "", "cron `expression` on which to measure, instead of measuring now")
 		_ = flags.Parse(args[1:])
+
 		c, err := client.New(client.Config{Addrs: addrs})
 		if err != nil {
 			return err
@@ -71,6 +75,7 @@ func run(ctx context.Context, args []string) error {
 		if *cronExpr != "" {
 			return scheduleMeasurement(ctx, c, *id, *cronExpr, m)
 		}
+
 		j, err := submitMeasurement(ctx, c, *id, m)
 		if err != nil {
 			return err

@@ -28,15 +28,17 @@ func main() {
 }
 
 func run(ctx context.Context) error {
-	data, err := os.MkdirTemp("", "embedded-")
+	dataDir, err := os.MkdirTemp("", "embedded-")
 	if err != nil {
 		return err
 	}
-	defer os.RemoveAll(data)
-	node, err := server.New(server.Config{Data: data, HTTP: "127.0.0.1:0"})
+	defer os.RemoveAll(dataDir)
+
+	node, err := server.New(server.Config{Data: dataDir, HTTP: "127.0.0.1:0"})
 	if err != nil {
 		return err
 	}
+
 	a, err := agent.New(agent.Config{
 		Addrs:             []string{node.URL()},
 		Log:               slog.New(slog.DiscardHandler),
@@ -57,11 +59,12 @@ func run(ctx context.Context) error {
 	agentCtx, stopAgent := context.WithCancel(ctx)
 	go func() { ended <- node.Run(nodeCtx) }()
 	go func() { ended <- a.Run(agentCtx) }()
+
 	err = submitAndWait(ctx, node.URL())
 	stopAgent()
-	first := <-ended
+	firstErr := <-ended
 	stopNode()
-	return errors.Join(err, first, <-ended)
+	return errors.Join(err, firstErr, <-ended)
 }
 
 // submitAndWait stands in for the rest of the application.
@@ -70,6 +73,7 @@ func submitAndWait(ctx context.Context, url string) error {
 	if err != nil {
 		return err
 	}
+
 	j, err := shout.Enqueue(ctx, c, "anybody there?")
 	if err != nil {
 		return err
@@ -78,6 +82,7 @@ func submitAndWait(ctx context.Context, url string) error {
 	if err != nil {
 		return err
 	}
+
 	fmt.Printf("job %d: %s\n", j.ID, text)
 	return nil
 }
