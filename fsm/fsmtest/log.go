@@ -29,7 +29,7 @@ type FakeRaftLog struct {
 	prepareHook PrepareFunc
 }
 
-// Open starts a state machine in dir and returns a Log for it. Call stop to shut the machine down.
+// Open starts a state machine in dir and returns a FakeRaftLog for it. Call stop to shut the machine down.
 // In a synctest bubble, stop must be called before the test function returns.
 func Open(t testing.TB, dir string) (l *FakeRaftLog, stop func()) {
 	t.Helper()
@@ -39,7 +39,7 @@ func Open(t testing.TB, dir string) (l *FakeRaftLog, stop func()) {
 	return l, stop
 }
 
-// RunInVirtualTime runs f with a new Log in a synctest bubble.
+// RunInVirtualTime runs f with a new FakeRaftLog in a synctest bubble.
 func RunInVirtualTime(t *testing.T, f func(t *testing.T, l *FakeRaftLog)) {
 	t.Helper()
 	dir := t.TempDir()
@@ -71,6 +71,7 @@ func (l *FakeRaftLog) Propose(ctx context.Context, items ...command.Item) ([]com
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.rejectHook != nil {
@@ -103,6 +104,7 @@ func (l *FakeRaftLog) Restore(path string) {
 	l.t.Helper()
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	l.sequencer.LastIndex++
 	if _, err := l.Machine.InstallSnapshot(l.t.Context(), path, fsm.SnapshotMarker{Index: l.sequencer.LastIndex, Term: 1}); err != nil {
 		l.t.Fatal(err)
@@ -145,15 +147,16 @@ func (l *FakeRaftLog) DamageRows(table, condition string) {
 
 func (l *FakeRaftLog) execSQL(statement string) {
 	l.t.Helper()
-	g, err := database.FindCurrentGeneration(l.dir)
+	generation, err := database.FindCurrentGeneration(l.dir)
 	if err != nil {
 		l.t.Fatal(err)
 	}
-	db, err := sql.Open("sqlite", g.DatabasePath()+"?_pragma=busy_timeout(10000)")
+	db, err := sql.Open("sqlite", generation.DatabasePath()+"?_pragma=busy_timeout(10000)")
 	if err != nil {
 		l.t.Fatal(err)
 	}
 	defer db.Close()
+
 	if _, err := db.ExecContext(l.t.Context(), statement); err != nil {
 		l.t.Fatal(err)
 	}

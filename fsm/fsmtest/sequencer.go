@@ -22,6 +22,7 @@ func StartMachine(t testing.TB, dir string) (m *fsm.Machine, stop func()) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ctx, cancel := context.WithCancel(context.Background()) //nolint:usetesting // ends before the machine is closed
 	var wg sync.WaitGroup
 	wg.Go(func() {
@@ -29,6 +30,7 @@ func StartMachine(t testing.TB, dir string) (m *fsm.Machine, stop func()) {
 			t.Error(err)
 		}
 	})
+
 	return m, func() {
 		cancel()
 		wg.Wait()
@@ -51,33 +53,40 @@ type Sequencer struct {
 }
 
 // Apply applies items to m as the next entry. prepare may be nil.
-func (s *Sequencer) Apply(t testing.TB, m *fsm.Machine, prepare PrepareFunc, items []command.Item) (results []command.Result, err error) {
+func (s *Sequencer) Apply(
+	t testing.TB, m *fsm.Machine, prepare PrepareFunc, items []command.Item,
+) (results []command.Result, err error) {
 	if prepare != nil {
 		done := prepare(items)
 		defer func() { done(results, err) }()
 	}
+
 	s.LastIndex++
 	s.lastEntryTime = max(s.lastEntryTime, job.TimeOf(time.Now()))
-	e := command.Entry{LeaderTime: s.lastEntryTime, WriterVersion: "test", Items: items}
-	data, err := e.Append(nil)
+	entry := command.Entry{LeaderTime: s.lastEntryTime, WriterVersion: "test", Items: items}
+	data, err := entry.Append(nil)
 	if err != nil {
 		return nil, err
 	}
-	all, err := m.Apply([]fsm.Entry{{Index: s.LastIndex, Term: s.Term, Data: data}})
+
+	resultsByEntry, err := m.Apply([]fsm.Entry{{Index: s.LastIndex, Term: s.Term, Data: data}})
 	if err != nil {
 		t.Error(err)
 		return nil, err
 	}
-	return all[0], nil
+	return resultsByEntry[0], nil
 }
 
 // MustPropose proposes commands as one entry and fails the test unless all of them succeed.
-func MustPropose(t testing.TB, propose func(context.Context, ...command.Item) ([]command.Result, error), commands ...command.Command) []command.Result {
+func MustPropose(
+	t testing.TB, propose func(context.Context, ...command.Item) ([]command.Result, error), commands ...command.Command,
+) []command.Result {
 	t.Helper()
 	items := make([]command.Item, len(commands))
 	for i, c := range commands {
 		items[i].Command = c
 	}
+
 	results, err := propose(t.Context(), items...)
 	if err != nil {
 		t.Fatal(err)

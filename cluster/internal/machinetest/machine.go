@@ -74,18 +74,19 @@ type Machine struct {
 	isUnknownCommand  func(command.Command) bool
 }
 
-// New returns a Machine that starts with the state stored on d. If d is nil, the Machine gets a
+// New returns a Machine that starts with the state stored on disk. If disk is nil, the Machine gets a
 // new, empty Disk.
-func New(d *DurableState) *Machine {
-	if d == nil {
-		d = &DurableState{}
+func New(disk *DurableState) *Machine {
+	if disk == nil {
+		disk = &DurableState{}
 	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
+
+	disk.mu.Lock()
+	defer disk.mu.Unlock()
 	return &Machine{
-		Disk:           d,
-		State:          d.State.Clone(),
-		syncedIndex:    d.State.AppliedIndex,
+		Disk:           disk,
+		State:          disk.State.Clone(),
+		syncedIndex:    disk.State.AppliedIndex,
 		ApplyBlockedCh: make(chan struct{}, 1),
 		appliedSignal:  make(chan struct{}),
 	}
@@ -100,54 +101,61 @@ func (m *Machine) Apply(entries []fsm.Entry) ([][]command.Result, error) {
 		chanutil.Notify(m.ApplyBlockedCh)
 		<-gate
 	}
+
 	m.Mu.Lock()
 	defer m.Mu.Unlock()
 	if m.ApplyErr != nil {
 		return nil, m.ApplyErr
 	}
-	out := make([][]command.Result, len(entries))
-	for i, e := range entries {
-		m.appliedIndexes = append(m.appliedIndexes, e.Index)
-		if e.Index <= m.State.AppliedIndex {
+
+	results := make([][]command.Result, len(entries))
+	for i, entry := range entries {
+		m.appliedIndexes = append(m.appliedIndexes, entry.Index)
+		if entry.Index <= m.State.AppliedIndex {
 			continue
 		}
-		d, err := command.Decode(e.Data)
+
+		decoded, err := command.Decode(entry.Data)
 		if err != nil {
-			return nil, fmt.Errorf("log entry %d: %w", e.Index, err)
+			return nil, fmt.Errorf("log entry %d: %w", entry.Index, err)
 		}
-		if d.LeaderTime < m.State.LastEntryTime || e.Term < m.State.AppliedTerm {
+		if decoded.LeaderTime < m.State.LastEntryTime || entry.Term < m.State.AppliedTerm {
 			return nil, errors.New("the time or term of the log entries decreased")
 		}
-		for _, it := range d.Items {
-			if m.isUnknownCommand != nil && m.isUnknownCommand(it.Command) {
-				return nil, fmt.Errorf("log entry %d: %w", e.Index, &command.UnknownKindError{Kind: it.Command.Kind(), WriterVersion: d.WriterVersion})
+		for _, item := range decoded.Items {
+			if m.isUnknownCommand != nil && m.isUnknownCommand(item.Command) {
+				return nil, fmt.Errorf("log entry %d: %w",
+					entry.Index, &command.UnknownKindError{Kind: item.Command.Kind(), WriterVersion: decoded.WriterVersion})
 			}
 		}
-		out[i] = m.State.apply(e.Index, d.Items)
-		m.State.AppliedIndex = e.Index
-		m.State.AppliedTerm = e.Term
-		m.State.LastEntryTime = d.LeaderTime
+
+		results[i] = m.State.apply(entry.Index, decoded.Items)
+		m.State.AppliedIndex = entry.Index
+		m.State.AppliedTerm = entry.Term
+		m.State.LastEntryTime = decoded.LeaderTime
 	}
+
 	close(m.appliedSignal)
 	m.appliedSignal = make(chan struct{})
-	return out, nil
+	return results, nil
 }
 
 func (s *State) apply(index uint64, items []command.Item) []command.Result {
 	results := make([]command.Result, len(items))
-	for i, it := range items {
-		id := ""
-		if it.Request != nil {
-			id = it.Request.ID
+	for i, item := range items {
+		requestID := ""
+		if item.Request != nil {
+			requestID = item.Request.ID
 		}
-		if first, ok := s.ResultByRequestID[id]; ok && id != "" {
+		if first, ok := s.ResultByRequestID[requestID]; ok && requestID != "" {
 			results[i] = first
 			results[i].Replayed = true
 			results[i].Dispatched = false
 			continue
 		}
+
 		results[i].Index = index
-		switch c := it.Command.(type) {
+		switch c := item.Command.(type) {
 		case *command.Submit:
 			s.JobPayloads = append(s.JobPayloads, string(c.Spec.Payload))
 			results[i].Job = job.ID(len(s.JobPayloads))
@@ -156,11 +164,12 @@ func (s *State) apply(index uint64, items []command.Item) []command.Result {
 		case *command.Migrate:
 			s.SchemaVersion = c.ToVersion
 		}
-		if id != "" {
+
+		if requestID != "" {
 			if s.ResultByRequestID == nil {
 				s.ResultByRequestID = map[string]command.Result{}
 			}
-			s.ResultByRequestID[id] = results[i]
+			s.ResultByRequestID[requestID] = results[i]
 		}
 	}
 	return results
@@ -177,13 +186,14 @@ func (m *Machine) AppliedPosition() (index, term uint64) {
 func (m *Machine) WaitApplied(ctx context.Context, index uint64) error {
 	for {
 		m.Mu.Lock()
-		applied, moved := m.State.AppliedIndex, m.appliedSignal
+		applied, changed := m.State.AppliedIndex, m.appliedSignal
 		m.Mu.Unlock()
 		if applied >= index {
 			return nil
 		}
+
 		select {
-		case <-moved:
+		case <-changed:
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
@@ -291,12 +301,14 @@ func (m *Machine) CopyDatabaseTo(_ context.Context, path string) (int64, error) 
 	if m.BeforeCopy != nil {
 		m.BeforeCopy(path)
 	}
+
 	m.Mu.Lock()
 	defer m.Mu.Unlock()
 	m.DatabaseCopyCount++
 	if m.CopyErr != nil {
 		return 0, m.CopyErr
 	}
+
 	b, err := json.Marshal(m.State)
 	if err != nil {
 		return 0, err
@@ -343,29 +355,31 @@ func (m *Machine) Reset(context.Context) (string, error) {
 func (m *Machine) Stats() fsm.Stats { return fsm.Stats{DatabaseBytes: 1000} }
 
 // InstallSnapshot implements cluster.Machine.
-func (m *Machine) InstallSnapshot(_ context.Context, path string, at fsm.SnapshotMarker) (fsm.SnapshotMarker, error) {
-	b, err := os.ReadFile(path)
+func (m *Machine) InstallSnapshot(_ context.Context, path string, marker fsm.SnapshotMarker) (fsm.SnapshotMarker, error) {
+	data, err := os.ReadFile(path)
 	if err != nil {
 		return fsm.SnapshotMarker{}, err
 	}
-	var s State
-	if err := json.Unmarshal(b, &s); err != nil {
+	var state State
+	if err := json.Unmarshal(data, &state); err != nil {
 		return fsm.SnapshotMarker{}, err
 	}
+
 	m.Mu.Lock()
-	if s.SnapshotMarker == nil { // a file without a snapshot marker is a backup that is being restored
-		s.SnapshotMarker = &at
-		s.AppliedIndex = at.Index
-		s.AppliedTerm = at.Term
-		s.LastEntryTime = max(s.LastEntryTime, m.State.LastEntryTime)
-		s.ClusterID = m.State.ClusterID
+	if state.SnapshotMarker == nil { // a file without a snapshot marker is a backup that is being restored
+		state.SnapshotMarker = &marker
+		state.AppliedIndex = marker.Index
+		state.AppliedTerm = marker.Term
+		state.LastEntryTime = max(state.LastEntryTime, m.State.LastEntryTime)
+		state.ClusterID = m.State.ClusterID
 	}
-	m.State = s
+	m.State = state
 	close(m.appliedSignal)
 	m.appliedSignal = make(chan struct{})
 	m.Mu.Unlock()
+
 	m.Flush()
-	return *s.SnapshotMarker, nil
+	return *state.SnapshotMarker, nil
 }
 
 // SyncedIndex implements cluster.Machine.
@@ -430,12 +444,12 @@ func (m *Machine) JobsChecksum() string {
 	return hex.EncodeToString(m.State.hash())
 }
 
-// FailApplyOnCommands makes Apply fail on each command for which f returns true. This simulates an
+// FailApplyOnCommands makes Apply fail on each command for which isUnknown returns true. This simulates an
 // older version of Orrery that does not know the command.
-func (m *Machine) FailApplyOnCommands(f func(command.Command) bool) {
+func (m *Machine) FailApplyOnCommands(isUnknown func(command.Command) bool) {
 	m.Mu.Lock()
 	defer m.Mu.Unlock()
-	m.isUnknownCommand = f
+	m.isUnknownCommand = isUnknown
 }
 
 // SetDivergenceAlarm implements cluster.Machine. It does nothing, because the alarm is used to mark

@@ -25,12 +25,14 @@ func (r *SlowReader) Read(b []byte) (int, error) {
 		r.unreadChunkTail = r.unreadChunkTail[n:]
 		return n, nil
 	}
+
 	if r.ChunksLeft == 0 {
 		if r.BlockEOFUntil != nil {
 			<-r.BlockEOFUntil
 		}
 		return 0, io.EOF
 	}
+
 	r.ChunksLeft--
 	time.Sleep(r.DelayPerChunk)
 	n := copy(b, r.Chunk)

@@ -23,15 +23,17 @@ func CreateEmpty(t testing.TB, dir string) {
 	if _, err := os.Stat(current); err == nil {
 		return
 	}
+
 	content, err := emptyDatabaseBytes()
 	if err != nil {
 		t.Fatal(err)
 	}
-	g := database.Generation{DataDir: dir, Number: 1}
+
+	generation := database.Generation{DataDir: dir, Number: 1}
 	if err := errors.Join(
-		os.MkdirAll(filepath.Dir(g.DatabasePath()), 0o700),
-		os.WriteFile(g.DatabasePath(), content, 0o600),
-		os.WriteFile(current, []byte(g.DirName()+"\n"), 0o600),
+		os.MkdirAll(filepath.Dir(generation.DatabasePath()), 0o700),
+		os.WriteFile(generation.DatabasePath(), content, 0o600),
+		os.WriteFile(current, []byte(generation.DirName()+"\n"), 0o600),
 	); err != nil {
 		t.Fatal(err)
 	}
@@ -44,6 +46,7 @@ var emptyDatabaseBytes = sync.OnceValues(func() ([]byte, error) {
 		return nil, err
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
+
 	db, err := database.Open(context.Background(), filepath.Join(dir, database.FileName), schema.Migrations())
 	if err != nil {
 		return nil, err

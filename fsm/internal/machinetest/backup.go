@@ -14,7 +14,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/backupfile"
 )
 
-// StrictDryRunRestore is like DryRunRestore, but treats an anomaly as an error.
+// StrictDryRunRestore is like fsm.DryRunRestore, but treats an anomaly as an error.
 func StrictDryRunRestore(ctx context.Context, path string, info backupfile.Info) error {
 	found, err := fsm.DryRunRestore(ctx, path, info)
 	if err == nil && found.Count > 0 {
@@ -29,6 +29,7 @@ func AlteredBackup(t *testing.T, content []byte, change func(*sql.DB)) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "altered")
 	WriteFile(t, path, string(content))
+
 	EditBackupFile(t, path, func() {
 		db, err := sql.Open("sqlite", path)
 		if err != nil {
@@ -56,6 +57,7 @@ func ValidateBackup(t *testing.T, path string) (backupfile.Info, error) {
 	return info, err
 }
 
+// WriteBackupFile writes a backup of the current state and returns its path.
 func (ha *Harness) WriteBackupFile() string {
 	ha.T.Helper()
 	path := filepath.Join(ha.T.TempDir(), "backup.db")
@@ -76,6 +78,7 @@ func EditBackupFile(t *testing.T, path string, change func()) {
 	if err := os.Truncate(path, info.Size()-backupfile.TrailerSize); err != nil {
 		t.Fatal(err)
 	}
+
 	change()
 	if err := backupfile.AddTrailer(t.Context(), path); err != nil {
 		t.Fatal(err)

@@ -15,51 +15,52 @@ func LastEventIDOfEntry(index uint64) job.EventID {
 	return job.EventID{Index: index, N: math.MaxUint32}
 }
 
-// ReadEvents reads exactly n events from s.
-func ReadEvents(t *testing.T, s *feed.Subscription, n int) []model.Event {
+// ReadEvents reads exactly n events from subscription.
+func ReadEvents(t *testing.T, subscription *feed.Subscription, n int) []model.Event {
 	t.Helper()
-	var all []model.Event
-	for len(all) < n {
-		events, err := s.Next(t.Context())
+	var received []model.Event
+	for len(received) < n {
+		events, err := subscription.Next(t.Context())
 		if err != nil {
-			t.Fatalf("after %d events: %v", len(all), err)
+			t.Fatalf("after %d events: %v", len(received), err)
 		}
 		if len(events) == 0 {
 			t.Fatal("Next returned no events and no error")
 		}
-		all = append(all, events...)
+		received = append(received, events...)
 	}
-	if len(all) != n {
-		t.Fatalf("got %d events, want %d", len(all), n)
+
+	if len(received) != n {
+		t.Fatalf("got %d events, want %d", len(received), n)
 	}
-	return all
+	return received
 }
 
 // EventsWithoutJobRows returns a copy of events without the Row field, which is not stored.
 func EventsWithoutJobRows(events []model.Event) []model.Event {
-	out := make([]model.Event, len(events))
+	stripped := make([]model.Event, len(events))
 	for i, e := range events {
 		e.Row = nil
-		out[i] = e
+		stripped[i] = e
 	}
-	return out
+	return stripped
 }
 
 // AllFeedEvents returns all retained events, without their job rows.
 func AllFeedEvents(t testing.TB, m *fsm.Machine) []model.Event {
 	t.Helper()
-	s := m.Feed().Subscribe(m.Feed().OldestCursor())
-	var all []model.Event
-	for s.Cursor().Less(m.Feed().LastEvent()) {
-		before := s.Cursor()
-		events, err := s.Poll(t.Context())
+	subscription := m.Feed().Subscribe(m.Feed().OldestCursor())
+	var retained []model.Event
+	for subscription.Cursor().Less(m.Feed().LastEvent()) {
+		before := subscription.Cursor()
+		events, err := subscription.Poll(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
-		if s.Cursor() == before {
+		if subscription.Cursor() == before {
 			break
 		}
-		all = append(all, EventsWithoutJobRows(events)...)
+		retained = append(retained, EventsWithoutJobRows(events)...)
 	}
-	return all
+	return retained
 }

@@ -48,6 +48,7 @@ func (ha *Harness) snapshotRows() {
 	if err != nil {
 		ha.T.Fatal(err)
 	}
+
 	for i := 0; i < len(events) && len(ha.rowSnapshots) < maxRowSnapshots; i++ {
 		if row := events[i].Row; row != nil {
 			doc := ha.encodeJob(row)
@@ -93,18 +94,21 @@ func New(t testing.TB, cfg fsm.Config) *Harness {
 		cfg.Dir = t.TempDir()
 		dbtest.CreateEmpty(t, cfg.Dir)
 	}
+
 	h := &Harness{T: t, Config: cfg, Now: 1_700_000_000_000}
 	h.Open()
 	t.Cleanup(h.Close)
 	return h
 }
 
+// Open opens the database and starts the flusher.
 func (ha *Harness) Open() {
 	ha.T.Helper()
 	m, err := fsm.Open(context.Background(), ha.Config)
 	if err != nil {
 		ha.T.Fatal(err)
 	}
+
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- m.Run(ctx) }()
@@ -121,6 +125,7 @@ func (ha *Harness) Close() {
 	if ha.Machine == nil {
 		return
 	}
+
 	ha.checkRowsImmutable()
 	ha.StopFlusher()
 	if err := ha.Machine.Close(); err != nil {
@@ -146,25 +151,28 @@ func (ha *Harness) Apply(commands ...command.Command) []command.Result {
 	return ha.ApplyItems(items...)
 }
 
+// ApplyItems is like Apply, but takes items, which can carry a request ID.
 func (ha *Harness) ApplyItems(items ...command.Item) []command.Result {
 	ha.T.Helper()
 	ha.Now++
 	ha.LastIndex++
-	e := command.Entry{LeaderTime: ha.Now, WriterVersion: "test", Items: items}
-	data, err := e.Append(nil)
+	content := command.Entry{LeaderTime: ha.Now, WriterVersion: "test", Items: items}
+	data, err := content.Append(nil)
 	if err != nil {
 		ha.T.Fatal(err)
 	}
+
 	entry := fsm.Entry{Index: ha.LastIndex, Term: 1, Data: data}
 	ha.AppliedEntries = append(ha.AppliedEntries, entry)
-	all, err := ha.Machine.Apply([]fsm.Entry{entry})
+	results, err := ha.Machine.Apply([]fsm.Entry{entry})
 	if err != nil {
 		ha.T.Fatal(err)
 	}
-	ha.ResultsByEntry = append(ha.ResultsByEntry, all[0])
+
+	ha.ResultsByEntry = append(ha.ResultsByEntry, results[0])
 	ha.snapshotRows()
 	ha.checkRowsRoundTrip()
-	return all[0]
+	return results[0]
 }
 
 // MustApply applies one command and fails the test if it is rejected.

@@ -29,9 +29,9 @@ func Assignment() command.Assignment {
 
 // FinishAttempt finishes a job's current attempt. The last argument is an optional callback that
 // can modify the command before it is applied.
-func (ha *Harness) FinishAttempt(id job.ID, o job.Outcome, next job.State, change func(*command.FinishAttempt)) {
+func (ha *Harness) FinishAttempt(id job.ID, outcome job.Outcome, next job.State, change func(*command.FinishAttempt)) {
 	ha.T.Helper()
-	c := &command.FinishAttempt{Job: id, Fence: ha.Job(id).Fence, Outcome: o, NextState: next}
+	c := &command.FinishAttempt{Job: id, Fence: ha.Job(id).Fence, Outcome: outcome, NextState: next}
 	if change != nil {
 		change(c)
 	}
@@ -64,35 +64,36 @@ func CreateBatchCommand(n int) *command.CreateBatch {
 }
 
 // DependentSubmit returns a submission that depends on the given jobs.
-func DependentSubmit(on ...job.ID) *command.Submit {
-	return DependentSubmitWithPolicy(job.DependencyFailureFail, on...)
+func DependentSubmit(dependencies ...job.ID) *command.Submit {
+	return DependentSubmitWithPolicy(job.DependencyFailureFail, dependencies...)
 }
 
-func DependentSubmitWithPolicy(f job.DependencyFailurePolicy, on ...job.ID) *command.Submit {
-	return SubmitCommand(func(s *model.Spec) { s.DependsOn = &job.DependsOn{Jobs: on, OnFailure: f} })
+func DependentSubmitWithPolicy(policy job.DependencyFailurePolicy, dependencies ...job.ID) *command.Submit {
+	return SubmitCommand(func(s *model.Spec) { s.DependsOn = &job.DependsOn{Jobs: dependencies, OnFailure: policy} })
 }
 
 // WantJobState checks a job's state and the dependencies that it is waiting for.
-func (ha *Harness) WantJobState(id job.ID, want job.State, on ...job.ID) {
+func (ha *Harness) WantJobState(id job.ID, want job.State, waitingFor ...job.ID) {
 	ha.T.Helper()
-	if j := ha.Job(id); j.State != want || !slices.Equal(j.WaitingFor, on) {
-		ha.T.Errorf("job %d is %s and waiting for %v, want %s and %v", id, j.State, j.WaitingFor, want, on)
+	if j := ha.Job(id); j.State != want || !slices.Equal(j.WaitingFor, waitingFor) {
+		ha.T.Errorf("job %d is %s and waiting for %v, want %s and %v", id, j.State, j.WaitingFor, want, waitingFor)
 	}
 }
 
+// LogLines returns n log lines, numbered from the given sequence number and padded to size bytes.
 func LogLines(from, n int, size int) []job.LogLine {
-	list := make([]job.LogLine, n)
-	for i := range list {
+	lines := make([]job.LogLine, n)
+	for i := range lines {
 		seq := int64(from + i)
 		text := fmt.Sprintf("%06d ", seq)
-		list[i] = job.LogLine{
+		lines[i] = job.LogLine{
 			Seq:   seq,
 			Time:  1000,
 			Level: "info",
 			Text:  text + strings.Repeat("x", max(0, size-len(text))),
 		}
 	}
-	return list
+	return lines
 }
 
 func (ha *Harness) ReadJobLog(id job.ID, q query.LogQuery) []query.JobLogLine {
@@ -128,7 +129,8 @@ func (ha *Harness) SubmitAndCompleteJobs(n int) (ids []job.ID) {
 	ha.T.Helper()
 	submits := make([]command.Command, n)
 	dispatches := make([]command.Command, n)
-	ends := make([]command.Command, n)
+	finishes := make([]command.Command, n)
+
 	for i := range submits {
 		submits[i] = SubmitCommand(nil)
 	}
@@ -136,11 +138,17 @@ func (ha *Harness) SubmitAndCompleteJobs(n int) (ids []job.ID) {
 		ids = append(ids, r.Job)
 		dispatches[i] = &command.Dispatch{Job: r.Job, Assign: Assignment()}
 	}
+
 	fence := job.Fence(ha.Apply(dispatches...)[0].Index)
 	for i, id := range ids {
-		ends[i] = &command.FinishAttempt{Job: id, Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed}
+		finishes[i] = &command.FinishAttempt{
+			Job:       id,
+			Fence:     fence,
+			Outcome:   job.OutcomeCompleted,
+			NextState: job.Completed,
+		}
 	}
-	ha.Apply(ends...)
+	ha.Apply(finishes...)
 	ha.Flush()
 	return ids
 }
@@ -153,16 +161,16 @@ func (ha *Harness) CompleteAndDelete(ids []job.ID) {
 	ha.MustApply(&command.Delete{Jobs: ids})
 }
 
-func FinishedJobs(h *Harness, failed bool) (jobs []*model.Job) {
-	h.T.Helper()
-	err := h.Machine.Query().EachFinished(h.T.Context(), &query.FinishedScan{Failed: failed}, h.Now, func(f *query.Finished) bool {
+func FinishedJobs(ha *Harness, failed bool) (jobs []*model.Job) {
+	ha.T.Helper()
+	err := ha.Machine.Query().EachFinished(ha.T.Context(), &query.FinishedScan{Failed: failed}, ha.Now, func(f *query.Finished) bool {
 		for _, j := range f.Jobs {
 			jobs = append(jobs, j.Job)
 		}
 		return true
 	})
 	if err != nil {
-		h.T.Fatal(err)
+		ha.T.Fatal(err)
 	}
 	return jobs
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/integrity"
 )
 
-// InspectStrictly is like integrity.Inspect, but treats an anomaly as an error.
+// InspectStrictly runs integrity.FindAnomaliesAndCorrections, and treats an anomaly as an error.
 func InspectStrictly(ctx context.Context, db *database.DB, index uint64) error {
 	found, err := integrity.FindAnomaliesAndCorrections(ctx, db, index)
 	if err == nil && found.Count > 0 {
@@ -41,7 +41,7 @@ func (ha *Harness) Kill() {
 	ha.Machine = nil
 }
 
-// ReopenAndReplay reopens the database after a call to Kill, and sets ha.LastIndex to the
+// ReopenAndReplay reopens the database after a call to Kill, and sets LastIndex to the
 // database's applied index. Despite its name, it replays nothing. The caller must apply the entries
 // that were lost.
 func (ha *Harness) ReopenAndReplay() {
@@ -50,6 +50,7 @@ func (ha *Harness) ReopenAndReplay() {
 	if err != nil {
 		ha.T.Fatal(err)
 	}
+
 	done := make(chan error, 1)
 	go func() { done <- m.Run(context.Background()) }()
 	ha.Machine = m
@@ -64,6 +65,7 @@ func (ha *Harness) ReopenAndReplay() {
 			ha.T.Errorf("run: %v", err)
 		}
 	}
+
 	ha.LastIndex, _ = m.AppliedPosition()
 }
 

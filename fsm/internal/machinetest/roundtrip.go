@@ -18,61 +18,64 @@ import (
 func (ha *Harness) checkRowsRoundTrip() {
 	ha.Live().ApplyMu.Lock()
 	defer ha.Live().ApplyMu.Unlock()
-	s := ha.Live().Tables
-	checkDirtyRowsRoundTrip(ha.T, "jobs", s.Jobs.Table)
-	checkDirtyRowsRoundTrip(ha.T, "logHeads", s.LogHeads)
-	checkDirtyRowsRoundTrip(ha.T, "logChunks", s.LogChunks)
-	checkDirtyRowsRoundTrip(ha.T, "agents", s.Agents.TableOf)
-	checkDirtyRowsRoundTrip(ha.T, "schedules", s.Schedules.TableOf)
-	checkDirtyRowsRoundTrip(ha.T, "ticks", s.Ticks)
-	checkDirtyRowsRoundTrip(ha.T, "namespaces", s.Namespaces)
-	checkDirtyRowsRoundTrip(ha.T, "limits", s.Limits)
-	checkDirtyRowsRoundTrip(ha.T, "rates", s.RateLimitStates)
-	checkDirtyRowsRoundTrip(ha.T, "types", s.Types)
-	checkDirtyRowsRoundTrip(ha.T, "settings", s.Settings)
-	checkDirtyRowsRoundTrip(ha.T, "batches", s.Batches.Table)
-	checkDirtyRowsRoundTrip(ha.T, "operations", s.Operations)
-	checkDirtyRowsRoundTrip(ha.T, "errorGroups", s.ErrorGroups.Table)
-	checkDirtyRowsRoundTrip(ha.T, "workflows", s.Workflows)
-	checkDirtyRowsRoundTrip(ha.T, "workflowVersions", s.WorkflowVersions)
-	checkDirtyRowsRoundTrip(ha.T, "runs", s.Runs)
-	checkDirtyRowsRoundTrip(ha.T, "runItems", s.RunItems.Table)
-	checkDirtyRowsRoundTrip(ha.T, "twins", s.Twins)
-	checkDirtyRowsRoundTrip(ha.T, "sticky", s.StickyKeys)
-	checkDirtyRowsRoundTrip(ha.T, "rolloutLocks", s.RolloutLocks)
-	checkDirtyRowsRoundTrip(ha.T, "artifacts", s.Artifacts)
-	checkDirtyRowsRoundTrip(ha.T, "artifactChunks", s.ArtifactChunks)
-	checkDirtyRowsRoundTrip(ha.T, "audit", s.Audit)
-	checkDirtyRowsRoundTrip(ha.T, "quotas", s.Quotas)
-	checkDirtyRowsRoundTrip(ha.T, "artifactUsage", s.ArtifactUsage)
-	checkDirtyRowsRoundTrip(ha.T, "secrets", s.Secrets)
-	checkDirtyRowsRoundTrip(ha.T, "channels", s.Channels)
-	checkDirtyRowsRoundTrip(ha.T, "resource_owners", s.ResourceOwners)
-	checkDirtyRowsRoundTrip(ha.T, "alerts", s.Alerts)
-	checkDirtyRowsRoundTrip(ha.T, "identities", s.Identities)
-	checkDirtyRowsRoundTrip(ha.T, "tokens", s.Tokens)
-	checkDirtyRowsRoundTrip(ha.T, "joinTokens", s.JoinTokens)
-	checkDirtyRowsRoundTrip(ha.T, "revokedKeys", s.RevokedKeys)
-	checkDirtyRowsRoundTrip(ha.T, "enrollments", s.Enrollments)
+
+	tables := ha.Live().Tables
+	checkDirtyRowsRoundTrip(ha.T, "jobs", tables.Jobs.Table)
+	checkDirtyRowsRoundTrip(ha.T, "logHeads", tables.LogHeads)
+	checkDirtyRowsRoundTrip(ha.T, "logChunks", tables.LogChunks)
+	checkDirtyRowsRoundTrip(ha.T, "agents", tables.Agents.TableOf)
+	checkDirtyRowsRoundTrip(ha.T, "schedules", tables.Schedules.TableOf)
+	checkDirtyRowsRoundTrip(ha.T, "ticks", tables.Ticks)
+	checkDirtyRowsRoundTrip(ha.T, "namespaces", tables.Namespaces)
+	checkDirtyRowsRoundTrip(ha.T, "limits", tables.Limits)
+	checkDirtyRowsRoundTrip(ha.T, "rates", tables.RateLimitStates)
+	checkDirtyRowsRoundTrip(ha.T, "types", tables.Types)
+	checkDirtyRowsRoundTrip(ha.T, "settings", tables.Settings)
+	checkDirtyRowsRoundTrip(ha.T, "batches", tables.Batches.Table)
+	checkDirtyRowsRoundTrip(ha.T, "operations", tables.Operations)
+	checkDirtyRowsRoundTrip(ha.T, "errorGroups", tables.ErrorGroups.Table)
+	checkDirtyRowsRoundTrip(ha.T, "workflows", tables.Workflows)
+	checkDirtyRowsRoundTrip(ha.T, "workflowVersions", tables.WorkflowVersions)
+	checkDirtyRowsRoundTrip(ha.T, "runs", tables.Runs)
+	checkDirtyRowsRoundTrip(ha.T, "runItems", tables.RunItems.Table)
+	checkDirtyRowsRoundTrip(ha.T, "twins", tables.Twins)
+	checkDirtyRowsRoundTrip(ha.T, "sticky", tables.StickyKeys)
+	checkDirtyRowsRoundTrip(ha.T, "rolloutLocks", tables.RolloutLocks)
+	checkDirtyRowsRoundTrip(ha.T, "artifacts", tables.Artifacts)
+	checkDirtyRowsRoundTrip(ha.T, "artifactChunks", tables.ArtifactChunks)
+	checkDirtyRowsRoundTrip(ha.T, "audit", tables.Audit)
+	checkDirtyRowsRoundTrip(ha.T, "quotas", tables.Quotas)
+	checkDirtyRowsRoundTrip(ha.T, "artifactUsage", tables.ArtifactUsage)
+	checkDirtyRowsRoundTrip(ha.T, "secrets", tables.Secrets)
+	checkDirtyRowsRoundTrip(ha.T, "channels", tables.Channels)
+	checkDirtyRowsRoundTrip(ha.T, "resource_owners", tables.ResourceOwners)
+	checkDirtyRowsRoundTrip(ha.T, "alerts", tables.Alerts)
+	checkDirtyRowsRoundTrip(ha.T, "identities", tables.Identities)
+	checkDirtyRowsRoundTrip(ha.T, "tokens", tables.Tokens)
+	checkDirtyRowsRoundTrip(ha.T, "joinTokens", tables.JoinTokens)
+	checkDirtyRowsRoundTrip(ha.T, "revokedKeys", tables.RevokedKeys)
+	checkDirtyRowsRoundTrip(ha.T, "enrollments", tables.Enrollments)
 }
 
 func checkDirtyRowsRoundTrip[K comparable, V any](t testing.TB, name string, table *rowcache.Table[K, V]) {
 	skip, _ := table.Stats.DirtyRowsAndBytes()
 	skip -= 4
-	table.EachDirty(func(c rowcache.Change[K, V]) {
+	table.EachDirty(func(change rowcache.Change[K, V]) {
 		skip--
-		if skip >= 0 || c.Row == nil {
+		if skip >= 0 || change.Row == nil {
 			return
 		}
-		row, ok := any(c.Row).(msgp.Marshaler)
-		if size, _ := table.CachedRowBytes(c.Key); !ok || size > segment.MaxPackedJobBytes {
+
+		row, ok := any(change.Row).(msgp.Marshaler)
+		if size, _ := table.CachedRowBytes(change.Key); !ok || size > segment.MaxPackedJobBytes {
 			return
 		}
+
 		doc, _ := row.MarshalMsg(nil)
-		again := any(new(V))
-		_, err := again.(msgp.Unmarshaler).UnmarshalMsg(doc)
-		if read, _ := again.(msgp.Marshaler).MarshalMsg(nil); err != nil || !bytes.Equal(doc, read) {
-			t.Errorf("row %v of %s changed in a round trip:\nbefore %q\nafter  %q\nerror %v", c.Key, name, doc, read, err)
+		decoded := any(new(V))
+		_, err := decoded.(msgp.Unmarshaler).UnmarshalMsg(doc)
+		if read, _ := decoded.(msgp.Marshaler).MarshalMsg(nil); err != nil || !bytes.Equal(doc, read) {
+			t.Errorf("row %v of %s changed in a round trip:\nbefore %q\nafter  %q\nerror %v", change.Key, name, doc, read, err)
 		}
 	})
 }

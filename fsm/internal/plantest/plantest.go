@@ -27,6 +27,7 @@ func OpenDB(t testing.TB) *database.DB {
 		t.Fatal(err)
 	}
 	t.Cleanup(db.Close)
+
 	if err := db.Write(database.WriteOptions{MigrateToVersion: schema.NewestSupportedVersion}, func(*database.Tx) error { return nil }); err != nil {
 		t.Fatal(err)
 	}
@@ -37,36 +38,39 @@ func OpenDB(t testing.TB) *database.DB {
 func CheckQueryPlans(t *testing.T, queries []Query) {
 	t.Helper()
 	db := OpenDB(t)
-	var out strings.Builder
-	for _, q := range queries {
-		fmt.Fprintf(&out, "%s\n", q.Name)
-		args := make([]any, strings.Count(q.SQL, "?"))
+	var plans strings.Builder
+	for _, query := range queries {
+		fmt.Fprintf(&plans, "%s\n", query.Name)
+		args := make([]any, strings.Count(query.SQL, "?"))
 		for i := range args {
 			args[i] = 1
 		}
-		err := db.QueryRows(t.Context(), "EXPLAIN QUERY PLAN "+q.SQL, args, func(r database.RowScanner) (bool, error) {
+
+		err := db.QueryRows(t.Context(), "EXPLAIN QUERY PLAN "+query.SQL, args, func(r database.RowScanner) (bool, error) {
 			var step string
 			err := r.Scan(new(int), new(int), new(int), &step)
-			fmt.Fprintf(&out, "\t%s\n", step)
+			fmt.Fprintf(&plans, "\t%s\n", step)
 			if strings.Contains(step, "TEMP B-TREE") {
-				t.Errorf("query %q needs a temporary sort: %s", q.Name, step)
+				t.Errorf("query %q needs a temporary sort: %s", query.Name, step)
 			}
 			return true, err
 		})
 		if err != nil {
-			t.Fatalf("%s: %v", q.SQL, err)
+			t.Fatalf("%s: %v", query.SQL, err)
 		}
 	}
+
 	if *updateGolden {
-		if err := os.WriteFile(goldenPath, []byte(out.String()), 0o600); err != nil {
+		if err := os.WriteFile(goldenPath, []byte(plans.String()), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	want, err := os.ReadFile(goldenPath)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if out.String() != string(want) {
-		t.Errorf("query plans differ from testdata/plans.txt; got:\n%s", out.String())
+	if plans.String() != string(want) {
+		t.Errorf("query plans differ from testdata/plans.txt; got:\n%s", plans.String())
 	}
 }

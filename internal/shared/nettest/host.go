@@ -36,6 +36,7 @@ func (h *Host) Close() {
 		return
 	}
 	close(h.dead)
+
 	for _, l := range h.net.listeners {
 		if l.host == h {
 			l.closeLocked()
@@ -68,6 +69,7 @@ func (h *Host) resolve(addr string) (netip.AddrPort, error) {
 	if err != nil {
 		return netip.AddrPort{}, err
 	}
+
 	switch host {
 	case "", "0.0.0.0", "::", "localhost":
 		host = h.IP()
@@ -108,25 +110,28 @@ func (h *Host) DialContext(ctx context.Context, _, addr string) (net.Conn, error
 	return h.Dial(ctx, new(net.Dialer), addr)
 }
 
-// Dial is like DialContext, and honors the Timeout and Control of d.
-func (h *Host) Dial(ctx context.Context, d *net.Dialer, addr string) (net.Conn, error) {
+// Dial is like DialContext, and honors the Timeout and Control of dialer.
+func (h *Host) Dial(ctx context.Context, dialer *net.Dialer, addr string) (net.Conn, error) {
 	remote, err := h.resolve(addr)
-	if err == nil && d.Control != nil {
-		err = d.Control("tcp", remote.String(), nil)
+	if err == nil && dialer.Control != nil {
+		err = dialer.Control("tcp", remote.String(), nil)
 	}
 	if err != nil {
 		return nil, opError("dial", err)
 	}
-	if d.Timeout > 0 {
+
+	if dialer.Timeout > 0 {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, d.Timeout)
+		ctx, cancel = context.WithTimeout(ctx, dialer.Timeout)
 		defer cancel()
 	}
+
 	h.net.mu.Lock()
 	defer h.net.mu.Unlock()
 	if err := h.awaitRoute(ctx, remote.Addr()); err != nil {
 		return nil, opError("dial", err)
 	}
+
 	l := h.net.listeners[remote]
 	if l == nil {
 		return nil, opError("dial", os.NewSyscallError("connect", syscall.ECONNREFUSED))
@@ -135,14 +140,15 @@ func (h *Host) Dial(ctx context.Context, d *net.Dialer, addr string) (net.Conn, 
 }
 
 // awaitRoute releases the lock until traffic can pass in both directions.
-func (h *Host) awaitRoute(ctx context.Context, to netip.Addr) error {
+func (h *Host) awaitRoute(ctx context.Context, remote netip.Addr) error {
 	for ctx.Err() == nil {
 		if h.isDead() {
 			return net.ErrClosed
 		}
-		if !h.net.isBlocked(h.ip, to) && !h.net.isBlocked(to, h.ip) {
+		if !h.net.isBlocked(h.ip, remote) && !h.net.isBlocked(remote, h.ip) {
 			return nil
 		}
+
 		healed := h.net.healed
 		h.net.mu.Unlock()
 		select {
@@ -173,18 +179,19 @@ func (h *Host) HTTPClient() *http.Client { return &http.Client{Transport: h.Tran
 // host.
 func (h *Host) StartServer(tb testing.TB, handler http.Handler) *httptest.Server {
 	tb.Helper()
-	l, err := h.Listen(tb.Context(), "tcp", ":0")
+	listener, err := h.Listen(tb.Context(), "tcp", ":0")
 	if err != nil {
 		tb.Fatal(err)
 	}
-	s := &httptest.Server{Listener: l, Config: &http.Server{Handler: handler}}
-	s.Start()
-	s.Client().Transport = h.Transport()
+
+	server := &httptest.Server{Listener: listener, Config: &http.Server{Handler: handler}}
+	server.Start()
+	server.Client().Transport = h.Transport()
 	tb.Cleanup(func() {
-		_ = s.Config.Close() // s.Close would wait for the handlers while it holds their connections open
-		s.Close()
+		_ = server.Config.Close() // server.Close would wait for the handlers while it holds their connections open
+		server.Close()
 	})
-	return s
+	return server
 }
 
 // StartServer is like httptest.NewServer on a network of its own. Only the server's Client can

@@ -76,6 +76,7 @@ func (n *Network) Heal() {
 	defer n.mu.Unlock()
 	clear(n.cut)
 	clear(n.isolated)
+
 	close(n.healed)
 	n.healed = make(chan struct{})
 	for c := range n.conns {

@@ -46,17 +46,18 @@ func (q *queue) awaitPacket(isHeld func() bool) (*packet, error) {
 		if err := q.check(q.readDeadline); err != nil {
 			return nil, opError("read", err)
 		}
-		wake := q.readDeadline
+
+		wakeAt := q.readDeadline
 		if len(q.packets) > 0 && !isHeld() {
-			p := &q.packets[0]
-			if !time.Now().Before(p.arrival) {
-				return p, nil
+			first := &q.packets[0]
+			if !time.Now().Before(first.arrival) {
+				return first, nil
 			}
-			if wake.IsZero() || p.arrival.Before(wake) {
-				wake = p.arrival
+			if wakeAt.IsZero() || first.arrival.Before(wakeAt) {
+				wakeAt = first.arrival
 			}
 		}
-		q.waitUntil(wake)
+		q.waitUntil(wakeAt)
 	}
 }
 

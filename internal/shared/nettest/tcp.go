@@ -23,6 +23,7 @@ type listener struct {
 func (h *Host) Listen(_ context.Context, _, addr string) (net.Listener, error) {
 	h.net.mu.Lock()
 	defer h.net.mu.Unlock()
+
 	local, err := bind(h, addr, h.net.listeners)
 	if err != nil {
 		return nil, err
@@ -34,13 +35,14 @@ func (h *Host) Listen(_ context.Context, _, addr string) (net.Listener, error) {
 
 // connect queues one end of a new connection for Accept, and returns the other.
 func (l *listener) connect(from *Host) *conn {
-	n := from.net
-	window := cmp.Or(n.bufferSize, math.MaxInt)
-	client := &conn{queue: newQueue(from, netip.AddrPortFrom(from.ip, n.ephemeralPort())), window: window}
+	network := from.net
+	window := cmp.Or(network.bufferSize, math.MaxInt)
+	client := &conn{queue: newQueue(from, netip.AddrPortFrom(from.ip, network.ephemeralPort())), window: window}
 	server := &conn{queue: newQueue(l.host, l.local), window: window, peer: client}
 	client.peer = server
-	n.conns[client] = struct{}{}
-	n.conns[server] = struct{}{}
+
+	network.conns[client] = struct{}{}
+	network.conns[server] = struct{}{}
 	l.backlog = append(l.backlog, server)
 	l.changed.Signal()
 	return client
@@ -49,12 +51,14 @@ func (l *listener) connect(from *Host) *conn {
 func (l *listener) Accept() (net.Conn, error) {
 	l.host.net.mu.Lock()
 	defer l.host.net.mu.Unlock()
+
 	for !l.closed && len(l.backlog) == 0 {
 		l.changed.Wait()
 	}
 	if l.closed {
 		return nil, opError("accept", net.ErrClosed)
 	}
+
 	c := l.backlog[0]
 	l.backlog = l.backlog[1:]
 	return c, nil
@@ -97,6 +101,7 @@ func (c *conn) isInboundBlocked() bool { return c.host.net.isBlocked(c.peer.host
 func (c *conn) Read(b []byte) (int, error) {
 	c.host.net.mu.Lock()
 	defer c.host.net.mu.Unlock()
+
 	p, err := c.awaitPacket(c.isInboundBlocked)
 	if err != nil {
 		return 0, err
@@ -104,11 +109,13 @@ func (c *conn) Read(b []byte) (int, error) {
 	if len(p.data) == 0 {
 		return 0, io.EOF
 	}
+
 	n := copy(b, p.data)
 	p.data = p.data[n:]
 	if len(p.data) == 0 {
 		c.pop()
 	}
+
 	if c.peer.window == 0 {
 		c.peer.changed.Broadcast()
 	}
@@ -119,6 +126,7 @@ func (c *conn) Read(b []byte) (int, error) {
 func (c *conn) Write(b []byte) (written int, err error) {
 	c.host.net.mu.Lock()
 	defer c.host.net.mu.Unlock()
+
 	for written < len(b) {
 		switch err := c.check(c.writeDeadline); {
 		case err != nil:

@@ -11,6 +11,7 @@ type packetConn struct{ queue }
 func (h *Host) ListenPacket(_ context.Context, _, addr string) (net.PacketConn, error) {
 	h.net.mu.Lock()
 	defer h.net.mu.Unlock()
+
 	local, err := bind(h, addr, h.net.packetConns)
 	if err != nil {
 		return nil, err
@@ -25,6 +26,7 @@ func (c *packetConn) LocalAddr() net.Addr { return net.UDPAddrFromAddrPort(c.loc
 func (c *packetConn) ReadFrom(b []byte) (int, net.Addr, error) {
 	c.host.net.mu.Lock()
 	defer c.host.net.mu.Unlock()
+
 	p, err := c.awaitPacket(func() bool { return false })
 	if err != nil {
 		return 0, nil, err
@@ -34,17 +36,19 @@ func (c *packetConn) ReadFrom(b []byte) (int, net.Addr, error) {
 }
 
 func (c *packetConn) WriteTo(b []byte, addr net.Addr) (int, error) {
-	n := c.host.net
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	to, err := c.host.resolve(addr.String())
+	network := c.host.net
+	network.mu.Lock()
+	defer network.mu.Unlock()
+
+	remote, err := c.host.resolve(addr.String())
 	if err == nil {
 		err = c.check(c.writeDeadline)
 	}
 	if err != nil {
 		return 0, opError("write", err)
 	}
-	if peer := n.packetConns[to]; peer != nil && !n.isBlocked(c.host.ip, to.Addr()) {
+
+	if peer := network.packetConns[remote]; peer != nil && !network.isBlocked(c.host.ip, remote.Addr()) {
 		peer.push(b, c.local)
 	}
 	return len(b), nil

@@ -40,19 +40,21 @@ func PrepareCluster(ctx context.Context, program, dir string, size int) ([]NodeC
 	for _, port := range ports[size:] {
 		members = append(members, "127.0.0.1:"+port)
 	}
-	key := filepath.Join(dir, "cluster.key")
+
+	keyFile := filepath.Join(dir, "cluster.key")
 	if size > 1 {
-		if out, err := exec.CommandContext(ctx, program, "cluster", "key", "--out", key).CombinedOutput(); err != nil {
+		if out, err := exec.CommandContext(ctx, program, "cluster", "key", "--out", keyFile).CombinedOutput(); err != nil {
 			return nil, fmt.Errorf("create the cluster key: %w: %s", err, out)
 		}
 	}
+
 	nodes := make([]NodeConfig, size)
 	for i := range nodes {
 		addr := "127.0.0.1:" + ports[i]
 		dataDir := filepath.Join(dir, "n"+strconv.Itoa(i))
 		args := []string{"server", "--data", dataDir, "--http", addr, "--log-level", "warn"}
 		if size > 1 {
-			args = append(args, "--cluster", members[i], "--cluster-key-file", key,
+			args = append(args, "--cluster", members[i], "--cluster-key-file", keyFile,
 				"--bootstrap-expect", strconv.Itoa(size), "--join", strings.Join(members, ","))
 		}
 		nodes[i] = NodeConfig{URL: "http://" + addr, DataDir: dataDir, Args: args}
@@ -71,6 +73,7 @@ func CheckReady(ctx context.Context, url string) error {
 		return err
 	}
 	defer resp.Body.Close()
+
 	body, err := io.ReadAll(resp.Body)
 	if err == nil && resp.StatusCode != http.StatusOK {
 		err = fmt.Errorf("GET %s: %s: %s", req.URL, resp.Status, strings.TrimSpace(string(body)))
@@ -95,6 +98,7 @@ var portBlocks struct {
 func FreePort() (int, error) {
 	portBlocks.Lock()
 	defer portBlocks.Unlock()
+
 	var lc net.ListenConfig
 	for range 1000 {
 		if portBlocks.next%portsPerBlock == 0 {
@@ -106,8 +110,10 @@ func FreePort() (int, error) {
 			portBlocks.claims = append(portBlocks.claims, claim)
 			portBlocks.next = first + 1
 		}
+
 		port := portBlocks.next
 		portBlocks.next++
+
 		addr := "127.0.0.1:" + strconv.Itoa(port)
 		tcp, err := lc.Listen(context.Background(), "tcp", addr)
 		if err != nil {

@@ -23,24 +23,29 @@ const Bucket = "backups"
 func Start(t *testing.T) *processtest.Process {
 	t.Helper()
 	testenv.RequireLong(t, "it runs SeaweedFS")
+
 	install := exec.CommandContext(t.Context(), "sh", "-c", `"$(dirname "$(go env GOMOD)")/scripts/tool.sh" weed`)
 	install.Stderr = os.Stderr
 	program, err := install.Output()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ports, err := processtest.FreePorts(8)
 	if err != nil {
 		t.Fatal(err)
 	}
 	addr := "127.0.0.1:" + ports[0]
 	SetEnv(t, "http://"+addr)
-	cmd := exec.CommandContext(t.Context(), strings.TrimSpace(string(program)), "-logtostderr", "server", "-dir=.", "-ip=127.0.0.1",
+
+	cmd := exec.CommandContext(t.Context(), strings.TrimSpace(string(program)),
+		"-logtostderr", "server", "-dir=.", "-ip=127.0.0.1",
 		"-master.peers=none", "-master.telemetry=false", "-volume.max=100", "-filer.localSocket=filer.sock",
 		"-s3", "-s3.port.iceberg=0", "-s3.localSocket=s3.sock")
 	for i, service := range []string{"s3", "master", "volume", "filer"} {
 		cmd.Args = append(cmd.Args, "-"+service+".port="+ports[2*i], "-"+service+".port.grpc="+ports[2*i+1])
 	}
+
 	var log testenv.LogBuffer
 	cmd.Dir = t.TempDir()
 	cmd.Stderr = &log
@@ -49,6 +54,7 @@ func Start(t *testing.T) *processtest.Process {
 		t.Fatal(err)
 	}
 	t.Cleanup(server.Kill)
+
 	for deadline := time.Now().Add(time.Minute); ; {
 		err = createBucket(t.Context(), addr)
 		if err == nil {

@@ -67,6 +67,7 @@ func RequireProgram(tb testing.TB, name string) {
 func RunMain(m *testing.M) int {
 	_ = flag.Set("test.parallel", strconv.Itoa(max(4, runtime.GOMAXPROCS(0))))
 	flag.Parse()
+
 	needsDisk := IsLongRun() || flag.Lookup("test.bench").Value.String() != ""
 	if !needsDisk && os.Getenv("TMPDIR") == "" && isMemoryDirUsable() {
 		useMemoryDir()
@@ -74,6 +75,7 @@ func RunMain(m *testing.M) int {
 	if os.Getenv("ORRERY_ENQUEUE_TIMEOUT") == "" {
 		_ = os.Setenv("ORRERY_ENQUEUE_TIMEOUT", "30s")
 	}
+
 	ReduceGCFrequency()
 	return m.Run()
 }

@@ -17,15 +17,16 @@ import (
 func Check(jobs []*job.Job, trees ...Program) error {
 	c := checker{jobs: map[string]*job.Job{}, visited: map[job.ID]bool{}}
 	for _, j := range jobs {
-		var p Program
-		if json.Unmarshal(j.Payload, &p) != nil || len(p.Steps) == 0 {
+		var program Program
+		if json.Unmarshal(j.Payload, &program) != nil || len(program.Steps) == 0 {
 			return fmt.Errorf("the payload of job %d is not a program: %s", j.ID, j.Payload)
 		}
-		if other := c.jobs[p.Name()]; other != nil {
-			return fmt.Errorf("%s is duplicated as jobs %d and %d", p.Name(), other.ID, j.ID)
+		if other := c.jobs[program.Name()]; other != nil {
+			return fmt.Errorf("%s is duplicated as jobs %d and %d", program.Name(), other.ID, j.ID)
 		}
-		c.jobs[p.Name()] = j
+		c.jobs[program.Name()] = j
 	}
+
 	for _, p := range trees {
 		c.checkJob(p, position{})
 	}
@@ -56,42 +57,44 @@ func (c *checker) errorf(format string, args ...any) {
 	c.errs = append(c.errs, fmt.Errorf(format, args...))
 }
 
-func (c *checker) checkJob(p Program, at position) {
-	j := c.jobs[p.Name()]
+func (c *checker) checkJob(program Program, place position) {
+	j := c.jobs[program.Name()]
 	if j == nil {
-		if !at.optional {
-			c.errorf("%s is missing", p.Name())
+		if !place.optional {
+			c.errorf("%s is missing", program.Name())
 		}
 		return
 	}
 	c.visited[j.ID] = true
-	want := [...]job.State{succeeds: job.Completed, fails: job.Failed, hangs: job.Cancelled}[p.ending()]
+
+	want := [...]job.State{succeeds: job.Completed, fails: job.Failed, hangs: job.Cancelled}[program.ending()]
 	switch {
-	case at.inWorkflow != (j.RunStep != nil):
-		c.errorf("%s: job %d has the run step %+v", p.Name(), j.ID, j.RunStep)
-	case !at.inWorkflow && !reflect.DeepEqual(j.Parent, at.parent):
-		c.errorf("%s: job %d has the parent %+v, want %+v", p.Name(), j.ID, j.Parent, at.parent)
-	case j.State == job.Cancelled && at.optional && at.parent != nil:
+	case place.inWorkflow != (j.RunStep != nil):
+		c.errorf("%s: job %d has the run step %+v", program.Name(), j.ID, j.RunStep)
+	case !place.inWorkflow && !reflect.DeepEqual(j.Parent, place.parent):
+		c.errorf("%s: job %d has the parent %+v, want %+v", program.Name(), j.ID, j.Parent, place.parent)
+	case j.State == job.Cancelled && place.optional && place.parent != nil:
 	case j.State != want:
-		c.errorf("%s: job %d is %s, want %s", p.Name(), j.ID, j.State, want)
+		c.errorf("%s: job %d is %s, want %s", program.Name(), j.ID, j.State, want)
 	case j.State == job.Completed:
-		if got, _ := c.result(p).([]any); !slices.EqualFunc(p.Steps, got, c.isPossible) {
-			c.errorf("%s: job %d has the impossible result %s", p.Name(), j.ID, j.Result)
+		if got, _ := c.result(program).([]any); !slices.EqualFunc(program.Steps, got, c.isPossible) {
+			c.errorf("%s: job %d has the impossible result %s", program.Name(), j.ID, j.Result)
 		}
 	}
-	for _, s := range p.Steps {
-		c.checkChildren(j, cmp.Or(at.parent, &job.Parent{Root: j.ID}), &s)
+
+	for _, s := range program.Steps {
+		c.checkChildren(j, cmp.Or(place.parent, &job.Parent{Root: j.ID}), &s)
 	}
 }
 
-func (c *checker) checkChildren(j *job.Job, above *job.Parent, s *Step) {
-	endsEarly := s.TimeoutMS > 0 || s.Race != nil && s.ending() == succeeds
-	for i, child := range s.Children() {
-		at := position{optional: endsEarly || j.State == job.Cancelled, inWorkflow: child.InWorkflow}
-		if s.Detach == nil {
-			at.parent = &job.Parent{Job: j.ID, Step: s.Name, Index: i, Root: above.Root, Depth: above.Depth + 1}
+func (c *checker) checkChildren(j *job.Job, above *job.Parent, step *Step) {
+	endsEarly := step.TimeoutMS > 0 || step.Race != nil && step.ending() == succeeds
+	for i, child := range step.Children() {
+		place := position{optional: endsEarly || j.State == job.Cancelled, inWorkflow: child.InWorkflow}
+		if step.Detach == nil {
+			place.parent = &job.Parent{Job: j.ID, Step: step.Name, Index: i, Root: above.Root, Depth: above.Depth + 1}
 		}
-		c.checkJob(child.Payload, at)
+		c.checkJob(child.Payload, place)
 	}
 }
 
@@ -103,26 +106,27 @@ func (c *checker) result(p Program) (v any) {
 	return v
 }
 
-// isPossible reports whether s can have the outcome, given the results of its children.
-func (c *checker) isPossible(s Step, outcome any) bool {
+// isPossible reports whether step can have the outcome, given the results of its children.
+func (c *checker) isPossible(step Step, outcome any) bool {
 	equals := func(v any) bool { return reflect.DeepEqual(v, outcome) }
 	results := []any{}
-	for _, child := range s.Children() {
+	for _, child := range step.Children() {
 		results = append(results, c.result(child.Payload))
 	}
+
 	switch {
-	case s.ending() == fails:
+	case step.ending() == fails:
 		return equals("failed")
-	case s.Detach != nil:
+	case step.Detach != nil:
 		return equals("detached")
-	case s.Map != nil:
+	case step.Map != nil:
 		return equals(results)
 	case len(results) > 0:
 		return !equals("failed") && slices.ContainsFunc(results, equals)
-	case s.Signal == Never:
+	case step.Signal == Never:
 		return equals("no signal")
-	case s.MS > 0:
+	case step.MS > 0:
 		return equals(nil)
 	}
-	return equals(cmp.Or(s.Signal, s.Value))
+	return equals(cmp.Or(step.Signal, step.Value))
 }

@@ -27,6 +27,7 @@ func UseWorkflows(r *rand.Rand, p Program) (detaches bool) {
 			detaches = detaches || childDetaches
 		}
 	}
+
 	for _, s := range p.Steps {
 		detaches = detaches || s.Detach != nil
 		visit(cmp.Or(s.Invoke, s.Detach))
@@ -51,21 +52,22 @@ func (g generator) oneIn(n int) bool { return g.IntN(n) == 0 }
 func (g generator) millis() int { return []int{20, 1500}[g.IntN(2)] }
 
 // program ends with a step that returns its own name, so that no two programs have the same result.
-func (g generator) program(name string, depth int) (p Program) {
+func (g generator) program(name string, depth int) (program Program) {
 	for i := range 1 + g.IntN(2) {
-		s := Step{Name: fmt.Sprintf("%s.%c", name, 'a'+i)}
+		step := Step{Name: fmt.Sprintf("%s.%c", name, 'a'+i)}
 		if depth > 0 && (i == 0 || g.oneIn(2)) {
-			g.addChildren(&s, depth)
+			g.addChildren(&step, depth)
 		} else {
-			g.addAction(&s)
+			g.addAction(&step)
 		}
-		p.Steps = append(p.Steps, s)
-		if p.ending() != succeeds {
-			return p
+
+		program.Steps = append(program.Steps, step)
+		if program.ending() != succeeds {
+			return program
 		}
 	}
-	p.Steps = append(p.Steps, Step{Name: name, Value: name})
-	return p
+	program.Steps = append(program.Steps, Step{Name: name, Value: name})
+	return program
 }
 
 func (g generator) addAction(s *Step) {
@@ -101,6 +103,7 @@ func (g generator) addChildren(s *Step, depth int) {
 	default:
 		s.Race = g.children(s.Name, 2+g.IntN(2), depth)
 	}
+
 	if s.ending() == hangs && g.oneIn(2) && s.Race == nil {
 		s.TimeoutMS = g.millis()
 	}

@@ -107,18 +107,19 @@ func (p Program) ending() ending {
 
 // ending ignores s.Catch.
 func (s *Step) ending() ending {
-	children := map[ending]bool{}
+	hasChildThat := map[ending]bool{}
 	for _, c := range s.Children() {
-		children[c.Payload.ending()] = true
+		hasChildThat[c.Payload.ending()] = true
 	}
+
 	switch {
-	case s.Detach != nil, s.Race != nil && children[succeeds]:
+	case s.Detach != nil, s.Race != nil && hasChildThat[succeeds]:
 		return succeeds
 	case s.Abort != "", s.TimeoutMS > 0:
 		return fails
-	case children[hangs], s.Signal == Never && s.MS == 0:
+	case hasChildThat[hangs], s.Signal == Never && s.MS == 0:
 		return hangs
-	case children[fails] && !s.Settled:
+	case hasChildThat[fails] && !s.Settled:
 		return fails
 	}
 	return succeeds
