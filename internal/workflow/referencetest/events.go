@@ -47,12 +47,15 @@ func (w *eventWait) match() int {
 
 // waitForEvent executes a wait step for an event, and sets the cursor of x.
 func (at execContext) waitForEvent(s *Step, x *execution) result {
-	w, feedAtStart := &eventWait{at: at, step: s, task: at.current, startedAt: at.now}, len(at.feed)
+	w := &eventWait{at: at, step: s, task: at.current, startedAt: at.now}
+	feedAtStart := len(at.feed)
 	race := at.current.race
 	if race != nil {
 		w.late = race.slowStepEndedAt == at.now
 		race.waits = append(race.waits, w)
-		defer func() { race.waits = slices.DeleteFunc(race.waits, func(other *eventWait) bool { return other == w }) }()
+		defer func() {
+			race.waits = slices.DeleteFunc(race.waits, func(other *eventWait) bool { return other == w })
+		}()
 	}
 
 	due := at.timeout(s.Timeout)
@@ -105,7 +108,7 @@ func (r *raceEvents) holdsBack(w *eventWait) bool {
 		position := other.match()
 		hasOlderEvent := position > 0 && position < w.match()
 		startedInTime := !other.late || other.startedAt < w.at.now
-		return other.at.scope.stopped() || hasOlderEvent && startedInTime
+		return other.at.scope.stopped() || (hasOlderEvent && startedInTime)
 	})
 }
 

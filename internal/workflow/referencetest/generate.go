@@ -45,7 +45,10 @@ func GenerateUntimed(seed uint64) *Program {
 	for range UntimedSignalCount {
 		p.Commands = append(p.Commands, Command{At: 1, Kind: "signal", Name: "go", Value: "sent"})
 	}
-	p.Commands = append(p.Commands, Command{At: runRetryInterval, Kind: "retry"}, Command{At: 2 * runRetryInterval, Kind: "cancel"})
+	p.Commands = append(p.Commands,
+		Command{At: runRetryInterval, Kind: "retry"},
+		Command{At: 2 * runRetryInterval, Kind: "cancel"},
+	)
 	return p
 }
 
@@ -218,7 +221,7 @@ func (g *generator) stepList(w *Workflow, at stepContext) (steps []*Step) {
 		here.deepen = at.deepen && i == deepest
 		here.readable = slices.Concat(at.readable, readableSteps(predecessors[s.ID]...))
 		g.step(w, s, here)
-		s.Continue = s.Continue || g.untimed && isGraph
+		s.Continue = s.Continue || (g.untimed && isGraph)
 	}
 	return steps
 }
@@ -231,7 +234,8 @@ func readableSteps(steps ...*Step) (readable []*Step) {
 		if s.Foreach != nil {
 			lists = lists[len(s.Lists):]
 		}
-		readable = append(append(readable, s), readableSteps(slices.Concat(lists...)...)...)
+		readable = append(readable, s)
+		readable = append(readable, readableSteps(slices.Concat(lists...)...)...)
 	}
 	return readable
 }
@@ -254,11 +258,14 @@ func (g *generator) value(label string, at stepContext, more ...*Expr) *Expr {
 
 	for range min(len(at.readable), g.IntN(3)) {
 		// Prefer recent steps.
-		s := at.readable[len(at.readable)-1-g.IntN(1+g.IntN(len(at.readable)))]
+		back := g.IntN(1 + g.IntN(len(at.readable)))
+		s := at.readable[len(at.readable)-1-back]
+		isKindWithoutOutput := slices.Contains([]string{"delay", "until", "emit", "log", "fail", "succeed"}, s.Kind)
+		isLoopWithHandler := s.Foreach != nil && s.Catch != nil
 		switch n := g.IntN(5); {
 		case n == 0:
 			elements = append(elements, errorKindOf(s))
-		case n == 1, slices.Contains([]string{"delay", "until", "emit", "log", "fail", "succeed"}, s.Kind) || s.Foreach != nil && s.Catch != nil:
+		case n == 1, isKindWithoutOutput, isLoopWithHandler:
 			elements = append(elements, stateOf(s))
 		default:
 			elements = append(elements, outputOrNull(s))
@@ -308,7 +315,8 @@ func (g *generator) commands(w *Workflow) (commands []Command) {
 		}
 
 		for _, s := range steps {
-			takesCommands := slices.Contains([]string{"wait", "approval"}, s.Kind) || s.Kind == "race" && isSignalRace(s)
+			isRaceForSignals := s.Kind == "race" && isSignalRace(s)
+			takesCommands := s.Kind == "wait" || s.Kind == "approval" || isRaceForSignals
 			for i := 0; i < 4 && takesCommands && g.chance(80); i++ {
 				switch s.Kind {
 				case "race":
@@ -347,12 +355,19 @@ func (g *generator) commands(w *Workflow) (commands []Command) {
 // in the program's trace. If the program has compensations, the event is usually one of them.
 func (g *generator) addTermination(p *Program) {
 	events := Interpret(p)
-	if rollback := slices.DeleteFunc(slices.Clone(events), func(e Event) bool { return !isCompensation(e.Text) }); len(rollback) > 0 && g.chance(70) {
+	rollback := slices.DeleteFunc(slices.Clone(events), func(e Event) bool { return !isCompensation(e.Text) })
+	if len(rollback) > 0 && g.chance(70) {
 		events = rollback
 	}
-	at := max(1, pick(g, events...).At+pick(g, 0, g.duration(1), g.duration(1), g.duration(10)))
+
+	event := pick(g, events...)
+	delay := pick(g, 0, g.duration(1), g.duration(1), g.duration(10))
+	terminateAt := max(1, event.At+delay)
 	p.Commands = sortCommands(append(p.Commands,
-		Command{At: at, Kind: "terminate"}, Command{At: at + g.duration(5), Kind: "retry"}, Command{At: at + runRetryInterval/4, Kind: "cancel"}))
+		Command{At: terminateAt, Kind: "terminate"},
+		Command{At: terminateAt + g.duration(5), Kind: "retry"},
+		Command{At: terminateAt + runRetryInterval/4, Kind: "cancel"},
+	))
 }
 
 // sortCommands sorts commands by time, and keeps only the first of several simultaneous commands.

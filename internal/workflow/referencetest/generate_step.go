@@ -17,7 +17,8 @@ var (
 
 // step generates the fields of s. The ID must already be set.
 func (g *generator) step(w *Workflow, s *Step, at stepContext) {
-	mayDeepen := at.deepen && at.depth < NestingDepth
+	mayNest := at.depth < NestingDepth
+	mayDeepen := at.deepen && mayNest
 	deepHandler := mayDeepen && g.chance(12)
 	deepFinally := mayDeepen && !deepHandler && g.chance(10)
 	at.deepen = at.deepen && !deepHandler && !deepFinally
@@ -36,17 +37,22 @@ func (g *generator) step(w *Workflow, s *Step, at stepContext) {
 		s.Repeat.Until = equal(stateOf(pick(g, readableSteps(s.Lists[0]...)...)), completed)
 	}
 
-	if slices.Contains([]string{"job", "call", "notify", "workflow"}, s.Kind) && !at.inFinally && g.chance(map[bool]int{true: 25, false: 50}[s.Child != nil]) {
+	compensatePercent := 50
+	if s.Child != nil {
+		compensatePercent = 25
+	}
+	mayCompensate := slices.Contains([]string{"job", "call", "notify", "workflow"}, s.Kind) && !at.inFinally
+	if mayCompensate && g.chance(compensatePercent) {
 		g.compensation(s, inner)
 	}
 
 	at.deepen = deepHandler
-	if deepHandler || at.depth < NestingDepth && g.chance(12) {
+	if deepHandler || (mayNest && g.chance(12)) {
 		g.catchHandlers(w, s, at)
 	}
 
 	at.deepen = deepFinally
-	if deepFinally || at.depth < NestingDepth && g.chance(10) {
+	if deepFinally || (mayNest && g.chance(10)) {
 		at.depth++
 		at.inFinally = true
 		at.readable = slices.Concat(at.readable, readableSteps(s)[1:], []*Step{s})
@@ -88,31 +94,9 @@ func (g *generator) loop(s *Step, at stepContext) stepContext {
 		if g.mayAddRollout(at) && g.chance(50) {
 			return g.rollout(s, at)
 		}
-		items := make([]*Expr, pick(g, 0, 1, 2, 2, 2, 2, 3, 3, 3))
-		for i := range items {
-			items[i] = concat(at.path, literal(fmt.Sprint(".", i)))
-		}
-		s.Foreach = &Foreach{Items: listOf(items...), Limit: pick(g, 1, 2, 3), Tolerate: pick(g, 0, 0, 1, 2)}
-		at.concurrent = at.concurrent || s.Foreach.Limit > 1
-		if g.untimed && s.Foreach.Limit > 1 {
-			s.Foreach.Tolerate = len(items)
-		}
-		at.path = itemExpr
-		return at.with(indexExpr)
+		return g.foreach(s, at)
 	case n < percent*7/4:
-		s.Repeat = &Repeat{
-			Until:   equal(indexExpr, pick(g, 0, 1, 1, 1, 2)),
-			Delay:   pick(g, 0, g.duration(3)),
-			Max:     pick(g, 2, 3, 3),
-			Initial: pick[any](g, nil, "first"),
-		}
-		if s.Kind != "steps" && s.Kind != "workflow" && g.chance(50) {
-			s.Repeat.Until = lessThan(ownOutputExpr, "8")
-		} else if !at.inFinally && !g.untimed && g.chance(25) {
-			s.Repeat.Max = 0
-			s.Repeat.Delay = 1000 + s.Repeat.Delay
-		}
-		at = at.with(indexExpr, previousExpr)
+		at = g.repeat(s, at)
 	}
 
 	// Do not give a job step a retry policy, because the workflow engine does not handle the
@@ -126,6 +110,39 @@ func (g *generator) loop(s *Step, at stepContext) stepContext {
 		}
 	}
 	return at
+}
+
+// foreach adds a "foreach" field to s, and returns the context of an item's work.
+func (g *generator) foreach(s *Step, at stepContext) stepContext {
+	items := make([]*Expr, pick(g, 0, 1, 2, 2, 2, 2, 3, 3, 3))
+	for i := range items {
+		items[i] = concat(at.path, literal(fmt.Sprint(".", i)))
+	}
+	s.Foreach = &Foreach{Items: listOf(items...), Limit: pick(g, 1, 2, 3), Tolerate: pick(g, 0, 0, 1, 2)}
+	if g.untimed && s.Foreach.Limit > 1 {
+		s.Foreach.Tolerate = len(items)
+	}
+
+	at.concurrent = at.concurrent || s.Foreach.Limit > 1
+	at.path = itemExpr
+	return at.with(indexExpr)
+}
+
+// repeat adds a "repeat" field to s, and returns the context of a repetition's work.
+func (g *generator) repeat(s *Step, at stepContext) stepContext {
+	s.Repeat = &Repeat{
+		Until:   equal(indexExpr, pick(g, 0, 1, 1, 1, 2)),
+		Delay:   pick(g, 0, g.duration(3)),
+		Max:     pick(g, 2, 3, 3),
+		Initial: pick[any](g, nil, "first"),
+	}
+	if s.Kind != "steps" && s.Kind != "workflow" && g.chance(50) {
+		s.Repeat.Until = lessThan(ownOutputExpr, "8")
+	} else if !at.inFinally && !g.untimed && g.chance(25) {
+		s.Repeat.Max = 0
+		s.Repeat.Delay = 1000 + s.Repeat.Delay
+	}
+	return at.with(indexExpr, previousExpr)
 }
 
 // mayAddRollout reports whether a step can have an "agents" field. Rollouts cannot be nested, and a target's item
@@ -164,7 +181,8 @@ func (g *generator) body(w *Workflow, s *Step, at stepContext) {
 		s.Value = g.value(s.ID, at)
 	case "set":
 		s.Value = g.value(s.ID, at)
-		if i := slices.IndexFunc(at.readable, func(r *Step) bool { return r.Kind == "job" && r.Foreach == nil }); i >= 0 && g.chance(30) {
+		isSingleJob := func(other *Step) bool { return other.Kind == "job" && other.Foreach == nil }
+		if i := slices.IndexFunc(at.readable, isSingleJob); i >= 0 && g.chance(30) {
 			s.Value = outputOf(at.readable[i])
 		}
 	case "fail":
@@ -197,7 +215,7 @@ func (g *generator) wait(s *Step, at stepContext) {
 	//   - in an approval step of an untimed program, because such a program sends no votes
 	getsNoVotes := g.untimed && s.Kind == "approval"
 	needsTimeout := at.inChild || at.inFinally || getsNoVotes
-	if needsTimeout || !g.untimed && g.chance(60) {
+	if needsTimeout || (!g.untimed && g.chance(60)) {
 		s.Timeout = g.duration(30)
 		s.OnTimeout = pick(g, "fail", "continue", "continue")
 		if s.Kind == "approval" {
@@ -279,7 +297,8 @@ func (g *generator) catchHandlers(w *Workflow, s *Step, at stepContext) {
 
 	for remaining := pick(g, 1, 1, 1, 2); remaining > 0; remaining-- {
 		handler := &CatchHandler{On: g.pickErrorPatterns(30 * remaining), Steps: g.stepList(w, at)}
-		if g.chance(15) || remaining > 1 && handler.On == nil {
+		hidesLaterHandlers := remaining > 1 && handler.On == nil
+		if g.chance(15) || hidesLaterHandlers {
 			handler.If = not(equal(errorKindExpr, "red"))
 		}
 		s.Catch = append(s.Catch, handler)

@@ -1,7 +1,5 @@
 package referencetest
 
-import "cmp"
-
 // loop runs all items, repetitions and attempts of a step.
 func (at execContext) loop(s *Step, rec *stepRecord) result {
 	if s.isSlow() {
@@ -34,13 +32,17 @@ func (at execContext) foreach(s *Step, rec *stepRecord) result {
 	running := 0
 	failures := 0
 	ended := 0
-	exhausted := func() bool { return at.scope.stopped() || at.scope.err != nil && at.onFailure != "finally" }
+	exhausted := func() bool {
+		stopsAtFailure := at.scope.err != nil && at.onFailure != "finally"
+		return at.scope.stopped() || stopsAtFailure
+	}
+	mayStartItem := func() bool { return running < s.Foreach.Limit && !at.paused }
 	for i, x := range rec.executions {
 		if x.state == completed {
 			ended++
 			continue
 		}
-		at.await(func() bool { return running < s.Foreach.Limit && !at.paused || exhausted() })
+		at.await(func() bool { return mayStartItem() || exhausted() })
 		if exhausted() {
 			continue
 		}
@@ -79,7 +81,10 @@ func (at execContext) foreach(s *Step, rec *stepRecord) result {
 	for _, x := range rec.executions {
 		outputs = append(outputs, x.output)
 	}
-	r := *cmp.Or(at.scope.exit, new(success(outputs)))
+	r := success(outputs)
+	if at.scope.exit != nil {
+		r = *at.scope.exit
+	}
 	r.outputs = outputs
 	return r
 }

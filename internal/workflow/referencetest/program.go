@@ -168,7 +168,8 @@ func (s *Step) nestedLists() [][]*Step {
 // allSteps returns the steps of the lists at every depth, without entering child workflows.
 func allSteps(lists ...[]*Step) (steps []*Step) {
 	for _, s := range slices.Concat(lists...) {
-		steps = append(append(steps, s), allSteps(s.nestedLists()...)...)
+		steps = append(steps, s)
+		steps = append(steps, allSteps(s.nestedLists()...)...)
 	}
 	return steps
 }
@@ -191,9 +192,13 @@ type Error struct {
 
 // matches reports whether e matches one of the patterns.
 func (e *Error) matches(patterns []string) bool {
-	return slices.ContainsFunc(patterns, func(p string) bool {
-		return slices.Contains([]string{e.Kind, fmt.Sprint("exit:", e.ExitCode), fmt.Sprint("http:", e.HTTPStatus), fmt.Sprint("http:", e.HTTPStatus/100, "xx")}, p)
-	})
+	names := []string{
+		e.Kind,
+		fmt.Sprint("exit:", e.ExitCode),
+		fmt.Sprint("http:", e.HTTPStatus),
+		fmt.Sprint("http:", e.HTTPStatus/100, "xx"),
+	}
+	return slices.ContainsFunc(patterns, func(pattern string) bool { return slices.Contains(names, pattern) })
 }
 
 // Outcome is the result of a job or call. Error is nil if the work completes.
@@ -215,7 +220,12 @@ func (p *Program) SimulateOutcome(payload string, n int) Outcome {
 	sum := sha256.Sum256(fmt.Append(nil, p.Seed, payload, n))
 	draw := func(i, limit int) int { return int(binary.BigEndian.Uint32(sum[4*i:]) % uint32(limit)) }
 	outcome := Outcome{Duration: int64(1 + draw(0, 10_000)), Output: fmt.Sprintf("%x", sum[30:])}
-	if n := draw(1, 100); n < p.FailPercent || n < p.CompensationFailPercent && isCompensation(payload) {
+
+	failPercent := p.FailPercent
+	if isCompensation(payload) {
+		failPercent = max(failPercent, p.CompensationFailPercent)
+	}
+	if draw(1, 100) < failPercent {
 		outcome.Error = new(workErrors[draw(2, len(workErrors))])
 	}
 	return outcome

@@ -15,14 +15,14 @@ func isInvalidRace(s *Step) bool {
 // hasCompetingWaits reports whether a wait of the given kind in a loop or retried group competes
 // with a wait of the same kind in another branch.
 func hasCompetingWaits(race *Step, kind string) bool {
-	waiting, looped := 0, false
-	for _, list := range race.Lists {
-		if hasKind(kind, list) {
-			waiting++
+	isLoopedWait := func(s *Step) bool { return s.copiesNestedSteps() && hasKind(kind, s.Lists...) }
+	waitingBranches := 0
+	for _, branch := range race.Lists {
+		if hasKind(kind, branch) {
+			waitingBranches++
 		}
-		looped = looped || slices.ContainsFunc(allSteps(list), func(s *Step) bool { return s.copiesNestedSteps() && hasKind(kind, s.Lists...) })
 	}
-	return looped && waiting > 1
+	return waitingBranches > 1 && slices.ContainsFunc(allSteps(race.Lists...), isLoopedWait)
 }
 
 func hasKind(kind string, lists ...[]*Step) bool {
@@ -40,8 +40,11 @@ func endsWithRetriedWait(list []*Step, retried bool) bool {
 	if len(last) != 1 || last[0].Finally != nil {
 		return false
 	}
-	switch s := last[0]; {
-	case s.Kind == "wait" && retried, slices.ContainsFunc(s.Catch, func(h *CatchHandler) bool { return endsWithRetriedWait(h.Steps, retried) }):
+
+	s := last[0]
+	handlerEndsWithWait := func(h *CatchHandler) bool { return endsWithRetriedWait(h.Steps, retried) }
+	switch {
+	case s.Kind == "wait" && retried, slices.ContainsFunc(s.Catch, handlerEndsWithWait):
 		return true
 	case s.Foreach != nil, s.Repeat != nil, s.Kind == "parallel" && len(s.Lists) > 1:
 		return false

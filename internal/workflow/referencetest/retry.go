@@ -40,7 +40,8 @@ func (r *run) rewind(id string) bool {
 
 	isDiscarded := func(rec *stepRecord) bool { return slices.Contains(discarded, rec.step) }
 	for _, rec := range r.frame.records {
-		isKept := rec.rollbackSortKey() > 0 || slices.ContainsFunc(rec.executions, func(x *execution) bool { return x.endedUncompensated })
+		isKept := rec.rollbackSortKey() > 0 ||
+			slices.ContainsFunc(rec.executions, func(x *execution) bool { return x.endedUncompensated })
 		if isDiscarded(rec) && isKept && r.workflow.mayRollBack() {
 			return false
 		}
@@ -52,7 +53,8 @@ func (r *run) rewind(id string) bool {
 		rec.final = false
 		rec.result = result{}
 		rec.beforeFinally = result{}
-		if rec.handler != nil && slices.Contains(discarded, rec.handler.Steps[0]) && !containsStep(rec.handler.Steps, id) {
+		isHandlerDiscarded := rec.handler != nil && slices.Contains(discarded, rec.handler.Steps[0])
+		if isHandlerDiscarded && !containsStep(rec.handler.Steps, id) {
 			rec.handler = nil
 		}
 	}
@@ -76,13 +78,15 @@ func stepsAffectedByRetry(list []*Step, id string) (steps, enclosing []*Step) {
 		}
 
 		for n, nested := range s.nestedLists()[:len(s.Lists)+len(s.Catch)] { // A retry cannot start in finally.
-			if inner, outer := stepsAffectedByRetry(nested, id); inner != nil {
-				affected[s.ID] = true
-				steps = inner
-				enclosing = append(outer, s)
-				if n < len(s.Lists) { // The target is in the body of s, so the catch and finally steps of s come after the target too.
-					steps = append(steps, allSteps(s.nestedLists()[len(s.Lists):]...)...)
-				}
+			inner, outer := stepsAffectedByRetry(nested, id)
+			if inner == nil {
+				continue
+			}
+			affected[s.ID] = true
+			steps = inner
+			enclosing = append(outer, s)
+			if n < len(s.Lists) { // The catch and finally steps of s come after a step in its body.
+				steps = append(steps, allSteps(s.nestedLists()[len(s.Lists):]...)...)
 			}
 		}
 	}
@@ -98,7 +102,8 @@ func (r *stepRecord) resumes() bool {
 		return false
 	}
 	child := r.executions[len(r.executions)-1].child
-	return r.step.Lists != nil || child != nil && !child.rolledBack
+	resumesChild := child != nil && !child.rolledBack
+	return r.step.Lists != nil || resumesChild
 }
 
 // reusesApproval reports whether a retry from the given step, or from the point of failure if that is
@@ -124,9 +129,14 @@ func (r *run) reusesApproval(from string) bool {
 // The retry resumes the steps in reopened even if they have completed.
 func (r *run) rolledBackChildren(list, reopened []*Step) (steps []*Step) {
 	for _, s := range list {
-		switch rec := r.frame.find(s.ID); {
-		case rec == nil:
-		case (rec.final || rec.beforeFinally.state == completed) && !slices.Contains(reopened, s):
+		rec := r.frame.find(s.ID)
+		if rec == nil {
+			continue
+		}
+
+		isDone := rec.final || rec.beforeFinally.state == completed
+		switch {
+		case isDone && !slices.Contains(reopened, s):
 		case rec.handler != nil:
 			steps = append(steps, r.rolledBackChildren(rec.handler.Steps, reopened)...)
 		case s.Child != nil && !rec.resumes():
@@ -159,7 +169,7 @@ func (r *stepRecord) isApproved() bool {
 		if x.child != nil {
 			return hasApproval(x.child.frame) || hasApproval(x.child.finallyFrame)
 		}
-		return hasApproval(x.body) || r.step.Kind == "approval" && x.state == completed
+		return hasApproval(x.body) || (r.step.Kind == "approval" && x.state == completed)
 	})
 }
 

@@ -9,7 +9,12 @@ func (x *execution) ownCompensation(s *Step) bool {
 		return false
 	}
 	didComplete := x.state == completed || x.invalidOutput != nil
-	return didComplete || s.Compensate.Always && x.started
+	return didComplete || (s.Compensate.Always && x.started)
+}
+
+// needsCompensation reports whether a rollback has work to do for x, which is an execution of s.
+func (x *execution) needsCompensation(s *Step) bool {
+	return x.ownCompensation(s) || x.nestedFrame().compensable()
 }
 
 // nestedFrame returns the frame that holds the steps inside x, or nil. These are the steps of its child
@@ -30,7 +35,7 @@ func (r *stepRecord) rollbackSortKey() (last int) {
 		return 0
 	}
 	for _, x := range r.executions {
-		if x.ownCompensation(r.step) || x.nestedFrame().compensable() {
+		if x.needsCompensation(r.step) {
 			last = max(last, x.order)
 		}
 	}
@@ -44,8 +49,9 @@ func (f *frame) compensable() bool {
 // rollBack compensates the frame's steps in reverse order of completion, and reports whether all
 // compensations succeeded. It does not repeat a compensation that succeeded in an earlier call.
 func (f *frame) rollBack() bool {
+	latestFirst := func(a, b *stepRecord) int { return b.rollbackSortKey() - a.rollbackSortKey() }
 	ok := true
-	for _, r := range slices.SortedFunc(slices.Values(f.records), func(a, b *stepRecord) int { return b.rollbackSortKey() - a.rollbackSortKey() }) {
+	for _, r := range slices.SortedFunc(slices.Values(f.records), latestFirst) {
 		if r.rollbackSortKey() > 0 && !r.rollBack() {
 			ok = false
 		}
@@ -70,7 +76,7 @@ func (r *stepRecord) rollBackExecutions(executions []*execution, limit int) bool
 	var at execContext
 	ok := true
 	for _, x := range slices.Backward(executions) {
-		if x.compensated || !x.ownCompensation(r.step) && !x.nestedFrame().compensable() {
+		if x.compensated || !x.needsCompensation(r.step) {
 			continue
 		}
 
@@ -106,7 +112,7 @@ func (x *execution) rollBack(s *Step) bool {
 	if x.invalidOutput != nil {
 		at.output = x.invalidOutput
 	}
-	return at.runJobOrCall(s, s.Compensate.With, func() bool { return false }).state == completed
+	return at.runJobOrCall(s, s.Compensate.With, never).state == completed
 }
 
 // stepsWithIncompleteChild returns the steps that have an incomplete rollback, latest first.
@@ -130,7 +136,7 @@ func recoverChildren(beforeRollback bool, frames ...*frame) {
 	for _, r := range stepsWithIncompleteChild(frames...) {
 		for _, x := range slices.Backward(r.executions) {
 			reachedByRollback := beforeRollback && !r.inFinally && !x.ownCompensation(r.step)
-			if !x.incomplete || reachedByRollback && x.nestedFrame().compensable() {
+			if !x.incomplete || (reachedByRollback && x.nestedFrame().compensable()) {
 				continue
 			}
 

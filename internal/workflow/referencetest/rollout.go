@@ -50,7 +50,8 @@ func (at execContext) rollout(s *Step, rec *stepRecord) result {
 
 	// After a retry, one batch of failed targets runs before a gate that has not started.
 	if rec.rollout.gateStarted < len(rec.rollout.batches) && round.mayContinue() {
-		round.runBatch(slices.DeleteFunc(slices.Clone(round.due), func(i int) bool { return rec.executions[i].state == "" }))
+		hasNotRun := func(i int) bool { return rec.executions[i].state == "" }
+		round.runBatch(slices.DeleteFunc(slices.Clone(round.due), hasNotRun))
 	}
 
 	for round.mayContinue() {
@@ -136,8 +137,9 @@ func (r *rolloutRound) runGate() result {
 func (r *rolloutRound) uncheckedAgents() (ids []string) {
 	batches := r.rec.rollout.batches[r.rec.rollout.checked:]
 	for n, batch := range slices.Backward(batches) {
+		isLatest := n == len(batches)-1
 		for _, i := range batch {
-			if (n == len(batches)-1 || r.hasSucceeded(i)) && !slices.Contains(ids, Agents[i]) {
+			if (isLatest || r.hasSucceeded(i)) && !slices.Contains(ids, Agents[i]) {
 				ids = append(ids, Agents[i])
 			}
 		}

@@ -132,10 +132,10 @@ func runProgram(p *Program, order taskOrder) *interpreter {
 	in.spawn(func() {
 		finished := r.start()
 		for _, cmd := range p.Commands {
-			in.await(in.after(cmd.At-in.now, false))
+			in.await(in.after(cmd.At - in.now))
 			switch {
 			case cmd.Kind == "event":
-				in.feed = append(in.feed, feedEvent{cmd.Name, cmd.Subject, cmd.Value})
+				in.feed = append(in.feed, feedEvent{eventType: cmd.Name, subject: cmd.Subject, data: cmd.Value})
 			case !finished() && !in.terminated:
 				r.receive(cmd)
 			case cmd.Kind == "retry" && r.reopen(cmd):
@@ -206,7 +206,8 @@ func (r *run) receive(cmd Command) {
 // cancelMainSteps cancels the main steps. The given result becomes the run's result, unless an earlier
 // failure, cancellation or timeout has already decided it.
 func (r *run) cancelMainSteps(outcome result) {
-	if draining := r.scope.err != nil && r.workflow.OnFailure != "continue"; r.decided.state == "" && !draining {
+	draining := r.scope.err != nil && r.workflow.OnFailure != "continue"
+	if r.decided.state == "" && !draining {
 		r.decided = outcome
 	}
 	r.scope.stop = cancel
@@ -224,8 +225,11 @@ func (r *run) execute() {
 	at := execContext{run: r, frame: r.frame, scope: r.scope, onFailure: r.workflow.OnFailure, cursor: r.feedAtStart}
 	r.mainSteps(at)
 	r.result = r.decided
-	at.scope = &cancelScope{} // use a new scope, so that a stop request does not interrupt the rollback or the finally steps
-	if r.result.state != completed && r.workflow.OnFailure == "compensate" && r.frame.compensable() {
+
+	// Use a new scope, so that a stop request does not interrupt the rollback or the finally steps.
+	at.scope = &cancelScope{}
+	needsRollback := r.result.state != completed && r.workflow.OnFailure == "compensate" && r.frame.compensable()
+	if needsRollback {
 		r.rollbackStarted = true
 		r.rolledBack = r.frame.rollBack()
 	}
@@ -256,7 +260,8 @@ func (r *run) updateResult() {
 	if r.cleanupFailure.failed() {
 		r.result = r.cleanupFailure
 	}
-	if r.rollbackStarted && !r.rolledBack || hasIncompleteChild(r.frame, r.finallyFrame) {
+	isRollbackIncomplete := r.rollbackStarted && !r.rolledBack
+	if isRollbackIncomplete || hasIncompleteChild(r.frame, r.finallyFrame) {
 		r.result = rollbackFailed
 	} else if isFailedRollback(r.result.err) {
 		r.result = result{state: failed, err: &Error{Kind: "rolled_back"}}
@@ -301,10 +306,12 @@ func (at execContext) runChildWorkflow(s *Step, x *execution) result {
 	if isNew {
 		x.child.feedAtStart = len(at.feed)
 	}
-	defer at.callWhen(at.scope.cancelled, func() {
+
+	stopWatching := at.callWhen(at.scope.cancelled, func() {
 		at.yield()
 		x.child.cancelMainSteps(stoppedResult)
-	})()
+	})
+	defer stopWatching()
 	x.child.execute()
 	at.yield()
 	return x.child.result
@@ -325,7 +332,7 @@ func (at execContext) runJobOrCall(s *Step, payload *Expr, abandon func() bool) 
 	at.recordEvent(text)
 	at.performed[text]++
 	outcome := at.program.SimulateOutcome(text, at.performed[text])
-	due := at.after(outcome.Duration, false)
+	due := at.after(outcome.Duration)
 	at.await(func() bool { return due() || abandon() })
 	if abandon() {
 		return stoppedResult
@@ -359,7 +366,9 @@ func (at execContext) wait(s *Step, name string) result {
 		at.await(func() bool { return w.received != nil || due() || at.scope.stopped() })
 		at.waiting = slices.DeleteFunc(at.waiting, func(other *waiter) bool { return other == w })
 	}
-	switch cmd := cmp.Or(w.received, &Command{Kind: s.OnTimeout}); {
+
+	cmd := cmp.Or(w.received, &Command{Kind: s.OnTimeout})
+	switch {
 	case w.received == nil && at.scope.stopped():
 		return stoppedResult
 	case cmd.Kind == "signal":

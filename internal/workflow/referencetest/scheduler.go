@@ -1,7 +1,6 @@
 package referencetest
 
 import (
-	"cmp"
 	"iter"
 	"math"
 	"math/rand/v2"
@@ -56,12 +55,15 @@ type timer struct {
 
 func always() bool { return true }
 
+func never() bool { return false }
+
 // spawn starts a task, and returns a function that reports whether the task has finished.
 func (s *scheduler) spawn(body func()) (finished func() bool) { return s.spawnWhen(always, body) }
 
 // spawnWhen is like spawn, but the task does not start until the given ready function returns true.
 func (s *scheduler) spawnWhen(ready func() bool, body func()) (finished func() bool) {
-	t, done := &task{ready: ready}, false
+	t := &task{ready: ready}
+	done := false
 	t.resume, _ = iter.Pull(func(suspend func(struct{}) bool) {
 		t.suspend = suspend
 		body()
@@ -143,10 +145,14 @@ func (s *scheduler) callWhen(trigger func() bool, action func()) (stop func()) {
 	return func() { stopped = true }
 }
 
-// after returns a function that reports whether the given time has passed. A pausable timer stops
-// while the run is paused.
-func (s *scheduler) after(ms int64, pausable bool) (due func() bool) {
-	return s.startTimer(&timer{left: ms, pausable: pausable})
+// after returns a function that reports whether the given time has passed, even if the run was paused.
+func (s *scheduler) after(ms int64) (due func() bool) {
+	return s.startTimer(&timer{left: ms})
+}
+
+// afterUnpaused is like after, but the timer stops while the run is paused.
+func (s *scheduler) afterUnpaused(ms int64) (due func() bool) {
+	return s.startTimer(&timer{left: ms, pausable: true})
 }
 
 func (s *scheduler) startTimer(t *timer) (due func() bool) {
@@ -160,9 +166,9 @@ func (t *timer) isDue() bool { return t.left <= 0 && !t.overdue }
 // has expired. If ms is zero, the timer never expires.
 func (s *scheduler) timeout(ms int64) (due func() bool) {
 	if ms == 0 {
-		return func() bool { return false }
+		return never
 	}
-	return s.after(ms, true)
+	return s.afterUnpaused(ms)
 }
 
 // runTasks runs the tasks until all of them have finished.
@@ -171,7 +177,9 @@ func (s *scheduler) runTasks() {
 		s.current = s.pick()
 		if s.current == nil {
 			s.advance()
-		} else if _, alive := s.current.resume(); !alive {
+			continue
+		}
+		if _, alive := s.current.resume(); !alive {
 			s.tasks = slices.DeleteFunc(s.tasks, func(t *task) bool { return t == s.current })
 		}
 	}
@@ -197,11 +205,18 @@ func (s *scheduler) pick() (best *task) {
 		if best != nil && !slices.Contains(s.ties, s.now) {
 			s.ties = append(s.ties, s.now)
 		}
-		if best == nil || cmp.Or(cmp.Compare(best.priority, t.priority), t.ticket-best.ticket) < 0 {
+		if best == nil || t.runsBefore(best) {
 			best = t
 		}
 	}
 	return best
+}
+
+func (t *task) runsBefore(other *task) bool {
+	if t.priority != other.priority {
+		return t.priority > other.priority
+	}
+	return t.ticket < other.ticket
 }
 
 // randomPriority returns a random priority for a task. If the seed for the current time is even, it usually

@@ -6,7 +6,8 @@ import "slices"
 // returns true. A simplification can leave an expression that refers to a removed step or variable,
 // so the function must return false for a program that the engine rejects.
 func Shrink(p *Program, fails func() bool) {
-	for sh := (&shrinker{fails: fails, progress: true}); sh.progress; {
+	sh := &shrinker{fails: fails, progress: true}
+	for sh.progress {
 		sh.progress = false
 		// Keep the last command. It is a cancellation, which guarantees that the run finishes.
 		for i := len(p.Commands) - 2; i >= 0; i-- {
@@ -36,7 +37,8 @@ func trySet[T any](sh *shrinker, field *T, value T) bool {
 
 // tryRemove tries to remove an optional field.
 func tryRemove[T comparable](sh *shrinker, field *T) {
-	if zero := *new(T); *field != zero {
+	var zero T
+	if *field != zero {
 		trySet(sh, field, zero)
 	}
 }

@@ -7,7 +7,8 @@ import "slices"
 // stay stored, and no other step starts. The scheduler would otherwise allow every order of the
 // branches, including those that consume two signals or let another branch finish first.
 func (at execContext) raceOfStoredSignals(s *Step) (r result, decided bool) {
-	if !isSignalRace(s) || slices.ContainsFunc(s.Lists, func(list []*Step) bool { return at.frame.find(list[0].ID) != nil }) {
+	hasStarted := func(branch []*Step) bool { return at.frame.find(branch[0].ID) != nil }
+	if !isSignalRace(s) || slices.ContainsFunc(s.Lists, hasStarted) {
 		return result{}, false
 	}
 
@@ -43,9 +44,10 @@ func (at execContext) raceOfStoredSignals(s *Step) (r result, decided bool) {
 // isSignalRace reports whether the first branch of a race is a plain wait, and each other branch
 // is either a plain wait or has no wait among its own steps.
 func isSignalRace(s *Step) bool {
-	return isPlainWait(s.Lists[0]) && !slices.ContainsFunc(s.Lists, func(list []*Step) bool {
-		return !isPlainWait(list) && slices.ContainsFunc(list, func(s *Step) bool { return s.Kind == "wait" })
-	})
+	hasOtherWait := func(branch []*Step) bool {
+		return !isPlainWait(branch) && slices.ContainsFunc(branch, func(s *Step) bool { return s.Kind == "wait" })
+	}
+	return isPlainWait(s.Lists[0]) && !slices.ContainsFunc(s.Lists, hasOtherWait)
 }
 
 // isPlainWait reports whether a list has nothing to do but wait for one signal.

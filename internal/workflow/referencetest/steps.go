@@ -56,7 +56,8 @@ func (at execContext) withChildScope() execContext {
 // "continue".
 func (at execContext) fail(err *Error) {
 	at.scope.err = firstError(at.scope.err, err)
-	if slices.Contains([]string{"stop", "compensate"}, at.onFailure) || at.onFailure == "continue" && isFailedRollback(err) {
+	stopsAtFailure := at.onFailure == "stop" || at.onFailure == "compensate"
+	if stopsAtFailure || (at.onFailure == "continue" && isFailedRollback(err)) {
 		at.scope.stop = max(at.scope.stop, drain)
 	}
 }
@@ -78,11 +79,24 @@ func (at execContext) mayStart() bool {
 
 // sleep waits for the given time. It returns false if the scope is stopped first.
 func (at execContext) sleep(ms int64) bool {
-	due, isInRace := at.after(ms, true), at.current.raceDepth > 0
+	due := at.afterUnpaused(ms)
+	isInRace := at.current.raceDepth > 0
 	// Even a zero delay ends after an "until" time that passed during a pause.
 	isOverdueRival := func(t *timer) bool { return isInRace && t.isInRace && t.overdue }
-	at.await(func() bool { return due() && !slices.ContainsFunc(at.timers, isOverdueRival) || at.scope.stopped() })
+	hasEnded := func() bool { return due() && !slices.ContainsFunc(at.timers, isOverdueRival) }
+	at.await(func() bool { return hasEnded() || at.scope.stopped() })
 	return !at.scope.stopped()
+}
+
+// sleepUntil waits for the time of an "until" step, which a pause does not postpone. It returns false if
+// the scope is stopped first.
+func (at execContext) sleepUntil(ms int64) bool {
+	t := &timer{left: ms, isUntil: true, isInRace: at.current.raceDepth > 0, frame: at.frame}
+	due := at.startTimer(t)
+	// Outside a race, an overdue timer competes with nothing. It fires in any order when the pause ends.
+	mayFire := func() bool { return due() || (t.overdue && !t.isInRace) }
+	at.await(func() bool { return (!at.paused && mayFire()) || at.scope.stopped() })
+	return !at.paused && (due() || !at.scope.stopped())
 }
 
 // frame holds the steps of a run, or of one iteration, repetition or attempt of a group.
@@ -192,46 +206,58 @@ func (at execContext) runSteps(steps []*Step) result {
 		at.noteExit(rec.result) // if the run was retried, a "succeed" step may already have run before the retry
 
 		blocked := func() bool {
-			return slices.ContainsFunc(needs, func(id string) bool { return broken[id] }) && (at.onFailure != "finally" || s.Needs != nil)
+			hasBrokenNeed := slices.ContainsFunc(needs, func(id string) bool { return broken[id] })
+			return hasBrokenNeed && (at.onFailure != "finally" || s.Needs != nil)
 		}
 		ready := func() bool {
 			waiting := slices.ContainsFunc(needs, func(id string) bool { return !finished[id] })
 			startsNothing := at.scope.stopped() || blocked() || rec.final
 			return !waiting && (!at.paused || startsNothing)
 		}
+
 		tasks = append(tasks, at.spawnWhen(ready, func() {
-			defer func() { finished[s.ID] = true }()
-			at.mayAwaitOverdueTimers(at.frame) // a pause ends in one run or iteration at a time
-			at := at
-			for _, id := range needs {
-				at.cursor = max(at.cursor, at.frame.find(id).cursor)
-			}
-			if !rec.final {
-				at.frame.discard(allSteps(s.Finally))
-			}
-			startsOver := func() bool { return !rec.resumes() && rec.handler == nil && rec.beforeFinally.state != completed }
-			switch {
-			case rec.final:
-			case at.scope.stopped() && startsOver():
-				rec.result = result{}
-				rec.cursor = at.cursor
-			case blocked():
-				rec.result = failure(skipped, "needs", s)
-				rec.cursor = at.cursor
-				broken[s.ID] = true
-			default:
-				rec.result = at.stepAndFinally(s, rec)
-				broken[s.ID] = rec.failed() && (!s.Continue || isFailedRollback(rec.err))
-				rec.final = !rec.stopped() && !broken[s.ID]
-				if broken[s.ID] {
-					at.fail(rec.err)
-				}
-				at.noteExit(rec.result)
-			}
+			broken[s.ID] = at.runListedStep(rec, needs, blocked)
+			finished[s.ID] = true
 		}))
 	}
 	at.join(tasks)
 	return at.listResult(steps)
+}
+
+// runListedStep runs or skips a step whose needs have finished, and stores its result in rec. It reports
+// whether the step failed or was skipped because of a failure.
+func (at execContext) runListedStep(rec *stepRecord, needs []string, blocked func() bool) (broken bool) {
+	at.mayAwaitOverdueTimers(at.frame) // a pause ends in one run or iteration at a time
+	if rec.final {
+		return false
+	}
+
+	s := rec.step
+	for _, id := range needs {
+		at.cursor = max(at.cursor, at.frame.find(id).cursor)
+	}
+	at.frame.discard(allSteps(s.Finally))
+
+	startsOver := !rec.resumes() && rec.handler == nil && rec.beforeFinally.state != completed
+	if at.scope.stopped() && startsOver {
+		rec.result = result{}
+		rec.cursor = at.cursor
+		return false
+	}
+	if blocked() {
+		rec.result = failure(skipped, "needs", s)
+		rec.cursor = at.cursor
+		return true
+	}
+
+	rec.result = at.stepAndFinally(s, rec)
+	broken = rec.failed() && (!s.Continue || isFailedRollback(rec.err))
+	rec.final = !rec.stopped() && !broken
+	if broken {
+		at.fail(rec.err)
+	}
+	at.noteExit(rec.result)
+	return broken
 }
 
 func (at execContext) listResult(steps []*Step) result {
@@ -244,7 +270,8 @@ func (at execContext) listResult(steps []*Step) result {
 
 	outcome := result{state: completed}
 	for _, s := range steps {
-		switch rec := at.frame.find(s.ID); {
+		rec := at.frame.find(s.ID)
+		switch {
 		case !rec.final:
 			return stoppedResult
 		case rec.hasOutput || rec.failed():
@@ -258,7 +285,8 @@ func (at execContext) listResult(steps []*Step) result {
 // already completed is not repeated; only its finally steps run.
 func (at execContext) stepAndFinally(s *Step, rec *stepRecord) result {
 	r := rec.beforeFinally
-	switch startsRuns := s.copiesNestedSteps() || s.Child != nil; {
+	startsRuns := s.copiesNestedSteps() || s.Child != nil
+	switch {
 	case r.state == completed:
 	case at.scope.stopped() && rec.handler == nil && startsRuns:
 		r = stoppedResult // The scope is already stopping, so the iterations or child runs are not resumed.
@@ -274,7 +302,10 @@ func (at execContext) stepAndFinally(s *Step, rec *stepRecord) result {
 	at.scope = &cancelScope{}
 	at.onFailure = "finally"
 	at.cursor = rec.cursor
-	if cleanup := at.runSteps(s.Finally); cleanup.failed() && (r.state == completed || isFailedRollback(cleanup.err)) {
+
+	cleanup := at.runSteps(s.Finally)
+	overridesResult := r.state == completed || isFailedRollback(cleanup.err)
+	if cleanup.failed() && overridesResult {
 		return cleanup
 	}
 	return r
@@ -329,7 +360,9 @@ func (at execContext) selectBranch(s *Step, rec *stepRecord) bool {
 		rec.branch = 1
 		return s.Kind == "steps" && len(s.Lists) == 2
 	}
-	for rec.branch = 0; rec.branch < len(s.Cases) && !s.Cases[rec.branch].holds(at); {
+
+	rec.branch = 0
+	for rec.branch < len(s.Cases) && !s.Cases[rec.branch].holds(at) {
 		rec.branch++
 	}
 	return s.Kind != "switch" || rec.branch < len(s.Lists)
@@ -343,7 +376,10 @@ func (at execContext) runWithTimeout(s *Step, body func(execContext) result) res
 
 	at = at.withChildScope()
 	due := at.timeout(s.Timeout)
-	defer at.callWhen(func() bool { return due() && !at.scope.cancelled() }, func() { at.scope.stop = cancel })()
+	isExpired := func() bool { return due() && !at.scope.cancelled() }
+	stopTimer := at.callWhen(isExpired, func() { at.scope.stop = cancel })
+	defer stopTimer()
+
 	r := body(at)
 	at.noteFailedRollback(r, "timeout", at.scope.stop == cancel)
 	if at.scope.stop == cancel && r.state != completed && !isFailedRollback(r.err) {
@@ -384,7 +420,8 @@ func (at execContext) runByKind(s *Step, rec *stepRecord, x *execution) result {
 	switch s.Kind {
 	case "job", "call", "notify":
 		x.started = true
-		return at.runJobOrCall(s, s.Value, func() bool { return at.scope.cancelled() && (s.Kind == "job" || s.Compensate == nil) })
+		abandon := func() bool { return at.scope.cancelled() && (s.Kind == "job" || s.Compensate == nil) }
+		return at.runJobOrCall(s, s.Value, abandon)
 	case "workflow":
 		return at.runChildWorkflow(s, x)
 	case "steps", "switch":
@@ -416,12 +453,7 @@ func (at execContext) runByKind(s *Step, rec *stepRecord, x *execution) result {
 			return stoppedResult
 		}
 	case "until":
-		t := &timer{left: s.Delay, isUntil: true, isInRace: at.current.raceDepth > 0, frame: at.frame}
-		due := at.startTimer(t)
-		// Outside a race, an overdue timer competes with nothing. It fires in any order when the pause ends.
-		mayFire := func() bool { return due() || t.overdue && !t.isInRace }
-		at.await(func() bool { return !at.paused && mayFire() || at.scope.stopped() })
-		if at.paused || !due() && at.scope.stopped() {
+		if !at.sleepUntil(s.Delay) {
 			return stoppedResult
 		}
 	case "set":
@@ -465,11 +497,11 @@ func (at execContext) race(s *Step, x *execution) result {
 	}
 
 	at = at.withChildScope()
-	if t := at.current; t.race == nil {
-		t.race = &raceEvents{slowStepEndedAt: -1}
-		defer func() { t.race = nil }()
-	}
 	owner := at.current
+	if owner.race == nil {
+		owner.race = &raceEvents{slowStepEndedAt: -1}
+		defer func() { owner.race = nil }()
+	}
 	owner.raceDepth++
 	defer func() { owner.raceDepth-- }()
 

@@ -115,8 +115,9 @@ func CheckTrace(p *Program, got Trace, tries int) (Verdict, Trace) {
 		trace, nextTies := interpret(p, next)
 		nextMatched, _ := firstDifference(got, trace)
 		if nextMatched < matched {
-			if matched < len(got) && slices.Contains(trace, got[matched]) && !slices.Contains(want, got[matched]) {
-				verdict = Undecided // this order produces the missing event, although it differs elsewhere
+			producesMissingEvent := matched < len(got) && slices.Contains(trace, got[matched]) && !slices.Contains(want, got[matched])
+			if producesMissingEvent {
+				verdict = Undecided // although this order differs elsewhere
 			}
 			continue
 		}
