@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"slices"
 	"strings"
 )
 
@@ -72,7 +73,7 @@ func describe(field, comment string) string {
 	words := strings.Fields(text)
 	if len(words) > 2 && words[0] == field {
 		switch verb := words[1]; {
-		case verb == "is", verb == "are", verb == "holds", verb == "reports":
+		case slices.Contains([]string{"is", "are", "holds", "reports"}, verb):
 			words = words[2:]
 		case strings.HasSuffix(verb, "s"):
 			words = words[1:]

@@ -70,7 +70,8 @@ func generate(modelDir string) (map[string][]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("format the public types: %w", err)
 	}
-	conversions, err := format.Source(fmt.Appendf(nil, "%spackage model\n\nimport %s\n\n%s", header, jobImport, g.publicMethodsSource()))
+	methods := g.publicMethodsSource()
+	conversions, err := format.Source(fmt.Appendf(nil, "%spackage model\n\nimport %s\n\n%s", header, jobImport, methods))
 	if err != nil {
 		return nil, fmt.Errorf("format the conversions: %w", err)
 	}
@@ -180,29 +181,34 @@ func (g *generator) copyStruct(decl *ast.GenDecl) (string, error) {
 		lastLine = g.fset.Position(field.End()).Line
 
 		tags := reflect.StructTag(strings.Trim(field.Tag.Value, "`"))
-		jsonTag, tagged := tags.Lookup("json")
-		if jsonTag == "-" {
+		if tags.Get("json") == "-" {
 			continue
 		}
 
 		row.fields = append(row.fields, field)
-		code.WriteString(firstParagraph(field.Doc))
-		if field.Names != nil {
-			code.WriteString(field.Names[0].Name + " ")
-		}
-		code.WriteString(types.ExprString(field.Type))
-		if tagged {
-			fmt.Fprintf(&code, " `json:%q", jsonTag)
-			if value, ok := tags.Lookup("enum"); ok { // for the OpenAPI document
-				fmt.Fprintf(&code, " enum:%q", value)
-			}
-			code.WriteByte('`')
-		}
-		code.WriteString("\n")
+		code.WriteString(publicFieldSource(field, tags))
 	}
 
 	g.rows = append(g.rows, row)
 	return code.String() + "}", nil
+}
+
+// publicFieldSource returns the declaration of a field's public copy, which keeps only the json and enum tags.
+func publicFieldSource(field *ast.Field, tags reflect.StructTag) string {
+	code := firstParagraph(field.Doc)
+	if field.Names != nil {
+		code += field.Names[0].Name + " "
+	}
+	code += types.ExprString(field.Type)
+
+	if jsonTag, ok := tags.Lookup("json"); ok {
+		code += fmt.Sprintf(" `json:%q", jsonTag)
+		if value, ok := tags.Lookup("enum"); ok { // for the OpenAPI document
+			code += fmt.Sprintf(" enum:%q", value)
+		}
+		code += "`"
+	}
+	return code + "\n"
 }
 
 const publicMethodTemplate = `// Public returns the row as the API shows it, or nil for a nil row. The result shares memory with the row.

@@ -35,7 +35,8 @@ func (s *caseRun) watchActivity(jobID string) func() (bool, error) {
 }
 
 func expectHandlerRunning(ctx context.Context, r *caseRun, args []string) error {
-	return r.awaitOrViolation(ctx, r.stepTimeout, "the handler of job "+args[0]+" to append to its activity file", r.watchActivity(args[0]))
+	expected := "the handler of job " + args[0] + " to append to its activity file"
+	return r.awaitOrViolation(ctx, r.stepTimeout, expected, r.watchActivity(args[0]))
 }
 
 func expectHandlerStopped(ctx context.Context, r *caseRun, args []string) error {

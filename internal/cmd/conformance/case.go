@@ -60,9 +60,10 @@ func parseCase(name, script string) (Case, error) {
 
 	var rule []string
 	for i, line := range strings.Split(strings.TrimRight(script, "\n"), "\n") {
-		switch mark, text, _ := strings.Cut(line, " "); mark {
+		prefix, text, _ := strings.Cut(line, " ")
+		switch prefix {
 		case "<", ">", "!", "--":
-			c.steps = append(c.steps, scriptStep{i + 1, mark, text})
+			c.steps = append(c.steps, scriptStep{lineNumber: i + 1, linePrefix: prefix, text: text})
 		case "#":
 			if len(c.steps) == 0 {
 				rule = append(rule, text)
@@ -73,7 +74,7 @@ func parseCase(name, script string) (Case, error) {
 				c.steps[len(c.steps)-1].text += " " + text
 			}
 		default:
-			return c, fmt.Errorf("case %s, line %d: unknown line prefix %q", name, i+1, mark)
+			return c, fmt.Errorf("case %s, line %d: unknown line prefix %q", name, i+1, prefix)
 		}
 	}
 

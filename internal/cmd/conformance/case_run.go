@@ -97,13 +97,16 @@ func newCaseRun(ctx context.Context, cfg *Config, id string) (*caseRun, error) {
 func (s *caseRun) appendTranscript(format string, args ...any) {
 	const limit = 2000
 	if len(s.transcript) < limit {
-		s.transcript = append(s.transcript, fmt.Sprintf("%6d ms  ", time.Since(s.startTime).Milliseconds())+fmt.Sprintf(format, args...))
+		elapsed := fmt.Sprintf("%6d ms  ", time.Since(s.startTime).Milliseconds())
+		s.transcript = append(s.transcript, elapsed+fmt.Sprintf(format, args...))
 	}
 }
 
 // runScript executes the steps of a case. It returns a *Violation if the agent broke the protocol.
 func (s *caseRun) runScript(ctx context.Context, c *Case) error {
-	if first := c.steps[0]; first.linePrefix != "--" || !strings.HasPrefix(first.text, "the agent starts") {
+	first := c.steps[0]
+	scriptStartsAgent := first.linePrefix == "--" && strings.HasPrefix(first.text, "the agent starts")
+	if !scriptStartsAgent {
 		if err := s.startAndWelcomeAgent(ctx, defaultAgentSlots); err != nil {
 			return err
 		}
@@ -296,7 +299,8 @@ func decodeFrameStrictly(conn *agentConn, frame []byte) ([]*agentMessage, error)
 			m.jsonFields, _ = body.(map[string]any)
 		}
 
-		if m.decoded.Kind().Route()&^wire.ToAgent == 0 {
+		isOnlyForAgents := m.decoded.Kind().Route()&^wire.ToAgent == 0
+		if isOnlyForAgents {
 			return nil, m.violates("a kind of message that agents are allowed to send")
 		}
 		messages = append(messages, m)
@@ -337,7 +341,7 @@ func (s *caseRun) handleMessage(ctx context.Context, m *agentMessage, receivedAt
 
 	conn.byeReceived = m.decoded.Bye != nil
 	if m.decoded.Hello != nil && s.autoWelcome {
-		return s.sendScriptMessages(ctx, []scriptMessage{{"welcome", nil}})
+		return s.sendWelcome(ctx)
 	}
 
 	s.unmatchedMessages = append(s.unmatchedMessages, m)

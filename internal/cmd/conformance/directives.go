@@ -165,7 +165,8 @@ func startAgentWithVariant(ctx context.Context, r *caseRun, args []string) error
 	if err := r.startAgentProcess(ctx, defaultAgentSlots, bothAddrs); err != nil {
 		return err
 	}
-	if err := r.awaitOrViolation(ctx, agentStartTimeout, "a connection", func() (bool, error) { return len(r.allConns) > 0, nil }); err != nil {
+	isConnected := func() (bool, error) { return len(r.allConns) > 0, nil }
+	if err := r.awaitOrViolation(ctx, agentStartTimeout, "a connection", isConnected); err != nil {
 		return err
 	}
 	if r.allConns[0].format != wire.Msgpack {
@@ -180,13 +181,17 @@ func (s *caseRun) startAndWelcomeAgent(ctx context.Context, slots int) error {
 	if err := s.startAgentProcess(ctx, slots, s.nodes[0].baseURL+","+s.nodes[1].baseURL); err != nil {
 		return err
 	}
-	if err := s.expectMessage(ctx, scriptMessage{"hello", map[string]any{}}, agentStartTimeout); err != nil {
+	if err := s.expectMessage(ctx, scriptMessage{kind: "hello", body: map[string]any{}}, agentStartTimeout); err != nil {
 		return err
 	}
-	if err := s.sendScriptMessages(ctx, []scriptMessage{{"welcome", nil}}); err != nil {
+	if err := s.sendWelcome(ctx); err != nil {
 		return err
 	}
-	return s.expectMessage(ctx, scriptMessage{"heartbeat", map[string]any{}}, s.stepTimeout)
+	return s.expectMessage(ctx, scriptMessage{kind: "heartbeat", body: map[string]any{}}, s.stepTimeout)
+}
+
+func (s *caseRun) sendWelcome(ctx context.Context) error {
+	return s.sendScriptMessages(ctx, []scriptMessage{{kind: "welcome"}})
 }
 
 func setNextMessageNumber(_ context.Context, r *caseRun, args []string) error {
@@ -215,7 +220,7 @@ func restoreLeader(ctx context.Context, r *caseRun, _ []string) error {
 		return nil
 	}
 	r.unmatchedMessages = slices.DeleteFunc(r.unmatchedMessages, func(m *agentMessage) bool { return m.decoded.Hello != nil })
-	return r.sendScriptMessages(ctx, []scriptMessage{{"welcome", nil}})
+	return r.sendWelcome(ctx)
 }
 
 func closeConnWithStatus(_ context.Context, r *caseRun, args []string) error {
@@ -264,7 +269,8 @@ func expectConnection(ctx context.Context, r *caseRun, args []string) error {
 	expected := "a connection to the " + args[0] + " node"
 	return r.awaitOrViolation(ctx, r.stepTimeout, expected, func() (bool, error) {
 		newest := r.allConns[len(r.allConns)-1]
-		if newest != last && (newest.node == last.node) != (args[0] == "same") {
+		isExpectedNode := (newest.node == last.node) == (args[0] == "same")
+		if newest != last && !isExpectedNode {
 			return false, newViolation(expected+" first", "a connection to %s", newest.node.name)
 		}
 		return r.currentConn != last, nil
@@ -373,24 +379,29 @@ func expectBye(ctx context.Context, r *caseRun, _ []string) error {
 	var lastHeartbeat *agentMessage
 	return r.awaitOrViolation(ctx, r.stepTimeout, "a bye", func() (bool, error) {
 		for _, m := range r.unmatchedMessages {
-			switch {
-			case m.decoded.Heartbeat != nil:
+			if m.decoded.Heartbeat != nil {
 				lastHeartbeat = m
-			case m.decoded.Bye == nil:
-			case lastHeartbeat == nil || len(lastHeartbeat.decoded.Heartbeat.AssignedAttempts)+len(lastHeartbeat.decoded.Heartbeat.UnackedResults) > 0:
-				return false, newViolation("a final heartbeat with empty assigned and outbox lists before the bye", "%v", lastHeartbeat)
-			default:
-				return true, nil
 			}
+			if m.decoded.Bye == nil {
+				continue
+			}
+
+			if lastHeartbeat == nil || !listsNothing(lastHeartbeat.decoded.Heartbeat) {
+				return false, newViolation("a final heartbeat with empty assigned and outbox lists before the bye", "%v", lastHeartbeat)
+			}
+			return true, nil
 		}
 		return false, nil
 	})
 }
 
+func listsNothing(h *wire.Heartbeat) bool { return len(h.AssignedAttempts)+len(h.UnackedResults) == 0 }
+
 func expectJobRejected(ctx context.Context, r *caseRun, args []string) error {
 	return r.awaitOrViolation(ctx, r.stepTimeout, fmt.Sprintf("a reject for job %s", args[0]), func() (bool, error) {
 		for _, m := range r.unmatchedMessages {
-			if m.decoded.Reject != nil && fmt.Sprint(m.jsonFields["job"]) == args[0] && fmt.Sprint(m.jsonFields["fence"]) == args[1] {
+			isAttempt := fmt.Sprint(m.jsonFields["job"]) == args[0] && fmt.Sprint(m.jsonFields["fence"]) == args[1]
+			if m.decoded.Reject != nil && isAttempt {
 				return true, nil
 			}
 		}

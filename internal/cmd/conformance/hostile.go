@@ -25,9 +25,11 @@ func useHostileValues(ctx context.Context, s *caseRun, args []string) error {
 	for _, value := range hostileValues {
 		id := s.invariants.lastSentMessageNumber // unique, and above the IDs that scripts use
 		payload := map[string]any{"use": args[0], "value": value}
-		starts := []scriptMessage{{"dispatch", map[string]any{"job": id, "fence": 10, "type": "conformance.hostile", "payload": payload}}}
+		dispatch := map[string]any{"job": id, "fence": 10, "type": "conformance.hostile", "payload": payload}
+		starts := []scriptMessage{{kind: "dispatch", body: dispatch}}
 		if s.agentHandles(callsJobType) {
-			starts = append(starts, scriptMessage{"call", map[string]any{"call": id, "credit": 1 << 30, "type": "conformance.hostile", "payload": payload}})
+			call := map[string]any{"call": id, "credit": 1 << 30, "type": "conformance.hostile", "payload": payload}
+			starts = append(starts, scriptMessage{kind: "call", body: call})
 		}
 
 		for _, start := range starts {
@@ -64,7 +66,8 @@ func (s *caseRun) awaitOutcome(ctx context.Context, start scriptMessage, expecte
 			}
 			switch msg := &m.decoded; {
 			case msg.Checkpoint != nil:
-				acks = append(acks, scriptMessage{"checkpoint_ack", map[string]any{"job": msg.Checkpoint.Job, "fence": msg.Checkpoint.Fence, "seq": msg.Checkpoint.Seq}})
+				body := map[string]any{"job": msg.Checkpoint.Job, "fence": msg.Checkpoint.Fence, "seq": msg.Checkpoint.Seq}
+				acks = append(acks, scriptMessage{kind: "checkpoint_ack", body: body})
 			case msg.Result != nil:
 				end = m
 				acks = append(acks, scriptMessage{"result_ack", map[string]any{"job": msg.Result.Job, "fence": msg.Result.Fence}})

@@ -241,8 +241,10 @@ func (i *invariantChecker) recordDisconnect() {
 // dispatchAckTimeout.
 func (i *invariantChecker) checkAckTimeouts(now time.Time) *Violation {
 	for id, att := range i.attempts {
-		if since := now.Sub(maxTime(att.dispatchedAt, i.processResumedAt)); !att.acked && att.mustBeAssigned() && since > dispatchAckTimeout {
-			return newViolation("an ack for "+describeAttempt(id)+" immediately, before its handler is called", "no ack within %s", dispatchAckTimeout)
+		waited := now.Sub(maxTime(att.dispatchedAt, i.processResumedAt))
+		if !att.acked && att.mustBeAssigned() && waited > dispatchAckTimeout {
+			return newViolation("an ack for "+describeAttempt(id)+" immediately, before its handler is called",
+				"no ack within %s", dispatchAckTimeout)
 		}
 	}
 	return nil
@@ -329,7 +331,8 @@ func (i *invariantChecker) checkAssignedList(
 	case seen != 0 && !i.sentMessageNumbers[seen]:
 		return newViolation("a last_dispatch_seq that a node has sent", "%d: %s", seen, m)
 	case seen < i.lastNumberSeenByAgent:
-		return newViolation(fmt.Sprintf("a last_dispatch_seq of at least %d, because it must never decrease", i.lastNumberSeenByAgent), "%d: %s", seen, m)
+		expected := fmt.Sprintf("a last_dispatch_seq of at least %d, because it must never decrease", i.lastNumberSeenByAgent)
+		return newViolation(expected, "%d: %s", seen, m)
 	}
 
 	i.lastNumberSeenByAgent = seen
@@ -349,8 +352,11 @@ func (i *invariantChecker) checkAssignedList(
 			continue
 		}
 		running++
-		if end := maxTime(i.leaseEnd(att), i.processResumedAt.Add(i.leaseMargin)); att.possiblyLost && !att.ignoresCancellation && now.After(end) {
-			return newViolation(describeAttempt(id)+" to be stopped, because its lease has expired", "an attempt that is still running %s later: %s", now.Sub(end).Round(time.Millisecond), m)
+		stopBy := maxTime(i.leaseEnd(att), i.processResumedAt.Add(i.leaseMargin))
+		mustHaveStopped := att.possiblyLost && !att.ignoresCancellation && now.After(stopBy)
+		if mustHaveStopped {
+			return newViolation(describeAttempt(id)+" to be stopped, because its lease has expired",
+				"an attempt that is still running %s later: %s", now.Sub(stopBy).Round(time.Millisecond), m)
 		}
 	}
 
@@ -374,14 +380,21 @@ func (i *invariantChecker) checkNoMissingOrStaleAttempts(
 	for id, att := range i.attempts {
 		switch {
 		case listed[id]:
-			att.acked = att.acked || m.decoded.Hello != nil // the ack may have been lost with the old connection, so being listed in a hello also counts as an ack
+			// The ack may have been lost with the old connection, so being listed in a hello also counts as an ack.
+			att.acked = att.acked || m.decoded.Hello != nil
+
 			released := att.ackOrRevokeMessageNumber != 0 && att.ackOrRevokeMessageNumber <= seen
-			if released && !att.ignoresCancellation && now.After(maxTime(att.revokedAt, i.processResumedAt).Add(i.leaseMargin)) {
-				return m.violates(describeAttempt(id) + " to be removed from assigned and outbox, because it was revoked or its result was acknowledged")
+			removeBy := maxTime(att.revokedAt, i.processResumedAt).Add(i.leaseMargin)
+			if released && !att.ignoresCancellation && now.After(removeBy) {
+				return m.violates(describeAttempt(id) +
+					" to be removed from assigned and outbox, because it was revoked or its result was acknowledged")
 			}
-		case now.After(i.leaseEnd(att).Add(-i.leaseMargin * 3 / 2)): // the lease is about to expire, so the agent may have dropped the attempt already
+		case now.After(i.leaseEnd(att).Add(-i.leaseMargin * 3 / 2)):
+		// The lease is about to expire, so the agent may have dropped the attempt already.
 		case att.dispatchMessageNumber <= seen && att.mustBeAssigned():
-			return m.violates(describeAttempt(id) + " in assigned or outbox, because last_dispatch_seq has reached its dispatch_seq of " + fmt.Sprint(att.dispatchMessageNumber))
+			return m.violates(describeAttempt(id) +
+				" in assigned or outbox, because last_dispatch_seq has reached its dispatch_seq of " +
+				fmt.Sprint(att.dispatchMessageNumber))
 		}
 	}
 	return nil

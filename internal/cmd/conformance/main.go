@@ -44,24 +44,22 @@ func runCommand(ctx context.Context, out io.Writer, args []string) error {
 	}
 
 	failed := 0
-	err = Run(ctx, Config{
-		AgentCommand:     flags.Args(),
-		MaxParallelCases: *parallel,
-		OnResult: func(r Result) {
-			if !r.Passed {
-				failed++
-			}
-			if !*verbose {
-				r.Transcript = nil
-				r.AgentOutputTail = ""
-			}
-			if *asJSON {
-				_ = json.NewEncoder(out).Encode(r) // the exit code also reports the outcome
-			} else {
-				printResult(out, r)
-			}
-		},
-	}, cases)
+	report := func(r Result) {
+		if !r.Passed {
+			failed++
+		}
+		if !*verbose {
+			r.Transcript = nil
+			r.AgentOutputTail = ""
+		}
+		if *asJSON {
+			_ = json.NewEncoder(out).Encode(r) // the exit code also reports the outcome
+		} else {
+			printResult(out, r)
+		}
+	}
+
+	err = Run(ctx, Config{AgentCommand: flags.Args(), MaxParallelCases: *parallel, OnResult: report}, cases)
 	if err == nil && failed > 0 {
 		return fmt.Errorf("%d of %d cases failed; add --case NAME --verbose to see the protocol messages and the program's output",
 			failed, len(cases))

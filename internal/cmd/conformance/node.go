@@ -128,7 +128,8 @@ func (n *fakeNode) serve(w http.ResponseWriter, r *http.Request) {
 
 	format, ok := wire.FormatForSubprotocol(ws.Subprotocol())
 	if !ok {
-		n.emitConnEvent(connEvent{closeErr: fmt.Errorf("the subprotocols %q, which include none of %q", r.Header.Values("Sec-WebSocket-Protocol"), supported)})
+		offered := r.Header.Values("Sec-WebSocket-Protocol")
+		n.emitConnEvent(connEvent{closeErr: fmt.Errorf("the subprotocols %q, which include none of %q", offered, supported)})
 		return
 	}
 

@@ -104,7 +104,8 @@ func (s *caseRun) fillMessageDefaults(conn *agentConn, m *scriptMessage, now tim
 		setDefault("dispatch_seq", s.invariants.nextMessageNumber())
 	case "dispatch":
 		id := fmt.Sprint(m.body["job"])
-		switch until := filepath.Join(s.jobReleaseFileDir, id); m.body["type"] {
+		until := filepath.Join(s.jobReleaseFileDir, id)
+		switch m.body["type"] {
 		case "conformance.sleep":
 			setDefault("payload", map[string]any{"until": until})
 		case blockingJobType:

@@ -53,7 +53,8 @@ func lineToRegexp(line string) string {
 	for _, match := range variablePattern.FindAllStringSubmatchIndex(line, -1) {
 		b.WriteString(regexp.QuoteMeta(line[end:match[0]]))
 		for i, expr := range variableExprs {
-			if match[2+2*i] >= 0 {
+			groupStart := match[2+2*i]
+			if groupStart >= 0 {
 				b.WriteString(expr)
 			}
 		}

@@ -92,7 +92,8 @@ func parseConsole(ctx context.Context, content string, line int, options []strin
 	complete := true
 	for i, row := range strings.Split(strings.TrimSuffix(content, "\n"), "\n") {
 		last := len(steps) - 1
-		switch command, isCommand := strings.CutPrefix(row, "$ "); {
+		command, isCommand := strings.CutPrefix(row, "$ ")
+		switch {
 		case !complete:
 			steps[last].command += "\n" + row
 			complete = isCompleteCommand(ctx, steps[last].command)
@@ -108,18 +109,26 @@ func parseConsole(ctx context.Context, content string, line int, options []strin
 	if !complete {
 		return nil, fmt.Errorf("line %d: the command is incomplete or is not valid Bash", steps[len(steps)-1].line)
 	}
+
 	for i := range steps {
-		s := &steps[i]
-		if m := commentPattern.FindStringSubmatch(s.command); m != nil {
-			s.command = strings.TrimSuffix(s.command, m[0])
-			s.fails = strings.HasPrefix(m[1], "fails")
-		}
-		s.command, s.background = strings.CutSuffix(strings.TrimSpace(s.command), "&")
-		isDaemon := daemonPattern.MatchString(s.command) && !helpPattern.MatchString(s.command) && !s.fails
-		isMarked := i == len(steps)-1 && slices.Contains(options, "background")
-		s.background = s.background || isDaemon || isMarked
+		steps[i].parseMarkers()
+	}
+	if slices.Contains(options, "background") {
+		steps[len(steps)-1].background = true
 	}
 	return steps, nil
+}
+
+// parseMarkers removes a trailing comment and "&" from the command, and sets fails and background.
+func (s *step) parseMarkers() {
+	if comment := commentPattern.FindStringSubmatch(s.command); comment != nil {
+		s.command = strings.TrimSuffix(s.command, comment[0])
+		s.fails = strings.HasPrefix(comment[1], "fails")
+	}
+
+	s.command, s.background = strings.CutSuffix(strings.TrimSpace(s.command), "&")
+	isDaemon := daemonPattern.MatchString(s.command) && !helpPattern.MatchString(s.command) && !s.fails
+	s.background = s.background || isDaemon
 }
 
 // isCompleteCommand reports whether Bash would run the command without prompting for another line. It

@@ -20,6 +20,8 @@ import (
 // A process that is killed by signal number n has the exit status signalExitStatusBase+n.
 const signalExitStatusBase = 128
 
+const commandNotFoundStatus = 127
+
 var (
 	httpPortPattern = regexp.MustCompile(`--http[ =]\S*:(\d+)`)
 	// jobNoticePattern matches the notice that Bash prints some time after a background job is killed.
@@ -98,9 +100,11 @@ func (r *pageRun) runStep(ctx context.Context, s step) error {
 		run = r.startProcess
 	}
 	err := run(ctx, s)
+
 	retrying, stop := context.WithTimeout(ctx, r.cfg.retryTimeout)
 	defer stop()
-	for repeats := s.retry && !s.background; repeats && err != nil && retrying.Err() == nil; {
+	mayRetry := s.retry && !s.background
+	for mayRetry && err != nil && retrying.Err() == nil {
 		time.Sleep(250 * time.Millisecond)
 		err = run(ctx, s)
 	}
@@ -120,7 +124,8 @@ func (r *pageRun) sourceScript(ctx context.Context, s step, script, expression s
 	if err := r.sandbox.write("command", script+"\n"); err != nil {
 		return 0, err
 	}
-	return r.shell.evalInt(ctx, fmt.Sprintf("source %q </dev/null >%q 2>&1; echo %s", r.sandbox.path("command"), r.logFile(s), expression))
+	line := fmt.Sprintf("source %q </dev/null >%q 2>&1; echo %s", r.sandbox.path("command"), r.logFile(s), expression)
+	return r.shell.evalInt(ctx, line)
 }
 
 func (r *pageRun) logFile(s step) string { return r.sandbox.path(fmt.Sprint("output-", s.line)) }
@@ -132,15 +137,19 @@ func (r *pageRun) output(s step) string {
 
 func (r *pageRun) runCommand(ctx context.Context, s step) error {
 	status, err := r.sourceScript(ctx, s, s.command, "$?")
-	want, got := r.sandbox.mapPorts(s.want), r.output(s)
-	switch {
-	case err != nil:
+	if err != nil {
 		return err
-	case status == 127:
+	}
+
+	want, got := r.sandbox.mapPorts(s.want), r.output(s)
+	// SIGPIPE is expected in a pipeline such as "| head".
+	succeeded := status == 0 || status == signalExitStatusBase+int(syscall.SIGPIPE)
+	switch {
+	case status == commandNotFoundStatus:
 		return errors.New("the command was not found")
 	case s.fails && status == 0:
 		return errors.New(`the command is marked "# fails" but succeeded`)
-	case !s.fails && status != 0 && status != signalExitStatusBase+int(syscall.SIGPIPE): // SIGPIPE is expected in a pipeline such as "| head"
+	case !s.fails && !succeeded:
 		return fmt.Errorf(`exit status %d; if that is intended, add "# fails" after the command`, status)
 	case normalizeWhitespace(want) != "":
 		return r.compare(want, got)
@@ -220,7 +229,8 @@ func (r *pageRun) checkProcesses(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if status != 0 && status <= signalExitStatusBase && !p.fails {
+		isFailure := status != 0 && status <= signalExitStatusBase
+		if isFailure && !p.fails {
 			return fmt.Errorf("the background command on line %d exited with status %d", p.line, status)
 		}
 	}
@@ -238,8 +248,12 @@ func (r *pageRun) describeFailure(s step) string {
 	fmt.Fprintf(&b, "--- actual\n%s", r.output(s))
 
 	for _, p := range r.processes {
-		if lines := slices.Collect(strings.Lines(r.output(p.step))); p.line != 0 && p.line != s.line && len(lines) > 0 {
-			fmt.Fprintf(&b, "\n--- background command on line %d\n%s", p.line, strings.Join(lines[max(0, len(lines)-5):], ""))
+		if p.line == 0 || p.line == s.line {
+			continue
+		}
+		if lines := slices.Collect(strings.Lines(r.output(p.step))); len(lines) > 0 {
+			tail := lines[max(0, len(lines)-5):]
+			fmt.Fprintf(&b, "\n--- background command on line %d\n%s", p.line, strings.Join(tail, ""))
 		}
 	}
 	return strings.TrimRight(b.String(), "\n")

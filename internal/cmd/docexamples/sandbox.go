@@ -140,13 +140,26 @@ func writeFileBetweenForks(name string, content []byte, mode os.FileMode) error 
 }
 
 func (s *sandbox) prepare(ctx context.Context, cfg config, steps []step) error {
-	s.env = append(slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "ORRERY_") }),
+	inherited := slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "ORRERY_") })
+	s.env = append(inherited,
 		"TMPDIR="+s.path("tmp"), // nodes warn about any rescue files in the temporary directory
-		"PATH="+s.path("bin")+":"+os.Getenv("PATH"), "HOME="+s.root, "XDG_CONFIG_HOME="+s.path(".config"), "XDG_CACHE_HOME="+s.path(".cache"), "TZ=UTC",
-		"DOCS_BINARY="+cfg.binary, s.mapPorts("ORRERY_ADDR=http://127.0.0.1:7700"))
-	// Turn off curl's progress meter, so that the output matches what a reader sees in a terminal.
-	err := errors.Join(os.Mkdir(s.path("example"), 0o700), os.Mkdir(s.path("tmp"), 0o700),
-		s.write("bin/orrery", orreryWrapper), s.write(".curlrc", "no-progress-meter\n"))
+		"PATH="+s.path("bin")+":"+os.Getenv("PATH"),
+		"HOME="+s.root,
+		"XDG_CONFIG_HOME="+s.path(".config"),
+		"XDG_CACHE_HOME="+s.path(".cache"),
+		"TZ=UTC",
+		"DOCS_BINARY="+cfg.binary,
+		s.mapPorts("ORRERY_ADDR=http://127.0.0.1:7700"),
+	)
+
+	err := errors.Join(
+		os.Mkdir(s.path("example"), 0o700),
+		os.Mkdir(s.path("tmp"), 0o700),
+		s.write("bin/orrery", orreryWrapper),
+		// Turn off curl's progress meter, so that the output matches what a reader sees in a terminal.
+		s.write(".curlrc", "no-progress-meter\n"),
+	)
+
 	uses := func(expr string) bool {
 		pattern := regexp.MustCompile(expr)
 		return slices.ContainsFunc(steps, func(st step) bool { return pattern.MatchString(st.file + st.command) })

@@ -69,7 +69,8 @@ func run(ctx context.Context, input string) error {
 	if err != nil {
 		return err
 	}
-	return writeMethods(ctx, root, useMirrors(flatten(string(source), values), values), strings.TrimSuffix(input, ".go")+"_gen.go")
+	expanded := useMirrors(flatten(string(source), values), values)
+	return writeMethods(ctx, root, expanded, strings.TrimSuffix(input, ".go")+"_gen.go")
 }
 
 func writeMirrors(ctx context.Context, root string, values declarations) error {

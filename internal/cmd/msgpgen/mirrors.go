@@ -86,6 +86,7 @@ var flattenPattern = regexp.MustCompile("job\\.(\\w+) +`msg:\",flatten(?:=(json)
 func flatten(source string, values declarations) string {
 	return flattenPattern.ReplaceAllStringFunc(source, func(embedded string) string {
 		match := flattenPattern.FindStringSubmatch(embedded)
+		tagKey, options := cmp.Or(match[2], "msg"), match[3]
 		structType, ok := values[match[1]].(*ast.StructType)
 		if !ok {
 			return embedded
@@ -94,7 +95,7 @@ func flatten(source string, values declarations) string {
 		var fields strings.Builder
 		for _, f := range structType.Fields.List {
 			fieldType := typeNamePattern.ReplaceAllString(types.ExprString(f.Type), "job.$0")
-			fmt.Fprintf(&fields, "%s %s `msg:%q`\n", f.Names[0].Name, fieldType, tagOf(f, cmp.Or(match[2], "msg"))+match[3])
+			fmt.Fprintf(&fields, "%s %s `msg:%q`\n", f.Names[0].Name, fieldType, tagOf(f, tagKey)+options)
 		}
 		return fields.String()
 	})
