@@ -99,11 +99,12 @@ func (d device) saveCheckpoint(ctx context.Context, j *agent.Job[MeasureArgs], s
 
 // fileSensor returns a sensor that reads the number at the start of a file, such as one in /sys.
 func fileSensor(name string) func(context.Context) (float64, error) {
-	return func(context.Context) (v float64, err error) {
-		b, err := os.ReadFile(name)
-		if err == nil {
-			_, err = fmt.Fscan(strings.NewReader(string(b)), &v)
+	return func(context.Context) (value float64, err error) {
+		content, err := os.ReadFile(name)
+		if err != nil {
+			return 0, err
 		}
-		return v, err
+		_, err = fmt.Fscan(strings.NewReader(string(content)), &value)
+		return value, err
 	}
 }
