@@ -106,7 +106,8 @@ func (l *FakeRaftLog) Restore(path string) {
 	defer l.mu.Unlock()
 
 	l.sequencer.LastIndex++
-	if _, err := l.Machine.InstallSnapshot(l.t.Context(), path, fsm.SnapshotMarker{Index: l.sequencer.LastIndex, Term: 1}); err != nil {
+	marker := fsm.SnapshotMarker{Index: l.sequencer.LastIndex, Term: 1}
+	if _, err := l.Machine.InstallSnapshot(l.t.Context(), path, marker); err != nil {
 		l.t.Fatal(err)
 	}
 }

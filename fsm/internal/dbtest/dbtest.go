@@ -30,11 +30,12 @@ func CreateEmpty(t testing.TB, dir string) {
 	}
 
 	generation := database.Generation{DataDir: dir, Number: 1}
-	if err := errors.Join(
+	err = errors.Join(
 		os.MkdirAll(filepath.Dir(generation.DatabasePath()), 0o700),
 		os.WriteFile(generation.DatabasePath(), content, 0o600),
 		os.WriteFile(current, []byte(generation.DirName()+"\n"), 0o600),
-	); err != nil {
+	)
+	if err != nil {
 		t.Fatal(err)
 	}
 }
@@ -51,7 +52,8 @@ var emptyDatabaseBytes = sync.OnceValues(func() ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	err = db.Write(database.WriteOptions{MigrateToVersion: schema.NewestSupportedVersion}, func(*database.Tx) error { return nil })
+	migrate := database.WriteOptions{MigrateToVersion: schema.NewestSupportedVersion}
+	err = db.Write(migrate, func(*database.Tx) error { return nil })
 	db.Close() // moves the write-ahead log into the file
 	if err != nil {
 		return nil, err

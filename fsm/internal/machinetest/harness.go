@@ -44,18 +44,21 @@ const maxRowSnapshots = 2000
 // snapshotRows takes a snapshot of each job row that the latest log entry stored.
 // checkRowsImmutable later compares the rows with these snapshots.
 func (ha *Harness) snapshotRows() {
-	events, err := ha.Machine.Feed().SubscribeIncludingTrimmed(LastEventIDOfEntry(ha.LastIndex - 1)).Poll(context.Background())
+	feed := ha.Machine.Feed().SubscribeIncludingTrimmed(LastEventIDOfEntry(ha.LastIndex - 1))
+	events, err := feed.Poll(context.Background())
 	if err != nil {
 		ha.T.Fatal(err)
 	}
 
 	for i := 0; i < len(events) && len(ha.rowSnapshots) < maxRowSnapshots; i++ {
-		if row := events[i].Row; row != nil {
-			doc := ha.encodeJob(row)
-			ha.rowSnapshots = append(ha.rowSnapshots, rowSnapshot{row, doc})
-			if fact.InDocument(doc) {
-				ha.checkWorded(row)
-			}
+		row := events[i].Row
+		if row == nil {
+			continue
+		}
+		doc := ha.encodeJob(row)
+		ha.rowSnapshots = append(ha.rowSnapshots, rowSnapshot{row: row, encodedAtCreation: doc})
+		if fact.InDocument(doc) {
+			ha.checkWorded(row)
 		}
 	}
 }

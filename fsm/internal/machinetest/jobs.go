@@ -163,7 +163,8 @@ func (ha *Harness) CompleteAndDelete(ids []job.ID) {
 
 func FinishedJobs(ha *Harness, failed bool) (jobs []*model.Job) {
 	ha.T.Helper()
-	err := ha.Machine.Query().EachFinished(ha.T.Context(), &query.FinishedScan{Failed: failed}, ha.Now, func(f *query.Finished) bool {
+	scan := &query.FinishedScan{Failed: failed}
+	err := ha.Machine.Query().EachFinished(ha.T.Context(), scan, ha.Now, func(f *query.Finished) bool {
 		for _, j := range f.Jobs {
 			jobs = append(jobs, j.Job)
 		}

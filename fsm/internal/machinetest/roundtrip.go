@@ -58,8 +58,9 @@ func (ha *Harness) checkRowsRoundTrip() {
 }
 
 func checkDirtyRowsRoundTrip[K comparable, V any](t testing.TB, name string, table *rowcache.Table[K, V]) {
-	skip, _ := table.Stats.DirtyRowsAndBytes()
-	skip -= 4
+	const maxCheckedRows = 4
+	dirtyRows, _ := table.Stats.DirtyRowsAndBytes()
+	skip := dirtyRows - maxCheckedRows
 	table.EachDirty(func(change rowcache.Change[K, V]) {
 		skip--
 		if skip >= 0 || change.Row == nil {
@@ -74,8 +75,9 @@ func checkDirtyRowsRoundTrip[K comparable, V any](t testing.TB, name string, tab
 		doc, _ := row.MarshalMsg(nil)
 		decoded := any(new(V))
 		_, err := decoded.(msgp.Unmarshaler).UnmarshalMsg(doc)
-		if read, _ := decoded.(msgp.Marshaler).MarshalMsg(nil); err != nil || !bytes.Equal(doc, read) {
-			t.Errorf("row %v of %s changed in a round trip:\nbefore %q\nafter  %q\nerror %v", change.Key, name, doc, read, err)
+		reencoded, _ := decoded.(msgp.Marshaler).MarshalMsg(nil)
+		if err != nil || !bytes.Equal(doc, reencoded) {
+			t.Errorf("row %v of %s changed in a round trip:\nbefore %q\nafter  %q\nerror %v", change.Key, name, doc, reencoded, err)
 		}
 	})
 }

@@ -28,7 +28,8 @@ func OpenDB(t testing.TB) *database.DB {
 	}
 	t.Cleanup(db.Close)
 
-	if err := db.Write(database.WriteOptions{MigrateToVersion: schema.NewestSupportedVersion}, func(*database.Tx) error { return nil }); err != nil {
+	migrate := database.WriteOptions{MigrateToVersion: schema.NewestSupportedVersion}
+	if err := db.Write(migrate, func(*database.Tx) error { return nil }); err != nil {
 		t.Fatal(err)
 	}
 	return db

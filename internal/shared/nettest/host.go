@@ -83,8 +83,11 @@ func (h *Host) resolve(addr string) (netip.AddrPort, error) {
 // bind returns the local address of a new socket, which must not be among the used ones.
 func bind[S any](h *Host, addr string, used map[netip.AddrPort]*S) (netip.AddrPort, error) {
 	local, err := h.resolve(addr)
+	if err != nil {
+		return local, opError("listen", err)
+	}
+
 	switch {
-	case err != nil:
 	case h.isDead():
 		err = net.ErrClosed
 	case local.Addr() != h.ip:

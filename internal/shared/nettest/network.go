@@ -90,7 +90,8 @@ func (n *Network) isBlocked(from, to netip.Addr) bool {
 }
 
 func (n *Network) arrivalTime() time.Time {
-	return time.Now().Add(n.minDelay + time.Duration(n.random.Int64N(int64(n.maxDelay-n.minDelay)+1)))
+	jitter := time.Duration(n.random.Int64N(int64(n.maxDelay-n.minDelay) + 1))
+	return time.Now().Add(n.minDelay + jitter)
 }
 
 func (n *Network) ephemeralPort() uint16 {

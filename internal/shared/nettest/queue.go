@@ -31,7 +31,7 @@ func newQueue(h *Host, local netip.AddrPort) queue {
 }
 
 func (q *queue) push(data []byte, from netip.AddrPort) {
-	q.packets = append(q.packets, packet{bytes.Clone(data), from, q.host.net.arrivalTime()})
+	q.packets = append(q.packets, packet{data: bytes.Clone(data), from: from, arrival: q.host.net.arrivalTime()})
 	q.changed.Broadcast()
 }
 
@@ -75,7 +75,9 @@ func (q *queue) check(deadline time.Time) error {
 // waitUntil releases the lock until the socket changes, or until t unless t is zero.
 func (q *queue) waitUntil(t time.Time) {
 	if !t.IsZero() {
-		defer time.AfterFunc(time.Until(t), func() { _ = q.update(func() {}) }).Stop()
+		wake := func() { _ = q.update(func() {}) }
+		timer := time.AfterFunc(time.Until(t), wake)
+		defer timer.Stop()
 	}
 	q.changed.Wait()
 }

@@ -128,9 +128,11 @@ func (c *conn) Write(b []byte) (written int, err error) {
 	defer c.host.net.mu.Unlock()
 
 	for written < len(b) {
-		switch err := c.check(c.writeDeadline); {
-		case err != nil:
+		if err := c.check(c.writeDeadline); err != nil {
 			return written, opError("write", err)
+		}
+
+		switch {
 		case c.writeClosed:
 			return written, opError("write", syscall.EPIPE)
 		case c.peer.closed && !c.isInboundBlocked():

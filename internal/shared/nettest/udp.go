@@ -27,7 +27,8 @@ func (c *packetConn) ReadFrom(b []byte) (int, net.Addr, error) {
 	c.host.net.mu.Lock()
 	defer c.host.net.mu.Unlock()
 
-	p, err := c.awaitPacket(func() bool { return false })
+	neverHeld := func() bool { return false } // WriteTo drops the packets that a partition blocks
+	p, err := c.awaitPacket(neverHeld)
 	if err != nil {
 		return 0, nil, err
 	}

@@ -81,8 +81,12 @@ func CheckReady(ctx context.Context, url string) error {
 	return err
 }
 
-// portsPerBlock is the number of consecutive ports that a process claims at a time.
-const portsPerBlock = 50
+const (
+	// portsPerBlock is the number of consecutive ports that a process claims at a time.
+	portsPerBlock = 50
+	firstPort     = 20_000
+	blockCount    = 12_000 / portsPerBlock
+)
 
 // portBlocks holds this process's blocks of ports. A process claims a block by listening on its first
 // port until it exits, so packages that are tested at the same time use different ports.
@@ -102,7 +106,7 @@ func FreePort() (int, error) {
 	var lc net.ListenConfig
 	for range 1000 {
 		if portBlocks.next%portsPerBlock == 0 {
-			first := 20_000 + portsPerBlock*rand.IntN(12_000/portsPerBlock)
+			first := firstPort + portsPerBlock*rand.IntN(blockCount)
 			claim, err := lc.Listen(context.Background(), "tcp", "127.0.0.1:"+strconv.Itoa(first))
 			if err != nil {
 				continue

@@ -69,10 +69,16 @@ func Start(t *testing.T) *processtest.Process {
 // SetEnv points S3 clients to endpoint, with test credentials instead of the machine's.
 func SetEnv(t *testing.T, endpoint string) {
 	t.Helper()
-	for name, value := range map[string]string{
-		"ENDPOINT_URL": endpoint, "ENDPOINT_URL_S3": "", "REGION": "us-east-1", "EC2_METADATA_DISABLED": "true",
-		"ACCESS_KEY_ID": "test-key-id", "SECRET_ACCESS_KEY": "test-key-secret", "SESSION_TOKEN": "",
-	} {
+	settings := map[string]string{
+		"ENDPOINT_URL":          endpoint,
+		"ENDPOINT_URL_S3":       "",
+		"REGION":                "us-east-1",
+		"EC2_METADATA_DISABLED": "true",
+		"ACCESS_KEY_ID":         "test-key-id",
+		"SECRET_ACCESS_KEY":     "test-key-secret",
+		"SESSION_TOKEN":         "",
+	}
+	for name, value := range settings {
 		t.Setenv("AWS_"+name, value)
 	}
 }

@@ -73,7 +73,7 @@ func (c *checker) checkJob(program Program, place position) {
 		c.errorf("%s: job %d has the run step %+v", program.Name(), j.ID, j.RunStep)
 	case !place.inWorkflow && !reflect.DeepEqual(j.Parent, place.parent):
 		c.errorf("%s: job %d has the parent %+v, want %+v", program.Name(), j.ID, j.Parent, place.parent)
-	case j.State == job.Cancelled && place.optional && place.parent != nil:
+	case j.State == job.Cancelled && place.optional && place.parent != nil: // its step may have cancelled it
 	case j.State != want:
 		c.errorf("%s: job %d is %s, want %s", program.Name(), j.ID, j.State, want)
 	case j.State == job.Completed:
@@ -88,7 +88,8 @@ func (c *checker) checkJob(program Program, place position) {
 }
 
 func (c *checker) checkChildren(j *job.Job, above *job.Parent, step *Step) {
-	endsEarly := step.TimeoutMS > 0 || step.Race != nil && step.ending() == succeeds
+	isWonRace := step.Race != nil && step.ending() == succeeds
+	endsEarly := step.TimeoutMS > 0 || isWonRace
 	for i, child := range step.Children() {
 		place := position{optional: endsEarly || j.State == job.Cancelled, inWorkflow: child.InWorkflow}
 		if step.Detach == nil {

@@ -9,7 +9,7 @@ import (
 // Generate returns a random tree that finishes, with at most depth levels below its root. Its step
 // names start with name. Each child gets one of the queues, if there are any.
 func Generate(r *rand.Rand, name string, depth int, queues ...string) Program {
-	g := generator{r, queues}
+	g := generator{Rand: r, queues: queues}
 	for {
 		if p := g.program(name, depth); p.ending() != hangs {
 			return p

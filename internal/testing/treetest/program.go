@@ -98,8 +98,10 @@ const (
 
 func (p Program) ending() ending {
 	for _, s := range p.Steps {
-		if e := s.ending(); e == hangs || e == fails && !s.Catch {
-			return e
+		end := s.ending()
+		isUncaughtFailure := end == fails && !s.Catch
+		if end == hangs || isUncaughtFailure {
+			return end
 		}
 	}
 	return succeeds
