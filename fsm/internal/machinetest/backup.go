@@ -58,11 +58,11 @@ func ValidateBackup(t *testing.T, path string) (backupfile.Info, error) {
 }
 
 // WriteBackupFile writes a backup of the current state and returns its path.
-func (ha *Harness) WriteBackupFile() string {
-	ha.T.Helper()
-	path := filepath.Join(ha.T.TempDir(), "backup.db")
-	if _, err := ha.Machine.Backup(ha.T.Context(), path, time.UnixMilli(int64(ha.Now)), "v9"); err != nil {
-		ha.T.Fatal(err)
+func (h *Harness) WriteBackupFile() string {
+	h.T.Helper()
+	path := filepath.Join(h.T.TempDir(), "backup.db")
+	if _, err := h.Machine.Backup(h.T.Context(), path, time.UnixMilli(int64(h.Now)), "v9"); err != nil {
+		h.T.Fatal(err)
 	}
 	return path
 }

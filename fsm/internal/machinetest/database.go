@@ -17,11 +17,11 @@ func MustExecSQL(t *testing.T, db *sql.DB, query string, args ...any) {
 }
 
 // SelectNumber flushes and runs a query that returns one number.
-func (ha *Harness) SelectNumber(query string) (n int) {
-	ha.T.Helper()
-	ha.Flush()
-	if err := ha.Live().DB.ScanPool.QueryRowContext(ha.T.Context(), query).Scan(&n); err != nil {
-		ha.T.Fatal(err)
+func (h *Harness) SelectNumber(query string) (n int) {
+	h.T.Helper()
+	h.Flush()
+	if err := h.Live().DB.ScanPool.QueryRowContext(h.T.Context(), query).Scan(&n); err != nil {
+		h.T.Fatal(err)
 	}
 	return n
 }

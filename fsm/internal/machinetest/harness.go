@@ -43,50 +43,50 @@ const maxRowSnapshots = 2000
 
 // snapshotRows takes a snapshot of each job row that the latest log entry stored.
 // checkRowsImmutable later compares the rows with these snapshots.
-func (ha *Harness) snapshotRows() {
-	feed := ha.Machine.Feed().SubscribeIncludingTrimmed(LastEventIDOfEntry(ha.LastIndex - 1))
+func (h *Harness) snapshotRows() {
+	feed := h.Machine.Feed().SubscribeIncludingTrimmed(LastEventIDOfEntry(h.LastIndex - 1))
 	events, err := feed.Poll(context.Background())
 	if err != nil {
-		ha.T.Fatal(err)
+		h.T.Fatal(err)
 	}
 
-	for i := 0; i < len(events) && len(ha.rowSnapshots) < maxRowSnapshots; i++ {
+	for i := 0; i < len(events) && len(h.rowSnapshots) < maxRowSnapshots; i++ {
 		row := events[i].Row
 		if row == nil {
 			continue
 		}
-		doc := ha.encodeJob(row)
-		ha.rowSnapshots = append(ha.rowSnapshots, rowSnapshot{row: row, encodedAtCreation: doc})
+		doc := h.encodeJob(row)
+		h.rowSnapshots = append(h.rowSnapshots, rowSnapshot{row: row, encodedAtCreation: doc})
 		if fact.InDocument(doc) {
-			ha.checkWorded(row)
+			h.checkWorded(row)
 		}
 	}
 }
 
 // checkWorded checks that no field that clients see holds a fact, whose delimiters are not valid UTF-8.
-func (ha *Harness) checkWorded(row *model.Job) {
+func (h *Harness) checkWorded(row *model.Job) {
 	if text, _ := json.Marshal(row); bytes.Contains(text, []byte(`\ufffd`)) {
-		ha.T.Errorf("job %d has a fact in a field that wording.Job omits: %.2000s", row.ID, text)
+		h.T.Errorf("job %d has a fact in a field that wording.Job omits: %.2000s", row.ID, text)
 	}
 }
 
-func (ha *Harness) encodeJob(row *model.Job) []byte {
+func (h *Harness) encodeJob(row *model.Job) []byte {
 	doc, err := row.MarshalMsg(nil)
 	if err != nil {
-		ha.T.Error(err)
+		h.T.Error(err)
 	}
 	return doc
 }
 
 // checkRowsImmutable checks that no row was modified after it was stored. Readers rely on this to
 // use rows without a lock.
-func (ha *Harness) checkRowsImmutable() {
-	for _, s := range ha.rowSnapshots {
-		if !bytes.Equal(s.encodedAtCreation, ha.encodeJob(s.row)) {
-			ha.T.Errorf("job %d was modified after revision %d had been stored", s.row.ID, s.row.Rev)
+func (h *Harness) checkRowsImmutable() {
+	for _, s := range h.rowSnapshots {
+		if !bytes.Equal(s.encodedAtCreation, h.encodeJob(s.row)) {
+			h.T.Errorf("job %d was modified after revision %d had been stored", s.row.ID, s.row.Rev)
 		}
 	}
-	ha.rowSnapshots = nil
+	h.rowSnapshots = nil
 }
 
 // New opens the database in cfg.Dir. By default, it uses a copy of an empty database that has
@@ -105,127 +105,127 @@ func New(t testing.TB, cfg fsm.Config) *Harness {
 }
 
 // Open opens the database and starts the flusher.
-func (ha *Harness) Open() {
-	ha.T.Helper()
-	m, err := fsm.Open(context.Background(), ha.Config)
+func (h *Harness) Open() {
+	h.T.Helper()
+	m, err := fsm.Open(context.Background(), h.Config)
 	if err != nil {
-		ha.T.Fatal(err)
+		h.T.Fatal(err)
 	}
 
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- m.Run(ctx) }()
-	ha.Machine = m
-	ha.StopFlusher = func() {
+	h.Machine = m
+	h.StopFlusher = func() {
 		cancel()
 		if err := <-done; err != nil {
-			ha.T.Errorf("run: %v", err)
+			h.T.Errorf("run: %v", err)
 		}
 	}
 }
 
-func (ha *Harness) Close() {
-	if ha.Machine == nil {
+func (h *Harness) Close() {
+	if h.Machine == nil {
 		return
 	}
 
-	ha.checkRowsImmutable()
-	ha.StopFlusher()
-	if err := ha.Machine.Close(); err != nil {
-		ha.T.Error(err)
+	h.checkRowsImmutable()
+	h.StopFlusher()
+	if err := h.Machine.Close(); err != nil {
+		h.T.Error(err)
 	}
-	ha.Machine = nil
+	h.Machine = nil
 }
 
 // Reopen shuts the machine down cleanly and opens the database again.
-func (ha *Harness) Reopen() {
-	ha.T.Helper()
-	ha.Close()
-	ha.Open()
+func (h *Harness) Reopen() {
+	h.T.Helper()
+	h.Close()
+	h.Open()
 }
 
 // Apply applies commands as one entry, timestamped one millisecond after the previous entry.
-func (ha *Harness) Apply(commands ...command.Command) []command.Result {
-	ha.T.Helper()
+func (h *Harness) Apply(commands ...command.Command) []command.Result {
+	h.T.Helper()
 	items := make([]command.Item, len(commands))
 	for i, c := range commands {
 		items[i].Command = c
 	}
-	return ha.ApplyItems(items...)
+	return h.ApplyItems(items...)
 }
 
 // ApplyItems is like Apply, but takes items, which can carry a request ID.
-func (ha *Harness) ApplyItems(items ...command.Item) []command.Result {
-	ha.T.Helper()
-	ha.Now++
-	ha.LastIndex++
-	content := command.Entry{LeaderTime: ha.Now, WriterVersion: "test", Items: items}
+func (h *Harness) ApplyItems(items ...command.Item) []command.Result {
+	h.T.Helper()
+	h.Now++
+	h.LastIndex++
+	content := command.Entry{LeaderTime: h.Now, WriterVersion: "test", Items: items}
 	data, err := content.Append(nil)
 	if err != nil {
-		ha.T.Fatal(err)
+		h.T.Fatal(err)
 	}
 
-	entry := fsm.Entry{Index: ha.LastIndex, Term: 1, Data: data}
-	ha.AppliedEntries = append(ha.AppliedEntries, entry)
-	results, err := ha.Machine.Apply([]fsm.Entry{entry})
+	entry := fsm.Entry{Index: h.LastIndex, Term: 1, Data: data}
+	h.AppliedEntries = append(h.AppliedEntries, entry)
+	results, err := h.Machine.Apply([]fsm.Entry{entry})
 	if err != nil {
-		ha.T.Fatal(err)
+		h.T.Fatal(err)
 	}
 
-	ha.ResultsByEntry = append(ha.ResultsByEntry, results[0])
-	ha.snapshotRows()
-	ha.checkRowsRoundTrip()
+	h.ResultsByEntry = append(h.ResultsByEntry, results[0])
+	h.snapshotRows()
+	h.checkRowsRoundTrip()
 	return results[0]
 }
 
 // MustApply applies one command and fails the test if it is rejected.
-func (ha *Harness) MustApply(c command.Command) command.Result {
-	ha.T.Helper()
-	r := ha.Apply(c)[0]
+func (h *Harness) MustApply(c command.Command) command.Result {
+	h.T.Helper()
+	r := h.Apply(c)[0]
 	if r.Err != nil {
-		ha.T.Fatalf("%T: %v", c, r.Err)
+		h.T.Fatalf("%T: %v", c, r.Err)
 	}
 	return r
 }
 
 // SetSetting changes a cluster setting.
-func (ha *Harness) SetSetting(name string, value int64) {
-	ha.T.Helper()
-	ha.MustApply(&command.SetSettings{Set: []model.SettingValue{{Name: name, Value: value}}})
+func (h *Harness) SetSetting(name string, value int64) {
+	h.T.Helper()
+	h.MustApply(&command.SetSettings{Set: []model.SettingValue{{Name: name, Value: value}}})
 }
 
 // MustReject applies one command and fails the test unless it is rejected with the given code.
-func (ha *Harness) MustReject(c command.Command, code string) *job.Error {
-	ha.T.Helper()
-	r := ha.Apply(c)[0]
+func (h *Harness) MustReject(c command.Command, code string) *job.Error {
+	h.T.Helper()
+	r := h.Apply(c)[0]
 	if r.Err == nil {
-		ha.T.Fatalf("%T was not rejected", c)
+		h.T.Fatalf("%T was not rejected", c)
 	}
 	if r.Err.Code != code {
-		ha.T.Fatalf("%T: got error code %q (%v), want %q", c, r.Err.Code, r.Err, code)
+		h.T.Fatalf("%T: got error code %q (%v), want %q", c, r.Err.Code, r.Err, code)
 	}
 	return r.Err
 }
 
-func (ha *Harness) Job(id job.ID) *model.Job {
-	ha.T.Helper()
-	j, err := ha.Machine.Job(ha.T.Context(), id)
+func (h *Harness) Job(id job.ID) *model.Job {
+	h.T.Helper()
+	j, err := h.Machine.Job(h.T.Context(), id)
 	if err != nil {
-		ha.T.Fatal(err)
+		h.T.Fatal(err)
 	}
 	return j
 }
 
 // Live returns the database and the tables.
-func (ha *Harness) Live() *tables.LiveState { return ha.Machine.Internals().Live() }
+func (h *Harness) Live() *tables.LiveState { return h.Machine.Internals().Live() }
 
-func (ha *Harness) Flush() {
-	ha.T.Helper()
-	if err := ha.Machine.Flush(ha.T.Context()); err != nil {
-		ha.T.Fatal(err)
+func (h *Harness) Flush() {
+	h.T.Helper()
+	if err := h.Machine.Flush(h.T.Context()); err != nil {
+		h.T.Fatal(err)
 	}
 	// Flush can return while a background flush is still evicting the rows that it wrote.
-	ha.Machine.Internals().WaitForFlushInProgress()
+	h.Machine.Internals().WaitForFlushInProgress()
 }
 
 func WantCode(t testing.TB, err error, code string) {

@@ -29,19 +29,19 @@ func Assignment() command.Assignment {
 
 // FinishAttempt finishes a job's current attempt. The last argument is an optional callback that
 // can modify the command before it is applied.
-func (ha *Harness) FinishAttempt(id job.ID, outcome job.Outcome, next job.State, change func(*command.FinishAttempt)) {
-	ha.T.Helper()
-	c := &command.FinishAttempt{Job: id, Fence: ha.Job(id).Fence, Outcome: outcome, NextState: next}
+func (h *Harness) FinishAttempt(id job.ID, outcome job.Outcome, next job.State, change func(*command.FinishAttempt)) {
+	h.T.Helper()
+	c := &command.FinishAttempt{Job: id, Fence: h.Job(id).Fence, Outcome: outcome, NextState: next}
 	if change != nil {
 		change(c)
 	}
-	ha.MustApply(c)
+	h.MustApply(c)
 }
 
-func (ha *Harness) Dispatch(id job.ID) job.Fence {
-	ha.T.Helper()
-	ha.MustApply(&command.Dispatch{Job: id, Assign: Assignment()})
-	return ha.Job(id).Fence
+func (h *Harness) Dispatch(id job.ID) job.Fence {
+	h.T.Helper()
+	h.MustApply(&command.Dispatch{Job: id, Assign: Assignment()})
+	return h.Job(id).Fence
 }
 
 func CallbackTemplate(typ string) *model.Template {
@@ -73,10 +73,10 @@ func DependentSubmitWithPolicy(policy job.DependencyFailurePolicy, dependencies 
 }
 
 // WantJobState checks a job's state and the dependencies that it is waiting for.
-func (ha *Harness) WantJobState(id job.ID, want job.State, waitingFor ...job.ID) {
-	ha.T.Helper()
-	if j := ha.Job(id); j.State != want || !slices.Equal(j.WaitingFor, waitingFor) {
-		ha.T.Errorf("job %d is %s and waiting for %v, want %s and %v", id, j.State, j.WaitingFor, want, waitingFor)
+func (h *Harness) WantJobState(id job.ID, want job.State, waitingFor ...job.ID) {
+	h.T.Helper()
+	if j := h.Job(id); j.State != want || !slices.Equal(j.WaitingFor, waitingFor) {
+		h.T.Errorf("job %d is %s and waiting for %v, want %s and %v", id, j.State, j.WaitingFor, want, waitingFor)
 	}
 }
 
@@ -96,22 +96,22 @@ func LogLines(from, n int, size int) []job.LogLine {
 	return lines
 }
 
-func (ha *Harness) ReadJobLog(id job.ID, q query.LogQuery) []query.JobLogLine {
-	ha.T.Helper()
-	rows, err := ha.Machine.Query().JobLog(ha.T.Context(), id, q)
+func (h *Harness) ReadJobLog(id job.ID, q query.LogQuery) []query.JobLogLine {
+	h.T.Helper()
+	rows, err := h.Machine.Query().JobLog(h.T.Context(), id, q)
 	if err != nil {
-		ha.T.Fatal(err)
+		h.T.Fatal(err)
 	}
 	return rows
 }
 
 // CompleteJob dispatches a job and finishes it successfully.
-func (ha *Harness) CompleteJob(id job.ID) {
-	ha.T.Helper()
-	ha.Dispatch(id)
-	ha.MustApply(&command.FinishAttempt{
+func (h *Harness) CompleteJob(id job.ID) {
+	h.T.Helper()
+	h.Dispatch(id)
+	h.MustApply(&command.FinishAttempt{
 		Job:       id,
-		Fence:     ha.Job(id).Fence,
+		Fence:     h.Job(id).Fence,
 		Outcome:   job.OutcomeCompleted,
 		NextState: job.Completed,
 	})
@@ -125,8 +125,8 @@ func IdempotentSubmit(key, hash string) *command.Submit {
 
 // SubmitAndCompleteJobs submits, dispatches and completes n jobs, using one log entry for each
 // stage.
-func (ha *Harness) SubmitAndCompleteJobs(n int) (ids []job.ID) {
-	ha.T.Helper()
+func (h *Harness) SubmitAndCompleteJobs(n int) (ids []job.ID) {
+	h.T.Helper()
 	submits := make([]command.Command, n)
 	dispatches := make([]command.Command, n)
 	finishes := make([]command.Command, n)
@@ -134,12 +134,12 @@ func (ha *Harness) SubmitAndCompleteJobs(n int) (ids []job.ID) {
 	for i := range submits {
 		submits[i] = SubmitCommand(nil)
 	}
-	for i, r := range ha.Apply(submits...) {
+	for i, r := range h.Apply(submits...) {
 		ids = append(ids, r.Job)
 		dispatches[i] = &command.Dispatch{Job: r.Job, Assign: Assignment()}
 	}
 
-	fence := job.Fence(ha.Apply(dispatches...)[0].Index)
+	fence := job.Fence(h.Apply(dispatches...)[0].Index)
 	for i, id := range ids {
 		finishes[i] = &command.FinishAttempt{
 			Job:       id,
@@ -148,36 +148,36 @@ func (ha *Harness) SubmitAndCompleteJobs(n int) (ids []job.ID) {
 			NextState: job.Completed,
 		}
 	}
-	ha.Apply(finishes...)
-	ha.Flush()
+	h.Apply(finishes...)
+	h.Flush()
 	return ids
 }
 
-func (ha *Harness) CompleteAndDelete(ids []job.ID) {
-	ha.T.Helper()
+func (h *Harness) CompleteAndDelete(ids []job.ID) {
+	h.T.Helper()
 	for _, id := range ids {
-		ha.CompleteJob(id)
+		h.CompleteJob(id)
 	}
-	ha.MustApply(&command.Delete{Jobs: ids})
+	h.MustApply(&command.Delete{Jobs: ids})
 }
 
-func FinishedJobs(ha *Harness, failed bool) (jobs []*model.Job) {
-	ha.T.Helper()
+func FinishedJobs(h *Harness, failed bool) (jobs []*model.Job) {
+	h.T.Helper()
 	scan := &query.FinishedScan{Failed: failed}
-	err := ha.Machine.Query().EachFinished(ha.T.Context(), scan, ha.Now, func(f *query.Finished) bool {
+	err := h.Machine.Query().EachFinished(h.T.Context(), scan, h.Now, func(f *query.Finished) bool {
 		for _, j := range f.Jobs {
 			jobs = append(jobs, j.Job)
 		}
 		return true
 	})
 	if err != nil {
-		ha.T.Fatal(err)
+		h.T.Fatal(err)
 	}
 	return jobs
 }
 
-func (ha *Harness) ActiveJobs(ctx context.Context) (jobs []*model.Job, err error) {
-	err = ha.Machine.Query().EachActiveJob(ctx, func(j *model.Job) error {
+func (h *Harness) ActiveJobs(ctx context.Context) (jobs []*model.Job, err error) {
+	err = h.Machine.Query().EachActiveJob(ctx, func(j *model.Job) error {
 		jobs = append(jobs, j)
 		return nil
 	})

@@ -23,76 +23,76 @@ func InspectStrictly(ctx context.Context, db *database.DB, index uint64) error {
 
 // CheckConsistency runs the integrity checks that a backup must pass. One of them verifies that the
 // rows in the key table agree with the job rows.
-func (ha *Harness) CheckConsistency() {
-	ha.T.Helper()
-	ha.Flush()
-	if err := InspectStrictly(ha.T.Context(), ha.Live().DB, ha.LastIndex); err != nil {
-		ha.T.Error(err)
+func (h *Harness) CheckConsistency() {
+	h.T.Helper()
+	h.Flush()
+	if err := InspectStrictly(h.T.Context(), h.Live().DB, h.LastIndex); err != nil {
+		h.T.Error(err)
 	}
 }
 
 // Kill simulates a crash by closing the machine without a final flush.
-func (ha *Harness) Kill() {
-	ha.T.Helper()
-	if err := ha.Machine.Close(); err != nil {
-		ha.T.Error(err)
+func (h *Harness) Kill() {
+	h.T.Helper()
+	if err := h.Machine.Close(); err != nil {
+		h.T.Error(err)
 	}
-	ha.StopFlusher = func() {}
-	ha.Machine = nil
+	h.StopFlusher = func() {}
+	h.Machine = nil
 }
 
 // ReopenAndReplay reopens the database after a call to Kill, and sets LastIndex to the
 // database's applied index. Despite its name, it replays nothing. The caller must apply the entries
 // that were lost.
-func (ha *Harness) ReopenAndReplay() {
-	ha.T.Helper()
-	m, err := fsm.Open(context.Background(), ha.Config)
+func (h *Harness) ReopenAndReplay() {
+	h.T.Helper()
+	m, err := fsm.Open(context.Background(), h.Config)
 	if err != nil {
-		ha.T.Fatal(err)
+		h.T.Fatal(err)
 	}
 
 	done := make(chan error, 1)
 	go func() { done <- m.Run(context.Background()) }()
-	ha.Machine = m
-	ha.StopFlusher = func() {
+	h.Machine = m
+	h.StopFlusher = func() {
 		if err := m.Internals().FinalFlush(); err != nil {
-			ha.T.Error(err)
+			h.T.Error(err)
 		}
 		if err := m.Close(); err != nil {
-			ha.T.Error(err)
+			h.T.Error(err)
 		}
 		if err := <-done; !errors.Is(err, job.ErrClosed) {
-			ha.T.Errorf("run: %v", err)
+			h.T.Errorf("run: %v", err)
 		}
 	}
 
-	ha.LastIndex, _ = m.AppliedPosition()
+	h.LastIndex, _ = m.AppliedPosition()
 }
 
-func (ha *Harness) VerifyAndHash() []byte {
-	ha.T.Helper()
-	return ha.StateHashAt(ha.MustApply(&command.VerifyState{}).Index)
+func (h *Harness) VerifyAndHash() []byte {
+	h.T.Helper()
+	return h.StateHashAt(h.MustApply(&command.VerifyState{}).Index)
 }
 
-func (ha *Harness) StateHashAt(index uint64) []byte {
-	ha.T.Helper()
-	sum, err := ha.Machine.WaitForStateHash(ha.T.Context(), index)
+func (h *Harness) StateHashAt(index uint64) []byte {
+	h.T.Helper()
+	sum, err := h.Machine.WaitForStateHash(h.T.Context(), index)
 	if err != nil || len(sum) == 0 {
-		ha.T.Fatalf("WaitForStateHash = %x, %v", sum, err)
+		h.T.Fatalf("WaitForStateHash = %x, %v", sum, err)
 	}
-	if found := ha.Machine.Anomalies(index); found.Count > 0 && !ha.AllowAnomalies {
-		ha.T.Fatalf("anomalies: %+v", found)
+	if found := h.Machine.Anomalies(index); found.Count > 0 && !h.AllowAnomalies {
+		h.T.Fatalf("anomalies: %+v", found)
 	}
 	return sum
 }
 
 // Replay applies log entries from another harness.
-func (ha *Harness) Replay(log []fsm.Entry) {
-	ha.T.Helper()
-	if _, err := ha.Machine.Apply(log); err != nil {
-		ha.T.Fatal(err)
+func (h *Harness) Replay(log []fsm.Entry) {
+	h.T.Helper()
+	if _, err := h.Machine.Apply(log); err != nil {
+		h.T.Fatal(err)
 	}
 	if len(log) > 0 {
-		ha.LastIndex = log[len(log)-1].Index
+		h.LastIndex = log[len(log)-1].Index
 	}
 }

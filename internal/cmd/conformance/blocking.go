@@ -16,15 +16,15 @@ import (
 // appending to an activity file, which shows whether it is running, whatever the agent reports.
 const blockingJobType = "conformance.block"
 
-func (s *caseRun) activityFile(jobID string) string {
-	return filepath.Join(s.jobReleaseFileDir, jobID+".activity")
+func (r *caseRun) activityFile(jobID string) string {
+	return filepath.Join(r.jobReleaseFileDir, jobID+".activity")
 }
 
 // watchActivity returns a condition that becomes true when the job's handler next writes to its
 // activity file.
-func (s *caseRun) watchActivity(jobID string) func() (bool, error) {
+func (r *caseRun) watchActivity(jobID string) func() (bool, error) {
 	size := func() int64 {
-		info, err := os.Stat(s.activityFile(jobID))
+		info, err := os.Stat(r.activityFile(jobID))
 		if err != nil {
 			return 0 // the handler has not started
 		}

@@ -94,26 +94,26 @@ func newCaseRun(ctx context.Context, cfg *Config, id string) (*caseRun, error) {
 	return r, nil
 }
 
-func (s *caseRun) appendTranscript(format string, args ...any) {
+func (r *caseRun) appendTranscript(format string, args ...any) {
 	const limit = 2000
-	if len(s.transcript) < limit {
-		elapsed := fmt.Sprintf("%6d ms  ", time.Since(s.startTime).Milliseconds())
-		s.transcript = append(s.transcript, elapsed+fmt.Sprintf(format, args...))
+	if len(r.transcript) < limit {
+		elapsed := fmt.Sprintf("%6d ms  ", time.Since(r.startTime).Milliseconds())
+		r.transcript = append(r.transcript, elapsed+fmt.Sprintf(format, args...))
 	}
 }
 
 // runScript executes the steps of a case. It returns a *Violation if the agent broke the protocol.
-func (s *caseRun) runScript(ctx context.Context, c *Case) error {
+func (r *caseRun) runScript(ctx context.Context, c *Case) error {
 	first := c.steps[0]
 	scriptStartsAgent := first.linePrefix == "--" && strings.HasPrefix(first.text, "the agent starts")
 	if !scriptStartsAgent {
-		if err := s.startAndWelcomeAgent(ctx, defaultAgentSlots); err != nil {
+		if err := r.startAndWelcomeAgent(ctx, defaultAgentSlots); err != nil {
 			return err
 		}
 	}
 
 	for _, step := range c.steps {
-		err := s.runStep(ctx, step)
+		err := r.runStep(ctx, step)
 		if errors.Is(err, errNoConnection) {
 			return fmt.Errorf("case %s, line %d: %w", c.Name, step.lineNumber, err)
 		}
@@ -124,19 +124,19 @@ func (s *caseRun) runScript(ctx context.Context, c *Case) error {
 	return nil
 }
 
-func (s *caseRun) runStep(ctx context.Context, step scriptStep) error {
+func (r *caseRun) runStep(ctx context.Context, step scriptStep) error {
 	if step.linePrefix == "--" {
-		s.appendTranscript("-- %s", step.text)
+		r.appendTranscript("-- %s", step.text)
 		directive, args, err := findDirective(step.text)
 		if err != nil {
 			return err
 		}
-		return directive(ctx, s, args)
+		return directive(ctx, r, args)
 	}
 
 	variables := strings.NewReplacer(
-		`"$digest"`, formatTruncatedJSON(s.digest),
-		`"$previous_seq"`, formatTruncatedJSON(s.previousSeq),
+		`"$digest"`, formatTruncatedJSON(r.digest),
+		`"$previous_seq"`, formatTruncatedJSON(r.previousSeq),
 	)
 	script, err := parseScriptMessages(variables.Replace(step.text))
 	if err != nil {
@@ -145,10 +145,10 @@ func (s *caseRun) runStep(ctx context.Context, step scriptStep) error {
 
 	switch step.linePrefix {
 	case "<":
-		return s.sendScriptMessages(ctx, script)
+		return r.sendScriptMessages(ctx, script)
 	case "!":
 		for _, pattern := range script {
-			if err := s.forbidMessage(pattern); err != nil {
+			if err := r.forbidMessage(pattern); err != nil {
 				return err
 			}
 		}
@@ -156,11 +156,11 @@ func (s *caseRun) runStep(ctx context.Context, step scriptStep) error {
 	}
 
 	for _, want := range script {
-		wait := s.stepTimeout
-		if s.currentConn == nil {
+		wait := r.stepTimeout
+		if r.currentConn == nil {
 			wait = agentStartTimeout
 		}
-		if err := s.expectMessage(ctx, want, wait); err != nil {
+		if err := r.expectMessage(ctx, want, wait); err != nil {
 			return err
 		}
 	}
@@ -169,7 +169,7 @@ func (s *caseRun) runStep(ctx context.Context, step scriptStep) error {
 
 // processEvents handles connection events until done() returns true or the given length of time has
 // passed. It reports whether done() returned true. With a nil callback, it runs for the whole time.
-func (s *caseRun) processEvents(ctx context.Context, length time.Duration, done func() (bool, error)) (bool, error) {
+func (r *caseRun) processEvents(ctx context.Context, length time.Duration, done func() (bool, error)) (bool, error) {
 	timer := time.NewTimer(length)
 	defer timer.Stop()
 	ticker := time.NewTicker(250 * time.Millisecond)
@@ -182,19 +182,19 @@ func (s *caseRun) processEvents(ctx context.Context, length time.Duration, done 
 			}
 		}
 
-		exited := s.agentProcess.exited
-		if s.exitAllowed || len(s.connEvents) > 0 {
+		exited := r.agentProcess.exited
+		if r.exitAllowed || len(r.connEvents) > 0 {
 			exited = nil
 		}
 		select {
-		case e := <-s.connEvents:
-			if err := s.handleEvent(ctx, e); err != nil {
+		case e := <-r.connEvents:
+			if err := r.handleEvent(ctx, e); err != nil {
 				return false, err
 			}
 		case <-exited:
-			return false, newViolation("the agent to keep running", "%s", s.agentProcess.exitDescription())
+			return false, newViolation("the agent to keep running", "%s", r.agentProcess.exitDescription())
 		case now := <-ticker.C:
-			if v := s.invariants.checkAckTimeouts(now); v != nil && !s.processSuspended {
+			if v := r.invariants.checkAckTimeouts(now); v != nil && !r.processSuspended {
 				return false, v
 			}
 		case <-timer.C:
@@ -208,41 +208,41 @@ func (s *caseRun) processEvents(ctx context.Context, length time.Duration, done 
 // awaitOrViolation handles connection events until done() returns true. If the timeout expires
 // first, it returns a Violation. The "expected" argument is the Violation's description of what the
 // agent should have done.
-func (s *caseRun) awaitOrViolation(ctx context.Context, timeout time.Duration, expected string, done func() (bool, error)) error {
-	ok, err := s.processEvents(ctx, timeout, done)
+func (r *caseRun) awaitOrViolation(ctx context.Context, timeout time.Duration, expected string, done func() (bool, error)) error {
+	ok, err := r.processEvents(ctx, timeout, done)
 	if err != nil || ok {
 		return err
 	}
 
-	if n := len(s.unmatchedMessages); n > 0 {
-		return newViolation(expected, "no match within %s; the last unmatched message was %s", timeout, s.unmatchedMessages[n-1])
+	if n := len(r.unmatchedMessages); n > 0 {
+		return newViolation(expected, "no match within %s; the last unmatched message was %s", timeout, r.unmatchedMessages[n-1])
 	}
 	return newViolation(expected, "no match within %s", timeout)
 }
 
-func (s *caseRun) handleEvent(ctx context.Context, event connEvent) error {
+func (r *caseRun) handleEvent(ctx context.Context, event connEvent) error {
 	switch {
 	case event.rejected:
-		s.appendTranscript("%s rejects the agent's connection", event.node.name)
-		s.rejectedConnEvents = append(s.rejectedConnEvents, event)
+		r.appendTranscript("%s rejects the agent's connection", event.node.name)
+		r.rejectedConnEvents = append(r.rejectedConnEvents, event)
 	case event.conn == nil:
 		return newViolation("a WebSocket handshake with an Orrery subprotocol", "%s", event.closeErr)
 	case event.closeErr != nil:
-		s.appendTranscript("the connection to %s closed: %v", event.node.name, event.closeErr)
+		r.appendTranscript("the connection to %s closed: %v", event.node.name, event.closeErr)
 		event.conn.closed = true
-		if event.conn == s.currentConn {
-			s.invariants.recordDisconnect()
+		if event.conn == r.currentConn {
+			r.invariants.recordDisconnect()
 		}
 	case event.frame == nil:
-		s.appendTranscript("the agent connects to %s", event.node.name)
-		s.allConns = append(s.allConns, event.conn)
+		r.appendTranscript("the agent connects to %s", event.node.name)
+		r.allConns = append(r.allConns, event.conn)
 	default:
-		return s.handleFrame(ctx, event)
+		return r.handleFrame(ctx, event)
 	}
 	return nil
 }
 
-func (s *caseRun) handleFrame(ctx context.Context, event connEvent) error {
+func (r *caseRun) handleFrame(ctx context.Context, event connEvent) error {
 	if event.isText == event.conn.format.IsBinary() {
 		return newViolation("text frames for orrery.v1.json and binary frames for orrery.v1.msgpack", "the wrong frame type")
 	}
@@ -252,8 +252,8 @@ func (s *caseRun) handleFrame(ctx context.Context, event connEvent) error {
 		return err
 	}
 	for _, m := range msgs {
-		s.appendTranscript("> %s", m)
-		if err := s.handleMessage(ctx, m, event.at); err != nil {
+		r.appendTranscript("> %s", m)
+		if err := r.handleMessage(ctx, m, event.at); err != nil {
 			return err
 		}
 	}
@@ -310,18 +310,18 @@ func decodeFrameStrictly(conn *agentConn, frame []byte) ([]*agentMessage, error)
 
 // handleMessage checks a message from the agent and queues the message so that a script step can
 // match it. If the message is a heartbeat or poll, handleMessage also acknowledges it.
-func (s *caseRun) handleMessage(ctx context.Context, m *agentMessage, receivedAt time.Time) error {
+func (r *caseRun) handleMessage(ctx context.Context, m *agentMessage, receivedAt time.Time) error {
 	conn := m.conn
 	switch {
 	case conn.byeReceived:
 		return m.violates("no messages after a bye")
 	case m.decoded.Hello != nil && conn.hello == nil:
-		if v := s.checkHello(m); v != nil {
+		if v := r.checkHello(m); v != nil {
 			return v
 		}
 		conn.hello = m.decoded.Hello
 		conn.helloReceivedAt = receivedAt
-		s.currentConn = conn
+		r.currentConn = conn
 	case m.decoded.Hello != nil:
 		return m.violates("only one hello per connection")
 	case conn.hello == nil:
@@ -330,41 +330,41 @@ func (s *caseRun) handleMessage(ctx context.Context, m *agentMessage, receivedAt
 		return m.violates("no messages between the hello and the welcome")
 	}
 
-	if v := s.invariants.checkAgentMessage(m, receivedAt); v != nil {
+	if v := r.invariants.checkAgentMessage(m, receivedAt); v != nil {
 		return v
 	}
-	for _, pattern := range s.forbiddenPatterns {
+	for _, pattern := range r.forbiddenPatterns {
 		if pattern.kind == m.kind && matchObject(pattern.body, m.jsonFields) {
 			return m.violates("no " + pattern.String())
 		}
 	}
 
 	conn.byeReceived = m.decoded.Bye != nil
-	if m.decoded.Hello != nil && s.autoWelcome {
-		return s.sendWelcome(ctx)
+	if m.decoded.Hello != nil && r.autoWelcome {
+		return r.sendWelcome(ctx)
 	}
 
-	s.unmatchedMessages = append(s.unmatchedMessages, m)
+	r.unmatchedMessages = append(r.unmatchedMessages, m)
 	if m.decoded.Heartbeat != nil {
-		return s.ackHeartbeat(ctx, conn, m.decoded.Heartbeat.Seq, receivedAt)
+		return r.ackHeartbeat(ctx, conn, m.decoded.Heartbeat.Seq, receivedAt)
 	}
-	if step := m.decoded.Step; step != nil && step.Poll != nil && !s.scriptedPolls {
-		s.ackPoll(ctx, conn, step)
+	if step := m.decoded.Step; step != nil && step.Poll != nil && !r.scriptedPolls {
+		r.ackPoll(ctx, conn, step)
 	}
 	return nil
 }
 
 // checkHello checks the requirements that apply to every hello.
-func (s *caseRun) checkHello(m *agentMessage) *Violation {
+func (r *caseRun) checkHello(m *agentMessage) *Violation {
 	hello := m.decoded.Hello
 	switch {
 	case hello.ProtocolVersion != wire.ProtocolVersion:
 		return m.violates(fmt.Sprintf("a hello with protocol %d", wire.ProtocolVersion))
-	case hello.ID != s.agentID:
-		return m.violates("a hello with the ID " + s.agentID + " from ORRERY_AGENT_ID")
-	case hello.Slots != s.invariants.agentSlots:
-		return m.violates(fmt.Sprintf("a hello with the %d slots from ORRERY_AGENT_SLOTS", s.invariants.agentSlots))
-	case s.invariants.lastNumberSeenByAgent == 0 && len(hello.AssignedAttempts)+len(hello.UnackedResults) > 0:
+	case hello.ID != r.agentID:
+		return m.violates("a hello with the ID " + r.agentID + " from ORRERY_AGENT_ID")
+	case hello.Slots != r.invariants.agentSlots:
+		return m.violates(fmt.Sprintf("a hello with the %d slots from ORRERY_AGENT_SLOTS", r.invariants.agentSlots))
+	case r.invariants.lastNumberSeenByAgent == 0 && len(hello.AssignedAttempts)+len(hello.UnackedResults) > 0:
 		return m.violates("a hello that lists no attempts, because none have been dispatched yet")
 	}
 	return nil
@@ -374,13 +374,13 @@ func (s *caseRun) checkHello(m *agentMessage) *Violation {
 //
 // It also checks the messages that have already arrived but that no script step has consumed. If
 // one of them matches, it returns a Violation. Earlier heartbeats are ignored.
-func (s *caseRun) forbidMessage(pattern scriptMessage) error {
-	for _, m := range s.unmatchedMessages {
+func (r *caseRun) forbidMessage(pattern scriptMessage) error {
+	for _, m := range r.unmatchedMessages {
 		if m.kind == pattern.kind && m.kind != "heartbeat" && matchObject(pattern.body, m.jsonFields) {
 			return m.violates("no " + pattern.String())
 		}
 	}
-	s.forbiddenPatterns = append(s.forbiddenPatterns, pattern)
+	r.forbiddenPatterns = append(r.forbiddenPatterns, pattern)
 	return nil
 }
 
@@ -396,24 +396,24 @@ var skippableMessageKinds = []string{
 //   - A message about a different attempt or call stays queued.
 //   - A message whose kind is in skippableMessageKinds is discarded.
 //   - Any other message causes a Violation.
-func (s *caseRun) expectMessage(ctx context.Context, want scriptMessage, timeout time.Duration) error {
+func (r *caseRun) expectMessage(ctx context.Context, want scriptMessage, timeout time.Duration) error {
 	subject := attemptOrCallKey(want.body)
-	return s.awaitOrViolation(ctx, timeout, want.String(), func() (bool, error) {
-		for i := 0; i < len(s.unmatchedMessages); i++ {
-			m := s.unmatchedMessages[i]
+	return r.awaitOrViolation(ctx, timeout, want.String(), func() (bool, error) {
+		for i := 0; i < len(r.unmatchedMessages); i++ {
+			m := r.unmatchedMessages[i]
 			switch {
 			case attemptOrCallKey(m.jsonFields) != subject:
 				continue
 			case m.kind == want.kind && matchObject(want.body, m.jsonFields):
-				s.unmatchedMessages = slices.Delete(s.unmatchedMessages, i, i+1)
-				s.previousSeq = s.lastMatchedSeq
-				s.lastMatchedSeq = m.jsonFields["seq"]
+				r.unmatchedMessages = slices.Delete(r.unmatchedMessages, i, i+1)
+				r.previousSeq = r.lastMatchedSeq
+				r.lastMatchedSeq = m.jsonFields["seq"]
 				if step := m.decoded.Step; step != nil && step.Children != nil {
-					s.digest = step.Digest
+					r.digest = step.Digest
 				}
 				return true, nil
 			case slices.Contains(skippableMessageKinds, m.kind):
-				s.unmatchedMessages = slices.Delete(s.unmatchedMessages, i, i+1)
+				r.unmatchedMessages = slices.Delete(r.unmatchedMessages, i, i+1)
 				i--
 			default:
 				return false, m.violates(want.String())

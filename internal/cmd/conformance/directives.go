@@ -19,7 +19,7 @@ import (
 
 // directiveFunc implements a "--" line of a script. It returns a *Violation if the agent broke the
 // protocol.
-type directiveFunc func(ctx context.Context, s *caseRun, args []string) error
+type directiveFunc func(ctx context.Context, r *caseRun, args []string) error
 
 // directives maps the text of each "--" line to its implementation.
 var directives = []struct {
@@ -29,8 +29,8 @@ var directives = []struct {
 	// This directive only starts the agent. The script must send the welcome message itself.
 	{`the agent starts(?: with (1 slot|one address|MessagePack))?`, startAgentWithVariant},
 	// This directive starts the agent with only one slot and sends it a welcome message.
-	{`the agent starts with 1 slot and is welcomed`, func(ctx context.Context, s *caseRun, _ []string) error {
-		return s.startAndWelcomeAgent(ctx, 1)
+	{`the agent starts with 1 slot and is welcomed`, func(ctx context.Context, r *caseRun, _ []string) error {
+		return r.startAndWelcomeAgent(ctx, 1)
 	}},
 	// This directive sets the next dispatch_seq. It simulates the jump that happens when a new
 	// leader takes over.
@@ -51,18 +51,18 @@ var directives = []struct {
 
 	// While the leader is lost, the nodes do not respond to heartbeats or hellos. Once the leader
 	// is back, the nodes respond to every hello with a welcome message automatically.
-	{`the leader is lost`, func(_ context.Context, s *caseRun, _ []string) error {
-		s.leaderless = true
+	{`the leader is lost`, func(_ context.Context, r *caseRun, _ []string) error {
+		r.leaderless = true
 		return nil
 	}},
 	{`the leader is back`, restoreLeader},
 
-	{`the script responds to polls`, func(_ context.Context, s *caseRun, _ []string) error {
-		s.scriptedPolls = true
+	{`the script responds to polls`, func(_ context.Context, r *caseRun, _ []string) error {
+		r.scriptedPolls = true
 		return nil
 	}},
 
-	{`the connection breaks`, func(_ context.Context, s *caseRun, _ []string) error { return s.currentConn.ws.CloseNow() }},
+	{`the connection breaks`, func(_ context.Context, r *caseRun, _ []string) error { return r.currentConn.ws.CloseNow() }},
 	{`the node closes the connection with (\d+)`, closeConnWithStatus},
 	{`the agent closes the connection`, expectAgentClose},
 	{`the agent responds to a ping`, expectPong},
@@ -83,8 +83,8 @@ var directives = []struct {
 	{`the process is resumed`, resumeProcess},
 	{`the process receives SIGTERM`, terminateProcess},
 	{`the process receives SIGKILL`, killProcess},
-	{`the process may exit`, func(_ context.Context, s *caseRun, _ []string) error {
-		s.exitAllowed = true
+	{`the process may exit`, func(_ context.Context, r *caseRun, _ []string) error {
+		r.exitAllowed = true
 		return nil
 	}},
 	{`the process exits with status 0`, expectCleanExit},
@@ -110,12 +110,12 @@ func findDirective(text string) (directiveFunc, []string, error) {
 // specifies another number.
 const defaultAgentSlots = 4
 
-func (s *caseRun) startAgentProcess(ctx context.Context, slots int, addrs string) error {
-	s.invariants = newInvariantChecker(slots)
-	s.invariants.lastSentMessageNumber = 1 << 40 // a realistic dispatch_seq for a leader in the first Raft term
+func (r *caseRun) startAgentProcess(ctx context.Context, slots int, addrs string) error {
+	r.invariants = newInvariantChecker(slots)
+	r.invariants.lastSentMessageNumber = 1 << 40 // a realistic dispatch_seq for a leader in the first Raft term
 	var err error
-	s.agentProcess, err = s.startAgent(ctx,
-		"ORRERY_ADDR="+addrs, "ORRERY_AGENT_ID="+s.agentID, "ORRERY_AGENT_SLOTS="+strconv.Itoa(slots))
+	r.agentProcess, err = r.startAgent(ctx,
+		"ORRERY_ADDR="+addrs, "ORRERY_AGENT_ID="+r.agentID, "ORRERY_AGENT_SLOTS="+strconv.Itoa(slots))
 	return err
 }
 
@@ -132,8 +132,8 @@ func skipUnlessHandled(_ context.Context, r *caseRun, args []string) error {
 	return nil
 }
 
-func (s *caseRun) agentHandles(jobType string) bool {
-	for _, c := range s.currentConn.hello.Capabilities {
+func (r *caseRun) agentHandles(jobType string) bool {
+	for _, c := range r.currentConn.hello.Capabilities {
 		if c.Type == jobType {
 			return true
 		}
@@ -177,21 +177,21 @@ func startAgentWithVariant(ctx context.Context, r *caseRun, args []string) error
 
 // startAndWelcomeAgent starts the agent, welcomes it, and waits for its
 // first heartbeat.
-func (s *caseRun) startAndWelcomeAgent(ctx context.Context, slots int) error {
-	if err := s.startAgentProcess(ctx, slots, s.nodes[0].baseURL+","+s.nodes[1].baseURL); err != nil {
+func (r *caseRun) startAndWelcomeAgent(ctx context.Context, slots int) error {
+	if err := r.startAgentProcess(ctx, slots, r.nodes[0].baseURL+","+r.nodes[1].baseURL); err != nil {
 		return err
 	}
-	if err := s.expectMessage(ctx, scriptMessage{kind: "hello", body: map[string]any{}}, agentStartTimeout); err != nil {
+	if err := r.expectMessage(ctx, scriptMessage{kind: "hello", body: map[string]any{}}, agentStartTimeout); err != nil {
 		return err
 	}
-	if err := s.sendWelcome(ctx); err != nil {
+	if err := r.sendWelcome(ctx); err != nil {
 		return err
 	}
-	return s.expectMessage(ctx, scriptMessage{kind: "heartbeat", body: map[string]any{}}, s.stepTimeout)
+	return r.expectMessage(ctx, scriptMessage{kind: "heartbeat", body: map[string]any{}}, r.stepTimeout)
 }
 
-func (s *caseRun) sendWelcome(ctx context.Context) error {
-	return s.sendScriptMessages(ctx, []scriptMessage{{kind: "welcome"}})
+func (r *caseRun) sendWelcome(ctx context.Context) error {
+	return r.sendScriptMessages(ctx, []scriptMessage{{kind: "welcome"}})
 }
 
 func setNextMessageNumber(_ context.Context, r *caseRun, args []string) error {
@@ -292,11 +292,11 @@ func expectNoReconnect(ctx context.Context, r *caseRun, args []string) error {
 	return err
 }
 
-func (s *caseRun) otherNode() *fakeNode {
-	if s.currentConn.node == s.nodes[0] {
-		return s.nodes[1]
+func (r *caseRun) otherNode() *fakeNode {
+	if r.currentConn.node == r.nodes[0] {
+		return r.nodes[1]
 	}
-	return s.nodes[0]
+	return r.nodes[0]
 }
 
 // restoreNodesAndAwaitConn makes both nodes accept agents again and waits for the agent to

@@ -21,24 +21,24 @@ const callsJobType = "conformance.sum"
 
 // useHostileValues runs a job for each hostile value, and a call if the agent serves calls. The directive's
 // arguments are the handler's use of the value, and optionally the outcome that each job and call must have.
-func useHostileValues(ctx context.Context, s *caseRun, args []string) error {
+func useHostileValues(ctx context.Context, r *caseRun, args []string) error {
 	for _, value := range hostileValues {
-		id := s.invariants.lastSentMessageNumber // unique, and above the IDs that scripts use
+		id := r.invariants.lastSentMessageNumber // unique, and above the IDs that scripts use
 		payload := map[string]any{"use": args[0], "value": value}
 		dispatch := map[string]any{"job": id, "fence": 10, "type": "conformance.hostile", "payload": payload}
 		starts := []scriptMessage{{kind: "dispatch", body: dispatch}}
-		if s.agentHandles(callsJobType) {
+		if r.agentHandles(callsJobType) {
 			call := map[string]any{"call": id, "credit": 1 << 30, "type": "conformance.hostile", "payload": payload}
 			starts = append(starts, scriptMessage{kind: "call", body: call})
 		}
 
 		for _, start := range starts {
-			if err := s.sendScriptMessages(ctx, []scriptMessage{start}); err != nil {
+			if err := r.sendScriptMessages(ctx, []scriptMessage{start}); err != nil {
 				return err
 			}
 
 			expected := "an outcome of " + start.String()
-			end, err := s.awaitOutcome(ctx, start, expected)
+			end, err := r.awaitOutcome(ctx, start, expected)
 			if err != nil {
 				return err
 			}
@@ -52,15 +52,15 @@ func useHostileValues(ctx context.Context, s *caseRun, args []string) error {
 
 // awaitOutcome returns the result or reply that ends the given dispatch or call. It discards the
 // handler's other messages, and acknowledges its checkpoints and result.
-func (s *caseRun) awaitOutcome(ctx context.Context, start scriptMessage, expected string) (end *agentMessage, err error) {
-	conn, subject := s.currentConn, attemptOrCallKey(start.body)
-	err = s.awaitOrViolation(ctx, s.stepTimeout, expected, func() (bool, error) {
+func (r *caseRun) awaitOutcome(ctx context.Context, start scriptMessage, expected string) (end *agentMessage, err error) {
+	conn, subject := r.currentConn, attemptOrCallKey(start.body)
+	err = r.awaitOrViolation(ctx, r.stepTimeout, expected, func() (bool, error) {
 		if conn.closed {
 			return false, newViolation(expected, "a closed connection")
 		}
 
 		var acks []scriptMessage
-		s.unmatchedMessages = slices.DeleteFunc(s.unmatchedMessages, func(m *agentMessage) bool {
+		r.unmatchedMessages = slices.DeleteFunc(r.unmatchedMessages, func(m *agentMessage) bool {
 			if attemptOrCallKey(m.jsonFields) != subject {
 				return false
 			}
@@ -80,7 +80,7 @@ func (s *caseRun) awaitOutcome(ctx context.Context, start scriptMessage, expecte
 		if len(acks) == 0 {
 			return end != nil, nil
 		}
-		return end != nil, s.sendScriptMessages(ctx, acks)
+		return end != nil, r.sendScriptMessages(ctx, acks)
 	})
 	return end, err
 }

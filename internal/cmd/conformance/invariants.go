@@ -105,10 +105,10 @@ func newInvariantChecker(slots int) *invariantChecker {
 }
 
 // nextMessageNumber allocates the next dispatch_seq.
-func (i *invariantChecker) nextMessageNumber() uint64 {
-	i.lastSentMessageNumber++
-	i.sentMessageNumbers[i.lastSentMessageNumber] = true
-	return i.lastSentMessageNumber
+func (ic *invariantChecker) nextMessageNumber() uint64 {
+	ic.lastSentMessageNumber++
+	ic.sentMessageNumbers[ic.lastSentMessageNumber] = true
+	return ic.lastSentMessageNumber
 }
 
 type attemptID struct {
@@ -121,55 +121,55 @@ func describeAttempt(id attemptID) string {
 }
 
 // recordNodeMessage updates the tracked state for a message that the node is about to send.
-func (i *invariantChecker) recordNodeMessage(m *wire.Message, now time.Time) {
+func (ic *invariantChecker) recordNodeMessage(m *wire.Message, now time.Time) {
 	switch {
 	case m.Welcome != nil:
-		i.recordRevokedAttempts(m.Welcome.RevokedAttempts, now)
+		ic.recordRevokedAttempts(m.Welcome.RevokedAttempts, now)
 		lease := time.Duration(m.Welcome.LeaseMillis) * time.Millisecond
-		i.leaseMargin = time.Duration(m.Welcome.LeaseMarginMillis) * time.Millisecond
-		i.nextLeaseDuration = lease
-		i.leaseDuration = max(i.leaseDuration, lease)
+		ic.leaseMargin = time.Duration(m.Welcome.LeaseMarginMillis) * time.Millisecond
+		ic.nextLeaseDuration = lease
+		ic.leaseDuration = max(ic.leaseDuration, lease)
 	case m.Error != nil && m.Error.Code == wire.CodeOtherCluster:
-		clear(i.attempts) // any further message about these attempts is a violation
+		clear(ic.attempts) // any further message about these attempts is a violation
 	case m.Error != nil && m.Error.Code == wire.CodeAgentIDInUse:
-		i.recordRevokedAttempts(i.lastHello.AssignedAttempts, now)
+		ic.recordRevokedAttempts(ic.lastHello.AssignedAttempts, now)
 	case m.Dispatch != nil:
-		i.recordDispatch(m.Dispatch, now)
+		ic.recordDispatch(m.Dispatch, now)
 	case m.HeartbeatAck != nil:
-		i.recordRevokedAttempts(m.HeartbeatAck.RevokedAttempts, now)
+		ic.recordRevokedAttempts(m.HeartbeatAck.RevokedAttempts, now)
 		for _, attemptLease := range m.HeartbeatAck.Leases {
-			if att := i.attempts[attemptID{attemptLease.Job, attemptLease.Fence}]; att != nil {
+			if att := ic.attempts[attemptID{attemptLease.Job, attemptLease.Fence}]; att != nil {
 				att.leaseDuration = time.Duration(attemptLease.LeaseMillis) * time.Millisecond
 			}
 		}
 	case m.ResultAck != nil:
-		if att := i.attempts[attemptID{m.ResultAck.Job, m.ResultAck.Fence}]; att != nil {
-			att.ackOrRevokeMessageNumber = i.lastSentMessageNumber + 1
+		if att := ic.attempts[attemptID{m.ResultAck.Job, m.ResultAck.Fence}]; att != nil {
+			att.ackOrRevokeMessageNumber = ic.lastSentMessageNumber + 1
 		}
 	case m.Cancel != nil:
 		id := attemptID{m.Cancel.Job, m.Cancel.Fence}
 		if m.Cancel.Revoked {
-			i.recordRevokedAttempts([]wire.AssignedAttempt{{Job: id.Job, Fence: id.Fence}}, now)
-		} else if att := i.attempts[id]; att != nil {
+			ic.recordRevokedAttempts([]wire.AssignedAttempt{{Job: id.Job, Fence: id.Fence}}, now)
+		} else if att := ic.attempts[id]; att != nil {
 			att.cancelSent = true
 		}
 	case m.Call != nil:
-		i.calls[m.Call.CallID] = &trackedCall{creditBytes: m.Call.InitialCreditBytes, fireAndForget: m.Call.FireAndForget}
+		ic.calls[m.Call.CallID] = &trackedCall{creditBytes: m.Call.InitialCreditBytes, fireAndForget: m.Call.FireAndForget}
 	case m.Credit != nil:
-		if call := i.calls[m.Credit.CallID]; call != nil {
+		if call := ic.calls[m.Credit.CallID]; call != nil {
 			call.creditBytes += m.Credit.Bytes
 		}
 	}
 }
 
-func (i *invariantChecker) recordDispatch(dispatch *wire.Dispatch, now time.Time) {
+func (ic *invariantChecker) recordDispatch(dispatch *wire.Dispatch, now time.Time) {
 	id := attemptID{dispatch.Job, dispatch.Fence}
-	if i.attempts[id] != nil {
+	if ic.attempts[id] != nil {
 		return
 	}
 
 	newest := true
-	for other, att := range i.attempts {
+	for other, att := range ic.attempts {
 		switch {
 		case other.Job != dispatch.Job:
 		case other.Fence > dispatch.Fence:
@@ -181,7 +181,7 @@ func (i *invariantChecker) recordDispatch(dispatch *wire.Dispatch, now time.Time
 	}
 
 	if newest { // track only the dispatch with the highest fencing token, because the agent must ignore older ones
-		i.attempts[id] = &trackedAttempt{
+		ic.attempts[id] = &trackedAttempt{
 			dispatchMessageNumber: dispatch.DispatchSeq,
 			dispatchedAt:          now,
 			logTextBySeq:          map[int64]string{},
@@ -193,10 +193,10 @@ func (i *invariantChecker) recordDispatch(dispatch *wire.Dispatch, now time.Time
 }
 
 // recordRevokedAttempts marks attempts as revoked by the node.
-func (i *invariantChecker) recordRevokedAttempts(revoked []wire.AssignedAttempt, now time.Time) {
+func (ic *invariantChecker) recordRevokedAttempts(revoked []wire.AssignedAttempt, now time.Time) {
 	for _, attempt := range revoked {
-		if att := i.attempts[attemptID{attempt.Job, attempt.Fence}]; att != nil && att.ackOrRevokeMessageNumber == 0 {
-			att.ackOrRevokeMessageNumber = i.lastSentMessageNumber + 1
+		if att := ic.attempts[attemptID{attempt.Job, attempt.Fence}]; att != nil && att.ackOrRevokeMessageNumber == 0 {
+			att.ackOrRevokeMessageNumber = ic.lastSentMessageNumber + 1
 			att.revokedAt = now
 		}
 	}
@@ -204,33 +204,33 @@ func (i *invariantChecker) recordRevokedAttempts(revoked []wire.AssignedAttempt,
 
 // renewLease renews the lease when the node acknowledges a hello or heartbeat. The new lease starts
 // when the acknowledged message arrived (receivedAt), not when it was acknowledged.
-func (i *invariantChecker) renewLease(receivedAt, now time.Time) {
-	i.expireLeases(now)
-	if receivedAt.After(i.leaseGrantedAt) {
-		i.previousLeaseEnd = maxTime(i.previousLeaseEnd, i.leaseGrantedAt.Add(i.leaseDuration))
-		i.leaseGrantedAt = receivedAt
-		i.leaseDuration = i.nextLeaseDuration
+func (ic *invariantChecker) renewLease(receivedAt, now time.Time) {
+	ic.expireLeases(now)
+	if receivedAt.After(ic.leaseGrantedAt) {
+		ic.previousLeaseEnd = maxTime(ic.previousLeaseEnd, ic.leaseGrantedAt.Add(ic.leaseDuration))
+		ic.leaseGrantedAt = receivedAt
+		ic.leaseDuration = ic.nextLeaseDuration
 	}
 }
 
 // expireLeases marks attempts whose lease has expired as possibly lost.
-func (i *invariantChecker) expireLeases(now time.Time) {
-	for _, att := range i.attempts {
-		if !i.leaseGrantedAt.IsZero() && now.After(i.leaseEnd(att)) {
+func (ic *invariantChecker) expireLeases(now time.Time) {
+	for _, att := range ic.attempts {
+		if !ic.leaseGrantedAt.IsZero() && now.After(ic.leaseEnd(att)) {
 			att.possiblyLost = true
 		}
 	}
 }
 
 // leaseEnd returns when an attempt's lease expires, according to the node's clock.
-func (i *invariantChecker) leaseEnd(att *trackedAttempt) time.Time {
-	return maxTime(i.previousLeaseEnd, i.leaseGrantedAt.Add(max(i.leaseDuration, att.leaseDuration)))
+func (ic *invariantChecker) leaseEnd(att *trackedAttempt) time.Time {
+	return maxTime(ic.previousLeaseEnd, ic.leaseGrantedAt.Add(max(ic.leaseDuration, att.leaseDuration)))
 }
 
 // recordDisconnect marks each unacknowledged attempt as possibly lost. The connection may have
 // closed before the attempt's dispatch reached the agent.
-func (i *invariantChecker) recordDisconnect() {
-	for _, att := range i.attempts {
+func (ic *invariantChecker) recordDisconnect() {
+	for _, att := range ic.attempts {
 		if !att.acked {
 			att.possiblyLost = true
 		}
@@ -239,9 +239,9 @@ func (i *invariantChecker) recordDisconnect() {
 
 // checkAckTimeouts returns a Violation if a dispatch has gone unacknowledged for longer than
 // dispatchAckTimeout.
-func (i *invariantChecker) checkAckTimeouts(now time.Time) *Violation {
-	for id, att := range i.attempts {
-		waited := now.Sub(maxTime(att.dispatchedAt, i.processResumedAt))
+func (ic *invariantChecker) checkAckTimeouts(now time.Time) *Violation {
+	for id, att := range ic.attempts {
+		waited := now.Sub(maxTime(att.dispatchedAt, ic.processResumedAt))
 		if !att.acked && att.mustBeAssigned() && waited > dispatchAckTimeout {
 			return newViolation("an ack for "+describeAttempt(id)+" immediately, before its handler is called",
 				"no ack within %s", dispatchAckTimeout)
@@ -259,7 +259,7 @@ func maxTime(a, b time.Time) time.Time {
 
 // checkAgentMessage checks that a message received from the agent satisfies the invariants. It also
 // updates the tracked state.
-func (i *invariantChecker) checkAgentMessage(m *agentMessage, now time.Time) *Violation {
+func (ic *invariantChecker) checkAgentMessage(m *agentMessage, now time.Time) *Violation {
 	if v := checkValueLimits(m); v != nil {
 		return v
 	}
@@ -267,50 +267,50 @@ func (i *invariantChecker) checkAgentMessage(m *agentMessage, now time.Time) *Vi
 	msg := &m.decoded
 	switch {
 	case msg.Hello != nil:
-		return i.checkHello(m, now)
+		return ic.checkHello(m, now)
 	case msg.Heartbeat != nil:
-		return i.checkHeartbeat(m, now)
+		return ic.checkHeartbeat(m, now)
 	case msg.Ack != nil:
-		return i.checkAck(m, attemptID{msg.Ack.Job, msg.Ack.Fence})
+		return ic.checkAck(m, attemptID{msg.Ack.Job, msg.Ack.Fence})
 	case msg.Reject != nil:
-		if att := i.attempts[attemptID{msg.Reject.Job, msg.Reject.Fence}]; att != nil {
+		if att := ic.attempts[attemptID{msg.Reject.Job, msg.Reject.Fence}]; att != nil {
 			att.rejectedByAgent = true
 		}
 	case msg.Start != nil:
-		return i.checkHandlerMessage(m, attemptID{msg.Start.Job, msg.Start.Fence})
+		return ic.checkHandlerMessage(m, attemptID{msg.Start.Job, msg.Start.Fence})
 	case msg.Progress != nil:
-		return i.checkHandlerMessage(m, attemptID{msg.Progress.Job, msg.Progress.Fence})
+		return ic.checkHandlerMessage(m, attemptID{msg.Progress.Job, msg.Progress.Fence})
 	case msg.Checkpoint != nil:
-		return i.checkHandlerMessage(m, attemptID{msg.Checkpoint.Job, msg.Checkpoint.Fence})
+		return ic.checkHandlerMessage(m, attemptID{msg.Checkpoint.Job, msg.Checkpoint.Fence})
 	case msg.Step != nil:
 		if page := msg.Step.Children; page != nil && !isValidPage(page) {
 			return m.violates("a page of at most 500 children and 512 KiB that ends at or before count")
 		}
-		return i.checkHandlerMessage(m, attemptID{msg.Step.Job, msg.Step.Fence})
+		return ic.checkHandlerMessage(m, attemptID{msg.Step.Job, msg.Step.Fence})
 	case msg.Log != nil:
-		return i.checkLog(m, msg.Log)
+		return ic.checkLog(m, msg.Log)
 	case msg.Result != nil:
-		return i.checkResult(m, msg.Result)
+		return ic.checkResult(m, msg.Result)
 	case msg.Chunk != nil && msg.Chunk.Job != 0:
-		return i.checkHandlerMessage(m, attemptID{msg.Chunk.Job, msg.Chunk.Fence})
+		return ic.checkHandlerMessage(m, attemptID{msg.Chunk.Job, msg.Chunk.Fence})
 	case msg.Chunk != nil:
-		return i.checkChunk(m, msg.Chunk)
+		return ic.checkChunk(m, msg.Chunk)
 	case msg.Reply != nil:
-		return i.checkReply(m, msg.Reply)
+		return ic.checkReply(m, msg.Reply)
 	}
 	return nil
 }
 
-func (i *invariantChecker) checkHello(m *agentMessage, now time.Time) *Violation {
+func (ic *invariantChecker) checkHello(m *agentMessage, now time.Time) *Violation {
 	hello := m.decoded.Hello
-	if i.lastHello != nil && hello.Process != i.lastHello.Process {
-		return m.violates(fmt.Sprintf("the same process, %q, in every hello", i.lastHello.Process))
+	if ic.lastHello != nil && hello.Process != ic.lastHello.Process {
+		return m.violates(fmt.Sprintf("the same process, %q, in every hello", ic.lastHello.Process))
 	}
-	i.lastHello = hello
-	return i.checkAssignedList(m, hello.AssignedAttempts, hello.UnackedResults, hello.HighestDispatchSeq, now)
+	ic.lastHello = hello
+	return ic.checkAssignedList(m, hello.AssignedAttempts, hello.UnackedResults, hello.HighestDispatchSeq, now)
 }
 
-func (i *invariantChecker) checkHeartbeat(m *agentMessage, now time.Time) *Violation {
+func (ic *invariantChecker) checkHeartbeat(m *agentMessage, now time.Time) *Violation {
 	heartbeat := m.decoded.Heartbeat
 	switch {
 	case m.conn.seenHeartbeatSeqs[heartbeat.Seq]:
@@ -319,30 +319,30 @@ func (i *invariantChecker) checkHeartbeat(m *agentMessage, now time.Time) *Viola
 		return m.violates("last_dispatch_seq in every heartbeat, set to the highest dispatch_seq received")
 	}
 	m.conn.seenHeartbeatSeqs[heartbeat.Seq] = true
-	return i.checkAssignedList(m, heartbeat.AssignedAttempts, heartbeat.UnackedResults, heartbeat.HighestDispatchSeq, now)
+	return ic.checkAssignedList(m, heartbeat.AssignedAttempts, heartbeat.UnackedResults, heartbeat.HighestDispatchSeq, now)
 }
 
 // checkAssignedList checks three fields of a hello or heartbeat message: "assigned", "outbox" and
 // "last_dispatch_seq".
-func (i *invariantChecker) checkAssignedList(
+func (ic *invariantChecker) checkAssignedList(
 	m *agentMessage, assigned, outbox []wire.AssignedAttempt, seen uint64, now time.Time,
 ) *Violation {
 	switch {
-	case seen != 0 && !i.sentMessageNumbers[seen]:
+	case seen != 0 && !ic.sentMessageNumbers[seen]:
 		return newViolation("a last_dispatch_seq that a node has sent", "%d: %s", seen, m)
-	case seen < i.lastNumberSeenByAgent:
-		expected := fmt.Sprintf("a last_dispatch_seq of at least %d, because it must never decrease", i.lastNumberSeenByAgent)
+	case seen < ic.lastNumberSeenByAgent:
+		expected := fmt.Sprintf("a last_dispatch_seq of at least %d, because it must never decrease", ic.lastNumberSeenByAgent)
 		return newViolation(expected, "%d: %s", seen, m)
 	}
 
-	i.lastNumberSeenByAgent = seen
-	i.expireLeases(now)
+	ic.lastNumberSeenByAgent = seen
+	ic.expireLeases(now)
 
 	listed := map[attemptID]bool{}
 	running := 0
 	for _, attempt := range assigned {
 		id := attemptID{attempt.Job, attempt.Fence}
-		att := i.attempts[id]
+		att := ic.attempts[id]
 		if att == nil {
 			return newViolation("only attempts that were dispatched to the agent in the assigned list", "%s: %s", describeAttempt(id), m)
 		}
@@ -352,7 +352,7 @@ func (i *invariantChecker) checkAssignedList(
 			continue
 		}
 		running++
-		stopBy := maxTime(i.leaseEnd(att), i.processResumedAt.Add(i.leaseMargin))
+		stopBy := maxTime(ic.leaseEnd(att), ic.processResumedAt.Add(ic.leaseMargin))
 		mustHaveStopped := att.possiblyLost && !att.ignoresCancellation && now.After(stopBy)
 		if mustHaveStopped {
 			return newViolation(describeAttempt(id)+" to be stopped, because its lease has expired",
@@ -360,36 +360,36 @@ func (i *invariantChecker) checkAssignedList(
 		}
 	}
 
-	if running > i.agentSlots {
-		return m.violates(fmt.Sprintf("at most %d assigned attempts that are not waiting, one per slot", i.agentSlots))
+	if running > ic.agentSlots {
+		return m.violates(fmt.Sprintf("at most %d assigned attempts that are not waiting, one per slot", ic.agentSlots))
 	}
 
 	for _, attempt := range outbox {
 		listed[attemptID{attempt.Job, attempt.Fence}] = true
 	}
-	return i.checkNoMissingOrStaleAttempts(m, listed, seen, now)
+	return ic.checkNoMissingOrStaleAttempts(m, listed, seen, now)
 }
 
 // checkNoMissingOrStaleAttempts checks the attempts that the agent lists in a hello or heartbeat:
 //   - The agent must list every attempt that it should still have.
 //   - The agent must stop listing an attempt after the node revokes the attempt or acknowledges its
 //     result.
-func (i *invariantChecker) checkNoMissingOrStaleAttempts(
+func (ic *invariantChecker) checkNoMissingOrStaleAttempts(
 	m *agentMessage, listed map[attemptID]bool, seen uint64, now time.Time,
 ) *Violation {
-	for id, att := range i.attempts {
+	for id, att := range ic.attempts {
 		switch {
 		case listed[id]:
 			// The ack may have been lost with the old connection, so being listed in a hello also counts as an ack.
 			att.acked = att.acked || m.decoded.Hello != nil
 
 			released := att.ackOrRevokeMessageNumber != 0 && att.ackOrRevokeMessageNumber <= seen
-			removeBy := maxTime(att.revokedAt, i.processResumedAt).Add(i.leaseMargin)
+			removeBy := maxTime(att.revokedAt, ic.processResumedAt).Add(ic.leaseMargin)
 			if released && !att.ignoresCancellation && now.After(removeBy) {
 				return m.violates(describeAttempt(id) +
 					" to be removed from assigned and outbox, because it was revoked or its result was acknowledged")
 			}
-		case now.After(i.leaseEnd(att).Add(-i.leaseMargin * 3 / 2)):
+		case now.After(ic.leaseEnd(att).Add(-ic.leaseMargin * 3 / 2)):
 		// The lease is about to expire, so the agent may have dropped the attempt already.
 		case att.dispatchMessageNumber <= seen && att.mustBeAssigned():
 			return m.violates(describeAttempt(id) +
@@ -400,8 +400,8 @@ func (i *invariantChecker) checkNoMissingOrStaleAttempts(
 	return nil
 }
 
-func (i *invariantChecker) checkAck(m *agentMessage, id attemptID) *Violation {
-	att := i.attempts[id]
+func (ic *invariantChecker) checkAck(m *agentMessage, id attemptID) *Violation {
+	att := ic.attempts[id]
 	if att == nil {
 		return m.violates("acks only for dispatched attempts that are not superseded by a newer fence")
 	}
@@ -414,8 +414,8 @@ func (i *invariantChecker) checkAck(m *agentMessage, id attemptID) *Violation {
 //   - The attempt was dispatched to the agent.
 //   - The agent has acknowledged the attempt.
 //   - The agent has not rejected the attempt.
-func (i *invariantChecker) checkHandlerMessage(m *agentMessage, id attemptID) *Violation {
-	att := i.attempts[id]
+func (ic *invariantChecker) checkHandlerMessage(m *agentMessage, id attemptID) *Violation {
+	att := ic.attempts[id]
 	switch {
 	case att == nil:
 		return m.violates("messages only about attempts that were dispatched to the agent")
@@ -427,13 +427,13 @@ func (i *invariantChecker) checkHandlerMessage(m *agentMessage, id attemptID) *V
 	return nil
 }
 
-func (i *invariantChecker) checkLog(m *agentMessage, log *wire.Log) *Violation {
+func (ic *invariantChecker) checkLog(m *agentMessage, log *wire.Log) *Violation {
 	id := attemptID{log.Job, log.Fence}
-	if v := i.checkHandlerMessage(m, id); v != nil {
+	if v := ic.checkHandlerMessage(m, id); v != nil {
 		return v
 	}
 
-	att := i.attempts[id]
+	att := ic.attempts[id]
 	for _, line := range log.Lines {
 		if text, duplicate := att.logTextBySeq[line.Seq]; duplicate {
 			if text != line.Text {
@@ -450,13 +450,13 @@ func (i *invariantChecker) checkLog(m *agentMessage, log *wire.Log) *Violation {
 	return nil
 }
 
-func (i *invariantChecker) checkResult(m *agentMessage, result *wire.Result) *Violation {
+func (ic *invariantChecker) checkResult(m *agentMessage, result *wire.Result) *Violation {
 	id := attemptID{result.Job, result.Fence}
-	if v := i.checkHandlerMessage(m, id); v != nil {
+	if v := ic.checkHandlerMessage(m, id); v != nil {
 		return v
 	}
 
-	att := i.attempts[id]
+	att := ic.attempts[id]
 	if err := result.Validate(); err != nil {
 		return m.violates("an outcome that the protocol defines, with its own fields (" + err.Error() + ")")
 	}
@@ -476,14 +476,14 @@ func (i *invariantChecker) checkResult(m *agentMessage, result *wire.Result) *Vi
 		return m.violates("result or result_bytes, not both")
 	case result.LastLogSeq != 0 && result.LastLogSeq != att.lastLogSeq:
 		return m.violates(fmt.Sprintf("log_seq %d, the seq of the last log line sent before the result", att.lastLogSeq))
-	case !att.revokedAt.IsZero() && att.ackOrRevokeMessageNumber <= i.lastNumberSeenByAgent:
+	case !att.revokedAt.IsZero() && att.ackOrRevokeMessageNumber <= ic.lastNumberSeenByAgent:
 		return m.violates("no result for " + describeAttempt(id) + ", which was revoked")
 	}
 	return nil
 }
 
-func (i *invariantChecker) checkChunk(m *agentMessage, chunk *wire.Chunk) *Violation {
-	call := i.calls[chunk.CallID]
+func (ic *invariantChecker) checkChunk(m *agentMessage, chunk *wire.Chunk) *Violation {
+	call := ic.calls[chunk.CallID]
 	switch {
 	case call == nil, call.replied, call.fireAndForget:
 		return m.violates("chunks only for a call that is still waiting for its reply")
@@ -494,8 +494,8 @@ func (i *invariantChecker) checkChunk(m *agentMessage, chunk *wire.Chunk) *Viola
 	return nil
 }
 
-func (i *invariantChecker) checkReply(m *agentMessage, reply *wire.Reply) *Violation {
-	call := i.calls[reply.CallID]
+func (ic *invariantChecker) checkReply(m *agentMessage, reply *wire.Reply) *Violation {
+	call := ic.calls[reply.CallID]
 	if call == nil || call.replied || call.fireAndForget {
 		return m.violates("exactly one reply per call, and none for a fire-and-forget call")
 	}

@@ -14,14 +14,14 @@ import (
 )
 
 // sendScriptMessages fills in default fields and sends the messages to the agent as one frame.
-func (s *caseRun) sendScriptMessages(ctx context.Context, script []scriptMessage) error {
+func (r *caseRun) sendScriptMessages(ctx context.Context, script []scriptMessage) error {
 	if len(script) == 1 && script[0].kind == "heartbeat_ack" {
 		// Do not send it now. Its fields go into the reply to the agent's next heartbeat.
-		s.nextHeartbeatAckFields = script[0].body
+		r.nextHeartbeatAckFields = script[0].body
 		return nil
 	}
 
-	conn := s.currentConn
+	conn := r.currentConn
 	if conn == nil || conn.closed {
 		return errNoConnection
 	}
@@ -31,26 +31,26 @@ func (s *caseRun) sendScriptMessages(ctx context.Context, script []scriptMessage
 		body := map[string]any{}
 		maps.Copy(body, script[i].body)
 		script[i].body = body
-		s.fillMessageDefaults(conn, &script[i], now)
+		r.fillMessageDefaults(conn, &script[i], now)
 	}
 
-	if err := s.writeFrame(ctx, conn, script, now); err != nil {
+	if err := r.writeFrame(ctx, conn, script, now); err != nil {
 		return newViolation("an open connection", "%s", err)
 	}
 
 	if !conn.welcomed && slices.ContainsFunc(script, func(m scriptMessage) bool { return m.kind == "welcome" }) {
 		conn.welcomed = true
-		s.invariants.renewLease(conn.helloReceivedAt, now)
+		r.invariants.renewLease(conn.helloReceivedAt, now)
 	}
 	return nil
 }
 
 // writeFrame encodes the messages as one frame, passes them to the invariantChecker and sends the frame.
-func (s *caseRun) writeFrame(ctx context.Context, conn *agentConn, script []scriptMessage, now time.Time) error {
+func (r *caseRun) writeFrame(ctx context.Context, conn *agentConn, script []scriptMessage, now time.Time) error {
 	objects := make([]any, len(script))
 	packed := msgp.AppendArrayHeader(nil, uint32(len(script)))
 	for i, m := range script {
-		s.appendTranscript("< %s", m)
+		r.appendTranscript("< %s", m)
 		objects[i] = map[string]any{m.kind: m.body}
 		text, err := json.Marshal([]any{objects[i]})
 		if err != nil {
@@ -64,7 +64,7 @@ func (s *caseRun) writeFrame(ctx context.Context, conn *agentConn, script []scri
 		if len(known) == 0 { // a message kind that the protocol does not define
 			packed, err = msgp.AppendIntf(packed, map[string]any{m.kind: map[string]any{"field": 1}})
 		} else {
-			s.invariants.recordNodeMessage(&known[0], now)
+			r.invariants.recordNodeMessage(&known[0], now)
 			packed, err = known[0].MarshalMsg(packed)
 		}
 		if err != nil {
@@ -84,7 +84,7 @@ func (s *caseRun) writeFrame(ctx context.Context, conn *agentConn, script []scri
 }
 
 // fillMessageDefaults sets the fields that the script omits.
-func (s *caseRun) fillMessageDefaults(conn *agentConn, m *scriptMessage, now time.Time) {
+func (r *caseRun) fillMessageDefaults(conn *agentConn, m *scriptMessage, now time.Time) {
 	setDefault := func(field string, value any) {
 		if _, given := m.body[field]; !given {
 			m.body[field] = value
@@ -93,31 +93,31 @@ func (s *caseRun) fillMessageDefaults(conn *agentConn, m *scriptMessage, now tim
 
 	switch m.kind {
 	case "welcome":
-		for field := range s.welcomeLeaseFields {
-			setDefault(field, s.welcomeLeaseFields[field])
-			s.welcomeLeaseFields[field] = m.body[field]
+		for field := range r.welcomeLeaseFields {
+			setDefault(field, r.welcomeLeaseFields[field])
+			r.welcomeLeaseFields[field] = m.body[field]
 		}
-		setDefault("session", fmt.Sprintf("s%d", len(s.allConns)))
+		setDefault("session", fmt.Sprintf("s%d", len(r.allConns)))
 		setDefault("node", conn.node.name)
 		setDefault("cluster", "conformance")
-		setDefault("nodes", []string{s.nodes[0].baseURL, s.nodes[1].baseURL})
-		setDefault("dispatch_seq", s.invariants.nextMessageNumber())
+		setDefault("nodes", []string{r.nodes[0].baseURL, r.nodes[1].baseURL})
+		setDefault("dispatch_seq", r.invariants.nextMessageNumber())
 	case "dispatch":
 		id := fmt.Sprint(m.body["job"])
-		until := filepath.Join(s.jobReleaseFileDir, id)
+		until := filepath.Join(r.jobReleaseFileDir, id)
 		switch m.body["type"] {
 		case "conformance.sleep":
 			setDefault("payload", map[string]any{"until": until})
 		case blockingJobType:
-			setDefault("payload", map[string]any{"until": until, "activity": s.activityFile(id)})
+			setDefault("payload", map[string]any{"until": until, "activity": r.activityFile(id)})
 		}
 		setDefault("queue", "default")
 		setDefault("attempt", 1)
 		setDefault("max_attempts", 5)
 		setDefault("created_at_ms", now.UnixMilli())
-		setDefault("dispatch_seq", s.invariants.nextMessageNumber())
+		setDefault("dispatch_seq", r.invariants.nextMessageNumber())
 	case "step_ack", "twin_ack":
-		setDefault("seq", s.lastMatchedSeq)
+		setDefault("seq", r.lastMatchedSeq)
 	case "result_ack":
 		setDefault("accepted", true)
 	case "call":
@@ -128,27 +128,27 @@ func (s *caseRun) fillMessageDefaults(conn *agentConn, m *scriptMessage, now tim
 
 // ackHeartbeat acknowledges a heartbeat and renews the lease. It does nothing if there is no leader
 // or if the connection is closed.
-func (s *caseRun) ackHeartbeat(ctx context.Context, conn *agentConn, seq uint64, receivedAt time.Time) error {
-	if s.leaderless || conn.closed {
+func (r *caseRun) ackHeartbeat(ctx context.Context, conn *agentConn, seq uint64, receivedAt time.Time) error {
+	if r.leaderless || conn.closed {
 		return nil
 	}
 
 	now := time.Now()
-	body := map[string]any{"seq": seq, "dispatch_seq": s.invariants.nextMessageNumber()}
-	maps.Copy(body, s.nextHeartbeatAckFields)
-	s.nextHeartbeatAckFields = nil
-	s.invariants.renewLease(receivedAt, now)
-	if err := s.writeFrame(ctx, conn, []scriptMessage{{"heartbeat_ack", body}}, now); err != nil {
-		s.appendTranscript("cannot send the heartbeat_ack: %v", err) // not a violation, because the agent may be disconnecting
+	body := map[string]any{"seq": seq, "dispatch_seq": r.invariants.nextMessageNumber()}
+	maps.Copy(body, r.nextHeartbeatAckFields)
+	r.nextHeartbeatAckFields = nil
+	r.invariants.renewLease(receivedAt, now)
+	if err := r.writeFrame(ctx, conn, []scriptMessage{{"heartbeat_ack", body}}, now); err != nil {
+		r.appendTranscript("cannot send the heartbeat_ack: %v", err) // not a violation, because the agent may be disconnecting
 	}
 	return nil
 }
 
 // ackPoll responds that no step has ended. Agents differ in when they poll, so most scripts leave
 // polls out.
-func (s *caseRun) ackPoll(ctx context.Context, conn *agentConn, step *wire.Step) {
+func (r *caseRun) ackPoll(ctx context.Context, conn *agentConn, step *wire.Step) {
 	body := map[string]any{"job": step.Job, "fence": step.Fence, "seq": step.Seq, "page": map[string]any{"offset": step.Poll.Seen}}
-	if err := s.writeFrame(ctx, conn, []scriptMessage{{"step_ack", body}}, time.Now()); err != nil {
-		s.appendTranscript("cannot respond to the poll: %v", err)
+	if err := r.writeFrame(ctx, conn, []scriptMessage{{"step_ack", body}}, time.Now()); err != nil {
+		r.appendTranscript("cannot respond to the poll: %v", err)
 	}
 }

@@ -13,18 +13,18 @@ func (e feedEvent) output() any {
 	return map[string]any{"type": e.eventType, "data": e.data}
 }
 
-func (at execContext) emit(s *Step) {
-	e := feedEvent{eventType: s.EventTypes[0], data: s.Value.eval(at)}
+func (ec execContext) emit(s *Step) {
+	e := feedEvent{eventType: s.EventTypes[0], data: s.Value.eval(ec)}
 	if s.Subject != nil {
-		e.subject = s.Subject.eval(at).(string)
+		e.subject = s.Subject.eval(ec).(string)
 	}
-	at.feed = append(at.feed, e)
-	at.recordEvent(EmitEvent(e.eventType, encode(e.data)))
+	ec.feed = append(ec.feed, e)
+	ec.recordEvent(EmitEvent(e.eventType, encode(e.data)))
 }
 
 // eventWait is a step that is waiting for an event.
 type eventWait struct {
-	at   execContext
+	ec   execContext
 	step *Step
 	task *task
 	// startedAt is the time at which the step started. late is set if a slow step of the same race
@@ -35,44 +35,44 @@ type eventWait struct {
 
 // match returns the feed position after the first event that the step accepts, or zero.
 func (w *eventWait) match() int {
-	at, s := w.at, w.step
-	i := slices.IndexFunc(at.feed[at.cursor:], func(e feedEvent) bool {
-		return slices.Contains(s.EventTypes, e.eventType) && (s.Subject == nil || s.Subject.eval(at) == e.subject)
+	ec, s := w.ec, w.step
+	i := slices.IndexFunc(ec.feed[ec.cursor:], func(e feedEvent) bool {
+		return slices.Contains(s.EventTypes, e.eventType) && (s.Subject == nil || s.Subject.eval(ec) == e.subject)
 	})
 	if i < 0 {
 		return 0
 	}
-	return at.cursor + i + 1
+	return ec.cursor + i + 1
 }
 
 // waitForEvent executes a wait step for an event, and sets the cursor of x.
-func (at execContext) waitForEvent(s *Step, x *execution) result {
-	w := &eventWait{at: at, step: s, task: at.current, startedAt: at.now}
-	feedAtStart := len(at.feed)
-	race := at.current.race
+func (ec execContext) waitForEvent(s *Step, x *execution) result {
+	w := &eventWait{ec: ec, step: s, task: ec.current, startedAt: ec.now}
+	feedAtStart := len(ec.feed)
+	race := ec.current.race
 	if race != nil {
-		w.late = race.slowStepEndedAt == at.now
+		w.late = race.slowStepEndedAt == ec.now
 		race.waits = append(race.waits, w)
 		defer func() {
 			race.waits = slices.DeleteFunc(race.waits, func(other *eventWait) bool { return other == w })
 		}()
 	}
 
-	due := at.timeout(s.Timeout)
-	at.moveToBack()
+	due := ec.timeout(s.Timeout)
+	ec.moveToBack()
 	hasEvent := func() bool { return w.match() > 0 && !race.holdsBack(w) }
-	at.await(func() bool { return due() || at.scope.stopped() || hasEvent() })
-	defer at.endSlowStep()
+	ec.await(func() bool { return due() || ec.scope.stopped() || hasEvent() })
+	defer ec.endSlowStep()
 
 	// A loop's iteration receives a cancellation as a message, which an event can overtake.
-	mayOvertake := at.frame.parent != nil && race == nil && w.match() > 0
-	if at.scope.stopped() && (!mayOvertake || !at.inSomeOrders()) {
+	mayOvertake := ec.frame.parent != nil && race == nil && w.match() > 0
+	if ec.scope.stopped() && (!mayOvertake || !ec.inSomeOrders()) {
 		return stoppedResult
 	}
 
 	if position := w.match(); position > 0 {
 		x.cursor = position
-		return success(at.feed[position-1].output())
+		return success(ec.feed[position-1].output())
 	}
 	x.cursor = feedAtStart
 	if s.OnTimeout == "continue" {
@@ -95,7 +95,7 @@ func (r *raceEvents) holdsBack(w *eventWait) bool {
 	if r == nil {
 		return false
 	}
-	return slices.ContainsFunc(w.at.tasks, func(t *task) bool {
+	return slices.ContainsFunc(w.ec.tasks, func(t *task) bool {
 		if t.race != r {
 			return false
 		}
@@ -107,8 +107,8 @@ func (r *raceEvents) holdsBack(w *eventWait) bool {
 		other := r.waits[i]
 		position := other.match()
 		hasOlderEvent := position > 0 && position < w.match()
-		startedInTime := !other.late || other.startedAt < w.at.now
-		return other.at.scope.stopped() || (hasOlderEvent && startedInTime)
+		startedInTime := !other.late || other.startedAt < w.ec.now
+		return other.ec.scope.stopped() || (hasOlderEvent && startedInTime)
 	})
 }
 
@@ -120,27 +120,27 @@ func (s *Step) isSlow() bool {
 }
 
 // beginSlowStep takes the current task out of its race until the returned function is called.
-func (at execContext) beginSlowStep() (end func()) {
-	t := at.current
+func (ec execContext) beginSlowStep() (end func()) {
+	t := ec.current
 	race := t.race
 	t.race = nil
 	return func() {
 		t.race = race
-		at.endSlowStep()
+		ec.endSlowStep()
 	}
 }
 
-func (at execContext) endSlowStep() {
-	if race := at.current.race; race != nil {
-		race.slowStepEndedAt = at.now
+func (ec execContext) endSlowStep() {
+	if race := ec.current.race; race != nil {
+		race.slowStepEndedAt = ec.now
 	}
 }
 
 // maxStepFeedPosition returns the furthest feed position of the steps in the lists.
-func (at execContext) maxStepFeedPosition(lists ...[]*Step) int {
-	cursor := at.cursor
+func (ec execContext) maxStepFeedPosition(lists ...[]*Step) int {
+	cursor := ec.cursor
 	for _, s := range slices.Concat(lists...) {
-		if rec := at.frame.find(s.ID); rec != nil {
+		if rec := ec.frame.find(s.ID); rec != nil {
 			cursor = max(cursor, rec.cursor)
 		}
 	}
@@ -148,8 +148,8 @@ func (at execContext) maxStepFeedPosition(lists ...[]*Step) int {
 }
 
 // maxExecutionFeedPosition returns the furthest feed position of the given items, repetitions or attempts.
-func (at execContext) maxExecutionFeedPosition(executions []*execution) int {
-	cursor := at.cursor
+func (ec execContext) maxExecutionFeedPosition(executions []*execution) int {
+	cursor := ec.cursor
 	for _, x := range executions {
 		cursor = max(cursor, x.cursor)
 	}

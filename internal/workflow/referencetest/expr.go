@@ -15,18 +15,18 @@ type Expr struct {
 type missingValue struct{}
 
 // holds evaluates a condition. A nil condition is true.
-func (e *Expr) holds(at execContext) bool { return e == nil || e.eval(at) == true }
+func (e *Expr) holds(ec execContext) bool { return e == nil || e.eval(ec) == true }
 
 var (
-	inputExpr     = &Expr{"input.p", func(at execContext) any { return at.run.input }}
-	itemExpr      = &Expr{"item", func(at execContext) any { return at.item }}
-	indexExpr     = &Expr{"index", func(at execContext) any { return at.index }}
-	previousExpr  = &Expr{"previous", func(at execContext) any { return at.previous }}
-	ownOutputExpr = &Expr{"output", func(at execContext) any { return at.output }}
-	errorKindExpr = &Expr{"error.kind", func(at execContext) any { return at.caught.Kind }}
-	exitCodeExpr  = &Expr{"error.exit_code", func(at execContext) any { return at.caught.ExitCode }}
-	batchExpr     = &Expr{"[batch.number, batch.agents, batch.canary]", func(at execContext) any { return at.batch }}
-	runStateExpr  = &Expr{"run.state", func(at execContext) any { return at.run.result.state }}
+	inputExpr     = &Expr{"input.p", func(ec execContext) any { return ec.run.input }}
+	itemExpr      = &Expr{"item", func(ec execContext) any { return ec.item }}
+	indexExpr     = &Expr{"index", func(ec execContext) any { return ec.index }}
+	previousExpr  = &Expr{"previous", func(ec execContext) any { return ec.previous }}
+	ownOutputExpr = &Expr{"output", func(ec execContext) any { return ec.output }}
+	errorKindExpr = &Expr{"error.kind", func(ec execContext) any { return ec.caught.Kind }}
+	exitCodeExpr  = &Expr{"error.exit_code", func(ec execContext) any { return ec.caught.ExitCode }}
+	batchExpr     = &Expr{"[batch.number, batch.agents, batch.canary]", func(ec execContext) any { return ec.batch }}
+	runStateExpr  = &Expr{"run.state", func(ec execContext) any { return ec.run.result.state }}
 )
 
 // literal returns a string or integer constant.
@@ -35,23 +35,23 @@ func literal(v any) *Expr {
 }
 
 func equal(a *Expr, v any) *Expr {
-	return &Expr{a.cel + " == " + literal(v).cel, func(at execContext) any { return a.eval(at) == v }}
+	return &Expr{a.cel + " == " + literal(v).cel, func(ec execContext) any { return a.eval(ec) == v }}
 }
 
 func not(a *Expr) *Expr {
-	return &Expr{"!(" + a.cel + ")", func(at execContext) any { return !a.holds(at) }}
+	return &Expr{"!(" + a.cel + ")", func(ec execContext) any { return !a.holds(ec) }}
 }
 
 // concat appends the text of b to the string a.
 func concat(a, b *Expr) *Expr {
-	return &Expr{a.cel + " + string(" + b.cel + ")", func(at execContext) any {
-		return fmt.Sprint(a.eval(at), b.eval(at))
+	return &Expr{a.cel + " + string(" + b.cel + ")", func(ec execContext) any {
+		return fmt.Sprint(a.eval(ec), b.eval(ec))
 	}}
 }
 
 // lessThan returns an expression that tests whether the string a sorts before the given limit.
 func lessThan(a *Expr, limit string) *Expr {
-	return &Expr{fmt.Sprintf("%s < '%s'", a.cel, limit), func(at execContext) any { return a.eval(at).(string) < limit }}
+	return &Expr{fmt.Sprintf("%s < '%s'", a.cel, limit), func(ec execContext) any { return a.eval(ec).(string) < limit }}
 }
 
 func listOf(elements ...*Expr) *Expr {
@@ -59,22 +59,22 @@ func listOf(elements ...*Expr) *Expr {
 	for _, e := range elements {
 		texts = append(texts, e.cel)
 	}
-	return &Expr{"[" + strings.Join(texts, ", ") + "]", func(at execContext) any {
+	return &Expr{"[" + strings.Join(texts, ", ") + "]", func(ec execContext) any {
 		values := []any{}
 		for _, e := range elements {
-			values = append(values, e.eval(at))
+			values = append(values, e.eval(ec))
 		}
 		return values
 	}}
 }
 
 func stateOf(s *Step) *Expr {
-	return &Expr{"steps." + s.ID + ".state", func(at execContext) any { return at.frame.read(s.ID).state }}
+	return &Expr{"steps." + s.ID + ".state", func(ec execContext) any { return ec.frame.read(s.ID).state }}
 }
 
 func errorKindOf(s *Step) *Expr {
-	return &Expr{"steps." + s.ID + ".error.kind", func(at execContext) any {
-		if r := at.frame.read(s.ID); r.err != nil {
+	return &Expr{"steps." + s.ID + ".error.kind", func(ec execContext) any {
+		if r := ec.frame.read(s.ID); r.err != nil {
 			return r.err.Kind
 		}
 		return ""
@@ -84,8 +84,8 @@ func errorKindOf(s *Step) *Expr {
 // outputOf returns an expression that reads the output of s. The expression fails if s did not
 // complete.
 func outputOf(s *Step) *Expr {
-	return &Expr{"steps." + s.ID + ".output", func(at execContext) any {
-		if r := at.frame.read(s.ID); r.state == completed {
+	return &Expr{"steps." + s.ID + ".output", func(ec execContext) any {
+		if r := ec.frame.read(s.ID); r.state == completed {
 			return r.output
 		}
 		return missingValue{}
@@ -96,8 +96,8 @@ func outputOf(s *Step) *Expr {
 func outputOrNull(s *Step) *Expr {
 	if s.Foreach != nil {
 		cel := fmt.Sprintf("%s ? dyn(steps.%s.outputs) : null", equal(stateOf(s), completed).cel, s.ID)
-		return &Expr{cel, func(at execContext) any { return at.frame.read(s.ID).outputs }}
+		return &Expr{cel, func(ec execContext) any { return ec.frame.read(s.ID).outputs }}
 	}
 	cel := fmt.Sprintf("has(%s) ? dyn(%[1]s) : null", outputOf(s).cel)
-	return &Expr{cel, func(at execContext) any { return at.frame.read(s.ID).output }}
+	return &Expr{cel, func(ec execContext) any { return ec.frame.read(s.ID).output }}
 }

@@ -101,9 +101,9 @@ type stepContext struct {
 	inFinally, inChild, concurrent, inTarget bool
 }
 
-func (at stepContext) with(variables ...*Expr) stepContext {
-	at.variables = slices.Concat(at.variables, variables)
-	return at
+func (site stepContext) with(variables ...*Expr) stepContext {
+	site.variables = slices.Concat(site.variables, variables)
+	return site
 }
 
 func (g *generator) chance(percent int) bool { return g.IntN(100) < percent }
@@ -135,36 +135,36 @@ func (g *generator) program(seed uint64) *Program {
 	}
 }
 
-func (g *generator) workflow(prefix string, at stepContext) *Workflow {
+func (g *generator) workflow(prefix string, site stepContext) *Workflow {
 	w := &Workflow{Name: g.name(prefix), OnFailure: pick(g, "stop", "continue", "compensate", "compensate")}
-	at = stepContext{
-		depth:      at.depth,
-		deepen:     at.deepen,
+	site = stepContext{
+		depth:      site.depth,
+		deepen:     site.deepen,
 		path:       inputExpr,
-		inChild:    at.depth > 0,
-		concurrent: at.concurrent,
-		inTarget:   at.inTarget,
+		inChild:    site.depth > 0,
+		concurrent: site.concurrent,
+		inTarget:   site.inTarget,
 	}
 	if !g.untimed && g.chance(12) {
 		w.Timeout = g.duration(60)
 	}
 
-	cleanup := at.with(runStateExpr)
-	cleanup.deepen = at.deepen && g.chance(12)
+	cleanup := site.with(runStateExpr)
+	cleanup.deepen = site.deepen && g.chance(12)
 	cleanup.inFinally = true
-	at.deepen = at.deepen && !cleanup.deepen
+	site.deepen = site.deepen && !cleanup.deepen
 
-	w.Steps = g.stepList(w, at)
+	w.Steps = g.stepList(w, site)
 
-	rollsBack := g.failingRollbacks && at.inChild && w.OnFailure == "compensate"
+	rollsBack := g.failingRollbacks && site.inChild && w.OnFailure == "compensate"
 	if rollsBack {
 		first := &Step{ID: g.name(g.stepPrefix), Kind: "job"}
-		first.Value = g.value(first.ID, at)
-		g.compensation(first, at)
+		first.Value = g.value(first.ID, site)
+		g.compensation(first, site)
 		w.Steps = append([]*Step{first}, w.Steps...)
 	}
 
-	mayFail := !at.inChild || rollsBack
+	mayFail := !site.inChild || rollsBack
 	if mayFail && w.OnFailure == "compensate" && g.chance(40) {
 		// Add a step that fails after all other steps, so that the rollback has as much as possible
 		// to compensate.
@@ -180,21 +180,21 @@ func (g *generator) workflow(prefix string, at stepContext) *Workflow {
 		w.Finally = g.stepList(w, cleanup)
 	}
 	if g.chance(25) {
-		at.readable = cleanup.readable
-		w.Output = g.value(w.Name, at)
+		site.readable = cleanup.readable
+		w.Output = g.value(w.Name, site)
 	}
 	return w
 }
 
 // stepList generates a list of steps. They usually run in sequence, but sometimes have explicit "needs"
 // fields.
-func (g *generator) stepList(w *Workflow, at stepContext) (steps []*Step) {
+func (g *generator) stepList(w *Workflow, site stepContext) (steps []*Step) {
 	count := pick(g, 1, 1, 2, 2, 3)
-	if at.depth == 0 && !at.inFinally {
+	if site.depth == 0 && !site.inFinally {
 		count++
 	}
 	isGraph := count > 1 && g.chance(20)
-	at.concurrent = at.concurrent || isGraph
+	site.concurrent = site.concurrent || isGraph
 	deepest := g.IntN(count)
 
 	predecessors := make(map[string][]*Step)
@@ -217,9 +217,9 @@ func (g *generator) stepList(w *Workflow, at stepContext) (steps []*Step) {
 			}
 		}
 
-		here := at
-		here.deepen = at.deepen && i == deepest
-		here.readable = slices.Concat(at.readable, readableSteps(predecessors[s.ID]...))
+		here := site
+		here.deepen = site.deepen && i == deepest
+		here.readable = slices.Concat(site.readable, readableSteps(predecessors[s.ID]...))
 		g.step(w, s, here)
 		s.Continue = s.Continue || (g.untimed && isGraph)
 	}
@@ -243,23 +243,23 @@ func readableSteps(steps ...*Step) (readable []*Step) {
 // value returns a list expression for use as a payload or output. The first elements of the list
 // identify this execution of the step. The list also includes randomly chosen variables and step
 // results, so that the test compares their values too.
-func (g *generator) value(label string, at stepContext, more ...*Expr) *Expr {
-	elements := append([]*Expr{literal(label), at.path}, more...)
-	if len(at.variables) > 0 {
-		elements = append(elements, pick(g, at.variables...))
+func (g *generator) value(label string, site stepContext, more ...*Expr) *Expr {
+	elements := append([]*Expr{literal(label), site.path}, more...)
+	if len(site.variables) > 0 {
+		elements = append(elements, pick(g, site.variables...))
 	}
 
-	for _, s := range slices.Backward(at.readable) {
+	for _, s := range slices.Backward(site.readable) {
 		if s.Kind == "event" { // reveal which event the latest wait received
 			elements = append(elements, outputOrNull(s))
 			break
 		}
 	}
 
-	for range min(len(at.readable), g.IntN(3)) {
+	for range min(len(site.readable), g.IntN(3)) {
 		// Prefer recent steps.
-		back := g.IntN(1 + g.IntN(len(at.readable)))
-		s := at.readable[len(at.readable)-1-back]
+		back := g.IntN(1 + g.IntN(len(site.readable)))
+		s := site.readable[len(site.readable)-1-back]
 		isKindWithoutOutput := slices.Contains([]string{"delay", "until", "emit", "log", "fail", "succeed"}, s.Kind)
 		isLoopWithHandler := s.Foreach != nil && s.Catch != nil
 		switch n := g.IntN(5); {
@@ -274,12 +274,12 @@ func (g *generator) value(label string, at stepContext, more ...*Expr) *Expr {
 	return listOf(elements...)
 }
 
-func (g *generator) condition(at stepContext) *Expr {
+func (g *generator) condition(site stepContext) *Expr {
 	choices := []*Expr{equal(inputExpr, InitialInput)}
-	if len(at.readable) > 0 {
-		choices = append(choices, equal(stateOf(pick(g, at.readable...)), completed))
+	if len(site.readable) > 0 {
+		choices = append(choices, equal(stateOf(pick(g, site.readable...)), completed))
 	}
-	if slices.Contains(at.variables, indexExpr) {
+	if slices.Contains(site.variables, indexExpr) {
 		choices = append(choices, equal(indexExpr, 0), not(equal(indexExpr, 1)))
 	}
 	if g.chance(30) {

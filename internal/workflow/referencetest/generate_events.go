@@ -9,8 +9,8 @@ func (g *generator) eventType() string {
 }
 
 // subject returns the subject of an emitted event, or the subject that a wait requires.
-func (g *generator) subject(at stepContext) *Expr {
-	if slices.Contains(at.variables, indexExpr) && g.chance(60) {
+func (g *generator) subject(site stepContext) *Expr {
+	if slices.Contains(site.variables, indexExpr) && g.chance(60) {
 		return concat(literal("k"), indexExpr)
 	}
 	return literal(pick(g, eventSubjects...))
@@ -18,28 +18,28 @@ func (g *generator) subject(at stepContext) *Expr {
 
 var eventSubjects = []string{"k0", "k1"}
 
-func (g *generator) emit(s *Step, at stepContext) {
-	at.readable = nil // events that contain earlier outputs could exceed the size limit
-	at.variables = slices.DeleteFunc(slices.Clone(at.variables), func(e *Expr) bool { return e == previousExpr })
+func (g *generator) emit(s *Step, site stepContext) {
+	site.readable = nil // events that contain earlier outputs could exceed the size limit
+	site.variables = slices.DeleteFunc(slices.Clone(site.variables), func(e *Expr) bool { return e == previousExpr })
 
 	s.EventTypes = []string{g.eventType()}
-	s.Value = g.value(s.ID, at)
+	s.Value = g.value(s.ID, site)
 	if g.chance(80) {
-		s.Subject = g.subject(at)
+		s.Subject = g.subject(site)
 	}
 }
 
-func (g *generator) eventWait(s *Step, at stepContext) {
+func (g *generator) eventWait(s *Step, site stepContext) {
 	s.EventTypes = []string{g.eventType()}
 	if g.chance(40) {
 		s.EventTypes = slices.Compact(append(s.EventTypes, g.eventType()))
 	}
 	if g.chance(20) {
-		s.Subject = g.subject(at)
+		s.Subject = g.subject(site)
 	}
 
 	// A finally step cannot be cancelled, and an untimed program receives no events from outside.
-	needsTimeout := at.inFinally || at.inChild || g.untimed
+	needsTimeout := site.inFinally || site.inChild || g.untimed
 	if needsTimeout || g.chance(70) {
 		s.Timeout = g.duration(20)
 		s.OnTimeout = pick(g, "fail", "continue", "continue")
@@ -48,7 +48,7 @@ func (g *generator) eventWait(s *Step, at stepContext) {
 
 // eventRace generates a race whose branches start with a wait for an event, and a job that reveals
 // the winner.
-func (g *generator) eventRace(w *Workflow, at stepContext) []*Step {
+func (g *generator) eventRace(w *Workflow, site stepContext) []*Step {
 	race := &Step{ID: g.name(g.stepPrefix), Kind: "race"}
 	for range pick(g, 2, 2, 3) {
 		branch := []*Step{{ID: g.name(g.stepPrefix), Kind: "event"}}
@@ -56,17 +56,17 @@ func (g *generator) eventRace(w *Workflow, at stepContext) []*Step {
 			branch = append(branch, &Step{ID: g.name(g.stepPrefix), Kind: pick(g, "set", "set", "log", "emit", "event", "job")})
 		}
 		for _, s := range branch {
-			g.body(w, s, at)
+			g.body(w, s, site)
 		}
 		race.Lists = append(race.Lists, branch)
 	}
-	return []*Step{race, g.outputEchoJob(race, at)}
+	return []*Step{race, g.outputEchoJob(race, site)}
 }
 
 // outputEchoJob generates a job whose payload contains the output of s.
-func (g *generator) outputEchoJob(s *Step, at stepContext) *Step {
+func (g *generator) outputEchoJob(s *Step, site stepContext) *Step {
 	report := &Step{ID: g.name(g.stepPrefix), Kind: "job"}
-	report.Value = g.value(report.ID, at, outputOrNull(s))
+	report.Value = g.value(report.ID, site, outputOrNull(s))
 	return report
 }
 

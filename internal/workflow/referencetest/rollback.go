@@ -73,17 +73,17 @@ func (r *stepRecord) rollBack() bool {
 
 func (r *stepRecord) rollBackExecutions(executions []*execution, limit int) bool {
 	running := 0
-	var at execContext
+	var ec execContext
 	ok := true
 	for _, x := range slices.Backward(executions) {
 		if x.compensated || !x.needsCompensation(r.step) {
 			continue
 		}
 
-		at = x.at
-		at.await(func() bool { return running < limit && !at.paused })
+		ec = x.ec
+		ec.await(func() bool { return running < limit && !ec.paused })
 		running++
-		at.spawn(func() {
+		ec.spawn(func() {
 			x.compensated = x.rollBack(r.step)
 			ok = ok && x.compensated
 			running--
@@ -91,7 +91,7 @@ func (r *stepRecord) rollBackExecutions(executions []*execution, limit int) bool
 	}
 
 	if running > 0 {
-		at.await(func() bool { return running == 0 })
+		ec.await(func() bool { return running == 0 })
 	}
 	return ok
 }
@@ -107,12 +107,12 @@ func (x *execution) rollBack(s *Step) bool {
 		return x.nestedFrame().rollBack() && !hasIncompleteChild(frames...)
 	}
 
-	at := x.at
-	at.output = x.output
+	ec := x.ec
+	ec.output = x.output
 	if x.invalidOutput != nil {
-		at.output = x.invalidOutput
+		ec.output = x.invalidOutput
 	}
-	return at.runJobOrCall(s, s.Compensate.With, never).state == completed
+	return ec.runJobOrCall(s, s.Compensate.With, never).state == completed
 }
 
 // stepsWithIncompleteChild returns the steps that have an incomplete rollback, latest first.
@@ -140,7 +140,7 @@ func recoverChildren(beforeRollback bool, frames ...*frame) {
 				continue
 			}
 
-			x.at.awaitResume()
+			x.ec.awaitResume()
 			if x.child != nil {
 				x.child.repeatFailedCompensations()
 				x.incomplete = isFailedRollback(x.child.result.err)

@@ -35,14 +35,14 @@ type rolloutRound struct {
 	interrupted bool
 }
 
-func (at execContext) rollout(s *Step, rec *stepRecord) result {
-	round := &rolloutRound{execContext: at, rec: rec, sizes: s.Foreach.Batch}
+func (ec execContext) rollout(s *Step, rec *stepRecord) result {
+	round := &rolloutRound{execContext: ec, rec: rec, sizes: s.Foreach.Batch}
 	for i, id := range Agents {
 		if i == len(rec.items) {
 			rec.items = append(rec.items, id)
 			rec.executions = append(rec.executions, &execution{})
 		}
-		at.noteExit(rec.executions[i].result)
+		ec.noteExit(rec.executions[i].result)
 		if rec.executions[i].state != completed {
 			round.due = append(round.due, i)
 		}
@@ -101,11 +101,11 @@ func (r *rolloutRound) runBatch(candidates []int) {
 func (r *rolloutRound) hasSucceeded(i int) bool { return r.rec.executions[i].state == completed }
 
 func (r *rolloutRound) runTarget(i int) {
-	at := r.execContext
-	at.item = Agents[i]
-	at.index = i
-	result := at.execute(r.rec.step, r.rec, r.rec.executions[i])
-	at.noteExit(result)
+	ec := r.execContext
+	ec.item = Agents[i]
+	ec.index = i
+	result := ec.execute(r.rec.step, r.rec, r.rec.executions[i])
+	ec.noteExit(result)
 	if result.failed() {
 		r.failures++
 		r.firstErr = firstError(r.firstErr, result.err)
@@ -120,12 +120,12 @@ func (r *rolloutRound) runGate() result {
 		return success(nil)
 	}
 
-	at := r.withChildScope()
-	at.frame = &frame{parent: at.frame}
-	at.batch = []any{len(history.batches), r.uncheckedAgents(), !history.canaryPassed}
+	ec := r.withChildScope()
+	ec.frame = &frame{parent: ec.frame}
+	ec.batch = []any{len(history.batches), r.uncheckedAgents(), !history.canaryPassed}
 	history.gateStarted = len(history.batches)
 
-	result := at.runSteps([]*Step{gate})
+	result := ec.runSteps([]*Step{gate})
 	if result.state == completed {
 		history.checked = len(history.batches)
 		history.canaryPassed = slices.ContainsFunc(slices.Concat(history.batches...), r.hasSucceeded)

@@ -222,12 +222,12 @@ func (r *run) execute() {
 		return
 	}
 
-	at := execContext{run: r, frame: r.frame, scope: r.scope, onFailure: r.workflow.OnFailure, cursor: r.feedAtStart}
-	r.mainSteps(at)
+	ec := execContext{run: r, frame: r.frame, scope: r.scope, onFailure: r.workflow.OnFailure, cursor: r.feedAtStart}
+	r.mainSteps(ec)
 	r.result = r.decided
 
 	// Use a new scope, so that a stop request does not interrupt the rollback or the finally steps.
-	at.scope = &cancelScope{}
+	ec.scope = &cancelScope{}
 	needsRollback := r.result.state != completed && r.workflow.OnFailure == "compensate" && r.frame.compensable()
 	if needsRollback {
 		r.rollbackStarted = true
@@ -236,10 +236,10 @@ func (r *run) execute() {
 
 	r.finallyFrame = &frame{parent: r.frame}
 	r.updateResult()
-	at.cursor = at.maxStepFeedPosition(r.workflow.Steps)
-	at.frame = r.finallyFrame
-	at.onFailure = "finally"
-	if cleanup := at.runSteps(r.workflow.Finally); cleanup.failed() && r.result.state == completed {
+	ec.cursor = ec.maxStepFeedPosition(r.workflow.Steps)
+	ec.frame = r.finallyFrame
+	ec.onFailure = "finally"
+	if cleanup := ec.runSteps(r.workflow.Finally); cleanup.failed() && r.result.state == completed {
 		r.cleanupFailure = cleanup
 	}
 	r.updateResult()
@@ -270,11 +270,11 @@ func (r *run) updateResult() {
 
 func (r *run) awaitResume() { r.await(func() bool { return !r.paused }) }
 
-func (r *run) mainSteps(at execContext) {
+func (r *run) mainSteps(ec execContext) {
 	stopTimer := r.callWhen(r.timeout(r.workflow.Timeout), func() {
 		r.cancelMainSteps(result{state: timedOut, err: &Error{Kind: "timeout"}})
 	})
-	steps := at.runSteps(r.workflow.Steps)
+	steps := ec.runSteps(r.workflow.Steps)
 	stopTimer()
 	if !steps.failed() {
 		r.awaitResume()
@@ -285,7 +285,7 @@ func (r *run) mainSteps(at execContext) {
 	case steps.failed():
 		r.decided = steps
 	case r.workflow.Output != nil && !steps.exit:
-		r.decided = success(r.workflow.Output.eval(at))
+		r.decided = success(r.workflow.Output.eval(ec))
 	default:
 		r.decided = success(steps.output)
 	}
@@ -293,47 +293,47 @@ func (r *run) mainSteps(at execContext) {
 
 // runChildWorkflow executes a step that runs another workflow. It starts or resumes the child run and returns
 // the step's result.
-func (at execContext) runChildWorkflow(s *Step, x *execution) result {
+func (ec execContext) runChildWorkflow(s *Step, x *execution) result {
 	isNew := x.child == nil || x.child.rolledBack
 	if isNew {
-		x.child = at.newRun(s.Child, s.Value.eval(at).(string))
+		x.child = ec.newRun(s.Child, s.Value.eval(ec).(string))
 	} else {
 		x.child.reset()
 	}
 
 	x.started = true
-	at.yield()
+	ec.yield()
 	if isNew {
-		x.child.feedAtStart = len(at.feed)
+		x.child.feedAtStart = len(ec.feed)
 	}
 
-	stopWatching := at.callWhen(at.scope.cancelled, func() {
-		at.yield()
+	stopWatching := ec.callWhen(ec.scope.cancelled, func() {
+		ec.yield()
 		x.child.cancelMainSteps(stoppedResult)
 	})
 	defer stopWatching()
 	x.child.execute()
-	at.yield()
+	ec.yield()
 	return x.child.result
 }
 
 // runJobOrCall performs a job, call or compensation. It gives up as soon as abandon returns true.
-func (at execContext) runJobOrCall(s *Step, payload *Expr, abandon func() bool) result {
+func (ec execContext) runJobOrCall(s *Step, payload *Expr, abandon func() bool) result {
 	if s.isRequest() {
 		// A call or request is sent some time after its step has started.
-		sent := at.spawn(at.yieldToTimers)
-		at.await(func() bool { return sent() || abandon() })
+		sent := ec.spawn(ec.yieldToTimers)
+		ec.await(func() bool { return sent() || abandon() })
 		if abandon() {
 			return stoppedResult
 		}
 	}
 
-	text := encode(payload.eval(at))
-	at.recordEvent(text)
-	at.performed[text]++
-	outcome := at.program.SimulateOutcome(text, at.performed[text])
-	due := at.after(outcome.Duration)
-	at.await(func() bool { return due() || abandon() })
+	text := encode(payload.eval(ec))
+	ec.recordEvent(text)
+	ec.performed[text]++
+	outcome := ec.program.SimulateOutcome(text, ec.performed[text])
+	due := ec.after(outcome.Duration)
+	ec.await(func() bool { return due() || abandon() })
 	if abandon() {
 		return stoppedResult
 	}
@@ -346,30 +346,30 @@ func (at execContext) runJobOrCall(s *Step, payload *Expr, abandon func() bool) 
 }
 
 // wait executes a wait or approval step, which waits for a command with the given name.
-func (at execContext) wait(s *Step, name string) result {
+func (ec execContext) wait(s *Step, name string) result {
 	w := &waiter{name: name}
 	matches := func(c Command) bool { return c.Name == name }
-	if slices.ContainsFunc(at.signals, matches) {
+	if slices.ContainsFunc(ec.signals, matches) {
 		// An older signal can go to another step first, and stop this one.
-		at.await(always)
-		if at.scope.stopped() {
+		ec.await(always)
+		if ec.scope.stopped() {
 			return stoppedResult
 		}
 	}
 
-	if i := slices.IndexFunc(at.signals, matches); i >= 0 {
-		w.received = new(at.signals[i])
-		at.signals = slices.Delete(at.signals, i, i+1)
+	if i := slices.IndexFunc(ec.signals, matches); i >= 0 {
+		w.received = new(ec.signals[i])
+		ec.signals = slices.Delete(ec.signals, i, i+1)
 	} else {
-		at.waiting = append(at.waiting, w)
-		due := at.timeout(s.Timeout)
-		at.await(func() bool { return w.received != nil || due() || at.scope.stopped() })
-		at.waiting = slices.DeleteFunc(at.waiting, func(other *waiter) bool { return other == w })
+		ec.waiting = append(ec.waiting, w)
+		due := ec.timeout(s.Timeout)
+		ec.await(func() bool { return w.received != nil || due() || ec.scope.stopped() })
+		ec.waiting = slices.DeleteFunc(ec.waiting, func(other *waiter) bool { return other == w })
 	}
 
 	cmd := cmp.Or(w.received, &Command{Kind: s.OnTimeout})
 	switch {
-	case w.received == nil && at.scope.stopped():
+	case w.received == nil && ec.scope.stopped():
 		return stoppedResult
 	case cmd.Kind == "signal":
 		return success(cmd.Value)

@@ -6,34 +6,34 @@ import "slices"
 // one of its waiting branches is already stored. The oldest such signal wins, the other signals
 // stay stored, and no other step starts. The scheduler would otherwise allow every order of the
 // branches, including those that consume two signals or let another branch finish first.
-func (at execContext) raceOfStoredSignals(s *Step) (r result, decided bool) {
-	hasStarted := func(branch []*Step) bool { return at.frame.find(branch[0].ID) != nil }
+func (ec execContext) raceOfStoredSignals(s *Step) (r result, decided bool) {
+	hasStarted := func(branch []*Step) bool { return ec.frame.find(branch[0].ID) != nil }
 	if !isSignalRace(s) || slices.ContainsFunc(s.Lists, hasStarted) {
 		return result{}, false
 	}
 
-	at.await(always)
-	if at.paused || at.scope.stopped() {
+	ec.await(always)
+	if ec.paused || ec.scope.stopped() {
 		return result{}, false
 	}
 
-	for i, signal := range at.signals {
+	for i, signal := range ec.signals {
 		winner := slices.IndexFunc(s.Lists, func(list []*Step) bool {
-			return isPlainWait(list) && list[0].Value.eval(at) == signal.Name
+			return isPlainWait(list) && list[0].Value.eval(ec) == signal.Name
 		})
 		if winner < 0 {
 			continue
 		}
 
-		at.signals = slices.Delete(at.signals, i, i+1)
+		ec.signals = slices.Delete(ec.signals, i, i+1)
 		for n, list := range s.Lists {
-			rec := &stepRecord{step: list[0], inFinally: at.onFailure == "finally", result: stoppedResult}
+			rec := &stepRecord{step: list[0], inFinally: ec.onFailure == "finally", result: stoppedResult}
 			if n == winner {
 				rec.result = success(signal.Value)
 				rec.final = true
 			}
 			if isPlainWait(list) {
-				at.frame.records = append(at.frame.records, rec)
+				ec.frame.records = append(ec.frame.records, rec)
 			}
 		}
 		return success(map[string]any{branchName(winner): signal.Value}), true
@@ -63,19 +63,19 @@ var raceSignals = []string{"left", "right"}
 
 // signalRace generates a race between two signal waits, sometimes with a third branch, and a job
 // that reveals which signal the race consumed.
-func (g *generator) signalRace(at stepContext) []*Step {
+func (g *generator) signalRace(site stepContext) []*Step {
 	race := &Step{ID: g.name(g.stepPrefix), Kind: "race"}
 	for _, i := range g.Perm(len(raceSignals)) {
 		wait := &Step{ID: g.name(g.stepPrefix), Kind: "wait"}
-		g.wait(wait, at)
+		g.wait(wait, site)
 		wait.Value = literal(raceSignals[i])
 		race.Lists = append(race.Lists, []*Step{wait})
 	}
 
 	if g.chance(50) {
 		other := &Step{ID: g.name(g.stepPrefix), Kind: pick(g, "set", "job")}
-		other.Value = g.value(other.ID, at)
+		other.Value = g.value(other.ID, site)
 		race.Lists = slices.Insert(race.Lists, pick(g, 1, 2), []*Step{other})
 	}
-	return []*Step{race, g.outputEchoJob(race, at)}
+	return []*Step{race, g.outputEchoJob(race, site)}
 }

@@ -46,57 +46,57 @@ func (s *cancelScope) stopped() bool { return s != nil && (s.stop >= drain || s.
 func (s *cancelScope) cancelled() bool { return s != nil && (s.stop == cancel || s.parent.cancelled()) }
 
 // withChildScope returns a copy of the context with a new scope, which is nested in the current scope.
-func (at execContext) withChildScope() execContext {
-	at.scope = &cancelScope{parent: at.scope}
-	return at
+func (ec execContext) withChildScope() execContext {
+	ec.scope = &cancelScope{parent: ec.scope}
+	return ec
 }
 
 // fail records a failure in the current scope. If on_failure is "stop" or "compensate", it also
 // drains the scope, so that no new steps start there. A failed rollback also drains it under
 // "continue".
-func (at execContext) fail(err *Error) {
-	at.scope.err = firstError(at.scope.err, err)
-	stopsAtFailure := at.onFailure == "stop" || at.onFailure == "compensate"
-	if stopsAtFailure || (at.onFailure == "continue" && isFailedRollback(err)) {
-		at.scope.stop = max(at.scope.stop, drain)
+func (ec execContext) fail(err *Error) {
+	ec.scope.err = firstError(ec.scope.err, err)
+	stopsAtFailure := ec.onFailure == "stop" || ec.onFailure == "compensate"
+	if stopsAtFailure || (ec.onFailure == "continue" && isFailedRollback(err)) {
+		ec.scope.stop = max(ec.scope.stop, drain)
 	}
 }
 
 // noteExit cancels the current scope if a "succeed" step produced the result r.
-func (at execContext) noteExit(r result) {
+func (ec execContext) noteExit(r result) {
 	if r.exit {
 		r.err = nil // the step caught this error, so don't pass the error up to the enclosing step
-		at.scope.exit = cmp.Or(at.scope.exit, &r)
-		at.scope.stop = cancel
+		ec.scope.exit = cmp.Or(ec.scope.exit, &r)
+		ec.scope.stop = cancel
 	}
 }
 
 // mayStart waits while the run is paused, and reports whether new work may start.
-func (at execContext) mayStart() bool {
-	at.await(func() bool { return !at.paused || at.scope.stopped() })
-	return !at.scope.stopped()
+func (ec execContext) mayStart() bool {
+	ec.await(func() bool { return !ec.paused || ec.scope.stopped() })
+	return !ec.scope.stopped()
 }
 
 // sleep waits for the given time. It returns false if the scope is stopped first.
-func (at execContext) sleep(ms int64) bool {
-	due := at.afterUnpaused(ms)
-	isInRace := at.current.raceDepth > 0
+func (ec execContext) sleep(ms int64) bool {
+	due := ec.afterUnpaused(ms)
+	isInRace := ec.current.raceDepth > 0
 	// Even a zero delay ends after an "until" time that passed during a pause.
 	isOverdueRival := func(t *timer) bool { return isInRace && t.isInRace && t.overdue }
-	hasEnded := func() bool { return due() && !slices.ContainsFunc(at.timers, isOverdueRival) }
-	at.await(func() bool { return hasEnded() || at.scope.stopped() })
-	return !at.scope.stopped()
+	hasEnded := func() bool { return due() && !slices.ContainsFunc(ec.timers, isOverdueRival) }
+	ec.await(func() bool { return hasEnded() || ec.scope.stopped() })
+	return !ec.scope.stopped()
 }
 
 // sleepUntil waits for the time of an "until" step, which a pause does not postpone. It returns false if
 // the scope is stopped first.
-func (at execContext) sleepUntil(ms int64) bool {
-	t := &timer{left: ms, isUntil: true, isInRace: at.current.raceDepth > 0, frame: at.frame}
-	due := at.startTimer(t)
+func (ec execContext) sleepUntil(ms int64) bool {
+	t := &timer{left: ms, isUntil: true, isInRace: ec.current.raceDepth > 0, frame: ec.frame}
+	due := ec.startTimer(t)
 	// Outside a race, an overdue timer competes with nothing. It fires in any order when the pause ends.
 	mayFire := func() bool { return due() || (t.overdue && !t.isInRace) }
-	at.await(func() bool { return (!at.paused && mayFire()) || at.scope.stopped() })
-	return !at.paused && (due() || !at.scope.stopped())
+	ec.await(func() bool { return (!ec.paused && mayFire()) || ec.scope.stopped() })
+	return !ec.paused && (due() || !ec.scope.stopped())
 }
 
 // frame holds the steps of a run, or of one iteration, repetition or attempt of a group.
@@ -133,7 +133,7 @@ type stepRecord struct {
 // execution is one item, repetition or attempt of a step.
 type execution struct {
 	result
-	at execContext
+	ec execContext
 	// started is set if the execution started a job, call or child run.
 	started bool
 	// invalidOutput is the output of a job or call that completed, but did not match "returns".
@@ -191,7 +191,7 @@ func (f *frame) findLatest(id string) *stepRecord {
 }
 
 // runSteps runs a list of steps in the current scope.
-func (at execContext) runSteps(steps []*Step) result {
+func (ec execContext) runSteps(steps []*Step) result {
 	finished := make(map[string]bool)
 	// broken marks the steps that failed or were skipped because of a failure. Steps that need them
 	// are skipped.
@@ -199,78 +199,78 @@ func (at execContext) runSteps(steps []*Step) result {
 	var tasks []func() bool
 
 	for i, s := range steps {
-		if at.frame.find(s.ID) == nil {
-			at.frame.records = append(at.frame.records, &stepRecord{step: s, inFinally: at.onFailure == "finally"})
+		if ec.frame.find(s.ID) == nil {
+			ec.frame.records = append(ec.frame.records, &stepRecord{step: s, inFinally: ec.onFailure == "finally"})
 		}
-		rec, needs := at.frame.find(s.ID), needs(steps, i)
-		at.noteExit(rec.result) // if the run was retried, a "succeed" step may already have run before the retry
+		rec, needs := ec.frame.find(s.ID), needs(steps, i)
+		ec.noteExit(rec.result) // if the run was retried, a "succeed" step may already have run before the retry
 
 		blocked := func() bool {
 			hasBrokenNeed := slices.ContainsFunc(needs, func(id string) bool { return broken[id] })
-			return hasBrokenNeed && (at.onFailure != "finally" || s.Needs != nil)
+			return hasBrokenNeed && (ec.onFailure != "finally" || s.Needs != nil)
 		}
 		ready := func() bool {
 			waiting := slices.ContainsFunc(needs, func(id string) bool { return !finished[id] })
-			startsNothing := at.scope.stopped() || blocked() || rec.final
-			return !waiting && (!at.paused || startsNothing)
+			startsNothing := ec.scope.stopped() || blocked() || rec.final
+			return !waiting && (!ec.paused || startsNothing)
 		}
 
-		tasks = append(tasks, at.spawnWhen(ready, func() {
-			broken[s.ID] = at.runListedStep(rec, needs, blocked)
+		tasks = append(tasks, ec.spawnWhen(ready, func() {
+			broken[s.ID] = ec.runListedStep(rec, needs, blocked)
 			finished[s.ID] = true
 		}))
 	}
-	at.join(tasks)
-	return at.listResult(steps)
+	ec.join(tasks)
+	return ec.listResult(steps)
 }
 
 // runListedStep runs or skips a step whose needs have finished, and stores its result in rec. It reports
 // whether the step failed or was skipped because of a failure.
-func (at execContext) runListedStep(rec *stepRecord, needs []string, blocked func() bool) (broken bool) {
-	at.mayAwaitOverdueTimers(at.frame) // a pause ends in one run or iteration at a time
+func (ec execContext) runListedStep(rec *stepRecord, needs []string, blocked func() bool) (broken bool) {
+	ec.mayAwaitOverdueTimers(ec.frame) // a pause ends in one run or iteration at a time
 	if rec.final {
 		return false
 	}
 
 	s := rec.step
 	for _, id := range needs {
-		at.cursor = max(at.cursor, at.frame.find(id).cursor)
+		ec.cursor = max(ec.cursor, ec.frame.find(id).cursor)
 	}
-	at.frame.discard(allSteps(s.Finally))
+	ec.frame.discard(allSteps(s.Finally))
 
 	startsOver := !rec.resumes() && rec.handler == nil && rec.beforeFinally.state != completed
-	if at.scope.stopped() && startsOver {
+	if ec.scope.stopped() && startsOver {
 		rec.result = result{}
-		rec.cursor = at.cursor
+		rec.cursor = ec.cursor
 		return false
 	}
 	if blocked() {
 		rec.result = failure(skipped, "needs", s)
-		rec.cursor = at.cursor
+		rec.cursor = ec.cursor
 		return true
 	}
 
-	rec.result = at.stepAndFinally(s, rec)
+	rec.result = ec.stepAndFinally(s, rec)
 	broken = rec.failed() && (!s.Continue || isFailedRollback(rec.err))
 	rec.final = !rec.stopped() && !broken
 	if broken {
-		at.fail(rec.err)
+		ec.fail(rec.err)
 	}
-	at.noteExit(rec.result)
+	ec.noteExit(rec.result)
 	return broken
 }
 
-func (at execContext) listResult(steps []*Step) result {
-	if at.scope.err != nil {
-		return result{state: failed, err: at.scope.err}
+func (ec execContext) listResult(steps []*Step) result {
+	if ec.scope.err != nil {
+		return result{state: failed, err: ec.scope.err}
 	}
-	if at.scope.exit != nil {
-		return *at.scope.exit
+	if ec.scope.exit != nil {
+		return *ec.scope.exit
 	}
 
 	outcome := result{state: completed}
 	for _, s := range steps {
-		rec := at.frame.find(s.ID)
+		rec := ec.frame.find(s.ID)
 		switch {
 		case !rec.final:
 			return stoppedResult
@@ -283,15 +283,15 @@ func (at execContext) listResult(steps []*Step) result {
 
 // stepAndFinally runs a step and then its finally steps. When a run is retried, a step that has
 // already completed is not repeated; only its finally steps run.
-func (at execContext) stepAndFinally(s *Step, rec *stepRecord) result {
+func (ec execContext) stepAndFinally(s *Step, rec *stepRecord) result {
 	r := rec.beforeFinally
 	startsRuns := s.copiesNestedSteps() || s.Child != nil
 	switch {
 	case r.state == completed:
-	case at.scope.stopped() && rec.handler == nil && startsRuns:
+	case ec.scope.stopped() && rec.handler == nil && startsRuns:
 		r = stoppedResult // The scope is already stopping, so the iterations or child runs are not resumed.
 	default:
-		r = at.runStep(s, rec)
+		r = ec.runStep(s, rec)
 	}
 	if s.Finally == nil || r.state == skipped {
 		return r
@@ -299,11 +299,11 @@ func (at execContext) stepAndFinally(s *Step, rec *stepRecord) result {
 
 	rec.result = r
 	rec.beforeFinally = r
-	at.scope = &cancelScope{}
-	at.onFailure = "finally"
-	at.cursor = rec.cursor
+	ec.scope = &cancelScope{}
+	ec.onFailure = "finally"
+	ec.cursor = rec.cursor
 
-	cleanup := at.runSteps(s.Finally)
+	cleanup := ec.runSteps(s.Finally)
 	overridesResult := r.state == completed || isFailedRollback(cleanup.err)
 	if cleanup.failed() && overridesResult {
 		return cleanup
@@ -312,28 +312,28 @@ func (at execContext) stepAndFinally(s *Step, rec *stepRecord) result {
 }
 
 // runStep runs s. If s fails, it runs the first matching catch handler.
-func (at execContext) runStep(s *Step, rec *stepRecord) result {
+func (ec execContext) runStep(s *Step, rec *stepRecord) result {
 	if rec.handler == nil {
-		if !rec.resumes() && !at.selectBranch(s, rec) {
-			rec.cursor = at.cursor
+		if !rec.resumes() && !ec.selectBranch(s, rec) {
+			rec.cursor = ec.cursor
 			return result{state: skipped}
 		}
 
-		r := at.loop(s, rec)
-		at.noteFailedRollback(r, "retry", s.Retry != nil)
-		at.noteFailedRollback(r, "repeat", s.Repeat != nil)
-		at.noteFailedRollback(r, "tolerate", s.Foreach != nil && s.Foreach.Tolerate > 0)
-		at.noteFailedRollback(r, "catch", s.Catch != nil)
-		at.noteFailedRollback(r, "on_error", s.Continue)
-		at.noteFailedRollback(r, "finally", rec.inFinally)
-		rec.cursor = at.maxExecutionFeedPosition(rec.executions)
+		r := ec.loop(s, rec)
+		ec.noteFailedRollback(r, "retry", s.Retry != nil)
+		ec.noteFailedRollback(r, "repeat", s.Repeat != nil)
+		ec.noteFailedRollback(r, "tolerate", s.Foreach != nil && s.Foreach.Tolerate > 0)
+		ec.noteFailedRollback(r, "catch", s.Catch != nil)
+		ec.noteFailedRollback(r, "on_error", s.Continue)
+		ec.noteFailedRollback(r, "finally", rec.inFinally)
+		rec.cursor = ec.maxExecutionFeedPosition(rec.executions)
 		if !r.failed() || isFailedRollback(r.err) {
 			return r
 		}
 
-		at.caught = r.err
+		ec.caught = r.err
 		i := slices.IndexFunc(s.Catch, func(h *CatchHandler) bool {
-			return (h.On == nil || r.err.matches(h.On)) && h.If.holds(at)
+			return (h.On == nil || r.err.matches(h.On)) && h.If.holds(ec)
 		})
 		if i < 0 {
 			return r
@@ -342,10 +342,10 @@ func (at execContext) runStep(s *Step, rec *stepRecord) result {
 		rec.caught = r.err
 	}
 
-	at.caught = rec.caught
-	at.cursor = at.maxExecutionFeedPosition(rec.executions)
-	r := at.withChildScope().runSteps(rec.handler.Steps)
-	rec.cursor = at.maxStepFeedPosition(rec.handler.Steps)
+	ec.caught = rec.caught
+	ec.cursor = ec.maxExecutionFeedPosition(rec.executions)
+	r := ec.withChildScope().runSteps(rec.handler.Steps)
+	rec.cursor = ec.maxStepFeedPosition(rec.handler.Steps)
 	if r.state == completed {
 		r.hasOutput = true
 		r.err = rec.caught
@@ -355,46 +355,46 @@ func (at execContext) runStep(s *Step, rec *stepRecord) result {
 
 // selectBranch evaluates the step's "if" condition and switch cases, and stores the selected branch in
 // rec. It reports whether the step runs.
-func (at execContext) selectBranch(s *Step, rec *stepRecord) bool {
-	if !s.If.holds(at) {
+func (ec execContext) selectBranch(s *Step, rec *stepRecord) bool {
+	if !s.If.holds(ec) {
 		rec.branch = 1
 		return s.Kind == "steps" && len(s.Lists) == 2
 	}
 
 	rec.branch = 0
-	for rec.branch < len(s.Cases) && !s.Cases[rec.branch].holds(at) {
+	for rec.branch < len(s.Cases) && !s.Cases[rec.branch].holds(ec) {
 		rec.branch++
 	}
 	return s.Kind != "switch" || rec.branch < len(s.Lists)
 }
 
 // runWithTimeout runs body in a scope that is cancelled when the step's timeout expires.
-func (at execContext) runWithTimeout(s *Step, body func(execContext) result) result {
+func (ec execContext) runWithTimeout(s *Step, body func(execContext) result) result {
 	if s.Timeout == 0 || s.isWait() {
-		return body(at)
+		return body(ec)
 	}
 
-	at = at.withChildScope()
-	due := at.timeout(s.Timeout)
-	isExpired := func() bool { return due() && !at.scope.cancelled() }
-	stopTimer := at.callWhen(isExpired, func() { at.scope.stop = cancel })
+	ec = ec.withChildScope()
+	due := ec.timeout(s.Timeout)
+	isExpired := func() bool { return due() && !ec.scope.cancelled() }
+	stopTimer := ec.callWhen(isExpired, func() { ec.scope.stop = cancel })
 	defer stopTimer()
 
-	r := body(at)
-	at.noteFailedRollback(r, "timeout", at.scope.stop == cancel)
-	if at.scope.stop == cancel && r.state != completed && !isFailedRollback(r.err) {
+	r := body(ec)
+	ec.noteFailedRollback(r, "timeout", ec.scope.stop == cancel)
+	if ec.scope.stop == cancel && r.state != completed && !isFailedRollback(r.err) {
 		return failure(timedOut, "timeout", s)
 	}
 	return r
 }
 
 // execute runs or resumes x, which is one item, repetition or attempt of the step s.
-func (at execContext) execute(s *Step, rec *stepRecord, x *execution) result {
+func (ec execContext) execute(s *Step, rec *stepRecord, x *execution) result {
 	beforeRetry := x.cursor
-	x.at = at
-	x.cursor = at.cursor
+	x.ec = ec
+	x.cursor = ec.cursor
 	x.invalidOutput = nil
-	x.result = at.runByKind(s, rec, x)
+	x.result = ec.runByKind(s, rec, x)
 	if s.Foreach != nil {
 		x.cursor = max(x.cursor, beforeRetry)
 	}
@@ -404,8 +404,8 @@ func (at execContext) execute(s *Step, rec *stepRecord, x *execution) result {
 		x.result = failure(failed, "output", s)
 	}
 
-	at.endedExecutions++
-	x.order = at.endedExecutions
+	ec.endedExecutions++
+	x.order = ec.endedExecutions
 	x.incomplete = isFailedRollback(x.err) && (x.child != nil || x.body != nil)
 	if x.incomplete {
 		rec.incompleteOrder = x.order
@@ -416,72 +416,72 @@ func (at execContext) execute(s *Step, rec *stepRecord, x *execution) result {
 	return x.result
 }
 
-func (at execContext) runByKind(s *Step, rec *stepRecord, x *execution) result {
+func (ec execContext) runByKind(s *Step, rec *stepRecord, x *execution) result {
 	switch s.Kind {
 	case "job", "call", "notify":
 		x.started = true
-		abandon := func() bool { return at.scope.cancelled() && (s.Kind == "job" || s.Compensate == nil) }
-		return at.runJobOrCall(s, s.Value, abandon)
+		abandon := func() bool { return ec.scope.cancelled() && (s.Kind == "job" || s.Compensate == nil) }
+		return ec.runJobOrCall(s, s.Value, abandon)
 	case "workflow":
-		return at.runChildWorkflow(s, x)
+		return ec.runChildWorkflow(s, x)
 	case "steps", "switch":
 		if s.copiesNestedSteps() {
-			x.body = cmp.Or(x.body, &frame{parent: at.frame})
-			at.frame = x.body
-			at.yield()
-			defer at.yieldToTimers()
+			x.body = cmp.Or(x.body, &frame{parent: ec.frame})
+			ec.frame = x.body
+			ec.yield()
+			defer ec.yieldToTimers()
 		}
-		r := at.withChildScope().runSteps(s.Lists[rec.branch])
-		x.cursor = at.maxStepFeedPosition(s.Lists[rec.branch])
+		r := ec.withChildScope().runSteps(s.Lists[rec.branch])
+		x.cursor = ec.maxStepFeedPosition(s.Lists[rec.branch])
 		return r
 	case "parallel":
-		r := at.parallel(s)
-		x.cursor = at.maxStepFeedPosition(s.Lists...)
+		r := ec.parallel(s)
+		x.cursor = ec.maxStepFeedPosition(s.Lists...)
 		return r
 	case "race":
-		return at.race(s, x)
+		return ec.race(s, x)
 	case "event":
-		return at.waitForEvent(s, x)
+		return ec.waitForEvent(s, x)
 	case "emit":
-		at.emit(s)
+		ec.emit(s)
 	case "wait":
-		return at.wait(s, s.Value.eval(at).(string))
+		return ec.wait(s, s.Value.eval(ec).(string))
 	case "approval":
-		return at.wait(s, s.ID)
+		return ec.wait(s, s.ID)
 	case "delay":
-		if !at.sleep(s.Delay) {
+		if !ec.sleep(s.Delay) {
 			return stoppedResult
 		}
 	case "until":
-		if !at.sleepUntil(s.Delay) {
+		if !ec.sleepUntil(s.Delay) {
 			return stoppedResult
 		}
 	case "set":
-		if v := s.Value.eval(at); v != (missingValue{}) {
+		if v := s.Value.eval(ec); v != (missingValue{}) {
 			return success(v)
 		}
 		return failure(failed, "expression", s)
 	case "fail":
 		return failure(failed, s.ErrorKind, s)
 	case "succeed":
-		return result{state: completed, output: s.Value.eval(at), hasOutput: true, exit: true}
+		return result{state: completed, output: s.Value.eval(ec), hasOutput: true, exit: true}
 	}
 	return result{state: completed}
 }
 
 // parallel runs the step's branches concurrently. The branches share one scope, so draining that
 // scope stops new steps from starting in every branch.
-func (at execContext) parallel(s *Step) result {
-	at = at.withChildScope()
+func (ec execContext) parallel(s *Step) result {
+	ec = ec.withChildScope()
 	var tasks []func() bool
 	for _, branch := range s.Lists {
-		tasks = append(tasks, at.spawn(func() { at.runSteps(branch) }))
+		tasks = append(tasks, ec.spawn(func() { ec.runSteps(branch) }))
 	}
-	at.join(tasks)
+	ec.join(tasks)
 
 	outputs := make(map[string]any)
 	for i, branch := range s.Lists {
-		r := at.listResult(branch)
+		r := ec.listResult(branch)
 		if r.state != completed || r.exit {
 			return r
 		}
@@ -491,13 +491,13 @@ func (at execContext) parallel(s *Step) result {
 }
 
 // race runs each branch in its own scope, and cancels the others when one has finished.
-func (at execContext) race(s *Step, x *execution) result {
-	if r, decided := at.raceOfStoredSignals(s); decided {
+func (ec execContext) race(s *Step, x *execution) result {
+	if r, decided := ec.raceOfStoredSignals(s); decided {
 		return r
 	}
 
-	at = at.withChildScope()
-	owner := at.current
+	ec = ec.withChildScope()
+	owner := ec.current
 	if owner.race == nil {
 		owner.race = &raceEvents{slowStepEndedAt: -1}
 		defer func() { owner.race = nil }()
@@ -508,10 +508,10 @@ func (at execContext) race(s *Step, x *execution) result {
 	winner, counted := stoppedResult, s.Lists
 	var tasks []func() bool
 	for i, branch := range s.Lists {
-		tasks = append(tasks, at.spawn(func() {
-			r := at.withChildScope().runSteps(branch)
+		tasks = append(tasks, ec.spawn(func() {
+			r := ec.withChildScope().runSteps(branch)
 			if r.stopped() || !winner.stopped() {
-				at.noteFailedRollback(r, "lost race", true)
+				ec.noteFailedRollback(r, "lost race", true)
 				if isFailedRollback(r.err) {
 					winner = r
 				}
@@ -520,14 +520,14 @@ func (at execContext) race(s *Step, x *execution) result {
 
 			counted = s.Lists[i : i+1]
 			winner = r
-			at.scope.stop = cancel
+			ec.scope.stop = cancel
 			if r.state == completed && !r.exit {
 				winner = success(map[string]any{branchName(i): r.output})
 			}
 		}))
 	}
 
-	at.join(tasks)
-	x.cursor = at.maxStepFeedPosition(counted...)
+	ec.join(tasks)
+	x.cursor = ec.maxStepFeedPosition(counted...)
 	return winner
 }
