@@ -3,7 +3,8 @@ package referencetest
 // loop runs all items, repetitions and attempts of a step.
 func (ec execContext) loop(s *Step, rec *stepRecord) result {
 	if s.isSlow() {
-		defer ec.beginSlowStep()()
+		endSlowStep := ec.beginSlowStep()
+		defer endSlowStep()
 	}
 
 	switch {
@@ -70,6 +71,11 @@ func (ec execContext) foreach(s *Step, rec *stepRecord) result {
 	}
 
 	ec.await(func() bool { return running == 0 })
+	return ec.foreachResult(rec, ended)
+}
+
+// foreachResult returns the result of a loop in which the given number of items have ended.
+func (ec execContext) foreachResult(rec *stepRecord, ended int) result {
 	switch {
 	case ec.scope.err != nil:
 		return result{state: failed, err: ec.scope.err}

@@ -320,12 +320,7 @@ func (ec execContext) runStep(s *Step, rec *stepRecord) result {
 		}
 
 		r := ec.loop(s, rec)
-		ec.noteFailedRollback(r, "retry", s.Retry != nil)
-		ec.noteFailedRollback(r, "repeat", s.Repeat != nil)
-		ec.noteFailedRollback(r, "tolerate", s.Foreach != nil && s.Foreach.Tolerate > 0)
-		ec.noteFailedRollback(r, "catch", s.Catch != nil)
-		ec.noteFailedRollback(r, "on_error", s.Continue)
-		ec.noteFailedRollback(r, "finally", rec.inFinally)
+		ec.noteHandlingOfFailedRollback(r, s, rec)
 		rec.cursor = ec.maxExecutionFeedPosition(rec.executions)
 		if !r.failed() || isFailedRollback(r.err) {
 			return r
@@ -351,6 +346,16 @@ func (ec execContext) runStep(s *Step, rec *stepRecord) result {
 		r.err = rec.caught
 	}
 	return r
+}
+
+// noteHandlingOfFailedRollback records the features of s that could have handled its failed rollback, if r reports one.
+func (ec execContext) noteHandlingOfFailedRollback(r result, s *Step, rec *stepRecord) {
+	ec.noteFailedRollback(r, "retry", s.Retry != nil)
+	ec.noteFailedRollback(r, "repeat", s.Repeat != nil)
+	ec.noteFailedRollback(r, "tolerate", s.Foreach != nil && s.Foreach.Tolerate > 0)
+	ec.noteFailedRollback(r, "catch", s.Catch != nil)
+	ec.noteFailedRollback(r, "on_error", s.Continue)
+	ec.noteFailedRollback(r, "finally", rec.inFinally)
 }
 
 // selectBranch evaluates the step's "if" condition and switch cases, and stores the selected branch in
