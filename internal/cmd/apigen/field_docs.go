@@ -72,7 +72,8 @@ func describe(field, comment string) string {
 	text, _, _ := strings.Cut(comment, "\n\n")
 	words := strings.Fields(text)
 	if len(words) > 2 && words[0] == field {
-		switch verb := words[1]; {
+		verb := words[1]
+		switch {
 		case slices.Contains([]string{"is", "are", "holds", "reports"}, verb):
 			words = words[2:]
 		case strings.HasSuffix(verb, "s"):

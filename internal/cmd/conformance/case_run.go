@@ -281,36 +281,75 @@ func decodeFrameStrictly(conn *agentConn, frame []byte) ([]*agentMessage, error)
 
 	messages := make([]*agentMessage, 0, len(raw))
 	for _, text := range raw {
-		m := &agentMessage{conn: conn}
-		decoder := json.NewDecoder(bytes.NewReader(text))
-		decoder.DisallowUnknownFields()
-		if err := decoder.Decode(&m.decoded); err != nil {
-			return nil, newViolation("only message kinds and fields that the protocol defines",
-				"%s: %s", strings.TrimPrefix(err.Error(), "json: "), textutil.Truncate(string(text), 400))
-		}
-
-		value, err := decodeJSON(text)
-		object, _ := value.(map[string]any)
-		if err != nil || len(object) != 1 {
-			return nil, newViolation("a message with exactly one key, which names its kind", "%s", textutil.Truncate(string(text), 400))
-		}
-		for kind, body := range object {
-			m.kind = kind
-			m.jsonFields, _ = body.(map[string]any)
-		}
-
-		isOnlyForAgents := m.decoded.Kind().Route()&^wire.ToAgent == 0
-		if isOnlyForAgents {
-			return nil, m.violates("a kind of message that agents are allowed to send")
+		m, err := decodeMessageStrictly(conn, text)
+		if err != nil {
+			return nil, err
 		}
 		messages = append(messages, m)
 	}
 	return messages, nil
 }
 
+func decodeMessageStrictly(conn *agentConn, text []byte) (*agentMessage, error) {
+	m := &agentMessage{conn: conn}
+	decoder := json.NewDecoder(bytes.NewReader(text))
+	decoder.DisallowUnknownFields()
+	if err := decoder.Decode(&m.decoded); err != nil {
+		return nil, newViolation("only message kinds and fields that the protocol defines",
+			"%s: %s", strings.TrimPrefix(err.Error(), "json: "), textutil.Truncate(string(text), 400))
+	}
+
+	value, err := decodeJSON(text)
+	object, _ := value.(map[string]any)
+	if err != nil || len(object) != 1 {
+		return nil, newViolation("a message with exactly one key, which names its kind", "%s", textutil.Truncate(string(text), 400))
+	}
+	for kind, body := range object {
+		m.kind = kind
+		m.jsonFields, _ = body.(map[string]any)
+	}
+
+	isOnlyForAgents := m.decoded.Kind().Route()&^wire.ToAgent == 0
+	if isOnlyForAgents {
+		return nil, m.violates("a kind of message that agents are allowed to send")
+	}
+	return m, nil
+}
+
 // handleMessage checks a message from the agent and queues the message so that a script step can
 // match it. If the message is a heartbeat or poll, handleMessage also acknowledges it.
 func (r *caseRun) handleMessage(ctx context.Context, m *agentMessage, receivedAt time.Time) error {
+	if v := r.checkHandshake(m, receivedAt); v != nil {
+		return v
+	}
+	if v := r.invariants.checkAgentMessage(m, receivedAt); v != nil {
+		return v
+	}
+	for _, pattern := range r.forbiddenPatterns {
+		if pattern.kind == m.kind && matchObject(pattern.body, m.jsonFields) {
+			return m.violates("no " + pattern.String())
+		}
+	}
+
+	conn := m.conn
+	conn.byeReceived = m.decoded.Bye != nil
+	if m.decoded.Hello != nil && r.autoWelcome {
+		return r.sendWelcome(ctx)
+	}
+
+	r.unmatchedMessages = append(r.unmatchedMessages, m)
+	if m.decoded.Heartbeat != nil {
+		return r.ackHeartbeat(ctx, conn, m.decoded.Heartbeat.Seq, receivedAt)
+	}
+	if step := m.decoded.Step; step != nil && step.Poll != nil && !r.scriptedPolls {
+		r.ackPoll(ctx, conn, step)
+	}
+	return nil
+}
+
+// checkHandshake checks that m is allowed at this stage of its connection. A valid hello makes that
+// connection the current one.
+func (r *caseRun) checkHandshake(m *agentMessage, receivedAt time.Time) *Violation {
 	conn := m.conn
 	switch {
 	case conn.byeReceived:
@@ -328,28 +367,6 @@ func (r *caseRun) handleMessage(ctx context.Context, m *agentMessage, receivedAt
 		return m.violates("a hello as the first message")
 	case !conn.welcomed:
 		return m.violates("no messages between the hello and the welcome")
-	}
-
-	if v := r.invariants.checkAgentMessage(m, receivedAt); v != nil {
-		return v
-	}
-	for _, pattern := range r.forbiddenPatterns {
-		if pattern.kind == m.kind && matchObject(pattern.body, m.jsonFields) {
-			return m.violates("no " + pattern.String())
-		}
-	}
-
-	conn.byeReceived = m.decoded.Bye != nil
-	if m.decoded.Hello != nil && r.autoWelcome {
-		return r.sendWelcome(ctx)
-	}
-
-	r.unmatchedMessages = append(r.unmatchedMessages, m)
-	if m.decoded.Heartbeat != nil {
-		return r.ackHeartbeat(ctx, conn, m.decoded.Heartbeat.Seq, receivedAt)
-	}
-	if step := m.decoded.Step; step != nil && step.Poll != nil && !r.scriptedPolls {
-		r.ackPoll(ctx, conn, step)
 	}
 	return nil
 }

@@ -64,7 +64,8 @@ func (r *caseRun) awaitOutcome(ctx context.Context, start scriptMessage, expecte
 			if attemptOrCallKey(m.jsonFields) != subject {
 				return false
 			}
-			switch msg := &m.decoded; {
+			msg := &m.decoded
+			switch {
 			case msg.Checkpoint != nil:
 				body := map[string]any{"job": msg.Checkpoint.Job, "fence": msg.Checkpoint.Fence, "seq": msg.Checkpoint.Seq}
 				acks = append(acks, scriptMessage{kind: "checkpoint_ack", body: body})
