@@ -87,21 +87,19 @@ func (h *Handler) getStats(x *rest.Exchange) (*api.Stats, error) {
 	// that case.
 	stats.Uncounted = max(0, stats.Uncounted)
 
-	stats.Types, stats.OmittedTypeCount, stats.QueueActivity = h.typeStats(x.Context(), text, types, finder)
+	stats.Types, stats.OmittedTypeCount = h.typeStats(x.Context(), text, types, finder, &stats.QueueActivity)
 	return &stats, finder.firstErr
 }
 
-// typeStats adds up the counters of each job type across queues. It returns three values:
-//   - The statistics of up to maxTypesInResponse job types that contain the lowercase text. The
-//     types with the most unfinished jobs come first.
-//   - The number of job types that were left out.
-//   - The activity of all job types, including those that were left out.
+// typeStats adds up the counters of each job type across queues. It lists up to maxTypesInResponse
+// job types that contain the lowercase text, starting with those that have the most unfinished jobs.
+// It also adds the last minute of every job type, listed or not, to activity.
 func (h *Handler) typeStats(
-	ctx context.Context, text string, types []record.JobTypeCounts, finder *oldestPendingJobFinder,
-) (listed []api.TypeStats, omitted int, activity api.QueueActivity) {
+	ctx context.Context, text string, types []record.JobTypeCounts, finder *oldestPendingJobFinder, activity *api.QueueActivity,
+) (listed []api.TypeStats, omitted int) {
 	now := h.Machine.Now()
 	for i := range types {
-		addLastMinuteActivity(&activity, &types[i], now)
+		addLastMinuteActivity(activity, &types[i], now)
 	}
 
 	totals := totalsByType(types, text)
@@ -120,7 +118,7 @@ func (h *Handler) typeStats(
 		}
 		listed = append(listed, stats)
 	}
-	return listed, len(totals) - len(listed), activity
+	return listed, len(totals) - len(listed)
 }
 
 // typeTotal holds the counters of one job type across queues.
