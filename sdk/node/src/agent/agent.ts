@@ -95,6 +95,7 @@ export class Agent {
 	constructor(options: AgentOptions = {}) {
 		checkOptions(options, optionNames);
 		options = withEnvironment(options);
+
 		this.#settings = resolveOptions(options);
 		this.#addsTaskQueues = !options.queues;
 		this.#workerOptions = givenOptions(options, ["maxJobsPerWorker", "maxWorkerMemory", "workerExecArgv"]);
@@ -137,11 +138,13 @@ export class Agent {
 		checkOptions(options, ["parse", "version", "pin"]);
 		const { parse, version, pin } = options;
 		this.#checkNotStarted("handle");
+
 		const { type, parse: taskParse } = typeof task === "string" ? { type: task, parse: undefined } : task;
 		checkName("job type", type);
 		if (this.#handlers.some((other) => other.type === type)) {
 			throw new Error(`job type ${type} already has a handler`);
 		}
+
 		if (pin && !version) {
 			throw new TypeError(`the pin option of ${type} requires a version, such as { version: "1", pin: true }`);
 		}
@@ -153,11 +156,13 @@ export class Agent {
 				`the parse option of ${type} cannot be passed to a worker process; export parse from the handler's module instead`,
 			);
 		}
+
 		const queue = typeof task === "string" ? undefined : task.defaults.queue;
 		if (queue && this.#addsTaskQueues) {
 			checkName("queue name", queue);
 			this.#settings.queues = [...new Set([...this.#settings.queues, queue])];
 		}
+
 		this.#handlers.push({
 			type,
 			handler: functionOrPath(handler as Handler | ModuleLocation),
@@ -237,9 +242,11 @@ export class Agent {
 		if (this.#started) {
 			throw new Error("run can be called only once, and not after close");
 		}
+
 		this.#started = true;
 		this.#stopped = once(this.#callbacks.lifetime.signal, "abort").then(() => {});
 		const removeListeners = this.#addListeners(options);
+
 		try {
 			if (process.argv[1] === entryFile("worker/main")) {
 				throw new Error(
@@ -307,6 +314,7 @@ export class Agent {
 				"warn",
 				`unhandled promise rejection; check for a missing await: ${describe(loggable(error))}`,
 			);
+
 		signal?.addEventListener("abort", stop);
 		if (signal?.aborted) {
 			stop();
@@ -314,6 +322,7 @@ export class Agent {
 		if (handleRejections) {
 			process.on("unhandledRejection", logRejection);
 		}
+
 		return () => {
 			signal?.removeEventListener("abort", stop);
 			process.off("unhandledRejection", logRejection);
@@ -324,6 +333,7 @@ export class Agent {
 	#warnAboutUnusedOptions(): void {
 		const hasModules = this.#handlers.some(({ handler }) => typeof handler === "string");
 		const hasFunctions = this.#handlers.some(({ handler }) => typeof handler === "function");
+
 		if (!hasModules && this.#workerOptions.length > 0) {
 			const reason = "without a module handler; pass a module's URL to handle, so that it runs in a worker process";
 			this.#callbacks.log("warn", noEffect(this.#workerOptions, reason));
@@ -343,6 +353,7 @@ export class Agent {
 				`the module handler of ${handlers[0].type} needs Linux or macOS, because its subprocesses could outlive an attempt on Windows; use WSL, or pass a function to handle`,
 			);
 		}
+
 		const middleware = this.#middleware.filter((entry) => typeof entry === "string");
 		if (handlers[0] && middleware.length < this.#middleware.length) {
 			throw new TypeError(
@@ -374,10 +385,12 @@ export class Agent {
 			unread: new Int32Array(new SharedArrayBuffer(4)),
 			ready: this.#ready,
 		};
+
 		const thread = startThread("core/main", config, [config.controlPort, hostPort]);
 		const host = new Host({ clock, port, write: (batch) => postWithBackpressure(port, config.unread, batch) });
 		host.handlers = handlers;
 		this.#control.port1.on("message", (batch: string) => this.#core.receive(batch));
+
 		try {
 			const crashed = once(thread, "exit").then(() =>
 				Promise.reject(new Error("the agent's connection thread exited unexpectedly")),
@@ -406,6 +419,7 @@ function postWithBackpressure(port: MessagePort, unread: Int32Array, batch: stri
 			break;
 		}
 	}
+
 	Atomics.add(unread, 0, batch.length);
 	port.postMessage(batch);
 }

@@ -29,6 +29,7 @@ export function streamLogger(stream: NodeJS.WritableStream & { writableLength: n
 			dropped++;
 			return;
 		}
+
 		const earlier = dropped;
 		dropped = 0;
 		const report = earlier ? `orrery: ${earlier} log lines were dropped because stderr was blocked or closed\n` : "";

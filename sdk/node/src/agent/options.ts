@@ -155,54 +155,57 @@ export function checkName(field: string, name: string): void {
 /**
  * Applies defaults and validates the options. Throws TypeError or RangeError for an invalid option.
  */
-export function resolveOptions(o: AgentOptions): Settings {
+export function resolveOptions(options: AgentOptions): Settings {
 	const host =
 		hostname()
 			.replace(/[^A-Za-z0-9._-]/g, "-")
 			.slice(0, 100) || "agent";
-	const { token = "", gauges: _gauges, hooks: _hooks, logger: _logger, ...data } = o;
+	const { token = "", gauges: _gauges, hooks: _hooks, logger: _logger, ...data } = options;
 	const resolved: Settings = {
 		...data,
-		addrs: normalizeAddresses(o.addrs),
-		id: o.id ?? `${host}-${randomBytes(5).toString("hex")}`,
-		generatedID: o.id === undefined,
-		hasOwnName: o.name !== undefined && o.name !== o.id,
-		name: o.name ?? host,
-		queues: o.queues ?? ["default"],
-		slots: o.slots ?? availableParallelism(),
-		drainTimeout: o.drainTimeout ?? 30_000,
-		stopGrace: o.stopGrace ?? 2000,
-		workerExecArgv: [...inheritedExecArgv(), ...(o.workerExecArgv ?? [])],
+		addrs: normalizeAddresses(options.addrs),
+		id: options.id ?? `${host}-${randomBytes(5).toString("hex")}`,
+		generatedID: options.id === undefined,
+		hasOwnName: options.name !== undefined && options.name !== options.id,
+		name: options.name ?? host,
+		queues: options.queues ?? ["default"],
+		slots: options.slots ?? availableParallelism(),
+		drainTimeout: options.drainTimeout ?? 30_000,
+		stopGrace: options.stopGrace ?? 2000,
+		workerExecArgv: [...inheritedExecArgv(), ...(options.workerExecArgv ?? [])],
 		inspector: currentInspector(),
 		hasToken: token !== "",
-		health: parseHealthAddr(o.healthAddr ?? process.env["ORRERY_AGENT_HEALTH_ADDR"]),
+		health: parseHealthAddr(options.healthAddr ?? process.env["ORRERY_AGENT_HEALTH_ADDR"]),
 	};
+
 	resolved.addrs.forEach(proxyFor); // rejects an invalid proxy
 	checkName("agent ID", resolved.id);
-	if (o.keyFile && o.id === undefined) {
+	if (options.keyFile && options.id === undefined) {
 		throw new TypeError("keyFile requires id, because the key is valid only for the ID under which it enrolled");
 	}
-	if (o.keyFile && process.platform === "win32") {
-		checkInUserProfile(o.keyFile);
+	if (options.keyFile && process.platform === "win32") {
+		checkInUserProfile(options.keyFile);
 	}
 	checkName("agent name", resolved.name);
 	if (!Array.isArray(resolved.queues) || resolved.queues.length === 0) {
-		throw new TypeError(`queues is ${JSON.stringify(o.queues)}; it must be an array of one or more names`);
+		throw new TypeError(`queues is ${JSON.stringify(options.queues)}; it must be an array of one or more names`);
 	}
 	resolved.queues.forEach((queue) => checkName("queue name", queue));
 	if (resolved.group) {
 		checkName("group name", resolved.group);
 	}
+
 	checkInteger("slots", resolved.slots, 1, 10_000);
 	checkInteger("stopGrace", resolved.stopGrace, 0, 3_600_000);
-	checkInteger("maxJobsPerWorker", o.maxJobsPerWorker, 1);
-	checkInteger("maxWorkerMemory", o.maxWorkerMemory, 1 << 20);
-	checkMilliseconds("drainTimeout", o.drainTimeout);
-	checkTLS(o.tls);
-	checkCallbacks(o);
+	checkInteger("maxJobsPerWorker", options.maxJobsPerWorker, 1);
+	checkInteger("maxWorkerMemory", options.maxWorkerMemory, 1 << 20);
+	checkMilliseconds("drainTimeout", options.drainTimeout);
+
+	checkTLS(options.tls);
+	checkCallbacks(options);
 	if (token !== "") {
 		checkToken(typeof token === "string" ? token : "");
-		if (!o.insecure) {
+		if (!options.insecure) {
 			resolved.addrs.forEach(checkSecure);
 		}
 	}
@@ -259,8 +262,8 @@ function checkTLS(tls: AgentOptions["tls"]): void {
 function inheritedExecArgv(): string[] {
 	let keep = true;
 	return process.execArgv.filter((arg) => {
+		// An argument without a dash is the value of the previous option, and is kept or dropped with it.
 		if (arg.startsWith("-")) {
-			// otherwise, it is the value of the previous option
 			keep = !/^(-(e|p|pe|i)$|--(eval|print|interactive|input-type|inspect|debug-port|test|watch)\b)/.test(arg);
 		}
 		return keep;
@@ -276,11 +279,11 @@ function inheritedExecArgv(): string[] {
  *
  * An agent that has a token also refuses plain HTTP to other machines, unless `insecure` is set.
  */
-export function trustsAddress(s: Settings, advertised: string, source: string): boolean {
-	if (isSecure(source) || s.addrs.some(isSecure)) {
+export function trustsAddress(settings: Settings, advertised: string, source: string): boolean {
+	if (isSecure(source) || settings.addrs.some(isSecure)) {
 		return isSecure(advertised) && isSecure(source);
 	}
-	return isSecure(advertised) || !s.hasToken || s.insecure === true || isLoopback(advertised);
+	return isSecure(advertised) || !settings.hasToken || settings.insecure === true || isLoopback(advertised);
 }
 
 /** Windows ignores file modes, and a file outside the profile is readable by all users by default. */

@@ -210,6 +210,7 @@ export function encodeResult(value: unknown): { result?: string; result_bytes?: 
 		checkResultSize(value.byteLength);
 		return { result_bytes: Buffer.from(value.buffer, value.byteOffset, value.byteLength).toString("base64") };
 	}
+
 	let text: string | undefined;
 	try {
 		text = toJSON(value, maxResultBytes);
@@ -298,6 +299,7 @@ function convertError(error: unknown, cause: StopError | undefined): Outcome | u
 		default:
 			return undefined;
 	}
+
 	const snooze = findCause(error, Snooze);
 	if (snooze && !failure.permanent) {
 		const { message } = failure;
@@ -343,20 +345,21 @@ function describeNonError(value: unknown): string {
 /** Joins the stacks of an error and its causes. The cause of an AggregateError defaults to its first error. */
 function stackWithCauses(error: unknown): string {
 	const stacks = new Map<Error, string>();
-	let e = error;
+	let current = error;
 	// The first read of `stack` may convert the name and message to strings.
 	while (
-		e instanceof Error &&
-		!stacks.has(e) &&
+		current instanceof Error &&
+		!stacks.has(current) &&
 		stacks.size < 10 &&
-		typeof e.name === "string" &&
-		typeof e.message === "string" &&
-		e.stack
+		typeof current.name === "string" &&
+		typeof current.message === "string" &&
+		current.stack
 	) {
-		stacks.set(e, truncate(e.stack, maxStackBytes));
-		e = e.cause ?? (e instanceof AggregateError ? e.errors[0] : undefined);
+		stacks.set(current, truncate(current.stack, maxStackBytes));
+		current = current.cause ?? (current instanceof AggregateError ? current.errors[0] : undefined);
 	}
-	const otherCause = stacks.size > 0 && e !== undefined && !(e instanceof Error) ? [describe(e)] : [];
+
+	const otherCause = stacks.size > 0 && current !== undefined && !(current instanceof Error) ? [describe(current)] : [];
 	return truncate([...stacks.values(), ...otherCause].join("\nCaused by: "), maxStackBytes);
 }
 
@@ -378,15 +381,18 @@ function toWireFailure(error: unknown): Failure {
 		kind: truncate(toText(details?.kind ?? "").trim() || "error", maxErrorKindBytes),
 		message: describe(error),
 	};
+
 	const classes = details instanceof PayloadRejected ? [notStartedKind] : classNames(error);
 	if (classes.length > 0) {
 		failure.base_kinds = classes;
 	}
+
 	const isDeliberate = error instanceof StopError || (error instanceof JobError && error.cause === undefined);
 	const stack = isDeliberate ? "" : stackWithCauses(error);
 	if (stack) {
 		failure.stack = stack;
 	}
+
 	if (details?.permanent) {
 		failure.permanent = true;
 	}
@@ -409,10 +415,10 @@ function toWireFailure(error: unknown): Failure {
  * Returns the first instance of `kind` in an error's cause chain, starting with the error itself.
  */
 export function findCause<T extends Error>(error: unknown, kind: abstract new (...args: never[]) => T): T | undefined {
-	for (let e = error, n = 0; e instanceof Error && n < 10; e = e.cause, n++) {
-		catchRejection(e.cause);
-		if (e instanceof kind) {
-			return e;
+	for (let current = error, depth = 0; current instanceof Error && depth < 10; current = current.cause, depth++) {
+		catchRejection(current.cause);
+		if (current instanceof kind) {
+			return current;
 		}
 	}
 	return undefined;
@@ -428,6 +434,7 @@ export function truncate(value: unknown, bytes: number): string {
 	if (size <= bytes) {
 		return text;
 	}
+
 	const suffix = `… (${size} bytes total)`;
 	return utf8Prefix(Buffer.from(text.slice(0, bytes)), Math.max(0, bytes - Buffer.byteLength(suffix))) + suffix;
 }
@@ -435,6 +442,7 @@ export function truncate(value: unknown, bytes: number): string {
 /** Decodes at most `bytes` bytes of UTF-8 without splitting a character. */
 export function utf8Prefix(text: Buffer, bytes: number): string {
 	let end = bytes;
+	// Step back over continuation bytes, which have the form 10xxxxxx.
 	while (end > 0 && end < text.length && (text[end]! & 0xc0) === 0x80) {
 		end--;
 	}

@@ -213,6 +213,7 @@ export function decodeFrame(text: string): Message[] {
 	if (!Array.isArray(frame)) {
 		throw new TypeError("a frame must be an array of messages");
 	}
+
 	for (const message of frame as Message[]) {
 		const part =
 			message.dispatch ??
@@ -243,6 +244,7 @@ export function encodeAttemptMessage(kind: string, { job, fence }: AttemptRef, f
 	return `{"${kind}":{"job":${job},"fence":${fence}${more === "{}" ? "" : `,${more.slice(1, -1)}`}}}`;
 }
 
+/** Encodes a step message. `children.jobs` is already JSON, so it is inserted before the three closing braces. */
 export function encodeStep(attempt: AttemptRef, { children, ...step }: Step): string {
 	const text = encodeAttemptMessage("step", attempt, {
 		...step,

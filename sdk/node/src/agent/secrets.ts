@@ -39,7 +39,9 @@ export function noteSecrets(job: { secrets?: Record<string, string> } | undefine
 	for (const secret of Object.values(job?.secrets ?? {})) {
 		for (const part of [secret.slice(0, partLength), secret.slice(-partLength)]) {
 			forms.add(part).add(JSON.stringify(part).slice(1, -1));
-			// Base64 depends on the position, and the edges also depend on their neighbors.
+
+			// Base64 encodes three bytes at a time, so a part has one encoding for each alignment. The characters
+			// at its edges also depend on the neighboring bytes, so they are left out.
 			for (const offset of [0, 1, 2]) {
 				const data = Buffer.from(" ".repeat(offset) + part);
 				forms.add(data.toString("base64").slice(Math.ceil((4 * offset) / 3), Math.floor((4 * data.length) / 3)));
@@ -64,6 +66,7 @@ export function mask(value: unknown, ancestors: unknown[] = []): unknown {
 	if (ancestors.includes(value)) {
 		return "[Circular]";
 	}
+
 	const maskItem = (item: unknown) => mask(item, [...ancestors, value]);
 	return Array.isArray(value)
 		? value.map(maskItem)

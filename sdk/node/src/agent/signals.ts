@@ -14,6 +14,7 @@ export function onShutdownSignal(drain: () => void, abort: () => void): () => vo
 	const actions = [drain, abort];
 	let ignoring = false;
 	const remove = () => void process.off("SIGTERM", listener).off("SIGINT", listener);
+
 	function listener(): void {
 		if (ignoring) return;
 		ignoring = true;
@@ -21,10 +22,12 @@ export function onShutdownSignal(drain: () => void, abort: () => void): () => vo
 		setTimeout(() => setImmediate(closeWindow), duplicateWindow).unref();
 		actions.shift()?.();
 	}
+
 	function closeWindow(): void {
 		ignoring = false;
 		if (actions.length === 0) remove();
 	}
+
 	process.on("SIGTERM", listener).on("SIGINT", listener);
 	return remove;
 }
@@ -52,6 +55,7 @@ export function onRestartSignal(drain: () => void): () => void {
 		process.prependListener("SIGUSR2", restart);
 	}
 	drains.add(drain);
+
 	return () => {
 		drains.delete(drain);
 		if (drains.size > 0) return;

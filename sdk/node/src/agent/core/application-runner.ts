@@ -17,11 +17,13 @@ export function applicationRunner(port: MessagePort, unread: Int32Array): Runner
 		},
 		batched((batch) => port.postMessage(batch)),
 	);
+
 	port.on("message", (batch: string) => {
 		Atomics.sub(unread, 0, batch.length);
 		Atomics.notify(unread, 0);
 		host.receive(batch);
 	});
+
 	return {
 		canKill: false,
 		start(invocation) {

@@ -73,6 +73,7 @@ export class Attempt implements AttemptRef, Reporter {
 	outboxSeq = 0;
 	/** True if the attempt has sent a child step. */
 	hasChildren: true | undefined;
+
 	/** Ends the wait for the latest checkpoint's acknowledgment. */
 	#settleCheckpoint: ((ack?: CheckpointAck) => void) | undefined;
 	#lastCheckpoint: Promise<unknown> | undefined;
@@ -163,9 +164,11 @@ export class Attempt implements AttemptRef, Reporter {
 				`step "${step.name}" of job ${this.job} (${this.type}) failed on attempt ${step.attempt}: ${text}`,
 			);
 		}
+
 		if (step.children) {
 			this.hasChildren = true;
 		}
+
 		if (!this.revoked) {
 			this.#owner.send(encodeStep(this, { ...step, output_size: this.output.length || undefined }));
 		}

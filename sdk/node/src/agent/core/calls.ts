@@ -32,23 +32,24 @@ export class CallRegistry {
 	 * Starts the handler for a call. If there is no handler or the agent is draining, the call is
 	 * rejected instead.
 	 */
-	start(m: Call): void {
-		const id = String(m.call);
-		const runner = this.runners.get(m.type);
+	start(request: Call): void {
+		const id = String(request.call);
+		const runner = this.runners.get(request.type);
 		const reject = (kind: string, message: string) => {
-			if (!m.fire_and_forget) {
+			if (!request.fire_and_forget) {
 				this.send(encodeReply(id, { outcome: "failed", error: { kind, message } }));
 			}
 		};
+
 		if (!runner) {
-			reject("no_handler", `the agent has no handler for type "${m.type}"`);
+			reject("no_handler", `the agent has no handler for type "${request.type}"`);
 		} else if (this.draining()) {
 			reject("draining", "the agent is draining");
 		} else {
-			const call = new ActiveCall(id, m, this.send, this.warn);
+			const call = new ActiveCall(id, request, this.send, this.warn);
 			this.#byID.set(id, call);
 			this.#running.add(call);
-			void call.run(runner, m).finally(() => {
+			void call.run(runner, request).finally(() => {
 				this.#running.delete(call);
 				this.onFinished();
 				if (this.#byID.get(id) === call) {
@@ -135,13 +136,13 @@ class ActiveCall implements Reporter {
 
 	constructor(
 		readonly id: string,
-		m: Call,
+		request: Call,
 		readonly sendMessage: Send,
 		private readonly warn: (text: string) => void,
 	) {
-		this.#credit = m.credit ?? 0;
-		this.#ended = m.fire_and_forget ?? false;
-		this.callInput = m.input ? new CallInput() : undefined;
+		this.#credit = request.credit ?? 0;
+		this.#ended = request.fire_and_forget ?? false;
+		this.callInput = request.input ? new CallInput() : undefined;
 	}
 
 	async run(runner: Runner, call: Call): Promise<void> {
@@ -151,12 +152,14 @@ class ActiveCall implements Reporter {
 		if (outcome?.outcome === "completed") {
 			await this.waitForLogSpace();
 		}
+
 		if (outcome?.error?.kind === "no_handler" || outcome?.error?.kind === "draining") {
 			// Rename the error kind so that the node does not retry the call. The kinds
 			// "no_handler" and "draining" normally mean that the handler never ran, so the node
 			// would try another agent. Here, the handler did run.
 			outcome.error.kind = `handler_${outcome.error.kind}`;
 		}
+
 		if (!this.#ended) {
 			this.#ended = true;
 			this.sendMessage(

@@ -78,14 +78,15 @@ export class Core implements ToCore {
 	readonly #waiters = new Set<() => void>();
 
 	constructor(private readonly config: CoreConfig) {
-		const s = (this.#settings = config.settings);
+		const settings = (this.#settings = config.settings);
 		const clock = createLeaseClock(config.clockOrigin);
 		const send = (message: string) => this.#sendQueue.send(message);
 		this.application = new Peer(
 			this,
 			batched((batch) => config.controlPort.postMessage(batch)),
 		);
-		this.#executor = new Executor(s.slots, new Lease(), () => clock.now(), this.#sendQueue, {
+
+		this.#executor = new Executor(settings.slots, new Lease(), () => clock.now(), this.#sendQueue, {
 			requestHeartbeat: () => this.#heartbeats.requestHeartbeat(),
 			workAdded: () => this.#heartbeats.resumeTicks(),
 			stateChanged: () => this.#notifyWaiters(),
@@ -95,6 +96,7 @@ export class Core implements ToCore {
 			handlerStuck: (attempt) => this.#handleStuck(attempt),
 			warn: (text) => this.#logger.warn(text),
 		});
+
 		this.#heartbeats = new Heartbeats(
 			this.#executor,
 			() => this.#sampleGauges(),
@@ -107,10 +109,15 @@ export class Core implements ToCore {
 			() => this.#notifyWaiters(),
 			(text) => this.#logger.warn(text),
 		);
-		this.#enrollment = new Enrollment(s, this.#logger);
-		this.#nodes = new NodeList(s.addrs, async (addr) => (await probeReadiness(addr, this.#enrollment.tls)) === "ready");
+
+		this.#enrollment = new Enrollment(settings, this.#logger);
+		this.#nodes = new NodeList(
+			settings.addrs,
+			async (addr) => (await probeReadiness(addr, this.#enrollment.tls)) === "ready",
+		);
 		this.#twin = new Twin(send, (desired) => this.application.request("applyTwin", desired), this.#logger);
 		this.#pool = new WorkerPool(config, clock, this.#logger);
+
 		const inApplication = applicationRunner(config.hostPort, config.unread);
 		config.capabilities.forEach(({ type }) => this.#executor.runners.set(type, inApplication));
 		config.modules.handlers.forEach(({ type }) => this.#executor.runners.set(type, this.#pool));
@@ -145,6 +152,7 @@ export class Core implements ToCore {
 			rejection = error;
 			this.close();
 		});
+
 		await this.#waitUntil(() => this.#draining || this.#closing);
 		await this.#waitUntil(
 			() => (this.#executor.empty && this.#calls.idle) || this.#closing,
@@ -152,6 +160,7 @@ export class Core implements ToCore {
 		);
 		await this.#stopHandlers();
 		await this.#sendBye();
+
 		lifetime.abort();
 		await connected;
 		this.#heartbeats.stop();
@@ -211,35 +220,41 @@ export class Core implements ToCore {
 
 	/** Aborts all handlers and waits for them. Heartbeats continue, so that their jobs are not reassigned too early. */
 	async #stopHandlers(): Promise<void> {
-		const exec = this.#executor;
+		const executor = this.#executor;
 		this.#startDrain("the agent is stopping");
-		exec.closed = true;
+		executor.closed = true;
+
 		this.#calls.cancelAll();
-		for (const attempt of exec.allAttempts()) {
+		for (const attempt of executor.allAttempts()) {
 			if (attempt.phase === "running") {
 				attempt.invocation.stop("stopped");
 			}
 		}
-		await this.#waitUntil(() => exec.running === 0, stopWarningDelay);
-		if (exec.running > 0) {
-			this.#logger.warn(`waiting for ${exec.running} aborted handlers to return; to stop them now, end the process`);
-			await this.#waitUntil(() => exec.running === 0);
+
+		await this.#waitUntil(() => executor.running === 0, stopWarningDelay);
+		if (executor.running > 0) {
+			this.#logger.warn(
+				`waiting for ${executor.running} aborted handlers to return; to stop them now, end the process`,
+			);
+			await this.#waitUntil(() => executor.running === 0);
 		}
 		await this.#waitUntil(() => this.#calls.idle, this.#settings.stopGrace);
 	}
 
 	/** Delivers the remaining results and ends the session. */
 	async #sendBye(): Promise<void> {
-		const exec = this.#executor;
+		const executor = this.#executor;
+
 		// If a handshake is in progress, wait for the node's welcome message, because the agent
 		// cannot send its bye message before the welcome. Without a bye message, the node would
 		// dispatch jobs to an agent that has already left.
 		await this.#waitUntil(() => !this.#awaitingWelcome, goodbyeTimeout);
+
 		// Deliver the results of handlers that just finished. Then send a final heartbeat. The
 		// heartbeat no longer lists the attempts that were stopped, so the leader can reassign
 		// their jobs.
-		await this.#waitUntil(() => exec.outbox.count === 0 || !exec.connected, goodbyeTimeout);
-		if (this.#session && exec.connected) {
+		await this.#waitUntil(() => executor.outbox.count === 0 || !executor.connected, goodbyeTimeout);
+		if (this.#session && executor.connected) {
 			this.#heartbeats.send();
 			this.#sendQueue.send('{"bye":{"reason":"the agent is stopping"}}');
 			this.#byeSent = true;
@@ -247,8 +262,9 @@ export class Core implements ToCore {
 			this.#session.close(new Error("the agent has stopped"));
 			await this.#waitUntil(() => this.#session === undefined, goodbyeTimeout);
 		}
-		if (exec.outbox.count > 0) {
-			this.#logger.warn(`${exec.outbox.count} results were not acknowledged`);
+
+		if (executor.outbox.count > 0) {
+			this.#logger.warn(`${executor.outbox.count} results were not acknowledged`);
 		}
 	}
 
@@ -266,21 +282,25 @@ export class Core implements ToCore {
 			if (lifetime.aborted || this.#byeSent) {
 				return;
 			}
+
 			if (welcomed) {
 				backoff.recordWelcome();
 			}
+
 			// Retry only once, because a token function may return a new token each time.
 			const mayRetry: boolean = reason instanceof RejectedError && (welcomed || retryAddr === undefined);
 			retryAddr = mayRetry && (await this.#tokenChanged()) ? addr : undefined;
 			if (retryAddr) {
 				continue;
 			}
+
 			if (reason instanceof OtherClusterError) {
 				await this.#leaveCluster();
 			} else if (reason instanceof IDInUseError) {
 				// The process that has taken the ID may already be retrying these attempts.
 				this.#executor.revokeAll(this.#executor.assignedAttempts().assigned);
 			}
+
 			const leaseValid = this.#executor.hasValidLease;
 			await backoff.wait({ addr, welcomed, reason, duration: performance.now() - startedAt, leaseValid }, lifetime);
 		}
@@ -297,24 +317,25 @@ export class Core implements ToCore {
 	 * lists no attempts and may reach that cluster again.
 	 */
 	async #leaveCluster(): Promise<void> {
-		const exec = this.#executor;
-		const attempts = exec.allAttempts();
+		const executor = this.#executor;
+		const attempts = executor.allAttempts();
 		this.#logger.warn(
-			`the node belongs to a different cluster; discarding ${attempts.length} attempts and results of cluster ${exec.clusterID}`,
+			`the node belongs to a different cluster; discarding ${attempts.length} attempts and results of cluster ${executor.clusterID}`,
 		);
-		exec.revokeAll(attempts);
+
+		executor.revokeAll(attempts);
 		this.#twin.discardDesired();
-		await this.#waitUntil(() => exec.empty);
-		exec.leaveCluster();
+		await this.#waitUntil(() => executor.empty);
+		executor.leaveCluster();
 	}
 
 	/** Runs one session with a node, and resolves when the connection has ended. */
 	async #connect(addr: string, lifetime: AbortSignal): Promise<{ welcomed: boolean; reason: Error }> {
-		const s = this.#settings;
+		const settings = this.#settings;
 		let session: Session;
 		try {
 			const headers: Record<string, string> = {};
-			const configured = s.hasToken ? await this.#token.get(tokenTimeout) : "";
+			const configured = settings.hasToken ? await this.#token.get(tokenTimeout) : "";
 			const { token, namespace } = await this.#enrollment.credentials(addr, configured, lifetime);
 			lifetime.throwIfAborted();
 			if (token !== "") {
@@ -335,38 +356,41 @@ export class Core implements ToCore {
 			this.#enrollment.enrolled &&= !(error instanceof RejectedError);
 			return { welcomed: false, reason: error as Error };
 		}
+
 		const disconnect = () => session.fail(new Error("the agent has stopped"));
 		lifetime.addEventListener("abort", disconnect, { once: true });
 		if (lifetime.aborted) {
 			disconnect();
 		}
+
 		let welcomed = false;
 		this.#awaitingWelcome = true;
 		const sent = this.#executor.now();
 		const reason = await session.run(
 			this.#buildHello(),
-			(w) => {
+			(welcome) => {
 				welcomed = true;
 				this.#awaitingWelcome = false;
 				this.#session = session;
 				this.#publishReadiness();
 				this.#nodes.startRound();
-				this.#executor.clusterID = w.cluster;
-				this.#updateNodes(w.nodes, addr);
-				this.#heartbeats.handleWelcome(w, sent);
+				this.#executor.clusterID = welcome.cluster;
+				this.#updateNodes(welcome.nodes, addr);
+				this.#heartbeats.handleWelcome(welcome, sent);
 				this.#resendAll();
 				this.#sendQueue.startSession(session, this.#executor.unackedResults());
 				if (this.#executor.draining) {
 					this.#sendQueue.send('{"drain":{}}');
 				}
-				this.#twin.handleWelcome(w);
+				this.#twin.handleWelcome(welcome);
 				this.#executor.fillSlots();
 				this.#notifyWaiters();
 				this.#logger.info(`connected to ${addr}`);
 				this.application.notify("connected", addr);
 			},
-			(m) => this.#handleMessage(m, session),
+			(message) => this.#handleMessage(message, session),
 		);
+
 		lifetime.removeEventListener("abort", disconnect);
 		this.#awaitingWelcome = false;
 		this.#notifyWaiters();
@@ -385,60 +409,63 @@ export class Core implements ToCore {
 		return { welcomed, reason };
 	}
 
-	#handleMessage(m: Message, session: Session): void {
-		const exec = this.#executor;
+	#handleMessage(message: Message, session: Session): void {
+		const executor = this.#executor;
 		this.#heartbeats.checkAfterPause();
-		if (m.dispatch) {
-			exec.handleDispatch(m.dispatch);
-			this.#heartbeats.recordMessageNumber(m.dispatch.dispatch_seq);
-		} else if (m.result_ack) {
-			exec.handleResultAck(m.result_ack);
-		} else if (m.log_ack) {
-			exec.handleLogAck(m.log_ack);
-		} else if (m.checkpoint_ack) {
-			exec.find(m.checkpoint_ack)?.handleCheckpointAck(m.checkpoint_ack);
-		} else if (m.step_ack) {
-			exec.find(m.step_ack)?.handleStepAck(m.step_ack);
-		} else if (m.twin && this.config.callbacks.twin) {
-			this.#twin.handleDesired(m.twin);
-		} else if (m.twin_ack) {
-			this.#twin.handleAck(m.twin_ack);
-		} else if (m.call) {
-			this.#calls.start(m.call);
-		} else if (m.chunk) {
-			this.#calls.handleChunk(m.chunk);
-		} else if (m.credit?.job) {
-			exec.find({ job: String(m.credit.job), fence: String(m.credit.fence) })?.output.addCredit(m.credit.bytes);
-		} else if (m.credit) {
-			this.#calls.handleCredit(m.credit);
-		} else if (m.cancel_call) {
-			this.#calls.handleCancelCall(m.cancel_call);
-		} else if (m.heartbeat_ack) {
-			this.#heartbeats.handleAck(m.heartbeat_ack);
-		} else if (m.cancel) {
-			exec.handleCancel(m.cancel);
-		} else if (m.recall) {
-			exec.handleRecall(m.recall);
-		} else if (m.welcome) {
+
+		if (message.dispatch) {
+			executor.handleDispatch(message.dispatch);
+			this.#heartbeats.recordMessageNumber(message.dispatch.dispatch_seq);
+		} else if (message.result_ack) {
+			executor.handleResultAck(message.result_ack);
+		} else if (message.log_ack) {
+			executor.handleLogAck(message.log_ack);
+		} else if (message.checkpoint_ack) {
+			executor.find(message.checkpoint_ack)?.handleCheckpointAck(message.checkpoint_ack);
+		} else if (message.step_ack) {
+			executor.find(message.step_ack)?.handleStepAck(message.step_ack);
+		} else if (message.twin && this.config.callbacks.twin) {
+			this.#twin.handleDesired(message.twin);
+		} else if (message.twin_ack) {
+			this.#twin.handleAck(message.twin_ack);
+		} else if (message.call) {
+			this.#calls.start(message.call);
+		} else if (message.chunk) {
+			this.#calls.handleChunk(message.chunk);
+		} else if (message.credit?.job) {
+			executor
+				.find({ job: String(message.credit.job), fence: String(message.credit.fence) })
+				?.output.addCredit(message.credit.bytes);
+		} else if (message.credit) {
+			this.#calls.handleCredit(message.credit);
+		} else if (message.cancel_call) {
+			this.#calls.handleCancelCall(message.cancel_call);
+		} else if (message.heartbeat_ack) {
+			this.#heartbeats.handleAck(message.heartbeat_ack);
+		} else if (message.cancel) {
+			executor.handleCancel(message.cancel);
+		} else if (message.recall) {
+			executor.handleRecall(message.recall);
+		} else if (message.welcome) {
 			// This is a second or later welcome message on the same connection, so the leader may
 			// have changed. Resend start messages, unacknowledged logs and unacknowledged results,
 			// because a new leader may not have received them.
-			this.#updateNodes(m.welcome.nodes, session.addr);
-			this.#heartbeats.handleWelcome(m.welcome);
+			this.#updateNodes(message.welcome.nodes, session.addr);
+			this.#heartbeats.handleWelcome(message.welcome);
 			this.#resendAll();
-			this.#sendQueue.requeueResults(exec.unackedResults());
-			this.#twin.handleWelcome(m.welcome);
-			exec.fillSlots();
-		} else if (m.nodes) {
-			this.#updateNodes(m.nodes.nodes, session.addr);
-		} else if (m.drain) {
-			this.#startDrain(`requested by the node: ${m.drain.reason ?? ""}`);
-		} else if (m.bye) {
-			void withTimeout(shutdownFlushTimeout, this.#sendQueue.flushed()).then(() => session.handleCloseMessage(m));
-		} else if (m.error?.ignored) {
-			this.#logger.warn(`the node ignored a ${m.error.ignored} message: ${m.error.message}`);
+			this.#sendQueue.requeueResults(executor.unackedResults());
+			this.#twin.handleWelcome(message.welcome);
+			executor.fillSlots();
+		} else if (message.nodes) {
+			this.#updateNodes(message.nodes.nodes, session.addr);
+		} else if (message.drain) {
+			this.#startDrain(`requested by the node: ${message.drain.reason ?? ""}`);
+		} else if (message.bye) {
+			void withTimeout(shutdownFlushTimeout, this.#sendQueue.flushed()).then(() => session.handleCloseMessage(message));
+		} else if (message.error?.ignored) {
+			this.#logger.warn(`the node ignored a ${message.error.ignored} message: ${message.error.message}`);
 		} else {
-			session.handleCloseMessage(m); // does nothing if this SDK does not know the message's kind
+			session.handleCloseMessage(message); // does nothing if this SDK does not know the message's kind
 		}
 	}
 
@@ -464,11 +491,13 @@ export class Core implements ToCore {
 		if (session === undefined || session === this.#unresponsiveSession) {
 			return;
 		}
+
 		this.#unresponsiveSession = session;
 		const unresponsive = () => this.#session === session && this.#heartbeats.ackOverdue;
 		const maxDelay = () => backoffLimit(this.#executor.hasValidLease);
 		await waitWhileLeaderless(this.#nodes, this.#enrollment.tls, unresponsive, maxDelay);
 		this.#unresponsiveSession = undefined;
+
 		if (unresponsive()) {
 			session.fail(new Error("the node is not acknowledging heartbeats"));
 		}
@@ -502,6 +531,7 @@ export class Core implements ToCore {
 			draining: this.#executor.draining || undefined,
 			trusted_cas: this.#enrollment.trustedClusterCAs(),
 		};
+
 		const twin = this.config.callbacks.twin ? `,"twin":{"version":${this.#twin.version}}` : "";
 		return `${JSON.stringify({ ...fields, ...extra }).slice(0, -1)}${twin},"assigned":${encodeAttemptList(assigned)},"outbox":${encodeAttemptList(outbox)},"last_dispatch_seq":${this.#heartbeats.lastMessageNumber}}`;
 	}

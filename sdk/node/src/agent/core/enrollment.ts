@@ -60,25 +60,25 @@ export class Enrollment {
 		token: string,
 		lifetime: AbortSignal,
 	): Promise<{ token: string; namespace: string | undefined }> {
-		const s = this.settings;
+		const settings = this.settings;
 		if (!token.startsWith(joinPrefix)) {
-			if (s.keyFile && !this.#warnedAboutKeyFile) {
+			if (settings.keyFile && !this.#warnedAboutKeyFile) {
 				this.#warnedAboutKeyFile = true;
 				this.logger.warn(noEffect(["keyFile"], "without a join token; pass one as the token"));
 			}
-			return { token, namespace: s.namespace };
+			return { token, namespace: settings.namespace };
 		}
-		if (s.hasOwnName && !this.#warnedAboutName) {
+		if (settings.hasOwnName && !this.#warnedAboutName) {
 			this.#warnedAboutName = true;
 			this.logger.warn(noEffect(["name"], "with a join token, because the agent is named after its ID"));
 		}
 
 		const [, namespace = "", fingerprint = ""] = token.split(".");
-		if (s.namespace && s.namespace !== namespace) {
+		if (settings.namespace && settings.namespace !== namespace) {
 			throw new RejectedError(
 				addr,
 				"invalid_join_token",
-				`the join token is for namespace "${namespace}", not "${s.namespace}"; remove the namespace setting`,
+				`the join token is for namespace "${namespace}", not "${settings.namespace}"; remove the namespace setting`,
 			);
 		}
 		if (fingerprint !== "" && !addr.startsWith("https:")) {
@@ -88,24 +88,29 @@ export class Enrollment {
 				`the join token pins the cluster's CA, but ${addr} is not encrypted; use an https:// address`,
 			);
 		}
-		if (fingerprint !== "" && fingerprint !== this.#fingerprint && !s.tls?.ca) {
+
+		if (fingerprint !== "" && fingerprint !== this.#fingerprint && !settings.tls?.ca) {
 			// Do not check host names, because the CA issues certificates only to the cluster's own nodes.
-			const pinned = { ...s.tls, ca: await fetchCA(addr, fingerprint, lifetime), checkServerIdentity: () => undefined };
+			const pinned = {
+				...settings.tls,
+				ca: await fetchCA(addr, fingerprint, lifetime),
+				checkServerIdentity: () => undefined,
+			};
 			this.#tls = () => pinned;
 			this.#fingerprint = fingerprint;
 		}
-		this.#key ||= await loadOrCreateKey(s.keyFile).catch((cause: Error) => {
+		this.#key ||= await loadOrCreateKey(settings.keyFile).catch((cause: Error) => {
 			throw new RejectedError(addr, "invalid_key_file", `cannot use the key file: ${cause.message}`);
 		});
 		if (!this.enrolled) {
-			const body = { join_token: token, agent: s.id, key_hash: sha256(this.#key), ephemeral: !s.keyFile };
+			const body = { join_token: token, agent: settings.id, key_hash: sha256(this.#key), ephemeral: !settings.keyFile };
 			const { state, key_id } = (await requestJSON(addr, "/v1/enrollments", this.tls, lifetime, body)) as {
 				state: string;
 				key_id: string;
 			};
 			if (state !== "approved") {
 				throw new Error(
-					`waiting for approval of key ${key_id}; an administrator must run \`orrery agent enrollment approve ${s.id} --namespace ${namespace}\``,
+					`waiting for approval of key ${key_id}; an administrator must run \`orrery agent enrollment approve ${settings.id} --namespace ${namespace}\``,
 				);
 			}
 			this.logger.info(`enrolled with key ${key_id} in namespace ${namespace}`);
@@ -124,6 +129,7 @@ async function loadOrCreateKey(path: string | undefined): Promise<string> {
 	if (!path) {
 		return key;
 	}
+
 	try {
 		key = (await readFile(path, "utf8")).trim();
 	} catch (error) {
@@ -140,6 +146,7 @@ async function loadOrCreateKey(path: string | undefined): Promise<string> {
 		}
 		await rename(temporary, path);
 	}
+
 	if (!key.startsWith(keyPrefix)) {
 		throw new Error(`${path} does not contain an agent's key; use a path that does not exist yet`);
 	}
@@ -161,6 +168,7 @@ async function fetchCA(addr: string, fingerprint: string, lifetime: AbortSignal)
 		// An unverified server must not be able to stop the agent with a RejectedError.
 		throw new Error(`cannot fetch the cluster's CA: ${(cause as Error).message}`, { cause });
 	}
+
 	const ca = certificates.find((certificate) => sha256(certificate.raw) === fingerprint);
 	if (!ca) {
 		throw new Error(

@@ -35,7 +35,7 @@ export interface ExecutorEvents {
 	warn(text: string): void;
 }
 
-const attemptKey = (h: AttemptRef) => `${h.job}/${h.fence}`;
+const attemptKey = (ref: AttemptRef) => `${ref.job}/${ref.fence}`;
 
 /**
  * Holds all of the agent's attempts. It runs one attempt per slot and queues the rest in arrival
@@ -101,35 +101,38 @@ export class Executor implements AttemptOwner {
 		return [...this.#attempts.values()].flat();
 	}
 
-	find(h: AttemptRef): Attempt | undefined {
-		return this.#attempts.get(h.job)?.find((attempt) => attempt.fence === h.fence);
+	find(ref: AttemptRef): Attempt | undefined {
+		return this.#attempts.get(ref.job)?.find((attempt) => attempt.fence === ref.fence);
 	}
 
 	/** Acknowledges and queues a dispatch. A duplicate is acknowledged again but does not run. */
-	handleDispatch(d: Dispatch): void {
-		const ack = encodeAttemptMessage("ack", d);
-		const attempts = this.#attempts.get(d.job) ?? [];
-		const key = attemptKey(d);
+	handleDispatch(dispatch: Dispatch): void {
+		const ack = encodeAttemptMessage("ack", dispatch);
+		const attempts = this.#attempts.get(dispatch.job) ?? [];
+		const key = attemptKey(dispatch);
 		const newest = attempts.at(-1);
-		if (this.find(d) || this.#recent.some((keys) => keys.has(key))) {
+
+		if (this.find(dispatch) || this.#recent.some((keys) => keys.has(key))) {
 			this.sendQueue.send(ack);
 			return;
 		}
-		if (newest && BigInt(newest.fence) > BigInt(d.fence)) {
+		if (newest && BigInt(newest.fence) > BigInt(dispatch.fence)) {
 			return; // superseded by a newer attempt
 		}
 		if (this.draining || this.closed) {
-			this.reject(d, "the agent is draining");
+			this.reject(dispatch, "the agent is draining");
 			return;
 		}
-		if (!this.runners.has(d.type)) {
-			this.reject(d, `the agent has no handler for type "${d.type}"`);
+		if (!this.runners.has(dispatch.type)) {
+			this.reject(dispatch, `the agent has no handler for type "${dispatch.type}"`);
 			return;
 		}
-		const attempt = new Attempt(d, d.type, d.lease_ms ?? 0, this.now(), this);
-		if (d.start_within_ms) {
-			attempt.startDeadline = this.lease.renewedAt + d.start_within_ms;
+
+		const attempt = new Attempt(dispatch, dispatch.type, dispatch.lease_ms ?? 0, this.now(), this);
+		if (dispatch.start_within_ms) {
+			attempt.startDeadline = this.lease.renewedAt + dispatch.start_within_ms;
 		}
+
 		// The cluster has abandoned all older attempts of this job, so revoke the unfinished ones.
 		// If an older attempt is still running, the new attempt waits until the older attempt's
 		// handler returns. This keeps the job from running twice concurrently.
@@ -142,7 +145,8 @@ export class Executor implements AttemptOwner {
 				this.revoke(old);
 			}
 		}
-		this.#attempts.set(d.job, [...(this.#attempts.get(d.job) ?? []), attempt]);
+
+		this.#attempts.set(dispatch.job, [...(this.#attempts.get(dispatch.job) ?? []), attempt]);
 		this.sendQueue.send(ack);
 		this.events.workAdded();
 		if (predecessor) {
@@ -172,6 +176,7 @@ export class Executor implements AttemptOwner {
 				}
 				return;
 			}
+
 			const [attempt] = this.#queue.splice(i, 1) as [Attempt];
 			if (now > attempt.startDeadline) {
 				// The job is rate limited and had to start before a deadline, but this process or
@@ -181,6 +186,7 @@ export class Executor implements AttemptOwner {
 				this.revoke(attempt);
 				continue;
 			}
+
 			this.lastStartAt = now;
 			this.#start(attempt);
 		}
@@ -190,6 +196,7 @@ export class Executor implements AttemptOwner {
 		attempt.phase = "running";
 		this.running++;
 		noteSecrets(attempt.dispatch);
+
 		const startBy = attempt.startDeadline < Infinity ? attempt.startDeadline : undefined;
 		const assignment = { dispatch: attempt.dispatch, lease: this.lease.deadline(attempt.lease), startBy };
 		attempt.invocation.start(this.runners.get(attempt.type)!, assignment, (outcome) =>
@@ -212,6 +219,7 @@ export class Executor implements AttemptOwner {
 			const text = hasSecrets(attempt.dispatch) ? hiddenMessage : outcome.warning;
 			this.events.warn(`job ${attempt.job} (${attempt.type}) completed, but its result was discarded: ${text}`);
 		}
+
 		attempt.logBuffer.close();
 		this.running--;
 		const next = attempt.successor;
@@ -233,7 +241,8 @@ export class Executor implements AttemptOwner {
 		attempt.dispatch = undefined;
 		if (attempt.revoked || !outcome) {
 			this.#removeAttempt(attempt);
-			this.events.requestHeartbeat(); // send a heartbeat now, because the cluster may be waiting to learn that this handler has stopped
+			// The cluster may be waiting to learn that this handler has stopped.
+			this.events.requestHeartbeat();
 		} else {
 			attempt.result = encodeResultMessage(attempt, outcome);
 			attempt.sentAt = this.now();
@@ -254,9 +263,10 @@ export class Executor implements AttemptOwner {
 		if (!ack.accepted) {
 			this.events.warn(`the result of job ${ack.job} was rejected: ${ack.reason}`);
 		}
-		const full = this.outboxFull;
+
+		const wasFull = this.outboxFull;
 		this.#removeAttempt(attempt);
-		if (full) {
+		if (wasFull) {
 			this.fillSlots();
 		}
 		this.events.resultAcked(attempt, ack.accepted ?? false);
@@ -289,21 +299,22 @@ export class Executor implements AttemptOwner {
 	 * Handles a cancel message. Normally, the attempt is stopped and reports a result. If the
 	 * message has `drop` set, the attempt is revoked instead, so it reports no result.
 	 */
-	handleCancel(c: NonNullable<Message["cancel"]>): void {
-		const attempt = this.find(c);
+	handleCancel(cancel: NonNullable<Message["cancel"]>): void {
+		const attempt = this.find(cancel);
 		if (!attempt) {
 			return;
 		}
-		if (c.drop) {
+
+		if (cancel.drop) {
 			if (!attempt.revoked && attempt.invocation.stopCause && attempt.invocation.runner?.canKill === false) {
 				this.events.warn(
-					`the handler of job ${c.job} (${attempt.type}) has not stopped, so the job must wait; make the handler observe job.signal, or register it as a module`,
+					`the handler of job ${cancel.job} (${attempt.type}) has not stopped, so the job must wait; make the handler observe job.signal, or register it as a module`,
 				);
 			}
 			this.revoke(attempt);
 		} else if (attempt.phase !== "ended") {
 			const wasWaiting = attempt.phase === "waiting";
-			attempt.invocation.stop("cancelled", c.reason);
+			attempt.invocation.stop("cancelled", cancel.reason);
 			if (wasWaiting) {
 				this.#removeFromQueue(attempt);
 				this.#queueResult(attempt, outcomeFromError(attempt.invocation.stopCause, attempt.invocation.stopCause));
@@ -312,21 +323,20 @@ export class Executor implements AttemptOwner {
 	}
 
 	/** Returns an attempt to the cluster, unless its handler has started. */
-	handleRecall(r: NonNullable<Message["recall"]>): void {
-		const attempt = this.find(r);
+	handleRecall(recall: NonNullable<Message["recall"]>): void {
+		const attempt = this.find(recall);
 		if (attempt?.phase === "waiting") {
-			this.reject(attempt, r.reason ?? "");
+			this.reject(attempt, recall.reason ?? "");
 			this.revoke(attempt);
 		}
 	}
 
 	/**
-	 * Revokes the attempts in `list`. The leader no longer considers these attempts to belong to
-	 * this agent.
+	 * Revokes the given attempts, which the leader no longer considers to belong to this agent.
 	 */
-	revokeAll(list: readonly AttemptRef[] | undefined): void {
-		for (const h of list ?? []) {
-			const attempt = this.find(h);
+	revokeAll(refs: readonly AttemptRef[] | undefined): void {
+		for (const ref of refs ?? []) {
+			const attempt = this.find(ref);
 			if (attempt) {
 				this.revoke(attempt);
 			}
@@ -382,13 +392,16 @@ export class Executor implements AttemptOwner {
 			this.outbox.bytes -= attempt.result.length;
 			attempt.result = undefined;
 		}
+
 		attempt.phase = "ended";
 		attempt.logBuffer.detach();
 		this.sendQueue.queueLogs(attempt);
+
 		const recent = this.#recent[0]!.add(attemptKey(attempt));
 		if (recent.size >= recentAttempts) {
 			this.#recent = [new Set(), recent];
 		}
+
 		const remaining = (this.#attempts.get(attempt.job) ?? []).filter((other) => other !== attempt);
 		if (remaining.length > 0) {
 			this.#attempts.set(attempt.job, remaining);
@@ -398,8 +411,8 @@ export class Executor implements AttemptOwner {
 		this.events.stateChanged();
 	}
 
-	reject(h: AttemptRef, reason: string): void {
-		this.sendQueue.send(encodeAttemptMessage("reject", h, { reason }));
+	reject(ref: AttemptRef, reason: string): void {
+		this.sendQueue.send(encodeAttemptMessage("reject", ref, { reason }));
 	}
 
 	/**
@@ -440,7 +453,11 @@ export class Executor implements AttemptOwner {
 	assignedAttempts(): { assigned: AttemptRef[]; outbox: AttemptRef[] } {
 		const assigned = this.allAttempts()
 			.filter((a) => a.phase !== "ended")
-			.map((a) => ({ job: a.job, fence: a.fence, waiting: a.invocation.startedAt === undefined }));
+			.map((attempt) => ({
+				job: attempt.job,
+				fence: attempt.fence,
+				waiting: attempt.invocation.startedAt === undefined,
+			}));
 		return { assigned, outbox: this.unackedResults() };
 	}
 

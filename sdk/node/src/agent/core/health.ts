@@ -12,6 +12,7 @@ export async function serveHealth(address: ListenOptions, isReady: () => boolean
 		const ready = isReady();
 		res.writeHead(ready ? 200 : 503, { "content-type": "text/plain" }).end(ready ? "ready\n" : "not ready\n");
 	});
+
 	try {
 		await once(server.listen(address), "listening");
 	} catch (cause) {
@@ -20,6 +21,7 @@ export async function serveHealth(address: ListenOptions, isReady: () => boolean
 			{ cause },
 		);
 	}
+
 	server.on("error", () => {}); // failing to accept a connection must not stop the agent
 	return () => server.close().closeAllConnections();
 }

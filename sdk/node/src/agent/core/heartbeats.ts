@@ -39,8 +39,9 @@ export class Heartbeats {
 	/** When a heartbeat acknowledgment was first found to be overdue. */
 	#ackOverdueSince: number | undefined;
 	#lastCheckAt = 0;
-	/** The attempts whose handlers have outlived their leases. The heartbeat `#reported.seq` listed the first `#reported.count`. */
+	/** The attempts whose handlers have outlived their leases. */
 	readonly #keptRunning: AttemptRef[] = [];
+	/** The latest heartbeat, and how many entries of `#keptRunning` it listed. */
 	#reported = { seq: 0, count: 0 };
 	/** The highest dispatch sequence number received on any connection. */
 	lastMessageNumber = 0n;
@@ -112,6 +113,7 @@ export class Heartbeats {
 			exec.fillSlots();
 			this.#rejectStuckAttempts();
 		}
+
 		const { lease } = exec;
 		const now = exec.now();
 		let wait = 60_000;
@@ -131,6 +133,7 @@ export class Heartbeats {
 				this.onUnresponsive();
 			}
 		}
+
 		this.#ticksPaused = exec.empty && !this.#sendSoon && this.#ackOverdueSince === undefined;
 		if (!this.#ticksPaused) {
 			wait = Math.min(wait, tickInterval, Math.max(lease.margin / 8, 10));
@@ -184,6 +187,7 @@ export class Heartbeats {
 			invocation.renew(lease.deadline(attempt.lease));
 			attempt.leaseLostAt = undefined; // the leader has not reassigned the job
 		}
+
 		const overdue = now - (attempt.leaseLostAt ?? Infinity) >= lease.margin / 2;
 		if (overdue && invocation.startedAt !== undefined && !invocation.runner!.canKill) {
 			attempt.leaseLostAt = Infinity; // report it only once
@@ -220,6 +224,7 @@ export class Heartbeats {
 		// The renewed lease starts at this timestamp. Take it before sending, so that the lease
 		// expires on the agent before it expires on the leader.
 		const seq = exec.lease.recordHeartbeat(exec.now());
+
 		const { assigned, outbox } = exec.assignedAttempts();
 		const gauges = JSON.stringify(this.gauges());
 		this.#reported = { seq, count: this.#keptRunning.length };
@@ -234,20 +239,25 @@ export class Heartbeats {
 		const { exec } = this;
 		this.recordMessageNumber(ack.dispatch_seq);
 		exec.revokeAll(ack.drop); // revoke before renewing the lease, so that a revoked attempt cannot start
+
 		if (!exec.lease.valid(0, exec.now())) {
-			exec.lastStartAt = exec.now(); // handlers were waiting for the lease, not for slots, so do not reject the whole queue
+			// Handlers were waiting for the lease, not for slots, so do not reject the whole queue.
+			exec.lastStartAt = exec.now();
 		}
 		exec.lease.handleAck(ack.seq);
+
 		for (const grown of ack.leases ?? []) {
 			const attempt = exec.find(grown);
 			if (attempt) {
 				attempt.lease = Math.max(attempt.lease, grown.lease_ms);
 			}
 		}
+
 		if (ack.seq === this.#reported.seq) {
 			this.#keptRunning.splice(0, this.#reported.count);
 			this.#reported.count = 0;
 		}
+
 		this.#checkAttempts();
 		exec.fillSlots();
 	}
@@ -258,22 +268,25 @@ export class Heartbeats {
 	 * @param sent - When the agent sent its hello. The renewed lease starts at that time. Omit it for a
 	 * repeated welcome on the same connection, which does not renew the lease.
 	 */
-	handleWelcome(w: Welcome, sent?: number): void {
+	handleWelcome(welcome: Welcome, sent?: number): void {
 		const { exec } = this;
-		this.recordMessageNumber(w.dispatch_seq);
-		exec.revokeAll(w.drop);
+		this.recordMessageNumber(welcome.dispatch_seq);
+		exec.revokeAll(welcome.drop);
+
 		const terms = {
-			length: w.lease_ms,
-			margin: w.margin_ms,
-			heartbeat: w.heartbeat_ms || Math.max(w.lease_ms / 3, tickInterval),
+			length: welcome.lease_ms,
+			margin: welcome.margin_ms,
+			heartbeat: welcome.heartbeat_ms || Math.max(welcome.lease_ms / 3, tickInterval),
 		};
 		if (sent === undefined) {
 			exec.lease.updateTerms(terms);
 			this.requestHeartbeat();
 		} else {
 			exec.lease.renew(terms, sent);
-			this.#sendNow = true; // the leader is waiting for this connection's first heartbeat, which lists the agent's attempts
+			// The leader is waiting for this connection's first heartbeat, which lists the agent's attempts.
+			this.#sendNow = true;
 		}
+
 		this.#ackOverdueSince = undefined;
 		this.triggerTick();
 	}
@@ -285,9 +298,9 @@ export class Heartbeats {
 	 * attempt, the leader treats the attempt as lost.
 	 */
 	recordMessageNumber(number: number | string | undefined): void {
-		const n = BigInt(number ?? 0);
-		if (n > this.lastMessageNumber) {
-			this.lastMessageNumber = n;
+		const seq = BigInt(number ?? 0);
+		if (seq > this.lastMessageNumber) {
+			this.lastMessageNumber = seq;
 		}
 	}
 }

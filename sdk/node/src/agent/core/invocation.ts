@@ -105,6 +105,7 @@ export class Invocation {
 		clearTimeout(this.#timer);
 		this.#overruns?.close();
 		this.#overruns = undefined;
+
 		this.runner = this.assignment = undefined;
 		this.#onFinished!(outcome ?? (this.stopCause && outcomeFromError(this.stopCause, this.stopCause)));
 		this.interrupt();

@@ -20,11 +20,11 @@ const maxUnackedHeartbeats = 64;
 
 /**
  * Returns the time by which a job must stop, which is the end of the lease minus a safety margin.
- * The lease lasts for `g.length` or the job's own lease duration, `jobLease`, whichever is longer.
+ * The lease lasts for `grant.length` or the job's own lease duration, `jobLease`, whichever is longer.
  */
-function grantExpiry(g: LeaseGrant, jobLease: number): number {
-	const length = Math.max(jobLease, g.length);
-	return g.base + length - Math.min(g.margin, length / 2);
+function grantExpiry(grant: LeaseGrant, jobLease: number): number {
+	const length = Math.max(jobLease, grant.length);
+	return grant.base + length - Math.min(grant.margin, length / 2);
 }
 
 /** The lease parameters from a welcome message, in milliseconds. */

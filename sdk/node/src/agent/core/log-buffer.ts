@@ -64,10 +64,12 @@ export class LogBuffer {
 		if (this.#closed) {
 			return;
 		}
+
 		const line: WireLogLine = { seq: ++this.seq, time_ms: Date.now(), level, text };
 		if (continued) {
 			line.continued = true;
 		}
+
 		const size = lineSize(line);
 		this.#lines.push(line);
 		this.#bytes += size;
@@ -113,16 +115,19 @@ export class LogBuffer {
 		if (this.#sentCount === this.#lines.length) {
 			return [];
 		}
+
 		let [end, size] = [this.#sentCount, 0];
 		while (end < this.#lines.length && (end === this.#sentCount || size < budget)) {
 			size += lineSize(this.#lines[end++]!);
 		}
+
 		// Return copies of the lines, because `#dropMiddleLines` may later change the dropped_lines
 		// and dropped_bytes fields of a buffered line.
 		const taken = this.#lines.slice(this.#sentCount, end).map((line) => ({ ...line }));
 		if (this.#sentCount === 0) {
 			this.#sentAt = performance.now();
 		}
+
 		this.#sentCount = end;
 		this.#unsentBytes -= size;
 		this.signalSpace();
@@ -143,12 +148,12 @@ export class LogBuffer {
 
 	/** Discards the sent lines up to and including `seq`. */
 	acknowledge(seq: number): void {
-		let n = 0;
-		while (n < this.#sentCount && this.#lines[n]!.seq <= seq) {
-			n++;
+		let count = 0;
+		while (count < this.#sentCount && this.#lines[count]!.seq <= seq) {
+			count++;
 		}
-		if (n > 0) {
-			this.#removeFirst(n);
+		if (count > 0) {
+			this.#removeFirst(count);
 			this.#sentAt = performance.now();
 		}
 	}
@@ -187,9 +192,9 @@ export class LogBuffer {
 		this.#removeFirst(this.#sentCount);
 	}
 
-	#removeFirst(n: number): void {
-		const freed = this.#lines.splice(0, n).reduce((sum, line) => sum + lineSize(line), 0);
-		this.#sentCount -= n;
+	#removeFirst(count: number): void {
+		const freed = this.#lines.splice(0, count).reduce((sum, line) => sum + lineSize(line), 0);
+		this.#sentCount -= count;
 		this.#bytes -= freed;
 		this.usage.bytes -= freed;
 	}
@@ -226,11 +231,12 @@ export class LogBuffer {
 	 * Returns the number of lines dropped and the bytes freed.
 	 */
 	#dropMiddleLines(from: number, to: number, bytes: number): { lines: number; bytes: number } {
-		const all = this.#lines.slice(from, to).reduce((sum, line) => sum + lineSize(line), 0);
+		const total = this.#lines.slice(from, to).reduce((sum, line) => sum + lineSize(line), 0);
 		let [first, kept] = [from, 0];
-		while (first < to && kept + lineSize(this.#lines[first]!) <= (all - bytes) / 2) {
+		while (first < to && kept + lineSize(this.#lines[first]!) <= (total - bytes) / 2) {
 			kept += lineSize(this.#lines[first++]!);
 		}
+
 		let [next, freed, droppedLines, droppedBytes] = [first, 0, 0, 0];
 		while (next < to - 1 && freed < bytes) {
 			const line = this.#lines[next++]!;
@@ -238,6 +244,7 @@ export class LogBuffer {
 			droppedLines += (line.dropped_lines ?? 0) + 1;
 			droppedBytes += (line.dropped_bytes ?? 0) + Buffer.byteLength(line.text);
 		}
+
 		if (next > first) {
 			const after = this.#lines[next]!;
 			after.dropped_lines = (after.dropped_lines ?? 0) + droppedLines;

@@ -43,6 +43,7 @@ export class NodeList {
 			this.#queue = candidates.filter((_, i) => ready[i]);
 			this.#checked = true;
 		}
+
 		if (this.#queue.length === 0) {
 			this.startRound();
 		}
@@ -65,26 +66,27 @@ export class NodeList {
 
 	/** Replaces the advertised addresses with those for which `isTrusted` returns true. An empty list is ignored. */
 	update(advertised: readonly string[], isTrusted: (addr: string) => boolean): void {
-		const all = new Set<string>();
+		const accepted = new Set<string>();
 		for (const raw of advertised) {
 			try {
 				const addr = normalizeAddress(raw);
-				if (all.size < maxNodes && isTrusted(addr) && !this.configured.includes(addr)) {
-					all.add(addr);
+				if (accepted.size < maxNodes && isTrusted(addr) && !this.configured.includes(addr)) {
+					accepted.add(addr);
 				}
 			} catch {
 				// Skip an address that cannot be parsed. It may be invalid, or in a format that
 				// only a newer SDK understands.
 			}
 		}
+
 		if (advertised.length > 0) {
-			this.#advertised = [...all];
+			this.#advertised = [...accepted];
 		}
 	}
 }
 
-function shuffled(list: readonly string[]): string[] {
-	return list
+function shuffled(addrs: readonly string[]): string[] {
+	return addrs
 		.map((addr) => ({ addr, at: Math.random() }))
 		.sort((a, b) => a.at - b.at)
 		.map(({ addr }) => addr);

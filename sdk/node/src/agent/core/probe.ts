@@ -42,6 +42,7 @@ function isLeaderless(nodes: NodeList, tls: https.RequestOptions): Promise<boole
 			if (!nodes.configured.includes(addr)) {
 				await sleep(headStart);
 			}
+
 			const code = found ? undefined : await probeReadiness(addr, tls);
 			if (code === "ready" && !found) {
 				found = true;

@@ -75,6 +75,7 @@ export class ReconnectBackoff {
 			this.#backoff = minBackoff;
 		}
 		this.#rejections = welcomed || !redirected ? 0 : this.#rejections + 1;
+
 		const others = this.nodes.count - 1;
 		// Try the next node immediately if the session was stable, or if the node redirected
 		// the agent (TryOtherNodeError). But if every node in turn has redirected the agent,
@@ -83,6 +84,7 @@ export class ReconnectBackoff {
 			this.logger.info(`${reason.message}; reconnecting`);
 			return;
 		}
+
 		// Use decorrelated jitter, so that agents that lost the same node do not reconnect at
 		// the same time (Marc Brooker, "Exponential Backoff And Jitter", AWS Architecture Blog,
 		// 2015).

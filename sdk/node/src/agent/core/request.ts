@@ -15,12 +15,14 @@ export async function request(
 	body?: object,
 ): Promise<{ response: http.IncomingMessage; text: string }> {
 	signal.throwIfAborted();
+
 	const options = {
 		...tls,
 		agent: poolFor(addr),
 		...(body && { method: "POST", headers: { "content-type": "application/json" } }),
 	};
 	const req = (isSecure(addr) ? https : http).request(addr + path, options);
+
 	const abort = () => abandon(req, signal.reason as Error);
 	signal.addEventListener("abort", abort);
 	try {
@@ -30,6 +32,7 @@ export async function request(
 				.on("error", reject)
 				.end(body && JSON.stringify(body));
 		});
+
 		let text = "";
 		for await (const part of response.setEncoding("utf8")) {
 			text = (text + (part as string)).slice(0, maxResponseLength);

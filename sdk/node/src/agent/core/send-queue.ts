@@ -54,10 +54,12 @@ class FrameBuilder {
 		if (this.full(1)) {
 			return false;
 		}
+
 		const lines = attempt.logBuffer.takeLines(targetFrameBytes - this.size);
 		if (lines.length > 0) {
 			this.#append(encodeAttemptMessage("log", attempt, { lines }));
 		}
+
 		const progress = attempt.logBuffer.takeProgress();
 		if (progress && !attempt.revoked) {
 			this.#append(encodeAttemptMessage("progress", attempt, progress));
@@ -176,6 +178,7 @@ export class SendQueue {
 			if (frame.length === 0) {
 				break;
 			}
+
 			this.#framesInFlight++;
 			writer.send(`[${frame.join()}]`, () => {
 				if (writer === this.#writer) {
@@ -194,12 +197,14 @@ export class SendQueue {
 	 */
 	#nextFrame(): string[] {
 		const frame = new FrameBuilder();
+
 		let n = 0;
 		while (n < this.#control.length && frame.add(this.#control[n]!)) {
 			n++;
 		}
 		this.#control.splice(0, n);
 		this.#controlSent += n;
+
 		for (n = 0; n < this.#results.length && this.#results[n]!.after <= this.#controlSent; n++) {
 			const { attempt } = this.#results[n]!;
 			if (
@@ -210,6 +215,7 @@ export class SendQueue {
 			}
 		}
 		this.#results.splice(0, n);
+
 		const queued = [...this.#pendingLogs]; // a copy, because the loop adds to the set
 		for (const attempt of queued) {
 			if (frame.full(1)) {

@@ -35,6 +35,7 @@ export function dial(addr: string, timeout: number, lifetime: AbortSignal, optio
 			perMessageDeflate: false,
 			maxPayload: maxFrame,
 		});
+
 		const cancelTimeout = deadline(timeout, () => {
 			reject(new Error(`the handshake with ${addr} timed out`));
 			socket.terminate();
@@ -45,6 +46,7 @@ export function dial(addr: string, timeout: number, lifetime: AbortSignal, optio
 			cancelTimeout();
 			lifetime.removeEventListener("abort", abort);
 		};
+
 		socket.on("error", (cause) => {
 			stopWaiting();
 			reject(
@@ -80,6 +82,7 @@ export function handshakeError(addr: string, response: IncomingMessage, text: st
 	if (status === 401 || status === 403) {
 		return new RejectedError(addr, code!, description);
 	}
+
 	const message = `connect to ${addr}: ${description}`;
 	return status === 502 || status === 503 || status === 504 ? new TryOtherNodeError(message) : new Error(message);
 }
@@ -119,11 +122,12 @@ export class Session implements FrameWriter {
 	 * the first welcome message, and `onMessage` for each message after that. The promise resolves
 	 * with an error that describes why the connection ended.
 	 */
-	run(hello: string, onWelcome: (w: Welcome) => void, onMessage: (m: Message) => void): Promise<Error> {
+	run(hello: string, onWelcome: (welcome: Welcome) => void, onMessage: (message: Message) => void): Promise<Error> {
 		return new Promise((resolve) => {
 			let welcomed = false;
 			const timeoutMessage = "timed out waiting for the welcome message; the cluster may have no leader";
 			const stopWaiting = deadline(welcomeTimeout, () => this.fail(new Error(timeoutMessage)));
+
 			this.socket.on("message", (data: Buffer) => {
 				if (this.#closeReason) {
 					return;
@@ -144,11 +148,13 @@ export class Session implements FrameWriter {
 					this.fail(new Error(`cannot process a frame from the node: ${(cause as Error).message}`, { cause }));
 				}
 			});
+
 			this.socket.on("error", (error) => (this.#closeReason ??= error));
 			this.socket.on("close", (code) => {
 				stopWaiting();
 				resolve(this.#closeReason ?? new Error(`the node closed the connection (${code})`));
 			});
+
 			this.socket.send(`[{"hello":${hello}}]`);
 		});
 	}

@@ -51,10 +51,12 @@ export class JobOutput {
 		attempt.invocation.checkActive();
 		const size = part.size + (part.json ? 1 : 0); // a newline follows each JSON value
 		this.length += size;
+
 		while (connection.connected && this.#credit <= 0) {
 			await this.waiters.next();
 			attempt.invocation.checkActive();
 		}
+
 		if (connection.connected) {
 			this.#credit -= part.size + chunkOverhead;
 			connection.send(

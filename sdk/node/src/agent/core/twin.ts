@@ -142,6 +142,7 @@ export class Twin {
 	async #deliver({ version, ...report }: Report, createdIn: string): Promise<void> {
 		const seq = ++this.#seq;
 		let replacedEpoch = this.#replacedEpoch;
+
 		const timer = setInterval(() => this.#inFlight?.resend(), resendInterval);
 		const reason = await new Promise<string | void>((settle) => {
 			const resend = () => {
@@ -156,6 +157,7 @@ export class Twin {
 			this.#inFlight = { resend, settle };
 			resend();
 		});
+
 		clearInterval(timer);
 		this.#inFlight = undefined;
 		if (reason) {

@@ -98,6 +98,7 @@ export class WorkerPool implements Runner {
 			needed += worker ? 0 : 1;
 			return !worker;
 		});
+
 		while (this.#starting.size < Math.min(needed, maxStarting)) {
 			this.#spawn();
 		}
@@ -122,6 +123,7 @@ export class WorkerPool implements Runner {
 			this.#idle.push(worker);
 			this.#assign();
 		});
+
 		this.#starting.add(worker);
 		this.#workers.set(
 			worker,
@@ -133,6 +135,7 @@ export class WorkerPool implements Runner {
 		this.#workers.delete(worker);
 		this.#starting.delete(worker);
 		this.#idle = this.#idle.filter((other) => other !== worker);
+
 		if (worker.invocation) {
 			this.#finish(worker.invocation, worker, error);
 		} else if (!worker.ready && (worker.signal === "SIGTERM" || worker.signal === "SIGUSR2")) {
@@ -144,6 +147,7 @@ export class WorkerPool implements Runner {
 			}
 			this.#queue.shift()?.finish({ outcome: "failed", error }); // otherwise, the pool would start workers forever
 		}
+
 		this.#assign();
 	}
 
@@ -153,6 +157,7 @@ export class WorkerPool implements Runner {
 		if (lease && this.clock.now() >= lease.killAt) {
 			invocation.stop("lease_lost"); // the watchdog killed the worker while this process was paused
 		}
+
 		// Retry only after a reused worker. If a new worker fails, its replacement would probably fail too.
 		if (worker.reused && worker.neverStarted && !invocation.stopCause) {
 			this.logger.warn(
@@ -161,6 +166,7 @@ export class WorkerPool implements Runner {
 			this.#queue.unshift(invocation);
 			return;
 		}
+
 		if (worker.outcome || invocation.stopCause || (dispatch && invocation.startedAt === undefined)) {
 			invocation.finish(worker.outcome);
 			return;

@@ -114,6 +114,7 @@ export class WorkerProcess {
 			detached: true, // a new session, which Ctrl-C does not reach
 		});
 		await once(child, "spawn");
+
 		const tree = (this.#tree = new ProcessTree(child.pid!, marker));
 		const output = (child.stdio[workerOutputFD] as Readable).on("error", () => {});
 		const outputClosed = new Promise<void>((resolve) => output.on("close", resolve));
@@ -121,6 +122,7 @@ export class WorkerProcess {
 			"data",
 			lineSplitter((batch) => this.#receive(batch)),
 		);
+
 		this.#input = (child.stdio[workerInputFD] as Writable).on("error", () => {});
 		this.#watchdogInput = (child.stdio.at(watchdogInputFD) as Writable).on("error", () => {});
 		this.#watchdogInput.write(
@@ -130,6 +132,7 @@ export class WorkerProcess {
 		await once(child, "exit");
 		this.exiting = true;
 		this.signal = child.signalCode;
+
 		for (let delay = 5; tree.kill(); delay = Math.min(2 * delay, 1000)) {
 			await sleep(delay);
 		}
@@ -228,6 +231,7 @@ export class WorkerProcess {
 			this.retire();
 			return;
 		}
+
 		if (invocation.startedAt !== undefined) {
 			this.#jobsLeft--;
 		}

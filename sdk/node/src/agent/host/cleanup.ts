@@ -29,6 +29,7 @@ export class Cleanup {
 		if (this.#phase !== "collecting") {
 			return never(); // a middleware that retries must not run the handler again
 		}
+
 		const frame: Frame = { reject() {}, returned };
 		this.#frames.add(frame);
 		try {

@@ -70,6 +70,7 @@ export class Execution implements HandlerSink, AttemptContext {
 		this.timeoutAt = performance.now() + (this.assignment.dispatch?.timeout_ms || Infinity);
 		const job = new RunningJob(jobDetails(this.assignment), this);
 		this.#job = job;
+
 		const { outcome, error } = await new Promise<Ending>((resolve) => {
 			this.end = resolve;
 			void this.#call(handler, job);
@@ -77,10 +78,12 @@ export class Execution implements HandlerSink, AttemptContext {
 		if (!this.#handlerSettled) {
 			this.#abort.abort(error); // stop the work that other branches do outside steps
 		}
+
 		this.#steps?.annotate(outcome);
 		await this.cleanup.run(error);
 		RunningJob.flushOutputs(job);
 		this.#returned = true;
+
 		if (isFailure(outcome)) {
 			const { message, kind, permanent } = outcome.error;
 			this.reportError(error ?? new JobError(message, { kind, permanent }));
@@ -101,6 +104,7 @@ export class Execution implements HandlerSink, AttemptContext {
 			this.checkStopped();
 			ending = { outcome: outcomeFromError(error, this.stopCause), error };
 		}
+
 		this.#handlerSettled = true;
 		if (this.#steps) {
 			this.#steps.handleReturn(ending);
@@ -198,6 +202,7 @@ export class Execution implements HandlerSink, AttemptContext {
 		if (size > maxCheckpointBytes) {
 			throw new RangeError(`the checkpoint is ${size} bytes; the limit is ${maxCheckpointBytes}`);
 		}
+
 		await this.#backlog.run(size, () =>
 			this.#request(() => this.reporter.checkpoint(Buffer.from(data).toString("base64"))),
 		);
@@ -244,7 +249,7 @@ function failedJob({ id, state, error_kind, error_message = "" }: NonNullable<Di
 
 /** Returns the job fields that are passed to the handler. */
 function jobDetails({ dispatch, call }: Assignment): JobDetails<unknown> {
-	const d: Dispatch = dispatch ?? {
+	const job: Dispatch = dispatch ?? {
 		job: "0",
 		fence: "0",
 		queue: "",
@@ -254,29 +259,29 @@ function jobDetails({ dispatch, call }: Assignment): JobDetails<unknown> {
 		...call!,
 	};
 	return {
-		id: d.job,
-		fence: d.fence,
-		type: d.type,
-		queue: d.queue,
-		attempt: d.attempt,
-		maxAttempts: d.max_attempts,
-		snoozed: d.snoozed ?? 0,
-		priority: d.priority ?? 0,
-		payload: d.payload_bytes === undefined ? d.payload : Buffer.from(d.payload_bytes, "base64"),
-		lastCheckpoint: d.checkpoint === undefined ? undefined : Buffer.from(d.checkpoint, "base64"),
-		createdAt: new Date(d.created_at_ms),
-		timeout: d.timeout_ms || undefined,
-		metadata: d.metadata ?? {},
-		tags: d.tags ?? [],
-		secrets: d.secrets ?? {},
-		correlationId: d.correlation_id,
-		traceparent: d.traceparent,
-		schedule: d.schedule,
-		tick: d.tick_ms ? new Date(d.tick_ms) : undefined,
-		parent: optionalID(d.parent),
-		batch: optionalID(d.batch),
-		callbackOf: optionalID(d.callback_of),
-		failureOf: d.failure_of && failedJob(d.failure_of),
+		id: job.job,
+		fence: job.fence,
+		type: job.type,
+		queue: job.queue,
+		attempt: job.attempt,
+		maxAttempts: job.max_attempts,
+		snoozed: job.snoozed ?? 0,
+		priority: job.priority ?? 0,
+		payload: job.payload_bytes === undefined ? job.payload : Buffer.from(job.payload_bytes, "base64"),
+		lastCheckpoint: job.checkpoint === undefined ? undefined : Buffer.from(job.checkpoint, "base64"),
+		createdAt: new Date(job.created_at_ms),
+		timeout: job.timeout_ms || undefined,
+		metadata: job.metadata ?? {},
+		tags: job.tags ?? [],
+		secrets: job.secrets ?? {},
+		correlationId: job.correlation_id,
+		traceparent: job.traceparent,
+		schedule: job.schedule,
+		tick: job.tick_ms ? new Date(job.tick_ms) : undefined,
+		parent: optionalID(job.parent),
+		batch: optionalID(job.batch),
+		callbackOf: optionalID(job.callback_of),
+		failureOf: job.failure_of && failedJob(job.failure_of),
 		isCall: call !== undefined,
 	};
 }

@@ -56,6 +56,7 @@ function withMiddleware(handler: Handler, middleware: Middleware): Handler {
 		let returned = false;
 		let markFinished = () => {};
 		const finished = new Promise<void>((resolve) => (markFinished = resolve));
+
 		const run = async () => {
 			running++;
 			try {
@@ -64,6 +65,7 @@ function withMiddleware(handler: Handler, middleware: Middleware): Handler {
 				running--;
 			}
 		};
+
 		const next = () => {
 			if (returned) {
 				return mayIgnore(() => Promise.reject(new Error("next was called after the middleware returned")));
@@ -72,9 +74,11 @@ function withMiddleware(handler: Handler, middleware: Middleware): Handler {
 			started.push(result);
 			return trackUnawaited(result, unawaited);
 		};
+
 		try {
 			const value = await middleware(job, next);
 			returned = true;
+
 			// Express-style middleware calls next() without awaiting it. That must not hide a failure.
 			if (unawaited.size > 0 || (running > 0 && value === undefined)) {
 				const result = await started.at(-1);
@@ -107,6 +111,7 @@ export async function loadModule<Default>(path: string): Promise<Exports<Default
 				return { default: load(path) }; // the TypeScript loader supports only CommonJS
 			},
 		);
+
 		// For a CommonJS module, `loaded.default` is module.exports, which holds the named exports.
 		const exports = { ...loaded, ...loaded.default } as Exports<Default>;
 		if (typeof exports.default !== "function") {
@@ -119,8 +124,8 @@ export async function loadModule<Default>(path: string): Promise<Exports<Default
 }
 
 /** Replaces each path in a list of middleware with the module's default export. */
-export function loadMiddleware(list: readonly (Middleware | string)[]): Promise<Middleware[]> {
+export function loadMiddleware(entries: readonly (Middleware | string)[]): Promise<Middleware[]> {
 	return Promise.all(
-		list.map(async (entry) => (typeof entry === "string" ? (await loadModule<Middleware>(entry)).default : entry)),
+		entries.map(async (entry) => (typeof entry === "string" ? (await loadModule<Middleware>(entry)).default : entry)),
 	);
 }

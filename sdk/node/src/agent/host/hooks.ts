@@ -94,6 +94,7 @@ export async function runExitHooks(): Promise<void> {
 	for (const hook of [...hooks.exit].reverse()) {
 		await guard("onWorkerExit", hook);
 	}
+
 	for (const stream of [process.stdout, process.stderr]) {
 		if (stream.writableLength > 0) {
 			await new Promise((resolve) => stream.write("", resolve));

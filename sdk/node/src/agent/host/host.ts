@@ -66,6 +66,7 @@ export class Host implements ToHost, Environment {
 			this.core.notify("stepEvent", key, event),
 		);
 		this.#executions.set(key, execution);
+
 		this.#starting++;
 		// Each handler gets its own callback, so that its result is sent before the next one can block.
 		setImmediate(() => void this.#execute(key, execution));
@@ -109,12 +110,14 @@ export class Host implements ToHost, Environment {
 		this.#starting--;
 		const { dispatch, call, startBy, assumeStarted } = execution.assignment;
 		const completion: Completion = {};
+
 		execution.checkStopped(); // this thread may have been blocked since the assignment was sent
 		if (!execution.stopCause && (startBy === undefined || this.now() <= startBy)) {
 			if (!assumeStarted) {
 				this.core.notify("started", key);
 			}
 			this.config.onStart?.(key, execution.assignment.lease);
+
 			const { type } = dispatch ?? call!;
 			const execute = () => execution.run(this.handlers.get(type)!);
 			// AsyncLocalStorage slows down every promise, so only a job that can have duplicates pays for it.
@@ -124,6 +127,7 @@ export class Host implements ToHost, Environment {
 			completion.stopped = execution.stopCause && true;
 			completion.abandoned = (dispatch && mayAbandonWork(completion.outcome)) || undefined;
 		}
+
 		this.#executions.delete(key);
 		this.config.onFinished?.(completion);
 		this.core.notify("finished", key, completion);

@@ -20,6 +20,7 @@ export function abridge(text: string | Buffer): string | Buffer {
 	) {
 		return text;
 	}
+
 	// Encoding a string replaces a surrogate pair that the cut has split.
 	const lines = (from: number, to?: number) =>
 		(typeof text === "string" ? Buffer.from(text.slice(from, to)) : text.subarray(from, to)).toString().split("\n");
@@ -41,10 +42,12 @@ export function* splitLines(text: string): Generator<{ text: string; continued: 
 
 /** Splits a line into pieces of at most `maxLogLineBytes`. */
 export function* splitLongLine(line: string): Generator<{ text: string; continued: boolean }> {
+	// A UTF-16 code unit takes at most three bytes, so a short line need not be measured.
 	if (line.length * 3 <= maxLogLineBytes || Buffer.byteLength(line) <= maxLogLineBytes) {
 		yield { text: line, continued: false };
 		return;
 	}
+
 	let rest = Buffer.from(line);
 	while (rest.length > maxLogLineBytes) {
 		const text = utf8Prefix(rest, maxLogLineBytes);

@@ -62,6 +62,7 @@ export class LogLineWriter extends Writable {
 				// Let Writable report the error. It inspects an invalid chunk, so pass a small one.
 				return super.write(this.writable ? (typeof chunk === "object" ? {} : undefined) : "", callback);
 			}
+
 			const encoding = typeof args[0] === "string" && args[0] !== "" ? (args[0] as BufferEncoding) : this.#encoding;
 			this.#logChunk(
 				typeof chunk !== "string"
@@ -70,6 +71,7 @@ export class LogLineWriter extends Writable {
 						? chunk
 						: Buffer.from(chunk, encoding),
 			);
+
 			if (this.writableLength < (callback ? maxWaitingWrites : 1)) {
 				return super.write(".", "utf8", callback);
 			}
@@ -97,6 +99,7 @@ export class LogLineWriter extends Writable {
 		if (ended && this.#sources.delete(ended) && this.#sources.size > 0 && args.length === 0) {
 			return this;
 		}
+
 		if (args[0] !== undefined && args[0] !== null && typeof args[0] !== "function") {
 			this.write(args[0], typeof args[1] === "string" ? args[1] : undefined);
 		}
@@ -116,6 +119,7 @@ export class LogLineWriter extends Writable {
 		for (const line of lines) {
 			this.#emitLine(line.replace(/\r$/, ""), false);
 		}
+
 		if (this.#partial.length > maxLogLineBytes) {
 			this.#emitPartial();
 		}
@@ -155,9 +159,9 @@ export class LogLineWriter extends Writable {
 	}
 
 	#emitLine(text: string, continued: boolean): void {
-		const all = [...splitLongLine(text)];
-		all.forEach((line, i) =>
-			this.sink.writeLogLine(this.level, line.text, line.continued || (continued && i === all.length - 1)),
+		const pieces = [...splitLongLine(text)];
+		pieces.forEach((line, i) =>
+			this.sink.writeLogLine(this.level, line.text, line.continued || (continued && i === pieces.length - 1)),
 		);
 	}
 }

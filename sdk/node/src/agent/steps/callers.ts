@@ -18,6 +18,7 @@ export async function inspectCallers(): Promise<Callers> {
 	// The chain of promises is complete only when no microtask is left. A tick that is
 	// requested from a microtask runs at that point.
 	await new Promise((resolve) => queueMicrotask(() => nextTick(resolve)));
+
 	const limit = Error.stackTraceLimit;
 	Reflect.set(Error, "stackTraceLimit", 64);
 	// A formatter such as source-map-support, which Jest 29 installs, drops the frames of Promise.all.
@@ -26,5 +27,6 @@ export async function inspectCallers(): Promise<Callers> {
 	const [stack = "", outer] = String(new Error().stack).split("callOrreryHandler");
 	Reflect.set(Error, "stackTraceLimit", limit);
 	Reflect.set(Error, "prepareStackTrace", format);
+
 	return { awaited: outer !== undefined, combined: /\bPromise\.(all|allSettled|any) \(index/.test(stack) };
 }

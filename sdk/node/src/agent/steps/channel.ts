@@ -51,6 +51,7 @@ export class Channel {
 		if (this.#phase === "closed" || !isCurrent()) {
 			return undefined;
 		}
+
 		const step = { ...message, seq: ++this.#seq };
 		let timer: NodeJS.Timeout | undefined;
 		const ack = await new Promise<StepAck | undefined>((settle) => {
@@ -61,6 +62,7 @@ export class Channel {
 			);
 			this.write(step);
 		});
+
 		clearInterval(timer);
 		this.#requests.delete(step.name);
 		return ack;

@@ -64,6 +64,7 @@ abstract class ChildStep implements Operation {
 		};
 		const ack = await send({ digest: this.#digest, children });
 		checkDigest(this.name, this.#digest, ack?.digest);
+
 		this.#created = ack?.created ?? 0;
 		if (this.#created >= count) {
 			return { phase: "waiting", ms: ack?.remaining_ms };
@@ -194,6 +195,7 @@ function splitBranches(name: string, branches: RaceBranches) {
 	if (entries.length === 0) {
 		throw new TypeError(`the race "${name}" needs at least one branch`);
 	}
+
 	const children = new Map<string | number, Child>();
 	const waits = new Map<string | number, StepWait>();
 	for (const [key, value] of entries) {

@@ -63,6 +63,7 @@ async function encodeChild(child: Child, shared: JobOptions | undefined): Promis
 			type: `workflow ${task.workflow}`,
 		};
 	}
+
 	const submission = await task.submission(payload, { ...shared, ...options });
 	return { body: submissionBody(withTraceparent(submission)), type: task.type };
 }

@@ -23,6 +23,7 @@ export function digestOf(children: readonly ChildInput[], shape: Record<string, 
 		.filter((field) => plainField.test(field))
 		.sort()
 		.slice(0, maxFields);
+
 	const parts: Record<string, unknown> = { ...shape, type: children.map(({ type }) => type) };
 	for (const field of fields) {
 		parts[`.${field}`] = payloads.map((payload) =>
@@ -32,6 +33,7 @@ export function digestOf(children: readonly ChildInput[], shape: Record<string, 
 	if (allFields.size > fields.length || !payloads.every(isObject)) {
 		parts.payload = payloads.map((payload) => (isObject(payload) ? omit(payload, fields) : payload));
 	}
+
 	return Object.entries(parts)
 		.map(([name, value]) => `${name}=${hash(value)}`)
 		.join();
@@ -42,9 +44,11 @@ export function checkDigest(step: string, digest: string, recorded: string | und
 	if (!recorded || recorded === digest) {
 		return;
 	}
-	const now = digest.split(",");
-	const before = recorded.split(",");
-	const changed = now.find((pair) => !before.includes(pair)) ?? before.find((pair) => !now.includes(pair)) ?? "";
+
+	const pairs = digest.split(",");
+	const recordedPairs = recorded.split(",");
+	const changed =
+		pairs.find((pair) => !recordedPairs.includes(pair)) ?? recordedPairs.find((pair) => !pairs.includes(pair)) ?? "";
 	const name = changed.split("=")[0]!;
 	const what = name.startsWith(".") ? `the field "${name.slice(1)}"` : `the ${name}`;
 	throw diverged(

@@ -47,6 +47,7 @@ export class FunctionStep implements Operation {
 		private readonly owner: StepOwner,
 	) {
 		checkArguments(name, fn, options);
+
 		const { maxAttempts, retry, signal } = options;
 		const earlier = owner.dispatch.retries?.find((step) => step.name === name);
 		this.#fn = supervise(name, fn, options, owner.context);
@@ -104,6 +105,7 @@ export class FunctionStep implements Operation {
 		if (context.stopCause || this.cancel?.aborted) {
 			return undefined;
 		}
+
 		const { error, snooze_ms } = outcomeFromError(thrown, undefined)!;
 		if (snooze_ms !== undefined) {
 			return { ...this.#policy, error, snooze_ms: Math.max(1, snooze_ms) };

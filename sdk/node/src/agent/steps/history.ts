@@ -30,6 +30,7 @@ export class History {
 		const { name, number = 0 } = outcome;
 		this.#byName.set(name!, outcome);
 		this.hasCancellation ||= cancellationOf(outcome) === "job_cancelled";
+
 		if (number > this.length) {
 			this.#beyondGap.add(number);
 		}

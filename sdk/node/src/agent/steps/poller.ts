@@ -7,8 +7,9 @@ const minInterval = 5;
 
 /** Asks the cluster to end the steps that the handler is waiting for. One poll covers all of them, so that they end in order. */
 export class Poller {
-	/** The polls, as JSON, that describe the handler now and that the cluster answered last. */
+	/** The poll that describes what the handler is waiting for now, as JSON. */
 	#current: string | undefined;
+	/** The poll that the cluster answered last, as JSON. */
 	#answered: string | undefined;
 	#answeredAt = performance.now();
 	#inFlight = false;
@@ -36,12 +37,14 @@ export class Poller {
 		if (this.#inFlight) {
 			return Infinity;
 		}
+
 		// If the deadline has passed only on the agent's clock, the interval doubles with each poll.
 		const interval = Math.min(Math.max(Math.abs(deadline - this.#answeredAt), minInterval), pollInterval);
 		const dueAt = urgent && this.#current !== this.#answered ? 0 : this.#answeredAt + interval;
 		if (dueAt > performance.now()) {
 			return dueAt;
 		}
+
 		void this.#send(poll, this.#current);
 		return Infinity;
 	}

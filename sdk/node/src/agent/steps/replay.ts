@@ -61,6 +61,7 @@ export class Replay {
 		this.#calls = history.toSorted((a, b) => (b.after ?? 0) - (a.after ?? 0));
 		this.#recorded = history.length;
 		this.#lastRecorded = history.at(-1)?.name ?? "";
+
 		// Only a function's outcome proves that the handler was running. If nothing follows that
 		// outcome, the attempt may have ended before the handler received it.
 		const followed = this.hasUnreachedWaits ? history : history.slice(0, -1);
@@ -72,12 +73,14 @@ export class Replay {
 		if (this.#heldLines && (this.#pending.has(name) || this.#unreachedOutcomes.has(name))) {
 			this.#heldLines = [];
 		}
+
 		this.#unreachedWaits.delete(name);
 		this.#unreachedPending.delete(name);
 		const wasRecorded = this.#unreachedOutcomes.delete(name);
 		if (wasRecorded || this.#pending.has(name)) {
 			this.#reachDeadline = undefined;
 		}
+
 		if (name === this.mustReach) {
 			this.mustReach = undefined;
 		}
@@ -93,16 +96,16 @@ export class Replay {
 		}
 
 		// Nothing records when an unfinished step was called, so it may be the sibling for which the failure was withheld.
-		const first = this.#calls.at(-1);
-		const isBehind = first
-			? (first.after ?? 0) < position
+		const firstUnreached = this.#calls.at(-1);
+		const isBehind = firstUnreached
+			? (firstUnreached.after ?? 0) < position
 			: failure <= this.#recorded && this.#unreachedPending.size > 0;
 		if (!isBehind || this.#gaveUp) {
 			return undefined;
 		}
 
 		const now = performance.now();
-		this.#reachDeadline ??= now + (first ? reachTimeout : this.pendingTimeout);
+		this.#reachDeadline ??= now + (firstUnreached ? reachTimeout : this.pendingTimeout);
 		this.#gaveUp = now >= this.#reachDeadline;
 		return this.#gaveUp ? undefined : this.#reachDeadline;
 	}

@@ -20,6 +20,7 @@ export function recordResult(name: string, value: unknown): unknown {
 		if (mistake) {
 			throw new TypeError(`step "${name}" returned ${mistake}`);
 		}
+
 		const reason =
 			error instanceof TooLargeError
 				? `it ${error.message}; store it elsewhere and return a reference`
@@ -43,6 +44,7 @@ export function restoreResult(name: string, recorded: unknown, onUse?: (error: J
 	if (!warning) {
 		return isRecordedNull(recorded) ? null : (recorded ?? undefined);
 	}
+
 	const advice = onUse ? "; to run the step again, retry the job with --from" : "";
 	const error = new JobError(warning + advice, { kind: "result_discarded", permanent: true });
 	const { shape } = recorded as { shape: unknown };

@@ -139,11 +139,13 @@ export class Scheduler {
 		this.failures.noteCall(step);
 		this.replay.reach(step.name);
 		this.#policy.noteActivity(this.#open.size);
+
 		const { cancel } = step.operation;
 		if (cancel) {
 			cancel.addEventListener("abort", this.wake);
 			this.#cancelSignals.add(cancel);
 		}
+
 		const outcome = this.#history.get(step.name);
 		if (outcome) {
 			this.#queueDelivery(step, outcome);
@@ -160,6 +162,7 @@ export class Scheduler {
 		if (step.outcome && pause.phase !== "ended") {
 			return;
 		}
+
 		if (pause.phase !== "throttled") {
 			this.#policy.noteActivity(this.#open.size);
 		}
@@ -173,6 +176,7 @@ export class Scheduler {
 		this.wake();
 		await this.channel.send(request);
 		this.wake();
+
 		if (this.context.stopCause || this.phase === "ending" || this.phase === "closed") {
 			return never();
 		}
@@ -271,6 +275,7 @@ export class Scheduler {
 		if (this.phase === "closed") {
 			return;
 		}
+
 		this.context.checkStopped();
 		const [next] = this.#ended;
 		const failure = this.failures.due(this.phase === "returned" ? this.#liveSteps() : this.openSteps());
@@ -304,6 +309,7 @@ export class Scheduler {
 			void this.#close(ending);
 			return;
 		}
+
 		const now = performance.now();
 		this.#state = {
 			phase: "unwinding",
@@ -427,6 +433,7 @@ export class Scheduler {
 				nextAt = Math.min(nextAt, startAt);
 				continue;
 			}
+
 			step.resume();
 			if (step.phase === "running" || !this.replay.wasStarted(step.name)) {
 				this.replay.end();
@@ -452,6 +459,7 @@ export class Scheduler {
 		if (waiting.length === 0 || this.#isCancellationDue(steps) || steps.some(({ phase }) => phase === "busy")) {
 			return Infinity;
 		}
+
 		const urgent = waiting.some(({ operation }) => operation.needsPoll);
 		const deadline = Math.min(...waiting.map(({ dueAt }) => dueAt));
 		return this.#poller.update({ seen: this.#history.length, waits: namesOf(waiting) }, urgent, deadline);
@@ -462,10 +470,12 @@ export class Scheduler {
 		if (steps.length === 0 || steps.some(({ active }) => active)) {
 			return Infinity;
 		}
+
 		const blockedAt = this.phase === "returned" ? 0 : this.#policy.blockedAt(steps);
 		if (blockedAt > performance.now()) {
 			return blockedAt;
 		}
+
 		if (this.#isCancellationDue(steps)) {
 			return this.#poller.update({ seen: this.#history.length, waits: namesOf(steps), cancel: true }, true);
 		}

@@ -87,6 +87,7 @@ export class Steps implements StepOwner {
 		if (outcome?.outcome === "completed" && this.warning) {
 			outcome.warning ??= truncate(this.warning, maxWarningBytes);
 		}
+
 		const endsCleanup = outcome && ["completed", "failed", "replay"].includes(outcome.outcome);
 		if (endsCleanup && this.#usedShield && this.#cleanupTimeout !== undefined) {
 			outcome.shielded = true;
@@ -130,17 +131,20 @@ export class Steps implements StepOwner {
 			// The attempt waits for the outer function, so this promise must settle.
 			return mayIgnore(() => new Promise((_, reject) => setImmediate(reject, error)));
 		}
+
 		if (this.scheduler.isContinuing) {
 			const advice =
 				"write `return job.continueAsNew(...)` after all branches and outside the `try` block, or use `catch` if the step is only for errors and cancellation";
 			this.scheduler.end(failed(`${what} cannot run after continueAsNew; ${advice}`, step));
 		}
+
 		if (this.scheduler.phase === "returned" && !this.scheduler.acceptsSteps) {
 			this.context.warn(`${what} did not start, because the handler had already finished`);
 			if (this.#missedFailure) {
 				this.scheduler.failAfterReturn(this.#missedFailure); // its fallback or refund can no longer run
 			}
 		}
+
 		try {
 			return this.scheduler.acceptsSteps ? begin() : never();
 		} catch (error) {
@@ -174,6 +178,7 @@ export class Steps implements StepOwner {
 			this.unawaited.add(promise);
 		}
 
+		// `await` and `then` both read a promise's constructor.
 		const get = () => {
 			if (!isOwnUse) {
 				step.used = true;
@@ -202,6 +207,7 @@ export class Steps implements StepOwner {
 			this.scheduler.end(failed(error, step.name));
 			await step.pause({ phase: "ended" }); // an ending attempt delivers nothing
 		}
+
 		if (!step.error) {
 			return result;
 		}
@@ -219,6 +225,7 @@ export class Steps implements StepOwner {
 		const after = this.scheduler.delivered || undefined;
 		const send: Send = (request) => this.scheduler.channel.send({ name, after, ...request });
 		await operation.prepare?.();
+
 		let pause: Pause = operation.firstPause ?? { phase: "ready" };
 		while (!step.outcome) {
 			await this.scheduler.pause(step, pause);
@@ -227,6 +234,7 @@ export class Steps implements StepOwner {
 				pause = await (step.cancelled ? this.#cancel(operation, send) : operation.advance(send));
 			}
 		}
+
 		if (!cancellationOf(step.outcome)) {
 			checkKind(step, step.outcome);
 			await operation.load?.(step.outcome, send);
@@ -297,6 +305,7 @@ function encodeContinuation(payload: unknown): Step["continue"] {
 		if (Buffer.byteLength(data) > maxPayloadBytes) {
 			throw new RangeError(`it is larger than the limit of ${maxPayloadBytes} bytes`);
 		}
+
 		return typeof data === "string"
 			? { payload: JSON.parse(data) }
 			: { payload_bytes: Buffer.from(data).toString("base64") };

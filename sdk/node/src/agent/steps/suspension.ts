@@ -62,6 +62,7 @@ export class SuspensionPolicy {
 		if (this.replay.hasUnreachedWaits || (this.replay.hasUnreachedOutcomes && steps.some(isInBranch))) {
 			return this.periods.replay;
 		}
+
 		const mayHaveWork = this.#concurrent && (this.replay.hasUnreachedOutcomes || !steps.every(isAwaitedChild));
 		return mayHaveWork ? this.periods.concurrent : this.periods.sequential;
 	}

@@ -22,6 +22,7 @@ async function main(): Promise<void> {
 	for (const signal of ["SIGTERM", "SIGINT", "SIGUSR2"]) {
 		process.on(signal, () => {});
 	}
+
 	const { port1: port, port2 } = new MessageChannel();
 	const sharedLease = new SharedLease();
 	const gate = new StartGate();
@@ -31,6 +32,7 @@ async function main(): Promise<void> {
 		[port2],
 	);
 	const [{ modules, clockOrigin, maxMemory = Infinity }] = (await once(watchdog, "message")) as [WorkerConfig];
+
 	let exiting: Promise<void> | undefined;
 	const host: Host = new Host({
 		clock: createLeaseClock(clockOrigin),
@@ -52,6 +54,7 @@ async function main(): Promise<void> {
 			}
 		},
 	});
+
 	reportExits(host, gate);
 	try {
 		await loadHandlers(host, modules);
@@ -60,10 +63,12 @@ async function main(): Promise<void> {
 		console.error((error as Error).cause ?? error);
 		process.exit(1);
 	}
+
 	// The promise may belong to an earlier job, so its rejection must not fail the current one.
 	process.on("unhandledRejection", (error) =>
 		console.error("orrery: unhandled promise rejection; check for a missing await:", loggable(error)),
 	);
+
 	readPipe(workerInputFD, (batch) => host.receive(batch));
 	host.core.notify("ready");
 }

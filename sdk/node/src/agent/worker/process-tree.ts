@@ -37,6 +37,7 @@ export class ProcessTree {
 		if (this.#startTime === undefined) {
 			return sendKill(-this.pid);
 		}
+
 		const members = this.#members(this.#startTime).filter((pid) => pid !== process.pid);
 		if (members.length > 0 && this.pid !== process.pid) {
 			sendKill(-this.pid); // killing the process group also catches children that were forked after the scan
@@ -52,6 +53,7 @@ export class ProcessTree {
 			.flatMap((name) => (/^\d+$/.test(name) && readProcess(Number(name))) || [])
 			.filter(({ startTime }) => startTime >= since)
 			.sort((a, b) => a.startTime - b.startTime || a.pid - b.pid); // parents first
+
 		for (const { pid, parent, session } of candidates) {
 			if (
 				this.#sessions.has(session) ||
