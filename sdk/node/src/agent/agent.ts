@@ -414,10 +414,12 @@ export class Agent {
 const maxUnread = 1 << 20;
 
 function postWithBackpressure(port: MessagePort, unread: Int32Array, batch: string): void {
-	for (let size; (size = Atomics.load(unread, 0)) > maxUnread;) {
+	let size = Atomics.load(unread, 0);
+	while (size > maxUnread) {
 		if (Atomics.wait(unread, 0, size, 1000) === "timed-out") {
 			break;
 		}
+		size = Atomics.load(unread, 0);
 	}
 
 	Atomics.add(unread, 0, batch.length);
@@ -431,5 +433,6 @@ function functionOrPath<F extends Handler | Middleware>(value: F | ModuleLocatio
 	if (typeof value !== "string" && !(value instanceof URL)) {
 		throw new TypeError(`expected a function, or the URL or path of a module, but got ${typeof value}`);
 	}
-	return typeof value === "string" && !value.startsWith("file:") ? resolve(value) : fileURLToPath(value);
+	const isPath = typeof value === "string" && !value.startsWith("file:");
+	return isPath ? resolve(value) : fileURLToPath(value);
 }

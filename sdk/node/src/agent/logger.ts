@@ -8,7 +8,10 @@ export interface Logger {
 
 /** Wraps a user's logger. Its exceptions and rejections are ignored, because there is nowhere to report them. */
 export function guardLogger(logger: Logger): Logger {
-	const guard = (level: keyof Logger) => (text: string) => void catchRejection((async () => logger[level](text))());
+	const guard = (level: keyof Logger) => (text: string) => {
+		const write = async () => logger[level](text); // turns an exception into a rejection
+		catchRejection(write());
+	};
 	return { info: guard("info"), warn: guard("warn") };
 }
 

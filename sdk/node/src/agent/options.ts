@@ -156,10 +156,8 @@ export function checkName(field: string, name: string): void {
  * Applies defaults and validates the options. Throws TypeError or RangeError for an invalid option.
  */
 export function resolveOptions(options: AgentOptions): Settings {
-	const host =
-		hostname()
-			.replace(/[^A-Za-z0-9._-]/g, "-")
-			.slice(0, 100) || "agent";
+	const sanitizedHost = hostname().replace(/[^A-Za-z0-9._-]/g, "-");
+	const host = sanitizedHost.slice(0, 100) || "agent";
 	const { token = "", gauges: _gauges, hooks: _hooks, logger: _logger, ...data } = options;
 	const resolved: Settings = {
 		...data,
@@ -178,27 +176,7 @@ export function resolveOptions(options: AgentOptions): Settings {
 		health: parseHealthAddr(options.healthAddr ?? process.env["ORRERY_AGENT_HEALTH_ADDR"]),
 	};
 
-	resolved.addrs.forEach(proxyFor); // rejects an invalid proxy
-	checkName("agent ID", resolved.id);
-	if (options.keyFile && options.id === undefined) {
-		throw new TypeError("keyFile requires id, because the key is valid only for the ID under which it enrolled");
-	}
-	if (options.keyFile && process.platform === "win32") {
-		checkInUserProfile(options.keyFile);
-	}
-	checkName("agent name", resolved.name);
-	if (!Array.isArray(resolved.queues) || resolved.queues.length === 0) {
-		throw new TypeError(`queues is ${JSON.stringify(options.queues)}; it must be an array of one or more names`);
-	}
-	resolved.queues.forEach((queue) => checkName("queue name", queue));
-	if (resolved.group) {
-		checkName("group name", resolved.group);
-	}
-
-	checkInteger("slots", resolved.slots, 1, 10_000);
-	checkInteger("stopGrace", resolved.stopGrace, 0, 3_600_000);
-	checkInteger("maxJobsPerWorker", options.maxJobsPerWorker, 1);
-	checkInteger("maxWorkerMemory", options.maxWorkerMemory, 1 << 20);
+	checkSettings(resolved);
 	checkMilliseconds("drainTimeout", options.drainTimeout);
 
 	checkTLS(options.tls);
@@ -210,6 +188,31 @@ export function resolveOptions(options: AgentOptions): Settings {
 		}
 	}
 	return resolved;
+}
+
+function checkSettings(settings: Settings): void {
+	settings.addrs.forEach(proxyFor); // rejects an invalid proxy
+	checkName("agent ID", settings.id);
+	if (settings.keyFile && settings.generatedID) {
+		throw new TypeError("keyFile requires id, because the key is valid only for the ID under which it enrolled");
+	}
+	if (settings.keyFile && process.platform === "win32") {
+		checkInUserProfile(settings.keyFile);
+	}
+
+	checkName("agent name", settings.name);
+	if (!Array.isArray(settings.queues) || settings.queues.length === 0) {
+		throw new TypeError(`queues is ${JSON.stringify(settings.queues)}; it must be an array of one or more names`);
+	}
+	settings.queues.forEach((queue) => checkName("queue name", queue));
+	if (settings.group) {
+		checkName("group name", settings.group);
+	}
+
+	checkInteger("slots", settings.slots, 1, 10_000);
+	checkInteger("stopGrace", settings.stopGrace, 0, 3_600_000);
+	checkInteger("maxJobsPerWorker", settings.maxJobsPerWorker, 1);
+	checkInteger("maxWorkerMemory", settings.maxWorkerMemory, 1 << 20);
 }
 
 function parseHealthAddr(addr: string | undefined): Settings["health"] {
@@ -226,9 +229,8 @@ function parseHealthAddr(addr: string | undefined): Settings["health"] {
 function checkInteger(name: string, value: number | undefined, min: number, max = Infinity): void {
 	if (value !== undefined && (!Number.isInteger(value) || value < min || value > max)) {
 		const actual = typeof value === "string" ? `the string ${JSON.stringify(value)}` : value;
-		throw new RangeError(
-			`${name} is ${actual}; it must be an integer ${max < Infinity ? `from ${min} to ${max}` : `of at least ${min}`}`,
-		);
+		const range = max < Infinity ? `from ${min} to ${max}` : `of at least ${min}`;
+		throw new RangeError(`${name} is ${actual}; it must be an integer ${range}`);
 	}
 }
 

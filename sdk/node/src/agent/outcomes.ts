@@ -161,6 +161,9 @@ const maxErrorKindBytes = 100;
 export const maxWarningBytes = 512;
 export const maxErrorMessageBytes = 8 << 10;
 const maxStackBytes = 32 << 10;
+/** The limits on how much of an error's cause chain and class hierarchy is examined. */
+const maxCauses = 10;
+const maxClassNames = 15;
 /** The maximum size of a result. */
 export const maxResultBytes = 1 << 20;
 
@@ -267,10 +270,8 @@ export function outcomeFromError(error: unknown, cause: StopError | undefined): 
 	try {
 		return convertError(error, cause);
 	} catch (defect) {
-		return convertError(
-			new JobError(`${describe(error)} (reading the thrown value failed: ${describe(defect)})`),
-			cause,
-		);
+		const replacement = new JobError(`${describe(error)} (reading the thrown value failed: ${describe(defect)})`);
+		return convertError(replacement, cause);
 	}
 }
 
@@ -319,10 +320,8 @@ export const toWireInteger = (n: number): number =>
 /** Returns the message of any thrown value. It never throws. */
 export function describe(error: unknown): string {
 	try {
-		return truncate(
-			error instanceof Error ? error.message || error.name : describeNonError(error),
-			maxErrorMessageBytes,
-		);
+		const message = error instanceof Error ? error.message || error.name : describeNonError(error);
+		return truncate(message, maxErrorMessageBytes);
 	} catch {
 		return `a thrown ${typeof error} that cannot be converted to a string`;
 	}
@@ -346,32 +345,37 @@ function describeNonError(value: unknown): string {
 function stackWithCauses(error: unknown): string {
 	const stacks = new Map<Error, string>();
 	let current = error;
-	// The first read of `stack` may convert the name and message to strings.
-	while (
-		current instanceof Error &&
-		!stacks.has(current) &&
-		stacks.size < 10 &&
-		typeof current.name === "string" &&
-		typeof current.message === "string" &&
-		current.stack
-	) {
+	while (current instanceof Error && !stacks.has(current) && stacks.size < maxCauses) {
+		// The first read of `stack` may convert the name and message to strings.
+		const isSafeToRead = typeof current.name === "string" && typeof current.message === "string";
+		if (!isSafeToRead || !current.stack) {
+			break;
+		}
 		stacks.set(current, truncate(current.stack, maxStackBytes));
 		current = current.cause ?? (current instanceof AggregateError ? current.errors[0] : undefined);
 	}
 
-	const otherCause = stacks.size > 0 && current !== undefined && !(current instanceof Error) ? [describe(current)] : [];
-	return truncate([...stacks.values(), ...otherCause].join("\nCaused by: "), maxStackBytes);
+	const parts = [...stacks.values()];
+	const endsInOtherValue = stacks.size > 0 && current !== undefined && !(current instanceof Error);
+	if (endsInOtherValue) {
+		parts.push(describe(current));
+	}
+	return truncate(parts.join("\nCaused by: "), maxStackBytes);
 }
 
 /** Returns the names of an error's class and base classes. Retry rules match them. */
 function classNames(error: unknown): string[] {
+	if (!(error instanceof Error)) {
+		return [];
+	}
+
 	const names: string[] = [];
-	let prototype: unknown = error instanceof Error && Object.getPrototypeOf(error);
-	while (prototype instanceof Error && names.length < 15) {
+	let prototype: unknown = Object.getPrototypeOf(error);
+	while (prototype instanceof Error && names.length < maxClassNames) {
 		names.push(truncate(toText(prototype.constructor.name), maxErrorKindBytes));
 		prototype = Object.getPrototypeOf(prototype);
 	}
-	return error instanceof Error ? [...names, "Error"] : names;
+	return [...names, "Error"];
 }
 
 /** Converts a thrown value to the protocol's error object. */
@@ -393,20 +397,24 @@ function toWireFailure(error: unknown): Failure {
 		failure.stack = stack;
 	}
 
-	if (details?.permanent) {
+	if (!details) {
+		return failure;
+	}
+
+	const { permanent, exitCode, httpStatus, retryAfter } = details;
+	if (permanent) {
 		failure.permanent = true;
 	}
-	const [exitCode, httpStatus] = [details?.exitCode, details?.httpStatus];
 	if (Number.isSafeInteger(exitCode)) {
 		failure.exit_code = exitCode!;
 	}
 	if (Number.isSafeInteger(httpStatus)) {
 		failure.http_status = httpStatus!;
 	}
-	if (details?.retryAfter !== undefined) {
+	if (retryAfter !== undefined) {
 		// Send at least 1 ms. If the delay were zero, the cluster would use the job's retry policy
 		// instead.
-		failure.retry_after_ms = Math.max(1, toWireInteger(toMilliseconds(details.retryAfter)));
+		failure.retry_after_ms = Math.max(1, toWireInteger(toMilliseconds(retryAfter)));
 	}
 	return failure;
 }
@@ -415,11 +423,13 @@ function toWireFailure(error: unknown): Failure {
  * Returns the first instance of `kind` in an error's cause chain, starting with the error itself.
  */
 export function findCause<T extends Error>(error: unknown, kind: abstract new (...args: never[]) => T): T | undefined {
-	for (let current = error, depth = 0; current instanceof Error && depth < 10; current = current.cause, depth++) {
+	let current = error;
+	for (let depth = 0; depth < maxCauses && current instanceof Error; depth++) {
 		catchRejection(current.cause);
 		if (current instanceof kind) {
 			return current;
 		}
+		current = current.cause;
 	}
 	return undefined;
 }
@@ -436,7 +446,8 @@ export function truncate(value: unknown, bytes: number): string {
 	}
 
 	const suffix = `… (${size} bytes total)`;
-	return utf8Prefix(Buffer.from(text.slice(0, bytes)), Math.max(0, bytes - Buffer.byteLength(suffix))) + suffix;
+	const room = Math.max(0, bytes - Buffer.byteLength(suffix));
+	return utf8Prefix(Buffer.from(text.slice(0, bytes)), room) + suffix;
 }
 
 /** Decodes at most `bytes` bytes of UTF-8 without splitting a character. */

@@ -35,7 +35,8 @@ export class Peer<Local, Remote> {
 			if (this.#closeReason) {
 				throw this.#closeReason;
 			}
-			this.#pending.set(++this.#lastID, { resolve, reject });
+			this.#lastID++;
+			this.#pending.set(this.#lastID, { resolve, reject });
 			this.send([method, this.#lastID, ...args]);
 		});
 	}
@@ -44,7 +45,8 @@ export class Peer<Local, Remote> {
 	receive(batch: string): void {
 		for (const [method, id, ...args] of JSON.parse(batch) as PeerMessage[]) {
 			if (method === "resolve" || method === "reject") {
-				this.#pending.get(id)?.[method]((method === "reject" ? new Error(args[0] as string) : args[0]) as never);
+				const value = method === "reject" ? new Error(args[0] as string) : args[0];
+				this.#pending.get(id)?.[method](value as never);
 				this.#pending.delete(id);
 			} else if (id === 0) {
 				this.#invoke(method, args);

@@ -240,8 +240,9 @@ function stringifyIDs(part: AttemptRef): void {
 
 /** Encodes a message about an attempt, with the job ID and fencing token as JSON integers. */
 export function encodeAttemptMessage(kind: string, { job, fence }: AttemptRef, fields?: object): string {
-	const more = fields ? JSON.stringify(fields) : "{}";
-	return `{"${kind}":{"job":${job},"fence":${fence}${more === "{}" ? "" : `,${more.slice(1, -1)}`}}}`;
+	const json = fields ? JSON.stringify(fields) : "{}";
+	const members = json === "{}" ? "" : `,${json.slice(1, -1)}`;
+	return `{"${kind}":{"job":${job},"fence":${fence}${members}}}`;
 }
 
 /** Encodes a step message. `children.jobs` is already JSON, so it is inserted before the three closing braces. */
@@ -254,5 +255,9 @@ export function encodeStep(attempt: AttemptRef, { children, ...step }: Step): st
 }
 
 /** Encodes a list of attempts for a heartbeat or hello message. */
-export const encodeAttemptList = (list: readonly AttemptRef[]): string =>
-	`[${list.map((h) => `{"job":${h.job},"fence":${h.fence}${h.waiting ? ',"waiting":true' : ""}}`).join()}]`;
+export function encodeAttemptList(attempts: readonly AttemptRef[]): string {
+	const entries = attempts.map(
+		({ job, fence, waiting }) => `{"job":${job},"fence":${fence}${waiting ? ',"waiting":true' : ""}}`,
+	);
+	return `[${entries.join()}]`;
+}

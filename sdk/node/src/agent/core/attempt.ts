@@ -133,7 +133,10 @@ export class Attempt implements AttemptRef, Reporter {
 	async checkpoint(data: string): Promise<void> {
 		// Chain the saves so that only one checkpoint is in flight.
 		const save = () => this.#saveCheckpoint(data);
-		const { reason } = await (this.#lastCheckpoint = this.#lastCheckpoint?.then(save, save) ?? save());
+		const saved = this.#lastCheckpoint?.then(save, save) ?? save();
+		this.#lastCheckpoint = saved;
+
+		const { reason } = await saved;
 		if (reason) {
 			throw new Error(`the checkpoint was rejected: ${reason}`);
 		}
@@ -141,8 +144,10 @@ export class Attempt implements AttemptRef, Reporter {
 
 	async #saveCheckpoint(data: string): Promise<CheckpointAck> {
 		this.invocation.checkActive();
-		const message = encodeAttemptMessage("checkpoint", this, { seq: ++this.#checkpointSeq, data });
+		this.#checkpointSeq++;
+		const message = encodeAttemptMessage("checkpoint", this, { seq: this.#checkpointSeq, data });
 		this.#owner.send(message);
+
 		const timer = setInterval(() => this.#owner.send(message), resendInterval);
 		const ack = await new Promise<CheckpointAck | undefined>((settle) => (this.#settleCheckpoint = settle));
 		clearInterval(timer);
@@ -157,9 +162,10 @@ export class Attempt implements AttemptRef, Reporter {
 	}
 
 	step(step: Step): void {
-		if (step.error && step.attempt && !step.snooze_ms && step.seq! > this.#loggedStepSeq) {
+		const isNewFailure = step.error && step.attempt && !step.snooze_ms && step.seq! > this.#loggedStepSeq;
+		if (isNewFailure) {
 			this.#loggedStepSeq = step.seq!;
-			const text = failureText(step.error, this.dispatch);
+			const text = failureText(step.error!, this.dispatch);
 			this.#owner.events.warn(
 				`step "${step.name}" of job ${this.job} (${this.type}) failed on attempt ${step.attempt}: ${text}`,
 			);

@@ -9,9 +9,14 @@ export class CallbackCache<T> {
 
 	/** Calls the callback, unless a call is already pending. */
 	refresh(): Promise<void> {
-		return (this.#pending ??= this.call()
-			.then((value) => void (this.latest = value))
-			.finally(() => (this.#pending = undefined)));
+		this.#pending ??= this.call()
+			.then((value) => {
+				this.latest = value;
+			})
+			.finally(() => {
+				this.#pending = undefined;
+			});
+		return this.#pending;
 	}
 
 	/** Returns a new result. If that takes more than `ms` milliseconds and there is an earlier result, it returns that one. */

@@ -43,20 +43,23 @@ export class CallRegistry {
 
 		if (!runner) {
 			reject("no_handler", `the agent has no handler for type "${request.type}"`);
-		} else if (this.draining()) {
-			reject("draining", "the agent is draining");
-		} else {
-			const call = new ActiveCall(id, request, this.send, this.warn);
-			this.#byID.set(id, call);
-			this.#running.add(call);
-			void call.run(runner, request).finally(() => {
-				this.#running.delete(call);
-				this.onFinished();
-				if (this.#byID.get(id) === call) {
-					this.#byID.delete(id);
-				}
-			});
+			return;
 		}
+		if (this.draining()) {
+			reject("draining", "the agent is draining");
+			return;
+		}
+
+		const call = new ActiveCall(id, request, this.send, this.warn);
+		this.#byID.set(id, call);
+		this.#running.add(call);
+		void call.run(runner, request).finally(() => {
+			this.#running.delete(call);
+			this.onFinished();
+			if (this.#byID.get(id) === call) {
+				this.#byID.delete(id);
+			}
+		});
 	}
 
 	handleCredit({ call, bytes }: NonNullable<Message["credit"]>): void {
@@ -98,7 +101,9 @@ export class CallRegistry {
 /** Encodes a reply. Unlike a result, a reply has no `snooze_ms`. */
 function encodeReply(id: string, outcome: Outcome): string {
 	const { result, snooze_ms: _, ...fields } = outcomeForReader(outcome);
-	return `{"reply":{"call":${id},${JSON.stringify(fields).slice(1, -1)}${result === undefined ? "" : `,"result":${result}`}}}`;
+	const members = JSON.stringify(fields).slice(1, -1);
+	const resultMember = result === undefined ? "" : `,"result":${result}`;
+	return `{"reply":{"call":${id},${members}${resultMember}}}`;
 }
 
 /** A log line, progress update or output chunk that is waiting for flow control credit. */
@@ -162,12 +167,11 @@ class ActiveCall implements Reporter {
 
 		if (!this.#ended) {
 			this.#ended = true;
-			this.sendMessage(
-				encodeReply(
-					this.id,
-					outcome ?? { outcome: "cancelled", error: { kind: "cancelled", message: "the agent is stopping" } },
-				),
-			);
+			const stopping: Outcome = {
+				outcome: "cancelled",
+				error: { kind: "cancelled", message: "the agent is stopping" },
+			};
+			this.sendMessage(encodeReply(this.id, outcome ?? stopping));
 		}
 		this.#flush();
 	}
@@ -211,20 +215,21 @@ class ActiveCall implements Reporter {
 	}
 
 	async readInput(): Promise<InputChunk | null> {
-		return (
-			this.callInput?.read(this.invocation, (bytes) =>
-				this.sendMessage(`{"credit":{"call":${this.id},"bytes":${bytes}}}`),
-			) ?? null
-		);
+		const grantCredit = (bytes: number) => this.sendMessage(`{"credit":{"call":${this.id},"bytes":${bytes}}}`);
+		return this.callInput?.read(this.invocation, grantCredit) ?? null;
 	}
 
 	writeLogLine(level: string, text: string, continued: boolean): void {
-		if (this.#pendingLogBytes < maxPendingLogBytes) {
-			const line = { time_ms: Date.now(), level, text, ...(continued ? { continued } : {}) };
-			const size = Buffer.byteLength(text);
-			this.#pendingLogBytes += chunkOverhead + size;
-			this.#queueChunk(`"line":${JSON.stringify(line)}`, size, () => (this.#pendingLogBytes -= chunkOverhead + size));
+		if (this.#pendingLogBytes >= maxPendingLogBytes) {
+			return;
 		}
+
+		const line = { time_ms: Date.now(), level, text, continued: continued || undefined };
+		const size = Buffer.byteLength(text);
+		this.#pendingLogBytes += chunkOverhead + size;
+		this.#queueChunk(`"line":${JSON.stringify(line)}`, size, () => {
+			this.#pendingLogBytes -= chunkOverhead + size;
+		});
 	}
 
 	/** Resolves when all chunks queued so far have been sent or discarded. */
@@ -232,7 +237,12 @@ class ActiveCall implements Reporter {
 		const last = this.#pending.at(-1);
 		if (last) {
 			const { done } = last;
-			await new Promise<void>((resolve) => (last.done = () => (done(), resolve())));
+			await new Promise<void>((resolve) => {
+				last.done = () => {
+					done();
+					resolve();
+				};
+			});
 		}
 	}
 

@@ -9,7 +9,7 @@ import type { Logger } from "../logger.js";
 import type { CoreConfig, ToApplication, ToCore } from "../messages.js";
 import { trustsAddress, type Settings } from "../options.js";
 import { batched, Peer } from "../peer.js";
-import { encodeAttemptList, type Message } from "../protocol.js";
+import { encodeAttemptList, type Message, type Welcome } from "../protocol.js";
 import { applicationRunner } from "./application-runner.js";
 import type { Attempt } from "./attempt.js";
 import { CallbackCache } from "./callback-cache.js";
@@ -32,6 +32,9 @@ import { WorkerPool } from "./worker-pool.js";
 const stopWarningDelay = 10_000;
 /** How long a reconnect waits for the token function before it uses the previous token, in milliseconds. */
 const tokenTimeout = 250;
+/** The bounds of the time limit for opening a connection, in milliseconds. */
+const minDialTimeout = 3000;
+const maxDialTimeout = 10_000;
 /**
  * The time limit in milliseconds for each shutdown step after the handlers have stopped, such as
  * delivering results or sending the bye message.
@@ -78,7 +81,8 @@ export class Core implements ToCore {
 	readonly #waiters = new Set<() => void>();
 
 	constructor(private readonly config: CoreConfig) {
-		const settings = (this.#settings = config.settings);
+		const { settings } = config;
+		this.#settings = settings;
 		const clock = createLeaseClock(config.clockOrigin);
 		const send = (message: string) => this.#sendQueue.send(message);
 		this.application = new Peer(
@@ -90,8 +94,11 @@ export class Core implements ToCore {
 			requestHeartbeat: () => this.#heartbeats.requestHeartbeat(),
 			workAdded: () => this.#heartbeats.resumeTicks(),
 			stateChanged: () => this.#notifyWaiters(),
-			resultAcked: ({ job, fence }, accepted) =>
-				config.callbacks.recorded && this.application.notify("recorded", { job, fence }, accepted),
+			resultAcked: ({ job, fence }, accepted) => {
+				if (config.callbacks.recorded) {
+					this.application.notify("recorded", { job, fence }, accepted);
+				}
+			},
 			resultDropped: ({ job, fence }) => this.application.notify("dropped", { job, fence }),
 			handlerStuck: (attempt) => this.#handleStuck(attempt),
 			warn: (text) => this.#logger.warn(text),
@@ -111,10 +118,8 @@ export class Core implements ToCore {
 		);
 
 		this.#enrollment = new Enrollment(settings, this.#logger);
-		this.#nodes = new NodeList(
-			settings.addrs,
-			async (addr) => (await probeReadiness(addr, this.#enrollment.tls)) === "ready",
-		);
+		const isReady = async (addr: string) => (await probeReadiness(addr, this.#enrollment.tls)) === "ready";
+		this.#nodes = new NodeList(settings.addrs, isReady);
 		this.#twin = new Twin(send, (desired) => this.application.request("applyTwin", desired), this.#logger);
 		this.#pool = new WorkerPool(config, clock, this.#logger);
 
@@ -125,7 +130,8 @@ export class Core implements ToCore {
 
 	async run(): ReturnType<ToCore["run"]> {
 		const { health } = this.#settings;
-		const stopHealth = health && (await serveHealth(health, () => Atomics.load(this.config.ready, 0) === 1));
+		const isReady = () => Atomics.load(this.config.ready, 0) === 1;
+		const stopHealth = health ? await serveHealth(health, isReady) : undefined;
 		try {
 			this.#sampleGauges();
 			if (this.config.modules.handlers.length > 0) {
@@ -309,7 +315,11 @@ export class Core implements ToCore {
 	/** Reports whether the token differs from the one that the last connection used. */
 	async #tokenChanged(): Promise<boolean> {
 		const used = this.#token.latest;
-		return this.#settings.hasToken && (await this.#token.get(tokenTimeout).catch(() => used)) !== used;
+		if (!this.#settings.hasToken) {
+			return false;
+		}
+		const current = await this.#token.get(tokenTimeout).catch(() => used);
+		return current !== used;
 	}
 
 	/**
@@ -331,29 +341,13 @@ export class Core implements ToCore {
 
 	/** Runs one session with a node, and resolves when the connection has ended. */
 	async #connect(addr: string, lifetime: AbortSignal): Promise<{ welcomed: boolean; reason: Error }> {
-		const settings = this.#settings;
 		let session: Session;
 		try {
-			const headers: Record<string, string> = {};
-			const configured = settings.hasToken ? await this.#token.get(tokenTimeout) : "";
-			const { token, namespace } = await this.#enrollment.credentials(addr, configured, lifetime);
-			lifetime.throwIfAborted();
-			if (token !== "") {
-				headers["authorization"] = `Bearer ${token}`;
-			}
-			if (namespace) {
-				headers["orrery-namespace"] = namespace;
-			}
-			// If there are other nodes to try, wait for about a fifth of the lease. A long wait for a
-			// dead node could let the lease expire, and a short wait for a busy node wastes its work.
-			const timeout =
-				this.#nodes.count > 1 ? Math.min(Math.max(this.#executor.lease.length / 5, 3000), 10_000) : 10_000;
-			session = new Session(
-				addr,
-				await dial(addr, timeout, lifetime, { ...(this.#enrollment.tls as ClientOptions), headers }),
-			);
+			session = await this.#dial(addr, lifetime);
 		} catch (error) {
-			this.#enrollment.enrolled &&= !(error instanceof RejectedError);
+			if (error instanceof RejectedError) {
+				this.#enrollment.enrolled = false;
+			}
 			return { welcomed: false, reason: error as Error };
 		}
 
@@ -365,28 +359,12 @@ export class Core implements ToCore {
 
 		let welcomed = false;
 		this.#awaitingWelcome = true;
-		const sent = this.#executor.now();
+		const helloSentAt = this.#executor.now();
 		const reason = await session.run(
 			this.#buildHello(),
 			(welcome) => {
 				welcomed = true;
-				this.#awaitingWelcome = false;
-				this.#session = session;
-				this.#publishReadiness();
-				this.#nodes.startRound();
-				this.#executor.clusterID = welcome.cluster;
-				this.#updateNodes(welcome.nodes, addr);
-				this.#heartbeats.handleWelcome(welcome, sent);
-				this.#resendAll();
-				this.#sendQueue.startSession(session, this.#executor.unackedResults());
-				if (this.#executor.draining) {
-					this.#sendQueue.send('{"drain":{}}');
-				}
-				this.#twin.handleWelcome(welcome);
-				this.#executor.fillSlots();
-				this.#notifyWaiters();
-				this.#logger.info(`connected to ${addr}`);
-				this.application.notify("connected", addr);
+				this.#startSession(session, welcome, helloSentAt);
 			},
 			(message) => this.#handleMessage(message, session),
 		);
@@ -395,18 +373,70 @@ export class Core implements ToCore {
 		this.#awaitingWelcome = false;
 		this.#notifyWaiters();
 		if (welcomed) {
-			this.#session = undefined;
-			this.#publishReadiness();
-			this.#sendQueue.endSession();
-			for (const attempt of this.#executor.allAttempts()) {
-				attempt.logBuffer.signalSpace();
-				attempt.output.handleDisconnect();
-			}
-			this.#calls.handleDisconnect();
-			this.#notifyWaiters();
-			this.application.notify("disconnected", addr, reason.message);
+			this.#endSession(addr, reason);
 		}
 		return { welcomed, reason };
+	}
+
+	/** Opens an authenticated connection, after enrolling the agent if necessary. */
+	async #dial(addr: string, lifetime: AbortSignal): Promise<Session> {
+		const configured = this.#settings.hasToken ? await this.#token.get(tokenTimeout) : "";
+		const { token, namespace } = await this.#enrollment.credentials(addr, configured, lifetime);
+		lifetime.throwIfAborted();
+
+		const headers: Record<string, string> = {};
+		if (token !== "") {
+			headers["authorization"] = `Bearer ${token}`;
+		}
+		if (namespace) {
+			headers["orrery-namespace"] = namespace;
+		}
+
+		// If there are other nodes to try, wait for about a fifth of the lease. A long wait for a
+		// dead node could let the lease expire, and a short wait for a busy node wastes its work.
+		const leaseShare = Math.min(Math.max(this.#executor.lease.length / 5, minDialTimeout), maxDialTimeout);
+		const timeout = this.#nodes.count > 1 ? leaseShare : maxDialTimeout;
+		const socket = await dial(addr, timeout, lifetime, { ...(this.#enrollment.tls as ClientOptions), headers });
+		return new Session(addr, socket);
+	}
+
+	#startSession(session: Session, welcome: Welcome, helloSentAt: number): void {
+		const { addr } = session;
+		this.#awaitingWelcome = false;
+		this.#session = session;
+		this.#publishReadiness();
+
+		this.#nodes.startRound();
+		this.#executor.clusterID = welcome.cluster;
+		this.#updateNodes(welcome.nodes, addr);
+		this.#heartbeats.handleWelcome(welcome, helloSentAt);
+
+		this.#resendAll();
+		this.#sendQueue.startSession(session, this.#executor.unackedResults());
+		if (this.#executor.draining) {
+			this.#sendQueue.send('{"drain":{}}');
+		}
+		this.#twin.handleWelcome(welcome);
+		this.#executor.fillSlots();
+
+		this.#notifyWaiters();
+		this.#logger.info(`connected to ${addr}`);
+		this.application.notify("connected", addr);
+	}
+
+	#endSession(addr: string, reason: Error): void {
+		this.#session = undefined;
+		this.#publishReadiness();
+
+		this.#sendQueue.endSession();
+		for (const attempt of this.#executor.allAttempts()) {
+			attempt.logBuffer.signalSpace();
+			attempt.output.handleDisconnect();
+		}
+		this.#calls.handleDisconnect();
+
+		this.#notifyWaiters();
+		this.application.notify("disconnected", addr, reason.message);
 	}
 
 	#handleMessage(message: Message, session: Session): void {
@@ -415,7 +445,7 @@ export class Core implements ToCore {
 
 		if (message.dispatch) {
 			executor.handleDispatch(message.dispatch);
-			this.#heartbeats.recordMessageNumber(message.dispatch.dispatch_seq);
+			this.#heartbeats.recordDispatchSeq(message.dispatch.dispatch_seq);
 		} else if (message.result_ack) {
 			executor.handleResultAck(message.result_ack);
 		} else if (message.log_ack) {
@@ -433,9 +463,8 @@ export class Core implements ToCore {
 		} else if (message.chunk) {
 			this.#calls.handleChunk(message.chunk);
 		} else if (message.credit?.job) {
-			executor
-				.find({ job: String(message.credit.job), fence: String(message.credit.fence) })
-				?.output.addCredit(message.credit.bytes);
+			const { job, fence, bytes } = message.credit;
+			executor.find({ job: String(job), fence: String(fence) })?.output.addCredit(bytes);
 		} else if (message.credit) {
 			this.#calls.handleCredit(message.credit);
 		} else if (message.cancel_call) {
@@ -447,9 +476,8 @@ export class Core implements ToCore {
 		} else if (message.recall) {
 			executor.handleRecall(message.recall);
 		} else if (message.welcome) {
-			// This is a second or later welcome message on the same connection, so the leader may
-			// have changed. Resend start messages, unacknowledged logs and unacknowledged results,
-			// because a new leader may not have received them.
+			// A later welcome on the same connection means that the leader may have changed. A new leader
+			// may not have received the start messages, logs and results, so send them again.
 			this.#updateNodes(message.welcome.nodes, session.addr);
 			this.#heartbeats.handleWelcome(message.welcome);
 			this.#resendAll();
@@ -522,8 +550,6 @@ export class Core implements ToCore {
 			queues,
 			slots,
 			version,
-		};
-		const extra = {
 			sdk: "orrery-node",
 			generated_id: this.#settings.generatedID || undefined,
 			system: `${process.platform}/${process.arch}`,
@@ -532,8 +558,11 @@ export class Core implements ToCore {
 			trusted_cas: this.#enrollment.trustedClusterCAs(),
 		};
 
+		// The remaining members can contain integers that JSON.stringify cannot write.
+		const members = JSON.stringify(fields).slice(1, -1);
 		const twin = this.config.callbacks.twin ? `,"twin":{"version":${this.#twin.version}}` : "";
-		return `${JSON.stringify({ ...fields, ...extra }).slice(0, -1)}${twin},"assigned":${encodeAttemptList(assigned)},"outbox":${encodeAttemptList(outbox)},"last_dispatch_seq":${this.#heartbeats.lastMessageNumber}}`;
+		const attempts = `"assigned":${encodeAttemptList(assigned)},"outbox":${encodeAttemptList(outbox)}`;
+		return `{${members}${twin},${attempts},"last_dispatch_seq":${this.#heartbeats.lastDispatchSeq}}`;
 	}
 
 	/** Resolves when `condition` is true, or after `timeout` milliseconds. */

@@ -48,9 +48,10 @@ export class Enrollment {
 	/** Returns the cluster key ID in the name of each trusted CA that belongs to a cluster, if there are any. */
 	trustedClusterCAs(): string[] | undefined {
 		const blocks = [this.tls.ca ?? []].flat().flatMap((pem) => Buffer.from(pem).toString().split("-----"));
-		const ids = blocks.flatMap(
-			(block) => /Orrery HTTPS CA (\w{8})/.exec(Buffer.from(block, "base64").toString("latin1"))?.[1] ?? [],
-		);
+		const ids = blocks.flatMap((block) => {
+			const der = Buffer.from(block, "base64").toString("latin1");
+			return /Orrery HTTPS CA (\w{8})/.exec(der)?.[1] ?? [];
+		});
 		return ids.length > 0 ? ids : undefined;
 	}
 
@@ -60,7 +61,7 @@ export class Enrollment {
 		token: string,
 		lifetime: AbortSignal,
 	): Promise<{ token: string; namespace: string | undefined }> {
-		const settings = this.settings;
+		const { settings } = this;
 		if (!token.startsWith(joinPrefix)) {
 			if (settings.keyFile && !this.#warnedAboutKeyFile) {
 				this.#warnedAboutKeyFile = true;
@@ -90,33 +91,37 @@ export class Enrollment {
 		}
 
 		if (fingerprint !== "" && fingerprint !== this.#fingerprint && !settings.tls?.ca) {
+			const ca = await fetchCA(addr, fingerprint, lifetime);
 			// Do not check host names, because the CA issues certificates only to the cluster's own nodes.
-			const pinned = {
-				...settings.tls,
-				ca: await fetchCA(addr, fingerprint, lifetime),
-				checkServerIdentity: () => undefined,
-			};
+			const pinned = { ...settings.tls, ca, checkServerIdentity: () => undefined };
 			this.#tls = () => pinned;
 			this.#fingerprint = fingerprint;
 		}
-		this.#key ||= await loadOrCreateKey(settings.keyFile).catch((cause: Error) => {
-			throw new RejectedError(addr, "invalid_key_file", `cannot use the key file: ${cause.message}`);
-		});
+
+		if (this.#key === "") {
+			this.#key = await loadOrCreateKey(settings.keyFile).catch((cause: Error) => {
+				throw new RejectedError(addr, "invalid_key_file", `cannot use the key file: ${cause.message}`);
+			});
+		}
 		if (!this.enrolled) {
-			const body = { join_token: token, agent: settings.id, key_hash: sha256(this.#key), ephemeral: !settings.keyFile };
-			const { state, key_id } = (await requestJSON(addr, "/v1/enrollments", this.tls, lifetime, body)) as {
-				state: string;
-				key_id: string;
-			};
-			if (state !== "approved") {
-				throw new Error(
-					`waiting for approval of key ${key_id}; an administrator must run \`orrery agent enrollment approve ${settings.id} --namespace ${namespace}\``,
-				);
-			}
-			this.logger.info(`enrolled with key ${key_id} in namespace ${namespace}`);
-			this.enrolled = true;
+			await this.#enroll(addr, token, namespace, lifetime);
 		}
 		return { token: this.#key, namespace };
+	}
+
+	async #enroll(addr: string, joinToken: string, namespace: string, lifetime: AbortSignal): Promise<void> {
+		const { id, keyFile } = this.settings;
+		const body = { join_token: joinToken, agent: id, key_hash: sha256(this.#key), ephemeral: !keyFile };
+		const response = await requestJSON(addr, "/v1/enrollments", this.tls, lifetime, body);
+		const { state, key_id } = response as { state: string; key_id: string };
+		if (state !== "approved") {
+			throw new Error(
+				`waiting for approval of key ${key_id}; an administrator must run \`orrery agent enrollment approve ${id} --namespace ${namespace}\``,
+			);
+		}
+
+		this.logger.info(`enrolled with key ${key_id} in namespace ${namespace}`);
+		this.enrolled = true;
 	}
 }
 
@@ -136,6 +141,8 @@ async function loadOrCreateKey(path: string | undefined): Promise<string> {
 		if ((error as NodeJS.ErrnoException).code !== "ENOENT") {
 			throw error;
 		}
+
+		// Write the key atomically, so that a crash cannot leave a partial file.
 		const temporary = `${path}.${randomBytes(4).toString("hex")}`;
 		const file = await open(temporary, "wx", 0o600);
 		try {
@@ -185,13 +192,8 @@ async function requestJSON(
 	lifetime: AbortSignal,
 	body?: object,
 ): Promise<unknown> {
-	const { response, text } = await request(
-		addr,
-		path,
-		tls,
-		AbortSignal.any([lifetime, AbortSignal.timeout(requestTimeout)]),
-		body,
-	);
+	const signal = AbortSignal.any([lifetime, AbortSignal.timeout(requestTimeout)]);
+	const { response, text } = await request(addr, path, tls, signal, body);
 	if (response.statusCode !== 200) {
 		throw handshakeError(addr, response, text);
 	}

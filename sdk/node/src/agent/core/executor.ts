@@ -167,9 +167,10 @@ export class Executor implements AttemptOwner {
 			//     until a heartbeat acknowledgment renews the lease.
 			//   - It missed its start deadline, but the agent is disconnected and cannot send the
 			//     rejection yet.
-			const i = this.#queue.findIndex(
-				(a) => this.lease.valid(a.lease, now) && (this.connected || now <= a.startDeadline),
-			);
+			const i = this.#queue.findIndex((queued) => {
+				const canStartOrReject = this.connected || now <= queued.startDeadline;
+				return canStartOrReject && this.lease.valid(queued.lease, now);
+			});
 			if (i < 0) {
 				if (this.#queue.length > 0) {
 					this.events.requestHeartbeat();
@@ -205,11 +206,10 @@ export class Executor implements AttemptOwner {
 	}
 
 	#handleFinished(attempt: Attempt, outcome: Outcome | undefined): void {
-		if (!outcome && !attempt.revoked && attempt.invocation.startedAt === undefined) {
-			this.reject(
-				attempt,
-				this.now() > attempt.startDeadline ? missedStartDeadline : "the handler could not be started",
-			);
+		const neverStarted = !outcome && !attempt.revoked && attempt.invocation.startedAt === undefined;
+		if (neverStarted) {
+			const isLate = this.now() > attempt.startDeadline;
+			this.reject(attempt, isLate ? missedStartDeadline : "the handler could not be started");
 		}
 		if (isFailure(outcome)) {
 			const text = failureText(outcome.error, attempt.dispatch);
@@ -305,8 +305,10 @@ export class Executor implements AttemptOwner {
 			return;
 		}
 
+		const { invocation } = attempt;
 		if (cancel.drop) {
-			if (!attempt.revoked && attempt.invocation.stopCause && attempt.invocation.runner?.canKill === false) {
+			const ignoredStop = !attempt.revoked && invocation.stopCause && invocation.runner?.canKill === false;
+			if (ignoredStop) {
 				this.events.warn(
 					`the handler of job ${cancel.job} (${attempt.type}) has not stopped, so the job must wait; make the handler observe job.signal, or register it as a module`,
 				);
@@ -314,10 +316,10 @@ export class Executor implements AttemptOwner {
 			this.revoke(attempt);
 		} else if (attempt.phase !== "ended") {
 			const wasWaiting = attempt.phase === "waiting";
-			attempt.invocation.stop("cancelled", cancel.reason);
+			invocation.stop("cancelled", cancel.reason);
 			if (wasWaiting) {
 				this.#removeFromQueue(attempt);
-				this.#queueResult(attempt, outcomeFromError(attempt.invocation.stopCause, attempt.invocation.stopCause));
+				this.#queueResult(attempt, outcomeFromError(invocation.stopCause, invocation.stopCause));
 			}
 		}
 	}
@@ -472,16 +474,16 @@ export class Executor implements AttemptOwner {
 function encodeResultMessage(attempt: Attempt, outcome: Outcome): string {
 	const { startedAt } = attempt.invocation;
 	const micros = startedAt === undefined ? undefined : Math.max(1, Math.round((performance.now() - startedAt) * 1000));
-	const logSeq = attempt.logBuffer.seq || undefined;
 	const fields = {
 		running_us: micros,
-		log_seq: logSeq,
+		log_seq: attempt.logBuffer.seq || undefined,
 		output_size: attempt.output.length || undefined,
 		has_children: attempt.hasChildren,
 		...outcome,
+		result: undefined,
 	};
+
 	const { result } = outcome;
-	fields.result = undefined;
 	const text = encodeAttemptMessage("result", attempt, fields);
 	return result === undefined ? text : `${text.slice(0, -2)},"result":${result}}}`;
 }

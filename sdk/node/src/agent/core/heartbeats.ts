@@ -14,6 +14,12 @@ const reportStartAfter = 1000;
 const rejectQueuedAfter = 2000;
 /** The maximum time between calls to `tick` while the agent has attempts, in milliseconds. */
 const tickInterval = 100;
+/** The time between calls to `tick` while the agent is idle and disconnected, in milliseconds. */
+const idleTickInterval = 60_000;
+/** A gap of this many milliseconds between checks suggests that the process was paused. */
+const pauseThreshold = 10 * tickInterval;
+/** The minimum time before an acknowledgment of a heartbeat or result is overdue, in milliseconds. */
+const minAckTimeout = 1000;
 /** The minimum time before unacknowledged log lines are resent, in milliseconds. */
 const logResendInterval = 5000;
 /** The minimum time between heartbeats when `requestHeartbeat` is called, in milliseconds. */
@@ -44,10 +50,10 @@ export class Heartbeats {
 	/** The latest heartbeat, and how many entries of `#keptRunning` it listed. */
 	#reported = { seq: 0, count: 0 };
 	/** The highest dispatch sequence number received on any connection. */
-	lastMessageNumber = 0n;
+	lastDispatchSeq = 0n;
 
 	constructor(
-		readonly exec: Executor,
+		readonly executor: Executor,
 		readonly gauges: () => Record<string, number>,
 		/** Called when a heartbeat acknowledgment is still missing after the grace period. */
 		readonly onUnresponsive: () => void,
@@ -91,54 +97,71 @@ export class Heartbeats {
 	 * a message, so that an acknowledgment cannot hide a lease that expired during the pause.
 	 */
 	checkAfterPause(): void {
-		if (this.exec.now() - this.#lastCheckAt > 10 * tickInterval) {
+		if (this.executor.now() - this.#lastCheckAt > pauseThreshold) {
 			this.#checkAttempts();
 		}
 	}
 
 	/** Whether the acknowledgment of a heartbeat is overdue. */
 	get ackOverdue(): boolean {
-		const { lease } = this.exec;
-		return (
-			lease.oldestUnacked !== undefined &&
-			this.exec.now() - lease.oldestUnacked >= Math.max(lease.heartbeatInterval, 1000)
-		);
+		const { oldestUnacked, heartbeatInterval } = this.executor.lease;
+		if (oldestUnacked === undefined) {
+			return false;
+		}
+		return this.executor.now() - oldestUnacked >= Math.max(heartbeatInterval, minAckTimeout);
 	}
 
 	/** Runs the periodic checks, sends a heartbeat if one is due, and schedules the next tick. */
 	tick(): void {
-		const { exec } = this;
+		const { executor } = this;
 		this.#checkAttempts();
-		if (exec.connected && exec.queued > 0) {
-			exec.fillSlots();
+		if (executor.connected && executor.queued > 0) {
+			executor.fillSlots();
 			this.#rejectStuckAttempts();
 		}
 
-		const { lease } = exec;
-		const now = exec.now();
-		let wait = 60_000;
-		if (exec.connected) {
-			const since = now - lease.lastSentAt;
-			if (since >= lease.heartbeatInterval || this.#sendNow || (this.#sendSoon && since >= minHeartbeatInterval)) {
-				this.send();
-				wait = lease.heartbeatInterval;
-			} else {
-				wait = lease.heartbeatInterval - since;
-			}
-			// Wait for a grace period before treating the node as unresponsive. If this process was
-			// paused, the acknowledgment may have arrived but not been read yet.
-			this.#ackOverdueSince = this.ackOverdue ? (this.#ackOverdueSince ?? now) : undefined;
-			if (this.#ackOverdueSince !== undefined && now - this.#ackOverdueSince >= heartbeatAckGrace) {
-				this.#ackOverdueSince = undefined;
-				this.onUnresponsive();
-			}
+		const now = executor.now();
+		let wait = idleTickInterval;
+		if (executor.connected) {
+			wait = this.#sendIfDue(now);
+			this.#checkResponsive(now);
 		}
 
-		this.#ticksPaused = exec.empty && !this.#sendSoon && this.#ackOverdueSince === undefined;
+		this.#ticksPaused = executor.empty && !this.#sendSoon && this.#ackOverdueSince === undefined;
 		if (!this.#ticksPaused) {
-			wait = Math.min(wait, tickInterval, Math.max(lease.margin / 8, 10));
+			const leaseCheckInterval = Math.max(executor.lease.margin / 8, 10);
+			wait = Math.min(wait, tickInterval, leaseCheckInterval);
 		}
 		this.#scheduleTick(Math.max(wait, 1));
+	}
+
+	/** Sends a heartbeat if one is due, and returns the time until the next regular one. */
+	#sendIfDue(now: number): number {
+		const { lastSentAt, heartbeatInterval } = this.executor.lease;
+		const elapsed = now - lastSentAt;
+		const isRequested = this.#sendNow || (this.#sendSoon && elapsed >= minHeartbeatInterval);
+		if (isRequested || elapsed >= heartbeatInterval) {
+			this.send();
+			return heartbeatInterval;
+		}
+		return heartbeatInterval - elapsed;
+	}
+
+	/**
+	 * Reports the node as unresponsive once an acknowledgment has been overdue for a grace period. If this process
+	 * was paused, the acknowledgment may have arrived but not been read yet.
+	 */
+	#checkResponsive(now: number): void {
+		if (!this.ackOverdue) {
+			this.#ackOverdueSince = undefined;
+			return;
+		}
+
+		this.#ackOverdueSince ??= now;
+		if (now - this.#ackOverdueSince >= heartbeatAckGrace) {
+			this.#ackOverdueSince = undefined;
+			this.onUnresponsive();
+		}
 	}
 
 	/**
@@ -146,30 +169,36 @@ export class Heartbeats {
 	 * and results whose acknowledgments are overdue.
 	 */
 	#checkAttempts(): void {
-		const { exec } = this;
-		const { lease } = exec;
-		const now = (this.#lastCheckAt = exec.now());
-		for (const attempt of exec.allAttempts()) {
+		const { executor } = this;
+		const ackTimeout = 2 * executor.lease.heartbeatInterval;
+		const now = executor.now();
+		this.#lastCheckAt = now;
+
+		for (const attempt of executor.allAttempts()) {
 			if (attempt.phase === "running") {
 				this.#checkLease(attempt, now);
-				const elapsed = performance.now() - (attempt.invocation.startedAt ?? Infinity);
-				if (exec.connected && !attempt.startSent && elapsed >= reportStartAfter && !attempt.revoked) {
-					attempt.startSent = true;
-					exec.send(encodeAttemptMessage("start", attempt, { running_ms: Math.floor(elapsed) }));
+				if (executor.connected) {
+					this.#sendStartIfDue(attempt);
+					attempt.logBuffer.resend(Math.max(ackTimeout, logResendInterval));
 				}
-				if (exec.connected) {
-					attempt.logBuffer.resend(Math.max(2 * lease.heartbeatInterval, logResendInterval));
-				}
-				exec.queueLogs(attempt);
-			} else if (
-				attempt.phase === "ended" &&
-				exec.connected &&
-				now - attempt.sentAt > Math.max(2 * lease.heartbeatInterval, 1000)
-			) {
-				// Resend the result. The result or its acknowledgment may have been lost in a
-				// leader change. Resending is safe because the cluster deduplicates results.
-				exec.resend(attempt);
+				executor.queueLogs(attempt);
+				continue;
 			}
+
+			// The result or its acknowledgment may have been lost in a leader change. Resending is
+			// safe because the cluster deduplicates results.
+			const isResultOverdue = attempt.phase === "ended" && now - attempt.sentAt > Math.max(ackTimeout, minAckTimeout);
+			if (isResultOverdue && executor.connected) {
+				executor.resend(attempt);
+			}
+		}
+	}
+
+	#sendStartIfDue(attempt: Attempt): void {
+		const elapsed = performance.now() - (attempt.invocation.startedAt ?? Infinity);
+		if (elapsed >= reportStartAfter && !attempt.startSent && !attempt.revoked) {
+			attempt.startSent = true;
+			this.executor.send(encodeAttemptMessage("start", attempt, { running_ms: Math.floor(elapsed) }));
 		}
 	}
 
@@ -178,7 +207,7 @@ export class Heartbeats {
 	 * stops the handler instead, and reports a function handler that does not stop in time.
 	 */
 	#checkLease(attempt: Attempt, now: number): void {
-		const { lease, events } = this.exec;
+		const { lease, events } = this.executor;
 		const { invocation } = attempt;
 		if (!lease.valid(attempt.lease, now)) {
 			invocation.stop("lease_lost");
@@ -200,54 +229,58 @@ export class Heartbeats {
 
 	/** Rejects queued attempts that have waited too long for a slot or for outbox space. */
 	#rejectStuckAttempts(): void {
-		const { exec } = this;
-		const now = exec.now();
-		const stuck =
-			exec.running >= exec.slots
-				? "all slots have been busy for too long"
-				: exec.outboxFull
-					? "too many results are waiting to be acknowledged"
-					: "";
-		if (stuck !== "" && exec.lease.valid(0, now)) {
-			const all = now - exec.lastStartAt >= rejectQueuedAfter;
-			exec.rejectQueued(
-				stuck,
-				(attempt) => (all || now - attempt.receivedAt >= rejectQueuedAfter) && exec.isQueued(attempt),
-			);
+		const { executor } = this;
+		const now = executor.now();
+		const slotsFull = executor.running >= executor.slots;
+		const isBlocked = slotsFull || executor.outboxFull;
+		if (!isBlocked || !executor.lease.valid(0, now)) {
+			return;
 		}
+
+		const reason = slotsFull
+			? "all slots have been busy for too long"
+			: "too many results are waiting to be acknowledged";
+		const isStalled = now - executor.lastStartAt >= rejectQueuedAfter;
+		executor.rejectQueued(reason, (attempt) => {
+			const waitedTooLong = isStalled || now - attempt.receivedAt >= rejectQueuedAfter;
+			return waitedTooLong && executor.isQueued(attempt);
+		});
 	}
 
 	/** Sends a heartbeat that lists the agent's attempts and unacknowledged results. */
 	send(): void {
-		const { exec } = this;
-		this.#sendSoon = this.#sendNow = false;
+		const { executor } = this;
+		this.#sendSoon = false;
+		this.#sendNow = false;
+
 		// The renewed lease starts at this timestamp. Take it before sending, so that the lease
 		// expires on the agent before it expires on the leader.
-		const seq = exec.lease.recordHeartbeat(exec.now());
+		const seq = executor.lease.recordHeartbeat(executor.now());
 
-		const { assigned, outbox } = exec.assignedAttempts();
+		const { assigned, outbox } = executor.assignedAttempts();
 		const gauges = JSON.stringify(this.gauges());
 		this.#reported = { seq, count: this.#keptRunning.length };
 		const keptRunning = this.#reported.count > 0 ? `"kept_running":${encodeAttemptList(this.#keptRunning)},` : "";
-		exec.send(
-			`{"heartbeat":{"seq":${seq},${keptRunning}"assigned":${encodeAttemptList(assigned)},"outbox":${encodeAttemptList(outbox)},"last_dispatch_seq":${this.lastMessageNumber},"gauges":${gauges}}}`,
+		const attempts = `"assigned":${encodeAttemptList(assigned)},"outbox":${encodeAttemptList(outbox)}`;
+		executor.send(
+			`{"heartbeat":{"seq":${seq},${keptRunning}${attempts},"last_dispatch_seq":${this.lastDispatchSeq},"gauges":${gauges}}}`,
 		);
 	}
 
 	/** Handles a heartbeat acknowledgment, which renews the lease and may revoke attempts. */
 	handleAck(ack: NonNullable<Message["heartbeat_ack"]>): void {
-		const { exec } = this;
-		this.recordMessageNumber(ack.dispatch_seq);
-		exec.revokeAll(ack.drop); // revoke before renewing the lease, so that a revoked attempt cannot start
+		const { executor } = this;
+		this.recordDispatchSeq(ack.dispatch_seq);
+		executor.revokeAll(ack.drop); // revoke before renewing the lease, so that a revoked attempt cannot start
 
-		if (!exec.lease.valid(0, exec.now())) {
+		if (!executor.lease.valid(0, executor.now())) {
 			// Handlers were waiting for the lease, not for slots, so do not reject the whole queue.
-			exec.lastStartAt = exec.now();
+			executor.lastStartAt = executor.now();
 		}
-		exec.lease.handleAck(ack.seq);
+		executor.lease.handleAck(ack.seq);
 
 		for (const grown of ack.leases ?? []) {
-			const attempt = exec.find(grown);
+			const attempt = executor.find(grown);
 			if (attempt) {
 				attempt.lease = Math.max(attempt.lease, grown.lease_ms);
 			}
@@ -259,7 +292,7 @@ export class Heartbeats {
 		}
 
 		this.#checkAttempts();
-		exec.fillSlots();
+		executor.fillSlots();
 	}
 
 	/**
@@ -269,9 +302,9 @@ export class Heartbeats {
 	 * repeated welcome on the same connection, which does not renew the lease.
 	 */
 	handleWelcome(welcome: Welcome, sent?: number): void {
-		const { exec } = this;
-		this.recordMessageNumber(welcome.dispatch_seq);
-		exec.revokeAll(welcome.drop);
+		const { executor } = this;
+		this.recordDispatchSeq(welcome.dispatch_seq);
+		executor.revokeAll(welcome.drop);
 
 		const terms = {
 			length: welcome.lease_ms,
@@ -279,10 +312,10 @@ export class Heartbeats {
 			heartbeat: welcome.heartbeat_ms || Math.max(welcome.lease_ms / 3, tickInterval),
 		};
 		if (sent === undefined) {
-			exec.lease.updateTerms(terms);
+			executor.lease.updateTerms(terms);
 			this.requestHeartbeat();
 		} else {
-			exec.lease.renew(terms, sent);
+			executor.lease.renew(terms, sent);
 			// The leader is waiting for this connection's first heartbeat, which lists the agent's attempts.
 			this.#sendNow = true;
 		}
@@ -297,10 +330,10 @@ export class Heartbeats {
 	 * Call it after adding the dispatched attempt. If a heartbeat has the number but does not list the
 	 * attempt, the leader treats the attempt as lost.
 	 */
-	recordMessageNumber(number: number | string | undefined): void {
-		const seq = BigInt(number ?? 0);
-		if (seq > this.lastMessageNumber) {
-			this.lastMessageNumber = seq;
+	recordDispatchSeq(received: number | string | undefined): void {
+		const seq = BigInt(received ?? 0);
+		if (seq > this.lastDispatchSeq) {
+			this.lastDispatchSeq = seq;
 		}
 	}
 }

@@ -91,13 +91,16 @@ export class Invocation {
 	/** Tells the handler to stop. A later call has an effect only if it makes stopping urgent. */
 	stop(reason: StopReason, detail = ""): void {
 		const urgent = reason === "lease_lost" || reason === "dropped";
-		if (!this.stopCause || (urgent && !this.#lostOwnership)) {
-			this.#lostOwnership = urgent;
-			this.stopCause ??= new StopError(reason, detail);
-			this.#watchOverrun();
-			this.runner?.stop(this, reason, detail);
-			this.interrupt();
+		const becomesUrgent = urgent && !this.#lostOwnership;
+		if (this.stopCause && !becomesUrgent) {
+			return;
 		}
+
+		this.#lostOwnership = urgent;
+		this.stopCause ??= new StopError(reason, detail);
+		this.#watchOverrun();
+		this.runner?.stop(this, reason, detail);
+		this.interrupt();
 	}
 
 	/** Ends the invocation. Without an outcome from the handler, the reason for stopping decides the outcome. */
@@ -106,8 +109,13 @@ export class Invocation {
 		this.#overruns?.close();
 		this.#overruns = undefined;
 
-		this.runner = this.assignment = undefined;
-		this.#onFinished!(outcome ?? (this.stopCause && outcomeFromError(this.stopCause, this.stopCause)));
+		this.runner = undefined;
+		this.assignment = undefined;
+
+		if (!outcome && this.stopCause) {
+			outcome = outcomeFromError(this.stopCause, this.stopCause);
+		}
+		this.#onFinished!(outcome);
 		this.interrupt();
 	}
 }

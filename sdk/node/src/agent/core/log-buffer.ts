@@ -101,10 +101,10 @@ export class LogBuffer {
 
 	/** Whether there are unsent lines, or a progress update that is due. */
 	get hasUnsent(): boolean {
-		return (
-			this.#sentCount < this.#lines.length ||
-			(this.#progress !== undefined && performance.now() - this.#progressAt >= progressInterval)
-		);
+		if (this.#sentCount < this.#lines.length) {
+			return true;
+		}
+		return this.#progress !== undefined && performance.now() - this.#progressAt >= progressInterval;
 	}
 
 	/**
@@ -116,10 +116,12 @@ export class LogBuffer {
 			return [];
 		}
 
-		let [end, size] = [this.#sentCount, 0];
-		while (end < this.#lines.length && (end === this.#sentCount || size < budget)) {
-			size += lineSize(this.#lines[end++]!);
-		}
+		let end = this.#sentCount;
+		let size = 0;
+		do {
+			size += lineSize(this.#lines[end]!);
+			end++;
+		} while (end < this.#lines.length && size < budget);
 
 		// Return copies of the lines, because `#dropMiddleLines` may later change the dropped_lines
 		// and dropped_bytes fields of a buffered line.
@@ -199,29 +201,28 @@ export class LogBuffer {
 		this.usage.bytes -= freed;
 	}
 
-	/** Drops lines if the buffer exceeds its limits. */
+	/** If the sent or the unsent lines exceed their limit, drops lines until they fill three quarters of it. */
 	#enforceLimits(): void {
 		const overBudget = this.usage.bytes > maxTotalBytes;
-		const [sent, unsent] = overBudget ? [minAttemptBytes, minAttemptBytes] : [maxUnackedBytes, maxUnsentBytes];
+		const sentLimit = overBudget ? minAttemptBytes : maxUnackedBytes;
+		const unsentLimit = overBudget ? minAttemptBytes : maxUnsentBytes;
 		const before = this.#bytes;
-		if (this.#bytes - this.#unsentBytes > sent) {
-			const { lines, bytes } = this.#dropMiddleLines(
-				0,
-				this.#sentCount,
-				this.#bytes - this.#unsentBytes - (sent / 4) * 3,
-			);
+
+		const sentBytes = this.#bytes - this.#unsentBytes;
+		if (sentBytes > sentLimit) {
+			const excess = sentBytes - 0.75 * sentLimit;
+			const { lines, bytes } = this.#dropMiddleLines(0, this.#sentCount, excess);
 			this.#sentCount -= lines;
 			this.#bytes -= bytes;
 		}
-		if (this.#unsentBytes > unsent) {
-			const { bytes } = this.#dropMiddleLines(
-				this.#sentCount,
-				this.#lines.length,
-				this.#unsentBytes - (unsent / 4) * 3,
-			);
+
+		if (this.#unsentBytes > unsentLimit) {
+			const excess = this.#unsentBytes - 0.75 * unsentLimit;
+			const { bytes } = this.#dropMiddleLines(this.#sentCount, this.#lines.length, excess);
 			this.#unsentBytes -= bytes;
 			this.#bytes -= bytes;
 		}
+
 		this.usage.bytes -= before - this.#bytes;
 	}
 
@@ -232,14 +233,20 @@ export class LogBuffer {
 	 */
 	#dropMiddleLines(from: number, to: number, bytes: number): { lines: number; bytes: number } {
 		const total = this.#lines.slice(from, to).reduce((sum, line) => sum + lineSize(line), 0);
-		let [first, kept] = [from, 0];
-		while (first < to && kept + lineSize(this.#lines[first]!) <= (total - bytes) / 2) {
-			kept += lineSize(this.#lines[first++]!);
+		const maxHeadBytes = (total - bytes) / 2;
+		let first = from;
+		let headBytes = 0;
+		while (first < to && headBytes + lineSize(this.#lines[first]!) <= maxHeadBytes) {
+			headBytes += lineSize(this.#lines[first]!);
+			first++;
 		}
 
-		let [next, freed, droppedLines, droppedBytes] = [first, 0, 0, 0];
-		while (next < to - 1 && freed < bytes) {
-			const line = this.#lines[next++]!;
+		let next = first;
+		let freed = 0;
+		let droppedLines = 0;
+		let droppedBytes = 0;
+		for (; next < to - 1 && freed < bytes; next++) {
+			const line = this.#lines[next]!;
 			freed += lineSize(line);
 			droppedLines += (line.dropped_lines ?? 0) + 1;
 			droppedBytes += (line.dropped_bytes ?? 0) + Buffer.byteLength(line.text);

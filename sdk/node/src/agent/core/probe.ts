@@ -23,8 +23,11 @@ export async function waitWhileLeaderless(
 	unresponsive: () => boolean,
 	maxDelay: () => number,
 ): Promise<void> {
-	for (let delay = 200; unresponsive() && (await isLeaderless(nodes, tls)); delay = Math.min(2 * delay, maxDelay())) {
-		await sleep(delay * (0.5 + Math.random() / 2), undefined, { ref: false });
+	let delay = 200;
+	while (unresponsive() && (await isLeaderless(nodes, tls))) {
+		const jittered = delay * (0.5 + Math.random() / 2);
+		await sleep(jittered, undefined, { ref: false });
+		delay = Math.min(2 * delay, maxDelay());
 	}
 }
 

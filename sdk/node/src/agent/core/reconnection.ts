@@ -42,7 +42,7 @@ export class ReconnectBackoff {
 	/** Whether any node has accepted this agent since it started. */
 	#everWelcomed = false;
 	/** The number of consecutive nodes that redirected the agent without accepting it. */
-	#rejections = 0;
+	#redirects = 0;
 
 	constructor(
 		readonly nodes: NodeList,
@@ -65,8 +65,11 @@ export class ReconnectBackoff {
 		// However, if an agent that has connected before is rejected while reconnecting, the likely
 		// cause is that the node is being reinstalled. In that case, keep retrying so that the
 		// running jobs are not lost. A revoked key, however, never becomes valid again.
-		if (reason instanceof RejectedError && (!this.#everWelcomed || welcomed || reason.code === "enrollment_revoked")) {
-			throw reason;
+		if (reason instanceof RejectedError) {
+			const mayBeReinstalling = this.#everWelcomed && !welcomed && reason.code !== "enrollment_revoked";
+			if (!mayBeReinstalling) {
+				throw reason;
+			}
 		}
 
 		const stable = welcomed && duration >= stableSessionDuration;
@@ -74,13 +77,14 @@ export class ReconnectBackoff {
 		if (stable) {
 			this.#backoff = minBackoff;
 		}
-		this.#rejections = welcomed || !redirected ? 0 : this.#rejections + 1;
+		this.#redirects = redirected && !welcomed ? this.#redirects + 1 : 0;
 
 		const others = this.nodes.count - 1;
 		// Try the next node immediately if the session was stable, or if the node redirected
 		// the agent (TryOtherNodeError). But if every node in turn has redirected the agent,
 		// back off to avoid a tight loop.
-		if (others > 0 && (stable || (redirected && this.#rejections <= others))) {
+		const mayFollowRedirect = redirected && this.#redirects <= others;
+		if (others > 0 && (stable || mayFollowRedirect)) {
 			this.logger.info(`${reason.message}; reconnecting`);
 			return;
 		}
@@ -88,7 +92,8 @@ export class ReconnectBackoff {
 		// Use decorrelated jitter, so that agents that lost the same node do not reconnect at
 		// the same time (Marc Brooker, "Exponential Backoff And Jitter", AWS Architecture Blog,
 		// 2015).
-		this.#backoff = Math.min(backoffLimit(leaseValid), minBackoff + Math.random() * (3 * this.#backoff - minBackoff));
+		const jittered = minBackoff + Math.random() * (3 * this.#backoff - minBackoff);
+		this.#backoff = Math.min(backoffLimit(leaseValid), jittered);
 		this.logger.warn(`not connected to ${addr}: ${reason.message}; retrying in ${Math.ceil(this.#backoff)} ms`);
 		await sleep(this.#backoff, lifetime).catch(() => undefined); // the caller checks whether the signal was aborted
 	}

@@ -25,16 +25,17 @@ class FrameBuilder {
 	 * Reports whether `bytes` more bytes would overfill the frame. An empty frame accepts any
 	 * message.
 	 */
-	full(bytes: number): boolean {
-		return (
-			this.messages.length > 0 && (this.size + bytes > targetFrameBytes || this.messages.length >= maxFrameMessages)
-		);
+	isFull(bytes = 1): boolean {
+		if (this.messages.length === 0) {
+			return false;
+		}
+		return this.size + bytes > targetFrameBytes || this.messages.length >= maxFrameMessages;
 	}
 
 	/** Adds a message if it fits, and reports whether it did. */
 	add(message: string): boolean {
 		const bytes = Buffer.byteLength(message);
-		if (this.full(bytes)) {
+		if (this.isFull(bytes)) {
 			return false;
 		}
 		this.#append(message, bytes);
@@ -51,7 +52,7 @@ class FrameBuilder {
 	 * unsent.
 	 */
 	addLines(attempt: Attempt): boolean {
-		if (this.full(1)) {
+		if (this.isFull()) {
 			return false;
 		}
 
@@ -65,6 +66,17 @@ class FrameBuilder {
 			this.#append(encodeAttemptMessage("progress", attempt, progress));
 		}
 		return !attempt.logBuffer.hasUnsent;
+	}
+
+	/** Adds an attempt's remaining log lines and then its result, if it still has one. Returns true if all of that fits. */
+	addResult(attempt: Attempt): boolean {
+		if (!this.addLines(attempt)) {
+			return false;
+		}
+		if (attempt.revoked || attempt.result === undefined) {
+			return true;
+		}
+		return this.add(attempt.result);
 	}
 }
 
@@ -198,27 +210,28 @@ export class SendQueue {
 	#nextFrame(): string[] {
 		const frame = new FrameBuilder();
 
-		let n = 0;
-		while (n < this.#control.length && frame.add(this.#control[n]!)) {
-			n++;
-		}
-		this.#control.splice(0, n);
-		this.#controlSent += n;
-
-		for (n = 0; n < this.#results.length && this.#results[n]!.after <= this.#controlSent; n++) {
-			const { attempt } = this.#results[n]!;
-			if (
-				!frame.addLines(attempt) ||
-				(!attempt.revoked && attempt.result !== undefined && !frame.add(attempt.result))
-			) {
+		let controlCount = 0;
+		for (const message of this.#control) {
+			if (!frame.add(message)) {
 				break;
 			}
+			controlCount++;
 		}
-		this.#results.splice(0, n);
+		this.#control.splice(0, controlCount);
+		this.#controlSent += controlCount;
+
+		let resultCount = 0;
+		for (const { attempt, after } of this.#results) {
+			if (after > this.#controlSent || !frame.addResult(attempt)) {
+				break;
+			}
+			resultCount++;
+		}
+		this.#results.splice(0, resultCount);
 
 		const queued = [...this.#pendingLogs]; // a copy, because the loop adds to the set
 		for (const attempt of queued) {
-			if (frame.full(1)) {
+			if (frame.isFull()) {
 				break;
 			}
 			this.#pendingLogs.delete(attempt);

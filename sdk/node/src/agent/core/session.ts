@@ -49,9 +49,8 @@ export function dial(addr: string, timeout: number, lifetime: AbortSignal, optio
 
 		socket.on("error", (cause) => {
 			stopWaiting();
-			reject(
-				new Error(`connect to ${addr}${proxy ? ` through the proxy ${proxy.host}` : ""}: ${cause.message}`, { cause }),
-			);
+			const route = proxy ? ` through the proxy ${proxy.host}` : "";
+			reject(new Error(`connect to ${addr}${route}: ${cause.message}`, { cause }));
 		});
 		socket.on("open", () => {
 			stopWaiting();
@@ -84,7 +83,8 @@ export function handshakeError(addr: string, response: IncomingMessage, text: st
 	}
 
 	const message = `connect to ${addr}: ${description}`;
-	return status === 502 || status === 503 || status === 504 ? new TryOtherNodeError(message) : new Error(message);
+	const isUnavailable = status === 502 || status === 503 || status === 504;
+	return isUnavailable ? new TryOtherNodeError(message) : new Error(message);
 }
 
 /** A protocol session with one node, starting with the hello message. */
@@ -159,21 +159,14 @@ export class Session implements FrameWriter {
 		});
 	}
 
-	/**
-	 * Closes the session if the message is a "bye" or an error that ends the session. Returns true
-	 * if the session was closed.
-	 */
-	handleCloseMessage({ bye, error }: Message): boolean {
+	/** Closes the session if the message is a "bye" or an error that ends the session. */
+	handleCloseMessage({ bye, error }: Message): void {
 		if (bye) {
 			const reason = `the node ended the session${bye.reason ? `: ${bye.reason}` : ""}`;
 			this.close(bye.reconnect ? new TryOtherNodeError(reason) : new Error(reason));
-			return true;
-		}
-		if (error && !error.ignored) {
+		} else if (error && !error.ignored) {
 			this.fail(this.#errorFromNode(error));
-			return true;
 		}
-		return false;
 	}
 
 	#errorFromNode({ code, message, fatal }: NodeError): Error {

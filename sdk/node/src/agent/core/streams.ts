@@ -20,7 +20,10 @@ export class Notifier {
 
 	/** Waits for the next `wake`. */
 	next(): Promise<void> {
-		return new Promise((resolve) => (this.#waiting ??= []).push(resolve));
+		return new Promise((resolve) => {
+			this.#waiting ??= [];
+			this.#waiting.push(resolve);
+		});
 	}
 
 	wake(): void {
@@ -59,9 +62,8 @@ export class JobOutput {
 
 		if (connection.connected) {
 			this.#credit -= part.size + chunkOverhead;
-			connection.send(
-				`${encodeAttemptMessage("chunk", attempt, { offset: this.#offset, log_seq: attempt.logBuffer.seq }).slice(0, -2)},${part.field}}}`,
-			);
+			const header = encodeAttemptMessage("chunk", attempt, { offset: this.#offset, log_seq: attempt.logBuffer.seq });
+			connection.send(`${header.slice(0, -2)},${part.field}}}`); // the field is already JSON
 		}
 		this.#offset += size;
 	}

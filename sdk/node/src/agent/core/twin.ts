@@ -94,16 +94,21 @@ export class Twin {
 	async #applyPending(): Promise<void> {
 		this.#applying = true;
 		// A message without a version means that the desired state was deleted.
-		for (let twin; (twin = this.#unapplied)?.version;) {
-			this.#unapplied = undefined;
+		while (this.#unapplied?.version) {
+			const twin = this.#unapplied;
 			const epoch = this.#epoch;
+			this.#unapplied = undefined;
+
 			const error = await this.#applyOnce(twin.desired ?? {}, epoch);
-			if (epoch === this.#epoch) {
-				if (error !== undefined && !this.#unapplied && this.version) {
-					this.#scheduleRetry(twin, error);
-				}
-				await this.#reportOrWarn({ version: twin.version, replace: error === undefined, error });
+			if (epoch !== this.#epoch) {
+				continue;
 			}
+
+			const isStillDesired = !this.#unapplied && this.version;
+			if (error !== undefined && isStillDesired) {
+				this.#scheduleRetry(twin, error);
+			}
+			await this.#reportOrWarn({ version: twin.version, replace: error === undefined, error });
 		}
 		this.#applying = false;
 	}
@@ -113,7 +118,8 @@ export class Twin {
 		try {
 			const result = JSON.parse(await this.apply(desired)) as State;
 			if (epoch === this.#epoch) {
-				this.#reported = checkSize(mergePatch(withoutFields(this.#reported, this.#handlerResult), result));
+				const withoutOldResult = withoutFields(this.#reported, this.#handlerResult);
+				this.#reported = checkSize(mergePatch(withoutOldResult, result));
 				this.#handlerResult = result;
 			}
 			return undefined;
@@ -146,11 +152,18 @@ export class Twin {
 		const timer = setInterval(() => this.#inFlight?.resend(), resendInterval);
 		const reason = await new Promise<string | void>((settle) => {
 			const resend = () => {
-				if ((version && createdIn !== this.#epoch) || (report.replace && !this.#reported)) {
-					return settle();
+				const isFromOldEpoch = version && createdIn !== this.#epoch;
+				const hasNoState = report.replace && !this.#reported;
+				if (isFromOldEpoch || hasNoState) {
+					settle();
+					return;
 				}
-				const replace = report.replace || (report.reported && this.#replacedEpoch !== this.#epoch);
-				replacedEpoch = replace ? this.#epoch : replacedEpoch;
+
+				const isFirstPatch = report.reported && this.#replacedEpoch !== this.#epoch;
+				const replace = report.replace || isFirstPatch;
+				if (replace) {
+					replacedEpoch = this.#epoch;
+				}
 				const fields = JSON.stringify(replace ? { seq, replace, reported: this.#reported ?? {} } : { seq, ...report });
 				this.send(`{"twin":{"version":${version ?? 0},${fields.slice(1)}}`);
 			};

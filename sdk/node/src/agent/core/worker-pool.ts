@@ -69,12 +69,12 @@ export class WorkerPool implements Runner {
 	stop(invocation: Invocation, reason: StopReason, detail: string): void {
 		const worker = this.#workerOf(invocation);
 		if (worker) {
+			worker.host.notify("stop", invocation.key, reason, detail);
+
 			const { lease } = invocation.assignment!;
 			const urgent = lease && (reason === "lease_lost" || reason === "dropped");
-			worker.host.notify("stop", invocation.key, reason, detail);
-			worker.killAfter(
-				Math.min(this.config.settings.stopGrace, urgent ? (lease.killAt - lease.abortAt) / 2 : Infinity),
-			);
+			const leaseGrace = urgent ? (lease.killAt - lease.abortAt) / 2 : Infinity;
+			worker.killAfter(Math.min(this.config.settings.stopGrace, leaseGrace));
 		} else if (this.#queue.includes(invocation)) {
 			this.#queue = this.#queue.filter((other) => other !== invocation);
 			queueMicrotask(() => invocation.finish(undefined)); // the caller may be updating its attempts
@@ -89,15 +89,26 @@ export class WorkerPool implements Runner {
 	#assign(): void {
 		let callsLeft: number | undefined;
 		let needed = 0;
-		this.#queue = this.#queue.filter((invocation) => {
-			if (invocation.assignment!.call && (callsLeft = (callsLeft ?? this.#callCapacity()) - 1) < 0) {
-				return true;
+		const stillQueued: Invocation[] = [];
+		for (const invocation of this.#queue) {
+			if (invocation.assignment!.call) {
+				callsLeft ??= this.#callCapacity();
+				if (callsLeft <= 0) {
+					stillQueued.push(invocation);
+					continue;
+				}
+				callsLeft--;
 			}
+
 			const worker = this.#takeIdle();
-			worker?.assign(invocation);
-			needed += worker ? 0 : 1;
-			return !worker;
-		});
+			if (worker) {
+				worker.assign(invocation);
+			} else {
+				stillQueued.push(invocation);
+				needed++;
+			}
+		}
+		this.#queue = stillQueued;
 
 		while (this.#starting.size < Math.min(needed, maxStarting)) {
 			this.#spawn();
@@ -117,7 +128,8 @@ export class WorkerPool implements Runner {
 	#spawn(): void {
 		const { inspector } = this.config.settings;
 		const usedPorts = [...this.#workers.keys()].map((other) => other.debugPort);
-		const worker = new WorkerProcess(this.config, inspector && nextDebugPort(inspector, usedPorts), () => {
+		const debugPort = inspector && nextDebugPort(inspector, usedPorts);
+		const worker = new WorkerProcess(this.config, debugPort, () => {
 			this.#opening?.resolve();
 			this.#starting.delete(worker);
 			this.#idle.push(worker);
@@ -125,10 +137,8 @@ export class WorkerPool implements Runner {
 		});
 
 		this.#starting.add(worker);
-		this.#workers.set(
-			worker,
-			worker.run().then((error) => this.#handleExit(worker, error)),
-		);
+		const exited = worker.run().then((error) => this.#handleExit(worker, error));
+		this.#workers.set(worker, exited);
 	}
 
 	#handleExit(worker: WorkerProcess, error: Failure): void {
@@ -167,7 +177,8 @@ export class WorkerPool implements Runner {
 			return;
 		}
 
-		if (worker.outcome || invocation.stopCause || (dispatch && invocation.startedAt === undefined)) {
+		const isUnstartedJob = dispatch && invocation.startedAt === undefined;
+		if (worker.outcome || invocation.stopCause || isUnstartedJob) {
 			invocation.finish(worker.outcome);
 			return;
 		}

@@ -85,14 +85,9 @@ export class WorkerProcess {
 		try {
 			const code = await this.#spawnAndWait();
 			const how = this.signal ? `was killed by ${this.signal}` : `exited with code ${code}`;
-			const why = this.#crash
-				? `: ${this.#crash.message}`
-				: this.signal === "SIGABRT" || this.signal === "SIGKILL"
-					? "; it may have run out of memory"
-					: "";
 			return {
 				kind: "worker_crashed",
-				message: `the worker process ${how}${why}`,
+				message: `the worker process ${how}${this.#explainExit()}`,
 				stack: this.#crash?.stack,
 				exit_code: code ?? undefined,
 			};
@@ -102,6 +97,14 @@ export class WorkerProcess {
 			this.#tree = undefined;
 			this.#timers.forEach(clearTimeout);
 		}
+	}
+
+	/** Returns the likely cause of the exit as the end of a sentence, or "" if it is unknown. */
+	#explainExit(): string {
+		if (this.#crash) {
+			return `: ${this.#crash.message}`;
+		}
+		return this.signal === "SIGABRT" || this.signal === "SIGKILL" ? "; it may have run out of memory" : "";
 	}
 
 	async #spawnAndWait(): Promise<number | null> {
@@ -115,7 +118,8 @@ export class WorkerProcess {
 		});
 		await once(child, "spawn");
 
-		const tree = (this.#tree = new ProcessTree(child.pid!, marker));
+		const tree = new ProcessTree(child.pid!, marker);
+		this.#tree = tree;
 		const output = (child.stdio[workerOutputFD] as Readable).on("error", () => {});
 		const outputClosed = new Promise<void>((resolve) => output.on("close", resolve));
 		output.on(
@@ -125,17 +129,19 @@ export class WorkerProcess {
 
 		this.#input = (child.stdio[workerInputFD] as Writable).on("error", () => {});
 		this.#watchdogInput = (child.stdio.at(watchdogInputFD) as Writable).on("error", () => {});
-		this.#watchdogInput.write(
-			`${JSON.stringify({ modules, clockOrigin, maxMemory: settings.maxWorkerMemory } satisfies WorkerConfig)}\n`,
-		);
+		const workerConfig: WorkerConfig = { modules, clockOrigin, maxMemory: settings.maxWorkerMemory };
+		this.#watchdogInput.write(`${JSON.stringify(workerConfig)}\n`);
 
 		await once(child, "exit");
 		this.exiting = true;
 		this.signal = child.signalCode;
 
-		for (let delay = 5; tree.kill(); delay = Math.min(2 * delay, 1000)) {
+		let delay = 5;
+		while (tree.kill()) {
 			await sleep(delay);
+			delay = Math.min(2 * delay, 1000);
 		}
+
 		await withTimeout(1000, outputClosed); // read the last log lines
 		child.stdio.forEach((pipe) => pipe?.destroy());
 		return child.exitCode;

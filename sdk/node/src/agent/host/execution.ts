@@ -96,7 +96,8 @@ export class Execution implements HandlerSink, AttemptContext {
 		let ending: Ending;
 		try {
 			const { steps, more_steps, waits, retries, must_reach } = this.assignment.dispatch ?? {};
-			if (steps || more_steps || waits || retries || must_reach) {
+			const hasHistory = steps || more_steps || waits || retries || must_reach;
+			if (hasHistory) {
 				await this.steps.scheduler.load();
 			}
 			ending = { outcome: await RunningJob.callOrreryHandler(handler, job) };
@@ -147,7 +148,8 @@ export class Execution implements HandlerSink, AttemptContext {
 	}
 
 	checkStopped(): void {
-		if (this.leaseLeft() <= 0 && this.assignment.lease && !this.#returned && !this.#lostOwnership) {
+		const isExpired = this.leaseLeft() <= 0 && this.assignment.lease;
+		if (isExpired && !this.#returned && !this.#lostOwnership) {
 			this.stop("lease_lost");
 		}
 	}
@@ -155,7 +157,8 @@ export class Execution implements HandlerSink, AttemptContext {
 	leaseLeft(): number {
 		this.environment.poll();
 		const { lease, call } = this.assignment;
-		if (this.#returned || this.#lostOwnership || (call && (call.fire_and_forget || this.stopCause))) {
+		const hasNoCaller = call && (call.fire_and_forget || this.stopCause);
+		if (this.#returned || this.#lostOwnership || hasNoCaller) {
 			return 0;
 		}
 		return Math.max(0, (lease?.abortAt ?? Infinity) - this.environment.now());
@@ -203,13 +206,16 @@ export class Execution implements HandlerSink, AttemptContext {
 			throw new RangeError(`the checkpoint is ${size} bytes; the limit is ${maxCheckpointBytes}`);
 		}
 
-		await this.#backlog.run(size, () =>
-			this.#request(() => this.reporter.checkpoint(Buffer.from(data).toString("base64"))),
-		);
+		const save = () => this.reporter.checkpoint(Buffer.from(data).toString("base64"));
+		await this.#backlog.run(size, () => this.#request(save));
 	}
 
 	async *input(): AsyncGenerator<unknown> {
-		for (let chunk; (chunk = await this.#request(() => this.reporter.readInput()));) {
+		for (;;) {
+			const chunk = await this.#request(() => this.reporter.readInput());
+			if (!chunk) {
+				return;
+			}
 			yield chunk.bytes ? Buffer.from(chunk.bytes, "base64") : chunk.data;
 		}
 	}

@@ -27,7 +27,9 @@ const empty = {
 
 // The key is global because a bundled agent and its handler modules may load separate copies of the SDK.
 const key = Symbol.for("orrery.hooks");
-const hooks = ((globalThis as { [key]?: typeof empty })[key] ??= empty);
+const shared = globalThis as { [key]?: typeof empty };
+shared[key] ??= empty;
+const hooks = shared[key];
 
 /**
  * Registers a function that receives the error of each handler that fails or times out in this process,

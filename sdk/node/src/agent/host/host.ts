@@ -49,7 +49,11 @@ export class Host implements ToHost, Environment {
 	}
 
 	poll(): void {
-		for (let entry; !this.#receiving && (entry = receiveMessageOnPort(this.config.port));) {
+		while (!this.#receiving) {
+			const entry = receiveMessageOnPort(this.config.port);
+			if (!entry) {
+				return;
+			}
 			this.receive(entry.message as string);
 		}
 	}
@@ -112,7 +116,8 @@ export class Host implements ToHost, Environment {
 		const completion: Completion = {};
 
 		execution.checkStopped(); // this thread may have been blocked since the assignment was sent
-		if (!execution.stopCause && (startBy === undefined || this.now() <= startBy)) {
+		const isLate = startBy !== undefined && this.now() > startBy;
+		if (!execution.stopCause && !isLate) {
 			if (!assumeStarted) {
 				this.core.notify("started", key);
 			}
@@ -121,11 +126,16 @@ export class Host implements ToHost, Environment {
 			const { type } = dispatch ?? call!;
 			const execute = () => execution.run(this.handlers.get(type)!);
 			// AsyncLocalStorage slows down every promise, so only a job that can have duplicates pays for it.
-			const run = () =>
-				withSentryScope(dispatch?.has_key ? () => withCurrentJob(dispatch.job, type, execute) : execute);
+			const executeAsCurrent = dispatch?.has_key ? () => withCurrentJob(dispatch.job, type, execute) : execute;
+			const run = () => withSentryScope(executeAsCurrent);
 			completion.outcome = await (tracing.hooks?.process(execution.assignment, run) ?? run());
-			completion.stopped = execution.stopCause && true;
-			completion.abandoned = (dispatch && mayAbandonWork(completion.outcome)) || undefined;
+
+			if (execution.stopCause) {
+				completion.stopped = true;
+			}
+			if (dispatch && mayAbandonWork(completion.outcome)) {
+				completion.abandoned = true;
+			}
 		}
 
 		this.#executions.delete(key);

@@ -249,7 +249,8 @@ export class RunningJob<Payload = unknown> {
 	 * exceeds about 1 MiB or 16,384 lines, only its start and end are logged.
 	 */
 	log(text: string, level: Level = "info"): void {
-		for (const line of splitLines(String(abridge(Buffer.isBuffer(text) ? text : toText(text))))) {
+		const fullText = Buffer.isBuffer(text) ? text : toText(text);
+		for (const line of splitLines(String(abridge(fullText)))) {
 			this.#sink.writeLogLine(knownLevel(level), line.text, line.continued);
 		}
 	}
@@ -270,8 +271,9 @@ export class RunningJob<Payload = unknown> {
 	}
 
 	async #waitForLogSpace(): Promise<void> {
-		const wait = ++this.#waitingOutputs <= maxWaitingWrites;
-		await this.#yieldAfter(async () => (wait ? this.#sink.waitForLogSpace() : undefined));
+		this.#waitingOutputs++;
+		const mayWait = this.#waitingOutputs <= maxWaitingWrites;
+		await this.#yieldAfter(async () => (mayWait ? this.#sink.waitForLogSpace() : undefined));
 		this.#waitingOutputs--;
 	}
 
@@ -288,7 +290,8 @@ export class RunningJob<Payload = unknown> {
 
 	/** Reports progress as a step count. For example, `progressStep(3, 10)` means step 3 of 10. */
 	progressStep(n: number, of: number, message?: string): void {
-		const [step, steps] = [toWireInteger(n), toWireInteger(of)];
+		const step = toWireInteger(n);
+		const steps = toWireInteger(of);
 		this.#sink.progress({
 			step,
 			steps,
@@ -412,11 +415,8 @@ export class RunningJob<Payload = unknown> {
 			if (Array.isArray(target)) {
 				return new MapStep(name, [...target], payloads as MapOptions);
 			}
-			return new MapStep(
-				name,
-				[...(payloads as Iterable<unknown>)].map((payload) => ({ target, payload })),
-				options,
-			);
+			const children = [...(payloads as Iterable<unknown>)].map((payload) => ({ target, payload }));
+			return new MapStep(name, children, options);
 		});
 	}
 

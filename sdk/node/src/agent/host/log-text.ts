@@ -14,20 +14,28 @@ const keptLines = 1000;
  * time for which one write blocks the event loop.
  */
 export function abridge(text: string | Buffer): string | Buffer {
-	if (
-		text.length < maxTextLines ||
-		(text.length <= maxTextLength && text.toString().split("\n", maxTextLines + 2).length <= maxTextLines + 1)
-	) {
+	if (isWithinLimits(text)) {
 		return text;
 	}
 
 	// Encoding a string replaces a surrogate pair that the cut has split.
 	const lines = (from: number, to?: number) =>
 		(typeof text === "string" ? Buffer.from(text.slice(from, to)) : text.subarray(from, to)).toString().split("\n");
-	const [head, tail] = [lines(0, keptLength).slice(0, keptLines), lines(-keptLength).slice(-keptLines)];
-	return [...head, `… (the middle of this text was dropped; ${Buffer.byteLength(text)} bytes total)`, ...tail].join(
-		"\n",
-	);
+	const head = lines(0, keptLength).slice(0, keptLines);
+	const tail = lines(-keptLength).slice(-keptLines);
+	const note = `… (the middle of this text was dropped; ${Buffer.byteLength(text)} bytes total)`;
+	return [...head, note, ...tail].join("\n");
+}
+
+function isWithinLimits(text: string | Buffer): boolean {
+	if (text.length < maxTextLines) {
+		return true;
+	}
+	if (text.length > maxTextLength) {
+		return false;
+	}
+	const newlines = text.toString().split("\n", maxTextLines + 2).length - 1;
+	return newlines <= maxTextLines;
 }
 
 /**

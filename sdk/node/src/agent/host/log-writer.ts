@@ -57,20 +57,20 @@ export class LogLineWriter extends Writable {
 	override write(chunk: unknown, ...args: unknown[]): boolean {
 		const callback = args.find((arg) => typeof arg === "function") as ((error?: unknown) => void) | undefined;
 		try {
-			if (!this.writable || (typeof chunk !== "string" && !ArrayBuffer.isView(chunk))) {
+			const isData = typeof chunk === "string" || ArrayBuffer.isView(chunk);
+			if (!this.writable || !isData) {
 				catchRejection(chunk);
 				// Let Writable report the error. It inspects an invalid chunk, so pass a small one.
-				return super.write(this.writable ? (typeof chunk === "object" ? {} : undefined) : "", callback);
+				const invalidChunk = typeof chunk === "object" ? {} : undefined;
+				return super.write(this.writable ? invalidChunk : "", callback);
 			}
 
 			const encoding = typeof args[0] === "string" && args[0] !== "" ? (args[0] as BufferEncoding) : this.#encoding;
-			this.#logChunk(
-				typeof chunk !== "string"
-					? Buffer.from(chunk.buffer, chunk.byteOffset, chunk.byteLength)
-					: encoding === "utf8"
-						? chunk
-						: Buffer.from(chunk, encoding),
-			);
+			if (typeof chunk === "string") {
+				this.#logChunk(encoding === "utf8" ? chunk : Buffer.from(chunk, encoding));
+			} else {
+				this.#logChunk(Buffer.from(chunk.buffer, chunk.byteOffset, chunk.byteLength));
+			}
 
 			if (this.writableLength < (callback ? maxWaitingWrites : 1)) {
 				return super.write(".", "utf8", callback);
@@ -96,12 +96,16 @@ export class LogLineWriter extends Writable {
 	/** Ignores the call that `pipe` makes at the end of a source if another source is still open. */
 	override end(...args: unknown[]): this {
 		const ended = [...this.#sources].find((source) => source.readableEnded);
-		if (ended && this.#sources.delete(ended) && this.#sources.size > 0 && args.length === 0) {
-			return this;
+		if (ended) {
+			this.#sources.delete(ended);
+			if (this.#sources.size > 0 && args.length === 0) {
+				return this;
+			}
 		}
 
-		if (args[0] !== undefined && args[0] !== null && typeof args[0] !== "function") {
-			this.write(args[0], typeof args[1] === "string" ? args[1] : undefined);
+		const [chunk, encoding] = args;
+		if (chunk !== undefined && chunk !== null && typeof chunk !== "function") {
+			this.write(chunk, typeof encoding === "string" ? encoding : undefined);
 		}
 		return super.end(args.find((arg) => typeof arg === "function") as (() => void) | undefined);
 	}
@@ -112,9 +116,8 @@ export class LogLineWriter extends Writable {
 
 	#logChunk(chunk: string | Buffer): void {
 		const text = abridge(chunk);
-		const lines = (this.#partial + this.#decoder.write(typeof text === "string" ? Buffer.from(text) : text)).split(
-			"\n",
-		);
+		const bytes = typeof text === "string" ? Buffer.from(text) : text;
+		const lines = (this.#partial + this.#decoder.write(bytes)).split("\n");
 		this.#partial = lines.pop()!;
 		for (const line of lines) {
 			this.#emitLine(line.replace(/\r$/, ""), false);
@@ -160,8 +163,9 @@ export class LogLineWriter extends Writable {
 
 	#emitLine(text: string, continued: boolean): void {
 		const pieces = [...splitLongLine(text)];
-		pieces.forEach((line, i) =>
-			this.sink.writeLogLine(this.level, line.text, line.continued || (continued && i === pieces.length - 1)),
-		);
+		pieces.forEach((piece, i) => {
+			const isLast = i === pieces.length - 1;
+			this.sink.writeLogLine(this.level, piece.text, piece.continued || (isLast && continued));
+		});
 	}
 }

@@ -52,14 +52,18 @@ export class Channel {
 			return undefined;
 		}
 
-		const step = { ...message, seq: ++this.#seq };
+		this.#seq++;
+		const step = { ...message, seq: this.#seq };
 		let timer: NodeJS.Timeout | undefined;
 		const ack = await new Promise<StepAck | undefined>((settle) => {
 			this.#requests.set(step.name, { step, settle });
-			timer = setInterval(
-				() => (this.#phase === "open" && isCurrent() ? this.write(step) : settle(undefined)),
-				resendInterval,
-			);
+			timer = setInterval(() => {
+				if (this.#phase === "open" && isCurrent()) {
+					this.write(step);
+				} else {
+					settle(undefined);
+				}
+			}, resendInterval);
 			this.write(step);
 		});
 

@@ -65,8 +65,12 @@ export class FunctionStep implements Operation {
 		this.#attempt++;
 		const startedAt = performance.now();
 		const report = await this.#call();
-		const ack =
-			report && (await send({ ...report, attempt: this.#attempt, run_ms: Math.round(performance.now() - startedAt) }));
+		if (!report) {
+			return { phase: "ready" };
+		}
+
+		const runTime = Math.round(performance.now() - startedAt);
+		const ack = await send({ ...report, attempt: this.#attempt, run_ms: runTime });
 		return ack?.pending ? { phase: "backoff", ms: ack.remaining_ms ?? 0 } : { phase: "ready" };
 	}
 

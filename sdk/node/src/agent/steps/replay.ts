@@ -66,18 +66,20 @@ export class Replay {
 		// outcome, the attempt may have ended before the handler received it.
 		const followed = this.hasUnreachedWaits ? history : history.slice(0, -1);
 		this.#covered = followed.findLast((outcome) => outcome.kind === "step" && !cancellationOf(outcome))?.number ?? 0;
-		this.#heldLines = history.length + this.#pending.size > 0 ? [] : undefined;
+		const isReplay = history.length > 0 || this.#pending.size > 0;
+		this.#heldLines = isReplay ? [] : undefined;
 	}
 
 	reach(name: string): void {
-		if (this.#heldLines && (this.#pending.has(name) || this.#unreachedOutcomes.has(name))) {
+		const isKnown = this.#pending.has(name) || this.#unreachedOutcomes.has(name);
+		if (isKnown && this.#heldLines) {
 			this.#heldLines = [];
 		}
 
 		this.#unreachedWaits.delete(name);
 		this.#unreachedPending.delete(name);
-		const wasRecorded = this.#unreachedOutcomes.delete(name);
-		if (wasRecorded || this.#pending.has(name)) {
+		this.#unreachedOutcomes.delete(name);
+		if (isKnown) {
 			this.#reachDeadline = undefined;
 		}
 
@@ -112,7 +114,9 @@ export class Replay {
 
 	/** Ends the replay if the handler has caught up. `next` is the number of the next outcome to deliver. */
 	advance(next = Infinity): void {
-		if (next > this.#covered && !this.hasUnreachedWaits && !this.#unreachedOutcomes.has(this.#lastRecorded)) {
+		const hasCaughtUp =
+			next > this.#covered && !this.hasUnreachedWaits && !this.#unreachedOutcomes.has(this.#lastRecorded);
+		if (hasCaughtUp) {
 			this.#heldLines = undefined;
 		}
 	}

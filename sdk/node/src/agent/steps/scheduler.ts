@@ -92,18 +92,19 @@ export class Scheduler {
 	/** Whether the handler has called `continueAsNew`, and can start no more steps. */
 	get isContinuing(): boolean {
 		const state = this.#state;
-		return (
-			state.phase === "unwinding" ||
-			(state.phase === "returned" && state.continuation !== undefined && !this.acceptsSteps)
-		);
+		if (state.phase === "returned") {
+			return state.continuation !== undefined && !this.acceptsSteps;
+		}
+		return state.phase === "unwinding";
 	}
 
 	/** Whether the handler has returned a result or continued as new, and the attempt is waiting for its steps. */
 	get hasSucceeded(): boolean {
 		const state = this.#state;
-		return (
-			state.phase === "returned" && (state.continuation !== undefined || state.ending.outcome?.outcome === "completed")
-		);
+		if (state.phase !== "returned") {
+			return false;
+		}
+		return state.continuation !== undefined || state.ending.outcome?.outcome === "completed";
 	}
 
 	openSteps(): Iterable<OpenStep> {
@@ -215,7 +216,8 @@ export class Scheduler {
 		}
 
 		// An error after continueAsNew, such as a failed commit in a `finally` block, withdraws the continuation.
-		if (this.phase === "running" || (this.isContinuing && ending.outcome?.outcome === "failed")) {
+		const withdrawsContinuation = this.isContinuing && ending.outcome?.outcome === "failed";
+		if (this.phase === "running" || withdrawsContinuation) {
 			this.replay.end();
 			this.#state = { phase: "returned", ending };
 		}
@@ -343,9 +345,12 @@ export class Scheduler {
 	/** Omits the steps that wait for the delivery of a failure or of the cancellation. */
 	#runnableSteps(steps: readonly OpenStep[]): OpenStep[] {
 		// The cancellation waits for shielded steps, and a failure may wait for the cancellation, so deferring one would deadlock.
-		return steps.filter(
-			(step) => step.cancelled || (this.#cancelling ? step.runsWhileCancelling : !this.failures.deferred.has(step)),
-		);
+		return steps.filter((step) => {
+			if (step.cancelled) {
+				return true;
+			}
+			return this.#cancelling ? step.runsWhileCancelling : !this.failures.deferred.has(step);
+		});
 	}
 
 	/** Takes the next outcome from the history, and delivers it unless it is a failure. */
@@ -390,7 +395,8 @@ export class Scheduler {
 	}
 
 	#release(step: OpenStep): void {
-		if (!this.#awaitsReplay(Math.max(this.delivered, step.number), step.number)) {
+		const position = Math.max(this.delivered, step.number);
+		if (!this.#awaitsReplay(position, step.number)) {
 			this.failures.release();
 			this.#deliver(step);
 		}
@@ -456,7 +462,8 @@ export class Scheduler {
 	#poll(steps: readonly OpenStep[]): number {
 		const waiting = steps.filter(({ phase }) => phase === "waiting");
 		// A wait that is still being registered may be due before the others.
-		if (waiting.length === 0 || this.#isCancellationDue(steps) || steps.some(({ phase }) => phase === "busy")) {
+		const isRegistering = steps.some(({ phase }) => phase === "busy");
+		if (waiting.length === 0 || isRegistering || this.#isCancellationDue(steps)) {
 			return Infinity;
 		}
 
@@ -537,7 +544,8 @@ export class Scheduler {
 
 	#wakeAt(time: number): void {
 		if (time < Infinity) {
-			this.#timer = setTimeout(this.wake, Math.min(Math.max(1, Math.ceil(time - performance.now())), maxTimerDelay));
+			const delay = Math.max(1, Math.ceil(time - performance.now()));
+			this.#timer = setTimeout(this.wake, Math.min(delay, maxTimerDelay));
 		}
 	}
 }

@@ -23,6 +23,8 @@ import { parseTimeout, type CleanupOptions } from "./options.js";
 import { Scheduler } from "./scheduler.js";
 import { enclosingFunction, isInShield, withShield } from "./scope.js";
 
+const maxNameBytes = 200;
+
 /**
  * Runs the steps of one attempt. The handler receives only recorded outcomes. If the attempt must end
  * first, the step's promise stays unsettled, so that no `catch` or `finally` block mistakes that for a failure.
@@ -50,16 +52,14 @@ export class Steps implements StepOwner {
 
 	/** Starts or replays a step. `create` validates the handler's arguments. */
 	start(name: string, create: (owner: StepOwner) => Operation): Promise<unknown> {
-		return this.#admit(
-			`step "${truncate(name, 200)}"`,
-			() => {
-				this.#claim(name);
-				const step = new OpenStep(name, create(this), isInShield(this.context.token));
-				this.scheduler.add(step);
-				return this.#trackUse(step, this.#run(step));
-			},
-			truncate(name, 200),
-		);
+		const begin = () => {
+			this.#claim(name);
+			const step = new OpenStep(name, create(this), isInShield(this.context.token));
+			this.scheduler.add(step);
+			return this.#trackUse(step, this.#run(step));
+		};
+		const shortName = truncate(name, maxNameBytes);
+		return this.#admit(`step "${shortName}"`, begin, shortName);
 	}
 
 	allowCleanup(options: CleanupOptions): Promise<void> {
@@ -154,7 +154,12 @@ export class Steps implements StepOwner {
 	}
 
 	#claim(name: string): void {
-		if (typeof name !== "string" || name === "" || Buffer.byteLength(name) > 200 || /\p{Surrogate}/u.test(name)) {
+		const isValid =
+			typeof name === "string" &&
+			name !== "" &&
+			Buffer.byteLength(name) <= maxNameBytes &&
+			!/\p{Surrogate}/u.test(name);
+		if (!isValid) {
 			throw new TypeError(`the step name "${truncate(name, 100)}" must be a string of 1 to 200 bytes of valid UTF-8`);
 		}
 		if (this.#usedNames.has(name)) {

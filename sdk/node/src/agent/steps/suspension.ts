@@ -59,11 +59,13 @@ export class SuspensionPolicy {
 	}
 
 	#gracePeriod(steps: readonly OpenStep[]): number {
-		if (this.replay.hasUnreachedWaits || (this.replay.hasUnreachedOutcomes && steps.some(isInBranch))) {
+		const { hasUnreachedWaits, hasUnreachedOutcomes } = this.replay;
+		const mayStillBeReplaying = hasUnreachedWaits || (hasUnreachedOutcomes && steps.some(isInBranch));
+		if (mayStillBeReplaying) {
 			return this.periods.replay;
 		}
 
-		const mayHaveWork = this.#concurrent && (this.replay.hasUnreachedOutcomes || !steps.every(isAwaitedChild));
+		const mayHaveWork = this.#concurrent && (hasUnreachedOutcomes || !steps.every(isAwaitedChild));
 		return mayHaveWork ? this.periods.concurrent : this.periods.sequential;
 	}
 

@@ -20,6 +20,12 @@ export function lineSplitter(onLine: (line: string) => void): (chunk: Buffer) =>
 export function readPipe(fd: number, onLine: (line: string) => void): Socket {
 	const split = lineSplitter(onLine);
 	const buffer = Buffer.allocUnsafe(64 << 10);
-	const onread: OnReadOpts = { buffer, callback: (size) => (split(buffer.subarray(0, size)), true) };
+	const onread: OnReadOpts = {
+		buffer,
+		callback(size) {
+			split(buffer.subarray(0, size));
+			return true;
+		},
+	};
 	return new Socket({ fd, writable: false, onread } as SocketConstructorOpts).on("error", () => {}).resume();
 }

@@ -38,7 +38,9 @@ async function main(): Promise<void> {
 		clock: createLeaseClock(clockOrigin),
 		port,
 		write,
-		onExit: (awaitKill) => void (exiting ??= exit(host, awaitKill)),
+		onExit(awaitKill) {
+			exiting ??= exit(host, awaitKill);
+		},
 		onStart(key, lease) {
 			gate.enter(key);
 			if (lease) {

@@ -50,16 +50,17 @@ export class ProcessTree {
 	#members(since: number): number[] {
 		const members = new Set<number>();
 		const candidates = readdirSync("/proc")
-			.flatMap((name) => (/^\d+$/.test(name) && readProcess(Number(name))) || [])
+			.filter((name) => /^\d+$/.test(name))
+			.flatMap((name) => readProcess(Number(name)) ?? [])
 			.filter(({ startTime }) => startTime >= since)
 			.sort((a, b) => a.startTime - b.startTime || a.pid - b.pid); // parents first
 
 		for (const { pid, parent, session } of candidates) {
-			if (
+			const isMember =
 				this.#sessions.has(session) ||
 				members.has(parent) ||
-				readProcFile(pid, "environ").includes(`${markerVariable}=${this.marker}`)
-			) {
+				readProcFile(pid, "environ").includes(`${markerVariable}=${this.marker}`);
+			if (isMember) {
 				members.add(pid);
 				if (session === pid) {
 					this.#sessions.add(session);
@@ -83,10 +84,15 @@ export function sendKill(pid: number): boolean {
 function readProcess(pid: number): ProcessInfo | undefined {
 	const stat = readProcFile(pid, "stat");
 	const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
-	const exited = stat === "" || (fields[0] === "Z" && fields[17] === "1"); // a zombie with more than one thread is still running
-	return exited
-		? undefined
-		: { pid, parent: Number(fields[1]), session: Number(fields[3]), startTime: Number(fields[19]) };
+	const state = fields[0];
+	const threads = fields[17];
+
+	// A zombie with more than one thread is still running.
+	const exited = stat === "" || (state === "Z" && threads === "1");
+	if (exited) {
+		return undefined;
+	}
+	return { pid, parent: Number(fields[1]), session: Number(fields[3]), startTime: Number(fields[19]) };
 }
 
 function readProcFile(pid: number, name: string): string {

@@ -22,8 +22,10 @@ export class StartGate {
 	 */
 	close(unlessStarted?: number): number | undefined {
 		const last = Atomics.load(this.cell, 0);
-		const changed =
-			last !== closed && Number(last) !== unlessStarted && Atomics.compareExchange(this.cell, 0, last, closed) === last;
-		return changed ? Number(last) : undefined;
+		if (last === closed || Number(last) === unlessStarted) {
+			return undefined;
+		}
+		const previous = Atomics.compareExchange(this.cell, 0, last, closed);
+		return previous === last ? Number(last) : undefined;
 	}
 }

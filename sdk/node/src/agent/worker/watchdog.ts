@@ -79,14 +79,20 @@ function checkLease(): void {
 		} else if (now >= abortAt) {
 			host.notify("stop", key, "lease_lost", "");
 		}
-		delay = Math.min(delay, (now < abortAt ? abortAt : killAt) - now);
+		const nextDeadline = now < abortAt ? abortAt : killAt;
+		delay = Math.min(delay, nextDeadline - now);
 	}
 	setTimeout(checkLease, delay);
 }
 
 function killWorker(): void {
 	try {
-		for (let round = 0; round < maxKillRounds && tree.kill(); round++);
+		for (let round = 0; round < maxKillRounds; round++) {
+			const foundProcess = tree.kill();
+			if (!foundProcess) {
+				break;
+			}
+		}
 	} finally {
 		sendKill(-process.pid);
 		sendKill(process.pid);
