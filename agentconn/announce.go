@@ -68,7 +68,9 @@ func (h *Hub) ReannounceSessions(ctx context.Context) {
 	}
 }
 
-// isQuiet reports whether a leader has handled all of the agent's reports. s.mu must be held.
+// isQuiet reports whether a leader has handled all of the agent's reports. The node infers this from
+// a heartbeat that the leader acknowledged at least reportSettleTime after the last report. s.mu must
+// be held.
 func (s *session) isQuiet() bool {
 	return s.resume.heartbeat != nil && s.heartbeats.lastAckedAt.Sub(s.resume.reportedAt) >= reportSettleTime
 }
@@ -105,7 +107,9 @@ func (s *session) announceToLeader() {
 	s.sendToLeader(env)
 }
 
-// offerResumption adds the state that a quiet agent would send after a welcome to its announcement.
+// offerResumption lets the leader resume the session without a round trip to the agent. If the agent
+// is quiet, it adds to the announcement what the agent would otherwise send after a new welcome,
+// including its latest heartbeat if that is still unacknowledged.
 //
 // Repeating a heartbeat is as safe as delivering it late: the agent measures its lease from the time
 // that it sent the heartbeat, and the leader from a time after it arrived.
@@ -132,6 +136,7 @@ type dueSession struct {
 	announceBy time.Time // when half of the lease has passed; long ago for a new session
 }
 
+// sessionsByUrgency returns all sessions, starting with the one that must be announced first.
 func (h *Hub) sessionsByUrgency() (due []dueSession) {
 	for _, s := range h.listSessions() {
 		s.mu.Lock()

@@ -83,9 +83,12 @@ func (t *attemptTracker) updateFromMessage(m *wire.Message) {
 	case m.Reject != nil:
 		t.untrack(wire.AssignedAttempt{Job: m.Reject.Job, Fence: m.Reject.Fence})
 	case m.Heartbeat != nil:
+		// The heartbeat lists every attempt that the agent holds. Mark them all as unlisted, and let the
+		// calls below restore those that it lists. The others stay tracked, because the leader has not
+		// processed this heartbeat yet.
 		for key, state := range t.states {
 			if state == attemptQueued || state == attemptRunning {
-				t.states[key] = attemptUnlisted // keep tracking the attempt until the leader has processed this heartbeat
+				t.states[key] = attemptUnlisted
 			}
 		}
 		for _, assigned := range m.Heartbeat.AssignedAttempts {
@@ -184,6 +187,9 @@ type attemptSnapshot struct {
 	highestDispatchNumber uint64
 }
 
+// snapshotAttempts lists the agent's attempts for an announcement. Before the welcome, it also marks
+// the attempts that have a pending result as unverified. The hello may have listed such an attempt as
+// assigned too, but the announcement lists it only as a result, so the leader will not check that claim.
 func (s *session) snapshotAttempts() (snapshot attemptSnapshot) {
 	s.mu.Lock()
 
@@ -194,7 +200,7 @@ func (s *session) snapshotAttempts() (snapshot attemptSnapshot) {
 		switch state {
 		case attemptResultPending:
 			snapshot.pendingResults = append(snapshot.pendingResults, attempt)
-			if !s.welcomeSent { // the hello may also list it as assigned, but the leader will not check that claim
+			if !s.welcomeSent {
 				s.attempts.markUnverified(key)
 			}
 		case attemptDispatched, attemptUnlisted:

@@ -54,7 +54,7 @@ type ActiveCall struct {
 type callTable struct {
 	lastCallID    uint64
 	openCallsByID map[uint64]*ActiveCall
-	// moving is set if the session closes after its open calls.
+	// moving is set while the agent moves to another node. The session finishes its open calls, but accepts no new ones.
 	moving bool
 }
 
@@ -95,6 +95,7 @@ func (h *Hub) Call(ctx context.Context, agent model.Key, c wire.Call) (*ActiveCa
 func (a *ActiveCall) Next(ctx context.Context) (wire.Message, error) {
 	for {
 		a.mu.Lock()
+		// The caller is done with the message that Next returned last, so stop charging for it.
 		a.memory.Shrink(a.unreadBytes)
 		if len(a.unreadMessages) > 0 {
 			m := a.unreadMessages[0]
@@ -157,6 +158,7 @@ func (a *ActiveCall) Close(reason string) {
 // handleCallMessage handles a chunk, credit or reply from the agent. Messages for a finished call
 // are ignored.
 func (s *session) handleCallMessage(m *wire.Message) *closeReason {
+	// A chunk that names a job is that job's streamed output, and belongs to no call.
 	if m.Chunk != nil && m.Chunk.Job != 0 {
 		return s.handleOutputChunk(m.Chunk)
 	}
@@ -229,7 +231,8 @@ func (a *ActiveCall) wakeWaiters() {
 	chanutil.Notify(a.inputCreditAvailable)
 }
 
-// failOpenCalls fails all open calls after the agent has disconnected.
+// failOpenCalls fails all open calls after the agent has disconnected. It also releases the memory of
+// the payloads that were never written.
 func (s *session) failOpenCalls() {
 	s.mu.Lock()
 	open := s.calls.openCallsByID
@@ -275,6 +278,7 @@ func sanitizeReply(r *wire.Reply) {
 	}
 }
 
+// sanitizeChunk normalizes a chunk of a call in place. Data that is not valid JSON is passed on as raw bytes.
 func sanitizeChunk(c *wire.Chunk) {
 	switch {
 	case c.LogLine != nil:

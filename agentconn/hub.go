@@ -236,7 +236,9 @@ func (h *Hub) indexSession(s *session) bool {
 	}
 
 	h.sessionsByID[s.id] = s
-	if old == nil { // otherwise wait for the welcome, because the leader rejects a second process
+	// If the agent already has a session, this one may come from a second process, which the leader
+	// rejects. Calls therefore keep going to the old session until the leader welcomes the new one.
+	if old == nil {
 		h.sessionsByAgent[s.agentKey] = s
 	}
 	return true

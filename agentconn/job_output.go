@@ -107,6 +107,7 @@ func (s *session) handleOutputChunk(chunk *wire.Chunk) *closeReason {
 		return nil
 	}
 
+	// Pass on invalid JSON as raw bytes. The newline keeps the length the same, since OutputLength counts one after Data.
 	if len(chunk.Data) > 0 && !chunk.Data.Valid() {
 		chunk.Data, chunk.Bytes = nil, append(chunk.Data, '\n')
 	}
@@ -114,6 +115,7 @@ func (s *session) handleOutputChunk(chunk *wire.Chunk) *closeReason {
 	chunk.LogLine = nil
 	chunk.Progress = nil
 
+	// The agent is charged for the chunk as it was sent, so take the cost before masking changes its length.
 	cost := chunk.CreditCost()
 	flushed := mask.nextOutput(chunk)
 	return s.storeOutput(key, cost, flushed, *chunk)
@@ -146,6 +148,7 @@ func (s *session) storeOutput(key attemptKey, cost int64, chunks ...wire.Chunk) 
 		if chunk.OutputLength() == 0 {
 			continue
 		}
+		// The agent supplies the offsets. Never let a chunk overlap the previous one, or start before zero.
 		if n := len(output.chunks); n > 0 {
 			last := &output.chunks[n-1]
 			chunk.OutputOffset = max(chunk.OutputOffset, last.OutputOffset+last.OutputLength())
@@ -195,6 +198,8 @@ func (r *outputRegistry) grantCredit(output *attemptOutput, firstUnread int) {
 		return
 	}
 
+	// The credit is negative if masking has stored more than the agent was charged for. That debt is
+	// carried over to the next grant.
 	output.firstUncreditedChunk = max(output.firstUncreditedChunk, firstUnread)
 	output.creditAdjustment = min(credit, 0)
 	credit = max(credit, 0)
@@ -234,8 +239,11 @@ func (r *outputRegistry) discardChunksBefore(output *attemptOutput, end int) {
 }
 
 // mustDiscard reports whether a retention limit requires discarding the oldest chunk of output, which has
-// the given index. Chunks that a lossy reader has yet to read may double the total. Otherwise, a
-// full registry would discard them before even the fastest reader woke up.
+// the given index.
+//
+// A full registry normally discards a chunk as soon as flow control allows. Lossy readers take no part in
+// flow control, so they would lose every chunk before they could wake up. A chunk that one of them has
+// yet to read is therefore kept until the registry reaches twice its limit.
 func (r *outputRegistry) mustDiscard(output *attemptOutput, index int) bool {
 	switch {
 	case output.bufferedBytes > maxRetainedBytesPerAttempt, r.totalBytes > 2*r.maxTotalBytes:
@@ -251,7 +259,9 @@ func (r *outputRegistry) mustDiscard(output *attemptOutput, index int) bool {
 	return true
 }
 
-// endOutput handles a result. It ignores the result of another agent's attempt.
+// endOutput ends an attempt's output when its result arrives. It stores the bytes that masking held
+// back, and adds a warning to the result if masking changed the output. An agent cannot end the output
+// of another agent's attempt.
 func (s *session) endOutput(result *wire.Result) {
 	key := attemptKey{result.Job, result.Fence}
 	mask, assigned := s.assignedAttemptMask(key)
@@ -265,6 +275,7 @@ func (s *session) endOutput(result *wire.Result) {
 	if registry.outputCount.Load() == 0 {
 		return
 	}
+	// An attempt that is not assigned in this session still belongs to the agent if the agent sent its output earlier.
 	ownsAttempt := assigned || (s.hasOutput(key) && s.mayUseAgentID())
 	if ownsAttempt {
 		registry.markAttemptEnded(key)
@@ -307,7 +318,9 @@ func (r *outputRegistry) detachSession(s *session) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, output := range r.byAttempt {
-		awaited := false // readers are waiting for this session's first chunk
+		// An output without an agent was created by a reader, and has no chunks yet. If its attempt belongs
+		// to this session, the reader must learn of the disconnection too.
+		awaited := false
 		if output.agentKey == "" {
 			_, awaited = s.assignedAttemptMask(output.attemptKey)
 		}
@@ -426,6 +439,7 @@ func (r *OutputReader) Next(ctx context.Context) (wire.Chunk, error) {
 	registry.mu.Lock()
 	defer registry.mu.Unlock()
 	for {
+		// A lossy reader skips the chunks that were discarded before it could read them.
 		r.nextChunkIndex = max(r.nextChunkIndex, output.firstChunkIndex)
 		switch {
 		case r.nextChunkIndex < output.endChunkIndex():
@@ -451,7 +465,8 @@ func (r *OutputReader) Next(ctx context.Context) (wire.Chunk, error) {
 	}
 }
 
-// trimChunkPrefix returns c without its first n bytes.
+// trimChunkPrefix returns c without its first n bytes. The rest of a JSON chunk is no longer JSON, so it
+// becomes raw bytes, including the newline that follows Data. Other readers share Data, so it is copied.
 func trimChunkPrefix(c wire.Chunk, n int64) wire.Chunk {
 	if len(c.Data) > 0 {
 		c.Bytes = append(c.Data[n:len(c.Data):len(c.Data)], '\n')

@@ -102,7 +102,8 @@ func (s *session) logBufferFor(key attemptKey) *logBuffer {
 	return buffer
 }
 
-// bufferLog buffers the lines of log, and appends any full batches to out.
+// bufferLog buffers the lines of log, and appends any full batches to out. Once the attempt exceeds its
+// rate limit, bufferLog sends no more batches, and keeps only the newest lines for the next flush.
 func (s *session) bufferLog(out []wire.Message, log *wire.Log) []wire.Message {
 	s.hub.metrics.logLinesReceived.Add(float64(len(log.Lines)))
 	key := attemptKey{log.Job, log.Fence}
@@ -209,6 +210,7 @@ func (s *session) onLogTimer() {
 	}
 
 	s.sendBufferedLogs()
+	// An empty buffer still records how much of the burst is used, so it stays until the burst has recovered.
 	for key, buffer := range s.logBuffers {
 		buffer.burstBytesUsed -= logBytesPerInterval
 		if buffer.burstBytesUsed <= 0 {

@@ -137,7 +137,7 @@ func (s *LogSubscriber) Enqueue(update LogUpdate) {
 		default: // the subscriber has emptied the queue
 		}
 	}
-	s.updates <- update
+	s.updates <- update // cannot block: there is room now, and s.mu keeps other senders out
 }
 
 // Close ends the subscription. It may be called more than once.
@@ -177,6 +177,7 @@ func (h *Hub) publishLog(id job.ID, m *wire.Message) {
 
 	update := LogUpdateFromMessage(m)
 	lines := update.Lines
+	// Send at least one update, because a progress update has no lines.
 	for {
 		n := linesInNextUpdate(lines)
 		update.Lines = lines[:n:n]

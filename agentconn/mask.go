@@ -156,6 +156,7 @@ func (s *session) maskFor(ctx context.Context, key attemptKey) (*attemptMask, er
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	// Cache the mask only for the agent's own attempts, and never replace one that a dispatch set during the lookup.
 	if _, dispatched := s.attempts.masks[key]; !dispatched && s.attempts.isAssigned(key) {
 		s.attempts.setMask(key, mask)
 	}
@@ -166,13 +167,15 @@ func (s *session) maskFor(ctx context.Context, key attemptKey) (*attemptMask, er
 // returns a rejection to send to the agent, so that no later attempt resumes from corrupted state.
 func (am *attemptMask) apply(m *wire.Message) (rejection *wire.Message) {
 	switch {
-	case am == nil:
+	case am == nil: // the attempt has no secrets
 	case m.Result != nil:
 		am.maskFailure(m.Result.Error)
 		m.Result.Warning = am.maskText(m.Result.Warning, secret.Edges{})
 		am.maskReturnValue(m.Result)
 		if failure := m.Result.Error; failure != nil && am.rejectedProgress {
-			// The SDKs treat the rejection as permanent, but the next attempt receives the current values.
+			// This node rejected a step or checkpoint only because it does not know the attempt's secrets.
+			// The SDKs report a rejection as a permanent failure. Make it retryable, because the next
+			// attempt receives the current secrets, which the node can mask.
 			failure.Kind = secret.ErrorKind
 			failure.BaseKinds = nil
 			failure.Permanent = false
@@ -267,7 +270,8 @@ func (am *attemptMask) describeUnsafeStep(step *wire.Step) string {
 	case am.masker == nil && hasData:
 		am.rejectedProgress = true
 		return "the step is " + withheldText
-	case len(step.Result) > 0 && !bytes.Equal(am.maskJSON(slices.Clone(step.Result)), step.Result): // a replay would get the masked value
+	case len(step.Result) > 0 && !bytes.Equal(am.maskJSON(slices.Clone(step.Result)), step.Result):
+		// Masking is not an option here, because a replay of the step would return the masked value.
 		return "the result contains the value of a secret; leave it out, because every attempt receives the job's secrets"
 	case hasChildren && am.masker.Contains(step.Children.Jobs):
 		return "a child contains the value of a secret; list the secret's name in the child's secrets option instead"
@@ -277,8 +281,10 @@ func (am *attemptMask) describeUnsafeStep(step *wire.Step) string {
 	return ""
 }
 
-// maskLog masks log lines. An SDK replaces the middle of an oversized text with a line that starts with
-// an ellipsis, so the lines around such a line may be partial.
+// maskLog masks log lines. A secret can be cut in two at the edge of a line, so maskLog tells the masker
+// which edges may be cuts. A cut occurs after a continued line, after dropped lines, and around a note,
+// which is the line starting with an ellipsis that an SDK puts in place of the middle of an oversized
+// text. After the first cut, the start of every later line is treated as one.
 func (am *attemptMask) maskLog(log *wire.Log) {
 	isNote := func(i int) bool { return i < len(log.Lines) && strings.HasPrefix(log.Lines[i].Text, "…") }
 	for i := range log.Lines {
@@ -290,7 +296,8 @@ func (am *attemptMask) maskLog(log *wire.Log) {
 }
 
 // maskChunk masks a chunk without changing its length, because output offsets and flow control depend
-// on the length. It leaves raw chunks to nextOutput if the secrets are known.
+// on the length. Masked JSON is therefore padded with spaces. If the secrets are known, maskChunk leaves
+// raw chunks to nextOutput, which also finds a secret that spans chunks.
 func (am *attemptMask) maskChunk(chunk *wire.Chunk) {
 	if am.masker == nil || len(chunk.Data) > 0 {
 		am.maskBytes(chunk.Bytes)
@@ -303,8 +310,12 @@ func (am *attemptMask) maskChunk(chunk *wire.Chunk) {
 	}
 }
 
-// nextOutput masks a raw chunk in place, which may move bytes from its end to the next chunk. If chunk is
-// JSON or empty, nextOutput instead returns the bytes that were held back, which precede chunk.
+// nextOutput passes the next chunk of an attempt's output through the masker. am may be nil.
+//
+// A secret can span raw chunks, so the masker holds back the end of a chunk until it knows what follows.
+// nextOutput masks a raw chunk in place and removes those bytes from it. A JSON or empty chunk is left
+// unchanged, and releases all held bytes. In both cases, flushed has the released bytes of earlier
+// chunks, and must be stored before chunk.
 func (am *attemptMask) nextOutput(chunk *wire.Chunk) (flushed wire.Chunk) {
 	if am == nil || am.masker == nil {
 		return flushed
@@ -314,7 +325,8 @@ func (am *attemptMask) nextOutput(chunk *wire.Chunk) (flushed wire.Chunk) {
 	if len(chunk.Data) == 0 && len(chunk.Bytes) > 0 {
 		offset, masked := output.stream.Next(am.masker, chunk.OutputOffset, chunk.Bytes)
 
-		// Bytes that were held back get their own chunk, because a retry may keep them and discard chunk.
+		// The released bytes of earlier chunks get their own chunk. A retry replaces the output since the
+		// last completed step, so it may keep those bytes and discard this chunk.
 		held := min(max(chunk.OutputOffset-offset, 0), int64(len(masked)))
 		flushed = wire.Chunk{
 			Job:             chunk.Job,
@@ -325,7 +337,7 @@ func (am *attemptMask) nextOutput(chunk *wire.Chunk) (flushed wire.Chunk) {
 		}
 		chunk.OutputOffset, chunk.Bytes = offset+held, masked[held:]
 	} else {
-		output.stream.Next(am.masker, chunk.OutputOffset, nil) // detects a gap
+		output.stream.Next(am.masker, chunk.OutputOffset, nil) // adds no bytes, but drops the held ones if a gap precedes chunk
 		flushed = wire.Chunk{Job: chunk.Job, Fence: chunk.Fence, PrecedingLogSeq: output.logSeq}
 		flushed.OutputOffset, flushed.Bytes = output.stream.Flush(am.masker, chunk.OutputLength())
 	}

@@ -290,8 +290,9 @@ func (s *session) readFrame(ctx context.Context) ([]wire.Message, *closeReason) 
 // readFrameBytes reads one frame from r into buf, growing buf as needed. It stops after MaxFrameSize+1
 // bytes. The extra byte lets the decoder detect an oversized frame.
 //
-// For a large frame, readFrameBytes waits in reserveLargeFrame, even if the frame is the hello. Once the hello
-// has been received, each part of a large frame extends the read deadline.
+// A frame is large once it reaches partBytes. readFrameBytes then waits in reserveLargeFrame, even if the frame
+// is the hello. The agent cannot send heartbeats in the middle of a frame, so once the hello has been received,
+// each part of a large frame extends the read deadline, until the frame's own deadline has passed.
 func (s *session) readFrameBytes(r io.Reader, buf []byte) ([]byte, error) {
 	const part = 64 << 10
 	limit := wire.MaxFrameSize

@@ -45,6 +45,7 @@ func (h *Hub) accept(w http.ResponseWriter, r *http.Request, authorization Autho
 		Subprotocols:    wire.Subprotocols(),
 		CompressionMode: websocket.CompressionDisabled,
 		OnPingReceived: func(context.Context, []byte) bool {
+			// The library is about to write a pong, and the deadline of the last write may have passed long ago.
 			s.setWriteDeadline()
 			return true
 		},
@@ -155,6 +156,7 @@ func (r *hijackRecorder) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 		return nil, nil, err
 	}
 	r.conn = conn
+	// Replace the HTTP server's buffers with smaller ones, unless that would lose buffered data.
 	if rw.Reader.Buffered()+rw.Writer.Buffered() == 0 {
 		rw = bufio.NewReadWriter(bufio.NewReaderSize(r.conn, socketBufferSize), bufio.NewWriterSize(conn, socketBufferSize))
 	}

@@ -186,7 +186,8 @@ func sanitizeResult(r *wire.Result) string {
 		if r.ParsedOutcome() != job.OutcomeCompleted {
 			return replaceWithPermanentFailure(r, err.Error())
 		}
-		// The work is done, so the success stands.
+		// The handler succeeded, and a failure would discard its finished work. Keep the outcome, report
+		// the problem as a warning, and clear the fields that a completed result must not have.
 		r.Warning = cmp.Or(r.Warning, err.Error())
 		r.SnoozeMillis = 0
 		r.Waits = nil
@@ -210,6 +211,8 @@ func sanitizeResult(r *wire.Result) string {
 	return sanitizeReturnValue(r)
 }
 
+// sanitizeReturnValue clears or discards a return value that cannot be stored. It returns an error kind
+// if the agent sent an invalid value, and "" otherwise.
 func sanitizeReturnValue(r *wire.Result) string {
 	size := len(r.Result) + len(r.ResultBytes)
 	switch {
@@ -262,7 +265,7 @@ func sanitizeLogLines(lines []wire.LogLine) {
 	for i := range lines {
 		line := &lines[i]
 		line.Text = sanitizeText(line.Text, maxLogLineBytes)
-		line.DroppedLinesBefore = min(max(line.DroppedLinesBefore, 0), max(line.Seq-1, 0))
+		line.DroppedLinesBefore = min(max(line.DroppedLinesBefore, 0), max(line.Seq-1, 0)) // only Seq-1 lines precede it
 		line.DroppedBytesBefore = max(line.DroppedBytesBefore, 0)
 		switch line.Level {
 		case "debug", "info", "warn", "error", "stdout", "stderr":
@@ -319,7 +322,7 @@ func sanitizeHandlerStatuses(statuses []wire.HandlerStatus) string {
 		status := &statuses[i]
 		status.Cause = sanitizeText(status.Cause, maxReasonBytes)
 		status.FailingMillis = clampMillis(status.FailingMillis)
-		types += max(len(status.Types), 1)
+		types += max(len(status.Types), 1) // count a status without types too, so that the limit also bounds the list
 		for _, typ := range status.Types {
 			if problem := job.ValidateTypePattern(typ); problem != "" {
 				return fmt.Sprintf("handlers[%d] has a type that %s", i, problem)

@@ -14,7 +14,9 @@ import (
 )
 
 // sanitizeStep normalizes a step message in place. It describes the problem, or returns "" if the step is valid.
-// It leaves exactly one request in the message.
+//
+// A step message makes one request, but an agent could set the fields of several. sanitizeStep keeps only the
+// first request that it finds. A message with none of those fields reports how a step's function ended.
 func sanitizeStep(step *wire.Step) string {
 	received := *step
 	*step = wire.Step{
@@ -72,6 +74,8 @@ func areStepNames(names []string) bool {
 	return len(names) <= job.MaxSteps && !slices.ContainsFunc(names, isInvalid)
 }
 
+// sanitizeFunctionStep normalizes the outcome of a step's function, and describes its problem or returns "".
+// A failure keeps its retry policy and has no result. A success keeps its result and has no retry policy.
 func sanitizeFunctionStep(step *wire.Step) string {
 	step.RunMillis = clampMillis(step.RunMillis)
 	step.SnoozeMillis = clampMillis(step.SnoozeMillis)
@@ -117,6 +121,8 @@ func sanitizeWait(wait *wire.StepWait) string {
 	return ""
 }
 
+// sanitizeRace normalizes the signals and timers of a race, and describes their problem or returns "".
+// Each entry is either a signal or a timer, never both. Other kinds of step have none.
 func sanitizeRace(children *wire.StepChildren) string {
 	switch {
 	case children.Kind != job.StepRace:

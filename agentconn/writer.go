@@ -23,8 +23,9 @@ type sendQueue struct {
 	writerActive bool
 }
 
-// sendToAgent queues messages for the agent without blocking. The leader limits the bytes of
-// dispatches. If the queue exceeds its limit on the number of messages, the session is closed.
+// sendToAgent queues messages for the agent without blocking. If the queue exceeds its limit on the
+// number of messages, the session is closed. The size of dispatches is not checked here, because the
+// leader already limits it.
 func (s *session) sendToAgent(msgs []wire.Message) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -39,10 +40,12 @@ func (s *session) sendWithNextFrame(msgs []wire.Message) {
 	s.enqueue(msgs)
 }
 
-// enqueue adds msgs to the send queue. s.mu must be held.
+// enqueue adds msgs to the send queue, and updates the session's state from what the leader tells the
+// agent. s.mu must be held.
 func (s *session) enqueue(msgs []wire.Message) {
 	if s.closeReason != nil {
-		// The session's final envelope tells the leader which dispatches the agent may have received.
+		// Dropping a dispatch is safe. The session's final envelope lists the dispatches that the agent may
+		// have received, so the leader learns that this one never arrived.
 		return
 	}
 
@@ -129,6 +132,7 @@ func (s *session) takeSendQueue() ([]wire.Message, *closeReason) {
 	defer s.mu.Unlock()
 
 	msgs := s.sendQueue.msgs
+	// The batch counts toward the queue's limits until it has been written. The loop below adds up its bytes.
 	s.sendQueue = sendQueue{unwrittenMessages: len(msgs), writerActive: true}
 	s.writingPayloads.release()
 	s.writingPayloads = s.queuedPayloads

@@ -43,6 +43,7 @@ func (r *Relay) CallAgents(
 		defer request.closeInputReaders()
 	}
 
+	// A call to a single node needs no goroutine.
 	if len(byNode) == 1 {
 		for node, request := range byNode {
 			r.callAgentsOnNode(ctx, node, request, &sink)
@@ -136,6 +137,8 @@ func (r *Relay) callAgentsOnNode(ctx context.Context, node string, request *perN
 		unanswered[agent] = true
 		envs[i].Agent = string(agent)
 	}
+	// The request has one envelope for each agent, and only the first carries the call. If the caller streams
+	// input, that envelope's Session field holds the ID with which the remote node fetches the input.
 	envs[0].Messages = []wire.Message{{Call: request.call}}
 	if len(request.inputReaders) > 0 {
 		id := rand.Text()
@@ -230,7 +233,7 @@ func (r *Relay) callAgent(ctx context.Context, agent model.Key, call *wire.Call,
 	for {
 		m, err := active.Next(ctx)
 		if err != nil {
-			m = *failureReply(err)
+			m = *failureReply(err) // a reply, so it ends the loop
 		}
 		if !sink.deliver(ctx, agent, &m) || m.Reply != nil {
 			return
@@ -238,7 +241,8 @@ func (r *Relay) callAgent(ctx context.Context, agent model.Key, call *wire.Call,
 	}
 }
 
-// serveCall calls this node's agents on behalf of another node.
+// serveCall calls this node's agents on behalf of another node. See callAgentsOnNode for the layout of
+// the request.
 func (r *Relay) serveCall(ctx context.Context, from string, body []byte, send func([]byte) error) error {
 	envs, err := decodeRequest(body, wire.KindCall)
 	if err != nil {

@@ -28,7 +28,8 @@ func (r *Relay) forwardToLeader(envs []wire.Envelope) {
 
 	sent := leader != "" && r.sendEnvelopes(leader, methodEnvelopesToLeader, 0, envs)
 	if !sent {
-		// The envelopes are not buffered. An announcement lets the leader reconcile the sessions instead.
+		// The envelopes are lost, and are not kept for a retry. Instead, this node announces its sessions
+		// again, which tells the leader the current state of each one.
 		r.scheduleAnnounceToLeader()
 	}
 }
@@ -80,8 +81,9 @@ func (r *Relay) sendEnvelopes(node, method string, term uint64, envs []wire.Enve
 	return sentAll
 }
 
-// batchEnvelopes splits envelopes, in order, into batches of about wire.TargetFrameSize. It yields
-// each batch with an upper bound on its encoded size.
+// batchEnvelopes splits envelopes, in order, into batches of about wire.TargetFrameSize. An envelope
+// whose messages do not fit in one frame is split into several parts. It yields each batch with an
+// upper bound on its encoded size.
 func batchEnvelopes(envs []wire.Envelope) iter.Seq2[[]wire.Envelope, int] {
 	return func(yield func([]wire.Envelope, int) bool) {
 		batch := make([]wire.Envelope, 0, len(envs))

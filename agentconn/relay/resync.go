@@ -53,7 +53,9 @@ func (r *Relay) publishLeadership() {
 	r.leadershipSnapshot.Store(view)
 }
 
-// LeaderChanged records the ID of the new leader, or "" if there is none.
+// LeaderChanged records the ID of the new leader, or "" if there is none. If another node has become
+// the leader, it schedules an announcement of this node's sessions. Unless that leader has already
+// requested them, the announcement waits up to announceRequestWait for the request.
 func (r *Relay) LeaderChanged(id string) {
 	r.mu.Lock()
 	if id != "" && id != r.leaderID {
@@ -95,6 +97,7 @@ func (r *Relay) BeginTerm(term uint64) (end func()) {
 		defer r.mu.Unlock()
 		r.isLeader = false
 		clear(r.nodesNeedingResync)
+		// If the next leader is already known, it must learn about this node's sessions.
 		if r.leaderID != "" && r.leaderID != r.nodeID {
 			r.needsAnnounceToLeader = true
 		}
@@ -189,6 +192,7 @@ func (r *Relay) sendPendingAnnouncements(ctx context.Context, current *announcem
 	}
 
 	var nodes []string
+	// The leader keeps a node pending until its link is up. A node that no longer leads just forgets them all.
 	for node := range r.nodesNeedingResync {
 		if !view.isLocal || r.mesh.Connected(node) {
 			nodes = append(nodes, node)
@@ -212,8 +216,9 @@ func (r *Relay) sendPendingAnnouncements(ctx context.Context, current *announcem
 	return isAnnouncementPending || len(r.nodesNeedingResync) > 0
 }
 
-// announcement announces a node's sessions in the background. That takes seconds with a large fleet,
-// so a new leader must not have to wait for the announcement that was meant for the previous one.
+// announcement announces a node's sessions in the background. With a large fleet that takes seconds,
+// during which the leader can change again. restart therefore cancels the announcement in progress, so
+// that the new leader does not have to wait for it.
 type announcement struct {
 	cancel  context.CancelFunc
 	running sync.WaitGroup
