@@ -20,6 +20,9 @@ import (
 // such as "1h30m". Each request type that contains durations therefore has a MarshalJSON method
 // that uses the options below. The options also apply to structs nested in the request, such as
 // RetryPolicy.
+//
+// Each method converts its receiver to a local type named plain, which has the same fields but no
+// methods. Otherwise, the method would call itself forever.
 
 // requestJSONOptions encode durations as strings and do not escape <, > and &. In other respects
 // they behave like encoding/json.

@@ -88,7 +88,7 @@ func (a Action) CommandLine() string {
 func commandLine(args []string) string {
 	words := append([]string{"orrery"}, args...)
 	for i, word := range words {
-		if word == "" || strings.Trim(word, shellSafeCharacters) != "" {
+		if word == "" || strings.Trim(word, shellSafeCharacters) != "" { // only an unsafe character survives the trim
 			words[i] = "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
 		}
 	}
@@ -100,6 +100,7 @@ const shellSafeCharacters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXY
 // AsCommand words the action as a command line in backticks, for use as an argument of [Advisef].
 func (a Action) AsCommand() Advice { return a.worded("`" + a.CommandLine() + "`") }
 
+// worded returns a sentence that consists of text, which stands for the action.
 func (a Action) worded(text string) Advice {
 	return Advice{Text: text, Parts: []AdvicePart{{Text: text, Action: &a}}}
 }
@@ -109,6 +110,8 @@ func (a Action) resolve() Action {
 	form := actionForms[a.Kind]
 	a.Placeholders = nil
 
+	// fill substitutes the known values into a template. A placeholder without a value stays in the
+	// text, and is added to a.Placeholders for the user to replace.
 	fill := func(template string, escape func(string) string) string {
 		return expand(template, func(placeholder string) string {
 			value := a.valueOf(placeholder)
@@ -139,6 +142,7 @@ func (a Action) resolve() Action {
 		}
 	}
 
+	// An operand that starts with a dash would be parsed as a flag, unless it follows "--".
 	command := strings.Fields(form.command)
 	looksLikeFlag := func(word string) bool { return strings.HasPrefix(word, "-") }
 	if slices.ContainsFunc(operands, looksLikeFlag) {
@@ -149,6 +153,7 @@ func (a Action) resolve() Action {
 	return a
 }
 
+// valueOf returns the subject or argument that replaces a placeholder, or "" if it is not known.
 func (a Action) valueOf(placeholder string) string {
 	switch placeholder {
 	case "ID", "NAME", "KEY":

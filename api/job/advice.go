@@ -57,8 +57,10 @@ func (a Advice) MentionsIn(namespace string) Advice {
 // argument is worded as an HTTP request. An [Advice] argument, such as the result of
 // [Action.AsCommand], is inserted with its actions.
 func Advisef(format string, args ...any) Advice {
-	// fmt does not report where it puts an argument, so each nested sentence is formatted as a
-	// separator. The separator grows until no other argument contains it.
+	// fmt does not report where it puts an argument. To find out, format each nested sentence as a
+	// separator, split the text at the separators, and insert the sentences between the pieces.
+	//
+	// The separator must not occur in the text itself, so first lengthen it until it does not.
 	text := fmt.Sprintf(format, args...)
 	slots := adviceSlots{separator: "\x00\x01"}
 	for strings.Contains(text, slots.separator) {

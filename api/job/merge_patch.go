@@ -21,6 +21,8 @@ func (j JSON) MergePatch(patch JSON) JSON {
 	return appendMergePatched(nil, parseJSONTree(j, keepArraysRaw), parseJSONTree(patch, keepArraysRaw))
 }
 
+// appendMergePatched appends the result of applying patch to target, which is nil if the value does not
+// exist yet. It writes the target's fields first, in their order, and then the fields that the patch adds.
 func appendMergePatched(dst JSON, target, patch *jsonNode) JSON {
 	if !patch.isObject {
 		return append(dst, patch.raw...)
@@ -29,6 +31,7 @@ func appendMergePatched(dst JSON, target, patch *jsonNode) JSON {
 		target = &jsonNode{}
 	}
 
+	// An object can repeat a name. patched ensures that a name in the patch is written at most once.
 	patched := make(map[string]bool, len(patch.children))
 	dst = append(dst, '{')
 	emptyLen := len(dst)
@@ -70,6 +73,7 @@ func (j JSON) Difference(want JSON) JSON {
 	return diffJSONNodes(parseJSONTree(j, parseArrays), parseJSONTree(want, parseArrays))
 }
 
+// diffJSONNodes implements Difference. It compares two objects field by field, and any other values whole.
 func diffJSONNodes(have, want *jsonNode) JSON {
 	if !want.isObject || !have.isObject {
 		if len(want.raw) == 0 || equalJSON(have, want) {
@@ -224,6 +228,7 @@ const (
 func parseJSONTree(j JSON, arrays arrayMode) *jsonNode {
 	dec := jsontext.NewDecoder(bytes.NewBuffer(j), jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
 	var err error
+	// readRaw returns the next value as a slice of j, because the decoder may reuse the slice that it returns.
 	readRaw := func() JSON {
 		var v jsontext.Value
 		v, err = dec.ReadValue()
@@ -241,7 +246,7 @@ func parseJSONTree(j JSON, arrays arrayMode) *jsonNode {
 
 		node := &jsonNode{isObject: kind == '{', isArray: kind == '['}
 		_, err = dec.ReadToken()
-		start := dec.InputOffset() - 1
+		start := dec.InputOffset() - 1 // include the opening bracket
 		for err == nil && dec.PeekKind() != '}' && dec.PeekKind() != ']' {
 			var key JSON
 			if node.isObject {
@@ -264,7 +269,8 @@ func parseJSONTree(j JSON, arrays arrayMode) *jsonNode {
 	return parse(0)
 }
 
-// field returns the last field with the given name, or nil.
+// field returns the last field with the given name, or nil. It scans a small object, and indexes a
+// larger one on first use.
 func (n *jsonNode) field(name string) *jsonNode {
 	const small = 8
 	if len(n.children) <= small {

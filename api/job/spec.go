@@ -155,6 +155,7 @@ func (j JSON) StringEnd(start int) int {
 		}
 		i += n
 
+		// The quote is escaped if an odd number of backslashes precedes it.
 		escaped := false
 		for k := i - 1; k > start && j[k] == '\\'; k-- {
 			escaped = !escaped
