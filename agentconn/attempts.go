@@ -20,7 +20,8 @@ type attemptKey struct {
 type attemptState uint8
 
 const (
-	attemptQueued attemptState = iota + 1 // acknowledged but not started
+	attemptUntracked attemptState = iota // the attempt has no entry in attemptTracker.states
+	attemptQueued                        // acknowledged but not started
 	attemptRunning
 	attemptResultPending // the agent sent the result, and the leader has not acknowledged it
 	attemptDispatched    // written to the socket but not yet acknowledged by the agent
@@ -67,7 +68,7 @@ func (t *attemptTracker) updateFromMessage(m *wire.Message) {
 	case m.Ack != nil:
 		key := attemptKey{m.Ack.Job, m.Ack.Fence}
 		t.markUnverifiedIfUnknown(key)
-		if state := t.states[key]; state == 0 || state == attemptDispatched {
+		if state := t.states[key]; state == attemptUntracked || state == attemptDispatched {
 			t.states[key] = attemptQueued
 		}
 	case m.Result != nil:
@@ -118,7 +119,7 @@ func (t *attemptTracker) markResultsPending(attempts []wire.AssignedAttempt) {
 
 // markUnverifiedIfUnknown marks an attempt as unverified if it is not tracked yet.
 func (t *attemptTracker) markUnverifiedIfUnknown(key attemptKey) {
-	if t.states[key] == 0 {
+	if t.states[key] == attemptUntracked {
 		t.markUnverified(key)
 	}
 }
@@ -137,13 +138,13 @@ func (t *attemptTracker) markUnverified(key attemptKey) {
 // The assignment ends when the attempt is released, for example because the leader revoked it.
 func (t *attemptTracker) isAssigned(key attemptKey) bool {
 	_, unverified := t.unverifiedClaims[key]
-	return t.states[key] != 0 && !unverified
+	return t.states[key] != attemptUntracked && !unverified
 }
 
 // markDispatched marks an attempt whose dispatch is about to be written to the agent.
 func (t *attemptTracker) markDispatched(key attemptKey) {
 	delete(t.unverifiedClaims, key)
-	if t.states[key] == 0 {
+	if t.states[key] == attemptUntracked {
 		t.states[key] = attemptDispatched
 	}
 }
@@ -210,8 +211,10 @@ func (s *session) snapshotAttempts() (snapshot attemptSnapshot) {
 		}
 	}
 
+	// A dispatch is not tracked until the writer takes it from the queue. List the queued ones too, or
+	// the leader would assume that they will never reach the agent.
 	for i := range s.sendQueue.msgs {
-		if d := s.sendQueue.msgs[i].Dispatch; d != nil && s.attempts.states[attemptKey{d.Job, d.Fence}] == 0 {
+		if d := s.sendQueue.msgs[i].Dispatch; d != nil && s.attempts.states[attemptKey{d.Job, d.Fence}] == attemptUntracked {
 			snapshot.unackedDispatches = append(snapshot.unackedDispatches, wire.AssignedAttempt{Job: d.Job, Fence: d.Fence})
 		}
 	}

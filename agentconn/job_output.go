@@ -265,7 +265,7 @@ func (r *outputRegistry) mustDiscard(output *attemptOutput, index int) bool {
 func (s *session) endOutput(result *wire.Result) {
 	key := attemptKey{result.Job, result.Fence}
 	mask, assigned := s.assignedAttemptMask(key)
-	flushed := mask.nextOutput(&wire.Chunk{Job: key.jobID, Fence: key.fence})
+	flushed := mask.flushOutput(key)
 	if assigned && len(flushed.Bytes) > 0 {
 		s.storeOutput(key, 0, flushed)
 	}

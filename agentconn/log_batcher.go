@@ -109,8 +109,11 @@ func (s *session) bufferLog(out []wire.Message, log *wire.Log) []wire.Message {
 	key := attemptKey{log.Job, log.Fence}
 	buffer := s.logBufferFor(key)
 
-	isResend := len(buffer.lines) > 0 && len(log.Lines) > 0 &&
-		log.Lines[0].Seq < buffer.lines[0].Seq-buffer.lines[0].DroppedLinesBefore
+	isResend := false
+	if len(buffer.lines) > 0 && len(log.Lines) > 0 {
+		firstSeq := buffer.lines[0].Seq - buffer.lines[0].DroppedLinesBefore // dropped lines were received too
+		isResend = log.Lines[0].Seq < firstSeq
+	}
 	if isResend {
 		// The agent is resending from an earlier line, which the leader may need. The buffered
 		// lines are unacknowledged too, so they will arrive again.
@@ -126,10 +129,13 @@ func (s *session) bufferLog(out []wire.Message, log *wire.Log) []wire.Message {
 		}
 
 		size := len(line.Text) + logLineOverheadBytes
-		overBudget := buffer.burstBytesUsed+buffer.bufferedBytes+size > logBurstBytes
+		usedBytes := buffer.burstBytesUsed + buffer.bufferedBytes
+		overBudget := usedBytes+size > logBurstBytes
 		endsBatch := buffer.bufferedBytes+size > logChunkBytes
 		if overBudget {
-			endsBatch = buffer.burstBytesUsed+buffer.bufferedBytes <= logBurstBytes // send the rest of the burst
+			// If this is the first line over the budget, the lines before it still fit. Send them now,
+			// so that they are not dropped.
+			endsBatch = usedBytes <= logBurstBytes
 		}
 		if endsBatch {
 			out = s.flushLogBuffer(out, key, buffer)

@@ -290,7 +290,8 @@ func (am *attemptMask) maskLog(log *wire.Log) {
 	for i := range log.Lines {
 		line := &log.Lines[i]
 		am.hasPartialLines = am.hasPartialLines || line.DroppedLinesBefore > 0
-		line.Text = am.maskText(line.Text, secret.Edges{Start: am.hasPartialLines, End: line.Continued || isNote(i+1)})
+		cuts := secret.Edges{Start: am.hasPartialLines, End: line.Continued || isNote(i+1)}
+		line.Text = am.maskText(line.Text, cuts)
 		am.hasPartialLines = am.hasPartialLines || line.Continued || isNote(i)
 	}
 }
@@ -345,12 +346,18 @@ func (am *attemptMask) nextOutput(chunk *wire.Chunk) (flushed wire.Chunk) {
 	return flushed
 }
 
+// flushOutput returns the bytes of the attempt's output that are still held back. am may be nil.
+func (am *attemptMask) flushOutput(key attemptKey) wire.Chunk {
+	return am.nextOutput(&wire.Chunk{Job: key.jobID, Fence: key.fence})
+}
+
 func (am *attemptMask) maskFailure(failure *wire.Failure) {
 	if failure == nil {
 		return
 	}
 	failure.Message = am.maskText(failure.Message, secret.Edges{})
-	failure.BaseKinds = slices.DeleteFunc(failure.BaseKinds, func(kind string) bool { return am.maskText(kind, secret.Edges{}) != kind })
+	containsSecret := func(kind string) bool { return am.maskText(kind, secret.Edges{}) != kind }
+	failure.BaseKinds = slices.DeleteFunc(failure.BaseKinds, containsSecret)
 	failure.Stack = am.maskText(failure.Stack, secret.Edges{Start: true}) // the Python SDK keeps the end of a long stack
 
 	if am.masker == nil {

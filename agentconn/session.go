@@ -294,7 +294,7 @@ func (s *session) readFrame(ctx context.Context) ([]wire.Message, *closeReason) 
 // is the hello. The agent cannot send heartbeats in the middle of a frame, so once the hello has been received,
 // each part of a large frame extends the read deadline, until the frame's own deadline has passed.
 func (s *session) readFrameBytes(r io.Reader, buf []byte) ([]byte, error) {
-	const part = 64 << 10
+	const partBytes = 64 << 10
 	limit := wire.MaxFrameSize
 	buf = buf[:0]
 	if cap(buf) == 0 {
@@ -305,7 +305,7 @@ func (s *session) readFrameBytes(r io.Reader, buf []byte) ([]byte, error) {
 		if len(buf) == cap(buf) {
 			buf = append(buf, 0)[:len(buf)] // grow the capacity
 		}
-		end := min(cap(buf), len(buf)+part, limit+1)
+		end := min(cap(buf), len(buf)+partBytes, limit+1)
 		n, err := r.Read(buf[len(buf):end])
 		buf = buf[:len(buf)+n]
 		if errors.Is(err, io.EOF) || len(buf) > limit {
@@ -315,7 +315,7 @@ func (s *session) readFrameBytes(r io.Reader, buf []byte) ([]byte, error) {
 			return buf, err
 		}
 
-		if len(buf) >= part {
+		if len(buf) >= partBytes {
 			frame := &s.currentFrame
 			isOverdue := frame.isLarge && !time.Now().Before(frame.readDeadline)
 			if s.announcedHello != nil && !isOverdue {

@@ -25,7 +25,8 @@ const (
 	maxTwinErrorBytes = job.MaxTwinErrorBytes - 100
 	maxGauges         = 64
 	maxProgressSteps  = 1 << 31
-	maxLogSeq         = 1 << 53
+	// maxExactInteger limits counters and sizes to the range in which a float64, and so any JSON client, is exact.
+	maxExactInteger = 1 << 53
 )
 
 // maxRejectedNameBytes limits the invalid step name in a rejection, so that the rejection fits in a
@@ -177,10 +178,10 @@ func (s *session) recordTwinVersion(version uint64) {
 // outcome to a permanent failure. It returns the reason, or "" if the result was valid.
 func sanitizeResult(r *wire.Result) string {
 	r.Warning = sanitizeText(r.Warning, job.MaxWarningBytes)
-	r.LastLogSeq = min(max(r.LastLogSeq, 0), maxLogSeq)
+	r.LastLogSeq = min(max(r.LastLogSeq, 0), maxExactInteger)
 	r.SnoozeMillis = clampMillis(r.SnoozeMillis)
 	r.RunMicros = min(max(r.RunMicros, 0), job.MaxDuration.Duration().Microseconds())
-	r.TotalOutputBytes = min(max(r.TotalOutputBytes, 0), maxLogSeq)
+	r.TotalOutputBytes = min(max(r.TotalOutputBytes, 0), maxExactInteger)
 
 	if err := r.Validate(); err != nil {
 		if r.ParsedOutcome() != job.OutcomeCompleted {

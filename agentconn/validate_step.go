@@ -55,13 +55,15 @@ func sanitizeStep(step *wire.Step) string {
 		step.CleanupMillis = clampMillis(received.CleanupMillis)
 	case received.Children != nil:
 		step.Children = received.Children
-		return cmp.Or(sanitizeRace(step.Children), sanitizeChildren(step.Children))
+		raceProblem := sanitizeRace(step.Children)
+		pageProblem := sanitizeChildren(step.Children)
+		return cmp.Or(raceProblem, pageProblem)
 	case received.Wait != nil:
 		step.Wait = received.Wait
 		return sanitizeWait(step.Wait)
 	default:
 		*step = received
-		step.OutputBytes = min(max(received.OutputBytes, 0), maxLogSeq)
+		step.OutputBytes = min(max(received.OutputBytes, 0), maxExactInteger)
 		return sanitizeFunctionStep(step)
 	}
 	return ""

@@ -169,7 +169,7 @@ func (s *session) setWriteDeadline() {
 func (s *session) writeLoop(ctx context.Context) {
 	for more := true; more; {
 		msgs, closing := s.takeSendQueue()
-		if s.writeBatch(ctx, msgs, closing) {
+		if ended := s.writeBatch(ctx, msgs, closing); ended {
 			close(s.writerDone)
 			return
 		}

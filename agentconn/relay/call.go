@@ -225,8 +225,10 @@ func (r *Relay) callAgent(ctx context.Context, agent model.Key, call *wire.Call,
 	if input != nil {
 		inputCtx, stop := context.WithCancel(ctx)
 		var inputWG sync.WaitGroup
-		defer inputWG.Wait()
-		defer stop()
+		defer func() {
+			stop()
+			inputWG.Wait()
+		}()
 		inputWG.Go(func() { active.SendInput(inputCtx, input) })
 	}
 	defer active.Close("the caller is no longer waiting for the reply")
@@ -267,8 +269,10 @@ func (r *Relay) serveCall(ctx context.Context, from string, body []byte, send fu
 		request.attachInput(in, len(request.agents))
 		defer request.closeInputReaders()
 		var fetchWG sync.WaitGroup
-		defer fetchWG.Wait()
-		defer cancel(nil)
+		defer func() {
+			cancel(nil)
+			fetchWG.Wait()
+		}()
 		fetchWG.Go(func() { r.fetchCallInput(ctx, from, envs[0].Session, in, cancel) })
 	}
 

@@ -49,10 +49,11 @@ func (r *Relay) Deliver(envs []wire.Envelope) {
 
 	term := r.leadershipSnapshot.Load().term
 	for node, envs := range byNode {
-		switch {
-		case node == r.nodeID:
+		if node == r.nodeID {
 			r.hub.Deliver(envs)
-		case !r.sendEnvelopes(node, methodEnvelopesFromLeader, term, envs):
+			continue
+		}
+		if sent := r.sendEnvelopes(node, methodEnvelopesFromLeader, term, envs); !sent {
 			r.markNodeNeedsResync(node)
 		}
 	}
@@ -76,7 +77,9 @@ func (r *Relay) sendEnvelopes(node, method string, term uint64, envs []wire.Enve
 			r.log.Error("dropped envelopes that could not be encoded", obs.Node(node), obs.Err(err))
 			continue
 		}
-		sentAll = r.mesh.Send(node, method, body) && sentAll
+		if !r.mesh.Send(node, method, body) {
+			sentAll = false
+		}
 	}
 	return sentAll
 }

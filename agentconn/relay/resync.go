@@ -182,10 +182,7 @@ func (r *Relay) Run(ctx context.Context) error {
 func (r *Relay) sendPendingAnnouncements(ctx context.Context, current *announcement) bool {
 	r.mu.Lock()
 	view := *r.leadershipSnapshot.Load()
-	isLeaderReachable := view.leaderID == r.nodeID
-	if !r.isLocal(view.leaderID) {
-		isLeaderReachable = r.mesh.Connected(view.leaderID)
-	}
+	isLeaderReachable := r.canReachLeader(view.leaderID)
 	shouldAnnounce := r.needsAnnounceToLeader && isLeaderReachable && !time.Now().Before(r.announceNotBefore)
 	if shouldAnnounce {
 		r.needsAnnounceToLeader = false
@@ -214,6 +211,15 @@ func (r *Relay) sendPendingAnnouncements(ctx context.Context, current *announcem
 	defer r.mu.Unlock()
 	isAnnouncementPending := r.needsAnnounceToLeader && view.leaderID != ""
 	return isAnnouncementPending || len(r.nodesNeedingResync) > 0
+}
+
+// canReachLeader reports whether the given leader is this node or is connected to it. It returns false
+// if the leader is unknown.
+func (r *Relay) canReachLeader(leaderID string) bool {
+	if r.isLocal(leaderID) {
+		return leaderID == r.nodeID
+	}
+	return r.mesh.Connected(leaderID)
 }
 
 // announcement announces a node's sessions in the background. With a large fleet that takes seconds,
