@@ -44,12 +44,13 @@ func appendMergePatched(dst JSON, target, patch *jsonNode) JSON {
 
 	for _, field := range target.children {
 		change := patch.field(field.name)
-		switch {
-		case change == nil:
+		if change == nil {
 			appendKey(field.quotedName)
 			dst = append(dst, field.raw...)
 			continue
-		case !patched[field.name] && !change.raw.isNull():
+		}
+
+		if !patched[field.name] && !change.raw.isNull() {
 			appendKey(field.quotedName)
 			dst = appendMergePatched(dst, field, change)
 		}

@@ -194,9 +194,10 @@ func (r Retry) Delay(n int) Duration {
 		return initial
 	case BackoffLinear:
 		return min(initial*Duration(n), maxDelay)
-	case BackoffExponential:
+	case BackoffExponential: // computed below
 	}
 
+	// Compare as floats, because a large power would overflow a Duration.
 	delay := float64(initial) * math.Pow(factor, float64(n-1))
 	if delay >= float64(maxDelay) {
 		return maxDelay

@@ -178,7 +178,8 @@ func ParseDuration(s string) (Duration, error) {
 	if i := strings.IndexByte(s, 'd'); i > 0 {
 		count := 0
 		for _, c := range s[:i] {
-			if c < '0' || c > '9' || count > 1_000_000 {
+			isDigit := c >= '0' && c <= '9'
+			if !isDigit || count > 1_000_000 { // far beyond MaxDuration; stop before count overflows
 				return 0, errSyntax
 			}
 			count = count*10 + int(c-'0')
@@ -188,7 +189,8 @@ func ParseDuration(s string) (Duration, error) {
 	}
 
 	var parsed time.Duration
-	if rest != "" || days == 0 {
+	isWholeDays := days > 0 && rest == ""
+	if !isWholeDays {
 		var err error
 		parsed, err = time.ParseDuration(rest)
 		if err != nil {
