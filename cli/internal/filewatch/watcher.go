@@ -121,13 +121,15 @@ func (w *Watcher) scan(ctx context.Context) error {
 		hidden := name != "." && strings.HasPrefix(path.Base(name), ".")
 		var file *version
 		switch {
-		case err != nil:
+		case err != nil: // handled below, together with errors from observe
 		case hidden && entry.IsDir():
 			return fs.SkipDir
 		case !hidden && entry.Type().IsRegular():
 			file, err = w.observe(root, name)
 		}
 
+		// A file that was deleted during the scan is not an error. After any other error, keep the
+		// tracked files at or below this path, because they may still exist.
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			fileErr = err
 			if entry == nil || entry.IsDir() || w.files[name] != nil {
@@ -155,6 +157,7 @@ func (w *Watcher) evictMissingFiles(unreadable map[string]bool) {
 		if v.lastScan == w.scans {
 			return false
 		}
+		// Walk up the path until it reaches an unreadable directory or the root.
 		for name != "." && !unreadable[name] {
 			name = path.Dir(name)
 		}

@@ -51,6 +51,7 @@ func cutLimitKey(s string) (key, rest string, err error) {
 		key, rest = s[:i], s[i+1:]
 	}
 
+	// For "a=1,b=2", the key would be "a=1,b". That is more likely to be a mistake than a key.
 	if first, more, _ := strings.Cut(key, ","); strings.Contains(first, "=") && more != "" {
 		return "", "", fmt.Errorf("%.60q contains more than one limit or an unknown option; repeat the flag for each limit", s)
 	}

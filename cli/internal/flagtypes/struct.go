@@ -44,7 +44,7 @@ func (st StructFlag) Set(s string) error {
 		pointer.Set(reflect.New(pointer.Type().Elem()))
 	}
 
-	parts, names := pointer.Elem(), st.fieldNames()
+	structValue, names := pointer.Elem(), st.fieldNames()
 	for text := range strings.SplitSeq(s, ",") {
 		text = strings.TrimSpace(text)
 		if text == "" {
@@ -63,10 +63,10 @@ func (st StructFlag) Set(s string) error {
 		if first, ok := st.valuesByField[name]; ok && first != value {
 			return fmt.Errorf("%s: %w", name, conflictingValuesError(first, value))
 		}
-		if err := parseField(parts.Field(i), value); err != nil {
+		if err := parseField(structValue.Field(i), value); err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}
-		if parts.Field(i).Kind() != reflect.Slice {
+		if structValue.Field(i).Kind() != reflect.Slice {
 			st.valuesByField[name] = value
 		}
 	}
@@ -75,20 +75,21 @@ func (st StructFlag) Set(s string) error {
 
 // fieldNames returns the JSON names of the struct's fields, in order.
 func (st StructFlag) fieldNames() (names []string) {
-	for part := range st.target.Type().Elem().Elem().Fields() {
-		name, _, _ := strings.Cut(part.Tag.Get("json"), ",")
+	for field := range st.target.Type().Elem().Elem().Fields() {
+		name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
 		names = append(names, name)
 	}
 	return names
 }
 
 // Complete provides shell completion for the struct's field names. It is a cobra.CompletionFunc.
-func (st StructFlag) Complete(_ *cobra.Command, _ []string, prefix string) (list []cobra.Completion, _ cobra.ShellCompDirective) {
+func (st StructFlag) Complete(_ *cobra.Command, _ []string, prefix string) (completions []cobra.Completion, _ cobra.ShellCompDirective) {
+	// A completion replaces the whole word, so repeat the pairs that the user has already typed.
 	before := prefix[:strings.LastIndexByte(prefix, ',')+1]
 	for _, name := range st.fieldNames() {
-		list = append(list, before+name+"=")
+		completions = append(completions, before+name+"=")
 	}
-	return list, cobra.ShellCompDirectiveNoSpace | cobra.ShellCompDirectiveNoFileComp
+	return completions, cobra.ShellCompDirectiveNoSpace | cobra.ShellCompDirectiveNoFileComp
 }
 
 // parseField parses text into a field. If the field is a slice, it appends the value.

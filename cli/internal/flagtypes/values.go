@@ -159,7 +159,7 @@ func KeyValues(m *map[string]string) pflag.Value {
 			*m = map[string]string{}
 		}
 		if first, ok := (*m)[key]; ok && first != value {
-			key, _, _ = strings.Cut(key, "://") // a URL is not a key, and may be secret
+			key, _, _ = strings.Cut(key, "://") // if the user passed a URL by mistake, show only its scheme, because the rest may be secret
 			return fmt.Errorf("key %.40q is specified twice, with different values", key)
 		}
 		(*m)[key] = value
@@ -181,6 +181,7 @@ func ByteSize(target *int64, minimum int64) pflag.Value {
 		}
 		if n < minimum {
 			message := fmt.Sprintf("%q is %s, but the minimum is %s", s, textutil.FormatCount(n, "byte"), formatBinarySize(minimum))
+			// Suggest a unit if the user wrote a bare number that would be large enough as megabytes.
 			mayMeanMegabytes := s == strconv.FormatInt(n, 10) && n < 1<<20 && n*1_000_000 >= minimum
 			if mayMeanMegabytes {
 				message += fmt.Sprintf("; did you mean %dMB?", n)

@@ -88,6 +88,8 @@ func (t Target) Write(files []File) ([]string, error) {
 	return created, atomicfs.SyncDir(t.Dir)
 }
 
+// createDir creates the missing directories. A private target needs both Dir and StateDir. For a
+// packaged service, it creates only Dir, and leaves the permissions of an existing one alone.
 func (t Target) createDir() error {
 	if err := atomicfs.ProtectDir(t.Dir); err != nil {
 		return err
@@ -105,6 +107,8 @@ func (t Target) createDir() error {
 	return os.Chmod(t.Dir, 0o755) // a node and an agent may share the directory
 }
 
+// create writes f to a temporary file first, so that an interruption cannot leave a partial file
+// under the final name.
 func (t Target) create(f File) error {
 	tmp, err := os.CreateTemp(t.Dir, "."+f.Name+".*")
 	if err != nil {

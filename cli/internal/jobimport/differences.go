@@ -40,8 +40,9 @@ func checkCopyable(j *job.Job, now job.Time) error {
 	return nil
 }
 
-// checkOwner rejects a job that anyone but the caller caused. A copy records only the caller, so the
-// others could approve its runs.
+// checkOwner rejects a job that anyone but the caller caused. An identity may not approve a run that
+// it initiated. A copy records only the caller as its initiator, so the original initiators would be
+// able to approve the copy's runs.
 func checkOwner(j *job.Job, caller string) error {
 	isThirdParty := func(name string) bool { return name != caller && name != j.CreatedBy }
 	if i := slices.IndexFunc(j.Initiators, isThirdParty); i >= 0 {

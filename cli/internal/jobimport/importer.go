@@ -53,6 +53,7 @@ func (im *Importer) Add(ctx context.Context, j *job.Job) error {
 	return nil
 }
 
+// rejectsOneJob reports whether err concerns only the current job, so that the import can continue.
 func rejectsOneJob(err error) bool {
 	return hasStatus(err, http.StatusBadRequest, http.StatusForbidden, http.StatusConflict, http.StatusUnprocessableEntity) ||
 		err != nil && job.KindOf(err) == job.Invalid
@@ -83,7 +84,9 @@ func (im *Importer) add(ctx context.Context, j *job.Job) error {
 		return err
 	}
 	stored, outcome, err := im.client.SubmitWithOutcome(ctx, submission)
-	if hasStatus(err, http.StatusForbidden) { // only an operator may spell out a key that the type computes
+	if hasStatus(err, http.StatusForbidden) {
+		// The original contains the keys that its job type computed, but only an operator may submit
+		// such keys explicitly. Try again without them, so that the cluster computes them again.
 		if jobType, typeErr := im.client.Types.Get(ctx, submission.Type); typeErr == nil && jobType.Defaults != nil {
 			inheritComputedKeys(&submission, jobType.Defaults)
 			stored, outcome, err = im.client.SubmitWithOutcome(ctx, submission)
@@ -93,6 +96,7 @@ func (im *Importer) add(ctx context.Context, j *job.Job) error {
 		return err
 	}
 
+	// A different idempotency key means that the submission was deduplicated against an unrelated job.
 	if stored.IdempotencyKey != submission.IdempotencyKey {
 		return rejectf("job %d now has its unique key; if you need both, import it after that job has finished", stored.ID)
 	}
@@ -226,6 +230,7 @@ func (im *Importer) missingArtifacts(ctx context.Context, j *job.Job) (missing [
 // submissionFor returns the submission that recreates j. It never replaces a newer job's payload.
 func submissionFor(j *job.Job, dependsOn job.DependsOn) (submission api.Submission, err error) {
 	spec := *j.Spec
+	// The idempotency key keeps a repeated import from creating a second copy.
 	spec.IdempotencyKey = cmp.Or(j.IdempotencyKey, fmt.Sprintf("import-%d-%d", j.ID, j.CreatedAt))
 	spec.RunAt = cmp.Or(j.ReadyAt, j.RunAt)
 	spec.Payload = nil
@@ -235,6 +240,7 @@ func submissionFor(j *job.Job, dependsOn job.DependsOn) (submission api.Submissi
 	spec.Batch = 0
 	spec.CreatedBy = ""
 
+	// Convert the spec to a submission through JSON, in which the two types share their field names.
 	text, err := json.Marshal(spec)
 	if err != nil {
 		return submission, err

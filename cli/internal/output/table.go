@@ -59,8 +59,8 @@ func (t *Table) Flush() error {
 			break
 		}
 		i := slices.Index(t.rows[0], head)
-		for n, row := range t.rows {
-			t.rows[n] = slices.Delete(row, i, i+1)
+		for rowIndex, row := range t.rows {
+			t.rows[rowIndex] = slices.Delete(row, i, i+1)
 		}
 		widths = slices.Delete(widths, i, i+1)
 	}
@@ -104,11 +104,11 @@ func overflowWidth(widths []int, maxWidth int) int {
 	if maxWidth == 0 {
 		return 0
 	}
-	n := ColumnGap*(len(widths)-1) - maxWidth
+	overflow := ColumnGap*(len(widths)-1) - maxWidth
 	for _, column := range widths {
-		n += column
+		overflow += column
 	}
-	return n
+	return overflow
 }
 
 // minColumnWidth is the minimum width of a truncated column, in terminal character cells.
@@ -139,7 +139,7 @@ func shrinkColumns(widths []int, maxWidth int) {
 				secondWidest = max(secondWidest, n)
 			}
 		}
-		others[i] -= max(1, min(over, widest-secondWidest))
+		others[i] -= max(1, min(over, widest-secondWidest)) // at least 1, so that a tie does not stop the progress
 	}
 }
 

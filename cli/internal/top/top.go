@@ -99,13 +99,13 @@ type snapshotUpdate struct {
 // is done.
 func fetchSnapshotsOnChange(ctx context.Context, c *client.Client, namespace string, updates chan<- snapshotUpdate) {
 	for ctx.Err() == nil {
-		connection, cancel := context.WithCancelCause(ctx)
+		streamCtx, cancel := context.WithCancelCause(ctx)
 		idleTimer := time.AfterFunc(streamIdleTimeout, func() { cancel(fmt.Errorf("no response for %s", streamIdleTimeout)) })
-		for _, err := range c.Monitoring.Changes(connection, time.Second) {
+		for _, err := range c.Monitoring.Changes(streamCtx, time.Second) {
 			idleTimer.Reset(streamIdleTimeout)
 			update := snapshotUpdate{err: err}
 			if err == nil {
-				update.data, update.err = fetchSnapshot(connection, c, namespace)
+				update.data, update.err = fetchSnapshot(streamCtx, c, namespace)
 			}
 
 			select {

@@ -58,6 +58,8 @@ func (v *view) render(width, height int, now time.Time) []styledLine {
 	types := v.typeTableLines(width)
 	header := append(v.summaryLines(width, height/5, now), types[0])
 	rows := types[1:]
+
+	// The rows get the lines that remain after the header and the status line.
 	v.visibleTypeRowCount = min(max(height-1-len(header), 0), len(rows))
 	v.scrollOffset = min(max(v.scrollOffset, 0), len(rows)-v.visibleTypeRowCount)
 
@@ -115,7 +117,7 @@ func (v *view) summaryLines(width, maxItems int, now time.Time) (lines []styledL
 	}
 
 	var done, failed, waits []int64
-	var wait job.Duration // the longest wait in the most recent minute in which any job started
+	var latestMaxWait job.Duration // the longest wait in the most recent minute in which any job started
 	for _, minute := range minutes {
 		var longest int64
 		switch {
@@ -124,7 +126,7 @@ func (v *view) summaryLines(width, maxItems int, now time.Time) (lines []styledL
 			minute.FailedAttempts = output.NoData
 			longest = output.NoData
 		case minute.Wait != nil:
-			wait, longest = minute.Wait.Max, int64(minute.Wait.Max)
+			latestMaxWait, longest = minute.Wait.Max, int64(minute.Wait.Max)
 		}
 		done = append(done, minute.Completed)
 		failed = append(failed, minute.FailedAttempts)
@@ -133,7 +135,7 @@ func (v *view) summaryLines(width, maxItems int, now time.Time) (lines []styledL
 
 	add(color.Green, "completed  %-14s %s", output.FormatThousands(v.Stats.CompletedLastMinute)+"/min", output.Sparkline(done))
 	add(color.Red, "errors     %-14s %s", output.FormatThousands(v.Stats.FailedLastMinute)+"/min", output.Sparkline(failed))
-	add(color.Teal, "max wait   %-14s %s", output.FormatElapsed(wait.Duration()), output.Sparkline(waits))
+	add(color.Teal, "max wait   %-14s %s", output.FormatElapsed(latestMaxWait.Duration()), output.Sparkline(waits))
 	lines = append(lines, styledLine{})
 
 	switch {
