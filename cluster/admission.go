@@ -72,6 +72,8 @@ func (a *admissionControl) runAdmissionChecks(ctx context.Context) {
 		}
 		a.unmeasuredWrites.diskAllowance.Store(new(quorumDiskAllowance(a.cfg.DiskAllowance(), followers)))
 
+		// Writes that finished at least diskMeasurementDelay ago now show in the nodes' disk reports,
+		// so stop counting them as unmeasured.
 		a.finishedBytesHistory = append(a.finishedBytesHistory, a.unmeasuredWrites.finishedBytes.Load())
 		if len(a.finishedBytesHistory) > int(diskMeasurementDelay/admissionCheckInterval) {
 			a.unmeasuredWrites.measuredBytes.Store(a.finishedBytesHistory[0])
@@ -80,7 +82,8 @@ func (a *admissionControl) runAdmissionChecks(ctx context.Context) {
 	}
 }
 
-// commandFilter rejects commands before they are proposed. Followers use the zero value, which is skipped.
+// commandFilter rejects commands before they are proposed. Followers use the zero value, for which
+// applyFilter accepts every command.
 type commandFilter struct {
 	machine          Machine
 	newWorkRejection *job.Error // rejects commands that create work; nil if they are accepted
@@ -97,6 +100,9 @@ type commandFilter struct {
 // Disk usage is measured periodically, so it does not show the latest writes. The unmeasured
 // argument is the total size of those writes, including this call. isService is true for the
 // commands of a leader service, such as job results.
+//
+// If several restrictions apply, the most severe one wins: a full disk, a low disk, writes that might
+// not fit on the disk, a lack of memory, and finally throttling.
 func (a *admissionControl) currentCommandFilter(isService bool, size, unmeasured int64) (filter commandFilter) {
 	if a.node.activeLeaderTerm.Load() == 0 {
 		return filter // only the leader filters commands

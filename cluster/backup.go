@@ -80,6 +80,8 @@ func (n *Node) Restore(ctx context.Context, path string, opts RestoreOptions) (a
 	}
 	defer n.lifecycle.inflightCallsWG.Done()
 
+	// If this node is the leader, it moves the file into its snapshot directory instead of copying
+	// it. That try consumes the file, so it cannot be repeated with another leader.
 	fileMoved := false
 	err = n.retryWithLeader(ctx, n.cfg.LeaderWaitTimeout, func(leader string) error {
 		if fileMoved {
@@ -263,18 +265,20 @@ func (re *restorer) drainAndOpenBackup(ctx context.Context, r *raft.Raft, req *r
 	return os.Open(req.path)
 }
 
-func (re *restorer) restoreThroughRaft(ctx context.Context, r *raft.Raft, req *restoreRequest, f *os.File) error {
+// restoreThroughRaft has Raft install the backup as a snapshot beyond every index and ID that the
+// cluster or the backup has used. It converts Raft's error to one that shows whether anything changed.
+func (re *restorer) restoreThroughRaft(ctx context.Context, r *raft.Raft, req *restoreRequest, file *os.File) error {
 	before, _ := re.cfg.Machine.AppliedPosition()
-	base, err := re.cfg.logIndexAfterRestore(max(r.LastIndex(), req.backupInfo.AppliedIndex, uint64(req.backupInfo.LastID)))
+	restoreIndex, err := re.cfg.logIndexAfterRestore(max(r.LastIndex(), req.backupInfo.AppliedIndex, uint64(req.backupInfo.LastID)))
 	if err != nil {
 		return err
 	}
 
-	stat, err := f.Stat() // pausing the schedules may have changed the size
+	stat, err := file.Stat() // pausing the schedules may have changed the size
 	if err != nil {
 		return err
 	}
-	source := snapshot.NewRestoreSource(f, req.path)
+	source := snapshot.NewRestoreSource(file, req.path)
 
 	if re.cfg.Peers != nil {
 		monitorCtx, cancel := context.WithCancel(ctx)
@@ -286,7 +290,7 @@ func (re *restorer) restoreThroughRaft(ctx context.Context, r *raft.Raft, req *r
 	// Raft installs the snapshot at the given index plus 1, so subtract 1 here.
 	err = r.Restore(&raft.SnapshotMeta{
 		Version: raft.SnapshotVersionMax,
-		Index:   base - 1,
+		Index:   restoreIndex - 1,
 		Term:    req.backupInfo.AppliedTerm,
 		Size:    stat.Size(),
 	}, source, 0)

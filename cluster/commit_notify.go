@@ -104,6 +104,8 @@ func (n *commitNotifier) nextEntryPending() bool {
 // commitPosition returns the position of the newest committed entry, or zero if this node is not
 // the leader.
 func (n *commitNotifier) commitPosition(r *raft.Raft) commitNotification {
+	// Check the term again after reading the commit index. If the term changed in between, the
+	// index could belong to another leader's entry.
 	committed := commitNotification{Term: n.node.activeLeaderTerm.Load(), Index: r.CommitIndex()}
 	if committed.Term == 0 || r.CurrentTerm() != committed.Term || n.node.activeLeaderTerm.Load() != committed.Term {
 		return commitNotification{}
@@ -196,6 +198,7 @@ func (n *commitNotifier) receiveNotification(from string, b []byte) (rest []byte
 		return nil, job.Errorf(job.Invalid, "malformed_notice", "cannot decode the commit notification")
 	}
 
+	// Ignore the notification unless it advances the commit index and is from the current leader.
 	r := n.node.raft.Load()
 	advancesCommit := r != nil && r.CurrentTerm() == notification.Term && r.CommitIndex() < notification.Index
 	if !advancesCommit {

@@ -152,6 +152,7 @@ const diskRefreshBytes = 1 << 20
 func (a *admissionControl) addAdmitted(size int64) int64 {
 	writes := &a.unmeasuredWrites
 	total := writes.admittedBytes.Add(size)
+	// A refresh is due whenever the running total crosses a multiple of diskRefreshBytes.
 	refreshDue := total/diskRefreshBytes != (total-size)/diskRefreshBytes
 	if refreshDue && a.cfg.RefreshDiskAllowance != nil && a.node.activeLeaderTerm.Load() != 0 {
 		a.cfg.RefreshDiskAllowance()
@@ -180,6 +181,7 @@ func (a *admissionControl) estimateWriteBytes(items []command.Item) (size int64)
 
 // allowedOnFullDisk reports whether the item is on the allow-list for a full disk.
 func (f commandFilter) allowedOnFullDisk(item *command.Item) bool {
+	// A step of a bulk operation is allowed only if the operation deletes jobs, which frees space.
 	if c, ok := item.Command.(*command.AdvanceOperation); ok {
 		operation, err := f.machine.Operation(model.BulkOperationKey(item.Namespace, c.Operation))
 		return err == nil && operation.Action == job.BulkDelete

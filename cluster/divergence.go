@@ -215,6 +215,7 @@ func (d *divergenceDetector) compareDigests(ctx context.Context, voters []string
 		index = slices.Min(differing)
 		replies = d.fetchDigests(ctx, voters, index)
 	} else if need := len(voters)/2 + 1; len(agreed) >= need {
+		// A majority has reached the lowest of the "need" highest indexes.
 		slices.Sort(agreed)
 		index = agreed[len(agreed)-need]
 	}
@@ -223,7 +224,7 @@ func (d *divergenceDetector) compareDigests(ctx context.Context, voters []string
 	// node's state while the requests were in flight.
 	local := d.cfg.Machine.Digest(index)
 	comparison := checksumComparison{Index: index, ChecksumByNode: map[string]string{}}
-	if local.Index != index {
+	if local.Index != index { // this node has no digest for the chosen entry, so nothing can be compared
 		return comparison
 	}
 
@@ -341,6 +342,8 @@ func (d *divergenceDetector) stopForResync(reason string) {
 	})
 }
 
+// raiseAlarm sets alarm, which points to d.digestAlarm or d.verifyAlarm. An alarm that is already
+// raised keeps its first reason.
 func (d *divergenceDetector) raiseAlarm(alarm *string, reason string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

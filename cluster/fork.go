@@ -66,7 +66,7 @@ func (n *Node) logTermHistory() (history fsm.TermHistory, applied fsm.TermSpan, 
 	if len(history) > 0 {
 		applied = history[len(history)-1]
 	}
-	if next == 0 {
+	if next == 0 { // the log is empty
 		return history, applied, nil
 	}
 
@@ -91,7 +91,8 @@ func (n *Node) extendTermHistory(history fsm.TermHistory, next, last uint64) (_ 
 		}
 		history = history.Extend(&fsm.Entry{Index: next, Term: first.Term, Data: first.Data})
 
-		// Skip to the last command of the term.
+		// Skip to the last command of the term. A binary search finds the term's last entry, because
+		// terms never decrease within a log. That entry may not be a command, so step back from it.
 		laterInTerm := sort.Search(int(last-next), func(i int) bool { return read(next+1+uint64(i)).Term != first.Term })
 		end := next + uint64(laterInTerm)
 		for end > next && read(end).Type != raft.LogCommand {
@@ -175,6 +176,7 @@ func (n *Node) checkForFork(leaderID []byte, term uint64, encoded []byte) error 
 func (n *Node) checkForMaskedCommand(local, leader fsm.TermHistory, term uint64) error {
 	for _, span := range leader {
 		hasCommands := func(own fsm.TermSpan) bool { return own.Term == span.Term && !own.IsEmpty() }
+		// Without an origin, span.First may not be the index of a command (see fsm.TermSpan).
 		if span.Origin == 0 || slices.ContainsFunc(local, hasCommands) {
 			continue
 		}
@@ -222,19 +224,19 @@ func termHistoriesConflict(local fsm.TermHistory, applied fsm.TermSpan, leader f
 			required = applied.Last
 		}
 
-		j := slices.IndexFunc(leader, func(s fsm.TermSpan) bool { return s.Term == own.Term })
-		lacksRequired := required >= leader[0].First && (j < 0 || leader[j].Last < required)
+		leaderSpan := slices.IndexFunc(leader, func(s fsm.TermSpan) bool { return s.Term == own.Term })
+		lacksRequired := required >= leader[0].First && (leaderSpan < 0 || leader[leaderSpan].Last < required)
 		if lacksRequired {
 			return true
 		}
-		if j < 0 {
+		if leaderSpan < 0 {
 			continue
 		}
 
 		// Both histories contain this term, so they must agree on the term's first command. Skip
 		// the check if either history starts in the middle of the term, because the first command
 		// is then unknown.
-		other := leader[j]
+		other := leader[leaderSpan]
 		partial := own.Origin == 0 || other.Origin == 0
 		if !partial && (own.First != other.First || own.Origin != other.Origin) {
 			return true

@@ -124,6 +124,8 @@ func (g *guardedTransport) rejectUnsafeRPC(rpc raft.RPC) bool {
 	return false
 }
 
+// rejectUnsafeAppend rejects a request that has incomplete entries, or that contradicts this node's
+// term history or snapshot.
 func (g *guardedTransport) rejectUnsafeAppend(rpc raft.RPC, req *raft.AppendEntriesRequest) bool {
 	if slices.ContainsFunc(req.Entries, raftquirks.IsTermOnly) {
 		rpc.Respond(nil, errors.New("the request contains a log entry without its data"))
@@ -199,6 +201,7 @@ func (g *guardedTransport) checkLeaderLogHasMarker(leader []byte, term, index ui
 		reply, err := peers.CallJSONWithin[termReply](
 			g.node.runCtx(), readIndexRoundTimeout, g.node.cfg.Peers, string(leader), methodGetTerm, marker.Index)
 		lacksMarker := reply.LastIndex < marker.Index || reply.EntryTerm > 0 && reply.EntryTerm != marker.Term
+		// The reply counts only if it is from the same term and this node's marker has not moved since.
 		stillCurrent := reply.Term == term && g.node.snapshotStore.MarkerPosition() == marker
 		if err == nil && stillCurrent && lacksMarker {
 			g.node.stopOnLogConflict(marker)

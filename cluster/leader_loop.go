@@ -20,6 +20,7 @@ type leaderLoop struct{ nodeDeps }
 // run handles leadership changes and restore requests until ctx is cancelled. Each term's work
 // stops before the next one starts.
 func (l *leaderLoop) run(ctx context.Context, r *raft.Raft) {
+	// endTerm stops the leader's work. It does nothing while that work is not running.
 	endTerm, isLeader := func() {}, false
 	defer func() { endTerm() }()
 
@@ -71,6 +72,8 @@ func (l *leaderLoop) startTerm(ctx context.Context, r *raft.Raft) (end func()) {
 	}
 }
 
+// runTerm waits until the entries of earlier terms are applied, and then runs the leader's services
+// until ctx is cancelled. An error is fatal to the node.
 func (l *leaderLoop) runTerm(ctx context.Context, r *raft.Raft) error {
 	if !l.node.restorer.awaitRestoreCommitted(ctx, r) {
 		return nil
@@ -104,6 +107,7 @@ func (l *leaderLoop) startAcceptingProposals(ctx context.Context, term uint64) b
 	l.node.activeLeaderTerm.Store(term)
 	l.node.proposer.StartAccepting()
 	l.node.leaderTracker.notifyWaiters()
+	// If the term ended just before the lines above, they have undone its stopAcceptingProposals call.
 	if ctx.Err() != nil {
 		l.stopAcceptingProposals()
 		return false

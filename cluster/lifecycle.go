@@ -31,8 +31,8 @@ type lifecycle struct {
 	skipLogClose   bool // set if the disk hangs, because closing the log would block
 
 	stallDetector stallDetector
-	overdueWrites atomic.Int32 // see onDiskHang
-	dispensable   atomic.Bool  // true while a quorum of other voters responds
+	overdueWrites atomic.Int32 // the log writes for which onDiskHang is waiting
+	dispensable   atomic.Bool  // true while the other voters that respond can form a quorum without this node
 
 	shutdownPhase   atomic.Int32
 	inflightCallsWG sync.WaitGroup // tracks in-progress calls that might be forwarded to another node

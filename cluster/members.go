@@ -203,6 +203,7 @@ func (n *Node) statusReport() membership.StatusReport {
 }
 
 func (n *Node) addDiskStatus(report *membership.StatusReport) {
+	// Report at least one free byte, because zero means that the free space is unknown.
 	if n.cfg.CachedDiskFreeBytes != nil {
 		report.DiskFreeBytes = max(n.cfg.CachedDiskFreeBytes(), 1)
 		report.DiskReserveBytes = n.cfg.DiskReserveBytes()
@@ -214,6 +215,7 @@ func (n *Node) addDiskStatus(report *membership.StatusReport) {
 	report.DiskAllowance = n.cfg.DiskAllowance()
 	report.DiskLevel = n.cfg.DiskLevel()
 
+	// If there are several problems, the last one below is reported.
 	if report.DiskLevel != disk.OK {
 		report.DiskProblem = fmt.Sprintf("low on disk space (%d MiB free); cancel and delete runs, delete artifacts and finished jobs, shorten retention or add space",
 			report.DiskFreeBytes>>20)

@@ -263,13 +263,13 @@ func (n *Node) Close() {
 	n.lifecycle.mu.Unlock()
 
 	switch {
-	case stop != nil:
+	case stop != nil: // Run is running, and closes the log when it returns
 		stop()
 		<-n.lifecycle.done
-	case !wasClosed:
+	case !wasClosed: // Run was never called
 		n.closeLog()
 		close(n.lifecycle.done)
-	default:
+	default: // Run or an earlier call to Close is responsible for the log
 		<-n.lifecycle.done
 	}
 }

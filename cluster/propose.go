@@ -31,6 +31,7 @@ import (
 //
 // If an individual command is rejected, the rejection is reported in that command's Result.
 func (n *Node) Propose(ctx context.Context, items ...command.Item) ([]command.Result, error) {
+	// Try the local proposer first. On the leader, that is normally all that is needed.
 	results, err := n.proposeLocal(ctx, fromClient, items)
 	outcomeUnknown := canRetryUnknownOutcome(items, err)
 	isRetryable := outcomeUnknown || isRetryableOnNewLeader(err)
@@ -46,15 +47,16 @@ func (n *Node) Propose(ctx context.Context, items ...command.Item) ([]command.Re
 	}
 	defer n.lifecycle.inflightCallsWG.Done()
 
+	// Send the items to the leader in chunks that each fit into one request.
 	var committed []command.Result
 	for len(committed) < len(items) {
 		rest := items[len(committed):]
 		count, _ := proposer.PrefixWithin(rest, maxForwardChunkBytes)
-		results, err := n.proposeViaLeader(ctx, rest[:count])
+		chunkResults, err := n.proposeViaLeader(ctx, rest[:count])
 		rejection, _ := errors.AsType[*job.Error](err)
 		switch {
 		case err == nil:
-			committed = append(committed, results...)
+			committed = append(committed, chunkResults...)
 		case !outcomeUnknown && len(committed) > 0 && job.KindOf(err) == job.Overloaded:
 			// The leader rejected this chunk because it is overloaded, but the earlier chunks were
 			// committed. The outcome of every item is known, so return the earlier results and mark
@@ -190,7 +192,7 @@ func (n *Node) retryWithLeader(ctx context.Context, wait time.Duration, try func
 	backoff := minRetryBackoff
 	for {
 		leader, changed := n.leaderTracker.current()
-		err := error(job.ErrNotLeader)
+		err := error(job.ErrNotLeader) // returned on a timeout if there was no leader to try
 		if n.activeLeaderTerm.Load() != 0 {
 			leader = n.cfg.ID
 		}

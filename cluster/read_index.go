@@ -60,6 +60,7 @@ const readIndexRoundTimeout = time.Second
 // readIndexViaLeader returns a log index that covers every write acknowledged before the call.
 // Unlike ReadIndex, it does not wait until this node has applied that index.
 func (rib *readIndexBatcher) readIndexViaLeader(ctx context.Context) (index uint64, err error) {
+	// A standalone node has no other leader to wait for, so it does not retry.
 	if rib.cfg.Peers == nil {
 		if rib.node.activeLeaderTerm.Load() == 0 {
 			return 0, rib.node.lifecycle.closedOrNotLeaderError()
@@ -126,6 +127,8 @@ func (rib *readIndexBatcher) run(ctx context.Context, r *raft.Raft) {
 			waiting = append(waiting[:0], req)
 		}
 
+		// Add the other callers that are already waiting. A caller that arrives after the round has begun
+		// must wait for the next one, because this round's index may miss a write that preceded its call.
 		for more := true; more; {
 			select {
 			case req := <-rib.requests:
@@ -210,6 +213,7 @@ func (rib *readIndexBatcher) lastCommittedCommandIndex(r *raft.Raft) (uint64, er
 // and also responses to requests that were sent before the check began.
 func (rib *readIndexBatcher) confirmQuorum(ctx context.Context, r *raft.Raft, term uint64) error {
 	others, need := rib.otherVotersAndVotesNeeded()
+	// Without Peers, the voters cannot be asked for their terms, so fall back to Raft's check.
 	if rib.cfg.Peers == nil && len(others) > 0 {
 		if err := r.VerifyLeader().Error(); err != nil || rib.node.activeLeaderTerm.Load() != term {
 			return rib.node.lifecycle.closedOrNotLeaderError()

@@ -134,7 +134,8 @@ func InspectForRecovery(cfg Config) (inspection RecoveryInspection, err error) {
 		err = ErrNothingToRecover
 	}
 
-	// The end of an unusable log is unknown. An interrupted recovery may have moved it aside.
+	// Accept any RecoverBefore if the log is unusable, because the end of such a log is unknown. For
+	// example, an interrupted recovery may already have moved the log aside.
 	if err == nil && cfg.RecoverBefore > inspection.LastUsableIndex && inspection.UnusableLogReason == "" {
 		err = fmt.Errorf("cannot stop before entry %d, because this node's data ends at entry %d; use the index from the error that stopped this node",
 			cfg.RecoverBefore, inspection.LastUsableIndex)
@@ -174,6 +175,8 @@ func (n *Node) inspectLog(inspection *RecoveryInspection) error {
 		return unusableLogErrorf("the log in %s is older than the database, which came from a snapshot", n.cfg.LogDir)
 	}
 
+	// Find the intact entries that follow the database's last entry. They can be replayed even if the
+	// next check finds damage elsewhere in the log.
 	if last := n.logStore.LastIntactIndex(stored.appliedIndex + 1); last > stored.appliedIndex {
 		term, err := n.logStore.EntryTerm(last)
 		if err != nil {
@@ -236,14 +239,14 @@ func Recover(ctx context.Context, cfg Config) (result RecoveryResult, err error)
 	}
 
 	// Read the ID first: after an interrupted recovery, replaying the log can change it.
-	former := cfg.Machine.ClusterID()
+	formerClusterID := cfg.Machine.ClusterID()
 	if inspection.canReplayLog {
 		if err := replayLog(ctx, cfg, inspection); err != nil {
 			return result, err
 		}
 	}
 
-	result.PreviousClusterID = cmp.Or(former, cfg.Machine.ClusterID())
+	result.PreviousClusterID = cmp.Or(formerClusterID, cfg.Machine.ClusterID())
 	result.ClusterID = newClusterID()
 	result.LastIndex = inspection.LastUsableIndex
 	result.RemovedServers = inspection.OtherServers
@@ -372,7 +375,7 @@ func (n *Node) initRecoveredCluster(ctx context.Context, result *RecoveryResult,
 	if err != nil {
 		return err
 	}
-	base, err := n.cfg.logIndexAfterRestore(highestKnownIndex)
+	startIndex, err := n.cfg.logIndexAfterRestore(highestKnownIndex)
 	if err != nil {
 		return err
 	}
@@ -390,14 +393,14 @@ func (n *Node) initRecoveredCluster(ctx context.Context, result *RecoveryResult,
 	// The database is about to jump past the end of the log, so record the jump as a snapshot
 	// installation. If the node crashes after the jump, this record makes the next start delete the
 	// old log instead of reporting it as truncated.
-	if err := n.logStore.SetUint64(logstore.KeyInstalledSnapshotIndex, base); err != nil {
+	if err := n.logStore.SetUint64(logstore.KeyInstalledSnapshotIndex, startIndex); err != nil {
 		return err
 	}
 	if err := n.cfg.failpoint("announced"); err != nil {
 		return err
 	}
 
-	results, err := n.cfg.Machine.Apply([]fsm.Entry{{Index: base, Term: term, Data: data}})
+	results, err := n.cfg.Machine.Apply([]fsm.Entry{{Index: startIndex, Term: term, Data: data}})
 	if err != nil {
 		return err
 	}
@@ -406,8 +409,8 @@ func (n *Node) initRecoveredCluster(ctx context.Context, result *RecoveryResult,
 	}
 	result.DispatchDelay = n.cfg.Machine.Settings().RestoreDelayDuration
 
-	n.cfg.Machine.StoreConfiguration(base, conf)
-	marker := fsm.SnapshotMarker{Index: base, Term: term, ConfigurationIndex: base, Configuration: conf}
+	n.cfg.Machine.StoreConfiguration(startIndex, conf)
+	marker := fsm.SnapshotMarker{Index: startIndex, Term: term, ConfigurationIndex: startIndex, Configuration: conf}
 	if err := n.snapshotStore.SetMarker(ctx, marker); err != nil {
 		return err
 	}

@@ -68,6 +68,8 @@ const (
 // the restore if it stalls. The caller cancels ctx when a majority has the backup or leadership is
 // lost.
 func (re *restorer) abandonRestoreIfStalled(ctx context.Context, r *raft.Raft) {
+	// A voter makes progress when it exceeds its highest byte count so far in a phase of the transfer.
+	// A transfer that keeps restarting from the beginning therefore counts as stalled.
 	type step struct {
 		voter string
 		phase api.SnapshotPhase
@@ -76,12 +78,12 @@ func (re *restorer) abandonRestoreIfStalled(ctx context.Context, r *raft.Raft) {
 
 	for ctxutil.Sleep(ctx, membership.PollInterval) {
 		marker := re.node.snapshotStore.MarkerPosition()
-		restored, backupBytes, err := re.node.logStore.PendingRestore()
+		restoredIndex, backupBytes, err := re.node.logStore.PendingRestore()
 		if err != nil {
 			re.log.WarnContext(ctx, "cannot check the progress of the restore", obs.Err(err))
 			continue
 		}
-		if restored == 0 || restored != marker.Index {
+		if restoredIndex == 0 || restoredIndex != marker.Index {
 			lastProgress = time.Now() // the leader is still installing the backup itself, which counts as progress
 			continue
 		}
@@ -114,12 +116,12 @@ func (re *restorer) abandonRestoreIfStalled(ctx context.Context, r *raft.Raft) {
 // If this node has restored a backup that is not committed yet, awaitRestoreCommitted also monitors
 // the transfer of the backup to the followers. If the transfer stalls, it abandons the restore.
 func (re *restorer) awaitRestoreCommitted(ctx context.Context, r *raft.Raft) bool {
-	restored, _, err := re.node.logStore.PendingRestore()
+	restoredIndex, _, err := re.node.logStore.PendingRestore()
 	if err != nil {
 		re.node.lifecycle.fail(err)
 		return false
 	}
-	if restored == 0 || re.cfg.Peers == nil {
+	if restoredIndex == 0 || re.cfg.Peers == nil {
 		return re.node.leaderLoop.awaitBarrier(ctx, r)
 	}
 

@@ -74,6 +74,8 @@ func (n *Node) Run(ctx context.Context) error {
 	return err
 }
 
+// run reconciles the log with the database, and starts Raft and the background goroutines. When ctx
+// is cancelled, it hands over leadership and stops them.
 func (n *Node) run(ctx context.Context) error {
 	if err := n.snapshotStore.ResetDir(); err != nil {
 		return err
@@ -274,9 +276,12 @@ func (n *Node) takeSnapshot(r *raft.Raft) error {
 	if len(r.GetConfiguration().Configuration().Servers) > 1 {
 		trailing = n.cfg.TrailingLogs
 	}
+
+	// Keep fewer trailing entries if they are large. Judging by the recent average size, the kept
+	// entries should take up at most half of the snapshot threshold.
 	averageEntryBytes := max(size/max(entries, 1), 1)
-	fitting := uint64(n.cfg.SnapshotThresholdBytes / 2 / averageEntryBytes)
-	trailing = min(trailing, max(minTrailingLogs, fitting))
+	fittingEntries := uint64(n.cfg.SnapshotThresholdBytes / 2 / averageEntryBytes)
+	trailing = min(trailing, max(minTrailingLogs, fittingEntries))
 
 	n.reconfigureRaft(r, func(c *raft.ReloadableConfig) { c.TrailingLogs = trailing })
 	err := r.Snapshot().Error()

@@ -121,6 +121,7 @@ func (d *stallDetector) run(ctx context.Context, r *raft.Raft) {
 	for ctxutil.Tick(ctx, stallCheckInterval) {
 		cause := ""
 		_, flushing := d.cfg.Machine.FlushProgress()
+		// Check every stage, even after one is found stuck, because each check updates the stage's counters.
 		for i := range stages {
 			if stages[i].checkStuck(flushing) && cause == "" {
 				cause = stages[i].stallMessage

@@ -52,7 +52,8 @@ type startupReconciler struct {
 	databaseChecked chan struct{} // see Node.StartupChecked
 }
 
-func (s *startupReconciler) readState() (st persistedPositions, err error) {
+func (s *startupReconciler) readState() (state persistedPositions, err error) {
+	// After the first error, read does nothing, so the error is checked only once, at the end.
 	read := func(field *uint64, get func() (uint64, error)) {
 		if err == nil {
 			*field, err = get()
@@ -62,24 +63,24 @@ func (s *startupReconciler) readState() (st persistedPositions, err error) {
 		return func() (uint64, error) { return s.node.logStore.Uint64OrZero(key) }
 	}
 
-	read(&st.firstLogIndex, s.node.logStore.FirstIndex)
-	read(&st.lastLogIndex, s.node.logStore.LastIndex)
-	read(&st.currentTerm, number(raftquirks.KeyCurrentTerm))
-	read(&st.lastVoteTerm, number(raftquirks.KeyLastVoteTerm))
-	read(&st.highestMarkerIndex, number(logstore.KeyHighestMarkerIndex))
-	read(&st.installedSnapshotIndex, number(logstore.KeyInstalledSnapshotIndex))
-	read(&st.highestMarkerTerm, number(logstore.KeyMarkerTerm))
-	read(&st.discardDatabaseFlag, number(logstore.KeyDiscardDatabase))
+	read(&state.firstLogIndex, s.node.logStore.FirstIndex)
+	read(&state.lastLogIndex, s.node.logStore.LastIndex)
+	read(&state.currentTerm, number(raftquirks.KeyCurrentTerm))
+	read(&state.lastVoteTerm, number(raftquirks.KeyLastVoteTerm))
+	read(&state.highestMarkerIndex, number(logstore.KeyHighestMarkerIndex))
+	read(&state.installedSnapshotIndex, number(logstore.KeyInstalledSnapshotIndex))
+	read(&state.highestMarkerTerm, number(logstore.KeyMarkerTerm))
+	read(&state.discardDatabaseFlag, number(logstore.KeyDiscardDatabase))
 	if err == nil {
-		st.voteFloor, err = s.node.logStore.VoteFloor()
+		state.voteFloor, err = s.node.logStore.VoteFloor()
 	}
 
-	st.appliedIndex, st.appliedTerm = s.cfg.Machine.AppliedPosition()
-	st.snapshotMarker, st.hasMarker = s.cfg.Machine.LatestSnapshotMarker()
+	state.appliedIndex, state.appliedTerm = s.cfg.Machine.AppliedPosition()
+	state.snapshotMarker, state.hasMarker = s.cfg.Machine.LatestSnapshotMarker()
 	if err != nil {
 		err = fmt.Errorf("read the log: %w", err)
 	}
-	return st, err
+	return state, err
 }
 
 // unusableLogError reports that the log is missing, incomplete or unrelated to the database. [New]
@@ -126,11 +127,11 @@ func (s *startupReconciler) makePlan() (startupPlan, error) {
 		return startupPlan{}, err
 	}
 
-	st, err := s.readState()
+	state, err := s.readState()
 	if err != nil {
 		return startupPlan{}, err
 	}
-	plan, err := s.compareLogAndDatabase(st)
+	plan, err := s.compareLogAndDatabase(state)
 	if err == nil && s.cfg.Transport == nil && !s.cfg.recovering {
 		err = s.rejectIfClusterMember()
 	}
@@ -154,72 +155,82 @@ func (s *startupReconciler) rejectIfClusterMember() error {
 		strings.Join(names, ", "), remedy.RecoverCommand(s.cfg.dataDir()))
 }
 
-func (s *startupReconciler) compareLogAndDatabase(st persistedPositions) (startupPlan, error) {
+// compareLogAndDatabase decides how to start from the index ranges of the log and the database. It
+// distinguishes these cases:
+//   - The database is older than the log requires, or is marked as damaged.
+//   - The node has no data yet.
+//   - The log is missing or ends too early.
+//   - The ranges fit together, which leaves the terms to be compared.
+func (s *startupReconciler) compareLogAndDatabase(state persistedPositions) (startupPlan, error) {
 	// fromSnapshot is true if the database came from a snapshot and no entries have been applied to
 	// it since. In that case, it is normal for the log to end before the snapshot's index.
-	fromSnapshot := st.hasMarker && st.appliedIndex <= st.installedSnapshotIndex
-	// jumpAnnounced is true if the database never reached the index that initRecoveredCluster announced.
-	jumpAnnounced := st.appliedIndex < st.installedSnapshotIndex && st.installedSnapshotIndex != math.MaxUint64
-	logIsEmpty := st.lastLogIndex == 0
-	hasVoteFloor := st.voteFloor != logstore.Position{}
-	lacksLatestMarker := st.snapshotMarker.Index < st.highestMarkerIndex
-	hasGapBeforeLog := !logIsEmpty && st.firstLogIndex > st.appliedIndex+1 && !fromSnapshot
+	fromSnapshot := state.hasMarker && state.appliedIndex <= state.installedSnapshotIndex
+	// jumpAnnounced is true if a recovery stored the index to which it was about to advance the database
+	// (see initRecoveredCluster), but stopped before the database got there. MaxUint64 is not such an
+	// index. It marks an unfinished snapshot installation.
+	jumpAnnounced := state.appliedIndex < state.installedSnapshotIndex && state.installedSnapshotIndex != math.MaxUint64
+	logIsEmpty := state.lastLogIndex == 0
+	hasVoteFloor := state.voteFloor != logstore.Position{}
+	lacksLatestMarker := state.snapshotMarker.Index < state.highestMarkerIndex
+	hasGapBeforeLog := !logIsEmpty && state.firstLogIndex > state.appliedIndex+1 && !fromSnapshot
 
 	switch {
-	case lacksLatestMarker, hasGapBeforeLog, st.discardDatabaseFlag > 0:
-		return s.planForLostDatabase(st)
-	case logIsEmpty && st.appliedIndex == 0 && !st.hasMarker:
+	case lacksLatestMarker, hasGapBeforeLog, state.discardDatabaseFlag > 0:
+		return s.planForLostDatabase(state)
+	case logIsEmpty && state.appliedIndex == 0 && !state.hasMarker:
 		if !hasVoteFloor && s.cfg.JoinedBefore {
-			return startupPlan{}, s.lostLogError(st)
+			return startupPlan{}, s.lostLogError(state)
 		}
 		// Bootstrap only if the node has no Raft state. A stored term of 1 does not prevent it.
 		// Bootstrapping stores term 1 before it writes the first log entry, so an interrupted
 		// bootstrap can leave just the term behind.
-		return startupPlan{bootstrapCluster: st.currentTerm <= 1 && st.lastVoteTerm == 0 && !hasVoteFloor}, nil
-	case logIsEmpty && fromSnapshot && st.highestMarkerIndex > 0:
+		return startupPlan{bootstrapCluster: state.currentTerm <= 1 && state.lastVoteTerm == 0 && !hasVoteFloor}, nil
+	case logIsEmpty && fromSnapshot && state.highestMarkerIndex > 0:
 		return startupPlan{}, nil // installing a snapshot emptied the log
-	case logIsEmpty && st.highestMarkerIndex == 0 && jumpAnnounced:
-		return startupPlan{}, s.lostLogError(st) // a recovery was interrupted after it had moved the log aside
-	case st.lastLogIndex < st.appliedIndex && !fromSnapshot:
-		return startupPlan{}, s.lostLogError(st)
+	case logIsEmpty && state.highestMarkerIndex == 0 && jumpAnnounced:
+		return startupPlan{}, s.lostLogError(state) // a recovery was interrupted after it had moved the log aside
+	case state.lastLogIndex < state.appliedIndex && !fromSnapshot:
+		return startupPlan{}, s.lostLogError(state)
 	}
-	return s.compareLogAndDatabaseTerms(st, fromSnapshot)
+	return s.compareLogAndDatabaseTerms(state, fromSnapshot)
 }
 
 // compareLogAndDatabaseTerms checks that the log and the database agree on the Raft term of two
 // entries: the entry at the snapshot marker and the last applied entry.
-func (s *startupReconciler) compareLogAndDatabaseTerms(st persistedPositions, fromSnapshot bool) (startupPlan, error) {
+func (s *startupReconciler) compareLogAndDatabaseTerms(state persistedPositions, fromSnapshot bool) (startupPlan, error) {
 	if fromSnapshot {
-		termMatches, err := s.entryHasTerm(st, st.snapshotMarker.Index, st.snapshotMarker.Term)
+		termMatches, err := s.entryHasTerm(state, state.snapshotMarker.Index, state.snapshotMarker.Term)
 		if err != nil {
 			return startupPlan{}, err
 		}
-		reachesMarker := st.lastLogIndex >= st.snapshotMarker.Index && st.firstLogIndex <= st.snapshotMarker.Index+1
+		reachesMarker := state.lastLogIndex >= state.snapshotMarker.Index && state.firstLogIndex <= state.snapshotMarker.Index+1
+		// If the log does not lead up to the snapshot, it is the old log, which an interrupted
+		// installation did not get to delete.
 		if !reachesMarker || !termMatches {
 			return startupPlan{wipeLog: true}, nil
 		}
 	}
 
-	termMatches, err := s.entryHasTerm(st, st.appliedIndex, st.appliedTerm)
+	termMatches, err := s.entryHasTerm(state, state.appliedIndex, state.appliedTerm)
 	switch {
 	case err != nil:
 		return startupPlan{}, err
-	case fromSnapshot && (!termMatches || st.lastLogIndex < st.appliedIndex):
+	case fromSnapshot && (!termMatches || state.lastLogIndex < state.appliedIndex):
 		// The log lacks some applied entries. Leave the snapshot marker where it is, so that Raft resends
 		// them. The state machine will not apply them twice.
 		return startupPlan{}, nil
 	case !termMatches:
 		return startupPlan{}, unusableLogErrorf(
 			"the log in %s and the database don't belong together: they have different terms for entry %d",
-			s.cfg.LogDir, st.appliedIndex)
+			s.cfg.LogDir, state.appliedIndex)
 	}
-	return startupPlan{advanceSnapshotMarker: st.appliedIndex > st.snapshotMarker.Index}, nil
+	return startupPlan{advanceSnapshotMarker: state.appliedIndex > state.snapshotMarker.Index}, nil
 }
 
 // entryHasTerm reports whether the entry at index has the given term. It returns true if the index
 // is outside the log.
-func (s *startupReconciler) entryHasTerm(st persistedPositions, index, term uint64) (bool, error) {
-	if index < st.firstLogIndex || index > st.lastLogIndex {
+func (s *startupReconciler) entryHasTerm(state persistedPositions, index, term uint64) (bool, error) {
+	if index < state.firstLogIndex || index > state.lastLogIndex {
 		return true, nil
 	}
 	entryTerm, err := s.node.logStore.EntryTerm(index)
@@ -231,15 +242,15 @@ func (s *startupReconciler) entryHasTerm(st persistedPositions, index, term uint
 //   - During [Recover], the log is replayed onto the database, if possible.
 //   - Otherwise, a node whose cluster has other members fetches the database from the leader.
 //   - A node that is the only member refuses to start.
-func (s *startupReconciler) planForLostDatabase(st persistedPositions) (startupPlan, error) {
-	replayable := st.lastLogIndex > 0 && st.firstLogIndex <= st.appliedIndex+1 && st.lastLogIndex >= st.appliedIndex
+func (s *startupReconciler) planForLostDatabase(state persistedPositions) (startupPlan, error) {
+	replayable := state.lastLogIndex > 0 && state.firstLogIndex <= state.appliedIndex+1 && state.lastLogIndex >= state.appliedIndex
 	switch {
 	case s.cfg.recovering && replayable:
 		const fromSnapshot = false
-		return s.compareLogAndDatabaseTerms(st, fromSnapshot)
+		return s.compareLogAndDatabaseTerms(state, fromSnapshot)
 	case s.cfg.recovering:
 		return startupPlan{}, unusableLogErrorf("the log in %s does not continue from entry %d, where the database ends; this node previously had data up to entry %d",
-			s.cfg.LogDir, st.appliedIndex, max(st.highestMarkerIndex, st.lastLogIndex, st.appliedIndex))
+			s.cfg.LogDir, state.appliedIndex, max(state.highestMarkerIndex, state.lastLogIndex, state.appliedIndex))
 	}
 
 	others, err := s.node.otherServers()
@@ -247,19 +258,19 @@ func (s *startupReconciler) planForLostDatabase(st persistedPositions) (startupP
 	case err != nil:
 		return startupPlan{}, err
 	case len(others) > 0 && s.cfg.Transport != nil:
-		return startupPlan{resyncFromLeader: true, state: st}, nil
+		return startupPlan{resyncFromLeader: true, state: state}, nil
 	case len(others) > 0:
 		return startupPlan{}, s.rejectIfClusterMember()
 	}
 
-	problem := s.describeLostDatabase(st)
+	problem := s.describeLostDatabase(state)
 	command := remedy.RecoverCommand(s.cfg.dataDir())
 	switch {
-	case replayable && st.lastLogIndex == st.appliedIndex:
+	case replayable && state.lastLogIndex == state.appliedIndex:
 		return startupPlan{}, fmt.Errorf("%s; the log has no later entries: run %s to continue with this database", problem, command)
 	case replayable:
 		return startupPlan{}, fmt.Errorf("%s; the log still has the missing entries: run %s to replay them", problem, command)
-	case st.appliedIndex == 0:
+	case state.appliedIndex == 0:
 		return startupPlan{}, fmt.Errorf("%s; if you cannot put the db directory back, %s", problem, remedy.RestoreAdvice)
 	}
 	return startupPlan{}, fmt.Errorf("%s; if the up-to-date db directory is lost and you have no newer backup, run %s to continue without the later entries",
@@ -267,26 +278,28 @@ func (s *startupReconciler) planForLostDatabase(st persistedPositions) (startupP
 }
 
 // describeLostDatabase explains why the node cannot start with its database.
-func (s *startupReconciler) describeLostDatabase(st persistedPositions) string {
-	older := fmt.Sprintf("the database is older than the log in %s: the database ends at entry %d", s.cfg.LogDir, st.appliedIndex)
-	stored := max(st.highestMarkerIndex+1, st.firstLogIndex) - 1
+func (s *startupReconciler) describeLostDatabase(state persistedPositions) string {
+	older := fmt.Sprintf("the database is older than the log in %s: the database ends at entry %d", s.cfg.LogDir, state.appliedIndex)
+	// The database once had the entry at the highest marker. It also had every entry before the start
+	// of the log, because only stored entries are trimmed. Subtracting last avoids an underflow.
+	highestStoredIndex := max(state.highestMarkerIndex+1, state.firstLogIndex) - 1
 	switch {
-	case st.appliedIndex == 0:
+	case state.appliedIndex == 0:
 		return fmt.Sprintf("the database that belongs to the log in %s is missing", s.cfg.LogDir)
-	case st.appliedIndex < stored:
-		return fmt.Sprintf("%s, but the log shows that entry %d had already been stored in it", older, stored)
-	case st.snapshotMarker.Index < st.highestMarkerIndex:
-		return fmt.Sprintf("%s, but has no record of the snapshot that this node took at entry %d", older, st.highestMarkerIndex)
+	case state.appliedIndex < highestStoredIndex:
+		return fmt.Sprintf("%s, but the log shows that entry %d had already been stored in it", older, highestStoredIndex)
+	case state.snapshotMarker.Index < state.highestMarkerIndex:
+		return fmt.Sprintf("%s, but has no record of the snapshot that this node took at entry %d", older, state.highestMarkerIndex)
 	}
 	return fmt.Sprintf("the database that belongs to the log in %s was marked as damaged or different from the majority's", s.cfg.LogDir)
 }
 
-func (s *startupReconciler) lostLogError(st persistedPositions) error {
-	if st.lastLogIndex == 0 {
+func (s *startupReconciler) lostLogError(state persistedPositions) error {
+	if state.lastLogIndex == 0 {
 		return unusableLogErrorf("the log of this node is missing from %s", s.cfg.LogDir)
 	}
 	return unusableLogErrorf("the log %s is truncated: it ends at entry %d, but the database has applied entry %d",
-		filepath.Join(s.cfg.LogDir, logstore.FileName), st.lastLogIndex, st.appliedIndex)
+		filepath.Join(s.cfg.LogDir, logstore.FileName), state.lastLogIndex, state.appliedIndex)
 }
 
 // checkLogOwner returns an error if the log belongs to another node.

@@ -124,22 +124,24 @@ func isInconsistentRowsError(err error) bool {
 	return ok && e.Code == integrity.CodeInconsistent
 }
 
-// recordStateHash adds one node's response to v.
-func (n *Node) recordStateHash(ctx context.Context, v *api.Verification, reply nodeReply[stateHashReply]) {
+// recordStateHash adds one node's response to verification.
+func (n *Node) recordStateHash(ctx context.Context, verification *api.Verification, reply nodeReply[stateHashReply]) {
 	switch {
-	case isInconsistentRowsError(reply.err), n.IsDataLost(reply.err): // a damaged node with peers stops instead, and is missing
+	// Damage counts as an inconsistency only on a node that has no peer to resynchronize from. A damaged
+	// node with peers stops instead, and the next case reports it as missing.
+	case isInconsistentRowsError(reply.err), n.IsDataLost(reply.err):
 		n.log.ErrorContext(ctx, "a node's database contains inconsistent rows",
-			obs.PeerNode(reply.id), obs.LogIndex(v.Index), obs.Err(reply.err))
-		v.Inconsistencies[reply.id] = reply.err.Error()
+			obs.PeerNode(reply.id), obs.LogIndex(verification.Index), obs.Err(reply.err))
+		verification.Inconsistencies[reply.id] = reply.err.Error()
 	case reply.err != nil:
-		n.log.WarnContext(ctx, "a node could not be verified", obs.PeerNode(reply.id), obs.LogIndex(v.Index), obs.Err(reply.err))
-		v.Missing = append(v.Missing, reply.id)
+		n.log.WarnContext(ctx, "a node could not be verified", obs.PeerNode(reply.id), obs.LogIndex(verification.Index), obs.Err(reply.err))
+		verification.Missing = append(verification.Missing, reply.id)
 	default:
-		v.Hashes[reply.id] = reply.value.Hash
+		verification.Hashes[reply.id] = reply.value.Hash
 		found := reply.value.Anomalies
-		hasMostAnomalies := found.Count > 0 && (v.Anomalies == nil || found.Count > v.Anomalies.Count)
+		hasMostAnomalies := found.Count > 0 && (verification.Anomalies == nil || found.Count > verification.Anomalies.Count)
 		if hasMostAnomalies {
-			v.Anomalies = &found
+			verification.Anomalies = &found
 		}
 	}
 }

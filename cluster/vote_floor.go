@@ -34,13 +34,15 @@ import (
 //
 // If the reset is interrupted, the node repeats it at the next start. The keys in the log store
 // that make makePlan request a reset are cleared only in the last step.
-func (s *startupReconciler) resetForResync(ctx context.Context, st persistedPositions) error {
-	highestMarker := logstore.Position{Term: st.highestMarkerTerm, Index: st.highestMarkerIndex}
+func (s *startupReconciler) resetForResync(ctx context.Context, state persistedPositions) error {
+	// The floor is the latest position that this node is known to have reached. That includes the floor
+	// of an earlier reset that is still in effect.
+	highestMarker := logstore.Position{Term: state.highestMarkerTerm, Index: state.highestMarkerIndex}
 	floor := logstore.MaxPosition(s.node.logStore.LastPosition(), highestMarker)
-	if st.hasMarker {
-		floor = logstore.MaxPosition(floor, logstore.Position{Term: st.snapshotMarker.Term, Index: st.snapshotMarker.Index})
+	if state.hasMarker {
+		floor = logstore.MaxPosition(floor, logstore.Position{Term: state.snapshotMarker.Term, Index: state.snapshotMarker.Index})
 	}
-	floor = logstore.MaxPosition(floor, st.voteFloor)
+	floor = logstore.MaxPosition(floor, state.voteFloor)
 	if err := s.node.logStore.SetVoteFloor(floor); err != nil {
 		return err
 	}

@@ -225,7 +225,8 @@ func (s *Service) createBackup(ctx context.Context) error {
 		return err
 	}
 
-	// Keep the new backup even if a wrong clock gave the others later names.
+	// Keep the new backup even if a wrong clock gave the others later names. It counts toward KeepCount,
+	// so one fewer of the others may remain.
 	backups = slices.DeleteFunc(backups, func(f backupFile) bool { return f.path == path })
 	for len(backups) >= max(s.cfg.KeepCount, 1) {
 		if err := os.Remove(backups[0].path); err != nil && !errors.Is(err, os.ErrNotExist) {
@@ -238,12 +239,12 @@ func (s *Service) createBackup(ctx context.Context) error {
 
 // removeTempFiles deletes partial backups left by a killed process.
 func (s *Service) removeTempFiles() error {
-	partial, err := filepath.Glob(filepath.Join(s.cfg.Dir, filePrefix+"*"+fileSuffix+"*.part*"))
+	partialFiles, err := filepath.Glob(filepath.Join(s.cfg.Dir, filePrefix+"*"+fileSuffix+"*.part*"))
 	if err != nil {
 		return err
 	}
 
-	for _, path := range partial {
+	for _, path := range partialFiles {
 		if err := os.Remove(path); err != nil {
 			return err
 		}

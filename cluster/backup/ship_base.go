@@ -36,33 +36,38 @@ const (
 
 var errDiverged = errors.New("no base is taken while this node reports diverged replicas")
 
-// runBases uploads bases and deletes expired objects until ctx ends.
+// runBases uploads bases and deletes expired objects until ctx ends. A base is a full copy of the
+// database, from which a restore replays the log segments.
+//
+// A full audit lists the whole timeline, which is expensive. Until the next audit is due, runBases
+// therefore checks only that the newest base still exists.
 func (t *term) runBases(ctx context.Context) {
-	var auditAt time.Time
+	var nextAuditAt time.Time
 	backoff := shipInterval
 	for wait(ctx, t.wakeBases, min(t.cfg.Interval, probeInterval)) {
 		state := t.current()
 		if state.logErr != nil || state.head.Index == 0 {
 			continue // the store is unreachable, or is not known to belong to this cluster
 		}
-		if time.Now().Before(auditAt) && state.restorable() && t.baseIsIntact(ctx, state) {
+		if time.Now().Before(nextAuditAt) && state.restorable() && t.baseIsIntact(ctx, state) {
 			continue
 		}
 
 		err := t.audit(ctx, state)
 		t.report(ctx, &t.progress.baseErr, err)
 		if err == nil {
-			auditAt = time.Now().Add(min(t.cfg.Interval, auditInterval(len(t.inventory.intact))))
+			nextAuditAt = time.Now().Add(min(t.cfg.Interval, auditInterval(len(t.inventory.intact))))
 			backoff = shipInterval
 			continue
 		}
 
 		ctxutil.Sleep(ctx, backoff)
-		auditAt = time.Time{}
+		nextAuditAt = time.Time{}
 		backoff = min(2*backoff, maxAuditBackoff)
 	}
 }
 
+// baseIsIntact reports whether the store still has the newest base, with the expected size.
 func (t *term) baseIsIntact(ctx context.Context, state progress) bool {
 	found, _ := objectstore.Sub(t.baseStore, state.timeline).List(ctx, state.base.Name()) // the audit reports errors
 	return len(found) > 0 && found[0].Size == state.base.Size
@@ -76,6 +81,8 @@ func (t *term) audit(ctx context.Context, state progress) error {
 		return err
 	}
 
+	// If a copy of this cluster has written to the timeline, or the store lacks this term's latest
+	// checkpoint, the timeline is no longer this term's. Have runLog claim a timeline again.
 	history := t.compareTimeline(timeline, t.equalSegments)
 	locationChanged := timeline.Head.Number < state.head.Number
 	if history == matchDifferent || locationChanged {
@@ -88,6 +95,9 @@ func (t *term) audit(ctx context.Context, state progress) error {
 	t.setBase(timeline.Name, base)
 	keepFrom := t.oldestRetainedIndex(timeline.Bases)
 	damage := t.inventory.update(timeline, keepFrom)
+
+	// It is normal to lack a base until the first one after a gap has been uploaded. If there already
+	// was such a base, an object that connected it to the head must have been lost.
 	bridgesLastGap := func(b archive.Object) bool { return b.Last >= state.head.MinBaseIndex }
 	hadBase := state.restorable() || slices.ContainsFunc(timeline.Bases, bridgesLastGap)
 	if damage == nil && base.Last == 0 && hadBase {
@@ -101,7 +111,8 @@ func (t *term) audit(ctx context.Context, state progress) error {
 	expireErr := t.expire(ctx, timeline, keepFrom)
 	maps.DeleteFunc(t.equalSegments, func(s archive.Object, _ bool) bool { return s.Last < keepFrom })
 
-	// A restore would stop at an overlap with another history, unless it starts from a later base.
+	// Segments that overlap may be from another history, and the log no longer has the entries to check
+	// that. A restore would stop at a conflicting overlap, unless it starts from a later base.
 	mayConflict := history == matchUnknown && base.Last < t.appliedIndex()
 	if base.Last == 0 || mayConflict || t.baseDue(base, segments) {
 		err = t.shipBase(ctx)
@@ -109,6 +120,7 @@ func (t *term) audit(ctx context.Context, state progress) error {
 	return cmp.Or(err, expireErr)
 }
 
+// setBase records the newest base, unless runLog has moved to another timeline in the meantime.
 func (t *term) setBase(timeline string, base archive.Object) {
 	t.update(func(p *progress) {
 		if p.timeline == timeline {
@@ -139,6 +151,8 @@ func newestChain(head archive.Checkpoint, bases, segments []archive.Object) (bas
 	return base, chain
 }
 
+// baseDue reports whether the base is at least one interval old, and enough segments have followed
+// it to justify a new one.
 func (t *term) baseDue(base archive.Object, segments []archive.Object) bool {
 	var size int64
 	for _, s := range segments {
@@ -181,7 +195,7 @@ func (t *term) expire(ctx context.Context, timeline *archive.Timeline, keepFrom 
 			return fmt.Errorf("delete the expired object %s/%s: %w", timeline.Name, name, err)
 		}
 		if !t.current().restorable() && !strings.HasPrefix(name, string(archive.Base)) {
-			return nil // a new base is more urgent
+			return nil // nothing is restorable, so a new base is more urgent than deleting the remaining small objects
 		}
 	}
 	return nil
@@ -215,7 +229,7 @@ func (t *term) shipBase(ctx context.Context) error {
 		}
 
 		t.report(ctx, &t.progress.baseErr, err)
-		if !ctxutil.Sleep(ctx, backoff) || base.Last < t.current().head.MinBaseIndex {
+		if !ctxutil.Sleep(ctx, backoff) || base.Last < t.current().head.MinBaseIndex { // a newer gap makes this copy obsolete
 			return err
 		}
 	}

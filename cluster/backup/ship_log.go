@@ -22,18 +22,18 @@ const segmentBytes = 8 << 20
 
 // runLog uploads new log entries until ctx ends.
 func (t *term) runLog(ctx context.Context) {
-	var probeAt time.Time
+	var nextProbeAt time.Time
 	for {
 		start := time.Now()
 		state := t.current()
-		request := state.syncsRequested
+		request := state.syncsRequested // this round serves only the syncLog calls that were made before it began
 		applied := t.appliedIndex()
 
 		var err error
 		hasWork := state.shipped < applied || state.syncPending() || state.logErr != nil
-		if hasWork || start.After(probeAt) {
+		if hasWork || start.After(nextProbeAt) {
 			err = t.shipLog(ctx, applied)
-			probeAt = start.Add(probeInterval)
+			nextProbeAt = start.Add(probeInterval)
 		}
 
 		t.report(ctx, &t.progress.logErr, err)
@@ -86,6 +86,7 @@ func (t *term) shipLog(ctx context.Context, applied uint64) error {
 		entries, err := t.cfg.ReadLog(state.head.Index+1, applied, segmentBytes)
 		switch {
 		case errors.Is(err, raft.ErrLogNotFound):
+			// The next entries are no longer in the log, so the timeline must continue after a gap.
 			return t.storeHead(ctx, state.timeline, t.skipToApplied(state.head))
 		case err != nil:
 			return err
@@ -149,7 +150,9 @@ func (t *term) putSegment(ctx context.Context, timeline string, head archive.Che
 
 	head.Index = segment.Last
 	head.Time = segment.End
-	if head.KeysHash != t.keysHash { // the new keys alone must be enough for a restore
+	if head.KeysHash != t.keysHash {
+		// The encryption keys have changed. A restore must not need the old keys, so require a new
+		// base from this point on.
 		head.KeysHash = t.keysHash
 		head.MinBaseIndex = head.Index
 		return t.storeHead(ctx, timeline, head)

@@ -36,6 +36,7 @@ func (t *term) ownsTimeline(ctx context.Context) (bool, error) {
 		return false, err
 	}
 
+	// This term's checkpoint is intact. It is the newest unless the next number has been taken.
 	_, err = archive.GetCheckpoint(ctx, store, state.storedHead.Number+1)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
@@ -60,7 +61,8 @@ func (t *term) claimTimeline(ctx context.Context) error {
 	if err := t.checkLocation(ctx, names, timelines); err != nil {
 		return err
 	}
-	// A deposed leader would mistake its successor's uploads for those of a copy of the cluster.
+	// Confirm the leadership before looking for this node's timeline. A deposed leader would find its
+	// successor's uploads, mistake them for those of a copy of the cluster, and start a new timeline.
 	if err := t.cfg.ConfirmLeadership(ctx, t.number); err != nil {
 		return err
 	}
@@ -79,6 +81,7 @@ func (t *term) claimTimeline(ctx context.Context) error {
 	if head.StartedAt == 0 {
 		head.Origin = t.newOrigin()
 	}
+
 	if head.MinBaseIndex == 0 || head.Index < t.cfg.Machine.Settings().RestoreIndex {
 		head = t.skipToApplied(head)
 	}
@@ -89,7 +92,7 @@ func (t *term) claimTimeline(ctx context.Context) error {
 // concurrently. It is not random, because copies of a virtual machine may draw the same numbers.
 func (t *term) timelineSuffix(existing []string) string {
 	index := t.appliedIndex()
-	last, _ := t.cfg.ReadLog(index, index, segmentBytes) // if it is compacted, the other inputs remain
+	last, _ := t.cfg.ReadLog(index, index, segmentBytes) // if the entry is compacted, the hash relies on its other inputs
 	hash := sha256.Sum256(fmt.Append(nil, existing, index, archive.Digest(last), time.Now().UnixNano()))
 	return fmt.Sprintf("-%.4x", hash)
 }
@@ -202,7 +205,9 @@ func (t *term) continues(timeline *archive.Timeline, isOnlyTimeline bool) bool {
 		return loggedTime == head.Time
 	}
 
-	// A restore or compaction has removed the command that could be compared with the head.
+	// A restore or compaction has removed the command that could be compared with the head. Assume that
+	// the timeline is this node's if it is the only one or the one that this process last wrote to,
+	// unless it now reaches further than this term has uploaded.
 	hasOtherWriter := timeline.Name == t.current().timeline && head.Index > t.offeredIndex
 	return !hasOtherWriter && (isOnlyTimeline || timeline.Name == t.lastTimeline)
 }
@@ -251,7 +256,9 @@ func (t *term) storeHead(ctx context.Context, timeline string, head archive.Chec
 
 	t.lastTimeline = timeline
 	t.update(func(p *progress) {
-		if timeline != p.timeline || head.Number <= p.head.Number { // the base may not be there
+		// On another timeline, or on one whose checkpoints went backward, the known base may not exist.
+		// Clear it, so that runBases looks again.
+		if timeline != p.timeline || head.Number <= p.head.Number {
 			p.base = archive.Object{}
 		}
 		p.timeline = timeline

@@ -26,11 +26,13 @@ import (
 )
 
 const (
-	// shipInterval leaves time for an election and an upload within the promised ten seconds.
+	// shipInterval is the time between uploads. A change should reach the store within ten seconds, and
+	// this interval leaves time for an election and for the upload itself.
 	shipInterval = 3 * time.Second
 	// probeInterval is how often an idle leader checks that its timeline checkpoint and its base still exist.
 	probeInterval = 15 * time.Second
-	// storeHeadInterval bounds the newest changes that can vanish from the store without a trace.
+	// storeHeadInterval is how often a routine timeline checkpoint is stored. A restore notices missing
+	// segments only up to the latest checkpoint, so this limits the changes that can be lost unnoticed.
 	storeHeadInterval = time.Minute
 	// damageNotice is how long damage is reported. A new base does not bring back the lost history.
 	damageNotice = time.Hour
@@ -86,7 +88,8 @@ type Shipper struct {
 	cfg        ShipperConfig
 	recipients backupfile.Recipients
 	keysHash   string // empty without encryption
-	// The log and the bases have separate guards, so that neither waits for the other.
+	// logStore and baseStore both wrap cfg.Store. They are separate so that a slow request for a base
+	// does not delay the log, or the reverse.
 	logStore, baseStore guardedStore
 	failures            prometheus.Counter
 	term                atomic.Pointer[term] // nil on a follower
@@ -105,7 +108,7 @@ type term struct {
 	offeredIndex uint64
 	// Only runBases uses inventory and equalSegments.
 	inventory     inventory
-	equalSegments map[archive.Object]bool
+	equalSegments map[archive.Object]bool // the cache for compareTimeline
 
 	mu       sync.Mutex
 	progress progress
@@ -117,7 +120,7 @@ type progress struct {
 	// head is the end of the timeline. storedHead is the head that was stored at headStoredAt.
 	head, storedHead archive.Checkpoint
 	headStoredAt     time.Time
-	// disowned makes runLog claim a timeline again.
+	// disowned is set if an audit finds that the timeline is no longer this term's. runLog then claims one again.
 	disowned bool
 	// syncsRequested and syncsDone count the calls of syncLog.
 	syncsRequested, syncsDone uint64
@@ -126,7 +129,8 @@ type progress struct {
 	shippedAt time.Time
 	// base is the newest base from which the log reaches the head, or zero if none is known.
 	base archive.Object
-	// safeAt is the latest shippedAt that was restorable, or the start of the term.
+	// safeAt is the time up to which all changes are known to be restorable. Status measures the lag
+	// from it. It starts at the beginning of the term, and follows shippedAt while there is a base.
 	safeAt          time.Time
 	logErr, baseErr error
 	// damage is the latest loss of an object. The next timeline checkpoint stores it.
@@ -263,6 +267,7 @@ func (t *term) current() progress {
 	return t.progress
 }
 
+// update changes the term's progress under the lock, and advances safeAt if the change allows it.
 func (t *term) update(change func(*progress)) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

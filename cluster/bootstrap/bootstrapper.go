@@ -72,7 +72,7 @@ type Bootstrapper struct {
 
 	mu               sync.Mutex
 	durableState     durableState
-	runningUndecided bool
+	runningUndecided bool  // Run is running, and has not yet decided between bootstrapping and joining
 	storeErr         error // set after a failed save, which leaves the file's content unknown
 	onChange         []func()
 
@@ -325,6 +325,8 @@ func (b *Bootstrapper) advanceProtocol(ctx context.Context, state durableState) 
 	delayReason := b.bootstrapDelayReason()
 	view := newPeerView(b.cfg, b.cfg.Peers())
 
+	// Join an existing cluster, unless this node has promised to form a different one. A node with a
+	// promise can only wait for its outcome. Only a node without one may make a proposal of its own.
 	for _, cluster := range view.existingClusterIDs {
 		if state.PromisedProposal == nil || state.PromisedProposal.ClusterID == cluster {
 			return "", b.joinExisting(cluster)
@@ -353,7 +355,7 @@ func (b *Bootstrapper) joinExisting(cluster string) error {
 
 	state, err := b.durableState.recordJoin(cluster)
 	if err != nil {
-		return b.storeErr
+		return b.storeErr // the conflicting promise is not an error: Run continues by polling its proposer
 	}
 	if state.PromisedProposal == nil && b.cfg.ExpectedNodes == 0 {
 		b.durableState = state // this node never bootstraps, so nothing needs to be stored
@@ -410,6 +412,8 @@ func (b *Bootstrapper) promiseWaitReason(proposal Proposal) string {
 // promises to accept the proposal, tryPropose commits the proposal. Otherwise, it aborts the
 // proposal.
 func (b *Bootstrapper) tryPropose(ctx context.Context, voters []InitialVoter) (waitReason string, err error) {
+	// Ask first without storing anything. A promise blocks all other proposals, so it is requested only
+	// once every voter is ready.
 	others := slices.DeleteFunc(slices.Clone(voters), func(s InitialVoter) bool { return s.ID == b.cfg.NodeID })
 	preVote := preVoteRequest{ProposedVoters: voters, ExpectedNodes: b.cfg.ExpectedNodes}
 	waitReason = b.requestVotes(ctx, others, methodCheckReady, preVote)

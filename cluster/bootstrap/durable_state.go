@@ -131,13 +131,14 @@ func (s durableState) commitOwnProposal(self string, number uint64) (durableStat
 	return s, nil
 }
 
-// promise records this node's promise to accept p, a proposal from another node.
+// promise records this node's promise to accept p, a proposal from another node. It may replace a
+// promise to the same proposer, because a node makes a new proposal only after aborting its last one.
 func (s durableState) promise(p Proposal) (durableState, error) {
 	promised := s.PromisedProposal
 	switch {
 	case s.committedOrJoined():
 		return s, errors.New("it already belongs to a cluster")
-	case promised == nil:
+	case promised == nil: // there is no earlier promise to conflict with
 	case promised.ProposerID != p.ProposerID:
 		return s, fmt.Errorf("it has promised to form a cluster with %s, proposed by %s", promised, promised.ProposerID)
 	case promised.SequenceNumber > p.SequenceNumber:
@@ -172,6 +173,7 @@ func (s durableState) recordJoin(cluster string) (durableState, error) {
 // proposalStatus returns the status of this node's proposal with the given number.
 func (s durableState) proposalStatus(self string, number uint64) proposalStatus {
 	switch {
+	// A proposer holds a promise to its own proposal until it aborts that proposal.
 	case !s.hasPromised(self, number):
 		return statusAborted
 	case s.OwnProposalCommitted:

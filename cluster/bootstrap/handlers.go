@@ -128,6 +128,7 @@ func (b *Bootstrapper) handleStatus(_ context.Context, _ string, req proposalSta
 		return proposalStatusReply{}, b.storeErr
 	}
 
+	// If this node belongs to the proposed cluster, the proposal was committed, whatever the state file holds.
 	if req.ClusterID != "" && b.cfg.ClusterID() == req.ClusterID {
 		return proposalStatusReply{Status: statusCommitted}, nil
 	}

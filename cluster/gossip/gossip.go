@@ -84,6 +84,7 @@ func (g *Gossip) reloadOwnMeta() (bool, error) {
 	}
 
 	wire := wireMeta{Meta: meta}
+	// memberlist advertises only an IP address, so a host name must travel in the metadata.
 	if _, err := netip.ParseAddrPort(g.cfg.AdvertiseAddress); err != nil {
 		wire.HostnameAddress = g.cfg.AdvertiseAddress
 	}
@@ -104,6 +105,7 @@ func (g *Gossip) clusterID() string { return g.ownMeta.Load().ClusterID }
 // a clean shutdown.
 func (g *Gossip) Run(ctx context.Context) error {
 	self, err := g.resolveAdvertiseAddress(ctx)
+	// Start the transport even if the lookup failed, because its Shutdown closes the configured sockets.
 	transport := startTransport(ctx, g.cfg, g.rejectedPackets, self)
 	defer transport.Shutdown() //nolint:errcheck // always nil
 	if ctx.Err() != nil {
@@ -130,7 +132,7 @@ func (g *Gossip) Run(ctx context.Context) error {
 	g.running.Store(nil)
 
 	const leaveTimeout = 350 * time.Millisecond
-	_ = members.Leave(leaveTimeout) // otherwise, the peers' probes detect that this node is gone
+	_ = members.Leave(leaveTimeout) // if the announcement fails, the peers' probes detect that this node is gone
 	return members.Shutdown()
 }
 
@@ -150,8 +152,8 @@ func (g *Gossip) memberlistConfig(t *transport) *memberlist.Config {
 	conf.GossipInterval = min(g.cfg.ProbeInterval/5, 200*time.Millisecond)
 	conf.PushPullInterval = 15 * g.cfg.ProbeInterval
 	conf.SuspicionMaxTimeoutMult = 3
-	conf.EnableCompression = false // packets are small, and compression would allow decompression bombs
-	conf.UDPBufferSize = 1400 - encryptionOverhead
+	conf.EnableCompression = false                 // packets are small, and compression would allow decompression bombs
+	conf.UDPBufferSize = 1400 - encryptionOverhead // keep an encrypted packet within memberlist's default size
 	return conf
 }
 

@@ -22,7 +22,8 @@ const maxJoinRetryInterval = 5 * time.Second
 func (g *Gossip) joinLoop(ctx context.Context) {
 	for pause := g.cfg.JoinRetryInterval; ctx.Err() == nil; pause = min(2*pause, maxJoinRetryInterval) {
 		g.joinUnreached(ctx, func(addr string, err error) {
-			// Nodes that start together are briefly unreachable.
+			// Nodes that start together are briefly unreachable, so do not warn about network errors until
+			// the backoff has reached its maximum.
 			_, isNetErr := errors.AsType[net.Error](err)
 			expected := pause < maxJoinRetryInterval && (isNetErr || errors.Is(err, port.ErrUnreachable))
 			if !expected && ctx.Err() == nil && g.repeats.Allow(addr+err.Error()) {
@@ -34,7 +35,7 @@ func (g *Gossip) joinLoop(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 		case addr := <-g.suggestedAddrs:
-			_ = g.Join(ctx, addr) // the caller suggests the address again
+			_ = g.Join(ctx, addr) // no retry is needed, because the caller suggests the address again if this fails
 		case <-time.After(pause):
 		}
 	}
@@ -143,7 +144,7 @@ func (g *Gossip) joinUnreached(ctx context.Context, onFailure func(addr string, 
 			joinErr := g.join(ctx, resolved)
 			err = cmp.Or(err, joinErr)
 		}
-		if err != nil && slices.Contains(configured, addr) { // a dead peer may have been removed
+		if err != nil && slices.Contains(configured, addr) { // failing to reach a dead peer is normal: it may have been removed
 			onFailure(addr, err)
 		}
 	}

@@ -32,7 +32,7 @@ func (cfg *Config) read(ctx context.Context, object Object, use func(io.Reader) 
 
 	source := &errorTrackingReader{r: ctxutil.NewReader(ctx, body)}
 	err = cfg.decrypt(bufio.NewReader(source), use)
-	if source.err != nil { // a decoder may have reported it as damage
+	if source.err != nil { // the download itself failed, although the decoder may have mistaken that for a damaged object
 		return environmentError{source.err}
 	}
 	return err
@@ -67,6 +67,7 @@ func (cfg *Config) downloadBase(ctx context.Context, base Object, path string) (
 	}
 
 	cfg.Progress("verifying the base backup", 0, 0)
+	// A restore needs space for two copies of the database: the base and the result.
 	checkSpace := func(size int64) error { return backupfile.CheckFreeSpace(path, 2*size, 0) }
 	if err := backupfile.Decompress(ctx, path, checkSpace); err != nil {
 		return info, err
@@ -114,6 +115,8 @@ func (cfg *Config) prefetch(ctx context.Context, segments []Object) iter.Seq2[Ob
 		defer cancel()
 
 		var results []chan fetchedSegment
+		// results has one channel for each download that has started. Before waiting for segment i, start
+		// the downloads that have entered the window of prefetchSegments.
 		for i, segment := range segments {
 			notStarted := segments[len(results):min(i+prefetchSegments, len(segments))]
 			for _, ahead := range notStarted {

@@ -123,6 +123,7 @@ type replay struct {
 	baseErr error
 }
 
+// run downloads a base into dir, replays the segments that follow it, and writes the result to path.
 func (r *replay) run(ctx context.Context, dir, path string) (backupfile.Info, error) {
 	basePath := filepath.Join(dir, "base.db")
 	info, err := r.fetchBase(ctx, basePath)
@@ -153,7 +154,10 @@ func (r *replay) run(ctx context.Context, dir, path string) (backupfile.Info, er
 	return r.machine.Backup(ctx, path, r.time.Time(), info.ProgramVersion)
 }
 
-// fetchBase downloads the newest usable base that is not past the requested time.
+// fetchBase downloads the newest usable base that is not past the requested time, and sets r.minIndex.
+//
+// If a base is damaged, or the segments after it conflict, fetchBase removes the unusable objects from
+// the timeline and chooses again. It gives up on an error that is not the archive's fault.
 func (r *replay) fetchBase(ctx context.Context, path string) (backupfile.Info, error) {
 	timeline := r.timeline
 	earliest := timeline.Bases[0].End
@@ -168,14 +172,14 @@ func (r *replay) fetchBase(ctx context.Context, path string) (backupfile.Info, e
 			return backupfile.Info{}, cmp.Or(r.baseErr, errTooEarly)
 		}
 
-		conflict, err := r.findConflict(ctx, timeline.Bases[i])
+		conflictIndex, err := r.findConflict(ctx, timeline.Bases[i])
 		if err != nil {
 			return backupfile.Info{}, err
 		}
-		if conflict != 0 {
-			timeline.markMixed(conflict)
+		if conflictIndex != 0 {
+			timeline.markMixed(conflictIndex)
 			if len(timeline.Bases) == 0 {
-				return backupfile.Info{}, timeline.errGap(conflict - 1)
+				return backupfile.Info{}, timeline.errGap(conflictIndex - 1)
 			}
 			continue
 		}
@@ -189,7 +193,8 @@ func (r *replay) fetchBase(ctx context.Context, path string) (backupfile.Info, e
 	}
 }
 
-// explain offers an earlier time only if data is lost. Otherwise, that advice would discard intact changes.
+// explain returns the error for a replay that stopped early. It suggests an earlier time only if data
+// is lost. After a network error or with a missing key, that advice would discard intact changes.
 func (r *replay) explain(err error) error {
 	cause := errors.Join(r.baseErr, err)
 	if isEnvironmental(err) || needsOtherKey(err) || needsOtherKey(r.baseErr) {
@@ -198,7 +203,8 @@ func (r *replay) explain(err error) error {
 	return &IncompleteError{Cause: cause, LastUsable: r.time}
 }
 
-// applySegments returns nil only if it finds an entry after the requested time, or the archive's end.
+// applySegments applies entries until it finds one after the requested time. If the segments run out
+// first, it returns an error unless they are known to reach the end of the timeline.
 func (r *replay) applySegments(ctx context.Context, segments []Object) error {
 	first := r.index
 	for segment, fetched := range r.cfg.prefetch(ctx, segments) {
@@ -223,13 +229,16 @@ func (r *replay) applySegments(ctx context.Context, segments []Object) error {
 	return r.timeline.doubt
 }
 
-// apply applies an entry, unless it is past the requested time.
+// apply applies an entry, unless the base or an earlier segment already included it. It returns true
+// instead if the entry is past the requested time.
 func (r *replay) apply(entry fsm.Entry) (done bool, err error) {
 	if entry.Index <= r.index {
 		return false, nil
 	}
 
-	if entry.Index > r.minIndex || r.reachedTime() { // decoding twice is slow, so do it only near the end
+	// Entries up to minIndex are always applied. Reading an entry's time means decoding it a second
+	// time, which is slow, so do that only near the end.
+	if entry.Index > r.minIndex || r.reachedTime() {
 		proposedAt, err := entryTime(entry)
 		if err != nil {
 			return false, errCannotApply(err)
@@ -271,7 +280,8 @@ func errCannotApply(err error) error {
 }
 
 // reachedTime reports whether replay is at the requested time, so that the rest of the archive does
-// not matter.
+// not matter. That includes being up to fsm.MaxClockLag past it. Being further ahead does not count,
+// because the cluster's clock may have been set back later, and the last occurrence of a time is used.
 func (r *replay) reachedTime() bool { return fsm.EntryTime(r.cfg.At, r.time) == r.time }
 
 func (r *replay) warn() {

@@ -13,7 +13,8 @@ import (
 	"github.com/orrery-io/orrery/internal/sys/objectstore"
 )
 
-// Timeline is what the names and the newest checkpoint reveal about one history.
+// Timeline describes one history of a cluster. It is built from the names of the stored objects and
+// from the newest checkpoint, without downloading any base or segment.
 type Timeline struct {
 	// Name is the timeline's directory, or "" if the location is the timeline itself.
 	Name string
@@ -36,7 +37,9 @@ type Timeline struct {
 func ReadTimeline(ctx context.Context, store objectstore.Store, name string) (*Timeline, error) {
 	store = objectstore.Sub(store, name)
 	t := &Timeline{Name: name}
-	err := t.readHead(ctx, store) // first, so that the lists include everything that it records
+	// Read the checkpoint before listing the objects. Otherwise, a running cluster could store a newer
+	// checkpoint in between, and the objects that it covers would seem to be missing.
+	err := t.readHead(ctx, store)
 	if err != nil {
 		return nil, err
 	}
@@ -54,6 +57,8 @@ func ReadTimeline(ctx context.Context, store objectstore.Store, name string) (*T
 	return t, nil
 }
 
+// readHead sets t.Head from the newest readable checkpoint. If it has to skip a checkpoint, or there
+// is none, it records that in t.doubt.
 func (t *Timeline) readHead(ctx context.Context, store objectstore.Store) (err error) {
 	t.Checkpoints, err = listCheckpoints(ctx, store)
 	if err != nil {
@@ -140,12 +145,12 @@ func Chain(base Object, segments []Object) (chain []Object, last uint64) {
 // indexAt uses the objects' names to find the highest index that was reached by a time, or 0 if there
 // is none. If the clock passed that time twice, the second pass counts. It ignores names dated over a
 // minute before the closest match, because a high index with such a date comes from a wrong clock.
-func (t *Timeline) indexAt(at job.Time) (index uint64) {
-	indexes := map[job.Time]uint64{}
+func (t *Timeline) indexAt(target job.Time) (index uint64) {
+	indexByTime := map[job.Time]uint64{}
 	var closest job.Time
 	add := func(when job.Time, reached uint64) {
-		if when <= at {
-			indexes[when] = max(indexes[when], reached)
+		if when <= target {
+			indexByTime[when] = max(indexByTime[when], reached)
 			closest = max(closest, when)
 		}
 	}
@@ -155,7 +160,7 @@ func (t *Timeline) indexAt(at job.Time) (index uint64) {
 		add(o.End, o.Last)
 	}
 
-	for when, reached := range indexes {
+	for when, reached := range indexByTime {
 		if closest.Sub(when) <= job.Minute {
 			index = max(index, reached)
 		}

@@ -43,6 +43,7 @@ func decodeCall(b []byte, version string) ([]command.Item, error) {
 		return nil, errMalformedForward
 	}
 
+	// Decoding skips the fields that this version lacks, so a call that had any is shorter when encoded again.
 	if entry.WriterVersion != version {
 		reencoded, err := entry.Append(nil)
 		hasUnknownFields := err != nil || len(reencoded) < len(b)

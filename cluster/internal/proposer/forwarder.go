@@ -90,6 +90,7 @@ func (f *Forwarder) Propose(ctx context.Context, items []command.Item) (index ui
 		return 0, nil, err
 	}
 
+	// Return the highest index among the results. If none has an index, use the leader's applied index.
 	for i := range results {
 		index = max(index, results[i].Index)
 	}
@@ -104,6 +105,8 @@ func (f *Forwarder) forward(ctx context.Context, leader string, calls []*call) {
 	}
 }
 
+// exchange sends the calls to the leader and stores each call's outcome in it. An error applies to all
+// of the calls.
 func (f *Forwarder) exchange(ctx context.Context, leader string, calls []*call) error {
 	body, err := encodeRequest(calls, f.cfg.Version)
 	if err != nil {
@@ -114,6 +117,8 @@ func (f *Forwarder) exchange(ctx context.Context, leader string, calls []*call) 
 	if err == nil {
 		err = decodeResponse(resp, calls)
 	}
+	// The leader may have committed the calls if the request was cancelled, or if it failed in an
+	// unexpected way, such as with an unreadable response.
 	if err != nil && (ctx.Err() != nil || job.KindOf(err) == job.Internal) {
 		return job.ErrOutcomeUnknown
 	}

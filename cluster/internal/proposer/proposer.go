@@ -202,13 +202,15 @@ func (p *Proposer) split(items []command.Item) (calls []*call, _ error) {
 	}
 
 	for len(items) > 0 {
-		n, size := PrefixWithin(items[:min(len(items), p.cfg.MaxEntryItems)], p.cfg.MaxEntryBytes)
-		fitting, rowBytes := p.cfg.FitItemsInEntry(items[:n], p.cfg.MaxEntryTouchedRowBytes)
-		if fitting < n {
-			n, size = PrefixWithin(items[:fitting], size)
+		// Take the items that fit the limits on count and encoded size, and then shorten the list if
+		// applying it would load too many rows.
+		count, size := PrefixWithin(items[:min(len(items), p.cfg.MaxEntryItems)], p.cfg.MaxEntryBytes)
+		fitting, rowBytes := p.cfg.FitItemsInEntry(items[:count], p.cfg.MaxEntryTouchedRowBytes)
+		if fitting < count {
+			count, size = PrefixWithin(items[:fitting], size)
 		}
-		calls = append(calls, newCall(items[:n], size, rowBytes))
-		items = items[n:]
+		calls = append(calls, newCall(items[:count], size, rowBytes))
+		items = items[count:]
 	}
 	return calls, nil
 }

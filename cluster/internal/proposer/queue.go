@@ -57,7 +57,7 @@ func (q *callQueue) submit(ctx context.Context, calls ...*call) (results []comma
 		err := q.await(ctx, c)
 		if err == nil {
 			if len(calls) == 1 {
-				return c.results, nil
+				return c.results, nil // the usual case needs no copy
 			}
 			results = append(results, c.results...)
 		}
@@ -83,12 +83,15 @@ func (q *callQueue) await(ctx context.Context, c *call) error {
 		return job.ErrOutcomeUnknown
 	}
 
+	// Check c.done again, so that a known outcome is preferred even if ctx has ended too.
 	select {
-	case <-c.done: // prefer a known outcome, even if ctx has ended
+	case <-c.done:
 		return c.err
 	default:
 	}
 
+	// The caller and the worker race to claim a call. If the caller wins, the call is never proposed.
+	// Otherwise, it is already in a batch and may still be committed.
 	if c.claim() {
 		return context.Cause(ctx)
 	}
@@ -117,7 +120,8 @@ func (q *callQueue) push(ctx context.Context, calls []*call) error {
 		q.mu.Lock()
 	}
 
-	// Check ctx under the lock. A term's context is cancelled before the next term opens the queue.
+	// Check ctx while holding the lock, so that a call from an earlier leadership term cannot enter the
+	// queue in a later one. A term's context is cancelled before the next term opens the queue.
 	if err := cmp.Or(context.Cause(ctx), q.rejection); err != nil {
 		return err
 	}
@@ -149,7 +153,7 @@ func (q *callQueue) wakeWorker() {
 func (q *callQueue) nextBatch() (batch []*call) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	for len(batch) == 0 {
+	for len(batch) == 0 { // a batch is empty if its calls were withdrawn or rejected in the meantime
 		for !q.canStartBatch() {
 			if q.stopped {
 				return nil

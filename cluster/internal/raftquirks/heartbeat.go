@@ -55,6 +55,8 @@ func NewHeartbeatGuard(store raft.StableStore, cfg HeartbeatGuardConfig) *Heartb
 // again. That heartbeat holds the fastPath semaphore, so waiting for the semaphore would deadlock.
 func (g *HeartbeatGuard) SetUint64(key []byte, value uint64) error {
 	if bytes.Equal(key, KeyCurrentTerm) && value > g.term.Load() {
+		// Taking the semaphore waits for a heartbeat that is in progress. Later heartbeats see the new
+		// value of g.term and stay off the fast path until Raft has adopted that term.
 		g.fastPath <- struct{}{}
 		g.term.Store(value)
 		<-g.fastPath

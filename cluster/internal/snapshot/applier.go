@@ -76,13 +76,14 @@ func (a *Applier) ApplyBatch(logs []*raft.Log) []any {
 			continue
 		}
 
+		// Pass each run of consecutive commands to the state machine in one call.
 		end := i
 		for end < len(logs) && logs[end].Type == raft.LogCommand {
 			end++
 		}
 		if end == i {
 			a.fail(fmt.Errorf("log entry %d has type %s, which this version does not support", logs[i].Index, logs[i].Type))
-			end++
+			end++ // the applier has failed now, so apply only sets this entry's response to errMachineFailed
 		}
 		a.apply(logs[i:end], responses[i:end])
 		i = end
@@ -152,6 +153,7 @@ func (a *Applier) Restore(rc io.ReadCloser) error {
 		return errMachineFailed
 	}
 
+	// Raft wraps the reader that Store.Open returned, so unwrap it to get to the file.
 	for {
 		if received, ok := rc.(*receivedDatabase); ok {
 			return a.installReceivedFile(received)
@@ -164,6 +166,8 @@ func (a *Applier) Restore(rc io.ReadCloser) error {
 	}
 }
 
+// installReceivedFile replaces the database with a received one. It records the start and the end of
+// the installation in the log store, so that the next start can recover from a crash in between.
 func (a *Applier) installReceivedFile(received *receivedDatabase) error {
 	release := a.store.advanceEpochAndLockMarker()
 	defer release()

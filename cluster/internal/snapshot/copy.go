@@ -45,6 +45,7 @@ func (s *Store) openCopy() (*raft.SnapshotMeta, io.ReadCloser, error) {
 	reader := &databaseCopyReader{store: s, source: dbCopy}
 	file, err := os.Open(dbCopy.path)
 	if err != nil {
+		// Closing the reader releases the copy, which already counts it as open.
 		return nil, nil, errors.Join(err, reader.Close())
 	}
 	reader.File = file
@@ -168,6 +169,7 @@ func (s *Store) releaseCopy(c *databaseCopy) {
 	if isDiskLow && s.retireCopy(c, 0) {
 		s.removeCopyFile(c)
 	}
+	// Every reader starts a timer, but retireCopy succeeds only for that of the last reader to finish.
 	time.AfterFunc(s.cfg.CopyRetention, func() {
 		if s.retireCopy(c, s.cfg.CopyRetention) {
 			s.discardCopy(c)

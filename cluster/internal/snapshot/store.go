@@ -217,8 +217,9 @@ func (s *Store) SetMarker(ctx context.Context, marker fsm.SnapshotMarker) error 
 	return s.recordMarkerInLogStore(marker)
 }
 
-// beginInstall records in the log store that an installation is in progress. Call it before the
-// installation changes anything. If the snapshot is rejected, call rollback.
+// beginInstall records in the log store that an installation is in progress. The final index is not
+// known yet, so it stores MaxUint64 as the installed index, and finishInstall replaces that value.
+// Call it before the installation changes anything. If the snapshot is rejected, call rollback.
 func (s *Store) beginInstall() (rollback func() error, err error) {
 	before, err := s.cfg.LogStore.Uint64OrZero(logstore.KeyInstalledSnapshotIndex)
 	if err != nil {
