@@ -101,7 +101,8 @@ func (im *Importer) add(ctx context.Context, j *job.Job) error {
 		return rejectf("job %d now has its unique key; if you need both, import it after that job has finished", stored.ID)
 	}
 	im.Result.NewIDs[j.ID] = stored.ID
-	if outcome != 0 {
+	wasImportedBefore := outcome != 0
+	if wasImportedBefore {
 		return im.countExisting(stored)
 	}
 	im.Result.Imported++

@@ -56,7 +56,8 @@ func (v *view) render(width, height int, now time.Time) []styledLine {
 	}
 
 	types := v.typeTableLines(width)
-	header := append(v.summaryLines(width, height/5, now), types[0])
+	maxProblems := height / 5 // leave most of the screen for the job types
+	header := append(v.summaryLines(width, maxProblems, now), types[0])
 	rows := types[1:]
 
 	// The rows get the lines that remain after the header and the status line.
@@ -113,7 +114,8 @@ func (v *view) summaryLines(width, maxItems int, now time.Time) (lines []styledL
 	const labelWidth = 26 // width of the label and value before a sparkline
 	minutes := v.History.Series[0].Points
 	if width > 0 {
-		minutes = minutes[max(len(minutes)-max(width-labelWidth, 0), 0):]
+		sparklineWidth := max(width-labelWidth, 0) // one cell per minute; the oldest minutes are dropped
+		minutes = minutes[max(len(minutes)-sparklineWidth, 0):]
 	}
 
 	var done, failed, waits []int64
