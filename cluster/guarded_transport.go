@@ -292,10 +292,15 @@ func conflictsWithMarker(req *raft.AppendEntriesRequest, marker logstore.Positio
 	if req.PrevLogEntry == marker.Index {
 		return req.PrevLogTerm != marker.Term
 	}
-	if n := len(req.Entries); n == 0 || req.Entries[0].Index > marker.Index || req.Entries[n-1].Index < marker.Index {
+	if len(req.Entries) == 0 {
 		return false
 	}
-	return req.Entries[marker.Index-req.Entries[0].Index].Term != marker.Term
+
+	first, last := req.Entries[0].Index, req.Entries[len(req.Entries)-1].Index
+	if marker.Index < first || marker.Index > last {
+		return false
+	}
+	return req.Entries[marker.Index-first].Term != marker.Term
 }
 
 // stopOnLogConflict stops the node when its snapshot conflicts with the leader's log: the snapshot

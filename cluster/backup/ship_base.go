@@ -92,6 +92,7 @@ func (t *term) audit(ctx context.Context, state progress) error {
 	}
 
 	base, segments := newestChain(state.head, timeline.Bases, timeline.Segments)
+	lacksUsableBase := base.Last == 0
 	t.setBase(timeline.Name, base)
 	keepFrom := t.oldestRetainedIndex(timeline.Bases)
 	damage := t.inventory.update(timeline, keepFrom)
@@ -100,7 +101,7 @@ func (t *term) audit(ctx context.Context, state progress) error {
 	// was such a base, an object that connected it to the head must have been lost.
 	bridgesLastGap := func(b archive.Object) bool { return b.Last >= state.head.MinBaseIndex }
 	hadBase := state.restorable() || slices.ContainsFunc(timeline.Bases, bridgesLastGap)
-	if damage == nil && base.Last == 0 && hadBase {
+	if damage == nil && lacksUsableBase && hadBase {
 		damage = fmt.Errorf("an object in the timeline %s is missing", timeline.Name)
 	}
 	if damage != nil {
@@ -114,7 +115,7 @@ func (t *term) audit(ctx context.Context, state progress) error {
 	// Segments that overlap may be from another history, and the log no longer has the entries to check
 	// that. A restore would stop at a conflicting overlap, unless it starts from a later base.
 	mayConflict := history == matchUnknown && base.Last < t.appliedIndex()
-	if base.Last == 0 || mayConflict || t.baseDue(base, segments) {
+	if lacksUsableBase || mayConflict || t.baseDue(base, segments) {
 		err = t.shipBase(ctx)
 	}
 	return cmp.Or(err, expireErr)

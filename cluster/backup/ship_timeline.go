@@ -82,7 +82,10 @@ func (t *term) claimTimeline(ctx context.Context) error {
 		head.Origin = t.newOrigin()
 	}
 
-	if head.MinBaseIndex == 0 || head.Index < t.cfg.Machine.Settings().RestoreIndex {
+	// The segments cannot continue from the head if the timeline is new, or if a restore has
+	// replaced the cluster's state since then.
+	startsWithGap := head.MinBaseIndex == 0 || head.Index < t.cfg.Machine.Settings().RestoreIndex
+	if startsWithGap {
 		head = t.skipToApplied(head)
 	}
 	return t.storeHead(ctx, own.Name, head)

@@ -166,7 +166,8 @@ func (r *replay) fetchBase(ctx context.Context, path string) (backupfile.Info, e
 		if r.cfg.At != 0 {
 			r.minIndex = timeline.indexAt(r.cfg.At)
 		}
-		i := sort.Search(len(timeline.Bases), func(i int) bool { return timeline.Bases[i].Last > r.minIndex }) - 1
+		firstTooNew := sort.Search(len(timeline.Bases), func(i int) bool { return timeline.Bases[i].Last > r.minIndex })
+		i := firstTooNew - 1
 		if i < 0 {
 			errTooEarly := fmt.Errorf("the backup has no data for %s; the first usable time is %s", r.cfg.At, earliest)
 			return backupfile.Info{}, cmp.Or(r.baseErr, errTooEarly)

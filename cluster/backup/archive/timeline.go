@@ -210,29 +210,30 @@ func (t *Timeline) Ranges() ([]Range, error) {
 	}
 
 	var ranges []Range
-	last := &Range{}
+	current := &Range{} // an empty placeholder until the first base starts a range
 	for _, base := range t.Bases {
-		if base.Last > last.LastIndex {
+		// A base that the previous range does not reach follows a gap, and starts a new range.
+		if base.Last > current.LastIndex {
 			ranges = append(ranges, Range{
 				Timeline:   t.displayName(),
 				Origin:     t.Head.Origin,
 				From:       base.End,
 				FirstIndex: base.Last,
 			})
-			last = &ranges[len(ranges)-1]
+			current = &ranges[len(ranges)-1]
 		}
 
-		last.To = base.End
-		last.LastIndex = base.Last
+		current.To = base.End
+		current.LastIndex = base.Last
 		chain, _ := Chain(base, t.Segments)
 		for _, segment := range chain {
-			last.To = fsm.EntryTime(segment.End, last.To)
-			last.LastIndex = segment.Last
+			current.To = fsm.EntryTime(segment.End, current.To)
+			current.LastIndex = segment.Last
 		}
 	}
 
-	if last.LastIndex < t.LastIndex {
-		return ranges, t.errGap(last.LastIndex)
+	if current.LastIndex < t.LastIndex {
+		return ranges, t.errGap(current.LastIndex)
 	}
 	return ranges, t.doubt
 }
