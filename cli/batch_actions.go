@@ -45,13 +45,16 @@ as a JSON object. Each callback job is submitted only once.`,
 			}
 
 			var err error
-			if f.OnSuccess, err = parseBatchCallback("on-success", f.onSuccessJobArg); err != nil {
+			f.OnSuccess, err = parseBatchCallback("on-success", f.onSuccessJobArg)
+			if err != nil {
 				return err
 			}
-			if f.OnFailure, err = parseBatchCallback("on-failure", f.onFailureJobArg); err != nil {
+			f.OnFailure, err = parseBatchCallback("on-failure", f.onFailureJobArg)
+			if err != nil {
 				return err
 			}
-			if f.OnComplete, err = parseBatchCallback("on-complete", f.onCompleteJobArg); err != nil {
+			f.OnComplete, err = parseBatchCallback("on-complete", f.onCompleteJobArg)
+			if err != nil {
 				return err
 			}
 			return a.createBatch(cmd.Context(), &f, args)

@@ -31,7 +31,9 @@ and every peer confirms that it has no cluster. The Helm chart runs this command
 		Hidden: true,
 		Args:   cobra.ExactArgs(3),
 		RunE: withArgs(func(ctx context.Context, args []string) error {
-			pod, dir, location := args[0], filepath.Clean(args[1]), args[2]
+			pod := args[0]
+			dir := filepath.Clean(args[1])
+			location := args[2]
 			reason, err := a.reasonToSkipRebuild(ctx, pod, dir, peers)
 			if err != nil {
 				return err

@@ -77,7 +77,11 @@ func readCelery(text string) []reading {
 		values[i] = longWeekdayPattern().ReplaceAllString(strings.Trim(literal, `'"[]`), "$1")
 	}
 
-	minute, hour, weekday, day, month := values[0], values[1], values[2], values[3], values[4]
+	minute := values[0]
+	hour := values[1]
+	weekday := values[2]
+	day := values[3]
+	month := values[4]
 	return []reading{splitFields([]string{minute, hour, day, month, weekday}).onBothDays()}
 }
 

@@ -134,7 +134,9 @@ func celAddDate(c call, zone *time.Location) ref.Val {
 	}
 
 	t := c.args[0].(types.Timestamp).In(zone)
-	years, months, days := amounts[0], amounts[1], amounts[2]
+	years := amounts[0]
+	months := amounts[1]
+	days := amounts[2]
 	// Day 0 of a month is the last day of the month before it.
 	monthEnd := time.Date(t.Year()+years, t.Month()+time.Month(months)+1, 0, 0, 0, 0, 0, time.UTC)
 	day := min(t.Day(), monthEnd.Day()) + days
