@@ -134,6 +134,7 @@ func decodeEntry(index uint64, b []byte) (*Entry, error) {
 	r := &eventReader{rest: b[1:], previousNamespace: job.DefaultNamespace}
 	entry := &Entry{logIndex: index, time: job.Time(readValue(r, msgp.ReadInt64Bytes))}
 	count := readValue(r, msgp.ReadIntBytes)
+	// Every event takes at least one byte, so a larger count is corrupt and must not be allocated.
 	if count < 0 || count > len(b) {
 		return nil, errMalformedFeedRow
 	}
@@ -207,6 +208,7 @@ func (r *eventReader) read(e *model.Event) {
 	}
 }
 
+// readString reads either a new string or the index of an earlier string in the entry.
 func (r *eventReader) readString() string {
 	if msgp.NextType(r.rest) == msgp.StrType {
 		s := readValue(r, msgp.ReadStringBytes)

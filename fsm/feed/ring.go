@@ -72,6 +72,8 @@ func (r *eventRing) add(entry *Entry, flushed uint64) {
 		r.evictedThroughIndex = oldest.logIndex
 	}
 
+	// Wake a filtered subscription only if this entry may interest it. Otherwise, move its cursor past
+	// the entry, so that it does not fall behind the ring while it sleeps.
 	for sub, matched := range r.filteredWaiters {
 		if sub.typeFilter.mayMatch(entry.events) {
 			delete(r.filteredWaiters, sub)
@@ -149,8 +151,8 @@ func newEventTypeSet(types []job.EventType) eventTypeSet {
 	return s
 }
 
-// mayMatch returns false if none of the events has a type in the set. It runs during Apply, so it does
-// not search long lists.
+// mayMatch reports whether any of the events may have a type in the set. It runs during Apply, which
+// must stay fast, so it assumes that a long list matches instead of searching it.
 func (s eventTypeSet) mayMatch(events []model.Event) bool {
 	const maxSearched = 64
 	return len(events) > maxSearched || len(s.appendMatching(nil, events)) > 0
@@ -160,7 +162,8 @@ func (s eventTypeSet) mayMatch(events []model.Event) bool {
 // returns the extended slice.
 func (s eventTypeSet) appendMatching(events, from []model.Event) []model.Event {
 	if len(s) == 0 && events == nil {
-		return slices.Clip(from) // shared with other subscriptions
+		// Avoid a copy. Other subscriptions share the array, so clip it to make a later append reallocate.
+		return slices.Clip(from)
 	}
 	if len(s) == 0 {
 		return append(events, from...)

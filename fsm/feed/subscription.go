@@ -53,8 +53,8 @@ func (f *Feed) SubscribeIncludingTrimmed(after job.EventID, types ...job.EventTy
 	return &Subscription{feed: f, cursor: after, typeFilter: newEventTypeSet(types), includeTrimmed: true}
 }
 
-// WithoutWording makes s return facts as they are stored, and returns s. It saves a consumer that reads no
-// text from examining the job of every event.
+// WithoutWording makes s return each event's detail in its stored form instead of as display text, and
+// returns s. Producing the text examines the job of every event, which is wasted on a consumer that reads none.
 func (s *Subscription) WithoutWording() *Subscription {
 	s.omitWording = true
 	return s
@@ -80,6 +80,7 @@ func (s *Subscription) Next(ctx context.Context) ([]model.Event, error) {
 			return nil, context.Cause(ctx)
 		}
 
+		// Note the state of the feed before polling, so that an entry that arrives during the poll is not missed.
 		arrival := s.feed.ring.appendSignal.WaitChan()
 		before := s.cursor
 		seen := s.feed.LastEvent()
@@ -87,7 +88,7 @@ func (s *Subscription) Next(ctx context.Context) ([]model.Event, error) {
 			return events, err
 		}
 		if s.cursor != before {
-			continue
+			continue // the poll only skipped events, and there may be more to read
 		}
 
 		if err := s.feed.liveStore.MachineErr(); err != nil {
@@ -104,8 +105,9 @@ func (s *Subscription) Next(ctx context.Context) ([]model.Event, error) {
 	}
 }
 
-// awaitMatch blocks until an entry after seen may match the subscription's filter. Meanwhile, add moves
-// the cursor past other entries, so that the subscription neither wakes for them nor falls behind.
+// awaitMatch blocks until the ring receives an entry that may match the subscription's filter. It returns
+// immediately if seen is no longer the newest event. While the subscription waits, eventRing.add moves its
+// cursor past the entries that do not match, so that it neither wakes for them nor falls behind.
 func (r *eventRing) awaitMatch(ctx context.Context, s *Subscription, seen job.EventID) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -130,6 +132,7 @@ func (r *eventRing) awaitMatch(ctx context.Context, s *Subscription, seen job.Ev
 func (s *Subscription) Poll(ctx context.Context) ([]model.Event, error) {
 	trimmed := s.feed.trimmedThroughIndex.Load()
 	if !s.includeTrimmed && s.isBehindTrim(trimmed) {
+		// A restore also trims the feed. If that is the cause, prefer the error that says so.
 		return nil, cmp.Or(s.feed.CheckCursorAfterRestore(s.cursor), newTrimmedError(s.cursor, trimmed))
 	}
 
@@ -139,8 +142,8 @@ func (s *Subscription) Poll(ctx context.Context) ([]model.Event, error) {
 		maxData = maxRowlessDataBytesPerRead
 	}
 
-	events, evictedThrough, ok := s.feed.ring.eventsAfter(&s.cursor, s.typeFilter, limit)
-	if !ok {
+	events, evictedThrough, inRing := s.feed.ring.eventsAfter(&s.cursor, s.typeFilter, limit)
+	if !inRing {
 		var err error
 		events, err = s.readFromDatabase(ctx, evictedThrough, limit, maxData)
 		if err != nil {
@@ -151,7 +154,7 @@ func (s *Subscription) Poll(ctx context.Context) ([]model.Event, error) {
 			return nil, nil
 		}
 		if len(s.typeFilter) > 0 {
-			s.cursor = events[len(events)-1].ID
+			s.cursor = events[len(events)-1].ID // advance even if the filter drops every event
 			events = s.typeFilter.appendMatching(nil, events)
 		}
 	}

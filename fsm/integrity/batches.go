@@ -15,6 +15,8 @@ import (
 
 // checkBatches validates the batches and saves their job counts for comparison with the jobs.
 func (c *checker) checkBatches(ctx context.Context, v *dbView) error {
+	// Each batch adds its stored count of unfinished children, and each unfinished child subtracts one from its
+	// parent. A correct count therefore ends at zero.
 	unmatchedChildren := make(map[job.ID]int64)
 	const query = "SELECT id, namespace, state, coalesce(parent, 0), doc FROM batches ORDER BY id"
 	err := v.forEachRow(ctx, query, func(r database.RowScanner) error {

@@ -35,9 +35,12 @@ func FindAnomaliesAndCorrections(ctx context.Context, db *database.DB, index uin
 	return (&dbView{Queryer: db.ScanPool, schemaVersion: db.SchemaVersion()}).inspect(ctx, index)
 }
 
-// CheckForRestore is like FindAnomaliesAndCorrections, but accepts every database that CheckCopy
-// accepts, so that every backup can be restored. Corruption that only decoding the segments reveals
-// becomes the first anomaly. There are no corrections in that case, because the tallies may be wrong.
+// CheckForRestore is like FindAnomaliesAndCorrections, but tolerates corrupt jobs inside segments.
+//
+// A backup is checked with CheckCopy, which does not decode segments, so it may contain such jobs. It must
+// still be restorable. If the full check finds corruption, CheckForRestore therefore repeats the check in
+// the manner of CheckCopy. If that passes, the corruption becomes the first anomaly. No corrections are
+// returned in that case, because they would be based on the segments' tallies, which may be wrong.
 func CheckForRestore(ctx context.Context, db *database.DB, index uint64) (*Findings, error) {
 	findings, corruption := FindAnomaliesAndCorrections(ctx, db, index)
 	if corruption == nil || isReadError(ctx, corruption) {

@@ -71,7 +71,7 @@ func (v *dbView) inspect(ctx context.Context, index uint64) (*Findings, error) {
 		unmatchedBatchCounts: make(map[job.ID]*job.StateCounts),
 	}
 	c.retention.skipSegments = v.trustTallies
-	if !v.trustTallies {
+	if !v.trustTallies { // a stored tally was computed without this process's random salt, and could not be combined with it
 		c.balance.Salt = maphash.String(multisetSeed, "salt")
 	}
 

@@ -83,11 +83,13 @@ func visitUnpackedRows(ctx context.Context, tx database.Queryer, visit rowVisito
 	})
 }
 
+// visitTable calls visit for each row of a query. It takes the table's name from the query's last FROM clause.
+// In every table but meta, the last column is a document, which is verified and decompressed first.
 func visitTable(ctx context.Context, tx database.Queryer, query string, visit rowVisitor) error {
 	table := strings.Fields(query[strings.LastIndex(query, " FROM "):])[1]
 	return database.ForEachRow(ctx, tx, query, func(r database.RowScanner) error {
 		columns, err := database.ScanAll[sql.RawBytes](r)
-		if err == nil && table != "meta" { // the other tables end with a document
+		if err == nil && table != "meta" {
 			doc := &columns[len(columns)-1]
 			*doc, err = record.VerifyChecksum(*doc)
 			if err == nil {
@@ -114,14 +116,14 @@ func CheckPages(ctx context.Context, tx database.Queryer) error {
 // CheckRowChecksums verifies the checksum of every row except for segments, which Check and CheckCopy
 // verify. It also finds rows that are in the wrong table or index.
 func CheckRowChecksums(ctx context.Context, tx database.Queryer) error {
-	return visitUnpackedRows(ctx, tx, func(string, ...sql.RawBytes) {})
+	return visitUnpackedRows(ctx, tx, func(string, ...sql.RawBytes) {}) // reading a row verifies it, so the visitor has no work
 }
 
 // CheckSegmentChecksums verifies the checksum of every segment. Unlike Check and CheckCopy, it
 // reports a mismatch as damage, not with CodeInconsistent.
 func CheckSegmentChecksums(ctx context.Context, tx database.Queryer) error {
 	return database.ForEachRow(ctx, tx, "SELECT doc FROM segments", func(r database.RowScanner) error {
-		_, err := r.ScanDoc()
+		_, err := r.ScanDoc() // verifies the checksum
 		return err
 	})
 }

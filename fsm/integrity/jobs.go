@@ -24,7 +24,7 @@ import (
 //
 // The index argument is the index of the last applied log entry.
 func jobCorruption(j *model.Job, index uint64) string {
-	n := len(j.Attempts)
+	attemptCount := len(j.Attempts)
 	switch {
 	case outside(j.State, job.Scheduled, job.Expired):
 		return "has an unknown state"
@@ -36,7 +36,7 @@ func jobCorruption(j *model.Job, index uint64) string {
 	case len(j.EventIndexes) > 0 && j.EventIndexes[len(j.EventIndexes)-1] > index,
 		uint64(j.Fence) > index:
 		return "refers to a log entry that has not been applied"
-	case j.State.Active() && (n == 0 || j.Attempts[n-1].Fence != j.Fence),
+	case j.State.Active() && (attemptCount == 0 || j.Attempts[attemptCount-1].Fence != j.Fence),
 		j.AttemptsDropped < 0:
 		return "is missing its latest attempt"
 	case slices.ContainsFunc(j.Attempts, func(at job.Attempt) bool { return at.Outcome > job.OutcomeNotReady }):
@@ -107,6 +107,7 @@ func attemptsAnomaly(j *model.Job) string {
 	return ""
 }
 
+// checkJobs validates every job, and matches it with the counters and indexes that should include it.
 func (c *checker) checkJobs(ctx context.Context, v *dbView) error {
 	visitor := segment.Visitor{ExpiryEntry: c.retention.expectEntry}
 	if v.trustTallies {
@@ -131,6 +132,7 @@ func (c *checker) checkJobs(ctx context.Context, v *dbView) error {
 	return v.visitJobs(ctx, visitor)
 }
 
+// addTally counts the jobs of a segment from its stored tally. A segment holds only completed jobs.
 func (c *checker) addTally(t *tally.Tally) {
 	c.balance.Merge(&t.Balance)
 	for _, n := range t.Counts {
@@ -187,8 +189,10 @@ func (v *dbView) visitJobs(ctx context.Context, visitor segment.Visitor) error {
 	})
 }
 
-// checkIdempotencyKeys removes the stored keys from the balance. It skips a deduplication key that
-// has an expiry time and a valid job ID, because several jobs may refer to the same one.
+// checkIdempotencyKeys subtracts the stored keys from the balance, to which their jobs and runs add them.
+//
+// A deduplication key that expires is exempt. Another job can acquire it after it has expired, so several
+// jobs may refer to the same key. If its job ID was never issued, it is subtracted anyway, which fails the check.
 func (c *checker) checkIdempotencyKeys(ctx context.Context, v *dbView) error {
 	return keyindex.ForEach(ctx, v, func(e *keyindex.Entry) {
 		expires := e.Key.IsDedupKey() && e.Owner.ExpiresAt() != 0

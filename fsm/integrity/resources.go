@@ -146,6 +146,8 @@ func (c *checker) checkTypes(ctx context.Context, v *dbView) error {
 	})
 }
 
+// checkQueues compares each queue's stored job counts with the counts from checkJobs. It deletes each queue
+// that it finds from jobCountsByQueue, so the remaining entries are the queues whose row is missing.
 func (c *checker) checkQueues(ctx context.Context, v *dbView) error {
 	recount := func(key model.Key, counts job.StateCounts) {
 		c.reportIfProblem("queue", key, "has wrong job counts", restoreRepairAdvice)

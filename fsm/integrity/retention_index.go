@@ -29,12 +29,14 @@ type expiryRow struct {
 	entry expiry.Entry
 }
 
+// expectEntry records an entry that the expiry table should have, according to a document.
 func (x *retentionIndexCheck) expectEntry(kind expiry.Kind, e expiry.Entry) {
 	if kind != expiry.Segment || !x.skipSegments {
 		addToHash(&x.entries, expiryRow{kind, e})
 	}
 }
 
+// subtractEntry records an entry that the expiry table does have.
 func (x *retentionIndexCheck) subtractEntry(kind expiry.Kind, e expiry.Entry) {
 	if kind != expiry.Segment || !x.skipSegments {
 		subtractFromHash(&x.entries, expiryRow{kind, e})
@@ -61,13 +63,15 @@ func (x *retentionIndexCheck) addRun(ctx context.Context, v *dbView, r *model.Ru
 	return x.checkReferences(ctx, v, expiry.Run, r.ID, r.Namespace, r)
 }
 
+// addRunItem checks the artifact references of a loop item, which are indexed under the item's run. It skips
+// an item whose run is not stored.
 func (x *retentionIndexCheck) addRunItem(ctx context.Context, v *dbView, item *model.RunItem) (err error) {
 	x.doc, err = item.MarshalMsg(x.doc[:0])
 	if err != nil || !expiry.MayHaveDigests(x.doc) {
 		return err
 	}
 
-	var namespace *string
+	var namespace *string // nil if there is no such run
 	err = v.QueryRowContext(ctx, "SELECT (SELECT namespace FROM runs WHERE id = ?)", int64(item.Run)).Scan(&namespace)
 	if err != nil || namespace == nil {
 		return err
@@ -82,6 +86,8 @@ func (x *retentionIndexCheck) addBatch(ctx context.Context, v *dbView, b *model.
 	return x.checkReferences(ctx, v, expiry.Batch, b.ID, b.Namespace, b)
 }
 
+// checkReferences sets missingReference if a row mentions the digest of an artifact, but the artifact_refs
+// table does not record that.
 func (x *retentionIndexCheck) checkReferences(
 	ctx context.Context, v *dbView, kind expiry.Kind, id job.ID, namespace string, row msgp.Marshaler,
 ) (err error) {

@@ -169,8 +169,8 @@ func (c *checker) subtractStraggler(id job.ID) {
 	c.subtractFromSchedule(c.scheduleByListedID[id], id, false)
 }
 
-// subtractFromSchedule subtracts an unfinished job or run from a schedule's count. One that is older than
-// the schedule belongs to a deleted schedule that had the same name.
+// subtractFromSchedule subtracts an unfinished job or run from a schedule's count. It ignores a job or run
+// whose ID is lower than the schedule's, because an earlier schedule with the same name created it.
 func (c *checker) subtractFromSchedule(key model.Key, id job.ID, awaitsTurn bool) {
 	if s := c.openJobsBySchedule[key]; s != nil && id > s.scheduleID {
 		s.unmatchedCount--

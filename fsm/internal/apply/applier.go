@@ -47,8 +47,9 @@ func (a *Applier) Begin(index uint64, leaderClock job.Time) {
 	a.SetPosition(index, leaderClock, a.state.Meta.LastEntryTime)
 }
 
-// End discards everything that belongs to the current entry. What remains must follow from the
-// stored state, because a node that restarts builds a new applier.
+// End discards all state that belongs to the current entry. Nothing may carry over to the next entry unless
+// it can be derived from the stored state, because a node that restarts builds a new applier and must
+// produce the same results.
 func (a *Applier) End() {
 	a.validCredential = ""
 	a.ClearEffects()
@@ -92,6 +93,8 @@ func (a *Applier) ApplyEntry(term uint64, items []command.Item) (_ []command.Res
 // ApplyItem applies one command. If the item repeats an earlier request ID, it replays the stored
 // result instead.
 func (a *Applier) ApplyItem(item *command.Item, result *command.Result) {
+	// A credential can be revoked between the proposal and now, so it is checked here. One check covers
+	// consecutive items with the same credential, unless this entry has changed an identity or a token.
 	isChecked := item.Credential == a.validCredential && !a.AccessChanged
 	if item.Credential != "" && !isChecked {
 		if err := access.CheckCredential(a.Catalog, item.Credential); err != nil {
@@ -131,7 +134,10 @@ func (a *Applier) ApplyItem(item *command.Item, result *command.Result) {
 
 // applyCommandSideEffects applies the consequences of jobs that finished during a command. In
 // order, it updates related jobs, starts the waiting work and queued ticks of schedules, ends
-// finished batches, and updates parents and children, which can finish more jobs.
+// finished batches, and updates parents and children.
+//
+// Starting a schedule's waiting work can change related jobs again, and updating parents and children can
+// finish more jobs. Each loop therefore repeats until that last step has nothing left to do.
 func (a *Applier) applyCommandSideEffects() {
 	for more := true; more; more = a.children.Drain() {
 		for advanced := true; advanced; advanced = a.turns.Advance() {

@@ -105,7 +105,7 @@ func (a *agentApplier) cordonOrUncordonAgents(c *command.CordonAgents, r *comman
 	a.updateAgents(c.IDs, r, job.AgentCordoned, func(next *model.Agent) (string, bool) {
 		pause := a.NewPause(next.Cordoned, c.Reason, c.Until)
 		isUnchanged := next.Cordoned != nil && *pause == *next.Cordoned && next.PinnedOnly == c.PinnedOnly
-		wouldWeaken := c.PinnedOnly && next.CordonBlocks(true)
+		wouldWeaken := c.PinnedOnly && next.CordonBlocks(true) // the agent has a full cordon, which blocks pinned jobs too
 		if isUnchanged || wouldWeaken {
 			return "", false
 		}
@@ -117,7 +117,8 @@ func (a *agentApplier) cordonOrUncordonAgents(c *command.CordonAgents, r *comman
 	return nil
 }
 
-// uncordonAgents also withdraws pending stop requests, unless c is the expiry of a timed cordon.
+// uncordonAgents lets agents receive new jobs again. An operator's command also withdraws their pending stop
+// requests. The expiry of a timed cordon, for which c.Until is set, does not.
 func (a *agentApplier) uncordonAgents(c *command.CordonAgents, r *command.Result) {
 	a.updateAgents(c.IDs, r, job.AgentUncordoned, func(next *model.Agent) (string, bool) {
 		if entry.IsStaleResume(c.Until, entry.CopyOrZero(next.Cordoned).Until) {
@@ -134,8 +135,9 @@ func (a *agentApplier) uncordonAgents(c *command.CordonAgents, r *command.Result
 	})
 }
 
-// uncordonIfUpgraded ends the pinned-only cordon of an agent that no longer has a version that it was
-// draining. Otherwise, an agent that is upgraded in place would never receive a job again.
+// uncordonIfUpgraded ends the pinned-only cordon of an agent that has stopped offering a handler version.
+// Such a cordon admits only pinned jobs, so that the agent can finish the work of its versions. If it
+// outlasted an upgrade in place, the agent would never receive a job again. old is the row before the upgrade.
 func (a *agentApplier) uncordonIfUpgraded(old *model.Agent) {
 	ids := []string{string(old.Key())}
 	a.updateAgents(ids, new(command.Result), job.AgentUncordoned, func(next *model.Agent) (string, bool) {
@@ -170,13 +172,14 @@ func (a *agentApplier) setOrClearAgentOrders(c *command.RequestAgentAction, r *c
 	detail = record.TruncateEventDetail(detail)
 
 	a.updateAgents(c.IDs, r, job.AgentStopRequested, func(next *model.Agent) (string, bool) {
-		changed := c.Action == job.StopDrain && !next.CordonBlocks(true)
-		if changed {
+		// A drain also cordons the agent fully, unless it already has a full cordon.
+		addsCordon := c.Action == job.StopDrain && !next.CordonBlocks(true)
+		if addsCordon {
 			next.Cordoned = &job.Pause{At: a.Now, By: a.Actor, Reason: cmp.Or(c.Reason, "drained")}
 			next.PinnedOnly = false
 		}
 		if next.Status == job.AgentLeft {
-			return detail, changed // the agent has already exited, so no stop request is needed
+			return detail, addsCordon // the agent has already exited, so no stop request is needed
 		}
 
 		next.PendingStop = &model.PendingStop{

@@ -78,7 +78,7 @@ func (a *agentApplier) setAgent(c *command.SetAgent) *job.Error {
 	if isNewSession {
 		a.twins.requireTwinConfirmation(next.Key())
 	}
-	if next.PinnedOnly {
+	if next.PinnedOnly { // copied from old, which is therefore not nil
 		a.uncordonIfUpgraded(old)
 	}
 	return nil
@@ -136,6 +136,7 @@ func (a *agentApplier) recordAgentSessionEnd(c *command.EndAgentSession) *job.Er
 	if c.Status == job.AgentLeft {
 		next.PendingStop = nil // the process is exiting, which satisfies any pending stop
 	}
+	// The status can change again while the agent is offline. Keep the time at which the connection first ended.
 	if next.DisconnectedAt < next.ConnectedAt || next.DisconnectedAt == 0 {
 		next.DisconnectedAt = a.Now
 	}

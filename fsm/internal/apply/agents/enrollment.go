@@ -15,8 +15,8 @@ import (
 	"github.com/orrery-io/orrery/internal/shared/tokenid"
 )
 
-// EnrollmentApplier owns join tokens and enrollments. It has all tables because it shares its checks
-// with Machine.CheckEnrollment.
+// EnrollmentApplier owns join tokens and enrollments. It holds the whole set of tables, because it calls
+// CheckEnrollment, which Machine.CheckEnrollment also runs against that set.
 type EnrollmentApplier struct {
 	*entry.Context
 	tables *tables.Set
@@ -42,7 +42,7 @@ const maxJoinTokensPerNamespace = 1000
 
 func (a *EnrollmentApplier) createJoinToken(c *command.CreateJoinToken) *job.Error {
 	if a.tables.JoinToken(c.Token.ID) != nil {
-		return nil
+		return nil // already created
 	}
 
 	count := entry.CountWhere(a.tables.JoinTokens, func(t *model.JoinToken) bool {
@@ -112,6 +112,8 @@ func CheckEnrollment(state *tables.Set, namespace string, c *command.EnrollAgent
 	return nil, nil
 }
 
+// enrollAgent spends one use of a join token on a new enrollment. The agent gets its identity immediately,
+// unless the token requires approval. An agent that is already enrolled with the same key changes nothing.
 func (a *EnrollmentApplier) enrollAgent(c *command.EnrollAgent) *job.Error {
 	old, err := CheckEnrollment(a.tables, a.Namespace, c, a.Now)
 	if err != nil || old != nil {

@@ -76,6 +76,8 @@ func (a *IdentityApplier) storeIdentity(next *model.Identity) {
 	}
 }
 
+// deleteIdentity deletes an identity with its tokens and the join tokens that it created. If the identity is an
+// agent, its key is recorded as revoked, so that the key cannot enroll again.
 func (a *IdentityApplier) deleteIdentity(c *command.DeleteIdentity) *job.Error {
 	old := a.Catalog.Identity(c.Name)
 	if old == nil {
@@ -115,7 +117,7 @@ func (a *IdentityApplier) createToken(c *command.CreateToken) *job.Error {
 	next := new(c.Token)
 	switch {
 	case a.Catalog.Token(next.ID) != nil:
-		return nil
+		return nil // already created
 	case next.Kind == model.TokenKindSession:
 		return a.createSession(c)
 	case a.Catalog.Identity(next.Identity) == nil:
@@ -139,6 +141,7 @@ func (a *IdentityApplier) createToken(c *command.CreateToken) *job.Error {
 	return nil
 }
 
+// revokeToken deletes a token and the tokens that have it as their parent.
 func (a *IdentityApplier) revokeToken(c *command.RevokeToken) *job.Error {
 	old := a.Catalog.Token(c.ID)
 	if old == nil {
@@ -154,7 +157,8 @@ func (a *IdentityApplier) revokeToken(c *command.RevokeToken) *job.Error {
 	return nil
 }
 
-// recordTokenUse changes nobody's rights, so it does not set AccessChanged.
+// recordTokenUse updates the time at which tokens were last used. That changes nobody's rights, so it does not
+// set AccessChanged.
 func (a *IdentityApplier) recordTokenUse(c *command.RecordTokenUse) *job.Error {
 	for _, id := range c.IDs {
 		if old := a.Catalog.Token(id); old != nil {
@@ -193,7 +197,7 @@ func (a *IdentityApplier) deleteAgentIdentity(enrollment *model.Enrollment) {
 		a.rows.Remove(model.Key(name))
 	}
 
-	// The agent chose KeyID, so the token with that ID may belong to someone else.
+	// KeyID is derived from a key that the agent chose, so it may match another identity's token. That token must stay.
 	if t := a.Catalog.Token(enrollment.KeyID); t != nil && t.Identity == name {
 		a.tokens.Remove(model.Key(enrollment.KeyID))
 	}

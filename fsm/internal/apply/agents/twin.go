@@ -35,7 +35,7 @@ func (a *TwinApplier) changeTwin(c *command.ChangeTwin, r *command.Result) *job.
 		if err != nil {
 			return err
 		}
-		if next != a.rows.Row(key) {
+		if next != a.rows.Row(key) { // patchedTwin returns the stored row if nothing changes
 			changed = append(changed, next)
 		}
 	}
@@ -107,7 +107,7 @@ func (a *TwinApplier) patchedTwin(key model.Key, c *command.ChangeTwin) (*model.
 	}
 
 	isUnchanged := bytes.Equal(side.State, state)
-	if side.Version == 0 {
+	if side.Version == 0 { // an empty patch does not create a side that was never set, but a replacement does
 		isUnchanged = !c.Replace && len(state) == len("{}")
 	}
 	if !isUnchanged {
@@ -184,9 +184,8 @@ func (a *TwinApplier) deleteTwinUnlessDesired(key model.Key) {
 	}
 }
 
-// RebaseTwins raises the versions of twins to this entry's log index.
-// Agents may hold later versions that were lost, so each agent must receive and confirm the
-// surviving ones again.
+// RebaseTwins raises the versions of twins to this entry's log index after a restore or recovery. Agents may
+// hold later versions that the cluster has lost, so each agent must receive and confirm the stored ones again.
 func (a *TwinApplier) RebaseTwins() {
 	for _, old := range entry.AllRows(a.rows) {
 		next := new(*old)

@@ -68,8 +68,9 @@ func (a *attemptApplier) markAttemptRunning(c *command.StartAttempt, r *command.
 	return nil
 }
 
-// recordStart records that the handler of j's current attempt started the given time ago. Reports can
-// be delayed, so the earliest time wins. The caller must own j.Attempts.
+// recordStart records that the handler of j's current attempt started the given time ago. A report that is
+// delayed on its way makes the start seem later than it was, so of several reports, the one that implies the
+// earliest start wins. j.Attempts must be a copy that has not been stored yet.
 func (a *attemptApplier) recordStart(j *model.Job, elapsed job.Duration) {
 	attempt := &j.Attempts[len(j.Attempts)-1]
 	isFirstReport := j.StartedAt == 0
@@ -117,7 +118,8 @@ func (a *attemptApplier) saveCheckpoint(c *command.SaveCheckpoint) *job.Error {
 	return nil
 }
 
-// extendLease changes neither the job's revision nor the feed, because no client needs to react to it.
+// extendLease lengthens the lease of an attempt. It emits no event and keeps the job's revision, because no
+// client needs to react to it.
 func (a *attemptApplier) extendLease(c *command.ExtendLease) *job.Error {
 	old, err := a.jobs.RequireAttempt(c.Job, c.Fence)
 	if err != nil {
@@ -132,7 +134,8 @@ func (a *attemptApplier) extendLease(c *command.ExtendLease) *job.Error {
 	return nil
 }
 
-// markKeptRunning ignores an attempt that is no longer on record, or that another agent ran.
+// markKeptRunning sets the KeptRunning flag of an attempt. It ignores an attempt that is no longer on record,
+// or that another agent ran.
 func (a *attemptApplier) markKeptRunning(c *command.MarkKeptRunning) *job.Error {
 	old := a.jobs.Find(c.Job)
 	if old == nil {
@@ -181,7 +184,8 @@ func (a *attemptApplier) finishAttempt(c *command.FinishAttempt, r *command.Resu
 		return fact.InvalidOutcome.Reject(int(c.Outcome))
 	}
 
-	// Ending the attempt would free its limits and start its dependents while its work may still be running.
+	// If the attempt's work may still be running, keep the attempt open until c.HeldUntil. Ending it now would
+	// free its limits and start its dependents too early.
 	if c.HeldUntil > a.Now && excludesOtherWork(old) {
 		r.Job = old.ID
 		return a.holdAttempt(old, c)
@@ -189,8 +193,9 @@ func (a *attemptApplier) finishAttempt(c *command.FinishAttempt, r *command.Resu
 	return a.applyOutcome(old, c, r)
 }
 
-// applyOutcome ends the current attempt of old. It overrides the leader's decision only for what the leader could
-// not know: the steps and the cancellation requests that were committed ahead of c.
+// applyOutcome ends the current attempt of old, and moves the job to the state in c. The leader chose that
+// state before it proposed c, so it could not take into account the steps and cancellation requests that were
+// committed in between. Only those can override its choice.
 func (a *attemptApplier) applyOutcome(old *model.Job, c *command.FinishAttempt, r *command.Result) *job.Error {
 	c = a.adjustForSteps(old, c)
 	action, next := actionByOutcome[c.Outcome], c.NextState
@@ -267,7 +272,7 @@ func (a *attemptApplier) adjustForSteps(j *model.Job, c *command.FinishAttempt) 
 	return c
 }
 
-// closeAttempt completes the record of the last attempt, and counts it. The caller must own j.Attempts.
+// closeAttempt records the end of j's last attempt, and counts its outcome. j.Attempts must be a copy.
 func (a *attemptApplier) closeAttempt(j *model.Job, c *command.FinishAttempt) {
 	last := &j.Attempts[len(j.Attempts)-1]
 	switch {
@@ -275,7 +280,7 @@ func (a *attemptApplier) closeAttempt(j *model.Job, c *command.FinishAttempt) {
 		roundedMillis := (c.RunMicros + 500) / 1000
 		a.recordStart(j, job.Duration(roundedMillis))
 	case c.Outcome == job.OutcomeLost, c.Outcome == job.OutcomeRevoked, c.Outcome == job.OutcomeCancelled:
-		// The handler may not have started.
+		// The handler may not have started, so do not estimate a start time.
 	case j.StartedAt == 0: // the agent reports no run times, so the dispatch is the best estimate
 		a.recordStart(j, a.Now.Sub(last.DispatchedAt))
 	}
@@ -287,7 +292,7 @@ func (a *attemptApplier) closeAttempt(j *model.Job, c *command.FinishAttempt) {
 	a.history.RecordAttempt(j, len(j.Attempts)-1)
 	shortenOldErrors(j.Attempts)
 
-	if !c.AwaitedSlot {
+	if !c.AwaitedSlot { // an attempt that was still queued on its agent does not count toward max_lost
 		incrementOutcomeCounter(j, c.Outcome)
 	}
 }
@@ -302,15 +307,16 @@ const MaxAttemptsWithFullError = 5
 // It modifies the slice in place, so the caller must own the slice. The errors themselves may be
 // shared with other slices, because each error is copied before it is changed.
 func shortenOldErrors(attempts []job.Attempt) {
-	newer := 0
+	errorsSeen := 0
 	for i := range slices.Backward(attempts) {
 		failure := attempts[i].Error
 		if failure == nil {
 			continue
 		}
-		newer++
+		errorsSeen++
+		// A message that was truncated earlier ends with an ellipsis, and must not count as long again.
 		isLong := failure.Stack != "" || len(failure.Message) > record.MaxEventDetailBytes+len("…")
-		if newer > MaxAttemptsWithFullError && isLong {
+		if errorsSeen > MaxAttemptsWithFullError && isLong {
 			short := *failure
 			short.Message = record.TruncateEventDetail(failure.Message)
 			short.Stack = ""
@@ -352,7 +358,7 @@ func (a *attemptApplier) setNextReadyTime(j *model.Job, c *command.FinishAttempt
 		a.steps.SuspendJob(j, c.Waits, c.Shielded)
 	case c.RunAt != 0:
 		j.ReadyAt = c.RunAt
-	case c.Outcome == job.OutcomeRevoked || c.Outcome == job.OutcomeLost:
+	case c.Outcome == job.OutcomeRevoked || c.Outcome == job.OutcomeLost: // keep j.ReadyAt
 	default:
 		j.ReadyAt = a.Now
 	}

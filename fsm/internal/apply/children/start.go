@@ -37,7 +37,8 @@ type lineage struct {
 	initiators []string
 }
 
-// lineageOf follows j's ancestry, which can pass through workflow runs.
+// lineageOf returns the lineage of j's children. If j executes a workflow step, its parent is the job that
+// started its top-level run, if any. The initiators are everyone, other than the actor, who caused j or those runs.
 func (a *childStarter) lineageOf(j *model.Job) lineage {
 	parent := j.Parent
 	names := append(slices.Clone(j.Initiators), j.CreatedBy)
@@ -64,13 +65,16 @@ func (a *childStarter) lineageOf(j *model.Job) lineage {
 	return result
 }
 
-// startChildren begins a child step unless it exists, and creates the page's children.
+// startChildren handles one page of a child step. A handler sends the step's children in pages, which are
+// consecutive ranges that begin at c.Offset. The first page creates the step. A page other than the one that the
+// step expects next, such as a repeated page, is ignored.
 func (a *childStarter) startChildren(c *command.StartChildren) *job.Error {
 	old, err := a.jobs.RequireCallerAttempt(&command.AttemptRef{Job: c.Job, Fence: c.Fence})
 	if err != nil {
 		return err
 	}
-	// A restore may have discarded the steps from which an older attempt computed these children.
+	// Ignore an attempt from before a restore, because it may have computed these children from steps that the
+	// restore discarded. Also ignore a step that has already finished.
 	if a.steps.PredatesRestore(c.Fence) || a.history.Finished(old, c.Name) != nil {
 		return nil
 	}
@@ -114,7 +118,8 @@ func (a *childStarter) startChildren(c *command.StartChildren) *job.Error {
 		return err
 	}
 
-	a.steps.EndEarlierWaits(j, c.Name) // a stored signal wins a race before any child starts
+	// If a signal or timer has already won the step's race, end the step now, before any child starts.
+	a.steps.EndEarlierWaits(j, c.Name)
 	ended := j.Steps.ChildStep(c.Name) == nil
 	if !ended {
 		ended = a.addPage(j, c, ancestry)
@@ -152,7 +157,8 @@ func (a *childStarter) begin(j *model.Job, step *job.ChildStep, c *command.Start
 // maxRecordedPage limits the children that one command resumes with their recorded input.
 const maxRecordedPage = 100
 
-// recordedPage replaces the handler's children with zero values, which stand for the children on record.
+// recordedPage returns a copy of c for a step that ignores the handler's input and reuses its recorded children.
+// The copy has zero values in place of the handler's children. Each stands for the recorded child at its index.
 func recordedPage(s *job.ChildStep, c *command.StartChildren) *command.StartChildren {
 	page := *c
 	page.Count = s.Children.Count
@@ -177,7 +183,7 @@ func (a *childStarter) checkStep(j *model.Job, c *command.StartChildren) *job.Er
 func (a *childStarter) checkTreeLimits(j *model.Job, count int, ancestry lineage) *job.Error {
 	root := entry.CopyOrZero(a.jobs.Find(ancestry.root))
 	switch {
-	case count <= 0:
+	case count <= 0: // no new children
 	case ancestry.depth > job.MaxChildDepth:
 		return fact.ChildrenTooDeep.Reject(job.MaxChildDepth)
 	case j.Ledger.Children+count > job.MaxChildren:
@@ -204,7 +210,9 @@ func (a *childStarter) checkPage(j *model.Job, step *job.ChildStep, c *command.S
 	return nil
 }
 
-// checkResumable checks what addPage would do with the child that the step already has at an index, if any.
+// checkResumable returns an error if addPage could not start the child at an index. If the step already has a
+// record there from before a retry, that child must have completed or be eligible for a retry. If there is no
+// record, or its job has been deleted, the page must contain the child's input.
 func (a *childStarter) checkResumable(j *model.Job, step *job.ChildStep, index int, child command.Child) *job.Error {
 	if index < step.Children.Stored {
 		old := a.history.Child(j.ID, step.Name, index)
@@ -229,8 +237,9 @@ func (a *childStarter) checkResumable(j *model.Job, step *job.ChildStep, index i
 	return nil
 }
 
-// displacingKey returns a concurrency key that parent and child share, and for which one of them does
-// not wait. It returns "" if there is none, or if child is nil.
+// displacingKey returns a concurrency key that parent and child share, and for which either of them sets
+// WhenFull to something other than waiting. With such a key, the child could cancel its own parent. It returns
+// "" if there is none, or if child is nil.
 func displacingKey(parent *model.Spec, child *command.Submit) string {
 	if child == nil {
 		return ""
@@ -244,8 +253,10 @@ func displacingKey(parent *model.Spec, child *command.Submit) string {
 	return ""
 }
 
-// addPage adds children to their step until one is blocked, and reports whether the step has ended. After
-// a retry of j, the step already has records, and keeps the children that completed.
+// addPage adds children to their step until one is blocked, and reports whether the step has ended.
+//
+// After a retry of j, the step already has records of its children. A child that completed is counted without
+// running again, and a run that is already being retried is awaited. Every other child is started.
 func (a *childStarter) addPage(j *model.Job, c *command.StartChildren, ancestry lineage) (ended bool) {
 	step := j.Steps.ChildStep(c.Name)
 	step.Blocked = ""
@@ -299,7 +310,7 @@ func (a *childStarter) refreshChild(j *model.Job, ref *job.Parent) (_ *job.Child
 		return old, false
 	}
 	run := a.runs.Find(old.ID)
-	if run == nil || run.HasUnprocessedRetry() { // see blocker
+	if run == nil || run.HasUnprocessedRetry() { // blocker makes the step wait until the retry has been processed
 		return old, false
 	}
 
@@ -307,8 +318,9 @@ func (a *childStarter) refreshChild(j *model.Job, ref *job.Parent) (_ *job.Child
 	return current, old.State.Terminal() && !run.State.Ended()
 }
 
-// blocker returns why the next child of a step cannot be created now, or "". A step may always have one
-// unfinished child, because waiting parents could otherwise fill a quota and never finish.
+// blocker returns why the next child of a step cannot be created now, or "". The quotas on jobs and runs apply
+// only if the step already has an unfinished child. Otherwise, parents that wait for their children could fill
+// a quota themselves, and never finish.
 func (a *childStarter) blocker(j *model.Job, step *job.ChildStep, old *job.Child, child command.Child) string {
 	isCancelling := slices.ContainsFunc(j.Ledger.Cancellations, func(x model.Cancellation) bool { return x.Step == step.Name })
 	isStillRunning := old != nil && !old.State.Terminal()
@@ -358,8 +370,9 @@ func (a *childStarter) startChild(child command.Child, old *job.Child, ref *job.
 	return childOfJob(a.jobs.Find(id))
 }
 
-// retryChild runs a job again. It gets the options of the new submission in child, unless its saved progress is
-// for another payload.
+// retryChild runs a child job again. If the handler has sent a new submission of the same type, the job takes
+// its spec, unless the job has saved progress that was computed from a different payload. The job takes the
+// new pin only if it has no saved progress.
 func (a *childStarter) retryChild(old *model.Job, child command.Child) *model.Job {
 	j := a.control.ResetForRetry(retryplan.Resume(a.steps.RetrySource(), old))
 	if child.Job != nil && child.Job.Spec.Type == old.Type {
@@ -396,7 +409,8 @@ func (a *childStarter) startRun(spec *model.RunSpec, ref *job.Parent, ancestry l
 	return run
 }
 
-// countDescendants adds n new children of j, which has not been stored yet, to the total in their root.
+// countDescendants adds n, which may be negative, to the number of descendants of the root of j's tree. If j is
+// the root, it is modified, and the caller must store it.
 func (a *Tracker) countDescendants(j *model.Job, root job.ID, n int) {
 	if root == j.ID {
 		j.Ledger.Descendants += n
@@ -417,7 +431,7 @@ func (a *childStarter) detach(c *command.StartChildren, ancestry lineage) *job.E
 	child := c.Children[0]
 	err := a.quotas.CheckDetachStep()
 	if err == nil && child.Job != nil {
-		result.Job, err = a.submissions.CheckSubmission(child.Job, 0)
+		result.Job, err = a.submissions.CheckSubmission(child.Job, 0) // the existing job with this idempotency key, or 0
 	}
 	if err != nil {
 		return err
@@ -428,7 +442,7 @@ func (a *childStarter) detach(c *command.StartChildren, ancestry lineage) *job.E
 		result.Job = a.startRun(child.Run, nil, ancestry).ID
 	case result.Job == c.Job, result.Job == 0 && a.mergesInto(child.Job, c.Job):
 		return fact.DuplicateOfCaller.Reject(c.Job)
-	case result.Job == 0: // no job has its idempotency key
+	case result.Job == 0: // not a repeat of an earlier submission
 		child.Job.Initiators = ancestry.initiators
 		a.submissions.RecordSubmission(child.Job, &result)
 	}

@@ -47,7 +47,8 @@ func (a *Tracker) commands() []entry.Handler {
 	return []entry.Handler{entry.NoResult(a.stopChildren)}
 }
 
-// TrackJob reacts to a job that finishes. next must not have been stored yet.
+// TrackJob is called when a job changes from old to next, before next is stored. If the job has just finished,
+// it queues the outcome for the job's parent, and cancels the job's own waiting child steps.
 func (a *Tracker) TrackJob(old, next *model.Job) {
 	if old.State.Terminal() || !next.State.Terminal() {
 		return
@@ -67,7 +68,7 @@ func (a *Tracker) TrackJob(old, next *model.Job) {
 	}
 }
 
-// TrackRun reacts to a run that finishes.
+// TrackRun queues the outcome of a run that has just finished for the job that started it, if any.
 func (a *Tracker) TrackRun(old, next *model.Run) {
 	finishes := store.IsOpenRun(old) && next != nil && next.State.Ended()
 	if finishes && next.ParentJob != nil {
@@ -161,9 +162,10 @@ func (a *Tracker) notifyParent(ref *job.Parent, outcome *job.Child) {
 		return
 	}
 
-	// A job finishes only while its record is pending, so the record need not be read, unless it may have
-	// been discarded. A run can also be retried on its own, which must not change an outcome that the parent
-	// may have seen.
+	// The parent's record of a child job is always pending when that job finishes, so a placeholder saves
+	// reading it. There are two exceptions, in which the record must be checked. If the parent's history was
+	// rewritten, the record may have been discarded. And a child run can be retried on its own and finish again,
+	// which must not change an outcome that the parent may already have seen.
 	pending := &job.Child{Type: outcome.Type}
 	if outcome.Workflow != "" || entry.CopyOrZero(old.Ledger).Rewritten {
 		pending = a.history.FindChild(ref.Job, ref.Step, ref.Index)
@@ -207,7 +209,8 @@ func (a *Tracker) recordOutcome(j *model.Job, step string, old, next *job.Child)
 	return next
 }
 
-// countChild counts a finished child of a waiting step, and reports whether that has ended the step.
+// countChild counts a finished child of a waiting step, and reports whether that has ended the step. A map ends
+// when all its children have finished. Any other step ends with its first successful child, or when all have failed.
 func (a *Tracker) countChild(j *model.Job, waiting *job.ChildStep, child *job.Child) (ended bool) {
 	switch {
 	case child.Error == nil && waiting.Kind == job.StepMap:
@@ -222,9 +225,9 @@ func (a *Tracker) countChild(j *model.Job, waiting *job.ChildStep, child *job.Ch
 		a.history.PutChild(j, waiting.Name, child, &emptied)
 		a.history.Finalize(j, step)
 		return true
-	case child.State == job.Completed && child.Error.Kind == model.HistoryLimitErrorKind:
-		// The child has done its work, so the handler must not compensate for a failure. The step gets no
-		// outcome, and the handler's next request about it is rejected.
+	case child.State == job.Completed && child.Error.Kind == model.HistoryLimitErrorKind: // its result did not fit
+		// The child has done its work. If the step failed, the handler might compensate as if it had not. The
+		// step therefore gets no outcome, and the handler's next request about it is rejected.
 		waiting.State = job.ChildStepCancelled
 		waiting.Error = child.Error
 		a.history.StopWaiting(j, waiting, fact.ParentHistoryFull.Text(j.ID))
@@ -237,7 +240,7 @@ func (a *Tracker) countChild(j *model.Job, waiting *job.ChildStep, child *job.Ch
 		return true
 	default:
 		waiting.Children.Failed++
-		if waiting.Error == nil {
+		if waiting.Error == nil { // the step reports its first failure
 			waiting.Children.Child = child.ID
 			waiting.Children.Index = child.Index
 			waiting.Error = child.Error
@@ -249,7 +252,7 @@ func (a *Tracker) countChild(j *model.Job, waiting *job.ChildStep, child *job.Ch
 // endIfAllFinished ends s if all its children have finished, and reports whether it did.
 func (a *Tracker) endIfAllFinished(j *model.Job, s *job.ChildStep) bool {
 	hasUnfinished := s.Children.Completed+s.Children.Failed < s.Children.Count
-	hasOnlyWaits := s.Children.Count == 0 && len(s.Waits) > 0
+	hasOnlyWaits := s.Children.Count == 0 && len(s.Waits) > 0 // a race between signals and timers ends when one of them wins
 	if hasUnfinished || hasOnlyWaits {
 		return false
 	}
@@ -272,6 +275,8 @@ func (a *Tracker) storeAndWake(old, j *model.Job, step string, wakes bool) {
 	a.Events.EmitJob(job.JobChildrenChanged, j).Detail = step
 }
 
+// stopChildren continues to cancel the children that a job no longer waits for, and acts on the deadlines of
+// the job. It stops the job if its cleanup is overdue, and otherwise ends the child steps that have expired.
 func (a *Tracker) stopChildren(c *command.StopChildren) *job.Error {
 	old, err := a.jobs.Require(c.Job)
 	if err != nil {
@@ -287,7 +292,7 @@ func (a *Tracker) stopChildren(c *command.StopChildren) *job.Error {
 		deadline := model.ChildStepDeadline(&step)
 		isExpired := step.State == job.ChildStepWaiting && deadline != 0 && deadline <= a.LeaderClock
 		if isExpired {
-			a.expireStep(a.jobs.Find(c.Job), step.Name)
+			a.expireStep(a.jobs.Find(c.Job), step.Name) // an earlier iteration may have stored a new version of the job
 		}
 	}
 	return nil
@@ -331,6 +336,7 @@ func (a *Tracker) cancelChildren(parent job.ID) {
 		a.countDescendants(j, j.Parent.Root, -discarded)
 	}
 
+	// If the entry has reached its limit, emit an event, so that the leader proposes command.StopChildren for the rest.
 	if j.CancellingChildren() {
 		j.EventIndexes = store.AppendEventIndex(j.EventIndexes, a.Index)
 		a.Events.EmitJob(job.JobChildrenChanged, j).Detail = j.Ledger.Cancellations[0].Step

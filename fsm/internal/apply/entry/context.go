@@ -59,7 +59,9 @@ func (a *Context) IssueID() job.ID {
 // further behind the previous entry has been set back.
 const MaxClockLag = 5 * job.Second
 
-// Time returns the timestamp of an entry. Timestamps decrease only if the clock was set back.
+// Time returns the timestamp of an entry, given the timestamp of the previous one. If the leader's clock is at
+// most MaxClockLag behind, the previous timestamp is reused, so that time does not run backward. If it is further
+// behind, the clock was set back, and the timestamp follows it.
 func Time(leaderClock, previous job.Time) job.Time {
 	if previous.Sub(leaderClock) > MaxClockLag {
 		return leaderClock
@@ -125,6 +127,7 @@ func (a *Context) EmitCustomEvent(c *command.EmitEvent, r *command.Result) *job.
 // the backup holds at revision 5. To avoid issuing revisions 6 and 7 again, NextRev returns at
 // least RestoreIndex for a row that was created before the last restore.
 func (a *Context) NextRev(id job.ID, rev uint64) uint64 {
+	// IDs and log indexes both continue from RestoreIndex after a restore, so a lower ID is an older row.
 	if base := a.Settings.RestoreIndex; uint64(id) <= base {
 		return max(rev+1, base)
 	}

@@ -34,7 +34,7 @@ func (a *BatchApplier) CountJob(old, next *model.Job) {
 // EndFinished ends the batches whose last job or child batch finished during the current
 // command. Ending a batch may in turn end its parent, up to job.MaxBatchDepth levels.
 func (a *BatchApplier) EndFinished() {
-	for i := 0; i < len(a.endCheckQueue); i++ {
+	for i := 0; i < len(a.endCheckQueue); i++ { // ending a batch may append its parent to the queue
 		a.endBatchIfFinished(a.endCheckQueue[i])
 	}
 	a.endCheckQueue = a.endCheckQueue[:0]

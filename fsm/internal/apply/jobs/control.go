@@ -57,7 +57,7 @@ func (a *Controller) markJobsReady(c *command.MarkPending, r *command.Result) *j
 			continue
 		}
 
-		if old.Paused != nil {
+		if old.Paused != nil { // a paused job is due when its pause expires
 			a.resumeJob(old, fact.PauseExpired.Text())
 			r.AffectedCount++
 			continue
@@ -82,7 +82,8 @@ func (a *Controller) CancelJob(c *command.Cancel, r *command.Result) *job.Error 
 	return a.Cancel(old, c)
 }
 
-// Cancel applies a cancellation to a job that has already been loaded.
+// Cancel applies a cancellation to a job that has already been loaded. If the job's handler has asked to clean
+// up, an ordinary cancellation only begins that cleanup (see step_cleanup.go). Otherwise, the job is stopped.
 func (a *Controller) Cancel(old *model.Job, c *command.Cancel) *job.Error {
 	if c.Force || c.TargetErrorKind != "" || !wantsCleanup(old) {
 		return a.Stop(old, c)
@@ -102,7 +103,8 @@ func (a *Controller) Cancel(old *model.Job, c *command.Cancel) *job.Error {
 	return nil
 }
 
-// Stop cancels a job without letting its handler run more steps.
+// Stop cancels a job without letting its handler run more steps. A waiting job is cancelled immediately. For an
+// active job, Stop only records the request, and the job is cancelled when its attempt ends.
 func (a *Controller) Stop(old *model.Job, c *command.Cancel) *job.Error {
 	j := new(*old)
 	j.CancelReason = cmp.Or(c.Reason, old.CancelReason)
@@ -122,7 +124,7 @@ func (a *Controller) Stop(old *model.Job, c *command.Cancel) *job.Error {
 		a.Events.EmitJob(job.JobCancelled, j).Detail = record.TruncateEventDetail(c.Reason)
 	case model.TransitionAllowed(old.State, model.ActCancel, old.State):
 		if old.CancelRequested {
-			if j.Ledger != old.Ledger { // the repeated request is forced, which matters to the children
+			if j.Ledger != old.Ledger { // forceCancellation ran above, and the children need its changes
 				a.jobs.Put(old, j)
 			}
 			return nil
@@ -179,7 +181,7 @@ func (a *Controller) retryJob(c *command.Retry, r *command.Result) *job.Error {
 		return err
 	}
 
-	for _, descendant := range descendants { // they stay finished until their parents reach them
+	for _, descendant := range descendants { // only their steps are rewound; each parent restarts its own children
 		a.jobs.Store(descendant.Job, a.steps.rewind(descendant))
 	}
 	j := a.ResetForRetry(root)
@@ -199,6 +201,9 @@ func (a *Controller) rejectIfHeld(j *model.Job) *job.Error {
 	return nil
 }
 
+// planRetry returns the jobs that a retry of j changes, with the one to run last. An unfinished job only skips
+// its backoff, so it accepts no options. A finished child is not retried on its own. If the options select one of
+// its steps, the plan also includes its ancestors.
 func (a *Controller) planRetry(j *model.Job, opts retryplan.Options) (*retryplan.Plan, *job.Error) {
 	isPlain := opts == (retryplan.Options{})
 	switch {
@@ -292,7 +297,7 @@ func (a *Controller) retryDeadLetters(c *command.RetryDeadLetters, r *command.Re
 		return err
 	}
 	if len(c.NewPayload) > 0 {
-		copiedBytes := (len(c.Jobs) - 1) * len(c.NewPayload)
+		copiedBytes := (len(c.Jobs) - 1) * len(c.NewPayload) // the command carries the payload once, but every job stores it
 		if exceeded := a.quotas.CheckStoredBytesAfter(a.Namespace, store.StorageNewInput, copiedBytes); exceeded != nil {
 			return exceeded
 		}

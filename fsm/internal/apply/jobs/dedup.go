@@ -56,7 +56,7 @@ func (a *Deduplicator) checkUniqueConflict(spec *model.Spec) *job.Error {
 		return fact.MetadataDiffers.Reject()
 	}
 	if j != nil && spec.Collect != nil {
-		// Unlike the other merges, this one puts the new payload under the existing job's spec.
+		// The new payload will run with the existing job's spec, so the submitter must be allowed to submit that spec.
 		submitter := a.PrincipalNamed(spec.CreatedBy)
 		if err := submitter.CheckJob(j.Namespace, j.Spec); err != nil {
 			return err
@@ -72,6 +72,7 @@ func (a *Deduplicator) checkUniqueConflict(spec *model.Spec) *job.Error {
 	if spec.Unique.OnConflict == job.ConflictReject {
 		return errNotUnique(id, fact.BlocksSubmission.Text())
 	}
+	// The policy is ConflictReplace. Reject the submission if the existing job can be neither replaced nor awaited.
 	switch {
 	case j == nil:
 		return nil
@@ -93,8 +94,9 @@ type duplicateMatch struct {
 	existingJob *model.Job
 }
 
-// FindDuplicate determines how an accepted submission is deduplicated. It does not modify any
-// state.
+// FindDuplicate determines how an accepted submission is deduplicated, without modifying any state. If a job
+// holds the submission's key, the submission returns that job, adds its payload to it, or replaces its spec.
+// If the job has progressed too far to be replaced, the submission becomes a new job that waits for it.
 func (a *Deduplicator) FindDuplicate(spec *model.Spec) (match duplicateMatch) {
 	id := a.JobHoldingKey(a.Namespace, spec)
 	if id == 0 {
@@ -141,15 +143,15 @@ func (a *Deduplicator) mergeIntoDuplicate(c *command.Submit, r *command.Result) 
 	}
 
 	switch match.Outcome {
-	case job.DedupReturned:
+	case job.DedupReturned: // the existing job stays as it is
 	case job.DedupCollected:
 		if !a.collectPayload(match.existingJob, c.Spec.Payload) {
-			return 0
+			return 0 // the existing job is full, so the payload starts a new one
 		}
 		a.audit.RecordChangedJob(match.existingJob, c.Spec.CreatedBy)
 	case job.DedupReplaced, job.DedupDebounced:
 		a.replaceJob(match.existingJob, c)
-	default:
+	default: // not merged: the new job waits for the existing one
 		j := new(*match.existingJob)
 		a.release(j) // the new job takes over the key
 		a.jobs.Put(match.existingJob, j)
@@ -195,7 +197,7 @@ func (a *Deduplicator) replaceJob(old *model.Job, c *command.Submit) {
 	case j.RunAt > a.LeaderClock:
 		j.State = job.Scheduled
 		j.ReadyAt = j.RunAt
-	case old.State != job.Pending || old.Priority != j.Priority:
+	case old.State != job.Pending || old.Priority != j.Priority: // otherwise, the job keeps its position in the queue
 		a.jobs.MakeReadyUnlessPaused(j)
 	}
 

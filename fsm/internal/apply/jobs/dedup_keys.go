@@ -68,8 +68,10 @@ func (a *Deduplicator) jobBlockingRetry(j *model.Job) job.ID {
 	return a.JobHoldingKey(j.Namespace, j.Spec)
 }
 
-// retainsDedupKey reports whether a job keeps its deduplication key in its current state. An
-// unfinished job that has saved progress counts as running.
+// retainsDedupKey reports whether a job keeps its deduplication key in its current state. A unique job keeps
+// it for its period, if it has one, and otherwise in the states that block duplicates. For that purpose, an
+// unfinished job that has saved progress counts as running. A debounced or collecting job keeps its key only
+// while it is scheduled, and so still waits for more submissions.
 func retainsDedupKey(j *model.Job) bool {
 	if u := j.Unique; u != nil {
 		state := j.State

@@ -76,7 +76,7 @@ func (a *DependencyApplier) TrackJob(old, next *model.Job) {
 			dependencies:     old.WaitingFor,
 			skipDependencyID: a.notifyingDependencyID,
 		})
-		if !next.State.Terminal() {
+		if !next.State.Terminal() { // a finished job keeps the list, so that a retry waits for the same jobs
 			next.WaitingFor = nil
 		}
 	}
@@ -196,7 +196,8 @@ func (a *DependencyApplier) notifyDependent(id job.ID, dependency *model.Job) (w
 	case dependencyFailed:
 		a.failByDependency(j, dependency)
 		event = job.JobFailed
-		for _, id := range entry.WithoutID(old.WaitingFor, dependency.ID) { // unlinking j will rewrite these rows
+		// The failed job will be unlinked from its other dependencies, which rewrites their rows. Count that cost too.
+		for _, id := range entry.WithoutID(old.WaitingFor, dependency.ID) {
 			if other := a.LoadDependency(id); other != nil {
 				a.notifyCostInEntry += record.JobSize(other) / BytesPerNotifyCost
 			}

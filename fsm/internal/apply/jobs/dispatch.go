@@ -50,7 +50,7 @@ func (a *dispatchApplier) dispatchJob(c *command.Dispatch, r *command.Result) *j
 	}
 
 	if len(old.Attempts) >= job.MaxAttemptsKept {
-		a.logs.deleteChunks(old, 0)
+		a.logs.deleteChunks(old, 0) // openAttempt drops the oldest attempt
 	}
 	j := new(*old)
 	a.openAttempt(j, &c.Assign)
@@ -106,8 +106,9 @@ func (a *dispatchApplier) checkRunNotStopping(j *model.Job) *job.Error {
 	return fact.RunStopping.Reject(j.ID, blocker.ID)
 }
 
-// checkAncestorsWait returns a rejection if a cancellation is on its way from one of j's ancestors. It ends at a
-// job that is cleaning up, which has already received that cancellation.
+// checkAncestorsWait returns a rejection if one of j's ancestors is being cancelled or no longer waits for its
+// child, because a cancellation of j will follow. The search stops at a job that is cleaning up. That job has
+// already received the cancellation, and its cleanup may need children to run.
 func (a *dispatchApplier) checkAncestorsWait(j *model.Job) *job.Error {
 	for child := j; child.Parent != nil && !child.CleaningUp(); {
 		ref := child.Parent
@@ -133,7 +134,7 @@ func (a *dispatchApplier) findStoppingRun(run *model.Run, j *model.Job) *model.R
 // log index becomes the attempt's fencing token.
 func (a *dispatchApplier) openAttempt(j *model.Job, assignment *command.Assignment) {
 	number := j.LatestAttemptNumber() + 1
-	if len(j.Attempts) >= job.MaxAttemptsKept {
+	if len(j.Attempts) >= job.MaxAttemptsKept { // the oldest attempt is about to be dropped, so add it to the job's totals
 		j.DroppedRunTime = j.RunTimeBefore(1)
 		j.DroppedOutputBytes += j.Attempts[0].KeptOutputBytes
 		record.SetInlineLog(j, 0, nil)

@@ -102,7 +102,8 @@ func checkOwnedJobEdit(j *model.Job, c *job.JobChange) *job.Error {
 	return fact.EditOfStepJob.Reject(field, j.ID, j.RunStep.Step, j.RunStep.Run)
 }
 
-// unpin removes the pin of j, which must be a copy. A pin from a later dispatch then needs saved progress again.
+// unpin removes the pin of j, which must be a copy. It also clears Parent.Pinned, so that a child, like any other
+// job, keeps the pin from a later dispatch only if it has saved progress.
 func unpin(j *model.Job) {
 	j.PinnedVersion = ""
 	if j.Parent != nil {
@@ -146,7 +147,7 @@ func (a *Controller) applyRunTimeChange(j *model.Job, c *job.JobChange) (changes
 	}
 
 	switch {
-	case runAt == 0:
+	case runAt == 0: // no change was requested
 	case len(j.WaitingFor) > 0: // ReadyAt is not set until the dependencies are satisfied
 		if runAt != j.RunAt {
 			changes = append(changes, fact.RunsNoEarlier.Text(runAt))
@@ -159,6 +160,7 @@ func (a *Controller) applyRunTimeChange(j *model.Job, c *job.JobChange) (changes
 			j.MutableSpec().RunAt = runAt
 			j.ReadyAt = runAt
 		}
+		// The requested time has passed. A paused job that is already due has nothing to change.
 	case j.State == job.Scheduled && (j.Paused == nil || j.ReadyAt > a.Now):
 		changes = append(changes, fact.RunsNow.Text())
 		j.MutableSpec().RunAt = runAt

@@ -197,7 +197,8 @@ func checkLimitRevision(old *model.Limit, rev uint64, key string) *job.Error {
 	return nil
 }
 
-// RewindRates releases the rate limits that would wait for a clock that was set back to catch up.
+// RewindRates is called after the clock was set back. A rate limit whose last start now lies in the future would
+// block its jobs until the clock caught up. RewindRates moves that start to the present, and keeps the wait after it.
 func (a *LimitApplier) RewindRates() {
 	nowMicros := int64(a.Now) * 1000
 	startedInFuture := func(r *record.RateLimiterRow) bool { return r.LastStartMicros > nowMicros }

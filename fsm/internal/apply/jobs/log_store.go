@@ -20,8 +20,9 @@ const (
 	MaxJobBytesWithInlineLogs = 32 << 10
 )
 
-// Append adds lines to a log. It returns the log's last sequence number and whether it modified j.
-// j and j.Attempts must be copies that have not been stored yet.
+// Append adds lines to the log of attempt i. A small log is stored in the job's row, and moves to chunks when it
+// outgrows it. Append returns the log's last sequence number and whether it modified j. j and j.Attempts must be
+// copies that have not been stored yet.
 func (a *LogApplier) Append(j *model.Job, i int, lines []job.LogLine) (lastSeq int64, jobChanged bool) {
 	attempt := &j.Attempts[i]
 	if attempt.HasLog && !record.HasInlineLog(j, i) {
@@ -46,7 +47,7 @@ func (a *LogApplier) Append(j *model.Job, i int, lines []job.LogLine) (lastSeq i
 	}
 
 	attempt.HasLog = true
-	record.SetInlineLog(j, i, nil)
+	record.SetInlineLog(j, i, nil) // so that fitsInline does not count the old lines as part of the job too
 	if a.fitsInline(j, inline) {
 		record.SetInlineLog(j, i, inline)
 		return lastSeq, true
@@ -54,6 +55,8 @@ func (a *LogApplier) Append(j *model.Job, i int, lines []job.LogLine) (lastSeq i
 	return a.appendToChunks(j, attempt, new(record.LogManifest), inline), true
 }
 
+// fitsInline reports whether a log may stay in the row of j. An inline log never drops lines, so it must also fit
+// in the head of a chunked log, which is half of AttemptLogBytes.
 func (a *LogApplier) fitsInline(j *model.Job, lines []job.LogLine) bool {
 	var size int64
 	for i := range lines {
@@ -73,7 +76,8 @@ func (a *LogApplier) appendToChunks(j *model.Job, attempt *job.Attempt, head *re
 }
 
 // acceptLogLine reports whether a line may follow the given sequence number, and adjusts the line's
-// counters to match. It rejects duplicates, and gaps that are larger than line.DroppedLines.
+// counters to match. It rejects a duplicate. It accepts a gap in the numbers only if the sender has declared, in
+// line.DroppedLines, that it dropped at least that many lines.
 func acceptLogLine(line *job.LogLine, lastSeq int64) bool {
 	if line.Seq == 0 {
 		line.Seq = lastSeq + 1

@@ -14,10 +14,11 @@ import (
 // newest chunk until it reaches this size.
 const MaxLogChunkBytes = 16 << 10
 
-// attemptLogWriter appends lines to a log that is stored in chunks.
+// attemptLogWriter appends lines to a log that is stored in chunks. A log that exceeds AttemptLogBytes keeps its
+// first lines (the head) and its latest lines (the tail), each of which may use half of that limit.
 type attemptLogWriter struct {
 	logs         *LogApplier
-	head         *record.LogManifest
+	head         *record.LogManifest // the row that lists the chunks of both the head and the tail
 	attemptFence job.Fence
 	linesAdded   int
 	bytesAdded   int64 // minus the bytes of the evicted lines
@@ -52,7 +53,7 @@ func (w *attemptLogWriter) addLine(line job.LogLine) {
 	half := w.logs.Settings.AttemptLogBytes / 2
 	if !manifest.HeadIsFull && manifest.HeadBytes+size > half {
 		manifest.HeadIsFull = true
-		w.storeCurrentChunk()
+		w.storeCurrentChunk() // the tail starts in a new chunk
 	}
 
 	w.ensureChunk(int(size))
@@ -67,7 +68,7 @@ func (w *attemptLogWriter) addLine(line job.LogLine) {
 		return
 	}
 	manifest.TailBytes += size
-	for manifest.TailBytes > half && len(manifest.Chunks) > manifest.HeadChunkCount+1 {
+	for manifest.TailBytes > half && len(manifest.Chunks) > manifest.HeadChunkCount+1 { // always keep the newest tail chunk
 		w.dropOldestTailChunk()
 	}
 }
@@ -133,7 +134,7 @@ func (w *attemptLogWriter) dropOldestTailChunk() {
 
 	manifest.Chunks = slices.Delete(manifest.Chunks, manifest.HeadChunkCount, manifest.HeadChunkCount+1)
 	w.logs.chunks.Remove(old.ID)
-	if w.currentChunkRef != nil {
+	if w.currentChunkRef != nil { // it points into the slice, whose elements have just moved
 		w.currentChunkRef = &manifest.Chunks[len(manifest.Chunks)-1]
 	}
 }

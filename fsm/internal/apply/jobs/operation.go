@@ -186,6 +186,7 @@ func (a *operationApplier) retry(op *model.Operation, id job.ID) *job.Error {
 		NewPayload: op.Set.Payload,
 		NewQueue:   op.Set.Queue,
 	}, &result)
+	// retryDeadLetters skips a job without saying why. If it did, plan the retry again to obtain the reason.
 	if err != nil || result.AffectedCount > 0 || !a.control.canRetryDeadLetter(j) {
 		return err
 	}
@@ -233,8 +234,8 @@ const (
 	minEndedOperations     = 10 // kept whatever their size, so that clients can read the outcomes
 )
 
-// evictEndedOperations deletes the oldest ended operations of a namespace to make room for newest,
-// which is still stored as running. They may use at most a quarter of the resident_bytes quota.
+// evictEndedOperations deletes the oldest ended operations of a namespace to make room for newest, which has just
+// ended but is still stored as running. Ended operations may use at most a quarter of the resident_bytes quota.
 func (a *operationApplier) evictEndedOperations(newest *model.Operation) {
 	room := int64(maxEndedOperationBytes)
 	if q := a.Catalog.Quota(newest.Namespace); q != nil && q.Limits.ResidentBytes > 0 {

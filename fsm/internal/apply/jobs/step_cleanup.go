@@ -20,6 +20,7 @@ import (
 //     Later steps run normally.
 //  3. Finished. The handler has returned, or the cancellation was forced by an operator or the deadline.
 
+// allowCleanup records that a job's handler wants to clean up if the job is cancelled, and how long it may take.
 func (a *DurableStepApplier) allowCleanup(c *command.AllowCleanup) *job.Error {
 	old, err := a.jobs.RequireAttempt(c.Job, c.Fence)
 	if err != nil {
@@ -60,7 +61,9 @@ func (a *DurableStepApplier) requestCleanup(j *model.Job) {
 	}
 }
 
-// deliverCancellation fails the named steps, which need not be stored, and all other unfinished steps.
+// deliverCancellation fails the named steps and all other unfinished steps with job.JobCancelledKind. A named
+// step that is not stored yet has no known kind, so it is recorded as a function. The first step to fail becomes
+// Cleanup.Step, and the time allowed for the cleanup counts from then.
 func (a *DurableStepApplier) deliverCancellation(j *model.Job, names []string) {
 	cause := &job.Failure{Kind: job.JobCancelledKind, Message: cmp.Or(j.CancelReason, fact.JobCancelled.Text())}
 	seen := j.Steps.FinishedCount()
@@ -98,6 +101,7 @@ func (a *DurableStepApplier) forceCancellation(j *model.Job) {
 		return
 	}
 
+	// The cancellation failed Cleanup.Step and possibly later steps. Cancel their children again, this time by force.
 	for step := range model.StepsBackward(j, a.history.Finished) {
 		if step.Children != nil && model.DeliveredCancellation(step) {
 			a.history.cancelChildren(j, model.Cancellation{
@@ -121,8 +125,13 @@ func (a *DurableStepApplier) CleanupTimeout(j *model.Job) *job.Failure {
 	return &job.Failure{Kind: job.CleanupTimeoutKind, Message: fact.CleanupTimedOut.Text(j.Steps.Cleanup.Timeout)}
 }
 
-// CleanupResult returns the error with which c ends the cleanup of j, or nil if c is an ordinary outcome. It also
-// returns the outcome. If the cleanup is incomplete, the job fails like any other, so that an operator is alerted.
+// CleanupResult decides whether the attempt that c finishes also ends the cleanup of j. If so, it returns the
+// error and the outcome that replace those in c:
+//   - The outcome is a cancellation if the attempt was stopped at the cleanup's deadline, or if the handler
+//     has cleaned up and then returned or rethrown the cancellation.
+//   - It is a failure if a cleanup step failed or may have been skipped, so that an operator is alerted.
+//
+// Otherwise, the error is nil, and c applies unchanged.
 func (a *DurableStepApplier) CleanupResult(j *model.Job, c *command.FinishAttempt) (*job.Failure, job.Outcome) {
 	if !j.CleaningUp() {
 		return nil, c.Outcome
@@ -132,15 +141,15 @@ func (a *DurableStepApplier) CleanupResult(j *model.Job, c *command.FinishAttemp
 	}
 	cancellation := a.history.Finished(j, j.Steps.Cleanup.Step)
 	if cancellation == nil {
-		return nil, c.Outcome
+		return nil, c.Outcome // the cancellation has not been delivered yet
 	}
 
-	cause := a.history.Finished(j, entry.CopyOrZero(c.Error).Step)
-	isRethrown := cause != nil && model.DeliveredCancellation(cause) && c.Error.Kind != job.DivergedKind
+	reportedStep := a.history.Finished(j, entry.CopyOrZero(c.Error).Step)
+	isRethrown := reportedStep != nil && model.DeliveredCancellation(reportedStep) && c.Error.Kind != job.DivergedKind
 	wouldContinueAsNew := j.Ledger.Next != nil && c.Outcome != job.OutcomeFailed
 	endsCancelled := isRethrown || c.Outcome == job.OutcomeCompleted || wouldContinueAsNew
 	// A handler that reports an earlier failure was compensating for it when the cancellation arrived.
-	wasCompensating := cause != nil && cause.Error != nil && cause.Number < cancellation.Number
+	wasCompensating := reportedStep != nil && reportedStep.Error != nil && reportedStep.Number < cancellation.Number
 	if !endsCancelled && !wasCompensating {
 		return nil, c.Outcome
 	}
@@ -170,8 +179,9 @@ func (a *DurableStepApplier) CleanupResult(j *model.Job, c *command.FinishAttemp
 	}, job.OutcomeCancelled
 }
 
-// failedCleanup returns the last function or child step that failed after the cancellation, or nil. The handler's
-// own error is no guide, because parallel branches report only their first error, which is the cancellation.
+// failedCleanup returns the last function or child step that failed after the cancellation, or nil. It searches
+// the history because the handler's own error can hide such a failure: parallel branches report only their first
+// error, which is the cancellation.
 func (a *DurableStepApplier) failedCleanup(j *model.Job, cancellation *job.Step) *job.Step {
 	for step := range model.StepsBackward(j, a.history.Finished) {
 		if step.Number <= cancellation.Number {
@@ -185,25 +195,28 @@ func (a *DurableStepApplier) failedCleanup(j *model.Job, cancellation *job.Step)
 	return nil
 }
 
-// possibleCleanup returns a cancelled step that may have been cleaning up, as the first step of a finally
-// block or a refund does, or nil. Only a handler that shields its cleanup rules that out.
+// possibleCleanup returns a step that the cancellation may have interrupted while the handler was already cleaning
+// up, or nil. Such a step cannot be told apart from ordinary work unless the handler shields its cleanup, so two
+// kinds of cancelled steps are suspected:
+//   - A function, which may be the first step of a finally block.
+//   - A step that starts children directly after a failed step, which may be a compensation such as a refund.
 func (a *DurableStepApplier) possibleCleanup(j *model.Job, cancellation *job.Step) *job.Step {
 	if cancellation.Number == 1 && j.Steps.Continuations == 0 {
 		return nil // there was nothing to clean up
 	}
 
-	var child *job.Step
+	var cancelledChildStep *job.Step
 	for step := range model.StepsBackward(j, a.history.Finished) {
 		switch {
-		case step.Number < cancellation.Number && step.Error != nil:
-			return child
+		case step.Number < cancellation.Number && step.Error != nil: // the last step before the cancellation failed
+			return cancelledChildStep
 		case step.Number < cancellation.Number:
 			return nil
-		case !model.DeliveredCancellation(step):
+		case !model.DeliveredCancellation(step): // not interrupted by the cancellation
 		case step.Kind == job.StepFunction:
 			return step
 		case step.Kind == job.StepInvoke, step.Kind == job.StepMap:
-			child = step
+			cancelledChildStep = step
 		}
 	}
 	return nil

@@ -83,7 +83,8 @@ func (h *StepHistory) Append(j *model.Job, step job.Step) {
 	h.store(j, step)
 }
 
-// recordProgress gives j all its attempts back, so that unrelated failures do not add up in a long job.
+// recordProgress resets the attempt counters of j after a step has succeeded. Otherwise, unrelated failures over
+// the life of a long job would add up to its limit.
 func recordProgress(j *model.Job) {
 	j.Failures = 0
 	j.Lost = 0
@@ -91,7 +92,8 @@ func recordProgress(j *model.Job) {
 	j.Ledger.ProgressAttempt = j.LatestAttemptNumber()
 }
 
-// store numbers a step and puts it at the end of the history.
+// store numbers a step and puts it at the end of the history. Steps are kept in the job's row, in Steps.Done, up to
+// MaxInlineStepBytes. Each later step gets a row of its own, which names the previous step. Steps.More counts those rows.
 func (h *StepHistory) store(j *model.Job, step job.Step) {
 	steps := j.Steps
 	previous := j.Ledger.LastStep
@@ -157,8 +159,8 @@ func removeChildStep(j *model.Job, name string) {
 	}
 }
 
-// Win stops the other branches of s, and returns its record without a result. child is zero if a signal or
-// timer has won.
+// Win ends s in favor of one branch, and stops the others. It returns the step's final record, to which the caller
+// adds the result. child is the winner's ID, or zero if a signal or timer has won.
 func (h *StepHistory) Win(j *model.Job, s *job.ChildStep, child job.ID, index int) job.Step {
 	s.Children.Child = child
 	s.Children.Index = index
@@ -248,7 +250,8 @@ func (h *StepHistory) DeleteChild(j *model.Job, step string, c *job.Child) {
 // copy is nil if it is empty.
 func withoutElement[T any](list []T, i int) []T { return slices.Concat(list[:i], list[i+1:]) }
 
-// HasUnfinishedChildren ignores the children that s has yet to create.
+// HasUnfinishedChildren reports whether a child that s has created is unfinished. It ignores the children that s
+// has yet to create.
 func HasUnfinishedChildren(s *job.ChildStep) bool {
 	return s.Children.Created > s.Children.Completed+s.Children.Failed
 }

@@ -90,6 +90,8 @@ func (a *DurableStepApplier) rewindCleanup(j *model.Job, plan *retryplan.JobPlan
 	}
 }
 
+// rewindUnfinished applies a retry to a step that had not finished. The step is removed if the plan discards it.
+// Otherwise, a child step is reopened, and a wait or backoff is only adjusted to the new step numbers.
 func (a *DurableStepApplier) rewindUnfinished(j *model.Job, change retryplan.Change, plan *retryplan.JobPlan) {
 	childStep := j.Steps.ChildStep(change.Step.Name)
 	switch {
@@ -106,7 +108,7 @@ func (a *DurableStepApplier) rewindUnfinished(j *model.Job, change retryplan.Cha
 		next.Waits = childStep.Waits
 		*childStep = next
 	default:
-		j.Steps.AbandonedWaits = slices.Clone(j.Steps.AbandonedWaits) // skipBackoffs has copied the others
+		j.Steps.AbandonedWaits = slices.Clone(j.Steps.AbandonedWaits) // j.Steps.Waits is already a copy, made by skipBackoffs
 		for _, waits := range [][]job.StepWait{j.Steps.Waits, j.Steps.AbandonedWaits} {
 			if i := slices.IndexFunc(waits, func(w job.StepWait) bool { return w.Step == change.Step.Name }); i >= 0 {
 				waits[i].After = plan.Renumber(change.Step.After)
@@ -115,23 +117,25 @@ func (a *DurableStepApplier) rewindUnfinished(j *model.Job, change retryplan.Cha
 	}
 }
 
-// rewriteHistory removes the end of the history, and appends the steps that the plan keeps, with new numbers.
+// rewriteHistory applies a retry to the finished steps. Steps can be removed only from the end of the history, so
+// it pops every step back to the first one that changes, and then stores the kept ones again with new numbers. Of the
+// steps that must run again, a child step is reopened, and a function step is left for the handler to repeat.
 func (a *DurableStepApplier) rewriteHistory(j *model.Job, plan *retryplan.JobPlan) {
-	first := slices.IndexFunc(plan.Finished, func(change retryplan.Change) bool {
+	firstChanged := slices.IndexFunc(plan.Finished, func(change retryplan.Change) bool {
 		return change.Fate != retryplan.Keep || plan.UseRecorded
 	})
-	if first < 0 {
+	if firstChanged < 0 {
 		return
 	}
 
 	if !plan.UseRecorded {
 		j.Ledger.MustReach = ""
 	}
-	for range plan.Finished[first:] {
+	for range plan.Finished[firstChanged:] {
 		a.history.pop(j)
 	}
 
-	for _, change := range plan.Finished[first:] {
+	for _, change := range plan.Finished[firstChanged:] {
 		step := change.Step
 		step.After = plan.Renumber(min(step.After, plan.Reacted))
 		switch {
@@ -145,7 +149,8 @@ func (a *DurableStepApplier) rewriteHistory(j *model.Job, plan *retryplan.JobPla
 		case step.Children != nil:
 			j.Steps.ChildSteps = append(j.Steps.ChildSteps, reopenedChildStep(&step, plan))
 		case step.Epoch != j.Ledger.Epoch && hasRunFunction(&step):
-			// The function may have had an effect despite its error, so it keeps its idempotency key.
+			// The function may have had an effect despite its error, so it must run again with the same idempotency
+			// key. The key includes the epoch, which has changed since. A backoff that is already due carries the old one.
 			wait := job.StepWait{
 				Step:      step.Name,
 				After:     step.After,

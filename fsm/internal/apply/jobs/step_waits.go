@@ -13,6 +13,8 @@ import (
 // normally end when a running attempt polls them. A job can therefore be dispatched early without
 // shortening a sleep, and a wait that the handler has abandoned consumes no signal.
 
+// startWait stores a sleep, or a wait for a signal. If the step is already stored, it keeps its original
+// deadline, so that a replay does not restart it.
 func (a *DurableStepApplier) startWait(c *command.StartWait) *job.Error {
 	old, err := a.jobs.RequireAttempt(c.Job, c.Fence)
 	if err != nil {
@@ -48,7 +50,7 @@ func (a *DurableStepApplier) PredatesRestore(fence job.Fence) bool {
 func (a *DurableStepApplier) NewWait(step string, c command.Wait) job.StepWait {
 	w := job.StepWait{Step: step, Signal: c.Signal, StartedAt: a.Now}
 	if c.Timeout > 0 || c.Signal == "" {
-		// The clock is truncated to milliseconds, so add one. Otherwise, a sleep could end early.
+		// The clock is truncated to milliseconds, so add one to a nonzero timeout. Otherwise, a sleep could end early.
 		w.Until = a.LeaderClock.Add(c.Timeout + min(c.Timeout, 1))
 	}
 	return w
@@ -62,6 +64,8 @@ func removeWait(j *model.Job, name string) {
 	}
 }
 
+// endWaits handles an attempt's poll for the steps that it is blocked on. It ends those that are due. If the
+// attempt is ready to receive a cancellation, and has seen every outcome, it also delivers a pending cancellation.
 func (a *DurableStepApplier) endWaits(c *command.EndWaits) *job.Error {
 	old, err := a.jobs.RequireAttempt(c.Job, c.Fence)
 	if err != nil || a.PredatesRestore(c.Fence) {
@@ -70,6 +74,7 @@ func (a *DurableStepApplier) endWaits(c *command.EndWaits) *job.Error {
 
 	j := new(*old).EditSteps()
 	a.endDue(j, c.Waits, c.Seen == j.Steps.FinishedCount())
+	// Count the finished steps again. If endDue has added an outcome, the handler must see that first.
 	if c.Cancel && c.Seen == j.Steps.FinishedCount() && j.CancellationUndelivered() {
 		a.deliverCancellation(j, c.Waits)
 	}
@@ -77,8 +82,10 @@ func (a *DurableStepApplier) endWaits(c *command.EndWaits) *job.Error {
 	return nil
 }
 
-// endDue ends those of the named steps that are due. Each outcome could make the handler stop waiting for
-// the others, so only the first may consume a signal, and only if the handler has every earlier outcome.
+// endDue ends those of the named steps that are due. isCaughtUp is set if the handler has seen every outcome so far.
+//
+// Any outcome may make the handler stop waiting for the other steps, and a signal that such a step consumed would
+// be lost. A step may therefore consume a signal only if no unseen outcome precedes it.
 func (a *DurableStepApplier) endDue(j *model.Job, names []string, isCaughtUp bool) {
 	for i, due := range model.DueWaits(j.Steps, names, a.LeaderClock) {
 		mayConsumeSignal := i == 0 && isCaughtUp
@@ -89,8 +96,9 @@ func (a *DurableStepApplier) endDue(j *model.Job, names []string, isCaughtUp boo
 	}
 }
 
-// EndEarlierWaits precedes an event that could end the named child step. It ends what became due before
-// that event, but has not been polled, so that a late child does not win a race.
+// EndEarlierWaits must be called before an event that could end the named child step, such as the end of a child.
+// Waits normally end only when they are polled, so some may have become due earlier without having ended. It ends
+// those first, so that a late child does not win a race against them.
 func (a *DurableStepApplier) EndEarlierWaits(j *model.Job, step string) {
 	if j.Steps.Suspended && model.HasWaits(j.Steps) {
 		a.endDue(j, model.AwaitedSteps(j.Steps), j.Ledger.CaughtUp)
@@ -103,6 +111,7 @@ func (a *DurableStepApplier) EndEarlierWaits(j *model.Job, step string) {
 // endWait records the outcome of a sleep, wait or race, unless another branch has already ended it.
 func (a *DurableStepApplier) endWait(j *model.Job, due model.DueWait) {
 	if race := j.Steps.ChildStep(due.Step); race != nil {
+		// In a race, the signals and timers are numbered after the children.
 		step := a.history.Win(j, race, 0, race.Children.Count+due.Branch)
 		step.Signal = race.Waits[due.Branch].Signal
 		step.Result = consumeSignal(j, due.Signal)
@@ -200,7 +209,9 @@ func openWaits(s *job.Steps) []job.StepWait {
 func (a *DurableStepApplier) SuspendJob(j *model.Job, names []string, isShielded bool) {
 	steps := j.EditSteps().Steps
 	j.ReadyAt = 0
-	j.Ledger.CaughtUp = !isShielded // only the handler can choose when to receive a cancellation
+	// CaughtUp lets requestCleanup deliver a cancellation while the job is suspended. If the steps are shielded, only
+	// the handler can choose when to receive one.
+	j.Ledger.CaughtUp = !isShielded
 
 	isNamed := make(map[string]bool, len(names))
 	for _, name := range names {
@@ -250,9 +261,9 @@ func (a *DurableStepApplier) wakeTime(j *model.Job, name string) (_ job.Time, is
 		childStep != nil && childStep.State != job.ChildStepWaiting:
 		return a.LeaderClock, false // it ended while the handler was returning
 	case childStep == nil || childStep.Reopened || childStep.Children.Created < childStep.Children.Count:
-		return a.LeaderClock.Add(blockedStepDelay), childStep != nil
+		return a.LeaderClock.Add(blockedStepDelay), childStep != nil // the handler still has children to send
 	}
-	return 0, true
+	return 0, true // the step waits for its children
 }
 
 // endSuspension records that j, which has not been stored yet, is no longer suspended.

@@ -98,6 +98,7 @@ func keepOutput(j *model.Job, size int64) {
 // ClampAfter limits what an agent claims to have received to the outcomes that exist.
 func ClampAfter(j *model.Job, after int) int { return min(max(after, 0), j.Steps.FinishedCount()) }
 
+// scheduleRetry stores the backoff of a function step that will run again at c.RetryAt. A snooze is not a failure.
 func (a *DurableStepApplier) scheduleRetry(j *model.Job, wait job.StepWait, c *command.SaveStep) {
 	retry := *wait.Retry
 	retry.Attempts = max(retry.Attempts+1, c.Attempt)
@@ -117,11 +118,12 @@ func (a *DurableStepApplier) scheduleRetry(j *model.Job, wait job.StepWait, c *c
 	j.Steps.Waits = append(j.Steps.Waits, wait)
 }
 
+// functionOutcome returns the final record of a function step.
 func (a *DurableStepApplier) functionOutcome(j *model.Job, w job.StepWait, c *command.SaveStep) job.Step {
 	step := a.outcomeOf(w)
 	step.Result = c.Result
 	step.Digest = c.Digest
-	if step.Attempts > 0 {
+	if step.Attempts > 0 { // the count stays zero for a step that ran only once
 		step.Attempts++
 	}
 	if c.Error != nil {
@@ -191,8 +193,10 @@ func (a *DurableStepApplier) EndAttempt(j *model.Job, c *command.FinishAttempt) 
 		a.continueAsNew(j)
 		keepOutput(j, c.OutputBytes)
 	case len(c.Waits) > 0:
-		j.Ledger.MustReach = ""
+		j.Ledger.MustReach = "" // the attempt suspended normally
 	case c.Outcome == job.OutcomeFailed && c.Error != nil && c.Error.Step == "":
+		// The attempt failed with an error that no step has recorded. If it finished a step first, that step may have
+		// compensated for the error. A later attempt that does not reach the step has therefore diverged.
 		if last := a.history.Finished(j, j.Ledger.LastStep); last != nil && last.At >= j.DispatchedAt() {
 			j.Ledger.MustReach = last.Name
 		}

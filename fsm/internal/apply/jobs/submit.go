@@ -41,12 +41,12 @@ func (a *SubmissionApplier) commands() []entry.Handler {
 
 // submitJob creates a job, or returns the existing job for a repeated idempotency key.
 func (a *SubmissionApplier) submitJob(c *command.Submit, r *command.Result) *job.Error {
-	first, err := a.CheckSubmission(c, 0)
+	existingID, err := a.CheckSubmission(c, 0)
 	if err != nil {
 		return err
 	}
-	if first != 0 {
-		r.Job = first
+	if existingID != 0 {
+		r.Job = existingID
 		r.Existing = true
 		return nil
 	}
@@ -60,11 +60,11 @@ func (a *SubmissionApplier) submitJob(c *command.Submit, r *command.Result) *job
 
 // CheckSubmission validates a submission against the current state. It returns the ID of the job
 // that already has the submission's idempotency key, or zero.
-func (a *SubmissionApplier) CheckSubmission(c *command.Submit, itemIndex int) (first job.ID, err *job.Error) {
+func (a *SubmissionApplier) CheckSubmission(c *command.Submit, itemIndex int) (existingID job.ID, err *job.Error) {
 	// Look up the key first. A repeated submission must find its job even if the other checks would now fail.
-	first, err = a.findByIdempotencyKey(c)
-	if err != nil || first != 0 {
-		return first, err
+	existingID, err = a.findByIdempotencyKey(c)
+	if err != nil || existingID != 0 {
+		return existingID, err
 	}
 
 	if err := a.batches.checkAccepts(c); err != nil {
@@ -114,29 +114,29 @@ func (a *SubmissionApplier) submitAll(c *command.SubmitAll, r *command.Result) *
 	}
 
 	// Check every item before storing any, because a rejection does not undo changes.
-	ids := make([]job.ID, len(c.Jobs))
-	var keys map[string]int // the index of the first job with each idempotency key
+	ids := make([]job.ID, len(c.Jobs)) // each item's job; until the second loop, only jobs that already exist
+	var firstItemByKey map[string]int  // the index of the first job with each idempotency key
 	dedupKeys := map[string]int{}
 	for i := range c.Jobs {
 		item := &c.Jobs[i]
-		first, err := a.CheckSubmission(item, i)
-		if err == nil && first == 0 {
+		existingID, err := a.CheckSubmission(item, i)
+		if err == nil && existingID == 0 {
 			err = checkDedupKeyWithinRequest(dedupKeys, c.Jobs, i)
 		}
 		if err != nil {
 			return fact.ItemRejected.Wrap(err, i)
 		}
-		ids[i] = first
+		ids[i] = existingID
 
 		if item.Spec.IdempotencyKey == "" {
 			continue
 		}
-		if keys == nil {
-			keys = make(map[string]int, len(c.Jobs)-i)
+		if firstItemByKey == nil {
+			firstItemByKey = make(map[string]int, len(c.Jobs)-i)
 		}
-		earlier, isRepeat := keys[item.Spec.IdempotencyKey]
+		earlier, isRepeat := firstItemByKey[item.Spec.IdempotencyKey]
 		if !isRepeat {
-			keys[item.Spec.IdempotencyKey] = i
+			firstItemByKey[item.Spec.IdempotencyKey] = i
 		} else if !bytes.Equal(c.Jobs[earlier].BodyHash, item.BodyHash) || c.Jobs[earlier].Spec.Batch != item.Spec.Batch {
 			return fact.ItemRejected.Wrap(fact.IdempotencyKeyReused.Reject(item.Spec.IdempotencyKey), i)
 		}
@@ -148,7 +148,7 @@ func (a *SubmissionApplier) submitAll(c *command.SubmitAll, r *command.Result) *
 	// Nothing can fail from here on. An item that repeats an idempotency key gets the earlier item's job.
 	for i := range c.Jobs {
 		item := &c.Jobs[i]
-		if earlier, isRepeat := keys[item.Spec.IdempotencyKey]; isRepeat && earlier < i {
+		if earlier, isRepeat := firstItemByKey[item.Spec.IdempotencyKey]; isRepeat && earlier < i {
 			ids[i] = ids[earlier]
 		}
 		if ids[i] != 0 {
@@ -181,7 +181,7 @@ func checkDedupKeyWithinRequest(dedupIndexes map[string]int, jobs []command.Subm
 	key := record.DedupKey(spec)
 	earlier, isRepeat := dedupIndexes[key]
 	switch {
-	case key == "":
+	case key == "": // the item is not deduplicated
 	case !isRepeat:
 		dedupIndexes[key] = i
 	case !spec.HasSameMetadata(&jobs[earlier].Spec):
@@ -282,7 +282,7 @@ func (a *SubmissionApplier) InsertJob(c *command.Submit, predecessor job.ID, run
 	dispatched = c.Assign != nil && a.dispatcher.canDispatchNewJob(j, run)
 	if dispatched {
 		a.dispatcher.openAttempt(j, c.Assign)
-		j.Rev++
+		j.Rev++ // the dispatch counts as a change, as it does in a separate command
 	}
 
 	a.batches.CountJob(nil, j)
@@ -311,9 +311,12 @@ func (a *SubmissionApplier) linkNewJob(j *model.Job, predecessor job.ID, done []
 	}
 }
 
-// admitSubmissions rejects valid submissions that exceed a quota, and otherwise counts them. It must
-// be the command's last check. It ignores submission i if existing[i] is set, and any submission that
-// is certain to be merged into an existing job without enlarging it.
+// admitSubmissions rejects valid submissions that exceed a quota, and otherwise counts them toward it. The count
+// cannot be undone, so this must be the command's last check.
+//
+// Submissions that create no job are not counted: submission i if existing[i] is set, and any submission that is
+// certain to be merged into an existing job. If a submission is larger than the job that it duplicates, the
+// stored_bytes quota still applies.
 func (a *SubmissionApplier) admitSubmissions(existing []job.ID, jobs ...command.Submit) *job.Error {
 	if a.Catalog.Quota(a.Namespace) == nil {
 		return nil

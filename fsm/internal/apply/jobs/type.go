@@ -104,7 +104,7 @@ func (a *typeApplier) deleteType(c *command.DeleteJobType) *job.Error {
 // pauseOrResumeType pauses or resumes a job type. Pausing an undefined type creates it.
 func (a *typeApplier) pauseOrResumeType(c *command.PauseJobType) *job.Error {
 	cond := c.Precondition
-	cond.MustExist = cond.MustExist || !c.Paused
+	cond.MustExist = cond.MustExist || !c.Paused // only an existing type can be resumed, so old is not nil in that case
 	old, err := a.typeIfMatch(c.Name, cond)
 	if err != nil {
 		return err

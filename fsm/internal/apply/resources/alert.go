@@ -34,6 +34,7 @@ func (a *alertApplier) commands() []entry.Handler {
 	}
 }
 
+// setAlert creates an alert or replaces its definition. An existing alert keeps its state and stays muted.
 func (a *alertApplier) setAlert(c *command.SetAlert, r *command.Result) *job.Error {
 	viewsCluster := func(name string) bool { return a.PrincipalNamed(name).Can(access.View, access.Cluster()) }
 	next := &model.Alert{
@@ -65,6 +66,7 @@ func (a *alertApplier) setAlert(c *command.SetAlert, r *command.Result) *job.Err
 		return fact.TooManyAlerts.Reject(job.MaxAlertsPerNamespace)
 	}
 
+	// Do not report events or failures from before the alert began to watch for them.
 	if old == nil || !old.WatchesEvents() {
 		next.State.Cursor = a.Index
 	}
@@ -107,19 +109,19 @@ func (a *alertApplier) checkAlertReferences(spec *model.AlertSpec) *job.Error {
 // or the reverse.
 func checkAlertMatchesSchedule(spec *model.AlertSpec, schedule *model.Schedule) *job.Error {
 	starts := job.KindJob
-	other := job.KindRun
-	otherFilters := spec.Workflow
+	neverStarts := job.KindRun
+	unmatchableFilters := spec.Workflow
 	if schedule.Workflow != "" {
 		starts = job.KindRun
-		other = job.KindJob
-		otherFilters = spec.Queue + spec.Type
+		neverStarts = job.KindJob
+		unmatchableFilters = spec.Queue + spec.Type
 	}
 
-	canMatch := func(event string) bool { return !strings.HasPrefix(event, other+".") }
-	if otherFilters == "" && (len(spec.Events) == 0 || slices.ContainsFunc(spec.Events, canMatch)) {
+	canMatch := func(event string) bool { return !strings.HasPrefix(event, neverStarts+".") }
+	if unmatchableFilters == "" && (len(spec.Events) == 0 || slices.ContainsFunc(spec.Events, canMatch)) {
 		return nil
 	}
-	return fact.AlertNeverFires.Reject(other, spec.Schedule, starts)
+	return fact.AlertNeverFires.Reject(neverStarts, spec.Schedule, starts)
 }
 
 // checkChannelUnused rejects the deletion of a channel that an alert sends to.
@@ -169,7 +171,8 @@ func (a *alertApplier) muteAlert(c *command.MuteAlert) *job.Error {
 	return nil
 }
 
-// advanceAlert emits no event, so an alert's own activity cannot trigger an alert.
+// advanceAlert stores the state that the leader has computed for an alert, unless the alert has changed since.
+// It emits no event, so an alert's own activity cannot trigger an alert.
 func (a *alertApplier) advanceAlert(c *command.AdvanceAlert) *job.Error {
 	old := a.rows.Row(a.NamespacedKey(c.Name))
 	if old == nil || old.Version != c.ExpectedVersion {

@@ -38,16 +38,19 @@ func (a *artifactApplier) findArtifact(name string) *model.Artifact {
 	return entry.Load(a.rows.Get, a.NamespacedKey(name))
 }
 
-// maxArtifacts limits the number of a namespace's artifacts, because even an empty one needs a row.
+// maxArtifacts limits the number of a namespace's artifacts, because even an empty one needs a row. It allows one
+// for each KiB of the quota, and at least 100.
 func maxArtifacts(quotaBytes int64) int64 { return max(100, quotaBytes>>10) }
 
+// startUpload reserves space for an artifact. The upload's row is keyed by its ID until it is complete, and then by
+// its digest. If an artifact with that digest exists, it is renewed instead, and nothing needs to be uploaded.
 func (a *artifactApplier) startUpload(c *command.StartUpload, r *command.Result) *job.Error {
 	hasNames := c.Upload != "" && c.Digest != "" && c.Upload != c.Digest
 	if !hasNames || c.Size < 0 {
 		return fact.InvalidUpload.Reject()
 	}
 	if a.findArtifact(c.Upload) != nil {
-		return nil
+		return nil // already started
 	}
 
 	existing := a.findArtifact(c.Digest)
@@ -64,6 +67,7 @@ func (a *artifactApplier) startUpload(c *command.StartUpload, r *command.Result)
 		return fact.ArtifactBytesExceeded.Reject(c.Size, usage.Bytes, c.QuotaBytes)
 	case usage.Count >= maxArtifacts(c.QuotaBytes):
 		return fact.TooManyArtifacts.Reject(maxArtifacts(c.QuotaBytes))
+		// Artifacts may use at most half of the space that the cluster retains.
 	case sizeLimit != model.SettingOff && c.Size > sizeLimit/2-a.artifactBytes():
 		return fact.ClusterArtifactBytesExceeded.Reject(c.Size, sizeLimit/2)
 	}
@@ -84,6 +88,8 @@ func (a *artifactApplier) startUpload(c *command.StartUpload, r *command.Result)
 	return nil
 }
 
+// appendUpload stores the next chunk of an upload, and ignores a repeated one. Every chunk but the last must be
+// model.ArtifactChunkBytes long. The last chunk turns the upload into an artifact.
 func (a *artifactApplier) appendUpload(c *command.AppendUpload) *job.Error {
 	upload := a.findArtifact(c.Upload)
 	existing := a.findArtifact(c.Digest)
@@ -113,7 +119,7 @@ func (a *artifactApplier) appendUpload(c *command.AppendUpload) *job.Error {
 			a.renewArtifact(existing, next.ExpiresAt)
 			return nil
 		}
-		a.rows.Remove(upload.Key())
+		a.rows.Remove(upload.Key()) // the complete artifact is stored under its digest instead
 	}
 
 	if len(c.Data) > 0 {
@@ -135,7 +141,7 @@ func (a *artifactApplier) deleteArtifact(c *command.DeleteArtifact) *job.Error {
 func (a *artifactApplier) expireArtifact(c *command.ExpireArtifact) *job.Error {
 	row := a.findArtifact(c.Name)
 	switch {
-	case row == nil || row.ExpiresAt != c.ExpiresAt:
+	case row == nil || row.ExpiresAt != c.ExpiresAt: // deleted or renewed after the leader read it
 	case c.KeepUntil != 0:
 		a.renewArtifact(row, c.KeepUntil)
 	default:

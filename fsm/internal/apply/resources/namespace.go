@@ -44,8 +44,8 @@ func CountNamespaceResources(state *tables.Set, list []NamespaceInfo) {
 	for i := range list {
 		byName[list[i].Name] = &list[i]
 	}
-	byName[""] = byName[job.DefaultNamespace]
-	unlisted := new(NamespaceInfo)
+	byName[""] = byName[job.DefaultNamespace] // rows store the default namespace as ""
+	unlisted := new(NamespaceInfo)            // absorbs the counts of the namespaces that are not in list
 	infoOf := func(namespace string) *NamespaceInfo { return cmp.Or(byName[namespace], unlisted) }
 
 	for _, q := range state.Queues.All() {
@@ -77,6 +77,7 @@ func (a *namespaceApplier) setNamespace(c *command.SetNamespace, r *command.Resu
 	next := &model.Namespace{Name: c.Name, Description: c.Description, CreatedAt: a.Now, CreatedBy: a.Actor}
 	r.Existing = old != nil
 	if c.Name == job.DefaultNamespace {
+		// The default namespace cannot be changed. A failed precondition takes priority over that rejection.
 		return cmp.Or(
 			entry.CheckPrecondition(c.Precondition, "namespace", c.Name, model.ImplicitRev),
 			fact.DefaultNamespaceModified.Reject(c.Name),
@@ -176,6 +177,7 @@ func (a *namespaceApplier) checkNamespaceEmpty(info *NamespaceInfo) *job.Error {
 	addCount(int64(info.Workflows), "workflow")
 	var rollouts int64
 	for _, w := range a.workflows.GeneratedWorkflows(info.Name) {
+		// Child runs can outlast their rollout. If only they remain, count them as one unfinished rollout.
 		rollouts += max(w.Runs.Open(), min(1, w.OpenChildRunCount))
 	}
 	addCount(rollouts, fact.UnfinishedRolloutKind.Text())
@@ -196,7 +198,7 @@ func (a *namespaceApplier) checkNamespaceEmpty(info *NamespaceInfo) *job.Error {
 
 func (a *namespaceApplier) setNamespaceRetention(retention *job.Retention, cond command.Precondition) *job.Error {
 	old := a.tables.Namespaces.Row(model.Key(a.Namespace))
-	if old == nil {
+	if old == nil { // only the default namespace has no row
 		return fact.DefaultNamespaceRetention.Reject(job.DefaultNamespace)
 	}
 	if err := entry.CheckPrecondition(cond, "namespace", old.Name, old.Rev); err != nil {

@@ -130,9 +130,9 @@ func (a *runChainer) CountRun(old, next *model.Run) {
 		return
 	}
 
-	delta := int64(1)
+	delta := int64(1) // the run has become unfinished
 	if store.IsOpenRun(old) {
-		delta = -1
+		delta = -1 // the run has ended or was deleted
 	}
 	a.updateChainTotals(run.Chain.Root, func(t *model.ChainTotals) {
 		t.OpenRuns += delta
@@ -191,18 +191,18 @@ func (a *runChainer) admitRunToChain(c *command.StartRun) (link *model.RunChain,
 //   - Its workflow was deleted after the leader computed c.
 func (a *runChainer) newChildRuns(
 	parent *model.Run, c *command.AdvanceRun,
-) (chain *runChainLimiter, children []*model.Run, ended []model.RunMessage) {
+) (chain *runChainLimiter, children []*model.Run, stepResults []model.RunMessage) {
 	if len(c.RunsToStart) == 0 {
 		return nil, nil, c.StepEndedMessages
 	}
 
 	chain = entry.Must(newRunChainLimiter(parent, a.runs.Read))
-	ended = slices.Clone(c.StepEndedMessages)
+	stepResults = slices.Clone(c.StepEndedMessages)
 	detached := int64(0)
 	for i := range c.RunsToStart {
 		spec := &c.RunsToStart[i]
 		if missing := a.workflows.CheckExists(parent.Namespace, spec); missing != nil {
-			ended = appendStartFailure(ended, spec, "run", missing.Message)
+			stepResults = appendStartFailure(stepResults, spec, "run", missing.Message)
 			continue
 		}
 
@@ -212,13 +212,13 @@ func (a *runChainer) newChildRuns(
 		}
 		exceeded := cmp.Or(a.quotas.CheckDetachedRun(parent, spec, detached), a.quotas.CheckStepStorage(parent, step))
 		if exceeded != nil {
-			ended = appendStartFailure(ended, spec, exceeded.Code, exceeded.Message)
+			stepResults = appendStartFailure(stepResults, spec, exceeded.Code, exceeded.Message)
 			continue
 		}
 
 		link, limit := chain.admit(spec, a.LeaderClock)
 		if limit != nil {
-			ended = appendStartFailure(ended, spec, limit.Code, limit.Message)
+			stepResults = appendStartFailure(stepResults, spec, limit.Code, limit.Message)
 			continue
 		}
 
@@ -234,7 +234,7 @@ func (a *runChainer) newChildRuns(
 		children = append(children, child)
 		a.Events.EmitRun(job.RunSubmitted, child, child.Workflow)
 	}
-	return chain, children, ended
+	return chain, children, stepResults
 }
 
 // appendStartFailure records that the workflow run described by spec could not start. It appends a

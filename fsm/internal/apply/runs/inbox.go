@@ -79,6 +79,7 @@ func (a *Inbox) Append(id job.ID, msg *model.RunMessage, text string) {
 
 	next := new(*old)
 	if msg.Force && msg.Kind == model.RunCompensate {
+		// A forced rollback may overwrite the work of every rollout that exists now. See rolloutLocker.mayUndo.
 		next.MayUndoThrough = *a.LastID
 	}
 
@@ -93,7 +94,7 @@ func (a *Inbox) Append(id job.ID, msg *model.RunMessage, text string) {
 		next.ReopenedBy = cmp.Or(msg.By, old.ReopenedBy)
 	}
 
-	next.Inbox = append(old.Inbox, *msg) // versions share the array, and none reads past its own length
+	next.Inbox = append(old.Inbox, *msg) // safe without a copy, because older versions never read past their own length
 	next.NoteInboxMessage(msg)
 	a.runs.Grow(next, record.InboxMessageSize(msg))
 	a.Events.EmitRun(job.RunNotified, next, text)
@@ -163,7 +164,7 @@ func inboxFull(inbox []model.RunMessage, size int) bool {
 			size += len(inbox[i].Payload)
 		}
 	}
-	isTooLarge := count > 0 && size > job.MaxRunSignalBytes
+	isTooLarge := count > 0 && size > job.MaxRunSignalBytes // the first message is accepted whatever its size
 	return count >= maxInboxMessages || isTooLarge
 }
 
@@ -243,7 +244,7 @@ func (a *Inbox) copyOutputs(run *model.Run, c *command.AdvanceRun) *job.Error {
 	for _, ref := range c.OutputRefs {
 		var output *job.JSON
 		switch {
-		case ref.TargetIndex < 0:
+		case ref.TargetIndex < 0: // output stays nil, which is rejected below
 		case ref.TargetIsItem && ref.TargetIndex < len(c.Transition.ChangedItems):
 			output = &c.Transition.ChangedItems[ref.TargetIndex].Output
 		case !ref.TargetIsItem && ref.TargetIndex < len(c.Transition.ChangedSteps):

@@ -21,9 +21,10 @@ type rolloutLocker struct {
 	runs *store.Runs
 }
 
-// The run of a rollout's target must be admitted to its lock before it starts, is retried or is rolled
-// back. One rule therefore orders all of that work: a rollout cannot take a lock on an agent after a newer
-// rollout has taken it. Rollouts are compared by the IDs of their top-level runs, and then by their start times.
+// A rollout has one child run for each agent that it targets. That run must take a lock on the agent before it
+// starts, is retried or is rolled back. One rule orders all of that work: a rollout cannot take a lock after a
+// newer rollout has taken it. To enforce the rule, a lock stores its latest uses, oldest first. Rollouts are
+// compared by the IDs of their top-level runs, and then by their start times.
 
 // MaxLockUses is the number of uses that a lock stores.
 const MaxLockUses = 8
@@ -41,7 +42,7 @@ func (a *rolloutLocker) take(target *model.Run, admission *model.RunMessage) {
 	use := record.LockUse{Rollout: root.ID, Target: target.ID, StartedAt: a.stepStartTime(target.Parent)}
 	key, uses := a.lockUses(target)
 	if i := indexOfUse(uses, target); i >= 0 && target.CompensationRequested {
-		use = uses[i] // the target's parent is now the compensation, which started later
+		use = uses[i] // a rollback keeps the original start time; its parent is now a compensation step, which started later
 	}
 
 	n := len(uses)
@@ -51,8 +52,10 @@ func (a *rolloutLocker) take(target *model.Run, admission *model.RunMessage) {
 		admission.Error = supersededError(target, root.ID, uses[n-1].Rollout)
 	case !target.CompensationRequested && !slices.Contains(uses, use):
 		if n == MaxLockUses {
+			// The oldest remaining use now also stands for the dropped ones. Clear its target, so that
+			// removeLockUse never removes it.
 			uses = uses[1:]
-			uses[0].Target = 0 // it now stands for the dropped uses too, so it must never be removed
+			uses[0].Target = 0
 		}
 		a.rows.Put(key, &record.LockRow{Uses: append(uses, use)})
 	}
@@ -66,7 +69,9 @@ func isNewer(x, y record.LockUse) bool {
 	return cmp.Or(cmp.Compare(x.Rollout, y.Rollout), cmp.Compare(x.StartedAt, y.StartedAt)) > 0
 }
 
-// mayUndo reports whether target is being rolled back, and that rollback was forced or includes the newer use.
+// mayUndo reports whether target may take its lock despite a newer use. That requires target to be rolling back,
+// and one of two more conditions: the newer use is part of the same rollback, or a user forced the rollback after
+// the newer rollout had started (see Run.MayUndoThrough).
 func (a *rolloutLocker) mayUndo(target, root *model.Run, newer record.LockUse) bool {
 	if !target.CompensationRequested {
 		return false
@@ -77,9 +82,11 @@ func (a *rolloutLocker) mayUndo(target, root *model.Run, newer record.LockUse) b
 		origin = a.runs.Find(origin.Parent.Run)
 	}
 	if origin == nil || origin.ID == root.ID {
+		// The whole top-level run is rolling back, which includes every use with its ID.
 		return newer.Rollout <= max(root.ID, root.MayUndoThrough)
 	}
 
+	// Only origin is rolling back, which includes the newer use if that is one of its descendants.
 	for r := a.runs.Find(newer.Target); r != nil && r.Parent != nil; r = a.runs.Find(r.Parent.Run) {
 		if r.Parent.Run == origin.ID {
 			return true
@@ -136,7 +143,7 @@ func leftAgentUnchanged(r *model.Run) bool {
 	return unreachable && r.Retries == 0
 }
 
-// prune deletes the locks that can no longer stop a run, given a lower bound for the IDs of all runs.
+// prune deletes the locks whose newest use is older than every stored run. No run is old enough to be stopped by them.
 func (a *rolloutLocker) prune(oldestRun job.ID) {
 	tables.RemoveWhere(a.rows, func(l *record.LockRow) bool { return l.Uses[len(l.Uses)-1].Rollout < oldestRun })
 }

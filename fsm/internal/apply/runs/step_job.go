@@ -29,7 +29,7 @@ func StepEndedMessage(j *model.Job) *model.RunMessage {
 		Step:  j.RunStep.Step,
 		Item:  j.RunStep.Item,
 		Job:   j.ID,
-		State: job.StepFailed,
+		State: job.StepFailed, // unless the job's state has its own equivalent below
 	}
 
 	switch j.State { //nolint:exhaustive // only terminal states occur here
@@ -80,7 +80,8 @@ func describeFailure(msg *model.RunMessage, j *model.Job) {
 		msg.Flags = model.JobNeverStarted
 	}
 
-	// A handler can also report this kind, but then the job has started.
+	// An unreachable agent fails the step, even if the job was cancelled. If the job had already started, its work
+	// may have had an effect, so the agent is reported as lost instead.
 	if j.Error != nil && j.Error.Kind == model.AgentUnreachableErrorKind {
 		msg.State = job.StepFailed
 		msg.Error.Kind = model.AgentUnreachableErrorKind
@@ -98,7 +99,8 @@ func describeFailure(msg *model.RunMessage, j *model.Job) {
 }
 
 // hasDurableWork reports whether a job with the steps s, which may be nil, may have completed more than sleeps and
-// waits. Every child counts, because even a failed child may have completed steps of its own.
+// waits. Every child counts, because even a failed child may have completed steps of its own. Steps that are
+// outside the job's row, or were discarded by a continuation, are not examined and are assumed to count.
 func hasDurableWork(s *job.Steps) bool {
 	if s == nil {
 		return false

@@ -102,6 +102,7 @@ func (a *TransitionApplier) advanceRun(c *command.AdvanceRun, r *command.Result)
 		return err
 	}
 	next := model.ApplyTransition(old, &c.Transition)
+	// The transition consumed the messages at the front of the inbox, so their spilled outputs are no longer needed.
 	a.inbox.removeSpilledOutputs(old.ID, old.Inbox[:len(old.Inbox)-len(next.Inbox)])
 
 	// The leader could not know this entry's log index when it planned the transition.
@@ -134,20 +135,20 @@ func (a *TransitionApplier) advanceRun(c *command.AdvanceRun, r *command.Result)
 // and stores next. A step whose work cannot start gets a failure in the inbox.
 func (a *TransitionApplier) startWorkAndStore(old, next *model.Run, c *command.AdvanceRun, r *command.Result) {
 	r.Job = next.ID
-	r.Dispatched = len(c.JobsToSubmit) > 0
+	r.Dispatched = len(c.JobsToSubmit) > 0 // until insertStepJobs finds an assigned job that it cannot dispatch
 	findStep := next.StepFinder(len(c.JobsToSubmit) + len(c.RunsToStart) + len(c.MessagesToRuns) + len(c.StepEndedMessages))
 	rejected := a.insertStepJobs(next, findStep, c, r)
 	for i := range c.MessagesToRuns {
 		a.linkStepToJobOrRun(next, findStep, c.MessagesToRuns[i].NewParentStep, 0, c.MessagesToRuns[i].Run)
 	}
 
-	chain, children, ended := a.chains.newChildRuns(next, c)
-	ended = slices.Concat(ended, rejected)
+	chain, children, stepResults := a.chains.newChildRuns(next, c)
+	stepResults = slices.Concat(stepResults, rejected)
 	for _, child := range children {
 		a.linkStepToJobOrRun(next, findStep, child.Parent, 0, child.ID)
 	}
-	for i := range ended {
-		ref := job.StepRef{Run: next.ID, Step: ended[i].Step, Item: ended[i].Item}
+	for i := range stepResults { // these steps have neither a job nor a child run
+		ref := job.StepRef{Run: next.ID, Step: stepResults[i].Step, Item: stepResults[i].Item}
 		a.linkStepToJobOrRun(next, findStep, &ref, 0, 0)
 	}
 
@@ -160,8 +161,8 @@ func (a *TransitionApplier) startWorkAndStore(old, next *model.Run, c *command.A
 	}
 	a.chains.saveChainTotals(chain)
 
-	for i := range ended {
-		a.inbox.Append(next.ID, &ended[i], stepEventDetail(&ended[i]))
+	for i := range stepResults {
+		a.inbox.Append(next.ID, &stepResults[i], stepEventDetail(&stepResults[i]))
 	}
 }
 
@@ -185,7 +186,8 @@ func (a *TransitionApplier) reopensRunWithoutWorkflow(r *model.Run, c *command.A
 }
 
 // insertStepJobs creates the jobs of a transition. It returns a failed step result for each job that
-// the namespace has no room for.
+// the namespace has no room for. It clears r.Dispatched if a job that the leader assigned to an agent was
+// not dispatched.
 func (a *TransitionApplier) insertStepJobs(
 	run *model.Run, findStep func(string) *model.RunStep, c *command.AdvanceRun, r *command.Result,
 ) (rejected []model.RunMessage) {
@@ -303,7 +305,8 @@ func transitionEventDetail(steps []model.RunStep, r *model.Run) string {
 	return b.String()
 }
 
-// claimRequest records that the request of a call or notify step may be sent from now on, or reverses that.
+// claimRequest clears the Unsent flag of a call or notify step. The leader does that before it sends the step's
+// request, so that a later leader knows that the request may have been sent. c.Release sets the flag again.
 func (a *TransitionApplier) claimRequest(c *command.ClaimRequest) *job.Error {
 	old, err := a.runs.Require(c.Run)
 	if err != nil {

@@ -80,7 +80,7 @@ func (a *WorkflowApplier) setWorkflow(c *command.SetWorkflow, r *command.Result)
 		}
 	}
 
-	model.AdvanceWorkflowVersion(next, int(a.Settings.RestoreIndex)) // see maxRestorableID
+	model.AdvanceWorkflowVersion(next, int(a.Settings.RestoreIndex)) // skips the version numbers that a restore may have lost
 	if !next.HasTriggers {
 		next.TriggerCursor = a.Index // new triggers ignore events that occurred before this log entry
 	}

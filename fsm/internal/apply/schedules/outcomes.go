@@ -42,7 +42,7 @@ func (a *outcomeRecorder) recordJobResult(s *model.Schedule, j *model.Job) {
 	if n := len(j.Attempts); n > 0 {
 		result.Duration = j.RunTime(n - 1)
 		recordDuration(s, result)
-		if j.UsesSteps() { // show the elapsed time, but do not judge the schedule's health by its waits
+		if j.UsesSteps() { // show the total time including waits; the health statistics above use only the run time
 			result.Duration = max(0, j.FinishedAt.Sub(j.CreatedAt))
 		}
 	}
@@ -85,8 +85,9 @@ func recordDuration(s *model.Schedule, result job.ScheduleResult) {
 	outcomes.Durations = append([]job.Duration{result.Duration}, kept...)
 }
 
-// scheduleTarget returns the target that a role must cover to view s. The schedule stores an error
-// message only if it comes from this target, because a narrowed role may not cover any other.
+// scheduleTarget returns the target that a role must cover to view s. An edit can change that target while older
+// jobs are still running. The schedule stores an error message only if it comes from the current target, because
+// those who may view the schedule might not be allowed to view any other.
 func (a *outcomeRecorder) scheduleTarget(s *model.Schedule) access.Target {
 	return access.ScheduleTarget(s.Namespace, &s.ScheduleSpec, a.TypeDefaults(s.Namespace, s.Template.Type))
 }
@@ -100,6 +101,8 @@ func (a *outcomeRecorder) recordRejectedTick(s *model.Schedule, tick *model.Tick
 	}, tick.Reason)
 }
 
+// recordScheduleResult adds a result to the outcomes of s, and ends an overrun that is over. That is the case when
+// no work remains, and either the result is from the last overrun tick or later, or the schedule allows overlaps.
 func (a *outcomeRecorder) recordScheduleResult(s *model.Schedule, result job.ScheduleResult, message string) {
 	result.PlannedAt = min(result.PlannedAt, a.LeaderClock) // a time from a clock that was ahead would hide all later results
 	outcomes := editOutcomes(s)
@@ -121,8 +124,9 @@ func (a *outcomeRecorder) recordScheduleResult(s *model.Schedule, result job.Sch
 }
 
 // addScheduleResult adds result to outcomes. If the job or run was retried, result replaces its earlier result.
+// Results can arrive out of order, so the failures since the last success are recounted from outcomes.Recent.
 func addScheduleResult(outcomes *job.ScheduleOutcomes, result job.ScheduleResult, message string) {
-	// These consecutive failures are too old to be listed in Recent.
+	// Recent has a limited length. Carry over the part of the count that has already been evicted from it.
 	evictedFailures := max(0, outcomes.ConsecutiveFailures-failuresSinceSuccess(outcomes))
 	isEarlierResult := func(old job.ScheduleResult) bool {
 		return result.State != job.ResultRejected && old.Job == result.Job && old.Run == result.Run
@@ -185,9 +189,11 @@ func supersedes(r job.ScheduleResult, other *job.ScheduleResult) bool {
 	return other == nil || compareResults(r, *other) >= 0
 }
 
-// overruns reports whether s had an unfinished job or run at the planned time of a tick. Ticks that
-// catch up together overlap, but they do not overrun. Neither do jobs that overlap because the
-// template delays them, unless none has finished since one was ready before the previous tick.
+// overruns reports whether s was still busy with earlier work at the planned time of a tick. Two kinds of overlap
+// do not count:
+//   - Ticks that catch up together. Their planned times precede the start of the unfinished work.
+//   - Jobs that overlap only because the template delays them. They do count if the schedule has made no
+//     progress for longer than that delay.
 func overruns(s *model.Schedule, planned job.Time) bool {
 	outcomes := s.OutcomesOrZero()
 	if s.Open == 0 || planned <= outcomes.OpenSince {
@@ -231,8 +237,9 @@ func (a *outcomeRecorder) recordMissedTicks(s *model.Schedule, tick *model.Tick)
 	s.LastMissAt = a.LeaderClock
 }
 
-// recordBlockedTick counts a duplicate or obsolete tick as missed, unless the result of one of the
-// schedule's own jobs covers it. That job is either unfinished, or holds the unique key for a fixed period.
+// recordBlockedTick counts a duplicate or obsolete tick as missed, unless one of the schedule's own jobs stands in
+// for it. That is the case if the schedule has an unfinished job, or if its last job still holds the unique key
+// because the key lasts for a fixed period.
 func (a *outcomeRecorder) recordBlockedTick(s *model.Schedule, tick *model.Tick) {
 	unique := s.Template.Unique
 	heldByOwnJob := unique != nil && unique.Period > 0 && tick.Reason == duplicateTickReason(s.LastJob)
@@ -241,8 +248,8 @@ func (a *outcomeRecorder) recordBlockedTick(s *model.Schedule, tick *model.Tick)
 	}
 }
 
-// recordScheduleStart records that s has created a job or run. That makes up for missed ticks, unless
-// it is for an earlier tick. For a manual run, planned is zero.
+// recordScheduleStart records that s has created a job or run, and resets the count of missed ticks. A backfill
+// of a time before the missed ticks does not make up for them, and leaves the count. For a manual run, planned is zero.
 func (a *outcomeRecorder) recordScheduleStart(s *model.Schedule, id job.ID, planned job.Time) {
 	s.LastJob = id
 	if o := editOutcomes(s); planned == 0 || planned >= min(o.MissedSince, s.TickCursor) {

@@ -26,6 +26,9 @@ func (a *Applier) pauseOrResumeSchedule(c *command.PauseSchedule) *job.Error {
 	return nil
 }
 
+// startOrEndWindow adds a named pause, called a window, to the listed schedules, or removes it from them. A schedule
+// can have several windows besides its own pause, whose window name is empty. If any schedule would have too many
+// windows, none is changed.
 func (a *Applier) startOrEndWindow(cmd *command.PauseSchedules, result *command.Result) *job.Error {
 	for _, name := range cmd.Names {
 		schedule := a.rows.Row(a.NamespacedKey(name))
@@ -97,6 +100,7 @@ func (a *Applier) setPauses(old *model.Schedule, pauses []model.SchedulePause) {
 		return
 	}
 
+	// The schedule's summary fields describe the pause that ends last. A zero Until never ends.
 	lastToEnd := slices.MaxFunc(pauses, func(x, y model.SchedulePause) int {
 		return cmp.Compare(cmp.Or(x.Until, math.MaxInt64), cmp.Or(y.Until, math.MaxInt64))
 	})

@@ -82,7 +82,7 @@ func (a *Applier) setSchedule(c *command.SetSchedule, r *command.Result) *job.Er
 	if next.Queued != 0 {
 		next.QueuedRun = c.QueuedRunSpec // a queued tick uses the new definition
 	}
-	if c.TickCursor != 0 {
+	if c.TickCursor != 0 { // the timing is new or has changed
 		hasOverdueTicks := old != nil && old.Next > old.TickCursor && old.Next <= c.TickCursor
 		if hasOverdueTicks {
 			a.recordSupersededTicks(old, next)

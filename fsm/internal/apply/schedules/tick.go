@@ -56,11 +56,11 @@ func (a *TickApplier) recordTick(cmd *command.RecordTick, result *command.Result
 	if wasProcessedEarly(old, cmd.Planned) && (cmd.Action.Fires() || cmd.Action == job.TickQueued) {
 		cmd = asSkipped(cmd, fact.TickProcessedEarly.Text())
 	}
-	fires := cmd.Action.Fires()
-	if fires && old.Overlap != job.OverlapAllow && old.Open > 0 {
+	meantToFire := cmd.Action.Fires()
+	if meantToFire && old.Overlap != job.OverlapAllow && old.Open > 0 {
 		return fact.ScheduleHasOpenJobs.Reject(cmd.Schedule, old.Open)
 	}
-	if fires {
+	if meantToFire {
 		reason, rejected := a.tickSkipReason(old, cmd.RunSpec)
 		if reason != "" {
 			cmd = asSkipped(cmd, reason)
@@ -85,6 +85,7 @@ func (a *TickApplier) recordTick(cmd *command.RecordTick, result *command.Result
 		Action:            cmd.Action,
 		Reason:            cmd.Reason,
 	}
+	// The order of these cases matters: a tick counts as at most one of rejected, overrun and blocked.
 	switch {
 	case cmd.Rejected:
 		a.outcomes.recordRejectedTick(schedule, &tick)
@@ -92,7 +93,7 @@ func (a *TickApplier) recordTick(cmd *command.RecordTick, result *command.Result
 		// These ticks never count as overruns.
 	case overruns(old, tick.Planned):
 		a.outcomes.recordOverrun(schedule, &tick)
-	case fires && cmd.Action == job.TickSkipped:
+	case meantToFire && cmd.Action == job.TickSkipped: // tickSkipReason found it obsolete or a duplicate
 		a.outcomes.recordBlockedTick(schedule, &tick)
 	}
 
@@ -217,7 +218,8 @@ func clearQueuedTick(s *model.Schedule) {
 	s.QueuedTraceparent = ""
 }
 
-// EndClusterPause updates every schedule when the cluster's pause ends.
+// EndClusterPause gives every schedule a new revision when the cluster's pause ends, and lets queued ticks fire.
+// A tick that was queued before a restore is dropped instead, because it may have run already.
 func (a *TickApplier) EndClusterPause() {
 	for _, old := range slices.Collect(a.scheduleRows.RowsFrom("")) {
 		schedule := new(*old)
@@ -262,8 +264,8 @@ func (a *TickApplier) createTickJobOrRun(s *model.Schedule, tick *model.Tick, ru
 	a.outcomes.appendTickHistory(s, *tick)
 }
 
-// startScheduledWork starts a run of s, or creates a job if run is nil. The history entry tick refers to
-// the first job or run that is created for it.
+// startScheduledWork starts a run of s, or creates a job if run is nil. A backfill calls it several times with
+// the same history entry, tick, which records only the first job or run.
 func (a *TickApplier) startScheduledWork(s *model.Schedule, tick *model.Tick, planned job.Time,
 	run *model.RunSpec, requestedBy, traceparent string,
 ) (id job.ID) {
@@ -469,8 +471,9 @@ func (a *TickApplier) addOpenJobToSchedule(s *model.Schedule, id job.ID) {
 	}
 	s.Open++
 
+	// OpenJobs has a limited length. If it is full, a job that only waits for its turn must not evict one that is in progress.
 	waits := len(s.Waiting) > 0 && s.Waiting[len(s.Waiting)-1] == id
-	if !waits || len(s.OpenJobs) < job.MaxOpenJobs { // waiting work must not hide the work in progress
+	if !waits || len(s.OpenJobs) < job.MaxOpenJobs {
 		a.turns.listAsOpen(s, id)
 	}
 }

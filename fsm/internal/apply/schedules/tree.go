@@ -13,10 +13,10 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// Limits of one search for stragglers.
+// Limits of one search for stragglers, which are the unfinished descendants of a finished job or run.
 const (
 	maxStragglers     = 20     // the search is repeated when one of them finishes
-	maxSearchedNodes  = 10_000 // the search blocks the log
+	maxSearchedNodes  = 10_000 // no other log entry is applied during the search
 	maxCompletedGroup = 100    // a larger map or loop is skipped if all of it has completed
 )
 
@@ -106,6 +106,8 @@ func (s *stragglerSearch) done() bool {
 	return len(s.found) >= maxStragglers || s.visited >= maxSearchedNodes
 }
 
+// visit records id as a straggler if it is in progress, and otherwise searches its descendants. It ignores a node
+// that does not exist or now has another parent.
 func (s *stragglerSearch) visit(parent, id job.ID) {
 	if s.done() {
 		return
@@ -138,7 +140,7 @@ func (s *stragglerSearch) visitChildren(n treeNode) {
 
 func (s *stragglerSearch) visitRunSteps(run *model.Run) {
 	for _, step := range slices.Backward(run.Steps) {
-		s.visit(run.ID, max(step.Job, step.Run))
+		s.visit(run.ID, max(step.Job, step.Run)) // at most one of them is set
 
 		loop := step.Loop
 		if loop == nil || isLargeAndComplete(loop.Completed, loop.Total) {
@@ -151,6 +153,8 @@ func (s *stragglerSearch) visitRunSteps(run *model.Run) {
 	}
 }
 
+// visitJobSteps visits the steps of j from newest to oldest: the unfinished steps, then the finished steps that have
+// rows of their own, each of which names its predecessor, and then the finished steps in the job's row.
 func (s *stragglerSearch) visitJobSteps(j *model.Job) {
 	for _, step := range j.Steps.ChildSteps {
 		s.visitJobStep(j.ID, new(step.AsStep()))

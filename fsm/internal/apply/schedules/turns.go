@@ -42,7 +42,7 @@ func enqueueIfBusy(s *model.Schedule, id job.ID) bool {
 	if s.Overlap == job.OverlapAllow || s.Open == 0 {
 		return false
 	}
-	s.Waiting = append(s.Waiting, id) // versions share the array, and none reads past its own length
+	s.Waiting = append(s.Waiting, id) // safe without a copy, because older versions never read past their own length
 	return true
 }
 
@@ -53,7 +53,7 @@ func (a *TurnQueue) GateJob(old, next *model.Job) {
 		return
 	case next.State.Terminal():
 		next.AwaitsTurn = false
-	case old.State.Terminal():
+	case old.State.Terminal(): // the job is being retried
 		next.AwaitsTurn = a.enqueueReopened(next.ScheduleKey(), next.ID)
 	}
 
@@ -64,7 +64,7 @@ func (a *TurnQueue) GateJob(old, next *model.Job) {
 	}
 }
 
-// holdJob keeps a job from starting, and from expiring, until releaseJob.
+// holdJob keeps a job from starting until its turn. It also removes the job's expiry, which releaseJob sets again.
 func holdJob(j *model.Job) {
 	j.State = job.Scheduled
 	if j.ExpiresAt != 0 {
@@ -100,6 +100,7 @@ func needsAdmission(r *model.Run) bool {
 	return r.State == job.RunPending && !isBlocked && !r.HasMessage(model.RunAdmit)
 }
 
+// enqueueReopened makes a retried job or run wait if its schedule is busy, and reports whether it has to wait.
 func (a *TurnQueue) enqueueReopened(key model.Key, id job.ID) bool {
 	row := a.scheduleRows.Row(key)
 	if row == nil || id < row.ID {
@@ -112,7 +113,7 @@ func (a *TurnQueue) enqueueReopened(key model.Key, id job.ID) bool {
 	return waits
 }
 
-// dequeue removes a job or run that either starts or has ended.
+// dequeue removes a job or run from its schedule's waiting list, because it either starts or has ended.
 func (a *TurnQueue) dequeue(key model.Key, id job.ID, starts bool) {
 	row := a.scheduleRows.Row(key)
 	if row == nil || !slices.Contains(row.Waiting, id) {
@@ -167,7 +168,7 @@ func dueTurns(s *model.Schedule) []job.ID {
 		return nil
 	case s.Overlap == job.OverlapAllow:
 		return s.Waiting[:min(len(s.Waiting), maxWaitingPerCommand)] // more follow when one of these finishes
-	case s.Open > int64(len(s.Waiting)):
+	case s.Open > int64(len(s.Waiting)): // Open includes the waiting work, so other work is in progress
 		return nil
 	}
 	return s.Waiting[:1]
@@ -185,7 +186,8 @@ func (a *TurnQueue) release(id job.ID) {
 	}
 }
 
-// releaseJob makes a job pending, unless it is also paused or delayed. Its time to start counts from now.
+// releaseJob makes a job pending, unless it is also paused or delayed. The template's ExpiresIn counts from now,
+// so that the time spent waiting for the turn does not make the job expire.
 func (a *TurnQueue) releaseJob(old *model.Job) {
 	j := new(*old)
 	j.AwaitsTurn = false
@@ -214,6 +216,6 @@ func (a *TurnQueue) cancelWaiting(s *model.Schedule) {
 			continue
 		}
 		a.inbox.Append(id, &model.RunMessage{Kind: model.RunCancel, Text: reason}, model.RunCancel.String())
-		a.release(id) // a rollback ignores the cancellation
+		a.release(id) // a run that is rolling back ignores the cancellation, and would otherwise wait forever
 	}
 }
