@@ -50,7 +50,8 @@ func (c *checker) checkBatches(ctx context.Context, v *dbView) error {
 	}
 
 	for _, id := range slices.Sorted(maps.Keys(unmatchedChildren)) {
-		if excess := unmatchedChildren[id]; excess != 0 && c.unmatchedBatchCounts[id] != nil {
+		isStored := c.unmatchedBatchCounts[id] != nil
+		if excess := unmatchedChildren[id]; excess != 0 && isStored {
 			c.reportAnomaly("batch "+id.String(), "has a wrong count of unfinished child batches", restoreRepairAdvice)
 			addCorrection(&c.Findings, "batches", "id", []any{id}, func(b *model.Batch) bool {
 				b.Batches.Unfinished -= excess

@@ -196,7 +196,8 @@ func (v *dbView) visitJobs(ctx context.Context, visitor segment.Visitor) error {
 func (c *checker) checkIdempotencyKeys(ctx context.Context, v *dbView) error {
 	return keyindex.ForEach(ctx, v, func(e *keyindex.Entry) {
 		expires := e.Key.IsDedupKey() && e.Owner.ExpiresAt() != 0
-		if !expires || e.Owner.ID <= 0 || e.Owner.ID > c.lastID {
+		hasIssuedOwner := !outside(e.Owner.ID, 1, c.lastID)
+		if !expires || !hasIssuedOwner {
 			c.balance.SubtractKey(e.Key, e.Owner.ID)
 		}
 	})

@@ -139,13 +139,20 @@ func (a *Applier) ApplyItem(item *command.Item, result *command.Result) {
 // Starting a schedule's waiting work can change related jobs again, and updating parents and children can
 // finish more jobs. Each loop therefore repeats until that last step has nothing left to do.
 func (a *Applier) applyCommandSideEffects() {
-	for more := true; more; more = a.children.Drain() {
-		for advanced := true; advanced; advanced = a.turns.Advance() {
+	for {
+		for {
 			a.Dependencies.DrainRelationUpdates()
 			a.ticks.PassTurnsToStragglers()
+			if !a.turns.Advance() {
+				break
+			}
 		}
+
 		a.ticks.FireQueuedTicks()
 		a.batches.EndFinished()
+		if !a.children.Drain() {
+			return
+		}
 	}
 }
 

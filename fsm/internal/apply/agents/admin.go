@@ -144,7 +144,8 @@ func (a *agentApplier) uncordonIfUpgraded(old *model.Agent) {
 		next.Cordoned = nil
 		next.PinnedOnly = false
 		isGone := func(c job.Capability) bool { return c.Pin && !slices.Contains(next.Capabilities, c) }
-		return fact.HandlerVersionChanged.Text(), slices.ContainsFunc(old.Capabilities, isGone)
+		wasUpgraded := slices.ContainsFunc(old.Capabilities, isGone)
+		return fact.HandlerVersionChanged.Text(), wasUpgraded
 	})
 }
 

@@ -53,13 +53,14 @@ func (a *agentApplier) setAgent(c *command.SetAgent) *job.Error {
 	next.SessionLogIndex = a.Index
 	model.CopyAgentOperatorSettings(&next, entry.CopyOrZero(old)) // discard any operator settings in the command
 	event := job.AgentConnected
+	isNewSession := old == nil || old.Session != next.Session
 	if old != nil {
-		if old.Session == next.Session {
+		if !isNewSession {
 			next.SessionLogIndex = old.SessionLogIndex
 		}
 		next.FirstSeenAt = old.FirstSeenAt
 		next.History = old.History
-		if old.Session == next.Session && !old.Status.Offline() {
+		if !isNewSession && !old.Status.Offline() {
 			event = job.AgentChanged
 		}
 		if reflect.DeepEqual(*old, next) {
@@ -74,7 +75,6 @@ func (a *agentApplier) setAgent(c *command.SetAgent) *job.Error {
 	a.rows.Put(next.Key(), &next)
 	a.Events.Emit(event, next.Key(), next.Status.String())
 
-	isNewSession := old == nil || old.Session != next.Session
 	if isNewSession {
 		a.twins.requireTwinConfirmation(next.Key())
 	}

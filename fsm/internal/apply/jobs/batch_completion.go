@@ -49,7 +49,7 @@ func (a *BatchApplier) endBatchIfFinished(id job.ID) {
 		return
 	}
 
-	next := job.BatchFailed
+	var next job.BatchState
 	switch {
 	case old.State == job.BatchCancelling:
 		next = job.BatchCancelled
@@ -57,6 +57,8 @@ func (a *BatchApplier) endBatchIfFinished(id job.ID) {
 		return
 	case old.NoFailures():
 		next = job.BatchSucceeded
+	default:
+		next = job.BatchFailed
 	}
 	if next == old.State {
 		return

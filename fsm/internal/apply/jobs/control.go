@@ -185,7 +185,8 @@ func (a *Controller) retryJob(c *command.Retry, r *command.Result) *job.Error {
 		a.jobs.Store(descendant.Job, a.steps.rewind(descendant))
 	}
 	j := a.ResetForRetry(root)
-	a.assignResponsibility(j, false)
+	const changedInput = false
+	a.assignResponsibility(j, changedInput)
 	a.jobs.Store(root.Job, j)
 	a.audit.RecordRetriedJob(j)
 	a.Events.EmitJob(job.JobRetried, j)

@@ -127,7 +127,8 @@ func (a *dispatchApplier) findStoppingRun(run *model.Run, j *model.Job) *model.R
 	if j.RunStep == nil {
 		return nil
 	}
-	return entry.Must(model.FindBlockingRun(run, j.RunStep.Step, false, a.runs.Read))
+	const includePauses = false
+	return entry.Must(model.FindBlockingRun(run, j.RunStep.Step, includePauses, a.runs.Read))
 }
 
 // openAttempt adds an attempt to j, which must be a copy that has not been stored yet. The entry's

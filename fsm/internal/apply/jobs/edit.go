@@ -92,12 +92,14 @@ func checkOwnedJobEdit(j *model.Job, c *job.JobChange) *job.Error {
 		return nil
 	}
 
-	field := "payload"
-	if !c.SetsPayload() {
-		if c.Queue == "" || c.Queue == j.Queue {
-			return nil
-		}
+	var field string
+	switch {
+	case c.SetsPayload():
+		field = "payload"
+	case c.Queue != "" && c.Queue != j.Queue:
 		field = "queue"
+	default:
+		return nil
 	}
 	return fact.EditOfStepJob.Reject(field, j.ID, j.RunStep.Step, j.RunStep.Run)
 }

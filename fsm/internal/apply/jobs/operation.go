@@ -245,9 +245,10 @@ func (a *operationApplier) evictEndedOperations(newest *model.Operation) {
 	ended := entry.RowsWhere(a.rows, func(o *model.Operation) bool {
 		return o.Namespace == newest.Namespace && o.State != job.OperationRunning
 	})
-	slices.SortFunc(ended, func(x, y *model.Operation) int {
+	newestFirst := func(x, y *model.Operation) int {
 		return cmp.Or(cmp.Compare(y.FinishedAt, x.FinishedAt), cmp.Compare(y.ID, x.ID))
-	})
+	}
+	slices.SortFunc(ended, newestFirst)
 
 	for i, o := range slices.Insert(ended, 0, newest) {
 		room -= int64(tables.OperationSize(o))

@@ -146,7 +146,8 @@ func (a *typeApplier) setCircuit(c *command.SetCircuit) *job.Error {
 // storeCircuit opens or closes a type's circuit. It keeps the revision, so that an outage does not
 // conflict with an operator's edit.
 func (a *typeApplier) storeCircuit(old *model.Type, open bool, reason string) {
-	if open == (old.CircuitOpenedAt != 0) {
+	wasOpen := old.CircuitOpenedAt != 0
+	if open == wasOpen {
 		return
 	}
 	next := new(*old)

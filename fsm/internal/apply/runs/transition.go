@@ -103,7 +103,8 @@ func (a *TransitionApplier) advanceRun(c *command.AdvanceRun, r *command.Result)
 	}
 	next := model.ApplyTransition(old, &c.Transition)
 	// The transition consumed the messages at the front of the inbox, so their spilled outputs are no longer needed.
-	a.inbox.removeSpilledOutputs(old.ID, old.Inbox[:len(old.Inbox)-len(next.Inbox)])
+	consumed := old.Inbox[:len(old.Inbox)-len(next.Inbox)]
+	a.inbox.removeSpilledOutputs(old.ID, consumed)
 
 	// The leader could not know this entry's log index when it planned the transition.
 	for i := range next.Steps {

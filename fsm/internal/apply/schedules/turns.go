@@ -60,7 +60,8 @@ func (a *TurnQueue) GateJob(old, next *model.Job) {
 	if next.AwaitsTurn {
 		holdJob(next)
 	} else if old.AwaitsTurn {
-		a.dequeue(next.ScheduleKey(), next.ID, !next.State.Terminal())
+		starts := !next.State.Terminal()
+		a.dequeue(next.ScheduleKey(), next.ID, starts)
 	}
 }
 
