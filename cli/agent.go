@@ -33,7 +33,8 @@ that time, so you can use this command to upgrade agents.`),
 		newAgentDrainCmd(a), newAgentHistoryCmd(a), newAgentRmCmd(a), newAgentSendCmd(a), newAgentListenCmd(a),
 		newJoinTokenCmd(a), newEnrollmentCmd(a))
 
-	// Other groups print their help and succeed, which would hide a mistake in a service's command line.
+	// Other command groups print their help and succeed if they get no subcommand. This one fails instead,
+	// because a service that runs `orrery agent` without "start" would otherwise appear to have succeeded.
 	cmd.Args = func(_ *cobra.Command, args []string) error {
 		if len(args) == 0 {
 			return exit.Usagef("`orrery agent` needs a subcommand").
@@ -67,7 +68,7 @@ func (a *app) listAgents(cmd *cobra.Command, selector string) error {
 		empty = "no agents match the selector"
 	}
 
-	agents, err := a.client.Agents.Select(cmd.Context(), selector)
+	agents, err := a.client.Agents.Select(cmd.Context(), selector) // Print returns this error
 	now := time.Now()
 	err = output.ListFormat[api.Agent]{
 		Header: []string{"ID", "NAME", "GROUP", "STATUS", "BUSY", "QUEUES", "TYPES", "VERSION", "SINCE"},
@@ -202,9 +203,9 @@ func pendingStopText(stop *job.PendingStop) string {
 	return withActorAndReason(stop.Action.String()+", since "+stop.At.String(), stop.By, stop.Reason)
 }
 
-func withActorAndReason(text, by, reason string) string {
-	if by != "" {
-		text += " by " + by
+func withActorAndReason(text, actor, reason string) string {
+	if actor != "" {
+		text += " by " + actor
 	}
 	if reason != "" {
 		text += ": " + reason

@@ -100,6 +100,8 @@ func (a *app) forEachAgent(ids []string, do func(id string) error) error {
 	return nil
 }
 
+// applyToSelectedAgents applies an action to the agents that match a selector, and prints the result.
+// A selector that matches no agents is an error, except in a dry run.
 func (a *app) applyToSelectedAgents(
 	ctx context.Context,
 	selection *client.SelectedAgents,
@@ -254,8 +256,9 @@ itself, and they are kept while the agent is offline.`,
 		resultText: func(ag *api.Agent) string { return "now has the labels " + labelsText(ag.AllLabels()) },
 	})
 
-	// Separate the label changes from the agent IDs, which are the only arguments that the action expects.
-	run := cmd.RunE
+	// The command's arguments mix agent IDs with label changes, but newAgentActionCmd treats every argument
+	// as an ID. Move the changes into labels first, where a nil value removes the label.
+	runAction := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		var ids []string
 		for _, arg := range args {
@@ -271,7 +274,7 @@ itself, and they are kept while the agent is offline.`,
 		if len(labels) == 0 {
 			return exit.Usagef("specify at least one label, such as env=prod to set a label or canary- to remove it")
 		}
-		return run(cmd, ids)
+		return runAction(cmd, ids)
 	}
 	return cmd
 }

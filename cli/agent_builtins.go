@@ -73,7 +73,8 @@ func registerPushFlags(cmd *cobra.Command, cfg *builtin.PushConfig) {
 func (b *builtinHandlerFlags) addHandlers(ag *agent.Agent, cfg *agent.Config) error {
 	builtin.Register(ag)
 
-	// RegisterUpdate identifies the running executable, so it precedes the calls that may block.
+	// RegisterUpdate takes the executable on disk to be the running version. Call it before the
+	// registrations that may block, during which the file could be replaced.
 	if b.selfUpdate.updaterClient != nil {
 		err := builtin.RegisterUpdate(ag, builtin.UpdateConfig{
 			Key:            b.selfUpdate.publicKey,
@@ -160,7 +161,7 @@ func workerArgv(program string) ([]string, error) {
 	}
 
 	for i, arg := range argv {
-		argv[i] = quoted.ReplaceAllString(arg, "$1$2")
+		argv[i] = quoted.ReplaceAllString(arg, "$1$2") // removes the quotes; only one of the two groups has matched
 	}
 	return argv, nil
 }
@@ -188,7 +189,7 @@ func (a *app) newBuiltinAgent(cfg agent.Config, builtins builtinHandlerFlags) (*
 	if builtins.selfUpdate.updaterClient != nil {
 		cfg.Hooks.Connected = func(string) { builtins.selfUpdate.updaterClient.ReportReady() }
 	}
-	cfg.IgnoreEnvironment = true
+	cfg.IgnoreEnvironment = true // the CLI has already chosen between flags and environment variables
 
 	ag, err := agent.New(cfg)
 	if err != nil {

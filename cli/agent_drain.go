@@ -45,9 +45,9 @@ lost before it has stopped, because its jobs may still be running.`)
   orrery agent drain --selector group=web --timeout 10m --reason "kernel upgrade"`
 	cmd.Flags().BoolVar(&wait, "wait", false, "wait until the agents have stopped, and show how many jobs remain (not limited by --timeout)")
 
-	run := cmd.RunE
+	runDrain := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if err := run(cmd, args); err != nil || !wait {
+		if err := runDrain(cmd, args); err != nil || !wait {
 			return err
 		}
 		switch {
@@ -57,7 +57,7 @@ lost before it has stopped, because its jobs may still be running.`)
 			// Poll all agents, because a selector that lists every ID might be too long.
 			return a.awaitDrained(cmd.Context(), "", selected)
 		}
-		return nil
+		return nil // a dry run has drained no agents
 	}
 	return cmd
 }
@@ -109,10 +109,12 @@ func (a *app) awaitDrained(ctx context.Context, selector string, ids []string) e
 func countDrainingAgents(agents []api.Agent) (draining, jobs int, failed []string) {
 	for _, ag := range agents {
 		switch {
-		case ag.Status == job.AgentLeft: // the agent has stopped
+		case ag.Status == job.AgentLeft:
+			// The agent has stopped, so its drain is complete.
 		case ag.PendingStop == nil && ag.Cordoned == nil:
 			failed = append(failed, ag.ID+" (uncordoned, which cancels the drain)")
-		case ag.PendingStop == nil: // the agent has stopped and started again
+		case ag.PendingStop == nil:
+			// The agent is still cordoned but has no stop pending, so it has stopped and started again.
 		case ag.Status == job.AgentLost:
 			failed = append(failed, ag.ID+" (lost; its jobs may still be running)")
 		default:

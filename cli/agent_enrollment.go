@@ -55,7 +55,7 @@ func newJoinTokenRevokeCmd(a *app) *cobra.Command {
 				if !token.HasKind(arg, token.KindJoin) {
 					return exit.Usagef("argument %d is not a join token; revoke it with `orrery token revoke`", i+1)
 				}
-				args[i], _ = token.Hash(arg)
+				args[i], _ = token.Hash(arg) // the first result is the token's ID
 			}
 			return runEForEachName(a, "join token %s revoked\n", (*client.JoinTokensService).Revoke)(cmd, args)
 		},
@@ -112,6 +112,7 @@ standard error. You cannot read the token again.`,
 func (a *app) printJoinCommand(created *api.CreatedJoinToken) {
 	addrs := a.nodeAddrs()
 	id := `"$(hostname)"`
+	// If the token allows only one ID or pattern, suggest an ID that fits it, such as web-"$(hostname)" for web-*.
 	if ids := created.Grant.IDs; len(ids) == 1 {
 		id = strings.Replace(ids[0], "*", id, 1)
 	}

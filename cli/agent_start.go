@@ -80,8 +80,8 @@ func newAgentStartCmd(a *app) *cobra.Command {
 			}
 
 			cfg.Log = a.initDaemonOutput(cmd.Context(), &logs)
-			ctx, ended, err := a.runUpdaterIfEnabled(cmd.Context(), &builtins.selfUpdate, cfg.DrainTimeout, cfg.Log)
-			if ended || err != nil {
+			ctx, ranAsUpdater, err := a.runUpdaterIfEnabled(cmd.Context(), &builtins.selfUpdate, cfg.DrainTimeout, cfg.Log)
+			if ranAsUpdater || err != nil {
 				return err
 			}
 
@@ -164,7 +164,7 @@ func (a *app) runAgentProcess(ctx context.Context, cfg agent.Config, builtins bu
 	}
 
 	err = a.runAgentWithDrainNotice(ctx, ag, cfg.DrainTimeout)
-	flushSpans() // a restart skips deferred calls
+	flushSpans() // flush now, because a restart replaces the process without running deferred calls
 	if !errors.Is(err, agent.ErrRestart) {
 		return err
 	}
@@ -176,8 +176,9 @@ func (a *app) runAgentProcess(ctx context.Context, cfg agent.Config, builtins bu
 	return reexec()
 }
 
-// awaitBuiltinAgent is like newBuiltinAgent, but lets a signal end the wait for an earlier agent with the same ID.
-// The process must then exit.
+// awaitBuiltinAgent is like newBuiltinAgent, but returns as soon as ctx is done. newBuiltinAgent can block
+// until the programs of an earlier agent with the same ID have exited. It takes no context, so it runs in a
+// goroutine, which is abandoned if ctx ends first. The caller must then exit the process.
 func (a *app) awaitBuiltinAgent(ctx context.Context, cfg agent.Config, builtins builtinHandlerFlags) (*agent.Agent, error) {
 	var ag *agent.Agent
 	done := make(chan error, 1)

@@ -30,12 +30,12 @@ type selfUpdateConfig struct {
 // runUpdaterIfEnabled enables self-update if --update-key is set. Self-update uses two processes,
 // the updater and the agent. Both call this function:
 //   - The process that the user started becomes the updater, and runs the agent as its child. The
-//     call blocks until the updater is done, and then returns ended = true.
+//     call blocks until the updater is done, and then returns ranAsUpdater = true.
 //   - In the agent process, the call returns immediately. The returned context is cancelled when
 //     the updater asks the agent to stop.
 func (a *app) runUpdaterIfEnabled(
 	ctx context.Context, cfg *selfUpdateConfig, drainTimeout time.Duration, log *slog.Logger,
-) (_ context.Context, ended bool, err error) {
+) (_ context.Context, ranAsUpdater bool, err error) {
 	if cfg.publicKeyFile == "" {
 		return ctx, false, nil
 	}
@@ -58,10 +58,12 @@ func (a *app) runUpdaterIfEnabled(
 	onUpdaterExit := func() { a.flushAndExit(exit.Failure) }
 	cfg.updaterClient = updater.Connect(onStop, onUpdaterExit)
 	if cfg.updaterClient != nil {
-		return agentCtx, false, os.Unsetenv("NOTIFY_SOCKET") // the updater notifies systemd
+		// An updater started this process, so it is the agent. Only the updater may notify systemd.
+		return agentCtx, false, os.Unsetenv("NOTIFY_SOCKET")
 	}
-	cancel(nil)
 
+	// No updater is running yet, so this process becomes the updater and does not need agentCtx.
+	cancel(nil)
 	return ctx, true, a.runUpdater(ctx, drainTimeout, log)
 }
 

@@ -151,7 +151,8 @@ problems that it has already announced. When the mute ends, it reports the probl
 	return cmd
 }
 
-// positiveDuration rejects zero, which the API would replace with the default.
+// positiveDuration parses a flag into a duration that must be greater than zero. The API treats zero as
+// unset, so it would silently replace an explicit zero with the default.
 type positiveDuration struct{ to *job.Duration }
 
 func (d positiveDuration) UnmarshalText(text []byte) error {
@@ -166,6 +167,7 @@ func (d positiveDuration) UnmarshalText(text []byte) error {
 func alertSelectionText(spec *job.AlertSpec) string {
 	text := strings.Join(slices.Concat(spec.Events, spec.CustomEvents), ", ") + " events"
 	if !spec.WatchesEvents() {
+		// The info severity has no text, because it includes every condition.
 		severityTexts := map[string]string{api.SeverityWarning: "warning and critical", api.SeverityCritical: "critical"}
 		selection := strings.TrimSpace(severityTexts[spec.MinSeverity] + " " + strings.Join(spec.Conditions, ", "))
 		text = cmp.Or(selection, "all") + " conditions"

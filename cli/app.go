@@ -97,8 +97,11 @@ func newClientFromConfig(cfg client.Config) (*client.Client, error) {
 	return c, nil
 }
 
-// withoutUnusedTrust removes the TLS settings that the client would warn about if no address uses HTTPS.
-// They often come from environment variables that are meant for another cluster.
+// withoutUnusedTrust removes the CA file and the pins from cfg if no address uses HTTPS. Such settings often
+// come from environment variables that are meant for another cluster, and the client would warn about them.
+//
+// The pins stay if there is a token and no --insecure. They then make the client refuse to send that token
+// over plain HTTP.
 func withoutUnusedTrust(cfg client.Config) client.Config {
 	isHTTPS := func(addr string) bool { return strings.Contains(strings.ToLower(addr), "https://") }
 	if isHTTPS(cfg.Addr) || slices.ContainsFunc(cfg.Addrs, isHTTPS) {
@@ -134,7 +137,9 @@ func (a *app) loadClientConfig() (client.Config, error) {
 	return cfg, nil
 }
 
-// readCurrent repeats a read until its result is not stale. Commands that poll for an outcome use it.
+// readCurrent repeats a read until its result is not stale, so that a command that polls for an outcome
+// does not act on old data. A result does not say whether it is stale, but the client's OnStale hook
+// counts such responses in a.staleReads. The read was current if that count has not changed.
 func readCurrent[T any](ctx context.Context, a *app, read func() (T, error)) (T, error) {
 	for {
 		before := a.staleReads.Load()
@@ -174,8 +179,11 @@ func (a *app) activeNamespace() string { return cmp.Or(a.namespaceFlag, a.getenv
 // tokenPath returns the token file from --token-file or ORRERY_TOKEN_FILE, or "".
 func (a *app) tokenPath() string { return cmp.Or(a.tokenFileFlag, a.getenv("ORRERY_TOKEN_FILE")) }
 
-// usesContextToken reports whether the saved context's token overrides the environment. A token in the
-// environment belongs to the cluster at ORRERY_ADDR.
+// usesContextToken reports whether the saved context's token takes precedence over a token from the
+// environment. That is the case if the environment's token probably belongs to another cluster:
+//   - The context is an open backup, and the environment describes the live cluster.
+//   - The user chose a context although ORRERY_ADDR is set, and passed no --token-file. The environment's
+//     token then belongs to the cluster at ORRERY_ADDR.
 func (a *app) usesContextToken() bool {
 	if a.contextIsBackup {
 		return true
@@ -191,6 +199,7 @@ func (a *app) loadToken() (string, error) {
 	}
 
 	file := a.tokenPath()
+	// Catch a token that was passed in place of a file name. The error from reading the file would print it.
 	if token.IsIssued(file) {
 		if _, err := os.Stat(file); err != nil {
 			return "", exit.Usagef("the name of the token file looks like a token; put the token in a file or in ORRERY_TOKEN")
@@ -219,7 +228,7 @@ func (a *app) loadTokenWithCreateHint() (string, error) {
 
 	secret, err := a.loadToken()
 	if e, ok := errors.AsType[*exit.Error](err); ok {
-		e.Hint = "" // the hint is for clients, and needs a running node
+		e.Hint = "" // loadToken suggests `orrery token create`, which needs a node that is already running
 	}
 	return secret, err
 }
@@ -227,6 +236,8 @@ func (a *app) loadTokenWithCreateHint() (string, error) {
 // caFilePath returns the CA certificate file from --ca-file or ORRERY_CA_FILE.
 func (a *app) caFilePath() string { return cmp.Or(a.caFileFlag, a.getenv("ORRERY_CA_FILE")) }
 
+// keyPins returns the public key pins from --pin, or else from ORRERY_PIN. The context of an open backup
+// ignores that variable, because it describes the live cluster.
 func (a *app) keyPins() []string {
 	if env := a.getenv("ORRERY_PIN"); len(a.pinsFlag) == 0 && env != "" && !a.contextIsBackup {
 		return strings.Split(env, ",")

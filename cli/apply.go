@@ -122,7 +122,10 @@ func (a *app) applyFiles(ctx context.Context, opts *applyOptions) (*api.ApplyRes
 		if err != nil {
 			return nil, err
 		}
-		mayBeEmpty := opts.request.DryRun && !opts.request.Prune // a diff against an export, which can be empty
+
+		// An empty directory is probably a mistake. The exception is a diff without --prune, which may be
+		// comparing the cluster with an export that has no resources.
+		mayBeEmpty := opts.request.DryRun && !opts.request.Prune
 		if len(files) == 0 && !mayBeEmpty {
 			return nil, exit.Usagef("%s contains no .yaml, .yml or .json files", path)
 		}
@@ -155,7 +158,7 @@ func (a *app) printApplyResult(result *api.ApplyResult, dryRun bool) error {
 		isDefaultNamespace := change.Kind == "namespace" && change.Name == job.DefaultNamespace
 		existsImplicitly := change.Kind == "queue" || change.Kind == "settings" || isDefaultNamespace
 		if existsImplicitly && change.Action == api.ResourceDelete {
-			change.Action = "reset" // only its definition is deleted
+			change.Action = "reset" // the resource still exists after its definition is deleted
 		} else if !dryRun {
 			change.Action = strings.TrimSuffix(change.Action, "e") + "ed" // past tense
 		}
@@ -173,8 +176,11 @@ func (a *app) printApplyResult(result *api.ApplyResult, dryRun bool) error {
 	return nil
 }
 
-// readResourceFiles reads a file, stdin or a directory tree. It follows symbolic links, because skipping
-// a file would prune its resources. parents holds the directories that are being read.
+// readResourceFiles reads a file, stdin ("-") or a directory tree. In a tree, it reads only YAML and JSON
+// files, and skips hidden entries and workflow tests.
+//
+// It follows symbolic links, because --prune would delete the resources of a file that it skipped. To detect
+// a cycle of links, parents holds the directories that lead to path. It is nil for a path that the user named.
 func (a *app) readResourceFiles(path string, parents []os.FileInfo) (files []api.ResourceFile, _ error) {
 	if path == "-" && parents == nil {
 		return a.readResourceFile("stdin", path)
@@ -213,6 +219,8 @@ func (a *app) readResourceFiles(path string, parents []os.FileInfo) (files []api
 	return files, nil
 }
 
+// readResourceFile reads source, which is "-" for stdin or "@" followed by a path. name identifies the
+// file in error messages.
 func (a *app) readResourceFile(name, source string) ([]api.ResourceFile, error) {
 	text, err := a.readLiteralFileOrStdin(source, maxResourceFileBytes)
 	if err == nil && !utf8.Valid(text) { // encoding the request would replace the invalid bytes

@@ -56,6 +56,7 @@ retention is renewed, and it keeps its name.`,
 		Example: `  orrery artifact upload firmware.bin --retention 90d`,
 		Args:    oneArg("a file name"),
 		RunE: withArgs(func(ctx context.Context, args []string) error {
+			// Without the flag, the retention is zero, which selects the cluster's artifact_retention setting.
 			retention, err := job.ParseDuration(cmp.Or(retentionText, "0s"))
 			isTooShort := retentionText != "" && retention < job.Minute
 			if err != nil || isTooShort {

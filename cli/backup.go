@@ -23,7 +23,8 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
-// maxBackupAttempts is low because a node keeps no copy to resume from, so each attempt copies its database.
+// maxBackupAttempts limits how often an interrupted download is attempted. The limit is low because a
+// download cannot be resumed: the node keeps no copy, so each attempt makes it copy its database again.
 const maxBackupAttempts = 3
 
 func newBackupCmd(a *app) *cobra.Command {
@@ -87,7 +88,7 @@ func (a *app) downloadBackup(ctx context.Context, path string, recipients backup
 	if err != nil {
 		return err
 	}
-	defer a.warnAboutBackup(info) // after the result
+	defer a.warnAboutBackup(info) // deferred so that the warnings appear below the result
 
 	if a.out.JSONMode {
 		result := map[string]any{"file": path, "bytes": info.Size, "anomalies": info.Anomalies}
@@ -111,6 +112,7 @@ func checkBackupTarget(path string) error {
 	if strings.Contains(path, "://") {
 		return exit.Usagef("cannot write a single backup to a URL").WithHint("specify a file, or start the nodes with --backup-to")
 	}
+	// These words are not subcommands, but a user who types one hardly means it as a file name.
 	if slices.Contains([]string{"create", "help", "list", "restore", "show", "status", "verify"}, path) {
 		return exit.Usagef("unknown command %q", path).
 			WithHint("see `orrery backup --help`; to write a file with this name, specify ./" + path)
@@ -145,7 +147,8 @@ func (a *app) saveBackup(
 ) (info client.BackupInfo, err error) {
 	err = atomicfs.WriteStream(path, func(w io.Writer) (err error) {
 		if f, ok := w.(bulkio.File); ok {
-			paced := bulkio.NewWriter(f) // the file may share a disk with a node
+			// The file may share a disk with a node, so pace the writes to keep them from delaying that node.
+			paced := bulkio.NewWriter(f)
 			defer func() { err = cmp.Or(err, paced.Wait()) }()
 			w = paced
 		}
@@ -153,11 +156,11 @@ func (a *app) saveBackup(
 		if err != nil {
 			return err
 		}
-		return checkMayReplace(path, info)
+		return checkMayReplace(path, info) // an error makes WriteStream leave the old file in place
 	})
 
 	if stat, statErr := os.Stat(path); err == nil && statErr == nil {
-		info.Size = stat.Size() // includes the overhead of encryption
+		info.Size = stat.Size() // report the size on disk, which includes the overhead of encryption
 	}
 	return info, err
 }
@@ -189,7 +192,8 @@ func (a *app) streamBackup(
 	}
 	info, err = a.client.Cluster.BackupTo(ctx, encrypted, progress)
 	if err != nil {
-		return info, err // without Close, so that the partial output fails to decrypt
+		// Do not close the encrypted stream. That would make the partial output decrypt as if it were complete.
+		return info, err
 	}
 	return info, encrypted.Close()
 }
@@ -234,7 +238,8 @@ example to refresh a staging copy. Stop that cluster's clients first.`,
   orrery backup before.db.zst && orrery restore orrery-2027-01-31.db.zst --paused`,
 		Args: oneArg("a backup file, a directory or an s3:// URL"),
 		RunE: withArgs(func(ctx context.Context, args []string) error {
-			if isContinuousBackup(args[0]) { // report a wrong address or token before a long replay
+			// Replaying a continuous backup can take a long time, so check the address and the token first.
+			if isContinuousBackup(args[0]) {
 				if _, err := a.client.Auth.WhoAmI(ctx); err != nil {
 					return err
 				}
@@ -258,6 +263,8 @@ example to refresh a staging copy. Stop that cluster's clients first.`,
 	return cmd
 }
 
+// restoreBackup uploads the unencrypted backup file at path, and asks for confirmation first unless yes is
+// set. source is the location that the user specified, and is used only in messages.
 func (a *app) restoreBackup(ctx context.Context, source, path string, yes bool, opts client.RestoreOptions) error {
 	info, err := os.Stat(path)
 	switch {

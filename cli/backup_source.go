@@ -55,7 +55,7 @@ func (s *backupSource) fetch(ctx context.Context, a *app, source string) (path s
 	case !continuous && !s.at.IsZero():
 		return "", nil, exit.Usagef("--at requires a continuous backup, but %s is not a directory or an s3:// URL", source)
 	case !continuous && !backupfile.IsEncrypted(source):
-		return source, func() {}, nil
+		return source, func() {}, nil // the file needs neither a replay nor decryption
 	}
 
 	dir, cleanup, err := scratch.Dir()
@@ -94,7 +94,8 @@ func (a *app) timelineChoices(source string, timelines []*archive.Timeline) stri
 	var b strings.Builder
 	for _, timeline := range timelines {
 		period := "nothing to restore"
-		if ranges, _ := timeline.Ranges(); len(ranges) > 0 { // a restore reports the error
+		// Ignore the error, which the restore reports if the user chooses this timeline.
+		if ranges, _ := timeline.Ranges(); len(ranges) > 0 {
 			period = fmt.Sprintf("%s to %s", ranges[0].From, ranges[len(ranges)-1].To)
 		}
 		fmt.Fprintf(&b, "\n\n  %s: %s; %s\n    orrery", timeline.Name, period, describeOrigin(timeline.Head.Origin))
@@ -107,7 +108,8 @@ func (a *app) timelineChoices(source string, timelines []*archive.Timeline) stri
 	return b.String()
 }
 
-// replaceSource replaces the last match, because a directory may be named like a command, such as "backup".
+// replaceSource returns a copy of the command line args in which replacement takes the place of source.
+// It searches from the end, because a directory may have the same name as a command, such as "backup".
 func replaceSource(args []string, source, replacement string) []string {
 	args = slices.Clone(args)
 	for i, arg := range slices.Backward(args) {
@@ -249,6 +251,7 @@ func (a *app) listBackupRanges(ctx context.Context, source string) error {
 	if err != nil {
 		return err
 	}
+	// Ranges can return periods together with an error. In that case, print the periods and then fail.
 	ranges, err := archive.Ranges(ctx, store, func(err error) { a.out.StderrPrintf("warning: %s\n", err) })
 	if len(ranges) == 0 {
 		return err

@@ -235,11 +235,13 @@ func (a *app) waitBatch(ctx context.Context, id job.ID) error {
 		Code:    exit.JobFailed,
 		Message: fmt.Sprintf("batch %d %s: %d of %s did not complete", id, batch.State, unsuccessful, jobCount),
 	}
+
 	if unsuccessful == 0 && batch.Batches.Failed > 0 {
 		failure.Message = fmt.Sprintf("batch %d %s: %s", id, batch.State, batchProgressText(batch))
 		failure.Hint = "list the failed batches with " + a.command("batch ls --parent %d --state failed,cancelled", id)
 	}
 	failure.Message += nestedBatchesSuffix(batch)
+
 	if batch.State == job.BatchFailed && unsuccessful > 0 {
 		failure.Hint = fmt.Sprintf("list these jobs with %s; if you retry them and they all complete, the batch succeeds",
 			a.command("job ls --batch %d --state failed,timed_out,cancelled,expired", id))
@@ -261,6 +263,7 @@ func (a *app) startBatchProgress(ctx context.Context, id job.ID) (stop func()) {
 		defer tick.Stop()
 		for {
 			if b, err := a.client.Batches.Get(ctx, id); err == nil {
+				// "\r\x1b[K" returns the cursor to the start of the line and erases the line.
 				a.out.StderrPrintf("\r\x1b[K%s; %s", batchProgressText(b), stateCountsText(&b.Jobs))
 			}
 			select {

@@ -94,6 +94,8 @@ func parseBatchCallback(flag, text string) (*api.ScheduleTemplate, error) {
 	return (*api.ScheduleTemplate)(&submission), nil
 }
 
+// createBatch creates a batch with as many jobs as fit in one request, and adds the rest in further requests.
+// It then prints the batch, or waits for it if --wait is set.
 func (a *app) createBatch(ctx context.Context, f *batchCreateFlags, args []string) error {
 	input, err := f.input.openSubmissionReader(a, args)
 	if err != nil {
@@ -118,6 +120,8 @@ func (a *app) createBatch(ctx context.Context, f *batchCreateFlags, args []strin
 		return a.partialBatchError(created.ID, accepted, err)
 	}
 
+	// If there were further requests, the response to Create is out of date. Close the batch if it was open
+	// only to receive them. If the user asked for an open batch, just fetch its new counts.
 	batch := &created.Batch
 	if wasKeptOpen := definition.Open != f.Open; wasKeptOpen {
 		batch, err = a.client.Batches.Close(ctx, created.ID)
@@ -128,6 +132,7 @@ func (a *app) createBatch(ctx context.Context, f *batchCreateFlags, args []strin
 		return a.partialBatchError(created.ID, input.jobsRead, err)
 	}
 
+	// With --json and --wait, waitBatch prints the batch once it has finished.
 	switch {
 	case a.out.JSONMode && !f.waitForEnd:
 		return a.out.PrintJSON(batch)
@@ -161,8 +166,9 @@ func (a *app) warnStuckBatch(ctx context.Context, b *api.Batch) {
 	}
 }
 
-// addRemainingJobs adds the unread jobs to a batch. It returns the number of jobs from the start of
-// the input that are in the batch, and the number that it created.
+// addRemainingJobs adds the unread jobs to a batch. Even after an error, it returns two counts:
+//   - accepted is the number of jobs, counted from the start of the input, that the cluster has accepted.
+//   - created is the number of new jobs that this call created, which excludes jobs that already existed.
 func addRemainingJobs(
 	ctx context.Context, c *client.Client, id job.ID, input *submissionReader, attempt client.Attempt,
 ) (accepted, created int, _ error) {

@@ -57,7 +57,7 @@ func (f *batchInputFlags) openSubmissionReader(a *app, args []string) (*submissi
 
 	r := &submissionReader{flags: f, eof: len(args) == 0}
 	switch {
-	case r.eof:
+	case r.eof: // there is no input to open
 	case args[0] == "-":
 		r.reader = bufio.NewReader(a.stdin)
 	default:
@@ -112,6 +112,8 @@ func (r *submissionReader) readJobsForOneRequest() (jobs []api.Submission, err e
 	return jobs, nil
 }
 
+// parseLine converts a non-empty input line to a job. With --type, the line is the job's payload.
+// Otherwise, it is a whole job as a JSON object.
 func (f *batchInputFlags) parseLine(text []byte) (submission api.Submission, err error) {
 	if f.jobType == "" {
 		submission, err = parseSubmission(text)

@@ -116,6 +116,7 @@ func (a *app) benchCommand(cfg bench.Config, cmd *cobra.Command) *cobra.Command 
 
 	cmd.Args = noArgs
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		// --realistic changes only the defaults, so the flags that the user has set keep their values.
 		if realistic {
 			cfg.Progress = true
 			cfg.Keys = cfg.Keys || !flags.Changed("keys")
@@ -124,8 +125,11 @@ func (a *app) benchCommand(cfg bench.Config, cmd *cobra.Command) *cobra.Command 
 				cfg.LogLines = workload.LogLines
 			}
 		}
-		if !flags.Changed("batch") { // keep each request well below the size limit
-			cfg.Batch = min(cfg.Batch, 1+int(8<<20/cfg.PayloadBytes)) // about 8 MiB of payloads
+
+		// With large payloads, the default batch could exceed the size limit of a request. Reduce it to about
+		// 8 MiB of payloads, but at least one job.
+		if !flags.Changed("batch") {
+			cfg.Batch = min(cfg.Batch, 1+int(8<<20/cfg.PayloadBytes))
 		}
 		return a.runBench(cmd.Context(), cfg)
 	}
@@ -150,6 +154,7 @@ func (a *app) runBench(ctx context.Context, cfg bench.Config) error {
 		debug.SetGCPercent(gctune.MaxGCPercent) // collect less often, to leave CPU for a node on this machine
 	}
 
+	// An interrupted or failed benchmark can still have a report. Print it, and then return the error.
 	report, err := bench.Run(ctx, cfg)
 	switch {
 	case report == nil:

@@ -25,7 +25,8 @@ type callFlags struct {
 	stopOnValueJSON string
 }
 
-// register adds the flags. The help shows defaultTarget and defaultTimeout, but the command applies them.
+// register adds the flags to cmd. defaultTarget and defaultTimeout appear only in the help text. The flags
+// themselves default to zero values, so that the command can tell whether the user has set them.
 func (f *callFlags) register(cmd *cobra.Command, defaultTarget, defaultTimeout string) {
 	flags := cmd.Flags()
 	flags.StringVar(&f.opts.Agent, "on", "", "ID of the `agent` to call, or a selector such as env=prod or id=a|b to call all matching agents")
@@ -127,7 +128,7 @@ func (a *app) callWithInput(ctx context.Context, jobType string, payload any, f 
 
 	opts := f.callOptions()
 	switch f.inputPath {
-	case "", os.DevNull:
+	case "", os.DevNull: // the call has no input
 	case "-":
 		opts.Input = a.stdin
 	default:
@@ -181,7 +182,9 @@ type callPrinter struct {
 	failedReplies  []*api.CallReply
 	successCount   int
 	endSummary     api.CallEnd
-	partialLines   map[agentStream]string
+	// partialLines holds the unfinished last line of each stream. If there are several agents, only whole
+	// lines are printed, so that the output of different agents is not mixed within a line.
+	partialLines map[agentStream]string
 }
 
 // maxPartialLineBytes is the length at which a line is printed without waiting for its end.
@@ -216,7 +219,8 @@ func (c *callPrinter) handlePart(part *api.CallPart) {
 	}
 }
 
-// printResult prints a successful reply. The output of exec has already been streamed, so only its files remain.
+// printResult prints the result of a successful reply. For exec, it prints only the result's files,
+// because the command's output has already been streamed.
 func (c *callPrinter) printResult(agent string, reply *api.CallReply) {
 	if !c.isExec {
 		c.printData(agent, reply.Result, reply.ResultBytes)
@@ -281,8 +285,9 @@ func (c *callPrinter) endLines() {
 	}
 }
 
-// reportFailures names every agent on which the call did not succeed, and returns the command's
-// error.
+// reportFailures returns the command's error after the call has ended. If the only agent failed, that is
+// the agent's own error, or the remote exit code for exec. Otherwise, it prints a line for every agent on
+// which the call did not succeed, and the error only counts them.
 func (c *callPrinter) reportFailures() error {
 	var hint string
 	timedOut := func(reply *api.CallReply) bool { return reply.Outcome == job.OutcomeTimedOut.String() }
@@ -298,9 +303,9 @@ func (c *callPrinter) reportFailures() error {
 		return exit.Failuref(hint, "%s", (&client.CallError{Reply: reply}).Error())
 	}
 
-	status := map[string]api.TargetState{}
+	stateByAgent := map[string]api.TargetState{}
 	for _, target := range c.endSummary.Targets {
-		status[target.Agent] = target.Status
+		stateByAgent[target.Agent] = target.Status
 		if target.Status == api.TargetUnreachable {
 			hint = "use --offline skip or --offline wait, or remove a retired agent with " + c.app.command("agent rm")
 			if c.opts.Offline == "wait" {
@@ -310,8 +315,9 @@ func (c *callPrinter) reportFailures() error {
 	}
 
 	if !c.app.out.JSONMode {
+		// Leave out the unreachable agents here, because DescribeUnconfirmed lists them.
 		for _, reply := range c.failedReplies {
-			if status[reply.Agent] != api.TargetUnreachable {
+			if stateByAgent[reply.Agent] != api.TargetUnreachable {
 				c.app.out.StderrPrintf("%s\n", (&client.CallError{Reply: reply}).Error())
 			}
 		}

@@ -89,6 +89,7 @@ admin role. An operator can refer to existing secrets with the flags that end in
 	return cmd
 }
 
+// resaveChannel implements --keep-definition: it saves an existing channel again under the caller's identity.
 func (a *app) resaveChannel(ctx context.Context, name string, f *channelFlags) error {
 	if !reflect.DeepEqual(f, &channelFlags{}) {
 		return exit.Usagef("--keep-definition cannot be combined with flags that define the channel")
@@ -102,6 +103,7 @@ func (a *app) resaveChannel(ctx context.Context, name string, f *channelFlags) e
 	return a.setChannel(ctx, name, &channelFlags{spec: old.ChannelSpec})
 }
 
+// setChannel stores the credentials from the flags as secrets, and then saves a channel that refers to them.
 func (a *app) setChannel(ctx context.Context, name string, f *channelFlags) error {
 	secrets, err := a.readChannelCredentials(name, f)
 	if err != nil {
@@ -111,6 +113,7 @@ func (a *app) setChannel(ctx context.Context, name string, f *channelFlags) erro
 	// Validate first, so that a mistake does not overwrite the secrets of a working channel.
 	spec := model.ChannelSpec(f.spec)
 	if errs := channel.Validate(&spec); len(errs) > 0 {
+		// Convert the error's JSON pointer, such as /url_secret, to the name of a flag, such as --url-secret.
 		field, _, _ := strings.Cut(errs[0].Pointer[1:], "/")
 		return exit.Usagef("--%s %s", strings.ReplaceAll(field, "_", "-"), channelErrorToFlags.Replace(errs[0].Detail))
 	}
@@ -129,8 +132,10 @@ func (a *app) setChannel(ctx context.Context, name string, f *channelFlags) erro
 		}
 	}
 
+	// Print a new signing key before saving the channel. The key is already stored, so an existing channel
+	// may sign with it even if the next request fails, and the user would have no other way to learn it.
 	result := map[string]string{"name": name}
-	if f.generateKey { // an existing channel already uses the key, even if the next request fails
+	if f.generateKey {
 		result["signing_key"] = secrets[spec.SigningSecret]
 		a.out.PrintfUnlessJSON("signing key (shown only once): %s\n", result["signing_key"])
 	}
@@ -144,12 +149,14 @@ func (a *app) setChannel(ctx context.Context, name string, f *channelFlags) erro
 		a.out.StderrPrintf("warning: the channel no longer signs its messages; to sign them, repeat the command with --signing-secret %s\n", old.SigningSecret)
 	}
 
-	defer a.warnIfChannelUnused(ctx, name)
+	defer a.warnIfChannelUnused(ctx, name) // deferred so that the warning appears below the result
 	return a.out.PrintResult(result, "channel %s set\n", name)
 }
 
-// checkChannelAddress returns an error if the node would reject the address of a channel whose new
-// secrets are not stored yet. It dry-runs a channel with the same host and port that needs none of them.
+// checkChannelAddress returns an error if the node would reject the channel's address.
+//
+// The check must run before the new secrets are stored, and a dry run of the channel itself would need
+// those secrets. It therefore dry-runs a stand-in channel that has the same host and port but needs none of them.
 func (a *app) checkChannelAddress(ctx context.Context, name string, spec *job.ChannelSpec, newSecrets map[string]string) error {
 	address := spec.SMTP
 	if u, problem := channel.ParseURL(cmp.Or(spec.URL, newSecrets[spec.URLSecret])); problem == "" {
@@ -162,13 +169,16 @@ func (a *app) checkChannelAddress(ctx context.Context, name string, spec *job.Ch
 
 	var standIn map[string]any
 	switch {
-	case address != "": // email is the only type that accepts every host without a secret
+	case address != "":
+		// The stand-in is an email channel, because no other type accepts every host without a secret.
 		standIn = map[string]any{
 			"name": name, "type": job.ChannelEmail, "smtp": address, "from": "a@example.com", "to": []string{"a@example.com"},
 		}
 	case spec.URLSecret != "":
+		// The URL is in an existing secret, which only the node can read.
 		standIn = map[string]any{"name": name, "type": job.ChannelWebhook, "url_secret": spec.URLSecret}
-	default: // PagerDuty's own address
+	default:
+		// A PagerDuty channel without a URL posts to PagerDuty's own address, which needs no check.
 		return nil
 	}
 
@@ -176,7 +186,8 @@ func (a *app) checkChannelAddress(ctx context.Context, name string, spec *job.Ch
 	files := []api.ResourceFile{{Path: "channel.json", Content: string(content)}}
 	_, err := a.client.Resources.Apply(ctx, api.ApplyRequest{Files: files, DefaultKind: "channel", DryRun: true})
 	if e, ok := errors.AsType[*client.Error](err); ok && e.Code == client.CodeInvalidResources && len(e.Errors) > 0 {
-		return exit.Failuref("", "%s", e.Errors[0].Detail) // without the name of a file that the user never wrote
+		// Report only the detail. The full error names channel.json, a file that the user never wrote.
+		return exit.Failuref("", "%s", e.Errors[0].Detail)
 	}
 	return err
 }
@@ -191,14 +202,14 @@ var channelErrorToFlags = strings.NewReplacer(
 // readChannelCredentials returns the secrets to store, by name, and adds their names to f.spec.
 func (a *app) readChannelCredentials(channelName string, f *channelFlags) (_ map[string]string, err error) {
 	secrets := map[string]string{}
-	add := func(suffix, value string) (name string) {
+	addSecret := func(suffix, value string) (name string) {
 		name = "CHANNEL_" + strings.ToUpper(strings.ReplaceAll(channelName, "-", "_")) + "_" + suffix
 		secrets[name] = value
 		return name
 	}
 	read := func(path string) (string, error) {
 		if path == "-" {
-			path = ""
+			path = "" // readSecretValue reads standard input if the path is empty
 		}
 		return a.readSecretValue(path)
 	}
@@ -218,7 +229,7 @@ func (a *app) readChannelCredentials(channelName string, f *channelFlags) (_ map
 			return nil, exit.Usagef("the channel's address %s", problem)
 		}
 		spec.URL = ""
-		spec.URLSecret = add("URL", url)
+		spec.URLSecret = addSecret("URL", url)
 	}
 
 	if f.passwordFile != "" {
@@ -226,20 +237,20 @@ func (a *app) readChannelCredentials(channelName string, f *channelFlags) (_ map
 		if err != nil {
 			return nil, err
 		}
-		spec.PasswordSecret = add("PASSWORD", password)
+		spec.PasswordSecret = addSecret("PASSWORD", password)
 	}
 	if f.routingKeyFile != "" {
 		key, err := read(f.routingKeyFile)
 		if err != nil {
 			return nil, err
 		}
-		spec.RoutingKeySecret = add("ROUTING_KEY", key)
+		spec.RoutingKeySecret = addSecret("ROUTING_KEY", key)
 	}
 
 	if f.generateKey {
 		key := make([]byte, 32)
 		_, _ = rand.Read(key)
-		spec.SigningSecret = add("KEY", "whsec_"+base64.StdEncoding.EncodeToString(key))
+		spec.SigningSecret = addSecret("KEY", "whsec_"+base64.StdEncoding.EncodeToString(key))
 	}
 	return secrets, nil
 }

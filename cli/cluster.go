@@ -68,22 +68,22 @@ with code 1.`,
 
 // showCluster prints a summary line, the table of nodes and any warnings.
 func (a *app) showCluster(cluster *api.ClusterInfo, now time.Time) error {
-	name := cluster.ClusterID
+	clusterID := cluster.ClusterID
 	switch {
-	case name == "" && cluster.AwaitingSnapshot:
+	case clusterID == "" && cluster.AwaitingSnapshot:
 		a.out.Printf("node %s lost its database and is waiting for a snapshot from the leader\n", cluster.Node)
-	case name == "":
+	case clusterID == "":
 		a.out.Printf("node %s has not joined a cluster yet\n", cluster.Node)
 	case cluster.Leader == "":
-		a.out.Printf("cluster %s, %s, no leader\n", name, textutil.FormatCount(len(cluster.Servers), "node"))
+		a.out.Printf("cluster %s, %s, no leader\n", clusterID, textutil.FormatCount(len(cluster.Servers), "node"))
 	default:
 		a.out.Printf("cluster %s, %s, leader %s, term %d, cluster version %d\n",
-			name, textutil.FormatCount(len(cluster.Servers), "node"), cluster.Leader, cluster.Term, cluster.ClusterVersion)
+			clusterID, textutil.FormatCount(len(cluster.Servers), "node"), cluster.Leader, cluster.Term, cluster.ClusterVersion)
 	}
 	a.out.Printf("%s", dispatchStatusText(cluster))
 
 	members := membersOrLocalView(cluster)
-	if len(members) > 0 && name != "" {
+	if len(members) > 0 && clusterID != "" {
 		a.out.Printf("\n")
 		if err := membersTable(a.out.Stdout, members, cluster.Leader != "", now).Flush(); err != nil {
 			return err
@@ -254,6 +254,7 @@ func memberWarnings(m api.Member, now time.Time) (warnings []string) {
 	warnf := func(format string, args ...any) { warnings = append(warnings, fmt.Sprintf(format, args...)) }
 
 	sinceContact := output.FormatAge(job.TimeOf(m.LastContact), now)
+	// A stale entry comes from a node other than the leader, which knows too little to call a node down.
 	isDown := !m.Alive && !m.Stale
 	switch {
 	case m.Installing != nil:

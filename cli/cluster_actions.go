@@ -218,8 +218,8 @@ func (a *app) showVerification(result *api.Verification) error {
 func (a *app) showAnomalies(result *api.Verification) {
 	anomalies := result.Anomalies
 	if checkHashesMatch(result) != nil {
-		// Some repairs involve restoring a backup, and a backup from a diverged node would spread
-		// that node's data to all nodes.
+		// Withhold the repairs. Some of them involve restoring a backup, and a backup from a diverged node
+		// would spread that node's data to all nodes.
 		a.out.Printf("\nanomalies: %d (do not repair them until all nodes have identical data)\n", anomalies.Count)
 		for _, anomaly := range anomalies.List {
 			a.out.Printf("\n%s %s\n", anomaly.Resource, anomaly.Problem)
@@ -239,7 +239,9 @@ func (a *app) showAnomalies(result *api.Verification) {
 // noMajorityDocs is the section of the documentation that explains how to resolve a divergence.
 const noMajorityDocs = "/docs/operations/troubleshooting#if-no-majority-agrees"
 
-// checkHashesMatch returns an error unless every node responded with the same hash.
+// checkHashesMatch returns an error unless every node responded with the same hash. A node that finds its
+// own database inconsistent appears in result.Inconsistencies instead of result.Hashes. If there are
+// several problems, the error describes only the first.
 func checkHashesMatch(result *api.Verification) error {
 	noneIsConsistent := len(result.Inconsistencies) > 0 && len(result.Hashes) == 0
 	switch {

@@ -69,8 +69,9 @@ and every peer confirms that it has no cluster. The Helm chart runs this command
 	return cmd
 }
 
-// reasonToSkipRebuild returns "" if the pod should rebuild the cluster. It waits for unreachable
-// peers, because they may have newer data than the backup.
+// reasonToSkipRebuild explains why the pod must not rebuild the cluster, or returns "" if it should.
+// A rebuild requires that this is the first pod, that dir is empty, and that no peer belongs to a cluster.
+// It waits until every peer has answered, because an unreachable peer may have newer data than the backup.
 func (a *app) reasonToSkipRebuild(ctx context.Context, pod, dir string, peers []string) (string, error) {
 	const needsEmptyVolumes = "; a rebuild needs new volumes for all pods"
 	if !strings.HasSuffix(pod, "-0") {
@@ -109,13 +110,17 @@ func (a *app) reasonToSkipRebuild(ctx context.Context, pod, dir string, peers []
 	}
 }
 
-// checkFirstRebuild rejects a state from which a cluster has already been rebuilt. Otherwise, Helm values
-// that remain from that rebuild would undo all later changes when the volumes are lost again.
+// checkFirstRebuild returns an error if another cluster has already been rebuilt from the state that info
+// describes, unless that cluster's timeline is in ignored.
+//
+// The Helm values that requested the earlier rebuild may still be set when the volumes are lost again.
+// Rebuilding from the same state would then silently undo every change since the earlier rebuild.
 func (a *app) checkFirstRebuild(ctx context.Context, source string, info *backupfile.Info, ignored []string) error {
 	if !isContinuousBackup(source) {
 		return nil
 	}
 
+	// The source may name one timeline, as LOCATION/CLUSTER_ID. Remove that part, to list the other timelines too.
 	location, _, _ := strings.Cut(strings.TrimSuffix(source, "/"), "/"+info.ClusterID)
 	store, err := a.openBackupStore(location)
 	if err != nil {
@@ -127,6 +132,7 @@ func (a *app) checkFirstRebuild(ctx context.Context, source string, info *backup
 	}
 
 	for _, period := range slices.Backward(ranges) {
+		// A BranchIndex of zero means that the point at which the timeline left its parent is unknown.
 		mayBeSameState := period.Parent == info.ClusterID && (period.BranchIndex == info.AppliedIndex || period.BranchIndex == 0)
 		if mayBeSameState && !slices.Contains(ignored, period.Timeline) {
 			hint := "to keep them, set server.rebuild.from to " + location + "/" + period.Timeline + " and remove server.rebuild.at; " +
@@ -137,7 +143,9 @@ func (a *app) checkFirstRebuild(ctx context.Context, source string, info *backup
 	return nil
 }
 
-// rebuildAtomically creates cfg.Data only after the rebuild is complete, so a pod that is killed starts over.
+// rebuildAtomically rebuilds the cluster in a staging directory, and renames it to cfg.Data once it is
+// complete. If the pod is killed before that, cfg.Data is still empty, so the next start rebuilds again.
+// check can reject the backup before the rebuild runs.
 func (a *app) rebuildAtomically(ctx context.Context, cfg recovery.Config, check func(*backupfile.Info) error) error {
 	dir := cfg.Data
 	staging := dir + ".rebuilding"

@@ -78,6 +78,7 @@ changes made after the backup are lost.
 			if cfg.StopBefore != 0 && cfg.Backup != "" {
 				return exit.Usagef("--stop-before applies only to a node's own log; to stop earlier in a continuous backup, use --at TIME")
 			}
+			// --paused is accepted without a backup if --stop-before is set, which pauses the cluster anyway.
 			needsBackup := (cfg.Paused && cfg.StopBefore == 0) || cfg.AllowDiverged || source != (backupSource{})
 			if needsBackup && cfg.Backup == "" {
 				return exit.Usagef("no backup was specified; --at, --decrypt-with, --paused and --allow-diverged require --from-backup SOURCE")
@@ -86,6 +87,7 @@ changes made after the backup are lost.
 			if err := recovery.CheckRebuild(cfg); err != nil {
 				return exit.Failuref("", "%s", err)
 			}
+			// If there is no --from-backup, the source is empty, and fetch returns an empty path.
 			path, cleanup, err := source.fetch(cmd.Context(), a, cfg.Backup)
 			if err != nil {
 				return err
@@ -116,6 +118,9 @@ changes made after the backup are lost.
 	return cmd
 }
 
+// recoverCluster creates a new cluster from the backup file cfg.Backup or, if that is empty, from the node's
+// own data. It first describes how recent the data is, and asks for confirmation unless yes is set.
+// It refuses to continue if a rescue file on this machine may hold more recent data.
 func (a *app) recoverCluster(ctx context.Context, cfg recovery.Config, yes bool) (err error) {
 	rec, err := recovery.Open(ctx, cfg)
 	if err != nil {
@@ -176,7 +181,8 @@ func explainRecoveryOpenError(cfg recovery.Config, err error) error {
 
 // recoveryRetryHint says how to continue after a recovery has failed with err.
 func recoveryRetryHint(cfg recovery.Config, rec *recovery.Recovery, err error) string {
-	// An index beyond the log is the recovery's own entry, which cannot be dropped.
+	// If a log entry stopped the recovery, suggest dropping it. That is impossible for an index beyond the
+	// node's log, because such an entry was appended by the recovery itself.
 	if index, ok := fsm.FatalEntry(err); ok && index <= rec.LastUsableIndex {
 		return "no data was lost; " + remedy.FatalEntryAdvice(cfg.Data, index)
 	}
@@ -197,7 +203,7 @@ func (a *app) printRecoveryPreview(rec *recovery.Recovery, rescueFiles []recover
 		"log_problem":   rec.UnusableLogReason,
 		"warnings":      rec.Warnings,
 		"dropped":       rec.Dropped,
-		"rescue_files":  append([]recovery.RescueFile{}, rescueFiles...), // never null
+		"rescue_files":  append([]recovery.RescueFile{}, rescueFiles...), // encoded as [] instead of null if there are none
 	}
 	if a.out.JSONMode {
 		return a.out.PrintJSON(preview)
@@ -245,6 +251,8 @@ func (a *app) printRecoveryResult(cfg recovery.Config, rec *recovery.Recovery, r
 	return nil
 }
 
+// confirmRecovery asks the user whether to continue. For a rebuild from a backup, the user can also choose
+// to start the cluster paused, in which case confirmRecovery applies that choice to rec.
 func (a *app) confirmRecovery(ctx context.Context, rec *recovery.Recovery) error {
 	if rec.Backup == nil {
 		return a.requireConfirmation(ctx, "Recover the cluster from this node?")

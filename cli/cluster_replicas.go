@@ -20,7 +20,8 @@ import (
 )
 
 const (
-	// clusterViewRounds is how often the nodes are asked while none has a leader. A new pod's network can be slow to start.
+	// clusterViewRounds is the maximum number of times that findClusterView asks the nodes while none of them
+	// reports a leader. Once is not enough, because the network of a new pod can be slow to start.
 	clusterViewRounds  = 4
 	clusterViewTimeout = 5 * time.Second
 )
@@ -51,7 +52,9 @@ The check passes if no node answers, because the cluster may not exist yet or ma
 				return context.Cause(ctx)
 			}
 
-			// The first address is the Service's, and the next ones are those of the pods that remain.
+			// errs follows the order of --addr: the Service, then the pods that remain, then the pods that would stop.
+			// If one of the latter rejects the credentials, it is a running node that may be a member, so the
+			// check must not pass as if there were no cluster.
 			stoppedPodErrs := errs[min(1+replicas, len(errs)):]
 			if view == nil && slices.ContainsFunc(stoppedPodErrs, isCredentialError) {
 				return exit.Failuref("change the keys and server.replicas in separate upgrades",
@@ -125,6 +128,7 @@ func isCredentialError(err error) bool {
 	return ok && (e.Code == client.CodeUntrusted || e.Status == http.StatusUnauthorized || e.Status == http.StatusForbidden)
 }
 
+// isBetterView prefers a view that has a leader, and otherwise the one with the higher commit index.
 func isBetterView(view, other *api.ClusterInfo) bool {
 	if (view.Leader == "") != (other.Leader == "") {
 		return view.Leader != ""
@@ -134,6 +138,7 @@ func isBetterView(view, other *api.ClusterInfo) bool {
 
 // podOf returns the name of the pod that m runs in, and whether the plan stops that pod.
 func (p scalePlan) podOf(m api.Member) (pod string, stops bool) {
+	// The address starts with the pod's name, STATEFULSET-ORDINAL. Scaling down stops the highest ordinals.
 	pod, _, _ = strings.Cut(m.Address, ".")
 	suffix, ok := strings.CutPrefix(pod, p.name+"-")
 	ordinal, err := strconv.Atoi(suffix)
@@ -142,18 +147,18 @@ func (p scalePlan) podOf(m api.Member) (pod string, stops bool) {
 
 // objection explains why the plan is unsafe and what to do. It returns "" if the plan is safe.
 func (p scalePlan) objection(view *api.ClusterInfo) string {
-	var extraUp, extraDown []api.Member
+	var stoppingAlive, stoppingDown []api.Member
 	voters := 0
 	keptVoters := 0
-	execPod := p.name + "-0"
+	execPod := p.name + "-0" // where the suggested commands run; replaced below by a live voter that remains
 
 	for _, member := range membersOrLocalView(view) {
 		pod, stops := p.podOf(member)
 		switch {
 		case stops && member.Alive:
-			extraUp = append(extraUp, member)
+			stoppingAlive = append(stoppingAlive, member)
 		case stops:
-			extraDown = append(extraDown, member)
+			stoppingDown = append(stoppingDown, member)
 		case member.Alive && member.Voter && strings.HasPrefix(pod, p.name+"-"):
 			execPod = pod
 		}
@@ -166,10 +171,10 @@ func (p scalePlan) objection(view *api.ClusterInfo) string {
 	}
 
 	// Remove the nodes that are down first, because the others are needed for a quorum until then.
-	extra := slices.Concat(extraDown, extraUp)
+	toRemove := slices.Concat(stoppingDown, stoppingAlive)
 	// Without a leader, no node can be removed, so allow any plan that can restore the quorum.
 	restoresQuorum := view.Leader == "" && keptVoters > voters/2
-	if len(extra) == 0 || restoresQuorum {
+	if len(toRemove) == 0 || restoresQuorum {
 		return ""
 	}
 
@@ -183,9 +188,10 @@ func (p scalePlan) objection(view *api.ClusterInfo) string {
 
 	b.WriteString("Keep the previous number, or run these commands and then try again:\n")
 	var claims []string
-	for _, member := range extra {
+	for _, member := range toRemove {
 		pod, _ := p.podOf(member)
-		claims = append(claims, "data-"+pod) // a later pod could not start with the data of a removed node
+		// Delete the volume too, because a later pod could not start with the data of a removed node.
+		claims = append(claims, "data-"+pod)
 		fmt.Fprintf(&b, "  kubectl -n %s exec %s -- orrery cluster remove %s --yes\n", p.namespace, execPod, member.Address)
 	}
 	fmt.Fprintf(&b, "  kubectl -n %s delete pvc %s --wait=false\n", p.namespace, strings.Join(claims, " "))

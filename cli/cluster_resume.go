@@ -158,11 +158,13 @@ func (a *app) warnIfBackupExpired(ctx context.Context, path string) {
 	switch {
 	case err == nil:
 		a.warnIfHistoryExpired(settings, lastChange)
-	case job.KindOf(err) != job.Invalid: // the restore reports an invalid file
+	case job.KindOf(err) != job.Invalid: // an invalid file needs no warning, because the restore will reject it
 		a.out.StderrPrintf("warning: cannot check whether retention will delete the backup's history: %s\n", err)
 	}
 }
 
+// warnIfHistoryExpired warns if the backup's last change is older than the retention of any job state, in
+// which case the cluster deletes those jobs soon after the restore. A paused cluster deletes nothing.
 func (a *app) warnIfHistoryExpired(settings *model.Settings, lastChange job.Time) {
 	age := job.TimeOf(time.Now()).Sub(lastChange)
 	expired := func(retention job.Duration) bool { return 0 < retention && retention < age }

@@ -31,7 +31,9 @@ func asCommandGroup(cmd *cobra.Command, subcommands ...*cobra.Command) *cobra.Co
 	cmd.AddCommand(subcommands...)
 
 	cmd.Args = cobra.ArbitraryArgs
-	cmd.Flags().SetInterspersed(false) // report an unknown subcommand, not the flags after it
+	// Stop parsing flags at the first argument. Otherwise, a misspelled subcommand would be reported as an
+	// unknown flag, because the group does not have the subcommand's flags.
+	cmd.Flags().SetInterspersed(false)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if len(args) == 0 {
 			return cmd.Help()
@@ -101,8 +103,11 @@ func parseID(kind, arg string) (job.ID, error) {
 	return ids[0], nil
 }
 
-// serviceOf returns the field of c that has type S, or c itself. Commands are built before the client
-// exists, so they take method expressions such as (*client.AlertsService).Get.
+// serviceOf returns the service of type S in c, such as c.Alerts, or c itself if S is *client.Client.
+//
+// Commands are built before the client exists, so they cannot hold a bound method such as c.Alerts.Get.
+// They hold a method expression such as (*client.AlertsService).Get instead, and use serviceOf to find
+// its receiver when they run.
 func serviceOf[S any](c *client.Client) S {
 	for field, value := range reflect.ValueOf(c).Elem().Fields() {
 		if field.Type == reflect.TypeFor[S]() {
@@ -189,7 +194,7 @@ func (a *app) withEachID(kind string, do func(context.Context, job.ID) error) ru
 	}
 }
 
-// confirmUnless returns err, and prints a confirmation if err is nil. There is none in JSON mode.
+// confirmUnless prints a confirmation unless err is non-nil or the output is JSON. It returns err.
 func (a *app) confirmUnless(err error, format string, args ...any) error {
 	if err == nil {
 		a.out.PrintfUnlessJSON(format, args...)

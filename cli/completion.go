@@ -149,6 +149,7 @@ func completeLimits(ctx context.Context, c *client.Client, prefix string) (candi
 
 // completeErrorGroups lists the error groups in the dead-letter queue.
 func completeErrorGroups(ctx context.Context, c *client.Client, _ string) (candidates []cobra.Completion, err error) {
+	// The limit applies only to the individual jobs in the summary, which are not needed here.
 	summary, err := c.DeadLetters.Summary(ctx, client.DeadLetterOptions{Limit: 1})
 	if err != nil {
 		return nil, err
@@ -205,8 +206,9 @@ func collectCompletions[T any](seq iter.Seq2[T, error], describe func(T) cobra.C
 	return candidates, err
 }
 
-// argumentCompletionFunc completes a command's first argument, or all of them if its usage line has
-// a form such as "ID...".
+// argumentCompletionFunc completes a command's first argument with list, or all of its arguments if they
+// have a form such as "ID...". usage holds the words that follow the command's name in its usage line.
+// For later arguments, the shell completes file names if the usage has a FILE or a command after "--".
 func (a *app) argumentCompletionFunc(usage []string, list completer) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, args []string, prefix string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		switch {

@@ -65,7 +65,7 @@ func (a *app) showDeadLetters(summary *api.DeadLetters, now time.Time) error {
 	table := a.out.NewTable("NAME", "ERROR", "COUNT", "OLDEST", "NEWEST", "LAST 12H", "GROUP", "MESSAGE")
 	table.DroppableHeaders = []string{"LAST 12H"}
 	for _, group := range summary.Groups {
-		trend := output.Sparkline(group.Trend[max(len(group.Trend)-12, 0):])
+		trend := output.Sparkline(group.Trend[max(len(group.Trend)-12, 0):]) // Trend has one count per hour
 		table.AddRow(group.Title, group.ErrorKind, group.Count,
 			output.FormatAge(group.Oldest, now), output.FormatAge(group.Newest, now), trend, group.ErrorGroup, group.Message)
 	}
@@ -114,9 +114,9 @@ func (f *deadLetterFlags) register(cmd *cobra.Command) {
 var deadLetterStates = regexp.MustCompile(`^((failed|timed_out),?)+$`)
 
 // runDeadLetterBulkByFilter starts a bulk operation that retries or purges the dead letters
-// matching --filter.
+// matching --filter. effect describes the action in messages, such as "retried".
 func (a *app) runDeadLetterBulkByFilter(
-	ctx context.Context, f *deadLetterFlags, selection client.DeadLetterSelection, done string,
+	ctx context.Context, f *deadLetterFlags, selection client.DeadLetterSelection, effect string,
 ) error {
 	bulk := client.Bulk{Action: f.action, Set: api.JobPatch{Payload: selection.Payload, Queue: selection.Queue}}
 	filter, err := a.expandAndJoinFilters(f.bulk.filterExprs)
@@ -124,6 +124,7 @@ func (a *app) runDeadLetterBulkByFilter(
 		return err
 	}
 
+	// A bulk operation can act on jobs in any state, so restrict the filter to the states of dead letters.
 	query, _ := url.ParseQuery(filter) // already validated
 	if !query.Has("state") {
 		f.bulk.filterExprs = append(f.bulk.filterExprs, "state=failed,timed_out")
@@ -134,7 +135,7 @@ func (a *app) runDeadLetterBulkByFilter(
 
 	f.bulk.skipConfirmation = f.skipConfirmation
 	f.bulk.dryRun = f.dryRun
-	return a.runBulkOperation(ctx, &f.bulk, bulk, done)
+	return a.runBulkOperation(ctx, &f.bulk, bulk, effect)
 }
 
 func newDeadRetryCmd(a *app) *cobra.Command {
@@ -188,10 +189,10 @@ Unless you pass IDs or --yes, the command shows how many match and asks for conf
 // confirmation.
 func (a *app) retryOrPurgeDeadLetters(cmd *cobra.Command, f deadLetterFlags, args []string) error {
 	apply := a.client.DeadLetters.Purge
-	done := "permanently deleted"
+	pastTense := "permanently deleted"
 	if f.action == job.BulkRetry {
 		apply = a.client.DeadLetters.Retry
-		done = "retried"
+		pastTense = "retried"
 	}
 
 	ids, err := parseIDs("job", args)
@@ -209,7 +210,8 @@ func (a *app) retryOrPurgeDeadLetters(cmd *cobra.Command, f deadLetterFlags, arg
 	if err != nil {
 		return err
 	}
-	effect := done
+	// effect describes the action before it happens, and so also mentions a new payload.
+	effect := pastTense
 	if selection.Payload != nil {
 		effect += ", and all of their payloads replaced with the new payload"
 	}
@@ -263,21 +265,22 @@ func (a *app) retryOrPurgeDeadLetters(cmd *cobra.Command, f deadLetterFlags, arg
 		return err
 	}
 	if result.Operation != nil {
-		return a.followOperation(cmd.Context(), result.Operation, done)
+		return a.followOperation(cmd.Context(), result.Operation, pastTense)
 	}
-	return a.reportDeadLetterResult(cmd.Context(), f.action, ids, result, done)
+	return a.reportDeadLetterResult(cmd.Context(), f.action, ids, result, pastTense)
 }
 
-// reportDeadLetterResult prints the result of a retry or purge, and returns an error if it missed any of ids,
-// which is empty if a filter selected the jobs.
+// reportDeadLetterResult prints the result of a retry or purge. ids holds the jobs that the user named, and
+// is empty if a filter selected the jobs. It is an error if one of the named jobs was not changed.
 func (a *app) reportDeadLetterResult(
-	ctx context.Context, action job.BulkAction, ids []job.ID, result api.DeadLetterResult, done string,
+	ctx context.Context, action job.BulkAction, ids []job.ID, result api.DeadLetterResult, pastTense string,
 ) error {
 	changed := textutil.FormatCount(result.Changed, "dead letter")
-	if err := a.out.PrintResult(result, "%s %s%s\n", changed, done, awaitingTurnSuffix(result.AwaitingTurn)); err != nil {
+	if err := a.out.PrintResult(result, "%s %s%s\n", changed, pastTense, awaitingTurnSuffix(result.AwaitingTurn)); err != nil {
 		return err
 	}
 
+	// The jobs in NeedStep were skipped too, but they get their own error below.
 	skipped := result.Matched - result.Changed - int64(len(result.NeedStep))
 	if len(ids) == 0 && action == job.BulkRetry && skipped > 0 {
 		a.out.StderrPrintf("%d skipped: %s\n", skipped, a.retrySkipReasons())
@@ -291,6 +294,8 @@ func (a *app) reportDeadLetterResult(
 		return nil
 	}
 
+	// The result does not say why a job was missed. Look for a specific reason, and if there is none,
+	// conclude that the job was not a dead letter.
 	explain := a.explainUnpurgedJob
 	if action == job.BulkRetry {
 		explain = a.explainOwnedJob

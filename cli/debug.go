@@ -73,6 +73,7 @@ cluster has no leader, list every node in --addr and use the nodes' token file.`
 		if path == "-" {
 			return diagnostics.WriteArchive(a.out.Stdout)
 		}
+		// Build the archive in memory first, so that an error while building it leaves no partial file.
 		var archive strings.Builder
 		if err := diagnostics.WriteArchive(&archive); err != nil {
 			return err

@@ -89,6 +89,8 @@ func (a *app) completeDevConfig(cfg *server.Config, opts *devOptions) (err error
 		return err
 	}
 	cfg.TokenFile = a.tokenPath()
+	// Other machines can reach an address that is not loopback, so the node must require a token. It has no
+	// certificate, so it must also be allowed to accept that token without TLS.
 	if host, _, _ := net.SplitHostPort(cfg.HTTP); !trust.IsLoopback(host) {
 		cfg.Insecure = true
 		opts.hasRandomToken = cfg.Token == ""
@@ -119,7 +121,9 @@ func (a *app) runDevAgent(ctx context.Context, node *server.Server, cfg server.C
 
 	log := cfg.Log.With(slog.String("part", "agent"))
 	ag, err := a.newBuiltinAgent(agent.Config{
-		Process:      "dev", // the data directory is locked, so there is no need to wait for an earlier process
+		// An agent normally waits for an earlier process with the same ID to exit. A fixed Process skips that
+		// wait, which is safe because the lock on the data directory keeps out a second "orrery dev".
+		Process:      "dev",
 		Addrs:        []string{url},
 		Token:        cfg.Token,
 		Insecure:     cfg.Insecure,
@@ -156,7 +160,7 @@ func (a *app) printDevBanner(url string, cfg server.Config, opts devOptions) {
 
 	auth := ""
 	switch {
-	case cfg.Token == "":
+	case cfg.Token == "": // the request needs no header
 	case a.tokenPath() != "":
 		auth = fmt.Sprintf(` -H "Authorization: Bearer $(cat '%s')"`, a.tokenPath())
 	default:

@@ -40,6 +40,7 @@ Exit codes:
 			namespace = a.namespaceFlag
 		}
 
+		// With --json, print the report even if the request failed. It then says that the health is unknown.
 		report, err := a.fetchHealth(ctx, namespace)
 		if a.out.JSONMode {
 			a.out.RecordError(a.out.PrintJSON(report))
@@ -57,7 +58,7 @@ Exit codes:
 		case report.Status == api.SeverityCritical:
 			return &exit.Error{Code: exit.HealthCritical}
 		}
-		return &exit.Error{Code: exit.Failure}
+		return &exit.Error{Code: exit.Failure} // the health is unknown
 	})
 	return cmd
 }
@@ -75,6 +76,8 @@ func (a *app) fetchHealth(ctx context.Context, namespace string) (*api.HealthRep
 		Conditions: []api.Condition{},
 		Unchecked:  health.Kinds(),
 	}
+	// A node that has lost its leader may be unable to verify the token. That rejection is itself a diagnosis,
+	// so report it as a lost quorum instead of a failed request.
 	if e, ok := errors.AsType[*client.Error](err); ok && e.Code == "token_unverifiable" {
 		report.Status = api.SeverityCritical
 		report.Conditions = []api.Condition{{
@@ -100,7 +103,8 @@ func (a *app) showHealth(report *api.HealthReport) {
 		if condition.Error != "" {
 			label := "Error"
 			if condition.LastFailedAt != 0 {
-				label = "Example error" // the prevailing error, which may not be the last failure's
+				// The condition shows the prevailing error, which may differ from that of the last failure below.
+				label = "Example error"
 			}
 			a.out.Printf("  %s: %s\n", label, output.Sanitize(condition.Error))
 		}

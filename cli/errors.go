@@ -31,8 +31,10 @@ func (a *app) reportError(err error) int {
 
 	if e, ok := errors.AsType[*client.Error](err); ok {
 		printError(stderr, messageWithoutHint(err), a.clientErrorHint(e))
+		// An invalid argument is a usage error, whether the node rejected it with status 400 or the client
+		// rejected it without a request, in which case the status is zero.
 		if e.Kind() == job.Invalid && e.Status <= http.StatusBadRequest {
-			return exit.Usage // the node rejected an invalid argument
+			return exit.Usage
 		}
 		return exit.Failure
 	}
@@ -59,6 +61,7 @@ func wrapf(cause error, format string, args ...any) error {
 func (e *operationError) Error() string { return e.operation + ": " + e.cause.Error() }
 func (e *operationError) Unwrap() error { return e.cause }
 
+// messageWithoutHint returns the text of err, but leaves out the hint that a client error appends to its message.
 func messageWithoutHint(err error) string {
 	switch e := err.(type) { //nolint:errorlint // skipping a wrapper would lose its text
 	case *operationError:
@@ -74,7 +77,7 @@ func (a *app) clientErrorHint(e *client.Error) string {
 	netErr, _ := errors.AsType[*net.OpError](e)
 	switch {
 	case netErr != nil && netErr.Op == "proxyconnect":
-		return e.Hint
+		return e.Hint // the proxy is unreachable, so the advice below about starting a node would mislead
 	case errors.Is(e, syscall.ECONNREFUSED):
 		return "start a node with `orrery dev`, or set --addr or ORRERY_ADDR to the address of a running node"
 	case e.Code == "invalid_token":

@@ -51,10 +51,12 @@ is behind the leader does not have the newest events yet.`,
 				return err
 			}
 
+			// The zero event ID starts at the oldest retained event, and a nil opts.After starts at the next new one.
+			// Without --after, the command shows the retained events, or only new ones with --follow.
 			switch {
 			case after == "oldest":
 				opts.After = &job.EventID{}
-			case after == "latest": // the API's default
+			case after == "latest": // leave opts.After nil
 			case cmd.Flags().Changed("after"):
 				id, err := job.ParseEventID(after)
 				if err != nil {
@@ -70,6 +72,7 @@ is behind the leader does not have the newest events yet.`,
 				opts.Namespaces = []string{name}
 			}
 
+			// A misspelled namespace matches no events, so check it before waiting for them indefinitely.
 			if follow {
 				if err := a.checkNamespacesExist(cmd.Context(), opts.Namespaces); err != nil {
 					return err
@@ -153,7 +156,7 @@ func parseEventTypes(names []string) (types []job.EventType, err error) {
 	return types, nil
 }
 
-// checkNamespacesExist returns an error if one of the namespaces does not exist.
+// checkNamespacesExist returns an error if one of the namespaces does not exist. It ignores all other errors.
 //
 // Without --follow, the events command calls this function only if it found no events. Checking
 // earlier would prevent users from viewing the events of a deleted namespace.
@@ -210,6 +213,8 @@ func eventText(event job.Event) string {
 		return customEventText(event)
 	}
 
+	// Identify the subject by its name, or else by its ID. The workflows that are generated for rollouts are
+	// not listed anywhere, so their names would not help. If there is a job, its ID is added below instead.
 	if event.Subject.Name != "" && !model.IsGeneratedWorkflow(event.Subject.Name) {
 		add("%v", event.Subject.Kind+" "+event.Subject.Name)
 	} else if event.Subject.ID != 0 && event.Job == 0 {

@@ -65,7 +65,11 @@ offline agents or to wait for them.`,
 	return cmd
 }
 
-// chooseExecAgents completes f, so that a command runs on a random agent only if the user asked for that.
+// chooseExecAgents keeps a command from running on an arbitrary agent, which is the default for calls,
+// unless the user asked for that:
+//   - If the flags name an agent, a target or a placement, they are used unchanged.
+//   - A selector alone is changed to mean all matching agents.
+//   - Without any of these flags, it is an error if more than one agent could run the command.
 func (a *app) chooseExecAgents(ctx context.Context, f *callFlags) error {
 	opts := f.callOptions()
 	switch {
@@ -85,7 +89,8 @@ func (a *app) chooseExecAgents(ctx context.Context, f *callFlags) error {
 		return err
 	}
 
-	// Offline agents count too. Otherwise, a command could run on the wrong machine during a restart.
+	// Count offline agents too. Otherwise, while one of two agents restarts, a command that was meant for it
+	// would run on the other. An agent that generated its ID never returns under that ID after it has left.
 	handlesExec := func(c job.Capability) bool { return job.MatchesType(c.Type, "exec") }
 	var candidates []string
 	for _, agent := range agents {

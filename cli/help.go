@@ -48,12 +48,13 @@ var commonFlags = map[string]string{
 
 // registerHelp sets up --help and the help command.
 func (a *app) registerHelp(root *cobra.Command) {
+	// Keep cobra's own help function, which "orrery help all" uses, before replacing it.
 	printFullHelp := root.HelpFunc()
 	root.SetHelpFunc(func(cmd *cobra.Command, _ []string) { a.printHelp(cmd) })
 
 	root.InitDefaultHelpCmd()
 	help := findCommand(root, "help")
-	help.Run = nil
+	help.Run = nil // replaced by RunE, so that an unknown topic can be an error
 	help.RunE = func(_ *cobra.Command, args []string) error {
 		topic, rest, err := root.Find(args)
 		switch {
@@ -69,6 +70,9 @@ func (a *app) registerHelp(root *cobra.Command) {
 	}
 }
 
+// printHelp prints the first screen for the root command, and a command's own help otherwise. If the
+// command has an entry in commonFlags, those flags and the examples come right after the first paragraph
+// of its description. The rest of the description and the other flags follow them.
 func (a *app) printHelp(cmd *cobra.Command) {
 	if !cmd.HasParent() {
 		a.out.Printf(firstScreen, describeCommands(cmd, strings.Fields(coreCommands)))

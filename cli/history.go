@@ -67,6 +67,8 @@ dead-letter queue, and ERRORS counts failed attempts, including those that were 
 	return cmd
 }
 
+// applyHistoryDefaults fills in the options that the user has not set. Without --step, it requests one row of
+// totals for each group, along with the totals of the preceding range to compare them with.
 func applyHistoryDefaults(opts *client.HistoryOptions) {
 	if opts.Since.IsZero() {
 		opts.Since = cmp.Or(opts.Until, time.Now()).Add(-24 * time.Hour)
@@ -77,7 +79,9 @@ func applyHistoryDefaults(opts *client.HistoryOptions) {
 
 	opts.Compare = true
 	opts.TotalsOnly = true
-	if len(opts.Schedules) > 0 { // grouping by type would omit workflow runs
+	// Group by schedule if the user filters by schedule. A schedule may start workflow runs, which
+	// grouping by job type would omit.
+	if len(opts.Schedules) > 0 {
 		opts.GroupBy = cmp.Or(opts.GroupBy, "schedule")
 	}
 	opts.GroupBy = cmp.Or(opts.GroupBy, "type")
@@ -94,20 +98,20 @@ func (a *app) showHistory(history *api.History, opts *client.HistoryOptions) err
 
 	table := a.out.NewTable(append(header, "SUBMITTED", "COMPLETED", "FAILED", "ERRORS", "EXPIRED", "WAIT P95", "RUN P50", "RUN P95")...)
 	for _, series := range history.Series {
-		var name []any
+		var groupCell []any
 		if opts.GroupBy != "" {
-			name = []any{cmp.Or(series.Name, "(other)")}
+			groupCell = []any{cmp.Or(series.Name, "(other)")}
 		}
 
 		if opts.TotalsOnly {
-			table.AddRow(append(name, historyCells(&series.Total, series.Previous)...)...)
+			table.AddRow(append(groupCell, historyCells(&series.Total, series.Previous)...)...)
 		}
 		for _, point := range series.Points {
 			cells := historyCells(&point.HistoryStats, nil)
 			if point.NoData {
-				copy(cells, []any{"no data", "", "", "", ""})
+				copy(cells, []any{"no data", "", "", "", ""}) // replaces the five counts, whose zeros would mislead
 			}
-			row := append(name, formatHistoryTime(point.At))
+			row := append(groupCell, formatHistoryTime(point.At))
 			table.AddRow(append(row, cells...)...)
 		}
 	}

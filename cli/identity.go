@@ -123,6 +123,7 @@ func (a *app) roleCommand(cmd *cobra.Command, edit func(*job.Identity, job.RoleB
 			binding.Namespace = access.AllNamespaces
 		}
 
+		// Treat a missing identity as one without roles. Saving it below creates it.
 		identity, err := a.client.Identities.Get(ctx, args[0])
 		if e, ok := errors.AsType[*client.Error](err); ok && e.Code == "identity_not_found" {
 			identity, err = &job.Identity{Name: args[0]}, nil
@@ -167,6 +168,8 @@ not exist. It keeps its other roles, so to narrow a role, first remove it with "
 			identity.Roles = append(identity.Roles, grant)
 		}
 
+		// Roles only add permissions, so a narrowed grant has no effect while the identity holds the whole role.
+		// A grant with --secret is different, because it allows something that the whole role does not.
 		onlyNarrows := !reflect.DeepEqual(grant, wholeRole) && len(grant.Secrets) == 0
 		if onlyNarrows && holdsBinding(identity, wholeRole) {
 			a.out.StderrPrintf("warning: %s keeps the broader role %s; to narrow it, first run `orrery identity revoke`\n",

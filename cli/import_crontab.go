@@ -106,6 +106,7 @@ func (f *importCrontabFlags) newImporter() (*crontab.Importer, error) {
 	if err != nil {
 		return nil, exit.Usagef("%s", err)
 	}
+	// This machine's PAM configuration is relevant only if the jobs will run here.
 	if cfg.Host == hostname {
 		importer.CheckPAMEnvironment(root)
 	}
@@ -113,6 +114,9 @@ func (f *importCrontabFlags) newImporter() (*crontab.Importer, error) {
 }
 
 // readCrontabs adds the crontabs at paths to the importer. It reads each file only once.
+//
+// A crontab's owner is normally inferred from its path, and defaults to the current user. --user overrides
+// the owner of every file. --system overrides it with "", which marks a crontab that has a user column.
 func (a *app) readCrontabs(importer *crontab.Importer, f *importCrontabFlags, paths []string) error {
 	owner := f.user
 	isOwnerExplicit := f.system || f.user != ""

@@ -72,7 +72,8 @@ func loadOrCreateSetup(target install.Target, nodes []string, heartbeatFile stri
 		}
 	}
 
-	// Target.Write reports an existing file that is unreadable or does not match.
+	// Ignore errors here. If the existing file is unreadable, invalid or has other options, a new setup is
+	// generated below, and Target.Write then reports the conflict instead of replacing the file.
 	text, _ := os.ReadFile(target.Path(install.SetupFile))
 	old, err := install.ParseSetup(text)
 	if err == nil && slices.Equal(old.Nodes, nodes) && old.HeartbeatURL == heartbeatURL {

@@ -88,8 +88,11 @@ func (a *app) readSetup() (*install.Setup, error) {
 	return setup, nil
 }
 
-// checkOwnAddress rejects a name that resolves to a loopback address, as a machine's own name does on
-// Debian. It only warns about an address that the machine lacks, because that is normal behind NAT.
+// checkOwnAddress checks that other nodes could reach this machine at host:
+//   - An explicit loopback address is accepted.
+//   - A name that resolves to a loopback address is an error. On Debian, a machine's own name does that.
+//   - An address that none of the machine's interfaces has causes only a warning, because that is normal
+//     behind NAT.
 func (a *app) checkOwnAddress(ctx context.Context, host string) error {
 	if trust.IsLoopback(host) {
 		return nil
@@ -186,7 +189,7 @@ func (a *app) readAgentConnection(ctx context.Context, cfg *install.Agent) (err 
 		return exit.Usagef("the join token is for namespace %s, not %s", join.Namespace, namespace)
 	}
 
-	c, err := a.newClientWithToken(cfg.JoinToken)
+	c, err := a.newClientWithToken(cfg.JoinToken) // only validates and normalizes the addresses
 	if err != nil {
 		return err
 	}
