@@ -37,7 +37,7 @@ func newAgentActionCmd(a *app, spec agentActionCmdSpec) *cobra.Command {
 		Long:    spec.longHelp,
 		Example: spec.example,
 		RunE: withArgs(func(ctx context.Context, args []string) error {
-			if (selector == "") == (len(args) == 0) {
+			if hasSelector, hasIDs := selector != "", len(args) > 0; hasSelector == hasIDs {
 				return exit.Usagef("specify either agent IDs or --selector")
 			}
 			if dryRun && selector == "" {

@@ -66,7 +66,7 @@ flags are reset to their defaults.`,
 	flags := cmd.Flags()
 	cmd.RunE = withArgs(func(ctx context.Context, args []string) error {
 		if keepDefinition {
-			if !reflect.DeepEqual(spec, job.AlertSpec{RunAs: spec.RunAs}) {
+			if hasOtherFlags := !reflect.DeepEqual(spec, job.AlertSpec{RunAs: spec.RunAs}); hasOtherFlags {
 				return exit.Usagef("--keep-definition can be combined only with --run-as")
 			}
 			old, err := a.client.Alerts.Get(ctx, args[0])
@@ -128,7 +128,7 @@ problems that it has already announced. When the mute ends, it reports the probl
   orrery alert mute health --from 2040-03-03T22:00:00Z --until 2040-03-04T02:00:00Z`,
 		Args: oneArg("an alert name"),
 		RunE: withArgs(func(ctx context.Context, args []string) error {
-			if until.IsZero() == (length == 0) {
+			if hasUntil, hasFor := !until.IsZero(), length != 0; hasUntil == hasFor {
 				return exit.Usagef("specify either --for or --until, as in --for 2h")
 			}
 

@@ -57,22 +57,15 @@ Keep some copies on another machine.`,
 	return cmd
 }
 
+// downloadBackup writes a backup to the file at path, or to stdout if path is "-". If the connection
+// breaks, a download to a file starts over. A download to stdout cannot, because its output is already written.
 func (a *app) downloadBackup(ctx context.Context, path string, recipients backupfile.Recipients) error {
-	start := time.Now()
-	progress := a.out.NewTransferProgress("received")
 	if path == "-" {
-		if output.IsTerminal(a.out.Stdout) {
-			return exit.Usagef("cannot write a binary backup to a terminal").
-				WithHint("specify a file, or redirect the output")
-		}
-		info, err := a.streamBackup(ctx, a.out.Stdout, recipients, progress.Update)
-		progress.Clear()
-		if err == nil {
-			a.warnAboutBackup(info)
-		}
-		return err
+		return a.writeBackupToStdout(ctx, recipients)
 	}
 
+	start := time.Now()
+	progress := a.out.NewTransferProgress("received")
 	if err := checkBackupTarget(path); err != nil {
 		return err
 	}
@@ -99,6 +92,21 @@ func (a *app) downloadBackup(ctx context.Context, path string, recipients backup
 	}
 	a.out.Printf("wrote %s to %s in %s\n", textutil.FormatBytes(info.Size), path, output.FormatElapsed(time.Since(start)))
 	return nil
+}
+
+func (a *app) writeBackupToStdout(ctx context.Context, recipients backupfile.Recipients) error {
+	if output.IsTerminal(a.out.Stdout) {
+		return exit.Usagef("cannot write a binary backup to a terminal").
+			WithHint("specify a file, or redirect the output")
+	}
+
+	progress := a.out.NewTransferProgress("received")
+	info, err := a.streamBackup(ctx, a.out.Stdout, recipients, progress.Update)
+	progress.Clear()
+	if err == nil {
+		a.warnAboutBackup(info)
+	}
+	return err
 }
 
 // isBrokenDownload reports whether the connection failed after part of the backup had arrived.

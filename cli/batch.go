@@ -223,13 +223,20 @@ func (a *app) waitBatch(ctx context.Context, id job.ID) error {
 		}
 	}
 
-	jobCount := textutil.FormatCount(batch.Progress.Total, "job")
-	if batch.State == job.BatchSucceeded {
-		elapsed := batch.FinishedAt.Sub(batch.CreatedAt).Duration()
-		a.out.PrintfUnlessJSON("batch %d succeeded after %s (%s)\n", id, output.FormatElapsed(elapsed), jobCount)
-		return nil
+	if batch.State != job.BatchSucceeded {
+		return a.unsuccessfulBatchError(id, batch)
 	}
 
+	elapsed := batch.FinishedAt.Sub(batch.CreatedAt).Duration()
+	a.out.PrintfUnlessJSON("batch %d succeeded after %s (%s)\n",
+		id, output.FormatElapsed(elapsed), textutil.FormatCount(batch.Progress.Total, "job"))
+	return nil
+}
+
+// unsuccessfulBatchError describes a batch that failed or was cancelled. It points to the batch's own jobs
+// that did not complete or, if there are none, to the nested batches that failed.
+func (a *app) unsuccessfulBatchError(id job.ID, batch *api.Batch) error {
+	jobCount := textutil.FormatCount(batch.Progress.Total, "job")
 	unsuccessful := batch.Progress.Ended - batch.Jobs[job.Completed]
 	failure := &exit.Error{
 		Code:    exit.JobFailed,

@@ -95,7 +95,7 @@ func (a *app) benchCommand(cfg bench.Config, cmd *cobra.Command) *cobra.Command 
 	countFlag(&cfg.Agents, "agents", 1_000_000, "number of agents")
 	countFlag(&cfg.Slots, "slots", 10_000, "number of concurrent jobs per agent")
 
-	if cfg.Connections > 0 {
+	if submitsJobs := cfg.Connections > 0; submitsJobs {
 		cfg.Warmup = time.Second
 		countFlag(&cfg.Connections, "connections", 10_000, "number of connections that send requests concurrently")
 		countFlag(&cfg.Batch, "batch", job.MaxBatchJobs, "number of jobs per request")

@@ -55,7 +55,9 @@ func (f *callFlags) callOptions() client.CallOptions {
 		opts.Target = "all"
 	}
 
-	if opts.Agent != "" && job.ValidateName(opts.Agent) != "" { // --on is not an agent ID, so it is a selector
+	// --on accepts either an agent ID or a selector. A selector calls all matching agents by default.
+	onIsSelector := opts.Agent != "" && job.ValidateName(opts.Agent) != ""
+	if onIsSelector {
 		opts.Selector = opts.Agent
 		opts.Agent = ""
 		opts.Target = cmp.Or(opts.Target, "all")

@@ -91,7 +91,7 @@ admin role. An operator can refer to existing secrets with the flags that end in
 
 // resaveChannel implements --keep-definition: it saves an existing channel again under the caller's identity.
 func (a *app) resaveChannel(ctx context.Context, name string, f *channelFlags) error {
-	if !reflect.DeepEqual(f, &channelFlags{}) {
+	if hasOtherFlags := !reflect.DeepEqual(f, &channelFlags{}); hasOtherFlags {
 		return exit.Usagef("--keep-definition cannot be combined with flags that define the channel")
 	}
 

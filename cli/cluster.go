@@ -208,20 +208,10 @@ const lagWarningThreshold = 1000
 func clusterWarnings(cluster *api.ClusterInfo, members []api.Member, now time.Time) []string {
 	var warnings []string
 	warnf := func(format string, args ...any) { warnings = append(warnings, fmt.Sprintf(format, args...)) }
-	voters := 0
-	alive := 0
-	stale := false
-	for _, m := range members {
-		stale = stale || m.Stale
-		if m.Voter {
-			voters++
-			if m.Alive {
-				alive++
-			}
-		}
-	}
 
+	voters, alive := countVoters(members)
 	majority := voters/2 + 1
+	isLocalView := slices.ContainsFunc(members, func(m api.Member) bool { return m.Stale })
 	switch {
 	case cluster.ClusterID == "" && cluster.AwaitingSnapshot:
 		warnf("%s", remedy.AwaitingDatabaseAdvice)
@@ -232,7 +222,7 @@ func clusterWarnings(cluster *api.ClusterInfo, members []api.Member, now time.Ti
 			majority, textutil.FormatCount(voters, "voter"))
 		warnf("if all node addresses have changed, restart one node with --join and the address of another node")
 		warnf("if a majority of the nodes is permanently lost, see `orrery cluster recover --help`")
-	case stale:
+	case isLocalView:
 		warnf("cannot reach the leader, so this is the view of node %s: %s", cluster.Node, cmp.Or(cluster.MembersError, "it may be out of date"))
 	case voters == 2:
 		warnf("a two-node cluster cannot tolerate the loss of either node; add a third node")
@@ -247,6 +237,19 @@ func clusterWarnings(cluster *api.ClusterInfo, members []api.Member, now time.Ti
 		warnf("%s", cluster.Upgrade.Summary)
 	}
 	return warnings
+}
+
+// countVoters returns the number of voters, and how many of them are alive.
+func countVoters(members []api.Member) (voters, alive int) {
+	for _, m := range members {
+		if m.Voter {
+			voters++
+			if m.Alive {
+				alive++
+			}
+		}
+	}
+	return voters, alive
 }
 
 // memberWarnings returns at most one warning about a node's state, and one for each problem that it reports.

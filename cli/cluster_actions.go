@@ -217,7 +217,7 @@ func (a *app) showVerification(result *api.Verification) error {
 
 func (a *app) showAnomalies(result *api.Verification) {
 	anomalies := result.Anomalies
-	if checkHashesMatch(result) != nil {
+	if isVerified := checkHashesMatch(result) == nil; !isVerified {
 		// Withhold the repairs. Some of them involve restoring a backup, and a backup from a diverged node
 		// would spread that node's data to all nodes.
 		a.out.Printf("\nanomalies: %d (do not repair them until all nodes have identical data)\n", anomalies.Count)

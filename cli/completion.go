@@ -49,7 +49,7 @@ func (a *app) completionFunc(list completer) cobra.CompletionFunc {
 // registerCompletions registers the argument and flag completions that query a node, for all
 // commands under root.
 func (a *app) registerCompletions(root *cobra.Command) {
-	arguments := a.argumentCompleters()
+	completers := a.argumentCompleters()
 	// Each of these flags takes the same values as the argument of a command or group.
 	commandOfFlag := map[string]string{
 		"queue":           "queue",
@@ -71,25 +71,34 @@ func (a *app) registerCompletions(root *cobra.Command) {
 	}
 
 	walkCommands(root, func(cmd *cobra.Command) {
-		path := strings.Fields(cmd.CommandPath())[1:]
-		list, ok := arguments[strings.Join(path, " ")]
-		if !ok && len(path) > 1 {
-			list = arguments[strings.Join(path[:len(path)-1], " ")]
-		}
+		a.registerArgumentCompletion(cmd, completers)
 
-		if usage := strings.Fields(cmd.Use); list != nil && len(usage) > 1 && cmd.ValidArgsFunction == nil {
-			cmd.ValidArgsFunction = a.argumentCompletionFunc(usage[1:], list)
-		}
-
+		// Skip numeric flags that merely share a name with one in the table, such as --batch in "orrery bench".
+		// Registration fails if the command lacks the flag, or if the flag has its own completion. Both are fine.
 		numericTypes := []string{"int", "float64", "N", "N/DURATION"}
-		// Registration fails if the command lacks the flag, or if the flag has its own completion.
 		for flag, command := range commandOfFlag {
 			if f := cmd.Flag(flag); f != nil && !slices.Contains(numericTypes, f.Value.Type()) {
-				_ = cmd.RegisterFlagCompletionFunc(flag, a.completionFunc(arguments[command]))
+				_ = cmd.RegisterFlagCompletionFunc(flag, a.completionFunc(completers[command]))
 			}
 		}
 		_ = cmd.RegisterFlagCompletionFunc("error-group", a.completionFunc(completeErrorGroups))
 	})
+}
+
+// registerArgumentCompletion makes cmd complete its arguments with its entry in completers, or else with the
+// entry of its group. It does nothing if cmd takes no arguments or already has its own completion.
+func (a *app) registerArgumentCompletion(cmd *cobra.Command, completers map[string]completer) {
+	path := strings.Fields(cmd.CommandPath())[1:] // without "orrery"
+	list, ok := completers[strings.Join(path, " ")]
+	if !ok && len(path) > 1 {
+		list = completers[strings.Join(path[:len(path)-1], " ")]
+	}
+
+	usage := strings.Fields(cmd.Use)
+	takesArguments := len(usage) > 1
+	if list != nil && takesArguments && cmd.ValidArgsFunction == nil {
+		cmd.ValidArgsFunction = a.argumentCompletionFunc(usage[1:], list)
+	}
 }
 
 // walkCommands calls visit for cmd and all of its descendants.

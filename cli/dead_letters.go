@@ -235,29 +235,15 @@ func (a *app) retryOrPurgeDeadLetters(cmd *cobra.Command, f deadLetterFlags, arg
 
 	needsConfirmation := selection.Filter != nil && !f.skipConfirmation
 	if f.dryRun || needsConfirmation {
-		selection.DryRun = true
-		result, err := apply(cmd.Context(), selection)
+		dryRun := selection
+		dryRun.DryRun = true
+		preview, err := apply(cmd.Context(), dryRun)
 		if err != nil {
 			return err
 		}
-		a.noteOwnedJobs(result.Owned)
-		if len(result.NeedStep) > 0 {
-			a.out.StderrPrintf("%v\n", a.needStepError(result.NeedStep))
-		}
-
-		switch {
-		case f.dryRun && a.out.JSONMode:
-			return a.out.PrintJSON(result)
-		case f.dryRun || result.Matched == 0:
-			a.out.Printf("%s would be %s\n", textutil.FormatCount(result.Matched, "dead letter"), effect)
-			return nil
-		}
-
-		question := fmt.Sprintf("%s will be %s. Continue?", textutil.FormatCount(result.Matched, "dead letter"), effect)
-		if err := a.requireConfirmation(cmd.Context(), question); err != nil {
+		if confirmed, err := a.previewDeadLetters(cmd.Context(), preview, effect, f.dryRun); !confirmed {
 			return err
 		}
-		selection.DryRun = false
 	}
 
 	result, err := apply(cmd.Context(), selection)
@@ -268,6 +254,29 @@ func (a *app) retryOrPurgeDeadLetters(cmd *cobra.Command, f deadLetterFlags, arg
 		return a.followOperation(cmd.Context(), result.Operation, pastTense)
 	}
 	return a.reportDeadLetterResult(cmd.Context(), f.action, ids, result, pastTense)
+}
+
+// previewDeadLetters shows the result of a dry run, and asks whether to apply the action. It does not ask,
+// and reports false, if the user wanted only the preview or if no dead letters match.
+func (a *app) previewDeadLetters(
+	ctx context.Context, preview api.DeadLetterResult, effect string, previewOnly bool,
+) (confirmed bool, err error) {
+	a.noteOwnedJobs(preview.Owned)
+	if len(preview.NeedStep) > 0 {
+		a.out.StderrPrintf("%v\n", a.needStepError(preview.NeedStep))
+	}
+
+	matched := textutil.FormatCount(preview.Matched, "dead letter")
+	switch {
+	case previewOnly && a.out.JSONMode:
+		return false, a.out.PrintJSON(preview)
+	case previewOnly || preview.Matched == 0:
+		a.out.Printf("%s would be %s\n", matched, effect)
+		return false, nil
+	}
+
+	err = a.requireConfirmation(ctx, fmt.Sprintf("%s will be %s. Continue?", matched, effect))
+	return err == nil, err
 }
 
 // reportDeadLetterResult prints the result of a retry or purge. ids holds the jobs that the user named, and

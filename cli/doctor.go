@@ -51,8 +51,10 @@ Exit codes:
 		switch {
 		case err != nil:
 			return err
-		case a.out.Err() != nil, report.Status == api.HealthOK:
+		case a.out.Err() != nil:
 			return a.out.Err()
+		case report.Status == api.HealthOK:
+			return nil
 		case report.Status == api.SeverityWarning:
 			return &exit.Error{Code: exit.HealthWarning}
 		case report.Status == api.SeverityCritical:
@@ -129,7 +131,10 @@ func (a *app) showHealth(report *api.HealthReport) {
 	if len(report.UncheckedIn) > 0 {
 		a.out.Printf("The named namespaces have too many problems to list, or took too long to check. Fix their known problems, and check again.\n")
 	}
-	if report.Status == api.HealthUnknown && len(report.Unchecked) > len(report.UncheckedIn) {
+
+	// UncheckedIn has only the kinds that were missed in some namespaces. Any other kind was missed entirely.
+	hasWhollyUncheckedKind := len(report.Unchecked) > len(report.UncheckedIn)
+	if report.Status == api.HealthUnknown && hasWhollyUncheckedKind {
 		a.out.Printf("A node may be restarting, unreachable or overloaded. Try again shortly, or run `orrery cluster status`.\n")
 	}
 }
