@@ -115,7 +115,13 @@ func inspectRescueEntry(path, dataDir string) (RescueFile, bool) {
 	if match == nil {
 		return RescueFile{}, false
 	}
-	index, term, clusterID, nodeID, dirTag, suffix := match[1], match[2], match[3], match[4], match[5], match[6]
+	index := match[1]
+	term := match[2]
+	clusterID := match[3]
+	nodeID := match[4]
+	dirTag := match[5]
+	suffix := match[6]
+
 	file := RescueFile{
 		Path:        path,
 		ClusterID:   clusterID,
