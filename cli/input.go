@@ -23,7 +23,7 @@ import (
 // readLiteralFileOrStdin resolves the value of a flag such as --payload:
 //   - "-" reads stdin.
 //   - "@name" reads the named file.
-//   - Any other value is returned as is, unless it is the name of a JSON file.
+//   - Any other value is returned as is. A value that ends in ".json" is rejected, because it lacks the "@".
 //
 // It returns an error if the file or stdin contains more than maxBytes.
 func (a *app) readLiteralFileOrStdin(text string, maxBytes int64) ([]byte, error) {
@@ -99,7 +99,8 @@ func requireYes(answer string) error {
 	return exit.Failuref("", "aborted; nothing was changed")
 }
 
-// ask prompts the user and returns the answer in lower case.
+// ask prompts the user and returns the answer in lower case. It fails if there is no terminal. If the
+// question has the form "EFFECT. Continue?", that error includes the effect, which the user has not seen.
 func (a *app) ask(ctx context.Context, question, choices string) (string, error) {
 	if !a.canPrompt() {
 		hint := "use --yes to skip the prompt"
@@ -110,6 +111,7 @@ func (a *app) ask(ctx context.Context, question, choices string) (string, error)
 	}
 
 	a.out.StderrPrintf("%s %s ", question, choices)
+	// A read from stdin cannot be cancelled, so it runs in a goroutine that is abandoned if ctx ends first.
 	answer := make(chan string, 1)
 	go func() {
 		text, err := bufio.NewReader(io.LimitReader(a.stdin, 1024)).ReadString('\n')
@@ -141,7 +143,8 @@ func createFile(path, content string, mode fs.FileMode) error {
 	return nil
 }
 
-// canPrompt returns false if standard input is a file or a pipe instead of a terminal.
+// canPrompt returns false if standard input is a file or a pipe instead of a terminal. A reader without a
+// file descriptor, such as one that a test provides, is treated as a terminal.
 func (a *app) canPrompt() bool {
 	_, isFile := a.stdin.(interface{ Fd() uintptr })
 	return !isFile || output.IsTerminal(a.stdin)

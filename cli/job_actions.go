@@ -74,21 +74,21 @@ func newJobResumeCmd(a *app) *cobra.Command {
 
 // applyToEachJob returns a RunE that runs an action on each job ID in args and prints the job's new state. If the
 // action fails for one job, applyToEachJob reports the error and continues with the remaining jobs.
-func (a *app) applyToEachJob(do func(context.Context, *client.Client, job.ID) (*job.Job, error)) runFunc {
+func (a *app) applyToEachJob(action func(context.Context, *client.Client, job.ID) (*job.Job, error)) runFunc {
 	return withArgs(func(ctx context.Context, args []string) error {
 		ids, err := parseIDs("job", args)
 		if err != nil {
 			return err
 		}
 
-		refused := 0
+		failed := 0
 		for _, id := range ids {
-			j, err := do(ctx, a.client, id)
+			j, err := action(ctx, a.client, id)
 			switch {
 			case err != nil && (len(ids) == 1 || ctx.Err() != nil):
 				return err
 			case err != nil:
-				refused++
+				failed++
 				a.reportError(wrapf(err, "job %d", id))
 			case a.out.JSONMode:
 				if err := a.out.PrintJSONLine(j); err != nil {
@@ -99,8 +99,8 @@ func (a *app) applyToEachJob(do func(context.Context, *client.Client, job.ID) (*
 			}
 		}
 
-		if refused > 0 {
-			return exit.Failuref("", "the request failed for %d of %d jobs", refused, len(ids))
+		if failed > 0 {
+			return exit.Failuref("", "the request failed for %d of %d jobs", failed, len(ids))
 		}
 		return nil
 	})

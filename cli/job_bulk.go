@@ -32,8 +32,8 @@ cluster, which continues even if the command exits (see "orrery operation"). The
 "state=pending&type=email.send&created_after=1h".`
 
 // allowFilter adds --filter to a command that takes job IDs. With that flag, the command runs the bulk
-// operation instead. done is the verb for messages, such as "cancelled".
-func (a *app) allowFilter(cmd *cobra.Command, bulk *client.Bulk, done string) *cobra.Command {
+// operation instead. pastTense is the verb for messages, such as "cancelled".
+func (a *app) allowFilter(cmd *cobra.Command, bulk *client.Bulk, pastTense string) *cobra.Command {
 	var f bulkFlags
 	flags := cmd.Flags()
 	flags.StringArrayVar(&f.filterExprs, "filter", nil, "select all jobs that match this `filter`; if repeated, jobs must match every filter")
@@ -50,7 +50,7 @@ func (a *app) allowFilter(cmd *cobra.Command, bulk *client.Bulk, done string) *c
 		case len(f.filterExprs) > 0 && len(args) > 0:
 			return exit.Usagef("specify job IDs or --filter, not both")
 		case len(f.filterExprs) > 0:
-			return a.runBulkOperation(cmd.Context(), &f, *bulk, done)
+			return a.runBulkOperation(cmd.Context(), &f, *bulk, pastTense)
 		case len(args) == 0:
 			return exit.Usagef("`%s` takes one or more job IDs, or --filter", cmd.CommandPath()).
 				WithHint(fmt.Sprintf("run `%s --help` for usage", cmd.CommandPath()))
@@ -72,8 +72,8 @@ func (a *app) allowFilter(cmd *cobra.Command, bulk *client.Bulk, done string) *c
 //   - --yes skips the count and the confirmation.
 //   - --background skips the wait.
 //
-// The last argument is the past-tense verb for messages, such as "cancelled".
-func (a *app) runBulkOperation(ctx context.Context, f *bulkFlags, bulk client.Bulk, done string) error {
+// pastTense is the verb for messages, such as "cancelled".
+func (a *app) runBulkOperation(ctx context.Context, f *bulkFlags, bulk client.Bulk, pastTense string) error {
 	// Reject an empty filter, which usually comes from an unset shell variable. An empty filter
 	// would select every job.
 	for _, expr := range f.filterExprs {
@@ -101,9 +101,9 @@ func (a *app) runBulkOperation(ctx context.Context, f *bulkFlags, bulk client.Bu
 
 		matchesNothing := preview.Matched == 0 && !preview.MatchedIsLowerBound
 		if f.dryRun || matchesNothing {
-			return a.out.PrintResult(preview, "%s would be %s\n", matchedJobsText(preview), done)
+			return a.out.PrintResult(preview, "%s would be %s\n", matchedJobsText(preview), pastTense)
 		}
-		question := fmt.Sprintf("%s will be %s. Continue?", matchedJobsText(preview), done)
+		question := fmt.Sprintf("%s will be %s. Continue?", matchedJobsText(preview), pastTense)
 		if err := a.requireConfirmation(ctx, question); err != nil {
 			return err
 		}
@@ -117,7 +117,7 @@ func (a *app) runBulkOperation(ctx context.Context, f *bulkFlags, bulk client.Bu
 		return a.out.PrintResult(operation, "operation %d started; check its progress with %s\n",
 			operation.ID, a.command("operation show %d", operation.ID))
 	}
-	return a.followOperation(ctx, operation, done)
+	return a.followOperation(ctx, operation, pastTense)
 }
 
 func matchedJobsText(preview *api.OperationPreview) string {
@@ -133,7 +133,7 @@ const operationLongPollTimeout = 2 * time.Second
 
 // followOperation waits for an operation to finish and prints the result. It shows progress if
 // stderr is a terminal.
-func (a *app) followOperation(ctx context.Context, operation *api.Operation, done string) error {
+func (a *app) followOperation(ctx context.Context, operation *api.Operation, pastTense string) error {
 	id := operation.ID
 	showedProgress := false
 	for operation.State == job.OperationRunning {
@@ -147,7 +147,7 @@ func (a *app) followOperation(ctx context.Context, operation *api.Operation, don
 
 		operation = next
 		if operation.State == job.OperationRunning && output.IsTerminal(a.out.Stderr) {
-			a.out.StderrPrintf("\r%3.0f%%, %d %s", operation.Progress, operation.Done, done)
+			a.out.StderrPrintf("\r%3.0f%%, %d %s", operation.Progress, operation.Done, pastTense)
 			showedProgress = true
 		}
 	}
@@ -157,7 +157,7 @@ func (a *app) followOperation(ctx context.Context, operation *api.Operation, don
 	}
 
 	jobCount := textutil.FormatCount(operation.Done, "job")
-	if err := a.out.PrintResult(operation, "%s %s%s\n", jobCount, done, a.skippedAndFailedSuffix(operation)); err != nil {
+	if err := a.out.PrintResult(operation, "%s %s%s\n", jobCount, pastTense, a.skippedAndFailedSuffix(operation)); err != nil {
 		return err
 	}
 	return a.bulkOperationError(operation)

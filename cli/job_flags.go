@@ -90,7 +90,7 @@ func (f *jobFlags) register(cmd *cobra.Command, submission *api.Submission, isTe
 		}
 
 		switch target := fields[field.Name].(type) {
-		case *any:
+		case *any: // the payload, which fillPayload sets later because the flag may name a file
 			flags.StringVar(&f.payloadArg, flag.name, "", flag.usage)
 		case *string:
 			flags.StringVar(target, flag.name, "", flag.usage)
@@ -173,8 +173,9 @@ type backoffFlag struct{ policy *api.RetryPolicy }
 
 func (f backoffFlag) UnmarshalText(text []byte) error {
 	err := f.policy.Backoff.UnmarshalText(text)
-	// Exponential is the zero strategy, so a policy that sets nothing else would be omitted from the request,
-	// and an exec job would not be retried. An explicit multiplier prevents that.
+	// Exponential is the zero value of job.Backoff. If the user sets nothing else, the whole policy is zero
+	// and is omitted from the request, and an exec job is then not retried at all. Setting the default
+	// multiplier explicitly keeps the policy in the request.
 	if f.policy.Backoff == job.BackoffExponential && f.policy.Multiplier == 0 {
 		f.policy.Multiplier = job.DefaultRetry.Multiplier
 	}

@@ -84,7 +84,8 @@ type logPrinter struct {
 	lines int
 }
 
-// printLog prints a job's log. If step is not empty, it labels each line.
+// printLog prints a job's log. If step is not empty, it labels each line. Dropped lines are noted on
+// stderr. Raw output must be complete, so in raw mode they also cause an error after the log is printed.
 func (p *logPrinter) printLog(ctx context.Context, id job.ID, opts client.LogOptions, step string) error {
 	var gapErr error
 	opts.OnGap = func(gap api.LogGap) {
@@ -152,7 +153,8 @@ func (a *app) logLines(ctx context.Context, id job.ID, opts client.LogOptions) i
 		return a.client.Jobs.Logs(ctx, id, opts)
 	}
 	j, err := a.client.Jobs.Get(ctx, id)
-	if err != nil || !j.UsesSteps() { // the request for the log reports the same error
+	// An error from Get can be ignored, because the request for the log fails in the same way.
+	if err != nil || !j.UsesSteps() {
 		return a.client.Jobs.Logs(ctx, id, opts)
 	}
 
@@ -187,7 +189,8 @@ type attemptMarker struct {
 	durable  bool // whether the job is known to have durable steps
 }
 
-// mark must be called before each line is printed.
+// mark must be called before each line is printed. When the attempt changes, it prints the new number.
+// For a job with durable steps, it only notes, before the first line, that older logs were dropped.
 func (m *attemptMarker) mark(ctx context.Context, attempt int) {
 	previous := m.current
 	m.current = attempt

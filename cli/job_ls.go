@@ -141,9 +141,9 @@ func jobNoteColumn(j *job.Job, now time.Time) string {
 		return turnText(j)
 	case j.IsSuspended():
 		return suspensionText(j.Steps, now)
-	case j.State == job.Scheduled && j.ReadyAt == 0:
+	case j.State == job.Scheduled && j.ReadyAt == 0: // the job waits for its dependencies, not for a time
 		return dependencyText(j)
-	case j.State == job.Scheduled && j.ReadyAt < job.TimeOf(now): // as in a paused cluster
+	case j.State == job.Scheduled && j.ReadyAt < job.TimeOf(now): // overdue, for example because the cluster is paused
 		return "due " + output.FormatAge(j.ReadyAt, now) + " ago"
 	case j.State == job.Scheduled && j.Error != nil:
 		return fmt.Sprintf("retries %s; %s", output.FormatAge(j.ReadyAt, now), j.Error.Summary())

@@ -43,6 +43,7 @@ state parameter, only failed and timed-out jobs are retried.`,
 	flags.BoolVar(&req.UseRecorded, "use-recorded", false, "resume a job that has diverged, with the recorded input of its steps")
 	flags.Lookup("dry-run").Usage = "with --filter, --from or --only, show what would be retried without changing it"
 
+	// Wrap the command that allowFilter has built, so that --from and --only bypass its handling of job IDs and --filter.
 	retryJobs := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		choosesStep := req.From != "" || req.Only != ""
@@ -94,6 +95,7 @@ func (a *app) retryFromStep(cmd *cobra.Command, args []string, req api.JobRetryR
 		}
 	}
 
+	// Require the revision that the plan was made for, so that the retry resets only the steps that the plan listed.
 	j, err := a.client.Jobs.RetryWith(ctx, id, req, client.AtRevision(plan.Revision))
 	if err != nil {
 		return err

@@ -151,7 +151,7 @@ func (a *app) showJob(ctx context.Context, j *job.Job, now time.Time, reasons []
 		a.out.PrintSection("pending signals", pendingSignalsText(j.Steps, now))
 	}
 
-	if j.State != job.Completed { // otherwise the warning is the note
+	if j.State != job.Completed { // a completed job's warning already appears in the "note" field
 		a.out.PrintSection("warning", j.Warning)
 	}
 	a.out.PrintSection("payload", jobPayloadText(j))

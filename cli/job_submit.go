@@ -60,13 +60,14 @@ The following flags take comma-separated options. For details, see
 				args = args[:dash]
 			}
 
+			// A single extra argument is usually a value that has lost its flag, so suggest the flag.
 			err := oneArg("a job type (put any command to run after --)")(cmd, args)
-			if e, ok := errors.AsType[*exit.Error](err); ok && len(args) == 2 {
+			if usageErr, ok := errors.AsType[*exit.Error](err); ok && len(args) == 2 {
 				extra := args[1]
 				if submission.Unique != nil && strings.Contains(extra, "=") {
-					e.Hint = "put an equals sign between --unique and its options: --unique=" + output.CollapseAndTruncate(extra, 40)
+					usageErr.Hint = "put an equals sign between --unique and its options: --unique=" + output.CollapseAndTruncate(extra, 40)
 				} else if strings.IndexAny(extra, `{["@`) == 0 { // it starts like JSON or @FILE
-					e.Hint = `pass the payload with --payload, as in --payload '{"name":"Ada"}' or --payload @FILE`
+					usageErr.Hint = `pass the payload with --payload, as in --payload '{"name":"Ada"}' or --payload @FILE`
 				}
 			}
 			return err
@@ -129,6 +130,9 @@ func deduplicationText(outcome job.DedupOutcome) string {
 
 // reportSubmittedJob prints a submitted job. With --wait, it also waits for the job to finish. With
 // --follow, it streams the job's log while it waits.
+//
+// Human-readable output names the job before the wait. With --json or --quiet, the job is printed once,
+// after the wait, so that the JSON holds its final state.
 func (a *app) reportSubmittedJob(ctx context.Context, j *job.Job, f submitFlags) (err error) {
 	isForHumans := !a.out.JSONMode && !f.printOnlyID
 	if isForHumans {
@@ -142,7 +146,7 @@ func (a *app) reportSubmittedJob(ctx context.Context, j *job.Job, f submitFlags)
 	}
 
 	if f.waits() {
-		isExplained := j.State == job.Pending // by warnStuckJob
+		isExplained := j.State == job.Pending // warnStuckJob has already checked why a pending job is waiting
 		stop := a.watchWaitingJob(ctx, j.ID, isExplained)
 		defer stop()
 	}

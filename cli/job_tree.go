@@ -59,9 +59,9 @@ func (t treeTable) addNodes(parent *api.TreeNode, indent string) {
 	switch {
 	case parent.Omitted <= 0:
 		return
-	case parent.ID == 0:
+	case parent.ID == 0: // a step with omitted children
 		t.AddRow(fmt.Sprintf("%s… %d more", indent, parent.Omitted))
-	case len(parent.Nodes) > 0:
+	case len(parent.Nodes) > 0: // if all of a job's steps are omitted, its own row has the count instead
 		t.AddRow(indent + "… " + textutil.FormatCount(parent.Omitted, "other step"))
 	}
 }
@@ -74,6 +74,7 @@ func (t treeTable) bar(node *api.TreeNode) string {
 	}
 	cells := slices.Repeat([]rune{'·'}, width)
 
+	// cellAt maps a time to the index of its cell. A time outside the timeline maps to the first or last cell.
 	cellAt := func(at job.Time) int {
 		index := int(job.Duration(width) * at.Sub(t.begin) / max(1, t.end.Sub(t.begin)))
 		return min(max(0, index), width-1)

@@ -36,7 +36,7 @@ cancelled.`,
 				defer cancel()
 			}
 
-			const isExplained = false
+			const isExplained = false // unlike `job submit`, this command has not yet printed why the job is waiting
 			stop := a.watchWaitingJob(ctx, id, isExplained)
 			j, err := a.client.Wait(waitCtx, id)
 			stop()
@@ -84,11 +84,11 @@ func (a *app) reportJobOutcome(j *job.Job) error {
 		return nil
 	}
 
-	e := &exit.Error{Code: exit.JobFailed, Message: fmt.Sprintf("job %d %s", j.ID, jobFailureText(j))}
+	jobErr := &exit.Error{Code: exit.JobFailed, Message: fmt.Sprintf("job %d %s", j.ID, jobFailureText(j))}
 	if j.State.DeadLetter() {
-		e.Hint = a.deadLetterHint(j)
+		jobErr.Hint = a.deadLetterHint(j)
 	}
-	return e
+	return jobErr
 }
 
 // deadLetterHint suggests how to investigate and retry a job in the dead-letter queue.

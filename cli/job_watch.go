@@ -59,10 +59,14 @@ type jobWatch struct {
 	missingBytes int64
 }
 
+// run prints the job's stream until the job finishes. It fails if the job did not complete, or if the
+// printed output is incomplete.
 func (w *jobWatch) run(ctx context.Context, c *client.Client, id job.ID) error {
 	if w.opts.Attempt > 1 {
+		// For a job with durable steps, the attempt numbers that the CLI shows differ from the stored ones.
+		// An error from Get can be ignored, because the stream fails in the same way.
 		j, err := c.Jobs.Get(ctx, id)
-		if err == nil && j.UsesSteps() { // the stream reports the same error
+		if err == nil && j.UsesSteps() {
 			numbers, err := storedAttemptNumbers(j, w.opts.Attempt)
 			if err != nil {
 				return err
@@ -110,7 +114,8 @@ func (w *jobWatch) run(ctx context.Context, c *client.Client, id job.ID) error {
 func (w *jobWatch) showRaw(ctx context.Context, id job.ID, part *api.JobPart) error {
 	isReplaced := part.Discard > 0
 	if part.State.Waiting() && len(w.printed) > 0 {
-		// A job without steps keeps no output, so there is no need to wait for its next attempt.
+		// The job has sent output and is waiting again. Without durable steps, its next attempt starts the
+		// output over, so fail now instead of waiting for that attempt.
 		j, err := w.client.Jobs.Get(ctx, id)
 		if err != nil {
 			return err
@@ -132,7 +137,10 @@ func (w *jobWatch) showRaw(ctx context.Context, id job.ID, part *api.JobPart) er
 	return w.out.Err()
 }
 
-// checkOutput returns an error if the printed output of a completed job has missing or extra parts.
+// checkOutput returns an error if the printed output of a completed job is not its whole output:
+//   - Bytes were dropped, and the user did not allow that with --drop-if-slow.
+//   - A snoozed attempt sent output that was not printed, and the user did not choose where to start.
+//   - Printed output was replaced by a retry. JSON mode is exempt, because it prints the discard events.
 func (w *jobWatch) checkOutput(j *job.Job) error {
 	if w.missingBytes > 0 && !w.opts.DropIfSlow {
 		return missingOutputError(w.missingBytes)
@@ -146,7 +154,7 @@ func (w *jobWatch) checkOutput(j *job.Job) error {
 				return exit.Failuref("choose where to start with --attempt",
 					"the output is incomplete: attempt %d sent output before it was snoozed", attempt.Number)
 			}
-		case w.printed[attempt.Number] && w.replaced[attempt.Number] && !w.out.JSONMode: // JSON has the discard events
+		case w.printed[attempt.Number] && w.replaced[attempt.Number] && !w.out.JSONMode:
 			return exit.Failuref("run the command again to get only the final output",
 				"job %d completed, but stdout includes output from attempt %d, which a retry replaced", j.ID, j.AttemptCountAt(attempt.Number))
 		}

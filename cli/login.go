@@ -57,14 +57,15 @@ With --sso, you sign in through a browser on this machine instead, and get a ses
 	return cmd
 }
 
-// chooseLoginContext returns the name of the context to save. If the user set no address, it selects
-// the settings that this context already has.
+// chooseLoginContext returns the name of the context to save. If the user gave no address, the command logs
+// in again to an existing context, so chooseLoginContext also applies that context's connection settings to a.
 func (a *app) chooseLoginContext() (string, error) {
 	contexts, err := a.loadContexts()
 	name := cmp.Or(a.contextFlag, a.getenv("ORRERY_CONTEXT"))
 
 	_, isSaved := contexts.Contexts[a.contextFlag]
-	usesEnvAddr := !isSaved && a.getenv("ORRERY_ADDR") != "" // a saved context that --context names overrides the variable
+	// ORRERY_ADDR is ignored if --context names a saved context.
+	usesEnvAddr := !isSaved && a.getenv("ORRERY_ADDR") != ""
 	if len(a.addrsFlag) == 0 && !usesEnvAddr {
 		name = cmp.Or(name, contexts.Current)
 		if saved, ok := contexts.Contexts[name]; ok {
@@ -96,6 +97,7 @@ func (a *app) promptForToken(ctx context.Context) (string, error) {
 		}
 	}
 
+	// The read cannot be cancelled, so it runs in a goroutine that is abandoned if ctx ends first.
 	var line []byte
 	done := make(chan error, 1)
 	go func() {

@@ -78,6 +78,8 @@ func (a *app) runWithRestartOnResync(ctx context.Context, run func() error) erro
 	}
 }
 
+// runNode runs a node once, without restarting it, and calls body when it is ready. If the node fails,
+// runNode returns a *nodeExitError.
 func (a *app) runNode(ctx context.Context, cfg server.Config, body func(context.Context, *server.Server) error) error {
 	cfg.Tracing.FromEnvironment = cfg.ReadOnlyAt.IsZero()
 	a.notifySystemd("STATUS=Opening the database")
@@ -98,7 +100,9 @@ func (a *app) runNode(ctx context.Context, cfg server.Config, body func(context.
 
 	if cfg.Watchdog > 0 { // only `orrery server` reloads on SIGHUP, and it is the only command that sets Watchdog
 		a.hangupHandler.OnReload(func() { srv.Reload(nodeCtx) })
-		defer a.hangupHandler.OnReload(func() {}) // a reload must not stop a node that is restarting to resynchronize
+		// While the node restarts to resynchronize, SIGHUP must not stop the process, so leave a handler
+		// that does nothing.
+		defer a.hangupHandler.OnReload(func() {})
 	}
 
 	ended := make(chan error, 1)
@@ -134,7 +138,7 @@ const peerWaitNoticeDelay = 3 * time.Second
 // waitNodeReady waits until the node is ready. A node in a cluster may have to wait for the other
 // nodes. If such a node is not ready after peerWaitNoticeDelay, waitNodeReady prints a notice.
 func (a *app) waitNodeReady(ctx context.Context, srv *server.Server, cfg server.Config) error {
-	notice := make(<-chan time.Time)
+	notice := make(<-chan time.Time) // never fires on a standalone node
 	if cfg.Cluster != "" {
 		timer := time.NewTimer(peerWaitNoticeDelay)
 		defer timer.Stop()
@@ -187,7 +191,7 @@ func (a *app) runAgentWithDrainNotice(ctx context.Context, ag *agent.Agent, drai
 	})
 
 	err := ag.Run(ctx)
-	if !stop() {
+	if !stop() { // the callback has started, so let it finish printing
 		<-noticePrinted
 	}
 	return exit.IgnoreInterrupt(err)

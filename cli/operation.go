@@ -44,6 +44,7 @@ func newOperationLsCmd(a *app) *cobra.Command {
 // operationStateText returns the progress of a running operation, or the state of a finished one.
 func operationStateText(op *api.Operation) string {
 	if op.State == job.OperationRunning {
+		// jobProgressText returns "" for exactly 0%. A small positive value is rounded to "0%" instead.
 		return jobProgressText(job.Progress{Percent: max(op.Progress, 0.1)})
 	}
 	return op.State.String()

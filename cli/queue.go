@@ -62,6 +62,8 @@ func newQueuePauseCmd(a *app) *cobra.Command {
   orrery queue pause email --for 2h`,
 		Args: oneOrMore("queue names"),
 		RunE: a.withEachName(func(ctx context.Context, name string) error {
+			// A queue may be paused before its first job, so an unknown name causes only a warning. Look it up
+			// before the pause changes the queue.
 			lookupErr := a.requireQueue(a.client, ctx, name)
 			if err := a.client.Queues.PauseUntil(ctx, name, f.reason, f.until); err != nil {
 				return err
@@ -113,6 +115,7 @@ Submitting a job to a deleted queue creates the queue again.`,
 func (a *app) removeQueue(ctx context.Context, name string) error {
 	err := a.client.Queues.Delete(ctx, name)
 	if errors.Is(err, job.ErrQueueNotFound) {
+		// Prefer the error from requireQueue, which suggests a similar name.
 		if err := a.requireQueue(a.client, ctx, name); err != nil {
 			return err
 		}
@@ -123,11 +126,11 @@ func (a *app) removeQueue(ctx context.Context, name string) error {
 	a.out.PrintfUnlessJSON("queue %s deleted\n", name)
 
 	usingQueue := client.ScheduleOptions{Queues: []string{name}, States: []string{"active", "paused"}}
-	for s, err := range a.client.Schedules.List(ctx, usingQueue) {
+	for schedule, err := range a.client.Schedules.List(ctx, usingQueue) {
 		if err != nil {
 			return wrapf(err, "the queue was deleted, but this command could not check whether any schedule still uses the queue")
 		}
-		a.out.StderrPrintf("warning: schedule %s will recreate the queue with its next job\n", s.Name)
+		a.out.StderrPrintf("warning: schedule %s will recreate the queue with its next job\n", schedule.Name)
 	}
 	return nil
 }

@@ -72,7 +72,7 @@ func newNamespaceRetentionCmd(a *app) *cobra.Command {
 }
 
 // parseRetention parses a single duration such as "7d", a list of pairs such as "completed=1h", or
-// "none".
+// "none". For "none", it returns the zero policy, which removes the current one.
 func parseRetention(args []string) (empty api.RetentionPolicy, err error) {
 	if len(args) == 1 && args[0] == "none" {
 		return empty, nil
@@ -127,7 +127,7 @@ func parseRetention(args []string) (empty api.RetentionPolicy, err error) {
 
 // retentionText formats the retention periods that are set in retention, such as "completed=1h failed=90d".
 func retentionText(retention *job.Retention) string {
-	asDuration := &model.SettingDefinition{Unit: job.UnitDuration}
+	asDuration := &model.SettingDefinition{Unit: job.UnitDuration} // formats durations as `orrery settings` does
 	var parts []string
 	for _, state := range job.States {
 		if d := retention.ForState(state); d != 0 {

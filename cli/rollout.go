@@ -173,6 +173,8 @@ The exit code is 3 if a target could not be restored.`,
 				}
 			}
 
+			// The cluster refuses to overwrite the work of a newer rollout with the same lock, unless the rollback
+			// is forced. Force it only if the user has accepted that.
 			rollBack := a.client.Runs.RollBack
 			if confirmed {
 				rollBack = a.client.Runs.ForceRollBack
@@ -196,13 +198,13 @@ The exit code is 3 if a target could not be restored.`,
 }
 
 // confirmIfSuperseded asks for confirmation if a newer rollout has worked on any of the same agents,
-// and has not been rolled back.
+// and has not been rolled back. It reports whether it asked, and returns an error if the user declined.
 func (a *app) confirmIfSuperseded(ctx context.Context, id job.ID) (asked bool, err error) {
 	run, err := a.client.Runs.Get(ctx, id)
 	if err != nil {
 		return false, err
 	}
-	changed, err := a.changedAgents(ctx, run)
+	ownAgents, err := a.changedAgents(ctx, run)
 	if err != nil {
 		return false, err
 	}
@@ -220,12 +222,12 @@ func (a *app) confirmIfSuperseded(ctx context.Context, id job.ID) (asked bool, e
 			return false, err
 		}
 
-		agents, err := a.changedAgents(ctx, newer)
+		newerAgents, err := a.changedAgents(ctx, newer)
 		if err != nil {
 			return false, err
 		}
-		for _, agent := range slices.Sorted(maps.Keys(agents)) {
-			if changed[agent] {
+		for _, agent := range slices.Sorted(maps.Keys(newerAgents)) {
+			if ownAgents[agent] {
 				question := fmt.Sprintf("rollout %d is newer and has also worked on agent %s, so this rollback could undo its work and that of any other newer rollout. Continue?",
 					newer.ID, agent)
 				return true, a.requireConfirmation(ctx, question)
@@ -277,7 +279,7 @@ the retry repeats only their rollback.`,
 			switch {
 			case detach:
 				return a.out.PrintResult(run, "rollout %d is being retried\n", id)
-			case isRollbackIncomplete(before):
+			case isRollbackIncomplete(before): // the retry repeats only the rollback
 				return a.watchRollout(ctx, id, a.rollbackOutcome)
 			}
 			return a.watchRollout(ctx, id, a.rolloutOutcome)

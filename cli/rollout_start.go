@@ -117,6 +117,7 @@ func (f *rolloutStartFlags) check(cmd *cobra.Command, args []string) error {
 // request returns the request for the flags and the command in args, without the workflow's input.
 func (f *rolloutStartFlags) request(args []string) api.RolloutRequest {
 	req := f.req
+	// A plain name, as opposed to a selector such as env=prod, is shorthand for the agent with that ID.
 	if isAgentID := job.ValidateName(req.Match) == ""; isAgentID {
 		req.Match = "id=" + req.Match
 	}
@@ -173,7 +174,7 @@ func (a *app) showRolloutPlan(ctx context.Context, req api.RolloutRequest) error
 
 // printPlannedTargets prints the batches, and then the targets that would not start.
 func (a *app) printPlannedTargets(indent string, targets []api.RolloutTarget) {
-	batches := groupByBatch(targets)
+	batches := groupByBatch(targets) // batches[0] holds the targets that are in no batch
 	for i, batch := range batches[1:] {
 		a.out.Printf("%sbatch %d (%s): %s\n",
 			indent, i+1, textutil.FormatCount(len(batch), "agent"), strings.Join(agentIDs(batch), ", "))

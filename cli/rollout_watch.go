@@ -37,8 +37,10 @@ func loopSteps(r *api.Run) []job.RunStep {
 	})
 }
 
+// loadRolloutStatus fetches the targets of each agents step of run. It fails if run is not a rollout.
 func (a *app) loadRolloutStatus(ctx context.Context, run *api.Run) (*rolloutStatus, error) {
-	isTarget := run.Parent != nil && len(loopSteps(run)) == 0 // a target's run inherits the tag
+	// The child run of a single target inherits the rollout tag, so the tag alone does not identify a rollout.
+	isTarget := run.Parent != nil && len(loopSteps(run)) == 0
 	if isTarget || !slices.Contains(run.Tags, api.RolloutTag) {
 		return nil, exit.Failuref("use "+a.command("run watch %d", run.ID), "run %d is not a rollout", run.ID)
 	}
@@ -47,7 +49,7 @@ func (a *app) loadRolloutStatus(ctx context.Context, run *api.Run) (*rolloutStat
 	for _, step := range loopSteps(run) {
 		targets, err := a.client.Runs.Targets(ctx, run.ID, step.ID)
 		if e, ok := errors.AsType[*client.Error](err); ok && e.Code == "step_not_found" {
-			continue // a foreach step
+			continue // only agents steps have targets, so this is a foreach step
 		}
 		if err != nil {
 			return nil, err
@@ -111,9 +113,10 @@ func (a *app) watchRollout(ctx context.Context, id job.ID, outcome func(*rollout
 // rolloutProgress prints a line to stderr for each change to a rollout or one of its batches.
 type rolloutProgress struct {
 	app           *app
-	lastPrinted   map[string]string
+	lastPrinted   map[string]string // by the key passed to printIfChanged
 	lastPrintedAt time.Time
-	// batchCounts has the most batches seen for each step. A rollout that fails stops listing its later batches.
+	// batchCounts has the most batches seen for each step. A rollout that fails stops listing its later
+	// batches, and the total in "batch 2 of 5" must not shrink then.
 	batchCounts map[string]int
 }
 
@@ -153,7 +156,7 @@ func (p *rolloutProgress) print(status *rolloutStatus) {
 
 // printBatches prints the changes to the started batches of a step, and to its waiting targets.
 func (p *rolloutProgress) printBatches(step *api.RolloutTargets, prefix string) {
-	batches := groupByBatch(step.Targets)[1:]
+	batches := groupByBatch(step.Targets)[1:] // without the targets that are in no batch
 	p.batchCounts[step.Step] = max(p.batchCounts[step.Step], len(batches))
 
 	hasStarted := func(t api.RolloutTarget) bool { return t.State != "pending" && t.State != "skipped" }
@@ -330,23 +333,23 @@ func (a *app) rolloutOutcome(status *rolloutStatus) error {
 		return a.rollbackOutcome(status)
 	}
 
-	e := &exit.Error{Code: exit.JobFailed, Message: fmt.Sprintf("rollout %d %s", run.ID, textutil.StatePhrase(run.State.String()))}
+	failure := &exit.Error{Code: exit.JobFailed, Message: fmt.Sprintf("rollout %d %s", run.ID, textutil.StatePhrase(run.State.String()))}
 	if run.Error != nil {
-		e.Message += ": "
+		failure.Message += ": "
 		if run.Error.Agent != "" {
-			e.Message += runErrorMessage(run.Error)
+			failure.Message += runErrorMessage(run.Error)
 		} else { // a gate or another step failed
-			e.Message += runErrorText(run.Error)
+			failure.Message += runErrorText(run.Error)
 		}
 	}
 
 	switch {
 	case isTerminated(run):
-		return e.WithHint("a terminated rollout cannot be retried; start a new rollout")
+		return failure.WithHint("a terminated rollout cannot be retried; start a new rollout")
 	case isRolledBack(run):
-		return e.WithHint("it was rolled back, so it cannot be retried; start a new rollout")
+		return failure.WithHint("it was rolled back, so it cannot be retried; start a new rollout")
 	}
-	return e.WithHint("retry the targets that did not succeed with " + a.command("rollout retry %d", run.ID))
+	return failure.WithHint("retry the targets that did not succeed with " + a.command("rollout retry %d", run.ID))
 }
 
 // rollbackOutcome returns an error unless the rollout was rolled back completely.

@@ -258,7 +258,9 @@ func (a *app) waitRun(ctx context.Context, id job.ID) error {
 	}
 
 	if run.State == job.RunFailed {
-		if full, err := a.client.Runs.Get(ctx, run.ID); err == nil { // the graph only improves the hint
+		// unsuccessfulRunHint looks for the failed step in the graph, which Wait does not return. The hint
+		// is still valid without the graph, so an error is ignored.
+		if full, err := a.client.Runs.Get(ctx, run.ID); err == nil {
 			run.Graph = full.Graph
 		}
 	}

@@ -117,7 +117,8 @@ refused unless you pass --force.`,
 // retryRun retries a run. It returns an error if the run's concurrency policy drops the retry.
 func retryRun(ctx context.Context, c *client.Client, id job.ID, req api.RetryRunRequest) (*api.Run, error) {
 	run, err := c.Runs.Retry(ctx, id, req)
-	if err == nil && run.State == job.RunCancelled && run.Error != nil { // a run that is cancelled while it executes has no error
+	// A dropped retry is cancelled and has an error. A run that is cancelled while it executes has none.
+	if err == nil && run.State == job.RunCancelled && run.Error != nil {
 		return nil, exit.Failuref("repeat the command when the run's concurrency key has a free slot",
 			"the retry of run %d did not start: %s", id, run.Reason)
 	}
@@ -181,8 +182,9 @@ func newRunApprovalCmd(
 	return cmd
 }
 
-// pendingApprovalStep returns the ID of the step that is waiting for approval. Unless request
-// selects the step, it returns an error if the voter could mean another one.
+// pendingApprovalStep returns the ID of the step that is waiting for approval. If request is not empty,
+// it selects the step. Otherwise, pendingApprovalStep fails if any other approval step may have started,
+// because the user may have reviewed that step's request instead of the one that is pending now.
 //
 // A step that is waiting in several iterations of a loop counts as one step here. The server then
 // rejects the vote and lists the iterations.
@@ -220,7 +222,8 @@ func (a *app) pendingApprovalStep(ctx context.Context, id job.ID, request string
 }
 
 // mayHaveStarted reports whether step may have started in run. A run does not list the steps that a retry
-// has reset, or the steps inside its loops.
+// has reset, so after a retry any step may have started. Nor does it list the steps inside its loops, so
+// such a step may have started if its parent may have.
 func mayHaveStarted(run *api.Run, step api.WorkflowStep) bool {
 	if run.Retries > 0 {
 		return true

@@ -45,7 +45,7 @@ func formatWorkflowGraph(steps []api.WorkflowStep, run *api.Run, now time.Time) 
 	var lines []graphLine
 	maxWidth := 0
 	depths := map[string]int{}          // by step ID
-	lastInBranch := map[string]string{} // the ID of the step that was drawn last
+	lastInBranch := map[string]string{} // the ID of the step that was drawn last, by parent step and branch
 	for _, step := range ordered {
 		if step.ParentStep != "" {
 			depths[step.ID] = depths[step.ParentStep] + 1
@@ -86,7 +86,8 @@ func describeStepInRun(
 		symbol = stepStateSymbols[status.State]
 		text = stepStatusText(status, winningBranchName(steps, step, status), now)
 		durableSteps = status.JobSteps
-		if durableSteps != nil && status.State.Ended() { // a cancelled job keeps its waits
+		// A cancelled job still lists the waits that it had, but they no longer apply. Show only its finished steps.
+		if durableSteps != nil && status.State.Ended() {
 			durableSteps = &job.Steps{Done: durableSteps.Done}
 		}
 	} else if waiting := waitingInLoopText(run, step.ID); waiting != "" {
@@ -198,9 +199,11 @@ func stepDescriptionText(step *api.WorkflowStep, previous string) string {
 }
 
 // startedLoopAround returns the ID of the loop whose iterations hold the state of step, or "" if there is
-// none or it has no iterations. A loop's catch and finally steps belong to run itself.
+// none or it has no iterations. A loop's catch and finally steps do not count as inside the loop, because
+// their state is stored in run itself.
 func startedLoopAround(steps []api.WorkflowStep, step *api.WorkflowStep, run *api.Run) string {
-	for i := range slices.Backward(steps) { // a parent precedes its nested steps
+	// A parent precedes its nested steps, so one backward pass visits each ancestor, from the inside out.
+	for i := range slices.Backward(steps) {
 		if steps[i].ID != step.ParentStep {
 			continue
 		}
@@ -222,7 +225,7 @@ func waitingInLoopText(run *api.Run, step string) string {
 	var parts []string
 	for _, w := range run.Waiting {
 		switch {
-		case w.Step != step:
+		case w.Step != step: // skipped
 		case w.Signal != "":
 			parts = append(parts, fmt.Sprintf("for signal %s in iteration %d", w.Signal, w.Iteration))
 		default:
@@ -243,6 +246,7 @@ func winningBranchName(steps []api.WorkflowStep, step *api.WorkflowStep, status 
 		return ""
 	}
 
+	// status.Branch is the winner's position, starting at 1. Count distinct branch names until it is reached.
 	var branches []string
 	for i := range steps {
 		if child := &steps[i]; child.ParentStep == step.ID && !slices.Contains(branches, child.Branch) {
@@ -282,6 +286,7 @@ func stepStatusText(step *job.RunStep, winner string, now time.Time) string {
 	if step.Repetitions > 0 {
 		parts = append(parts, textutil.FormatCount(step.Repetitions, "repetition"))
 	}
+	// Each repetition is expected to start the step once, so mention the count only if it is higher.
 	if step.StartCount > max(1, step.Repetitions) {
 		parts = append(parts, fmt.Sprintf("started %d times", step.StartCount))
 	}

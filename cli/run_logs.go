@@ -71,8 +71,8 @@ type runLogs struct {
 	tail int
 	// streams follows the unfinished jobs. It is nil without --follow.
 	streams *errgroup.Group
-	// printed has a channel for each job that was found, and each child run that cannot be read.
-	// The channel is closed when nothing remains to be printed.
+	// printed has a channel for each job whose log is being printed or has been printed, which is closed
+	// when the log is complete. A child run that cannot be read gets a closed channel, so that it is skipped.
 	printed map[job.ID]chan struct{}
 	// finished holds the steps and items that need not be read again.
 	finished map[finishedWork]bool
@@ -153,15 +153,17 @@ func (l *runLogs) printSteps(ctx context.Context, run *api.Run, prefix string) e
 	return nil
 }
 
+// printLoop prints the logs of a loop step's items. An item is labeled with its agent in a rollout, and
+// with its number otherwise.
 func (l *runLogs) printLoop(ctx context.Context, run *api.Run, step, label string) error {
 	items, err := collectItems(l.client.Runs.Items(ctx, run.ID, step))
 	if err != nil {
 		return err
 	}
 
-	// A compensation has the same items as its step.
+	// The targets are listed under the original step, and its compensation has the same items.
 	step = strings.TrimPrefix(step, job.CompensationPrefix)
-	rollout := new(api.RolloutTargets)
+	rollout := new(api.RolloutTargets) // stays empty unless the step is a rollout
 	if slices.ContainsFunc(run.Graph, func(s api.WorkflowStep) bool { return s.ID == step && s.IsRollout }) {
 		rollout, err = l.client.Runs.Targets(ctx, run.ID, step)
 		if err != nil {
@@ -171,7 +173,7 @@ func (l *runLogs) printLoop(ctx context.Context, run *api.Run, step, label strin
 
 	for _, item := range items {
 		name := strconv.FormatInt(item.Item, 10)
-		if item.Item <= int64(len(rollout.Targets)) {
+		if item.Item <= int64(len(rollout.Targets)) { // item numbers start at 1
 			name = rollout.Targets[item.Item-1].Agent
 		}
 		if err := l.printWork(ctx, item, label+"["+name+"]"); err != nil {
@@ -209,16 +211,18 @@ func (l *runLogs) printChild(ctx context.Context, id job.ID, label string) error
 	}
 
 	err := l.printRun(ctx, id, label+"/")
-	if err != nil { // report it only once
+	if err != nil { // skip this run from now on, so that the error is reported only once
 		l.printed[id] = make(chan struct{})
 		close(l.printed[id])
 	}
 	return l.noteUnavailable(err, "run "+id.String(), label)
 }
 
+// printJob prints a job's log once. With --follow, it is called again each time the run is refreshed,
+// and streams the log of an unfinished job in the background.
 func (l *runLogs) printJob(ctx context.Context, id job.ID, ended bool, label string) error {
 	if done := l.printed[id]; done != nil {
-		if ended { // keep the job's last lines ahead of the next step's
+		if ended { // wait for the job's stream, so that its last lines come before those of the next step
 			<-done
 		}
 		return nil
@@ -228,7 +232,7 @@ func (l *runLogs) printJob(ctx context.Context, id job.ID, ended bool, label str
 	done := make(chan struct{})
 	show := func() error {
 		defer close(done)
-		if l.raw { // the lines have no labels
+		if l.raw { // raw lines have no labels, so name the job on stderr
 			l.notef(label, "job %d", id)
 		}
 		return l.noteUnavailable(l.printLog(ctx, id, opts, label), "job "+id.String(), label)
@@ -238,6 +242,7 @@ func (l *runLogs) printJob(ctx context.Context, id job.ID, ended bool, label str
 		l.printed[id] = done
 		return show()
 	}
+	// If all streams are in use, the job stays unmarked, and a later call tries again.
 	if l.streams.TryGo(show) {
 		l.printed[id] = done
 	}

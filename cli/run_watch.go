@@ -45,6 +45,7 @@ func (a *app) followRun(ctx context.Context, id job.ID, show func(*api.Run) erro
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 
+	// changes receives nil for each event of the run, or the error that ends the event stream.
 	changes := make(chan error, 1)
 	go func() {
 		opts := client.EventOptions{Kinds: []string{job.KindRun}, Subjects: []string{id.String()}}
@@ -133,7 +134,7 @@ func (a *app) newLineRunRenderer() func(*api.Run) error {
 		}
 
 		for _, w := range run.Waiting {
-			if run.Step(w.Step) == nil {
+			if run.Step(w.Step) == nil { // run.Steps does not include the steps inside loops
 				printIfChanged(w.Step, waitingInLoopText(run, w.Step))
 			}
 		}
@@ -174,7 +175,8 @@ func (a *app) newGraphRunRenderer() func(*api.Run) error {
 	}
 }
 
-// runProgressHash returns a hash of a run's progress, which is used to detect changes.
+// runProgressHash returns a hash of a run's progress, which is used to detect changes. It is a polynomial
+// hash with the conventional multiplier 31. The shift keeps a step's state apart from its start count.
 func runProgressHash(run *api.Run) (sum uint64) {
 	sum = uint64(run.State)
 	for i := range run.Steps {

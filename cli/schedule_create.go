@@ -16,7 +16,7 @@ import (
 func newScheduleCreateCmd(a *app) *cobra.Command {
 	var def api.ScheduleDefinition
 	var f scheduleFlags
-	var replace, keep, dryRun bool
+	var replace, ifNotExists, dryRun bool
 	cmd := &cobra.Command{
 		Use:   "create NAME [EXPRESSION...] [flags] [-- ARGV...]",
 		Short: "Create a schedule",
@@ -36,7 +36,7 @@ Arguments after "--" become the command of an exec job, as in "orrery job submit
   orrery schedule create nightly '0 3 * * *' --type report.build --dry-run`,
 		Args: requireNameArg("a schedule name and a cron expression, --every or --at"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if replace && keep {
+			if replace && ifNotExists {
 				return exit.Usagef("specify --replace or --if-not-exists, not both")
 			}
 			if err := flagtypes.RejectExplicitZero(cmd, "catch-up-window", "expires-in", "lease", "retention"); err != nil {
@@ -58,7 +58,7 @@ Arguments after "--" become the command of an exec job, as in "orrery job submit
 			case dryRun:
 				return a.previewSchedule(cmd.Context(), args[0], def)
 			}
-			return a.createSchedule(cmd.Context(), args[0], def, replace, keep)
+			return a.createSchedule(cmd.Context(), args[0], def, replace, ifNotExists)
 		},
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
@@ -66,15 +66,15 @@ Arguments after "--" become the command of an exec job, as in "orrery job submit
 	f.register(cmd, &def)
 	flags := cmd.Flags()
 	flags.BoolVar(&replace, "replace", false, "replace the schedule if it exists, keeping its history; a paused schedule stays paused")
-	flags.BoolVar(&keep, "if-not-exists", false, "leave the schedule unchanged if it already exists")
+	flags.BoolVar(&ifNotExists, "if-not-exists", false, "leave the schedule unchanged if it already exists")
 	flags.BoolVar(&dryRun, "dry-run", false, "show when the schedule would fire without creating it")
 	return cmd
 }
 
-func (a *app) createSchedule(ctx context.Context, name string, def api.ScheduleDefinition, replace, keep bool) error {
+func (a *app) createSchedule(ctx context.Context, name string, def api.ScheduleDefinition, replace, ifNotExists bool) error {
 	schedule, err := a.client.Schedules.Put(ctx, name, def, client.Precondition{Absent: !replace})
 	switch {
-	case isScheduleExistsError(err) && keep:
+	case isScheduleExistsError(err) && ifNotExists:
 		schedule, err = a.client.Schedules.Get(ctx, name)
 		if err != nil {
 			return err

@@ -107,6 +107,7 @@ func (f *scheduleFlags) fillDefinition(a *app, cmd *cobra.Command, def *api.Sche
 		def.Expressions = append(def.Expressions, "@every "+text)
 	}
 	for _, text := range f.atTimes {
+		// Convert a duration from now into a timestamp. Any other text is passed on as it is.
 		if after, err := job.ParseDuration(text); err == nil {
 			text = job.TimeOf(time.Now()).Add(after).Time().Format(time.RFC3339)
 		}

@@ -46,6 +46,7 @@ then 3 unless it completed.`,
 			if err != nil {
 				return err
 			}
+			// From here on, OpenJobs holds only the jobs or runs whose logs may be shown.
 			schedule.OpenJobs, err = l.startedJobs(ctx, schedule)
 			if err != nil {
 				return err
@@ -63,9 +64,11 @@ then 3 unless it completed.`,
 	return cmd
 }
 
-// startedJobs returns the schedule's unfinished jobs or runs that have started, so that those that wait for
-// an agent or for their turn do not hide the latest output. If none has started, it returns the oldest one,
-// but only with --follow or if the schedule has no results yet.
+// startedJobs returns the schedule's unfinished jobs or runs that have started. Those that are still
+// waiting for an agent or for their turn have no log, and would hide the latest output.
+//
+// If none has started, startedJobs returns the oldest one in two cases: with --follow, which waits for it,
+// and if the schedule has no results to show instead.
 func (l *scheduleLogs) startedJobs(ctx context.Context, schedule *api.Schedule) (ids []job.ID, _ error) {
 	for _, id := range schedule.OpenJobs {
 		started, err := l.hasStarted(ctx, schedule, id)
@@ -92,7 +95,9 @@ func (l *scheduleLogs) hasStarted(ctx context.Context, schedule *api.Schedule, i
 	return err == nil && j.LatestAttemptNumber() > 0, err
 }
 
-// candidates returns the jobs or runs to choose from, newest first. Unfinished ones have no state.
+// candidates returns the jobs or runs that --previous chooses from, newest first. With --failed, these are
+// the recent failures, or else the last older one. Otherwise, they are the recent results and the
+// unfinished jobs or runs, which are represented by results with an empty State.
 func (l *scheduleLogs) candidates(schedule *api.Schedule) (results []job.ScheduleResult) {
 	outcomes := schedule.OutcomesOrZero()
 	if l.failed {
@@ -123,6 +128,7 @@ func (l *scheduleLogs) candidates(schedule *api.Schedule) (results []job.Schedul
 // jobOrRunID returns the ID of a result's job or run, or 0 if the tick created neither.
 func jobOrRunID(r job.ScheduleResult) job.ID { return max(r.Job, r.Run) }
 
+// print prints a status line for the job or run that the flags select, followed by its log.
 func (l *scheduleLogs) print(ctx context.Context, schedule *api.Schedule) error {
 	results, noun := l.candidates(schedule), scheduledWorkNoun(schedule.Workflow)
 	if l.failed {
@@ -146,7 +152,8 @@ func (l *scheduleLogs) print(ctx context.Context, schedule *api.Schedule) error 
 
 	outcomes := schedule.OutcomesOrZero()
 	isLastFailure := outcomes.LastFailure != nil && result == *outcomes.LastFailure
-	reportsErrorLater := l.opts.Follow && result.State != job.ResultRejected // a followed log ends with the outcome
+	// A followed log ends with the error, so the status need not repeat it. A rejected tick has no log.
+	reportsErrorLater := l.opts.Follow && result.State != job.ResultRejected
 	if isLastFailure && outcomes.LastError != "" && !reportsErrorLater {
 		status += ": " + output.Sanitize(outcomes.LastError)
 	}

@@ -93,16 +93,18 @@ With a single name, the command ends all of that schedule's pauses.`,
 				return a.resumeSchedule(ctx, names[0], maintenance.DryRun)
 			}
 
-			res, err := a.client.Schedules.ResumeMany(ctx, maintenance.options(names))
+			result, err := a.client.Schedules.ResumeMany(ctx, maintenance.options(names))
 			if err != nil {
 				return err
 			}
-			if onlyNames && werePausedOneByOne(res, len(names)) {
+			// ResumeMany ends only maintenance windows. If the named schedules were paused individually, it has
+			// changed nothing, so resume each of them separately.
+			if onlyNames && werePausedOneByOne(result, len(names)) {
 				return forEachArg(ctx, a, names, func(ctx context.Context, name string) error {
 					return a.resumeSchedule(ctx, name, maintenance.DryRun)
 				})
 			}
-			return a.reportEndedWindow(res)
+			return a.reportEndedWindow(result)
 		}),
 	}
 
@@ -110,10 +112,10 @@ With a single name, the command ends all of that schedule's pauses.`,
 	return cmd
 }
 
-// werePausedOneByOne reports whether all n selected schedules are paused, and none is in a window.
-func werePausedOneByOne(res *api.MaintenanceResult, n int) bool {
+// werePausedOneByOne reports whether all selected schedules are paused, and none is in a window.
+func werePausedOneByOne(result *api.MaintenanceResult, selected int) bool {
 	isInWindow := func(s api.PausedSchedule) bool { return hasWindow(s.Pauses) }
-	return res.Window == "" && len(res.AlsoPaused) == n && !slices.ContainsFunc(res.AlsoPaused, isInWindow)
+	return result.Window == "" && len(result.AlsoPaused) == selected && !slices.ContainsFunc(result.AlsoPaused, isInWindow)
 }
 
 func (a *app) pauseSchedule(ctx context.Context, name string, pause pauseFlags, dryRun bool) error {
@@ -178,67 +180,69 @@ func (a *app) resumeSchedule(ctx context.Context, name string, dryRun bool) erro
 }
 
 func (a *app) startWindow(ctx context.Context, opts client.MaintenanceOptions, pause pauseFlags) error {
-	res, err := a.client.Schedules.PauseMany(ctx, opts, pause.reason, pause.until)
+	result, err := a.client.Schedules.PauseMany(ctx, opts, pause.reason, pause.until)
 	if err != nil {
 		return err
 	}
-	if len(res.Schedules)+len(res.Denied) == 0 && !opts.All { // a mistyped host must stop a maintenance script
+	// Fail if a filter matches nothing. Otherwise, a script with a mistyped host would go on with its
+	// maintenance while the schedules keep firing.
+	if len(result.Schedules)+len(result.Denied) == 0 && !opts.All {
 		return exit.Failuref("run "+a.command("schedule ls")+" to list the schedules and their hosts", "no schedules match the filters")
 	}
 
 	verb := "is paused"
-	if res.DryRun {
+	if result.DryRun {
 		verb = "would be paused"
 	}
-	a.printWindowSchedules(res, verb+untilSuffix(job.TimeOf(pause.until)), "was already paused")
-	a.warnOfWorkInWindow(ctx, res.Schedules)
-	if !res.DryRun && !a.out.JSONMode {
+	a.printWindowSchedules(result, verb+untilSuffix(job.TimeOf(pause.until)), "was already paused")
+	a.warnOfWorkInWindow(ctx, result.Schedules)
+	if !result.DryRun && !a.out.JSONMode {
 		a.out.StderrPrintf("maintenance window %s has %s; end it with %s\n",
-			res.Window, textutil.FormatCount(res.Changed, "schedule"), a.command("schedule resume --window %s", res.Window))
+			result.Window, textutil.FormatCount(result.Changed, "schedule"), a.command("schedule resume --window %s", result.Window))
 	}
-	return a.finishWindowReport(res)
+	return a.finishWindowReport(result)
 }
 
-func (a *app) reportEndedWindow(res *api.MaintenanceResult) error {
+func (a *app) reportEndedWindow(result *api.MaintenanceResult) error {
 	verb := "resumed"
-	if res.DryRun {
+	if result.DryRun {
 		verb = "would be resumed"
 	}
-	a.printWindowSchedules(res, verb, "stays paused")
+	a.printWindowSchedules(result, verb, "stays paused")
 
 	switch {
-	case a.out.JSONMode:
-	case res.Changed > 0:
-		a.out.StderrPrintf("the maintenance window has ended for %s\n", textutil.FormatCount(res.Changed, "schedule"))
-	case len(res.Schedules) == 0:
+	case a.out.JSONMode: // finishWindowReport prints the result
+	case result.Changed > 0:
+		a.out.StderrPrintf("the maintenance window has ended for %s\n", textutil.FormatCount(result.Changed, "schedule"))
+	case len(result.Schedules) == 0:
 		a.out.StderrPrintf("no matching maintenance window is open; end any other pause with %s or %s\n",
 			a.command("schedule resume NAME"), a.command("schedule resume --window NAME"))
 	}
-	return a.finishWindowReport(res)
+	return a.finishWindowReport(result)
 }
 
 // printWindowSchedules prints one line for each schedule, ending with those that have other pauses.
-func (a *app) printWindowSchedules(res *api.MaintenanceResult, verb, alsoPausedVerb string) {
-	for _, name := range res.Schedules {
-		if !slices.ContainsFunc(res.AlsoPaused, func(s api.PausedSchedule) bool { return s.Name == name }) {
+func (a *app) printWindowSchedules(result *api.MaintenanceResult, verb, alsoPausedVerb string) {
+	for _, name := range result.Schedules {
+		if !slices.ContainsFunc(result.AlsoPaused, func(s api.PausedSchedule) bool { return s.Name == name }) {
 			a.out.PrintfUnlessJSON("schedule %s %s\n", name, verb)
 		}
 	}
-	for _, s := range res.AlsoPaused {
+	for _, s := range result.AlsoPaused {
 		a.out.PrintfUnlessJSON("schedule %s %s: %s\n", s.Name, alsoPausedVerb, output.Sanitize(schedulePausesText(s.Pauses)))
 	}
 }
 
-// finishWindowReport prints res in JSON mode, and fails if the user's roles exclude any of the schedules.
-func (a *app) finishWindowReport(res *api.MaintenanceResult) error {
+// finishWindowReport prints result in JSON mode, and fails if the user's roles exclude any of the schedules.
+func (a *app) finishWindowReport(result *api.MaintenanceResult) error {
 	if a.out.JSONMode {
-		if err := a.out.PrintJSON(res); err != nil {
+		if err := a.out.PrintJSON(result); err != nil {
 			return err
 		}
 	}
-	if len(res.Denied) > 0 {
+	if len(result.Denied) > 0 {
 		return exit.Failuref("", "your roles do not allow you to change %s: %s",
-			textutil.FormatCount(len(res.Denied), "matching schedule"), textutil.ListNames(res.Denied))
+			textutil.FormatCount(len(result.Denied), "matching schedule"), textutil.ListNames(result.Denied))
 	}
 	return nil
 }

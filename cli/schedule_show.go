@@ -46,31 +46,31 @@ func newScheduleShowCmd(a *app) *cobra.Command {
 	}
 }
 
-func (a *app) showSchedule(s *api.Schedule, next *api.NextTicks, ticks []*api.Tick) error {
+func (a *app) showSchedule(schedule *api.Schedule, next *api.NextTicks, ticks []*api.Tick) error {
 	now := time.Now()
-	template := &s.Template
+	template := &schedule.Template
 	err := a.out.PrintFields(
-		"schedule", s.Name,
-		"description", s.Description,
-		"command", s.Command,
-		"host", scheduleHostText(s),
-		"fires", s.Summary,
-		"state", scheduleStateText(s, now),
-		"pauses", windowsText(s),
-		"failing", scheduleFailuresText(s, now),
-		"succeeded", output.FormatTimestampWithAge(lastSuccessTime(s), now),
-		"expressions", strings.Join(s.Expressions, "  |  "),
-		"timezone", s.Timezone,
-		"start", output.FormatTimestampWithAge(s.Start, now),
-		"end", output.FormatTimestampWithAge(s.End, now),
-		"exclude", strings.Join(s.Exclude, ", "),
-		"jitter", output.DurationOrEmpty(s.Jitter),
-		"catch-up", catchUpText(s.CatchUp),
-		"overlap", s.Overlap,
-		"runs as", cmp.Or(s.RunAs, s.UpdatedBy),
+		"schedule", schedule.Name,
+		"description", schedule.Description,
+		"command", schedule.Command,
+		"host", scheduleHostText(schedule),
+		"fires", schedule.Summary,
+		"state", scheduleStateText(schedule, now),
+		"pauses", windowsText(schedule),
+		"failing", scheduleFailuresText(schedule, now),
+		"succeeded", output.FormatTimestampWithAge(lastSuccessTime(schedule), now),
+		"expressions", strings.Join(schedule.Expressions, "  |  "),
+		"timezone", schedule.Timezone,
+		"start", output.FormatTimestampWithAge(schedule.Start, now),
+		"end", output.FormatTimestampWithAge(schedule.End, now),
+		"exclude", strings.Join(schedule.Exclude, ", "),
+		"jitter", output.DurationOrEmpty(schedule.Jitter),
+		"catch-up", catchUpText(schedule.CatchUp),
+		"overlap", schedule.Overlap,
+		"runs as", cmp.Or(schedule.RunAs, schedule.UpdatedBy),
 		"job", jobTemplateText(template),
-		"workflow", s.Workflow,
-		"input", string(s.Input),
+		"workflow", schedule.Workflow,
+		"input", string(schedule.Input),
 		"delay", output.DurationOrEmpty(template.Delay),
 		"timeout", output.DurationOrEmpty(template.Timeout),
 		"expires in", output.DurationOrEmpty(template.ExpiresIn),
@@ -78,23 +78,23 @@ func (a *app) showSchedule(s *api.Schedule, next *api.NextTicks, ticks []*api.Ti
 		"tags", strings.Join(template.Tags, ", "),
 		"secrets", strings.Join(template.Secrets, ", "),
 		"metadata", labelsText(template.Metadata),
-		"ticks", tickCountsText(s.Ticks),
-		"queued tick", output.FormatTimestampWithAge(s.Queued, now),
-		"unfinished", openJobsText(s),
-		"last tick", lastTickText(s, now),
-		"updated", output.FormatTimestampWithAge(s.UpdatedAt, now),
-		"revision", s.Rev,
+		"ticks", tickCountsText(schedule.Ticks),
+		"queued tick", output.FormatTimestampWithAge(schedule.Queued, now),
+		"unfinished", openJobsText(schedule),
+		"last tick", lastTickText(schedule, now),
+		"updated", output.FormatTimestampWithAge(schedule.UpdatedAt, now),
+		"revision", schedule.Rev,
 	)
 	if err != nil {
 		return err
 	}
 
 	a.out.PrintSection("payload", jobPayloadText(&job.Job{Spec: &template.Spec}))
-	if len(s.Warnings) > 0 {
+	if len(schedule.Warnings) > 0 {
 		a.out.Printf("\n")
-		a.printWarnings(s.Warnings)
+		a.printWarnings(schedule.Warnings)
 	}
-	if err := a.showScheduleResults(s.OutcomesOrZero().Recent); err != nil {
+	if err := a.showScheduleResults(schedule.OutcomesOrZero().Recent); err != nil {
 		return err
 	}
 
@@ -107,7 +107,7 @@ func (a *app) showSchedule(s *api.Schedule, next *api.NextTicks, ticks []*api.Ti
 	}
 
 	a.out.Printf("\nhistory\n")
-	return a.showTicks(withoutRepeatedError(s, ticks))
+	return a.showTicks(withoutRepeatedError(schedule, ticks))
 }
 
 func scheduleStateText(s *api.Schedule, now time.Time) string {
@@ -180,7 +180,7 @@ func lastTickText(s *api.Schedule, now time.Time) string {
 	switch {
 	case s.LastTick == 0 && s.LastJob == 0:
 		return ""
-	case s.LastTick == 0:
+	case s.LastTick == 0: // the schedule has created a job or run, although no tick has fired
 		return scheduledWorkNoun(s.Workflow) + " " + s.LastJob.String()
 	}
 	return fmt.Sprintf("%s, latest %s %d", output.FormatTimestampWithAge(s.LastTick, now), scheduledWorkNoun(s.Workflow), s.LastJob)

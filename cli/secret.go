@@ -69,7 +69,8 @@ one-line value is removed.`,
 	return cmd
 }
 
-// readSecretValue reads a value from a file, or from standard input if path is empty.
+// readSecretValue reads a value from a file, or from standard input if path is empty. It removes the final
+// newline of a one-line value, but returns a multi-line value, such as a private key, unchanged.
 func (a *app) readSecretValue(path string) (string, error) {
 	reader := a.stdin
 	if path != "" {
@@ -81,6 +82,7 @@ func (a *app) readSecretValue(path string) (string, error) {
 		reader = f
 	}
 
+	// Read beyond the size limit, so that the caller rejects an oversized value instead of storing part of it.
 	data, err := io.ReadAll(io.LimitReader(reader, 2*job.MaxSecretBytes))
 	if line, rest, found := strings.Cut(string(data), "\n"); found && rest == "" {
 		return strings.TrimSuffix(line, "\r"), err

@@ -206,9 +206,9 @@ func (a *app) loadConfig(cmd *cobra.Command, file *string, excluded ...string) e
 // fillUnsetFlags is like config.FillUnsetFlags, but returns a usage error.
 func fillUnsetFlags(flags *pflag.FlagSet, src config.Sources) error {
 	err := config.FillUnsetFlags(flags, src)
-	if e, ok := errors.AsType[*config.ValueError](err); ok {
-		if invalid, ok := errors.AsType[*pflag.InvalidValueError](e); ok {
-			return exit.Usagef("%s: %s", e.Source, invalidValueText(invalid))
+	if valueErr, ok := errors.AsType[*config.ValueError](err); ok {
+		if invalid, ok := errors.AsType[*pflag.InvalidValueError](valueErr); ok {
+			return exit.Usagef("%s: %s", valueErr.Source, invalidValueText(invalid))
 		}
 	}
 	if err != nil {

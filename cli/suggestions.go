@@ -51,7 +51,7 @@ func unknownFlagError(cmd *cobra.Command, usageErr *exit.Error, unknown *pflag.N
 	if guess := guessFlag(cmd, typed); guess != "" {
 		usageErr.Hint = fmt.Sprintf("did you mean %s? %s", guess, usageErr.Hint)
 	}
-	if shorthands != "" && strings.Contains(cmd.Use, "-- ") { // as in "orrery exec ls -la"
+	if shorthands != "" && strings.Contains(cmd.Use, "-- ") { // the flag may belong to the program, as in "orrery exec ls -la"
 		usageErr.Hint += "; put the command to run and its flags after --"
 	}
 	return usageErr.WithHint(cmp.Or(mistakeHint(cmd, commandPath(cmd)+" "+typed), usageErr.Hint))
@@ -88,17 +88,21 @@ func unknownCommandError(cmd *cobra.Command, args []string) error {
 	word := output.CollapseAndTruncate(args[0], 40)
 	hint := mistakeHint(cmd, strings.TrimSpace(commandPath(cmd)+" "+word))
 	guess := guessCommand(cmd, args)
-	prefersGuess := guess != nil && (hint == "" || guess.Parent() != cmd) // a two-word guess is more precise than advice
+
+	// Advice for a known mistake beats a guess, unless the guess is a nested command such as "job ls",
+	// which is more precise than the advice.
+	prefersGuess := guess != nil && (hint == "" || guess.Parent() != cmd)
 	switch {
 	case prefersGuess:
 		hint = "did you mean " + suggestCommand(cmd, commandPath(guess)) + "?"
-	case hint != "": // keep it
+	case hint != "": // keep the advice from mistakeHint
 	case cmd.HasParent():
 		hint = "its commands are " + strings.Join(subcommandNames(cmd), ", ")
 	default:
 		hint = "run `orrery help all` to list the commands"
 	}
 
+	// Users often expect `orrery run NAME` to start something.
 	if commandPath(cmd) == "run" {
 		hint = "start a workflow with " + suggestCommand(cmd, "workflow run NAME") +
 			", or a job with " + suggestCommand(cmd, "job submit TYPE") + "\n" +
@@ -125,7 +129,8 @@ func guessFlag(cmd *cobra.Command, typed string) string {
 	return guessName(typed, known)
 }
 
-// guessCommand returns the command under parent that the user probably meant by args, or nil.
+// guessCommand returns the command under parent that the user probably meant by args, or nil. At the top
+// level, it also considers two words in either order, and a job command without the word "job".
 func guessCommand(parent *cobra.Command, args []string) *cobra.Command {
 	guess := guessSubcommand(parent, args[0])
 	if parent.HasParent() {
@@ -133,10 +138,11 @@ func guessCommand(parent *cobra.Command, args []string) *cobra.Command {
 	}
 
 	jobs := findCommand(parent, "job")
-	guess = cmp.Or(findCommand(jobs, args[0]), guess) // "watch" is not a typo of "batch"
+	// An exact job command beats a similar top-level name: "watch" means "job watch", and is not a typo of "batch".
+	guess = cmp.Or(findCommand(jobs, args[0]), guess)
 	if len(args) > 1 && !strings.HasPrefix(args[1], "-") {
 		verb := args[0]
-		if verb == "get" && len(args) == 2 {
+		if verb == "get" && len(args) == 2 { // without an ID, "get jobs" asks for a list
 			verb = "ls"
 		}
 		nounFirst := guessSubcommand(guess, args[1])                         // as in "dlq list"

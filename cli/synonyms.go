@@ -115,7 +115,7 @@ func guessName(word string, known []string) string {
 		return word
 	}
 
-	maybeTypo := len(strings.TrimLeft(word, "-")) > 1
+	maybeTypo := len(strings.TrimLeft(word, "-")) > 1 // a single letter is too short to compare
 	for line := range strings.Lines(synonyms) {
 		name, others, _ := strings.Cut(line, ":")
 		if slices.Contains(strings.Fields(others), word) {

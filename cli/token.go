@@ -144,6 +144,7 @@ and watch tokens end too. The API tokens and join tokens that it created stay va
 					return exit.Usagef("argument %d is the wrong kind of token; use --watch for watch tokens, and only for them", i+1)
 				}
 
+				// The user may pass the token itself. Replace it with its ID, so that the secret is neither sent nor printed.
 				if token.IsIssued(arg) {
 					args[i], _ = token.Hash(arg)
 				} else if _, err := hex.DecodeString(arg); err != nil {

@@ -285,14 +285,14 @@ func newTwinDiffCmd(a *app) *cobra.Command {
 //
 // path names the current field, such as "config.port", and is empty at the top level.
 func addTwinDiffRows(table *output.Table, path string, reported, desired job.JSON) {
-	var got, want map[string]job.JSON
-	if json.Unmarshal(desired, &want) != nil || len(want) == 0 {
+	var reportedFields, desiredFields map[string]job.JSON
+	if json.Unmarshal(desired, &desiredFields) != nil || len(desiredFields) == 0 {
 		table.AddRow(path, string(reported), string(desired))
 		return
 	}
 
-	_ = json.Unmarshal(reported, &got) // ignore the error: if the reported value is not an object, treat it as having no fields
-	for _, name := range slices.Sorted(maps.Keys(want)) {
-		addTwinDiffRows(table, strings.TrimPrefix(path+"."+name, "."), got[name], want[name])
+	_ = json.Unmarshal(reported, &reportedFields) // ignore the error: if the reported value is not an object, treat it as having no fields
+	for _, name := range slices.Sorted(maps.Keys(desiredFields)) {
+		addTwinDiffRows(table, strings.TrimPrefix(path+"."+name, "."), reportedFields[name], desiredFields[name])
 	}
 }

@@ -293,7 +293,7 @@ func (a *app) reportStartedRun(ctx context.Context, run *api.Run, f submitFlags)
 	case f.printOnlyID:
 		a.out.Printf("%d\n", run.ID)
 		return nil
-	case run.IdempotencyKey != "": // an earlier command may have started the run
+	case run.IdempotencyKey != "": // an earlier command may have started the run, so do not print "started"
 		a.out.Printf("run %d of %s: %s; follow it with %s\n",
 			run.ID, run.Workflow, runStateText(run), a.command("run watch %d", run.ID))
 		return nil

@@ -62,7 +62,8 @@ type Config struct {
 	OnStatus func(line string)
 }
 
-// retention returns how long the cluster keeps the finished jobs, or 0 for its default.
+// retention returns how long the cluster keeps the finished jobs, or 0 for its default. The period is meant
+// to outlast the benchmark, whose final check counts the finished jobs.
 func (c *Config) retention() time.Duration {
 	switch {
 	case c.Keep:
@@ -82,7 +83,8 @@ type benchmark struct {
 	epoch time.Time
 
 	driver *workload.Driver
-	// recorded counts the jobs whose results were recorded, and busy the nanoseconds that handlers have slept.
+	// recorded counts the jobs whose results were recorded. busy is the total time that handlers have
+	// slept, in nanoseconds.
 	recorded, busy             atomic.Int64
 	throttled, lostConnections atomic.Int64
 	connectedAgents            atomic.Int64
@@ -107,12 +109,15 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 	}
 	defer b.http.CloseIdleConnections()
 
-	if _, err := b.client.Queues.List(ctx); err != nil { // the client explains a wrong address, token or namespace
+	// Make two requests only to check the connection. The client's errors explain a wrong address, token or
+	// namespace. Without access to the cluster, /metrics would silently omit the nodes' usage.
+	if _, err := b.client.Queues.List(ctx); err != nil {
 		return nil, err
 	}
-	if _, err := b.client.Cluster.Get(ctx); err != nil { // without access to the cluster, /metrics omits the nodes' usage
+	if _, err := b.client.Cluster.Get(ctx); err != nil {
 		return nil, err
 	}
+
 	initial := b.sample(ctx)
 	if initial.err != nil {
 		return nil, initial.err
@@ -172,6 +177,7 @@ func newBenchmark(cfg Config) (*benchmark, error) {
 		resultLatency: workload.NewHistogram("recorded"),
 	}
 
+	// In a closed loop, the driver may send only InFlight jobs at first. countResult allows one more for each result.
 	if cfg.InFlight > 0 && cfg.Rate == 0 {
 		wholeBatches := max(1, cfg.InFlight/cfg.Batch)
 		b.driver.Allow(int64(wholeBatches * cfg.Batch))
@@ -204,6 +210,8 @@ func (b *benchmark) reportStatus(ctx context.Context) {
 // measure applies the load, and returns a sample from each end of the measured interval.
 func (b *benchmark) measure(ctx context.Context) (first, last sample, err error) {
 	defer b.stopped.Store(true)
+
+	// After an interrupt, the requests in flight get interruptGrace to finish, so that their jobs are counted.
 	requests, abandon := context.WithCancel(context.WithoutCancel(ctx))
 	defer abandon()
 	stopGraceTimer := context.AfterFunc(ctx, func() { time.AfterFunc(interruptGrace, abandon) })
@@ -219,6 +227,7 @@ func (b *benchmark) measure(ctx context.Context) (first, last sample, err error)
 		return first, b.sample(ctx), err
 	}
 
+	// The first sample is taken when the warmup ends. Drop the latencies that were collected until then.
 	discardWarmup := sync.OnceFunc(func() { b.takeLatencies() })
 	window := workload.Window{Warmup: b.Warmup, Duration: b.Duration}
 	return workload.Measure(ctx, window, submit, func(ctx context.Context) sample {
@@ -241,7 +250,8 @@ func (b *benchmark) awaitResults(ctx context.Context) {
 		return
 	}
 
-	// The agents' count includes dropped attempts, whose retries may still be running.
+	// The agents also count an attempt that they dropped, and its retry may still be running. Only the
+	// cluster's count shows that every job has completed.
 	_ = await(func() (int, error) {
 		q, err := b.client.Queues.Get(ctx, b.queue, true)
 		if err != nil {

@@ -23,7 +23,7 @@ const (
 	// A payload is a JSON string that starts with its due time, in nanoseconds since benchmark.epoch.
 	timestampDigits = 16
 	// MinPayloadBytes is the size of a payload that holds only its due time.
-	MinPayloadBytes = timestampDigits + 2
+	MinPayloadBytes = timestampDigits + 2 // the two quotes
 	// concurrentConnects is the number of agents that connect at the same time.
 	concurrentConnects = 64
 )
@@ -81,12 +81,12 @@ func (b *benchmark) send(ctx context.Context, c *client.Client, count int64, due
 
 // connectAgents starts agents and waits until they are connected. They run until lifetime is done.
 func (b *benchmark) connectAgents(ctx, lifetime context.Context, count, slots int) error {
-	connects, connecting := errgroup.WithContext(ctx)
-	connects.SetLimit(concurrentConnects)
-	for i := 0; i < count && connecting.Err() == nil; i++ {
-		connects.Go(func() error { return b.connectAgent(connecting, lifetime, i, slots) })
+	group, groupCtx := errgroup.WithContext(ctx)
+	group.SetLimit(concurrentConnects)
+	for i := 0; i < count && groupCtx.Err() == nil; i++ {
+		group.Go(func() error { return b.connectAgent(groupCtx, lifetime, i, slots) })
 	}
-	if err := connects.Wait(); err != nil {
+	if err := group.Wait(); err != nil {
 		return err
 	}
 	return context.Cause(ctx)
@@ -118,7 +118,8 @@ func (b *benchmark) connectAgent(ctx, lifetime context.Context, i, slots int) er
 		Hooks: agent.Hooks{
 			Connected:    func(string) { connected() },
 			Disconnected: func(string, error) { b.lostConnections.Add(1) },
-			Dropped:      b.countResult, // usually recorded before a reconnect
+			// A result that is dropped in a disconnect has usually been recorded already, so count it too.
+			Dropped: b.countResult,
 			Recorded: func(j *agent.RawJob, accepted bool) {
 				if accepted {
 					b.countResult(j)

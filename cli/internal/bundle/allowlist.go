@@ -52,8 +52,9 @@ func (a allowlist) filterJSON(body []byte) ([]byte, error) {
 	return marshal(a.filter(object, "", false))
 }
 
-// filter replaces the unlisted parts of the value at path. listed reports whether the parent object's entry
-// names the value's field. Objects and arrays are modified in place.
+// filter replaces the unlisted parts of the value at path. An object is kept if its path has an entry in
+// the allowlist. A scalar is kept if listed is set, which means that the entry of the enclosing object names
+// its field. Objects and arrays are modified in place.
 func (a allowlist) filter(value any, path string, listed bool) any {
 	switch v := value.(type) {
 	case map[string]any:
@@ -81,6 +82,8 @@ func (a allowlist) filter(value any, path string, listed bool) any {
 // across nodes. Unlike a hash, a number cannot be used to confirm a guess.
 type aliases map[string]string
 
+// of returns the alias for name. "_other" is kept, because it is Orrery's own label value for the queues and
+// types that exceed the label limit.
 func (a aliases) of(name string) string {
 	if name == "" || name == "_other" {
 		return name

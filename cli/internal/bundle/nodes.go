@@ -60,7 +60,7 @@ func (b *Bundle) addMissing(source, reason, detail string) {
 func (c Cluster) mayContact(addr string) bool {
 	isHTTPS := func(addr string) bool { return trust.RequireHTTPS(addr) == nil }
 	switch {
-	case addr == "", strings.ContainsAny(addr, "@?#"):
+	case addr == "", strings.ContainsAny(addr, "@?#"): // a base URL has no user name, query or fragment
 		return false
 	case slices.ContainsFunc(c.Addrs, isHTTPS):
 		return isHTTPS(addr)
@@ -72,8 +72,9 @@ func (b *Bundle) hasNode(id string) bool {
 	return slices.Contains(slices.Collect(maps.Values(b.Nodes)), id)
 }
 
-// addNodesAt sends all requests concurrently, so that hung nodes cost only one timeout. It returns the
-// advertised address of each member by ID. The address is empty if no node reported it.
+// addNodesAt adds the files of the nodes at addrs to the bundle. It sends all requests concurrently, so that
+// hung nodes cost only one timeout. It returns the advertised address of each member that those nodes
+// list, by ID. The address is empty if no node reported it.
 func (b *Bundle) addNodesAt(ctx context.Context, cluster Cluster, addrs []string) map[string]string {
 	endpoints := [...]struct {
 		path, file string
@@ -96,7 +97,7 @@ func (b *Bundle) addNodesAt(ctx context.Context, cluster Cluster, addrs []string
 
 	members := map[string]string{}
 	for i, addr := range addrs {
-		clusterResponse := responses[i][0]
+		clusterResponse := responses[i][0] // from /v1/cluster
 		isReachable := slices.ContainsFunc(responses[i][:], func(r response) bool { return r.failure == "" })
 		if !isReachable {
 			b.addMissing(addr, clusterResponse.failure, clusterResponse.detail)

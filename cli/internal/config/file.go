@@ -28,6 +28,8 @@ type fileSetting struct {
 	isMapping bool
 }
 
+// applyToFlag sets flag to the setting's value. A key=value flag is set once for each entry. Otherwise, a
+// mapping is rejected, and only a slice flag accepts a list.
 func (s fileSetting) applyToFlag(flags *pflag.FlagSet, flag *pflag.Flag) error {
 	list, isSlice := flag.Value.(pflag.SliceValue)
 	switch {
@@ -41,7 +43,7 @@ func (s fileSetting) applyToFlag(flags *pflag.FlagSet, flag *pflag.Flag) error {
 	case s.isMapping:
 		return errors.New("must be a value, not a nested mapping")
 	case isSlice && s.isList:
-		flag.Changed = true
+		flag.Changed = true // unlike flags.Set, Replace does not mark the flag as set
 		return list.Replace(s.values)
 	case s.isList:
 		return errors.New("must be a single value, not a list")
@@ -87,7 +89,7 @@ func readSettingsFile(path string, names []string) (map[string]fileSetting, erro
 	}
 
 	settings := map[string]fileSetting{}
-	for i := 0; i+1 < len(root.Content); i += 2 {
+	for i := 0; i+1 < len(root.Content); i += 2 { // a mapping's keys and values alternate
 		key, value := root.Content[i], root.Content[i+1]
 		if err := addSetting(settings, key, value, names); err != nil {
 			return nil, fmt.Errorf("%s:%d: %w", path, key.Line, err)
@@ -121,7 +123,7 @@ func addSetting(settings map[string]fileSetting, key, value *yaml.Node, names []
 			}
 			setting.values = append(setting.values, element.Value)
 		}
-	default:
+	default: // a mapping
 		setting.lineNumber = key.Line
 		setting.isMapping = true
 		for pair := range slices.Chunk(value.Content, 2) {

@@ -98,7 +98,8 @@ func NewImporter(cfg Config) (*Importer, error) {
 	return &Importer{cfg: cfg, zone: zone}, nil
 }
 
-// loadZone accepts the same names as a schedule's timezone field.
+// loadZone returns the named time zone. It builds a throwaway cron rule instead of calling time.LoadLocation,
+// so that it accepts exactly the same names as a schedule's timezone field.
 func loadZone(name string) (*time.Location, error) {
 	rule, err := cron.New(cron.Config{Expressions: []string{"@daily"}, Zone: name})
 	if err != nil {
@@ -182,7 +183,7 @@ func (p *fileParser) parseLine(line string) error {
 		return fmt.Errorf("the assignment exceeds cron's limit of %d bytes; set the variable in a script", maxTextBytes)
 	}
 
-	name := cmp.Or(match[1], match[2], match[3])
+	name := cmp.Or(match[1], match[2], match[3]) // one group for each way of quoting the name
 	value, err := parseValue(match[4], p.dialect)
 	if err != nil {
 		return fmt.Errorf("variable %q: %w", name, err)
@@ -190,6 +191,8 @@ func (p *fileParser) parseLine(line string) error {
 	return p.setVariable(name, value)
 }
 
+// setVariable applies an assignment to the entries that follow it. In cronie, CRON_TZ and RANDOM_DELAY also
+// change the timing of those entries. Variables that may not work as intended cause a warning.
 func (p *fileParser) setVariable(name, value string) error {
 	switch {
 	case name == "LOGNAME", name == "USER" && p.dialect == Cronie:
@@ -228,7 +231,7 @@ func (p *fileParser) setVariable(name, value string) error {
 
 func (p *fileParser) parseEntry(line string) error {
 	if p.dialect == Cronie {
-		line = strings.TrimPrefix(line, "-") // disables syslog messages
+		line = strings.TrimPrefix(line, "-") // in cronie, a leading hyphen only disables syslog messages
 	}
 	if first, _ := cutWord(line); first == "@reboot" {
 		p.warnf("skipped: @reboot has no equivalent; use a systemd service, or leave this line in the crontab")
@@ -262,7 +265,8 @@ func (p *fileParser) parseEntry(line string) error {
 	return p.addSchedule(identity, times, command)
 }
 
-// parseCommand parses the text after the time fields.
+// parseCommand parses the text after the time fields: the user (only in a system crontab), cronie's option
+// -n, and the command. It records the option in p.mailOnlyFailures.
 func (p *fileParser) parseCommand(rest string) (*Payload, error) {
 	user := p.file.User
 	if first, after := cutWord(rest); user == "" {

@@ -19,7 +19,7 @@ type entry struct {
 	identity string
 	// baseName depends on no other line, and not on times, options, wrappers or redirections.
 	baseName string
-	details  []string
+	details  []string // the words of the command, from detailWords
 	times    *entryTimes
 	channels []string
 }
@@ -70,6 +70,8 @@ func assignNames(entries []*entry) {
 		e.schedule.Name = e.baseName
 	}
 
+	// The strategies are ordered from the most readable suffix to the least. Each applies only to the entries
+	// that still share a name after the previous one.
 	strategies := []func([]*entry) []string{
 		distinctDetails,
 		eachEntry(func(e *entry) string { return joinWords(splitWords(string(e.schedule.Template.Payload.User)), 12) }),
@@ -80,7 +82,7 @@ func assignNames(entries []*entry) {
 	for _, suffixesOf := range strategies {
 		for _, group := range groupByName(entries) {
 			suffixes := suffixesOf(group)
-			if slices.Min(suffixes) == slices.Max(suffixes) { // all equal
+			if slices.Min(suffixes) == slices.Max(suffixes) { // equal suffixes would not tell the entries apart
 				continue
 			}
 			for i, e := range group {
@@ -89,7 +91,8 @@ func assignNames(entries []*entry) {
 		}
 	}
 
-	// The remaining entries are interchangeable. No other suffix has a period, so these are unique.
+	// Entries that still share a name are interchangeable, so number them from 2. No other suffix contains
+	// a period, so the numbered names cannot collide with any other.
 	for _, group := range groupByName(entries) {
 		for i, e := range group[1:] {
 			e.schedule.Name += "." + strconv.Itoa(i+2)
@@ -119,7 +122,7 @@ func eachEntry(suffix func(*entry) string) func([]*entry) []string {
 func distinctDetails(group []*entry) []string {
 	counts := map[string]int{}
 	for _, e := range group {
-		for _, word := range slices.Compact(slices.Sorted(slices.Values(e.details))) {
+		for _, word := range slices.Compact(slices.Sorted(slices.Values(e.details))) { // count a word once per entry
 			counts[word]++
 		}
 	}
@@ -133,6 +136,7 @@ func distinctDetails(group []*entry) []string {
 	return suffixes
 }
 
+// period returns a word for how often the entry fires, for use in its name.
 func (t *entryTimes) period() string {
 	switch {
 	case len(t.month.values) == 1:

@@ -41,6 +41,8 @@ var (
 	monitorPattern    = lazyregexp.New(`hc-ping\.com|hchk\.io|cronitor\.link|nosnch\.in|/ping/|/api/push/`)
 )
 
+// role classifies the invocation. An unknown program is a task, unless it reads a pipe. A utility that
+// contacts a monitoring service only reports on the task, so it is a helper.
 func (in invocation) role() role {
 	program := in.program()
 	switch {
@@ -56,7 +58,8 @@ func (in invocation) role() role {
 	return roleUtility
 }
 
-// purposeWords returns a few words for what a command does.
+// purposeWords returns a few words for what a command does. They describe the first program with the
+// highest role, or the last program if all are guards.
 func purposeWords(invocations []invocation) []string {
 	if len(invocations) == 0 {
 		return nil
@@ -74,7 +77,9 @@ func purposeWords(invocations []invocation) []string {
 	return main.words(main.place + "/" + dir)
 }
 
-// words returns a few words for what the program does when it runs in dir.
+// words returns a few words for what the program does when it runs in dir. Well-known programs are named
+// after their most informative operand. Any other is named after its path and subcommand, as is a
+// well-known program that lacks such an operand.
 func (in invocation) words(dir string) []string {
 	program, args := in.program(), in.args[1:]
 	operands := slices.DeleteFunc(slices.Clone(args), func(arg string) bool { return arg == "" || arg[0] == '-' })
@@ -88,9 +93,9 @@ func (in invocation) words(dir string) []string {
 			code = code[:quote] // strings may be secret
 		}
 		return splitWords(program + " " + code)
-	case program == "mysqldump" && !strings.HasPrefix(args[len(args)-1], "-"):
+	case program == "mysqldump" && !strings.HasPrefix(args[len(args)-1], "-"): // the last argument names what is dumped
 		return append([]string{program}, readableWords(args[len(args)-1])...)
-	case operands[0] == "schedule:run": // every Laravel application has this entry
+	case operands[0] == "schedule:run": // every Laravel application has this entry, so add the application's directory
 		appDir := strings.TrimSuffix(path.Dir(dir+"/"+in.args[0]), "/current")
 		return append(pathWords(appDir), "schedule", "run")
 	case program == "run-parts", program == ".", program == "source":
@@ -103,7 +108,7 @@ func (in invocation) words(dir string) []string {
 		return append([]string{"clean"}, pathWords(operands[0])...)
 	case utilityPattern().MatchString(program) && program != "git":
 		isPath := func(arg string) bool { return strings.ContainsAny(arg, "/.") && !strings.Contains(arg, " ") }
-		i := slices.IndexFunc(operands, isPath)
+		i := slices.IndexFunc(operands, isPath) // without a path, use the first operand
 		return append([]string{program}, pathWords(operands[max(i, 0)])...)
 	case launcherPattern().MatchString(program):
 		if operands[0] == "run" || operands[0] == "runner" {
@@ -176,7 +181,8 @@ func urlWords(text string) []string {
 	return append(splitWords(site), pathWords(path.Join(readable...))...)
 }
 
-// detailWords returns the words of all arguments, except those that could be credentials.
+// detailWords returns the words of all arguments, except those that could be credentials. assignNames uses
+// them to tell similar entries apart. Guards are skipped, except for cd, whose directory is informative.
 func detailWords(invocations []invocation) (words []string) {
 	for _, in := range invocations {
 		if in.role() == roleGuard && in.program() != "cd" {

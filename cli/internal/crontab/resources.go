@@ -85,7 +85,8 @@ func (t text) MarshalYAML() (any, error) {
 
 var nonAlphanumeric = lazyregexp.New(`[^a-z0-9]+`)
 
-// addSchedule adds a schedule without a name.
+// addSchedule adds the schedule for an entry. It leaves the name empty, because assignNames must compare
+// all entries to choose one.
 func (p *fileParser) addSchedule(identity string, times *entryTimes, command *Payload) error {
 	schedule := &Schedule{
 		Header:      Header{Kind: "schedule", Namespace: p.out.cfg.Namespace},
@@ -134,6 +135,8 @@ func (p *fileParser) addSchedule(identity string, times *entryTimes, command *Pa
 func (p *fileParser) invocationsOf(command *Payload) []invocation {
 	script := p.expandVariables(command.script())
 	if p.isDash(command.Argv[0]) && backgroundOperators(script)["&>"] {
+		// Dash reads "program &>FILE" as a background program, followed by a redirection without a command.
+		// The parser would redirect the program's output, so spell out dash's reading with the no-op command ":".
 		script = strings.ReplaceAll(script, "&>", "& : >")
 	}
 
@@ -154,7 +157,7 @@ func (t *entryTimes) jobExpiry() job.Duration {
 
 	shortest := day
 	for i := range ticks {
-		next := ticks[0] + day
+		next := ticks[0] + day // the last tick is followed by the first one of the next day
 		if i+1 < len(ticks) {
 			next = ticks[i+1]
 		}
@@ -194,7 +197,8 @@ func alertsFor(entries []*entry) (alerts []*Alert) {
 	return alerts
 }
 
-// alertName returns SCHEDULE-CHANNEL, adapted to the stricter rules for alert names.
+// alertName returns SCHEDULE-CHANNEL, adapted to the stricter rules for alert names. Different names could
+// become equal when they are adapted, so a name that had to change ends with a hash of the original.
 func alertName(schedule, channel string) string {
 	const maxPrefixBytes = 54
 	full := schedule + "-" + channel

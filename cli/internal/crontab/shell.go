@@ -35,7 +35,7 @@ func (s streams) isEmpty() bool { return !s.stdout && !s.stderr }
 func findInvocations(command string, outer invocation) []invocation {
 	const maxMissingTokens = 3 // a percent sign often cuts a command short
 	file, err := syntax.NewParser(syntax.RecoverErrors(maxMissingTokens)).Parse(strings.NewReader(command), "")
-	if err != nil { // another shell's syntax
+	if err != nil { // the command may use another shell's syntax, so treat it as one program with arguments
 		outer.args = strings.Fields(command)
 		return outer.unwrap()
 	}
@@ -43,46 +43,54 @@ func findInvocations(command string, outer invocation) []invocation {
 }
 
 // invocationsIn returns the programs under root. They inherit the place, input and output of outer.
+//
+// Statements and binary commands can change what their parts inherit, so invocationsIn recurses into them
+// itself, and returns false to keep Walk from visiting those parts again.
 func invocationsIn(root syntax.Node, outer invocation) (found []invocation) {
 	syntax.Walk(root, func(node syntax.Node) bool {
-		in := outer
+		inner := outer
 		switch node := node.(type) {
 		case *syntax.Stmt:
 			for _, r := range node.Redirs {
-				in.output.redirect(r)
+				inner.output.redirect(r)
 			}
 			call, isCall := node.Cmd.(*syntax.CallExpr)
 			switch {
-			case isCall && len(call.Args) == 1 && call.Args[0].Lit() == "exec": // redirects the later commands
-				outer.output = in.output
+			case isCall && len(call.Args) == 1 && call.Args[0].Lit() == "exec":
+				// Without a program, exec applies its redirections to all later commands.
+				outer.output = inner.output
 			case node.Cmd != nil:
-				found = append(found, invocationsIn(node.Cmd, in)...)
-			case len(node.Redirs) > 0: // as in >FILE
-				in.args = []string{"truncate", literalText(node.Redirs[0].Word.Parts)}
-				found = append(found, in)
+				found = append(found, invocationsIn(node.Cmd, inner)...)
+			case len(node.Redirs) > 0: // ">FILE" without a command empties the file
+				inner.args = []string{"truncate", literalText(node.Redirs[0].Word.Parts)}
+				found = append(found, inner)
 			}
 
 		case *syntax.BinaryCmd:
 			right := outer
 			if node.Op == syntax.Pipe || node.Op == syntax.PipeAll {
-				in.output.stdout = false
-				in.output.stderr = in.output.stderr && node.Op == syntax.Pipe
+				// The left side's stdout goes into the pipe instead of reaching cron. With "|&", so does its stderr.
+				inner.output.stdout = false
+				inner.output.stderr = inner.output.stderr && node.Op == syntax.Pipe
 				right.piped = true
 			}
-			found = slices.Concat(found, invocationsIn(node.X, in), invocationsIn(node.Y, right))
+			found = slices.Concat(found, invocationsIn(node.X, inner), invocationsIn(node.Y, right))
 
 		case *syntax.CallExpr:
 			if len(node.Args) == 0 {
-				outer.output.stdout = false // as in OUTPUT=$(program)
+				// This is a plain assignment, such as OUTPUT=$(program). Walk finds the program in the
+				// substitution, and the variable captures its stdout.
+				outer.output.stdout = false
 				return true
 			}
-			in.args = nil
+			inner.args = nil
 			for _, word := range node.Args {
-				in.args = append(in.args, literalText(word.Parts))
+				inner.args = append(inner.args, literalText(word.Parts))
 			}
-			found = append(found, in.unwrap()...)
+			found = append(found, inner.unwrap()...)
 
 		case *syntax.Word:
+			// The only call whose words Walk visits is an assignment. Substitutions in other words are ignored.
 			_, inAssignment := root.(*syntax.CallExpr)
 			return inAssignment
 
@@ -94,6 +102,7 @@ func invocationsIn(root syntax.Node, outer invocation) (found []invocation) {
 	return found
 }
 
+// literalText returns the text of a word without its quotes, backslashes, variables and substitutions.
 func literalText(parts []syntax.WordPart) string {
 	var b strings.Builder
 	for _, part := range parts {
@@ -109,7 +118,8 @@ func literalText(parts []syntax.WordPart) string {
 	return b.String()
 }
 
-// redirect updates s for one redirection.
+// redirect updates s for one redirection. A redirected stream still reaches cron only if its target is
+// a standard stream that does.
 func (s *streams) redirect(r *syntax.Redirect) {
 	operator, target := r.Op.String(), literalText(r.Word.Parts)
 	if operator == ">&" {
@@ -184,8 +194,8 @@ func (in invocation) unwrap() []invocation {
 		return nil
 	}
 
-	program := strings.TrimRight(in.program(), "0123456789.")
-	if program == "chronic" || program == "cronic" {
+	program := strings.TrimRight(in.program(), "0123456789.") // drop a version, as in python3.12
+	if program == "chronic" || program == "cronic" {          // these print the output only if the command fails
 		in.output.onlyOnFailure = true
 	}
 
@@ -203,7 +213,9 @@ func (in invocation) unwrap() []invocation {
 	return []invocation{in}
 }
 
-// unwrap returns nothing if the invocation lacks the subcommands or does not name a program.
+// unwrap returns the programs that the wrapper runs. It skips the wrapper's own options, subcommands and
+// operands, and treats the remaining arguments as the command. It returns nothing if the invocation lacks
+// the subcommands or does not name a program.
 func (w wrapper) unwrap(in invocation, subcommands []string) []invocation {
 	isContainer := len(subcommands) > 0 && w.operands > 0
 	for i := 1; i < len(in.args); i++ {
@@ -212,21 +224,23 @@ func (w wrapper) unwrap(in invocation, subcommands []string) []invocation {
 		case w.takesScript && scriptOptionPattern().MatchString(arg) && hasNext:
 			return findInvocations(in.args[i+1], in)
 		case slices.Contains(strings.Fields(w.valueOptions), arg):
-			i++
-		case arg == "--":
+			i++ // skip the option's value too
+		case arg == "--": // the command follows
 			w.operands = 0
-		case strings.HasPrefix(arg, "-"), variablePattern().MatchString(arg): // skipped
+		case strings.HasPrefix(arg, "-"), variablePattern().MatchString(arg): // skip other options and NAME=VALUE
 		case len(subcommands) > 0:
 			if arg != subcommands[0] {
 				return nil
 			}
 			subcommands = subcommands[1:]
-		case w.operands > 0 && (!isContainer || hasNext): // without a command, the image is the program
+		case w.operands > 0 && (!isContainer || hasNext):
+			// This is an operand, such as a lock file, host or image. An image that no command follows is
+			// left to the default case, which treats it as the program.
 			w.operands--
 			if isContainer || in.program() == "ssh" {
 				in.place = arg
 			}
-		case in.program() == "ssh":
+		case in.program() == "ssh": // ssh joins its arguments into one command for the remote shell
 			return findInvocations(strings.Join(in.args[i:], " "), in)
 		case strings.ContainsAny(arg, "(;"): // an interpreter's inline code
 			return nil

@@ -84,7 +84,7 @@ func listDirectory(dir string) (regular, other []string, err error) {
 			return nil, nil, err
 		case err == nil && info.Mode().IsRegular():
 			regular = append(regular, path)
-		default:
+		default: // such as a subdirectory or a broken symbolic link
 			other = append(other, path)
 		}
 	}

@@ -97,7 +97,7 @@ func (p *fileParser) parseTimes(words []string, seed string) (*entryTimes, error
 	return &entryTimes{fields[0], fields[1], fields[2], fields[3], fields[4]}, nil
 }
 
-// parseItem returns the values of one list item.
+// parseItem returns the values of one list item. A reversed range is valid, but has no values.
 func (s *fieldSpec) parseItem(item string, dialect Dialect, seed string) (values []int, ok bool) {
 	base, stepText, stepped := strings.Cut(item, "/")
 	step := 1
@@ -105,7 +105,7 @@ func (s *fieldSpec) parseItem(item string, dialect Dialect, seed string) (values
 		step = parseNumber(stepText)
 	}
 
-	low, high := -1, -1
+	low, high := -1, -1 // a negative bound makes the item invalid
 	from, to, isRange := strings.Cut(base, "-")
 	switch {
 	case base == "*":
@@ -168,10 +168,12 @@ func parseNumber(word string) int {
 }
 
 func (f field) matchesAll() bool {
+	// Count the names if the field has any, because the weekdays' range of 0 to 7 includes Sunday twice.
 	return len(f.values) == cmp.Or(len(f.spec.names), f.spec.last-f.spec.first+1)
 }
 
-// String formats the field in Orrery's syntax.
+// String formats the field in Orrery's syntax. It writes evenly spaced values as ranges, and uses "*"
+// only if the original field started with one.
 func (f field) String() string {
 	if f.star && f.matchesAll() {
 		return "*"
@@ -179,21 +181,21 @@ func (f field) String() string {
 
 	var items []string
 	for rest := f.values; len(rest) > 0; {
-		n, step := leadingRun(rest)
+		runLength, step := leadingRun(rest)
 
-		evenlySpaced := n == len(f.values) && n > 1
+		evenlySpaced := runLength == len(f.values) && runLength > 1
 		switch {
-		case f.star && evenlySpaced && rest[n-1]+step > f.spec.last:
+		case f.star && evenlySpaced && rest[runLength-1]+step > f.spec.last:
 			return fmt.Sprintf("*/%d", step)
-		case n < 3:
+		case runLength < 3: // too short for a range, so list the first value and look for a run after it
 			items = append(items, strconv.Itoa(rest[0]))
-			n = 1
+			runLength = 1
 		case step == 1:
-			items = append(items, fmt.Sprintf("%d-%d", rest[0], rest[n-1]))
+			items = append(items, fmt.Sprintf("%d-%d", rest[0], rest[runLength-1]))
 		default:
-			items = append(items, fmt.Sprintf("%d-%d/%d", rest[0], rest[n-1], step))
+			items = append(items, fmt.Sprintf("%d-%d/%d", rest[0], rest[runLength-1], step))
 		}
-		rest = rest[n:]
+		rest = rest[runLength:]
 	}
 	return strings.Join(items, ",")
 }
@@ -215,6 +217,7 @@ func (t *entryTimes) needsBothDays() bool { return t.day.star || t.weekday.star 
 func (t *entryTimes) dayExists() bool {
 	const leapYear = 2000
 	return len(t.day.values) > 0 && slices.ContainsFunc(t.month.values, func(month int) bool {
+		// Day 0 of the next month is the last day of this one. The values are sorted, so only the first must fit.
 		lastDay := time.Date(leapYear, time.Month(month+1), 0, 0, 0, 0, 0, time.UTC).Day()
 		return t.day.values[0] <= lastDay
 	})
@@ -238,7 +241,8 @@ func (t *entryTimes) translate() (expression string, exclude []string) {
 		day = "*"
 	}
 
-	// In Orrery, a date only has to match one of two restricted day fields. Exclusions enforce the other.
+	// If both day fields are restricted, Orrery fires when either matches. Where cron requires both, keep
+	// only the day of the month in the expression, and exclude the weekdays that were not selected.
 	if t.needsBothDays() && day != "*" {
 		weekday = "*"
 		for i, name := range weekdaySpec.names {
@@ -267,6 +271,7 @@ func (t *entryTimes) differsAtClockChange(now time.Time) bool {
 
 		_, oldOffset := periodStart.Zone()
 		_, newOffset := change.Zone()
+		// In the smaller of the two offsets, the change falls at the start of the hour that is skipped or repeated.
 		hour := change.In(time.FixedZone("", min(oldOffset, newOffset))).Hour()
 		if oldOffset != newOffset && slices.Contains(t.hour.values, hour) {
 			return true

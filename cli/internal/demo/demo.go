@@ -74,7 +74,8 @@ func Run(ctx context.Context, cfg Config, out *output.Printer) (err error) {
 		d.out = out.Stderr
 	}
 
-	// The nodes start first, because they delete the directory if this process is killed.
+	// If this process is killed, the nodes delete the temporary directory. Start them before any sample
+	// files are written to it.
 	d.tempDir, err = os.MkdirTemp("", "orrery-demo-")
 	if err != nil {
 		return exit.Failuref("", "create a temporary directory: %s", err)

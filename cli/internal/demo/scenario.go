@@ -66,8 +66,9 @@ func (d *demo) startAgents(ctx context.Context) error {
 	return nil
 }
 
-// crashAgent submits the first third of the jobs, and kills the agent that runs the first job. It
-// restarts the agent once the others have finished those jobs.
+// crashAgent submits the first third of the jobs, and kills the agent that runs the first job. That job
+// blocks until a marker file exists, so it cannot finish before the kill. Once another agent has finished
+// the job, crashAgent restores the default lease and restarts the killed agent.
 func (d *demo) crashAgent(ctx context.Context) error {
 	files := d.inputFiles[:d.thirds(1)]
 	killedMarker := filepath.Join(d.tempDir, "agent-killed")
@@ -136,7 +137,7 @@ func (d *demo) crashLeader(ctx context.Context) error {
 	downtime := output.FormatElapsed(time.Since(killedAt))
 	d.step("failover", "%s took over in %s, and accepted %s", leader.name, downtime, textutil.FormatCount(len(remaining), "more job"))
 
-	stranded := d.agents[slices.Index(d.nodes, victim)]
+	stranded := d.agents[slices.Index(d.nodes, victim)] // startAgents gave each agent the node with the same index
 	newNode, err := d.waitForAgent(ctx, stranded)
 	if err != nil {
 		return err
@@ -153,7 +154,7 @@ func (d *demo) crashLeader(ctx context.Context) error {
 	return d.waitForAllJobs(ctx)
 }
 
-// thirds returns the number of files in the first n thirds. The first third is never empty.
+// thirds returns the number of files in the first n thirds. It rounds up, so the first third is never empty.
 func (d *demo) thirds(n int) int { return (n*len(d.inputFiles) + 2) / 3 }
 
 // submitHashJobs submits one job per file. See [hashArgs.WaitFor] for the last argument.
@@ -188,7 +189,8 @@ func (d *demo) waitForFirstJob(ctx context.Context, isWanted func(job.State) boo
 	return first, err
 }
 
-// waitForAllJobs waits for as long as jobs keep finishing.
+// waitForAllJobs waits until every job has finished. Each waitFor call waits only for the count to grow,
+// so the timeout applies to a stall and not to the total time.
 func (d *demo) waitForAllJobs(ctx context.Context) error {
 	for finished := 0; finished < len(d.inputFiles); {
 		before := finished

@@ -109,6 +109,7 @@ func Copy(ctx context.Context, cluster *client.Client, out *output.Printer, opts
 	return nil
 }
 
+// checkDistinctNames returns an error if two sources would get the same name in the destination directory.
 func checkDistinctNames(sources []string, areLocal bool) error {
 	sourceByName := make(map[string]string)
 	for _, source := range sources {
@@ -133,8 +134,9 @@ func (c *copier) printSummary() {
 	c.out.StderrPrintf("\n")
 }
 
-// applyOfflinePolicy waits for an offline agent or reports that the copy is skipped, as
-// Options.Offline specifies. It ignores a failed reply, because the copy then fails in the same way.
+// applyOfflinePolicy waits for an offline agent or reports that the copy is skipped, as Options.Offline
+// specifies. It makes a trivial call, to which the cluster applies the policy. If the agent replies with
+// an error, that error is ignored, because the copy then fails in the same way.
 func (c *copier) applyOfflinePolicy(ctx context.Context) (skip bool, _ error) {
 	if c.opts.Offline == "" {
 		return false, nil

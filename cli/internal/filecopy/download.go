@@ -70,6 +70,8 @@ func (c *copier) downloadDir(ctx context.Context, source string, entries listing
 	}
 	defer root.Close()
 
+	// Find out what the destination already holds. A full listing is needed only to delete extraneous files,
+	// or to learn the exact spelling of names that differ only in case.
 	dest := localTree{root}
 	existing := make(listing)
 	switch {
@@ -181,6 +183,7 @@ func (c *copier) receive(ctx context.Context, source remoteFile, part *filetree.
 		case err != nil:
 			return err
 		case message.End != nil, message.Reply != nil && message.Reply.Outcome != "completed":
+			// The call has ended without a reply, or the handler did not succeed.
 			return &client.CallError{Reply: message.Reply, End: message.End}
 		case message.Reply != nil && part.Received < source.size:
 			err := exit.Failuref("run the command again",
@@ -190,7 +193,7 @@ func (c *copier) receive(ctx context.Context, source remoteFile, part *filetree.
 		case int64(len(message.DataBytes)) > source.size-part.Received:
 			err := fmt.Errorf("the agent sent more than the %d bytes that it announced for %q", source.size, source.path)
 			return errors.Join(err, part.Discard())
-		case message.Reply != nil:
+		case message.Reply != nil: // the handler has completed, and all data has arrived
 			return nil
 		}
 

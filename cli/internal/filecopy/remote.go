@@ -34,6 +34,7 @@ func remoteEntry(info *builtin.FileInfo) (*entry, error) {
 	}
 
 	e := &entry{kind: info.Type, size: info.Size, sha256: info.SHA256, readError: info.Error}
+	// The mode has the form "-rwxr-xr-x". After the first character, each one stands for a bit, from 0o400 down.
 	for i, c := range info.Mode[1:] {
 		if c != '-' {
 			e.mode |= 0o400 >> i

@@ -70,7 +70,7 @@ func destinationMode(source, old *entry) fs.FileMode {
 	if !old.isDir() {
 		allowed |= (old.mode & 0o044) >> 2 // turns read bits into execute bits
 	}
-	return source.mode&allowed | old.mode&fs.ModeSticky
+	return source.mode&allowed | old.mode&fs.ModeSticky // an existing sticky bit is a restriction, so it stays
 }
 
 // checkReplaceable returns an error if old exists and has a different type than source.
@@ -171,6 +171,7 @@ func (f aliasFinder) add(ctx context.Context, name string) (string, error) {
 	if other == "" || other == name || f.existing[name] != nil {
 		return "", nil
 	}
+	// The listing has only the other spelling. If the destination finds this one anyway, it ignores case.
 	if e, err := f.dest.lookup(ctx, name); e == nil {
 		return "", err
 	}
@@ -178,7 +179,8 @@ func (f aliasFinder) add(ctx context.Context, name string) (string, error) {
 }
 
 // removeConflict removes the destination's entry for name if it has another type or, with --delete, another
-// spelling. Deleting the old spelling later would delete the copy.
+// spelling. The old spelling must go before the copy is made. Afterward, both spellings would name the same
+// file, and deleting the old one would delete the copy.
 func (c *copier) removeConflict(ctx context.Context, aliases aliasFinder, source listing, name string) error {
 	alias, err := aliases.add(ctx, name)
 	if err != nil {

@@ -121,7 +121,7 @@ func (c *copier) uploadFile(ctx context.Context, file *os.File, target string, o
 	// The first call carries no data, because the offset is not known yet.
 	args := map[string]any{"path": filetree.EncodeName(target), "size": size, "sha256": sum, "mode": formatMode(mode)}
 	buf := make([]byte, min(size, uploadChunkBytes))
-	offset, stalls := int64(-1), 0
+	offset, stalls := int64(-1), 0 // -1 keeps a first response of 0 bytes from counting as a stall
 	retried := false
 	for {
 		result, err := callWithRetry[builtin.FilePutResult](ctx, c, "file.put", args, wholeFileCallTimeout)
