@@ -81,12 +81,15 @@ func (a *app) retryFromStep(cmd *cobra.Command, args []string, req api.JobRetryR
 		return err
 	}
 	if !a.out.JSONMode {
-		err = a.showRetryPlan(plan)
-	} else if dryRun {
-		err = a.out.PrintJSON(plan)
+		if err := a.showRetryPlan(plan); err != nil {
+			return err
+		}
 	}
-	if err != nil || dryRun {
-		return err
+	if dryRun && a.out.JSONMode {
+		return a.out.PrintJSON(plan)
+	}
+	if dryRun {
+		return nil
 	}
 
 	if !confirmed {

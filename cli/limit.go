@@ -66,7 +66,8 @@ func newLimitLsCmd(a *app) *cobra.Command {
   orrery limit ls tenant:`,
 		Args: requireArgCount(0, 1, "at most one key prefix"),
 		RunE: withArgs(func(ctx context.Context, args []string) error {
-			limits, more, err := a.client.Limits.List(ctx, strings.Join(args, ""))
+			prefix := strings.Join(args, "") // there is at most one argument
+			limits, more, err := a.client.Limits.List(ctx, prefix)
 			err = output.ListFormat[api.Limit]{
 				Header: []string{"KEY", "CONCURRENCY", "RATE", "WEIGHT", "IN USE", "WAITING", "DECLARED", "DESCRIPTION"},
 				RowCells: func(limit api.Limit) []any {
@@ -118,13 +119,15 @@ func effectiveLimitTexts(limit *api.Limit) (concurrency, rate string) {
 // the tenant's running jobs.
 func limitRunningText(keyUsage *api.KeyUsage) string {
 	running := keyUsage.RunningUnits
-	if keyUsage.Concurrency == 0 {
-		for _, usage := range keyUsage.TenantUsageByQueue {
-			running += usage.RunningJobs
-		}
-		if len(keyUsage.TenantUsageByQueue) == 0 && running == 0 {
-			return ""
-		}
+	if keyUsage.Concurrency != 0 {
+		return fmt.Sprint(running)
+	}
+	if len(keyUsage.TenantUsageByQueue) == 0 && running == 0 {
+		return ""
+	}
+
+	for _, usage := range keyUsage.TenantUsageByQueue {
+		running += usage.RunningJobs
 	}
 	return fmt.Sprint(running)
 }

@@ -81,7 +81,8 @@ func (a *app) runWithRestartOnResync(ctx context.Context, run func() error) erro
 // runNode runs a node once, without restarting it, and calls body when it is ready. If the node fails,
 // runNode returns a *nodeExitError.
 func (a *app) runNode(ctx context.Context, cfg server.Config, body func(context.Context, *server.Server) error) error {
-	cfg.Tracing.FromEnvironment = cfg.ReadOnlyAt.IsZero()
+	isOpenBackup := !cfg.ReadOnlyAt.IsZero()
+	cfg.Tracing.FromEnvironment = !isOpenBackup
 	a.notifySystemd("STATUS=Opening the database")
 	srv, err := a.newServer(cfg)
 	a.markStarted()

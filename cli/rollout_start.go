@@ -101,14 +101,15 @@ func (f *rolloutStartFlags) register(cmd *cobra.Command) {
 }
 
 func (f *rolloutStartFlags) check(cmd *cobra.Command, args []string) error {
+	hasCommand, hasWorkflow := len(args) > 0, f.req.Workflow != ""
 	switch {
 	case f.req.Match == "":
 		return exit.Usagef("--on is required").WithHint("select agents with --on env=prod, or all agents with --on 'id=*'")
-	case len(args) > 0 && cmd.ArgsLenAtDash() != 0:
+	case hasCommand && cmd.ArgsLenAtDash() != 0:
 		return exit.Usagef("unexpected argument %q", args[0]).WithHint("put the command after --, or name a workflow with --workflow")
-	case (len(args) > 0) == (f.req.Workflow != ""):
+	case hasCommand == hasWorkflow:
 		return exit.Usagef("specify either a command after --, or --workflow")
-	case f.req.Workflow == "" && (f.input != "" || len(f.inputValues) > 0):
+	case !hasWorkflow && (f.input != "" || len(f.inputValues) > 0):
 		return exit.Usagef("--input and --set require --workflow")
 	}
 	return flagtypes.RejectExplicitZero(cmd, "timeout", "unreachable-after")

@@ -149,7 +149,8 @@ func (p *rolloutProgress) print(status *rolloutStatus) {
 	}
 
 	p.printIfChanged("status", name, p.app.rolloutWaitText(run))
-	if time.Since(p.lastPrintedAt) >= quietPeriod && p.lastPrinted["status"] == "" {
+	isWaitExplained := p.lastPrinted["status"] != ""
+	if time.Since(p.lastPrintedAt) >= quietPeriod && !isWaitExplained {
 		p.printIfChanged("slow", name, p.app.slowTargetsText(status))
 	}
 }

@@ -137,20 +137,11 @@ func (a *app) showRun(run *api.Run, reasons []string, now time.Time) error {
 		cause = strings.TrimSpace(run.Cause.Kind + " " + run.Cause.Name + " " + run.Cause.ID)
 	}
 
-	reason := run.Reason
-	if run.Error != nil {
-		if strings.Contains(run.Error.Message, ": "+reason) { // the error of a cancelled retry repeats the reason
-			reason = ""
-		}
-		reason = strings.TrimSuffix(reason, "; ") + "; " + runErrorText(run.Error)
-		reason = strings.TrimPrefix(reason, "; ")
-	}
-
 	err := a.out.PrintFields(
 		"run", run.ID,
 		"workflow", fmt.Sprintf("%s, version %d", run.Title, run.Version),
 		"state", runStateText(run),
-		"reason", reason,
+		"reason", runReasonText(run),
 		"waiting", strings.Join(reasons, "\n"),
 		"started by", cause,
 		"parent", parentText(run.ParentJob),
@@ -181,6 +172,21 @@ func (a *app) showRun(run *api.Run, reasons []string, now time.Time) error {
 		a.out.PrintSection("output", omittedOutputText)
 	}
 	return a.out.Err()
+}
+
+// runReasonText joins the reason that was recorded on a run and the run's error. It omits the reason if
+// the error repeats it, as the error of a cancelled retry does.
+func runReasonText(run *api.Run) string {
+	if run.Error == nil {
+		return run.Reason
+	}
+
+	reason := run.Reason
+	if strings.Contains(run.Error.Message, ": "+reason) {
+		reason = ""
+	}
+	text := strings.TrimSuffix(reason, "; ") + "; " + runErrorText(run.Error)
+	return strings.TrimPrefix(text, "; ")
 }
 
 const omittedOutputText = "the output was discarded because it is too large, or because a job's result was discarded"

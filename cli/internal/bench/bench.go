@@ -134,20 +134,24 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 		return nil, err
 	}
 
-	first, last, err := b.measure(ctx)
+	first, last, measureErr := b.measure(ctx)
 	finishErr := b.finish(lifetime)
-	if err != nil && ctx.Err() == nil {
-		return nil, err
+	if measureErr != nil && ctx.Err() == nil {
+		return nil, measureErr
 	}
 
 	report := b.report(initial, first, last)
-	if err != nil { // an abandoned request may have created jobs, so the final check proves nothing
+	if measureErr != nil {
+		// The benchmark was interrupted. A request that it abandoned may have created jobs that were never
+		// acknowledged, so a wrong count in finishErr proves nothing.
 		return report, context.Cause(ctx)
 	}
+
+	var idleErr error
 	if b.Connections == 0 && report.LostConnections > 0 {
-		err = fmt.Errorf("lost %d connections of idle agents", report.LostConnections)
+		idleErr = fmt.Errorf("lost %d connections of idle agents", report.LostConnections)
 	}
-	return report, cmp.Or(finishErr, context.Cause(ctx), first.err, last.err, err)
+	return report, cmp.Or(finishErr, context.Cause(ctx), first.err, last.err, idleErr)
 }
 
 func newBenchmark(cfg Config) (*benchmark, error) {
@@ -250,7 +254,7 @@ func (b *benchmark) awaitResults(ctx context.Context) {
 		return
 	}
 
-	// The agents also count an attempt that they dropped, and its retry may still be running. Only the
+	// The agents also count an attempt that was dropped, and its retry may still be running. Only the
 	// cluster's count shows that every job has completed.
 	_ = await(func() (int, error) {
 		q, err := b.client.Queues.Get(ctx, b.queue, true)

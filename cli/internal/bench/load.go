@@ -118,7 +118,7 @@ func (b *benchmark) connectAgent(ctx, lifetime context.Context, i, slots int) er
 		Hooks: agent.Hooks{
 			Connected:    func(string) { connected() },
 			Disconnected: func(string, error) { b.lostConnections.Add(1) },
-			// A result that is dropped in a disconnect has usually been recorded already, so count it too.
+			// If an attempt is dropped, its result was usually recorded before the agent reconnected, so count it too.
 			Dropped: b.countResult,
 			Recorded: func(j *agent.RawJob, accepted bool) {
 				if accepted {

@@ -269,7 +269,8 @@ func (p *fileParser) parseEntry(line string) error {
 // -n, and the command. It records the option in p.mailOnlyFailures.
 func (p *fileParser) parseCommand(rest string) (*Payload, error) {
 	user := p.file.User
-	if first, after := cutWord(rest); user == "" {
+	first, after := cutWord(rest)
+	if hasUserColumn := user == ""; hasUserColumn {
 		user, rest = first, after
 		if !userPattern().MatchString(user) || rest == "" {
 			return nil, errors.New("expected a user and a command after the time fields; if the crontab has no user column, pass --user")

@@ -83,12 +83,12 @@ func purposeWords(invocations []invocation) []string {
 func (in invocation) words(dir string) []string {
 	program, args := in.program(), in.args[1:]
 	operands := slices.DeleteFunc(slices.Clone(args), func(arg string) bool { return arg == "" || arg[0] == '-' })
-	codeIndex := 1 + slices.IndexFunc(args, func(arg string) bool { return arg == "-c" || arg == "-e" || arg == "-r" })
+	codeOption := slices.IndexFunc(args, func(arg string) bool { return arg == "-c" || arg == "-e" || arg == "-r" })
 
 	switch {
-	case len(operands) == 0:
-	case inlineCodePattern().MatchString(program) && codeIndex > 0 && codeIndex < len(args):
-		code := args[codeIndex]
+	case len(operands) == 0: // use the path
+	case inlineCodePattern().MatchString(program) && codeOption >= 0 && codeOption+1 < len(args):
+		code := args[codeOption+1]
 		if quote := strings.IndexAny(code, `'"`); quote >= 0 {
 			code = code[:quote] // strings may be secret
 		}

@@ -50,9 +50,10 @@ func Find(path string, dialect Dialect, defaultUser string) (files []File, ignor
 		isSystem := systemPathPattern().MatchString(filepath.ToSlash(absolute))
 		isSpool := spoolPathPattern().MatchString(filepath.ToSlash(absolute))
 		inCronDirectory := isSystem || isSpool || info.IsDir()
+		isBackup := inCronDirectory && backupNamePattern().MatchString(name)
+		isRejectedByDebian := isSystem && dialect == Debian && !debianNamePattern().MatchString(name)
 		switch {
-		case inCronDirectory && backupNamePattern().MatchString(name),
-			isSystem && dialect == Debian && !debianNamePattern().MatchString(name):
+		case isBackup, isRejectedByDebian:
 			ignored = append(ignored, path)
 		case isSystem:
 			files = append(files, File{Path: path})

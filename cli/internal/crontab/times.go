@@ -116,6 +116,7 @@ func (s *fieldSpec) parseItem(item string, dialect Dialect, seed string) (values
 			high = 7 // as in fri-sun
 		}
 	case stepped: // a step requires a range
+		return nil, false
 	case dialect == Cronie && strings.Contains(base, "~"):
 		low = s.pickValue(base, seed)
 		high = low

@@ -94,9 +94,10 @@ func (c *copier) copyTree(
 	}
 
 	// An existing top directory keeps its mode, because it may be a shared directory such as /tmp.
+	const othersReadOrEnter = 0o055
 	if top := existing["."]; top == nil {
 		names = slices.Insert(names, 0, ".")
-	} else if top.mode&^source["."].mode&0o055 != 0 { // other users may read or enter it, unlike the source
+	} else if extraAccess := top.mode &^ source["."].mode; extraAccess&othersReadOrEnter != 0 {
 		c.out.StderrPrintf("warning: the destination directory keeps its mode %03o, but the source has the mode %03o\n",
 			top.mode.Perm(), source["."].mode.Perm())
 	}
@@ -136,17 +137,28 @@ func (c *copier) copyTree(
 	}
 
 	// Delete last, so that an interrupted copy of a renamed file leaves the old file in place.
-	for _, name := range existing.names() {
-		if c.opts.DeleteExtraneous && source[name] == nil && source[path.Dir(name)].isDir() {
-			if err := c.removeTree(ctx, dest, existing, name); err != nil {
-				return err
-			}
+	if c.opts.DeleteExtraneous {
+		if err := c.removeExtraneous(ctx, dest, source, existing); err != nil {
+			return err
 		}
 	}
 
 	for _, name := range slices.Backward(readOnlyDirs) {
 		if err := dest.ensureDir(ctx, name, destinationMode(source[name], existing[name])); err != nil {
 			return err
+		}
+	}
+	return nil
+}
+
+// removeExtraneous deletes the existing entries that source lacks. It deletes only those whose parent is a
+// directory in source, because deeper entries are deleted together with their parent.
+func (c *copier) removeExtraneous(ctx context.Context, dest destination, source, existing listing) error {
+	for _, name := range existing.names() {
+		if source[name] == nil && source[path.Dir(name)].isDir() {
+			if err := c.removeTree(ctx, dest, existing, name); err != nil {
+				return err
+			}
 		}
 	}
 	return nil
@@ -223,7 +235,8 @@ func (c *copier) checkTree(names []string, source, existing listing) error {
 func (c *copier) removeTree(ctx context.Context, dest destination, existing listing, name string) error {
 	if existing[name].isDir() {
 		for dir, e := range existing {
-			if e.isDir() && e.mode&ownerAccess != ownerAccess && strings.HasPrefix(dir+"/", name+"/") {
+			isReadOnlyDir := e.isDir() && e.mode&ownerAccess != ownerAccess
+			if isReadOnlyDir && strings.HasPrefix(dir+"/", name+"/") {
 				_ = dest.ensureDir(ctx, dir, e.mode|ownerAccess) // if the mode matters, remove reports the error
 			}
 		}
