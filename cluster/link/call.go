@@ -101,6 +101,7 @@ func (c *conn) handleResponse(msg *message) {
 	defer c.mu.Unlock()
 
 	call, stream := c.pendingCalls[msg.ID], c.streamReaders[msg.ID]
+	// A message that matches no case is a heartbeat, or answers a call or stream that was cancelled.
 	switch {
 	case msg.Kind == kindReply && call != nil:
 		delete(c.pendingCalls, msg.ID)
@@ -122,7 +123,7 @@ func (m *Mesh) Send(node, method string, body []byte) bool {
 	p := m.getOrCreatePeer(node)
 	c := p.connIfOpen()
 	if c == nil {
-		p.skipBackoff()
+		p.skipBackoff() // if a connection is being retried, hurry it up for later messages
 	}
 
 	msg := message{Kind: kindOneWay, Method: method, Body: body}

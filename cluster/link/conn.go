@@ -79,8 +79,11 @@ func newConn(mesh *Mesh, node string, netConn net.Conn, outbound bool) *conn {
 func (c *conn) run(ctx context.Context) {
 	log := c.mesh.log.With(obs.Node(c.peerID), slog.Bool("outbound", c.outbound))
 	log.InfoContext(ctx, "link established")
+	// The limit leaves room for a body of the maximum size and the encoding around it.
 	c.ws.SetReadLimit(maxMessageBytes + targetFrameBytes)
 
+	// When ctx is done, the handlers are not cancelled at once. They use connCtx, which ends only
+	// after the connection has closed.
 	connCtx, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
 	stop := context.AfterFunc(ctx, func() { c.closeAfterFlush(errMeshStopped) })
 	defer stop()
@@ -151,7 +154,7 @@ func (c *conn) enqueue(ctx context.Context, msg queuedMessage) (id uint64, err e
 		}
 		select {
 		case <-spaceAvailable:
-		case <-c.closed:
+		case <-c.closed: // the next iteration returns the reason for closing
 		case <-ctx.Done():
 			return 0, context.Cause(ctx)
 		}
@@ -257,6 +260,7 @@ func (c *conn) dequeueBatch(batch []message) (_ []message, closing bool) {
 	}
 	c.queuedBytes -= dequeuedBytes
 
+	// Wake blocked senders only when the queue is half empty, so that they do not fill it again at once.
 	if c.spaceAvailable != nil && c.queuedBytes <= c.mesh.cfg.MaxSendQueueBytes/2 {
 		close(c.spaceAvailable)
 		c.spaceAvailable = nil
@@ -279,6 +283,8 @@ func (c *conn) writeLoop() {
 			c.enqueueBypassingLimit(message{Kind: kindHeartbeat})
 		}
 
+		// Drain the queue before waiting again. appendToQueue signals writerWake only for a message
+		// that is added to an empty queue.
 		for {
 			var closing bool
 			batch, closing = c.dequeueBatch(batch[:0])
@@ -335,8 +341,9 @@ func (c *conn) readLoop(ctx context.Context) error {
 	}
 }
 
-// readFrame reads one frame into buf. It extends the read deadline while a large frame is still
-// arriving.
+// readFrame reads one frame into buf. A large frame can take longer than HeartbeatTimeout to arrive,
+// and no heartbeat can overtake it. readFrame therefore reads the frame in pieces, and extends the
+// read deadline after each piece.
 func (c *conn) readFrame(buf *bytes.Buffer) error {
 	c.extendReadDeadline()
 	_, reader, err := c.ws.Reader(context.Background())

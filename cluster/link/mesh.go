@@ -103,6 +103,7 @@ func (m *Mesh) Run(ctx context.Context) error {
 	err := m.acceptLoop(ctx)
 	cancel()
 
+	// From here on, a new peer must not add a goroutine to connWG, because Run is about to wait for it.
 	m.mu.Lock()
 	m.startReconnectLoop = func(*peer) {}
 	close(m.runDoneCh)

@@ -145,8 +145,9 @@ func (m *Mesh) QueuedBytes(node string) int {
 	return c.queuedBytes
 }
 
-// awaitConn returns an open connection to node. If there is none, it waits for the result of the
-// next dial attempt.
+// awaitConn returns an open connection to node. If there is none, it asks reconnectLoop to dial, and
+// fails if that dial fails. If the dial succeeds but the connection closes again before it can be
+// returned, awaitConn waits for another dial.
 func (m *Mesh) awaitConn(ctx context.Context, node string) (*conn, error) {
 	p := m.getOrCreatePeer(node)
 	if c := p.connIfOpen(); c != nil {
@@ -218,7 +219,9 @@ func (m *Mesh) reconnectLoop(ctx context.Context, p *peer) {
 			continue
 		}
 
-		ctxutil.Sleep(ctx, minBackoff) // skipBackoff cannot shorten this part
+		// Every call to an unreachable peer invokes skipBackoff. Always sleep for minBackoff, so
+		// that such calls cannot make this loop dial continuously.
+		ctxutil.Sleep(ctx, minBackoff)
 		select {
 		case <-ctx.Done():
 			return
@@ -239,6 +242,7 @@ func (m *Mesh) dialAndRunConn(ctx context.Context, p *peer) {
 	}
 
 	p.currentConn.Store(c)
+	// If Disconnect was called during the dial, it could not see this connection to close it.
 	if p.isRemoved() {
 		c.closeImmediately(errConnNotNeeded)
 	}

@@ -70,6 +70,7 @@ func (c *conn) trackRequest(req *activeRequest) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
+	// The byte limit never rejects a request that is alone, however large it is.
 	outOfBytes := c.activeRequestBytes > 0 && c.activeRequestBytes+req.size() > c.mesh.cfg.MaxActiveRequestBytes
 	outOfRequests := c.activeByMethod[req.Method] >= c.mesh.cfg.MaxActiveRequestsPerPeer
 	if c.closeErr != nil || outOfBytes || outOfRequests {
@@ -115,7 +116,7 @@ func (c *conn) acquireCredit(ctx context.Context, req *activeRequest, bytes int6
 
 		select {
 		case <-granted:
-		case <-ctx.Done():
+		case <-ctx.Done(): // the next iteration returns the cause
 		}
 	}
 }
@@ -165,6 +166,8 @@ func (c *conn) serveCall(ctx context.Context, req *activeRequest) ([]byte, error
 	return resp, nil
 }
 
+// serveStream runs a stream's handler. The handler sends its data as stream items, so the message
+// that ends the stream has no body.
 func (c *conn) serveStream(ctx context.Context, req *activeRequest) ([]byte, error) {
 	handler := c.mesh.streamHandlers[req.Method]
 	if handler == nil {

@@ -56,6 +56,8 @@ func (t *latencyTracker) needsProbe() bool {
 	return t.writes == 0 && slices.Max(t.samples[:]) >= slowWrite
 }
 
+// takeSample turns the writes since the previous call into a sample, and recomputes t.speed. An
+// interval without writes adds no sample.
 func (t *latencyTracker) takeSample(now time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -70,6 +72,7 @@ func (t *latencyTracker) takeSample(now time.Time) {
 	slices.Sort(sorted[:])
 	t.speed.Latency = sorted[sampleCount/2]
 	lowerQuartile, upperQuartile := sorted[sampleCount/4], sorted[sampleCount*3/4-1]
+	// If neither case matches, the samples are mixed, and Slow keeps its value so that it does not flap.
 	switch {
 	case lowerQuartile >= slowWrite:
 		t.speed.Slow = true

@@ -210,6 +210,7 @@ func (j *journal) rotateAndFlush() error {
 	defer j.flushMu.Unlock()
 
 	j.writeMu.Lock()
+	// A file that has no records yet stays active.
 	if j.nextRecordOffset > journalPageBytes {
 		// Switch to the inactive file and start again at its beginning. Overwriting that file is
 		// safe, because the previous flush moved all of its entries to the backend.
@@ -263,10 +264,13 @@ func (j *journal) StoreLogs(logs []*raft.Log) error {
 	j.encodeBuf = appendRecord(j.blankPages(1), logs)
 	header, record := j.encodeBuf[:journalPageBytes], j.encodeBuf[journalPageBytes:]
 	size := int64(len(record))
+	// Do not keep the buffer of an unusually large record.
 	if cap(j.encodeBuf) > maxJournalFileBytes {
 		defer func() { j.encodeBuf = nil }()
 	}
 
+	// If the record does not fit into the rest of the active file, switch to the other file. If it does
+	// not fit there either, write its entries directly to the backend.
 	for j.nextRecordOffset+size > maxJournalFileBytes {
 		j.writeMu.Unlock() // rotateAndFlush takes flushMu, which comes first in the lock order
 		err := j.rotateAndFlush()
@@ -281,14 +285,16 @@ func (j *journal) StoreLogs(logs []*raft.Log) error {
 		}
 	}
 
-	// After a failed flush, the active file may have the only copy of acknowledged entries.
+	// After a failed flush, the active file may have the only copy of acknowledged entries. Writing
+	// to the file could overwrite them, so refuse all further writes.
 	if err := j.flushFailure(); err != nil {
 		return err
 	}
 
 	data, offset := record, j.nextRecordOffset
 	if j.nextRecordOffset == journalPageBytes {
-		// A new salt invalidates the records that remain from the file's previous use.
+		// This is the file's first record, so write the header page too. Its new salt invalidates
+		// the records that remain from the file's previous use.
 		j.activeFileSalt = newSaltedChecksummer()
 		copy(header, j.activeFileSalt.magicAndSalt)
 		data = j.encodeBuf
@@ -316,7 +322,8 @@ func (j *journal) flushFailure() error {
 	return j.flushErr
 }
 
-// blankPages returns n zeroed pages at the start of j.encodeBuf, which is large enough to be aligned.
+// blankPages returns n zeroed pages at the start of j.encodeBuf. Direct I/O needs an aligned buffer,
+// and Go aligns only large ones, so the buffer is allocated much larger than n pages.
 func (j *journal) blankPages(n int) []byte {
 	j.encodeBuf = slices.Grow(j.encodeBuf[:0], 2*journalGrowthBytes)
 	return append(j.encodeBuf, make([]byte, n*journalPageBytes)...)
@@ -359,7 +366,8 @@ func (j *journal) GetLog(index uint64, l *raft.Log) error {
 	}
 	j.mu.RUnlock()
 
-	// A flush removes an entry from unflushedEntries only after storing it, so unlocking cannot lose it.
+	// A flush may run now that the lock is released. That is safe, because a flush removes an entry
+	// from unflushedEntries only after it has stored the entry in the backend.
 	return j.Backend.GetLog(index, l)
 }
 

@@ -107,9 +107,11 @@ func appendRecord(b []byte, logs []*raft.Log) []byte {
 	}
 
 	bodySize := len(b) - start - recordHeaderBytes
-	byteOrder.PutUint32(b[start+bodySizeOffset:], uint32(bodySize)) // larger records bypass the journal
+	// A size that overflows is never written, because such a large record bypasses the journal.
+	byteOrder.PutUint32(b[start+bodySizeOffset:], uint32(bodySize))
 	byteOrder.PutUint32(b[start+entryCountOffset:], uint32(len(logs)))
 
+	// Leave room for the checksum, and round up to a whole number of pages.
 	padded := (len(b) + checksumBytes + journalPageBytes - 1) / journalPageBytes * journalPageBytes
 	return append(b, make([]byte, padded-len(b))...)
 }
@@ -148,6 +150,7 @@ func recoverEntries(files [2][]byte, last uint64) ([]*raft.Log, error) {
 
 	slices.SortFunc(missing, func(a, b *raft.Log) int { return cmp.Compare(a.Index, b.Index) })
 	for _, l := range missing {
+		// last is zero if the backend is empty. The first entry may then have any index.
 		if last > 0 && l.Index != last+1 {
 			return nil, fmt.Errorf("%w: entry %d of its journal follows entry %d", errCorruptFile, l.Index, last)
 		}
@@ -169,6 +172,8 @@ func readValidJournalEntries(file []byte) ([]*raft.Log, error) {
 	}
 
 	var allLogs []*raft.Log
+	// Try every page, and do not stop at an invalid one. If a valid record follows a damaged one,
+	// recoverEntries must see it to detect the gap.
 	for offset := journalPageBytes; offset < len(file); offset += journalPageBytes {
 		for _, salt := range salts {
 			body, entries, ok := salt.verifyRecord(file, offset)
@@ -190,6 +195,7 @@ func readValidJournalEntries(file []byte) ([]*raft.Log, error) {
 // indicates a bug.
 func decodeEntries(b []byte, count int) ([]*raft.Log, error) {
 	var logs []*raft.Log
+	// readNumber and readBytes consume the start of b. On failure, they set malformed.
 	malformed := false
 	readNumber := func() uint64 {
 		v, size := binary.Uvarint(b)

@@ -84,7 +84,8 @@ func (s *Store) readEntry(index uint64, l *raft.Log) error {
 	return nil
 }
 
-// load finds the segments that precede a log with the entries from first to last.
+// load finds the segments that precede a log with the entries from first to last, and deletes all
+// other files. It works backward from the log, and keeps each segment that connects to what follows it.
 func (r *retainedLog) load(first, last uint64) error {
 	r.writeMu.Lock()
 	defer r.writeMu.Unlock()
@@ -95,7 +96,8 @@ func (r *retainedLog) load(first, last uint64) error {
 
 	var segments []segment
 	for _, file := range slices.Backward(files) {
-		// After a crash during compaction, segments can overlap the log.
+		// The newest segment normally ends just before the log starts. After a crash during
+		// compaction, it can also overlap the log.
 		seg, ok := parseSegment(file)
 		leadsUpToLog := ok && first <= seg.last+1 && seg.last <= last
 		if leadsUpToLog {
@@ -113,7 +115,8 @@ func (r *retainedLog) load(first, last uint64) error {
 	return nil
 }
 
-// add copies the entries from low to high that must be kept.
+// add copies the entries from low to high, which compaction is about to delete from log, into new
+// segments. It skips the entries before r.from. low is zero if the log is empty.
 func (r *retainedLog) add(log raft.LogStore, low, high uint64) error {
 	r.writeMu.Lock()
 	defer r.writeMu.Unlock()
@@ -121,16 +124,19 @@ func (r *retainedLog) add(log raft.LogStore, low, high uint64) error {
 		return nil
 	}
 
+	// If the existing segments reach the new entries, continue where they end. Otherwise a gap would
+	// follow them, which makes them useless, so delete them.
 	next := max(low, r.from)
 	if n := len(r.segments); n > 0 && r.segments[n-1].last+1 >= next {
 		next = r.segments[n-1].last + 1
-	} else if err := r.trim(next); err != nil { // entries before a gap are useless
+	} else if err := r.trim(next); err != nil {
 		return err
 	}
 
 	for next <= high {
 		seg, err := writeSegment(r.dir, log, next, high)
 		if err != nil {
+			// The entries from next onward are lost, so the earlier segments no longer connect to the log.
 			return errors.Join(err, r.trim(next))
 		}
 		r.setSegments(append(r.segments, seg))
@@ -147,7 +153,8 @@ func (r *retainedLog) trim(from uint64) error {
 	for len(r.segments) > 0 && (r.segments[0].last < from || r.size() > r.maxBytes) {
 		oldest := r.segments[0]
 		r.setSegments(r.segments[1:])
-		// Without this sync, the log's next sync could have to free all the segments.
+		// Sync after each deletion. Otherwise, the file system could free all of the segments during
+		// the log's next sync, which would delay that write.
 		if err := errors.Join(os.RemoveAll(oldest.path(r.dir)), atomicfs.SyncDir(r.dir)); err != nil {
 			return err
 		}

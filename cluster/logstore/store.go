@@ -168,7 +168,8 @@ func (s *Store) startWriteTimeout(op string) func() {
 	}
 
 	finished := make(chan struct{})
-	// A slow disk is not a hung disk. A write may queue behind several transactions of two syncs each.
+	// A slow disk must not be mistaken for a hung disk. A write may queue behind several bbolt
+	// transactions of two syncs each, so allow for that many syncs at the disk's current latency.
 	const maxQueuedSyncs = 8
 	timeout := s.cfg.WriteTimeout + maxQueuedSyncs*s.DiskSpeed().Latency
 	timer := newPauseAwareTimer(timeout, func() {
@@ -275,6 +276,8 @@ func (s *Store) checkAndAdvanceLastPosition(logs []*raft.Log) error {
 // index, GetLog returns a [raftquirks.TermOnlyEntry].
 func (s *Store) GetLog(index uint64, l *raft.Log) error {
 	err := s.readEntry(index, l)
+	// Entry 1 gets no placeholder. It has no previous entry for Raft to check, so a leader would
+	// replicate the placeholder instead of sending a snapshot.
 	if errors.Is(err, raft.ErrLogNotFound) && index > 1 {
 		if term, ok := s.cfg.SnapshotTermAt(index); ok {
 			*l = raftquirks.TermOnlyEntry(index, term)
@@ -301,8 +304,10 @@ func (s *Store) PeekLog(index uint64, l *raft.Log) error {
 		return err
 	}
 
+	// A read also fails after the log has been closed, which is no reason to stop the node. If
+	// FirstIndex fails too, assume that the log is closed.
 	if _, err := s.FirstIndex(); err != nil {
-		return err // the log has been closed
+		return err
 	}
 	err = fmt.Errorf("read entry %d of the log: %w", index, errors.Join(err, errCorruptEntry))
 	s.cfg.Fail(err)
@@ -359,7 +364,7 @@ func (s *Store) DeleteRange(low, high uint64) error {
 			s.cfg.OnRetentionError(err)
 		}
 		return s.deletePrefix(low, high)
-	case low > marker && low > s.cfg.AppliedIndex():
+	case low > marker && low > s.cfg.AppliedIndex(): // a conflicting suffix that this node has not applied
 		return s.deleteSuffix(low, high)
 	default:
 		return s.failNodeOnStorageError(fmt.Sprintf("the leader's log conflicts with entries %d to %d", low, high), ErrLostCommits)
@@ -381,6 +386,8 @@ func (s *Store) MarkSnapshotInstalled() {
 	s.wipeOnNextDelete = s.lastIndex > 0
 }
 
+// consumeWipeFlag reports whether a deletion that ends at high is Raft deleting the whole log after
+// it has installed a snapshot. Only the first deletion after MarkSnapshotInstalled can be that one.
 func (s *Store) consumeWipeFlag(high uint64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -407,7 +414,8 @@ func (s *Store) deletePrefix(low, high uint64) error {
 	return nil
 }
 
-// batchEnd returns the last index of the batch that starts at low, the oldest entry of the log.
+// batchEnd returns the last index of the batch that starts at low, the oldest entry of the log. A
+// batch ends after deleteBatchSize entries, or at the next index in s.batchEnds if that comes first.
 func (s *Store) batchEnd(low uint64) uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -57,7 +57,8 @@ func (m *Manager) RunAnnouncer(ctx context.Context, r *raft.Raft) {
 	}
 }
 
-// announceIfNeeded sends a join request if announceReason returns a reason for sending one. If
+// announceIfNeeded runs one round of the announcer. It checks for copied nodes, records whether this
+// node has joined, and sends a join request if announceReason returns a reason for sending one. If
 // announceIfNeeded returns an error, the node stops.
 func (jr *joinRequester) announceIfNeeded(ctx context.Context) error {
 	m := jr.manager
@@ -74,6 +75,9 @@ func (jr *joinRequester) announceIfNeeded(ctx context.Context) error {
 	}
 
 	jr.reportSecondGroup(ctx)
+
+	// A non-voter has not finished joining. Store that, so that this node keeps sending join requests
+	// after its promotion, until the leader replies that the join is complete.
 	self, isMember := FindServer(RaftServers(jr.raft), m.cfg.ID)
 	if isMember && !self.Voter && m.storedJoinPendingReason.Load() == nil {
 		if err := m.setJoinPendingReason(reasonNotVoter); err != nil {
@@ -172,6 +176,7 @@ func (jr *joinRequester) requestJoin(ctx context.Context, announceReason string)
 		return err
 	}
 
+	// failure is the reason to log if no node accepts. Each failed request replaces it.
 	failure := "no other node is known; specify one with --join"
 	for _, id := range jr.nodesToAsk() {
 		timeoutCtx, cancel := context.WithTimeout(ctx, announceTimeout)

@@ -53,6 +53,7 @@ func (c *ConflictTracker) RecordForeignNode(node, address, cluster string) {
 
 // RecordDuplicateID records that the processes at two addresses use the same node ID.
 func (c *ConflictTracker) RecordDuplicateID(node, address, other string) {
+	// The addresses are sorted, so that the description is the same whichever process is seen first.
 	c.add("duplicate node ID " + node + " at " + min(address, other) + " and " + max(address, other) + ": one data directory is a copy of the other; " +
 		"one of the processes may exit by itself; if both keep running, check whether the copy has accepted any jobs of its own (`orrery job ls`), then stop the copy and move its data directory aside")
 }
@@ -88,6 +89,8 @@ func (c *ConflictTracker) RecordPermanent(description string) {
 // HasOlderClone reports whether this node has had contact with an older process that has its ID.
 func (c *ConflictTracker) HasOlderClone() bool { return c.sawOlderClone.Load() }
 
+// add records a conflict and logs it if it is new. If the conflict is already known, add only renews
+// its TTL. A new conflict is dropped while maxConflicts others are being reported.
 func (c *ConflictTracker) add(description string) {
 	c.mu.Lock()
 	c.expire()

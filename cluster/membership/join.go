@@ -58,7 +58,8 @@ const reasonNotVoter = "it is not a voter yet"
 // leader can tell which server is the replacement.
 func placeholderAddress(id, address string) string { return id + "@" + address }
 
-// handleJoin serves a join request on the leader.
+// handleJoin serves a join request on the leader. It adds a new node as a non-voter, updates the
+// address of a member that has moved, and rejects a node that used to be a member.
 func (m *Manager) handleJoin(ctx context.Context, request JoinRequest) (JoinReply, error) {
 	r, health, err := m.raftAndHealthIfLeader()
 	if err != nil {
@@ -95,7 +96,7 @@ func (m *Manager) handleJoin(ctx context.Context, request JoinRequest) (JoinRepl
 	case isMember && server.Address == request.Address: // the configuration is already correct
 	case !isMember && !request.NeverJoined:
 		return JoinReply{}, m.rejectFormerMember(ctx, r, request.ID, request.Address)
-	default:
+	default: // a new node, or a member with a new address
 		updated := api.Server{ID: request.ID, Address: request.Address, Voter: server.Voter}
 		if err := m.addOrMoveServer(ctx, r, health, updated); err != nil {
 			return JoinReply{}, err
@@ -125,6 +126,7 @@ func (m *Manager) checkDuplicateID(ctx context.Context, r *raft.Raft, request Jo
 		return nil
 	}
 
+	// Find out which process currently answers to the ID: this one, or the one that a poll reaches.
 	running := StatusReport{ProcessInstanceID: m.instanceID, Address: m.cfg.Address}
 	if request.ID != m.cfg.ID {
 		var err error
@@ -157,6 +159,8 @@ func (m *Manager) joinPendingReason(servers []api.Server, health *peerHealth, jo
 	configIndex, _ := m.cfg.Machine.Configuration()
 	followers := health.followers()
 	var voters, healthy int
+	// problem describes one unhealthy voter. A voter that is down needs an operator, so it replaces any
+	// other problem. The others resolve by themselves, and only the first of them is kept.
 	problem := ""
 
 	for _, server := range servers {
@@ -181,6 +185,8 @@ func (m *Manager) joinPendingReason(servers []api.Server, health *peerHealth, jo
 		}
 	}
 
+	// With more healthy voters than a quorum needs, the cluster can lose one. Otherwise the join is
+	// pending, unless all voters are healthy, in which case problem is empty.
 	if healthy > quorumSize(voters) {
 		return ""
 	}
@@ -209,6 +215,8 @@ func (m *Manager) validateJoin(request JoinRequest) error {
 // rejectFormerMember returns the error for a former member that asks to rejoin. It first confirms
 // with a quorum that the node is no longer a member.
 func (m *Manager) rejectFormerMember(ctx context.Context, r *raft.Raft, id, address string) error {
+	// ReadIndex succeeds only if a quorum still follows the leader. Checking the term afterward proves
+	// that this node was that leader throughout, so its configuration is current.
 	term := m.node.ActiveLeaderTerm()
 	if _, err := m.node.ReadIndex(ctx); err != nil {
 		return err

@@ -170,6 +170,7 @@ func (m *Manager) setJoinPendingReason(reason string) error {
 		return nil
 	}
 
+	// Err on the side of "pending": report a reason before it is on disk, but clear it only afterward.
 	if reason != "" {
 		m.storedJoinPendingReason.Store(&reason)
 	}
@@ -252,8 +253,10 @@ func (m *Manager) listMembers(ctx context.Context) ([]api.Member, error) {
 			continue
 		}
 
+		// Followers omits a server that was added after the last poll. Describe such a server as if
+		// polling had just started.
 		added := Follower{Server: server, FirstPolledAt: time.Now()}
-		member := added.toMember() // fallback: Followers omits a server that was added after the last poll
+		member := added.toMember()
 		for _, f := range followers {
 			if f.ID == server.ID {
 				member = f.toMember()
@@ -293,6 +296,7 @@ func (f *Follower) toMember() api.Member {
 	}
 
 	if disk := report.DiskSpeed; disk.Slow && f.Alive {
+		// A zero SlowDisk means that the disk is not slow, so report at least one millisecond.
 		member.SlowDisk = job.DurationOf(max(disk.Latency, time.Millisecond))
 	}
 	member.Address = AddressUnlessPlaceholder(member.Server)

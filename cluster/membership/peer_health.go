@@ -129,6 +129,7 @@ func (h *peerHealth) unresponsiveFor(id string) time.Duration {
 	if s == nil || s.missedPolls < minMissedPolls {
 		return 0
 	}
+	// If the server has never responded, LastContact is zero, so the time since the first poll is smaller.
 	return min(time.Since(s.FirstPolledAt), time.Since(s.LastContact))
 }
 
@@ -241,6 +242,7 @@ func (m *Manager) pollRound(ctx context.Context, r *raft.Raft, health *peerHealt
 	for _, id := range health.beginPoll(RaftServers(r), m.cfg.ID, m.node.LastAppliedCommandIndex()) {
 		polls.Go(func() {
 			report, err := m.fetchStatus(ctx, id)
+			// A server that is waiting for a snapshot cannot know how far the leader has got with preparing it.
 			if report.SnapshotProgress == nil {
 				report.SnapshotProgress = m.node.PreparingSnapshotFor(&report)
 			}

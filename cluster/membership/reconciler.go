@@ -79,6 +79,7 @@ func (r *reconciler) promoteCaughtUpNonVoter(ctx context.Context) error {
 		}
 
 		if reason := r.health.promotionBlocker(server.ID, m.cfg.ID, m.cfg.Machine.SchemaVersion()); reason != "" {
+			// Every new node is blocked at first, so log the reason only if that lasts unusually long.
 			if time.Since(follower.FirstPolledAt) >= usualCatchUpTime && m.repeats.Allow(server.ID) {
 				m.log.InfoContext(ctx, "node is catching up and is not a voter yet",
 					obs.PeerNode(server.ID), obs.Reason(reason))
@@ -158,7 +159,7 @@ func (h *peerHealth) promotionBlocker(id, self string, schema int) string {
 }
 
 // removeDeadServer removes at most one server that has been unresponsive for too long. It removes a
-// voter only if the voter has a successor.
+// voter only if a new node has taken its place, so that an outage never shrinks the cluster.
 func (r *reconciler) removeDeadServer(ctx context.Context) error {
 	m := r.manager
 	conf := RaftServers(r.raft)
@@ -183,6 +184,8 @@ func (r *reconciler) removeDeadServer(ctx context.Context) error {
 	return nil
 }
 
+// successor returns a healthy voter that joined after the unreachable voter was last seen and can
+// replace it, or "" if there is none.
 func (r *reconciler) successor(unreachable string, voters []string) string {
 	healthy := []string{r.manager.cfg.ID}
 	for _, f := range r.healthyFollowers(voters) {

@@ -152,6 +152,7 @@ func (m *Manager) removeServer(ctx context.Context, r *raft.Raft, health *peerHe
 		m.cfg.SaveMembers(ctx)
 	}
 
+	// Check this first, because the leader forgets the server's health once it has been removed.
 	alive := health.alive(id)
 	if err := configChangeError(r.RemoveServer(raft.ServerID(id), 0, configChangeTimeout).Error()); err != nil {
 		return err

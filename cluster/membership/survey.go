@@ -23,21 +23,24 @@ const (
 	diskProbeTimeout = 3 * time.Second
 )
 
-// RunSurvey exchanges sightings with the other members until ctx is done. Every node stores them, so a
-// replacement survives restarts and leader changes. After each round, RunSurvey reports whether the
-// other voters that responded form a quorum.
+// RunSurvey exchanges sightings with the other members until ctx is done. A sighting records the last
+// configuration in which a member responded, which tells the leader whether a new node has replaced a
+// dead one. Every node stores the sightings, so that they survive restarts and leader changes.
+//
+// After each round, RunSurvey reports whether the other voters that responded form a quorum.
 func (m *Manager) RunSurvey(ctx context.Context, r *raft.Raft, report func(othersHaveQuorum bool)) error {
 	if err := m.loadSightings(); err != nil {
 		return err
 	}
 
-	var index uint64
+	var confIndex uint64
 	var conf []api.Server
 	for ctxutil.Tick(ctx, surveyInterval) {
-		// Use the applied configuration, because Raft's may be uncommitted. Reading it waits for Apply.
+		// Use the configuration that the state machine has applied, because Raft's may be uncommitted.
+		// Reading it has to wait for Apply, so do that only when Raft's configuration differs.
 		if !slices.Equal(conf, RaftServers(r)) {
 			var encoded []byte
-			index, encoded = m.cfg.Machine.Configuration()
+			confIndex, encoded = m.cfg.Machine.Configuration()
 			conf = DecodeServers(encoded)
 		}
 
@@ -49,7 +52,7 @@ func (m *Manager) RunSurvey(ctx context.Context, r *raft.Raft, report func(other
 		for _, reply := range replies {
 			next.merge(reply)
 		}
-		next.record(m.cfg.ID, index, conf, responded)
+		next.record(m.cfg.ID, confIndex, conf, responded)
 		if err := m.storeSightings(next); err != nil {
 			return err
 		}
@@ -106,6 +109,7 @@ func (m *Manager) OthersCanTakeOver(ctx context.Context) bool {
 	return isQuorum(conf, func(id string) bool { return canWrite[id] })
 }
 
+// handleProbe tells another node's OthersCanTakeOver whether this node could accept writes.
 func (m *Manager) handleProbe(context.Context, string, struct{}) (canWrite bool, _ error) {
 	report := m.node.StatusReport()
 	return !report.Stopping && report.StallCause == "" && m.cfg.LogStore.Probe() == nil, nil

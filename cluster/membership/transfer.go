@@ -77,7 +77,9 @@ func (m *Manager) transferTo(ctx context.Context, r *raft.Raft, health *peerHeal
 	}
 
 	if m.cfg.Handover != nil {
-		if _, err := choose(ctx); err != nil { // do not delay any work for an impossible transfer
+		// Quiescing delays work, so first check that there is a voter to transfer to. The voter is
+		// chosen again for each attempt below.
+		if _, err := choose(ctx); err != nil {
 			return "", err
 		}
 		resume, err := m.cfg.Handover.Quiesce(ctx)
@@ -90,9 +92,10 @@ func (m *Manager) transferTo(ctx context.Context, r *raft.Raft, health *peerHeal
 	transferCtx, cancel := context.WithTimeout(ctx, transferTimeout)
 	defer cancel()
 	target, err := m.transferWithRetry(transferCtx, r, func() (api.Server, error) { return choose(transferCtx) })
-	if target.ID == "" {
+	if target.ID == "" { // no transfer was attempted
 		return "", err
 	}
+	// A transfer that failed or timed out may still have taken effect, so wait for the outcome anyway.
 	if err != nil {
 		m.log.WarnContext(ctx, "leadership transfer failed", obs.PeerNode(target.ID), obs.Err(err))
 	}
@@ -151,7 +154,7 @@ func (m *Manager) transferWithRetry(ctx context.Context, r *raft.Raft, choose fu
 		if err == nil || r.State() != raft.Leader {
 			return target, nil
 		}
-		if pause == minRetryBackoff {
+		if pause == minRetryBackoff { // log only the first failure
 			m.log.WarnContext(ctx, "leadership transfer failed; retrying", obs.PeerNode(target.ID), obs.Err(err))
 		}
 		if !ctxutil.Sleep(ctx, pause) {

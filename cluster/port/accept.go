@@ -45,6 +45,8 @@ func (p *Port) serverHandshake(tcp net.Conn) (rejectReason string, _ error) {
 		p.sendHandshakeError(tcp, err)
 	}
 
+	// If the limiter closed this connection to make room for another, that is the reason to report,
+	// whatever error it caused.
 	evicted := p.handshakeLimiter.release(tcp)
 	switch {
 	case evicted:
@@ -97,7 +99,9 @@ func (p *Port) exchangeHellos(conn *Conn) (rejectReason string, _ error) {
 	return "", nil
 }
 
-// checkHello returns the reason to reject a dialer, or "", and reports a misconfigured dialer.
+// checkHello returns the reason to reject a dialer, or "" to accept it. If the dialer is a clone of
+// this node, belongs to another cluster or expected another node here, checkHello also calls
+// Config.OnClone or Config.OnPeerMismatch.
 func (p *Port) checkHello(local, remote hello, listener *protocolListener) (rejectReason string, _ error) {
 	if problem := incompatibilityReason(local, remote); problem != "" {
 		return rejectIncompatible, errors.New(problem)
@@ -118,6 +122,7 @@ func (p *Port) checkHello(local, remote hello, listener *protocolListener) (reje
 		p.cfg.OnPeerMismatch(peer)
 		return rejectWrongNode, errWrongNode
 	case !p.allowsPeer(local, remote), listener.ctx.Err() != nil:
+		// An unknown peer gets the same reason as a closed listener. The dialer's error names both causes.
 		return rejectStopping, net.ErrClosed
 	}
 	return "", nil

@@ -68,8 +68,10 @@ func (p *Port) Dial(ctx context.Context, proto, addr, wantNode string) (*Conn, e
 		return conn, nil
 	}
 
+	// If ctx's deadline has passed, the socket's timer may have fired just before the context's. Wait
+	// for ctx, so that the failure is reported as a timeout.
 	if deadline, ok := ctx.Deadline(); ok && !time.Now().Before(deadline) {
-		<-ctx.Done() // the socket's timer can fire just before the context's
+		<-ctx.Done()
 	}
 	cause := context.Cause(ctx)
 	if errors.Is(cause, context.DeadlineExceeded) {
@@ -99,6 +101,8 @@ func (p *Port) dial(ctx context.Context, proto, addr, wantNode string) (*Conn, e
 		err = context.Cause(ctx)
 	}
 
+	// Lift the handshake's deadline and register the connection. This fails if the connection or the
+	// port has been closed, or the peer's key has been removed, since the handshake began.
 	if err == nil && (tcp.SetDeadline(time.Time{}) != nil || !p.trackConn(conn)) {
 		err = net.ErrClosed
 	}
@@ -145,6 +149,7 @@ func (p *Port) clientHandshake(ctx context.Context, tcp net.Conn, proto, addr, w
 		p.cfg.OnPeerMismatch(PeerMismatch{NodeID: identity.NodeID, Address: addr, ClusterID: remote.ClusterID})
 	}
 
+	// Report a wrong ID even if the read failed, because it is the more useful explanation.
 	if wantNode != "" && identity.NodeID != wantNode {
 		return nil, dialError(errWrongNode, nil, "the node at %s is %s, not %s", addr, identity.NodeID, wantNode)
 	}

@@ -74,7 +74,7 @@ func Listen(cfg Config) (_ *Port, err error) {
 	p.serverTLSConfig = cfg.Keyring.ServerConfig(cfg.NodeID, protocols...)
 	p.rejectedConns = metric.CounterVec(cfg.Registerer, "orrery_port_rejected_total",
 		"Connections to the cluster port that were rejected, by reason.", []string{"reason"})
-	p.rejectedConns.WithLabelValues(rejectWrongKey)
+	p.rejectedConns.WithLabelValues(rejectWrongKey) // exports the series as zero before the first rejection
 	return p, nil
 }
 
@@ -82,6 +82,7 @@ func Listen(cfg Config) (_ *Port, err error) {
 // Several attempts may be needed, because the port must be free for both TCP and UDP.
 const maxBindAttempts = 32
 
+// bind opens a TCP listener and a UDP socket with the same port number.
 func (p *Port) bind() error {
 	host, port, err := net.SplitHostPort(p.cfg.Listen)
 	if err != nil {
@@ -182,6 +183,7 @@ func (p *Port) trackConn(c *Conn) bool {
 func (p *Port) closeRevokedConns(ctx context.Context) {
 	isRevoked := func(c *Conn) bool { return !p.cfg.Keyring.HasKeyID(c.Peer.KeyID) }
 	for {
+		// Subscribe before the scan, so that a key that is removed during the scan is not missed.
 		changed := p.cfg.Keyring.Changed()
 		if n := p.abortConns(isRevoked); n > 0 {
 			p.log.InfoContext(ctx, "closed connections whose cluster key was removed from the key file", obs.Count(n))

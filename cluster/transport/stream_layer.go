@@ -86,7 +86,8 @@ type snapshotSender struct {
 	size int64
 }
 
-// Write implements net.Conn.
+// Write implements net.Conn. It writes in small chunks and renews the deadline for each one, so that
+// only a stalled transfer times out.
 func (c snapshotSender) Write(b []byte) (n int, _ error) {
 	for chunk := range slices.Chunk(b, 16<<10) {
 		_ = c.SetWriteDeadline(time.Now().Add(snapshotSendStallTimeout))
@@ -140,7 +141,8 @@ func (c *inboundConn) Read(b []byte) (int, error) {
 	return n, normalizeEOF(err)
 }
 
-// readSnapshot limits the wait for more data, because Raft's main loop is blocked during the read.
+// readSnapshot reads from a connection that carries a snapshot. Raft's main loop is blocked during the
+// read, so the read fails if the sender stalls or AbortOutboundAndSnapshots is called.
 func (c *inboundConn) readSnapshot(b []byte) (int, error) {
 	c.t.inboundSnapshot.Store(c)
 	defer context.AfterFunc(c.t.outboundCtx, func() { _ = c.Close() })()

@@ -186,13 +186,14 @@ const heartbeatWaitTimeout = 30 * time.Second
 func (t *Transport) retryAfterHeartbeat(node string, send func() error) error {
 	var timeout <-chan time.Time
 	for {
+		// Subscribe before sending, so that a heartbeat that succeeds during the send is not missed.
 		heartbeat := t.nextHeartbeat(node)
 		err := send()
 		if _, ok := errors.AsType[*unreachableError](err); !ok {
 			return err
 		}
 
-		if timeout == nil {
+		if timeout == nil { // one timer covers all retries, and a request that succeeds at once needs none
 			timeout = time.After(heartbeatWaitTimeout)
 		}
 		select {
@@ -277,6 +278,7 @@ func (t *Transport) encodeTarget(id raft.ServerID, addr raft.ServerAddress, snap
 // over a dead connection would fail, and the candidate would lose the peer's vote.
 func (t *Transport) retryOnStaleConn(request func() error) error {
 	var err error
+	// Each failure discards one pooled connection, so the last attempt dials a new one.
 	for range maxIdleConns + 1 {
 		err = request()
 		if !isConnClosed(err) || t.outboundCtx.Err() != nil {
