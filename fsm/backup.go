@@ -119,15 +119,18 @@ func (m *Machine) checkBackupSpace(path string) error {
 // The caller must hold the flush lock.
 func (m *Machine) backupToSnapshot(ctx context.Context, path string, position SnapshotMarker) error {
 	now := m.Now()
+	// Agents may still be running attempts that the backup does not record. Dispatching is delayed
+	// after the restore until the leases of those attempts have expired.
 	delay, err := m.longestActiveLease(ctx)
 	if err != nil {
 		return err
 	}
 
 	settings := m.Settings()
-	delay = max(delay, settings.RestoreDelayRemaining(now))
+	delay = max(delay, settings.RestoreDelayRemaining(now)) // left over from an earlier restore
 	if slices.ContainsFunc(m.Agents(), hasRemoteHandler) {
-		// Remote work can outlast its attempt, and the scheduler waits for it only after a nonzero delay.
+		// Work that a handler started on a remote system can outlast its attempt, so it may be running
+		// even if no job is active. The scheduler waits for such work only if the delay is nonzero.
 		delay = max(delay, settings.EffectiveSettings().LongestLease)
 	}
 
@@ -155,7 +158,8 @@ func (m *Machine) backupToSnapshot(ctx context.Context, path string, position Sn
 	state.tables.RolloutLocks.Each(func(key model.Key, row *record.LockRow) { target.RolloutLocks[key] = row })
 	m.liveStore.ApplyMu.Unlock()
 
-	if target.AccessState != (model.AccessState{}) { // the conversion reads identities and secrets from SQLite
+	// The conversion copies this cluster's identities and secrets from SQLite, so flush them first.
+	if target.AccessState != (model.AccessState{}) {
 		if err := m.flushLocked(flushOptions{}); err != nil {
 			return err
 		}
@@ -170,16 +174,16 @@ func hasRemoteHandler(a *model.Agent) bool {
 // longestActiveLease returns the longest lease of any active job, or 0 if no job is active. This is
 // how long an agent could keep running its current jobs after losing its connection.
 func (m *Machine) longestActiveLease(ctx context.Context) (longest job.Duration, err error) {
-	lease := m.Settings().EffectiveSettings().LongestLease
+	clusterLease := m.Settings().EffectiveSettings().LongestLease
 
 	// Check the jobs in memory too, because SQLite may not have the latest dispatches yet.
 	m.liveStore.Tables.Jobs.Each(func(_ job.ID, j *model.Job) {
 		if j.State.Active() {
-			longest = max(longest, j.AttemptLease(), lease)
+			longest = max(longest, j.AttemptLease(), clusterLease)
 		}
 	})
 	err = m.queryReader.EachActiveJob(ctx, func(j *model.Job) error {
-		longest = max(longest, j.AttemptLease(), lease)
+		longest = max(longest, j.AttemptLease(), clusterLease)
 		return nil
 	})
 	return longest, err

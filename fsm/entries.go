@@ -38,29 +38,31 @@ func (m *Machine) Apply(entries []Entry) ([][]command.Result, error) {
 	return resultsByEntry, nil
 }
 
-func (m *Machine) applyEntry(e *Entry) ([]command.Result, error) {
+// applyEntry applies one entry and wakes the readers that wait for its changes. The flusher normally
+// writes those changes later, but a few commands need an immediate flush (see flushAndVerify).
+func (m *Machine) applyEntry(entry *Entry) ([]command.Result, error) {
 	if err := m.fatalError(); err != nil {
 		return nil, err
 	}
 
 	// After a restart, Raft replays from its last snapshot, and the database is usually ahead of that.
-	if e.Index <= m.appliedIndex.Load() {
+	if entry.Index <= m.appliedIndex.Load() {
 		m.metrics.alreadyAppliedEntries.Inc()
 		return nil, nil
 	}
 
-	decoded, err := command.Decode(e.Data)
+	decoded, err := command.Decode(entry.Data)
 	if err != nil {
-		return nil, &EntryError{Index: e.Index, Err: err}
+		return nil, &EntryError{Index: entry.Index, Err: err}
 	}
 	if err := m.flushIfOverBudget(); err != nil {
 		return nil, err
 	}
 
-	a, clusterID := m.state.applier, m.ClusterID()
-	a.Begin(e.Index, decoded.LeaderTime)
-	defer a.End()
-	results, events, flushSoon, err := m.applyLocked(e, a, decoded.Items)
+	applier, previousClusterID := m.state.applier, m.ClusterID()
+	applier.Begin(entry.Index, decoded.LeaderTime)
+	defer applier.End()
+	results, events, flushSoon, err := m.applyLocked(entry, applier, decoded.Items)
 	if err != nil {
 		return nil, err
 	}
@@ -70,13 +72,13 @@ func (m *Machine) applyEntry(e *Entry) ([]command.Result, error) {
 	// Wake readers only now that ApplyMu is free, because many of them need it.
 	m.feed.Publish(events, m.state.FeedTrimmedIndex, m.flusher.flushedIndex.Load())
 	m.appliedSignal.Broadcast()
-	if a.AccessChanged {
+	if applier.AccessChanged {
 		m.accessSignal.Broadcast()
 	}
-	for _, id := range a.RevokedWatchTokens {
+	for _, id := range applier.RevokedWatchTokens {
 		m.watchSignals.For(id).Broadcast()
 	}
-	for _, id := range a.LoggedJobs {
+	for _, id := range applier.LoggedJobs {
 		m.logSignals.For(id.String()).Broadcast()
 	}
 
@@ -87,10 +89,10 @@ func (m *Machine) applyEntry(e *Entry) ([]command.Result, error) {
 	}
 
 	// Store a new cluster ID immediately, because a node that restarts without one joins as a new member.
-	clusterIDChanged := m.ClusterID() != clusterID
+	clusterIDChanged := m.ClusterID() != previousClusterID
 	migrationPending := m.state.SchemaVersion != m.liveStore.SchemaVersion()
-	if clusterIDChanged || migrationPending || a.VerifyRequested {
-		if err := m.flushAndVerify(a); err != nil {
+	if clusterIDChanged || migrationPending || applier.VerifyRequested {
+		if err := m.flushAndVerify(applier); err != nil {
 			return nil, err
 		}
 	}
@@ -100,55 +102,63 @@ func (m *Machine) applyEntry(e *Entry) ([]command.Result, error) {
 // applyLocked applies the items while holding ApplyMu, so that a flush never sees a partly applied
 // entry. It also reports whether a flush has become urgent.
 func (m *Machine) applyLocked(
-	e *Entry, a *apply.Applier, items []command.Item,
+	entry *Entry, applier *apply.Applier, items []command.Item,
 ) (_ []command.Result, events *feed.Entry, flushSoon bool, err error) {
 	m.liveStore.ApplyMu.Lock()
 	defer m.liveStore.ApplyMu.Unlock()
 	defer func() {
 		if err != nil {
-			m.stopWithError(err) // before a flush can collect the partly applied entry
+			// The entry may be partly applied. Stop the machine while ApplyMu is still held, so that
+			// no flush can store it.
+			m.stopWithError(err)
 		}
 	}()
 
-	if e.Term < m.state.appliedTerm {
+	if entry.Term < m.state.appliedTerm {
 		return nil, nil, false, fmt.Errorf("log entry %d has term %d, but term %d was already applied: the log does not belong to this database",
-			e.Index, e.Term, m.state.appliedTerm)
+			entry.Index, entry.Term, m.state.appliedTerm)
 	}
-	results, err := m.applyItems(e, a, items)
+	results, err := m.applyItems(entry, applier, items)
 	if err != nil {
-		return nil, nil, false, &EntryError{Index: e.Index, Command: command.Describe(a.CurrentCommand), Err: err}
+		return nil, nil, false, &EntryError{
+			Index:   entry.Index,
+			Command: command.Describe(applier.CurrentCommand),
+			Err:     err,
+		}
 	}
 
-	// Advance the position last: a reader that sees it without the lock expects the digest and ID to be current.
-	m.state.extendDigest(e, results, a.Events.Events)
+	// Advance the applied position last. Readers load it without the lock, and then expect the digest
+	// and the cluster ID to include this entry.
+	m.state.extendDigest(entry, results, applier.Events.Events)
 	m.digests.add(m.state.digest, m.state.terms)
 	if id := m.state.ClusterID; id != *m.clusterID.Load() {
 		m.clusterID.Store(&id)
 	}
-	m.setAppliedPosition(e.Index, e.Term)
+	m.setAppliedPosition(entry.Index, entry.Term)
 
-	if len(a.Events.Events) > 0 {
-		events = feed.NewEntry(a.Index, a.Now, a.Events.Events, a.Events.ReplacedSpecBytes)
+	if len(applier.Events.Events) > 0 {
+		events = feed.NewEntry(applier.Index, applier.Now, applier.Events.Events, applier.Events.ReplacedSpecBytes)
 		m.state.unflushedFeedEntries = append(m.state.unflushedFeedEntries, events)
 		m.state.unflushedFeedBytes += events.UnsharedMemoryBytes
 	}
 	return results, events, m.flushIsUrgent(), nil
 }
 
-// applyItems returns a panic as an error. The node stops either way, but an error names the entry,
-// and keeps a flush from storing half of it.
-func (m *Machine) applyItems(e *Entry, a *apply.Applier, items []command.Item) (_ []command.Result, err error) {
+// applyItems applies the items of an entry, and converts a panic into an error. The node stops either
+// way, but an error names the entry, and keeps a flush from storing half of it.
+func (m *Machine) applyItems(entry *Entry, applier *apply.Applier, items []command.Item) (_ []command.Result, err error) {
 	defer func() {
 		if v := recover(); v != nil {
 			err = fmt.Errorf("panic: %v", v)
 			m.log.Error("applying a log entry panicked; report this bug",
-				obs.LogIndex(e.Index), obs.Err(err), slog.String("stack", string(debug.Stack())))
+				obs.LogIndex(entry.Index), obs.Err(err), slog.String("stack", string(debug.Stack())))
 		}
 	}()
-	return a.ApplyEntry(e.Term, items)
+	return applier.ApplyEntry(entry.Term, items)
 }
 
-// urgentArtifactBytes is small because artifact chunks are written once, so waiting saves no writes.
+// urgentArtifactBytes is the amount of unflushed artifact data that makes a flush urgent. It is small
+// because each artifact chunk is written only once, so delaying the flush saves no writes.
 const urgentArtifactBytes = 1 << 20
 
 // flushIsUrgent reports whether the flusher should skip its pause. The caller holds ApplyMu.
@@ -179,16 +189,16 @@ func (m *Machine) flushIfOverBudget() error {
 // and then starts the verification if one was requested. Migrate needs the flush because migrations
 // are executed as part of a flush. Verify needs the flush because only flushed rows are included in
 // the state hash.
-func (m *Machine) flushAndVerify(a *apply.Applier) error {
+func (m *Machine) flushAndVerify(applier *apply.Applier) error {
 	if err := m.flushNow(flushOptions{}); err != nil {
 		return err
 	}
 
-	if !a.VerifyRequested {
+	if !applier.VerifyRequested {
 		return nil
 	}
-	if err := m.startVerification(a.Index); err != nil {
-		return fmt.Errorf("verify at log entry %d: %w", a.Index, err)
+	if err := m.startVerification(applier.Index); err != nil {
+		return fmt.Errorf("verify at log entry %d: %w", applier.Index, err)
 	}
 	return nil
 }

@@ -30,6 +30,7 @@ func (m *Machine) ItemsFittingInEntry(items []command.Item, limit int) (n, bytes
 	m.liveStore.SwapMu.RLock()
 	defer m.liveStore.SwapMu.RUnlock()
 
+	// Looking up every row is unnecessary unless some row is large; see largeRowBytes.
 	set := m.liveStore.Tables
 	largestRow := max(set.Jobs.Stats.LargestRowBytes(), set.Runs.Stats.LargestRowBytes(), set.Batches.Stats.LargestRowBytes())
 	hasLargeRows := largestRow > largeRowBytes
@@ -77,8 +78,8 @@ type rowTotals struct {
 	shared       map[job.ID]bool // counted jobs, batches and runs, whose IDs come from one sequence
 }
 
-// fit calls add for 0 to count-1 until a cap is exceeded. It returns the number and size of those
-// that fit.
+// fit calls add for each of count elements, until the totals exceed a cap. It returns how many
+// elements fit, and the size of their rows. The first element always fits.
 func (r *rowTotals) fit(count, maxOwnBytes, maxShared int, add func(int)) (n, bytes int) {
 	for ; n < count; n++ {
 		add(n)
@@ -91,7 +92,8 @@ func (r *rowTotals) fit(count, maxOwnBytes, maxShared int, add func(int)) (n, by
 	return n, bytes
 }
 
-// needsCounting reports true once for each shared row, and never after the cap is exceeded.
+// needsCounting reports whether the caller should add the size of a shared row, and marks the row as
+// counted. It returns false once MaxRelatedBytes is exceeded, since more rows cannot change the outcome.
 func (r *rowTotals) needsCounting(id job.ID) bool {
 	if id == 0 || r.shared[id] || r.related > jobs.MaxRelatedBytes {
 		return false
@@ -138,6 +140,8 @@ func (r *rowTotals) addJob(id job.ID) {
 		r.addRun(j.RunStep.Run)
 	}
 
+	// Walk up the job's batches. The loop ends at the top or at a batch that is already counted, which
+	// includes one that could not be read.
 	for batch := j.Batch; r.needsCounting(batch); {
 		if b, _ := r.tables.Batches.Get(context.Background(), batch); b != nil {
 			r.own += record.BatchSize(b)
@@ -163,6 +167,7 @@ func (r *rowTotals) addRelatedJobs(ids ...job.ID) {
 	}
 }
 
+// addSubmissions counts the existing jobs that the item's submissions depend on, replace or merge into.
 func (r *rowTotals) addSubmissions(item *command.Item) {
 	command.EachSubmission(item.Command, func(c *command.Submit) {
 		spec := &c.Spec
@@ -187,7 +192,8 @@ func copiedBytes(set *tables.Set, item *command.Item) int {
 		key := model.KeyOf(item.Namespace, name)
 		rowBytes, _ := set.Schedules.CachedRowBytes(key)
 		if s := set.Schedules.Row(key); s != nil && len(s.Waiting) > 0 {
-			return s.ScheduleSpec.Msgsize() // the list can be long, and is not copied
+			// The row's size includes its list of waiting jobs, which can be long and is not copied.
+			return s.ScheduleSpec.Msgsize()
 		}
 		return rowBytes
 	}

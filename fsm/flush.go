@@ -143,6 +143,8 @@ func (m *Machine) flushNow(opts flushOptions) error {
 	return m.flushLocked(opts)
 }
 
+// flushLocked writes all unflushed changes to SQLite in one transaction. If the write fails, it stops
+// the machine. The caller must hold m.flusher.mu.
 func (m *Machine) flushLocked(opts flushOptions) error {
 	if err := m.fatalError(); err != nil {
 		return err
@@ -214,18 +216,18 @@ func (m *Machine) collectDirty(batch *flushBatch, opts flushOptions) bool {
 	m.liveStore.ApplyMu.Lock()
 	defer m.liveStore.ApplyMu.Unlock()
 
-	s := m.state
+	current := m.state
 	if opts.snapshotMarker != nil {
 		m.snapshotMarker = *opts.snapshotMarker
-		if opts.snapshotMarker.Index > s.appliedIndex {
+		if opts.snapshotMarker.Index > current.appliedIndex {
 			// Raise the applied index to the marker's index. The marker can be ahead because some
 			// entries, such as Raft barriers, advance the log index without reaching Apply.
-			m.setAppliedPosition(opts.snapshotMarker.Index, max(s.appliedTerm, opts.snapshotMarker.Term))
+			m.setAppliedPosition(opts.snapshotMarker.Index, max(current.appliedTerm, opts.snapshotMarker.Term))
 		}
 		m.adoptMarkerRaftConfig(m.snapshotMarker)
 	}
 
-	unchanged := s.appliedIndex == m.flusher.flushedIndex.Load() && s.PendingSchemaVersion == 0
+	unchanged := current.appliedIndex == m.flusher.flushedIndex.Load() && current.PendingSchemaVersion == 0
 	if unchanged && !opts.evenIfUnchanged {
 		return false
 	}
@@ -234,20 +236,20 @@ func (m *Machine) collectDirty(batch *flushBatch, opts flushOptions) bool {
 	default:
 	}
 
-	batch.metaRow = s.metaRow
-	batch.restoreIndex = s.tables.SettingsRow().RestoreIndex
-	batch.terms = slices.Clone(s.terms)
+	batch.metaRow = current.metaRow
+	batch.restoreIndex = current.tables.SettingsRow().RestoreIndex
+	batch.terms = slices.Clone(current.terms)
 	batch.snapshotMarker = opts.snapshotMarker
-	batch.migrateToVersion = s.PendingSchemaVersion
-	s.PendingSchemaVersion = 0
+	batch.migrateToVersion = current.PendingSchemaVersion
+	current.PendingSchemaVersion = 0
 
 	spare := batch.feedEntries[:0] // apply reuses the buffer of the previous flush
-	batch.feedEntries = s.unflushedFeedEntries
-	s.unflushedFeedEntries = spare
-	s.unflushedFeedBytes = 0
+	batch.feedEntries = current.unflushedFeedEntries
+	current.unflushedFeedEntries = spare
+	current.unflushedFeedBytes = 0
 
-	info := tables.FlushInfo{LastEntryTime: s.LastEntryTime, LastIssuedID: s.LastIssuedID}
-	batch.rowCount = len(batch.feedEntries) + s.requestLog.TakeDirty() + s.tables.TakeDirty(info)
+	info := tables.FlushInfo{LastEntryTime: current.LastEntryTime, LastIssuedID: current.LastIssuedID}
+	batch.rowCount = len(batch.feedEntries) + current.requestLog.TakeDirty() + current.tables.TakeDirty(info)
 	return true
 }
 

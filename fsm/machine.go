@@ -131,6 +131,8 @@ func (m *Machine) openGeneration(ctx context.Context) error {
 
 	loaded, marker, feedBytes, err := loadState(ctx, db, &m.cfg)
 	if err == nil && !m.cfg.ReadOnly {
+		// The previous process may have flushed without syncing. Sync now, because everything that was
+		// loaded counts as synced below, which allows the Raft log to be truncated.
 		err = db.SyncWAL()
 	}
 	if err != nil {
@@ -158,6 +160,7 @@ func (m *Machine) openGeneration(ctx context.Context) error {
 	m.clusterID.Store(&id)
 	m.stateLoadCount.Add(1)
 
+	// The whole state may have changed, so wake everyone who is waiting for a change.
 	m.accessSignal.Broadcast()
 	m.watchSignals.BroadcastAll()
 	m.logSignals.BroadcastAll()

@@ -111,6 +111,7 @@ func writeDigest(tx *database.Tx, digest Digest, terms TermHistory) error {
 	return tx.Exec("UPDATE meta SET digest = ?", record.AppendChecksum(doc))
 }
 
+// loadDigest reads what writeDigest stored. It returns zero values if the database has no digest.
 func loadDigest(ctx context.Context, db *database.DB) (digest Digest, terms TermHistory, err error) {
 	var doc []byte
 	if err := db.LookupRow(ctx, "SELECT digest FROM meta", nil, &doc); err != nil || doc == nil {
@@ -132,6 +133,7 @@ func loadDigest(ctx context.Context, db *database.DB) (digest Digest, terms Term
 	terms = make(TermHistory, len(doc[headBytes:])/binary.Size(TermSpan{}))
 	if len(terms) > 0 {
 		_, err = binary.Decode(doc[headBytes:], binary.BigEndian, terms)
+		// The digest's origin is not stored separately. It is that of the latest term.
 		digest.Origin = terms[len(terms)-1].Origin
 	}
 	return digest, terms, err

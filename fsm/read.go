@@ -63,6 +63,7 @@ func (m *Machine) UptimeRecordDue(now job.Time, term uint64) bool {
 	m.liveStore.ApplyMu.Lock()
 	defer m.liveStore.ApplyMu.Unlock()
 
+	// The stored period of uptime is current if it has no gap and covers this term and the latest restore.
 	period := m.liveStore.Tables.HistoryPeriods.Uptime()
 	isCurrent := period.Continues(now, term) && period.Term >= term && period.RestoreIndex == m.state.applier.Settings.RestoreIndex
 	clockWasSetBack := m.state.LastEntryTime.Sub(now) > entry.MaxClockLag
@@ -378,6 +379,8 @@ func (m *Machine) ResultLogs(match func(*record.ResultLog) bool) []record.Result
 	return logs
 }
 
+// wordResultCount returns c with its error in words. The stored error may contain an encoded fact,
+// which package wording turns into text for the user.
 func wordResultCount(c *record.ResultCount) *record.ResultCount {
 	if !fact.In(c.Error) {
 		return c

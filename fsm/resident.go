@@ -26,15 +26,18 @@ func (m *Machine) ResidentMemoryFull() bool {
 
 // CheckResidentMemory rejects a command that adds to the resident rows after they have reached the
 // node's limit or the namespace's resident_bytes quota.
+//
+// By default, both apply to exactly the commands that grow those rows. The switch lists the exceptions.
 func (m *Machine) CheckResidentMemory(item *command.Item) *job.Error {
 	set, limit := m.memory(), int64(m.cfg.MaxResidentBytes)
-	namespace, grows := item.Namespace, growsResidentRows(set, item)
-	subjectToQuota := grows
+	namespace, subjectToLimit := item.Namespace, growsResidentRows(set, item)
+	subjectToQuota := subjectToLimit
 
 	switch c := item.Command.(type) {
 	case *command.SetAgent, *command.EnrollAgent:
-		// Accepted jobs need agents, so agents have another quarter of the limit to themselves.
-		grows = grows && set.Agents.Stats.Bytes()+set.Enrollments.Stats.Bytes() >= limit/4
+		// Accepted jobs need agents, even if other rows have used up the limit. Agents are therefore
+		// rejected only if they use a quarter of the limit and the total exceeds it by a quarter.
+		subjectToLimit = subjectToLimit && set.Agents.Stats.Bytes()+set.Enrollments.Stats.Bytes() >= limit/4
 		limit += limit / 4
 		subjectToQuota = false
 	case *command.SetNamespace, *command.PauseJobType, *command.PauseLimit, *command.AdvanceRun:
@@ -46,12 +49,13 @@ func (m *Machine) CheckResidentMemory(item *command.Item) *job.Error {
 			namespace, _ = c.Agents[0].Split()
 		}
 	default:
-		command.EachSubmission(c, func(s *command.Submit) { // dispatching stores these keys
+		// Dispatching a job stores its rate and sticky keys, so the quota applies to such submissions too.
+		command.EachSubmission(c, func(s *command.Submit) {
 			subjectToQuota = subjectToQuota || len(s.Spec.Rate) > 0 || strings.HasPrefix(s.Spec.Placement, "sticky")
 		})
 	}
 
-	if grows && set.ResidentBytes() >= limit {
+	if subjectToLimit && set.ResidentBytes() >= limit {
 		return errResidentMemoryFull
 	}
 
@@ -126,12 +130,14 @@ func growsResidentRows(set *tables.Set, item *command.Item) (grows bool) {
 	return grows
 }
 
-// declaredAgentBytes omits the fields that change whenever an agent reconnects.
+// declaredAgentBytes returns the size of what an agent declares about itself. It omits the fields that
+// change whenever an agent reconnects, so that reconnecting does not count as growth.
 func declaredAgentBytes(a *model.Agent) int {
 	return (&model.Agent{Labels: a.Labels, Capabilities: a.Capabilities, Queues: a.Queues}).Msgsize()
 }
 
-// declaredScheduleBytes omits the fields that depend on who stores the schedule.
+// declaredScheduleBytes returns the size of a schedule's definition. It omits the fields that depend on
+// who stores the schedule, so that storing the same definition again does not count as growth.
 func declaredScheduleBytes(s *model.ScheduleSpec) int {
 	return s.Msgsize() - len(s.RunAs) - len(s.Template.CreatedBy)
 }

@@ -110,6 +110,7 @@ const smokeTestName = "trial of a backup"
 // runSmokeTest runs a job from submission to completion and reads it back from SQLite.
 func (m *Machine) runSmokeTest(ctx context.Context, index, term uint64) error {
 	now := m.LastEntryTime()
+	// apply stands in for the leader: it applies c as the next log entry, and flushes it.
 	apply := func(c command.Command) (command.Result, error) {
 		index++
 		now++
@@ -144,7 +145,7 @@ func (m *Machine) runSmokeTest(ctx context.Context, index, term uint64) error {
 		return err
 	}
 
-	fence := job.Fence(index)
+	fence := job.Fence(index) // an attempt's fencing token is the index of the entry that dispatched it
 	attempt := []command.Command{
 		&command.StartAttempt{Job: created.Job, Fence: fence},
 		&command.AppendLog{Job: created.Job, Fence: fence, Lines: []job.LogLine{{Seq: 1, Time: now, Text: "trial"}}},

@@ -61,7 +61,7 @@ func (m *Machine) copyDatabase(
 	if err != nil {
 		return 0, m.liveStore.HandleReadError(err)
 	}
-	defer m.liveStore.SwapMu.RUnlock()
+	defer m.liveStore.SwapMu.RUnlock() // locked by beginReadSnapshots
 	defer func() { err = errors.Join(err, toCopy.Close(), toCheck.Close()) }()
 
 	group, ctx := errgroup.WithContext(ctx)
@@ -130,7 +130,8 @@ func (m *Machine) InstallSnapshot(ctx context.Context, path string, backupPositi
 		return SnapshotMarker{}, err
 	}
 	isBackup, err := database.IsBackup(ctx, path)
-	if database.IsOpenError(err) { // checkSnapshotFile diagnoses a file that can be opened but not read
+	// Other errors mean that the file can be opened but not read. checkSnapshotFile explains those below.
+	if database.IsOpenError(err) {
 		return SnapshotMarker{}, database.ExplainError(path, err)
 	}
 

@@ -75,6 +75,8 @@ func (m *Machine) startVerification(index uint64) error {
 		}
 
 		integrity.LogAnomalies(ctx, m.log, anomalies)
+
+		// The rows have passed, so withdraw any earlier report of damage or corruption.
 		m.damage.Store(nil)
 		if m.dbGeneration.ClearCorruptMark() {
 			m.snapshotIsCorrupt.Store(false)

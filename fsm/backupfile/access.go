@@ -76,6 +76,8 @@ func readNamespaces(ctx context.Context, tx *sql.Tx) (map[string]bool, error) {
 // namespaces that the backup lacks, so that they do not apply to later namespaces with the same names.
 // Changed identities get revision rev.
 func removeAccessToMissingNamespaces(ctx context.Context, tx *sql.Tx, namespaces map[string]bool, rev uint64) error {
+	// The order of the calls matters. Filtering the enrollments fills isRemovedIdentity with the identities
+	// of the removed agents, which the filters for tokens and identities then read.
 	isRemovedIdentity := map[string]bool{}
 	return errors.Join(
 		filterDocs(ctx, tx, "join_tokens", func(t *model.JoinToken) bool { return namespaces[t.Namespace] }),

@@ -81,16 +81,17 @@ func compressInPlace(ctx context.Context, path string, prefix []byte, hash io.Wr
 	defer func() { err = cmp.Or(err, paced.Wait()) }()
 	dst := io.MultiWriter(hasher, paced)
 
-	var read int64
-	for read < stat.Size() {
+	var bytesRead int64
+	for bytesRead < stat.Size() {
 		// MultiWriter hides the encoder's ReadFrom method, which would end a block for each call.
-		n, err := io.CopyN(io.MultiWriter(encoder), src, min(chunkBytes, stat.Size()-read))
+		n, err := io.CopyN(io.MultiWriter(encoder), src, min(chunkBytes, stat.Size()-bytesRead))
 		if err != nil {
 			return 0, err
 		}
-		read += n
+		bytesRead += n
 
-		overwritable := min(read-size, int64(pending.Len()))
+		// Write only as much output as fits into the part of the file that has already been read.
+		overwritable := min(bytesRead-size, int64(pending.Len()))
 		written, err := dst.Write(pending.Next(int(overwritable)))
 		if err != nil {
 			return 0, err
@@ -145,9 +146,11 @@ func Decompress(ctx context.Context, path string, checkSpace func(bytes int64) e
 	if !compressed {
 		return nil
 	}
+	// The size is in the header of the data frame, which follows the frame of former cluster IDs.
 	if header.Skippable {
 		header, _ = readFrameHeader(src, int64(header.HeaderSize)+int64(header.SkippableSize))
 	}
+	// The file may declare any size. Cap it, so that checkSpace can add to it without overflowing.
 	declaredSize := int64(min(header.FrameContentSize, math.MaxInt64/4))
 	if err := checkSpace(declaredSize); err != nil {
 		return err
@@ -168,6 +171,8 @@ func Decompress(ctx context.Context, path string, checkSpace func(bytes int64) e
 	return os.Rename(dst.Name(), path)
 }
 
+// decompressTo writes the decompressed content of src to file. It fails as soon as the content turns
+// out not to start like a SQLite database, or checkSpace rejects the next chunk.
 func decompressTo(ctx context.Context, file *os.File, src io.Reader, checkSpace func(int64) error) (err error) {
 	dst := bulkio.NewWriter(file)
 	defer func() { err = cmp.Or(err, dst.Wait()) }()

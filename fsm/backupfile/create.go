@@ -121,6 +121,8 @@ func Create(
 	checkConsistency := func(ctx context.Context, tx database.Queryer) (err error) {
 		info.Anomalies, err = integrity.CheckCopy(ctx, tx, info.AppliedIndex)
 		if err != nil {
+			// CheckCopy reports a segment with a bad checksum as an inconsistency. If that is the cause,
+			// report it as damage instead.
 			return cmp.Or(integrity.CheckSegmentChecksums(ctx, tx), err)
 		}
 		return nil

@@ -33,7 +33,9 @@ func ParseRecipients(keys []string) (Recipients, error) {
 		recipients = append(recipients, parsed...)
 	}
 
-	_, err := Encrypt(io.Discard, recipients) // age rejects a mix of post-quantum and classic keys
+	// age rejects a mix of post-quantum and classic keys only when it encrypts. Start an encryption
+	// now, so that the operator does not first see that error during a backup.
+	_, err := Encrypt(io.Discard, recipients)
 	return recipients, err
 }
 
@@ -95,7 +97,8 @@ func Decrypt(r io.Reader, keys Identities) (io.Reader, error) {
 		return nil, fmt.Errorf("decrypt the backup: %w", err)
 	}
 
-	// Both the node and `orrery backup --encrypt-to` may have encrypted the file.
+	// The content may be encrypted twice: once by the node, and again by `orrery backup --encrypt-to`.
+	// The recursion ends when the content is not encrypted.
 	return Decrypt(plain, keys)
 }
 

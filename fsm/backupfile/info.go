@@ -159,6 +159,7 @@ func errDamagedBackup(ctx context.Context, err error) error {
 	return job.Errorf(job.Invalid, "backup_damaged", "the file is damaged (%v); use another backup", err)
 }
 
+// readBackupInfo checks the schema version and structure of an uncompressed backup, and reads its Info.
 func readBackupInfo(ctx context.Context, path string) (info Info, err error) {
 	stat, err := os.Stat(path)
 	if err != nil {

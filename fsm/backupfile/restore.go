@@ -58,10 +58,10 @@ type RestoreTarget struct {
 	// RestoreDelayDuration is how long to suspend dispatching after the restore. During that time,
 	// agents may still be running attempts that the backup does not record.
 	RestoreDelayDuration job.Duration
-	// RolloutLocks are the cluster's own.
+	// RolloutLocks are the cluster's current rollout locks.
 	RolloutLocks map[model.Key]*record.LockRow
-	// AccessState and Database are the cluster's own. If AccessState is not the zero value, Database
-	// must have all of the cluster's changes.
+	// AccessState and Database describe the running cluster, whose identities and secrets the restore
+	// copies. If AccessState is not the zero value, Database must have all of the cluster's changes.
 	AccessState model.AccessState
 	Database    *database.DB
 }
@@ -78,6 +78,8 @@ func ConvertToSnapshot(ctx context.Context, path string, target RestoreTarget) e
 	return nil
 }
 
+// convertToSnapshot rewrites a backup's rows for the target cluster. A backup is foreign if it has
+// another cluster ID than the target. This function may lengthen target.RestoreDelayDuration.
 func convertToSnapshot(ctx context.Context, tx *sql.Tx, target *RestoreTarget) error {
 	var sourceClusterID string
 	if err := tx.QueryRowContext(ctx, "SELECT cluster_id FROM meta").Scan(&sourceClusterID); err != nil {
@@ -96,6 +98,7 @@ func convertToSnapshot(ctx context.Context, tx *sql.Tx, target *RestoreTarget) e
 		return err
 	}
 
+	// The target knows nothing about the other cluster's attempts, so derive their leases from the backup.
 	if foreign {
 		delay, err := DispatchDelay(ctx, tx)
 		if err != nil {
@@ -112,7 +115,9 @@ func convertToSnapshot(ctx context.Context, tx *sql.Tx, target *RestoreTarget) e
 		return err
 	}
 
-	if target.descendsFrom(sourceClusterID) { // the run IDs are comparable
+	// The cluster's rollout locks refer to runs by ID. Those IDs mean the same in the backup only if
+	// the cluster descends from it.
+	if target.descendsFrom(sourceClusterID) {
 		if err := keepRolloutLocks(ctx, tx, namespaces, target.RolloutLocks); err != nil {
 			return err
 		}

@@ -142,6 +142,7 @@ func Decode(b []byte) (*Entry, error) {
 	if err != nil {
 		return nil, fmt.Errorf("entry size: %w", err)
 	}
+	// Each item takes at least one byte. Checking that keeps a damaged count from causing a large allocation.
 	if itemCount > MaxItemsPerEntry || int(itemCount) > len(b) {
 		return nil, errMalformedEntry
 	}

@@ -224,7 +224,8 @@ type FinishAttempt struct {
 
 	// RunMicros is how long the handler ran, or zero if the agent did not report that.
 	RunMicros int64 `msg:"us,omitempty"`
-	// AwaitedSlot exempts a lost attempt from max_lost, because it was still queued on its agent.
+	// AwaitedSlot is set if a lost attempt was still queued on its agent. Such an attempt does not count
+	// toward max_lost.
 	AwaitedSlot bool `msg:"pf,omitempty"`
 	// LastLogLineSeq is the sequence number of the attempt's last log line as reported by the
 	// agent, or zero if unknown. If the stored log ends earlier, the missing lines are recorded as
@@ -238,7 +239,9 @@ type FinishAttempt struct {
 	// Waits names the job's pending sleeps and waits if, and only if, the outcome is suspended.
 	// NextState is then Scheduled, and RunAt is zero.
 	Waits []string `msg:"ws,omitempty"`
-	// Shielded and Unhandled are explained in wire.Result.
+	// Shielded is set if the handler shields its cleanup from the job's cancellation. Unhandled, if
+	// nonzero, is the number of the step outcome starting at which the handler has reacted to no failure.
+	// Both are copied from wire.Result.
 	Shielded  bool `msg:"sh,omitempty"`
 	Unhandled int  `msg:"uh,omitempty"`
 	// NextTransition, if not nil, advances the job's workflow run in the same log entry. The leader
@@ -297,7 +300,9 @@ type Retry struct {
 // Kind implements Command.
 func (*Retry) Kind() Kind { return KindRetry }
 
-// ReleaseJob ends the hold that FinishAttempt.HeldUntil started, or asks the leader to end the attempt of a lost agent.
+// ReleaseJob ends the hold that FinishAttempt.HeldUntil started, during which a job waits for work that
+// may continue outside its agent. If the job's attempt instead belongs to a lost agent, the command asks
+// the leader to end that attempt.
 type ReleaseJob struct {
 	Job job.ID `msg:"j"`
 	// Fence identifies the attempt whose hold has expired. It is zero in a client's request.

@@ -269,6 +269,7 @@ var kindTable = [kindEnd]kindInfo{
 	KindSetResourceOwner:     {"set_resource_owner", newCommand[SetResourceOwner], ordinary, 1},
 }
 
+// newCommand returns a pointer to a zero T. P exists only to require that *T is a Command.
 func newCommand[T any, P interface {
 	*T
 	Command
@@ -279,7 +280,7 @@ func newCommand[T any, P interface {
 // info returns the kind's row in kindTable, or a zero row if the kind is unknown.
 func (k Kind) info() *kindInfo {
 	if k >= kindEnd {
-		k = 0
+		k = 0 // kinds start at 1, so this row is empty
 	}
 	return &kindTable[k]
 }

@@ -43,6 +43,7 @@ func NewIdempotentRequest(id string, parts ...[]byte) *IdempotentRequest {
 	return r
 }
 
+// maxEncodedSize returns an upper bound on the bytes that appendRequest writes for r, which may be nil.
 func (r *IdempotentRequest) maxEncodedSize() int {
 	if r == nil {
 		return 1
@@ -72,6 +73,7 @@ func (it *Item) appendRequest(b []byte, previous *Item) []byte {
 	return msgp.AppendInt64(b, int64(request.TTL))
 }
 
+// decodeRequest reads any of the three forms that appendRequest writes.
 func (it *Item) decodeRequest(b []byte, previous *Item) ([]byte, error) {
 	nextType := msgp.NextType(b)
 	if nextType == msgp.NilType {

@@ -112,7 +112,8 @@ func copyDatabase(ctx context.Context, raw any, path string) error {
 		}
 		more, err = backup.Step(pagesPerCopyStep)
 		if more && err == nil {
-			// Syncing releases SQLite's lock on the copy, which nothing else has open.
+			// Sync as the copy grows. Closing the descriptor that SyncPath opens releases SQLite's lock
+			// on the copy (see DB.FileSizes). That is harmless, because nothing else has the copy open.
 			err = syncer.Start(func() error { return SyncPath(path) })
 		}
 	}

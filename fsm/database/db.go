@@ -222,7 +222,9 @@ func (d *DB) initOrCheckSchema(ctx context.Context, migrations []schema.Migratio
 	if err != nil || detail == "" {
 		return version, err
 	}
-	if isBackup, _ := IsBackup(ctx, d.Path); isBackup { // after an error, report the schema mismatch
+	// A backup has an extra table, so it fails the schema check too, and deserves a clearer error. If
+	// IsBackup itself fails, report the mismatch.
+	if isBackup, _ := IsBackup(ctx, d.Path); isBackup {
 		return 0, errBackupAsDatabase(d.Path)
 	}
 	return 0, DamagedError(d.Path, detail)

@@ -87,6 +87,7 @@ type lostError struct {
 
 func (e *lostError) Error() string { return e.problem + "; " + e.advice }
 
+// Unwrap presents the error as a *job.Error, so that callers can test its code.
 func (e *lostError) Unwrap() error { return job.Errorf(job.Unavailable, e.code, "%s", e.Error()) }
 
 func errLost(code, format string, args ...any) error {

@@ -50,6 +50,8 @@ func RunFileChecks(ctx context.Context, path string, checks ...func(context.Cont
 	var group errgroup.Group
 	group.SetLimit(maxConcurrentChecks)
 
+	// The group only limits concurrency. Errors go into errs, so that the result does not depend on
+	// which check finishes first.
 	for i, check := range checks {
 		group.Go(func() error {
 			errs[i] = runFileCheck(ctx, path, check)

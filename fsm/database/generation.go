@@ -61,6 +61,8 @@ func FindCurrentGeneration(dir string) (Generation, error) {
 	currentFile := filepath.Join(dir, CurrentFileName)
 	current, err := os.ReadFile(currentFile)
 	if errors.Is(err, fs.ErrNotExist) {
+		// A new data directory has no CURRENT file until FinishStartup writes it, and at most generation 1.
+		// Any later generation shows that the file existed and has been lost.
 		hasLaterGeneration := slices.ContainsFunc(found, func(number int) bool { return number != 1 })
 		if hasLaterGeneration {
 			return g, g.errBadCurrentFile(found, "current_missing", "the file %s is missing", currentFile)

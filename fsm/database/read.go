@@ -146,6 +146,7 @@ func (d *DB) lookupStatement(ctx context.Context, query string) (*sql.Stmt, erro
 
 	d.lookupStatementsMu.Lock()
 	defer d.lookupStatementsMu.Unlock()
+	// Another goroutine may have prepared the same query while the lock was free.
 	if other := d.lookupStatements[query]; other != nil {
 		return other, stmt.Close() //nolint:sqlclosecheck // only the duplicate is closed
 	}

@@ -129,6 +129,8 @@ func CheckNodeSchema(ctx context.Context, q Queryer, migrations []schema.Migrati
 	return detail, err
 }
 
+// compareSchema describes the first difference between a database's schema and the one expected for its
+// version, or returns "". It skips the database's objects for which ignore returns true.
 func compareSchema(
 	ctx context.Context, q Queryer, migrations []schema.Migration, ignore func(schemaObject) bool, extraStatements []string,
 ) (detail string, err error) {
@@ -173,6 +175,7 @@ type Invariant struct{ ViolationMessage, ViolationCountSQL string }
 // Invariants lists the conditions that every database must satisfy.
 var Invariants = []Invariant{
 	{"the meta table does not have exactly one row", "SELECT count(*) <> 1 FROM meta"},
+	// The limit on last_time is the end of the year 9999, in Unix milliseconds.
 	{"counters are negative or too large", `SELECT count(*) FROM meta WHERE last_id NOT BETWEEN 0 AND (1 << 48) - 1 OR last_chunk NOT BETWEEN 0 AND 1 << 62
 		OR last_time NOT BETWEEN 0 AND 253402300799999 OR applied_index < 0 OR feed_trimmed < 0 OR marker_index < 0`},
 	{"some jobs have IDs that were never issued", "SELECT count(*) FROM jobs WHERE id NOT BETWEEN 1 AND (SELECT last_id FROM meta)"},

@@ -45,6 +45,8 @@ const pagesPerShrink = 1024
 func (d *DB) Shrink() error {
 	return d.withWriter(func() error {
 		var freePages int64
+		// Only a database with incremental auto_vacuum (mode 2) can release pages. For any other, the
+		// query returns no row, and freePages stays zero.
 		const query = "SELECT freelist_count FROM pragma_freelist_count, pragma_auto_vacuum WHERE auto_vacuum = 2"
 		err := d.queryRaw(query, nil, func(row []driver.Value) error {
 			freePages, _ = row[0].(int64)

@@ -192,10 +192,14 @@ func readWALStamps(path string) (first, last fileStamp, ok bool, err error) {
 		return first, last, false, nil
 	}
 
-	// A frame's header holds the page number, a nonzero size if the frame commits, the salt and the checksum.
+	// A frame is a header followed by a database page. The header holds:
+	//   - bytes 0 to 3: the page number
+	//   - bytes 4 to 7: a nonzero size if the frame commits a transaction
+	//   - bytes 8 to 15: the salt, which must equal bytes 16 to 23 of the WAL's header
+	//   - bytes 16 to 23: the running checksum, which covers the first 8 bytes and the page
 	frame := make([]byte, walFrameHeaderSize+pageSize)
 	page := frame[walFrameHeaderSize:]
-	var current fileStamp
+	var current fileStamp // the newest stamp so far, which may be uncommitted
 	for {
 		if _, err := io.ReadFull(r, frame); err != nil {
 			return first, last, ok, ignoreEOF(err)
@@ -204,6 +208,7 @@ func readWALStamps(path string) (first, last fileStamp, ok bool, err error) {
 		sum.add(page)
 		sameSalt := bytes.Equal(frame[8:16], header[16:24])
 		if !sameSalt || !sum.matches(frame[16:]) {
+			// The WAL ends here. The rest is a torn write, or remains from the file's previous use.
 			return first, last, ok, nil
 		}
 
