@@ -199,14 +199,8 @@ func (m *Mesh) awaitConn(ctx context.Context, node string) (*conn, error) {
 func (m *Mesh) reconnectLoop(ctx context.Context, p *peer) {
 	backoff := minBackoff
 	for {
-		for !p.connNeeded() {
-			if p.isRemoved() {
-				p.finishDialAttempt(errConnNotNeeded)
-				return
-			}
-			if !chanutil.Wait(ctx, p.retryNow) {
-				return
-			}
+		if !p.waitUntilConnNeeded(ctx) {
+			return
 		}
 
 		start := time.Now()
@@ -214,8 +208,11 @@ func (m *Mesh) reconnectLoop(ctx context.Context, p *peer) {
 		if ctx.Err() != nil {
 			return
 		}
-		if time.Since(start) > m.cfg.HeartbeatTimeout+dialTimeout {
-			backoff = minBackoff // the connection was stable, so reconnect immediately
+		// A failed dial and a connection on which the peer never spoke both end within these two
+		// timeouts. A connection that lasted longer was working, so reconnect immediately.
+		wasStable := time.Since(start) > m.cfg.HeartbeatTimeout+dialTimeout
+		if wasStable {
+			backoff = minBackoff
 			continue
 		}
 
@@ -230,6 +227,21 @@ func (m *Mesh) reconnectLoop(ctx context.Context, p *peer) {
 		}
 		backoff = min(2*backoff, maxBackoff)
 	}
+}
+
+// waitUntilConnNeeded blocks until a connection to p is needed. It returns false if ctx is done or
+// the peer is removed first.
+func (p *peer) waitUntilConnNeeded(ctx context.Context) bool {
+	for !p.connNeeded() {
+		if p.isRemoved() {
+			p.finishDialAttempt(errConnNotNeeded) // fails the calls that are still waiting for a dial
+			return false
+		}
+		if !chanutil.Wait(ctx, p.retryNow) {
+			return false
+		}
+	}
+	return true
 }
 
 // dialAndRunConn dials once and, on success, runs the connection until it closes.

@@ -355,10 +355,11 @@ func (s *Store) DeleteRange(low, high uint64) error {
 		return s.failNodeOnStorageError("truncate the log", err)
 	}
 
+	isCompaction := low <= first && high <= marker // a prefix that the snapshot covers
 	switch {
 	case s.consumeWipeFlag(high):
 		return s.DeleteAll()
-	case high <= marker && low <= first:
+	case isCompaction:
 		high = min(high, s.cfg.MaxTrimmableIndex())
 		if err := s.retained.add(s.Backend, low, high); err != nil {
 			s.cfg.OnRetentionError(err)

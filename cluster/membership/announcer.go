@@ -225,15 +225,18 @@ func (jr *joinRequester) recordRejection(id string, err error) {
 func (jr *joinRequester) handleJoinReply(ctx context.Context, reply JoinReply) error {
 	m := jr.manager
 	m.joinRejection.Store(nil)
-	switch {
-	case reply.Voter && m.storedJoinPendingReason.Load() == nil:
+	alreadyJoined := reply.Voter && m.storedJoinPendingReason.Load() == nil
+	if alreadyJoined {
+		// Only the leader's log entries are missing. Give them time to arrive before asking again.
 		jr.nextAnnounceAt = time.Now().Add(reannounceDelayAfterJoin)
 		if m.repeats.Allow("admitted by " + reply.LeaderID) {
 			m.log.InfoContext(ctx, "the leader has admitted this node; waiting for log entries",
 				obs.Leader(reply.LeaderID), obs.Cluster(reply.ClusterID))
 		}
 		return nil
-	case reply.PendingReason != "" && m.repeats.Allow(reply.PendingReason):
+	}
+
+	if reply.PendingReason != "" && m.repeats.Allow(reply.PendingReason) {
 		m.log.InfoContext(ctx, "this node is joining the cluster",
 			obs.Leader(reply.LeaderID), obs.Cluster(reply.ClusterID), obs.Reason(reply.PendingReason))
 	}

@@ -1,7 +1,6 @@
 package membership
 
 import (
-	"cmp"
 	"context"
 	"crypto/rand"
 	"log/slog"
@@ -166,7 +165,11 @@ func (m *Manager) JoinPendingReason(servers []api.Server) string {
 // is unsafe for an operator to replace another node. A restart does not change that, so the reason
 // is stored on disk. Only the announcer calls this method.
 func (m *Manager) setJoinPendingReason(reason string) error {
-	if *cmp.Or(m.storedJoinPendingReason.Load(), new("")) == reason {
+	current := ""
+	if stored := m.storedJoinPendingReason.Load(); stored != nil {
+		current = *stored
+	}
+	if reason == current {
 		return nil
 	}
 

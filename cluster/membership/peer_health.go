@@ -248,7 +248,9 @@ func (m *Manager) pollRound(ctx context.Context, r *raft.Raft, health *peerHealt
 			}
 
 			isForeign := report.ClusterID != "" && report.ClusterID != m.cfg.Machine.ClusterID()
-			health.recordReport(id, report, err == nil && report.ID == id && !isForeign)
+			// A response from another node or another cluster counts as a failed poll.
+			responded := err == nil && report.ID == id && !isForeign
+			health.recordReport(id, report, responded)
 		})
 	}
 	polls.Wait()

@@ -131,8 +131,13 @@ func (h *peerHealth) promotionBlocker(id, self string, schema int) string {
 	}
 
 	report := &peer.LastReport
-	catchUpIndex, leaderApplied := h.leaderAppliedHistory[0], h.leaderAppliedHistory[appliedHistoryLen-1]
+	leaderApplied := h.leaderAppliedHistory[appliedHistoryLen-1]
+
+	// A busy leader is always slightly ahead, so the server only has to reach the index that the
+	// leader had applied about a second ago. That sample is valid once the history is full.
+	catchUpIndex := h.leaderAppliedHistory[0]
 	hasCaughtUp := report.ClusterID != "" && h.pollCount >= appliedHistoryLen && report.AppliedIndex >= catchUpIndex
+
 	switch {
 	case !peer.alive():
 		return "it has stopped responding"

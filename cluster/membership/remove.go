@@ -54,9 +54,13 @@ func (m *Manager) handleRemove(ctx context.Context, request RemoveRequest) error
 		return err
 	}
 
-	if err := m.removePeerOrResign(ctx, r, health, request); err != nil || request.ID != m.cfg.ID {
+	if err := m.removePeerOrResign(ctx, r, health, request); err != nil {
 		return err
 	}
+	if request.ID != m.cfg.ID {
+		return nil
+	}
+
 	// This node has transferred leadership. The caller must ask the new leader itself: this node stops
 	// as soon as it is removed, so it could not relay the reply.
 	return job.ErrNotLeader

@@ -112,7 +112,8 @@ func (m *Manager) OthersCanTakeOver(ctx context.Context) bool {
 // handleProbe tells another node's OthersCanTakeOver whether this node could accept writes.
 func (m *Manager) handleProbe(context.Context, string, struct{}) (canWrite bool, _ error) {
 	report := m.node.StatusReport()
-	return !report.Stopping && report.StallCause == "" && m.cfg.LogStore.Probe() == nil, nil
+	canWrite = !report.Stopping && report.StallCause == "" && m.cfg.LogStore.Probe() == nil
+	return canWrite, nil
 }
 
 // isQuorum reports whether a majority of the voters satisfies the condition.

@@ -103,7 +103,8 @@ func (p *Port) bind() error {
 		}
 
 		_ = tcp.Close()
-		if bound == port || attempt == maxBindAttempts {
+		isFixedPort := bound == port // otherwise the system chose it, and may choose a better one next time
+		if isFixedPort || attempt == maxBindAttempts {
 			return err
 		}
 	}
