@@ -73,9 +73,13 @@ func (m *Machine) RelatedJobsFit(items ...command.Item) bool {
 
 // rowTotals adds up the sizes of rows. It ignores read errors, which Apply will report.
 type rowTotals struct {
-	tables       *tables.Set
+	tables *tables.Set
+	// own is the size of the jobs that the commands change, of their batches and of the copies that the
+	// commands make. related is the size of the other jobs and the runs that the commands refer to.
 	own, related int
-	shared       map[job.ID]bool // counted jobs, batches and runs, whose IDs come from one sequence
+	// shared holds the jobs, batches and runs that several commands may refer to, so that each is
+	// counted once. One map is enough, because their IDs come from one sequence.
+	shared map[job.ID]bool
 }
 
 // fit calls add for each of count elements, until the totals exceed a cap. It returns how many

@@ -52,10 +52,12 @@ func (m *Machine) Run(ctx context.Context) error {
 		// An idle node sets no timer. The first change starts the interval, and later changes are
 		// ignored, because restarting the interval for each would postpone the flush forever.
 		flushed := m.flusher.flushDone.WaitChan()
-		changed, due := m.flusher.wakeCh, (<-chan time.Time)(nil)
+		var changed <-chan struct{}
+		var due <-chan time.Time
 		if m.flusher.flushedIndex.Load() < m.appliedIndex.Load() {
-			changed = nil
 			due = time.After(m.cfg.FlushInterval)
+		} else {
+			changed = m.flusher.wakeCh
 		}
 
 		select {
@@ -160,7 +162,8 @@ func (m *Machine) flushLocked(opts flushOptions) error {
 		return nil
 	}
 
-	highLoad := float64(batch.rowCount) > busyRowsPerSecond*start.Sub(m.flusher.lastFlushAt).Seconds()
+	sinceLastFlush := start.Sub(m.flusher.lastFlushAt)
+	highLoad := float64(batch.rowCount) > busyRowsPerSecond*sinceLastFlush.Seconds()
 	m.flusher.lastFlushAt = start
 	m.flusher.writeInProgress.Store(true)
 	if batch.migrateToVersion != 0 { // block readers, because their queries depend on the schema version

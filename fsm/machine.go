@@ -101,7 +101,8 @@ func Open(ctx context.Context, cfg Config) (*Machine, error) {
 		return nil, err
 	}
 
-	err = m.dbGeneration.CheckCurrentFile(m.appliedIndex.Load() == 0)
+	isEmpty := m.appliedIndex.Load() == 0
+	err = m.dbGeneration.CheckCurrentFile(isEmpty)
 	if err == nil && !cfg.ReadOnly {
 		err = m.dbGeneration.FinishStartup()
 	}

@@ -65,9 +65,12 @@ func (m *Machine) UptimeRecordDue(now job.Time, term uint64) bool {
 
 	// The stored period of uptime is current if it has no gap and covers this term and the latest restore.
 	period := m.liveStore.Tables.HistoryPeriods.Uptime()
-	isCurrent := period.Continues(now, term) && period.Term >= term && period.RestoreIndex == m.state.applier.Settings.RestoreIndex
+	isCurrent := period.Continues(now, term) &&
+		period.Term >= term &&
+		period.RestoreIndex == m.state.applier.Settings.RestoreIndex
 	clockWasSetBack := m.state.LastEntryTime.Sub(now) > entry.MaxClockLag
-	return !isCurrent || clockWasSetBack || now >= period.End.Add(record.UptimeInterval)
+	intervalHasPassed := now >= period.End.Add(record.UptimeInterval)
+	return !isCurrent || clockWasSetBack || intervalHasPassed
 }
 
 // Job returns the newest version of a job, or job.ErrJobNotFound.

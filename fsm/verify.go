@@ -104,8 +104,10 @@ func (m *Machine) markIfCorrupt(ctx context.Context, generation database.Generat
 		_, err := integrity.CheckCopy(ctx, tx, index)
 		return err
 	})
-	if e, ok := errors.AsType[*job.Error](err); !ok || e.Code != integrity.CodeInconsistent {
-		return err
+	jobErr, ok := errors.AsType[*job.Error](err)
+	isInconsistent := ok && jobErr.Code == integrity.CodeInconsistent
+	if !isInconsistent {
+		return err // nil if the rows passed
 	}
 
 	m.log.ErrorContext(ctx, "the snapshot from the leader is corrupt; run `orrery cluster verify`", obs.Err(err))

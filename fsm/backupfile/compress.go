@@ -192,9 +192,11 @@ func decompressTo(ctx context.Context, file *os.File, src io.Reader, checkSpace 
 			return explainDecodeError(ctx, readErr)
 		}
 
-		// The first reads may each return only part of the magic string.
+		// The first reads may each return only part of the magic string. Once all of it has been
+		// seen, unreadMagic is empty and every chunk matches.
+		magicPart := string(chunk[:min(n, len(unreadMagic))])
 		var matches bool
-		unreadMagic, matches = strings.CutPrefix(unreadMagic, string(chunk[:min(n, len(unreadMagic))]))
+		unreadMagic, matches = strings.CutPrefix(unreadMagic, magicPart)
 		if !matches {
 			return errNotABackup()
 		}

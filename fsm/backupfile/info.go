@@ -127,8 +127,11 @@ func checkBackupHeader(path string) error {
 		return errNotABackup()
 	}
 
+	// An implausibly high version is not reported as a newer schema here. The later checks, which can
+	// recognize a damaged file, reject it instead.
+	const implausibleVersion = 1000
 	version := int(binary.BigEndian.Uint32(header[userVersionOffset:]))
-	if version > schema.NewestSupportedVersion && version < 1000 {
+	if version > schema.NewestSupportedVersion && version < implausibleVersion {
 		return errNewerBackup(version)
 	}
 	return nil

@@ -112,7 +112,9 @@ func (it *Item) append(b []byte, previous *Item) ([]byte, error) {
 
 // MaxEncodedSize returns an upper bound on the encoded size of the item, in bytes.
 func (it *Item) MaxEncodedSize() int {
-	return new(it.scope()).Msgsize() + 2 + it.Request.maxEncodedSize() + it.Command.Msgsize()
+	const kindBytes = 2 // a MessagePack uint8
+	scope := it.scope()
+	return scope.Msgsize() + kindBytes + it.Request.maxEncodedSize() + it.Command.Msgsize()
 }
 
 // Decode decodes a compressed or uncompressed entry. The result does not share memory with b.

@@ -46,10 +46,14 @@ func NewIdempotentRequest(id string, parts ...[]byte) *IdempotentRequest {
 // maxEncodedSize returns an upper bound on the bytes that appendRequest writes for r, which may be nil.
 func (r *IdempotentRequest) maxEncodedSize() int {
 	if r == nil {
-		return 1
+		return msgp.NilSize
 	}
-	// The constants are the largest MessagePack sizes of the headers and integers that appendRequest writes.
-	return 1 + 5 + len(r.ID) + 2 + len(r.Digest) + 5 + 9
+	const arrayHeaderBytes, digestHeaderBytes = 1, 2 // both are short enough for MessagePack's smallest headers
+	return arrayHeaderBytes +
+		msgp.StringPrefixSize + len(r.ID) +
+		digestHeaderBytes + len(r.Digest) +
+		msgp.Uint32Size + // the part number
+		msgp.Int64Size // the TTL
 }
 
 // appendRequest encodes the item's request and part number in one of three forms:

@@ -134,7 +134,9 @@ func CheckReceivedFile(
 		// The damage may be limited to an index. Rebuild the indexes from the rows, and then check
 		// the file again.
 		log.WarnContext(ctx, "the received database is damaged; rebuilding its indexes", obs.Err(err))
-		if _, reindexErr := conn.ExecContext(ctx, "REINDEX"); reindexErr != nil || IntegrityCheck(ctx, conn, path) != nil {
+		_, reindexErr := conn.ExecContext(ctx, "REINDEX")
+		repaired := reindexErr == nil && IntegrityCheck(ctx, conn, path) == nil
+		if !repaired {
 			return ExplainError(path, err)
 		}
 	}

@@ -240,7 +240,9 @@ func (g Generation) ClearCorruptMark() bool {
 
 // numberAfter returns the positive number that follows prefix in name, or 0.
 func numberAfter(prefix, name string) int {
-	if n, _ := strconv.Atoi(strings.TrimPrefix(name, prefix)); n > 0 && name == prefix+strconv.Itoa(n) {
+	// Formatting the number again rejects a missing prefix and spellings such as "01" or "+1".
+	n, _ := strconv.Atoi(strings.TrimPrefix(name, prefix))
+	if n > 0 && name == prefix+strconv.Itoa(n) {
 		return n
 	}
 	return 0

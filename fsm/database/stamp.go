@@ -135,12 +135,13 @@ func readStampIgnoringWAL(path string) (fileStamp, error) {
 	}
 	defer f.Close()
 
-	header := make([]byte, 18)
+	const pageSizeOffset = 16
+	header := make([]byte, pageSizeOffset+2)
 	if _, err := f.ReadAt(header, 0); err != nil {
 		return fileStamp{}, ignoreEOF(err)
 	}
-	// The header stores the page size at offset 16, where 1 stands for 65,536.
-	pageSize := int64(binary.BigEndian.Uint16(header[16:]))
+	// The page size has only two bytes, so 1 stands for 65,536.
+	pageSize := int64(binary.BigEndian.Uint16(header[pageSizeOffset:]))
 	if pageSize == 1 {
 		pageSize = 1 << 16
 	}
@@ -264,9 +265,12 @@ func (c *walChecksum) matches(b []byte) bool {
 // leaf page with exactly one row, whose first value is the stamp. If the page has any other layout,
 // it returns a zero stamp.
 func stampFromMetaPage(page []byte) (s fileStamp) {
-	const leaf, blob = 0x0d, 12 + 2*stampSize
+	const (
+		tableLeafPage = 0x0d
+		stampType     = 12 + 2*stampSize // SQLite's type code for a blob of stampSize bytes
+	)
 	cellCount := binary.BigEndian.Uint16(page[3:])
-	if page[0] != leaf || cellCount != 1 {
+	if page[0] != tableLeafPage || cellCount != 1 {
 		return s
 	}
 
@@ -281,9 +285,14 @@ func stampFromMetaPage(page []byte) (s fileStamp) {
 	// column. The column values come after the header. The first column, id, is an alias of the row
 	// ID, so its type is NULL and it has no stored value. The first value after the header is
 	// therefore the second column, which is the stamp.
-	startsWithStamp := len(cell) >= 3 && cell[1] == 0 && cell[2] == blob
-	if !startsWithStamp || cell[0] >= 0x80 || len(cell) < int(cell[0])+stampSize {
+	startsWithStamp := len(cell) >= 3 && cell[1] == 0 && cell[2] == stampType
+	if !startsWithStamp {
 		return s
 	}
-	return fileStamp(cell[cell[0]:][:stampSize])
+
+	headerSize := int(cell[0]) // a varint, which is only one byte long if it is below 0x80
+	if headerSize >= 0x80 || len(cell) < headerSize+stampSize {
+		return s
+	}
+	return fileStamp(cell[headerSize:][:stampSize])
 }

@@ -52,7 +52,7 @@ func (p *Proposer) encodeEntry(`},
 		detectingInvariants: "4", chaosFaults: "transfer", chaosRunDuration: "8s",
 		sourceEdits: []sourceEdit{
 			{"fsm/entries.go", "	\"fmt\"\n", "	\"fmt\"\n	\"time\"\n\n	\"github.com/orrery-io/orrery/api/job\"\n"},
-			{"fsm/entries.go", "	a.Begin(", "	if MUTATED { decoded.LeaderTime = job.TimeOf(time.Now()) }\n	a.Begin("},
+			{"fsm/entries.go", "	applier.Begin(", "	if MUTATED { decoded.LeaderTime = job.TimeOf(time.Now()) }\n	applier.Begin("},
 		},
 	},
 	{
