@@ -122,6 +122,7 @@ func newRenderer(f fact.Fact, depth int) (_ *renderer, ok bool) {
 	return &renderer{catalogEntry: entry, args: f.Args, depth: depth}, ok && depth < maxDepth
 }
 
+// expand renders a template, which alternates between required text and optional clauses in angle brackets.
 func (r *renderer) expand(template string) (result job.Advice) {
 	for template != "" {
 		required, rest, _ := strings.Cut(template, "<")
@@ -155,6 +156,8 @@ func (r *renderer) expandClause(clause string) (result job.Advice, complete bool
 	}
 }
 
+// value renders one placeholder, in any of the forms that message lists. present is false for an empty or
+// missing argument, which omits the optional clause around it.
 func (r *renderer) value(placeholder string) (_ job.Advice, present bool) {
 	if args, isCommand := strings.CutPrefix(placeholder, "orrery "); isCommand {
 		return job.Mention(args), true

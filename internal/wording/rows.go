@@ -140,6 +140,8 @@ func InPlace[R any](rows []*R, word func(*R) *R) []*R {
 	return rows
 }
 
+// wordField applies word to the field of row that the field function selects. If the value changes, it returns
+// a copy of the row with the new value. Otherwise it returns row itself.
 func wordField[R any, F comparable](row *R, word func(F) F, field func(*R) *F) *R {
 	if row == nil {
 		return nil
@@ -153,6 +155,7 @@ func wordField[R any, F comparable](row *R, word func(F) F, field func(*R) *F) *
 	return row
 }
 
+// wordList is like wordField for a field that holds a list.
 func wordList[R, E any](row *R, word func(*E) *E, field func(*R) *[]E) *R {
 	if row == nil {
 		return nil

@@ -55,12 +55,14 @@ func Terminate(r *model.Run, env Env) *Transition {
 	return t
 }
 
-// isTermination reports whether e, which may be nil, is the error of a terminated run.
+// isTermination reports whether e, which may be nil, is the error of a terminated run. An error that names a
+// step does not count, because it only reports what happened to that step.
 func isTermination(e *job.RunError) bool {
 	return e != nil && e.Kind == model.TerminatedErrorKind && e.Step == ""
 }
 
-// abort implements Abort. It considers and consumes only the given number of messages.
+// abort implements Abort. It considers and consumes only the first messageCount messages of the inbox. If the
+// run has already ended, and none of those messages would reopen it, the transition keeps the run's result.
 func abort(r *model.Run, env Env, messageCount int, cause *job.RunError) *Transition {
 	t := &Transition{RunTransition: model.RunTransition{ConsumedMessageCount: messageCount, Status: r.RunStatus}}
 	status, now := &t.Status, env.Now()
@@ -113,17 +115,22 @@ func abort(r *model.Run, env Env, messageCount int, cause *job.RunError) *Transi
 }
 
 // abortStep adds the cancellation of an unfinished step to t. It also cancels the jobs and child
-// runs that the step started. The run never processes the results of those children, so a retry must
-// resume them. A new child could otherwise start although the old one's rollback is incomplete.
-// For the same reason, every running job may have completed durable steps.
+// runs that the step started.
+//
+// The result of a job or child run normally sets the flags that tell a retry what is safe. An aborted
+// run never processes those results, so abortStep assumes the worst for each one that is running:
+//   - A child run may be left with an incomplete rollback. Resumable makes a retry resume that child,
+//     instead of starting a new one on top of its work.
+//   - A job, here or in a child run, may have completed durable steps. HasDurableWork makes a retry
+//     that would repeat them require the operator's consent.
 func (t *Transition) abortStep(step model.RunStep, env Env, now job.Time) {
 	const reason = "the run ended before the step finished"
-	cancel := func(id, child job.ID) {
-		if id != 0 || child != 0 {
+	cancel := func(jobID, childRunID job.ID) {
+		if jobID != 0 || childRunID != 0 {
 			t.Cancellations = append(t.Cancellations, Cancellation{
 				Step:        step.ID,
-				Job:         id,
-				Run:         child,
+				Job:         jobID,
+				Run:         childRunID,
 				MessageKind: model.RunCancel,
 				Reason:      reason,
 			})
@@ -139,6 +146,7 @@ func (t *Transition) abortStep(step model.RunStep, env Env, now job.Time) {
 		step.Flags |= model.HasDurableWork
 	}
 
+	// EndOrder records the order in which the run's steps ended, using the run's sequence counter.
 	t.Status.LastSequence++
 	step.State = job.StepCancelled
 	step.FinishedAt = now
@@ -153,6 +161,8 @@ func (t *Transition) abortStep(step model.RunStep, env Env, now job.Time) {
 	step.JobSteps = nil
 
 	cancel(step.Job, step.Run)
+
+	// A loop's jobs and child runs belong to its items, so each running item gets the same treatment.
 	if step.Loop != nil {
 		step.Loop = new(*step.Loop) // the stored row is immutable
 		step.Loop.Cancelled += step.Loop.Running

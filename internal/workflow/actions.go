@@ -64,7 +64,7 @@ func (v *runView) actionKind(s *step) LeaderActionKind {
 		if v.status.SignalSync == 0 || !s.isInRace() {
 			return EventAction
 		}
-	case !v.isWorking(s):
+	case !v.isWorking(s): // the other actions apply only to a running step
 	case s.kind == "call":
 		return CallAction
 	case s.kind == "notify":

@@ -19,8 +19,9 @@ const StateVersion = 1
 // Advance consumes the messages in the run's inbox, even messages that have no effect. If Advance
 // reaches its work limit, it leaves the remaining messages for the next transition.
 //
-// A timer may have to wait for the event matcher. The run then remains
-// due although its transition changes nothing, and the caller must call Advance again later.
+// An expired timer may be unable to fire yet, because the leader is still searching the event feed for an
+// event that precedes the deadline. The transition then changes nothing, the run remains due, and the caller
+// must call Advance again later.
 func Advance(d *Definition, r *model.Run, env Env) *Transition {
 	return AdvanceUpTo(d, r, env, MaxStartsPerTransition)
 }
@@ -52,8 +53,10 @@ func AdvanceUpTo(d *Definition, r *model.Run, env Env, maxStarts int) *Transitio
 	return ev.finishTransition()
 }
 
-// consumeInbox handles the messages in the run's inbox, unless a timer must fire first; see timers.go. It never
-// starts a step.
+// consumeInbox handles the messages in the run's inbox. It never starts a step.
+//
+// If a timer has expired, it handles only the messages that were committed by the deadline. Once none of those
+// are left, it fires the timer instead. The other messages wait for the next transition; see timers.go.
 func (ev *evaluator) consumeInbox() {
 	count := len(ev.run.Inbox)
 	if deadline := ev.expiredDeadline(); deadline != 0 {
@@ -102,9 +105,9 @@ func (ev *evaluator) advanceSteps() {
 	ev.startsEnabled = false
 }
 
-// isFinishDeferred reports whether the run cannot finish yet although its steps have. It is deferred by a
-// pause. A loop iteration, like a group, can finish during a pause, but must first return its
-// unused signals.
+// isFinishDeferred reports whether the run must stay open although its steps have finished. A paused run
+// finishes only after it is resumed. A loop iteration behaves like a group of steps, so it can finish during a
+// pause, but it must first return its unused signals to the run that holds them.
 func (ev *evaluator) isFinishDeferred() bool {
 	if ev.def.isLoopBody() {
 		return ev.signalsUnsettled()
@@ -132,6 +135,7 @@ func (ev *evaluator) advanceMainSteps() {
 	status := ev.status
 	list := ev.advanceLists(ev.def.mainSteps, ev.runStopRequest())
 	failureIsFinal := !list.open || ev.def.root.onFailure != continueOnFailure
+	// With "on_failure: continue", a failure decides the outcome only after the other steps have finished.
 	if list.failure != nil && status.Outcome == 0 && failureIsFinal {
 		status.AdvancePhase(model.OnRunStopped)
 		status.Outcome = job.RunFailed
@@ -143,6 +147,7 @@ func (ev *evaluator) advanceMainSteps() {
 
 	switch {
 	case status.Outcome == job.RunFailed && list.hasFailedRollback():
+		// A failed rollback needs an operator's attention, so it replaces the error of an earlier failure.
 		status.Error = list.failure.Error
 	case status.Outcome != 0: // a failure or a stop request has already decided it
 	case list.stopped && list.exit == nil: // only a loop iteration gets here; other stopped runs have an outcome
@@ -158,13 +163,15 @@ func (ev *evaluator) advanceMainSteps() {
 	if ev.def.isLoopBody() {
 		status.EventCursor = ev.latestEventCursor(ev.def.mainSteps)
 	} else if status.Outcome != job.RunCompleted && ev.rollsBackOnFailure() {
-		status.RollbackRule = model.RollbackByPolicy
+		status.RollbackRule = model.RollbackByPolicy // if a user requested this rollback, the request is now served
 		status.AdvancePhase(model.OnRollbackDue)
 		return
 	}
 	ev.endWork()
 }
 
+// rollsBackOnFailure reports whether the run compensates its steps if it does not complete, either because a
+// user has requested that or because the workflow has "on_failure: compensate".
 func (v *runView) rollsBackOnFailure() bool {
 	rule := v.status.RollbackRule
 	return rule == model.RollbackAlways || rule == model.RollbackByPolicy && v.def.onFailure == compensateOnFailure
@@ -259,6 +266,8 @@ func (ev *evaluator) advanceFinallySteps() {
 func (ev *evaluator) endRun(state job.RunState) {
 	status := ev.status
 	status.End(state, ev.now)
+	// The flags summarize the run for its parent and for a retry. A run that was reopened still has those from the
+	// last time that it ended, so compute them again.
 	status.Flags &^= model.HasUncompensatedWork | model.RolledBack | model.RollbackIncomplete
 	status.Flags |= ev.rollbackFlags()
 	status.Flags &^= workFlags
@@ -298,24 +307,25 @@ func (ev *evaluator) setWakeTime() {
 func (ev *evaluator) handleMessages(messages []model.RunMessage) int {
 	// A pending or finished run handles all of them, because the last may be the one that starts or reopens it.
 	mayYield := ev.run.State != job.RunPending && !ev.run.State.Ended()
-	settled, raceHasEvent := false, false
+	stopsPropagated, raceHasEvent := false, false
 	for i := range messages {
 		m := &messages[i]
 
 		// The waits of a race receive one event per transition. The steps that follow a wait can
 		// then finish its branch before a newer event finishes another branch.
 		isRaceEvent := ev.isEventForRace(m)
-		isFull := ev.transitionBudget.Used() >= yieldAfterCost || isRaceEvent && raceHasEvent
-		if i > 0 && mayYield && isFull { // handling at least one message guarantees progress
+		mustWait := ev.transitionBudget.Used() >= yieldAfterCost || isRaceEvent && raceHasEvent
+		if i > 0 && mayYield && mustWait { // handling at least one message guarantees progress
 			return i
 		}
 		raceHasEvent = raceHasEvent || isRaceEvent
 
-		// An earlier leader may have cancelled jobs because of the preceding messages, without committing the
-		// transition. Work out which steps must stop, or a user would appear to have cancelled those jobs.
-		if !settled && m.State == job.StepCancelled {
+		// An earlier leader may have cancelled jobs because of the preceding messages, and then failed to commit that
+		// transition. This message may report such a job. Work out first which steps must stop, so that the job counts
+		// as stopped by the run. Otherwise a user would appear to have cancelled it.
+		if !stopsPropagated && m.State == job.StepCancelled {
 			ev.advanceWithoutStarting()
-			settled = true
+			stopsPropagated = true
 		}
 		ev.handleMessage(m)
 	}

@@ -87,8 +87,11 @@ func (v *runView) describeRequest(s *step) job.Advice {
 	return job.Advisef("%q with %s", v.stepState(s).Reason, approve.AsCommand())
 }
 
-// mayHaveAskedBefore reports whether a step of v may have made another request for approval within
-// the run "within", which is v or a run whose loop contains v.
+// mayHaveAskedBefore reports whether an approval step of v may have made a request other than its current one.
+// A vote that names no request could then be meant for the wrong one.
+//
+// The voter addressed the run "within", which is v or a run whose loop contains v. Each loop in between can
+// cause another request, through another item, another attempt or a retry of its run.
 func (v *runView) mayHaveAskedBefore(within job.ID) bool {
 	if v.status.ApprovalReset || v.run.ID == within {
 		return v.status.ApprovalReset
@@ -173,6 +176,7 @@ func (d *Definition) RouteVote(r *model.Run, env Env, m *model.RunMessage) (job.
 	var waiting []*runView
 	if d.ApprovalSettings(m.Step) != nil {
 		newRunView(d, r, env).eachRunOf(s.definition, func(v *runView) bool {
+			// m.Name is the ID of the request that the voter saw, or "".
 			if v.isWaiting(s) && (m.Name == "" || m.Name == v.requestID(s)) {
 				waiting = append(waiting, v)
 			}

@@ -74,6 +74,8 @@ func (ev *evaluator) beginAttempt(s *step) *model.RunStep {
 
 // startAttempt starts a new attempt or repetition of a step, or resumes the step's child run.
 func (ev *evaluator) startAttempt(s *step) {
+	// A retry of the run resumes an unfinished child run. The step's own retry policy, which applies after a
+	// failure has been counted, starts a new child instead.
 	old := ev.stepState(s)
 	resumesChild := old.Flags.Has(model.Resumable) && old.ConsecutiveFailures == 0 && !ev.isOfDeletedWorkflow(old.Run)
 	if resumesChild {
@@ -211,8 +213,11 @@ func (ev *evaluator) finishAttempt(s *step, m *model.RunMessage) {
 	}
 }
 
-// resultOf builds the result of one attempt or loop item of the step s. The message m reports how
-// that attempt or item ended.
+// resultOf builds the result of one attempt or loop item of the step s. The message m reports how that attempt
+// or item ended.
+//
+// The result can differ from what m reports. An incomplete rollback always counts as a failure, a cancellation
+// that the step requested counts as a stop, and a success fails if its output does not satisfy "returns".
 func (ev *evaluator) resultOf(s *step, m *model.RunMessage) model.RunItem {
 	if s.compensatedStep != nil {
 		return ev.compensationResult(s, m)
@@ -256,6 +261,8 @@ func (ev *evaluator) resultOf(s *step, m *model.RunMessage) model.RunItem {
 		}
 	}
 
+	// A job reports only that it has saved durable work. If the job succeeded, record the weaker flag, which does
+	// not prevent an automatic retry. A child run has already made that distinction for its own jobs.
 	work := m.Flags & workFlags
 	if work != 0 && m.Run == 0 && result.State == job.StepCompleted {
 		work = model.HasSuccessfulWork
@@ -347,6 +354,8 @@ const (
 // one repetition and returns how long the next repetition must wait.
 func (ev *evaluator) paceUnlimitedRepeat(st *model.RunStep) job.Duration {
 	const burst = unlimitedRepeatBurst * unlimitedRepeatInterval
+	// PacedUntil is the time by which the repetitions so far would have run at the steady rate. The step may be
+	// ahead of that time by one burst, and must wait for any excess.
 	backlog := min(max(st.PacedUntil.Sub(ev.now), 0), burst) + unlimitedRepeatInterval // capped at burst in case the clock jumps back
 	st.PacedUntil = ev.now.Add(backlog)
 	return max(backlog-burst, 0)

@@ -140,6 +140,8 @@ func (w *celWalker) walkSelectChain(e ast.Expr, testedField string) {
 		return
 	}
 
+	// A bare name such as "string" is a type only if the expression calls type(). Otherwise it is resolved, and
+	// reported, like any other variable.
 	isTypeName := root == e && slices.Contains(celTypeNames, root.AsIdent()) && strings.Contains(w.expr.text, "type(")
 	if isTypeName || slices.Contains(w.boundNames, root.AsIdent()) {
 		return
@@ -160,8 +162,10 @@ func (w *celWalker) walkSelectChain(e ast.Expr, testedField string) {
 		return
 	}
 
-	w.parser.spendOrAbort(len(w.expr.program.referencedVariables) / 10)
+	w.parser.spendOrAbort(len(w.expr.program.referencedVariables) / 10) // addReference searches this list
 	name := strings.Join(names[:consumed], ".")
+	// Note which field of a step's value is read, so that evaluation can avoid loading a large output for one
+	// field.
 	if v.root == stepRoot && v.fieldName == "" {
 		w.expr.program.addReference(name, v, path[consumed])
 	} else {
@@ -210,6 +214,7 @@ func (p *parser) guardOptionalStepOutputs(tree *expr.Tree) {
 		newID := func() int64 { return tree.NewNodeID(e) }
 		step := func() ast.Expr { return factory.NewSelect(newID(), factory.NewIdent(newID(), "steps"), names[1]) }
 		value := factory.NewCall(newID(), call.FunctionName(), call.Args()...)
+		// This is the first form above, in which the optional selection names the step's field itself.
 		if field, ok := call.Args()[1].AsLiteral().(types.String); ok && len(names) == 2 {
 			names = append(names, string(field))
 			value = factory.NewCall(newID(), expr.OptionalOfFunction, factory.NewSelect(newID(), step(), names[2]))

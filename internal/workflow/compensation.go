@@ -27,7 +27,8 @@ func (ev *evaluator) executionFlags(s *step, m *model.RunMessage) model.ResultFl
 	}
 
 	started := m.Job != 0 || m.Run != 0 || m.AttemptID != 0
-	// After a retry, an earlier job may have done work, and this result replaces its record.
+	// A job that no agent ever started did no work. That proves nothing after a retry of the run or step, because
+	// an earlier job may have done work, and this result replaces that job's record.
 	if m.Flags.Has(model.JobNeverStarted) && ev.status.Retries == 0 && ev.stepState(s).StartCount == 1 {
 		started = false
 	}
@@ -35,6 +36,8 @@ func (ev *evaluator) executionFlags(s *step, m *model.RunMessage) model.ResultFl
 	if s.compensation == nil {
 		return flags
 	}
+	// If the step's own "compensate" field applies, it undoes the whole execution. Otherwise a rollback asks the
+	// child run, if there is one, to compensate its own steps.
 	mustUndo := m.State == job.StepCompleted || s.compensateAlways && started
 	if s.compensation.handler != nil && mustUndo {
 		return flags | model.NeedsCompensation
@@ -136,7 +139,9 @@ func (d *Definition) CheckRollback(r *model.Run) *job.Error {
 	return nil
 }
 
-// requestRollback handles a user's request to roll back a top-level run.
+// requestRollback handles a user's request to roll back a top-level run. It only records the request, as
+// RollbackAlways, and cancels the run if it is still active. The rollback begins when the main steps have
+// stopped, or in startRequestedRollback if the run ends first.
 func (ev *evaluator) requestRollback(m *model.RunMessage) {
 	status := ev.status
 	switch {
@@ -156,7 +161,7 @@ func (ev *evaluator) startRequestedRollback() {
 		return
 	}
 
-	status.RollbackRule = model.RollbackByPolicy
+	status.RollbackRule = model.RollbackByPolicy // consume the request, even if there is nothing to roll back
 	if status.Flags.Has(model.HasUncompensatedWork|model.RollbackIncomplete) && !isTermination(status.Error) {
 		ev.handleCompensate(model.RunCompensate)
 	}
@@ -229,7 +234,9 @@ func lastExecutionNumber(st *model.RunStep) int64 {
 	return st.LastExecution
 }
 
-// startCompensation starts the step that compensates s.
+// startCompensation starts the step that compensates s. There are three cases. If s executed several times,
+// the compensation is a loop, which advanceCompensationLoop drives. If the "compensate" field of s applies,
+// its job or workflow starts. Otherwise the child run of s is reopened to roll itself back.
 func (ev *evaluator) startCompensation(s *step) {
 	undo, original := s.compensation, ev.stepState(s)
 	st := ev.beginAttempt(undo)
@@ -320,6 +327,7 @@ func (ev *evaluator) compensateItem(s *step, sc *evalScope) {
 		}
 	}
 
+	// No "compensate" field applies to this execution, so its child run must roll itself back.
 	if !execution.Flags.Has(model.NeedsCompensation) {
 		progress.Running++
 		if s.loop != nil {
@@ -458,13 +466,14 @@ func (ev *evaluator) reopenForRollback() {
 func (ev *evaluator) reopenFailedCompensations() {
 	for undo, st := range ev.startedSteps {
 		switch {
-		case undo.compensatedStep == nil || !st.State.Unsuccessful():
+		case undo.compensatedStep == nil || !st.State.Unsuccessful(): // not a failed compensation
 		case st.IncompleteRollbacks > 0: // the compensation is a workflow, and its own rollback must complete first
 		case st.Loop == nil:
 			ev.clearStep(undo)
 		case undo.runsPerAgent():
 			ev.reopenLoop(undo)
 		default:
+			// A compensation visits the executions in reverse, so it starts again from the last one.
 			ev.reopenLoop(undo).NextItem = lastExecutionNumber(ev.stepState(undo.compensatedStep))
 		}
 	}

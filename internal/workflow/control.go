@@ -63,6 +63,8 @@ func (ev *evaluator) failPendingRun(cause *job.RunError) {
 		return
 	}
 
+	// The error is about to replace the result of a run that was to be rolled back. Save that result, so that a
+	// later rollback can restore it.
 	if status.Phase == model.RunPhaseRollbackQueued && status.OutcomeBeforeRollback == 0 {
 		status.OutcomeBeforeRollback = status.Outcome
 		status.ErrorBeforeRollback = status.Error
@@ -80,7 +82,8 @@ func (ev *evaluator) timerAfter(d job.Duration) job.Time {
 	return cmp.Or(ev.status.PausedAt, ev.now).Add(d)
 }
 
-// pause pauses an unfinished run.
+// pause pauses an unfinished run. It records whether the parent run or a user sent m, because a user's pause
+// must outlast the parent's; see handleResume.
 func (ev *evaluator) pause(m *model.RunMessage) {
 	status := ev.status
 	if status.State.Ended() {
@@ -155,6 +158,7 @@ func (ev *evaluator) forwardPause() {
 // termination never gets here; see [Terminate].
 func (ev *evaluator) cancel(m *model.RunMessage) {
 	status := ev.status
+	// A paused run could not act on the cancellation, so end a user's pause. The parent's pause stays in effect.
 	status.PausedByUser = false
 	if !status.PausedByParent {
 		ev.resume()

@@ -22,7 +22,7 @@ func (p *parser) resolveNeeds(list *branch, s *step, byID map[string]*step, n *y
 
 	s.hasNeedsField = true
 	for _, idNode := range listOrSingle(needsNode) {
-		p.spendOrAbort(1 + len(s.needs)/100)
+		p.spendOrAbort(1 + len(s.needs)/100) // for the duplicate check below
 		id := idNode.Value
 		need := byID[id]
 		switch {
@@ -35,6 +35,7 @@ func (p *parser) resolveNeeds(list *branch, s *step, byID map[string]*step, n *y
 				s.needs = append(s.needs, need)
 			}
 		default:
+			// The best explanation depends on where the ID is defined, which may be later in the file.
 			p.deferredChecks = append(p.deferredChecks, func() { p.errorf(idNode, "", "%s", p.explainBadNeed(list, s, id)) })
 		}
 	}
@@ -86,10 +87,10 @@ func (p *parser) checkUnreachable(list *branch, n *yaml.Node) {
 	for _, s := range list.steps {
 		for _, need := range s.needs {
 			switch {
-			case need.condition != nil:
+			case need.condition != nil: // it may be skipped
 			case need.kind == "succeed":
 				p.errorf(n.Content[s.listIndex], "", "step %q can never run, because it depends on %q, which always ends the run", s.id, need.id)
-			case need.continueOnError || len(need.catches) > 0:
+			case need.continueOnError || len(need.catches) > 0: // its failure may be handled
 			case need.kind == "fail" && s.skipsAfterFailure():
 				p.errorf(n.Content[s.listIndex], "", "step %q can never run, because it depends on %q, which always fails", s.id, need.id)
 			}
@@ -104,7 +105,7 @@ func (s *step) dependsOn(other *step, cost *budget.Budget) bool {
 		return other.listIndex < s.listIndex
 	}
 
-	cost.Spend(len(s.containingList.steps) / 500)
+	cost.Spend(len(s.containingList.steps) / 500) // for allocating seen
 	seen := make([]bool, len(s.containingList.steps))
 	var visit func(s *step) bool
 	visit = func(s *step) bool {
@@ -133,41 +134,40 @@ func whyStepNotReferenceable(site exprContext, s *step, cost *budget.Budget) str
 	case loop != nil:
 		return "step \"" + s.id + "\" runs once per item of \"" + loop.id + "\", so it cannot be referenced from outside that loop; " +
 			"use steps." + loop.id + ".outputs for the outputs of all items"
-	case site.step == nil, site.step.inRunFinally && !s.inRunFinally:
+	case site.step == nil, site.step.inRunFinally && !s.inRunFinally: // evaluated after all main steps
 		return ""
 	case site.step == s && !site.inCatch && !site.hasOutput:
 		return "a step cannot refer to itself here"
 	}
 
-	// Walk outward from the step that contains the expression, through its enclosing steps. The
-	// variable "own" is the current step of the walk. The variable "reached" is the stage (work,
-	// catch or finally) that this step is in when the expression is evaluated.
-	//
-	// The expression can read the nested steps of earlier stages. In the catch and finally stages,
-	// it can also read the current step itself.
+	// Walk outward from the step that contains the expression, through its enclosing steps. "reached" is the stage
+	// (work, catch or finally) that the current step of the walk is in when the expression is evaluated. The
+	// expression can read the nested steps of earlier stages. In the catch and finally stages, it can also read
+	// the current step itself.
 	reached := workStage
 	if site.inCatch || site.hasOutput {
 		reached = catchStage
 	}
-	for own := site.step; own != nil; own, reached = own.enclosingStep(), own.stage() {
-		if own == s && reached > workStage {
+	for current := site.step; current != nil; current, reached = current.enclosingStep(), current.stage() {
+		if current == s && reached > workStage {
 			return ""
 		}
-		if own == s {
+		if current == s {
 			return "step \"" + s.id + "\" contains this step, so it has not finished when this expression is evaluated"
 		}
+		// Walk outward from s too, until the two walks meet in one step or one list. Their order there decides.
 		for other := s; other != nil; other = other.enclosingStep() {
 			switch {
-			case other.enclosingStep() == own && other.stage() < reached:
+			case other.enclosingStep() == current && other.stage() < reached:
 				return ""
-			case own == other && own == site.step:
+			case current == other && current == site.step:
 				return "step \"" + s.id + "\" is nested inside this step, so it has not started when this expression is evaluated"
-			case own == other:
-				return "step \"" + s.id + "\" is in another branch or step list of \"" + own.id + "\" and may not have finished when this expression is evaluated"
-			case own.containingList == nil || own.containingList != other.containingList:
-			case own.dependsOn(other, cost):
+			case current == other:
+				return "step \"" + s.id + "\" is in another branch or step list of \"" + current.id + "\" and may not have finished when this expression is evaluated"
+			case current.containingList == nil || current.containingList != other.containingList: // they have not met yet
+			case current.dependsOn(other, cost):
 				return ""
-			case other.dependsOn(own, cost):
+			case other.dependsOn(current, cost):
 				return "step \"" + s.id + "\" runs after this step, so its result is not available yet"
 			default:
 				return "step \"" + s.id + "\" may not have finished when this expression is evaluated; add needs: [" + other.id + "]"

@@ -7,9 +7,9 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// A step that runs again gets a new job, which would repeat the durable steps that the old job has completed. The
-// result of such a job has one of the workFlags. Every loop step and run above the job has the flag too, so a check
-// reads only the rows that can matter.
+// A step that runs again gets a new job, which would repeat the durable steps that the old job has completed.
+// The result of a job with such steps therefore has one of the workFlags. The flag is copied to every loop
+// step and run above the job, so that a search can skip everything that lacks it.
 const (
 	workFlags     = model.HasDurableWork | model.HasSuccessfulWork
 	pastWorkFlags = model.HadDurableWork | model.HadSuccessfulWork
@@ -45,6 +45,8 @@ func (d *Definition) findRepeatedWork(r *model.Run, env ClusterEnv, from string)
 		return d.findRepeatedCompensation(r, env)
 	}
 
+	// Compare two copies of the run. "retried" has had the whole retry applied. "rewound" lacks only the steps
+	// that the operator has asked to repeat, so its steps are the ones whose work must not be repeated.
 	rewound := newEvaluator(d, r, nil, r.FinishedAt, 0)
 	if from != "" && r.Outcome != job.RunCompleted { // in a completed run, from only selects a rollout
 		_ = rewound.rewindTo(from) // reopenForRetry has checked it
@@ -120,19 +122,20 @@ func findWorkInExecution(env ClusterEnv, s *step, execution *model.RunItem) stri
 // findRepeatedCompensation is findRepeatedWork for a retry that repeats only the failed compensations.
 func (d *Definition) findRepeatedCompensation(r *model.Run, env ClusterEnv) string {
 	for s, st := range newRunView(d, r, nil).startedSteps {
-		isCompensation := s.compensatedStep != nil && st.State.Unsuccessful()
-		if !isCompensation && st.IncompleteRollbacks == 0 {
+		isFailedCompensation := s.compensatedStep != nil && st.State.Unsuccessful()
+		if !isFailedCompensation && st.IncompleteRollbacks == 0 {
 			continue
 		}
 
 		path := findExecution(env, st, incompleteStates, func(execution *model.RunItem) string {
-			if execution.Child != 0 && (isCompensation || execution.Flags.Has(model.RollbackIncomplete)) {
+			// A child run with an incomplete rollback is reopened, and repeats only its own failed compensations.
+			if execution.Child != 0 && (isFailedCompensation || execution.Flags.Has(model.RollbackIncomplete)) {
 				def, child, childEnv := env.RunWithDefinition(execution.Child)
 				if child != nil && child.Flags.Has(model.RollbackIncomplete) {
 					return nestPath(def.findRepeatedCompensation(child, childEnv), s, execution)
 				}
 			}
-			if isCompensation {
+			if isFailedCompensation {
 				return findWorkInExecution(env, s, execution)
 			}
 			return ""
@@ -196,15 +199,17 @@ func (v *runView) isCompensated(s *step) bool {
 // unreversedWork returns the workFlags of the run's steps, except those that a compensation has certainly reversed.
 func (v *runView) unreversedWork() (flags model.ResultFlags) {
 	for s, st := range v.startedSteps {
-		coversAll := s.compensateAlways || st.Flags.Has(model.NeedsCompensation)
-		if !coversAll || !v.isCompensated(s) {
+		compensatesAllWork := s.compensateAlways || st.Flags.Has(model.NeedsCompensation)
+		if !compensatesAllWork || !v.isCompensated(s) {
 			flags |= allWork(st.Flags)
 		}
 	}
 	return flags
 }
 
-// moveWorkToPast replaces the workFlags of a step with pastWorkFlags, because no retry replaces a completed repetition.
+// moveWorkToPast replaces the workFlags of a step with pastWorkFlags when one of its repetitions has
+// completed. A plain retry continues after that repetition, so its work matters only if the whole step starts
+// again.
 func moveWorkToPast(flags model.ResultFlags) model.ResultFlags {
 	if flags.Has(model.HasDurableWork) {
 		flags |= model.HadDurableWork

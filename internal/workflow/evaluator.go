@@ -81,7 +81,8 @@ func (ev *evaluator) finishTransition() *Transition {
 		}
 	}
 
-	// Event filters outlive the transition.
+	// The event filters in the actions keep using this view after the transition. Detach the transition's budget
+	// and permit, so that the filters do not draw on them.
 	ev.transitionBudget = nil
 	ev.largeWork = nil
 	t.Actions = ev.leaderActions()
@@ -123,7 +124,7 @@ func (ev *evaluator) clearStep(s *step) {
 		if st.StartCount > 0 && s.asksForApproval() {
 			ev.status.ApprovalReset = true
 		}
-		ev.mutableStep(s)
+		ev.mutableStep(s) // called only to mark the step as changed
 		ev.stepStates[s.indexInDefinition] = nil
 	}
 }
@@ -196,6 +197,7 @@ func (ev *evaluator) submitJob(s *step, sc *evalScope, tmpl *model.Template, com
 		Computed:         computed,
 		UnreachableAfter: ev.unreachableAfter(s),
 	}
+	// Mark a job that rolls back a rollout's target, so that it can reach the agent even if that is cordoned.
 	isCompensating := s.compensatedStep != nil || ev.run.InCompensation
 	if tmpl.Requires != "" && isCompensating {
 		if target := sc.agent(); target != nil {

@@ -43,8 +43,12 @@ func laterCursor(a, b *model.EventCursor) *model.EventCursor {
 	return a
 }
 
-// eventCursorBefore returns the position in the event feed at which step s starts. It returns nil
-// if no step of the run waits for an event.
+// eventCursorBefore returns the position in the event feed at which step s starts. It returns nil if no step
+// of the run waits for an event.
+//
+// A step continues from the steps that it needs. The first step of a list has none, and continues from
+// whatever ran before that list: the start of its group or run, the failed work for a catch handler, or all of
+// the work for finally steps.
 func (ev *evaluator) eventCursorBefore(s *step) (cursor *model.EventCursor) {
 	if !ev.def.waitsForEvents {
 		return nil

@@ -71,12 +71,12 @@ func Explain(d *Definition, r *model.Run, env Env) (lines []api.Reason) {
 	case job.RunRunning:
 	}
 
-	open := 0
-	v.explainOpenSteps("", &lines, &open)
-	if open > maxExplainedSteps {
+	openCount := 0
+	v.explainOpenSteps("", &lines, &openCount)
+	if openCount > maxExplainedSteps {
 		addLine(api.ReasonInProgress, "More steps are in progress.")
 	}
-	if open == 0 && r.State != job.RunPaused {
+	if openCount == 0 && r.State != job.RunPaused {
 		addLine(api.ReasonReady, "The run is waiting for the leader to process its next state change.")
 	}
 	if r.Deadline > 0 && r.State != job.RunPaused {

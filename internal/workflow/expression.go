@@ -148,6 +148,7 @@ func splitPath(text string) []pathSegment {
 // parseAndResolveExpression parses an expression and resolves its variables. CEL expressions are
 // type-checked later, by typeCheck.
 func (p *parser) parseAndResolveExpression(e *pendingExpression) {
+	// Charge a fixed cost for each expression, plus a cost for scanning its text.
 	p.spendOrAbort(20 + len(e.text))
 	if path := splitPath(e.text); path != nil {
 		p.resolvePath(e, path)
@@ -443,6 +444,7 @@ func (e *expression) missingFieldError(sc *evalScope, raw job.JSON, i int) *eval
 		return evalErrorf("%s: %s must be an object, but is %s", e.shortText(), e.pathPrefix(i), jsonTypeName(raw))
 	}
 
+	// Listing the keys serves only the hint, so skip it if the budget cannot pay for it.
 	var names []string
 	if sc.expressionBudget.Spend(len(raw) / 2) {
 		names = jsonObjectKeys(raw)
@@ -472,8 +474,10 @@ func (e *expression) shortText() string {
 
 // eval evaluates a CEL expression.
 func (e *expression) eval(sc *evalScope) (ref.Val, *evalError) {
-	var missing *evalError
+	var firstLookupErr *evalError
 	uuidCalls := 0
+	// CEL calls this function for the value of each variable, and also for now() and uuid(). It can report only
+	// that a value is missing, so the reason is kept on the side.
 	result, err := e.program.program.Eval(sc.expressionBudget, func(name string) (any, bool) {
 		var value any
 		var evalErr *evalError
@@ -492,8 +496,8 @@ func (e *expression) eval(sc *evalScope) (ref.Val, *evalError) {
 			}
 			value, evalErr = sc.variableValue(&e.program.referencedVariables[i])
 		}
-		if missing == nil {
-			missing = evalErr
+		if firstLookupErr == nil {
+			firstLookupErr = evalErr
 		}
 		return value, evalErr == nil
 	})
@@ -501,8 +505,8 @@ func (e *expression) eval(sc *evalScope) (ref.Val, *evalError) {
 	if sc.expressionBudget.Err() != nil {
 		return nil, e.overBudgetError(sc)
 	}
-	if err != nil && missing != nil { // report a missing variable only if evaluation failed: "a || b" can succeed without b
-		return nil, &evalError{kind: missing.kind, message: e.shortText() + ": " + missing.message}
+	if err != nil && firstLookupErr != nil { // report a missing variable only if evaluation failed: "a || b" can succeed without b
+		return nil, &evalError{kind: firstLookupErr.kind, message: e.shortText() + ": " + firstLookupErr.message}
 	}
 	if err != nil {
 		return nil, evalErrorf("%s: %s", e.shortText(), describeEvalError(err))

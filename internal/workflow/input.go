@@ -118,6 +118,8 @@ func (p *parser) readInputSchema(n *yaml.Node, path string, isOutput bool) *comp
 func hasSchemaKeywords(n *yaml.Node) bool {
 	return slices.ContainsFunc([]string{"type", "properties", "$schema", "$ref", "additionalProperties"}, func(word string) bool {
 		value := mappingValue(n, word)
+		// A mapping is normally the schema of a field with that name. The exception is "properties", whose mapping
+		// counts as a field's schema only if it has a "type".
 		if value != nil && value.Kind == yaml.MappingNode {
 			return word == "properties" && mappingValue(value, "type") == nil
 		}
@@ -184,17 +186,17 @@ func (p *parser) expandShortInput(n *yaml.Node, path string, allowsOtherFields b
 		}
 
 		isRequired := mappingValue(field, "default") == nil
-		own := *field
+		fieldSchema := *field
 		// A boolean "required" is not valid JSON Schema, so remove it.
 		if flag := mappingValue(field, "required"); flag != nil && flag.Tag == "!!bool" {
 			isRequired = flag.Value == "true"
 			i := slices.Index(field.Content, flag)
-			own.Content = slices.Delete(slices.Clone(field.Content), i-1, i+1)
+			fieldSchema.Content = slices.Delete(slices.Clone(field.Content), i-1, i+1)
 		}
 		if isRequired {
 			required = append(required, key.Value)
 		}
-		if text, ok := p.readJSON(&own, joinPath(path, key.Value)); ok {
+		if text, ok := p.readJSON(&fieldSchema, joinPath(path, key.Value)); ok {
 			properties = appendField(properties, key.Value, text)
 		}
 	}
@@ -297,6 +299,7 @@ func (cs *compiledSchema) applyDefaults(input job.JSON) job.JSON {
 	case len(given) == 0:
 		return defaults
 	}
+	// Join the two objects as text, by replacing the braces between them with a comma.
 	afterOpeningBrace := jsonscan.Trim(jsonscan.Trim(input)[1:])
 	return slices.Concat(defaults[:len(defaults)-1], []byte(","), afterOpeningBrace)
 }

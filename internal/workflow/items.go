@@ -101,7 +101,8 @@ const maxSingleItemReads = 64
 func (v *runView) eachItem(step string, last int64, visit func(*model.RunItem) bool) {
 	next, more := int64(1), true
 
-	// visitThrough visits the items up to n. Only item n has a stored row.
+	// visitThrough visits the items from next through n, and reports whether to go on. stored is the stored row of
+	// item n; the items before it have none. A row that this transition has written takes precedence.
 	visitThrough := func(n int64, stored *model.RunItem) bool {
 		for ; more && next <= min(n, last); next++ {
 			row := v.pending.get(step, next)
@@ -114,6 +115,7 @@ func (v *runView) eachItem(step string, last int64, visit func(*model.RunItem) b
 	}
 
 	if last > maxSingleItemReads {
+		// The query returns only the rows that exist, so a second call visits the items after the last row.
 		v.env.EachItem(step, 0, func(stored *model.RunItem) bool { return visitThrough(stored.Item, stored) })
 		visitThrough(last, nil)
 	}

@@ -116,7 +116,7 @@ func hoistMaxAttempts(options job.JSON) (hoisted job.JSON) {
 				}
 			}
 			hoisted = appendField(hoisted, "max_attempts", attempts)
-			value = rest
+			value = rest // nil if "retry" held nothing else, which drops the option
 		}
 		if value != nil {
 			hoisted = appendField(hoisted, name, value)

@@ -59,7 +59,8 @@ const (
 	copiedBytesPerCostUnit  = 10
 )
 
-// validate checks an output or a form against its schema.
+// validate checks an output or a form against its schema. A caller with an inline budget must not be delayed,
+// so the check then exhausts that budget instead of waiting for its turn.
 func (ev *evaluator) validate(s *schema.Schema, value []byte) []schema.FieldError {
 	if ev.inlineBudget == nil {
 		return s.CheckWithin(value, ev.transitionBudget)

@@ -121,7 +121,7 @@ func (v *runView) summarizeLists(lists []branch, stop stopRequest) (status stepL
 		for _, s := range lists[i].steps {
 			st := v.stepState(s)
 			switch {
-			case st == nil:
+			case st == nil: // the step can still start, unless the list is stopping
 				status.open = status.open || stop.level == 0
 				status.stopped = true
 				continue
@@ -149,6 +149,8 @@ func (ev *evaluator) advanceStep(s *step, stop stopRequest) {
 		return
 	}
 
+	// A step goes through up to three stages: its work, a catch handler and its finally steps. Each can end at
+	// once and lead to the next, so read the state again before each.
 	if st := ev.stepState(s); !st.State.Ended() && !st.InHandler() {
 		ev.advanceAttempt(s, ev.noteStop(s, stop))
 	}
@@ -188,6 +190,7 @@ func (ev *evaluator) startIfReady(s *step) {
 	}
 	for _, need := range s.needs {
 		st := ev.stepState(need)
+		// A skipped step has an error only if a failure caused the skip, which then spreads to its dependents.
 		blocked := need.hasFailed(st) || st.State == job.StepSkipped && st.Error != nil
 		if blocked && s.skipsAfterFailure() {
 			outcome := describeState(st.State)

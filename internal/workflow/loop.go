@@ -24,7 +24,7 @@ type cachedList struct {
 // to keep the cache. A small cache is cheap to rebuild, so it is not worth keeping.
 func (lc *LoopCache) Size() (n int) {
 	for _, list := range lc.itemListsByStep {
-		n += cap(list.data) + 4*len(list.ends)
+		n += cap(list.data) + 4*len(list.ends) // each offset takes four bytes
 	}
 	return n
 }
@@ -171,7 +171,7 @@ func (ev *evaluator) advanceLoop(s *step, stop stopRequest) {
 		}
 		ev.stopWork(s, stop)
 		return
-	case stop.level == 0 && s.wantsMoreItems(st):
+	case stop.level == 0 && s.wantsMoreItems(st): // a later transition starts the rest
 		return
 	case failed:
 		ev.failStep(s, job.StepFailed, st.Error)
@@ -181,6 +181,8 @@ func (ev *evaluator) advanceLoop(s *step, stop stopRequest) {
 		ev.endStep(s, job.StepCompleted, nil)
 	}
 
+	// Ending the step gave it a new EndOrder. Restore that of its last item, because a race compares when the work
+	// ended, not when the run noticed.
 	st = ev.stepState(s)
 	if st.State.Ended() && lastItemOrder > 0 && !interrupted {
 		st.EndOrder = lastItemOrder
@@ -204,7 +206,8 @@ func (ev *evaluator) startItems(s *step) {
 	}
 }
 
-// hasItemsToRetry reports whether an item before NextItem must start again.
+// hasItemsToRetry reports whether an item before NextItem must start again. That is so if more items are
+// unstarted than remain from NextItem onward, and the retry's scan has not yet caught up with NextItem.
 func hasItemsToRetry(l *model.LoopProgress) bool {
 	return l.UnstartedCount() > l.Total-l.NextItem+1 && l.RetryFromItem < l.NextItem
 }
@@ -237,7 +240,7 @@ func (ev *evaluator) startItem(s *step, sc *evalScope) {
 		cause := evalErr.runError(s, "")
 		cause.Item = sc.itemNumber
 		ev.endItem(s, sc.itemNumber, model.RunItem{State: job.StepFailed, Error: cause})
-		ev.startsLeft--
+		ev.startsLeft-- // a failed start also writes a row, so it counts toward the transition's limit
 		return
 	}
 	st.Loop.Running++
@@ -294,6 +297,7 @@ func (ev *evaluator) countItem(s *step, n int64, result model.RunItem) {
 		st.Loop.Cancelled++
 	default:
 		st.Loop.Failed++
+		// The step reports its first failure, unless a later one is a failed rollback.
 		if st.Error == nil || isFailedRollback(result.Error) && !isFailedRollback(st.Error) {
 			st.Error = TruncateError(result.Error)
 		}

@@ -66,6 +66,9 @@ func outputDiscarded(s *step) *evalError {
 func (s *step) outputRowStep() string { return s.id + ".output" }
 
 // setOutput stores the output of a step. omitted is true if the output was already discarded.
+//
+// OutputOmitted has two meanings. In the step's state, it says that the output is not in the run's row, so
+// readers must consult a separate row. In that separate row, it says that the output was discarded.
 func (ev *evaluator) setOutput(s *step, output job.JSON, omitted bool) {
 	st := ev.mutableStep(s)
 	omitted = omitted || !outputWithinLimits(output)
@@ -212,7 +215,7 @@ func (v *runView) outputOf(s *step) (output job.JSON, evalErr *evalError) {
 		return v.branchOutputs(s, s.selectedBranches(st))
 	case len(s.branches) > 0:
 		return v.listOutput(&s.branches[st.Branch-1])
-	case !s.alwaysHasOutput():
+	case !s.alwaysHasOutput(): // a missing output stays nil instead of becoming null
 		return v.storedOutput(s)
 	default:
 		output, evalErr = v.storedOutput(s)
@@ -295,7 +298,7 @@ func (v *runView) itemOutputs(s *step) (job.JSON, *evalError) {
 	for range progress.Total - progress.NextItem + 1 { // the items that never started
 		list = append(list, "null,"...)
 	}
-	list[len(list)-1] = ']'
+	list[len(list)-1] = ']' // replaces the last comma
 
 	v.cachedOutputs = list
 	v.cachedOutputsStep = s

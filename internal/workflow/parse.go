@@ -38,9 +38,8 @@ type parser struct {
 	jobDefaults      *yaml.Node
 	stepNestingDepth int
 	// loopBodies are the bodies of loop and repeat steps, outermost first.
-	//
-	// The parser copies inFinally, inRunFinally, inGate and unpinned into each step that it parses.
-	loopBodies              []*Definition
+	loopBodies []*Definition
+	// These flags describe the list that is being parsed. The parser copies them into each step of that list.
 	inFinally, inRunFinally bool
 	inGate, unpinned        bool
 	deferredChecks          []func() // checks that run after all steps have been parsed
@@ -75,6 +74,7 @@ func ParseContext(ctx context.Context, text []byte, options ParseOptions) (_ *De
 	}
 
 	src.budget = budget.New(ctx, maxParseCost)
+	// When the budget runs out, spendOrAbort unwinds the parser with a panic.
 	defer func() {
 		switch recovered := recover().(type) {
 		case nil:
@@ -137,6 +137,8 @@ func (d *Definition) computeDerivedFields() {
 			d.waitsForEvents = d.waitsForEvents || handler.body.waitsForEvents
 		}
 
+		// A child run can undo its own steps, so its step needs a compensation even without a "compensate" field. That
+		// compensation has no handler, and only asks the child to roll back.
 		childMayCompensate := s.startsRuns() && (s.loopBody() == nil || s.loopBody().hasCompensation)
 		if childMayCompensate && s.compensation == nil && !s.isNeverRolledBack() {
 			s.compensation = newCompensationStep(s, s.kind)
@@ -152,6 +154,7 @@ func (d *Definition) computeDerivedFields() {
 		}
 	}
 
+	// A child workflow's rollback can fail. A retry then reopens the child, and this hidden step waits for it.
 	if slices.ContainsFunc(d.steps, (*step).runsWorkflows) {
 		d.recoveryStep = &step{
 			id:                model.RecoveryStepID,
@@ -245,6 +248,7 @@ func (p *parser) compileExpressions() {
 		if e.program == nil || e.program.errorReported {
 			continue
 		}
+		// Build the environment on first use, because many definitions have only simple paths and need none.
 		if env == nil {
 			var err error
 			env, err = p.baseEnv.WithVariables(variables)

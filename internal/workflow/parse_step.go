@@ -86,6 +86,7 @@ func (p *parser) kindOfStep(n *yaml.Node, path string) *stepKind {
 	switch len(found) {
 	case 0:
 		names := StepKeywords()
+		// The type keyword may be misspelled, so look for a field that resembles one.
 		for key := range mappingFields(n) {
 			if slices.Contains(commonStepFields, key.Value) {
 				continue
@@ -360,6 +361,7 @@ func (p *parser) readRepeat(s *step, n *yaml.Node, path string) *repeatSpec {
 		case "initial":
 			repeat.initial = p.readData(v, exprContext{step: s}, path)
 		case "delay":
+			// A repeat may have no delay, but readDuration rejects zero.
 			repeat.delay = 0
 			if v.Value != "0s" && v.Value != "0" {
 				repeat.delay = p.readDuration(v, path)
@@ -419,7 +421,7 @@ func (d *Definition) containsWait() bool {
 func (p *parser) readLoop(s *step, n *yaml.Node, path string) {
 	foreach, agents := mappingValue(n, "foreach"), mappingValue(n, "agents")
 	if s.kind == "call" {
-		agents = nil
+		agents = nil // on a call step, "agents" selects whom to call and does not make a loop
 	}
 	if foreach == nil && agents == nil {
 		for _, word := range []string{"limit", "tolerate"} {

@@ -50,6 +50,7 @@ func (p *planner) planTargets(s *step, planned *api.PlannedStep) {
 	if !isKnown || p.agents == nil || p.rolloutCount == maxPlannedRollouts {
 		return
 	}
+	// The plan lists no targets for a rollout inside another one.
 	for outer := s.enclosingStep(); outer != nil; outer = outer.enclosingStep() {
 		if outer.runsPerAgent() {
 			return
@@ -78,11 +79,13 @@ func (p *planner) planBranch(list *branch, verdict, inheritedReason string) {
 			}
 		}
 
-		// Copy the verdict for the finally steps now, because they run even if computing the loop's items fails below.
-		cleanup := step
+		// Derive the verdict for the finally steps now. They run once the step has started, even if computing its
+		// items or targets fails below. They do not run if the step's own condition fails, because it then never
+		// starts.
+		finallyPlan := step
 		if step.Action == verdictFail && verdict != verdictFail {
-			cleanup.Action = verdictSkip
-			cleanup.Reason = "the condition of " + s.id + " cannot be evaluated"
+			finallyPlan.Action = verdictSkip
+			finallyPlan.Reason = "the condition of " + s.id + " cannot be evaluated"
 		}
 
 		if s.loop != nil && step.Action == verdictRun && s.loop.items.readsOnlyInput() {
@@ -101,16 +104,16 @@ func (p *planner) planBranch(list *branch, verdict, inheritedReason string) {
 		p.plannedSteps = append(p.plannedSteps, step)
 		p.planChildren(s, step)
 
-		handler := step
+		catchPlan := step
 		if step.Action != verdictSkip {
-			handler.Action = verdictMaybe
-			handler.Reason = "the step runs only if " + s.id + " fails"
+			catchPlan.Action = verdictMaybe
+			catchPlan.Reason = "the step runs only if " + s.id + " fails"
 		}
 		for i := range s.catches {
-			p.planBranch(&s.catches[i], handler.Action, handler.Reason)
+			p.planBranch(&s.catches[i], catchPlan.Action, catchPlan.Reason)
 		}
 		for i := range s.finallySteps {
-			p.planBranch(&s.finallySteps[i], cleanup.Action, cleanup.Reason)
+			p.planBranch(&s.finallySteps[i], finallyPlan.Action, finallyPlan.Reason)
 		}
 	}
 }

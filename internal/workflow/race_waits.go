@@ -11,10 +11,10 @@ import (
 // which that delay could skip an event or lose a signal that the same steps without the loop would
 // receive.
 //
-// The other races are safe. An event is skipped only if the winner moves the event cursor past it,
-// which takes an event wait in the winning branch. A branch that has work left after a signal wait
-// can consume the signal and lose at any depth. A child workflow has its own signals and its own
-// event cursor, so its waits do not concern the race.
+// The other races are safe, for these reasons. An event is skipped only if the winner moves the event cursor
+// past it, so the winning branch must have an event wait too. If a branch has work left after a signal wait,
+// it can consume the signal and still lose even without a loop, so the loop changes nothing. A child workflow
+// has its own signals and its own event cursor, so its waits do not concern the race.
 
 // checkRaceWaits validates the wait steps in the branches of a race. It reports problems at n.
 func (p *parser) checkRaceWaits(race *step, n *yaml.Node, path string) {
@@ -79,6 +79,8 @@ func finalRetriedSignalWait(race *step, lists []branch) *step {
 			return s
 		}
 
+		// Search the nested lists whose end also ends s. That is true of a catch handler. It is true of the step's own
+		// work unless another item, repetition or parallel branch may still be left.
 		finalLists := s.catches
 		joinsBranches := s.kind == "parallel" && !s.isRace && len(s.branches) > 1
 		if s.loop == nil && s.repeat == nil && !joinsBranches {

@@ -45,16 +45,18 @@ func (ev *evaluator) countIncompleteRollback(s *step, flags model.ResultFlags) {
 	}
 }
 
-// clearIncompleteRollback removes the flag RollbackIncomplete, and the flags in also, from item n of
-// s. Zero means the latest execution of a step that is not a loop. The caller has either seen the
-// rollback complete, or passes the child to a compensation step, which then reports the result.
-func (ev *evaluator) clearIncompleteRollback(s *step, n int64, also model.ResultFlags) {
+// clearIncompleteRollback removes the flag RollbackIncomplete from item n of s, together with extraFlags. If s
+// is not a loop, pass zero for its latest execution.
+//
+// Call it when the child's rollback has completed, or when a compensation step takes over the child. In the
+// second case, that step reports whether the rollback is still incomplete.
+func (ev *evaluator) clearIncompleteRollback(s *step, n int64, extraFlags model.ResultFlags) {
 	execution := *ev.recordedExecution(s, n)
 	if !execution.Flags.Has(model.RollbackIncomplete) {
 		return
 	}
 
-	execution.Flags &^= model.RollbackIncomplete | also
+	execution.Flags &^= model.RollbackIncomplete | extraFlags
 	st := ev.mutableStep(s)
 	st.IncompleteRollbacks--
 	if n > 0 {
@@ -99,6 +101,7 @@ func (ev *evaluator) recoverChildren() bool {
 		return true
 	}
 
+	// The hidden recovery step has a state only while it waits for a reopened child. Until then, keep searching.
 	for ev.stepState(waiter) == nil {
 		next := *ev.status.Recovery
 		s := ev.nextExecutionToRecover(&next)
@@ -111,6 +114,7 @@ func (ev *evaluator) recoverChildren() bool {
 
 		ev.status.Recovery = &next
 		execution := ev.recordedExecution(s, next.Item)
+		// If this run's own rollback follows, it reopens each child with uncompensated work anyway.
 		leftToRollback := next.ThenRollBack && execution.Flags.Has(model.HasUncompensatedWork)
 		if execution.Flags.Has(model.RollbackIncomplete) && !leftToRollback {
 			st := ev.mutableStep(waiter)
@@ -138,6 +142,8 @@ func (v *runView) nextExecutionToRecover(cursor *model.RollbackRecovery) *step {
 
 	s := v.latestIncompleteRollback(below)
 	switch {
+	// Start at the step's last execution. The items of a compensation are numbered like those of the step that it
+	// compensates.
 	case s == nil:
 	case s.loop == nil:
 		cursor.Step, cursor.Item = s.id, 0

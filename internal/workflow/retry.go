@@ -111,8 +111,10 @@ func (ev *evaluator) openRun(e model.RunPhaseEvent) {
 	ev.transition.RunEnded = false
 }
 
-// reopenForRetry prepares the run's unsuccessful steps to execute again. If the run has started a
-// rollback, or a child's rollback is incomplete, it reopens only the failed compensations.
+// reopenForRetry prepares the run's unsuccessful steps to execute again. There are three kinds of retry. A
+// completed run repeats the unsuccessful targets of one rollout. A run that has started a rollback, or has a
+// child with an incomplete one, repeats only the failed compensations. Any other run resumes its steps, after
+// rewinding to m.Step if that is set.
 func (ev *evaluator) reopenForRetry(m *model.RunMessage) *job.Error {
 	status := ev.status
 	if isTermination(status.Error) {
@@ -124,22 +126,24 @@ func (ev *evaluator) reopenForRetry(m *model.RunMessage) *job.Error {
 	from := m.Step
 	incomplete := status.Flags.Has(model.RollbackIncomplete)
 	fullyRolledBack := !incomplete && ev.rollbackFlags() == model.RolledBack
-	rolledBack := ev.hasStartedRollback()
+	rollbackStarted := ev.hasStartedRollback()
 	switch {
-	case status.Outcome == job.RunCompleted && !rolledBack && !incomplete:
+	case status.Outcome == job.RunCompleted && !rollbackStarted && !incomplete:
 		if err := ev.reopenCompletedRollout(from); err != nil {
 			return err
 		}
-		from = ""
+		from = "" // here, it has only selected the rollout, so nothing is rewound
+		// If this retry fails, a rollback would undo the completed work that the user wanted to keep, so forbid it. A
+		// rollback that the user has requested still applies.
 		status.RollbackRule = cmp.Or(status.RollbackRule, model.RollbackNever)
-	case rolledBack && (from != "" || fullyRolledBack):
+	case rollbackStarted && (from != "" || fullyRolledBack):
 		return job.Errorf(job.Conflict, "compensated", "the run cannot be resumed, because its steps have been compensated").
 			WithHint("start a new run; only a failed compensation can be retried, with a retry that has no options")
 	case incomplete && from != "":
 		return job.Errorf(job.Conflict, "rollback_incomplete", "the run cannot be resumed yet, because the rollback of a child run is incomplete").
 			WithHint("first retry the run without options to repeat the failed compensations")
-	case rolledBack || incomplete:
-		status.Recovery = &model.RollbackRecovery{ThenRollBack: rolledBack}
+	case rollbackStarted || incomplete:
+		status.Recovery = &model.RollbackRecovery{ThenRollBack: rollbackStarted}
 		ev.reopenForRollback()
 		return nil
 	}
@@ -182,20 +186,20 @@ func (ev *evaluator) reopenStep(s *step) {
 		}
 	case !s.hasFailed(st) && !wasStopped(st.State, st.Error): // its result stands
 	case st.Outcome != 0 && ev.reopenStepFinally(s): // only its finally steps run again
-	case st.Catch > 0:
+	case st.Catch > 0: // its catch handler continues
 		ev.markReopened(s).Until = 0
 		ev.reopenLists(s.catches[st.Catch-1 : st.Catch])
-	case st.Branch > 0 || s.kind == "parallel" && st.StartCount > 0:
+	case st.Branch > 0 || s.kind == "parallel" && st.StartCount > 0: // a group continues its nested steps
 		st = ev.markReopened(s)
 		if s.isRace {
-			st.Branch = 0
+			st.Branch = 0 // any branch may win this time
 		}
 		ev.reopenLists(s.selectedBranches(st))
 	case st.Loop != nil && s.runsPerAgent() && isUntouched(st.Loop): // select the agents again
 		ev.clearStep(s)
 	case st.Loop != nil:
 		ev.reopenLoop(s)
-	case st.Flags.Has(model.Resumable) || st.Repetitions > 0:
+	case st.Flags.Has(model.Resumable) || st.Repetitions > 0: // keep its child run or repetitions, and make it due now
 		st = ev.markReopened(s)
 		st.State = job.StepWaiting
 		st.Until = ev.timerAfter(0)
@@ -262,6 +266,8 @@ func (ev *evaluator) rewindTo(id string) *job.Error {
 	}
 
 	ev.clearTree(s)
+	// Each enclosing group must run again too, and so must the steps that follow it. If the rewind leads back into
+	// a group's own work, the catch handler that it had entered no longer applies.
 	for ; s != nil; s = s.parentGroup {
 		ev.clearDependents(s)
 		if group := s.parentGroup; group != nil {

@@ -169,7 +169,9 @@ func (ev *evaluator) advanceRollout(s *step, stop stopRequest) {
 	}
 }
 
-// achievedNothing reports whether a rollout that has ended within its budgets must fail anyway.
+// achievedNothing reports whether a rollout that has ended within its budgets must fail anyway. A sample of
+// the agents is usually a canary, so it needs a success. A survey tolerates every failure, so it fails only if
+// it skipped every agent. Any other rollout must have reached at least one agent.
 func achievedNothing(loop *model.LoopProgress) bool {
 	switch {
 	case loop.Rollout.IsSample:
@@ -249,6 +251,8 @@ func (ev *evaluator) pauseOverBudget(s *step) {
 	}
 
 	if ev.def.isLoopBody() {
+		// Ask the top-level run to pause. Also pause this iteration at once, as if its parent had already forwarded
+		// that pause, so that resuming the top-level run resumes it.
 		ev.send(ev.rootView().run.ID, message)
 		message.Run = ev.run.Parent.Run
 	}
@@ -322,6 +326,7 @@ func (ev *evaluator) startTargets(s *step) (startedGate bool) {
 			break
 		}
 
+		// If the target has begun a new batch, store the previous one. Otherwise add to the current batch's members.
 		if rollout.Batch != batch {
 			ev.putBatch(s, batch, members)
 			members = nil
@@ -416,10 +421,13 @@ func offlineError(id string, agent *model.Agent) *job.RunError {
 }
 
 // setAsideTarget records that target n is offline. earlier is its row from an earlier try, or nil.
+//
+// If the target has done no work yet, the "offline" option decides whether it is skipped, waits or counts as
+// unreachable. If an earlier try did work, the target either waits or counts as failed again.
 func (ev *evaluator) setAsideTarget(s *step, n int64, id string, agent *model.Agent, earlier *model.RunItem) {
 	rollout := ev.loopOf(s).Rollout
-	row := *cmp.Or(earlier, new(model.RunItem)) // keep what a rollback or a retry needs
-	ev.startsLeft--
+	row := *cmp.Or(earlier, new(model.RunItem))    // keep what a rollback or a retry needs
+	ev.startsLeft--                                // nothing starts, but the row counts toward the transition's limit
 	isRemoved := agent == nil && rollout.Round > 1 // removing an agent is how an operator lets a retry continue without it
 	row.State = offlineItemState(rollout, agent)
 	if isRemoved {
@@ -465,7 +473,9 @@ func (ev *evaluator) countTargetWithoutWork(s *step, n int64, row model.RunItem)
 	ev.putItem(s.id, n, row)
 }
 
-// endTarget stores the result of target n of s, which may be a compensation.
+// endTarget stores the result of target n of s, which may be a compensation. A target that did no work,
+// because another rollout superseded it or its agent was unreachable, is withdrawn from its batch. Any other
+// error counts as a failure of the target.
 func (ev *evaluator) endTarget(s *step, n int64, result model.RunItem) {
 	st := ev.mutableStep(s)
 	loop, rollout := st.Loop, st.Loop.Rollout
@@ -481,7 +491,8 @@ func (ev *evaluator) endTarget(s *step, n int64, result model.RunItem) {
 		return
 	}
 
-	// A job's error would name an inner step.
+	// A target is superseded when a newer rollout has taken its lock, so the error names s itself. A job inside
+	// the target can fail with the same kind, but its error names an inner step.
 	isSuperseded := rollout.Lock != "" && result.Error.Kind == model.SupersededErrorKind && result.Error.Step == s.id
 	if isSuperseded {
 		result.State = job.StepSkipped
@@ -495,8 +506,9 @@ func (ev *evaluator) endTarget(s *step, n int64, result model.RunItem) {
 	isUnreachable := cause.Kind == model.AgentUnreachableErrorKind
 	isNested := cause.Agent != "" // the error comes from a nested rollout
 	cause.Agent = cmp.Or(cause.Agent, id)
+	// Only an unreachable agent that has certainly done no work lets the target be withdrawn.
 	switch {
-	case !isUnreachable:
+	case !isUnreachable: // an ordinary failure
 	case isNested: // this target's own agent was reachable
 		cause.Kind = job.StepFailed.String()
 	case s.compensatedStep != nil: // a compensation cannot set its target aside
@@ -555,6 +567,7 @@ func (ev *evaluator) handleTargetOnline(m *model.RunMessage) {
 	}
 
 	loop, row := ev.mutableStep(s).Loop, *stored
+	// Move the scan for due targets to this one, unless a scan in progress is going to reach it anyway.
 	onlyNewTargetsAreDue := loop.UnstartedCount() == loop.Total-loop.NextItem+1
 	if onlyNewTargetsAreDue || m.Item < loop.RetryFromItem {
 		loop.RetryFromItem = m.Item
@@ -581,6 +594,8 @@ func (ev *evaluator) noteLostAgent() {
 	}
 }
 
+// mayHaveReachedAgent reports whether a step may have run something on its agent. A step that only found the
+// agent unreachable, or was stopped, does not count.
 func mayHaveReachedAgent(st *model.RunStep) bool {
 	if st.Repetitions > 0 || st.Loop != nil && st.Loop.Completed > 0 {
 		return true

@@ -182,7 +182,8 @@ func (p *parser) readAgents(s *step, n, agents *yaml.Node, path string) {
 		return
 	}
 
-	loop.agentSelector = &template{parts: []templatePart{{literalJSON: []byte(`""`)}}}
+	loop.agentSelector = &template{parts: []templatePart{{literalJSON: []byte(`""`)}}} // without "match", every agent matches
+	// Validate the constant options now, by applying them to a scratch copy. The others are validated at run time.
 	constants := defaultRolloutOptions()
 	var computed []string
 	known := append([]string{"match", "between"}, rolloutOptionNames...)
@@ -256,7 +257,8 @@ func (o *rolloutOptions) plan(agents []*model.Agent, run job.ID) ([]*model.Agent
 	rollout.IsSurvey = o.tolerate == allAgents && o.tolerateUnreachable == allAgents
 
 	if rollout.IsSample {
-		// A percentage keeps the order of IDs, so that a rollout to 50% includes an earlier one to 10%.
+		// A count picks different agents in each run. A percentage keeps the order of IDs, so that a rollout to 50%
+		// includes the agents of an earlier one to 10%.
 		if o.target.percent == 0 {
 			agents = shuffleForRun(agents, run)
 		}
@@ -332,6 +334,8 @@ func spreadAcross(label string, agents []*model.Agent) []*model.Agent {
 		groups[value] = append(groups[value], a)
 	}
 
+	// Place each group's agents evenly between 0 and 1, in the middle of equal intervals. Sorting by that position
+	// interleaves the groups in proportion to their sizes.
 	position := make(map[*model.Agent]float64, len(agents))
 	for _, group := range groups {
 		for i, a := range group {
@@ -413,7 +417,7 @@ func planBatches(r model.Rollout, targets []api.RolloutTarget) {
 			continue
 		}
 		if r.BatchRoom == 0 {
-			r.LastGoodBatch = r.Batch
+			r.LastGoodBatch = r.Batch // the batch size grows only after a batch with a success
 			r.BeginBatch()
 		}
 		r.BatchRoom--

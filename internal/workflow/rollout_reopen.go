@@ -32,7 +32,8 @@ func (ev *evaluator) compensateBatches(s *step) bool {
 
 		loop.NextItem++
 		if loop.NextItem <= int64(len(members)) {
-			// A retried target is in several batches, and only the newest one counts.
+			// Visit the members in reverse. A retried target is in several batches, and only the newest one counts, so
+			// skip a target that this round of the compensation has already handled.
 			item := members[int64(len(members))-loop.NextItem]
 			if earlier := ev.scanItem(undo.id, item); earlier == nil || earlier.Round < loop.Rollout.Round {
 				ev.compensateItem(s, ev.itemScope(s, targets, item))
@@ -67,6 +68,7 @@ func (ev *evaluator) reopenRollout(s *step, loop *model.LoopProgress) {
 
 	rollout.AdvancePhase(model.OnRetried)
 	if s.compensatedStep != nil {
+		// A compensation starts over at the newest batch of the rollout that it undoes.
 		rollout.Batch = ev.loopOf(s.compensatedStep).Rollout.Batch
 		loop.NextItem = 0
 	} else if rollout.Phase == model.RolloutInGate {

@@ -54,6 +54,7 @@ func checkApprovalIsReached(s *step, targets []*model.Agent, rollout *model.Roll
 			count++
 		}
 	}
+	// A gate runs only between batches, so it is bypassed if all the targets fit into the first one.
 	if count <= 1 || count > rollout.BatchSizes[0] {
 		return nil
 	}
@@ -74,6 +75,8 @@ func selectAgents(sc *evalScope, s *step, directory AgentDirectory) ([]*model.Ag
 		return nil, evalErr
 	}
 
+	// Without a "requires" option, let the selector stand in for it, so that the second test below excludes
+	// nothing.
 	description, requires := fmt.Sprintf("the selector %q", match.text), match
 	if s.loop.requires != nil {
 		requires, evalErr = matchAgents(sc, directory, s.loop.requires, "requires")

@@ -81,6 +81,7 @@ func (v *runView) findRollout(stepID string) (found *step) {
 		if !s.runsPerAgent() || s.compensatedStep != nil {
 			continue
 		}
+		// By default, take the last main rollout that has started. If none has, take the first rollout.
 		isLatest := found == nil || !s.inFinally && v.loopOf(s) != nil
 		isDefault := stepID == "" && !s.inGate && isLatest
 		if isDefault || s.id == stepID {
@@ -226,7 +227,8 @@ func (sc *evalScope) batchJSON() (job.JSON, *evalError) {
 	}
 
 	listed := map[int64]bool{}
-	// No gate runs between a failed batch and its retry, so add the successes of such batches.
+	// List the current batch. No gate runs between a failed batch and its retry, so some earlier batches may never
+	// have been checked by one. Add the targets that succeeded in those batches.
 	for batch := rollout.Batch; batch > rollout.GatedBatch; batch-- {
 		for _, n := range v.batchMembers(s, batch) {
 			if !listed[n] && (batch == rollout.Batch || v.hasTargetSucceeded(s, n)) {

@@ -352,6 +352,8 @@ func (sc *evalScope) loopVariable(root variableRoot) (value job.JSON, evalErr *e
 	case isOwnLoop:
 		value, evalErr = sc.loopItem, sc.loopItemErr
 	default:
+		// The variable belongs to an enclosing loop. The item or previous output is the input of that loop's
+		// iteration.
 		iteration := sc.viewOf(sc.def.enclosingBodyFor(root))
 		if iteration == nil {
 			return nil, errNoEnclosingRun
@@ -393,6 +395,7 @@ func (sc *evalScope) currentTime() (job.Time, *evalError) {
 // The result is deterministic, because it is derived from the run's random seed. Evaluating the
 // expression again for the same step, item or repetition gives the same UUID.
 func (sc *evalScope) uuid(e *expression, call int) (string, *evalError) {
+	// Create the seed on first use. That is possible only during a transition, which can store it.
 	if sc.runView != nil && sc.status.Seed == nil && sc.pending != nil {
 		sc.status.Seed = sc.env.NewSeed()
 	}
@@ -473,6 +476,8 @@ func (sc *evalScope) decodeVariable(v *variable) (any, *evalError) {
 	}
 
 	if view != nil && view.decodedValues[v].cost > 0 {
+		// Charge the expression as if it had decoded the value, so that its own limit does not depend on the cache.
+		// The transition does no new work, and is not charged.
 		decoded := view.decodedValues[v]
 		if v.root == stepRoot {
 			sc.raiseLimitIfLarge(decoded.size)
@@ -489,6 +494,7 @@ func (sc *evalScope) decodeVariable(v *variable) (any, *evalError) {
 	decoded.value = expr.DecodeJSON(raw)
 
 	if view != nil && decoded.cost <= maxExpressionCost {
+		// When the cache is full, empty it.
 		if view.decodedValues == nil || view.decodedValuesCost+decoded.cost > maxExpressionCost {
 			view.decodedValues = make(map[*variable]decodedValue)
 			view.decodedValuesCost = 0

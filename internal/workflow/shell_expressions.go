@@ -199,6 +199,7 @@ func (p *parser) queueShellCheck(n *yaml.Node, path string) (isCommand bool) {
 
 	for name, content := range mappingFields(mappingValue(with, "files")) {
 		kind := classifyFile(name.Value, content.Value)
+		// A file is also a script if the command passes it to a shell or interpreter. The stricter kind applies.
 		argument := max(slices.Index(words, name.Value), slices.Index(words, "./"+name.Value))
 		if argument >= 0 {
 			kind = max(kind, kinds[argument])
@@ -216,6 +217,7 @@ func (p *parser) checkScripts() {
 	}
 
 	for _, script := range p.pendingScripts {
+		// before is the script up to the current piece, with "_" in place of each earlier expression.
 		before := ""
 		for _, piece := range p.splitAtExpressions(script.node, script.path) {
 			p.spendOrAbort(len(before))
@@ -238,7 +240,9 @@ const injectionMessage = `the value of %s could be executed as code, which allow
 	`in eval or arithmetic, neither quote() nor a variable is safe, so declare the input as an integer; ` +
 	`if you trust the value, for example because a pattern restricts it, set ` + allowShellField + `: true on the step`
 
-// isSafeInScript reports whether e may follow the given text in a script.
+// isSafeInScript reports whether e may follow the given text in a script. A number or boolean is always safe.
+// Any other value must be a call of quote() in a shell script, at a place where the shell treats the quotes as
+// quotes: not in a here-document, a string, a comment or an expansion.
 func (p *parser) isSafeInScript(e *expression, kind textKind, before string) bool {
 	switch {
 	case e.resultType == nil, isNumberOrBool(e.resultType): // an invalid expression has already been reported
@@ -252,7 +256,9 @@ func (p *parser) isSafeInScript(e *expression, kind textKind, before string) boo
 		return false
 	}
 
-	// The shell removes the quotes, so the value must not be in the script of an inner command.
+	// The shell removes the quotes before it runs the command, so the value must not become code for eval or for
+	// an inner shell or interpreter. Classify the current command, with "_" standing for the value. A quoted list
+	// expands to several words, so it must not be attached to the preceding text either.
 	lastCommand := before[strings.LastIndexAny(before, "\n;&|(")+1:]
 	words := strings.Fields(lastCommand + "_")
 	last := len(words) - 1
@@ -274,6 +280,8 @@ func (e *expression) checkCommandValue(v job.JSON) *evalError {
 		return nil
 	}
 	text, _ := decodeJSONString(v)
+	// quote() wraps each word in single quotes, and escapes a quote within a word. Without those escapes, one word
+	// has exactly two quotes.
 	isOneWord := strings.Count(strings.ReplaceAll(text, `'\''`, ""), "'") == 2
 	if !isOneWord {
 		return evalErrorf("%s quotes a list as several words or none, but its argument is not declared as a list; "+

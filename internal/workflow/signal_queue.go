@@ -45,6 +45,7 @@ func (q signalWaiterQueue) after(n int64) *model.RunItem {
 	return nil
 }
 
+// push appends an entry. In an empty queue, QueueTail is zero, so the head row itself gets the link.
 func (q signalWaiterQueue) push(entry model.RunItem) {
 	n := int64(q.ev.nextSequence())
 	q.put(n, entry)
@@ -152,6 +153,7 @@ func (ev *evaluator) setBusy(iteration job.ID, busy bool) {
 	}
 }
 
+// hasSeveralSignalWaits reports whether more than one step of r is waiting for a signal.
 func hasSeveralSignalWaits(r *model.Run) bool {
 	n := 0
 	for i := range r.Steps {

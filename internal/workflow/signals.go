@@ -103,6 +103,7 @@ func (ev *evaluator) handleSignal(m *model.RunMessage) {
 		status.LastSignalAt = signal.At
 	}
 
+	// Keep the signals in order of time. Concat makes a copy, because the stored run may share the slice.
 	i := len(status.Signals)
 	for i > 0 && status.Signals[i-1].At > signal.At {
 		i--
@@ -118,6 +119,8 @@ func (ev *evaluator) handleSignal(m *model.RunMessage) {
 // offerSignals offers the stored signals to the waiting steps. It reports whether the run's steps
 // must be advanced again.
 func (ev *evaluator) offerSignals() bool {
+	// Steps could not start while signalsUnsettled was true. An iteration is unblocked by the owner's reply. The
+	// owner needs no reply, and is unblocked by offering the signals to its new waits.
 	wasBlocked := ev.signals.replyArrived
 	ev.signals.replyArrived = false
 	if !ev.def.isLoopBody() {
@@ -187,7 +190,7 @@ func (ev *evaluator) passToIteration(signal job.Signal, own *step) (passed, held
 		entry := queue.after(0)
 		since := ev.waitingSince(entry)
 		switch {
-		case since == 0:
+		case since == 0: // the entry is stale
 			queue.removeAfter(0)
 		case own != nil && ev.stepState(own).StartedAt <= since:
 			return false, false
@@ -251,8 +254,8 @@ func (ev *evaluator) finishSignalExchange() {
 	}
 }
 
-// ownerIsGone reports whether the owner of a loop iteration was aborted or deleted, and so may
-// never reply.
+// ownerIsGone reports whether the owner of a loop iteration was aborted or deleted, and so may never reply. If
+// an ancestor was deleted, rootView stops early, at a run that is still a loop body.
 func (v *runView) ownerIsGone() bool {
 	owner := v.rootView()
 	return owner.def.isLoopBody() || owner.status.State.Ended()

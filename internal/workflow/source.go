@@ -150,6 +150,7 @@ func (s *source) lineAndColumnOf(n *yaml.Node, part string, offset int) (line, c
 		from = offset + max(len(firstLine), 1)
 	}
 
+	// The number of lines that start at or before the match is its 1-based line number.
 	line, _ = slices.BinarySearch(s.lineOffsets, offset+1)
 	return line, utf8.RuneCount(s.raw[s.lineOffsets[line-1]:offset]) + 1
 }

@@ -47,6 +47,7 @@ func (j *jobStep) start(ev *evaluator, s *step, sc *evalScope, st *model.RunStep
 		return evalErr
 	}
 
+	// In a rollout, restrict the job to its target agent.
 	if agent := sc.pinnedAgent(s); agent != nil {
 		requires := tmpl.Requires
 		if s.runsPerAgent() && s.loop.requires != nil {
@@ -179,7 +180,8 @@ func (p *parser) readSubmission(
 
 	handler := &jobStep{parseSubmission: p.options.ParseSubmission}
 	if len(retryDefaults) > 0 {
-		// This call only validates the defaults. The next one replaces handler.staticTemplate.
+		// Validate the defaults as part of a minimal submission, with only the job type (the first key and value).
+		// This also sets handler.staticTemplate, but the call for the real submission below replaces that.
 		p.parseStaticSubmission(&yaml.Node{Kind: yaml.MappingNode, Content: slices.Concat(fields[:2], retryDefaults)}, path, handler)
 		defaults := yamldoc.StringifyJobFields(&yaml.Node{Kind: yaml.MappingNode, Content: retryDefaults})
 		handler.retryDefaults = p.readTemplate(defaults, site, path)
@@ -239,6 +241,7 @@ func keyFor(name string, value *yaml.Node) *yaml.Node {
 // readJobTemplates parses what each job of a step must compute: nothing, the payload or the whole submission.
 // with is the payload, or nil.
 func (p *parser) readJobTemplates(handler *jobStep, submission, with *yaml.Node, site exprContext, path string) {
+	// readTemplate queues each expression that it finds, so a longer queue shows that the submission has one.
 	earlierExpressions := len(p.pendingExpressions)
 	whole := p.readTemplate(submission, site, path)
 	raw, _ := whole.constantValue()

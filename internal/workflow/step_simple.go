@@ -43,7 +43,7 @@ func (a *logStep) start(ev *evaluator, s *step, sc *evalScope, st *model.RunStep
 		return evalErr
 	}
 	ev.completeStep(s, nil)
-	st.Reason = truncateStepMessage(text)
+	st.Reason = truncateStepMessage(text) // set it last, because completeStep clears it
 	return nil
 }
 
@@ -115,7 +115,8 @@ func newCompensationStep(s *step, kind string) *step {
 	return undo
 }
 
-// readCompensation parses the compensate field of a step.
+// readCompensation parses the "compensate" field of s. The field describes a job or workflow that undoes the
+// work of s during a rollback, and becomes a separate step, s.compensation.
 func (p *parser) readCompensation(s *step, n *yaml.Node, path string) {
 	if n.Kind != yaml.MappingNode {
 		p.errorf(n, path, "compensate must be an object, such as {job: exec, with: {…}}")
@@ -143,6 +144,7 @@ func (p *parser) readCompensation(s *step, n *yaml.Node, path string) {
 		s.compensateAlways = p.readBool(v, joinPath(path, "always"))
 	}
 
+	// The expressions are evaluated in the scope of s, so they can read the item and output that they must undo.
 	site := exprContext{step: s, inOwnLoop: true, hasOutput: true, inCompensation: true}
 	switch kind.keyword {
 	case "job":
@@ -157,6 +159,7 @@ func (p *parser) readCompensation(s *step, n *yaml.Node, path string) {
 		return
 	}
 
+	// A definition that is already stored is not rejected for a compensation in finally, so ignore that one here.
 	if !s.inFinally {
 		s.compensation = undo
 	}

@@ -62,7 +62,7 @@ func (p *parser) readDelay(s *step, _, v *yaml.Node, path string) stepHandler {
 	path = joinPath(path, "delay")
 	delay := &delayStep{duration: p.readTemplate(v, exprContext{step: s}, path)}
 	if _, fixed := delay.duration.constantValue(); fixed {
-		p.readDuration(v, path)
+		p.readDuration(v, path) // called only to report an invalid duration; start parses it again
 	}
 	return delay
 }
@@ -74,6 +74,7 @@ func (p *parser) readUntil(s *step, _, v *yaml.Node, path string) stepHandler {
 		if err := t.UnmarshalText([]byte(v.Value)); err != nil || t == 0 {
 			p.errorf(v, path, `"until" must be a timestamp such as 2027-01-31T08:00:00Z, or an expression that returns a timestamp`)
 		}
+		// Turn the timestamp into an expression, a string literal, so that start has only one form to handle.
 		quoted := textPiece{text: `"` + v.Value + `"`, isExpression: true}
 		return &delayStep{until: p.readExpression(v, quoted, exprContext{step: s}, path, nil, "until")}
 	}

@@ -72,6 +72,7 @@ func (p *parser) readWorkflow(s *step, n, v *yaml.Node, path string) stepHandler
 type loopBodyStep struct{ body *Definition }
 
 func (b *loopBodyStep) start(ev *evaluator, s *step, sc *evalScope, st *model.RunStep) *evalError {
+	// An iteration's input is its item or, in a repeat that reads "previous", the previous repetition's output.
 	input, evalErr := sc.loopItem, sc.loopItemErr
 	if b.body.readsPrevious {
 		input, evalErr = ev.storedOutput(s)

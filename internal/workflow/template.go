@@ -79,6 +79,7 @@ func (t *template) renderUpTo(sc *evalScope, maxBytes int) (job.JSON, *evalError
 			return nil, evalErr
 		}
 
+		// Escaping copies the value, so skip it for one that is clearly too large, and fails the next check.
 		if part.interpolated && len(rendered)+len(value) <= maxBytes {
 			value, evalErr = part.stringContents(value)
 			if evalErr != nil {
@@ -215,6 +216,7 @@ func (b *templateBuilder) appendScalar(n *yaml.Node, path string) {
 	}
 
 	pieces := b.parser.splitAtExpressions(n, path)
+	// A string that is exactly one expression takes the type of the result. Otherwise the results become text.
 	if len(pieces) == 1 && pieces[0].isExpression {
 		if e := b.parser.readExpression(n, pieces[0], b.context, path, nil, ""); e != nil {
 			b.appendExpression(e, false)

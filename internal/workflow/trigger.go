@@ -79,6 +79,7 @@ func (e *EventFilter) Matches(event job.JSON, b *budget.Budget) (bool, *job.RunE
 	}
 
 	sc := &evalScope{runView: e.waitingRun, step: e.waitingStep, triggerPayload: event, triggerBudget: b}
+	// In the filter of a wait step, now() is the time at which the step started.
 	if e.waitingRun != nil && e.waitingRun.stepState(e.waitingStep) != nil {
 		sc.now = e.waitingRun.stepState(e.waitingStep).StartedAt
 	}
@@ -124,9 +125,9 @@ func (p *parser) readTriggers(n *yaml.Node, path string) {
 
 func (p *parser) readTrigger(n *yaml.Node, path, defaultName string) Trigger {
 	trigger := Trigger{Name: defaultName}
-	cause := "event"
+	payloadVariable := "event"
 	if mappingValue(n, "webhook") != nil {
-		cause = "body"
+		payloadVariable = "body"
 	}
 
 	p.forEachField(n, path, "a trigger", []string{"name", "event", "webhook", "input"}, func(name string, v *yaml.Node, path string) {
@@ -139,7 +140,7 @@ func (p *parser) readTrigger(n *yaml.Node, path, defaultName string) Trigger {
 		case "webhook":
 			trigger.Webhook = p.readWebhook(v, path)
 		case "input":
-			trigger.inputTemplate = p.readData(v, exprContext{triggerVariable: cause}, path)
+			trigger.inputTemplate = p.readData(v, exprContext{triggerVariable: payloadVariable}, path)
 		}
 	})
 

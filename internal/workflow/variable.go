@@ -188,6 +188,8 @@ func enclosingCatchOwner(s *step) *step {
 	return nil
 }
 
+// resolveLoopVariable resolves "item", "index" or "previous". The variable comes from the expression's own
+// step if that has a suitable loop, and otherwise from the innermost enclosing loop that provides it.
 func (p *parser) resolveLoopVariable(site exprContext, name string) (*variable, int, string) {
 	v, loops := variable{root: itemRoot, typ: cel.DynType}, `"foreach" or "agents"`
 	switch name {
@@ -249,6 +251,8 @@ func (p *parser) resolveInput(names []string, testedField string) (*variable, in
 	return p.internVariable("input."+field, variable{fieldName: field, typ: p.input.fieldType(field)}), 2, ""
 }
 
+// Ask the top-level run to pause. Also pause this iteration at once, as if its parent had already forwarded
+// that pause, so that resuming the top-level run resumes it.
 func (p *parser) resolveStep(site exprContext, names []string, testedField string) (*variable, int, string) {
 	if len(names) == 1 {
 		return nil, 0, "steps must be followed by a step ID, as in steps.ID.output"

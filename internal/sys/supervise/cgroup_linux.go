@@ -109,6 +109,8 @@ func ownCgroup() (string, error) {
 			continue
 		}
 		for group := range strings.Lines(string(groups)) {
+			// The line for cgroup v2 starts with "0::". Its path includes the mount's root, which the mount point
+			// replaces.
 			if path, ok := strings.CutPrefix(strings.TrimSpace(group), "0::"); ok {
 				return filepath.Join(fields[4], strings.TrimPrefix(path, fields[3])), nil
 			}
@@ -158,13 +160,15 @@ func (cg *Cgroups) New(limits CgroupLimits) (string, error) {
 
 	if limits.Memory > 0 {
 		set("memory.max", strconv.FormatInt(limits.Memory, 10))
+		// The limit includes swap, so forbid swapping if the kernel accounts for it.
 		if _, statErr := os.Stat(filepath.Join(dir, "memory.swap.max")); statErr == nil {
 			set("memory.swap.max", "0")
 		}
-		set("memory.oom.group", "1")
+		set("memory.oom.group", "1") // running out of memory kills all of the command's processes
 	}
 	if limits.CPUs > 0 {
 		const period = 100_000 // microseconds
+		// The kernel rejects a quota below 1000 microseconds.
 		set("cpu.max", fmt.Sprintf("%d %d", max(int64(limits.CPUs*period), 1000), period))
 	}
 	if limits.Processes > 0 {

@@ -63,7 +63,8 @@ func killAttached(dir string) error {
 	}
 }
 
-// signalAttached makes one pass over one cgroup, and returns the processes that need another pass.
+// signalAttached sends SIGKILL to the processes of one cgroup that are not detached. It returns them,
+// including any that it could not classify, so that the caller can check again.
 func signalAttached(group string) (remaining []int) {
 	list, _ := os.ReadFile(filepath.Join(group, "cgroup.procs"))
 	pids := strings.Fields(string(list))
@@ -81,7 +82,8 @@ func signalAttached(group string) (remaining []int) {
 		}
 	}
 
-	// A command may fork faster than its processes can be listed.
+	// A command may fork faster than its processes can be listed and killed one by one. If this is a command's
+	// cgroup and holds nothing that must survive, have the kernel kill the whole cgroup at once.
 	name := filepath.Base(group)
 	isCommand := strings.HasPrefix(name, cgroupPrefix) && !strings.HasSuffix(name, ".service")
 	if isCommand && killed > 0 && len(remaining) == len(pids) {

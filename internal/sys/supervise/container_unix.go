@@ -32,6 +32,8 @@ const (
 // The command's Env is added to the image's, and its Dir may be relative to the image's working directory.
 // A Path without a slash is looked up in the container. If Dir does not exist, the error is ENOTDIR.
 func (p *Pool) RunInContainer(conn *net.UnixConn, c *Command, lifetime Lifetime) (Exit, error) {
+	// Send the lock from Claim, if any, so that it stays held while the container runs. A descriptor can be sent
+	// only together with data, hence the single byte.
 	var claim []byte
 	if p.claim != nil {
 		claim = unix.UnixRights(int(p.claim.Fd()))
@@ -98,7 +100,7 @@ func (s *supervisor) connectFromContainer() (err error) {
 		return err
 	}
 	err = s.receiveFDs(oob[:n])
-	s.receivedFDs = nil
+	s.receivedFDs = nil // forget the lock without closing it, so that it is not taken for a command's output
 	return err
 }
 
@@ -108,7 +110,8 @@ func (c *containerState) resolve(request *startRequest) error {
 	c.startTimer.Stop()
 	c.commandTried = true
 
-	// Unless the image sets HOME, the engine picks one of these directories, where only root can write.
+	// Unless the image sets HOME, the container engine sets it to one of these directories, where only root can
+	// write. Give any other user a writable home instead.
 	imageDir, _ := unix.Getwd()
 	isRoot := os.Getuid() == 0 && (request.User == nil || request.User.UID == 0)
 	if !isRoot && slices.Contains([]string{"/root", "/", imageDir}, os.Getenv("HOME")) {

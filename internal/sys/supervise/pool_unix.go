@@ -255,6 +255,8 @@ func (s *supervisorConn) send(kind byte, body []byte) error {
 // errNoResponse means that the supervisor's response to a start request was missing or invalid.
 var errNoResponse = errors.New("the supervisor did not respond")
 
+// startCommand asks the supervisor to start c. A bare syscall.Errno means that the command failed to start,
+// and errNoResponse that it may have started. Any other error means that the request could not be sent.
 func (s *supervisorConn) startCommand(c *Command, deadline Time) (pid int, err error) {
 	files := []int{int(c.Stdout.Fd()), int(c.Stderr.Fd())}
 	if c.Stdin != nil {

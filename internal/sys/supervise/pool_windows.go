@@ -63,6 +63,8 @@ func (p *Pool) Run(c *Command, lifetime Lifetime) (Exit, error) {
 	lifetime.OnStarted()
 
 	exit := command.waitForMainProcess(exitCode)
+	// The main process has exited by itself. Any processes that it left behind get time to finish, and are then
+	// either detached or killed.
 	if !exit.Stopped && !exit.DeadlineExceeded {
 		interrupted := command.waitForLeftovers()
 		if len(job.processes()) == 0 {
@@ -146,6 +148,7 @@ func (c *runningCommand) waitForLeftovers() (interrupted bool) {
 // detach lets the remaining processes outlive the job object, and discards their output while the agent runs.
 // It reports whether it succeeded.
 func (c *runningCommand) detach() bool {
+	// Clear the limits, so that closing the job object no longer kills its processes.
 	if c.job.setLimits(0) != nil {
 		return false
 	}

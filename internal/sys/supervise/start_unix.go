@@ -54,6 +54,7 @@ func startCommand(request *startRequest, files []uintptr, pidfd *int) (pid int, 
 
 // startWithLimits starts the rlimit helper, and waits until it has become the command.
 func startWithLimits(request *startRequest, attr *syscall.ProcAttr, pidfd *int) (pid int, err error) {
+	// The helper reports a failure through this pipe; see awaitExec.
 	var fds [2]int
 	if err := unix.Pipe(fds[:]); err != nil {
 		return 0, err
@@ -100,6 +101,7 @@ func awaitExec(pipe int, deadline Time) error {
 			return syscall.EBUSY
 		}
 
+		// Round the timeout up, so that the last fraction of a millisecond is not spent spinning.
 		n, err := unix.Poll([]unix.PollFd{{Fd: int32(pipe), Events: unix.POLLIN}}, int(remaining.Milliseconds())+1)
 		if n == 0 || errors.Is(err, unix.EINTR) {
 			continue

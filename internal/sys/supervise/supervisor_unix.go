@@ -204,7 +204,7 @@ func (s *supervisor) closeReceivedFDs() {
 // handleFrame executes a request from the agent.
 func (s *supervisor) handleFrame(f frame) error {
 	switch f.messageType {
-	case cmdFiles:
+	case cmdFiles: // the frame only carries descriptors, which receive has already stored
 		return nil
 	case cmdStart:
 		return s.startCommand(f.body)
@@ -287,7 +287,7 @@ func (s *supervisor) reapAndEnforceDeadline() {
 	allExited := command.reap()
 	now := Now()
 	switch {
-	case allExited || command.killingSince != 0:
+	case allExited || command.killingSince != 0: // nothing is left to kill, or the killing has begun
 	case s.agentGone:
 		command.startKilling(now)
 	case now >= command.deadline:
@@ -372,7 +372,7 @@ func (c *supervisedCommand) terminateWithGrace(grace time.Duration) {
 // startKilling marks the command to be killed by reapAndEnforceDeadline.
 func (c *supervisedCommand) startKilling(now Time) {
 	if c.killingSince == 0 {
-		c.killingSince = max(now, 1)
+		c.killingSince = max(now, 1) // zero would mean that it has not started
 		c.exitedBeforeKill = c.mainProcessExited
 	}
 }
@@ -380,6 +380,8 @@ func (c *supervisedCommand) startKilling(now Time) {
 // killAll sends SIGKILL to all current processes of the command.
 func (c *supervisedCommand) killAll() {
 	c.killPassCount++
+	// Once the main process has been reaped, its ID may be reused, so signal its process group only if there is no
+	// other way to find the descendants.
 	if !c.mainProcessExited || !canListDescendants {
 		_ = unix.Kill(-c.pid, unix.SIGKILL)
 	}

@@ -59,7 +59,7 @@ func enforceDeadlines(agent io.Reader) {
 			killExpired(deadlines, Now())
 		case u, ok := <-updates:
 			switch job := jobObject(u.Job); {
-			case !ok:
+			case !ok: // the agent has exited, so kill every job
 				killExpired(deadlines, noDeadline)
 				for job := range deadlines {
 					job.killAndWait() // hold the claim until the processes are gone
@@ -141,7 +141,9 @@ type watchedJob struct {
 	handle     windows.Handle
 }
 
-// setDeadline tolerates a dead supervisor and kills one that blocks, because the agent also enforces deadlines.
+// setDeadline sends a job's deadline to the supervisor. The agent also enforces deadlines itself, so it can do
+// without the supervisor: a failed write is ignored, and a supervisor that blocks the write for a second is
+// killed.
 func (w watchedJob) setDeadline(deadline Time) {
 	defer time.AfterFunc(time.Second, func() { _ = w.supervisor.process.Kill() }).Stop()
 	_ = binary.Write(w.supervisor.updates, binary.LittleEndian, deadlineUpdate{Job: uint64(w.handle), Deadline: deadline})

@@ -124,6 +124,7 @@ func (a alarm) set(at Time) {
 	if a.fd < 0 {
 		return
 	}
+	// A time of zero would disarm the timer.
 	spec := unix.ItimerSpec{Value: unix.NsecToTimespec(max(int64(at), 1))}
 	_ = unix.TimerfdSettime(a.fd, unix.TFD_TIMER_ABSTIME, &spec, nil)
 }

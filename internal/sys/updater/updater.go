@@ -97,7 +97,7 @@ func Run(ctx context.Context, cfg Config) (code int, err error) {
 		case message := <-u.statusMessages:
 			u.handleMessage(message)
 		case <-done:
-			done = nil
+			done = nil // ask only once
 			u.requestStop()
 		case <-u.readyTimeoutCh:
 			u.Log.Error("the new version did not become ready in time", "path", u.ExecutablePath)
@@ -110,7 +110,7 @@ func Run(ctx context.Context, cfg Config) (code int, err error) {
 			}
 			err = u.restartUpdateOrRollBack(ctx.Err() != nil)
 		}
-		if err != nil || u.child == nil {
+		if err != nil || u.child == nil { // there is no child if ctx ended before a restart
 			return 0, err
 		}
 	}

@@ -67,6 +67,7 @@ func Open(ctx context.Context, cfg Config) (_ *Pipeline, err error) {
 		cfg.Log.WarnContext(ctx, "ignoring part of OTEL_RESOURCE_ATTRIBUTES", obs.Err(err))
 	}
 
+	// An option would override the SDK's environment variable, so pass a default only if that is not set.
 	var options []sdktrace.BatchSpanProcessorOption
 	if os.Getenv("OTEL_BSP_SCHEDULE_DELAY") == "" {
 		options = append(options, sdktrace.WithBatchTimeout(defaultBatchDelay))

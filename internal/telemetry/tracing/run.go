@@ -12,6 +12,7 @@ import (
 // generation is zero until a finished run is retried or rolled back, and changes each time that
 // happens. A span can be recorded only once, so each generation has its own span IDs.
 func generation(r *model.Run) int64 {
+	// A retry gets the next even number, and a rollback after it gets the odd number in between.
 	n := 2 * int64(r.Retries)
 	if r.CompensationRequested {
 		n++
@@ -57,6 +58,7 @@ func (t *Tracer) RecordTransition(before, after *model.Run, now job.Time) {
 	wasOpen := !before.State.Ended() && before.QueuedRetry == nil
 	reopened := generation(before) != generation(after)
 
+	// First record the attempts that were open before the transition and have vanished in it.
 	findNew := after.StepFinder(len(before.Steps))
 	for i := range before.Steps {
 		old := &before.Steps[i]
@@ -68,6 +70,7 @@ func (t *Tracer) RecordTransition(before, after *model.Run, now job.Time) {
 		}
 	}
 
+	// Then record the attempts that have ended in this transition. If the run has ended, so have all of its steps.
 	findOld := before.StepFinder(len(after.Steps))
 	for i := range after.Steps {
 		step := &after.Steps[i]
@@ -83,6 +86,8 @@ func (t *Tracer) RecordTransition(before, after *model.Run, now job.Time) {
 		}
 	}
 
+	// The run's own span covers only its first generation. A reopening implies that the run ended, even if both
+	// happened in this transition.
 	ended := after.State.Ended() || reopened
 	if ended && wasOpen && generation(before) == 0 {
 		t.recordRun(trace, after, now)

@@ -131,6 +131,7 @@ func (t *Tracer) passOn(stored string) string {
 }
 
 func (t *Tracer) export(namespace string, s *Span) {
+	// The parent of a trace's root is only a placeholder (see noParent), and must not be exported.
 	if s.Parent == noParent(s.Parent) {
 		s.Parent = traceparent.Context{}
 	}
@@ -158,6 +159,6 @@ func derive(c traceparent.Context, label string, numbers ...int64) traceparent.C
 func noParent(c traceparent.Context) traceparent.Context { return derive(c, "root") }
 
 func randomChild(c traceparent.Context) traceparent.Context {
-	binary.BigEndian.PutUint64(c.SpanID[:], rand.Uint64()|1)
+	binary.BigEndian.PutUint64(c.SpanID[:], rand.Uint64()|1) // a span ID must not be zero
 	return c
 }

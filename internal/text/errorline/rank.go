@@ -102,6 +102,9 @@ func (r *ranker) rank(text, next string) rank {
 	r.previous = result
 	r.followsText = text != "" && text != "{" // the fields of a JSON object are not continuations
 
+	// Track the multi-line structures. A Python trace lasts through its indented lines, and the first line after
+	// them is the exception. A Ruby trace lasts until an unindented line that looks like another error. A JSON
+	// error lasts while the lines are indented.
 	r.inPythonTrace = isPythonFrame || r.inPythonTrace && isIndented && result == noise
 	r.inRubyTrace = isRubyError || r.inRubyTrace && (isIndented || result <= plain)
 	r.inJSONError = jsonError().MatchString(text) || r.inJSONError && isIndented

@@ -104,7 +104,8 @@ func expandMergeKey(n *yaml.Node, keyIndex int, lines map[string]int) error {
 	return nil
 }
 
-// surrogateEscapePattern matches an escaped backslash or an escaped UTF-16 surrogate pair.
+// surrogateEscapePattern matches an escaped backslash or an escaped UTF-16 surrogate pair. The backslash is
+// matched only to skip it, so that a "u" after it is not mistaken for an escape.
 var surrogateEscapePattern = regexp.MustCompile(`\\\\|\\u[dD][89abAB][0-9a-fA-F]{2}\\u[dD][c-fC-F][0-9a-fA-F]{2}`)
 
 // joinSurrogatePairs replaces the escaped surrogate pairs in a JSON file with the characters that

@@ -74,6 +74,7 @@ func checkText(text []byte, limits Limits) error {
 	case tagDirectivePattern.Match(text):
 		return errors.New("%TAG directives are not supported")
 	case nodeCountUpperBound(text) > limits.MaxValues*3/2:
+		// The bound overestimates, so the comparison leaves a margin. Read counts the values exactly after parsing.
 		return fmt.Errorf("the YAML has too many values or separators; the limit is %d values", limits.MaxValues)
 	case longestIndentationRun(text)*bytes.Count(text, []byte("#")) > 50*limits.MaxValues:
 		// The parser rescans the preceding comments each time a block ends.
