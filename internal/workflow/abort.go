@@ -77,10 +77,13 @@ func abort(r *model.Run, env Env, messageCount int, cause *job.RunError) *Transi
 		return t
 	}
 
-	if r.Phase.IsRollback() { // a retry completes the rollback, and restores this result
+	// The abort interrupts a rollback, and is about to overwrite the result that caused it. Save that result, so
+	// that a retry can finish the rollback and then restore it.
+	if r.Phase.IsRollback() {
 		status.OutcomeBeforeRollback = status.Outcome
 		status.ErrorBeforeRollback = status.Error
 	}
+
 	status.End(job.RunFailed, now)
 	status.Error = cause
 	t.RunEnded = true
@@ -95,24 +98,40 @@ func abort(r *model.Run, env Env, messageCount int, cause *job.RunError) *Transi
 	status.WakeAt = 0
 	status.Signals = nil
 
-	if status.RollbackRule == model.RollbackAlways {
-		status.RollbackRule = model.RollbackByPolicy
-	}
-	hasIncompleteRollback := func(st model.RunStep) bool { return st.IncompleteRollbacks > 0 }
-	if status.OutcomeBeforeRollback != 0 || slices.ContainsFunc(r.Steps, hasIncompleteRollback) {
-		status.Flags |= model.RollbackIncomplete
-	}
+	abandonRollback(status, r.Steps)
 
 	for i := range r.Steps {
 		if !r.Steps[i].State.Ended() {
 			t.abortStep(r.Steps[i], env, now)
 		}
 	}
-	for _, st := range slices.Concat(r.Steps, t.ChangedSteps) {
-		status.Flags |= allWork(st.Flags)
+
+	// Tell the run's parent whether any job has saved work that a replacement of this run would repeat. Without
+	// the definition, it is unknown which of that work was compensated, so every step counts.
+	for _, step := range slices.Concat(r.Steps, t.ChangedSteps) {
+		status.Flags |= allWork(step.Flags)
 	}
 	return t
 }
+
+// abandonRollback records that an aborted run will not start or continue a rollback by itself.
+func abandonRollback(status *model.RunStatus, steps []model.RunStep) {
+	// RollbackAlways means that a user has requested a rollback that has not started. If the request stayed, the
+	// next call of Advance could reopen the run to perform it. Drop it by restoring the default rule.
+	if status.RollbackRule == model.RollbackAlways {
+		status.RollbackRule = model.RollbackByPolicy
+	}
+
+	// If the run's own rollback or that of a child run is unfinished, mark the run. A retry then repeats the
+	// compensations instead of resuming the steps.
+	ownIsUnfinished := status.OutcomeBeforeRollback != 0
+	childIsUnfinished := slices.ContainsFunc(steps, func(step model.RunStep) bool { return step.IncompleteRollbacks > 0 })
+	if ownIsUnfinished || childIsUnfinished {
+		status.Flags |= model.RollbackIncomplete
+	}
+}
+
+const abortReason = "the run ended before the step finished"
 
 // abortStep adds the cancellation of an unfinished step to t. It also cancels the jobs and child
 // runs that the step started.
@@ -124,20 +143,6 @@ func abort(r *model.Run, env Env, messageCount int, cause *job.RunError) *Transi
 //   - A job, here or in a child run, may have completed durable steps. HasDurableWork makes a retry
 //     that would repeat them require the operator's consent.
 func (t *Transition) abortStep(step model.RunStep, env Env, now job.Time) {
-	const reason = "the run ended before the step finished"
-	cancel := func(jobID, childRunID job.ID) {
-		if jobID != 0 || childRunID != 0 {
-			t.Cancellations = append(t.Cancellations, Cancellation{
-				Step:        step.ID,
-				Job:         jobID,
-				Run:         childRunID,
-				MessageKind: model.RunCancel,
-				Reason:      reason,
-			})
-		}
-	}
-
-	stopped := &job.RunError{Step: step.ID, Kind: "stopped", Message: reason}
 	isWorking := step.State == job.StepRunning && !step.InHandler()
 	if isWorking && step.Run != 0 {
 		step.Flags |= model.Resumable
@@ -151,7 +156,7 @@ func (t *Transition) abortStep(step model.RunStep, env Env, now job.Time) {
 	step.State = job.StepCancelled
 	step.FinishedAt = now
 	step.EndOrder = t.Status.LastSequence
-	step.Error = stopped
+	step.Error = &job.RunError{Step: step.ID, Kind: stoppedErrorKind, Message: abortReason}
 
 	// The step no longer waits for a stop, a timer, votes or its job's durable steps.
 	clearStopRequest(&step)
@@ -160,27 +165,48 @@ func (t *Transition) abortStep(step model.RunStep, env Env, now job.Time) {
 	step.Votes = nil
 	step.JobSteps = nil
 
-	cancel(step.Job, step.Run)
-
-	// A loop's jobs and child runs belong to its items, so each running item gets the same treatment.
+	t.cancelWork(step.ID, step.Job, step.Run)
 	if step.Loop != nil {
-		step.Loop = new(*step.Loop) // the stored row is immutable
-		step.Loop.Cancelled += step.Loop.Running
-		step.Loop.Running = 0
-		env.EachItem(step.ID, job.StepRunning, func(running *model.RunItem) bool {
-			cancel(running.Job, running.Child)
-			item := *running
-			item.State = job.StepCancelled
-			item.FinishedAt = now
-			item.Error = stopped
-			item.Flags |= model.HasDurableWork
-			step.Flags |= model.HasDurableWork
-			if item.Child != 0 {
-				item.Flags |= model.Resumable
-			}
-			t.ChangedItems = append(t.ChangedItems, item)
-			return true
-		})
+		t.abortItems(&step, env, now)
 	}
 	t.ChangedSteps = append(t.ChangedSteps, step)
+}
+
+// abortItems cancels the running items of a loop step, and flags them for the same reasons as abortStep.
+// The items get the step's error, which must already be set.
+func (t *Transition) abortItems(step *model.RunStep, env Env, now job.Time) {
+	step.Loop = new(*step.Loop) // the stored row is immutable
+	step.Loop.Cancelled += step.Loop.Running
+	step.Loop.Running = 0
+
+	env.EachItem(step.ID, job.StepRunning, func(running *model.RunItem) bool {
+		t.cancelWork(step.ID, running.Job, running.Child)
+
+		item := *running
+		item.State = job.StepCancelled
+		item.FinishedAt = now
+		item.Error = step.Error
+		item.Flags |= model.HasDurableWork
+		if item.Child != 0 {
+			item.Flags |= model.Resumable
+		}
+		t.ChangedItems = append(t.ChangedItems, item)
+
+		step.Flags |= model.HasDurableWork // a loop step has the flag if any of its items has it
+		return true
+	})
+}
+
+// cancelWork adds the cancellation of a job or child run to t. It does nothing if both IDs are zero.
+func (t *Transition) cancelWork(stepID string, jobID, childRunID job.ID) {
+	if jobID == 0 && childRunID == 0 {
+		return
+	}
+	t.Cancellations = append(t.Cancellations, Cancellation{
+		Step:        stepID,
+		Job:         jobID,
+		Run:         childRunID,
+		MessageKind: model.RunCancel,
+		Reason:      abortReason,
+	})
 }

@@ -151,8 +151,8 @@ func (w *celWalker) walkSelectChain(e ast.Expr, testedField string) {
 	slices.Reverse(names)
 	path := append(slices.Clip(names), testedField)
 	// In has(steps.a.output.x), the variable is steps.a.output, and x is only a field of its value.
-	testsValue := len(names) > 2 || len(names) == 2 && names[0] != "steps"
-	if testsValue {
+	selectsFromValue := len(names) > 2 || len(names) == 2 && names[0] != "steps"
+	if selectsFromValue {
 		testedField = ""
 	}
 

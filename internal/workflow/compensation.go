@@ -241,12 +241,7 @@ func (ev *evaluator) startCompensation(s *step) {
 	undo, original := s.compensation, ev.stepState(s)
 	st := ev.beginAttempt(undo)
 	if undo.loop != nil {
-		st.Loop = &model.LoopProgress{Total: original.CompensationCount, NextItem: lastExecutionNumber(original)}
-		if undo.runsPerAgent() {
-			rollout := original.Loop.Rollout
-			st.Loop.NextItem = 0
-			st.Loop.Rollout = &model.Rollout{Batch: rollout.Batch, UnreachableAfter: rollout.UnreachableAfter, Round: 1}
-		}
+		st.Loop = newCompensationProgress(undo, original)
 		return
 	}
 
@@ -260,6 +255,19 @@ func (ev *evaluator) startCompensation(s *step) {
 	if evalErr := ev.startHandler(undo, sc, st); evalErr != nil {
 		ev.endStep(undo, job.StepFailed, evalErr.runError(undo, ""))
 	}
+}
+
+// newCompensationProgress returns the initial progress of undo, which compensates a step with several executions.
+// It starts at the last execution or, for a rollout, at the newest batch; see compensateBatches.
+func newCompensationProgress(undo *step, original *model.RunStep) *model.LoopProgress {
+	progress := &model.LoopProgress{Total: original.CompensationCount}
+	if undo.runsPerAgent() {
+		rollout := original.Loop.Rollout
+		progress.Rollout = &model.Rollout{Batch: rollout.Batch, UnreachableAfter: rollout.UnreachableAfter, Round: 1}
+	} else {
+		progress.NextItem = lastExecutionNumber(original)
+	}
+	return progress
 }
 
 // compensateItems starts compensating the items or executions of s, starting with the last one. It

@@ -56,19 +56,11 @@ func (d *Definition) findRepeatedWork(r *model.Run, env ClusterEnv, from string)
 		var path string
 		st := retried.stepState(s)
 		switch {
-		case st == nil:
+		case st == nil: // the retry starts the step from scratch
 			path = rewound.findWorkInStep(env, s, old)
-		case !st.State.Ended() && !st.InHandler() && old.Flags.Has(workFlags):
+		case !st.State.Ended() && !st.InHandler() && old.Flags.Has(workFlags): // it continues the unsuccessful executions
 			path = findExecution(env, old, incompleteStates, func(execution *model.RunItem) string {
-				resumesChild := execution.Flags.Has(workFlags) && execution.Flags.Has(model.Resumable) &&
-					!env.IsOfDeletedWorkflow(execution.Child)
-				if resumesChild {
-					def, child, childEnv := env.RunWithDefinition(execution.Child)
-					if child != nil && child.State.Ended() {
-						return nestPath(def.findRepeatedWork(child, childEnv, ""), s, execution)
-					}
-				}
-				return findWorkInExecution(env, s, execution)
+				return findWorkInRetriedExecution(env, s, execution)
 			})
 		}
 		if path != "" {
@@ -76,6 +68,20 @@ func (d *Definition) findRepeatedWork(r *model.Run, env ClusterEnv, from string)
 		}
 	}
 	return ""
+}
+
+// findWorkInRetriedExecution describes the durable work that a retry of an unsuccessful execution would repeat, or
+// returns "". A child run that is resumed repeats only what its own retry does. Any other execution is replaced.
+func findWorkInRetriedExecution(env ClusterEnv, s *step, execution *model.RunItem) string {
+	resumesChild := execution.Flags.Has(workFlags) && execution.Flags.Has(model.Resumable) &&
+		!env.IsOfDeletedWorkflow(execution.Child)
+	if resumesChild {
+		def, child, childEnv := env.RunWithDefinition(execution.Child)
+		if child != nil && child.State.Ended() {
+			return nestPath(def.findRepeatedWork(child, childEnv, ""), s, execution)
+		}
+	}
+	return findWorkInExecution(env, s, execution)
 }
 
 // findWorkInStep describes the first execution of s with durable work that no compensation has reversed, or returns "".

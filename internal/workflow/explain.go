@@ -57,17 +57,7 @@ func Explain(d *Definition, r *model.Run, env Env) (lines []api.Reason) {
 	case job.RunFinishing:
 		addLine(api.ReasonStopping, "The main steps have finished, and the finally steps are running.")
 	case job.RunCompleted, job.RunFailed, job.RunCancelled, job.RunTimedOut:
-		addLine(api.ReasonFinished, "The run finished in the state %s.", r.State)
-		if cause := r.Error; cause != nil {
-			addLine(api.ReasonFailure, "%s%s", formatStepPrefix(cause.Step, cause.Item), cause.Summary())
-			if r.State == job.RunCancelled && cause.Kind == model.CompensationFailedErrorKind { // see cancelQueuedRetry
-				addLine(api.ReasonFailure, "Its retry was cancelled before it started%s.", describeActor("", r.Reason))
-			}
-		}
-		if r.Parent == nil && r.State != job.RunCompleted && d.CheckRetry(r, new(model.RunMessage)) == nil {
-			addLine(api.ReasonFinished, "%s", d.retryAdvice(r))
-		}
-		return lines
+		return d.explainFinishedRun(r)
 	case job.RunRunning:
 	}
 
@@ -85,6 +75,26 @@ func Explain(d *Definition, r *model.Run, env Env) (lines []api.Reason) {
 	if r.Parent == nil && isCleaningUp(r) {
 		addLine(api.ReasonStopping, "Cancelling the run does not stop compensations or finally steps. To end it without them, use %s.",
 			job.ActionTerminateRun.On(r.ID).AsCommand())
+	}
+	return lines
+}
+
+// explainFinishedRun says how r ended, and how to retry it if that is possible.
+func (d *Definition) explainFinishedRun(r *model.Run) []api.Reason {
+	lines := []api.Reason{api.Reasonf(api.ReasonFinished, "The run finished in the state %s.", r.State)}
+	if cause := r.Error; cause != nil {
+		lines = append(lines, api.Reasonf(api.ReasonFailure, "%s%s", formatStepPrefix(cause.Step, cause.Item), cause.Summary()))
+
+		// Cancelling a queued retry keeps the error of a failed compensation, which does not mention the cancellation.
+		if r.State == job.RunCancelled && isFailedRollback(cause) {
+			lines = append(lines,
+				api.Reasonf(api.ReasonFailure, "Its retry was cancelled before it started%s.", describeActor("", r.Reason)))
+		}
+	}
+
+	mayRetry := r.Parent == nil && r.State != job.RunCompleted && d.CheckRetry(r, new(model.RunMessage)) == nil
+	if mayRetry {
+		lines = append(lines, api.Reasonf(api.ReasonFinished, "%s", d.retryAdvice(r)))
 	}
 	return lines
 }

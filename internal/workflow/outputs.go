@@ -62,8 +62,14 @@ func outputDiscarded(s *step) *evalError {
 	}
 }
 
-// outputRowStep returns the Step key of the row that holds a large output of s.
+// outputRowStep returns the Step key of the rows that hold a large output of s.
 func (s *step) outputRowStep() string { return s.id + ".output" }
+
+// The item numbers of the rows under outputRowStep.
+const (
+	wholeOutputRow = 0
+	smallFieldsRow = 1
+)
 
 // setOutput stores the output of a step. omitted is true if the output was already discarded.
 //
@@ -79,7 +85,7 @@ func (ev *evaluator) setOutput(s *step, output job.JSON, omitted bool) {
 	st.Output = nil
 	st.OutputOmitted = omitted || !ev.fitsInRow(output)
 	if st.OutputOmitted {
-		ev.putItem(s.outputRowStep(), 0, model.RunItem{
+		ev.putItem(s.outputRowStep(), wholeOutputRow, model.RunItem{
 			State:         job.StepCompleted,
 			Output:        output,
 			OutputOmitted: omitted,
@@ -90,7 +96,8 @@ func (ev *evaluator) setOutput(s *step, output job.JSON, omitted bool) {
 
 	ev.transitionBudget.Spend(len(output) / scannedBytesPerCostUnit)
 	if hasSmallFieldsRow(st) {
-		ev.putItem(s.outputRowStep(), 1, model.RunItem{State: job.StepCompleted, Output: smallFieldsOf(output, ev.transitionBudget)})
+		smallFields := smallFieldsOf(output, ev.transitionBudget)
+		ev.putItem(s.outputRowStep(), smallFieldsRow, model.RunItem{State: job.StepCompleted, Output: smallFields})
 	}
 }
 
@@ -166,7 +173,7 @@ func (sc *evalScope) selectSmallFields(v *variable, names ...string) (object job
 		return nil
 	}
 
-	row := view.item(v.step.outputRowStep(), 1)
+	row := view.item(v.step.outputRowStep(), smallFieldsRow)
 	if row == nil {
 		return nil
 	}
@@ -187,7 +194,7 @@ func (v *runView) storedOutput(s *step) (job.JSON, *evalError) {
 	if !st.OutputOmitted {
 		return st.Output, nil
 	}
-	row := v.item(s.outputRowStep(), 0)
+	row := v.item(s.outputRowStep(), wholeOutputRow)
 	if row == nil || row.OutputOmitted {
 		return nil, outputDiscarded(s)
 	}

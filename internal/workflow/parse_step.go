@@ -77,7 +77,8 @@ func (p *parser) kindOfStep(n *yaml.Node, path string) *stepKind {
 		// of a workflow step, and "delay" is an option of a job step. Do not count such an option
 		// as a second step type.
 		optionOf := map[string]string{"wait": "workflow", "delay": "job"}[k.keyword]
-		if mappingValue(n, k.keyword) != nil && (optionOf == "" || mappingValue(n, optionOf) == nil) {
+		isOption := optionOf != "" && mappingValue(n, optionOf) != nil
+		if !isOption && mappingValue(n, k.keyword) != nil {
 			kind = k
 			found = append(found, k.keyword)
 		}
@@ -228,7 +229,7 @@ func (p *parser) readStep(n *yaml.Node, path, defaultID string) *step {
 func (p *parser) readStepFields(s *step, kind *stepKind, n *yaml.Node, path string) {
 	known := slices.Concat([]string{kind.keyword}, kind.extraFields, commonStepFields)
 	if kind.keyword != "job" { // readSubmission validates the other fields of a job step
-		p.forEachField(n, path, "this "+kind.keyword+" step", known, func(string, *yaml.Node, string) {})
+		p.rejectUnknownFields(n, path, "this "+kind.keyword+" step", known)
 	}
 
 	p.readStepOptions(s, n, path)
@@ -442,9 +443,11 @@ func (p *parser) readLoop(s *step, n *yaml.Node, path string) {
 		return
 	}
 
-	for _, field := range [][2]string{{"limit", "batch"}, {"tolerate", "tolerate"}} {
-		if v := mappingValue(n, field[0]); v != nil && !p.options.AlreadyStored {
-			p.errorf(v, joinPath(path, field[0]), `%q can only be used on a step with "foreach"; use agents.%s instead`, field[0], field[1])
+	// These options of "foreach" have equivalents inside the "agents" field.
+	for _, field := range []struct{ name, instead string }{{"limit", "batch"}, {"tolerate", "tolerate"}} {
+		if v := mappingValue(n, field.name); v != nil && !p.options.AlreadyStored {
+			p.errorf(v, joinPath(path, field.name), `%q can only be used on a step with "foreach"; use agents.%s instead`,
+				field.name, field.instead)
 		}
 	}
 	s.loop = loop

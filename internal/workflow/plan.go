@@ -71,50 +71,55 @@ func (p *planner) planTargets(s *step, planned *api.PlannedStep) {
 // that prediction, which the step's own condition may then override.
 func (p *planner) planBranch(list *branch, verdict, inheritedReason string) {
 	for _, s := range list.steps {
-		step := api.PlannedStep{ID: s.id, Action: verdict, Reason: inheritedReason}
-		if mayRun(verdict) {
-			if ownVerdict, reason := p.planCondition(s.condition); ownVerdict != verdictRun {
-				step.Action = ownVerdict
-				step.Reason = reason
-			}
-		}
+		p.planStep(s, verdict, inheritedReason)
+	}
+}
 
-		// Derive the verdict for the finally steps now. They run once the step has started, even if computing its
-		// items or targets fails below. They do not run if the step's own condition fails, because it then never
-		// starts.
-		finallyPlan := step
-		if step.Action == verdictFail && verdict != verdictFail {
-			finallyPlan.Action = verdictSkip
-			finallyPlan.Reason = "the condition of " + s.id + " cannot be evaluated"
+// planStep adds s to the plan, followed by its nested steps, catch handlers and finally steps.
+func (p *planner) planStep(s *step, verdict, inheritedReason string) {
+	step := api.PlannedStep{ID: s.id, Action: verdict, Reason: inheritedReason}
+	if mayRun(verdict) {
+		if ownVerdict, reason := p.planCondition(s.condition); ownVerdict != verdictRun {
+			step.Action = ownVerdict
+			step.Reason = reason
 		}
+	}
 
-		if s.loop != nil && step.Action == verdictRun && s.loop.items.readsOnlyInput() {
-			if raw, evalErr := s.loop.items.renderLarge(p.scope); evalErr != nil {
-				step.Action, step.Reason = p.verdictForError(evalErr)
-			} else {
-				step.Items = indexJSONArray(raw).length()
-			}
-		}
-		if s.runsPerAgent() && mayRun(step.Action) {
-			p.planTargets(s, &step)
-		}
+	// Derive the verdict for the finally steps now. They run once the step has started, even if computing its
+	// items or targets fails below. They do not run if the step's own condition fails, because it then never
+	// starts.
+	finallyPlan := step
+	if step.Action == verdictFail && verdict != verdictFail {
+		finallyPlan.Action = verdictSkip
+		finallyPlan.Reason = "the condition of " + s.id + " cannot be evaluated"
+	}
 
-		// Keep the plan small: a reason can quote the input, and is copied to nested steps.
-		step.Reason = sanitizeAndTruncate(step.Reason, 512)
-		p.plannedSteps = append(p.plannedSteps, step)
-		p.planChildren(s, step)
+	if s.loop != nil && step.Action == verdictRun && s.loop.items.readsOnlyInput() {
+		if raw, evalErr := s.loop.items.renderLarge(p.scope); evalErr != nil {
+			step.Action, step.Reason = p.verdictForError(evalErr)
+		} else {
+			step.Items = indexJSONArray(raw).length()
+		}
+	}
+	if s.runsPerAgent() && mayRun(step.Action) {
+		p.planTargets(s, &step)
+	}
 
-		catchPlan := step
-		if step.Action != verdictSkip {
-			catchPlan.Action = verdictMaybe
-			catchPlan.Reason = "the step runs only if " + s.id + " fails"
-		}
-		for i := range s.catches {
-			p.planBranch(&s.catches[i], catchPlan.Action, catchPlan.Reason)
-		}
-		for i := range s.finallySteps {
-			p.planBranch(&s.finallySteps[i], finallyPlan.Action, finallyPlan.Reason)
-		}
+	// Keep the plan small: a reason can quote the input, and is copied to nested steps.
+	step.Reason = sanitizeAndTruncate(step.Reason, 512)
+	p.plannedSteps = append(p.plannedSteps, step)
+	p.planChildren(s, step)
+
+	catchPlan := step
+	if step.Action != verdictSkip {
+		catchPlan.Action = verdictMaybe
+		catchPlan.Reason = "the step runs only if " + s.id + " fails"
+	}
+	for i := range s.catches {
+		p.planBranch(&s.catches[i], catchPlan.Action, catchPlan.Reason)
+	}
+	for i := range s.finallySteps {
+		p.planBranch(&s.finallySteps[i], finallyPlan.Action, finallyPlan.Reason)
 	}
 }
 

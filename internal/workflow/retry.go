@@ -388,9 +388,11 @@ func (ev *evaluator) checkApprovalsNotReused(env ClusterEnv, before *step) *job.
 			continue
 		}
 
-		reused := approval != nil && mayHaveCompletedWork(old)
-		if st := ev.stepState(s); st != nil {
+		var reused bool
+		if st := ev.stepState(s); st != nil { // the retry has kept the step, but may restart its child runs
 			reused = env != nil && s.startsRuns() && childrenReuseApproval(env, st, approval)
+		} else { // the retry has cleared the step, so it runs again
+			reused = approval != nil && mayHaveCompletedWork(old)
 		}
 		if reused {
 			from := cmp.Or(approval, s).id

@@ -141,7 +141,8 @@ func (ev *evaluator) deliverSignal() bool {
 		signal := ev.status.Signals[i]
 		own := ev.longestWaiter(signal.Name)
 		passed, held := ev.passToIteration(signal, own)
-		if held || !passed && own == nil {
+		staysStored := held || !passed && own == nil
+		if staysStored {
 			i++
 			continue
 		}

@@ -173,6 +173,11 @@ func (s *source) forEachField(
 	}
 }
 
+// rejectUnknownFields reports the same problems as forEachField, for a caller that reads the fields itself.
+func (s *source) rejectUnknownFields(n *yaml.Node, path, subject string, known []string) {
+	s.forEachField(n, path, subject, known, func(string, *yaml.Node, string) {})
+}
+
 // fieldSynonyms maps a field name that is common in other tools to the equivalent Orrery field
 // names, best match first.
 var fieldSynonyms = map[string][]string{

@@ -129,19 +129,21 @@ func (p *parser) readCompensation(s *step, n *yaml.Node, path string) {
 	if s.inFinally && !p.options.AlreadyStored {
 		p.errorf(n, path, "a step in finally cannot have compensate, because finally steps are never rolled back")
 	}
-
-	undo := newCompensationStep(s, kind.keyword)
 	if s.inGate {
 		p.errorf(n, path, `a step in "between" cannot have compensate, because those steps are never rolled back`)
 	}
 
-	if v := mappingValue(n, "pin"); v != nil {
-		undo.unpinned = !p.readBool(v, joinPath(path, "pin"))
+	// A compensation in a rollout normally runs on the same agent as the work that it undoes. It is unpinned from
+	// that agent by "pin: false", or by selecting an agent with its own "requires" field.
+	undo := newCompensationStep(s, kind.keyword)
+	if pin := mappingValue(n, "pin"); pin != nil {
+		undo.unpinned = !p.readBool(pin, joinPath(path, "pin"))
 	} else if s.runsPerAgent() && mappingValue(n, "requires") != nil {
 		undo.unpinned = true
 	}
-	if v := mappingValue(n, "always"); v != nil {
-		s.compensateAlways = p.readBool(v, joinPath(path, "always"))
+
+	if always := mappingValue(n, "always"); always != nil {
+		s.compensateAlways = p.readBool(always, joinPath(path, "always"))
 	}
 
 	// The expressions are evaluated in the scope of s, so they can read the item and output that they must undo.
@@ -149,10 +151,10 @@ func (p *parser) readCompensation(s *step, n *yaml.Node, path string) {
 	switch kind.keyword {
 	case "job":
 		perAgent := undo.runsPerAgent() && !undo.unpinned
-		undo.handler = p.readSubmission(n, mappingValue(n, "job"), path, []string{"job", "with", "always", "pin"}, site, perAgent)
+		stepFieldNames := []string{"job", "with", "always", "pin"}
+		undo.handler = p.readSubmission(n, mappingValue(n, "job"), path, stepFieldNames, site, perAgent)
 	case "workflow":
-		known := []string{"workflow", "with", "version", "always", "pin"}
-		p.forEachField(n, path, "compensate", known, func(string, *yaml.Node, string) {})
+		p.rejectUnknownFields(n, path, "compensate", []string{"workflow", "with", "version", "always", "pin"})
 		undo.handler = p.readChildWorkflow(n, mappingValue(n, "workflow"), site, path)
 	default:
 		p.errorf(n, path, "compensate must be a job or workflow step, not %q", kind.keyword)

@@ -105,7 +105,8 @@ func Run(ctx context.Context, cfg Config) (code int, err error) {
 			<-u.exited
 			err = u.restartUpdateOrRollBack(ctx.Err() != nil)
 		case <-u.exited:
-			if u.readyTimeoutCh == nil && u.pendingAction == "" {
+			exitedForGood := u.readyTimeoutCh == nil && u.pendingAction == ""
+			if exitedForGood {
 				return u.cmd.ProcessState.ExitCode(), nil
 			}
 			err = u.restartUpdateOrRollBack(ctx.Err() != nil)
