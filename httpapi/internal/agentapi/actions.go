@@ -196,6 +196,8 @@ func (h *Handler) singleAgentActionHandler(decode agentActionDecoder) rest.Handl
 		if err := h.CatchUpOnce(x); err != nil {
 			return nil, err
 		}
+		// A missing agent is passed to Commit as a rejection instead of being returned. If this request
+		// is a resend whose first try succeeded, Commit then returns the recorded result.
 		_, notFoundErr := h.Machine.Agent(x.Key())
 		if err := h.Commit(x, newCommand([]string{string(x.Key())}), notFoundErr); err != nil {
 			return nil, err
@@ -234,6 +236,8 @@ func (h *Handler) proposeAgentChunks(x *rest.Exchange, chunks [][]string, newCom
 		return 0, err
 	}
 	if finished && len(chunks) == 0 {
+		// The selector no longer matches any agent. Use one empty chunk, which is part 0, so that the
+		// loop below still replays the recorded result.
 		chunks = [][]string{nil}
 	}
 
@@ -245,7 +249,9 @@ func (h *Handler) proposeAgentChunks(x *rest.Exchange, chunks [][]string, newCom
 			// the same try cannot get the same number.
 			part = crc32.ChecksumIEEE([]byte(strings.Join(chunk, "\n")))<<16 | uint32(i+1)
 		}
-		if finished { // do not change additional agents that match the selector by now
+		// A finished request only replays the chunks that it recorded. It must not change agents that
+		// have started to match the selector since then.
+		if finished {
 			_, recorded, err := h.RecordedResult(x, part)
 			if err != nil {
 				return changed, err
@@ -269,6 +275,7 @@ func (h *Handler) deleteAgent(x *rest.Exchange) error {
 	if err != nil {
 		return err
 	}
+	// The command deletes only offline agents, so the agent is either missing or connected.
 	if res.AffectedCount == 0 {
 		if _, err := h.Machine.Agent(x.Key()); err != nil {
 			return err
@@ -279,6 +286,8 @@ func (h *Handler) deleteAgent(x *rest.Exchange) error {
 	return nil
 }
 
+// changeAgents applies an action to the agents that match the request's selector. The change takes
+// several commands if there are many agents, so an error says how many agents had already changed.
 func (h *Handler) changeAgents(x *rest.Exchange, decode agentActionDecoder, perCommand int) (*api.AgentActionResult, error) {
 	q := x.Query
 	sel := ParseSelector(q)

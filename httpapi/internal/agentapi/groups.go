@@ -95,6 +95,8 @@ type agentGroupBuilder struct {
 	meanSampleCount int
 }
 
+// addAgent adds an agent to the group. value is the agent's gauge or slot utilization, or nil if that is
+// not known.
 func (g *agentGroupBuilder) addAgent(a *model.Agent, value *float64) {
 	g.Count++
 	if isMissing(a) {
@@ -124,6 +126,7 @@ func trimToLargestGroups(groups map[string]*agentGroupBuilder) []*api.AgentGroup
 	largest = largest[:min(len(largest), MaxAgentGroups)]
 
 	remaining := maxAgentsListedInGroups
+	// Start with the smallest group, and divide what remains among the i+1 groups that are left.
 	for i, g := range slices.Backward(largest) {
 		g.Agents = g.Agents[:min(len(g.Agents), remaining/(i+1))]
 		remaining -= len(g.Agents)

@@ -25,7 +25,9 @@ func (h *Handler) admitHello(principal access.Principal, namespace string, hello
 	}
 
 	whole := access.Target{Namespace: namespace}
-	// Labels attract jobs and calls, so claiming one needs the same permission as assigning it.
+	// Labels attract jobs and calls, so claiming one needs the same permission as assigning it. An
+	// enrolled agent gets exactly what its enrollment grants. Any other agent that lacks the Operate
+	// permission has an empty grant, so it can claim no labels and no group.
 	if enrollment != nil || !principal.Can(access.Operate, whole) {
 		var grant model.AgentGrant
 		if enrollment != nil {
@@ -68,7 +70,9 @@ func applyGrant(principal access.Principal, grant *model.AgentGrant, hello *wire
 	return nil
 }
 
-// admitQueuesAndTypes checks every combination of queue and job type that the agent could receive.
+// admitQueuesAndTypes checks that the principal's role covers every combination of queue and job type
+// that the agent could receive. It removes the alwaysOfferedTypes that the role does not cover from
+// hello, and rejects the agent if that leaves no type.
 func admitQueuesAndTypes(principal access.Principal, namespace string, hello *wire.Hello) *job.Error {
 	var admitted []job.Capability
 	for _, capability := range hello.Capabilities {

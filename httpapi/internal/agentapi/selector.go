@@ -147,14 +147,16 @@ func (h *Handler) NoAgentForCallError(
 		WithHint("list agents and their job types with %s", job.ActionListAgents.Action())
 }
 
-// MatchingAgentIDs implements the method of workflow.Env for a namespace.
+// MatchingAgentIDs implements the method of workflow.Env for a namespace. It returns the agents that
+// match the selector in text, including unregistered ones that the selector names, and separately the
+// agents whose match is not known.
 func (h *Handler) MatchingAgentIDs(namespace, text string) (ids, undecided []string) {
 	sel, err := selector.Parse(text)
 	if err != nil {
 		return nil, nil // not expected, because the selector was validated when the workflow was saved
 	}
-	// SelectTargets returns an error if the selector is too expensive to evaluate. A workflow step
-	// fails when it selects no agents.
+	// SelectTargets returns an error if the selector is too expensive to evaluate. Returning no agents
+	// in that case makes the workflow step fail.
 	targets, err := h.SelectTargets(context.Background(), namespace, sel)
 	if err != nil {
 		return nil, nil

@@ -170,6 +170,7 @@ func (h *Handler) putAlert(x *rest.Exchange, body rest.Body[job.AlertSpec]) (*ap
 		h.checkKindsVisible(row),
 		h.checkKeepsClusterConditions(row),
 	)
+	// A missing permission takes precedence over a validation error.
 	if denial != nil {
 		rejection = denial
 	}
@@ -216,8 +217,8 @@ func (h *Handler) checkMayChange(client access.Principal, key model.Key) *job.Er
 	return nil
 }
 
-// checkWorkflowIsScheduled rejects an alert that selects only the schedule conditions of a workflow that
-// has no schedule.
+// checkWorkflowIsScheduled rejects an alert that filters by a workflow and selects only conditions about
+// schedules, if no schedule starts that workflow. Such an alert could never fire.
 func (h *Handler) checkWorkflowIsScheduled(row *model.Alert) error {
 	startsWorkflow := func(s *model.Schedule) bool { return s.Namespace == row.Namespace && s.Workflow == row.Workflow }
 	isAboutRuns := func(kind string) bool { return !health.CanName(kind, "schedule") }
@@ -241,6 +242,9 @@ func (h *Handler) checkKeepsClusterConditions(row *model.Alert) *job.Error {
 		WithHint("ask someone with that permission to save it, or list the conditions that it should report")
 }
 
+// selectsClusterConditions reports whether an alert selects any condition about the whole cluster,
+// either by name or because it selects all conditions. A filter on a schedule, queue, type or workflow
+// excludes those conditions.
 func selectsClusterConditions(a *model.Alert) bool {
 	if cmp.Or(a.Schedule, a.Queue, a.Type, a.Workflow) != "" {
 		return false
@@ -291,7 +295,9 @@ func (h *Handler) setMute(x *rest.Exchange, from, until job.Time) (*api.Alert, e
 	return backend.Change(h.Backend, x, &command.MuteAlert{Name: x.Name, From: from, Until: until}, h.getAlert)
 }
 
-// checkMaySilence keeps the operators of one namespace from deleting or muting an alert that covers the cluster.
+// checkMaySilence keeps the operators of one namespace from deleting or muting an alert that covers the
+// cluster. It is stricter than checkMayChange: it also protects an alert that covers the cluster only
+// because it selects all conditions, provided that its author could view the cluster.
 func (h *Handler) checkMaySilence(x *rest.Exchange) error {
 	if err := h.CatchUpOnce(x); err != nil {
 		return err

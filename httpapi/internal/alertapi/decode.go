@@ -14,7 +14,8 @@ import (
 	"github.com/orrery-io/orrery/scheduler/health"
 )
 
-// maxBodyBytes leaves room for the problems of a fetched alert.
+// maxBodyBytes is large enough for a client to send back an alert that it has fetched, including the
+// alert's problems.
 const maxBodyBytes = 256 << 10
 
 // decodeSpec reads and validates a definition, and applies the defaults.
@@ -106,6 +107,8 @@ func validate(spec *model.AlertSpec) (errs []job.FieldError) {
 	filters := []struct{ field, value string }{
 		{"schedule", spec.Schedule}, {"queue", spec.Queue}, {"type", spec.Type}, {"workflow", spec.Workflow},
 	}
+	// checkFilters rejects each filter that cannot match the condition or event with the given name.
+	// kind is the kind of the condition, or the kind of resource that the event is about.
 	checkFilters := func(name, kind string) {
 		for _, f := range filters {
 			canMatch := health.CanName(kind, f.field) || strings.Contains(filtersByKind[kind], f.field)
@@ -169,11 +172,14 @@ func validate(spec *model.AlertSpec) (errs []job.FieldError) {
 // belowMinSeverity describes selected conditions that never reach the alert's severity, or returns "".
 func belowMinSeverity(spec *model.AlertSpec) string {
 	critical := spec.MinSeverity == api.SeverityCritical
-	if spec.NoSuccessFor != 0 { // its problem is critical
+	// A missed no_success_for deadline is critical, so the alert can fire at any minimum severity.
+	if spec.NoSuccessFor != 0 {
 		return ""
 	}
 	for _, kind := range spec.Conditions {
 		highest := health.MaxSeverity(kind)
+		// The severities are info, warning and critical. One that differs from the minimum is below it
+		// if the minimum is the highest of these, or if it is itself the lowest.
 		isBelow := highest != spec.MinSeverity && (critical || highest == api.SeverityInfo)
 		if isBelow {
 			return "every " + kind + " condition"

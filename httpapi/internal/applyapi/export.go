@@ -83,7 +83,8 @@ func (h *Handler) exportsWith(namespace string, r ref) bool {
 func (h *Handler) exportResource(ctx context.Context, r ref) (file, text string, err error) {
 	fields, err := exportedFields(ctx, h.cluster.Machine, r)
 	if err == nil && h.IsBackup && isPaused(h.cluster.Machine, r) {
-		// Apply rejects this field, so a recovery cannot start the paused work unnoticed.
+		// Mark a paused resource in a backup's export. Apply rejects this field, so the operator has to
+		// remove it, and cannot start the paused work by accident during a recovery.
 		fields = withDefault(cmp.Or(fields, new(yaml.Node)), "paused", &yaml.Node{
 			Kind:  yaml.ScalarNode,
 			Tag:   "!!bool",
@@ -121,7 +122,8 @@ func exportedFields(ctx context.Context, m *fsm.Machine, r ref) (*yaml.Node, err
 	if err != nil {
 		return nil, err
 	}
-	// The resource must not gain the roles of the identity that applies the export.
+	// Without run_as, an applied resource runs as the identity that applies it, and could gain that
+	// identity's roles. Name the current identity explicitly, unless it already has every permission.
 	if !identity.Can(access.Admin, access.Cluster()) {
 		fields = withDefault(without(fields, runAsField), runAsField, stringNode(identity.Name))
 	}

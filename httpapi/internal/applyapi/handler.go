@@ -135,6 +135,8 @@ func (h *Handler) Resource() rest.Resource {
 	}
 }
 
+// readRequest decodes an apply request and checks that the caller may make it. The caller needs the
+// Operate permission for at least part of the namespace, except that a viewer may make a dry run.
 func readRequest(x *rest.Exchange, body rest.RawJSON) (*api.ApplyRequest, error) {
 	request := new(api.ApplyRequest)
 	err := body.Decode(rest.Fields{

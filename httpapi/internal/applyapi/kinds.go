@@ -101,10 +101,13 @@ func (r ref) newStep(operationID, pointer string, body []byte) step {
 	return step{Request{OperationID: operationID, Namespace: r.namespace, Name: r.name, Body: body}, pointer}
 }
 
-// putSteps returns the requests that replace the resource's definition with the given fields.
+// putSteps returns the requests that replace the resource's definition with the given fields. The kind's
+// put operation comes first, if it has one. It is followed by one request for each field that has its
+// own operation, with an empty object as the body if the field is omitted.
 func (r ref) putSteps(fields *yaml.Node) ([]step, error) {
 	put, parts := kinds[r.kind].put, kinds[r.kind].parts
 	if r == defaultNamespace {
+		// The default namespace has only quotas, so skip its put operation and its retention.
 		put, parts = "", parts[1:]
 	}
 
@@ -133,6 +136,7 @@ func (r ref) putSteps(fields *yaml.Node) ([]step, error) {
 	case r.kind == kindNamespace: // this operation and the next would keep omitted fields
 		fields = withDefault(fields, "description", stringNode(""))
 	case r.kind == kindSettings:
+		// Settings are patched, so reset each omitted one with an explicit null.
 		for _, name := range model.SettingNames() {
 			fields = withDefault(fields, name, &yaml.Node{Kind: yaml.ScalarNode, Tag: nullTag})
 		}

@@ -81,7 +81,8 @@ func (p *plan) parseFiles(ctx context.Context) (documents []*document, _ error) 
 
 // parseFile returns the well-formed documents of one file, and adds their locations to definedAt.
 func (p *plan) parseFile(ctx context.Context, file api.ResourceFile, definedAt map[ref]string) (documents []*document, _ error) {
-	if p.request.Prune && strings.TrimSpace(file.Content) == "" { // the output of a generator that failed
+	// An empty file may be the output of a generator that failed, so it must not cause pruning.
+	if p.request.Prune && strings.TrimSpace(file.Content) == "" {
 		p.problems.add(file.Path, "the file is empty; delete it to prune its resources")
 	}
 
@@ -115,6 +116,7 @@ func (p *plan) parseFile(ctx context.Context, file api.ResourceFile, definedAt m
 		d.unload()
 	}
 
+	// A file that holds nothing but a plain workflow is stored exactly as written.
 	if plainWorkflow != nil && documentCount == 1 {
 		plainWorkflow.source = file.Content
 	}
@@ -129,7 +131,8 @@ func (p *plan) define(d *document, definedAt map[ref]string) bool {
 		p.problems.add(d.locate(invalidField), problem)
 		return false
 	}
-	if paused := field(d.fields, "paused"); paused != nil && paused.Value != "false" { // the API would ignore this read-only field
+	// The API ignores the read-only field paused, so the user would wrongly believe that it took effect.
+	if paused := field(d.fields, "paused"); paused != nil && paused.Value != "false" {
 		p.problems.add(d.locate("paused"),
 			"a file cannot pause or resume a resource; remove the field paused, and use a command such as `orrery schedule pause`")
 		return false

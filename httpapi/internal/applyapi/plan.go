@@ -170,8 +170,9 @@ func (p *plan) hintText(r ref, hint job.Advice) string {
 	})
 }
 
-// matchesExport reports whether the document only repeats what is stored. Such a document is not
-// validated again, because it may refer to a resource that has since been changed or deleted.
+// matchesExport reports whether the document only repeats what is stored, and the plan changes nothing
+// that the resource depends on. Such a document is not validated again, because it may refer to a
+// resource that has since been changed or deleted.
 func (p *plan) matchesExport(ctx context.Context, d *document) (bool, error) {
 	if !p.mayInspect(d.ref) { // a match would reveal the stored definition
 		return false, nil
@@ -210,7 +211,9 @@ func (p *plan) put(ctx context.Context, d *document) error {
 	return p.save(ctx, d)
 }
 
-// save saves a document in the sandbox, and compares the resource with its earlier definition.
+// save saves a document in the sandbox, and compares the resource with its earlier definition. The
+// resource is then either counted as unchanged, or added to the plan as created, updated or adopted. An
+// adopted resource keeps its definition and only moves into the request's set.
 func (p *plan) save(ctx context.Context, d *document) error {
 	steps, err := d.saveSteps()
 	if err != nil {
@@ -222,9 +225,12 @@ func (p *plan) save(ctx context.Context, d *document) error {
 	}
 	oldOwner := p.sandbox.owner(d.ref)
 
+	// A resource is orphaned if the identity that it ran as has no roles left, or if it was saved
+	// without a token. The caller then takes it over, even if its definition stays the same.
 	orphaned := before != nil && p.isOrphaned(ranAs)
 	if orphaned && d.kind == kindSchedule {
-		// Saving an identical schedule keeps its author, so first save it with the caller in run_as.
+		// Saving an identical schedule keeps its author, so it would stay orphaned. Force a change by
+		// first saving it with the caller in run_as, and then saving the document as written.
 		asCaller := withDefault(d.fields, runAsField, stringNode(p.caller.Principal.Name))
 		first, _ := d.putSteps(asCaller) // cannot fail for a schedule
 		steps = append(first, steps...)
@@ -260,8 +266,8 @@ func (p *plan) save(ctx context.Context, d *document) error {
 	return nil
 }
 
-// saveSteps returns the requests that save the document. It then frees the nodes of a workflow, because
-// saving parses the workflow three more times.
+// saveSteps returns the requests that save the document. For a workflow, it also frees the parsed nodes,
+// to leave memory for the three further times that saving parses the workflow.
 func (d *document) saveSteps() ([]step, error) {
 	steps, err := d.putSteps(d.fields)
 	if err != nil {
@@ -283,7 +289,8 @@ func (d *document) saveSteps() ([]step, error) {
 func (p *plan) tryInSandbox(ctx context.Context, c *change, stored, fields *yaml.Node) error {
 	oldOwner := p.sandbox.owner(c.ref)
 	oldEntry := crontabEntry(p.sandbox.Machine, c.ref)
-	// This checks the caller's permission, so it precedes every error that describes the resource.
+	// Performing the change checks the caller's permission. Do that first, because the errors below
+	// reveal details of the stored resource.
 	if err := p.perform(ctx, p.sandbox, c); err != nil {
 		return err
 	}
@@ -291,6 +298,7 @@ func (p *plan) tryInSandbox(ctx context.Context, c *change, stored, fields *yaml
 	if err := p.checkMayTakeOver(c.ref, oldOwner); err != nil {
 		return err
 	}
+	// A schedule that was imported from a crontab must not replace an unrelated one of the same name.
 	newEntry := crontabEntry(p.sandbox.Machine, c.ref)
 	if stored != nil && newEntry != "" && newEntry != oldEntry {
 		return errImportedNameInUse(c.ref)
@@ -349,6 +357,7 @@ func (p *plan) addChange(c *change, before, after *yaml.Node) {
 		return encodeYAML(parseJSON(yamldoc.AppendJSON(nil, n))) // drops comments and styles
 	}
 	unified := diff.Diff("cluster", format(before), "files", format(after))
+	// Drop the diff's header, which ends with the name of the new version.
 	_, c.diff, _ = strings.Cut(string(unified), "+++ files\n")
 	p.resultBytes += escapedSize(c.diff)
 }
@@ -377,6 +386,8 @@ func (p *plan) perform(ctx context.Context, target *Target, c *change) error {
 		}
 	}
 
+	// Check that the caller is still an administrator after a change to an identity. The sandbox comes
+	// first, so a plan that would lock the caller out is rejected before it changes the cluster.
 	if c.kind == kindIdentity && !access.Resolve(target.Machine, p.caller.Principal.Name).Can(access.Admin, access.Cluster()) {
 		return errLockout
 	}

@@ -30,6 +30,7 @@ func (p *plan) prune(ctx context.Context, documents []*document) error {
 	if err != nil {
 		return err
 	}
+	// Delete in reverse dependency order, so that a resource goes before the resources that it requires.
 	for _, r := range slices.Backward(slices.SortedFunc(maps.Keys(obsolete), ref.compare)) {
 		if err := p.checkLimits(ctx); err != nil {
 			return err
@@ -112,6 +113,8 @@ func (p *plan) checkMayJoinSet(r ref) error {
 	return nil
 }
 
+// remove adds the deletion of r to the plan and performs it in the sandbox. If r has no stored
+// definition, the change has no steps and only removes r from the set.
 func (p *plan) remove(ctx context.Context, r ref) error {
 	if err := p.checkPrunable(ctx, p.sandbox, r); err != nil {
 		return err
@@ -141,6 +144,8 @@ func (p *plan) checkPrunable(ctx context.Context, target *Target, r ref) error {
 		return err
 	}
 
+	// Removing a retention policy for jobs is harmless if it applies to no job. Any other retention
+	// setting, such as artifact_retention, is always protected, because its data is not checked.
 	retention := omittedRetention(fields, nil)
 	switch {
 	case target.owner(r) != p.set:

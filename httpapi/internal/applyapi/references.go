@@ -62,7 +62,8 @@ func (p *plan) warnAboutUnusedChannels() {
 func (p *plan) findConflicts(ctx context.Context, obsolete map[ref]bool) (map[ref]error, error) {
 	conflicts := map[ref]error{}
 	for _, r := range storedRefs(p.sandbox.Machine) {
-		// A resource refers only to its own namespace, or to resources that only admins can prune.
+		// Skipping the resources that the caller may not inspect misses no conflict. A resource refers
+		// only to its own namespace, or to resources that only admins can prune.
 		if obsolete[r] || !p.mayInspect(r) {
 			continue
 		}
@@ -75,11 +76,13 @@ func (p *plan) findConflicts(ctx context.Context, obsolete map[ref]bool) (map[re
 				return nil, err
 			}
 		}
-		if r.isGenerated() { // only its unfinished runs need anything
+		// A workflow that a rollout generated needs nothing beyond what its unfinished runs need.
+		if r.isGenerated() {
 			continue
 		}
 
-		// The sandbox has saved unchanged resources again, which made them run as the caller.
+		// Read a resource from the cluster unless the plan changes it. The sandbox may have saved an
+		// unchanged resource again, after which it wrongly appears to run as the caller.
 		target := p.cluster
 		if p.modifies(r) {
 			target = p.sandbox
@@ -144,6 +147,8 @@ func (p *plan) dependsOnChange(ctx context.Context, r ref) (bool, error) {
 		return false, nil
 	}
 	needs, err := p.sandbox.references(ctx, r)
+	// A schedule does not need its job type to be defined, so references omits the type. The schedule is
+	// still validated against that definition.
 	if s, lookupErr := p.sandbox.Machine.Schedule(r.key()); lookupErr == nil && r.kind == kindSchedule {
 		needs = append(needs, ref{kindType, r.namespace, s.Template.Type})
 	}
@@ -152,6 +157,7 @@ func (p *plan) dependsOnChange(ctx context.Context, r ref) (bool, error) {
 
 // modifies reports whether the plan creates or updates r.
 func (p *plan) modifies(r ref) bool {
+	// The search relies on p.changes being sorted, because the documents are applied in sorted order.
 	i, ok := slices.BinarySearchFunc(p.changes, r, (*change).compare)
 	return ok && len(p.changes[i].steps) > 0
 }

@@ -74,6 +74,7 @@ func (o *openAPI) kindSchema(k kind, defs object) (object, error) {
 		body = json.RawMessage(workflow.Schema())
 	}
 	err := json.Unmarshal(body, &fields)
+	// If the body only refers to a component, use that component's schema.
 	if name, ok := strings.CutPrefix(fields.Ref, defsPrefix); ok {
 		body = o.Components.Schemas[name]
 		err = json.Unmarshal(body, &fields)
@@ -101,6 +102,7 @@ func (o *openAPI) kindSchema(k kind, defs object) (object, error) {
 			}
 		}
 	case kindWorkflow:
+		// A workflow is either an ordinary workflow file or a document with a kind and a name.
 		schema["anyOf"] = []object{{"required": fields.Required}, {"required": []string{"kind", "name", "steps"}}}
 	default:
 		schema["required"] = append(fields.Required, "name")
@@ -127,7 +129,9 @@ func buildSchema(openAPIDocument func() ([]byte, error)) ([]byte, error) {
 			return nil, fmt.Errorf("decode the schema of the kind %s: %w", k, err)
 		}
 		condition := object{"properties": object{"kind": object{"const": k.String()}}}
-		if k != kindWorkflow { // an ordinary workflow file has no kind
+		// An ordinary workflow file has no kind. Without "required", the condition also holds for a
+		// document that omits the kind, so the workflow schema applies to such a document.
+		if k != kindWorkflow {
 			condition["required"] = []string{"kind"}
 		}
 		cases = append(cases, object{"if": condition, "then": schema})

@@ -56,7 +56,9 @@ func (s *nodeSize) add(n *yaml.Node, indent int) {
 	}
 
 	s.jsonBytes += escapedSize(n.Value) + len(`"",`)
-	if s.layoutBytes <= maxYAMLBytes { // nothing else limits how often aliases repeat a comment
+	// Aliases can repeat a comment any number of times, so stop counting once the node is known to be
+	// large.
+	if s.layoutBytes <= maxYAMLBytes {
 		comments := n.HeadComment + n.LineComment + n.FootComment
 		s.layoutBytes += len(comments) + indent*(1+lineBreaks(comments)+lineBreaks(n.Value))
 	}
@@ -77,14 +79,16 @@ func isLarge(n *yaml.Node) bool {
 	return s.values > maxYAMLValues || s.jsonBytes+s.layoutBytes > maxYAMLBytes || slices.ContainsFunc(n.Content, isRaw)
 }
 
-// isLargeJSON can overestimate, because it also counts the separators inside strings.
+// isLargeJSON is like isLarge for JSON text. It estimates the number of values from the separators, and
+// can overestimate because it also counts those inside strings.
 func isLargeJSON(text string) bool {
 	maxValues := strings.Count(text, ",") + strings.Count(text, ":")*2 + strings.Count(text, "[")
 	return maxValues > maxYAMLValues || escapedSize(text) > maxYAMLBytes
 }
 
-// rawNode returns a node for JSON text that is not parsed. Package yamldoc copies the text of a number
-// verbatim, and converts only nodes of the scalar kind to strings.
+// rawNode returns a node that holds JSON text without parsing it. The node poses as a number, because
+// package yamldoc copies the text of a number verbatim. It has no kind, because yamldoc converts only
+// scalar nodes to strings, and that is also how isRaw recognizes it.
 func rawNode(text []byte) *yaml.Node { return &yaml.Node{Tag: "!!float", Value: string(text)} }
 
 func isRaw(n *yaml.Node) bool { return n.Kind == 0 }
@@ -123,7 +127,8 @@ func fromLargeJSON(text []byte) *yaml.Node {
 	return n
 }
 
-// marshalJSON does not escape HTML characters, which could make a payload too large to apply.
+// marshalJSON encodes v without escaping HTML characters. Escaping could make an exported payload too
+// large to apply again.
 func marshalJSON(v any) ([]byte, error) {
 	var b bytes.Buffer
 	err := rest.AppendJSONLine(&b, v)

@@ -65,7 +65,9 @@ func storedFields(ctx context.Context, m *fsm.Machine, r ref) (fields *yaml.Node
 		}
 
 		root := docs[0].Content[0]
-		if measure(root).jsonBytes > maxDocumentBytes { // too large to expand, but it can still be replaced or pruned
+		// A workflow that is too large to expand is represented by its source text, so that it can still
+		// be replaced or pruned.
+		if measure(root).jsonBytes > maxDocumentBytes {
 			return withDefault(new(yaml.Node), "source", stringNode(string(version.Source))), nil
 		}
 		return compact(without(root, "workflow")), nil
@@ -148,7 +150,9 @@ func storedDefinition(m *fsm.Machine, r ref) any {
 	case kindAlert:
 		if row := m.Alert(r.key()); row != nil {
 			spec := row.AlertSpec
-			if spec.RunAs == row.UpdatedBy { // unlike other resources, an alert stores the default
+			// Unlike other resources, an alert stores its author in run_as if the field was omitted.
+			// Remove that default, so that the definition matches the original document.
+			if spec.RunAs == row.UpdatedBy {
 				spec.RunAs = ""
 			}
 			return &spec

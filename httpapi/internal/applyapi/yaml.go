@@ -125,7 +125,8 @@ func encodeYAML(n *yaml.Node) []byte {
 // maxBlockDepth keeps indentation from multiplying the size of deeply nested data.
 const maxBlockDepth = 16
 
-// forEncoding returns a copy of n without anchors and explicit tags.
+// forEncoding returns a copy of n without anchors and explicit tags. If quote is set, all strings are
+// double-quoted. Nodes below maxBlockDepth use the flow style.
 func forEncoding(n *yaml.Node, quote bool, depth int) *yaml.Node {
 	clone := *n
 	clone.Anchor = ""

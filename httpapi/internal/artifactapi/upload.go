@@ -41,6 +41,9 @@ const (
 	abortTimeout = 10 * time.Second
 )
 
+// upload stores the request body as an artifact. It commits a command that starts the upload, and then
+// the content in chunks. If the artifact already exists, no content is stored. If the upload fails after
+// it may have started, upload deletes what was stored.
 func (h *Handler) upload(x *rest.Exchange) (*api.Artifact, error) {
 	start, err := h.parseUpload(x.Request, x.Query, x.Name)
 	if err != nil {
@@ -57,6 +60,7 @@ func (h *Handler) upload(x *rest.Exchange) (*api.Artifact, error) {
 	defer stop()
 
 	rc := http.NewResponseController(x.ResponseWriter)
+	// Interrupt a blocked read of the body when ctx ends.
 	stopInterrupt := context.AfterFunc(ctx, func() { _ = rc.SetReadDeadline(time.Now()) })
 	defer stopInterrupt()
 
@@ -65,7 +69,9 @@ func (h *Handler) upload(x *rest.Exchange) (*api.Artifact, error) {
 	case err != nil && job.KindOf(err) != job.Unknown:
 		return nil, err
 	case result.Existing:
-		if x.Request.Header.Get("Expect") == "" { // the client may not read the response until it has sent the body
+		// A client that sent no Expect header may not read the response until it has sent the whole
+		// body.
+		if x.Request.Header.Get("Expect") == "" {
 			discardBody(ctx, x)
 		}
 		return h.get(x)

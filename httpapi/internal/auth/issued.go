@@ -64,7 +64,8 @@ var errFileTokenRemoved = job.Errorf(job.Unauthorized, "invalid_token", "the tok
 func (s *issuedTokens) find(secret string) *model.Token {
 	id, hash := token.Hash(secret)
 	row := s.store.Token(id)
-	// An agent chooses the hash of its key, so it could otherwise enroll a token of another kind.
+	// Check the kind as well as the hash. An agent supplies the hash of its own key when it enrolls, so
+	// it could otherwise register a secret that has the form of another kind of token.
 	if row == nil || !token.HasKind(secret, row.Kind) || subtle.ConstantTimeCompare(row.Hash, hash) != 1 {
 		return nil
 	}
@@ -86,6 +87,8 @@ func (s *issuedTokens) lookup(secret string) (access.Principal, *tokenset.Grant,
 	}
 
 	id := found.ID
+	// A session that was started with a token from the token file is valid only while this node's file
+	// still contains that token.
 	var fileToken *tokenset.Grant
 	if strings.HasPrefix(found.Identity, access.FilePrefix) {
 		fileToken = s.file.FindByProof(secret, found.FileProof)
@@ -129,6 +132,8 @@ func (s *issuedTokens) resolve(id string) (*model.Token, access.Principal, error
 	return row, access.Resolve(s.store, row.Identity), nil
 }
 
+// newGrant returns a grant that is revoked when the token expires. For a session that was started with a
+// token from the token file, fileToken is that token's grant, and revoking it revokes the new grant too.
 func (s *issuedTokens) newGrant(fileToken *tokenset.Grant, row *model.Token, principal access.Principal) *issuedGrant {
 	grant := &issuedGrant{
 		Grant:     tokenset.Grant{ID: row.ID, Name: row.Identity, Credential: access.Credential(row.ID, principal)},
@@ -156,7 +161,8 @@ func (s *issuedTokens) newGrant(fileToken *tokenset.Grant, row *model.Token, pri
 }
 
 func sameRoles(a, b access.Principal) bool {
-	// Rows are immutable, so the common case needs only a comparison of addresses.
+	// Identity rows are immutable, so unchanged bindings are the same slice, which DeepEqual recognizes
+	// by its address. The length check makes nil equal to an empty slice.
 	return len(a.Bindings)+len(b.Bindings) == 0 || reflect.DeepEqual(a.Bindings, b.Bindings)
 }
 

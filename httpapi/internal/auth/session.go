@@ -116,6 +116,7 @@ func (h *SessionHandler) SignIn(x *rest.Exchange) error {
 
 	secret = strings.TrimSpace(secret)
 	principal, grant, err := h.Auth.lookupToken(secret)
+	// The token may have just been created through another node, so catch up before rejecting it.
 	isUnknown := err == ErrUnknownToken //nolint:errorlint // errors.Is would match every error with the same code
 	if isUnknown && h.Backend.CatchUpWithLeader(x.Context()) == nil {
 		principal, grant, err = h.Auth.lookupToken(secret)
@@ -135,7 +136,9 @@ func (h *SessionHandler) SignIn(x *rest.Exchange) error {
 	return h.WriteSession(x)
 }
 
-// createSessionFrom returns a new session that ends no later than the given token does.
+// createSessionFrom returns a new session that ends no later than the given token does. The token must
+// come from the token file or be an API token. If the cluster cannot store the session of a file token,
+// the session is kept in this node's memory instead.
 func (h *SessionHandler) createSessionFrom(x *rest.Exchange, secret string, grant *tokenset.Grant) (string, error) {
 	session, cmd := newSession(x.Principal.Name)
 	isFileToken := h.Auth.tokens.Find(secret) == grant
@@ -163,6 +166,8 @@ func newSession(identity string) (string, *command.CreateToken) {
 	return secret, cmd
 }
 
+// propose commits a command for a sign-in or sign-out. It returns errSessionNotStored if that takes
+// longer than sessionWriteTimeout.
 func (h *SessionHandler) propose(ctx context.Context, x *rest.Exchange, c command.Command) error {
 	if h.CheckWritable != nil {
 		if err := h.CheckWritable(); err != nil {
@@ -211,6 +216,7 @@ func (h *SessionHandler) revokeSession(ctx context.Context, x *rest.Exchange, se
 	}
 
 	row := h.Auth.issued.find(secret)
+	// The session may have just been created through another node.
 	if row == nil {
 		if err := h.Backend.CatchUpWithLeader(ctx); err != nil {
 			return err

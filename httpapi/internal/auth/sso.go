@@ -120,6 +120,7 @@ func (h *SessionHandler) callback(x *rest.Exchange) error {
 	r := x.Request
 	query := r.URL.Query()
 	state := query.Get("state")
+	// Only a sign-in that the CLI started has a port at the end of its state.
 	_, suffix, _ := strings.Cut(state, ".")
 	if port, ok := parseCLIPort(suffix); ok {
 		forwarded := url.Values{"state": {state}, "code": {query.Get("code")}, "error": {query.Get("error")}}
@@ -221,6 +222,7 @@ func (h *SessionHandler) createSSOSession(x *rest.Exchange, flow sso.Flow, code 
 	session, cmd := newSession(user.Identity)
 	cmd.Groups = user.Groups
 	if len(cmd.Groups) > maxGroups {
+		// There are too many groups to store, so keep only those that give the user a role.
 		cmd.Groups = withRoles[:min(len(withRoles), maxGroups)]
 	}
 	return session, h.propose(x.Context(), x, cmd)

@@ -27,7 +27,9 @@ const (
 	maxWindowKeys = 4096
 )
 
-// attachAudit sets an item's audit entry, so that the entry is committed atomically with the command.
+// attachAudit sets an item's audit entry, so that the entry is committed atomically with the command. An
+// audited request gets a complete entry. Any other request gets an entry only if it submits an audited
+// job, and that entry only identifies the client.
 func attachAudit(x *rest.Exchange, item *command.Item) {
 	switch {
 	case x.IsAudited():

@@ -45,7 +45,9 @@ func (b *Backend) awaitResult(ctx context.Context, x *rest.Exchange, res *comman
 	}
 
 	if err := res.Error(); err != nil {
-		if rest.IsRevisionConflict(err) { // the response or the next try needs the conflicting change
+		// After a revision conflict, wait for the conflicting change. The error response or the next try
+		// reads it from this node.
+		if rest.IsRevisionConflict(err) {
 			err = cmp.Or(b.Machine.WaitApplied(ctx, res.Index), err)
 		}
 		return *res, err
@@ -77,7 +79,8 @@ func (b *Backend) ProposeItems(ctx context.Context, x *rest.Exchange, items ...c
 		}
 	}
 
-	// The request may be a retry whose first try succeeded while the related jobs still fit.
+	// If the related jobs are too large, the request may still be a retry whose first try succeeded
+	// while they fit. Return the results of that try if there are any, and the error otherwise.
 	if err := b.CheckRelatedJobsSize(items...); err != nil {
 		return b.replayItems(x, items, err)
 	}

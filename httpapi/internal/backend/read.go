@@ -50,7 +50,9 @@ func (b *Backend) BeginRead(x *rest.Exchange) error {
 func (b *Backend) TryCatchUp(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, staleAfter-b.Node.LeaderlessFor())
 	defer cancel()
-	for { // ReadIndex does not wait for a standalone node to elect itself
+	// ReadIndex fails immediately while a standalone node is still electing itself, so retry until ctx
+	// ends.
+	for {
 		_, err := b.Node.ReadIndex(ctx)
 		if !errors.Is(err, job.ErrNotLeader) || !ctxutil.Sleep(ctx, 20*time.Millisecond) {
 			return err == nil
@@ -94,6 +96,7 @@ func (b *Backend) AgentsInNamespace(namespace string) []*model.Agent {
 func (b *Backend) AwaitMinIndex(x *rest.Exchange) error {
 	minIndex := MinIndex(x)
 	if x.Route.PollsByIndex && x.Query.WaitDuration() > 0 {
+		// This is a long poll whose handler interprets min_index itself, so do not wait for it here.
 		minIndex = 0
 	}
 	if err := x.Query.Err(); err != nil {

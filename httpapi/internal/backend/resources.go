@@ -52,6 +52,8 @@ func (b *Backend) Commit(x *rest.Exchange, c command.Command, rejection error) e
 	return err
 }
 
+// locateCreated makes the response report a newly created resource, if the route can create one and the
+// command did.
 func locateCreated(x *rest.Exchange, res *command.Result) {
 	if x.Route.Created != "" && !res.Existing {
 		x.Locate(x.Request.URL.EscapedPath(), false)
@@ -97,8 +99,9 @@ func (b *Backend) Update(x *rest.Exchange, build func() (command.Command, error)
 
 	for try := range uint32(maxUpdateTries) { // each try is a part of the request, and has its own recorded result
 		cmd, err := build()
-		// A rejected command does not show that the precondition failed: a tick can overtake the edit of a
-		// schedule without changing its revision.
+		// Check the client's precondition here instead of inferring it from a rejected command. A
+		// command can be rejected while the precondition still holds: a tick can overtake the edit of a
+		// schedule without changing the schedule's revision.
 		if rev := x.Route.Revision(x); rev != 0 && !x.Precondition.Holds(rev) {
 			err = job.Errorf(job.Conflict, "revision_conflict", "%s has been modified and is now at revision %d", x.Name, rev).
 				WithHint("fetch it again and reapply your change")

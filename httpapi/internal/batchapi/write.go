@@ -135,6 +135,8 @@ func (h *Handler) createBatch(x *rest.Exchange, body rest.Body[api.BatchDefiniti
 	if err == nil {
 		cmd.CallerAttempt = caller
 	}
+	// A decoding error is passed on as a rejection, because the request may be a retry of one that
+	// succeeded.
 	res, err := h.ProposeChecked(x, 0, cmd, err)
 	if err != nil {
 		return nil, err
@@ -153,6 +155,8 @@ func (h *Handler) createBatch(x *rest.Exchange, body rest.Body[api.BatchDefiniti
 func (h *Handler) decodeBatch(x *rest.Exchange, raw []byte, now job.Time) (*command.CreateBatch, error) {
 	var d rest.Decoder
 	cmd := &command.CreateBatch{}
+	// Validation errors in the jobs and callbacks are merged into d. nestedErr holds the first error of
+	// any other kind, such as a missing permission.
 	var nestedErr error
 	decodeCallback := func(d *rest.Decoder, p rest.FieldPath, value []byte) *model.Template {
 		t, err := h.decodeCallbackTemplate(x, p, value)
@@ -217,7 +221,9 @@ func (h *Handler) decodeCallbackTemplate(x *rest.Exchange, p rest.FieldPath, raw
 	return &template, err
 }
 
-// decodeBatchJobs decodes the jobs of a new batch and runs the admission checks on them.
+// decodeBatchJobs decodes the jobs of a new batch and runs the admission checks on them. It adds
+// validation errors to d, and returns the first error of any other kind. If the request is cancelled or
+// exceeds its budget, it skips the remaining jobs and returns that error instead.
 func (h *Handler) decodeBatchJobs(x *rest.Exchange, d *rest.Decoder, p rest.FieldPath, raw []byte,
 	now job.Time,
 ) (jobs []command.Submit, err error) {

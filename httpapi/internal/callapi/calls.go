@@ -284,6 +284,8 @@ func (h *Handler) callAgent(x *rest.Exchange) error {
 	}
 	c.targetAgents = []*model.Agent{agent}
 
+	// For both of these formats, the response is the handler's own result, which callAndRespond selects
+	// with MediaBinary. The result's content type depends on what the handler returns.
 	if format == rest.MediaJSON || format == rest.MediaBinary {
 		if c.offline == offlineSkip {
 			c.offline = offlineFail // this response format cannot report a skipped agent

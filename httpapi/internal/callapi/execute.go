@@ -31,6 +31,8 @@ const (
 func (r endReason) Error() string { return "the call ended: " + string(r) }
 
 // executeCall runs a call and reports how the call ended. It passes every chunk and reply to onPart.
+// Replies that only say that an agent is offline are held back until the end, and are omitted if the
+// call skips offline agents.
 //
 // When a timeout expires, executeCall calls stop, which must cancel ctx.
 func (h *Handler) executeCall(ctx context.Context, stop context.CancelCauseFunc, c *activeCall,

@@ -114,7 +114,9 @@ func copyRawInput(ctx context.Context, input *agentconn.CallInput, body io.Reade
 		}
 
 		if n > 0 {
-			// The input keeps part, so copy a short read, and replace the buffer after a long one.
+			// The input keeps the bytes that it is given, so they must not be overwritten by the next
+			// read. After a short read, give it a copy. After a long one, give it the buffer and
+			// allocate another.
 			part := buf[:n:n]
 			if n < inputChunkBytes/2 {
 				part = bytes.Clone(part)

@@ -87,6 +87,7 @@ func (h *Handler) callWhenConnected(ctx context.Context, c *activeCall, deadline
 
 	var calls sync.WaitGroup
 	var ready []*model.Agent
+	// Poll until ctx ends, which happens when every target has replied, or the call fails or times out.
 	for waiting := true; waiting; waiting = ctxutil.Sleep(ctx, reconnectPollInterval) {
 		mu.Lock()
 		ready = h.readyAgents(candidates, called, want-len(called))

@@ -56,10 +56,12 @@ func (h *Handler) chooseTargetsFromQuery(ctx context.Context, namespace string, 
 		h.sortByPlacement(candidates, placement, count)
 	}
 
+	// An agent that the selector names but that is not registered is treated like an offline one.
 	for _, id := range found.Unregistered {
 		candidates = append(candidates, &model.Agent{Namespace: namespace, ID: id, Status: job.AgentLost})
 	}
 	c.unregisteredIDs = slices.Concat(found.Unregistered, found.UndecidedUnregistered)
+	// Agents whose match is not known make up the number if there are too few candidates.
 	c.undecidedIDs = found.UndecidedIDs()[:max(0, count-len(candidates))]
 	c.chooseTargets(candidates, min(count, len(candidates)))
 	return nil

@@ -34,7 +34,9 @@ func (h *Handler) ExecuteCallStep(ctx context.Context, namespace string, step *w
 	deadline := time.Now().Add(step.Timeout.Duration())
 	for backoff := 50 * time.Millisecond; ; backoff = min(2*backoff, time.Second) {
 		output, failed := h.tryCallStep(ctx, namespace, step)
-		if failed != nil && failed.Kind == "agent_moving" { // the agent's node limits this wait
+		// Keep extending the deadline while the agent moves to another node. This cannot go on forever,
+		// because the agent's node limits how long it reports the move.
+		if failed != nil && failed.Kind == "agent_moving" {
 			deadline = time.Now().Add(step.Timeout.Duration() + reconnectAllowance)
 		}
 

@@ -26,7 +26,8 @@ type Handler struct {
 	// Keys is nil if the node has no key file.
 	Keys *secret.Keyring
 	Send func(context.Context, *workflow.NotifyRequest) (job.JSON, *job.RunError)
-	// CheckAddress may be nil.
+	// CheckAddress returns an error if messages cannot be delivered to a channel's address. It may be
+	// nil.
 	CheckAddress func(context.Context, *model.Channel) error
 
 	tests atomic.Int32 // test messages in flight
@@ -141,7 +142,8 @@ func (h *Handler) putChannel(x *rest.Exchange, body rest.Body[job.ChannelSpec]) 
 	return h.getChannel(x)
 }
 
-// checkSecretsExist also keeps a credential out of the log if a client sends it in place of a name.
+// checkSecretsExist rejects a channel that names a missing secret. If a client mistakenly sends a
+// credential in place of a secret's name, this also keeps the credential out of the log.
 func (h *Handler) checkSecretsExist(namespace string, s *model.ChannelSpec) error {
 	fields := []struct{ pointer, name string }{
 		{"/url_secret", s.URLSecret},

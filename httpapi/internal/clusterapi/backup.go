@@ -168,6 +168,8 @@ func (h *Handler) downloadBackup(x *rest.Exchange) error {
 		return wrapBackupErrorIfDiskFull(ctx, err)
 	}
 
+	// release deletes the copy and allows the next backup. sendBackup calls it before the last chunk,
+	// and the deferred call covers the error paths.
 	release := sync.OnceFunc(func() {
 		_ = file.Close() // close first, because the disk budget cannot see a deleted file that is still open
 		_ = bulkio.Remove(file.Name())
@@ -235,8 +237,9 @@ func (h *Handler) sendBackup(ctx context.Context, x *rest.Exchange, file io.Read
 			panic(http.ErrAbortHandler)
 		}
 		if int64(n) == remaining {
-			// A client that has the last chunk may immediately request another backup. However, it must
-			// not time out while a huge file is deleted.
+			// Release the backup before sending the last chunk, because a client that has the whole file
+			// may immediately request another backup. Limit the wait, so that the client does not time
+			// out while a huge file is deleted.
 			runAndWait(release, maxReleaseWait)
 		}
 
@@ -416,6 +419,8 @@ func (h *Handler) copyRestoreBody(x *rest.Exchange, dst io.Writer) (size int64, 
 		n, err := x.Request.Body.Read(chunk)
 		size += int64(n)
 		if n > 0 {
+			// Check for room for this chunk and the rest of the body. ContentLength is -1 if it is
+			// unknown.
 			unwritten := max(x.Request.ContentLength-size, 0) + int64(n)
 			if err := h.checkDiskSpace(unwritten, restoreSpaceHint); err != nil {
 				return size, err

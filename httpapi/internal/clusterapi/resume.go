@@ -31,7 +31,9 @@ func (h *Handler) resumeCluster(x *rest.Exchange) (*api.ClusterInfo, error) {
 		return nil, err
 	}
 
-	h.TryCatchUp(x.Context()) // without a leader, the proposal fails
+	// Catch up, so that the overdue work is current. A failure needs no handling here, because the
+	// proposal below also fails if there is no leader.
+	h.TryCatchUp(x.Context())
 	var overdue *api.OverdueWork
 	if settings := h.Machine.Settings(); settings.Paused {
 		overdue = h.overdueWork(x.Context(), settings, force)
@@ -84,6 +86,8 @@ func checkNoTickMayRepeat(schedules []api.OverdueSchedule, restoredAt job.Time) 
 		WithHint("set catch_up=true to run the ticks, or first pause their schedules to skip them")
 }
 
+// overdueWork lists the ticks and deadlines that will be due when the cluster resumes. Unless endDelay
+// is set, it includes the deadlines that pass while dispatch is still delayed after the restore.
 func (h *Handler) overdueWork(ctx context.Context, settings *model.SettingsRow, endDelay bool) *api.OverdueWork {
 	now := h.Machine.Now()
 	work := &api.OverdueWork{}
@@ -106,7 +110,9 @@ func (h *Handler) overdueWork(ctx context.Context, settings *model.SettingsRow, 
 		h.addJobDeadlines(ctx, work, firstDispatch),
 		h.addRunDeadlines(ctx, work, firstDispatch),
 	)
-	if err != nil { // an unreadable row must not keep the cluster paused
+	// Report the list as incomplete instead of failing, because an unreadable row must not keep the
+	// cluster paused.
+	if err != nil {
 		work.MoreDeadlines = true
 	}
 	return work
@@ -120,6 +126,7 @@ func overdueTicks(schedule *model.Schedule, now job.Time) (ticks []job.Tick) {
 		return nil
 	}
 
+	// A tick that was queued in the backup may have run in the old cluster after the backup ended.
 	if schedule.Queued != 0 && schedule.Queued <= schedule.UnknownThrough {
 		ticks = append(ticks, job.Tick{
 			Planned: schedule.Queued,

@@ -14,7 +14,8 @@ import (
 var (
 	weekdayNames = []string{"SUN", "MON", "TUE", "WED", "THU", "FRI", "SAT"}
 
-	// numberPattern includes the sign that makes a number a step or an occurrence.
+	// numberPattern matches a number together with any / or # before it. A step or an occurrence then
+	// fails to parse as a number, which tells it apart from a weekday.
 	numberPattern = lazyregexp.New(`[/#]?\d+`)
 	hashPattern   = lazyregexp.New(`\bH\b`)
 	yearsPattern  = lazyregexp.New(`^(\*|\d{4})[-,/\d]*$`)
@@ -23,7 +24,7 @@ var (
 // fields is a cron expression in upper case. clock holds the optional second, the minute and the hour.
 type fields struct{ clock, day, month, weekday string }
 
-// splitFields takes five or six words.
+// splitFields converts five or six words to fields. The last three are the day, month and weekday.
 func splitFields(words []string) fields {
 	words = strings.Split(strings.ToUpper(strings.Join(words, " ")), " ")
 	n := len(words)
@@ -123,6 +124,7 @@ func (f fields) dayReadings(schedulersNeedingBoth string) []reading {
 
 // onBothDays returns the reading in which a date must match both day fields.
 func (f fields) onBothDays() reading {
+	// Normalize the day field by passing it through an otherwise fixed expression.
 	daysOnly := canonical("0 0 " + f.day + " * *")
 	days := strings.TrimSuffix(strings.TrimPrefix(daysOnly, "0 0 "), " * *")
 	if days == "1-31" {
@@ -144,6 +146,7 @@ func (f fields) onBothDays() reading {
 		return f.withDays("*", strings.Join(included, nth+",")+nth).reading("")
 	}
 
+	// No single expression matches both fields, so keep the day field and exclude the other weekdays.
 	r := f.withDays(f.day, "*").reading("")
 	r.settings = []string{fmt.Sprintf("exclude to %q", strings.ToLower(strings.Join(excluded, ",")))}
 	return r
@@ -157,6 +160,8 @@ func partitionWeekdays(field string) (included, excluded []string) {
 		return nil, nil
 	}
 
+	// Test each day of an arbitrary week. The rule fires at noon, so it matches a day if its first tick
+	// after that day's midnight falls on the same weekday.
 	sunday := time.Date(2023, 1, 1, 0, 0, 0, 0, time.UTC)
 	for i, name := range weekdayNames {
 		if next, _ := rule.Next(sunday.AddDate(0, 0, i)); int(next.Weekday()) == i {
@@ -191,6 +196,8 @@ func readWithYear(words []string) []reading {
 	return readings
 }
 
+// limitToYears adds the settings that restrict r to a year field. A single year or a range becomes exact
+// start and end times. For a list or a step, it only names the settings to use.
 func (r *reading) limitToYears(years string) {
 	from, through, isRange := strings.Cut(years, "-")
 	if !isRange {

@@ -69,6 +69,7 @@ func readCelery(text string) []reading {
 	for i, m := range pythonArgumentPattern().FindAllStringSubmatch(arguments, -1) {
 		keyword, literal := m[1], m[2]
 		if keyword != "" {
+			// A keyword argument names its parameter, whereas any other is identified by its position.
 			i = slices.Index(parameters, keyword)
 		}
 		if i < 0 || i >= len(values) {

@@ -221,6 +221,8 @@ func (p *apiPage) typeName(schema *apiSchema) string {
 	for _, alternative := range schema.OneOf {
 		names = append(names, p.typeName(alternative))
 	}
+	// The type is a single name or a list of names. It is nil if the schema has only alternatives or
+	// allows any value.
 	types, ok := schema.Type.([]any)
 	if !ok {
 		types = []any{schema.Type}

@@ -92,6 +92,7 @@ func renderPage(body io.Writer, file string, source []byte, hasFile func(string)
 		return nil, err
 	}
 
+	// Put each titled code block's file name above it. This changes the tree, so it follows the walk.
 	for block, name := range b.codeBlocks {
 		caption := ast.NewParagraph()
 		caption.SetAttributeString("class", []byte("filename"))
@@ -170,6 +171,7 @@ func (b *pageBuilder) addHeading(n *ast.Heading) {
 	if id, ok := n.AttributeString("id"); ok {
 		sec.anchor = fmt.Sprintf("%s", id)
 	}
+	// Like GitHub, number the repetitions of an anchor: "name", "name-1", "name-2".
 	b.anchors[sec.anchor]++
 	if b.anchors[sec.anchor] > 1 {
 		sec.anchor = fmt.Sprintf("%s-%d", sec.anchor, b.anchors[sec.anchor]-1)
@@ -194,6 +196,7 @@ func (b *pageBuilder) addToLinkGroup(n *ast.Link) {
 		return
 	}
 
+	// The group's title is the latest second-level heading, or the page's title if there is none yet.
 	title := b.title
 	for _, s := range b.contents {
 		if s.level == 2 {

@@ -102,6 +102,8 @@ func (x *searchIndex) addPage(p *page) {
 	}
 }
 
+// addSection adds a section to the index. A term's weight is the sum of its weighted matches. Matches in
+// the text count for less in a long section, and the sum saturates, so that repetition adds little.
 func (x *searchIndex) addSection(p *page, s *section) {
 	weights := map[string]float64{}
 	add := func(weight float64, terms []string) {
@@ -144,6 +146,8 @@ func (x *searchIndex) score(terms []string) []float64 {
 	scores := make([]float64, len(x.entries))
 	best := make([]float64, len(x.entries)) // what the current term has added to each score
 	values := map[string]float64{}
+	// match scores the current term, or one of its synonyms. An entry gains only the amount by which
+	// this match exceeds its best one so far.
 	match := func(term string, value float64) {
 		values[term] = max(values[term], value)
 		for _, p := range x.postings[term] {
@@ -179,14 +183,16 @@ func (x *searchIndex) phraseScore(phrases [][]string, values map[string]float64)
 			total += x.rarity(term)
 		}
 		if matched > 0 {
+			// Scale the matched value by the share of the phrase that it covers.
 			best = max(best, matched*matched/total)
 		}
 	}
 	return best
 }
 
-// queryTerms returns the terms that describe a query's subject. It splits names such as
-// removeOnFail into words, unless a page contains the whole name.
+// queryTerms returns the terms that describe a query's subject. It drops the names of products, unless
+// the query is about migrating or comparing. It splits names such as removeOnFail into words, unless a
+// page contains the whole name.
 func (x *searchIndex) queryTerms(query string) []string {
 	var subject []string
 	migrating := migrationPattern().MatchString(query)
@@ -226,7 +232,9 @@ func (x *searchIndex) rank(terms []string) (results []searchResult) {
 
 func byScore(a, b searchResult) int { return cmp.Compare(b.score, a.score) }
 
-// groupByPage merges ranked sections into one result for each page, best first.
+// groupByPage merges ranked sections into one result for each page, best first. A result is the page's
+// best section. It gains a share of the second-best section's score, and lists the next best sections if
+// they score nearly as well.
 func groupByPage(ranked []searchResult) (results []searchResult) {
 	sections := map[*page][]searchResult{}
 	for _, r := range ranked {
@@ -281,6 +289,7 @@ func sectionURL(p *page, s *section) string {
 // snippet returns an excerpt of text that starts a few words before the first match.
 func (x *searchIndex) snippet(text string, terms []string) []snippetPart {
 	const maxLeadingWords, keptWords = 10, 8 // both include the match
+	// If the first match is too far into the text, drop all but the few words before it.
 	matches := func(word string) bool { return slices.Contains(terms, strings.Join(x.terms(word), "")) }
 
 	var starts []int

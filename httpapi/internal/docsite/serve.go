@@ -52,6 +52,8 @@ func (s *Site) Serve(x *rest.Exchange) error {
 	x.Header().Set("Referrer-Policy", "no-referrer")
 	x.Header().Set("Cache-Control", "no-cache")
 
+	// A page has several spellings, such as with a trailing slash. Only its canonical URL is served as
+	// HTML, and the others redirect to it, because the page's links are relative to that URL.
 	file := s.pageFile(pagePath(name))
 	switch {
 	case escaped == "/llms.txt":

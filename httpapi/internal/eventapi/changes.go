@@ -185,6 +185,8 @@ func (c *changeAggregator) hasChanges() bool { return len(c.changedByKind) > 0 }
 // readEvents reads the next events from the feed and aggregates them. If no event arrives before
 // the given deadline, it returns nil.
 func (c *changeAggregator) readEvents(ctx context.Context, until time.Time) error {
+	// A summary is already waiting to be sent, so there is no hurry. Let events accumulate, and read
+	// them together.
 	if c.hasChanges() && !c.hasBacklog {
 		ctxutil.Sleep(ctx, min(changesPollInterval, time.Until(until)))
 	}

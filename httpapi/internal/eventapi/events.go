@@ -257,7 +257,9 @@ func (h *Handler) scanStoredEvents(ctx context.Context, after, end job.EventID, 
 		if err := cmp.Or(err, ctx.Err()); err != nil {
 			return after, false, err
 		}
-		if sub.Cursor() == before { // the end position is not always the ID of a stored event
+		// Stop if the feed has nothing more. The loop condition alone may never end the scan, because
+		// end is not always the ID of a stored event.
+		if sub.Cursor() == before {
 			break
 		}
 

@@ -58,7 +58,8 @@ func (h *Handler) getHealth(x *rest.Exchange) (*api.HealthReport, error) {
 		report = h.Check(x.Context())
 	}
 
-	// A node that cannot check namespaces may also be missing the newest ones.
+	// Report a missing namespace only if this node was able to check it. A node that cannot check
+	// namespaces may be out of date, and may not know about one that was just created.
 	isChecked := model.StoredNamespace(namespace) != "" && report.Checked(api.ConditionAgentsOffline, namespace)
 	if isChecked && !h.Machine.HasNamespace(namespace) {
 		return nil, fsm.ErrNoNamespace(textutil.Excerpt(namespace))
@@ -112,6 +113,8 @@ func (h *Handler) filter(report *api.HealthReport, viewer access.Principal, only
 	return visible
 }
 
+// redact returns a cluster-wide condition without its details, for a client that may not view the
+// cluster.
 func redact(c *api.Condition) api.Condition {
 	cause := "A node of the cluster has a critical problem that may affect your jobs."
 	switch c.Kind {

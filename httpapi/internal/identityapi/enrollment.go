@@ -137,6 +137,8 @@ func decodeEnrollment(x *rest.Exchange, body rest.RawJSON) (_ *command.EnrollAge
 	return cmd, namespace, nil
 }
 
+// enroll enrolls an agent, or returns the existing enrollment if the request repeats an earlier one. The
+// route is public, and the join token in the body takes the place of authentication.
 func (h *EnrollmentHandler) enroll(x *rest.Exchange, body rest.Body[api.EnrollRequest]) (*job.Enrollment, error) {
 	cmd, namespace, err := decodeEnrollment(x, body.RawJSON)
 	if err != nil {
@@ -146,6 +148,7 @@ func (h *EnrollmentHandler) enroll(x *rest.Exchange, body rest.Body[api.EnrollRe
 	// Check before proposing, so that an anonymous client cannot write to the log.
 	row, rejection := h.Machine.CheckEnrollment(namespace, cmd, h.Machine.Now())
 	if rejection != nil {
+		// This node may not have applied a new join token yet, so catch up and check again.
 		ctx, cancel := context.WithTimeout(x.Context(), enrollCatchUpTimeout)
 		defer cancel()
 		if h.CatchUpWithLeader(ctx) != nil {
@@ -156,7 +159,9 @@ func (h *EnrollmentHandler) enroll(x *rest.Exchange, body rest.Body[api.EnrollRe
 		row, rejection = h.Machine.CheckEnrollment(namespace, cmd, h.Machine.Now())
 	}
 	if rejection != nil {
-		if rejection.Code != fsm.CodeInvalidJoinToken { // the client has a join token or key of this namespace
+		// Any other rejection shows that the client has a join token or key of this namespace, so the
+		// audit entry can name the namespace and the agent.
+		if rejection.Code != fsm.CodeInvalidJoinToken {
 			x.Namespace = namespace
 			x.Audit.EnrollingAgent = cmd.Agent
 		}

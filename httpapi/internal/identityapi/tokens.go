@@ -111,6 +111,7 @@ func (h *Handler) revokeToken(x *rest.Exchange) error {
 		return err
 	}
 
+	// Another identity's token is reported as missing, so that the error does not reveal that it exists.
 	var rejection error
 	if row := h.Machine.Token(x.Name); row == nil || !mayManage(x.Principal, row) {
 		rejection = fsm.ErrNoToken(x.Name)
