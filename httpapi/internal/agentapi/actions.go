@@ -174,7 +174,8 @@ func (h *Handler) stopRequestDecoder(action job.StopAction) agentActionDecoder {
 			rest.ReasonField(&template.Reason),
 			rest.BoolField("now", &template.Immediate),
 			rest.FuncField("timeout", func(d *rest.Decoder, p rest.FieldPath, value []byte) {
-				template.Deadline = h.Machine.Now().Add(d.Duration(p, value, false))
+				const allowZero = false
+				template.Deadline = h.Machine.Now().Add(d.Duration(p, value, allowZero))
 			}),
 		})
 		return func(ids []string) command.Command {

@@ -79,7 +79,8 @@ func decodeMute(body rest.RawJSON, now job.Time) (from, until job.Time, err erro
 	if err := body.Decode(fields); err != nil {
 		return 0, 0, err
 	}
-	if (until == 0) == (length == 0) {
+	hasExactlyOneEnd := (until != 0) != (length != 0)
+	if !hasExactlyOneEnd {
 		return 0, 0, rest.InvalidField("invalid_value", "/for", "or until is required, but not both")
 	}
 

@@ -133,7 +133,8 @@ func (r ref) putSteps(fields *yaml.Node) ([]step, error) {
 		if err := checkScheduleInput(fields); err != nil {
 			return nil, err
 		}
-	case r.kind == kindNamespace: // this operation and the next would keep omitted fields
+	case r.kind == kindNamespace:
+		// The API keeps a description that the request omits, so clear it explicitly.
 		fields = withDefault(fields, "description", stringNode(""))
 	case r.kind == kindSettings:
 		// Settings are patched, so reset each omitted one with an explicit null.

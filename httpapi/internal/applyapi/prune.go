@@ -147,10 +147,11 @@ func (p *plan) checkPrunable(ctx context.Context, target *Target, r ref) error {
 	// Removing a retention policy for jobs is harmless if it applies to no job. Any other retention
 	// setting, such as artifact_retention, is always protected, because its data is not checked.
 	retention := omittedRetention(fields, nil)
+	isJobRetention := strings.HasPrefix(retention, "retention")
 	switch {
 	case target.owner(r) != p.set:
 		return conflictf("the set %s no longer manages it", p.set)
-	case retention != "" && (p.hasJobs(r) || !strings.HasPrefix(retention, "retention")): // artifact_retention, for example
+	case retention != "" && (p.hasJobs(r) || !isJobRetention):
 		return conflictf("removing its %s field can delete finished jobs or other data; first apply it with \"%s: null\"", retention, retention)
 	case r.kind == kindType:
 		if row := machine.Type(r.key()); row != nil && row.Paused {

@@ -30,7 +30,7 @@ func escapedSize(s string) int {
 		case c == '"', c == '\\', c == '\n':
 			size++
 		case c < ' ', c == '<', c == '>', c == '&', c == '\u2028', c == '\u2029':
-			size += 5
+			size += len(`\u0000`) - 1 // the escape sequence replaces at least one byte
 		}
 	}
 	return size
@@ -114,7 +114,8 @@ func fromLargeJSON(text []byte) *yaml.Node {
 	n := &yaml.Node{Kind: yaml.MappingNode}
 	for quoted, value := range jsonscan.Members(text) {
 		key := parseJSON(quoted)
-		if len(n.Content) == 2*maxFields || field(n, key.Value) != nil {
+		isFull := len(n.Content) == 2*maxFields // Content holds a key and a value for each field
+		if isFull || field(n, key.Value) != nil {
 			return nil
 		}
 

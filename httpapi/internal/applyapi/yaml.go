@@ -85,7 +85,7 @@ func nextJSONValue(decoder *json.Decoder) *yaml.Node {
 		for decoder.More() {
 			n.Content = append(n.Content, nextJSONValue(decoder))
 		}
-		_, _ = decoder.Token()
+		_, _ = decoder.Token() // skip the closing bracket or brace
 		return n
 	case string:
 		return stringNode(t)

@@ -67,7 +67,7 @@ func (h *Handler) upload(x *rest.Exchange) (*api.Artifact, error) {
 	result, err := h.propose(ctx, x, start)
 	switch {
 	case err != nil && job.KindOf(err) != job.Unknown:
-		return nil, err
+		return nil, err // the upload certainly did not start, so there is nothing to delete
 	case result.Existing:
 		// A client that sent no Expect header may not read the response until it has sent the whole
 		// body.
@@ -202,7 +202,7 @@ func (h *Handler) propose(ctx context.Context, x *rest.Exchange, c command.Comma
 	start := time.Now()
 	for {
 		result, err := h.ProposeItem(ctx, x, command.Item{Command: c})
-		wasRejected := result.Err != nil && result.Index != 0
+		wasRejected := result.Err != nil && result.Index != 0 // by the state machine, so a retry would not help
 		if err == nil || wasRejected {
 			return result, err
 		}

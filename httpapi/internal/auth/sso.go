@@ -137,7 +137,7 @@ func (h *SessionHandler) callback(x *rest.Exchange) error {
 		return sso.Rejected("this sign-in has expired, or did not start in this browser").WithHint("sign in again")
 	}
 
-	setFlowCookie(x, "", -1)
+	setFlowCookie(x, "", -1) // a negative age deletes the cookie
 	if code := query.Get("error"); code != "" {
 		return sso.Rejected("the identity provider returned the error %q", textutil.Excerpt(code)).
 			WithHint("sign in again, or ask the provider's administrator for access")
@@ -239,7 +239,8 @@ func (h *SessionHandler) rejectUserWithoutRoles(x *rest.Exchange, user sso.User)
 		}
 	}
 
-	groups := cmp.Or(strings.Join(user.Groups[:min(len(user.Groups), 10)], ", "), "none")
+	const maxListedGroups = 10
+	groups := cmp.Or(strings.Join(user.Groups[:min(len(user.Groups), maxListedGroups)], ", "), "none")
 	return job.Errorf(job.Forbidden, "no_roles", "%s has no roles in this cluster (groups: %s)", user.Identity, groups).
 		WithHint("ask an administrator to grant a role to one of your groups with `orrery identity grant group:NAME ROLE`")
 }

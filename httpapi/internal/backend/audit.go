@@ -35,7 +35,7 @@ func attachAudit(x *rest.Exchange, item *command.Item) {
 	case x.IsAudited():
 		item.Audit = x.NewAuditEntry()
 		x.Audit.Recorded = true
-		if x.Route == nil {
+		if x.Route == nil { // only signing in and out have no route
 			describeSessionCommand(item)
 		}
 	case submitsAuditedJob(item.Command):
@@ -99,7 +99,8 @@ func auditAttr(e *model.AuditEntry) slog.Attr {
 // RecordDenial records a denied request, unless its identity has reached maxDenialsPerWindow.
 func (b *Backend) RecordDenial(ctx context.Context, entry *model.AuditEntry, code string) {
 	count := b.denials.add(entry.Identity)
-	if count == 0 || count > maxDenialsPerWindow {
+	isUntracked := count == 0 // too many other identities were denied in this window
+	if isUntracked || count > maxDenialsPerWindow {
 		return
 	}
 

@@ -42,7 +42,8 @@ func (h *Handler) auditCall(ctx context.Context, c *activeCall) {
 		entry.Detail = "type " + c.callMessage.Type
 		entry.Changes = append(entry.Changes, model.AuditArgument("agents", agents...))
 	}
-	h.RecordRemoteCommand(ctx, entry, !privileged)
+	mayOmitRepeats := !privileged
+	h.RecordRemoteCommand(ctx, entry, mayOmitRepeats)
 }
 
 // commandArguments returns the command that a call runs, if any, and the names of the payload's other fields,
@@ -77,7 +78,8 @@ func (h *Handler) commandArguments(call *wire.Call) []model.FieldChange {
 func (h *Handler) maskedCommand(argv []string) string {
 	const separator = "\x00" // no valid argument contains it
 	masked := token.Mask(strings.Join(argv, separator))
-	masked = h.FileTokens.Mask(masked, 2*job.MaxAuditTextBytes) // the excess covers an omitted shell
+	// Keep more than the limit, because CommandLine omits a leading shell invocation such as "sh -c".
+	masked = h.FileTokens.Mask(masked, 2*job.MaxAuditTextBytes)
 
 	line := payloads.CommandLine(strings.Split(masked, separator))
 	return textutil.Truncate(line, job.MaxAuditTextBytes)

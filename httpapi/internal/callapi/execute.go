@@ -122,17 +122,17 @@ func (h *Handler) callNow(ctx context.Context, c *activeCall, onMessage func(mod
 	}
 
 	for {
-		retry := false
-		canRetry := len(c.targetAgents) == 1 && len(c.spareAgents) > 0 && c.spareAgents[0].Status == job.AgentReady
+		wasRefused := false
+		hasSpare := len(c.targetAgents) == 1 && len(c.spareAgents) > 0 && c.spareAgents[0].Status == job.AgentReady
 		req := &agentconn.CallAgentsRequest{Agents: agents, Call: c.callMessage, Input: c.streamedInput}
 		err := h.Caller.CallAgents(ctx, req, func(agent model.Key, m *wire.Message) error {
-			retry = canRetry && m.Reply != nil && canTryAnotherAgent(m.Reply)
-			if retry {
-				return nil
+			wasRefused = hasSpare && m.Reply != nil && canTryAnotherAgent(m.Reply)
+			if wasRefused {
+				return nil // drop this reply, because the spare agent will reply instead
 			}
 			return onMessage(agent, m)
 		})
-		if !retry {
+		if !wasRefused {
 			return err
 		}
 

@@ -145,7 +145,7 @@ func copyJSONLines(ctx context.Context, input *agentconn.CallInput, body io.Read
 		part, err := lines.ReadSlice('\n')
 		line = append(line, part...)
 		switch {
-		case len(line) > job.MaxPayloadBytes+1:
+		case len(line) > job.MaxPayloadBytes+len("\n"):
 			return rest.TooLarge("", "an input value exceeds the limit of 1 MiB")
 		case !buffered.Grow(memory.Unread, maxBufferedInputValues*int64(len(line))):
 			return errNoInputMemory

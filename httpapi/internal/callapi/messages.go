@@ -82,7 +82,8 @@ func (h *Handler) sendMessage(x *rest.Exchange) error {
 	if message.Topic != "" {
 		entry.Detail = "topic " + message.Topic
 	}
-	h.RecordRemoteCommand(x.Context(), entry, true)
+	const mayOmitRepeats = true
+	h.RecordRemoteCommand(x.Context(), entry, mayOmitRepeats)
 
 	ctx, cancel := context.WithTimeout(x.Context(), backend.ProposeTimeout)
 	defer cancel()
@@ -135,7 +136,7 @@ func (h *Handler) forwardAgentMessages(ctx context.Context, key model.Key, messa
 		for _, m := range batch {
 			select {
 			case messages <- api.AgentMessage{Topic: m.Topic, Data: m.Data, DataBytes: m.Bytes, Missing: dropped}:
-				dropped = 0
+				dropped = 0 // only the first message of the batch reports the loss
 			case <-ctx.Done():
 				return ctx.Err()
 			}
@@ -158,21 +159,31 @@ func (h *Handler) forwardAgentMessages(ctx context.Context, key model.Key, messa
 			_ = h.Hub.ListenForUserMessages(listenCtx, node, key, forward)
 		}()
 
-		for resubscribe := false; !resubscribe && ctx.Err() == nil; {
-			select {
-			case <-ctx.Done():
-			case <-ticker.C:
-				agent, err := h.Machine.Agent(key)
-				resubscribe = err == nil && agent.Node != node
-				select {
-				case <-ended:
-					resubscribe = true
-				default:
-				}
-			}
-		}
-
+		h.waitUntilResubscribeDue(ctx, key, node, ticker.C, ended)
 		stopListening()
 		<-ended
+	}
+}
+
+// waitUntilResubscribeDue returns when the agent has left node, ended is closed or ctx is done. It checks
+// the first two only at each tick, so that a subscription that keeps failing is not retried in a tight loop.
+func (h *Handler) waitUntilResubscribeDue(
+	ctx context.Context, key model.Key, node string, ticks <-chan time.Time, ended <-chan struct{},
+) {
+	for ctx.Err() == nil {
+		select {
+		case <-ctx.Done():
+			return
+		case <-ticks:
+		}
+
+		if agent, err := h.Machine.Agent(key); err == nil && agent.Node != node {
+			return
+		}
+		select {
+		case <-ended:
+			return
+		default:
+		}
 	}
 }

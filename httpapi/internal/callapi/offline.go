@@ -3,6 +3,7 @@ package callapi
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -86,7 +87,7 @@ func (h *Handler) callWhenConnected(ctx context.Context, c *activeCall, deadline
 	}
 
 	var calls sync.WaitGroup
-	var ready []*model.Agent
+	var ready []*model.Agent // the agents that were ready at the last check, but were not called
 	// Poll until ctx ends, which happens when every target has replied, or the call fails or times out.
 	for waiting := true; waiting; waiting = ctxutil.Sleep(ctx, reconnectPollInterval) {
 		mu.Lock()
@@ -109,10 +110,23 @@ func (h *Handler) callWhenConnected(ctx context.Context, c *activeCall, deadline
 	}
 	calls.Wait()
 
+	c.settleTargets(candidates, called, ready, onMessage)
+	return context.Cause(ctx)
+}
+
+// settleTargets replaces the targets of a call that waited with the candidates that were called. If those
+// are too few, other candidates make up the number. The ones in ready are reported as skipped if they were
+// waiting for the other agents of a call with input, and the rest get an agent_not_connected reply.
+func (c *activeCall) settleTargets(candidates []*model.Agent, called map[model.Key]bool, ready []*model.Agent,
+	onMessage func(model.Key, *wire.Message) error,
+) {
+	want := len(c.targetAgents)
 	c.targetAgents = slices.DeleteFunc(slices.Clone(candidates), func(a *model.Agent) bool { return !called[a.Key()] })
+
+	reported := maps.Clone(called)
 	if c.streamedInput != nil {
-		for _, a := range ready { // these agents were still waiting for the others
-			called[a.Key()] = true
+		for _, a := range ready {
+			reported[a.Key()] = true
 			c.skippedTargets = append(c.skippedTargets, api.CallTarget{
 				Agent:  a.ID,
 				Status: api.TargetSkipped,
@@ -122,13 +136,12 @@ func (h *Handler) callWhenConnected(ctx context.Context, c *activeCall, deadline
 	}
 
 	for _, a := range candidates {
-		if len(called) < want && !called[a.Key()] {
-			called[a.Key()] = true
+		if len(reported) < want && !reported[a.Key()] {
+			reported[a.Key()] = true
 			c.targetAgents = append(c.targetAgents, a)
 			_ = onMessage(a.Key(), notConnectedReply(a))
 		}
 	}
-	return context.Cause(ctx)
 }
 
 // readyAgents returns the current records of up to limit candidates that are ready and have not been

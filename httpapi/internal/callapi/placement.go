@@ -135,6 +135,6 @@ func (r *roundRobinCounters) rotate(agents []*model.Agent, n int) []*model.Agent
 
 	counter := &r[setHash%uint32(len(r))]
 	step := uint64(n)
-	first := (counter.Add(step) - step) % uint64(len(agents))
+	first := (counter.Add(step) - step) % uint64(len(agents)) // Add returns the position of the next call
 	return slices.Concat(agents[first:], agents[:first])
 }

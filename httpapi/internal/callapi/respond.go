@@ -78,7 +78,7 @@ func (h *Handler) callAndStreamParts(ctx context.Context, cancel context.CancelC
 // writeRawPart writes a handler's chunk or result, which is either JSON text or raw bytes. The first part
 // determines the content type.
 func writeRawPart(x *rest.Exchange, text job.JSON, raw []byte, isChunk bool) error {
-	if x.Status == 0 {
+	if hasStarted := x.Status != 0; !hasStarted {
 		mediaType := rest.MediaJSON
 		switch {
 		case isChunk && len(text) > 0:
@@ -128,7 +128,7 @@ func (h *Handler) callAndWriteRawReply(ctx context.Context, cancel context.Cance
 		}
 		return writeRawPart(x, p.Data, p.DataBytes, true)
 	})
-	if callEnd.Reason == "sentinel" && last == nil {
+	if callEnd.Reason == string(sentinelSeen) && last == nil {
 		return nil // the sentinel has already been written as the last chunk
 	}
 	if err == nil {

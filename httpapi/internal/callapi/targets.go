@@ -34,7 +34,8 @@ func (h *Handler) chooseTargetsFromQuery(ctx context.Context, namespace string, 
 	}
 
 	availableOnly := callsOne && c.offline == offlineFail
-	found, err := h.callCandidates(ctx, namespace, jobType, sel, availableOnly, c.offline == offlineWait)
+	waits := c.offline == offlineWait
+	found, err := h.callCandidates(ctx, namespace, jobType, sel, availableOnly, waits)
 	candidates := found.Matching
 	count := parseTargetCount(q, target, len(candidates)+len(found.Unregistered)+len(found.UndecidedIDs()))
 	if err := cmp.Or(q.Err(), err); err != nil {

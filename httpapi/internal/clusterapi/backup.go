@@ -259,7 +259,7 @@ func (h *Handler) sendBackup(ctx context.Context, x *rest.Exchange, file io.Read
 		remaining -= int64(n)
 	}
 
-	_ = rc.Flush() // the caller's deferred release may block
+	_ = rc.Flush() // send the last chunk now, because the caller's deferred release may block
 	return nil
 }
 

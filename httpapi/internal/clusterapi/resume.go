@@ -167,7 +167,8 @@ func overdueTicks(schedule *model.Schedule, now job.Time) (ticks []job.Tick) {
 	if caughtUp.Count == 0 {
 		return ticks
 	}
-	if overlaps := caughtUp.Count > 1 || schedule.Open > 0; overlaps && schedule.Overlap != job.OverlapAllow {
+	mayOverlap := caughtUp.Count > 1 || schedule.Open > 0
+	if mayOverlap && schedule.Overlap != job.OverlapAllow {
 		caughtUp.Reason = "the overlap policy is " + schedule.Overlap.String() + ", so ticks may be dropped; check the schedule's history"
 	}
 	return append(ticks, caughtUp)

@@ -88,10 +88,11 @@ func (f fields) nameWeekdays(dayOne time.Weekday) fields {
 	named := numberPattern().ReplaceAllStringFunc(f.weekday, func(number string) string {
 		n, err := strconv.ParseUint(number, 10, 16)
 		if err != nil {
-			return number
+			return number // a step or an occurrence, such as /2 or #3
 		}
 		valid = valid && n >= 1 && n <= 7
-		return weekdayNames[(int(dayOne)+int(n)+6)%7]
+		daysAfterDayOne := int(n) - 1
+		return weekdayNames[(int(dayOne)+daysAfterDayOne+7)%7] // adding 7 keeps the index valid if n is 0
 	})
 	if valid {
 		f.weekday = named

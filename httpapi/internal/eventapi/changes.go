@@ -122,10 +122,13 @@ func (h *Handler) streamChanges(ctx context.Context, stream *rest.Stream, aggreg
 		return err
 	}
 
+	// A keep-alive is due KeepAliveInterval after the previous message, which is this long after the end
+	// of that message's interval.
+	keepAliveDelay := rest.KeepAliveInterval - interval
 	intervalEnd := time.Now()
 	for {
 		isSummaryDue := aggregator.hasChanges() && !time.Now().Before(intervalEnd)
-		isKeepAliveDue := time.Since(intervalEnd) >= rest.KeepAliveInterval-interval
+		isKeepAliveDue := time.Since(intervalEnd) >= keepAliveDelay
 		if isSummaryDue || isKeepAliveDue {
 			intervalEnd = time.Now().Add(interval)
 			// Wait until the changes are flushed to the database before reporting them. The client
@@ -143,7 +146,7 @@ func (h *Handler) streamChanges(ctx context.Context, stream *rest.Stream, aggreg
 			}
 		}
 
-		until := intervalEnd.Add(rest.KeepAliveInterval - interval)
+		until := intervalEnd.Add(keepAliveDelay)
 		if aggregator.hasChanges() {
 			until = intervalEnd
 		}

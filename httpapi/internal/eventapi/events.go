@@ -149,11 +149,12 @@ func (h *Handler) listOrFollowEvents(x *rest.Exchange) error {
 func (h *Handler) writeEventPage(x *rest.Exchange, after job.EventID, filter eventFilter, limit int) error {
 	page := api.EventList{Events: []job.Event{}}
 	dataBytes := 0
-	next, more, err := h.scanStoredEvents(x.Context(), after, h.Machine.Feed().LastEvent(), filter, func(e *model.Event) (bool, error) {
+	addToPage := func(e *model.Event) (hasRoom bool, _ error) {
 		page.Events = append(page.Events, *e.Public())
 		dataBytes += len(e.Data)
 		return len(page.Events) < limit && dataBytes < maxDataBytesPerPage, nil
-	})
+	}
+	next, more, err := h.scanStoredEvents(x.Context(), after, h.Machine.Feed().LastEvent(), filter, addToPage)
 	if err != nil {
 		return err
 	}
@@ -234,13 +235,17 @@ func (h *Handler) streamStoredEvents(x *rest.Exchange, format string, after job.
 func (h *Handler) followEvents(x *rest.Exchange, format string, after job.EventID, filter eventFilter) error {
 	sub := h.Machine.Feed().SubscribeWithoutRows(after)
 	return h.Follow(x, format, func(ctx context.Context, s *rest.Stream) (err error) {
-		for last := ""; err == nil && ctx.Err() == nil; {
-			last, err = forwardEvents(ctx, s, sub, &filter, last)
-			if err == nil && ctx.Err() == nil {
-				err = s.SendKeepAlive(last)
+		lastID := ""
+		for ctx.Err() == nil {
+			lastID, err = forwardEvents(ctx, s, sub, &filter, lastID)
+			if err != nil || ctx.Err() != nil {
+				return err
+			}
+			if err := s.SendKeepAlive(lastID); err != nil {
+				return err
 			}
 		}
-		return err
+		return nil
 	})
 }
 

@@ -60,7 +60,8 @@ func (h *Handler) getHealth(x *rest.Exchange) (*api.HealthReport, error) {
 
 	// Report a missing namespace only if this node was able to check it. A node that cannot check
 	// namespaces may be out of date, and may not know about one that was just created.
-	isChecked := model.StoredNamespace(namespace) != "" && report.Checked(api.ConditionAgentsOffline, namespace)
+	isOtherThanDefault := model.StoredNamespace(namespace) != ""
+	isChecked := isOtherThanDefault && report.Checked(api.ConditionAgentsOffline, namespace)
 	if isChecked && !h.Machine.HasNamespace(namespace) {
 		return nil, fsm.ErrNoNamespace(textutil.Excerpt(namespace))
 	}
@@ -81,14 +82,16 @@ func (h *Handler) filter(report *api.HealthReport, viewer access.Principal, only
 	}
 
 	for _, c := range report.Conditions {
+		isClusterWide := c.Namespace == ""
 		switch {
-		case c.Namespace == "" && !viewsCluster:
+		case isClusterWide && !viewsCluster:
 			// A critical problem affects every namespace, so report it without the details of the nodes.
+			// A redacted condition has its kind as its ID, and is listed only once.
 			isListed := slices.ContainsFunc(visible.Conditions, func(other api.Condition) bool { return other.ID == c.Kind })
 			if c.Severity == api.SeverityCritical && !isListed {
 				visible.Conditions = append(visible.Conditions, redact(&c))
 			}
-		case c.Namespace == "", !isHidden(c.Namespace) && viewer.Can(access.View, h.target(&c)):
+		case isClusterWide, !isHidden(c.Namespace) && viewer.Can(access.View, h.target(&c)):
 			visible.Conditions = append(visible.Conditions, c)
 		}
 	}

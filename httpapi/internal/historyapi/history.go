@@ -77,7 +77,8 @@ func parseQuery(q *rest.Query, now job.Time) *query.HistoryQuery {
 		Points:    q.Boolean("points", true),
 	}
 
-	request.Until = min(cmp.Or(q.Timestamp("until", now), now+1), now+1)
+	latestUntil := now + 1 // the end is exclusive, and the range may include the present moment
+	request.Until = min(cmp.Or(q.Timestamp("until", now), latestUntil), latestUntil)
 	request.Since = cmp.Or(q.Timestamp("since", now), request.Until.Add(-job.Hour))
 	switch {
 	case request.Since < 0 || request.Since >= request.Until:

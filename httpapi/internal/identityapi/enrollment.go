@@ -168,7 +168,7 @@ func (h *EnrollmentHandler) enroll(x *rest.Exchange, body rest.Body[api.EnrollRe
 		return nil, rejection
 	}
 
-	if row != nil {
+	if row != nil { // the request is a repetition
 		return row.Public(), nil
 	}
 
