@@ -157,6 +157,8 @@ func (s *referenceScan) scanJob(ctx context.Context, doc []byte) error {
 	return s.markJobReferences(ctx, j)
 }
 
+// markJobReferences marks the digests in a job. The job's ledger repeats the digests of its steps and
+// children, so their rows are read only if that list has overflowed.
 func (s *referenceScan) markJobReferences(ctx context.Context, j *model.Job) error {
 	doc, err := s.view.Of(j).MarshalMsg(nil)
 	s.markReferences(j.Namespace, doc)

@@ -171,7 +171,7 @@ func (rd *Reader) tryGroupFromCounters(f *model.JobFilter, g *deadLetterGrouper)
 	})
 
 	if ungrouped != 0 {
-		*g = deadLetterGrouper{groupsByKey: make(map[deadLetterKey]*DeadLetterGroup)}
+		*g = deadLetterGrouper{groupsByKey: make(map[deadLetterKey]*DeadLetterGroup)} // discard the incomplete result
 	}
 	return ungrouped == 0
 }

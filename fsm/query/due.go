@@ -82,7 +82,10 @@ func (rd *Reader) scanTimeIndex(
 			ids = append(ids, job.ID(id))
 			return true, nil
 		}
-		next = min(dueAt, job.Time(indexedAt)) // a job that was postponed since the flush must not hide those after it
+
+		// The index orders a job that was postponed since the flush by its old time, and the jobs after it may
+		// be due before its new time. Report the earlier time, so that the caller does not sleep past them.
+		next = min(dueAt, job.Time(indexedAt))
 		return false, nil
 	})
 	if err != nil {

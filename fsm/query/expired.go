@@ -16,8 +16,11 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// sqlJobExpiry names the expressions of the index jobs_expiry. It is not a view, because a view that
-// comes first in SQLite's hash table makes integrity_check skip the freelist and unused pages.
+// sqlJobExpiry names the expressions of the index jobs_expiry, which computes the same values as
+// expiry.OfJob. See expiry.Class for the bits of "class".
+//
+// It is not a view, because a view that comes first in SQLite's hash table makes integrity_check skip
+// the freelist and unused pages.
 const sqlJobExpiry = `SELECT
 	place,
 	(1 << state) + (retention IS NOT NULL) * 1024 + coalesce((keyed & 1) * 2048
@@ -134,14 +137,16 @@ func (rd *Reader) eachExpiredSegment(ctx context.Context, sweep *Sweep, f func(.
 		ids, err := rd.expiredInSegment(ctx, sweep, entry)
 		if err != nil {
 			segmentErr = fmt.Errorf("read segment %d: %w", entry.ID, err)
-			return ctx.Err()
+			return ctx.Err() // continue with the next segment, unless the sweep was cancelled
 		}
 		return f(ids...)
 	})
 	return cmp.Or(err, segmentErr)
 }
 
-// expiredInSegment returns the jobs to delete from the segment that entry refers to.
+// expiredInSegment returns the jobs to delete from the segment that entry refers to. An expired job of a
+// schedule is kept if it is a recent result. If only such jobs remain of the entry's group, the sweep
+// remembers what keeps them, so that later sweeps need not decode the segment again.
 func (rd *Reader) expiredInSegment(ctx context.Context, sweep *Sweep, entry expiry.Entry) (ids []job.ID, _ error) {
 	var scheduled []*model.Job
 	groupIsExpired := true
@@ -246,6 +251,8 @@ func (rd *Reader) eachExpired(ctx context.Context, sweep *Sweep, kind expiry.Kin
 	}
 }
 
+// eachExpiredInGroup calls f for the expired entries of a group, starting at the time "from". It reads
+// them in pages, and looks up the rules again for each page, because f may replace them.
 func (rd *Reader) eachExpiredInGroup(
 	ctx context.Context, sweep *Sweep, kind expiry.Kind, group expiry.Group, from job.Time,
 	f func(expiry.Entry) error,
@@ -286,7 +293,9 @@ func (rd *Reader) expiryEntries(ctx context.Context, kind expiry.Kind, condition
 	}, expirySourceSQL(kind)+condition, args...)
 }
 
-// namespaceIndex has the queries for an index on two columns, one of which is the namespace.
+// namespaceIndex has the queries for an index on two columns, one of which is the namespace. The first
+// column is called major and the second minor. nextMinor and nextMajor select the oldest row of the next
+// key, with the same and with a greater major value. rows selects a page of one key's rows.
 type namespaceIndex struct{ nextMinor, nextMajor, rows string }
 
 func newNamespaceIndex(from, major, minor string) namespaceIndex {
@@ -325,6 +334,7 @@ func (rd *Reader) eachOfDeletedNamespaces(ctx context.Context, index namespaceIn
 		var id job.ID
 		scan := func(r database.RowScanner) (bool, error) { return false, r.Scan(&major, &minor, &namespace, &id) }
 
+		// Move to the next key. A query that finds no row leaves id at zero.
 		var err error
 		if minor != nil {
 			err = rd.live.QueryRows(ctx, index.nextMinor, []any{major, minor}, scan)

@@ -13,6 +13,9 @@ import (
 )
 
 const (
+	// sqlFinishedWork merges the rows of jobs (kind 0) with the segments, runs and batches in the table
+	// expiry. States 6 and 7 are the dead-letter states, and 192 is their bits in an expiry.Class. A
+	// retention of -1 marks a trimmed job; see record.OwnRetention.
 	sqlFinishedWork = `SELECT finished_at, id, 0 FROM jobs INDEXED BY jobs_finished
 	WHERE state >= 5 AND retention IS NOT -1 AND (state IN (6, 7)) = ? AND finished_at BETWEEN ? AND ? AND (+finished_at > ? OR +id > ?)
 	UNION ALL SELECT finished_at, id, kind FROM expiry INDEXED BY expiry_finished
@@ -127,7 +130,8 @@ func (rd *Reader) readFinished(ctx context.Context, entry finishedEntry, until j
 	return rd.describeFinishedJobs(ctx, jobs)
 }
 
-// describeFinishedJobs requires jobs to be in ID order.
+// describeFinishedJobs measures the jobs that may be removed, and only counts those that other work still
+// needs. The jobs must be in ID order.
 func (rd *Reader) describeFinishedJobs(ctx context.Context, jobs []*model.Job) (work Finished, err error) {
 	dependencies, err := database.Collect(ctx, rd.live.DB.ScanPool, database.Column[job.ID],
 		sqlOpenDependencies, jobs[0].ID, jobs[len(jobs)-1].ID)

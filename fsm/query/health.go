@@ -21,6 +21,7 @@ const (
 
 	sqlOldestRunningJobs = `SELECT id FROM jobs INDEXED BY jobs_open WHERE state <> 2 AND state <> 5 AND state = 4 ORDER BY id LIMIT ?`
 
+	// The jobs have the same constraints if the first and the last in the order of constraints do.
 	sqlOrderedConstraints = `SELECT claims FROM jobs INDEXED BY jobs_ready WHERE state = 2 AND place = ? ORDER BY claims`
 	sqlSameConstraints    = `SELECT (` + sqlOrderedConstraints + ` LIMIT 1) IS (` + sqlOrderedConstraints + ` DESC LIMIT 1)`
 )
@@ -102,7 +103,9 @@ func (rd *Reader) FirstPendingJobs(
 			continue
 		}
 
-		j, err := rd.job(ctx, candidate.id) // only the document shows whether the job was paused or lost an attempt
+		// The indexed time is only a lower bound, because a job keeps its position after a pause or a lost
+		// attempt. Read the job to learn when its wait began.
+		j, err := rd.job(ctx, candidate.id)
 		if err != nil {
 			return nil, err
 		}
@@ -112,7 +115,8 @@ func (rd *Reader) FirstPendingJobs(
 		}
 	}
 
-	groups = slices.DeleteFunc(groups, func(g PendingGroup) bool { return g.Job == 0 }) // removed since the first query
+	// A group has no job if its jobs were deleted after the sample was taken.
+	groups = slices.DeleteFunc(groups, func(g PendingGroup) bool { return g.Job == 0 })
 	slices.SortStableFunc(groups, func(a, b PendingGroup) int { return cmp.Compare(a.ReadyAt, b.ReadyAt) })
 	return groups, nil
 }

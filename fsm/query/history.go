@@ -128,8 +128,11 @@ type storedPeriod struct {
 	step, seq int64
 }
 
-// buildSQL prepares a query whose first column is the name of a row's group. The column is NULL for
-// an overflow row, of which it is unknown whether it matches the filters.
+// buildSQL prepares a query whose first column is the name of a row's group.
+//
+// Once there are too many series, jobs are recorded under record.OverflowName instead of their names.
+// Such a row may or may not match a filter, so the query selects it with a NULL name, and addRow marks
+// the result as incomplete.
 func (s *historyScan) buildSQL() {
 	q := s.query
 	groupSQL, overflowSQL := "''", "0"

@@ -57,10 +57,10 @@ func (rd *Reader) ListJobs(
 			switch {
 			case err != nil || !more:
 				return err
-			case j == nil:
+			case j == nil: // the deadline has passed
 				page.NextAfterID = reached
 				return nil
-			case full:
+			case full: // j shows that there is a next page
 				page.NextAfterID = page.Jobs[count-1].ID
 				return nil
 			}
@@ -121,12 +121,13 @@ func (rd *Reader) SelectJobRevisions(
 			case !more:
 				reached = through
 				return nil
-			case j == nil:
+			case j == nil: // the deadline has passed
 				reached = position
 				return nil
 			}
 
 			reached = j.ID
+			// The search read the flushed row. Test the job again, because the cache may have a newer version.
 			j = rd.live.Tables.Jobs.CacheIfAbsent(j.ID, j)
 			if j != nil && search.matches(j) {
 				jobs = append(jobs, JobRevision{j.ID, j.Rev})
@@ -173,7 +174,8 @@ func (rd *Reader) CountJobsWithin(
 }
 
 // countNextChunk moves the cursor past the next chunk of jobs. It returns the number of jobs in
-// that chunk that match the filter.
+// that chunk that match the filter. It decodes the jobs only if they are in segments or the filter needs
+// their documents. Otherwise SQLite counts them.
 func (js *jobSearch) countNextChunk(ctx context.Context, cursor *sourceCursor) (count int64, err error) {
 	if cursor.segmentScan != nil || js.needsDocument() {
 		err = js.readNextChunk(ctx, cursor, nil)
@@ -191,6 +193,7 @@ func (js *jobSearch) countNextChunk(ctx context.Context, cursor *sourceCursor) (
 		last = cursor.endID
 	}
 
+	// So far, count includes the rows that fail the conditions that the index does not cover.
 	if err == nil && cursor.residualWhereSQL != "" {
 		query := "SELECT count(*)" + cursor.fromWhereSQL + cursor.residualWhereSQL + js.idRangeSQL()
 		args := slices.Concat(cursor.args, cursor.residualWhereArgs, []any{cursor.readThroughID, last})

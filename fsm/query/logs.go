@@ -175,9 +175,11 @@ func (rd *Reader) appendAttemptLog(
 			}
 
 			row := JobLogLine{Attempt: attempt.Number, Fence: attempt.Fence, LogLine: line}
-			if line.DroppedLines > 0 { // apply may have added the line to mark the gap
+			if line.DroppedLines > 0 {
+				// The state machine may have added this line to mark the gap. Its text then has to be put into words.
 				row.Text = wording.Text(line.Text)
 			}
+			// The lines that were dropped between the log's head and tail are reported on the tail's first line.
 			startsTail := i == head.HeadChunkCount && lineIndex == 0
 			if startsTail {
 				row.DroppedLines += head.DroppedLines
@@ -185,6 +187,7 @@ func (rd *Reader) appendAttemptLog(
 			}
 
 			rows = append(rows, row)
+			// size excludes this line, so one line follows the one that crosses the limit; see LogQuery.MaxBytes.
 			if q.MaxBytes > 0 && size > q.MaxBytes {
 				return rows, nil
 			}

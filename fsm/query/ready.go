@@ -70,6 +70,7 @@ func (g *ReadyGroup) queryArgs(more ...any) []any {
 // is less than the "end" argument are considered.
 func (rd *Reader) advanceReadyGroup(ctx context.Context, g *ReadyGroup, end string) (found bool, err error) {
 	if g.Type != "" {
+		// The key is passed as a non-nil slice, so that an empty key is not bound as NULL.
 		found, err = rd.seekReadyGroup(ctx, g, sqlNextConstraintKey,
 			record.QueueTypeColumn(g.Queue, g.Type), append([]byte{}, g.ConstraintKey...))
 	}
@@ -115,6 +116,8 @@ func (rd *Reader) OldestReadyTimeOfType(
 	scan := func(r database.RowScanner, c *ReadyCursor) error { return r.Scan(&c.Priority, &c.ReadyAt) }
 	group := ReadyGroup{Queue: queue, Type: typ}
 
+	// Within a group, each seek finds the oldest job of the next lower priority. When there is none, move on
+	// to the next group.
 	for belowPriority := job.MaxPriority + 1; seeks > 0; seeks-- {
 		first, err := collect(ctx, rd, scan, sqlOldestReady, group.queryArgs(belowPriority)...)
 		if err != nil {
@@ -131,7 +134,7 @@ func (rd *Reader) OldestReadyTimeOfType(
 			return oldest, err
 		}
 		belowPriority = job.MaxPriority + 1
-		seeks--
+		seeks-- // for advanceReadyGroup
 	}
 	return oldest, nil
 }

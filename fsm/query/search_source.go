@@ -68,7 +68,9 @@ const (
 	maxIndexSeeks        = 400
 )
 
-// chooseIndexSources returns the sources to search for the filter.
+// chooseIndexSources returns the sources to search for the filter. It uses the first index below that
+// applies, and adds the segments if completed jobs can match. The cases that return early select only
+// jobs that have not completed.
 func (js *jobSearch) chooseIndexSources(ctx context.Context) (sources []candidateSource, err error) {
 	f := js.filter
 	switch {
@@ -117,7 +119,8 @@ func (js *jobSearch) chooseIndexSources(ctx context.Context) (sources []candidat
 	return sources, err
 }
 
-// needsPlaceIndex reports whether the filter selects by place, or has a state that the state index omits.
+// needsPlaceIndex reports whether the filter selects by place, which is a job's namespace, queue and type,
+// or has a state that the state index omits.
 func (js *jobSearch) needsPlaceIndex() bool {
 	f := js.filter
 	selectsPlace := len(f.Queues)+len(f.Types) > 0 || f.PinnedVersion != "" || f.Namespace != "" || !js.singleNamespace
@@ -137,7 +140,7 @@ func (js *jobSearch) queueTypeSources(ctx context.Context) (sources []candidateS
 		}
 	}
 	if len(sources) > 0 && len(sources) == len(f.States) {
-		return sources, nil
+		return sources, nil // the filter selects no other state
 	}
 
 	var place string
@@ -157,6 +160,8 @@ func (js *jobSearch) queueTypeSources(ctx context.Context) (sources []candidateS
 		return found
 	}
 
+	// Walk the places that have jobs, skipping those that the filter excludes. For each selected place, walk
+	// its states.
 	place = js.nextPlace("")
 	for seek(sqlNextQueueType, maxQueueTypeColumn) {
 		isSelected := js.nextPlace(place) == place
@@ -165,7 +170,8 @@ func (js *jobSearch) queueTypeSources(ctx context.Context) (sources []candidateS
 				sources = append(sources, placeSource(place, state, f.PinnedVersion))
 			}
 		}
-		place = js.nextPlace(place + " ") // a space sorts before every character of a name
+		// Move just past this place. A space sorts before every character of a name, so no place is skipped.
+		place = js.nextPlace(place + " ")
 	}
 
 	if seeks > maxIndexSeeks || len(sources) > maxMergedIndexRanges {
@@ -187,7 +193,9 @@ func (js *jobSearch) stateSources() (sources []candidateSource) {
 	return sources
 }
 
-// widenCreationBounds sets createdAfter and createdBefore so that neither splits the repeated time.
+// widenCreationBounds sets createdAfter and createdBefore. If the clock was set back, creation times within
+// the repeated range do not increase with IDs, so a binary search for them would fail. A bound inside
+// that range is moved outward, and remainingConditionsSQL then tests the exact bound on each row.
 func (js *jobSearch) widenCreationBounds(repeated model.TimeRange) {
 	js.createdAfter = js.filter.CreatedAfter
 	js.createdBefore = js.filter.CreatedBefore

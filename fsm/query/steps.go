@@ -41,6 +41,8 @@ func (rd *Reader) JobSteps(ctx context.Context, j *model.Job, offset, limit int)
 	return wording.Each(page, wording.Step), err
 }
 
+// storedSteps returns the page of JobSteps as it is stored. The first steps are in the job's row, and the
+// last few are read one by one. Any others are queried from SQLite.
 func (rd *Reader) storedSteps(ctx context.Context, j *model.Job, offset, limit int) ([]job.Step, error) {
 	steps := cmp.Or(j.Steps, new(job.Steps))
 	if offset < len(steps.Done) {
@@ -64,6 +66,8 @@ func (rd *Reader) storedSteps(ctx context.Context, j *model.Job, offset, limit i
 	if err != nil || len(page) > 0 {
 		return page, err
 	}
+
+	// The job has more steps than SQLite returned, so they have not been flushed yet.
 	if err := rd.flush(ctx); err != nil {
 		return nil, err
 	}

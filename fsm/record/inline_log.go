@@ -140,6 +140,7 @@ func SetInlineLog(j *model.Job, i int, lines []job.LogLine) {
 		previous = lines[k].Time
 	}
 
+	// The 8 extra bytes leave room for the section's position and length.
 	logs := append(make([]byte, 0, len(before)+len(encoded)+len(after)+8), before...)
 	logs = binary.AppendVarint(logs, int64(j.AttemptsDropped+i))
 	j.InlineLogs = append(appendWithLength(logs, encoded), after...)
@@ -147,7 +148,7 @@ func SetInlineLog(j *model.Job, i int, lines []job.LogLine) {
 
 func appendInlineLine(buf []byte, line *job.LogLine, previous job.Time) []byte {
 	level := slices.Index(inlineLevels[:], line.Level)
-	flags := int64(level & lineLevelMask) // all ones if the level is not listed
+	flags := int64(level & lineLevelMask) // an unlisted level has the index -1, which sets all bits of the mask
 	if line.Continued {
 		flags |= lineContinued
 	}

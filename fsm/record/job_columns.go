@@ -57,6 +57,7 @@ func BindJobColumns(args []driver.NamedValue, j *model.Job, doc []byte) {
 	args[19].Value = ConstraintKeyColumn(j.ConstraintKey())
 	args[20].Value = NullIfZero(j.PinnedVersion)
 
+	// The column "retry" indexes the jobs for two filters: 1 for retrying jobs, and 2 for owned jobs.
 	switch {
 	case j.Retrying():
 		args[21].Value = int64(1)

@@ -86,7 +86,11 @@ func (l *ResultLog) Add(r Result, id job.ID, message string, now job.Time) {
 	l.UpdatedAt = now
 }
 
-// countFor returns the count to which a result belongs, and appends one if necessary.
+// countFor returns the count to which a result belongs, and appends one if necessary. It gives up detail
+// as the log grows:
+//   - At first, a result joins only the last count, and only within the same second, which keeps the order.
+//   - From maxOrderedCounts on, it joins any unordered count of the same result.
+//   - From maxGroupedCounts on, a result that would need a new count loses its error group.
 func (l *ResultLog) countFor(result Result, now job.Time) *ResultCount {
 	length := len(l.Counts)
 	for i := maxOrderedCounts; i < length; i++ {

@@ -52,12 +52,16 @@ func Build(src Source, j *model.Job, opts Options) (*Plan, error) {
 			return nil, fact.ParentNotResumable.Reject(child.ID, child.Parent.Job)
 		}
 
+		// Retry the ancestor at the step that waits for the child. Its later steps run again only if the
+		// operator asked for From.
 		inherited := Options{Only: child.Parent.Step}
 		if opts.From != "" {
 			inherited = Options{From: child.Parent.Step}
 		}
 		jobPlan := planJob(src, parent, inherited, false)
-		if opts.UseRecorded && len(jobPlan.Reactions) > 0 { // the operator has not chosen what to do about them
+		if opts.UseRecorded && len(jobPlan.Reactions) > 0 {
+			// Later steps of the ancestor have reacted to the failure, and UseRecorded does not say whether to
+			// keep or repeat them.
 			return nil, refuseHandled(parent.ID, child.Parent.Step)
 		}
 

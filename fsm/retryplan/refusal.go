@@ -43,7 +43,8 @@ type checker struct {
 	budget int // the number of children that may still be read
 }
 
-// check returns the outermost obstacle to plan. A parent that has reacted may have reversed more than its child.
+// check returns an obstacle to plan in its job or in a descendant, or nil. It reports the outermost one,
+// because a parent that has reacted to a failure may have reversed more work than its child has.
 func (c *checker) check(plan *JobPlan) *Refusal {
 	if plan.From == "" && hasSkippedStep(plan.Job) {
 		err := fact.RetrySkipsStep.Reject(plan.Job.ID, plan.Job.Error.Step)
@@ -101,7 +102,9 @@ func (c *checker) checkFailedChild(step *job.Step) *Refusal {
 	return nil
 }
 
-// checkChildren starts with the first child that failed, which is the most likely obstacle.
+// checkChildren returns an obstacle among the children of a step. No child may still be cleaning up. If
+// mustResume is set, each child that has not completed must also be able to continue. The check starts
+// with the first child that failed, which is the most likely obstacle, and wraps around.
 func (c *checker) checkChildren(parent job.ID, step *job.Step, mustResume bool) *Refusal {
 	for i := 0; i < step.Children.Stored && c.budget > 0; i++ {
 		c.budget--
@@ -111,7 +114,8 @@ func (c *checker) checkChildren(parent job.ID, step *job.Step, mustResume bool) 
 		}
 
 		child := c.src.Job(record.ID)
-		if child != nil && child.CleaningUp() { // it could reverse the work of its successor
+		if child != nil && child.CleaningUp() {
+			// The cleanup could reverse the work of the job that takes the child's place.
 			err := fact.ChildCleaningUp.Reject(child.ID, step.Name, parent)
 			return &Refusal{Job: parent, Step: step.Name, Err: err}
 		}
@@ -120,7 +124,8 @@ func (c *checker) checkChildren(parent job.ID, step *job.Step, mustResume bool) 
 		}
 
 		refusal := CheckChild(c.src, parent, step.Name, record)
-		if child != nil && !child.State.DeadLetter() { // after a cleanup, it would only be cancelled again
+		if child != nil && !child.State.DeadLetter() {
+			// Check the child's own steps instead. If it has run a cleanup, it would only be cancelled again.
 			refusal = c.check(Resume(c.src, child))
 		}
 		if refusal != nil {
@@ -167,7 +172,8 @@ func isFinal(r *model.Run) bool {
 	return wasTerminated || slices.ContainsFunc(r.Steps, isCompensation)
 }
 
-// hasSkippedStep reports whether j failed because of StepLedger.MustReach.
+// hasSkippedStep reports whether j failed because its handler did not reach the step that
+// StepLedger.MustReach names.
 func hasSkippedStep(j *model.Job) bool {
 	hasDiverged := j.Error != nil && j.Error.Kind == job.DivergedKind
 	return hasDiverged && j.Ledger != nil && j.Ledger.MustReach != "" && j.Ledger.MustReach == j.Error.Step

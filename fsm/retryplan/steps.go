@@ -65,11 +65,16 @@ func (p *JobPlan) Renumber(number int) int {
 }
 
 // planner decides the fates of one job's steps.
+//
+// Finished steps are numbered in the order in which they ended. A step's After field is the number of the
+// latest outcome that the handler had received when it began the step. The step may therefore be a
+// reaction to any outcome up to that number, for example to undo work after a failure.
 type planner struct {
 	*JobPlan
 	// cut is the number of the first outcome that From invalidates.
 	cut int
-	// unhandled is the number from which no failure has a reaction, whatever the later steps' After.
+	// unhandled is the number from which the handler reported that no step has reacted to a failure. It
+	// overrides After, because parallel branches begin new steps while a failure is still waiting.
 	unhandled int
 }
 
@@ -78,6 +83,7 @@ func (p *planner) mayHaveReaction(step *job.Step) bool {
 	return step.Number <= p.Reacted && step.Number < p.unhandled
 }
 
+// planJob plans the retry of one job. isRequested is false for an ancestor or a resumed child.
 func planJob(src Source, j *model.Job, opts Options, isRequested bool) *JobPlan {
 	p := planner{
 		JobPlan:   &JobPlan{Job: j, Options: opts, Chosen: isRequested && opts.Step() != ""},
@@ -106,7 +112,8 @@ func planJob(src Source, j *model.Job, opts Options, isRequested bool) *JobPlan 
 
 // planFinishedSteps fills Finished and Reactions. named is the result of namedStep.
 func (p *planner) planFinishedSteps(src Source, named *job.Step) {
-	// Reactions follow their causes, so a walk from the end knows them before it reaches a failure.
+	// Reactions follow their causes, so a walk from the end knows them before it reaches a failure. The walk
+	// ends at the first step before the named one that may have a reaction, since all earlier steps are kept.
 	for step := range model.StepsBackward(p.Job, src.Step) {
 		isPastNamed := named == nil || step.Number < named.Number
 		if p.mayHaveReaction(step) && isPastNamed && !p.UseRecorded {
@@ -143,7 +150,8 @@ func wasCancelledByHandler(step *job.Step) bool {
 	return step.Error != nil && step.Error.Kind == job.StepCancelledKind
 }
 
-// decide returns a step's fate. It can raise Reacted, so the order of calls matters.
+// decide returns a step's fate. A step that began before the cut raises Reacted, which protects the
+// failures that it may have reacted to. The steps must therefore be decided from last to first.
 func (p *planner) decide(step *job.Step) Change {
 	if step.After >= p.cut {
 		return Change{*step, Discard}

@@ -117,6 +117,8 @@ func OfJob(j *model.Job) Entry {
 	}
 
 	e.KeptUntil = record.KeptUntil(j)
+	// Such a job is ordered by its creation time, from which its idempotency key is timed. The class records
+	// how much later its other times are, so that the jobs of a group still expire in that order.
 	if e.KeptUntil != 0 || j.IdempotencyKey != "" {
 		e.At = j.CreatedAt
 		e.Class |= hoursBetween(e.At, e.Base)<<baseShift | hoursBetween(e.At, e.KeptUntil)<<keptShift
@@ -138,6 +140,7 @@ func OfRun(r *model.Run) Entry {
 	}
 
 	e := newEntry(r.ID, r.Namespace, state, r.FinishedAt, r.OwnRetention())
+	// A default retention period is only a minimum, so the rules still apply and may extend it.
 	if r.RetentionIsDefault {
 		e.Class |= hoursBetween(e.At, e.At.Add(r.Retention)) << keptShift
 	}
@@ -195,7 +198,10 @@ type Summary []Entry
 // Add adds a job to the summary.
 func (s *Summary) Add(j *model.Job) {
 	entry := OfJob(j)
-	if len(*s) > 0 && entry.finishedAt != 0 { // only the first entry has a finish time, so that the segment is listed once
+
+	// The size limit lists every entry that has a finish time, but must see the segment only once. The first
+	// entry therefore holds the earliest finish time of all jobs, and the other entries have none.
+	if len(*s) > 0 && entry.finishedAt != 0 {
 		first := &(*s)[0]
 		first.finishedAt = min(cmp.Or(first.finishedAt, entry.finishedAt), entry.finishedAt)
 		entry.finishedAt = 0

@@ -69,7 +69,8 @@ func (d *directory) load(ctx context.Context, db database.Queryer) error {
 	return d.loadChanges(ctx, db)
 }
 
-// loadChanges reads key_changes, which must have no gaps after the oldest bucket's last change.
+// loadChanges reads key_changes and adds each change to its bucket's pending list. Changes are numbered
+// consecutively. Those that every bucket includes may have been deleted, but any other gap is damage.
 func (d *directory) loadChanges(ctx context.Context, db database.Queryer) error {
 	oldest, newest := changeRange(d.buckets)
 	var changes block
@@ -148,6 +149,7 @@ func ForEach(ctx context.Context, db database.Queryer, f func(*Entry)) error {
 		}
 		rest = rest[1:]
 	}
+	// A new index has no rows for the query below to visit, but its only bucket may have pending changes.
 	if !dir.hasBucketRows() {
 		visitBucket()
 	}

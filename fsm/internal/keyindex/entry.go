@@ -106,6 +106,9 @@ func search(entries []Entry, key Digest) (int, bool) {
 }
 
 // upsert adds changes to entries in place, replacing entries with the same key. Both are sorted.
+//
+// It merges from the largest key down, so that it never overwrites an entry that it has yet to move. Each
+// replaced entry leaves one unused element between the unmerged and the merged part, which is cut out last.
 func upsert(entries, changes []Entry) []Entry {
 	unmerged := len(entries)
 	entries = append(entries, changes...)

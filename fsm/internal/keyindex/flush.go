@@ -94,6 +94,8 @@ func (x *Index) Write(tx *database.Tx) error {
 	return x.advanceRotation(&w, len(changes))
 }
 
+// advanceRotation rewrites the buckets that are due. Each change earns one unit of credit, and each bucket
+// costs an equal share of the rotation's length, which spreads the rewrites evenly over the flushes.
 func (x *Index) advanceRotation(w *writer, changeCount int) error {
 	rot := &x.rotation
 	rotationLength := x.rotationChanges()
@@ -121,6 +123,7 @@ func (x *Index) advanceRotation(w *writer, changeCount int) error {
 		return nil
 	}
 
+	// Delete the changes that every bucket now includes. The rewritten buckets include all of them.
 	oldestBefore, _ := changeRange(x.buckets[:rot.next])
 	oldestAfter, _ := changeRange(x.buckets[rot.next+rot.replacedCount:])
 	return w.tx.Exec(sqlTrimChanges, sqlInt(min(oldestBefore, oldestAfter, w.lastChange)))
@@ -138,6 +141,7 @@ func (x *Index) MarkFlushed() {
 		return
 	}
 
+	// The replacements were built with filters. Keep as many of those as the memory limit allows.
 	for i := range rot.replacedCount {
 		if x.buckets[rot.next+i].filter != nil {
 			x.filterCount--
@@ -166,7 +170,7 @@ type writer struct {
 // takeBuckets reads adjacent buckets, applies their pending changes and deletes their rows.
 func (w *writer) takeBuckets(group []bucket) error {
 	var row block
-	if group[0].lastChange == 0 { // see emptyDirectory
+	if group[0].lastChange == 0 { // the only bucket of a new index has no row yet
 		row.merge(group[0].pending)
 		w.entries = row.entries
 		return nil

@@ -46,6 +46,7 @@ func (r *requestIndex) add(key requestKey, row int64, now job.Duration) {
 	}
 
 	g := r.generations[n-1]
+	// Keep an eighth of the slots empty, because a probe ends only at an empty slot.
 	if g.usedSlots >= len(g.slots)/8*7 {
 		g.grow()
 	}

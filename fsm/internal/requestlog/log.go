@@ -182,7 +182,8 @@ func (l *Log) findStoredResults(results []storedResult, key requestKey, clock jo
 	return results, nil
 }
 
-// Add records the result of an item that was applied. Call it after ReplayOrReject has returned false.
+// Add records the result of an item that was applied. Call it after ReplayOrReject has returned false
+// for the same item, because Add uses the request's key and results that the lookup cached.
 func (l *Log) Add(item *command.Item, r *command.Result, now job.Time) {
 	result := storedResult{
 		key:             l.lastLookup.key,
@@ -232,7 +233,8 @@ func (l *Log) FinishEntry(index uint64, now job.Time) error {
 	return nil
 }
 
-// storedRowBytes cannot overflow, because the size of a log entry bounds that of doc.
+// storedRowBytes returns the size that a row counts toward the limit. The conversion cannot overflow,
+// because the size of a log entry bounds that of doc.
 func storedRowBytes(doc []byte) int32 {
 	return int32(len(doc) + record.ChecksumSize + sqliteRowOverhead)
 }

@@ -90,6 +90,8 @@ func (c *checker) checkRow(row database.RowScanner) error {
 		return err
 	}
 
+	// The tally carries a checksum of the derived values that it was written with. If the stored values still
+	// match, a visitor that accepts tallies can skip the costly decoding of the jobs.
 	if t := matchingTally(tallyBlock, derived); t != nil && c.visitor.Tally != nil {
 		c.visitor.Tally(t)
 		return nil

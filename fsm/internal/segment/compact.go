@@ -77,8 +77,8 @@ func (s *Store) Compact(tx *database.Tx, now job.Time, lastID job.ID, flushedJob
 		return err
 	}
 
-	const minRangeCost = 128 // scanning a range costs about as much as packing this many jobs
-	budget := 1<<idRangeBits + flushedJobs
+	const minRangeCost = 128               // scanning a range costs about as much as packing this many jobs
+	budget := 1<<idRangeBits + flushedJobs // in jobs; even an empty flush can compact one full range
 	for start, fragment := range s.fragmented {
 		fragment.dueAt = cmp.Or(fragment.dueAt, now.Add(compactionDelay))
 		hasWaited := now >= fragment.dueAt && start != RangeStart(lastID)
@@ -115,7 +115,8 @@ func (s *Store) compactRange(tx *database.Tx, start job.ID) (int, error) {
 
 	var replaced []PackedJob
 	for _, segment := range segmentsToMerge(smallSegments, docBytes(jobs)) {
-		if slices.ContainsFunc(segment, isUndecodable) { // rewriting the segment would stop the node
+		// Rewriting a segment decodes its jobs, and a failure would stop the node. Leave such a segment alone.
+		if slices.ContainsFunc(segment, isUndecodable) {
 			continue
 		}
 		replaced = append(replaced, segment[0])

@@ -57,7 +57,8 @@ func (p *PackedJob) Decode() (*model.Job, error) {
 }
 
 // ErrInvalidBlock is returned for jobs that cannot be decompressed although their segment's checksum matches.
-// It is not a record.DamageError, which discards the database, because after a restore every node has that segment.
+// It is not a record.DamageError, which would make the node discard its database. That would not help,
+// because after a restore from a backup every node has the same segment.
 var ErrInvalidBlock = errors.New("a block of completed jobs cannot be decompressed")
 
 func (b *compressedBlock) decompress() (err error) {
@@ -166,6 +167,8 @@ func (r *blockReader) readJobs(id job.ID) ([]PackedJob, error) {
 	jobs := make([]PackedJob, count)
 	var block *compressedBlock
 	for i := range jobs {
+		// The index does not record where blocks end. Like segmentBuilder.encode, start a new block once the
+		// current one has reached targetBlockBytes.
 		if block == nil || block.decompressedSize >= targetBlockBytes {
 			block = new(compressedBlock)
 			block.compressed, err = r.next()

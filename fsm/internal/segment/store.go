@@ -126,7 +126,8 @@ func readSegmentsOfJobs(tx *database.Tx, ids []job.ID) (segments [][]PackedJob, 
 	return segments, err
 }
 
-// readSegments returns the jobs of each segment that a query selects. The first argument is a job ID.
+// readSegments returns the jobs of each segment that a query selects. args[0] must be a job ID, because
+// the error message reports it.
 func readSegments(tx *database.Tx, query string, args ...int64) (segments [][]PackedJob, err error) {
 	err = tx.Query(query, args, func(row []driver.Value) error {
 		id, _ := row[0].(int64)

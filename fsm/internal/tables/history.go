@@ -55,10 +55,15 @@ type historyRow struct {
 	stats     record.HistoryStats
 }
 
-// The series do not count as resident rows, because they have their own limit, and users cannot delete them.
+// addHistoryTable adds the table of statistics. Its series do not count toward the resident bytes, because
+// they have their own limit, and users cannot delete them.
 func (s *Set) addHistoryTable() {
 	t := &HistoryTable{
-		Spec:  Spec{Name: "history", KeyColumns: "step, seq, namespace, type, queue, schedule", indexColumns: "activity"},
+		Spec: Spec{
+			Name:         "history",
+			KeyColumns:   "step, seq, namespace, type, queue, schedule",
+			indexColumns: "activity",
+		},
 		set:   s,
 		byKey: make(map[record.SeriesKey]*series),
 	}
@@ -92,7 +97,7 @@ func (t *HistoryTable) Advance(now job.Time) {
 		open := &periods.open[i]
 		start := record.StartOfStep(now, open.Step)
 		if open.seq > 0 && open.Start == start {
-			return
+			return // the coarser periods contain this one, so they stay open too
 		}
 
 		periods.openNext(open, record.HistoryPeriod{Start: start})

@@ -61,7 +61,9 @@ func (s *Set) addHistoryPeriodTable() {
 // Uptime returns the latest period in which the cluster was up.
 func (t *HistoryPeriodTable) Uptime() record.HistoryPeriod { return t.uptime.HistoryPeriod }
 
-// RecordUptime records that a leader committed an entry at the given time on its clock.
+// RecordUptime records that a leader committed an entry at the given time on its clock. It opens a new
+// period after an outage or a restore from a backup. Otherwise it extends the current period, but only
+// once per uptimePrecision unless the term has changed.
 func (t *HistoryPeriodTable) RecordUptime(now job.Time, term, restoreIndex uint64) {
 	uptime := &t.uptime
 	switch {

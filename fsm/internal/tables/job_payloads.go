@@ -20,6 +20,8 @@ const (
 	sqlFindPayload          = "SELECT job FROM job_payloads WHERE job BETWEEN ? AND ? LIMIT 1"
 	sqlDeleteUnusedPayloads = `DELETE FROM job_payloads WHERE job BETWEEN ? AND ?
 		AND NOT EXISTS (SELECT 1 FROM jobs WHERE id = job_payloads.job AND payload_at IS NOT NULL)`
+	// Selects a job's stored size, and the start of its document if it has finished. Only then can the
+	// document be compressed, in which case its header holds the uncompressed size.
 	sqlJobSize = `SELECT length(doc) + coalesce((SELECT length(payload) FROM job_payloads WHERE job = jobs.id), 0),
 		iif(state >= 5, substr(doc, 1, 32), NULL) FROM jobs WHERE id = ?`
 )
@@ -109,6 +111,7 @@ func deleteUnusedPayloads(tx *database.Tx, changes []jobChange) error {
 		return nil
 	}
 
+	// If the whole ID range has no separate payload, one query saves all the deletions below.
 	found := false
 	idRange := []int64{int64(changes[0].Key), int64(changes[len(changes)-1].Key)}
 	err := tx.Query(sqlFindPayload, idRange, func([]driver.Value) error {

@@ -78,6 +78,11 @@ func (b *jobInsertBuffer) prepare(tx *database.Tx, columns []string) (err error)
 	return err
 }
 
+// put stores a job as a row, which may stay buffered until insertBufferedRows. There are three forms:
+//   - An unfinished job keeps any large payload separately, so that updates do not rewrite it. So does a
+//     finished job whose payload would not compress.
+//   - A job that awaits packing stays uncompressed, because its segment will be compressed as a whole.
+//   - Any other job is compressed.
 func (w *jobWriter) put(j *model.Job) error {
 	record.BindJobColumns(w.scratchRow, j, nil)
 	buffer := &w.allColumnsInserter

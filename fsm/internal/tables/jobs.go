@@ -196,5 +196,6 @@ func (t *JobTable) removeOutdated(tx *database.Tx, changes []jobChange) error {
 	if err != nil || deletedRows == len(t.outdatedIDs) {
 		return err
 	}
+	// Some of the jobs had no row, so they may be in segments.
 	return t.segments.DeleteJobs(tx, t.outdatedIDs)
 }

@@ -17,9 +17,11 @@ import (
 const (
 	sqlDeleteDependencies = "DELETE FROM open_dependencies WHERE job BETWEEN ? AND ?"
 	sqlDeleteRunItems     = "DELETE FROM run_items WHERE run = ?"
-	sqlHoldChildRun       = "UPDATE expiry SET held = 2 WHERE kind = 2 AND id = ? AND +held = 0 AND (SELECT parent FROM runs WHERE runs.id = expiry.id) = ?"
-	sqlReleaseChildRuns   = "UPDATE expiry SET held = 0 WHERE kind = 2 AND +held = 2 AND id IN (SELECT id FROM runs WHERE parent = ?)"
-	sqlAddDeletedParent   = "INSERT OR IGNORE INTO deleted_parents (id) SELECT parent FROM runs WHERE parent = ? LIMIT 1"
+	// In the table expiry, kind 2 is expiry.Run. The value held = 2 marks a child run that is deleted with
+	// its parent, unless the parent is retried.
+	sqlHoldChildRun     = "UPDATE expiry SET held = 2 WHERE kind = 2 AND id = ? AND +held = 0 AND (SELECT parent FROM runs WHERE runs.id = expiry.id) = ?"
+	sqlReleaseChildRuns = "UPDATE expiry SET held = 0 WHERE kind = 2 AND +held = 2 AND id IN (SELECT id FROM runs WHERE parent = ?)"
+	sqlAddDeletedParent = "INSERT OR IGNORE INTO deleted_parents (id) SELECT parent FROM runs WHERE parent = ? LIMIT 1"
 )
 
 func indexReferences(tx *database.Tx, kind expiry.Kind, id job.ID, namespace string, row msgp.Marshaler) error {
@@ -138,7 +140,9 @@ func unindexRun(tx *database.Tx, change rowcache.Change[job.ID, model.Run]) (err
 			tx.Exec(sqlDeleteRunItems, int64(change.Key)),
 			expiry.DeleteReferences(tx, expiry.Run, change.Key, change.Key),
 		)
-	case wasFinished: // a retry can supersede the run's children
+	case wasFinished:
+		// The run may have been retried, which can replace its children. Release them all, and let
+		// holdChildRuns hold the current ones again once the run has finished.
 		return tx.Exec(sqlReleaseChildRuns, int64(change.Key))
 	}
 	return nil

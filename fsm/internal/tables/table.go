@@ -44,7 +44,8 @@ type storage[K comparable, V any] struct {
 func nameKey(k model.Key) []any  { return []any{string(k)} }
 func idKey[T ~int64](id T) []any { return []any{int64(id)} }
 
-// addCache adds a table whose rows are in a row cache.
+// addCache adds a table whose rows are in a row cache. If cfg.MaxRows is 0, no row is ever evicted, and
+// store.load must read them all at startup. Otherwise, a row that is not cached is read on demand.
 func addCache[K comparable, V any, P record.DocumentPtr[V]](
 	s *Set, store storage[K, V], cfg rowcache.Config[K, V],
 ) *rowcache.Table[K, V] {
@@ -115,7 +116,8 @@ func RowBytes[V any, P record.DocumentPtr[V]](row *V) int {
 	const overheadBytes, minAlertBytes = 200, 64 << 10
 	size := overheadBytes + P(row).Msgsize()
 	if _, ok := any(row).(*model.Alert); ok {
-		return max(size, minAlertBytes) // no quota may block an alert's state, so a large state is charged from the start
+		// An alert's state grows later, and no quota may block that. Charge for a large state from the start.
+		return max(size, minAlertBytes)
 	}
 	return size
 }

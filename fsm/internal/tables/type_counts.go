@@ -52,7 +52,8 @@ func (t *TypeCountTable) load(ctx context.Context) error {
 }
 
 // UpdateJobCounts adjusts the counts, given the old and new versions of a job. Either version may
-// be nil.
+// be nil. When a job enters a queue, UpdateJobCounts also sets next.ExcludedFromTypeCounts, so that later
+// changes subtract the job only if it was counted.
 func (t *TypeCountTable) UpdateJobCounts(old, next *model.Job, now job.Time) {
 	if next != nil && (old == nil || old.Queue != next.Queue) {
 		next.ExcludedFromTypeCounts = len(t.rows) >= MaxCountedTypes && t.rows[typeKeyOf(next)] == nil

@@ -37,9 +37,9 @@ const (
 	maxAuditDeletions = 128
 )
 
-// accessStreams starts the names of the streams that record changes to identities and new API tokens.
-// Their entries are not counted or evicted, so that an administrator cannot erase a grant by flooding
-// the log. Nobody else can make these changes at will.
+// accessStreams is the name prefix of the streams that record changes to identities and new API tokens.
+// Their entries are not counted or evicted, because an administrator could otherwise erase the record of
+// a grant by flooding the log. The exemption is safe because nobody else can make these changes at will.
 const accessStreams = "access"
 
 func isEvictable(stream model.Key) bool { return !strings.HasPrefix(string(stream), accessStreams+"/") }
@@ -47,12 +47,14 @@ func isEvictable(stream model.Key) bool { return !strings.HasPrefix(string(strea
 // append adds an entry to the audit log.
 func (a *AuditLog) append(e model.AuditEntry) { a.appendTo(e.Category, e) }
 
-// appendTo adds an entry to its owner's stream with the given prefix. Changes that do not fit continue
-// in further entries.
+// appendTo adds an entry to its owner's stream with the given prefix. Changes that do not fit in one
+// entry continue in further entries, whose Continues field is the ID of the first.
 func (a *AuditLog) appendTo(prefix string, e model.AuditEntry) {
 	owner := e.Identity
 	if len(e.RequestedBy) > 0 {
-		owner = e.RequestedBy[0] // so that a workflow's users cannot evict each other's entries
+		// A workflow acts as one identity for all of its users. Charge the entry to the user instead, so
+		// that users cannot evict each other's entries.
+		owner = e.RequestedBy[0]
 	}
 	for _, part := range splitChanges(e.Changes) {
 		e.Changes = part
@@ -158,7 +160,8 @@ func (a *AuditLog) RecordNewJob(j *model.Job, run *model.Run) {
 	a.recordJob("createPrivilegedJob", j, e)
 }
 
-// RecordScheduledJob records a new job of s. See startScheduledRun for requestedBy.
+// RecordScheduledJob records a new job of s. requestedBy is the identity that ran or backfilled the
+// schedule manually, or "" for a regular tick.
 func (a *AuditLog) RecordScheduledJob(j *model.Job, s *model.Schedule, requestedBy string) {
 	e := model.AuditEntry{Identity: j.CreatedBy, Subject: fact.AuditSchedule.Text(s.Name)}
 	e.AddRequesters(requestedBy, s.UpdatedBy)
@@ -190,7 +193,8 @@ func (a *AuditLog) recordJob(action string, j *model.Job, auditEntry model.Audit
 
 	origin := auditEntry.Subject
 	auditEntry.Subject = fact.AuditExecution.Text(j.AuditSubject(), origin, j.Requires)
-	if len(auditEntry.Subject) > job.MaxAuditTextBytes { // one long name must not hide the others
+	if len(auditEntry.Subject) > job.MaxAuditTextBytes {
+		// The subject will be truncated, so one long name could hide the others. Record each in full as well.
 		fields := auditFields{}
 		fields.add("request", model.Spec{Type: j.Type, Queue: j.Queue, Requires: j.Requires})
 		fields.add("request.origin", origin)
@@ -229,6 +233,7 @@ func (a *AuditLog) Prune(limit int64) {
 			break
 		}
 
+		// Finding the largest stream visits all of them, so evict about a sixteenth of it at once.
 		evictions := min(1+count/16, maxAuditDeletions)
 		state := a.accessState()
 		state.AuditEvictions += evictions
@@ -251,6 +256,8 @@ func (a *AuditLog) largestEvictableStream() (largest model.Key, count int64) {
 	return largest, count
 }
 
+// expire deletes the entries that are older than job.AuditRetention. It searches for them once per
+// auditExpiryInterval, or sooner if the clock was set back or the previous search left some behind.
 func (a *AuditLog) expire() {
 	if last := a.accessState().AuditExpiredAt; last <= a.Now && a.Now < last.Add(auditExpiryInterval) {
 		return
@@ -260,7 +267,7 @@ func (a *AuditLog) expire() {
 	names := entry.KeysWhere(a.streams, func(s *model.AuditStream) bool { return s.FirstTime < cutoff })
 	for budget := maxAuditDeletions; len(names) > 0; budget-- {
 		if budget == 0 {
-			return // continue after the next audit entry
+			return // AuditExpiredAt is unchanged, so the next call continues the work
 		}
 		rest := a.deleteOldest(names[0])
 		if rest.Count == 0 || rest.FirstTime >= cutoff {

@@ -180,7 +180,8 @@ func (a *AuditDescriber) addLimit(f auditFields, key string) {
 	})
 }
 
-// addChannel adds the host of the hidden URL, so that the log shows where messages go.
+// addChannel adds the fields of a channel. Its URL is hidden, because it may contain a credential. The
+// host is therefore added separately, without any user information, to show where messages go.
 func (a *AuditDescriber) addChannel(f auditFields, name string) {
 	spec := rowOrZero(a, a.tables.Channels, name).ChannelSpec
 	f.add("", spec)

@@ -68,6 +68,8 @@ func (f auditFields) addStruct(path string, v reflect.Value) {
 	}
 }
 
+// addSlice adds a slice. A byte slice is one hidden value. Structs get a path for each position, such as
+// "path.0", which keeps their fields together. Other elements, including role bindings, share one path.
 func (f auditFields) addSlice(path string, v reflect.Value) {
 	element := v.Type().Elem()
 	if element == reflect.TypeFor[byte]() && v.Len() > 0 {
@@ -117,7 +119,8 @@ func valuesExcept(values, others []string) (rest []string) {
 	return rest
 }
 
-// splitChanges divides changes among at least one entry. It never splits a value.
+// splitChanges divides changes into parts of about job.MaxAuditChangeBytes, one for each audit entry. It
+// always returns at least one part. A field's values may span parts, but a single value is never split.
 func splitChanges(changes []model.FieldChange) (parts [][]model.FieldChange) {
 	var part []model.FieldChange
 	size := 0

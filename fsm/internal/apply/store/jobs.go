@@ -195,7 +195,9 @@ func (a *Jobs) Store(old, next *model.Job) {
 // AwaitsLease reports whether j's attempt belongs to an agent that is gone.
 func (a *Jobs) AwaitsLease(j *model.Job) bool { return j.AwaitsLease(a.findAgent(j.AgentKey())) }
 
-// enforceHold delays a waiting job until its hold ends, whichever command made it ready.
+// enforceHold keeps a job from starting while the work of its last attempt may still be running, which is
+// called a hold. It delays a waiting job until the hold ends, whichever command made the job ready, and
+// clears a hold that has ended.
 func (a *Jobs) enforceHold(j *model.Job) {
 	switch {
 	case !j.IsHeld(a.Now):

@@ -26,9 +26,9 @@ func (a *Quotas) commands() []entry.Handler {
 }
 
 // The state machine enforces the quotas on pending jobs, runs, submissions, stored bytes and agents.
-// They reject only new work. What accepted work leads to, such as a step's job, a batch's callback or
-// a job's retry, counts toward the usage. Only CheckDetachedRun and the ceilings of storageClass
-// limit it.
+// They reject only new work. Work that follows from accepted work, such as a step's job, a batch's
+// callback or a job's retry, counts toward the usage but is normally not rejected. The only exceptions
+// are CheckDetachedRun and the ceilings of storageClass.
 //
 // The other two quotas depend on a node's memory. See Machine.CheckResidentMemory and
 // httpapi/internal/rest/long_requests.go.
@@ -105,7 +105,8 @@ func (a *Quotas) CheckDetachStep() *job.Error {
 }
 
 // AdmitRunMessage rejects a client's message that exceeds a quota. A retry counts as a new run,
-// unless it finishes a rollback. It must be the command's last check.
+// unless it finishes a rollback. Call AdmitRunMessage after the command's other checks, because it
+// charges an admitted retry to the submission rate.
 func (a *Quotas) AdmitRunMessage(run *model.Run, message *model.RunMessage) *job.Error {
 	switch message.Kind {
 	case model.RunRetry:

@@ -22,6 +22,8 @@ func (a *resultRecorder) commands() []entry.Handler {
 	return []entry.Handler{entry.NoResult(a.checkpointResults)}
 }
 
+// checkpointResults replaces the counts that the leader has summarized with its new summary. It ignores
+// the command if the log no longer has the version on which the summary is based.
 func (a *resultRecorder) checkpointResults(c *command.CheckpointResults) *job.Error {
 	if !a.rows.HasVersion(a.Namespace, c.Subject, c.ExpectedVersion) {
 		return nil
@@ -49,7 +51,8 @@ func (a *resultRecorder) addJobFailure(j *model.Job, result record.Result, patte
 	a.add(j.Namespace, j.ResultSubject(), result, j.ID, fact.OfFailure(err))
 }
 
-// wasRetriedManually reports whether j has failed attempts from before a manual retry.
+// wasRetriedManually reports whether j has failed attempts from before a manual retry. Such a retry
+// resets j.Failures, but keeps the attempts.
 func wasRetriedManually(j *model.Job) bool { return countFailedAttempts(j) > j.Failures }
 
 // countFailedAttempts includes the attempts before a manual retry, which resets j.Failures. It leaves
@@ -104,7 +107,8 @@ func (a *resultRecorder) recordJob(old, j *model.Job) {
 	}
 }
 
-// RecordRun counts a run that has finished, unless it is an iteration of a loop.
+// RecordRun counts a run that has just finished. It skips the iterations of loops, the runs that were
+// cancelled or asked to roll back, and the runs of deleted namespaces.
 func (a *resultRecorder) RecordRun(old, run *model.Run) {
 	wasOpen := old == nil || IsOpenRun(old)
 	if run == nil || !wasOpen || IsOpenRun(run) {

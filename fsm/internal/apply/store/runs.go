@@ -28,7 +28,8 @@ type Runs struct {
 // Find returns a run, or nil if it does not exist.
 func (a *Runs) Find(id job.ID) *model.Run { return entry.Must(a.Read(id)) }
 
-// Cached returns a run if it is in memory, and otherwise nil. Replicas differ, so fall back on Find.
+// Cached returns a run if it is in memory, and otherwise nil. Each replica caches different runs, so the
+// caller must fall back on Find to get the same result everywhere.
 func (a *Runs) Cached(id job.ID) *model.Run { return a.rows.Row(id) }
 
 // Read is like Find, but returns read errors. It is for the functions that also run outside apply.
