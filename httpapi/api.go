@@ -177,6 +177,8 @@ func New(cfg Config) *API {
 	a.restServer.Quotas = cfg.Machine.Quotas
 	a.metrics = newMetrics(cfg.MetricsRegisterer, func() float64 { return float64(a.restServer.LongRequestCount()) })
 
+	// The handlers need openAPIDocument, and the document describes their resources. It is built on first
+	// use, by which time resources has been set.
 	var resources []rest.Resource
 	a.openAPIDocument = cfg.OpenAPIDocument
 	if a.openAPIDocument == nil {

@@ -82,7 +82,7 @@ func (*responseBuffer) WriteHeader(int)     {}
 // exchangeAs starts an internal request with the caller's current roles, which an earlier internal
 // request may have changed. The state machine checks the token and the roles again for each command.
 func (a *API) exchangeAs(ctx context.Context, caller *rest.Exchange, w http.ResponseWriter) *rest.Exchange {
-	// The caller has reserved the memory.
+	// The internal request gets a server without a memory limit, because the caller has reserved the memory.
 	x := rest.NewServer(rest.MemoryBudget{HeapNearLimit: caller.HeapNearLimit}, a.log).NewExchange(w, caller.Request)
 	x.Principal = caller.Principal
 	x.TokenGrant = caller.TokenGrant

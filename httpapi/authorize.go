@@ -50,6 +50,7 @@ func (a *API) needsCurrentTokens(x *rest.Exchange) bool {
 	case ignoresCredentials(x.Request):
 		return false
 	case x.TokenGrant == nil || x.TokenGrant.Credential == "":
+		// The request has no stored token. If its token is unknown, another node may have just created it.
 		return x.AuthError == auth.ErrUnknownToken //nolint:errorlint // errors.Is would match every error with the same code
 	case x.Request.Method != http.MethodGet && strings.HasPrefix(x.Request.URL.Path, "/v1/cluster/"):
 		return true // these actions have no command with which the state machine could check the token
@@ -58,7 +59,9 @@ func (a *API) needsCurrentTokens(x *rest.Exchange) bool {
 	select {
 	case <-a.caughtUp:
 		return false
-	default: // the token may have been revoked while this node was down, but monitoring must work without a leader
+	default:
+		// The node has not caught up since it started, so the token may have been revoked while it was down.
+		// Paths outside /v1/ are exempt, because monitoring must work without a leader.
 		return a.caughtUp != nil && strings.HasPrefix(x.Request.URL.Path, "/v1/")
 	}
 }
@@ -76,6 +79,10 @@ func (a *API) authenticate(x *rest.Exchange) error {
 
 // authorize resolves the request's namespace, parses its path and checks the route's permission.
 // A client without the permission cannot find out whether the namespace exists.
+//
+// A client may have the permission for the whole namespace, or only for some queues, types or workflows,
+// which is called a narrowed role. Such a role is accepted only if the route has a checkTarget, which then
+// decides about the resource that the request names.
 func (a *API) authorize(x *rest.Exchange, checkTarget targetCheck) (err error) {
 	rt := x.Route
 	if !rt.Namespaced {
@@ -88,10 +95,10 @@ func (a *API) authorize(x *rest.Exchange, checkTarget targetCheck) (err error) {
 	}
 	x.Query.Namespace = x.Namespace
 
-	principal, whole := x.Principal, access.Target{Namespace: x.Namespace}
+	principal, wholeNamespace := x.Principal, access.Target{Namespace: x.Namespace}
 	isApply := rt.OperationID == "applyResources" // its handler limits a viewer to dry runs
-	allowed := principal.Can(rt.Permission, whole) || (isApply && principal.Can(access.View, whole))
-	isDenied := !allowed && (checkTarget == nil || !principal.CanInPartOf(rt.Permission, x.Namespace))
+	allowedEverywhere := principal.Can(rt.Permission, wholeNamespace) || (isApply && principal.Can(access.View, wholeNamespace))
+	isDenied := !allowedEverywhere && (checkTarget == nil || !principal.CanInPartOf(rt.Permission, x.Namespace))
 	if isDenied {
 		return deniedInNamespace(x)
 	}
@@ -105,8 +112,8 @@ func (a *API) authorize(x *rest.Exchange, checkTarget targetCheck) (err error) {
 
 	// A permission for the whole namespace needs no further check, except for Submit. A client that has
 	// Submit but not Operate may act only on its own jobs, runs and batches.
-	onlyOwn := rt.Permission == access.Submit && !principal.Can(access.Operate, whole)
-	needsTargetCheck := checkTarget != nil && (!allowed || onlyOwn)
+	onlyOwn := rt.Permission == access.Submit && !principal.Can(access.Operate, wholeNamespace)
+	needsTargetCheck := checkTarget != nil && (!allowedEverywhere || onlyOwn)
 	if !needsTargetCheck {
 		return nil
 	}

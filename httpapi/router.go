@@ -100,7 +100,8 @@ func (a *API) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// hasTooManyHTTP2Requests applies MemoryBudget.MaxRequests. Unauthenticated requests leave a quarter of it.
+// hasTooManyHTTP2Requests reports whether the requests in flight exceed MemoryBudget.MaxRequests.
+// Unauthenticated requests may use only three quarters of it, so that they cannot lock out other clients.
 func (a *API) hasTooManyHTTP2Requests(x *rest.Exchange) bool {
 	limit := a.restServer.MemoryBudget.MaxRequests
 	if x.AuthError != nil || isWatch(x.Request) {

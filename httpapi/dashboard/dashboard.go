@@ -194,6 +194,7 @@ func acceptsGzip(header string) bool {
 		name, weight, _ := strings.Cut(encoding, ";")
 		if strings.TrimSpace(name) == "gzip" {
 			weight = strings.ReplaceAll(weight, " ", "")
+			// A weight of zero, written as "q=0" or "q=0.000", refuses the encoding.
 			isZero := weight != "" && strings.Trim(strings.TrimPrefix(weight, "q="), "0.") == ""
 			return !isZero
 		}
