@@ -54,13 +54,18 @@ func (rd *Reader) UnreferencedArtifacts(ctx context.Context, candidates map[mode
 	for _, key := range slices.Sorted(maps.Keys(scan.unreferenced)) {
 		namespace, digest := key.Split()
 		isUnreferenced := func() bool { return scan.unreferenced[key] }
-		err := scan.scanReferrers(ctx, expiry.ReferenceHash(namespace, digest), isUnreferenced)
-		if err == nil && isUnreferenced() && !searchedNamespaces[namespace] {
-			searchedNamespaces[namespace] = true
-			anyUnreferenced := func() bool { return len(scan.unreferenced) > 0 }
-			err = scan.scanReferrers(ctx, expiry.ReferenceHash(namespace, expiry.AnyDigest), anyUnreferenced)
+		if err := scan.scanReferrers(ctx, expiry.ReferenceHash(namespace, digest), isUnreferenced); err != nil {
+			return nil, err
 		}
-		if err != nil {
+		if !isUnreferenced() || searchedNamespaces[namespace] {
+			continue
+		}
+
+		// A row with too many digests is indexed only under AnyDigest. Reading such rows marks all of their
+		// references, so once per namespace is enough.
+		searchedNamespaces[namespace] = true
+		anyUnreferenced := func() bool { return len(scan.unreferenced) > 0 }
+		if err := scan.scanReferrers(ctx, expiry.ReferenceHash(namespace, expiry.AnyDigest), anyUnreferenced); err != nil {
 			return nil, err
 		}
 	}

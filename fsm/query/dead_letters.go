@@ -67,7 +67,9 @@ func (rd *Reader) DeadLetterGroups(
 		return &grouper.DeadLetterSummary, nil
 	}
 
-	if len(filter.States) == 1 || !rd.tryGroupFromCounters(&filter, grouper) {
+	// The counters combine both dead-letter states, so they cannot answer a filter for only one.
+	usedCounters := len(filter.States) > 1 && rd.tryGroupFromCounters(&filter, grouper)
+	if !usedCounters {
 		if err := rd.groupDeadLettersByScan(ctx, &filter, grouper, timeout); err != nil {
 			return nil, err
 		}

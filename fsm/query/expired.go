@@ -346,8 +346,14 @@ func (rd *Reader) eachOfDeletedNamespaces(ctx context.Context, index namespaceIn
 			return err
 		}
 
+		if !rd.inDeletedNamespace(namespace, id) {
+			continue
+		}
+
+		// A new namespace may have the same name. Its rows have higher IDs, so stop at the first page that
+		// ends with one.
 		var after job.ID
-		for more := rd.inDeletedNamespace(namespace, id); more; {
+		for more := true; more; {
 			page, err := rd.rowSizes(ctx, index.rows, major, minor, after, expiryPageSize)
 			if err != nil {
 				return err

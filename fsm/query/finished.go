@@ -150,18 +150,26 @@ func (rd *Reader) describeFinishedJobs(ctx context.Context, jobs []*model.Job) (
 			continue
 		}
 
-		bytes := record.StoredJobSize(j)
-		for i := range j.Attempts {
-			if !j.Attempts[i].HasLog || record.HasInlineLog(j, i) {
-				continue
-			}
-			log, err := rd.live.Tables.LogHeads.Get(ctx, record.AttemptKey{Job: j.ID, Fence: j.Attempts[i].Fence})
-			if err != nil {
-				return Finished{}, err
-			}
-			bytes += record.StoredLogSize(log)
+		logBytes, err := rd.separateLogBytes(ctx, j)
+		if err != nil {
+			return Finished{}, err
 		}
-		work.Jobs = append(work.Jobs, FinishedJob{j, bytes})
+		work.Jobs = append(work.Jobs, FinishedJob{Job: j, Bytes: record.StoredJobSize(j) + logBytes})
 	}
 	return work, nil
+}
+
+// separateLogBytes returns the size of the logs that are stored outside j's row.
+func (rd *Reader) separateLogBytes(ctx context.Context, j *model.Job) (bytes int64, _ error) {
+	for i := range j.Attempts {
+		if !j.Attempts[i].HasLog || record.HasInlineLog(j, i) {
+			continue
+		}
+		log, err := rd.live.Tables.LogHeads.Get(ctx, record.AttemptKey{Job: j.ID, Fence: j.Attempts[i].Fence})
+		if err != nil {
+			return 0, err
+		}
+		bytes += record.StoredLogSize(log)
+	}
+	return bytes, nil
 }

@@ -93,19 +93,26 @@ func (rd *Reader) History(ctx context.Context, q *HistoryQuery) (*History, error
 	if err := rd.inReadTx(ctx, func(tx database.Queryer) error { return scan.read(ctx, tx) }); err != nil {
 		return nil, cmp.Or(context.Cause(ctx), err)
 	}
-	if q.GroupBy == "" || scan.remainder.Total.Activity()+scan.remainder.Previous.Activity() > 0 {
-		scan.Series = append(scan.Series, scan.remainder)
+	scan.finish()
+	return &scan.History, nil
+}
+
+// finish adds the series of the remaining jobs, and works out which times the history covers.
+func (s *historyScan) finish() {
+	q := s.query
+	if q.GroupBy == "" || s.remainder.Total.Activity()+s.remainder.Previous.Activity() > 0 {
+		s.Series = append(s.Series, s.remainder)
 	}
 
-	scan.Gaps = scan.covered.gaps(TimeRange{scan.Since, min(scan.Until, q.Now)})
-	if q.Compare && scan.covered.overlaps(scan.previous()) {
-		scan.HasPrevious = true
+	// A time without rows still has data, namely zero, if the cluster was up.
+	s.Gaps = s.covered.gaps(TimeRange{s.Since, min(s.Until, q.Now)})
+	if q.Compare && s.covered.overlaps(s.previous()) {
+		s.HasPrevious = true
 	}
-	for i := range scan.HasData {
-		start := scan.Since.Add(job.Duration(i) * scan.Step)
-		scan.HasData[i] = scan.HasData[i] || scan.covered.overlaps(TimeRange{start, start.Add(scan.Step)})
+	for i := range s.HasData {
+		start := s.Since.Add(job.Duration(i) * s.Step)
+		s.HasData[i] = s.HasData[i] || s.covered.overlaps(TimeRange{start, start.Add(s.Step)})
 	}
-	return &scan.History, nil
 }
 
 // historyScan holds the state of one call to History.

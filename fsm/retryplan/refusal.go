@@ -52,11 +52,11 @@ func (c *checker) check(plan *JobPlan) *Refusal {
 	}
 
 	if cause := c.failedStep(plan); cause != nil && plan.From == "" {
-		if !plan.Removes(cause.Name) && model.DeliveredCancellation(cause) {
-			err := fact.RetryCancelledAgain.Reject(plan.Job.ID, cause.Name)
-			return refuseUnlessFrom(plan.Job.ID, cause.Name, err)
-		}
-		if !plan.Removes(cause.Name) {
+		if !plan.Removes(cause.Name) { // the handler would receive the same failure again
+			if model.DeliveredCancellation(cause) {
+				err := fact.RetryCancelledAgain.Reject(plan.Job.ID, cause.Name)
+				return refuseUnlessFrom(plan.Job.ID, cause.Name, err)
+			}
 			return refuseHandled(plan.Job.ID, cause.Name)
 		}
 		if refusal := c.checkFailedChild(cause); refusal != nil {
@@ -153,8 +153,8 @@ func CheckChild(src Source, parent job.ID, step string, child *job.Child) *Refus
 	switch {
 	case run == nil:
 		refusal.Err = fact.ChildDeleted.Reject(child.ID, step, parent)
-	case child.State.Terminal() && !run.State.Ended(), run.State == job.RunCompleted, run.HasUnprocessedRetry():
-		return nil // an operator has resumed it
+	case isResumed(child, run):
+		return nil
 	case isFinal(run):
 		refusal.Err = fact.ChildRunFinal.Reject(child.ID, step, parent)
 	default:
@@ -163,6 +163,12 @@ func CheckChild(src Source, parent job.ID, step string, child *job.Child) *Refus
 	}
 	refusal.Err.Job = parent
 	return refusal
+}
+
+// isResumed reports whether an operator has already retried the run of a child.
+func isResumed(child *job.Child, run *model.Run) bool {
+	isRunningAgain := child.State.Terminal() && !run.State.Ended()
+	return isRunningAgain || run.State == job.RunCompleted || run.HasUnprocessedRetry()
 }
 
 // isFinal reports whether r was terminated or has started a rollback, so that no retry can complete it.

@@ -81,7 +81,8 @@ func (d *directory) loadChanges(ctx context.Context, db database.Queryer) error 
 		}
 
 		previousChange := changes.lastChange - uint64(len(changes.entries))
-		if lastChangeColumn != sqlInt(changes.lastChange) || previousChange > max(oldest, d.lastChange) {
+		followsGap := previousChange > max(oldest, d.lastChange)
+		if lastChangeColumn != sqlInt(changes.lastChange) || followsGap {
 			return errMissingChanges
 		}
 		d.addPending(&changes)

@@ -46,8 +46,7 @@ type storedResult struct {
 
 // isJobOnlyResult reports whether a result contains only the ID of a new job.
 func isJobOnlyResult(r *command.Result) bool {
-	switch {
-	case r.Err != nil, r.Existing, r.Replayed, r.DedupOutcome != 0, len(r.Jobs)+len(r.Duplicates) > 0:
+	if r.Err != nil || r.Existing || r.Replayed || r.DedupOutcome != 0 || len(r.Jobs)+len(r.Duplicates) > 0 {
 		return false
 	}
 	return r.AffectedCount == 0 && r.LastLogLineSeq == 0 && r.EventPosition == 0

@@ -50,7 +50,9 @@ func (r *requestIndex) add(key requestKey, row int64, now job.Duration) {
 	if g.usedSlots >= len(g.slots)/8*7 {
 		g.grow()
 	}
-	g.put(uint64(key.hash())<<32 | uint64(row-g.firstLogIndex+1)) // rows only grow
+
+	rowOffset := uint64(row - g.firstLogIndex + 1) // positive, because rows are added in log order
+	g.put(uint64(key.hash())<<32 | rowOffset)
 	g.usedSlots++
 	g.lastLogIndex = row
 }

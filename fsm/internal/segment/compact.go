@@ -163,8 +163,11 @@ func takePackableRows(tx *database.Tx, start job.ID) (jobs []PackedJob, err erro
 		id, _ := row[0].(int64)
 		sealed, _ := row[1].([]byte)
 		doc, err := record.VerifyChecksum(sealed)
-		if err != nil || record.IsFrame(doc) { // only rows that cannot be packed are compressed
+		if err != nil {
 			return err
+		}
+		if record.IsFrame(doc) {
+			return nil // the row is compressed, which happens only to rows that cannot be packed
 		}
 
 		packed := packedFromDoc(job.ID(id), doc)

@@ -88,7 +88,8 @@ func (s *Set) addHistoryTable() {
 func (t *HistoryTable) Advance(now job.Time) {
 	periods := t.set.HistoryPeriods
 	minute := &periods.open[0]
-	if minute.seq > 0 && now < minute.Start.Add(minute.Step) && now >= minute.Start.Add(-record.MaxHistoryClockSkew) {
+	isInOpenMinute := now < minute.Start.Add(minute.Step) && now >= minute.Start.Add(-record.MaxHistoryClockSkew)
+	if minute.seq > 0 && isInOpenMinute {
 		return
 	}
 

@@ -32,13 +32,11 @@ func (s *Set) addQueueTable() {
 		},
 	}
 
-	s.Queues = &QueueTable{
-		set: s,
-		counters: addCounters(s, store, func(key model.Key, n int) {
-			namespace, _ := key.Split()
-			s.Usage(namespace).ResidentBytes.Add(int64(n) * counterRowBytes)
-		}),
+	chargeNamespace := func(key model.Key, addedRows int) {
+		namespace, _ := key.Split()
+		s.Usage(namespace).ResidentBytes.Add(int64(addedRows) * counterRowBytes)
 	}
+	s.Queues = &QueueTable{set: s, counters: addCounters(s, store, chargeNamespace)}
 }
 
 // EmptyQueue returns a queue with only its namespace and name set.

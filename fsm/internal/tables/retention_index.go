@@ -32,7 +32,8 @@ func indexReferences(tx *database.Tx, kind expiry.Kind, id job.ID, namespace str
 	return expiry.AddReferences(tx, kind, id, namespace, doc)
 }
 
-// indexJobs indexes the references of finished jobs. It is fastest if the changes are sorted by ID.
+// indexJobs updates the artifact references and open dependencies of the changed jobs, and deletes the
+// steps of deleted and trimmed jobs. It is fastest if the changes are sorted by ID.
 func indexJobs(tx *database.Tx, changes []jobChange) (err error) {
 	var view expiry.ReferenceView
 	for i := 0; i < len(changes) && err == nil; i++ {
@@ -43,12 +44,7 @@ func indexJobs(tx *database.Tx, changes []jobChange) (err error) {
 			for i+1 < len(changes) && changes[i+1].Row == nil && changes[i+1].Key == changes[i].Key+1 {
 				i++
 			}
-			first, last := change.Key, changes[i].Key
-			err = errors.Join(
-				expiry.DeleteReferences(tx, expiry.Job, first, last),
-				tx.Exec(sqlDeleteDependencies, int64(first), int64(last)),
-				deleteStepRows(tx, first, last),
-			)
+			err = unindexDeletedJobs(tx, change.Key, changes[i].Key)
 		case change.Row.State.Terminal():
 			err = errors.Join(
 				replaceJobReferences(tx, view.Of(change.Row), change.MayExistOnDisk),
@@ -62,6 +58,14 @@ func indexJobs(tx *database.Tx, changes []jobChange) (err error) {
 		}
 	}
 	return err
+}
+
+func unindexDeletedJobs(tx *database.Tx, first, last job.ID) error {
+	return errors.Join(
+		expiry.DeleteReferences(tx, expiry.Job, first, last),
+		tx.Exec(sqlDeleteDependencies, int64(first), int64(last)),
+		deleteStepRows(tx, first, last),
+	)
 }
 
 // replaceJobReferences indexes a finished job. It removes the entries of earlier versions, which

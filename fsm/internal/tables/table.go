@@ -126,7 +126,8 @@ func RowBytes[V any, P record.DocumentPtr[V]](row *V) int {
 // so it must be the same on all nodes.
 func OperationSize(o *model.Operation) int {
 	textBytes := len(o.Filter) + len(o.Reason) + len(o.Error) + len(o.Set.Payload) + len(o.Set.PayloadBytes)
-	return 500 + textBytes + 8*len(o.JobsToRevisit) + 300*len(o.Errors)
+	const baseBytes, idBytes, errorBytes = 500, 8, 300
+	return baseBytes + textBytes + idBytes*len(o.JobsToRevisit) + errorBytes*len(o.Errors)
 }
 
 // writeChanges inserts, replaces or deletes one row for each change.

@@ -28,11 +28,13 @@ const (
 
 func (s *Set) addTypeCountTable() {
 	t := &TypeCountTable{set: s}
-	t.counters = addCounters(s, storage[record.QueueTypeKey, record.JobTypeCounts]{
+	store := storage[record.QueueTypeKey, record.JobTypeCounts]{
 		Spec: Spec{Name: "type_counts", KeyColumns: "queue, type"},
 		load: t.load,
 		key:  func(k record.QueueTypeKey) []any { return []any{string(k.Queue), k.Type} },
-	}, func(record.QueueTypeKey, int) {})
+	}
+	ignoreResize := func(record.QueueTypeKey, int) {}
+	t.counters = addCounters(s, store, ignoreResize)
 	s.TypeCounts = t
 }
 

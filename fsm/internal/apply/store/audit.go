@@ -259,7 +259,8 @@ func (a *AuditLog) largestEvictableStream() (largest model.Key, count int64) {
 // expire deletes the entries that are older than job.AuditRetention. It searches for them once per
 // auditExpiryInterval, or sooner if the clock was set back or the previous search left some behind.
 func (a *AuditLog) expire() {
-	if last := a.accessState().AuditExpiredAt; last <= a.Now && a.Now < last.Add(auditExpiryInterval) {
+	lastSearch := a.accessState().AuditExpiredAt
+	if lastSearch <= a.Now && a.Now < lastSearch.Add(auditExpiryInterval) {
 		return
 	}
 

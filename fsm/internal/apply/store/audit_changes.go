@@ -158,7 +158,8 @@ func (a *AuditDescriber) addWorkflow(f auditFields, name string) {
 	if workflow == nil {
 		return
 	}
-	if version := entry.Load(a.tables.WorkflowVersions.Get, model.WorkflowVersionKey(workflow.Key(), workflow.Version)); version != nil {
+	versionKey := model.WorkflowVersionKey(workflow.Key(), workflow.Version)
+	if version := entry.Load(a.tables.WorkflowVersions.Get, versionKey); version != nil {
 		f.add("version", version.Version)
 		f.add("run_as", version.RunAs)
 		f.add("source", version.Source)

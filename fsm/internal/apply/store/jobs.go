@@ -216,8 +216,11 @@ func (a *Jobs) Put(old, next *model.Job) {
 		recordFailure(old, next)
 	}
 
-	a.storedBytes.Add(j.Namespace, -record.StoredJobSize(old), old != nil && !old.State.Terminal())
-	a.storedBytes.Add(j.Namespace, record.StoredJobSize(next), next != nil && !next.State.Terminal())
+	wasLive := old != nil && !old.State.Terminal()
+	isLive := next != nil && !next.State.Terminal()
+	a.storedBytes.Add(j.Namespace, -record.StoredJobSize(old), wasLive)
+	a.storedBytes.Add(j.Namespace, record.StoredJobSize(next), isLive)
+
 	switch {
 	case old == nil:
 		a.rows.Insert(j.ID, j)

@@ -97,7 +97,8 @@ func (a *Quotas) Check(namespace string, jobs, runs int) *job.Error {
 // jobs and unfinished runs do not apply, because the waiting jobs and their ancestors could fill them forever.
 func (a *Quotas) CheckDetachStep() *job.Error {
 	if quota := a.Catalog.Quota(a.Namespace); quota != nil {
-		if used, limit := quota.RecentSubmissions(a.Now), quota.Limits.SubmissionsPerMinute; limit > 0 && used >= limit {
+		used, limit := quota.RecentSubmissions(a.Now), quota.Limits.SubmissionsPerMinute
+		if limit > 0 && used >= limit {
 			return fact.QuotaExceeded.Reject(job.QuotaSubmissionsPerMinute, a.Namespace, used, limit)
 		}
 	}
