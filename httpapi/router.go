@@ -134,22 +134,32 @@ func (a *API) registerRoutes(routes []rest.Route) {
 
 		a.handle(rt.Pattern, func(x *rest.Exchange) error {
 			x.Route = rt
-			err := a.admit(x, queryNames)
-			if err == nil {
-				err = a.authorize(x, checkTarget)
-			}
-			if err == nil && rt.IsRead() {
-				err = a.backend.AwaitMinIndex(x)
-			}
-			if err == nil && buildsPage {
-				err = x.StartPage()
-			}
-			if err == nil {
-				err = rt.Serve(x)
-			}
-			return x.NameMissingResource(err)
+			return x.NameMissingResource(a.serveRoute(x, queryNames, checkTarget, buildsPage))
 		})
 	}
+}
+
+// serveRoute admits and authorizes a request, and then passes it to the handler of x.Route.
+func (a *API) serveRoute(x *rest.Exchange, queryNames []string, checkTarget targetCheck, buildsPage bool) error {
+	rt := x.Route
+	if err := a.admit(x, queryNames); err != nil {
+		return err
+	}
+	if err := a.authorize(x, checkTarget); err != nil {
+		return err
+	}
+
+	if rt.IsRead() {
+		if err := a.backend.AwaitMinIndex(x); err != nil {
+			return err
+		}
+	}
+	if buildsPage {
+		if err := x.StartPage(); err != nil {
+			return err
+		}
+	}
+	return rt.Serve(x)
 }
 
 // unmatchedRouteError returns the error for a request that matches no route: 405 if the path exists
@@ -255,7 +265,8 @@ func statusAttr(s int) slog.Attr { return slog.Int("status", s) }
 func (a *API) handle(pattern string, serve func(*rest.Exchange) error) {
 	a.mux.HandleFunc(pattern, func(rw http.ResponseWriter, _ *http.Request) {
 		x, _ := rw.(*rest.Exchange) // ServeHTTP passed it to the mux
-		defer x.KeepAliveIfPreferred()()
+		stopKeepAlive := x.KeepAliveIfPreferred()
+		defer stopKeepAlive()
 
 		err := serve(x)
 		if err == nil {
@@ -263,9 +274,10 @@ func (a *API) handle(pattern string, serve func(*rest.Exchange) error) {
 		}
 
 		err = backend.DistrustIfStale(x, err)
-		if !isWatch(x.Request) || !askToReconnect(x, err) {
-			x.WriteError(err)
+		if isWatch(x.Request) && askToReconnect(x, err) {
+			return
 		}
+		x.WriteError(err)
 	})
 }
 
@@ -298,8 +310,11 @@ func (a *API) admit(x *rest.Exchange, queryNames []string) (err error) {
 		}
 	}
 
-	if err := rt.CheckIdempotencyKey(x.Request); err != nil || !rt.IsRead() {
+	if err := rt.CheckIdempotencyKey(x.Request); err != nil {
 		return err
+	}
+	if !rt.IsRead() {
+		return nil
 	}
 
 	if rt.Tag == "events" || rt.Tag == "audit" {
