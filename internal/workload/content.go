@@ -31,7 +31,7 @@ func Payload() []byte { return New(rand.Uint64()).JSON(PayloadBytes) }
 // fillText fills b with random characters that need no escaping in JSON.
 func (g *Generator) fillText(b []byte) {
 	const alphabet = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_"
-	// For speed, each random number yields eight characters.
+	// For speed, each random number yields eight characters: the low six bits of each of its bytes index the alphabet.
 	for ; len(b) >= 8; b = b[8:] {
 		n := g.source.Uint64()
 		binary.LittleEndian.PutUint64(b, uint64(alphabet[n&63])|uint64(alphabet[n>>8&63])<<8|
@@ -62,7 +62,7 @@ func (g *Generator) NumberedJSON(size, digits int, number int64) []byte {
 
 // Number returns the number in a payload that NumberedJSON made.
 func Number(payload []byte, digits int) (int64, error) {
-	if len(payload) < digits+2 {
+	if len(payload) < digits+2 { // two for the quotes
 		return 0, io.ErrUnexpectedEOF
 	}
 	return strconv.ParseInt(string(payload[1:1+digits]), 10, 64)
@@ -84,7 +84,7 @@ func (g *Generator) Key() string {
 func (g *Generator) appendHex(b []byte, digits int) []byte {
 	var bits uint64
 	for i := range digits {
-		if i%16 == 0 {
+		if i%16 == 0 { // one random number has enough bits for 16 digits
 			bits = g.source.Uint64()
 		}
 		b = append(b, "0123456789abcdef"[bits&15])
