@@ -113,7 +113,8 @@ func (a *agent) connected() bool { return a.session != sessionClosed }
 
 func (a *agent) hasOpenSession(id string) bool { return a.connected() && a.sessionID == id }
 
-// takesJobs reports whether the agent is enabled for more than the jobs that roll it back.
+// takesJobs reports whether the agent is enabled and accepts at least some ordinary jobs. An agent can
+// be enabled without accepting any, so that it still receives the jobs that roll it back.
 func (a *agent) takesJobs() bool { return a.class != nil && a.registration.AcceptsJobs(true) }
 
 // inflightJobs returns the number of jobs that the agent holds or that are being dispatched to it.
@@ -129,6 +130,7 @@ func (a *agent) jobsBeyondSlots() int {
 // lessLoaded reports whether a has fewer jobs per slot than b. Ties go to the agent that has waited
 // longer.
 func (a *agent) lessLoaded(b *agent) bool {
+	// Cross-multiplying compares the jobs per slot without a division.
 	load, otherLoad := a.inflightJobs()*b.registration.Slots, b.inflightJobs()*a.registration.Slots
 	if load != otherLoad {
 		return load < otherLoad

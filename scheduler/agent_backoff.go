@@ -71,6 +71,7 @@ func (b *agentBackoff) recordFailure(failure deliveryFailure, now time.Duration)
 		return 0
 	}
 
+	// The exponent is capped so that the shift cannot overflow.
 	pause = min(minBackoffPause<<min(b.consecutiveTrips, 10), maxBackoffPause)
 	b.consecutiveTrips++
 	b.maxUnstartedJobs = 1
@@ -127,14 +128,14 @@ func (cr *creditTracker) recordDeliveryFailure(att *attempt, failure deliveryFai
 // recordDeliverySuccess records that an agent has started or finished a job.
 func (cr *creditTracker) recordDeliverySuccess(a *agent) {
 	b := &a.backoff
-	limited, tripped := b.maxUnstartedJobs > 0, b.tripped()
+	wasLimited, wasTripped := b.maxUnstartedJobs > 0, b.tripped()
 	b.recordSuccess(a.registration.Slots)
-	if !limited {
+	if !wasLimited {
 		return
 	}
 
 	if b.maxUnstartedJobs == 0 {
-		if tripped {
+		if wasTripped {
 			cr.log.Info("agent recovered from delivery failures", obs.Agent(a.id), obs.Session(a.sessionID))
 		}
 		cr.timers.Stop(&b.pauseTimer)

@@ -75,6 +75,8 @@ func (c *agentClass) hasReadyLinks() bool {
 	return slices.ContainsFunc(c.queues, func(q *classQueue) bool { return len(q.readyLinks) > 0 })
 }
 
+// serves reports whether the class's agents serve the requirement's queue, job type and pinned version.
+// If they have type patterns, the job type is first resolved to the type or pattern that handles it.
 func (c *agentClass) serves(r agentRequirement) bool {
 	if _, ok := c.servedQueues[r.queue]; !ok {
 		return false

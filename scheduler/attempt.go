@@ -223,12 +223,12 @@ func (t *leaderTerm) sendDispatch(att *attempt, row *model.Job, now time.Duratio
 	att.unsentJob = nil
 	att.dispatchSessionID = a.sessionID
 	att.agentRestartedAt = 0
-	att.dispatchSentAt = max(now, 1)
+	att.dispatchSentAt = max(now, 1) // zero would mean that an earlier leader sent it
 	att.agentJobsAtDispatch = a.inflightJobs()
 	att.dispatchSeq = t.sequencer.nextAwaitingSeen(a, now)
 	att.expiresIfUnlistedAt = 0
 
-	if att.unackedKiB == 0 {
+	if att.unackedKiB == 0 { // a resent dispatch may still be charged from its first send
 		t.credits.chargeUnackedBytes(att, row)
 	}
 	att.ackDeadline = now + t.settings.DispatchAckTimeout().Duration()
@@ -410,6 +410,8 @@ func (t *leaderTerm) sendDropOrder(att *attempt, reason string, fx *deferredEffe
 
 // proposeFinish proposes the attempt's outcome. If onDone is not nil, it is called once the state
 // machine has accepted or rejected the command. It is not called if the proposal itself fails.
+//
+// The agent's slot is freed immediately. The attempt keeps its concurrency limits until it is removed.
 func (t *leaderTerm) proposeFinish(
 	att *attempt, fin *command.FinishAttempt, fx *deferredEffects, onDone func(accepted bool, reason string, fx *deferredEffects),
 ) {
@@ -425,7 +427,9 @@ func (t *leaderTerm) proposeFinish(
 
 	t.attempts.armDeadlineTimer(att)
 	t.attempts.freeSlot(att)
-	mayBeHeld := fin.HeldUntil != 0 // the attempt then keeps its limits until the event feed reports the outcome
+	// If the job may become a held job, its limits must not be released in between. The attempt is then
+	// left in place until the event feed reports the outcome.
+	mayBeHeld := fin.HeldUntil != 0
 
 	size := finishCommandBytes(fin)
 	t.resultBacklogBytes.Add(size)

@@ -97,6 +97,7 @@ func (tb *attemptTable) acquireConstraints(att *attempt, a *agent, row *model.Jo
 		return
 	}
 
+	// Share the constraints of the job's group if it is in memory, which avoids building them again.
 	if g := tb.readyGroups.groups[key]; g == nil {
 		att.constraints = tb.limiters.retainConstraints(key)
 	} else if g.constraints != nil {

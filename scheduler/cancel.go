@@ -8,7 +8,10 @@ import (
 	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
-// handleCancelEvent stops the attempt of a cancelled job, or notifies it if its handler cleans up.
+// handleCancelEvent handles the cancellation of an active job. There are two kinds of event:
+//   - An event that names an attempt by its fence asks that attempt to stop.
+//   - An event without a fence is for a job whose handler cleans up after itself. The attempt keeps
+//     running, and the agent is only told that the job has been cancelled.
 func (t *leaderTerm) handleCancelEvent(e *model.Event, now time.Duration, fx *deferredEffects) {
 	att := t.attempts.byJobID[e.Job]
 	switch {

@@ -52,9 +52,11 @@ type circuit struct {
 	timer              timerq.Timer
 }
 
+// shouldOpen reports whether the failure of att opens the circuit, under either of the rules that
+// circuitFailures and circuitStreak describe.
 func (c *circuit) shouldOpen(att *attempt) bool {
-	failures := bits.OnesCount32(c.recent % (1 << circuitWindow))
-	streak := bits.TrailingZeros32(^c.recent)
+	failures := bits.OnesCount32(c.recent % (1 << circuitWindow)) // among the last circuitWindow jobs
+	streak := bits.TrailingZeros32(^c.recent)                     // consecutive failures, counted from the newest job
 	isLastChance := att.failureCount+1 >= att.maxAttempts && att.previousFence > c.lastSuccess
 	return failures >= circuitFailures || (isLastChance && streak >= circuitStreak)
 }
@@ -73,6 +75,7 @@ func (c *circuit) chooseProbe(g *readyGroup, now time.Duration) (window.Job, boo
 		return window.Job{}, false
 	}
 
+	// One draw makes both choices: half of its values select a random job, and the other half the newest.
 	if i := rand.IntN(2 * len(jobs)); i < len(jobs) {
 		return jobs[i], true
 	}
@@ -118,7 +121,8 @@ func (cb *circuitBreakers) countOpen() (n int) {
 	return n
 }
 
-// setOpen opens or closes c. The timer's handler does the rest.
+// setOpen opens or closes c, and makes its timer fire immediately. handleCircuitTimer then stores the
+// change, and recalls prefetched jobs or unblocks the waiting groups.
 func (cb *circuitBreakers) setOpen(c *circuit, open bool, reason string) {
 	c.open = open
 	c.reason = reason
@@ -129,6 +133,7 @@ func (cb *circuitBreakers) setOpen(c *circuit, open bool, reason string) {
 	cb.timers.Set(&c.timer, cb.clock.now())
 }
 
+// recordSuccess closes the type's circuit if it is open, and otherwise counts the job as a success.
 func (cb *circuitBreakers) recordSuccess(att *attempt) {
 	c := cb.find(att.queueAndType())
 	switch {
@@ -224,7 +229,7 @@ func (t *leaderTerm) handleCircuitTimer(c *circuit, now time.Duration, fx *defer
 	case isStored:
 		t.allowProbe(c, now)
 		t.timers.Set(&c.timer, now+probeInterval)
-	default:
+	default: // the circuit has just opened
 		t.recallForCircuit(c, fx)
 	}
 	t.readyGroups.recheckAfterPause()

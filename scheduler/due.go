@@ -120,7 +120,7 @@ func (p *dueJobProcessor) watchExpiry(row *model.Job) {
 }
 
 // watchFailure wakes expiryLoop if the event's job may need a failure handler. An event that was read from
-// the store may lack its row.
+// the store may lack its row. There is then no way to tell, so the loop is woken anyway.
 func (p *dueJobProcessor) watchFailure(e *model.Event) {
 	if model.StartsFailureHandler(e.State) && (e.Row == nil || e.Row.AwaitsFailureHandler()) {
 		p.expiryAlarm.wakeNoLaterThan(e.Time)
@@ -189,7 +189,9 @@ func (p *dueJobProcessor) findExpiredJobs(ctx context.Context, now job.Time) (it
 			items = append(items, command.Item{Command: handler})
 			handlerBytes += model.SpecSize(&handler.Spec)
 			work += costBudget.Used()
-			next = now // the job may need more, and the page may end early
+			// Query again immediately. This job may have more work due, and the limits above may end the page
+			// before every job has been checked.
+			next = now
 		case row.NotifyingDependents():
 			items = append(items, command.Item{Command: &command.NotifyDependents{Job: id}})
 		case row.CancellingChildren(), row.StepDeadline() != 0:

@@ -92,6 +92,8 @@ func (fx *deferredEffects) sendToAgent(a *agent, m wire.Message) {
 
 // sendToSession queues a message for the session that the given envelope is addressed to.
 func (fx *deferredEffects) sendToSession(address wire.Envelope, m wire.Message) {
+	// If the latest envelope is for this session, the map lookup can be skipped. An envelope that closes the
+	// session takes no more messages.
 	if n := len(fx.envelopes); n > 0 {
 		last := &fx.envelopes[n-1]
 		if last.Session == address.Session && last.CloseSessionError == nil {

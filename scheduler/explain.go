@@ -132,6 +132,8 @@ type waitExplainer struct {
 	attempts *attemptTable
 }
 
+// explainPendingJob returns the reasons that apply to the job's whole group, such as pauses, limits and
+// fair queuing, followed by the reasons why no agent can take the job.
 func (ex *waitExplainer) explainPendingJob(row *model.Job, matches selectorMatchResult) []WaitReason {
 	var reasons []WaitReason
 	key := groupKeyOf(row)
@@ -398,31 +400,31 @@ func (ex *waitExplainer) findAgentOrReasons(
 		return []WaitReason{VersionGoneReason(row)}, nil
 	}
 
-	holder := ex.placement.stickyAgentID(row)
+	stickyAgentID := ex.placement.stickyAgentID(row)
 	if len(candidates) > 0 && row.Requires != "" {
-		if fits, evaluated := matches.matchedByAgentID[holder]; evaluated && !fits {
-			holder = ""
+		if fits, evaluated := matches.matchedByAgentID[stickyAgentID]; evaluated && !fits {
+			stickyAgentID = "" // the key's holder does not match the selector, so the job does not wait for it
 		}
 		candidates = slices.DeleteFunc(candidates, func(a *agent) bool { return !matches.matchedByAgentID[a.id] })
-		if len(candidates) == 0 && holder == "" && matches.mismatchText != "" {
+		if len(candidates) == 0 && stickyAgentID == "" && matches.mismatchText != "" {
 			return []WaitReason{{Kind: api.ReasonNoAgent, Text: matches.mismatchText}}, nil
 		}
 	}
 
-	if len(candidates) == 0 && holder == "" {
+	if len(candidates) == 0 && stickyAgentID == "" {
 		text := ExplainMissingHandler(ex.store.Agents(), row.Namespace, row.Spec)
 		if text == "" {
 			text = "no agent is connected" + builtinhint.Suffix(row.Type)
 		}
 		return []WaitReason{{Kind: api.ReasonNoAgent, Text: text}}, nil
 	}
-	return ex.chooseAgentOrReasons(row, candidates, holder)
+	return ex.chooseAgentOrReasons(row, candidates, stickyAgentID)
 }
 
 // chooseAgentOrReasons returns the candidate that would receive a job, or the reasons why each is unavailable.
-// If holder is not empty, it is the ID of the agent that owns the job's sticky key, and only that agent counts.
+// If stickyAgentID is not empty, that agent owns the job's sticky key, and only that agent counts.
 func (ex *waitExplainer) chooseAgentOrReasons(
-	row *model.Job, candidates []*agent, holder string,
+	row *model.Job, candidates []*agent, stickyAgentID string,
 ) (agentReasons []WaitReason, free *agent) {
 	slices.SortFunc(candidates, func(a, b *agent) int {
 		// List draining agents last. They matter only if no other agent could run the job.
@@ -431,15 +433,15 @@ func (ex *waitExplainer) chooseAgentOrReasons(
 
 	var ready []*agent
 	for _, a := range candidates {
-		if holder != "" && a.id != holder {
+		if stickyAgentID != "" && a.id != stickyAgentID {
 			continue
 		}
-		reason, ok := ex.explainAgentUnavailable(a, row)
+		reason, canReceive := ex.explainAgentUnavailable(a, row)
 		switch {
-		case ok:
+		case canReceive:
 			ready = append(ready, a)
 		case len(agentReasons) < maxAgentReasons:
-			if holder != "" {
+			if stickyAgentID != "" {
 				reason.Text += "; the job must wait for this agent, which owns " + describeStickyKey(row.Placement)
 			}
 			agentReasons = append(agentReasons, reason)
@@ -449,12 +451,13 @@ func (ex *waitExplainer) chooseAgentOrReasons(
 	if len(ready) > 0 {
 		return nil, ex.placement.preferredAgent(row, ready)
 	}
-	if holder != "" && len(agentReasons) == 0 {
+	// The key's holder is not among the candidates, as after a brief disconnection.
+	if stickyAgentID != "" && len(agentReasons) == 0 {
 		agentReasons = append(agentReasons, WaitReason{
 			Kind:  api.ReasonAgentBusy,
-			Agent: holder,
+			Agent: stickyAgentID,
 			Text: fmt.Sprintf("agent %s is temporarily unavailable; the job must wait for this agent, which owns %s",
-				holder, describeStickyKey(row.Placement)),
+				stickyAgentID, describeStickyKey(row.Placement)),
 		})
 	}
 	return agentReasons, nil
@@ -546,7 +549,7 @@ func reasonSuffix(text string) string {
 // connected agents at all.
 func ExplainMissingHandler(agents []*model.Agent, namespace string, spec *model.Spec) string {
 	var types []string
-	handled, connected := false, 0
+	isTypeHandled, connectedAgents := false, 0
 	for _, a := range agents {
 		isConnected := a.Status == job.AgentReady || a.Status == job.AgentDraining
 		if a.Namespace != namespace || !isConnected {
@@ -555,17 +558,17 @@ func ExplainMissingHandler(agents []*model.Agent, namespace string, spec *model.
 		if a.Serves(spec.Queue, spec.Type) {
 			return ""
 		}
-		connected++
+		connectedAgents++
 		for _, c := range a.Capabilities {
-			handled = handled || job.MatchesType(c.Type, spec.Type)
+			isTypeHandled = isTypeHandled || job.MatchesType(c.Type, spec.Type)
 			types = append(types, c.Type)
 		}
 	}
 
 	switch {
-	case connected == 0:
+	case connectedAgents == 0:
 		return ""
-	case handled:
+	case isTypeHandled:
 		return fmt.Sprintf("connected agents handle job type %s, but none of them serves queue %s", spec.Type, spec.Queue)
 	}
 	hint := cmp.Or(builtinhint.Suffix(spec.Type), textutil.DidYouMean(spec.Type, types))
@@ -614,9 +617,9 @@ func (t *leaderTerm) matchSelectorForExplain(ctx context.Context, row *model.Job
 		return selectorMatchResult{}, nil
 	}
 
-	requires, invalid := t.placement.selectorCache.Parse(row.Requires)
-	if invalid != nil {
-		return selectorMatchResult{parseErr: invalid}, nil //nolint:nilerr // it is the explanation
+	requires, parseErr := t.placement.selectorCache.Parse(row.Requires)
+	if parseErr != nil {
+		return selectorMatchResult{parseErr: parseErr}, nil //nolint:nilerr // an invalid selector is a reason to report, not a failure
 	}
 
 	var candidates []selector.AgentAttributes

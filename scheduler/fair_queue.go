@@ -85,7 +85,8 @@ func (q *fairQueue) findLane(t *tenant) *tenantLane {
 func (q *fairQueue) addLane(t *tenant, now time.Duration) *tenantLane {
 	lane := &tenantLane{fairQueue: q, tenant: t}
 	if t != nil {
-		// Update the usage first, so that the time before the tenant arrived does not count.
+		// Adding zero brings a tenant's usage up to date. Do that before computing the offset, so that the
+		// time before the tenant arrived does not count.
 		if first := q.firstTenantLane(); first != nil {
 			first.tenant.addInflight(0, now)
 		}

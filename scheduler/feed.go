@@ -89,6 +89,9 @@ func (t *leaderTerm) loadMissingJobRows(ctx context.Context, events []model.Even
 
 // handleFeedEvent handles events[i]. It takes the whole slice so that it can look at the next
 // event.
+//
+// The switch covers the events that need special handling. Any other event about a job reports the
+// job's state, and goes on to handleJobEvent.
 func (t *leaderTerm) handleFeedEvent(events []model.Event, i int, now time.Duration, fx *deferredEffects) {
 	e := &events[i]
 	switch e.Type {
@@ -287,8 +290,8 @@ func (t *leaderTerm) handleDispatched(row *model.Job, now time.Duration, fx *def
 	att := t.attempts.add(a, row)
 	att.phase = phaseUnsent
 	att.unsentJob = row
-	if ahead := a.jobsBeyondSlots(); ahead > 0 {
-		att.startsAfterReturns = a.returnedAttempts + ahead
+	if returnsUntilSlot := a.jobsBeyondSlots(); returnsUntilSlot > 0 {
+		att.startsAfterReturns = a.returnedAttempts + returnsUntilSlot
 		t.matcher.shares.markIfPrefetched(att)
 	}
 	t.scheduler.metrics.observeDispatch(row)

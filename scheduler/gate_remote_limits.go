@@ -90,12 +90,14 @@ func newRemoteWork(agents []*model.Agent) *remoteWork {
 	return w
 }
 
+// add raises the namespace's longest timeout, if a remote handler serves the job type.
 func (w *remoteWork) add(namespace, jobType string, timeout job.Duration) {
 	if job.LookupType(w.typePatterns[namespace], jobType) {
 		w.longest[namespace] = max(w.longest[namespace], timeout)
 	}
 }
 
+// addJob adds a stored job, if a concurrency limit may apply to it.
 func (w *remoteWork) addJob(j *model.Job) {
 	if len(j.Concurrency) > 0 || j.FairnessKey != "" || w.limits.restrictsQueue(j.QueueKey()) {
 		w.add(j.Namespace, j.Type, j.Timeout)

@@ -85,7 +85,9 @@ func (t *leaderTerm) handleHeartbeat(env wire.Envelope, heartbeat *wire.Heartbea
 	})
 }
 
-// endMissingAttempts ends the attempts that the agent's latest heartbeat proves it does not hold.
+// endMissingAttempts ends the attempts that the agent's latest heartbeat proves it does not hold. An
+// attempt that the agent had acknowledged is lost. An unacknowledged one is revoked, unless its
+// acknowledgment timeout is still running in this session.
 func (t *leaderTerm) endMissingAttempts(a *agent, now time.Duration, fx *deferredEffects) {
 	for _, att := range a.attempts {
 		// Unlike a hello, a heartbeat renews even the attempts that it omits, because their dispatch may be in transit.
@@ -194,7 +196,7 @@ func (t *leaderTerm) rebindAttemptsToSession(
 		}
 	}
 
-	reached, foreign := t.attempts.splitByOwnership(a, env.UnackedDispatches)
+	reachedNode, foreign := t.attempts.splitByOwnership(a, env.UnackedDispatches)
 	drop = append(drop, foreign...)
 
 	for _, att := range a.attempts {
@@ -214,7 +216,7 @@ func (t *leaderTerm) rebindAttemptsToSession(
 			// timeout is not running yet.
 			if !att.phase.acknowledged() && att.dispatchSessionID == a.sessionID {
 				// An attempt from a backup may have finished since, so it must not be resent.
-				if reached[att] || uint64(att.fence) < t.settings.RestoreIndex {
+				if reachedNode[att] || uint64(att.fence) < t.settings.RestoreIndex {
 					att.advancePhase(onReachedNode)
 				} else {
 					att.advancePhase(onLostInTransit)

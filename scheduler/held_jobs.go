@@ -67,7 +67,8 @@ func (t *leaderTerm) holdIfRemote(att *attempt, fin *command.FinishAttempt) {
 	if att.timeoutAt != 0 {
 		remaining = min(remaining, att.timeoutAt-t.clock.now())
 	}
-	// After a timeout, the deadline has passed, but dropOverdueAttempt has cleared timeoutAt.
+	// An attempt that timed out needs no hold, because its deadline has passed. The outcome is the only
+	// sign of that, since dropOverdueAttempt has cleared timeoutAt.
 	if remaining > 0 && fin.Outcome != job.OutcomeTimedOut {
 		fin.HeldUntil = t.scheduler.machine.Now().Add(job.DurationOf(remaining))
 	}
@@ -105,7 +106,8 @@ func (tb *attemptTable) removeHeldJob(id job.ID) {
 
 // proposeRelease ends a hold that has expired. The event feed then removes the held job.
 func (t *leaderTerm) proposeRelease(held *heldJob, fx *deferredEffects) {
-	// Users also send ReleaseJob, so it finds only the jobs in the namespace of its item.
+	// ReleaseJob is also a user command, so it finds only the jobs in the namespace of its item. That rules
+	// out queueProposal, which uses the default namespace.
 	namespace, _ := held.group.queue.Split()
 	fx.proposals = append(fx.proposals, pendingProposal{
 		item: command.Item{Namespace: namespace, Command: &command.ReleaseJob{Job: held.id, Fence: held.fence}},

@@ -148,7 +148,7 @@ func (t *leaderTerm) handleLeaseExpiry(a *agent, now time.Duration, fx *deferred
 	}
 
 	// An attempt with a longer lease may still be running, so it outlives the agent's lease.
-	var next time.Duration
+	var nextExpiry time.Duration
 	for _, att := range a.attempts {
 		duration := max(lease, att.jobLeaseDuration)
 		end := a.lease.renewedAt + duration
@@ -157,12 +157,12 @@ func (t *leaderTerm) handleLeaseExpiry(a *agent, now time.Duration, fx *deferred
 		case end <= now:
 			reason := fmt.Sprintf("the lease expired because no heartbeat was received from agent %s for %s", a.id, duration)
 			t.finishAsLost(att, reason, fx)
-		case next == 0 || end < next:
-			next = end
+		case nextExpiry == 0 || end < nextExpiry:
+			nextExpiry = end
 		}
 	}
-	if next != 0 {
-		t.leases.scheduleExpiryCheck(a, next)
+	if nextExpiry != 0 {
+		t.leases.scheduleExpiryCheck(a, nextExpiry)
 	}
 
 	if len(a.attempts) == 0 {

@@ -224,7 +224,7 @@ func (li *limiters) retainConstraints(key groupKey) *dispatchConstraints {
 		li.addQueueClaims(constraints) // last, so that the job's own when_full policies apply first
 	}
 	for _, c := range constraints.rateClaims {
-		if c.refCount == 1 {
+		if c.refCount == 1 { // the limiter was just created from its saved state
 			c.clampNextStartToRate(c.effectiveRate()) // the rate may have changed since the key was last used
 		}
 	}
@@ -301,6 +301,9 @@ func (li *limiters) retainSemaphore(key model.Key) *semaphore {
 	return sem
 }
 
+// retainRateLimiter returns the rate limiter for key, and increments its reference count. A new limiter
+// continues from the key's entry in idleRates, or else from the state machine's row. That row holds
+// log timestamps, which must be converted to the rate clock.
 func (li *limiters) retainRateLimiter(key model.Key) *rateLimiter {
 	limiter := li.rateLimiters[key]
 	if limiter == nil {
@@ -504,7 +507,7 @@ func (li *limiters) acquireUnits(constraints *dispatchConstraints) {
 	li.addTenantUnits(constraints, 1)
 }
 
-// releaseForAttempt reverses acquireForAttempt. Set "freed" to true if attemptTable.freeSlot was
+// releaseForAttempt reverses acquireForAttempt. Set slotFreed if attemptTable.freeSlot was
 // called for the attempt. That call has already decremented the tenant's count of jobs in flight,
 // so releaseForAttempt leaves the count alone.
 func (li *limiters) releaseForAttempt(constraints *dispatchConstraints, slotFreed bool, zone *spreadZone) {

@@ -131,7 +131,7 @@ func (l *rateLimiter) armWakeup(g *readyGroup) {
 	l.limiters.timers.Set(&l.wakeupTimer, l.waitFor(g)+l.limiters.clock.now())
 }
 
-// blockerFor checks the group's limits in order. A limit blocks the
+// blockerFor returns the first of the group's limits that blocks it, or nil. A limit blocks the
 // group if the limit is full, or if an earlier group is already waiting for that limit.
 func (li *limiters) blockerFor(g *readyGroup) *dispatchBlocker {
 	constraints := g.constraints
@@ -139,8 +139,9 @@ func (li *limiters) blockerFor(g *readyGroup) *dispatchBlocker {
 		return nil
 	}
 
-	// Do not wait in line for units that the job could not use. With a when_full policy, the order
-	// of the checks determines which policy applies, so it must not change.
+	// If a rate limit will block the job for long, wait there instead of lining up for concurrency units
+	// that the job could not use. With a when_full policy, the order of the checks determines which
+	// policy applies, so such a group must follow the normal order.
 	if b := li.slowRateBlocker(g); b != nil && !constraints.hasWhenFullPolicy {
 		return b
 	}
@@ -168,8 +169,10 @@ func (rg *readyGroups) unblockLimitWaiters() bool {
 		next := blocker.blockedGroups.nextLink()
 		if next == nil || !blocker.limiter.hasCapacity(next.group) {
 			if sem, ok := blocker.limiter.(*semaphore); ok && next != nil && rg.evictStalledGroup(sem) {
-				continue
+				continue // check the same limit again, because another group may fit now
 			}
+
+			// Nothing more can pass this limit for now, so take it off the list.
 			blocker.recheckQueued = false
 			limiters.limitsToRecheck = limiters.limitsToRecheck[:len(limiters.limitsToRecheck)-1]
 			if next != nil {

@@ -98,13 +98,14 @@ func (rp *reportProposer) markLinesLostInRestore(att *attempt, lines []wire.LogL
 		return lines
 	}
 
-	start := lines[0].Seq - lines[0].DroppedLinesBefore
-	resent := start <= att.lowestReceivedLogSeq
-	if resent || att.lowestReceivedLogSeq == 0 {
-		att.lowestReceivedLogSeq = start
+	firstSeq := lines[0].Seq - lines[0].DroppedLinesBefore
+	// New messages start at ever higher lines, so one that goes back to the lowest line received is a resend.
+	isResend := firstSeq <= att.lowestReceivedLogSeq
+	if isResend || att.lowestReceivedLogSeq == 0 {
+		att.lowestReceivedLogSeq = firstSeq
 	}
 
-	if lost := start - att.acceptedLogSeq - 1; resent && lost > 0 {
+	if lost := firstSeq - att.acceptedLogSeq - 1; isResend && lost > 0 {
 		lines = slices.Clone(lines)
 		lines[0].DroppedLinesBefore += lost
 	}
@@ -268,5 +269,6 @@ func logLineFromWire(l *wire.LogLine) job.LogLine {
 	}
 }
 
-// logLineBytes returns the number of bytes charged for l against Config.MaxPendingLogBytes.
+// logLineBytes returns the number of bytes charged for l against Config.MaxPendingLogBytes: its text, plus
+// an estimate for the other fields.
 func logLineBytes(l *wire.LogLine) int { return len(l.Text) + 32 }

@@ -112,6 +112,10 @@ type dispatchDecision struct {
 
 // matchJobsToAgents appends dispatch decisions to the slice. It stops when the slice has limit
 // elements, or when no more jobs can be dispatched.
+//
+// Each iteration tries to dispatch one job for the last class in classesToMatch. A class leaves that
+// list once it has no job that its agents can take. When the list is empty, groups that wait for a
+// limit are unblocked, which may add classes to it again.
 func (mt *dispatchMatcher) matchJobsToAgents(decisions []dispatchDecision, limit int, now job.Time) []dispatchDecision {
 	for len(decisions) < limit && !mt.credits.inflightBytesFull() {
 		if len(mt.readyGroups.classesToMatch) == 0 && !mt.readyGroups.unblockLimitWaiters() {
@@ -149,6 +153,7 @@ func (mt *dispatchMatcher) matchJobsToAgents(decisions []dispatchDecision, limit
 		if decision, ok := mt.assign(g, j); ok {
 			decisions = append(decisions, decision)
 		} else {
+			// Every available agent has recently failed to accept this job, so set the job aside.
 			mt.readyGroups.resetWait(g)
 			mt.rejectBackoffs.parkJob(g, j)
 		}
@@ -226,7 +231,7 @@ func (mt *dispatchMatcher) assign(g *readyGroup, j window.Job) (dispatchDecision
 }
 
 // settle records the log index of a committed dispatch, which keeps its charges until the event feed
-// reports it. Pass zero if the dispatch was not committed, to release them immediately.
+// reports it. Pass notCommitted to release the charges immediately.
 func (mt *dispatchMatcher) settle(d *dispatchDecision, index uint64) {
 	mt.limiters.settleCharge(d.tentative, index)
 	if index == 0 {

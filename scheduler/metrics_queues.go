@@ -76,13 +76,13 @@ func (q *queueMetrics) Collect(c chan<- prometheus.Metric) {
 	defer q.mu.Unlock()
 	machine, limit := q.scheduler.machine, q.scheduler.cfg.MaxMetricLabels
 	q.byType.collect(c, machine.JobCountsByType(), limit)
-	named := q.byQueue.collect(c, machine.Queues(), limit)
+	labeledQueues := q.byQueue.collect(c, machine.Queues(), limit)
 
 	now := time.Now()
 	if now.Sub(q.agesRefreshedAt) >= oldestJobAgeRefreshInterval {
-		q.refreshOldestJobAges(named, now)
+		q.refreshOldestJobAges(labeledQueues, now)
 	}
-	for _, info := range named {
+	for _, info := range labeledQueues {
 		if since, ok := q.oldestReadyAt[info.Key()]; ok {
 			age := 0.0
 			if since > 0 && info.CountsByState[job.Pending] > 0 {
@@ -93,8 +93,9 @@ func (q *queueMetrics) Collect(c chan<- prometheus.Metric) {
 	}
 }
 
-// collectBacklogs runs on every node, because an autoscaler would read a gap during a failover as zero.
-// For the same reason, an idle queue never takes a series from a queue with a backlog.
+// collectBacklogs reports each queue's backlog. Unlike the other metrics, it runs on every node, because
+// an autoscaler would read a missing series during a failover as zero. The queues are ranked strictly by
+// backlog, so that an idle queue never causes such a gap by keeping a series that a busy one needs.
 func (q *queueMetrics) collectBacklogs(c chan<- prometheus.Metric) {
 	queues := q.scheduler.machine.Queues()
 	slices.SortStableFunc(queues, func(a, b record.QueueInfo) int { return cmp.Compare(b.Backlog(), a.Backlog()) })
@@ -116,27 +117,27 @@ func (q *queueMetrics) collectBacklogs(c chan<- prometheus.Metric) {
 // refreshOldestJobAges reads from the database when each queue's oldest pending job became ready.
 // The caller passes the queues that currently have their own metric series. If another queue gets a
 // series later, that series has no age until the next refresh.
-func (q *queueMetrics) refreshOldestJobAges(named []record.QueueInfo, now time.Time) {
+func (q *queueMetrics) refreshOldestJobAges(queues []record.QueueInfo, now time.Time) {
 	ctx, cancel := context.WithTimeout(context.Background(), oldestJobAgeQueryTimeout)
 	defer cancel()
 
-	q.oldestReadyAt = make(map[model.Key]job.Time, len(named))
+	q.oldestReadyAt = make(map[model.Key]job.Time, len(queues))
 	q.agesRefreshedAt = now
 	if q.scheduler.machine.WaitFlushed(ctx) != nil {
 		return
 	}
 
-	for i := range named {
+	for i := range queues {
 		var since job.Time
-		if named[i].CountsByState[job.Pending] > 0 {
+		if queues[i].CountsByState[job.Pending] > 0 {
 			var err error
-			since, err = q.scheduler.machine.OldestReadyTime(ctx, named[i].Key(), maxSeeksPerJobAgeQuery)
+			since, err = q.scheduler.machine.OldestReadyTime(ctx, queues[i].Key(), maxSeeksPerJobAgeQuery)
 			if err != nil {
 				q.scheduler.cfg.Log.WarnContext(ctx, "cannot read the age of the oldest pending job", obs.Err(err))
 				return
 			}
 		}
-		q.oldestReadyAt[named[i].Key()] = since
+		q.oldestReadyAt[queues[i].Key()] = since
 	}
 }
 

@@ -34,8 +34,8 @@ type placement struct {
 	// determine their members.
 	poolsAwaitingSelection []*agentClass
 	selectionWakeup        chan struct{}
-	// idlePoolSweepThreshold keeps closeIdlePools from scanning too often. No scan happens while
-	// there are fewer pools than this number. A negative value forces a scan.
+	// idlePoolSweepThreshold keeps closeIdlePoolsIfDue from scanning too often. No scan happens while
+	// there are fewer pools than this number.
 	idlePoolSweepThreshold int
 	stickyKeys             map[model.Key]*stickyKeyState
 

@@ -116,6 +116,7 @@ func (pl *placement) initPool(pool *agentClass, sel *selector.Selector, err erro
 	}
 
 	// Every member has all of the keys, so only the agents under the rarest key need to be evaluated.
+	// The search starts from the zero key, under which every agent is indexed.
 	candidates := pl.agentsByIndexKey[selector.IndexKey{}]
 	keys := sel.IndexKeys()
 	if r.onlyAgentID != "" {
@@ -181,9 +182,11 @@ func (c *agentClass) isPoolCandidate(a *agent) bool {
 
 	namespace, queue := r.queue.Split()
 	switch {
-	case r.restoredAgentID == a.id: // the class of a cordoned agent serves nothing
+	case r.restoredAgentID == a.id:
+		// The agent may be cordoned, in which case its class serves nothing, so ask its registration instead.
 		return namespace == a.namespace && a.registration.ServesVersion(queue, r.jobType, r.pinnedVersion)
-	case model.MayNameAncestor(r.pinnedVersion): // no class lists such a pin
+	case model.MayNameAncestor(r.pinnedVersion):
+		// Classes do not list the pins of ancestors, so repeat their checks on the agent itself.
 		accepts := a.registration.AcceptsJobs(true) && a.unreadyHandler(r.jobType) == nil
 		return namespace == a.namespace && accepts && a.registration.ServesVersion(queue, r.jobType, r.pinnedVersion)
 	}

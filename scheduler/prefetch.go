@@ -42,23 +42,23 @@ func shortJobThreshold(commitLatency time.Duration) time.Duration {
 	return min(max(shortJobCommits*commitLatency, veryShortJobThreshold), longJobThreshold)
 }
 
-// maxInflightJobs returns the maximum number of jobs that the agent may hold, including prefetched
-// jobs.
+// maxInflightJobs returns the maximum number of jobs that the agent may hold: one per slot, plus the
+// jobs that it may prefetch under the rules above.
 func (a *agent) maxInflightJobs() int {
-	took := a.avgJobDuration
+	jobDuration := a.avgJobDuration
 	slots := a.registration.Slots
-	runsShortJobs := took > 0 && took < shortJobThreshold(a.commitLatency)
+	runsShortJobs := jobDuration > 0 && jobDuration < shortJobThreshold(a.commitLatency)
 	if a.prefetchSuspended || a.remoteTimeouts != nil || !runsShortJobs {
 		return slots
 	}
 
-	work := int64(slots) * int64(prefetchCommits*a.commitLatency)
-	extra := (work + int64(took) - 1) / int64(took) // rounded up
-	if took < veryShortJobThreshold {
-		extra = max(extra, int64(slots)*max(1, int64(prefetchWorkTarget/took)))
+	workToCover := int64(slots) * int64(prefetchCommits*a.commitLatency)
+	prefetched := (workToCover + int64(jobDuration) - 1) / int64(jobDuration) // rounded up
+	if jobDuration < veryShortJobThreshold {
+		prefetched = max(prefetched, int64(slots)*max(1, int64(prefetchWorkTarget/jobDuration)))
 	}
-	maxExtra := max(64, 4*slots)
-	return slots + min(int(extra), maxExtra)
+	maxPrefetched := max(64, 4*slots)
+	return slots + min(int(prefetched), maxPrefetched)
 }
 
 // mayPrefetch reports whether a job may be sent to an agent that has no free slot. A job with a rate or
@@ -172,8 +172,8 @@ func (d avgDurationsByJobType) isBelow(jobType string, limit time.Duration) bool
 	return known && took < limit
 }
 
-// movingAverage adds the sample took to the exponential moving average old. If old is zero, there
-// are no earlier samples, so the result is took.
+// movingAverage adds the sample took to the exponential moving average old, with a weight of one
+// eighth. If old is zero, there are no earlier samples, so the result is took.
 func movingAverage(old, took time.Duration) time.Duration {
 	if old == 0 {
 		return took

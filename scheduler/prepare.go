@@ -41,7 +41,9 @@ func (s *Scheduler) PrepareEntry(items []command.Item) func([]command.Result, er
 		return noopSettle
 	}
 
-	var prepared *preparedDispatches // the mutex is held from the first ready job on
+	// The mutex is taken at the first job that is ready now, so that an entry without one does not lock at
+	// all. It is held exactly while prepared is not nil.
+	var prepared *preparedDispatches
 	prepareSubmit := func(i int, sub *command.Submit) {
 		sub.Assign = nil
 		if !s.isReadyNow(sub) {

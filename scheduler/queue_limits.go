@@ -91,7 +91,7 @@ func (tb *attemptTable) updateQueueClaims() {
 
 	for _, h := range tb.heldJobs {
 		if isOutdated(h.constraints, h.group.queue) {
-			h.constraints = li.moveActiveJob(h.constraints, h.group, true)
+			h.constraints = li.moveActiveJob(h.constraints, h.group, true) // a held job has no slot
 		}
 	}
 

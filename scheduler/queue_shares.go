@@ -146,10 +146,11 @@ func (qs *queueShares) release(att *attempt) {
 		share.avgDuration = movingAverage(share.avgDuration, max(0, now-att.dispatchSentAt))
 	}
 
-	// No queue is owed the time that this one has used.
+	// If no other queue is waiting, none is owed the time that this one has used. Raising minUsage makes
+	// the others continue from this queue's usage when they return.
 	if !a.hasJobsOutside(att.queue) {
 		a.shares.minUsage = max(a.shares.minUsage, share.usage)
-		if a.inflightJobs() == 1 {
+		if a.inflightJobs() == 1 { // att is still counted, so it is the agent's last job
 			a.shares = nil
 		}
 	}
@@ -233,6 +234,8 @@ type slotCandidate struct {
 	wouldPrefetch bool
 }
 
+// before reports whether c should get the slot ahead of rival. Between jobs of equal priority in
+// different queues, the queues' shares decide. Otherwise, the jobs keep their usual order.
 func (c *slotCandidate) before(rival *slotCandidate) bool {
 	// A reservation has a priority above all jobs, and older reservations must go first.
 	sharesDecide := c.job.Priority == rival.job.Priority &&

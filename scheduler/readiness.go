@@ -11,9 +11,9 @@ import (
 	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
-// An agent reports the handlers that are not ready in every hello and heartbeat, so the leader stores
-// nothing and detects nothing. It withholds those types from the agent, and reports whether jobs wait
-// for them, because the agent repeats a failing probe only then.
+// An agent reports the handlers that are not ready in every hello and heartbeat, so the leader does not
+// have to detect or persist that state. The leader withholds jobs of those types from the agent. It also
+// tells the agent whether such jobs are waiting, because the agent repeats a failing probe only then.
 
 // setHandlerStatuses replaces the agent's report, and returns the withheld types for which jobs wait.
 func (t *leaderTerm) setHandlerStatuses(a *agent, report []wire.HandlerStatus) (awaited []string) {
@@ -21,7 +21,7 @@ func (t *leaderTerm) setHandlerStatuses(a *agent, report []wire.HandlerStatus) (
 		return nil
 	}
 
-	previous, withheld := a.handlerStatuses, a.withheldTypes()
+	previous, withheldBefore := a.handlerStatuses, a.withheldTypes()
 	a.handlerStatuses = map[string]*api.HandlerStatus{}
 	declared := declaredTypesOf(&a.registration)
 	for _, reported := range report {
@@ -43,17 +43,17 @@ func (t *leaderTerm) setHandlerStatuses(a *agent, report []wire.HandlerStatus) (
 		}
 	}
 
-	current := a.withheldTypes()
-	if a.class != nil && !slices.Equal(withheld, current) {
+	withheld := a.withheldTypes()
+	if a.class != nil && !slices.Equal(withheldBefore, withheld) {
 		a.prefetchSuspended = true
 		t.placement.enableAgent(a)
 	}
 
-	if len(current) == 0 {
+	if len(withheld) == 0 {
 		return nil
 	}
 	t.readyGroups.markAwaitedHandlers(a, declared)
-	return slices.DeleteFunc(current, func(jobType string) bool { return !a.handlerStatuses[jobType].JobsWaiting })
+	return slices.DeleteFunc(withheld, func(jobType string) bool { return !a.handlerStatuses[jobType].JobsWaiting })
 }
 
 // markAwaitedHandlers sets JobsWaiting for the handlers that may have pending jobs in the agent's queues.
@@ -66,6 +66,7 @@ func (rg *readyGroups) markAwaitedHandlers(a *agent, declared map[string]string)
 		spilled = spilled || rg.memoryBudget.spilledQueues[key] != nil
 	}
 
+	// Spilled groups are not in memory and cannot be checked, so assume that they have jobs for every handler.
 	for _, s := range a.handlerStatuses {
 		s.JobsWaiting = spilled
 	}
@@ -148,6 +149,8 @@ func (s *Scheduler) HandlerStatuses() map[string][]api.HandlerStatus {
 	return byNamespace
 }
 
+// urgencyOf ranks a handler's problem. A handler that is not ready is worse than one that is still
+// ready, and worst if jobs are waiting for it.
 func urgencyOf(s *api.HandlerStatus) int {
 	switch {
 	case !s.NotReady:

@@ -206,7 +206,7 @@ func (rg *readyGroups) linkGroupToClass(g *readyGroup, c *agentClass) {
 
 // removeIfUnused removes a group that has no jobs, so that a stream of new job types or keys cannot
 // exhaust memory. As an exception, it keeps an empty group that has no constraints, as long as an
-// agent serves the group by name. A pattern can match any number of types.
+// agent serves the group by name. A type pattern does not count, because it can match any number of types.
 func (rg *readyGroups) removeIfUnused(g *readyGroup) {
 	served := g.hasAgents()
 	if g.key.constraintKey == "" && g.isServedByName() {
@@ -216,7 +216,8 @@ func (rg *readyGroups) removeIfUnused(g *readyGroup) {
 		return
 	}
 
-	// The database may have more jobs. A refill would find out, but most blocked groups get no refill.
+	// The window is empty, but the database may have more jobs. A refill would find out. Most blocked groups
+	// get no refill, so have spillLoop check those instead.
 	if !g.jobWindow.HoldsAllJobs {
 		if g.isBlocked() {
 			rg.memoryBudget.possiblyEmptyGroups[g] = struct{}{}
@@ -307,10 +308,10 @@ func (rg *readyGroups) getOrAddClass(a *model.Agent, withheld []string) *agentCl
 func (rg *readyGroups) addClassMember(c *agentClass) {
 	c.enabledAgentCount++
 	switch {
-	case c.enabledAgentCount > 1:
+	case c.enabledAgentCount > 1: // the first member has done the work
 	case c.poolRequirement != nil:
 		rg.forEachGroupOfClass(c, func(g *readyGroup) { rg.linkGroupToClass(g, c) })
-	default:
+	default: // getOrAddClass has already linked the groups of an ordinary class
 		rg.forEachGroupOfClass(c, rg.offerGroupToClasses)
 	}
 }

@@ -111,6 +111,7 @@ func (rb *rejectBackoffs) add(att *attempt, now time.Duration) {
 		rb.byJob[att.jobID] = backoff
 	}
 
+	// The exponent is capped so that the shift cannot overflow.
 	delay := min(minRejectBackoff<<min(backoff.rejectionCount, 10), maxRejectBackoff)
 	backoff.rejectionCount++
 	backoff.untilByAgent[att.agent.id] = now + delay

@@ -39,7 +39,8 @@ const (
 )
 
 // hasCapacityFor reports whether g's next job fits in the semaphore. The job must also leave room
-// for the groups whose reservations are older than g's own, within each of their limits.
+// for the groups whose reservations are older than g's own. Jobs may specify different limits for one
+// key, so the total must stay within the lowest limit among g and those groups.
 func (c *semaphoreClaim) hasCapacityFor(g *readyGroup) bool {
 	limit := c.effectiveLimit()
 	needed := c.runningUnits + c.tentativeUnits + c.cappedUnits()
@@ -78,9 +79,9 @@ func (c *rateClaim) earliestStartFor(g *readyGroup) int64 {
 			continue
 		}
 
-		next := max(c.state.NextStartMicros, earliest) + c.costMicros()
+		nextStartAfterJob := max(c.state.NextStartMicros, earliest) + c.costMicros()
 		reserved := c.claimOf(holder.constraints)
-		delaysHolder := reserved.intervalMicros() > 0 && next-reserved.burstSlackMicros() > max(holder.plannedStartMicros, earliest)
+		delaysHolder := reserved.intervalMicros() > 0 && nextStartAfterJob-reserved.burstSlackMicros() > max(holder.plannedStartMicros, earliest)
 		if delaysHolder {
 			start = protectedUntil
 		}
@@ -130,6 +131,7 @@ func (g *readyGroup) isDueForReservation() bool {
 		if g.missedChances < missesBeforeReservationAcrossTenants {
 			return line.hasGroupBefore(g, t)
 		}
+		// After this many misses, only an earlier group of the same tenant counts as being ahead.
 		lane := line.findLane(t)
 		return lane != nil && lane.groupLinks[0].sortKeyJob.Before(first)
 	}

@@ -86,7 +86,8 @@ func (t *leaderTerm) finishFromResult(att *attempt, res *wire.Result) *command.F
 	e := endingOf(res)
 	att.outcomeUnknown = res.Unknown != nil
 
-	// The handler must run again to recreate any children that a restore has discarded. After a suspension, it does so anyway.
+	// If the attempt began before a restore, the restore may have discarded its children. The handler must
+	// run again to recreate them, so snooze the job. A suspended job runs again anyway.
 	if res.HasChildren && !res.IsSuspension() && t.reportProposer.predatesRestore(res.Fence) {
 		e = ending{
 			outcome: job.OutcomeSnoozed,

@@ -190,6 +190,8 @@ func (pl *placement) finishSelectionRound(round *selectionRound) {
 		pl.queueSelectorEvaluation(pool)
 	}
 
+	// The pool was for the holder of a sticky key, which has turned out not to match the selector. Reindexing
+	// lets the waiting groups use other agents.
 	if pool.poolRequirement.onlyAgentID != "" && pool.soleAgentMismatched {
 		for _, g := range slices.Clone(pl.readyGroups.byRequirement[*pool.poolRequirement]) {
 			pl.reindexGroup(g)

@@ -92,6 +92,7 @@ func (t *leaderTerm) openSession(env wire.Envelope, now time.Duration, fx *defer
 	}
 
 	t.placement.disableAgent(a)
+	// stored is the registration that is known to be committed, if any.
 	stored := t.agents.unannouncedRows[a.key]
 	delete(t.agents.unannouncedRows, a.key)
 	if a.session == sessionWelcomed && !a.registrationRejected {
@@ -100,6 +101,7 @@ func (t *leaderTerm) openSession(env wire.Envelope, now time.Duration, fx *defer
 
 	t.resetSession(a, &env)
 
+	// Remember the lease, so that the renewal can be undone if the registration fails.
 	renewedAt, leaseEnd := a.lease.renewedAt, a.lease.expiresAt
 	t.leases.renew(a, now)
 	t.updateRegistration(a, &env, fx)
@@ -134,7 +136,7 @@ func (t *leaderTerm) openSession(env wire.Envelope, now time.Duration, fx *defer
 			return
 		}
 
-		if a.lease.renewedAt == now {
+		if a.lease.renewedAt == now { // nothing else has renewed the lease since
 			// The agent was not welcomed, so undo the lease renewal that this connection caused. A
 			// failed reconnect must not extend the lease.
 			t.leases.rollBackRenewal(a, renewedAt, leaseEnd)

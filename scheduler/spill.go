@@ -126,6 +126,8 @@ func (b *groupMemoryBudget) charge(queue model.Key, bytes int) {
 // The limit is stricter if k's queue is spilled, which means that some of its groups are only in
 // the database. The stricter limit leaves space for spillLoop to load those groups. Otherwise new
 // jobs could take all the space, and older jobs would never be loaded.
+//
+// The shared account of unserved groups without constraints has the strictest limit.
 func (b *groupMemoryBudget) hasRoomForGroup(k groupKey) bool {
 	if k.constraintKey == "" {
 		return b.queueUsageBelowFreeFraction(unservedGroupsAccount, 3)
@@ -254,6 +256,9 @@ func (gl *groupLoader) loadGroups(ctx context.Context) error {
 }
 
 // spillLoop loads spilled groups, and releases groups and pools that have no jobs.
+//
+// Each round spends groupCleanupInterval on scanning, and then cleans up once. After an error, the round
+// stops scanning but still waits out the interval, so that a failing database is not retried in a tight loop.
 func (gl *groupLoader) spillLoop(ctx context.Context) {
 	for chanutil.Wait(ctx, gl.budget.spillWakeup) {
 		var err error
@@ -367,7 +372,7 @@ func (gl *groupLoader) loadSpilledGroup(k groupKey) bool {
 		return true
 	}
 	if k.constraintKey == "" && !gl.readyGroups.exemptFromBudget(k) {
-		return true
+		return true // skip it: no agent serves the group, and a new agent class triggers another scan
 	}
 	if k.constraintKey != "" && !gl.budget.queueUsageBelowFreeFraction(k.queue, 1) {
 		return false
@@ -445,7 +450,7 @@ func (gl *groupLoader) chooseVictims(excess int) (victims []*readyGroup) {
 			victims = append(victims, g)
 			excess -= g.chargedBytes
 			if pool != nil && len(gl.readyGroups.byRequirement[g.agentRequirement]) == 1 {
-				excess -= pool.chargedBytes
+				excess -= pool.chargedBytes // the pool has no other group, so it can be closed too
 			}
 		}
 	}

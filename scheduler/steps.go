@@ -13,6 +13,7 @@ import (
 )
 
 // handleStep proposes how a step's function has ended, and acknowledges it. A duplicate has no effect.
+// If the step cannot be stored or read back, no acknowledgment is sent, and the agent resends the step.
 func (rp *reportProposer) handleStep(a *agent, m *wire.Step, policy *outcomePolicy, fx *deferredEffects) {
 	att := rp.attempts.findUnfinished(a, m.Job, m.Fence)
 	if att == nil {
@@ -123,6 +124,7 @@ func (op *outcomePolicy) decideStepRetry(att *attempt, row *model.Job, m *wire.S
 		return
 	}
 
+	// Describe the step as an attempt, so that the policy for attempts can decide on it.
 	step := &attempt{fence: att.fence, jobType: att.jobType, queue: att.queue, agent: att.agent}
 	step.previousFence = att.previousFence
 	step.maxAttempts = cmp.Or(m.MaxAttempts, att.maxAttempts)

@@ -83,7 +83,9 @@ func (t *tenant) rank(offset float64) tenantRank {
 		return tenantRank{round: -1}
 	}
 	r := tenantRank{virtualTime: t.usage + offset + float64(t.inflight)*t.avgDuration.Seconds()/float64(t.weight)}
-	if t.limit == nil { // rounds would let small jobs run only one at a time between large jobs
+	// Rounds apply only to slots. Jobs take different numbers of a limit's units, so rounds there would let
+	// small jobs run only one at a time between large jobs.
+	if t.limit == nil {
 		r.round = t.inflight / t.weight
 	}
 	return r
@@ -169,6 +171,7 @@ func (li *limiters) unrefTenant(t *tenant) {
 	for _, o := range t.offsets {
 		q := o.fairQueue
 		q.newTenantTime = max(q.newTenantTime, q.virtualTime)
+		// The debt is how far the tenant is ahead of a newcomer, but at most the usage of one job.
 		debt := max(0, t.usage+o.offset-q.newTenantTime)
 		if t.avgDuration > 0 {
 			debt = min(debt, t.avgDuration.Seconds()/float64(t.weight))
@@ -212,9 +215,11 @@ func (li *limiters) chargeTenants(g *readyGroup) {
 
 	for i, t := range constraints.limitTenants {
 		t.advanceVirtualTime(&t.limit.blockedGroups)
+		// The semaphores come first in limitTenants, and their usage accrues over time. A rate limit's usage
+		// is the units started, so it is charged here in full.
 		cost := minDispatchUsage
-		if r := i - len(constraints.semaphoreClaims); r >= 0 {
-			cost = float64(constraints.rateClaims[r].unitsPerJob)
+		if rateIndex := i - len(constraints.semaphoreClaims); rateIndex >= 0 {
+			cost = float64(constraints.rateClaims[rateIndex].unitsPerJob)
 		}
 		t.usage += cost / float64(t.weight)
 		t.fixHeapPositions()

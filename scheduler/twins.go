@@ -43,6 +43,7 @@ func (t *leaderTerm) sendTwin(a *agent, fx *deferredEffects) {
 		twin.Desired = row.Desired.State
 		twin.Difference = row.Difference()
 		if row.Desired.Version != 0 && row.ObservedVersion != row.Desired.Version {
+			// The agent has not reported on this version. Forget that it was sent, so that it is sent again below.
 			a.twinSync.sentVersion = 0
 			a.twinSync.ackedVersion = 0
 		}
@@ -62,11 +63,11 @@ func (t *leaderTerm) sendTwin(a *agent, fx *deferredEffects) {
 // acknowledgment may still be in flight.
 func (t *leaderTerm) resendTwin(a *agent, fx *deferredEffects) {
 	switch {
-	case a.twinSync.sentVersion == a.twinSync.ackedVersion:
+	case a.twinSync.sentVersion == a.twinSync.ackedVersion: // nothing is unacknowledged
 	case !a.twinSync.ackOverdue:
 		a.twinSync.ackOverdue = true
 	default:
-		a.twinSync.sentVersion = a.twinSync.ackedVersion
+		a.twinSync.sentVersion = a.twinSync.ackedVersion // makes sendTwin treat the version as unsent
 		t.sendTwin(a, fx)
 	}
 }

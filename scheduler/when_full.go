@@ -115,8 +115,10 @@ type limitContender struct {
 	attempt *attempt // nil for a waiting job
 }
 
-// competingHolders returns the running jobs that g's policy compares with its waiting jobs. A job
-// with a displacement scope never displaces a job outside that scope, which instead waits for it.
+// competingHolders returns the running jobs that g's policy compares with its waiting jobs:
+//   - A running job in the same displacement scope always competes.
+//   - If g has a scope, jobs outside it never compete, so g's jobs wait for them instead.
+//   - If g has no scope, a job that has one competes only if it is older than all of g's waiting jobs.
 func (wf *whenFullEnforcer) competingHolders(g *readyGroup, c *semaphoreClaim) []limitContender {
 	scope, oldestWaiting := g.constraints.displacementScope, slices.Min(g.jobWindow.IDs())
 	return slices.DeleteFunc(wf.attempts.semaphoreHolders(c), func(h limitContender) bool {
@@ -155,18 +157,20 @@ func (wf *whenFullEnforcer) cancelOldest(g *readyGroup, claim *semaphoreClaim, w
 
 	reason := "displaced by a newer job under concurrency limit " + nameWithoutNamespace(claim.key)
 	limit := claim.effectiveLimit()
-	free, displacing := limit, false
+	free, newerJobWaits := limit, false
+	// Hand out the units from the newest job to the oldest. A running job that does not fit is cancelled only
+	// if a newer job that is still waiting has been given units.
 	for _, contender := range contenders {
 		units := min(contender.units, limit)
 		switch {
 		case units <= free:
 			free -= units
-			displacing = displacing || contender.attempt == nil
+			newerJobWaits = newerJobWaits || contender.attempt == nil
 		case contender.attempt == nil:
 			wf.cancelWaitingJobs(g, []job.ID{contender.jobID}, reason, fx)
 		default:
 			free = 0 // this running job does not fit in the limit, so leave no units for older jobs
-			if displacing {
+			if newerJobWaits {
 				contender.attempt.displacedByNewerJob = true
 				wf.proposeCancel(g, contender.jobID, reason, fx)
 			}

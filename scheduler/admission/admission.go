@@ -308,6 +308,7 @@ func (a *Admitter) admit(
 		fieldErrs = append(fieldErrs, job.FieldError{Pointer: "/expires_at", Detail: "is in the past"})
 	}
 
+	// The payload is checked only if the other fields are valid, so that one code describes all the errors.
 	code := codeInvalidValue
 	if len(fieldErrs) == 0 && !a.resubmission {
 		code = CodeInvalidPayload

@@ -72,7 +72,7 @@ func (e *EditAdmitter) checkKeysUnchanged(stored *model.Spec) *Rejection {
 
 	before := *stored
 	after := *stored
-	pointer := ""
+	pointer := "" // the field that a rejection names; if several change, the last one below
 	if change.Priority != nil {
 		after.Priority = *change.Priority
 		pointer = "/priority"
@@ -120,6 +120,7 @@ func (e *EditAdmitter) checkKeysUnchanged(stored *model.Spec) *Rejection {
 	return nil
 }
 
+// admit validates the values that the edit sets, without checking whether they change j's keys.
 func (e *EditAdmitter) admit(j *model.Job) *Rejection {
 	change := e.change
 	if fieldErrs := model.ValidateJobEdit(change); len(fieldErrs) > 0 || !change.SetsPayload() {

@@ -142,6 +142,6 @@ func copyKeysToTemplate(t *model.Template, typ *model.Type, admitted *model.Spec
 	t.FairnessKeyFrom = fairness
 	t.FairnessKey = admitted.FairnessKey
 	if fairness == "" && t.OmittedFields&model.FieldFairness != 0 {
-		t.FairnessKey = ""
+		t.FairnessKey = "" // like a limit, an inherited key without an expression is not copied
 	}
 }
