@@ -180,12 +180,12 @@ func (t *leaderTerm) removeAttempt(att *attempt) {
 	}
 
 	a := att.agent
-	switch {
-	case len(a.attempts) > 0:
-	case a.leaseExpired:
-		t.removeAgentIfGone(a)
-	case a.registration.PendingStop != nil:
-		t.agents.idleWithStopOrder = append(t.agents.idleWithStopOrder, a)
+	if len(a.attempts) == 0 {
+		if a.leaseExpired {
+			t.removeAgentIfGone(a)
+		} else if a.registration.PendingStop != nil {
+			t.agents.idleWithStopOrder = append(t.agents.idleWithStopOrder, a)
+		}
 	}
 
 	t.attempts.releaseConstraints(att) // do this last, so that the agent is available when jobs are unblocked
@@ -463,11 +463,12 @@ func (t *leaderTerm) proposeFinish(
 		}
 		att.duplicateResults = nil
 
-		switch {
-		case onDone == nil || err != nil:
-		case result.Err != nil:
+		if err != nil || onDone == nil {
+			return
+		}
+		if result.Err != nil {
 			onDone(false, result.Err.Message, fx)
-		default:
+		} else {
 			onDone(true, "", fx)
 		}
 	})

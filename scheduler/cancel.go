@@ -14,8 +14,7 @@ import (
 //     running, and the agent is only told that the job has been cancelled.
 func (t *leaderTerm) handleCancelEvent(e *model.Event, now time.Duration, fx *deferredEffects) {
 	att := t.attempts.byJobID[e.Job]
-	switch {
-	case e.Fence == 0: // only a request to stop names the attempt
+	if e.Fence == 0 {
 		t.dueJobProcessor.expiryAlarm.wakeNoLaterThan(e.Time)
 		if att != nil && att.phase.mayHaveReachedAgent() {
 			fx.sendToAgent(att.agent, wire.Message{StepAck: &wire.StepAck{
@@ -24,12 +23,17 @@ func (t *leaderTerm) handleCancelEvent(e *model.Event, now time.Duration, fx *de
 				CancelRequested: true,
 			}})
 		}
-	case att == nil:
-	case e.Row != nil:
-		t.handleCancelRequest(att, e.Row.CancelReason, now, fx)
-	default:
-		t.handleCancelRequest(att, e.Detail, now, fx)
+		return
 	}
+	if att == nil {
+		return
+	}
+
+	reason := e.Detail
+	if e.Row != nil {
+		reason = e.Row.CancelReason
+	}
+	t.handleCancelRequest(att, reason, now, fx)
 }
 
 // handleCancelRequest asks the agent to stop a job that was cancelled. If the agent is

@@ -140,13 +140,14 @@ func (cr *creditTracker) decrementTentative(a *agent) {
 // inflightBytesFull reports whether the bytes in flight have reached their limit, which stops all
 // dispatching.
 func (cr *creditTracker) inflightBytesFull() bool {
-	return cr.inflightKiB >= cr.maxInflightBytes>>10
+	return cr.inflightKiB >= cr.maxInflightBytes/1024
 }
 
 // agentInflightBytesFull reports whether the bytes in flight to the agent have reached the
 // per-agent limit, which stops dispatching to that agent.
 func (cr *creditTracker) agentInflightBytesFull(a *agent) bool {
-	return a.tentativeKiB+a.unackedKiB >= cr.maxInflightBytes>>12 // a quarter of the total, in KiB
+	maxInflightKiB := cr.maxInflightBytes / 1024
+	return a.tentativeKiB+a.unackedKiB >= maxInflightKiB/4
 }
 
 // dispatchKiB returns the memory that a job's dispatch needs, at least 1 KiB.

@@ -110,7 +110,7 @@ func (t *leaderTerm) settleDispatches(
 				continue
 			}
 
-			t.matcher.settle(&d, 0)
+			t.matcher.settle(&d, notCommitted)
 			switch {
 			case err != nil, results[i].Err.Code == fsm.CodeDispatchPaused:
 				// The job may still be pending, and no event would add it again. If a proposal with an unknown

@@ -133,13 +133,17 @@ type dueWorkFinder func(ctx context.Context, now job.Time) (items []command.Item
 
 // runWhenDue proposes the work that is due now, and again whenever the alarm's time has come.
 func (p *dueJobProcessor) runWhenDue(ctx context.Context, alarm *wallClockAlarm, find dueWorkFinder) {
-	for due := true; due; due = alarm.wait(ctx, p.machine.Now) {
+	for {
 		next, err := p.proposeDueWork(ctx, find)
 		if err != nil && ctx.Err() == nil {
 			p.log.ErrorContext(ctx, "cannot process due jobs", obs.Err(err))
 			next = p.machine.Now().Add(job.Second)
 		}
+
 		alarm.wakeNoLaterThan(next)
+		if !alarm.wait(ctx, p.machine.Now) {
+			return
+		}
 	}
 }
 

@@ -172,7 +172,9 @@ func (t *leaderTerm) handleJobEvent(events []model.Event, i int, now time.Durati
 	switch {
 	case e.State == job.Pending:
 		t.removeAttemptOfJob(e.Job)
-		if next := i + 1; next < len(events) && events[next].Job == e.Job && events[next].Type == job.JobDispatched {
+		next := i + 1
+		isDispatchedNext := next < len(events) && events[next].Job == e.Job && events[next].Type == job.JobDispatched
+		if isDispatchedNext {
 			return // the job was dispatched in the same log entry, so don't queue it
 		}
 		if e.Row != nil {

@@ -200,8 +200,9 @@ func (t *leaderTerm) rebindAttemptsToSession(
 	drop = append(drop, foreign...)
 
 	for _, att := range a.attempts {
+		isListed := att.lastAssignedListID == t.attempts.currentAssignedListID
 		switch {
-		case att.lastAssignedListID == t.attempts.currentAssignedListID:
+		case isListed:
 			if att.timeoutAt != 0 {
 				att.timeoutAt = max(att.timeoutAt, now+t.settings.CancelGrace.Duration())
 			}
@@ -210,19 +211,7 @@ func (t *leaderTerm) rebindAttemptsToSession(
 		case !env.Reannounced && t.expireIfUnlistedInHellos(att, now, fx):
 			continue
 		case env.Reannounced || !t.attempts.provenMissingFromAgent(att, hello.HighestDispatchSeq):
-			// The agent may not have received the dispatch yet. If the dispatch was sent to this
-			// session, record whether it reached the agent's node or was lost on the way. Also
-			// start the acknowledgment timeout. If the previous leader sent the dispatch, that
-			// timeout is not running yet.
-			if !att.phase.acknowledged() && att.dispatchSessionID == a.sessionID {
-				// An attempt from a backup may have finished since, so it must not be resent.
-				if reachedNode[att] || uint64(att.fence) < t.settings.RestoreIndex {
-					att.advancePhase(onReachedNode)
-				} else {
-					att.advancePhase(onLostInTransit)
-				}
-				t.startAckTimeout(att, now)
-			}
+			t.awaitDispatchAck(att, reachedNode[att], now)
 		case att.phase.acknowledged():
 			t.finishAsLost(att, att.explainMissing("the agent reconnected without the attempt"), fx)
 			continue
@@ -233,6 +222,25 @@ func (t *leaderTerm) rebindAttemptsToSession(
 		t.attempts.armDeadlineTimer(att)
 	}
 	return drop
+}
+
+// awaitDispatchAck handles an attempt whose dispatch the agent may not have received yet. If the dispatch
+// was sent to the current session, it records whether the dispatch reached the agent's node or was lost
+// on the way. It also starts the acknowledgment timeout, which is not running yet if the previous leader
+// sent the dispatch.
+func (t *leaderTerm) awaitDispatchAck(att *attempt, reachedNode bool, now time.Duration) {
+	if att.phase.acknowledged() || att.dispatchSessionID != att.agent.sessionID {
+		return
+	}
+
+	// An attempt from a backup may have finished since, so it must not be resent.
+	isFromBackup := uint64(att.fence) < t.settings.RestoreIndex
+	if reachedNode || isFromBackup {
+		att.advancePhase(onReachedNode)
+	} else {
+		att.advancePhase(onLostInTransit)
+	}
+	t.startAckTimeout(att, now)
 }
 
 // markAttemptsAfterRestart records on the attempts of the agent's previous process that a new one has connected.

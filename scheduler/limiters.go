@@ -400,24 +400,7 @@ func (li *limiters) chargeForDispatch(g *readyGroup, a *agent) (charge tentative
 	}
 
 	if constraints.isRateLimited() {
-		now := li.rateClockMicros()
-		for _, claim := range constraints.rateClaims {
-			cost := claim.costMicros()
-			charge.rateCostsMicros = append(charge.rateCostsMicros, cost)
-			if cost > 0 {
-				next := max(claim.state.NextStartMicros, now) + cost
-				claim.state = record.RateLimiterRow{
-					NextStartMicros: next,
-					LastStartMicros: now,
-					LastUnits:       claim.unitsPerJob,
-				}
-				updates = append(updates, command.RateLimitUpdate{
-					Key:         claim.rateLimiter.key,
-					DelayMicros: next - now,
-					Units:       claim.unitsPerJob,
-				})
-			}
-		}
+		charge.rateCostsMicros, updates = li.chargeRates(constraints.rateClaims)
 	}
 
 	li.addTenantUnits(constraints, 1)
@@ -426,16 +409,43 @@ func (li *limiters) chargeForDispatch(g *readyGroup, a *agent) (charge tentative
 	return charge, updates
 }
 
+// chargeRates advances the next start time of each claimed rate key by the cost of one job. It returns
+// the cost of each claim, for a refund, and the updates that the state machine must store.
+func (li *limiters) chargeRates(claims []rateClaim) (costsMicros []int64, updates []command.RateLimitUpdate) {
+	now := li.rateClockMicros()
+	for _, claim := range claims {
+		cost := claim.costMicros()
+		costsMicros = append(costsMicros, cost)
+		if cost > 0 {
+			next := max(claim.state.NextStartMicros, now) + cost
+			claim.state = record.RateLimiterRow{
+				NextStartMicros: next,
+				LastStartMicros: now,
+				LastUnits:       claim.unitsPerJob,
+			}
+			updates = append(updates, command.RateLimitUpdate{
+				Key:         claim.rateLimiter.key,
+				DelayMicros: next - now,
+				Units:       claim.unitsPerJob,
+			})
+		}
+	}
+	return costsMicros, updates
+}
+
+// notCommitted takes the place of the log index when settling a dispatch that was not committed.
+const notCommitted uint64 = 0
+
 // settleCharge records the outcome of a proposed dispatch. If the dispatch was committed, pass
-// its log index. The charge is then kept until the dispatch appears in the event feed. If the
-// dispatch was not committed, pass zero, which releases the charge immediately.
+// its log index. The charge is then kept until the dispatch appears in the event feed. Otherwise,
+// pass notCommitted, which releases the charge immediately.
 func (li *limiters) settleCharge(charge tentativeCharge, index uint64) {
 	if index > li.feedCursor.logIndex {
 		li.committedCharges = append(li.committedCharges, committedCharge{logIndex: index, tentative: charge})
 		return
 	}
 
-	if index == 0 {
+	if index == notCommitted {
 		li.refundRates(charge)
 	}
 	li.releaseCharge(charge)

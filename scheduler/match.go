@@ -234,7 +234,7 @@ func (mt *dispatchMatcher) assign(g *readyGroup, j window.Job) (dispatchDecision
 // reports it. Pass notCommitted to release the charges immediately.
 func (mt *dispatchMatcher) settle(d *dispatchDecision, index uint64) {
 	mt.limiters.settleCharge(d.tentative, index)
-	if index == 0 {
+	if index == notCommitted {
 		mt.shares.removeTentative(d.agent, d.group.key.queue)
 		mt.credits.releaseCredit(d.agent)
 	}

@@ -159,48 +159,79 @@ func newJobCountSeries(label string) jobCountSeries {
 	}
 }
 
-// weight ranks an entry. It loses its series only to one with more than twice as many jobs, so that
-// entries of similar size do not swap places on every scrape.
-func (m *jobCountSeries) weight(entry *record.QueueInfo) (weight int64) {
-	for state := job.Scheduled; state <= job.Running; state++ {
-		weight += 2 * entry.CountsByState[state]
+// compare orders entries by their claim to a series of their own, strongest first. An entry that already
+// has a series loses it only to one with more than twice as many jobs: its jobs count double, and it wins
+// a tie. Otherwise, entries of similar size would swap places on every scrape.
+func (m *jobCountSeries) compare(a, b record.QueueInfo) int {
+	if order := cmp.Compare(m.weight(&b), m.weight(&a)); order != 0 {
+		return order
 	}
-	if m.labeled[entry.Key()] {
-		return 2*weight + 1
+
+	switch {
+	case m.labeled[a.Key()] == m.labeled[b.Key()]:
+		return cmp.Compare(a.Key(), b.Key())
+	case m.labeled[a.Key()]:
+		return -1
+	default:
+		return 1
 	}
-	return weight
 }
 
-// collect reports the entries, and returns those that have their own series.
-func (m *jobCountSeries) collect(c chan<- prometheus.Metric, entries []record.QueueInfo, limit int) (named []record.QueueInfo) {
-	report := func(entry *record.QueueInfo) {
-		for state := job.Scheduled; state <= job.Running; state++ {
-			jobs := float64(entry.CountsByState[state])
-			c <- prometheus.MustNewConstMetric(m.jobs, prometheus.GaugeValue, jobs, string(entry.Key()), state.String())
-		}
+// weight returns the entry's number of unfinished jobs, doubled if the entry already has a series.
+func (m *jobCountSeries) weight(entry *record.QueueInfo) int64 {
+	var jobs int64
+	for state := job.Scheduled; state <= job.Running; state++ {
+		jobs += entry.CountsByState[state]
+	}
+	if m.labeled[entry.Key()] {
+		return 2 * jobs
+	}
+	return jobs
+}
+
+// collect reports up to limit entries under their own labels, and the sum of the others under
+// overflowMetricLabel. It returns the entries that have their own labels.
+func (m *jobCountSeries) collect(c chan<- prometheus.Metric, entries []record.QueueInfo, limit int) []record.QueueInfo {
+	labeled, others := m.assignLabels(entries, limit)
+	for _, entry := range labeled {
+		m.report(c, &entry)
 	}
 
-	slices.SortFunc(entries, func(a, b record.QueueInfo) int {
-		return cmp.Or(cmp.Compare(m.weight(&b), m.weight(&a)), cmp.Compare(a.Key(), b.Key()))
-	})
+	if len(others) > 0 {
+		sum := record.QueueInfo{Queue: model.Queue{Name: overflowMetricLabel}}
+		for _, entry := range others {
+			for state, n := range entry.CountsByState {
+				sum.CountsByState[state] += n
+			}
+		}
+		m.report(c, &sum)
+	}
+
+	c <- prometheus.MustNewConstMetric(m.aggregated, prometheus.GaugeValue, float64(len(others)))
+	return labeled
+}
+
+// assignLabels chooses the entries that get their own series, and remembers them for the next scrape. An
+// entry that is itself named overflowMetricLabel never gets one, because it would collide with the sum.
+func (m *jobCountSeries) assignLabels(entries []record.QueueInfo, limit int) (labeled, others []record.QueueInfo) {
+	slices.SortFunc(entries, m.compare)
 
 	m.labeled = make(map[model.Key]bool)
-	rest := record.QueueInfo{Queue: model.Queue{Name: overflowMetricLabel}}
 	for _, entry := range entries {
-		if len(named) < limit && entry.Key() != overflowMetricLabel {
-			named = append(named, entry)
+		if len(labeled) < limit && entry.Key() != overflowMetricLabel {
+			labeled = append(labeled, entry)
 			m.labeled[entry.Key()] = true
-			report(&entry)
-			continue
-		}
-		for state, n := range entry.CountsByState {
-			rest.CountsByState[state] += n
+		} else {
+			others = append(others, entry)
 		}
 	}
+	return labeled, others
+}
 
-	if len(named) < len(entries) {
-		report(&rest)
+// report sends the entry's number of jobs in each unfinished state.
+func (m *jobCountSeries) report(c chan<- prometheus.Metric, entry *record.QueueInfo) {
+	for state := job.Scheduled; state <= job.Running; state++ {
+		jobs := float64(entry.CountsByState[state])
+		c <- prometheus.MustNewConstMetric(m.jobs, prometheus.GaugeValue, jobs, string(entry.Key()), state.String())
 	}
-	c <- prometheus.MustNewConstMetric(m.aggregated, prometheus.GaugeValue, float64(len(entries)-len(named)))
-	return named
 }

@@ -64,7 +64,7 @@ func (pl *placement) getOrAddPool(requirement agentRequirement) *agentClass {
 		return pool
 	}
 
-	pl.closeIdlePools()
+	pl.closeIdlePoolsIfDue()
 	pool := &agentClass{poolRequirement: &requirement}
 	strategy, _ := model.ParsePlacement(requirement.placement)
 	pool.availableAgents.order = placementOrderOf(strategy)
@@ -269,14 +269,17 @@ func (pl *placement) handleGaugeChange(a *agent) {
 // pools, the idle pools are kept so that later jobs can reuse them.
 const maxIdlePools = 64
 
-// closeIdlePools closes the pools that have no jobs. To avoid frequent scans, it does nothing until
-// the number of pools has reached both maxIdlePools and idlePoolSweepThreshold. To force a scan,
-// set idlePoolSweepThreshold to a negative value.
-func (pl *placement) closeIdlePools() {
-	if pl.idlePoolSweepThreshold >= 0 && len(pl.pools) < max(maxIdlePools, pl.idlePoolSweepThreshold) {
-		return
+// closeIdlePoolsIfDue calls closeIdlePools once the number of pools has reached both maxIdlePools and
+// idlePoolSweepThreshold.
+func (pl *placement) closeIdlePoolsIfDue() {
+	if len(pl.pools) >= max(maxIdlePools, pl.idlePoolSweepThreshold) {
+		pl.closeIdlePools()
 	}
+}
 
+// closeIdlePools closes the pools that have no jobs. It has to scan every pool, so the next scan is not
+// due until the number of pools has doubled.
+func (pl *placement) closeIdlePools() {
 	members := make(map[*agent]struct{})
 	for requirement, pool := range pl.pools {
 		hasZonesInUse := pool.spreadZones != nil && pool.spreadZones.refCount > 0

@@ -120,7 +120,7 @@ func (p *preparedDispatches) tryAssign(item int, namespace string, sub *command.
 		}
 
 		// Remote work from before a restore may still be running. dispatchLoop will block the job's type.
-		t.matcher.settle(&decision, 0)
+		t.matcher.settle(&decision, notCommitted)
 	}
 
 	// The job joins its group only when the event feed reports it. Until then, later submissions must not overtake
@@ -156,7 +156,7 @@ func (p *preparedDispatches) settleCharges(results []command.Result, err error) 
 	defer t.mu.Unlock()
 
 	for _, assigned := range p.assignments {
-		index := uint64(0)
+		index := notCommitted
 		// The replayed result of a retried request never has Dispatched set.
 		if err == nil && assigned.itemIndex < len(results) && results[assigned.itemIndex].Dispatched {
 			index = results[assigned.itemIndex].Index

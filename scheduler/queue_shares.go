@@ -136,7 +136,8 @@ func (qs *queueShares) release(att *attempt) {
 	if att.isUntimed() {
 		share.untimed--
 	}
-	if att.startsAfterReturns != 0 {
+	if wasPrefetched := att.startsAfterReturns != 0; wasPrefetched {
+		// The slot was not charged as time passed, so charge the run time that the agent reported.
 		took := min(att.reportedRunTime, now-att.dispatchSentAt)
 		if !att.uncontended {
 			share.usage += took.Seconds() / float64(share.weight)

@@ -116,22 +116,27 @@ func (rg *readyGroups) getOrAddGroup(k groupKey) *readyGroup {
 //   - The group may have been spilled (evicted from memory) earlier.
 //   - The group does not fit in the memory budget.
 func (rg *readyGroups) addGroupIfServed(k groupKey) *readyGroup {
-	if k.constraintKey != "" {
-		if rg.memoryBudget.mayBeSpilled(k) || !rg.memoryBudget.hasRoomForGroup(k) {
-			return nil
-		}
-		g := rg.getOrAddGroup(k)
-		if !g.hasAgents() {
-			rg.removeIfUnused(g)
-			return nil
-		}
-		return g
+	if rg.memoryBudget.mayBeSpilled(k) {
+		return nil
 	}
 
-	if rg.exemptFromBudget(k) && !rg.memoryBudget.mayBeSpilled(k) {
+	if k.constraintKey == "" {
+		if !rg.exemptFromBudget(k) { // without constraints, a group is exempt exactly if an agent serves it
+			return nil
+		}
 		return rg.getOrAddGroup(k)
 	}
-	return nil
+
+	// With constraints, the group may need a pool, so its agents are known only once it has been created.
+	if !rg.memoryBudget.hasRoomForGroup(k) {
+		return nil
+	}
+	g := rg.getOrAddGroup(k)
+	if !g.hasAgents() {
+		rg.removeIfUnused(g)
+		return nil
+	}
+	return g
 }
 
 func (rg *readyGroups) addGroup(g *readyGroup) {

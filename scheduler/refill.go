@@ -125,7 +125,8 @@ func (gl *groupLoader) fillWindow(ctx context.Context, g *readyGroup, flushErr e
 			entries = append(entries, reached)
 		}
 	}
-	g.jobWindow.Fill(entries, reached, len(rows) < limit)
+	reachedEnd := len(rows) < limit
+	g.jobWindow.Fill(entries, reached, reachedEnd)
 	for _, j := range late {
 		g.jobWindow.Add(j)
 	}

@@ -59,10 +59,10 @@ func (li *limiters) refundRejected(att *attempt) (refunds []command.RateRefund) 
 
 	for _, claim := range att.constraints.rateClaims {
 		// Check the rate clock too, because log timestamps can repeat after the wall clock is set back.
-		isLatest := claim.tentativeDispatches == 0 &&
-			li.store.RateLimiter(claim.key).LastStartMicros == int64(att.refundableDispatchAt)*1000 &&
-			claim.state.LastStartMicros <= li.rateClockOffsetMicros+att.dispatchSentAt.Microseconds()
-		if cost := claim.costMicros(); cost > 0 && isLatest {
+		isLatestInLog := claim.tentativeDispatches == 0 &&
+			li.store.RateLimiter(claim.key).LastStartMicros == int64(att.refundableDispatchAt)*1000
+		isLatestOnRateClock := claim.state.LastStartMicros <= li.rateClockOffsetMicros+att.dispatchSentAt.Microseconds()
+		if cost := claim.costMicros(); cost > 0 && isLatestInLog && isLatestOnRateClock {
 			claim.state.NextStartMicros -= cost
 			li.queueRecheck(&claim.dispatchBlocker)
 			refunds = append(refunds, command.RateRefund{Key: claim.key, Micros: cost})

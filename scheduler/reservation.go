@@ -81,7 +81,8 @@ func (c *rateClaim) earliestStartFor(g *readyGroup) int64 {
 
 		nextStartAfterJob := max(c.state.NextStartMicros, earliest) + c.costMicros()
 		reserved := c.claimOf(holder.constraints)
-		delaysHolder := reserved.intervalMicros() > 0 && nextStartAfterJob-reserved.burstSlackMicros() > max(holder.plannedStartMicros, earliest)
+		holderStart := nextStartAfterJob - reserved.burstSlackMicros()
+		delaysHolder := reserved.intervalMicros() > 0 && holderStart > max(holder.plannedStartMicros, earliest)
 		if delaysHolder {
 			start = protectedUntil
 		}

@@ -46,12 +46,13 @@ func (t *leaderTerm) handleResult(env wire.Envelope, res *wire.Result, now time.
 	// The result leaves the backlog. If it is proposed, proposeFinish adds it again.
 	defer t.resultBacklogBytes.Add(-wireResultBytes(res))
 
+	duplicate := duplicateResult{senderEnvelope: from, jobID: res.Job, fence: res.Fence, outcome: res.ParsedOutcome()}
 	switch {
 	case att == nil: // an acknowledgment was lost, or the attempt has ended without this result
-		t.ackResultFromStoredJob(duplicateResult{from, res.Job, res.Fence, res.ParsedOutcome()}, fx)
+		t.ackResultFromStoredJob(duplicate, fx)
 		return
 	case att.phase.finishingOrFinished(): // the response depends on the outcome that is being committed
-		att.duplicateResults = append(att.duplicateResults, duplicateResult{from, res.Job, res.Fence, res.ParsedOutcome()})
+		att.duplicateResults = append(att.duplicateResults, duplicate)
 		return
 	case t.reportProposer.requestMissingLogLines(att, from, res, fx):
 		return // the agent will send the missing log lines and then resend the result

@@ -242,7 +242,8 @@ func (t *leaderTerm) retryRegistration(a *agent, fx *deferredEffects) {
 	t.proposeAgentRegistration(a, fx, func(err error, fx *deferredEffects) {
 		switch {
 		case err == nil:
-			t.sendWelcome(a, true, nil, fx)
+			const reannounced = true // the session has already had its first welcome
+			t.sendWelcome(a, reannounced, nil, fx)
 		case !leader.IsDiskFull(err):
 			fx.closeSession(a.newEnvelope(), registrationError(err))
 		}

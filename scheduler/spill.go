@@ -289,11 +289,12 @@ func (gl *groupLoader) freeMemory() {
 	defer gl.mu.Unlock()
 
 	gl.evictGroups()
-	gl.placement.idlePoolSweepThreshold = 0
 	if len(gl.budget.spilledQueues) > 0 {
-		gl.placement.idlePoolSweepThreshold = -1 // force idle pools to close, to make room for the spilled groups
+		gl.placement.closeIdlePools() // however few there are, to make room for the spilled groups
+	} else {
+		gl.placement.idlePoolSweepThreshold = 0
+		gl.placement.closeIdlePoolsIfDue()
 	}
-	gl.placement.closeIdlePools()
 
 	if len(gl.budget.spilledQueues)+len(gl.budget.possiblyEmptyGroups) > 0 {
 		chanutil.Notify(gl.budget.spillWakeup)
@@ -314,7 +315,7 @@ func (gl *groupLoader) scanSpilledQueues(ctx context.Context) (more bool, err er
 			continue
 		}
 		due[queue] = reload
-		if reload.cursor.Queue == "" {
+		if startsPass := reload.cursor.Queue == ""; startsPass {
 			reload.needsRescan = false
 			needsFlush = true
 		}
@@ -394,7 +395,9 @@ func (gl *groupLoader) finishSpillScan(queue model.Key, reload *spilledQueueRelo
 		return
 	}
 	if reload.waitingForMemorySince != 0 {
-		reload.nextReloadPassAt = 2*gl.clock.now() - reload.waitingForMemorySince
+		now := gl.clock.now()
+		waited := now - reload.waitingForMemorySince
+		reload.nextReloadPassAt = now + waited
 	}
 	reload.cursor = query.ReadyGroup{}
 	reload.waitingForMemorySince = 0

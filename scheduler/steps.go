@@ -63,16 +63,23 @@ func (rp *reportProposer) handleStep(a *agent, m *wire.Step, policy *outcomePoli
 	rp.usedBytes += size
 	fx.queueProposal(save, func(r command.Result, err error, fx *deferredEffects) {
 		rp.usedBytes -= size
-		switch {
-		case err != nil:
+		if err != nil {
 			return
-		case r.Err != nil:
+		}
+		if r.Err != nil {
 			ack.Reject(r.Err)
-		case !rp.reportStep(att, rp.activeRow(att), ack):
+			fx.sendToAgent(a, wire.Message{StepAck: ack})
 			return
+		}
+		if !rp.reportStep(att, rp.activeRow(att), ack) {
+			return
+		}
+
+		switch {
 		case ack.Outcome != nil && save.Error == nil:
-			ack.Outcome.Result = nil // the agent has it
-		case ack.Pending && discardsOutput: // clients discard output only between attempts
+			ack.Outcome.Result = nil // the agent has just sent this result, so it needs no copy
+		case ack.Pending && discardsOutput:
+			// Clients discard output only between attempts, so the step's retry needs a new attempt.
 			ack.Replay = true
 		}
 		fx.sendToAgent(a, wire.Message{StepAck: ack})
