@@ -97,6 +97,8 @@ func (x problemIndex) selectFor(tr *tracker) (selected []*model.AlertProblem) {
 	return selected
 }
 
+// observeConditions takes a health report, and updates the problems of the alerts that watch conditions
+// rather than events.
 func (t *term) observeConditions(ctx context.Context, trackers []*tracker) {
 	watchers := slices.DeleteFunc(slices.Clone(trackers), func(tr *tracker) bool { return tr.row.WatchesEvents() })
 	if len(watchers) == 0 {
@@ -127,6 +129,7 @@ func (t *term) observeConditions(ctx context.Context, trackers []*tracker) {
 			current = append(current, p)
 		}
 		current = append(current, t.reports.uncheckedProblems(tr, now)...)
+		// Do not open a problem that may still end by itself. One that is already tracked stays open.
 		current = slices.DeleteFunc(current, func(p *model.AlertProblem) bool {
 			return tr.find(p.ID) == nil && recovery.mayEndByItself(ctx, tr, p)
 		})
@@ -231,6 +234,7 @@ func lastSuccessTime(s *model.Schedule, maxDelay job.Duration) job.Time {
 		return max(s.CreatedAt, s.Start)
 	}
 
+	// The time between planning and finishing, less the run time and the intended delays, is how late the tick started.
 	startDelay := last.FinishedAt.Sub(last.PlannedAt) - last.Duration - s.Jitter - s.Template.Delay
 	if !last.Manual && startDelay > maxDelay {
 		return max(last.PlannedAt, s.CreatedAt)
@@ -240,6 +244,9 @@ func lastSuccessTime(s *model.Schedule, maxDelay job.Duration) job.Time {
 
 // updateConditions adds and refreshes the current problems, which must be sorted by descending severity
 // within each kind. It ends the other problems, unless they are only hidden.
+//
+// Several problems can share an overflow entry. They are its members, and the first one, which is the
+// most severe, describes the entry.
 func (tr *tracker) updateConditions(ctx context.Context, current []*model.AlertProblem, recovery *recoveryCheck) {
 	seen, members := map[string]bool{}, map[string]int64{}
 	for _, p := range current {
@@ -255,7 +262,7 @@ func (tr *tracker) updateConditions(ctx context.Context, current []*model.AlertP
 			continue
 		}
 
-		isNew := entry.Kind == ""
+		isNew := entry.Kind == "" // entryFor adds an entry without a description
 		worse := isWorse(p, entry) || recovery.failedDifferently(p, entry)
 		tr.mustSave = tr.mustSave || worse || isResolved(*entry)
 		entry.Announced = entry.Announced && !worse

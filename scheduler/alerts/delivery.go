@@ -116,6 +116,8 @@ func isDue(d *model.AlertDelivery, editedAt, now job.Time) bool {
 	return hasElapsed(d.LastAttemptAt, now, backoff) || editedSinceAttempt
 }
 
+// hasSlotFor reports whether an alert may start an attempt now. It may not while the alert or its channel
+// has one in flight, or if its namespace or the cluster has reached the limit.
 func (t *term) hasSlotFor(row *model.Alert, status channelStatus) bool {
 	inNamespace := 0
 	for key, channel := range t.sending {

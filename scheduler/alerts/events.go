@@ -16,7 +16,8 @@ import (
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
 )
 
-// feedTypes maps the event types that only alerts have to the types in the feed.
+// feedTypes maps the event types that only alerts have to the types in the feed. The feed has one type
+// for every way in which a run or a batch can end, and these alert types select the failures among them.
 var feedTypes = map[string]job.EventType{job.AlertRunFailed: job.RunEnded, job.AlertBatchFailed: job.BatchEnded}
 
 // topic is an event type in a namespace. See tracker.sources for the special namespaces.
@@ -59,6 +60,8 @@ func (t *term) observeEvents(ctx context.Context, trackers []*tracker) error {
 	started := time.Now()
 	now := t.cfg.Machine.Now()
 	end := eventFeed.LastEvent().Index
+	// Start after the last event of the log entry at which the slowest alert stopped. countEvent skips
+	// the events that the other alerts have already counted.
 	slowest := slices.MinFunc(watchers, func(a, b *tracker) int { return cmp.Compare(a.state.Cursor, b.state.Cursor) })
 	byTopic, types := subscribersOf(watchers)
 	sub := eventFeed.SubscribeIncludingTrimmed(job.EventID{Index: slowest.state.Cursor, N: math.MaxUint32}, types...)
@@ -76,9 +79,9 @@ func (t *term) observeEvents(ctx context.Context, trackers []*tracker) error {
 		}
 
 		for i := range events {
-			e := &events[i]
-			t.countEvent(ctx, e, byTopic[topic{e.Subject.Namespace, e.Type}])
-			t.countEvent(ctx, e, byTopic[topic{anyNamespace, e.Type}])
+			event := &events[i]
+			t.countEvent(ctx, event, byTopic[topic{event.Subject.Namespace, event.Type}])
+			t.countEvent(ctx, event, byTopic[topic{anyNamespace, event.Type}])
 		}
 
 		for _, tr := range watchers {
@@ -188,7 +191,7 @@ func (t *term) runOfFailedJob(ctx context.Context, e *model.Event) job.ID {
 	}
 }
 
-// reportsFailure examines a run.ended or batch.ended event.
+// reportsFailure reports whether a run.ended or batch.ended event is about a failure or a timeout.
 func reportsFailure(e *model.Event) bool {
 	state, _ := e.Ending()
 	return state == job.RunFailed.String() || state == job.RunTimedOut.String()

@@ -75,7 +75,8 @@ func merge(problems []model.AlertProblem) []model.AlertProblem {
 }
 
 // updateIncidents opens one incident for each cause or subject among the selected problems that are new or worse.
-// Updating an open incident would page nobody. It returns the incidents that have no unresolved problem left.
+// A problem that has become worse moves to a new incident, because updating its open one would page nobody.
+// updateIncidents returns the incidents that have no unresolved problem left.
 func (tr *tracker) updateIncidents(messageID string, selected func(model.AlertProblem) bool) (ended []string) {
 	var opening []*model.AlertProblem
 	var conditions []api.Condition
@@ -93,6 +94,8 @@ func (tr *tracker) updateIncidents(messageID string, selected func(model.AlertPr
 		}
 	}
 
+	// The problems of one subject share an incident, and so do the subjects that one summary includes. A
+	// failed step counts as part of its failed run.
 	summaryIDs := health.SummaryIDs(conditions)
 	bySubject := map[string]string{}
 	for _, p := range opening {
@@ -103,7 +106,7 @@ func (tr *tracker) updateIncidents(messageID string, selected func(model.AlertPr
 		incidents[p.Incident] = true
 	}
 
-	delete(incidents, "")
+	delete(incidents, "") // added by the problems that had no incident
 	for _, p := range tr.state.Problems {
 		if !isResolved(p) {
 			delete(incidents, p.Incident)

@@ -28,7 +28,9 @@ func unreadableJobReason(id job.ID, err error) string {
 	return unconfirmed
 }
 
-// waitingJobsEndReason handles the conditions about jobs that did not start.
+// waitingJobsEndReason implements endReason for the conditions about jobs that did not start. It examines
+// the problem's example job, and also the jobs that are pending now, because the example may have left
+// the queue while others are still stuck.
 func (r *recoveryCheck) waitingJobsEndReason(ctx context.Context, p *model.AlertProblem) string {
 	j, err := r.machine.Job(ctx, p.Job)
 	if err != nil {
@@ -85,6 +87,8 @@ func serves(a *model.Agent, p *model.AlertProblem) bool {
 	return available && a.Namespace == model.StoredNamespace(p.Namespace) && a.Serves(p.Queue, p.Type)
 }
 
+// anyMatches reports whether one of the agents satisfies a selector. A selector that uses gauges matches any
+// agent, as in the health check. The result is false if the selector is invalid or the budget runs out.
 func anyMatches(agents []*model.Agent, requires string, work *budget.Budget) bool {
 	cache := selector.Cache{MaxBytes: 1 << 20}
 	parsed, err := cache.ParseWithin(requires, work)

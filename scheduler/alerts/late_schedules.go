@@ -10,7 +10,8 @@ import (
 	"github.com/orrery-io/orrery/scheduler/health"
 )
 
-// overrunMayEndByItself implements mayEndByItself for schedule_overrunning.
+// overrunMayEndByItself reports whether an alert should hold back a schedule_overrunning condition,
+// because the schedule is likely to catch up without help.
 func (r *recoveryCheck) overrunMayEndByItself(ctx context.Context, p *model.AlertProblem) bool {
 	s := r.schedule(p)
 	if s == nil {

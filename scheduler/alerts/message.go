@@ -138,7 +138,7 @@ func title(alert string, d *model.AlertDelivery) string {
 // status describes the progress of a problem. It returns "" for a new one.
 func status(p *model.AlertProblem) string {
 	switch {
-	case p.Kind == job.AlertEventsMissed:
+	case p.Kind == job.AlertEventsMissed: // it is created as resolved, but is reported as new
 	case p.EndReason != "" && !p.Announced:
 		return "Occurred and is no longer reported (" + p.EndReason + ")"
 	case p.EndReason != "":

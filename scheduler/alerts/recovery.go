@@ -30,7 +30,8 @@ func (r *recoveryCheck) schedule(p *model.AlertProblem) *model.Schedule {
 	return s
 }
 
-// isHidden reports whether the report would omit p even if it still existed.
+// isHidden reports whether the report would omit p even if it still existed. That happens if p's kind
+// could not be checked, if another condition has replaced p, or if a pause covers p's subject.
 func (r *recoveryCheck) isHidden(p *model.AlertProblem, allNamespaces bool) bool {
 	scope := p.Namespace
 	if p.ID == sharedOverflowID(p.Kind) && allNamespaces {
@@ -173,7 +174,8 @@ func (r *recoveryCheck) workflowWasRestored(p *model.AlertProblem) bool {
 	return p.DeletedWorkflow == s.Workflow && r.machine.Workflow(model.KeyOf(s.Namespace, s.Workflow)) != nil
 }
 
-// wasDecided reports whether a run's approvals have ended with a decision after the given time.
+// wasDecided reports whether a run's approvals have ended with a decision after the given time. A timeout
+// is not a decision, and neither is a pause of a run that still has a waiting step.
 func wasDecided(run *model.Run, since job.Time) (decided bool) {
 	for i := range run.Steps {
 		step := &run.Steps[i]
@@ -301,6 +303,8 @@ func (r *recoveryCheck) hasOfflineAgent(p *model.AlertProblem) bool {
 	})
 }
 
+// scheduleEndReason implements endReason for the conditions of a schedule, which is nil if it was deleted.
+// A success since the problem started is a recovery. For missed ticks, it is enough that the schedule fires again.
 func scheduleEndReason(s *model.Schedule, p *model.AlertProblem) string {
 	if s == nil {
 		return "the schedule was deleted"
@@ -330,7 +334,8 @@ func scheduleEndReason(s *model.Schedule, p *model.AlertProblem) string {
 	return "the schedule has yet to succeed"
 }
 
-// jobEndReason examines one job of a problem.
+// jobEndReason returns what became of j, the example job of p. It returns "" if the job has completed or
+// started, which is evidence of a recovery.
 func jobEndReason(j *model.Job, p *model.AlertProblem) string {
 	var outcome string
 	switch {

@@ -194,8 +194,14 @@ func (tr *tracker) existingEntry(p *model.AlertProblem) *model.AlertProblem {
 }
 
 // entryFor returns the entry that tracks p, and adds one if necessary. The result is valid until the
-// next call. An overflow entry keeps its unnamed members when there is room again, because it would otherwise
-// be reported as resolved.
+// next call.
+//
+// A problem has its own entry while there is room. Problems that name a schedule or workflow have a
+// separate limit from the others. Beyond these limits, the problems of one kind and namespace share an
+// overflow entry, and beyond maxEntries, those of one kind in all namespaces do.
+//
+// An overflow entry keeps its unnamed members when there is room again, because it would otherwise be
+// reported as resolved.
 func (tr *tracker) entryFor(p *model.AlertProblem) *model.AlertProblem {
 	if e := tr.find(p.ID); e != nil {
 		return e
@@ -264,6 +270,7 @@ func hasElapsed(since, now job.Time, d job.Duration) bool {
 }
 
 // createMessageIfDue moves the changed problems into a new delivery, unless the alert has to wait.
+// A muted alert reports only resolved problems, and sends no reminders.
 func (tr *tracker) createMessageIfDue(now job.Time) {
 	state := &tr.state
 	muted, isNews := tr.row.IsMuted(now), hasChanged

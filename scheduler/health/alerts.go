@@ -48,12 +48,12 @@ func (c *Checker) checkDeliveries(ctx context.Context, n *namespace) error {
 
 // checkDelivery reports the first obstacle to an alert's messages, if there is one.
 func (c *Checker) checkDelivery(n *namespace, alert *model.Alert) {
-	missing := c.missingSecret(alert)
-	unusable, known := c.ChannelError(alert)
+	missingSecret := c.missingSecret(alert)
+	channelProblem, known := c.ChannelError(alert)
 	if !known {
 		n.skip(api.ConditionDeliveryFailing)
 	}
-	field, mismatch := ScheduleMismatch(c.cfg.Machine, alert)
+	mismatchedField, mismatch := ScheduleMismatch(c.cfg.Machine, alert)
 	pending := alert.State.PendingDelivery()
 	denied := access.CheckAlert(c.cfg.Machine, alert)
 
@@ -66,12 +66,12 @@ func (c *Checker) checkDelivery(n *namespace, alert *model.Alert) {
 	case denied != nil:
 		found.Cause = fmt.Sprintf("Alert %s is not permitted to send messages.", alert.Name)
 		setFix(&found, "%s", deniedFix(alert, denied))
-	case missing != "":
+	case missingSecret != "":
 		found.Cause = fmt.Sprintf("Alert %s cannot send messages, because secret %s of channel %s does not exist.",
-			alert.Name, missing, alert.Channel)
-		found.Fix = "Create it with " + Command(n.name, "secret set", missing) + "."
-	case unusable != "":
-		found.Cause = fmt.Sprintf("Alert %s cannot send messages, because %s.", alert.Name, unusable)
+			alert.Name, missingSecret, alert.Channel)
+		found.Fix = "Create it with " + Command(n.name, "secret set", missingSecret) + "."
+	case channelProblem != "":
+		found.Cause = fmt.Sprintf("Alert %s cannot send messages, because %s.", alert.Name, channelProblem)
 		setFix(&found, "Correct the channel, its secrets or the node's flags, and then run %s against that node.",
 			n.command(job.ActionTestChannel.On(alert.Channel)))
 	case pending != nil && pending.Attempts >= minFailedAttempts:
@@ -92,9 +92,9 @@ func (c *Checker) checkDelivery(n *namespace, alert *model.Alert) {
 			alert.Name, alert.Channel)
 		setFix(&found, "See the error with %s, and check the channel's recipients.",
 			n.command(job.ActionListDeliveries.On(alert.Name)))
-	case field != "":
+	case mismatchedField != "":
 		found.Cause = fmt.Sprintf("Alert %s cannot fire, because schedule %s has changed.", alert.Name, alert.Schedule)
-		setFix(&found, "Set the alert again. Its %s field %s.", field, mismatch)
+		setFix(&found, "Set the alert again. Its %s field %s.", mismatchedField, mismatch)
 	default:
 		return
 	}

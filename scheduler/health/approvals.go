@@ -87,7 +87,7 @@ func (c *Checker) cachedApprovalScan(ctx context.Context, n *namespace) approval
 
 	sinceByRun, read, err := c.scanApprovals(ctx, n.storedName)
 	if err != nil {
-		read = maxApprovalScanRuns
+		read = maxApprovalScanRuns // a failed scan counts as incomplete, and is cached for the longest time
 	}
 	scan := approvalScan{
 		sinceByRun: sinceByRun,

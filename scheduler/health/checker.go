@@ -109,6 +109,7 @@ func (c *Checker) Run(ctx context.Context) error {
 					c.checkCluster(ctx)
 				}
 				cached = c.checkNamespaces(ctx)
+				// Reuse the results for ten times as long as they took, so that frequent requests add little load.
 				lifetime := min(max(10*time.Since(start), refreshInterval), maxCacheLifetime)
 				expiry = time.Now().Add(lifetime)
 			}

@@ -47,6 +47,7 @@ func (c *Checker) checkFailures(ctx context.Context, n *namespace) error {
 		}
 	}
 
+	// Record when each busy type had its last result. checkBacklogAge reports the backlog of such a type sooner.
 	n.idleSince = map[queueAndType]job.Time{}
 	for key, lastResult := range lastResults {
 		completed := record.SlidingWindowCounts(counts[key].RecentCompleted)
@@ -60,6 +61,9 @@ func (c *Checker) checkFailures(ctx context.Context, n *namespace) error {
 
 // incident returns a condition, without a cause or a fix, for the first of the episodes that is an incident.
 // It also returns that episode, or nil if there is none.
+//
+// The condition's example comes from that episode too, unless a new kind of error has appeared during
+// the incident. The new error is then the example.
 func (n *namespace) incident(
 	kind string, stats *failures.Stats, episodes ...*failures.Episode,
 ) (found api.Condition, first *failures.Episode) {
@@ -178,7 +182,9 @@ func (c *Checker) checkDeadLetters(ctx context.Context, n *namespace, stats *fai
 			textutil.FormatCount(episode.Failed, "job"), stats.Type, stats.Queue, dead)
 	}
 
-	// An outage can have several errors. But only the group separates generic jobs from those of schedules.
+	// Decide whether the suggested retry should select only the example's error group. It should not if
+	// the incident has several errors, because it would miss the others. Generic types are an exception:
+	// only the group separates their jobs from those of schedules.
 	terms := []string{"type=" + stats.Type}
 	filtersByGroup := job.IsGenericType(stats.Type) || episode == &stats.NewError || stats.CountErrorsSince(episode.Since) <= 1
 	if found.ErrorGroup != "" && filtersByGroup {

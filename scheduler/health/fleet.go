@@ -60,6 +60,8 @@ func (n *namespace) pools(queue string, h handler) []*pool {
 	}
 
 	byHandler := f.poolsByQueue[queue]
+	// The index finds only exact matches. Type patterns, and versions that may name an ancestor, have to be
+	// tested against each pool. All agents of a pool have the same handlers, so testing one is enough.
 	if withPatterns := byHandler[anyPattern]; len(withPatterns) > 0 || model.MayNameAncestor(h.version) {
 		ofType := slices.Concat(withPatterns, byHandler[handler{jobType: h.jobType}])
 		return slices.DeleteFunc(ofType, func(p *pool) bool { return !p.agents[0].SatisfiesPin(h.jobType, h.version) })
@@ -67,12 +69,13 @@ func (n *namespace) pools(queue string, h handler) []*pool {
 	return byHandler[h]
 }
 
+// newPools groups the agents that have the same handlers, and indexes the groups by handler.
 func newPools(agents []*model.Agent) map[handler][]*pool {
 	seed := maphash.MakeSeed()
 	byHash := map[uint64]*pool{}
 	byHandler := map[handler][]*pool{}
 	for _, agent := range agents {
-		var hash uint64
+		var hash uint64 // a sum, so that the order of the handlers does not matter
 		for i := range agent.Capabilities {
 			hash += maphash.Comparable(seed, handler{agent.Capabilities[i].Type, agent.Capabilities[i].Version})
 		}

@@ -115,7 +115,7 @@ func (c *Checker) checkNamespaces(ctx context.Context) *findings {
 		c.checkNamespace(ctx, n)
 		combined.merge(n.name, &n.findings)
 		costs[n.name] = time.Since(start)
-		if ctx.Err() != nil {
+		if ctx.Err() != nil { // the checks were cut short, so their duration understates the cost
 			costs[n.name] = max(costs[n.name], c.costByNamespace[n.name])
 		}
 	}
@@ -338,6 +338,7 @@ func formatJobCount(n int64, isLowerBound bool) string {
 func isMissing(a *model.Agent) bool { return a.Unreachable() && a.Cordoned == nil }
 
 // replacedAgents pairs missing agents with newer ones that have the same queues, as after a deployment.
+// It returns the missing agents that have a replacement. Each agent replaces at most one other.
 func (n *namespace) replacedAgents() map[*model.Agent]bool {
 	const overlap = 5 * job.Minute // how much earlier a replacement may start
 	replaced := map[*model.Agent]bool{}
@@ -347,6 +348,8 @@ func (n *namespace) replacedAgents() map[*model.Agent]bool {
 		slices.SortFunc(pool, func(a, b *model.Agent) int { return cmp.Compare(b.FirstSeenAt, a.FirstSeenAt) })
 
 		for _, a := range missing {
+			// A replacement appears after the missing agent disconnected, or shortly before. In the second
+			// case it must be clearly newer, or agents that started together would replace each other.
 			overlapStart := max(a.DisconnectedAt.Add(-overlap), a.FirstSeenAt.Add(overlap))
 			if newest := pool[0]; newest.FirstSeenAt > min(a.DisconnectedAt, overlapStart) {
 				replaced[a] = true

@@ -233,7 +233,9 @@ func (f *clusterFindings) checkContinuousBackup(leader string) {
 	}
 
 	grace := f.settings.HealthGrace
-	if backup.Lag > maxBackupLag+grace || damage != "" { // checks run on demand, so the first one may come late
+	// The grace period counts from the first check that saw the problem. Checks can run on demand, so
+	// that check may come late. Skip the period if the problem is evidently older.
+	if backup.Lag > maxBackupLag+grace || damage != "" {
 		grace = 0
 	}
 	f.addAfter(grace, found)
@@ -283,7 +285,7 @@ func (f *clusterFindings) checkCertificate(node string, expiry job.Time) {
 		Cause:             fmt.Sprintf("The TLS certificate of node %s expires in %s, at %s.", node, left.Short(), expiry),
 		Fix:               "Replace the node's --tls-cert and --tls-key files. The node reloads them without a restart.",
 	}
-	if left < notice/7 {
+	if left < notice/7 { // for example, the last two days of a two-week notice
 		found.Severity = api.SeverityCritical
 	}
 	if left <= 0 {

@@ -175,7 +175,8 @@ func (c *Checker) examineRun(ctx context.Context, n *namespace, s *model.Schedul
 	waitingSince := max(run.CreatedAt, run.RetriedAt)
 	awaitsConcurrencySlot := run.State == job.RunPending && run.ConcurrencyKey != ""
 	switch {
-	case len(late) > 0 && len(late) == len(jobs): // otherwise the run may be waiting for its own slots
+	// If only some jobs are late, they may be waiting for slots that the run's other jobs hold.
+	case len(late) > 0 && len(late) == len(jobs):
 		found = c.scheduleBlocked(ctx, n, s, late[0])
 	case awaitsConcurrencySlot && n.now.Sub(waitingSince) >= StartGrace(n.settings):
 		found = c.newWorkCondition(api.ConditionScheduleBlocked, s, waitingSince)
@@ -192,7 +193,8 @@ func (c *Checker) examineRun(ctx context.Context, n *namespace, s *model.Schedul
 	return found, nil
 }
 
-// isLateToStart includes a dispatched job, which may be waiting in its agent's queue.
+// isLateToStart reports whether j has waited longer than StartGrace. A job that was dispatched at least a
+// lease ago counts as waiting, because it may be in its agent's queue.
 func (n *namespace) isLateToStart(j *model.Job) bool {
 	isPending := j.State == job.Pending && j.Paused == nil
 	isQueuedOnAgent := j.State == job.Dispatched && n.now.Sub(j.DispatchedAt()) >= n.settings.Lease

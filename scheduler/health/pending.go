@@ -130,6 +130,8 @@ func (c *Checker) checkBacklog(ctx context.Context, n *namespace, b backlog, sam
 		return nil
 	}
 
+	// So far, Count covers only the sample. It extends to the whole backlog if no agent handles the type,
+	// or if all pending jobs are alike.
 	allStuck := !c.isServed(ctx, n, b.queue, handler{jobType: b.jobType})
 	if !allStuck && examined < b.count {
 		allStuck, err = c.cfg.Machine.Query().PendingJobsAreAlike(ctx, model.KeyOf(n.storedName, b.queue), b.jobType)
@@ -145,6 +147,8 @@ func (c *Checker) checkBacklog(ctx context.Context, n *namespace, b backlog, sam
 	return err
 }
 
+// checkBacklogAge reports a backlog whose oldest job has waited for health_backlog_age. A fifth of that
+// time is enough if the type was busy and has then stopped producing results.
 func (n *namespace) checkBacklogAge(b backlog, oldest *query.PendingGroup, agents supply) {
 	limit := n.settings.HealthBacklogAge
 	if limit == model.SettingOff {

@@ -258,6 +258,8 @@ func checkNextTick(m *fsm.Machine, s *model.Schedule, now job.Time) (api.Conditi
 		return api.Condition{}, false
 	}
 
+	// The stored next tick may be from before the schedule was resumed. Such a tick is not expected to
+	// fire, so check the first one after the resumption instead.
 	next := s.Next
 	if rule, err := due.CompileRule(s.Public()); err == nil && next <= s.LastResumedAt {
 		next = due.NextTick(rule, s.LastResumedAt)

@@ -100,7 +100,7 @@ func (c *Checker) checkHungJobs(ctx context.Context, n *namespace) error {
 			continue
 		}
 		example, err := c.cfg.Machine.Job(ctx, found.Job)
-		if err != nil {
+		if err != nil { // without an example, assume a job that has no selector or pinned version
 			example = &model.Job{Namespace: n.storedName, Spec: &model.Spec{Queue: found.Queue, Type: found.Type}}
 		}
 		if c.blameHungJobs(ctx, n, found, example) {

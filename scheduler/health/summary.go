@@ -80,7 +80,9 @@ func compareImpact(a, b api.Condition) int {
 	return cmp.Or(cmp.Compare(b.Count, a.Count), compareConditions(a, b))
 }
 
-// findProblems groups the conditions of one namespace, which must be sorted by impact.
+// findProblems groups the conditions of one namespace, which must be sorted by impact. It visits causes
+// before their effects. A condition that an earlier one accounts for becomes an effect of that one's
+// problem. Any other condition becomes a member of the problem that has the same cause.
 func findProblems(conditions []api.Condition) (problems []*problem) {
 	slices.SortStableFunc(conditions, func(a, b api.Condition) int {
 		return slices.Index(causalOrder, a.Kind) - slices.Index(causalOrder, b.Kind)
@@ -110,6 +112,7 @@ func findProblems(conditions []api.Condition) (problems []*problem) {
 		p.members = append(p.members, c)
 		byMember[c] = p
 
+		// Index the condition as a possible cause of later ones.
 		if c.Severity != api.SeverityInfo {
 			bySubject[subject(c, c.Queue)] = append(bySubject[subject(c, c.Queue)], c)
 		}
@@ -139,7 +142,7 @@ func limitCauses(problems []*problem) (kept []*problem) {
 	class := func(p *problem) string {
 		first := p.members[0]
 		if first.Step != "" {
-			return first.ID // as in causeOf
+			return first.ID // never merge steps, because the summary would name only the job type
 		}
 		return first.Kind + first.Severity
 	}

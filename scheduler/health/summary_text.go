@@ -176,9 +176,10 @@ const maxTypesInCommand = 5
 // plainPhrase matches a few words that are safe in a shell command and in a filter.
 var plainPhrase = lazyregexp.New(`\w{1,30}( \w{1,30}){0,3}`)
 
-// adviseRetry sets the fix and the page of a summary of dead letters.
+// adviseRetry sets the fix and the page of a summary of dead letters. They select the jobs by type if
+// there are few types, and otherwise by a phrase of the error that the jobs share.
 func (p *problem) adviseRetry(summary *api.Condition, types []string) {
-	phrases := append(plainPhrase().FindAllString(p.rootError, -1), "")
+	phrases := append(plainPhrase().FindAllString(p.rootError, -1), "") // MaxFunc panics on an empty slice
 	longestPhrase := slices.MaxFunc(phrases, func(a, b string) int { return len(a) - len(b) })
 
 	list := job.ActionListDeadLetters.Action()

@@ -193,7 +193,7 @@ func (w *operationWorker) proposeStep(
 		return 0, err
 	}
 	if count < len(w.selectedJobs) {
-		advance.ScannedThroughID = max(op.Position, w.selectedJobs[count].ID-1)
+		advance.ScannedThroughID = max(op.Position, w.selectedJobs[count].ID-1) // stop before the first job that did not fit
 	} else {
 		advance.IsLastStep = w.scannedThroughJobID >= op.MaxJobID
 	}
@@ -209,7 +209,7 @@ func (w *operationWorker) proposeStep(
 			return 0, w.failOperation(ctx, op, err)
 		}
 		if job.KindOf(err) == job.Conflict || job.KindOf(err) == job.NotFound {
-			err = nil
+			err = nil // the operation has changed or was deleted, and the next step reads it again
 		}
 		return 0, err
 	}
@@ -258,7 +258,7 @@ func (w *operationWorker) admitIntoStep(
 func (w *operationWorker) nextStepJobCount(op *model.Operation, others int) int {
 	limit := job.MaxOperationStepJobs
 	if op.PerSecond > 0 {
-		limit = min(limit, max(1, op.PerSecond/10))
+		limit = min(limit, max(1, op.PerSecond/10)) // a tenth of a second's worth
 	}
 	limit = min(len(w.selectedJobs), max(0, limit-others))
 

@@ -55,6 +55,7 @@ func (e *eviction) collect(ctx context.Context, scan *evictionScan, minAge job.D
 	keptBefore := e.rowsRead - e.rowsChosen()
 	reader := e.service.machine.Query()
 	err := reader.EachFinished(ctx, &scan.FinishedScan, e.now.Add(-minAge), func(finished *query.Finished) bool {
+		// The loop counts the listed jobs. Count the omitted ones here, or one row if the result lists no jobs.
 		e.rowsRead += max(finished.NeededJobs, 1-len(finished.Jobs))
 		for _, j := range finished.Jobs {
 			overshoot := e.bytes - min(e.excessBytes, maxEvictionBytes)
@@ -79,6 +80,7 @@ func (e *eviction) collect(ctx context.Context, scan *evictionScan, minAge job.D
 		return e.hasRoom()
 	})
 
+	// Once the scan has caught up, plan its restart. The more rows it had to keep, the more a restart costs.
 	scan.keptRows += e.rowsRead - e.rowsChosen() - keptBefore
 	if scan.restartAt.IsZero() && !e.isFull() {
 		delay := min(sweepInterval+time.Duration(scan.keptRows)*rescanDelayPerKeptRow, maxRescanDelay)
@@ -110,6 +112,8 @@ func (e *eviction) mayEvictRun(ctx context.Context, r *model.Run) bool {
 	return !e.keyIsLive(r.IdempotencyKey, r.CreatedAt) && !e.runInUse(ctx, r.ID) && !e.service.isRunNeeded(ctx, r, e.now)
 }
 
+// addJob chooses a finished job for deletion, unless its run or batch is in use. A job that is still needed
+// to detect duplicates is trimmed instead if it has completed, and is otherwise kept.
 func (e *eviction) addJob(ctx context.Context, j query.FinishedJob) {
 	if j.RunStep != nil && e.runInUse(ctx, j.RunStep.Run) {
 		return

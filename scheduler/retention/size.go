@@ -69,7 +69,8 @@ func (s *evictionScan) restart() {
 	}
 }
 
-// selects reports whether the scan may evict a row, given the recent result that keeps the row.
+// selects reports whether the scan may evict a row, given the recent result that keeps the row and the
+// error from looking it up. If the scan passes over a recent result, selects records it in s.spared.
 func (s *evictionScan) selects(keptBy query.RecentResult, err error) bool {
 	isRecent := keptBy.ID != 0
 	if isRecent && !s.evictsRecent {
@@ -181,6 +182,7 @@ func (s *Service) limitSize(ctx context.Context, scans []evictionScan) (time.Dur
 		inUse:       map[job.ID]bool{},
 	}
 
+	// fallsShort reports whether the step has run out of candidates while the database would still exceed the limit.
 	fallsShort := func() bool { return !step.isFull() && used-step.bytes > limit }
 	err = step.collect(ctx, &scans[scanOrdinary], minKeep)
 	if err == nil && fallsShort() {

@@ -59,7 +59,9 @@ func (t *leaderTerm) claimRequest(ctx context.Context, action *leaderAction) boo
 		case job.KindOf(err) == job.Overloaded: // the claim was not recorded, for example because the disk is full
 			ctxutil.Sleep(ctx, time.Second)
 		default:
-			if ctx.Err() == nil { // a second claim could not distinguish this claim from that of another leader
+			// The claim may or may not have been recorded. Claiming again would not tell, because this
+			// leader's claim looks the same as another leader's. The step's outcome is therefore unknown.
+			if ctx.Err() == nil {
 				t.proposeActionResults(ctx, action.unknownOutcomeCommand())
 			}
 			t.actions.release(action)
@@ -77,7 +79,8 @@ func (a *leaderAction) claimCommand(release bool) command.Item {
 }
 
 // parkIfBlocked frees an action's slots and returns true if its request must not be sent now. The action is queued
-// again after the next transition that leaves the blocking run unpaused.
+// again after the next transition that leaves the blocking run unpaused. If the request has already been
+// claimed, parkIfBlocked also releases the claim.
 func (t *leaderTerm) parkIfBlocked(ctx context.Context, action *leaderAction, claimed bool) bool {
 	blocker, err := t.findBlockingRun(ctx, action)
 	err = cmp.Or(err, ctx.Err())
@@ -94,7 +97,9 @@ func (t *leaderTerm) parkIfBlocked(ctx context.Context, action *leaderAction, cl
 	}
 
 	t.actions.park(action, blocker.ID)
-	// That transition may have been committed since blocker was read. Parking the action has ended ctx.
+	// The transition that unblocks the action may have been committed after blocker was read, but before
+	// the action was parked. Nothing would then queue the action again, so read the run once more. Parking
+	// has cancelled ctx, so the read must not depend on it.
 	current, err := t.Machine.WorkflowRun(context.WithoutCancel(ctx), blocker.ID)
 	mayBeUnblocked := err != nil || current.TransitionCount != blocker.TransitionCount && current.PausedAt == 0
 	if mayBeUnblocked {

@@ -176,7 +176,7 @@ func (s *leaderActionSet) start(ctx context.Context, q *actionQueue) (*leaderAct
 func (s *leaderActionSet) chargePayload(a *leaderAction, bytes int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.queues[a.kind].charge(a, (bytes+BytesPerCall/2)/BytesPerCall)
+	s.queues[a.kind].charge(a, (bytes+BytesPerCall/2)/BytesPerCall) // rounded to the nearest slot
 }
 
 // release frees the slots of an action that has finished.
@@ -196,7 +196,7 @@ func (s *leaderActionSet) park(a *leaderAction, key job.ID) {
 	a.cancel()
 
 	switch {
-	case a.phase == actionEnded:
+	case a.phase == actionEnded: // its step no longer needs it
 	case a.stopping:
 		s.endUnsent(a, a.cancelledCommand())
 	default:

@@ -216,7 +216,7 @@ func (d *DefinitionCache) AuthorizeMessage(ctx context.Context, sender access.Pr
 		denied = checkSender(sender, run, message.Kind)
 	}
 
-	if denied != nil {
+	if denied != nil { // a nil *job.Error must not become a non-nil error
 		return denied
 	}
 	return nil

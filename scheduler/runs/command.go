@@ -105,7 +105,7 @@ func (t *leaderTerm) addStarts(env *runEnv, x *transition, change *workflow.Tran
 			cmd.RunsToStart = append(cmd.RunsToStart, *spec)
 			size += spec.Msgsize()
 		}
-		if failure != nil || child.Detached {
+		if failure != nil || child.Detached { // a step does not wait for a detached child
 			endStep(child.Step, child.Item, failure)
 		}
 		if isOverBudget() {
@@ -150,7 +150,7 @@ func (t *leaderTerm) admitStepJob(
 		submit = t.Admitter.AdmitSimpleJob(identity, run.Namespace, stepJob.Template, env.now)
 		if submit == nil || t.Machine.CheckResidentMemory(&command.Item{Namespace: run.Namespace, Command: submit}) != nil {
 			env.obstacle = leftToShard
-			return nil, new(job.RunError)
+			return nil, new(job.RunError) // never reported, because the obstacle discards the transition
 		}
 	} else {
 		var rejection *admission.Rejection
@@ -268,13 +268,13 @@ func (t *leaderTerm) addControlMessages(cmd *command.AdvanceRun, change *workflo
 // addCancellation adds the cancellation of a step's job or child run to cmd. For a loop, it cancels
 // all running items.
 func (t *leaderTerm) addCancellation(cmd *command.AdvanceRun, cancellation *workflow.Cancellation, env *runEnv) {
-	add := func(id, run job.ID) {
-		if id != 0 {
-			cmd.JobsToCancel = append(cmd.JobsToCancel, id)
+	add := func(jobID, childID job.ID) {
+		if jobID != 0 {
+			cmd.JobsToCancel = append(cmd.JobsToCancel, jobID)
 		}
-		if run != 0 {
+		if childID != 0 {
 			cmd.MessagesToRuns = append(cmd.MessagesToRuns, command.MessageToRun{
-				Run: run,
+				Run: childID,
 				Message: model.RunMessage{
 					Kind:      cancellation.MessageKind,
 					Run:       cmd.Run,

@@ -15,6 +15,9 @@ import (
 )
 
 // commit proposes transitions, and handles the result of each. It returns false if a proposal fails.
+//
+// A stale transition is computed again. If a transition is rejected permanently, commit aborts its run
+// in a second proposal. Any other rejection, including that of an abort, is retried later.
 func (t *leaderTerm) commit(ctx context.Context, batch []*transition) bool {
 	if len(batch) == 0 {
 		return true
@@ -56,7 +59,9 @@ func (t *leaderTerm) commit(ctx context.Context, batch []*transition) bool {
 
 // afterCommit follows up on a transition that a shard has committed.
 func (t *leaderTerm) afterCommit(ctx context.Context, x *transition) {
-	if hasStopRequest(x.runBefore) { // otherwise, keep the record of a request that has just arrived
+	// Hand over only a request that the transition has seen. Another one may have arrived since, and
+	// handOverStopRequest would delete its record.
+	if hasStopRequest(x.runBefore) {
 		t.handOverStopRequest(x)
 	}
 

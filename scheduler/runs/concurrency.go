@@ -201,7 +201,8 @@ func (t *leaderTerm) admitWaitingRunsLoop(ctx context.Context, _ uint64) error {
 	}
 }
 
-// admitRunsForKeys rechecks the given keys. See withoutHeldLocks for heldByJob.
+// admitRunsForKeys admits the runs that can start under the given keys. It skips and returns the keys
+// whose lock a job still holds; see withoutHeldLocks.
 func (t *leaderTerm) admitRunsForKeys(
 	ctx context.Context, keys []runConcurrencyKey, needsFlush bool,
 ) (heldByJob map[runConcurrencyKey]bool, err error) {
@@ -293,18 +294,18 @@ func (t *leaderTerm) decideAdmissions(ctx context.Context, open []*model.Run) ([
 		items = append(items, messageTo(run.Namespace, run.ID, model.RunMessage{Kind: kind, Text: text}))
 	}
 
-	running, queued := 0, false
-	var active job.ID // a run that holds a slot; open[0] may be a queued retry or rollback
-	var newest job.ID // the newest run to which the policy applies
-	newer := 0        // the number of such runs that the second loop has not reached
+	running, olderRunWaits := 0, false
+	var slotHolder job.ID // a run that holds a slot; open[0] may be a queued retry or rollback
+	var newest job.ID     // the newest run to which the policy applies
+	newerRuns := 0        // the number of such runs that the second loop has not reached
 	for _, run := range open {
 		if !run.CompensationRequested {
-			newer++
+			newerRuns++
 			newest = run.ID
 		}
 		if !awaitsConcurrencySlot(run) {
 			running++
-			active = cmp.Or(active, run.ID)
+			slotHolder = cmp.Or(slotHolder, run.ID)
 		}
 	}
 
@@ -321,25 +322,25 @@ func (t *leaderTerm) decideAdmissions(ctx context.Context, open []*model.Run) ([
 		if run.CompensationRequested {
 			whenFull = job.QueueWhenFull
 		} else {
-			newer--
+			newerRuns--
 		}
 
 		switch {
-		case whenFull == job.CancelOldest && newer >= limit:
+		case whenFull == job.CancelOldest && newerRuns >= limit:
 			if run.State != job.RunStopping && !run.HasMessage(model.RunCancel) {
 				send(run, model.RunCancel, fmt.Sprintf("replaced by run %d, which is newer and has the same concurrency key", newest))
 			}
-		case !awaitsConcurrencySlot(run):
-		case running < limit && !queued:
+		case !awaitsConcurrencySlot(run): // it already has a slot
+		case running < limit && !olderRunWaits:
 			send(run, model.RunAdmit, "")
 			running++
-			active = cmp.Or(active, run.ID)
-		case whenFull == job.KeepNewest && newer > 0:
+			slotHolder = cmp.Or(slotHolder, run.ID)
+		case whenFull == job.KeepNewest && newerRuns > 0:
 			send(run, model.RunCancel, fmt.Sprintf("replaced by run %d, which is newer and has the same concurrency key", newest))
 		case whenFull == job.DropWhenFull:
-			send(run, model.RunCancel, fmt.Sprintf("dropped because run %d is active with the same concurrency key", cmp.Or(active, open[0].ID)))
+			send(run, model.RunCancel, fmt.Sprintf("dropped because run %d is active with the same concurrency key", cmp.Or(slotHolder, open[0].ID)))
 		default:
-			queued = true // this run has to wait, so later runs must wait too, even if their workflow version has a higher limit
+			olderRunWaits = true // this run has to wait, so later runs must wait too, even if their workflow version has a higher limit
 		}
 	}
 	return items, nil

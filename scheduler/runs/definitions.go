@@ -92,11 +92,11 @@ func (d *DefinitionCache) Parse(ctx context.Context, source []byte) (*workflow.D
 
 // Get returns the parsed definition of one version of a workflow.
 func (d *DefinitionCache) Get(ctx context.Context, name model.Key, version int) (*workflow.Definition, error) {
-	x, err := d.getCacheEntry(ctx, name, version)
+	entry, err := d.getCacheEntry(ctx, name, version)
 	if err != nil {
 		return nil, err
 	}
-	return x.definition, nil
+	return entry.definition, nil
 }
 
 // getCacheEntry is like Get, but returns the cache entry. As long as the caller holds a reference
@@ -107,17 +107,17 @@ func (d *DefinitionCache) getCacheEntry(ctx context.Context, name model.Key, ver
 		return nil, d.classifyReadError(err)
 	}
 	if row == nil {
-		_, text := name.Split()
+		_, workflowName := name.Split()
 		if w := d.machine.Workflow(name); w != nil && w.HasVersion(version) {
 			// The workflow lists this version, but the version's row is missing. Versions are never
 			// pruned, so this node's database must be damaged. Return a transient error. A
 			// permanent error would fail the run on every node, although only this node has a
 			// problem.
 			missing := job.Errorf(job.Unavailable, integrity.CodeInconsistent,
-				"version %d of workflow %q is missing from this node's database", version, text)
+				"version %d of workflow %q is missing from this node's database", version, workflowName)
 			return nil, d.machine.RecordIfDamage(missing.WithHint("run `orrery cluster verify`"))
 		}
-		return nil, fsm.ErrNoWorkflow(text)
+		return nil, fsm.ErrNoWorkflow(workflowName)
 	}
 
 	key := workflowVersionKey{name, version}

@@ -238,7 +238,9 @@ func (w *eventWaitRegistry) waitsForEventType(m *eventMatcher, typ job.EventType
 // that remain unresolved.
 func (t *leaderTerm) matchEvent(ctx context.Context, matcher *eventMatcher, event *model.Event, waits []*eventWait) ([]*eventWait, error) {
 	var encoded job.JSON
-	var runIsLost *job.RunError // fails the matching waits, because the event may be about a loop item
+	// lostRunErr is set if the run that caused the event can never be read. The event may then be about
+	// a loop item, which no wait may receive, so a wait that matches it fails instead.
+	var lostRunErr *job.RunError
 	unresolved := waits[:0]
 	matcher.sliceCostUsed += len(waits) / eventCompareCost
 
@@ -254,18 +256,18 @@ func (t *leaderTerm) matchEvent(ctx context.Context, matcher *eventMatcher, even
 			}
 		}
 
-		if !wait.lastComparedEvent.Less(event.ID) {
+		if !wait.lastComparedEvent.Less(event.ID) { // the wait has seen the event, or starts after it
 			unresolved = append(unresolved, wait)
 			continue
 		}
-		if encoded == nil {
+		if encoded == nil { // this is the first wait that needs the event
 			matcher.sliceCostUsed += eventEncodeCost
 			isItem, err := t.isItemRunEvent(ctx, event)
 			if leader.IsReadError(err) {
 				return nil, err
 			}
 			if err != nil {
-				runIsLost = &job.RunError{
+				lostRunErr = &job.RunError{
 					Kind:    "unknown",
 					Message: "cannot read the run that caused event " + event.ID.String() + ": " + err.Error(),
 				}
@@ -282,7 +284,7 @@ func (t *leaderTerm) matchEvent(ctx context.Context, matcher *eventMatcher, even
 		}
 		wait.lastComparedEvent = event.ID
 		if matches && failed == nil {
-			failed = cmp.Or(t.checkEventDelivery(wait.run), runIsLost)
+			failed = cmp.Or(t.checkEventDelivery(wait.run), lostRunErr)
 		}
 		switch {
 		case failed != nil:

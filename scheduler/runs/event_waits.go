@@ -217,6 +217,7 @@ func (w *eventWaitRegistry) wakeMatcher(m *eventMatcher) {
 		return
 	}
 
+	// An idle matcher has had no events of its types, so it can skip what waitFeedLoop has read.
 	if m.feedPosition.Less(w.feedPosition) {
 		m.feedPosition = w.feedPosition
 	}
@@ -246,6 +247,7 @@ func (w *eventWaitRegistry) mayTimeOut(run job.ID, step *model.RunStep, deadline
 		w.wakeMatcher(wait.matcher)
 	}
 
+	// An event that matched at the start of the wait precedes the step's own timeout; see matchedAtStart.
 	if wait.matchedAtStart && step.Until > 0 && deadline >= step.Until {
 		return false
 	}

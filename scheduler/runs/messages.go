@@ -105,28 +105,28 @@ func wrongStateError(r *model.Run, problem string) *job.Error {
 	return job.Errorf(job.Conflict, "wrong_state", "run %d %s and %s", r.ID, textutil.StatePhrase(r.State.String()), problem)
 }
 
-// validateMessage returns an error if r cannot accept m in its current state.
-func (d *DefinitionCache) validateMessage(ctx context.Context, r *model.Run, m *model.RunMessage) error {
-	r = r.ClientView()
-	ended := r.State.Ended()
+// validateMessage returns an error if run cannot accept message in its current state.
+func (d *DefinitionCache) validateMessage(ctx context.Context, run *model.Run, message *model.RunMessage) error {
+	run = run.ClientView()
+	ended := run.State.Ended()
 	switch {
-	case m.Kind == model.RunRetry && !ended:
-		return wrongStateError(r, "cannot be retried").WithHint("only a finished run can be retried; resume it if it is paused, wait for it, or cancel it first")
-	case m.Kind == model.RunRetry:
-		return d.validateRetry(ctx, r, m)
-	case m.Kind == model.RunPause && ended:
-		return wrongStateError(r, "cannot be paused").WithHint("only an unfinished run can be paused")
-	case m.Kind == model.RunResume && ended:
-		return wrongStateError(r, "cannot be resumed").WithHint("%s", d.finishedRunHint(ctx, r))
-	case m.Kind == model.RunResume && r.PausedAt == 0:
-		return wrongStateError(r, "cannot be resumed, because it is not paused").
-			WithHint("%s shows what the run is waiting for", job.ActionExplainRun.On(r.ID))
-	case m.Kind == model.RunCancel && ended:
-		return wrongStateError(r, "cannot be stopped").WithHint("the run has already finished, so no action is needed")
+	case message.Kind == model.RunRetry && !ended:
+		return wrongStateError(run, "cannot be retried").WithHint("only a finished run can be retried; resume it if it is paused, wait for it, or cancel it first")
+	case message.Kind == model.RunRetry:
+		return d.validateRetry(ctx, run, message)
+	case message.Kind == model.RunPause && ended:
+		return wrongStateError(run, "cannot be paused").WithHint("only an unfinished run can be paused")
+	case message.Kind == model.RunResume && ended:
+		return wrongStateError(run, "cannot be resumed").WithHint("%s", d.finishedRunHint(ctx, run))
+	case message.Kind == model.RunResume && run.PausedAt == 0:
+		return wrongStateError(run, "cannot be resumed, because it is not paused").
+			WithHint("%s shows what the run is waiting for", job.ActionExplainRun.On(run.ID))
+	case message.Kind == model.RunCancel && ended:
+		return wrongStateError(run, "cannot be stopped").WithHint("the run has already finished, so no action is needed")
 	case ended:
-		return wrongStateError(r, "no longer accepts signals or commands").WithHint("%s", d.finishedRunHint(ctx, r))
-	case m.Kind == model.RunSignal:
-		return d.checkSignalBuffer(ctx, r, m)
+		return wrongStateError(run, "no longer accepts signals or commands").WithHint("%s", d.finishedRunHint(ctx, run))
+	case message.Kind == model.RunSignal:
+		return d.checkSignalBuffer(ctx, run, message)
 	}
 	return nil
 }

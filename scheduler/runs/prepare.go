@@ -46,30 +46,30 @@ func (s *Service) PrepareEntry(items []command.Item) func([]command.Result, erro
 
 	var prepared []preparedTransition
 	preparedRuns := make(map[job.ID]bool)
-	b := budget.WithLimit(prepareBaseCost + prepareCostPerItem*len(items))
+	work := budget.WithLimit(prepareBaseCost + prepareCostPerItem*len(items))
 	size, maxSize := 0, maxPreparedTransitionBytes+preparedBytesPerItem*len(items)
 	for i := range items {
-		var r *model.Run
-		var attached **command.AdvanceRun
-		switch c := items[i].Command.(type) {
+		var run *model.Run
+		var attached **command.AdvanceRun // the field of the command that receives the transition
+		switch cmd := items[i].Command.(type) {
 		case *command.StartRun:
-			r, attached = t.runAfterStart(&items[i], c), &c.FirstTransition
+			run, attached = t.runAfterStart(&items[i], cmd), &cmd.FirstTransition
 		case *command.FinishAttempt:
-			r, attached = t.runAfterJob(c), &c.NextTransition
+			run, attached = t.runAfterJob(cmd), &cmd.NextTransition
 		default:
 			continue
 		}
 		*attached = nil
 
 		// A log entry holds at most one transition per run.
-		if r == nil || preparedRuns[r.ID] || size >= maxSize {
+		if run == nil || preparedRuns[run.ID] || size >= maxSize {
 			continue
 		}
-		if x := t.planInline(r, b); x.outcome == ready {
+		if x := t.planInline(run, work); x.outcome == ready {
 			// A transition is applied in its item's namespace, which the scheduler leaves empty.
-			items[i].Namespace = r.Namespace
+			items[i].Namespace = run.Namespace
 			*attached = x.command
-			preparedRuns[r.ID] = r.ID != 0 // new runs have no ID yet
+			preparedRuns[run.ID] = run.ID != 0 // new runs have no ID yet
 			prepared = append(prepared, preparedTransition{i, x})
 			size += x.command.Msgsize()
 		}
@@ -85,7 +85,7 @@ func (s *Service) PrepareEntry(items []command.Item) func([]command.Result, erro
 			x, id := p.transition, results[p.itemIndex].Run
 			t.Tracer.RecordTransition(x.runBefore, x.runAfter, t.wallNow())
 			if x.runAfter.WakeAt != 0 || x.runAfter.NeedsLeader || x.runBefore.NeedsLeader {
-				t.enqueue(id) // for watchRun
+				t.enqueue(id) // the shard must update the run's wake-up, actions and event waits; see watchRun
 			}
 		}
 	}
@@ -132,11 +132,11 @@ func (t *leaderTerm) runAfterJob(c *command.FinishAttempt) *model.Run {
 	ended.HandlerResult = c.HandlerResult
 	ended.Error = c.Error
 
-	r := new(*row)
-	m := fsm.StepEndedMessage(ended)
-	m.At = t.wallNow()
-	r.Inbox = []model.RunMessage{*m}
-	return r
+	run := new(*row)
+	message := fsm.StepEndedMessage(ended)
+	message.At = t.wallNow()
+	run.Inbox = []model.RunMessage{*message}
+	return run
 }
 
 // planInline calls plan without database reads, and within the given budget.

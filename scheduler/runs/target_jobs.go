@@ -20,8 +20,8 @@ func (w *targetWatch) runningTargets(e *runEnv) (targets []*model.RunItem) {
 	if len(w.agents) > maxTargetsReadSingly {
 		return e.runningItems(w.action.step)
 	}
-	for n := range int64(len(w.agents)) {
-		if target := e.Item(w.action.step, n+1); target != nil && target.State == job.StepRunning {
+	for index := range int64(len(w.agents)) {
+		if target := e.Item(w.action.step, index+1); target != nil && target.State == job.StepRunning {
 			targets = append(targets, target)
 		}
 	}

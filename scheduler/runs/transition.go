@@ -90,7 +90,9 @@ func (t *leaderTerm) planAdvance(env *runEnv) (_ *transition, err error) {
 			x.outcome = leftToShard
 		case x.outcome == oversized && maxStarts <= 1:
 			return nil, errTransitionTooLarge
-		case x.outcome == oversized: // the engine limits the size too, but does not know the defaults of jobs and inputs
+		// The engine limits the size too, but it does not know the defaults that admission adds to jobs and
+		// inputs. Try again with at most half as many starts, and with fewer than the number that overflowed.
+		case x.outcome == oversized:
 			maxStarts = max(1, min(x.startCount()-1, maxStarts/2))
 			continue
 		case x.outcome == ready && !fitsOnDisk(x, env.diskLevel):

@@ -122,6 +122,7 @@ func (t *leaderTerm) versionAtCursor(ctx context.Context, w *model.Workflow) (ve
 		return row != nil && row.LogIndex > w.TriggerCursor
 	}
 
+	// Usually the latest version applies. Otherwise, search for the first version that was stored after the cursor.
 	if !storedAfterCursor(w.Version) {
 		return w.Version, err
 	}
@@ -167,7 +168,7 @@ func (t *leaderTerm) runTriggersUntilChanged(ctx context.Context) error {
 		timedOut := waitCtx.Err() != nil
 		cancel()
 
-		changed := false
+		mustReload := false
 		switch {
 		case ctx.Err() != nil:
 			return nil //nolint:nilerr // the term is over
@@ -175,33 +176,35 @@ func (t *leaderTerm) runTriggersUntilChanged(ctx context.Context) error {
 			first := t.Machine.Feed().OldestCursor()
 			batch.reportFeedGap(ctx, triggers, sub.Cursor(), first)
 			sub = t.Machine.Feed().SubscribeIncludingTrimmed(first, types...)
-			changed = true // the trimmed events may have included a change to a workflow
+			mustReload = true // the trimmed events may have included a change to a workflow
 		case err != nil && !timedOut:
 			return err
 		}
 
+		// If a workflow changes, finish the events of that log entry and commit the position only up to there.
+		// The later events belong to the new triggers.
 		through := sub.Cursor().Index
 		for i := range events {
 			event := &events[i]
-			if changed && event.ID.Index > through {
+			if mustReload && event.ID.Index > through {
 				break // the triggers have changed; reload them before processing the remaining events
 			}
-			if !changed && slices.Contains(triggerChangeEvents, event.Type) {
-				through, changed = event.ID.Index, true
+			if !mustReload && slices.Contains(triggerChangeEvents, event.Type) {
+				through, mustReload = event.ID.Index, true
 			}
 			if err := t.fireTriggers(ctx, byNamespace[event.Subject.Namespace], event, batch); err != nil {
 				return err
 			}
 		}
 
-		saveIsDue := changed || time.Since(savedAt) >= triggerCursorSaveInterval
+		saveIsDue := mustReload || time.Since(savedAt) >= triggerCursorSaveInterval
 		if batch.cursorNeedsSave || (saveIsDue && t.Machine.MinTriggerCursor() < through) {
 			if !batch.flush(ctx, through) {
 				return nil
 			}
 			savedAt = time.Now()
 		}
-		if changed {
+		if mustReload {
 			return nil
 		}
 	}

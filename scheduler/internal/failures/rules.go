@@ -66,7 +66,8 @@ type failure struct {
 	Repeated bool
 }
 
-// addSuccess counts a completed job or run.
+// addSuccess counts a completed job or run. Each success pays off as much of a meter's excess as the
+// tolerated rate allows; see meterRule.
 func (s *Stats) addSuccess(now job.Time, settings *model.Settings) {
 	s.Results++
 	s.SucceededAt = now
@@ -83,7 +84,13 @@ func (s *Stats) addSuccess(now job.Time, settings *model.Settings) {
 	s.NewError.Passed++
 }
 
-// addFailure counts a failure.
+// addFailure counts a failure. The episode becomes an incident once it has lasted for the rule's grace
+// period, and one of the following is true:
+//
+//   - The excess of failures has reached the rule's limit.
+//   - The failure continues a streak. The higher the usual rate, the longer the streak must be.
+//   - The failure is final, and nothing has succeeded for rareSuccess.
+//   - The failure is a dead letter of an open incident.
 func (s *Stats) addFailure(f failure, now job.Time, settings *model.Settings) {
 	s.FailingSince = cmp.Or(s.FailingSince, now)
 	s.Latest = f.Example
@@ -107,7 +114,7 @@ func (s *Stats) addFailure(f failure, now job.Time, settings *model.Settings) {
 
 	isHigh := meter.Excess >= rule.limit || isStreak || rarelySucceeds || s.isLostToIncident(f, now, settings.HealthWindow)
 	if !isHigh && (f.Repeated || meter.RaisedAt != 0) {
-		return
+		return // neither a retry nor a tolerated failure during an incident prolongs the episode
 	}
 
 	meter.extend(f, now)
@@ -174,7 +181,8 @@ func (m *Meter) usualOdds() int64 {
 // slack raises a rule's limit if failures are common, because chance then causes larger clusters of them.
 func (m *Meter) slack() int64 { return 150 * max(m.usualRate()-2*percent, 0) }
 
-// usualRate starts at 1% and approaches the observed rate.
+// usualRate starts at 1% and approaches the observed rate. It is computed as if there had been 300
+// earlier results with 3 failures, so that the first few results cannot dominate it.
 func (m *Meter) usualRate() int64 {
 	return (m.UsualFailed + 3) * oneFailure / (m.UsualTotal + 300)
 }
@@ -193,7 +201,7 @@ func (m *Meter) closeIfOver(now job.Time, window job.Duration) {
 	case m.IsIncident(now, window):
 		return
 	case m.RaisedAt != 0: // an incident that has ended
-	case m.Excess > 0 && !m.hasRecovered(now):
+	case m.Excess > 0 && !m.hasRecovered(now): // it may still become an incident
 		return
 	case !isBurst:
 		m.UsualFailed += m.Failed

@@ -175,6 +175,7 @@ func (w *Window) Remove(id job.ID) {
 	delete(w.sortPositionByJob, id)
 	w.addUsage(len(w.sortPositionByJob) - before)
 
+	// Compact the heap once most of its entries are stale. The constant spares small heaps from frequent rebuilds.
 	if len(w.heap) > 2*len(w.sortPositionByJob)+64 {
 		w.heap = slices.DeleteFunc(w.heap, func(j Job) bool { return !w.isLiveEntry(j) })
 		w.heapify()
@@ -255,6 +256,7 @@ func (w *Window) Clear() {
 func (w *Window) truncateToCapacity() {
 	w.heap = slices.DeleteFunc(w.heap, func(e Job) bool { return !w.isLiveEntry(e) })
 	slices.SortFunc(w.heap, Job.compare)
+	// A job that was removed and then added with the same sort key has two entries that both look live.
 	w.heap = slices.CompactFunc(w.heap, func(a, b Job) bool { return a.ID == b.ID })
 
 	size := w.Capacity()
