@@ -272,6 +272,13 @@ func (tr *tracker) updateConditions(ctx context.Context, current []*model.AlertP
 		}
 	}
 
+	tr.settleEntries(ctx, members, recovery)
+}
+
+// settleEntries ends the entries that have no members left, and updates the totals of overflow entries.
+// members holds the number of current problems of each entry. An overflow entry that has grown is
+// announced again, but one that has shrunk is not.
+func (tr *tracker) settleEntries(ctx context.Context, members map[string]int64, recovery *recoveryCheck) {
 	for i := range tr.state.Problems {
 		entry := &tr.state.Problems[i]
 		count := members[entry.ID]

@@ -179,7 +179,8 @@ func (tr *tracker) recordAttempt() {
 	}
 
 	delivery.Error = textutil.Truncate(last.err.Error(), maxTextBytes)
-	backoff := min(minBackoff<<min(last.number-1, 10), maxBackoff)
+	doublings := min(last.number-1, 10) // enough to reach maxBackoff without overflowing
+	backoff := min(minBackoff<<doublings, maxBackoff)
 	delivery.NextAttemptAt = last.finished.Add(backoff)
 	var throttled interface{ RetryAfter() time.Duration }
 	if errors.As(last.err, &throttled) {

@@ -29,7 +29,10 @@ type topic struct {
 // subscriber is one of the event types of an alert.
 type subscriber struct {
 	*tracker
+	// kind is the event type as the alert names it.
 	kind string
+	// failuresOnly is set if kind is a key of feedTypes.
+	failuresOnly bool
 }
 
 // subscribersOf indexes the alerts by topic. It also returns the event types to read.
@@ -37,11 +40,15 @@ func subscribersOf(trackers []*tracker) (byTopic map[topic][]subscriber, types [
 	byTopic = map[topic][]subscriber{}
 	for _, tr := range trackers {
 		for _, kind := range slices.Concat(tr.row.Events, tr.row.CustomEvents) {
-			eventType := cmp.Or(feedTypes[kind], job.EventType(kind))
+			eventType, failuresOnly := feedTypes[kind]
+			if !failuresOnly {
+				eventType = job.EventType(kind)
+			}
 			types = append(types, eventType)
+
 			for _, namespace := range tr.sources() {
 				key := topic{namespace, eventType}
-				byTopic[key] = append(byTopic[key], subscriber{tr, kind})
+				byTopic[key] = append(byTopic[key], subscriber{tr, kind, failuresOnly})
 			}
 		}
 	}
@@ -133,34 +140,31 @@ func (tr *tracker) skipTrimmed(trimmed uint64, now job.Time) {
 	}
 }
 
+// countEvent adds an event to the matching problem of each subscriber that has not counted it yet and
+// whose filters allow it. It ignores the events of loop iterations; see subjectName.
 func (t *term) countEvent(ctx context.Context, event *model.Event, subscribers []subscriber) {
-	var asEmitted, asFailure model.AlertProblem // described on first use
+	// Describing an event can read the database, so subscribers of the same kind share the description.
+	problemByKind := map[string]model.AlertProblem{}
 	for _, sub := range subscribers {
-		failuresOnly := sub.kind != string(event.Type) // see feedTypes
-		if event.ID.Index <= sub.state.Cursor {
-			continue
-		}
-		if failuresOnly && !reportsFailure(event) {
+		alreadyCounted := event.ID.Index <= sub.state.Cursor
+		if alreadyCounted || (sub.failuresOnly && !reportsFailure(event)) {
 			continue
 		}
 
-		described := &asEmitted
-		if failuresOnly {
-			described = &asFailure
-		}
-
-		if described.Kind == "" {
+		problem, ok := problemByKind[sub.kind]
+		if !ok {
 			name, isIteration := t.subjectName(ctx, event)
 			if isIteration {
 				return
 			}
-			*described = eventProblem(sub.kind, name, event)
-			described.Run = cmp.Or(described.Run, t.runOfFailedJob(ctx, event))
+			problem = eventProblem(sub.kind, name, event)
+			problem.Run = cmp.Or(problem.Run, t.runOfFailedJob(ctx, event))
+			problemByKind[sub.kind] = problem
 		}
 
-		if !sub.excludes(*described) {
-			entry := sub.entryFor(described)
-			refresh(entry, *described)
+		if !sub.excludes(problem) {
+			entry := sub.entryFor(&problem)
+			refresh(entry, problem)
 			entry.Count++
 			entry.Total++
 		}

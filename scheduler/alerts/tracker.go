@@ -280,20 +280,13 @@ func (tr *tracker) createMessageIfDue(now job.Time) {
 	}
 	reminds := tr.row.RemindEvery > 0 && !muted
 
-	state.ChangedAt = cmp.Or(state.ChangedAt, now)
-	if !slices.ContainsFunc(state.Problems, isNews) {
+	if slices.ContainsFunc(state.Problems, isNews) {
+		state.ChangedAt = cmp.Or(state.ChangedAt, now)
+	} else {
 		state.ChangedAt = 0
 	}
 
-	var previous job.Time
-	if len(state.Deliveries) > 0 {
-		previous = state.Deliveries[0].CreatedAt
-	}
-	due := reminds && len(state.Problems) > 0 && hasElapsed(previous, now, tr.row.RemindEvery)
-	if state.ChangedAt != 0 {
-		due = hasElapsed(state.ChangedAt, now, tr.row.GroupWait) && hasElapsed(previous, now, tr.row.Interval)
-	}
-	if !due {
+	if !tr.isMessageDue(now, reminds) {
 		return
 	}
 
@@ -311,6 +304,22 @@ func (tr *tracker) createMessageIfDue(now job.Time) {
 
 	postponed := tr.excessNames()
 	tr.createMessage(now, func(p model.AlertProblem) bool { return (listsAll || isNews(p)) && !postponed[p.ID] })
+}
+
+// isMessageDue reports whether it is time for a message. A change is due once GroupWait has passed since
+// the first unreported change, and Interval since the previous message. Without changes, only a
+// reminder can be due.
+func (tr *tracker) isMessageDue(now job.Time, reminds bool) bool {
+	state := &tr.state
+	var previous job.Time
+	if len(state.Deliveries) > 0 {
+		previous = state.Deliveries[0].CreatedAt
+	}
+
+	if state.ChangedAt != 0 {
+		return hasElapsed(state.ChangedAt, now, tr.row.GroupWait) && hasElapsed(previous, now, tr.row.Interval)
+	}
+	return reminds && len(state.Problems) > 0 && hasElapsed(previous, now, tr.row.RemindEvery)
 }
 
 // createMessage adds a delivery with the selected problems, which must include all resolved ones.

@@ -126,20 +126,30 @@ func (c *Checker) scanApprovals(ctx context.Context, namespace string) (sinceByR
 
 		for _, run := range running {
 			since, isWaiting := awaitsApproval(ctx, c.cfg.Definitions, run)
-			for isWaiting && run.LoopStep != "" {
-				run, err = c.cfg.Machine.WorkflowRun(ctx, run.Parent.Run)
-				if err != nil && job.KindOf(err) != job.NotFound {
-					return nil, 0, err
-				}
-				isWaiting = err == nil
+			if !isWaiting {
+				continue
 			}
-			if isWaiting {
-				key := runRef{run.Workflow, run.ID}
-				sinceByRun[key] = min(since, cmp.Or(sinceByRun[key], since))
+
+			owner, err := c.loopOwner(ctx, run)
+			if job.KindOf(err) == job.NotFound {
+				continue
 			}
+			if err != nil {
+				return nil, 0, err
+			}
+			key := runRef{owner.Workflow, owner.ID}
+			sinceByRun[key] = min(since, cmp.Or(sinceByRun[key], since)) // the earliest of its waits
 		}
 	}
 	return sinceByRun, min(read, maxApprovalScanRuns), nil
+}
+
+// loopOwner returns the run that contains the loops of which run is an iteration, or run itself if it is none.
+func (c *Checker) loopOwner(ctx context.Context, run *model.Run) (_ *model.Run, err error) {
+	for err == nil && run.LoopStep != "" {
+		run, err = c.cfg.Machine.WorkflowRun(ctx, run.Parent.Run)
+	}
+	return run, err
 }
 
 // awaitsApproval reports whether a step of r is waiting for approval, and when that step started.

@@ -79,13 +79,14 @@ func (c *Checker) checkCluster(ctx context.Context) {
 	defer c.latestCluster.Store(f)
 
 	members, index, caughtUp := c.queryLeader(ctx)
+	hasQuorum := index != 0
 	f.caughtUp = caughtUp
 	if caughtUp {
 		f.storedKeyIDs = c.storedKeyIDs()
 	} else {
 		f.skip(api.ConditionNodeDegraded)
 	}
-	if index == 0 || len(members) == 0 || members[0].Stale { // only the leader's list is known to be complete
+	if !hasQuorum || len(members) == 0 || members[0].Stale { // only the leader's list is known to be complete
 		f.skip(memberKinds...)
 		f.skip(api.ConditionNodeDown)
 		f.skip(statusKinds...)
@@ -104,7 +105,7 @@ func (c *Checker) checkCluster(ctx context.Context) {
 	}
 
 	for i := range members {
-		f.checkMember(&members[i], replies[i], index != 0)
+		f.checkMember(&members[i], replies[i], hasQuorum)
 	}
 
 	if leaderStatus := f.statusByNode[c.cfg.Cluster.Leader()]; leaderStatus != nil {
@@ -117,21 +118,26 @@ func (c *Checker) checkCluster(ctx context.Context) {
 	f.checkBackupDisk(c.cfg.Cluster.Leader())
 	f.checkPause(c.cfg.Machine.Settings())
 
-	if index == 0 {
-		cause := fmt.Sprintf("Node %s cannot reach a leader that has a quorum, so it accepts no writes and starts no jobs.",
-			c.cfg.NodeID)
-		if len(members) > 1 {
-			cause += fmt.Sprintf(" It can reach %d of %d nodes, including itself.", reachable, len(members))
-		}
-		found := api.Condition{
-			Kind:     api.ConditionQuorumLost,
-			Severity: api.SeverityCritical,
-			Cause:    cause,
-		}
-		setFix(&found, "Run %s, and start or reconnect the missing nodes. If a majority is permanently lost, see `orrery cluster recover --help`.",
-			showCluster)
-		f.addAfter(min(f.settings.HealthGrace, maxQuorumGrace), found)
+	if !hasQuorum {
+		f.reportQuorumLost(c.cfg.NodeID, reachable, len(members))
 	}
+}
+
+// reportQuorumLost reports that a node has no leader. The node can reach the given number of all members.
+func (f *clusterFindings) reportQuorumLost(node string, reachable, members int) {
+	cause := fmt.Sprintf("Node %s cannot reach a leader that has a quorum, so it accepts no writes and starts no jobs.", node)
+	if members > 1 {
+		cause += fmt.Sprintf(" It can reach %d of %d nodes, including itself.", reachable, members)
+	}
+
+	found := api.Condition{
+		Kind:     api.ConditionQuorumLost,
+		Severity: api.SeverityCritical,
+		Cause:    cause,
+	}
+	setFix(&found, "Run %s, and start or reconnect the missing nodes. If a majority is permanently lost, see `orrery cluster recover --help`.",
+		showCluster)
+	f.addAfter(min(f.settings.HealthGrace, maxQuorumGrace), found)
 }
 
 // fetchStatuses queries the members concurrently. A member that is down or does not respond has a nil reply.

@@ -95,16 +95,23 @@ func (f *HangFinder) examine(
 ) (hang Hang, hung bool, err error) {
 	hang = Hang{Job: j, StartedAt: j.StartedAt}
 	now := m.Now()
+	mayBeHung := j.State == job.Running && j.HeldOutcome == nil && now.Sub(j.StartedAt) > slack
 	switch {
-	case j.State != job.Running, j.HeldOutcome != nil, now.Sub(j.StartedAt) <= slack: // no baseline is needed
+	case !mayBeHung: // the baseline stays empty, which saves reading it
 	case isTimedBySchedule(j):
 		if s, _ := m.Schedule(model.KeyOf(j.Namespace, j.Schedule)); s != nil {
 			hang.baseline = scheduleBaseline(s)
 		}
-	case !job.IsGenericType(j.Type), peerGroupOf(j).step != "" && !model.IsGeneratedWorkflow(j.Workflow):
+	case hasPeers(j):
 		hang.baseline, err = f.baselineOf(ctx, m, peerGroupOf(j))
 	}
 	return hang, hang.exceeds(now, slack), err
+}
+
+// hasPeers reports whether there are jobs whose durations are comparable with j's. Jobs of a generic type
+// do unrelated work, unless they belong to the same step of a workflow that a user wrote.
+func hasPeers(j *model.Job) bool {
+	return !job.IsGenericType(j.Type) || (peerGroupOf(j).step != "" && !model.IsGeneratedWorkflow(j.Workflow))
 }
 
 // isTimedBySchedule reports whether a schedule's durations include j's run time. They omit child jobs.

@@ -110,7 +110,8 @@ func (c *Checker) checkBacklog(ctx context.Context, n *namespace, b backlog, sam
 		}
 
 		reason, fix := explainNoAgent(b.jobType, group, agents, selectorErr)
-		if reason == "" || n.now.Sub(group.ReadyAt) < n.settings.HealthGrace/3 {
+		justBecameReady := n.now.Sub(group.ReadyAt) < n.settings.HealthGrace/3
+		if reason == "" || justBecameReady {
 			continue
 		}
 		noAgent.Count += group.Count

@@ -56,11 +56,12 @@ func NameJobs(jobs []*model.Job, mayView func(*model.Job) bool) string {
 	names := make([]string, len(jobs))
 	for i, j := range jobs {
 		names[i] = "job " + j.ID.String()
-		switch {
-		case !mayView(j):
-		case j.Schedule != "":
+		if !mayView(j) {
+			continue
+		}
+		if j.Schedule != "" {
 			names[i] += " of schedule " + j.Schedule
-		default:
+		} else {
 			names[i] += " of type " + j.Type
 		}
 	}

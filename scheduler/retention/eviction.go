@@ -164,11 +164,18 @@ func (e *eviction) batchInUse(ctx context.Context, id job.ID) bool {
 func cachedInUse[T any](
 	ctx context.Context, e *eviction, id job.ID, read func(context.Context, job.ID) (*T, error), check func(*T) bool,
 ) bool {
-	if _, ok := e.inUse[id]; !ok {
-		row, err := read(ctx, id)
-		e.inUse[id] = job.KindOf(err) != job.NotFound && (err != nil || check(row))
+	inUse, ok := e.inUse[id]
+	if ok {
+		return inUse
 	}
-	return e.inUse[id]
+
+	if row, err := read(ctx, id); err == nil {
+		inUse = check(row)
+	} else {
+		inUse = job.KindOf(err) != job.NotFound
+	}
+	e.inUse[id] = inUse
+	return inUse
 }
 
 // apply removes the chosen rows.

@@ -41,7 +41,8 @@ func (t *leaderTerm) findBlockingRun(ctx context.Context, action *leaderAction) 
 	if err != nil {
 		return nil, err
 	}
-	return model.FindBlockingRun(run, action.step, true, load)
+	const includePauses = true
+	return model.FindBlockingRun(run, action.step, includePauses, load)
 }
 
 // claimRequest records in the log that an action's request is about to be sent. If it returns false, the request must

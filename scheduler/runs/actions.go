@@ -51,7 +51,10 @@ func (t *leaderTerm) actionLoop(ctx context.Context, _ uint64) error {
 // startAction renders an action that has a slot, and executes it in a new goroutine.
 func (t *leaderTerm) startAction(ctx context.Context, action *leaderAction, wg *sync.WaitGroup) {
 	rendered, err := t.renderAction(ctx, action)
-	if err != nil {
+	if isPermanentTransitionError(err) { // a retry cannot help, so let executeAction fail the step
+		failure := &job.RunError{Kind: "internal", Message: "the request was not sent: " + err.Error()}
+		rendered = &workflow.RenderedAction{Error: failure}
+	} else if err != nil {
 		t.retryAction(ctx, action, err)
 		return
 	}
@@ -71,15 +74,9 @@ func (t *leaderTerm) startAction(ctx context.Context, action *leaderAction, wg *
 	})
 }
 
-// renderAction evaluates the templates of an action's step. It returns nil if the attempt has
-// ended. A permanent error is returned in the RenderedAction, so that it fails the step.
-func (t *leaderTerm) renderAction(ctx context.Context, action *leaderAction) (rendered *workflow.RenderedAction, err error) {
-	defer func() {
-		if isPermanentTransitionError(err) {
-			rendered = &workflow.RenderedAction{Error: &job.RunError{Kind: "internal", Message: "the request was not sent: " + err.Error()}}
-			err = nil
-		}
-	}()
+// renderAction evaluates the templates of an action's step, and adds the audit entry and the trace
+// context to its request. It returns nil if the attempt has ended.
+func (t *leaderTerm) renderAction(ctx context.Context, action *leaderAction) (_ *workflow.RenderedAction, err error) {
 	defer t.recoverPanic(ctx, action.run, &err)
 
 	run, def, err := t.loadRun(ctx, action.run)
@@ -88,17 +85,24 @@ func (t *leaderTerm) renderAction(ctx context.Context, action *leaderAction) (re
 	}
 
 	env := t.newEnv(ctx, run)
-	rendered = def.RenderAction(run, env, action.step, action.attempt)
+	rendered := def.RenderAction(run, env, action.step, action.attempt)
 	switch {
 	case rendered == nil:
+		return nil, env.firstErr
 	case rendered.Call != nil:
-		rendered.Call.Audit = *wording.AuditEntry(new(run.StepAuditEntry(action.step)))
+		rendered.Call.Audit = stepAuditEntry(run, action.step)
 		rendered.Call.Traceparent = t.Tracer.StepTraceparent(run, action.step)
 	case rendered.Notify != nil:
-		rendered.Notify.Audit = *wording.AuditEntry(new(run.StepAuditEntry(action.step)))
+		rendered.Notify.Audit = stepAuditEntry(run, action.step)
 		rendered.Notify.Traceparent = t.Tracer.StepTraceparent(run, action.step)
 	}
 	return rendered, env.firstErr
+}
+
+// stepAuditEntry returns the audit entry that attributes a request to a step, with its text filled in.
+func stepAuditEntry(run *model.Run, step string) model.AuditEntry {
+	entry := run.StepAuditEntry(step)
+	return *wording.AuditEntry(&entry)
 }
 
 // renderedBytes returns the size of an action's payload.
@@ -112,10 +116,11 @@ func renderedBytes(a *workflow.RenderedAction) (n int) {
 	return n
 }
 
-// executeAction executes one action and proposes its result.
+// executeAction executes one action and proposes its result. Watching the agents of a rollout has no
+// result: it continues until the action is cancelled.
 func (t *leaderTerm) executeAction(ctx context.Context, action *leaderAction, rendered *workflow.RenderedAction) {
 	var output job.JSON
-	failed := &job.RunError{Kind: "unsupported", Message: "this node does not support this kind of step"}
+	var failed *job.RunError
 	switch {
 	case rendered.Error != nil:
 		failed = rendered.Error
@@ -126,10 +131,14 @@ func (t *leaderTerm) executeAction(ctx context.Context, action *leaderAction, re
 		output, failed = t.CallAgent(ctx, action.namespace, rendered.Call)
 	case rendered.Notify != nil && t.SendNotification != nil:
 		output, failed = t.sendTracedNotification(ctx, action, rendered.Notify)
+	default:
+		failed = &job.RunError{Kind: "unsupported", Message: "this node does not support this kind of step"}
 	}
 
+	// If the action was cancelled, its step needs no result. If the term has ended, the next leader
+	// fails the step with an unknown outcome.
 	if ctx.Err() != nil {
-		return // either the action was cancelled and needs no result, or the term ended and the next leader will report the result
+		return
 	}
 	t.proposeActionResults(ctx, action.resultCommand(output, failed))
 }
@@ -157,20 +166,28 @@ func (t *leaderTerm) sendNotification(
 		return nil, deniedRunError(explainDenial(err, "the workflow's identity may not use the step's secrets"))
 	}
 
-	var err error
-	request.SecretValues, err = t.SecretKeys.Values(t.Machine, action.namespace, names...)
-	if err == nil {
-		entry := request.Audit
-		entry.Action = "useSecrets"
-		entry.Target = "/v1/runs/" + action.run.String()
-		entry.Result = job.AuditStarted
-		entry.Changes = []model.FieldChange{model.AuditArgument("secrets", names...)}
-		_, err = t.Propose(ctx, command.Item{Command: &command.RecordAudit{Entry: entry}})
-	}
-	if err != nil {
+	if err := t.loadSecrets(ctx, action, request, names); err != nil {
 		return nil, &job.RunError{Kind: secret.ErrorKind, Message: err.Error()}
 	}
 	return t.SendNotification(ctx, request)
+}
+
+// loadSecrets decrypts the named secrets into a request, and records their use in the audit log.
+func (t *leaderTerm) loadSecrets(
+	ctx context.Context, action *leaderAction, request *workflow.NotifyRequest, names []string,
+) (err error) {
+	request.SecretValues, err = t.SecretKeys.Values(t.Machine, action.namespace, names...)
+	if err != nil {
+		return err
+	}
+
+	entry := request.Audit
+	entry.Action = "useSecrets"
+	entry.Target = "/v1/runs/" + action.run.String()
+	entry.Result = job.AuditStarted
+	entry.Changes = []model.FieldChange{model.AuditArgument("secrets", names...)}
+	_, err = t.Propose(ctx, command.Item{Command: &command.RecordAudit{Entry: entry}})
+	return err
 }
 
 // resultCommand returns the command that records the result of the step. The error message can

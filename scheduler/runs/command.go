@@ -254,12 +254,12 @@ func (t *leaderTerm) addControlMessages(cmd *command.AdvanceRun, change *workflo
 	if change.MessageForChildRuns == model.RunPause {
 		reason = fmt.Sprintf("run %d was paused", cmd.Run)
 	}
-	for _, id := range env.runningWork {
-		if id == 0 {
+	for _, child := range env.runningWork {
+		if child == 0 {
 			continue
 		}
 		cmd.MessagesToRuns = append(cmd.MessagesToRuns, command.MessageToRun{
-			Run:     id,
+			Run:     child,
 			Message: model.RunMessage{Kind: change.MessageForChildRuns, Run: cmd.Run, Text: reason},
 		})
 	}

@@ -257,7 +257,9 @@ func (t *leaderTerm) openRunsForKey(ctx context.Context, key runConcurrencyKey) 
 		return head, err
 	}
 	if len(head) > def.Concurrency.Limit {
-		if last := head[len(head)-1]; awaitsFirstStart(last) && !last.WaitedForTurn {
+		last := head[len(head)-1]
+		includesAllActiveRuns := awaitsFirstStart(last) && !last.WaitedForTurn
+		if includesAllActiveRuns {
 			return head, nil
 		}
 	}

@@ -149,7 +149,8 @@ func (t *leaderTerm) runMatcher(ctx context.Context, matcher *eventMatcher) {
 			due = nil
 		}
 
-		if caughtUp && matcher.state == matcherReading && len(matcher.expiredWaits) == 0 {
+		hasNoMoreWork := caughtUp && matcher.state == matcherReading && len(matcher.expiredWaits) == 0
+		if hasNoMoreWork {
 			matcher.state = matcherIdle
 			registry.removeMatcherIfIdle(matcher)
 			registry.mu.Unlock()
@@ -313,7 +314,8 @@ func (t *leaderTerm) failWaitsAfterFeedGap(ctx context.Context, matcher *eventMa
 			readPastGap := wait.joinedAtReadRound < matcher.completedReadRounds && !matcher.furthestFeedPosition.Less(gapEnd)
 			processed := wait.startLogIndex >= gapEnd.Index || !wait.lastComparedEvent.Less(gapEnd) || readPastGap
 			missed = missed || !processed
-			if !processed && (!wait.fromEarlierLeader || matcher.hasReachedFeedEnd) {
+			isExempt := wait.fromEarlierLeader && !matcher.hasReachedFeedEnd
+			if !processed && !isExempt {
 				t.resolveWait(matcher, wait, nil, nil, &job.RunError{
 					Kind: "unknown",
 					Message: "the step fell behind the event feed and may have missed its event; " +

@@ -288,17 +288,18 @@ func (t *leaderTerm) waitFeedLoop(ctx context.Context, _ uint64) error {
 	sub := t.Machine.Feed().SubscribeIncludingTrimmed(registry.feedPosition).WithoutWording()
 	for {
 		events, err := sub.Next(ctx)
+		wasTrimmed := feed.IsTrimmed(err)
 		switch {
 		case ctx.Err() != nil:
 			return nil //nolint:nilerr // the term is over
-		case feed.IsTrimmed(err):
+		case wasTrimmed:
 			sub = t.Machine.Feed().SubscribeIncludingTrimmed(t.Machine.Feed().LastEvent()).WithoutWording()
 		case err != nil:
 			return err
 		}
 
 		registry.mu.Lock()
-		if err != nil {
+		if wasTrimmed {
 			for _, m := range registry.matchersByWorkflow {
 				registry.wakeMatcher(m) // events were trimmed, so wake every matcher to check whether its waits missed any
 			}

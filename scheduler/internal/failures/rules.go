@@ -103,13 +103,14 @@ func (s *Stats) addFailure(f failure, now job.Time, settings *model.Settings) {
 	meter.closeIfOver(now, settings.HealthWindow)
 	meter.FailedAt = now
 	rule.limit += meter.slack()
+	maxExcess := rule.limit + 2*oneFailure
 
 	isStreak := meter.Streak >= minStreak+meter.usualRate()/(2*percent)
 	rarelySucceeds := rule.graces == 0 && now.Sub(s.SucceededAt) > rareSuccess
 	if !f.Repeated {
 		meter.Streak++
 		s.extendSurge(f.Class, now, settings.HealthWindow)
-		meter.Excess = min(meter.Excess+oneFailure, rule.limit+2*oneFailure)
+		meter.Excess = min(meter.Excess+oneFailure, maxExcess)
 	}
 
 	isHigh := meter.Excess >= rule.limit || isStreak || rarelySucceeds || s.isLostToIncident(f, now, settings.HealthWindow)
@@ -121,7 +122,7 @@ func (s *Stats) addFailure(f failure, now job.Time, settings *model.Settings) {
 	meter.vote(f.Example)
 	if isHigh && now.Sub(meter.Since) >= rule.graces*settings.HealthGrace {
 		meter.RaisedAt = cmp.Or(meter.RaisedAt, now)
-		meter.Excess = rule.limit + 2*oneFailure
+		meter.Excess = maxExcess
 	}
 }
 
