@@ -29,6 +29,7 @@ type Progress struct {
 //
 // The result may not cover all due ticks. Advance progress.Cursor past the returned ticks, and then
 // call DecideTicks again.
+// Ticks that were skipped during a pause or around a restore are returned first, as an entry of their own.
 func DecideTicks(schedule *job.Schedule, rule *cron.Rule, progress Progress, now job.Time) []job.Tick {
 	from := progress.Cursor
 	if progress.ResumedAt > from {
@@ -94,6 +95,7 @@ func summarizeSkippedTicks(rule *cron.Rule, from, through job.Time, action job.T
 	for t := NextTick(rule, first); t != 0 && t <= through; t = NextTick(rule, t) {
 		span.Through = t
 		if span.Count == maxCountedTicks {
+			// Stop counting, and search for the last tick instead of iterating up to it. The range includes t.
 			span.CountIsLowerBound = true
 			span.Through = newestTicks(rule, t-1, through, 1)[0]
 			break
@@ -107,6 +109,7 @@ func summarizeSkippedTicks(rule *cron.Rule, from, through job.Time, action job.T
 // policy, oldest first.
 func selectCatchUpTicks(schedule *job.Schedule, rule *cron.Rule, from, through, now job.Time) []job.Time {
 	catchUp := schedule.CatchUp
+	// Ignore the ticks before the catch-up window. The range excludes from, so subtract 1 to include the window's start.
 	from = max(from, now-job.Time(catchUp.Window)-1)
 	limit := 1
 	if catchUp.Policy == job.CatchUpAll {

@@ -16,7 +16,7 @@ import (
 	"github.com/orrery-io/orrery/internal/wording"
 )
 
-// maxBodyBytes leaves room for a value in which every byte is escaped.
+// maxBodyBytes leaves room for a value in which every byte takes six, as in \u0001, and for the JSON around it.
 const maxBodyBytes = 7 * job.MaxSecretBytes
 
 // rotationBatchSize is the number of secrets in one proposal of a rotation.
@@ -115,7 +115,8 @@ func (h *Handler) getSecret(x *rest.Exchange) (*job.Secret, error) {
 func (h *Handler) putSecret(x *rest.Exchange, body rest.Body[api.SecretRequest]) (*job.Secret, error) {
 	var value string
 	valueField := rest.FuncField("value", func(d *rest.Decoder, p rest.FieldPath, raw []byte) {
-		if raw[0] == '"' { // the decoder's error for another type would quote the value
+		// A value of another type is left empty and rejected below, because the decoder's error would quote it.
+		if raw[0] == '"' {
 			value = d.String(p, raw)
 		}
 	})
@@ -130,6 +131,9 @@ func (h *Handler) putSecret(x *rest.Exchange, body rest.Body[api.SecretRequest])
 	if err != nil {
 		return nil, err
 	}
+
+	// The cluster stores a digest of the request to recognize retries. A plain hash would let its readers
+	// test guesses of the value, so use a keyed one.
 	x.ReplaceBodyDigest(encrypter.Digest(value))
 	cmd := &command.SetSecret{
 		Name:         x.Name,
@@ -138,9 +142,11 @@ func (h *Handler) putSecret(x *rest.Exchange, body rest.Body[api.SecretRequest])
 		Ciphertext:   encrypter.Encrypt(x.Key(), value),
 	}
 
+	// Each encryption produces a different ciphertext, and the state machine cannot decrypt. If the value
+	// is the same, send the stored ciphertext so that the state machine sees that nothing has changed.
 	if old := h.Machine.Secret(x.Key()); old != nil && old.KeyID == cmd.KeyID {
 		if stored, err := h.Keys.Decrypt(old); err == nil && stored == value {
-			cmd.Ciphertext = old.Ciphertext // lets the state machine see that nothing has changed
+			cmd.Ciphertext = old.Ciphertext
 		}
 	}
 	return backend.Change(h.Backend, x, cmd, h.getSecret)
@@ -150,6 +156,8 @@ func (h *Handler) deleteSecret(x *rest.Exchange) error {
 	return h.Commit(x, &command.DeleteSecret{Name: x.Name, Precondition: x.Precondition}, nil)
 }
 
+// rotateSecrets re-encrypts the secrets that use an older key. The result lists those that still do
+// afterward, for example because this node lacks the key to decrypt them.
 func (h *Handler) rotateSecrets(x *rest.Exchange) (*api.SecretRotation, error) {
 	encrypter, err := h.Keys.Encrypter()
 	if err != nil {

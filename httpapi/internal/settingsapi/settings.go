@@ -106,7 +106,8 @@ func (h *Handler) getSettings(x *rest.Exchange) (*api.Settings, error) {
 	return settings, nil
 }
 
-// patchSettings handles If-Match itself, because only the settings exist at revision zero.
+// patchSettings handles If-Match itself instead of using Route.Revision. For other resources, revision
+// zero means that the resource does not exist, but the settings exist before their first change.
 func (h *Handler) patchSettings(x *rest.Exchange, body rest.Body[settingsPatchSchema]) (*api.Settings, error) {
 	precondition, hasRevision, err := x.ParsePrecondition()
 	cmd := &command.SetSettings{CheckRev: hasRevision, ExpectedRev: precondition.ExpectedRev}
@@ -132,6 +133,8 @@ func decodeSettingsPatch(cmd *command.SetSettings, patch []byte) error {
 	d.ForEachFieldIndex(rest.FieldPath{}, patch, names, func(i int, value []byte) {
 		setting := &settings[i]
 		path := rest.FieldAt("", names[i])
+
+		// Any value may be a string. A bare number is also allowed, except for a duration, which needs a unit.
 		text := string(value)
 		switch {
 		case value[0] == '"':

@@ -24,7 +24,8 @@ import (
 // maxAdmittedBytes limits a page after the defaults of its job types have been applied.
 const maxAdmittedBytes = 2 << 20
 
-// admitPage admits as many of a page's children as fit into one command and one work budget.
+// admitPage admits as many of a page's children as fit into one command and one work budget. Stopping
+// early is not an error: the acknowledgement tells the agent the offset at which its next page must start.
 func (s *Session) admitPage(
 	ctx context.Context, principal access.Principal, parent *model.Job, page *wire.StepChildren,
 ) (children []command.Child, _ error) {
@@ -43,7 +44,10 @@ func (s *Session) admitPage(
 		if err == nil && child.Job != nil && page.Kind != job.StepDetach {
 			err = checkAwaitable(&child.Job.Spec)
 		}
-		isBudgetSpent := work.Err() != nil && i > 0 // a first child that exceeds the budget is rejected instead
+
+		// If the budget runs out, this child is left for the next page, which gets a new budget. A first
+		// child has had the whole budget and would never fit, so it is rejected below instead.
+		isBudgetSpent := work.Err() != nil && i > 0
 		if ctx.Err() != nil || isBudgetSpent {
 			return children, ctx.Err()
 		}
@@ -56,7 +60,7 @@ func (s *Session) admitPage(
 	return children, nil
 }
 
-// childError adds a child's position to its rejection.
+// childError adds a child's position to its rejection. It also records a missing permission as a denial.
 func (s *Session) childError(ctx context.Context, index int, err error) error {
 	cause, ok := errors.AsType[*job.Error](err)
 	if !ok {
@@ -78,6 +82,7 @@ func (s *Session) admitChild(
 ) (child command.Child, _ error) {
 	sub, err := submission.Decode(rest.FieldPath{}, raw)
 	if err != nil {
+		// Submissions have no workflow field, so a request for a run always fails to decode as a job.
 		var run struct{ Workflow string }
 		if json.Unmarshal(raw, &run) == nil && run.Workflow != "" {
 			child.Run, err = s.admitRun(ctx, principal, work, parent, raw)
@@ -141,8 +146,9 @@ func (s *Session) admitRun(
 	return spec, nil
 }
 
-// checkNotStaleRollout rejects a rollout whose parent or root job predates the last restore or recovery. A restore
-// terminates the runs that can start a rollout, but cannot inspect a handler's code.
+// checkNotStaleRollout rejects a run that may start a rollout if its root job predates the last restore or
+// recovery, because that rollout could replace a newer release. A restore terminates the existing runs that
+// can start a rollout. It cannot tell which runs a job's handler will start, so those are checked here.
 func (s *Session) checkNotStaleRollout(ctx context.Context, parent *model.Job, run *model.RunSpec) error {
 	root := parent.ID
 	if parent.Parent != nil {

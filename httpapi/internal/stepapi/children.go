@@ -12,7 +12,9 @@ import (
 	"github.com/orrery-io/orrery/internal/wording"
 )
 
-// startChildren proposes the page in req if it is the next one, and reports the state of the step.
+// startChildren serves a step that starts child jobs or runs, which the agent sends in pages. It proposes
+// the page in req if it is the next one, and reports the state of the step in ack. Any other page changes
+// nothing, and the agent learns from ack.Created where to continue.
 func (s *Session) startChildren(ctx context.Context, j *model.Job, req *wire.Step, ack *wire.StepAck) (err error) {
 	if step := j.Steps.ChildStep(req.Name); step != nil && model.IgnoresInput(step, req.Digest) {
 		return s.resumeRecorded(ctx, j, req, ack)
@@ -49,7 +51,9 @@ func (s *Session) startChildren(ctx context.Context, j *model.Job, req *wire.Ste
 	return s.reportChildren(ctx, j, req, ack)
 }
 
-// resumeRecorded resumes the children on record instead of the handler's, page by page.
+// resumeRecorded serves a step that must reuse its recorded children, although the handler now passes other
+// input. It ignores the children in req, and commits commands without children until the state machine
+// has resumed all of the recorded ones.
 func (s *Session) resumeRecorded(ctx context.Context, j *model.Job, req *wire.Step, ack *wire.StepAck) (err error) {
 	step := j.Steps.ChildStep(req.Name)
 	isIncomplete := func() bool { return step != nil && (step.Reopened || step.Children.Created < step.Children.Count) }
@@ -69,7 +73,9 @@ func (s *Session) resumeRecorded(ctx context.Context, j *model.Job, req *wire.St
 	}
 
 	err = s.reportChildren(ctx, j, req, ack)
-	// The agent counts its own children, so report all of them or none.
+
+	// The agent compares ack.Created with the number of children that the handler passed, which can differ
+	// from the recorded number. Report all of the handler's children as created, or none of them.
 	ack.Created = req.Children.Count
 	if isIncomplete() {
 		ack.Created = 0
@@ -97,7 +103,9 @@ func startCommand(req *wire.Step) *command.StartChildren {
 	return cmd
 }
 
-// reportChildren describes the stored state of a child step in ack.
+// reportChildren describes the stored state of a child step in ack. If the job holds no such step, the step
+// has either finished, and ack gets its outcome, or not started yet. If the step was recorded with other
+// input than that of req, ack.Digest is set.
 func (s *Session) reportChildren(ctx context.Context, j *model.Job, req *wire.Step, ack *wire.StepAck) error {
 	step := j.Steps.ChildStep(req.Name)
 	if step == nil {

@@ -60,6 +60,7 @@ func (h *Handler) NewSession(x *rest.Exchange) *Session {
 // Serve answers a valid request of an attempt that the agent holds. It returns nil if the agent should
 // send the request again.
 func (s *Session) Serve(ctx context.Context, req *wire.Step) *wire.StepAck {
+	// The fence is the log index at which the attempt started. This node may not have applied that entry yet.
 	if s.Machine.WaitApplied(ctx, uint64(req.Fence)) != nil {
 		return nil
 	}

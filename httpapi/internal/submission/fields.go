@@ -59,6 +59,8 @@ var submissionFields = func() (fields []submissionField) {
 		field.minValue, _ = strconv.ParseInt(tag.Get("minimum"), 10, 64) // zero if the field has no "minimum" tag
 		maximum := cmp.Or(tag.Get("maximum"), tag.Get("maxItems"), tag.Get("maxLength"))
 		field.maxValueOrLength, _ = strconv.ParseInt(maximum, 10, 64)
+
+		// Struct tags give no minimum for a duration. Every duration other than the delay must be positive.
 		_, isDuration := field.destinationIn(new(Submission)).(*job.Duration)
 		if isDuration && public.Name != "delay" {
 			field.minValue = 1

@@ -24,17 +24,17 @@ type Submission struct {
 // fieldsInheritedFromType returns the fields whose values should come from the job type's defaults.
 // These are the fields that support such a default and that the submission omits.
 func (s *Submission) fieldsInheritedFromType() model.FieldSet {
-	var fields, specified model.FieldSet
+	var omitted, specified model.FieldSet
 	for i := range submissionFields {
 		if s.presentFieldMask&(1<<i) == 0 {
-			fields |= submissionFields[i].typeDefaultBit
+			omitted |= submissionFields[i].typeDefaultBit
 		} else {
 			specified |= submissionFields[i].typeDefaultBit
 		}
 	}
 
 	// fairness_key and fairness_key_from share a bit, and either one overrides the default.
-	return fields &^ specified
+	return omitted &^ specified
 }
 
 // Decode decodes the submission in raw, whose location in the request body is p. The caller must
@@ -69,8 +69,9 @@ func (s *Submission) Decode(p rest.FieldPath, raw []byte) error {
 		}
 	})
 
-	// A policy that only repeats the defaults, such as {"backoff":"exponential"}, decodes to the zero value.
-	// It must stay visible, because any policy gives a command more attempts.
+	// An explicit retry policy gives a command job more attempts than it gets by default. A policy that only
+	// repeats the defaults, such as {"backoff":"exponential"}, decodes to the zero value and would look omitted.
+	// Fill in one of its default values, so that admission can tell the difference.
 	if s.Spec.Type == model.CommandType && s.repeatsDefaultRetry() {
 		s.Spec.Retry.Initial = job.DefaultRetry.Initial
 	}

@@ -93,6 +93,8 @@ func (h *Handler) SubmitBulk(x *rest.Exchange, target BatchTarget) error {
 		return err
 	}
 
+	// The client may ask for the jobs themselves. The compact row format has no place for an item's status,
+	// so it is used only if every item created a job and every job could be read.
 	if rest.WantsRepresentation(x.Request) {
 		omitPayloads := !atomic && x.ApplyOmitPayload()
 		jobs := h.readSubmittedJobs(x, result.Items, omitPayloads)
@@ -149,6 +151,9 @@ type bulkBody struct {
 }
 
 // decodeBulk decodes and admits the jobs of a bulk request. The result shares no memory with body.
+//
+// In an atomic request, one invalid job fails the whole request, and the error lists the problems of all
+// jobs. Otherwise, an invalid job only gets a rejection in the response.
 func (h *Handler) decodeBulk(x *rest.Exchange, body bulkBody, target BatchTarget) (*bulkSubmission, error) {
 	rawItems, err := body.splitItems()
 	if err != nil {
@@ -239,6 +244,7 @@ func (h *Handler) replayOrRejectItem(x *rest.Exchange, bulk *bulkSubmission, ind
 //
 // The client has to fetch a missing job with a separate request.
 func (h *Handler) readSubmittedJobs(x *rest.Exchange, items []api.BatchItem, omitPayloads bool) []*model.Job {
+	// The request's body is no longer needed, so give up its memory before reserving more for the response.
 	x.Memory.Release()
 
 	jobs := make([]*model.Job, len(items))
@@ -294,6 +300,7 @@ func (h *Handler) decodeBulkItem(
 	if err == nil {
 		err = h.ResolveDependencies(x, path, submit, bulk.dependencyStates)
 	}
+	// A job that is no longer admissible may still have been accepted earlier under its idempotency key.
 	if err != nil {
 		submit, err = h.admitResubmission(x, sub, err)
 		if err != nil {
@@ -466,16 +473,16 @@ func (h *Handler) addResults(x *rest.Exchange, bulk *bulkSubmission, results []c
 // CheckDependencyCount returns an error if the submissions of one request have too many
 // dependencies in total.
 func CheckDependencyCount(submits []*command.Submit) error {
-	n := 0
-	for _, c := range submits {
-		if d := c.Spec.DependsOn; d != nil {
-			n += len(d.Jobs) + len(d.Items)
+	total := 0
+	for _, submit := range submits {
+		if d := submit.Spec.DependsOn; d != nil {
+			total += len(d.Jobs) + len(d.Items)
 		}
 	}
-	if n <= job.MaxBatchJobs {
+	if total <= job.MaxBatchJobs {
 		return nil
 	}
-	return rest.TooLarge("", fmt.Sprintf("has %d dependencies in total; the limit is %d", n, job.MaxBatchJobs)).AboutBody()
+	return rest.TooLarge("", fmt.Sprintf("has %d dependencies in total; the limit is %d", total, job.MaxBatchJobs)).AboutBody()
 }
 
 // BatchTarget is the batch that a bulk submission adds its jobs to. The zero value means no batch.

@@ -14,6 +14,8 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
+// explainSubmission serves a dry run of a submission. A rejection is a valid prediction, so it becomes a
+// successful response with the outcome "reject". Only a failure of the server is returned as an error.
 func (h *Handler) explainSubmission(x *rest.Exchange) (*api.SubmissionDryRun, error) {
 	body, err := h.readSubmissionBody(x)
 	if err != nil {

@@ -101,6 +101,8 @@ func (e *BulkRequestBudget) countSelectorMatches(spec *model.Spec) {
 	if err != nil {
 		return // the work budget is exhausted; chargeItem will report the error
 	}
+
+	// A matching agent passes every equality test, so the rarest attribute bounds the number of matches.
 	matches := e.agentCountByIndexKey[selector.IndexKey{}]
 	for _, k := range compiled.IndexKeys() {
 		matches = min(matches, e.agentCountByIndexKey[k])

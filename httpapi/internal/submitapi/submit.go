@@ -101,58 +101,58 @@ func (h *Handler) readSubmissionBody(x *rest.Exchange) (*bytes.Buffer, error) {
 
 // admitSingleSubmission validates a submission that is not part of a bulk request, applies its
 // defaults and returns its command.
-func (h *Handler) admitSingleSubmission(x *rest.Exchange, s *submission.Submission, now job.Time) (*command.Submit, error) {
-	c, err := h.AdmitSubmission(x, s, rest.FieldPath{}, now)
+func (h *Handler) admitSingleSubmission(x *rest.Exchange, sub *submission.Submission, now job.Time) (*command.Submit, error) {
+	submit, err := h.AdmitSubmission(x, sub, rest.FieldPath{}, now)
 	if err == nil {
-		err = rejectDependsOnItems(rest.FieldPath{}, c)
+		err = rejectDependsOnItems(rest.FieldPath{}, submit)
 	}
 	if err == nil {
-		err = h.ResolveDependencies(x, rest.FieldPath{}, c, nil)
+		err = h.ResolveDependencies(x, rest.FieldPath{}, submit, nil)
 	}
 	if err != nil {
 		return nil, err
 	}
-	return c, nil
+	return submit, nil
 }
 
 // AdmitSubmission applies defaults to a submission, validates it and returns its command. The path
 // p locates the submission in the request body.
-func (h *Handler) AdmitSubmission(x *rest.Exchange, s *submission.Submission, p rest.FieldPath, now job.Time) (*command.Submit, error) {
-	c, rejection := h.admitWith(h.Admitter, x, s, now)
-	return c, submission.RejectionError(p, rejection)
+func (h *Handler) AdmitSubmission(x *rest.Exchange, sub *submission.Submission, p rest.FieldPath, now job.Time) (*command.Submit, error) {
+	submit, rejection := h.admitWith(h.Admitter, x, sub, now)
+	return submit, submission.RejectionError(p, rejection)
 }
 
 // admitResubmission reconsiders a rejected submission, which may have been accepted before its deadline
 // passed or a dependency was deleted. If a job with its idempotency key exists, admitResubmission returns a
 // command that finds that job. Otherwise, it returns the rejection.
-func (h *Handler) admitResubmission(x *rest.Exchange, s *submission.Submission, rejection error) (*command.Submit, error) {
-	submitted, err := h.JobAlreadySubmitted(x, s.Spec.IdempotencyKey)
+func (h *Handler) admitResubmission(x *rest.Exchange, sub *submission.Submission, rejection error) (*command.Submit, error) {
+	submitted, err := h.JobAlreadySubmitted(x, sub.Spec.IdempotencyKey)
 	if err != nil {
 		return nil, err
 	}
 
 	if submitted {
-		if c, invalid := h.admitWith(h.Admitter.ForResubmission(), x, s, h.Machine.Now()); invalid == nil {
-			return c, nil
+		if submit, invalid := h.admitWith(h.Admitter.ForResubmission(), x, sub, h.Machine.Now()); invalid == nil {
+			return submit, nil
 		}
 	}
 	return nil, rejection
 }
 
 func (h *Handler) admitWith(
-	admitter *admission.Admitter, x *rest.Exchange, s *submission.Submission, now job.Time,
+	admitter *admission.Admitter, x *rest.Exchange, sub *submission.Submission, now job.Time,
 ) (*command.Submit, *admission.Rejection) {
-	t := s.Template()
-	c, rejection := admitter.WithBudget(x.AdmissionWorkBudget).AdmitJob(x.Principal, x.Namespace, &t, now)
+	template := sub.Template()
+	submit, rejection := admitter.WithBudget(x.AdmissionWorkBudget).AdmitJob(x.Principal, x.Namespace, &template, now)
 	if rejection != nil {
 		return nil, rejection
 	}
 
-	c.Spec.Traceparent = h.SampleJob(x, &c.Spec)
-	if s.Spec.IdempotencyKey != "" {
-		c.BodyHash = s.IdempotencyHash()
+	submit.Spec.Traceparent = h.SampleJob(x, &submit.Spec)
+	if sub.Spec.IdempotencyKey != "" {
+		submit.BodyHash = sub.IdempotencyHash()
 	}
-	return c, nil
+	return submit, nil
 }
 
 // SampleJob returns the traceparent to store with a job that the request creates.

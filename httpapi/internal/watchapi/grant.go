@@ -15,7 +15,7 @@ import (
 	"github.com/orrery-io/orrery/internal/shared/tokenid"
 )
 
-// errInvalidToken gives no reason, because the client may no longer know anything about the job or run.
+// errInvalidToken gives no reason, because the client may have lost the right to learn anything about the job or run.
 var errInvalidToken = job.Errorf(job.Unauthorized, "invalid_watch_token", "the watch token is invalid, has expired or was revoked").
 	WithHint("create another one with POST /v1/watch-tokens")
 
@@ -33,7 +33,8 @@ func (h *Handler) authorize(x *rest.Exchange, secret string) (context.Context, *
 	}
 
 	id, hash := token.Hash(secret)
-	revoked := h.Machine.WatchTokenChanged(id) // before the lookup, so that no revocation is missed
+	// Subscribe before looking the token up. Otherwise, a revocation between the two would be missed.
+	revoked := h.Machine.WatchTokenChanged(id)
 	grant, err := h.findToken(x.Context(), hash)
 	if err != nil {
 		return nil, nil, err
@@ -42,6 +43,7 @@ func (h *Handler) authorize(x *rest.Exchange, secret string) (context.Context, *
 		return nil, nil, conceal(err)
 	}
 
+	// A watch token that derives from a token in the token file works only while that token is still in the file.
 	var fileTokenRemoved <-chan struct{}
 	if len(grant.FileProof) > 0 {
 		fileToken := h.FileTokens.FindByProof(secret, grant.FileProof)
@@ -71,7 +73,8 @@ func (h *Handler) findToken(ctx context.Context, hash []byte) (*model.WatchToken
 	return t, nil
 }
 
-// awaitInvalid returns when grant stops working, a check fails or ctx ends.
+// awaitInvalid blocks until grant stops working, a check fails or ctx ends, and returns the reason. It checks
+// the issuer's access again whenever roles or tokens change, and whenever the watched job or run does.
 func (h *Handler) awaitInvalid(ctx context.Context, grant *model.WatchToken, revoked, fileTokenRemoved <-chan struct{}) error {
 	subject := h.NewWatcher(cmp.Or(grant.Job, grant.Run), false) // a job can be deleted, or moved out of the issuer's queues
 	defer subject.Close()
@@ -126,12 +129,15 @@ func (h *Handler) checkIssuer(ctx context.Context, grant *model.WatchToken) erro
 	return issuer.DeniedFor(access.Submit, "job "+grant.Job.String())
 }
 
-// parentRevoked ignores the parent's expiry, because t expires no later.
+// parentRevoked reports whether the token that created t is gone. It does not check whether that parent
+// has expired, because t expires no later than its parent.
 func (h *Handler) parentRevoked(t *model.WatchToken) bool {
 	if t.Parent == "" {
 		return false
 	}
-	// An agent chooses the ID of its key, so it could enroll with the ID of a revoked token.
+
+	// It is not enough that a token with the parent's ID exists. An agent chooses the ID of its key, so it could
+	// enroll with the ID of a revoked token. The identity must therefore match too.
 	parent := h.Machine.Token(t.Parent)
 	return parent == nil || parent.Identity != t.CreatedBy
 }

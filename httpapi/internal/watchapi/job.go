@@ -23,6 +23,7 @@ type jobWatch struct {
 	limit int64
 }
 
+// run streams events until the job has ended and all of its output has been sent, or until ctx is done.
 func (w *jobWatch) run(ctx context.Context, changed <-chan struct{}) error {
 	ended, err := w.refresh(ctx)
 	for err == nil && !ended {
@@ -79,7 +80,8 @@ func (w *jobWatch) refresh(ctx context.Context) (ended bool, err error) {
 	})
 }
 
-// advanceOutput moves past the attempts whose output has been sent, and opens the next one.
+// advanceOutput moves past the attempts whose output has been sent, and opens the output of the next one.
+// Once that attempt has finished and its output has ended, it reports any bytes that never arrived as missing.
 func (w *jobWatch) advanceOutput(ctx context.Context, j *model.Job) error {
 	if !w.grant.Output {
 		return nil
@@ -102,10 +104,13 @@ func (w *jobWatch) advanceOutput(ctx context.Context, j *model.Job) error {
 		if w.offset == 0 && isLatest && checkpointSkipsOutput(j) {
 			return w.send("missing", event{})
 		}
-	case attempt.FinishedAt == 0: // still running
+	case attempt.FinishedAt == 0:
+	// The attempt is still running, so the final size of its output is not known yet.
 	case w.output.Chunks != nil:
+		// The attempt has finished, but its output is still being read.
 		w.output.MarkRecorded()
 	case !isLatest:
+		// An earlier attempt's output has ended. Account for the rest of it, and go on to the next attempt.
 		if err := w.skipTo(w.limit); err != nil {
 			return err
 		}
@@ -118,8 +123,10 @@ func (w *jobWatch) advanceOutput(ctx context.Context, j *model.Job) error {
 	return nil
 }
 
-// leaveEarlierAttempts moves to the first attempt that has kept output left to send, or else to the latest. A
-// client that has received more than an attempt keeps gets a restart event.
+// leaveEarlierAttempts moves to the first attempt that has kept output left to send, or else to the latest.
+//
+// When a job is retried, only the first KeptOutputBytes of the earlier attempt's output remain valid. A client
+// that has received more gets a restart event, which tells it to discard the excess.
 func (w *jobWatch) leaveEarlierAttempts(j *model.Job) (err error) {
 	for err == nil && w.attempt < j.LatestAttemptNumber() {
 		sent, kept := w.offset, outputapi.AttemptOf(j, w.attempt).KeptOutputBytes
@@ -133,7 +140,8 @@ func (w *jobWatch) leaveEarlierAttempts(j *model.Job) (err error) {
 		w.offset = 0
 
 		switch {
-		case isDropped && j.DroppedOutputBytes > 0: // it is no longer known how much of it the client has
+		case isDropped && j.DroppedOutputBytes > 0:
+			// The job no longer records this attempt, so it is not known how much of its output the client lacks.
 			err = w.send("missing", event{})
 		case sent > kept:
 			err = w.send("restart", event{Offset: kept})
@@ -142,6 +150,8 @@ func (w *jobWatch) leaveEarlierAttempts(j *model.Job) (err error) {
 	return err
 }
 
+// sendChunk sends a chunk of output, after reporting any gap before it. It ignores a chunk that starts
+// beyond the output that the attempt keeps.
 func (w *jobWatch) sendChunk(chunk *wire.Chunk) error {
 	if chunk.OutputOffset >= w.limit {
 		return nil

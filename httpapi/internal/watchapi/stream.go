@@ -61,6 +61,7 @@ func (h *Handler) serveStream(x *rest.Exchange) error {
 	x.TokenGrant = &tokenset.Grant{RevocationCtx: validCtx}
 
 	after := cmp.Or(x.Request.Header.Get("Last-Event-ID"), x.Query.Values.Get("after"))
+	// An EventSource reconnects whenever a stream closes, even after the end event. The status 204 stops it.
 	if after == endID {
 		x.Header().Set("Cache-Control", "no-store")
 		x.WriteHeader(http.StatusNoContent)
@@ -101,8 +102,9 @@ type watch struct {
 	sentProgress job.Progress
 }
 
-// scopeOf identifies the stream that t opens, so that a renewed token cannot resume at a position in
-// another stream. After a restore, an attempt can run again with different output.
+// scopeOf identifies the stream that t opens. Event IDs include it, so that a client with a renewed token
+// cannot resume at a position from another stream. A restore also starts another stream, because an attempt
+// can then run again with different output.
 func scopeOf(t *model.WatchToken) uint32 {
 	return crc32.ChecksumIEEE(fmt.Appendln(nil, t.Job, t.Run, t.RestoreIndex))
 }
@@ -198,10 +200,12 @@ func (w *watch) sendProgress(p *job.Progress) error {
 	}{p.Percent, p})
 }
 
+// sendEnd sends the final event. It includes result only if the token allows it and the job or run
+// succeeded, because the result of a failure can reveal details of the error.
 func (w *watch) sendEnd(state fmt.Stringer, result event) error {
 	var end event
 	succeeded := state == job.Completed || state == job.RunCompleted
-	if w.grant.Result && succeeded { // a failure's result can describe the error
+	if w.grant.Result && succeeded {
 		end = result
 	}
 	end.State = state.String()

@@ -119,7 +119,9 @@ func (h *Handler) createToken(x *rest.Exchange, body rest.Body[api.WatchTokenReq
 		return nil, err
 	}
 
-	if h.checkIssuer(x.Context(), &grant) != nil { // the job or run may have just been created through another node
+	// The job or run may have just been created through another node. Before rejecting the request, catch up
+	// with the leader and check again.
+	if h.checkIssuer(x.Context(), &grant) != nil {
 		if err := h.CatchUpOnce(x); err != nil {
 			return nil, err
 		}

@@ -283,7 +283,8 @@ func errInvalidDefinition(problems []api.WorkflowProblem) error {
 	return err
 }
 
-// saveWorkflow saves a definition as the next version. identity is its run_as if it names none.
+// saveWorkflow saves a definition as the next version. identity is the run_as identity that the request
+// specifies outside the definition, or "". If both specify one, they must agree.
 func (h *Handler) saveWorkflow(x *rest.Exchange, source []byte, identity string) (*api.Workflow, error) {
 	def, problems := h.parseDefinition(x.Context(), x.Namespace, source)
 	if def == nil {
@@ -308,11 +309,15 @@ func (h *Handler) saveWorkflow(x *rest.Exchange, source []byte, identity string)
 		Precondition: x.Precondition,
 		RunAs:        runAs,
 	}
+
+	// During an upgrade, some nodes may be unable to store an identity. An unrestricted client's identity can
+	// then be left out, because the empty identity also has every permission.
 	runsUnrestricted := def.RunAs == "" && !x.Principal.HasStoredIdentity()
 	if runsUnrestricted && h.CheckCommandSupported(x.Context(), &set) != nil {
-		set.RunAs = "" // some nodes cannot store an identity yet, and "" has the same permissions
+		set.RunAs = ""
 	}
 
+	// A rejection is passed on to Commit, because an earlier try of this request may have succeeded.
 	err := h.Commit(x, new(set), rejection)
 	if errors.Is(err, command.ErrDiskFull) && !set.HasTriggers && x.Precondition == (command.Precondition{}) {
 		// The disk is full. The cluster still accepts an update that removes a workflow's triggers,

@@ -53,7 +53,7 @@ func covers(b *model.RoleBinding, t Target) bool {
 		return true
 	case t.Workflow != "":
 		return Matches(b.Workflows, t.Workflow)
-	case len(b.Queues) == 0:
+	case len(b.Queues) == 0: // narrowed only to types or workflows, so the queue does not matter
 		return Matches(b.Types, t.Type)
 	}
 	return Matches(b.Queues, t.Queue) && (len(b.Types) == 0 || Matches(b.Types, t.Type))

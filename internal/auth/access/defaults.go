@@ -33,7 +33,9 @@ func (p Principal) checkJobWithDefaults(namespace string, spec *model.Spec, fair
 
 	target := JobTarget(namespace, spec)
 	if err != nil {
-		if spec.Queue == defaults.Queue && !p.Can(View, target) { // the principal may not learn the type's defaults
+		// The usual error names the job's queue. If that is the type's default queue, the error would reveal it
+		// to a principal who may not view the type's defaults, so describe the queue without naming it.
+		if spec.Queue == defaults.Queue && !p.Can(View, target) {
 			jobType := Target{Namespace: namespace, Type: spec.Type}
 			return p.DeniedFor(Submit, fact.DefaultQueueOf.Text(jobType.fact()))
 		}
@@ -51,7 +53,8 @@ func (p Principal) checkJobWithDefaults(namespace string, spec *model.Spec, fair
 
 // CheckFailureHandler returns an error unless the principal may submit the failure handler of spec, if any.
 func (p Principal) CheckFailureHandler(namespace string, spec *model.Spec, defaultsOf DefaultsFunc) *job.Error {
-	if spec.OnFailure == "" || job.IsPrivilegedType(spec.OnFailure) { // validation rejects the latter for everyone
+	// Validation rejects a privileged failure handler for every principal, so it needs no check here.
+	if spec.OnFailure == "" || job.IsPrivilegedType(spec.OnFailure) {
 		return nil
 	}
 
@@ -133,7 +136,10 @@ func (p Principal) CheckTypeDefaults(namespace, jobType string, old, next *job.D
 	if err := p.Check(Operate, Target{Namespace: namespace, Type: jobType, Queue: next.Queue}); err != nil {
 		return err
 	}
-	if next.OnFailure != "" && next.OnFailure != old.OnFailure { // the handlers would run as the type's submitters
+
+	// A new failure handler would run with the identities of the type's submitters, so the principal must be
+	// allowed to submit such a job itself.
+	if next.OnFailure != "" && next.OnFailure != old.OnFailure {
 		if err := p.Check(Submit, Target{Namespace: namespace, Type: next.OnFailure}); err != nil {
 			return err
 		}

@@ -33,6 +33,7 @@ type formIndex struct {
 	filter []uint32
 }
 
+// newFormIndex indexes the forms that formsOf returns for the confidential parts of the values.
 func newFormIndex(values []string, formsOf func(string) []string) *formIndex {
 	var forms []string
 	for _, value := range values {
@@ -48,7 +49,7 @@ func newFormIndex(values []string, formsOf func(string) []string) *formIndex {
 		substrings:   suffixarray.New([]byte(joined)),
 		short:        map[string]bool{},
 		shortLengths: map[string][]int{},
-		filter:       make([]uint32, len(joined)/2),
+		filter:       make([]uint32, len(joined)/2), // about 16 bits for each substring
 	}
 
 	for i := 0; i+minFragmentBytes <= len(joined); i++ {
@@ -84,6 +85,8 @@ func (x *formIndex) mayContain(s string) bool {
 	return *word&bit != 0
 }
 
+// contains reports whether s occurs in the joined forms. A separator at the start or end of s anchors it
+// to the start or end of a form. s must have at least minFragmentBytes bytes.
 func (x *formIndex) contains(s string) bool {
 	return x.mayContain(s[len(s)-minFragmentBytes:]) && len(x.substrings.Lookup([]byte(s), 1)) > 0
 }

@@ -48,6 +48,8 @@ func hmacSHA256(key []byte, message string) []byte {
 	return mac.Sum(nil)
 }
 
+// newKey derives a separate value for each purpose from the raw key, so that the public ID reveals nothing
+// about the others.
 func newKey(raw []byte) (key, error) {
 	block, err := aes.NewCipher(hmacSHA256(raw, "orrery secrets: encryption"))
 	if err != nil {

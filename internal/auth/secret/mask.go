@@ -52,6 +52,9 @@ func (m *Masker) With(values map[string]string) *Masker {
 
 // find reports for each byte of s whether to mask it. Each match of cutMarker, which may be nil, is a
 // further cut.
+//
+// ANSI codes, such as those of a syntax highlighter, can interrupt a value. find therefore searches s twice:
+// as it is, and with the codes removed.
 func (m *Masker) find(s string, cut Edges, cutMarker *regexp.Regexp) []bool {
 	marks := m.findEscaped(s, cut, cutMarker)
 	visible, offsets := stripANSI(s)
@@ -65,14 +68,16 @@ func (m *Masker) find(s string, cut Edges, cutMarker *regexp.Regexp) []bool {
 			continue
 		}
 		marks[offsets[i]] = true
-		if i > 0 && visibleMarks[i-1] { // the position of a highlight would reveal part of the value
+		// Also mask any codes between two masked bytes, because their position would reveal part of the value.
+		if i > 0 && visibleMarks[i-1] {
 			mark(marks[offsets[i-1]:offsets[i]])
 		}
 	}
 	return marks
 }
 
-// findEscaped is like find, but treats ANSI codes as text.
+// findEscaped is like find, but treats ANSI codes as text. It searches s itself, and then s as decoded with
+// each of the escapings.
 func (m *Masker) findEscaped(s string, cut Edges, cutMarker *regexp.Regexp) []bool {
 	marks := m.findForms(s, cut, cutMarker)
 	for _, escaping := range escapings {
@@ -81,6 +86,7 @@ func (m *Masker) findEscaped(s string, cut Edges, cutMarker *regexp.Regexp) []bo
 			continue
 		}
 
+		// Map the marks back to s. Each decoded byte stands for the next size bytes of s.
 		offset := 0
 		for _, marked := range m.findForms(decoded, cut, cutMarker) {
 			_, size := escaping.decodeFirst(s[offset:])
@@ -93,6 +99,7 @@ func (m *Masker) findEscaped(s string, cut Edges, cutMarker *regexp.Regexp) []bo
 	return marks
 }
 
+// findForms is like findEscaped, but does not decode s.
 func (m *Masker) findForms(s string, cut Edges, cutMarker *regexp.Regexp) []bool {
 	marks := make([]bool, len(s))
 	text, base64 := m.indexes()
@@ -198,6 +205,7 @@ func (m *Masker) JSON(doc job.JSON) job.JSON {
 			continue
 		}
 
+		// Keep the unmasked parts of a string, unless quoting it again would make the document longer.
 		quoted := quoteJSON(masked, false)
 		if token[0] == '"' && len(quoted) <= len(token) {
 			result = append(result, quoted...)

@@ -2,8 +2,8 @@ package secret
 
 import "strings"
 
-// contextBytes is the size of the longest text that one match can span. It allows each byte to have its
-// own color.
+// contextBytes is the size of the longest text that one match can span. In the worst case, every byte of a
+// long fragment is escaped, and surrounded by ANSI codes that set and reset its color.
 const contextBytes = longFragmentBytes * (maxEscapeBytes + len("\x1b[38;2;255;255;255m\x1b[39m"))
 
 // Stream masks bytes that arrive in chunks. If a chunk ends in a fragment of a value, the Stream holds the
@@ -25,7 +25,7 @@ type Stream struct {
 func (s *Stream) Changed() bool { return s.changed }
 
 // Next adds the chunk at the given offset, and returns the masked bytes that are ready and their offset.
-// A chunk with too low an offset follows the previous chunk.
+// An offset beyond the end of the previous chunk leaves a gap. A lower offset is treated as that end.
 //
 // A fragment next to a gap may or may not belong to a value. Next omits it, which widens the gap, so that
 // readers neither see part of a value nor receive altered data.
@@ -38,6 +38,7 @@ func (s *Stream) Next(m *Masker, offset int64, chunk []byte) (start int64, maske
 	s.heldBytes += len(chunk)
 	s.end += int64(len(chunk))
 
+	// An empty chunk decides nothing, so everything that is held stays held.
 	if len(chunk) == 0 {
 		return s.release(m, s.heldBytes)
 	}
@@ -53,7 +54,8 @@ func (s *Stream) Flush(m *Masker, skip int64) (start int64, masked []byte) {
 	return start, masked
 }
 
-// release returns all but the last keep bytes of those that are held.
+// release masks and returns the held bytes, except for the last keep bytes, which stay held. It also returns
+// the offset of the first returned byte.
 func (s *Stream) release(m *Masker, keep int) (start int64, masked []byte) {
 	if s.heldBytes == keep {
 		return s.end - int64(keep), nil
@@ -76,6 +78,8 @@ func (s *Stream) release(m *Masker, keep int) (start int64, masked []byte) {
 	}
 
 	s.heldBytes = keep
+
+	// Forget the text that no later match can reach. Cloning lets the old string be freed.
 	if to > contextBytes {
 		s.recent = strings.Clone(s.recent[to-contextBytes:])
 		s.afterGap = false
@@ -100,6 +104,7 @@ func (m *Masker) undecidedEscapedBytes(s string) int {
 	longest := fragment(s)
 
 	for _, escaping := range escapings {
+		// The text may end in the middle of an escape sequence, which cannot be decoded yet.
 		incomplete := escaping.incomplete.FindString(lastBytes(s, maxEscapeBytes))
 		decoded := escaping.decode(strings.TrimSuffix(s, incomplete))
 		fragmentBytes := fragment(decoded)

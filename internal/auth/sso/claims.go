@@ -63,6 +63,7 @@ func isComplete(claims map[string]any, name string) bool {
 // many providers let users enter any address.
 func (sets claimSets) value(name string) (any, error) {
 	i := slices.IndexFunc(sets, func(claims map[string]any) bool { return isComplete(claims, name) })
+	// Providers report email_verified as either a boolean or a string.
 	isVerified := i >= 0 && (sets[i]["email_verified"] == true || sets[i]["email_verified"] == "true")
 	if name == emailClaim && !isVerified {
 		return nil, Rejected("the identity provider did not report a verified email address for you").
@@ -74,6 +75,7 @@ func (sets claimSets) value(name string) (any, error) {
 	return sets[i][name], nil
 }
 
+// user returns the user whom the claims describe. It rejects a username that cannot be an identity's name.
 func (sets claimSets) user(usernameClaim, groupsClaim string) (User, error) {
 	value, err := sets.value(usernameClaim)
 	if err != nil {

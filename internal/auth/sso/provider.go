@@ -45,6 +45,7 @@ type Flow string
 // NewFlow returns a random Flow.
 func NewFlow() Flow { return Flow(rand.Text()) }
 
+// derive returns a value that is specific to this flow and purpose, and does not reveal the flow's secret.
 func (f Flow) derive(purpose string) string {
 	sum := sha256.Sum256([]byte(purpose + ":" + string(f)))
 	return base64.RawURLEncoding.EncodeToString(sum[:])
@@ -95,6 +96,8 @@ func newHTTPClient(transport http.RoundTripper) *http.Client {
 // BaseURL returns the dashboard's URL, without a trailing slash.
 func (p *Provider) BaseURL() string { return strings.TrimSuffix(p.cfg.RedirectURL, CallbackPath) }
 
+// discover returns the provider's configuration, which it fetches on first use and then keeps. After a
+// failure, it returns errUnavailable without another request until discoveryRetryDelay has passed.
 func (p *Provider) discover(ctx context.Context) (*oidc.Provider, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -115,6 +118,8 @@ func (p *Provider) discover(ctx context.Context) (*oidc.Provider, error) {
 	return p.discovered, nil
 }
 
+// oauthConfig returns the client's configuration, without its secret. Unless scopes are configured, it
+// requests email and profile, and also groups if the provider supports that scope.
 func (p *Provider) oauthConfig(provider *oidc.Provider) *oauth2.Config {
 	scopes := p.cfg.Scopes
 	if len(scopes) == 0 {
@@ -207,6 +212,7 @@ func (p *Provider) checkParties(idToken *oidc.IDToken) error {
 	return nil
 }
 
+// unavailable logs cause, unless the request was cancelled, and returns an error that does not reveal it.
 func (p *Provider) unavailable(ctx context.Context, cause error) error {
 	if ctx.Err() == nil {
 		p.log.WarnContext(ctx, "cannot finish a single sign-on", obs.Err(cause))

@@ -95,14 +95,14 @@ func (s *Set) replace(tokens []token.Token) (changed bool) {
 
 	grants := make([]*Grant, 0, len(tokens))
 	for _, t := range tokens {
-		sum := sha256.Sum256([]byte(t.Secret))
-		grant := unmatched[sum]
-		if grant == nil || grant.Name != t.Name {
-			grant = newGrant(t.Name, sum, grant)
+		secretHash := sha256.Sum256([]byte(t.Secret))
+		grant := unmatched[secretHash]
+		if grant == nil || grant.Name != t.Name { // the token is new or renamed
+			grant = newGrant(t.Name, secretHash, grant)
 			grant.secretLength = len(t.Secret)
 			changed = true
 		}
-		delete(unmatched, sum)
+		delete(unmatched, secretHash)
 		grants = append(grants, grant)
 	}
 
@@ -141,8 +141,10 @@ func (s *Set) Find(secret string) *Grant {
 	return found
 }
 
-// Mask replaces each of the set's tokens in text with "(token)", even inside a word. It hashes the
-// text at every offset, so it drops the rest once the result has limit bytes. s may be nil.
+// Mask replaces each of the set's tokens in text with "(token)", even inside a word. s may be nil.
+//
+// The set stores only hashes, so Mask has to hash the text at every offset. To bound that work, it stops
+// once the result has limit bytes, and drops the rest of the text.
 func (s *Set) Mask(text string, limit int) string {
 	var masked strings.Builder
 	for text != "" && masked.Len() < limit {

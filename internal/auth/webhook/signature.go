@@ -139,6 +139,8 @@ func verifyStripe(secret []byte, h http.Header, body []byte, now time.Time) (Del
 	return newDelivery("", body), nil
 }
 
+// verifyStandardWebhooks checks a header of the form "v1,BASE64 v1,BASE64", in which any one signature must
+// match. The signature covers the delivery ID, the timestamp and the body.
 func verifyStandardWebhooks(secret []byte, h http.Header, body []byte, now time.Time) (Delivery, error) {
 	prefix := "webhook-"
 	if h.Get("svix-signature") != "" {
@@ -160,6 +162,7 @@ func verifyStandardWebhooks(secret []byte, h http.Header, body []byte, now time.
 		return Delivery{}, err
 	}
 
+	// A secret of the form whsec_BASE64 encodes the key. Any other secret is itself the key.
 	if text, ok := strings.CutPrefix(string(secret), "whsec_"); ok {
 		if key, err := base64.StdEncoding.DecodeString(text); err == nil && len(key) > 0 {
 			secret = key

@@ -31,7 +31,7 @@ type arithmeticOperator struct {
 	onInts   func(a, b types.Int) ref.Val
 	onFloats func(a, b float64) float64
 	exact    func(result, a, b *big.Rat) *big.Rat
-	divides  bool
+	divides  bool // the second operand must not be zero
 }
 
 var (
@@ -85,6 +85,7 @@ func (o *arithmeticOperator) applyIfNumeric(c call) ref.Val {
 	return o.apply(c.evalState, normalizeNumber(c.args[0]), normalizeNumber(c.args[1]))
 }
 
+// apply computes the result for two normalized numbers with the fastest implementation that suits them.
 func (o *arithmeticOperator) apply(s *evalState, a, b ref.Val) ref.Val {
 	if o.divides && b == types.IntZero {
 		return types.NewErr("division by zero")
@@ -98,6 +99,8 @@ func (o *arithmeticOperator) apply(s *evalState, a, b ref.Val) ref.Val {
 		}
 	}
 
+	// An operand that is unsuitable for float arithmetic becomes NaN. That makes the result NaN, which fails
+	// the range check, so the exact implementation takes over.
 	if o.onFloats != nil {
 		result := o.onFloats(toSmallFloat(a), toSmallFloat(b))
 		if math.Abs(result) < maxFraction { // false for NaN

@@ -53,6 +53,8 @@ func (n *callNode) Exec(frame *interpreter.ExecutionFrame) ref.Val {
 	return v
 }
 
+// evalWithStack pushes the call's arguments onto state.argumentStack, checks their types, charges the cost and
+// runs the function. The caller must pop the arguments.
 func (n *callNode) evalWithStack(state *evalState, frame *interpreter.ExecutionFrame) ref.Val {
 	base := len(state.argumentStack)
 	for _, arg := range n.args {
@@ -86,7 +88,7 @@ func (n *callNode) evalWithStack(state *evalState, frame *interpreter.ExecutionF
 // and fractions share one type, numberType.
 func (c call) explainFraction(err *types.Err) ref.Val {
 	i := slices.IndexFunc(c.args, func(v ref.Val) bool { return v.Type() == types.DoubleType })
-	isOperator := strings.ContainsAny(c.node.name, "_@")
+	isOperator := strings.ContainsAny(c.node.name, "_@") // CEL names its operators like _+_ and @in
 	if i < 0 || isOperator || !strings.Contains(err.Error(), "no such overload") {
 		return err
 	}

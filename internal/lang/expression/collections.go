@@ -90,13 +90,14 @@ func celSort(c call) ref.Val {
 			return types.NewErr("sort() requires all values to have the same type")
 		}
 	}
+	// All keys have the same type, so comparing one with itself shows whether that type has an order.
 	if len(keys) > 1 && types.IsError(compareValues(keys[0], keys[0])) {
 		return types.NewErr("sort() requires a list of numbers or strings")
 	}
 
 	slices.SortFunc(positions, func(a, b int) int {
 		order, _ := compareValues(keys[a], keys[b]).(types.Int)
-		return cmp.Or(int(order), a-b)
+		return cmp.Or(int(order), a-b) // equal keys keep their original order
 	})
 
 	sorted := keys // the keys are no longer needed, so reuse their memory
@@ -143,8 +144,8 @@ func celKeys(c call) ref.Val {
 	return toList(names)
 }
 
-// celMapInsert adds the entries of one iteration to the result of transformMap() or
-// transformMapEntry().
+// celMapInsert adds the entries of one iteration to the result of a macro, which is the first argument.
+// transformMap() passes a key and a value after it, and transformMapEntry() passes a map of entries.
 func celMapInsert(c call) ref.Val {
 	if len(c.args) == 3 {
 		return types.InsertMapKeyValue(c.args[0].(traits.Mapper), c.args[1], c.args[2])
@@ -164,6 +165,7 @@ func celMapInsert(c call) ref.Val {
 	return result
 }
 
+// sortedKeys returns the keys of a map, ordered by the name of their type and then by value.
 func sortedKeys(m ref.Val) []ref.Val {
 	keys := elementsOrKeys(m)
 	slices.SortFunc(keys, func(a, b ref.Val) int {

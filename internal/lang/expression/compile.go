@@ -168,7 +168,7 @@ func (e *Env) declareFunctions() error {
 
 	for _, m := range e.celEnv.Macros() {
 		name := m.Function()
-		if name == "bind" {
+		if name == "bind" { // cel-go registers cel.bind() as a method of "cel"
 			name = "cel.bind"
 		}
 		e.functionNames = append(e.functionNames, name)
@@ -369,6 +369,7 @@ func (e *Env) qualifyFunctionName(x ast.Expr) {
 // compilePattern compiles the regular expression of a call, if its function takes one.
 func (e *Env) compilePattern(tree *Tree, call ast.Expr, b *budget.Budget) *Error {
 	name, args := call.AsCall().FunctionName(), call.AsCall().Args()
+	// The pattern follows the text, which is the first argument of a function but the target of a method.
 	patternIndex := 1
 	if call.AsCall().IsMemberFunction() {
 		patternIndex = 0
@@ -435,18 +436,20 @@ func (t *Tree) eraseNestedTypes() {
 		return t.wrapInCall(overloads.TypeConvertDyn, e)
 	}
 
-	accumulators := make(map[int64]bool)
+	// Collect the nodes first, so that the rewriting below does not visit the nodes that it adds.
+	isAccumulatorInit := make(map[int64]bool)
 	var nodes []ast.Expr
 	ast.PreOrderVisit(t.Expr(), ast.NewExprVisitor(func(e ast.Expr) {
 		nodes = append(nodes, e)
 		if e.Kind() == ast.ComprehensionKind && e.AsComprehension().AccuVar() == exprFactory.AccuIdentName() {
-			accumulators[e.AsComprehension().AccuInit().ID()] = true
+			isAccumulatorInit[e.AsComprehension().AccuInit().ID()] = true
 		}
 	}))
 
 	for _, e := range nodes {
 		switch kind := e.Kind(); {
-		case accumulators[e.ID()]:
+		case isAccumulatorInit[e.ID()]:
+			// The initial value of a macro's result, such as the [] of map(), is left unwrapped.
 		case kind == ast.ListKind && e.AsList().Size() == 0:
 			t.lastNodeID++
 			e.SetKindCase(erase(exprFactory.NewList(t.lastNodeID, nil, nil)))

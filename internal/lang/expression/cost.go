@@ -94,6 +94,7 @@ func equalityCost(args []ref.Val, limit int) int {
 	return deepSizeCost(1)(args, limit)
 }
 
+// hasValueCost is the cost of hasValue(), which is free, and of hasValue(x), which compares two values.
 func hasValueCost(args []ref.Val, limit int) int {
 	if len(args) == 1 {
 		return 0
@@ -117,6 +118,7 @@ func pairwiseComparisonCost(args []ref.Val, limit int) int {
 	return expandedSize(args[0], limit)*(1+elementCount(args[1])) + expandedSize(args[1], limit)*(1+elementCount(args[0]))
 }
 
+// affixCost is the cost of startsWith() and endsWith(), which read no more bytes than their argument has.
 func affixCost(args []ref.Val, _ int) int { return byteLength(args[1]) / bytesPerStep }
 
 // indexOfCost is the cost of converting both strings to runes and comparing them at every offset.
@@ -159,7 +161,7 @@ func flattenCost(args []ref.Val, limit int) int {
 func parseJSONCost(args []ref.Val, limit int) int {
 	text := args[0].(types.String)
 
-	// Scan only as much of the text as the limit can pay for.
+	// Scan only as much of the text as the limit can pay for. The inner min keeps a huge limit from overflowing.
 	scannedBytes := min(len(text), (min(limit, len(text))+1)*bytesPerStep)
 	return len(text)/bytesPerStep + DecodeCost([]byte(text[:scannedBytes]))
 }
@@ -177,6 +179,7 @@ func listSortCost(args []ref.Val, limit int) int {
 	return sortCost(expandedSize(keys, limit), elementCount(keys))
 }
 
+// mapKeysCost is the cost of keys() and merge(), which have one and two maps. A single map counts twice.
 func mapKeysCost(args []ref.Val, limit int) int {
 	return sortMapKeysCost(args[0], limit) + sortMapKeysCost(args[len(args)-1], limit)
 }
@@ -214,6 +217,7 @@ func occurrenceCost(args []ref.Val, limit int) (cost, occurrences int) {
 	return cost, strings.Count(string(args[0].(types.String)), string(args[1].(types.String)))
 }
 
+// sortCost estimates the cost of sorting n values whose total size is size work units. It grows as n log n.
 func sortCost(size, n int) int { return size * (1 + bits.Len(uint(n))/3) }
 
 // sortMapKeysCost is the cost of copying and sorting the keys of a map.
@@ -263,6 +267,8 @@ func expandedSize(v ref.Val, limit int) int {
 	return byteLength(v) / bytesPerStep
 }
 
+// byteLength returns the length of a string or of bytes, or estimates that of a long number once it is
+// formatted. It is zero for other values, including lists and maps.
 func byteLength(v ref.Val) int {
 	switch x := v.(type) {
 	case types.String:

@@ -53,6 +53,7 @@ func scanFormat(format string, literal func(string), clause func(formatClause) b
 		if format == "" {
 			return errors.New("the format string ends with an incomplete % clause; write %% for a percent sign")
 		}
+		// The verb follows the flags, width and precision. An invalid one may take several bytes.
 		_, size := utf8.DecodeRuneInString(format)
 		options := rest[:len(rest)-len(format)]
 		parsed, problem := parseFormatClause(options, format[0])
@@ -78,8 +79,8 @@ func parseFormatClause(options string, verb byte) (clause formatClause, problem 
 		verb:         verb,
 	}
 
-	parsedWidth, widthErr := strconv.ParseUint("0"+width, 10, 16)
-	digits, precisionErr := strconv.ParseUint(precision, 10, 16)
+	parsedWidth, widthErr := strconv.ParseUint("0"+width, 10, 16) // the "0" makes an omitted width zero
+	parsedPrecision, precisionErr := strconv.ParseUint(precision, 10, 16)
 	clause.width = int(parsedWidth)
 
 	switch {
@@ -89,7 +90,7 @@ func parseFormatClause(options string, verb byte) (clause formatClause, problem 
 		return clause, fmt.Sprintf("has an invalid width; use a number up to %d", maxFormatWidth)
 	case hasPrecision && !clause.writesFloat():
 		return clause, "cannot have a precision; only %f and %e can"
-	case hasPrecision && (precisionErr != nil || digits > maxFormatPrecision):
+	case hasPrecision && (precisionErr != nil || parsedPrecision > maxFormatPrecision):
 		return clause, fmt.Sprintf("has an invalid precision; use a number up to %d", maxFormatPrecision)
 	}
 	return clause, ""
@@ -165,14 +166,18 @@ func (f formatClause) formatValue(c call, v ref.Val) ref.Val {
 	case isNumber(v) && (f.verb == 's' || f.verb == 'd'):
 		return toText(v)
 	case isDecimal && v.Type() == types.DoubleType && toDecimal(v).integerDigits() <= exactFloatDigits:
+		// cel-go cannot format a decimal. This one's whole part fits in a float64, so only its fraction is rounded.
 		v = types.Double(parseFloat(formatNumber(v)))
 	case isDecimal, isNumber(v) && math.IsNaN(toSmallFloat(v)) && f.writesFloat():
+		// Any other decimal would lose digits, and so could a large integer that %f or %e converts to a float64.
 		return types.NewErr("format() cannot write %s exactly with %%%c; use %%s", valueExcerpt(v), f.verb)
 	}
 
 	if f.precision != "" {
 		c.spendOrAbort(formatPrecisionCost)
 	}
+
+	// Have cel-go format this one value, as if the call were "%.2f".format([v]).
 	c.args[0] = types.String("%" + f.precision + string(rune(f.verb)))
 	c.args[1] = toList([]ref.Val{v})
 	return c.callBuiltin()

@@ -31,6 +31,7 @@ const (
 // you call DecodeJSON.
 func DecodeCost(raw []byte) int {
 	count := func(c byte) int { return bytes.Count(raw, []byte{c}) }
+	// The punctuation approximates the number of elements, lists, fields and objects without parsing.
 	return 5 + len(raw)/16 + count(',')/2 + count('[') + count(':') + 10*count('{')
 }
 
@@ -75,11 +76,11 @@ func convertNumbers(v any) any {
 // returns an error afterward, ignore the result.
 func NormalizeNumbers(raw []byte, b *budget.Budget) []byte {
 	var normalized []byte
-	copied := 0
+	copied := 0 // raw[:copied] has been appended to normalized
 	for i := 0; i < len(raw); i++ {
 		switch c := raw[i]; {
 		case c == '"':
-			i = job.JSON(raw).StringEnd(i) - 1
+			i = job.JSON(raw).StringEnd(i) - 1 // skip the string, whose digits are not numbers
 		case c == '-' || isDigit(c):
 			start := i
 			for i+1 < len(raw) && (isDigit(raw[i+1]) || strings.IndexByte(".eE+-", raw[i+1]) >= 0) {

@@ -98,6 +98,8 @@ func notStringError(typeName string) *RequestFieldError {
 	return &RequestFieldError{Detail: detail}
 }
 
+// lookupOrCompile returns the cached program for text. If several callers need a new expression at once, only
+// one compiles it and is charged for that work, and the others wait for it.
 func (c *KeyCache) lookupOrCompile(text string, b *budget.Budget) *cachedProgram {
 	p, ok := c.programs.Get(text)
 	if !ok {
@@ -146,6 +148,7 @@ func (p *cachedProgram) compile(text string, b *budget.Budget) {
 	}
 }
 
+// evaluationError converts an error of Program.Eval. Any error other than an *Error comes from the budget.
 func evaluationError(text string, err error) *RequestFieldError {
 	e, ok := errors.AsType[*Error](err)
 	if !ok {

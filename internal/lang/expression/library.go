@@ -151,9 +151,9 @@ func libraryFunctions() map[string]function {
 	list := types.NewListType(dyn)
 	object := types.NewMapType(dyn, dyn)
 
-	unary := globalSignature(number, number)
+	oneNumber := globalSignature(number, number)
 	twoToFourNumbers := withOptionalParam(withOptionalParam(globalSignature(number, number, number), number), number)
-	numbers := append(globalSignature(number, list), twoToFourNumbers...)
+	listOrNumbers := append(globalSignature(number, list), twoToFourNumbers...)
 	textOrBytes := append(globalSignature(text, text), globalSignature(text, types.BytesType)...)
 
 	return map[string]function{
@@ -187,15 +187,15 @@ func libraryFunctions() map[string]function {
 		"urlDecode":     {cost: bytesCost(2), run: celURLDecode, signatures: globalSignature(text, text)},
 		"sha256":        {cost: hashCost, run: celSHA256, signatures: textOrBytes},
 
-		"math.ceil":     {cost: noCost, run: roundingFunc(math.Ceil), signatures: unary},
-		"math.floor":    {cost: noCost, run: roundingFunc(math.Floor), signatures: unary},
-		"math.round":    {cost: noCost, run: roundingFunc(math.Round), signatures: unary},
-		"math.trunc":    {cost: noCost, run: roundingFunc(math.Trunc), signatures: unary},
-		"math.abs":      {cost: noCost, run: celAbs, signatures: unary},
-		"math.sign":     {cost: noCost, run: celSign, signatures: unary},
-		"math.sqrt":     {cost: bytesCost(1), run: celSqrt, signatures: unary},
-		"math.least":    {cost: deepSizeCost(1), run: minMaxFunc(-1), signatures: numbers},
-		"math.greatest": {cost: deepSizeCost(1), run: minMaxFunc(1), signatures: numbers},
+		"math.ceil":     {cost: noCost, run: roundingFunc(math.Ceil), signatures: oneNumber},
+		"math.floor":    {cost: noCost, run: roundingFunc(math.Floor), signatures: oneNumber},
+		"math.round":    {cost: noCost, run: roundingFunc(math.Round), signatures: oneNumber},
+		"math.trunc":    {cost: noCost, run: roundingFunc(math.Trunc), signatures: oneNumber},
+		"math.abs":      {cost: noCost, run: celAbs, signatures: oneNumber},
+		"math.sign":     {cost: noCost, run: celSign, signatures: oneNumber},
+		"math.sqrt":     {cost: bytesCost(1), run: celSqrt, signatures: oneNumber},
+		"math.least":    {cost: deepSizeCost(1), run: minMaxFunc(-1), signatures: listOrNumbers},
+		"math.greatest": {cost: deepSizeCost(1), run: minMaxFunc(1), signatures: listOrNumbers},
 
 		"range":                 {cost: rangeCost, run: celRange, signatures: globalSignature(types.NewListType(number), number)},
 		"flatten":               {cost: flattenCost, run: celFlatten, signatures: methodSignature(list, list)},

@@ -66,6 +66,7 @@ func parseDecimal(text string) (decimal, bool) {
 		return d, false
 	}
 
+	// Each trailing zero that is removed raises the exponent, and each digit after the point lowers it.
 	significant := strings.TrimRight(digits, "0")
 	d.exponent += len(digits) - len(significant) - len(fraction)
 	d.digits = strings.TrimLeft(significant, "0")
@@ -75,7 +76,8 @@ func parseDecimal(text string) (decimal, bool) {
 	return d, true
 }
 
-// parseNumber returns the number that the text represents, or false if it is not a number.
+// parseNumber returns the number that the text represents, or false if it is not a number. The result has
+// the canonical representation (see numberType), so it is a decimal only if no Int or Double can hold it.
 func parseNumber(text string) (ref.Val, bool) {
 	if len(text) < maxInt64Digits && !strings.ContainsAny(text, ".eE") {
 		n, err := strconv.ParseInt(text, 10, 64)

@@ -151,7 +151,9 @@ func (m *meterNode) Exec(frame *interpreter.ExecutionFrame) ref.Val {
 	return types.LabelErrNode(m.arg.ID(), m.hook(s, v))
 }
 
-// meterInserter inserts meters into a tree.
+// meterInserter makes a tree charge the budget as it is evaluated. It works in two phases. First, instrument
+// adds placeholder calls to the AST and records what each node needs. Then, while cel-go plans the program,
+// replaceNode swaps in the interpreter nodes that do the charging.
 type meterInserter struct {
 	tree          *Tree
 	env           *Env
@@ -159,6 +161,7 @@ type meterInserter struct {
 	callsByNodeID map[int64]*callNode
 }
 
+// insertMeter returns e wrapped in a placeholder call, which will pass the value of e through hook.
 func (m *meterInserter) insertMeter(e ast.Expr, hook meterHook) ast.Expr {
 	call := m.tree.wrapInCall(meterFunctionName, e)
 	m.hooksByNodeID[call.ID()] = hook
@@ -222,6 +225,7 @@ func (m *meterInserter) instrumentLoop(e ast.Expr) int {
 	steps := listAllocationCost + m.instrument(loop.IterRange()) + m.instrument(loop.AccuInit()) + m.instrument(loop.Result())
 	iterationSteps := m.instrument(loop.LoopCondition()) + m.instrument(loop.LoopStep())
 
+	// The condition is evaluated in every iteration, so its meter charges for the whole iteration.
 	condition := m.insertMeter(loop.LoopCondition(), func(s *evalState, v ref.Val) ref.Val {
 		s.spendOrAbort(iterationSteps)
 		return v
@@ -232,6 +236,9 @@ func (m *meterInserter) instrumentLoop(e ast.Expr) int {
 	return steps
 }
 
+// instrumentCall instruments a call's operands and returns the fixed cost of the call. Indexing, selection and
+// inline operations stay with CEL's interpreter. Any other call gets a callNode, which charges the function's
+// cost at run time.
 func (m *meterInserter) instrumentCall(e ast.Expr) (steps int) {
 	call := e.AsCall()
 	name, args := call.FunctionName(), call.Args()

@@ -58,6 +58,7 @@ func (r *meteredReader) ReadRune() (c rune, size int, err error) {
 // find returns the offsets of the first match that starts at or after from, followed by the
 // offsets of its groups. It returns nil if there is no match.
 func (re *compiledRegexp) find(s *evalState, text string, from int) []int {
+	// A search that records groups copies their offsets as it goes, so many groups make each character cost more.
 	reader := &meteredReader{state: s, rest: text, costPerRune: re.MatchCost(0) * (1 + re.GroupCount()/8)}
 	if from == 0 {
 		return re.FindSubmatchIndex(reader)
@@ -93,7 +94,7 @@ func (re *compiledRegexp) findAll(s *evalState, text string) iter.Seq[[]int] {
 			}
 
 			from, previousEnd = match[1], match[1]
-			if match[0] == match[1] {
+			if match[0] == match[1] { // step over one character, or the same empty match would be found forever
 				_, size := utf8.DecodeRuneInString(text[from:])
 				from += max(size, 1)
 			}
@@ -115,6 +116,8 @@ func celMatches(c call) ref.Val {
 	return types.Bool(c.node.regexp.MatchString(string(text)))
 }
 
+// celExtract returns the first match. A pattern has at most one group, so group number GroupCount is that
+// group if there is one, and otherwise the whole match.
 func celExtract(c call) ref.Val {
 	re := c.node.regexp
 	match := re.find(c.evalState, c.stringArg(0), 0)
@@ -170,9 +173,9 @@ func (c call) expandReplacement(b *strings.Builder, replacement string, match []
 	for replacement != "" {
 		piece, rest, escaped := strings.Cut(replacement, `\`)
 		switch {
-		case !escaped || piece != "":
+		case !escaped || piece != "": // literal text, up to the next backslash
 			rest = replacement[len(piece):]
-		case strings.HasPrefix(rest, `\`):
+		case strings.HasPrefix(rest, `\`): // an escaped backslash
 			piece, rest = `\`, rest[1:]
 		case rest != "" && isDigit(rest[0]) && int(rest[0]-'0') <= c.node.regexp.GroupCount():
 			piece, rest = submatchText(c.stringArg(0), match, int(rest[0]-'0')), rest[1:]

@@ -118,6 +118,8 @@ func celParseTime(c call, zone *time.Location) ref.Val {
 	return toTimestamp(t)
 }
 
+// celAddDate adds years, months and days to a time in the given zone. Unlike time.Time.AddDate, it does not
+// overflow into the following month: January 31 plus one month is the last day of February.
 func celAddDate(c call, zone *time.Location) ref.Val {
 	const maxAmount = 4_000_000 // more than the number of days in the range of a timestamp
 	var amounts [3]int
@@ -129,8 +131,10 @@ func celAddDate(c call, zone *time.Location) ref.Val {
 		amounts[i] = int(n)
 	}
 
+	// Do not rebuild an unchanged time from its date and time of day. When daylight saving time ends, an hour
+	// occurs twice, and time.Date could pick the other occurrence.
 	if amounts == [3]int{} {
-		return c.args[0] // the time of day can be ambiguous when daylight saving time ends
+		return c.args[0]
 	}
 
 	t := c.args[0].(types.Timestamp).In(zone)

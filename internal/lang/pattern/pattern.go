@@ -90,6 +90,7 @@ func parseCost(text string) int {
 			cost += maxCasedCodePoint // assume that the range is as wide as possible
 		} else if rest != "" {
 			last, _ := utf8.DecodeRuneInString(rest)
+			// The range may end in an escape such as \777, so assume at least the code points that those can reach.
 			cost += min(max(int(last), 512), maxCasedCodePoint)
 		}
 	}

@@ -68,7 +68,10 @@ func isSchema(v any) bool {
 func compileCost(doc any) (int, *FieldError) {
 	var c complexity
 	c.measure(doc, "", 0, 0)
+
+	// The compiler searches its list of subschemas for each subschema and each reference.
 	lookupCost := c.subschemaCount * (c.subschemaCount/8 + c.refCount)
+	// Each irregular reference has its target validated again. A value lies within at most one target per level.
 	revalidationCost := c.metaschemaCost * min(c.irregularRefCount, c.deepestNesting)
 	steps := 500 + c.compileCost + lookupCost + revalidationCost
 
@@ -86,7 +89,7 @@ func compileCost(doc any) (int, *FieldError) {
 // measure adds the cost of the JSON value v and its descendants to the totals.
 //
 // key is the name of the field that contains v. locationBytes is the length of v's location, which
-// consists of a base URL and a JSON pointer.
+// consists of a base URL and a JSON pointer. The constants are estimates of the library's work, in work units.
 func (c *complexity) measure(v any, key string, depth, locationBytes int) {
 	c.deepestNesting = max(c.deepestNesting, depth)
 	if depth > maxDepth {
@@ -142,7 +145,7 @@ func (c *complexity) measure(v any, key string, depth, locationBytes int) {
 	case []any:
 		costBefore, containers := c.compileCost, 0
 		for _, child := range v {
-			c.measure(child, "", depth+1, locationBytes+4)
+			c.measure(child, "", depth+1, locationBytes+4) // allows for "/" and an index
 			if !isSchema(child) && slices.Contains(subschemaArrayKeywords, key) {
 				c.compileCost += subschemaCost
 			}

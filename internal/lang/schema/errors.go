@@ -33,6 +33,8 @@ func describeErrors(e *jsonschema.ValidationError) []FieldError {
 	return slices.Compact(errs)
 }
 
+// collectErrors appends the leaves of the error tree e to errs. An error that lists several fields becomes
+// one error for each field. It stops descending once errs has maxErrorWeight errors.
 func collectErrors(errs []FieldError, e *jsonschema.ValidationError) []FieldError {
 	if e == errOmitted || len(errs) >= maxErrorWeight { //nolint:errorlint // never wrapped
 		return errs
@@ -59,7 +61,7 @@ func collectErrors(errs []FieldError, e *jsonschema.ValidationError) []FieldErro
 	case *kind.AnyOf:
 		return appendNoAlternative(errs, location, e)
 	case *kind.OneOf:
-		if k.Subschemas == nil {
+		if k.Subschemas == nil { // lists the alternatives that matched
 			return appendNoAlternative(errs, location, e)
 		}
 		errs = append(errs, FieldError{location, "matches more than one oneOf alternative, but must match exactly one"})

@@ -62,7 +62,8 @@ type meteredSchema struct {
 	propertyNames propertyNames
 }
 
-// meterSubschemas replaces every subschema with a meteredSchema.
+// meterSubschemas replaces every subschema that the root can reach with a meteredSchema. It fails if the
+// schema has a dynamic reference, an external reference or a reference cycle.
 func (s *Schema) meterSubschemas() *FieldError {
 	seen := map[*jsonschema.Schema]bool{s.root: true}
 	schemas := []*jsonschema.Schema{s.root}
@@ -110,6 +111,8 @@ func (s *Schema) meterSubschemas() *FieldError {
 	return nil
 }
 
+// newMeteredSchema takes a copy of a subschema, and splits its keywords into those that meteredSchema
+// implements and those that remain for the library.
 func (s *Schema) newMeteredSchema(x jsonschema.Schema) *meteredSchema {
 	schema := &meteredSchema{rootSchema: s, format: x.Format, uniqueItems: x.UniqueItems}
 	schema.propertyNames = propertyNamesOf(&x)
@@ -264,7 +267,8 @@ func (m *meteredSchema) checkRemainingKeywords(ctx *jsonschema.ValidatorContext,
 
 	// Look for a key that matches a property name except for letter case. Save any such problem in
 	// s, so that Schema.check reports it after validation. Do not report it as a validation error
-	// here, because an enclosing "not" or "if" keyword could turn that error into a success.
+	// here, because an enclosing "not" or "if" keyword could turn that error into a success. If there are
+	// several problems, max picks the same one in whatever order the library visits them.
 	s.caseVariantDetail = max(s.caseVariantDetail, m.propertyNames.findCaseVariant(v))
 
 	err := ctx.Validate(cmp.Or(m.union.schemaFor(v), m.remainingKeywords), v, nil)
@@ -304,6 +308,8 @@ type numberBound struct {
 	errorKind     jsonschema.ErrorKind
 }
 
+// checkBounds reports each bound that n violates. It compares integers directly, and parses n as an exact
+// fraction only if a comparison needs that.
 func (m *meteredSchema) checkBounds(ctx *jsonschema.ValidatorContext, n json.Number) {
 	var exact *big.Rat
 	integer, err := n.Int64()
@@ -336,6 +342,7 @@ func (m *meteredSchema) checkTypeEnumAndFormat(v any) jsonschema.ErrorKind {
 		return &kind.Type{Got: typeName(v), Want: m.allowedTypes}
 	}
 	if m.enumKeysByType != nil && !m.inEnum(v) {
+		// Use kind.Format only to carry enumError, which builds its message lazily. describeViolation unwraps it.
 		return &kind.Format{Err: m.enumError}
 	}
 
@@ -421,18 +428,18 @@ func (m *meteredSchema) remainingKeywordsCost(v any) int {
 	case []any:
 		steps += len(v) / 2
 	case map[string]any:
-		size := 0
+		keyBytes := 0
 		for key := range v {
-			size += len(key) + 1
+			keyBytes += len(key) + 1
 			// An undeclared key costs extra, because findCaseVariant must case-fold it.
 			if len(m.propertyNames.exactNames) > 0 && !m.propertyNames.exactNames[key] {
 				steps += 4 + min(len(key), 3*m.propertyNames.longestNameBytes)/3
 			}
 		}
 
-		steps += 2 + m.requiredNamesCost + 2*len(v) + size/256
+		steps += 2 + m.requiredNamesCost + 2*len(v) + keyBytes/256
 		for re := range x.PatternProperties {
-			steps += len(v) + re.(*pattern.Pattern).MatchCost(size)
+			steps += len(v) + re.(*pattern.Pattern).MatchCost(keyBytes)
 		}
 	}
 	return steps

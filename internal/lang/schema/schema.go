@@ -161,6 +161,7 @@ func (s *Schema) CheckOrExhaustIfBusy(value []byte, b *budget.Budget) []FieldErr
 	return s.check(value, b, false)
 }
 
+// check decodes and validates value. Unless wait is set, it gives up instead of blocking; see CheckOrExhaustIfBusy.
 func (s *Schema) check(value []byte, b *budget.Budget, wait bool) []FieldError {
 	if !chargeDecoding(value, b) {
 		return budgetExceededErrors()
@@ -224,13 +225,14 @@ func chargeDecoding(value []byte, b *budget.Budget) bool {
 	if !b.Spend(sizeCost) {
 		return false
 	}
+	// A non-empty object has both a brace and a colon, so the smaller count is an upper bound on such objects.
 
 	objects := min(bytes.Count(value, []byte("{")), bytes.Count(value, []byte(":")))
 	if objects > maxJSONObjectsPerDocument {
 		return false
 	}
 	structureCost := costPerObject*objects + bytes.Count(value, []byte(","))
-	return b.Spend(max(0, structureCost-sizeCost))
+	return b.Spend(max(0, structureCost-sizeCost)) // the total charge is the larger of the two costs
 }
 
 func budgetExceededErrors() []FieldError {
@@ -279,7 +281,7 @@ func findHugeNumber(v any, location string) (string, bool) {
 	case map[string]any:
 		for key, child := range v {
 			if pointer, found := findHugeNumber(child, location); found {
-				if pointer == location {
+				if pointer == location { // no inner field has been named yet
 					pointer += "/" + escapePointerToken(key)
 				}
 				return pointer, true

@@ -166,12 +166,14 @@ var stringOrderingOverloads = []string{
 // compare alphabetically, which gives the wrong order for versions.
 func (s *Selector) collectLabelAndGaugeNames(tree *ast.AST) (err error) {
 	ast.PreOrderVisit(tree.Expr(), ast.NewExprVisitor(func(e ast.Expr) {
-		group, name := parseMapAccess(e)
+		mapName, name := parseMapAccess(e)
 		switch {
-		case group == "labels":
+		case mapName == "labels":
 			s.labelNames = append(s.labelNames, name)
-		case group == "gauges":
+		case mapName == "gauges":
 			s.gaugeNames = append(s.gaugeNames, name)
+			// The gauges variable is also visited as the operand of gauges.NAME, but only after that name has been
+			// recorded. If no name has been recorded, this is a use of the whole map.
 		case e.Kind() == ast.IdentKind && e.AsIdent() == "gauges" && len(s.gaugeNames) == 0:
 			s.readsAllGauges = true
 		}
@@ -188,8 +190,8 @@ func (s *Selector) collectLabelAndGaugeNames(tree *ast.AST) (err error) {
 }
 
 // parseMapAccess splits an expression such as labels.env or labels["env"] into "labels" and "env".
-// The group is empty for other expressions.
-func parseMapAccess(e ast.Expr) (group, name string) {
+// The map's name is empty for other expressions.
+func parseMapAccess(e ast.Expr) (mapName, name string) {
 	if e.Kind() == ast.SelectKind {
 		return e.AsSelect().Operand().AsIdent(), e.AsSelect().FieldName()
 	}

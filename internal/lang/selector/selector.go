@@ -45,7 +45,7 @@ func RestrictToAgent(text, id string) string {
 	case !isCEL(text):
 		return "id=" + strconv.Quote(id) + "," + text
 	case strings.Contains(text, "//"):
-		text += "\n" // ends a trailing comment
+		text += "\n" // otherwise a trailing comment would swallow the closing parenthesis
 	}
 	return "id == " + strconv.Quote(id) + " && (" + text + ")"
 }
@@ -236,7 +236,7 @@ func (c *Cache) ParseWithin(text string, b *budget.Budget) (*Selector, error) {
 		return nil, err
 	}
 
-	size := 512 + 64*len(text)
+	size := 512 + 64*len(text) // estimated heap bytes of a selector in the short form
 	if isCEL(text) {
 		size = expression.EstimateCompiledBytes(text)
 	}

@@ -40,6 +40,8 @@ func (t *Targets) UndecidedIDs() []string {
 func (s *Selector) SelectTargets(ctx context.Context, agents []AgentAttributes) (Targets, error) {
 	var targets Targets
 	b := budget.New(ctx, maxCostPerSelect)
+
+	// Start with every valid ID that the selector names, and remove each one that belongs to a registered agent.
 	isUnregistered := map[string]bool{}
 	for _, id := range s.literalIDs {
 		isUnregistered[id] = job.ValidateName(id) == ""
@@ -62,7 +64,7 @@ func (s *Selector) SelectTargets(ctx context.Context, agents []AgentAttributes) 
 		if !isUnregistered[id] {
 			continue
 		}
-		delete(isUnregistered, id)
+		delete(isUnregistered, id) // the selector may name an ID twice
 
 		onlyID := AgentAttributes{Agent: &model.Agent{ID: id}}
 		matches, decided := s.decide(onlyID, false, b)
@@ -122,7 +124,8 @@ func (s *Selector) decideCEL(a AgentAttributes, isRegistered bool, b *budget.Bud
 		return false, true
 	}
 
-	// A missing label is also an error, so check separately whether it excludes the agent.
+	// Evaluation failed after reading an unknown variable. The agent may still be ruled out, because a label
+	// that it lacks also causes an error instead of false. Check the selector's required equalities directly.
 	return false, isRegistered && s.describeIndexKeyMismatch(a) != ""
 }
 
@@ -147,7 +150,7 @@ func literalIDsOf(e ast.Expr) (ids []string) {
 		if side.AsIdent() != "id" {
 			continue
 		}
-		values := []ast.Expr{args[1-i]}
+		values := []ast.Expr{args[1-i]} // the other operand
 		if values[0].Kind() == ast.ListKind {
 			values = values[0].AsList().Elements()
 		}

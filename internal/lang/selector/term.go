@@ -121,7 +121,7 @@ func (t *term) cost(a AgentAttributes) int {
 			valueBytes += len(c.Type)
 		}
 	case sourceCapability:
-		valueCount += len(a.Capabilities) / 10
+		valueCount += len(a.Capabilities) / 10 // for finding the handler, whose version is then a single string
 		fallthrough
 	default:
 		text, _ := t.agentStringValue(a.Agent)
@@ -199,18 +199,18 @@ func (t *term) matchesString(s string, present bool) bool {
 
 // matchesGauge evaluates the term against a gauge. The present argument is false if the agent lacks
 // the gauge.
-func (t *term) matchesGauge(g float64, present bool) bool {
+func (t *term) matchesGauge(gauge float64, present bool) bool {
 	switch {
 	case t.op == opExists, t.op == opNotExists:
 		return present == (t.op == opExists)
 	case !present:
 		return t.op == opNotEqual
-	case g < t.numericOperand:
+	case gauge < t.numericOperand:
 		return t.opAcceptsOrdering(-1)
-	case g > t.numericOperand:
+	case gauge > t.numericOperand:
 		return t.opAcceptsOrdering(1)
 	}
-	return g == t.numericOperand && t.opAcceptsOrdering(0) // false if either number is NaN
+	return gauge == t.numericOperand && t.opAcceptsOrdering(0) // false if either number is NaN
 }
 
 // opAcceptsOrdering reports whether the comparison result c, as returned by cmp.Compare, satisfies
@@ -291,6 +291,7 @@ func (p *termParser) readUntil(delimiters string) string {
 	return strings.TrimRight(s, " \t\r\n")
 }
 
+// parseTerm parses one term, which has the form NAME, !NAME or NAME OPERATOR VALUES.
 func (p *termParser) parseTerm() (term, error) {
 	p.skipSpaces()
 	start := p.offset
@@ -384,10 +385,12 @@ func (p *termParser) parseOperands(t *term, name string) error {
 		}
 		t.operands = append(t.operands, value)
 
+		// An empty value usually comes from an unset shell variable, as in "id=a1|", so it needs quotes. The
+		// exception is the only value of an attribute that is not built in, as in "env=".
 		isLast := !p.isAt("|")
 		isBuiltin := t.source >= sourceID && t.source <= sourceType
 		needsValue := isBuiltin || !isLast || len(t.operands) > 1
-		if needsValue && value == (globValue{}) { // as in "id=a1|", after an unset variable was expanded
+		if needsValue && value == (globValue{}) {
 			return p.errorAt(p.offset, `expected a value; to match an empty value, write ""`)
 		}
 		if isLast {
@@ -432,7 +435,7 @@ func (p *termParser) parseValue() (globValue, error) {
 	if !ok {
 		return globValue{}, p.errorAt(start, "the closing quotation mark is missing")
 	}
-	p.offset += len(text) + 2
+	p.offset += len(text) + 2 // includes both quotation marks
 	p.skipSpaces()
 	return globValue{text: text, quoted: true}, nil
 }
