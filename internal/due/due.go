@@ -69,7 +69,8 @@ func DecideTicks(schedule *job.Schedule, rule *cron.Rule, progress Progress, now
 	}
 	for i, planned := range chosen {
 		tick := job.Tick{Planned: planned, Count: 1, Action: job.TickFired}
-		if isLate(schedule, planned, now) || i < len(chosen)-1 {
+		isSuperseded := i < len(chosen)-1 // a newer tick is already due
+		if isLate(schedule, planned, now) || isSuperseded {
 			tick.Action = job.TickCaughtUp
 			tick.Reason = fmt.Sprintf("%s late", now.Sub(planned))
 		}

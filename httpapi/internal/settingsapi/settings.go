@@ -1,7 +1,6 @@
 package settingsapi
 
 import (
-	"cmp"
 	"slices"
 	"strconv"
 
@@ -110,8 +109,11 @@ func (h *Handler) getSettings(x *rest.Exchange) (*api.Settings, error) {
 // zero means that the resource does not exist, but the settings exist before their first change.
 func (h *Handler) patchSettings(x *rest.Exchange, body rest.Body[settingsPatchSchema]) (*api.Settings, error) {
 	precondition, hasRevision, err := x.ParsePrecondition()
+	if err != nil {
+		return nil, err
+	}
 	cmd := &command.SetSettings{CheckRev: hasRevision, ExpectedRev: precondition.ExpectedRev}
-	if err := cmp.Or(err, decodeSettingsPatch(cmd, body.RawJSON)); err != nil {
+	if err := decodeSettingsPatch(cmd, body.RawJSON); err != nil {
 		return nil, err
 	}
 

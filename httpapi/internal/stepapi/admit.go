@@ -28,11 +28,12 @@ const maxAdmittedBytes = 2 << 20
 // early is not an error: the acknowledgement tells the agent the offset at which its next page must start.
 func (s *Session) admitPage(
 	ctx context.Context, principal access.Principal, parent *model.Job, page *wire.StepChildren,
-) (children []command.Child, _ error) {
+) ([]command.Child, error) {
 	if page.Count == 0 {
-		return children, nil
+		return nil, nil
 	}
 
+	var children []command.Child
 	work := budget.New(ctx, admission.MaxRequestCost)
 	size := 0
 	for i, raw := range jsonscan.Elements(jsonscan.Trim(page.Jobs)) {

@@ -19,8 +19,13 @@ func (s *Session) startChildren(ctx context.Context, j *model.Job, req *wire.Ste
 	if step := j.Steps.ChildStep(req.Name); step != nil && model.IgnoresInput(step, req.Digest) {
 		return s.resumeRecorded(ctx, j, req, ack)
 	}
-	if err := s.reportChildren(ctx, j, req, ack); err != nil || !ack.Pending || ack.Digest != "" {
+
+	if err := s.reportChildren(ctx, j, req, ack); err != nil {
 		return err
+	}
+	inputChanged := ack.Digest != ""
+	if !ack.Pending || inputChanged {
+		return nil
 	}
 
 	step := j.Steps.ChildStep(req.Name)

@@ -71,28 +71,35 @@ func (s *Session) Serve(ctx context.Context, req *wire.Step) *wire.StepAck {
 		return ack
 	}
 
-	err := s.serve(ctx, req, ack)
-	if err == nil {
-		return ack
+	if err := s.serve(ctx, req, ack); err != nil {
+		return ackForError(req, ack, err)
 	}
+	return ack
+}
 
+// ackForError returns the answer to a request that failed after it may have filled in part of ack. Only a
+// permanent error is reported to the handler. After most others, the result is nil and the agent tries again.
+func ackForError(req *wire.Step, ack *wire.StepAck, err error) *wire.StepAck {
 	problem, ok := errors.AsType[*job.Error](err)
 	if !ok || errors.Is(err, job.ErrStaleFence) {
 		return nil
 	}
+
 	switch problem.Kind {
-	case job.Overloaded: // the job is suspended, and tries again later
+	case job.Overloaded:
 		if req.Children == nil {
 			return nil
 		}
+		// There is no room for the children now. A pending step suspends the job, which tries again later.
 		ack.Pending = true
+		return ack
 	case job.Invalid, job.TooLarge, job.Forbidden, job.NotFound, job.Conflict, job.IdempotencyMismatch:
-		ack = req.Ack()
-		ack.Reject(problem)
+		rejection := req.Ack()
+		rejection.Reject(problem)
+		return rejection
 	default:
 		return nil
 	}
-	return ack
 }
 
 func (s *Session) serve(ctx context.Context, req *wire.Step, ack *wire.StepAck) error {

@@ -121,7 +121,8 @@ func (f *submissionField) decode(d *rest.Decoder, p rest.FieldPath, value []byte
 	case *int:
 		*to = int(d.Integer(p, value, f.minValue, f.maxValueOrLength))
 	case *job.Duration:
-		*to = d.Duration(p, value, f.minValue == 0)
+		allowZero := f.minValue == 0
+		*to = d.Duration(p, value, allowZero)
 	case *job.Time:
 		*to = d.Timestamp(p, value)
 	case *[]string:

@@ -285,11 +285,10 @@ func (h *Handler) decodeBulkItem(
 	}
 
 	sub, target := &bulk.scratchSubmission, &bulk.batchTarget
-	err := sub.Decode(path, raw)
-	if err == nil {
-		err = target.assignToBatch(path, sub)
+	if err := sub.Decode(path, raw); err != nil {
+		return nil, err
 	}
-	if err != nil {
+	if err := target.assignToBatch(path, sub); err != nil {
 		return nil, err
 	}
 
@@ -438,25 +437,26 @@ func (h *Handler) proposeEach(x *rest.Exchange, bulk *bulkSubmission) error {
 		}
 	}
 
-	bulk.responseIndexBySubmit = append(bulk.responseIndexBySubmit, bulk.responseIndexByRecorded...)
-	return h.addResults(x, bulk, append(results, bulk.recordedResults...))
+	positions := slices.Concat(bulk.responseIndexBySubmit, bulk.responseIndexByRecorded)
+	return h.addResults(x, bulk, append(results, bulk.recordedResults...), positions)
 }
 
-// addResults adds each result to the response, at the position given by bulk.responseIndexBySubmit.
-func (h *Handler) addResults(x *rest.Exchange, bulk *bulkSubmission, results []command.Result) error {
-	var lastIndex uint64
+// addResults stores the outcome of results[i] in the response item at positions[i], and waits until this
+// node has applied the accepted jobs. It fails if an item's error concerns the whole request.
+func (h *Handler) addResults(x *rest.Exchange, bulk *bulkSubmission, results []command.Result, positions []int) error {
+	var lastIndex uint64 // in the log
 	allReplayed := len(results) > 0
 	for i, res := range results {
-		index := bulk.responseIndexBySubmit[i]
+		position := positions[i]
 		allReplayed = allReplayed && res.Replayed
 		if err := res.Error(); err != nil {
 			if rest.IsRequestIDError(err) || bulk.isRejectedByBatch(err) {
 				return err
 			}
-			bulk.rejectItem(index, x.ToProblem(x.Context(), err))
+			bulk.rejectItem(position, x.ToProblem(x.Context(), err))
 			continue
 		}
-		bulk.response.Items[index] = acceptedItem(index, res.Job, res.Existing, res.DedupOutcome)
+		bulk.response.Items[position] = acceptedItem(position, res.Job, res.Existing, res.DedupOutcome)
 		bulk.response.Accepted++
 		lastIndex = max(lastIndex, res.Index)
 	}

@@ -130,17 +130,14 @@ func (h *Handler) explainPredictedJob(
 		explainer.ExplainPending(j, prediction.Reasons, err)
 		if prediction.Agent != "" {
 			run.Outcome = "start"
-			text := "an agent has a free slot"
 			if principal.CanViewAgents(j.Namespace) {
 				run.Agent = prediction.Agent
-				text = "agent " + prediction.Agent + " has a free slot"
-				if prediction.PlacementReason != "" {
-					text += ", and " + prediction.PlacementReason
-				}
 			}
-			explainer.Reasons = []api.Reason{api.Reasonf(api.ReasonReady, "%s", text)}
+			explainer.Reasons = []api.Reason{freeSlotReason(run.Agent, prediction.PlacementReason)}
 		}
 	} else {
+		// The job would first wait for something else, such as its start time or a dependency. Of the
+		// scheduler's reasons, only those that will not pass by themselves still matter then.
 		h.JobHandler.ExplainJobState(ctx, principal, explainer, j, now)
 		for _, r := range prediction.Reasons {
 			if r.IsPersistent() {
@@ -153,4 +150,17 @@ func (h *Handler) explainPredictedJob(
 	run.Stuck = explainer.Stuck
 	run.Reasons = explainer.Reasons
 	run.Suggestions = explainer.Suggestions
+}
+
+// freeSlotReason explains that a job would start immediately. agent is "" if the client may not view agents.
+func freeSlotReason(agent, placementReason string) api.Reason {
+	if agent == "" {
+		return api.Reasonf(api.ReasonReady, "an agent has a free slot")
+	}
+
+	text := "agent " + agent + " has a free slot"
+	if placementReason != "" {
+		text += ", and " + placementReason
+	}
+	return api.Reasonf(api.ReasonReady, "%s", text)
 }

@@ -103,13 +103,13 @@ func (h *Handler) readSubmissionBody(x *rest.Exchange) (*bytes.Buffer, error) {
 // defaults and returns its command.
 func (h *Handler) admitSingleSubmission(x *rest.Exchange, sub *submission.Submission, now job.Time) (*command.Submit, error) {
 	submit, err := h.AdmitSubmission(x, sub, rest.FieldPath{}, now)
-	if err == nil {
-		err = rejectDependsOnItems(rest.FieldPath{}, submit)
-	}
-	if err == nil {
-		err = h.ResolveDependencies(x, rest.FieldPath{}, submit, nil)
-	}
 	if err != nil {
+		return nil, err
+	}
+	if err := rejectDependsOnItems(rest.FieldPath{}, submit); err != nil {
+		return nil, err
+	}
+	if err := h.ResolveDependencies(x, rest.FieldPath{}, submit, nil); err != nil {
 		return nil, err
 	}
 	return submit, nil

@@ -175,8 +175,9 @@ func (w *jobWatch) skipTo(offset int64) error {
 
 // checkpointSkipsOutput reports whether the latest attempt may resume after work whose output was discarded.
 func checkpointSkipsOutput(j *model.Job) bool {
-	discarded := slices.ContainsFunc(j.Attempts, func(at job.Attempt) bool {
-		return at.Number < j.LatestAttemptNumber() && (at.OutputBytes > at.KeptOutputBytes || at.Outcome == job.OutcomeLost)
+	discarded := slices.ContainsFunc(j.Attempts, func(attempt job.Attempt) bool {
+		lostOutput := attempt.OutputBytes > attempt.KeptOutputBytes || attempt.Outcome == job.OutcomeLost
+		return attempt.Number < j.LatestAttemptNumber() && lostOutput
 	})
 	return j.Checkpoint != nil && (discarded || j.AttemptsDropped > 0)
 }

@@ -124,7 +124,8 @@ func (w *watch) seek(ctx context.Context, id string) error {
 
 	// Formatting the position again detects both a malformed ID and one from another stream.
 	_, _ = fmt.Sscanf(id, "%d.%d", &w.attempt, &w.offset)
-	isValid := w.eventID() == id && !strings.Contains(id, "-") && w.attempt <= latest
+	hasNegativeNumber := strings.Contains(id, "-")
+	isValid := w.eventID() == id && !hasNegativeNumber && w.attempt <= latest
 	if !isValid {
 		return rest.BadRequest("invalid_value", `"after" or Last-Event-ID must be an event ID from this stream`)
 	}

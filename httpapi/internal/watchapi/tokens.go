@@ -139,16 +139,20 @@ func (h *Handler) createToken(x *rest.Exchange, body rest.Body[api.WatchTokenReq
 
 // bindToParent makes grant end no later than the credential that creates it.
 func (h *Handler) bindToParent(grant *model.WatchToken, secret string, parent *tokenset.Grant) error {
-	switch {
-	case parent == nil: // the node requires no token
+	if parent == nil { // the node requires no token
 		return nil
-	case parent.ID == "" && parent.FileToken != nil:
+	}
+
+	isStoredInCluster := parent.ID != ""
+	isSessionOfFileToken := parent.FileToken != nil
+	switch {
+	case isSessionOfFileToken && !isStoredInCluster:
 		return errLocalSession
-	case parent.ID == "":
+	case isSessionOfFileToken: // depends on both the file token and the session's row
+		grant.FileProof = parent.FileToken.Proof(secret)
+	case !isStoredInCluster: // the parent is itself a token from the token file, and has no row
 		grant.FileProof = parent.Proof(secret)
 		return nil
-	case parent.FileToken != nil:
-		grant.FileProof = parent.FileToken.Proof(secret)
 	}
 
 	row := h.Machine.Token(parent.ID)

@@ -369,14 +369,7 @@ func (h *Handler) addOpenRunsHint(ctx context.Context, conflict *job.Error, key 
 
 	names := make([]string, len(open))
 	for i, run := range open {
-		root := run
-		for root.Parent != nil {
-			parent, err := h.Machine.WorkflowRun(ctx, root.Parent.Run)
-			if err != nil {
-				break
-			}
-			root = parent
-		}
+		root := h.rootRun(ctx, run)
 		names[i] = "run " + run.ID.String()
 		if root != run {
 			names[i] += " (part of run " + root.ID.String() + ")"
@@ -388,6 +381,18 @@ func (h *Handler) addOpenRunsHint(ctx context.Context, conflict *job.Error, key 
 	}
 	return conflict.WithHint("cancel them or wait until they finish; they include %s; terminate a run whose compensations or finally steps do not finish",
 		strings.Join(names, ", "))
+}
+
+// rootRun returns the outermost ancestor of run that can be read, which may be run itself.
+func (h *Handler) rootRun(ctx context.Context, run *model.Run) *model.Run {
+	for run.Parent != nil {
+		parent, err := h.Machine.WorkflowRun(ctx, run.Parent.Run)
+		if err != nil {
+			break
+		}
+		run = parent
+	}
+	return run
 }
 
 // revision implements rest.Route.Revision.

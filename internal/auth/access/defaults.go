@@ -60,8 +60,10 @@ func (p Principal) CheckFailureHandler(namespace string, spec *model.Spec, defau
 
 	defaults := defaultsOf(namespace, spec.OnFailure)
 	handler := model.Spec{Type: spec.OnFailure, Queue: spec.Queue}
+	// Check the job that a failure would create: it takes every default of its type except for on_failure.
 	model.ApplyDefaults(defaults, &handler, ^model.FieldOnFailure)
-	return p.checkJobWithDefaults(namespace, &handler, cmp.Or(defaults, new(job.Defaults)).FairnessKeyFrom, defaults)
+	fairnessFrom := cmp.Or(defaults, new(job.Defaults)).FairnessKeyFrom
+	return p.checkJobWithDefaults(namespace, &handler, fairnessFrom, defaults)
 }
 
 // overriddenDefault returns the name of the first protected default that spec does not follow, or "".
@@ -70,11 +72,7 @@ func overriddenDefault(spec *model.Spec, fairnessFrom string, defaults *job.Defa
 		return !slices.ContainsFunc(spec.Concurrency, func(c job.Concurrency) bool { return followsConcurrency(spec, c, want) })
 	}
 	lacksRate := func(want job.Rate) bool {
-		return !slices.ContainsFunc(spec.Rate, func(r job.Rate) bool {
-			keyed := followsKey(spec, r.Key, r.KeyFrom, want.Key, want.KeyFrom)
-			r.Key, r.KeyFrom = want.Key, want.KeyFrom
-			return keyed && r == want
-		})
+		return !slices.ContainsFunc(spec.Rate, func(r job.Rate) bool { return followsRate(spec, r, want) })
 	}
 	hasDefaultFairness := defaults.FairnessKey != "" || defaults.FairnessKeyFrom != ""
 
@@ -93,10 +91,19 @@ func overriddenDefault(spec *model.Spec, fairnessFrom string, defaults *job.Defa
 	return ""
 }
 
-func followsConcurrency(s *model.Spec, c, want job.Concurrency) bool {
-	keyed := followsKey(s, c.Key, c.KeyFrom, want.Key, want.KeyFrom)
-	c.Key, c.KeyFrom = want.Key, want.KeyFrom
-	return keyed && c == want
+// followsConcurrency reports whether a limit of spec equals a default limit. A key has several forms, so
+// the keys are compared with followsKey, and then made equal so that == compares the other fields.
+func followsConcurrency(spec *model.Spec, limit, want job.Concurrency) bool {
+	sameKey := followsKey(spec, limit.Key, limit.KeyFrom, want.Key, want.KeyFrom)
+	limit.Key, limit.KeyFrom = want.Key, want.KeyFrom
+	return sameKey && limit == want
+}
+
+// followsRate is like followsConcurrency, for a rate limit.
+func followsRate(spec *model.Spec, limit, want job.Rate) bool {
+	sameKey := followsKey(spec, limit.Key, limit.KeyFrom, want.Key, want.KeyFrom)
+	limit.Key, limit.KeyFrom = want.Key, want.KeyFrom
+	return sameKey && limit == want
 }
 
 // followsKey reports whether one of the keys of s, or the expression that computes it, equals a

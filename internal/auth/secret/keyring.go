@@ -56,11 +56,15 @@ func newKey(raw []byte) (key, error) {
 		return key{}, err
 	}
 	aead, err := cipher.NewGCMWithRandomNonce(block)
+	if err != nil {
+		return key{}, err
+	}
+
 	return key{
 		id:        hex.EncodeToString(hmacSHA256(raw, "orrery secrets: key ID")[:8]),
 		aead:      aead,
 		digestKey: hmacSHA256(raw, "orrery secrets: request digest"),
-	}, err
+	}, nil
 }
 
 // parseKeys parses a key file, which has one key per line. It skips blank lines and comments.

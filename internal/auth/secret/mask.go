@@ -199,7 +199,8 @@ func (m *Masker) JSON(doc job.JSON) job.JSON {
 			continue
 		}
 
-		if before, ok := bytes.CutSuffix(result, []byte(`{"base64":`)); ok && rest[0] == '}' {
+		before, isBase64Field := bytes.CutSuffix(result, []byte(`{"base64":`))
+		if isBase64Field && rest[0] == '}' { // a binary file: replace the object, including its braces
 			result = append(result[:len(before)], maskedValue...)
 			rest = rest[1:]
 			continue

@@ -84,11 +84,12 @@ func (sets claimSets) user(usernameClaim, groupsClaim string) (User, error) {
 
 	name, _ := value.(string)
 	user := User{Identity: access.OIDCPrefix + name}
+	isSpaceOrUnprintable := func(c rune) bool { return c <= ' ' || c > '~' }
 	switch {
 	case name == "":
 		return User{}, Rejected("the identity provider did not report the claim %q as a string", usernameClaim).
 			WithHint("ask an administrator to check --oidc-username-claim and --oidc-scopes")
-	case len(user.Identity) > access.MaxNameBytes || strings.ContainsFunc(name, func(c rune) bool { return c <= ' ' || c > '~' }):
+	case len(user.Identity) > access.MaxNameBytes || strings.ContainsFunc(name, isSpaceOrUnprintable):
 		return User{}, Rejected("the username %q is too long, or contains spaces or characters other than printable ASCII",
 			textutil.Excerpt(name)).
 			WithHint("ask an administrator to choose another claim with --oidc-username-claim")
@@ -98,17 +99,22 @@ func (sets claimSets) user(usernameClaim, groupsClaim string) (User, error) {
 	if err != nil {
 		return User{}, err
 	}
+	user.Groups = validGroups(value)
+	return user, nil
+}
 
-	groups, isList := value.([]any)
+// validGroups returns the sorted, distinct and valid group names in a claim, which is a list or a single name.
+func validGroups(claim any) (groups []string) {
+	items, isList := claim.([]any)
 	if !isList {
-		groups = []any{value}
+		items = []any{claim}
 	}
-	for _, item := range groups {
+	for _, item := range items {
 		if group, _ := item.(string); access.ValidateName(access.GroupPrefix+group) == "" {
-			user.Groups = append(user.Groups, group)
+			groups = append(groups, group)
 		}
 	}
-	slices.Sort(user.Groups)
-	user.Groups = slices.Compact(user.Groups)
-	return user, nil
+
+	slices.Sort(groups)
+	return slices.Compact(groups)
 }

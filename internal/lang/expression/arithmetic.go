@@ -215,25 +215,30 @@ func roundingFunc(round func(float64) float64) func(call) ref.Val {
 		case types.Double:
 			return normalizeNumber(types.Double(round(float64(x))))
 		case decimal:
-			if x.exponent >= 0 {
-				return x
-			}
-
-			// A decimal may not fit in a float64, so round only its fractional part, and add the
-			// result to the whole part. The exact fraction is not needed. Use 0.25 for any fraction
-			// below 0.5, and 0.75 for any other, with the sign of x.
-			fraction := 0.25
-			if point := x.integerDigits(); point >= 0 && x.digits[point] >= '5' {
-				fraction = 0.75
-			}
-			whole := integerDivision.apply(c.evalState, x, types.IntOne)
-			if types.IsError(whole) {
-				return whole
-			}
-			return addition.apply(c.evalState, whole, types.Int(round(fraction*float64(x.sign()))))
+			return roundDecimal(c.evalState, x, round)
 		}
 		return c.args[0]
 	}
+}
+
+// roundDecimal rounds x to an integer. A decimal may not fit in a float64, so it applies round to only the
+// fractional part, and adds the result to the whole part.
+func roundDecimal(s *evalState, x decimal, round func(float64) float64) ref.Val {
+	if x.exponent >= 0 {
+		return x
+	}
+
+	// Rounding depends only on the fraction's sign and on whether it is below 0.5, so 0.25 or 0.75 can stand for it.
+	fraction := 0.25
+	if point := x.integerDigits(); point >= 0 && x.digits[point] >= '5' {
+		fraction = 0.75
+	}
+
+	whole := integerDivision.apply(s, x, types.IntOne)
+	if types.IsError(whole) {
+		return whole
+	}
+	return addition.apply(s, whole, types.Int(round(fraction*float64(x.sign()))))
 }
 
 func celAbs(c call) ref.Val {

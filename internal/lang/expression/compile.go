@@ -147,11 +147,14 @@ func (e *Env) declareFunctions() error {
 		}
 		e.bindings[name] = binding
 
+		// A function is declared with its own signatures if it has any. Otherwise it has cel-go's declaration,
+		// adapted to this package's static types, except that operators and type() keep theirs unchanged.
 		_, isOperator := operators.FindReverse(name)
+		keepsDeclaration := isOperator || strings.Contains(name, "_") || name == overloads.TypeConvertType
 		switch {
 		case f.signatures != nil:
 			declaration, err = declareFunction(name, f.signatures)
-		case !isOperator && !strings.Contains(name, "_") && name != overloads.TypeConvertType:
+		case !keepsDeclaration:
 			declaration, err = withStaticTypes(declaration)
 		}
 		if err == nil {
@@ -161,7 +164,8 @@ func (e *Env) declareFunctions() error {
 			return fmt.Errorf("declare %s: %w", name, err)
 		}
 
-		if !isOperator && !strings.ContainsAny(name, "_@") {
+		isInternal := strings.ContainsAny(name, "_@") // such as cel.@mapInsert, which only macros call
+		if !isOperator && !isInternal {
 			e.functionNames = append(e.functionNames, name)
 		}
 	}
@@ -281,12 +285,7 @@ func (e *Env) Parse(text string, workBudget *budget.Budget) (*Tree, *Error) {
 	source := common.NewTextSource(maskedText)
 	parsed, issues := e.parser.Parse(source)
 	if errs := issues.GetErrors(); len(errs) > 0 {
-		err := celError(errs[0])
-		rest := text[errorOffset(text, err):]
-		if strings.HasPrefix(rest, "=") && !strings.HasPrefix(rest, "==") {
-			err.Message = SingleEqualsMessage
-		}
-		return nil, err
+		return nil, syntaxError(text, errs[0])
 	}
 
 	tree := &Tree{AST: parsed, source: source, lastNodeID: ast.MaxID(parsed)}
@@ -311,6 +310,16 @@ func (e *Env) Parse(text string, workBudget *budget.Budget) (*Tree, *Error) {
 		return nil, err
 	}
 	return tree, nil
+}
+
+// syntaxError converts an error of the parser. It replaces the message if the cause is "=" in place of "==".
+func syntaxError(text string, issue *common.Error) *Error {
+	err := celError(issue)
+	rest := text[errorOffset(text, err):]
+	if strings.HasPrefix(rest, "=") && !strings.HasPrefix(rest, "==") {
+		err.Message = SingleEqualsMessage
+	}
+	return err
 }
 
 // prepareNodes rejects unsupported syntax, resolves qualified function names and compiles the regular

@@ -124,11 +124,14 @@ func affixCost(args []ref.Val, _ int) int { return byteLength(args[1]) / bytesPe
 // indexOfCost is the cost of converting both strings to runes and comparing them at every offset.
 func indexOfCost(args []ref.Val, _ int) int {
 	textBytes, needleBytes := byteLength(args[0]), byteLength(args[1])
-	return 2*(textBytes+needleBytes)/bytesPerStep + textBytes*min(textBytes, needleBytes)/hashedBytesPerStep
+	conversion := 2 * (textBytes + needleBytes) / bytesPerStep
+	comparisons := textBytes * min(textBytes, needleBytes) / hashedBytesPerStep
+	return conversion + comparisons
 }
 
 func joinCost(args []ref.Val, limit int) int {
-	return expandedSize(args[0], limit) + elementCount(args[0])*(2+byteLength(args[len(args)-1])/bytesPerStep)
+	list, separator := args[0], args[len(args)-1]
+	return expandedSize(list, limit) + elementCount(list)*(2+byteLength(separator)/bytesPerStep)
 }
 
 func formatCost(args []ref.Val, limit int) int {

@@ -116,7 +116,8 @@ func isNormalizedNumber(number []byte) bool {
 	if len(number) > maxPaddingZeros || bytes.ContainsAny(number, "eE") || string(number) == "-0" {
 		return false
 	}
-	return number[len(number)-1] != '0' || bytes.IndexByte(number, '.') < 0
+	hasTrailingZero := number[len(number)-1] == '0' && bytes.IndexByte(number, '.') >= 0
+	return !hasTrailingZero
 }
 
 // parseFloat converts a JSON number. The result is infinite if the number is too large.

@@ -33,6 +33,11 @@ const (
 	// extremely small. Its shortest form never has more than maxFloatDigits.
 	exactFloatDigits = 15
 	maxFloatDigits   = 17
+
+	// These are bounds on decimal.integerDigits, which is negative for a tiny number. A float64 has its full
+	// precision above fullPrecisionMagnitude, and is zero at underflowMagnitude or below.
+	fullPrecisionMagnitude = -300
+	underflowMagnitude     = -330
 )
 
 // decimal represents a number exactly, as digits × 10^exponent. The digits have no leading or
@@ -92,10 +97,10 @@ func parseNumber(text string) (ref.Val, bool) {
 		if n, err := strconv.ParseInt(d.String(), 10, 64); err == nil {
 			return types.Int(n), true
 		}
-	case d.exponent < 0 && len(d.digits) <= maxFloatDigits && d.integerDigits() > -330:
+	case d.exponent < 0 && len(d.digits) <= maxFloatDigits && d.integerDigits() > underflowMagnitude:
 		// Use the float64 only if it preserves every digit. If in doubt, convert it back and compare.
 		f := types.Double(parseFloat(text))
-		isAlwaysExact := len(d.digits) <= exactFloatDigits && d.integerDigits() > -300
+		isAlwaysExact := len(d.digits) <= exactFloatDigits && d.integerDigits() > fullPrecisionMagnitude
 		if isAlwaysExact || toDecimal(f) == d {
 			return f, true
 		}
@@ -184,7 +189,10 @@ func (d decimal) compare(other decimal) int {
 	if d.sign() != other.sign() {
 		return cmp.Compare(d.sign(), other.sign())
 	}
-	return d.sign() * cmp.Or(cmp.Compare(d.integerDigits(), other.integerDigits()), strings.Compare(d.digits, other.digits))
+
+	// The number with more digits before the point is farther from zero. If they have as many, the digits decide.
+	magnitudeOrder := cmp.Or(cmp.Compare(d.integerDigits(), other.integerDigits()), strings.Compare(d.digits, other.digits))
+	return d.sign() * magnitudeOrder
 }
 
 // String returns the number as JSON.

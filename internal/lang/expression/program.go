@@ -202,13 +202,15 @@ func (m *meterInserter) instrument(e ast.Expr) int {
 		}
 	case ast.MapKind:
 		steps += mapAllocationCost
-		rewriteMapEntries(e, func(key ast.Expr) ast.Expr {
+		instrumentKey := func(key ast.Expr) ast.Expr {
 			steps += mapEntryCost + m.instrument(key)
 			return m.insertMeter(key, checkMapKey)
-		}, func(value ast.Expr) ast.Expr {
+		}
+		instrumentValue := func(value ast.Expr) ast.Expr {
 			steps += m.instrument(value)
 			return value
-		})
+		}
+		rewriteMapEntries(e, instrumentKey, instrumentValue)
 	case ast.CallKind:
 		steps += m.instrumentCall(e)
 	case ast.ComprehensionKind:

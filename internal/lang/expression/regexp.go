@@ -64,8 +64,10 @@ func (re *compiledRegexp) find(s *evalState, text string, from int) []int {
 		return re.FindSubmatchIndex(reader)
 	}
 
+	// Start one character early (see afterOneRune). The offsets of the match are relative to that start.
 	_, size := utf8.DecodeLastRuneInString(text[:from])
-	reader.rest = text[from-size:]
+	start := from - size
+	reader.rest = text[start:]
 	match := re.afterOneRune.FindSubmatchIndex(reader)
 	if match == nil {
 		return nil
@@ -73,7 +75,7 @@ func (re *compiledRegexp) find(s *evalState, text string, from int) []int {
 
 	for i := range match {
 		if match[i] >= 0 {
-			match[i] += from - size
+			match[i] += start
 		}
 	}
 	return match[2:] // group 1 of afterOneRune is the pattern's whole match

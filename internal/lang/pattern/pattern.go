@@ -14,6 +14,10 @@ import (
 // MaxInstructions is the maximum number of instructions in a compiled pattern.
 const MaxInstructions = 5000
 
+// fixedInstructions counts the instructions that programSize omits: the fail and match instructions of
+// every program, and three for the empty group that Compile adds.
+const fixedInstructions = 5
+
 // ErrTooLarge is returned if a compiled pattern would exceed MaxInstructions, or if compiling it
 // would exceed the work budget.
 var ErrTooLarge = errors.New("the pattern is too large; use smaller repetition counts and fewer Unicode classes")
@@ -67,17 +71,22 @@ func Compile(text string, b *budget.Budget) (*Pattern, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Pattern{re: re, text: text, instructionCount: size + 5}, nil
+	return &Pattern{re: re, text: text, instructionCount: size + fixedInstructions}, nil
 }
 
-// MatchCost returns the worst-case number of steps needed to match a string of n bytes.
-func (p *Pattern) MatchCost(n int) int { return 1 + (n+1)*p.instructionCount/6 }
+// MatchCost returns the worst-case number of work units needed to match a string of n bytes. At worst,
+// every instruction runs at each of the n+1 positions in the string.
+func (p *Pattern) MatchCost(n int) int {
+	const instructionsPerUnit = 6
+	return 1 + (n+1)*p.instructionCount/instructionsPerUnit
+}
 
 // parseCost estimates the cost of parsing a pattern, without parsing it. Two constructs are charged
 // extra. For each Unicode class, the parser copies and sorts a table. For a case-insensitive range,
 // the parser looks up the case variants of every code point.
 func parseCost(text string) int {
-	cost := 50 + 10*len(text) + 3000*(strings.Count(text, `\p`)+strings.Count(text, `\P`))
+	unicodeClasses := strings.Count(text, `\p`) + strings.Count(text, `\P`)
+	cost := 50 + 10*len(text) + 3000*unicodeClasses
 	if !caseInsensitiveFlagPattern.MatchString(text) {
 		return cost
 	}
@@ -117,7 +126,8 @@ func programSize(re *syntax.Regexp) (size, ranges int) {
 		return 1, len(re.Rune) / 2
 	case syntax.OpRepeat:
 		copies := max(re.Min, re.Max, 1)
-		return copies*size + copies - re.Min + 2, copies * ranges
+		optionalCopies := copies - re.Min // each needs an instruction that can skip it
+		return copies*size + optionalCopies + 2, copies * ranges
 	case syntax.OpConcat:
 		return size, ranges
 	default:

@@ -80,8 +80,10 @@ func (s *Schema) meterSubschemas() *FieldError {
 
 		s.usesUnevaluatedKeywords = s.usesUnevaluatedKeywords || x.UnevaluatedItems != nil || x.UnevaluatedProperties != nil
 		if x.Format == passwordFormat {
-			pointer, _ := url.PathUnescape(strings.TrimPrefix(x.Location, defaultSchemaURL+"#")) // the compiler escaped it
-			s.passwordPointer = max(s.passwordPointer, pointer+"/format")                        // the order of schemas is not stable
+			// The compiler has escaped the location. The order of schemas varies between compilations, so
+			// choose among several pointers with max, which makes the error message deterministic.
+			pointer, _ := url.PathUnescape(strings.TrimPrefix(x.Location, defaultSchemaURL+"#"))
+			s.passwordPointer = max(s.passwordPointer, pointer+"/format")
 		}
 
 		for _, child := range childSchemas(reflect.ValueOf(x).Elem()) {
@@ -143,14 +145,22 @@ func (s *Schema) newMeteredSchema(x jsonschema.Schema) *meteredSchema {
 	x.Format = nil
 	x.UniqueItems = false
 
-	ignored := []string{"DraftVersion", "Location", "ID", "Anchor", "Title", "Description", "Default", "Comment", "Examples"}
-	for field, v := range reflect.ValueOf(x).Fields() {
-		if field.IsExported() && !v.IsZero() && !slices.Contains(ignored, field.Name) {
-			schema.remainingKeywords = &x
-		}
+	if hasValidationKeywords(x) {
+		schema.remainingKeywords = &x
 	}
 	schema.union = taggedUnionOf(&x)
 	return schema
+}
+
+// hasValidationKeywords reports whether x has any keyword other than identifiers and annotations.
+func hasValidationKeywords(x jsonschema.Schema) bool {
+	ignored := []string{"DraftVersion", "Location", "ID", "Anchor", "Title", "Description", "Default", "Comment", "Examples"}
+	for field, v := range reflect.ValueOf(x).Fields() {
+		if field.IsExported() && !v.IsZero() && !slices.Contains(ignored, field.Name) {
+			return true
+		}
+	}
+	return false
 }
 
 func requiredNamesCost(x *jsonschema.Schema) int {
@@ -386,7 +396,11 @@ func (m *meteredSchema) allowsTypeOf(v any) bool {
 		return true
 	}
 	n, ok := v.(json.Number)
-	return ok && slices.Contains(m.allowedTypes, "integer") && !strings.Contains(m.canonicalNumber(n), "/")
+	if !ok || !slices.Contains(m.allowedTypes, "integer") {
+		return false
+	}
+	isFraction := strings.Contains(m.canonicalNumber(n), "/") // 1.0 and 1e3 count as integers
+	return !isFraction
 }
 
 // canonicalNumber formats n as an integer or a reduced fraction, so that equal numbers produce the

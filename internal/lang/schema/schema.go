@@ -167,8 +167,7 @@ func (s *Schema) check(value []byte, b *budget.Budget, wait bool) []FieldError {
 		return budgetExceededErrors()
 	}
 	if !wait && budget.IsLargeValue(len(value)) {
-		b.Spend(b.Remaining() + 1)
-		return budgetExceededErrors()
+		return exhaustBudget(b)
 	}
 
 	defer budget.AcquireForValue(len(value))()
@@ -183,8 +182,7 @@ func (s *Schema) check(value []byte, b *budget.Budget, wait bool) []FieldError {
 	if wait {
 		s.mu.Lock()
 	} else if !s.mu.TryLock() {
-		b.Spend(b.Remaining() + 1)
-		return budgetExceededErrors()
+		return exhaustBudget(b)
 	}
 	defer s.mu.Unlock()
 	return s.validateLocked(decoded, b.Child(baseValidationCost+validationCostPerByte*len(value)))
@@ -233,6 +231,12 @@ func chargeDecoding(value []byte, b *budget.Budget) bool {
 	}
 	structureCost := costPerObject*objects + bytes.Count(value, []byte(","))
 	return b.Spend(max(0, structureCost-sizeCost)) // the total charge is the larger of the two costs
+}
+
+// exhaustBudget overdraws b, so that b.Err reports it as exceeded, and returns the matching errors.
+func exhaustBudget(b *budget.Budget) []FieldError {
+	b.Spend(b.Remaining() + 1)
+	return budgetExceededErrors()
 }
 
 func budgetExceededErrors() []FieldError {

@@ -85,10 +85,10 @@ func alternativeIndexByTag(alternatives []*jsonschema.Schema, name string) map[a
 			return nil
 		}
 
-		positions[constant] = i
-		if len(positions) <= i { // an earlier alternative has the same value
+		if _, isDuplicate := positions[constant]; isDuplicate {
 			return nil
 		}
+		positions[constant] = i
 	}
 	return positions
 }

@@ -92,17 +92,22 @@ func (s *Selector) decide(a AgentAttributes, isRegistered bool, b *budget.Budget
 		return s.decideCEL(a, isRegistered, b)
 	}
 
-	decided = true
+	// One known term that fails rules the agent out. Otherwise, any unknown term leaves the result open.
+	hasUnknownTerm := false
 	for i := range s.shortFormTerms {
 		t := &s.shortFormTerms[i]
-		switch {
-		case t.source == sourceGauge, !isRegistered && t.source != sourceID:
-			decided = false
-		case !b.Spend(t.cost(a)) || !t.matches(a):
+		isKnown := t.source != sourceGauge && (isRegistered || t.source == sourceID)
+		if !isKnown {
+			hasUnknownTerm = true
+		} else if !b.Spend(t.cost(a)) || !t.matches(a) {
 			return false, true
 		}
 	}
-	return decided, decided
+
+	if hasUnknownTerm {
+		return false, false
+	}
+	return true, true
 }
 
 // decideCEL implements decide for a CEL selector and an agent with unknown attributes.

@@ -88,19 +88,22 @@ type globValue struct {
 // isLiteral reports whether v has no wildcards.
 func (v globValue) isLiteral() bool { return v.quoted || !strings.Contains(v.text, "*") }
 
+// matches reports whether s matches the operand. The text before the first * must be a prefix of s, the
+// text after the last * must be a suffix, and the parts between them must occur in order.
 func (v globValue) matches(s string) bool {
-	literal, rest, hasStar := strings.Cut(v.text, "*")
 	if v.isLiteral() {
 		return s == v.text
 	}
 
-	s, ok := strings.CutPrefix(s, literal)
-	for ok && hasStar {
-		literal, rest, hasStar = strings.Cut(rest, "*")
+	prefix, rest, _ := strings.Cut(v.text, "*")
+	s, ok := strings.CutPrefix(s, prefix)
+	for ok {
+		part, afterStar, hasStar := strings.Cut(rest, "*")
 		if !hasStar {
-			return strings.HasSuffix(s, literal)
+			return strings.HasSuffix(s, part)
 		}
-		_, s, ok = strings.Cut(s, literal)
+		_, s, ok = strings.Cut(s, part)
+		rest = afterStar
 	}
 	return false
 }
@@ -308,14 +311,7 @@ func (p *termParser) parseTerm() (term, error) {
 		return t, err
 	}
 
-	t.op = opExists
-	for _, o := range operatorTokens {
-		if p.isAt(o.text) {
-			p.offset += len(o.text)
-			t.op = o.op
-			break
-		}
-	}
+	t.op = p.parseOperator()
 
 	switch {
 	case t.op == opExists && p.isAt("!"):
@@ -332,6 +328,17 @@ func (p *termParser) parseTerm() (term, error) {
 	}
 	err = p.parseOperands(&t, name)
 	return t, err
+}
+
+// parseOperator consumes an operator. If there is none, the term is a bare name, and the result is opExists.
+func (p *termParser) parseOperator() operator {
+	for _, token := range operatorTokens {
+		if p.isAt(token.text) {
+			p.offset += len(token.text)
+			return token.op
+		}
+	}
+	return opExists
 }
 
 // resolveName returns a term for the attribute with the given name. Errors use offset, which is the
