@@ -76,6 +76,7 @@ func DecodeJobPatch(d *rest.Decoder, p rest.FieldPath, raw []byte) (change job.J
 		return change
 	}
 
+	// Decoder.Object skips fields whose value is null, so those need a second pass.
 	for name, value := range jsonscan.Fields(jsonscan.Trim(raw)) {
 		switch {
 		case !rest.IsNull(value):
@@ -91,7 +92,7 @@ func DecodeJobPatch(d *rest.Decoder, p rest.FieldPath, raw []byte) (change job.J
 
 func decodeNonEmptyString(d *rest.Decoder, p rest.FieldPath, value []byte) string {
 	s := d.String(p, value)
-	if s == "" && value[0] == '"' {
+	if s == "" && value[0] == '"' { // for any other JSON type, d.String has already recorded an error
 		d.AddErrorf("invalid_value", p, "is empty")
 	}
 	return s
@@ -131,6 +132,7 @@ func (h *Handler) deleteJob(x *rest.Exchange) error {
 		return nil
 	}
 
+	// The command skips a job that it cannot delete, and gives no reason. Work out the reason from the job.
 	j, err := h.Machine.Job(x.Context(), x.ID)
 	if err != nil {
 		return err

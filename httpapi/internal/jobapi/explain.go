@@ -101,7 +101,7 @@ func (h *Handler) ExplainJobState(ctx context.Context, viewer access.Principal, 
 		if j.State.DeadLetter() || cancelledWithSteps {
 			h.suggestRetry(ctx, viewer, e, j)
 		}
-	case j.HeldOutcome != nil, delayedByHold: // explainHold gives the only reason
+	case j.HeldOutcome != nil, delayedByHold: // the hold is the only reason, and explainHold adds it below
 	case j.State.Active():
 		h.explainActiveJob(ctx, e, j, now)
 		h.explainHang(ctx, viewer, e, j, now)
@@ -112,7 +112,7 @@ func (h *Handler) ExplainJobState(ctx context.Context, viewer access.Principal, 
 	case j.IsSuspended():
 		e.explainSuspension(j, now)
 		h.explainChildSteps(ctx, viewer, e, j, now)
-	case j.State == job.Scheduled && j.ReadyAt == 0:
+	case j.State == job.Scheduled && j.ReadyAt == 0: // the job waits for other jobs, not for a time
 		h.explainDependencies(ctx, viewer, e, j)
 	case delayed && awaitsSubmissions(j) && j.AttemptCount() == 0:
 		explainDebounceOrCollect(e, j, now)
@@ -175,7 +175,8 @@ func (h *Handler) explainTurn(e *Explainer, j *model.Job) {
 	e.suggestJobAction(j, job.ActionPromoteJob, "overrides the policy and runs the job now")
 }
 
-// explainPin reports that no agent has a job's pinned version. The scheduler reports that only for a ready job.
+// explainPin adds a reason if no agent has the job's pinned version. The scheduler gives the same reason, but
+// only for a job that is ready to run, so explainPin covers the jobs that are not.
 func (e *Explainer) explainPin(j *model.Job, agents []*model.Agent) {
 	if !slices.ContainsFunc(agents, func(a *model.Agent) bool { return a.CanContinue(j) }) {
 		e.Reasons = append(e.Reasons, PublicReason(j, scheduler.VersionGoneReason(j)))
@@ -183,6 +184,7 @@ func (e *Explainer) explainPin(j *model.Job, agents []*model.Agent) {
 	}
 }
 
+// suggestVersion suggests remedies for a pinned version that no agent has, and marks a waiting job as stuck.
 func (e *Explainer) suggestVersion(j *model.Job) {
 	e.Stuck = j.State.Waiting()
 	e.addNextStep("start an agent that has version %s of %s and serves queue %s", j.PinnedVersion, j.Type, j.Queue)
@@ -242,7 +244,8 @@ func (h *Handler) explainActiveJob(ctx context.Context, e *Explainer, j *model.J
 	switch {
 	case j.CancelRequested:
 		e.addReason(api.ReasonStopping, "cancellation was requested, and agent %s has not stopped the job yet", j.Agent)
-	case j.Steps != nil: // the attempt may have begun before a suspension
+	case j.Steps != nil:
+		// An attempt with durable steps may have begun before a suspension, so report only the time on this agent.
 		e.addReason(api.ReasonInProgress, "the job has been on agent %s for %s", j.Agent, elapsed)
 	case j.StartedAt == 0:
 		e.addReason(api.ReasonInProgress, "attempt %d was dispatched to agent %s %s ago", j.AttemptCount(), j.Agent, elapsed)
@@ -256,7 +259,8 @@ func (h *Handler) explainActiveJob(ctx context.Context, e *Explainer, j *model.J
 	timedOut := j.Timeout > 0 && elapsed > j.Timeout
 	diskLow := h.DiskLow != nil && h.DiskLow()
 	agent, err := h.Machine.Agent(j.AgentKey())
-	// A failed node leaves its agents' rows online, so the status alone is not enough.
+	// If a node fails, its agents are still recorded as online, so the status alone is not enough. Any
+	// attempt that is older than a lease may therefore have lost its agent.
 	mayBeOffline := err != nil || agent.Status.Offline() || elapsed > h.Machine.Settings().EffectiveSettings().Lease
 	needsLeader := j.CancelRequested || timedOut || diskLow || mayBeOffline
 	if !needsLeader {
@@ -351,8 +355,11 @@ func (e *Explainer) ExplainPending(j *model.Job, reasons []scheduler.WaitReason,
 	}
 }
 
-// addWaitReasons adds each of the scheduler's reasons with its remedy. It reports whether any reason calls for
-// another agent, and whether any may clear without one.
+// addWaitReasons adds each of the scheduler's reasons with its remedy, and marks the job as stuck if a reason
+// lasts until someone intervenes, as does a pause without an expiry.
+//
+// needsAgent reports whether any reason calls for another agent. mayClear reports whether any reason can
+// go away without one, as when a busy agent frees a slot.
 func (e *Explainer) addWaitReasons(j *model.Job, reasons []scheduler.WaitReason) (needsAgent, mayClear bool) {
 	for _, r := range reasons {
 		e.Reasons = append(e.Reasons, PublicReason(j, r))

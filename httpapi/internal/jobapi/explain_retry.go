@@ -29,6 +29,9 @@ func (h *Handler) suggestRetry(ctx context.Context, viewer access.Principal, e *
 	}
 }
 
+// suggestRetryOfRoot advises on the retry of a job that has no parent. It plans a plain retry to find out
+// whether one would be accepted. If the plan is refused, or a handler no longer matches its recorded steps,
+// the advice is about the job with that problem, which can be a descendant.
 func (h *Handler) suggestRetryOfRoot(ctx context.Context, viewer access.Principal, e *Explainer, root *model.Job) {
 	_, err := h.Machine.Query().RetryPlan(ctx, root, retryplan.Options{})
 	refusal, isRefused := errors.AsType[*retryplan.Refusal](err)
@@ -57,8 +60,8 @@ func (h *Handler) suggestRetryOfRoot(ctx context.Context, viewer access.Principa
 	}
 }
 
-// originOfFailure follows the children that failed their parents. It returns the last job, and the recorded
-// step that its error names, or nil.
+// originOfFailure returns the job in which the failure of j began. If j failed because of a child, it
+// descends to that child, and so on. It also returns the recorded step that the origin's error names, or nil.
 func (h *Handler) originOfFailure(ctx context.Context, j *model.Job) (*model.Job, *job.Step) {
 	if j.Error == nil || j.Error.Step == "" {
 		return j, nil
@@ -87,7 +90,7 @@ func (e *Explainer) explainDivergence(j *model.Job, step *job.Step) {
 		"the handler of job %d no longer matches its recorded step %q, so a plain retry helps only after you fix the handler",
 		j.ID, j.Error.Step)
 
-	// Recorded input cannot help a step that has none.
+	// A retry with the recorded input is possible only if the step has recorded one.
 	if step == nil || step.Digest == "" {
 		e.adviseRetryFrom(j.ID, j.Error.Step)
 		return
@@ -119,12 +122,13 @@ func (e *Explainer) adviseRetryFrom(id job.ID, step string) {
 	e.advise(advice, "repeats that step and the later steps; use it only if no earlier step was reversed")
 }
 
-// advise records a retry for programs, and suggests it to people.
+// advise stores a retry in e.Retry, where programs can read it, and also adds it to the suggestions.
 func (e *Explainer) advise(advice api.RetryAdvice, effect string) {
 	e.Retry = &advice
 	e.suggest(advice.Job, advice.JobRetryRequest, effect)
 }
 
+// suggest adds the command that performs the given kind of retry to the suggestions.
 func (e *Explainer) suggest(id job.ID, how api.JobRetryRequest, effect string) {
 	action := job.ActionRetryJob.On(id)
 	switch {

@@ -134,6 +134,7 @@ func DecodeFilter(d *rest.Decoder, p rest.FieldPath, raw []byte, now job.Time) m
 		err = q.Err()
 	}
 
+	// Report the query's errors as errors in the body. The pointer "?state" becomes the field "state" under p.
 	if httpErr, ok := errors.AsType[*rest.HTTPError](err); ok {
 		if len(httpErr.FieldErrors) == 0 {
 			d.AddErrorf(httpErr.Cause.Code, p, "%s", httpErr.Cause.Message)
@@ -157,7 +158,7 @@ func filterObjectToQuery(d *rest.Decoder, p rest.FieldPath, raw []byte) *rest.Qu
 			d.AddErrorf("unknown_field", field, "is not a known field%s", rest.SpellingHint(d.FieldErrors, name, known))
 		case values[name] != nil:
 			d.AddErrorf("duplicate_field", field, "appears more than once")
-		case rest.IsNull(value):
+		case rest.IsNull(value): // null means the same as an omitted field
 		case name == "metadata":
 			for _, l := range d.Labels(field, value) {
 				values[metadataParamPrefix+l.Key] = []string{l.Value}

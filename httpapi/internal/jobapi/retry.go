@@ -49,7 +49,8 @@ func (h *Handler) retryRoutes() []rest.Route {
 	}
 }
 
-// retryJob leaves the permissions for the options to the state machine, which has the final plan.
+// retryJob retries the job in the path. The options from, only and use_recorded need the operate permission
+// for every job in the retry's plan. The state machine checks that, because only it knows the final plan.
 func (h *Handler) retryJob(x *rest.Exchange, body rest.Body[api.JobRetryRequest]) (*model.Job, error) {
 	cmd := &command.Retry{Job: x.ID, ExpectedRev: x.Precondition.ExpectedRev}
 	err := body.Decode(rest.Fields{
@@ -112,6 +113,7 @@ func (h *Handler) getRetryPlan(x *rest.Exchange) (*api.RetryPlan, error) {
 	return view, nil
 }
 
+// retriedJob converts the retry plan of one job to its API form, which lists only the steps that would run again.
 func retriedJob(plan *retryplan.JobPlan) api.RetriedJob {
 	view := api.RetriedJob{ID: plan.Job.ID, Type: plan.Job.Type, Steps: []api.RetriedStep{}}
 	for _, planned := range slices.Concat(plan.Finished, plan.Unfinished) {

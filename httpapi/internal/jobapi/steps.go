@@ -72,7 +72,7 @@ func (h *Handler) listSteps(x *rest.Exchange) (*api.JobSteps, error) {
 	paging := x.Query.ParsePage(x.Request.URL.Path)
 	offset := int(min(paging.AfterNumber, job.MaxSteps))
 	number := int(x.Query.Integer("number", 0, 1, job.MaxSteps))
-	if number > 0 {
+	if number > 0 { // the client asks for a single step
 		offset = number - 1
 		paging.Limit = 1
 	}
@@ -112,12 +112,13 @@ func (h *Handler) listChildren(x *rest.Exchange) (*api.JobChildren, error) {
 		if reader.bytes >= maxTreeBytes {
 			break
 		}
-		offset++
+		offset++ // the cursor also moves past the children that the client may not view
 		if reader.mayViewRecord(&child) || reader.visibleJob(ctx, &child) != nil {
 			page.Children = append(page.Children, child)
 		}
 	}
 
+	// Read one more child to find out whether there is a next page.
 	if len(reader.children(ctx, j.ID, step, offset, 1)) > 0 {
 		page.NextCursor = x.LinkNextNumberPage(int64(offset), paging.CursorScope)
 	}

@@ -60,6 +60,7 @@ func (r *treeReader) check(err error) bool {
 	return err == nil
 }
 
+// add appends node to parent. A node starts with all of its steps or children counted as omitted.
 func (r *treeReader) add(parent, node *api.TreeNode) {
 	parent.Nodes = append(parent.Nodes, node)
 	parent.Omitted = max(0, parent.Omitted-1)
@@ -77,9 +78,9 @@ func (r *treeReader) addSteps(ctx context.Context, node *api.TreeNode, j *model.
 	slices.SortStableFunc(steps, func(a, b treeStep) int { return a.rank(j) - b.rank(j) })
 	steps = steps[:min(len(steps), limits.steps)]
 
-	for _, s := range steps {
-		if s.children != nil && !r.exhausted() {
-			r.addChildren(ctx, j.ID, s, limits.children)
+	for _, step := range steps {
+		if step.children != nil && !r.exhausted() {
+			r.addChildren(ctx, j.ID, step, limits.children)
 		}
 	}
 
@@ -88,8 +89,8 @@ func (r *treeReader) addSteps(ctx context.Context, node *api.TreeNode, j *model.
 		byNumber := cmp.Or(a.Number, job.MaxSteps) - cmp.Or(b.Number, job.MaxSteps)
 		return cmp.Or(cmp.Compare(a.StartedAt, b.StartedAt), byNumber)
 	})
-	for _, s := range steps {
-		r.add(node, s.TreeNode)
+	for _, step := range steps {
+		r.add(node, step.TreeNode)
 	}
 }
 
@@ -108,6 +109,7 @@ func (r *treeReader) latestSteps(ctx context.Context, j *model.Job, limit int) (
 	return steps
 }
 
+// addChildren adds up to limit children to the node of a step. Children that the viewer may not view stay omitted.
 func (r *treeReader) addChildren(ctx context.Context, parent job.ID, step treeStep, limit int) {
 	for _, child := range r.selectChildren(ctx, parent, step.Name, step.children, limit) {
 		if r.exhausted() {
@@ -126,6 +128,9 @@ func (r *treeReader) addChildren(ctx context.Context, parent job.ID, step treeSt
 }
 
 // selectChildren returns the most relevant children of a step, starting with the one that decided it.
+//
+// The first page of children is enough if it has all of them, or if all have completed. Otherwise, the
+// deciding child and the children that have not completed may be on later pages, so they are read separately.
 func (r *treeReader) selectChildren(ctx context.Context, parent job.ID, step string, counts *job.Children, limit int) []job.Child {
 	found := r.children(ctx, parent, step, 0, limit)
 	if len(found) < counts.Created && counts.Completed < counts.Created {
@@ -133,6 +138,7 @@ func (r *treeReader) selectChildren(ctx context.Context, parent job.ID, step str
 		found = slices.Concat(found, deciding, r.notableChildren(ctx, parent, step, limit))
 	}
 
+	// The three reads can overlap, so remove duplicates before ranking.
 	slices.SortStableFunc(found, func(a, b job.Child) int { return a.Index - b.Index })
 	found = slices.CompactFunc(found, func(a, b job.Child) bool { return a.Index == b.Index })
 	slices.SortStableFunc(found, func(a, b job.Child) int { return childRank(&a, counts) - childRank(&b, counts) })
@@ -156,6 +162,7 @@ func (r *treeReader) children(ctx context.Context, parent job.ID, step string, o
 	return children
 }
 
+// notableChildren returns children that have not completed. That query sees only flushed rows, so the first call flushes.
 func (r *treeReader) notableChildren(ctx context.Context, parent job.ID, step string, limit int) []job.Child {
 	if !r.flushed {
 		r.flushed = r.check(r.machine.Flush(ctx))
@@ -165,7 +172,8 @@ func (r *treeReader) notableChildren(ctx context.Context, parent job.ID, step st
 	return children
 }
 
-// mayViewRecord reports whether the viewer may view a child in any queue. A parent does not record the queue.
+// mayViewRecord reports whether the viewer may view a child, judging only by its parent's record of it. That
+// record lacks the child's queue, so the viewer's permission must not be limited to particular queues.
 func (r *treeReader) mayViewRecord(c *job.Child) bool {
 	return r.viewer.Can(access.View, access.Target{Namespace: r.namespace, Type: c.Type, Workflow: c.Workflow})
 }
@@ -186,7 +194,7 @@ func (r *treeReader) visibleJob(ctx context.Context, c *job.Child) *model.Job {
 	return j
 }
 
-// recordNode returns the node of a run or a deleted job.
+// recordNode builds the node of a run or a deleted job from its parent's record. A run that still exists shows its current state.
 func (r *treeReader) recordNode(ctx context.Context, child *job.Child) *api.TreeNode {
 	node := &api.TreeNode{
 		Kind:       api.TreeJob,

@@ -61,6 +61,7 @@ func jobNode(j *model.Job, now job.Time) *api.TreeNode {
 	return node
 }
 
+// outcomeDetail returns a shortened error if there is one, and otherwise the shortened result.
 func outcomeDetail(result job.JSON, f *job.Failure) string {
 	switch {
 	case f != nil:
@@ -68,6 +69,7 @@ func outcomeDetail(result job.JSON, f *job.Failure) string {
 	case string(result) == "null":
 		return ""
 	}
+	// Avoid copying a large result. The one extra byte tells Truncate to add an ellipsis.
 	return textutil.Truncate(string(result[:min(len(result), maxDetailBytes+1)]), maxDetailBytes)
 }
 
@@ -133,7 +135,8 @@ func labeled(label, detail string) string {
 	return label + ": " + detail
 }
 
-// raceDetail describes the winner of a race.
+// raceDetail describes the winner of a race. Children.Index is the winner's position, and a race's signals
+// and timers are numbered after its children.
 func raceDetail(s *job.Step) string {
 	switch {
 	case s.Children.Index < s.Children.Count:
@@ -153,7 +156,7 @@ func childrenDetail(step *job.Step) string {
 
 	var parts []string
 	counts := step.Children
-	if step.Error != nil && counts.Child == 0 {
+	if step.Error != nil && counts.Child == 0 { // no child caused the error, so no other node shows it
 		parts = append(parts, outcomeDetail(nil, step.Error))
 	}
 	if step.Kind != job.StepInvoke && counts.Count > 0 {

@@ -126,26 +126,28 @@ func (h *Handler) listLimits(x *rest.Exchange) (*api.LimitList, error) {
 
 	var declared []*model.Limit
 	size := 0
-	for _, l := range h.Machine.Limits() {
-		if l.Namespace == x.Namespace && strings.HasPrefix(l.Key, prefix) {
-			declared = append(declared, l)
-			size += l.Msgsize() + rest.EstimateJSONStringSize(l.Description) - len(l.Description)
+	for _, limit := range h.Machine.Limits() {
+		if limit.Namespace == x.Namespace && strings.HasPrefix(limit.Key, prefix) {
+			declared = append(declared, limit)
+			// Count the description at its size in JSON, where escapes can make it longer than Msgsize assumes.
+			size += limit.Msgsize() + rest.EstimateJSONStringSize(limit.Description) - len(limit.Description)
 		}
 	}
 	if err := x.ReserveEncodingMemory(size); err != nil {
 		return nil, err
 	}
 
-	for _, l := range declared {
-		view := api.Limit{Limit: *l.Public(), Declared: l.Declared()}
-		if i := slices.IndexFunc(usages, func(u api.KeyUsage) bool { return u.Key == l.Key }); i >= 0 {
+	// Each declared limit takes its entry out of usages, so the entries that remain belong to undeclared keys.
+	for _, limit := range declared {
+		view := api.Limit{Limit: *limit.Public(), Declared: limit.Declared()}
+		if i := slices.IndexFunc(usages, func(usage api.KeyUsage) bool { return usage.Key == limit.Key }); i >= 0 {
 			view.Usage = new(usages[i])
 			usages = slices.Delete(usages, i, i+1)
 		}
 		list.Limits = append(list.Limits, view)
 	}
-	for _, u := range usages {
-		list.Limits = append(list.Limits, api.Limit{Limit: job.Limit{Namespace: x.Namespace, Key: u.Key}, Usage: &u})
+	for _, usage := range usages {
+		list.Limits = append(list.Limits, api.Limit{Limit: job.Limit{Namespace: x.Namespace, Key: usage.Key}, Usage: &usage})
 	}
 	slices.SortFunc(list.Limits, func(a, b api.Limit) int { return strings.Compare(a.Key, b.Key) })
 	return &list, nil
@@ -171,6 +173,7 @@ func (h *Handler) limitView(x *rest.Exchange) (*api.Limit, error) {
 		view.Declared = l.Declared()
 	}
 
+	// KeyUsage matches by prefix, so the result can include longer keys as well.
 	usages, _, err := h.Scheduler.KeyUsage(x.Context(), x.Namespace, x.Name, 1000)
 	if err != nil && !errors.Is(err, job.ErrNotLeader) {
 		return nil, err

@@ -122,7 +122,9 @@ func (h *Handler) getNamespace(x *rest.Exchange) (*api.Namespace, error) {
 func (h *Handler) setNamespace(x *rest.Exchange, body rest.Body[api.NamespaceRequest]) (*api.Namespace, error) {
 	cmd := &command.SetNamespace{Name: x.Name, Precondition: x.Precondition}
 	if old := h.Machine.Namespace(x.Name); old != nil && !x.BodyWasFetched {
-		cmd.Description = old.Description // keep the old description unless the body has a new one
+		// Keep the old description unless the body has a new one. A body that was fetched is a complete
+		// namespace, so there a missing description means that the client has removed it.
+		cmd.Description = old.Description
 	}
 	err := body.Decode(rest.Fields{rest.DescriptionField(&cmd.Description)})
 	if err != nil {

@@ -54,6 +54,7 @@ func Build(version string, resources []rest.Resource) ([]byte, error) {
 			op := buildOperation(reg, &res.Routes[i])
 			doc.AddOperation(op)
 			if res.Routes[i].MergePatch {
+				// The empty alternative makes the token optional.
 				patches = append(patches, op.RequestBody.Content[rest.MediaJSON].Schema)
 			}
 		}
@@ -61,7 +62,8 @@ func Build(version string, resources []rest.Resource) ([]byte, error) {
 
 	schemas := components(reg.Map())
 	describeFields(reg)
-	// The stored schema is raw JSON in Go. It needs the request's type, so that a client can PUT it back.
+	// A stored job type holds its schema as raw JSON, which has no documented type. Give it the type that it has
+	// in a request, so that a generated client can PUT back what it fetched.
 	schemas["JobType"].Properties["schema"].OneOf = schemas["JobTypeDefinition"].Properties["schema"].OneOf
 	for _, body := range patches {
 		*body = *schemas.mergePatch(body)

@@ -120,6 +120,7 @@ func describeFields(reg huma.Registry) {
 	}
 }
 
+// describeStruct sets the descriptions of the properties that t declares, or inherits from embedded structs.
 func describeStruct(s *huma.Schema, t reflect.Type) {
 	if t.Kind() == reflect.Pointer {
 		t = t.Elem()

@@ -81,11 +81,11 @@ func (h *Handler) readDeadLetterRequest(x *rest.Exchange, action job.BulkAction)
 	if action == job.BulkRetry {
 		payloadField := rest.FuncField("payload", func(d *rest.Decoder, _ rest.FieldPath, value []byte) {
 			payloadSize = len(value)
-			if payloadSize <= job.MaxPayloadBytes {
+			if payloadSize <= job.MaxPayloadBytes { // a larger payload is rejected with a 413 after decoding
 				request.change.Payload = append(job.JSON(nil), value...)
 			}
 
-			// The other fields are valid placeholders, so any error is about the payload.
+			// Validate the payload as part of a job. The job's other fields are valid placeholders, so any error is about the payload.
 			check := model.Spec{Type: "x", Queue: "x", MaxAttempts: 1, Payload: request.change.Payload}
 			for _, e := range model.ValidateSpec(&check) {
 				d.AddErrorf("invalid_value", rest.FieldAt(e.Pointer, ""), "%s", e.Detail)
@@ -202,8 +202,11 @@ func (h *Handler) serveDeadLetterAction(x *rest.Exchange, action job.BulkAction)
 
 // proposeChunks proposes a command for each chunk of the selected IDs, and adds the outcomes to result.
 //
-// Each chunk is a part of the request, and a final, empty chunk marks the request as complete. A resent
-// request therefore gets the recorded chunks, whichever jobs it has selected, and continues after their last job.
+// The cluster records the result of each chunk as a numbered part of the request, and a final, empty chunk
+// marks the request as complete. A resent request may have selected different jobs, because the first try has
+// changed some. It gets the recorded chunks instead of its own, and then continues after their last job.
+//
+// rejection is the error from selecting the jobs, if any. It is returned at the first part that has no recorded result.
 func (h *Handler) proposeChunks(x *rest.Exchange, request *deadLetterRequest, ids []job.ID, rejection error,
 	result *api.DeadLetterResult,
 ) error {
@@ -228,6 +231,7 @@ func (h *Handler) proposeChunks(x *rest.Exchange, request *deadLetterRequest, id
 			result.AwaitingTurn += h.countAwaitingTurn(x.Context(), chunk)
 		}
 
+		// Drop the IDs that this chunk has covered. A recorded chunk need not be a prefix of ids, so compare by order.
 		last := chunk[len(chunk)-1]
 		for len(ids) > 0 && !request.selectsAfter(ids[0], last) {
 			ids = ids[1:]
@@ -251,7 +255,8 @@ func addChunk(result *api.DeadLetterResult, ids []job.ID, changed int) {
 }
 
 // selectDeadLetters returns the IDs of the dead letters that the request selects. It fails if the
-// request's edit is invalid for any of them, so that such a request changes nothing.
+// request's edit is invalid for any of them, so that such a request changes nothing. For a retry, it also
+// fills in result.Owned and result.NeedStep, which describe jobs that the retry will skip.
 func (h *Handler) selectDeadLetters(ctx context.Context, request *deadLetterRequest,
 	result *api.DeadLetterResult,
 ) (ids []job.ID, _ error) {

@@ -130,7 +130,7 @@ func (h *Handler) listDeadLetters(x *rest.Exchange) (*api.DeadLetters, error) {
 	list.TrendSince = hour.Add(-(record.ErrorTrendHours - 1) * job.Hour)
 	for _, group := range shown {
 		trend := record.ShiftTrend(group.Trend[:], group.LastFailedAt, hour)
-		slices.Reverse(trend[:])
+		slices.Reverse(trend[:]) // the stored trend is newest first, but the response starts at TrendSince
 		list.Groups = append(list.Groups, api.DeadLetterGroup{
 			ErrorGroup: group.ID,
 			Type:       group.Type,

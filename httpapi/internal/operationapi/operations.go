@@ -92,6 +92,8 @@ func (h *Handler) Resource() rest.Resource {
 	}
 }
 
+// operationView converts an operation to its API form, with its progress in percent. If the number of jobs is
+// not known exactly, the progress is estimated from how far the operation has advanced through the job IDs.
 func operationView(op *model.Operation) api.Operation {
 	view := api.Operation{Operation: *op.Public()}
 	switch {
@@ -143,13 +145,14 @@ func (h *Handler) getOperation(x *rest.Exchange) (*api.Operation, error) {
 // awaitOperationFinished waits for op to finish, and returns the updated operation. If the timeout passes or
 // the node shuts down first, it returns the operation's current state without an error.
 func (h *Handler) awaitOperationFinished(x *rest.Exchange, op *model.Operation, timeout time.Duration) (*model.Operation, error) {
+	// Subscribe before reading the operation, so that its end cannot be missed in between.
 	ended := h.Machine.Feed().SubscribeTypes(h.Machine.Feed().LastEvent(), job.OperationEnded)
-	waiting, stop, err := h.FollowChanges(x)
+	waitCtx, stop, err := h.FollowChanges(x)
 	if err != nil {
 		return nil, err
 	}
 	defer stop()
-	waiting, cancel := context.WithTimeout(waiting, timeout)
+	waitCtx, cancel := context.WithTimeout(waitCtx, timeout)
 	defer cancel()
 
 	for {
@@ -157,7 +160,7 @@ func (h *Handler) awaitOperationFinished(x *rest.Exchange, op *model.Operation, 
 		if err != nil || op.State != job.OperationRunning {
 			return op, err
 		}
-		if _, err := ended.Next(waiting); err != nil {
+		if _, err := ended.Next(waitCtx); err != nil {
 			if x.Context().Err() != nil {
 				return nil, x.Context().Err()
 			}
@@ -181,7 +184,7 @@ func (h *Handler) previewOperation(x *rest.Exchange) (*api.OperationPreview, err
 	}
 
 	preview := &api.OperationPreview{Action: cmd.Action, Filter: cmd.Filter, MatchedIsLowerBound: cmd.TotalIsLowerBound}
-	if cmd.Action == job.BulkRetry {
+	if cmd.Action == job.BulkRetry { // a retry skips jobs that belong to a run or a parent, so count them separately
 		filter.Owned = true
 		preview.Owned, _, err = h.Machine.Query().CountJobsWithin(x.Context(), *filter, countJobsTimeout)
 		if err != nil {
@@ -300,8 +303,8 @@ func (h *Handler) countJobs(x *rest.Exchange, cmd *command.StartOperation, filte
 }
 
 // proposeOperation starts an operation and returns it.
-func (h *Handler) proposeOperation(x *rest.Exchange, c *command.StartOperation) (*api.Operation, error) {
-	res, err := h.Propose(x, c)
+func (h *Handler) proposeOperation(x *rest.Exchange, cmd *command.StartOperation) (*api.Operation, error) {
+	res, err := h.Propose(x, cmd)
 	if err != nil {
 		return nil, err
 	}

@@ -150,7 +150,9 @@ func (s *jobStream) lastEventID() string {
 	return fmt.Sprintf("%d.%d.%d%s", s.currentAttempt, s.lastSentSeq, s.outputOffset, s.stream.EventIDSuffix)
 }
 
-// run streams the job's attempts in order until the job finishes.
+// run streams the job's attempts in order until the job finishes. Each iteration reads the job again. It
+// streams the current attempt if that is still to be done, and otherwise moves to the next attempt, ends
+// the stream, or waits for the job to change.
 func (s *jobStream) run(ctx context.Context) error {
 	for {
 		j, err := s.h.Machine.Job(ctx, s.jobID)
@@ -168,9 +170,10 @@ func (s *jobStream) run(ctx context.Context) error {
 			continue
 		}
 
+		// The next attempt replaces any output after the last completed step. A raw stream cannot take back what it sent.
 		replacedBytes := s.outputOffset - AttemptOf(j, s.currentAttempt).KeptOutputBytes
 		if s.stream.MediaType == rest.MediaBinary && replacedBytes > 0 {
-			return s.end(j) // a later attempt would repeat the output
+			return s.end(j)
 		}
 		if err := s.sendState(j); err != nil {
 			return err
@@ -201,7 +204,9 @@ func (s *jobStream) seekStoredAttempt(j *model.Job) error {
 		return errOutputGap
 	}
 
-	// For a client that resumes, the size is an upper bound, because it may have some of that output.
+	// The job's history no longer has some attempts that produced output. Report that output as missing, and
+	// continue with the oldest stored attempt. A client that resumes may already have some of the dropped
+	// output, so for it the reported size is an upper bound.
 	s.currentAttempt = oldestAttempt(j)
 	s.lastSentSeq = 0
 	s.outputOffset = 0
@@ -233,7 +238,9 @@ func (s *jobStream) nextAttempt(replacedBytes int64) error {
 	return s.stream.WriteEvent(part.ID, "discard", part)
 }
 
-// outputLimitOf spares a client that catches up with a durable job the output that a retry has replaced.
+// outputLimitOf returns the offset at which to stop sending the current attempt's output. An earlier attempt
+// of a durable job ends at its kept output, because a retry has already replaced the rest. There is no limit
+// for other attempts, or if the client asked for a specific attempt.
 func (s *jobStream) outputLimitOf(j *model.Job) int64 {
 	if s.choseAttempt || !j.UsesSteps() || s.currentAttempt == j.LatestAttemptNumber() {
 		return math.MaxInt64
@@ -250,9 +257,11 @@ func (s *jobStream) end(j *model.Job) error {
 	return s.sendEvent("end", &api.JobPart{End: &api.JobEnd{State: j.State, Error: j.Error}})
 }
 
-// streamAttempt streams the log, progress and output of the current attempt until it finishes.
+// streamAttempt streams the log, progress and output of the current attempt until it finishes. The log and
+// the output arrive separately. To restore their order, a chunk of output is held until the log lines that
+// precede it have been sent, or are overdue.
 func (s *jobStream) streamAttempt(ctx context.Context, j *model.Job) error {
-	if j.State.Active() { // any other state follows the attempt
+	if j.State.Active() { // any other state came after the attempt, so run sends it after the attempt's output
 		if err := s.sendState(j); err != nil {
 			return err
 		}
@@ -331,7 +340,7 @@ func (s *jobStream) streamAttempt(ctx context.Context, j *model.Job) error {
 				err = s.sendState(j)
 			}
 		case <-s.linesOverdue:
-			s.linesOverdue = nil
+			s.linesOverdue = nil // the next iteration sends the held chunk without the lines
 		case <-s.logChanged:
 			s.logChanged = nil
 			s.readDue = time.After(storedLogDelay)
@@ -401,10 +410,13 @@ func (h *Handler) fetchOutput(
 		return // the attempt has been dropped from the job's history
 	}
 	if uint64(attempt.Fence) < h.Machine.Settings().ForeignRestoreIndex {
-		return // the attempt ran in another cluster, so buffered output with its token is not its own
+		// The attempt ran in another cluster, from whose backup this one was restored. Any output that a
+		// node has buffered under the same fencing token belongs to a different attempt.
+		return
 	}
 
 	for retries := 0; ctx.Err() == nil; {
+		// Follow the agent to its current node, unless the attempt has ended since the fetch began.
 		endedMeanwhile := opts.AttemptEnded && attempt.FinishedAt == 0
 		agent, err := h.Machine.Agent(model.KeyOf(namespace, attempt.Agent))
 		if err == nil && agent.Node != "" && !endedMeanwhile {
@@ -438,7 +450,7 @@ func (h *Handler) fetchOutputFromNode(
 	defer stop()
 
 	idleTimer := time.AfterFunc(outputIdleTimeoutAfterEnd, stop)
-	idleTimer.Stop()
+	idleTimer.Stop() // the timer must not run until the attempt finishes
 	defer idleTimer.Stop()
 	if !opts.AttemptEnded {
 		stopWatching := context.AfterFunc(recordedCtx, func() { idleTimer.Reset(outputIdleTimeoutAfterEnd) })

@@ -43,7 +43,8 @@ type logTailer struct {
 	// missing.
 	outOfOrderLines []api.LogLine
 	outOfOrderBytes int
-	// logChanged signals new stored lines, and readDue that it is time to read them. One of them is nil.
+	// logChanged signals that the stored log has new lines. The tailer then sets it to nil and starts readDue,
+	// which fires after storedLogDelay. Reading the log switches back, so one of the two is always nil.
 	logChanged <-chan struct{}
 	readDue    <-chan time.Time
 }
@@ -188,6 +189,7 @@ func (t *logTailer) sendStoredLines(ctx context.Context, j *model.Job) error {
 // missing, it buffers the new lines until the missing lines have been read from the stored log.
 func (t *logTailer) handleLiveUpdate(ctx context.Context, j *model.Job, update agentconn.LogUpdate) (*model.Job, bool, error) {
 	var finished bool
+	// If the update is from an attempt that j does not show yet, or from a later one, finish the earlier logs first.
 	number := attemptNumberForFence(j, update.Fence)
 	isNewAttempt := number == 0 || t.onlyAttempt == 0 && number > t.currentAttempt
 	if isNewAttempt {
@@ -225,7 +227,7 @@ func (t *logTailer) sendContiguousLines() error {
 	handled := 0
 	for _, line := range t.outOfOrderLines {
 		if line.Attempt == t.currentAttempt {
-			followsGap := line.Seq-line.DroppedLines > t.lastSentSeq+1
+			followsGap := line.Seq-line.DroppedLines > t.lastSentSeq+1 // dropped lines will never arrive, so they are no gap
 			if followsGap {
 				break
 			}
@@ -236,6 +238,7 @@ func (t *logTailer) sendContiguousLines() error {
 		handled++
 	}
 
+	// Remove the handled lines, and then as many more as it takes to fit the limit.
 	removed := 0
 	for _, line := range t.outOfOrderLines {
 		if removed >= handled && t.outOfOrderBytes <= maxOutOfOrderBytes {
@@ -262,6 +265,7 @@ func attemptNumberForFence(j *model.Job, fence job.Fence) int {
 	return 0
 }
 
+// sendLine passes a line to the sink, unless it has already been sent.
 func (t *logTailer) sendLine(line api.LogLine) error {
 	if line.Seq <= t.lastSentSeq {
 		return nil

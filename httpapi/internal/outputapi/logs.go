@@ -176,7 +176,8 @@ func (h *Handler) streamStoredLog(x *rest.Exchange, format string, j *model.Job,
 // logStreamPageBytes is how much log text a stream reads at a time.
 const logStreamPageBytes = 128 << 10
 
-// readLogLines reads the stored lines for a page. If the log continues, it returns at least one line too many.
+// readLogLines reads the stored lines for a page. If the log continues beyond the page, it returns at least
+// one more line than fits, from which readLogPage can tell that it must set a cursor.
 func (h *Handler) readLogLines(
 	ctx context.Context, j *model.Job, req logRequest, maxBytes int,
 ) (rows []query.JobLogLine, _ error) {
@@ -235,7 +236,7 @@ func (h *Handler) readLogPage(ctx context.Context, j *model.Job, req logRequest,
 		line := api.LogLine{Attempt: row.Attempt, Fence: row.Fence, LogLine: row.LogLine}
 		page.Lines = append(page.Lines, line)
 
-		gap := line.GapBefore()
+		gap := line.GapBefore() // page.Gap is the sum of all gaps in the page
 		if page.Gap == nil {
 			page.Gap = gap
 		} else if gap != nil {

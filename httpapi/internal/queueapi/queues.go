@@ -221,6 +221,7 @@ func (h *Handler) getQueue(x *rest.Exchange) (*api.Queue, error) {
 		info, err = h.Machine.Queue(x.Key())
 	}
 
+	// Describe a queue that has never been used, too. Its info is empty, so take the name from the request.
 	info.Namespace, info.Name = x.Key().Split()
 	x.SetETagRevision(max(info.RetentionRev, model.ImplicitRev))
 	queue := queueView(&info, h.queueLimits(x.Namespace))

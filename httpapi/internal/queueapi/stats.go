@@ -173,6 +173,7 @@ type oldestPendingJobFinder struct {
 	firstErr    error
 }
 
+// lookupWithinBudget calls lookup, unless there are no pending jobs to find or the finder has stopped.
 func (f *oldestPendingJobFinder) lookupWithinBudget(ctx context.Context, pending int64, lookup func() (job.Time, error)) job.Time {
 	if f.firstErr != nil || f.lookupsLeft == 0 || pending == 0 {
 		return 0

@@ -40,6 +40,7 @@ func (x *Exchange) ReadBody(limit int64) (*bytes.Buffer, error) {
 		return nil, ErrNoMemory
 	}
 
+	// Read one byte more than the limit, to detect a larger body that has no Content-Length.
 	buf, err := x.readWithReservation(GetBuffer(), io.LimitReader(x.Request.Body, limit+1), x.Request.ContentLength, limit)
 	switch {
 	case errors.Is(err, ErrNoMemory): // returned unchanged
@@ -54,7 +55,7 @@ func (x *Exchange) ReadBody(limit int64) (*bytes.Buffer, error) {
 	case int64(buf.Len()) > limit:
 		err = x.bodyTooLarge(limit)
 	default:
-		err = x.CheckNotRevoked()
+		err = x.CheckNotRevoked() // the token may have been revoked while the client was sending the body
 	}
 	if err != nil {
 		PutBuffer(buf)
@@ -67,7 +68,7 @@ func (x *Exchange) ReadBody(limit int64) (*bytes.Buffer, error) {
 }
 
 // ValueLimit is the size limit of the main value in a request body. The limit of the body itself is higher, to
-// allow for encoding, and would mislead in an error.
+// allow for encoding. An error reports the value's limit, because that is the one that the client must meet.
 type ValueLimit struct {
 	Noun  string
 	Bytes int
@@ -137,7 +138,8 @@ func (x *Exchange) ReadBytes(limit int64, mediaTypes ...string) (body []byte, me
 	return bytes.Clone(buf.Bytes()), media, nil
 }
 
-// ReadJSON reads the JSON body that the route describes. A request without a route needs a small body.
+// ReadJSON reads a JSON body, with the size limit and media types of the route. If the request has no route,
+// the body is required and limited to MaxSmallBodyBytes.
 func (x *Exchange) ReadJSON() (RawJSON, error) {
 	limit := int64(MaxSmallBodyBytes)
 	mediaTypes := []string{MediaJSON}
@@ -169,7 +171,7 @@ func (x *Exchange) hasNoBody() bool {
 	if r := x.Request; r.ContentLength >= 0 || r.Header.Get("Content-Type") != "" {
 		return r.ContentLength == 0
 	}
-	_, err := x.ReadBody(0)
+	_, err := x.ReadBody(0) // with a limit of zero, only an empty body succeeds
 	return err == nil
 }
 

@@ -77,7 +77,8 @@ func (d *Decoder) AddErrorf(code string, p FieldPath, format string, args ...any
 	d.AddError(code, job.FieldError{Pointer: p.String(), Detail: fmt.Sprintf(format, args...)})
 }
 
-// AddError records a validation error that the caller has already constructed.
+// AddError records a validation error that the caller has already constructed. The response has only one
+// code, so errors with different codes are reported together as invalid_request.
 func (d *Decoder) AddError(code string, e job.FieldError) {
 	switch {
 	case d.errorCode == "":
@@ -120,6 +121,7 @@ func (d *Decoder) ForEachFieldIndex(p FieldPath, raw []byte, names []string, set
 
 	var seen uint64 // bit i is set once names[i] has appeared
 	for key, value := range jsonscan.Members(raw) {
+		// Most keys have no escapes and match byte for byte. Unquote a key, which allocates, only if it does not match.
 		index := indexOfQuoted(names, key)
 		if index < 0 {
 			name, err := jsonscan.Unquote(key)
@@ -190,7 +192,7 @@ func (d *Decoder) String(p FieldPath, raw []byte) string {
 // Name decodes a string that job.ValidateName accepts.
 func (d *Decoder) Name(p FieldPath, raw []byte) string {
 	name := d.String(p, raw)
-	if detail := job.ValidateName(name); detail != "" && raw[0] == '"' {
+	if detail := job.ValidateName(name); detail != "" && raw[0] == '"' { // d.String has reported any other JSON type
 		d.AddErrorf("invalid_value", p, "%s", detail)
 	}
 	return name

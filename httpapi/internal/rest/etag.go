@@ -128,6 +128,7 @@ func (x *Exchange) rejectPreconditions() error {
 	return nil
 }
 
+// readPrecondition sets x.Precondition for a conditional write. Other writes reject precondition headers that they do not list.
 func (x *Exchange) readPrecondition() error {
 	if x.Route.Method == http.MethodGet || x.Route.Permission == access.Public {
 		return nil
@@ -138,7 +139,7 @@ func (x *Exchange) readPrecondition() error {
 
 	precondition, hasRevision, err := x.ParsePrecondition()
 	x.Precondition = precondition
-	if hasRevision && precondition.ExpectedRev == 0 {
+	if hasRevision && precondition.ExpectedRev == 0 { // a command would take revision zero to mean any revision
 		return errInvalidIfMatch
 	}
 	return err

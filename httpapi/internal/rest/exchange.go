@@ -106,6 +106,7 @@ const StatusClientGone = 499
 
 // Require returns an error that names the permission unless the client has it for the target.
 func (x *Exchange) Require(required access.Permission, t access.Target) error {
+	// Check returns a pointer type. Returning a nil one directly would produce a non-nil error.
 	if err := x.Principal.Check(required, t); err != nil {
 		return err
 	}
@@ -144,6 +145,7 @@ func (x *Exchange) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 		return conn, rw, err
 	}
 
+	// The connection is a user of the grant until it is closed or revoked. Whichever happens first removes that user.
 	grant.AddUsers(1)
 	revocable := &revocableConn{Conn: conn, grant: grant}
 	revocable.stopRevocationWatch = context.AfterFunc(grant.RevocationCtx, func() {
@@ -210,7 +212,7 @@ func (x *Exchange) WriteBody(status int, media string, body *bytes.Buffer) {
 		return
 	}
 
-	x.Memory.Shrink(int64(body.Cap()))
+	x.Memory.Shrink(int64(body.Cap())) // the response is encoded, so only its buffer is still in use
 	header := x.Header()
 	if x.hasETagRevision && x.Write304IfETagMatches(body.Bytes()) {
 		return

@@ -33,7 +33,8 @@ func (x *Exchange) KeepAliveIfPreferred() (stop func()) {
 		return w.stopTimer
 	}
 
-	// An early response would end the upload. Copy the request, because net/http inspects the original's body.
+	// A response that starts early would end the upload, so start the timer only when the body has been read.
+	// Wrap the body in a copy of the request, because net/http inspects the body of the original.
 	x.Request = r.WithContext(r.Context())
 	x.Request.Body = &watchedBody{ReadCloser: r.Body, remaining: r.ContentLength, onEnd: w.startTimer}
 	return w.stopTimer
@@ -107,6 +108,7 @@ func (w *envelopeWriter) WriteHeader(status int) {
 		return
 	}
 
+	// The envelope has used up the real status line and headers, so write these as the start of its body.
 	_, _ = fmt.Fprintf(w.outer, "HTTP/1.1 %d %s\r\n", status, http.StatusText(status))
 	_ = w.header.Write(w.outer)
 	_, _ = io.WriteString(w.outer, "\r\n")

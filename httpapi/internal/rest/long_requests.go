@@ -37,9 +37,9 @@ func (x *Exchange) CheckNotRevoked() error {
 	return nil
 }
 
-// checkMaySendData calls CheckNotRevoked before a read's response is sent. A node that catches up
-// during the request can apply a revocation and later data together. The response to a write is always
-// sent, because the client needs its outcome.
+// checkMaySendData calls CheckNotRevoked before a read's response is sent. If the node catches up during
+// the request, it can apply both the token's revocation and later writes, which the client must not see.
+// The response to a write is always sent, because the client needs its outcome.
 func (x *Exchange) checkMaySendData(status int) error {
 	isRead := x.Route != nil && (x.Route.Method == http.MethodGet || x.Route.Permission == access.View)
 	if isRead && status < http.StatusBadRequest {
@@ -62,6 +62,7 @@ func (x *Exchange) RegisterCall() (_ context.Context, end context.CancelCauseFun
 	return x.register(func() error { return errCallRevoked })
 }
 
+// register implements RegisterLongRequest and RegisterCall. If the token is revoked, revokedCause supplies the context's cause.
 func (x *Exchange) register(revokedCause func() error) (_ context.Context, end context.CancelCauseFunc, stop func(), _ error) {
 	server := x.server
 	namespace := cmp.Or(x.Namespace, x.StreamNamespace)
@@ -70,7 +71,7 @@ func (x *Exchange) register(revokedCause func() error) (_ context.Context, end c
 	}
 
 	ctx, end := context.WithCancelCause(x.Context())
-	if server.Closed() {
+	if server.Closed() { // AfterFunc runs in its own goroutine, so it would cancel ctx only after a delay
 		end(job.ErrClosed)
 	}
 	stopCloseWatch := context.AfterFunc(server.open, func() { end(job.ErrClosed) })
@@ -128,7 +129,9 @@ func (x *Exchange) admitLongRequest(namespace string) error {
 		return wording.Error(fact.QuotaExceeded.Reject(job.QuotaStreams, namespace, inNamespace, quota))
 	case isLowOnMemory, nodeLimit > 0 && onNode >= int64(nodeLimit):
 		return ErrTooManyStreams
-	case isWatcher && !connlimit.MarkGuest(x.Request): // last, so that a rejected watcher's connection can be evicted
+	case isWatcher && !connlimit.MarkGuest(x.Request):
+		// MarkGuest changes the connection's status, so it comes last. The connection of a watcher that
+		// an earlier case rejects must remain evictable.
 		return ErrTooManyStreams
 	}
 

@@ -29,7 +29,8 @@ type MemoryBudget struct {
 }
 
 const (
-	// EncodingCopies counts a response's rows, their JSON, and the encoder's copy of that JSON.
+	// EncodingCopies is how many copies of a response are in memory while it is encoded: the rows, their
+	// JSON, and the encoder's copy of that JSON.
 	EncodingCopies = 3
 	// responseMemoryTimeout limits how long a read waits for its turn, or for the memory of its response.
 	responseMemoryTimeout = 5 * time.Second
@@ -110,6 +111,7 @@ func (x *Exchange) readWithReservation(buf *bytes.Buffer, src io.Reader, content
 
 	for {
 		if buf.Available() == 0 {
+			// Quadruple the buffer, but not far beyond the expected size. The extra bytes leave room for the read that finds EOF.
 			grown := min(int64(4*buf.Cap()), limit+bytes.MinRead)
 			want := max(grown, int64(buf.Len()+bytes.MinRead))
 			if !x.TryReserveBodyMemory(want) {

@@ -52,7 +52,7 @@ type PageRequest struct {
 func (q *Query) ParsePage(list string) PageRequest {
 	page := PageRequest{Limit: int(q.Integer("limit", 50, 1, MaxPageItems)), CursorScope: q.CursorScope(list)}
 	page.After = q.ParseNameCursor(page.CursorScope)
-	id, _ := strconv.ParseUint(page.After, 10, 63)
+	id, _ := strconv.ParseUint(page.After, 10, 63) // zero for the first page, or if the cursor holds a name
 	page.AfterID = job.ID(id)
 	page.AfterNumber = int64(id)
 	return page
@@ -65,7 +65,7 @@ func (q *Query) CursorScope(list string) string {
 	filter := url.Values{}
 	for name, values := range q.Values {
 		switch name {
-		case "cursor", "limit", "consistency", "min_index", "namespace":
+		case "cursor", "limit", "consistency", "min_index", "namespace": // these are not filters
 		default:
 			filter[name] = values
 		}

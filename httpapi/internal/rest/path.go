@@ -55,7 +55,7 @@ func checkDigest(digest string) string {
 	return ""
 }
 
-// checkIdentityName accepts the reserved names of single sign-on and enrollment.
+// checkIdentityName checks only the length, so that it also accepts the reserved names of single sign-on and enrollment.
 func checkIdentityName(name string) string {
 	if len(name) > access.MaxNameBytes {
 		return fmt.Sprintf("can be at most %d bytes long", access.MaxNameBytes)
@@ -78,6 +78,7 @@ type pathParam struct {
 	collection
 }
 
+// pathParamsOf returns the parameters of a route's path that directly follow a collection, such as {id} in /v1/jobs/{id}.
 func pathParamsOf(path string) (params []pathParam) {
 	segments := strings.Split(path, "/")
 	for i, next := range segments[1:] {
@@ -117,7 +118,7 @@ func (x *Exchange) ParsePath() error {
 			x.Name = text
 		case param.segment == "artifacts":
 			return BadRequest("invalid_digest", "%q is not a digest; %s", textutil.Excerpt(text), problem)
-		case param.segment == "secrets", param.segment == "channels": // the text may be a misplaced credential
+		case param.segment == "secrets", param.segment == "channels": // do not echo the text, which may be a misplaced credential
 			return BadRequest("invalid_name", "%s's name %s", param.noun, problem)
 		default:
 			return InvalidName(text, param.noun, problem)
@@ -146,8 +147,8 @@ func (x *Exchange) NameMissingResource(err error) error {
 func (x *Exchange) describeNotFound(e *job.Error) *job.Error {
 	for _, param := range x.Route.pathParams {
 		if param.notFound != nil && e.Code == param.notFound.Code {
-			_, noun, _ := strings.Cut(param.noun, " ")
-			e = new(*e)
+			_, noun, _ := strings.Cut(param.noun, " ") // drop the article
+			e = new(*e)                                // copy the error, which may be a shared sentinel
 			e.Message = fmt.Sprintf("%s %q not found", noun, x.Name)
 			if param.checkName == nil {
 				e.Message = fmt.Sprintf("%s %d not found", noun, x.ID)

@@ -33,8 +33,10 @@ func Put[Spec, View any](
 	}
 	x.BodyWasFetched = sent.readOnly["revision"] != nil
 
+	// get sets x.etagRevision as a side effect. Hold back that ETag, which must not appear in an error
+	// response, until it is clear that the current resource is the response.
 	view, err := get(x)
-	x.hasETagRevision = false // keeps the ETag out of error responses
+	x.hasETagRevision = false
 	if err != nil && job.KindOf(err) != job.NotFound {
 		return nil, err
 	}
@@ -49,7 +51,8 @@ func Put[Spec, View any](
 
 	isCurrent := func(name string) bool { return SameJSON(sent.readOnly[name], current.readOnly[name]) }
 	isLatest := x.BodyWasFetched && isCurrent("revision") && isCurrent("version")
-	// In an outdated copy, an edit cannot be distinguished from another client's change.
+	// If the client fetched an older revision, a read-only field may differ because another client has
+	// changed it since. That cannot be told apart from an edit, so such a body is not checked.
 	isOutdated := x.BodyWasFetched && view != nil && !isLatest
 	if !isOutdated {
 		if err := sent.checkIndirectFields(current); err != nil {
@@ -86,7 +89,9 @@ func splitResource(object []byte, readOnly []string) resourceFields {
 // indirectFields lists the read-only fields that a client can change by other means.
 var indirectFields = []struct {
 	name, instead string
-	derived       bool // from the writable fields, so a copy under a new name gets it too
+	// derived marks a field that is computed from the writable fields. It is ignored if the resource does
+	// not exist yet, so that a client can save a fetched resource under a new name.
+	derived bool
 }{
 	{name: "paused", instead: "use POST …/pause or …/resume"},
 	{name: "retention", instead: "use PUT …/retention"},

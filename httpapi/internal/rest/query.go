@@ -205,7 +205,7 @@ func (q *Query) Timestamp(name string, now job.Time) job.Time {
 		return 0
 	}
 	if d, err := job.ParseDuration(text); err == nil {
-		return max(1, now-job.Time(d))
+		return max(1, now-job.Time(d)) // zero would mean that the parameter is absent
 	}
 
 	var t job.Time

@@ -164,6 +164,7 @@ func (rt *Route) BuildsPage() bool {
 		return true
 	}
 
+	// Any other route qualifies only if it always responds with JSON. A further media type means that it may stream.
 	if len(rt.SuccessResponses) == 0 {
 		return false
 	}
@@ -266,7 +267,7 @@ func (rt *Route) describeBodies() {
 	}
 
 	rt.Status = cmp.Or(rt.Status, rt.Handler.status)
-	if rt.Status != 0 {
+	if rt.Status != 0 { // a Raw handler has no status, and lists its own responses
 		rt.SuccessResponses = []ResponseSpec{{Status: rt.Status, Doc: rt.Returns, JSONBodyType: rt.Handler.out}}
 	}
 	if rt.Created != "" {

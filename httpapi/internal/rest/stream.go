@@ -182,7 +182,8 @@ func (s *Stream) Flush() error {
 	return err
 }
 
-// writeToClient holds a charge for b and its source until the client has accepted b.
+// writeToClient writes and flushes b. A slow client keeps b, and the data from which it was encoded, in memory
+// for as long as the write blocks. The memory budget is charged for that time, and the write fails if it is full.
 func (s *Stream) writeToClient(b []byte) error {
 	unsent := s.w.NewCharge()
 	priority := memory.Unread
@@ -222,7 +223,7 @@ func (s *Stream) WriteReconnectDelay() {
 func (s *Stream) EndWithError(ctx context.Context, err error) {
 	if s.ClusterRestored != nil && s.ClusterRestored() {
 		err = errClusterRestored
-		s.ClusterRestored = nil
+		s.ClusterRestored = nil // otherwise, Flush would discard the error event too
 		s.Buf.Reset()
 	}
 

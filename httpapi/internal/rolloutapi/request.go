@@ -129,6 +129,9 @@ func readRequest(x *rest.Exchange, body rest.RawJSON) (*request, error) {
 	if len(options.Batch) == 0 {
 		options.Batch = []size{"100%"}
 	}
+
+	// An agents step can only fail or pause. To roll back, the step fails, and the generated workflow
+	// compensates on failure.
 	rollsBackByDefault := options.OnBudgetExceeded == "" && req.RollbackCommand != nil
 	req.rollsBack = options.OnBudgetExceeded == "rollback" || rollsBackByDefault
 	if options.OnBudgetExceeded != "pause" {

@@ -167,7 +167,7 @@ func (h *Handler) checkCanRunCommands(x *rest.Exchange, req *request, agents []*
 	var noHandler, noQueue []string
 	for _, agent := range agents {
 		switch {
-		case !agent.Available():
+		case !agent.Available(): // only connected agents, and those expected to reconnect, are checked
 		case !agent.Handles("exec"):
 			noHandler = append(noHandler, agent.ID)
 		case !slices.Contains(agent.Queues, queue):
@@ -311,6 +311,8 @@ func (h *Handler) saveWorkflow(x *rest.Exchange, name string, source []byte) err
 	}
 	set := &command.SetWorkflow{Name: name, Description: description, Source: source}
 	_, err := h.ProposeItem(x.Context(), x, command.Item{Command: set})
-	x.Committed = false // the request takes effect only when its run starts
+	// ProposeItem has marked the request as committed. Undo that, because the request takes effect only when
+	// its run starts. Until then, an error must still tell the client that it is safe to retry.
+	x.Committed = false
 	return err
 }

@@ -203,7 +203,9 @@ func (h *Handler) sendRunMessage(x *rest.Exchange, msg *model.RunMessage) (*api.
 		return nil, err
 	}
 
-	if res.Job != x.ID { // a loop iteration received the message
+	// The result names the run that received the message. If that is a loop iteration, wait for it first.
+	// The iteration may already have been deleted.
+	if res.Job != x.ID {
 		if _, err := h.awaitEmptyInbox(x, res.Job); err != nil && job.KindOf(err) != job.NotFound {
 			return nil, err
 		}

@@ -147,7 +147,8 @@ func (h *Handler) listRuns(x *rest.Exchange) (*api.RunList, error) {
 	views := []*api.Run{}
 	start := time.Now()
 	for i, row := range rows {
-		if i > 0 && time.Since(start) >= rest.MaxUnindexedScanTime { // approvals in large loops are slow to find
+		// Finding the approvals in a large loop is slow, so end the page early if that takes too long.
+		if i > 0 && time.Since(start) >= rest.MaxUnindexedScanTime {
 			next = rows[i-1].ID
 			break
 		}
@@ -167,6 +168,7 @@ func (h *Handler) listRuns(x *rest.Exchange) (*api.RunList, error) {
 // awaitsApproval reports whether an approval is pending in a run, in its loops or in a workflow that one
 // of its steps started. The result is only a label, so a run that cannot be read counts as not waiting.
 func (h *Handler) awaitsApproval(ctx context.Context, run *model.Run) bool {
+	// Loading the definition and the waiting steps is expensive, so first check whether any step could be waiting.
 	mayWait := false
 	for i := range run.Steps {
 		step := &run.Steps[i]

@@ -193,6 +193,7 @@ func (h *Handler) DecodeStartRequest(x *rest.Exchange, raw []byte, findExisting 
 		return nil, err
 	}
 
+	// Treat the header as a field of the body. If the body has that field too, the decoder rejects the duplicate.
 	if key := x.Request.Header.Get("Idempotency-Key"); key != "" {
 		text, err := json.Marshal(key)
 		isObject := len(raw) == 0 || raw[0] == '{'

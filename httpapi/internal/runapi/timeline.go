@@ -172,13 +172,15 @@ func (t *timelineReader) addExecutions(ctx context.Context, run *model.Run, step
 	}
 
 	top.trim()
+	// Jobs and child runs are added without regard to the page size, so trim may have cut off spans for the next page.
 	if top.order == orderNumber && top.examined > top.limit {
 		return top.spans[top.limit-1].Number
 	}
 	return last
 }
 
-// addLaterFailures adds the failed items that follow the examined part of a large loop.
+// addLaterFailures adds the failed items that follow the examined part of a large loop. A ranking lists failures
+// first, so they must be found even though t is exhausted. The search therefore uses a reader with new limits.
 func (t *timelineReader) addLaterFailures(ctx context.Context, run *model.Run, step *model.RunStep, after int64, top *topSpans) {
 	fresh := &timelineReader{h: t.h, now: t.now, graphs: t.graphs, mayView: t.mayView}
 	failed := &topSpans{order: orderNumber, after: after, limit: top.limit}
@@ -248,6 +250,7 @@ func (t *timelineReader) addJobs(ctx context.Context, run *model.Run, step *mode
 		before = latest.ID + 1
 	}
 
+	// The search goes from the newest job to the oldest, so the numbers count down.
 	number := int64(step.StartCount)
 	for number > 0 && !t.exhausted() {
 		page, err := t.h.Machine.Query().ListJobs(ctx, filter, before, timelinePageSize, rest.MaxUnindexedScanTime)
@@ -273,7 +276,8 @@ func (t *timelineReader) addJobs(ctx context.Context, run *model.Run, step *mode
 	}
 }
 
-// topSpans keeps the first spans in the requested order. It holds at most twice the limit.
+// topSpans keeps the first spans in the requested order, ignoring those numbered up to after. It collects
+// up to twice the limit before it sorts and trims, so that it need not sort for every span.
 type topSpans struct {
 	order    string
 	after    int64

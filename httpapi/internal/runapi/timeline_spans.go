@@ -69,6 +69,7 @@ func (t *timelineReader) node(ctx context.Context, run *model.Run, stepID string
 // latest attempt or repetition. The estimate is the time at which the step became ready.
 func (t *timelineReader) firstStart(ctx context.Context, run *model.Run, step *model.RunStep) job.Time {
 	node := t.node(ctx, run, step.ID)
+	// The first step of a catch or finally block has no dependencies from which to tell when it became ready.
 	startsHandler := len(node.Needs) == 0 && (node.Finally || strings.HasPrefix(node.Branch, "catch"))
 	if step.StartCount <= 1 || node.ID == "" || startsHandler {
 		return step.StartedAt
@@ -90,7 +91,8 @@ func hasStarted(step *model.RunStep) bool {
 	return step.StartedAt != 0 && step.State != job.StepSkipped
 }
 
-// executionCount returns the number of spans into which a step can be expanded.
+// executionCount returns the number of spans into which a step can be expanded: the items of a loop, or the
+// jobs or child runs of a step that was repeated or retried. It returns zero for a step with a single execution.
 func executionCount(step *model.RunStep, kind string) int64 {
 	switch {
 	case step.Loop != nil:
@@ -116,6 +118,9 @@ func latestAttempt(step *model.RunStep) api.TimelinePeriod {
 	return api.TimelinePeriod{StartedAt: step.StartedAt, FinishedAt: step.FinishedAt, Failed: step.State.Unsuccessful()}
 }
 
+// stepSpan returns the span of one step of a run. A step with several executions or nested steps is a group,
+// which has no periods of its own. A step with one job or child run takes its periods from there. A step that
+// only waits has none, and any other step has one period for its latest attempt.
 func (t *timelineReader) stepSpan(ctx context.Context, run *model.Run, step *model.RunStep) (span api.TimelineSpan) {
 	kind := t.node(ctx, run, step.ID).Kind
 	executions := executionCount(step, kind)
@@ -186,7 +191,7 @@ func (t *timelineReader) runSpan(ctx context.Context, run *model.Run) api.Timeli
 		}
 
 		switch {
-		case step.Run != 0 || executionCount(step, kind) > 0:
+		case step.Run != 0 || executionCount(step, kind) > 0: // its executions are not read, so count the whole step as one period
 			whole := latestAttempt(step)
 			whole.StartedAt = t.firstStart(ctx, run, step)
 			periods = append(periods, whole)
@@ -203,8 +208,8 @@ func (t *timelineReader) runSpan(ctx context.Context, run *model.Run) api.Timeli
 	return span
 }
 
-// readRow returns nil if the row is unavailable. It reads beyond the limits, so that the span in
-// progress is normally completed.
+// readRow reads a job or run, and charges it to t. It returns nil if id is zero or the row is unavailable.
+// It keeps reading up to twice the limits, so that reaching a limit does not leave the current span half built.
 func readRow[Row interface{ Msgsize() int }](
 	ctx context.Context, t *timelineReader, id job.ID, read func(context.Context, job.ID) (Row, error),
 ) (none Row) {

@@ -70,7 +70,8 @@ func (h *Handler) webhookRoute() rest.Route {
 func (h *Handler) receiveWebhook(x *rest.Exchange) error {
 	owner, trigger, err := h.findWebhookTrigger(x.Context(), x.Namespace, x.Name)
 	if err != nil {
-		// The sender is not authenticated yet. An internal error makes it retry, and only the log gets the cause.
+		// The sender is not authenticated yet, so it must not learn the cause. Flatten err to text, which makes
+		// it an internal error: the cause goes only to the log, and the sender gets a 500 and retries.
 		return errors.New("look up the webhook: " + err.Error())
 	}
 
@@ -78,7 +79,8 @@ func (h *Handler) receiveWebhook(x *rest.Exchange) error {
 	permitted := x.Principal.Can(access.Submit, access.Target{Namespace: x.Namespace, Workflow: owner})
 	signed := trigger != nil && trigger.Webhook.SecretName != ""
 	if !permitted && !signed {
-		// Read the body as for a signed webhook, because a client can tell whether its body was read.
+		// A client can tell whether its body was read. Read it as for a signed webhook, so that the
+		// rejection does not reveal whether the webhook exists.
 		buf, err := x.ReadBody(rest.MaxSubmissionBodyBytes)
 		if err == nil {
 			rest.PutBuffer(buf)
@@ -120,7 +122,7 @@ func (h *Handler) startDelivery(
 	}
 
 	spec, err := h.Definitions.TriggeredRunSpec(x.Context(), x.Namespace, owner, trigger, data)
-	if leader.IsReadError(err) || database.IsMissingOrDamaged(err) {
+	if leader.IsReadError(err) || database.IsMissingOrDamaged(err) { // the node is at fault, not the request
 		return err
 	}
 	if err != nil {
@@ -130,7 +132,7 @@ func (h *Handler) startDelivery(
 
 	start.Spec = *spec
 	start.Spec.Cause = model.RunCause{Kind: "webhook", Name: x.Name, ID: textutil.Excerpt(delivery.ID)}
-	if trigger.Webhook.SecretName != "" {
+	if trigger.Webhook.SecretName != "" { // a signed delivery needs no token, so the run is attributed to its run_as identity
 		if err := h.Definitions.AuthorizeWebhook(x.Namespace, spec, trigger); err != nil {
 			return err
 		}

@@ -28,6 +28,7 @@ func (h *Handler) admitScheduleTarget(
 		stored = &old.Template
 	}
 	path := rest.FieldPath{ParentPointer: "/template"}
+	// The local principal has every permission, so only the validity of the template is checked.
 	return nil, h.SubmitHandler.AdmitTemplate(access.Local(), namespace, &spec.Template, stored, path)
 }
 
@@ -37,7 +38,7 @@ func (h *Handler) requireOnTarget(x *rest.Exchange, required access.Permission, 
 	err := x.Require(required, target)
 	usesDefaultQueue := target.Queue != access.ScheduleTarget(x.Namespace, spec, nil).Queue
 	if err != nil && usesDefaultQueue {
-		target.Queue = "" // the client may not be allowed to see the type's defaults
+		target.Queue = "" // do not name the queue, because the client may not be allowed to see the type's defaults
 		return x.Principal.DeniedFor(required, "the default queue of "+target.String())
 	}
 	return err

@@ -149,7 +149,7 @@ func ticksBetween(ctx context.Context, rule *cron.Rule, from, to job.Time, maxTi
 	var times []job.Time
 	found := 0
 	var firstExcess job.Time // the first tick beyond maxTicks
-	partial := false
+	countIsLowerBound := false
 	start := time.Now()
 
 	for tick := due.NextTick(rule, from-1); tick != 0 && tick < to; tick = due.NextTick(rule, tick) {
@@ -163,8 +163,9 @@ func ticksBetween(ctx context.Context, rule *cron.Rule, from, to job.Time, maxTi
 			return nil, rest.WithStatus(http.StatusUnprocessableEntity, cause)
 		}
 
-		partial = timedOut || found == maxTicksCountedForError
-		if partial {
+		// Once the range is known to have too many ticks, the loop goes on only to count them for the error message.
+		countIsLowerBound = timedOut || found == maxTicksCountedForError
+		if countIsLowerBound {
 			break
 		}
 		switch {
@@ -180,7 +181,7 @@ func ticksBetween(ctx context.Context, rule *cron.Rule, from, to job.Time, maxTi
 	}
 
 	count := strconv.Itoa(found)
-	if partial {
+	if countIsLowerBound {
 		count = "more than " + count
 	}
 	cause := job.Errorf(job.Invalid, "too_many_ticks",

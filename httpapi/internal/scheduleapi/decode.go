@@ -72,7 +72,7 @@ func decodeScheduleWithExtraFields(raw []byte, extra rest.Fields) (*model.Schedu
 	})
 	d.Object(rest.FieldPath{}, raw, slices.Concat(fields, extra, rest.ReadOnlyFields(readOnlyScheduleFields()...)))
 
-	isObject := len(d.FieldErrors) == 0 || d.FieldErrors[0].Pointer != ""
+	isObject := len(d.FieldErrors) == 0 || d.FieldErrors[0].Pointer != "" // an error without a pointer is about the whole body
 	if isObject && !hasTemplate && spec.Workflow == "" {
 		d.AddErrorf("missing_field", rest.FieldAt("", "template"),
 			"is required; specify the job that each tick creates, such as {\"type\":\"report\"}")
@@ -94,8 +94,9 @@ func decodeScheduleWithExtraFields(raw []byte, extra rest.Fields) (*model.Schedu
 	return spec, d.Err()
 }
 
-// checkScheduleTimes compiles the schedule's cron rule and adds any errors to d. A translation from
-// another scheduler's syntax takes the place of the expression's syntax errors.
+// checkScheduleTimes compiles the schedule's cron rule and adds any errors to d. If an expression was written
+// for another scheduler, the error from checkDialect is more helpful than the syntax error. It is added first,
+// so addNewFieldErrors skips the syntax error for that expression.
 func checkScheduleTimes(d *rest.Decoder, s *model.ScheduleSpec) {
 	if _, err := compileCronRule(&model.Schedule{ScheduleSpec: *s}); err != nil {
 		addNewFieldErrors(d, checkDialect(s, nil))

@@ -102,7 +102,9 @@ func (h *Handler) changeWindow(x *rest.Exchange, cmd command.PauseSchedules) (*a
 
 	m.Names = result.Schedules
 	res, err := h.ProposeChecked(x, 0, &m.PauseSchedules, rejection)
-	if res.Replayed && !m.Paused { // the window has ended, so the plan may be for another one
+	// If a request to resume is replayed, its window has already ended. The plan above may then describe
+	// another window, so report only the recorded count.
+	if res.Replayed && !m.Paused {
 		result = &api.MaintenanceResult{Schedules: []string{}}
 	}
 	result.Changed = res.AffectedCount
@@ -211,10 +213,11 @@ func (h *Handler) maintenanceTargets(x *rest.Exchange, m *maintenance) (rows []*
 
 func (m *maintenance) hasSameFilter(p model.SchedulePause) bool { return p.FilterHash == m.FilterHash }
 
-// chooseWindow returns the window to end if the request names none, or "".
+// chooseWindow returns the window to end if the request names none, or "" if there is none to end. The candidates
+// are the windows that were started with the request's filter, or else all windows of the selected schedules.
 //
-// A window that another one has overlapped must be identified by its filter. Otherwise, a request that is
-// meant for the later window, but arrives after its end, would resume schedules that were already paused.
+// If a later window has overlapped a window, the earlier one can be chosen only by its filter. Otherwise, a request
+// that is meant for the later window, but arrives after that has ended, would end the earlier one by mistake.
 func (m *maintenance) chooseWindow(rows []*model.Schedule) (string, error) {
 	var pauses []model.SchedulePause
 	for _, row := range rows {

@@ -59,6 +59,7 @@ func (h *Handler) patchSchedule(x *rest.Exchange, body rest.Body[api.ScheduleDef
 func rejectUnknownPatchFields(patch []byte) error {
 	var d rest.Decoder
 	writable := writableScheduleFields()
+	// ForEachFieldIndex records unknown fields itself, so checkNames has nothing to do for the known ones.
 	checkNames := func(p rest.FieldPath, object []byte, names []string) {
 		d.ForEachFieldIndex(p, object, names, func(int, []byte) {})
 	}

@@ -167,6 +167,7 @@ func (h *Handler) listTicks(x *rest.Exchange) (*api.TickList, error) {
 	if _, err := h.Machine.Schedule(x.Key()); err != nil {
 		return nil, err
 	}
+	// Read one entry more than the limit, to find out whether there is a next page.
 	ticks, err := h.Machine.Query().Ticks(x.Context(), x.Key(), int64(page.AfterID), page.Limit+1)
 	if err != nil {
 		return nil, err

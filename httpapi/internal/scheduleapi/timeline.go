@@ -51,7 +51,7 @@ func (h *Handler) getTimeline(x *rest.Exchange) (*api.ScheduleTimeline, error) {
 	var rows []*model.Schedule
 	for row := range h.matchingSchedules(x, &filter, h.newFailingTest(x), page.After) {
 		rows = append(rows, row)
-		if len(rows) > limit {
+		if len(rows) > limit { // the extra row shows that there is a next page
 			break
 		}
 	}
@@ -122,7 +122,7 @@ func timelineRow(timeline *api.ScheduleTimeline, schedule *model.Schedule, ticks
 		rule:     rule,
 		deadline: time.Now().Add(timelineTimeout),
 	}
-	if n := len(ticks); n > 0 && ticks[n-1].Seq > 1 {
+	if n := len(ticks); n > 0 && ticks[n-1].Seq > 1 { // the history no longer has its oldest entries
 		builder.incompleteBefore = ticks[n-1].At
 	}
 	for _, tick := range slices.Backward(ticks) {
@@ -168,6 +168,7 @@ func (b *rowBuilder) plannedBetween(after, before job.Time) (times []job.Time) {
 		}
 		times = append(times, t)
 
+		// If the last maxComputedTicks times all fall into this slot, skip the rest of the slot.
 		slotStart := record.StartOfStep(t, timelineStep)
 		isSlotFull := len(times) >= maxComputedTicks && times[len(times)-maxComputedTicks] >= slotStart
 		if isSlotFull {
@@ -177,8 +178,10 @@ func (b *rowBuilder) plannedBetween(after, before job.Time) (times []job.Time) {
 	return times
 }
 
+// addTick counts an entry of the tick history. An entry that started work counts in one slot. Any other
+// entry can cover a range of ticks, and each of them counts in the slot of its planned time.
 func (b *rowBuilder) addTick(tick *model.Tick) {
-	if id := max(tick.Job, tick.Run); id != 0 {
+	if id := max(tick.Job, tick.Run); id != 0 { // an entry has a job or a run, never both
 		slot := b.slot(tick.Planned)
 		if tick.Action == job.TickBackfilled {
 			slot = b.slot(tick.At)
@@ -207,7 +210,7 @@ func (b *rowBuilder) addTick(tick *model.Tick) {
 			slot.Paused++
 		case job.TickUnknown:
 			slot.Unknown++
-		default: // a queued tick gets a second entry
+		default: // a queued tick is counted through the second entry that it gets when it fires
 		}
 	}
 }
@@ -216,7 +219,7 @@ func (b *rowBuilder) addTick(tick *model.Tick) {
 // paused, or if its agent is offline.
 func (b *rowBuilder) addUnrecordedTicks() {
 	schedule := b.schedule
-	b.slot(schedule.Queued).Planned++
+	b.slot(schedule.Queued).Planned++ // if no tick is queued, the time is zero and the slot is discarded
 	for _, planned := range b.plannedBetween(schedule.TickCursor, b.timeline.Until) {
 		slot := b.slot(planned)
 		switch {
@@ -230,8 +233,9 @@ func (b *rowBuilder) addUnrecordedTicks() {
 	}
 }
 
-// addResults counts the schedule's recent results. If those do not reach back far enough, it uses the
-// statistics instead, which lack rejected ticks.
+// addResults counts the results of the schedule's jobs or runs. The schedule keeps only its most recent
+// results. If those do not cover the timeline, addResults uses the statistics instead. The statistics do not
+// include rejected ticks, so those always come from the recent results.
 func (b *rowBuilder) addResults(stats *query.History) {
 	recent := b.schedule.OutcomesOrZero().Recent
 	truncated := len(recent) == job.MaxRecentResults && recent[len(recent)-1].FinishedAt >= b.timeline.Since
@@ -264,7 +268,7 @@ func (b *rowBuilder) addStatistics(stats *query.History) {
 
 	for n, point := range stats.Series[i].Points {
 		start := stats.Since.Add(job.Duration(n) * stats.Step)
-		if start.Add(stats.Step) > b.schedule.CreatedAt { // earlier points belong to a deleted schedule
+		if start.Add(stats.Step) > b.schedule.CreatedAt { // earlier points belong to a deleted schedule with the same name
 			slot := b.slot(start)
 			slot.Completed += point.Completed
 			slot.Failed += point.Failed + point.Expired
@@ -272,7 +276,8 @@ func (b *rowBuilder) addStatistics(stats *query.History) {
 	}
 }
 
-// linkResults makes each slot refer to its latest known result. A slot with failures refers to a failure or to nothing.
+// linkResults chooses the job or run to which each slot links: the one with the slot's latest known result. A slot
+// with failures must not link to a job that succeeded, so it has no link if none of its failures is still known.
 func (b *rowBuilder) linkResults() {
 	for i := range b.slots {
 		if slot := &b.slots[i]; slot.Failed > 0 {

@@ -173,8 +173,9 @@ func (h *Handler) agentWarnings(principal access.Principal, schedule *model.Sche
 
 // selectorWarnings warns if no connected agent matches the selector of the schedule's jobs.
 func (h *Handler) selectorWarnings(viewsAgents bool, schedule *model.Schedule) []string {
-	isPreview := schedule.Rev == 0
-	if schedule.Template.Requires == "" || isPreview && !viewsAgents { // a preview could probe the agents' labels
+	isPreview := schedule.Rev == 0 // the schedule has not been saved
+	// A client that may not view agents could discover their labels by previewing one selector after another.
+	if schedule.Template.Requires == "" || isPreview && !viewsAgents {
 		return nil
 	}
 	requires, err := h.selectors.Parse(schedule.Template.Requires)

@@ -65,6 +65,7 @@ func (h *Handler) putSchedule(x *rest.Exchange, body rest.Body[api.ScheduleDefin
 		return nil, err
 	}
 	return h.setSchedule(x, func(old *model.Schedule) (*model.ScheduleSpec, error) {
+		// A body that derives from a response shows the job type's defaults as if they were set; see decodeEdit.
 		wasRead := x.BodyWasFetched || x.Precondition.ExpectedRev != 0
 		if wasRead && old != nil {
 			return h.decodeEdit(x, old, body.RawJSON)
@@ -141,7 +142,7 @@ func NewSetScheduleCommand(name string, old *model.Schedule, spec *model.Schedul
 	if old == nil || !due.SameTickTimes(old.ScheduleSpec.Public(), spec.Public()) {
 		cmd.TickCursor = now
 		if old != nil {
-			cmd.TickCursor = max(now, old.TickCursor)
+			cmd.TickCursor = max(now, old.TickCursor) // never move the cursor back, or a tick could fire twice
 		}
 		cmd.NextTickAt = due.NextTick(rule, cmd.TickCursor)
 	}
