@@ -76,18 +76,23 @@ func DecodeJobPatch(d *rest.Decoder, p rest.FieldPath, raw []byte) (change job.J
 		return change
 	}
 
-	// Decoder.Object skips fields whose value is null, so those need a second pass.
+	decodeNullFields(d, p, raw, &change)
+	d.AddInvalid(p, model.ValidateJobEdit(&change))
+	return change
+}
+
+// decodeNullFields handles the fields of a job edit whose value is null, which Decoder.Object skips.
+func decodeNullFields(d *rest.Decoder, p rest.FieldPath, raw []byte, change *job.JobChange) {
 	for name, value := range jsonscan.Fields(jsonscan.Trim(raw)) {
-		switch {
-		case !rest.IsNull(value):
-		case name == "run_at" || name == "delay":
+		if !rest.IsNull(value) {
+			continue
+		}
+		if name == "run_at" || name == "delay" {
 			change.RunAt = runImmediatelyTime
-		default:
+		} else {
 			d.AddErrorf("invalid_value", rest.FieldAt(p.String(), name), "cannot be null; specify a value or omit the field")
 		}
 	}
-	d.AddInvalid(p, model.ValidateJobEdit(&change))
-	return change
 }
 
 func decodeNonEmptyString(d *rest.Decoder, p rest.FieldPath, value []byte) string {
@@ -110,12 +115,12 @@ func (h *Handler) patchJob(x *rest.Exchange, body rest.Body[api.JobPatch]) (*mod
 
 	// Validate the edit against the job's type before proposing it. A job's type never changes, so
 	// the check is still valid when the command is applied.
-	j, err := h.FindJob(x, x.ID)
-	if err == nil {
-		err = submission.AdmitEdit(h.Admitter.NewEditAdmitter(&change), j)
+	j, rejection := h.FindJob(x, x.ID)
+	if rejection == nil {
+		rejection = submission.AdmitEdit(h.Admitter.NewEditAdmitter(&change), j)
 	}
 	cmd := &command.EditJob{Job: x.ID, ExpectedRev: x.Precondition.ExpectedRev, Change: change}
-	if err := h.Commit(x, cmd, err); err != nil {
+	if err := h.Commit(x, cmd, rejection); err != nil {
 		return nil, err
 	}
 	return h.getJob(x)
@@ -123,8 +128,8 @@ func (h *Handler) patchJob(x *rest.Exchange, body rest.Body[api.JobPatch]) (*mod
 
 func (h *Handler) deleteJob(x *rest.Exchange) error {
 	// Check the job's namespace here, because the Delete command ignores namespaces.
-	_, err := h.FindJob(x, x.ID)
-	res, err := h.ProposeChecked(x, 0, &command.Delete{Jobs: []job.ID{x.ID}}, err)
+	_, rejection := h.FindJob(x, x.ID)
+	res, err := h.ProposeChecked(x, 0, &command.Delete{Jobs: []job.ID{x.ID}}, rejection)
 	if err != nil {
 		return err
 	}

@@ -337,11 +337,12 @@ func (e *Explainer) ExplainPending(j *model.Job, reasons []scheduler.WaitReason,
 
 	e.Warnings = pauseWarnings(reasons)
 	needsAgent, mayClear := e.addWaitReasons(j, reasons)
+	onlyNewAgentHelps := needsAgent && !mayClear
 
 	switch {
-	case needsAgent && !mayClear && j.PinnedVersion != "":
+	case onlyNewAgentHelps && j.PinnedVersion != "":
 		e.suggestVersion(j)
-	case needsAgent && !mayClear:
+	case onlyNewAgentHelps:
 		e.Stuck = true
 		if j.Requires == "" {
 			e.addNextStep("start an agent that handles job type %s and serves queue %s", j.Type, j.Queue)

@@ -71,7 +71,8 @@ func (h *Handler) retryJob(x *rest.Exchange, body rest.Body[api.JobRetryRequest]
 	if cmd.From != "" && cmd.Only != "" {
 		return nil, rest.InvalidField("invalid_value", "/only", "cannot be combined with from")
 	}
-	if cmd.From+cmd.Only != "" && cmd.UseRecorded {
+	namesStep := cmd.From != "" || cmd.Only != ""
+	if namesStep && cmd.UseRecorded {
 		return nil, rest.InvalidField("invalid_value", "/use_recorded", "cannot be combined with from or only")
 	}
 
@@ -117,19 +118,22 @@ func (h *Handler) getRetryPlan(x *rest.Exchange) (*api.RetryPlan, error) {
 func retriedJob(plan *retryplan.JobPlan) api.RetriedJob {
 	view := api.RetriedJob{ID: plan.Job.ID, Type: plan.Job.Type, Steps: []api.RetriedStep{}}
 	for _, planned := range slices.Concat(plan.Finished, plan.Unfinished) {
-		state := stepState(&planned.Step)
-		if planned.Step.Number == 0 { // the job ended before the step did
+		if planned.Fate == retryplan.Keep {
+			continue
+		}
+
+		step := &planned.Step
+		state := stepState(step)
+		if step.Number == 0 { // only a finished step has a number, so the job ended before this step did
 			state = stepCancelled
 		}
-		if planned.Fate != retryplan.Keep {
-			keepsChildren := planned.Fate == retryplan.Reopen && planned.Step.Children != nil && planned.Step.Children.Stored > 0
-			view.Steps = append(view.Steps, api.RetriedStep{
-				Name:          planned.Step.Name,
-				Kind:          planned.Step.Kind,
-				State:         state,
-				KeepsChildren: keepsChildren,
-			})
-		}
+		keepsChildren := planned.Fate == retryplan.Reopen && step.Children != nil && step.Children.Stored > 0
+		view.Steps = append(view.Steps, api.RetriedStep{
+			Name:          step.Name,
+			Kind:          step.Kind,
+			State:         state,
+			KeepsChildren: keepsChildren,
+		})
 	}
 
 	for _, step := range plan.Reactions {

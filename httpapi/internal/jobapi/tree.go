@@ -84,14 +84,17 @@ func (r *treeReader) addSteps(ctx context.Context, node *api.TreeNode, j *model.
 		}
 	}
 
-	slices.SortStableFunc(steps, func(a, b treeStep) int {
-		// An unfinished step has no number, and comes last among the steps that started at the same time.
-		byNumber := cmp.Or(a.Number, job.MaxSteps) - cmp.Or(b.Number, job.MaxSteps)
-		return cmp.Or(cmp.Compare(a.StartedAt, b.StartedAt), byNumber)
-	})
+	slices.SortStableFunc(steps, compareStarts)
 	for _, step := range steps {
 		r.add(node, step.TreeNode)
 	}
+}
+
+// compareStarts orders steps by the time at which they started.
+func compareStarts(a, b treeStep) int {
+	// An unfinished step has no number, and comes last among the steps that started at the same time.
+	byNumber := cmp.Or(a.Number, job.MaxSteps) - cmp.Or(b.Number, job.MaxSteps)
+	return cmp.Or(cmp.Compare(a.StartedAt, b.StartedAt), byNumber)
 }
 
 // latestSteps returns the last finished steps, newest first. It reads one at a time, because results can be large.
@@ -118,7 +121,8 @@ func (r *treeReader) addChildren(ctx context.Context, parent job.ID, step treeSt
 		if j := r.visibleJob(ctx, &child); j != nil {
 			node := jobNode(j, r.now)
 			r.add(step.TreeNode, node)
-			if len(step.Nodes) == 1 || step.children.Count <= maxExpandedChildren {
+			isFirstChild := len(step.Nodes) == 1
+			if isFirstChild || step.children.Count <= maxExpandedChildren {
 				r.addSteps(ctx, node, j, descendantLimits)
 			}
 		} else if r.mayViewRecord(&child) {

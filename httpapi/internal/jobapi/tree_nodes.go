@@ -81,10 +81,8 @@ type treeStep struct {
 
 // rank is 0 if the step is a failed branch of j, and 1 otherwise. A completed job has handled its failures.
 func (s treeStep) rank(j *model.Job) int {
-	if s.children == nil || s.State == stepCompleted || j.State == job.Completed {
-		return 1
-	}
-	if s.State == stepFailed || s.children.Failed > 0 {
+	isUnresolved := s.children != nil && s.State != stepCompleted && j.State != job.Completed
+	if isUnresolved && (s.State == stepFailed || s.children.Failed > 0) {
 		return 0
 	}
 	return 1
@@ -172,7 +170,7 @@ func childrenDetail(step *job.Step) string {
 func openSteps(j *model.Job) (steps []treeStep) {
 	for i := range j.Steps.ChildSteps {
 		open := &j.Steps.ChildSteps[i]
-		step := finishedStep(new(open.AsStep()))
+		step := finishedStep(new(open.AsStep())) // build the node as for a finished step, then correct its state
 		step.State = string(open.State)
 		if open.State == job.ChildStepWaiting && (open.Blocked != "" || len(open.Waits) > 0) {
 			step.Detail = model.DescribeChildWait(open)

@@ -84,12 +84,7 @@ func (h *Handler) readDeadLetterRequest(x *rest.Exchange, action job.BulkAction)
 			if payloadSize <= job.MaxPayloadBytes { // a larger payload is rejected with a 413 after decoding
 				request.change.Payload = append(job.JSON(nil), value...)
 			}
-
-			// Validate the payload as part of a job. The job's other fields are valid placeholders, so any error is about the payload.
-			check := model.Spec{Type: "x", Queue: "x", MaxAttempts: 1, Payload: request.change.Payload}
-			for _, e := range model.ValidateSpec(&check) {
-				d.AddErrorf("invalid_value", rest.FieldAt(e.Pointer, ""), "%s", e.Detail)
-			}
+			checkPayload(d, request.change.Payload)
 		})
 		fields = append(fields, payloadField, rest.NameField("queue", &request.change.Queue))
 	}
@@ -108,6 +103,15 @@ func (h *Handler) readDeadLetterRequest(x *rest.Exchange, action job.BulkAction)
 		return nil, rest.InvalidField("invalid_value", "/filter/state", "must be failed or timed_out, which are the only dead-letter states")
 	}
 	return request, nil
+}
+
+// checkPayload records the problems with a new payload. It validates the payload as part of a job whose
+// other fields are valid placeholders, so any error is about the payload.
+func checkPayload(d *rest.Decoder, payload job.JSON) {
+	spec := model.Spec{Type: "x", Queue: "x", MaxAttempts: 1, Payload: payload}
+	for _, e := range model.ValidateSpec(&spec) {
+		d.AddErrorf("invalid_value", rest.FieldAt(e.Pointer, ""), "%s", e.Detail)
+	}
 }
 
 func (h *Handler) retryDeadLetters(x *rest.Exchange) error {
@@ -177,13 +181,14 @@ func (h *Handler) serveDeadLetterAction(x *rest.Exchange, action job.BulkAction)
 		return err
 	}
 
-	inline := !cmd.TotalIsLowerBound && cmd.MatchedJobCount <= MaxInlineDeadLetters
 	first, resent, err := h.RecordedResult(x, 0)
 	if err != nil {
 		return err
 	}
+	inline := !cmd.TotalIsLowerBound && cmd.MatchedJobCount <= MaxInlineDeadLetters
 	if resent {
-		inline = first.Job == 0 // repeat the original request's choice; only an operation's result has an ID
+		// The first try has changed the count, so repeat its choice. Its result has an ID only if it started an operation.
+		inline = first.Job == 0
 	}
 	if inline {
 		return h.updateDeadLetters(x, request)
@@ -212,8 +217,9 @@ func (h *Handler) proposeChunks(x *rest.Exchange, request *deadLetterRequest, id
 ) error {
 	for part := uint32(0); ; part++ {
 		chunk := ids[:min(len(ids), MaxDeadLettersPerCommand)]
-		chunk = chunk[:h.Machine.JobsFittingInCommand(chunk, len(request.change.Payload), rest.MaxPageBytes)]
-		if len(chunk) == 0 && x.Request.Header.Get(rest.RequestIDHeader) == "" {
+		fitting := h.Machine.JobsFittingInCommand(chunk, len(request.change.Payload), rest.MaxPageBytes)
+		chunk = chunk[:fitting]
+		if len(chunk) == 0 && x.Request.Header.Get(rest.RequestIDHeader) == "" { // without an ID, there is nothing to record
 			return rejection
 		}
 

@@ -83,7 +83,7 @@ func (h *Handler) streamJob(x *rest.Exchange) error {
 	s := &jobStream{dropOutputWhenSlow: x.Query.Boolean("drop_if_slow", false)}
 	s.logTailer = logTailer{h: h, jobID: x.ID, currentAttempt: int(x.Query.Integer("attempt", 0, 1, 1<<30)), sink: s}
 	s.choseAttempt = s.currentAttempt != 0
-	resume, err := h.resumePosition(x, "1.42.4096")
+	resume, err := h.resumePosition(x, "1.42.4096") // an example of the format that lastEventID writes
 	if err != nil {
 		return err
 	}
@@ -103,7 +103,8 @@ func (h *Handler) streamJob(x *rest.Exchange) error {
 
 	s.liveLogSubscriber = h.Hub.SubscribeLog(x.ID)
 	defer s.liveLogSubscriber.Close()
-	s.jobWatcher = h.NewWatcher(x.ID, false)
+	const terminalOnly = false
+	s.jobWatcher = h.NewWatcher(x.ID, terminalOnly)
 	defer s.jobWatcher.Close()
 
 	return h.FollowJob(x, format, func(ctx context.Context, stream *rest.Stream) error {
@@ -162,8 +163,8 @@ func (s *jobStream) run(ctx context.Context) error {
 		if err := s.seekStoredAttempt(j); err != nil {
 			return err
 		}
-		// streamAttempt sets onlyAttempt, so this holds until the current attempt has been streamed.
-		if s.onlyAttempt < s.currentAttempt {
+		isAttemptStreamed := s.onlyAttempt >= s.currentAttempt // streamAttempt sets onlyAttempt to the attempt that it streams
+		if !isAttemptStreamed {
 			if err := s.streamAttempt(ctx, j); err != nil || ctx.Err() != nil {
 				return errors.Join(err, s.stream.Flush())
 			}
@@ -424,17 +425,21 @@ func (h *Handler) fetchOutput(
 		}
 
 		err = h.fetchOutputFromNode(ctx, recordedCtx, attempt.Node, &opts, chunks)
-		switch {
-		case err == nil:
+		if err == nil {
 			return
-		case !opts.AttemptEnded:
-			opts.AttemptEnded = !ctxutil.Sleep(recordedCtx, outputRetryInterval)
-		case retries == maxOutputRetries, job.KindOf(err) != job.Overloaded:
-			return
-		default:
-			retries++
-			ctxutil.Sleep(ctx, outputRetryInterval)
 		}
+
+		if !opts.AttemptEnded {
+			// recordedCtx is cancelled when the attempt finishes, which cuts the sleep short.
+			opts.AttemptEnded = !ctxutil.Sleep(recordedCtx, outputRetryInterval)
+			continue
+		}
+
+		if retries == maxOutputRetries || job.KindOf(err) != job.Overloaded {
+			return
+		}
+		retries++
+		ctxutil.Sleep(ctx, outputRetryInterval)
 	}
 }
 

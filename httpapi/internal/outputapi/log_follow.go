@@ -61,7 +61,8 @@ func (h *Handler) followLog(x *rest.Exchange, format string, req logRequest) err
 	// logged between the two steps could be missed.
 	live := h.Hub.SubscribeLog(req.jobID)
 	defer live.Close()
-	watch := h.NewWatcher(req.jobID, false)
+	const terminalOnly = false
+	watch := h.NewWatcher(req.jobID, terminalOnly)
 	defer watch.Close()
 
 	return h.FollowJob(x, format, func(ctx context.Context, stream *rest.Stream) error {
@@ -77,10 +78,11 @@ func (h *Handler) followLog(x *rest.Exchange, format string, req logRequest) err
 			tailer.onlyAttempt = req.attempt
 		}
 
-		if err := tailer.run(ctx, stream, live.C, watch.WakeCh); !errors.Is(err, job.ErrJobNotFound) {
-			return err
+		err := tailer.run(ctx, stream, live.C, watch.WakeCh)
+		if errors.Is(err, job.ErrJobNotFound) {
+			return nil // the job was deleted, which ends its log
 		}
-		return nil
+		return err
 	})
 }
 
@@ -238,7 +240,13 @@ func (t *logTailer) sendContiguousLines() error {
 		handled++
 	}
 
-	// Remove the handled lines, and then as many more as it takes to fit the limit.
+	t.trimBufferedLines(handled)
+	return nil
+}
+
+// trimBufferedLines removes the first handled lines from outOfOrderLines, and then as many more as it
+// takes to fit maxOutOfOrderBytes.
+func (t *logTailer) trimBufferedLines(handled int) {
 	removed := 0
 	for _, line := range t.outOfOrderLines {
 		if removed >= handled && t.outOfOrderBytes <= maxOutOfOrderBytes {
@@ -248,7 +256,6 @@ func (t *logTailer) sendContiguousLines() error {
 		removed++
 	}
 	t.outOfOrderLines = slices.Delete(t.outOfOrderLines, 0, removed)
-	return nil
 }
 
 // logLineMemoryBytes estimates the memory that a line uses.

@@ -222,9 +222,10 @@ func (h *Handler) readLogPage(ctx context.Context, j *model.Job, req logRequest,
 		return nil, err
 	}
 
-	count := 0
-	for size := 0; count < min(len(rows), req.maxLines) && size <= maxBytes; count++ {
+	var count, size int
+	for count < min(len(rows), req.maxLines) && size <= maxBytes {
 		size += rest.EstimateJSONStringSize(rows[count].Text)
+		count++
 	}
 	if count < len(rows) {
 		rows = rows[:count]
@@ -262,9 +263,10 @@ func (h *Handler) resumePosition(x *rest.Exchange, example string) (numbers []in
 		return nil, err
 	}
 
+	hasAllParts := strings.Count(text, ".") == strings.Count(example, ".")
 	for part := range strings.SplitSeq(text, ".") {
 		n, err := strconv.ParseInt(part, 10, 64)
-		if err != nil || n < 0 || strings.Count(text, ".") != strings.Count(example, ".") {
+		if err != nil || n < 0 || !hasAllParts {
 			return nil, rest.InvalidHeader("Last-Event-ID", "must be an event ID from this stream, such as "+example)
 		}
 		numbers = append(numbers, n)

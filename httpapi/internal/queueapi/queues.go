@@ -128,24 +128,33 @@ func queueView(info *record.QueueInfo, limits []*model.Limit) api.Queue {
 		Counts:       stateCountsToMap(info.CountsByState),
 	}
 
-	// The queue's own key takes precedence over patterns, and a longer pattern over a shorter one.
-	_, key := model.QueueLimitKey(info.Key()).Split()
+	if limit := limitOfQueue(info.Key(), limits); limit != nil {
+		queue.Limit = &api.QueueLimit{
+			Key:         limit.Key,
+			Concurrency: limit.Concurrency,
+			Rate:        limit.Rate,
+			Weight:      limit.Weight,
+		}
+	}
+	return queue
+}
+
+// limitOfQueue returns the limit that applies to a queue, or nil. The queue's own key takes precedence over
+// patterns, and a longer pattern over a shorter one.
+func limitOfQueue(queue model.Key, limits []*model.Limit) (best *model.Limit) {
+	_, key := model.QueueLimitKey(queue).Split()
 	for _, limit := range limits {
 		if !limit.Matches(key) {
 			continue
 		}
-		best := queue.Limit
-		takesPrecedence := best == nil || limit.Key == key || best.Key != key && len(limit.Key) > len(best.Key)
-		if takesPrecedence {
-			queue.Limit = &api.QueueLimit{
-				Key:         limit.Key,
-				Concurrency: limit.Concurrency,
-				Rate:        limit.Rate,
-				Weight:      limit.Weight,
-			}
+		if limit.Key == key {
+			return limit
+		}
+		if best == nil || len(limit.Key) > len(best.Key) {
+			best = limit
 		}
 	}
-	return queue
+	return best
 }
 
 // queueLimits returns the limits that are declared for a namespace's queues.

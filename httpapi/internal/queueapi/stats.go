@@ -59,6 +59,7 @@ func (h *Handler) getStats(x *rest.Exchange) (*api.Stats, error) {
 	text := strings.ToLower(x.Query.NonEmptyString("text", rest.MaxSearchTextBytes))
 
 	var counts job.StateCounts
+	var totalByQueue, totalByType int64
 	var stats api.Stats
 	finder := &oldestPendingJobFinder{h: h, lookupsLeft: maxOldestJobLookups}
 	for _, info := range h.Machine.QueuesIncludingRemoved() {
@@ -70,7 +71,7 @@ func (h *Handler) getStats(x *rest.Exchange) (*api.Stats, error) {
 		}
 		for state, n := range info.CountsByState {
 			counts[state] += n
-			stats.Uncounted += n
+			totalByQueue += n
 		}
 		stats.OldestWaitingAt = earliestNonZeroTime(stats.OldestWaitingAt, finder.oldestReadyTimeInQueue(x.Context(), &info))
 	}
@@ -79,13 +80,12 @@ func (h *Handler) getStats(x *rest.Exchange) (*api.Stats, error) {
 	types := h.Machine.JobCountsByQueueAndType(x.Namespace)
 	for i := range types {
 		for _, n := range types[i].CountsByState {
-			stats.Uncounted -= n
+			totalByType += n
 		}
 	}
-	// Uncounted is the per-queue total of jobs minus the per-type total. The per-type counters were
-	// read later, so they may include newer jobs and make the difference negative. Report zero in
-	// that case.
-	stats.Uncounted = max(0, stats.Uncounted)
+	// The per-type counters were read after the per-queue counters, so they may include newer jobs and
+	// make the difference negative. Report zero in that case.
+	stats.Uncounted = max(0, totalByQueue-totalByType)
 
 	stats.Types, stats.OmittedTypeCount = h.typeStats(x.Context(), text, types, finder, &stats.QueueActivity)
 	return &stats, finder.firstErr

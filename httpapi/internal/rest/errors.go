@@ -192,7 +192,8 @@ func errUnsupportedEncoding(got string) *HTTPError {
 func ProblemFromError(err error) (*api.Problem, bool) {
 	cause, ok := errors.AsType[*job.Error](err)
 	if !ok {
-		if !errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, context.Canceled) {
+		isContextErr := errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled)
+		if !isContextErr {
 			return nil, false
 		}
 		cause = job.Errorf(job.Unavailable, "timeout", "the request timed out").
@@ -271,7 +272,9 @@ func (x *Exchange) WriteError(err error) {
 		return
 	}
 
-	if revoked := x.CheckNotRevoked(); revoked != nil && errors.Is(err, context.Canceled) && x.Request.Method == http.MethodGet {
+	// Revoking a token cancels the reads that are waiting with it. Report the revocation, not the cancellation.
+	isCancelledRead := errors.Is(err, context.Canceled) && x.Request.Method == http.MethodGet
+	if revoked := x.CheckNotRevoked(); revoked != nil && isCancelledRead {
 		err = revoked
 	}
 	if x.Committed {

@@ -155,13 +155,14 @@ func (x *Exchange) preconditionError(err error) error {
 
 	rev := x.Route.Revision(x)
 	isConflict := IsRevisionConflict(cause)
+	couldCreate := x.Route.HasParam("If-None-Match")
 	switch {
 	case isConflict && x.Precondition.MustNotExist:
 		cause = job.Errorf(job.Conflict, cause.Code, "%s already exists", x.Request.URL.Path).WithHint("omit If-None-Match to replace it")
 	case isConflict && rev == 0:
 		cause = job.Errorf(job.Conflict, cause.Code, "%s does not exist", x.Request.URL.Path).WithHint("omit If-Match to create it")
 	case isConflict: // keep the command's own message
-	case cause.Kind == job.NotFound && !x.Precondition.Holds(rev) && x.Route.HasParam("If-None-Match"):
+	case cause.Kind == job.NotFound && !x.Precondition.Holds(rev) && couldCreate:
 		cause = x.describeNotFound(cause).WithHint("omit If-Match to create it")
 	default:
 		return err

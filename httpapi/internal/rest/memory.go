@@ -126,8 +126,9 @@ func (x *Exchange) readWithReservation(buf *bytes.Buffer, src io.Reader, content
 		free := buf.AvailableBuffer()
 		n, err := src.Read(free[:cap(free)])
 		_, _ = buf.Write(free[:n])
+		rawAndDecodedBytes := 2 * int64(buf.Len())
 		switch {
-		case !x.TryReserveBodyMemory(2 * int64(buf.Len())): // the raw and the decoded body
+		case !x.TryReserveBodyMemory(rawAndDecodedBytes):
 			return buf, ErrNoMemory
 		case errors.Is(err, io.EOF):
 			return buf, nil

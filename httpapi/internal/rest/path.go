@@ -23,6 +23,8 @@ type collection struct {
 	notFound *job.Error
 }
 
+func (c collection) hasNumericIDs() bool { return c.checkName == nil }
+
 var collections = map[string]collection{
 	"agents":       {"an agent", job.ValidateName, job.ErrAgentNotFound},
 	"alerts":       {"an alert", job.ValidateName, nil},
@@ -93,7 +95,7 @@ func pathParamsOf(path string) (params []pathParam) {
 func (rt *Route) IsNumericID(name string) bool {
 	for _, p := range rt.pathParams {
 		if p.name == name {
-			return p.checkName == nil
+			return p.hasNumericIDs()
 		}
 	}
 	return false
@@ -103,7 +105,7 @@ func (rt *Route) IsNumericID(name string) bool {
 func (x *Exchange) ParsePath() error {
 	for _, param := range x.Route.pathParams {
 		text := x.Request.PathValue(param.name)
-		if param.checkName == nil {
+		if param.hasNumericIDs() {
 			id, err := strconv.ParseUint(text, 10, 63)
 			if err != nil || id == 0 {
 				return BadRequest("invalid_id", "%q is not %s ID; IDs are positive integers such as 42", textutil.Excerpt(text), param.noun)
@@ -149,9 +151,10 @@ func (x *Exchange) describeNotFound(e *job.Error) *job.Error {
 		if param.notFound != nil && e.Code == param.notFound.Code {
 			_, noun, _ := strings.Cut(param.noun, " ") // drop the article
 			e = new(*e)                                // copy the error, which may be a shared sentinel
-			e.Message = fmt.Sprintf("%s %q not found", noun, x.Name)
-			if param.checkName == nil {
+			if param.hasNumericIDs() {
 				e.Message = fmt.Sprintf("%s %d not found", noun, x.ID)
+			} else {
+				e.Message = fmt.Sprintf("%s %q not found", noun, x.Name)
 			}
 		}
 	}

@@ -60,7 +60,8 @@ func Put[Spec, View any](
 		}
 	}
 
-	if isLatest && x.Precondition.Holds(x.etagRevision) && SameJSON(sent.writable, current.writable) {
+	isUnchanged := isLatest && x.Precondition.Holds(x.etagRevision) && SameJSON(sent.writable, current.writable)
+	if isUnchanged {
 		x.hasETagRevision = true
 		return view, nil
 	}

@@ -235,15 +235,17 @@ func ParseEnumListParam[S any, P EnumPtrConstraint[S]](q *Query, name string) (l
 // Duration returns a duration between minimum and maximum, inclusive, or fallback if the parameter is absent.
 func (q *Query) Duration(name string, fallback, minimum, maximum time.Duration) time.Duration {
 	text, ok := q.String(name)
-	d, err := job.ParseDuration(text)
-	if err == nil && d.Duration() >= minimum && d.Duration() <= maximum {
-		return d.Duration()
+	if !ok {
+		return fallback
 	}
-	if ok {
+
+	d, err := job.ParseDuration(text)
+	if err != nil || d.Duration() < minimum || d.Duration() > maximum {
 		q.AddErrorf("invalid_value", name, "is %q; it must be a duration from %s to %s",
 			textutil.Excerpt(text), job.DurationOf(minimum), job.DurationOf(maximum))
+		return fallback
 	}
-	return fallback
+	return d.Duration()
 }
 
 // Choice returns a parameter that must be one of the given values, or "" if it is absent.

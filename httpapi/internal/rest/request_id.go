@@ -84,19 +84,25 @@ func (x *Exchange) storeRequestBodyDigest(body []byte) {
 
 	buf := getBufferFor(len(body) + len(body)/4)
 	defer PutBuffer(buf)
-	canonical := buf.AvailableBuffer()
-	media := x.Request.Header.Get("Content-Type")
-	if strings.Contains(media, "ndjson") || strings.Contains(media, "jsonl") {
-		for line := range bytes.Lines(body) {
-			line = jsonscan.Trim(line)
-			if len(line) > 0 {
-				canonical = append(jsonscan.AppendCanonical(canonical, line), '\n')
-			}
-		}
-	} else {
-		canonical = jsonscan.AppendCanonical(canonical, body)
-	}
+	canonical := appendCanonicalBody(buf.AvailableBuffer(), body, x.Request.Header.Get("Content-Type"))
 	x.requestBodyDigest = sha256.Sum256(canonical)
+}
+
+// appendCanonicalBody appends a form of body that does not depend on white space or the order of fields.
+// A body with one JSON value per line is converted line by line.
+func appendCanonicalBody(dst, body []byte, media string) []byte {
+	hasValuePerLine := strings.Contains(media, "ndjson") || strings.Contains(media, "jsonl")
+	if !hasValuePerLine {
+		return jsonscan.AppendCanonical(dst, body)
+	}
+
+	for line := range bytes.Lines(body) {
+		line = jsonscan.Trim(line)
+		if len(line) > 0 {
+			dst = append(jsonscan.AppendCanonical(dst, line), '\n')
+		}
+	}
+	return dst
 }
 
 // ReplaceBodyDigest sets the digest that stands for the body in RequestIDAndDigest. The cluster stores

@@ -80,11 +80,12 @@ func decodeSize(d *rest.Decoder, p rest.FieldPath, raw []byte) size {
 }
 
 func decodePositiveSize(d *rest.Decoder, p rest.FieldPath, raw []byte) size {
-	s := decodeSize(d, p, raw)
-	if s != "" && strings.Trim(string(s), "0.%") == "" {
+	parsed := decodeSize(d, p, raw)
+	isZero := parsed != "" && strings.Trim(string(parsed), "0.%") == "" // such as 0, 0% or 0.0%
+	if isZero {
 		d.AddErrorf("out_of_range", p, "must be greater than zero")
 	}
-	return s
+	return parsed
 }
 
 func choiceField(name string, to *string, choices ...string) rest.Field {

@@ -215,7 +215,8 @@ func (h *Handler) sendRunMessage(x *rest.Exchange, msg *model.RunMessage) (*api.
 		return nil, err
 	}
 	h.ReportAppliedIndex(x)
-	return h.runResponse(x, run, false)
+	const withGraph = false
+	return h.runResponse(x, run, withGraph)
 }
 
 // routeRunMessage validates msg against the state of the given run, and returns the ID of the run

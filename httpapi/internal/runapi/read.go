@@ -154,8 +154,9 @@ func (h *Handler) listRuns(x *rest.Exchange) (*api.RunList, error) {
 		}
 		brief := *row
 		brief.Steps = StepsWithoutOutputs(row.Steps)
-		views = append(views, visibleRun(x.Principal, &brief))
-		views[i].AwaitingApproval = h.awaitsApproval(x.Context(), row)
+		view := visibleRun(x.Principal, &brief)
+		view.AwaitingApproval = h.awaitsApproval(x.Context(), row)
+		views = append(views, view)
 	}
 
 	return &api.RunList{
@@ -193,7 +194,8 @@ func (h *Handler) awaitsApproval(ctx context.Context, run *model.Run) bool {
 		return false
 	}
 	waiting, err := h.Definitions.WaitingSteps(ctx, def, run)
-	return err == nil && slices.ContainsFunc(waiting, func(w api.WaitingStep) bool { return w.Request != "" })
+	isApproval := func(w api.WaitingStep) bool { return w.Request != "" }
+	return err == nil && slices.ContainsFunc(waiting, isApproval)
 }
 
 // StepsWithoutOutputs returns a copy of steps for use in list responses. The copy omits each step's

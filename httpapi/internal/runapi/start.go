@@ -226,7 +226,8 @@ func (h *Handler) StartedRun(x *rest.Exchange, res *command.Result, wait time.Du
 	}
 
 	x.Locate("/v1/runs/"+res.Job.String(), res.Existing)
-	return h.runResponse(x, run, false)
+	const withGraph = false
+	return h.runResponse(x, run, withGraph)
 }
 
 // InputError converts a *runs.RunInputError to validation errors for the input field of the object at p.

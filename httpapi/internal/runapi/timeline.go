@@ -162,7 +162,8 @@ func (t *timelineReader) addExecutions(ctx context.Context, run *model.Run, step
 	switch {
 	case step.Loop != nil:
 		last = t.addItems(ctx, run, step, nil, top)
-		if last != 0 && top.order != orderNumber {
+		isIncompleteRanking := last != 0 && top.order != orderNumber
+		if isIncompleteRanking {
 			t.addLaterFailures(ctx, run, step, last, top)
 		}
 	case step.Job != 0 || t.node(ctx, run, step.ID).Kind == "job":

@@ -196,26 +196,32 @@ func (h *Handler) readDelivery(
 		return nil, delivery, err
 	}
 
+	payload, err = webhookPayload(x.Request, hook, body)
+	return payload, delivery, err
+}
+
+// webhookPayload returns a copy of the JSON in the body of a webhook request.
+func webhookPayload(r *http.Request, hook *workflow.WebhookTrigger, body []byte) (job.JSON, error) {
 	accepted := []string{rest.MediaJSON}
 	// GitHub can send form data. Other schemes reject it, because any web page could post a form to an unsigned webhook.
 	if hook.Scheme == webhook.GitHub {
 		accepted = append(accepted, mediaForm)
 	}
-	media, err := rest.CheckContentType(x.Request, accepted...)
+	media, err := rest.CheckContentType(r, accepted...)
 	if err != nil {
-		return nil, delivery, err
+		return nil, err
 	}
 
 	if media == mediaForm {
 		body, err = webhook.JSONFromFormBody(body)
 		if err != nil {
-			return nil, delivery, rest.BadRequest("invalid_webhook", "%s", err)
+			return nil, rest.BadRequest("invalid_webhook", "%s", err)
 		}
 	}
 	if err := rest.CheckJSON("the body", body); err != nil {
-		return nil, delivery, err
+		return nil, err
 	}
-	return bytes.Clone(jsonscan.Trim(body)), delivery, nil
+	return bytes.Clone(jsonscan.Trim(body)), nil
 }
 
 // findWebhookTrigger finds the workflow that uses the named webhook. It returns the workflow's name

@@ -36,7 +36,8 @@ func (h *Handler) admitScheduleTarget(
 func (h *Handler) requireOnTarget(x *rest.Exchange, required access.Permission, spec *model.ScheduleSpec) error {
 	target := h.ScheduleTarget(x.Namespace, spec)
 	err := x.Require(required, target)
-	usesDefaultQueue := target.Queue != access.ScheduleTarget(x.Namespace, spec, nil).Queue
+	queueInSpec := access.ScheduleTarget(x.Namespace, spec, nil).Queue // without the job type's defaults
+	usesDefaultQueue := target.Queue != queueInSpec
 	if err != nil && usesDefaultQueue {
 		target.Queue = "" // do not name the queue, because the client may not be allowed to see the type's defaults
 		return x.Principal.DeniedFor(required, "the default queue of "+target.String())

@@ -60,7 +60,8 @@ func (h *Handler) backfillSchedule(x *rest.Exchange, body rest.Body[api.Backfill
 		return nil, err
 	}
 
-	times, err := ticksBetween(x.Context(), rule, req.from, req.to, h.maxBackfillTicks(row, trigger.RunSpec), backfillSearchTimeout)
+	maxTicks := h.maxBackfillTicks(row, trigger.RunSpec)
+	times, err := ticksBetween(x.Context(), rule, req.from, req.to, maxTicks, backfillSearchTimeout)
 	if err != nil {
 		return nil, err
 	}

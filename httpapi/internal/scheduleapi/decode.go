@@ -113,12 +113,12 @@ func addNewFieldErrors(d *rest.Decoder, err error) {
 
 	before := d.FieldErrors
 	for _, field := range httpErr.FieldErrors {
-		known := slices.ContainsFunc(before, func(old job.FieldError) bool {
+		overlaps := func(old job.FieldError) bool { // the same field, or one that contains the other
 			return old.Pointer == field.Pointer ||
 				strings.HasPrefix(old.Pointer, field.Pointer+"/") ||
 				strings.HasPrefix(field.Pointer, old.Pointer+"/")
-		})
-		if !known {
+		}
+		if !slices.ContainsFunc(before, overlaps) {
 			d.AddError(httpErr.Cause.Code, field)
 		}
 	}

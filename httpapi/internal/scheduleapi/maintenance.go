@@ -149,27 +149,34 @@ func (h *Handler) planMaintenance(x *rest.Exchange, m *maintenance, result *api.
 		return err
 	}
 
+	m.describe(rows, result)
+	if n := len(result.Schedules); n > job.MaxWindowSchedules {
+		return rest.BadRequest("out_of_range", "%d schedules match, but the limit is %d; use a narrower filter", n, job.MaxWindowSchedules)
+	}
+	return nil
+}
+
+// describe adds the window to result, with the schedules that enter or leave it, and any other pauses that they have.
+func (m *maintenance) describe(rows []*model.Schedule, result *api.MaintenanceResult) {
 	result.Window = m.Window
 	for _, row := range rows {
 		pauses := row.PausesAt(m.now)
 		var others []job.SchedulePause
+		isInWindow := false
 		for _, pause := range pauses {
-			if pause.Window == "" || pause.Window != m.Window {
+			if pause.Window != "" && pause.Window == m.Window {
+				isInWindow = true
+			} else {
 				others = append(others, *pause.Public())
 			}
 		}
-		if m.Paused || len(others) < len(pauses) {
+		if m.Paused || isInWindow {
 			result.Schedules = append(result.Schedules, row.Name)
 		}
 		if len(others) > 0 {
 			result.AlsoPaused = append(result.AlsoPaused, api.PausedSchedule{Name: row.Name, Pauses: others})
 		}
 	}
-
-	if n := len(result.Schedules); n > job.MaxWindowSchedules {
-		return rest.BadRequest("out_of_range", "%d schedules match, but the limit is %d; use a narrower filter", n, job.MaxWindowSchedules)
-	}
-	return nil
 }
 
 // checkNamedSchedules returns an error unless all of the schedules exist and the client may change them.
@@ -190,11 +197,13 @@ func (h *Handler) checkNamedSchedules(x *rest.Exchange, names []string) error {
 // that it may only view. For resuming, a filter also selects the schedules that it paused and no longer matches.
 func (h *Handler) maintenanceTargets(x *rest.Exchange, m *maintenance) (rows []*model.Schedule, denied []string) {
 	isFailing := h.newFailingTest(x)
-	for row := range h.matchingSchedules(x, new(scheduleFilter), isFailing, "") {
+	everySchedule := new(scheduleFilter)
+	for row := range h.matchingSchedules(x, everySchedule, isFailing, "") {
 		selected := h.matches(&m.filter, isFailing, row)
 		if !m.Paused {
+			isPausedMatch := selected && row.Paused
 			wasPausedByFilter := slices.ContainsFunc(row.PausesAt(m.now), m.hasSameFilter)
-			selected = selected && row.Paused || wasPausedByFilter
+			selected = isPausedMatch || wasPausedByFilter
 		}
 		if !selected {
 			continue
@@ -229,7 +238,8 @@ func (m *maintenance) chooseWindow(rows []*model.Schedule) (string, error) {
 	var chosen string
 	var overlapped bool
 	for _, pause := range pauses {
-		if pause.Window != "" && byFilter == m.hasSameFilter(pause) {
+		isCandidate := pause.Window != "" && (!byFilter || m.hasSameFilter(pause))
+		if isCandidate {
 			windows[pause.Window] = fmt.Sprintf("%s (%s)", pause.Window, cmp.Or(pause.Reason, "started "+pause.At.String()))
 			chosen = pause.Window
 			overlapped = overlapped || pause.Overlapped

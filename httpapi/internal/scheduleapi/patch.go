@@ -70,8 +70,10 @@ func rejectUnknownPatchFields(patch []byte) error {
 		}
 	}
 
-	d.ForEachFieldIndex(rest.FieldPath{}, patch, append(writable, readOnlyScheduleFields()...), func(i int, value []byte) {
-		if i >= len(writable) || value[0] != '{' {
+	known := append(writable, readOnlyScheduleFields()...)
+	d.ForEachFieldIndex(rest.FieldPath{}, patch, known, func(i int, value []byte) {
+		isReadOnly := i >= len(writable)
+		if isReadOnly || value[0] != '{' {
 			return // DecodeSchedule validates this field after the merge
 		}
 		switch writable[i] {
@@ -90,7 +92,9 @@ func applySchedulePatch(old *model.ScheduleSpec, patch []byte, replace []string)
 	if err := rest.AppendJSONLine(&encoded, old); err != nil {
 		return nil, err
 	}
-	current := job.JSON(encoded.Bytes()).MergePatch(submission.PatchRemovingInheritedFields(old.Template.OmittedFields))
+	// Remove the values that the template inherited from its job type, or decoding would make them explicit.
+	removeInherited := submission.PatchRemovingInheritedFields(old.Template.OmittedFields)
+	current := job.JSON(encoded.Bytes()).MergePatch(removeInherited)
 
 	merged := current.MergePatch(patch)
 	for _, path := range replaceableFields() {

@@ -181,17 +181,8 @@ func (b *rowBuilder) plannedBetween(after, before job.Time) (times []job.Time) {
 // addTick counts an entry of the tick history. An entry that started work counts in one slot. Any other
 // entry can cover a range of ticks, and each of them counts in the slot of its planned time.
 func (b *rowBuilder) addTick(tick *model.Tick) {
-	if id := max(tick.Job, tick.Run); id != 0 { // an entry has a job or a run, never both
-		slot := b.slot(tick.Planned)
-		if tick.Action == job.TickBackfilled {
-			slot = b.slot(tick.At)
-		}
-		slot.Started += int64(tick.Count)
-		slot.Job = tick.Job
-		slot.Run = tick.Run
-		if slices.Contains(b.schedule.OpenJobs, id) {
-			slot.Running++
-		}
+	if tick.Job != 0 || tick.Run != 0 {
+		b.addStartedTick(tick)
 		return
 	}
 
@@ -212,6 +203,21 @@ func (b *rowBuilder) addTick(tick *model.Tick) {
 			slot.Unknown++
 		default: // a queued tick is counted through the second entry that it gets when it fires
 		}
+	}
+}
+
+// addStartedTick counts an entry that started jobs or runs. A backfill counts at the time when it was made.
+func (b *rowBuilder) addStartedTick(tick *model.Tick) {
+	slot := b.slot(tick.Planned)
+	if tick.Action == job.TickBackfilled {
+		slot = b.slot(tick.At)
+	}
+
+	slot.Started += int64(tick.Count)
+	slot.Job = tick.Job
+	slot.Run = tick.Run
+	if slices.Contains(b.schedule.OpenJobs, max(tick.Job, tick.Run)) { // only one of the two is set
+		slot.Running++
 	}
 }
 

@@ -116,25 +116,32 @@ func (h *Handler) scheduleWarnings(
 	warnings = append(warnings, h.agentWarnings(principal, schedule)...)
 	warnings = append(warnings, h.outdatedJobWarnings(schedule)...)
 
+	problems := h.templateProblems(schedule, now)
+	if len(problems) > 0 {
+		rejection = problems[0]
+	}
+	return append(warnings, problems...), rejection
+}
+
+// templateProblems returns the reasons why the job that the next tick creates would be rejected.
+func (h *Handler) templateProblems(schedule *model.Schedule, now job.Time) (problems []string) {
 	admitter := h.Admitter
 	if len(schedule.Template.Payload) > maxRecheckedPayloadBytes {
 		admitter = admitter.WithoutBuiltinPayloads()
 	}
 	_, invalid := admitter.AdmitJob(access.Local(), schedule.Namespace, &schedule.Template, now)
 	if invalid == nil {
-		return warnings, ""
+		return nil
 	}
 
-	problem := "the schedule's job template is no longer valid: "
+	prefix := "the schedule's job template is no longer valid: "
 	if invalid.Code == admission.CodeInvalidPayload && h.Admitter.HasSchema(schedule.Namespace, schedule.Template.Type) {
-		problem = "the payload no longer matches the schema of job type " + schedule.Template.Type + ": "
+		prefix = "the payload no longer matches the schema of job type " + schedule.Template.Type + ": "
 	}
 	for _, field := range invalid.Fields {
-		warning := problem + rest.FormatFieldError(field)
-		warnings = append(warnings, warning)
-		rejection = cmp.Or(rejection, warning)
+		problems = append(problems, prefix+rest.FormatFieldError(field))
 	}
-	return warnings, rejection
+	return problems
 }
 
 // outdatedJobWarnings warns if ticks are blocked by a job that still waits for the agents that the

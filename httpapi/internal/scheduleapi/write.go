@@ -125,7 +125,8 @@ func (h *Handler) admitSchedule(
 // new or its timing has changed, the command sets the next tick to the first planned time after
 // now.
 func NewSetScheduleCommand(name string, old *model.Schedule, spec *model.ScheduleSpec, now job.Time) (*command.SetSchedule, error) {
-	cmd := &command.SetSchedule{Name: name, Spec: *spec, IntervalAnchor: now - now%job.Time(job.Second)}
+	startOfSecond := now - now%job.Time(job.Second)
+	cmd := &command.SetSchedule{Name: name, Spec: *spec, IntervalAnchor: startOfSecond}
 	if old != nil {
 		cmd.ExpectedRev = old.Rev
 		cmd.IntervalAnchor = old.IntervalAnchor
