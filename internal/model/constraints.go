@@ -62,12 +62,16 @@ func (s *Spec) HasLimitKeys() bool { return len(s.Concurrency)+len(s.Rate) > 0 |
 
 // ConstraintKey returns the encoded constraints under which the job is dispatched.
 //
-// The policies job.DropWhenFull and job.KeepNewest never cancel a running job, so they must not
-// cancel a job that has already run. For such a job, they are replaced with job.QueueWhenFull. A rate
-// limit's policy is also replaced after a revoked attempt, which may have used up the limit itself.
+// The result normally equals the submission's key, but a full limit must not cancel a job that has made a
+// start. The limits' WhenFull policies are therefore replaced with job.QueueWhenFull in three cases:
+//   - The job has run. The concurrency policies job.DropWhenFull and job.KeepNewest never cancel a running
+//     job, so they must not cancel one between its attempts either.
+//   - The job has finished any attempt, even a revoked one. That attempt may itself have used up a rate
+//     limit, so every rate policy is replaced.
+//   - The job is cleaning up. It has already been cancelled, so it waits under every policy.
 //
-// Only finished attempts count, so that a dispatch does not change the job's key, unless it pins a job
-// that already has saved progress. A job that is cleaning up has already been cancelled, so it always waits.
+// An attempt in progress does not count. A dispatch therefore does not change the job's key, unless it
+// pins a job that already has saved progress.
 func (j *Job) ConstraintKey() ConstraintKey {
 	endedAfterRunning := func(a job.Attempt) bool { return a.Outcome != 0 && a.Outcome != job.OutcomeRevoked }
 	hasRun := j.AttemptsDropped > 0 || j.HasSavedProgress() || slices.ContainsFunc(j.Attempts, endedAfterRunning)

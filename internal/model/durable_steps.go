@@ -67,7 +67,8 @@ func UnfinishedSteps(s *job.Steps) (steps []job.Step) {
 	return steps
 }
 
-// DeliveredCancellation reports whether a finished step failed because its own job was cancelled.
+// DeliveredCancellation reports whether a finished step failed because its own job was cancelled. If the
+// step names a child, the error came from that child instead.
 func DeliveredCancellation(s *job.Step) bool {
 	isCancellation := s.Error != nil && s.Error.Kind == job.JobCancelledKind
 	return isCancellation && (s.Children == nil || s.Children.Child == 0)
@@ -113,6 +114,7 @@ func SummarizeSteps(steps *job.Steps) *job.Steps {
 		summary.ChildSteps = append(summary.ChildSteps, short)
 	}
 
+	// Keep the latest finished steps that fit. They are collected newest first, and reversed afterward.
 	size := stepSummarySize(summary)
 	for _, step := range slices.Backward(steps.Done) {
 		step.Result = nil

@@ -41,31 +41,32 @@ func firstLineWithCause(message string) string {
 	return heading + " " + cause
 }
 
-// maskToken writes the normalized form of message's first token to b, and returns the number of bytes that it
-// consumed.
-func maskToken(b *strings.Builder, message string) int {
+// maskToken writes the normalized form of message's first token to masked, and returns the number of bytes
+// that it consumed. masked must hold the normalized text before the token, because that text tells a
+// status code from other numbers.
+func maskToken(masked *strings.Builder, message string) int {
 	if n := variableLength(message); n > 0 {
-		b.WriteByte('#')
+		masked.WriteByte('#')
 		return n
 	}
 	if name := temporaryName.FindString(message); name != "" {
-		b.WriteString("/tmp#")
+		masked.WriteString("/tmp#")
 		return len(name)
 	}
 
 	rest := strings.TrimLeftFunc(message, isWordRune)
 	word := strings.TrimSuffix(message, rest)
 	if word == "" {
-		return maskNonWord(b, message)
+		return maskNonWord(masked, message)
 	}
 
-	if isStatusCode(b.String(), word, rest) {
-		b.WriteString(word)
+	if isStatusCode(masked.String(), word, rest) {
+		masked.WriteString(word)
 	} else {
-		maskWord(b, word)
+		maskWord(masked, word)
 	}
 	if strings.HasPrefix(rest, "'") { // an apostrophe, as in "can't", does not start a quoted string
-		b.WriteByte('\'')
+		masked.WriteByte('\'')
 		return len(word) + 1
 	}
 	return len(word)
@@ -101,11 +102,11 @@ func isWordRune(r rune) bool {
 	return unicode.In(r, unicode.Letter, unicode.Digit) || r == '-' || r == '_'
 }
 
-// maskWord writes word to b. A word that contains an ID is replaced by #. In any other word, each
+// maskWord writes word to masked. A word that contains an ID is replaced by #. In any other word, each
 // run of digits is, so "port8080" becomes "port#".
-func maskWord(b *strings.Builder, word string) {
+func maskWord(masked *strings.Builder, word string) {
 	if containsID(word) {
-		b.WriteByte('#')
+		masked.WriteByte('#')
 		return
 	}
 
@@ -113,27 +114,27 @@ func maskWord(b *strings.Builder, word string) {
 	for _, r := range word {
 		switch {
 		case !unicode.IsDigit(r):
-			b.WriteRune(r)
+			masked.WriteRune(r)
 		case !inNumber:
-			b.WriteByte('#')
+			masked.WriteByte('#')
 		}
 		inNumber = unicode.IsDigit(r)
 	}
 }
 
-// maskNonWord writes the start of message to b and returns the number of bytes that it consumed. If
+// maskNonWord writes the start of message to masked and returns the number of bytes that it consumed. If
 // message starts with a quoted string such as "abc", maskNonWord consumes that string and writes
 // "#". A run of spaces becomes one space. Any other character is copied unchanged.
-func maskNonWord(b *strings.Builder, message string) int {
+func maskNonWord(masked *strings.Builder, message string) int {
 	r, size := utf8.DecodeRuneInString(message)
 	if r == '"' || r == '\'' || r == '`' {
 		if end := strings.IndexRune(message[size:], r); end > 0 {
-			b.WriteString(string(r) + "#" + string(r))
+			masked.WriteString(string(r) + "#" + string(r))
 			return size + end + size
 		}
 	}
 
-	b.WriteString(message[:size])
+	masked.WriteString(message[:size])
 	if r == ' ' {
 		return len(message) - len(strings.TrimLeft(message, " "))
 	}

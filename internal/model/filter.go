@@ -46,7 +46,7 @@ type JobFilter struct {
 // MetadataParamPrefix is the prefix of the query parameters that filter by metadata.
 const MetadataParamPrefix = "meta."
 
-// filterField pairs a query parameter with a pointer to the Filter field that it sets. The pointer
+// filterField pairs a query parameter with a pointer to the JobFilter field that it sets. The pointer
 // is a *[]job.State, *[]job.ID, *[]string, *string, *bool or *job.Time.
 type filterField struct {
 	name         string
@@ -242,6 +242,7 @@ func (j *Job) Retrying() bool {
 		return false
 	}
 
+	// A job that is suspended in a durable step is retrying only if it waits to repeat a step that failed.
 	if j.Steps.IsSuspended() {
 		return slices.ContainsFunc(j.Steps.Waits, func(w job.StepWait) bool {
 			return w.Retry != nil && w.Retry.Failures > 0
@@ -251,6 +252,7 @@ func (j *Job) Retrying() bool {
 	if j.Failures+j.Lost == 0 {
 		return false
 	}
+	// A later attempt may have snoozed or suspended the job, so the latest one that was not revoked decides.
 	for i := range slices.Backward(j.Attempts) {
 		if outcome := j.Attempts[i].Outcome; outcome != job.OutcomeRevoked {
 			return !outcome.Postpones()

@@ -512,9 +512,9 @@ func (j *Job) RunTimeBefore(i int) job.Duration {
 		case att.Outcome.Postpones():
 			total += attemptDuration(att)
 		case att.Outcome == job.OutcomeLost, att.Outcome == job.OutcomeRevoked:
-			// It is unknown how long the handler ran.
+			// It is unknown how long the handler ran, so the attempt neither adds to the total nor resets it.
 		default:
-			total = 0
+			total = 0 // the attempt had a result, so the next one does not continue it
 		}
 	}
 	return total
@@ -539,7 +539,7 @@ func (j *Job) WakesAt() job.Time {
 	return j.ReadyAt
 }
 
-// RaftGroupOf returns the number of the Raft group that assigned an ID.
+// RaftGroupOf returns the number of the Raft group that assigned an ID. It is stored above the low 48 bits.
 func RaftGroupOf(id job.ID) int { return int(id >> 48) }
 
 // Title names a job's work for people. For a generic type, it is the job's "workflow/step" or else its

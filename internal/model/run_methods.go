@@ -134,7 +134,8 @@ func (r *Run) ConcurrencyScope() Key {
 // RunTurnDetail is the detail of the job.RunNotified event that ends a run's wait for its turn.
 const RunTurnDetail = "turn"
 
-// ReopensAsPending reports whether a retry or rollback of r must wait for a RunAdmit message.
+// ReopensAsPending reports whether a retry or rollback of r must wait for a RunAdmit message. That is the
+// case if r has to take turns with other runs, under a concurrency key or a schedule's overlap policy.
 func (r *Run) ReopensAsPending() bool { return r.ConcurrencyKey != "" || r.Cause.Kind == "schedule" }
 
 // OwnRetention returns the retention period that overrides the rules for r, or 0.

@@ -43,6 +43,7 @@ const (
 )
 
 // runPhaseTransitions maps a phase and an event to the next phase. Events without an entry are ignored.
+// A missing entry reads as zero, which is unambiguous because no event leads back to RunPhaseNew.
 var runPhaseTransitions = [RunPhaseEnded + 1][numRunPhaseEvents]RunPhase{
 	RunPhaseNew:            {OnRunStarted: RunPhaseRunning, OnRunEnded: RunPhaseEnded},
 	RunPhaseRetryQueued:    {OnRunStarted: RunPhaseRunning, OnRecoveryDue: RunPhaseRecovering, OnRunEnded: RunPhaseEnded},
@@ -111,7 +112,7 @@ func (s *RunStatus) updateState() {
 	switch {
 	case s.Phase == RunPhaseEnded:
 		s.State = s.Outcome
-	case s.Phase < RunPhaseRunning:
+	case s.Phase < RunPhaseRunning: // the run is new, or its retry or rollback is queued
 		s.State = job.RunPending
 	case s.PausedAt != 0:
 		s.State = job.RunPaused
@@ -121,7 +122,7 @@ func (s *RunStatus) updateState() {
 		s.State = job.RunStopping
 	case s.Phase == RunPhaseFinishing:
 		s.State = job.RunFinishing
-	default:
+	default: // RunPhaseRecovering or RunPhaseCompensating
 		s.State = job.RunCompensating
 	}
 }

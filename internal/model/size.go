@@ -62,6 +62,7 @@ func JobHistorySize(j *Job) int {
 		size += len(j.Paused.Reason)
 	}
 	if j.Steps != nil {
+		// The steps that More counts have rows of their own, so they add nothing to the job's row.
 		entries := DurableStepCount(j.Steps) - j.Steps.More + len(j.Steps.Signals)
 		size += 200 + 80*entries + DurableStepsSize(j.Steps)
 	}

@@ -118,7 +118,8 @@ func (j *Job) StepDeadline() (deadline job.Time) {
 	return deadline
 }
 
-// ChildStepDeadline returns when s times out or its first timer expires, or zero.
+// ChildStepDeadline returns when s times out or its first timer expires, or zero. A step that a retry has
+// reopened has no deadline until the handler reaches it again.
 func ChildStepDeadline(s *job.ChildStep) job.Time {
 	if s.Reopened {
 		return 0
@@ -159,7 +160,9 @@ func CheckStepKind(name string, stored, reached job.StepKind) *job.Error {
 	return fact.StepKindChanged.Reject(name, stored, reached)
 }
 
-// AcceptsInput reports whether a handler that passes the given digest may continue s.
+// AcceptsInput reports whether a handler that passes the given digest may continue s. The digest must match
+// the recorded one, if there is any. The exception is a step that a retry has reopened with job.ReuseRecorded,
+// which resumes its recorded children whatever the input.
 func AcceptsInput(s *job.ChildStep, digest string) bool {
 	return s.Digest == "" || s.Digest == digest || (s.Reopened && s.Reuse == job.ReuseRecorded)
 }

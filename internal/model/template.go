@@ -12,7 +12,8 @@ func InstantiateTemplate(t *Template, now job.Time, defaults *job.Defaults) Spec
 	spec := TemplateSpecWithDefaults(t, defaults)
 	ResolveRelativeTimes(&spec, now, t.Delay, t.ExpiresIn)
 
-	// The limits are shared with the template or the defaults, so they are copied before they change.
+	// The job keeps the computed keys in its limits, and the expressions in KeyExpressions. The limits are
+	// shared with the template or the defaults, so they are copied before their expressions are moved out.
 	if slices.ContainsFunc(spec.Concurrency, func(c job.Concurrency) bool { return c.KeyFrom != "" }) {
 		spec.Concurrency = slices.Clone(spec.Concurrency)
 		for i := range spec.Concurrency {
@@ -59,6 +60,7 @@ func ResolveRelativeTimes(s *Spec, now job.Time, delay, expiresIn job.Duration) 
 // was added to the type later, the template has no saved key, and the result omits that limit.
 func TemplateSpecWithDefaults(t *Template, defaults *job.Defaults) Spec {
 	spec := t.Spec
+	// An omitted field can still hold saved keys. Clear it, so that only the current defaults decide what applies.
 	if t.OmittedFields&FieldConcurrency != 0 {
 		spec.Concurrency = nil
 	}

@@ -102,7 +102,8 @@ func validateLimitKeys(s *Spec) []job.FieldError {
 	return errs
 }
 
-// validateKeyUse checks the fields that a job's concurrency and rate entries have in common.
+// validateKeyUse checks the fields that a job's concurrency and rate entries have in common. repeated is set
+// if an earlier entry has the same key. maxWhenFull is the last of the policies that this kind of limit allows.
 func validateKeyUse(key, keyFrom string, repeated bool, units int, whenFull, maxWhenFull job.WhenFull) (errs fieldErrors) {
 	errs.checkLength("/key_from", keyFrom, job.MaxKeyExpressionBytes)
 	if key != "" || keyFrom == "" {

@@ -161,6 +161,7 @@ func (r *Run) Title() string {
 		return "rollout"
 	}
 
+	// Splitting into words and joining them again puts a multi-line command on one line.
 	words := strings.Fields(cmp.Or(input.Workflow, strings.Join(input.Command, " ")))
 	return "rollout: " + textutil.Truncate(strings.Join(words, " "), 60)
 }

@@ -64,6 +64,8 @@ func (d *decoder) isComputed(pointer string) bool {
 	return d.computed[pointer]
 }
 
+// decodeValue decodes raw, the JSON value at pointer, into dst. It descends into objects and arrays. A value
+// that contains an expression is only recorded as computed, because it is not known yet.
 func (d *decoder) decodeValue(pointer string, raw []byte, dst reflect.Value) {
 	if d.err != nil {
 		return
@@ -100,7 +102,8 @@ func (d *decoder) decodeValue(pointer string, raw []byte, dst reflect.Value) {
 }
 
 func (d *decoder) decodeStruct(pointer string, raw []byte, dst reflect.Value) {
-	var names []string // the fields with a json tag must come first in the struct
+	// An index into names is also used as a field index, so the fields with a json tag must come first in the struct.
+	var names []string
 	for field := range dst.Type().Fields() {
 		if name, _, _ := strings.Cut(field.Tag.Get("json"), ","); name != "" {
 			names = append(names, name)

@@ -90,8 +90,9 @@ func (p *Exec) validate(d *decoder) {
 	p.Limits.validateAt(d, "/limits")
 }
 
-// imageName matches [HOST[:PORT]/]PATH[:TAG][@DIGEST]. An engine would take a leading "-" for a flag, and
-// Podman would read the file that "tarball:/PATH" names with the agent's rights.
+// imageName matches [HOST[:PORT]/]PATH[:TAG][@DIGEST]. The name becomes an argument of a container engine, so
+// other forms are unsafe. An engine would take a leading "-" for a flag, and Podman would read the file that
+// "tarball:/PATH" names with the agent's rights.
 var imageName = lazyregexp.New(`^(\w[\w.-]*:\d+/)?\w[\w.-]*(/\w[\w.-]*)*(:\w[\w.-]*)?(@\w+:\w+)?$`)
 
 func (p *Exec) validateImage(d *decoder) {
@@ -176,9 +177,10 @@ func (in *Input) Digest() string {
 	return api.DigestPrefix + strings.ToLower(in.SHA256)
 }
 
+// decodeShorthand decodes an input that is not an object, and must therefore be the digest of an artifact.
 func (in *Input) decodeShorthand(raw []byte) {
 	in.artifact = new(string)
-	_ = json.Unmarshal(raw, in.artifact) // validateAt rejects the empty digest
+	_ = json.Unmarshal(raw, in.artifact) // an error leaves the digest empty, which validateAt rejects
 }
 
 // validateAt omits the value from its errors, because a URL may contain secrets.

@@ -109,7 +109,8 @@ func (p *FilePut) validate(d *decoder) {
 		d.reject("/mode", "is %q, but file.put cannot set the setuid or setgid bit; use %q", p.Mode, p.Mode[1:])
 	}
 
-	// A part of a multipart upload may omit its data to ask for the next offset.
+	// Data is required, except for a directory, or for a part of a multipart upload that only asks for the next
+	// offset. If an expression computes the deciding field, its value is not known yet, so either may apply.
 	mayBePart := p.Size != nil || d.computed["/size"]
 	mayBeDirectory := p.Directory || d.computed["/directory"]
 	if !mayBeDirectory && !mayBePart && p.Data == nil {

@@ -109,9 +109,10 @@ func statusRange(text StringOrNumber) (low, high int) {
 // URL is an HTTP or HTTPS URL. Errors never include it, because it may contain secrets.
 type URL struct{ Parsed *url.URL }
 
-// UnmarshalText implements encoding.TextUnmarshaler.
+// UnmarshalText implements encoding.TextUnmarshaler. It drops a parse error, which would quote the URL.
+// Parsed is then nil, which validateAt rejects.
 func (u *URL) UnmarshalText(text []byte) error {
-	u.Parsed, _ = url.Parse(EscapeURL(string(text))) // validateAt rejects nil
+	u.Parsed, _ = url.Parse(EscapeURL(string(text)))
 	return nil
 }
 

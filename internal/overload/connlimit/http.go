@@ -36,8 +36,13 @@ func unwrapConn(netConn net.Conn) *conn {
 	return c
 }
 
-// onConnState tracks the requests of anonymous connections. A handler could not count HTTP/2 streams,
-// because net/http responds to malformed requests itself, and a client can stall those responses.
+// onConnState tracks when the requests of an anonymous or guest connection start and end:
+//   - A guest connection that falls idle becomes anonymous again.
+//   - An HTTP/2 connection counts as heavy while it has open streams.
+//   - An HTTP/1 connection starts to count its input afresh after each request.
+//
+// This cannot be done in a handler. net/http responds to malformed HTTP/2 requests without calling one,
+// and a client can keep those streams open by stalling the responses.
 func onConnState(netConn net.Conn, state http.ConnState) {
 	c := unwrapConn(netConn)
 	if c == nil || state == http.StateNew {
@@ -64,13 +69,13 @@ func onConnState(netConn net.Conn, state http.ConnState) {
 	case state == http.StateActive && isHTTP2:
 		l.markHeavy(c)
 		if c.closed {
-			// Keep the server from opening streams for the requests that it has buffered. net/http
-			// recovers from the panic on the connection's goroutine.
+			// The connection was closed, but the server would still open streams for the requests that it has
+			// buffered. Panicking stops that, and net/http recovers on the connection's goroutine.
 			panic(http.ErrAbortHandler)
 		}
 	case state == http.StateActive:
 		c.servingHTTP1 = true
-	case !isHTTP2:
+	case !isHTTP2: // the HTTP/1 request has ended
 		c.servingHTTP1 = false
 		c.inputBytes = 0
 		c.responded.Store(false)
@@ -102,6 +107,7 @@ func MarkGuest(r *http.Request) bool {
 	return markAuthenticated(r, isGuest, func(cfg Config) int { return cfg.MaxAuthenticatedConns * 3 / 4 })
 }
 
+// markAuthenticated moves r's connection to the authenticated ones, unless their number has reached limit.
 func markAuthenticated(r *http.Request, isGuest bool, limit func(Config) int) bool {
 	c := connOf(r)
 	if c == nil || c.authenticated.Load() {
@@ -112,10 +118,13 @@ func markAuthenticated(r *http.Request, isGuest bool, limit func(Config) int) bo
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
-	if c.closed || c.authenticated.Load() { // by a concurrent HTTP/2 request
+	// While this call waited for the lock, the connection may have been closed, or authenticated by another HTTP/2 request.
+	if c.closed || c.authenticated.Load() {
 		return true
 	}
-	if isGuest && c.idle && r.ProtoMajor > 1 { // the client has already reset the stream
+	// If an HTTP/2 connection is idle during a request, the client has already reset the stream. A guest becomes
+	// anonymous again only when its connection falls idle, so this one would keep its place.
+	if isGuest && c.idle && r.ProtoMajor > 1 {
 		return false
 	}
 	if l.authenticatedConns >= limit(l.cfg) {

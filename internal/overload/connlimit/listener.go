@@ -62,7 +62,8 @@ type Listener struct {
 	rejected, evicted   int64
 }
 
-// connSet maps each connection to the earliest time at which it may be evicted from the set.
+// connSet maps each connection to the earliest time at which it may be evicted from the set. In the
+// anonymous set, that time is always zero, because only conn.graceStart protects a connection there.
 type connSet map[*conn]time.Time
 
 // NewListener returns a Listener that accepts connections from inner and enforces cfg.
@@ -112,8 +113,8 @@ func clientAddrOf(addr net.Addr) netip.Addr {
 	return ip
 }
 
-// markAnonymous waits until a new or authenticated connection fits among the anonymous ones. The
-// caller holds mu.
+// markAnonymous adds a new or authenticated connection to the anonymous ones, after waiting until there is
+// room. The caller holds mu, which is released during the wait.
 func (l *Listener) markAnonymous(c *conn) {
 	for len(l.anonymous) >= l.cfg.MaxAnonymousConns {
 		l.evictOrWait(l.anonymous)
@@ -168,7 +169,7 @@ func (l *Listener) evictOrWait(set connSet) {
 	}
 
 	if tcp, ok := victim.Conn.(*net.TCPConn); ok {
-		_ = tcp.SetLinger(0) // the kernel would keep the unsent output
+		_ = tcp.SetLinger(0) // otherwise, the kernel would keep the unsent output after Close
 	}
 	_ = victim.Conn.Close()
 	victim.closed = true
@@ -208,7 +209,8 @@ type conn struct {
 	inputBytes   int  // since the last HTTP/1 request ended
 }
 
-// Read implements net.Conn.
+// Read implements net.Conn. Once an anonymous connection has sent more than heavyInputBytes, Read withholds
+// the data until the connection fits among the heavy ones.
 func (c *conn) Read(b []byte) (int, error) {
 	if c.authenticated.Load() {
 		return c.Conn.Read(b)

@@ -63,8 +63,9 @@ type WriteAllowance struct {
 	AnyWriteBytes int64 `json:"writes"`
 }
 
-// MaxUploadBytes returns the size of the largest artifact that may be uploaded. NewWorkBytes reaches
-// past the threshold of the Low level, but an upload must leave space for new jobs.
+// MaxUploadBytes returns the size of the largest artifact that may be uploaded. NewWorkBytes deliberately
+// reaches past the threshold of the Low level, by a twelfth of the reserve. An upload must leave space
+// for new jobs, so it gets an eighth of the reserve less.
 func (w WriteAllowance) MaxUploadBytes(reserve int64) int64 {
 	return max(w.NewWorkBytes-reserve/8, 0)
 }
@@ -128,7 +129,7 @@ func New(cfg Config) (*Budget, error) {
 		return nil, fmt.Errorf("the disk reserve is %d MiB, but the file system of %s has only %d MiB; lower --disk-reserve, or omit it to use the default",
 			cfg.ReserveBytes>>20, cfg.Dir, m.total>>20)
 	}
-	m.classify(new(measurement))
+	m.classify(new(measurement)) // there is no previous measurement
 	b.latest.Store(&m)
 
 	if cfg.Registerer != nil {
@@ -173,7 +174,7 @@ func (b *Budget) WriteAllowance() WriteAllowance { return b.latest.Load().allowa
 // check, never waits for the database.
 func (b *Budget) RefreshWriteAllowance() {
 	old := b.latest.Load()
-	if old.reserve == 0 {
+	if old.reserve == 0 { // the budget is disabled
 		return
 	}
 
@@ -185,7 +186,7 @@ func (b *Budget) RefreshWriteAllowance() {
 	lowered := *old
 	lowered.free = free
 	lowered.temporary = max(lowered.temporary, dirSize(b.cfg.ScratchDir))
-	b.latest.CompareAndSwap(old, &lowered)
+	b.latest.CompareAndSwap(old, &lowered) // if another measurement was stored meanwhile, keep that one
 }
 
 // ReserveBytes returns the reserved space in bytes, or zero if the budget is disabled.
@@ -216,7 +217,7 @@ func (b *Budget) Run(ctx context.Context) error {
 func (b *Budget) measureFileSystem() (m measurement, err error) {
 	m.free, m.total, err = b.cfg.measureFileSystem(b.cfg.Dir)
 	defaultReserve := min(m.total/4, maxDefaultReserve)
-	m.reserve = max(cmp.Or(b.cfg.ReserveBytes, defaultReserve), 0)
+	m.reserve = max(cmp.Or(b.cfg.ReserveBytes, defaultReserve), 0) // a negative setting disables the budget
 	return m, err
 }
 
@@ -241,8 +242,9 @@ func (b *Budget) measureAndMakeRoom(ctx context.Context) (measurement, error) {
 		m, err = b.measure(ctx)
 	}
 
-	// A deleted copy of the database disappears before its space is free, so use the larger of the
-	// current and previous sizes. Measure it after the free space, so that a growing copy counts in full.
+	// Temporary copies of the database count as available space, so undercounting them would reject work.
+	// A deleted copy disappears from the directory before its space is free, so use the larger of the current
+	// and previous sizes. Measure the directory after the free space, so that a growing copy counts in full.
 	scratch := dirSize(b.cfg.ScratchDir)
 	m.temporary = max(b.scratchBytes, scratch)
 	b.scratchBytes = scratch

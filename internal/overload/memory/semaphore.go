@@ -67,8 +67,8 @@ type Charge struct {
 }
 
 // Grow raises the charge to n bytes and reports whether it succeeded. It succeeds if the other
-// charges total less than the priority's limit. The size does not matter, so that small requests
-// cannot starve a large one. The limit can therefore be exceeded by one request.
+// charges total less than the priority's limit, however large n is. If n had to fit as well, a stream of
+// small requests could starve a large one. The limit can therefore be exceeded by one request.
 func (c *Charge) Grow(p Priority, n int64) bool {
 	_, ok := c.tryGrow(p, n)
 	return ok

@@ -52,7 +52,8 @@ func TryLock(path string) (unlock func(), err error) {
 		return nil, errors.Join(err, f.Close())
 	}
 
-	// The previous holder may have deleted the file after it was opened here.
+	// The previous holder may have deleted the file after it was opened here. A lock on a deleted file excludes
+	// nobody, so give it up and report the lock as held.
 	locked, _ := f.Stat()
 	if named, _ := os.Stat(path); !os.SameFile(locked, named) {
 		return nil, UnlockAndClose(f)

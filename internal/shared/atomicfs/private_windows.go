@@ -108,8 +108,10 @@ func createPrivate(name string, create func(*uint16, *syscall.SecurityAttributes
 	if err != nil {
 		return err
 	}
+	// In a private directory, inherit its permissions instead. That keeps any access that was granted to a
+	// service account.
 	if checkPrivate(filepath.Dir(name)) == nil {
-		return create(path, nil) // inherits any access that was granted to a service account
+		return create(path, nil)
 	}
 
 	user, err := currentUserSID()

@@ -110,12 +110,12 @@ func nearestWorkday(day, monthDays, firstWeekday int) int {
 		if day > 1 {
 			return day - 1
 		}
-		return day + 2
+		return day + 2 // Friday is in the previous month, so use Monday
 	case 0: // Sunday
 		if day < monthDays {
 			return day + 1
 		}
-		return day - 2
+		return day - 2 // Monday is in the next month, so use Friday
 	}
 	return day
 }
@@ -158,6 +158,7 @@ func (c *calendarExpr) nextTimeOfDay(second int64) int64 {
 	hour := int(second / 3600)
 	minute := int(second / 60 % 60)
 
+	// If the current hour matches, try the rest of the current minute, and then the hour's later minutes.
 	if c.hourBits>>hour&1 != 0 {
 		secondsLeft := c.secondBits >> (second % 60)
 		if c.minuteBits>>minute&1 != 0 && secondsLeft != 0 {

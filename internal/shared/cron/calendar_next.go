@@ -73,7 +73,8 @@ func (c *calendarExpr) nextByElapsedTime(after int64) (tick, planned int64, ok b
 }
 
 // nextCivilTime returns the first civil time, at or after the given one, that matches the
-// expression and is not excluded.
+// expression and is not excluded. It goes through the candidate days month by month, and gives up after
+// maxSearchYears. An excluded date range restarts the search at its end, so it does not count toward that limit.
 func (c *calendarExpr) nextCivilTime(from int64) (int64, bool) {
 	if from > maxUnixTime+maxOffsetSpreadSeconds {
 		return 0, false

@@ -90,7 +90,9 @@ func (c *calendarExpr) describe() string {
 	return when + days
 }
 
-// describeTimes describes the times of day at which the expression fires.
+// describeTimes describes the times of day at which the expression fires. It lists up to three times. For
+// more, it prefers a pattern such as "every 15 minutes", then a list of up to eight times, and finally
+// describes each field.
 func (c *calendarExpr) describeTimes() string {
 	timesPerDay := bits.OnesCount64(c.secondBits) * bits.OnesCount64(c.minuteBits) * bits.OnesCount32(c.hourBits)
 	if timesPerDay <= 3 {
@@ -197,10 +199,10 @@ func (c *calendarExpr) describeHourlyPattern() string {
 
 // lastTimeOfDay returns the last matching time of day, in seconds since midnight.
 func (c *calendarExpr) lastTimeOfDay() int64 {
-	h := bits.Len32(c.hourBits) - 1
-	m := bits.Len64(c.minuteBits) - 1
-	s := bits.Len64(c.secondBits) - 1
-	return int64(h*3600 + m*60 + s)
+	hour := bits.Len32(c.hourBits) - 1
+	minute := bits.Len64(c.minuteBits) - 1
+	second := bits.Len64(c.secondBits) - 1
+	return int64(hour*3600 + minute*60 + second)
 }
 
 // uniformStep returns n if the set is exactly what "*/n" matches in a field with the given number

@@ -21,12 +21,12 @@ func (c *calendarExpr) describeDays() string {
 		return c.describeInMonths("", months)
 	case c.dayOfMonth.wildcard:
 		return c.describeInMonths(withOnPrefix(c.dayOfWeek.describe()), months)
-	case !c.dayOfWeek.wildcard:
+	case !c.dayOfWeek.wildcard: // both day fields are restricted
 		days := " on " + c.dayOfMonth.describe() + " of the month or" + withOnPrefix(c.dayOfWeek.describe())
 		return c.describeInMonths(days, months)
 	case months == "":
 		return " on " + c.dayOfMonth.describe() + " of the month"
-	case bits.OnesCount16(c.monthBits) == 1 && c.dayOfMonth.hasOnlyPlainDays():
+	case bits.OnesCount16(c.monthBits) == 1 && c.dayOfMonth.hasOnlyPlainDays(): // as in "on 24 December"
 		return " on " + describeBitSet(uint64(c.dayOfMonth.dayBits), strconv.Itoa) + " " + months
 	}
 	return " on " + c.dayOfMonth.describe() + " of " + months
@@ -60,6 +60,7 @@ func (f *dayOfMonthField) hasOnlyPlainDays() bool {
 	return f.offsetsFromLastDay == 0 && f.nearestWorkdays == 0 && f.nearestWorkdaysFromLast == 0
 }
 
+// describe lists the field's days. In the sets of offsets, bit 0 is the last day itself, which has its own wording.
 func (f *dayOfMonthField) describe() string {
 	var words []string
 	if f.dayBits != 0 {

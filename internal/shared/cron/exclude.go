@@ -80,6 +80,7 @@ func (e *exclusions) addYearlyRange(from, to monthDay) {
 	}
 }
 
+// addWindows excludes the entry's time window on each of its weekdays. It splits a window that passes midnight.
 func (e *exclusions) addWindows(entry exclusion) {
 	from, to := int64(entry.startMinute)*60, int64(entry.endMinute)*60
 	for weekday := range 7 {
@@ -94,6 +95,7 @@ func (e *exclusions) addWindows(entry exclusion) {
 	}
 }
 
+// mergeSpans sorts the spans in place, and joins those that overlap or touch.
 func mergeSpans(spans []span) []span {
 	slices.SortFunc(spans, func(a, b span) int { return int(a.start - b.start) })
 	merged := spans[:0]

@@ -76,6 +76,7 @@ func (p *parser) parseDateRange(entry *exclusion, t token) {
 		to = from
 	}
 
+	// A time window such as "12:00-13:00" also has one hyphen. It is left to parseDate, whose error explains it.
 	isYearly := strings.Count(from.text, "-") == 1 && !strings.Contains(from.text, ":")
 	if isYearly {
 		entry.yearlyRange = &[2]monthDay{p.parseMonthDay(from), p.parseMonthDay(to)}
@@ -128,6 +129,7 @@ func (p *parser) parseWeekdays(t token) (set weekdaySet) {
 		if ranged {
 			hi = p.parseWeekday(to)
 		}
+		// The range may wrap around the end of the week, as in FRI-MON.
 		for d := lo; ; d = (d + 1) % 7 {
 			set |= 1 << d
 			if d == hi {

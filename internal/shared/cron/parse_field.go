@@ -53,7 +53,7 @@ var (
 		minValue:       1,
 		maxValue:       31,
 		maxLiteral:     31,
-		maxHashedValue: 28,
+		maxHashedValue: 28, // the last day that every month has
 		hashSalt:       'd',
 	}
 	monthFieldSpec = fieldSpec{

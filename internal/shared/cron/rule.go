@@ -191,8 +191,8 @@ func (r *Rule) next(after int64) (int64, bool) {
 // LongestGap returns the longest time between two consecutive ticks in the four years that follow the
 // first tick after from. It returns zero if there are fewer than two ticks.
 //
-// To bound its cost, it examines only the first gaps one by one, and then two gaps per day. That still
-// finds every gap of more than 12 hours.
+// To bound its cost, it examines only the first gaps one by one. After that, it skips to the last tick of
+// the next 12 hours before it measures each gap. That still finds every gap of more than 12 hours.
 func (r *Rule) LongestGap(from time.Time) time.Duration {
 	const horizon, stride, exactSearches = 4 * 366 * 24 * 3600, 12 * 3600, 20_000
 
@@ -215,6 +215,7 @@ func (r *Rule) LongestGap(from time.Time) time.Duration {
 
 // lastTickWithin returns the last tick that is at most the given number of seconds after tick.
 func (r *Rule) lastTickWithin(tick int64, seconds int) int64 {
+	// Find the earliest time from which the next tick lies beyond the range. That time is the last tick in it.
 	return tick + int64(sort.Search(seconds, func(i int) bool {
 		next, ok := r.next(tick + int64(i))
 		return !ok || next > tick+int64(seconds)
@@ -279,7 +280,7 @@ func (e *Error) Error() string {
 	var b strings.Builder
 	for i, fieldErr := range e.FieldErrors {
 		switch {
-		case strings.HasSuffix(b.String(), "?"):
+		case strings.HasSuffix(b.String(), "?"): // the previous message ended with "did you mean …?"
 			b.WriteString(" ")
 		case i > 0:
 			b.WriteString("; ")

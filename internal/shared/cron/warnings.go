@@ -101,7 +101,8 @@ func (c *calendarExpr) warnBothDayFields(text string) []string {
 const lookaheadMonths = 12
 
 // warnSkippedMonths warns if some upcoming months lack a day that the expression specifies, such as
-// day 31.
+// day 31. If the expression does not fire at all in some months, that is the only warning. Otherwise, there
+// is one for each missing day. Only an expression that restricts exactly one of the day fields is examined.
 func (c *calendarExpr) warnSkippedMonths(text string, wall int64) (warnings []string) {
 	if c.dayOfMonth.wildcard == c.dayOfWeek.wildcard {
 		return nil
@@ -169,7 +170,7 @@ const dstLookaheadSeconds = 396 * secondsPerDay
 // scheduled time of source. There are no warnings for "@every", or for a cron expression
 // that matches every hour.
 func (r *Rule) warnClockChanges(source tickSource, now int64) (warnings []string) {
-	elapsed := false
+	byElapsedTime := false
 	switch t := source.(type) {
 	case *interval:
 		return nil
@@ -177,15 +178,15 @@ func (r *Rule) warnClockChanges(source tickSource, now int64) (warnings []string
 		if t.coversAllHours() {
 			return nil
 		}
-		elapsed = !t.hasFixedHours()
+		byElapsedTime = !t.hasFixedHours()
 	}
 
 	period := r.zone.periodAt(now)
 	for period.endUnix <= now+dstLookaheadSeconds {
 		next := r.zone.periodAt(period.endUnix)
-		from, to := period.endUnix+period.utcOffsetSeconds, period.endUnix+next.utcOffsetSeconds
-		if first, count := r.countPlannedBetween(source, min(from, to), max(from, to), now); count > 0 {
-			warnings = append(warnings, r.describeClockChange(from, to, first, count, elapsed))
+		wallBefore, wallAfter := period.endUnix+period.utcOffsetSeconds, period.endUnix+next.utcOffsetSeconds
+		if first, count := r.countPlannedBetween(source, min(wallBefore, wallAfter), max(wallBefore, wallAfter), now); count > 0 {
+			warnings = append(warnings, r.describeClockChange(wallBefore, wallAfter, first, count, byElapsedTime))
 		}
 		period = next
 	}
@@ -193,8 +194,8 @@ func (r *Rule) warnClockChanges(source tickSource, now int64) (warnings []string
 }
 
 // describeClockChange returns the warning for a clock that jumps between two civil times. The jump skips or
-// repeats count scheduled times, starting with first. elapsed is set if the expression has no fixed hours.
-func (r *Rule) describeClockChange(from, to, first int64, count int, elapsed bool) string {
+// repeats count scheduled times, starting with first. byElapsedTime is set if the expression has no fixed hours.
+func (r *Rule) describeClockChange(wallBefore, wallAfter, first int64, count int, byElapsedTime bool) string {
 	day := civilToTime(first).Format(time.DateOnly)
 	times := formatTimeOfDay(first)
 	missingPhrase := "does not exist"
@@ -213,21 +214,21 @@ func (r *Rule) describeClockChange(from, to, first int64, count int, elapsed boo
 		firesAt = "once at "
 	}
 
-	if to <= from {
+	if wallAfter <= wallBefore {
 		occurrence := "only the first time"
-		if elapsed {
+		if byElapsedTime {
 			occurrence = "both times"
 		}
 		return fmt.Sprintf("%s %s twice on %s in %s because the clock moves back; the schedule fires %s",
 			times, occurVerb, day, r.zone.loc, occurrence)
 	}
-	if elapsed {
+	if byElapsedTime {
 		return fmt.Sprintf("%s %s on %s in %s because the clock moves forward; the schedule skips %s",
 			times, missingPhrase, day, r.zone.loc, skippedTimes)
 	}
 
-	firesAt += formatTimeOfDay(to)
-	if newDay := civilToTime(to).Format(time.DateOnly); newDay != day {
+	firesAt += formatTimeOfDay(wallAfter)
+	if newDay := civilToTime(wallAfter).Format(time.DateOnly); newDay != day {
 		firesAt += " on " + newDay
 	}
 	return fmt.Sprintf("%s %s on %s in %s because the clock moves forward; the schedule fires %s instead",

@@ -148,6 +148,7 @@ func (z zone) firstInstantReachingWall(civil, t int64, period offsetPeriod) int6
 		if instant := max(t, civil-period.utcOffsetSeconds); instant < period.endUnix {
 			return instant
 		}
+		// The clock does not get there in this period. Skip the periods that are too early under any UTC offset.
 		t = max(period.endUnix, civil-maxOffsetSpreadSeconds/2)
 		period = z.periodAt(t)
 	}

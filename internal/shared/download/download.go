@@ -81,6 +81,10 @@ func ToPath(ctx context.Context, path string, src Source) error {
 }
 
 // run completes the file. It returns nil only if all of the file matches the digest.
+//
+// A failed request is retried with backoff, until maxFailures requests in a row have made no progress. A
+// checksum mismatch is final, unless the file began with data from an earlier call. That data may have been
+// corrupt, so run then starts over once.
 func (t *transfer) run(ctx context.Context) (err error) {
 	t.size, err = io.Copy(t.sum, t.file)
 	if err != nil {
@@ -156,15 +160,16 @@ func (t *transfer) fetch(ctx context.Context) (retryable bool, err error) {
 	}
 	resp, err := t.Get(ctx, header)
 	switch {
-	case errors.Is(err, ErrRangeNotSatisfiable):
+	case errors.Is(err, ErrRangeNotSatisfiable): // the file is already at least as long as the content
 		return false, nil
-	case err != nil && ctx.Err() != nil:
+	case err != nil && ctx.Err() != nil: // the stall timer fired; if the caller cancelled, run reports that instead
 		return true, fmt.Errorf("the server did not respond within %s", stallTimeout)
 	case err != nil:
 		return t.Retryable(err), err
 	}
 	defer resp.Body.Close()
 
+	// A server that does not resume at the requested offset sends the content from its start.
 	resumed := resp.StatusCode == http.StatusPartialContent &&
 		strings.HasPrefix(resp.Header.Get("Content-Range"), fmt.Sprintf("bytes %d-", t.size))
 	if !resumed {
@@ -198,7 +203,7 @@ func (t *transfer) appendBody(ctx context.Context, resp *http.Response, stall *t
 		switch {
 		case readErr == io.EOF: //nolint:errorlint // readers return io.EOF unwrapped
 			return false, nil
-		case readErr != nil && ctx.Err() != nil: // run reports a cancellation by the caller
+		case readErr != nil && ctx.Err() != nil: // the stall timer fired; if the caller cancelled, run reports that instead
 			return true, fmt.Errorf("the server sent no data for %s after %d bytes", stallTimeout, t.size)
 		case readErr != nil:
 			return true, fmt.Errorf("the download was interrupted after %d bytes: %w", t.size, readErr)

@@ -46,7 +46,7 @@ func RejectAmbiguousKeys(data []byte, t reflect.Type) error {
 var errAmbiguousKey = errors.New("has an ambiguous key")
 
 // checkValueKeys reads one JSON value from dec and checks its keys against t, the type that the
-// value will be decoded into. If t is nil, the value is skipped.
+// value will be decoded into. If t is nil, the value is skipped, but dec still rejects duplicate keys in it.
 func checkValueKeys(dec *jsontext.Decoder, t reflect.Type) error {
 	for t != nil && t.Kind() == reflect.Pointer {
 		t = t.Elem()
@@ -97,6 +97,7 @@ func readKeyAndValueType(dec *jsontext.Decoder, t reflect.Type, seen *[]*StructF
 	}
 
 	key, fields := token.String(), StructFields(t)
+	// Like encoding/json, prefer an exact match to one that ignores case.
 	i := slices.IndexFunc(fields, func(f *StructField) bool { return f.jsonName == key })
 	if i < 0 {
 		i = slices.IndexFunc(fields, func(f *StructField) bool { return strings.EqualFold(f.jsonName, key) })
@@ -142,6 +143,7 @@ func StructFields(t reflect.Type) []*StructField {
 
 	var fields []*StructField
 	visited := map[reflect.Type]bool{t: true}
+	// Search breadth first. Each level holds the structs that the previous level embeds.
 	for level := []*StructField{{typ: t}}; len(level) > 0; {
 		var embedded, untagged []*StructField
 		for _, parent := range level {

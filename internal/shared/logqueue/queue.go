@@ -81,6 +81,7 @@ func (w *queuedWriter) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
+// add queues a line and starts the writing goroutine if necessary. If the queue is full, it drops the oldest lines.
 func (q *Queue) add(size int, write func() error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -159,6 +160,7 @@ func (q *Queue) waitUntilDrained(timeout time.Duration) {
 	case <-time.After(timeout):
 		q.mu.Lock()
 		defer q.mu.Unlock()
+		// If the queue has emptied in the meantime, the destination is no longer blocked, so the timeout is not recorded.
 		if q.drained == drained {
 			q.longestTimedOutWait = max(q.longestTimedOutWait, timeout)
 		}

@@ -61,8 +61,10 @@ func (c Config) TLS() (*tls.Config, error) {
 func normalizePins(texts []string) (pins []string, _ error) {
 	for _, text := range texts {
 		encoded, hasPrefix := strings.CutPrefix(text, "sha256/")
+		// Accept curl's prefix "sha256//". Base64 can itself start with a slash, so only the length shows whether
+		// there is an extra one.
 		if len(encoded) == base64.StdEncoding.EncodedLen(sha256.Size)+1 {
-			encoded = strings.TrimPrefix(encoded, "/") // accept curl's "sha256//" prefix
+			encoded = strings.TrimPrefix(encoded, "/")
 		}
 
 		sum, err := base64.StdEncoding.DecodeString(encoded)
@@ -92,7 +94,8 @@ func verifyPins(state tls.ConnectionState, pins []string) error {
 		return nil
 	}
 
-	// Without a CA file, package tls has verified no chain, so build one that ends at a pinned CA.
+	// With a CA file, package tls has verified the chains, and none of them has a pinned key. Without one, it
+	// has verified nothing. A pinned CA then counts only if a valid chain can be built from the leaf to it.
 	issuers := state.PeerCertificates[1:]
 	if state.VerifiedChains != nil || !slices.ContainsFunc(issuers, isPinned) {
 		return &pinMismatchError{PublicKeyPin(leaf)}
@@ -184,31 +187,31 @@ func ExplainTLSError(addr string, err error) (text, hint string) {
 
 // explainCertificateError is the part of ExplainTLSError that covers rejected certificates.
 func explainCertificateError(addr string, err error) (text, hint string) {
-	var unknown x509.UnknownAuthorityError
-	var name x509.HostnameError
-	var invalid x509.CertificateInvalidError
-	var pin *pinMismatchError
+	var authorityErr x509.UnknownAuthorityError
+	var nameErr x509.HostnameError
+	var invalidErr x509.CertificateInvalidError
+	var pinErr *pinMismatchError
 
 	switch {
-	case errors.As(err, &pin):
-		return fmt.Sprintf("%s: %s", addr, pin),
+	case errors.As(err, &pinErr):
+		return fmt.Sprintf("%s: %s", addr, pinErr),
 			"if the node has a new key, add a pin for it; otherwise another server may be impersonating the node"
-	case errors.As(err, &unknown):
+	case errors.As(err, &authorityErr):
 		text = fmt.Sprintf("the certificate of %s is signed by an unknown certificate authority", addr)
-		if unknown.Cert != nil {
+		if authorityErr.Cert != nil {
 			return text, "pass the CA certificate with --ca-file, or check that the following pin matches the pin in the node's log " +
-				"and pass --pin " + PublicKeyPin(unknown.Cert)
+				"and pass --pin " + PublicKeyPin(authorityErr.Cert)
 		}
 		return text, "pass the CA certificate with --ca-file"
-	case errors.As(err, &name) && len(name.Certificate.DNSNames)+len(name.Certificate.IPAddresses) == 0:
+	case errors.As(err, &nameErr) && len(nameErr.Certificate.DNSNames)+len(nameErr.Certificate.IPAddresses) == 0:
 		return fmt.Sprintf("the certificate of %s lists no host names or IP addresses", addr),
 			"if this is a node's cluster port, use its --http port instead (7700 by default); " +
 				"otherwise issue a certificate with a subjectAltName"
-	case errors.As(err, &name):
-		return fmt.Sprintf("the certificate of %s is valid only for other names: %s", addr, certNames(name.Certificate)),
+	case errors.As(err, &nameErr):
+		return fmt.Sprintf("the certificate of %s is valid only for other names: %s", addr, certNames(nameErr.Certificate)),
 			"connect with one of those names, or issue a certificate whose subjectAltName includes this host"
-	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
-		cert := invalid.Cert
+	case errors.As(err, &invalidErr) && invalidErr.Reason == x509.Expired:
+		cert := invalidErr.Cert
 		if time.Now().Before(cert.NotBefore) {
 			return fmt.Sprintf("the certificate of %s is not valid until %s", addr, cert.NotBefore.UTC().Format(time.RFC3339)),
 				"check that this machine's clock is correct"
@@ -228,7 +231,8 @@ func certNames(c *x509.Certificate) string {
 }
 
 // isTLSAlert reports whether err indicates that a plain HTTP request received a TLS alert or
-// handshake record. Some HTTPS servers respond that way instead of with an HTTP error.
+// handshake record. Some HTTPS servers respond that way instead of with an HTTP error. Such a record starts
+// with its type (0x15 or 0x16) and the major version 3, which net/http quotes in its error.
 func isTLSAlert(err error) bool {
 	_, response, ok := strings.Cut(err.Error(), `malformed HTTP response "`)
 	return ok && (strings.HasPrefix(response, `\x15\x03`) || strings.HasPrefix(response, `\x16\x03`))

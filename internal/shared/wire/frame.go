@@ -131,7 +131,8 @@ func decodeMsgpack(msgs []Message, b []byte, limits DecodeLimits) ([]Message, er
 
 func decodeJSON(msgs []Message, b []byte, limits DecodeLimits) ([]Message, error) {
 	if !job.JSON(b).Valid() {
-		// Unmarshal describes the mistake, and tolerates invalid UTF-8.
+		// Valid gives no reason, and also rejects invalid UTF-8, which a frame may contain. Unmarshal therefore has
+		// the last word: it tolerates invalid UTF-8, and describes any other mistake.
 		if err := json.Unmarshal(b, new(json.RawMessage)); err != nil {
 			return nil, malformed("%v", err)
 		}

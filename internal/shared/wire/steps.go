@@ -217,6 +217,6 @@ func (a *StepAck) Reject(cause *job.Error) {
 func (a *StepAck) ReportPending(deadline, now job.Time) {
 	a.Pending = true
 	if deadline != 0 {
-		a.RemainingMillis = max(1, int64(deadline.Sub(now)))
+		a.RemainingMillis = max(1, int64(deadline.Sub(now))) // zero would mean that there is no deadline
 	}
 }

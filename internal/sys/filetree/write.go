@@ -81,6 +81,7 @@ func (p *Part) reopen() bool {
 	if err != nil {
 		return false
 	}
+	// The file may have been replaced between the checks and the open.
 	if opened, err := f.Stat(); err != nil || !os.SameFile(opened, named) {
 		_ = f.Close()
 		return false

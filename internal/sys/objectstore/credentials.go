@@ -16,7 +16,8 @@ import (
 var errCredentials = errors.New("cannot get AWS credentials")
 
 // credentialSource uses the first source that is configured: the environment, a profile or a role.
-// The client's own chain ignores a source's error, and continues with another identity.
+// The MinIO client's own chain is not used, because it ignores a source's error and continues with the next
+// source, which may be another identity.
 type credentialSource struct {
 	role    credentials.Provider
 	current credentials.Provider
@@ -40,7 +41,8 @@ func (s *credentialSource) RetrieveWithCredContext(cc *credentials.CredContext) 
 		err = errors.New("the access key ID or the secret access key is missing")
 	}
 	if err != nil {
-		// Wrapping the error would make a missing token file look like a missing object.
+		// Do not wrap err. If a token file is missing, callers would see fs.ErrNotExist and conclude that the
+		// object is missing.
 		return value, fmt.Errorf("%w from %s: %s", errCredentials, description, err.Error())
 	}
 
@@ -48,6 +50,7 @@ func (s *credentialSource) RetrieveWithCredContext(cc *credentials.CredContext) 
 	return value, nil
 }
 
+// choose returns the first source that is configured, and a description of it for error messages.
 func (s *credentialSource) choose() (_ credentials.Provider, description string, _ error) {
 	if os.Getenv("AWS_ACCESS_KEY_ID") != "" || os.Getenv("AWS_SECRET_ACCESS_KEY") != "" {
 		return &credentials.EnvAWS{}, "AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY", nil
@@ -97,6 +100,7 @@ func readProfile(name string) (map[string]string, error) {
 	for _, file := range files {
 		path := cmp.Or(os.Getenv(file.variable), filepath.Join(cmp.Or(home, "/"), ".aws", file.base))
 		paths = append(paths, path)
+		// A file at the default location is optional, but one that the environment names must be readable.
 		if _, err := os.Stat(path); err != nil && os.Getenv(file.variable) == "" {
 			continue
 		}

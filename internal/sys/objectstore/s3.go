@@ -28,7 +28,8 @@ const (
 	connectTimeout = 5 * time.Second
 	// maxAttempts limits the client's own retries, which take about a second and do not cover response bodies.
 	maxAttempts = 3
-	// retryPageSize is the number of objects per page after a failure, because a page cannot be resumed.
+	// retryPageSize is the number of objects per page of a listing after a failure. An interrupted page must be
+	// fetched again in full, so smaller pages are more likely to get through.
 	retryPageSize = 200
 )
 
@@ -94,6 +95,7 @@ func (b *bucket) List(ctx context.Context, prefix string) ([]Object, error) {
 	opts := minio.ListObjectsOptions{Prefix: b.prefix + prefix, Recursive: true}
 	retrier := b.newRetrier("list", prefix, b.maxReadOutage)
 
+	// opts records the last key that was received, so a retry continues where the failed attempt stopped.
 	err := retrier.do(ctx, func() error {
 		for object := range b.client.ListObjectsIter(ctx, b.name, opts) {
 			if object.Err != nil {
@@ -117,7 +119,7 @@ func (b *bucket) List(ctx context.Context, prefix string) ([]Object, error) {
 
 func (b *bucket) Dirs(ctx context.Context, parent string) (names []string, _ error) {
 	err := b.newRetrier("list", parent, b.maxReadOutage).do(ctx, func() error {
-		names = nil
+		names = nil // a retry starts from the beginning
 		for object := range b.client.ListObjectsIter(ctx, b.name, minio.ListObjectsOptions{Prefix: b.prefix + parent}) {
 			if object.Err != nil {
 				return object.Err
@@ -128,7 +130,8 @@ func (b *bucket) Dirs(ctx context.Context, parent string) (names []string, _ err
 		}
 		return ctx.Err()
 	})
-	return slices.Compact(names), err // a server may ignore the delimiter
+	// A server that ignores the delimiter lists every object, so a directory can occur several times in a row.
+	return slices.Compact(names), err
 }
 
 func (b *bucket) Delete(ctx context.Context, name string) error {
@@ -183,7 +186,8 @@ func newTransport(dial dialFunc) *http.Transport {
 	}
 }
 
-// chooseProxy keeps requests for the machine's credentials away from proxies.
+// chooseProxy keeps requests for the machine's credentials away from proxies. Those requests go to link-local
+// addresses. It also enforces AWS_EC2_METADATA_DISABLED, by failing the requests to the metadata service.
 func chooseProxy(r *http.Request) (*url.URL, error) {
 	isMetadataService := "http://"+r.URL.Host == credentials.DefaultIAMRoleEndpoint
 	if isMetadataService && strings.EqualFold(os.Getenv("AWS_EC2_METADATA_DISABLED"), "true") {
