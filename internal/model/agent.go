@@ -104,7 +104,10 @@ func (a *Agent) Available() bool {
 
 // HasOperatorSettings reports whether the agent has server labels or a full cordon. A pinned-only cordon
 // does not count, because every deployment leaves such agents behind.
-func (a *Agent) HasOperatorSettings() bool { return len(a.ServerLabels) > 0 || a.CordonBlocks(true) }
+func (a *Agent) HasOperatorSettings() bool {
+	hasFullCordon := a.Cordoned != nil && !a.PinnedOnly
+	return len(a.ServerLabels) > 0 || hasFullCordon
+}
 
 // AcceptsJobs reports whether the agent may be given a job, depending on whether that job is pinned. It
 // considers the cordon and any stop request, but not the connection status.

@@ -53,7 +53,9 @@ type Rollout struct {
 // BeginBatch moves the rollout to its next batch. If no target in the current batch has succeeded, the next
 // batch has the same size, because nothing has shown that a larger one is safe.
 func (r *Rollout) BeginBatch() {
-	if r.SizesUsed == 0 || r.LastGoodBatch == r.Batch {
+	isFirstOfRound := r.SizesUsed == 0
+	hadSuccess := r.LastGoodBatch == r.Batch
+	if isFirstOfRound || hadSuccess {
 		r.SizesUsed = min(r.SizesUsed+1, len(r.BatchSizes))
 	}
 	r.Batch++

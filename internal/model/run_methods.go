@@ -97,7 +97,8 @@ func (r *Run) IsSuperseded(parent *Run) bool {
 	step := parent.Step(r.Parent.Step)
 	stepMovedOn := step != nil && step.Run != r.ID && step.ID != RecoveryStepID
 	isIdle := r.State.Ended() && len(r.Inbox) == 0
-	if !stepMovedOn || !isIdle || r.Parent.Item > 0 {
+	isLoopItem := r.Parent.Item > 0
+	if !stepMovedOn || !isIdle || isLoopItem {
 		return false
 	}
 	return step.CompensationCount == 0 || !r.Flags.Has(HasUncompensatedWork)

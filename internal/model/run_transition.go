@@ -87,7 +87,6 @@ func ResultMessage(r *Run) *RunMessage {
 		Step:          r.Parent.Step,
 		Item:          r.Parent.Item,
 		Run:           r.ID,
-		State:         job.StepFailed,
 		Payload:       r.Output,
 		OutputOmitted: r.OutputOmitted,
 		Error:         r.Error,
@@ -96,13 +95,15 @@ func ResultMessage(r *Run) *RunMessage {
 		Warnings:      r.Warnings,
 	}
 
-	switch r.State { //nolint:exhaustive // only terminal states occur here
+	switch r.State {
 	case job.RunCompleted:
 		message.State = job.StepCompleted
 	case job.RunCancelled:
 		message.State = job.StepCancelled
 	case job.RunTimedOut:
 		message.State = job.StepTimedOut
+	default:
+		message.State = job.StepFailed
 	}
 	return message
 }

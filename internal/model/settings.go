@@ -444,7 +444,8 @@ func (r *SettingsRow) Validate() string {
 		}
 	}
 
-	if lease, _ := FindSetting("lease"); r.LongestLease < 0 || int64(r.LongestLease) > lease.Max {
+	lease, _ := FindSetting("lease")
+	if r.LongestLease < 0 || int64(r.LongestLease) > lease.Max {
 		return "an invalid longest lease of " + r.LongestLease.String()
 	}
 	if r.RestoreDelayDuration < 0 || r.RestoreDelayDuration > job.MaxDuration {

@@ -4,12 +4,21 @@ import "github.com/orrery-io/orrery/api/job"
 
 // The stored_bytes quota keeps totals of these sizes, so the size of an existing row must never
 // change. A new field must add nothing while it is empty.
-//
-// The literal numbers in this file are estimates of the fixed size of one element, in bytes.
 
-// stringOverheadBytes is the size of a string header. It also approximates the overhead of a list
-// entry in JSON.
-const stringOverheadBytes = 16
+// These constants estimate the fixed size of one element, in bytes.
+const (
+	// stringOverheadBytes is the size of a string header. It also approximates the overhead of a list
+	// entry in JSON.
+	stringOverheadBytes    = 16
+	numberBytes            = 8
+	limitOverheadBytes     = 64
+	attemptOverheadBytes   = 100
+	stepsHeaderBytes       = 200
+	stepEntryBytes         = 80
+	parentOverheadBytes    = 64
+	failedJobOverheadBytes = 32
+	collectedOverheadBytes = 24
+)
 
 func stringsSize(list []string) (n int) {
 	for _, s := range list {
@@ -24,23 +33,23 @@ func SpecSize(s *Spec) int {
 	size += len(s.CorrelationID) + len(s.IdempotencyKey) + len(s.CreatedBy) + stringsSize(s.Tags) + stringsSize(s.Secrets)
 	size += len(s.FairnessKey) + len(s.DisplacementScope) + stringsSize(s.KeyExpressions)
 	size += len(s.Requires) + len(s.RestoresAgent) + len(s.Placement)
-	size += 8*len(s.Retry.Delays) + stringsSize(s.Retry.On) + stringsSize(s.Retry.Except)
+	size += numberBytes*len(s.Retry.Delays) + stringsSize(s.Retry.On) + stringsSize(s.Retry.Except)
 
 	for i := range s.Metadata {
 		size += 2*stringOverheadBytes + len(s.Metadata[i].Key) + len(s.Metadata[i].Value)
 	}
 	for i := range s.Concurrency {
-		size += 64 + len(s.Concurrency[i].Key)
+		size += limitOverheadBytes + len(s.Concurrency[i].Key)
 	}
 	for i := range s.Rate {
-		size += 64 + len(s.Rate[i].Key)
+		size += limitOverheadBytes + len(s.Rate[i].Key)
 	}
 
 	if s.Unique != nil {
 		size += stringsSize(s.Unique.By)
 	}
 	if s.DependsOn != nil {
-		size += 8 * len(s.DependsOn.Jobs)
+		size += numberBytes * len(s.DependsOn.Jobs)
 	}
 	return size
 }
@@ -49,10 +58,10 @@ func SpecSize(s *Spec) int {
 // a job is submitted, such as its attempts and result. It omits the checkpoint and the dependents.
 func JobHistorySize(j *Job) int {
 	size := len(j.Result) + len(j.ResultBytes) + len(j.Warning) + len(j.CancelReason) + failureSize(j.Error) +
-		8*(len(j.WaitingFor)+len(j.EventIndexes))
+		numberBytes*(len(j.WaitingFor)+len(j.EventIndexes))
 	for i := range j.Attempts {
 		att := &j.Attempts[i]
-		size += 100 + len(att.Agent) + len(att.Node) + failureSize(att.Error)
+		size += attemptOverheadBytes + len(att.Agent) + len(att.Node) + failureSize(att.Error)
 	}
 
 	if j.Progress != nil {
@@ -64,19 +73,19 @@ func JobHistorySize(j *Job) int {
 	if j.Steps != nil {
 		// The steps that More counts have rows of their own, so they add nothing to the job's row.
 		entries := DurableStepCount(j.Steps) - j.Steps.More + len(j.Steps.Signals)
-		size += 200 + 80*entries + DurableStepsSize(j.Steps)
+		size += stepsHeaderBytes + stepEntryBytes*entries + DurableStepsSize(j.Steps)
 	}
 	if j.Ledger != nil && j.Ledger.Next != nil {
 		size += len(j.Ledger.Next.Payload) + len(j.Ledger.Next.PayloadBytes)
 	}
 	if j.Parent != nil {
-		size += 64 + len(j.Parent.Step)
+		size += parentOverheadBytes + len(j.Parent.Step)
 	}
 	if j.FailureOf != nil {
-		size += 32 + failureSize(j.FailureOf.Error)
+		size += failedJobOverheadBytes + failureSize(j.FailureOf.Error)
 	}
 	if j.Collected != nil {
-		size += j.Collected.Bytes + 24*len(j.Collected.Payloads)
+		size += j.Collected.Bytes + collectedOverheadBytes*len(j.Collected.Payloads)
 	}
 	return size
 }

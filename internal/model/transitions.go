@@ -198,11 +198,11 @@ func RestrictFilterStates(action job.BulkAction, change *job.JobChange, filter *
 		filter.States = slices.Clone(rule.states)
 	}
 
+	editsOnRetry := action == job.BulkRetry && !change.IsZero()
 	for _, state := range filter.States {
 		if !ActionAllowed(state, rule.action) {
 			return fmt.Errorf("a job that %s cannot be %s", textutil.StatePhrase(state.String()), rule.action)
 		}
-		editsOnRetry := action == job.BulkRetry && !change.IsZero()
 		if editsOnRetry && !state.DeadLetter() {
 			return fmt.Errorf("a job that %s cannot be retried with a new payload or queue", textutil.StatePhrase(state.String()))
 		}

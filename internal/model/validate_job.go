@@ -200,36 +200,46 @@ func validateDependencies(s *Spec) (errs fieldErrors) {
 	return errs
 }
 
-// validateDeduplication returns the validation errors of s.Unique, s.Debounce and s.Collect.
-func validateDeduplication(s *Spec) (errs fieldErrors) {
-	if !s.Deduplicates() {
-		return nil
+// validateDeduplication returns the validation errors of s.Unique, s.Debounce and s.Collect. A spec may set
+// only one of them. If it sets several, only the first is examined further.
+func validateDeduplication(s *Spec) fieldErrors {
+	switch {
+	case s.Unique != nil:
+		return validateUniqueJob(s)
+	case s.Debounce != nil:
+		return validateDebounce(s)
+	case s.Collect != nil:
+		return validateCollect(s)
 	}
+	return nil
+}
 
-	if s.Unique != nil {
-		validateUnique(s.Unique, &errs)
-		switch {
-		case s.DependsOn != nil && s.Unique.OnConflict == job.ConflictReplace:
-			errs.add("/unique/on_conflict", "cannot be set to replace when depends_on is set, because a replaced job keeps its dependencies")
-		case s.Debounce != nil:
-			errs.add("/debounce", "cannot be combined with unique; set only one of them")
-		case s.Collect != nil:
-			errs.add("/collect", "cannot be combined with unique; set only one of them")
-		}
+func validateUniqueJob(s *Spec) (errs fieldErrors) {
+	validateUnique(s.Unique, &errs)
+	switch {
+	case s.DependsOn != nil && s.Unique.OnConflict == job.ConflictReplace:
+		errs.add("/unique/on_conflict", "cannot be set to replace when depends_on is set, because a replaced job keeps its dependencies")
+	case s.Debounce != nil:
+		errs.add("/debounce", "cannot be combined with unique; set only one of them")
+	case s.Collect != nil:
+		errs.add("/collect", "cannot be combined with unique; set only one of them")
+	}
+	return errs
+}
+
+func validateDebounce(s *Spec) (errs fieldErrors) {
+	debounce := s.Debounce
+	if debounce.MaxWait != 0 && debounce.MaxWait < debounce.Wait {
+		errs.add("/debounce/max_wait", "is %s; it must not be shorter than wait, which is %s", debounce.MaxWait, debounce.Wait)
+	}
+	if s.Collect != nil {
+		errs.add("/collect", "cannot be combined with debounce; set only one of them")
 		return errs
 	}
+	return append(errs, validateMerging(s, "debounce", debounce.Key, debounce.Wait)...)
+}
 
-	if debounce := s.Debounce; debounce != nil {
-		if debounce.MaxWait != 0 && debounce.MaxWait < debounce.Wait {
-			errs.add("/debounce/max_wait", "is %s; it must not be shorter than wait, which is %s", debounce.MaxWait, debounce.Wait)
-		}
-		if s.Collect != nil {
-			errs.add("/collect", "cannot be combined with debounce; set only one of them")
-			return errs
-		}
-		return append(errs, validateMerging(s, "debounce", debounce.Key, debounce.Wait)...)
-	}
-
+func validateCollect(s *Spec) (errs fieldErrors) {
 	errs.checkRange("/collect/max", s.Collect.Max, 2, job.MaxCollectedPayloads)
 	switch {
 	case len(s.PayloadBytes) > 0:

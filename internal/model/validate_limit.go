@@ -42,16 +42,21 @@ func ValidateLimit(l *Limit) []job.FieldError {
 	return errs
 }
 
+// validateDeclaredKey returns a description of why the limit's key is invalid, or "". Unlike the key in a
+// job, a declared key may be a pattern, and may refer to queues.
 func validateDeclaredKey(l *Limit) string {
+	if l.Key == "*" {
+		return ""
+	}
 	prefix, isPattern := l.PatternPrefix()
 	queue, isQueue := QueueOfLimitKey(prefix)
-	switch {
-	case isPattern && prefix == "":
-		return ""
-	case !isQueue:
+	if !isQueue {
 		return ValidateLimitKey(prefix)
-	case isPattern:
-		queue += "x" // the prefix of a name need not be a valid name
+	}
+
+	if isPattern {
+		// The start of a name, such as "", need not be valid by itself, so check a name that the pattern matches.
+		queue += "x"
 	}
 
 	if problem := job.ValidateName(queue); problem != "" {
@@ -61,12 +66,13 @@ func validateDeclaredKey(l *Limit) string {
 }
 
 func validateRateLimit(rate job.RateLimit) (errs fieldErrors) {
+	maxPerPeriod := int64(rate.Per) * job.MaxRatePerSecond / int64(job.Second)
 	switch {
 	case rate.N < 1 || rate.N > job.MaxLimitUnits:
 		errs.add("/n", "is %d; it must be 1 to %d", rate.N, job.MaxLimitUnits)
 	case rate.Per < job.Millisecond || rate.Per > job.MaxDuration:
 		errs.add("/per", "must be a duration from 1ms to 100 years")
-	case int64(rate.N) > int64(rate.Per)*job.MaxRatePerSecond/int64(job.Second):
+	case int64(rate.N) > maxPerPeriod:
 		errs.add("/n", "is %d every %s; the limit is %d per second", rate.N, rate.Per, job.MaxRatePerSecond)
 	}
 	errs.checkOptional("/burst", rate.Burst, job.MaxLimitUnits)
@@ -106,7 +112,8 @@ func validateLimitKeys(s *Spec) []job.FieldError {
 // if an earlier entry has the same key. maxWhenFull is the last of the policies that this kind of limit allows.
 func validateKeyUse(key, keyFrom string, repeated bool, units int, whenFull, maxWhenFull job.WhenFull) (errs fieldErrors) {
 	errs.checkLength("/key_from", keyFrom, job.MaxKeyExpressionBytes)
-	if key != "" || keyFrom == "" {
+	isKeyComputedLater := key == "" && keyFrom != ""
+	if !isKeyComputedLater {
 		errs.report("/key", ValidateLimitKey(key))
 	}
 	if repeated && key != "" {

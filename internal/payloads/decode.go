@@ -72,23 +72,23 @@ func (d *decoder) decodeValue(pointer string, raw []byte, dst reflect.Value) {
 	}
 
 	target := dst.Addr().Interface()
-	kind := dst.Kind()
-	switch target.(type) {
-	case json.Unmarshaler, encoding.TextUnmarshaler:
-		kind = reflect.Invalid // the type decodes itself
-	}
+	_, decodesJSON := target.(json.Unmarshaler)
+	_, decodesText := target.(encoding.TextUnmarshaler)
+	decodesItself := decodesJSON || decodesText
+	isObject := raw[0] == '{' && !decodesItself
+	isArray := raw[0] == '[' && !decodesItself
 
 	switch {
-	case raw[0] == '{' && kind == reflect.Struct:
+	case isObject && dst.Kind() == reflect.Struct:
 		d.decodeStruct(pointer, raw, dst)
-	case raw[0] == '{' && kind == reflect.Map:
+	case isObject && dst.Kind() == reflect.Map:
 		dst.Set(reflect.MakeMap(dst.Type()))
 		for name, value := range jsonscan.Fields(raw) {
 			item := reflect.New(dst.Type().Elem()).Elem()
 			d.decodeValue(member(pointer, name), value, item)
 			dst.SetMapIndex(reflect.ValueOf(name), item)
 		}
-	case raw[0] == '[' && kind == reflect.Slice:
+	case isArray && dst.Kind() == reflect.Slice:
 		for i, value := range jsonscan.Elements(raw) {
 			dst.Grow(1)
 			dst.SetLen(i + 1)

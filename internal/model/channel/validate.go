@@ -80,15 +80,25 @@ func validateSetFields(spec *model.ChannelSpec, reject func(field, detail string
 	}
 }
 
+// validateWebhook checks that the channel has its URL either in plain text or in a secret, and that a
+// plain URL is safe to show.
 func validateWebhook(spec *model.ChannelSpec, reject func(field, detail string)) {
-	parsed, problem := ParseURL(spec.URL)
-	switch {
-	case (spec.URL == "") == (spec.URLSecret == ""):
+	inSecret := spec.URLSecret != ""
+	if inPlainText := spec.URL != ""; inPlainText == inSecret {
 		reject("url", "or url_secret is required, but not both")
-	case spec.URL == "": // the URL is in a secret
-	case problem != "":
+		return
+	}
+	if inSecret {
+		return
+	}
+
+	parsed, problem := ParseURL(spec.URL)
+	if problem != "" {
 		reject("url", problem)
-	case parsed.User != nil || parsed.RawQuery != "" || strings.EqualFold(parsed.Hostname(), "hooks.slack.com"):
+		return
+	}
+	isSlackHook := strings.EqualFold(parsed.Hostname(), "hooks.slack.com") // its path is the credential
+	if parsed.User != nil || parsed.RawQuery != "" || isSlackHook {
 		reject("url", "may contain a credential, which viewers could read; store the URL in a secret instead")
 	}
 }

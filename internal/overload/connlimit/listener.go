@@ -130,12 +130,15 @@ func (l *Listener) markAnonymous(c *conn) {
 // markHeavy waits until c fits among the heavy connections, or is no longer anonymous. The caller
 // holds mu.
 func (l *Listener) markHeavy(c *conn) {
-	for !c.closed && !c.authenticated.Load() && l.heavy[c].IsZero() {
+	for !c.closed && !c.authenticated.Load() {
+		if _, isHeavy := l.heavy[c]; isHeavy {
+			return
+		}
 		if len(l.heavy)*heavyConnRatio < l.cfg.MaxAnonymousConns {
 			l.heavy[c] = time.Now().Add(heavyGrace)
-		} else {
-			l.evictOrWait(l.heavy)
+			return
 		}
+		l.evictOrWait(l.heavy)
 	}
 }
 
@@ -154,17 +157,9 @@ func (l *Listener) remove(c *conn) {
 // to change. The caller holds mu, and must check its limit again.
 func (l *Listener) evictOrWait(set connSet) {
 	victim := set.evictionCandidate()
-	extension := max(l.lastAuthenticatedAt.Sub(victim.graceStart), 0)
-	grace := min(minEvictionGrace+extension, maxEvictionGrace)
-	remaining := max(grace-time.Since(victim.graceStart), time.Until(set[victim]))
+	remaining := max(l.graceRemaining(victim), time.Until(set[victim]))
 	if remaining > 0 {
-		timer := time.AfterFunc(remaining, func() {
-			l.mu.Lock()
-			defer l.mu.Unlock()
-			l.capacityChanged.Broadcast()
-		})
-		defer timer.Stop()
-		l.capacityChanged.Wait()
+		l.waitForCapacityChange(remaining)
 		return
 	}
 
@@ -175,6 +170,26 @@ func (l *Listener) evictOrWait(set connSet) {
 	victim.closed = true
 	l.remove(victim)
 	l.evicted++
+}
+
+// graceRemaining returns how much longer c has to authenticate. The period is extended while other
+// connections keep authenticating, so that a crowd of reconnecting clients is slowed down but not dropped.
+// The caller holds mu.
+func (l *Listener) graceRemaining(c *conn) time.Duration {
+	extension := max(l.lastAuthenticatedAt.Sub(c.graceStart), 0)
+	grace := min(minEvictionGrace+extension, maxEvictionGrace)
+	return grace - time.Since(c.graceStart)
+}
+
+// waitForCapacityChange waits for capacityChanged, but no longer than timeout. The caller holds mu.
+func (l *Listener) waitForCapacityChange(timeout time.Duration) {
+	timer := time.AfterFunc(timeout, func() {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.capacityChanged.Broadcast()
+	})
+	defer timer.Stop()
+	l.capacityChanged.Wait()
 }
 
 // evictionCandidate returns the oldest connection. If one client has more than half of the

@@ -252,7 +252,10 @@ func (b *Budget) measureAndMakeRoom(ctx context.Context) (measurement, error) {
 		return m, err
 	}
 
-	target := max(m.needed()+m.reserve/2-m.db.FreePageBytes-m.temporary, m.reserve)
+	// Start deleting half a reserve before the Low level would be reached. Reusable space counts toward that
+	// goal, but the reserve itself must really be free.
+	reusable := m.db.FreePageBytes + m.temporary
+	target := max(m.needed()+m.reserve/2-reusable, m.reserve)
 	if m.free < target && b.cfg.DeleteExpendableFiles != nil {
 		b.cfg.DeleteExpendableFiles(ctx, target)
 		m.free, _, err = b.cfg.measureFileSystem(b.cfg.Dir)
@@ -292,7 +295,8 @@ func (b *Budget) updateLevel(ctx context.Context) {
 // shrinking also truncates the write-ahead log.
 func (b *Budget) shrinkIfWorthwhile(ctx context.Context, db DatabaseUsage, free int64) bool {
 	worthwhile := db.FreePageBytes >= b.ReserveBytes()/16 || free < b.ReserveBytes()
-	if !worthwhile || b.cfg.ShrinkDatabase == nil || db == b.usageAtLastShrink {
+	alreadyTried := db == b.usageAtLastShrink
+	if !worthwhile || alreadyTried || b.cfg.ShrinkDatabase == nil {
 		return false
 	}
 

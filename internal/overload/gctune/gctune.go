@@ -47,10 +47,7 @@ type bufferDetector struct {
 // describe all allocations since the process started: their total size, and their number by size.
 func (d *bufferDetector) maxGCPercent(allocated uint64, bySize *metrics.Float64Histogram) int {
 	if total := float64(allocated); total-d.totalBytes >= bufferWindowBytes {
-		small := 0.0
-		for i, count := range bySize.Counts[:len(bySize.Counts)-1] {
-			small += float64(count) * (bySize.Buckets[i+1] - 1) // the upper bound is exclusive
-		}
+		small := smallObjectBytes(bySize)
 		*d = bufferDetector{
 			totalBytes:    total,
 			smallBytes:    small,
@@ -62,6 +59,16 @@ func (d *bufferDetector) maxGCPercent(allocated uint64, bySize *metrics.Float64H
 		return minGCPercent
 	}
 	return MaxGCPercent
+}
+
+// smallObjectBytes returns the total size of the allocations that fit a size class. The histogram has one
+// bucket for each class, and a last bucket for everything larger.
+func smallObjectBytes(bySize *metrics.Float64Histogram) (total float64) {
+	for i, count := range bySize.Counts[:len(bySize.Counts)-1] {
+		classBytes := bySize.Buckets[i+1] - 1 // the upper bound is exclusive
+		total += float64(count) * classBytes
+	}
+	return total
 }
 
 // Start sets the Go memory limit from b. It also adjusts GOGC in the background until ctx is

@@ -26,11 +26,10 @@ func LockDir(dir, owner string) (io.Closer, error) {
 		return nil, err
 	}
 
-	err = lock(f)
-	if err == nil {
-		err = recordOrCheckOwner(dir, owner)
+	if err := lock(f); err != nil {
+		return nil, errors.Join(err, UnlockAndClose(f))
 	}
-	if err != nil {
+	if err := recordOrCheckOwner(dir, owner); err != nil {
 		return nil, errors.Join(err, UnlockAndClose(f))
 	}
 	return dirLock{f}, nil

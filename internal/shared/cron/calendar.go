@@ -55,7 +55,12 @@ const (
 	allHours     = 1<<24 - 1
 	allMonths    = 1<<13 - 2
 	allWeekdays  = 1<<7 - 1
+	// onlySecondZero is the secondBits of an expression that fires on the full minute.
+	onlySecondZero = 1
 )
+
+// allDayBits returns the set of all days of a month, which is bits 1 to monthDays.
+func allDayBits(monthDays int) uint32 { return 1<<(monthDays+1) - 2 }
 
 func (c *calendarExpr) coversAllHours() bool { return c.hourBits == allHours }
 
@@ -72,7 +77,7 @@ func (c *calendarExpr) hasFixedHours() bool {
 func (c *calendarExpr) matchingDayBits(monthDays, firstWeekday int) uint32 {
 	switch {
 	case c.dayOfMonth.wildcard && c.dayOfWeek.wildcard:
-		return 1<<(monthDays+1) - 2
+		return allDayBits(monthDays)
 	case c.dayOfWeek.wildcard:
 		return c.dayOfMonth.matchingDayBits(monthDays, firstWeekday)
 	case c.dayOfMonth.wildcard:
@@ -99,7 +104,7 @@ func (f *dayOfMonthField) matchingDayBits(monthDays, firstWeekday int) uint32 {
 			set |= 1 << nearestWorkday(monthDays-offset, monthDays, firstWeekday)
 		}
 	}
-	return set & (1<<(monthDays+1) - 1)
+	return set & allDayBits(monthDays)
 }
 
 // nearestWorkday returns the workday (Monday to Friday) that is nearest to the given day within the same
@@ -133,7 +138,7 @@ func (f *dayOfWeekField) matchingDayBits(monthDays, firstWeekday int) uint32 {
 		laterWeeks := (monthDays - day) / 7
 		set |= 1 << (day + 7*laterWeeks)
 	}
-	return set & (1<<(monthDays+1) - 2)
+	return set & allDayBits(monthDays)
 }
 
 // dayBitsForWeekdays converts a set of weekdays to days of a month that starts on firstWeekday. Bit n of
@@ -185,10 +190,11 @@ func (c *calendarExpr) nextAllowedTimeOfDay(weekday int, second int64) int64 {
 		if match < 0 {
 			return -1
 		}
-		second = skipSpan(c.exclusions.windowsByWeekday[weekday], match)
-		if second == match {
+		windowEnd := skipSpan(c.exclusions.windowsByWeekday[weekday], match)
+		if windowEnd == match { // no window contains the match
 			return match
 		}
+		second = windowEnd
 	}
 	return -1
 }

@@ -1,7 +1,5 @@
 package cron
 
-import "math/bits"
-
 // maxSearchYears is the number of years without a matching day after which the search gives up.
 const maxSearchYears = 100
 
@@ -80,38 +78,32 @@ func (c *calendarExpr) nextCivilTime(from int64) (int64, bool) {
 		return 0, false
 	}
 
-	dayNumber, second := splitDayAndSecond(from)
 	date := civilToTime(from)
 	year := date.Year()
 	month := int(date.Month())
-	dayOfMonth := date.Day()
+	// fromDay and monthStart are day numbers, counted from 1970-01-01.
+	fromDay, _ := splitDayAndSecond(from)
+	monthStart := fromDay - int64(date.Day()-1)
 
-	for lastYear := year + maxSearchYears; year <= lastYear; {
+	for lastYear := year + maxSearchYears; year <= lastYear; year, month = nextMonth(year, month) {
 		monthDays := daysIn(month, year)
-		days := c.candidateDayBits(month, monthDays, weekdayOfDayNumber(dayNumber-int64(dayOfMonth-1)))
-		for days>>dayOfMonth != 0 {
-			day := dayOfMonth + bits.TrailingZeros32(days>>dayOfMonth)
-			if day != dayOfMonth {
-				dayNumber += int64(day - dayOfMonth)
-				second = 0
-				dayOfMonth = day
+		candidates := c.candidateDayBits(month, monthDays, weekdayOfDayNumber(monthStart))
+		for day := range setBits(candidates) {
+			dayNumber := monthStart + int64(day-1)
+			if dayNumber < fromDay {
+				continue
 			}
-
 			if end := skipSpan(c.exclusions.dateRanges, dayNumber); end > dayNumber {
 				return c.nextCivilTime(end * secondsPerDay)
 			}
-			if timeOfDay := c.nextAllowedTimeOfDay(weekdayOfDayNumber(dayNumber), second); timeOfDay >= 0 {
-				return dayNumber*secondsPerDay + timeOfDay, true
-			}
-			dayNumber++
-			second = 0
-			dayOfMonth++
-		}
 
-		dayNumber += int64(monthDays - dayOfMonth + 1)
-		second = 0
-		dayOfMonth = 1
-		year, month = nextMonth(year, month)
+			midnight := dayNumber * secondsPerDay
+			earliestSecond := max(from-midnight, 0)
+			if timeOfDay := c.nextAllowedTimeOfDay(weekdayOfDayNumber(dayNumber), earliestSecond); timeOfDay >= 0 {
+				return midnight + timeOfDay, true
+			}
+		}
+		monthStart += int64(monthDays)
 	}
 	return 0, false
 }

@@ -105,18 +105,24 @@ func (c *calendarExpr) describeTimes() string {
 		return c.describeTimeList()
 	}
 
+	return c.describeTimeFields()
+}
+
+// describeTimeFields describes the second, minute and hour fields in turn, as in "at second 30 of minutes 5
+// and 20 of every hour".
+func (c *calendarExpr) describeTimeFields() string {
 	var text string
 	switch {
 	case c.secondBits == allSixtyBits:
 		text = "every second of "
-	case c.secondBits != 1:
+	case c.secondBits != onlySecondZero:
 		text = "at " + describeNumbers("second", c.secondBits) + " of "
 	}
 
 	switch {
 	case c.minuteBits == allSixtyBits:
 		text += "every minute"
-	case text == "":
+	case c.secondBits == onlySecondZero:
 		text = "at " + describeNumbers("minute", c.minuteBits)
 	default:
 		text += describeNumbers("minute", c.minuteBits)
@@ -153,13 +159,13 @@ func (c *calendarExpr) describeStepPattern() string {
 	switch {
 	case everyMinute && c.secondBits == allSixtyBits:
 		every = "every second"
-	case everyMinute && c.secondBits != 1 && secondStep > 0:
+	case everyMinute && c.secondBits != onlySecondZero && secondStep > 0:
 		every = fmt.Sprintf("every %d seconds", secondStep)
-	case c.secondBits != 1:
+	case c.secondBits != onlySecondZero:
 		return ""
 	case everyMinute:
 		every = "every minute"
-	case minuteStep == 60 || bits.OnesCount64(c.minuteBits) == 1:
+	case bits.OnesCount64(c.minuteBits) == 1:
 		return c.describeHourlyPattern()
 	case minuteStep > 0:
 		every = fmt.Sprintf("every %d minutes", minuteStep)
@@ -167,11 +173,16 @@ func (c *calendarExpr) describeStepPattern() string {
 		return ""
 	}
 
-	hours := valueRanges(uint64(c.hourBits))
-	switch {
-	case c.coversAllHours():
+	if c.coversAllHours() {
 		return every
-	case len(hours) > 1:
+	}
+	return c.describeHourRange(every)
+}
+
+// describeHourRange appends the first and last time of day to a phrase such as "every minute". It returns
+// "" if the expression's hours do not form one range.
+func (c *calendarExpr) describeHourRange(every string) string {
+	if len(valueRanges(uint64(c.hourBits))) > 1 {
 		return ""
 	}
 	return every + " from " + formatTimeOfDay(c.nextTimeOfDay(0)) + " to " + formatTimeOfDay(c.lastTimeOfDay())
@@ -191,10 +202,7 @@ func (c *calendarExpr) describeHourlyPattern() string {
 	if n := uniformStep(uint64(c.hourBits), 24); n > 0 {
 		return fmt.Sprintf("every %d hours starting at %s", n, formatTimeOfDay(c.nextTimeOfDay(0)))
 	}
-	if len(valueRanges(uint64(c.hourBits))) > 1 {
-		return ""
-	}
-	return "every hour from " + formatTimeOfDay(c.nextTimeOfDay(0)) + " to " + formatTimeOfDay(c.lastTimeOfDay())
+	return c.describeHourRange("every hour")
 }
 
 // lastTimeOfDay returns the last matching time of day, in seconds since midnight.

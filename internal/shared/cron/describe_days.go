@@ -92,7 +92,8 @@ func (f *dayOfWeekField) describe() string {
 		words = append(words, f.weekdays.describe())
 	}
 	for bit := range setBits(f.nthWeekdayBits) {
-		words = append(words, fmt.Sprintf("the %s %s", ordinals[bit%8], time.Weekday(bit/8)))
+		weekday, nth := bit/8, bit%8
+		words = append(words, fmt.Sprintf("the %s %s", ordinals[nth], time.Weekday(weekday)))
 	}
 	for weekday := range setBits(f.lastWeekdaysOfMonth) {
 		words = append(words, "the last "+time.Weekday(weekday).String())
@@ -112,7 +113,9 @@ func (w weekdaySet) describe() string {
 	if w == allWeekdays {
 		return everyDayPhrase
 	}
-	fromMonday := uint64(w>>1 | w&1<<6)
+	// Move Sunday from bit 0 to bit 6, so that it is listed last.
+	sunday := w & 1
+	fromMonday := uint64(w>>1 | sunday<<6)
 	return describeBitSet(fromMonday, func(d int) string { return time.Weekday((d + 1) % 7).String() })
 }
 
@@ -122,13 +125,13 @@ func (e *exclusion) describe() string {
 		return describeRange(formatDate(e.dates.start*secondsPerDay), formatDate((e.dates.end-1)*secondsPerDay))
 	case e.yearlyRange != nil:
 		return describeRange(e.yearlyRange[0].String(), e.yearlyRange[1].String())
-	case e.startMinute == 0 && e.endMinute == 24*60:
+	case e.startMinute == 0 && e.endMinute == minutesPerDay:
 		return e.weekdays.describe()
 	}
 
 	end := e.endMinute
-	if end > 24*60 {
-		end -= 24 * 60
+	if end > minutesPerDay {
+		end -= minutesPerDay
 	}
 	return e.weekdays.describe() + " from " + formatMinutes(e.startMinute) + " to " + formatMinutes(end)
 }

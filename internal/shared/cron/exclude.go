@@ -129,7 +129,9 @@ func (e *exclusions) skipExcluded(civil int64) int64 {
 	if date := civilToTime(civil); e.yearlyDayBits[date.Month()]&(1<<date.Day()) != 0 {
 		return (dayNumber + 1) * secondsPerDay
 	}
-	return civil - second + skipSpan(e.windowsByWeekday[weekdayOfDayNumber(dayNumber)], second)
+	midnight := dayNumber * secondsPerDay
+	windows := e.windowsByWeekday[weekdayOfDayNumber(dayNumber)]
+	return midnight + skipSpan(windows, second)
 }
 
 func (e *exclusions) empty() bool { return len(e.parsedEntries) == 0 }

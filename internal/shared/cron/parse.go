@@ -136,7 +136,7 @@ func (p *parser) parseFields(words []token) tickSource {
 		return nil
 	}
 
-	expr := &calendarExpr{secondBits: 1, zone: p.zone, exclusions: p.exclusions}
+	expr := &calendarExpr{secondBits: onlySecondZero, zone: p.zone, exclusions: p.exclusions}
 	if len(words) == 6 {
 		expr.secondBits = p.parseFieldBits(&secondFieldSpec, words[0])
 		expr.secondWildcardStep = wildcardStepOf(words[0].text)
@@ -231,25 +231,10 @@ func (p *parser) parseEvery(rest []token) tickSource {
 // parseDuration parses a Go duration with an optional leading number of days, such as "7d12h", and
 // returns it in seconds.
 func (p *parser) parseDuration(t token) int64 {
-	text, days := t.text, int64(0)
-	before, after, hasDays := strings.Cut(text, "d")
-	if hasDays {
-		n, err := strconv.ParseUint(before, 10, 32)
-		if err != nil {
-			p.addError(t.offset, `invalid duration %s; use a value such as "90s", "1h30m" or "7d12h"`, quoteTruncated(t.text))
-			return 0
-		}
-		text, days = after, int64(n)
-	}
-
-	var rest time.Duration
-	if text != "" || !hasDays {
-		var err error
-		rest, err = time.ParseDuration(text)
-		if err != nil || text[0] == '-' || text[0] == '+' {
-			p.addError(t.offset, `invalid duration %s; use a value such as "90s", "1h30m" or "7d12h"`, quoteTruncated(t.text))
-			return 0
-		}
+	days, rest, ok := splitDays(t.text)
+	if !ok {
+		p.addError(t.offset, `invalid duration %s; use a value such as "90s", "1h30m" or "7d12h"`, quoteTruncated(t.text))
+		return 0
 	}
 
 	seconds := days*secondsPerDay + int64(rest/time.Second)
@@ -262,6 +247,27 @@ func (p *parser) parseDuration(t token) int64 {
 		p.addError(t.offset, "duration %s is too long; the maximum is %dd", quoteTruncated(t.text), maxIntervalSeconds/secondsPerDay)
 	}
 	return seconds
+}
+
+// splitDays parses an unsigned duration into its leading number of days and the rest. Either part may be omitted.
+func splitDays(text string) (days int64, rest time.Duration, ok bool) {
+	if daysText, restText, hasDays := strings.Cut(text, "d"); hasDays {
+		n, err := strconv.ParseUint(daysText, 10, 32)
+		if err != nil {
+			return 0, 0, false
+		}
+		days = int64(n)
+		if restText == "" {
+			return days, 0, true
+		}
+		text = restText
+	}
+
+	rest, err := time.ParseDuration(text)
+	if err != nil || text[0] == '-' || text[0] == '+' {
+		return 0, 0, false
+	}
+	return days, rest, true
 }
 
 // parseAt parses the argument of "@at".

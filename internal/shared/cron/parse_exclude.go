@@ -60,7 +60,7 @@ func (p *parser) parseExclusion() exclusion {
 	entry.weekdays = p.parseWeekdays(first)
 	switch {
 	case len(words) == 1:
-		entry.startMinute, entry.endMinute = 0, 24*60
+		entry.endMinute = minutesPerDay
 	case len(words) > 2:
 		p.addError(words[2].offset, "unexpected %s after the time window; remove it", quoteTruncated(words[2].text))
 	default:
@@ -165,12 +165,13 @@ func (p *parser) parseWindow(entry *exclusion, t token) {
 		return
 	}
 
-	entry.startMinute, entry.endMinute = p.parseTimeOfDay(from, 24*60-1), p.parseTimeOfDay(to, 24*60)
+	entry.startMinute = p.parseTimeOfDay(from, minutesPerDay-1)
+	entry.endMinute = p.parseTimeOfDay(to, minutesPerDay)
 	switch {
 	case entry.startMinute == entry.endMinute:
 		p.addError(to.offset, `the time window starts and ends at the same time; use "00:00-24:00" for the whole day`)
 	case entry.endMinute < entry.startMinute:
-		entry.endMinute += 24 * 60
+		entry.endMinute += minutesPerDay
 	}
 }
 

@@ -110,11 +110,13 @@ func (p *parser) parseDayOfMonth(t token) (field dayOfMonthField) {
 		case upper == "LW":
 			field.nearestWorkdaysFromLast |= 1
 		case strings.HasPrefix(upper, "L-"):
-			set, text := &field.offsetsFromLastDay, item.text[2:]
+			offsetText := item.text[len("L-"):]
+			set := &field.offsetsFromLastDay
 			if strings.HasSuffix(upper, "W") {
-				set, text = &field.nearestWorkdaysFromLast, text[:len(text)-1]
+				offsetText = offsetText[:len(offsetText)-1]
+				set = &field.nearestWorkdaysFromLast
 			}
-			if n, ok := p.parseNumber(item.offset+2, text, 1, 30, "offset from the last day"); ok {
+			if n, ok := p.parseNumber(item.offset+len("L-"), offsetText, 1, 30, "offset from the last day"); ok {
 				*set |= 1 << n
 			}
 		case strings.HasSuffix(upper, "W"):
@@ -167,7 +169,19 @@ func (p *parser) parseDayOfWeek(t token) (field dayOfWeekField) {
 // range or a hashed value (H or ~), with an optional step.
 func (p *parser) parseItem(spec *fieldSpec, item token) uint64 {
 	base, step, stepped := item.cut("/")
-	lo, hi, hashed, ok := p.parseItemRange(spec, base, stepped)
+	isH := strings.HasPrefix(strings.ToUpper(base.text), "H")
+	from, to, hasTilde := base.cut("~")
+
+	var lo, hi int
+	var ok bool
+	switch {
+	case isH:
+		lo, hi, ok = p.parseHashRange(spec, base)
+	case hasTilde:
+		lo, hi, ok = p.parseBounds(spec, from, to)
+	default:
+		lo, hi, ok = p.parsePlainRange(spec, base, stepped)
+	}
 	if !ok {
 		return 0
 	}
@@ -184,12 +198,12 @@ func (p *parser) parseItem(spec *fieldSpec, item token) uint64 {
 		}
 	}
 
-	if hashed {
-		h := saltedHash(p.hashKey, spec.hashSalt)
+	// The hash chooses where within the first stride the values start.
+	if isH || hasTilde {
 		if !stepped {
 			stride = size // a plain H, with no "/step", selects a single value from the range
 		}
-		lo += int(h % uint64(stride))
+		lo += int(saltedHash(p.hashKey, spec.hashSalt) % uint64(stride))
 		size = hi - lo + 1
 	}
 
@@ -205,39 +219,32 @@ func (p *parser) parseItem(spec *fieldSpec, item token) uint64 {
 	return set
 }
 
-// parseItemRange parses the part of an item that precedes the step.
-func (p *parser) parseItemRange(spec *fieldSpec, t token, stepped bool) (lo, hi int, hashed, ok bool) {
+// parsePlainRange parses "*", a value or a range. A value that has a step, as in "5/10", starts a range
+// that extends to the field's maximum. For weekdays, hi may be less than lo.
+func (p *parser) parsePlainRange(spec *fieldSpec, t token, stepped bool) (lo, hi int, ok bool) {
 	if t.text == "*" {
-		return spec.minValue, spec.maxValue, false, true
+		return spec.minValue, spec.maxValue, true
 	}
 	if t.text == "?" {
 		p.addError(t.offset, `"?" is allowed only by itself, in the day-of-month or day-of-week field; use "*" instead`)
-		return 0, 0, false, false
-	}
-	if strings.HasPrefix(strings.ToUpper(t.text), "H") {
-		lo, hi, ok = p.parseHashRange(spec, t)
-		return lo, hi, true, ok
-	}
-	if from, to, tilde := t.cut("~"); tilde {
-		lo, hi, ok = p.parseBounds(spec, from, to, spec.minValue, spec.maxHashedValue)
-		return lo, hi, true, ok
+		return 0, 0, false
 	}
 
 	from, to, ranged := t.cut("-")
 	lo, ok = p.parseValue(spec, from)
 	if !ok {
-		return 0, 0, false, false
+		return 0, 0, false
 	}
 	if !ranged {
 		if stepped {
-			return lo % (spec.maxValue + 1), spec.maxValue, false, true
+			return lo % (spec.maxValue + 1), spec.maxValue, true // the modulo turns weekday 7 into 0
 		}
-		return lo, lo, false, true
+		return lo, lo, true
 	}
 
 	hi, ok = p.parseValue(spec, to)
 	if !ok {
-		return 0, 0, false, false
+		return 0, 0, false
 	}
 	if spec == &weekdayFieldSpec {
 		// Weekday ranges may wrap around, as in FRI-MON, SAT-SUN and 5-7.
@@ -245,14 +252,14 @@ func (p *parser) parseItemRange(spec *fieldSpec, t token, stepped bool) (lo, hi 
 			lo = 0
 			hi %= 7
 		}
-		return lo, hi, false, true
+		return lo, hi, true
 	}
 	if lo > hi {
 		p.addError(t.offset, "the range %s starts after it ends; use %s,%s to wrap around",
 			t.text, spec.formatRange(lo, spec.maxValue), spec.formatRange(spec.minValue, hi))
-		return 0, 0, false, false
+		return 0, 0, false
 	}
-	return lo, hi, false, true
+	return lo, hi, true
 }
 
 // parseHashRange parses "H" or "H(lo-hi)". An H stands for a value that is derived from a hash.
@@ -280,21 +287,24 @@ func (p *parser) parseHashRange(spec *fieldSpec, t token) (lo, hi int, ok bool) 
 			spec.minValue, spec.maxHashedValue)
 		return 0, 0, false
 	}
-	return p.parseBounds(spec, from, to, 0, 0)
+	return p.parseBounds(spec, from, to)
 }
 
 // parseBounds parses the start and end of a hashed range such as "H(10-20)" or "10~20". The start
 // must not be greater than the end.
 //
-// An omitted start defaults to lo. An omitted end defaults to hi if the start is omitted too, and
-// to the field's maximum otherwise.
-func (p *parser) parseBounds(spec *fieldSpec, from, to token, lo, hi int) (int, int, bool) {
+// An omitted start or end defaults to the field's minimum or maximum. If both are omitted, the range is
+// that of a bare "H".
+func (p *parser) parseBounds(spec *fieldSpec, from, to token) (int, int, bool) {
+	if from.text == "" && to.text == "" {
+		return spec.minValue, spec.maxHashedValue, true
+	}
+
+	lo := spec.minValue
+	hi := spec.maxValue
 	ok := true
 	if from.text != "" {
 		lo, ok = p.parseValue(spec, from)
-		if to.text == "" {
-			hi = spec.maxValue
-		}
 	}
 
 	if to.text != "" && ok {
@@ -349,14 +359,14 @@ func (p *parser) parseStep(spec *fieldSpec, t token, size int) (int, bool) {
 
 // formatAsDuration formats n units of the field as an "@every" duration. A month counts as 30 days.
 func (f *fieldSpec) formatAsDuration(n int) string {
-	switch f.hashSalt {
-	case secondFieldSpec.hashSalt:
+	switch f {
+	case &secondFieldSpec:
 		return fmt.Sprintf("%ds", n)
-	case minuteFieldSpec.hashSalt:
+	case &minuteFieldSpec:
 		return fmt.Sprintf("%dm", n)
-	case hourFieldSpec.hashSalt:
+	case &hourFieldSpec:
 		return fmt.Sprintf("%dh", n)
-	case monthFieldSpec.hashSalt:
+	case &monthFieldSpec:
 		return fmt.Sprintf("%dd", 30*n)
 	}
 	return fmt.Sprintf("%dd", n)

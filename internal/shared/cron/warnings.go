@@ -104,7 +104,8 @@ const lookaheadMonths = 12
 // day 31. If the expression does not fire at all in some months, that is the only warning. Otherwise, there
 // is one for each missing day. Only an expression that restricts exactly one of the day fields is examined.
 func (c *calendarExpr) warnSkippedMonths(text string, wall int64) (warnings []string) {
-	if c.dayOfMonth.wildcard == c.dayOfWeek.wildcard {
+	restrictsOneDayField := c.dayOfMonth.wildcard != c.dayOfWeek.wildcard
+	if !restrictsOneDayField {
 		return nil
 	}
 
@@ -184,8 +185,10 @@ func (r *Rule) warnClockChanges(source tickSource, now int64) (warnings []string
 	period := r.zone.periodAt(now)
 	for period.endUnix <= now+dstLookaheadSeconds {
 		next := r.zone.periodAt(period.endUnix)
-		wallBefore, wallAfter := period.endUnix+period.utcOffsetSeconds, period.endUnix+next.utcOffsetSeconds
-		if first, count := r.countPlannedBetween(source, min(wallBefore, wallAfter), max(wallBefore, wallAfter), now); count > 0 {
+		wallBefore := period.endUnix + period.utcOffsetSeconds
+		wallAfter := period.endUnix + next.utcOffsetSeconds
+		first, count := r.countPlannedBetween(source, min(wallBefore, wallAfter), max(wallBefore, wallAfter), now)
+		if count > 0 {
 			warnings = append(warnings, r.describeClockChange(wallBefore, wallAfter, first, count, byElapsedTime))
 		}
 		period = next
@@ -214,7 +217,8 @@ func (r *Rule) describeClockChange(wallBefore, wallAfter, first int64, count int
 		firesAt = "once at "
 	}
 
-	if wallAfter <= wallBefore {
+	movesBack := wallAfter <= wallBefore
+	if movesBack {
 		occurrence := "only the first time"
 		if byElapsedTime {
 			occurrence = "both times"

@@ -65,7 +65,8 @@ func suggestZone(name string) string {
 		return "; did you mean " + iana + "?"
 	}
 
-	names := slices.DeleteFunc(strings.Fields(zoneListText), func(s string) bool { return s == strings.ToUpper(s) })
+	isAbbreviation := func(s string) bool { return s == strings.ToUpper(s) }
+	names := slices.DeleteFunc(strings.Fields(zoneListText), isAbbreviation)
 	city := "/" + strings.ReplaceAll(strings.ToLower(name), " ", "_")
 	for _, iana := range names {
 		if strings.HasSuffix(strings.ToLower(iana), city) {
@@ -163,7 +164,10 @@ func (z zone) toInstant(civil int64) int64 {
 // toWallTime returns the civil time at the instant t.
 func (z zone) toWallTime(t int64) int64 { return t + z.periodAt(t).utcOffsetSeconds }
 
-const secondsPerDay = 24 * 3600
+const (
+	secondsPerDay = 24 * 3600
+	minutesPerDay = 24 * 60
+)
 
 // floorMod returns a modulo b, in the range [0, b).
 func floorMod(a, b int64) int64 { return (a%b + b) % b }

@@ -95,30 +95,38 @@ func (t *transfer) run(ctx context.Context) (err error) {
 	}
 
 	hasOldData := t.size > 0
-	failures, furthest := 0, t.size
+	failures := 0
+	largestSize := t.size
 	for {
 		retryable, err := t.fetch(ctx)
-		switch {
-		case t.matches() && (err == nil || t.size > 0):
+		reachedEnd := err == nil
+		// An error does not matter if all of the content has arrived. An empty file proves nothing, though.
+		if t.matches() && (reachedEnd || t.size > 0) {
 			return nil
-		case ctx.Err() != nil:
+		}
+		if ctx.Err() != nil {
 			return context.Cause(ctx)
-		case err == nil:
-			err = fmt.Errorf("%w: the downloaded content has the digest %s, not %s",
-				ErrChecksum, api.FormatDigest(t.sum.Sum(nil)), t.Digest)
-			if resetErr := t.reset(); resetErr != nil || !hasOldData {
-				return errors.Join(err, resetErr)
-			}
-			hasOldData, furthest = false, 0 // the data from the earlier call may have been corrupt
-			continue
-		case t.size > furthest:
-			failures, furthest = 0, t.size
 		}
 
-		failures++
+		if reachedEnd {
+			mismatch := fmt.Errorf("%w: the downloaded content has the digest %s, not %s",
+				ErrChecksum, api.FormatDigest(t.sum.Sum(nil)), t.Digest)
+			if resetErr := t.reset(); resetErr != nil || !hasOldData {
+				return errors.Join(mismatch, resetErr)
+			}
+			hasOldData = false
+			largestSize = 0
+			continue
+		}
 		if !retryable {
 			return err
 		}
+
+		if t.size > largestSize {
+			largestSize = t.size
+			failures = 0
+		}
+		failures++
 		if failures == maxFailures {
 			return &UnavailableError{Err: err}
 		}

@@ -20,6 +20,7 @@ const (
 	maxFileBytes  = 64 << 10
 	maxTokens     = 100
 	maxNameLength = 64
+	byteOrderMark = "\ufeff"
 )
 
 // Token is one entry of a token file.
@@ -60,14 +61,14 @@ func ReadFile(path string) ([]Token, error) {
 	var tokens []Token
 	lineByName, lineBySecret := map[string]int{}, map[string]int{}
 	line := 0
-	for text := range strings.Lines(strings.TrimPrefix(text, "\ufeff")) {
+	for rawLine := range strings.Lines(strings.TrimPrefix(text, byteOrderMark)) {
 		line++
-		text = strings.TrimSpace(text)
-		if text == "" || text[0] == '#' {
+		trimmed := strings.TrimSpace(rawLine)
+		if trimmed == "" || trimmed[0] == '#' {
 			continue
 		}
 
-		entry, problem := parseLine(text, line)
+		entry, problem := parseLine(trimmed, line)
 		if problem == "" && lineByName[entry.Name] > 0 {
 			problem = fmt.Sprintf("the name is already used on line %d; give each token a unique name", lineByName[entry.Name])
 		}

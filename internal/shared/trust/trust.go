@@ -261,7 +261,8 @@ func PlainTextFirstLine(contentType string, body []byte) string {
 func IsHTTPSRequiredResponse(status int, body []byte) bool {
 	text := strings.ToLower(string(body[:min(len(body), 1024)]))
 	namesBothSchemes := strings.Contains(text, "http request") && strings.Contains(text, "to") && strings.Contains(text, "https")
-	return status == http.StatusBadRequest && namesBothSchemes && !strings.HasPrefix(strings.TrimSpace(text), "{")
+	isJSON := strings.HasPrefix(strings.TrimSpace(text), "{")
+	return status == http.StatusBadRequest && namesBothSchemes && !isJSON
 }
 
 // LacksPort reports whether addr is a URL without a port, which implies port 80 or 443.

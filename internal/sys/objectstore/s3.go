@@ -154,11 +154,13 @@ var fixesByCode = map[string]string{
 // explain adds the object's URL and a fix to err, which may be nil. It drops the server's message,
 // which may quote the request's credentials.
 func (b *bucket) explain(verb, name string, err error) error {
+	if err == nil {
+		return nil
+	}
+
 	response, responded := errors.AsType[minio.ErrorResponse](err)
 	request, sent := errors.AsType[*url.Error](err)
 	switch {
-	case err == nil:
-		return nil
 	case response.Code == minio.NoSuchKey:
 		err = fs.ErrNotExist
 	case responded:
