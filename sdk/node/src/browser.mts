@@ -277,6 +277,7 @@ async function* readMessages(url: string, signal?: AbortSignal): AsyncGenerator<
 
 /** Returns a message's fields by name. A node writes each field on one line. */
 function parseFields(message: string): Record<string, string> {
+	// The pattern splits at the first colon only, and its group captures the rest of the line as the value.
 	return Object.fromEntries(message.split("\n").map((line) => line.split(/: ?(.*)/s)));
 }
 

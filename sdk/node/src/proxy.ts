@@ -38,8 +38,10 @@ export function proxyFor(addr: string): URL | undefined {
 	return proxy;
 }
 
+/** Reads a proxy variable in uppercase or lowercase. */
 function variable(name: string): string {
-	const isFromHeader = name === "HTTP_PROXY" && "REQUEST_METHOD" in process.env; // under CGI
+	// Under CGI, a request's Proxy header sets HTTP_PROXY, so that variable cannot be trusted.
+	const isFromHeader = name === "HTTP_PROXY" && "REQUEST_METHOD" in process.env;
 	const uppercase = isFromHeader ? undefined : process.env[name];
 	return uppercase || process.env[name.toLowerCase()] || "";
 }
@@ -94,7 +96,7 @@ export function poolFor(
 		req.once("abandon", abort);
 		Object.assign(pool.connectOpts, { signal: dial.signal });
 
-		// They would also verify the certificate of an IP address against the proxy's name.
+		// The libraries would verify the certificate of an IP address against the proxy's name, so pass the node's host.
 		const tls = target as ConnectionOptions;
 		const verify = tls.checkServerIdentity ?? checkServerIdentity;
 		const identity: ConnectionOptions = {

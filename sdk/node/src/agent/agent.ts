@@ -285,13 +285,17 @@ export class Agent {
 		return this.#waitUntilStopped();
 	}
 
+	/**
+	 * Waits until the agent has stopped, unless a handler is awaiting this call. The agent stops only after its
+	 * handlers have returned, so such a handler would be waiting for itself.
+	 */
 	async #waitUntilStopped(): Promise<void> {
 		const stopped = this.#stopped;
-		// AsyncLocalStorage would slow down every job, and would also match a timer that a handler has set.
 		const { awaited } = await inspectCallers();
 		if (!awaited) await stopped;
 	}
 
+	// Marks the agent as stopped. This rejects pending requests to the core thread, and resolves `#stopped`.
 	#release(): void {
 		this.#stopping = true;
 		this.#core.close(new Error("the agent has stopped"));
@@ -343,6 +347,7 @@ export class Agent {
 		}
 	}
 
+	/** Returns the modules that worker processes load. Throws if a module handler cannot run in this configuration. */
 	#modules(): Modules {
 		const handlers = this.#handlers.flatMap(({ type, handler, parse }) =>
 			typeof handler === "string" ? { type, path: handler, needsParse: parse !== undefined } : [],
@@ -363,13 +368,19 @@ export class Agent {
 		return { handlers, middleware };
 	}
 
+	/** Returns the function handlers by job type, each wrapped in its parser and the middleware. */
 	async #functionHandlers(): Promise<Map<string, Handler>> {
 		const functions = this.#handlers.filter(({ handler }) => typeof handler === "function");
 		const middleware = functions.length > 0 ? await loadMiddleware(this.#middleware) : [];
 		return new Map(functions.map(({ type, handler, parse }) => [type, compose(handler as Handler, parse, middleware)]));
 	}
 
-	/** Starts the core thread, and runs function handlers on this thread until the agent has stopped. */
+	/**
+	 * Starts the core thread, and runs function handlers on this thread until the agent has stopped.
+	 *
+	 * Two channels connect the threads. `#control` carries the agent's own requests and callbacks. The host's channel
+	 * carries the handlers' assignments and output, and `config.unread` counts the output that the core has yet to read.
+	 */
 	async #runCore(modules: Modules, handlers: Map<string, Handler>): Promise<void> {
 		const clock = createLeaseClock();
 		const { port1: port, port2: hostPort } = new MessageChannel();
@@ -413,6 +424,10 @@ export class Agent {
  */
 const maxUnread = 1 << 20;
 
+/**
+ * Sends a batch to the core thread, and adds its size to the shared counter `unread`. The core subtracts what it
+ * reads. While the counter exceeds `maxUnread`, this function blocks, unless the core reads nothing for a second.
+ */
 function postWithBackpressure(port: MessagePort, unread: Int32Array, batch: string): void {
 	let size = Atomics.load(unread, 0);
 	while (size > maxUnread) {

@@ -42,7 +42,7 @@ export class JobError extends Error {
 		checkOptions(options, ["kind", "permanent", "retryAfter", "exitCode", "httpStatus", "cause"]);
 		checkDelay("retryAfter", options.retryAfter);
 		if (options.permanent) {
-			// An exception would replace this error with one that is retried.
+			// Only warn, because an exception would replace this permanent error with one that is retried.
 			warnAboutOptions(givenOptions(options, ["retryAfter"]), "on a permanent error, which is never retried");
 		}
 
@@ -298,7 +298,7 @@ function convertError(error: unknown, cause: StopError | undefined): Outcome | u
 		case undefined:
 			break;
 		default:
-			return undefined;
+			return undefined; // the agent reports no result after any other kind of stop
 	}
 
 	const snooze = findCause(error, Snooze);

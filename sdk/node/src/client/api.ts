@@ -141,6 +141,7 @@ export class API {
 					throw error;
 				}
 
+				// A proxy may close a request that is idle for too long, so shorten the poll until it fits within that limit.
 				const mayBeProxyTimeout = error.code === "no_response" || error.status === 502 || error.status === 504;
 				if (mayBeProxyTimeout && performance.now() - startedAt >= minLongPollTimeout) {
 					pollTimeout = Math.max(pollTimeout / 2, minLongPollTimeout);

@@ -95,6 +95,7 @@ export class SubmissionBatcher {
 	/** Sends batches until no submissions are pending. */
 	async #workerLoop(): Promise<void> {
 		for (let batch = this.#takeBatch(); batch.length > 0; batch = this.#takeBatch()) {
+			// Wait for the batch, but only briefly. A slow request continues in the background while the next batch is sent.
 			await new Promise<void>((resolve) => {
 				const timer = setTimeout(resolve, Math.min(maxSlotTime, this.submitter.timeout / 20));
 				void this.#sendBatch(batch).finally(() => {
@@ -102,7 +103,7 @@ export class SubmissionBatcher {
 					resolve();
 				});
 			});
-			await new Promise(setImmediate);
+			await new Promise(setImmediate); // let the callers submit their next jobs before the next batch is taken
 		}
 		this.#inFlight--;
 	}
@@ -135,6 +136,7 @@ export class SubmissionBatcher {
 			return;
 		}
 
+		// The request is shared, so abort it only when every submission in it has been aborted.
 		const batchAbort = new AbortController();
 		let remaining = batch.length;
 		// Submissions may share a signal, and onAbort ignores a duplicate callback, so each needs its own.

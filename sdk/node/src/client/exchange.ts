@@ -54,6 +54,7 @@ export class Exchange {
 	#endsAt = 0;
 	#latest: Endpoint;
 	#resends = 0;
+	/** The number of failures in the current round, which tries each free address once. */
 	#failures = 0;
 	/** The number of consecutive tries that got no connection. */
 	#unsent = 0;
@@ -195,6 +196,11 @@ export class Exchange {
 		}
 	}
 
+	/**
+	 * Schedules a try on the next address, with a backoff after each full round. It throws if the request must not be
+	 * sent again, or if no address is reachable and the plan is not persistent. If too little time remains, it
+	 * schedules nothing, and a pending try or the deadline ends the exchange.
+	 */
 	#failOver(endpoint: Endpoint, error: OrreryError): void {
 		if (error.status === 0 || isRetryable(this.request)) {
 			this.endpoints.leave(endpoint);
@@ -215,7 +221,7 @@ export class Exchange {
 			return;
 		}
 
-		// Only silence sends a second try to an address, unless there is no other.
+		// Prefer an address without a pending try. If every address has one, retry the address that has just failed.
 		const busy = [...this.#pending].map((attempt) => attempt.endpoint);
 		const free = this.endpoints.after(endpoint).filter((other) => !busy.includes(other));
 

@@ -125,6 +125,10 @@ export class Transport {
 		return response;
 	}
 
+	/**
+	 * Sends an enqueue within its deadline. It first waits for the outage breaker, if that is open, and for one of
+	 * the limited turns. It keeps trying until the deadline, even if no address is reachable.
+	 */
 	async #enqueue(request: Request): Promise<Reply> {
 		request.signal?.throwIfAborted();
 		const startedAt = request.enqueuedAt ?? performance.now();
@@ -142,6 +146,7 @@ export class Transport {
 			throw expiredBeforeSending();
 		}
 
+		// Resend after twice the last successful try's duration, so that a cluster that is merely slow gets few duplicates.
 		const resendDelay = Math.max(minResendDelay, 2 * this.#enqueueDuration) + transferTime;
 		const resendDelays = Array<number>(maxResends).fill(resendDelay);
 		const exchange = new Exchange(this.#endpoints, request, {

@@ -256,7 +256,10 @@ export class SimulatedJob implements Process, StoreOwner, ChildJob {
 		return offset === undefined ? {} : { page: { offset, outcomes: this.#store.history.slice(offset) } };
 	}
 
-	/** A wait ends only after it has suspended the job. If a slow function prevents that, the poll is repeated, and real time passes. */
+	/**
+	 * Handles a poll. To exercise replays, a wait normally ends only after it has suspended the job. A slow function can
+	 * prevent the suspension, and the handler then repeats its poll. Each repetition advances the virtual clock.
+	 */
 	#poll(poll: StepPoll): void {
 		const current = this.#current!;
 		const isRepeated = isDeepStrictEqual(poll, current.poll);
@@ -288,6 +291,11 @@ export class SimulatedJob implements Process, StoreOwner, ChildJob {
 		}
 	}
 
+	/**
+	 * Returns the outcome of a job whose handler has received its cancellation. An unrelated error is kept. Otherwise,
+	 * the job fails if a cleanup step was skipped or has failed. If not, it ends as cancelled, or with the earlier
+	 * failure that the handler was compensating for.
+	 */
 	#outcomeOfCleanup(reported: Outcome | undefined): Outcome | undefined {
 		const endsCancelled =
 			this.#store.isRethrownCancellation(reported?.error) ||

@@ -55,7 +55,7 @@ export class Attempt implements AttemptRef, Reporter {
 	phase: "waiting" | "running" | "ended" = "waiting";
 	/** The latest time at which the job's rate limit allows the handler to start, as returned by `LeaseClock.now`. */
 	startDeadline = Infinity;
-	/** When the agent noticed that the lease of this running attempt had expired. */
+	/** When the agent noticed that the lease of this running attempt had expired. Infinity once it is reported as stuck. */
 	leaseLostAt: number | undefined;
 	/** Whether the start message has been sent to the current leader on this connection. */
 	startSent = false;
@@ -101,6 +101,7 @@ export class Attempt implements AttemptRef, Reporter {
 		this.#owner = owner;
 	}
 
+	/** Wakes the handler's pending requests, so that they notice that the invocation is no longer active. */
 	#interrupt(): void {
 		this.logBuffer.signalSpace();
 		this.output.waiters.wake();
@@ -151,7 +152,7 @@ export class Attempt implements AttemptRef, Reporter {
 		const timer = setInterval(() => this.#owner.send(message), resendInterval);
 		const ack = await new Promise<CheckpointAck | undefined>((settle) => (this.#settleCheckpoint = settle));
 		clearInterval(timer);
-		this.invocation.checkActive();
+		this.invocation.checkActive(); // throws if `#interrupt` ended the wait without an acknowledgment
 		return ack!;
 	}
 
@@ -181,7 +182,7 @@ export class Attempt implements AttemptRef, Reporter {
 	}
 
 	handleStepAck(ack: StepAck): void {
-		// The handler may not have started yet.
+		// The handler may not have started yet, in which case it reads the cancellation from its dispatch.
 		if (ack.cancel_requested && this.dispatch) {
 			this.dispatch.cancel_requested = true;
 		}

@@ -56,6 +56,7 @@ export class CallRegistry {
 		void call.run(runner, request).finally(() => {
 			this.#running.delete(call);
 			this.onFinished();
+			// After a reconnect, the ID may belong to a newer call.
 			if (this.#byID.get(id) === call) {
 				this.#byID.delete(id);
 			}
@@ -155,7 +156,7 @@ class ActiveCall implements Reporter {
 			this.invocation.start(runner, { call }, resolve),
 		);
 		if (outcome?.outcome === "completed") {
-			await this.waitForLogSpace();
+			await this.waitForLogSpace(); // the reply ends the call, so send the pending chunks first
 		}
 
 		if (outcome?.error?.kind === "no_handler" || outcome?.error?.kind === "draining") {
@@ -259,6 +260,6 @@ class ActiveCall implements Reporter {
 	/** Does nothing, because a call is never retried. */
 	async checkpoint(): Promise<void> {}
 
-	/** Records nothing, for the same reason. */
+	/** Records nothing, because a call is never replayed. */
 	step(): void {}
 }

@@ -124,6 +124,7 @@ export class Core implements ToCore {
 		this.#pool = new WorkerPool(config, clock, this.#logger);
 
 		const inApplication = applicationRunner(config.hostPort, config.unread);
+		// Every type starts with the runner for functions. The worker pool then replaces it for the module handlers.
 		config.capabilities.forEach(({ type }) => this.#executor.runners.set(type, inApplication));
 		config.modules.handlers.forEach(({ type }) => this.#executor.runners.set(type, this.#pool));
 	}
@@ -150,7 +151,10 @@ export class Core implements ToCore {
 		}
 	}
 
-	/** Stays connected until the agent has shut down. */
+	/**
+	 * Stays connected until the agent has shut down. Once a shutdown starts, it waits up to `drainTimeout` for the
+	 * running work, unless `close` is called. It then aborts the remaining handlers and ends the session.
+	 */
 	async #serve(): Promise<void> {
 		const lifetime = new AbortController();
 		let rejection: unknown;
@@ -293,7 +297,8 @@ export class Core implements ToCore {
 				backoff.recordWelcome();
 			}
 
-			// Retry only once, because a token function may return a new token each time.
+			// A rejection may only mean that the token was rotated, so try the same node again if there is a new token.
+			// Do not repeat a retry that was never welcomed, because a token function may return a new token each time.
 			const mayRetry: boolean = reason instanceof RejectedError && (welcomed || retryAddr === undefined);
 			retryAddr = mayRetry && (await this.#tokenChanged()) ? addr : undefined;
 			if (retryAddr) {

@@ -47,6 +47,7 @@ export class Enrollment {
 
 	/** Returns the cluster key ID in the name of each trusted CA that belongs to a cluster, if there are any. */
 	trustedClusterCAs(): string[] | undefined {
+		// Splitting a PEM bundle at its dashes isolates each base64 body. A certificate's name is plain text in the decoded bytes.
 		const blocks = [this.tls.ca ?? []].flat().flatMap((pem) => Buffer.from(pem).toString().split("-----"));
 		const ids = blocks.flatMap((block) => {
 			const der = Buffer.from(block, "base64").toString("latin1");

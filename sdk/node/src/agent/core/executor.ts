@@ -485,5 +485,6 @@ function encodeResultMessage(attempt: Attempt, outcome: Outcome): string {
 
 	const { result } = outcome;
 	const text = encodeAttemptMessage("result", attempt, fields);
+	// The message ends with two closing braces. Insert the result before them.
 	return result === undefined ? text : `${text.slice(0, -2)},"result":${result}}}`;
 }

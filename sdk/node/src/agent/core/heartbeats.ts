@@ -274,7 +274,8 @@ export class Heartbeats {
 		executor.revokeAll(ack.drop); // revoke before renewing the lease, so that a revoked attempt cannot start
 
 		if (!executor.lease.valid(0, executor.now())) {
-			// Handlers were waiting for the lease, not for slots, so do not reject the whole queue.
+			// No handler could start while the lease was expired. Restart the stall timer, because
+			// `#rejectStuckAttempts` would otherwise mistake that wait for busy slots and reject the whole queue.
 			executor.lastStartAt = executor.now();
 		}
 		executor.lease.handleAck(ack.seq);
@@ -286,6 +287,7 @@ export class Heartbeats {
 			}
 		}
 
+		// The leader has received these reports of stuck handlers, so later heartbeats can omit them.
 		if (ack.seq === this.#reported.seq) {
 			this.#keptRunning.splice(0, this.#reported.count);
 			this.#reported.count = 0;

@@ -54,7 +54,8 @@ export class Twin {
 	handleWelcome({ session, restore }: Welcome): void {
 		const epoch = `${session}/${restore}`;
 		if (epoch !== this.#epoch) {
-			// The node sends the desired state again. An earlier result must not confirm the twin.
+			// The node sends the desired state again in a new epoch. The handler's earlier result must not confirm
+			// the twin, so remove it from the reported state, and resend only the fields that were passed to `report`.
 			this.#epoch = epoch;
 			this.discardDesired();
 			this.#reported = withoutFields(this.#reported, this.#handlerResult);
@@ -144,7 +145,11 @@ export class Twin {
 		return delivered;
 	}
 
-	/** Sends a report until it is acknowledged or obsolete. The first patch of an epoch becomes a replacement. */
+	/**
+	 * Sends a report until it is acknowledged or obsolete. It is obsolete if it confirms a version from an earlier
+	 * epoch, or if it is a replacement and there is no state to send. The first patch of an epoch is sent as a
+	 * replacement of the whole state. The epoch can change between resends, so each resend decides this again.
+	 */
 	async #deliver({ version, ...report }: Report, createdIn: string): Promise<void> {
 		const seq = ++this.#seq;
 		let replacedEpoch = this.#replacedEpoch;

@@ -115,6 +115,7 @@ export class WorkerPool implements Runner {
 		}
 	}
 
+	/** Returns how many more calls may run now. */
 	#callCapacity(): number {
 		const running = [...this.#workers.keys()].filter((worker) => worker.invocation?.assignment?.call);
 		return Math.max(this.config.settings.slots, minCallWorkers) - running.length;
@@ -155,7 +156,8 @@ export class WorkerPool implements Runner {
 			if (this.#queue.length > 0) {
 				this.logger.warn(error.message);
 			}
-			this.#queue.shift()?.finish({ outcome: "failed", error }); // otherwise, the pool would start workers forever
+			// The next worker may fail to load too. Fail one invocation per worker, or the pool would start workers forever.
+			this.#queue.shift()?.finish({ outcome: "failed", error });
 		}
 
 		this.#assign();
@@ -177,6 +179,7 @@ export class WorkerPool implements Runner {
 			return;
 		}
 
+		// The exit counts as a failure only if nothing else decides the outcome. The executor hands an unstarted job back.
 		const isUnstartedJob = dispatch && invocation.startedAt === undefined;
 		if (worker.outcome || invocation.stopCause || isUnstartedJob) {
 			invocation.finish(worker.outcome);

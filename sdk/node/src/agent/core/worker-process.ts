@@ -136,6 +136,7 @@ export class WorkerProcess {
 		this.exiting = true;
 		this.signal = child.signalCode;
 
+		// The worker's descendants may have outlived it. Keep killing them until none is left.
 		let delay = 5;
 		while (tree.kill()) {
 			await sleep(delay);
@@ -167,7 +168,10 @@ export class WorkerProcess {
 		return startedAt === undefined || (this.#lastStarted !== undefined && this.#lastStarted !== key);
 	}
 
-	/** Kills a worker that takes too long to load its modules or to start its invocation. */
+	/**
+	 * Kills a worker that takes too long to load its modules or to start its invocation. One check before the limit
+	 * for starting, it asks the watchdog to prevent a late start, so that `neverStarted` can be trusted at the limit.
+	 */
 	checkProgress(logger: Logger): void {
 		const checks = ++this.#checks;
 		if (!this.ready && checks === slowLoadChecks) {
@@ -202,6 +206,7 @@ export class WorkerProcess {
 		this.killAfter(this.ready ? this.config.settings.stopGrace : 0);
 	}
 
+	/** Sends a message to the worker's main thread, to its watchdog thread, or to both. */
 	#send(message: PeerMessage): void {
 		const line = `[${JSON.stringify(message)}]\n`;
 		const method = message[0];

@@ -148,6 +148,7 @@ export class Execution implements HandlerSink, AttemptContext {
 	}
 
 	checkStopped(): void {
+		// Call `leaseLeft` even if there is no lease, because it also handles the core's messages, such as a request to stop.
 		const isExpired = this.leaseLeft() <= 0 && this.assignment.lease;
 		if (isExpired && !this.#returned && !this.#lostOwnership) {
 			this.stop("lease_lost");

@@ -125,7 +125,8 @@ export class Host implements ToHost, Environment {
 
 			const { type } = dispatch ?? call!;
 			const execute = () => execution.run(this.handlers.get(type)!);
-			// AsyncLocalStorage slows down every promise, so only a job that can have duplicates pays for it.
+			// Record the current job, so that the client can detect a handler that submits a duplicate of its own job. This uses
+			// AsyncLocalStorage, which slows down every promise, so do it only for a job with a key, which can have duplicates.
 			const executeAsCurrent = dispatch?.has_key ? () => withCurrentJob(dispatch.job, type, execute) : execute;
 			const run = () => withSentryScope(executeAsCurrent);
 			completion.outcome = await (tracing.hooks?.process(execution.assignment, run) ?? run());
@@ -158,7 +159,10 @@ export class Host implements ToHost, Environment {
 	}
 }
 
-/** A suspension waits for its running steps, and an invalid payload never reaches the handler. */
+/**
+ * Reports whether the handler ended in a way that may have left work running. A suspension or replay has waited
+ * for its running steps, and an invalid payload never reaches the handler, so those leave nothing behind.
+ */
 function mayAbandonWork(outcome: Outcome | undefined): boolean {
 	return (
 		outcome !== undefined &&

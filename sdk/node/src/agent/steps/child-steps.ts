@@ -69,6 +69,7 @@ abstract class ChildStep implements Operation {
 		if (this.#created >= count) {
 			return { phase: "waiting", ms: ack?.remaining_ms };
 		}
+		// Some children remain. If this page created none, a quota is blocking them, so wait before sending it again.
 		return this.#created === offset ? { phase: "throttled", ms: pollInterval } : { phase: "ready" };
 	}
 
@@ -139,6 +140,7 @@ export class MapStep extends ChildStep {
 		return this.#outcomes.map((child) => (this.settled ? this.#settle(child) : super.decode(child)));
 	}
 
+	/** Reports whether the whole map throws. With `settled`, only an error that belongs to no child does so. */
 	#throws({ error, child }: StepOutcome): boolean {
 		return error !== undefined && !(this.settled && child);
 	}

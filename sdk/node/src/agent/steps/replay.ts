@@ -16,7 +16,7 @@ export class Replay {
 	readonly #unreachedWaits: Set<string>;
 	#unreachedOutcomes = new Set<string>();
 	readonly #unreachedPending: Set<string>;
-	/** The recorded steps that may be unreached. The one that was called first comes last. */
+	/** The recorded steps that may be unreached, in reverse call order, so that reached steps can be popped off the end. */
 	#calls: StepOutcome[] = [];
 	#recorded = 0;
 	/** When the current wait for an unreached step expires. */
@@ -89,8 +89,9 @@ export class Replay {
 	}
 
 	/**
-	 * Returns until when a delivery at this position of the history waits for a step that an earlier attempt had
-	 * called by then, or undefined if it can proceed. `failure` is the outcome's number if it is a failure.
+	 * Holds back an outcome until the handler has called the steps that an earlier attempt had called by this
+	 * position of the history. Returns the deadline of that wait, or undefined if the outcome can be delivered.
+	 * `failure` is the outcome's number if it is a failure. Once one wait has expired, nothing is held back again.
 	 */
 	delayUntil(position: number, failure = Infinity): number | undefined {
 		while (this.#calls.length > 0 && !this.#unreachedOutcomes.has(this.#calls.at(-1)!.name!)) {

@@ -61,7 +61,7 @@ export class Scheduler {
 	readonly #open = new Map<string, OpenStep>();
 	/** The open steps that have an outcome, in the order of the history. */
 	readonly #ended: OpenStep[] = [];
-	/** A signal can outlive the attempt, and its listener would keep the handler in memory. */
+	/** The signals from which `#close` removes its listener. A signal can outlive the attempt, and would keep the handler in memory. */
 	readonly #cancelSignals = new Set<AbortSignal>();
 	#state: State = { phase: "running" };
 	#handlerSettled = false;
@@ -111,7 +111,10 @@ export class Scheduler {
 		return this.#open.values();
 	}
 
-	/** After a cancellation, the first branch to rethrow it ends the handler while the others are still cleaning up. */
+	/**
+	 * Whether the handler may start steps. After a cancellation, it may do so even once it has returned, because the
+	 * first branch to rethrow the cancellation ends the handler while the other branches are still cleaning up.
+	 */
 	get acceptsSteps(): boolean {
 		return this.phase === "running" || (this.phase === "returned" && this.#cleaningUp);
 	}
@@ -155,6 +158,8 @@ export class Scheduler {
 
 	/** Resolves when the step can continue, or has received its outcome. */
 	async pause(step: OpenStep, pause: Pause): Promise<void> {
+		// The suspension policy needs to know what awaits a blocked step. A ready step normally starts in the next turn,
+		// but a pending cancellation or a possible divergence can hold it back.
 		const mayBlockHandler =
 			pause.phase === "ready" ? this.#cancelling || this.#mayDiverge(step) : pause.phase !== "ended";
 		if (mayBlockHandler && !step.callers) {
@@ -271,6 +276,10 @@ export class Scheduler {
 		}
 	}
 
+	/**
+	 * Makes the most urgent decision. An ending attempt comes first, then a withheld failure that is due, a handler that
+	 * has finished, a request to stop, and the next outcome. Only if none applies does it start, poll or suspend steps.
+	 */
 	#turn(): void {
 		this.#turnQueued = false;
 		clearTimeout(this.#timer);
@@ -355,6 +364,7 @@ export class Scheduler {
 
 	/** Takes the next outcome from the history, and delivers it unless it is a failure. */
 	#take(step: OpenStep): void {
+		// Outcomes are delivered in the order of the history, so first fetch the earlier ones that are missing.
 		if (step.number > this.#history.length) {
 			this.#history.fillGaps();
 			return;
@@ -416,6 +426,7 @@ export class Scheduler {
 		this.wake();
 	}
 
+	/** Whether the job's cancellation has been requested, but is not in the history yet. */
 	get #cancelling(): boolean {
 		return this.#cancelRequested && !this.#history.hasCancellation;
 	}
@@ -448,6 +459,7 @@ export class Scheduler {
 		return nextAt;
 	}
 
+	/** Returns when a paused step should resume: 0 for immediately, or Infinity if time alone does not resume it. */
 	#startTime(step: OpenStep): number {
 		if (step.cancelled) {
 			return 0;
@@ -514,10 +526,12 @@ export class Scheduler {
 		}
 	}
 
+	/** Closes an ending attempt once none of its functions is running. */
 	#drain(ending: Ending): void {
 		const steps = [...this.#open.values(), ...this.failures.withheld];
 		if (steps.some(({ phase }) => phase === "running")) {
-			// A function that awaits another step's promise would otherwise hold the slot forever.
+			// A running function may be awaiting another step's promise, which an ending attempt never settles.
+			// Reject the paused steps after a while, so that such a function cannot hold the slot forever.
 			this.#timer = setTimeout(() => steps.forEach((step) => step.interrupt(ending.error)), deadlockTimeout);
 		} else {
 			void this.#close(ending);

@@ -170,7 +170,10 @@ export class Steps implements StepOwner {
 		this.#usedNames.add(name);
 	}
 
-	/** Returns the promise for the handler. It detects its use in the same way as `trackUnawaited`. */
+	/**
+	 * Returns the promise for the handler, and marks the step as used once the handler awaits it or attaches a callback.
+	 * A rejection gets an internal callback, so that Node.js does not report it as unhandled. That does not count as a use.
+	 */
 	#trackUse(step: OpenStep, source: Promise<unknown>): Promise<unknown> {
 		let isOwnUse = false;
 		const promise: Promise<unknown> = source.catch((error: unknown) => {
@@ -183,7 +186,7 @@ export class Steps implements StepOwner {
 			this.unawaited.add(promise);
 		}
 
-		// `await` and `then` both read a promise's constructor.
+		// `await` and `then` both read a promise's constructor, so a getter on that property detects either use.
 		const get = () => {
 			if (!isOwnUse) {
 				step.used = true;

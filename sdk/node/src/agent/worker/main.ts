@@ -48,8 +48,9 @@ async function main(): Promise<void> {
 			}
 		},
 		onFinished({ outcome, stopped, abandoned }) {
+			// After an interrupted handler, the lease stays set, so that the watchdog ends this process even if the agent is paused.
 			if (!stopped && !abandoned) {
-				sharedLease.clear(); // otherwise, this process must end even if the agent is paused
+				sharedLease.clear();
 			}
 			if (outcome && maxMemory < Infinity && process.memoryUsage.rss() > maxMemory) {
 				host.core.notify("exhausted");
@@ -86,6 +87,7 @@ function write(batch: string): void {
 	}
 }
 
+/** Blocks the thread for up to ten seconds, by waiting on a cell that nothing ever changes. */
 function waitForKill(): void {
 	Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 10_000);
 }
