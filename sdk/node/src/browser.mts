@@ -138,7 +138,8 @@ export async function* watch<Output = unknown, Result = unknown>({
 				}
 
 				// Each connection repeats a gap of unknown size, because such a gap does not advance the cursor.
-				if (event && data && message !== lastGap) {
+				const isRepeatedGap = message === lastGap;
+				if (event && data && !isRepeatedGap) {
 					if (event === "output" || event === "missing") {
 						counter.add(id);
 					}

@@ -1,7 +1,7 @@
 import { once } from "node:events";
 import { resolve } from "node:path";
 import { fileURLToPath } from "node:url";
-import { MessageChannel, type MessagePort } from "node:worker_threads";
+import { MessageChannel, type MessagePort, type Worker } from "node:worker_threads";
 
 import { checkOptions, givenOptions, noEffect } from "../check-options.js";
 import { withEnvironment } from "../environment.js";
@@ -291,8 +291,11 @@ export class Agent {
 	 */
 	async #waitUntilStopped(): Promise<void> {
 		const stopped = this.#stopped;
-		const { awaited } = await inspectCallers();
-		if (!awaited) await stopped;
+		// The async stack trace lists the functions that await this one, so it shows whether a handler is among them.
+		const { awaited: awaitedByHandler } = await inspectCallers();
+		if (!awaitedByHandler) {
+			await stopped;
+		}
 	}
 
 	// Marks the agent as stopped. This rejects pending requests to the core thread, and resolves `#stopped`.
@@ -352,17 +355,19 @@ export class Agent {
 		const handlers = this.#handlers.flatMap(({ type, handler, parse }) =>
 			typeof handler === "string" ? { type, path: handler, needsParse: parse !== undefined } : [],
 		);
-		if (handlers[0] && process.platform === "win32") {
+		const hasModuleHandlers = handlers.length > 0;
+		if (hasModuleHandlers && process.platform === "win32") {
 			// Killing a process tree reliably needs a Job Object, which Node.js does not expose.
 			throw new Error(
-				`the module handler of ${handlers[0].type} needs Linux or macOS, because its subprocesses could outlive an attempt on Windows; use WSL, or pass a function to handle`,
+				`the module handler of ${handlers[0]!.type} needs Linux or macOS, because its subprocesses could outlive an attempt on Windows; use WSL, or pass a function to handle`,
 			);
 		}
 
 		const middleware = this.#middleware.filter((entry) => typeof entry === "string");
-		if (handlers[0] && middleware.length < this.#middleware.length) {
+		const hasFunctionMiddleware = middleware.length < this.#middleware.length;
+		if (hasModuleHandlers && hasFunctionMiddleware) {
 			throw new TypeError(
-				`a middleware function cannot wrap the handler of ${handlers[0].type}, which runs in a worker process; make the function the default export of a module, and pass that module's URL or path to use`,
+				`a middleware function cannot wrap the handler of ${handlers[0]!.type}, which runs in a worker process; make the function the default export of a module, and pass that module's URL or path to use`,
 			);
 		}
 		return { handlers, middleware };
@@ -403,17 +408,23 @@ export class Agent {
 		this.#control.port1.on("message", (batch: string) => this.#core.receive(batch));
 
 		try {
-			const crashed = once(thread, "exit").then(() =>
-				Promise.reject(new Error("the agent's connection thread exited unexpectedly")),
-			);
-			const rejection = await Promise.race([this.#core.request("run"), crashed]);
-			if (rejection) {
-				throw new RejectedError(rejection.addr, rejection.code, rejection.detail);
-			}
+			await this.#requestRun(thread);
 		} finally {
 			await thread.terminate();
 			host.close();
-			Atomics.store(config.unread, 0, -(2 ** 31)); // disable backpressure, because the core thread no longer reads messages
+			disableBackpressure(config.unread);
+		}
+	}
+
+	/** Asks the core to run, and resolves when it has stopped. Throws if a node rejects the agent or the thread crashes. */
+	async #requestRun(thread: Worker): Promise<void> {
+		// A thread that has crashed never responds to the request, so wait for its exit too.
+		const crashed = once(thread, "exit").then(() =>
+			Promise.reject(new Error("the agent's connection thread exited unexpectedly")),
+		);
+		const rejection = await Promise.race([this.#core.request("run"), crashed]);
+		if (rejection) {
+			throw new RejectedError(rejection.addr, rejection.code, rejection.detail);
 		}
 	}
 }
@@ -439,6 +450,11 @@ function postWithBackpressure(port: MessagePort, unread: Int32Array, batch: stri
 
 	Atomics.add(unread, 0, batch.length);
 	port.postMessage(batch);
+}
+
+/** Sets the counter to its minimum, so that sending does not block on a core thread that no longer reads messages. */
+function disableBackpressure(unread: Int32Array): void {
+	Atomics.store(unread, 0, -(2 ** 31));
 }
 
 function functionOrPath<F extends Handler | Middleware>(value: F | ModuleLocation): F | string {

@@ -170,7 +170,8 @@ export class Exchange {
 		if (!isLessInformative) {
 			this.#error = error;
 		}
-		this.#unsent = sent && !error.notSent ? 0 : this.#unsent + 1;
+		const mayHaveArrived = sent && !error.notSent;
+		this.#unsent = mayHaveArrived ? 0 : this.#unsent + 1;
 
 		const mayRenewToken = error.status === 401 && !this.#tokenRenewed;
 		if (mayRenewToken && this.plan.headers()["authorization"] !== headers["authorization"]) {

@@ -82,8 +82,10 @@ export async function* readResumable(transport: Transport, request: Request): As
 			let position = response.statusCode === 206 ? offset : 0; // a proxy may ignore the range
 			for await (const chunk of response as AsyncIterable<Buffer>) {
 				position += chunk.length;
-				if (position > offset) {
-					yield chunk.subarray(offset - position);
+				// Skip the bytes that were already yielded. A negative index counts from the end of the chunk.
+				const newBytes = position - offset;
+				if (newBytes > 0) {
+					yield chunk.subarray(-newBytes);
 					offset = position;
 					backoff = new Backoff();
 				}

@@ -157,7 +157,8 @@ export class Transport {
 		});
 
 		try {
-			if (remaining() <= (queued ? minTryTime : 0)) {
+			const minRemaining = queued ? minTryTime : 0;
+			if (remaining() <= minRemaining) {
 				throw expiredBeforeSending();
 			}
 			const success = await exchange.run();

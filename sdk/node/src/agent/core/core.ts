@@ -300,10 +300,11 @@ export class Core implements ToCore {
 			// A rejection may only mean that the token was rotated, so try the same node again if there is a new token.
 			// Do not repeat a retry that was never welcomed, because a token function may return a new token each time.
 			const mayRetry: boolean = reason instanceof RejectedError && (welcomed || retryAddr === undefined);
-			retryAddr = mayRetry && (await this.#tokenChanged()) ? addr : undefined;
-			if (retryAddr) {
+			if (mayRetry && (await this.#tokenChanged())) {
+				retryAddr = addr;
 				continue;
 			}
+			retryAddr = undefined;
 
 			if (reason instanceof OtherClusterError) {
 				await this.#leaveCluster();
@@ -481,14 +482,7 @@ export class Core implements ToCore {
 		} else if (message.recall) {
 			executor.handleRecall(message.recall);
 		} else if (message.welcome) {
-			// A later welcome on the same connection means that the leader may have changed. A new leader
-			// may not have received the start messages, logs and results, so send them again.
-			this.#updateNodes(message.welcome.nodes, session.addr);
-			this.#heartbeats.handleWelcome(message.welcome);
-			this.#resendAll();
-			this.#sendQueue.requeueResults(executor.unackedResults());
-			this.#twin.handleWelcome(message.welcome);
-			executor.fillSlots();
+			this.#handleRepeatedWelcome(message.welcome, session);
 		} else if (message.nodes) {
 			this.#updateNodes(message.nodes.nodes, session.addr);
 		} else if (message.drain) {
@@ -500,6 +494,19 @@ export class Core implements ToCore {
 		} else {
 			session.handleCloseMessage(message); // does nothing if this SDK does not know the message's kind
 		}
+	}
+
+	/**
+	 * Handles a later welcome on the same connection, which means that the leader may have changed. A new leader
+	 * may not have received the start messages, logs and results, so they are sent again.
+	 */
+	#handleRepeatedWelcome(welcome: Welcome, session: Session): void {
+		this.#updateNodes(welcome.nodes, session.addr);
+		this.#heartbeats.handleWelcome(welcome);
+		this.#resendAll();
+		this.#sendQueue.requeueResults(this.#executor.unackedResults());
+		this.#twin.handleWelcome(welcome);
+		this.#executor.fillSlots();
 	}
 
 	/**

@@ -217,8 +217,9 @@ export class Heartbeats {
 			attempt.leaseLostAt = undefined; // the leader has not reassigned the job
 		}
 
-		const overdue = now - (attempt.leaseLostAt ?? Infinity) >= lease.margin / 2;
-		if (overdue && invocation.startedAt !== undefined && !invocation.runner!.canKill) {
+		const isOverdue = attempt.leaseLostAt !== undefined && now - attempt.leaseLostAt >= lease.margin / 2;
+		const isStuck = isOverdue && invocation.startedAt !== undefined && !invocation.runner!.canKill;
+		if (isStuck) {
 			attempt.leaseLostAt = Infinity; // report it only once
 			if (this.#keptRunning.length < maxKeptRunning) {
 				this.#keptRunning.push({ job: attempt.job, fence: attempt.fence });

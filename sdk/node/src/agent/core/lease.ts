@@ -91,7 +91,9 @@ export class Lease {
 	 * shorter duration applies from the next acknowledged heartbeat.
 	 */
 	updateTerms(terms: LeaseTerms): void {
-		if (terms.length < this.#terms.length && grantExpiry(this.#currentGrant, 0) > grantExpiry(this.#previous, 0)) {
+		const isShortened = terms.length < this.#terms.length;
+		const outlastsPrevious = grantExpiry(this.#currentGrant, 0) > grantExpiry(this.#previous, 0);
+		if (isShortened && outlastsPrevious) {
 			this.#previous = this.#currentGrant;
 		}
 		this.#terms = terms;

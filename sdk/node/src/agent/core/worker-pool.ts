@@ -147,9 +147,10 @@ export class WorkerPool implements Runner {
 		this.#starting.delete(worker);
 		this.#idle = this.#idle.filter((other) => other !== worker);
 
+		const stoppedBySignal = worker.signal === "SIGTERM" || worker.signal === "SIGUSR2";
 		if (worker.invocation) {
 			this.#finish(worker.invocation, worker, error);
-		} else if (!worker.ready && (worker.signal === "SIGTERM" || worker.signal === "SIGUSR2")) {
+		} else if (!worker.ready && stoppedBySignal) {
 			this.#opening?.resolve(); // the service is stopping, and the worker had not installed its signal handler yet
 		} else if (!worker.ready) {
 			this.#opening?.reject(new Error(error.message));

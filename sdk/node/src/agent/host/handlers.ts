@@ -79,8 +79,10 @@ function withMiddleware(handler: Handler, middleware: Middleware): Handler {
 			const value = await middleware(job, next);
 			returned = true;
 
-			// Express-style middleware calls next() without awaiting it. That must not hide a failure.
-			if (unawaited.size > 0 || (running > 0 && value === undefined)) {
+			// Express-style middleware calls next() without awaiting it. That must not hide the handler's result or failure.
+			const ignoredNext = unawaited.size > 0;
+			const returnedEarly = running > 0 && value === undefined;
+			if (ignoredNext || returnedEarly) {
 				const result = await started.at(-1);
 				return value === undefined ? result : value;
 			}

@@ -72,7 +72,9 @@ export class LogLineWriter extends Writable {
 				this.#logChunk(Buffer.from(chunk.buffer, chunk.byteOffset, chunk.byteLength));
 			}
 
-			if (this.writableLength < (callback ? maxWaitingWrites : 1)) {
+			// The chunk is already logged. One waiting placeholder is enough for backpressure, so queue more only for callbacks.
+			const maxPlaceholders = callback ? maxWaitingWrites : 1;
+			if (this.writableLength < maxPlaceholders) {
 				return super.write(".", "utf8", callback);
 			}
 			if (callback) {

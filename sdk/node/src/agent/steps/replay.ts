@@ -98,11 +98,11 @@ export class Replay {
 			this.#calls.pop();
 		}
 
-		// Nothing records when an unfinished step was called, so it may be the sibling for which the failure was withheld.
+		// The history does not record when an unfinished step was called. An earlier attempt may have withheld a
+		// recorded failure because of such a step, so the failure waits until the handler has reached all of them.
+		const mayAwaitUnfinishedStep = failure <= this.#recorded && this.#unreachedPending.size > 0;
 		const firstUnreached = this.#calls.at(-1);
-		const isBehind = firstUnreached
-			? (firstUnreached.after ?? 0) < position
-			: failure <= this.#recorded && this.#unreachedPending.size > 0;
+		const isBehind = firstUnreached ? (firstUnreached.after ?? 0) < position : mayAwaitUnfinishedStep;
 		if (!isBehind || this.#gaveUp) {
 			return undefined;
 		}

@@ -452,7 +452,8 @@ export class Scheduler {
 			}
 
 			step.resume();
-			if (step.phase === "running" || !this.replay.wasStarted(step.name)) {
+			const isNewWork = step.phase === "running" || !this.replay.wasStarted(step.name);
+			if (isNewWork) {
 				this.replay.end();
 			}
 		}
@@ -513,8 +514,10 @@ export class Scheduler {
 			this.end(failed(message, limited.name));
 			return;
 		}
-		// A cancellation that the cluster delivered would miss the steps that are not runnable.
-		const shielded = steps.some(isShielded) || runnable.length < steps.length;
+		// The job is suspended only on its runnable steps, so a cancellation that the cluster delivered would miss the
+		// others. In that case, as for a shielded step, ask the cluster to leave the delivery to the handler.
+		const hasHeldSteps = runnable.length < steps.length;
+		const shielded = steps.some(isShielded) || hasHeldSteps;
 		this.end(suspended({ waits: namesOf(runnable), shielded: shielded || undefined }));
 	}
 
