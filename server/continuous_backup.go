@@ -110,8 +110,9 @@ func (s *Server) recordBackupLocation(ctx context.Context) {
 	}
 }
 
-// runContinuousBackup runs on every node, and uploads the last entries when ctx ends. By then, the node
-// has stopped serving clients and agents, but has not resigned.
+// runContinuousBackup runs on every node, although the leader's service does the regular uploads. This
+// function only records the backup's location, and uploads the last entries when ctx ends. By then, the
+// node has stopped serving clients and agents, but has not resigned.
 func (s *Server) runContinuousBackup(ctx context.Context) error {
 	s.recordBackupLocation(ctx)
 	<-ctx.Done()

@@ -84,8 +84,9 @@ func (s *Server) leaderServices(workflows *runs.Service) []leader.Service {
 	}
 }
 
-// afterResumeIfRebuilt holds back a service while a rebuilt cluster is paused. The original may still be running,
-// and a copy must not resolve its incidents or hide its outage from a monitor.
+// afterResumeIfRebuilt holds back a service while a cluster that was rebuilt from another one is paused.
+// The original cluster may still be running. If the copy ran the alert service, it could resolve the
+// original's incidents, or hide the original's outage from a monitor.
 func (s *Server) afterResumeIfRebuilt(service leader.Service) leader.Service {
 	return leader.Service{
 		Name: service.Name,
@@ -135,7 +136,7 @@ func (s *Server) runLeaderServices(ctx context.Context, term uint64) error {
 	defer endTerm()
 
 	s.readyOnce.Do(func() { close(s.ready) })
-	if !s.cfg.ReadOnlyAt.IsZero() {
+	if !s.cfg.ReadOnlyAt.IsZero() { // a read-only node must not change its data, so it runs no services
 		<-ctx.Done()
 		return nil
 	}

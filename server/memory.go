@@ -30,8 +30,8 @@ const watcherBytes = 80 << 10
 // memoryShareBytes returns a fraction of the node's memory budget, in bytes. For example, parts =
 // 16 selects a sixteenth of the budget. The result is clamped between minMiB and maxMiB. Set maxMiB
 // to the largest size that still benefits the component.
-func memoryShareBytes(b *memory.Budget, parts, minMiB, maxMiB int64) int {
-	return int(b.ClampedShare(parts, minMiB*mib, maxMiB*mib))
+func memoryShareBytes(budget *memory.Budget, parts, minMiB, maxMiB int64) int {
+	return int(budget.ClampedShare(parts, minMiB*mib, maxMiB*mib))
 }
 
 // The functions below size the node's caches and queues; see package memory. With a budget of
@@ -44,26 +44,27 @@ func memoryShareBytes(b *memory.Budget, parts, minMiB, maxMiB int64) int {
 //   - Workflows: call steps 16, notify steps 16.
 
 // withFSMMemoryLimits sets the memory limits of the state machine.
-func withFSMMemoryLimits(b *memory.Budget, cfg fsm.Config) fsm.Config {
-	cfg.MaxJobCacheBytes = memoryShareBytes(b, 16, 8, 256)
-	cfg.MaxDirtyBytes = memoryShareBytes(b, 32, 4, 64)
-	cfg.MaxEventRingBytes = memoryShareBytes(b, 32, 4, 32)
-	cfg.MaxLogCacheBytes = memoryShareBytes(b, 64, 2, 32)
-	cfg.MaxKeyIndexBytes = memoryShareBytes(b, 16, 4, 512)
-	cfg.MaxResidentBytes = memoryShareBytes(b, 8, 16, 1024)
+func withFSMMemoryLimits(budget *memory.Budget, cfg fsm.Config) fsm.Config {
+	cfg.MaxJobCacheBytes = memoryShareBytes(budget, 16, 8, 256)
+	cfg.MaxDirtyBytes = memoryShareBytes(budget, 32, 4, 64)
+	cfg.MaxEventRingBytes = memoryShareBytes(budget, 32, 4, 32)
+	cfg.MaxLogCacheBytes = memoryShareBytes(budget, 64, 2, 32)
+	cfg.MaxKeyIndexBytes = memoryShareBytes(budget, 16, 4, 512)
+	cfg.MaxResidentBytes = memoryShareBytes(budget, 8, 16, 1024)
 	return cfg
 }
 
 // withRunsMemoryLimits sets the memory limits of the workflow run service.
-func withRunsMemoryLimits(b *memory.Budget, cfg runs.Config) runs.Config {
-	cfg.ConditionCacheBytes = memoryShareBytes(b, 64, 2, 32)
-	cfg.LoopListCacheBytes = memoryShareBytes(b, 64, 2, 64)
-	cfg.MaxCalls = memoryShareBytes(b, 16, 8, 1024) / runs.BytesPerCall
+func withRunsMemoryLimits(budget *memory.Budget, cfg runs.Config) runs.Config {
+	cfg.ConditionCacheBytes = memoryShareBytes(budget, 64, 2, 32)
+	cfg.LoopListCacheBytes = memoryShareBytes(budget, 64, 2, 64)
+	cfg.MaxCalls = memoryShareBytes(budget, 16, 8, 1024) / runs.BytesPerCall
 	return cfg
 }
 
 // createCaches creates the caches that the API and the leader's services share.
 func (s *Server) createCaches() {
+	// The admitter gives two of these three shares to schemas, and one to key expressions and selectors.
 	s.admitter = admission.NewWithCacheSize(s.stateMachine, 3*memoryShareBytes(s.memoryBudget, 128, 1, 32))
 
 	parseOptions := workflow.ParseOptions{ParseSubmission: httpapi.DecodeStepTemplate}
@@ -82,33 +83,38 @@ func (s *Server) pruneCaches(ctx context.Context) error {
 }
 
 // withClusterMemoryLimits sets the memory limits of the Raft node.
-func withClusterMemoryLimits(b *memory.Budget, cfg cluster.Config) cluster.Config {
-	cfg.MaxQueuedBytes = memoryShareBytes(b, 16, 8, 64)
+func withClusterMemoryLimits(budget *memory.Budget, cfg cluster.Config) cluster.Config {
+	cfg.MaxQueuedBytes = memoryShareBytes(budget, 16, 8, 64)
 	// Raft limits a replication request by its number of entries. A full entry has about 1 MiB.
-	cfg.MaxAppendEntries = memoryShareBytes(b, 64, 4, 32) / mib
+	cfg.MaxAppendEntries = memoryShareBytes(budget, 64, 4, 32) / mib
 	// Keep the log cache small. An artifact upload fills it, and the heap grows to several times
 	// its live size between garbage collections.
-	cfg.MaxLogCacheBytes = memoryShareBytes(b, 64, 2, 4)
-	cfg.MaxEntryTouchedRowBytes = memoryShareBytes(b, 64, 2, 32)
+	cfg.MaxLogCacheBytes = memoryShareBytes(budget, 64, 2, 4)
+	cfg.MaxEntryTouchedRowBytes = memoryShareBytes(budget, 64, 2, 32)
 
-	cfg.HeapNearLimit = b.NearLimit
-	cfg.MemoryUsage = func() api.Memory { return api.Memory{Limit: b.Limit(), Used: b.LiveHeap(), Full: b.NearLimit()} }
+	cfg.HeapNearLimit = budget.NearLimit
+	cfg.MemoryUsage = func() api.Memory {
+		return api.Memory{Limit: budget.Limit(), Used: budget.LiveHeap(), Full: budget.NearLimit()}
+	}
 	// Keep the log small, because a follower may have to apply all of it.
-	cfg.SnapshotThresholdBytes = b.ClampedShare(8, 16*mib, 64*mib)
+	cfg.SnapshotThresholdBytes = budget.ClampedShare(8, 16*mib, 64*mib)
 	return cfg
 }
 
 // withAgentMemoryLimits sets the memory limits of agent connections.
-func withAgentMemoryLimits(b *memory.Budget, cfg agentconn.Config) agentconn.Config {
-	cfg.Memory = b.InFlight
-	cfg.MaxLargeFrames = memoryShareBytes(b, 16, 8, 256) / (2 * wire.MaxFrameSize) // raw and decoded
-	cfg.MaxSendQueueBytes = memoryShareBytes(b, 32, 4, 64)
-	cfg.MaxRetainedOutputBytes = memoryShareBytes(b, 16, 8, 64)
+func withAgentMemoryLimits(budget *memory.Budget, cfg agentconn.Config) agentconn.Config {
+	cfg.Memory = budget.InFlight
+	// A large frame is in memory twice, in its raw and its decoded form.
+	cfg.MaxLargeFrames = memoryShareBytes(budget, 16, 8, 256) / (2 * wire.MaxFrameSize)
+	cfg.MaxSendQueueBytes = memoryShareBytes(budget, 32, 4, 64)
+	cfg.MaxRetainedOutputBytes = memoryShareBytes(budget, 16, 8, 64)
 	return cfg
 }
 
 // httpConnLimitConfig returns the HTTP port's limits on connections and on unauthenticated traffic.
 func httpConnLimitConfig(sockets fdbudget.Limits) connlimit.Config {
+	// Reserve about one in 32 connections for administrators, so that other clients cannot lock them out.
+	// The division rounds up, except that a node with a single connection reserves none.
 	return connlimit.Config{
 		MaxAuthenticatedConns: sockets.MaxClientConns,
 		AdminConns:            min(16, (sockets.MaxClientConns+30)/32),
@@ -128,17 +134,17 @@ func (s *Server) resultsCongested() bool {
 }
 
 // withSchedulerMemoryLimits sets the memory limits of the scheduler.
-func withSchedulerMemoryLimits(b *memory.Budget, cfg scheduler.Config) scheduler.Config {
-	cfg.MaxInflightBytes = memoryShareBytes(b, 32, 4, 64)
-	cfg.MaxPendingLogBytes = memoryShareBytes(b, 64, 2, 64)
-	cfg.MaxGroupBytes = cmp.Or(cfg.MaxGroupBytes, memoryShareBytes(b, 8, 16, 1024))
+func withSchedulerMemoryLimits(budget *memory.Budget, cfg scheduler.Config) scheduler.Config {
+	cfg.MaxInflightBytes = memoryShareBytes(budget, 32, 4, 64)
+	cfg.MaxPendingLogBytes = memoryShareBytes(budget, 64, 2, 64)
+	cfg.MaxGroupBytes = cmp.Or(cfg.MaxGroupBytes, memoryShareBytes(budget, 8, 16, 1024))
 	return cfg
 }
 
 // withLinkMemoryLimits sets the memory limits of the links between nodes.
-func withLinkMemoryLimits(b *memory.Budget, cfg peers.Config) peers.Config {
-	cfg.LinkQueueBytes = memoryShareBytes(b, 32, 8, 64)
-	cfg.LinkRequestBytes = memoryShareBytes(b, 16, 16, 128)
+func withLinkMemoryLimits(budget *memory.Budget, cfg peers.Config) peers.Config {
+	cfg.LinkQueueBytes = memoryShareBytes(budget, 32, 8, 64)
+	cfg.LinkRequestBytes = memoryShareBytes(budget, 16, 16, 128)
 	return cfg
 }
 

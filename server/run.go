@@ -80,16 +80,17 @@ func (s *Server) Run(ctx context.Context) error {
 	if errors.Is(cause, context.Cause(parent)) { // no component has failed
 		s.prepareToStop(stopCtx)
 	}
-	err := s.stopComponents(stopCtx, components)
+	stopErr := s.stopComponents(stopCtx, components)
 
+	// Report the most serious problem: a lost file, then the failure that stopped the node, then errors while stopping.
 	if lost := s.dataDir.FileChecker().Check(); lost != nil {
 		return s.rescueDatabase(stopCtx, lost)
 	}
 	if !errors.Is(cause, context.Canceled) {
 		return s.adviseOnFatalEntry(cause)
 	}
-	if err != nil {
-		return fmt.Errorf("stop: %w", err)
+	if stopErr != nil {
+		return fmt.Errorf("stop: %w", stopErr)
 	}
 	return nil
 }
@@ -103,6 +104,7 @@ func (s *Server) startComponents(fail context.CancelCauseFunc) []*component {
 	start := func(name string, run func(context.Context) error) {
 		components = append(components, startComponent(name, run, fail))
 	}
+	// A frontend is cancelled as soon as shutdown starts, instead of waiting for its turn.
 	startFrontend := func(name string, run func(context.Context) error) {
 		start(name, run)
 		components[len(components)-1].stopEarly = true
@@ -169,7 +171,7 @@ func (s *Server) adviseOnFatalEntry(err error) error {
 
 // stopComponents stops the components in reverse order and returns their errors.
 func (s *Server) stopComponents(ctx context.Context, components []*component) (err error) {
-	start := time.Now()
+	shutdownStart := time.Now()
 	s.stopping.Store(true)
 	s.httpAPI.Close()
 	for _, c := range components {
@@ -179,14 +181,14 @@ func (s *Server) stopComponents(ctx context.Context, components []*component) (e
 	}
 
 	for _, c := range slices.Backward(components) {
-		since := time.Now()
+		waitStart := time.Now()
 		err = errors.Join(err, c.stopAndWait())
-		if took := time.Since(since); took > slowStopThreshold {
+		if took := time.Since(waitStart); took > slowStopThreshold {
 			s.log.WarnContext(ctx, "a component was slow to stop", obs.Component(c.name), obs.Elapsed(took))
 		}
 	}
 
-	s.log.InfoContext(ctx, "node stopped", obs.Node(s.dataDir.NodeID()), obs.Elapsed(time.Since(start)))
+	s.log.InfoContext(ctx, "node stopped", obs.Node(s.dataDir.NodeID()), obs.Elapsed(time.Since(shutdownStart)))
 	return err
 }
 

@@ -61,7 +61,7 @@ func (s *Server) openTracing(ctx context.Context) (err error) {
 	if err != nil {
 		return configerr.Errorf("%v", err)
 	}
-	if s.spanPipeline != nil {
+	if s.spanPipeline != nil { // nil if the environment does not enable tracing
 		s.tracer = tracing.New(s.spanPipeline.Backend(cfg.Sampler, recorded.Inc))
 	}
 	return nil

@@ -113,8 +113,9 @@ func (s *Server) openDataDir(ctx context.Context) (err error) {
 			obs.Path(f.Path), obs.Term(f.Term), obs.LogIndex(f.Index))
 	}
 
-	// Check only at startup. Otherwise, moving a rescue file in order to rebuild from it would make
-	// the waiting nodes form an empty cluster.
+	// A rescue file shows that this node has lost its data, so it must not form an empty cluster. Check
+	// this only at startup. Otherwise, moving a rescue file in order to rebuild from it would make the
+	// waiting nodes form an empty cluster after all.
 	s.newClusterErr = datadir.CheckNewClusterAllowed(s.cfg.Data)
 	if s.newClusterErr != nil && s.isStandalone() && datadir.LacksDatabaseAndLog(s.cfg.Data) {
 		return s.newClusterErr // return before creating any file, because a rebuild needs an empty directory
@@ -234,6 +235,7 @@ func (s *Server) openRaftNode() (err error) {
 		conf.CachedDiskFreeBytes = s.diskBudget.FreeBytes
 	}
 	conf.DiskLevel = s.diskBudget.SpaceLevel
+	// The chaos values are zero, except in builds for chaos tests.
 	conf.SnapshotThresholdBytes = cmp.Or(chaosSnapshotThreshold, s.capToDiskReserve(conf.SnapshotThresholdBytes))
 	conf.MaxRetainedLogBytes = cmp.Or(chaosMaxRetainedLog, maxRetainedLogBytes)
 	if err := s.openShipper(&conf); err != nil {

@@ -46,6 +46,8 @@ func parseConfig(command string, args []string) (*config, error) {
 		cfg.addRelayFlags(flags)
 	}
 
+	// The relay's own flags are read from ORRERY_RELAY_* variables. The cluster's flags get the shorter
+	// prefix ORRERY_, so they must be added after the other flags have been named.
 	variables := map[*pflag.Flag]string{}
 	nameVariables(flags, "ORRERY_RELAY_", variables)
 	if command != "schema" {
@@ -101,7 +103,8 @@ func nameVariables(flags *pflag.FlagSet, prefix string, variables map[*pflag.Fla
 	})
 }
 
-// addSourceFlags returns the flag that sets c.name, or "" if the command is unknown.
+// addSourceFlags adds the flags of the command's source and selects its connector. It returns the name of
+// the flag that sets c.name, or "" if the command is unknown.
 func (c *config) addSourceFlags(flags *pflag.FlagSet, command string) (nameFlag string) {
 	switch command {
 	case "postgres":

@@ -21,7 +21,7 @@ type kafkaSource struct {
 	// uncommitted holds each partition's fetched records, starting with its first pending one.
 	// Those partitions are paused, which limits the list to one batch for each.
 	uncommitted []*message
-	revoked     atomic.Bool
+	revoked     atomic.Bool // set if the group has taken partitions away since the last Fetch
 
 	positions    positions
 	lastGapCheck time.Time
@@ -53,7 +53,9 @@ func (s *kafkaSource) onRevoked(_ context.Context, _ *kgo.Client, partitions map
 	s.positions.remove(partitions[s.cfg.name])
 }
 
+// Fetch polls for new records, and returns them together with those that an earlier Settle left pending.
 func (s *kafkaSource) Fetch(ctx context.Context) ([]*message, error) {
+	// Each poll blocks rebalancing, so that its partitions stay assigned. The previous batch is now settled.
 	s.client.AllowRebalance()
 	pollCtx, cancel := context.WithTimeout(ctx, fetchWait)
 	defer cancel()
@@ -64,6 +66,8 @@ func (s *kafkaSource) Fetch(ctx context.Context) ([]*message, error) {
 		}
 	}
 
+	// The uncommitted records may belong to a partition that another relay now reads. Returning an error
+	// makes this relay reconnect, which discards them.
 	revoked := s.revoked.Swap(false)
 	if revoked && len(s.uncommitted) > 0 {
 		return nil, errors.New("partitions were reassigned while records were postponed")
@@ -85,14 +89,17 @@ func (s *kafkaSource) Fetch(ctx context.Context) ([]*message, error) {
 	if len(batch) == 0 {
 		return nil, s.Settle(ctx, nil) // commits the transaction markers and start positions
 	}
+	// A record that already has a reason is known to be invalid. Skip its submission, so that Settle only
+	// has to set it aside.
 	for _, m := range batch {
 		if m.reason != "" {
-			m.outcome = rejected // it only remains to be set aside
+			m.outcome = rejected
 		}
 	}
 	return batch, nil
 }
 
+// addRecords appends a message to s.uncommitted for each fetched record, and for any gap before it.
 func (s *kafkaSource) addRecords(topicID [16]byte, fetched kgo.FetchPartition) {
 	for _, record := range fetched.Records {
 		s.addGap(record.Partition, min(fetched.LogStartOffset, record.Offset))
@@ -130,20 +137,21 @@ func (s *kafkaSource) Settle(ctx context.Context, batch []*message) error {
 	lastSettled := map[int32]*kgo.Record{}
 	var remaining []*message
 	for _, m := range s.uncommitted {
-		r := m.receipt.(*kgo.Record)
+		record := m.receipt.(*kgo.Record)
 		switch {
-		case slices.Contains(blocked, r.Partition):
+		case slices.Contains(blocked, record.Partition):
 			remaining = append(remaining, m)
 		case m.outcome == pending:
-			blocked = append(blocked, r.Partition)
+			blocked = append(blocked, record.Partition)
 			remaining = append(remaining, m)
 		default:
-			lastSettled[r.Partition] = r
+			lastSettled[record.Partition] = record
 		}
 	}
 	s.uncommitted = remaining
 
-	paused := s.client.PauseFetchPartitions(nil) // only lists them
+	// Pause exactly the blocked partitions. With a nil argument, PauseFetchPartitions only lists the paused ones.
+	paused := s.client.PauseFetchPartitions(nil)
 	s.client.ResumeFetchPartitions(paused)
 	if len(blocked) > 0 {
 		s.client.PauseFetchPartitions(map[string][]int32{s.cfg.name: blocked})
@@ -155,7 +163,8 @@ func (s *kafkaSource) Settle(ctx context.Context, batch []*message) error {
 	return postponed
 }
 
-// setAsideAll stops at the first failure, marks the remaining records as pending and returns a postponedError.
+// setAsideAll copies the invalid records to the topic for rejected records. At the first failure, it marks
+// the remaining records as pending and returns a postponedError.
 func (s *kafkaSource) setAsideAll(ctx context.Context, invalid []*message) error {
 	ctx, cancel := context.WithTimeout(ctx, sourceTimeout/2) // leaves time to commit the other records
 	defer cancel()

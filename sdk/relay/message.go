@@ -129,6 +129,8 @@ func mergingOption(fields map[string]jsontext.Value) string {
 
 func isSet(v jsontext.Value) bool { return !slices.Contains([]string{"", "null", `""`}, string(v)) }
 
+// decode returns the fields of the submission that a message stands for. With a job type, the whole
+// message is the payload, either binary or JSON. Without one, the message is the submission itself.
 func (f format) decode(body []byte) (map[string]jsontext.Value, error) {
 	if len(body) > maxMessageBytes {
 		return nil, fmt.Errorf("the message is larger than %d bytes; store large data elsewhere and send a reference", maxMessageBytes)
@@ -148,6 +150,7 @@ func (f format) decode(body []byte) (map[string]jsontext.Value, error) {
 	if err := json.Unmarshal(body, &value, allowSurrogates); err != nil {
 		return nil, fmt.Errorf("the message is not valid JSON: %w", err)
 	}
+	// A submission is an object around its payload, so it can be one level deeper than the payload.
 	if job.JSON(value).Depth() > job.MaxJSONDepth+1 {
 		return nil, fmt.Errorf("the message is nested too deeply; a payload can have up to %d levels", job.MaxJSONDepth)
 	}

@@ -41,6 +41,8 @@ func outboxSchema(table string) (string, error) {
 		return "", err
 	}
 
+	// An index is created in its table's schema, so its name must not include the schema. PostgreSQL would
+	// truncate a long name, so use a checksum in that case.
 	index := table[strings.Index(table, ".")+1:] + "_ready"
 	if len(index) > maxIdentifierBytes {
 		index = fmt.Sprintf("orrery_outbox_%x", crc32.ChecksumIEEE([]byte(index)))
@@ -97,11 +99,11 @@ func isMisparsed(options *pgx.ConnConfig) bool {
 		}
 	}
 
-	quoted := options.Host + " " + options.User + " " + options.Database
+	shownInErrors := options.Host + " " + options.User + " " + options.Database
 	for _, fallback := range options.Fallbacks {
-		quoted += " " + fallback.Host
+		shownInErrors += " " + fallback.Host
 	}
-	return strings.Contains(strings.ToLower(quoted), "password=")
+	return strings.Contains(strings.ToLower(shownInErrors), "password=")
 }
 
 const claimRows = `
@@ -114,6 +116,7 @@ WITH claimed AS (
 SELECT id, message_id::text, left(job::text, $3) FROM claimed ORDER BY id`
 
 func (s *postgresSource) Fetch(ctx context.Context) ([]*message, error) {
+	// Read one character more than the limit, so that an oversized job is recognized and rejected.
 	batch, err := s.claim(ctx, maxMessageBytes+1)
 	if isEncodingError(err) {
 		batch, err = s.claimAndReadEach(ctx)
@@ -167,8 +170,9 @@ func isEncodingError(err error) bool {
 	return ok && (e.Code == invalidByteSequence || e.Code == untranslatableCharacter)
 }
 
-// Settle leaves pending rows claimed until their lease expires. It compares message_id as well as
-// id, because a new row can have the same id after the table is truncated.
+// Settle stores the reason in each rejected row and deletes the accepted rows. It leaves pending rows
+// claimed until their lease expires. It compares message_id as well as id, because a new row can have
+// the same id after the table is truncated.
 func (s *postgresSource) Settle(ctx context.Context, batch []*message) error {
 	var statements pgx.Batch
 	for _, m := range withOutcome(batch, rejected) {

@@ -81,6 +81,7 @@ func (s *rabbitSource) Fetch(context.Context) ([]*message, error) {
 	return batch, err
 }
 
+// receive waits up to fetchWait for a delivery, and then collects more for batchLinger or until the batch is full.
 func (s *rabbitSource) receive() (batch []*message, _ error) {
 	timer := time.NewTimer(fetchWait)
 	defer timer.Stop()
@@ -107,8 +108,10 @@ func (s *rabbitSource) receive() (batch []*message, _ error) {
 	return batch, nil
 }
 
-// Settle moves pending messages to the back of the queue. Requeuing them would block the messages
-// behind them, and a quorum queue would drop them at its delivery limit.
+// Settle acknowledges accepted messages, moves rejected ones to their own queue, and moves pending ones
+// to the back of the queue. To move a message, it publishes a copy and then acknowledges the original.
+// Requeuing a pending message instead would block the messages behind it, and a quorum queue would drop
+// it at its delivery limit.
 func (s *rabbitSource) Settle(ctx context.Context, batch []*message) error {
 	// Acknowledge first, because publishing blocks while the broker is low on memory.
 	if err := acknowledge(withOutcome(batch, accepted)); err != nil {

@@ -45,13 +45,16 @@ func (p *rabbitPublisher) connect(ctx context.Context) error {
 	return nil
 }
 
+// openChannel opens a channel on which the broker confirms each message, and ensures that the queue
+// for rejected messages exists.
 func (p *rabbitPublisher) openChannel(conn *amqp.Connection) (err error) {
 	p.channel, err = conn.Channel()
 	if err != nil {
 		return err
 	}
 
-	// Accept an existing queue of any type. A failed check closes the channel.
+	// Declaring a queue fails if it exists with another type, so first check passively whether it exists.
+	// If it does not, the broker closes the channel, and the declaration needs a new one.
 	const durable = true // autoDelete, exclusive and noWait are off
 	if _, err := p.channel.QueueDeclarePassive(p.cfg.rejected, durable, false, false, false, nil); err != nil {
 		p.channel, err = conn.Channel()
@@ -85,7 +88,7 @@ func (p *rabbitPublisher) publish(ctx context.Context, batch []*message, queue s
 		publishing := copyDelivery(m, p.conn.Config.FrameSize)
 		confirmation, err := p.channel.PublishWithDeferredConfirmWithContext(ctx, "", queue, mandatory, immediate, publishing)
 		if err != nil {
-			break
+			break // reported below, because fewer messages are stored than the batch has
 		}
 		confirmations = append(confirmations, confirmation)
 	}

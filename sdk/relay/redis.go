@@ -79,6 +79,8 @@ func (s *redisSource) identity(ctx context.Context) (string, error) {
 	return identifyStream.Run(ctx, s.client, []string{s.cfg.name}, s.cfg.group, rand.Text()).Text()
 }
 
+// Fetch returns the entries whose claim has expired, followed by new ones. If there are none, it waits
+// for an entry to arrive and returns an empty batch, so that the next call reads that entry.
 func (s *redisSource) Fetch(ctx context.Context) ([]*message, error) {
 	batch, err := s.reclaim(ctx)
 	if err != nil {
@@ -132,6 +134,8 @@ func (s *redisSource) reclaim(ctx context.Context) (batch []*message, err error)
 	return batch, err
 }
 
+// toMessage converts an entry, and rejects it if it has no usable body. The entry may be a copy that a
+// relay has set aside, so the fields that setAside adds are not part of the body.
 func (s *redisSource) toMessage(entry redis.XMessage) *message {
 	m := &message{id: entry.ID, receipt: entry.Values}
 	m.copyOf, _ = entry.Values[copyOfField].(string)
@@ -161,9 +165,10 @@ func (s *redisSource) toMessage(entry redis.XMessage) *message {
 	return m
 }
 
-// Settle leaves pending entries claimed until the claim timeout passes.
+// Settle sets the rejected entries aside, and acknowledges them and the accepted ones. It leaves pending
+// entries claimed until the claim timeout passes.
 func (s *redisSource) Settle(ctx context.Context, batch []*message) error {
-	var ids []string
+	var settledIDs []string
 	var postponed error
 	for _, m := range batch {
 		if m.outcome == rejected {
@@ -173,7 +178,7 @@ func (s *redisSource) Settle(ctx context.Context, batch []*message) error {
 			}
 		}
 		if m.outcome != pending {
-			ids = append(ids, m.id)
+			settledIDs = append(settledIDs, m.id)
 		}
 	}
 
@@ -182,11 +187,11 @@ func (s *redisSource) Settle(ctx context.Context, batch []*message) error {
 		return err
 	}
 	// If the stream was recreated, the IDs may now belong to other entries.
-	if origin != batch[0].origin || len(ids) == 0 {
+	if origin != batch[0].origin || len(settledIDs) == 0 {
 		return postponed
 	}
 
-	if err := s.client.XAck(ctx, s.cfg.name, s.cfg.group, ids...).Err(); err != nil {
+	if err := s.client.XAck(ctx, s.cfg.name, s.cfg.group, settledIDs...).Err(); err != nil {
 		return err
 	}
 	return postponed

@@ -67,6 +67,7 @@ func (r *relay) Run(ctx context.Context) {
 	r.status.log("relay stopped")
 }
 
+// consume connects to the source, and relays batches until ctx is done or the source fails.
 func (r *relay) consume(ctx context.Context) error {
 	connectCtx, cancel := context.WithTimeout(ctx, sourceTimeout)
 	src, err := r.connect(connectCtx)
@@ -86,7 +87,7 @@ func (r *relay) consume(ctx context.Context) error {
 }
 
 func (r *relay) relayBatch(ctx context.Context, src source) error {
-	// A shutdown does not interrupt the source, which would leave messages claimed.
+	// Fetch and Settle ignore the cancellation of ctx. If a shutdown interrupted them, the messages would stay claimed.
 	fetchCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), sourceTimeout)
 	defer cancel()
 	batch, err := src.Fetch(fetchCtx)
@@ -117,7 +118,8 @@ func (r *relay) relayBatch(ctx context.Context, src source) error {
 	return nil
 }
 
-// deliver submits the batch and sets the outcomes of its messages.
+// deliver submits the batch and sets the outcomes of its messages. It retries for up to retryWindow, and
+// the messages that are not submitted by then stay pending.
 func (r *relay) deliver(ctx context.Context, batch []*message) {
 	for _, m := range withOutcome(batch, pending) {
 		var err error
@@ -142,6 +144,7 @@ func (r *relay) deliver(ctx context.Context, batch []*message) {
 	}
 }
 
+// backOff doubles the delay within its bounds, and sleeps for a random time between half of it and all of it.
 func (r *relay) backOff(ctx context.Context) {
 	r.backoff = min(max(2*r.backoff, minBackoff), maxBackoff)
 	sleep(ctx, r.backoff-rand.N(r.backoff/2))

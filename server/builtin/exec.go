@@ -201,8 +201,10 @@ type execHandler struct {
 // clusterEnv returns the environment variables that point the orrery command at the agent's
 // cluster.
 func clusterEnv(a *agent.Agent) []string {
-	// After a failover to an advertised node, the configured nodes are probably down. The other advertised
-	// addresses are omitted, because a script that uses the variable as a URL cannot handle a list.
+	// Normally, programs get the addresses that the agent was configured with. If the agent has failed over
+	// to a node that the cluster advertised, the configured nodes are probably down, so programs get that
+	// node instead. The other advertised addresses are omitted, because a script that uses the variable
+	// as a URL cannot handle a list.
 	addrs := a.Addrs()
 	if current := a.KnownAddrs()[0]; !slices.Contains(addrs, current) {
 		addrs = []string{current}
@@ -243,7 +245,7 @@ func (h *execHandler) run(ctx context.Context, j *agent.RawJob, payload *payload
 		run = h.runInContainer
 	}
 	err := run(ctx, payload, &proc)
-	if proc.exitStatus.DeadlineExceeded {
+	if proc.exitStatus.DeadlineExceeded { // the supervisor's deadline is the end of the lease
 		return nil, fmt.Errorf("the program was stopped: %w", agent.ErrLeaseLost)
 	}
 	if err != nil {
@@ -485,6 +487,9 @@ func (p *execProcess) exitError() error {
 }
 
 // collectResult reads the output files of a program that succeeded, uploads its artifacts, and encodes its result.
+//
+// If the result is too large, it returns an UnusableResult instead of an error, because the program has
+// done its work. The artifacts are uploaded even then.
 func (h *execHandler) collectResult(ctx context.Context, payload *payloads.Exec, proc *execProcess) (any, error) {
 	result := execResult{Warning: proc.callWarning}
 	var filesErr error

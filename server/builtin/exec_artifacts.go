@@ -76,6 +76,7 @@ func newArtifactStore(a *agent.Agent, dialer *net.Dialer) *artifactStore {
 
 func shortHash(text string) string { return fmt.Sprintf("%.8x", sha256.Sum256([]byte(text))) }
 
+// createCacheDir creates a private directory in the user's cache directory, or else in the temporary directory.
 func createCacheDir(kind, name string) (string, error) {
 	if base, err := os.UserCacheDir(); err == nil {
 		dir := filepath.Join(base, "orrery", kind, name)
@@ -84,7 +85,7 @@ func createCacheDir(kind, name string) (string, error) {
 		}
 	}
 
-	// Another user may have created this path first.
+	// The temporary directory is shared, so another user may have created this path first. Check its owner.
 	dir := filepath.Join(os.TempDir(), fmt.Sprintf("orrery-%s-%d-%s", kind, os.Geteuid(), name))
 	_ = os.Mkdir(dir, 0o700)
 	info, err := os.Lstat(dir)
@@ -155,6 +156,9 @@ func (s *artifactStore) copyInputs(ctx context.Context, j *agent.RawJob, inputs 
 }
 
 // open opens the cached copy of an input, and downloads the input first if necessary.
+//
+// If another job is downloading the same input, open waits for that job instead. If that download
+// stalls, its lock may never be released, so the waiting jobs move on to a download with another name.
 func (s *artifactStore) open(ctx context.Context, input payloads.Input, onWait func(error)) (*os.File, error) {
 	dir, err := s.cacheDir()
 	if err != nil {
@@ -181,7 +185,7 @@ func (s *artifactStore) open(ctx context.Context, input payloads.Input, onWait f
 		}
 
 		if f := openIntact(path); f != nil {
-			_ = os.Chtimes(path, time.Time{}, time.Now())
+			_ = os.Chtimes(path, time.Time{}, time.Now()) // evictOldest takes this as the time of the last use
 			return f, nil
 		}
 
@@ -289,12 +293,14 @@ func evictOldest(dir string, maxBytes int64) {
 	}
 	slices.SortFunc(files, func(a, b fs.FileInfo) int { return b.ModTime().Compare(a.ModTime()) })
 
+	// The newest files come first, and are kept until they have used up maxBytes.
 	for _, file := range files {
 		maxBytes -= file.Size()
 		if maxBytes >= 0 {
 			continue
 		}
 
+		// A verified file is named HASH. The files of a download are named HASH-SOURCE, with various suffixes.
 		name, _, _ := strings.Cut(file.Name(), ".")
 		if isDownload := strings.Contains(name, "-"); !isDownload {
 			_ = os.Remove(filepath.Join(dir, file.Name()))
@@ -359,6 +365,8 @@ func (s *artifactStore) uploadOutput(ctx context.Context, name string, w *workdi
 		return artifact, nil
 	}
 
+	// If the agent is stopping, report a failed upload, which tells the user that the command has succeeded.
+	// Any other cancellation is returned as it is.
 	cause := context.Cause(ctx)
 	if errors.Is(cause, agent.ErrStopped) {
 		err = cause

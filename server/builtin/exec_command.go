@@ -27,15 +27,17 @@ func (h *execHandler) buildCommand(payload *payloads.Exec, proc *execProcess) (*
 		return nil, err
 	}
 
-	dir, base := payload.Dir, ""
+	// A relative dir starts at the temporary directory if there is one, and otherwise at the working directory
+	// of the agent. If the payload needs no directory but has a user, the program starts in that user's home.
+	dir, baseDir := payload.Dir, ""
 	switch {
 	case proc.workdir != nil:
-		base = proc.workdir.path
+		baseDir = proc.workdir.path
 	case dir == "" && account != nil:
-		base = account.defaultDir()
+		baseDir = account.defaultDir()
 	}
 	if !filepath.IsAbs(dir) {
-		dir = filepath.Join(base, dir)
+		dir = filepath.Join(baseDir, dir)
 	}
 	dir, err = filepath.Abs(dir)
 	if err != nil {

@@ -97,7 +97,7 @@ func (c *container) listen(parent string) (err error) {
 		return err
 	}
 
-	// The real path may exceed the 108 bytes of a socket's address.
+	// The socket's real path may exceed the 108 bytes of an address, so reach the directory through its descriptor.
 	c.listener, err = net.ListenUnix("unix", &net.UnixAddr{Name: fmt.Sprintf("/proc/self/fd/%d/socket", c.lock.Fd())})
 	if err != nil {
 		return err
@@ -214,8 +214,8 @@ func (h *execHandler) runInContainer(ctx context.Context, payload *payloads.Exec
 		return err
 	}
 
-	output := newOutputCapture(errorSearchBytes, proc.job.LogWriter("info"))
-	conn, finish, err := c.start(ctx, c.runArgs(payload.Image, self, proc), output)
+	engineOutput := newOutputCapture(errorSearchBytes, proc.job.LogWriter("info"))
+	conn, finish, err := c.start(ctx, c.runArgs(payload.Image, self, proc), engineOutput)
 	if err != nil {
 		return err
 	}
@@ -225,16 +225,16 @@ func (h *execHandler) runInContainer(ctx context.Context, payload *payloads.Exec
 		_ = conn.Close()
 	}
 	finish()
-	output.flush()
+	engineOutput.flush()
 
-	text := strings.TrimSpace(output.truncatedText(2 << 10))
+	engineText := strings.TrimSpace(engineOutput.truncatedText(2 << 10))
 	switch {
 	case conn == nil && ctx.Err() != nil:
 		proc.exitStatus.Stopped = true
 	case conn == nil:
-		return fmt.Errorf("%s failed; %s\n%s", filepath.Base(c.engine), c.suggestFix(text, payload.Image, self), text)
-	case ignoredLimit().MatchString(text):
-		proc.warn("the container ran without a limit: " + ignoredLimit().FindString(text))
+		return fmt.Errorf("%s failed; %s\n%s", filepath.Base(c.engine), c.suggestFix(engineText, payload.Image, self), engineText)
+	case ignoredLimit().MatchString(engineText):
+		proc.warn("the container ran without a limit: " + ignoredLimit().FindString(engineText))
 	}
 	return err
 }
@@ -261,7 +261,8 @@ func (c *container) start(
 		_ = c.listener.Close()
 	}()
 
-	// Without a listener, a container that starts late exits without running anything.
+	// Closing the listener ends the wait for the supervisor. It also ensures that a container that starts
+	// late cannot connect, and so exits without running anything.
 	stop := context.AfterFunc(ctx, func() { _ = c.listener.Close() })
 	conn, _ = c.listener.AcceptUnix()
 	stop()
@@ -314,7 +315,7 @@ func (h *execHandler) runConnected(ctx context.Context, payload *payloads.Exec, 
 		dir = path.Join(containerWorkdir, dir)
 	}
 
-	// The variables that every program inherits describe the host, and not the image.
+	// Omit the variables in defaultInheritedEnv, such as PATH, because they describe the host and not the image.
 	inherited := slices.DeleteFunc(h.inheritedEnv(os.Environ()), func(entry string) bool {
 		name, _, _ := strings.Cut(entry, "=")
 		return slices.ContainsFunc(defaultInheritedEnv, func(pattern string) bool { return matchesEnvPattern(pattern, name) })

@@ -30,7 +30,8 @@ var errTransferIncomplete = errors.New("the server is unavailable or keeps inter
 // retryTransfer repeats a download or upload while the other side is unreachable. It calls onWait at
 // most once, with the first failure. The transfer must report the number of bytes transferred.
 //
-// A command usually has one attempt, so the job's retry policy cannot repeat the transfer.
+// The transfer has its own retries because a command usually has only one attempt, so the job's retry
+// policy would not repeat it.
 func retryTransfer(
 	ctx context.Context, onWait func(error), transfer func(ctx context.Context, progress func(done int64)) error,
 ) error {
@@ -84,11 +85,11 @@ type transferMonitor struct {
 	cancel context.CancelCauseFunc
 
 	mu                 sync.Mutex
-	position, furthest int64
+	position, furthest int64 // the bytes transferred by the current try, and by the most successful one
 	// activeAt is when data was last transferred, and advancedAt is when furthest last grew.
 	activeAt, advancedAt time.Time
 	lastErr              error // nil until a try has returned
-	isWaiting            bool
+	isWaiting            bool  // onWait has been called
 }
 
 func (m *transferMonitor) recordProgress(done int64) {
@@ -122,7 +123,8 @@ func (m *transferMonitor) checkIdle() {
 	}
 }
 
-// waitOrCancel handles a failure. The caller holds m.mu.
+// waitOrCancel handles a failure. It cancels the transfer if it has not advanced for transferRetryTimeout.
+// Otherwise the transfer continues, and the first failure is reported to onWait. The caller holds m.mu.
 func (m *transferMonitor) waitOrCancel() {
 	err := cmp.Or(m.lastErr, errTransferIncomplete)
 	switch {

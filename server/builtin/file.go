@@ -161,6 +161,8 @@ const (
 	maxListBytes   = job.MaxPayloadBytes / 4
 )
 
+// handleList returns one page of a directory's entries. Each page walks the tree from the top, and skips
+// the entries up to the cursor, payload.After, which is the last path of the previous page.
 func (f *fileHandler) handleList(ctx context.Context, _ *agent.RawJob, payload *payloads.FileList) (*FileList, error) {
 	top := payload.Path.Name()
 	after, _ := filetree.DecodeName(payload.After)

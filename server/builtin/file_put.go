@@ -86,7 +86,7 @@ func normalizeAndParseMode(payload *payloads.FilePut) (fs.FileMode, error) {
 }
 
 // writePartAndMaybeCommit writes one part. If the upload is then complete, it moves the file to its
-// final path.
+// final path. A payload for a directory has no parts, and only creates the directory or sets its mode.
 func (f *fileHandler) writePartAndMaybeCommit(
 	ctx context.Context, payload *payloads.FilePut, mode fs.FileMode,
 ) (*FilePutResult, error) {
@@ -125,6 +125,7 @@ func (f *fileHandler) writePartAndMaybeCommit(
 		return result, nil
 	}
 
+	// Without a requested mode, keep that of the file that is being replaced.
 	if payload.Mode == "" {
 		mode = 0o644
 		if old, err := f.rootDir.Lstat(payload.Path.Name()); err == nil {

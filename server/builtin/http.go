@@ -77,8 +77,9 @@ type httpHandler struct {
 	transport *http.Transport
 }
 
-// RoundTrip implements http.RoundTripper. It sends idempotency keys under lowercase names, because net/http
-// would otherwise repeat the request after a broken connection, without the cost of an attempt.
+// RoundTrip implements http.RoundTripper. After a broken connection, net/http repeats a request that has
+// an idempotency key, and the repetition would not count as an attempt of the job. net/http looks only
+// for the canonical header names, so RoundTrip prevents that by sending the keys under lowercase names.
 func (h *httpHandler) RoundTrip(req *http.Request) (*http.Response, error) {
 	req = req.Clone(req.Context())
 	for _, name := range []string{"Idempotency-Key", "X-Idempotency-Key"} {
@@ -186,6 +187,7 @@ func (p *redirectPolicy) checkRedirect(next *http.Request, via []*http.Request) 
 	if p.MaxRedirects != nil {
 		limit = *p.MaxRedirects
 	}
+	// If the payload sets its own limit, the last redirect is the response. Exceeding the default limit is an error.
 	if len(via) > limit {
 		if p.MaxRedirects != nil {
 			return http.ErrUseLastResponse
@@ -267,7 +269,8 @@ func redactURL(u *url.URL) string { return u.Scheme + "://" + u.Host + u.Escaped
 // all other statuses, the error is permanent.
 func unexpectedStatusError(resp *http.Response, body []byte) error {
 	const maxExcerptBytes = 1 << 10
-	if len(body) > maxExcerptBytes { // the ellipsis lets the node mask the start of a secret
+	// End a cut body with an ellipsis. The cut may split a secret, and the ellipsis lets the node mask its start.
+	if len(body) > maxExcerptBytes {
 		body = fmt.Appendf(nil, "%s…", trimPartialRuneEnd(body[:maxExcerptBytes]))
 	}
 	text := strings.TrimSpace(toValidUTF8(string(body)))
@@ -317,6 +320,7 @@ func newHTTPResult(resp *http.Response, body []byte) (*httpResult, error) {
 	case isJSON && job.JSON(body).Valid() && job.JSON(body).Depth() < job.MaxJSONDepth:
 		result.JSON = body
 	default:
+		// The body is a JSON string if it is text and fits after escaping. Otherwise it is base64.
 		result.Body, err = payloads.Content(body).MarshalJSON()
 		if len(result.Body) > maxEncodedBodyBytes {
 			result.Body, err = payloads.Content(body).MarshalBase64()

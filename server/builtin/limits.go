@@ -73,11 +73,12 @@ func (l Limits) boundedBy(ceiling Limits) (Limits, error) {
 	return l, err
 }
 
+// defaultOrCheckCeiling sets an unset limit to the ceiling, and calls reject for a limit that exceeds it.
 func defaultOrCheckCeiling[T Size | float64 | int64 | job.Duration](
 	requested *T, ceiling T, name string, reject func(name string, requested, allowed any),
 ) {
 	switch {
-	case ceiling == 0:
+	case ceiling == 0: // the agent has no limit, so any request is allowed
 	case *requested == 0:
 		*requested = ceiling
 	case *requested > ceiling:

@@ -77,6 +77,7 @@ func encodeJob(ctx context.Context, j *agent.RawJob, id job.ID) ([]byte, error) 
 		return encoded, err
 	}
 
+	// encoding/json would reformat the payload, so insert it before the two closing braces.
 	unclosed := bytes.TrimSuffix(encoded, []byte("}}"))
 	return slices.Concat(unclosed, []byte(`,"payload":`), j.Payload, []byte("}}")), nil
 }
@@ -142,8 +143,9 @@ var (
 // messageDecoder decodes one JSON object.
 type messageDecoder func([]byte) (message, error)
 
-// parseMessage is like decode, but accepts a success whose only defect is the value of its result.
-// Beyond maxMessageBytes, data may be incomplete.
+// parseMessage is like decode, but accepts a success whose only defect is that its result is too large or
+// is not valid JSON. The job's work is done in that case, so the message is returned with its result
+// marked as unusable. Of an oversized message, data may hold only the start and the end.
 func parseMessage(data []byte, decode messageDecoder) (message, error) {
 	if len(data) > maxMessageBytes {
 		// Replace the result with 0, so that the message's ID and fence can still be decoded.

@@ -57,6 +57,7 @@ func (c *outputCapture) keepHeadAndTail(p []byte) {
 	n := min(len(p), c.maxBytesPerEnd-len(c.head))
 	c.head = append(c.head, p[:n]...)
 	c.tail = append(c.tail, p[n:]...)
+	// Let the tail grow to twice its limit before trimming it, so that most writes do not have to move it.
 	if len(c.tail) > 2*c.maxBytesPerEnd {
 		n := copy(c.tail, c.tail[len(c.tail)-c.maxBytesPerEnd:])
 		c.tail = c.tail[:n]
@@ -77,6 +78,7 @@ func (c *outputCapture) truncatedText(maxBytes int) string {
 
 	half := min(maxBytes/2, c.maxBytesPerEnd)
 	head := trimPartialRuneEnd(c.head[:min(half, len(c.head))])
+	// With a small maxBytes, the end of the output can begin inside c.head.
 	tail := slices.Concat(c.head[len(head):], c.tail)
 	tail = trimPartialRuneStart(tail[max(0, len(tail)-half):])
 

@@ -14,6 +14,7 @@ import (
 
 // stdioPipes holds the pipes for a program's standard streams.
 type stdioPipes struct {
+	// The program uses childEnds, and the agent uses parentEnds. Both start with stdout and stderr, in that order.
 	childEnds, parentEnds []*os.File
 	// outputDrained is closed when all of the program's output has been read.
 	outputDrained chan struct{}
@@ -117,6 +118,7 @@ func (p *stdioPipes) drainAndClose(timeout time.Duration) {
 	case <-timer.C:
 	}
 
+	// Interrupt any copying that is still running. If a pipe does not support deadlines, closing it is the only way.
 	for _, f := range p.parentEnds {
 		if f.SetDeadline(time.Now()) != nil {
 			_ = f.Close()
@@ -126,7 +128,8 @@ func (p *stdioPipes) drainAndClose(timeout time.Duration) {
 	p.closeAll()
 }
 
-// detach returns the handover of the output pipes to the supervisor.
+// detach describes how the supervisor takes over the stdout and stderr pipes, so that background processes
+// can keep writing after the agent has stopped reading.
 func (p *stdioPipes) detach() *supervise.Detach {
 	return &supervise.Detach{Output: p.parentEnds[:2], StopReading: func() { p.drainAndClose(0) }}
 }

@@ -137,6 +137,11 @@ type pushEndpoint struct {
 	readiness *agent.Readiness
 }
 
+// handleJob posts a job to the endpoint. If the handler's result or error does not come back, the
+// returned error distinguishes three cases:
+//   - The handler certainly did not start (NotStarted). The job goes back without using an attempt.
+//   - The handler may still be running (MayStillRun). The next attempt waits until the deadline.
+//   - Otherwise, the attempt fails normally.
 func (e *pushEndpoint) handleJob(ctx context.Context, j *agent.Job[[]byte]) (any, error) {
 	deadline, ok := ctx.Deadline()
 	if !ok {
@@ -172,13 +177,16 @@ func (e *pushEndpoint) handleJob(ctx context.Context, j *agent.Job[[]byte]) (any
 // unsent returns the error for a job whose context ended before its request was sent.
 func (e *pushEndpoint) unsent(ctx context.Context) error {
 	err := context.Cause(ctx)
-	if errors.Is(err, agent.ErrStopped) { // without a result, the leader would count and hold the attempt
+	// If the agent is stopping, say that the job has not started. Otherwise the leader would get no result,
+	// so it would count the attempt and hold the job.
+	if errors.Is(err, agent.ErrStopped) {
 		return e.readiness.NotStarted(err)
 	}
 	return err
 }
 
-// interrupted returns the error for a request whose connection the agent closed. The handler may not notice.
+// interrupted returns the error for a request whose connection the agent closed. The handler may not notice
+// the closed connection, so it is assumed to run until the deadline.
 func (e *pushEndpoint) interrupted(ctx context.Context, resp *pushResponse, deadline time.Time) error {
 	if !resp.connected {
 		return e.unsent(ctx)

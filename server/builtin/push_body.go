@@ -29,7 +29,7 @@ func (s *bodyScanner) scan() bool {
 	s.isObject = false
 	for s.readByte() {
 		switch string(s.token) {
-		case " ", "\t", "\r", "\uFEFF":
+		case " ", "\t", "\r", "\uFEFF": // skip white space and a byte order mark at the start of a token
 			s.token = s.token[:0]
 		case "{":
 			s.isObject = true
@@ -45,7 +45,8 @@ func (s *bodyScanner) scan() bool {
 
 // readObject reads up to the closing brace, or up to a newline that no object could contain.
 func (s *bodyScanner) readObject() {
-	// hasText means that something else came before the first key, so the brace did not start a JSON object.
+	// hasKey is set at the first quote. hasText means that something else came before it, so the brace did not
+	// start a JSON object. A newline ends such text, and also ends a string, because JSON strings cannot contain one.
 	var inString, escaped, hasKey, hasText bool
 	for depth := 1; depth > 0 && s.readByte(); {
 		c := s.token[len(s.token)-1]
@@ -69,6 +70,7 @@ func (s *bodyScanner) readObject() {
 	}
 }
 
+// readByte appends one byte to the token. It returns false at the end of the body or after an error.
 func (s *bodyScanner) readByte() bool {
 	if s.err != nil {
 		return false
@@ -79,6 +81,7 @@ func (s *bodyScanner) readByte() bool {
 		return false
 	}
 
+	// Bound the memory of an oversized token by discarding the older half of its tail whenever the tail is full.
 	if len(s.token) == maxMessageBytes+2*messageTailBytes {
 		s.token = slices.Delete(s.token, maxMessageBytes, maxMessageBytes+messageTailBytes)
 	}
@@ -106,8 +109,8 @@ func fieldAs[T any](o jsonObject, name string) T {
 	return value
 }
 
-// message ignores unknown fields and fields of other types, because rejecting the message would repeat
-// finished work.
+// message converts the object to a handler's message. It ignores unknown fields and fields of the wrong
+// type, because rejecting the message would repeat finished work.
 func (o jsonObject) message() message {
 	msg := message{
 		Result:     o["result"],
@@ -123,12 +126,12 @@ func (o jsonObject) message() message {
 	}
 
 	switch string(o["error"]) {
-	case "", "null", "false", "0", "[]": // no error
-	case `""`:
+	case "", "null", "false", "0", "[]": // the field is absent, or has a common way to say "no error"
+	case `""`: // an empty error counts only if the object says nothing else
 		if msg.Result == nil && !msg.isReport() {
 			msg.Error = new("")
 		}
-	default:
+	default: // use the error's text, or derive one if the error is not a string
 		msg.Error = cmp.Or(fieldAs[*string](o, "error"), new(o.reason()))
 	}
 	return msg
@@ -136,23 +139,26 @@ func (o jsonObject) message() message {
 
 // isUnmistakableMessage reports whether a framework or proxy would not have sent the object as its own
 // error. Many of them use the fields "error" and "message", and some use "result".
+//
+// An error is therefore unmistakable only if it uses a field that is specific to Orrery. A result must
+// be alone or come with "success":true, and a report may have one other field, such as its level.
 func (o jsonObject) isUnmistakableMessage() bool {
 	msg := o.message()
-	fields := len(o)
-	for _, name := range []string{"id", "fence"} {
+	fieldCount := len(o)
+	for _, name := range []string{"id", "fence"} { // any message may have these
 		if o[name] != nil {
-			fields--
+			fieldCount--
 		}
 	}
 
 	switch {
 	case msg.Error != nil:
-		hasOnlyRetryAfter := msg.RetryAfter != nil && fields == 2
+		hasOnlyRetryAfter := msg.RetryAfter != nil && fieldCount == 2
 		return msg.Kind != "" || o["permanent"] != nil || hasOnlyRetryAfter
 	case msg.Result != nil:
-		return fields == 1 || fieldAs[bool](o, "success")
+		return fieldCount == 1 || fieldAs[bool](o, "success")
 	}
-	return fields <= 2
+	return fieldCount <= 2
 }
 
 // reason joins the fields in which frameworks describe an error. It omits the others, which hold stack

@@ -106,6 +106,8 @@ func (c *pushClient) send(req *http.Request, resp *pushResponse) {
 	if deadline, ok := ctx.Deadline(); ok {
 		connectTimeout = min(connectTimeout, time.Until(deadline)/2)
 	}
+	// Cancel the request if it has no connection in time. Whether it had one also tells the caller whether
+	// the endpoint may have received the job.
 	var connected atomic.Bool
 	connectTimer := time.AfterFunc(connectTimeout, func() {
 		if !connected.Load() {
@@ -115,7 +117,8 @@ func (c *pushClient) send(req *http.Request, resp *pushResponse) {
 	defer connectTimer.Stop()
 
 	tracedCtx := httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
-		GetConn: func(string) { connected.Store(false) }, // called again only if nothing was written
+		// net/http asks for a second connection only if it wrote nothing to the first, so the request is still unsent.
+		GetConn: func(string) { connected.Store(false) },
 		GotConn: func(httptrace.GotConnInfo) { connected.Store(true) },
 	})
 	httpResp, err := c.transport.RoundTrip(req.WithContext(tracedCtx))
@@ -128,6 +131,7 @@ func (c *pushClient) send(req *http.Request, resp *pushResponse) {
 
 	resp.err = resp.read(ctx, httpResp)
 
+	// Read the rest of the response, so that the endpoint does not take the closed connection for a cancellation.
 	drainTimer := time.AfterFunc(pushDrainTimeout, func() { cancel(nil) })
 	defer drainTimer.Stop()
 	_, _ = io.CopyN(io.Discard, httpResp.Body, maxMessageBytes)

@@ -39,6 +39,10 @@ type pushProber struct {
 }
 
 // probe returns nil if the endpoint can receive jobs.
+//
+// Once an endpoint has been ready, it is known to recognize probes, so they can be sent freely. Until
+// then, its route may ignore the body and do a job's work for every probe. After a probe that may have
+// caused such work, probing pauses for increasingly long periods.
 func (p *pushProber) probe(ctx context.Context) error {
 	if p.wasReady {
 		return probeError(p.postOverlapping(ctx))
@@ -47,12 +51,11 @@ func (p *pushProber) probe(ctx context.Context) error {
 		return p.pauseCause
 	}
 
-	// A route that has never been ready may ignore the body, and do its work for every probe.
 	resp := p.post(ctx)
 	p.wasReady = resp.isReady()
 	ignoredProbe := resp.isSuccess() && resp.object["ready"] == nil
-	mayHaveWorked := ignoredProbe || errors.Is(ctx.Err(), context.DeadlineExceeded)
-	if p.wasReady || !mayHaveWorked {
+	mayHaveRunAsJob := ignoredProbe || errors.Is(ctx.Err(), context.DeadlineExceeded)
+	if p.wasReady || !mayHaveRunAsJob {
 		return probeError(resp)
 	}
 
@@ -134,8 +137,9 @@ func (p *pushProber) postJob(ctx context.Context, id string, body []byte, j *age
 	return resp
 }
 
-// confirmsRejection reports whether a job was rejected before it reached its handler. A status cannot show
-// that, because a handler may also return 404. The same rejection of a request without a job does.
+// confirmsRejection reports whether a job was rejected before it reached its handler. The status alone
+// cannot show that, because a handler may also return 404. confirmsRejection therefore sends a probe. If
+// the probe is rejected in the same way, the rejection does not depend on the job.
 func (p *pushProber) confirmsRejection(ctx context.Context, resp *pushResponse) bool {
 	isRejection := resp.status/100 == 3 || resp.status/100 == 4
 	return isRejection && p.post(ctx).describe() == resp.describe()

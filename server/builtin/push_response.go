@@ -50,14 +50,14 @@ type pushResponse struct {
 	retryAfter time.Duration // zero without a Retry-After header
 
 	final    *message   // the handler's result or error
-	reports  int        // the number of other messages
+	reports  int        // the number of messages before the final one
 	object   jsonObject // the last JSON object
 	invalid  error      // why the last malformed object was skipped
 	hasText  bool       // the body has text besides JSON objects
 	opening  string     // the start of the body; set only for a probe
-	isPage   bool
-	isStream bool // the body may have been cut without a trace
-	timedOut bool // the body matches timeoutText
+	isPage   bool       // the body is an HTML page
+	isStream bool       // the body is streamed, so it may have been cut without a read error
+	timedOut bool       // the body matches timeoutText
 }
 
 // read handles the body up to the final message.
@@ -105,6 +105,7 @@ func (r *pushResponse) read(ctx context.Context, resp *http.Response) (err error
 func (r *pushResponse) skipText(line []byte) bool {
 	line = bytes.TrimSpace(line)
 	if len(line) == 0 {
+		// Blank lines before any content are taken for keep-alives, which show that the response is a stream.
 		isKeepAlive := r.object == nil && !r.hasText
 		r.isStream = r.isStream || isKeepAlive
 		return true
@@ -144,6 +145,8 @@ func (r *pushResponse) handleObject(ctx context.Context, data []byte) {
 		return
 	}
 
+	// With an error status, an object such as {"error":"Not Found"} may come from a framework or proxy
+	// instead of the handler. It counts as a message only if it follows a report or is unmistakable.
 	isMessage := msg.isReport() || msg.isFinal()
 	isFrameworkError := isMessage && !r.isSuccess() && r.reports == 0 && !r.object.isUnmistakableMessage()
 	if !isMessage || isFrameworkError {
@@ -194,8 +197,11 @@ func (r *pushResponse) isUnreachable() bool {
 		r.status == http.StatusRequestTimeout || r.status == clientClosedRequest || r.status >= http.StatusBadGateway
 }
 
-// mayStillRun reports whether the handler may have outlived a response without a final message.
-// A proxy that uses HTTP/1.0 upstream, as nginx does by default, ends a broken stream cleanly.
+// mayStillRun reports whether the handler may have outlived a response without a final message. That is
+// so if the connection failed or timed out, if the status is 202 Accepted, or if the body may have been cut.
+//
+// A cut does not always cause a read error. A proxy that uses HTTP/1.0 upstream, as nginx does by
+// default, ends a broken stream cleanly.
 func (r *pushResponse) mayStillRun() bool {
 	isOpenEnded := r.isStream || errors.Is(r.invalid, io.ErrUnexpectedEOF)
 	mayBeCut := r.reports > 0 || (r.isSuccess() && isOpenEnded)
@@ -219,7 +225,7 @@ func (r *pushResponse) outcome() (any, error) {
 			err = &wire.NotStartedError{Err: err}
 		}
 	}
-	if r.final.RetryAfter != nil {
+	if r.final.RetryAfter != nil { // the message's own delay takes precedence over the Retry-After header
 		return nil, err
 	}
 	return nil, r.withRetryAfter(err)

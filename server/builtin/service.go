@@ -140,8 +140,8 @@ func runUnitAction(ctx context.Context, conn *dbus.Conn, unit, action string) (s
 		return "", systemdError(unit, err)
 	}
 
-	// The result never arrives if the bus or systemd restarts, so also poll the unit. The result may
-	// still be in transit when the first poll finds no job.
+	// The result never arrives if the bus or systemd restarts, so also poll whether the job still exists.
+	// Give up only after two misses in a row, because the result may still be in transit at the first one.
 	for misses := 0; misses < 2; {
 		select {
 		case result := <-done:
@@ -159,7 +159,8 @@ func runUnitAction(ctx context.Context, conn *dbus.Conn, unit, action string) (s
 		action, unit)
 }
 
-// hasPendingJob reports whether systemd has a job for the unit. The job ID 0 means that there is none.
+// hasPendingJob reports whether systemd has a job for the unit. The property Job is a pair of an ID and an
+// object path, and the ID 0 means that there is no job.
 func hasPendingJob(ctx context.Context, conn *dbus.Conn, unit string) bool {
 	properties, err := conn.GetUnitPropertiesContext(ctx, unit)
 	idAndPath, _ := properties["Job"].([]any)
@@ -233,15 +234,17 @@ func readUnitStatus(ctx context.Context, conn *dbus.Conn, unit string) (*Service
 		status.Since = time.UnixMicro(int64(since)).UTC()
 	}
 
-	var checkedAt uint64
-	met := true
-	set(&checkedAt, "ConditionTimestamp")
-	set(&met, "ConditionResult")
-	status.skipped = status.Active == "inactive" && checkedAt > 0 && !met
+	var conditionCheckedAt uint64
+	conditionMet := true
+	set(&conditionCheckedAt, "ConditionTimestamp")
+	set(&conditionMet, "ConditionResult")
+	status.skipped = status.Active == "inactive" && conditionCheckedAt > 0 && !conditionMet
+
 	if status.Load == "not-found" {
 		return nil, godbus.Error{Name: "org.freedesktop.systemd1.NoSuchUnit"}
 	}
 
+	// Only a service has the remaining properties. Replacing the map makes set read from the new one.
 	if !strings.HasSuffix(unit, ".service") {
 		return status, nil
 	}

@@ -119,6 +119,9 @@ type updateResult struct {
 	Running bool `json:"running"`
 }
 
+// run verifies and stages a new version, and arranges for the agent to restart. A job then snoozes, so it
+// runs again after the restart. That second run succeeds if the new version is installed, and otherwise
+// reports why it is not. A call cannot run again, so it returns as soon as the restart is pending.
 func (u *updateHandler) run(ctx context.Context, j *agent.RawJob, payload *payloads.Update) (*updateResult, error) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -162,8 +165,9 @@ func (u *updateHandler) run(ctx context.Context, j *agent.RawJob, payload *paylo
 		return nil, err
 	}
 
-	// The wait outlives this attempt, so that the update job does not wait for itself, and its timeout and
-	// lease do not limit the wait. The snoozed job stays pending until the agent accepts jobs again.
+	// Wait for the agent's jobs in the background. This job is one of them, so it would otherwise wait for
+	// itself, and its timeout and lease would limit the wait. The snoozed job stays pending until the agent
+	// accepts jobs again.
 	u.isRestartPending = true
 	go u.restartAfterJobs(context.WithoutCancel(ctx))
 	if j.IsCall() {

@@ -65,7 +65,8 @@ func (w *workdir) chown(name string) error {
 	return w.root.Lchown(name, int(w.owner.UID), int(w.owner.GID))
 }
 
-// Every file is executable, because it may be a script. The modes matter because a copy keeps them.
+// The modes of the files in the directory. Every file is executable, because it may be a script. The
+// directory is private, but the other bits still matter, because a copy that the program makes keeps them.
 const (
 	inlineFileMode = 0o700 // it may be a private key
 	inputFileMode  = 0o755 // it may be deployed for other users to read
@@ -74,6 +75,7 @@ const (
 // writeFile writes a file and creates its parent directories.
 func (w *workdir) writeFile(name string, data []byte, mode fs.FileMode) error {
 	name = path.Clean(name)
+	// Create the parents one at a time, because each must belong to the program's user.
 	for i, c := range name {
 		if c != '/' {
 			continue
@@ -220,7 +222,8 @@ func (w *workdir) remove() {
 		_ = w.root.Close()
 	}
 	err := os.RemoveAll(w.path)
-	// Root ignores permissions, and must not change the mode of paths that another user controls.
+	// After a permission error, make the subdirectories writable and try again. Root never does this: it
+	// ignores permissions anyway, and must not change the mode of paths that another user controls.
 	if !errors.Is(err, fs.ErrPermission) || os.Geteuid() == 0 {
 		return
 	}

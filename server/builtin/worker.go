@@ -155,8 +155,10 @@ func (w *Worker) handleJob(ctx context.Context, j *agent.Job[[]byte], readiness 
 	}
 }
 
-// addHandler gives each type its own readiness, because a new version of the program may drop one type.
+// addHandler adds the handler for a job type. Each type has its own readiness, because a new version of the
+// program may drop one type and keep the others.
 func (w *Worker) addHandler(a *agent.Agent, jobType string) {
+	// The agent probes when it starts. A process has only just announced the type, so skip that first probe.
 	justAnnounced := true
 	readiness := a.NewReadiness(func(ctx context.Context) error {
 		if justAnnounced {

@@ -130,7 +130,7 @@ func (p *workerProcess) supervise(pool *supervise.Pool, cmd *supervise.Command, 
 		Deadline:           p.leaseDeadline,
 		Stop:               p.stopping,
 		StopGrace:          func() time.Duration { return sigtermGracePeriod },
-		OnStarted:          func() { _ = cmd.Stdout.Close() },
+		OnStarted:          func() { _ = cmd.Stdout.Close() }, // the agent keeps its copies of stdin and stderr; see connect
 		OutputDrained:      pipes.outputDrained,
 		OutputDrainTimeout: time.Second,
 	})
@@ -206,6 +206,7 @@ func (p *workerProcess) assign(j *agent.RawJob, id job.ID) *assignment {
 }
 
 // runJob sends a job to the process and waits for the result, or for the process to exit.
+// If ctx ends, it asks the process to cancel the job, and terminates the process after the grace period.
 func (p *workerProcess) runJob(ctx context.Context, j *agent.RawJob) workerOutcome {
 	if err := p.waitReadyFor(ctx, j.Type); err != nil {
 		return workerOutcome{delivery: workerNotReady, err: err}
@@ -221,7 +222,7 @@ func (p *workerProcess) runJob(ctx context.Context, j *agent.RawJob) workerOutco
 	current := p.assign(j, id)
 	written := p.send(line)
 
-	done := ctx.Done()
+	cancelled := ctx.Done()
 	var graceExpired <-chan time.Time
 	for {
 		select {
@@ -233,8 +234,8 @@ func (p *workerProcess) runJob(ctx context.Context, j *agent.RawJob) workerOutco
 				p.assign(nil, 0)
 			}
 			return current.outcome
-		case <-done:
-			done = nil
+		case <-cancelled:
+			cancelled = nil // send the cancellation only once
 			graceExpired = time.After(gracePeriodFor(context.Cause(ctx), p.cfg.Grace))
 			line, _ := json.Marshal(map[string]string{"cancel": context.Cause(ctx).Error()})
 			p.send(line)
@@ -245,6 +246,9 @@ func (p *workerProcess) runJob(ctx context.Context, j *agent.RawJob) workerOutco
 }
 
 // exitOutcome returns the outcome of a job whose process exited after jobBytes of it were written.
+//
+// If the process read none of the job, the job has not started. If that process had finished an earlier
+// job, it probably exited on purpose, and another one can take the job. Otherwise the program is broken.
 func (p *workerProcess) exitOutcome(ctx context.Context, jobBytes int) workerOutcome {
 	err := cmp.Or(p.fault, p.exitError("the worker exited"))
 	switch {

@@ -46,6 +46,8 @@ func (p *workerProcess) connect(cmd *supervise.Command) (*stdioPipes, error) {
 	cmd.Stderr = pipes.childEnds[1]
 	cmd.Env = append(cmd.Env, prefixVariable+"="+prefix)
 
+	// stdout and stderr are read independently, so a job's last stderr output may still be in the pipe when
+	// its result arrives. Once the reader reaches a marker, it has logged everything that came before it.
 	synced := make(chan struct{})
 	p.syncStderr = func() {
 		_, _ = cmd.Stderr.WriteString(marker) // fails only after the exit, and synced is then closed
@@ -68,26 +70,26 @@ func (p *workerProcess) readStderr(pipe *os.File, prefix, marker string, synced 
 	defer close(synced)
 	defer pipe.Close()
 
-	text := &splitter{
+	prefixRemover := &splitter{
 		separator:   []byte(prefix),
 		onSeparator: func() {},
 		onText: func(b []byte) {
-			a := p.assignment.Load()
-			_, _ = a.stderr.Write(a.mask(b))
+			current := p.assignment.Load()
+			_, _ = current.stderr.Write(current.mask(b))
 		},
 	}
-	jobs := &splitter{
+	markerFinder := &splitter{
 		separator: []byte(marker),
-		onText:    text.split,
+		onText:    prefixRemover.split,
 		onSeparator: func() {
-			text.flush()
+			prefixRemover.flush()
 			synced <- struct{}{}
 		},
 	}
 
-	copyOutput(jobs, pipe)
-	jobs.flush()
-	text.flush()
+	copyOutput(markerFinder, pipe)
+	markerFinder.flush()
+	prefixRemover.flush()
 }
 
 // readStdout handles the messages on stdout, and logs the rest.
@@ -95,8 +97,8 @@ func (p *workerProcess) readStdout(pipe *os.File, prefix string) {
 	scanner := &messageScanner{
 		onMessage: p.receive,
 		onOutput: func(b []byte) {
-			a := p.assignment.Load()
-			_, _ = a.stdout.Write(a.mask(b))
+			current := p.assignment.Load()
+			_, _ = current.stdout.Write(current.mask(b))
 		},
 	}
 	messages := &splitter{separator: []byte(prefix), onSeparator: scanner.start, onText: scanner.scan}
@@ -200,6 +202,7 @@ func (s *splitter) split(b []byte) {
 		text, rest, found = bytes.Cut(rest, s.separator)
 	}
 
+	// If the text ends with what may be the start of a separator, hold that part back until the next write.
 	end := bytes.LastIndexByte(text, s.separator[0])
 	if end < 0 || !bytes.HasPrefix(s.separator, text[end:]) {
 		end = len(text)
@@ -237,7 +240,7 @@ func (s *messageScanner) scan(text []byte) {
 	if s.inMessage {
 		line, rest, complete := bytes.Cut(text, []byte("\n"))
 		s.message = append(s.message, line...)
-		if tail := len(s.message) - messageTailBytes; tail > maxMessageBytes {
+		if tail := len(s.message) - messageTailBytes; tail > maxMessageBytes { // drop the middle of an oversized message
 			s.message = slices.Delete(s.message, maxMessageBytes, tail)
 		}
 		text = rest
@@ -246,6 +249,7 @@ func (s *messageScanner) scan(text []byte) {
 		}
 	}
 
+	// Remember the end of the ordinary output, in which the next prefix looks for the variable's name.
 	const window = 256 // the most bytes from a variable's name to its value
 	s.recentOutput = append(s.recentOutput, text...)
 	s.recentOutput = s.recentOutput[max(0, len(s.recentOutput)-window):]

@@ -32,11 +32,13 @@ type Definition[In, Out any] api.Submission
 // Only the handler's Type is used, and its other options cause a warning in log/slog. Set them as defaults
 // of that job type instead.
 func (d Definition[In, Out]) WithFailureHandler(handler Definition[In, any]) Definition[In, Out] {
+	// The handler's job inherits the queue and priority of the failed job. If the handler asks for the
+	// same values, it gets what it asked for, so leave them out of the warning.
 	if handler.Queue == cmp.Or(d.Queue, job.DefaultQueue) {
-		handler.Queue = "" // the handler's job inherits this queue
+		handler.Queue = ""
 	}
 	if handler.Priority != nil && d.Priority != nil && *handler.Priority == *d.Priority {
-		handler.Priority = nil // also inherited
+		handler.Priority = nil
 	}
 	handler.warnAboutOptions("a failure handler's own options do not apply when it handles a failure", nil,
 		"set them as its type's defaults with `orrery type apply`")
@@ -107,12 +109,13 @@ func (d Definition[In, Out]) Call(ctx context.Context, c *client.Client, payload
 		apply(&opts)
 	}
 
-	used := []string{"Timeout", "Requires"}
+	appliedOptions := []string{"Timeout", "Requires"}
+	// A named agent replaces the task's Requires, but not a different selector that an option has set.
 	if opts.Agent != "" && opts.Selector == d.Requires {
 		opts.Selector = ""
-		used = []string{"Timeout"}
+		appliedOptions = []string{"Timeout"}
 	}
-	d.warnAboutOptions("some of a task's options do not apply to a call", used,
+	d.warnAboutOptions("some of a task's options do not apply to a call", appliedOptions,
 		"enqueue the task, or call a definition without them")
 
 	return client.Invoke[Out](ctx, c, d.Type, payload, opts)
@@ -124,14 +127,14 @@ func (d Definition[In, Out]) Call(ctx context.Context, c *client.Client, payload
 //	err := outbox.Enqueue(ctx, tx.Exec, SendEmail.Submission(email))
 func (d Definition[In, Out]) Submission(payload In, options ...Option) api.Submission {
 	d.warnAboutPayload()
-	s := api.Submission(d)
-	s.Payload = payload
+	submission := api.Submission(d)
+	submission.Payload = payload
 
 	// Options commonly add to these fields, which must not change the shared definition.
-	s.Tags = slices.Clone(s.Tags)
-	s.Metadata = maps.Clone(s.Metadata)
+	submission.Tags = slices.Clone(submission.Tags)
+	submission.Metadata = maps.Clone(submission.Metadata)
 	for _, apply := range options {
-		apply(&s)
+		apply(&submission)
 	}
-	return s
+	return submission
 }

@@ -196,8 +196,10 @@ func (d *Dir) acquireLock(mode int, inUseAdvice string) error {
 
 // describeLockHolder describes the process that holds the lock, for an error message.
 func (d *Dir) describeLockHolder() string {
+	// A node holds an exclusive lock, so a shared lock can be taken only if the holder is a dry run. A dry
+	// run does not write its process ID to the lock file.
 	if tryLock(d.lockFile, lockShared) == nil {
-		return " or a recovery dry run" // a shared lock means a dry run, which does not write its process ID to the lock file
+		return " or a recovery dry run"
 	}
 	content, err := os.ReadFile(d.lockFile.Name())
 	if pid := strings.TrimSpace(string(content)); err == nil && pid != "" {

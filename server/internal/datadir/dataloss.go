@@ -223,7 +223,9 @@ func (d *Dir) saveRescueFile(standalone bool, db RescuableDatabase) string {
 	if db.ClusterID == "" && d.ClusterID() == "" {
 		return "move the rest of the directory aside and start the node again; it had not received any cluster data, so it saved no rescue file"
 	}
-	if db.ClusterID == "" { // leave only a loss marker, because the node did belong to a cluster
+	// The database is empty, but the node did belong to a cluster, so the loss must still be recorded. A
+	// backup that always fails makes saveRescueBackup leave only a loss marker.
+	if db.ClusterID == "" {
 		db = RescuableDatabase{ClusterID: d.ClusterID(), Backup: func(string) error { return errors.New("it is empty") }}
 	}
 

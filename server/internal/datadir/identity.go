@@ -53,6 +53,7 @@ type identityError struct{ problem, dir string }
 
 func (e *identityError) Error() string { return e.problem + "; " + remedy.RejoinOrRecoverAdvice(e.dir) }
 
+// loadIdentity reads node.json. If the directory holds no node's data, it creates a new identity instead.
 func (d *Dir) loadIdentity() error {
 	file := filepath.Join(d.path, IdentityFile)
 	content, err := os.ReadFile(file)
@@ -109,6 +110,7 @@ func (d *Dir) SetClusterID(id string) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if id == "" || d.identity.ClusterID == id {
+		// Nothing changes, but the file is still outdated if the last write failed.
 		if d.lastSaveFailed {
 			return d.saveIdentity()
 		}
@@ -126,9 +128,9 @@ func (d *Dir) SetClusterID(id string) error {
 
 // ClusterMismatchMessage describes a database whose cluster ID differs from that of the data
 // directory.
-func (d *Dir) ClusterMismatchMessage(database string) string {
+func (d *Dir) ClusterMismatchMessage(databaseClusterID string) string {
 	return fmt.Sprintf("parts of two clusters were mixed: the data directory %s belongs to cluster %s, but its database belongs to cluster %s",
-		d.path, d.identity.ClusterID, database)
+		d.path, d.identity.ClusterID, databaseClusterID)
 }
 
 // LeaveCluster clears the cluster ID and the list of members. It also clears the SplitBrainEvidence record.

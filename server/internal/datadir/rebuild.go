@@ -44,7 +44,8 @@ func checkBackupOutsideRebuildDir(path, backup string) error {
 		return nil //nolint:nilerr // the caller reports an unreadable backup
 	}
 
-	// Let the kernel resolve "..", because the working directory may be reached through a symlink.
+	// Walk up from the backup to the root, which is its own parent. Append ".." instead of shortening the
+	// path, so that the kernel resolves it, because the working directory may be reached through a symlink.
 	var child fs.FileInfo
 	for dir := filepath.Dir(file); ; dir += "/.." {
 		info, err := os.Stat(dir)
@@ -73,6 +74,7 @@ func OpenForRebuild(path, backup, version string) (*Dir, error) {
 		return nil, err
 	}
 
+	// Note which paths do not exist yet, so that CancelRebuild removes only what this call creates.
 	needed := []string{filepath.Join(path, RebuildDir), filepath.Join(path, "LOCK"), path}
 	missing := slices.DeleteFunc(needed, func(p string) bool {
 		_, err := os.Lstat(p)

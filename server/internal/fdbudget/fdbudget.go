@@ -60,12 +60,14 @@ func allocateDescriptors(budget *memory.Budget, limit, inUse, clients int) (Limi
 			limit, inUse+reservedDescriptors+minSharedDescriptors, recommendedDescriptors)
 	}
 
-	anonymous := int(budget.ClampedShare(32, 8*mib, 64*mib)) / anonymousConnBytes
-	notifyRequests := int(budget.ClampedShare(16, 8*mib, 2048*mib)) / notify.BytesPerRequest
+	// Each kind of socket other than client connections is capped twice: by a share of the memory budget,
+	// and by a fraction of the descriptors. Client connections get the descriptors that remain.
+	anonymousByMemory := int(budget.ClampedShare(32, 8*mib, 64*mib)) / anonymousConnBytes
+	notifyByMemory := int(budget.ClampedShare(16, 8*mib, 2048*mib)) / notify.BytesPerRequest
 	limits := Limits{
-		MaxAnonymousConns:    min(anonymous, shared/5),
-		MaxClusterHandshakes: min(anonymous, shared/8),
-		MaxNotifyRequests:    min(notifyRequests, shared/8/descriptorsPerNotify),
+		MaxAnonymousConns:    min(anonymousByMemory, shared/5),
+		MaxClusterHandshakes: min(anonymousByMemory, shared/8),
+		MaxNotifyRequests:    min(notifyByMemory, shared/8/descriptorsPerNotify),
 	}
 
 	allocated := limits.MaxAnonymousConns + limits.MaxClusterHandshakes + limits.MaxNotifyRequests*descriptorsPerNotify

@@ -124,6 +124,8 @@ func AdvertisedURL(explicit, listening, clusterAddr string, tls bool) (string, e
 	if err != nil {
 		return "", err
 	}
+	// Other machines cannot connect to a wildcard address. Use the host of the cluster address instead, or
+	// loopback on a standalone node.
 	if host == "" || net.ParseIP(host).IsUnspecified() {
 		host, _, err = net.SplitHostPort(cmp.Or(clusterAddr, "127.0.0.1:0"))
 		if err != nil {

@@ -117,7 +117,9 @@ func (s *Service) Run(ctx context.Context) error {
 // the backup to the data disk, and then copies the file to path. If the backup does not fit on the
 // data disk, Write writes directly to path.
 func (s *Service) Write(ctx context.Context, path string, madeAt time.Time) (backupfile.Info, error) {
-	for s.cfg.Machine.ClusterID() == "" { // empty backups would displace what may be the last copies of the data
+	// Wait until the node has a cluster's data. If it has lost its database, empty backups would displace
+	// the older ones, which may be the last copies of that data.
+	for s.cfg.Machine.ClusterID() == "" {
 		if !ctxutil.Sleep(ctx, time.Second) {
 			return backupfile.Info{}, context.Cause(ctx)
 		}

@@ -47,13 +47,16 @@ func (s *Sender) sendToChannel(ctx context.Context, msg *workflow.ChannelMessage
 		return nil, err
 	case len(replies.rejected) == 0:
 		return encodeJSON(object{"id": msg.ID})
-	case isTest, replies.deferred: // a step fails only if a retry can help, because a retry sends duplicates
+	// Some email recipients were rejected. A test always reports that as a failure. A step fails only if a
+	// rejection is temporary, because its retry sends the message to the other recipients again.
+	case isTest, replies.deferred:
 		return nil, replies.partialError(msg.Channel.SMTP)
 	}
 	return encodeJSON(object{"id": msg.ID, "rejected": replies.rejected})
 }
 
-// deliver sends a message. Only email uses accepted and returns recipients.
+// deliver sends a message through its channel. For email, it skips the addresses in accepted and returns the
+// server's replies to the others. The other channel types ignore accepted and return no replies.
 func (s *Sender) deliver(
 	ctx context.Context, msg *workflow.ChannelMessage, secrets map[string]string, accepted []string,
 ) (replies recipients, err error) {
@@ -72,6 +75,7 @@ func (s *Sender) deliver(
 	return replies, err
 }
 
+// postMessage posts a message to a Slack, Teams or webhook channel.
 func (s *Sender) postMessage(ctx context.Context, msg *workflow.ChannelMessage, secrets map[string]string) (err error) {
 	destination := msg.Channel
 	request := &workflow.NotifyRequest{Method: http.MethodPost, URL: destination.URL, SecretValues: map[string]string{}}
@@ -111,7 +115,7 @@ func (s *Sender) postMessage(ctx context.Context, msg *workflow.ChannelMessage, 
 // URL nor any of request.SecretValues.
 func (s *Sender) sendWithoutRevealingURL(ctx context.Context, request *workflow.NotifyRequest) error {
 	output, err := roundTrip(ctx, newSingleUseClient(ctx, s.dial), request)
-	if errors.Is(err, errIncompleteSuccess) {
+	if errors.Is(err, errIncompleteSuccess) { // the status shows that the message arrived, and the body is not needed
 		return nil
 	}
 
@@ -206,7 +210,8 @@ func (s *Sender) CheckAddress(ctx context.Context, c *model.Channel, secrets map
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
 
-	// A dial resolves the host exactly as a delivery does. It tries IPv4 and IPv6 concurrently.
+	// Start a dial, which resolves the host exactly as a delivery does, and abort it at each address after
+	// checking that address. The variables are atomic because a dial tries IPv4 and IPv6 concurrently.
 	var allowed atomic.Bool
 	var denial atomic.Pointer[error]
 	probe := &net.Dialer{Control: func(network, address string, conn syscall.RawConn) error {

@@ -60,7 +60,7 @@ func (s *Sender) sendEmail(
 	}
 
 	replies, err = submitEmail(session, message, accepted)
-	_ = client.CloseWithSMTPClient(session) // this error must not cause a duplicate
+	_ = client.CloseWithSMTPClient(session) // reporting this error would cause a retry of a delivered message
 	if err != nil {
 		return recipients{}, mailServerError(message.Channel.SMTP, err)
 	}
@@ -184,6 +184,7 @@ func (s *Sender) newMailClient(ctx context.Context, c *model.Channel, password s
 		startTLS = mail.NoTLS
 	}
 
+	// Set the library's own timeout beyond the deadline, so that ctx is what ends a slow session.
 	deadline, _ := ctx.Deadline()
 	options := []mail.Option{
 		mail.WithDialContextFunc(dial),

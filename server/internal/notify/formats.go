@@ -81,6 +81,7 @@ func escapeSlack(text string) string {
 
 // slackMessage uses no blocks, because most Slack-compatible services ignore them.
 func slackMessage(msg *workflow.ChannelMessage) object {
+	// Escaping makes the text longer, so truncate it again.
 	body := textutil.Truncate(escapeSlack(chatText(msg)), workflow.MaxChatTextBytes)
 	text := "*" + escapeSlack(singleLine(msg.Title)) + "*\n" + body
 	return object{"text": strings.TrimSpace(text), "unfurl_links": false, "unfurl_media": false}

@@ -215,7 +215,7 @@ func roundTrip(ctx context.Context, client *http.Client, request *workflow.Notif
 
 	if len(request.SecretValues) > 0 {
 		masker := new(secret.Masker).With(request.SecretValues)
-		if len(body) == maxResponseBytes {
+		if len(body) == maxResponseBytes { // the body may have been cut in the middle of a secret
 			masker.Overwrite(body, secret.Edges{End: true})
 		}
 		body = masker.JSON(body) // also masks a body that is not JSON
@@ -236,6 +236,7 @@ func roundTrip(ctx context.Context, client *http.Client, request *workflow.Notif
 }
 
 // encodeOutput returns the output of a step that received a successful response.
+// The body is embedded as JSON if it is valid, and otherwise as a string.
 func encodeOutput(status int, body []byte) (job.JSON, error) {
 	output := struct {
 		Status int `json:"status"`

@@ -136,8 +136,10 @@ func (n *Network) SaveMembersOrWarn(ctx context.Context) {
 // PeerURLs returns the sorted API URLs of the other nodes that accept agents.
 func (n *Network) PeerURLs() []string { return urlsForAgents(n.gossip.Peers(), n.PeerIDs()) }
 
-// urlsForAgents omits dead members only if a majority is alive. Otherwise, this node may be the one
-// that is cut off, and its agents need the other addresses to leave it. memberIDs excludes this node.
+// urlsForAgents returns the sorted URLs of the peers that are not draining. memberIDs excludes this node.
+//
+// It omits dead members only if a majority is alive. Otherwise, this node may be the one that is cut
+// off, and its agents need the other addresses to leave it.
 func urlsForAgents(peers []gossip.Peer, memberIDs []string) (urls []string) {
 	alive := 1 // this node
 	for _, peer := range peers {
@@ -148,8 +150,10 @@ func urlsForAgents(peers []gossip.Peer, memberIDs []string) (urls []string) {
 	inMinority := 2*alive <= 1+len(memberIDs)
 
 	for _, peer := range peers {
+		// A node that is still undecided about bootstrapping has no cluster for agents to use. Ignore that flag
+		// for members, because gossip may still report a new member as undecided.
 		usable := peer.Alive && !peer.BootstrapUndecided
-		if slices.Contains(memberIDs, peer.NodeID) { // gossip may still report a new member as undecided
+		if slices.Contains(memberIDs, peer.NodeID) {
 			usable = peer.Alive || inMinority
 		}
 		if usable && peer.HTTPAddress != "" && !peer.Draining {

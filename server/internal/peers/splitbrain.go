@@ -81,11 +81,13 @@ func (n *Network) onPeerMismatch(peer port.PeerMismatch) {
 		return
 	}
 
+	// The peer belongs to another cluster. If it dialed a specific node, that cluster has a member at this address.
 	if peer.ExpectedNodeID != "" {
 		n.addressConflict.set(peer)
 		n.detectSecondCluster()
 	}
 
+	// A node without a cluster tries to join the peer's. A node with a cluster can only report the conflict.
 	if ownClusterID == "" {
 		n.gossip.JoinInBackground(peer.Address)
 		return

@@ -81,6 +81,7 @@ func tunnelIfNeeded(pool *http.Transport, req *http.Request) *http.Transport {
 			return nil, &net.OpError{Op: "proxyconnect", Net: network, Err: err}
 		}
 
+		// Writing to conn and reading from it ignore the context, so close it if the request is cancelled.
 		stop := context.AfterFunc(req.Context(), func() { _ = conn.Close() })
 		defer stop()
 		if err := requestTunnel(conn, proxy, addr); err != nil {
@@ -89,9 +90,11 @@ func tunnelIfNeeded(pool *http.Transport, req *http.Request) *http.Transport {
 		}
 		return conn, nil
 	}
+	// The transport is used for only this request, so a negative limit keeps it from holding idle connections.
 	return &http.Transport{DialContext: tunnel, MaxIdleConnsPerHost: -1}
 }
 
+// requestTunnel sends a CONNECT request over conn, which leads to the proxy. If it succeeds, conn leads to addr.
 func requestTunnel(conn net.Conn, proxy *url.URL, addr string) error {
 	req := &http.Request{Method: http.MethodConnect, URL: &url.URL{Opaque: addr}, Host: addr, Header: http.Header{}}
 	if user := proxy.User; user != nil {

@@ -43,6 +43,8 @@ func (b *Builder) AddPayload(position int, payload any) error {
 		return nil
 	}
 
+	// Decode objects and arrays and encode them again, which sorts their keys. Each top-level field of an
+	// object gets its own hash, so that Difference can name the field that has changed.
 	var value any
 	if err := jsonvalue.Decode(text, &value); err != nil {
 		return err
@@ -116,6 +118,7 @@ func (b *Builder) String() string {
 		}
 	}
 
+	// Replace the pairs that exceed the limits with a single pair, "@fields=hash".
 	if len(others) > 0 {
 		var folded Builder
 		folded.AddProperty("fields", strings.Join(others, ","))
