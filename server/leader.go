@@ -91,7 +91,8 @@ func (s *Server) afterResumeIfRebuilt(service leader.Service) leader.Service {
 	return leader.Service{
 		Name: service.Name,
 		Lead: func(ctx context.Context, term uint64) error {
-			if len(s.stateMachine.Settings().FormerClusterIDs) == 0 {
+			wasRebuilt := len(s.stateMachine.Settings().FormerClusterIDs) > 0
+			if !wasRebuilt {
 				return service.Lead(ctx, term)
 			}
 			return leader.AfterResume(s.stateMachine, service).Lead(ctx, term)

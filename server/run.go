@@ -77,7 +77,8 @@ func (s *Server) Run(ctx context.Context) error {
 	<-ctx.Done()
 	cause := context.Cause(ctx)
 	stopCtx := context.WithoutCancel(ctx)
-	if errors.Is(cause, context.Cause(parent)) { // no component has failed
+	wasAskedToStop := errors.Is(cause, context.Cause(parent)) // otherwise, a component has failed
+	if wasAskedToStop {
 		s.prepareToStop(stopCtx)
 	}
 	stopErr := s.stopComponents(stopCtx, components)

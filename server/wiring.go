@@ -165,8 +165,11 @@ func (s *Server) openStateMachine(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	if s.newClusterErr != nil && s.isStandalone() && s.dataDir.ClusterID() == "" {
-		return s.newClusterErr // an earlier start with --cluster created an empty database
+	// openDataDir rejects a standalone node that has lost its data only if it has no database. An earlier
+	// start with --cluster may have created an empty one, which has no cluster ID.
+	wouldFormNewCluster := s.isStandalone() && s.dataDir.ClusterID() == ""
+	if wouldFormNewCluster && s.newClusterErr != nil {
+		return s.newClusterErr
 	}
 	return s.dataDir.ResetScratch()
 }

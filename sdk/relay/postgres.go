@@ -200,8 +200,9 @@ func (s *postgresSource) Settle(ctx context.Context, batch []*message) error {
 		return nil
 	}
 
-	// Either another relay deleted the other rows, or DELETE skipped them without an error. A skipped
-	// row would create another job each time its idempotency key expires.
+	// Fewer rows were deleted than submitted. That is harmless if another relay has deleted the rest, but
+	// DELETE can also skip rows without an error. A skipped row would create another job each time its
+	// idempotency key expires, so check that none remains.
 	var remaining int
 	if err := s.conn.QueryRow(ctx, "SELECT count(*) FROM "+submitted, ids, messageIDs).Scan(&remaining); err != nil {
 		return err

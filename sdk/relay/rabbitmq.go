@@ -128,6 +128,12 @@ func (s *rabbitSource) Settle(ctx context.Context, batch []*message) error {
 		return nil
 	}
 
+	s.holdUnmoved(batch, moved)
+	return postponedError{errors.Join(postponeErr, setAsideErr)}
+}
+
+// holdUnmoved keeps the messages that Settle could not move, so that a later Fetch returns them again.
+func (s *rabbitSource) holdUnmoved(batch, moved []*message) {
 	if len(s.held) == 0 {
 		s.retryAt = time.Now().Add(maxBackoff)
 	}
@@ -137,7 +143,6 @@ func (s *rabbitSource) Settle(ctx context.Context, batch []*message) error {
 			s.held = append(s.held, m)
 		}
 	}
-	return postponedError{errors.Join(postponeErr, setAsideErr)}
 }
 
 func acknowledge(batch []*message) error {

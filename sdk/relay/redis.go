@@ -186,8 +186,9 @@ func (s *redisSource) Settle(ctx context.Context, batch []*message) error {
 	if err != nil {
 		return err
 	}
-	// If the stream was recreated, the IDs may now belong to other entries.
-	if origin != batch[0].origin || len(settledIDs) == 0 {
+	// If the stream was recreated since Fetch, the IDs may now belong to other entries, which must not be acknowledged.
+	wasRecreated := origin != batch[0].origin
+	if wasRecreated || len(settledIDs) == 0 {
 		return postponed
 	}
 

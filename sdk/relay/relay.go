@@ -110,7 +110,8 @@ func (r *relay) relayBatch(ctx context.Context, src source) error {
 	}
 
 	r.status.record(batch)
-	if len(withOutcome(batch, pending)) == len(batch) {
+	madeNoProgress := len(withOutcome(batch, pending)) == len(batch)
+	if madeNoProgress {
 		r.backOff(ctx)
 	} else {
 		r.backoff = 0

@@ -86,12 +86,11 @@ func mustParsePrefixes(texts ...string) []netip.Prefix {
 func isPublicAddr(addr netip.Addr) bool {
 	octets := addr.As16()
 	switch {
-	case addr.Is4():
 	case nat64Prefix.Contains(addr):
 		return isPublicAddr(netip.AddrFrom4([4]byte(octets[12:])))
 	case sixToFourPrefix.Contains(addr):
 		return isPublicAddr(netip.AddrFrom4([4]byte(octets[2:6])))
-	case !globalUnicastIPv6.Contains(addr):
+	case !addr.Is4() && !globalUnicastIPv6.Contains(addr):
 		return false
 	}
 

@@ -462,7 +462,8 @@ func (p *execProcess) stoppedError(cause error) error {
 	case errors.Is(cause, errPayloadTimeout):
 		return &agent.Error{Kind: "timeout", Message: killedMessage(errPayloadTimeout.Error(), p.findError())}
 	case errors.Is(cause, agent.ErrTimeout):
-		if output := killedMessage("", p.findError()); output != "" { // the SDK prepends the reason
+		// The SDK prepends the reason for the job's own timeout, so report only the program's output.
+		if output := killedMessage("", p.findError()); output != "" {
 			return &agent.Error{Message: output}
 		}
 	}
@@ -506,8 +507,8 @@ func (h *execHandler) collectResult(ctx context.Context, payload *payloads.Exec,
 		return nil, err
 	}
 
-	encoded, err := result.encodeToFit(h.cfg.MaxOutput, proc.stdout, proc.stderr)
-	if err := cmp.Or(filesErr, err); err != nil {
+	encoded, encodeErr := result.encodeToFit(h.cfg.MaxOutput, proc.stdout, proc.stderr)
+	if err := cmp.Or(filesErr, encodeErr); err != nil {
 		return wire.UnusableResult(err.Error() + `; list large files in "artifacts" instead`), nil //nolint:nilerr // the command succeeded
 	}
 	return encoded, nil
@@ -539,7 +540,8 @@ func (r execResult) encodeToFit(maxBytes int, stdout, stderr *outputCapture) (jo
 		if err != nil || buf.Len() <= job.MaxPayloadBytes {
 			return bytes.TrimSuffix(buf.Bytes(), []byte("\n")), err
 		}
-		if maxBytes < 1<<10 {
+		const minBytes = 1 << 10
+		if maxBytes < minBytes { // the output is already short, so the files must be the cause
 			return nil, errOutputsTooLarge
 		}
 		maxBytes /= 2

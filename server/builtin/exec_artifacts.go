@@ -176,8 +176,10 @@ func (s *artifactStore) open(ctx context.Context, input payloads.Input, onWait f
 	var lastSize int64
 	grownAt := time.Now()
 	for {
-		if info, err := os.Stat(downloadPath + download.PartialSuffix); err == nil && info.Size() != lastSize {
-			lastSize = info.Size()
+		partial, err := os.Stat(downloadPath + download.PartialSuffix)
+		hasProgressed := err == nil && partial.Size() != lastSize
+		if hasProgressed {
+			lastSize = partial.Size()
 			grownAt = time.Now()
 		} else if time.Since(grownAt) > lockedDownloadTimeout {
 			downloadPath = path + "-" + shortHash(downloadPath) // all waiting jobs choose the same name
@@ -237,20 +239,10 @@ func (s *artifactStore) download(ctx context.Context, input payloads.Input, path
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 
-	dir := filepath.Dir(path)
 	onProgress := func(done, total int64) {
 		progress(done)
-		size := max(done, total)
-		// The disk needs room for the rest of the download, and then for the program's copy.
-		fits := func() bool { return size <= s.freeBytes(dir)/2+done/2 }
-		if input.MaxSize > 0 && Size(size) > input.MaxSize {
-			cancel(fmt.Errorf("%w: it exceeds its max_size of %s", errTooLarge, input.MaxSize))
-		} else if !fits() {
-			evictOldest(dir, 0)
-			if !fits() {
-				cancel(fmt.Errorf("%w: it has at least %s, and the disk of %s has no space for two copies",
-					errTooLarge, Size(size), dir))
-			}
+		if err := s.ensureRoom(input, filepath.Dir(path), done, max(done, total)); err != nil {
+			cancel(err)
 		}
 	}
 
@@ -262,6 +254,26 @@ func (s *artifactStore) download(ctx context.Context, input payloads.Input, path
 		return err
 	}
 	return c.Artifacts.Download(ctx, input.Digest(), path, onProgress)
+}
+
+// ensureRoom returns errTooLarge if a download of at least size bytes cannot be completed. It empties
+// the cache in dir if that is necessary to make room.
+func (s *artifactStore) ensureRoom(input payloads.Input, dir string, done, size int64) error {
+	if input.MaxSize > 0 && Size(size) > input.MaxSize {
+		return fmt.Errorf("%w: it exceeds its max_size of %s", errTooLarge, input.MaxSize)
+	}
+
+	// The disk needs room for the rest of the download and for the program's copy, which is
+	// 2*size - done bytes. Both sides are halved to avoid an overflow.
+	fits := func() bool { return size <= s.freeBytes(dir)/2+done/2 }
+	if fits() {
+		return nil
+	}
+	evictOldest(dir, 0)
+	if fits() {
+		return nil
+	}
+	return fmt.Errorf("%w: it has at least %s, and the disk of %s has no space for two copies", errTooLarge, Size(size), dir)
 }
 
 // openIntact opens a cache file, whose name is the SHA-256 hash of its content. It returns nil if the

@@ -275,7 +275,7 @@ func (c *container) start(
 		}
 		timer := time.AfterFunc(engineTimeout, killEngine)
 		defer timer.Stop()
-		if <-exited != nil {
+		if err := <-exited; err != nil { // an engine that failed or was killed may have left the container behind
 			c.forceRemove(ctx)
 		}
 		supervise.ReapOrphans()

@@ -181,16 +181,22 @@ func (f *fileHandler) handleList(ctx context.Context, _ *agent.RawJob, payload *
 			return page.recordReadError(name, after, err)
 		}
 
-		var skip error // keeps the walk out of a directory that is not to be listed
-		if dirEntry.IsDir() && !payload.Recursive {
-			skip = fs.SkipDir
+		// skipChildren and proceed are the two ways to go on after this entry. For a file, both are nil,
+		// because fs.SkipDir would skip the rest of its directory.
+		var skipChildren, proceed error
+		if dirEntry.IsDir() {
+			skipChildren = fs.SkipDir
 		}
-		if !sortsAfterInWalk(name, after) {
+		if !payload.Recursive {
+			proceed = skipChildren
+		}
+
+		if !sortsAfterInWalk(name, after) { // an earlier page has listed this entry
 			leadsToCursor := name == after || isInsideDir(after, name)
-			if dirEntry.IsDir() && !leadsToCursor {
-				return fs.SkipDir
+			if leadsToCursor {
+				return proceed
 			}
-			return skip
+			return skipChildren
 		}
 
 		if len(page.Files) == maxListEntries || pageBytes > maxListBytes {
@@ -198,24 +204,20 @@ func (f *fileHandler) handleList(ctx context.Context, _ *agent.RawJob, payload *
 			return fs.SkipAll
 		}
 
-		entry, err := f.stat(ctx, name, payload.Checksum, false)
+		const followLinks = false
+		entry, err := f.stat(ctx, name, payload.Checksum, followLinks)
 		if errors.Is(err, fs.ErrNotExist) { // the file was just deleted
-			if dirEntry.IsDir() {
-				return fs.SkipDir
-			}
-			return nil
+			return skipChildren
 		}
 		if err != nil {
 			entry.Error = fmt.Sprint(unwrapPathError(err))
-			if dirEntry.IsDir() {
-				skip = fs.SkipDir
-			}
+			proceed = skipChildren
 		}
 
 		page.Files = append(page.Files, entry)
 		encoded, _ := json.Marshal(entry)
 		pageBytes += len(encoded)
-		return skip
+		return proceed
 	})
 	if err != nil {
 		return nil, handlerErrorFromFSError(top, err)
@@ -265,7 +267,8 @@ func (f *fileHandler) handleGet(ctx context.Context, j *agent.RawJob, payload *p
 		return nil, handlerErrorFromFSError(name, err)
 	}
 
-	remaining := max(cmp.Or(info.Size(), math.MaxInt64)-payload.Offset, 0) // files in /proc have content but no size
+	size := cmp.Or(info.Size(), math.MaxInt64) // files in /proc have content but no size, so read them to the end
+	remaining := max(size-payload.Offset, 0)
 	if payload.Size > 0 {
 		remaining = min(remaining, int64(payload.Size))
 	}

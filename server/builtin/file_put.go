@@ -27,10 +27,10 @@ type FilePutResult struct {
 func splitPath(name string) []string { return strings.Split(name, "/") }
 
 func (f *fileHandler) handlePut(ctx context.Context, j *agent.RawJob, payload *payloads.FilePut) (*FilePutResult, error) {
-	mode, err := normalizeAndParseMode(payload)
-	if err != nil {
+	if err := normalizePut(payload); err != nil {
 		return nil, err
 	}
+	mode := parseMode(string(payload.Mode))
 
 	f.putMu.Lock()
 	defer f.putMu.Unlock()
@@ -47,13 +47,13 @@ func (f *fileHandler) handlePut(ctx context.Context, j *agent.RawJob, payload *p
 	return result, nil
 }
 
-// normalizeAndParseMode checks the part's data, fills in defaults and returns the file mode. If the
-// payload has neither a size nor an offset, its data is the whole file.
-func normalizeAndParseMode(payload *payloads.FilePut) (fs.FileMode, error) {
+// normalizePut checks the part's data and fills in defaults. If the payload has neither a size nor an
+// offset, its data is the whole file.
+func normalizePut(payload *payloads.FilePut) error {
 	sum := sha256.Sum256(payload.Data)
 	dataSum := hex.EncodeToString(sum[:])
 	if payload.DataSHA256 != "" && payload.DataSHA256 != dataSum {
-		return 0, newHandlerError("checksum", "the data does not match the checksum in data_sha256")
+		return newHandlerError("checksum", "the data does not match the checksum in data_sha256")
 	}
 
 	if payload.Size == nil && payload.Offset == 0 {
@@ -67,22 +67,26 @@ func normalizeAndParseMode(payload *payloads.FilePut) (fs.FileMode, error) {
 	checksum, err := hex.DecodeString(payload.SHA256)
 	hasChecksum := err == nil && len(checksum) == sha256.Size
 	if !hasChecksum || payload.Size == nil {
-		return 0, badPayloadError("must include the \"sha256\" and \"size\" of the whole file when it uploads a part")
+		return badPayloadError("must include the \"sha256\" and \"size\" of the whole file when it uploads a part")
 	}
 	payload.SHA256 = strings.ToLower(payload.SHA256)
 	if payload.Offset < 0 || payload.Offset+int64(len(payload.Data)) > *payload.Size {
-		return 0, badPayloadError("has a negative offset, or data that extends past the file size given in \"size\"")
+		return badPayloadError("has a negative offset, or data that extends past the file size given in \"size\"")
 	}
+	return nil
+}
 
-	// The mode is a string of octal digits, in which 1000 is the sticky bit.
+// parseMode converts a string of octal digits to a file mode. The empty string gives zero.
+func parseMode(octal string) fs.FileMode {
+	const stickyBit = 0o1000
 	mode := fs.FileMode(0)
-	for _, digit := range payload.Mode {
+	for _, digit := range octal {
 		mode = mode<<3 | fs.FileMode(digit-'0')
 	}
-	if mode&0o1000 != 0 {
-		return mode.Perm() | fs.ModeSticky, nil
+	if mode&stickyBit != 0 {
+		return mode.Perm() | fs.ModeSticky
 	}
-	return mode.Perm(), nil
+	return mode.Perm()
 }
 
 // writePartAndMaybeCommit writes one part. If the upload is then complete, it moves the file to its

@@ -158,7 +158,8 @@ func TestFilePutSyncsNewDirectories(t *testing.T) {
 		{payloads.FilePut{Path: "a/c/d", Directory: true}, "[a a/c]"},
 	} {
 		synced = nil
-		mode, err := normalizeAndParseMode(&tt.put)
+		err := normalizePut(&tt.put)
+		mode := parseMode(string(tt.put.Mode))
 		if err == nil {
 			_, err = f.writePartAndMaybeCommit(t.Context(), &tt.put, mode)
 		}

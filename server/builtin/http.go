@@ -311,20 +311,23 @@ func newHTTPResult(resp *http.Response, body []byte) (*httpResult, error) {
 	for name, values := range resp.Header {
 		result.Headers[strings.ToLower(name)] = toValidUTF8(strings.Join(values, ", "))
 	}
+	if len(body) == 0 {
+		return result, nil
+	}
 
 	mediaType, _, _ := mime.ParseMediaType(resp.Header.Get("Content-Type"))
 	isJSON := mediaType == "application/json" || strings.HasSuffix(mediaType, "+json")
-	var err error
-	switch {
-	case len(body) == 0:
-	case isJSON && job.JSON(body).Valid() && job.JSON(body).Depth() < job.MaxJSONDepth:
+	// The result adds one level of nesting, so the body must stay below the maximum depth.
+	if isJSON && job.JSON(body).Valid() && job.JSON(body).Depth() < job.MaxJSONDepth {
 		result.JSON = body
-	default:
-		// The body is a JSON string if it is text and fits after escaping. Otherwise it is base64.
-		result.Body, err = payloads.Content(body).MarshalJSON()
-		if len(result.Body) > maxEncodedBodyBytes {
-			result.Body, err = payloads.Content(body).MarshalBase64()
-		}
+		return result, nil
+	}
+
+	// The body is a JSON string if it is text and fits after escaping. Otherwise it is base64.
+	var err error
+	result.Body, err = payloads.Content(body).MarshalJSON()
+	if len(result.Body) > maxEncodedBodyBytes {
+		result.Body, err = payloads.Content(body).MarshalBase64()
 	}
 	return result, err
 }

@@ -102,8 +102,8 @@ func (l Limits) rlimits() map[string]uint64 {
 func (l Limits) applyToCommand(cmd *supervise.Command, cgroups *supervise.Cgroups, cgroupsErr error) error {
 	cgroupLimits := supervise.CgroupLimits{Memory: int64(l.Memory), CPUs: l.CPUs, Processes: l.Processes}
 	cmd.Limits = l.rlimits()
-	if cgroups.MissingController(supervise.CgroupLimits{Memory: cgroupLimits.Memory}) != "" {
-		// Without the memory controller, limit each process separately.
+	lacksMemoryController := cgroups.MissingController(supervise.CgroupLimits{Memory: cgroupLimits.Memory}) != ""
+	if lacksMemoryController { // limit the data segment of each process instead
 		cmd.Limits["data"] = uint64(cgroupLimits.Memory)
 		cgroupLimits.Memory = 0
 	}

@@ -152,21 +152,23 @@ func parseMessage(data []byte, decode messageDecoder) (message, error) {
 		err := fmt.Errorf("it is too large; the limit for a result is %d bytes", job.MaxPayloadBytes)
 		reason := fmt.Sprintf("the result is too large; the limit is %d bytes", job.MaxPayloadBytes)
 		suffix := cmp.Or(string(resultSuffix.Find(data[len(data)-messageTailBytes:])), "}")
-		return decode.repaired(slices.Concat(resultPrefix.Find(data), []byte("0"+suffix)), reason, err)
+		withoutResult := slices.Concat(resultPrefix.Find(data), []byte("0"+suffix))
+		return decode.asUnusableSuccess(withoutResult, reason, err)
 	}
 
 	msg, err := decode(data)
 	if err != nil {
 		repaired := nonFiniteNumber.ReplaceAll(bytes.ToValidUTF8(data, []byte("?")), []byte("0"))
-		return decode.repaired(repaired,
+		return decode.asUnusableSuccess(repaired,
 			"the result contains NaN, Infinity, invalid UTF-8 or another value that JSON cannot represent", err)
 	}
 	return msg, nil
 }
 
-// repaired returns a success with an unusable result, or original if b is any other message.
-func (decode messageDecoder) repaired(b []byte, reason string, original error) (message, error) {
-	m, err := decode(b)
+// asUnusableSuccess decodes a repaired copy of a message that failed with the error original. If the copy
+// is a success, it returns that success with its result marked as unusable. Otherwise it returns original.
+func (decode messageDecoder) asUnusableSuccess(repaired []byte, reason string, original error) (message, error) {
+	m, err := decode(repaired)
 	isSuccess := err == nil && m.Result != nil && m.Error == nil && m.Part == nil
 	if !isSuccess {
 		return message{}, original

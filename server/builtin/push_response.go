@@ -87,7 +87,11 @@ func (r *pushResponse) read(ctx context.Context, resp *http.Response) (err error
 		}
 		if scanner.isObject {
 			r.handleObject(ctx, scanner.token)
-		} else if !r.skipText(scanner.token) {
+			continue
+		}
+
+		canContinue := r.skipText(scanner.token)
+		if !canContinue { // the rest of the body matters only if it reports a platform's timeout
 			rest, _ := io.ReadAll(io.LimitReader(scanner.r, maxPageBytes))
 			r.timedOut = timeoutText.Match(scanner.token) || timeoutText.Match(rest)
 			break
@@ -133,11 +137,7 @@ func (r *pushResponse) checkLostPart(skipped []byte, reason error) {
 
 // handleObject records a JSON object if it is one of the handler's messages.
 func (r *pushResponse) handleObject(ctx context.Context, data []byte) {
-	msg, err := parseMessage(data, func(b []byte) (m message, err error) {
-		r.object, err = decodeObject(b)
-		m = r.object.message()
-		return m, cmp.Or(err, m.validateUTF8())
-	})
+	msg, err := parseMessage(data, r.decodeAndKeepObject)
 	if err != nil {
 		r.invalid = err
 		r.checkLostPart(data, err)
@@ -165,6 +165,13 @@ func (r *pushResponse) handleObject(ctx context.Context, data []byte) {
 	} else {
 		r.reports++
 	}
+}
+
+// decodeAndKeepObject decodes a message, and stores all of its fields in r.object.
+func (r *pushResponse) decodeAndKeepObject(data []byte) (msg message, err error) {
+	r.object, err = decodeObject(data)
+	msg = r.object.message()
+	return msg, cmp.Or(err, msg.validateUTF8())
 }
 
 func (r *pushResponse) mask(text string) string { return r.masker().Text(text, secret.Edges{}) }

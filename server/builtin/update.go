@@ -131,7 +131,8 @@ func (u *updateHandler) run(ctx context.Context, j *agent.RawJob, payload *paylo
 		return nil, err
 	}
 	if payload.Signature == nil {
-		payload.Signature, err = u.download(ctx, payload.URL+".sig", 1<<10)
+		const maxSignatureBytes = 1 << 10
+		payload.Signature, err = u.download(ctx, payload.URL+".sig", maxSignatureBytes)
 		if err != nil {
 			return nil, err
 		}

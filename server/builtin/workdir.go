@@ -114,16 +114,17 @@ func (w *workdir) collectOutputs(patterns []string) (map[string]payloads.Content
 
 		for _, name := range names {
 			data, err := w.readFile(name, remaining)
-			if err != nil {
-				return nil, err
-			}
-			if data != nil {
-				files[name] = data
-				remaining -= int64(len(data))
-			} else if isLiteral {
+			switch {
+			case errors.Is(err, errNotRegularFile) && isLiteral:
 				return nil, newHandlerError("output_file_missing",
 					"the output %s is not a regular file; for the files in a directory, use the pattern %s/*", name, name)
+			case errors.Is(err, errNotRegularFile):
+				continue // a wildcard may also match directories and special files
+			case err != nil:
+				return nil, err
 			}
+			files[name] = data
+			remaining -= int64(len(data))
 		}
 	}
 	return files, nil
@@ -186,7 +187,9 @@ func (w *workdir) findArtifacts(patterns []string) ([]string, error) {
 	return slices.Sorted(maps.Keys(files)), nil
 }
 
-// readFile returns the content of an output file, or nil if it is not a regular file.
+var errNotRegularFile = errors.New("not a regular file")
+
+// readFile returns the content of an output file, or errNotRegularFile if it is another kind of file.
 func (w *workdir) readFile(name string, maxBytes int64) ([]byte, error) {
 	// Without O_NONBLOCK, opening a named pipe would block forever.
 	file, err := w.root.OpenFile(name, os.O_RDONLY|openNonblockFlag, 0)
@@ -196,8 +199,11 @@ func (w *workdir) readFile(name string, maxBytes int64) ([]byte, error) {
 	defer file.Close()
 
 	info, err := file.Stat()
-	if err != nil || !info.Mode().IsRegular() {
+	if err != nil {
 		return nil, err
+	}
+	if !info.Mode().IsRegular() {
+		return nil, errNotRegularFile
 	}
 	if !w.owns(info) {
 		return nil, newHandlerError("output_file_missing", "the output file %s is not owned by %s", name, w.owner.name)
@@ -209,9 +215,6 @@ func (w *workdir) readFile(name string, maxBytes int64) ([]byte, error) {
 	}
 	if int64(len(data)) > maxBytes {
 		return nil, fmt.Errorf("%w; %s is %s", errOutputsTooLarge, name, Size(info.Size()))
-	}
-	if data == nil {
-		data = []byte{}
 	}
 	return data, nil
 }

@@ -102,7 +102,7 @@ func (w *Worker) startProcessLocked() (*workerProcess, error) {
 		exited:   make(chan struct{}),
 	}
 	proc.terminate = sync.OnceFunc(func() { close(proc.stopping) })
-	proc.assign(nil, 0)
+	proc.becomeIdle()
 	pipes, err := proc.connect(cmd)
 	if err != nil {
 		return nil, err
@@ -152,8 +152,10 @@ func (p *workerProcess) waitReady(ctx context.Context) error {
 	}
 
 	switch {
-	case ctx.Err() != nil, isClosed(p.ready):
+	case ctx.Err() != nil:
 		return context.Cause(ctx)
+	case isClosed(p.ready):
+		return nil
 	case p.fault != nil:
 		return p.fault
 	case p.exitStatus.Stopped, p.exitStatus.Code == 0:
@@ -179,7 +181,10 @@ func (p *workerProcess) exitError(summary string) error {
 	return errors.New(exitMessage(p.exitStatus, summary+": "+describeExit(p.exitStatus), output))
 }
 
-// assign ends the current assignment and starts one for j. Pass nil to mark the process as idle.
+// becomeIdle ends the current assignment. The process's output then goes to the agent's log.
+func (p *workerProcess) becomeIdle() { p.assign(nil, 0) }
+
+// assign ends the current assignment and starts one for j, which is nil for an idle period.
 func (p *workerProcess) assign(j *agent.RawJob, id job.ID) *assignment {
 	var stdout, stderr io.WriteCloser = idleOutput{p.cfg.Log}, idleOutput{p.cfg.Log}
 	var secrets map[string]string
@@ -231,7 +236,7 @@ func (p *workerProcess) runJob(ctx context.Context, j *agent.RawJob) workerOutco
 		case <-p.exited:
 			if !isClosed(current.ended) {
 				current.outcome = p.exitOutcome(ctx, <-written)
-				p.assign(nil, 0)
+				p.becomeIdle()
 			}
 			return current.outcome
 		case <-cancelled:

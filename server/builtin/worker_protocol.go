@@ -121,12 +121,16 @@ func (p *workerProcess) receive(line []byte) {
 		*msg.Log = string(current.mask([]byte(*msg.Log)))
 	}
 
-	switch {
-	case current.job == nil && isClosed(p.ready):
+	// A process without a job is starting until it has announced its job types, and idle afterward.
+	hasJob := current.job != nil
+	if !hasJob && isClosed(p.ready) {
 		p.cfg.Log.Warn("ignoring a message from an idle worker", "log", *cmp.Or(msg.Log, new("")))
 		return
+	}
+
+	switch {
 	case err != nil: // handled below
-	case current.job == nil:
+	case !hasJob:
 		err = p.handleHello(&msg)
 	default:
 		err = p.handleJobMessage(current, &msg)
@@ -174,7 +178,7 @@ func (p *workerProcess) handleJobMessage(current *assignment, msg *message) erro
 		current.outcome.err = cmp.Or(err, current.reporter.outputErr)
 		p.lastJob = current
 		p.syncStderr()
-		p.assign(nil, 0)
+		p.becomeIdle()
 	}
 	return nil
 }

@@ -94,7 +94,9 @@ func findRescueFilesAndMarkers(dataDir string) (files, markers []RescueFile) {
 			if !ok {
 				continue
 			}
-			if strings.HasSuffix(file.Path, lossMarkerSuffix) || file.Index == 0 { // an empty database only proves the loss
+			// A rescue of an empty database proves the loss but has no data, so it counts as a marker too.
+			isMarker := strings.HasSuffix(file.Path, lossMarkerSuffix) || file.Index == 0
+			if isMarker {
 				markers = append(markers, file)
 			} else {
 				files = append(files, file)
@@ -235,6 +237,11 @@ func (d *Dir) saveRescueFile(standalone bool, db RescuableDatabase) string {
 			err, remedy.LostDatabaseAdvice)
 	}
 
+	return d.adviseAfterRescue(path, standalone, db)
+}
+
+// adviseAfterRescue tells the operator how to get the node running again, given its rescue file at path.
+func (d *Dir) adviseAfterRescue(path string, standalone bool, db RescuableDatabase) string {
 	saved := fmt.Sprintf("This node's rescue file has term %d, index %d and was saved to %s", db.Term, db.Index, path)
 	if split, found := d.SplitBrain(); found {
 		return fmt.Sprintf("move the rest of the directory aside and start the node with --join %s and without --bootstrap-expect. "+

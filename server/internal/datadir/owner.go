@@ -136,8 +136,8 @@ func dataDirOwner(path string) (uid int, known bool) {
 	}
 
 	_, err = os.Lstat(filepath.Join(path, RebuildDir))
-	rebuilding := err == nil
-	return ownerID(info), ownerID(info) != 0 || !rebuilding
+	isRootRebuilding := err == nil && ownerID(info) == 0
+	return ownerID(info), !isRootRebuilding
 }
 
 // userName returns the name of a user, or the numeric ID if the user has no name.

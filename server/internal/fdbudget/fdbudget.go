@@ -89,9 +89,7 @@ func Compute(ctx context.Context, budget *memory.Budget, requested int, log *slo
 
 	// Some descriptors are already open, such as inherited ones or those of an embedding program.
 	open, _ := os.ReadDir("/dev/fd")
-	available := budget.Limit() - max(budget.Limit()/4, memory.MinBudgetBytes)
-	const minConns, maxConns = 256, 1 << 16
-	desired := cmp.Or(requested, int(min(max(available/connBytes, minConns), maxConns)))
+	desired := cmp.Or(requested, defaultClientConns(budget))
 	limits, err = allocateDescriptors(budget, limit, len(open), desired)
 	if err != nil {
 		return limits, err
@@ -106,6 +104,14 @@ func Compute(ctx context.Context, budget *memory.Budget, requested int, log *slo
 		log.InfoContext(ctx, "the limit on open files determines the number of connections; to allow more connections, raise that limit with `ulimit -n` or LimitNOFILE=", attrs...)
 	}
 	return limits, nil
+}
+
+// defaultClientConns returns how many connections fit in the memory budget. It leaves a quarter of the
+// budget for the rest of the node, and at least as much as the smallest node needs.
+func defaultClientConns(budget *memory.Budget) int {
+	const minConns, maxConns = 256, 1 << 16
+	available := budget.Limit() - max(budget.Limit()/4, memory.MinBudgetBytes)
+	return int(min(max(available/connBytes, minConns), maxConns))
 }
 
 const mib = 1 << 20

@@ -171,12 +171,15 @@ func (s *Sender) CheckChannel(c *model.Channel, secrets map[string]string) error
 	if address == "" {
 		return errors.New("its URL is invalid")
 	}
-	if _, err := netip.ParseAddrPort(address); err == nil && s.restrictedDialer.Control("tcp", address, nil) != nil {
+	// Only an IP address can be checked without DNS. CheckAddress handles host names.
+	_, err := netip.ParseAddrPort(address)
+	isIPAddress := err == nil
+	if isIPAddress && s.restrictedDialer.Control("tcp", address, nil) != nil {
 		return errors.New("its address is neither public nor listed in --notify-allow")
 	}
 
 	// Sign an empty message to check the signing key.
-	_, err := webhookHeaders(&workflow.ChannelMessage{Channel: c}, time.Now(), nil, signingKey(secrets[c.SigningSecret]))
+	_, err = webhookHeaders(&workflow.ChannelMessage{Channel: c}, time.Now(), nil, signingKey(secrets[c.SigningSecret]))
 	return err
 }
 

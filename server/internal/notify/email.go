@@ -84,7 +84,8 @@ func submitEmail(session *smtp.Client, message *workflow.ChannelMessage, accepte
 	}
 
 	replies, err = sendEnvelope(session, msg, accepted)
-	if err != nil || len(replies.accepted) == len(accepted) {
+	hasNewRecipients := len(replies.accepted) != len(accepted)
+	if err != nil || !hasNewRecipients {
 		return replies, err
 	}
 
@@ -154,7 +155,8 @@ func newEmail(message *workflow.ChannelMessage) (*mail.Msg, error) {
 	}
 
 	from := msg.GetFrom()[0].Address
-	msg.SetMessageIDWithValue(message.ID + from[strings.LastIndex(from, "@"):])
+	atDomain := from[strings.LastIndex(from, "@"):]
+	msg.SetMessageIDWithValue(message.ID + atDomain)
 	msg.SetGenHeader("Auto-Submitted", "auto-generated") // prevents out-of-office replies (RFC 3834)
 	msg.Subject(singleLine(message.Title))
 	return msg, nil

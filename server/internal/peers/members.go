@@ -147,7 +147,8 @@ func urlsForAgents(peers []gossip.Peer, memberIDs []string) (urls []string) {
 			alive++
 		}
 	}
-	inMinority := 2*alive <= 1+len(memberIDs)
+	clusterSize := len(memberIDs) + 1
+	inMinority := alive <= clusterSize/2
 
 	for _, peer := range peers {
 		// A node that is still undecided about bootstrapping has no cluster for agents to use. Ignore that flag

@@ -120,7 +120,8 @@ func (n *Network) admitPeerUnlessDataOutdated(node, address string, memberAtInde
 		_, stored := n.cfg.Machine.Configuration()
 		return stored == nil || len(raft.DecodeConfiguration(stored).Servers) > 1
 	}
-	if len(servers) > 1 || servers[0].ID != n.localNodeID {
+	isOnlyMember := len(servers) == 1 && servers[0].ID == n.localNodeID
+	if !isOnlyMember {
 		return true
 	}
 
@@ -216,7 +217,11 @@ func (n *Network) CheckSecondCluster() error {
 // leftover node of the old cluster must not stop it.
 func (n *Network) detectSecondCluster() {
 	peer, ok := n.addressConflict.recentClaimant()
-	if !ok || n.cfg.DataDir.HasSeenAnyMember() || len(n.cfg.Machine.Settings().FormerClusterIDs) > 0 {
+	if !ok {
+		return
+	}
+	wasRebuilt := len(n.cfg.Machine.Settings().FormerClusterIDs) > 0
+	if n.cfg.DataDir.HasSeenAnyMember() || wasRebuilt {
 		return
 	}
 

@@ -54,6 +54,7 @@ func (b *Builder) AddPayload(position int, payload any) error {
 	fields, isObject := value.(map[string]any)
 	if !isObject {
 		b.add(propertyPrefix+"payload", position, canonical(value))
+		return nil
 	}
 	for name, field := range fields {
 		b.add(url.QueryEscape(name), position, canonical(field))
