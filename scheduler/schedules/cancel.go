@@ -67,7 +67,7 @@ func (t *leaderTerm) cancelUnlistedOpenJobs(ctx context.Context, key model.Key) 
 		return
 	}
 
-	err = t.machine.Flush(ctx)
+	err = t.machine.Flush(ctx) // cancelInPages queries the database, which must first have the latest changes
 	if err == nil {
 		err = t.cancelInPages(ctx, row)
 	}
@@ -125,7 +125,8 @@ func (t *leaderTerm) jobsToCancel(
 	}, after, cancelPageSize)
 
 	for _, j := range jobs {
-		spared := j.AwaitsTurn || awaitsTurn(row, j.ID) // its turn may have come since the tick
+		// A job that awaited its turn at the tick is spared even if its turn has come since then.
+		spared := j.AwaitsTurn || awaitsTurn(row, j.ID)
 		if j.ID > row.ID && !j.Stopping() && !spared {
 			cancels = append(cancels, &command.Cancel{Job: j.ID, Reason: replacedByTickReason(row)})
 		}

@@ -51,8 +51,10 @@ func (d *tickDecider) decide() []command.Command {
 				Reason:            tick.Reason,
 			})
 		}
+
+		// This tick's outcome determines whether the later ticks overlap, so leave them to a later pass.
 		if exclusive {
-			break // stop here; this tick's outcome determines whether later ticks overlap, so a later pass decides them
+			break
 		}
 	}
 	return d.commands
@@ -124,7 +126,8 @@ func (d *tickDecider) describeOpenJobs() string {
 	return noun + "s " + text + " have"
 }
 
-// addTick fills in the fields common to all ticks, and appends c to the commands.
+// addTick fills in the fields common to all ticks, and appends c to the commands. Each tick requires the
+// cursor that the previous tick leaves behind, so that it cannot be applied if that tick was rejected.
 func (d *tickDecider) addTick(c *command.RecordTick) {
 	c.Schedule = d.schedule.Name
 	c.ScheduleRev = d.schedule.Rev

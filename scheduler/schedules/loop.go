@@ -120,7 +120,9 @@ func (t *leaderTerm) nextTickBatch(ctx context.Context, now job.Time) (*tickBatc
 
 // commitBatch proposes a batch, waits until it is applied, and requeues its schedules.
 func (t *leaderTerm) commitBatch(ctx context.Context, batch *tickBatch) {
-	chanutil.Notify(t.queue.wakeup) // wake the second tickLoop goroutine, so that it handles due schedules while this goroutine waits
+	// Wake the second tickLoop goroutine, so that it handles due schedules while this one waits.
+	chanutil.Notify(t.queue.wakeup)
+
 	if len(batch.items) > 0 {
 		results, err := t.propose(ctx, batch.items...)
 		switch {
