@@ -253,6 +253,8 @@ func (a *Agent) Run(ctx context.Context) error {
 	// starts a drain, and the agent must keep working until the drain is complete.
 	runCtx, cancelRun := context.WithCancel(context.WithoutCancel(ctx))
 	a.runCtx = runCtx
+
+	// On return, the deferred calls cancel the background tasks, wait for them, and then flush the spool.
 	var running, diskWriters sync.WaitGroup
 	defer a.flushSpool(&diskWriters)
 	defer running.Wait()

@@ -104,6 +104,7 @@ func (at *attempt) fence() job.Fence { return at.rawJob.Fence }
 // includes the result. It also includes the payload, because the agent keeps the payload for the
 // hooks. The log is excluded because it has a separate limit.
 func (at *attempt) retainedBytes() int {
+	// The 512 bytes estimate the fixed overhead of an attempt.
 	n := 512 + len(at.rawJob.Payload) + len(at.rawJob.PayloadBytes) + len(at.result.Result) + len(at.result.ResultBytes)
 	if e := at.result.Error; e != nil {
 		n += len(e.Message) + len(e.Stack)
@@ -139,6 +140,8 @@ func (at *attempt) finish(result *wire.Result) {
 		result.Fence = at.fence()
 		result.HasChildren = at.steps.sentChildren.Load()
 
+		// Lines are withheld during a replay, because an earlier attempt may have logged them. Unless the
+		// job is only being suspended, log the ones that are still withheld.
 		if !result.IsSuspension() {
 			for _, line := range at.steps.logs.unmute() {
 				at.appendLogLine(line)
@@ -161,6 +164,7 @@ func runHandler(ctx context.Context, handler func() (any, error), finish func(*w
 	var result *wire.Result
 	defer func() { finish(result) }()
 
+	// After a panic or Goexit, this deferred function runs first, and sets the result that finish receives.
 	returned := false
 	defer func() {
 		if !returned {

@@ -37,7 +37,8 @@ func (s *stepState) failJob(ctx context.Context, step, format string, args ...an
 	err := mistakeAt(step, format, args...)
 	s.endAttempt(err)
 	if findCaller(ctx) == fromStepFunction {
-		return err // awaitEnd would wait for the caller
+		// awaitEnd blocks until all step functions have returned, so calling it from one would deadlock.
+		return err
 	}
 	return s.awaitEnd()
 }
@@ -73,8 +74,9 @@ func (s *stepState) interruptUnlessHeld() {
 	s.at.cancelHandler(s.end.err)
 }
 
-// awaitEnd returns the error for a step that cannot finish in this attempt. If it returned before the
-// running functions have finished, an errgroup would cancel them.
+// awaitEnd blocks until the handler's context is cancelled, and returns the error for a step that cannot
+// finish in this attempt. The cancellation waits for the running step functions. If the step returned its
+// error any earlier, an errgroup in the handler would cancel those functions.
 func (s *stepState) awaitEnd() error {
 	<-s.at.ctx.Done()
 	return context.Cause(s.at.ctx)
@@ -122,7 +124,8 @@ func (s *stepState) stopEndlessLoop(from stepCaller) {
 }
 
 // conclude waits for the steps that the handler has left running, and converts the handler's result to that
-// of the attempt. A nil result is not reported.
+// of the attempt. If the attempt was suspended or has ended with another error, that outcome replaces
+// whatever the handler returned. A nil result is not reported.
 func (s *stepState) conclude(result *wire.Result) *wire.Result {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -152,7 +155,7 @@ func (s *stepState) conclude(result *wire.Result) *wire.Result {
 		result.Error.Step = s.history.causeOf(result.Error)
 	}
 	s.reportShield(result)
-	s.end.err = context.Canceled
+	s.end.err = context.Canceled // the attempt is over, so no goroutine that the handler left behind may start a step
 	return result
 }
 

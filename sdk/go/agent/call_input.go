@@ -63,8 +63,10 @@ func (in *callInput) Read(p []byte) (int, error) {
 // waitForChunk waits for the next chunk of input. If the handler has read at least half of the flow
 // control window, waitForChunk first grants the node more credit.
 func (in *callInput) waitForChunk() error {
+	// A disconnect cancels the call, and the next connection reuses call IDs. Credit for a cancelled call could
+	// therefore reach a different call.
 	if err := in.call.cancellationCause(); err != nil {
-		return err // after a disconnect, credit could reach another call with the same ID
+		return err
 	}
 
 	outstanding := in.grantedBytes - in.consumedBytes
@@ -80,7 +82,7 @@ func (in *callInput) waitForChunk() error {
 			in.atLastChunk = chunk.EndOfInput
 			in.unread = chunk.Bytes
 			if len(chunk.Data) > 0 {
-				in.unread = append(chunk.Data, '\n')
+				in.unread = append(chunk.Data, '\n') // the chunk holds a JSON value instead of raw bytes
 			}
 			return nil
 		}

@@ -24,7 +24,8 @@ type childStep[Out any] struct {
 	input    digest.Builder
 	// settled is set if the handler receives the outcome of each child.
 	settled bool
-	// request has no page. Its Offset is the number of children that the cluster has created.
+	// request is the template for each page of children, so its Jobs field stays empty. Its Offset is the
+	// number of children that the cluster has created.
 	request wire.StepChildren
 }
 
@@ -48,7 +49,8 @@ func beginChildStep[Out any](
 	return s, nil
 }
 
-// run creates the children that do not exist yet, and returns like stepCall.resolve.
+// run creates the children that do not exist yet, and waits for the step's outcome. It returns that outcome
+// and its error, or only an error if the attempt ends first.
 func (s *childStep[Out]) run() (*wire.CompletedStep, error) {
 	s.request.Count = len(s.children)
 	if s.kind == job.StepMap {
@@ -70,7 +72,8 @@ func (s *childStep[Out]) run() (*wire.CompletedStep, error) {
 	outcome, err := s.resolve(s.advance)
 	isDiscarded := outcome != nil && outcome.Error != nil && outcome.Error.Kind == job.ResultDiscardedCode
 	if isDiscarded && !s.settled {
-		// The work is done, so the handler must not compensate for a failure.
+		// The child has succeeded, but its result is gone. End the attempt instead of returning an ordinary
+		// failure, because the handler might then compensate for work that was done.
 		message := fmt.Sprintf("step %q: child %d: %s", s.name, outcome.Child, outcome.Error.Message)
 		s.steps.endAttempt(failedAt(s.name, &Error{Kind: job.ResultDiscardedCode, Message: message}))
 		return nil, s.steps.awaitEnd()
@@ -106,7 +109,7 @@ func (s *childStep[Out]) advance() {
 	}
 }
 
-// sendPage returns nil if the attempt is ending.
+// sendPage sends the next page of children and returns the response, or nil if the attempt is ending.
 func (s *childStep[Out]) sendPage() *wire.StepAck {
 	traceparent, _ := s.ctx.Value(traceparentKey{}).(string)
 	jobs, err := encodePage(s.children, s.request.Offset, traceparent)
@@ -121,7 +124,8 @@ func (s *childStep[Out]) sendPage() *wire.StepAck {
 	return s.send(wire.Step{Children: &request})
 }
 
-// decodeResult follows the rules of client.Result.
+// decodeResult decodes a child's result by the rules of client.Result. A binary result can be stored only in
+// a []byte. A JSON result is decoded, except that a []byte receives the JSON text unless it is null.
 func (s *childStep[Out]) decodeResult(outcome *wire.CompletedStep, into any) error {
 	raw, wantsBytes := into.(*[]byte)
 	switch {

@@ -107,6 +107,7 @@ func runSingleResult[R, Out any](
 	return result, nil
 }
 
+// runMap implements Map and MapSettled. Unless settled is true, the first failure of a child is an error.
 func runMap[Out any](
 	ctx context.Context, name string, settled bool, children []task.Child[Out], options []StepOption,
 ) ([]Settled[Out], error) {

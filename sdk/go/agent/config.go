@@ -362,6 +362,7 @@ func sanitizedHostname() string {
 // suffix.
 func sanitizeName(host string) string {
 	host = strings.Map(func(r rune) rune {
+		// Validate the character after a valid first one, so that only the character itself is judged.
 		if job.ValidateName("x"+string(r)) != "" {
 			return '-'
 		}

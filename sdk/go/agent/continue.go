@@ -94,13 +94,16 @@ func (s *stepState) beginContinuation() bool {
 		return false
 	}
 
+	// Decide to suspend the job, but hold off the cancellation of the handler's context until
+	// finishContinuation, so that the request can still be sent.
 	s.end.holds++
 	s.end.isShielded = s.shieldsCleanup()
 	s.endLocked(ErrSuspended)
 	return true
 }
 
-// finishContinuation reports whether the cluster has accepted the request.
+// finishContinuation releases the hold that beginContinuation took, and reports whether the cluster has
+// accepted the request. ack is nil if the attempt was interrupted before the response arrived.
 func (s *stepState) finishContinuation(ack *wire.StepAck) bool {
 	defer s.releaseHold()
 	if ack != nil && ack.RejectionReason != "" {
@@ -110,15 +113,18 @@ func (s *stepState) finishContinuation(ack *wire.StepAck) bool {
 	return ack != nil
 }
 
-// withdrawContinuation fails the job with its history intact.
+// withdrawContinuation replaces the suspension that beginContinuation decided on with err. The job then
+// fails with its history intact.
 func (s *stepState) withdrawContinuation(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.end.err = err
 }
 
-// rejectIfContinued fails the job if the handler begins a step after ContinueAsNew. Other goroutines have
-// received ErrSuspended, so their steps may be compensation that must not run.
+// rejectIfContinued fails the job if the handler's own goroutine begins a step after ContinueAsNew.
+//
+// It ignores the steps of other goroutines. Those goroutines have received ErrSuspended, so they may be
+// trying to compensate for that error. Such steps must not run, but they are not a mistake.
 func (s *stepState) rejectIfContinued(name string, from stepCaller) {
 	if from != fromHandlerGoroutine {
 		return

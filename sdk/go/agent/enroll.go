@@ -48,7 +48,8 @@ func (a *Agent) currentCredentials(ctx context.Context) (*credentials, error) {
 	return creds, nil
 }
 
-// credentialsForJoinToken keeps the agent's key if the join token is replaced.
+// credentialsForJoinToken returns the credentials for a join token, and caches them until the token changes.
+// The agent's key is loaded or created only once, so the agent keeps it if the join token is replaced.
 func (a *Agent) credentialsForJoinToken(ctx context.Context, secret string, join token.Join) (_ *credentials, err error) {
 	a.joinMu.Lock()
 	defer a.joinMu.Unlock()

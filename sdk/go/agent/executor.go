@@ -106,7 +106,8 @@ func (e *executor) handleDispatch(dispatch *wire.Dispatch) {
 	at := newAttempt(dispatch, e)
 	at.receivedAt = e.now()
 	// The deadline counts from the last acknowledged heartbeat, so a delay in delivering the dispatch cannot
-	// extend it.
+	// extend it. StartWithinMillis is negative if the deadline passed before that heartbeat. That case needs
+	// its own branch, because durationFromMillis turns a negative value into zero.
 	if dispatch.StartWithinMillis > 0 {
 		at.startDeadline = e.lease.renewedAt.Add(durationFromMillis(dispatch.StartWithinMillis))
 	} else if dispatch.StartWithinMillis < 0 {
@@ -212,7 +213,8 @@ func (e *executor) ensureSpareWorker() {
 	}
 }
 
-// takeAttempt returns the next attempt for a worker, or nil if none can start.
+// takeAttempt returns the next attempt for a worker, or nil if none can start. isSpare is true for the first
+// call of a goroutine that ensureSpareWorker started, which then stops being the spare worker.
 func (e *executor) takeAttempt(isSpare bool) *attempt {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -449,7 +451,7 @@ func (e *executor) listAssignedAndUnacked() (assigned, outbox []wire.AssignedAtt
 	var finished []*attempt
 	e.forEachAttempt(func(at *attempt) {
 		switch {
-		case at.revoked.Load() && at.phase != phaseRunning:
+		case at.revoked.Load() && at.phase != phaseRunning: // belongs in neither list
 		case at.phase == phaseFinished:
 			finished = append(finished, at)
 		default:

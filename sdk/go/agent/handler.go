@@ -82,6 +82,7 @@ func Handle[In, Out any, T task.Definition[In, Out] | string](a *Agent, t T, fn 
 			}
 		}
 
+		// If middleware has changed the trace context, pass the new one on to the job's children.
 		if raw.hasAttempt() && raw.Traceparent != raw.attempt.rawJob.Traceparent {
 			ctx = context.WithValue(ctx, traceparentKey{}, raw.Traceparent)
 		}
@@ -150,7 +151,8 @@ func rejectUnknownFields[In any](payload []byte, args In) error {
 		return nil
 	}
 
-	// A MarshalJSON method may add computed fields, which no version of the handler decodes.
+	// A MarshalJSON method may add computed fields, which no version of the handler decodes. Detect such a
+	// type by checking whether it can strictly decode its own output, and accept unknown fields if it cannot.
 	if own, err := json.Marshal(&args); err == nil && decodeStrictly[In](own) != nil {
 		return nil //nolint:nilerr // the type cannot decode its own output strictly
 	}

@@ -78,7 +78,8 @@ func (at *attempt) appendLogLine(line wire.LogLine) {
 	b.lastLineSeq++
 	line.Seq = b.lastLineSeq
 	if len(b.retainedLines) == 1 {
-		b.retainedLines = slices.Grow(b.retainedLines, 11) // a job that logs two lines usually logs more
+		// A job that logs two lines usually logs more, so skip the next few reallocations.
+		b.retainedLines = slices.Grow(b.retainedLines, 11)
 	}
 	b.retainedLines = append(b.retainedLines, line)
 	b.totalBytes += cost
@@ -149,12 +150,14 @@ func (b *logBuffer) dropMiddleLines(from, to, wantBytes int) (n, freed int) {
 		totalBytes += logLineSize(&b.retainedLines[i])
 	}
 
+	// Split the bytes that remain evenly between the head and the tail. The gap starts after the head.
 	first, kept := from, 0
 	for first < to && kept+logLineSize(&b.retainedLines[first]) <= (totalBytes-wantBytes)/2 {
 		kept += logLineSize(&b.retainedLines[first])
 		first++
 	}
 
+	// Never drop the last line, because the line after the gap must record what was dropped.
 	next := first
 	var droppedLines, droppedBytes int64
 	for next < to-1 && freed < wantBytes {

@@ -93,7 +93,8 @@ func Race(ctx context.Context, name string, branches Branches) (winner string, e
 	return winner, nil
 }
 
-// addBranches returns the keys in the order in which the cluster numbers the branches: children first.
+// addBranches adds the children and waits of a race to its step. It returns the keys in the order in which
+// the cluster numbers the branches: first the children, and then the signals and timers.
 func addBranches(step *childStep[any], branches Branches) ([]string, error) {
 	if len(branches) == 0 {
 		return nil, errors.New("has no branches; pass at least one")

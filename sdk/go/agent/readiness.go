@@ -25,7 +25,8 @@ const (
 	maxJobProbeWait = 2 * time.Second
 )
 
-// readinessState is the state of a [Readiness]. The leader withholds jobs from stateWithheld on.
+// readinessState is the state of a [Readiness]. The states are ordered by severity. In stateWithheld and
+// stateFailing, the agent tells the leader to send no jobs for the handlers.
 type readinessState uint8
 
 const (
@@ -53,7 +54,8 @@ type Readiness struct {
 	probed chan struct{}
 	// pausedUntil spaces probes out, and retryAt is the time that RetryAfter requested.
 	pausedUntil, retryAt time.Time
-	// The outage lasts until a job runs, because a probe may succeed although no job can start.
+	// firstFailedAt and lastFailedAt span the current outage. A successful probe does not end the outage,
+	// because a probe may succeed although no job can start. Only a job that runs ends it.
 	firstFailedAt, lastFailedAt time.Time
 }
 
@@ -109,8 +111,9 @@ func notReadyError(cause error) error {
 	return &Error{Kind: wire.KindNotReady, Message: cause.Error(), Err: Snooze(job.MinSnooze.Duration())}
 }
 
-// setState notifies the leader before any job goes back. Otherwise, the leader would refill the job's
-// slot from the backlog. The caller holds executor.mu.
+// setState changes the state, and queues a heartbeat if the change matters to the leader. The heartbeat must
+// precede any job that the agent hands back. Otherwise, the leader would refill that job's slot from the
+// backlog. The caller holds executor.mu.
 func (r *Readiness) setState(state readinessState, cause error) {
 	affectsLeader := state != r.state && max(state, r.state) >= stateWithheld
 	r.state = state
@@ -144,16 +147,18 @@ func (r *Readiness) recordFailure(cause error) {
 	r.setState(stateFailing, cause)
 }
 
-// run probes on demand until ctx is done.
+// run probes on demand until ctx is done. After a failed probe, the next one is needed only if jobs are
+// waiting. To find that out, run requests a heartbeat every backlogPollInterval. The acknowledgment lists the
+// types for which jobs wait, and probeAwaited then requests a probe.
 func (r *Readiness) run(ctx context.Context) {
-	var poll <-chan time.Time
+	var poll <-chan time.Time // nil unless the latest probe was unsuccessful
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-poll:
 			r.executor.mu.Lock()
-			r.executor.requestHeartbeat() // the acknowledgment lists the types for which jobs wait
+			r.executor.requestHeartbeat()
 			r.executor.mu.Unlock()
 		case <-r.probeWanted:
 			if r.probeWhenDue(ctx) {
@@ -185,6 +190,8 @@ func (r *Readiness) probeWhenDue(ctx context.Context) bool {
 	return ctx.Err() == nil && r.recordProbe(err)
 }
 
+// recordProbe applies a probe's result, wakes the jobs that wait for it, and reports whether the handlers are
+// ready. A success does not count if a job requested a pause in the meantime. It then requests another probe.
 func (r *Readiness) recordProbe(err error) (ready bool) {
 	r.executor.mu.Lock()
 	defer r.executor.mu.Unlock()

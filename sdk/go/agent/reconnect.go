@@ -96,13 +96,15 @@ func (a *Agent) reconnectLoop(ctx context.Context) error {
 
 // An addrRound is one pass over the addresses. The zero value starts a new pass.
 type addrRound struct {
-	remaining       []string
+	remaining []string
+	// started is set once the configured addresses have been added to remaining, and probed once the
+	// advertised ones have.
 	started, probed bool
 }
 
-// nextAddr returns the next address of a round: the configured ones, and then the advertised ones that are
-// ready. An advertised address may be behind a firewall, where each connection would take seconds to fail.
-// At the end of the round, nextAddr resets it and returns false.
+// nextAddr returns the next address of a round, or false if none is left. The configured addresses come
+// first. The advertised ones follow, but only if a probe finds them ready. An advertised address may be behind
+// a firewall, where each connection would take seconds to fail.
 func (a *Agent) nextAddr(ctx context.Context, round *addrRound) (addr string, ok bool) {
 	if !round.started {
 		round.started = true
@@ -149,7 +151,7 @@ func (a *Agent) learnNodeAddrs(addrs []string, via string) {
 	for _, raw := range addrs {
 		addr, err := normalizeAddr(raw)
 		switch {
-		case err != nil:
+		case err != nil: // skip a malformed address
 		case a.cfg.trustsAdvertisedAddr(addr, via):
 			trusted = append(trusted, addr)
 		default:

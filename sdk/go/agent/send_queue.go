@@ -123,7 +123,8 @@ func (q *sendQueue) queueControl(msgs ...wire.Message) {
 			}
 			q.requestBytes += size
 		}
-		if m.Bye != nil { // the node reads nothing after a bye
+		// The node reads nothing after a bye. Published messages are normally sent last, so move them ahead of it.
+		if m.Bye != nil {
 			q.controlMessages = append(q.controlMessages, q.published...)
 			q.published = nil
 			q.publishedBytes = 0
@@ -252,7 +253,7 @@ func (q *sendQueue) fillNextFrame(f *frameBuilder) bool {
 // takeControlMessages moves as many control messages to the frame as fit. The caller holds q.mu, as
 // it does for takeResults, takeLogs and takePublished.
 func (q *sendQueue) takeControlMessages(f *frameBuilder) {
-	const ackBytes = 32
+	const ackBytes = 32 // the estimated size of an acknowledgment
 	n := 0
 	for ; n < len(q.controlMessages); n++ {
 		m := &q.controlMessages[n]

@@ -254,7 +254,7 @@ func (s *session) writeLoop() {
 
 		for queue.fillNextFrame(&frame) {
 			if cap(buf) > 4*wire.TargetFrameSize {
-				buf = nil
+				buf = nil // release the memory used by a large frame
 			}
 			var err error
 			buf, err = wire.AppendFrame(buf[:0], s.conn.format(), frame.msgs)

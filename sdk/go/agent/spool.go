@@ -92,7 +92,9 @@ func (s resultSpool) read(name string, e *executor) (*attempt, error) {
 	if at.result.Job != at.id() || at.result.Fence != at.fence() {
 		return nil, errors.New("the file's result belongs to a different attempt")
 	}
-	if err := removeInvalidResult(at.result); err != nil { // otherwise, the file could stop the agent after every restart
+	// A node would reject an invalid result. Because the file survives restarts, sending it unchanged could stop
+	// the agent every time that it starts.
+	if err := removeInvalidResult(at.result); err != nil {
 		discardResult(at.result, err)
 	}
 

@@ -35,7 +35,8 @@ type stepCall struct {
 	isConcurrent   bool
 	// isResumed is set if an earlier attempt began the step.
 	isResumed bool
-	// position orders the calls of an attempt, and after is wire.Step.After.
+	// position is the order in which the handler began the step in this attempt. after is the highest number
+	// of an outcome that the handler had received by then.
 	position, after int
 	// startsWork is set if the step has a function or children. Other steps are never parked or held.
 	startsWork bool
@@ -69,7 +70,8 @@ func (c *stepCall) resolve(advance func()) (*wire.CompletedStep, error) {
 	}
 
 	for {
-		// Read this first. If a stop has cancelled the context, endIfStopped then sees the stop.
+		// The step's context is also cancelled when the whole attempt is stopped, which must not be recorded as
+		// a cancellation of the step. Read the context first, so that endIfStopped is sure to see such a stop.
 		isCancelled := c.ctx.Err() != nil
 		s.mu.Lock()
 		outcome := c.outcome
@@ -105,12 +107,15 @@ func (c *stepCall) mustPark() bool {
 
 func (c *stepCall) awaitsCancellation() bool { return c.steps.isCancelling() && !c.isShielded }
 
-// park waits briefly. The step may still start, if it gets shielded or only other steps are cancelled.
+// park delays a step that must not start while the job is being cancelled. It waits only briefly, because the
+// step may still start if it gets shielded, or if the cancellation goes only to other steps.
 func (c *stepCall) park() {
 	c.setPhase(stepParked, time.Time{})
 	c.wait(time.After(waitPollInterval))
 }
 
+// deliver returns a recorded outcome and its error to the handler. It ends the attempt instead if the record
+// does not match the step.
 func (c *stepCall) deliver(outcome *wire.CompletedStep) (*wire.CompletedStep, error) {
 	s := c.steps
 	if err := c.checkRecord(outcome); err != nil {
@@ -172,10 +177,12 @@ func (c *stepCall) send(m wire.Step) *wire.StepAck {
 	return c.steps.request(c.steps.at.ctx, c.identify(m), nil)
 }
 
+// identify returns m with the fields that tell the cluster which step it is about.
 func (c *stepCall) identify(m wire.Step) wire.Step {
 	m.Name = c.name
-	// In a replay, a goroutine can return to its step after a sibling has received a later outcome. The step
-	// is no reaction to that outcome, so the cluster keeps the value that it has.
+	// After tells the cluster which outcomes the step may be a reaction to. In a replay, a goroutine can return
+	// to its step after another goroutine has received a later outcome. The step is not a reaction to that
+	// outcome, so omit After and let the cluster keep the value from the earlier attempt.
 	if !c.isResumed || !c.isConcurrent {
 		m.After = c.after
 	}
@@ -183,7 +190,8 @@ func (c *stepCall) identify(m wire.Step) wire.Step {
 	return m
 }
 
-// requireOutcome keeps a malformed response from making resolve repeat a step.
+// requireOutcome ends the attempt if a response lacks the outcome that it must have. Otherwise, resolve would
+// run the step again.
 func (c *stepCall) requireOutcome(ack *wire.StepAck) {
 	if ack != nil && ack.Outcome == nil {
 		c.steps.endAttempt(fmt.Errorf("agent: the cluster returned no outcome for step %q", c.name))

@@ -61,7 +61,8 @@ func (f *functionStep) run() error {
 		result = f.result
 	}
 	if reason := discardReason(result); reason != "" && !f.ignoresResult {
-		// The work is done, so the handler must not compensate for a failure.
+		// The function has succeeded, but its result is gone. End the attempt instead of returning an ordinary
+		// failure, because the handler might then compensate for work that was done.
 		const advice = "return struct{} and retry the job to continue without the result, or retry with --from to run the step again"
 		message := fmt.Sprintf("step %q completed, but its result was discarded: %s; %s", f.name, reason, advice)
 		f.steps.endAttempt(failedAt(f.name, &Error{Kind: job.ResultDiscardedCode, Message: message}))
@@ -157,7 +158,8 @@ func (f *functionStep) reportFailure(report wire.Step, err error) {
 	}
 }
 
-// encode returns the result to record, which is a marker if no replay could read out.
+// encode returns the result to record for out. It also decodes that result, which checks that a replay can
+// read it and sets the value that Step returns. If either direction fails, it returns a discard marker.
 func (f *functionStep) encode(out any) (result job.JSON) {
 	defer func() {
 		if v := recover(); v != nil { // from a MarshalJSON or UnmarshalJSON method

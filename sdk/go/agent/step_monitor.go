@@ -43,7 +43,8 @@ type stepMonitor struct {
 	// version is the latest known stepState.version. If it is still current at idleAt, the handler is idle.
 	version           int
 	changedAt, idleAt time.Time
-	// The latest poll that was answered described polledVersion.
+	// These fields describe the latest poll that was answered: the version that it was based on, when it was
+	// sent, and whether it delivered the job's cancellation.
 	polledVersion int
 	polledAt      time.Time
 	polledCancel  bool
@@ -76,7 +77,9 @@ func (m *stepMonitor) run() {
 	}
 }
 
-// decide suspends the job, or returns a poll to send now, or returns when to decide again if nothing changes.
+// decide chooses the monitor's next action. Once the handler is idle, it delivers a requested cancellation or
+// suspends the job if it can. Otherwise, it returns a poll if one is due. If it returns no poll, recheckAt is
+// when to decide again, or zero to wait for a change. The caller holds steps.mu.
 func (m *stepMonitor) decide(now time.Time) (poll *wire.StepPoll, recheckAt time.Time) {
 	s := m.steps
 	blocked := findBlockedSteps(s.calls)
@@ -132,6 +135,8 @@ func (m *stepMonitor) suspend(blocked *blockedSteps) {
 	s.endLocked(ErrSuspended)
 }
 
+// maySuspend reports whether an idle job is worth suspending. It is not if a step is about to wake up or start,
+// or if a wait has not been polled since the last change and so may already be over.
 func (m *stepMonitor) maySuspend(blocked *blockedSteps, now time.Time) bool {
 	wakeAt := earliest(blocked.deadline, blocked.retryAt)
 	wakesSoon := !wakeAt.IsZero() && wakeAt.Sub(now) <= m.steps.limitByTimeout(maxUnsuspendedWait)
@@ -139,6 +144,8 @@ func (m *stepMonitor) maySuspend(blocked *blockedSteps, now time.Time) bool {
 	return !wakesSoon && !needsPoll && !blocked.isUnparking()
 }
 
+// nextPollTime returns when to poll next. That is normally waitPollInterval after the last poll. A wait for a
+// signal or timer is polled sooner if the steps have changed since that poll, or if its deadline comes first.
 func (m *stepMonitor) nextPollTime(blocked *blockedSteps) time.Time {
 	regular := m.polledAt.Add(waitPollInterval)
 	if !blocked.has(stepWaiting) || blocked.isUnsettled {
@@ -148,7 +155,8 @@ func (m *stepMonitor) nextPollTime(blocked *blockedSteps) time.Time {
 		if !m.steps.isConcurrent {
 			return m.changedAt
 		}
-		// Use the regular time only if the handler has been too busy for a pause since the last poll.
+		// Let the other goroutines react to the change first. A busy handler keeps postponing that time, so
+		// the regular time is the upper limit.
 		return earliest(regular, m.changedAt.Add(reactionTime))
 	}
 	if overdue := m.polledAt.Sub(blocked.deadline); !blocked.deadline.IsZero() && overdue >= 0 {
@@ -192,7 +200,9 @@ func (m *stepMonitor) send(poll *wire.StepPoll) {
 	m.polledCancel = poll.Cancel
 	m.polledVersion = m.version
 	if ack.Page != nil && len(ack.Page.Outcomes) > 0 {
-		m.polledVersion = 0 // the cluster delivers no signal to a poll that lacks outcomes
+		// The cluster had outcomes that the agent had not seen, and it delivers no signal in that case. Reset the
+		// version, so that the waits count as not polled yet.
+		m.polledVersion = 0
 	} else if !poll.Cancel {
 		m.clearCancelPoll()
 	}

@@ -150,8 +150,12 @@ func (s *stepState) admit(call *stepCall) bool {
 	return true
 }
 
-// checkMustReach fails the job if the handler has bypassed Dispatch.MustReach. Another goroutine may be on
-// its way there, through recorded steps only, so it waits for that first. The caller holds s.mu.
+// checkMustReach fails the job if the handler has skipped the step that Dispatch.MustReach names. That was the
+// last step of an attempt that failed outside any step. It may have compensated for the failure, so a replay
+// must not take a different path.
+//
+// Another goroutine may still be replaying the recorded steps that lead there, so checkMustReach first gives it
+// time to arrive. The caller holds s.mu.
 func (s *stepState) checkMustReach() {
 	name := s.dispatch.MustReach
 	if name == "" {
@@ -199,7 +203,8 @@ func (s *stepState) record(outcome *wire.CompletedStep) {
 // isCancelling reports whether the handler has yet to receive a requested cancellation. The caller holds s.mu.
 func (s *stepState) isCancelling() bool { return s.cancelRequested && !s.history.hasCancellation }
 
-// noteProgress restarts the grace period. The caller holds s.mu.
+// noteProgress records that a step has begun, changed its phase or finished. That restarts the grace period
+// after which stepMonitor suspends an idle job. The caller holds s.mu.
 func (s *stepState) noteProgress() {
 	s.version++
 	s.broadcast()

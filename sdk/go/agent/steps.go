@@ -119,7 +119,8 @@ func MaxAttempts(n int) RetryOption {
 func Retry(policy api.RetryPolicy) RetryOption {
 	unused.CheckRetry(policy)
 
-	// A submission's encoder writes durations in the API's format.
+	// Only a submission's encoder writes durations in the API's format, so encode the policy as part of a
+	// submission and extract it again. If the encoder omits an empty policy, the result stays "{}".
 	text, err := api.Submission{Retry: policy}.MarshalJSON()
 	encoded := struct{ Retry job.JSON }{job.JSON("{}")}
 	if err == nil {

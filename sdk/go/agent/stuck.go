@@ -24,7 +24,9 @@ type stuckState struct {
 	delayLogged, overlapReported bool
 }
 
-// checkStuckHandler reports a running handler that should have stopped. The caller holds e.mu.
+// checkStuckHandler reports a running handler that should have stopped. A handler that outlives its revocation by
+// the lease's safety margin only gets a warning. One that outlives its lease by half of that margin may overlap
+// with another attempt, so it is reported to the cluster. The caller holds e.mu.
 func (e *executor) checkStuckHandler(at *attempt, now time.Time) {
 	stuck := &at.stuck
 	if at.revoked.Load() && !stuck.delayLogged && now.Sub(at.revokedAt) >= e.lease.safetyMargin {

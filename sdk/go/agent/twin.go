@@ -373,6 +373,8 @@ func (a *Agent) runTwin(ctx context.Context) {
 			return
 		}
 
+		// After a success, the report carries the whole reported state, which now includes the handler's result.
+		// After a failure, it carries only the error.
 		report := wire.Twin{DesiredVersion: version, ReplaceReported: err == nil}
 		if err != nil {
 			a.log.Warn("cannot apply the twin's desired state", "version", version, "error", err, "retry_in", pause)
