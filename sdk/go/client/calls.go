@@ -352,6 +352,7 @@ func (c *Client) firstCallReply(ctx context.Context, typ string, args any, opts 
 		return nil, nil, context.Cause(ctx)
 	}
 
+	// newCallRequest sends MaxReplies only if Agent is empty, so address a single agent through a selector.
 	if opts.Agent != "" {
 		opts.Selector = "id=" + opts.Agent
 		opts.Target = "1"

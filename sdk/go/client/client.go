@@ -168,7 +168,9 @@ func New(cfg Config) (*Client, error) {
 		return nil, fmt.Errorf("the Timeout (%s) and EnqueueTimeout (%s) must not be negative; use zero for the default",
 			cfg.Timeout, cfg.EnqueueTimeout)
 	}
-	configuresTLS := cfg.CAFile != "" || len(cfg.Pins) > 0 // checked first, so that ORRERY_CA_FILE does not count
+
+	// Check this before applying the environment, so that ORRERY_CA_FILE does not count as the caller's setting.
+	configuresTLS := cfg.CAFile != "" || len(cfg.Pins) > 0
 	cfg.applyEnvironment()
 
 	addrs, err := baseURLs(cfg.Addrs)

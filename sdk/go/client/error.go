@@ -349,8 +349,9 @@ func (e *Error) mayHaveTakenEffect() bool {
 	return e.Kind() == job.Unknown || isGatewayFailure
 }
 
-// isFinalRejection reports whether e is a rejection that also holds for the request's earlier tries. If one of them
-// had been applied, the cluster would have replayed its result.
+// isFinalRejection reports whether e is a rejection that also holds for the request's earlier tries. That is true
+// of most 4xx responses from a node: if an earlier try had been applied, the cluster would have replayed its
+// result instead. Rejections for authentication, permissions or overload say nothing about earlier tries.
 func (e *Error) isFinalRejection() bool {
 	isFromNode := !e.neverSent() && e.Code != CodeProxyError && e.Code != CodeBadResponse
 	if !isFromNode || e.Status/100 != 4 {

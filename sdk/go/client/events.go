@@ -123,7 +123,7 @@ func (s *EventsService) follow(ctx context.Context, opts EventOptions, yield fun
 		}
 
 		if !lastID.Less(event.ID) {
-			return true, nil
+			return true, nil // skip an event that is not newer than the last one, such as a repeat after a reconnect
 		}
 		lastID = event.ID
 		return yield(event, nil), nil

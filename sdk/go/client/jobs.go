@@ -44,7 +44,8 @@ func (s *JobsService) Find(ctx context.Context, correlationID string, opts FindO
 		q.Set("queue", opts.Queue)
 	}
 
-	// The node searches its whole history to fill a page, so pages grow only as jobs are skipped.
+	// The node searches its whole history to fill a page, and the first match is usually the answer. So ask
+	// for one job at first, and let the pages grow only as jobs are skipped.
 	skipped := 0
 	for {
 		pageSize := min(max(skipped, 1), defaultPageSize)
@@ -105,6 +106,7 @@ func pollUntilFinished[T any](ctx context.Context, poll func(wait time.Duration)
 		start := time.Now()
 		current, err := poll(wait)
 		if err != nil {
+			// A proxy has cut the poll short, so make later polls shorter.
 			if time.Since(start) >= minPollWait && isProxyTimeout(err) {
 				wait = max(wait/2, minPollWait)
 			}

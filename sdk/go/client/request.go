@@ -279,7 +279,8 @@ func (c *Client) sendOnce(
 		}
 	}()
 
-	// A request that got no connection was never sent. A custom transport may report neither event.
+	// Track the connection, because a request that asked for one and got none was certainly never sent. A custom
+	// transport may report neither event, in which case the request may have been sent.
 	var connecting, connected atomic.Bool
 	trace := &httptrace.ClientTrace{
 		GetConn: func(string) { connecting.Store(true) },
@@ -289,8 +290,11 @@ func (c *Client) sendOnce(
 	if err != nil {
 		return nil, err
 	}
+
+	// If a request has an Idempotency-Key, net/http repeats it by itself after a connection fails. That would hide
+	// that the first copy may have arrived. It cannot repeat a request whose body it cannot get again.
 	if r.method != http.MethodGet && req.Header.Get("Idempotency-Key") != "" {
-		req.GetBody = nil // net/http would repeat the request, and hide that it may have arrived
+		req.GetBody = nil
 	}
 
 	explain := func(err error) error {

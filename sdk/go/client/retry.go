@@ -54,7 +54,7 @@ type retrier struct {
 	// retriesSameAddr is set if the last failure had nothing to do with its address.
 	retriesSameAddr bool
 	hedgeCount      int
-	// silentSince is when inFlight was last empty.
+	// silentSince is when the latest try started that had no other try in flight. Hedges are timed from it.
 	silentSince time.Time
 	// expired is set at the deadline. outOfTime is also set if the time left is too short for a retry.
 	expired, outOfTime bool
@@ -157,7 +157,9 @@ func (c *Client) acquireEnqueueSlot(ctx context.Context, deadline time.Time) err
 // run returns the first successful try.
 //
 // The first try runs on the caller's goroutine, because a new one would have to grow its stack for every
-// request. There is nothing to supervise until that try fails, or a hedge or the deadline is due.
+// request. There is nothing to supervise until that try fails, or a hedge or the deadline is due. If the try
+// fails first, run calls supervise itself. Otherwise, the caller's goroutine is still blocked in the try when
+// supervision is needed, so a timer calls supervise on another goroutine.
 func (rt *retrier) run(ctx context.Context) (*try, error) {
 	var supervisor struct {
 		sync.WaitGroup
@@ -171,7 +173,7 @@ func (rt *retrier) run(ctx context.Context) (*try, error) {
 		defer supervisor.Done()
 		supervisor.winner, supervisor.err = rt.supervise(ctx)
 	})
-	defer timer.Stop() // a custom transport may panic
+	defer timer.Stop() // in case a custom transport panics
 
 	rt.transmit(tryCtx, first)
 	switch {
@@ -206,7 +208,8 @@ func (rt *retrier) supervise(ctx context.Context) (*try, error) {
 		case finished != nil && finished.err == nil:
 			return finished, nil
 		case ctx.Err() != nil:
-			// A caller whose deadline is shorter than the client's would otherwise never leave a frozen node.
+			// If the latest try has been silent for long, steer later requests away from its address. Otherwise, a
+			// caller whose deadline is shorter than the client's would never leave a frozen node.
 			wasWaiting := finished != nil || len(rt.inFlight) > 0
 			if wasWaiting && time.Since(rt.latest.startedAt) >= minSilence+rt.request.longPollWait {
 				rt.client.avoidSilent(rt.latest.addrIndex, rt.latest.startedAt)
@@ -241,6 +244,7 @@ func (rt *retrier) nextEventAt() time.Time {
 
 func isDue(at, now time.Time) bool { return !at.IsZero() && !at.After(now) }
 
+// handleTimer acts on the event that is due. It ends all tries at the deadline, or starts a retry or a hedge.
 func (rt *retrier) handleTimer(ctx context.Context) {
 	now := time.Now()
 	switch {
@@ -307,7 +311,10 @@ func (rt *retrier) transmit(ctx context.Context, t *try) {
 	rt.finished <- t
 }
 
-// planHedge sets hedgeAt. A request other than an enqueue may be expensive, so it has one late hedge.
+// planHedge sets hedgeAt to the time of the next hedge, or to zero if there is none.
+//
+// An enqueue is hedged at regular intervals, which allow for twice the latest latency plus the time to upload
+// its body. Any other request may be expensive, so it is hedged only once, after half of its timeout.
 func (rt *retrier) planHedge() {
 	r := rt.request
 	switch {
@@ -333,6 +340,8 @@ func (rt *retrier) abandonTries() {
 	}
 }
 
+// recordFailure keeps the errors that finalError chooses from, and steers later requests away from an address
+// that has failed.
 func (rt *retrier) recordFailure(failed *try, failure *Error) {
 	rt.lastErr = failure
 	rt.sawRestart = rt.sawRestart || failure.nodeIsRestarting()
@@ -356,7 +365,8 @@ func (rt *retrier) recordFailure(failed *try, failure *Error) {
 	}
 }
 
-// planRetry sets retryAt after a try has failed, if the request may and should be repeated.
+// planRetry sets retryAt after a try has failed, if the request may and should be repeated. It retries three
+// kinds of failure: an overloaded cluster, a token that has since been replaced, and a failure of one address.
 func (rt *retrier) planRetry(ctx context.Context, failed *try, failure *Error) {
 	r := rt.request
 	isBodyLost := r.bodyConsumed != nil && r.bodyConsumed()
@@ -394,7 +404,8 @@ func (rt *retrier) planRetry(ctx context.Context, failed *try, failure *Error) {
 		return
 	}
 
-	// A try that the deadline interrupts would turn a clear error into an unknown outcome.
+	// Skip a retry that is unlikely to finish in time. If the deadline interrupted it, the caller would get an
+	// unknown outcome instead of the clear error from this try.
 	retryAt := time.Now().Add(delay)
 	if r.deadline.Sub(retryAt) < minRetryBackoff+expectedDuration {
 		rt.outOfTime = true
@@ -419,7 +430,8 @@ func (rt *retrier) hasFinishedRound() bool {
 	return rt.failureCount%addrCount == 0
 }
 
-// countFailure counts a failure of an address, and reports whether to give up before the deadline.
+// countFailure counts a failure of an address, and reports whether to give up before the deadline. The request
+// gives up after one persistent failure per address, and at least two, with no other failure in between.
 func (rt *retrier) countFailure(e *Error) (giveUp bool) {
 	r := rt.request
 	requiresHTTPS := e.Code == CodeUnreachable && e.Status == http.StatusBadRequest
@@ -448,6 +460,8 @@ func (rt *retrier) reportStalledWait(ctx context.Context) {
 	}
 }
 
+// finalError returns the most informative error of a request that has failed. A write that may have taken effect
+// comes first, then an error from an address that was reached, and then the last error.
 func (rt *retrier) finalError() *Error {
 	if rt.unknownErr != nil {
 		return unknownOutcomeError(rt.request, rt.unknownErr)

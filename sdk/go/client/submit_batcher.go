@@ -118,6 +118,7 @@ func (s *submitBatcher) waitForSlot(inflight int) bool {
 		return false
 	}
 
+	// The oldest submission may wait for a slot until only nine tenths of its timeout are left.
 	timeForRequest := s.client.enqueueTimeout / 10 * 9
 	wait := time.Until(s.queuedSubmits[0].deadline) - timeForRequest
 	if wait > 0 {
