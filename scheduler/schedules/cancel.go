@@ -80,12 +80,13 @@ func (t *leaderTerm) cancelUnlistedOpenJobs(ctx context.Context, key model.Key) 
 func (t *leaderTerm) cancelInPages(ctx context.Context, row *model.Schedule) error {
 	type pageReader = func(context.Context, *model.Schedule, job.ID) ([]command.Command, job.ID, error)
 	for _, readPage := range []pageReader{t.jobsToCancel, t.runsToCancel} {
-		for after, more := job.ID(0), true; more; more = after != 0 {
-			cancels, next, err := readPage(ctx, row, after)
+		for cursor, more := job.ID(0), true; more; {
+			cancels, next, err := readPage(ctx, row, cursor)
 			if err != nil {
 				return err
 			}
-			after = next
+			cursor = next
+			more = next != 0
 			if len(cancels) == 0 {
 				continue
 			}

@@ -373,8 +373,9 @@ func (t *leaderTerm) updateDueTime(entry *scheduleEntry) {
 	}
 
 	next := due.NextTick(rule, max(row.TickCursor, row.LastResumedAt))
+	hasTicksFromPause := row.LastResumedAt > row.TickCursor && due.NextTick(rule, row.TickCursor) != next
 	switch {
-	case row.LastResumedAt > row.TickCursor && due.NextTick(rule, row.TickCursor) != next:
+	case hasTicksFromPause:
 		entry.dueAt = 0 // make the schedule due now, so that the ticks it skipped while paused are recorded
 	case next == 0:
 		entry.dueAt = maxTime
