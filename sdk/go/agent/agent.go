@@ -277,29 +277,33 @@ func (a *Agent) Run(ctx context.Context) error {
 	rejected := make(chan error, 1)
 	running.Go(func() { rejected <- a.reconnectLoop(runCtx) })
 
-	var reason error // err is a node's rejection of the agent; reason is any other cause for stopping, such as ErrRestart
+	var rejection error // a node's permanent rejection of the agent
+	var reason error    // any other cause for stopping, such as ErrRestart
 	select {
-	case err = <-rejected:
+	case rejection = <-rejected:
 	case <-a.closeRequested:
 	case <-a.drainRequested:
-		err = a.drain(rejected)
+		rejection = a.drain(rejected)
 		if a.restartRequested {
 			reason = ErrRestart
 		}
 	case reason = <-outboxLost:
 		a.log.Error("draining", "reason", reason)
-		err = a.drain(rejected)
+		rejection = a.drain(rejected)
 	case <-ctx.Done():
 		a.log.Info("draining", "reason", context.Cause(ctx))
-		err = a.drain(rejected)
+		rejection = a.drain(rejected)
 	}
 
-	a.shutdown(err == nil)
+	graceful := rejection == nil
+	a.shutdown(graceful)
+
+	err = cmp.Or(rejection, reason)
 	if stuck, _ := a.executor.countRunningAndUnacked(); stuck > 0 {
 		go a.executor.watchAbandonedHandlers()
-		return errors.Join(cmp.Or(err, reason), ErrHandlerStuck)
+		return errors.Join(err, ErrHandlerStuck)
 	}
-	return cmp.Or(err, reason)
+	return err
 }
 
 // flushSpool saves undelivered results to Config.Outbox and deletes obsolete result files. It first

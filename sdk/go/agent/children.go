@@ -119,8 +119,10 @@ func runMap[Out any](
 
 	step.settled = settled
 	outcome, err := step.run()
+	// An error of a child is part of a settled step's results. Any other error, such as a timeout, is not.
 	hasFailedChild := outcome != nil && outcome.Child != 0
-	if err != nil && (!settled || !hasFailedChild) {
+	isErrorInResults := settled && hasFailedChild
+	if err != nil && !isErrorInResults {
 		return nil, err
 	}
 

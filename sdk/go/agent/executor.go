@@ -240,8 +240,10 @@ func (e *executor) runWorker() {
 		return
 	}
 
+	// The loop below ends with a nil attempt, unless a handler calls runtime.Goexit. This goroutine then
+	// exits early, so another one must take over its slot.
 	defer func() {
-		if at != nil { // the handler called runtime.Goexit, so its slot needs a new goroutine
+		if at != nil {
 			e.mu.Lock()
 			defer e.mu.Unlock()
 			e.startQueuedAttempts()

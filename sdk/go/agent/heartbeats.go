@@ -180,6 +180,7 @@ func (e *executor) rejectOverdueAttempts(now time.Time) {
 	isStalled := now.Sub(e.lastHandlerStartAt) >= maxSlotWait
 	e.rejectQueued(reason, func(at *attempt) bool {
 		isOverdue := isStalled || now.Sub(at.receivedAt) >= maxSlotWait
+		// A queued attempt outside startQueue is waiting for an older attempt of its job, not for a slot.
 		return isOverdue && slices.Contains(e.startQueue, at)
 	})
 }
@@ -247,7 +248,9 @@ func (e *executor) planNextTick(now time.Time) heartbeatActions {
 		e.heartbeatState.earlySendRequested ||
 		!e.heartbeatState.ackOverdueSince.IsZero()
 	if isBusy {
-		actions.nextTickIn = min(actions.nextTickIn, busyTickInterval, max(e.lease.safetyMargin/4, 10*time.Millisecond))
+		// Ticks detect expired leases, so several of them must fit within the lease's safety margin.
+		leaseCheckInterval := max(e.lease.safetyMargin/4, 10*time.Millisecond)
+		actions.nextTickIn = min(actions.nextTickIn, busyTickInterval, leaseCheckInterval)
 	} else {
 		e.heartbeatState.ticksPaused = true
 	}

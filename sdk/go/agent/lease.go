@@ -109,7 +109,9 @@ func (l *sessionLease) oldestUnackedSentAt() (time.Time, bool) {
 // original expiry. The shorter duration applies only to later renewals.
 func (l *sessionLease) updateDurations(length, margin, heartbeat time.Duration) {
 	// If the duration is shortened twice, keep the grant that expires later.
-	if current := l.currentGrant(); length < l.duration && current.expiresAt(0).After(l.previousGrant.expiresAt(0)) {
+	current := l.currentGrant()
+	isShortened := length < l.duration
+	if isShortened && current.expiresAt(0).After(l.previousGrant.expiresAt(0)) {
 		l.previousGrant = current
 	}
 

@@ -110,7 +110,8 @@ func addBranches(step *childStep[any], branches Branches) ([]string, error) {
 			continue
 		}
 
-		if problem := job.ValidateName(branch.wait.Signal); problem != "" && branch.wait.TimeoutMillis == 0 {
+		isTimer := branch.wait.TimeoutMillis != 0
+		if problem := job.ValidateName(branch.wait.Signal); problem != "" && !isTimer {
 			return nil, fmt.Errorf("has an invalid branch %q: the signal name %.100q %s", key, branch.wait.Signal, problem)
 		}
 		waitKeys = append(waitKeys, key)

@@ -26,72 +26,101 @@ type tryOtherNodeError struct{ error }
 
 func (e tryOtherNodeError) Unwrap() error { return e.error }
 
-// reconnectLoop keeps the agent connected. It returns when ctx is done or a node rejects the agent
-// permanently.
-//
-// It waits after all addresses have failed, and after a short session, unless the node asked the agent
-// to try another node.
+// reconnectLoop keeps the agent connected. It returns nil when the agent shuts down, and a *RejectedError
+// if a node rejects the agent permanently.
 func (a *Agent) reconnectLoop(ctx context.Context) error {
-	pause := minReconnectBackoff
-	wasEverWelcomed := false // whether any node has accepted this agent
-	redirects := 0           // number of consecutive tryOtherNodeError failures
-	var round addrRound
+	state := reconnectState{backoff: minReconnectBackoff}
+	for {
+		if stop, err := a.tryNodes(ctx, &state); stop {
+			return err
+		}
 
+		state.backoff = a.nextReconnectBackoff(state.backoff)
+		if !ctxutil.Sleep(ctx, state.backoff) {
+			return nil
+		}
+	}
+}
+
+// tryNodes connects to one node after another, and runs a session with each node that welcomes the agent.
+//
+// It returns false when the agent must back off: either every address has failed, or a session has ended
+// too soon. It returns true, along with the result for reconnectLoop, when the agent must stop reconnecting.
+func (a *Agent) tryNodes(ctx context.Context, state *reconnectState) (stop bool, err error) {
+	var round addrRound
 	for {
 		addr, ok := a.nextAddr(ctx, &round)
 		if !ok {
-			pause = a.nextReconnectBackoff(pause)
-			if !ctxutil.Sleep(ctx, pause) {
-				return nil
-			}
-			continue
+			return false, nil
 		}
 
 		start := time.Now()
 		welcomed, err := a.dialAndRunSession(ctx, addr)
 		if ctx.Err() != nil || a.byeSent.Load() {
-			return nil //nolint:nilerr // err is a side effect of the requested shutdown
+			return true, nil //nolint:nilerr // err is a side effect of the requested shutdown
 		}
-		wasEverWelcomed = wasEverWelcomed || welcomed
 		if welcomed {
+			// Start a new round, and prefer other nodes to the one whose session has just ended.
+			state.wasEverWelcomed = true
 			round = addrRound{}
 			a.nodeAddrs.moveToEnd(addr)
 		}
-
-		// Give up after a rejection in three cases:
-		//   - No node has accepted the agent yet. Giving up makes invalid credentials visible at
-		//     startup.
-		//   - The node accepted this connection and rejected the agent later in the session.
-		//   - The agent's key was revoked, which is permanent.
-		//
-		// Otherwise, a node has rejected the handshake of an agent that was accepted before. That
-		// node is probably being reinstalled, so keep retrying and let the running jobs continue.
-		mayBeTemporary := wasEverWelcomed && !welcomed
-		if rejected, ok := errors.AsType[*RejectedError](err); ok && (!mayBeTemporary || rejected.Code == "enrollment_revoked") {
-			return rejected
+		if rejected, ok := errors.AsType[*RejectedError](err); ok && state.isPermanent(rejected, welcomed) {
+			return true, rejected
 		}
 
 		stable := welcomed && time.Since(start) >= stableSessionDuration
-		if stable {
-			pause = minReconnectBackoff
-		}
-		_, redirected := errors.AsType[tryOtherNodeError](err)
-		redirects++
-		if stable || !redirected {
-			redirects = 0
-		}
+		state.recordConnection(stable, err)
 
-		triesNextNode := welcomed && redirected && redirects < a.nodeAddrs.count()
-		if stable || triesNextNode {
+		// Follow a redirect without a delay, but only so many times in a row. Otherwise, the agent would
+		// spin while every node sends it elsewhere.
+		followsRedirect := welcomed && state.redirects > 0 && state.redirects < a.nodeAddrs.count()
+		if stable || followsRedirect {
 			a.log.Info("reconnecting", "addr", addr, "error", err)
 			continue
 		}
 
 		a.log.Warn("not connected", "addr", addr, "error", err)
 		if welcomed {
-			round = addrRound{started: true, probed: true} // an exhausted round, which causes a wait
+			return false, nil // the session ended too soon
 		}
 	}
+}
+
+// reconnectState is what reconnectLoop remembers about earlier connections.
+type reconnectState struct {
+	// backoff is the latest delay, from which the next one is computed.
+	backoff time.Duration
+	// wasEverWelcomed is set once any node has accepted the agent.
+	wasEverWelcomed bool
+	// redirects counts the consecutive connections that ended early with a tryOtherNodeError.
+	redirects int
+}
+
+// recordConnection updates the state after a connection has ended with err. stable reports whether it had a
+// session that lasted for stableSessionDuration.
+func (s *reconnectState) recordConnection(stable bool, err error) {
+	_, redirected := errors.AsType[tryOtherNodeError](err)
+	switch {
+	case stable:
+		s.backoff = minReconnectBackoff
+		s.redirects = 0
+	case redirected:
+		s.redirects++
+	default:
+		s.redirects = 0
+	}
+}
+
+// isPermanent reports whether the agent must give up after a rejection. It must in three cases:
+//   - No node has accepted the agent yet. Giving up makes invalid credentials visible at startup.
+//   - The node welcomed the agent on this connection, and rejected it later in the session.
+//   - The agent's key was revoked.
+//
+// Otherwise, a node has rejected the handshake of an agent that was accepted before. That node is probably
+// being reinstalled, so the agent keeps retrying and lets its running jobs continue.
+func (s *reconnectState) isPermanent(rejected *RejectedError, welcomed bool) bool {
+	return !s.wasEverWelcomed || welcomed || rejected.Code == "enrollment_revoked"
 }
 
 // An addrRound is one pass over the addresses. The zero value starts a new pass.
@@ -116,7 +145,6 @@ func (a *Agent) nextAddr(ctx context.Context, round *addrRound) (addr string, ok
 	}
 
 	if len(round.remaining) == 0 {
-		*round = addrRound{}
 		return "", false
 	}
 	addr = round.remaining[0]

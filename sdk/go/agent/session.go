@@ -244,13 +244,7 @@ func (s *session) writeLoop() {
 		case <-queue.writerWake:
 		}
 
-		if queue.lastJobWasQuick.Load() {
-			start := time.Now()
-			runtime.Gosched()
-			if time.Since(start) >= quickJobDuration {
-				queue.lastJobWasQuick.Store(false)
-			}
-		}
+		queue.yieldToQuickHandlers()
 
 		for queue.fillNextFrame(&frame) {
 			if cap(buf) > 4*wire.TargetFrameSize {
@@ -266,6 +260,21 @@ func (s *session) writeLoop() {
 				return
 			}
 		}
+	}
+}
+
+// yieldToQuickHandlers lets handlers run before the next write if the latest job was quick; see
+// quickJobDuration. If the yield itself turns out to be slow, the writer stops yielding until another quick
+// job finishes.
+func (q *sendQueue) yieldToQuickHandlers() {
+	if !q.lastJobWasQuick.Load() {
+		return
+	}
+
+	start := time.Now()
+	runtime.Gosched()
+	if time.Since(start) >= quickJobDuration {
+		q.lastJobWasQuick.Store(false)
 	}
 }
 

@@ -75,10 +75,11 @@ func (c *stepCall) resolve(advance func()) (*wire.CompletedStep, error) {
 		isCancelled := c.ctx.Err() != nil
 		s.mu.Lock()
 		outcome := c.outcome
-		if outcome == nil && !c.isLeftBehind() {
+		isAbandoned := outcome == nil && c.isLeftBehind()
+		if outcome == nil && !isAbandoned {
 			s.endIfStopped()
 		}
-		mustEnd := s.end.err != nil || (outcome == nil && c.isLeftBehind())
+		mustEnd := s.end.err != nil || isAbandoned
 		mustPark := c.mustPark()
 		s.mu.Unlock()
 

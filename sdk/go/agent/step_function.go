@@ -56,6 +56,7 @@ func (f *functionStep) run() error {
 		return err
 	}
 
+	// The outcome of a success that this attempt has just reported does not repeat the result.
 	result := outcome.Result
 	if len(result) == 0 {
 		result = f.result

@@ -159,8 +159,11 @@ func (m *stepMonitor) nextPollTime(blocked *blockedSteps) time.Time {
 		// the regular time is the upper limit.
 		return earliest(regular, m.changedAt.Add(reactionTime))
 	}
+
 	if overdue := m.polledAt.Sub(blocked.deadline); !blocked.deadline.IsZero() && overdue >= 0 {
-		return earliest(regular, m.polledAt.Add(overdue+reactionTime)) // the leader's clock is behind
+		// The last poll was sent after the deadline but did not end the wait, so the leader's clock is behind.
+		// Poll again after a delay that grows with the time since the deadline.
+		return earliest(regular, m.polledAt.Add(overdue+reactionTime))
 	}
 	return earliest(regular, blocked.deadline)
 }
@@ -187,11 +190,12 @@ func (m *stepMonitor) gracePeriod(blocked *blockedSteps) time.Duration {
 func (m *stepMonitor) send(poll *wire.StepPoll) {
 	s := m.steps
 	sentAt := time.Now()
-	ack := s.request(s.at.ctx, wire.Step{Poll: poll}, func() bool {
+	isOutdated := func() bool {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		return s.version != m.version
-	})
+	}
+	ack := s.request(s.at.ctx, wire.Step{Poll: poll}, isOutdated)
 	if ack == nil {
 		return
 	}

@@ -145,7 +145,8 @@ func (s *stepState) admit(call *stepCall) bool {
 	s.calls[call.name] = call
 	delete(s.unreached, call.name)
 	s.isConcurrent = s.isConcurrent || call.isConcurrent
-	s.logs.reachStep(isNew || len(s.unreached) == 0)
+	endsReplay := isNew || len(s.unreached) == 0
+	s.logs.reachStep(endsReplay)
 	s.noteProgress()
 	return true
 }

@@ -53,16 +53,7 @@ func Step[T any](ctx context.Context, name string, fn func(ctx context.Context) 
 	merged := mergeOptions(options)
 	at := attemptFromContext(ctx)
 	if at == nil {
-		if merged.err != nil {
-			return zero, mistakeAt(name, invalidOptionFormat, name, merged.err)
-		}
-		if merged.maxAttempts > 1 {
-			warnUnusedInCall(ctx, "MaxAttempts")
-		}
-		if merged.policy != nil {
-			warnUnusedInCall(ctx, "Retry")
-		}
-		return callWithTimeout(ctx, name, merged.timeout, fn)
+		return runUnrecordedStep(ctx, name, merged, fn)
 	}
 
 	call, err := at.steps.begin(ctx, name, job.StepFunction)
@@ -82,6 +73,23 @@ func Step[T any](ctx context.Context, name string, fn func(ctx context.Context) 
 		return zero, err
 	}
 	return out, nil
+}
+
+// runUnrecordedStep implements Step outside a job, such as in the handler of a call. Nothing is recorded or
+// retried there, so only the timeout applies.
+func runUnrecordedStep[T any](ctx context.Context, name string, options RetryOption, fn func(context.Context) (T, error)) (T, error) {
+	if options.err != nil {
+		var zero T
+		return zero, mistakeAt(name, invalidOptionFormat, name, options.err)
+	}
+
+	if options.maxAttempts > 1 {
+		warnUnusedInCall(ctx, "MaxAttempts")
+	}
+	if options.policy != nil {
+		warnUnusedInCall(ctx, "Retry")
+	}
+	return callWithTimeout(ctx, name, options.timeout, fn)
 }
 
 // RetryOption is an option for [Step].

@@ -144,9 +144,11 @@ func (t *twinState) updateReported(patch job.JSON, fromHandler bool) error {
 		return nil
 	}
 
-	state, result := t.reported, t.handlerResult
+	state := t.reported
+	result := t.handlerResult
 	if fromHandler {
-		state, result = withoutFields(state, result), patch
+		state = withoutFields(state, t.handlerResult)
+		result = patch
 	}
 	state = state.MergePatch(patch)
 	if problem := validate.TwinState(state); problem != "" {
@@ -248,7 +250,8 @@ func (t *twinState) queueReport(update wire.Twin) (report *wire.Twin, epoch twin
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	desiredDiscarded := update.DesiredVersion != 0 && t.applyingDiscarded
-	if desiredDiscarded || (update.ReplaceReported && t.reported == nil) {
+	hasNothingToReport := update.ReplaceReported && t.reported == nil
+	if desiredDiscarded || hasNothingToReport {
 		return nil, t.epoch, true
 	}
 

@@ -95,13 +95,14 @@ func (at *attempt) wait(ctx context.Context, name string, spec wire.StepWait) (j
 	}
 	call.hasTimeout = spec.Signal == "" || spec.TimeoutMillis > 0
 
-	outcome, err := call.resolve(func() {
+	registerAndWait := func() {
 		call.setPhase(stepRegistering, time.Time{})
 		if ack := call.send(wire.Step{Wait: &spec}); ack != nil {
 			call.setPhase(stepWaiting, wakeTime(ack))
 			call.wait(nil)
 		}
-	})
+	}
+	outcome, err := call.resolve(registerAndWait)
 	if err != nil {
 		return nil, err
 	}
