@@ -365,8 +365,11 @@ func (c *Client) firstCallReply(ctx context.Context, typ string, args any, opts 
 	}
 
 	var result api.CallResult
-	if err := c.do(ctx, r.keptAlive(), &result); err != nil || len(result.Replies) == 0 {
-		return nil, &result.CallEnd, err
+	if err := c.do(ctx, r.keptAlive(), &result); err != nil {
+		return nil, nil, err
+	}
+	if len(result.Replies) == 0 {
+		return nil, &result.CallEnd, nil
 	}
 	return &result.Replies[0], nil, nil
 }

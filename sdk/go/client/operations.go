@@ -85,13 +85,14 @@ func (s *OperationsService) List(ctx context.Context) ([]api.Operation, error) {
 // failures like [Client.Wait].
 func (s *OperationsService) Get(ctx context.Context, id job.ID, wait time.Duration) (*api.Operation, error) {
 	r := request{method: http.MethodGet, path: operationPath(id), longPollWait: wait}.keptAlive()
-	poll := func(time.Duration) (*api.Operation, error) { return fetch[api.Operation](ctx, s.client, r) }
 	if wait <= 0 {
-		return poll(wait)
+		return fetch[api.Operation](ctx, s.client, r)
 	}
 
-	// Any response ends the call. pollUntilFinished is used only for its retries.
+	// pollUntilFinished is used only for its retries. Every poll has the caller's wait, and any response ends
+	// the call, even if the operation is still running.
 	r.query = url.Values{"wait": {job.DurationOf(wait).String()}}
+	poll := func(time.Duration) (*api.Operation, error) { return fetch[api.Operation](ctx, s.client, r) }
 	return pollUntilFinished(ctx, poll, func(*api.Operation) bool { return true })
 }
 

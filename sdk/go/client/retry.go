@@ -350,7 +350,9 @@ func (rt *retrier) recordFailure(failed *try, failure *Error) {
 	if rt.request.method != http.MethodGet && failure.mayHaveTakenEffect() {
 		rt.unknownErr = failure
 	}
-	if failure.Code != CodeUnreachable && (!timedOut || rt.reachedErr == nil) {
+	// A timeout explains little, so it does not replace an earlier failure.
+	explainsMore := !timedOut || rt.reachedErr == nil
+	if failure.Code != CodeUnreachable && explainsMore {
 		rt.reachedErr = failure
 		rt.reachedAddr = rt.client.nodeAddrs[failed.addrIndex]
 	}
@@ -374,7 +376,8 @@ func (rt *retrier) planRetry(ctx context.Context, failed *try, failure *Error) {
 		return
 	}
 
-	var delay, expectedDuration time.Duration
+	var delay time.Duration
+	var expectedDuration time.Duration // how long the retry itself is likely to take
 	rt.retriesSameAddr = !failure.isFailureOfAddr()
 	switch {
 	case failure.Status == http.StatusTooManyRequests:
@@ -388,13 +391,16 @@ func (rt *retrier) planRetry(ctx context.Context, failed *try, failure *Error) {
 			return
 		}
 	case failure.neverSent(), r.idempotent && failure.isFailureOfAddr():
-		if rt.countFailure(failure) {
+		if giveUp := rt.countFailure(failure); giveUp {
 			rt.stopTrying()
 			return
 		}
+
+		// Try the next address immediately, and back off only after all of them have failed.
 		if rt.hasFinishedRound() {
 			rt.reportStalledWait(ctx)
-			delay = retryBackoff(rt.failureCount / len(rt.client.nodeAddrs))
+			rounds := rt.failureCount / len(rt.client.nodeAddrs)
+			delay = retryBackoff(rounds)
 			if !r.isEnqueue {
 				expectedDuration = time.Since(failed.startedAt)
 			}

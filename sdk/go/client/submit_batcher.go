@@ -222,7 +222,7 @@ func (s *submitBatcher) dequeueBatch() []*pendingSubmit {
 // sendBatch submits a batch and delivers a result to each caller.
 func (s *submitBatcher) sendBatch(batch []*pendingSubmit) {
 	if len(batch) == 1 {
-		s.sendUnbatched(batch[0], 0)
+		s.sendUnbatched(batch[0])
 		return
 	}
 
@@ -250,11 +250,16 @@ func (s *submitBatcher) sendBatch(batch []*pendingSubmit) {
 			}
 		case item.Problem != nil && item.Problem.Status != http.StatusTooManyRequests:
 			submit.err = ProblemError(item.Problem)
+		case item.ID != 0:
+			// The job was stored, but the response has only its ID.
+			followUps.Go(func() {
+				submit.stored.job, submit.err = s.readStoredJob(submit.ctx, item.ID, submit.deadline)
+				close(submit.done)
+			})
+			continue
 		default:
-			// This submission needs a request of its own. Either the cluster did not store the job,
-			// so it must be submitted again, or the response has only the job's ID, so the full job
-			// must be fetched.
-			followUps.Go(func() { s.sendUnbatched(submit, item.ID) })
+			// The job was not stored, because the whole batch was rejected or this job was throttled.
+			followUps.Go(func() { s.sendUnbatched(submit) })
 			continue
 		}
 		close(submit.done)
@@ -262,14 +267,9 @@ func (s *submitBatcher) sendBatch(batch []*pendingSubmit) {
 	followUps.Wait()
 }
 
-// sendUnbatched completes one submission of a batch with a separate request. If id is nonzero, the
-// job already exists and is fetched. Otherwise the job is submitted by itself.
-func (s *submitBatcher) sendUnbatched(submit *pendingSubmit, id job.ID) {
-	if id != 0 {
-		submit.stored.job, submit.err = s.readStoredJob(submit.ctx, id, submit.deadline)
-	} else {
-		submit.stored, submit.err = s.client.submitUnbatched(submit.ctx, submit.body, submit.deadline)
-	}
+// sendUnbatched submits one queued job in a request of its own, and delivers the result to its caller.
+func (s *submitBatcher) sendUnbatched(submit *pendingSubmit) {
+	submit.stored, submit.err = s.client.submitUnbatched(submit.ctx, submit.body, submit.deadline)
 	close(submit.done)
 }
 
@@ -306,8 +306,10 @@ func (c *Client) submitPendingAsBatch(ctx context.Context, batch []*pendingSubmi
 	body := jsonArray(bodies)
 	r := enqueue("/v1/jobs/batch", body)
 	r.deadline = batch[0].deadline
+
+	// A large batch gets extra time. Add it to each submission too, in case it needs a request after the batch.
 	for _, submit := range batch {
-		submit.deadline = submit.deadline.Add(c.extraEnqueueTime(body)) // for a request that follows the batch
+		submit.deadline = submit.deadline.Add(c.extraEnqueueTime(body))
 	}
 
 	r.header = http.Header{"Prefer": {"return=representation"}, "Accept": {acceptRows}}

@@ -109,7 +109,8 @@ func definitionValue(v reflect.Value) (any, error) {
 		if repeat, ok := reflect.TypeAssert[RepeatDefinition](v); ok && repeat.Unlimited {
 			object["max"] = "unlimited"
 		}
-		return object, object.addStruct(v)
+		err := object.addStruct(v)
+		return object, err
 	case reflect.Slice:
 		items := make([]any, v.Len())
 		for i := range items {
