@@ -128,12 +128,12 @@ func (s *rabbitSource) Settle(ctx context.Context, batch []*message) error {
 		return nil
 	}
 
-	s.holdUnmoved(batch, moved)
+	s.keepUnmoved(batch, moved)
 	return postponedError{errors.Join(postponeErr, setAsideErr)}
 }
 
-// holdUnmoved keeps the messages that Settle could not move, so that a later Fetch returns them again.
-func (s *rabbitSource) holdUnmoved(batch, moved []*message) {
+// keepUnmoved keeps the messages that Settle could not move, so that a later Fetch returns them again.
+func (s *rabbitSource) keepUnmoved(batch, moved []*message) {
 	if len(s.held) == 0 {
 		s.retryAt = time.Now().Add(maxBackoff)
 	}
