@@ -80,7 +80,7 @@ func (n *Node) Restore(ctx context.Context, path string, opts RestoreOptions) (a
 	}
 	defer n.lifecycle.inflightCallsWG.Done()
 
-	// If this node is the leader, it moves the file into its snapshot directory instead of copying
+	// If this node is the leader, it may move the file into its snapshot directory instead of copying
 	// it. That try consumes the file, so it cannot be repeated with another leader.
 	fileMoved := false
 	err = n.retryWithLeader(ctx, n.cfg.LeaderWaitTimeout, func(leader string) error {

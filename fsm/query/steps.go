@@ -67,7 +67,7 @@ func (rd *Reader) storedSteps(ctx context.Context, j *model.Job, offset, limit i
 		return page, err
 	}
 
-	// The job has more steps than SQLite returned, so they have not been flushed yet.
+	// The job has steps at this offset, but SQLite returned none, so they have not been flushed yet.
 	if err := rd.flush(ctx); err != nil {
 		return nil, err
 	}

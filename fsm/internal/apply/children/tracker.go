@@ -211,6 +211,7 @@ func (a *Tracker) recordOutcome(j *model.Job, step string, old, next *job.Child)
 
 // countChild counts a finished child of a waiting step, and reports whether that has ended the step. A map ends
 // when all its children have finished. Any other step ends with its first successful child, or when all have failed.
+// A child whose result could not be stored may end the step earlier.
 func (a *Tracker) countChild(j *model.Job, waiting *job.ChildStep, child *job.Child) (ended bool) {
 	switch {
 	case child.Error == nil && waiting.Kind == job.StepMap:

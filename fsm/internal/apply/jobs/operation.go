@@ -235,7 +235,8 @@ const (
 )
 
 // evictEndedOperations deletes the oldest ended operations of a namespace to make room for newest, which has just
-// ended but is still stored as running. Ended operations may use at most a quarter of the resident_bytes quota.
+// ended but is still stored as running. Ended operations may use a quarter of the resident_bytes quota, but the
+// newest minEndedOperations are kept even if they exceed it.
 func (a *operationApplier) evictEndedOperations(newest *model.Operation) {
 	room := int64(maxEndedOperationBytes)
 	if q := a.Catalog.Quota(newest.Namespace); q != nil && q.Limits.ResidentBytes > 0 {

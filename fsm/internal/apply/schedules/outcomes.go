@@ -101,8 +101,7 @@ func (a *outcomeRecorder) recordRejectedTick(s *model.Schedule, tick *model.Tick
 	}, tick.Reason)
 }
 
-// recordScheduleResult adds a result to the outcomes of s, and ends an overrun that is over. That is the case when
-// no work remains, and either the result is from the last overrun tick or later, or the schedule allows overlaps.
+// recordScheduleResult adds a result to the outcomes of s, and ends an overrun that is over.
 func (a *outcomeRecorder) recordScheduleResult(s *model.Schedule, result job.ScheduleResult, message string) {
 	result.PlannedAt = min(result.PlannedAt, a.LeaderClock) // a time from a clock that was ahead would hide all later results
 	outcomes := editOutcomes(s)

@@ -27,8 +27,8 @@ func (a *Quotas) commands() []entry.Handler {
 
 // The state machine enforces the quotas on pending jobs, runs, submissions, stored bytes and agents.
 // They reject only new work. Work that follows from accepted work, such as a step's job, a batch's
-// callback or a job's retry, counts toward the usage but is normally not rejected. The only exceptions
-// are CheckDetachedRun and the ceilings of storageClass.
+// callback or a job's retry, counts toward the usage but is normally not rejected. The exceptions are
+// CheckDetachedRun and the ceilings of storageClass. A job's child or detach step may also have to wait.
 //
 // The other two quotas depend on a node's memory. See Machine.CheckResidentMemory and
 // httpapi/internal/rest/long_requests.go.
