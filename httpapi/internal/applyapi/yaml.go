@@ -126,7 +126,7 @@ func encodeYAML(n *yaml.Node) []byte {
 const maxBlockDepth = 16
 
 // forEncoding returns a copy of n without anchors and explicit tags. If quote is set, all strings are
-// double-quoted. Nodes below maxBlockDepth use the flow style.
+// double-quoted. Nodes deeper than maxBlockDepth use the flow style.
 func forEncoding(n *yaml.Node, quote bool, depth int) *yaml.Node {
 	clone := *n
 	clone.Anchor = ""

@@ -31,8 +31,8 @@ func (h *Handler) resumeCluster(x *rest.Exchange) (*api.ClusterInfo, error) {
 		return nil, err
 	}
 
-	// Catch up, so that the overdue work is current. A failure needs no handling here, because the
-	// proposal below also fails if there is no leader.
+	// Catch up, so that the overdue work is current. If there is no leader, the proposal below fails,
+	// and a dry run uses this node's own data.
 	h.TryCatchUp(x.Context())
 	var overdue *api.OverdueWork
 	if settings := h.Machine.Settings(); settings.Paused {

@@ -44,7 +44,7 @@ func Build(version string, resources []rest.Resource) ([]byte, error) {
 		},
 		// A relative URL refers to the node that served the document.
 		Servers:  []*huma.Server{{URL: "/"}},
-		Security: []map[string][]string{{"token": {}}, {}},
+		Security: []map[string][]string{{"token": {}}, {}}, // the empty alternative makes the token optional
 	}
 
 	var patches []*huma.Schema
@@ -54,7 +54,6 @@ func Build(version string, resources []rest.Resource) ([]byte, error) {
 			op := buildOperation(reg, &res.Routes[i])
 			doc.AddOperation(op)
 			if res.Routes[i].MergePatch {
-				// The empty alternative makes the token optional.
 				patches = append(patches, op.RequestBody.Content[rest.MediaJSON].Schema)
 			}
 		}

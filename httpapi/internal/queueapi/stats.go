@@ -92,8 +92,8 @@ func (h *Handler) getStats(x *rest.Exchange) (*api.Stats, error) {
 }
 
 // typeStats adds up the counters of each job type across queues. It lists up to maxTypesInResponse
-// job types that contain the lowercase text, starting with those that have the most unfinished jobs.
-// It also adds the last minute of every job type, listed or not, to activity.
+// job types that contain the lowercase text, starting with an exact match and the types that have the most
+// unfinished jobs. It also adds the last minute of every job type, listed or not, to activity.
 func (h *Handler) typeStats(
 	ctx context.Context, text string, types []record.JobTypeCounts, finder *oldestPendingJobFinder, activity *api.QueueActivity,
 ) (listed []api.TypeStats, omitted int) {

@@ -209,7 +209,7 @@ func (t *timelineReader) runSpan(ctx context.Context, run *model.Run) api.Timeli
 }
 
 // readRow reads a job or run, and charges it to t. It returns nil if id is zero or the row is unavailable.
-// It keeps reading up to twice the limits, so that reaching a limit does not leave the current span half built.
+// It keeps reading up to twice the limits, so that the current span is normally completed after a limit is reached.
 func readRow[Row interface{ Msgsize() int }](
 	ctx context.Context, t *timelineReader, id job.ID, read func(context.Context, job.ID) (Row, error),
 ) (none Row) {

@@ -15,7 +15,7 @@ import (
 )
 
 // explainSubmission serves a dry run of a submission. A rejection is a valid prediction, so it becomes a
-// successful response with the outcome "reject". Only a failure of the server is returned as an error.
+// successful response with the outcome "reject". An unreadable body or a server failure is still an error.
 func (h *Handler) explainSubmission(x *rest.Exchange) (*api.SubmissionDryRun, error) {
 	body, err := h.readSubmissionBody(x)
 	if err != nil {
