@@ -328,7 +328,8 @@ func (c *Cluster) MustProposeWithRetry(n *Node, items ...command.Item) []command
 // their states are equal.
 func (c *Cluster) AwaitConvergence() {
 	c.t.Helper()
-	hashes := map[string]string{}
+	nodeIDsByHash := map[string]string{}
+	// Each node hashes its state at this entry, so the hashes are comparable even if more entries follow.
 	results := c.MustProposeWithRetry(c.AwaitLeader(), command.Item{Command: &command.VerifyState{}})
 	index := results[0].Index
 
@@ -336,27 +337,27 @@ func (c *Cluster) AwaitConvergence() {
 		if n.Node == nil {
 			continue
 		}
-		m := n.machine()
-		if err := m.WaitApplied(c.t.Context(), index); err != nil {
+		machine := n.machine()
+		if err := machine.WaitApplied(c.t.Context(), index); err != nil {
 			c.t.Fatalf("node %s did not apply entry %d: %v", n.ID, index, err)
 		}
 
 		if n.FakeMachine != nil {
-			hashes[n.FakeMachine.JobsChecksum()] += " " + n.ID
+			nodeIDsByHash[n.FakeMachine.JobsChecksum()] += " " + n.ID
 			continue
 		}
 		hash, err := n.RealMachine.WaitForStateHash(c.t.Context(), index)
 		if err != nil {
 			c.t.Fatalf("hash of node %s: %v", n.ID, err)
 		}
-		if found := n.RealMachine.Anomalies(index); found.Count > 0 {
-			c.t.Errorf("node %s has anomalies: %+v", n.ID, found)
+		if anomalies := n.RealMachine.Anomalies(index); anomalies.Count > 0 {
+			c.t.Errorf("node %s has anomalies: %+v", n.ID, anomalies)
 		}
-		hashes[hex.EncodeToString(hash)] += " " + n.ID
+		nodeIDsByHash[hex.EncodeToString(hash)] += " " + n.ID
 	}
 
-	if len(hashes) > 1 {
-		c.t.Errorf("the replicas differ: %s", fmt.Sprint(hashes))
+	if len(nodeIDsByHash) > 1 {
+		c.t.Errorf("the replicas differ: %s", fmt.Sprint(nodeIDsByHash))
 	}
 }
 

@@ -121,16 +121,16 @@ func (n *Network) SetRaftBlocked(id string, on bool) {
 // Partition splits the nodes into groups that cannot reach each other. A node that is in no group
 // is isolated.
 func (n *Network) Partition(groups ...[]string) {
-	group := map[string]int{}
-	for i, g := range groups {
-		for _, id := range g {
-			group[id] = i + 1
+	groupNumber := map[string]int{}
+	for i, group := range groups {
+		for _, id := range group {
+			groupNumber[id] = i + 1
 		}
 	}
 
 	for _, a := range n.nodeIDs() {
 		for _, b := range n.nodeIDs() {
-			if a < b && (group[a] == 0 || group[a] != group[b]) {
+			if a < b && (groupNumber[a] == 0 || groupNumber[a] != groupNumber[b]) {
 				n.Cut(a, b)
 			}
 		}

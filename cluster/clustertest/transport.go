@@ -65,7 +65,8 @@ func (t *transport) SetHeartbeatHandler(f func(raft.RPC)) {
 	t.heartbeatHandler = f
 }
 
-// deliver passes a request to Raft. Heartbeats bypass the queue and go to the heartbeat handler.
+// deliver passes a request to Raft. Heartbeats bypass the queue and go to the heartbeat handler. It
+// returns false if ctx is cancelled or this node exits while the queue is full.
 func (t *transport) deliver(ctx context.Context, rpc raft.RPC) bool {
 	if request, ok := rpc.Command.(*raft.AppendEntriesRequest); ok && raftquirks.IsHeartbeat(request) {
 		t.mu.Lock()
@@ -92,8 +93,12 @@ type timedResponse struct {
 	respondedAt time.Time
 }
 
-// send delivers a request to another node after the link's delay. The delay starts at the given
-// send time, which may be in the past. If the request is lost, send returns a nil channel.
+// send delivers a request to another node after the link's delay, and returns a channel for the
+// response. The delay starts at the given send time, which may be in the past, so that the delays of
+// pipelined requests overlap.
+//
+// A real sender cannot tell that its request was lost. In that case, send therefore returns a nil
+// channel and no error, and awaitResponse times out.
 func (t *transport) send(
 	ctx context.Context, sent time.Time, to string, command any, data io.Reader, idempotent bool,
 ) (response <-chan timedResponse, err error) {
@@ -117,16 +122,17 @@ func (t *transport) send(
 		target.transport.deliver(ctx, raft.RPC{Command: command, RespChan: make(chan raft.RPCResponse, 1)})
 	}
 
-	replies := make(chan timedResponse, 1)
+	// Note when the node responds, because the response's delay starts then, and the caller may not be waiting yet.
+	timedResponses := make(chan timedResponse, 1)
 	go func() {
 		select {
 		case got := <-responses:
-			replies <- timedResponse{got, time.Now()}
+			timedResponses <- timedResponse{got, time.Now()}
 		case <-t.ctx.Done():
 		case <-target.processCtx.Done():
 		}
 	}()
-	return replies, nil
+	return timedResponses, nil
 }
 
 // awaitResponse waits for the response to a request, and applies the link's simulated faults to
@@ -278,6 +284,7 @@ func (p *pipeline) Close() error {
 	return nil
 }
 
+// sendLoop sends the queued requests in order and passes them on to responseLoop.
 func (p *pipeline) sendLoop() {
 	for {
 		select {
@@ -297,6 +304,7 @@ func (p *pipeline) sendLoop() {
 	}
 }
 
+// responseLoop waits for the response to each request in turn, and passes the completed request to Raft.
 func (p *pipeline) responseLoop() {
 	for {
 		var future *appendFuture

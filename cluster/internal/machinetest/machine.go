@@ -140,6 +140,8 @@ func (m *Machine) Apply(entries []fsm.Entry) ([][]command.Result, error) {
 	return results, nil
 }
 
+// apply applies the items of one entry. An item whose request ID is already known gets the first
+// result again, marked as a replay.
 func (s *State) apply(index uint64, items []command.Item) []command.Result {
 	results := make([]command.Result, len(items))
 	for i, item := range items {
