@@ -129,8 +129,8 @@ func (l *FakeRaftLog) StartLeaderService(lead func(ctx context.Context, term uin
 	})
 }
 
-// FailReads evicts all cached rows, and makes the reads of a table fail until repair is called. Stop
-// all services before you call it.
+// FailReads makes the reads of a table fail until repair is called. It first restores a backup of the
+// current state, which evicts all cached rows. Stop all services before you call it.
 func (l *FakeRaftLog) FailReads(table string) (repair func()) {
 	l.t.Helper()
 	l.Restore(l.Backup())
@@ -138,8 +138,8 @@ func (l *FakeRaftLog) FailReads(table string) (repair func()) {
 	return func() { l.execSQL("ALTER TABLE hidden RENAME TO " + table) }
 }
 
-// DamageRows evicts all cached rows, and overwrites the rows of a table that match a SQL condition.
-// Stop all services before you call it.
+// DamageRows overwrites the rows of a table that match a SQL condition. It first restores a backup of
+// the current state, which evicts all cached rows. Stop all services before you call it.
 func (l *FakeRaftLog) DamageRows(table, condition string) {
 	l.t.Helper()
 	l.Restore(l.Backup())

@@ -63,7 +63,9 @@ func (h *Harness) snapshotRows() {
 	}
 }
 
-// checkWorded checks that no field that clients see holds a fact, whose delimiters are not valid UTF-8.
+// checkWorded checks that clients never see a fact, which is the encoded form of a message that has
+// yet to be put into words. The delimiters of a fact are not valid UTF-8, so a fact in a public field
+// shows up in the row's JSON as the replacement character.
 func (h *Harness) checkWorded(row *model.Job) {
 	if text, _ := json.Marshal(row); bytes.Contains(text, []byte(`\ufffd`)) {
 		h.T.Errorf("job %d has a fact in a field that wording.Job omits: %.2000s", row.ID, text)

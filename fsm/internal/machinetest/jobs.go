@@ -139,6 +139,7 @@ func (h *Harness) SubmitAndCompleteJobs(n int) (ids []job.ID) {
 		dispatches[i] = &command.Dispatch{Job: r.Job, Assign: Assignment()}
 	}
 
+	// An attempt's fencing token is the index of the entry that dispatched it, so all of these jobs share one.
 	fence := job.Fence(h.Apply(dispatches...)[0].Index)
 	for i, id := range ids {
 		finishes[i] = &command.FinishAttempt{
