@@ -136,6 +136,7 @@ func (g *generator) copyFile(path string) error {
 		}
 	}
 
+	// The copies are declared in package job, so job.Time becomes Time.
 	g.public.WriteString(jobQualifierPattern.ReplaceAllString(code.String(), "$1"))
 	return nil
 }
@@ -233,6 +234,7 @@ func (g *generator) publicMethodsSource() string {
 		var fields strings.Builder
 		for _, field := range row.fields {
 			fieldType := types.ExprString(field.Type)
+			// An embedded field is named after its type, without the "*" and the package.
 			name := strings.TrimPrefix(strings.TrimPrefix(fieldType, "*"), "job.")
 			if field.Names != nil {
 				name = field.Names[0].Name

@@ -124,6 +124,11 @@ func (r *caseRun) runScript(ctx context.Context, c *Case) error {
 	return nil
 }
 
+// runStep executes one line of a script. The line's prefix selects what it does:
+//   - "--" runs a directive.
+//   - "<" sends messages to the agent.
+//   - "!" forbids messages from the agent.
+//   - ">" waits for messages from the agent.
 func (r *caseRun) runStep(ctx context.Context, step scriptStep) error {
 	if step.linePrefix == "--" {
 		r.appendTranscript("-- %s", step.text)
@@ -182,6 +187,8 @@ func (r *caseRun) processEvents(ctx context.Context, length time.Duration, done 
 			}
 		}
 
+		// A nil channel disables the check for an exit. Queued events go first, because the agent may have
+		// sent the awaited message just before it exited.
 		exited := r.agentProcess.exited
 		if r.exitAllowed || len(r.connEvents) > 0 {
 			exited = nil
@@ -268,6 +275,7 @@ func decodeFrameStrictly(conn *agentConn, frame []byte) ([]*agentMessage, error)
 		return nil, newViolation("a well-formed frame", "%s", err)
 	}
 	if conn.format != wire.JSON {
+		// Scripts match messages as JSON, so convert a MessagePack frame.
 		frame, err = wire.AppendFrame(nil, wire.JSON, known)
 		if err != nil {
 			return nil, newViolation("a well-formed frame", "%s", err)

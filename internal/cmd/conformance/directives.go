@@ -159,6 +159,7 @@ func startAgentWithVariant(ctx context.Context, r *caseRun, args []string) error
 		return r.startAgentProcess(ctx, defaultAgentSlots, r.nodes[0].baseURL)
 	}
 
+	// The remaining variant is "MessagePack". The agent's first connection shows whether it offers that format.
 	for _, n := range r.nodes {
 		n.preferMsgpack.Store(true)
 	}
@@ -213,6 +214,8 @@ func releaseSleepingJob(_ context.Context, r *caseRun, args []string) error {
 	return os.WriteFile(filepath.Join(r.jobReleaseFileDir, args[0]), nil, 0o600)
 }
 
+// restoreLeader ends the loss of the leader. If the agent's hello is still waiting for a response, it
+// consumes that hello and sends the welcome.
 func restoreLeader(ctx context.Context, r *caseRun, _ []string) error {
 	r.leaderless = false
 	r.autoWelcome = true
@@ -228,6 +231,7 @@ func closeConnWithStatus(_ context.Context, r *caseRun, args []string) error {
 	if err != nil {
 		return err
 	}
+	// Close blocks until the agent responds, and the case must keep handling events meanwhile.
 	ws := r.currentConn.ws
 	go func() { _ = ws.Close(websocket.StatusCode(status), "") }()
 	return nil

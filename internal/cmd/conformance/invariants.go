@@ -162,6 +162,9 @@ func (ic *invariantChecker) recordNodeMessage(m *wire.Message, now time.Time) {
 	}
 }
 
+// recordDispatch starts to track an attempt, unless the dispatch is a duplicate. A dispatch implicitly
+// revokes the job's attempts with lower fencing tokens. If the job already has an attempt with a higher
+// token, the agent must ignore the dispatch, so it is not tracked.
 func (ic *invariantChecker) recordDispatch(dispatch *wire.Dispatch, now time.Time) {
 	id := attemptID{dispatch.Job, dispatch.Fence}
 	if ic.attempts[id] != nil {
@@ -325,17 +328,17 @@ func (ic *invariantChecker) checkHeartbeat(m *agentMessage, now time.Time) *Viol
 // checkAssignedList checks three fields of a hello or heartbeat message: "assigned", "outbox" and
 // "last_dispatch_seq".
 func (ic *invariantChecker) checkAssignedList(
-	m *agentMessage, assigned, outbox []wire.AssignedAttempt, seen uint64, now time.Time,
+	m *agentMessage, assigned, outbox []wire.AssignedAttempt, lastDispatchSeq uint64, now time.Time,
 ) *Violation {
 	switch {
-	case seen != 0 && !ic.sentMessageNumbers[seen]:
-		return newViolation("a last_dispatch_seq that a node has sent", "%d: %s", seen, m)
-	case seen < ic.lastNumberSeenByAgent:
+	case lastDispatchSeq != 0 && !ic.sentMessageNumbers[lastDispatchSeq]:
+		return newViolation("a last_dispatch_seq that a node has sent", "%d: %s", lastDispatchSeq, m)
+	case lastDispatchSeq < ic.lastNumberSeenByAgent:
 		expected := fmt.Sprintf("a last_dispatch_seq of at least %d, because it must never decrease", ic.lastNumberSeenByAgent)
-		return newViolation(expected, "%d: %s", seen, m)
+		return newViolation(expected, "%d: %s", lastDispatchSeq, m)
 	}
 
-	ic.lastNumberSeenByAgent = seen
+	ic.lastNumberSeenByAgent = lastDispatchSeq
 	ic.expireLeases(now)
 
 	listed := map[attemptID]bool{}
@@ -352,6 +355,7 @@ func (ic *invariantChecker) checkAssignedList(
 			continue
 		}
 		running++
+		// A suspended process cannot stop its handlers, so it gets the lease margin to do so once it is resumed.
 		stopBy := maxTime(ic.leaseEnd(att), ic.processResumedAt.Add(ic.leaseMargin))
 		mustHaveStopped := att.possiblyLost && !att.ignoresCancellation && now.After(stopBy)
 		if mustHaveStopped {
@@ -367,7 +371,7 @@ func (ic *invariantChecker) checkAssignedList(
 	for _, attempt := range outbox {
 		listed[attemptID{attempt.Job, attempt.Fence}] = true
 	}
-	return ic.checkNoMissingOrStaleAttempts(m, listed, seen, now)
+	return ic.checkNoMissingOrStaleAttempts(m, listed, lastDispatchSeq, now)
 }
 
 // checkNoMissingOrStaleAttempts checks the attempts that the agent lists in a hello or heartbeat:
@@ -375,7 +379,7 @@ func (ic *invariantChecker) checkAssignedList(
 //   - The agent must stop listing an attempt after the node revokes the attempt or acknowledges its
 //     result.
 func (ic *invariantChecker) checkNoMissingOrStaleAttempts(
-	m *agentMessage, listed map[attemptID]bool, seen uint64, now time.Time,
+	m *agentMessage, listed map[attemptID]bool, lastDispatchSeq uint64, now time.Time,
 ) *Violation {
 	for id, att := range ic.attempts {
 		switch {
@@ -383,15 +387,16 @@ func (ic *invariantChecker) checkNoMissingOrStaleAttempts(
 			// The ack may have been lost with the old connection, so being listed in a hello also counts as an ack.
 			att.acked = att.acked || m.decoded.Hello != nil
 
-			released := att.ackOrRevokeMessageNumber != 0 && att.ackOrRevokeMessageNumber <= seen
+			released := att.ackOrRevokeMessageNumber != 0 && att.ackOrRevokeMessageNumber <= lastDispatchSeq
 			removeBy := maxTime(att.revokedAt, ic.processResumedAt).Add(ic.leaseMargin)
 			if released && !att.ignoresCancellation && now.After(removeBy) {
 				return m.violates(describeAttempt(id) +
 					" to be removed from assigned and outbox, because it was revoked or its result was acknowledged")
 			}
 		case now.After(ic.leaseEnd(att).Add(-ic.leaseMargin * 3 / 2)):
-		// The lease is about to expire, so the agent may have dropped the attempt already.
-		case att.dispatchMessageNumber <= seen && att.mustBeAssigned():
+			// The agent must stop its handlers one margin before the lease expires, and may begin earlier.
+			// From one and a half margins before the expiry, it no longer has to list the attempt.
+		case att.dispatchMessageNumber <= lastDispatchSeq && att.mustBeAssigned():
 			return m.violates(describeAttempt(id) +
 				" in assigned or outbox, because last_dispatch_seq has reached its dispatch_seq of " +
 				fmt.Sprint(att.dispatchMessageNumber))

@@ -136,6 +136,9 @@ func matchObject(pattern, got map[string]any) bool {
 	return true
 }
 
+// matchValue reports whether the received value of a field matches its pattern. The protocol's objects may
+// have more fields than the pattern, but the fields that carry a handler's own data must match exactly.
+// The name of the field is "" for an element of an array.
 func matchValue(field string, pattern, got any) bool {
 	if pattern == nonEmptyWildcard {
 		return !isEmptyValue(got)
@@ -149,25 +152,26 @@ func matchValue(field string, pattern, got any) bool {
 
 	switch p := pattern.(type) {
 	case map[string]any:
-		g, ok := got.(map[string]any)
-		return ok && matchObject(p, g)
+		object, ok := got.(map[string]any)
+		return ok && matchObject(p, object)
 	case []any:
-		g, ok := got.([]any)
+		elements, ok := got.([]any)
 		switch {
 		case !ok:
 			return false
 		case field == "capabilities": // the agent may have additional capabilities
-			return matchUnorderedSubset(p, g)
-		case len(g) != len(p):
+			return matchUnorderedSubset(p, elements)
+		case len(elements) != len(p):
 			return false
 		case slices.Contains(unorderedFields, field):
-			return matchUnorderedSubset(p, g)
+			return matchUnorderedSubset(p, elements)
 		}
-		return slices.EqualFunc(p, g, func(p, g any) bool { return matchValue("", p, g) })
+		return slices.EqualFunc(p, elements, func(p, g any) bool { return matchValue("", p, g) })
 	}
 	return equalJSON(pattern, got)
 }
 
+// matchUnorderedSubset reports whether each element of pattern matches a different element of got.
 func matchUnorderedSubset(pattern, got []any) bool {
 	used := make([]bool, len(got))
 next:

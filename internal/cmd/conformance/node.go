@@ -110,6 +110,7 @@ func (n *fakeNode) serve(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 
+	// Subprotocols lists MessagePack first, and Accept chooses the first one that the agent offers.
 	supported := wire.Subprotocols()
 	if !n.preferMsgpack.Load() {
 		slices.Reverse(supported)
@@ -155,6 +156,7 @@ func (n *fakeNode) serveReadiness(w http.ResponseWriter, _ *http.Request) {
 	fmt.Fprint(w, `{"status":"ok"}`)
 }
 
+// reject responds with rejectStatus. If that is 0, it closes the connection without a response.
 func (n *fakeNode) reject(w http.ResponseWriter) {
 	if status := int(n.rejectStatus.Load()); status != 0 {
 		w.Header().Set("Content-Type", "application/problem+json")

@@ -27,6 +27,7 @@ func (r *caseRun) sendScriptMessages(ctx context.Context, script []scriptMessage
 	}
 
 	now := time.Now()
+	// Fill in a copy of each body, which also replaces a nil map.
 	for i := range script {
 		body := map[string]any{}
 		maps.Copy(body, script[i].body)
@@ -46,6 +47,8 @@ func (r *caseRun) sendScriptMessages(ctx context.Context, script []scriptMessage
 }
 
 // writeFrame encodes the messages as one frame, passes them to the invariantChecker and sends the frame.
+// It builds both formats and sends the connection's. A JSON frame holds the script's objects unchanged,
+// and a MessagePack frame holds the messages that they decode to.
 func (r *caseRun) writeFrame(ctx context.Context, conn *agentConn, script []scriptMessage, now time.Time) error {
 	objects := make([]any, len(script))
 	packed := msgp.AppendArrayHeader(nil, uint32(len(script)))

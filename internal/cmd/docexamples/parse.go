@@ -41,7 +41,9 @@ type step struct {
 	// file is the name of the file to write. It is empty for a command.
 	file, content string
 
-	command, want            string
+	// want is the output that the page shows for the command.
+	command, want string
+	// fails is set if the command is marked "# fails", and retry if its block has the retry option.
 	fails, background, retry bool
 }
 
@@ -89,24 +91,24 @@ func parseConsole(ctx context.Context, content string, line int, options []strin
 	}
 
 	var steps []step
-	complete := true
+	isLastCommandComplete := true
 	for i, row := range strings.Split(strings.TrimSuffix(content, "\n"), "\n") {
 		last := len(steps) - 1
 		command, isCommand := strings.CutPrefix(row, "$ ")
 		switch {
-		case !complete:
+		case !isLastCommandComplete:
 			steps[last].command += "\n" + row
-			complete = isCompleteCommand(ctx, steps[last].command)
+			isLastCommandComplete = isCompleteCommand(ctx, steps[last].command)
 		case isCommand:
 			steps = append(steps, step{line: line + 1 + i, command: command, retry: slices.Contains(options, "retry")})
-			complete = isCompleteCommand(ctx, command)
+			isLastCommandComplete = isCompleteCommand(ctx, command)
 		case last < 0:
 			return nil, fmt.Errorf(`line %d: a console block must start with "$ "; use a text block for output alone`, line)
 		default:
 			steps[last].want += row + "\n"
 		}
 	}
-	if !complete {
+	if !isLastCommandComplete {
 		return nil, fmt.Errorf("line %d: the command is incomplete or is not valid Bash", steps[len(steps)-1].line)
 	}
 

@@ -43,7 +43,7 @@ type pageRun struct {
 // backgroundProcess is a command that runs in the background.
 type backgroundProcess struct {
 	step
-	pid int
+	pid int // 0 once checkProcesses has seen the exit
 }
 
 // runPage runs the commands on a documentation page and stops at the first failure. It returns the
@@ -199,6 +199,8 @@ func (r *pageRun) startProcess(ctx context.Context, s step) error {
 }
 
 // isReady reports whether the page can continue after a background command.
+// The commands that start a node or an agent are ready when they say so. Any other command is ready once
+// it has printed its expected output, or after a short time if the page shows none.
 func (r *pageRun) isReady(ctx context.Context, s step, elapsed time.Duration) bool {
 	daemon := daemonPattern.FindStringSubmatch(s.command)
 	switch {

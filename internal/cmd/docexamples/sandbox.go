@@ -82,6 +82,8 @@ func (s *sandbox) close() {
 
 func (s *sandbox) path(name string) string { return filepath.Join(s.root, name) }
 
+// reservePorts claims the first free block of ports (see portLock). It also skips a block whose first
+// port is in use, because the page's default node needs that port.
 func (s *sandbox) reservePorts(ctx context.Context) error {
 	for s.basePort = firstPortBlock; s.basePort <= lastPortBlock; s.basePort += 100 {
 		lock, err := new(net.ListenConfig).Listen(ctx, "tcp", fmt.Sprint("127.0.0.1:", s.basePort+99))
@@ -228,6 +230,8 @@ func (s *sandbox) installGoSDK(ctx context.Context, repo string) error {
 		return fmt.Appendf(nil, " %q", filepath.Join(repo, strings.TrimSpace(string(dir))))
 	})
 
+	// The SDK's default address must point to this page's node, but the repository must not change. A build
+	// overlay therefore substitutes a copy of that one file, in which the port is mapped.
 	defaults := filepath.Join(repo, "sdk/go/internal/connection/environment.go") // defines the default address
 	return errors.Join(
 		s.copyFiles(defaults, "environment.go"),

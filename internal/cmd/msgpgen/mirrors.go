@@ -79,6 +79,8 @@ func useMirrors(source string, values declarations) string {
 	return packageClausePattern.ReplaceAllString(source, "$0\n\n"+codecImport+"\n\n"+directives.String())
 }
 
+// flattenPattern matches an embedded struct such as job.Spec `msg:",flatten=json,omitempty"`. It captures
+// the type's name, the tag that supplies the field names if that is "json", and the further options.
 var flattenPattern = regexp.MustCompile("job\\.(\\w+) +`msg:\",flatten(?:=(json))?(,.*)?\"`")
 
 // flatten replaces each flattened struct of package job with its fields, because msgp can flatten only
@@ -128,6 +130,8 @@ func mirrorsSource(values, rows declarations) ([]byte, error) {
 	return format.Source(source)
 }
 
+// add records how msgp encodes the named type of package job: through a mirror if it needs one, and
+// otherwise as its underlying type. It also adds the types that the mirror refers to.
 func (m *mirrorSet) add(name string) {
 	if _, visited := m.code[name]; visited {
 		return
