@@ -142,7 +142,8 @@ func (h *Host) Dial(ctx context.Context, dialer *net.Dialer, addr string) (net.C
 	return l.connect(h), nil
 }
 
-// awaitRoute releases the lock until traffic can pass in both directions.
+// awaitRoute waits until traffic can pass in both directions between this machine and remote. The caller
+// must hold the network's lock, which awaitRoute releases while it waits.
 func (h *Host) awaitRoute(ctx context.Context, remote netip.Addr) error {
 	for ctx.Err() == nil {
 		if h.isDead() {

@@ -106,7 +106,7 @@ func (c *conn) Read(b []byte) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	if len(p.data) == 0 {
+	if len(p.data) == 0 { // closeWriteLocked ends the stream with an empty packet, which stays queued
 		return 0, io.EOF
 	}
 
@@ -116,6 +116,7 @@ func (c *conn) Read(b []byte) (int, error) {
 		c.pop()
 	}
 
+	// Reading reopens the peer's window, so wake a writer that is waiting for that.
 	if c.peer.window == 0 {
 		c.peer.changed.Broadcast()
 	}
@@ -136,7 +137,9 @@ func (c *conn) Write(b []byte) (written int, err error) {
 		case c.writeClosed:
 			return written, opError("write", syscall.EPIPE)
 		case c.peer.closed && !c.isInboundBlocked():
-			c.writeClosed = true // as in TCP, only the write after this one fails
+			// In TCP, a writer learns that the peer has closed only from the reset that its data provokes.
+			// This write therefore appears to succeed, and the next one fails.
+			c.writeClosed = true
 			return len(b), nil
 		case c.window == 0:
 			c.waitUntil(c.writeDeadline)
