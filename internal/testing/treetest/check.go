@@ -57,6 +57,7 @@ func (c *checker) errorf(format string, args ...any) {
 	c.errs = append(c.errs, fmt.Errorf(format, args...))
 }
 
+// checkJob checks the position, state and result of the job that ran program, and then its descendants.
 func (c *checker) checkJob(program Program, place position) {
 	j := c.jobs[program.Name()]
 	if j == nil {
@@ -87,6 +88,7 @@ func (c *checker) checkJob(program Program, place position) {
 	}
 }
 
+// checkChildren checks the jobs that a step of j started. The argument "above" supplies the root and the depth of j.
 func (c *checker) checkChildren(j *job.Job, above *job.Parent, step *Step) {
 	isWonRace := step.Race != nil && step.ending() == succeeds
 	endsEarly := step.TimeoutMS > 0 || isWonRace
@@ -122,7 +124,7 @@ func (c *checker) isPossible(step Step, outcome any) bool {
 		return equals("detached")
 	case step.Map != nil:
 		return equals(results)
-	case len(results) > 0:
+	case len(results) > 0: // one successful child decides the step
 		return !equals("failed") && slices.ContainsFunc(results, equals)
 	case step.Signal == Never:
 		return equals("no signal")
