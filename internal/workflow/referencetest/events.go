@@ -27,10 +27,12 @@ type eventWait struct {
 	ec   execContext
 	step *Step
 	task *task
-	// startedAt is the time at which the step started. late is set if a slow step of the same race
-	// had finished at that time. An event may then already be in flight to another wait.
+	// startedAt is the time at which the step started.
 	startedAt int64
-	late      bool
+	// late is set if a slow step of the same race finished in the millisecond in which this step started.
+	// An event may then already be in flight to another wait, so this step does not hold that wait back
+	// until time has advanced.
+	late bool
 }
 
 // match returns the feed position after the first event that the step accepts, or zero.
@@ -64,7 +66,8 @@ func (ec execContext) waitForEvent(s *Step, x *execution) result {
 	ec.await(func() bool { return due() || ec.scope.stopped() || hasEvent() })
 	defer ec.endSlowStep()
 
-	// A loop's iteration receives a cancellation as a message, which an event can overtake.
+	// A stopped step normally ends without its event. In a loop's iteration, however, the cancellation
+	// arrives as a message, which an event can overtake. Both outcomes are then legal.
 	mayOvertake := ec.frame.parent != nil && race == nil && w.match() > 0
 	if ec.scope.stopped() && (!mayOvertake || !ec.inSomeOrders()) {
 		return stoppedResult

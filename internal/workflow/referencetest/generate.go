@@ -135,6 +135,8 @@ func (g *generator) program(seed uint64) *Program {
 	}
 }
 
+// workflow generates the top-level workflow or a child. A child is a separate run, so it keeps only the
+// parts of site that describe where it runs, and cannot read its parent's steps or variables.
 func (g *generator) workflow(prefix string, site stepContext) *Workflow {
 	w := &Workflow{Name: g.name(prefix), OnFailure: pick(g, "stop", "continue", "compensate", "compensate")}
 	site = stepContext{
@@ -149,6 +151,7 @@ func (g *generator) workflow(prefix string, site stepContext) *Workflow {
 		w.Timeout = g.duration(60)
 	}
 
+	// The deepest nesting goes either into the finally steps or into the main steps.
 	cleanup := site.with(runStateExpr)
 	cleanup.deepen = site.deepen && g.chance(12)
 	cleanup.inFinally = true
@@ -158,6 +161,7 @@ func (g *generator) workflow(prefix string, site stepContext) *Workflow {
 
 	rollsBack := g.failingRollbacks && site.inChild && w.OnFailure == "compensate"
 	if rollsBack {
+		// Start with a job that has a compensation, so that the child's rollback has something that can fail.
 		first := &Step{ID: g.name(g.stepPrefix), Kind: "job"}
 		first.Value = g.value(first.ID, site)
 		g.compensation(first, site)
@@ -211,6 +215,7 @@ func (g *generator) stepList(w *Workflow, site stepContext) (steps []*Step) {
 			}
 		}
 
+		// A step can read the steps that it needs, directly or indirectly.
 		for _, earlier := range steps[:i] {
 			if slices.Contains(needs(steps, i), earlier.ID) {
 				predecessors[s.ID] = slices.Concat(predecessors[s.ID], predecessors[earlier.ID], []*Step{earlier})
@@ -221,6 +226,7 @@ func (g *generator) stepList(w *Workflow, site stepContext) (steps []*Step) {
 		here.deepen = site.deepen && i == deepest
 		here.readable = slices.Concat(site.readable, readableSteps(predecessors[s.ID]...))
 		g.step(w, s, here)
+		// In an untimed program, a failure must not stop concurrent steps.
 		s.Continue = s.Continue || (g.untimed && isGraph)
 	}
 	return steps

@@ -17,6 +17,8 @@ var (
 
 // step generates the fields of s. The ID must already be set.
 func (g *generator) step(w *Workflow, s *Step, site stepContext) {
+	// If the program must nest more deeply here, exactly one part of the step does so: its catch handlers, its
+	// finally steps or, usually, its body.
 	mayNest := site.depth < NestingDepth
 	mayDeepen := site.deepen && mayNest
 	deepHandler := mayDeepen && g.chance(12)
@@ -119,6 +121,7 @@ func (g *generator) foreach(s *Step, site stepContext) stepContext {
 		items[i] = concat(site.path, literal(fmt.Sprint(".", i)))
 	}
 	s.Foreach = &Foreach{Items: listOf(items...), Limit: pick(g, 1, 2, 3), Tolerate: pick(g, 0, 0, 1, 2)}
+	// In an untimed program, a failure must not stop concurrent items.
 	if g.untimed && s.Foreach.Limit > 1 {
 		s.Foreach.Tolerate = len(items)
 	}
@@ -137,7 +140,7 @@ func (g *generator) repeat(s *Step, site stepContext) stepContext {
 		Initial: pick[any](g, nil, "first"),
 	}
 	if s.Kind != "steps" && s.Kind != "workflow" && g.chance(50) {
-		s.Repeat.Until = lessThan(ownOutputExpr, "8")
+		s.Repeat.Until = lessThan(ownOutputExpr, "8") // outputs are random hex strings, so half of them match
 	} else if !site.inFinally && !g.untimed && g.chance(25) {
 		s.Repeat.Max = 0
 		s.Repeat.Delay = 1000 + s.Repeat.Delay
@@ -241,11 +244,11 @@ func (g *generator) nestedLists(w *Workflow, s *Step, site stepContext) {
 	case "steps":
 		count = 1
 		if !s.copiesNestedSteps() && g.chance(40) {
-			count = 2
+			count = 2 // the second list is the "else" list
 			s.If = g.condition(site)
 		}
 	case "switch":
-		for range count - pick(g, 0, 1, 1) {
+		for range count - pick(g, 0, 1, 1) { // with one case fewer, the last list is the "else" branch
 			s.Cases = append(s.Cases, g.condition(site))
 		}
 	default:

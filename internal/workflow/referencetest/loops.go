@@ -18,6 +18,8 @@ func (ec execContext) loop(s *Step, rec *stepRecord) result {
 	return ec.runWithRetries(s, rec)
 }
 
+// foreach runs the items that have not completed, at most s.Foreach.Limit at a time. It starts no more
+// items once the scope has stopped or, outside finally steps, once more items have failed than s tolerates.
 func (ec execContext) foreach(s *Step, rec *stepRecord) result {
 	if rec.items == nil {
 		rec.items = s.Foreach.Items.eval(ec).([]any)
@@ -33,7 +35,7 @@ func (ec execContext) foreach(s *Step, rec *stepRecord) result {
 	running := 0
 	failures := 0
 	ended := 0
-	exhausted := func() bool {
+	skipsRemainingItems := func() bool {
 		stopsAtFailure := ec.scope.err != nil && ec.onFailure != "finally"
 		return ec.scope.stopped() || stopsAtFailure
 	}
@@ -43,8 +45,8 @@ func (ec execContext) foreach(s *Step, rec *stepRecord) result {
 			ended++
 			continue
 		}
-		ec.await(func() bool { return mayStartItem() || exhausted() })
-		if exhausted() {
+		ec.await(func() bool { return mayStartItem() || skipsRemainingItems() })
+		if skipsRemainingItems() {
 			continue
 		}
 
@@ -95,7 +97,10 @@ func (ec execContext) foreachResult(rec *stepRecord, ended int) result {
 	return r
 }
 
+// repeat runs a step until its "until" condition holds, a repetition fails or the limit is reached.
 func (ec execContext) repeat(s *Step, rec *stepRecord) result {
+	// Grant Max repetitions at the start, and again when the run is retried after the loop has used them up.
+	// For an unlimited loop, the limit stays zero, which the count never equals after a repetition.
 	if rec.repetitions == rec.limit {
 		rec.limit += s.Repeat.Max
 	}

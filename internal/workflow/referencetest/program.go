@@ -218,6 +218,7 @@ var workErrors = []Error{{Kind: "red"}, {Kind: "blue"}, {Kind: "exit", ExitCode:
 // order in which they start.
 func (p *Program) SimulateOutcome(payload string, n int) Outcome {
 	sum := sha256.Sum256(fmt.Append(nil, p.Seed, payload, n))
+	// draw derives a number below limit from the i-th four bytes of the hash, so the draws are independent.
 	draw := func(i, limit int) int { return int(binary.BigEndian.Uint32(sum[4*i:]) % uint32(limit)) }
 	outcome := Outcome{Duration: int64(1 + draw(0, 10_000)), Output: fmt.Sprintf("%x", sum[30:])}
 
@@ -231,6 +232,7 @@ func (p *Program) SimulateOutcome(payload string, n int) Outcome {
 	return outcome
 }
 
+// isCompensation recognizes a compensation by its payload, a list whose first element starts with "undo".
 func isCompensation(payload string) bool { return strings.HasPrefix(payload, `["undo`) }
 
 // CanonicalJSON returns JSON text with sorted keys and without spaces. Empty text counts as null.
@@ -252,10 +254,10 @@ func stripMetadata(v any) {
 			stripMetadata(element)
 		}
 	case map[string]any:
-		if v["subject"] != nil {
+		if v["subject"] != nil { // an event
 			maps.DeleteFunc(v, func(key string, _ any) bool { return key != "type" && key != "data" })
 		}
-		if v["state"] != nil {
+		if v["state"] != nil { // the result of a rollout's target
 			v["succeeded"] = v["state"] == "succeeded"
 			delete(v, "state")
 			delete(v, "error")

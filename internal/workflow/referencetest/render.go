@@ -76,7 +76,7 @@ func renderList(steps []*Step) (rendered []object) {
 func branchName(i int) string { return fmt.Sprint("b", i) }
 
 func renderKind(fields object, s *Step) {
-	timed := fields // the object that receives the timeout
+	timeoutOwner := fields // a wait or approval has its timeout in a nested object
 	switch s.Kind {
 	case "job", "call":
 		fields.with(s.Kind, "work").with("with", formatTemplate(s.Value))
@@ -90,8 +90,8 @@ func renderKind(fields object, s *Step) {
 		if s.Subject != nil {
 			event["if"] = "${{ event.subject.name == " + s.Subject.cel + " }}"
 		}
-		timed = object{"event": event}
-		fields["wait"] = timed
+		timeoutOwner = object{"event": event}
+		fields["wait"] = timeoutOwner
 	case "until":
 		fields["until"] = "${{ now() + duration('" + formatDuration(s.Delay) + "') }}"
 	case "workflow":
@@ -105,11 +105,11 @@ func renderKind(fields object, s *Step) {
 	case "delay":
 		fields["delay"] = formatDuration(s.Delay)
 	case "wait":
-		timed = object{"signal": formatTemplate(s.Value)}
-		fields["wait"] = timed
+		timeoutOwner = object{"signal": formatTemplate(s.Value)}
+		fields["wait"] = timeoutOwner
 	case "approval":
-		timed = object{"message": s.ID}
-		fields["approval"] = timed
+		timeoutOwner = object{"message": s.ID}
+		fields["approval"] = timeoutOwner
 	case "steps":
 		for i, list := range s.Lists {
 			fields[[]string{"steps", "else"}[i]] = renderList(list)
@@ -135,7 +135,7 @@ func renderKind(fields object, s *Step) {
 		}
 	}
 
-	timed.with("timeout", formatOptionalDuration(s.Timeout)).with("on_timeout", s.OnTimeout)
+	timeoutOwner.with("timeout", formatOptionalDuration(s.Timeout)).with("on_timeout", s.OnTimeout)
 }
 
 func renderModifiers(fields object, s *Step) {
@@ -157,6 +157,7 @@ func renderModifiers(fields object, s *Step) {
 	}
 
 	if r := s.Repeat; r != nil {
+		// A Max of zero leaves "unlimited" in place.
 		fields["repeat"] = object{"until": formatTemplate(r.Until), "delay": formatDuration(r.Delay), "max": "unlimited"}.
 			with("max", r.Max).
 			with("initial", r.Initial)
@@ -183,7 +184,7 @@ func writeObject(b *strings.Builder, o object, prefix, indent string) {
 	order := []string{"parallel", "switch", "steps", "else", "catch", "finally"}
 	rank := func(key string) int {
 		if key == "id" || key == "workflow" {
-			return -2
+			return -2 // before the keys that are not in order, whose rank is -1
 		}
 		return slices.Index(order, key)
 	}

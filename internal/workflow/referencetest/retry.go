@@ -9,6 +9,7 @@ func (r *run) reopen(c Command) bool {
 	if r.terminated || r.result.state == completed {
 		return false
 	}
+	// After a failed rollback, a retry only repeats the failed compensations, so it cannot name a step.
 	if isFailedRollback(r.result.err) {
 		return c.Name == ""
 	}
@@ -38,11 +39,12 @@ func (r *run) rewind(id string) bool {
 		return false
 	}
 
+	// A retry must not discard a result that a later rollback would need.
 	isDiscarded := func(rec *stepRecord) bool { return slices.Contains(discarded, rec.step) }
 	for _, rec := range r.frame.records {
-		isKept := rec.rollbackSortKey() > 0 ||
+		isNeededForRollback := rec.rollbackSortKey() > 0 ||
 			slices.ContainsFunc(rec.executions, func(x *execution) bool { return x.endedUncompensated })
-		if isDiscarded(rec) && isKept && r.workflow.mayRollBack() {
+		if isDiscarded(rec) && isNeededForRollback && r.workflow.mayRollBack() {
 			return false
 		}
 	}
@@ -136,7 +138,7 @@ func (r *run) rolledBackChildren(list, reopened []*Step) (steps []*Step) {
 
 		isDone := rec.final || rec.beforeFinally.state == completed
 		switch {
-		case isDone && !slices.Contains(reopened, s):
+		case isDone && !slices.Contains(reopened, s): // the retry keeps the step's result
 		case rec.handler != nil:
 			steps = append(steps, r.rolledBackChildren(rec.handler.Steps, reopened)...)
 		case s.Child != nil && !rec.resumes():

@@ -71,6 +71,8 @@ func (r *stepRecord) rollBack() bool {
 	return r.rollBackExecutions(r.executions, 1)
 }
 
+// rollBackExecutions compensates the executions in reverse order, at most limit at a time, and reports whether
+// all compensations succeeded. A failed compensation does not stop the others.
 func (r *stepRecord) rollBackExecutions(executions []*execution, limit int) bool {
 	running := 0
 	var ec execContext
@@ -96,6 +98,8 @@ func (r *stepRecord) rollBackExecutions(executions []*execution, limit int) bool
 	return ok
 }
 
+// rollBack compensates x, an execution of s, and reports whether that succeeded. It runs the step's own
+// compensation if there is one. Otherwise, it rolls back the steps nested in x.
 func (x *execution) rollBack(s *Step) bool {
 	if !x.ownCompensation(s) {
 		x.incomplete = false // from now on, the result of this rollback counts

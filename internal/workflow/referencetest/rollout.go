@@ -19,10 +19,11 @@ func (w *Workflow) mayRollBack() bool {
 type rolloutRecord struct {
 	// batches holds indexes into Agents.
 	batches [][]int
-	// checked is the number of batches before the latest gate that passed, and gateStarted is the same for the
-	// latest gate that started.
+	// checked is the number of batches that had run when a gate last passed, and gateStarted is the number that
+	// had run when a gate last started. The gate is the "between" step.
 	checked, gateStarted int
-	canaryPassed         bool
+	// canaryPassed is set once a gate has passed after at least one target succeeded.
+	canaryPassed bool
 }
 
 // rolloutRound is one pass over the targets that have not succeeded.
@@ -35,6 +36,7 @@ type rolloutRound struct {
 	interrupted bool
 }
 
+// rollout runs an "agents" step on the targets that have not succeeded, in batches with a gate between them.
 func (ec execContext) rollout(s *Step, rec *stepRecord) result {
 	round := &rolloutRound{execContext: ec, rec: rec, sizes: s.Foreach.Batch}
 	for i, id := range Agents {
@@ -93,6 +95,7 @@ func (r *rolloutRound) runBatch(candidates []int) {
 	}
 	r.join(tasks)
 
+	// Move on to the next batch size only after a target has succeeded.
 	if len(r.sizes) > 1 && slices.ContainsFunc(batch, r.hasSucceeded) {
 		r.sizes = r.sizes[1:]
 	}

@@ -264,12 +264,14 @@ func (r *run) updateResult() {
 	if isRollbackIncomplete || hasIncompleteChild(r.frame, r.finallyFrame) {
 		r.result = rollbackFailed
 	} else if isFailedRollback(r.result.err) {
+		// The steps failed because of a child's rollback, which a retry has since completed.
 		r.result = result{state: failed, err: &Error{Kind: "rolled_back"}}
 	}
 }
 
 func (r *run) awaitResume() { r.await(func() bool { return !r.paused }) }
 
+// mainSteps runs the main steps under the workflow's timeout, and stores their result in r.decided.
 func (r *run) mainSteps(ec execContext) {
 	stopTimer := r.callWhen(r.timeout(r.workflow.Timeout), func() {
 		r.cancelMainSteps(result{state: timedOut, err: &Error{Kind: "timeout"}})
@@ -281,7 +283,7 @@ func (r *run) mainSteps(ec execContext) {
 	}
 
 	switch {
-	case r.decided.state != "":
+	case r.decided.state != "": // a cancellation or the timeout came first
 	case steps.failed():
 		r.decided = steps
 	case r.workflow.Output != nil && !steps.exit:
@@ -350,7 +352,8 @@ func (ec execContext) wait(s *Step, name string) result {
 	w := &waiter{name: name}
 	matches := func(c Command) bool { return c.Name == name }
 	if slices.ContainsFunc(ec.signals, matches) {
-		// An older signal can go to another step first, and stop this one.
+		// A signal is already stored, but another step may consume an older one first and then stop this
+		// step. Let the other tasks run before taking the signal.
 		ec.await(always)
 		if ec.scope.stopped() {
 			return stoppedResult
@@ -367,6 +370,7 @@ func (ec execContext) wait(s *Step, name string) result {
 		ec.waiting = slices.DeleteFunc(ec.waiting, func(other *waiter) bool { return other == w })
 	}
 
+	// If no command has arrived, the step acts as if it had received its on_timeout setting as a command.
 	cmd := cmp.Or(w.received, &Command{Kind: s.OnTimeout})
 	switch {
 	case w.received == nil && ec.scope.stopped():

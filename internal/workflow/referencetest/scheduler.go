@@ -70,7 +70,7 @@ func (s *scheduler) spawnWhen(ready func() bool, body func()) (finished func() b
 		done = true
 	})
 
-	// Keep the tasks in depth-first order.
+	// Keep the tasks in depth-first order: the new task goes after its parent's other descendants.
 	i := slices.Index(s.tasks, s.current) + 1
 	if parent := s.current; parent != nil {
 		t.depth = parent.depth + 1

@@ -37,8 +37,8 @@ type cancelScope struct {
 
 // The ways in which a scope stops.
 const (
-	drain = iota + 1
-	cancel
+	drain  = iota + 1 // no new steps start
+	cancel            // running jobs and child runs are also cancelled
 )
 
 func (s *cancelScope) stopped() bool { return s != nil && (s.stop >= drain || s.parent.stopped()) }
@@ -205,6 +205,7 @@ func (ec execContext) runSteps(steps []*Step) result {
 		rec, needs := ec.frame.find(s.ID), needs(steps, i)
 		ec.noteExit(rec.result) // if the run was retried, a "succeed" step may already have run before the retry
 
+		// Among finally steps, a failure skips only the steps that name their needs explicitly.
 		blocked := func() bool {
 			hasBrokenNeed := slices.ContainsFunc(needs, func(id string) bool { return broken[id] })
 			return hasBrokenNeed && (ec.onFailure != "finally" || s.Needs != nil)
@@ -260,6 +261,8 @@ func (ec execContext) runListedStep(rec *stepRecord, needs []string, blocked fun
 	return broken
 }
 
+// listResult returns the result of a list whose steps have all ended. A failure or a succeed step in the scope
+// decides it. Otherwise, the list has the output of its last step that has an output or a tolerated failure.
 func (ec execContext) listResult(steps []*Step) result {
 	if ec.scope.err != nil {
 		return result{state: failed, err: ec.scope.err}
@@ -287,7 +290,7 @@ func (ec execContext) stepAndFinally(s *Step, rec *stepRecord) result {
 	r := rec.beforeFinally
 	startsRuns := s.copiesNestedSteps() || s.Child != nil
 	switch {
-	case r.state == completed:
+	case r.state == completed: // only the finally steps remain
 	case ec.scope.stopped() && rec.handler == nil && startsRuns:
 		r = stoppedResult // The scope is already stopping, so the iterations or child runs are not resumed.
 	default:
@@ -362,7 +365,7 @@ func (ec execContext) noteHandlingOfFailedRollback(r result, s *Step, rec *stepR
 // rec. It reports whether the step runs.
 func (ec execContext) selectBranch(s *Step, rec *stepRecord) bool {
 	if !s.If.holds(ec) {
-		rec.branch = 1
+		rec.branch = 1 // the "else" list of a group, if it has one
 		return s.Kind == "steps" && len(s.Lists) == 2
 	}
 
@@ -395,13 +398,13 @@ func (ec execContext) runWithTimeout(s *Step, body func(execContext) result) res
 
 // execute runs or resumes x, which is one item, repetition or attempt of the step s.
 func (ec execContext) execute(s *Step, rec *stepRecord, x *execution) result {
-	beforeRetry := x.cursor
+	cursorBeforeRetry := x.cursor
 	x.ec = ec
 	x.cursor = ec.cursor
 	x.invalidOutput = nil
 	x.result = ec.runByKind(s, rec, x)
 	if s.Foreach != nil {
-		x.cursor = max(x.cursor, beforeRetry)
+		x.cursor = max(x.cursor, cursorBeforeRetry)
 	}
 
 	if s.Returns && x.state == completed && !validOutputPattern.MatchString(x.output.(string)) {
