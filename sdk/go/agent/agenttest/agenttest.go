@@ -388,6 +388,7 @@ func (at *Attempt) Wait() Outcome {
 		}
 	}
 
+	// Let the agent reconnect and then drain it, so that it delivers its remaining messages before it exits.
 	select {
 	case <-at.node.allowConnections():
 		at.requestDrain()

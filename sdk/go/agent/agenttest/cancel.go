@@ -10,7 +10,10 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
 
-// cancel cancels a job, and lets it clean up if its handler has asked for that.
+// cancel cancels a job, unless it has finished or has already been cancelled. There are three cases:
+//   - If the handler has asked to clean up, the job keeps running and is told of the request.
+//   - If the job under test is running, the agent cancels the handler and reports the result.
+//   - Any other job ends immediately.
 func (c *cluster) cancel(j *simJob, reason string) {
 	dispatch := &j.dispatch
 	if j.result != nil || j.cancelReason != "" {
@@ -113,7 +116,11 @@ func (j *simJob) wasCompensating(failure *wire.Failure) bool {
 	})
 }
 
-// possibleCleanup returns the name of a cancelled step that may have been cleaning up, or "".
+// possibleCleanup returns the name of a step that the cancellation may have interrupted while the handler was
+// already cleaning up, or "". Unless the handler shields its cleanup, such a step looks like ordinary work. Like a
+// node, possibleCleanup therefore suspects two kinds of cancelled steps:
+//   - A function, which may be the first step of the cleanup.
+//   - A step that starts children directly after a failed step, which may be a compensation.
 func (j *simJob) possibleCleanup() (name string) {
 	firstCancelled := slices.IndexFunc(j.history, isCancellation)
 	isFirstStepOfJob := firstCancelled == 0 && j.dispatch.Epoch == 0
@@ -136,6 +143,7 @@ func (j *simJob) possibleCleanup() (name string) {
 	return name
 }
 
+// isCausedByCancellation reports whether failure blames a step that ended with the job's cancellation.
 func (j *simJob) isCausedByCancellation(failure *wire.Failure) bool {
 	if failure == nil || failure.Kind == job.DivergedKind {
 		return false

@@ -30,6 +30,7 @@ func (c *cluster) addChildren(s *step, request *wire.StepChildren) error {
 		return nil // a resent page
 	}
 	var page []childSpec
+	// A page without children may have no JSON to decode, so an error counts only if children remain.
 	if err := json.Unmarshal(request.Jobs, &page); err != nil && request.Offset < request.Count {
 		return err
 	}
@@ -112,7 +113,9 @@ func (j *simJob) outcome() wire.CompletedStep {
 	return outcome
 }
 
-// reportChild ends the step of a finished child, if that child decides it.
+// reportChild ends the step of a finished child, if that child decides it. A map waits for all of its children,
+// and any other step ends with its first successful child. When the last child has finished, the step ends
+// with the first failure, if there was one.
 func (c *cluster) reportChild(child *simJob) {
 	s := child.parent
 	outcome := child.outcome()

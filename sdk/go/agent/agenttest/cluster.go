@@ -91,7 +91,7 @@ func newCluster(j *Job, dispatch *wire.Dispatch) (*cluster, error) {
 	}, nil
 }
 
-// runningJob returns nil for a message that an earlier attempt has resent.
+// runningJob returns the job of a running attempt. It returns nil for an earlier attempt, whose messages may be resent.
 func (c *cluster) runningJob(id job.ID, fence job.Fence) *simJob {
 	if j := c.jobs[id]; j != nil && j.isRunning && j.dispatch.Fence == fence {
 		return j
@@ -99,6 +99,8 @@ func (c *cluster) runningJob(id job.ID, fence job.Fence) *simJob {
 	return nil
 }
 
+// handleResult ends an attempt. Depending on the result and on any cancellation, the job then finishes,
+// continues as new or is suspended.
 func (c *cluster) handleResult(result *wire.Result) {
 	j := c.runningJob(result.Job, result.Fence)
 	if j == nil {
@@ -124,7 +126,8 @@ func (c *cluster) handleResult(result *wire.Result) {
 		j.isShielded = result.Shielded
 		c.suspended = append(c.suspended, j)
 	case postpones && j != c.root:
-		// Only a cancellation wakes a child that snoozes.
+		// A child that snoozes waits for no step, so only a cancellation wakes it. The shield makes the
+		// cancellation resume the child, instead of being delivered to its steps.
 		j.awaited = nil
 		j.isShielded = true
 		c.suspended = append(c.suspended, j)
@@ -232,7 +235,7 @@ func (c *cluster) replay(j *simJob) {
 	j.replays++
 	j.dispatch.Fence++
 	j.dispatch.Attempt++
-	j.dispatch.MaxAttempts++
+	j.dispatch.MaxAttempts++ // a replay does not use up an attempt
 
 	if j != c.root && j.isCleaningUp() {
 		c.ready = append(c.ready, j) // its parent does not wait for the cleanup
@@ -313,6 +316,8 @@ func (c *cluster) canResume(j *simJob) bool {
 	return true
 }
 
+// startNextJob dispatches the first ready job, unless it has finished while it was queued. The dispatch omits the
+// job's history, which the agent reads in pages. It lists only the open waits and the steps that are being retried.
 func (c *cluster) startNextJob() {
 	j := c.ready[0]
 	c.ready = c.ready[1:]

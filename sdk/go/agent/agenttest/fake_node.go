@@ -256,6 +256,7 @@ func (n *fakeNode) dispatchOrCallMessage() wire.Message {
 func (n *fakeNode) recordChunk(chunk *wire.Chunk) {
 	switch {
 	case chunk.LogLine != nil:
+		// A call has no fencing token, so its lines are numbered here and recorded under token 0.
 		line := *chunk.LogLine
 		line.Seq = n.lastLogSeq[0] + 1
 		n.recordLogLines(0, []wire.LogLine{line})

@@ -27,6 +27,7 @@ type step struct {
 	requestedAt        time.Time
 	attempts, failures int
 
+	// count is the total number of children that the step starts, which may arrive in several pages.
 	count, finishedChildren int
 	children                []*simJob
 	firstFailure            *wire.CompletedStep
@@ -44,6 +45,7 @@ func (j *simJob) step(name string) *step {
 	return j.steps[name]
 }
 
+// handleStep performs one of the agent's step requests and queues the acknowledgement.
 func (c *cluster) handleStep(msg *wire.Step) {
 	j := c.runningJob(msg.Job, msg.Fence)
 	if j == nil {
@@ -53,7 +55,7 @@ func (c *cluster) handleStep(msg *wire.Step) {
 	ack := msg.Ack()
 	ack.CancelRequested = j.dispatch.CancelRequested
 	switch {
-	case msg.Read != nil && msg.Name != "":
+	case msg.Read != nil && msg.Name != "": // the outcomes of a map's children, one per page
 		child := j.step(msg.Name).children[msg.Read.Offset]
 		ack.Page = &wire.StepPage{Offset: msg.Read.Offset, Outcomes: []wire.CompletedStep{child.outcome()}}
 	case msg.Read != nil:
@@ -106,6 +108,8 @@ func (c *cluster) poll(j *simJob, request *wire.StepPoll) {
 	}
 }
 
+// updateStep starts a step if it is new, applies the request to it and reports its state in ack. The request
+// waits, adds a page of children, reports a failed attempt of a function, or reports the function's final outcome.
 func (c *cluster) updateStep(s *step, msg *wire.Step, ack *wire.StepAck) {
 	if s.kind == "" {
 		c.beginStep(s, msg)
@@ -116,6 +120,7 @@ func (c *cluster) updateStep(s *step, msg *wire.Step, ack *wire.StepAck) {
 	switch {
 	case s.isClosed, msg.Wait != nil: // nothing to update
 	case msg.Children != nil && msg.Digest != s.digest:
+		// The handler now wants different children than before. The ack tells the agent the original digest.
 		ack.Digest = s.digest
 	case msg.Children != nil:
 		err = c.addChildren(s, msg.Children)
@@ -154,7 +159,8 @@ func (c *cluster) beginStep(s *step, msg *wire.Step) {
 	}
 }
 
-// failAttempt starts a backoff, without jitter, or makes the failure final.
+// failAttempt handles an attempt of a step's function that failed or snoozed. A snooze lasts at least a second and
+// does not count as a failure. A failure starts a backoff, without jitter, unless it is final.
 func (c *cluster) failAttempt(s *step, msg *wire.Step) error {
 	if msg.Attempt <= s.attempts {
 		return nil // a resent message

@@ -58,7 +58,7 @@ func (n *fakeNode) serve(r *http.Request) (any, error) {
 	route := r.Method + " " + r.URL.Path
 	name, isSchedule := strings.CutPrefix(route, "PUT /v1/schedules/")
 	switch {
-	case r.URL.Query().Has("dry_run"): // not supported
+	case r.URL.Query().Has("dry_run"): // a dry run must not be recorded, so it gets the error below
 	case isSchedule:
 		return n.putSchedule(r, name)
 	case route == "POST /v1/jobs":

@@ -15,7 +15,8 @@ import (
 	"github.com/orrery-io/orrery/internal/shared/validate"
 )
 
-// A test in server/servertest compares these checks with those of a node.
+// The functions in this file repeat a node's checks of a request, so that a test fails for a job that a node
+// would reject. A test in server/servertest checks that the two agree.
 
 func validateSubmission(submission *api.Submission) error {
 	text, _ := submission.Payload.(json.RawMessage)
@@ -98,7 +99,7 @@ func validateField(tag reflect.StructTag, value reflect.Value) error {
 	return nil
 }
 
-// validateRange ignores an empty bound.
+// validateRange checks n against the bounds from a struct tag. An empty bound does not apply.
 func validateRange(prefix string, n float64, minimum, maximum string) error {
 	if bound, err := strconv.ParseFloat(minimum, 64); err == nil && n < bound {
 		return fmt.Errorf("%s %v; it must be at least %s", prefix, n, minimum)
