@@ -49,6 +49,8 @@ func (r *Recovery) Pause(ctx context.Context) error {
 	return r.convertBackup(ctx)
 }
 
+// convertBackup validates a copy of the backup, converts it to a database in r.dbDir and opens that
+// database read-only. It sets the exported fields that describe the backup.
 func (r *Recovery) convertBackup(ctx context.Context) error {
 	// Work on a copy, because pausing and correcting counters modify the file.
 	path := filepath.Join(r.dbDir, "backup.db")
@@ -162,7 +164,8 @@ func (r *Recovery) validateBackup(ctx context.Context, path string) (backupfile.
 			return info, err
 		}
 	}
-	// Reject a backup with too few IDs left now, before it is installed.
+	// The rebuilt cluster continues its log indexes and IDs above those in the backup. If too few are
+	// left, reject the backup now, before it is installed.
 	if _, err := fsm.NextCounterBase(max(info.AppliedIndex+1, uint64(info.LastID)), time.Now()); err != nil {
 		return info, err
 	}

@@ -176,6 +176,8 @@ func (r *Recovery) chooseDatabase(ctx context.Context) error {
 
 // openDatabaseAndChooseLog opens the database in dbDir and chooses which log to replay into it: the
 // live log or the quarantined log. It chooses the log that recovers the more recent entries.
+// It returns cluster.ErrNothingToRecover if there is nothing to recover with either log. The database
+// is still open in that case, so the caller can inspect it.
 func (r *Recovery) openDatabaseAndChooseLog(ctx context.Context, dbDir string) (err error) {
 	if err := r.closeMachine(); err != nil {
 		return err
@@ -338,8 +340,9 @@ func (r *Recovery) formCluster(ctx context.Context) (cluster.RecoveryResult, err
 // moveFilesIntoPlace puts the selected database and log in their normal locations in the data
 // directory, and reopens the database for writing. It returns the paths that it moved aside.
 func (r *Recovery) moveFilesIntoPlace(ctx context.Context) (moved []string, err error) {
-	// replace moves an entry of the data directory aside. If subdir is not empty, it names a subdirectory
-	// of that entry, which is moved up to take the entry's place.
+	// replace moves an entry of the data directory aside, if it exists. A quarantined database or log is
+	// a subdirectory of the live one, so it moves too. If subdir is not empty, it is the path that such a
+	// subdirectory had, and replace moves it up to take the entry's place.
 	replace := func(name, subdir string) error {
 		entry := r.dataDir.EntryPath(name)
 		aside, err := atomicfs.MoveAside(entry)

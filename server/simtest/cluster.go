@@ -78,7 +78,9 @@ func (c *Cluster) close() {
 	for _, n := range c.Running() {
 		n.process.kill()
 	}
-	time.Sleep(time.Hour) // some goroutines of Raft and memberlist exit only after a timeout
+	// Some goroutines of Raft and memberlist exit only after a timeout, and the bubble must not end while they
+	// are blocked. An hour of virtual time lets all of those timeouts expire.
+	time.Sleep(time.Hour)
 }
 
 func (c *Cluster) check(err error) {
@@ -207,6 +209,7 @@ func (c *Cluster) Eventually(what string, check func() error) {
 		if time.Since(start) > Timeout {
 			c.t.Fatalf("timed out waiting for %s: %v", what, err)
 		}
+		// Poll less often as the wait grows, so that a long wait needs few checks.
 		time.Sleep(10*time.Millisecond + time.Since(start)/10)
 	}
 }
@@ -225,7 +228,7 @@ func (c *Cluster) Client() *client.Client {
 	return c.NewClient(client.Config{Token: c.Nodes[0].token()})
 }
 
-// NewClient returns a client on the simulated network. Its default addresses are URLs.
+// NewClient returns a client on the simulated network. By default, it connects to the running nodes.
 func (c *Cluster) NewClient(cfg client.Config) *client.Client {
 	c.t.Helper()
 	if cfg.Addr == "" && len(cfg.Addrs) == 0 {

@@ -109,6 +109,8 @@ func (c *Command) isVote() bool { return c.Approve != "" || c.Reject != "" }
 // a loop iteration number, as in "review[2]".
 func (c *Command) awaitedStepID() string { return cmp.Or(c.Approve, c.Reject, c.After) }
 
+// executeStub returns the outcome of the next stub for the work, under the most specific key that has stubs
+// (see Case.Stubs).
 func (r *caseRunner) executeStub(work Work) Outcome {
 	itemName := StartedStep{Step: work.Step, Item: work.Item}.String()
 	for _, name := range []string{itemName, work.Step, work.Type} {
@@ -227,19 +229,19 @@ func (r *caseRunner) sendCommand(command *Command, stepRun job.ID) {
 // checkExpectations calls failf for each difference between the run and c.Want.
 func (c *Case) checkExpectations(result *Result, sim *Simulator, id job.ID, failf func(string, ...any)) {
 	run, want := result.Run, c.Want
-	suffix := ""
+	errorSuffix := ""
 	if run.Error != nil {
-		suffix = ": " + run.Error.Message
+		errorSuffix = ": " + run.Error.Message
 	}
 
 	if want.State != "" && run.State.String() != want.State {
-		failf("got run state %s%s; want %s", run.State, suffix, want.State)
+		failf("got run state %s%s; want %s", run.State, errorSuffix, want.State)
 	}
 	if want.Output != nil && !jsonEqual(run.Output, toJSON(want.Output)) {
 		failf("got output %s, want %s", run.Output, toJSON(want.Output))
 	}
-	if want.Error != "" && !strings.Contains(suffix, want.Error) {
-		failf("got error %q, want it to contain %q", strings.TrimPrefix(suffix, ": "), want.Error)
+	if want.Error != "" && !strings.Contains(errorSuffix, want.Error) {
+		failf("got error %q, want it to contain %q", strings.TrimPrefix(errorSuffix, ": "), want.Error)
 	}
 
 	for _, step := range slices.Sorted(maps.Keys(want.Steps)) {

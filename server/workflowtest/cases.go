@@ -174,10 +174,12 @@ func Load(path string, options Options) (file *CaseFile, definition *Definition,
 	if file.Workflow == "" {
 		file.Workflow = strings.Replace(filepath.Base(path), ".test.", ".", 1)
 	}
+
 	definition, err = loadDefinition(filepath.Join(filepath.Dir(path), file.Workflow), options)
 	if err != nil {
 		return nil, nil, nil, err
 	}
+
 	others = map[string]*Definition{definition.Name: definition}
 	for _, name := range file.ChildWorkflows {
 		other, err := loadDefinition(filepath.Join(filepath.Dir(path), name), options)

@@ -147,7 +147,11 @@ func (sim *Simulator) Now() job.Time { return cmp.Or(sim.now, StartTime) }
 // are called in the order in which they were scheduled.
 func (sim *Simulator) ScheduleAt(at job.Time, callback func()) {
 	sim.lastEventSeq++
-	heap.Push(&sim.eventQueue, timedEvent{dueAt: max(at, sim.Now()), insertionSeq: sim.lastEventSeq, callback: callback})
+	heap.Push(&sim.eventQueue, timedEvent{
+		dueAt:        max(at, sim.Now()),
+		insertionSeq: sim.lastEventSeq,
+		callback:     callback,
+	})
 }
 
 // Start creates a run and returns its ID. The input must be a value returned by
@@ -265,6 +269,7 @@ func (r *simulatedRun) currentRequest(step string) string {
 
 func (sim *Simulator) appendToInbox(r *simulatedRun, msg model.RunMessage) {
 	msg.At = cmp.Or(msg.At, sim.Now())
+	// Change a copy of the row, because StoredRun and OnTransition may have handed out the current one.
 	row := new(*r.runRow)
 	row.Inbox = append(slices.Clip(row.Inbox), msg)
 	r.runRow = row
@@ -307,6 +312,7 @@ func (sim *Simulator) advance(r *simulatedRun) {
 	}
 
 	sim.transitionCount++
+	// A request to terminate takes precedence over the run's steps. Terminate returns nil if there is none.
 	transition := workflow.Terminate(row, r)
 	if transition == nil {
 		transition = workflow.Advance(r.definition, row, r)

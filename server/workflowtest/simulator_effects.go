@@ -202,7 +202,8 @@ func (r *simulatedRun) runningChildren() (ids []job.ID) {
 	return ids
 }
 
-// applyCancellation cancels the jobs and child runs of a step. Simulated jobs stop immediately.
+// applyCancellation cancels one child run, one job or, if the cancellation names neither, all jobs and child
+// runs of a step.
 func (r *simulatedRun) applyCancellation(cancellation workflow.Cancellation) {
 	if cancellation.Run != 0 {
 		r.sim.Send(cancellation.Run, model.RunMessage{
@@ -404,7 +405,7 @@ func (r *simulatedRun) Run(id job.ID) (*model.Run, workflow.Env) {
 func (r *simulatedRun) EachItem(step string, state job.RunStepState, f func(*model.RunItem) bool) {
 	items := r.itemsByStep[step]
 	for _, number := range slices.Sorted(maps.Keys(items)) {
-		isSelected := number > 0 && (state == 0 || items[number].State == state)
+		isSelected := number > 0 && (state == 0 || items[number].State == state) // real items are numbered from 1
 		if isSelected && !f(items[number]) {
 			return
 		}
