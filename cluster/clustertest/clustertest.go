@@ -274,13 +274,13 @@ func (c *Cluster) AwaitFollowers() (followers []*Node) {
 	c.await("all nodes agreed on the leader", func() bool {
 		followers = followers[:0]
 		for _, n := range c.Nodes {
-			switch {
-			case n.Node == nil || n == leader:
-			case n.Node.Leader() != leader.ID:
-				return false
-			default:
-				followers = append(followers, n)
+			if n.Node == nil || n == leader {
+				continue
 			}
+			if n.Node.Leader() != leader.ID {
+				return false
+			}
+			followers = append(followers, n)
 		}
 		return true
 	})

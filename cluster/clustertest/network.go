@@ -130,7 +130,9 @@ func (n *Network) Partition(groups ...[]string) {
 
 	for _, a := range n.nodeIDs() {
 		for _, b := range n.nodeIDs() {
-			if a < b && (groupNumber[a] == 0 || groupNumber[a] != groupNumber[b]) {
+			areTogether := groupNumber[a] != 0 && groupNumber[a] == groupNumber[b] // 0 means no group
+			// Cut covers both directions, so visit each pair once.
+			if a < b && !areTogether {
 				n.Cut(a, b)
 			}
 		}
