@@ -228,22 +228,22 @@ func (r *caseRun) awaitOrViolation(ctx context.Context, timeout time.Duration, e
 }
 
 func (r *caseRun) handleEvent(ctx context.Context, event connEvent) error {
-	switch {
-	case event.rejected:
+	switch event.kind {
+	case connRejected:
 		r.appendTranscript("%s rejects the agent's connection", event.node.name)
 		r.rejectedConnEvents = append(r.rejectedConnEvents, event)
-	case event.conn == nil:
+	case handshakeFailed:
 		return newViolation("a WebSocket handshake with an Orrery subprotocol", "%s", event.closeErr)
-	case event.closeErr != nil:
+	case connClosed:
 		r.appendTranscript("the connection to %s closed: %v", event.node.name, event.closeErr)
 		event.conn.closed = true
 		if event.conn == r.currentConn {
 			r.invariants.recordDisconnect()
 		}
-	case event.frame == nil:
+	case connOpened:
 		r.appendTranscript("the agent connects to %s", event.node.name)
 		r.allConns = append(r.allConns, event.conn)
-	default:
+	case frameReceived:
 		return r.handleFrame(ctx, event)
 	}
 	return nil
@@ -317,7 +317,7 @@ func decodeMessageStrictly(conn *agentConn, text []byte) (*agentMessage, error) 
 		m.jsonFields, _ = body.(map[string]any)
 	}
 
-	isOnlyForAgents := m.decoded.Kind().Route()&^wire.ToAgent == 0
+	isOnlyForAgents := m.decoded.Kind().Route()&^wire.ToAgent == 0 // some kinds, such as chunk, travel both ways
 	if isOnlyForAgents {
 		return nil, m.violates("a kind of message that agents are allowed to send")
 	}

@@ -273,7 +273,8 @@ func expectConnection(ctx context.Context, r *caseRun, args []string) error {
 	expected := "a connection to the " + args[0] + " node"
 	return r.awaitOrViolation(ctx, r.stepTimeout, expected, func() (bool, error) {
 		newest := r.allConns[len(r.allConns)-1]
-		isExpectedNode := (newest.node == last.node) == (args[0] == "same")
+		wantsSameNode := args[0] == "same"
+		isExpectedNode := (newest.node == last.node) == wantsSameNode
 		if newest != last && !isExpectedNode {
 			return false, newViolation(expected+" first", "a connection to %s", newest.node.name)
 		}

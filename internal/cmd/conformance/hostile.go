@@ -22,9 +22,10 @@ const callsJobType = "conformance.sum"
 // useHostileValues runs a job for each hostile value, and a call if the agent serves calls. The directive's
 // arguments are the handler's use of the value, and optionally the outcome that each job and call must have.
 func useHostileValues(ctx context.Context, r *caseRun, args []string) error {
+	use, wantOutcome := args[0], args[1]
 	for _, value := range hostileValues {
 		id := r.invariants.lastSentMessageNumber // unique, and above the IDs that scripts use
-		payload := map[string]any{"use": args[0], "value": value}
+		payload := map[string]any{"use": use, "value": value}
 		dispatch := map[string]any{"job": id, "fence": 10, "type": "conformance.hostile", "payload": payload}
 		starts := []scriptMessage{{kind: "dispatch", body: dispatch}}
 		if r.agentHandles(callsJobType) {
@@ -42,8 +43,8 @@ func useHostileValues(ctx context.Context, r *caseRun, args []string) error {
 			if err != nil {
 				return err
 			}
-			if args[1] != "" && end.jsonFields["outcome"] != args[1] {
-				return newViolation(fmt.Sprintf("the outcome %s for %s", args[1], start), "%s", end)
+			if wantOutcome != "" && end.jsonFields["outcome"] != wantOutcome {
+				return newViolation(fmt.Sprintf("the outcome %s for %s", wantOutcome, start), "%s", end)
 			}
 		}
 	}

@@ -171,19 +171,20 @@ func (ic *invariantChecker) recordDispatch(dispatch *wire.Dispatch, now time.Tim
 		return
 	}
 
-	newest := true
+	isNewest := true
 	for other, att := range ic.attempts {
-		switch {
-		case other.Job != dispatch.Job:
-		case other.Fence > dispatch.Fence:
-			newest = false
-		case att.ackOrRevokeMessageNumber == 0:
+		if other.Job != dispatch.Job {
+			continue
+		}
+		if other.Fence > dispatch.Fence {
+			isNewest = false
+		} else if att.ackOrRevokeMessageNumber == 0 {
 			att.ackOrRevokeMessageNumber = dispatch.DispatchSeq
 			att.revokedAt = now
 		}
 	}
 
-	if newest { // track only the dispatch with the highest fencing token, because the agent must ignore older ones
+	if isNewest {
 		ic.attempts[id] = &trackedAttempt{
 			dispatchMessageNumber: dispatch.DispatchSeq,
 			dispatchedAt:          now,
@@ -518,6 +519,6 @@ func isValidPage(page *wire.StepChildren) bool {
 	if len(page.Jobs) > 0 && json.Unmarshal(page.Jobs, &jobs) != nil {
 		return false
 	}
-	fits := len(jobs) == 1 || len(page.Jobs) <= wire.MaxChildPageBytes
+	fits := len(jobs) == 1 || len(page.Jobs) <= wire.MaxChildPageBytes // a single child cannot be split
 	return fits && len(jobs) <= min(wire.MaxChildrenPerPage, page.Count-page.Offset)
 }

@@ -146,7 +146,8 @@ func matchValue(field string, pattern, got any) bool {
 	if isEmptyValue(pattern) {
 		return isEmptyValue(got)
 	}
-	if field == "result" || field == "data" || field == "reported" {
+	isHandlerData := field == "result" || field == "data" || field == "reported"
+	if isHandlerData {
 		return equalJSON(pattern, got)
 	}
 
@@ -232,8 +233,11 @@ func equalJSON(a, b any) bool {
 		return ok && slices.EqualFunc(a, b, equalJSON)
 	case json.Number:
 		b, ok := b.(json.Number)
-		if !ok || !strings.ContainsAny(string(a+b), ".eE") {
-			return a == b // a float64 would round large integers
+		if !ok {
+			return false
+		}
+		if areIntegers := !strings.ContainsAny(string(a+b), ".eE"); areIntegers {
+			return a == b // compare the text, because a float64 would round large integers
 		}
 		x, _ := a.Float64()
 		y, _ := b.Float64()

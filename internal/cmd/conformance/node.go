@@ -36,17 +36,26 @@ type fakeNode struct {
 	serveWG  sync.WaitGroup
 }
 
-// connEvent reports a new connection, a received frame, a closed connection or a rejected
-// connection.
+type connEventKind int
+
+const (
+	connOpened connEventKind = iota
+	frameReceived
+	connClosed
+	connRejected
+	handshakeFailed
+)
+
+// connEvent reports what has happened to a connection from the agent.
 type connEvent struct {
+	kind connEventKind
 	at   time.Time
 	node *fakeNode
+	// conn is nil if the node rejected the connection or the handshake failed.
 	conn *agentConn
-	// frame is the received frame, or nil for other kinds of event.
+	// frame and isText describe a received frame.
 	frame  []byte
 	isText bool
-	// rejected is true if the node rejected the connection.
-	rejected bool
 	// closeErr is the reason that the connection closed or the handshake failed.
 	closeErr error
 }
@@ -105,7 +114,7 @@ func (n *fakeNode) serve(w http.ResponseWriter, r *http.Request) {
 	n.serveWG.Add(1)
 	defer n.serveWG.Done()
 	if n.rejectingAgents.Load() {
-		n.emitConnEvent(connEvent{rejected: true})
+		n.emitConnEvent(connEvent{kind: connRejected})
 		n.reject(w)
 		return
 	}
@@ -121,7 +130,7 @@ func (n *fakeNode) serve(w http.ResponseWriter, r *http.Request) {
 		CompressionMode:    websocket.CompressionDisabled,
 	})
 	if err != nil {
-		n.emitConnEvent(connEvent{closeErr: fmt.Errorf("a failed handshake: %w", err)})
+		n.emitConnEvent(connEvent{kind: handshakeFailed, closeErr: fmt.Errorf("a failed handshake: %w", err)})
 		return
 	}
 	defer ws.CloseNow() //nolint:errcheck // the connection is already closed or no longer needed
@@ -130,19 +139,20 @@ func (n *fakeNode) serve(w http.ResponseWriter, r *http.Request) {
 	format, ok := wire.FormatForSubprotocol(ws.Subprotocol())
 	if !ok {
 		offered := r.Header.Values("Sec-WebSocket-Protocol")
-		n.emitConnEvent(connEvent{closeErr: fmt.Errorf("the subprotocols %q, which include none of %q", offered, supported)})
+		err := fmt.Errorf("the subprotocols %q, which include none of %q", offered, supported)
+		n.emitConnEvent(connEvent{kind: handshakeFailed, closeErr: err})
 		return
 	}
 
 	conn := &agentConn{node: n, ws: ws, format: format, seenHeartbeatSeqs: map[uint64]bool{}}
-	n.emitConnEvent(connEvent{conn: conn})
+	n.emitConnEvent(connEvent{kind: connOpened, conn: conn})
 	for {
 		typ, frame, err := ws.Read(r.Context())
 		if err != nil {
-			n.emitConnEvent(connEvent{conn: conn, closeErr: err})
+			n.emitConnEvent(connEvent{kind: connClosed, conn: conn, closeErr: err})
 			return
 		}
-		n.emitConnEvent(connEvent{conn: conn, frame: frame, isText: typ == websocket.MessageText})
+		n.emitConnEvent(connEvent{kind: frameReceived, conn: conn, frame: frame, isText: typ == websocket.MessageText})
 	}
 }
 

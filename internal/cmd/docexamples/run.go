@@ -185,7 +185,8 @@ func (r *pageRun) startProcess(ctx context.Context, s step) error {
 	r.processes = append(r.processes, backgroundProcess{s, pid})
 
 	for start := time.Now(); ; time.Sleep(25 * time.Millisecond) {
-		exited := syscall.Kill(pid, 0) != nil
+		exited := syscall.Kill(pid, 0) != nil // signal 0 only checks that the process exists
+		// The command keeps running, so "..." lets more output follow the expected lines.
 		err := r.compare(r.sandbox.mapPorts(s.want)+"...", r.output(s))
 		switch {
 		case exited:
@@ -231,8 +232,8 @@ func (r *pageRun) checkProcesses(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		isFailure := status != 0 && status <= signalExitStatusBase
-		if isFailure && !p.fails {
+		wasKilled := status > signalExitStatusBase
+		if status != 0 && !wasKilled && !p.fails {
 			return fmt.Errorf("the background command on line %d exited with status %d", p.line, status)
 		}
 	}

@@ -145,11 +145,12 @@ func rewriteOmitEmpty(code string) string {
 		}
 
 		funcs[i] = omitCheckPattern.ReplaceAllStringFunc(body, func(check string) string {
-			m := omitCheckPattern.FindStringSubmatch(check)
-			if pointers[m[1]] {
+			match := omitCheckPattern.FindStringSubmatch(check)
+			field, rest := match[1], match[2]
+			if pointers[field] {
 				return check
 			}
-			return "if len(" + m[1] + ") == 0" + m[2]
+			return "if len(" + field + ") == 0" + rest
 		})
 	}
 	return strings.Join(funcs, separator)
