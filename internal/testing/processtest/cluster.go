@@ -36,8 +36,9 @@ func PrepareCluster(ctx context.Context, program, dir string, size int) ([]NodeC
 	if err != nil {
 		return nil, err
 	}
+	httpPorts, clusterPorts := ports[:size], ports[size:]
 	var members []string
-	for _, port := range ports[size:] {
+	for _, port := range clusterPorts {
 		members = append(members, "127.0.0.1:"+port)
 	}
 
@@ -50,7 +51,7 @@ func PrepareCluster(ctx context.Context, program, dir string, size int) ([]NodeC
 
 	nodes := make([]NodeConfig, size)
 	for i := range nodes {
-		addr := "127.0.0.1:" + ports[i]
+		addr := "127.0.0.1:" + httpPorts[i]
 		dataDir := filepath.Join(dir, "n"+strconv.Itoa(i))
 		args := []string{"server", "--data", dataDir, "--http", addr, "--log-level", "warn"}
 		if size > 1 {
@@ -105,7 +106,7 @@ func FreePort() (int, error) {
 
 	var lc net.ListenConfig
 	for range 1000 {
-		if portBlocks.next%portsPerBlock == 0 {
+		if needsBlock := portBlocks.next%portsPerBlock == 0; needsBlock {
 			first := firstPort + portsPerBlock*rand.IntN(blockCount)
 			claim, err := lc.Listen(context.Background(), "tcp", "127.0.0.1:"+strconv.Itoa(first))
 			if err != nil {

@@ -69,12 +69,14 @@ func (c *checker) checkJob(program Program, place position) {
 	c.visited[j.ID] = true
 
 	want := [...]job.State{succeeds: job.Completed, fails: job.Failed, hangs: job.Cancelled}[program.ending()]
+	mayBeCancelledByStep := place.optional && place.parent != nil
 	switch {
 	case place.inWorkflow != (j.RunStep != nil):
 		c.errorf("%s: job %d has the run step %+v", program.Name(), j.ID, j.RunStep)
 	case !place.inWorkflow && !reflect.DeepEqual(j.Parent, place.parent):
 		c.errorf("%s: job %d has the parent %+v, want %+v", program.Name(), j.ID, j.Parent, place.parent)
-	case j.State == job.Cancelled && place.optional && place.parent != nil: // its step may have cancelled it
+	case j.State == job.Cancelled && mayBeCancelledByStep:
+		// The step ended before the job did, so the job's own ending does not apply.
 	case j.State != want:
 		c.errorf("%s: job %d is %s, want %s", program.Name(), j.ID, j.State, want)
 	case j.State == job.Completed:
