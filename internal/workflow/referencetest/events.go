@@ -69,7 +69,8 @@ func (ec execContext) waitForEvent(s *Step, x *execution) result {
 	// A stopped step normally ends without its event. In a loop's iteration, however, the cancellation
 	// arrives as a message, which an event can overtake. Both outcomes are then legal.
 	mayOvertake := ec.frame.parent != nil && race == nil && w.match() > 0
-	if ec.scope.stopped() && (!mayOvertake || !ec.inSomeOrders()) {
+	overtakesStop := ec.scope.stopped() && mayOvertake && ec.inSomeOrders()
+	if ec.scope.stopped() && !overtakesStop {
 		return stoppedResult
 	}
 
@@ -103,7 +104,8 @@ func (r *raceEvents) holdsBack(w *eventWait) bool {
 			return false
 		}
 		i := slices.IndexFunc(r.waits, func(other *eventWait) bool { return other.task == t })
-		if i < 0 {
+		isWaitingForEvent := i >= 0
+		if !isWaitingForEvent {
 			return t.ready()
 		}
 

@@ -76,34 +76,39 @@ func (g *generator) kind(site stepContext) string {
 			}
 		}
 
-		switch {
-		case g.untimed && slices.Contains([]string{"race", "call", "notify"}, kind):
-		case g.untimed && site.concurrent && slices.Contains([]string{"succeed", "emit"}, kind):
-		case kind == "succeed" && (site.inFinally || g.chance(40)):
-		default:
-			return kind
+		dependsOnTiming := slices.Contains([]string{"race", "call", "notify"}, kind) ||
+			(site.concurrent && slices.Contains([]string{"succeed", "emit"}, kind))
+		if g.untimed && dependsOnTiming {
+			continue
 		}
+		if kind == "succeed" && (site.inFinally || g.chance(40)) {
+			continue
+		}
+		return kind
 	}
 }
 
 // loop randomly adds "foreach", "repeat" and "retry" fields to step s. It returns the context for
 // generating the step's other fields, which includes the new loop's variables.
 func (g *generator) loop(s *Step, site stepContext) stepContext {
-	percent := map[string]int{"job": 12, "call": 15, "notify": 15, "workflow": 20, "steps": 35}[s.Kind]
-	switch n := g.IntN(100); {
+	// loopPercent is the chance of a foreach loop, and a repeat loop is three quarters as likely. It is zero for
+	// the kinds that get neither loops nor retries. A call only gets repeat loops, and a notify step only retries.
+	loopPercent := map[string]int{"job": 12, "call": 15, "notify": 15, "workflow": 20, "steps": 35}[s.Kind]
+	roll := g.IntN(100)
+	switch {
 	case s.Kind == "notify":
-	case n < percent && s.Kind != "call":
+	case roll < loopPercent && s.Kind != "call":
 		if g.mayAddRollout(site) && g.chance(50) {
 			return g.rollout(s, site)
 		}
 		return g.foreach(s, site)
-	case n < percent*7/4:
+	case roll < loopPercent*7/4:
 		site = g.repeat(s, site)
 	}
 
 	// Do not give a job step a retry policy, because the workflow engine does not handle the
 	// retries of jobs.
-	if percent > 0 && s.Kind != "job" && g.chance(30) {
+	if loopPercent > 0 && s.Kind != "job" && g.chance(30) {
 		s.Retry = &Retry{
 			Attempts: pick(g, 2, 3),
 			Delay:    g.duration(3),

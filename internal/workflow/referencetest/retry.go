@@ -79,7 +79,9 @@ func stepsAffectedByRetry(list []*Step, id string) (steps, enclosing []*Step) {
 			continue
 		}
 
-		for n, nested := range s.nestedLists()[:len(s.Lists)+len(s.Catch)] { // A retry cannot start in finally.
+		// A retry cannot start in the finally steps, so search only the body and the catch handlers.
+		searchedLists := s.nestedLists()[:len(s.Lists)+len(s.Catch)]
+		for n, nested := range searchedLists {
 			inner, outer := stepsAffectedByRetry(nested, id)
 			if inner == nil {
 				continue
@@ -87,8 +89,9 @@ func stepsAffectedByRetry(list []*Step, id string) (steps, enclosing []*Step) {
 			affected[s.ID] = true
 			steps = inner
 			enclosing = append(outer, s)
-			if n < len(s.Lists) { // The catch and finally steps of s come after a step in its body.
-				steps = append(steps, allSteps(s.nestedLists()[len(s.Lists):]...)...)
+			if isInBody := n < len(s.Lists); isInBody {
+				catchAndFinally := s.nestedLists()[len(s.Lists):] // these run after the body
+				steps = append(steps, allSteps(catchAndFinally...)...)
 			}
 		}
 	}

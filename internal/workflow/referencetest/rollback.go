@@ -107,7 +107,7 @@ func (x *execution) rollBack(s *Step) bool {
 		if x.child != nil {
 			frames = append(frames, x.child.finallyFrame)
 		}
-		recoverChildren(true, frames...)
+		recoverChildren(beforeParentRollback, frames...)
 		return x.nestedFrame().rollBack() && !hasIncompleteChild(frames...)
 	}
 
@@ -134,8 +134,15 @@ func stepsWithIncompleteChild(frames ...*frame) (records []*stepRecord) {
 
 func hasIncompleteChild(frames ...*frame) bool { return stepsWithIncompleteChild(frames...) != nil }
 
-// recoverChildren repeats the incomplete rollbacks in the frames, one at a time. If a rollback of the
-// frames follows, it skips the executions that this rollback reaches.
+// Whether the caller of recoverChildren goes on to roll the frames back.
+const (
+	beforeParentRollback  = true
+	withoutParentRollback = false
+)
+
+// recoverChildren repeats the incomplete rollbacks of the child runs and loop bodies in the frames, one at a
+// time. If the caller rolls the frames back next, that rollback reaches some of these executions
+// itself, so recoverChildren skips them.
 func recoverChildren(beforeRollback bool, frames ...*frame) {
 	for _, r := range stepsWithIncompleteChild(frames...) {
 		for _, x := range slices.Backward(r.executions) {
@@ -149,7 +156,7 @@ func recoverChildren(beforeRollback bool, frames ...*frame) {
 				x.child.repeatFailedCompensations()
 				x.incomplete = isFailedRollback(x.child.result.err)
 			} else {
-				recoverChildren(false, x.body)
+				recoverChildren(withoutParentRollback, x.body)
 				x.incomplete = hasIncompleteChild(x.body)
 			}
 		}

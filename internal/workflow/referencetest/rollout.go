@@ -1,9 +1,6 @@
 package referencetest
 
-import (
-	"cmp"
-	"slices"
-)
+import "slices"
 
 // Agents are the targets of every rollout. They are always connected.
 var Agents = []string{"a1", "a2", "a3", "a4"}
@@ -29,8 +26,11 @@ type rolloutRecord struct {
 // rolloutRound is one pass over the targets that have not succeeded.
 type rolloutRound struct {
 	execContext
-	rec         *stepRecord
-	due, sizes  []int
+	rec *stepRecord
+	// due holds the targets that have yet to run in this round, as indexes into Agents.
+	due []int
+	// sizes holds the remaining batch sizes. The last one applies to all further batches.
+	sizes       []int
 	failures    int
 	firstErr    *Error
 	interrupted bool
@@ -50,8 +50,10 @@ func (ec execContext) rollout(s *Step, rec *stepRecord) result {
 		}
 	}
 
-	// After a retry, one batch of failed targets runs before a gate that has not started.
-	if rec.rollout.gateStarted < len(rec.rollout.batches) && round.mayContinue() {
+	// If the run was retried before the gate for the latest batch had started, one batch of the targets that
+	// have already run and failed goes before that gate.
+	hasUngatedBatch := rec.rollout.gateStarted < len(rec.rollout.batches)
+	if hasUngatedBatch && round.mayContinue() {
 		hasNotRun := func(i int) bool { return rec.executions[i].state == "" }
 		round.runBatch(slices.DeleteFunc(slices.Clone(round.due), hasNotRun))
 	}
@@ -163,7 +165,10 @@ func (r *rolloutRound) outcome() result {
 		outputs = append(outputs, x.output)
 		byAgent[Agents[i]] = map[string]any{"succeeded": x.state == completed, "output": x.output}
 	}
-	outcome := *cmp.Or(r.scope.exit, new(success(byAgent)))
+	outcome := success(byAgent)
+	if r.scope.exit != nil {
+		outcome = *r.scope.exit
+	}
 	outcome.outputs = outputs
 	return outcome
 }

@@ -241,12 +241,17 @@ func (s *scheduler) advance() {
 		elapsed = min(elapsed, t.left)
 	}
 	if elapsed <= 0 {
+		// Only an overdue timer can have run out here, because the due timers were removed above.
 		for _, t := range running {
 			t.overdue = t.overdue && t.left > elapsed
 		}
 		return
 	}
+	s.moveClock(elapsed)
+}
 
+// moveClock lets time pass. Each point in time has its own order of tasks, so it also resets that order.
+func (s *scheduler) moveClock(elapsed int64) {
 	for _, t := range s.timers {
 		if !t.pausable || !s.paused {
 			t.left -= elapsed

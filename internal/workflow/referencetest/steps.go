@@ -513,12 +513,16 @@ func (ec execContext) race(s *Step, x *execution) result {
 	owner.raceDepth++
 	defer func() { owner.raceDepth-- }()
 
-	winner, counted := stoppedResult, s.Lists
+	winner := stoppedResult
+	decidingBranches := s.Lists // all of them, unless one wins
 	var tasks []func() bool
 	for i, branch := range s.Lists {
 		tasks = append(tasks, ec.spawn(func() {
 			r := ec.withChildScope().runSteps(branch)
-			if r.stopped() || !winner.stopped() {
+			isDecided := !winner.stopped()
+			if r.stopped() || isDecided {
+				// This branch has lost. If its rollback failed, that still fails the race, because nothing
+				// can handle such a failure.
 				ec.noteFailedRollback(r, "lost race", true)
 				if isFailedRollback(r.err) {
 					winner = r
@@ -526,7 +530,7 @@ func (ec execContext) race(s *Step, x *execution) result {
 				return
 			}
 
-			counted = s.Lists[i : i+1]
+			decidingBranches = s.Lists[i : i+1]
 			winner = r
 			ec.scope.stop = cancel
 			if r.state == completed && !r.exit {
@@ -536,6 +540,6 @@ func (ec execContext) race(s *Step, x *execution) result {
 	}
 
 	ec.join(tasks)
-	x.cursor = ec.maxStepFeedPosition(counted...)
+	x.cursor = ec.maxStepFeedPosition(decidingBranches...)
 	return winner
 }

@@ -101,17 +101,7 @@ func CheckTrace(p *Program, got Trace, tries int) (Verdict, Trace) {
 			return verdict, want
 		}
 
-		next := maps.Clone(best)
-		for range 1 + random.IntN(2) {
-			// Prefer to change the order of events shortly before the traces first differ. Those
-			// events are the most likely cause of the difference.
-			back := random.IntN(1 + random.IntN(len(candidates)))
-			if random.IntN(4) == 0 { // the start has the most ties, and its order can show much later
-				back = len(candidates) - 1
-			}
-			next[candidates[len(candidates)-1-back]] = random.Uint64()
-		}
-
+		next := reorder(best, candidates, random)
 		trace, nextTies := interpret(p, next)
 		nextMatched, _ := firstDifference(got, trace)
 		if nextMatched < matched {
@@ -122,16 +112,33 @@ func CheckTrace(p *Program, got Trace, tries int) (Verdict, Trace) {
 			continue
 		}
 
-		if same, _ := firstDifference(want, trace); nextMatched > matched {
-			verdict = Illegal
-		} else if same == matched && len(trace) > matched {
-			verdict = Undecided
+		sharedWithBest, _ := firstDifference(want, trace)
+		switch {
+		case nextMatched > matched:
+			verdict = Illegal // the earlier difference is explained, and nothing is known yet about the next one
+		case sharedWithBest == matched && len(trace) > matched:
+			verdict = Undecided // the order affects the very event at which the traces differ
 		}
 		best = next
 		want = trace
 		ties = nextTies
 	}
 	return Legal, want
+}
+
+// reorder returns a copy of order with new random seeds for one or two of the given times, which are sorted.
+func reorder(order taskOrder, times []int64, random *rand.Rand) taskOrder {
+	next := maps.Clone(order)
+	for range 1 + random.IntN(2) {
+		// Prefer the last times, which are shortly before the traces first differ. The events there
+		// are the most likely cause of the difference.
+		back := random.IntN(1 + random.IntN(len(times)))
+		if random.IntN(4) == 0 { // the start has the most ties, and its order can show much later
+			back = len(times) - 1
+		}
+		next[times[len(times)-1-back]] = random.Uint64()
+	}
+	return next
 }
 
 // firstDifference returns the length of the common prefix of two traces, and the time of the first
