@@ -257,7 +257,9 @@ func StartAgent(t testing.TB, cfg agent.Config, register func(*agent.Agent), j J
 	}
 
 	cfg.Addrs = []string{"http://agenttest"}
-	cfg.Slots = 10_000 // a parent with a running step keeps its slot
+	// A job cannot be suspended while one of its steps is running, so it keeps its slot. Provide enough slots
+	// that its descendants never have to wait for one.
+	cfg.Slots = 10_000
 	cfg.ID = cmp.Or(cfg.ID, "agenttest")
 	cfg.HTTP = &http.Client{Transport: attempt.node}
 	cfg.HealthAddr = "off"
@@ -304,8 +306,10 @@ func (at *Attempt) trackHandler(next agent.HandlerFunc) agent.HandlerFunc {
 		defer func() { <-at.handlerSlot }()
 
 		at.startedOnce.Do(func() { close(at.handlerStarted) })
+		// The agent sends no result after it has lost the lease, so halt the node, or Wait would block forever.
+		// The context also has this cause if the handler itself returned ErrLeaseLost.
 		context.AfterFunc(ctx, func() {
-			if errors.Is(context.Cause(ctx), agent.ErrLeaseLost) { // also if the handler returned that error
+			if errors.Is(context.Cause(ctx), agent.ErrLeaseLost) {
 				at.node.halt()
 			}
 		})

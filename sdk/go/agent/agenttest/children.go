@@ -127,8 +127,10 @@ func (c *cluster) reportChild(child *simJob) {
 	switch {
 	case child.result.Error == nil && s.kind != job.StepMap:
 		c.endStep(s, outcome)
+	case s.finishedChildren == s.count && s.firstFailure != nil:
+		c.endStep(s, *s.firstFailure)
 	case s.finishedChildren == s.count:
-		c.endStep(s, *cmp.Or(s.firstFailure, new(wire.CompletedStep)))
+		c.endStep(s, wire.CompletedStep{})
 	}
 }
 

@@ -116,8 +116,9 @@ func (c *cluster) handleResult(result *wire.Result) {
 	postpones := result.ParsedOutcome().Postpones()
 	isCancelledWithoutCleanup := j.cancelReason != "" && !j.dispatch.CancelRequested
 	hasCleanedUp := j.hasReceivedCancellation() && (result.Outcome == "completed" || result.Outcome == "replay")
+	endsAsCancelled := (isCancelledWithoutCleanup && postpones) || j.isCausedByCancellation(result.Error) || hasCleanedUp
 	switch {
-	case isCancelledWithoutCleanup && postpones, j.isCausedByCancellation(result.Error), hasCleanedUp:
+	case endsAsCancelled:
 		c.finish(j, failedResult("cancelled", "cancelled", j.cancelReason))
 	case result.Outcome == "replay" && j.continuation != nil:
 		c.continueAsNew(j)

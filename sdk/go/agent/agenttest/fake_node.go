@@ -203,7 +203,7 @@ func (n *fakeNode) handleMessage(replies []wire.Message, msg *wire.Message) []wi
 			HandlerResult: job.HandlerResult{Result: reply.Result, ResultBytes: reply.ResultBytes},
 			Error:         reply.Error,
 		})
-	case msg.Reject != nil && (msg.Reject.Job != root || msg.Reject.Fence != n.jobDispatch.Fence):
+	case msg.Reject != nil && !n.isFirstAttempt(msg.Reject.Job, msg.Reject.Fence):
 		n.cluster.handleReject(msg.Reject)
 	case msg.Reject != nil:
 		if n.rejectReason == "" {
@@ -212,6 +212,11 @@ func (n *fakeNode) handleMessage(replies []wire.Message, msg *wire.Message) []wi
 		}
 	}
 	return append(replies, n.flushCluster()...)
+}
+
+// isFirstAttempt reports whether an attempt is the first one of the job under test, rather than a replay or a descendant.
+func (n *fakeNode) isFirstAttempt(id job.ID, fence job.Fence) bool {
+	return id == n.jobDispatch.Job && fence == n.jobDispatch.Fence
 }
 
 // flushCluster returns the cluster's messages, and records the job's result once the test is over.

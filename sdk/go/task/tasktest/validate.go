@@ -49,8 +49,11 @@ func validateSchedule(name string, schedule *api.ScheduleDefinition) error {
 		End:         schedule.End,
 		Exclude:     schedule.Exclude,
 	})
-	if err != nil || schedule.Workflow != "" {
+	if err != nil {
 		return err
+	}
+	if schedule.Workflow != "" {
+		return nil // the schedule has no job to check
 	}
 
 	for _, field := range api.SubmissionFields() {
