@@ -157,15 +157,17 @@ func (r *Recovery) chooseDatabase(ctx context.Context) error {
 	}
 
 	quarantined := database.LatestQuarantine(live)
-	if applied, _ := r.machine.AppliedPosition(); applied > 0 || quarantined == "" {
+	liveApplied, _ := r.machine.AppliedPosition()
+	if liveApplied > 0 || quarantined == "" {
 		return err
 	}
 
-	if err != nil {
+	if errors.Is(err, cluster.ErrNothingToRecover) {
 		return r.openDatabaseAndChooseLog(ctx, quarantined)
 	}
 
-	// Each call of openDatabaseAndChooseLog replaces r.RecoveryInspection.
+	// Only one database is open at a time, and opening one replaces r.RecoveryInspection. To compare the
+	// two, remember the live position, try the quarantined database, and switch back unless it is ahead.
 	livePosition := lastUsableLogPosition(r.RecoveryInspection)
 	err = r.openDatabaseAndChooseLog(ctx, quarantined)
 	if err == nil && livePosition.Before(lastUsableLogPosition(r.RecoveryInspection)) {
@@ -232,15 +234,16 @@ func (r *Recovery) clusterConfig(logDir string) cluster.Config {
 //   - Files of a cluster that was recovered or rebuilt from this one.
 //   - Files that were saved for the same data directory, unless they are from a former cluster.
 func (r *Recovery) RescueFiles(ctx context.Context) []RescueFile {
-	return slices.DeleteFunc(FindRescueFiles(r.cfg.Data), func(f RescueFile) bool {
-		if r.Cluster == "" || f.ClusterID == r.Cluster {
-			return false
+	mayBeMoreRecent := func(f RescueFile) bool {
+		switch {
+		case r.Cluster == "" || f.ClusterID == r.Cluster:
+			return true
+		case f.SameDataDir:
+			return !slices.Contains(r.machine.Settings().FormerClusterIDs, f.ClusterID)
 		}
-		if f.SameDataDir {
-			return slices.Contains(r.machine.Settings().FormerClusterIDs, f.ClusterID)
-		}
-		return !r.isFromLaterCluster(ctx, f)
-	})
+		return r.isFromLaterCluster(ctx, f)
+	}
+	return slices.DeleteFunc(FindRescueFiles(r.cfg.Data), func(f RescueFile) bool { return !mayBeMoreRecent(f) })
 }
 
 // isFromLaterCluster reports whether the file's cluster was recovered or rebuilt from r.Cluster. It
@@ -273,7 +276,8 @@ func (r *Recovery) CheckRescueFiles(ctx context.Context) error {
 			return r.errOtherCluster(ctx, file)
 		}
 
-		if !lastUsableLogPosition(r.RecoveryInspection).Before(logstore.Position{Term: file.Term, Index: file.Index}) {
+		filePosition := logstore.Position{Term: file.Term, Index: file.Index}
+		if !lastUsableLogPosition(r.RecoveryInspection).Before(filePosition) {
 			continue
 		}
 		if r.Backup != nil {

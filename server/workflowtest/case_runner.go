@@ -35,7 +35,8 @@ func (c *Case) Run(definition *Definition, others map[string]*Definition) Result
 	input, fieldErrs := definition.ValidateInput(toJSON(c.Input))
 	if len(fieldErrs) > 0 {
 		for _, fieldErr := range fieldErrs {
-			if c.Want.State != "rejected" || !strings.Contains(fieldErr.Error(), c.Want.Error) {
+			isExpected := c.Want.State == "rejected" && strings.Contains(fieldErr.Error(), c.Want.Error)
+			if !isExpected {
 				failf("the input is invalid: %s", fieldErr.Error())
 			}
 		}
@@ -124,29 +125,30 @@ func (r *caseRunner) executeStub(work Work) Outcome {
 		}
 		stub := stubs[min(r.stubUseCounts[name], len(stubs)-1)]
 		r.stubUseCounts[name]++
-
-		outcome := Outcome{
-			Output:     toJSON(stub.Output),
-			Fail:       stub.Fail,
-			Kind:       stub.Kind,
-			ExitCode:   stub.ExitCode,
-			HTTPStatus: stub.HTTPStatus,
-			Duration:   stub.Duration,
-			Hangs:      stub.Hangs,
-		}
-		describesError := stub.Kind != "" || stub.ExitCode != 0 || stub.HTTPStatus != 0
-		if describesError {
-			outcome.Fail = cmp.Or(outcome.Fail, "the stub failed")
-		}
-		if stub.Echo {
-			outcome.Output = work.Payload
-		}
-		if outcome.Duration == 0 {
-			outcome.Duration = job.Second
-		}
-		return outcome
+		return stub.outcome(work.Payload)
 	}
 	return Outcome{Duration: job.Second}
+}
+
+// outcome applies the stub's defaults, and returns its outcome for work with the given payload.
+func (s Stub) outcome(payload job.JSON) Outcome {
+	outcome := Outcome{
+		Output:     toJSON(s.Output),
+		Fail:       s.Fail,
+		Kind:       s.Kind,
+		ExitCode:   s.ExitCode,
+		HTTPStatus: s.HTTPStatus,
+		Duration:   cmp.Or(s.Duration, job.Second),
+		Hangs:      s.Hangs,
+	}
+	describesError := s.Kind != "" || s.ExitCode != 0 || s.HTTPStatus != 0
+	if describesError {
+		outcome.Fail = cmp.Or(outcome.Fail, "the stub failed")
+	}
+	if s.Echo {
+		outcome.Output = payload
+	}
+	return outcome
 }
 
 // onTransition schedules each deferred command whose target step is now ready for it. A step is

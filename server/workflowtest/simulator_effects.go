@@ -215,6 +215,23 @@ func (r *simulatedRun) applyCancellation(cancellation workflow.Cancellation) {
 		return
 	}
 
+	r.cancelJobs(cancellation)
+	if cancellation.Job != 0 {
+		return
+	}
+
+	r.EachItem(cancellation.Step, job.StepRunning, func(item *model.RunItem) bool {
+		r.sim.Send(item.Child, model.RunMessage{
+			Kind: cancellation.MessageKind,
+			Run:  r.runRow.ID,
+			Text: cancellation.Reason,
+		})
+		return true
+	})
+}
+
+// cancelJobs ends the job that the cancellation names, or else all jobs of its step. Simulated jobs stop immediately.
+func (r *simulatedRun) cancelJobs(cancellation workflow.Cancellation) {
 	var ids []job.ID
 	for id, ref := range r.stepsByUnfinishedJob {
 		isCancelled := id == cancellation.Job || (cancellation.Job == 0 && ref.Step == cancellation.Step)
@@ -236,18 +253,6 @@ func (r *simulatedRun) applyCancellation(cancellation workflow.Cancellation) {
 			Error: &job.RunError{Kind: "cancelled", Message: cancellation.Reason},
 		})
 	}
-
-	if cancellation.Job != 0 {
-		return
-	}
-	r.EachItem(cancellation.Step, job.StepRunning, func(it *model.RunItem) bool {
-		r.sim.Send(it.Child, model.RunMessage{
-			Kind: cancellation.MessageKind,
-			Run:  r.runRow.ID,
-			Text: cancellation.Reason,
-		})
-		return true
-	})
 }
 
 // notifyParent sends the result of a finished run to its parent, if it has one.

@@ -75,11 +75,16 @@ func mutatedFiles(root string, allMutants []mutant, active string) (map[string]s
 					m.name, edit.file, edit.oldText, n)
 			}
 
-			if dir := filepath.Dir(edit.file); filepath.Ext(edit.file) == ".go" {
-				files[filepath.Join(dir, "mutant.go")] = "package " + filepath.Base(dir) + support
-			} else if m.name != active {
-				continue
+			isGo := filepath.Ext(edit.file) == ".go"
+			if !isGo && m.name != active {
+				continue // only Go code can select its mutant at run time
 			}
+			if isGo {
+				dir := filepath.Dir(edit.file)
+				files[filepath.Join(dir, "mutant.go")] = "package " + filepath.Base(dir) + support
+			}
+
+			// In an edit, MUTATED stands for a condition that is true only while this mutant is active.
 			newText := strings.ReplaceAll(edit.newText, "MUTATED", fmt.Sprintf("(activeMutant == %q)", m.name))
 			files[edit.file] = strings.Replace(text, edit.oldText, newText, 1)
 		}
