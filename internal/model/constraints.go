@@ -62,8 +62,8 @@ func (s *Spec) HasLimitKeys() bool { return len(s.Concurrency)+len(s.Rate) > 0 |
 
 // ConstraintKey returns the encoded constraints under which the job is dispatched.
 //
-// The result normally equals the submission's key, but a full limit must not cancel a job that has made a
-// start. The limits' WhenFull policies are therefore replaced with job.QueueWhenFull in three cases:
+// The result normally equals the submission's key, but some of the limits' WhenFull policies are replaced
+// with job.QueueWhenFull in three cases:
 //   - The job has run. The concurrency policies job.DropWhenFull and job.KeepNewest never cancel a running
 //     job, so they must not cancel one between its attempts either.
 //   - The job has finished any attempt, even a revoked one. That attempt may itself have used up a rate

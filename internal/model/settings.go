@@ -289,7 +289,8 @@ const (
 
 // RetentionBytesForDisk returns the default of retention_size for a disk of the given size. The default is
 // a fifth of the space beyond the first GiB, but at least a tenth of the disk, so that it stays positive on
-// a very small one. The rest of the disk is for backups, artifacts and the reserve.
+// a very small one. It is at most maxDefaultRetentionBytes. The rest of the disk is for backups, artifacts
+// and the reserve.
 func RetentionBytesForDisk(diskBytes int64) int64 {
 	const mib, gib = 1 << 20, 1 << 30
 	bytes := max((diskBytes-gib)/5, diskBytes/10)

@@ -20,8 +20,8 @@ const StateVersion = 1
 // reaches its work limit, it leaves the remaining messages for the next transition.
 //
 // An expired timer may be unable to fire yet, because the leader is still searching the event feed for an
-// event that precedes the deadline. The transition then changes nothing, the run remains due, and the caller
-// must call Advance again later.
+// event that precedes the deadline. The run then remains due even if the transition changes nothing, and the
+// caller must call Advance again later.
 func Advance(d *Definition, r *model.Run, env Env) *Transition {
 	return AdvanceUpTo(d, r, env, MaxStartsPerTransition)
 }
@@ -55,8 +55,8 @@ func AdvanceUpTo(d *Definition, r *model.Run, env Env, maxStarts int) *Transitio
 
 // consumeInbox handles the messages in the run's inbox. It never starts a step.
 //
-// If a timer has expired, it handles only the messages that were committed by the deadline. Once none of those
-// are left, it fires the timer instead. The other messages wait for the next transition; see timers.go.
+// If a timer is ready to fire, it handles only the messages that precede the timer. Once none of those are
+// left, it fires the timer instead. The other messages wait for the next transition; see timers.go.
 func (ev *evaluator) consumeInbox() {
 	count := len(ev.run.Inbox)
 	if deadline := ev.expiredDeadline(); deadline != 0 {

@@ -74,7 +74,7 @@ func (ev *evaluator) beginAttempt(s *step) *model.RunStep {
 
 // startAttempt starts a new attempt or repetition of a step, or resumes the step's child run.
 func (ev *evaluator) startAttempt(s *step) {
-	// A retry of the run resumes an unfinished child run. The step's own retry policy, which applies after a
+	// A retry of the run resumes an unsuccessful child run. The step's own retry policy, which applies after a
 	// failure has been counted, starts a new child instead.
 	old := ev.stepState(s)
 	resumesChild := old.Flags.Has(model.Resumable) && old.ConsecutiveFailures == 0 && !ev.isOfDeletedWorkflow(old.Run)

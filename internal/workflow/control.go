@@ -158,7 +158,7 @@ func (ev *evaluator) forwardPause() {
 // termination never gets here; see [Terminate].
 func (ev *evaluator) cancel(m *model.RunMessage) {
 	status := ev.status
-	// A paused run could not act on the cancellation, so end a user's pause. The parent's pause stays in effect.
+	// A paused run could not start its cleanup, so end a user's pause. The parent's pause stays in effect.
 	status.PausedByUser = false
 	if !status.PausedByParent {
 		ev.resume()

@@ -140,10 +140,10 @@ func (v *runView) nextExecutionToRecover(cursor *model.RollbackRecovery) *step {
 		below = v.stepState(s).IncompleteRollbackOrder
 	}
 
+	// Start at the next step's last execution. The items of a compensation are numbered like those of the step
+	// that it compensates.
 	s := v.latestIncompleteRollback(below)
 	switch {
-	// Start at the step's last execution. The items of a compensation are numbered like those of the step that it
-	// compensates.
 	case s == nil:
 	case s.loop == nil:
 		cursor.Step, cursor.Item = s.id, 0

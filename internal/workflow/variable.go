@@ -251,8 +251,6 @@ func (p *parser) resolveInput(names []string, testedField string) (*variable, in
 	return p.internVariable("input."+field, variable{fieldName: field, typ: p.input.fieldType(field)}), 2, ""
 }
 
-// Ask the top-level run to pause. Also pause this iteration at once, as if its parent had already forwarded
-// that pause, so that resuming the top-level run resumes it.
 func (p *parser) resolveStep(site exprContext, names []string, testedField string) (*variable, int, string) {
 	if len(names) == 1 {
 		return nil, 0, "steps must be followed by a step ID, as in steps.ID.output"

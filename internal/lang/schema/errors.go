@@ -61,7 +61,7 @@ func collectErrors(errs []FieldError, e *jsonschema.ValidationError) []FieldErro
 	case *kind.AnyOf:
 		return appendNoAlternative(errs, location, e)
 	case *kind.OneOf:
-		if k.Subschemas == nil { // lists the alternatives that matched
+		if k.Subschemas == nil { // no alternative matched
 			return appendNoAlternative(errs, location, e)
 		}
 		errs = append(errs, FieldError{location, "matches more than one oneOf alternative, but must match exactly one"})

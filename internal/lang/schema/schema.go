@@ -223,8 +223,8 @@ func chargeDecoding(value []byte, b *budget.Budget) bool {
 	if !b.Spend(sizeCost) {
 		return false
 	}
-	// A non-empty object has both a brace and a colon, so the smaller count is an upper bound on such objects.
 
+	// A non-empty object has both a brace and a colon, so the smaller count is an upper bound on such objects.
 	objects := min(bytes.Count(value, []byte("{")), bytes.Count(value, []byte(":")))
 	if objects > maxJSONObjectsPerDocument {
 		return false

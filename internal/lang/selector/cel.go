@@ -172,9 +172,9 @@ func (s *Selector) collectLabelAndGaugeNames(tree *ast.AST) (err error) {
 			s.labelNames = append(s.labelNames, name)
 		case mapName == "gauges":
 			s.gaugeNames = append(s.gaugeNames, name)
+		case e.Kind() == ast.IdentKind && e.AsIdent() == "gauges" && len(s.gaugeNames) == 0:
 			// The gauges variable is also visited as the operand of gauges.NAME, but only after that name has been
 			// recorded. If no name has been recorded, this is a use of the whole map.
-		case e.Kind() == ast.IdentKind && e.AsIdent() == "gauges" && len(s.gaugeNames) == 0:
 			s.readsAllGauges = true
 		}
 		s.literalIDs = append(s.literalIDs, literalIDsOf(e)...)

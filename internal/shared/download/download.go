@@ -177,7 +177,7 @@ func (t *transfer) fetch(ctx context.Context) (retryable bool, err error) {
 	}
 	defer resp.Body.Close()
 
-	// A server that does not resume at the requested offset sends the content from its start.
+	// Unless the server has resumed at the requested offset, treat the body as the whole content.
 	resumed := resp.StatusCode == http.StatusPartialContent &&
 		strings.HasPrefix(resp.Header.Get("Content-Range"), fmt.Sprintf("bytes %d-", t.size))
 	if !resumed {

@@ -160,7 +160,7 @@ func (cg *Cgroups) New(limits CgroupLimits) (string, error) {
 
 	if limits.Memory > 0 {
 		set("memory.max", strconv.FormatInt(limits.Memory, 10))
-		// The limit includes swap, so forbid swapping if the kernel accounts for it.
+		// limits.Memory includes swap, but memory.max does not, so forbid swapping if the kernel accounts for it.
 		if _, statErr := os.Stat(filepath.Join(dir, "memory.swap.max")); statErr == nil {
 			set("memory.swap.max", "0")
 		}
