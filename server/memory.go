@@ -114,7 +114,7 @@ func withAgentMemoryLimits(budget *memory.Budget, cfg agentconn.Config) agentcon
 // httpConnLimitConfig returns the HTTP port's limits on connections and on unauthenticated traffic.
 func httpConnLimitConfig(sockets fdbudget.Limits) connlimit.Config {
 	// Reserve about one in 32 connections for administrators, so that other clients cannot lock them out.
-	// The division rounds up, except that a node with a single connection reserves none.
+	// At least one is reserved, unless it is the node's only connection.
 	return connlimit.Config{
 		MaxAuthenticatedConns: sockets.MaxClientConns,
 		AdminConns:            min(16, (sockets.MaxClientConns+30)/32),

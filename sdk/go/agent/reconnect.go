@@ -126,14 +126,14 @@ func (s *reconnectState) isPermanent(rejected *RejectedError, welcomed bool) boo
 // An addrRound is one pass over the addresses. The zero value starts a new pass.
 type addrRound struct {
 	remaining []string
-	// started is set once the configured addresses have been added to remaining, and probed once the
-	// advertised ones have.
+	// started is set once the preferred and configured addresses have been added to remaining, and probed
+	// once the advertised ones have.
 	started, probed bool
 }
 
-// nextAddr returns the next address of a round, or false if none is left. The configured addresses come
-// first. The advertised ones follow, but only if a probe finds them ready. An advertised address may be behind
-// a firewall, where each connection would take seconds to fail.
+// nextAddr returns the next address of a round, or false if none is left. The preferred and configured
+// addresses come first. The advertised ones follow, but only if a probe finds them ready. An advertised address
+// may be behind a firewall, where each connection would take seconds to fail.
 func (a *Agent) nextAddr(ctx context.Context, round *addrRound) (addr string, ok bool) {
 	if !round.started {
 		round.started = true

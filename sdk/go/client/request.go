@@ -292,7 +292,7 @@ func (c *Client) sendOnce(
 	}
 
 	// If a request has an Idempotency-Key, net/http repeats it by itself after a connection fails. That would hide
-	// that the first copy may have arrived. It cannot repeat a request whose body it cannot get again.
+	// that the first copy may have arrived. Without GetBody, it can repeat only a request that has no body.
 	if r.method != http.MethodGet && req.Header.Get("Idempotency-Key") != "" {
 		req.GetBody = nil
 	}

@@ -314,7 +314,8 @@ func (rt *retrier) transmit(ctx context.Context, t *try) {
 // planHedge sets hedgeAt to the time of the next hedge, or to zero if there is none.
 //
 // An enqueue is hedged at regular intervals, which allow for twice the latest latency plus the time to upload
-// its body. Any other request may be expensive, so it is hedged only once, after half of its timeout.
+// its body. Any other request may be expensive, so it is hedged only once, after half of its timeout, and only
+// if it is idempotent.
 func (rt *retrier) planHedge() {
 	r := rt.request
 	switch {

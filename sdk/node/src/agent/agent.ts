@@ -292,6 +292,7 @@ export class Agent {
 	async #waitUntilStopped(): Promise<void> {
 		const stopped = this.#stopped;
 		// The async stack trace lists the functions that await this one, so it shows whether a handler is among them.
+		// AsyncLocalStorage would slow down every job, and would also match a timer that a handler has set.
 		const { awaited: awaitedByHandler } = await inspectCallers();
 		if (!awaitedByHandler) {
 			await stopped;
