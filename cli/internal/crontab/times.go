@@ -105,7 +105,7 @@ func (s *fieldSpec) parseItem(item string, dialect Dialect, seed string) (values
 		step = parseNumber(stepText)
 	}
 
-	low, high := -1, -1 // a negative bound makes the item invalid
+	var low, high int // a negative bound makes the item invalid
 	from, to, isRange := strings.Cut(base, "-")
 	switch {
 	case base == "*":
