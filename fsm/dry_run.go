@@ -20,7 +20,7 @@ func (m *Machine) DryRunSubmit(ctx context.Context, namespace string, submit *co
 		return nil, context.Cause(ctx)
 	}
 
-	// Apply uses its own applier without holding ApplyMu, so that one cannot be shared.
+	// Use a new applier, because Apply also accesses m.state.applier while it does not hold ApplyMu.
 	applier := m.state.newApplier()
 	applier.Begin(0, now)
 	applier.Namespace = namespace

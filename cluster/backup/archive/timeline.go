@@ -29,7 +29,7 @@ type Timeline struct {
 	// LastIndex and lastTime are the highest that the checkpoint or any object records.
 	LastIndex uint64
 	lastTime  job.Time
-	// doubt explains why LastIndex may be wrong: the checkpoint is unusable or an object is foreign.
+	// doubt explains why LastIndex may be wrong: a checkpoint is missing or damaged, or an object is foreign.
 	doubt error
 }
 
