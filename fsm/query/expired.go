@@ -120,7 +120,8 @@ func (rd *Reader) EachExpiredJob(ctx context.Context, sweep *Sweep, f func(...jo
 	return rd.eachExpiredSegment(ctx, sweep, f)
 }
 
-// eachExpiredSegment calls f once for each segment, with the jobs to delete from it.
+// eachExpiredSegment calls f with the jobs to delete from each segment that has an expired index entry.
+// A sweep that visits more than maxVisited segments may pass the same jobs again.
 func (rd *Reader) eachExpiredSegment(ctx context.Context, sweep *Sweep, f func(...job.ID) error) error {
 	const maxVisited = 1 << 16
 	visited := map[job.ID]bool{} // a segment has an entry in the group of each of its jobs

@@ -112,8 +112,9 @@ func planJob(src Source, j *model.Job, opts Options, isRequested bool) *JobPlan 
 
 // planFinishedSteps fills Finished and Reactions. named is the result of namedStep.
 func (p *planner) planFinishedSteps(src Source, named *job.Step) {
-	// Reactions follow their causes, so a walk from the end knows them before it reaches a failure. The walk
-	// ends at the first step before the named one that may have a reaction, since all earlier steps are kept.
+	// Reactions follow their causes, so a walk from the end knows them before it reaches a failure. Unless
+	// UseRecorded is set, the walk ends at the first step before the named one that may have a reaction, since
+	// all earlier steps are kept.
 	for step := range model.StepsBackward(p.Job, src.Step) {
 		isPastNamed := named == nil || step.Number < named.Number
 		if p.mayHaveReaction(step) && isPastNamed && !p.UseRecorded {

@@ -68,7 +68,8 @@ func (t *ErrorGroupTable) AssignGroupToJob(j *model.Job, pattern string) {
 	}
 }
 
-// mayUseGroup reports whether a group of j's queue already has jobs, or there are fewer than limit groups.
+// mayUseGroup reports whether the group with the given ID in j's queue already has jobs, or the table has
+// fewer than limit groups.
 func (t *ErrorGroupTable) mayUseGroup(j *model.Job, id string, limit int) bool {
 	group := t.Row(record.ErrorGroupKey(j.QueueKey(), id))
 	hasJobs := group != nil && group.Count > 0

@@ -65,10 +65,9 @@ func (p *plan) foreignSetError() error {
 		WithHint("if another application uses this name, choose a different one; otherwise, ask an operator to delete the resources that you no longer declare")
 }
 
-// A narrowed role is one that is limited to some of a namespace's queues, job types or workflows.
-
 // checkMayUseSet keeps a narrowed role out of another application's set. That application could not
-// prune the added schedules, so all of its deployments would fail.
+// prune the added schedules, so all of its deployments would fail. A narrowed role is one that is
+// limited to some of a namespace's queues, job types or workflows.
 func (p *plan) checkMayUseSet() error {
 	if p.set == "" || p.asViewer || p.caller.Principal.Can(access.Operate, access.Target{Namespace: p.caller.Namespace}) {
 		return nil

@@ -78,8 +78,8 @@ func (a *DurableStepApplier) rewind(plan *retryplan.JobPlan) *model.Job {
 // rewindCleanup makes the retry of j either resume its cleanup or forget its cancellation.
 func (a *DurableStepApplier) rewindCleanup(j *model.Job, plan *retryplan.JobPlan) {
 	cleanup := j.Steps.Cleanup
-	// A job that failed before it received its cancellation still has to clean up.
 	hasFailed := j.State.DeadLetter() || entry.CopyOrZero(j.Error).Kind == job.CleanupTimeoutKind
+	// A job that failed before it received its cancellation still has to clean up.
 	isStillRequested := cleanup.Until != 0 && hasFailed && plan.From == ""
 	isCancelled := cleanup.Step != "" || isStillRequested
 
