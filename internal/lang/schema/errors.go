@@ -85,7 +85,7 @@ func appendNoAlternative(errs []FieldError, location string, e *jsonschema.Valid
 	return append(errs, closestAlternativeErrors(e.Causes)...)
 }
 
-// describeViolation describes an error that has no causes and concerns the whole value.
+// describeViolation describes an error in a single message, and ignores its causes.
 func describeViolation(e jsonschema.ErrorKind) string {
 	number := func(r *big.Rat) string { return strings.TrimSuffix(strings.TrimRight(r.FloatString(6), "0"), ".") }
 	switch k := e.(type) {

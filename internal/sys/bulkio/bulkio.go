@@ -84,7 +84,7 @@ func Copy(f File, src io.Reader) error {
 	return cmp.Or(err, w.Wait())
 }
 
-// Truncate shrinks f to size bytes, in steps of truncateBytes with a sync after each.
+// Truncate shrinks f to size bytes, in steps of truncateBytes with a sync between them.
 func Truncate(f *os.File, size int64) error {
 	info, err := f.Stat()
 	if err != nil {

@@ -226,7 +226,7 @@ func (ec execContext) runSteps(steps []*Step) result {
 }
 
 // runListedStep runs or skips a step whose needs have finished, and stores its result in rec. It reports
-// whether the step failed or was skipped because of a failure.
+// whether the step failed without continuing, or was skipped because of a failure.
 func (ec execContext) runListedStep(rec *stepRecord, needs []string, blocked func() bool) (broken bool) {
 	ec.mayAwaitOverdueTimers(ec.frame) // a pause ends in one run or iteration at a time
 	if rec.final {
