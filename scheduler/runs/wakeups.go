@@ -120,7 +120,7 @@ func (t *leaderTerm) loadWakeupsLoop(ctx context.Context, _ uint64) error {
 }
 
 // loadWakeups schedules the wake-ups in the database that lie between the cursor and the horizon, including
-// overdue ones. It advances the cursor.
+// overdue ones. It advances the cursor while it reads, and resets it after the last page.
 func (t *leaderTerm) loadWakeups(ctx context.Context, after *query.DueRun, horizon job.Time) error {
 	t.wakeups.mu.Lock()
 	t.wakeups.loadedThrough = horizon // from here on, watchRun schedules each new wake-up that is due before the horizon
