@@ -31,8 +31,12 @@ func (t *leaderTerm) handleHeartbeat(env wire.Envelope, heartbeat *wire.Heartbea
 		return
 	}
 
-	t.sequencer.skipPastSeenSeq(a, heartbeat.HighestDispatchSeq)
-	if a.observeSeenAndCheckStalled(heartbeat.HighestDispatchSeq, now) {
+	// The leader numbers its messages to the agent, and seenSeq is the highest number that the agent had
+	// received when it sent this heartbeat. Deal with a number that this leader never issued before
+	// anything else, because it would make dispatches in transit look as if they had arrived.
+	seenSeq := heartbeat.HighestDispatchSeq
+	t.sequencer.skipPastSeenSeq(a, seenSeq)
+	if a.observeSeenAndCheckStalled(seenSeq, now) {
 		fx.closeSession(env, &wire.Error{
 			Code: "stalled",
 			Message: "the agent has not confirmed any new message for a full lease period; " +
@@ -49,37 +53,39 @@ func (t *leaderTerm) handleHeartbeat(env wire.Envelope, heartbeat *wire.Heartbea
 	t.sendStopOrderIfDue(a, fx)
 	t.resendTwin(a, fx)
 
+	// Reconcile first, because that marks the attempts that the heartbeat lists. endMissingAttempts ends
+	// unmarked attempts whose dispatch is covered by the stored seenSeq, and extendLeases extends marked ones.
 	drop := t.reconcileAssignedAttempts(a, heartbeat.AssignedAttempts, heartbeat.UnackedResults, now, fx)
-	a.seenSeqs.seenSeq = heartbeat.HighestDispatchSeq
+	a.seenSeqs.seenSeq = seenSeq
 	t.endMissingAttempts(a, now, fx)
 	t.extendLeases(a, fx)
 	a.recordKeptRunning(heartbeat.KeptRunning, fx)
 
-	if heartbeat.HighestDispatchSeq < a.seenSeqs.welcomeSeq {
+	if seenSeq < a.seenSeqs.firstWelcomeSeq {
 		return // don't renew the lease: the agent sent this heartbeat before it received this session's Welcome message
 	}
 
 	session := env.Session
-	seq := heartbeat.Seq
-	seen := heartbeat.HighestDispatchSeq
-	arrivedAt := max(now, 1)
+	heartbeatSeq := heartbeat.Seq
+	arrivedAt := max(now, 1) // for ackedHeartbeatAt, where zero means that no heartbeat has been acknowledged
 	t.leaderConfirmQueue.afterConfirmation(func(now time.Duration, fx *deferredEffects) {
 		if !a.hasOpenSession(session) {
 			return
 		}
 
-		a.lease.acceptOfferIfSeen(seen)
+		a.lease.acceptOfferIfSeen(seenSeq)
 		t.leases.renew(a, now)
 		fx.sendToAgent(a, wire.Message{HeartbeatAck: &wire.HeartbeatAck{
-			HeartbeatSeq:    seq,
+			HeartbeatSeq:    heartbeatSeq,
 			RevokedAttempts: drop,
 			AwaitedTypes:    awaited,
 			Leases:          a.grownLeases(),
 			DispatchSeq:     t.sequencer.nextAwaitingSeen(a, now),
 		}})
 
-		// An agent ignores the acknowledgments of heartbeats from before a welcome.
-		if a.session == sessionWelcomed && seen >= a.seenSeqs.latestWelcomeSeq {
+		// A session can be welcomed again, for example by a new leader. The agent ignores the acknowledgment
+		// of a heartbeat that it sent before the latest welcome, so the leader must not count it either.
+		if a.session == sessionWelcomed && seenSeq >= a.seenSeqs.latestWelcomeSeq {
 			t.recordAckedHeartbeat(a, arrivedAt, now, fx)
 		}
 	})
@@ -201,27 +207,44 @@ func (t *leaderTerm) rebindAttemptsToSession(
 
 	for _, att := range a.attempts {
 		isListed := att.lastAssignedListID == t.attempts.currentAssignedListID
-		switch {
-		case isListed:
-			if att.timeoutAt != 0 {
-				att.timeoutAt = max(att.timeoutAt, now+t.settings.CancelGrace.Duration())
-			}
-		case att.phase.finishingOrFinished(), att.phase == phaseUnsent:
+		if !isListed {
+			t.handleOmittedFromHello(att, env, reachedNode[att], now, fx)
 			continue
-		case !env.Reannounced && t.expireIfUnlistedInHellos(att, now, fx):
-			continue
-		case env.Reannounced || !t.attempts.provenMissingFromAgent(att, hello.HighestDispatchSeq):
-			t.awaitDispatchAck(att, reachedNode[att], now)
-		case att.phase.acknowledged():
-			t.finishAsLost(att, att.explainMissing("the agent reconnected without the attempt"), fx)
-			continue
-		default:
-			t.revokeAttempt(att, "the agent reconnected and had not received the dispatch", fx)
-			continue
+		}
+
+		if att.timeoutAt != 0 {
+			att.timeoutAt = max(att.timeoutAt, now+t.settings.CancelGrace.Duration())
 		}
 		t.attempts.armDeadlineTimer(att)
 	}
 	return drop
+}
+
+// handleOmittedFromHello ends an attempt that the hello in env does not list, or keeps waiting for it if the
+// agent may still hold it. An omission from a re-announced hello never ends the attempt.
+func (t *leaderTerm) handleOmittedFromHello(
+	att *attempt, env wire.Envelope, reachedNode bool, now time.Duration, fx *deferredEffects,
+) {
+	if att.phase.finishingOrFinished() || att.phase == phaseUnsent {
+		return // the agent is not expected to list it
+	}
+	if !env.Reannounced {
+		expired := t.expireIfUnlistedInHellos(att, now, fx)
+		if expired {
+			return
+		}
+	}
+
+	isMissing := !env.Reannounced && t.attempts.provenMissingFromAgent(att, env.OpenSessionHello.HighestDispatchSeq)
+	switch {
+	case !isMissing:
+		t.awaitDispatchAck(att, reachedNode, now)
+		t.attempts.armDeadlineTimer(att)
+	case att.phase.acknowledged():
+		t.finishAsLost(att, att.explainMissing("the agent reconnected without the attempt"), fx)
+	default:
+		t.revokeAttempt(att, "the agent reconnected and had not received the dispatch", fx)
+	}
 }
 
 // awaitDispatchAck handles an attempt whose dispatch the agent may not have received yet. If the dispatch
@@ -290,7 +313,7 @@ func (t *leaderTerm) expireIfUnlistedInHellos(att *attempt, now time.Duration, f
 // earlier term. It does nothing if the attempt's timeout has already been started.
 func (t *leaderTerm) startAckTimeout(att *attempt, now time.Duration) {
 	if att.dispatchSentAt == 0 {
-		att.dispatchSentAt = max(now, 1)
+		att.dispatchSentAt = max(now, 1) // zero would mean that the timeout has not been started
 		att.ackDeadline = now + t.settings.DispatchAckTimeout().Duration()
 	}
 }

@@ -15,13 +15,13 @@ type messageSequencer struct{ lastSeq uint64 }
 // agentSeenSeqs tracks which of the leader's messages an agent has received, by sequence number.
 type agentSeenSeqs struct {
 	// latestWelcomeSeq is the sequence number of the welcome that followed the session's latest
-	// announcement. It differs from welcomeSeq after a leader change.
+	// announcement. It differs from firstWelcomeSeq after a leader change.
 	latestWelcomeSeq uint64
 	// welcomeOmitted is set from resumeSession until the next welcome.
 	welcomeOmitted bool
-	// welcomeSeq is the sequence number that was sent in the session's first welcome message. It is
+	// firstWelcomeSeq is the sequence number that was sent in the session's first welcome message. It is
 	// zero if the leader learned of the session when a node re-announced it.
-	welcomeSeq uint64
+	firstWelcomeSeq uint64
 	// seenSeq is the highest sequence number that the agent has seen, according to its latest
 	// heartbeat.
 	seenSeq uint64

@@ -156,7 +156,7 @@ func (t *leaderTerm) resetSession(a *agent, env *wire.Envelope) {
 
 	a.leaseExpired = false
 	a.byeReceived = false
-	a.seenSeqs.welcomeSeq = 0
+	a.seenSeqs.firstWelcomeSeq = 0
 	a.seenSeqs.firstUnseenSeq = 0
 	a.sentStopOrderIndex = 0
 	t.sequencer.skipPastSeenSeq(a, env.OpenSessionHello.HighestDispatchSeq)
@@ -357,7 +357,7 @@ func (t *leaderTerm) resumeSession(a *agent, r *wire.Resumption, fx *deferredEff
 func (t *leaderTerm) sendWelcome(a *agent, reannounced bool, drop []wire.AssignedAttempt, fx *deferredEffects) {
 	seq := t.sendWelcomeWithLease(a, drop, fx)
 	if !reannounced {
-		a.seenSeqs.welcomeSeq = seq
+		a.seenSeqs.firstWelcomeSeq = seq
 	}
 	t.activateSession(a, fx)
 }
