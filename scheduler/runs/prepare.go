@@ -46,32 +46,32 @@ func (s *Service) PrepareEntry(items []command.Item) func([]command.Result, erro
 
 	var prepared []preparedTransition
 	preparedRuns := make(map[job.ID]bool)
+
+	// Two limits apply. One bounds the time spent on planning, and the other bounds the growth of the entry.
 	work := budget.WithLimit(prepareBaseCost + prepareCostPerItem*len(items))
-	size, maxSize := 0, maxPreparedTransitionBytes+preparedBytesPerItem*len(items)
+	maxAddedBytes := maxPreparedTransitionBytes + preparedBytesPerItem*len(items)
+	addedBytes := 0
 	for i := range items {
-		var run *model.Run
-		var attached **command.AdvanceRun // the field of the command that receives the transition
-		switch cmd := items[i].Command.(type) {
-		case *command.StartRun:
-			run, attached = t.runAfterStart(&items[i], cmd), &cmd.FirstTransition
-		case *command.FinishAttempt:
-			run, attached = t.runAfterJob(cmd), &cmd.NextTransition
-		default:
-			continue
-		}
-		*attached = nil
+		item := &items[i]
+		run := t.runAfterCommand(item)
+		setTransition(item, nil)
 
 		// A log entry holds at most one transition per run.
-		if run == nil || preparedRuns[run.ID] || size >= maxSize {
+		if run == nil || preparedRuns[run.ID] || addedBytes >= maxAddedBytes {
 			continue
 		}
-		if x := t.planInline(run, work); x.outcome == ready {
-			// A transition is applied in its item's namespace, which the scheduler leaves empty.
-			items[i].Namespace = run.Namespace
-			*attached = x.command
-			preparedRuns[run.ID] = run.ID != 0 // new runs have no ID yet
-			prepared = append(prepared, preparedTransition{i, x})
-			size += x.command.Msgsize()
+		x := t.planInline(run, work)
+		if x.outcome != ready {
+			continue
+		}
+
+		// A transition is applied in its item's namespace, which the scheduler leaves empty.
+		item.Namespace = run.Namespace
+		setTransition(item, x.command)
+		prepared = append(prepared, preparedTransition{i, x})
+		addedBytes += x.command.Msgsize()
+		if run.ID != 0 { // new runs are all distinct, but have no ID yet
+			preparedRuns[run.ID] = true
 		}
 	}
 
@@ -89,6 +89,27 @@ func (s *Service) PrepareEntry(items []command.Item) func([]command.Result, erro
 			}
 		}
 	}
+}
+
+// setTransition replaces the transition that is attached to item's command, if the command can carry one.
+func setTransition(item *command.Item, advance *command.AdvanceRun) {
+	switch cmd := item.Command.(type) {
+	case *command.StartRun:
+		cmd.FirstTransition = advance
+	case *command.FinishAttempt:
+		cmd.NextTransition = advance
+	}
+}
+
+// runAfterCommand predicts the run that item's command starts or advances. It returns nil if there is no prediction.
+func (t *leaderTerm) runAfterCommand(item *command.Item) *model.Run {
+	switch cmd := item.Command.(type) {
+	case *command.StartRun:
+		return t.runAfterStart(item, cmd)
+	case *command.FinishAttempt:
+		return t.runAfterJob(cmd)
+	}
+	return nil
 }
 
 // runAfterStart predicts the run that c creates, which has no ID yet. It returns nil if the run cannot start
@@ -109,16 +130,21 @@ func (t *leaderTerm) runAfterStart(item *command.Item, c *command.StartRun) *mod
 // such run, or if memory does not suffice for the prediction.
 func (t *leaderTerm) runAfterJob(c *command.FinishAttempt) *model.Run {
 	if !c.NextState.Terminal() || c.HeldUntil != 0 {
-		return nil
+		return nil // the job will run again, or a hold may postpone its end, so the run gets no result yet
 	}
 	j := t.Machine.JobInMemory(c.Job)
-	if j == nil || j.RunStep == nil || j.RunStep.Item > 0 { // items are not in memory
+	if j == nil || j.RunStep == nil {
 		return nil
+	}
+	if j.RunStep.Item > 0 {
+		return nil // the job belongs to an iteration of a loop, whose state is not kept in memory
 	}
 	if j.Fence != c.Fence || j.Stopping() {
-		return nil
+		return nil // the state machine rejects a stale attempt, and may override the outcome of a cancelled job
 	}
 
+	// The prediction has only this job's result in its inbox. The state machine would skip a transition that
+	// leaves other messages unconsumed.
 	row := t.Machine.RunInMemory(j.RunStep.Run)
 	if row == nil || len(row.Inbox) > 0 {
 		return nil

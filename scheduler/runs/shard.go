@@ -62,13 +62,15 @@ func (t *leaderTerm) planBatch(ctx context.Context, q *runQueue) (batch []*trans
 // visit returns the next transition of a run if it is ready. Otherwise, it arranges the next visit and returns nil.
 func (t *leaderTerm) visit(ctx context.Context, runID job.ID) *transition {
 	r, err := t.Machine.WorkflowRun(ctx, runID)
-	switch {
-	case ignoreNotFound(err) != nil:
-		t.retryLater(ctx, runID, err)
-		return nil
-	case err != nil: // the run was deleted
+	if err != nil && job.KindOf(err) == job.NotFound {
+		// The run was deleted. watchRun replaces a run's actions and event waits, so passing it an empty
+		// run drops them all.
 		t.releaseDescendants(runID)
 		t.watchRun(ctx, &model.Run{ID: runID}, 0)
+		return nil
+	}
+	if err != nil {
+		t.retryLater(ctx, runID, err)
 		return nil
 	}
 
@@ -91,7 +93,9 @@ func (t *leaderTerm) visit(ctx context.Context, runID job.ID) *transition {
 	switch x.outcome {
 	case ready:
 		return x
-	case unchanged: // PrepareEntry may have made the latest transition
+	case unchanged:
+		// There is nothing to commit, but the run may still wait for something new. If PrepareEntry made its
+		// latest transition, that transition bypassed this shard, which must now catch up on its waits.
 		t.watchRun(ctx, r, nextWakeup(r.WakeAt, env.now))
 	case awaitsDisk:
 		t.parkedRuns.Store(runID, env.diskLevel)
