@@ -12,15 +12,19 @@ import (
 const maxRejectionBytes = 1000
 
 // AdmitFailureHandler returns the command that creates the handler for the oldest unhandled failure of j.
-// Nobody waits for an answer, so the command stores a rejected handler as a failed job.
+// No client is waiting to be told of a rejection, so the command stores a rejected handler as a failed job.
+// Such a job has not passed validation, and can never be retried.
 //
-// The state machine checks the permissions. A denied handler thus has all of its limits, and can be retried.
+// The handler is admitted with every permission, and the state machine checks those of j's creator later.
+// A handler that is denied there also fails. But it has passed admission, so its spec is complete, including
+// the limits of its job type, and it is safe to retry.
 func (a *Admitter) AdmitFailureHandler(j *model.Job, now job.Time) *command.CreateFailureHandler {
 	create := &command.CreateFailureHandler{Job: j.ID, FailureRev: j.Relations.UnhandledFailures[0].Rev}
 	template := model.FailureHandlerTemplate(j, a.typeDefaults(j.Namespace, j.OnFailure))
 
 	submit, rejection := a.AdmitJob(access.Local(), j.Namespace, template, now)
 	if j.UnvalidatedInput {
+		// The handler inherits j's payload, which never passed validation. Reject it, whatever AdmitJob decided.
 		rejection = newRejection(CodeInvalidPayload,
 			fieldError("/payload", "was reported by an agent, and the job does not match its schedule"))
 	}
@@ -28,7 +32,8 @@ func (a *Admitter) AdmitFailureHandler(j *model.Job, now job.Time) *command.Crea
 	if rejection == nil {
 		create.Spec = submit.Spec
 	} else {
-		// Whoever may view the handler's own queue should find the rejection there.
+		// There is no admitted spec, so build one from the template. Apply the default queue of the handler's
+		// type, so that the failed job appears where the handler would have run, to those who may view that queue.
 		create.Spec = template.Spec
 		model.NormalizeSpec(&create.Spec)
 		model.ApplyDefaults(a.jobTypeOrEmpty(j.Namespace, template).Defaults, &create.Spec, model.FieldQueue)
