@@ -7,8 +7,12 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// excludesOtherWork reports whether ending j's attempt could start other work that must not overlap it.
-// If not, a hold only has to delay j itself, which store.Jobs does.
+// A job is held when its attempt has ended, but the attempt's work may continue outside the agent.
+
+// excludesOtherWork reports whether ending j's attempt could start other work that must not overlap it, such
+// as a dependent job or one that needs the same concurrency slot. If so, holdAttempt keeps the attempt open
+// during a hold. Otherwise, only j's own next attempt could overlap the work. The outcome is then applied at
+// once, and store.Jobs keeps j scheduled until the hold ends.
 func excludesOtherWork(j *model.Job) bool {
 	isAwaited := j.RunStep != nil || j.Parent != nil || j.Batch != 0 || j.HasDependents()
 	return isAwaited || len(j.Concurrency) > 0 || j.Unique != nil || j.Schedule != ""
@@ -44,29 +48,43 @@ func (a *attemptApplier) holdAttempt(old *model.Job, c *command.FinishAttempt) *
 	return nil
 }
 
-// releaseJob ends a job's hold, or the lease of its lost agent.
+// releaseJob stops a job from waiting for work that may still be running. There are three kinds of release:
+//
+//   - The attempt has no outcome yet. A client may give up on it if its agent is lost.
+//   - holdAttempt has postponed the attempt's outcome, which is applied now.
+//   - The outcome has been applied, and the hold only delays the job's next attempt.
 func (a *attemptApplier) releaseJob(c *command.ReleaseJob, r *command.Result) *job.Error {
 	old, err := a.jobs.RequireAtRev(c.Job, c.ExpectedRev)
 	if err != nil {
 		return err
 	}
 
-	isFromClient := c.Fence == 0
-	if isFromClient && old.State.Active() && old.HeldOutcome == nil {
+	isFromClient := c.Fence == 0 // when a hold expires, the leader names the attempt by its fence
+	hasPostponedOutcome := old.HeldOutcome != nil
+	awaitsOutcome := old.State.Active() && !hasPostponedOutcome
+	if isFromClient && awaitsOutcome {
 		return a.releaseLease(old, r)
 	}
+
 	isOtherAttempt := !isFromClient && c.Fence != old.Fence
 	if !old.IsHeld(a.Now) || isOtherAttempt {
 		return fact.JobNotHeld.Reject(c.Job)
 	}
 
-	if old.HeldOutcome != nil {
+	if hasPostponedOutcome {
 		if isFromClient {
 			a.Events.EmitAttempt(job.JobReleased, old)
 		}
 		return a.applyOutcome(old, heldFinish(old), r)
 	}
 
+	a.releaseDelay(old, r)
+	return nil
+}
+
+// releaseDelay ends a hold that only delays the job's next attempt. The job becomes ready, unless it is
+// paused or is scheduled for a later time than the end of the hold.
+func (a *attemptApplier) releaseDelay(old *model.Job, r *command.Result) {
 	j := new(*old)
 	j.HeldUntil = 0
 	if j.State == job.Scheduled && j.ReadyAt == old.HeldUntil {
@@ -75,7 +93,6 @@ func (a *attemptApplier) releaseJob(c *command.ReleaseJob, r *command.Result) *j
 	a.jobs.Store(old, j)
 	a.Events.EmitJob(job.JobReleased, j)
 	r.Job = j.ID
-	return nil
 }
 
 // heldFinish rebuilds the command that holdAttempt postponed.
