@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sort"
 
 	"github.com/hashicorp/raft"
 	"github.com/orrery-io/orrery/cluster/internal/peers"
@@ -75,33 +74,56 @@ func (n *Node) logTermHistory() (history fsm.TermHistory, applied fsm.TermSpan, 
 }
 
 // extendTermHistory adds the commands in the log from next to last. It reads only a few entries of each term.
-func (n *Node) extendTermHistory(history fsm.TermHistory, next, last uint64) (_ fsm.TermHistory, err error) {
-	// After the first error, read returns empty entries, and the loop ends.
-	read := func(index uint64) (entry raft.Log) {
-		if err == nil {
-			err = n.logStore.PeekLog(index, &entry)
+func (n *Node) extendTermHistory(history fsm.TermHistory, next, last uint64) (fsm.TermHistory, error) {
+	for ; next <= last; next++ {
+		var first raft.Log
+		if err := n.logStore.PeekLog(next, &first); err != nil {
+			return nil, err
 		}
-		return entry
-	}
-
-	for ; next <= last && err == nil; next++ {
-		first := read(next)
-		if err != nil || first.Type != raft.LogCommand {
+		if first.Type != raft.LogCommand {
 			continue
 		}
 		history = history.Extend(&fsm.Entry{Index: next, Term: first.Term, Data: first.Data})
 
-		// Skip to the last command of the term. A binary search finds the term's last entry, because
-		// terms never decrease within a log. That entry may not be a command, so step back from it.
-		laterInTerm := sort.Search(int(last-next), func(i int) bool { return read(next+1+uint64(i)).Term != first.Term })
-		end := next + uint64(laterInTerm)
-		for end > next && read(end).Type != raft.LogCommand {
-			end--
+		end, err := n.lastCommandOfTerm(first.Term, next, last)
+		if err != nil {
+			return nil, err
 		}
 		history = history.Extend(&fsm.Entry{Index: end, Term: first.Term})
 		next = end
 	}
-	return history, err
+	return history, nil
+}
+
+// lastCommandOfTerm returns the index of a term's last command between the indexes low and high. The entry
+// at low must be a command of that term.
+func (n *Node) lastCommandOfTerm(term, low, high uint64) (uint64, error) {
+	// Terms never decrease within a log, so a binary search finds the term's last entry.
+	end := low
+	for end < high {
+		middle := (end+high)/2 + 1
+		var entry raft.Log
+		if err := n.logStore.PeekLog(middle, &entry); err != nil {
+			return 0, err
+		}
+		if entry.Term == term {
+			end = middle
+		} else {
+			high = middle - 1
+		}
+	}
+
+	// That entry may not be a command, so step back from it.
+	for ; end > low; end-- {
+		var entry raft.Log
+		if err := n.logStore.PeekLog(end, &entry); err != nil {
+			return 0, err
+		}
+		if entry.Type == raft.LogCommand {
+			break
+		}
+	}
+	return end, nil
 }
 
 // encodedTermHistory returns this node's term history, encoded for a Raft request.
@@ -144,9 +166,15 @@ func (n *Node) checkForFork(leaderID []byte, term uint64, encoded []byte) error 
 	if err != nil {
 		return err
 	}
-	if current, err := n.logStore.Uint64OrZero(raftquirks.KeyCurrentTerm); err != nil || term < current {
-		return err // the request is from a deposed leader, so let Raft reject it
+
+	currentTerm, err := n.logStore.Uint64OrZero(raftquirks.KeyCurrentTerm)
+	if err != nil {
+		return err
 	}
+	if term < currentTerm {
+		return nil // the request is from a deposed leader, so let Raft reject it
+	}
+
 	if n.cfg.Peers == nil {
 		return errForkedLog
 	}
@@ -186,9 +214,14 @@ func (n *Node) checkForMaskedCommand(local, leader fsm.TermHistory, term uint64)
 			continue
 		}
 
-		if current, err := n.logStore.Uint64OrZero(raftquirks.KeyCurrentTerm); err != nil || term < current {
-			return err // the request is from a deposed leader, so let Raft reject it
+		currentTerm, err := n.logStore.Uint64OrZero(raftquirks.KeyCurrentTerm)
+		if err != nil {
+			return err
 		}
+		if term < currentTerm {
+			return nil // the request is from a deposed leader, so let Raft reject it
+		}
+
 		reason := fmt.Sprintf("the leader has a different entry at log index %d of term %d", span.First, span.Term)
 		n.divergenceDetector.stopForResync(reason)
 		return errForkedLog
