@@ -243,7 +243,12 @@ func (h *Handler) getQueue(x *rest.Exchange) (*api.Queue, error) {
 	queue.OldestWaitingAt = finder.oldestReadyTimeInQueue(x.Context(), &info)
 	types := h.Machine.JobCountsByQueueAndType(x.Namespace)
 	types = slices.DeleteFunc(types, func(c record.JobTypeCounts) bool { return c.Queue != x.Name })
-	queue.Types, queue.OmittedTypeCount = h.typeStats(x.Context(), "", types, finder, &queue.QueueActivity)
+
+	now := h.Machine.Now()
+	for i := range types {
+		addLastMinuteActivity(&queue.QueueActivity, &types[i], now)
+	}
+	queue.Types, queue.OmittedTypeCount = typeStats(x.Context(), "", types, finder, now)
 
 	// Tenant data comes from the leader, so it is omitted if there is no leader.
 	if tenants, total, err := h.Scheduler.Tenants(x.Context(), x.Key(), maxTenantsInResponse); err == nil {

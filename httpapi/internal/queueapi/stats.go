@@ -59,7 +59,6 @@ func (h *Handler) getStats(x *rest.Exchange) (*api.Stats, error) {
 	text := strings.ToLower(x.Query.NonEmptyString("text", rest.MaxSearchTextBytes))
 
 	var counts job.StateCounts
-	var totalByQueue, totalByType int64
 	var stats api.Stats
 	finder := &oldestPendingJobFinder{h: h, lookupsLeft: maxOldestJobLookups}
 	for _, info := range h.Machine.QueuesIncludingRemoved() {
@@ -71,37 +70,43 @@ func (h *Handler) getStats(x *rest.Exchange) (*api.Stats, error) {
 		}
 		for state, n := range info.CountsByState {
 			counts[state] += n
-			totalByQueue += n
 		}
 		stats.OldestWaitingAt = earliestNonZeroTime(stats.OldestWaitingAt, finder.oldestReadyTimeInQueue(x.Context(), &info))
 	}
 	stats.Counts = stateCountsToMap(counts)
 
 	types := h.Machine.JobCountsByQueueAndType(x.Namespace)
+	stats.Uncounted = uncountedJobs(counts, types)
+
+	now := h.Machine.Now()
+	for i := range types {
+		addLastMinuteActivity(&stats.QueueActivity, &types[i], now)
+	}
+	stats.Types, stats.OmittedTypeCount = typeStats(x.Context(), text, types, finder, now)
+	return &stats, finder.firstErr
+}
+
+// uncountedJobs returns how many of the jobs in the queues' counters are missing from the per-type counters.
+func uncountedJobs(inQueues job.StateCounts, types []record.JobTypeCounts) (uncounted int64) {
+	for _, n := range inQueues {
+		uncounted += n
+	}
 	for i := range types {
 		for _, n := range types[i].CountsByState {
-			totalByType += n
+			uncounted -= n
 		}
 	}
 	// The per-type counters were read after the per-queue counters, so they may include newer jobs and
 	// make the difference negative. Report zero in that case.
-	stats.Uncounted = max(0, totalByQueue-totalByType)
-
-	stats.Types, stats.OmittedTypeCount = h.typeStats(x.Context(), text, types, finder, &stats.QueueActivity)
-	return &stats, finder.firstErr
+	return max(0, uncounted)
 }
 
 // typeStats adds up the counters of each job type across queues. It lists up to maxTypesInResponse
 // job types that contain the lowercase text, starting with an exact match and the types that have the most
-// unfinished jobs. It also adds the last minute of every job type, listed or not, to activity.
-func (h *Handler) typeStats(
-	ctx context.Context, text string, types []record.JobTypeCounts, finder *oldestPendingJobFinder, activity *api.QueueActivity,
+// unfinished jobs.
+func typeStats(
+	ctx context.Context, text string, types []record.JobTypeCounts, finder *oldestPendingJobFinder, now job.Time,
 ) (listed []api.TypeStats, omitted int) {
-	now := h.Machine.Now()
-	for i := range types {
-		addLastMinuteActivity(activity, &types[i], now)
-	}
-
 	totals := totalsByType(types, text)
 	slices.SortStableFunc(totals, func(a, b typeTotal) int { return cmp.Compare(b.unfinished, a.unfinished) })
 	isExactMatch := func(t typeTotal) bool { return strings.EqualFold(t.jobType, text) }
