@@ -94,6 +94,7 @@ func (a *app) registerArgumentCompletion(cmd *cobra.Command, completers map[stri
 		list = completers[strings.Join(path[:len(path)-1], " ")]
 	}
 
+	// A usage line is the command's name followed by its arguments, as in "submit TYPE [flags] [-- ARGV...]".
 	usage := strings.Fields(cmd.Use)
 	takesArguments := len(usage) > 1
 	if list != nil && takesArguments && cmd.ValidArgsFunction == nil {
@@ -221,9 +222,9 @@ func collectCompletions[T any](seq iter.Seq2[T, error], describe func(T) cobra.C
 func (a *app) argumentCompletionFunc(usage []string, list completer) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, args []string, prefix string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		switch {
-		case len(args) == 0, strings.Contains(usage[0], "..."):
+		case len(args) == 0, strings.Contains(usage[0], "..."): // the first argument, or a repetition of it
 			return a.completionFunc(list)(cmd, args, prefix)
-		case slices.Contains(usage, "FILE"), slices.Contains(usage, "[--"):
+		case slices.Contains(usage, "FILE"), slices.Contains(usage, "[--"): // "[--" is the first word of "[-- ARGV...]"
 			return nil, cobra.ShellCompDirectiveDefault
 		}
 		return nil, cobra.ShellCompDirectiveNoFileComp
@@ -295,6 +296,10 @@ func (a *app) argumentCompleters() map[string]completer {
 	}
 }
 
+// completeAll returns a completer that offers every resource of one kind, and uses describe to turn each into
+// a candidate. The client does not exist yet when completers are registered, so list is a method expression
+// such as (*client.WorkflowsService).List, and serviceOf finds its receiver later. If the method returns a
+// slice instead of an iterator, wrap it in fromSlice.
 func completeAll[S, T any](list lister[S, T], describe func(T) cobra.Completion) completer {
 	return func(ctx context.Context, c *client.Client, _ string) ([]cobra.Completion, error) {
 		return collectCompletions(list(serviceOf[S](c), ctx), describe)
