@@ -62,11 +62,13 @@ func Step[T any](ctx context.Context, name string, fn func(ctx context.Context) 
 	}
 	defer call.finish()
 
+	// functionStep is not generic, so it handles values of type T only through two closures. It calls decode
+	// with the encoded result, whether new or replayed, and decode leaves the value in out for Step to return.
 	step := newFunctionStep(call, merged)
 	_, step.ignoresResult = any(zero).(struct{})
 	step.call = func(ctx context.Context) (any, error) { return callWithTimeout(ctx, name, merged.timeout, fn) }
 	step.decode = func(result job.JSON) error {
-		out = zero
+		out = zero // decoding would otherwise merge into the value from an earlier call
 		return decodeStepResult(result, &out)
 	}
 	if err := step.run(); err != nil {
@@ -92,12 +94,16 @@ func runUnrecordedStep[T any](ctx context.Context, name string, options RetryOpt
 	return callWithTimeout(ctx, name, options.timeout, fn)
 }
 
-// RetryOption is an option for [Step].
+// RetryOption is an option for [Step]. [MaxAttempts] and [Retry] control how the step is retried, and
+// [Timeout] limits each of its attempts.
 type RetryOption struct {
+	// Each option sets one of these fields, and mergeOptions combines them. A zero value means "not set".
 	maxAttempts int
 	policy      job.JSON
 	timeout     time.Duration
-	err         error
+
+	// err describes an invalid argument. The option's constructor cannot return an error, so Step reports it.
+	err error
 }
 
 const invalidOptionFormat = "step %q has an invalid option: %w"
