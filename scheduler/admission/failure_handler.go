@@ -23,12 +23,6 @@ func (a *Admitter) AdmitFailureHandler(j *model.Job, now job.Time) *command.Crea
 	template := model.FailureHandlerTemplate(j, a.typeDefaults(j.Namespace, j.OnFailure))
 
 	submit, rejection := a.AdmitJob(access.Local(), j.Namespace, template, now)
-	if j.UnvalidatedInput {
-		// The handler inherits j's payload, which never passed validation. Reject it, whatever AdmitJob decided.
-		rejection = newRejection(CodeInvalidPayload,
-			fieldError("/payload", "was reported by an agent, and the job does not match its schedule"))
-	}
-
 	if rejection == nil {
 		create.Spec = submit.Spec
 	} else {
