@@ -18,7 +18,7 @@ const (
 	listTimeout    = 5 * time.Minute
 	// minUploadRate, in bytes per second, extends the timeout of an upload.
 	minUploadRate = 64 << 10
-	// maxGetBytes is enough for a timeline checkpoint.
+	// maxGetBytes is enough for a timeline head.
 	maxGetBytes = 1 << 20
 )
 

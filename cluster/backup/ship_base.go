@@ -22,8 +22,8 @@ import (
 )
 
 const (
-	// keptCheckpoints leaves older timeline checkpoints for readers, in case the newest is damaged.
-	keptCheckpoints = 10
+	// keptHeads leaves older timeline heads for readers, in case the newest is damaged.
+	keptHeads = 10
 	// A periodic base is postponed while the log since the last base is smaller than
 	// 1/minLogFraction of that base, and has fewer than maxIdleSegments segments. An idle cluster
 	// writes 288 segments a day.
@@ -82,7 +82,7 @@ func (t *term) audit(ctx context.Context, state progress) error {
 	}
 
 	// If a copy of this cluster has written to the timeline, or the store lacks this term's latest
-	// checkpoint, the timeline is no longer this term's. Have runLog claim a timeline again.
+	// head, the timeline is no longer this term's. Have runLog claim a timeline again.
 	history := t.compareTimeline(timeline, t.equalSegments)
 	locationChanged := timeline.Head.Number < state.head.Number
 	if history == matchDifferent || locationChanged {
@@ -139,7 +139,7 @@ func (t *term) reportDamage(ctx context.Context, damage error) {
 
 // newestChain returns the newest base and the segments that continue it, or zero values if they do
 // not reach the head.
-func newestChain(head archive.Checkpoint, bases, segments []archive.Object) (base archive.Object, chain []archive.Object) {
+func newestChain(head archive.Head, bases, segments []archive.Object) (base archive.Object, chain []archive.Object) {
 	if len(bases) == 0 {
 		return base, nil
 	}
@@ -178,7 +178,7 @@ func (t *term) oldestRetainedIndex(bases []archive.Object) uint64 {
 	return keepFrom
 }
 
-// expire deletes the objects that end before keepFrom, and old timeline checkpoints.
+// expire deletes the objects that end before keepFrom, and old timeline heads.
 func (t *term) expire(ctx context.Context, timeline *archive.Timeline, keepFrom uint64) error {
 	var names []string
 	for _, o := range slices.Concat(timeline.Bases, timeline.Damaged, timeline.Segments) {
@@ -186,9 +186,9 @@ func (t *term) expire(ctx context.Context, timeline *archive.Timeline, keepFrom 
 			names = append(names, o.Name())
 		}
 	}
-	oldCheckpoints := timeline.Checkpoints[:max(len(timeline.Checkpoints)-keptCheckpoints, 0)]
-	for _, number := range oldCheckpoints {
-		names = append(names, archive.CheckpointName(number))
+	oldHeads := timeline.HeadNumbers[:max(len(timeline.HeadNumbers)-keptHeads, 0)]
+	for _, number := range oldHeads {
+		names = append(names, archive.HeadName(number))
 	}
 
 	for _, name := range names {

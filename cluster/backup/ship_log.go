@@ -55,7 +55,7 @@ func (t *term) runLog(ctx context.Context) {
 }
 
 // syncLog waits until runLog has checked the timeline, and has uploaded the applied entries and a
-// checkpoint. It returns false if ctx or the term ends first.
+// head. It returns false if ctx or the term ends first.
 func (t *term) syncLog(ctx context.Context) bool {
 	var request uint64
 	t.update(func(p *progress) {
@@ -99,7 +99,7 @@ func (t *term) shipLog(ctx context.Context, applied uint64) error {
 	}
 }
 
-// storeHeadIfDue stores a changed head as a timeline checkpoint. Routine changes are stored only once
+// storeHeadIfDue stores the head if it has changed. Routine changes are stored only once
 // per storeHeadInterval.
 func (t *term) storeHeadIfDue(ctx context.Context, state progress) error {
 	head := state.head
@@ -115,7 +115,7 @@ func (t *term) storeHeadIfDue(ctx context.Context, state progress) error {
 }
 
 // skipToApplied moves head to the applied index, and records that a new base must bridge the gap.
-func (t *term) skipToApplied(head archive.Checkpoint) archive.Checkpoint {
+func (t *term) skipToApplied(head archive.Head) archive.Head {
 	head.Index = t.appliedIndex()
 	head.Time = t.commandTime(head.Index)
 	head.MinBaseIndex = head.Index
@@ -124,7 +124,7 @@ func (t *term) skipToApplied(head archive.Checkpoint) archive.Checkpoint {
 }
 
 // putSegment uploads the entries that follow head, and advances the term's head.
-func (t *term) putSegment(ctx context.Context, timeline string, head archive.Checkpoint, entries []fsm.Entry) error {
+func (t *term) putSegment(ctx context.Context, timeline string, head archive.Head, entries []fsm.Entry) error {
 	last := entries[len(entries)-1]
 	segment, plain, err := archive.EncodeSegment(head.ClusterID, head.Index+1, last.Index, entries)
 	if err != nil {

@@ -19,7 +19,7 @@ import (
 	"github.com/orrery-io/orrery/internal/sys/objectstore"
 )
 
-// ownsTimeline reports whether this term's last timeline checkpoint is still the newest. It is not if the
+// ownsTimeline reports whether this term's last timeline head is still the newest. It is not if the
 // location was emptied, unmounted or swapped, or if another leader has claimed the timeline.
 func (t *term) ownsTimeline(ctx context.Context) (bool, error) {
 	state := t.current()
@@ -28,7 +28,7 @@ func (t *term) ownsTimeline(ctx context.Context) (bool, error) {
 	}
 
 	store := objectstore.Sub(t.logStore, state.timeline)
-	stored, err := archive.GetCheckpoint(ctx, store, state.storedHead.Number)
+	stored, err := archive.GetHead(ctx, store, state.storedHead.Number)
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, archive.ErrDamaged) {
 		return false, nil
 	}
@@ -36,8 +36,8 @@ func (t *term) ownsTimeline(ctx context.Context) (bool, error) {
 		return false, err
 	}
 
-	// This term's checkpoint is intact. It is the newest unless the next number has been taken.
-	_, err = archive.GetCheckpoint(ctx, store, state.storedHead.Number+1)
+	// This term's head is intact. It is the newest unless the next number has been taken.
+	_, err = archive.GetHead(ctx, store, state.storedHead.Number+1)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return true, nil
@@ -47,7 +47,7 @@ func (t *term) ownsTimeline(ctx context.Context) (bool, error) {
 	return false, err
 }
 
-// claimTimeline finds or starts this cluster's timeline, and adds a timeline checkpoint to it.
+// claimTimeline finds or starts this cluster's timeline, and adds a timeline head to it.
 func (t *term) claimTimeline(ctx context.Context) error {
 	names, err := t.logStore.Dirs(ctx, "")
 	if err != nil {
@@ -250,16 +250,16 @@ func (t *term) newOrigin() archive.Origin {
 }
 
 // storeHead stores head under the next number.
-func (t *term) storeHead(ctx context.Context, timeline string, head archive.Checkpoint) error {
+func (t *term) storeHead(ctx context.Context, timeline string, head archive.Head) error {
 	head.Number++
 	t.offeredIndex = max(t.offeredIndex, head.Index)
-	if err := archive.PutCheckpoint(ctx, objectstore.Sub(t.logStore, timeline), head); err != nil {
+	if err := archive.PutHead(ctx, objectstore.Sub(t.logStore, timeline), head); err != nil {
 		return err
 	}
 
 	t.lastTimeline = timeline
 	t.update(func(p *progress) {
-		// On another timeline, or on one whose checkpoints went backward, the known base may not exist.
+		// On another timeline, or on one whose heads went backward, the known base may not exist.
 		// Clear it, so that runBases looks again.
 		if timeline != p.timeline || head.Number <= p.head.Number {
 			p.base = archive.Object{}

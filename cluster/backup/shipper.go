@@ -29,10 +29,10 @@ const (
 	// shipInterval is the time between uploads. A change should reach the store within ten seconds, and
 	// this interval leaves time for an election and for the upload itself.
 	shipInterval = 3 * time.Second
-	// probeInterval is how often an idle leader checks that its timeline checkpoint and its base still exist.
+	// probeInterval is how often an idle leader checks that its timeline head and its base still exist.
 	probeInterval = 15 * time.Second
-	// storeHeadInterval is how often a routine timeline checkpoint is stored. A restore notices missing
-	// segments only up to the latest checkpoint, so this limits the changes that can be lost unnoticed.
+	// storeHeadInterval is how often a routine change of the head is stored. A restore notices missing
+	// segments only up to the last stored head, so this limits the changes that can be lost unnoticed.
 	storeHeadInterval = time.Minute
 	// damageNotice is how long damage is reported. A new base does not bring back the lost history.
 	damageNotice = time.Hour
@@ -118,7 +118,7 @@ type term struct {
 type progress struct {
 	timeline string
 	// head is the end of the timeline. storedHead is the head that was stored at headStoredAt.
-	head, storedHead archive.Checkpoint
+	head, storedHead archive.Head
 	headStoredAt     time.Time
 	// disowned is set if an audit finds that the timeline is no longer this term's. runLog then claims one again.
 	disowned bool
@@ -133,7 +133,7 @@ type progress struct {
 	// from it. It starts at the beginning of the term, and follows shippedAt while there is a base.
 	safeAt          time.Time
 	logErr, baseErr error
-	// damage is the latest loss of an object. The next timeline checkpoint stores it.
+	// damage is the latest loss of an object. It is stored with the next head.
 	damage archive.Damage
 	// onLocalDisk is the result of IsLocalDisk when the timeline was last claimed.
 	onLocalDisk bool

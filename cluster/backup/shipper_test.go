@@ -229,9 +229,9 @@ func TestShipper(t *testing.T) {
 		"failover":      func(s *site) { s.apply(25); s.lead(); s.wantCurrent(1) },
 		"compacted log": func(s *site) { s.apply(2); delete(s.log, 4); s.lead(); s.wantCurrent(2) },
 		"restore":       func(s *site) { s.apply(1); s.settings.RestoreIndex = 4; s.lead(); s.wantCurrent(2) },
-		"damaged checkpoint": func(s *site) {
-			checkpoints := s.list("a/checkpoint/")
-			s.objects[checkpoints[len(checkpoints)-1].Name][0]++
+		"damaged head": func(s *site) {
+			heads := s.list("a/head/")
+			s.objects[heads[len(heads)-1].Name][0]++
 			s.lead()
 			s.wantCurrent(1)
 		},
@@ -313,7 +313,7 @@ func TestShipper(t *testing.T) {
 			original.upload(4, 4)
 			tl, _ := archive.ReadTimeline(s.t.Context(), s, "a")
 			tl.Head.Number++
-			_ = archive.PutCheckpoint(s.t.Context(), objectstore.Sub(s, "a"), tl.Head)
+			_ = archive.PutHead(s.t.Context(), objectstore.Sub(s, "a"), tl.Head)
 			s.apply(5)
 			s.with(func() { delete(s.log, 4) })
 			s.wantToLeave()
@@ -441,8 +441,8 @@ func TestShipper(t *testing.T) {
 			}
 			r := s.wantCurrent(6)[0]
 			tl, _ := archive.ReadTimeline(s.t.Context(), s, "a")
-			if damage := s.shipper.Damage(); damage != "" || len(tl.Checkpoints) > keptCheckpoints {
-				s.t.Errorf("got the damage %q and %d checkpoints", damage, len(tl.Checkpoints))
+			if damage := s.shipper.Damage(); damage != "" || len(tl.HeadNumbers) > keptHeads {
+				s.t.Errorf("got the damage %q and %d heads", damage, len(tl.HeadNumbers))
 			}
 			segments := tl.Segments
 			if kept := s.Now().Sub(r.From); kept < 2*job.Hour || kept > 4*job.Hour || segments[0].Last < r.FirstIndex {

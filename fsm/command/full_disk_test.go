@@ -18,7 +18,7 @@ func TestFullDiskAllowList(t *testing.T) {
 		KindPruneStickyKeys, KindFinishAttempt, KindCancel, KindCancelBatch, KindAdvanceRun, KindDeleteSecret, KindDeleteChannel, KindDeleteAlert, KindSetAlert, KindSetChannel, KindSetSecret,
 		KindRevokeJoinToken, KindRevokeEnrollment, KindDeleteEnrollment, KindPruneEnrollments, KindRevokeWatchToken, KindPruneWatchTokens,
 		KindDeleteArtifact, KindExpireArtifact, KindSetIdentity, KindDeleteIdentity, KindCreateToken, KindRevokeToken,
-		KindRequestAgentAction, KindAdvanceTriggerCursor, KindAdvanceAlert, KindMuteAlert, KindSetCircuit, KindExtendLease, KindMarkKeptRunning, KindCheckpointResults, KindReleaseJob,
+		KindRequestAgentAction, KindAdvanceTriggerCursor, KindAdvanceAlert, KindMuteAlert, KindSetCircuit, KindExtendLease, KindMarkKeptRunning, KindSummarizeResults, KindReleaseJob,
 	}
 	for _, k := range Kinds() {
 		if got := AllowedOnFullDisk(New(k)); got != slices.Contains(allowed, k) {

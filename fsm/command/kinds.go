@@ -120,7 +120,7 @@ const (
 	KindContinueJob
 	KindExtendLease
 	KindMarkKeptRunning
-	KindCheckpointResults
+	KindSummarizeResults
 	KindPauseSchedules
 	KindReleaseJob
 	KindCreateFailureHandler
@@ -247,7 +247,7 @@ var kindTable = [kindEnd]kindInfo{
 	KindDeleteAlert:          {"delete_alert", newCommand[DeleteAlert], essential, 1},
 	KindMuteAlert:            {"mute_alert", newCommand[MuteAlert], essential, 1},
 	KindAdvanceAlert:         {"advance_alert", newCommand[AdvanceAlert], essential, 1},
-	KindCheckpointResults:    {"checkpoint_results", newCommand[CheckpointResults], essential, 1},
+	KindSummarizeResults:     {"summarize_results", newCommand[SummarizeResults], essential, 1},
 	KindSetIdentity:          {"set_identity", newCommand[SetIdentity], essential, 1},
 	KindDeleteIdentity:       {"delete_identity", newCommand[DeleteIdentity], essential, 1},
 	KindCreateToken:          {"create_token", newCommand[CreateToken], essential, 1},

@@ -6,9 +6,9 @@ import "github.com/orrery-io/orrery/internal/model"
 
 //msgp:limit arrays:100000 maps:100000 marshal:true
 
-// CheckpointResults replaces the oldest results in a subject's result log with the leader's summary. It
+// SummarizeResults replaces the oldest results in a subject's result log with the leader's summary. It
 // has no effect unless the log has ExpectedVersion, so no result is summarized twice.
-type CheckpointResults struct {
+type SummarizeResults struct {
 	Subject         model.ResultSubject `msg:"s"`
 	ExpectedVersion uint64              `msg:"v"`
 	// Covered holds the values that the log's counts had when the leader read them. Later results remain.
@@ -17,4 +17,4 @@ type CheckpointResults struct {
 }
 
 // Kind implements Command.
-func (*CheckpointResults) Kind() Kind { return KindCheckpointResults }
+func (*SummarizeResults) Kind() Kind { return KindSummarizeResults }

@@ -13,7 +13,7 @@ const (
 )
 
 // MarshalMsg implements msgp.Marshaler
-func (z *CheckpointResults) MarshalMsg(b []byte) (o []byte, err error) {
+func (z *SummarizeResults) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
 	zb0001Len := uint32(4)
@@ -63,7 +63,7 @@ func (z *CheckpointResults) MarshalMsg(b []byte) (o []byte, err error) {
 }
 
 // UnmarshalMsg implements msgp.Unmarshaler
-func (z *CheckpointResults) UnmarshalMsg(bts []byte) (o []byte, err error) {
+func (z *SummarizeResults) UnmarshalMsg(bts []byte) (o []byte, err error) {
 	var field []byte
 	_ = field
 	var zb0001 uint32
@@ -154,7 +154,7 @@ func (z *CheckpointResults) UnmarshalMsg(bts []byte) (o []byte, err error) {
 }
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z *CheckpointResults) Msgsize() (s int) {
+func (z *SummarizeResults) Msgsize() (s int) {
 	s = 1 + 2 + z.Subject.Msgsize() + 2 + msgp.Uint64Size + 2 + msgp.ArrayHeaderSize + (len(z.Covered) * (msgp.Int64Size)) + 2 + msgp.BytesPrefixSize + len(z.Aggregate)
 	return
 }

@@ -90,13 +90,13 @@ func isDue(log *record.ResultLog) bool {
 }
 
 // summarize returns the command that summarizes all of a log's results.
-func summarize(log *record.ResultLog, settings *model.Settings) (*command.CheckpointResults, error) {
+func summarize(log *record.ResultLog, settings *model.Settings) (*command.SummarizeResults, error) {
 	encoded, err := failures.Evaluate(log, settings).MarshalMsg(nil)
 	if err != nil {
 		return nil, fmt.Errorf("encode the statistics of %v: %w", log.Subject, err)
 	}
 
-	c := &command.CheckpointResults{Subject: log.Subject, ExpectedVersion: log.Version, Aggregate: encoded}
+	c := &command.SummarizeResults{Subject: log.Subject, ExpectedVersion: log.Version, Aggregate: encoded}
 	for i := range log.Counts {
 		c.Covered = append(c.Covered, log.Counts[i].Count)
 	}

@@ -116,7 +116,7 @@ func TestShippingSurvivesCompaction(t *testing.T) {
 				t.Errorf("after a clean shutdown: got %+v, %v; want job %d", info, err, last)
 			}
 			for _, o := range succeeds(store.List(ctx, ""))(t) {
-				if !strings.Contains(o.Name, "/checkpoint/") && !backupfile.IsEncrypted(filepath.Join(dir, o.Name)) {
+				if !strings.Contains(o.Name, "/head/") && !backupfile.IsEncrypted(filepath.Join(dir, o.Name)) {
 					t.Errorf("%s is not encrypted", o.Name)
 				}
 			}

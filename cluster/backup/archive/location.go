@@ -20,7 +20,7 @@ var errNoBase = errors.New("the location has no base backup, so no time is usabl
 // IsTimeline reports whether a location with these subdirectories is a single timeline.
 func IsTimeline(dirs []string) bool {
 	return slices.ContainsFunc(dirs, func(dir string) bool {
-		return dir+"/" == checkpointPrefix || dir+"/" == string(Base)
+		return dir+"/" == headPrefix || dir+"/" == string(Base)
 	})
 }
 

@@ -48,7 +48,7 @@ type fixture struct {
 	dir     string
 	key     *age.HybridIdentity
 	machine *fsm.Machine
-	head    Checkpoint
+	head    Head
 	hashes  map[job.Time][]byte // the state hash at each time
 }
 
@@ -90,7 +90,7 @@ func (f *fixture) put(o Object, content []byte) string {
 	o.Size = int64(b.Len())
 	timeline := objectstore.Sub(f.store(), o.ClusterID)
 	check(timeline.Put(f.t.Context(), o.Name(), &b, o.Size))
-	check(PutCheckpoint(f.t.Context(), timeline, f.head))
+	check(PutHead(f.t.Context(), timeline, f.head))
 	return o.ClusterID + "/" + o.Name()
 }
 
@@ -149,7 +149,7 @@ func TestRestoreToTime(t *testing.T) {
 	f.base()
 	f.ship(entries[:2])
 	f.ship(append(entries[1:], f.submit(18)...)) // overlaps a segment and a base
-	f.head = Checkpoint{Index: 1000, Origin: Origin{Parent: "one", BranchIndex: f.head.Index, StartedAt: minute(30)}}
+	f.head = Head{Index: 1000, Origin: Origin{Parent: "one", BranchIndex: f.head.Index, StartedAt: minute(30)}}
 	f.apply(30, &command.InitCluster{ClusterID: "two", PreviousClusterID: "one", AfterRecovery: true})
 	newest := f.base()
 	f.ship(f.submit(32, 34))
@@ -176,11 +176,11 @@ func TestRestoreToTime(t *testing.T) {
 		t.Errorf("ranges = %v, want %v", got, want)
 	}
 
-	check(os.RemoveAll(f.path("one/checkpoint")))
+	check(os.RemoveAll(f.path("one/head")))
 	if _, err := Ranges(t.Context(), f.store(), nil); err == nil {
 		t.Error("a child timeline hid the damage to its parent")
 	}
-	check(PutCheckpoint(t.Context(), objectstore.Sub(f.store(), "one"), Checkpoint{}))
+	check(PutHead(t.Context(), objectstore.Sub(f.store(), "one"), Head{}))
 	check(os.Remove(f.path(newest)))
 	f.wantError(0, "2 timelines", 0)
 	if got, err := Ranges(t.Context(), f.store(), nil); err == nil || !slices.Equal(got, want[:1]) {
@@ -209,7 +209,7 @@ func withSize(name string, size int) string {
 func TestRestoreRejectsBadObjects(t *testing.T) {
 	f := newFixture(t)
 	base, first, middle, last := f.base(), f.ship(f.submit(12)), f.ship(f.submit(14, 16)), f.ship(f.submit(18))
-	checkpoint := "one/" + CheckpointName(0)
+	head := "one/" + HeadName(0)
 	read := func(name string) []byte { return must(os.ReadFile(f.path(name))) }
 	altered := func(name string) []byte {
 		b := read(name)
@@ -223,18 +223,18 @@ func TestRestoreRejectsBadObjects(t *testing.T) {
 		text    string
 		usable  int
 	}{
-		"missing first":      {first, nil, "is missing", 10},
-		"missing middle":     {middle, nil, "is missing", 12},
-		"missing last":       {last, nil, "is missing", 16},
-		"missing checkpoint": {checkpoint, nil, "checkpoints are missing", 18},
-		"missing base":       {base, nil, "no base", 0},
-		"altered checkpoint": {checkpoint, altered(checkpoint), "checksum", 18},
-		"altered base":       {base, altered(base), filepath.Base(base), 0},
-		"altered":            {middle, altered(middle), filepath.Base(middle), 12},
-		"truncated":          {last, read(last)[:200], "truncated", 16},
-		"renamed":            {middle, read(last), "another name", 12},
-		"unencrypted":        {middle, plain, "not encrypted", 12},
-		"foreign":            {strings.Replace(last, "_one_", "_onex_", 1), read(last), "unrelated cluster onex", 18},
+		"missing first":  {first, nil, "is missing", 10},
+		"missing middle": {middle, nil, "is missing", 12},
+		"missing last":   {last, nil, "is missing", 16},
+		"missing head":   {head, nil, "head/ are missing", 18},
+		"missing base":   {base, nil, "no base", 0},
+		"altered head":   {head, altered(head), "checksum", 18},
+		"altered base":   {base, altered(base), filepath.Base(base), 0},
+		"altered":        {middle, altered(middle), filepath.Base(middle), 12},
+		"truncated":      {last, read(last)[:200], "truncated", 16},
+		"renamed":        {middle, read(last), "another name", 12},
+		"unencrypted":    {middle, plain, "not encrypted", 12},
+		"foreign":        {strings.Replace(last, "_one_", "_onex_", 1), read(last), "unrelated cluster onex", 18},
 	} {
 		t.Run(name, func(t *testing.T) {
 			clone := *f

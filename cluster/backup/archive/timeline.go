@@ -14,22 +14,23 @@ import (
 )
 
 // Timeline describes one history of a cluster. It is built from the names of the stored objects and
-// from the newest checkpoint, without downloading any base or segment.
+// from the newest head, without downloading any base or segment.
 type Timeline struct {
 	// Name is the timeline's directory, or "" if the location is the timeline itself.
 	Name string
-	// Head is the newest readable checkpoint, advanced to the last segment and the highest number.
-	Head        Checkpoint
-	Checkpoints []uint64
+	// Head is the newest readable head, advanced to the last segment and the highest number.
+	Head Head
+	// HeadNumbers lists the stored heads, oldest first.
+	HeadNumbers []uint64
 	// Bases and Segments are ordered by First. They exclude the Damaged objects, which have the wrong size.
 	Bases, Segments, Damaged []Object
 	// Mixed is true if two copies of the cluster wrote at the same time. Bases and Segments then end
 	// where the copies diverged.
 	Mixed bool
-	// LastIndex and lastTime are the highest that the checkpoint or any object records.
+	// LastIndex and lastTime are the highest that the head or any object records.
 	LastIndex uint64
 	lastTime  job.Time
-	// doubt explains why LastIndex may be wrong: a checkpoint is missing or damaged, or an object is foreign.
+	// doubt explains why LastIndex may be wrong: a head is missing or damaged, or an object is foreign.
 	doubt error
 }
 
@@ -37,8 +38,8 @@ type Timeline struct {
 func ReadTimeline(ctx context.Context, store objectstore.Store, name string) (*Timeline, error) {
 	store = objectstore.Sub(store, name)
 	t := &Timeline{Name: name}
-	// Read the checkpoint before listing the objects. Otherwise, a running cluster could store a newer
-	// checkpoint in between, and the objects that it covers would seem to be missing.
+	// Read the head before listing the objects. Otherwise, a running cluster could store a newer
+	// head in between, and the objects that it covers would seem to be missing.
 	err := t.readHead(ctx, store)
 	if err != nil {
 		return nil, err
@@ -57,20 +58,20 @@ func ReadTimeline(ctx context.Context, store objectstore.Store, name string) (*T
 	return t, nil
 }
 
-// readHead sets t.Head from the newest readable checkpoint. If it has to skip a checkpoint, or there
+// readHead sets t.Head from the newest readable head. If it has to skip a head, or there
 // is none, it records that in t.doubt.
 func (t *Timeline) readHead(ctx context.Context, store objectstore.Store) (err error) {
-	t.Checkpoints, err = listCheckpoints(ctx, store)
+	t.HeadNumbers, err = listHeads(ctx, store)
 	if err != nil {
 		return err
 	}
-	if len(t.Checkpoints) == 0 {
-		t.doubt = errors.New("the checkpoints are missing, so the newest changes may be missing too")
+	if len(t.HeadNumbers) == 0 {
+		t.doubt = errors.New("the objects under head/ are missing, so the newest changes may be missing too")
 		return nil
 	}
 
-	for _, number := range slices.Backward(t.Checkpoints) {
-		t.Head, err = GetCheckpoint(ctx, store, number)
+	for _, number := range slices.Backward(t.HeadNumbers) {
+		t.Head, err = GetHead(ctx, store, number)
 		if err == nil {
 			break
 		}
@@ -80,7 +81,7 @@ func (t *Timeline) readHead(ctx context.Context, store objectstore.Store) (err e
 		t.doubt = cmp.Or(t.doubt, err)
 	}
 
-	t.Head.Number = slices.Max(t.Checkpoints)
+	t.Head.Number = slices.Max(t.HeadNumbers)
 	t.LastIndex = t.Head.Index
 	t.lastTime = t.Head.Time
 	return nil

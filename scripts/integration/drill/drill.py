@@ -199,7 +199,7 @@ def check_history(timeline: str, at: str) -> None:
     versions = ElementTree.fromstring(s3("GET", "?versions="))
     assert versions.findtext("{*}Version/{*}VersionId") not in (None, "null")
     for deleted in versions.findall("{*}DeleteMarker/{*}Key"):
-        assert "/checkpoint/" in str(deleted.text), deleted.text
+        assert "/head/" in str(deleted.text), deleted.text
     recover(DRILL, f"{LOCATION}/{timeline} --at {at}")
     print(orrery(f"backup ls {LOCATION}"))
 

@@ -30,7 +30,7 @@ var commandsByBound = map[string]string{
 	"adds one job for each failure of an admitted job, whose retry is its own request":       "create_failure_handler",
 	"overwrites fields of limited size": `mark_pending start_attempt set_progress cancel expire retry promote release_job end_agent_session
 		pause_schedule pause_schedules notify_dependents pause_job cordon_agents request_agent_action advance_trigger_cursor claim_request
-		approve_enrollment advance_alert mute_alert set_circuit revoke_join_token stop_children record_token_use extend_lease mark_kept_running checkpoint_results`,
+		approve_enrollment advance_alert mute_alert set_circuit revoke_join_token stop_children record_token_use extend_lease mark_kept_running summarize_results`,
 	"only removes data": `delete prune_agents trim_feed delete_schedule delete_queue delete_batches delete_job_type prune_operations
 		delete_limit prune_rate_limiters delete_twin delete_workflow delete_runs prune_sticky_keys delete_artifact expire_artifact
 		delete_secret delete_channel delete_alert prune_enrollments revoke_watch_token prune_watch_tokens`,

@@ -19,12 +19,12 @@ type resultRecorder struct {
 }
 
 func (a *resultRecorder) commands() []entry.Handler {
-	return []entry.Handler{entry.NoResult(a.checkpointResults)}
+	return []entry.Handler{entry.NoResult(a.summarizeResults)}
 }
 
-// checkpointResults replaces the counts that the leader has summarized with its new summary. It ignores
+// summarizeResults replaces the counts that the leader has summarized with its new summary. It ignores
 // the command if the log no longer has the version on which the summary is based.
-func (a *resultRecorder) checkpointResults(c *command.CheckpointResults) *job.Error {
+func (a *resultRecorder) summarizeResults(c *command.SummarizeResults) *job.Error {
 	if !a.rows.HasVersion(a.Namespace, c.Subject, c.ExpectedVersion) {
 		return nil
 	}

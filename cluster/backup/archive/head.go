@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	checkpointPrefix   = "checkpoint/"
-	maxCheckpointBytes = 1 << 20
+	headPrefix   = "head/"
+	maxHeadBytes = 1 << 20
 )
 
 // ErrDamaged means that an object was altered or truncated.
@@ -35,9 +35,9 @@ type Origin struct {
 	NeverResumed bool `json:"never_resumed,omitempty"`
 }
 
-// Checkpoint records how far a timeline reaches, so that a restore notices if the newest objects are
-// missing. Checkpoints are numbered consecutively, so a writer that finds the next number taken has a rival.
-type Checkpoint struct {
+// Head records how far a timeline reaches, so that a restore notices if the newest objects are
+// missing. Heads are numbered consecutively, so a writer that finds the next number taken has a rival.
+type Head struct {
 	Origin
 	Number uint64 `json:"number"`
 	// Index is the last log index in the timeline. Time is when the last command up to that index was
@@ -58,43 +58,43 @@ type Damage struct {
 	NoticedAt job.Time `json:"noticed_at"`
 }
 
-// CheckpointName returns the name of a checkpoint within its timeline.
-func CheckpointName(number uint64) string { return fmt.Sprintf("%s%012d", checkpointPrefix, number) }
+// HeadName returns the name of a head within its timeline.
+func HeadName(number uint64) string { return fmt.Sprintf("%s%012d", headPrefix, number) }
 
-// PutCheckpoint stores a checkpoint. Call it after storing the segments that it covers.
-func PutCheckpoint(ctx context.Context, timeline objectstore.Store, checkpoint Checkpoint) error {
-	data, err := json.Marshal(checkpoint)
+// PutHead stores a head. Call it after storing the segments that it covers.
+func PutHead(ctx context.Context, timeline objectstore.Store, head Head) error {
+	data, err := json.Marshal(head)
 	if err != nil {
 		return err
 	}
 	data = record.AppendChecksum(data)
-	return timeline.Put(ctx, CheckpointName(checkpoint.Number), bytes.NewReader(data), int64(len(data)))
+	return timeline.Put(ctx, HeadName(head.Number), bytes.NewReader(data), int64(len(data)))
 }
 
-// GetCheckpoint reads a checkpoint. The error wraps fs.ErrNotExist if there is none, or ErrDamaged.
-func GetCheckpoint(ctx context.Context, timeline objectstore.Store, number uint64) (checkpoint Checkpoint, err error) {
-	name := CheckpointName(number)
+// GetHead reads a head. The error wraps fs.ErrNotExist if there is none, or ErrDamaged.
+func GetHead(ctx context.Context, timeline objectstore.Store, number uint64) (head Head, err error) {
+	name := HeadName(number)
 	body, err := timeline.Get(ctx, name)
 	if err != nil {
-		return checkpoint, objectError(name, err)
+		return head, objectError(name, err)
 	}
 	defer body.Close()
-	data, err := io.ReadAll(io.LimitReader(body, maxCheckpointBytes))
+	data, err := io.ReadAll(io.LimitReader(body, maxHeadBytes))
 	if err != nil {
-		return checkpoint, objectError(name, err)
+		return head, objectError(name, err)
 	}
 
 	data, err = record.VerifyChecksum(data)
-	if err != nil || json.Unmarshal(data, &checkpoint) != nil {
-		return Checkpoint{}, objectError(name, ErrDamaged)
+	if err != nil || json.Unmarshal(data, &head) != nil {
+		return Head{}, objectError(name, ErrDamaged)
 	}
-	return checkpoint, nil
+	return head, nil
 }
 
-func listCheckpoints(ctx context.Context, timeline objectstore.Store) (numbers []uint64, _ error) {
-	stored, err := timeline.List(ctx, checkpointPrefix)
+func listHeads(ctx context.Context, timeline objectstore.Store) (numbers []uint64, _ error) {
+	stored, err := timeline.List(ctx, headPrefix)
 	for _, s := range stored {
-		if n, err := strconv.ParseUint(strings.TrimPrefix(s.Name, checkpointPrefix), 10, 64); err == nil {
+		if n, err := strconv.ParseUint(strings.TrimPrefix(s.Name, headPrefix), 10, 64); err == nil {
 			numbers = append(numbers, n)
 		}
 	}
