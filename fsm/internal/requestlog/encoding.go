@@ -176,7 +176,7 @@ func decodeResults(index int64, doc []byte,
 		result.firstPartResult.Index = uint64(index)
 
 		if r.malformed || result.partCount == 0 {
-			break
+			return recordedAt, errMalformedRequestRow
 		}
 		visit(recordedAt, &result)
 	}

@@ -1,6 +1,7 @@
 package requestlog
 
 import (
+	"errors"
 	"math"
 	"reflect"
 	"testing"
@@ -35,6 +36,16 @@ func TestResultEncodingKeepsAllFields(t *testing.T) {
 		}); err != nil {
 			t.Errorf("%s: %v", f.Name, err)
 		}
+	}
+}
+
+func TestResultWithoutPartsIsMalformed(t *testing.T) {
+	row, err := encodeResults(requestTime{}, []storedResult{{partCount: 0}, {partCount: 1}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := decodeResults(0, row, func(requestTime, *storedResult) {}); !errors.Is(err, errMalformedRequestRow) {
+		t.Errorf("got the error %v, want %v", err, errMalformedRequestRow)
 	}
 }
 
