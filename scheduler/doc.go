@@ -41,7 +41,7 @@
 //   - outcomePolicy (ending.go, retry.go) decides a job's next state, and whenFullEnforcer (when_full.go)
 //     cancels jobs when a limit is full.
 //   - dueJobProcessor (due.go) makes delayed jobs ready, expires jobs and stops children.
-//   - waitExplainer (explain.go, dry_run.go) reports why a job is waiting.
+//   - waitExplainer (explain*.go, dry_run.go) reports why a job is waiting.
 //
 // The term itself handles feed events (feed.go), timers (timers.go) and agent messages (inbox.go,
 // session.go, heartbeat.go, attempt.go, result.go, cancel.go), and proposes dispatches
