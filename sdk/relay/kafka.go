@@ -22,8 +22,6 @@ type kafkaSource struct {
 	// Those partitions are paused, which limits the list to one batch for each.
 	uncommitted []*message
 	revoked     atomic.Bool // set if the group has taken partitions away since the last Fetch
-	// hasReadOriginal is true once the relay has read a record that is not a rejected record's copy.
-	hasReadOriginal bool
 
 	positions    positions
 	lastGapCheck time.Time
@@ -106,9 +104,6 @@ func (s *kafkaSource) addRecords(topicID [16]byte, fetched kgo.FetchPartition) {
 	for _, record := range fetched.Records {
 		s.addGap(record.Partition, min(fetched.LogStartOffset, record.Offset))
 		s.positions.set(record.Partition, record.Offset+1)
-		if !isRejectedCopy(record) {
-			s.hasReadOriginal = true
-		}
 
 		m := &message{
 			id: fmt.Sprintf("%d/%d", record.Partition, record.Offset),
@@ -162,11 +157,9 @@ func (s *kafkaSource) Settle(ctx context.Context, batch []*message) error {
 		s.client.PauseFetchPartitions(map[string][]int32{s.cfg.name: blocked})
 	}
 
-	settled := slices.Collect(maps.Values(lastSettled))
-	if err := s.client.CommitRecords(ctx, settled...); err != nil {
+	if err := s.client.CommitRecords(ctx, slices.Collect(maps.Values(lastSettled))...); err != nil {
 		return err
 	}
-	s.deleteReplayed(ctx, settled)
 	return postponed
 }
 

@@ -8,9 +8,7 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 var binaryFlags = []string{"--type=echo", "--binary"}
@@ -90,15 +88,19 @@ func TestKafkaReplaysRepeatedCopiesOnce(t *testing.T) {
 
 func TestKafkaReplaysAgainAfterOffsetsExpire(t *testing.T) {
 	b, c := newKafka(t), startCluster(t, 1)
-	rejectedTopic := b.name + ".rejected"
+	admin, rejectedTopic := b.kafkaAdmin(t), b.name+".rejected"
 	b.publish(true, "first")
 	waitForMarkers(t, b)
 	drainTopic(t, b, c, b.name)
 	drainTopic(t, b, c, rejectedTopic, binaryFlags...)
+	replayed, err := admin.ListEndOffsets(t.Context(), rejectedTopic)
+	check(t, err)
 
 	b.publish(true, "second")
 	waitForMarkers(t, b)
 	drainTopic(t, b, c, b.name)
+	_, err = admin.DeleteRecords(t.Context(), replayed.Offsets())
+	check(t, err)
 	deleteGroup(t, b)
 
 	later := startCluster(t, 1) // has none of the first replay's keys
@@ -106,66 +108,6 @@ func TestKafkaReplaysAgainAfterOffsetsExpire(t *testing.T) {
 	checkJobTotal(t, later, 1)
 	if strings.Contains(r.output(), "Kafka deleted") {
 		t.Error("the relay reported the replayed record as lost")
-	}
-}
-
-func TestKafkaDeletesOnlyItsOwnCopies(t *testing.T) {
-	// The origins are those of the records in the topic. An empty origin stands for an application's record.
-	for name, test := range map[string]struct {
-		suffix    string
-		origins   []string
-		wantStart int64
-	}{
-		"copies":                  {".rejected", []string{"TOPIC/0/1", "TOPIC/0/2"}, 2},
-		"application's topic":     {".rejected", []string{""}, 0},
-		"shared topic":            {".rejected", []string{"", "TOPIC/0/1"}, 0},
-		"copy from another topic": {".rejected", []string{"other/0/1"}, 0},
-		"republished copy":        {".v2", []string{"TOPIC/0/1", "TOPIC.v2/0/1"}, 0},
-	} {
-		t.Run(name, func(t *testing.T) {
-			b, c := newKafka(t), startCluster(t, 1)
-			admin, topic := b.kafkaAdmin(t), b.name+test.suffix
-			_, err := admin.CreateTopic(t.Context(), 1, -1, nil, topic)
-			check(t, err)
-			producer := kafkaClient(t, strings.TrimPrefix(b.url, "kafka://"), kgo.UnknownTopicRetries(-1))
-			for _, origin := range test.origins {
-				record := &kgo.Record{Topic: topic, Value: []byte("body")}
-				if origin != "" {
-					record.Headers = []kgo.RecordHeader{{Key: originField, Value: []byte(strings.Replace(origin, "TOPIC", b.name, 1))}}
-				}
-				check(t, producer.ProduceSync(t.Context(), record).FirstErr())
-			}
-
-			drainTopic(t, b, c, topic, binaryFlags...)
-			checkJobTotal(t, c, len(test.origins))
-			starts, err := admin.ListStartOffsets(t.Context(), topic)
-			check(t, err)
-			if got := starts[topic][0].Offset; got != test.wantStart {
-				t.Errorf("the topic starts at offset %d, want %d", got, test.wantStart)
-			}
-		})
-	}
-}
-
-func TestKafkaReportsUndeletedCopies(t *testing.T) {
-	fake := startFakeKafka(t)
-	fake.ControlKey(kmsg.DeleteRecords.Int16(), func(r kmsg.Request) (kmsg.Response, error, bool) {
-		fake.KeepControl()
-		resp := r.ResponseKind().(*kmsg.DeleteRecordsResponse)
-		resp.Topics = []kmsg.DeleteRecordsResponseTopic{{
-			Topic:      r.(*kmsg.DeleteRecordsRequest).Topics[0].Topic,
-			Partitions: []kmsg.DeleteRecordsResponseTopicPartition{{ErrorCode: kerr.TopicAuthorizationFailed.Code}},
-		}}
-		return resp, nil, true
-	})
-	b, c := newKafkaTopic(t, fake.ListenAddrs()[0], time.Second), startCluster(t, 1)
-	b.publish(true, "invalid")
-	drainTopic(t, b, c, b.name)
-
-	r := drainTopic(t, b, c, b.name+".rejected", binaryFlags...)
-	checkJobTotal(t, c, 1)
-	if !strings.Contains(r.output(), "Delete permission") {
-		t.Errorf("the relay did not report the failure:\n%s", r.output())
 	}
 }
 
