@@ -13,6 +13,9 @@ import (
 	"github.com/spf13/pflag"
 )
 
+// rejectedSuffix turns the name of a source into the default name for its invalid messages.
+const rejectedSuffix = ".rejected"
+
 // config holds the flags, whose help text describes the fields.
 type config struct {
 	newConnector func(*config) (connector, error)
@@ -66,7 +69,7 @@ func parseConfig(command string, args []string) (*config, error) {
 		return cfg, nil
 	}
 	if cfg.rejected == "" {
-		cfg.rejected = cfg.name + ".rejected"
+		cfg.rejected = cfg.name + rejectedSuffix
 	}
 	return cfg, cfg.validate(flags, nameFlag)
 }
@@ -142,7 +145,7 @@ func (c *config) addSourceFlags(flags *pflag.FlagSet, command string) (nameFlag 
 func (c *config) addBrokerFlags(flags *pflag.FlagSet, noun, urlUsage string) {
 	flags.StringVar(&c.endpoint.url, "url", "", urlUsage)
 	flags.StringVar(&c.name, noun, "", "the "+noun+" to read")
-	flags.StringVar(&c.rejected, "rejected", "", "the "+noun+" for invalid messages (default "+strings.ToUpper(noun)+".rejected)")
+	flags.StringVar(&c.rejected, "rejected", "", "the "+noun+" for invalid messages (default "+strings.ToUpper(noun)+rejectedSuffix+")")
 	flags.StringVar(&c.endpoint.caFile, "source-ca-file", "", "PEM file with the CAs that verify the broker (default: the system's)")
 	flags.StringVar(&c.endpoint.certFile, "source-cert-file", "", "PEM file with a client certificate for the broker")
 	flags.StringVar(&c.endpoint.keyFile, "source-key-file", "", "PEM file with the client certificate's key")

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/url"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -20,14 +21,13 @@ func kafkaConnector(cfg *config) (connector, error) {
 	if err != nil {
 		return nil, err
 	}
-	options, err := kafkaURLOptions(u)
+	connection, err := kafkaURLOptions(u)
 	if err != nil {
 		return nil, err
 	}
+	connection = append(connection, kgo.DialTLSConfig(tlsConfig), kgo.ClientID("orrery-relay"))
 
-	options = append(options,
-		kgo.DialTLSConfig(tlsConfig),
-		kgo.ClientID("orrery-relay"),
+	options := append(slices.Clone(connection),
 		kgo.ConsumeTopics(cfg.name),
 		kgo.ConsumerGroup(cfg.group),
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
@@ -49,6 +49,12 @@ func kafkaConnector(cfg *config) (connector, error) {
 	}
 
 	return func(ctx context.Context) (_ source, err error) {
+		if strings.HasSuffix(cfg.name, rejectedSuffix) {
+			if err := checkReplayStart(ctx, cfg, connection); err != nil {
+				return nil, err
+			}
+		}
+
 		s := &kafkaSource{cfg: cfg}
 		callbacks := []kgo.Opt{
 			kgo.AdjustFetchOffsetsFn(s.onAssigned),

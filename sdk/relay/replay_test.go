@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
@@ -109,6 +110,31 @@ func TestKafkaReplaysAgainAfterOffsetsExpire(t *testing.T) {
 	if strings.Contains(r.output(), "Kafka deleted") {
 		t.Error("the relay reported the replayed record as lost")
 	}
+}
+
+func TestKafkaNeedsOffsetToReplayOldRecords(t *testing.T) {
+	b, c := newKafka(t), startCluster(t, 1)
+	admin, rejectedTopic := b.kafkaAdmin(t), b.name+".rejected"
+	_, err := admin.CreateTopic(t.Context(), 1, -1, map[string]*string{"retention.ms": new("-1")}, rejectedTopic)
+	check(t, err)
+	producer := kafkaClient(t, strings.TrimPrefix(b.url, "kafka://"), kgo.DefaultProduceTopic(rejectedTopic), kgo.UnknownTopicRetries(-1))
+	publish := func(age time.Duration) {
+		check(t, producer.ProduceSync(t.Context(), &kgo.Record{Value: []byte("body"), Timestamp: time.Now().Add(-age)}).FirstErr())
+	}
+
+	for _, age := range []time.Duration{8 * 24 * time.Hour, 0} {
+		publish(age)
+		r := startRelay(t, os.Args[0], b, c.Addrs()[0], append([]string{"--topic", rejectedTopic}, binaryFlags...)...)
+		r.waitForLog(t, "--reset-offsets")
+		interrupt(t, r)
+		checkJobTotal(t, c, 0)
+	}
+
+	var start kadm.Offsets
+	start.AddOffset(rejectedTopic, 0, 1, -1)
+	check(t, admin.CommitAllOffsets(t.Context(), b.name, start))
+	drainTopic(t, b, c, rejectedTopic, binaryFlags...)
+	checkJobTotal(t, c, 1)
 }
 
 func TestRedisDoesNotReplayReports(t *testing.T) {
