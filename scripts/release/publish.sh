@@ -30,7 +30,8 @@ upload() { if $dry_run; then echo "dry run: $*"; else "$@"; fi; }
 is_published() {
 	if $dry_run; then return 1; fi
 	if skopeo inspect --raw "docker://$1" >"$tmp/published" 2>"$tmp/error"; then return; fi
-	grep -qE ': (manifest|name) unknown' "$tmp/error" || fail "cannot check whether $1 exists: $(<"$tmp/error")"
+	# The first form comes from the OCI distribution specification, and the second from Harbor.
+	grep -qE ': ((manifest|name) unknown|(artifact|repository) [^ ]+ not found)' "$tmp/error" || fail "cannot check whether $1 exists: $(<"$tmp/error")"
 	return 1
 }
 

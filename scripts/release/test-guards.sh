@@ -81,8 +81,8 @@ start_registry() {
 
 enter_repository() {
 	mkdir "$work/repo"
-	git ls-files -z LICENSE go.work scripts/{gomod.sh,release} deploy examples/dotnet \
-		sdk/{python/pyproject.toml,node/package.json,dotnet/src} | xargs -0 cp --parents -t "$work/repo"
+	git ls-files -z LICENSE go.work scripts/{gomod.sh,release} deploy examples/dotnet internal/telemetry/buildinfo/buildinfo.go \
+		sdk/{python/{pyproject.toml,orrery},node/package.json,dotnet/src} | xargs -0 cp --parents -t "$work/repo"
 	cd "$work/repo"
 	printf '#!/bin/sh\n' >scripts/release/notices.sh # the real one downloads Go modules
 	printf '#!/bin/sh\necho %s\n' "$work/helm" >scripts/tool.sh

@@ -14,12 +14,16 @@ while read -r file text; do
 done <<EOF
 sdk/python/pyproject.toml version = "$version"
 sdk/python/pyproject.toml "orrery-io-bin==$version"
+sdk/python/orrery/__init__.py __version__ = "$version"
+sdk/python/orrery/agent.py "orrery-python/$version"
+sdk/python/orrery/_client/config.py "orrery-python/$version"
 sdk/node/package.json "version": "$version"
 sdk/dotnet/src/OrreryIO.Sdk.csproj <Version>$version</Version>
 examples/dotnet/Gpu.cs OrreryIO.Sdk@$version
 examples/dotnet/Reports.csproj Version="$version"
 deploy/helm/orrery/Chart.yaml version: $version
 deploy/helm/orrery/Chart.yaml appVersion: $version
+internal/telemetry/buildinfo/buildinfo.go sourceVersion = "v$version"
 EOF
 if git grep -E 'orrery-io/orrery/[^ ]+ v' -- go.work '*go.mod' | grep -vE " v$version( |\$)" >&2; then
 	echo "the Go modules above have the wrong version; it must be v$version" >&2
