@@ -21,6 +21,9 @@ type Config struct {
 	Callers, Batch int
 	// Rate is the number of jobs per second in an open loop, or 0 for a closed loop.
 	Rate float64
+	// Poisson gives the jobs of an open loop exponentially distributed gaps instead of equal ones.
+	// The gaps are the same in every run.
+	Poisson bool
 	// Jobs is the total number of jobs. Zero means no limit.
 	Jobs int64
 }
@@ -37,12 +40,13 @@ type Request struct {
 type Driver struct {
 	cfg                   Config
 	allowance             *semaphore.Weighted
+	poisson               *poissonProcess
 	claimed, acknowledged atomic.Int64
 }
 
 // NewDriver returns a driver, which sends nothing until Allow is called.
 func NewDriver(cfg Config) *Driver {
-	d := &Driver{cfg: cfg, allowance: semaphore.NewWeighted(math.MaxInt64)}
+	d := &Driver{cfg: cfg, allowance: semaphore.NewWeighted(math.MaxInt64), poisson: newPoissonProcess()}
 	d.allowance.TryAcquire(math.MaxInt64)
 	return d
 }
@@ -100,7 +104,12 @@ func (d *Driver) claim(ctx context.Context) (first, n int64) {
 // awaitDueTime waits until a job is due, and returns the time from which its latency is measured.
 func (d *Driver) awaitDueTime(ctx context.Context, start time.Time, job int64) time.Time {
 	if d.cfg.Rate > 0 {
-		due := start.Add(time.Duration(float64(job) / d.cfg.Rate * float64(time.Second)))
+		meanGaps := float64(job)
+		if d.cfg.Poisson {
+			meanGaps = d.poisson.arrival(job)
+		}
+
+		due := start.Add(time.Duration(meanGaps / d.cfg.Rate * float64(time.Second)))
 		if time.Now().After(due) {
 			return due
 		}
