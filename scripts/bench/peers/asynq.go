@@ -13,6 +13,9 @@ const (
 	// asynqServers is the number of Asynq servers, which are its workers. Each one fetches one job
 	// at a time and waits for an fsync, so a single server would be many times slower.
 	asynqServers = 50
+	// asynqServersForOneCaller is lower, because idle servers poll Redis and take CPU time from the
+	// caller. A fetch, like a submission, takes one round trip and one fsync, so these keep up.
+	asynqServersForOneCaller = 4
 )
 
 func asynqSystem() system {
@@ -82,9 +85,14 @@ func (a *asynqQueue) StartWorker(_ context.Context, handle handler) error {
 		concurrency = slots
 	}
 
-	for range asynqServers {
+	servers := asynqServers
+	if a.env.shape.Callers == 1 {
+		servers = asynqServersForOneCaller
+	}
+
+	for range servers {
 		server := asynq.NewServer(a.redis, asynq.Config{
-			Concurrency:       concurrency / asynqServers,
+			Concurrency:       concurrency / servers,
 			LogLevel:          asynq.WarnLevel,
 			TaskCheckInterval: 20 * time.Millisecond, // by default, Asynq sleeps for a second when the queue is empty
 		})

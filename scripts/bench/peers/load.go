@@ -56,6 +56,7 @@ func startProducer(ctx context.Context, env *environment, q queue) *goApplicatio
 			Callers: env.shape.Callers,
 			Batch:   env.shape.Batch,
 			Rate:    float64(env.shape.Rate),
+			Poisson: true, // with equal gaps, no job would wait for another job's fsync
 		}),
 		dueTimes:  map[int]time.Time{},
 		latencies: map[int]time.Duration{},

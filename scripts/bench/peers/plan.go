@@ -34,8 +34,8 @@ type shape struct {
 	Keys            bool
 	// FanOut makes each batch the children of one parent, whose result the caller waits for.
 	FanOut bool
-	// Rate is the number of jobs per second in an open loop. A shape with a rate measures latency
-	// instead of throughput.
+	// Rate is the mean number of jobs per second in an open loop with Poisson arrivals. A shape with
+	// a rate measures latency instead of throughput.
 	Rate int
 	// ownConnections gives each caller a connection, so that no client can combine requests.
 	ownConnections bool
@@ -169,11 +169,17 @@ var groups = []group{
 		local:   "fanout",
 	},
 	{
-		title:   "Latency in Go, one node",
-		systems: []system{orrerySystem("orrery", 1), riverSystem()},
-		shapes:  "latency",
-		local:   "latency",
-		cloud:   "latency",
+		// Asynq polls for jobs, so its latency would reflect our choice of interval.
+		title: "Latency in Go, one node",
+		systems: []system{
+			orrerySystem("orrery", 1),
+			natsSystem("nats", 1, withoutFsync),
+			natsSystem("nats-sync", 1, withFsync),
+			riverSystem(),
+		},
+		shapes: "latency",
+		local:  "latency",
+		cloud:  "latency",
 	},
 	{
 		title:   "Latency in Node.js, one node",

@@ -169,6 +169,9 @@ func describeSetup(ctx context.Context, duration time.Duration) (string, error) 
 	if match := regexp.MustCompile(`model name\s*: (.*)`).FindSubmatch(info); match != nil {
 		cpu = string(match[1])
 	}
-	return fmt.Sprintf("All processes shared %d cores of %s, and each trial was measured for %s.\n\nVersions: %s.",
-		runtime.NumCPU(), cpu, duration, strings.Join(versions, ", ")), err
+
+	durations := fmt.Sprintf("Trials were measured for %s, except for steps (%s), fan-out (at least %[2]s), latency (about %s) "+
+		"and the backlog (until it was empty).", duration, slowJobTimeFactor*duration, latencyTimeFactor*duration)
+	return fmt.Sprintf("All processes shared %d cores of %s. %s\n\nVersions: %s.",
+		runtime.NumCPU(), cpu, durations, strings.Join(versions, ", ")), err
 }

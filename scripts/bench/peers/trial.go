@@ -24,6 +24,8 @@ const (
 	maxLead  = 20_000
 	// latencyTimeFactor lengthens a latency trial, because a 99th percentile needs hundreds of jobs.
 	latencyTimeFactor = 3
+	// slowJobTimeFactor lengthens a trial with steps or children, which needs more time for a stable rate.
+	slowJobTimeFactor = 2
 )
 
 type trialConfig struct {
@@ -131,9 +133,9 @@ func (m *meter) measure(ctx context.Context, duration time.Duration) (trial, err
 	if err != nil {
 		return trial{}, err
 	}
-	if m.shape.Steps > 0 || m.shape.FanOut { // these jobs are slow, so they need more time for a stable rate
-		warmUp *= 2
-		duration *= 2
+	if m.shape.Steps > 0 || m.shape.FanOut {
+		warmUp *= slowJobTimeFactor
+		duration *= slowJobTimeFactor
 	}
 
 	// Start the clock only after the clients have loaded their code and opened their connections.
@@ -217,7 +219,9 @@ func (m *meter) measureLatency(ctx context.Context, duration time.Duration) (tri
 	if err := m.allow(firstJob + jobsIn(duration)); err != nil {
 		return trial{}, err
 	}
-	ctxutil.Sleep(ctx, warmUp+duration) // polling would compete with the jobs for the CPU
+
+	// Polling would compete with the jobs for the CPU. Random gaps can make the last jobs due later.
+	ctxutil.Sleep(ctx, warmUp+duration+duration/10)
 	if err := m.verify(ctx); err != nil {
 		return trial{}, err
 	}

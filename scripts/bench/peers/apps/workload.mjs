@@ -51,15 +51,28 @@ export async function runChild(payload) {
 // Reports whether a parent has the result of every child, in input order. first is the first child's payload.
 export const verify = (first, results) => results.length === shape.Batch && results.every((n, i) => n === numberOf(first) + i);
 
+// Returns a function that yields exponentially distributed gaps in nanoseconds, the same in every run.
+// Math.random cannot be seeded, so this uses the MINSTD generator.
+function poissonGaps(rate) {
+	const modulus = 2 ** 31 - 1;
+	let state = 42;
+	return () => {
+		state = (state * 48271) % modulus;
+		return BigInt(Math.round((-Math.log(state / modulus) * 1e9) / rate));
+	};
+}
+
 // Returns a function that submits each job when it is due, by the rules of the driver in internal/workload.
+// It must be called in the order of the jobs' numbers.
 function atRate(submit) {
-	let start;
+	const nextGap = poissonGaps(shape.Rate);
+	let arrival;
 	return async ([job]) => {
 		// Job 0 waits for the worker to start. A schedule that began with it would release a burst afterward.
-		const number = numberOf(job.payload);
-		if (number <= 1) start = now();
+		if (numberOf(job.payload) <= 1) arrival = now();
+		arrival += nextGap();
 
-		let due = start + BigInt(Math.round((number * 1e9) / shape.Rate));
+		let due = arrival;
 		if (now() < due) {
 			await sleep(Number(due - now()) / 1e6);
 			due = now(); // the timer's error is not the system's latency
