@@ -29,12 +29,18 @@ func (h *Hub) MoveAgents(ctx context.Context) {
 	h.disconnectAfterCalls(ctx, "drain", "the node is being drained")
 }
 
-// Shutdown permanently rejects new connections, and then moves the agents like MoveAgents.
+// Shutdown permanently rejects new connections, and then moves the agents like MoveAgents. It returns
+// when every session has ended and sent its final envelope, from which the leader learns which
+// dispatches were not delivered.
 func (h *Hub) Shutdown(ctx context.Context) {
 	h.mu.Lock()
 	h.running = false
 	h.mu.Unlock()
 	h.disconnectAfterCalls(ctx, "shutdown", "the node is shutting down")
+
+	forceClose := time.AfterFunc(stopTimeout, h.closeAllSockets)
+	defer forceClose.Stop()
+	h.readLoopWG.Wait()
 }
 
 func (h *Hub) disconnectAfterCalls(ctx context.Context, code, reason string) {

@@ -23,7 +23,7 @@ const (
 	helloTimeout = 10 * time.Second // for a new connection to send its hello
 	writeTimeout = 30 * time.Second // for writing one frame
 	closeTimeout = 2 * time.Second  // for closing a connection gracefully
-	// stopTimeout is how long Run waits for sessions to end before it closes their sockets.
+	// stopTimeout is how long Shutdown waits for sessions to end before it closes their sockets.
 	stopTimeout = 500 * time.Millisecond
 	// maxMissedHeartbeats is the number of consecutive missed heartbeats that closes a connection.
 	maxMissedHeartbeats = 3
@@ -150,9 +150,6 @@ func (h *Hub) Run(ctx context.Context) error {
 	<-ctx.Done()
 
 	h.Shutdown(ctx)
-	forceClose := time.AfterFunc(stopTimeout, h.closeAllSockets)
-	h.readLoopWG.Wait()
-	forceClose.Stop()
 	h.stop()
 	return nil
 }

@@ -324,6 +324,30 @@ func TestShutdownDoesNotWaitForUnresponsiveAgent(t *testing.T) {
 	})
 }
 
+// A stopping leader needs the report while it can still revoke the dispatch.
+func TestShutdownReportsUndeliveredDispatchBeforeReturning(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		f := newHubFixture(t)
+		_, up := f.connect(t, wire.JSON, "a1") // this agent never reads
+		f.deliverToSession(up, wire.Message{Welcome: &wire.Welcome{}})
+
+		time.AfterFunc(time.Millisecond, func() {
+			f.deliverToSession(up, wire.Message{Dispatch: &wire.Dispatch{Job: 1, Fence: 1}})
+		})
+		f.hub.Shutdown(t.Context())
+
+		returnedAt := time.Now()
+		final := f.leader.nextEnvelope(t)
+		if late := time.Since(returnedAt); late > 0 {
+			t.Errorf("the session ended %s after Shutdown returned", late)
+		}
+		if final.CloseSessionError == nil || len(final.UnackedDispatches) != 0 {
+			t.Errorf("got %s, want a closed session without dispatches", formatAsJSON(final))
+		}
+	})
+}
+
 func TestShutdownIsBounded(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
