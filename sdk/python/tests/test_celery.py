@@ -298,6 +298,15 @@ def test_token_and_namespace_outlast_an_outage(switches: int, paths: tuple[str, 
     assert (arguments["token"], arguments["namespace"]) == ("secret", "shop")
 
 
+@pytest.mark.parametrize("switches", [0, 1, 2])
+def test_broker_password_outlasts_an_outage(switches: int) -> None:
+    with Celery(broker="orrery://n1;orrery://n2", broker_password="secret") as app, app.connection() as connection:
+        for _ in range(switches):
+            connection.maybe_switch_next()
+
+        assert connection.transport.arguments["token"] == "secret"
+
+
 def test_token_must_be_the_password() -> None:
     with Celery(broker="orrerys://token@localhost") as app, pytest.raises(ImproperlyConfigured, match="colon"):
         app.send_task("add")
