@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -194,7 +193,7 @@ func (r *backupRun) deleteNodes(context.Context) (err error) {
 		r.killNode(n)
 	}
 	for _, n := range r.nodes {
-		err = errors.Join(err, os.RemoveAll(n.dataDir()))
+		err = errors.Join(err, n.wipe())
 	}
 	return err
 }

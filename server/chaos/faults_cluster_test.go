@@ -58,7 +58,7 @@ func wipeNode(ctx context.Context, h *harness, r *rand.Rand, duration time.Durat
 	}
 	h.killNode(n)
 	ctxutil.Sleep(ctx, duration)
-	if err := os.RemoveAll(n.dataDir()); err != nil {
+	if err := n.wipe(); err != nil {
 		return err
 	}
 	if err := h.startNode(n); err != nil {
@@ -224,7 +224,7 @@ func (ha *harness) replaceNode(ctx context.Context, n *node, id string) error {
 		ha.violations.add(7, "could not remove %s from the cluster: %v", n.name, last)
 		return last
 	}
-	if err := os.RemoveAll(n.dataDir()); err != nil {
+	if err := n.wipe(); err != nil {
 		return err
 	}
 	if err := ha.startNode(n); err != nil {

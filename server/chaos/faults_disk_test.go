@@ -178,7 +178,9 @@ func corruptFileFault(pattern string) func(context.Context, *harness, *rand.Rand
 			return err
 		}
 		file := files[len(files)-1]
-		n.wasCorrupted.Store(true)
+		if err := n.markLog(corruptedMarker); err != nil {
+			return err
+		}
 		description, err := corruptFile(file, r)
 		if err != nil {
 			return err

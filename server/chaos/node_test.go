@@ -5,6 +5,7 @@ package chaos
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -13,7 +14,6 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/orrery-io/orrery/internal/shared/ctxutil"
@@ -37,12 +37,28 @@ type node struct {
 	mu          sync.Mutex
 	proc        *process
 	exitAllowed bool // set when a fault is expected to end the process
-
-	wasCorrupted atomic.Bool // a fault has corrupted one of the node's files
 }
 
 func (n *node) dataDir() string {
 	return filepath.Join(n.disk.mountDir, "data")
+}
+
+// wipe deletes the data directory of a stopped node.
+func (n *node) wipe() error {
+	if err := os.RemoveAll(n.dataDir()); err != nil {
+		return err
+	}
+	return n.markLog(wipedMarker)
+}
+
+// markLog appends a line to the log of a stopped node.
+func (n *node) markLog(marker string) error {
+	f, err := os.OpenFile(n.logFile, os.O_APPEND|os.O_WRONLY, 0)
+	if err != nil {
+		return err
+	}
+	_, err = fmt.Fprintln(f, marker)
+	return errors.Join(err, f.Close())
 }
 
 // process returns the node's latest process, which may have exited.

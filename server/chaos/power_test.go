@@ -231,7 +231,7 @@ func (r *powerRun) wipeFollower(ctx context.Context) (n *node, installed func() 
 		return nil, nil, err
 	}
 	r.killNode(n)
-	if err := errors.Join(os.RemoveAll(n.dataDir()), n.disk.remount()); err != nil {
+	if err := errors.Join(n.wipe(), n.disk.remount()); err != nil {
 		return nil, nil, err
 	}
 	before := countSnapshotInstalls([]*node{n})
@@ -301,6 +301,7 @@ func (r *powerRun) checkLedger(ctx context.Context) error {
 		len(submitted.ackedIDsByToken), len(r.results), len(r.feedListener.events), checkOneLeaderPerTerm(r.nodes, r.violations), countSnapshotInstalls(r.nodes))
 	r.verifyReplicas(ctx)
 	r.stopAll(ctx)
+	checkNoQuarantine(r.nodes, r.violations)
 	return nil
 }
 

@@ -83,24 +83,54 @@ func checkOneLeaderPerTerm(nodes []*node, l *violationLog) (terms int) {
 	return len(by)
 }
 
-// checkNoQuarantine checks in the nodes' logs that only corrupted nodes quarantined a database. Such
-// a node fetches the leader's database, so no other check detects the loss.
+// Faults append these markers to the log of a stopped node.
+const (
+	corruptedMarker = "=== corrupted a file"
+	wipedMarker     = "=== deleted the data directory"
+)
+
+const snapshotInstalledMessage = `msg="snapshot installed"`
+
+// checkNoQuarantine checks in the nodes' logs that only corruption made a node quarantine its
+// database. Such a node fetches the leader's database, so no other check detects the loss.
 func checkNoQuarantine(nodes []*node, l *violationLog) {
 	for _, n := range nodes {
-		if n.wasCorrupted.Load() {
-			continue
-		}
 		text, err := os.ReadFile(n.logFile)
 		if err != nil {
 			l.add(6, "%v", err)
 		}
-		for line := range strings.Lines(string(text)) {
-			if strings.Contains(line, "quarantine") {
-				l.add(6, "%s quarantined a database that no fault had corrupted: %s", n.name, strings.TrimSpace(line))
-				break
-			}
+		if line := findUnexplainedQuarantine(string(text)); line != "" {
+			l.add(6, "%s quarantined a database that no fault had corrupted: %s", n.name, line)
 		}
 	}
+}
+
+// findUnexplainedQuarantine returns the first line of a node's log that reports a quarantine while
+// the node's files were intact, or "" if there is none.
+//
+// A node may detect corruption many restarts later. Its files count as intact again only after a
+// wipe, or after a quarantine and then a snapshot installation. An installation alone is not
+// enough, because the corruption may be in the Raft log.
+func findUnexplainedQuarantine(log string) string {
+	var isCorrupted, isResyncing bool
+	for line := range strings.Lines(log) {
+		switch {
+		case strings.Contains(line, corruptedMarker):
+			isCorrupted = true
+			isResyncing = false
+		case strings.Contains(line, wipedMarker), isResyncing && strings.Contains(line, snapshotInstalledMessage):
+			isCorrupted = false
+			isResyncing = false
+		case strings.Contains(line, "deleted a quarantined database"):
+			// A node prunes earlier quarantines after it has caught up.
+		case strings.Contains(line, "quarantine"):
+			if !isCorrupted {
+				return strings.TrimSpace(line)
+			}
+			isResyncing = isResyncing || strings.Contains(line, "database quarantined and replaced")
+		}
+	}
+	return ""
 }
 
 // countSnapshotInstalls counts the snapshot installations in the nodes' logs.
@@ -108,7 +138,7 @@ func countSnapshotInstalls(nodes []*node) (count int) {
 	for _, n := range nodes {
 		text, err := os.ReadFile(n.logFile)
 		if err == nil {
-			count += strings.Count(string(text), `msg="snapshot installed"`)
+			count += strings.Count(string(text), snapshotInstalledMessage)
 		}
 	}
 	return count
