@@ -239,23 +239,7 @@ func (c *rollingCluster) startNode(i int, program string) {
 func (c *rollingCluster) checkUnderEachLeader() {
 	t := c.t
 	for _, url := range c.urls {
-		admin := newClient(t, url)
-		var info *api.ClusterInfo
-		waitFor(t, "the leader to reach every node", func() bool {
-			members, err := admin.Cluster.Members(t.Context())
-			check(t, err)
-			info, err = admin.Cluster.Get(t.Context())
-			check(t, err)
-			return len(members) == len(c.nodes) && !slices.ContainsFunc(members, func(m api.Member) bool { return !m.Alive || !m.Voter })
-		})
-		if info.Leader != info.Node {
-			_, err := admin.Cluster.TransferLeadership(t.Context(), info.Node)
-			check(t, err)
-		}
-		c.waitForProgress()
-		c.agent.waitForProgress()
-		c.agent.checkCall(url)
-		verifyCluster(t, admin, len(c.nodes))
+		waitFor(t, url+" to stay the leader during the checks", func() bool { return c.checkUnderLeader(url) })
 	}
 
 	// A diverged node repairs itself, so equal hashes alone could hide a divergence.
@@ -265,4 +249,37 @@ func (c *rollingCluster) checkUnderEachLeader() {
 	for _, checkKept := range c.databaseChecks {
 		checkKept()
 	}
+}
+
+// checkUnderLeader transfers leadership to a node and runs the checks. It reports whether that node
+// led throughout. On a busy machine, another node can win the transfer's election or a later one.
+func (c *rollingCluster) checkUnderLeader(url string) bool {
+	t := c.t
+	admin := newClient(t, url)
+	status := func() *api.ClusterInfo {
+		info, err := admin.Cluster.Get(t.Context())
+		check(t, err)
+		return info
+	}
+
+	waitFor(t, "the leader to reach every node", func() bool {
+		members, err := admin.Cluster.Members(t.Context())
+		check(t, err)
+		return len(members) == len(c.nodes) && !slices.ContainsFunc(members, func(m api.Member) bool { return !m.Alive || !m.Voter })
+	})
+	if info := status(); info.Leader != info.Node {
+		_, err := admin.Cluster.TransferLeadership(t.Context(), info.Node)
+		check(t, err)
+	}
+	before := status()
+	if before.Leader != before.Node {
+		t.Logf("the leader is %q after a transfer to %s", before.Leader, before.Node)
+		return false
+	}
+
+	c.waitForProgress()
+	c.agent.waitForProgress()
+	c.agent.checkCall(url)
+	verifyCluster(t, admin, len(c.nodes))
+	return status().Term == before.Term
 }
