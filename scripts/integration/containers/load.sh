@@ -94,14 +94,20 @@ check_ledger() {
 
 node_pods() { kubectl get pods orrery-{0,1,2} -o 'jsonpath={.items[*].metadata.uid}'; }
 
-roll_everything() {
+# A node that discards its database fetches the leader's, and becomes ready all the same. Only its log shows the loss.
+nodes_kept_their_data() {
 	local pod
+	for pod in orrery-{0,1,2}; do
+		kubectl logs "$pod" | expect -Rs 'test("node started") and (test("quarantine|this is a new node") | not)'
+	done
+}
+
+roll_everything() {
 	# Each worker also moves to another route, so that more combinations are tested.
 	sed 's|//nginx:8443|//@|; s|//haproxy:8443|//nginx:8443|; s|//orrery:7700|//haproxy:8443|; s|//@|//orrery:7700|' workers.yaml >moved.yaml
 	upgrade orrery --set-string image.tag=2 --values moved.yaml
 	kubectl get pods orrery-{0,1,2} -o json | expect '[.items[].spec.containers[0].image | endswith(":2")] | all'
-	# A node that discards its database fetches the leader's, and becomes ready all the same.
-	for pod in orrery-{0,1,2}; do kubectl logs "$pod" | expect -Rs 'test("quarantine|this is a new node") | not'; done
+	nodes_kept_their_data
 }
 
 scale_up_and_down() {
@@ -166,6 +172,8 @@ stop_and_start() {
 	sleep 10
 	kubectl scale --replicas 1 "${workers[@]}" "${proxies[@]}" >/dev/null
 	kubectl scale --replicas 3 statefulset/orrery >/dev/null
+	eventually nodes_are_ready admin 3
+	nodes_kept_their_data
 }
 
 # freeze_leader sends the signals from a pod that shares the machine's processes, because PID 1 cannot be stopped from its own container.
