@@ -9,10 +9,24 @@ from conftest import TIMEOUT, eventually, kill
 PIPELINE_EVENTS = ["shell", "square1", "square2", "square3", "square4", "total30"]
 
 
-def start_held_run(airflow, name):
+def start_held_run(airflow, cluster, name):
+    """Returns the run, and the job of its running task."""
     run = airflow.trigger("held", name)
     eventually(run.events)
-    return run
+    with orrery.Client(cluster.addresses) as client:
+        return run, max(client.jobs(consistency="linearizable"), key=lambda job: job.id)
+
+
+def wait_for_attempts(cluster, job):
+    """Returns the attempts of a task's only job. Airflow ignores a second delivery, so its own records hide one."""
+    with orrery.Client(cluster.addresses) as client:
+        attempts = client.wait(job.id, timeout=TIMEOUT).attempts
+        assert [other.id for other in client.jobs(correlation_id=job.correlation_id)] == [job.id]
+    return attempts
+
+
+def outcomes(attempts):
+    return [attempt.outcome for attempt in attempts]
 
 
 def is_leader(address):
@@ -50,8 +64,8 @@ def test_failing_tasks_are_retried(airflow):
     assert run.tries() == [("fail_always", 2), ("fail_once", 2)]
 
 
-def test_stopping_worker_finishes_its_task(airflow):
-    run = start_held_run(airflow, "stopped")
+def test_stopping_worker_finishes_its_task(airflow, cluster):
+    run, job = start_held_run(airflow, cluster, "stopped")
 
     airflow.worker.send_signal(signal.SIGTERM)
     eventually(lambda: "Warm shutdown" in airflow.log(airflow.worker_name))
@@ -63,10 +77,11 @@ def test_stopping_worker_finishes_its_task(airflow):
     assert run.wait() == "success"
     assert run.events() == ["start", "end", "shell"]
     assert run.tries() == [("hold", 1), ("shell", 1)]
+    assert outcomes(wait_for_attempts(cluster, job)) == ["completed"]
 
 
-def test_task_of_killed_worker_is_retried(airflow):
-    run = start_held_run(airflow, "killed")
+def test_task_of_killed_worker_is_retried(airflow, cluster):
+    run, job = start_held_run(airflow, cluster, "killed")
 
     children = [child for child in airflow.worker.children(recursive=True) if not is_agent(child)]
     kill([airflow.worker, *children])
@@ -74,23 +89,37 @@ def test_task_of_killed_worker_is_retried(airflow):
     run.release()
     airflow.start_worker()
 
+    # Orrery redelivers the job, but Airflow ignores it because the first try still counts as running.
+    attempts = wait_for_attempts(cluster, job)
+    assert outcomes(attempts) == ["failed", "completed"]
+    assert attempts[0].error.kind == "WorkerLostError"
+
+    # After the heartbeat timeout, Airflow sends the second try as a new job.
     assert run.wait() == "success"
     assert run.events() == ["start", "start", "end", "shell"]
     assert run.tries() == [("hold", 2), ("shell", 1)]
 
 
 def test_tasks_run_once_through_a_leader_kill(airflow, cluster):
-    held = start_held_run(airflow, "running")
-    leader = eventually(lambda: next(filter(is_leader, cluster.addresses), None))
+    held, job = start_held_run(airflow, cluster, "running")
+    leader = cluster.addresses.index(eventually(lambda: next(filter(is_leader, cluster.addresses), None)))
+    follower = (leader + 1) % len(cluster.addresses)
+    sending = airflow.home / "sending"
+    sending.unlink()
 
+    # Without the follower, the election cannot finish before Airflow sends a task.
+    cluster.kill(leader)
+    cluster.kill(follower)
     pipeline = airflow.trigger("pipeline", "starting")
-    cluster.kill(cluster.addresses.index(leader))
+    eventually(sending.exists)
+    cluster.start(follower)
     assert pipeline.wait() == "success"
     held.release()
 
     assert held.wait() == "success"
     assert held.events() == ["start", "end", "shell"]
     assert held.tries() == [("hold", 1), ("shell", 1)]
+    assert outcomes(wait_for_attempts(cluster, job)) == ["completed"]
     assert sorted(pipeline.events()) == PIPELINE_EVENTS
 
 
