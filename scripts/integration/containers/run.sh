@@ -57,8 +57,9 @@ clean_up() {
 	set +e
 	trap - ERR
 	if ((status != 0)); then
-		kubectl get pods -o wide
-		kubectl get events --field-selector type=Warning | tail -n 20
+		kubectl get pods,pvc -o wide
+		kubectl get pods --field-selector status.phase=Pending -o 'jsonpath={range .items[*]}{.metadata.name}: {..conditions[*].message}{"\n"}{end}'
+		kubectl get events --field-selector type=Warning --sort-by .metadata.creationTimestamp | tail -n 20
 		for pod in $(kubectl get pods -o name); do kubectl logs --all-containers --ignore-errors --prefix --tail 15 "$pod"; done
 		compose logs --tail 15
 	fi >&2
