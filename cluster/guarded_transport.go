@@ -72,6 +72,10 @@ func (g *guardedTransport) run(ctx context.Context) {
 		if g.rejectUnsafeRPC(rpc) {
 			continue
 		}
+		if req, ok := rpc.Command.(*raft.AppendEntriesRequest); ok {
+			rpc.Command = g.rebaseOnFirstEntry(req)
+		}
+
 		select {
 		case <-ctx.Done():
 			return
@@ -170,6 +174,35 @@ func (g *guardedTransport) rejectUnsafeSnapshot(rpc raft.RPC, req *raft.InstallS
 
 	g.checkLeaderLogHasMarker(req.ID, req.Term, req.LastLogIndex)
 	return false
+}
+
+// rebaseOnFirstEntry returns req, or an equivalent request if req builds on an entry that precedes the log.
+//
+// The leader repeats the request that follows a snapshot if the acknowledgment was lost. Once the marker
+// has moved on, this node no longer has the term of that request's previous entry. Raft would reject the
+// request, and the leader would resend the snapshot, which rejectUnsafeSnapshot would mistake for a fork.
+// Raft can check the log's first entry instead, because logs that share an entry share all earlier ones.
+func (g *guardedTransport) rebaseOnFirstEntry(req *raft.AppendEntriesRequest) *raft.AppendEntriesRequest {
+	marker := g.node.snapshotStore.MarkerIndex()
+	if req.PrevLogEntry == 0 || req.PrevLogEntry >= marker {
+		return req
+	}
+
+	// An entry after the marker may be uncommitted, so the request must remain able to replace it.
+	first, err := g.node.logStore.FirstIndex()
+	if err != nil || first > marker {
+		return req
+	}
+	i := slices.IndexFunc(req.Entries, func(entry *raft.Log) bool { return entry.Index == first })
+	if i < 0 {
+		return req
+	}
+
+	rebased := *req
+	rebased.PrevLogEntry = first
+	rebased.PrevLogTerm = req.Entries[i].Term
+	rebased.Entries = req.Entries[i+1:]
+	return &rebased
 }
 
 // lastIndex returns Raft's last index, which takes the latest snapshot into account. The log's own

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -29,6 +30,9 @@ type memCluster struct {
 	nodes            map[string]*memNode
 	partitionedPairs map[[2]string]bool // pairs of nodes that cannot reach each other
 	raftBlockedByID  map[string]bool    // nodes that are reachable by RPC but not by Raft
+
+	// losesAcks is the ID of a node whose acknowledgments of entries get lost, unless they are pipelined.
+	losesAcks atomic.Pointer[string]
 }
 
 // memNode is a node of a memCluster. It keeps the node's configuration across restarts.
@@ -306,7 +310,11 @@ func (t *memTransport) AppendEntriesPipeline(id raft.ServerID, _ raft.ServerAddr
 }
 
 func (t *memTransport) AppendEntries(id raft.ServerID, _ raft.ServerAddress, q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) error {
-	return t.InmemTransport.AppendEntries(id, raft.ServerAddress(id), q, a)
+	err := t.InmemTransport.AppendEntries(id, raft.ServerAddress(id), q, a)
+	if lossy := t.cluster.losesAcks.Load(); lossy != nil && *lossy == string(id) && a.Success && len(q.Entries) > 0 {
+		return io.ErrUnexpectedEOF
+	}
+	return err
 }
 
 func (t *memTransport) RequestVote(id raft.ServerID, _ raft.ServerAddress, q *raft.RequestVoteRequest, a *raft.RequestVoteResponse) error {

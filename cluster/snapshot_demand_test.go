@@ -122,3 +122,57 @@ func (mc *memCluster) countSnapshotCopies(ids ...string) (c int) {
 	}
 	return c
 }
+
+// The leader repeats the request that follows a snapshot until it is acknowledged. By then, the
+// follower's snapshot marker may have moved past the entry that the request builds on.
+func TestLostAcknowledgmentAfterSnapshot(t *testing.T) {
+	t.Parallel()
+	for name, advanceMarker := range map[string]func(*memCluster, string) error{
+		"restart": func(cluster *memCluster, id string) error {
+			defer cluster.start(id)
+			return cluster.stop(id)
+		},
+		"local snapshot": func(cluster *memCluster, id string) error {
+			n := cluster.runningNode(id)
+			n.machine.Flush()
+			return n.takeSnapshot(n.raft.Load())
+		},
+	} {
+		runSynctestCase(t, name, func(t *testing.T) {
+			cluster := newMemCluster(t, 3, func(cfg *Config) {
+				cfg.TrailingLogs, cfg.SnapshotThresholdBytes, cfg.SnapshotLogRetention = 10, 1<<40, time.Hour
+			})
+			cluster.submitJob("0")
+			leader := cluster.awaitLeader()
+			follower := cluster.otherIDs(leader.cfg.ID)[0]
+			if err := cluster.stop(follower); err != nil {
+				t.Fatal(err)
+			}
+
+			for _, p := range numberedPayloads(1, 30) {
+				cluster.submitJob(p)
+			}
+			leader.machine.Flush()
+			if err := leader.takeSnapshot(leader.raft.Load()); err != nil {
+				t.Fatal(err)
+			}
+			cluster.submitJob("100")
+
+			cluster.losesAcks.Store(&follower)
+			n := cluster.start(follower)
+			cluster.await("the entry after the snapshot", func() bool { return n.logStore.LastPosition() == leader.logStore.LastPosition() })
+			cluster.awaitConvergence(follower)
+			if err := advanceMarker(cluster, follower); err != nil {
+				t.Fatal(err)
+			}
+
+			cluster.losesAcks.Store(nil)
+			cluster.submitJob("200")
+			time.Sleep(time.Minute)
+			if got, want := cluster.runningNode(follower).logStore.LastPosition(), leader.logStore.LastPosition(); got != want {
+				t.Fatalf("the follower's log ends at %v, want %v", got, want)
+			}
+			cluster.awaitConvergence(follower)
+		})
+	}
+}
