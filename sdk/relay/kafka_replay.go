@@ -46,9 +46,9 @@ func checkReplayStart(ctx context.Context, cfg *config, connection []kgo.Opt) er
 		hasOldRecords := start.Offset < firstRecent[cfg.name][partition].Offset
 		if hasOldRecords && !hasOffset {
 			return fmt.Errorf("the topic %[1]s has records that are more than a day old, and the consumer group %[2]s has no offset for it, "+
-				"so the relay cannot tell whether they were replayed before; stop this relay, run "+
-				"kafka-consumer-groups.sh --bootstrap-server HOST:PORT --group replay --topic %[1]s --reset-offsets --to-earliest --execute "+
-				"(or --to-datetime, to skip the records of an earlier replay), and start the relay with --group replay",
+				"so the relay cannot tell whether they were replayed before; stop the group's relays, run `kafka-consumer-groups.sh "+
+				"--bootstrap-server HOST:PORT --group %[2]s --topic %[1]s --reset-offsets --execute --to-datetime TIME` and start them again, "+
+				"where TIME is the end of the last replay in UTC, or 2000-01-01T00:00:00.000 if there was none",
 				cfg.name, cfg.group)
 		}
 	}
