@@ -100,7 +100,7 @@ type Hub struct {
 
 	largeFrames    chan struct{} // holds one element for each large frame being read
 	closedSessions closedSessionCache
-	readLoopWG     sync.WaitGroup // the sessions' readLoop goroutines
+	readLoopWG     sync.WaitGroup // the sessions' readLoop goroutines, and the step requests that they serve
 
 	stopped    context.Context //nolint:containedctx // ends when Run returns
 	stop       context.CancelFunc
