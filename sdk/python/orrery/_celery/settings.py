@@ -40,7 +40,7 @@ def connection_arguments(connection: Any) -> dict[str, Any]:
     nodes += [parse_url(url) for url in connection.alt]
     # After a connection error, kombu switches to the next URL. That must not change the token or the namespace.
     # A switch also clears a password that came from broker_password, which then remains only in _initial_params.
-    password = connection.password or connection._initial_params["password"]
+    password = connection.password or getattr(connection, "_initial_params", {}).get("password")
     token = next(filter(None, (node.get("password") for node in nodes)), password)
     path = next(filter(None, (node.get("virtual_host") for node in nodes)), connection.virtual_host)
     use_tls = bool(connection.ssl) or any(node["transport"] == "orrerys" for node in nodes)
