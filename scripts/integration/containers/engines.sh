@@ -149,6 +149,7 @@ prepare_podman() {
 	if [[ -d /sys/fs/cgroup/unified ]]; then mount -t tmpfs tmpfs /sys/fs/cgroup/unified; fi
 	mkdir -p /run/etc/{upper/containers,work}
 	mount -t overlay -o lowerdir=/etc,upperdir=/run/etc/upper,workdir=/run/etc/work overlay /etc
+	mount -t tmpfs tmpfs /etc/containers # hides the host's files, which this user cannot replace
 	echo '{"default": [{"type": "insecureAcceptAnything"}]}' >/etc/containers/policy.json
 	printf '[storage]\ndriver = "vfs"\nrunroot = "/run/containers"\ngraphroot = "/var/lib/containers"\n' >/etc/containers/storage.conf
 	# Podman clears LD_LIBRARY_PATH for the programs that it starts.
