@@ -134,7 +134,7 @@ func (s *Server) startComponents(fail context.CancelCauseFunc) []*component {
 	startFrontend("free pages", s.reclaimSpace)
 	if s.profileListener != nil {
 		startFrontend("profiles", func(ctx context.Context) error {
-			return httpserver.ServePprof(ctx, s.profileListener, httpapi.BodyTimeout)
+			return httpserver.ServePprof(ctx, s.profileListener, httpapi.BodyTimeout, s.secrets.Tokens == nil)
 		})
 	}
 	start("files", s.configReloader.Run)
@@ -205,7 +205,12 @@ func (s *Server) serveHTTP(ctx context.Context) error {
 		return nil
 	}
 
-	cfg := httpserver.Config{Handler: s.trustedProxies.Handler(s.httpAPI), ReadTimeout: httpapi.BodyTimeout, Log: s.log}
+	cfg := httpserver.Config{
+		Handler:       s.trustedProxies.Handler(s.httpAPI),
+		ReadTimeout:   httpapi.BodyTimeout,
+		IdentifyUsers: s.secrets.Tokens == nil && s.cfg.simulationOverrides.Network == nil,
+		Log:           s.log,
+	}
 	if s.secrets.Certificate != nil {
 		cfg.TLS = s.secrets.Certificate.TLSConfig()
 	}

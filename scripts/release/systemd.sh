@@ -71,9 +71,14 @@ check() {
 	orrery cluster key --out /etc/orrery/cluster.key
 	chown orrery /etc/orrery/cluster.key
 	echo '{data: /var/lib/orrery, cluster: "127.0.0.1:7701", cluster-key-file: /etc/orrery/cluster.key, bootstrap-expect: 1}' >/etc/orrery/server.yaml
-	echo '{id: worker, exec: true}' >/etc/orrery/agent.yaml
-	systemctl start orrery-server orrery-agent
+	systemctl start orrery-server
 	await property_is orrery-server StatusText 'Listening at http://127.0.0.1:7700'
+
+	: The agent runs as another user than the node, so it needs a token.
+	await orrery identity grant worker agent
+	orrery token create worker | install -m 600 -o orrery-agent /dev/stdin /etc/orrery/agent.token
+	echo '{id: worker, exec: true, token-file: /etc/orrery/agent.token}' >/etc/orrery/agent.yaml
+	systemctl start orrery-agent
 
 	: A reload and a package upgrade leave the node running.
 	pid=$(systemctl show --value --property MainPID orrery-server)

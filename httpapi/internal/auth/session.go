@@ -32,6 +32,8 @@ const (
 var (
 	errSessionNotStored = job.Errorf(job.Unavailable, "session_not_stored", "the cluster did not store the session in time, and may have lost its quorum").
 				WithHint("try again, or sign in with a token from the node's token file, which works without a quorum")
+	errNoSessions = job.Errorf(job.Unauthorized, "missing_token", "this node has no token file, so its dashboard is not available to other users or through a proxy").
+			WithHint("start the node with --token-file")
 	errSessionNotRevoked = job.Errorf(job.Unavailable, "session_not_revoked", "this browser is signed out, but the cluster could not revoke the session").
 				WithHint("a copy of the cookie stays valid until the session expires; when the cluster is available, end it with `orrery token revoke`")
 )
@@ -110,8 +112,11 @@ func (h *SessionHandler) SignIn(x *rest.Exchange) error {
 	if err != nil {
 		return err
 	}
+	if h.Auth.tokens == nil && x.AuthError != nil {
+		return errNoSessions
+	}
 	if h.Auth.tokens == nil {
-		return h.WriteSession(x) // the node has no tokens, so a local client already has every permission
+		return h.WriteSession(x) // the node's own user already has every permission
 	}
 
 	secret = strings.TrimSpace(secret)

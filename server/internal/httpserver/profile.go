@@ -10,6 +10,7 @@ import (
 	"runtime"
 	"time"
 
+	"github.com/orrery-io/orrery/internal/auth/localuser"
 	"github.com/orrery-io/orrery/internal/overload/connlimit"
 	"github.com/orrery-io/orrery/internal/shared/trust"
 	"github.com/orrery-io/orrery/server/internal/configerr"
@@ -58,8 +59,19 @@ func rejectForeignPages(next http.Handler) http.Handler {
 	})
 }
 
-// ServePprof serves /debug/pprof on listener until ctx ends.
-func ServePprof(ctx context.Context, listener net.Listener, readTimeout time.Duration) error {
+func rejectOtherUsers(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if localuser.Check(r) != nil {
+			http.Error(w, "only the node's user and root may read profiles, and not through a proxy", http.StatusForbidden)
+			return
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
+// ServePprof serves /debug/pprof on listener until ctx ends. If ownerOnly is set, it rejects proxies and
+// other users.
+func ServePprof(ctx context.Context, listener net.Listener, readTimeout time.Duration, ownerOnly bool) error {
 	runtime.SetMutexProfileFraction(mutexProfileFraction)
 	runtime.SetBlockProfileRate(blockProfileRate)
 
@@ -69,6 +81,11 @@ func ServePprof(ctx context.Context, listener net.Listener, readTimeout time.Dur
 	mux.HandleFunc("/debug/pprof/trace", pprof.Trace)
 
 	srv := newServer(rejectForeignPages(mux), readTimeout)
+	if ownerOnly {
+		srv.Handler = rejectOtherUsers(srv.Handler)
+		localuser.Track(srv)
+	}
+
 	stop := context.AfterFunc(ctx, func() { _ = srv.Close() })
 	defer stop()
 	err := srv.Serve(listener)

@@ -68,7 +68,7 @@ func TestProfile(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	go ServePprof(t.Context(), l, time.Minute)
+	go ServePprof(t.Context(), l, time.Minute, true)
 	for _, path := range []string{"goroutine?debug=1", "heap?debug=1", "mutex?debug=1", "block?debug=1", "profile?seconds=1"} {
 		r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+l.Addr().String()+"/debug/pprof/"+path, nil)
 		if err != nil {

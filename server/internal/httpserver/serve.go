@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/orrery-io/orrery/internal/auth/localuser"
 	"github.com/orrery-io/orrery/internal/overload/connlimit"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
 )
@@ -35,7 +36,9 @@ type Config struct {
 	TLS *tls.Config
 	// ReadTimeout is the maximum time allowed for reading a request, including its body.
 	ReadTimeout time.Duration
-	Log         *slog.Logger
+	// IdentifyUsers lets localuser.Check find the owners of connections. It needs real sockets.
+	IdentifyUsers bool
+	Log           *slog.Logger
 }
 
 // Serve serves HTTP on listener until ctx ends, and then shuts down within shutdownTimeout.
@@ -43,6 +46,9 @@ func Serve(ctx context.Context, listener net.Listener, cfg Config) error {
 	srv := newServer(cfg.Handler, cfg.ReadTimeout)
 	srv.ErrorLog = slog.NewLogLogger(cfg.Log.With(obs.Component("http")).Handler(), slog.LevelDebug)
 	srv.TLSConfig = cfg.TLS
+	if cfg.IdentifyUsers {
+		localuser.Track(srv)
+	}
 
 	failed := make(chan error, 1)
 	go func() {
