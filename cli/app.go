@@ -222,7 +222,7 @@ func (a *app) loadToken() (string, error) {
 func (a *app) loadTokenWithCreateHint() (string, error) {
 	file := a.tokenPath()
 	if _, err := os.Stat(file); file != "" && errors.Is(err, fs.ErrNotExist) {
-		hint := fmt.Sprintf("create it with `head -c 24 /dev/urandom | base64 > %s`, or copy it from another node of the cluster", file)
+		hint := fmt.Sprintf("create it with `(umask 077; head -c 24 /dev/urandom | base64 > %s)`, or copy it from another node of the cluster", file)
 		return "", exit.Failuref(hint, "token file %s does not exist", file)
 	}
 
@@ -296,7 +296,7 @@ func updateConfigFile[T any](a *app, name string, load func() (T, error), change
 	if err != nil {
 		return err
 	}
-	if err := atomicfs.MkdirAll(filepath.Dir(file)); err != nil {
+	if err := atomicfs.MkdirUnversioned(filepath.Dir(file)); err != nil {
 		return err
 	}
 

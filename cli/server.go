@@ -49,7 +49,7 @@ You can also set each flag with an environment variable, such as ORRERY_HTTP_ADV
 --http-advertise, or in a YAML file (--config) that uses the flag names as keys. Flags
 override environment variables, which override the file.`,
 		Example: `  orrery server --data /var/lib/orrery
-  head -c 24 /dev/urandom | base64 > token
+  (umask 077; head -c 24 /dev/urandom | base64 > token)
   orrery server --data /var/lib/orrery --http :7700 --token-file token \
     --tls-cert cert.pem --tls-key key.pem
 

@@ -32,7 +32,7 @@ func newTokenCreateCmd(a *app) *cobra.Command {
 		Short: "Create a token for an identity",
 		Long: `Create a token for an identity, and write it to standard output. The cluster stores only a hash, so
 you cannot read the token again. To create the identity, use "orrery identity grant".`,
-		Example: `  orrery token create shop --expires-in 90d > shop.token`,
+		Example: `  (umask 077; orrery token create shop --expires-in 90d > shop.token)`,
 		Args:    oneArg("an identity name"),
 	}
 

@@ -10,6 +10,7 @@ orrery version >/dev/null
 # This fails if the directory exists, so that a cluster's keys are never overwritten.
 mkdir -m 700 "$dir"
 cd "$dir"
+echo '*' >.gitignore
 orrery cluster key >cluster.key
 orrery cluster ca cluster.key >ca.pem
 orrery secret keygen >secrets.key

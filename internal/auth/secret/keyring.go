@@ -13,6 +13,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -173,6 +174,9 @@ func (k *Keyring) createFile() error {
 	defer k.createMu.Unlock()
 
 	if _, err := k.Reload(); err != nil || len(k.current()) > 0 {
+		return err
+	}
+	if err := atomicfs.MkdirUnversioned(filepath.Dir(k.path)); err != nil {
 		return err
 	}
 	if err := atomicfs.WriteFile(k.path, []byte(GenerateKey()+"\n")); err != nil {

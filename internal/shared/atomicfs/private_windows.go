@@ -26,8 +26,8 @@ const (
 // Everyone, Users, Authenticated Users, Interactive or Domain Users.
 var openToAll = regexp.MustCompile(`^$|NO_ACCESS_CONTROL|\(A;[^)]*;(WD|BU|AU|IU|DU)\)`)
 
-// ProtectDir creates a private directory, or returns an error if dir exists and is open to all users. Windows
-// ignores file modes, and a directory outside a user's profile is normally readable, or even writable, by all.
+// ProtectDir creates a private directory that Git ignores, or returns an error if dir exists and is open to all users.
+// Windows ignores file modes, and a directory outside a user's profile is normally readable, or even writable, by all.
 func ProtectDir(dir string) error {
 	dir, err := filepath.Abs(dir)
 	if err != nil {
@@ -43,7 +43,7 @@ func ProtectDir(dir string) error {
 	if err := createPrivate(dir, syscall.CreateDirectory); err != nil {
 		return &os.PathError{Op: "mkdir", Path: dir, Err: err}
 	}
-	return nil
+	return IgnoreInGit(dir)
 }
 
 // Create creates a file that must not exist yet. If mode grants access only to the owner, the file is private

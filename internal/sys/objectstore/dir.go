@@ -38,7 +38,12 @@ func (d dir) Put(ctx context.Context, name string, r io.Reader, size int64) erro
 		return fmt.Errorf("the directory %s does not exist; mount or create it", d)
 	}
 	parent := filepath.Dir(d.path(name))
-	if err := cmp.Or(atomicfs.MkdirAll(parent), atomicfs.MkdirAll(d.path(partialDir))); err != nil {
+	if top, _, isNested := strings.Cut(name, "/"); isNested { // the root is the user's own directory
+		if err := atomicfs.MkdirUnversioned(d.path(top)); err != nil {
+			return err
+		}
+	}
+	if err := cmp.Or(atomicfs.MkdirAll(parent), atomicfs.MkdirUnversioned(d.path(partialDir))); err != nil {
 		return err
 	}
 	d.removeAbandoned()
@@ -86,7 +91,7 @@ func (d dir) List(ctx context.Context, prefix string) ([]Object, error) {
 		if name == partialDir || name == "lost+found" {
 			return fs.SkipDir
 		}
-		if entry.IsDir() || !strings.HasPrefix(name, prefix) {
+		if entry.IsDir() || entry.Name() == atomicfs.GitignoreFile || !strings.HasPrefix(name, prefix) {
 			return nil
 		}
 

@@ -110,7 +110,7 @@ func TestDirectoryRemovesAbandonedFiles(t *testing.T) {
 		os.WriteFile(unrelated, nil, 0o600), os.Chtimes(unrelated, time.Time{}, time.Now().Add(-2*time.Hour)),
 		os.Chtimes(old, time.Time{}, time.Now().Add(-2*time.Hour))))
 	checkStore(t, d, 100)
-	if left, _ := filepath.Glob(d.path(partialDir + "/*")); !slices.Equal(left, []string{active, unrelated}) {
+	if left, _ := filepath.Glob(d.path(partialDir + "/[^.]*")); !slices.Equal(left, []string{active, unrelated}) {
 		t.Errorf("partial files: %v", left)
 	}
 }

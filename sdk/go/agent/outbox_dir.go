@@ -5,6 +5,8 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"path/filepath"
+	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/shared/atomicfs"
@@ -14,6 +16,13 @@ import (
 // Closing the returned value releases the lock.
 func (a *Agent) openOutboxDir() (io.Closer, error) {
 	dir := a.cfg.Outbox
+	// Creating the outbox may create the key's directory as one of its parents.
+	if keyDir := filepath.Dir(a.cfg.KeyFile); strings.HasPrefix(filepath.Clean(dir), keyDir+string(filepath.Separator)) {
+		if err := atomicfs.MkdirUnversioned(keyDir); err != nil {
+			return nil, err
+		}
+	}
+
 	if err := atomicfs.ProtectDir(dir); err != nil {
 		return nil, err
 	}

@@ -324,6 +324,9 @@ func saveInNewDir(dir string, backup func(path string) error) error {
 	err := backup(rescueFileIn(dir))
 	if err != nil {
 		_ = os.RemoveAll(dir)
+		return err
 	}
-	return err
+
+	_ = atomicfs.IgnoreInGit(dir) // the rescue has succeeded without it
+	return nil
 }

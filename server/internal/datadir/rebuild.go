@@ -75,7 +75,7 @@ func OpenForRebuild(path, backup, version string) (*Dir, error) {
 	}
 
 	// Note which paths do not exist yet, so that CancelRebuild removes only what this call creates.
-	needed := []string{filepath.Join(path, RebuildDir), filepath.Join(path, "LOCK"), path}
+	needed := []string{filepath.Join(path, RebuildDir), filepath.Join(path, "LOCK"), filepath.Join(path, atomicfs.GitignoreFile), path}
 	missing := slices.DeleteFunc(needed, func(p string) bool {
 		_, err := os.Lstat(p)
 		return !errors.Is(err, fs.ErrNotExist)
@@ -90,7 +90,7 @@ func OpenForRebuild(path, backup, version string) (*Dir, error) {
 	if err := checkEmptyForRebuild(d.path); err != nil {
 		return nil, errors.Join(err, d.Close())
 	}
-	if err := errors.Join(atomicfs.MkdirAll(d.EntryPath(RebuildDir)), d.EmptyRebuildDir()); err != nil {
+	if err := errors.Join(atomicfs.MkdirAll(d.EntryPath(RebuildDir)), d.EmptyRebuildDir(), atomicfs.IgnoreInGit(d.path)); err != nil {
 		return nil, errors.Join(explainPathError(d.path, err), d.Close())
 	}
 

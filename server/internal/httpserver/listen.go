@@ -39,7 +39,7 @@ func Listen(ctx context.Context, network sockets.Network, addr string, security 
 
 	if !security.RequiresToken && !trust.IsLoopback(host) {
 		return nil, configerr.Errorf("--http %s is reachable from other machines and no token is set, so anyone could run jobs. "+
-			"Listen on 127.0.0.1 only, or create a token file, for example: head -c 24 /dev/urandom | base64 > token && "+
+			"Listen on 127.0.0.1 only, or create a token file, for example: (umask 077; head -c 24 /dev/urandom | base64 > token) && "+
 			"orrery server --http %s --token-file token --tls-cert FILE --tls-key FILE", addr, addr)
 	}
 	if security.HasShortToken && !trust.IsLoopback(host) {
@@ -94,7 +94,7 @@ func LimitConnections(inner net.Listener, cfg connlimit.Config, registerer prome
 // An advertised URL suggests a proxy, whose requests the node would treat as local. A cluster address
 // suggests nodes on other machines, whose tokens would not apply to the users of this machine.
 func CheckAdvertisedWithoutToken(httpURL, clusterAddr string) error {
-	const fix = "Create a token file, for example with head -c 24 /dev/urandom | base64 > token, and start the node with --token-file token"
+	const fix = "Create a token file, for example with (umask 077; head -c 24 /dev/urandom | base64 > token), and start the node with --token-file token"
 	if u, err := url.Parse(httpURL); httpURL != "" && (err != nil || !trust.IsLoopback(u.Hostname())) {
 		return configerr.Errorf("this node advertises %s to other machines and no token is set, so anyone could run jobs. %s", httpURL, fix)
 	}

@@ -1,0 +1,29 @@
+package atomicfs
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+)
+
+// GitignoreFile is the name of the file that IgnoreInGit writes.
+const GitignoreFile = ".gitignore"
+
+// IgnoreInGit makes Git ignore everything in dir, unless dir has its own .gitignore.
+func IgnoreInGit(dir string) error {
+	name := filepath.Join(dir, GitignoreFile)
+	if _, err := os.Lstat(name); !errors.Is(err, os.ErrNotExist) {
+		return err
+	}
+	return os.WriteFile(name, []byte("*\n"), 0o600)
+}
+
+// MkdirUnversioned is like MkdirAll for a directory of data or keys, and makes Git ignore it. It leaves an
+// existing directory alone, because that may be meant for the user's own files.
+func MkdirUnversioned(dir string) error {
+	_, statErr := os.Stat(dir)
+	if err := MkdirAll(dir); err != nil || statErr == nil {
+		return err
+	}
+	return IgnoreInGit(dir)
+}
