@@ -164,16 +164,18 @@ not exist. It keeps its other roles, so to narrow a role, first remove it with "
 	}, func(identity *job.Identity, wholeRole job.RoleBinding) error {
 		grant.Role = wholeRole.Role
 		grant.Namespace = wholeRole.Namespace
-		if !holdsBinding(identity, grant) {
-			identity.Roles = append(identity.Roles, grant)
-		}
 
 		// Roles only add permissions, so a narrowed grant has no effect while the identity holds the whole role.
-		// A grant with --secret is different, because it allows something that the whole role does not.
-		onlyNarrows := !reflect.DeepEqual(grant, wholeRole) && len(grant.Secrets) == 0
+		// Naming a secret, or a privileged type for a submitter, allows something that the whole role does not.
+		addsPrivilege := grant.Role == access.RoleSubmitter && slices.ContainsFunc(grant.Types, job.IsPrivilegedType)
+		onlyNarrows := !reflect.DeepEqual(grant, wholeRole) && len(grant.Secrets) == 0 && !addsPrivilege
 		if onlyNarrows && holdsBinding(identity, wholeRole) {
-			a.out.StderrPrintf("warning: %s keeps the broader role %s; to narrow it, first run `orrery identity revoke`\n",
-				output.Sanitize(identity.Name), describeBinding(&wholeRole))
+			return exit.Failuref("to narrow the role, first remove it with `orrery identity revoke`",
+				"identity %s already has the broader role %s", identity.Name, describeBinding(&wholeRole))
+		}
+
+		if !holdsBinding(identity, grant) {
+			identity.Roles = append(identity.Roles, grant)
 		}
 		identity.Description = cmp.Or(description, identity.Description)
 		return nil

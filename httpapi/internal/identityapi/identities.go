@@ -1,6 +1,7 @@
 package identityapi
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/orrery-io/orrery/api"
@@ -80,14 +81,36 @@ func (h *Handler) identityRoutes() []rest.Route {
 func (h *Handler) listIdentities(x *rest.Exchange) (*api.IdentityList, error) {
 	page, next := rest.List(x, "identities", h.Machine.Identities(), func(row *model.Identity) (string, bool) {
 		return row.Name, true
-	}, (*model.Identity).Public)
+	}, publicIdentity)
 	return &api.IdentityList{Identities: page, NextCursor: next}, nil
+}
+
+// publicIdentity lists each role once, although version 0.1.0 stored duplicates. A client revokes a role by
+// removing it from this list, so a duplicate would keep the role in force.
+func publicIdentity(row *model.Identity) *job.Identity {
+	identity := *row
+	identity.Roles = distinctBindings(row.Roles)
+	return identity.Public()
+}
+
+// distinctBindings returns the first of each group of bindings that differ only in how their patterns are listed.
+func distinctBindings(bindings []model.RoleBinding) (distinct []model.RoleBinding) {
+	set := func(patterns []string) []string { return slices.Compact(slices.Sorted(slices.Values(patterns))) }
+	seen := map[string]bool{}
+	for _, b := range bindings {
+		key := fmt.Sprintf("%q %q %q", b.Role, b.Namespace, [][]string{set(b.Queues), set(b.Types), set(b.Workflows), set(b.Secrets)})
+		if !seen[key] {
+			seen[key] = true
+			distinct = append(distinct, b)
+		}
+	}
+	return distinct
 }
 
 func (h *Handler) getIdentity(x *rest.Exchange) (*job.Identity, error) {
 	if row := h.Machine.Identity(x.Name); row != nil {
 		x.SetETagRevision(row.Rev)
-		return row.Public(), nil
+		return publicIdentity(row), nil
 	}
 	return nil, fsm.ErrNoIdentity(x.Name)
 }
@@ -130,6 +153,8 @@ func (h *Handler) putIdentity(x *rest.Exchange, body rest.Body[api.IdentityReque
 	if err != nil {
 		return nil, err
 	}
+
+	cmd.Roles = distinctBindings(cmd.Roles)
 
 	// Single sign-on and enrollment create identities with reserved names. An administrator may change
 	// those identities, but not create them.
