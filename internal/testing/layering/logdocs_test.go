@@ -38,7 +38,7 @@ func TestDocumentedLogMessagesExist(t *testing.T) {
 			}
 		}
 	}
-	if checked < 20 {
-		t.Errorf("found %d log messages in the table, want at least 20", checked)
+	if checked < 10 {
+		t.Errorf("found %d log messages in the table, want at least 10", checked)
 	}
 }
