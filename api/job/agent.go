@@ -6,15 +6,15 @@ type AgentStatus uint8
 // Agent statuses. The numeric values are stored and must not change.
 const (
 	// AgentReady means that the agent is connected and accepts jobs.
-	AgentReady AgentStatus = iota + 1
+	AgentReady AgentStatus = 1
 	// AgentDraining means that the agent is finishing its current jobs and accepts no new ones.
-	AgentDraining
+	AgentDraining AgentStatus = 2
 	// AgentDisconnected means that the agent has no connection. Its leases may still be valid.
-	AgentDisconnected
+	AgentDisconnected AgentStatus = 3
 	// AgentLost means that the agent's lease expired without a heartbeat.
-	AgentLost
+	AgentLost AgentStatus = 4
 	// AgentLeft means that the agent shut down cleanly.
-	AgentLeft
+	AgentLeft AgentStatus = 5
 )
 
 // Offline reports whether the agent has no connection.
@@ -46,12 +46,12 @@ type StopAction uint8
 // Stop actions. The numeric values are stored and must not change.
 const (
 	// StopShutdown stops the agent's process.
-	StopShutdown StopAction = iota + 1
+	StopShutdown StopAction = 1
 	// StopRestart stops the agent's process and starts it again.
-	StopRestart
+	StopRestart StopAction = 2
 	// StopDrain stops the agent's process and cordons the agent, so that it receives no jobs if it
 	// reconnects.
-	StopDrain
+	StopDrain StopAction = 3
 )
 
 var stopActionNames = [...]string{"", "shutdown", "restart", "drain"}

@@ -23,21 +23,21 @@ type BatchState uint8
 // Batch states. The numeric values are stored and must not change.
 const (
 	// BatchOpen means that the batch accepts more jobs and cannot finish yet.
-	BatchOpen BatchState = iota + 1
+	BatchOpen BatchState = 1
 	// BatchRunning means that the batch is closed and has unfinished jobs. It finishes when its
 	// last job finishes.
-	BatchRunning
+	BatchRunning BatchState = 2
 	// BatchCancelling means that cancellation was requested. The batch finishes when its last job
 	// does.
-	BatchCancelling
+	BatchCancelling BatchState = 3
 	// BatchSucceeded means that every job has completed. This state is final.
-	BatchSucceeded
+	BatchSucceeded BatchState = 4
 	// BatchFailed means that the batch finished and some jobs did not complete. If those jobs are
 	// retried and all complete, the state changes to BatchSucceeded.
-	BatchFailed
+	BatchFailed BatchState = 5
 	// BatchCancelled means that the batch finished after cancellation was requested. This state is
 	// final.
-	BatchCancelled
+	BatchCancelled BatchState = 6
 )
 
 // BatchStates lists every state in order.

@@ -11,13 +11,13 @@ type OnConflict uint8
 // Conflict policies. The numeric values are stored and must not change.
 const (
 	// ConflictReturn returns the existing job.
-	ConflictReturn OnConflict = iota
+	ConflictReturn OnConflict = 0
 	// ConflictReject rejects the submission with an error that contains the existing job's ID.
-	ConflictReject
+	ConflictReject OnConflict = 1
 	// ConflictReplace updates the existing job with the submission's values, provided that the job
 	// is still waiting. If the job has already been dispatched, or has saved durable steps or a
 	// checkpoint, a new job is created instead. The new job waits for the existing job to finish.
-	ConflictReplace
+	ConflictReplace OnConflict = 2
 )
 
 // Debounce delays a job until the Wait period passes without another submission for the same key.
@@ -48,14 +48,14 @@ type DedupOutcome uint8
 // Deduplication outcomes. The numeric values are stored and must not change.
 const (
 	// DedupReturned means that the existing unique job was returned unchanged.
-	DedupReturned DedupOutcome = iota + 1
+	DedupReturned DedupOutcome = 1
 	// DedupReplaced means that the existing job was updated from the submission.
-	DedupReplaced
+	DedupReplaced DedupOutcome = 2
 	// DedupDebounced means that the existing job was updated from the submission and postponed.
-	DedupDebounced
+	DedupDebounced DedupOutcome = 3
 	// DedupCollected means that the submission's payload was appended to the existing job's list of
 	// payloads.
-	DedupCollected
+	DedupCollected DedupOutcome = 4
 )
 
 // The upper limit and the default of Collect.Max.

@@ -20,12 +20,12 @@ type DependencyFailurePolicy uint8
 // Dependency failure policies. The numeric values are stored and must not change.
 const (
 	// DependencyFailureFail fails the dependent job too.
-	DependencyFailureFail DependencyFailurePolicy = iota
+	DependencyFailureFail DependencyFailurePolicy = 0
 	// DependencyFailureContinue treats the dependency as if it had completed.
-	DependencyFailureContinue
+	DependencyFailureContinue DependencyFailurePolicy = 1
 	// DependencyFailureWait keeps the dependent job waiting until the dependency is retried and
 	// completes.
-	DependencyFailureWait
+	DependencyFailureWait DependencyFailurePolicy = 2
 )
 
 // Dependency limits.

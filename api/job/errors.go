@@ -12,29 +12,29 @@ type ErrorKind uint8
 // Error kinds. The numeric values are stored in the Raft log and must not change.
 const (
 	// Internal is a failure in Orrery itself. Its message is never sent to clients.
-	Internal ErrorKind = iota
+	Internal ErrorKind = 0
 	// Invalid means that the request cannot succeed unless it is changed.
-	Invalid
+	Invalid ErrorKind = 1
 	// NotFound means that the resource does not exist or was deleted.
-	NotFound
+	NotFound ErrorKind = 2
 	// Conflict means that the resource's current state does not allow the request.
-	Conflict
+	Conflict ErrorKind = 3
 	// IdempotencyMismatch means that a key or request ID was reused for a different
 	// request.
-	IdempotencyMismatch
+	IdempotencyMismatch ErrorKind = 4
 	// TooLarge means that a size limit was exceeded.
-	TooLarge
+	TooLarge ErrorKind = 5
 	// Unauthorized means that the request had no valid credentials.
-	Unauthorized
+	Unauthorized ErrorKind = 6
 	// Forbidden means that the request's credentials or origin do not permit it.
-	Forbidden
+	Forbidden ErrorKind = 7
 	// Unavailable means that the request may succeed later, for example because there is no leader
 	// or the node is shutting down.
-	Unavailable
+	Unavailable ErrorKind = 8
 	// Overloaded means that the node is rejecting work until its backlog shrinks.
-	Overloaded
+	Overloaded ErrorKind = 9
 	// Unknown means that the request may or may not have taken effect.
-	Unknown
+	Unknown ErrorKind = 10
 )
 
 // Error is an error that is safe to show to a client. It must not contain internal details.

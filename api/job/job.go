@@ -21,10 +21,10 @@ type Backoff uint8
 
 // Backoff strategies. The zero value is BackoffExponential.
 const (
-	BackoffExponential Backoff = iota
-	BackoffLinear
-	BackoffFixed
-	BackoffList
+	BackoffExponential Backoff = 0
+	BackoffLinear      Backoff = 1
+	BackoffFixed       Backoff = 2
+	BackoffList        Backoff = 3
 )
 
 // Retry is the policy for the delay between a failed attempt and the next attempt. The zero value
@@ -61,27 +61,27 @@ type Outcome uint8
 // Attempt outcomes. The zero Outcome means that the attempt has not finished.
 const (
 	// OutcomeCompleted means that the handler returned a result.
-	OutcomeCompleted Outcome = iota + 1
+	OutcomeCompleted Outcome = 1
 	// OutcomeFailed means that the handler returned an error or panicked.
-	OutcomeFailed
+	OutcomeFailed Outcome = 2
 	// OutcomeTimedOut means that the attempt took longer than its timeout.
-	OutcomeTimedOut
+	OutcomeTimedOut Outcome = 3
 	// OutcomeLost means that the agent sent no result: it stopped, its lease expired or an operator released it.
-	OutcomeLost
+	OutcomeLost Outcome = 4
 	// OutcomeRevoked means that the attempt never started. The agent rejected the dispatch, did not
 	// acknowledge it, or handed the job back before starting it.
-	OutcomeRevoked
+	OutcomeRevoked Outcome = 5
 	// OutcomeCancelled means that the attempt stopped after cancellation was requested.
-	OutcomeCancelled
+	OutcomeCancelled Outcome = 6
 	// OutcomeSnoozed means that the job was postponed, either by the handler or by an error rule of
 	// the job's type. The attempt does not count as a failure.
-	OutcomeSnoozed
+	OutcomeSnoozed Outcome = 7
 	// OutcomeSuspended means that the handler waits for a durable step, such as a sleep or a signal.
-	OutcomeSuspended
+	OutcomeSuspended Outcome = 8
 	// OutcomeReplay means that the handler must start again immediately, for example to continue as new.
-	OutcomeReplay
+	OutcomeReplay Outcome = 9
 	// OutcomeNotReady means that the job did not start, because its handler has an outage.
-	OutcomeNotReady
+	OutcomeNotReady Outcome = 10
 )
 
 // Postpones reports whether the attempt left the work to a later one, without a failure.

@@ -8,15 +8,15 @@ type WhenFull uint8
 // Policies for a full limit. The zero value is QueueWhenFull.
 const (
 	// QueueWhenFull makes the job wait until the limit has capacity.
-	QueueWhenFull WhenFull = iota
+	QueueWhenFull WhenFull = 0
 	// DropWhenFull cancels the job. A job whose handler has already run waits instead.
-	DropWhenFull
+	DropWhenFull WhenFull = 1
 	// CancelOldest makes room for the waiting job by cancelling the running job that was submitted
 	// first. It does not cancel a running job that was submitted after the waiting job.
-	CancelOldest
+	CancelOldest WhenFull = 2
 	// KeepNewest makes the job wait and cancels older jobs that are waiting for the same limit. It
 	// does not cancel a job whose handler has already run.
-	KeepNewest
+	KeepNewest WhenFull = 3
 )
 
 var whenFullNames = [...]string{"queue", "drop", "cancel_oldest", "keep_newest"}

@@ -6,14 +6,14 @@ type BulkAction uint8
 // Bulk actions. The numeric values are stored and must not change.
 const (
 	// BulkCancel cancels waiting jobs and asks dispatched and running jobs to stop.
-	BulkCancel BulkAction = iota + 1
+	BulkCancel BulkAction = 1
 	// BulkRetry runs unsuccessful jobs again, and makes scheduled jobs ready immediately.
 	// It can give dead letters a new payload or queue.
-	BulkRetry
+	BulkRetry BulkAction = 2
 	// BulkDelete deletes finished jobs.
-	BulkDelete
+	BulkDelete BulkAction = 3
 	// BulkSet edits waiting jobs.
-	BulkSet
+	BulkSet BulkAction = 4
 )
 
 var bulkActionNames = [...]string{"", "cancel", "retry", "delete", "set"}
@@ -71,14 +71,14 @@ type OperationState uint8
 
 // Operation states. The numeric values are stored and must not change.
 const (
-	OperationRunning OperationState = iota + 1
+	OperationRunning OperationState = 1
 	// OperationCompleted means that the operation has processed all of its jobs.
-	OperationCompleted
+	OperationCompleted OperationState = 2
 	// OperationCancelled means that the operation was cancelled. Changes already made are not
 	// rolled back.
-	OperationCancelled
+	OperationCancelled OperationState = 3
 	// OperationFailed means that the operation stopped because of the error in Operation.Error.
-	OperationFailed
+	OperationFailed OperationState = 4
 )
 
 var operationStateNames = [...]string{"", "running", "completed", "cancelled", "failed"}

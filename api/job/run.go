@@ -59,23 +59,23 @@ type RunState uint8
 const (
 	// RunPending means that the run is waiting for other runs with the same concurrency key to
 	// finish.
-	RunPending RunState = iota + 1
-	RunRunning
+	RunPending RunState = 1
+	RunRunning RunState = 2
 	// RunPaused means that no new steps start. Steps that have already started continue.
-	RunPaused
+	RunPaused RunState = 3
 	// RunStopping means that the run starts no new steps and is waiting for its active steps to
 	// finish.
-	RunStopping
+	RunStopping RunState = 4
 	// RunCompensating means that the run is rolling back its completed steps.
-	RunCompensating
+	RunCompensating RunState = 5
 	// RunFinishing means that the run is executing its finally steps, which run regardless of the
 	// outcome.
-	RunFinishing
+	RunFinishing RunState = 6
 	// RunCompleted, RunFailed, RunCancelled and RunTimedOut are terminal states.
-	RunCompleted
-	RunFailed
-	RunCancelled
-	RunTimedOut
+	RunCompleted RunState = 7
+	RunFailed    RunState = 8
+	RunCancelled RunState = 9
+	RunTimedOut  RunState = 10
 )
 
 // Ended reports whether the run has finished. A retry or compensation can resume a finished run.
@@ -87,16 +87,16 @@ type RunStepState uint8
 // Step states. The numeric values are stored and must not change.
 const (
 	// StepRunning means that the step's job, child run or nested steps are in progress.
-	StepRunning RunStepState = iota + 1
+	StepRunning RunStepState = 1
 	// StepWaiting means that the step is waiting for a time, a signal, an event or an approval.
-	StepWaiting
-	StepCompleted
+	StepWaiting   RunStepState = 2
+	StepCompleted RunStepState = 3
 	// StepSkipped means that the step did not run. Either the step's condition was false, or the
 	// step depends on another step that did not complete.
-	StepSkipped
-	StepFailed
-	StepCancelled
-	StepTimedOut
+	StepSkipped   RunStepState = 4
+	StepFailed    RunStepState = 5
+	StepCancelled RunStepState = 6
+	StepTimedOut  RunStepState = 7
 )
 
 // Ended reports whether the step has finished.

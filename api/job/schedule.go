@@ -7,12 +7,12 @@ type CatchUpPolicy uint8
 // Catch-up policies. The numeric values are stored and must not change.
 const (
 	// CatchUpLast fires the latest overdue tick and records the others as missed.
-	CatchUpLast CatchUpPolicy = iota
+	CatchUpLast CatchUpPolicy = 0
 	// CatchUpNone records overdue ticks as missed. There is one exception: if the latest tick is at
 	// most TickGracePeriod late, that tick still fires.
-	CatchUpNone
+	CatchUpNone CatchUpPolicy = 1
 	// CatchUpAll fires every overdue tick, in order.
-	CatchUpAll
+	CatchUpAll CatchUpPolicy = 2
 )
 
 // CatchUp selects which overdue ticks still fire. The zero value fires the latest tick if it is at
@@ -39,15 +39,15 @@ type OverlapPolicy uint8
 // Overlap policies. The numeric values are stored and must not change.
 const (
 	// OverlapAllow submits the new job anyway.
-	OverlapAllow OverlapPolicy = iota
+	OverlapAllow OverlapPolicy = 0
 	// OverlapSkip skips the tick.
-	OverlapSkip
+	OverlapSkip OverlapPolicy = 1
 	// OverlapQueueOne submits the new job after the earlier jobs finish. Only one tick can wait,
 	// and further ticks are skipped.
-	OverlapQueueOne
+	OverlapQueueOne OverlapPolicy = 2
 	// OverlapCancelRunning cancels the earlier jobs and submits the new job after they finish. A
 	// newer tick replaces a tick that is already waiting.
-	OverlapCancelRunning
+	OverlapCancelRunning OverlapPolicy = 3
 )
 
 // TickCounts counts a schedule's ticks by outcome since the schedule was created.
@@ -70,29 +70,29 @@ type TickAction uint8
 // Tick actions. The numeric values are stored and must not change.
 const (
 	// TickFired means that the tick fired on time.
-	TickFired TickAction = iota + 1
+	TickFired TickAction = 1
 	// TickCaughtUp means that the tick fired late under the catch-up policy.
-	TickCaughtUp
+	TickCaughtUp TickAction = 2
 	// TickMissed means that the tick was too late for the catch-up policy.
-	TickMissed
+	TickMissed TickAction = 3
 	// TickSkipped means that the tick was skipped, for example because earlier jobs were
 	// unfinished, a newer tick replaced it, or its job was rejected.
-	TickSkipped
+	TickSkipped TickAction = 4
 	// TickQueued means that the overlap policy makes the tick wait for unfinished jobs. A second
 	// history entry is added when the tick fires.
-	TickQueued
+	TickQueued TickAction = 5
 	// TickPaused means that the tick was due while the schedule was paused.
-	TickPaused
+	TickPaused TickAction = 6
 	// TickChanged means that the tick was due but had not fired yet when the schedule's times were
 	// changed.
-	TickChanged
+	TickChanged TickAction = 7
 	// TickManual means that the schedule was triggered manually, outside its planned times.
-	TickManual
+	TickManual TickAction = 8
 	// TickBackfilled means that a backfill submitted the job for a planned time in the past.
-	TickBackfilled
+	TickBackfilled TickAction = 9
 	// TickUnknown means that the tick may or may not have been executed. A restore may have
 	// discarded its record.
-	TickUnknown
+	TickUnknown TickAction = 10
 )
 
 // Fires reports whether a planned tick with this action submits its job.

@@ -13,25 +13,25 @@ type State uint8
 const (
 	// Scheduled means that the job is not ready yet, for example because it is delayed or waiting
 	// for a retry.
-	Scheduled State = iota + 1
+	Scheduled State = 1
 	// Pending means that the job is ready and waiting for an agent.
-	Pending
+	Pending State = 2
 	// Dispatched means that the job was assigned to an agent.
-	Dispatched
+	Dispatched State = 3
 	// Running means that the job has been executing for at least about a second. If an attempt
 	// finishes sooner, the job skips this state and is never shown as running.
-	Running
+	Running State = 4
 	// Completed means that the job finished successfully.
-	Completed
+	Completed State = 5
 	// Failed means that the job failed and will not be retried automatically. It is in the
 	// dead-letter queue.
-	Failed
+	Failed State = 6
 	// TimedOut means that the job's last attempt timed out. It is in the dead-letter queue.
-	TimedOut
+	TimedOut State = 7
 	// Cancelled means that the job was cancelled.
-	Cancelled
+	Cancelled State = 8
 	// Expired means that the job did not start before its deadline.
-	Expired
+	Expired State = 9
 )
 
 // States lists every state in order.

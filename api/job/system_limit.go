@@ -20,11 +20,11 @@ type SettingUnit uint8
 // Units of settings and system limits.
 const (
 	// UnitDuration is a duration in milliseconds.
-	UnitDuration SettingUnit = iota
+	UnitDuration SettingUnit = 0
 	// UnitSize is a size in bytes.
-	UnitSize
+	UnitSize SettingUnit = 1
 	// UnitCount is a plain number. The description explains what is counted.
-	UnitCount
+	UnitCount SettingUnit = 2
 )
 
 // String returns the unit's name as used in the API and CLI.

@@ -10,24 +10,24 @@ type messageKind uint8
 // Message kinds. The numbers are part of the wire protocol and must never change.
 const (
 	// kindHeartbeat keeps the connection alive and has no other fields.
-	kindHeartbeat messageKind = iota + 1
+	kindHeartbeat messageKind = 1
 	// kindRequest calls Method with Body, and kindReply returns Body or Err. kindCancel cancels a
 	// request or a stream.
-	kindRequest
-	kindReply
-	kindCancel
+	kindRequest messageKind = 2
+	kindReply   messageKind = 3
+	kindCancel  messageKind = 4
 	// kindOneWay delivers Body to Method, without a reply.
-	kindOneWay
+	kindOneWay messageKind = 5
 	// These four kinds implement streams:
 	//   - kindStreamOpen opens a stream.
 	//   - kindStreamItem carries one item.
 	//   - kindStreamEnd closes the stream. Err is set if the stream failed.
 	//   - kindStreamCredit is sent by the reader. It lets the serving node send CreditBytes more
 	//     bytes of items.
-	kindStreamOpen
-	kindStreamItem
-	kindStreamEnd
-	kindStreamCredit
+	kindStreamOpen   messageKind = 6
+	kindStreamItem   messageKind = 7
+	kindStreamEnd    messageKind = 8
+	kindStreamCredit messageKind = 9
 )
 
 // message is the unit of the link protocol. A frame carries one or more messages.

@@ -17,11 +17,11 @@ const entryFormatByte = 2
 // These flags mark the optional field groups that are present in an encoded event. Most events
 // concern a job in the default namespace and need only fieldJob and fieldAttempt.
 const (
-	fieldJob         = 1 << iota // job ID (as a delta from the previous event), state, type and queue
-	fieldAttempt                 // fencing token, attempt number and agent
-	fieldSubjectID               // subject ID; present if it differs from the job ID
-	fieldNamespace               // namespace; present if it differs from the previous event's namespace
-	fieldFirstString             // this and the following bits are for optionalStrings
+	fieldJob         = 1 << 0 // job ID (as a delta from the previous event), state, type and queue
+	fieldAttempt     = 1 << 1 // fencing token, attempt number and agent
+	fieldSubjectID   = 1 << 2 // subject ID; present if it differs from the job ID
+	fieldNamespace   = 1 << 3 // namespace; present if it differs from the previous event's namespace
+	fieldFirstString = 1 << 4 // this and the following bits are for optionalStrings
 )
 
 // optionalStrings returns the fields that are encoded if they are not empty. Add new fields at the end.

@@ -6,22 +6,22 @@ type RolloutPhase uint8
 // Rollout phases. The numeric values are stored and must not change.
 const (
 	// RolloutReady means that there is no work for the gate to check, so a batch can begin.
-	RolloutReady RolloutPhase = iota + 1
+	RolloutReady RolloutPhase = 1
 	// RolloutInBatch means that targets have started. The gate must pass before the next batch.
-	RolloutInBatch
+	RolloutInBatch RolloutPhase = 2
 	// RolloutInGate means that the steps between two batches have started, and have not completed.
-	RolloutInGate
+	RolloutInGate RolloutPhase = 3
 	// RolloutRetried means that the run was retried before the gate had checked the latest batch. One batch of
 	// failed targets may run again before the gate, which might never pass otherwise.
-	RolloutRetried
+	RolloutRetried RolloutPhase = 4
 	// RolloutInRerun means that the batch that RolloutRetried allows has begun.
 	// Targets that have not run before cannot join it.
-	RolloutInRerun
+	RolloutInRerun RolloutPhase = 5
 	// RolloutPaused means that no targets are left, but the rollout exceeded a budget and paused its run. It ends
 	// when the run resumes.
-	RolloutPaused
+	RolloutPaused RolloutPhase = 6
 	// RolloutPausedReady is like RolloutPaused, but there is no work for the gate to check after a retry.
-	RolloutPausedReady
+	RolloutPausedReady RolloutPhase = 7
 )
 
 // IsPaused reports whether the rollout needs only an operator's acceptance of its failures.

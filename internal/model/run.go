@@ -573,9 +573,9 @@ type StopLevel uint8
 // Stop levels. The numeric values are stored and must not change.
 const (
 	// StopDrain starts no new steps and cancels waiting steps, but lets running work finish.
-	StopDrain StopLevel = iota + 1
+	StopDrain StopLevel = 1
 	// StopCancel also cancels running work.
-	StopCancel
+	StopCancel StopLevel = 2
 )
 
 // EventCursor is a position in the event feed. It converts to and from job.EventID.

@@ -17,45 +17,45 @@ type RunMessageKind uint8
 // Run message kinds. The numeric values are stored and must not change.
 const (
 	// RunStepEnded reports that the job, child run or call for a step or item has finished.
-	RunStepEnded RunMessageKind = iota + 1
+	RunStepEnded RunMessageKind = 1
 	// RunSignal delivers the signal Name, with a Payload for the step that waits for it.
-	RunSignal
+	RunSignal RunMessageKind = 2
 	// RunVote is a vote on an approval step. The message holds the decision in Approve, the reason
 	// in Text, the submitted form in Payload and the ID of the request, if any, in Name.
-	RunVote
+	RunVote RunMessageKind = 3
 	// RunPause, RunResume and RunCancel carry a reason in Text.
-	RunPause
-	RunResume
-	RunCancel
+	RunPause  RunMessageKind = 4
+	RunResume RunMessageKind = 5
+	RunCancel RunMessageKind = 6
 	// RunRetry resumes an unsuccessful run from the point of failure. If Step is set, that step
 	// and the steps after it run again.
-	RunRetry
+	RunRetry RunMessageKind = 7
 	// RunCompensate rolls back a finished child run because its parent is compensating. For a top-level
 	// run, it is a user's request, which first cancels the run if it is unfinished.
-	RunCompensate
+	RunCompensate RunMessageKind = 8
 	// RunEvent delivers, in Payload, an event that a step was waiting for. If Error is set, the
 	// step fails instead.
-	RunEvent
+	RunEvent RunMessageKind = 9
 	// RunAdmit allows a pending run to start. If Error is set, the run fails instead.
-	RunAdmit
+	RunAdmit RunMessageKind = 10
 	// RunDrain asks a loop iteration to start no new steps and let its running work finish (see
 	// StopDrain). Text is the reason.
-	RunDrain
+	RunDrain RunMessageKind = 11
 	// RunAwaitSignal notifies a run that one of its loop iterations is waiting for a signal. The
 	// message's Run field identifies the iteration, and its Name field identifies the signal.
-	RunAwaitSignal
+	RunAwaitSignal RunMessageKind = 12
 	// RunAbandonSignal notifies a run that one of its loop iterations has stopped waiting for the
 	// signal Name without receiving it.
-	RunAbandonSignal
+	RunAbandonSignal RunMessageKind = 13
 	// RunSignalSync is sent by a loop iteration after one of its steps has started or stopped
 	// waiting for a signal. The run that holds the signals sends it back, after any signals that it
 	// has for the iteration.
-	RunSignalSync
+	RunSignalSync RunMessageKind = 14
 	// RunRecover asks a finished child run to repeat its failed compensations and those of its
 	// descendants. Unlike RunCompensate, it does not start a rollback.
-	RunRecover
+	RunRecover RunMessageKind = 15
 	// RunTargetOnline reports that the agent of a rollout's waiting target, identified by Item, has connected.
-	RunTargetOnline
+	RunTargetOnline RunMessageKind = 16
 )
 
 // RunMessage is a message in a run's inbox, such as a step result, a signal or a command.

@@ -8,22 +8,22 @@ type RunPhase uint8
 // Run phases. The numeric values are stored and must not change.
 const (
 	// RunPhaseNew means that the run has not started. It may be waiting for its concurrency key.
-	RunPhaseNew RunPhase = iota
+	RunPhaseNew RunPhase = 0
 	// RunPhaseRetryQueued and RunPhaseRollbackQueued mean that the run had ended, and needs its concurrency key again.
-	RunPhaseRetryQueued
-	RunPhaseRollbackQueued
+	RunPhaseRetryQueued    RunPhase = 1
+	RunPhaseRollbackQueued RunPhase = 2
 	// RunPhaseRunning means that the run executes its main steps.
-	RunPhaseRunning
+	RunPhaseRunning RunPhase = 3
 	// RunPhaseStopping means that the run starts no more main steps, and waits for those in progress.
-	RunPhaseStopping
+	RunPhaseStopping RunPhase = 4
 	// RunPhaseRecovering means that the run had ended, and repeats the incomplete rollbacks of its child runs.
-	RunPhaseRecovering
+	RunPhaseRecovering RunPhase = 5
 	// RunPhaseCompensating means that the run rolls back its own steps.
-	RunPhaseCompensating
+	RunPhaseCompensating RunPhase = 6
 	// RunPhaseFinishing means that the run executes the workflow's finally steps.
-	RunPhaseFinishing
+	RunPhaseFinishing RunPhase = 7
 	// RunPhaseEnded means that the run has reached its Outcome.
-	RunPhaseEnded
+	RunPhaseEnded RunPhase = 8
 )
 
 // RunPhaseEvent is an event that can move a run to another phase.
@@ -139,9 +139,9 @@ type RollbackRule uint8
 // Rollback rules. The numeric values are stored and must not change.
 const (
 	// RollbackByPolicy follows the workflow's on_failure setting.
-	RollbackByPolicy RollbackRule = iota
+	RollbackByPolicy RollbackRule = 0
 	// RollbackNever applies to the retry of a completed run. A rollback would undo work that the user wanted to keep.
-	RollbackNever
+	RollbackNever RollbackRule = 1
 	// RollbackAlways applies from a user's request for a rollback until that rollback starts.
-	RollbackAlways
+	RollbackAlways RollbackRule = 2
 )

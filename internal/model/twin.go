@@ -37,8 +37,8 @@ type TwinSide uint8
 
 // Twin sides. The zero value is TwinDesired.
 const (
-	TwinDesired TwinSide = iota
-	TwinReported
+	TwinDesired  TwinSide = 0
+	TwinReported TwinSide = 1
 )
 
 // String returns "desired" or "reported".

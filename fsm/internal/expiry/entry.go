@@ -15,10 +15,10 @@ type Kind int64
 
 // These values are stored in the database, so they must not change.
 const (
-	Job Kind = iota
-	Segment
-	Run
-	Batch
+	Job     Kind = 0
+	Segment Kind = 1
+	Run     Kind = 2
+	Batch   Kind = 3
 )
 
 // Class describes which retention rules apply to a row. The low bits are a set of job states, and

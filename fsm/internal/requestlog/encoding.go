@@ -87,9 +87,9 @@ const rowFormatVersion = 1
 
 // Encodings of a stored result.
 const (
-	encodingJobID      = iota // only a job ID
-	encodingJobRange          // a range of consecutive job IDs (first ID and count), then the other fields in MessagePack
-	encodingFullResult        // the whole result in MessagePack
+	encodingJobID      = 0 // only a job ID
+	encodingJobRange   = 1 // a range of consecutive job IDs (first ID and count), then the other fields in MessagePack
+	encodingFullResult = 2 // the whole result in MessagePack
 )
 
 var errMalformedRequestRow = errors.New("malformed row of request results")

@@ -11,31 +11,31 @@ type Permission uint8
 const (
 	// Public is granted to everyone, including anonymous clients. It covers health checks and
 	// documentation.
-	Public Permission = iota + 1
+	Public Permission = 1
 	// Authenticated is granted to every client with a valid token. A route that requires it returns
 	// nothing sensitive, or filters its response by the client's other permissions.
-	Authenticated
+	Authenticated Permission = 2
 	// View allows reading jobs (including payloads and logs), runs, definitions, agents and events.
-	View
+	View Permission = 3
 	// Submit allows submitting jobs and starting runs, and acting on those that you created.
-	Submit
+	Submit Permission = 4
 	// Approve allows voting on the approval steps of runs.
-	Approve
+	Approve Permission = 5
 	// Operate allows acting on anyone's jobs and runs, and managing definitions and agents.
-	Operate
+	Operate Permission = 6
 	// Admin allows managing a namespace's credentials. For all namespaces, it also allows managing
 	// identities, settings and members, and restoring backups.
-	Admin
+	Admin Permission = 7
 	// ConnectAgent allows connecting as an agent.
-	ConnectAgent
+	ConnectAgent Permission = 8
 	// Metrics allows reading Prometheus metrics.
-	Metrics
+	Metrics Permission = 9
 	// Download allows reading an artifact whose digest you know.
-	Download
+	Download Permission = 10
 	// Upload allows storing artifacts.
-	Upload
+	Upload Permission = 11
 	// Backup allows downloading a backup, which holds the data of every namespace.
-	Backup
+	Backup Permission = 12
 )
 
 var permissionNames = [...]string{

@@ -19,9 +19,9 @@ type SpaceLevel int32
 
 // The levels. See the package documentation for their effects.
 const (
-	OK SpaceLevel = iota
-	Low
-	Full
+	OK   SpaceLevel = 0
+	Low  SpaceLevel = 1
+	Full SpaceLevel = 2
 )
 
 const (

@@ -7,8 +7,8 @@ type Format uint8
 
 // The supported formats. The zero value is MessagePack.
 const (
-	Msgpack Format = iota
-	JSON
+	Msgpack Format = 0
+	JSON    Format = 1
 )
 
 // Subprotocols returns the supported WebSocket subprotocols, in order of preference.

@@ -5,37 +5,37 @@ type Kind uint8
 
 // The message kinds, one for each field of Message.
 const (
-	KindHello Kind = iota + 1
-	KindAck
-	KindReject
-	KindStart
-	KindProgress
-	KindLog
-	KindCheckpoint
-	KindChunk
-	KindReply
-	KindResult
-	KindHeartbeat
-	KindWelcome
-	KindDispatch
-	KindResultAck
-	KindLogAck
-	KindCheckpointAck
-	KindCall
-	KindCredit
-	KindCancelCall
-	KindCancel
-	KindRecall
-	KindHeartbeatAck
-	KindNodes
-	KindError
-	KindAgentMessage
-	KindDrain
-	KindBye
-	KindTwin
-	KindTwinAck
-	KindStep
-	KindStepAck
+	KindHello         Kind = 1
+	KindAck           Kind = 2
+	KindReject        Kind = 3
+	KindStart         Kind = 4
+	KindProgress      Kind = 5
+	KindLog           Kind = 6
+	KindCheckpoint    Kind = 7
+	KindChunk         Kind = 8
+	KindReply         Kind = 9
+	KindResult        Kind = 10
+	KindHeartbeat     Kind = 11
+	KindWelcome       Kind = 12
+	KindDispatch      Kind = 13
+	KindResultAck     Kind = 14
+	KindLogAck        Kind = 15
+	KindCheckpointAck Kind = 16
+	KindCall          Kind = 17
+	KindCredit        Kind = 18
+	KindCancelCall    Kind = 19
+	KindCancel        Kind = 20
+	KindRecall        Kind = 21
+	KindHeartbeatAck  Kind = 22
+	KindNodes         Kind = 23
+	KindError         Kind = 24
+	KindAgentMessage  Kind = 25
+	KindDrain         Kind = 26
+	KindBye           Kind = 27
+	KindTwin          Kind = 28
+	KindTwinAck       Kind = 29
+	KindStep          Kind = 30
+	KindStepAck       Kind = 31
 )
 
 // RouteMask is the set of destinations for a kind of message.
