@@ -104,7 +104,6 @@ func (w *celWalker) walkCall(e ast.Expr) {
 func (w *celWalker) checkRecordedValue(e ast.Expr, name string) {
 	at := w.expr.context
 	switch {
-	case w.parser.options.AlreadyStored:
 	case at.beforeStart, at.triggerVariable != "" && at.step == nil:
 		w.errorf(e, "%s() is not available before the run starts; call it in a step, or use a value from the event, request or input", name)
 	case at.triggerVariable != "" && name == "uuid":

@@ -82,8 +82,7 @@ type ParseOptions struct {
 	// includes "type" and "payload". It must not read the clock or retain raw. The default is the
 	// package's ParseSubmission function.
 	ParseSubmission func(raw []byte) (*model.Template, []job.FieldError)
-	// AlreadyStored means that the cluster has already accepted the definition, possibly under an
-	// older version of Orrery. Parse then skips the checks that older versions lacked, such as the
-	// limit on the number of triggers.
+	// AlreadyStored means that the cluster has accepted the definition, possibly under an older version
+	// of Orrery. Parse then skips the expensive checks, and the rules that are newer than version 0.1.0.
 	AlreadyStored bool
 }

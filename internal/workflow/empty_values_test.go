@@ -131,8 +131,5 @@ func TestEmptyLiteralSelectorIsInvalid(t *testing.T) {
 		if len(problems) != 1 || !strings.Contains(problems[0].Message, "id=*") {
 			t.Errorf("%s: got %+v, want a problem that recommends id=*", step, problems)
 		}
-		if _, problems := workflow.Parse([]byte("{workflow: w, steps: [{"+step+"}]}"), workflow.ParseOptions{AlreadyStored: true}); len(problems) > 0 {
-			t.Errorf("%s: got %+v for a stored workflow", step, problems)
-		}
 	}
 }

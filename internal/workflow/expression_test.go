@@ -197,15 +197,6 @@ func TestRecordedValues(t *testing.T) {
 			t.Errorf("%s = %s, want %s", text, got, want)
 		}
 	}
-	for _, call := range []string{"now()", "uuid()"} {
-		d, problems := workflow.Parse([]byte("workflow: w\ntriggers: [{event: {type: job.failed, if: \"string("+call+") != ''\"}}]\nsteps: [{log: a}]"), workflow.ParseOptions{AlreadyStored: true})
-		if d == nil {
-			t.Fatal(problems)
-		}
-		if _, err := d.Triggers[0].Event.Matches(job.JSON(`{"type":"job.failed"}`), nil); err == nil || !strings.Contains(err.Message, call+" is not available") {
-			t.Errorf("%s in a trigger: got %v, want an error that it is not available", call, err)
-		}
-	}
 	d, problems := workflow.Parse([]byte("workflow: w\nsteps: [{if: 'now() > timestamp(0)', log: a}, {if: 'size(uuid()) > 0', log: b}]"), workflow.ParseOptions{})
 	if d == nil {
 		t.Fatal(problems)

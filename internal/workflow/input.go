@@ -67,7 +67,7 @@ func (p *parser) readInputSchema(n *yaml.Node, path string, isOutput bool) *comp
 		return nil
 	}
 
-	if isOutput && !p.options.AlreadyStored {
+	if isOutput {
 		p.rejectDefaults(n, path, !isFullSchema)
 	}
 	if isFullSchema {

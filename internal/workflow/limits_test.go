@@ -3,7 +3,6 @@ package workflow_test
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
 
@@ -138,10 +137,7 @@ func TestDeletionsCannotTriggerWorkflows(t *testing.T) {
 		if d, problems := workflow.Parse(source, workflow.ParseOptions{}); d != nil || !strings.Contains(problems[0].Message, typ+" cannot trigger") {
 			t.Errorf("new definition with %s: got problems %v, want the trigger to be rejected", typ, problems)
 		}
-		d, problems := workflow.Parse(source, workflow.ParseOptions{AlreadyStored: true})
-		if d == nil || !slices.Equal(d.Triggers[0].Event.Types, []string{"run.ended"}) {
-			t.Errorf("stored definition: want it to parse with %s removed from the trigger, got problems %v", typ, problems)
-		}
+
 	}
 }
 

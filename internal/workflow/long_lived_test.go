@@ -21,12 +21,7 @@ type longRun struct {
 
 func startLongRun(t *testing.T, fields string) *longRun {
 	t.Helper()
-	return startLongRunWith(t, fields, workflow.ParseOptions{})
-}
-
-func startLongRunWith(t *testing.T, fields string, o workflow.ParseOptions) *longRun {
-	t.Helper()
-	d, problems := workflow.Parse([]byte("{workflow: w, "+fields+"}"), o)
+	d, problems := workflow.Parse([]byte("{workflow: w, "+fields+"}"), workflow.ParseOptions{})
 	if d == nil {
 		t.Fatal(problems)
 	}

@@ -17,7 +17,7 @@ func (p *parser) readData(n *yaml.Node, at exprContext, path string) *template {
 // rejectAmbiguousNumber reports a literal such as the version 1.10, which expressions would turn
 // into 1.1.
 func (p *parser) rejectAmbiguousNumber(n *yaml.Node, path string) {
-	if p.options.AlreadyStored || p.isJSON {
+	if p.isJSON {
 		return
 	}
 	if number, message := yamldoc.FindAmbiguousNumber(n); number != nil {

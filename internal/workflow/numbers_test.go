@@ -28,9 +28,6 @@ func TestAmbiguousNumbersAreRejected(t *testing.T) {
 			if _, problems := workflow.Parse(text, workflow.ParseOptions{}); len(problems) != 1 || !strings.Contains(problems[0].Message, want) {
 				t.Errorf("%s: got %v, want %q", text, problems, want)
 			}
-			if _, problems := workflow.Parse(text, workflow.ParseOptions{AlreadyStored: true}); len(problems) > 0 {
-				t.Errorf("%s, already stored: got %v, want no problems", text, problems)
-			}
 			mustParse(t, definition(`"`+literal+`"`))
 			mustParse(t, definition(number))
 		}

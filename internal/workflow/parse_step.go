@@ -237,7 +237,7 @@ func (p *parser) readStepFields(s *step, kind *stepKind, n *yaml.Node, path stri
 	if v := mappingValue(n, "repeat"); v != nil {
 		s.repeat = p.readRepeat(s, v, joinPath(path, "repeat"))
 	}
-	if s.loop != nil && s.maxAttempts > 0 && !p.options.AlreadyStored {
+	if s.loop != nil && s.maxAttempts > 0 {
 		p.errorf(mappingValue(n, "retry"), joinPath(path, "retry"), `"retry" cannot be combined with "foreach" or "agents" on a %s step; `+
 			`to retry each item, move the loop to an enclosing "steps" group`, s.kind)
 	}
@@ -445,7 +445,7 @@ func (p *parser) readLoop(s *step, n *yaml.Node, path string) {
 
 	// These options of "foreach" have equivalents inside the "agents" field.
 	for _, field := range []struct{ name, instead string }{{"limit", "batch"}, {"tolerate", "tolerate"}} {
-		if v := mappingValue(n, field.name); v != nil && !p.options.AlreadyStored {
+		if v := mappingValue(n, field.name); v != nil {
 			p.errorf(v, joinPath(path, field.name), `%q can only be used on a step with "foreach"; use agents.%s instead`,
 				field.name, field.instead)
 		}

@@ -30,13 +30,6 @@ func TestStepOptionValidation(t *testing.T) {
 	}
 }
 
-func TestStoredDefinitionMayHaveIgnoredLoopOptions(t *testing.T) {
-	source := "workflow: w\nsteps:\n  - {job: x, agents: a=b, limit: 2, tolerate: 1}"
-	if d, problems := workflow.Parse([]byte(source), workflow.ParseOptions{AlreadyStored: true}); d == nil {
-		t.Error(problems)
-	}
-}
-
 func TestSingleExpressionMayHaveSurroundingWhitespace(t *testing.T) {
 	for field, valid := range map[string]bool{
 		"if: >\n    ${{ true }}\n": true, "foreach: |\n    ${{ [1] }}\n": true, `if: " ${{ true }} "`: true,
@@ -48,16 +41,14 @@ func TestSingleExpressionMayHaveSurroundingWhitespace(t *testing.T) {
 	}
 }
 
-func TestEmptyWebhookSecretIsRejectedUnlessStored(t *testing.T) {
+func TestEmptyWebhookSecretIsRejected(t *testing.T) {
 	source := []byte(`{workflow: w, triggers: [{webhook: {name: q, secret: ""}}], steps: [{log: a}]}`)
-	for _, stored := range []bool{false, true} {
-		if d, problems := workflow.Parse(source, workflow.ParseOptions{AlreadyStored: stored}); (d != nil) != stored {
-			t.Errorf("stored = %t: got the problems %v", stored, problems)
-		}
+	if d, _ := workflow.Parse(source, workflow.ParseOptions{}); d != nil {
+		t.Error("an empty secret was accepted")
 	}
 }
 
-func TestDefaultInReturnsIsRejectedUnlessStored(t *testing.T) {
+func TestDefaultInReturnsIsRejected(t *testing.T) {
 	for returns, valid := range map[string]bool{
 		`{n: {type: integer, default: 1}}`:                                 false,
 		`{type: object, properties: {n: {default: 1}}}`:                    false,
@@ -69,11 +60,9 @@ func TestDefaultInReturnsIsRejectedUnlessStored(t *testing.T) {
 		`{n: {properties: {default: {type: string}}}}`:                     true,
 		`{n: {const: {default: 1}}, m: {enum: [{default: 1}, {else: 2}]}}`: true,
 	} {
-		for _, stored := range []bool{false, true} {
-			d, problems := workflow.Parse([]byte("{workflow: w, steps: [{job: a, returns: "+returns+"}]}"), workflow.ParseOptions{AlreadyStored: stored})
-			if (d != nil) != (valid || stored) || d == nil && !strings.Contains(fmt.Sprint(problems), "required: false") {
-				t.Errorf("%s, stored = %t: got the problems %v", returns, stored, problems)
-			}
+		d, problems := workflow.Parse([]byte("{workflow: w, steps: [{job: a, returns: "+returns+"}]}"), workflow.ParseOptions{})
+		if (d != nil) != valid || d == nil && !strings.Contains(fmt.Sprint(problems), "required: false") {
+			t.Errorf("%s: got the problems %v", returns, problems)
 		}
 	}
 }

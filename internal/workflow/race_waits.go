@@ -18,7 +18,7 @@ import (
 
 // checkRaceWaits validates the wait steps in the branches of a race. It reports problems at n.
 func (p *parser) checkRaceWaits(race *step, n *yaml.Node, path string) {
-	if p.options.AlreadyStored || len(race.branches) < 2 {
+	if len(race.branches) < 2 {
 		return
 	}
 

@@ -52,24 +52,22 @@ func TestRaceRejectsWaitsThatDependOnDepth(t *testing.T) {
 		"x: [{RETRY, steps: [SIGNAL_A]}]":                                                             "",
 	} {
 		for nesting, format := range nestings {
-			parse := func(mode string, o workflow.ParseOptions) (messages []string) {
+			parse := func(mode string) (messages []string) {
 				step := fmt.Sprintf(format, "{mode: "+mode+", parallel: {"+expand.Replace(branches)+"}}")
-				_, problems := workflow.Parse([]byte("{workflow: w, steps: ["+step+"]}"), o)
+				_, problems := workflow.Parse([]byte("{workflow: w, steps: ["+step+"]}"), workflow.ParseOptions{})
 				for _, p := range problems {
 					messages = append(messages, p.Message)
 				}
 				return messages
 			}
-			got := parse("race", workflow.ParseOptions{})
+			got := parse("race")
 			if len(got) > 1 || (len(got) == 0) != (want == "") || !strings.HasPrefix(strings.Join(got, ""), want) {
 				t.Errorf("%s, %s: got the problems %q, want %q", nesting, branches, got, want)
 			}
-			if got := parse("all", workflow.ParseOptions{}); got != nil {
+			if got := parse("all"); got != nil {
 				t.Errorf("%s, %s: got the problems %q without a race", nesting, branches, got)
 			}
-			if got := parse("race", workflow.ParseOptions{AlreadyStored: true}); got != nil {
-				t.Errorf("%s, %s: got the problems %q for a stored definition", nesting, branches, got)
-			}
+
 		}
 	}
 }

@@ -9,7 +9,6 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/testing/testenv"
-	"github.com/orrery-io/orrery/internal/workflow"
 	"github.com/orrery-io/orrery/server/workflowtest"
 )
 
@@ -40,26 +39,20 @@ var nestings = map[string]string{
 func TestSignalRaceIsTheSameAtEveryDepth(t *testing.T) {
 	const two = "x: [{wait: a}], y: [{wait: b}]"
 	for name, tt := range map[string]struct{ branches, early, late, want, left string }{
-		"both stored":               {branches: two, early: "a1 b1", want: `{"x":"a1"}`, left: "b1"},
-		"oldest wins":               {branches: two, early: "b1 b2 a1 c1 a2", want: `{"y":"b1"}`, left: "b2 a1 c1 a2"},
-		"arriving together":         {branches: two, late: "b1 a1 b2 a2", want: `{"y":"b1"}`, left: "a1 b2 a2"},
-		"steps after the waits":     {branches: "x: [{wait: a}, {set: 1}], y: [{wait: b}, {set: 2}]", late: "b1 a1", want: `{"y":2}`, left: "a1"},
-		"a second wait":             {branches: "x: [{wait: a}, {wait: c}], y: [{wait: b}]", early: "a1 c1 b1", want: `{"x":"c1"}`, left: "b1"},
-		"against set":               {branches: "x: [{wait: a}], y: [{set: 1}]", early: "a1", want: `{"x":"a1"}`},
-		"against a job":             {branches: "x: [{wait: a}], z: [{job: j}], y: [{wait: b}]", early: "b1", want: `{"y":"b1"}`},
-		"against a skipped wait":    {branches: `x: [{wait: a}], y: [{if: "${{ false }}", wait: b}]`, early: "b1 a1", want: `{"x":"a1"}`, left: "b1"},
-		"nothing stored":            {branches: "x: [{wait: a}], y: [{set: 1}]", late: "a1", want: `{"y":1}`, left: "a1"},
-		"the losing wait in a loop": {branches: "x: [{foreach: [1], steps: [{foreach: [1], steps: [{wait: a}]}]}], y: [{wait: b}]", late: "b1 a1", want: `{"y":"b1"}`, left: "a1"},
+		"both stored":            {branches: two, early: "a1 b1", want: `{"x":"a1"}`, left: "b1"},
+		"oldest wins":            {branches: two, early: "b1 b2 a1 c1 a2", want: `{"y":"b1"}`, left: "b2 a1 c1 a2"},
+		"arriving together":      {branches: two, late: "b1 a1 b2 a2", want: `{"y":"b1"}`, left: "a1 b2 a2"},
+		"steps after the waits":  {branches: "x: [{wait: a}, {set: 1}], y: [{wait: b}, {set: 2}]", late: "b1 a1", want: `{"y":2}`, left: "a1"},
+		"a second wait":          {branches: "x: [{wait: a}, {wait: c}], y: [{wait: b}]", early: "a1 c1 b1", want: `{"x":"c1"}`, left: "b1"},
+		"against set":            {branches: "x: [{wait: a}], y: [{set: 1}]", early: "a1", want: `{"x":"a1"}`},
+		"against a job":          {branches: "x: [{wait: a}], z: [{job: j}], y: [{wait: b}]", early: "b1", want: `{"y":"b1"}`},
+		"against a skipped wait": {branches: `x: [{wait: a}], y: [{if: "${{ false }}", wait: b}]`, early: "b1 a1", want: `{"x":"a1"}`, left: "b1"},
+		"nothing stored":         {branches: "x: [{wait: a}], y: [{set: 1}]", late: "a1", want: `{"y":1}`, left: "a1"},
 	} {
 		for nesting, format := range nestings {
-			// Only a definition that is already stored can have that race.
-			options := workflow.ParseOptions{AlreadyStored: name == "the losing wait in a loop"}
-			if options.AlreadyStored && nesting != "top" {
-				continue // the race must be in the run that holds the signals
-			}
 			t.Run(name+"/"+nesting, func(t *testing.T) {
 				race := fmt.Sprintf(format, "{mode: race, parallel: {"+tt.branches+"}}")
-				r := startLongRunWith(t, "steps: [{delay: 1s}, {id: result, steps: ["+race+"]}, {set: '${{ steps.result.output }}', id: copy}, {wait: never}]", options)
+				r := startLongRun(t, "steps: [{delay: 1s}, {id: result, steps: ["+race+"]}, {set: '${{ steps.result.output }}', id: copy}, {wait: never}]")
 				r.Execute = func(workflowtest.Work) workflowtest.Outcome {
 					t.Error("a job of a losing branch started")
 					return workflowtest.Outcome{}

@@ -73,7 +73,7 @@ func (p *parser) readEmit(s *step, _, v *yaml.Node, path string) stepHandler {
 // checkConstantEventField validates one field of an emit step, if the field has no expressions.
 func (p *parser) checkConstantEventField(name string, t *template, n *yaml.Node, path string) {
 	raw, constant := t.constantValue()
-	if !constant || p.options.AlreadyStored {
+	if !constant {
 		return
 	}
 

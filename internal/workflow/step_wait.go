@@ -261,7 +261,7 @@ func (p *parser) readApproval(s *step, _, v *yaml.Node, path string) stepHandler
 
 // readApprovers parses the names in the "by" or "roles" field of an approval.
 func (p *parser) readApprovers(field string, n *yaml.Node, path string) (names []string) {
-	if n.Kind != yaml.ScalarNode && len(n.Content) == 0 && !p.options.AlreadyStored {
+	if n.Kind != yaml.ScalarNode && len(n.Content) == 0 {
 		p.errorf(n, path, "%q lists no approvers; add one, or remove the field if you do not need this restriction", field)
 		return nil
 	}
@@ -269,7 +269,7 @@ func (p *parser) readApprovers(field string, n *yaml.Node, path string) (names [
 	seen := make(map[string]bool)
 	for _, element := range listOrSingle(n) {
 		name := p.readString(element, path)
-		if (name == "" || seen[name]) && !p.options.AlreadyStored {
+		if name == "" || seen[name] {
 			p.errorf(element, path, "%q contains the empty or repeated name %q; remove it", field, name)
 		}
 		names = append(names, name)

@@ -105,7 +105,7 @@ func (p *parser) readTriggers(n *yaml.Node, path string) {
 		p.errorf(n, path, "triggers must be a list")
 		return
 	}
-	if len(n.Content) > maxTriggers && !p.options.AlreadyStored {
+	if len(n.Content) > maxTriggers {
 		p.errorf(n, path, "the workflow has %d triggers, and the limit is %d; combine them by listing several event types in one trigger",
 			len(n.Content), maxTriggers)
 		return
@@ -136,7 +136,7 @@ func (p *parser) readTrigger(n *yaml.Node, path, defaultName string) Trigger {
 			trigger.Name = p.readString(v, path)
 		case "event":
 			trigger.Event = p.readEvent(v, exprContext{}, path)
-			p.dropDeletionEventTypes(trigger.Event, v, path)
+			p.rejectDeletionEventTypes(trigger.Event, v, path)
 		case "webhook":
 			trigger.Webhook = p.readWebhook(v, path)
 		case "input":
@@ -150,23 +150,19 @@ func (p *parser) readTrigger(n *yaml.Node, path, defaultName string) Trigger {
 	return trigger
 }
 
-// dropDeletionEventTypes removes the event types job.JobDeleted and job.RunDeleted from a trigger.
-// When parsing a new definition, it also reports them as errors. It removes them silently from a
-// stored definition.
+// rejectDeletionEventTypes reports the event types job.JobDeleted and job.RunDeleted in a trigger.
 //
 // A trigger on deletions could loop forever: retention eventually deletes each triggered run, and
 // that deletion would trigger another run. Orrery normally stops such loops by limiting the length
 // of a chain of triggered runs. That limit does not help here, because a deletion event does not
 // identify its chain.
-func (p *parser) dropDeletionEventTypes(e *EventFilter, n *yaml.Node, path string) {
-	e.Types = slices.DeleteFunc(e.Types, func(typ string) bool {
-		deletion := typ == job.JobDeleted.String() || typ == job.RunDeleted.String()
-		if deletion && !p.options.AlreadyStored {
+func (p *parser) rejectDeletionEventTypes(e *EventFilter, n *yaml.Node, path string) {
+	for _, typ := range e.Types {
+		if typ == job.JobDeleted.String() || typ == job.RunDeleted.String() {
 			p.errorf(n, path, "%s cannot trigger a workflow, because deleting the triggered runs and their jobs could trigger the workflow again in an endless loop; use an event such as %s or %s",
 				typ, job.JobCompleted, job.RunEnded)
 		}
-		return deletion
-	})
+	}
 }
 
 // maxEventTypes limits the types in one event filter. The leader indexes each waiting step by all of
@@ -184,7 +180,7 @@ func (p *parser) readEvent(n *yaml.Node, site exprContext, path string) *EventFi
 		}
 		for _, node := range listOrSingle(v) {
 			typ := p.readString(node, path)
-			if _, err := job.ParseEventType(typ); err != nil && !p.options.AlreadyStored {
+			if _, err := job.ParseEventType(typ); err != nil {
 				hint := textutil.DidYouMean(typ, job.EventTypes())
 				p.errorf(node, path, "unknown event type %q%s", typ,
 					cmp.Or(hint, "; it is not a built-in type, and as a custom type it "+job.ValidateCustomEventType(typ)))
@@ -193,7 +189,7 @@ func (p *parser) readEvent(n *yaml.Node, site exprContext, path string) *EventFi
 		}
 	})
 
-	if len(filter.Types) > maxEventTypes && !p.options.AlreadyStored {
+	if len(filter.Types) > maxEventTypes {
 		p.errorf(n, path, "event lists %d types, and the limit is %d; use fewer types, and distinguish events by their subject or data",
 			len(filter.Types), maxEventTypes)
 	}
@@ -211,7 +207,7 @@ func (p *parser) readWebhook(n *yaml.Node, path string) *WebhookTrigger {
 			hook.Name = p.readString(v, path)
 		case "secret":
 			hook.SecretName = p.readString(v, path)
-			if v.Tag == "!!str" && hook.SecretName == "" && !p.options.AlreadyStored {
+			if v.Tag == "!!str" && hook.SecretName == "" {
 				p.errorf(v, path, "the webhook secret is empty; name one of the namespace's secrets, or remove the field to require an API token")
 			}
 		case "signature":

@@ -279,17 +279,12 @@ func TestFeedIsKeptForWaitSteps(t *testing.T) {
 	})
 }
 
-func TestTriggerLimitAppliesOnlyToNewDefinitions(t *testing.T) {
+func TestTriggerLimit(t *testing.T) {
 	source := func(triggers int) string {
 		return "workflow: w\nsteps: [{log: x}]\ntriggers:\n" + strings.Repeat("- event: {type: queue.paused}\n", triggers)
 	}
 	runTestOnce(t, source(20), false, func(h *harness) {
-		tooMany := []byte(source(21))
-		h.MustApply(&command.SetWorkflow{Name: "w", Source: tooMany, HasTriggers: true})
-		if d, err := h.definitions.Get(h.t.Context(), "w", 2); err != nil || len(d.Triggers) != 21 {
-			h.t.Errorf("the stored definition did not load with all its triggers: %v", err)
-		}
-		_, problems := h.definitions.Parse(h.t.Context(), tooMany)
+		_, problems := h.definitions.Parse(h.t.Context(), []byte(source(21)))
 		if len(problems) != 1 || !strings.Contains(problems[0].Message, "21 triggers, and the limit is 20") {
 			h.t.Errorf("problems = %v, want one about the trigger limit", problems)
 		}
