@@ -51,6 +51,7 @@ const (
 	ConditionScheduleHung        = "schedule_hung"
 	ConditionJobsHung            = "jobs_hung"
 	ConditionJobsHeld            = "jobs_held"
+	ConditionJobsDeadlocked      = "jobs_deadlocked"
 	ConditionJobsAwaitingLease   = "jobs_awaiting_lease"
 	ConditionDeliveryFailing     = "delivery_failing"
 	ConditionQueuePaused         = "queue_paused"

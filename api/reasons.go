@@ -106,6 +106,10 @@ const (
 	// that one of its rate limits has been reached.
 	ReasonLimitFull   ReasonKind = "limit_full"
 	ReasonRateLimited ReasonKind = "rate_full"
+	// ReasonLockHeld means that a job with saved progress holds a concurrency limit of 1 between its attempts.
+	ReasonLockHeld ReasonKind = "lock_held"
+	// ReasonLockCycle means that jobs wait for each other's concurrency limits, until one of them is cancelled.
+	ReasonLockCycle ReasonKind = "lock_cycle"
 	// ReasonFairnessWait means that the job is waiting for its turn, because other tenants or groups of
 	// jobs in its queue are served first.
 	ReasonFairnessWait ReasonKind = "others_turn"

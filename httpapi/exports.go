@@ -37,3 +37,8 @@ var ErrStandalone = clusterapi.ErrStandalone
 func DecodeStepTemplate(raw []byte) (*model.Template, []job.FieldError) {
 	return submission.DecodeStepTemplate(raw)
 }
+
+// DecodeSubmission decodes a job submission, without validating its values.
+func DecodeSubmission(raw []byte) (*model.Template, []job.FieldError) {
+	return submission.DecodeUnvalidated(raw)
+}

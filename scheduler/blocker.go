@@ -3,7 +3,7 @@ package scheduler
 // dispatchBlocker holds the groups that wait for one limit, or for dispatchGates.
 type dispatchBlocker struct {
 	blockedGroups fairQueue
-	// limiter is set if the blocker is a concurrency or rate limit. When the limit has capacity
+	// limiter is set if the blocker is a concurrency limit, a rate limit or a lock. When a limit has capacity
 	// again, the blocked groups are released one at a time.
 	//
 	// recheckQueued is true while the blocker is in the list limiters.limitsToRecheck.
@@ -11,6 +11,13 @@ type dispatchBlocker struct {
 	recheckQueued bool
 	// reservations lists the groups that have a reservation on units of the limit, oldest first.
 	reservations []*readyGroup
+}
+
+// releasesInOrder reports whether the blocker is a semaphore or a rate limit. The others release all of their
+// groups together.
+func (b *dispatchBlocker) releasesInOrder() bool {
+	_, isLock := b.limiter.(*keyLock)
+	return b.limiter != nil && !isLock
 }
 
 // passGatesOrBlock reports whether the group's next job may be dispatched. If a gate refuses, the
@@ -27,7 +34,7 @@ func (rg *readyGroups) passGatesOrBlock(g *readyGroup) bool {
 			return true
 		}
 
-		rg.limiters.releaseIfOvertaken(g, blocker)
+		rg.limiters.releaseIfStalled(g, blocker)
 		if g.needsReservation(blocker) {
 			if g.bestAgent() == nil {
 				return true
@@ -62,4 +69,12 @@ func (rg *readyGroups) blockerFor(g *readyGroup) *dispatchBlocker {
 // hasGroupBefore reports whether another group is ahead of g in the line for this limit.
 func (b *dispatchBlocker) hasGroupBefore(g *readyGroup) bool {
 	return len(b.blockedGroups.lanes) > 0 && b.blockedGroups.hasGroupBefore(g, g.tenantAt(b))
+}
+
+// offerBlockedGroups offers all of b's groups to their classes again, after the condition that blocked them has changed.
+func (rg *readyGroups) offerBlockedGroups(b *dispatchBlocker) {
+	for _, g := range b.blockedGroups.drain() {
+		g.blockedBy = nil
+		rg.offerGroupToClasses(g)
+	}
 }

@@ -23,7 +23,8 @@
 //     keeps only its first jobs in memory, in a window (internal/window).
 //   - dispatchGates (gate.go) blocks groups during pauses, after a restore and on a full disk.
 //   - limiters (limiters.go, limits.go) enforces concurrency and rate limits, keeps jobs with
-//     several limits from starving (reservation.go), and measures each tenant's usage for
+//     several limits from starving (reservation.go), keeps a limit of 1 between a job's attempts
+//     (locks.go, lock_cycles.go), and measures each tenant's usage for
 //     the fair queues (tenant.go, fair_queue.go).
 //   - queueShares (queue_shares.go) divides each agent's slots between its queues by weight.
 //   - placement (placement.go, pool.go, selection.go, spread.go, sticky.go) applies selectors and
@@ -44,7 +45,7 @@
 //   - waitExplainer (explain*.go, dry_run.go) reports why a job is waiting.
 //
 // The term itself handles feed events (feed.go), timers (timers.go) and agent messages (inbox.go,
-// session.go, heartbeat.go, attempt.go, result.go, cancel.go), and proposes dispatches
+// session.go, heartbeat.go, attempt.go, result.go, cancel.go, hand_back.go), and proposes dispatches
 // (dispatch.go). If an agent is free, a job is dispatched in the same log entry that submits it
 // (prepare.go). Handlers collect messages and proposals under the mutex, and send them after
 // releasing it (effects.go).

@@ -155,6 +155,7 @@ func (t *leaderTerm) handleFeedEvent(events []model.Event, i int, now time.Durat
 func (t *leaderTerm) handleJobEvent(events []model.Event, i int, now time.Duration, fx *deferredEffects) {
 	e := &events[i]
 	t.dueJobProcessor.watchFailure(e)
+	t.updateLocks(e)
 
 	// These events can change a job's group or its place in the group. A job that is still pending is added again
 	// below.
@@ -206,6 +207,7 @@ func (t *leaderTerm) loadLimits() {
 	t.matcher.shares.updateWeights()
 	t.gates.setPausedKeys(limits)
 	t.attempts.updateQueueClaims()
+	t.readyGroups.recheckLocks()
 }
 
 // handleNamespaceDeleted drops the in-memory limits and queue pauses of a deleted namespace.

@@ -65,12 +65,7 @@ func (dg *dispatchGates) pausedLimit(c *dispatchConstraints) (limit *model.Limit
 }
 
 // recheck offers the blocked groups again after a condition has ended.
-func (dg *dispatchGates) recheck() {
-	for _, g := range dg.blocker.blockedGroups.drain() {
-		g.blockedBy = nil
-		dg.readyGroups.offerGroupToClasses(g)
-	}
-}
+func (dg *dispatchGates) recheck() { dg.readyGroups.offerBlockedGroups(&dg.blocker) }
 
 func (dg *dispatchGates) setQueuePaused(key model.Key, paused bool) {
 	dg.setPaused(dg.pausedQueues, key, paused)

@@ -139,6 +139,11 @@ func (li *limiters) blockerFor(g *readyGroup) *dispatchBlocker {
 		return nil
 	}
 
+	// A group that lined up at other limits first could keep the lock's owner from passing them.
+	if lock := li.blockingLock(g); lock != nil {
+		return &lock.dispatchBlocker
+	}
+
 	// If a rate limit will block the job for long, wait there instead of lining up for concurrency units
 	// that the job could not use. With a when_full policy, the order of the checks determines which
 	// policy applies, so such a group must follow the normal order.

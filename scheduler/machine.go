@@ -25,6 +25,7 @@ type stateMachineReader interface {
 	Job(ctx context.Context, id job.ID) (*model.Job, error)
 	JobStep(ctx context.Context, j *model.Job, name string) (*job.Step, error)
 	EachActiveJob(ctx context.Context, f func(*model.Job) error) error
+	EachLockHolder(ctx context.Context, f func(*model.Job)) error
 	EachRestoredJob(ctx context.Context, settings *model.SettingsRow, f func(*model.Job)) error
 	EachRestoredRun(ctx context.Context, settings *model.SettingsRow, f func(*model.Run)) error
 	LastLogLineSeq(ctx context.Context, id job.ID, fence job.Fence) (int64, error)

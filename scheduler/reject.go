@@ -29,10 +29,19 @@ func (t *leaderTerm) handleReject(a *agent, m *wire.Reject, now time.Duration, f
 	}
 
 	a.returnedAttempts++
+	if len(m.Options) > 0 {
+		t.queueHandBack(att, m.Options)
+		return
+	}
+	t.revokeRejected(att, m, now, fx)
+}
+
+// revokeRejected requeues the job of a rejected attempt, and keeps it from the agent for a while.
+func (t *leaderTerm) revokeRejected(att *attempt, m *wire.Reject, now time.Duration, fx *deferredEffects) {
 	if !att.recalled {
 		t.rejectBackoffs.add(att, now)
 		// A busy agent that merely returns a job from its queue has not failed.
-		if !att.phase.acknowledged() || a.startedAttempts == 0 {
+		if !att.phase.acknowledged() || att.agent.startedAttempts == 0 {
 			t.credits.recordDeliveryFailure(att, failureRejected, now)
 		}
 	}

@@ -24,8 +24,9 @@ import (
 type Config struct {
 	// Machine is this node's state machine.
 	Machine *fsm.Machine
-	// Admitter admits failure handlers.
-	Admitter *admission.Admitter
+	// Admitter admits failure handlers and the options that agents supply. DecodeSubmission decodes those options.
+	Admitter         *admission.Admitter
+	DecodeSubmission admission.DecodeFunc
 	// Propose appends commands to the Raft log and returns their results.
 	Propose leader.ProposeFunc
 	// ConfirmLeadership asks a quorum whether this node is still the leader in the given term, and

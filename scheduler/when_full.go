@@ -69,16 +69,21 @@ func (wf *whenFullEnforcer) apply(g *readyGroup, l limiter, fx *deferredEffects)
 			wf.cancelWaitingJobs(g, waiting, "rate limit "+nameWithoutNamespace(l.key)+" was reached", fx)
 		}
 	case *semaphore:
-		claim := l.claimOf(g.constraints)
-		switch claim.whenFull {
-		case job.DropWhenFull:
-			wf.cancelWaitingJobs(g, waiting, "concurrency limit "+nameWithoutNamespace(l.key)+" was full", fx)
-		case job.KeepNewest:
-			wf.keepNewest(g, claim, waiting, fx)
-		case job.CancelOldest:
-			wf.cancelOldest(g, claim, waiting, fx)
-		case job.QueueWhenFull:
-		}
+		wf.applyToClaim(g, l.claimOf(g.constraints), waiting, fx)
+	case *keyLock:
+		wf.applyToClaim(g, wf.attempts.limiters.semaphores[l.key].claimOf(g.constraints), waiting, fx)
+	}
+}
+
+func (wf *whenFullEnforcer) applyToClaim(g *readyGroup, claim *semaphoreClaim, waiting []job.ID, fx *deferredEffects) {
+	switch claim.whenFull {
+	case job.DropWhenFull:
+		wf.cancelWaitingJobs(g, waiting, "concurrency limit "+nameWithoutNamespace(claim.key)+" was full", fx)
+	case job.KeepNewest:
+		wf.keepNewest(g, claim, waiting, fx)
+	case job.CancelOldest:
+		wf.cancelOldest(g, claim, waiting, fx)
+	case job.QueueWhenFull:
 	}
 }
 
@@ -110,9 +115,11 @@ func (wf *whenFullEnforcer) proposeCancel(g *readyGroup, id job.ID, reason strin
 
 // limitContender is a job that holds units of a concurrency limit, or waits for them.
 type limitContender struct {
-	jobID   job.ID
-	units   int
-	attempt *attempt // nil for a waiting job
+	jobID             job.ID
+	units             int
+	displacementScope string
+	// displaced points to the flag that keeps a holder from being cancelled twice. It is nil for a waiting job.
+	displaced *bool
 }
 
 // competingHolders returns the running jobs that g's policy compares with its waiting jobs:
@@ -121,12 +128,33 @@ type limitContender struct {
 //   - If g has no scope, a job that has one competes only if it is older than all of g's waiting jobs.
 func (wf *whenFullEnforcer) competingHolders(g *readyGroup, c *semaphoreClaim) []limitContender {
 	scope, oldestWaiting := g.constraints.displacementScope, slices.Min(g.jobWindow.IDs())
-	return slices.DeleteFunc(wf.attempts.semaphoreHolders(c), func(h limitContender) bool {
-		if scope == h.attempt.constraints.displacementScope {
+	holders := append(wf.attempts.semaphoreHolders(c), wf.idleLockHolders(g, c)...)
+	return slices.DeleteFunc(holders, func(h limitContender) bool {
+		if scope == h.displacementScope {
 			return false
 		}
 		return scope != "" || h.jobID > oldestWaiting
 	})
+}
+
+// idleLockHolders returns the jobs that hold c's lock between their attempts, except for the ancestors of g's jobs.
+func (wf *whenFullEnforcer) idleLockHolders(g *readyGroup, c *semaphoreClaim) (holders []limitContender) {
+	lock := wf.attempts.limiters.locks[c.key]
+	if lock == nil || !c.isLock() {
+		return nil
+	}
+
+	for _, h := range lock.holders {
+		if !h.isStopping && wf.attempts.byJobID[h.jobID] == nil && !slices.Contains(g.constraints.lockHolders, h.jobID) {
+			holders = append(holders, limitContender{
+				jobID:             h.jobID,
+				units:             1,
+				displacementScope: h.displacementScope,
+				displaced:         &h.isStopping,
+			})
+		}
+	}
+	return holders
 }
 
 // keepNewest cancels all waiting jobs except the newest. If an even newer job is already running,
@@ -165,13 +193,13 @@ func (wf *whenFullEnforcer) cancelOldest(g *readyGroup, claim *semaphoreClaim, w
 		switch {
 		case units <= free:
 			free -= units
-			newerJobWaits = newerJobWaits || contender.attempt == nil
-		case contender.attempt == nil:
+			newerJobWaits = newerJobWaits || contender.displaced == nil
+		case contender.displaced == nil:
 			wf.cancelWaitingJobs(g, []job.ID{contender.jobID}, reason, fx)
 		default:
 			free = 0 // this running job does not fit in the limit, so leave no units for older jobs
 			if newerJobWaits {
-				contender.attempt.displacedByNewerJob = true
+				*contender.displaced = true
 				wf.proposeCancel(g, contender.jobID, reason, fx)
 			}
 		}

@@ -48,6 +48,7 @@ func (s *Server) nodeStatus() health.NodeStatus {
 		BackupOnLocalDisk: s.shipper.OnLocalDisk(),
 		Handlers:          s.scheduler.HandlerStatuses(),
 		ContestedAgentIDs: s.scheduler.ContestedAgentIDs(),
+		LockCycles:        s.scheduler.LockCycles(),
 	}
 
 	status.DatabaseBytes, status.SizeLimitUnmet = s.retention.SizeStatus()

@@ -100,6 +100,7 @@ func sampleCommands() []Command {
 		&ResumeCluster{EndDelay: true},
 		&DeleteQueue{Queue: "q"},
 		&NotifyDependents{Job: 1},
+		&HandBack{Job: 1, Fence: 2, Spec: &model.Spec{Type: "t"}, Refusal: job.Failure{Kind: "k"}, RateRefunds: []RateRefund{{Key: "k", Micros: 1}}},
 		&CreateFailureHandler{Job: 1, FailureRev: 2, Spec: model.Spec{Type: "t"}, Rejection: &job.Failure{Kind: "k"}},
 	}...)
 }

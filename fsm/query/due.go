@@ -20,6 +20,7 @@ const (
 	sqlDueJobs      = `SELECT id, ready_at FROM jobs INDEXED BY jobs_due WHERE state = 1 ORDER BY ready_at, id LIMIT ?`
 	sqlExpiringJobs = `SELECT id, expires_at FROM jobs INDEXED BY jobs_expiring WHERE expires_at > 0 ORDER BY expires_at, id LIMIT ?`
 	sqlActiveJobs   = `SELECT id FROM jobs INDEXED BY jobs_open WHERE state <> 2 AND state <> 5 AND state IN (3, 4)`
+	sqlLockHolders  = `SELECT id FROM jobs INDEXED BY jobs_held WHERE held_until >= 0`
 )
 
 // DueJobIDs returns the IDs of scheduled jobs whose due time is <= until. The limit argument caps
@@ -114,6 +115,25 @@ func (rd *Reader) eachActiveJob(ctx context.Context, f func(*model.Job) error, q
 		}
 		if err != nil {
 			return err
+		}
+	}
+	return nil
+}
+
+// EachLockHolder calls f for each waiting job that holds locks.
+func (rd *Reader) EachLockHolder(ctx context.Context, f func(*model.Job)) error {
+	ids, err := rd.ids(ctx, sqlLockHolders)
+	if err != nil {
+		return err
+	}
+
+	for _, id := range ids {
+		j, err := rd.job(ctx, id)
+		if err != nil {
+			return err
+		}
+		if j != nil && len(j.HeldLocks()) > 0 {
+			f(j)
 		}
 	}
 	return nil

@@ -67,9 +67,11 @@ func BindJobColumns(args []driver.NamedValue, j *model.Job, doc []byte) {
 		args[21].Value = nil
 	}
 
+	// The column "held_until" also indexes the waiting jobs that hold locks, whose time is usually zero.
 	args[22].Value = nil
-	if !j.State.Terminal() {
-		args[22].Value = NullIfZero(int64(j.HeldUntil))
+	holdsLocks := j.State.Waiting() && len(j.HeldLocks()) > 0
+	if holdsLocks || j.HeldUntil != 0 && !j.State.Terminal() {
+		args[22].Value = int64(j.HeldUntil)
 	}
 }
 

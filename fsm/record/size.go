@@ -22,7 +22,7 @@ func JobVersionSize(j *model.Job) int {
 }
 
 // BatchSize estimates the memory that a batch uses, in bytes.
-func BatchSize(b *model.Batch) int { return 500 + b.Msgsize() }
+func BatchSize(b *model.Batch) int { return 500 + b.Msgsize() - b.AddedFieldBytes() }
 
 // RunSize estimates the bytes of a run in memory, including its steps, signals and inbox.
 func RunSize(run *model.Run) int {

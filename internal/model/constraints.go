@@ -9,6 +9,7 @@ import (
 //go:generate go run ../cmd/msgpgen constraints.go
 
 //msgp:ignore ConstraintKey
+//msgp:replace job.ID with:int64
 
 // Constraints are the fields of a job that restrict when and where it can be dispatched.
 type Constraints struct {
@@ -27,6 +28,8 @@ type Constraints struct {
 	RestoresAgent string `msg:"ra,omitempty"`
 	// PinnedVersion is the result of Job.RequiredVersion.
 	PinnedVersion string `msg:"v,omitempty"`
+	// LockHolders lists the jobs whose locks the job may use: its ancestors, and itself if it holds any.
+	LockHolders []job.ID `msg:"h,omitempty"`
 }
 
 // ConstraintKey is the encoded form of Constraints. Pending jobs with the same ConstraintKey, queue
@@ -35,9 +38,9 @@ type ConstraintKey string
 
 // ConstraintKeyOf returns the encoded scheduling constraints of a submission, or "" if it has none.
 // For a stored job, use Job.ConstraintKey.
-func ConstraintKeyOf(s *Spec) ConstraintKey { return constraintKey(s, "") }
+func ConstraintKeyOf(s *Spec) ConstraintKey { return constraintKey(s, "", nil) }
 
-func constraintKey(s *Spec, pinnedVersion string) ConstraintKey {
+func constraintKey(s *Spec, pinnedVersion string, lockHolders []job.ID) ConstraintKey {
 	anyAgent := s.Requires == "" && s.Placement == "" && pinnedVersion == ""
 	if anyAgent && !s.HasLimitKeys() {
 		return ""
@@ -52,6 +55,7 @@ func constraintKey(s *Spec, pinnedVersion string) ConstraintKey {
 		DisplacementScope: s.DisplacementScope,
 		RestoresAgent:     s.RestoresAgent,
 		PinnedVersion:     pinnedVersion,
+		LockHolders:       lockHolders,
 	}
 	encoded, _ := constraints.MarshalMsg(make([]byte, 0, 64)) // encoding Constraints cannot fail
 	return ConstraintKey(encoded)
@@ -77,7 +81,7 @@ func (j *Job) ConstraintKey() ConstraintKey {
 	hasRun := j.AttemptsDropped > 0 || j.HasSavedProgress() || slices.ContainsFunc(j.Attempts, endedAfterRunning)
 	hasFinishedAttempt := len(j.Attempts) > 0 && j.Attempts[0].Outcome != 0
 	if !hasRun && !hasFinishedAttempt {
-		return constraintKey(j.Spec, j.RequiredVersion())
+		return constraintKey(j.Spec, j.RequiredVersion(), j.lockHolders())
 	}
 
 	spec := *j.Spec
@@ -94,7 +98,7 @@ func (j *Job) ConstraintKey() ConstraintKey {
 	for i := range spec.Rate {
 		spec.Rate[i].WhenFull = job.QueueWhenFull
 	}
-	return constraintKey(&spec, j.RequiredVersion())
+	return constraintKey(&spec, j.RequiredVersion(), j.lockHolders())
 }
 
 // Constraints decodes a result of ConstraintKeyOf.

@@ -12,8 +12,8 @@ import (
 func (z *Constraints) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(8)
-	var zb0001Mask uint8 /* 8 bits */
+	zb0001Len := uint32(9)
+	var zb0001Mask uint16 /* 9 bits */
 	_ = zb0001Mask
 	if len(z.Concurrency) == 0 {
 		zb0001Len--
@@ -46,6 +46,10 @@ func (z *Constraints) MarshalMsg(b []byte) (o []byte, err error) {
 	if z.PinnedVersion == "" {
 		zb0001Len--
 		zb0001Mask |= 0x80
+	}
+	if len(z.LockHolders) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x100
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -105,6 +109,14 @@ func (z *Constraints) MarshalMsg(b []byte) (o []byte, err error) {
 			// string "v"
 			o = append(o, 0xa1, 0x76)
 			o = msgp.AppendString(o, z.PinnedVersion)
+		}
+		if (zb0001Mask & 0x100) == 0 { // if not omitted
+			// string "h"
+			o = append(o, 0xa1, 0x68)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.LockHolders)))
+			for za0003 := range z.LockHolders {
+				o = msgp.AppendInt64(o, int64(z.LockHolders[za0003]))
+			}
 		}
 	}
 	return
@@ -202,6 +214,29 @@ func (z *Constraints) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "PinnedVersion")
 				return
 			}
+		case "h":
+			var zb0004 uint32
+			zb0004, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "LockHolders")
+				return
+			}
+			if cap(z.LockHolders) >= int(zb0004) {
+				z.LockHolders = (z.LockHolders)[:zb0004]
+			} else {
+				z.LockHolders = make([]job.ID, zb0004)
+			}
+			for za0003 := range z.LockHolders {
+				{
+					var zb0005 int64
+					zb0005, bts, err = msgp.ReadInt64Bytes(bts)
+					if err != nil {
+						err = msgp.WrapError(err, "LockHolders", za0003)
+						return
+					}
+					z.LockHolders[za0003] = job.ID(zb0005)
+				}
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -224,6 +259,6 @@ func (z *Constraints) Msgsize() (s int) {
 	for za0002 := range z.Rate {
 		s += (*jobcodec.Rate)(&z.Rate[za0002]).Msgsize()
 	}
-	s += 2 + msgp.StringPrefixSize + len(z.FairnessKey) + 2 + msgp.StringPrefixSize + len(z.AgentSelector) + 2 + msgp.StringPrefixSize + len(z.Placement) + 2 + msgp.StringPrefixSize + len(z.DisplacementScope) + 3 + msgp.StringPrefixSize + len(z.RestoresAgent) + 2 + msgp.StringPrefixSize + len(z.PinnedVersion)
+	s += 2 + msgp.StringPrefixSize + len(z.FairnessKey) + 2 + msgp.StringPrefixSize + len(z.AgentSelector) + 2 + msgp.StringPrefixSize + len(z.Placement) + 2 + msgp.StringPrefixSize + len(z.DisplacementScope) + 3 + msgp.StringPrefixSize + len(z.RestoresAgent) + 2 + msgp.StringPrefixSize + len(z.PinnedVersion) + 2 + msgp.ArrayHeaderSize + (len(z.LockHolders) * (msgp.Int64Size))
 	return
 }

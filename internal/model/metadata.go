@@ -2,6 +2,7 @@ package model
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
 )
@@ -17,7 +18,7 @@ const callStyleKey = "orrery.positional"
 func (s *Spec) ApplicationMetadata() job.Labels {
 	var labels job.Labels
 	for _, l := range s.Metadata {
-		if l.Key != ImportedFrom && l.Key != callStyleKey {
+		if isApplicationLabel(l) {
 			labels = append(labels, l)
 		}
 	}
@@ -28,4 +29,13 @@ func (s *Spec) ApplicationMetadata() job.Labels {
 // stand in for the other, because the metadata may name a tenant.
 func (s *Spec) HasSameMetadata(other *Spec) bool {
 	return slices.Equal(s.ApplicationMetadata(), other.ApplicationMetadata())
+}
+
+func isApplicationLabel(l job.Label) bool { return l.Key != ImportedFrom && l.Key != callStyleKey }
+
+// MergeLabels returns the labels of base and overrides, sorted by key. If both have a key, overrides wins.
+func MergeLabels(base, overrides job.Labels) job.Labels {
+	merged := slices.Concat(overrides, base)
+	slices.SortStableFunc(merged, func(a, b job.Label) int { return strings.Compare(a.Key, b.Key) })
+	return slices.CompactFunc(merged, func(a, b job.Label) bool { return a.Key == b.Key })
 }

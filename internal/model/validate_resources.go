@@ -20,7 +20,7 @@ func ValidateBatchSpec(s *BatchSpec) []job.FieldError {
 	errs.addAll("/on_failure", validateCallback(s.OnFailure))
 	errs.addAll("/on_complete", validateCallback(s.OnComplete))
 
-	if n := s.Msgsize(); n > job.MaxBatchSpecBytes {
+	if n := s.Msgsize() - s.AddedFieldBytes(); n > job.MaxBatchSpecBytes {
 		errs.add("", "has %d bytes, not counting its jobs; the limit is %d, so keep callback payloads small",
 			n, job.MaxBatchSpecBytes)
 	}

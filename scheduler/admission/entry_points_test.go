@@ -42,6 +42,7 @@ var admissionTestByEntryPoint = map[string]string{
 	"schedules.applyOverlapPolicy":       "TestRejectedTickIsSkipped",
 	"stepapi.continueJob":                "TestAdmissionOfContinuation",
 	"stepapi.startCommand":               "TestAdmissionOfChildren",
+	"scheduler.admitHandBack":            "TestHandBackRefusals",
 	"runs.buildTransition":               "TestRejectedStepFailsAlone",
 	"admission.AdmitFailureHandler":      "TestFailureHandlerRunsForEachKindOfFailure",
 

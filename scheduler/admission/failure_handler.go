@@ -20,11 +20,15 @@ const maxRejectionBytes = 1000
 // the limits of its job type, and it is safe to retry.
 func (a *Admitter) AdmitFailureHandler(j *model.Job, now job.Time) *command.CreateFailureHandler {
 	create := &command.CreateFailureHandler{Job: j.ID, FailureRev: j.Relations.UnhandledFailures[0].Rev}
-	template := model.FailureHandlerTemplate(j, a.typeDefaults(j.Namespace, j.OnFailure))
+	defaults := a.typeDefaults(j.Namespace, j.OnFailure)
+	template := model.FailureHandlerTemplate(j, defaults)
 
 	submit, rejection := a.AdmitJob(access.Local(), j.Namespace, template, now)
 	if rejection == nil {
 		create.Spec = submit.Spec
+		if defaults == nil || defaults.MaxAttempts == 0 { // the template's attempts are only a default
+			create.Spec.Unset |= model.OptionSet(model.FieldMaxAttempts)
+		}
 	} else {
 		// There is no admitted spec, so build one from the template. Apply the default queue of the handler's
 		// type, so that the failed job appears where the handler would have run, to those who may view that queue.

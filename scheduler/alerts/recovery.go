@@ -135,6 +135,8 @@ func (r *recoveryCheck) endReason(ctx context.Context, p *model.AlertProblem) st
 		return r.failuresEndReason(p)
 	case api.ConditionAgentsOffline:
 		return r.agentsEndReason(p)
+	case api.ConditionJobsDeadlocked:
+		return "no jobs are waiting for each other's concurrency limits"
 	case api.ConditionAgentIDInUse:
 		return "no process is waiting for an agent ID"
 	case api.ConditionAgentsOldCA:

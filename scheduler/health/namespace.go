@@ -35,6 +35,7 @@ var namespaceChecks = []struct {
 		(*Checker).checkFailures,
 	},
 	{[]string{api.ConditionCircuitOpen}, (*Checker).checkCircuits},
+	{[]string{api.ConditionJobsDeadlocked}, (*Checker).checkLockCycles},
 	{[]string{api.ConditionHandlerNotReady}, (*Checker).checkHandlers},
 	{[]string{api.ConditionDeliveryFailing}, (*Checker).checkDeliveries},
 	{

@@ -34,6 +34,8 @@ func Page(c *api.Condition) string {
 	case api.ConditionRunsFailing:
 		filter := "state=failed,timed_out" + term("workflow", c.Workflow) + term("finished_after", incidentStart(c).String())
 		return incidentPage(c, "runs", filter)
+	case api.ConditionJobsDeadlocked:
+		return itemPage(c, "jobs", c.Job.String())
 	case api.ConditionApprovalsPending:
 		if c.Run == 0 {
 			return listPage(c, "runs", "state=running")

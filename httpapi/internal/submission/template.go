@@ -17,21 +17,30 @@ func DecodeTemplate(p rest.FieldPath, raw []byte) (model.Template, error) {
 	return s.Template(), nil
 }
 
-// DecodeStepTemplate decodes and validates the job template of a workflow step.
-func DecodeStepTemplate(raw []byte) (*model.Template, []job.FieldError) {
-	if err := rest.CheckJSON("the step", raw); err != nil {
+// DecodeUnvalidated decodes a job template that does not come from a request body.
+func DecodeUnvalidated(raw []byte) (*model.Template, []job.FieldError) {
+	if err := rest.CheckJSON("the job", raw); err != nil {
 		return nil, fieldErrorsOf(err)
 	}
 	template, err := DecodeTemplate(rest.FieldPath{}, raw)
 	if err != nil {
 		return nil, fieldErrorsOf(err)
 	}
+	return &template, nil
+}
+
+// DecodeStepTemplate decodes and validates the job template of a workflow step.
+func DecodeStepTemplate(raw []byte) (*model.Template, []job.FieldError) {
+	template, fieldErrs := DecodeUnvalidated(raw)
+	if len(fieldErrs) > 0 {
+		return nil, fieldErrs
+	}
 
 	model.NormalizeSpec(&template.Spec)
 	if fieldErrs := model.ValidateStepSpec(&template.Spec); len(fieldErrs) > 0 {
 		return nil, fieldErrs
 	}
-	return &template, nil
+	return template, nil
 }
 
 // fieldErrorsOf returns the field errors in err. If there are none, it returns one error with the

@@ -117,6 +117,13 @@ func unpin(j *model.Job) {
 // applyJobChange applies c to j, which must be a copy. It returns a description of
 // each field that changed.
 func (a *Controller) applyJobChange(j *model.Job, c *job.JobChange) (changes []string) {
+	if c.Priority != nil {
+		j.MarkSet(model.FieldPriority)
+	}
+	if c.Queue != "" {
+		j.MarkSet(model.FieldQueue)
+	}
+
 	if c.Priority != nil && *c.Priority != j.Priority {
 		changes = append(changes, fact.PriorityChanged.Text(*c.Priority, j.Priority))
 		j.MutableSpec().Priority = *c.Priority

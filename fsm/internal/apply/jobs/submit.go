@@ -270,6 +270,7 @@ func (a *SubmissionApplier) InsertJob(c *command.Submit, predecessor job.ID, run
 		if !model.IsGeneratedWorkflow(run.Workflow) {
 			j.Workflow = run.Workflow
 		}
+		a.jobs.InitLocks(j, run) // the run may not be stored yet
 	}
 
 	if j.IdempotencyKey != "" {

@@ -38,6 +38,7 @@ func New(ctx *entry.Context, t *tables.Set) *Components {
 		rows:        t.Jobs,
 		errorGroups: t.ErrorGroups,
 		queueRows:   t.Queues,
+		runRows:     t.Runs,
 		storedBytes: t.StoredBytes,
 		typeCounts:  t.TypeCounts,
 		findAgent:   t.Agents.Row,

@@ -1,0 +1,71 @@
+package attempts
+
+import (
+	"slices"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/fact"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// handBack takes back the dispatch of a job whose agent has supplied options instead of starting it. The job
+// keeps its ready time, and therefore its place in the queue.
+func (a *attemptApplier) handBack(c *command.HandBack, r *command.Result) *job.Error {
+	old, err := a.jobs.RequireAttempt(c.Job, c.Fence)
+	if err != nil {
+		return err
+	}
+	for _, refund := range c.RateRefunds {
+		a.limits.RefundRate(refund, old.DispatchedAt())
+	}
+
+	j := withoutLastAttempt(old)
+	event, detail := job.JobChanged, fact.TookTaskOptions.Text(old.Agent)
+	switch {
+	case old.CancelRequested:
+		j.State = job.Cancelled
+		j.CancelRequested = false
+		event, detail = job.JobCancelled, j.CancelReason
+	case c.Spec == nil:
+		// The options stay unset, so that a retry cannot run the job without them.
+		j.State = job.Failed
+		j.Error = &c.Refusal
+		event, detail = job.JobFailed, c.Refusal.Message
+	default:
+		j.State = job.Pending
+		j.Spec = new(*c.Spec)
+		j.Payload = old.Payload
+		j.PayloadBytes = old.PayloadBytes
+	}
+	if j.State.Terminal() {
+		j.FinishedAt = a.Now
+	}
+
+	a.jobs.Store(old, j)
+	e := a.Events.EmitJob(event, j)
+	e.Detail = record.TruncateEventDetail(detail)
+	if j.Queue != old.Queue {
+		e.FromQueue = old.Queue
+	}
+	r.Job = j.ID
+	return nil
+}
+
+// withoutLastAttempt returns a copy of an active job without the changes of its dispatch, other than its state.
+func withoutLastAttempt(old *model.Job) *model.Job {
+	j := new(*old)
+	j.Attempts = nil
+	var previous job.Attempt
+	if n := len(old.Attempts) - 1; n > 0 {
+		j.Attempts = slices.Clone(old.Attempts[:n])
+		previous = j.Attempts[n-1]
+	}
+
+	j.Fence = previous.Fence
+	j.Agent = previous.Agent
+	j.RemoteTimeout = 0
+	j.PinnedVersion = j.RequiredVersion()
+	return j
+}

@@ -1,0 +1,56 @@
+package store
+
+import (
+	"slices"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// InitLocks gives j, which has not been stored yet, its Locks if it has a concurrency limit. If j executes a
+// workflow step, run is that step's run, or nil if the run is already stored.
+func (a *Jobs) InitLocks(j *model.Job, run *model.Run) {
+	if a.SchemaVersion < 2 || len(j.Concurrency) == 0 {
+		return
+	}
+
+	j.Locks = new(model.Locks)
+	for ancestor := a.waitingJob(j, run); ancestor != nil; ancestor = a.waitingJob(ancestor, nil) {
+		if ancestor.MayLockFor(j.Spec) {
+			j.Locks.Ancestors = append(j.Locks.Ancestors, ancestor.ID)
+		}
+	}
+}
+
+// waitingJob returns the job that waits for j, directly or through workflow runs, or nil. See InitLocks for run.
+func (a *Jobs) waitingJob(j *model.Job, run *model.Run) *model.Job {
+	findRun := func(id job.ID) *model.Run { return entry.Load(a.runRows.Get, id) }
+	if j.Parent != nil {
+		return a.Find(j.Parent.Job)
+	}
+	if run == nil && j.RunStep != nil {
+		run = findRun(j.RunStep.Run)
+	}
+
+	for run != nil && run.Parent != nil {
+		run = findRun(run.Parent.Run)
+	}
+	if run == nil || run.ParentJob == nil {
+		return nil
+	}
+	return a.Find(run.ParentJob.Job)
+}
+
+// updateLocks adjusts the Locks of next, which replaces old.
+//
+// A job that got its limits under cluster version 1 never has Locks. Its descendants from that time do not list
+// it as an ancestor, so they would wait forever for a lock that it held.
+func (a *Jobs) updateLocks(old, next *model.Job) {
+	switch {
+	case old.Spec != next.Spec && !slices.Equal(old.Concurrency, next.Concurrency):
+		a.InitLocks(next, nil)
+	case old.State.Terminal() && !next.State.Terminal():
+		next.SetHeldLocks(nil)
+	}
+}

@@ -1,0 +1,118 @@
+package scheduler
+
+import (
+	"context"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/auth/access"
+	"github.com/orrery-io/orrery/internal/fact"
+	"github.com/orrery-io/orrery/internal/lang/budget"
+	"github.com/orrery-io/orrery/internal/shared/chanutil"
+	"github.com/orrery-io/orrery/internal/shared/wire"
+	"github.com/orrery-io/orrery/internal/telemetry/obs"
+	"github.com/orrery-io/orrery/scheduler/admission"
+)
+
+// A dispatch lists the options that nobody has set. If the agent's task declares any of them, the agent hands the
+// job back with their values instead of starting it. They can change the job's queue and limits, which decide its
+// dispatch, so the job is queued again.
+
+// maxRefusalBytes limits the error of a job whose task declares an invalid option.
+const maxRefusalBytes = 1000
+
+// handBack is a job that waits for the admission of its task's options.
+type handBack struct {
+	attempt       *attempt
+	previousPhase attemptPhase
+	agentIdentity string
+	options       job.JSON
+}
+
+// queueHandBack passes a handed-back job to handBackLoop, because admission evaluates expressions. The agent
+// no longer lists the attempt, so it counts as finishing from now on. Otherwise it would be taken for lost.
+func (t *leaderTerm) queueHandBack(att *attempt, options job.JSON) {
+	t.handBacks.push([]handBack{{
+		attempt:       att,
+		previousPhase: att.phase,
+		agentIdentity: att.agent.registration.Identity,
+		options:       options,
+	}})
+	att.advancePhase(onFinishProposed)
+	t.attempts.freeSlot(att)
+}
+
+// handBackLoop admits and proposes the options of handed-back jobs.
+func (t *leaderTerm) handBackLoop(ctx context.Context) {
+	var taken []handBack
+	for chanutil.Wait(ctx, t.handBacks.wakeup) {
+		taken = t.handBacks.takeAll(taken)
+		for _, h := range taken {
+			cmd := t.admitHandBack(ctx, h)
+			t.withLockThenRunEffects(ctx, func(fx *deferredEffects) { t.proposeHandBack(h, cmd, fx) })
+		}
+		clear(taken)
+	}
+}
+
+// admitHandBack returns the command that stores the options or fails the job. It returns nil if the job cannot
+// be read or takes no options.
+func (t *leaderTerm) admitHandBack(ctx context.Context, h handBack) *command.HandBack {
+	cfg := &t.scheduler.cfg
+	row, err := t.scheduler.machine.Job(ctx, h.attempt.jobID)
+	if err != nil {
+		t.log.WarnContext(ctx, "cannot read a job that was handed back", obs.JobID(h.attempt.jobID), obs.Err(err))
+		return nil
+	}
+	if row.OpenOptions() == 0 {
+		return nil
+	}
+
+	cmd := &command.HandBack{Job: row.ID, Fence: h.attempt.fence}
+	refuse := func(cause string) *command.HandBack {
+		message := "the task on agent " + row.Agent + " declares an option that the job cannot take: " + cause
+		cmd.Refusal = job.Failure{Kind: "invalid_option", Message: fact.Truncate(message, maxRefusalBytes)}
+		return cmd
+	}
+
+	spec, rejection := cfg.Admitter.WithBudget(budget.WithLimit(admission.MaxRequestCost)).AdmitDeclared(row, admission.Declaration{
+		Options: h.options,
+		Decode:  cfg.DecodeSubmission,
+		Agent:   access.Resolve(cfg.Machine, h.agentIdentity),
+		Creator: access.Resolve(cfg.Machine, row.CreatedBy),
+	})
+	if rejection != nil {
+		return refuse(rejection.Error())
+	}
+	// A new queue or rate key stays in memory, as it does if a client submits it.
+	if full := cfg.Machine.CheckResidentMemory(&command.Item{Namespace: row.Namespace, Command: &command.Submit{Spec: *spec}}); full != nil {
+		return refuse(full.Message)
+	}
+	cmd.Spec = spec
+	return cmd
+}
+
+// proposeHandBack proposes the result of admitHandBack. Without a command, or if the proposal fails, the
+// hand-back becomes an ordinary rejection, so that the job is offered again after a backoff.
+func (t *leaderTerm) proposeHandBack(h handBack, cmd *command.HandBack, fx *deferredEffects) {
+	att := h.attempt
+	reject := func(fx *deferredEffects) {
+		if att.phase == phaseFinishing {
+			att.phase = h.previousPhase
+			t.revokeRejected(att, &wire.Reject{Reason: "the options of the agent's task could not be stored"}, t.clock.now(), fx)
+		}
+	}
+	if cmd == nil || att.phase != phaseFinishing {
+		reject(fx)
+		return
+	}
+
+	cmd.RateRefunds = t.limiters.refundRejected(att)
+	fx.queueProposal(cmd, func(result command.Result, err error, fx *deferredEffects) {
+		if err != nil || result.Err != nil {
+			reject(fx)
+			return
+		}
+		t.removeAttempt(att)
+	})
+}

@@ -1,0 +1,98 @@
+package scheduler
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// maxLockCycles limits the result of LockCycles.
+const maxLockCycles = 100
+
+// LockCycles returns the sets of jobs that wait for each other's locks. The result is nil on a follower.
+func (s *Scheduler) LockCycles() []model.LockCycle {
+	t := s.loadedTerm()
+	if t == nil {
+		return nil
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+
+	cycles := t.limiters.findLockCycles()
+	return cycles[:min(len(cycles), maxLockCycles)]
+}
+
+// lockWaits returns, for each job that holds a lock, the locks that it or one of its descendants waits for.
+func (li *limiters) lockWaits() map[job.ID][]*keyLock {
+	waits := map[job.ID][]*keyLock{}
+	for _, lock := range li.locks {
+		for _, lane := range lock.blockedGroups.lanes {
+			for _, link := range lane.groupLinks {
+				for _, id := range link.group.constraints.lockHolders {
+					if link.group.jobWindow.Len() > 0 || !link.group.jobWindow.HoldsAllJobs {
+						waits[id] = append(waits[id], lock)
+					}
+				}
+			}
+		}
+	}
+
+	for _, locks := range waits {
+		slices.SortFunc(locks, func(a, b *keyLock) int { return cmp.Compare(a.key, b.key) })
+	}
+	return waits
+}
+
+// findLockCycles searches the waits depth first. It finds a cycle in every set of jobs that has one.
+func (li *limiters) findLockCycles() (cycles []model.LockCycle) {
+	waits := li.lockWaits()
+	visited := map[job.ID]bool{}
+	var path model.LockCycle
+	var visit func(id job.ID)
+	visit = func(id job.ID) {
+		if start := slices.IndexFunc(path, func(w model.LockWait) bool { return w.Job == id }); start >= 0 {
+			cycles = append(cycles, slices.Clone(path[start:]))
+		}
+		if visited[id] {
+			return
+		}
+
+		visited[id] = true
+		for _, lock := range slices.Compact(waits[id]) {
+			path = append(path, model.LockWait{Job: id, Key: lock.key})
+			visit(lock.owner())
+			path = path[:len(path)-1]
+		}
+	}
+
+	for _, id := range slices.Sorted(maps.Keys(waits)) {
+		visit(id)
+	}
+	return cycles
+}
+
+// explainLock describes a lock that blocks a group, and the cycle that the lock's owner is part of, if any.
+func (ex *waitExplainer) explainLock(lock *keyLock) []WaitReason {
+	name := nameWithoutNamespace(lock.key)
+	return append([]WaitReason{{
+		Kind: api.ReasonLockHeld,
+		Job:  lock.owner(),
+		Key:  name,
+		Text: fmt.Sprintf("job %d holds concurrency limit %s until it finishes, sleeps or waits for a signal", lock.owner(), name),
+	}}, ex.explainLockCycle(lock.owner())...)
+}
+
+// explainLockCycle describes the cycle that a job is part of, if any.
+func (ex *waitExplainer) explainLockCycle(id job.ID) []WaitReason {
+	for _, cycle := range ex.limiters.findLockCycles() {
+		if slices.ContainsFunc(cycle, func(w model.LockWait) bool { return w.Job == id }) {
+			return []WaitReason{{Kind: api.ReasonLockCycle, Job: cycle.Newest(), Text: "deadlock: " + cycle.String()}}
+		}
+	}
+	return nil
+}
