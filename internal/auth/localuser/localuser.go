@@ -10,8 +10,12 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-const tokenHint = "as the node's user, run `orrery identity grant NAME ROLE` and `orrery token create NAME`, and send that token; " +
-	"or start the node with --token-file"
+// tokenRequired puts the remedy in the message, because clients replace the hint with their own way of sending a token.
+func tokenRequired(source string) error {
+	return job.Errorf(job.Unauthorized, "missing_token", "a request %s requires a token; "+
+		"the node's user can create one with `orrery identity grant NAME ROLE` and `orrery token create NAME`", source).
+		WithHint("send the header \"Authorization: Bearer …\" with your token")
+}
 
 var forwardingHeaders = []string{"Forwarded", "Via", "X-Forwarded-For", "X-Forwarded-Host", "X-Forwarded-Proto", "X-Real-Ip"}
 
@@ -44,8 +48,7 @@ func Track(srv *http.Server) {
 func Check(r *http.Request) error {
 	for _, name := range forwardingHeaders {
 		if _, ok := r.Header[name]; ok {
-			return job.Errorf(job.Unauthorized, "missing_token", "a request through a proxy requires a token, and this one has the header %s", name).
-				WithHint(tokenHint)
+			return tokenRequired("through a proxy (with the header " + name + ")")
 		}
 	}
 
@@ -60,7 +63,7 @@ func Check(r *http.Request) error {
 			WithHint("try again, or send a token")
 	}
 	if !found || (uid != 0 && uid != uint32(os.Geteuid())) {
-		return job.Errorf(job.Unauthorized, "missing_token", "a request from another user of this machine requires a token").WithHint(tokenHint)
+		return tokenRequired("from another user of this machine")
 	}
 	c.isAllowed.Store(true)
 	return nil
