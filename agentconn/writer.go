@@ -116,6 +116,7 @@ func (s *session) addNodeInfoToWelcome(w wire.Welcome) *wire.Welcome {
 	w.SessionID = s.id
 	w.NodeID = s.hub.cfg.NodeID
 	w.NodeURLs = s.hub.cfg.NodeURLs()
+	w.Name = s.assignedName
 
 	if w.HeartbeatIntervalMillis > 0 {
 		s.heartbeats.silenceTimeout = maxMissedHeartbeats * time.Duration(w.HeartbeatIntervalMillis) * time.Millisecond

@@ -39,7 +39,7 @@ func (a *Agent) currentCredentials(ctx context.Context) (*credentials, error) {
 		return creds, err
 	}
 	if join, isJoin := token.ParseJoin(secret); isJoin {
-		return a.credentialsForJoinToken(ctx, secret, join)
+		return a.credentialsForJoinToken(secret, join)
 	}
 
 	if a.cfg.KeyFile != "" && !a.loggedUnusedKeyFile.Swap(true) {
@@ -50,7 +50,7 @@ func (a *Agent) currentCredentials(ctx context.Context) (*credentials, error) {
 
 // credentialsForJoinToken returns the credentials for a join token, and caches them until the token changes.
 // The agent's key is loaded or created only once, so the agent keeps it if the join token is replaced.
-func (a *Agent) credentialsForJoinToken(ctx context.Context, secret string, join token.Join) (_ *credentials, err error) {
+func (a *Agent) credentialsForJoinToken(secret string, join token.Join) (_ *credentials, err error) {
 	a.joinMu.Lock()
 	defer a.joinMu.Unlock()
 	old := a.joinCredentials.Load()
@@ -88,9 +88,6 @@ func (a *Agent) credentialsForJoinToken(ctx context.Context, secret string, join
 		}
 	}
 
-	if old == nil && a.hasOwnName {
-		a.log.WarnContext(ctx, "the name is ignored, because an agent with a join token is named after its ID", "name", a.cfg.Name)
-	}
 	a.joinCredentials.Store(creds)
 	return creds, nil
 }

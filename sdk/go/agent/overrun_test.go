@@ -12,7 +12,6 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/shared/token"
 	"github.com/orrery-io/orrery/internal/shared/wire"
 	"github.com/orrery-io/orrery/sdk/go/internal/unused"
 	"github.com/orrery-io/orrery/sdk/go/task"
@@ -101,21 +100,6 @@ func TestUnusableOptionsAreReported(t *testing.T) {
 	}
 	a.logQueue.Flush()
 	expectEqual(t, "warnings about KeyFile", strings.Count(logs.String(), "ignoring KeyFile"), 1)
-}
-
-func TestNameWithJoinTokenIsLoggedOnce(t *testing.T) {
-	for name, want := range map[string]int{"": 0, "a": 0, "web": 1} {
-		var logs bytes.Buffer
-		joinToken := token.Generate(token.KindJoin) + ".default"
-		a, err := New(Config{ID: "a", Name: name, Token: joinToken, IgnoreEnvironment: true, Log: slog.New(slog.NewTextHandler(&logs, nil))})
-		expectEqual(t, "New", err, nil)
-
-		for range 2 {
-			_, _ = a.currentCredentials(t.Context())
-		}
-		a.logQueue.Flush()
-		expectEqual(t, "warnings about the name "+name, strings.Count(logs.String(), "the name is ignored"), want)
-	}
 }
 
 func TestIgnoredValuesAreLoggedOnce(t *testing.T) {

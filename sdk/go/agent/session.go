@@ -66,6 +66,10 @@ func (a *Agent) runSession(ctx context.Context, addr string, conn frameConn) (we
 	a.executor.handleWelcome(welcome, helloSentAt)
 	chanutil.Notify(a.twin.reconnected)
 	a.log.Info("connected", "addr", addr, "node", welcome.NodeID, "session", welcome.SessionID)
+	if a.hasOwnName && welcome.Name != "" {
+		a.log.Warn("the cluster replaced the agent's name, because its token may not choose one; selectors must use the new name",
+			"requested", a.cfg.Name, "name", welcome.Name)
+	}
 	if hook := a.cfg.Hooks.Connected; hook != nil {
 		a.executor.hookQueue.push(0, func() { hook(addr) })
 	}
