@@ -90,6 +90,9 @@ type DeadLetterResult struct {
 	// NeedStep holds the IDs of the first 100 jobs that a retry skips because they can be retried only from a
 	// step. GET /v1/jobs/{id}/explain names the step.
 	NeedStep []job.ID `json:"need_step,omitempty"`
+	// DependencyDeleted holds the IDs of the first 100 jobs that a retry leaves out of matched, because a dependency
+	// that they need was deleted. POST /v1/jobs/{id}/retry runs such a job without it.
+	DependencyDeleted []job.ID `json:"dependency_deleted,omitempty"`
 	// IDs holds the IDs of the first 100 matching jobs.
 	IDs []job.ID `json:"ids"`
 	// Operation is the bulk operation that processes the jobs in the background. Present only if many jobs

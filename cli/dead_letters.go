@@ -265,6 +265,9 @@ func (a *app) previewDeadLetters(
 	if len(preview.NeedStep) > 0 {
 		a.out.StderrPrintf("%v\n", a.needStepError(preview.NeedStep))
 	}
+	if len(preview.DependencyDeleted) > 0 {
+		a.out.StderrPrintf("%v\n", a.dependencyDeletedError(preview.DependencyDeleted))
+	}
 
 	matched := textutil.FormatCount(preview.Matched, "dead letter")
 	switch {
@@ -296,6 +299,9 @@ func (a *app) reportDeadLetterResult(
 	}
 	if len(result.NeedStep) > 0 {
 		return a.needStepError(result.NeedStep)
+	}
+	if len(result.DependencyDeleted) > 0 {
+		return a.dependencyDeletedError(result.DependencyDeleted)
 	}
 
 	missed := int64(len(ids)) - result.Changed

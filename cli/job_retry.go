@@ -139,11 +139,23 @@ func (a *app) showRetryPlan(plan *api.RetryPlan) error {
 
 // needStepError reports the dead letters that a retry has skipped because they need --from.
 func (a *app) needStepError(ids []job.ID) error {
-	names := make([]string, len(ids))
-	for i, id := range slices.Sorted(slices.Values(ids)) {
-		names[i] = id.String()
-	}
+	names := sortedIDTexts(ids)
 	hint := a.command("job explain %s", names[0]) + " names the step"
 	return exit.Failuref(hint, "these jobs can be retried only with %s: %s",
 		a.command("job retry ID --from STEP"), strings.Join(names, ", "))
+}
+
+// dependencyDeletedError lists the dead letters that a bulk retry skipped because they lack a dependency.
+func (a *app) dependencyDeletedError(ids []job.ID) error {
+	names := sortedIDTexts(ids)
+	return exit.Failuref(a.command("job retry %s", names[0])+" runs a job without that dependency",
+		"these jobs are skipped, because a job that they depend on was deleted: %s", strings.Join(names, ", "))
+}
+
+func sortedIDTexts(ids []job.ID) []string {
+	texts := make([]string, len(ids))
+	for i, id := range slices.Sorted(slices.Values(ids)) {
+		texts[i] = id.String()
+	}
+	return texts
 }

@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"context"
+	"time"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
@@ -71,7 +72,7 @@ func (t *leaderTerm) admitHandBack(ctx context.Context, h handBack) *command.Han
 	cmd := &command.HandBack{Job: row.ID, Fence: h.attempt.fence}
 	refuse := func(cause string) *command.HandBack {
 		message := "the task on agent " + row.Agent + " declares an option that the job cannot take: " + cause
-		cmd.Refusal = job.Failure{Kind: "invalid_option", Message: fact.Truncate(message, maxRefusalBytes)}
+		cmd.Refusal = job.Failure{Kind: command.InvalidOptionError, Message: fact.Truncate(message, maxRefusalBytes)}
 		return cmd
 	}
 
@@ -99,6 +100,7 @@ func (t *leaderTerm) proposeHandBack(h handBack, cmd *command.HandBack, fx *defe
 	reject := func(fx *deferredEffects) {
 		if att.phase == phaseFinishing {
 			att.phase = h.previousPhase
+			att.rateRefunds = nil
 			t.revokeRejected(att, &wire.Reject{Reason: "the options of the agent's task could not be stored"}, t.clock.now(), fx)
 		}
 	}
@@ -107,7 +109,8 @@ func (t *leaderTerm) proposeHandBack(h handBack, cmd *command.HandBack, fx *defe
 		return
 	}
 
-	cmd.RateRefunds = t.limiters.refundRejected(att)
+	cmd.RateRefunds = t.limiters.handBackRefunds(att)
+	att.rateRefunds = cmd.RateRefunds
 	fx.queueProposal(cmd, func(result command.Result, err error, fx *deferredEffects) {
 		if err != nil || result.Err != nil {
 			reject(fx)
@@ -115,4 +118,38 @@ func (t *leaderTerm) proposeHandBack(h handBack, cmd *command.HandBack, fx *defe
 		}
 		t.removeAttempt(att)
 	})
+}
+
+// handBackSlack is how much later than a handed-back job another job may start in its place. It is part of the
+// tolerance that docs/guides/limits.md promises for a rate limit.
+const handBackSlack = 200 * time.Millisecond
+
+// handBackRefunds returns the rate units of a handed-back job, which pays again at its next dispatch.
+//
+// Without the job's charge, a key could have been idle until its latest dispatch, and idle time is lost. That
+// time is therefore not refunded. Unlike in refundRejected, a later dispatch is usual here, as in any burst.
+func (li *limiters) handBackRefunds(att *attempt) (refunds []command.RateRefund) {
+	if !att.constraints.isRateLimited() || att.refundableDispatchAt == 0 {
+		return nil
+	}
+
+	chargedAt := int64(att.refundableDispatchAt)*1000 - li.logClockSkew()
+	for _, claim := range att.constraints.rateClaims {
+		idle := max(0, claim.state.LastStartMicros-chargedAt-handBackSlack.Microseconds())
+		if refund := claim.costMicros() - idle; refund > 0 {
+			refunds = append(refunds, command.RateRefund{Key: claim.key, Micros: refund})
+		}
+	}
+	return refunds
+}
+
+// returnRates applies the refunds of a hand-back that has been committed. Any sooner, a dispatch could use them
+// and precede them in the log, and the state machine would then refund that dispatch too.
+func (li *limiters) returnRates(refunds []command.RateRefund) {
+	for _, refund := range refunds {
+		if limiter := li.rateLimiters[refund.Key]; limiter != nil {
+			limiter.state.NextStartMicros -= refund.Micros
+			li.queueRecheck(&limiter.dispatchBlocker)
+		}
+	}
 }

@@ -69,6 +69,7 @@ func TestQueryPlans(t *testing.T) {
 		{Name: "next row that refers to an artifact", SQL: sqlNextReferrer},
 		{Name: "expiring jobs", SQL: sqlExpiringJobs},
 		{Name: "active jobs", SQL: sqlActiveJobs},
+		{Name: "lock holders", SQL: sqlLockHolders},
 		{Name: "oldest running jobs", SQL: sqlOldestRunningJobs},
 		{Name: "held jobs", SQL: sqlHeldJobs},
 		{Name: "leased jobs", SQL: sqlLeasedJobs},

@@ -23,4 +23,5 @@ var (
 // Other facts about retries of jobs with durable steps.
 var (
 	BulkRetryNeedsStep = define("bulk_retry_needs_step", "cause", "job")
+	DependencyDeleted  = define("dependency_deleted", "job", "dependency").rejects(job.Conflict, "dependency_deleted")
 )

@@ -9,6 +9,7 @@ import (
 
 func TestTemplateInheritsTypeLimits(t *testing.T) {
 	all := FieldConcurrency | FieldRate | FieldFairness
+	const withoutTypeDefault = OptionRetention | OptionSecrets | OptionMetadata | OptionExpiry
 	d := &job.Defaults{
 		Concurrency:     []job.Concurrency{{KeyFrom: "a", Limit: 3}, {Key: "plain", Limit: 4}, {KeyFrom: "new", Limit: 5}},
 		Rate:            []job.Rate{{KeyFrom: "a", N: 1, Per: job.Second}},
@@ -20,18 +21,19 @@ func TestTemplateInheritsTypeLimits(t *testing.T) {
 		Type: "x", FairnessKey: "B", Concurrency: []job.Concurrency{{KeyFrom: "a", Key: "A", Limit: 1}},
 	}}
 	want := Spec{
-		Type: "x", FairnessKey: "B", KeyExpressions: []string{"a", "a", "b"},
+		Type: "x", FairnessKey: "B", KeyExpressions: []string{"a", "a", "b"}, Unset: withoutTypeDefault,
 		Concurrency: []job.Concurrency{{Key: "A", Limit: 3}, {Key: "plain", Limit: 4}}, Rate: []job.Rate{{Key: "A", N: 1, Per: job.Second}},
 	}
 	if got := InstantiateTemplate(&template, 0, d); !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
-	if got := InstantiateTemplate(&template, 0, nil); !reflect.DeepEqual(got, Spec{Type: "x"}) {
+	if got := InstantiateTemplate(&template, 0, nil); !reflect.DeepEqual(got, Spec{Type: "x", Unset: OptionSet(all) | withoutTypeDefault}) {
 		t.Errorf("without type defaults: got %+v, want no limits", got)
 	}
 	// Fields that the template sets explicitly override the type's defaults.
 	template.OmittedFields = 0
 	want = Spec{Type: "x", FairnessKey: "B", KeyExpressions: []string{"a", "b"}, Concurrency: []job.Concurrency{{Key: "A", Limit: 1}}}
+	want.Unset = withoutTypeDefault
 	if got := InstantiateTemplate(&template, 0, d); !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, want %+v", got, want)
 	}

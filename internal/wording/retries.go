@@ -8,6 +8,10 @@ import (
 const reversalHint = "if the handler has reversed earlier work, as with a refund, pass the first reversed step to --from; otherwise "
 
 var retriesCatalog = map[*fact.Code]message{
+	fact.DependencyDeleted: {
+		text:    "the job needs job {dependency}, which was deleted; to run it anyway, use {0}",
+		actions: []action{command(job.ActionRetryJob, "{job}")},
+	},
 	fact.BulkRetryNeedsStep: {
 		text:    "the job needs --from or --only; {0} names the step",
 		actions: []action{command(job.ActionExplainJob, "{job}")},

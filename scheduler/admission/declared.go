@@ -55,8 +55,11 @@ func (a *Admitter) AdmitDeclared(j *model.Job, d Declaration) (*model.Spec, *Rej
 
 	// These options acted at submission, and their values may since have changed in ways that a submission cannot.
 	probe := *spec
-	probe.RunAt, probe.ExpiresAt = 0, 0
-	probe.Unique, probe.Collect, probe.DependsOn = nil, nil, nil
+	probe.RunAt = 0
+	probe.ExpiresAt = 0
+	probe.Unique = nil
+	probe.Collect = nil
+	probe.DependsOn = nil
 	fieldErrs = slices.Concat(fieldErrs, model.ValidateSpec(&probe), a.validateSelector(declared.Requires))
 	if len(fieldErrs) > 0 {
 		return nil, newRejection(codeInvalidValue, fieldErrs)

@@ -96,7 +96,9 @@ func TestSummaryKeepsActions(t *testing.T) {
 func TestEveryNamespaceKindHasPageAndSummary(t *testing.T) {
 	for _, kind := range namespaceKinds() {
 		_, ok := summaryTexts[kind]
-		neverMerged := kind == api.ConditionAgentsOffline || kind == api.ConditionAgentsOldCA || kind == api.ConditionAgentIDInUse
+		neverMerged := slices.Contains([]string{
+			api.ConditionAgentsOffline, api.ConditionAgentsOldCA, api.ConditionAgentIDInUse, api.ConditionJobsDeadlocked,
+		}, kind)
 		if !ok && !neverMerged || Page(&api.Condition{Kind: kind}) == "/#/cluster" {
 			t.Errorf("%s lacks a page or a summary", kind)
 		}

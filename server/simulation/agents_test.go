@@ -178,6 +178,8 @@ type jobScript struct {
 	// "fence" fields before sending them.
 	RawMessages []map[string]map[string]any `json:"send"`
 	RawResult   map[string]any              `json:"result"`
+	// RawOptions holds the options with which rawAgent hands a new job back.
+	RawOptions map[string]any `json:"declare"`
 }
 
 func parseJobScript(payload []byte) (s jobScript) {
@@ -348,6 +350,11 @@ func (s *rawSession) receive(ctx context.Context, m *wire.Message) {
 
 func (s *rawSession) startAttempt(ctx context.Context, d *wire.Dispatch) {
 	at := wire.AssignedAttempt{Job: d.Job, Fence: d.Fence}
+	if options := parseJobScript(d.Payload).RawOptions; options != nil && d.Unset != 0 {
+		s.queueAttemptMessage(at, "reject", jsonObject{"options": options})
+		return
+	}
+
 	s.queueAttemptMessage(at, "ack", nil)
 	if _, repeated := s.unackedResults[at]; repeated {
 		return

@@ -65,6 +65,23 @@ var scenarios = append([]weightedGenerator{
 		g.post("/v1/jobs", jsonObject{"type": treetest.JobType, "payload": jsonObject{"steps": []jsonObject{step}}})
 		g.sleep(2 * time.Second)
 	}},
+	{1, func(g *opBuilder) { // jobs that take their task's options, or cannot
+		for _, options := range []jsonObject{
+			{"queue": "bulk", "max_attempts": 1, "tags": []string{}, "concurrency": []jsonObject{{"key_from": "type", "limit": 1}}},
+			{"max_attempts": -1},
+		} {
+			rate := []jsonObject{{"key": "declared", "n": 5, "per": "1s"}}
+			g.post("/v1/jobs", jsonObject{"type": "raw", "rate": rate, "payload": jsonObject{"declare": options}})
+		}
+		g.sleep(2 * time.Second)
+	}},
+	{1, func(g *opBuilder) { // jobs that hold a lock while they wait for children that need it too
+		lock := []jsonObject{{"key": "lock", "limit": 1}}
+		child := jsonObject{"type": "work", "concurrency": lock, "payload": jsonObject{"ms": 1500}}
+		steps := []jsonObject{{"name": "all", "map": []jsonObject{child, child}}}
+		g.post("/v1/jobs/batch", slices.Repeat([]jsonObject{{"type": treetest.JobType, "concurrency": lock, "payload": jsonObject{"steps": steps}}}, 2))
+		g.sleep(4 * time.Second)
+	}},
 	{1, func(g *opBuilder) { // a waiting job
 		g.post("/v1/jobs/batch?atomic=true", []jsonObject{{"type": "orphan", "expires_in": "1s"}, {"type": "work", "delay": "1h"}})
 		g.patch("/v1/jobs/@job:0", jsonObject{"priority": 9})

@@ -18,21 +18,22 @@ func (a *attemptApplier) handBack(c *command.HandBack, r *command.Result) *job.E
 		return err
 	}
 	for _, refund := range c.RateRefunds {
-		a.limits.RefundRate(refund, old.DispatchedAt())
+		a.limits.ReturnRate(refund)
 	}
 
 	j := withoutLastAttempt(old)
+	refusal := a.refusalOf(c, old)
 	event, detail := job.JobChanged, fact.TookTaskOptions.Text(old.Agent)
 	switch {
 	case old.CancelRequested:
 		j.State = job.Cancelled
 		j.CancelRequested = false
 		event, detail = job.JobCancelled, j.CancelReason
-	case c.Spec == nil:
+	case refusal != nil:
 		// The options stay unset, so that a retry cannot run the job without them.
 		j.State = job.Failed
-		j.Error = &c.Refusal
-		event, detail = job.JobFailed, c.Refusal.Message
+		j.Error = refusal
+		event, detail = job.JobFailed, refusal.Message
 	default:
 		j.State = job.Pending
 		j.Spec = new(*c.Spec)
@@ -50,6 +51,23 @@ func (a *attemptApplier) handBack(c *command.HandBack, r *command.Result) *job.E
 		e.FromQueue = old.Queue
 	}
 	r.Job = j.ID
+	return nil
+}
+
+// refusalOf returns the error with which j fails instead of taking the options in c, or nil.
+func (a *attemptApplier) refusalOf(c *command.HandBack, j *model.Job) *job.Failure {
+	if c.Spec == nil {
+		return &c.Refusal
+	}
+	if j.Parent == nil {
+		return nil
+	}
+
+	if parent := a.jobs.Find(j.Parent.Job); parent != nil {
+		if key := parent.DisplacingKey(c.Spec); key != "" {
+			return &job.Failure{Kind: command.InvalidOptionError, Message: fact.ChildSharesKey.Text(key)}
+		}
+	}
 	return nil
 }
 

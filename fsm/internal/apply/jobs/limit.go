@@ -57,6 +57,13 @@ func (a *LimitApplier) chargeRate(charge command.RateLimitUpdate) {
 // dispatch has used the key.
 func (a *LimitApplier) RefundRate(refund command.RateRefund, dispatchedAt job.Time) {
 	if old := a.rates.Row(refund.Key); old != nil && old.LastStartMicros == int64(dispatchedAt)*1000 {
+		a.ReturnRate(refund)
+	}
+}
+
+// ReturnRate moves the next start of a key forward, whatever has been dispatched since the charge.
+func (a *LimitApplier) ReturnRate(refund command.RateRefund) {
+	if old := a.rates.Row(refund.Key); old != nil {
 		row := *old
 		row.NextStartMicros = max(0, row.NextStartMicros-refund.Micros)
 		a.rates.Put(refund.Key, &row)

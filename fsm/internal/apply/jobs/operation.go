@@ -177,6 +177,11 @@ func (a *operationApplier) applyOperationToJob(op *model.Operation, id job.ID) {
 func (a *operationApplier) retry(op *model.Operation, id job.ID) *job.Error {
 	var result command.Result
 	j := a.jobs.Find(id)
+	if j != nil {
+		if dependency := a.control.deletedDependency(j); dependency != 0 {
+			return fact.DependencyDeleted.Reject(id, dependency)
+		}
+	}
 	if j == nil || !j.State.DeadLetter() {
 		return a.control.retryJob(&command.Retry{Job: id}, &result)
 	}
