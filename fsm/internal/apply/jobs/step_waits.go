@@ -282,6 +282,10 @@ func (a *DurableStepApplier) endWaitsEarly(j *model.Job) {
 	}
 
 	a.skipBackoffs(j)
+	if a.SchemaVersion >= 2 {
+		a.expireWaits(j)
+		return
+	}
 	a.endDue(j, model.AwaitedSteps(j.Steps), j.Ledger.CaughtUp)
 
 	for _, race := range model.AwaitedChildSteps(j.Steps) {
@@ -295,6 +299,26 @@ func (a *DurableStepApplier) endWaitsEarly(j *model.Job) {
 	for _, w := range j.Steps.Waits {
 		if w.Retry == nil {
 			a.endWait(j, model.DueWait{Step: w.Step, Signal: model.SignalForWait(j.Steps, w, a.LeaderClock)})
+		}
+	}
+	j.Steps.Suspended = false
+}
+
+// expireWaits moves the deadlines of a suspended job to the present. The waits stay open until the handler polls
+// them, so that its agent can check that it returns to them.
+func (a *DurableStepApplier) expireWaits(j *model.Job) {
+	for i := range j.Steps.Waits { // skipBackoffs has copied them
+		wait := &j.Steps.Waits[i]
+		wait.Until = model.EarlierDeadline(wait.Until, a.LeaderClock)
+	}
+
+	for i := range j.Steps.ChildSteps {
+		race := &j.Steps.ChildSteps[i]
+		deadline := model.ChildStepDeadline(race)
+		first := slices.IndexFunc(race.Waits, func(w job.StepWait) bool { return w.Until == deadline })
+		if race.Awaited && deadline != 0 && first >= 0 {
+			race.Waits = slices.Clone(race.Waits)
+			race.Waits[first].Until = min(deadline, a.LeaderClock)
 		}
 	}
 	j.Steps.Suspended = false
