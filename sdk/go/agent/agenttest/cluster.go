@@ -329,13 +329,12 @@ func (c *cluster) startNextJob() {
 	dispatch := j.dispatch
 	dispatch.MoreSteps = len(j.history)
 	for name, s := range j.steps {
-		if s.isClosed {
-			continue
-		}
-		if slices.Contains(j.awaited, name) {
+		// A node would not have ended the sleep or wait that woke the job, so the handler must return to it.
+		isOpenOnNode := !s.isClosed || s.kind == job.StepSleep || s.kind == job.StepSignal
+		if isOpenOnNode && slices.Contains(j.awaited, name) {
 			dispatch.PendingWaits = append(dispatch.PendingWaits, name)
 		}
-		if s.attempts > 0 {
+		if s.attempts > 0 && !s.isClosed {
 			dispatch.StepRetries = append(dispatch.StepRetries, wire.StepRetry{
 				Name:            name,
 				Attempts:        s.attempts,

@@ -173,6 +173,9 @@ func (c *cluster) failAttempt(s *step, msg *wire.Step) error {
 			return err
 		}
 	}
+	if policy.Backoff == 0 && len(policy.Delays) > 0 {
+		policy.Backoff = job.BackoffList
+	}
 
 	s.attempts = msg.Attempt
 	delay := max(msg.SnoozeMillis, time.Second.Milliseconds())
