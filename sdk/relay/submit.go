@@ -39,7 +39,7 @@ func (r *relay) submit(ctx context.Context, batch []*message) error {
 		}
 		return nil
 	}
-	if err != nil {
+	if _, isPartial := errors.AsType[*client.ItemsRejectedError](err); err != nil && !isPartial {
 		return err
 	}
 

@@ -91,7 +91,7 @@ func Example_submitBatch() {
 	}
 	batch[1].Type = "not a name"
 	res, err := c.SubmitBatch(ctx, batch, client.BatchOptions{})
-	if err != nil {
+	if _, isPartial := errors.AsType[*client.ItemsRejectedError](err); err != nil && !isPartial {
 		fmt.Println(err) // the whole request failed
 		return
 	}

@@ -47,9 +47,7 @@ type AddOptions struct {
 	From Attempt
 }
 
-// Add adds up to [job.MaxBatchJobs] jobs to a batch. An error means that the request as a
-// whole failed. If only some jobs are rejected, the error is nil. In the result, the item for each
-// rejected job has its Problem field set.
+// Add adds up to [job.MaxBatchJobs] jobs to a batch. It reports rejected jobs like [Client.SubmitBatch].
 func (s *BatchesService) Add(ctx context.Context, id job.ID, jobs []api.Submission, opts AddOptions) (*api.BatchResult, error) {
 	if len(jobs) == 0 {
 		return &api.BatchResult{}, nil

@@ -125,8 +125,9 @@ func TestSubmitBatch(t *testing.T) {
 		`{"status":422,"problem":{"status":422,"code":"invalid","detail":"no"}}],"accepted":2,"rejected":1}`))
 	jobs := []api.Submission{{Type: "a"}, {Type: "b"}, {Type: "?"}}
 	res, err := s.client.SubmitBatch(t.Context(), jobs, client.BatchOptions{Atomic: true})
-	if err != nil {
-		t.Fatal(err)
+	const want = "1 of 3 jobs were rejected, and the others were stored; item 2: no"
+	if e, ok := errors.AsType[*client.ItemsRejectedError](err); !ok || e.Result != res || e.Error() != want {
+		t.Fatalf("got the error %v, want %q with the result", err, want)
 	}
 	if res.Items[0].ID != 7 || res.Items[1].ID != 3 || res.Items[2].Problem.Code != "invalid" || res.Accepted != 2 {
 		t.Errorf("got %+v", res)

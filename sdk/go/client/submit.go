@@ -190,8 +190,8 @@ func decodeBatchResultRows(result *api.BatchResult, data []byte) error {
 // SubmitBatch submits up to [job.MaxBatchJobs] jobs in one request. The result has one item per
 // submission, in the same order.
 //
-// An error means that the request as a whole failed. If only some jobs are rejected, the error is
-// nil. The item for each rejected job then has its Problem field set.
+// If only some jobs are rejected, the others are stored, and SubmitBatch returns the result together with
+// a [*ItemsRejectedError].
 func (c *Client) SubmitBatch(ctx context.Context, jobs []api.Submission, opts BatchOptions) (*api.BatchResult, error) {
 	encoded, err := encodeSubmissions(jobs)
 	if err != nil {
@@ -223,7 +223,27 @@ func (c *Client) submitCallersBatch(ctx context.Context, jobCount int, r request
 			return res, fmt.Errorf("job %d of the batch: %w", i, ErrDuplicateOfCaller)
 		}
 	}
+	if res.Rejected > 0 {
+		return res, &ItemsRejectedError{Result: res}
+	}
 	return res, nil
+}
+
+// ItemsRejectedError reports that the cluster rejected some jobs of a request, and stored the others.
+type ItemsRejectedError struct {
+	// Result has the outcome of every job, in order. The item of a rejected job has a Problem.
+	Result *api.BatchResult
+}
+
+// Error counts the rejected jobs, and describes the first.
+func (e *ItemsRejectedError) Error() string {
+	text := fmt.Sprintf("%d of %d jobs were rejected, and the others were stored", e.Result.Rejected, len(e.Result.Items))
+	for i, item := range e.Result.Items {
+		if item.Problem != nil {
+			return fmt.Sprintf("%s; item %d: %s", text, i, item.Problem.Detail)
+		}
+	}
+	return text
 }
 
 // submitBatch sends a request that submits jobCount jobs, and checks that the response has jobCount items.
