@@ -183,7 +183,7 @@ func runHandler(ctx context.Context, handler func() (any, error), finish func(*w
 func buildResult(value any, err, cause error) *wire.Result {
 	result := new(wire.Result)
 	if err == nil {
-		// Report success even if the handler was cancelled in the meantime. The cluster uses the
+		// The handler may have been cancelled without noticing; see callWatched. The cluster uses the
 		// fencing token to decide whether the result still counts.
 		result.Outcome = "completed"
 		if err := encodeResult(result, value); err != nil {

@@ -87,6 +87,10 @@ func (s *childStep[Out]) advance() {
 	if ack == nil {
 		return
 	}
+	if digest.IsForeign(ack.Digest) && ack.Digest != s.digest {
+		s.digest = ack.Digest // the cluster accepts further pages only with the recorded digest
+		return
+	}
 	if err := s.checkDigest(ack.Digest); err != nil {
 		s.steps.endAttempt(err)
 		return

@@ -212,10 +212,10 @@ func TestAttempt(t *testing.T) {
 			outcome: "timed_out", kind: "timeout", message: "longer than its timeout",
 		},
 		{
-			name: "success after a timeout",
+			name: "success after an unnoticed timeout",
 			handle: func(a *Agent) {
-				Handle(a, "t", func(ctx context.Context, _ *Job[job.JSON]) (int, error) {
-					<-ctx.Done()
+				Handle(a, "t", func(context.Context, *Job[job.JSON]) (int, error) {
+					time.Sleep(2200 * time.Millisecond)
 					return 7, nil
 				})
 			},

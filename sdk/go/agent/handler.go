@@ -9,10 +9,12 @@ import (
 	"reflect"
 	"slices"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/shared/jsonscan"
 	"github.com/orrery-io/orrery/internal/shared/jsonvalue"
 	"github.com/orrery-io/orrery/internal/shared/wire"
+	"github.com/orrery-io/orrery/sdk/go/internal/declared"
 	"github.com/orrery-io/orrery/sdk/go/task"
 )
 
@@ -31,13 +33,18 @@ import (
 // check does not look inside a value that has its own MarshalJSON or MarshalText method.
 //
 // The context is cancelled when the handler should stop. Its [context.Cause] then matches
-// [ErrCancelled], [ErrTimeout], [ErrLeaseLost], [ErrDropped] or [ErrStopped].
+// [ErrCancelled], [ErrTimeout], [ErrLeaseLost], [ErrDropped] or [ErrStopped]. If a handler or a step's
+// function has called the context's Done or Err method, even indirectly, and returns after such a stop, it counts as
+// stopped whatever it returns. One that has never called them is done.
 type HandlerFunc func(ctx context.Context, j *RawJob) (any, error)
 
 // Handle registers fn as the handler for the jobs and calls of a task. Unless [Config.Queues] is set, the
 // agent also serves the task's queue. For a job type that no Go program enqueues, t can be just its name.
 // It can also be a pattern, such as "email.*" or "*"; see [job.LookupType].
 // The agent calls fn concurrently, so fn must be safe for concurrent use.
+//
+// Before a job first runs, it takes the task's value for each option that neither its submission nor its job type
+// has set. That excludes the options that act at submission, such as Unique and Delay.
 //
 // The payload is decoded with encoding/json into the job's Args field, which has the type In. If
 // there is no payload, Args is the zero value. If In is job.JSON or json.RawMessage, Args holds the
@@ -71,7 +78,7 @@ func Handle[In, Out any, T task.Definition[In, Out] | string](a *Agent, t T, fn 
 		panic("agent: the handler for job type " + definition.Type + " is nil")
 	}
 
-	a.registerHandler(definition.Type, definition.Queue, func(ctx context.Context, raw *RawJob) (any, error) {
+	a.registerHandler(api.Submission(definition), func(ctx context.Context, raw *RawJob) (any, error) {
 		j := &Job[In]{RawJob: raw}
 		if err := decodePayload(raw, &j.Args); err != nil {
 			return nil, err
@@ -86,11 +93,16 @@ func Handle[In, Out any, T task.Definition[In, Out] | string](a *Agent, t T, fn 
 		if raw.hasAttempt() && raw.Traceparent != raw.attempt.rawJob.Traceparent {
 			ctx = context.WithValue(ctx, traceparentKey{}, raw.Traceparent)
 		}
-		return fn(withOuterDeadline(ctx), j)
+		return callWatched(withOuterDeadline(ctx), func(ctx context.Context) (Out, error) { return fn(ctx, j) })
 	})
 }
 
-func (a *Agent) registerHandler(typ, queue string, h HandlerFunc) {
+func (a *Agent) registerHandler(definition api.Submission, h HandlerFunc) {
+	typ, queue := definition.Type, definition.Queue
+	options, err := declared.Of(definition)
+	if err != nil {
+		panic(fmt.Sprintf("agent: the options of job type %s cannot be encoded: %v", typ, err))
+	}
 	if detail := job.ValidateTypePattern(typ); detail != "" {
 		panic(fmt.Sprintf("agent: the job type %q %s", typ, detail))
 	}
@@ -103,6 +115,7 @@ func (a *Agent) registerHandler(typ, queue string, h HandlerFunc) {
 			panic("agent: job type " + typ + " already has a handler")
 		}
 		a.handlers[typ] = h
+		a.declared[typ] = options
 		if a.servesTaskQueues && queue != "" && !slices.Contains(a.cfg.Queues, queue) {
 			a.cfg.Queues = append(a.cfg.Queues, queue)
 		}

@@ -141,9 +141,9 @@ func TestLease(t *testing.T) {
 	})
 	t.Run("a job that completes after losing its lease is still reported", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			h := newBlockingHandler()
-			h.ignoreCancel = true
-			n := startAgent(t, Config{Slots: 1}, func(a *Agent) { Handle(a, "hold", h.run) })
+			release := make(chan error)
+			hold := func(context.Context, *Job[any]) (any, error) { return nil, <-release }
+			n := startAgent(t, Config{Slots: 1}, func(a *Agent) { Handle(a, "hold", hold) })
 			l := n.acceptAndWelcome()
 			l.send(dispatchMessage(1, 10, "hold"))
 			synctest.Wait()
@@ -154,7 +154,7 @@ func TestLease(t *testing.T) {
 			l2, hello := n.nextConn()
 			expectEqual(t, "attempts assigned while the handler runs", len(hello.AssignedAttempts), 1)
 			l2.send(wire.Message{Welcome: newWelcome()})
-			h.releaseErrCh <- nil
+			release <- nil
 			expectEqual(t, "outcome", l2.takeOnlyResult().Outcome, "completed")
 		})
 	})

@@ -10,6 +10,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/shared/wire"
+	"github.com/orrery-io/orrery/sdk/go/internal/digest"
 	"github.com/orrery-io/orrery/sdk/go/task"
 )
 
@@ -81,6 +82,16 @@ func Race(ctx context.Context, name string, branches Branches) (winner string, e
 	matchesBranches := outcome.Count == len(step.children) && outcome.Index >= 0 && outcome.Index < len(keys)
 	if !matchesBranches {
 		step.steps.endAttempt(divergedAt(name, "was recorded with other branches; give the race a new name"))
+		return "", step.steps.awaitEnd()
+	}
+
+	rivals := len(step.request.Waits)
+	if outcome.Index < outcome.Count {
+		rivals = outcome.Count
+	}
+	if rivals > 1 && digest.IsForeign(outcome.Digest) {
+		step.steps.endAttempt(divergedAt(name, "is a race that another SDK started, which may number its branches differently; "+
+			"finish the job with that SDK, or retry it from this step"))
 		return "", step.steps.awaitEnd()
 	}
 

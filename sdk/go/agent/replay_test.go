@@ -101,8 +101,8 @@ func TestIgnoredTimeoutDoesNotCompleteTheJob(t *testing.T) {
 	t.Parallel()
 	for want, stepErr := range map[string]error{"timed_out [] ": context.DeadlineExceeded, "timed_out [slow] ": nil} {
 		expectRun(t, agenttest.Job{Timeout: time.Second}, want, func(ctx context.Context) error {
-			_, _ = agent.Step(ctx, "slow", func(ctx context.Context) (int, error) {
-				<-ctx.Done()
+			_, _ = agent.Step(ctx, "slow", func(context.Context) (int, error) {
+				time.Sleep(2 * time.Second)
 				return 0, stepErr
 			})
 			_ = constantStep(context.WithoutCancel(ctx), "fallback", 1)

@@ -24,7 +24,11 @@ func Shield(ctx context.Context) context.Context {
 	}
 	at.steps.usedShield.Store(true)
 	values := context.WithValue(context.WithoutCancel(ctx), shieldKey{}, true)
-	return &shieldedContext{Context: at.ctx, value: values.Value}
+	shielded := &mergedContext{Context: at.ctx, value: values.Value}
+	if signal, ok := ctx.Value(stopSignalKey{}).(*stopSignal); ok {
+		return &stopSignal{shielded, signal.reads}
+	}
+	return shielded
 }
 
 // reportShield marks a final result if the handler has called Shield. The cluster then
@@ -39,13 +43,13 @@ func (s *stepState) shieldsCleanup() bool { return s.cleanupMillis > 0 && s.used
 
 type shieldKey struct{}
 
-// shieldedContext adds the values of another context to that of an attempt.
-type shieldedContext struct {
+// mergedContext adds the values of another context to that of an attempt.
+type mergedContext struct {
 	context.Context //nolint:containedctx // the type is itself a context
 	value           func(key any) any
 }
 
-func (c *shieldedContext) Value(key any) any {
+func (c *mergedContext) Value(key any) any {
 	if v := c.value(key); v != nil {
 		return v
 	}

@@ -150,7 +150,7 @@ func (c *stepCall) checkRecord(outcome *wire.CompletedStep) error {
 }
 
 func (c *stepCall) checkDigest(recorded string) error {
-	if recorded == "" || c.digest == "" || recorded == c.digest {
+	if recorded == "" || c.digest == "" || recorded == c.digest || digest.IsForeign(recorded) {
 		return nil
 	}
 	return divergedAt(c.name, "differs from an earlier attempt in %s; compute the value in a step, so that every replay passes the same input",

@@ -97,7 +97,7 @@ func (m *stepMonitor) decide(now time.Time) (poll *wire.StepPoll, recheckAt time
 		m.idleAt = now.Add(m.gracePeriod(&blocked))
 	}
 
-	isIdle := !blocked.othersActive && !now.Before(m.idleAt)
+	isIdle := !blocked.othersActive && s.heldSteps == 0 && !now.Before(m.idleAt)
 	pollAt := m.nextPollTime(&blocked)
 	mustCancel := s.isCancelling() && !blocked.hasShielded()
 	isPollDue := !now.Before(pollAt)

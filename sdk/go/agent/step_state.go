@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -35,6 +36,9 @@ type stepState struct {
 	calls   map[string]*stepCall
 	// unreached holds the names that earlier attempts had reached, and this one has not.
 	unreached map[string]bool
+	// heldSteps counts the new steps that wait for the handler to return to its waits. The job must not be
+	// suspended meanwhile, because the cluster would abandon those waits.
+	heldSteps int
 	// isConcurrent is set once a step has begun outside the handler's own goroutine.
 	isConcurrent bool
 	// version grows whenever a step begins, changes its phase or finishes.
@@ -96,7 +100,7 @@ func (s *stepState) begin(ctx context.Context, name string, kind job.StepKind) (
 		return nil, s.failJob(ctx, name, "%q %w", name, errNested)
 	}
 
-	call := &stepCall{steps: s, ctx: ctx, name: name, kind: kind, isConcurrent: from == fromOtherGoroutine}
+	call := &stepCall{steps: s, ctx: unwatched(ctx), name: name, kind: kind, isConcurrent: from == fromOtherGoroutine}
 	if !s.admit(call) {
 		s.rejectIfContinued(name, from)
 		err := s.awaitEnd()
@@ -111,6 +115,9 @@ func (s *stepState) admit(call *stepCall) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	isNew := !s.unreached[call.name] && s.history.byName[call.name] == nil
+	if isNew {
+		s.checkWaitsReached(call)
+	}
 	if isNew && s.isFinishing {
 		return false
 	}
@@ -162,10 +169,48 @@ func (s *stepState) checkMustReach() {
 	if name == "" {
 		return
 	}
-	s.awaitReplay(func() bool { return s.reached[name] })
+	s.awaitReplay(concurrentGracePeriod, func() bool { return s.reached[name] })
 	if !s.reached[name] && s.end.err == nil && s.at.ctx.Err() == nil {
 		s.endLocked(divergedAt(name, "ran in an earlier attempt, which then failed outside any step, but this attempt has skipped it; move the code that can fail into a step"))
 	}
+}
+
+// checkWaitsReached fails the job if a new step precedes a wait at which the job was suspended. The step may have
+// completed under another name, so it must not run. Other goroutines first get time to return to their waits.
+// The caller holds s.mu.
+func (s *stepState) checkWaitsReached(call *stepCall) {
+	mayProceed := func() bool { return s.skippedWait() == "" || s.end.err != nil || s.isFinishing }
+	if mayProceed() {
+		return
+	}
+
+	limit := concurrentGracePeriod
+	hasReachedWait := slices.ContainsFunc(s.dispatch.PendingWaits, func(name string) bool { return s.reached[name] })
+	if s.isConcurrent || call.isConcurrent || hasReachedWait {
+		limit = replayGracePeriod
+	}
+	s.heldSteps++
+	s.awaitReplay(limit, mayProceed)
+	s.heldSteps--
+
+	if !mayProceed() {
+		message := fmt.Sprintf("the job was suspended at %q, but the handler reaches the new step %q first; if you renamed or added a step, "+
+			`restore the code and retry the job, or run the new step with "orrery job retry %d --use-recorded"`,
+			s.skippedWait(), call.name, s.dispatch.Job)
+		s.endLocked(failedAt(call.name, &Error{Kind: job.DivergedKind, Message: message}))
+	}
+}
+
+// skippedWait returns a wait of the dispatch that the handler has not reached, or "". A backoff is not a wait.
+// The caller holds s.mu.
+func (s *stepState) skippedWait() string {
+	for _, name := range s.dispatch.PendingWaits {
+		isBackoff := func(retry wire.StepRetry) bool { return retry.Name == name }
+		if s.unreached[name] && !slices.ContainsFunc(s.dispatch.StepRetries, isBackoff) {
+			return name
+		}
+	}
+	return ""
 }
 
 // awaitRetriedSteps gives other goroutines time to return to the steps that need a retry. The caller holds s.mu.
@@ -174,15 +219,15 @@ func (s *stepState) awaitRetriedSteps() {
 	if len(retries) == 0 || s.hasAwaitedRetries {
 		return
 	}
-	s.awaitReplay(func() bool {
+	s.awaitReplay(concurrentGracePeriod, func() bool {
 		return !slices.ContainsFunc(retries, func(retry wire.StepRetry) bool { return s.unreached[retry.Name] })
 	})
 	s.hasAwaitedRetries = true
 }
 
 // awaitReplay gives other goroutines time to satisfy a condition. The caller holds s.mu.
-func (s *stepState) awaitReplay(condition func() bool) {
-	ctx, cancel := context.WithTimeout(s.at.ctx, s.limitByTimeout(concurrentGracePeriod))
+func (s *stepState) awaitReplay(limit time.Duration, condition func() bool) {
+	ctx, cancel := context.WithTimeout(s.at.ctx, s.limitByTimeout(limit))
 	defer cancel()
 	for !condition() && ctx.Err() == nil {
 		s.awaitChange(ctx.Done())

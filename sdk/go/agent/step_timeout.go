@@ -23,7 +23,7 @@ func Timeout(d time.Duration) RetryOption {
 func callWithTimeout[T any](ctx context.Context, step string, timeout time.Duration, fn func(context.Context) (T, error)) (T, error) {
 	if timeout == 0 {
 		defer watchStep(ctx, step)()
-		return fn(ctx)
+		return callWatched(ctx, fn)
 	}
 
 	deadline := time.Now().Add(timeout)
@@ -35,7 +35,7 @@ func callWithTimeout[T any](ctx context.Context, step string, timeout time.Durat
 	limited, cancel := context.WithDeadlineCause(ctx, deadline, exceeded)
 	defer cancel()
 	defer watchStep(limited, step)()
-	out, err := fn(limited)
+	out, err := callWatched(limited, fn)
 
 	// Use the clock, because a socket that has the same deadline can fail before the context ends.
 	if err == nil || time.Now().Before(deadline) {

@@ -32,6 +32,7 @@ import (
 //
 // These mistakes fail the job permanently, even if the handler ignores the error:
 //   - The name is invalid, or was already used in this attempt.
+//   - A resumed job reaches a new step before the sleep or wait at which it was suspended, as after a rename.
 //   - The context belongs to another step. Steps, sleeps and waits cannot be nested.
 //   - The result exceeds a limit, or cannot be encoded or decoded. The step is still recorded as completed,
 //     so a retry does not call fn again. If you do not need the result, return struct{}.

@@ -91,8 +91,8 @@ func TestAttemptIsAssignedUntilStepsReturn(t *testing.T) {
 				go func() {
 					_, _ = Step(ctx, "slow", func(context.Context) (int, error) { <-blocked.Done(); return 0, nil })
 				}()
-				<-ctx.Done()
-				return nil, ctx.Err()
+				time.Sleep(time.Second)
+				return nil, ErrCancelled
 			})
 		}).acceptAndWelcome()
 		c.send(dispatchMessage(1, 10, "step"))

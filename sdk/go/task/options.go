@@ -13,7 +13,8 @@ import (
 //	SendEmail.Enqueue(ctx, c, email, func(s *api.Submission) { s.FairnessKey = tenant })
 //
 // Except for Tags and Metadata, slices and pointers are shared with the definition, so replace them
-// instead of modifying their contents.
+// instead of modifying their contents. Clearing a field that the task sets is an error, because the agent
+// would set it again.
 type Option func(*api.Submission)
 
 // Delay runs the job no earlier than d from now. If d is not positive, the job can run immediately.
@@ -39,7 +40,6 @@ func Queue(name string) Option { return func(s *api.Submission) { s.Queue = name
 func Priority(p int) Option { return func(s *api.Submission) { s.Priority = new(p) } }
 
 // MaxAttempts limits the number of attempts that may fail, from 1 to 100. To disable retries, pass 1.
-// Zero selects the cluster's default.
 func MaxAttempts(n int) Option { return func(s *api.Submission) { s.MaxAttempts = n } }
 
 // Timeout limits the duration of each attempt.

@@ -1,15 +1,14 @@
 package task
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"maps"
 	"slices"
 
 	"github.com/orrery-io/orrery/api"
-	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/sdk/go/client"
+	"github.com/orrery-io/orrery/sdk/go/internal/declared"
 )
 
 // Definition describes a job type whose payload is an In and whose result is an Out. Its fields are
@@ -28,21 +27,7 @@ type Definition[In, Out any] api.Submission
 //
 //	var EncodeFailed = task.Definition[Part, any]{Type: "video.encode_failed"}
 //	var Encode = task.Definition[Part, string]{Type: "video.encode"}.WithFailureHandler(EncodeFailed)
-//
-// Only the handler's Type is used, and its other options cause a warning in log/slog. Set them as defaults
-// of that job type instead.
 func (d Definition[In, Out]) WithFailureHandler(handler Definition[In, any]) Definition[In, Out] {
-	// The handler's job inherits the queue and priority of the failed job. If the handler asks for the
-	// same values, it gets what it asked for, so leave them out of the warning.
-	if handler.Queue == cmp.Or(d.Queue, job.DefaultQueue) {
-		handler.Queue = ""
-	}
-	if handler.Priority != nil && d.Priority != nil && *handler.Priority == *d.Priority {
-		handler.Priority = nil
-	}
-	handler.warnAboutOptions("a failure handler's own options do not apply when it handles a failure", nil,
-		"set them as its type's defaults with `orrery type apply`")
-
 	d.OnFailure = handler.Type
 	return d
 }
@@ -136,5 +121,17 @@ func (d Definition[In, Out]) Submission(payload In, options ...Option) api.Submi
 	for _, apply := range options {
 		apply(&submission)
 	}
+
+	if len(options) > 0 {
+		if name := declared.Removed((*api.Submission)(&d), &submission); name != "" {
+			submission.Payload = invalidPayload{fmt.Errorf("a job cannot remove the option %s, which the task %s declares; pass another value", name, d.Type)}
+		}
+	}
 	return submission
 }
+
+// invalidPayload makes every route reject a submission, which cannot carry an error itself.
+type invalidPayload struct{ err error }
+
+// MarshalJSON implements json.Marshaler.
+func (p invalidPayload) MarshalJSON() ([]byte, error) { return nil, p.err }

@@ -27,10 +27,6 @@ func TestUnusedOptionsAreLoggedOnce(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		definition{Queue: "a"}.WithFailureHandler(definition{Type: "quiet", Queue: "a"})
-		definition{Priority: new(3)}.WithFailureHandler(definition{Type: "quiet", Priority: new(3)})
-		definition{Priority: new(3)}.WithFailureHandler(definition{Type: "urgent", Priority: new(9)})
-		definition{}.WithFailureHandler(definition{Type: "handler", Queue: "a", MaxAttempts: 3})
 		definition{Type: "payload", Payload: 1}.Submission(2)
 		_, _ = definition{Type: "quiet", Timeout: time.Second, Requires: "gpu"}.Call(ctx, c, 1)
 		_, _ = definition{Type: "call", MaxAttempts: 3, Requires: "gpu"}.Call(ctx, c, 1, func(o *client.CallOptions) { o.Agent = "a" })
@@ -40,10 +36,8 @@ func TestUnusedOptionsAreLoggedOnce(t *testing.T) {
 	}
 
 	for text, want := range map[string]int{
-		`type=handler options="Queue, MaxAttempts"`: 1,
 		`type=call options="MaxAttempts, Requires"`: 1,
 		"Payload field is ignored type=payload":     1,
-		"type=urgent options=Priority":              1,
 		"Pins are ignored":                          1,
 		"type=quiet":                                0,
 	} {

@@ -128,6 +128,10 @@ func (b *Builder) String() string {
 	return strings.Join(append(properties, fields...), ",")
 }
 
+// IsForeign reports whether another SDK computed a digest, which therefore cannot be compared with a Builder's.
+// The digest of every child step starts with a property.
+func IsForeign(digest string) bool { return digest != "" && !strings.HasPrefix(digest, propertyPrefix) }
+
 // Difference names a part in which two unequal digests differ, as in `the field "to"` or "the type".
 func Difference(a, b string) string {
 	first, second := strings.Split(a, ","), strings.Split(b, ",")

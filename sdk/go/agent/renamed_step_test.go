@@ -1,0 +1,37 @@
+package agent_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/orrery-io/orrery/sdk/go/agent"
+	"github.com/orrery-io/orrery/sdk/go/agent/agenttest"
+)
+
+func TestNewStepBeforeWaitDiverges(t *testing.T) {
+	t.Parallel()
+	replays := 0
+	expectRun(t, agenttest.Job{}, `failed [charge 1 nap] 24h0m0s diverged at "charge 2": the job was suspended at "nap"`, func(ctx context.Context) error {
+		replays++
+		_ = flakyStep(ctx, fmt.Sprint("charge ", replays), 0)
+		return agent.Sleep(ctx, "nap", day)
+	})
+}
+
+func TestNewStepWaitsForSlowBranchToReachItsWait(t *testing.T) {
+	t.Parallel()
+	replays := 0
+	expectRun(t, agenttest.Job{}, "completed [short ship long]", func(ctx context.Context) error {
+		delay := time.Duration(replays) * 10 * time.Second
+		replays++
+		slow := make(chan error, 1)
+		go func() {
+			time.Sleep(delay)
+			slow <- agent.Sleep(ctx, "long", 2*day)
+		}()
+		return errors.Join(agent.Sleep(ctx, "short", day), flakyStep(ctx, "ship", 0), <-slow)
+	})
+}

@@ -1,0 +1,2 @@
+// Package declared extracts the options of a task that an agent applies to jobs from other routes.
+package declared

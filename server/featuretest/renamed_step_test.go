@@ -1,0 +1,56 @@
+package featuretest_test
+
+import (
+	"context"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/sdk/go/agent"
+)
+
+func TestRenamedStepRunsOnlyOnRequest(t *testing.T) {
+	t.Parallel()
+	for name, wait := range map[string]func(context.Context) error{
+		"sleep": func(ctx context.Context) error { return agent.Sleep(ctx, "packing", time.Hour) },
+		"race": func(ctx context.Context) error {
+			_, err := agent.Race(ctx, "packing", agent.Branches{"ok": agent.Signal("packed", new(any)), "late": agent.Timer(time.Hour)})
+			return err
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			var isRenamed atomic.Bool
+			var charges atomic.Int64
+			runOperatorTest(t, func(ctx context.Context) error {
+				step := map[bool]string{false: "charge", true: "payment"}[isRenamed.Load()]
+				_, _ = agent.Step(ctx, step, func(context.Context) (int64, error) { return charges.Add(1), nil })
+				return wait(ctx)
+			}, func(t *testing.T, r recoveryTest) {
+				ctx := t.Context()
+				wantDiverged := func() {
+					t.Helper()
+					succeeds(r.Wait(ctx, recoveryRoot))(t)
+					j := succeeds(r.Jobs.Get(ctx, recoveryChild))(t)
+					if j.State != job.Failed || j.Error.Kind != job.DivergedKind || charges.Load() != 1 {
+						t.Fatalf("the job is %s with the error %+v, after %d charges", j.State, j.Error, charges.Load())
+					}
+					wantParts(t, j.Error.Message, `"packing"`, `"payment"`, "restore the code", "job retry 2 --use-recorded")
+				}
+
+				isRenamed.Store(true)
+				succeeds(r.Jobs.Promote(ctx, recoveryChild))(t)
+				wantDiverged()
+				succeeds(r.Jobs.Retry(ctx, recoveryRoot))(t)
+				wantDiverged()
+
+				succeeds(r.Jobs.RetryWith(ctx, recoveryChild, api.JobRetryRequest{UseRecorded: true}))(t)
+				if j := succeeds(r.Wait(ctx, recoveryRoot))(t); j.State != job.Completed || charges.Load() != 2 {
+					t.Errorf("the root is %s after %d charges, want completed after 2", j.State, charges.Load())
+				}
+			})
+		})
+	}
+}
