@@ -141,6 +141,7 @@ func (r *caseRun) runStep(ctx context.Context, step scriptStep) error {
 
 	variables := strings.NewReplacer(
 		`"$digest"`, formatTruncatedJSON(r.digest),
+		`"$other_digest"`, formatTruncatedJSON(r.digest+"0"),
 		`"$previous_seq"`, formatTruncatedJSON(r.previousSeq),
 	)
 	script, err := parseScriptMessages(variables.Replace(step.text))

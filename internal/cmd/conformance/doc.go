@@ -16,7 +16,8 @@
 //	-- a directive from the table in directives.go
 //
 // In a pattern, "*" matches any non-empty value. "$digest" stands for the digest of the child step that
-// was matched last, and "$previous_seq" for the seq of the last matched message but one.
+// was matched last, "$other_digest" for a different one in the same format, and "$previous_seq" for the seq of
+// the last matched message but one.
 //
 // The agent is started and welcomed before the first step, unless the script does that itself.
 // Heartbeats are acknowledged unless the script removes the leader. Polls get an empty page unless

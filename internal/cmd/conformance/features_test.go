@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/sdk/go/agent"
+	"github.com/orrery-io/orrery/sdk/go/task"
 	"github.com/orrery-io/orrery/server/stepstest"
 )
 
@@ -16,6 +17,18 @@ func registerOptionalFeatures(a *agent.Agent) {
 	agent.Handle(a, "conformance.steps", stepstest.Run)
 	agent.Handle(a, "conformance.pinned", stepstest.Run)
 	agent.Handle(a, "conformance.middleware", func(context.Context, *agent.Job[any]) (string, error) { return "handler", nil })
+	declaring := task.Definition[any, any]{Type: "conformance.declared", MaxAttempts: 1, Timeout: 30 * time.Second}
+	agent.Handle(a, declaring, func(context.Context, *agent.Job[any]) (any, error) { return nil, nil })
+	agent.Handle(a, "conformance.partial", func(ctx context.Context, j *agent.Job[struct{ Step bool }]) (string, error) {
+		work := func(ctx context.Context) (string, error) {
+			<-ctx.Done()
+			return "partial", nil
+		}
+		if j.Args.Step {
+			return agent.Step(ctx, "import", work)
+		}
+		return work(ctx)
+	})
 	a.Use(wrapResult("outer"), wrapResult("inner"))
 	agent.HandleTwin(a, func(_ context.Context, desired map[string]any) (map[string]any, error) {
 		if message, ok := desired["fail"].(string); ok {
