@@ -8,4 +8,6 @@
 //
 // The interpreters are handler_test.go, sdk/python/tests/replay_agent.py and
 // sdk/node/test/replay-agent.ts. scripts/sdk-python.sh and scripts/sdk-node.sh run the last two.
+//
+// helper_test.go runs the same programs through each SDK's test helper, which must agree with a node.
 package replaytest

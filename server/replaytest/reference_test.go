@@ -14,11 +14,18 @@ type prediction struct {
 	effects []effect
 	// killedCalls counts the effects whose functions are running when the agent is killed.
 	killedCalls int
+	// events holds the signals and cancellations, in order.
+	events []causedEvent
 	// steps holds the steps that the run starts.
 	steps   map[stepID]*statement
 	state   job.State
 	result  string
 	failure *failure
+}
+
+type causedEvent struct {
+	event
+	cause string
 }
 
 // A failure is an error in the reference interpreter. step is empty if the handler created the error.
@@ -202,6 +209,9 @@ func (j *referenceJob) step(s *statement, name, seen string) (string, *failure) 
 }
 
 func (j *referenceJob) apply(e event, cause string) {
+	if e != (event{}) {
+		j.prediction.events = append(j.prediction.events, causedEvent{e, cause})
+	}
 	if e.Signal != "" {
 		j.signals[e.Signal] = append(j.signals[e.Signal], cause)
 	}

@@ -72,13 +72,18 @@ func (tr *trial) run(ctx context.Context) []string {
 		err = tr.awaitChildren(ctx)
 	}
 
+	if err != nil {
+		return append(tr.compare(nil), fmt.Sprint("the job or a child did not finish: ", err))
+	}
+	return tr.compare(j)
+}
+
+// compare returns the ways in which the effects, and the finished job unless it is nil, differ from the prediction.
+func (tr *trial) compare(j *job.Job) []string {
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
 	problems := slices.Concat(tr.problems, compareEffects(tr.reports, tr.want.effects), checkKeys(tr.reports))
-	switch {
-	case err != nil:
-		return append(problems, fmt.Sprint("the job or a child did not finish: ", err))
-	case !tr.want.matches(j):
+	if j != nil && !tr.want.matches(j) {
 		return append(problems, fmt.Sprintf("the job is %s with result %s and error %s, want %s with %q and %+v",
 			j.State, j.Result, encodeJSON(j.Error), tr.want.state, tr.want.result, tr.want.failure))
 	}
@@ -124,7 +129,7 @@ func (tr *trial) perform(ctx context.Context, r report) string {
 	tr.mu.Lock()
 	isFirstCall := !slices.ContainsFunc(tr.reports, func(earlier report) bool { return earlier.stepID == r.stepID })
 	tr.reports = append(tr.reports, r)
-	if len(tr.reports) <= len(tr.want.effects) { // an endless loop is not progress
+	if tr.stuck != nil && len(tr.reports) <= len(tr.want.effects) { // an endless loop is not progress
 		tr.stuck.Reset(*programTimeout)
 	}
 	tr.mu.Unlock()
@@ -171,6 +176,8 @@ func (tr *trial) statement(id stepID) *statement {
 func (tr *trial) send(ctx context.Context, id job.ID, e event, cause string) {
 	var err error
 	switch {
+	case tr.client == nil: // a test helper has received all events in advance
+		return
 	case e.Cancel:
 		_, err = tr.client.Jobs.Cancel(ctx, id, cause)
 	case e.Signal != "":
