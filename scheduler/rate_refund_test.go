@@ -2,9 +2,11 @@ package scheduler
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/wire"
 )
@@ -60,5 +62,35 @@ func TestNoRefundAfterALaterStart(t *testing.T) {
 		a.rejectAsLate(d)
 		h.advanceClock(2 * time.Second)
 		h.wantJobState(id, job.Pending)
+	})
+}
+
+// The event feed can report a dispatch, and the agent can reject it, before the dispatch's proposal returns.
+func TestRefundBeforeTheProposalReturns(t *testing.T) {
+	t.Parallel()
+	runWithHarness(t, Config{}, func(h *harness) {
+		a := h.connectAgent("a", 10)
+		a.sendHeartbeat()
+
+		var finishProposal func()
+		prepareAndStall := func(items []command.Item) func([]command.Result, error) {
+			finish := h.scheduler.PrepareEntry(items)
+			return func(results []command.Result, err error) { finishProposal = func() { finish(results, err) } }
+		}
+		spec := specWithTestDefaults(model.Spec{Rate: []job.Rate{{Key: "k", N: 1, Per: job.Hour}}})
+		h.logMu.Lock()
+		results, err := h.logSequencer.Apply(h.t, h.machine, prepareAndStall, []command.Item{{Command: &command.Submit{Spec: spec}}})
+		h.logMu.Unlock()
+		if err != nil || !results[0].Dispatched {
+			h.t.Fatalf("got %+v, %v; want a job that is dispatched in the same entry", results, err)
+		}
+		synctest.Wait()
+
+		a.rejectAsLate(a.acceptOnlyDispatch())
+		finishProposal()
+		h.advanceClock(2 * minRejectBackoff)
+		if j := h.getJob(results[0].Job); j.State != job.Dispatched || len(j.Attempts) != 2 {
+			h.t.Errorf("job is %s after %d attempts, want a second dispatch", j.State, len(j.Attempts))
+		}
 	})
 }

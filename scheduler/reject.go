@@ -68,7 +68,7 @@ func (li *limiters) refundRejected(att *attempt) (refunds []command.RateRefund) 
 
 	for _, claim := range att.constraints.rateClaims {
 		// Check the rate clock too, because log timestamps can repeat after the wall clock is set back.
-		isLatestInLog := claim.tentativeDispatches == 0 &&
+		isLatestInLog := claim.tentativeDispatches == claim.reportedDispatches &&
 			li.store.RateLimiter(claim.key).LastStartMicros == int64(att.refundableDispatchAt)*1000
 		isLatestOnRateClock := claim.state.LastStartMicros <= li.rateClockOffsetMicros+att.dispatchSentAt.Microseconds()
 		if cost := claim.costMicros(); cost > 0 && isLatestInLog && isLatestOnRateClock {
