@@ -150,7 +150,7 @@ func (r *commandRecorder) register(a *agent.Agent) {
 		if payloads.Decode(j.Payload, &payload) == nil && payload.Argv[0] != "ignored" {
 			r.mu.Lock()
 			defer r.mu.Unlock()
-			r.executions = append(r.executions, commandExecution{j.Timeout.Round(time.Second), payload.KeepBackground})
+			r.executions = append(r.executions, commandExecution{j.Timeout.Round(time.Second), payload.RequestsKeepBackground()})
 		}
 		return nil, errors.New("rejected")
 	})

@@ -279,12 +279,12 @@ func TestKeptBackgroundWorkOutlivesLaterJobsAndTheAgent(t *testing.T) {
 	p := startAgentProcess(t, time.Hour, nil)
 	dir := t.TempDir()
 	script := "(until [ -e go ]; do sleep 0.05; done; seq 100000 && seq 100000 >&2 && touch done) & echo started"
-	o := p.runJob("exec", fmt.Sprintf(`{"argv":["sh","-c",%q,%q],"dir":%q,"keep_background":true}`, script, p.argvMarker, dir))
+	o := p.runJob("exec", fmt.Sprintf(`{"argv":["sh","-c",%q,%q],"dir":%q}`, script, p.argvMarker, dir))
 	if o.Outcome != "completed" || o.Warning != serviceKillWarning(t.Context(), "") {
 		t.Fatalf("got %+v, want a completion, with a warning only under a systemd service", o)
 	}
-	if o := p.runJob("exec", p.shellScriptPayload("sleep MARK >&- 2>&- &")); o.Outcome != "completed" || o.Warning == "" {
-		t.Errorf("without keep_background, got %+v, want a completion with a warning", o)
+	if o := p.runJob("exec", p.shellScriptPayload("sleep MARK >&- 2>&- & exit 1")); o.Outcome != "failed" || o.Warning == "" {
+		t.Errorf("with a nonzero exit code, got %+v, want a failure with a warning", o)
 	}
 	_ = p.cmd.Process.Kill()
 	_ = p.cmd.Wait()

@@ -56,7 +56,10 @@ func TestExecFiles(t *testing.T) {
 		{"an absolute dir", `{"argv":["true"],"dir":"/etc","outputs":["passwd"]}`, "bad_payload", "inside the program's temporary directory"},
 		{"a symlink to an outside file", fmt.Sprintf(`{"argv":["ln","-s",%q,"x"],"outputs":["x"]}`, secret), "output_file_missing", "did not create"},
 		{"a symlink to an outside directory", fmt.Sprintf(`{"argv":["ln","-s",%q,"x"],"outputs":["x/secret"]}`, filepath.Dir(secret)), "output_file_missing", "did not create"},
-		{"a directory as an output", `{"argv":["mkdir","d"],"outputs":["d"]}`, "output_file_missing", "d/*"},
+		{"an empty directory as an output", `{"argv":["mkdir","d"],"outputs":["d"]}`, "output_file_missing", "did not create"},
+		{"a named pipe among the outputs", `{"argv":["mkfifo","x"],"outputs":["*"]}`, "output_file_missing", "not a regular file"},
+		{"an oversized output", `{"argv":["sh","-c","head -c 2000000 /dev/zero >x"],"outputs":["x"]}`, "too_large", "x is 1.9MiB"},
+		{"an output that is oversized as JSON", `{"argv":["sh","-c","head -c 300000 /dev/zero >x"],"outputs":["x"]}`, "too_large", "as JSON"},
 		{"a named pipe as an output", `{"argv":["mkfifo","x"],"outputs":["x"]}`, "output_file_missing", "not a regular file"},
 		{"a pattern without artifacts", `{"argv":["true"],"artifacts":["*.zip"]}`, "output_file_missing", "matches *.zip"},
 		{"an empty directory of artifacts", `{"argv":["mkdir","d"],"artifacts":["d"]}`, "output_file_missing", "matches d"},
@@ -70,15 +73,11 @@ func TestExecFiles(t *testing.T) {
 			assertFailure(t, n.runJob("exec", tt.payload), tt.kind, tt.words)
 		})
 	}
-	t.Run("oversized outputs are discarded", func(t *testing.T) {
+	t.Run("outputs include subdirectories", func(t *testing.T) {
 		n.t = t
-		assertDiscarded(t, n.runJob("exec", `{"argv":["sh","-c","head -c 2000000 /dev/zero >x"],"outputs":["x"]}`), "x is 1.9MiB")
-		assertDiscarded(t, n.runJob("exec", `{"argv":["sh","-c","head -c 300000 /dev/zero >x"],"outputs":["x"]}`), "1MiB") // after JSON escaping
-	})
-	t.Run("a named pipe does not block", func(t *testing.T) {
-		n.t = t
-		if out := execResultOf(t, n.runJob("exec", `{"argv":["mkfifo","x"],"outputs":["*"]}`)); len(out.Files) != 0 {
-			t.Errorf("got %+v", out)
+		out := execResultOf(t, n.runJob("exec", `{"argv":["true"],"files":{"out/a":"1","out/d/b":"2"},"outputs":["out/*"]}`))
+		if got, _ := json.Marshal(out.Files); string(got) != `{"out/a":"1","out/d/b":"2"}` {
+			t.Errorf("got the files %s", got)
 		}
 	})
 	if left, _ := filepath.Glob(filepath.Join(tempDir, "*")); len(left) > 0 {

@@ -105,6 +105,7 @@ func helperProcessPayload(part string, args ...string) string {
 type decodedExecResult struct {
 	execResult
 	Stdout string `json:"stdout"`
+	Stderr string `json:"stderr"`
 }
 
 func execResultOf(t *testing.T, o jobOutcome) decodedExecResult {
@@ -374,7 +375,7 @@ func TestExecKillsProcessGroup(t *testing.T) {
 	t.Run("on a successful exit that leaves a child with stdout open", func(t *testing.T) {
 		t.Parallel()
 		n := startDefaultAgent(t)
-		n.dispatchJob("exec", helperProcessPayload("leave"))
+		n.dispatchJob("exec", strings.Replace(helperProcessPayload("leave"), "{", `{"keep_background":false,`, 1))
 		ids, seen := newPIDCollector(1, func() {})
 		o := n.waitForOutcome(seen)
 		if out := execResultOf(t, o); !strings.Contains(out.Stdout, "done\n") {
@@ -391,7 +392,7 @@ func TestExecKillsProcessGroup(t *testing.T) {
 		n.toAgent <- wire.Message{Call: &wire.Call{
 			CallID:             1,
 			Type:               "exec",
-			Payload:            []byte(helperProcessPayload("leave")),
+			Payload:            []byte(strings.Replace(helperProcessPayload("leave"), "{", `{"files":{"a":""},`, 1)),
 			InitialCreditBytes: 1 << 20,
 		}}
 		for m := range n.fromAgent {

@@ -81,7 +81,13 @@ func TestHTTP(t *testing.T) {
 		case "/large":
 			_, _ = w.Write(make([]byte, 600<<10))
 		case "/to":
-			http.Redirect(w, r, r.URL.Query().Get("url"), http.StatusTemporaryRedirect)
+			http.Redirect(w, r, r.URL.Query().Get("url"), http.StatusPermanentRedirect)
+		case "/hook":
+			http.Redirect(w, r, "/text", http.StatusTemporaryRedirect)
+		case "/dir":
+			http.Redirect(w, r, "/dir/", http.StatusFound)
+		case "/dir/":
+			fmt.Fprint(w, "index")
 		case "/private":
 			http.Redirect(w, r, "/text?key=secret", http.StatusFound)
 		case "/busy":
@@ -105,6 +111,8 @@ func TestHTTP(t *testing.T) {
 		{"a redirect keeps an explicit Referer", `{"url":"BASE/to?url=/request","headers":{"referer":"mine"}}`, `referer=mine.`},
 		{"a redirect", `{"url":"BASE/to?url=/text"}`, `"body":"hello"}`},
 		{"a redirect that keeps the method", `{"url":"BASE/to?url=/request","json":1}`, `"POST /request `},
+		{"a temporary redirect that keeps the path", `{"url":"BASE/dir"}`, `"body":"index"}`},
+		{"a temporary redirect with max_redirects", `{"url":"BASE/private","max_redirects":1}`, `"body":"hello"}`},
 		{"an expected redirect after a POST", `{"url":"BASE/private","json":1,"expected_status":[302]}`, `{"status":302,`},
 		{"a redirect that is not followed", `{"url":"BASE/to?url=/text","max_redirects":0,"expected_status":["300-399"]}`, `"location":"/text"`},
 	} {
@@ -129,6 +137,8 @@ func TestHTTP(t *testing.T) {
 		{"a redirect to a redirect", `{"url":"BASE/to?url=/to"}`, "", "", false, 0},
 		{"busy", `{"url":"BASE/busy?token=secret"}`, "status", "/busy returned 503 Service Unavailable: come back", false, 7000},
 		{"login", `{"url":"BASE/private","json":1}`, "status", "/text was not followed", true, 0},
+		{"login after GET", `{"url":"BASE/private"}`, "status", "set max_redirects", true, 0},
+		{"login that keeps the method", `{"url":"BASE/hook","json":1}`, "status", "/text was not followed", true, 0},
 		{"not found", `{"url":"BASE/none"}`, "status", "404 Not Found", true, 0},
 		{"slow", `{"url":"BASE/hang","timeout":"50ms"}`, "timeout", "longer than the payload's timeout", false, 0},
 		{"an invalid URL", `{"url":"ftp://x/"}`, "bad_payload", "https://example.org/", true, 0},
@@ -142,7 +152,7 @@ func TestHTTP(t *testing.T) {
 				o.Error.RetryAfterMillis != tt.after || strings.Contains(o.Error.Message, "secret") {
 				t.Fatalf("got %s %+v", o.Result.Result, o.Error)
 			}
-			if want := map[string]int{"busy": 503, "login": 302, "not found": 404}[tt.name]; tt.kind != "" && o.Error.HTTPStatus != want {
+			if want := map[string]int{"busy": 503, "login": 302, "login after GET": 302, "login that keeps the method": 307, "not found": 404}[tt.name]; tt.kind != "" && o.Error.HTTPStatus != want {
 				t.Errorf("got the HTTP status %d, want %d", o.Error.HTTPStatus, want)
 			}
 		})

@@ -2,10 +2,8 @@ package builtin
 
 import (
 	"errors"
-	"fmt"
 	"io"
 	"io/fs"
-	"maps"
 	"os"
 	"path"
 	"path/filepath"
@@ -94,7 +92,7 @@ func (w *workdir) writeFile(name string, data []byte, mode fs.FileMode) error {
 	return w.chown(name)
 }
 
-// collectOutputs reads the files that match the patterns.
+// collectOutputs reads the files that match the patterns, or are at any depth in a directory that matches.
 //
 // The program could use links to trick the agent into reading other files. collectOutputs therefore
 // does not follow symbolic links that lead out of the directory. If the program ran as another
@@ -103,44 +101,54 @@ func (w *workdir) collectOutputs(patterns []string) (map[string]payloads.Content
 	files := make(map[string]payloads.Content)
 	remaining := int64(job.MaxPayloadBytes)
 	for _, pattern := range patterns {
-		isLiteral := !strings.ContainsAny(pattern, `*?[`)
-		names, err := w.glob(pattern)
+		names, err := w.findFiles(pattern)
 		if err != nil {
 			return nil, err
 		}
-		if len(names) == 0 && isLiteral {
+		if isLiteral := !strings.ContainsAny(pattern, `*?[`); isLiteral && len(names) == 0 {
 			return nil, newHandlerError("output_file_missing", "the program did not create the output file %s", pattern)
 		}
 
 		for _, name := range names {
-			data, err := w.readFile(name, remaining)
-			switch {
-			case errors.Is(err, errNotRegularFile) && isLiteral:
-				return nil, newHandlerError("output_file_missing",
-					"the output %s is not a regular file; for the files in a directory, use the pattern %s/*", name, name)
-			case errors.Is(err, errNotRegularFile):
-				continue // a wildcard may also match directories and special files
-			case err != nil:
+			if _, isRead := files[name]; isRead {
+				continue
+			}
+			files[name], err = w.readFile(name, remaining)
+			if err != nil {
 				return nil, err
 			}
-			files[name] = data
-			remaining -= int64(len(data))
+			remaining -= int64(len(files[name]))
 		}
 	}
 	return files, nil
 }
 
-// glob returns the names of the files and directories that match a pattern.
-func (w *workdir) glob(pattern string) ([]string, error) {
+// findFiles returns the names of the files that match a pattern, or are at any depth in a directory that
+// matches. It includes links and special files, so that none is omitted silently.
+func (w *workdir) findFiles(pattern string) (names []string, _ error) {
 	pattern = path.Clean(pattern)
-	names, err := fs.Glob(w.root.FS(), pattern)
+	matches, err := fs.Glob(w.root.FS(), pattern)
 	if err != nil {
 		return nil, badPayloadError("has the invalid pattern %q", pattern)
 	}
-
 	// A name such as "report[1].txt" does not match itself.
-	if _, err := w.root.Stat(pattern); err == nil && !slices.Contains(names, pattern) {
-		names = append(names, pattern)
+	if _, err := w.root.Stat(pattern); err == nil && !slices.Contains(matches, pattern) {
+		matches = append(matches, pattern)
+	}
+
+	visit := func(name string, entry fs.DirEntry, err error) error {
+		if err != nil {
+			return newHandlerError("output_file_missing", "cannot read the output file %s: %s", name, unwrapPathError(err))
+		}
+		if !entry.IsDir() {
+			names = append(names, name)
+		}
+		return nil
+	}
+	for _, match := range matches {
+		if err := fs.WalkDir(w.root.FS(), match, visit); err != nil {
+			return nil, err
+		}
 	}
 	return names, nil
 }
@@ -148,48 +156,30 @@ func (w *workdir) glob(pattern string) ([]string, error) {
 // maxArtifactFiles limits the files that one command uploads, because each is a separate write to the cluster.
 const maxArtifactFiles = 1000
 
-// findArtifacts returns the sorted names of the files that match the patterns, or are at any depth in a
-// directory that matches. It includes links and special files, so that none is omitted silently.
-func (w *workdir) findArtifacts(patterns []string) ([]string, error) {
-	files := map[string]bool{}
+// findArtifacts returns the sorted results of findFiles for the patterns, each of which must match a file.
+func (w *workdir) findArtifacts(patterns []string) (all []string, _ error) {
 	for _, pattern := range patterns {
-		matches, err := w.glob(pattern)
+		names, err := w.findFiles(pattern)
 		if err != nil {
 			return nil, err
 		}
-
-		found := false
-		visit := func(name string, entry fs.DirEntry, err error) error {
-			if err != nil {
-				return newHandlerError("output_file_missing", "cannot read the output file %s: %s", name, unwrapPathError(err))
-			}
-			if !entry.IsDir() {
-				files[name] = true
-				found = true
-			}
-			if len(files) > maxArtifactFiles {
-				return newHandlerError(wire.KindUploadFailed,
-					`"artifacts" matches more than %d files; put them in an archive with tar`, maxArtifactFiles)
-			}
-			return nil
-		}
-		for _, match := range matches {
-			if err := fs.WalkDir(w.root.FS(), match, visit); err != nil {
-				return nil, err
-			}
-		}
-
-		if !found {
+		if len(names) == 0 {
 			return nil, newHandlerError("output_file_missing",
 				`the program did not create a file that matches %s in "artifacts"`, pattern)
 		}
+
+		all = append(all, names...)
+		slices.Sort(all)
+		all = slices.Compact(all)
+		if len(all) > maxArtifactFiles {
+			return nil, newHandlerError(wire.KindUploadFailed,
+				`"artifacts" matches more than %d files; put them in an archive with tar`, maxArtifactFiles)
+		}
 	}
-	return slices.Sorted(maps.Keys(files)), nil
+	return all, nil
 }
 
-var errNotRegularFile = errors.New("not a regular file")
-
-// readFile returns the content of an output file, or errNotRegularFile if it is another kind of file.
+// readFile returns the content of an output file.
 func (w *workdir) readFile(name string, maxBytes int64) ([]byte, error) {
 	// Without O_NONBLOCK, opening a named pipe would block forever.
 	file, err := w.root.OpenFile(name, os.O_RDONLY|openNonblockFlag, 0)
@@ -203,7 +193,8 @@ func (w *workdir) readFile(name string, maxBytes int64) ([]byte, error) {
 		return nil, err
 	}
 	if !info.Mode().IsRegular() {
-		return nil, errNotRegularFile
+		return nil, newHandlerError("output_file_missing",
+			"the output %s is not a regular file; to keep links, put the files in an archive with tar", name)
 	}
 	if !w.owns(info) {
 		return nil, newHandlerError("output_file_missing", "the output file %s is not owned by %s", name, w.owner.name)
@@ -214,7 +205,7 @@ func (w *workdir) readFile(name string, maxBytes int64) ([]byte, error) {
 		return nil, err
 	}
 	if int64(len(data)) > maxBytes {
-		return nil, fmt.Errorf("%w; %s is %s", errOutputsTooLarge, name, Size(info.Size()))
+		return nil, outputsTooLargeError(name + " is " + Size(info.Size()).String())
 	}
 	return data, nil
 }

@@ -19,7 +19,7 @@ func TestHTTPHandlerSendsSecretsOnlyToItsOrigin(t *testing.T) {
 	echo := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("X-Echo", r.Header.Get("X-Key"))
 		if r.URL.RawQuery != "" {
-			http.Redirect(w, r, r.URL.RawQuery, http.StatusFound)
+			http.Redirect(w, r, r.URL.RawQuery, http.StatusMovedPermanently)
 		} else if r.URL.Path == "/denied" {
 			w.WriteHeader(http.StatusUnauthorized)
 		}
