@@ -184,6 +184,7 @@ type callPrinter struct {
 	failedReplies  []*api.CallReply
 	successCount   int
 	endSummary     api.CallEnd
+	stdoutAltered  bool // set if a command's standard output was not valid UTF-8
 	// partialLines holds the unfinished last line of each stream. If there are several agents, only whole
 	// lines are printed, so that the output of different agents is not mixed within a line.
 	partialLines map[agentStream]string
@@ -230,10 +231,12 @@ func (c *callPrinter) printResult(agent string, reply *api.CallReply) {
 	}
 
 	var result struct {
-		Files job.JSON `json:"files"`
+		Files         job.JSON `json:"files"`
+		StdoutAltered string   `json:"stdout_altered"`
 	}
 	if json.Unmarshal(reply.Result, &result) == nil {
 		c.printData(agent, result.Files, nil)
+		c.stdoutAltered = result.StdoutAltered != ""
 	}
 }
 
@@ -291,6 +294,11 @@ func (c *callPrinter) endLines() {
 // the agent's own error, or the remote exit code for exec. Otherwise, it prints a line for every agent on
 // which the call did not succeed, and the error only counts them.
 func (c *callPrinter) reportFailures() error {
+	if c.stdoutAltered && !c.multipleAgents && !c.app.out.JSONMode { // only then can stdout pass for the command's own
+		return exit.Failuref(`set "raw" in the payload, or use `+c.app.command("exec"),
+			"the command succeeded, but its output is not valid UTF-8, so some bytes were replaced")
+	}
+
 	var hint string
 	timedOut := func(reply *api.CallReply) bool { return reply.Outcome == job.OutcomeTimedOut.String() }
 	if slices.ContainsFunc(c.failedReplies, timedOut) {

@@ -25,7 +25,7 @@ If you read the output more slowly than the handler sends it, the handler has to
 --drop-if-slow to drop output instead.
 
 The exit code is 0 if the job completed, and 3 if it finished in any other state. It is 1 if
-the job completed, but output is missing or stdout includes output that a retry replaced.
+the job completed, but output is missing or masked, or includes output that a retry replaced.
 A retry replaces the output since the last completed step, or all of it if there is none.
 
 With --raw, the command stops as soon as output is missing (exit code 1) or replaced (exit
@@ -139,11 +139,15 @@ func (w *jobWatch) showRaw(ctx context.Context, id job.ID, part *api.JobPart) er
 
 // checkOutput returns an error if the printed output of a completed job is not its whole output:
 //   - Bytes were dropped, and the user did not allow that with --drop-if-slow.
+//   - A secret in the output was masked, which discards the job's result.
 //   - A snoozed attempt sent output that was not printed, and the user did not choose where to start.
 //   - Printed output was replaced by a retry. JSON mode is exempt, because it prints the discard events.
 func (w *jobWatch) checkOutput(j *job.Job) error {
 	if w.missingBytes > 0 && !w.opts.DropIfSlow {
 		return missingOutputError(w.missingBytes)
+	}
+	if j.ResultDiscarded && len(j.Secrets) > 0 && len(w.printed) > 0 {
+		return exit.Failuref("keep secrets out of the job's output and result", "job %d completed, but its output may have been masked", j.ID)
 	}
 
 	choseStart := w.opts.Attempt > 0 || w.opts.After != ""

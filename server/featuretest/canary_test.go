@@ -179,7 +179,7 @@ func TestCanarySecretAppearsNowhere(t *testing.T) {
 		n.runLeakingAgent()
 		leak, fail := n.submit("leak", "CANARY"), n.submit("fail", "CANARY")
 		checkJobs := func(n *canaryNode) {
-			n.wantJob(leak, `{"leak":"***"}`, "plain ***")
+			n.wantJob(leak, `{\"leak\":\"***\"}`, "plain ***")
 			n.wantJob(fail, "failed with ***", "quoted value=")
 		}
 		checkJobs(n)
@@ -217,7 +217,7 @@ func TestCanarySecretAppearsNowhere(t *testing.T) {
 		wantNoCanaryInDir(t, filepath.Dir(backup))
 
 		// Completed jobs are compressed, so also check the backup's rows as a new cluster decodes them.
-		for file, want := range map[string]string{keyFile: `{"leak":"***"}`, "": "which the node does not have"} {
+		for file, want := range map[string]string{keyFile: `{\"leak\":\"***\"}`, "": "which the node does not have"} {
 			restored := newCanaryNode(t, sim, file)
 			_, err := restored.Cluster.Restore(ctx, backup, client.RestoreOptions{})
 			mustSucceed(t, err)
@@ -255,8 +255,8 @@ func TestSecretsAreMaskedAfterAReconnect(t *testing.T) {
 		n.node.Start()
 		succeeds(n.Secrets.Put(ctx, "CHANGED", "another value"))(t)
 		close(release)
-		n.wantJob(kept, `"result":{"KEPT":"***"}`, "late map[KEPT:***")
-		n.wantResponse("/v1/jobs/"+kept.String(), "replaced with ***")
+		n.wantJob(kept, `it was {\"KEPT\":\"***\"}`, "late map[KEPT:***")
+		n.wantResponse("/v1/jobs/"+kept.String(), `"result_discarded":true`)
 		n.wantJob(changed, `"result_discarded":true`, "withheld")
 		n.stopAndCheckFiles()
 	})
@@ -320,7 +320,7 @@ func TestSecretsSurviveKeyRotationAndFailover(t *testing.T) {
 					mustSucceed(t, err)
 					text = append(text, line.Text...)
 				}
-				if string(j.Result) != `{"leak":"***"}` || !strings.Contains(string(text), "plain ***") || strings.Contains(string(text), canaryMarker) {
+				if !strings.Contains(j.Warning, `{"leak":"***"}`) || !strings.Contains(string(text), "plain ***") || strings.Contains(string(text), canaryMarker) {
 					t.Fatalf("%s: want a masked result and log; got %s", when, text)
 				}
 			}

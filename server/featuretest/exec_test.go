@@ -123,13 +123,13 @@ func TestExecOutputIsMaskedAfterTruncationAndEncoding(t *testing.T) {
 	}
 }
 
-func TestMaskedRawOutputHasAWarning(t *testing.T) {
+func TestMaskedRawOutputDiscardsTheResult(t *testing.T) {
 	ctx, c := t.Context(), startExecAgent(t, builtin.ExecConfig{})
 	succeeds(c.Secrets.Put(ctx, "K", canaryMarker))(t)
 	for script, want := range map[string]bool{`printf $K`: true, `echo harmless`: false} {
 		payload := job.JSON(fmt.Sprintf(`{"argv":["sh","-c",%q],"raw":true}`, script))
 		j := succeeds(c.SubmitAndWait(ctx, api.Submission{Type: "exec", Secrets: []string{"K"}, Payload: payload}))(t)
-		if strings.Contains(j.Warning, "streamed output") != want {
+		if strings.Contains(j.Warning, "streamed output") != want || j.ResultDiscarded != want {
 			t.Errorf("%s: got the warning %q", script, j.Warning)
 		}
 	}

@@ -205,7 +205,7 @@ func roundTrip(ctx context.Context, client *http.Client, request *workflow.Notif
 
 	retryAfter, _ := retryafter.Parse(resp.Header)
 	resp.Header, resp.Trailer = nil, nil // free the headers, because the body may be slow to arrive
-	body, err := io.ReadAll(io.LimitReader(resp.Body, maxResponseBytes))
+	body, err := io.ReadAll(io.LimitReader(resp.Body, maxResponseBytes+1))
 	if err != nil {
 		if resp.StatusCode/100 == 2 {
 			err = fmt.Errorf("%w: %w", errIncompleteSuccess, err)
@@ -213,9 +213,11 @@ func roundTrip(ctx context.Context, client *http.Client, request *workflow.Notif
 		return nil, err
 	}
 
+	received := body
 	if len(request.SecretValues) > 0 {
+		body = bytes.Clone(received) // the masker works in place
 		masker := new(secret.Masker).With(request.SecretValues)
-		if len(body) == maxResponseBytes { // the body may have been cut in the middle of a secret
+		if len(body) > maxResponseBytes { // the body may have been cut in the middle of a secret
 			masker.Overwrite(body, secret.Edges{End: true})
 		}
 		body = masker.JSON(body) // also masks a body that is not JSON
@@ -232,20 +234,36 @@ func roundTrip(ctx context.Context, client *http.Client, request *workflow.Notif
 			message:    fmt.Sprintf("the request was rejected with status %s: %.200s", resp.Status, body),
 		}
 	}
-	return encodeOutput(resp.StatusCode, body)
+	return encodeOutput(resp.StatusCode, received, body)
 }
 
 // encodeOutput returns the output of a step that received a successful response.
-// The body is embedded as JSON if it is valid, and otherwise as a string.
-func encodeOutput(status int, body []byte) (job.JSON, error) {
-	output := struct {
-		Status int `json:"status"`
-		Body   any `json:"body"`
-	}{status, json.RawMessage(body)}
-	if raw := job.JSON(body); !raw.Valid() || raw.Depth() > job.MaxJSONDepth {
+// The masked body is embedded as JSON if it is valid, and otherwise as a string. If it differs from the
+// received body, its field gets a suffix, so that an expression that reads "body" fails.
+func encodeOutput(status int, received, masked []byte) (job.JSON, error) {
+	body := any(json.RawMessage(masked))
+	isTruncated := len(received) > maxResponseBytes
+	if raw := job.JSON(masked); isTruncated || !raw.Valid() || raw.Depth() > job.MaxJSONDepth {
 		// Replace invalid UTF-8 here, because its encoded size depends on the version of Go.
-		text := string(bytes.Runes(body))
-		output.Body = truncateToEncodedSize(text, maxResponseBytes)
+		text := string(bytes.Runes(masked))
+		prefix := truncateToEncodedSize(text, maxResponseBytes)
+		isTruncated = isTruncated || len(prefix) < len(text)
+		body = prefix
+	}
+
+	output := struct {
+		Status        int `json:"status"`
+		Body          any `json:"body,omitempty"`
+		BodyTruncated any `json:"body_truncated,omitempty"`
+		BodyAltered   any `json:"body_altered,omitempty"`
+	}{Status: status}
+	switch {
+	case isTruncated:
+		output.BodyTruncated = body
+	case !bytes.Equal(masked, received) || !utf8.Valid(received):
+		output.BodyAltered = body
+	default:
+		output.Body = body
 	}
 	return encodeJSON(output)
 }

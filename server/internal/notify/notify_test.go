@@ -91,14 +91,14 @@ func TestNotifyClosesAStalledHandshake(t *testing.T) {
 }
 
 func TestEncodedOutputIsLimited(t *testing.T) {
-	const limit = maxResponseBytes + len(`{"status":200,"body":""}`)
+	const limit = maxResponseBytes + len(`{"status":200,"body_truncated":""}`)
 	bodies := []string{`"` + strings.Repeat("<", maxResponseBytes-2) + `"`}
 	for _, s := range []string{"a", "<", "é", "\x01", "\n", `"`, "\xff", "\u2028"} {
 		bodies = append(bodies, strings.Repeat(s, maxResponseBytes/len(s)))
 	}
 	for _, body := range bodies {
-		output, err := encodeOutput(200, []byte(body))
-		if err != nil || !json.Valid(output) || len(output) > limit || len(output) < limit-6 {
+		output, err := encodeOutput(200, []byte(body), []byte(body))
+		if err != nil || !json.Valid(output) || len(output) > limit || len(output) < maxResponseBytes {
 			t.Errorf("%.4q: the output has %d bytes and the error is %v, want valid JSON of nearly %d bytes", body, len(output), err, limit)
 		}
 	}
@@ -183,5 +183,22 @@ func TestStalledRequestFitsItsReservation(t *testing.T) {
 				t.Errorf("want at most %d KiB", BytesPerRequest>>10)
 			}
 		})
+	}
+}
+
+func TestChangedBodyIsRenamed(t *testing.T) {
+	t.Parallel()
+	long := strings.Repeat("1", maxResponseBytes+1)
+	for _, tt := range []struct{ received, masked, want string }{
+		{"", "", `"body":""`},
+		{`{"a":1}`, `{"a":1}`, `"body":{"a":1}`},
+		{`["hunter2"]`, `["***"]`, `"body_altered":["***"]`},
+		{"M\xfcller", "M\xfcller", `"body_altered":"M`},
+		{long, long, `"body_truncated":"111`},
+	} {
+		output, err := encodeOutput(200, []byte(tt.received), []byte(tt.masked))
+		if err != nil || !strings.HasPrefix(string(output), `{"status":200,`+tt.want) {
+			t.Errorf("%.20q: got %.60s, %v; want %s", tt.received, output, err, tt.want)
+		}
 	}
 }
