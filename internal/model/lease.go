@@ -6,6 +6,15 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
+// CommandLease returns the InitialLease of the commands that s starts, or zero if it starts none. The template
+// limits it to the schedule's interval, which matters only if a lost agent would hold up the following ticks.
+func (s *Schedule) CommandLease() job.Duration {
+	if s.Overlap == job.OverlapAllow && s.Template.InitialLease != 0 {
+		return job.MaxAutomaticLease
+	}
+	return s.Template.InitialLease
+}
+
 // AttemptLease returns the lease of j's latest attempt, which every leader must honor. The cluster's lease
 // setting applies instead if it is longer.
 func (j *Job) AttemptLease() job.Duration {

@@ -127,8 +127,8 @@ func (t *leaderTerm) commandLease(run *model.Run, stepJob workflow.StepJob) job.
 	}
 
 	// The schedule may have been deleted or replaced since the run started.
-	if schedule, err := t.Machine.Schedule(model.KeyOf(run.Namespace, run.Schedule)); err == nil && schedule.Template.InitialLease != 0 {
-		lease = min(lease, schedule.Template.InitialLease)
+	if schedule, err := t.Machine.Schedule(model.KeyOf(run.Namespace, run.Schedule)); err == nil && schedule.CommandLease() != 0 {
+		lease = min(lease, schedule.CommandLease())
 	}
 	return lease
 }

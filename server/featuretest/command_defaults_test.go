@@ -19,16 +19,21 @@ func TestLostCommandWaitsForItsLease(t *testing.T) {
 	t.Parallel()
 	const command = "job: exec, with: {argv: [export]}"
 	const agents = "agents: {match: id=a, unreachable_after: 40s}, "
+	template := api.ScheduleTemplate{Type: "exec", Payload: job.JSON(`{"argv":["export"]}`)}
 	for name, c := range map[string]struct {
-		step, schedule string
-		want           time.Duration
+		step     string
+		schedule *api.ScheduleDefinition
+		want     time.Duration
 	}{
-		"default":        {step: command, want: 5 * time.Minute},
-		"explicit lease": {step: agents + command + ", lease: 90s", want: 90 * time.Second},
-		"schedule":       {step: command, schedule: "@every 1m", want: time.Minute},
-		"target":         {step: agents + command, want: 40 * time.Second},
-		"nested step":    {step: agents + "steps: [{foreach: [1], steps: [{" + command + "}]}]", want: 40 * time.Second},
-		"child run":      {step: agents + "workflow: child", want: 40 * time.Second},
+		"default":          {step: command, want: 5 * time.Minute},
+		"explicit lease":   {step: agents + command + ", lease: 90s", want: 90 * time.Second},
+		"schedule":         {step: command, schedule: &api.ScheduleDefinition{Workflow: "w", Overlap: job.OverlapSkip}, want: time.Minute},
+		"overlapping runs": {step: command, schedule: &api.ScheduleDefinition{Workflow: "w"}, want: 5 * time.Minute},
+		"scheduled job":    {step: command, schedule: &api.ScheduleDefinition{Template: template, Overlap: job.OverlapSkip}, want: time.Minute},
+		"overlapping jobs": {step: command, schedule: &api.ScheduleDefinition{Template: template}, want: 5 * time.Minute},
+		"target":           {step: agents + command, want: 40 * time.Second},
+		"nested step":      {step: agents + "steps: [{foreach: [1], steps: [{" + command + "}]}]", want: 40 * time.Second},
+		"child run":        {step: agents + "workflow: child", want: 40 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -38,10 +43,11 @@ func TestLostCommandWaitsForItsLease(t *testing.T) {
 				a := sim.StartAgent(agent.Config{ID: "a"}, x.register)
 				succeeds(cl.Workflows.Put(ctx, "child", []byte("workflow: child\nsteps: [{"+command+"}]"), client.Precondition{}))(t)
 				succeeds(cl.Workflows.Put(ctx, "w", []byte("workflow: w\nsteps: [{"+c.step+"}]"), client.Precondition{}))(t)
-				if c.schedule == "" {
+				if c.schedule == nil {
 					succeeds(cl.Runs.Start(ctx, "w", nil, client.RunOptions{}))(t)
 				} else {
-					succeeds(cl.Schedules.Put(ctx, "s", api.ScheduleDefinition{Expressions: []string{c.schedule}, Workflow: "w"}, client.Precondition{}))(t)
+					c.schedule.Expressions = []string{"@every 1m"}
+					succeeds(cl.Schedules.Put(ctx, "s", *c.schedule, client.Precondition{}))(t)
 					succeeds(cl.Schedules.Run(ctx, "s", ""))(t)
 					succeeds(cl.Schedules.Pause(ctx, "s", "", time.Time{}))(t)
 				}

@@ -334,6 +334,9 @@ func (a *TickApplier) newScheduledJob(s *model.Schedule, planned job.Time, reque
 	j := a.jobs.NewFromTemplate(s.Namespace, &s.Template, s.ResponsibleIdentity())
 	j.Schedule = s.Name
 	j.Tick = planned
+	if lease := s.CommandLease(); a.SchemaVersion >= 2 && lease != j.InitialLease {
+		j.MutableSpec().InitialLease = lease
+	}
 	a.audit.RecordScheduledJob(j, s, requestedBy)
 	return j
 }
