@@ -30,12 +30,14 @@ var accessCatalog = map[*fact.Code]message{
 		text: "{cause}",
 		hint: "you need the operator role to change another identity's job, run or batch",
 	},
-	fact.PrivilegeDenied: {
-		text: "{cause}",
-		hint: "{reason}, so it needs the operator role, or a submitter role that lists the type explicitly",
+	fact.PrivilegeDenied: {text: "{cause}; {reason}"},
+	fact.PrivilegedCall: {
+		text: "a call can reach any agent in the namespace, so it needs the operator role, or a submitter role that lists the type explicitly",
 	},
-	fact.PrivilegedCall: {text: "a call can reach any agent in the namespace"},
-	fact.PrivilegedType: {text: "this job type controls an agent's machine"},
+	fact.PrivilegedType: {
+		text: "the types exec, http, agent.*, file.*, service.* and system.* are privileged, because they can control an agent's machine; " +
+			"rename your own task, or grant its type by listing it in a submitter role (--type)",
+	},
 	fact.RoutingDefaultsDenied: {
 		text: "{cause}",
 		hint: "the defaults for queue and requires determine which agents receive other identities' jobs and secrets, so a narrowed role cannot change or remove them",
