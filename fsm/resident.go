@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 
@@ -9,15 +10,38 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/shared/textutil"
 	"github.com/orrery-io/orrery/internal/wording"
 )
 
 // Resident rows, such as schedules, queues and agents, stay in memory until they are deleted. Their
 // sizes and their limit differ between nodes, so the leader checks them before it proposes a command.
 
-var errResidentMemoryFull = job.Errorf(job.TooLarge, "resident_memory_full",
-	"schedules, workflows, job types, queues, running bulk edits and agents have filled the part of the node's memory that is reserved for them").
-	WithHint("delete unused schedules, job types and agent labels, use fewer distinct queues, or raise --memory on all nodes")
+// ResidentMemory describes the memory of a node's resident rows.
+type ResidentMemory struct {
+	UsedBytes, LimitBytes int64
+	// Largest names the rows that use the most memory, with their size. Remedy explains how to reduce them.
+	Largest, Remedy string
+}
+
+// ResidentMemory returns the current usage of Config.MaxResidentBytes.
+func (m *Machine) ResidentMemory() ResidentMemory {
+	set := m.memory()
+	table, bytes := set.LargestResidentTable()
+	rows, remedy := strings.ReplaceAll(table, "_", " "), "delete those that you do not need"
+	switch table {
+	case "rates":
+		rows, remedy = "rate keys", "use fewer distinct rate keys or shorter periods"
+	case "sticky":
+		rows, remedy = "sticky keys", "use fewer distinct sticky keys"
+	}
+	return ResidentMemory{
+		UsedBytes:  set.ResidentBytes(),
+		LimitBytes: int64(m.cfg.MaxResidentBytes),
+		Largest:    fmt.Sprintf("%s (%s)", rows, textutil.FormatBytes(bytes)),
+		Remedy:     remedy + ", or raise --memory on all nodes",
+	}
+}
 
 // ResidentMemoryFull reports whether the resident rows have reached Config.MaxResidentBytes.
 func (m *Machine) ResidentMemoryFull() bool {
@@ -43,7 +67,7 @@ func (m *Machine) CheckResidentMemory(item *command.Item) *job.Error {
 	case *command.SetNamespace, *command.PauseJobType, *command.PauseLimit, *command.AdvanceRun:
 		subjectToQuota = false
 	case *command.StartRun: // the quota rejects a new run, so that it never blocks the steps of an accepted one
-		subjectToQuota = true
+		subjectToQuota = c.Failure == nil
 	case *command.ChangeTwin: // an agent's report names its namespace only in the key
 		if len(c.Agents) > 0 {
 			namespace, _ = c.Agents[0].Split()
@@ -56,7 +80,9 @@ func (m *Machine) CheckResidentMemory(item *command.Item) *job.Error {
 	}
 
 	if subjectToLimit && set.ResidentBytes() >= limit {
-		return errResidentMemoryFull
+		memory := m.ResidentMemory()
+		return job.Errorf(job.TooLarge, "resident_memory_full",
+			"the node's memory for definitions and keys is full; the largest part is %s", memory.Largest).WithHint("%s", memory.Remedy)
 	}
 
 	quota := set.Quota(namespace)

@@ -70,3 +70,20 @@ func TestOtherRowsCannotLockOutAgents(t *testing.T) {
 		t.Error("the first agent would be rejected because other rows fill the limit")
 	}
 }
+
+func TestFullResidentMemoryNamesRateKeys(t *testing.T) {
+	t.Parallel()
+	h := machinetest.New(t, fsm.Config{MaxResidentBytes: 20 << 10})
+	h.MustApply(&command.SetAgent{Agent: model.Agent{ID: "a"}})
+	assignment := &command.Assignment{Agent: "a"}
+	for i := range 100 {
+		assignment.RateCharges = append(assignment.RateCharges, command.RateLimitUpdate{Key: model.Key(fmt.Sprint("mail:", i)), DelayMicros: 1e9})
+	}
+	h.MustApply(&command.Submit{Spec: model.Spec{Type: "mail", Queue: job.DefaultQueue, MaxAttempts: 1}, Assign: assignment})
+
+	for _, c := range []command.Command{&command.SetSchedule{}, &command.Submit{Spec: model.Spec{Queue: "new"}}} {
+		if err := h.Machine.CheckResidentMemory(&command.Item{Command: c}); err == nil || !strings.Contains(err.Message, "rate keys") {
+			t.Errorf("%s: got %v, want an error that names rate keys", c.Kind(), err)
+		}
+	}
+}

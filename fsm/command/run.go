@@ -64,6 +64,21 @@ type StartRun struct {
 	CreatedBy string `msg:"cb,omitempty"`
 	// Initiator is the identity that caused the triggering event, if any. See model.Event.Initiator.
 	Initiator string `msg:"it,omitempty"`
+	// Failure, if set, makes the run fail without starting. The run holds Event, which its trigger could not
+	// handle. Of the quotas, only stored_bytes applies.
+	Failure *job.RunError `msg:"e,omitempty"`
+	Event   job.JSON      `msg:"ev,omitempty"`
+}
+
+// FailedRunVersion is the cluster version that added StartRun.Failure.
+const FailedRunVersion = 2
+
+// MinSchemaVersion implements VersionGated.
+func (r *StartRun) MinSchemaVersion() int {
+	if r.Failure != nil {
+		return FailedRunVersion
+	}
+	return 0
 }
 
 // Kind implements Command.

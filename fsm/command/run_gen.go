@@ -1313,8 +1313,8 @@ func (z *SetWorkflow) Msgsize() (s int) {
 func (z *StartRun) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(8)
-	var zb0001Mask uint8 /* 8 bits */
+	zb0001Len := uint32(10)
+	var zb0001Mask uint16 /* 10 bits */
 	_ = zb0001Mask
 	if z.IdempotencyKey == "" {
 		zb0001Len--
@@ -1343,6 +1343,14 @@ func (z *StartRun) MarshalMsg(b []byte) (o []byte, err error) {
 	if z.Initiator == "" {
 		zb0001Len--
 		zb0001Mask |= 0x80
+	}
+	if z.Failure == nil {
+		zb0001Len--
+		zb0001Mask |= 0x100
+	}
+	if len(z.Event) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x200
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -1398,6 +1406,24 @@ func (z *StartRun) MarshalMsg(b []byte) (o []byte, err error) {
 			// string "it"
 			o = append(o, 0xa2, 0x69, 0x74)
 			o = msgp.AppendString(o, z.Initiator)
+		}
+		if (zb0001Mask & 0x100) == 0 { // if not omitted
+			// string "e"
+			o = append(o, 0xa1, 0x65)
+			if z.Failure == nil {
+				o = msgp.AppendNil(o)
+			} else {
+				o, err = (*jobcodec.RunError)(z.Failure).MarshalMsg(o)
+				if err != nil {
+					err = msgp.WrapError(err, "Failure")
+					return
+				}
+			}
+		}
+		if (zb0001Mask & 0x200) == 0 { // if not omitted
+			// string "ev"
+			o = append(o, 0xa2, 0x65, 0x76)
+			o = msgp.AppendBytes(o, []byte(z.Event))
 		}
 	}
 	return
@@ -1484,6 +1510,33 @@ func (z *StartRun) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Initiator")
 				return
 			}
+		case "e":
+			if msgp.IsNil(bts) {
+				bts, err = msgp.ReadNilBytes(bts)
+				if err != nil {
+					return
+				}
+				z.Failure = nil
+			} else {
+				if z.Failure == nil {
+					z.Failure = new(job.RunError)
+				}
+				bts, err = (*jobcodec.RunError)(z.Failure).UnmarshalMsg(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Failure")
+					return
+				}
+			}
+		case "ev":
+			{
+				var zb0003 []byte
+				zb0003, bts, err = msgp.ReadBytesBytes(bts, []byte(z.Event))
+				if err != nil {
+					err = msgp.WrapError(err, "Event")
+					return
+				}
+				z.Event = job.JSON(zb0003)
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -1504,7 +1557,13 @@ func (z *StartRun) Msgsize() (s int) {
 	} else {
 		s += z.FirstTransition.Msgsize()
 	}
-	s += 3 + msgp.StringPrefixSize + len(z.CreatedBy) + 3 + msgp.StringPrefixSize + len(z.Initiator)
+	s += 3 + msgp.StringPrefixSize + len(z.CreatedBy) + 3 + msgp.StringPrefixSize + len(z.Initiator) + 2
+	if z.Failure == nil {
+		s += msgp.NilSize
+	} else {
+		s += (*jobcodec.RunError)(z.Failure).Msgsize()
+	}
+	s += 3 + msgp.BytesPrefixSize + len([]byte(z.Event))
 	return
 }
 

@@ -77,7 +77,7 @@ func StoredRunSize(run *model.Run) int64 {
 	if run == nil {
 		return 0
 	}
-	size := storedRowOverhead + len(run.Input) + len(run.Output) + model.BufferedSignalBytes(&run.RunStatus) +
+	size := storedRowOverhead + len(run.Input) + len(run.Event) + len(run.Output) + model.BufferedSignalBytes(&run.RunStatus) +
 		len(run.IdempotencyKey) + len(run.Reason) + len(run.StopReason) + model.RunErrorSize(run.Error)
 	for _, tag := range run.Tags {
 		size += len(tag)

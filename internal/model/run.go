@@ -114,6 +114,14 @@ type Run struct {
 	ReopenedBy string `json:"-" msg:"ro,omitempty"`
 	// IdempotencyKey is the idempotency key with which the run was created.
 	IdempotencyKey string `json:"idempotency_key,omitempty" msg:"ik,omitempty"`
+	// Event is the triggering event of a run that was created as failed, because the event was invalid or a
+	// quota was full. Omitted for every other run.
+	Event job.JSON `json:"event,omitempty" msg:"ev,omitempty"`
+}
+
+// HasInvalidEvent reports whether r has no input, because its trigger could not compute one.
+func (r *Run) HasInvalidEvent() bool {
+	return len(r.Event) > 0 && r.Error != nil && r.Error.Kind == InvalidEventErrorKind && r.Error.Step == ""
 }
 
 // RetainedWorkflow identifies a workflow that must not be deleted yet. A run of the workflow has
@@ -130,6 +138,9 @@ const CompensationFailedErrorKind = "compensation_failed"
 
 // TerminatedErrorKind is the error kind of a run that was terminated. The error names no step.
 const TerminatedErrorKind = "terminated"
+
+// InvalidEventErrorKind is the error kind of a run whose trigger could not compute a valid input from its event.
+const InvalidEventErrorKind = "invalid_event"
 
 // RunSpec holds the parameters with which a run was started. It never changes.
 //

@@ -722,8 +722,8 @@ func (z RollbackRecovery) Msgsize() (s int) {
 func (z *Run) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(23)
-	var zb0001Mask uint32 /* 23 bits */
+	zb0001Len := uint32(24)
+	var zb0001Mask uint32 /* 24 bits */
 	_ = zb0001Mask
 	if z.Namespace == "" {
 		zb0001Len--
@@ -800,6 +800,10 @@ func (z *Run) MarshalMsg(b []byte) (o []byte, err error) {
 	if z.IdempotencyKey == "" {
 		zb0001Len--
 		zb0001Mask |= 0x400000
+	}
+	if len(z.Event) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x800000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -970,6 +974,11 @@ func (z *Run) MarshalMsg(b []byte) (o []byte, err error) {
 			// string "ik"
 			o = append(o, 0xa2, 0x69, 0x6b)
 			o = msgp.AppendString(o, z.IdempotencyKey)
+		}
+		if (zb0001Mask & 0x800000) == 0 { // if not omitted
+			// string "ev"
+			o = append(o, 0xa2, 0x65, 0x76)
+			o = msgp.AppendBytes(o, []byte(z.Event))
 		}
 	}
 	return
@@ -1261,6 +1270,16 @@ func (z *Run) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "IdempotencyKey")
 				return
 			}
+		case "ev":
+			{
+				var zb0011 []byte
+				zb0011, bts, err = msgp.ReadBytesBytes(bts, []byte(z.Event))
+				if err != nil {
+					err = msgp.WrapError(err, "Event")
+					return
+				}
+				z.Event = job.JSON(zb0011)
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -1309,7 +1328,7 @@ func (z *Run) Msgsize() (s int) {
 	for za0004 := range z.Initiators {
 		s += msgp.StringPrefixSize + len(z.Initiators[za0004])
 	}
-	s += 3 + msgp.StringPrefixSize + len(z.ReopenedBy) + 3 + msgp.StringPrefixSize + len(z.IdempotencyKey)
+	s += 3 + msgp.StringPrefixSize + len(z.ReopenedBy) + 3 + msgp.StringPrefixSize + len(z.IdempotencyKey) + 3 + msgp.BytesPrefixSize + len([]byte(z.Event))
 	return
 }
 

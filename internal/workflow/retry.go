@@ -121,6 +121,10 @@ func (ev *evaluator) reopenForRetry(m *model.RunMessage) *job.Error {
 		return job.Errorf(job.Conflict, "terminated", "run %d cannot be retried, because it was terminated without recording the results of its running steps", ev.run.ID).
 			WithHint("start a new run")
 	}
+	if ev.run.HasInvalidEvent() {
+		return job.Errorf(job.Conflict, "run_not_retryable", "run %d cannot be retried, because its event gave it no valid input", ev.run.ID).
+			WithHint("start a new run with the correct input, or emit a corrected event")
+	}
 
 	status.Retries++
 	from := m.Step

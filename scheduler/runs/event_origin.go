@@ -89,6 +89,12 @@ func (t *leaderTerm) isItemRunEvent(ctx context.Context, e *model.Event) (bool, 
 	return r != nil && r.LoopStep != "", err
 }
 
+// isUnstartedRun reports whether the origin is a run that only records an event that its trigger could not handle.
+// Such a run starts no trigger, because a full quota would make each of those runs fail in turn.
+func (o *eventOrigin) isUnstartedRun() bool {
+	return o.run != nil && len(o.run.Event) > 0 && o.run.Retries == 0
+}
+
 // findRun returns a run, or nil if the ID is zero or the run was deleted.
 func (t *leaderTerm) findRun(ctx context.Context, id job.ID) (r *model.Run, err error) {
 	if id != 0 {

@@ -115,7 +115,7 @@ func (t *leaderTerm) runAfterCommand(item *command.Item) *model.Run {
 // runAfterStart predicts the run that c creates, which has no ID yet. It returns nil if the run cannot start
 // immediately, or if it is traced, because the IDs of its spans depend on its own.
 func (t *leaderTerm) runAfterStart(item *command.Item, c *command.StartRun) *model.Run {
-	if c.Spec.ConcurrencyKey != "" || t.Tracer.Records(c.Spec.Traceparent) {
+	if c.Failure != nil || c.Spec.ConcurrencyKey != "" || t.Tracer.Records(c.Spec.Traceparent) {
 		return nil
 	}
 	return &model.Run{

@@ -2,6 +2,7 @@ package runs
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -14,9 +15,9 @@ import (
 // is either a workflow run to start or a trigger error.
 type triggerBatch struct {
 	term          *leaderTerm
-	startRunItems []command.Item
+	starts        []triggeredStart
 	triggerErrors []command.TriggerError
-	sizeBytes     int // total size of startRunItems and triggerErrors
+	sizeBytes     int // total size of starts and triggerErrors
 	// cursorNeedsSave is set when a run or an error is added to the batch. It means that the
 	// position in the event feed must be committed again.
 	cursorNeedsSave bool
@@ -24,10 +25,54 @@ type triggerBatch struct {
 	chainErrors map[model.Key]string
 }
 
-func (b *triggerBatch) addStart(namespace string, c *command.StartRun) {
-	b.startRunItems = append(b.startRunItems, command.Item{Namespace: namespace, Command: c})
-	b.sizeBytes += c.Msgsize()
+// triggeredStart is the command that creates a run for an event.
+type triggeredStart struct {
+	namespace string
+	command   *command.StartRun
+	event     job.JSON
+}
+
+func (b *triggerBatch) addStart(start triggeredStart) {
+	c := start.command
+	if c.Failure != nil {
+		if b.term.Machine.SchemaVersion() < command.FailedRunVersion {
+			b.addStartError(start.namespace, c, errors.New(c.Failure.Message))
+			return
+		}
+		c.Event = start.event
+	}
+
+	b.starts = append(b.starts, start)
+	b.sizeBytes += c.Msgsize() + len(start.event)
 	b.cursorNeedsSave = true
+}
+
+// proposeStarts proposes the buffered runs. If a quota rejects one, it buffers a failed run in its place.
+// It returns false if ctx is done first.
+func (b *triggerBatch) proposeStarts(ctx context.Context) bool {
+	starts := b.starts
+	b.starts = nil
+	items := make([]command.Item, len(starts))
+	for i, start := range starts {
+		items[i] = command.Item{Namespace: start.namespace, Command: start.command}
+	}
+	results, ok := b.term.proposeIdempotent(ctx, items...)
+
+	for i, result := range results {
+		start, c := starts[i], starts[i].command
+		switch {
+		case result.Err == nil && c.Failure != nil:
+			b.addStartError(start.namespace, c, fmt.Errorf("run %d failed: %s", result.Job, c.Failure.Message))
+		case result.Err == nil:
+		case result.Err.Code == job.CodeQuotaExceeded && c.Failure == nil:
+			start.command = new(*c)
+			start.command.Failure = &job.RunError{Kind: result.Err.Code, Message: result.Err.Message}
+			b.addStart(start)
+		default:
+			b.handleRejectedStart(ctx, start.namespace, c, result.Err)
+		}
+	}
+	return ok
 }
 
 // addStartError reports that the run c could not be started.
@@ -88,22 +133,18 @@ func (b *triggerBatch) flush(ctx context.Context, through uint64) bool {
 	// Start the runs in one proposal, and advance the feed position in a second proposal. With a
 	// single proposal, an overloaded node could reject the new runs and still advance the position.
 	// Those runs would then never start.
-	results, ok := b.term.proposeIdempotent(ctx, b.startRunItems...)
-	if !ok {
-		return false
-	}
-	for i, item := range b.startRunItems {
-		if err := results[i].Err; err != nil {
-			b.handleRejectedStart(ctx, item.Namespace, item.Command.(*command.StartRun), err) //nolint:errcheck // addStart adds nothing else
+	for len(b.starts) > 0 {
+		if !b.proposeStarts(ctx) {
+			return false
 		}
 	}
 
+	ok := true
 	if through > 0 || len(b.triggerErrors) > 0 {
 		advance := &command.AdvanceTriggerCursor{ThroughIndex: through, Errors: b.triggerErrors}
 		_, ok = b.term.proposeIdempotent(ctx, command.Item{Command: advance})
 	}
 
-	b.startRunItems = nil
 	b.triggerErrors = nil
 	b.sizeBytes = 0
 	b.cursorNeedsSave = through == 0 // a flush without a position leaves the cursor behind the runs

@@ -258,6 +258,9 @@ func (t *leaderTerm) fireTriggers(ctx context.Context, triggers []eventTrigger, 
 	if originErr != nil {
 		origin = new(eventOrigin) // it is lost, so each matching trigger reports an error instead of starting a run
 	}
+	if origin.isUnstartedRun() {
+		return nil
+	}
 
 	encoded, _ := json.Marshal(event) // an event can always be encoded
 	for _, trigger := range triggers {
@@ -296,7 +299,7 @@ func (t *leaderTerm) fireTriggers(ctx context.Context, triggers []eventTrigger, 
 			batch.addStartError(namespace, start, fmt.Errorf("cannot read the job or run that caused the event: %w", originErr))
 		case matches:
 			start.Spec.Traceparent = t.triggeredRunTraceparent(origin, name)
-			batch.addStart(namespace, start)
+			batch.addStart(triggeredStart{namespace, start, encoded})
 		}
 
 		if batch.sizeBytes > maxBatchBytes {
@@ -321,11 +324,15 @@ func (d *DefinitionCache) TriggeredRunSpec(
 		return nil, err
 	}
 
+	extendTriggeredRetention(spec)
+	spec.ExternalInput = spec.RunAs != "" && (trigger.Event != nil || trigger.Webhook.SecretName != "")
+	return spec, nil
+}
+
+func extendTriggeredRetention(spec *model.RunSpec) {
 	if spec.Retention > 0 {
 		spec.Retention = max(spec.Retention, minTriggeredRunRetention)
 	}
-	spec.ExternalInput = spec.RunAs != "" && (trigger.Event != nil || trigger.Webhook.SecretName != "")
-	return spec, nil
 }
 
 // isTransientRejection reports whether a command should be proposed again. Waiting for one namespace's quota would
@@ -345,7 +352,8 @@ func eventTypesOf(filter *workflow.EventFilter) (types []job.EventType) {
 	return types
 }
 
-// matchTrigger reports whether a trigger starts a run for an event. If so, it sets the spec and the creator in start.
+// matchTrigger reports whether a trigger creates a run for an event. If so, it sets the spec and the creator in
+// start. If the trigger cannot evaluate its condition or compute a valid input, it also sets the failure.
 func (t *leaderTerm) matchTrigger(ctx context.Context, trigger *eventTrigger, event job.JSON, start *command.StartRun) (bool, error) {
 	cached, err := t.Definitions.getCacheEntry(ctx, trigger.workflow, trigger.workflowVersion)
 	if err != nil {
@@ -365,18 +373,25 @@ func (t *leaderTerm) matchTrigger(ctx context.Context, trigger *eventTrigger, ev
 		return false, explainDenial(err, triggerDeniedMessage)
 	}
 	matches, failed := declared.Event.Matches(event, nil)
-	if failed != nil {
-		return false, errors.New(failed.Message)
-	}
-	if !matches {
+	if !matches && failed == nil {
 		return false, nil
 	}
 
-	spec, err := t.Definitions.TriggeredRunSpec(ctx, namespace, name, declared, workflow.TriggerData{Payload: event})
-	if err != nil {
-		return false, err
-	}
-	start.Spec = *spec
 	start.CreatedBy = cached.runAs
+	if failed == nil {
+		spec, err := t.Definitions.TriggeredRunSpec(ctx, namespace, name, declared, workflow.TriggerData{Payload: event})
+		if leader.IsReadError(err) {
+			return false, err
+		}
+		if err == nil {
+			start.Spec = *spec
+			return true, nil
+		}
+		failed = &job.RunError{Message: err.Error()}
+	}
+
+	start.Failure = workflow.TruncateError(&job.RunError{Kind: model.InvalidEventErrorKind, Message: failed.Message})
+	start.Spec = model.RunSpec{Version: trigger.workflowVersion, RunAs: cached.runAs, Depth: 1, Retention: cached.definition.Retention}
+	extendTriggeredRetention(&start.Spec)
 	return true, nil
 }

@@ -32,11 +32,12 @@ const counterRowBytes = 400
 func addCounters[K comparable, V any, P record.DocumentPtr[V]](s *Set, store storage[K, V],
 	onResize func(K, int),
 ) *counters[K, V] {
+	addBytes := s.newResidentCounter(store.Name)
 	c := &counters[K, V]{
 		rows:  map[K]*V{},
 		dirty: map[K]bool{},
 		onResize: func(key K, n int) {
-			s.residentBytes.Add(int64(n) * counterRowBytes)
+			addBytes(n * counterRowBytes)
 			onResize(key, n)
 		},
 	}

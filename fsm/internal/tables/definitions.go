@@ -1,6 +1,8 @@
 package tables
 
 import (
+	"sync/atomic"
+
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/internal/rowcache"
 	"github.com/orrery-io/orrery/fsm/record"
@@ -9,7 +11,7 @@ import (
 
 // newSet returns empty tables. A flush writes them in the order in which they are added.
 func newSet(db *database.DB, cfg Config) *Set {
-	s := &Set{db: db}
+	s := &Set{db: db, residentBytesByTable: map[string]*atomic.Int64{}}
 	s.addJobTable(cfg)
 	s.addKeyTable(cfg)
 	s.addLogTables(cfg)

@@ -68,6 +68,8 @@ type Set struct {
 	tables        []*table
 	usage         syncmap.Map // *Usage by namespace
 	residentBytes atomic.Int64
+	// residentBytesByTable divides residentBytes by table name. Its keys are fixed once the tables exist.
+	residentBytesByTable map[string]*atomic.Int64
 
 	// StandInIdentity, if set, is the result of Identity for every name. Only a sandbox sets it.
 	StandInIdentity *model.Identity
@@ -129,6 +131,26 @@ func (s *Set) DirtyBytes() (n int) {
 
 // ResidentBytes returns the size of the rows that stay in memory until they are deleted.
 func (s *Set) ResidentBytes() int64 { return s.residentBytes.Load() }
+
+// LargestResidentTable returns the name and size of the table that has the most ResidentBytes.
+func (s *Set) LargestResidentTable() (name string, bytes int64) {
+	for _, t := range s.tables {
+		if size := s.residentBytesByTable[t.Name]; size != nil && size.Load() > bytes {
+			name, bytes = t.Name, size.Load()
+		}
+	}
+	return name, bytes
+}
+
+// newResidentCounter returns a function that adds to the ResidentBytes of a table.
+func (s *Set) newResidentCounter(table string) func(growth int) {
+	size := new(atomic.Int64)
+	s.residentBytesByTable[table] = size
+	return func(growth int) {
+		size.Add(int64(growth))
+		s.residentBytes.Add(int64(growth))
+	}
+}
 
 // FlushInfo holds the details of a flush that TakeDirty needs.
 type FlushInfo struct {

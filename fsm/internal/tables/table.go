@@ -107,7 +107,8 @@ func resident[V any, P record.DocumentPtr[V]](s *Set, name string) (rows *rowcac
 	}
 
 	rows = addCache[model.Key, V, P](s, store, rowcache.Config[model.Key, V]{Hash: hashKey, RowBytes: RowBytes[V, P]})
-	rows.Observe(func(_ model.Key, _, _ *V, growth int) { s.residentBytes.Add(int64(growth)) })
+	addBytes := s.newResidentCounter(name)
+	rows.Observe(func(_ model.Key, _, _ *V, growth int) { addBytes(growth) })
 	return rows
 }
 

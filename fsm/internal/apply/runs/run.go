@@ -55,7 +55,15 @@ func (a *runApplier) startRun(c *command.StartRun, r *command.Result) *job.Error
 		}
 	}
 
-	if err := cmp.Or(a.workflows.CheckExists(a.Namespace, &c.Spec), a.quotas.Check(a.Namespace, 0, 1)); err != nil {
+	submissions := 1
+	if c.Failure != nil {
+		submissions = 0 // the run is charged if it is retried
+	}
+	if err := cmp.Or(
+		a.workflows.CheckExists(a.Namespace, &c.Spec),
+		a.quotas.CheckStoredBytes(a.Namespace, store.StorageNewInput),
+		a.quotas.Check(a.Namespace, 0, submissions),
+	); err != nil {
 		return err
 	}
 	link, err := a.chains.admitRunToChain(c)
@@ -63,9 +71,10 @@ func (a *runApplier) startRun(c *command.StartRun, r *command.Result) *job.Error
 		return err
 	}
 
-	a.quotas.CountSubmissions(a.Namespace, 1)
+	a.quotas.CountSubmissions(a.Namespace, submissions)
 	run := a.runs.NewRun(&c.Spec, c.IdempotencyKey)
 	run.Chain = link
+	run.Event = c.Event
 	run.CreatedBy = cmp.Or(c.CreatedBy, a.Actor)
 	a.addStartInitiators(run, c)
 	a.claimRunKey(run, c.BodyHash)
@@ -73,7 +82,19 @@ func (a *runApplier) startRun(c *command.StartRun, r *command.Result) *job.Error
 	a.Events.EmitRun(job.RunSubmitted, run, run.Workflow)
 
 	r.Job = run.ID
+	if c.Failure != nil {
+		a.failUnstartedRun(run, c.Failure)
+		return nil
+	}
 	return a.transitions.ApplyPrepared(c.FirstTransition, run.ID, r)
+}
+
+func (a *runApplier) failUnstartedRun(run *model.Run, failure *job.RunError) {
+	failed := new(*run)
+	failed.End(job.RunFailed, a.Now)
+	failed.Error = failure
+	a.runs.Store(run, failed)
+	a.transitions.finishRun(failed)
 }
 
 // claimRunKey stores the idempotency key of a new run, if it has one. A run of a deleted namespace may
