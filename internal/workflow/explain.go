@@ -111,9 +111,6 @@ func (d *Definition) retryAdvice(r *model.Run) job.Advice {
 		return job.Advisef("A rollback is incomplete. To repeat the failed compensations, use %s.",
 			job.ActionRetryRun.On(r.ID).AsCommand())
 	}
-	if r.HasInvalidEvent() {
-		return job.Advice{Text: "It cannot be retried. Start a new run with the correct input, or emit a corrected event."}
-	}
 	if r.Error != nil {
 		if s := d.stepsByID[r.Error.Step]; s != nil && s.kind == "fail" {
 			return job.Advisef("A plain retry would return to the fail step. To repeat an earlier step or a whole race, use %s.",

@@ -1,4 +1,4 @@
-package featuretest
+package featuretest_test
 
 import (
 	"fmt"
