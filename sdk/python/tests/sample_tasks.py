@@ -54,12 +54,12 @@ def spin() -> None:
         pass
 
 
-@app.task(timeout=2)
+@app.task(timeout=2, max_attempts=1)
 def crawl() -> str:
     try:
         time.sleep(60)
     except orrery.SoftTimeLimitExceeded as stop:
-        return stop.reason.name
+        raise RuntimeError(stop.reason.name) from None
     return "finished"
 
 

@@ -58,7 +58,8 @@ def test_failures_are_explained(orrery_client: orrery.Client) -> None:
 
 @pytest.mark.usefixtures("orrery_worker")
 def test_soft_time_limit_is_only_a_timeout() -> None:
-    assert crawl.enqueue().wait(TIMEOUT) == "TIMEOUT"
+    with pytest.raises(orrery.JobFailed, match="timed out.*: TIMEOUT"):
+        crawl.enqueue().wait(TIMEOUT)
     assert not isinstance(orrery.Stopped(orrery.StopReason.SHUTDOWN), orrery.SoftTimeLimitExceeded)
 
 

@@ -59,6 +59,13 @@ class Unusable:
     reason: str
 
 
+@dataclass(frozen=True)
+class RemoteResult:
+    """The result of work that another process has finished. It counts even if the attempt was stopped."""
+
+    value: Any
+
+
 class PayloadRejected(Failure):
     """Raised only before a task's function is called, so a retry repeats no work."""
 
@@ -148,9 +155,6 @@ def check_size(size: int) -> None:
 
 def build_outcome(value: Any, error: BaseException | None, cause: StopReason | None, reason: str) -> Outcome | None:
     """Returns the outcome of a handler's execution, or None if no result should be sent.
-
-    If the handler returned normally, the outcome is "completed" even if the handler had been
-    asked to stop. The cluster uses the fencing token to decide whether to accept the result.
 
     Returns None if the handler raised an exception after the lease was lost, the attempt was
     revoked, or the agent began to shut down. The agent then omits the attempt from its next

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator
 
 from .._agent.steps.history import Message
 
@@ -31,12 +32,19 @@ def parse_ms(duration: str) -> int:
 
 
 def _matches(pattern: str, error: Message) -> bool:
-    kind, _, detail = pattern.partition(":")
-    field = {"exit": "exit_code", "http": "http_status"}.get(kind)
-    if field and re.fullmatch(r"[\dx]+", detail):
-        return field in error and _glob(detail.replace("x", "*"), str(error[field]))
-    kinds = error["kind"], *error.get("base_kinds", ())
-    return any(_glob(kind, name) for name in kinds) and _glob(detail.strip() or "*", error["message"])
+    kind, has_message, message = pattern.partition(": ")
+    if kind in error.get("base_kinds", ()):
+        return not has_message or _glob(message, error["message"])
+
+    texts = error["kind"], f"{error['kind']}: {error['message']}"
+    return pattern in _codes(error) or any(_glob(pattern, text) for text in texts)
+
+
+def _codes(error: Message) -> Iterator[str]:
+    if exit_code := error.get("exit_code"):
+        yield f"exit:{exit_code}"
+    if status := error.get("http_status"):
+        yield from (f"http:{status}", f"http:{status // 100}xx")
 
 
 def _glob(pattern: str, text: str) -> bool:

@@ -49,6 +49,7 @@ class SimulatedJob:
         self._failures: Counter[str] = Counter()
         self._given_winners: dict[str, Winner[Any, Any]] = {}
         self._last_poll: Message = {}
+        self._resumed_wait = ""  # it ended the last suspension, and a node would still list it as pending
         self._epoch = 0
 
     def assume(self, name: str, value: Any) -> None:
@@ -71,7 +72,7 @@ class SimulatedJob:
         return {
             **self._job,
             "steps": list(self.history.values()),
-            "waits": [name for name in self.awaited if name not in self.history],
+            "waits": [name for name in self.awaited if name not in self.history or name == self._resumed_wait],
             "retries": retries,
             "epoch": self._epoch,
             "cleanup_ms": self.cleanup_ms,
@@ -88,8 +89,7 @@ class SimulatedJob:
         return min(retry_at, self._next_ending(self.awaited)[1].at)
 
     def resume(self) -> None:
-        if self._is_blocked():
-            self._end_next(self.awaited)
+        self._resumed_wait = self._end_next(self.awaited) if self._is_blocked() else ""
 
     def _is_blocked(self) -> bool:
         return bool(self.awaited) and not any(name in self.history for name in self.awaited)
@@ -239,13 +239,15 @@ class SimulatedJob:
         endings = [(name, self.pending[name].ending(self._signals)) for name in waits if name in self.pending]
         return min(endings, key=lambda pair: pair[1].at, default=("", NEVER))
 
-    def _end_next(self, waits: list[str]) -> None:
+    def _end_next(self, waits: list[str]) -> str:
+        """Ends the earliest wait and returns its name, or "" if none is due."""
         name, ending = self._next_ending(waits)
         if ending.at > self.now:
-            return
+            return ""
         if ending.consumes:
             self._signals.remove(ending.consumes)
         self._record(name, ending.outcome)
+        return name
 
     def _record(self, name: str, fields: Message) -> Message:
         self._retry_at.pop(name, None)

@@ -19,6 +19,8 @@ from uuid import UUID
 _MAX_FIELDS = 12
 _FIELD_NAME = re.compile(r"[\w .()-]{1,48}", re.ASCII)
 _OTHER_FIELDS = "(other fields)"
+# Every digest of children has this field. No other SDK puts parentheses in a digest.
+COUNT_FIELD = "(count)"
 _PRINTABLE_TYPES = frozenset({int, float, bool, type(None), Decimal, UUID, date, datetime, timedelta})
 
 
@@ -53,9 +55,14 @@ def of_arguments(args: tuple[Any, ...], kwargs: Mapping[str, Any], secrets: Coll
     return str(digest)
 
 
+def is_foreign(recorded: str, current: str) -> bool:
+    """Reports whether another SDK computed the recorded digest of the children that `current` describes."""
+    return bool(recorded) and f"{COUNT_FIELD}=" in current and f"{COUNT_FIELD}=" not in recorded
+
+
 def difference(recorded: str, current: str) -> str:
-    """Lists the fields in which two digests differ. An empty digest matches any other."""
-    if not recorded or not current or recorded == current:
+    """Lists the fields in which two digests differ. An empty or foreign digest matches any other."""
+    if not recorded or not current or recorded == current or is_foreign(recorded, current):
         return ""
     pairs = set(recorded.split(",")) ^ set(current.split(","))
     return ", ".join(sorted({repr(pair.partition("=")[0]) for pair in pairs}))
