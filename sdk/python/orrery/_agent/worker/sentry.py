@@ -5,10 +5,16 @@ from __future__ import annotations
 import base64
 import contextlib
 import json
+import re
 import sys
 from collections.abc import Callable, Collection, Iterator
 from typing import Any
 from urllib.parse import unquote, unquote_plus
+
+from ... import _text
+
+_CREDENTIAL_NAME = re.compile("pass|secret|token|key", re.IGNORECASE)
+_MIN_CREDENTIAL_BYTES = 6
 
 # Sentry truncates long strings, so a part of a secret with this many characters must match too.
 _PART_LENGTH = 32
@@ -19,7 +25,8 @@ _forms: set[str] = set()
 
 def prepare(secrets: Collection[str]) -> None:
     """Gives the current job its own user, tags and breadcrumbs, and keeps its secrets out of all events."""
-    _forms.update([form for secret in secrets for form in _forms_of(secret)])
+    values = [value for secret in secrets for value in (secret, *_credentials_in(secret))]
+    _forms.update([form for value in values for form in _forms_of(value)])
     if sentry := sys.modules.get("sentry_sdk"):
         with contextlib.suppress(AttributeError):  # these methods need sentry-sdk 2
             sentry.Scope.set_isolation_scope(sentry.Scope.get_isolation_scope().fork())
@@ -45,6 +52,22 @@ class _MaskingHook:
 
     def __call__(self, event: Any, hint: Any) -> Any:
         return _mask(self._hook(event, hint) if self._hook else event, _forms.copy())
+
+
+def _credentials_in(secret: str) -> list[str]:
+    """Returns the members of a JSON secret that a node also masks on their own."""
+    found: list[str] = []
+
+    def collect(members: list[tuple[str, Any]]) -> None:
+        for name, value in members:
+            if isinstance(value, str) and _CREDENTIAL_NAME.search(name):
+                found.append(_text.to_valid_utf8(value))
+
+    try:
+        json.loads(secret, object_pairs_hook=collect, parse_int=float)
+    except (ValueError, RecursionError):
+        return []
+    return [value for value in found if len(value.encode()) >= _MIN_CREDENTIAL_BYTES]
 
 
 def _forms_of(secret: str) -> Iterator[str]:
