@@ -34,6 +34,11 @@ def add(x: int, y: int) -> int:
     return x + y
 
 
+@app.task(name="add_quietly", ignore_result=True)
+def add_quietly(x: int, y: int) -> int:
+    return x + y
+
+
 @app.task(name="total")
 def total(numbers: list[int]) -> int:
     return sum(numbers)

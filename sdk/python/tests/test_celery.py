@@ -23,8 +23,8 @@ from nodes import TIMEOUT, Cluster, free_ports, secure_node
 
 import orrery
 from orrery._celery.names import job_type
+from orrery._celery.revocation import is_task_job
 from orrery._celery.settings import ignored_options
-from orrery._celery.transport import is_task_job
 from orrery.agent import Agent
 
 
@@ -407,11 +407,11 @@ def test_ignored_options() -> None:
 
 
 def test_worker_warns_once_about_ignored_options(idle: Site) -> None:
-    settings = {"broker_transport_options": {"global_keyprefix": "shop", "lease": 60}, "task_queue_max_priority": 5}
+    settings = {"broker_transport_options": {"visibility_timeout": 9, "lease": 60}, "task_queue_max_priority": 5}
     idle.start_worker("prefork", TEST_SETTINGS=json.dumps(settings))
 
     [warning] = [line for line in idle.log().splitlines() if "Orrery ignores" in line]
-    assert f": broker_transport_options['global_keyprefix'], x-max-priority of the queue '{idle.queue}';" in warning
+    assert f": broker_transport_options['visibility_timeout'], x-max-priority of the queue '{idle.queue}';" in warning
 
 
 def test_task_that_outlives_its_cancellation_is_logged(idle: Site) -> None:
@@ -441,7 +441,7 @@ def test_growing_the_pool_adds_slots(idle: Site) -> None:
         idle.hold("hold", name)
 
 
-def test_tls_and_minimal_roles(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
+def test_tls_and_minimal_roles(tmp_path: Path) -> None:
     with secure_node(tmp_path) as (address, cli):
         for role in "agent", "submitter":
             cli("identity", "grant", "shop", role)
@@ -472,8 +472,8 @@ def test_tls_and_minimal_roles(tmp_path: Path, caplog: pytest.LogCaptureFixture)
                 address, token=cli("token", "create", "other"), ca_file=ca_file, namespace="team"
             ) as other:
                 foreign = other.submit(orrery.Submission("add", own.payload, delay=3600, correlation_id=result.id))
-            result.revoke()
+            with pytest.raises(OperationalError, match=f"the revoked task {result.id} may still run"):
+                result.revoke()
             assert [site.client.get(job.id).state for job in (own, foreign)] == ["cancelled", "scheduled"]
-            assert caplog.text.count(f"cannot cancel the revoked task {result.id}") == 1
         finally:
             site.close()

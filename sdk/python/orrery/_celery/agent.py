@@ -21,12 +21,13 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from .._agent import channel
-from .._agent.result import RemoteFailure
+from .._agent.result import RemoteFailure, RemoteResult
 from ..agent import Agent, RejectedError
 from ..client import Client
-from ..errors import Error, NotFound
+from ..errors import Error, Forbidden, NotFound
 from ..job import Job
 from ..outcomes import Failure, Snooze, StopReason
+from . import revocation
 from .messages import MAX_LOG_DATAGRAM, Config, Outcome, Properties
 from .names import CONTROL_TYPE
 
@@ -36,8 +37,11 @@ _EXIT_TIMEOUT = 300.0
 _READ_RETRY_DELAY = 5.0  # seconds
 _POLL_INTERVAL = 0.01  # seconds
 
-# A checkpoint is either the number of the attempt that started the task, or this prefix and the job's result.
-_RETRIED = b"retried:"
+# A checkpoint is the number of the attempt that started the task, or one of these.
+_RETRIED = b"retried:"  # followed by the job's result
+_REVOKED = b"revoked"
+
+_REVOKED_KIND = "TaskRevokedError"
 
 
 @dataclass
@@ -45,6 +49,7 @@ class _Delivery:
     job: Job
     started: bool = False
     acknowledged: bool = False  # when it started
+    revoked: bool = False  # a revoke command has named the task
     outcome: Outcome | None = None
     changed: asyncio.Event = field(default_factory=asyncio.Event)
 
@@ -145,6 +150,15 @@ class _Relay:
         if not call.is_call:  # submitting a job needs less permission than making a call
             raise Failure(f"{CONTROL_TYPE} accepts only calls", permanent=True)
 
+        if "cancel" in call.payload:  # the sender may not cancel a job that a worker has sent
+            with contextlib.suppress(Forbidden):  # it belongs to another worker's identity
+                await asyncio.to_thread(revocation.cancel_if_waiting, self._client, call.payload["cancel"])
+            return []
+
+        revoked = set(call.payload.get("revoked", ()))
+        for delivery in self._deliveries.values():
+            delivery.revoked |= delivery.job.correlation_id in revoked
+
         tag = uuid.uuid4().hex
         self._commands[tag] = self._loop.create_future()
         try:
@@ -153,9 +167,11 @@ class _Relay:
         finally:
             del self._commands[tag]
 
-    async def _run_task(self, job: Job) -> str | None:
+    async def _run_task(self, job: Job) -> RemoteResult:
+        if job.last_checkpoint == _REVOKED:
+            raise RemoteFailure(_REVOKED_KIND, "revoked; to run the task, send it again", "")
         if job.last_checkpoint and job.last_checkpoint.startswith(_RETRIED):
-            return job.last_checkpoint.removeprefix(_RETRIED).decode()
+            return RemoteResult(job.last_checkpoint.removeprefix(_RETRIED).decode())
 
         try:
             message = await self._read_message(job)
@@ -176,6 +192,8 @@ class _Relay:
             del self._deliveries[tag]
 
         outcome = delivery.outcome
+        if delivery.revoked and (outcome is None or outcome.state == "requeued"):
+            outcome = Outcome("revoked", "revoked")  # the next worker may not have the revocation
         if outcome is None and delivery.started and not delivery.acknowledged:
             # A failure uses an attempt, so a task that kills its worker cannot repeat forever.
             raise Failure("the worker died", kind="WorkerLostError")
@@ -183,11 +201,21 @@ class _Relay:
             raise Snooze(0, "the worker stopped")
         if outcome.state == "requeued":
             raise Snooze(0, outcome.text or "")
+        if outcome.state == "revoked":
+            await self._remember_revocation(job)
+            raise RemoteFailure(_REVOKED_KIND, outcome.text or "", "")
         if outcome.state == "failed":
             raise RemoteFailure(outcome.error_kind, outcome.text or "", outcome.traceback)
         if outcome.state == "retried" and await self._prepare_to_fail(job, outcome.text or ""):
             raise RemoteFailure(outcome.error_kind, outcome.text or "", outcome.traceback, retry_after=0)
-        return outcome.text
+        return RemoteResult(outcome.text)
+
+    async def _remember_revocation(self, job: Job) -> None:
+        """Keeps a retry of the dead letter from running the task."""
+        if job.stopping:  # a cancellation or timeout of the job does not revoke the task's ID
+            return
+        with contextlib.suppress(ValueError):  # rejected, because the job is no longer ours
+            await job.checkpoint(_REVOKED)
 
     async def _prepare_to_fail(self, job: Job, result: str) -> bool:
         """Makes the next attempt complete without running the task. Reports whether this attempt can safely fail."""

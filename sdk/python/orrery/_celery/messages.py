@@ -45,7 +45,7 @@ class Properties(NamedTuple):
 
 class Outcome(NamedTuple):
     # "retried" means that the task raised an exception, and Celery has sent its next try as a new job.
-    state: Literal["completed", "failed", "retried", "requeued"]
+    state: Literal["completed", "failed", "retried", "requeued", "revoked"]
     text: str | None = None  # the result, or the error's message
     error_kind: str = ""
     traceback: str = ""

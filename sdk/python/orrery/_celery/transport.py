@@ -15,11 +15,14 @@ from datetime import datetime, timezone
 from typing import Any, Protocol
 
 from amqp.protocol import queue_declare_ok_t
-from celery import current_app
+from celery import current_app, states
 from celery._state import _get_active_apps
+from celery.app.task import Context
+from celery.backends.base import DisabledBackend
 from celery.utils.functional import maybe_list
 from celery.utils.time import maybe_iso8601, maybe_make_aware
-from kombu.exceptions import OperationalError
+from kombu.exceptions import ContentDisallowed, OperationalError
+from kombu.serialization import prepare_accept_content
 from kombu.transport import virtual
 from kombu.utils import json
 
@@ -29,7 +32,7 @@ from .._client.submission import Submission
 from .._client.values import format_duration
 from ..client import Client
 from ..records import JobRecord
-from . import settings
+from . import revocation, settings
 from .names import CONTROL_TYPE, job_type, queue_name
 
 log = logging.getLogger("orrery.celery")
@@ -71,14 +74,6 @@ def _kombu_errors() -> Iterator[None]:
         raise BrokerUnavailable(str(exc)) from exc
     except errors.Error as exc:  # includes OutcomeUnknown, after which a retry could run the task twice
         raise OperationalError(str(exc)) from exc
-
-
-@contextlib.contextmanager
-def _warn_if_forbidden(task_id: str) -> Iterator[None]:
-    try:
-        yield
-    except errors.Forbidden as exc:
-        log.warning("cannot cancel the revoked task %s; if it is delayed, a later worker may run it: %s", task_id, exc)
 
 
 _shared_client = functools.lru_cache(maxsize=16)(Client)
@@ -155,46 +150,82 @@ class Channel(virtual.Channel):
             queue=queue_name(queue),
             priority=priority,
             run_at=parse_eta(headers.get("eta")),
-            correlation_id=_text.truncate(str(headers.get("id", "")), _MAX_CORRELATION_ID),
+            correlation_id=_correlation_id(headers.get("id", "")),
             lease=self.connection.lease,
         )
 
     def _send_command(self, message: dict[str, Any], exchange: str) -> None:
         """Calls every worker. If the command expects replies, it waits for them until the command expires."""
-        # Cancel first. After a chord fails, Celery revokes its body and then races the workers to store the error.
         command = self._decode(message)
-        if command["method"] == "revoke":
-            for task_id in maybe_list(command["arguments"].get("task_id")) or ():
-                self.cancel_delayed(str(task_id))
+        task_ids = maybe_list(command["arguments"].get("task_id")) if command["method"] == "revoke" else None
+        revoked = [str(task_id) for task_id in task_ids or ()]
+
+        # Cancel first. After a chord fails, Celery revokes its body and then races the workers to store the error.
+        failure = None
+        for task_id in revoked:
+            try:
+                self.cancel_waiting(task_id)
+            except OperationalError as exc:  # the workers and the other tasks must still get the revocation
+                failure = failure or exc
 
         expires = message["headers"].get("expires")
         timeout = max(expires - time.time(), _MIN_CONTROL_TIMEOUT) if expires else _DEFAULT_CONTROL_TIMEOUT
-        mode = "wait" if "reply_to" in command else "fire_and_forget"
-        query = {"target": "all", "offline": "skip", "mode": mode, "timeout": format_duration(timeout)}
-        payload = {"exchange": exchange, "message": json.dumps(message)}
+        payload = {"exchange": exchange, "message": json.dumps(message), "revoked": list(map(_correlation_id, revoked))}
+        results = self._call_workers(payload, "wait" if "reply_to" in command else "fire_and_forget", timeout)
+        received = [reply for texts in results if isinstance(texts, list) for reply in texts]
+        replies.set(deque(reply for reply in received if self._is_reply(reply, message["content-type"])))
+        if failure:
+            raise failure
 
+    def _call_workers(self, payload: dict[str, Any], mode: str, timeout: float) -> list[Any]:
+        query = {"target": "all", "offline": "skip", "mode": mode, "timeout": format_duration(timeout)}
         result: dict[str, Any] = {}
         with _kombu_errors(), contextlib.suppress(errors.NotFound):  # there are no workers
             result = self.connection.api._send(
                 "POST", api_path("call", CONTROL_TYPE), payload, query=query, wait=timeout
             )
+        return [agent.get("result") for agent in result.get("replies") or ()]
 
-        results = [agent.get("result") for agent in result.get("replies") or ()]
-        received = [reply for texts in results if isinstance(texts, list) for reply in texts]
-        replies.set(deque(reply for reply in received if self._is_reply(reply, message["content-type"])))
-
-    def cancel_delayed(self, task_id: str) -> None:
-        """Cancels a revoked task's scheduled jobs, which may outlast every worker that has the revocation."""
+    def cancel_waiting(self, task_id: str) -> None:
+        """Cancels a revoked task's pending and delayed jobs. Raises OperationalError if it may not."""
         if not task_id:  # an empty filter would match every job
             return
 
-        api = self.connection.api
-        correlation_id = _text.truncate(task_id, _MAX_CORRELATION_ID)
-        with _kombu_errors(), _warn_if_forbidden(task_id):
-            jobs = api.jobs(correlation_id=correlation_id, state="scheduled", consistency="linearizable")
-            for job in filter(is_task_job, jobs):
-                with _warn_if_forbidden(task_id), contextlib.suppress(errors.Conflict, errors.NotFound):
-                    api.cancel(job.id, "revoked")
+        with _kombu_errors():
+            try:
+                jobs = revocation.waiting_jobs(self.connection.api, _correlation_id(task_id))
+                cancelled = [job for job in reversed(jobs) if self._cancel(job.id)]  # oldest first
+            except errors.Forbidden as exc:
+                raise OperationalError(f"the revoked task {task_id} may still run, because {exc}") from exc
+        if cancelled:
+            self._store_revocation(task_id, cancelled[0])
+
+    def _cancel(self, id: int) -> bool:
+        with contextlib.suppress(errors.Forbidden):
+            return revocation.cancel_if_waiting(self.connection.api, id)
+
+        # Workers send retries and the later tasks of a chain, so those jobs belong to them.
+        self._call_workers({"cancel": id}, "wait", _DEFAULT_CONTROL_TIMEOUT)
+        return revocation.cancel_if_waiting(self.connection.api, id)
+
+    def _store_revocation(self, task_id: str, job: JobRecord) -> None:
+        """Updates the task's result and chord, as a worker does when it discards a revoked task."""
+        apps = self._apps()
+        app = current_app if current_app in apps else apps[0]
+        try:
+            if isinstance(app.backend, DisabledBackend) or app.backend.get_state(task_id) in states.READY_STATES:
+                return
+
+            text = job.payload.get("message") or b"".join(self.connection.api.stream_artifact(job.payload["artifact"]))
+            accept = prepare_accept_content(app.conf.accept_content)
+            message = self.Message(json.loads(text), channel=self, accept=accept)
+            request = Context(message.headers)
+            with contextlib.suppress(ContentDisallowed):  # a sender need not accept pickle
+                request.args, request.kwargs, canvas = message.decode()
+                request.update(canvas)
+            app.backend.mark_as_revoked(task_id, "revoked", request=request, store_result=not request.ignore_result)
+        except Exception as exc:  # each backend has its own errors
+            log.warning("cancelled the task %s, but cannot store that in the result backend: %r", task_id, exc)
 
     def _is_reply(self, text: Any, content_type: str) -> bool:
         """Reports whether a reply is well formed and has its command's format. Any agent can reply to a call."""
@@ -292,11 +323,8 @@ class Transport(virtual.Transport):
         self._callbacks[queue](message)
 
 
-def is_task_job(job: JobRecord) -> bool:
-    """Reports whether a job carries a Celery task. A failure handler has the same payload and correlation ID."""
-    keys = job.payload.keys() if isinstance(job.payload, dict) else set()
-    is_message = "kwargs" in keys and ("message" in keys or "artifact" in keys)
-    return is_message and job.failure_of is None
+def _correlation_id(task_id: object) -> str:
+    return _text.truncate(str(task_id), _MAX_CORRELATION_ID)
 
 
 def parse_eta(eta: str | None) -> datetime | None:
