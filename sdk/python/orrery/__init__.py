@@ -29,6 +29,7 @@ from .errors import (
     Forbidden,
     Internal,
     Invalid,
+    ItemsRejected,
     NotFound,
     OutcomeUnknown,
     Overloaded,
@@ -48,7 +49,7 @@ from .outcomes import (
     Stopped,
     StopReason,
 )
-from .records import Batch, CallPart, JobRecord, Submission, SubmittedJob
+from .records import Batch, CallPart, JobRecord, StoredJob, Submission, SubmittedJob
 from .steps import Step, Winner, signal, timer
 
 _frameworks.register()
@@ -77,6 +78,7 @@ __all__ = [
     "Forbidden",
     "Internal",
     "Invalid",
+    "ItemsRejected",
     "Job",
     "JobCancelled",
     "JobFailed",
@@ -102,6 +104,7 @@ __all__ = [
     "StepError",
     "StopReason",
     "Stopped",
+    "StoredJob",
     "Submission",
     "SubmittedJob",
     "SyncTask",

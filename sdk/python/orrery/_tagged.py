@@ -26,6 +26,7 @@ _FORMATS: dict[str, tuple[type, Callable[[Any], str], Callable[[str], Any]]] = {
     "$python.time": (time, time.isoformat, time.fromisoformat),
     "$python.bytes": (bytes, lambda data: base64.b64encode(data).decode(), base64.b64decode),
 }
+CLASSES = [kind for kind, _, _ in _FORMATS.values()]
 _RESERVED_KEY = re.compile(r"\$+python\.")
 
 
@@ -54,7 +55,7 @@ def _tag(value: Any) -> Any:
     for name, (kind, format, _) in _FORMATS.items():
         if isinstance(value, kind):
             return {name: format(value)}
-    return str(value) if _is_lazy_string(value) else value
+    return str(value) if is_lazy_string(value) else value
 
 
 def untag(value: Any) -> Any:
@@ -81,7 +82,7 @@ def _reserved_key(value: dict[Any, Any]) -> str | None:
     return key if isinstance(key, str) and _RESERVED_KEY.match(key) else None
 
 
-def _is_lazy_string(value: Any) -> bool:
+def is_lazy_string(value: Any) -> bool:
     """Reports whether value comes from a Django function such as gettext_lazy or reverse_lazy."""
     functional = sys.modules.get("django.utils.functional")
     return functional is not None and isinstance(value, functional.Promise) and value == str(value)

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping
-from typing import Any
+from collections.abc import Callable, Mapping, Sequence
+from typing import Any, TypeVar
+
+T = TypeVar("T")
 
 
 class Error(Exception):
@@ -95,6 +97,16 @@ class OutcomeUnknown(Error):
     """
 
 
+class ItemsRejected(Error):
+    """The cluster rejected some items of a bulk request. It stored the others, so do not send them again.
+
+    Attributes:
+        items: The outcome of every item, in order: what the method would have returned, or an Error.
+    """
+
+    items: Sequence[Any] = ()
+
+
 class Internal(Error):
     """The node had an internal error, or the response did not come from an Orrery node."""
 
@@ -142,6 +154,19 @@ def error_from_problem(problem: dict[str, Any], status: int = 0, retry_after: fl
         errors=field_errors,
         retry_after=retry_after,
     )
+
+
+def check_items(items: Sequence[dict[str, Any]], record: Callable[[dict[str, Any]], T], noun: str) -> list[T]:
+    """Converts the items of a bulk response to records. Raises ItemsRejected if any item has a problem."""
+    rejected = {index: error_from_problem(item["problem"]) for index, item in enumerate(items) if item.get("problem")}
+    if not rejected:
+        return list(map(record, items))
+
+    first = min(rejected)
+    summary = f"{len(rejected)} of {len(items)} {noun} were rejected, and the others were stored"
+    error = ItemsRejected(f"{summary}; item {first}: {rejected[first]}", code="items_rejected")
+    error.items = [rejected.get(index) or record(item) for index, item in enumerate(items)]
+    raise error
 
 
 def error_from_response(address: str, status: int, headers: Mapping[str, str], body: bytes) -> Error:

@@ -11,7 +11,8 @@ import re
 from typing import Any
 
 from . import _tracing
-from ._text import encode_json
+from ._client import isolation
+from ._payloads import encode_request
 from .records import Submission
 
 __all__ = ["enqueue", "enqueue_async"]
@@ -39,7 +40,9 @@ def enqueue(connection: Any, submission: Submission, *, table: str = _DEFAULT_TA
     job = _encode(submission)
     if _is_async(connection):
         raise TypeError(f"{type(connection).__name__} is asynchronous: use await outbox.enqueue_async(...)")
-    if _is_from(connection, "sqlalchemy") and hasattr(connection, "scalar"):
+    if recorders := isolation.active_recorders():
+        recorders[0].submit(submission)
+    elif _is_from(connection, "sqlalchemy") and hasattr(connection, "scalar"):
         connection.execute(_sqlalchemy_insert(table), {"job": job})
     elif hasattr(connection, "fetchone"):
         connection.execute(_insert(table, "%s"), (job,))
@@ -61,7 +64,9 @@ async def enqueue_async(connection: Any, submission: Submission, *, table: str =
             f"pass the asynchronous connection or session that holds your transaction, not {type(connection).__name__}; "
             "for a synchronous one, use outbox.enqueue(...)"
         )
-    if _is_from(connection, "sqlalchemy"):
+    if recorders := isolation.active_recorders():
+        await recorders[1].submit(submission)
+    elif _is_from(connection, "sqlalchemy"):
         await connection.execute(_sqlalchemy_insert(table), {"job": job})
     elif _is_from(connection, "asyncpg"):
         # The cast bypasses the application's JSON codec, which would encode the job a second time.
@@ -75,7 +80,7 @@ def _encode(submission: Submission) -> str:
         raise TypeError(f"submission must be an orrery.Submission, not {type(submission).__name__}")
     body = submission.body()
     _tracing.hooks.inject(body)
-    return encode_json(body).decode()
+    return encode_request(body).decode()
 
 
 def _insert(table: str, placeholder: str) -> str:

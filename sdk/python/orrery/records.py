@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import Any
 
 from ._client.record import Record as Record
 from ._client.records_gen import *  # noqa: F403
-from ._client.records_gen import CallEnd, CallReply, FailureRecord, LogLine, Progress
+from ._client.records_gen import CallEnd, CallReply, FailureRecord, JobRecord, LogLine, Progress
 from ._client.submission import Submission as Submission
 
 
@@ -23,6 +24,20 @@ class CallPart(Record):
     """The call's summary, which is the last item of the stream."""
 
 
+class StoredJob(JobRecord):
+    """The job that a submission created or matched."""
+
+    deduplicated: bool
+    """Whether an idempotency key or deduplication matched an existing job, so that none was created."""
+
+    def __init__(self, json: Mapping[str, Any], deduplicated: bool = False) -> None:
+        super().__init__(json)
+        vars(self)["deduplicated"] = deduplicated
+
+    def __eq__(self, other: object) -> bool:
+        return isinstance(other, JobRecord) and other._json == self._json
+
+
 class SubmittedJob(Record):
     """A job that a bulk submission stored. Pass its ID to a client's get() to read the job."""
 
@@ -31,6 +46,11 @@ class SubmittedJob(Record):
     """Whether an idempotency key or deduplication matched an existing job, so that none was created."""
     deduplication: str | None
     """How the submission was merged into the existing job."""
+
+    @property
+    def deduplicated(self) -> bool:
+        """The same as `existing`, under the name that StoredJob and JobHandle use."""
+        return self.existing
 
 
 class JobEnd(Record):

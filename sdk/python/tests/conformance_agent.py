@@ -13,8 +13,15 @@ from typing import Any
 
 import orrery
 
-agent = orrery.Agent(
-    os.environ["ORRERY_ADDR"],
+app = orrery.App(os.environ["ORRERY_ADDR"])
+
+
+@app.task(name="conformance.declared", max_attempts=1, timeout=30)
+def declared() -> None:
+    pass
+
+
+agent = app.agent(
     id=os.environ["ORRERY_AGENT_ID"],
     exit_on_stuck_handler=True,
     slots=int(os.environ.get("ORRERY_AGENT_SLOTS", "1")),
@@ -85,6 +92,16 @@ def block(job: orrery.BlockingJob) -> None:
             with open(job.payload["activity"], "ab") as activity:
                 activity.write(b".")
             time.sleep(0.02)
+
+
+@agent.handler("conformance.partial")
+async def partial(job: orrery.Job) -> str:
+    async def work() -> str:
+        with contextlib.suppress(asyncio.CancelledError):
+            await asyncio.sleep(60)
+        return "partial"
+
+    return await (job.step("import", work) if (job.payload or {}).get("step") else work())
 
 
 @agent.handler("conformance.pinned", version="1", pin=True)

@@ -37,7 +37,7 @@ def test_defaults_and_enqueue_hooks() -> None:
     with JobRecorder(app) as jobs:
         task.enqueue()
         task.enqueue_many([task.submission()])
-    assert jobs.enqueued == 2 * [orrery.Submission("t", {}, queue="q", timeout=2, tags=["own", "hook"])]
+    assert jobs.enqueued == 2 * [orrery.Submission("t", {}, queue="q", timeout=2, priority=4, tags=["own", "hook"])]
     assert app.queues == ["default", "q"]
 
 

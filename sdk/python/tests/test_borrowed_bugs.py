@@ -252,11 +252,11 @@ def test_cancel_recursive_calls() -> None:
 def test_child_needs_the_lock_of_its_parent() -> None:
     """https://github.com/restatedev/restate/issues/199: a call to the caller's own key deadlocks.
 
-    Orrery makes the opposite tradeoff: a waiting parent releases its key, even to unrelated jobs.
+    In Orrery, a waiting parent keeps its key from unrelated jobs, and lends it to its descendants.
     """
     lock = [{"key": "own", "limit": 1}]
     tree = Tree(["invoke", plan("a", WAIT, concurrency=lock)], concurrency=lock)
     child = tree.reach("a", "scheduled")
-    assert Tree(concurrency=lock).result() == "root"
+    unrelated = Tree(concurrency=lock)
     app.client.signal(child, "go")
-    assert tree.result() == "a"
+    assert (tree.result(), unrelated.result()) == ("a", "root")

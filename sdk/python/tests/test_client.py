@@ -105,7 +105,9 @@ class ClientTest(NodeTest):
 
     async def test_rejected_batch_items_have_errors(self) -> None:
         jobs = [Submission("nobody"), Submission("nobody", priority=77)]
-        good, bad = await self.client.submit_many(jobs)
+        with self.assertRaises(orrery.ItemsRejected) as rejected:
+            await self.client.submit_many(jobs)
+        good, bad = rejected.exception.items
         self.assertIsInstance(good, orrery.SubmittedJob)
         self.assertIsInstance(bad, orrery.Invalid)
         with self.assertRaises(orrery.Invalid):
@@ -123,7 +125,7 @@ class ClientTest(NodeTest):
         with self.assertRaises(orrery.Error) as other:
             await self.client.submit(Submission("nobody", 2, idempotency_key="k"))
         self.assertEqual(other.exception.status, 422)
-        for payload in (float("nan"), "\ud800", {1, 2}):
+        for payload in (float("nan"), "\ud800", object()):
             with self.assertRaises((TypeError, ValueError)):
                 await self.client.submit("nobody", payload)
         with self.assertRaisesRegex(TypeError, "orrery.Submission, not dict"):

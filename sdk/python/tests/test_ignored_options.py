@@ -75,7 +75,6 @@ def call(handler: Callable[[orrery.BlockingJob], object]) -> None:
         (lambda: call(lambda job: job.allow_cleanup()), "allow_cleanup"),
         (lambda: call(lambda job: job.log("text", "warning")), "level='warning'"),
         (lambda: orrery.Failure("no", permanent=True, retry_after=1), "retry_after"),
-        (lambda: serve(name="web", token="orr_join_secret.default"), "name"),
         (lambda: new_task(retry={"backoff": "linear", "max": "1m", "multiplier": 3}), "multiplier"),
         (lambda: orrery.Step("s", retry={"backoff": "fixed", "initial": "1s", "max": "1m"}), "max"),
         (lambda: orrery.Submission("t", retry={"backoff": "list", "initial": "1s"}).body(), "initial"),
@@ -103,24 +102,14 @@ def test_ordinary_use_causes_no_warning(warnings: Warnings) -> None:
     assert warnings() == []
 
 
-def test_options_of_a_failure_handler_cause_one_warning(warnings: Warnings) -> None:
+def test_submission_options_of_a_failure_handler_cause_one_warning(warnings: Warnings) -> None:
     app = orrery.App(task_defaults={"timeout": 1})
-    handler = new_task(app, "handler", queue="q", max_attempts=9)
+    handler = new_task(app, "handler", queue="q", max_attempts=9, delay=60)
     new_task(app, "first").on_failure(handler)
     new_task(app, "second").on_failure(handler)
 
     [warning] = warnings()
-    assert warning.startswith("ignoring queue, max_attempts of handler ") and "orrery type apply" in warning
-
-
-def test_options_that_a_failure_handler_inherits_cause_no_warning(warnings: Warnings) -> None:
-    app = orrery.App()
-    new_task(app, "first").on_failure(new_task(app, "default", queue="default"))
-    new_task(app, "second", queue="q", priority=3).on_failure(new_task(app, "same", queue="q", priority=3))
-    new_task(app, "third", queue="q", priority=3).on_failure(new_task(app, "other", queue="q", priority=4))
-
-    [warning] = warnings()
-    assert warning.startswith("ignoring priority of other ")
+    assert warning.startswith("ignoring delay of handler ")
 
 
 def test_handler_of_a_failure_handler_causes_one_warning(warnings: Warnings) -> None:
@@ -131,7 +120,7 @@ def test_handler_of_a_failure_handler_causes_one_warning(warnings: Warnings) -> 
 
     new_task(app, "second").on_failure(handler)
     [warning] = warnings()
-    assert warning.startswith("ignoring on_failure of handler ") and "orrery type apply" not in warning
+    assert warning.startswith("ignoring on_failure of handler ")
 
 
 def test_schedule_rejects_a_job_option() -> None:
@@ -145,7 +134,7 @@ def test_earlier_copy_of_a_task_gets_its_failure_handler() -> None:
     urgent, unhandled = task.options(priority=9), task.options(on_failure=None)
     task.on_failure(new_task(name="handler"))
 
-    assert [urgent.submission().on_failure, unhandled.submission().on_failure] == ["handler", None]
+    assert [urgent.submission().on_failure, unhandled.submission().on_failure] == ["handler", ""]
 
 
 @pytest.mark.parametrize(

@@ -110,7 +110,7 @@ def test_equal_sets_have_equal_payloads(annotation: Any, wrap: Callable[[set[int
 
 def test_options_override_without_changing_the_task() -> None:
     job = repeat.options(delay=5).options(priority=None).submission(ORDER, times=1)
-    assert (job.queue, job.delay, job.priority) == ("orders", 5, None)
+    assert (job.queue, job.delay, job.priority) == ("orders", 5, 4)
     assert repeat.submission(ORDER, times=1).priority == 7
     with pytest.raises(TypeError, match="unknown job option 'countdown'.*delay"):
         add.options(countdown=5)  # type: ignore[call-arg]

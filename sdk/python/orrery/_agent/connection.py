@@ -49,6 +49,7 @@ class ConnectConfig:
     namespace: str
     tls: TlsConfig
     enrollment: Enrollment  # used only if the token is a join token
+    has_own_name: bool = False  # the user chose the agent's name
 
 
 class Connection:
@@ -192,6 +193,7 @@ class Connection:
         except Exception as exc:
             return False, exc
         session = Session(ws, self._executor, self._calls, self._heartbeats, self._twin)
+        session.has_own_name = self._config.has_own_name
         session.on_nodes = lambda advertised: self._update_nodes(advertised, address)
         self._ws = ws
         # The address may lead to the same node, which accepts connections even if it is cut off from the leader.

@@ -11,6 +11,7 @@ from collections.abc import Callable, Coroutine, Mapping
 from dataclasses import dataclass
 from typing import Any
 
+from .._declared import Declaration
 from . import health
 from .calls import CallRegistry
 from .connection import ConnectConfig, Connection
@@ -32,6 +33,7 @@ class RuntimeConfig:
     drain_timeout: float
     gauges: Callable[[], Mapping[str, float]] | None
     health_address: tuple[str, int] | None
+    declarations: Mapping[str, Declaration]  # by job type
 
 
 class Runtime:
@@ -44,6 +46,7 @@ class Runtime:
         self.executor = Executor(
             pool, config.hello["slots"], self._connection.wake_writer.set, self._connection.wake_ticks.set
         )
+        self.executor.declarations = config.declarations
         self.twin = Twin(pool, self.executor.send_queue)
         self._calls = CallRegistry(self.executor)
         self._gauges = Gauges(config.gauges)

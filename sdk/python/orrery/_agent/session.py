@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Callable
 from typing import Any
 
-from .. import _text
+from .. import _ignored, _text
 from .._timeout import with_timeout
 from . import clock
 from .calls import CallRegistry
@@ -44,6 +44,7 @@ class Session:
         self._heartbeats = heartbeats
         self._twin = twin
         self.welcomed = False
+        self.has_own_name = False
         # `on_nodes` is called when the node advertises the addresses of the cluster's nodes.
         self.on_nodes: Callable[[list[str]], None] = lambda _: None
         self._message_handlers: dict[str, Callable[[dict[str, Any]], None]] = {
@@ -84,6 +85,8 @@ class Session:
         self._twin.handle_welcome(welcome)
         self.welcomed = True
         log.info("connected to node %s, session %s", welcome.get("node"), welcome.get("session"))
+        if self.has_own_name and (name := welcome.get("name")):
+            _ignored.warn(["name"], f"because the agent's token may not choose one; selectors must use {name!r}")
         writing = asyncio.create_task(self._write_loop(wake))
         try:
             self._handle_messages(rest)

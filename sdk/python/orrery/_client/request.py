@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from typing import Any
 from urllib.parse import quote, unquote, urlencode
 
-from .. import _addresses, _text, _tracing
+from .. import _addresses, _payloads, _text, _tracing
 from ..errors import Internal
 from .values import to_query_value
 
@@ -55,7 +55,7 @@ class Request:
         self.is_enqueue = method == "POST" and bool(_ENQUEUES.match(path)) and "wait=" not in self.target
         self.writes = method not in ("GET", "HEAD")
         self.retryable = not (self.writes and _IGNORES_REQUEST_ID.match(path))
-        self.content: Any = body if body is None or isinstance(body, bytes) else _text.encode_json(body)
+        self.content: Any = body if body is None or isinstance(body, bytes) else _payloads.encode_request(body)
         self.headers = {"Accept": "application/json"}
         if self.content:
             self.headers["Content-Type"] = "application/json"

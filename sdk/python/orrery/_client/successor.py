@@ -7,8 +7,8 @@ from ..outcomes import Failure
 from ..records import JobRecord
 
 
-def reject_current_job(stored: JobRecord) -> JobRecord:
-    """Returns the result of a submission, unless it is the job whose handler submitted it."""
+def reject_current_job(stored: JobRecord) -> None:
+    """Raises Failure if the result of a submission is the job whose handler submitted it."""
     job = current_job()
     # A job in another cluster can have the same ID.
     if job is not None and stored.id == job._cluster_id and stored.created_at == job.created_at:
@@ -17,4 +17,3 @@ def reject_current_job(stored: JobRecord) -> JobRecord:
             'use job.continue_as_new(), or unique={"on_conflict": "replace"}',
             permanent=True,
         )
-    return stored

@@ -10,12 +10,13 @@ import time
 from collections.abc import Callable, Sequence
 from typing import Protocol, TypeVar
 
-from .. import _text
+from .. import _payloads, _text
+from .._client.job_client import JobClient
 from .._client.provisional import COMMIT_GRACE, POLL_INTERVAL, is_provisional, not_found
-from ..errors import Error, Invalid, TooLarge
-from ..records import Submission
+from ..errors import Invalid, TooLarge
+from ..records import StoredJob, Submission, SubmittedJob
 from . import provisional
-from .clients import Clients, JobClient
+from .clients import Clients
 
 T = TypeVar("T")
 
@@ -67,6 +68,7 @@ class DeferredJob:
         self.locate = locate
         self.provisional_id: int | None = None
         self.job_id: int | None = None
+        self.matched_existing = False
         self.in_outbox = False
         self.on_stored: Callable[[], object] = lambda: None
 
@@ -79,6 +81,12 @@ class DeferredJob:
             return self._stored_id()
         self.provisional_id = provisional.new_id(self.submission)
         return self.provisional_id
+
+    @property
+    def deduplicated(self) -> bool:
+        if self.job_id is None and provisional.can_merge(self.submission):
+            self._stored_id()  # raises until the outcome is known
+        return self.matched_existing
 
     def _stored_id(self) -> int:
         if self.in_outbox:
@@ -101,8 +109,8 @@ def validate(jobs: Sequence[Submission]) -> None:
     total = 0
     for job in jobs:
         body = job.body()
-        total += len(_text.encode_json(body)) + 1
-        payload = _text.encode_json(body.get("payload"))
+        total += len(_payloads.encode_request(body)) + 1
+        payload = _payloads.encode_request(body.get("payload"))
         if len(payload) > _text.MAX_PAYLOAD:
             raise TooLarge(
                 f"the payload is {len(payload)} bytes; the limit is {_text.MAX_PAYLOAD}", hint=_text.LARGE_DATA_HINT
@@ -147,11 +155,11 @@ def submit(client: JobClient, jobs: Sequence[DeferredJob]) -> None:
     for job in jobs:
         job.submission._provisional_id = job.provisional_id
     submissions = [job.submission for job in jobs]
+    items: Sequence[StoredJob | SubmittedJob]
     items = [client.submit(*submissions)] if len(jobs) == 1 else client.submit_many(submissions, atomic=True)
     for job, item in zip(jobs, items):
-        if isinstance(item, Error):
-            raise item
         job.job_id = item.id
+        job.matched_existing = item.deduplicated
         job.on_stored()
 
 

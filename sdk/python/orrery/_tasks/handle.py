@@ -51,11 +51,27 @@ class JobHandle(Generic[R]):
     or cancelling raises RuntimeError.
     """
 
-    def __init__(self, job: int | DeferredJob, type: str, clients: Clients, decode: Callable[[Any], R]) -> None:
+    def __init__(
+        self,
+        job: int | DeferredJob,
+        type: str,
+        clients: Clients,
+        decode: Callable[[Any], R],
+        deduplicated: bool = False,
+    ) -> None:
         self._job = job
+        self._deduplicated = deduplicated
         self._type = type
-        self._clients = clients
+        self._app_clients = clients
+        self._recorders = clients.substitutes
         self._decode = decode
+
+    @property
+    def _clients(self) -> Clients:
+        if self._recorders and self._recorders[0] not in (self._app_clients.substitutes or ()):
+            # A real job may have the same ID.
+            raise RuntimeError(f"{self!r} belongs to a JobRecorder that is not active; use it inside the with block")
+        return self._app_clients
 
     @property
     def id(self) -> int:
@@ -69,6 +85,17 @@ class JobHandle(Generic[R]):
                 transaction has not committed or uses the outbox.
         """
         return self._job.id if isinstance(self._job, DeferredJob) else self._job
+
+    @property
+    def deduplicated(self) -> bool:
+        """Whether enqueuing created no job, because the unique, debounce or idempotency_key option matched this one.
+
+        It is False for a handle from Task.handle or Task.find.
+
+        Raises:
+            RuntimeError: The job has such an option, and its transaction has not committed or uses the outbox.
+        """
+        return self._job.deduplicated if isinstance(self._job, DeferredJob) else self._deduplicated
 
     def __repr__(self) -> str:
         id = (self._job.job_id or "(deferred)") if isinstance(self._job, DeferredJob) else self._job

@@ -4,14 +4,13 @@ from __future__ import annotations
 
 import copy
 import functools
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Generic, ParamSpec, TypeVar, cast
 
-from .. import _ignored
+from .. import _declared, _ignored
 from .._submission_gen import JobOptions
-from ..errors import Error
 from ..job import BlockingJob, Job, current_job
-from ..records import JobRecord, Submission, SubmittedJob
+from ..records import StoredJob, Submission, SubmittedJob
 from . import celery_hints, deferred
 from .clients import Clients
 from .definition import Definition
@@ -65,7 +64,8 @@ class Task(Generic[P, R]):
         """Returns a copy of the task with other job options.
 
         It accepts the keyword arguments of Submission. Each replaces the task's option of the
-        same name, and None removes that option.
+        same name, and None removes that option. You can replace but not remove timeout, lease,
+        retention, secrets, metadata and expires_in; enqueue() would raise ValueError.
 
         Example:
             send_email.options(delay=60, priority=9).enqueue("ada@example.com")
@@ -80,8 +80,7 @@ class Task(Generic[P, R]):
 
         The function runs as a job of its own, with the failed job's arguments. It finds the details in
         orrery.current_job().failure_of. Define it next to the task, because producers must import it too.
-        If it is a task, its own options (such as queue, max_attempts and timeout) do not apply to
-        that job, and cause a warning. Set them in the defaults of its job type.
+        If it is a task, its own options apply to that job, except for those that act at submission.
 
         Example:
             @encode.on_failure
@@ -104,24 +103,18 @@ class Task(Generic[P, R]):
 
         handler = self._failure_handler = function if isinstance(function, Task) else self._register(function)
         handler._original._handles_failures = True
-        inherited = {"queue": self._options.get("queue") or "default", "priority": self._options.get("priority")}
-        handler._warn_as_handler(name for name, value in handler._own_options().items() if value != inherited.get(name))
+        handler._warn_as_handler(handler._own_options())
         if self._handles_failures:
             self._warn_as_handler(["on_failure"])
 
         self._options["on_failure"] = handler.name
         return cast("Task[P, Any]", handler)
 
-    def _warn_as_handler(self, options: Iterable[str]) -> None:
-        names = list(options)
-        if "on_failure" in names:  # the job type's default would not apply either
-            names.remove("on_failure")
+    def _warn_as_handler(self, options: Collection[str]) -> None:
+        if "on_failure" in options:
             _ignored.warn(["on_failure"], f"of {self.name} when it handles a failure; a handler has no handler")
-        _ignored.warn(
-            names,
-            f"of {self.name} when it handles a failure; "
-            f"set the defaults of the job type {self.name} with `orrery type apply`",
-        )
+        at_submission = [name for name in options if name not in _declared.BITS]
+        _ignored.warn(at_submission, f"of {self.name} when it handles a failure, because they act at submission")
 
     def _own_options(self) -> dict[str, Any]:
         """Returns the task's options, without the app's defaults."""
@@ -141,28 +134,33 @@ class Task(Generic[P, R]):
         Raises:
             TypeError: The arguments do not match the function's signature or annotations.
         """
-        submission = self._serialize(args, kwargs)
-        submission._task_options = self._options
-        for hook in self._clients.enqueue_hooks:
-            hook(submission)
-        return submission
+        return self._serialize(args, kwargs, self._clients.enqueue_hooks)
 
-    def _serialize(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Submission[R]:
+    def _serialize(
+        self, args: tuple[Any, ...], kwargs: dict[str, Any], hooks: Iterable[Callable[[Submission], object]]
+    ) -> Submission[R]:
         codec = self._definition.codec
         try:
             payload = codec.encode_arguments(args, kwargs)
             codec.check_keys(payload, self._options)
         except TypeError as exc:
             raise TypeError(f"invalid arguments for {self.name}: {exc}") from None
-        return Submission(
+
+        submission = Submission(
             self.name,
             payload,
+            _task_options=self._options,
             _decode_result=self._original._decode,
             _task_overrides=tuple(self._overrides),
             _positional=codec.positional_count(args),
             _explicit_payload=codec.explicit_arguments(args, kwargs, payload),
             **copy.deepcopy(self._options | self._attached_handler()),
         )
+        for hook in hooks:
+            hook(submission)
+        if submission.type == self.name:  # a hook can send the job to another task
+            _declared.keep_removals(submission, self._original._options)
+        return submission
 
     def enqueue(self, /, *args: P.args, **kwargs: P.kwargs) -> JobHandle[R]:
         """Creates a job that calls the function, and returns once the job is stored durably.
@@ -261,13 +259,11 @@ class Task(Generic[P, R]):
                     )
         return jobs
 
-    def _handles(self, items: Sequence[SubmittedJob | Error]) -> list[JobHandle[R]]:
+    def _handles(self, items: Sequence[SubmittedJob]) -> list[JobHandle[R]]:
         return [self._stored_handle(item) for item in items]
 
-    def _stored_handle(self, stored: JobRecord | SubmittedJob | Error) -> JobHandle[R]:
-        if isinstance(stored, Error):
-            raise stored
-        return self.handle(stored["id"])
+    def _stored_handle(self, stored: StoredJob | SubmittedJob) -> JobHandle[R]:
+        return JobHandle(stored.id, self.name, self._clients, self._decode, stored.deduplicated)
 
 
 class SyncTask(Task[P, R]):

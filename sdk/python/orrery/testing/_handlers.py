@@ -62,7 +62,7 @@ def run_handler(handler: Callable[..., Any] | Task[..., Any], payload: Any = Non
             job.run_attempt()
 
     result = simulation.root.summarize()
-    if on_failure and (fields := _failure_fields(result, options)):
+    if on_failure and (fields := _failure_fields(on_failure, result, options)):
         return dataclasses.replace(result, failure_handler=run_handler(on_failure, payload, **fields))
     return result
 
@@ -82,7 +82,7 @@ async def run_handler_async(
             await _call_blocking(job.target, job.run_attempt)
 
     result = simulation.root.summarize()
-    if on_failure and (fields := _failure_fields(result, options)):
+    if on_failure and (fields := _failure_fields(on_failure, result, options)):
         return dataclasses.replace(result, failure_handler=await run_handler_async(on_failure, payload, **fields))
     return result
 
@@ -94,7 +94,7 @@ def _failure_handler(handler: object, options: dict[str, Any]) -> Task[..., Any]
     return task._app_tasks.get(name) if task and name and not options.get("failure_of") else None
 
 
-def _failure_fields(result: HandlerResult, options: dict[str, Any]) -> dict[str, Any] | None:
+def _failure_fields(handler: Task[..., Any], result: HandlerResult, options: dict[str, Any]) -> dict[str, Any] | None:
     """Returns the options for running the failure handler, or None if the job did not fail."""
     if result.outcome != "failed" or result.error is None:
         return None
@@ -102,7 +102,12 @@ def _failure_fields(result: HandlerResult, options: dict[str, Any]) -> dict[str,
     failed = FailedJob(options.get("id", 1), "failed", error["kind"], error["message"])
     names = ("queue", "priority", "correlation_id", "metadata", "children", "middleware")
     inherited = {name: options[name] for name in names if name in options}
-    return {**inherited, "id": failed.id + 1, "max_attempts": 25, "failure_of": failed}
+    return {
+        **inherited,
+        "id": failed.id + 1,
+        "max_attempts": handler._options.get("max_attempts") or 25,
+        "failure_of": failed,
+    }
 
 
 def _call_async(target: object, function: Callable[..., Coroutine[Any, Any, T]], /, *args: Any, **kwargs: Any) -> T:

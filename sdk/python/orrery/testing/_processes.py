@@ -15,6 +15,8 @@ from collections.abc import Callable, Iterator, Sequence
 from importlib import metadata
 from pathlib import Path
 
+from .. import _test_worker
+from .._client import isolation
 from ..client import Client
 
 # Time limits in seconds.
@@ -42,18 +44,24 @@ def temporary_node() -> Iterator[str]:
         with output.open("wb") as file, subprocess.Popen(command, env=env, stdout=file) as node:
             try:
                 _wait_until_ready("node", node, urls)
+                isolation.test_nodes.update(urls())
                 yield urls()[0]
             finally:
+                isolation.test_nodes.difference_update(urls())
                 node.kill()
 
 
 @contextlib.contextmanager
 def temporary_worker(app_path: str, address: str, flags: Sequence[str] = ()) -> Iterator[subprocess.Popen[bytes]]:
-    """Runs the worker command with this process's import path, and yields once it has connected."""
+    """Runs the worker command with this process's import path, and yields once it has connected.
+
+    With Django, the worker uses this process's test databases. Connecting to any other database fails.
+    """
     id = f"test-{secrets.token_hex(4)}"
-    command = [sys.executable, "-m", "orrery", app_path, "--drain-timeout=0", *flags]
+    command = [sys.executable, "-m", _test_worker.__name__, app_path, "--drain-timeout=0", *flags]
     command += [f"--addr={address}", "--namespace=default", f"--id={id}"]
-    env = {**os.environ, "PYTHONPATH": os.pathsep.join(sys.path)}
+    env = {**os.environ, "PYTHONPATH": os.pathsep.join(sys.path), "ORRERY_ADDR": address, "ORRERY_NAMESPACE": "default"}
+    env[_test_worker.DATABASES] = _test_worker.database_names()
     with Client(address, namespace="default") as client, subprocess.Popen(command, env=env) as worker:
 
         def connected() -> bool:

@@ -2,20 +2,23 @@
 
 from __future__ import annotations
 
+import contextlib
 import copy
 import threading
 import traceback
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
-from .. import _text
+from .. import _payloads, _text
 from .._agent.steps import reports
-from .._client.provisional import PROVISIONAL_ID
+from .._client import isolation
+from .._client.provisional import PROVISIONAL_ID, is_provisional
 from .._client.values import check_correlation_id
+from .._submission_gen import Duration
 from .._tasks.app import App
 from .._tasks.task import Task
 from ..errors import Invalid, NotFound, TooLarge
-from ..records import JobRecord, Submission, SubmittedJob
+from ..records import JobRecord, StoredJob, Submission, SubmittedJob
 from ._children import JOB_FIELDS
 from ._handlers import run_handler, run_handler_async
 from ._result import HandlerResult
@@ -29,6 +32,10 @@ class JobRecorder:
     A job that snoozes or waits for a signal stays unfinished. Children and failure handlers run as
     part of their job.
 
+    No client in the process reaches a cluster meanwhile, except for a temporary_node. The recorder
+    serves submit, submit_many, run, get, find, wait and cancel, and records outbox.enqueue without
+    waiting for a commit. Any other request raises RuntimeError.
+
     Attributes:
         children: A dict to which you can add replacements for children, as in run_handler.
     """
@@ -36,17 +43,32 @@ class JobRecorder:
     def __init__(self, app: App) -> None:
         self._clients = app._clients
         self._store = _JobStore(app)
+        self._exits: list[contextlib.ExitStack] = []
         self.children = self._store.fakes
 
     def __enter__(self) -> JobRecorder:
-        self._previous = self._clients.substitutes, self._clients.before_recording
-        self._clients.before_recording = []
-        self._clients.substitutes = self._store, _AsyncJobStore(self._store)
+        self._exits.append(contextlib.ExitStack())
+        self._exits[-1].enter_context(self._recording())
         return self
 
     def __exit__(self, *_: object) -> None:
-        self._clients.record_committed()
-        self._clients.substitutes, self._clients.before_recording = self._previous
+        self._exits.pop().close()
+
+    @contextlib.contextmanager
+    def _recording(self) -> Iterator[None]:
+        clients = self._clients
+        if self._store in (clients.substitutes or ()):
+            yield
+            return
+
+        previous = clients.substitutes, clients.before_recording
+        clients.substitutes, clients.before_recording = (self._store, _AsyncJobStore(self._store)), []
+        try:
+            with isolation.isolate(clients.substitutes):
+                yield
+                clients.record_committed()
+        finally:
+            clients.substitutes, clients.before_recording = previous
 
     @property
     def enqueued(self) -> list[Submission]:
@@ -60,17 +82,19 @@ class JobRecorder:
         If a task raises an exception, this method raises it, and the remaining jobs stay pending.
         """
         count = 0
-        for count, id in enumerate(self._store.pending_ids(), 1):
-            if error := self._store.run(id):
-                raise error
+        with self:  # after the with block, the jobs' own requests must be recorded too
+            for count, id in enumerate(self._store.pending_ids(), 1):
+                if error := self._store.run(id):
+                    raise error
         return count
 
     async def run_async(self) -> int:
         """Like run(), but uses the current event loop. Regular tasks run in a thread."""
         count = 0
-        for count, id in enumerate(self._store.pending_ids(), 1):
-            if error := await self._store.run_async(id):
-                raise error
+        with self:
+            for count, id in enumerate(self._store.pending_ids(), 1):
+                if error := await self._store.run_async(id):
+                    raise error
         return count
 
 
@@ -84,14 +108,14 @@ class _JobStore:
         self._app = app
         self._lock = threading.Lock()
 
-    def submit(self, job: Submission) -> JobRecord:
-        body = _text.decode_json(_text.encode_json(job.body()))
-        if (size := len(_text.encode_json(body.get("payload")))) > _text.MAX_PAYLOAD:
+    def submit(self, job: Submission) -> StoredJob:
+        body = _text.decode_json(_payloads.encode_request(job.body()))
+        if (size := len(_payloads.encode_request(body.get("payload")))) > _text.MAX_PAYLOAD:
             raise TooLarge(f"the payload is {size} bytes; the limit is {_text.MAX_PAYLOAD}", hint=_text.LARGE_DATA_HINT)
         with self._lock:
             self.submissions.append(copy.deepcopy(job))
             self._jobs.append({**body, "id": len(self._jobs) + 1, "state": "pending"})
-            return JobRecord(self._jobs[-1])
+            return StoredJob(self._jobs[-1])
 
     def submit_many(self, jobs: Sequence[Submission], *, atomic: bool) -> list[SubmittedJob]:
         return [SubmittedJob({"id": self.submit(job).id}) for job in jobs]
@@ -111,7 +135,7 @@ class _JobStore:
     def _find_provisional(self, id: int) -> int | None:
         return next((job["id"] for job in self._jobs if job.get("metadata", {}).get(PROVISIONAL_ID) == str(id)), None)
 
-    def wait(self, id: int, *, timeout: float | None) -> JobRecord:
+    def wait(self, id: int, *, timeout: Duration | None) -> JobRecord:
         if self.get(id).state == "pending":
             self.run(id)
         if not (job := self.get(id)).ended:
@@ -141,6 +165,9 @@ class _JobStore:
         return self._finish(id, await run_handler_async(task, **fields))
 
     def _job(self, id: int) -> dict[str, Any]:
+        if is_provisional(id):
+            self._app._clients.record_committed()
+            id = self._find_provisional(int(id)) or id
         # Like a node, accept an ID that a web framework took from a URL and left as a string.
         if not str(id).isdecimal():
             raise Invalid(f"{id!r} is not a job ID; IDs are positive integers such as 42")
@@ -153,8 +180,8 @@ class _JobStore:
         if not (task := self._app.tasks.get(job["type"])):
             raise LookupError(f"cannot run job {id}: the app has no task named {job['type']}")
         job["state"] = "running"
-        fields = {name: job[name] for name in JOB_FIELDS if name in job}
-        return task, fields | {"children": self.fakes, "on_failure": job.get("on_failure")}
+        fields = {name: job[name] for name in (*JOB_FIELDS, "on_failure") if name in job}
+        return task, fields | {"children": self.fakes}
 
     def _finish(self, id: int, attempt: HandlerResult) -> BaseException | None:
         job, error = self._job(id), attempt.error
@@ -177,7 +204,7 @@ class _AsyncJobStore:
     def __init__(self, store: _JobStore) -> None:
         self._store = store
 
-    async def submit(self, job: Submission) -> JobRecord:
+    async def submit(self, job: Submission) -> StoredJob:
         return self._store.submit(job)
 
     async def submit_many(self, jobs: Sequence[Submission], *, atomic: bool) -> list[SubmittedJob]:
@@ -189,7 +216,7 @@ class _AsyncJobStore:
     async def _find(self, correlation_id: str, type: str | None, queue: str | None) -> JobRecord | None:
         return self._store._find(correlation_id, type, queue)
 
-    async def wait(self, id: int, *, timeout: float | None) -> JobRecord:
+    async def wait(self, id: int, *, timeout: Duration | None) -> JobRecord:
         if self._store.get(id).state == "pending":
             await self._store.run_async(id)
         return self._store.wait(id, timeout=timeout)

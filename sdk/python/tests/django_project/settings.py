@@ -22,4 +22,5 @@ database: dict[str, Any] = {"ENGINE": "django.db.backends.sqlite3", "NAME": os.e
 if url := os.environ.get("ORRERY_TEST_POSTGRES"):
     options = conninfo_to_dict(url)
     database = {"ENGINE": "django.db.backends.postgresql", "NAME": options.pop("dbname"), "OPTIONS": options}
+database["TEST"] = {"NAME": database["NAME"]}  # lets orrery_worker use it
 DATABASES = {"default": database, "persistent": {**database, "CONN_MAX_AGE": None}}

@@ -6,11 +6,11 @@ import base64
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
-from ... import _text, _tracing
+from ... import _payloads, _text, _tracing
 from ..._client.submission import Submission
 from ...outcomes import ChildError, Failure
 from ...steps import Wait, Winner
-from .digest import Digest
+from .digest import COUNT_FIELD, Digest
 
 _MAX_PAGE_CHILDREN = 500
 _MAX_PAGE_BYTES = 512 << 10
@@ -21,7 +21,7 @@ _MAX_RACE_WAITS = 32
 
 def encode_body(body: dict[str, Any]) -> bytes:
     """Encodes an object that contains a payload. Raises TypeError or ValueError if it cannot be sent."""
-    encoded = _text.encode_json(body)
+    encoded = _payloads.encode_request(body)
     if len(encoded) > _MAX_CHILD_BYTES or _payload_size(body) > _text.MAX_PAYLOAD:
         raise ValueError(f"a payload is limited to {_text.MAX_PAYLOAD} bytes; {_text.LARGE_DATA_HINT}")
     if _text.too_deep(encoded[1:-1]):
@@ -32,7 +32,7 @@ def encode_body(body: dict[str, Any]) -> bytes:
 def _payload_size(body: dict[str, Any]) -> int:
     if "payload_bytes" in body:
         return len(base64.b64decode(body["payload_bytes"]))
-    return len(_text.encode_json(body.get("payload")))
+    return len(_payloads.encode_request(body.get("payload")))
 
 
 class Children:
@@ -48,7 +48,7 @@ class Children:
                 self._add(submission)
             except (TypeError, ValueError) as exc:
                 raise Failure(f"step {step!r}: child {len(self)} is invalid: {exc}", permanent=True) from None
-        self._inputs.add("(count)", len(self))
+        self._inputs.add(COUNT_FIELD, len(self))
 
     def _add(self, submission: Submission) -> None:
         if not isinstance(submission, Submission):

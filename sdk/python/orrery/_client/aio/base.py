@@ -85,7 +85,8 @@ class BaseClient:
         )
         self._linearizable = linearizable
         self._known_names: set[str] = set()  # the queues and job types of the app that owns the client
-        health = Health([endpoint.address for endpoint in config.endpoints])
+        self._addresses = [endpoint.address for endpoint in config.endpoints]
+        health = Health(self._addresses)
         self._transports = runtime.Local(lambda: Transport(config, health))
 
     async def close(self) -> None:

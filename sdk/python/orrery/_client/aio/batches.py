@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from ..._submission_gen import Duration
-from ...errors import Error
 from ...records import Batch, CreatedBatch, Submission, SubmittedJob
 from ..request import api_path
 from .jobs import JobMethods
@@ -55,12 +54,10 @@ class BatchMethods(JobMethods):
             await self._send("POST", "/v1/batches", {name: value for name, value in body.items() if value})
         )
 
-    async def add_to_batch(
-        self, id: int, jobs: Sequence[Submission], *, atomic: bool = False
-    ) -> list[SubmittedJob | Error]:
+    async def add_to_batch(self, id: int, jobs: Sequence[Submission], *, atomic: bool = False) -> list[SubmittedJob]:
         """Adds jobs to an open batch.
 
-        The `atomic` argument and the return value have the same meaning as in submit_many().
+        The `atomic` argument, the return value and ItemsRejected are as in submit_many().
         """
         return await self._submit_many(api_path("batches", id, "jobs"), jobs, atomic)
 

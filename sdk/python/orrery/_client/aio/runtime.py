@@ -78,6 +78,11 @@ class Group(Generic[T]):
         return list(self._results)
 
 
+def choose(blocking: object, asynchronous: T) -> T:
+    """Returns the argument for this kind of client."""
+    return asynchronous
+
+
 class Local(Generic[C]):
     """Holds one value for each process and event loop, because a socket belongs to one of each."""
 

@@ -14,6 +14,8 @@ from contextlib import suppress
 from typing import Any, NamedTuple
 
 from ...errors import Error, error_from_response
+from ...records import StoredJob
+from .. import isolation
 from ..config import Config
 from ..endpoint import Try
 from ..health import Health
@@ -55,6 +57,11 @@ class Transport:
         """Sends a request and returns the decoded JSON response."""
         return request.decode((await self._send(request, stream=False)).body)
 
+    async def submit(self, request: Request) -> StoredJob:
+        """Sends a request that submits one job."""
+        response = await self._send(request, stream=False)
+        return StoredJob(request.decode(response.body), "content-location" in response.headers)
+
     async def stream(self, request: Request) -> Response:
         """Sends a request and returns the unread response, which the caller must close.
 
@@ -67,6 +74,7 @@ class Transport:
         self._health.leave([endpoint.address for endpoint in self._config.endpoints].index(address))
 
     async def _send(self, request: Request, stream: bool) -> Response:
+        isolation.check(request, self._config)
         retries = Retries(request, self._config, self._health)
         response = await (self._enqueue if request.is_enqueue else self._run_tries)(request, retries, stream)
         if _STALE_HEADER in response.headers:

@@ -14,6 +14,7 @@ from contextlib import suppress
 from typing import Any, NamedTuple, Protocol
 
 from ...errors import Error, OutcomeUnknown, Overloaded, Unauthorized, error_from_problem
+from ...records import StoredJob
 from ..request import Request, api_path
 from . import runtime
 
@@ -30,6 +31,7 @@ _MAX_BATCHED_JOB_BYTES = 16 << 10
 
 class _Sender(Protocol):
     def send(self, request: Request) -> Any: ...
+    def submit(self, request: Request) -> StoredJob: ...
 
 
 class _Pending(NamedTuple):
@@ -52,8 +54,8 @@ class Batcher:
         self._pending: deque[_Pending] = deque()
         self._workers: set[object] = set()
 
-    def submit(self, body: bytes) -> Any:
-        """Submits an encoded job and returns the stored job's JSON."""
+    def submit(self, body: bytes) -> StoredJob:
+        """Submits an encoded job."""
         deadline = time.monotonic() + self._timeout
         if len(body) > _MAX_BATCHED_JOB_BYTES:
             return self._submit_alone(body, deadline)
@@ -65,10 +67,10 @@ class Batcher:
         finally:
             self._sending_directly = False
 
-    def _submit_alone(self, body: bytes, deadline: float) -> Any:
-        return self._sender.send(Request("POST", "/v1/jobs", body, deadline=deadline))
+    def _submit_alone(self, body: bytes, deadline: float) -> StoredJob:
+        return self._sender.submit(Request("POST", "/v1/jobs", body, deadline=deadline))
 
-    def _submit_in_batch(self, body: bytes, deadline: float) -> Any:
+    def _submit_in_batch(self, body: bytes, deadline: float) -> StoredJob:
         pending = _Pending(body, deadline, runtime.Future())
         try:
             self._pending.append(pending)
@@ -83,11 +85,11 @@ class Batcher:
         if isinstance(item, Exception):
             raise item
         if item.get("job"):
-            return item["job"]
+            return StoredJob(item["job"], item.get("existing", False))
         if (problem := item.get("problem")) and problem.get("status") != 429:
             raise error_from_problem(problem)
         if item.get("id"):
-            return self._fetch(item["id"], deadline)
+            return StoredJob(self._fetch(item["id"], deadline), item.get("existing", False))
         return self._submit_alone(body, deadline)
 
     def _fetch(self, id: int, deadline: float) -> Any:

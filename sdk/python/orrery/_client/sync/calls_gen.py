@@ -10,7 +10,7 @@ from typing import Any
 
 from ..._call_failed import CallFailed
 from ..._submission_gen import Duration
-from ..._text import encode_json
+from ..._payloads import encode_request
 from ...errors import OutcomeUnknown
 from ...records import CallPart
 from ..request import Request, api_path
@@ -70,7 +70,7 @@ class CallMethods(BaseClient):
         query: dict[str, Any] = {
             "offline": offline,
             "timeout": format_duration(timeout),
-            "sentinel": None if sentinel is None else encode_json(sentinel).decode(),
+            "sentinel": None if sentinel is None else encode_request(sentinel).decode(),
             "idle_timeout": None if idle_timeout is None else format_duration(idle_timeout),
         }
         selection = {"selector": selector, "target": target, "placement": placement, "max_replies": max_replies}

@@ -8,8 +8,9 @@ from collections.abc import Generator, Sequence
 from datetime import datetime
 from typing import Any
 
-from ... import _text
+from ... import _payloads
 from ..._submission_gen import Duration, RunRequest
+from ...errors import check_items
 from ...records import RolloutTargets, Run, RunExplanation, RunItem, StartRunResult, WorkflowPlan
 from ..request import api_path
 from ..values import json_object, to_json_value
@@ -35,11 +36,11 @@ class RunMethods(BaseClient):
         return Run(self._send("POST", api_path("workflows", workflow, "runs"), body))
 
     def start_runs(self, workflow: str, runs: Sequence[RunRequest]) -> list[StartRunResult]:
-        """Starts several runs in one request. Each result has an `id`, or a `problem` if it was rejected."""
+        """Starts several runs in one request. Raises ItemsRejected, as submit_many() does, if any was rejected."""
         if not runs:
             return []
         response = self._send("POST", api_path("workflows", workflow, "runs", "batch"), to_json_value(runs))
-        return [StartRunResult(item) for item in response["runs"]]
+        return check_items(response["runs"], StartRunResult, "runs")
 
     def plan_run(self, workflow: str, input: Any = None, *, version: int | None = None) -> WorkflowPlan:
         """Returns the steps that a run with this input would take, without starting it."""
@@ -107,7 +108,7 @@ class RunMethods(BaseClient):
 
     def signal_run(self, id: int, name: str, payload: Any = None) -> Run:
         """Sends a signal with a JSON payload to a run, which stores it until a step waits for it."""
-        return Run(self._send("POST", api_path("runs", id, "signals", name), _text.encode_json(payload)))
+        return Run(self._send("POST", api_path("runs", id, "signals", name), _payloads.encode_request(payload)))
 
     def approve(
         self, id: int, step: str, reason: str = "", *, request: str | None = None, form: Any = None

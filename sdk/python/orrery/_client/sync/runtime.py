@@ -76,6 +76,11 @@ class Group(Generic[T]):
         return [self._results.get()[1] for _ in range(self._results.qsize())]
 
 
+def choose(blocking: T, asynchronous: object) -> T:
+    """Returns the argument for this kind of client."""
+    return blocking
+
+
 class Local(Generic[C]):
     """Holds one value for each process, so that a forked child never uses its parent's sockets."""
 
