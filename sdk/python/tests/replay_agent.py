@@ -21,7 +21,7 @@ ADDR = os.environ["ORRERY_ADDR"]
 
 Statement = dict[str, Any]
 
-agent = orrery.Agent(ADDR, id=os.environ["ORRERY_AGENT_ID"], slots=int(os.environ["ORRERY_AGENT_SLOTS"]))
+agent = orrery.Agent(ADDR, id=os.getenv("ORRERY_AGENT_ID"), slots=int(os.getenv("ORRERY_AGENT_SLOTS", "1")))
 reporters = ThreadPoolExecutor(256)  # effects wait for each other, so the default pool would deadlock
 running: ContextVar[set[str]] = ContextVar("running")  # the attempt's steps whose functions are running
 
