@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 #
-# Checks the formatting and types of the Python SDK, and runs its tests against real nodes. This
+# Lints and type-checks the Python SDK, and runs its tests against real nodes. This
 # takes a minute or two. scripts/python-env.sh installs the dependencies.
 #
 #   scripts/sdk-python.sh             run all checks and tests
@@ -41,8 +41,22 @@ format() {
 	}
 }
 types() { mypy --cache-dir "${XDG_CACHE_HOME:-$HOME/.cache}/orrery/mypy-$(git hash-object --stdin <<<"$PWD")" .; }
+# lint checks every Python file in the repository, except for those in unlinted-python.txt. Add no file to that list.
+lint() (
+	cd ../..
+	git ls-files --cached --others --exclude-standard '*.py' | grep -vxFf scripts/lib/unlinted-python.txt >"$tmp/linted"
+	xargs ruff check --quiet --no-cache <"$tmp/linted" || return
+
+	# The types step covers the SDK, and tests need no annotations.
+	for file in $(grep -vE '^sdk/python/|(^|/)(test_[^/]*|conftest)\.py$' "$tmp/linted"); do
+		MYPYPATH=sdk/python mypy --strict --ignore-missing-imports --follow-imports silent --cache-dir "$tmp/mypy" "$file" || return
+	done
+)
 random_handlers() {
 	PYTHONPATH=$PWD CGO_ENABLED=0 go test -trimpath -count 1 -timeout 30m -run TestAgentProcess ../../server/replaytest -args python "$PWD/tests/replay_agent.py"
+}
+random_handlers_without_node() {
+	PYTHONPATH=$PWD CGO_ENABLED=0 go test -trimpath -count 1 -timeout 30m -run TestHelperProcess ../../server/replaytest -args python "$PWD/tests/replay_helper.py"
 }
 # connection_faults sync|async tests one of the clients. The agent is tested with the first.
 connection_faults() {
@@ -83,11 +97,11 @@ install_bound() {
 at_bound() { PATH=$tmp/$1/bin:$PATH run "$2"; }
 
 # Files that finish faster than pytest starts share a process.
-unit_tests=test_imports,test_log,test_loops,test_submission,test_testing,test_transport,test_units
+unit_tests=test_imports,test_log,test_loops,test_retry_cases,test_submission,test_testing,test_transport,test_units
 
 # The slowest steps start first.
 if [[ ${1-} == --short ]]; then
-	steps=("run test_conformance "{1,2}" 2" random_handlers "connection_faults "{sync,async} types "run test_"{celery,agent,app,children,client,tasks,values,steps_and_twins} "run $unit_tests" format)
+	steps=("run test_conformance "{1,2}" 2" random_handlers{,_without_node} "connection_faults "{sync,async} types "run test_"{celery,agent,app,children,client,tasks,values,steps_and_twins} "run test_declared_options,test_payloads,test_stopped_work" "run $unit_tests" format lint)
 elif [[ ${1-} == --runtimes ]]; then
 	steps=("on_runtime "{3.10,3.15}" "{asyncio,uvloop,coverage})
 elif [[ ${1-} == --bounds ]]; then
@@ -98,8 +112,8 @@ elif [[ ${1-} == --bounds ]]; then
 elif (($# > 0)); then
 	steps=("${@/#/run }")
 else
-	steps=("run test_conformance "{1,2}" 2" random_handlers "connection_faults "{sync,async} types "run test_"{celery_faults,faults,isolation}" "{1,2}" 2")
-	steps+=("run test_"{task_worker,leftovers} format "run $unit_tests")
+	steps=("run test_conformance "{1,2}" 2" random_handlers{,_without_node} "connection_faults "{sync,async} types "run test_"{celery_faults,faults,isolation}" "{1,2}" 2")
+	steps+=("run test_"{task_worker,leftovers} format lint "run $unit_tests")
 	for file in tests/test_*.py; do
 		name=$(basename "$file" .py)
 		[[ "${steps[*]} " == *"$name"[,\ ]* ]] || steps+=("run $name")
@@ -116,7 +130,7 @@ report() {
 	fi
 }
 export tmp
-export -f format types random_handlers connection_faults run on_runtime at_bound report
+export -f format lint types random_handlers random_handlers_without_node connection_faults run on_runtime at_bound report
 
 # The steps spend much of their time waiting. Running all of them together would starve the agents
 # of CPU time, and their short leases would expire.
