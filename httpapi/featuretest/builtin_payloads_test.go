@@ -23,7 +23,7 @@ func TestBuiltinPayloadsAreValidated(t *testing.T) {
 			{"POST", "/v1/batches", `{"on_success":` + template + `}`, "/on_success/payload/limits/memory"},
 			{"PUT", "/v1/schedules/s", `{"expressions":"@yearly","template":` + template + `}`, "/template/payload/limits/memory"},
 			{"PUT", "/v1/workflows/w", `{"workflow":"w","steps":[` + step + `]}`, "steps[0].with.limits.memory"},
-			{"PUT", "/v1/workflows/w", `{"workflow":"w","steps":[{"foreach":[1],"steps":[{"job":"a","compensate":` + step + `}]}]}`, "steps[0].steps[0].compensate.with.limits.memory"},
+			{"PUT", "/v1/workflows/w", `{"workflow":"w","on_failure":"stop","steps":[{"foreach":[1],"steps":[{"job":"a","compensate":` + step + `}]}]}`, "steps[0].steps[0].compensate.with.limits.memory"},
 			{"PUT", "/v1/workflows/w", `{"workflow":"w","steps":[{"call":"exec","with":{"argv":["${{ input.a }}",{}]}}]}`, "steps[0].with.argv[1]"},
 		}
 		for _, r := range requests {
@@ -87,7 +87,7 @@ func TestBuiltinSecretsAreValidated(t *testing.T) {
 		} {
 			step := `{"job":"http","secrets":["K"],"with":` + with + `}`
 			check("PUT", "/v1/workflows/w", `{"workflow":"w","steps":[`+step+`]}`, want)
-			check("PUT", "/v1/workflows/w", `{"workflow":"w","steps":[{"job":"a","compensate":`+step+`}]}`, want)
+			check("PUT", "/v1/workflows/w", `{"workflow":"w","on_failure":"stop","steps":[{"job":"a","compensate":`+step+`}]}`, want)
 		}
 	})
 }

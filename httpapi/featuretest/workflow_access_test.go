@@ -63,7 +63,7 @@ func TestSavingWorkflowChecksItsEffects(t *testing.T) {
 		a.saveWorkflowAs(dev, "w", `steps: [{job: echo}]`).wantStatus(201)
 		for _, fields := range []string{
 			`steps: [{job: exec, with: {argv: [id]}}]`, `steps: [{job: pay}]`, `steps: [{job: echo, queue: money}]`, `defaults: {queue: money}, steps: [{job: echo}]`,
-			`steps: [{job: echo, compensate: {job: exec, with: {argv: [id]}}}]`, `steps: [{foreach: [1], steps: [{job: exec, with: {argv: [id]}}]}]`, `steps: [{job: echo}], finally: [{job: exec, with: {argv: [id]}}]`,
+			`on_failure: stop, steps: [{job: echo, compensate: {job: exec, with: {argv: [id]}}}]`, `steps: [{foreach: [1], steps: [{job: exec, with: {argv: [id]}}]}]`, `steps: [{job: echo}], finally: [{job: exec, with: {argv: [id]}}]`,
 			`steps: [{call: echo}]`, `steps: [{workflow: other}]`, `steps: [{job: echo, agents: env=prod}]`, `steps: [{notify: "http://127.0.0.1:1"}]`,
 			`steps: [{emit: {type: order.paid}}]`, `steps: [{wait: {event: {type: job.completed}}}]`,
 			`triggers: [{event: {type: job.completed}}], steps: [{job: echo}]`, `allow_old_versions: true, steps: [{job: echo}]`,

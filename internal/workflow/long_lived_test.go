@@ -54,7 +54,7 @@ func TestUnlimitedRepeatKeepsFewRows(t *testing.T) {
 		fields  string
 		maxRows int
 	}{
-		"no rollback possible": {"steps: [{" + loop + "job: x, compensate: {job: undo}}]", 0},
+		"no rollback possible": {"on_failure: stop, steps: [{" + loop + "job: x, compensate: {job: undo}}]", 0},
 		"two compensations": {"on_failure: compensate, steps: [{" + loop +
 			`steps: [{if: "${{ index in [5, 50] }}", job: x, compensate: {job: undo}}]}]`, 3},
 		"large outputs":         {"steps: [{" + loop + `steps: [{set: {n: 1, text: "${{ index % 200 == 0 ? range(10000) : [] }}"}}]}]`, 1},

@@ -17,7 +17,7 @@ import (
 // quote(input.ref) }}.
 func checkShellSteps(t *testing.T, steps string, wantRejected bool) {
 	t.Helper()
-	source := "workflow: w\ninput: {ref: {type: string}, n: {type: integer}}\nsteps: [" + steps + "]"
+	source := "workflow: w\ninput: {ref: {type: string}, n: {type: integer}}\nsteps: [" + steps + "]\non_failure: stop"
 	text := []byte(strings.NewReplacer("@X", "${{ input.ref }}", "@Q", "${{ quote(input.ref) }}").Replace(source))
 	d, problems := workflow.Parse(text, workflow.ParseOptions{})
 	if (d == nil) != wantRejected || wantRejected && !strings.Contains(fmt.Sprint(problems), "command injection") {

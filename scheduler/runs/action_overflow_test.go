@@ -13,7 +13,7 @@ import (
 
 // wideWorkflow returns a workflow with n concurrent slow calls that have the given extra fields.
 func wideWorkflow(n int, fields string) string {
-	return "{workflow: w, steps: [" + strings.Repeat("{call: t, with: slow, needs: []"+fields+"},", n) + "]}"
+	return "{workflow: w, on_failure: stop, steps: [" + strings.Repeat("{call: t, with: slow, needs: []"+fields+"},", n) + "]}"
 }
 
 func (h *harness) startNamedRun(name string) job.ID {

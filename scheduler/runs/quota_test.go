@@ -19,8 +19,8 @@ func TestLoopsStayWithinPendingJobsQuota(t *testing.T) {
 		name, fields string
 		jobs         int
 	}{
-		{"flat", "steps: [" + loop + "]", 12},
-		{"nested", "steps: [{foreach: [1, 2, 3], steps: [" + loop + "]}]", 36},
+		{"flat", "on_failure: stop, steps: [" + loop + "]", 12},
+		{"nested", "on_failure: stop, steps: [{foreach: [1, 2, 3], steps: [" + loop + "]}]", 36},
 		{"child workflows", `steps: [{foreach: "${{ range(8) }}", steps: [{workflow: other}]}]`, 96},
 		{"finally", `steps: [{job: bad}], finally: [{foreach: "${{ range(12) }}", job: one}]`, 13},
 		{"compensation", "on_failure: compensate, steps: [{foreach: [1, 2], steps: [" + loop + "]}, {job: bad}]", 49},

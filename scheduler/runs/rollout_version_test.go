@@ -113,7 +113,7 @@ func TestRebuildTerminatesARunBeforeItsRollout(t *testing.T) {
 		"{job: one}":                                 job.RunRunning,
 	} {
 		t.Run(step, func(t *testing.T) {
-			runTestOnce(t, "{workflow: w, steps: [{delay: 1h}, "+step+"]}", false, func(h *harness) {
+			runTestOnce(t, "{workflow: w, on_failure: stop, steps: [{delay: 1h}, "+step+"]}", false, func(h *harness) {
 				h.setWorkflow("deploy", "steps: [{agents: {}, job: one, priority: high, concurrency: {key: db}}]")
 				h.setWorkflow("outer", "steps: [{workflow: deploy}]")
 				h.setWorkflow("former", "steps: [{agents: {}, job: one}]")

@@ -103,6 +103,7 @@ func TestRouteMessage(t *testing.T) {
 workflow: w
 input: {k: {type: string, default: x}, n: {type: integer, default: 1}}
 concurrency: {key: "${{ input.k }}"}
+on_failure: stop
 steps: [{id: a, job: one, compensate: {job: undo}}]`
 	in := func(state job.RunState) model.Run { return model.Run{RunStatus: model.RunStatus{State: state}} }
 	compensated, full := in(job.RunFailed), in(job.RunRunning)
@@ -143,7 +144,7 @@ func TestStepJobCannotBeRetriedDirectly(t *testing.T) {
 }
 
 func TestFinishedRunHintSuggestsRetryOnlyIfAllowed(t *testing.T) {
-	runTestOnce(t, "{workflow: w, steps: [{id: a, job: one, compensate: {job: undo}}]}", false, func(h *harness) {
+	runTestOnce(t, "{workflow: w, on_failure: stop, steps: [{id: a, job: one, compensate: {job: undo}}]}", false, func(h *harness) {
 		r := model.Run{RunSpec: model.RunSpec{Workflow: "w", Version: 1}, RunStatus: model.RunStatus{State: job.RunFailed}}
 		if got := h.definitions.finishedRunHint(h.t.Context(), &r); got != "start a new run, or retry this one" {
 			h.t.Errorf("failed run: got hint %q", got)

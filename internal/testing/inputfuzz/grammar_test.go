@@ -245,5 +245,5 @@ func (g inputGenerator) randomWorkflow() string {
 		return g.pick("", "%TAG ! "+strings.Repeat("t", small)+"\n---\n") + repeatItem(g.pick("- !a x", "k§: v", "# c", "---", "? a", "- - - - a", "a:\n  # c\n  b: 1"), "\n", g.randomSize(job.MaxDefinitionBytes))
 	}
 	remainingBytes := max(job.MaxDefinitionBytes-len(shared)-200, 1)
-	return "workflow: w\noutput: &x " + shared + "\nsteps: [{id: first, set: 1}, " + repeatItem("{"+step+"}", ",", g.randomSize(min(remainingBytes, 4990*(len(step)+3)))) + "]"
+	return "workflow: w\non_failure: stop\noutput: &x " + shared + "\nsteps: [{id: first, set: 1}, " + repeatItem("{"+step+"}", ",", g.randomSize(min(remainingBytes, 4990*(len(step)+3)))) + "]"
 }
