@@ -143,6 +143,7 @@ func newAgentCordonCmd(a *app) *cobra.Command {
 		shortHelp: "Stop dispatching jobs to agents",
 		longHelp: `Stop dispatching jobs to agents. Jobs that are already running continue. The cordon
 lasts until you run "orrery agent uncordon", or until the time set by --for or --until.
+It belongs to the agent's ID, so an agent without --id loses it at a restart.
 
 With --pinned-only, the agents still continue the jobs that are pinned to their handler
 versions. List those jobs with "orrery job ls --pinned-version". Such a cordon also ends
@@ -244,7 +245,7 @@ func newAgentLabelCmd(a *app) *cobra.Command {
 		longHelp: `Set or remove server labels on agents. KEY=VALUE sets a label, and KEY- removes it.
 
 Server labels are stored in the cluster. They override the labels that an agent sets for
-itself, and they are kept while the agent is offline.`,
+itself, and they are kept while the agent is offline. The agent needs a fixed ID.`,
 		example: `  orrery agent label web-1 env=prod canary-
   orrery agent label --selector group=web tier=front`,
 		applyToOne: func(ctx context.Context, c *client.Client, id string) (*api.Agent, error) {

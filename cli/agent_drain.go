@@ -20,9 +20,9 @@ func newAgentDrainCmd(a *app) *cobra.Command {
 	var wait bool
 	spec := agentStopCmdSpec(job.StopDrain, "Take agents out of service", `
 
-A drained agent is also cordoned: if it starts again, it receives no jobs until you run
-"orrery agent uncordon". Jobs that it does not finish before it stops are dispatched to
-other agents.
+A drained agent is also cordoned: if it starts again with the same ID, it receives no jobs
+until you run "orrery agent uncordon". An agent without --id starts as a new agent, which
+has no cordon. Jobs that it does not finish before it stops are dispatched to other agents.
 
 --timeout limits how long the agent waits for its running jobs. It does not limit --wait,
 which keeps this command running until the agents have stopped. --wait fails if an agent is

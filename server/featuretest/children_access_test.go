@@ -37,14 +37,15 @@ func TestAdmissionOfChildren(t *testing.T) {
 			return a.await(wire.KindStepAck).StepAck.RejectionReason
 		}
 		for child, want := range map[string]string{
-			`{"workflow":"review","delay":"1h"}`:                "delay is not a known field",
-			`{"type":"exec"}`:                                   "worker lacks",
-			`{"type":"other"}`:                                  "worker lacks",
-			`{"workflow":"deploy"}`:                             "worker lacks",
-			`{"type":"app.a","secrets":["key"]}`:                "worker lacks",
-			`{"type":"app.a","payload":"a-confidential-value"}`: "the value of a secret",
-			`{"type":"app.typed","payload":"x"}`:                "integer",
-			`{"type":"app.a","unique":true}`:                    "only a detached job",
+			`{"workflow":"review","delay":"1h"}`:                                        "delay is not a known field",
+			`{"type":"exec"}`:                                                           "worker lacks",
+			`{"type":"other"}`:                                                          "worker lacks",
+			`{"workflow":"deploy"}`:                                                     "worker lacks",
+			`{"type":"app.a","secrets":["key"]}`:                                        "worker lacks",
+			`{"type":"app.a","payload":"a-confidential-value"}`:                         "the value of a secret",
+			`{"type":"app.typed","payload":"x"}`:                                        "integer",
+			`{"type":"app.a","requires":"id!=a id!=b"}`:                                 "ambiguous value",
+			`{"type":"app.a","unique":true}`:                                            "only a detached job",
 			`{"type":"app.a","concurrency":[{"key":"k","limit":1,"when_full":"drop"}]}`: "shares the concurrency key",
 		} {
 			if got := invoke(child); !strings.Contains(got, want) {

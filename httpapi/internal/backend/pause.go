@@ -6,6 +6,9 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 )
 
+// RepeatedPauseDoc describes a pause of something that is already paused.
+const RepeatedPauseDoc = "If a pause is already in effect, the one that ends later remains. To shorten a pause, end it first."
+
 // PauseRequest is a decoded pause or resume request.
 type PauseRequest struct {
 	Paused bool

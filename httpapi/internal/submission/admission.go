@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/lang/selector"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/scheduler/admission"
 )
@@ -29,4 +30,13 @@ func AdmitEdit(edit *admission.EditAdmitter, j *model.Job) error {
 	err := rest.InvalidFields(rejection.Code, rejection.Fields)
 	err.Cause.Message += fmt.Sprintf(" (job %d, type %s)", j.ID, j.Type)
 	return err
+}
+
+// CheckNewSelector validates the selector that a client has sent in the "requires" field at path p. Admission
+// cannot apply this rule, because it also admits the jobs of stored definitions.
+func CheckNewSelector(p rest.FieldPath, requires string) error {
+	if err := selector.CheckNew(requires); err != nil {
+		return rest.InvalidField("invalid_value", p.String()+"/requires", err.Error())
+	}
+	return nil
 }

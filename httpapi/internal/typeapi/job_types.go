@@ -9,6 +9,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/httpapi/internal/submission"
 	"github.com/orrery-io/orrery/internal/auth/access"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/scheduler/admission"
@@ -83,7 +84,7 @@ func (h *Handler) Resource() rest.Resource {
 				Permission:  access.Operate,
 				Summary:     "Pause a job type",
 				Description: "Stops dispatching jobs of this type until you resume it or the pause expires. Running jobs continue. " +
-					"You can pause a type that has no jobs yet. If the type is already paused, the request replaces the reason and expiry.",
+					"You can pause a type that has no jobs yet. " + backend.RepeatedPauseDoc,
 				Revision:     h.revision,
 				BodyOptional: true,
 				Returns:      "The updated job type.",
@@ -148,6 +149,11 @@ func (h *Handler) putType(x *rest.Exchange, body rest.Body[api.JobTypeDefinition
 	}
 	if errs := h.Admitter.CheckDefaults(spec.Defaults); len(errs) > 0 {
 		return nil, rest.InvalidFields("invalid_value", rest.PrefixFieldErrorPointers(rest.FieldAt("", "defaults"), errs))
+	}
+	if stored := h.TypeDefaults(x.Namespace, x.Name); spec.Defaults != nil && (stored == nil || stored.Requires != spec.Defaults.Requires) {
+		if err := submission.CheckNewSelector(rest.FieldAt("", "defaults"), spec.Defaults.Requires); err != nil {
+			return nil, err
+		}
 	}
 
 	return backend.Change(h.Backend, x, &command.SetJobType{

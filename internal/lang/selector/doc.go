@@ -10,6 +10,7 @@
 // reading a missing label is an error. The agent then matches only if the expression is true
 // regardless of that error, as when the other operand of || is true.
 //
+// ambiguity.go has the rule for new input.
 // index_key.go derives keys for looking up candidate agents. mismatch.go explains why agents do not
 // match. targets.go finds the agents whose match is not known. version.go compares versions.
 package selector
