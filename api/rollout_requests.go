@@ -28,7 +28,7 @@ type RolloutRequest struct {
 	// Target is how many of the matching agents are targets: a count, chosen at random, or a percentage, chosen by ID. The default is 100%.
 	Target string `json:"target,omitempty"`
 	// Batch holds the sizes of the batches, each a count or a percentage. The last size repeats. The default
-	// is one batch with all targets.
+	// is 1, and then 25%.
 	Batch []string `json:"batch,omitempty"`
 	// Spread is the name of a label. Each batch is spread across the label's values.
 	Spread string `json:"spread,omitempty"`

@@ -35,10 +35,11 @@ func TestPlanRollout(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		a := newRolloutAPI(t)
 		for _, c := range []struct{ fields, want string }{
-			{`"match":"zone"`, "a1:1 a2:1 b1:1 b2:1"},
+			{`"match":"zone"`, "a1:1 a2:2 b1:3 b2:4"},
+			{`"match":"zone","batch":["100%"]`, "a1:1 a2:1 b1:1 b2:1"},
 			{`"match":"zone","batch":[1,"50%"]`, "a1:1 a2:2 b1:2 b2:3"},
 			{`"match":"zone","batch":["2"],"spread":"zone"`, "a1:1 b1:1 a2:2 b2:2"},
-			{`"match":"zone","target":"2"`, "a1:1 a2:1"},
+			{`"match":"zone","target":"2"`, "a1:1 a2:2"},
 			{`"match":"id=a1|off"`, "off:unreachable a1:skipped"},
 			{`"match":"id=a1|off","tolerate_unreachable":1`, "off:unreachable a1:1"},
 			{`"match":"id=a1|off","on_budget_exceeded":"pause"`, "off:unreachable a1:1"},
@@ -98,11 +99,11 @@ func TestInvalidRolloutsAreRejected(t *testing.T) {
 			{command + `"on_budget_exceeded":"rollback"`, 400, "without a rollback command"},
 			{command + `"batch":[1],"health_workflow":"none"`, 404, "not found"},
 			{command + `"batch":[1],"health_workflow":"w"`, 400, "must accept an input with the fields batch"},
-			{command + `"approval":true`, 400, `"/approval"`},
+			{command + `"approval":true,"batch":["100%"]`, 400, `"/approval"`},
 			{command + `"approval":true,"batch":[4]`, 400, `"/approval"`},
 			{command + `"delay":"1s","batch":["100%"]`, 400, "has no effect"},
-			{command + `"health_workflow":"w"`, 400, "has no effect"},
-			{command + `"spread":"zone"`, 400, "has no effect"},
+			{command + `"health_workflow":"w","batch":["100%"]`, 400, "has no effect"},
+			{command + `"spread":"zone","batch":["100%"]`, 400, "has no effect"},
 			{command + `"offline":"wait","tolerate_unreachable":1`, 400, "has no effect"},
 			{workflow + `"on_budget_exceeded":"rollback"`, 400, "no compensate fields"},
 			{command + `"batches":[1]`, 400, `"/batches"`},

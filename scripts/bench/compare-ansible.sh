@@ -47,7 +47,7 @@ measure() {
 
 export ANSIBLE_PIPELINING=1 ANSIBLE_HOME=$tmp/ansible ANSIBLE_REMOTE_TMP=$tmp/ansible/remote LC_ALL=C.UTF-8
 for _ in $(seq "$rounds"); do
-	measure orrery-rollout "$orrery" rollout start --on 'id=*' -- /bin/true
+	measure orrery-rollout "$orrery" rollout start --on 'id=*' --batch 100% -- /bin/true
 	measure orrery-exec "$orrery" exec --on 'id=*' -- /bin/true
 	measure ansible-command ansible all -i "$tmp/inventory" -f "$machines" -m command -a /bin/true
 	# The raw module is Ansible's fastest, because it starts no Python interpreter on the machine.
