@@ -3,12 +3,14 @@ package filecopy
 import (
 	"context"
 	"errors"
+	"fmt"
 	"path"
 	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/internal/shared/ctxutil"
@@ -85,6 +87,9 @@ func Copy(ctx context.Context, cluster *client.Client, out *output.Printer, opts
 			sources[i] = name
 		}
 	}
+	if job.ValidateName(agent) != "" {
+		return notAnAgentError(out, agent)
+	}
 	if err := checkDistinctNames(sources, isUpload); err != nil {
 		return err
 	}
@@ -106,7 +111,23 @@ func Copy(ctx context.Context, cluster *client.Client, out *output.Printer, opts
 		}
 	}
 	c.printSummary()
+	if c.filesSkipped > 0 {
+		return exit.Failuref("to keep links, copy a tar archive and extract it", "the copy is incomplete, because cp cannot copy symbolic links or special files")
+	}
 	return nil
+}
+
+// notAnAgentError rejects a pattern or selector in the place of an agent's ID.
+func notAnAgentError(out *output.Printer, text string) error {
+	selector := text
+	if !strings.ContainsAny(text, "=!<>") {
+		selector = "id=" + text
+	}
+	list := out.FormatCommand("agent ls --selector '%s' --json", strings.ReplaceAll(selector, "'", `'\''`))
+	copyOne := out.FormatCommand(`cp FILE "$id:PATH"`)
+	return exit.Usagef("%q is not an agent ID, and cp copies to or from only one agent", text).
+		WithHint(fmt.Sprintf("to copy to a group, run `for id in $(%s | jq -r .id); do %s; done`",
+			strings.Trim(list, "`"), strings.Trim(copyOne, "`")))
 }
 
 // checkDistinctNames returns an error if two sources would get the same name in the destination directory.

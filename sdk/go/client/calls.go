@@ -80,6 +80,8 @@ func (o *CallOptions) validate() error {
 	switch {
 	case o.Timeout < 0, o.IdleTimeout < 0, o.MaxReplies < 0:
 		return errors.New("a call's Timeout, IdleTimeout and MaxReplies must not be negative")
+	case o.Agent != "" && job.ValidateName(o.Agent) != "":
+		return fmt.Errorf("a call's Agent %q is not an agent ID; to match several agents, use Selector", o.Agent)
 	case o.Agent != "" && choosesAgents:
 		return errors.New("a call to one Agent cannot have a Selector, Target or Placement; remove them or the agent")
 	case o.FireAndForget && awaitsReplies:
@@ -353,6 +355,7 @@ func (c *Client) firstCallReply(ctx context.Context, typ string, args any, opts 
 	}
 
 	// newCallRequest sends MaxReplies only if Agent is empty, so address a single agent through a selector.
+	// A valid ID has no character that is special in a selector.
 	if opts.Agent != "" {
 		opts.Selector = "id=" + opts.Agent
 		opts.Target = "1"
