@@ -44,7 +44,8 @@ Each document has a kind, a name, an optional namespace and the fields of the re
 The kinds are namespace, queue, type, limit, schedule, workflow, identity, channel, alert
 and settings. Omitted fields are reset to their defaults.
 
-All files are validated first. If any is invalid, nothing changes.
+All files are validated first. If any is invalid, nothing changes. If you select a
+namespace, with the flag, the environment or a context, a file that names another is invalid.
 
 With --set, the cluster records that the named set manages these resources. --prune deletes
 only resources of that set, so always pass all of the set's files with it.`,

@@ -26,7 +26,8 @@ func newExportCmd(a *app) *cobra.Command {
 directory. Secrets, tokens, jobs and pauses are not exported.
 
 Exporting the whole cluster requires the admin role. If you select a namespace, only the
-resources in that namespace are exported, and the viewer role is enough.`,
+resources in that namespace are exported, and the viewer role is enough. The files then
+omit the namespace, so select one when you apply them.`,
 		Example: `  orrery export -o config/
   orrery export --namespace billing > billing.yaml`,
 		Args: noArgs,

@@ -38,13 +38,15 @@ func (h *Handler) export(x *rest.Exchange) (*api.ResourceExport, error) {
 		return nil, err
 	}
 
+	// The files of one namespace can be applied to any other. A backup's files are meant for the same one.
+	namesNamespaces := wholeCluster || h.IsBackup
 	files := map[string][]string{}
 	totalBytes := 0
 	for _, r := range refs {
 		if !wholeCluster && !h.exportsWith(x.Namespace, r) {
 			continue
 		}
-		file, text, err := h.exportResource(ctx, r)
+		file, text, err := h.exportResource(ctx, r, namesNamespaces)
 		if err := cmp.Or(err, ctx.Err()); err != nil {
 			return nil, err
 		}
@@ -80,7 +82,7 @@ func (h *Handler) exportsWith(namespace string, r ref) bool {
 
 // exportResource returns a resource's document and the path of its file. Both are empty if the resource
 // has no definition.
-func (h *Handler) exportResource(ctx context.Context, r ref) (file, text string, err error) {
+func (h *Handler) exportResource(ctx context.Context, r ref, withNamespace bool) (file, text string, err error) {
 	fields, err := exportedFields(ctx, h.cluster.Machine, r)
 	if err == nil && h.IsBackup && isPaused(h.cluster.Machine, r) {
 		// Mark a paused resource in a backup's export. Apply rejects this field, so the operator has to
@@ -103,7 +105,9 @@ func (h *Handler) exportResource(ctx context.Context, r ref) (file, text string,
 	if r.kind.isNamespaced() {
 		namespace := cmp.Or(r.namespace, job.DefaultNamespace)
 		file = namespace + "/" + file
-		fields = withDefault(fields, "namespace", stringNode(namespace))
+		if withNamespace {
+			fields = withDefault(fields, "namespace", stringNode(namespace))
+		}
 	}
 	if r.name != "" {
 		fields = withDefault(fields, "name", stringNode(r.name))

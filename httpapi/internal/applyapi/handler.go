@@ -1,11 +1,13 @@
 package applyapi
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"sync"
 
 	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/httpapi/internal/backend"
@@ -97,6 +99,7 @@ func (h *Handler) Resource() rest.Resource {
 				Permission:  access.Operate,
 				Summary:     "Apply resource files",
 				Description: "Validates every file, and then creates, updates and optionally deletes resources. You need the permission to change each resource. " +
+					"If the request names a namespace, a resource in another namespace is invalid. " +
 					"A dry run needs only the view permission, and then skips identities and the checks of their roles. " +
 					"If a file is invalid, nothing changes: the error has the code invalid_resources, and each pointer is a file and a line. " +
 					"After any other error, some changes may have been made, and it is safe to repeat the request.",
@@ -111,7 +114,7 @@ func (h *Handler) Resource() rest.Resource {
 				OperationID: "exportResources",
 				Permission:  access.View,
 				Summary:     "Export resources as files",
-				Description: "Secrets and tokens are never exported.",
+				Description: "Secrets and tokens are never exported. The files of one namespace omit the namespace field.",
 				Params: []rest.Param{{
 					Name: "all",
 					Kind: "boolean",
@@ -214,6 +217,7 @@ func (h *Handler) newPlan(ctx context.Context, task *task, request *api.ApplyReq
 	}
 
 	p := &plan{request: request, caller: task.caller, task: task, cluster: h.cluster, sandbox: h.newSandbox()}
+	p.selectedNamespace = cmp.Or(task.caller.Request.URL.Query().Get("namespace"), task.caller.Request.Header.Get(job.NamespaceHeader))
 	p.asViewer = request.DryRun && isViewer(task.caller.Principal, task.caller.Namespace)
 	if p.asViewer {
 		p.sandbox.HideIdentities()

@@ -131,6 +131,10 @@ func (p *plan) define(d *document, definedAt map[ref]string) bool {
 		p.problems.add(d.locate(invalidField), problem)
 		return false
 	}
+	if problem := p.checkNamespace(d.ref); problem != "" {
+		p.problems.add(d.locate("namespace"), problem+"; remove the namespace from the file, or select no namespace")
+		return false
+	}
 	// The API ignores the read-only field paused, so the user would wrongly believe that it took effect.
 	if paused := field(d.fields, "paused"); paused != nil && paused.Value != "false" {
 		p.problems.add(d.locate("paused"),
@@ -145,6 +149,22 @@ func (p *plan) define(d *document, definedAt map[ref]string) bool {
 	}
 	definedAt[d.ref] = location
 	return true
+}
+
+// checkNamespace returns a problem if the request names a namespace, and r belongs to another one.
+func (p *plan) checkNamespace(r ref) (problem string) {
+	selected := p.selectedNamespace
+	actual := selected // the settings and identities belong to no namespace
+	switch {
+	case r.kind == kindNamespace:
+		actual = r.name
+	case r.kind.isNamespaced():
+		actual = cmp.Or(r.namespace, job.DefaultNamespace)
+	}
+	if selected == "" || actual == selected {
+		return ""
+	}
+	return fmt.Sprintf("%s: it belongs to the namespace %q, but you selected %q", r, textutil.Excerpt(actual), selected)
 }
 
 // parseSection returns a section's root and the estimated size of its resource in bytes. The root is nil

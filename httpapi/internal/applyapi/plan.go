@@ -30,6 +30,8 @@ type plan struct {
 	task             *task
 	asViewer         bool // see viewer.go
 
+	// selectedNamespace is the namespace that the request names, which may be "default", or "" if it names none.
+	selectedNamespace string
 	// set is the NAMESPACE/NAME of the request's set, or "" if it names none. A set owns the resources that
 	// were applied with it, and pruning deletes those that its files no longer define.
 	set string

@@ -39,6 +39,11 @@ func (p *plan) prune(ctx context.Context, documents []*document) error {
 			return p.foreignSetError()
 		}
 
+		if problem := p.checkNamespace(r); problem != "" {
+			p.problems.add("prune", problem+"; delete it, or move it to a set of its own namespace with --take-over")
+			continue
+		}
+
 		err = conflicts[r]
 		if err == nil {
 			err = p.remove(ctx, r)
