@@ -69,7 +69,11 @@ func newQueuePauseCmd(a *app) *cobra.Command {
 				return err
 			}
 
-			a.out.PrintfUnlessJSON("queue %s is paused%s\n", name, untilSuffix(job.TimeOf(f.until)))
+			until := job.TimeOf(f.until)
+			if queue, err := a.client.Queues.Get(ctx, name, false); err == nil && queue.Paused {
+				until = queue.PausedUntil // a longer pause may have been in effect
+			}
+			a.out.PrintfUnlessJSON("queue %s is paused%s\n", name, untilSuffix(until))
 			if unknown, ok := errors.AsType[*exit.Error](lookupErr); ok {
 				a.out.StderrPrintf("warning: the pause applies only to future jobs, because %s\n", unknown)
 			}

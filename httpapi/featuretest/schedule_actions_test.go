@@ -67,15 +67,19 @@ func TestPauseSchedule(t *testing.T) {
 		if !s.Paused || s.State != "paused" || s.PauseReason != "migration" || s.PausedAt == 0 || s.PausedUntil != 0 || s.NextAt != 0 {
 			t.Errorf("%+v", s)
 		}
+		if s = a.post("/v1/schedules/s/pause", `{"for":"1s"}`).wantStatus(200).schedule(); s.PausedUntil != 0 || s.PauseReason != "migration" {
+			t.Errorf("a short pause replaced an indefinite one: %+v", s)
+		}
+		a.post("/v1/schedules/s/resume", "").wantStatus(200)
 		until := job.TimeOf(time.Now().Add(240 * time.Hour))
 		s = a.post("/v1/schedules/s/pause", fmt.Sprintf(`{"until":%q}`, until)).wantStatus(200).schedule()
 		if s.PausedUntil != until || s.PauseReason != "" || s.NextAt <= until {
 			t.Errorf("%+v", s)
 		}
 		before := now()
-		r := a.post("/v1/schedules/s/pause", `{"for":"1h"}`).wantStatus(200)
-		if s = r.schedule(); s.PausedUntil < before.Add(job.Hour) || s.PausedUntil > now().Add(job.Hour) {
-			t.Errorf("paused until %s, want an hour from now", s.PausedUntil)
+		r := a.post("/v1/schedules/s/pause", `{"for":"300h"}`).wantStatus(200)
+		if s = r.schedule(); s.PausedUntil < before.Add(300*job.Hour) || s.PausedUntil > now().Add(300*job.Hour) {
+			t.Errorf("paused until %s, want 300 hours from now", s.PausedUntil)
 		}
 		a.post("/v1/schedules/s/resume", "", "If-Match", `"3"`).wantProblem(412, "precondition_failed")
 		s = a.post("/v1/schedules/s/resume", "", "If-Match", r.header.Get("ETag")).wantStatus(200).schedule()

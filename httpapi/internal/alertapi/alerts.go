@@ -75,7 +75,7 @@ func (h *Handler) Resource() rest.Resource {
 				OperationID:  "muteAlert",
 				Permission:   access.Operate,
 				Summary:      "Mute an alert",
-				Description:  "Replaces the previous mute. A muted alert sends only the resolutions of problems that it has already announced. When the mute ends, the alert reports the problems that remain.",
+				Description:  "Returns 409 if the new period would end a current or upcoming mute early; unmute the alert first. A muted alert sends only the resolutions of problems that it has already announced. When the mute ends, the alert reports the problems that remain.",
 				MaxBodyBytes: maxBodyBytes,
 				Returns:      "The alert.",
 				CurlExample:  `$ORRERY/v1/alerts/failures/mute --json '{"for":"2h"}'`,
@@ -292,7 +292,25 @@ func (h *Handler) setMute(x *rest.Exchange, from, until job.Time) (*api.Alert, e
 	if err := h.checkMaySilence(x); err != nil {
 		return nil, err
 	}
-	return backend.Change(h.Backend, x, &command.MuteAlert{Name: x.Name, From: from, Until: until}, h.getAlert)
+	if err := h.Commit(x, &command.MuteAlert{Name: x.Name, From: from, Until: until}, h.checkKeepsMute(x, from, until)); err != nil {
+		return nil, err
+	}
+	return h.getAlert(x)
+}
+
+// checkKeepsMute rejects a mute that does not cover the rest of the alert's current or upcoming one,
+// because an alert has only one.
+func (h *Handler) checkKeepsMute(x *rest.Exchange, from, until job.Time) error {
+	old, now := h.Machine.Alert(x.Key()), h.Machine.Now()
+	isUnmute := until == 0
+	if isUnmute || old == nil || old.MutedUntil <= now {
+		return nil
+	}
+	if from <= max(old.MutedFrom, now) && until >= old.MutedUntil {
+		return nil
+	}
+	return job.Errorf(job.Conflict, "already_muted", "alert %s is already muted from %s until %s", x.Name, old.MutedFrom, old.MutedUntil).
+		WithHint("choose a period that includes this one, or unmute the alert first")
 }
 
 // checkMaySilence keeps the operators of one namespace from deleting or muting an alert that covers the

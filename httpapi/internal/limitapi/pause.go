@@ -19,7 +19,7 @@ func (h *Handler) limitPauseRoutes() []rest.Route {
 			Summary:     "Pause jobs with a key",
 			Description: "Stops dispatching jobs that use this concurrency, rate or fairness key, until you resume it or the pause expires. " +
 				"Running jobs continue. A pattern such as tenant:* pauses every key with that prefix. The key does not need a declared limit. " +
-				"If the key is already paused, the request replaces the reason and expiry.",
+				backend.RepeatedPauseDoc,
 			Revision:     h.revision,
 			BodyOptional: true,
 			Returns:      "The updated limit.",

@@ -53,7 +53,7 @@ func (h *Handler) scheduleActionRoutes() []rest.Route {
 			Summary:     "Pause a schedule",
 			Description: "A paused schedule does not fire until you resume it or the pause expires. " +
 				"Ticks that are due during the pause never fire, even after the schedule resumes, but the tick history counts them. " +
-				"Pausing a schedule again replaces the reason and the expiration time, but does not affect its maintenance windows.",
+				"The request does not affect maintenance windows. " + backend.RepeatedPauseDoc,
 			Revision:     h.revision,
 			BodyOptional: true,
 			Returns:      "The updated schedule.",

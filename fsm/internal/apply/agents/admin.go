@@ -104,6 +104,9 @@ func (a *agentApplier) cordonOrUncordonAgents(c *command.CordonAgents, r *comman
 
 	a.updateAgents(c.IDs, r, job.AgentCordoned, func(next *model.Agent) (string, bool) {
 		pause := a.NewPause(next.Cordoned, c.Reason, c.Until)
+		if next.Cordoned != nil && a.ShortensPause(c.Until, next.Cordoned.Until) {
+			pause = next.Cordoned // a pinned-only cordon can still become a full one
+		}
 		isUnchanged := next.Cordoned != nil && *pause == *next.Cordoned && next.PinnedOnly == c.PinnedOnly
 		wouldWeaken := c.PinnedOnly && next.CordonBlocks(true) // the agent has a full cordon, which blocks pinned jobs too
 		if isUnchanged || wouldWeaken {
@@ -173,8 +176,9 @@ func (a *agentApplier) setOrClearAgentOrders(c *command.RequestAgentAction, r *c
 	detail = record.TruncateEventDetail(detail)
 
 	a.updateAgents(c.IDs, r, job.AgentStopRequested, func(next *model.Agent) (string, bool) {
-		// A drain also cordons the agent fully, unless it already has a full cordon.
-		addsCordon := c.Action == job.StopDrain && !next.CordonBlocks(true)
+		// A drain also cordons the agent fully, unless it already has a full cordon that does not expire.
+		cordonExpires := a.SchemaVersion >= 2 && next.Cordoned != nil && next.Cordoned.Until != 0
+		addsCordon := c.Action == job.StopDrain && (!next.CordonBlocks(true) || cordonExpires)
 		if addsCordon {
 			next.Cordoned = &job.Pause{At: a.Now, By: a.Actor, Reason: cmp.Or(c.Reason, "drained")}
 			next.PinnedOnly = false

@@ -105,6 +105,12 @@ func (a *Context) NewPause(old *job.Pause, reason string, until job.Time) *job.P
 	return p
 }
 
+// ShortensPause reports whether a new pause would expire before the one that is in effect. Such a pause
+// must not replace it, or its expiry would lift someone else's pause. A zero time means no expiry.
+func (a *Context) ShortensPause(until, pausedUntil job.Time) bool {
+	return a.SchemaVersion >= 2 && until != 0 && (pausedUntil == 0 || until < pausedUntil)
+}
+
 // IsStaleResume reports whether a command was meant to end the timed pause that expires at "until",
 // but that pause has since been replaced or removed. For an operator's command, until is zero.
 func IsStaleResume(until, pausedUntil job.Time) bool { return until != 0 && until != pausedUntil }

@@ -138,6 +138,9 @@ func (a *LimitApplier) pauseOrResumeLimit(c *command.PauseLimit) *job.Error {
 	if !c.Paused && hasNothingToResume {
 		return nil
 	}
+	if c.Paused && next.Paused != nil && a.ShortensPause(c.Until, next.Paused.Until) {
+		return nil
+	}
 	if err := a.checkLimitCount(old); err != nil {
 		return err
 	}

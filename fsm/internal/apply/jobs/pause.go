@@ -39,6 +39,9 @@ func (a *Controller) pauseOrResumeJob(c *command.PauseJob, r *command.Result) *j
 		a.resumeJob(old, "")
 		return nil
 	}
+	if old.Paused != nil && a.ShortensPause(c.Until, old.Paused.Until) {
+		return nil
+	}
 
 	j := new(*old)
 	j.State = job.Scheduled

@@ -112,6 +112,9 @@ func (a *typeApplier) pauseOrResumeType(c *command.PauseJobType) *job.Error {
 	if !c.Paused && (!old.Paused || entry.IsStaleResume(c.Until, old.PausedUntil)) {
 		return nil
 	}
+	if c.Paused && old != nil && old.Paused && a.ShortensPause(c.Until, old.PausedUntil) {
+		return nil
+	}
 
 	next := a.newTypeRevision(c.Name, old)
 	next.Paused = c.Paused

@@ -40,6 +40,9 @@ func (a *queueApplier) pauseOrResumeQueue(c *command.PauseQueue) *job.Error {
 	if !c.Paused && entry.IsStaleResume(c.Until, old.PausedUntil) {
 		return nil
 	}
+	if c.Paused && old.Paused && a.ShortensPause(c.Until, old.PausedUntil) {
+		return nil
+	}
 
 	next := tables.EmptyQueue(key)
 	next.Paused = c.Paused

@@ -74,13 +74,17 @@ func (a *Applier) pausesExcept(s *model.Schedule, windows ...string) []model.Sch
 	})
 }
 
-// addPause adds pause to the pauses of s, or replaces the pause that has the same window.
+// addPause adds pause to the pauses of s, or replaces the pause that has the same window
+// unless that one ends later.
 func (a *Applier) addPause(s *model.Schedule, pause model.SchedulePause) {
 	pause.At = a.Now
 	pause.By = a.Actor
 
 	pauses := s.PausesAt(a.LeaderClock)
 	if i := indexOfWindow(pauses, pause.Window); i >= 0 {
+		if a.ShortensPause(pause.Until, pauses[i].Until) {
+			return
+		}
 		pause.At = pauses[i].At
 		pause.Overlapped = pauses[i].Overlapped
 		pauses[i] = pause
