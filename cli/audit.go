@@ -28,10 +28,6 @@ A terminal may be too narrow for the details. To see every change, pass --json.`
   orrery audit --limit 0 --json > audit.jsonl`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := checkLimit(limit); err != nil {
-				return err
-			}
-
 			opts.Namespace = a.activeNamespace()
 			opts.Limit = output.LimitPlusOne(limit)
 			return output.ListFormat[*job.AuditEntry]{
@@ -61,7 +57,7 @@ A terminal may be too narrow for the details. To see every change, pass --json.`
 	flags.Var(flagtypes.PastTime(&opts.Since), "since",
 		"include only entries at or after this `time`, in RFC 3339 format or as an age such as 1h")
 	flags.Var(flagtypes.PastTime(&opts.Until), "until", "include only entries before this `time`")
-	flags.IntVar(&limit, "limit", 50, "maximum number of entries to list, or 0 for all")
+	a.registerLimitFlag(cmd, &limit, 50, "entries")
 	return cmd
 }
 

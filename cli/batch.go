@@ -51,15 +51,11 @@ func newBatchLsCmd(a *app) *cobra.Command {
 	flags.Var(flagtypes.ID(&opts.Parent), "parent", "filter by parent batch `id`")
 	flags.StringSliceVar(&opts.Tags, "tag", nil, "filter by `tags`; a batch must have all of them")
 	flags.StringVar(&opts.Text, "text", "", "filter by `text` in the description")
-	flags.IntVar(&opts.Limit, "limit", 20, "maximum number of batches to list, or 0 for all")
+	a.registerLimitFlag(cmd, &opts.Limit, 20, "batches")
 	return cmd
 }
 
 func (a *app) listBatches(cmd *cobra.Command, opts client.BatchListOptions) error {
-	if err := checkLimit(opts.Limit); err != nil {
-		return err
-	}
-
 	limit := opts.Limit
 	opts.Limit = output.LimitPlusOne(limit)
 	return output.ListFormat[*api.Batch]{

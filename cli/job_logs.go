@@ -69,7 +69,7 @@ func (a *app) showLog(ctx context.Context, id job.ID, opts client.LogOptions, ra
 	if err := p.printLog(ctx, id, opts, ""); err != nil {
 		return err
 	}
-	if p.lines == 0 && !opts.Follow && !a.out.JSONMode {
+	if p.lines == 0 && !opts.Follow {
 		return a.explainEmptyLog(ctx, id, opts.Attempt)
 	}
 	return nil
@@ -85,11 +85,12 @@ type logPrinter struct {
 }
 
 // printLog prints a job's log. If step is not empty, it labels each line. Dropped lines are noted on
-// stderr. Raw output must be complete, so in raw mode they also cause an error after the log is printed.
+// stderr. A program cannot see that note, so with --raw, and with --json unless the exit code reports the
+// job's outcome, they also cause an error after the log is printed.
 func (p *logPrinter) printLog(ctx context.Context, id job.ID, opts client.LogOptions, step string) error {
 	var gapErr error
 	opts.OnGap = func(gap api.LogGap) {
-		if p.raw {
+		if p.raw || p.out.JSONMode && !opts.Follow {
 			gapErr = exit.Failuref("", "the log of job %d is incomplete", id)
 		}
 		if gap.Bytes == 0 { // the size is unknown
@@ -232,6 +233,9 @@ func (a *app) explainEmptyLog(ctx context.Context, id job.ID, attempt int) error
 
 	isNewest := attempt == 0 || attempt == j.AttemptCount()
 	switch {
+	case j.Trimmed:
+		return exit.Failuref("", "the log of job %d was removed, because the database reached retention_size", id)
+	case a.out.JSONMode:
 	case j.LatestAttemptNumber() == 0 && j.State.Waiting():
 		a.out.StderrPrintf("job %d is %s and has not started, so it has no log; run %s to see why\n",
 			id, j.State, a.command("job show %d", id))

@@ -59,7 +59,7 @@ func newJobLsCmd(a *app) *cobra.Command {
 	flags.StringVar(&opts.PinnedVersion, "pinned-version", "", "include only jobs that are pinned to this handler `version`")
 	flags.StringVar(&opts.ErrorGroup, "error-group", "", "filter by dead-letter error `group`, as shown by \"orrery dead ls\"")
 	flags.StringArrayVar(&filters, "filter", nil, "filter with a `query` string, such as state=failed&type=email.send; may be repeated")
-	flags.IntVar(&opts.Limit, "limit", 20, "maximum number of jobs to list, or 0 for all")
+	a.registerLimitFlag(cmd, &opts.Limit, 20, "jobs")
 	return cmd
 }
 
@@ -81,10 +81,6 @@ func rejectFilterOverlap(cmd *cobra.Command, query string) (err error) {
 }
 
 func (a *app) listJobs(cmd *cobra.Command, opts client.ListOptions) error {
-	if err := checkLimit(opts.Limit); err != nil {
-		return err
-	}
-
 	limit := opts.Limit
 	opts.Limit = output.LimitPlusOne(limit)
 	opts.PageSize = 500

@@ -43,10 +43,6 @@ func newRolloutLsCmd(a *app) *cobra.Command {
 		Example: `  orrery rollout ls --state running,paused`,
 		Args:    noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := checkLimit(opts.Limit); err != nil {
-				return err
-			}
-
 			limit := opts.Limit
 			opts.Limit = output.LimitPlusOne(limit)
 			opts.Tags = append(opts.Tags, api.RolloutTag)
@@ -66,7 +62,7 @@ func newRolloutLsCmd(a *app) *cobra.Command {
 	flags.Var(flagtypes.States(&opts.States), "state", "filter by comma-separated `states`")
 	flagtypes.CompleteChoices(cmd, "state", job.RunStates...)
 	flags.StringSliceVar(&opts.Tags, "tag", nil, "filter by `tags`; a rollout must have all of them")
-	flags.IntVar(&opts.Limit, "limit", 20, "maximum number of rollouts to list, or 0 for all")
+	a.registerLimitFlag(cmd, &opts.Limit, 20, "rollouts")
 	return cmd
 }
 

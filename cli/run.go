@@ -45,14 +45,11 @@ func newRunLsCmd(a *app) *cobra.Command {
 	flagtypes.CompleteChoices(cmd, "state", job.RunStates...)
 	flags.Var(flagtypes.ID(&opts.Parent), "parent", "filter by parent run `id`")
 	flags.StringSliceVar(&opts.Tags, "tag", nil, "filter by `tags`; a run must have all of them")
-	flags.IntVar(&opts.Limit, "limit", 20, "maximum number of runs to list, or 0 for all")
+	a.registerLimitFlag(cmd, &opts.Limit, 20, "runs")
 	return cmd
 }
 
 func (a *app) listRuns(cmd *cobra.Command, opts client.RunListOptions) error {
-	if err := checkLimit(opts.Limit); err != nil {
-		return err
-	}
 	limit := opts.Limit
 	opts.Limit = output.LimitPlusOne(limit)
 
@@ -284,6 +281,9 @@ func (a *app) reportRunOutcome(run *api.Run) error {
 		}
 		return &exit.Error{Code: exit.JobFailed, Message: message, Hint: a.unsuccessfulRunHint(run)}
 	}
+	if run.OutputOmitted {
+		return exit.Failuref("", "run %d completed, but %s", run.ID, omittedOutputText)
+	}
 	if a.out.JSONMode {
 		return a.out.Err()
 	}
@@ -291,8 +291,6 @@ func (a *app) reportRunOutcome(run *api.Run) error {
 	a.out.StderrPrintf("run %d completed after %s\n", run.ID, output.FormatElapsed(run.FinishedAt.Sub(run.CreatedAt).Duration()))
 	if len(run.Output) > 0 && string(run.Output) != "null" {
 		a.out.Printf("%s\n", run.Output)
-	} else if run.OutputOmitted {
-		return exit.Failuref("", "%s", omittedOutputText)
 	}
 	return a.out.Err()
 }

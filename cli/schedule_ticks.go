@@ -70,13 +70,15 @@ func newScheduleTicksCmd(a *app) *cobra.Command {
   orrery schedule ticks nightly --limit 0 --json | jq 'select(.action=="missed")'`,
 		Args: oneArg("a schedule name"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := checkLimit(opts.Limit); err != nil {
-				return err
-			}
-
+			limit := opts.Limit
+			opts.Limit = output.LimitPlusOne(limit)
 			ticks, err := collectItems(a.client.Schedules.Ticks(cmd.Context(), args[0], opts))
 			if err != nil {
 				return err
+			}
+			if limit > 0 && len(ticks) > limit {
+				ticks = ticks[:limit]
+				defer a.out.NoteMoreResults() // below the table
 			}
 
 			switch {
@@ -90,7 +92,7 @@ func newScheduleTicksCmd(a *app) *cobra.Command {
 		},
 	}
 
-	cmd.Flags().IntVar(&opts.Limit, "limit", 20, "maximum number of entries to list, or 0 for the whole retained history")
+	a.registerLimitFlag(cmd, &opts.Limit, 20, "entries")
 	return cmd
 }
 

@@ -46,6 +46,10 @@ func (l ListFormat[T]) Print(p *Printer, items iter.Seq2[T, error]) error {
 		}
 	}
 
+	if truncated {
+		defer p.NoteMoreResults() // below the table
+	}
+
 	switch {
 	case p.JSONMode:
 		return nil
@@ -56,14 +60,12 @@ func (l ListFormat[T]) Print(p *Printer, items iter.Seq2[T, error]) error {
 		p.StderrPrintf("%s\n", l.EmptyMessage)
 		return nil
 	}
+	return table.Flush()
+}
 
-	if err := table.Flush(); err != nil {
-		return err
-	}
-	if truncated {
-		p.StderrPrintf("more results are available; use --limit 0 to show all\n")
-	}
-	return nil
+// NoteMoreResults reports that --limit has cut a list.
+func (p *Printer) NoteMoreResults() {
+	p.StderrPrintf("more results are available; use --limit 0 to show all\n")
 }
 
 // LimitPlusOne returns how many items to request for a ListFormat whose MaxItems is limit. The
