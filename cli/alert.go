@@ -52,11 +52,11 @@ func newAlertSetCmd(a *app) *cobra.Command {
 	var spec job.AlertSpec
 	var keepDefinition bool
 	cmd := &cobra.Command{
-		Use:   "set NAME --channel CHANNEL",
-		Short: "Create or replace an alert",
-		Long: `Create or replace an alert. By default, it reports every warning and critical condition that
-"orrery doctor" shows. With --event or --custom-event, it reports events instead. Omitted
-flags are reset to their defaults.`,
+		Use:   "set NAME",
+		Short: "Create or update an alert",
+		Long: `Create or update an alert. By default, it reports every warning and critical condition that
+"orrery doctor" shows. With --event or --custom-event, it reports events instead. Values
+that you do not specify are unchanged.`,
 		Example: `  orrery alert set health --channel ops
   orrery alert set nightly --channel ops --schedule backup --no-success-for 26h
   orrery alert set failures --channel ops --event job.failed,job.timed_out,run.failed`,
@@ -65,22 +65,34 @@ flags are reset to their defaults.`,
 
 	flags := cmd.Flags()
 	cmd.RunE = withArgs(func(ctx context.Context, args []string) error {
-		if keepDefinition {
-			if hasOtherFlags := !reflect.DeepEqual(spec, job.AlertSpec{RunAs: spec.RunAs}); hasOtherFlags {
-				return exit.Usagef("--keep-definition can be combined only with --run-as")
-			}
+		if keepDefinition && !reflect.DeepEqual(spec, job.AlertSpec{RunAs: spec.RunAs}) {
+			return exit.Usagef("--keep-definition can be combined only with --run-as")
+		}
+
+		var alert *api.Alert
+		err := retryOnConflict(func() error {
 			old, err := a.client.Alerts.Get(ctx, args[0])
+			if !keepDefinition {
+				old, err = orZero(old, err)
+			}
 			if err != nil {
 				return err
 			}
-			old.RunAs = spec.RunAs
-			spec = old.AlertSpec
-		}
 
-		if spec.Channel == "" {
-			return exit.Usagef("--channel is required; %s lists the channels", a.command("channel ls"))
-		}
-		alert, err := a.client.Alerts.Put(ctx, args[0], spec)
+			stored := alertWithoutDefaults(old)
+			if keepDefinition {
+				stored.RunAs = ""
+			}
+			merged, err := keepOmittedFields(cmd, spec, stored)
+			if err != nil {
+				return err
+			}
+			if merged.Channel == "" {
+				return exit.Usagef("--channel is required; %s lists the channels", a.command("channel ls"))
+			}
+			alert, err = a.client.Alerts.Put(ctx, args[0], merged, ifUnchanged(old.Rev))
+			return err
+		})
 		if err != nil {
 			return err
 		}
@@ -102,6 +114,8 @@ flags are reset to their defaults.`,
 	flags.BoolVar(&spec.AllNamespaces, "all-namespaces", false, "report on all namespaces")
 	flags.StringVar(&spec.RunAs, "run-as", "", "`identity` whose permissions limit what the alert reports (default: yours)")
 	flags.BoolVar(&keepDefinition, "keep-definition", false, "save the existing alert again, and change only its identity")
+	registerUnsetFlag(cmd)
+	cmd.MarkFlagsMutuallyExclusive("keep-definition", "unset")
 
 	duration := func(target *job.Duration, name, usage string) {
 		flags.Var(flagtypes.Text(positiveDuration{target}), name, usage)
@@ -116,14 +130,35 @@ flags are reset to their defaults.`,
 	return cmd
 }
 
+// alertWithoutDefaults returns an alert's definition without the values that the cluster has derived from
+// other fields or from its author. They must be derived again when those change.
+func alertWithoutDefaults(alert *api.Alert) job.AlertSpec {
+	spec := alert.AlertSpec
+	if spec.RunAs == alert.UpdatedBy {
+		spec.RunAs = ""
+	}
+	if spec.ResolveAfter == job.DefaultAlertResolveAfter {
+		spec.ResolveAfter = 0
+	}
+
+	defaultSeverity := api.SeverityWarning
+	if len(spec.Conditions) > 0 {
+		defaultSeverity = api.SeverityInfo
+	}
+	if spec.MinSeverity == defaultSeverity {
+		spec.MinSeverity = ""
+	}
+	return spec
+}
+
 func newAlertMuteCmd(a *app) *cobra.Command {
 	var from, until time.Time
 	var length job.Duration
 	cmd := &cobra.Command{
 		Use:   "mute NAME",
 		Short: "Mute an alert for a time or a maintenance window",
-		Long: `Mute an alert, and replace its previous mute. A muted alert sends only the resolutions of
-problems that it has already announced. When the mute ends, it reports the problems that remain.`,
+		Long: `Mute an alert, or extend its mute. A muted alert sends only the resolutions of problems
+that it has already announced. When the mute ends, it reports the problems that remain.`,
 		Example: `  orrery alert mute health --for 2h
   orrery alert mute health --from 2040-03-03T22:00:00Z --until 2040-03-04T02:00:00Z`,
 		Args: oneArg("an alert name"),

@@ -35,8 +35,9 @@ func newChannelSetCmd(a *app) *cobra.Command {
 	var keepDefinition bool
 	cmd := &cobra.Command{
 		Use:   "set NAME",
-		Short: "Create or replace a channel",
-		Long: `Create or replace a channel. Pending deliveries use the new definition.
+		Short: "Create or update a channel",
+		Long: `Create or update a channel. Values that you do not specify are unchanged, unless you change
+the type. Pending deliveries use the new definition.
 
 Credentials are stored as secrets with names such as CHANNEL_OPS_URL, which requires the
 admin role. An operator can refer to existing secrets with the flags that end in -secret.`,
@@ -52,12 +53,12 @@ admin role. An operator can refer to existing secrets with the flags that end in
 			}
 			return nil
 		},
-		RunE: withArgs(func(ctx context.Context, args []string) error {
+		RunE: func(cmd *cobra.Command, args []string) error {
 			if keepDefinition {
-				return a.resaveChannel(ctx, args[0], &f)
+				return a.resaveChannel(cmd, args[0], &f)
 			}
-			return a.setChannel(ctx, args[0], &f)
-		}),
+			return a.setChannel(cmd, args[0], &f)
+		},
 	}
 
 	flags := cmd.Flags()
@@ -81,44 +82,68 @@ admin role. An operator can refer to existing secrets with the flags that end in
 	flags.StringVar(&f.spec.From, "from", "", "the sender's email `address`")
 	flags.StringSliceVar(&f.spec.To, "to", nil, "the recipients' email `addresses`")
 	flags.BoolVar(&keepDefinition, "keep-definition", false, "save the existing channel again, unchanged, as your identity")
+	registerUnsetFlag(cmd)
 
 	cmd.MarkFlagsMutuallyExclusive("url", "url-file", "url-secret")
 	cmd.MarkFlagsMutuallyExclusive("generate-signing-key", "signing-secret")
+	cmd.MarkFlagsMutuallyExclusive("keep-definition", "unset")
 	cmd.MarkFlagsMutuallyExclusive("password-file", "password-secret")
 	cmd.MarkFlagsMutuallyExclusive("routing-key-file", "routing-key-secret")
 	return cmd
 }
 
 // resaveChannel implements --keep-definition: it saves an existing channel again under the caller's identity.
-func (a *app) resaveChannel(ctx context.Context, name string, f *channelFlags) error {
+func (a *app) resaveChannel(cmd *cobra.Command, name string, f *channelFlags) error {
 	if hasOtherFlags := !reflect.DeepEqual(f, &channelFlags{}); hasOtherFlags {
 		return exit.Usagef("--keep-definition cannot be combined with flags that define the channel")
 	}
 
-	old, err := a.client.Channels.Get(ctx, name)
+	old, err := a.client.Channels.Get(cmd.Context(), name)
 	if err != nil {
 		return err
 	}
 	a.out.PrintfUnlessJSON("destination: %s\n", output.Sanitize(channelDestination(old)))
-	return a.setChannel(ctx, name, &channelFlags{spec: old.ChannelSpec})
+	return a.setChannel(cmd, name, f)
+}
+
+// mergeChannel returns the definition that results from applying the flags to the stored one.
+func mergeChannel(cmd *cobra.Command, given, stored job.ChannelSpec) (job.ChannelSpec, error) {
+	if given.Type != stored.Type {
+		stored = job.ChannelSpec{}
+	}
+	if given.URL != "" || given.URLSecret != "" { // either field replaces the other
+		stored.URL = ""
+		stored.URLSecret = ""
+	}
+	return keepOmittedFields(cmd, given, stored)
 }
 
 // setChannel stores the credentials from the flags as secrets, and then saves a channel that refers to them.
-func (a *app) setChannel(ctx context.Context, name string, f *channelFlags) error {
+func (a *app) setChannel(cmd *cobra.Command, name string, f *channelFlags) error {
+	ctx := cmd.Context()
+	old, err := orZero(a.client.Channels.Get(ctx, name))
+	if err != nil {
+		return err
+	}
+	f.spec.Type = cmp.Or(f.spec.Type, old.Type)
 	secrets, err := a.readChannelCredentials(name, f)
+	if err != nil {
+		return err
+	}
+	merged, err := mergeChannel(cmd, f.spec, old.ChannelSpec)
 	if err != nil {
 		return err
 	}
 
 	// Validate first, so that a mistake does not overwrite the secrets of a working channel.
-	spec := model.ChannelSpec(f.spec)
+	spec := model.ChannelSpec(merged)
 	if errs := channel.Validate(&spec); len(errs) > 0 {
 		// Convert the error's JSON pointer, such as /url_secret, to the name of a flag, such as --url-secret.
 		field, _, _ := strings.Cut(errs[0].Pointer[1:], "/")
 		return exit.Usagef("--%s %s", strings.ReplaceAll(field, "_", "-"), channelErrorToFlags.Replace(errs[0].Detail))
 	}
 	if len(secrets) > 0 {
-		if err := a.checkChannelAddress(ctx, name, &f.spec, secrets); err != nil {
+		if err := a.checkChannelAddress(ctx, name, &merged, secrets); err != nil {
 			return err
 		}
 	}
@@ -140,13 +165,17 @@ func (a *app) setChannel(ctx context.Context, name string, f *channelFlags) erro
 		a.out.PrintfUnlessJSON("signing key (shown only once): %s\n", result["signing_key"])
 	}
 
-	old, err := a.client.Channels.Get(ctx, name)
-	wasSigned := err == nil && old.SigningSecret != ""
-	if _, err := a.client.Channels.Put(ctx, name, f.spec); err != nil {
+	err = retryOnConflict(func() error {
+		old, err := orZero(a.client.Channels.Get(ctx, name))
+		if err != nil {
+			return err
+		}
+		merged, _ := mergeChannel(cmd, f.spec, old.ChannelSpec) // the flags are valid
+		_, err = a.client.Channels.Put(ctx, name, merged, ifUnchanged(old.Rev))
 		return err
-	}
-	if wasSigned && spec.SigningSecret == "" && spec.Type == job.ChannelWebhook {
-		a.out.StderrPrintf("warning: the channel no longer signs its messages; to sign them, repeat the command with --signing-secret %s\n", old.SigningSecret)
+	})
+	if err != nil {
+		return err
 	}
 
 	defer a.warnIfChannelUnused(ctx, name) // deferred so that the warning appears below the result

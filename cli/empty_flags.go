@@ -12,7 +12,7 @@ import (
 // An empty value is meaningful in these places. The commands use it to clear a field or to override a
 // configuration file, and the flags hold free text.
 var (
-	commandsAllowingEmptyFlags = []string{"orrery server", "orrery schedule edit", "orrery queue set", "orrery limit set"}
+	commandsAllowingEmptyFlags = []string{"orrery server", "orrery schedule edit", "orrery limit set"}
 	flagsAllowingEmptyValues   = []string{"description", "reason", "comment"}
 )
 

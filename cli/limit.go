@@ -89,7 +89,7 @@ func newLimitLsCmd(a *app) *cobra.Command {
 				EmptyMessage: "no limits yet; declare one with " + a.command("limit set KEY --concurrency N") + ", or set limits when you submit jobs",
 			}.Print(a.out, output.SliceSeq(limits, err))
 
-			if err == nil && !a.out.JSONMode && more > 0 {
+			if err == nil && more > 0 {
 				a.out.StderrPrintf("%s in use but not shown; narrow the list with %s\n",
 					textutil.FormatCount(more, "more key"), a.command("limit ls PREFIX"))
 			}
@@ -146,7 +146,7 @@ func newLimitSetCmd(a *app) *cobra.Command {
 		Use:   "set KEY",
 		Short: "Create or update a limit",
 		Long: `Declare the concurrency limit, rate limit or weight for a key. Values that you do not
-specify are unchanged.
+specify are unchanged. A new limit starts with the values of the pattern that matches its key.
 
 A key that ends with * is a pattern: every key with that prefix gets its own separate limit.
 The key queue:NAME applies to all jobs of a queue. Only patterns that start with queue: match

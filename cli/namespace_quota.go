@@ -36,7 +36,7 @@ resident_bytes, agents and streams.`,
 				return err
 			}
 			if len(args) > 1 {
-				quotas, err = changeQuotas(ctx, a.client, quotas, args[1:])
+				quotas, err = changeQuotas(ctx, a.client, args[0], args[1:])
 				if err != nil {
 					return err
 				}
@@ -51,9 +51,9 @@ resident_bytes, agents and streams.`,
 }
 
 // changeQuotas applies QUOTA=LIMIT arguments, and keeps the other quotas.
-func changeQuotas(ctx context.Context, c *client.Client, current *api.NamespaceQuotas, changes []string) (*api.NamespaceQuotas, error) {
-	limits := current.QuotaLimits
-	byName := limits.ByName()
+func changeQuotas(ctx context.Context, c *client.Client, namespace string, changes []string) (*api.NamespaceQuotas, error) {
+	byName := new(api.QuotaLimits).ByName()
+	limits := map[string]int64{}
 	for _, change := range changes {
 		name, value, _ := strings.Cut(change, "=")
 		limit := byName[name]
@@ -73,9 +73,10 @@ func changeQuotas(ctx context.Context, c *client.Client, current *api.NamespaceQ
 			}
 			*limit = n
 		}
+		limits[name] = *limit
 	}
 
-	return c.Namespaces.SetQuotas(ctx, current.Namespace, limits)
+	return c.Namespaces.PatchQuotas(ctx, namespace, limits)
 }
 
 type quotaRow struct {

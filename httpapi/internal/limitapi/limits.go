@@ -91,7 +91,7 @@ func (h *Handler) limitRoutes() []rest.Route {
 			Permission:  access.Operate,
 			Summary:     "Update a limit",
 			Description: "Omitted fields are unchanged. Set a field to null to remove it, so that the value set on the jobs applies again. " +
-				"If no limit is declared for the key, the request creates one.",
+				"If no limit is declared for the key, the request creates one, which starts with the values of the pattern that matches the key.",
 			Revision:    h.revision,
 			Returns:     "The limit. The ETag starts with its revision.",
 			Created:     "The limit was created.",

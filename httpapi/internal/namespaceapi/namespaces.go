@@ -1,6 +1,7 @@
 package namespaceapi
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/orrery-io/orrery/api"
@@ -142,12 +143,23 @@ func (h *Handler) namespaceRetentionRoutes() []rest.Route {
 		Pattern:     "PUT /v1/namespaces/{name}/retention",
 		OperationID: "setNamespaceRetention",
 		Permission:  access.Admin,
-		Summary:     "Set a namespace's retention policy",
+		Summary:     "Replace a namespace's retention policy",
 		Description: rest.RetentionDoc + " For the default namespace, use the cluster settings instead.",
 		Revision:    h.revision,
 		Returns:     "The updated namespace.",
 		CurlExample: `-X PUT $ORRERY/v1/namespaces/team-a/retention --json '{"completed":"1h"}'`,
 		Handler:     rest.InOut(h.setNamespaceRetention),
+	}, {
+		Pattern:     "PATCH /v1/namespaces/{name}/retention",
+		OperationID: "patchNamespaceRetention",
+		Permission:  access.Admin,
+		Summary:     "Update a namespace's retention policy",
+		Description: rest.RetentionPatchDoc,
+		Revision:    h.revision,
+		Returns:     "The updated namespace.",
+		CurlExample: `-X PATCH $ORRERY/v1/namespaces/team-a/retention --json '{"completed":"1h"}'`,
+		MergePatch:  true,
+		Handler:     rest.InOut(h.patchNamespaceRetention),
 	}}
 }
 
@@ -159,6 +171,17 @@ func (h *Handler) setNamespaceRetention(x *rest.Exchange, body rest.Body[rest.Re
 
 	selectNamespace(x)
 	return backend.Change(h.Backend, x, &command.SetRetention{Retention: retention, Precondition: x.Precondition}, h.getNamespace)
+}
+
+func (h *Handler) patchNamespaceRetention(x *rest.Exchange, body rest.Body[job.Retention]) (*api.Namespace, error) {
+	selectNamespace(x)
+	err := h.PatchRetention(x, body.RawJSON, "", func() *job.Retention {
+		return cmp.Or(h.Machine.Namespace(x.Name), new(model.Namespace)).Retention
+	})
+	if err != nil {
+		return nil, err
+	}
+	return h.getNamespace(x)
 }
 
 // revision implements rest.Route.Revision.

@@ -32,12 +32,24 @@ func (h *Handler) quotaRoutes() []rest.Route {
 			Pattern:     "PUT /v1/namespaces/{name}/quotas",
 			OperationID: "setNamespaceQuotas",
 			Permission:  access.Admin,
-			Summary:     "Set a namespace's quotas",
+			Summary:     "Replace a namespace's quotas",
 			Description: "Replaces all quotas: one that is omitted or zero is removed. A quota below the current usage rejects new work, but removes nothing.",
 			Revision:    h.quotasRevision,
 			Returns:     "The quotas and their usage.",
 			CurlExample: `-X PUT $ORRERY/v1/namespaces/default/quotas --json '{"pending_jobs":100000}'`,
 			Handler:     backend.Put(h.Backend, h.getQuotas, h.setQuotas),
+		},
+		{
+			Pattern:     "PATCH /v1/namespaces/{name}/quotas",
+			OperationID: "patchNamespaceQuotas",
+			Permission:  access.Admin,
+			Summary:     "Update a namespace's quotas",
+			Description: "Omitted quotas are unchanged. Set a quota to null or zero to remove it.",
+			Revision:    h.quotasRevision,
+			Returns:     "The quotas and their usage.",
+			CurlExample: `-X PATCH $ORRERY/v1/namespaces/default/quotas --json '{"pending_jobs":100000}'`,
+			MergePatch:  true,
+			Handler:     rest.InOut(h.patchQuotas),
 		},
 	}
 }
@@ -48,6 +60,26 @@ func selectNamespace(x *rest.Exchange) {
 }
 
 func (h *Handler) setQuotas(x *rest.Exchange, body rest.Body[api.QuotaLimits]) (*api.NamespaceQuotas, error) {
+	cmd, err := decodeQuotas(body.RawJSON, x.Precondition)
+	if err != nil {
+		return nil, err
+	}
+
+	selectNamespace(x)
+	return backend.Change(h.Backend, x, cmd, h.getQuotas)
+}
+
+func (h *Handler) patchQuotas(x *rest.Exchange, body rest.Body[api.QuotaLimits]) (*api.NamespaceQuotas, error) {
+	selectNamespace(x)
+	read := func() api.QuotaLimits { return api.QuotaLimits(h.Machine.Quotas(x.Namespace)) }
+	if err := backend.Patch(h.Backend, x, body.RawJSON, read, decodeQuotas); err != nil {
+		return nil, err
+	}
+	return h.getQuotas(x)
+}
+
+// decodeQuotas returns the command that replaces all quotas.
+func decodeQuotas(body rest.RawJSON, precondition command.Precondition) (command.Command, error) {
 	var limits api.QuotaLimits
 	var fields rest.Fields
 	byName := limits.ByName()
@@ -57,10 +89,7 @@ func (h *Handler) setQuotas(x *rest.Exchange, body rest.Body[api.QuotaLimits]) (
 	if err := body.Decode(fields); err != nil {
 		return nil, err
 	}
-
-	selectNamespace(x)
-	cmd := &command.SetQuotas{Limits: model.QuotaLimits(limits), Precondition: x.Precondition}
-	return backend.Change(h.Backend, x, cmd, h.getQuotas)
+	return &command.SetQuotas{Limits: model.QuotaLimits(limits), Precondition: precondition}, nil
 }
 
 func (h *Handler) getQuotas(x *rest.Exchange) (*api.NamespaceQuotas, error) {

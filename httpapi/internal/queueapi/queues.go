@@ -79,7 +79,7 @@ func (h *Handler) Resource() rest.Resource {
 				Permission:  access.Operate,
 				Summary:     "Pause a queue",
 				Description: "Stops dispatching the queue's jobs until you resume it or the pause expires. Running jobs continue. " +
-					"You can pause a queue that does not exist yet. If the queue is already paused, the request replaces the reason and expiry.",
+					"You can pause a queue that does not exist yet. " + backend.RepeatedPauseDoc,
 				BodyOptional: true,
 				Returns:      "The queue.",
 				CurlExample:  `$ORRERY/v1/queues/default/pause --json '{"reason":"maintenance","for":"2h"}'`,
@@ -110,12 +110,24 @@ func (h *Handler) Resource() rest.Resource {
 				Pattern:     "PUT /v1/queues/{name}/retention",
 				OperationID: "setQueueRetention",
 				Permission:  access.Operate,
-				Summary:     "Set a queue's retention policy",
+				Summary:     "Replace a queue's retention policy",
 				Description: rest.RetentionDoc,
 				Revision:    h.retentionRevision,
 				Returns:     "The updated queue.",
 				CurlExample: `-X PUT $ORRERY/v1/queues/default/retention --json '{"completed":"1h","failed":"90d"}'`,
 				Handler:     rest.InOut(h.setQueueRetention),
+			},
+			{
+				Pattern:     "PATCH /v1/queues/{name}/retention",
+				OperationID: "patchQueueRetention",
+				Permission:  access.Operate,
+				Summary:     "Update a queue's retention policy",
+				Description: rest.RetentionPatchDoc,
+				Revision:    h.retentionRevision,
+				Returns:     "The updated queue.",
+				CurlExample: `-X PATCH $ORRERY/v1/queues/default/retention --json '{"completed":"1h"}'`,
+				MergePatch:  true,
+				Handler:     rest.InOut(h.patchQueueRetention),
 			},
 		},
 	}
@@ -280,6 +292,17 @@ func (h *Handler) setQueueRetention(x *rest.Exchange, body rest.Body[rest.Retent
 		Retention:    retention,
 		Precondition: x.Precondition,
 	}, h.getQueue)
+}
+
+func (h *Handler) patchQueueRetention(x *rest.Exchange, body rest.Body[job.Retention]) (*api.Queue, error) {
+	err := h.PatchRetention(x, body.RawJSON, x.Name, func() *job.Retention {
+		info, _ := h.Machine.Queue(x.Key()) // an unused queue has no policy
+		return info.Retention
+	})
+	if err != nil {
+		return nil, err
+	}
+	return h.getQueue(x)
 }
 
 func (h *Handler) setQueuePaused(x *rest.Exchange, pause backend.PauseRequest) (*api.Queue, error) {

@@ -26,6 +26,10 @@ const RetentionDoc = "The policy applies to jobs that do not set their own reten
 	"The most specific policy takes precedence, in this order: job, job type, queue, namespace, cluster " +
 	"(retention_completed and the related settings). If you omit a state, its retention period is cleared and the next policy in this order applies."
 
+// RetentionPatchDoc describes the routes that change a part of a retention policy.
+const RetentionPatchDoc = "Omitted states are unchanged. Set a state to null to remove its retention period, so that a less specific policy applies. " +
+	"The change also applies to jobs that have already finished."
+
 // TerminalStates lists the states for which a retention period can be set.
 var TerminalStates = []job.State{job.Completed, job.Failed, job.TimedOut, job.Cancelled, job.Expired}
 

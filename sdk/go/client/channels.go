@@ -23,8 +23,8 @@ func (s *ChannelsService) Get(ctx context.Context, name string) (*job.Channel, e
 }
 
 // Put creates or replaces a channel. Create its secrets first, with [SecretsService.Put].
-func (s *ChannelsService) Put(ctx context.Context, name string, spec job.ChannelSpec) (*job.Channel, error) {
-	return fetch[job.Channel](ctx, s.client, put(channelPath(name), spec))
+func (s *ChannelsService) Put(ctx context.Context, name string, spec job.ChannelSpec, opts ...ActionOption) (*job.Channel, error) {
+	return fetch[job.Channel](ctx, s.client, put(channelPath(name), spec).onlyIf(preconditionOf(opts)))
 }
 
 // Test sends a test message and waits up to 15 seconds for the outcome. A failed delivery is

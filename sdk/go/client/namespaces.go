@@ -5,6 +5,7 @@ import (
 	"net/url"
 
 	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
 )
 
 // List returns all namespaces. The default namespace comes first, and the rest are sorted by
@@ -33,11 +34,15 @@ func (s *NamespacesService) Delete(ctx context.Context, name string) error {
 	return s.client.do(ctx, del(namespacePath(name)), nil)
 }
 
-// SetRetention sets how long finished jobs in a namespace are retained. The policy also
-// applies to jobs that have already finished. Pass the zero policy to make the namespace use the
-// cluster's retention settings again.
+// PatchRetention is like [QueuesService.PatchRetention], for a namespace.
+func (s *NamespacesService) PatchRetention(ctx context.Context, name string, keep map[string]*job.Duration) (*api.Namespace, error) {
+	return fetch[api.Namespace](ctx, s.client, patch(namespacePath(name)+"/retention", keep))
+}
+
+// SetRetention is like [QueuesService.SetRetention], for a namespace. Pass the zero policy to make
+// the namespace use the cluster's retention settings again.
 func (s *NamespacesService) SetRetention(ctx context.Context, name string, keep api.RetentionPolicy) (*api.Namespace, error) {
-	return fetch[api.Namespace](ctx, s.client, put(namespacePath(name)+"/retention", keep))
+	return fetch[api.Namespace](ctx, s.client, retentionRequest(namespacePath(name), keep))
 }
 
 // Quotas returns a namespace's quotas with their current usage.
@@ -49,6 +54,12 @@ func (s *NamespacesService) Quotas(ctx context.Context, name string) (*api.Names
 // request that exceeds a quota fails with the code "quota_exceeded".
 func (s *NamespacesService) SetQuotas(ctx context.Context, name string, limits api.QuotaLimits) (*api.NamespaceQuotas, error) {
 	return fetch[api.NamespaceQuotas](ctx, s.client, put(namespacePath(name)+"/quotas", limits))
+}
+
+// PatchQuotas changes some quotas, such as [job.QuotaPendingJobs], and keeps the others. A limit of
+// zero removes the quota.
+func (s *NamespacesService) PatchQuotas(ctx context.Context, name string, limits map[string]int64) (*api.NamespaceQuotas, error) {
+	return fetch[api.NamespaceQuotas](ctx, s.client, patch(namespacePath(name)+"/quotas", limits))
 }
 
 func namespacePath(name string) string { return "/v1/namespaces/" + url.PathEscape(name) }

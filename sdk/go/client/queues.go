@@ -44,11 +44,24 @@ func (s *QueuesService) SetLimit(ctx context.Context, name string, change LimitC
 	return s.client.do(ctx, patch(limitPath("queue:"+name), change), nil)
 }
 
-// SetRetention sets how long finished jobs in a queue are retained. The policy also applies to
-// jobs that have already finished. Pass the zero policy to remove the queue's own retention policy.
+// PatchRetention is like [QueuesService.SetRetention], but can also remove single states from the
+// policy. The keys are states, such as "completed", and a nil period removes its state.
+func (s *QueuesService) PatchRetention(ctx context.Context, name string, keep map[string]*job.Duration) (*api.Queue, error) {
+	return fetch[api.Queue](ctx, s.client, patch(queuePath(name)+"/retention", keep))
+}
+
+// SetRetention sets how long finished jobs in a queue are retained. A state whose period is zero is
+// unchanged. The policy also applies to jobs that have already finished. Pass the zero policy to
+// remove the queue's own retention policy.
 func (s *QueuesService) SetRetention(ctx context.Context, name string, keep api.RetentionPolicy) (*api.Queue, error) {
-	r := put(queuePath(name)+"/retention", keep)
-	return fetch[api.Queue](ctx, s.client, r)
+	return fetch[api.Queue](ctx, s.client, retentionRequest(queuePath(name), keep))
+}
+
+func retentionRequest(resourcePath string, keep api.RetentionPolicy) request {
+	if keep == (api.RetentionPolicy{}) {
+		return put(resourcePath+"/retention", keep)
+	}
+	return patch(resourcePath+"/retention", keep)
 }
 
 // Delete deletes a queue. The queue must have no unfinished jobs and no dead letters.
