@@ -222,7 +222,7 @@ func TestApplyUsesTheCallersRoles(t *testing.T) {
 
 		tenant := root.connect(createToken(t, root.Client, "tenant", job.RoleBinding{Role: "operator", Namespace: "team"}).Secret, "team")
 		tenant.apply(set, "create type own", "{kind: type, name: own}") // a different set, because the namespace differs
-		tenant.apply(api.ApplyRequest{DryRun: true}, `(f:.* lacks the .*\n?){3}`,
+		tenant.apply(api.ApplyRequest{DryRun: true}, `f:5: .* but you selected "team".*\n(f:.* lacks the .*\n?){2}`,
 			"{kind: settings}", "{kind: identity, name: tenant}", "{kind: limit, namespace: default, name: spare, concurrency: 1}")
 		if _, err := tenant.Resources.Export(t.Context(), true); err == nil {
 			t.Error("a tenant exported the whole cluster")
@@ -256,8 +256,9 @@ func TestApplyAuditsEachResourceInItsNamespace(t *testing.T) {
 		root := newApplyFixture(t, sim)
 		root.apply(api.ApplyRequest{Set: "main"}, `(create .*\n?){3}`, "{kind: namespace, name: team}", "{kind: identity, name: vic}", spareLimit)
 		secret := createToken(t, root.Client, "tenant", job.RoleBinding{Role: "admin", Namespace: "team"}).Secret
-		request := api.ApplyRequest{Files: []api.ResourceFile{{Content: "{kind: identity, name: vic}\n---\n{kind: type, name: x, namespace: default}"}}}
-		_, err := root.connect(secret, "team").Resources.Apply(t.Context(), request)
+		request := api.ApplyRequest{Files: []api.ResourceFile{{Content: "{kind: identity, name: vic}\n---\n{kind: type, name: x, namespace: team}"}}}
+		neighbor := createToken(t, root.Client, "neighbor", job.RoleBinding{Role: "admin", Namespace: "default"}).Secret
+		_, err := root.connect(neighbor, "").Resources.Apply(t.Context(), request)
 		if e, ok := errors.AsType[*client.Error](err); !ok || e.Status != http.StatusForbidden || len(e.Errors) != 2 {
 			t.Errorf("want status 403 and two problems, got %v", err)
 		}
@@ -273,7 +274,7 @@ func TestApplyAuditsEachResourceInItsNamespace(t *testing.T) {
 		slices.Sort(got)
 		want := []string{
 			": denied /v1/identities/vic", ": identity vic set=default/main", ": namespace team set=default/main",
-			"default: denied /v1/types/x", "default: limit spare set=default/main",
+			"default: limit spare set=default/main", "team: denied /v1/types/x",
 		}
 		if !slices.Equal(got, want) {
 			t.Errorf("got %q, want %q", got, want)

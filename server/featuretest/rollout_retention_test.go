@@ -59,7 +59,7 @@ func TestRolloutCanBeRolledBackAfterWeeks(t *testing.T) {
 				ctx := t.Context()
 				release := succeeds(f.Artifacts.Upload(ctx, strings.NewReader("1"), 1, client.UploadOptions{}))(t).Digest
 				unused := succeeds(f.Artifacts.Upload(ctx, strings.NewReader("2"), 1, client.UploadOptions{}))(t).Digest
-				f.define("install", input+`steps: [{`+install+`}]`)
+				f.define("install", "on_failure: stop\n"+input+`steps: [{`+install+`}]`)
 				f.define("stage", input+`steps: [{agents: id=a, workflow: install, `+passInput+`}]`)
 
 				var id job.ID

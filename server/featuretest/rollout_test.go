@@ -192,7 +192,7 @@ steps:
 func TestRolloutPausesOverBudget(t *testing.T) {
 	withFleet(t, "a1 a2 a3 a4", func(t *testing.T, f *fleet) {
 		f.setFailing("install@a1", "install@a3")
-		f.define("child", `steps: [{job: do, with: install}, {job: do, with: "start-${{ agent.id }}", compensate: {job: do, with: stop}}]`)
+		f.define("child", "on_failure: stop\n"+`steps: [{job: do, with: install}, {job: do, with: "start-${{ agent.id }}", compensate: {job: do, with: stop}}]`)
 		id := f.start("w", `steps: [{agents: {batch: 1, on_budget_exceeded: pause}, workflow: child}]`)
 		f.want(id, job.RunPaused, "a1:1:failed a2:2:pending a3:3:pending a4:4:pending", "install@a1")
 		f.want(f.must(f.Runs.Resume(t.Context(), id)), job.RunPaused, "a1:1:failed a2:2:succeeded a3:3:failed a4:4:pending", "install@a2", "start-a2@a2", "install@a3")
