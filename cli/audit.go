@@ -25,7 +25,7 @@ namespaces that you read.
 A terminal may be too narrow for the details. To see every change, pass --json.`,
 		Example: `  orrery audit --identity ann --since 24h
   orrery audit --result denied --namespace billing
-  orrery audit --limit 0 --json > audit.jsonl`,
+  orrery audit --json > audit.jsonl`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			opts.Namespace = a.activeNamespace()

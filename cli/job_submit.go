@@ -178,7 +178,7 @@ func (a *app) reportSubmittedJob(ctx context.Context, j *job.Job, f submitFlags)
 	if !f.waits() {
 		return nil
 	}
-	if f.printOnlyID {
+	if f.printOnlyID && !j.ResultDiscarded {
 		return a.reportJobOutcome(j)
 	}
 	return a.reportJobResult(j)

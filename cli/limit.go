@@ -225,17 +225,23 @@ func (a *app) printLimitDetails(limit *api.Limit, now time.Time) error {
 }
 
 func newLimitPauseCmd(a *app) *cobra.Command {
-	var reason string
+	var f pauseFlags
 	cmd := &cobra.Command{
-		Use:     "pause KEY...",
-		Short:   "Stop dispatching jobs with a limit key; running jobs continue",
-		Example: `  orrery limit pause stripe-api --reason "provider outage"`,
-		Args:    oneOrMore("limit keys"),
-		RunE: runEForEachName(a, "limit %s is paused\n", func(c *client.Client, ctx context.Context, name string) error {
-			_, err := c.Limits.Pause(ctx, name, reason, time.Time{})
-			return err
+		Use:   "pause KEY...",
+		Short: "Stop dispatching jobs with a limit key; running jobs continue",
+		Example: `  orrery limit pause stripe-api --reason "provider outage"
+  orrery limit pause stripe-api --for 30s --reason "429 from Stripe"`,
+		Args: oneOrMore("limit keys"),
+		RunE: a.withEachName(func(ctx context.Context, key string) error {
+			limit, err := a.client.Limits.Pause(ctx, key, f.reason, f.until)
+			if err != nil {
+				return err
+			}
+			pause := cmp.Or(limit.Paused, new(job.Pause)) // a short pause may have expired already
+			a.out.PrintfUnlessJSON("limit %s is paused%s\n", key, untilSuffix(pause.Until))
+			return nil
 		}),
 	}
-	cmd.Flags().StringVar(&reason, "reason", "", "`reason` to record with the pause")
+	f.register(cmd, "limit")
 	return cmd
 }

@@ -163,6 +163,7 @@ func (a *app) showRun(run *api.Run, reasons []string, now time.Time) error {
 	}
 	a.out.PrintSection("steps", strings.TrimSuffix(formatWorkflowGraph(run.Graph, run, now), "\n"))
 	a.out.PrintSection("warnings", strings.Join(warnings, "\n"))
+	a.out.PrintSection("event", string(run.Event))
 	a.out.PrintSection("input", string(run.RunSpec.Input))
 	a.out.PrintSection("output", string(run.Output))
 	if run.OutputOmitted {
@@ -311,6 +312,8 @@ func (a *app) unsuccessfulRunHint(run *api.Run) string {
 		return fmt.Sprintf("run %s; if the root job has failed, then run %s", retry, a.command("job retry %d", run.ParentJob.Root))
 	case isTerminated(run):
 		return "a terminated run cannot be retried; start a new run"
+	case run.Error != nil && run.Error.Kind == model.InvalidEventErrorKind && len(run.Event) > 0:
+		return "it has no valid input, so it cannot be retried; start a new run, or emit a corrected event"
 	case isRolledBack(run):
 		return "its steps were rolled back, so it cannot be retried; fix the cause, and then start a new run"
 	case run.Error != nil && slices.ContainsFunc(run.Graph, isFailStep):

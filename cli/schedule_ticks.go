@@ -67,7 +67,7 @@ func newScheduleTicksCmd(a *app) *cobra.Command {
 		Aliases: []string{"history"},
 		Short:   "Show a schedule's tick history, newest first",
 		Example: `  orrery schedule ticks nightly
-  orrery schedule ticks nightly --limit 0 --json | jq 'select(.action=="missed")'`,
+  orrery schedule ticks nightly --json | jq 'select(.action=="missed")'`,
 		Args: oneArg("a schedule name"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			limit := opts.Limit
