@@ -49,9 +49,13 @@ class QueueMethods(BaseClient):
         self._send("PATCH", api_path("limits", "queue:" + name), queue_limit_patch(change))
 
     def set_queue_retention(self, name: str, retention: Retention | Duration | str) -> Queue:
-        """Sets how long a queue's finished jobs are kept: one duration, or a duration for each state."""
+        """Sets how long a queue's finished jobs are kept: one duration, or a duration for each state.
+
+        Omitted states are unchanged, and an empty dict removes the policy.
+        """
+        method = "PATCH" if isinstance(retention, dict) and retention else "PUT"
         body = to_json_value(retention) if isinstance(retention, dict) else format_duration(retention)
-        return Queue(self._send("PUT", api_path("queues", name, "retention"), body))
+        return Queue(self._send(method, api_path("queues", name, "retention"), body))
 
     def delete_queue(self, name: str) -> None:
         """Deletes an empty queue. Raises Conflict if it has unfinished jobs."""
