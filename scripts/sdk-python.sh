@@ -97,7 +97,7 @@ install_bound() {
 at_bound() { PATH=$tmp/$1/bin:$PATH run "$2"; }
 
 # Files that finish faster than pytest starts share a process.
-unit_tests=test_imports,test_log,test_loops,test_retry_cases,test_submission,test_testing,test_transport,test_units
+unit_tests=test_imports,test_log,test_loops,test_retry_cases,test_sentry_masking,test_submission,test_testing,test_transport,test_units
 
 # The slowest steps start first.
 if [[ ${1-} == --short ]]; then

@@ -146,6 +146,18 @@ def test_tasks_backend_runs_and_retries_tasks(orrery_client: orrery.Client) -> N
 
 
 @needs_django_6
+@pytest.mark.usefixtures("orrery_worker")
+def test_backend_options_apply_to_a_job_by_name(orrery_client: orrery.Client) -> None:
+    from django_project.tasks import parse
+
+    job = orrery_client.run(parse.module_path, {"args": [[]], "kwargs": {}}, timeout=TIMEOUT)
+    assert (job.state, len(job.attempts)) == ("failed", 2)
+
+    other = parse.using(backend="eager").enqueue(["7"])
+    assert orrery_client.wait(other.id, timeout=TIMEOUT).max_attempts == 5
+
+
+@needs_django_6
 def test_tasks_backend_sends_signals(orrery_jobs: JobRecorder, caplog: pytest.LogCaptureFixture) -> None:
     from django_project.tasks import parse
 

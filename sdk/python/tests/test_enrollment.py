@@ -30,7 +30,7 @@ def test_agent_enrolls_over_pinned_tls(node: tuple[str, Cli], tmp_path: Path, ca
     token, key_file = cli("agent", "join-token", "create", "--require-approval"), tmp_path / "agent.key"
 
     async def serve(token: str, logged: str = "", *commands: str) -> None:
-        agent = orrery.Agent(address, id="w", token=token, key_file=key_file)
+        agent = orrery.Agent(address, id="w", name="web", token=token, key_file=key_file)
         agent.handler("work")(lambda job: 1)
         task = asyncio.create_task(agent.serve())
         try:
@@ -51,6 +51,7 @@ def test_agent_enrolls_over_pinned_tls(node: tuple[str, Cli], tmp_path: Path, ca
     assert not key_file.exists()
     run(token, "waiting for approval", "agent enrollment approve w", "job submit work --wait")
     assert [len(key_id) for key_id in json.loads(cli("agent", "show", "w", "--json"))["trusted_cas"]] == [8]
+    assert "ignoring name because the agent's token may not choose one; selectors must use 'w'" in caplog.text
     assert key_file.stat().st_mode & 0o777 == 0o600
     run(token, "", "job submit work --wait", "agent enrollment revoke w")  # the join token is used up
     with pytest.raises(RejectedError, match="was revoked"):

@@ -10,6 +10,8 @@ from nodes import TIMEOUT, binary
 from scenarios import until
 
 import orrery
+from orrery._agent.steps.children import Race
+from orrery._agent.steps.step import StepState
 from orrery.testing import After, run_handler, temporary_node, temporary_worker
 
 
@@ -108,3 +110,13 @@ def test_new_step_waits_for_a_slow_branch_to_reach_its_wait():
         return await asyncio.gather(approval(), reminder())
 
     assert run_handler(handler, signals={"approved": [After(120, "yes")]}).result == ["yes", "reminded"]
+
+
+@pytest.mark.parametrize("index, is_ambiguous", [(0, False), (1, True), (2, True)])
+def test_race_from_another_sdk_needs_an_unambiguous_winner(index, is_ambiguous):
+    race = Race("race", [orrery.Submission("child"), orrery.signal("go"), orrery.timer(1)])
+    step = StepState("race", "race", {"count": len(race), "waits": race.waits}, race.digest, race)
+    outcome = {"name": "race", "kind": "race", "number": 1, "index": index}
+
+    assert step.divergence({**outcome, "digest": race.digest}) is None
+    assert bool(step.divergence({**outcome, "digest": "@type=1f0c22ab"})) == is_ambiguous
