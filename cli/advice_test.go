@@ -110,7 +110,7 @@ func actionCases() []actionCase {
 		{action: job.ActionShowQuotas.On("team"), want: "jobs"},
 		{action: job.ActionChangeSetting.On("lease").With("value", "47s"), check: "settings", want: "47s"},
 		{action: job.ActionShowCluster.Action(), want: "leader"},
-		{action: job.ActionResumeCluster.Action(), setup: "backup $DIR/b.db; restore $DIR/b.db --yes --paused", check: "job submit ok --explain", gone: "cluster_paused"},
+		{action: job.ActionResumeCluster.Action(), setup: "backup $DIR/b.db; restore $DIR/b.db --yes", check: "job submit ok --explain", gone: "cluster_paused"},
 	}
 }
 

@@ -165,7 +165,6 @@ func (a *app) rebuildAtomically(ctx context.Context, cfg recovery.Config, check 
 	}
 
 	a.warnBackupAnomalies(rebuild.Backup.Anomalies.Count)
-	a.warnIfHistoryExpired(rebuild.BackupSettings, rebuild.LastCommandTime)
 	a.out.StderrPrintf("%s", dataRecencyText(rebuild))
 
 	result, err := rebuild.Run(ctx)

@@ -65,11 +65,12 @@ changes made after the backup are lost.
   2  Run this command with --from-backup for one node, as the user that runs the node.
   3  Start that node with its usual flags, and wait until it is ready.
   4  Start the other nodes with empty data directories and --join.
+  5  Cancel the work that must not repeat, and run "orrery cluster resume".
 
 ` + backupSourceHelp,
 		Example: `  orrery cluster recover --data /var/lib/orrery --dry-run
   orrery cluster recover --data /var/lib/orrery
-  orrery cluster recover --data /var/lib/orrery --from-backup orrery.db --paused`,
+  orrery cluster recover --data /var/lib/orrery --from-backup orrery.db`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if cfg.StopBefore == 0 && cmd.Flags().Changed("stop-before") {
@@ -79,7 +80,8 @@ changes made after the backup are lost.
 				return exit.Usagef("--stop-before applies only to a node's own log; to stop earlier in a continuous backup, use --at TIME")
 			}
 			// --paused is accepted without a backup if --stop-before is set, which pauses the cluster anyway.
-			needsBackup := (cfg.Paused && cfg.StopBefore == 0) || cfg.AllowDiverged || source != (backupSource{})
+			pausesAnyway := cfg.Paused && cfg.StopBefore != 0
+			needsBackup := (cmd.Flags().Changed("paused") && !pausesAnyway) || cfg.AllowDiverged || source != (backupSource{})
 			if needsBackup && cfg.Backup == "" {
 				return exit.Usagef("no backup was specified; --at, --decrypt-with, --paused and --allow-diverged require --from-backup SOURCE")
 			}
@@ -106,7 +108,7 @@ changes made after the backup are lost.
 	cmd.Flags().StringVar(&cfg.Backup, "from-backup", "",
 		"rebuild the cluster from this `source`: a backup file, a rescue file or a continuous backup; the data directory must be empty, except with --dry-run")
 	cmd.Flags().Uint64Var(&cfg.StopBefore, "stop-before", 0, "drop the log entry with this `index` and all later ones, and leave the cluster paused")
-	cmd.Flags().BoolVar(&cfg.Paused, "paused", false, `with --from-backup, run and expire nothing until "orrery cluster resume"`)
+	cmd.Flags().BoolVar(&cfg.Paused, "paused", true, `with --from-backup, run and expire nothing until "orrery cluster resume"`)
 	cmd.Flags().BoolVar(&cfg.AllowDiverged, "allow-diverged", false,
 		"with --from-backup, accept the backup even if the node that created it reported diverged replicas at the time")
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation prompt")
@@ -130,10 +132,9 @@ func (a *app) recoverCluster(ctx context.Context, cfg recovery.Config, yes bool)
 
 	if rec.Backup != nil {
 		a.warnBackupAnomalies(rec.Backup.Anomalies.Count)
-		a.warnIfHistoryExpired(rec.BackupSettings, rec.LastCommandTime)
 	}
 	if rec.Backup != nil && cfg.BackupIsLatest && !cfg.Paused {
-		a.out.StderrPrintf("warning: the ticks since %s will be recorded as unknown and will not run; to let them catch up, use --paused\n",
+		a.out.StderrPrintf("warning: the ticks since %s will be recorded as unknown and will not run; to let them catch up, omit --paused=false\n",
 			rec.Backup.CreatedAt)
 	}
 
@@ -240,7 +241,7 @@ func (a *app) printRecoveryResult(cfg recovery.Config, rec *recovery.Recovery, r
 	}
 
 	if cfg.StopBefore != 0 {
-		a.out.Printf("nothing was repaired, so the same change can stop the node again; before you add nodes, run `orrery cluster verify`, and restore a backup with --paused if it finds damage\n")
+		a.out.Printf("nothing was repaired, so the same change can stop the node again; before you add nodes, run `orrery cluster verify`, and restore a backup if it finds damage\n")
 	}
 	isPaused := cfg.StopBefore != 0 || (rec.Backup != nil && rec.BackupSettings.Paused)
 	if isPaused {
@@ -251,17 +252,12 @@ func (a *app) printRecoveryResult(cfg recovery.Config, rec *recovery.Recovery, r
 	return nil
 }
 
-// confirmRecovery asks the user whether to continue. For a rebuild from a backup, the user can also choose
-// to start the cluster paused, in which case confirmRecovery applies that choice to rec.
+// confirmRecovery asks the user whether to continue.
 func (a *app) confirmRecovery(ctx context.Context, rec *recovery.Recovery) error {
 	if rec.Backup == nil {
 		return a.requireConfirmation(ctx, "Recover the cluster from this node?")
 	}
-	paused, err := a.confirmRestore(ctx, "Rebuild the cluster from this backup?", rec.BackupSettings.Paused)
-	if err != nil || paused == rec.BackupSettings.Paused {
-		return err
-	}
-	return rec.Pause(ctx)
+	return a.requireConfirmation(ctx, "Rebuild the cluster from this backup?")
 }
 
 // dataRecencyText describes how recent the node's data is and what may be missing.

@@ -175,6 +175,6 @@ func TestRecoverHintForFatalEntry(t *testing.T) {
 	f.expectExit(exit.OK, "revoked credentials", append(args, "--dry-run")...)
 	f.expectExit(exit.Usage, "use --at", append(args, "--from-backup", f.backup)...)
 	f.expectExit(exit.OK, "entry "+index+": cannot be decoded", append(args, "--dry-run")...)
-	f.expectExit(exit.OK, "with --paused if it finds damage\nthe cluster is paused", args...)
+	f.expectExit(exit.OK, "backup if it finds damage\nthe cluster is paused", args...)
 	f.checkRecovered(f.dataDir)
 }

@@ -4,15 +4,11 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"slices"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm/backupfile"
-	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
@@ -27,7 +23,7 @@ func newClusterResumeCmd(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "resume",
 		Short: "Resume a cluster after a restore or recovery",
-		Long: `Resume a cluster that was restored or rebuilt with --paused. Jobs start, workflow runs
+		Long: `Resume a cluster that is paused after a restore or rebuild. Jobs start, workflow runs
 continue, and overdue deadlines and retention take effect. To keep old history, raise the
 retention settings first.
 
@@ -133,43 +129,4 @@ func dispatchStatusText(cluster *api.ClusterInfo) string {
 		return "no job starts until " + localTimeText(cluster.DispatchDelayedUntil) + dispatchDelayedText
 	}
 	return ""
-}
-
-// confirmRestore is like requireConfirmation, but also offers to pause the cluster if paused is false.
-// It reports whether to pause.
-func (a *app) confirmRestore(ctx context.Context, question string, paused bool) (bool, error) {
-	if paused {
-		return true, a.requireConfirmation(ctx, question)
-	}
-
-	answer, err := a.ask(ctx, question, "[y/N, or p to start paused so that nothing runs or expires]")
-	if err != nil {
-		return false, err
-	}
-	if answer == "p" || answer == "paused" {
-		return true, nil
-	}
-	return false, requireYes(answer)
-}
-
-// warnIfBackupExpired warns if the backup at path is older than one of its retention settings.
-func (a *app) warnIfBackupExpired(ctx context.Context, path string) {
-	settings, lastChange, err := backupfile.ReadSettings(ctx, path)
-	switch {
-	case err == nil:
-		a.warnIfHistoryExpired(settings, lastChange)
-	case job.KindOf(err) != job.Invalid: // an invalid file needs no warning, because the restore will reject it
-		a.out.StderrPrintf("warning: cannot check whether retention will delete the backup's history: %s\n", err)
-	}
-}
-
-// warnIfHistoryExpired warns if the backup's last change is older than the retention of any job state, in
-// which case the cluster deletes those jobs soon after the restore. A paused cluster deletes nothing.
-func (a *app) warnIfHistoryExpired(settings *model.Settings, lastChange job.Time) {
-	age := job.TimeOf(time.Now()).Sub(lastChange)
-	expired := func(retention job.Duration) bool { return 0 < retention && retention < age }
-	if !settings.Paused && slices.ContainsFunc(settings.RetentionByState[:], expired) {
-		a.out.StderrPrintf("warning: the backup's data is from %s, so retention will delete its expired jobs and runs within about a minute\n"+
-			"to keep them, use --paused and raise the retention settings before you resume\n", localTimeText(lastChange))
-	}
 }

@@ -370,7 +370,7 @@ func TestRestore(t *testing.T) {
 	if code, out, errs := f.runCLI("restore", path); code != 0 || !strings.HasPrefix(out, "restored cluster c-abc from "+path+" in ") {
 		t.Errorf("got exit code %d and unexpected output:\n%s%s", code, out, errs)
 	}
-	if got := lastRequest(f); got != "POST /v1/cluster/restore?confirm=true a database" {
+	if got := lastRequest(f); got != "POST /v1/cluster/restore?confirm=true&paused=true a database" {
 		t.Error(got)
 	}
 	if code, out, _ := f.runCLI("restore", path, "--yes", "--json"); code != 0 || !strings.HasPrefix(out, "{") {

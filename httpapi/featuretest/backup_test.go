@@ -163,8 +163,8 @@ func TestRestore(t *testing.T) {
 		a.post(target, string(file), "Content-Type", "").wantStatus(200) // no content type, as with curl -T
 		c.callLog = nil
 
-		if post(target).wantStatus(200); c.restoreOptions.Paused {
-			t.Error("schedules were paused without paused")
+		if post(target).wantStatus(200); !c.restoreOptions.Paused {
+			t.Error("the cluster is not paused by default")
 		}
 		if c.restoreOptions.AllowDiverged {
 			t.Error("a diverged backup is allowed by default")
@@ -178,8 +178,8 @@ func TestRestore(t *testing.T) {
 		if post(target + "&allow_diverged=true").wantStatus(200); !c.restoreOptions.AllowDiverged {
 			t.Error("allow_diverged was ignored")
 		}
-		if post(target + "&paused=true").wantStatus(200); !c.restoreOptions.Paused {
-			t.Error("schedules were not paused")
+		if post(target + "&paused=false").wantStatus(200); c.restoreOptions.Paused {
+			t.Error("paused=false was ignored")
 		}
 		c.callLog = nil
 

@@ -171,7 +171,7 @@ func (r *backupRun) awaitBackup(ctx context.Context) error {
 func (r *backupRun) restore(context.Context) error {
 	at := r.samples[len(r.samples)/2].at
 	r.restoredTo, r.restoreStart = at.Time().Add(time.Millisecond), time.Now()
-	err := r.orrery("restore", backupURL, "--at", at.String(), "--decrypt-with", r.keyFile, "--yes")
+	err := r.orrery("restore", backupURL, "--at", at.String(), "--decrypt-with", r.keyFile, "--paused=false", "--yes")
 	r.restoreEnd = time.Now()
 	return err
 }
@@ -199,7 +199,7 @@ func (r *backupRun) deleteNodes(context.Context) (err error) {
 }
 
 func (r *backupRun) rebuild(ctx context.Context) error {
-	args := []string{"cluster", "recover", "--data", r.nodes[0].dataDir(), "--from-backup", backupURL, "--paused", "--yes"}
+	args := []string{"cluster", "recover", "--data", r.nodes[0].dataDir(), "--from-backup", backupURL, "--yes"}
 	if r.orrery(args...) == nil {
 		return errors.New("the backup is readable without its key")
 	}

@@ -68,7 +68,7 @@ func (r *powerRun) cutAfterBackup(ctx context.Context) error {
 }
 
 func (r *powerRun) rebuildFromArchive(context.Context) error {
-	return r.orrery("cluster", "recover", "--data", filepath.Join(r.workDir, "rebuilt"), "--from-backup", r.archiveDir(), "--paused", "--yes")
+	return r.orrery("cluster", "recover", "--data", filepath.Join(r.workDir, "rebuilt"), "--from-backup", r.archiveDir(), "--yes")
 }
 
 func (r *powerRun) verifyBackup(ctx context.Context) error {

@@ -142,7 +142,7 @@ func (r *treeRun) inject(ctx context.Context, fault string) error {
 		if _, err := r.client.Cluster.Backup(ctx, path, nil); err != nil {
 			return err
 		}
-		_, err := r.client.Cluster.Restore(ctx, path, client.RestoreOptions{})
+		_, err := r.client.Cluster.Restore(ctx, path, client.RestoreOptions{Unpaused: true})
 		return err
 	case "leader":
 		return r.restartLeader(ctx)

@@ -54,7 +54,7 @@ func TestLargeArtifact(t *testing.T) {
 	if err := leader.client.Artifacts.Delete(t.Context(), digest); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := c.waitForLeader(nodes...).client.Cluster.Restore(t.Context(), backup, client.RestoreOptions{}); err != nil {
+	if _, err := c.waitForLeader(nodes...).client.Cluster.Restore(t.Context(), backup, client.RestoreOptions{Unpaused: true}); err != nil {
 		t.Fatal(err)
 	}
 	for _, n := range nodes {

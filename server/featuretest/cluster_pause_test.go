@@ -49,7 +49,7 @@ func TestPausedRestore(t *testing.T) {
 		mustSucceed(t, err)
 		time.Sleep(time.Second)
 		must(c.Cluster.Backup(ctx, path, nil))
-		must(c.Cluster.Restore(ctx, path, client.RestoreOptions{Paused: true}))
+		must(c.Cluster.Restore(ctx, path, client.RestoreOptions{}))
 		must(c.Jobs.Cancel(ctx, ids[3], ""))
 
 		var executions atomic.Int64
@@ -186,7 +186,7 @@ func TestUnpausedRestoreDoesNotRepeatTicks(t *testing.T) {
 				mustSucceed(t, r.Close())
 				node.Start()
 			} else {
-				succeeds(node.Client.Cluster.Restore(ctx, path, client.RestoreOptions{}))(t)
+				succeeds(node.Client.Cluster.Restore(ctx, path, client.RestoreOptions{Unpaused: true}))(t)
 			}
 			time.Sleep(time.Minute)
 			if n := succeeds(node.Client.Schedules.Get(ctx, "s"))(t).Ticks; n.Unknown != 2 || n.Fired != 1 {
@@ -205,7 +205,7 @@ func TestPausedClusterRunsNoTimers(t *testing.T) {
 		delayed := succeeds(c.Submit(ctx, api.Submission{Type: "t", Delay: time.Minute}))(t)
 		mustSucceed(t, c.Queues.PauseUntil(ctx, "held", "", time.Now().Add(time.Minute)))
 		succeeds(c.Cluster.Backup(ctx, path, nil))(t)
-		succeeds(c.Cluster.Restore(ctx, path, client.RestoreOptions{Paused: true}))(t)
+		succeeds(c.Cluster.Restore(ctx, path, client.RestoreOptions{}))(t)
 
 		time.Sleep(2 * time.Minute)
 		equal(t, succeeds(c.Jobs.Get(ctx, delayed.ID))(t).State, job.Scheduled)

@@ -61,7 +61,7 @@ func TestHealthOfDamagedDatabase(t *testing.T) {
 				p := healthProbe{t, c.Cluster, n.Client}
 				p.reported("node_diverged", "found damaged data")
 
-				p.must(p.Cluster.Restore(t.Context(), backup, client.RestoreOptions{}))
+				p.must(p.Cluster.Restore(t.Context(), backup, client.RestoreOptions{Unpaused: true}))
 				p.cleared("node_diverged")
 			})
 		})

@@ -61,7 +61,7 @@ func TestBackupAtLowDiskRestoresOnSameSizeDisks(t *testing.T) {
 				leader := c.waitForLeader(nodes...)
 				target = nodes[slices.IndexFunc(nodes, func(node *testNode) bool { return (node == leader) == (via == "leader") })]
 			}
-			if _, err := target.client.Cluster.Restore(timeoutContext(t), path, client.RestoreOptions{}); err != nil {
+			if _, err := target.client.Cluster.Restore(timeoutContext(t), path, client.RestoreOptions{Unpaused: true}); err != nil {
 				t.Fatal(err)
 			}
 			for _, node := range nodes {

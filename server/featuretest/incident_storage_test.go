@@ -422,7 +422,7 @@ func provokeDamagedRow(in *incident) string {
 }
 
 func (in *incident) restoreBackupFile(path string) error {
-	_, err := in.nodes[0].client.Cluster.Restore(timeoutContext(in.t), path, client.RestoreOptions{})
+	_, err := in.nodes[0].client.Cluster.Restore(timeoutContext(in.t), path, client.RestoreOptions{Unpaused: true})
 	return err
 }
 
@@ -439,7 +439,7 @@ func provokeRestoreOntoSmallFollower(in *incident) string {
 	in.runCommand("fallocate", "-l", "240M", filepath.Join(mount, "filler"))
 	in.removeCause = func() { in.must(growMount(in.t.Context(), mount, "1g")) }
 	other.testCluster.eventually("the leader sees the full disk", func() (bool, string) {
-		_, err = other.client.Cluster.Restore(timeoutContext(in.t), backup, client.RestoreOptions{})
+		_, err = other.client.Cluster.Restore(timeoutContext(in.t), backup, client.RestoreOptions{Unpaused: true})
 		return err != nil, "the restore succeeded"
 	})
 	return err.Error()

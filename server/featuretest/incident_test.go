@@ -322,7 +322,7 @@ func provokeAfterCompaction(provoke func(*incident) string) func(*incident) stri
 func (in *incident) compactLogsByRestore() {
 	in.t.Helper()
 	first := in.nodes[0]
-	_, err := first.client.Cluster.Restore(timeoutContext(in.t), filepath.Join(first.dataDir, incidentBackupPath), client.RestoreOptions{})
+	_, err := first.client.Cluster.Restore(timeoutContext(in.t), filepath.Join(first.dataDir, incidentBackupPath), client.RestoreOptions{Unpaused: true})
 	in.must(err)
 	for _, n := range in.nodes {
 		n.testCluster.eventually("the restored database is installed", func() (bool, string) {

@@ -57,7 +57,7 @@ func TestNodeEncryptsEveryBackup(t *testing.T) {
 		}
 		downloaded := c.backUp(n)
 		check(downloaded)
-		_, err := n.Client.Cluster.Restore(t.Context(), downloaded, client.RestoreOptions{})
+		_, err := n.Client.Cluster.Restore(t.Context(), downloaded, client.RestoreOptions{Unpaused: true})
 		wantErrorText(t, err, "is encrypted", "--decrypt-with")
 
 		time.Sleep(90 * time.Second)

@@ -70,7 +70,7 @@ func TestRebuildWithClientsAndAgentRunning(t *testing.T) {
 
 		// The backup's cluster is a former cluster, and remains one after a restore.
 		for range 2 {
-			succeeds(cl.Cluster.Restore(t.Context(), backup, client.RestoreOptions{}))(t)
+			succeeds(cl.Cluster.Restore(t.Context(), backup, client.RestoreOptions{Unpaused: true}))(t)
 		}
 	})
 }
@@ -245,7 +245,7 @@ func TestDispatchDelayCoversExplicitLeases(t *testing.T) {
 				mustSucceed(t, recoverDir(t, recovered.Config.Data))
 				recovered.Start()
 				restored := c.StartStandalone()
-				succeeds(restored.Client.Cluster.Restore(ctx, backup, client.RestoreOptions{}))(t)
+				succeeds(restored.Client.Cluster.Restore(ctx, backup, client.RestoreOptions{Unpaused: true}))(t)
 				for after, cl := range map[string]*client.Client{"recovery": recovered.Client, "restore": restored.Client} {
 					until := succeeds(cl.Cluster.Resume(ctx, client.ResumeOptions{}))(t).DispatchDelayedUntil
 					if left := time.Until(until.Time()); left < lease-time.Minute || left > lease {
@@ -306,7 +306,7 @@ func TestRemoteWorkHoldsOnlyItsType(t *testing.T) {
 					mustSucceed(t, rebuildDir(t, n.Config.Data, backup))
 					n.Start()
 				} else {
-					succeeds(n.Client.Cluster.Restore(ctx, backup, client.RestoreOptions{}))(t)
+					succeeds(n.Client.Cluster.Restore(ctx, backup, client.RestoreOptions{Unpaused: true}))(t)
 				}
 				time.Sleep(timeout - time.Minute)
 				long := succeeds(n.Client.Submit(ctx, api.Submission{Type: "web.export", Timeout: timeout}))(t).ID
@@ -335,7 +335,7 @@ func TestRestoredJobCannotStartARollout(t *testing.T) {
 			return succeeds(n.Client.Submit(ctx, api.Submission{Type: "start", Payload: name, MaxAttempts: 1}))(t).ID
 		}
 		deploy, report := submit("deploy"), submit("report")
-		succeeds(n.Client.Cluster.Restore(ctx, c.backUp(n), client.RestoreOptions{}))(t)
+		succeeds(n.Client.Cluster.Restore(ctx, c.backUp(n), client.RestoreOptions{Unpaused: true}))(t)
 		c.StartAgent(agent.Config{ID: "a"}, func(a *agent.Agent) {
 			agent.Handle(a, "start", func(ctx context.Context, j *agent.Job[string]) (any, error) {
 				return agent.Invoke(ctx, "run", agent.Workflow[any](j.Args, nil))

@@ -114,10 +114,10 @@ func TestCountersIncreaseAfterRestoreAndRecovery(t *testing.T) {
 
 		for _, stage := range []string{"new_cluster", "second_new_cluster"} {
 			replace(c.AddNode(), withBootstrapExpect(1))
-			succeeds(node.Client.Cluster.Restore(ctx, backup, client.RestoreOptions{}))(t)
+			succeeds(node.Client.Cluster.Restore(ctx, backup, client.RestoreOptions{Unpaused: true}))(t)
 			check(stage)
 		}
-		succeeds(node.Client.Cluster.Restore(ctx, backup, client.RestoreOptions{AllowIDReuse: true}))(t)
+		succeeds(node.Client.Cluster.Restore(ctx, backup, client.RestoreOptions{Unpaused: true, AllowIDReuse: true}))(t)
 		check("same_cluster")
 	})
 }

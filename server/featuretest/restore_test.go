@@ -31,7 +31,7 @@ func TestRestoreEndsOpenJobStreams(t *testing.T) {
 			equal(t, resp.StatusCode, http.StatusOK)
 			streams[stream] = resp.Body
 		}
-		succeeds(n.Client.Cluster.Restore(t.Context(), backup, client.RestoreOptions{}))(t)
+		succeeds(n.Client.Cluster.Restore(t.Context(), backup, client.RestoreOptions{Unpaused: true}))(t)
 		succeeds(n.Client.Jobs.Cancel(t.Context(), id, ""))(t)
 		for stream, body := range streams {
 			text, err := io.ReadAll(body)
@@ -64,14 +64,14 @@ func TestRestoredAttemptIsNotClaimedInAnotherCluster(t *testing.T) {
 		equal(t, other.ID, original.ID)
 		equal(t, other.Fence, original.Fence)
 
-		_, err := second.Client.Cluster.Restore(t.Context(), backup, client.RestoreOptions{})
+		_, err := second.Client.Cluster.Restore(t.Context(), backup, client.RestoreOptions{Unpaused: true})
 		if e, ok := errors.AsType[*client.Error](err); !ok || e.Code != "backup_unrelated" {
 			t.Fatalf("Restore() = %v, want backup_unrelated", err)
 		}
 		wantErrorText(t, err, "--allow-id-reuse", rebuildSteps)
 		equal(t, string(c.awaitJobState(second, other.ID, job.Running).Payload), `"second"`)
 
-		succeeds(second.Client.Cluster.Restore(t.Context(), backup, client.RestoreOptions{AllowIDReuse: true}))(t)
+		succeeds(second.Client.Cluster.Restore(t.Context(), backup, client.RestoreOptions{Unpaused: true, AllowIDReuse: true}))(t)
 		close(release)
 		equal(t, c.awaitJobState(second, original.ID, job.Failed).Error.Kind, "lost")
 		equal(t, agentLog.Count("(replaced)"), 0)

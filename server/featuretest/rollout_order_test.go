@@ -111,7 +111,7 @@ func TestOlderRolloutCannotUndoNewer(t *testing.T) {
 			succeeds(f.Cluster.Backup(t.Context(), path, nil))(t)
 			f.must(f.Runs.Wait(t.Context(), older))
 			f.release("v2", "match: id=a2")
-			succeeds(f.Cluster.Restore(t.Context(), path, client.RestoreOptions{}))(t)
+			succeeds(f.Cluster.Restore(t.Context(), path, client.RestoreOptions{Unpaused: true}))(t)
 			time.Sleep(time.Minute)
 			f.want(f.release("v3", "match: id=a1"), job.RunCompleted, "a1:1:succeeded", "v1@a2", "v2@a2", "v3@a1")
 		},
@@ -122,7 +122,7 @@ func TestOlderRolloutCannotUndoNewer(t *testing.T) {
 			path := filepath.Join(t.TempDir(), "backup")
 			succeeds(f.Cluster.Backup(t.Context(), path, nil))(t)
 			f.release("v2", "match: id=a2")
-			succeeds(f.Cluster.Restore(t.Context(), path, client.RestoreOptions{}))(t)
+			succeeds(f.Cluster.Restore(t.Context(), path, client.RestoreOptions{Unpaused: true}))(t)
 			time.Sleep(time.Minute)
 			f.retry(older)
 			f.must(f.Runs.Wait(t.Context(), f.must(f.Runs.Signal(t.Context(), older, "go", nil))))
@@ -135,7 +135,7 @@ func TestOlderRolloutCannotUndoNewer(t *testing.T) {
 			succeeds(f.Cluster.Backup(t.Context(), path, nil))(t)
 			f.must(f.Runs.Wait(t.Context(), older))
 			f.release("v2", "match: id=a2")
-			succeeds(f.Cluster.Restore(t.Context(), path, client.RestoreOptions{}))(t)
+			succeeds(f.Cluster.Restore(t.Context(), path, client.RestoreOptions{Unpaused: true}))(t)
 			time.Sleep(time.Minute)
 			f.want(f.release("v3", "match: id=a1"), job.RunCompleted, "a1:1:succeeded", "v1@a1", "v1@a2", "v2@a2", "v3@a1")
 		},
@@ -146,7 +146,7 @@ func TestOlderRolloutCannotUndoNewer(t *testing.T) {
 			succeeds(f.Cluster.Backup(t.Context(), path, nil))(t)
 			f.want(older, job.RunCompleted, "a1:1:succeeded a2:1:succeeded", "v1@a1 v1@a2")
 			f.release("v2", "match: id=a2")
-			succeeds(f.Cluster.Restore(t.Context(), path, client.RestoreOptions{}))(t)
+			succeeds(f.Cluster.Restore(t.Context(), path, client.RestoreOptions{Unpaused: true}))(t)
 			time.Sleep(time.Minute)
 			f.want(older, job.RunCancelled, "a1:1:failed a2:1:failed", "v2@a2")
 		},

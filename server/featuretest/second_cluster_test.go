@@ -91,7 +91,7 @@ func TestSecondClusterLastsUntilRecovery(t *testing.T) {
 		c.awaitConflict(wiped, "has started a new cluster")
 		c.awaitGet(wiped, "/v1/agents/connect", http.StatusServiceUnavailable, "second_cluster")
 		c.awaitJob(wiped, id)
-		_, err := wiped.Client.Cluster.Restore(t.Context(), c.backUp(wiped), client.RestoreOptions{})
+		_, err := wiped.Client.Cluster.Restore(t.Context(), c.backUp(wiped), client.RestoreOptions{Unpaused: true})
 		if e, ok := errors.AsType[*client.Error](err); !ok || e.Code != "second_cluster" {
 			t.Errorf("Restore() = %v, want second_cluster", err)
 		}

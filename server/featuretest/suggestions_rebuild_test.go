@@ -71,7 +71,7 @@ func TestSuggestionsForBackupFiles(t *testing.T) {
 		}},
 		{"unrelated backup, ID reuse allowed", 1, provokeUnrelatedRestore, "has already issued IDs", suggestion{
 			`pass --allow-id-reuse`, func(in *incident, _ []string) {
-				_, err := in.nodes[0].client.Cluster.Restore(timeoutContext(in.t), in.lostBackup(), client.RestoreOptions{AllowIDReuse: true})
+				_, err := in.nodes[0].client.Cluster.Restore(timeoutContext(in.t), in.lostBackup(), client.RestoreOptions{Unpaused: true, AllowIDReuse: true})
 				in.must(err)
 			},
 		}},

@@ -65,7 +65,7 @@ func TestRestoreInvalidatesWatchTokens(t *testing.T) {
 		for range 2 { // a token that is issued after a restore works
 			w := issueWatchToken(t, raw, id)
 			wantClosed := holdWatchStream(t, raw, w)
-			succeeds(n.Client.Cluster.Restore(t.Context(), c.backUp(n), client.RestoreOptions{}))(t)
+			succeeds(n.Client.Cluster.Restore(t.Context(), c.backUp(n), client.RestoreOptions{Unpaused: true}))(t)
 			wantClosed(time.Second)
 			raw.want(http.MethodGet, "/v1/watch?token="+w.Token, "", http.StatusUnauthorized, "")
 		}

@@ -40,15 +40,6 @@ func (r *Recovery) openBackup(ctx context.Context) error {
 	return r.convertBackup(ctx)
 }
 
-// Pause has the effect of Config.Paused on a rebuild that is already open. It converts the backup again.
-func (r *Recovery) Pause(ctx context.Context) error {
-	r.cfg.Paused = true
-	if err := errors.Join(r.closeMachine(), r.dataDir.EmptyRebuildDir()); err != nil {
-		return err
-	}
-	return r.convertBackup(ctx)
-}
-
 // convertBackup validates a copy of the backup, converts it to a database in r.dbDir and opens that
 // database read-only. It sets the exported fields that describe the backup.
 func (r *Recovery) convertBackup(ctx context.Context) error {

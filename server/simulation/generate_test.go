@@ -91,7 +91,7 @@ func generateOperations(seed uint64, n int) []operation {
 		}
 		if len(b.ops) >= restore {
 			restore += opsPerAudit/2 + b.IntN(2*opsPerAudit)
-			b.add(operation{MethodOrAction: doRestore, BackupsAgo: pick(b, 0, 0, 1), Path: pick(b, "", "&paused=true")})
+			b.add(operation{MethodOrAction: doRestore, BackupsAgo: pick(b, 0, 0, 1), Path: pick(b, "&paused=false", "")})
 			// Use schedules and workflows right after the restore, to expose any stale in-memory
 			// state that survived it.
 			for _, family := range longLivedResourceFamilies {

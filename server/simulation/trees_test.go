@@ -187,7 +187,7 @@ func (r *treeRun) killLeader() {
 func (r *treeRun) backUpAndRestore() {
 	backup := r.must(http.MethodPost, "/v1/cluster/backup", "")
 	r.pause()
-	r.must(http.MethodPost, "/v1/cluster/restore?confirm=true", backup)
+	r.must(http.MethodPost, "/v1/cluster/restore?confirm=true&paused=false", backup)
 	r.heal()
 }
 
@@ -278,7 +278,7 @@ func TestRestoreKeepsDetachedJob(t *testing.T) {
 		time.Sleep(time.Second)
 		backup := r.must(http.MethodPost, "/v1/cluster/backup", "")
 		time.Sleep(2 * time.Second)
-		r.must(http.MethodPost, "/v1/cluster/restore?confirm=true", backup)
+		r.must(http.MethodPost, "/v1/cluster/restore?confirm=true&paused=false", backup)
 		var order struct{ Result job.ID }
 		r.get("", "/v1/jobs/1?wait=1m", &order)
 		r.must(http.MethodGet, fmt.Sprint("/v1/jobs/", order.Result), "")

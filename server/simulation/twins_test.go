@@ -163,7 +163,7 @@ func (d *device) injectRandomFault(r *rand.Rand) string {
 		return "delete the twin"
 	case 8:
 		action := oneOf(doAudit, doRestore)
-		e.execute(operation{MethodOrAction: action})
+		e.execute(operation{MethodOrAction: action, Path: "&paused=false"})
 		return action
 	default:
 		action := oneOf(doDisconnect, doDisconnect, doSuspend, doRestart)
@@ -331,7 +331,7 @@ func TestReportReplacesStoredState(t *testing.T) {
 			d.wantTwin("after a reconnect", `{"firmware":2}`, true)
 			e.execute(operation{MethodOrAction: doAudit})
 			d.report(`{"firmware":3}`)
-			e.execute(operation{MethodOrAction: doRestore})
+			e.execute(operation{MethodOrAction: doRestore, Path: "&paused=false"})
 			d.wantTwin("after a restore", `{"firmware":3}`, false)
 		})
 	}

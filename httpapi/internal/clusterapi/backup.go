@@ -83,7 +83,7 @@ func (h *Handler) backupRoutes() []rest.Route {
 			OperationID: "restoreBackup",
 			Permission:  access.Admin,
 			Summary:     "Restore a backup",
-			Description: "Validates the file, and then replaces the state of every node with its contents. " +
+			Description: "Validates the file, and then replaces the state of every node with its contents, and pauses the cluster. " +
 				"All changes made since the backup was created are lost, so back up the current state first.",
 			Params: []rest.Param{
 				{
@@ -97,7 +97,7 @@ func (h *Handler) backupRoutes() []rest.Route {
 					Name: "paused",
 					Kind: "boolean",
 					Doc: "Pause dispatch, schedules, workflow runs, expiry and retention until POST /v1/cluster/resume. " +
-						"Otherwise, restored jobs may repeat their side effects, and retention soon deletes an old backup's history. Defaults to false.",
+						"If false, restored jobs may immediately repeat their side effects, and retention soon deletes an old backup's history. Defaults to true.",
 				},
 				{
 					Name: "allow_diverged",
@@ -281,7 +281,7 @@ func (h *Handler) restoreBackup(x *rest.Exchange) (*api.ClusterInfo, error) {
 	q := x.Query
 	confirmed := q.Boolean("confirm", false)
 	opts := cluster.RestoreOptions{
-		Paused:        q.Boolean("paused", false),
+		Paused:        q.Boolean("paused", true),
 		AllowDiverged: q.Boolean("allow_diverged", false),
 		AllowIDReuse:  q.Boolean("allow_id_reuse", false),
 		MayMoveFile:   true,

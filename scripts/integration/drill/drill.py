@@ -97,7 +97,7 @@ def destroy_nodes(*nodes: int) -> None:
 
 
 def recover(node: int, source: str) -> None:
-    flags = f"--data n{node} --decrypt-with backup.key --paused --yes"
+    flags = f"--data n{node} --decrypt-with backup.key --yes"
     print(orrery(f"cluster recover --from-backup {source} {flags}"))
 
 

@@ -164,9 +164,12 @@ func digestMatches(header string, sum hash.Hash) bool {
 
 // RestoreOptions holds the options for [ClusterService.Restore]. The zero value is valid.
 type RestoreOptions struct {
-	// Paused stops dispatch, schedules, workflow runs, expiry and retention until
-	// [ClusterService.Resume]. Without it, restored jobs may repeat their side effects, schedules
-	// catch up on the ticks since the backup, and retention soon deletes an old backup's history.
+	// Unpaused makes the restored cluster continue without [ClusterService.Resume]. Restored jobs may
+	// then immediately repeat their side effects, and retention soon deletes an old backup's history.
+	Unpaused bool
+	// Paused pauses the restored cluster, even if Unpaused is set.
+	//
+	// Deprecated: Pausing is the default.
 	Paused bool
 	// AllowDiverged accepts a backup that was taken while its node reported divergence, meaning
 	// that the nodes' data differed. By default, such a backup is rejected with the code
@@ -181,7 +184,7 @@ type RestoreOptions struct {
 }
 
 // Restore replaces all data in the cluster with the backup file at path. The cluster validates the
-// file before it changes anything.
+// file before it changes anything. Afterward, nothing runs or expires until [ClusterService.Resume].
 //
 // If the error's kind is job.Unknown, the restore may or may not have taken place. Check the
 // cluster before you try again.
@@ -200,7 +203,7 @@ func (s *ClusterService) Restore(ctx context.Context, path string, opts RestoreO
 
 	query := params{
 		"confirm":        true,
-		"paused":         opts.Paused,
+		"paused":         strconv.FormatBool(opts.Paused || !opts.Unpaused), // a string, so that false is sent too
 		"allow_diverged": opts.AllowDiverged,
 		"allow_id_reuse": opts.AllowIDReuse,
 	}.encode()

@@ -184,7 +184,7 @@ func TestRestore(t *testing.T) {
 	}
 	s := newFakeServer(t, respondWith(200, clusterInfoJSON))
 	last := int64(0)
-	cl, err := s.client.Cluster.Restore(t.Context(), path, client.RestoreOptions{Paused: true, Progress: func(done, _ int64) { last = done }})
+	cl, err := s.client.Cluster.Restore(t.Context(), path, client.RestoreOptions{Progress: func(done, _ int64) { last = done }})
 	if err != nil || cl.ClusterID != "c1" || last != int64(len(content)) {
 		t.Fatalf("Restore() = %+v, %v after %d bytes; want cluster c1 after a complete upload", cl, err, last)
 	}
