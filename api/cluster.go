@@ -18,7 +18,7 @@ type ClusterInfo struct {
 	// Upgrade is the progress of a rolling upgrade. Absent if no upgrade is in progress, or if there is no
 	// leader.
 	Upgrade *Upgrade `json:"upgrade,omitempty"`
-	// Paused is true if the cluster was restored with paused=true and has not been resumed. No jobs start, no
+	// Paused is true if the cluster was restored or rebuilt and has not been resumed. No jobs start, no
 	// schedules fire, no workflow runs advance and nothing expires.
 	Paused bool `json:"paused,omitempty"`
 	// DispatchDelayedUntil is set for a while after a restore or recovery. No job starts before this time, because
@@ -104,6 +104,9 @@ type Member struct {
 	Version string `json:"version,omitempty"`
 	// MaxClusterVersion is the newest cluster version that the node supports. Omitted if it is unknown.
 	MaxClusterVersion int `json:"max_cluster_version,omitempty"`
+	// ClusterVersionRisesAt is when the leader will raise the cluster version. Present only for the leader,
+	// once every node supports a newer version.
+	ClusterVersionRisesAt job.Time `json:"cluster_version_rises_at,omitzero"`
 	// Alive reports whether the leader has had recent contact with the node.
 	Alive bool `json:"alive"`
 	// LastContact is the time of the leader's last contact with the node.

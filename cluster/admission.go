@@ -17,6 +17,16 @@ import (
 var errMemoryFull = job.Errorf(job.Overloaded, "memory_full", "the leader is temporarily out of memory for new jobs").
 	WithHint("try again in a second; --memory sets the node's memory limit")
 
+// CommandTooNewError rejects a command that needs a newer cluster version. risesAt is when the cluster
+// version will rise, or zero if that is unknown.
+func CommandTooNewError(kind command.Kind, risesAt job.Time) *job.Error {
+	err := wording.Error(fact.CommandTooNew.Reject(kind))
+	if risesAt == 0 {
+		return err
+	}
+	return err.WithHint("every node is upgraded, and the cluster version rises at %s; try again then", risesAt)
+}
+
 // admissionCheckInterval is how often the leader checks its followers.
 const admissionCheckInterval = 250 * time.Millisecond
 
@@ -90,6 +100,7 @@ type commandFilter struct {
 	// olderClusterSchema is the cluster's schema version if it is older than this node's, and zero
 	// otherwise.
 	olderClusterSchema int
+	migrationTime      job.Time // see membership.Manager.MigrationTime
 	diskLevel          disk.SpaceLevel
 	// limitPayloadSize is true if large payloads for existing jobs and runs must be rejected.
 	limitPayloadSize bool
@@ -133,6 +144,7 @@ func (a *admissionControl) currentCommandFilter(isService bool, size, unmeasured
 	filter.machine = a.cfg.Machine
 	if version := a.cfg.Machine.SchemaVersion(); version < a.cfg.newestSchemaVersion {
 		filter.olderClusterSchema = version
+		filter.migrationTime = a.node.membership.MigrationTime()
 	}
 	return filter
 }
@@ -146,7 +158,7 @@ func (f commandFilter) rejectionFor(item *command.Item) *job.Error {
 	kind := item.Command.Kind()
 	switch {
 	case f.olderClusterSchema != 0 && command.MinSchemaVersion(item.Command) > f.olderClusterSchema:
-		return wording.Error(fact.CommandTooNew.Reject(kind))
+		return CommandTooNewError(kind, f.migrationTime)
 	case f.diskLevel != disk.OK && f.allowedOnFullDisk(item): // exempt from the next two cases
 	case f.diskLevel == disk.Full, f.newWorkRejection != nil && kind.IsNewWork():
 		return f.newWorkRejection

@@ -5,31 +5,34 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/internal/machinetest"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
 // gatedCommand stands in for a command that a future release adds.
 type gatedCommand struct{ command.VerifyState }
 
-func (*gatedCommand) MinSchemaVersion() int { return 2 }
+func (*gatedCommand) MinSchemaVersion() int { return schema.NewestSupportedVersion + 1 }
 
 // A node on an older version would stop if the log contained a command that it cannot apply, so the
 // leader must reject such commands.
 func TestNewerCommandsAreRejectedWhileAnOlderNodeIsAMember(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		known := [3]int{1, 1, 1} // the newest schema version that each node supports
+		previous := schema.NewestSupportedVersion
+		known := [3]int{previous, previous, previous} // the newest schema version that each node supports
 		c := newDBCluster(t, 3, 0, func(i int, cfg *Config) { cfg.newestSchemaVersion = known[i] })
 		c.submitJob(t, 0, `"before"`)
 		old := c.awaitLeaderIndex(t)
 		for i := range known {
 			if i != old {
 				c.stop(t, i)
-				known[i] = 2
+				known[i] = previous + 1
 				c.start(t, i)
 				c.submitJob(t, i, `"x"`) // wait until the node has caught up
 			}
@@ -57,6 +60,18 @@ func TestNewerCommandsAreRejectedWhileAnOlderNodeIsAMember(t *testing.T) {
 			t.Error("the rejected command was written to the log")
 		}
 		c.verifyReplicasEqual(t)
+
+		// Once the last node is upgraded, the error has the time of the switch.
+		c.stop(t, old)
+		known[old] = previous + 1
+		c.start(t, old)
+		time.Sleep(10 * time.Second)
+		leader := c.node(c.awaitLeaderIndex(t))
+		risesAt := leader.membership.MigrationTime()
+		_, err = leader.Propose(t.Context(), gated)
+		if e, ok := errors.AsType[*job.Error](err); !ok || risesAt == 0 || !strings.Contains(e.Hint, risesAt.String()) {
+			t.Errorf("got %+v, want a hint with the time %s", e, risesAt)
+		}
 	})
 }
 

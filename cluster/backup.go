@@ -191,13 +191,14 @@ func (re *restorer) prepareRestore(ctx context.Context, path string, info *backu
 	return re.cfg.failpoint("validated")
 }
 
-// checkIDReuse rejects the backup of an unrelated cluster if this cluster has issued IDs. Both
-// clusters count from 1, so a client could mistake one of the backup's jobs for its own. A former
+// checkIDReuse rejects the backup of an unrelated cluster if this cluster has issued IDs. Their ranges
+// of IDs may overlap, so a client could mistake one of the backup's jobs for its own. A former
 // cluster is related, because the recovery moved this cluster's counters past its IDs.
 func (re *restorer) checkIDReuse(info backupfile.Info, opts RestoreOptions) error {
 	machine := re.cfg.Machine
 	related := info.ClusterID == machine.ClusterID() || slices.Contains(machine.Settings().FormerClusterIDs, info.ClusterID)
-	if related || opts.AllowIDReuse || machine.LastID() == 0 {
+	hasIssuedIDs := machine.LastID() > job.ID(machine.Settings().IDBase)
+	if related || opts.AllowIDReuse || !hasIssuedIDs {
 		return nil
 	}
 

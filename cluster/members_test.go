@@ -9,6 +9,7 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cluster/membership"
 	"github.com/orrery-io/orrery/fsm/schema"
 )
 
@@ -219,25 +220,34 @@ func TestSchemaMigratesWhenAllMembersSupportIt(t *testing.T) {
 	runSynctestCase(t, "rolling upgrade", func(t *testing.T) {
 		cluster := newMemCluster(t, 3, nil)
 		cluster.submitJob("1")
-		upgrade := func(id string) {
+		const old = 0 // relative to this build's version
+		restart := func(id string, version int) {
 			if err := cluster.stop(id); err != nil {
 				t.Fatal(err)
 			}
 			time.Sleep(15 * time.Second)
-			cluster.nodeByID(id).cfg.newestSchemaVersion = schema.NewestSupportedVersion + 1
+			cluster.nodeByID(id).cfg.newestSchemaVersion = schema.NewestSupportedVersion + version
 			cluster.start(id)
 			cluster.submitJob(id)
 			cluster.awaitConvergence(id)
 		}
-		upgrade("n1")
-		upgrade("n2")
-		time.Sleep(15 * time.Second)
-		for _, id := range []string{"n1", "n2", "n3"} {
-			if v := cluster.runningNode(id).machine.SchemaVersion(); v != schema.NewestSupportedVersion {
-				t.Fatalf("%s migrated to schema version %d before all nodes were upgraded", id, v)
+		wantOldVersionAfter := func(wait time.Duration, why string) {
+			time.Sleep(wait)
+			for _, id := range []string{"n1", "n2", "n3"} {
+				if v := cluster.runningNode(id).machine.SchemaVersion(); v != schema.NewestSupportedVersion {
+					t.Fatalf("%s migrated to schema version %d, although %s", id, v, why)
+				}
 			}
 		}
-		upgrade("n3")
+		restart("n1", old+1)
+		restart("n2", old+1)
+		restart("n3", old+1)
+		wantOldVersionAfter(membership.MigrationDelay/2, "the delay had not passed")
+		restart("n3", old)
+		wantOldVersionAfter(time.Minute, "a node was rolled back")
+		restart("n3", old+1)
+		wantOldVersionAfter(membership.MigrationDelay-time.Minute, "the rollback had restarted the delay")
+		time.Sleep(time.Minute)
 		cluster.await("the schema migration", func() bool {
 			return cluster.runningNode("n3").machine.SchemaVersion() == schema.NewestSupportedVersion+1
 		})

@@ -30,6 +30,9 @@ type Config struct {
 	// CreateSecretsKey makes the node create a missing SecretsKeyFile when the first secret is set.
 	// Use it only for a single node.
 	CreateSecretsKey bool
+	// MigrateImmediately makes a standalone node switch to the newest cluster version at startup, as
+	// "orrery dev" does. By default, the node waits for an hour, so that you can undo an upgrade.
+	MigrateImmediately bool
 	// OIDC configures single sign-on, which requires Token or TokenFile. The zero value disables it.
 	OIDC OIDCConfig
 	// NotifyAllow lists the non-public addresses and networks that channels, heartbeats and a

@@ -252,6 +252,7 @@ func (m *Manager) listMembers(ctx context.Context) ([]api.Member, error) {
 		if server.ID == m.cfg.ID {
 			leader := m.selfMember(server)
 			leader.Leader = true
+			leader.ClusterVersionRisesAt = m.MigrationTime()
 			members = append(members, leader)
 			continue
 		}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -47,7 +48,8 @@ type Follower struct {
 // peerHealth holds the results of the leader's status polls. Each term starts with a new
 // peerHealth.
 type peerHealth struct {
-	firstPollDone chan struct{} // closed when every server has been polled once
+	firstPollDone  chan struct{}             // closed when every server has been polled once
+	migrationDueAt atomic.Pointer[time.Time] // see Manager.MigrationTime; nil if no migration is scheduled
 
 	mu                   sync.Mutex
 	stateByServerID      map[string]*peerState

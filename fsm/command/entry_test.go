@@ -77,7 +77,7 @@ func sampleCommands() []Command {
 		&LabelAgents{IDs: []string{"a"}, Set: job.Labels{{Key: "k", Value: "v"}}, RemoveKeys: []string{"b"}},
 		&CordonAgents{IDs: []string{"a"}, Cordoned: true, PinnedOnly: true, Reason: "r", Until: 1},
 		&RequestAgentAction{IDs: []string{"a"}, Action: job.StopRestart, Immediate: true, Deadline: 2, Reason: "r", CompletedOrderIndex: 1},
-		&InitCluster{ClusterID: "c", PreviousClusterID: "before", AfterRecovery: true, Pause: true, DispatchDelay: job.Minute, DefaultRetentionBytes: 1 << 30},
+		&InitCluster{IDBase: 1 << 40, ClusterID: "c", PreviousClusterID: "before", AfterRecovery: true, Pause: true, DispatchDelay: job.Minute, DefaultRetentionBytes: 1 << 30},
 		&Migrate{ToVersion: 2},
 		&TrimFeed{ThroughIndex: 1 << 40},
 		&VerifyState{},

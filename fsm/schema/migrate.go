@@ -29,7 +29,7 @@ func Migrations() []Migration {
 }
 
 // NewestSupportedVersion is the highest schema version that this build supports. Once every node
-// supports a version, the leader migrates the cluster to that version.
+// has supported a version for an hour, the leader migrates the cluster to that version.
 var NewestSupportedVersion = LastVersionOf(Migrations())
 
 // LastVersionOf returns the version of the last migration in list.

@@ -375,9 +375,11 @@ func TestUpgradeProgress(t *testing.T) {
 			return api.Member{Version: version, MaxClusterVersion: maxCluster, Alive: true}
 		}
 		old, patch, next := up("v0.1.9", v), up("v0.1.10", v), up("v0.2.0", v+1)
+		leader := next
+		leader.ClusterVersionRisesAt = now().Add(job.Hour)
 		for name, tt := range map[string]struct {
 			members []api.Member
-			want    string // the summary, up to "as soon as"
+			want    string // the summary, up to "an hour after"
 		}{
 			"one build":           {[]api.Member{old, old}, ""},
 			"one build, one down": {[]api.Member{old, {}}, ""},
@@ -385,6 +387,7 @@ func TestUpgradeProgress(t *testing.T) {
 			"patch release":       {[]api.Member{old, patch}, "Upgrade to v0.1.10: 1 of 2 nodes upgraded. Waiting for a (v0.1.9)."},
 			"last node down":      {[]api.Member{next, {}}, "Upgrade to v0.2.0: 1 of 2 nodes upgraded. Waiting for b (down)." + rises},
 			"about to finish":     {[]api.Member{next, next}, "Upgrade to v0.2.0: 2 of 2 nodes upgraded." + rises},
+			"scheduled":           {[]api.Member{next, leader}, "Upgrade to v0.2.0: 2 of 2 nodes upgraded." + rises + " at " + leader.ClusterVersionRisesAt.String() + ". Until then, you can roll back."},
 			"same name":           {[]api.Member{old, up("v0.1.9", v+1)}, "Upgrade to v0.1.9: 1 of 2 nodes upgraded. Waiting for a (v0.1.9)." + rises},
 		} {
 			for i := range tt.members {
@@ -395,7 +398,7 @@ func TestUpgradeProgress(t *testing.T) {
 			a.get("/v1/cluster").wantStatus(200).decode(&info)
 			got := ""
 			if u := info.Upgrade; u != nil {
-				got, _, _ = strings.Cut(u.Summary, " as soon as")
+				got, _, _ = strings.Cut(u.Summary, " an hour after")
 			}
 			if got != tt.want {
 				t.Errorf("%s: got %q, want %q", name, got, tt.want)

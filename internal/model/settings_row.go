@@ -49,6 +49,8 @@ type SettingsRow struct {
 	// DefaultRetentionBytes is the default of retention_size, which was derived from the disk when the
 	// cluster was created. It is zero if the disk's size was unknown.
 	DefaultRetentionBytes int64 `msg:"dr,omitempty"`
+	// IDBase is the number after which the cluster's IDs started.
+	IDBase int64 `msg:"ib,omitempty"`
 	// Overrides are the settings that do not use their default, sorted by name.
 	Overrides []SettingValue `msg:"v,omitempty"`
 }

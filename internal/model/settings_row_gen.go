@@ -72,8 +72,8 @@ func (z SettingValue) Msgsize() (s int) {
 func (z *SettingsRow) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(14)
-	var zb0001Mask uint16 /* 14 bits */
+	zb0001Len := uint32(15)
+	var zb0001Mask uint16 /* 15 bits */
 	_ = zb0001Mask
 	if z.UpdatedAt == 0 {
 		zb0001Len--
@@ -115,9 +115,13 @@ func (z *SettingsRow) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x1000
 	}
-	if len(z.Overrides) == 0 {
+	if z.IDBase == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2000
+	}
+	if len(z.Overrides) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x4000
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -241,6 +245,11 @@ func (z *SettingsRow) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendInt64(o, z.DefaultRetentionBytes)
 		}
 		if (zb0001Mask & 0x2000) == 0 { // if not omitted
+			// string "ib"
+			o = append(o, 0xa2, 0x69, 0x62)
+			o = msgp.AppendInt64(o, z.IDBase)
+		}
+		if (zb0001Mask & 0x4000) == 0 { // if not omitted
 			// string "v"
 			o = append(o, 0xa1, 0x76)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Overrides)))
@@ -457,6 +466,12 @@ func (z *SettingsRow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "DefaultRetentionBytes")
 				return
 			}
+		case "ib":
+			z.IDBase, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "IDBase")
+				return
+			}
 		case "v":
 			var zb0013 uint32
 			zb0013, bts, err = msgp.ReadArrayHeaderBytes(bts)
@@ -523,7 +538,7 @@ func (z *SettingsRow) Msgsize() (s int) {
 	for za0001 := range z.FormerClusterIDs {
 		s += msgp.StringPrefixSize + len(z.FormerClusterIDs[za0001])
 	}
-	s += 3 + msgp.Uint64Size + 3 + 1 + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 3 + 1 + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.ArrayHeaderSize
+	s += 3 + msgp.Uint64Size + 3 + 1 + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 3 + 1 + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.ArrayHeaderSize
 	for za0002 := range z.Overrides {
 		s += 1 + 2 + msgp.StringPrefixSize + len(z.Overrides[za0002].Name) + 2 + msgp.Int64Size
 	}

@@ -35,8 +35,8 @@ var resourcesCatalog = map[*fact.Code]message{
 	},
 	fact.ClusterResumed: {text: "the cluster was resumed"},
 	fact.CommandTooNew: {
-		text: "a node in this cluster runs a version that does not support the command {command}",
-		hint: "upgrade all nodes, then try again",
+		text: "this request needs a newer cluster version for the command {command}",
+		hint: "upgrade all nodes; the cluster version rises an hour after the last one, and `orrery cluster status` shows the time",
 	},
 	fact.ConnectedAgentKind:       {text: "connected agent"},
 	fact.Default:                  {text: "{value} (default)"},

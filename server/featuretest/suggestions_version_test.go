@@ -20,16 +20,20 @@ import (
 // from a newer version.
 func TestSuggestionsForOtherSchema(t *testing.T) {
 	t.Parallel()
+	const reconciler = "../../cluster/membership/migration.go"
+	source, err := os.ReadFile(reconciler)
+	mustSucceed(t, err)
 	migration := fmt.Sprintf("../../fsm/schema/migrations/%04d.sql", schema.NewestSupportedVersion+1)
-	newer := withProgram(buildPatchedTestBinary(t, migration, "CREATE TABLE added (id INTEGER PRIMARY KEY) STRICT;"))
+	newer := withProgram(buildPatchedTestBinary(t, map[string]string{
+		migration:  "CREATE TABLE added (id INTEGER PRIMARY KEY) STRICT;",
+		reconciler: strings.Replace(string(source), "MigrationDelay = time.Hour", "MigrationDelay = time.Second", 1),
+	}))
 	upgrade := func(in *incident) {
 		in.stop(in.nodes...)
 		in.overrides = []option{newer}
 		in.start(in.nodes...)
 		in.nodes[0].testCluster.eventually("the schema is migrated", func() (bool, string) {
-			// A standalone node finishes the migration before it becomes ready. In a cluster, wait
-			// until some node logs that it has migrated.
-			return len(in.nodes) == 1 || slices.ContainsFunc(in.nodes, func(n *testNode) bool {
+			return slices.ContainsFunc(in.nodes, func(n *testNode) bool {
 				return strings.Contains(n.stderr.String(), "migrated the schema to a newer version")
 			}), ""
 		})
@@ -76,8 +80,9 @@ func TestSuggestionForOtherProtocol(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	newer := withProgram(buildPatchedTestBinary(t, file,
-		strings.Replace(string(source), fmt.Sprintf(declaration, port.NodeProtocol), fmt.Sprintf(declaration, port.NodeProtocol+1), 1)))
+	newer := withProgram(buildPatchedTestBinary(t, map[string]string{
+		file: strings.Replace(string(source), fmt.Sprintf(declaration, port.NodeProtocol), fmt.Sprintf(declaration, port.NodeProtocol+1), 1),
+	}))
 	runSuggestionCases(t, []suggestionCase{{"one node upgraded", 3, func(in *incident) string {
 		n := in.nodes[0]
 		in.stop(n)
@@ -91,16 +96,20 @@ func TestSuggestionForOtherProtocol(t *testing.T) {
 	}}}})
 }
 
-// buildPatchedTestBinary builds this test binary with one source file added or replaced, and returns its path.
-func buildPatchedTestBinary(t *testing.T, file, content string) string {
+// buildPatchedTestBinary builds this test binary with source files added or replaced, and returns its path.
+func buildPatchedTestBinary(t *testing.T, contentByFile map[string]string) string {
 	t.Helper()
 	dir := t.TempDir()
-	replacement, overlay, binary := filepath.Join(dir, "replacement"), filepath.Join(dir, "overlay.json"), filepath.Join(dir, "server.test")
-	b, err := json.Marshal(map[string]any{"Replace": map[string]string{file: replacement}})
+	overlay, binary := filepath.Join(dir, "overlay.json"), filepath.Join(dir, "server.test")
+	replacements := map[string]string{}
+	for file, content := range contentByFile {
+		replacements[file] = filepath.Join(dir, filepath.Base(file))
+		writeFile(t, replacements[file], content)
+	}
+	b, err := json.Marshal(map[string]any{"Replace": replacements})
 	if err != nil {
 		t.Fatal(err)
 	}
-	writeFile(t, replacement, content)
 	writeFile(t, overlay, string(b))
 	if out, err := exec.CommandContext(t.Context(), "go", "test", "-c", "-vet=off", "-overlay", overlay, "-o", binary).CombinedOutput(); err != nil {
 		t.Fatalf("go test -c: %v\n%s", err, out)

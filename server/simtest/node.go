@@ -68,7 +68,7 @@ func (p *process) kill() {
 // Config.Join or Config.BootstrapExpect before you start it.
 func (c *Cluster) AddNode(configure ...func(*server.Config)) *Node {
 	ip := c.NewIP()
-	n := &Node{cluster: c, Log: new(testenv.LogBuffer)}
+	n := &Node{cluster: c, Log: new(testenv.LogBuffer), Overrides: seam.Overrides{IDsStartAtOne: true}}
 	n.Config = server.Config{
 		Data:           filepath.Join(c.dir, ip, "data"),
 		ClusterKeyFile: c.KeyFile,
@@ -144,7 +144,7 @@ func (n *Node) Launch() error {
 // disables the watchdog, which measures real time.
 func NewServer(host *nettest.Host, cfg server.Config) (*server.Server, error) {
 	cfg.Watchdog = 0
-	s, _, err := server.NewSimulated(cfg, seam.Overrides{Network: host})
+	s, _, err := server.NewSimulated(cfg, seam.Overrides{Network: host, IDsStartAtOne: true})
 	return s, err
 }
 

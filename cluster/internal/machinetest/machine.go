@@ -465,3 +465,6 @@ func (*Machine) RolloutTerminations(context.Context) ([]command.Item, error) { r
 func (*Machine) RecoveryDispatchDelay(context.Context) (job.Duration, error) {
 	return job.MaxAutomaticLease, nil
 }
+
+// Schedules implements cluster.Machine.
+func (*Machine) Schedules() []*model.Schedule { return nil }

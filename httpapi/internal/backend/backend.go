@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/cluster"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
@@ -18,6 +19,8 @@ type Backend struct {
 
 	Machine *fsm.Machine
 	Node    Node
+	// Members returns the leader's view of the cluster's nodes. It may be nil.
+	Members func(context.Context) ([]api.Member, error)
 
 	watchers  *watcherSet
 	staleness stalenessMonitor

@@ -6,14 +6,14 @@ import (
 	"errors"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cluster"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/auth/access"
-	"github.com/orrery-io/orrery/internal/fact"
-	"github.com/orrery-io/orrery/internal/wording"
 )
 
 // ProposeTimeout limits how long a request waits for its commands to be committed.
@@ -131,7 +131,20 @@ func (b *Backend) CheckCommandSupported(ctx context.Context, c command.Command) 
 	if err := b.Machine.Flush(ctx); err != nil || supported() {
 		return err
 	}
-	return wording.Error(fact.CommandTooNew.Reject(c.Kind()))
+
+	var members []api.Member
+	if b.Members != nil {
+		members, _ = b.Members(ctx) // without them, the error only lacks the time
+	}
+	return cluster.CommandTooNewError(c.Kind(), ClusterVersionRisesAt(members))
+}
+
+// ClusterVersionRisesAt returns the time that the leader among members reports, or zero if there is none.
+func ClusterVersionRisesAt(members []api.Member) (at job.Time) {
+	for i := range members {
+		at = max(at, members[i].ClusterVersionRisesAt)
+	}
+	return at
 }
 
 // CheckRelatedJobsSize enforces the related_jobs limit on a whole request. It adds up the sizes of

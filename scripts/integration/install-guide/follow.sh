@@ -48,7 +48,7 @@ check_turn_on_alerts() {
 }
 
 check_test_the_installation() {
-	expect '\(orrery-agent\)' orrery job logs 1
+	expect '\(orrery-agent\)' orrery job logs "$(orrery job ls --type exec | awk 'NR == 2 { print $1 }')"
 	expect /slack cat received.log
 	expect "$all_nodes" members '.voter and .alive'
 

@@ -19,6 +19,8 @@ type Overrides struct {
 	NewNode func(cluster.Config) (*cluster.Node, error)
 	// SchedulerMaxGroupBytes, if not zero, replaces the scheduler's share of the memory budget.
 	SchedulerMaxGroupBytes int
+	// IDsStartAtOne makes a new cluster's IDs predictable even if it requires a token.
+	IDsStartAtOne bool
 	// ExtraLeaderServices run on the leader in addition to the real services.
 	ExtraLeaderServices []leader.Service
 }
