@@ -287,13 +287,8 @@ step_long_features() {
 }
 
 step_long_upgrade() {
-	local previous
+	local previous=a08e8c4ca # version 0.1.0
 	long_test ./internal/testing/compat
-	previous=$(git tag --list 'v[0-9]*' --merged HEAD --no-contains HEAD --sort version:refname | tail -n 1)
-	if [[ -z $previous ]]; then
-		echo "there is no previous release to upgrade from"
-		return
-	fi
 	git archive --prefix previous/ "$previous" | tar -x -C "$tmp"
 	go -C "$tmp/previous" build -o orrery .
 	long_test ./internal/testing/compat -run '^TestRollingUpgrade$' -from "$tmp/previous/orrery"

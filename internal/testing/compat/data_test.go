@@ -1,22 +1,27 @@
 package compat
 
 import (
-	"archive/zip"
+	"bytes"
 	"context"
 	"encoding/hex"
 	"encoding/json"
+	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cluster/backup/archive"
 	"github.com/orrery-io/orrery/fsm/backupfile"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/integrity"
 	"github.com/orrery-io/orrery/fsm/schema"
+	"github.com/orrery-io/orrery/internal/sys/objectstore"
+	"github.com/orrery-io/orrery/internal/testing/s3test"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/orrery-io/orrery/server"
@@ -29,13 +34,19 @@ const (
 	backupFile     = "backup.db.zst"
 	manifestFile   = "manifest.json"
 	secretsKeyFile = "test-only.key"
+	// continuousFile holds an encrypted continuous backup in offsiteDir, its key and its manifest.
+	continuousFile = "continuous.zip"
+	offsiteDir     = "offsite"
+	backupKeyFile  = "test-only-backup.key"
+	// outboxFile holds an agent's outbox with the result of job 1, and the data of the node that awaits it.
+	outboxFile = "outbox.zip"
 )
 
 // manifest describes a release's data directory and backup. It identifies only unfinished work,
 // because a node deletes finished work as the fixtures age. The hashes cover the finished work.
 type manifest struct {
-	DataHash   string `json:"data_hash"`
-	BackupHash string `json:"backup_hash"`
+	DataHash   string `json:"data_hash,omitempty"`
+	BackupHash string `json:"backup_hash,omitempty"`
 	// WaitingJob and WaitingRun have completed one step, and wait for the signal "go".
 	WaitingJob job.ID `json:"waiting_job"`
 	WaitingRun job.ID `json:"waiting_run"`
@@ -69,7 +80,7 @@ func fixtureHandlers(build string) func(*agent.Agent) {
 }
 
 func TestFrozenDataDirectory(t *testing.T) {
-	forEachRelease(t, func(t *testing.T, release string) {
+	forEachRelease(t, dataFile, func(t *testing.T, release string) {
 		want := readManifest(t, release)
 		if got := dataHash(t, release); got != want.DataHash {
 			t.Errorf("the database has the state hash %s, want %s", got, want.DataHash)
@@ -83,19 +94,120 @@ func TestFrozenDataDirectory(t *testing.T) {
 }
 
 func TestFrozenBackup(t *testing.T) {
-	forEachRelease(t, func(t *testing.T, release string) {
+	forEachRelease(t, backupFile, func(t *testing.T, release string) {
 		want := readManifest(t, release)
 		if got := backupHash(t, release); got != want.BackupHash {
 			t.Errorf("the backup has the state hash %s, want %s", got, want.BackupHash)
 		}
-		runWithNode(t, release, t.TempDir(), func(t *testing.T, c *simtest.Cluster) {
-			_, err := c.Client().Cluster.Restore(t.Context(), filepath.Join(release, backupFile), client.RestoreOptions{})
+		runWithBackup(t, release, filepath.Join(release, backupFile), func(t *testing.T, c *simtest.Cluster) { checkWorkResumes(t, c, want) })
+	})
+}
+
+func TestFrozenContinuousBackup(t *testing.T) {
+	forEachRelease(t, continuousFile, func(t *testing.T, release string) {
+		dir, _ := unzip(t, filepath.Join(release, continuousFile))
+		checkContinuousBackup(t, release, dir, openStore(t, filepath.Join(dir, offsiteDir)))
+	})
+}
+
+func TestContinuousBackupOfEachReleaseInS3(t *testing.T) {
+	s3test.Start(t)
+	for _, release := range releasesWith(t, continuousFile) {
+		dir, _ := unzip(t, filepath.Join(release, continuousFile))
+		bucket := openStore(t, "s3://"+s3test.Bucket+"/"+filepath.Base(release))
+		files := os.DirFS(filepath.Join(dir, offsiteDir))
+		check(t, fs.WalkDir(files, ".", func(name string, entry fs.DirEntry, err error) error {
+			if err != nil || entry.IsDir() {
+				return err
+			}
+			data := readFile(t, filepath.Join(dir, offsiteDir, name))
+			return bucket.Put(t.Context(), name, bytes.NewReader(data), int64(len(data)))
+		}))
+		checkContinuousBackup(t, release, dir, bucket)
+	}
+}
+
+// checkContinuousBackup restores the latest state in store. dir holds the content of continuousFile.
+func checkContinuousBackup(t *testing.T, release, dir string, store objectstore.Store) {
+	backup, err := replayBackup(t, dir, store, 0)
+	check(t, err)
+	runWithBackup(t, release, backup, func(t *testing.T, c *simtest.Cluster) { checkWorkResumes(t, c, readManifest(t, dir)) })
+}
+
+// replayBackup writes a continuous backup's state at a time to a new file. The key is in keyDir.
+func replayBackup(t *testing.T, keyDir string, store objectstore.Store, at job.Time) (path string, err error) {
+	keys, err := backupfile.ReadIdentities(copyToTemp(t, filepath.Join(keyDir, backupKeyFile)))
+	check(t, err)
+	path = filepath.Join(t.TempDir(), "backup.db")
+	_, err = archive.Restore(t.Context(), path, archive.Config{
+		Store: store,
+		Keys:  keys,
+		At:    at,
+		Warn:  func(err error) { t.Errorf("warning: %v", err) },
+	})
+	return path, err
+}
+
+func openStore(t *testing.T, location string) objectstore.Store {
+	t.Helper()
+	store, err := objectstore.Open(location)
+	check(t, err)
+	return store
+}
+
+func TestFrozenOutbox(t *testing.T) {
+	forEachRelease(t, outboxFile, func(t *testing.T, release string) {
+		dir, stoppedAt := unzip(t, filepath.Join(release, outboxFile))
+		simtest.Run(t, func(t *testing.T, c *simtest.Cluster) {
+			time.Sleep(time.Until(stoppedAt) + 5*time.Second)
+			c.StartStandalone(func(cfg *server.Config) { cfg.Data = filepath.Join(dir, "n0") })
+			c.StartAgent(agent.Config{ID: agentProcessID, Outbox: filepath.Join(dir, "outbox")}, fixtureHandlers("new"))
+
+			ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
+			defer cancel()
+			j, err := c.Client().Wait(ctx, 1)
 			check(t, err)
-			_, err = c.Client().Cluster.Resume(t.Context(), client.ResumeOptions{Force: true})
-			check(t, err)
-			checkWorkResumes(t, c, want)
+			if j.State != job.Completed || !strings.Contains(string(j.Result), `"stdout":"spooled"`) {
+				t.Errorf("the job is %s with the result %s and the error %+v, want the outbox's result", j.State, j.Result, j.Error)
+			}
 		})
 	})
+}
+
+// TestFrozenDataSwitchesVersionAfterAnHour also finishes the release's work at the newest cluster version.
+func TestFrozenDataSwitchesVersionAfterAnHour(t *testing.T) {
+	t.Parallel()
+	release := filepath.Join(releasesDir, "0.1.0")
+	status := func(t *testing.T, c *simtest.Cluster) *api.ClusterInfo {
+		info, err := c.Client().Cluster.Get(t.Context())
+		check(t, err)
+		return info
+	}
+
+	runWithNode(t, release, unpackData(t, release), func(t *testing.T, c *simtest.Cluster) {
+		time.Sleep(59 * time.Minute)
+		info := status(t, c)
+		risesAt := info.Members[0].ClusterVersionRisesAt
+		if left := time.Until(risesAt.Time()); info.ClusterVersion != 1 || left.Round(time.Minute) != time.Minute {
+			t.Fatalf("after 59 minutes, the cluster version is %d and rises in %s", info.ClusterVersion, left)
+		}
+		if !strings.Contains(info.Upgrade.Summary, risesAt.String()) {
+			t.Errorf("the summary %q lacks the time %s", info.Upgrade.Summary, risesAt)
+		}
+
+		time.Sleep(2 * time.Minute)
+		if info := status(t, c); info.ClusterVersion != schema.NewestSupportedVersion || info.Upgrade != nil {
+			t.Errorf("after 61 minutes, the cluster version is %d and the upgrade is %+v", info.ClusterVersion, info.Upgrade)
+		}
+		checkWorkResumes(t, c, readManifest(t, release))
+	})
+
+	runWithNode(t, release, unpackData(t, release), func(t *testing.T, c *simtest.Cluster) {
+		time.Sleep(5 * time.Second)
+		if got := status(t, c).ClusterVersion; got != schema.NewestSupportedVersion {
+			t.Errorf("with MigrateImmediately, the cluster version is %d", got)
+		}
+	}, func(cfg *server.Config) { cfg.MigrateImmediately = true })
 }
 
 // checkWorkResumes finishes the work that the release left unfinished.
@@ -130,7 +242,7 @@ func checkWorkResumes(t *testing.T, cluster *simtest.Cluster, want manifest) {
 	if string(run.Output) != `"old new"` {
 		t.Errorf(`the run is %s with the output %s and the error %+v, want "old new"`, run.State, run.Output, run.Error)
 	}
-	verifyCluster(t, c, 1)
+	verifyCluster(t, c, len(cluster.Nodes))
 }
 
 func readManifest(t *testing.T, release string) (m manifest) {
@@ -142,11 +254,7 @@ func readManifest(t *testing.T, release string) (m manifest) {
 // unpackData returns a new copy of a release's data directory.
 func unpackData(t *testing.T, release string) string {
 	t.Helper()
-	archive, err := zip.OpenReader(filepath.Join(release, dataFile))
-	check(t, err)
-	defer archive.Close()
-	dir := t.TempDir()
-	check(t, os.CopyFS(dir, archive))
+	dir, _ := unzip(t, filepath.Join(release, dataFile))
 	return dir
 }
 
@@ -189,12 +297,25 @@ func backupHash(t *testing.T, release string) string {
 }
 
 // runWithNode calls test in virtual time, with a standalone node that uses the data directory dir.
-func runWithNode(t *testing.T, release, dir string, test func(*testing.T, *simtest.Cluster)) {
+func runWithNode(t *testing.T, release, dir string, test func(*testing.T, *simtest.Cluster), configure ...func(*server.Config)) {
 	t.Helper()
 	key, today := copyToTemp(t, filepath.Join(release, secretsKeyFile)), time.Now().Round(0)
 	simtest.Run(t, func(t *testing.T, c *simtest.Cluster) {
 		time.Sleep(time.Until(today)) // the virtual clock starts before the fixtures were created
-		c.StartStandalone(func(cfg *server.Config) { cfg.Data, cfg.SecretsKeyFile, cfg.BackupEvery = dir, key, -1 })
+		useData := func(cfg *server.Config) { cfg.Data, cfg.SecretsKeyFile, cfg.BackupEvery = dir, key, -1 }
+		c.StartStandalone(append([]func(*server.Config){useData}, configure...)...)
+		test(t, c)
+	})
+}
+
+// runWithBackup is like runWithNode, with a new node into which a backup file was restored.
+func runWithBackup(t *testing.T, release, backup string, test func(*testing.T, *simtest.Cluster)) {
+	t.Helper()
+	runWithNode(t, release, t.TempDir(), func(t *testing.T, c *simtest.Cluster) {
+		_, err := c.Client().Cluster.Restore(t.Context(), backup, client.RestoreOptions{})
+		check(t, err)
+		_, err = c.Client().Cluster.Resume(t.Context(), client.ResumeOptions{Force: true})
+		check(t, err)
 		test(t, c)
 	})
 }

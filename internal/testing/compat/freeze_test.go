@@ -1,7 +1,6 @@
 package compat
 
 import (
-	"archive/zip"
 	"bytes"
 	"database/sql"
 	"encoding/gob"
@@ -36,10 +35,15 @@ func TestFreeze(t *testing.T) {
 	}
 	release := filepath.Join(releasesDir, *freezeVersion)
 	if _, err := os.Stat(release); err == nil {
-		t.Fatalf("%s already exists; delete it only if that version has not been released", release)
+		t.Fatalf("%s already exists, and a release's fixtures never change", release)
 	}
 	out := t.TempDir()
-	t.Run("data", func(t *testing.T) { freezeData(t, out) })
+	program := buildOrrery(t)
+	writeFile(t, filepath.Join(out, formatsFile), []byte(readFormats(t, repoRoot).String()))
+	key := writeFile(t, filepath.Join(out, secretsKeyFile), runProgram(t, program, "secret", "keygen"))
+	t.Run("data", func(t *testing.T) { freezeData(t, program, key, out) })
+	t.Run("continuous backup", func(t *testing.T) { freezeContinuousBackup(t, program, key, out) })
+	t.Run("outbox", func(t *testing.T) { freezeOutbox(t, program, out) })
 	t.Run("logs", func(t *testing.T) { freezeLogs(t, out) })
 	if !t.Failed() {
 		check(t, os.CopyFS(release, os.DirFS(out)))
@@ -55,9 +59,8 @@ func freezeLogs(t *testing.T, out string) {
 	}
 	// These two commands store nothing themselves. RecordUptime only adds a timestamp to the log.
 	covered := map[command.Kind]bool{command.KindVerifyState: true, command.KindRecordUptime: true}
-	covered[command.KindMigrate] = schema.NewestSupportedVersion == 1 // there is no version to migrate to
-	covered[command.KindResumeCluster] = true                         // it has an effect only after a restore, which a log cannot contain
-	for _, name := range logNames {
+	covered[command.KindResumeCluster] = true // it has an effect only after a restore, which a log cannot contain
+	for _, name := range []string{"scenarios", "random"} {
 		var log []logEntry
 		for line := range bytes.Lines(readFile(t, filepath.Join(exported, name+".jsonl"))) {
 			var e logEntry
@@ -65,18 +68,35 @@ func freezeLogs(t *testing.T, out string) {
 			log = append(log, e)
 		}
 		addVerifications(t, log, covered)
-		var encoded bytes.Buffer
-		check(t, gob.NewEncoder(&encoded).Encode(log))
-		writeCompressed(t, filepath.Join(out, name+".log.zst"), encoded.Bytes())
-		hashes := slices.Collect(replay(t, log))
-		writeFile(t, filepath.Join(out, name+".hashes"), []byte(strings.Join(hashes, "\n")+"\n"))
-		t.Logf("%s: %d entries, %d verifications; %d command kinds covered", name, len(log), len(hashes), len(covered))
+		writeLog(t, out, name, log)
 	}
+	writeLog(t, out, "migration", migrationLog(t))
+	covered[command.KindMigrate] = true
+
 	for _, kind := range command.Kinds() {
 		if !covered[kind] {
 			t.Errorf("no %s command changed the state; add a scenario to server/simulation/scenarios_test.go", kind)
 		}
 	}
+}
+
+// migrationLog returns the scenarios of the first release, followed by a migration to the newest version.
+func migrationLog(t *testing.T) []logEntry {
+	log := readLog(t, filepath.Join(releasesDir, "0.1.0", scenariosLog))
+	last := log[len(log)-1]
+	return append(log, newVerification(t, last.Index+1, last.Term, command.Entry{
+		LeaderTime: last.decode(t).LeaderTime,
+		Items:      []command.Item{{Command: &command.Migrate{ToVersion: schema.NewestSupportedVersion}}},
+	}))
+}
+
+func writeLog(t *testing.T, out, name string, log []logEntry) {
+	var encoded bytes.Buffer
+	check(t, gob.NewEncoder(&encoded).Encode(log))
+	writeCompressed(t, filepath.Join(out, name+logSuffix), encoded.Bytes())
+	hashes := slices.Collect(replay(t, log))
+	writeFile(t, filepath.Join(out, name+".hashes"), []byte(strings.Join(hashes, "\n")+"\n"))
+	t.Logf("%s: %d entries, %d verifications", name, len(log), len(hashes))
 }
 
 // addVerifications turns an entry into a verification if it is the first in which a kind of command
@@ -125,18 +145,12 @@ func changesState(t *testing.T, dir string, e logEntry, n int) bool {
 }
 
 // freezeData writes the backup and the data directory of a node that is killed with unfinished work.
-func freezeData(t *testing.T, out string) {
-	program, dir, key := buildOrrery(t), t.TempDir(), filepath.Join(out, secretsKeyFile)
-	generated, err := exec.Command(program, "secret", "keygen").Output()
-	check(t, err)
-	writeFile(t, key, generated)
-	nodes, err := processtest.PrepareCluster(t.Context(), program, dir, 1)
-	check(t, err)
-	node, data := nodes[0], filepath.Join(dir, "n0")
-	node.Args = append(node.Args, "--secrets-key-file", key, "--backup-every", "off")
-	process := startProcess(t, program, node.Args, t.Output())
-	waitReady(t, node.URL)
+func freezeData(t *testing.T, program, key, out string) {
+	node, process := startFixtureNode(t, program, t.TempDir(), "--secrets-key-file", key, "--backup-every", "off")
+	data, c := node.DataDir, newClient(t, node.URL)
 	m := createWork(t, node.URL)
+	_, err := c.Cluster.Snapshot(t.Context())
+	check(t, err)
 
 	// Hold SQLite's write lock, so that the node cannot flush the last job before it is killed. A later
 	// version must read the Raft log to find that job.
@@ -146,15 +160,10 @@ func freezeData(t *testing.T, out string) {
 	check(t, err)
 	lock, err := db.Begin()
 	check(t, err)
-	c := newClient(t, node.URL)
 	pending, err := c.Submit(t.Context(), pendingSubmission)
 	check(t, err)
 	process.Kill()
-	var archive bytes.Buffer
-	w := zip.NewWriter(&archive)
-	check(t, w.AddFS(os.DirFS(data)))
-	check(t, w.Close())
-	writeFile(t, filepath.Join(out, dataFile), archive.Bytes())
+	writeZip(t, filepath.Join(out, dataFile), data)
 	check(t, lock.Rollback())
 	check(t, db.Close())
 
@@ -164,9 +173,68 @@ func freezeData(t *testing.T, out string) {
 	check(t, err)
 
 	m.PendingJob, m.DataHash, m.BackupHash = pending.ID, dataHash(t, out), backupHash(t, out)
+	writeManifest(t, out, m)
+}
+
+func writeManifest(t *testing.T, dir string, m manifest) {
 	text, err := json.MarshalIndent(m, "", "  ")
 	check(t, err)
-	writeFile(t, filepath.Join(out, manifestFile), append(text, '\n'))
+	writeFile(t, filepath.Join(dir, manifestFile), append(text, '\n'))
+}
+
+func startFixtureNode(t *testing.T, program, dir string, flags ...string) (processtest.NodeConfig, *processtest.Process) {
+	nodes, err := processtest.PrepareCluster(t.Context(), program, dir, 1)
+	check(t, err)
+	node := nodes[0]
+	node.Args = append(node.Args, flags...)
+	process := startProcess(t, program, node.Args, t.Output())
+	waitReady(t, node.URL)
+	return node, process
+}
+
+// freezeContinuousBackup writes an encrypted continuous backup, which has all of its work in the segments.
+func freezeContinuousBackup(t *testing.T, program, key, out string) {
+	dir := t.TempDir()
+	offsite := filepath.Join(dir, offsiteDir)
+	check(t, os.Mkdir(offsite, 0o700))
+	publicKey := strings.TrimSpace(string(runProgram(t, program, "backup", "keygen", filepath.Join(dir, backupKeyFile))))
+	node, process := startFixtureNode(t, program, t.TempDir(), "--secrets-key-file", key, "--backup-to", offsite, "--backup-encrypt-to", publicKey)
+	waitFor(t, "a base", func() bool { return exec.Command(program, "backup", "ls", offsite).Run() == nil })
+
+	m := createWork(t, node.URL)
+	pending, err := newClient(t, node.URL).Submit(t.Context(), pendingSubmission)
+	check(t, err)
+	m.PendingJob = pending.ID
+	stopProcess(t, process) // uploads the last entries
+	writeManifest(t, dir, m)
+	writeZip(t, filepath.Join(out, continuousFile), dir)
+}
+
+// freezeOutbox writes the outbox of an agent whose command finished while its node was stopped.
+func freezeOutbox(t *testing.T, program, out string) {
+	dir, workDir := t.TempDir(), t.TempDir()
+	outbox := filepath.Join(dir, "outbox")
+	node, process := startFixtureNode(t, program, dir, "--backup-every", "off")
+	c := newClient(t, node.URL)
+	_, err := c.Submit(t.Context(), api.Submission{Type: "exec", Payload: map[string]any{
+		"argv": []string{"sh", "-c", "touch started; until test -e finish; do sleep 0.1; done; printf spooled"},
+		"dir":  workDir,
+	}})
+	check(t, err)
+	agent := startProcess(t, program, []string{"agent", "start", "--exec", "--addr", node.URL, "--id", agentProcessID, "--outbox", outbox}, t.Output())
+	exists := func(pattern string) func() bool {
+		return func() bool {
+			matches, _ := filepath.Glob(pattern)
+			return len(matches) > 0
+		}
+	}
+	waitFor(t, "the command to start", exists(filepath.Join(workDir, "started")))
+
+	stopProcess(t, process)
+	writeFile(t, filepath.Join(workDir, "finish"), nil)
+	waitFor(t, "the result to reach the outbox", exists(filepath.Join(outbox, "*.result")))
+	agent.Kill()
+	writeZip(t, filepath.Join(out, outboxFile), dir)
 }
 
 const fixtureWorkflow = `
@@ -204,7 +272,5 @@ func createWork(t *testing.T, url string) manifest {
 		check(t, err)
 		return j.State == job.Scheduled && len(r.Waiting) > 0
 	})
-	_, err = c.Cluster.Snapshot(ctx)
-	check(t, err)
 	return manifest{WaitingJob: durable.ID, WaitingRun: run.ID}
 }

@@ -1,6 +1,7 @@
 package compat
 
 import (
+	"archive/zip"
 	"bytes"
 	"cmp"
 	"io"
@@ -32,18 +33,54 @@ func check(t *testing.T, err error) {
 	}
 }
 
-// forEachRelease runs a parallel subtest for each directory of fixtures.
-func forEachRelease(t *testing.T, test func(t *testing.T, release string)) {
+// forEachRelease runs a parallel subtest for each directory of fixtures that has the given file.
+func forEachRelease(t *testing.T, file string, test func(t *testing.T, release string)) {
 	t.Helper()
 	t.Parallel()
-	releases, err := os.ReadDir(releasesDir)
-	check(t, err)
-	for _, release := range releases {
-		t.Run(release.Name(), func(t *testing.T) {
+	for _, release := range releasesWith(t, file) {
+		t.Run(filepath.Base(release), func(t *testing.T) {
 			t.Parallel()
-			test(t, filepath.Join(releasesDir, release.Name()))
+			test(t, release)
 		})
 	}
+}
+
+// releasesWith returns the directories of fixtures that have the given file, in the order of their names.
+func releasesWith(t *testing.T, file string) (releases []string) {
+	t.Helper()
+	paths, _ := filepath.Glob(filepath.Join(releasesDir, "*", file))
+	if len(paths) == 0 {
+		t.Fatalf("no release has the file %s", file)
+	}
+	for _, path := range paths {
+		releases = append(releases, filepath.Dir(path))
+	}
+	return releases
+}
+
+// unzip returns a new directory with the content of an archive, and the time of its newest file.
+func unzip(t *testing.T, path string) (dir string, modified time.Time) {
+	t.Helper()
+	archive, err := zip.OpenReader(path)
+	check(t, err)
+	defer archive.Close()
+	for _, file := range archive.File {
+		if file.Modified.After(modified) {
+			modified = file.Modified
+		}
+	}
+	dir = t.TempDir()
+	check(t, os.CopyFS(dir, archive))
+	return dir, modified
+}
+
+func writeZip(t *testing.T, path, dir string) {
+	t.Helper()
+	var archive bytes.Buffer
+	w := zip.NewWriter(&archive)
+	check(t, w.AddFS(os.DirFS(dir)))
+	check(t, w.Close())
+	writeFile(t, path, archive.Bytes())
 }
 
 func readFile(t *testing.T, path string) []byte {
@@ -109,6 +146,16 @@ func buildTests(t *testing.T, args ...string) string {
 	path := filepath.Join(t.TempDir(), "package.test")
 	runGo(t, append([]string{"test", "-c", "-o", path, "-vet=off", "-ldflags=-w"}, args...)...)
 	return path
+}
+
+// runProgram returns the output of a command that must succeed.
+func runProgram(t *testing.T, program string, args ...string) []byte {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), program, args...)
+	cmd.Stderr = t.Output()
+	out, err := cmd.Output()
+	check(t, err)
+	return out
 }
 
 // startProcess starts a process, which is killed when the test ends.

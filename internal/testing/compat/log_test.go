@@ -14,9 +14,12 @@ import (
 	"github.com/orrery-io/orrery/internal/testing/testenv"
 )
 
-// logNames lists the logs of a release. NAME.log.zst holds gob-encoded log entries, and NAME.hashes
-// has one line for each verification. A verification is an entry with a VerifyState command.
-var logNames = []string{"scenarios", "random"}
+// For each log of a release, NAME.log.zst holds gob-encoded log entries, and NAME.hashes has one
+// line for each verification. A verification is an entry with a VerifyState command.
+const (
+	logSuffix    = ".log.zst"
+	scenariosLog = "scenarios" + logSuffix
+)
 
 const applyChanged = "apply has changed for a released cluster version"
 
@@ -30,14 +33,14 @@ type logEntry struct {
 // the nodes would diverge during a rolling upgrade.
 func TestFrozenLogs(t *testing.T) {
 	testenv.SkipIfShort(t)
-	forEachRelease(t, func(t *testing.T, release string) {
-		for _, name := range logNames {
+	forEachRelease(t, scenariosLog, func(t *testing.T, release string) {
+		paths, _ := filepath.Glob(filepath.Join(release, "*"+logSuffix))
+		for _, path := range paths {
+			name := strings.TrimSuffix(filepath.Base(path), logSuffix)
 			t.Run(name, func(t *testing.T) {
 				t.Parallel()
-				var log []logEntry
-				check(t, gob.NewDecoder(readCompressed(t, filepath.Join(release, name+".log.zst"))).Decode(&log))
 				rest := string(readFile(t, filepath.Join(release, name+".hashes")))
-				for got := range replay(t, log) {
+				for got := range replay(t, readLog(t, path)) {
 					var want string
 					if want, rest, _ = strings.Cut(rest, "\n"); got != want {
 						t.Fatalf("%s. The first different verification is:\n got %s\nwant %s\n"+
@@ -50,6 +53,12 @@ func TestFrozenLogs(t *testing.T) {
 			})
 		}
 	})
+}
+
+func readLog(t *testing.T, path string) (log []logEntry) {
+	t.Helper()
+	check(t, gob.NewDecoder(readCompressed(t, path)).Decode(&log))
+	return log
 }
 
 // replay applies a log to an empty state machine. For each verification, it yields the log index, the

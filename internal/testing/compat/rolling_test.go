@@ -31,6 +31,10 @@ const nextVersion = "v999.0.0"
 // changeMarker is the correlation ID that the next version stores in every new job.
 const changeMarker = "next-version"
 
+// shortDelayVariable is an environment variable that makes the next version raise the cluster version
+// after a second, instead of an hour.
+const shortDelayVariable = "ORRERY_TEST_SHORT_MIGRATION_DELAY"
+
 // nextVersionOverlay returns a build flag that simulates a future release. That release adds a
 // cluster version, and a change to apply that is gated on it. Setting jobs.gate to "off" at link time
 // removes the gate, which avoids compiling the server again.
@@ -46,10 +50,20 @@ func nextVersionOverlay(t *testing.T) string {
 		t.Fatalf("%s does not contain %q; update nextVersionOverlay", apply, anchor)
 	}
 	change := fmt.Sprintf("if a.SchemaVersion >= %d || gate == `off` { j.CorrelationID = %q }\n", version, changeMarker)
+	const delayDeclaration = "const MigrationDelay = time.Hour"
+	reconciler := filepath.Join(root, "cluster/membership/migration.go")
+	source := string(readFile(t, reconciler))
+	if !strings.Contains(source, delayDeclaration) {
+		t.Fatalf("%s does not contain %q; update nextVersionOverlay", reconciler, delayDeclaration)
+	}
+	source = strings.NewReplacer(`"time"`, `"time"; "os"`, delayDeclaration,
+		fmt.Sprintf("var MigrationDelay = func() time.Duration { if os.Getenv(%q) != `` { return time.Second }; return time.Hour }()", shortDelayVariable),
+	).Replace(source)
 	migration := filepath.Join(root, fmt.Sprintf("fsm/schema/migrations/%04d.sql", version))
 	overlay, err := json.Marshal(map[string]any{"Replace": map[string]string{
-		apply:     writeFile(t, filepath.Join(dir, "apply.go"), []byte(before+anchor+change+after+"var gate string\n")),
-		migration: writeFile(t, filepath.Join(dir, "migration.sql"), []byte("SELECT 1;\n")),
+		apply:      writeFile(t, filepath.Join(dir, "apply.go"), []byte(before+anchor+change+after+"var gate string\n")),
+		reconciler: writeFile(t, filepath.Join(dir, "migration.go"), []byte(source)),
+		migration:  writeFile(t, filepath.Join(dir, "migration.sql"), []byte("SELECT 1;\n")),
 	}})
 	check(t, err)
 	return "-overlay=" + writeFile(t, filepath.Join(dir, "overlay.json"), overlay)
@@ -74,8 +88,9 @@ func TestFixturesRequireGate(t *testing.T) {
 	}
 }
 
-// TestRollingUpgrade follows docs/operations/upgrades.md under load. It upgrades two of three nodes,
-// rolls them back, upgrades all three, and then upgrades an agent. Every node must keep its database.
+// TestRollingUpgrade follows docs/operations/upgrades.md under load. It upgrades all three nodes, rolls them
+// back within the hour, upgrades them again until the cluster version rises, and then upgrades an agent.
+// Every node must keep its database.
 func TestRollingUpgrade(t *testing.T) {
 	testenv.RequireLong(t, "compiles a second version of the server")
 	next := buildOrrery(t, nextVersionOverlay(t), "-ldflags=-w -X github.com/orrery-io/orrery/cli.releaseVersion="+nextVersion)
@@ -90,14 +105,21 @@ func TestRollingUpgrade(t *testing.T) {
 	finishLongJob := c.agent.startLongJob()
 	c.checkUnderEachLeader()
 
-	for _, step := range []struct {
-		node    int
-		program string
-	}{{0, next}, {1, next}, {1, old}, {0, old}, {2, next}, {1, next}} {
-		c.stopNode(step.node)
-		c.startNode(step.node, step.program)
-		c.checkUnderEachLeader()
+	restart := func(program string, nodes ...int) {
+		for _, i := range nodes {
+			c.stopNode(i)
+			c.startNode(i, program)
+			c.checkUnderEachLeader()
+		}
 	}
+	restart(next, 0, 1, 2)
+	waitFor(t, "the status to show when the cluster version rises", func() bool {
+		return strings.Contains(string(runProgram(t, next, "cluster", "status", "--json", "--addr", c.urls[0])), "cluster_version_rises_at")
+	})
+	restart(old, 2, 1, 0)
+
+	t.Setenv(shortDelayVariable, "1")
+	restart(next, 2, 1)
 	c.stopNode(0)
 	if n := c.changedJobs.Load(); n > 0 {
 		t.Fatalf("%d jobs had the new behavior before the last node was upgraded", n)
