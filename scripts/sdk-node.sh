@@ -37,7 +37,8 @@ connection_cases=(
 conformance() { "$tmp/conformance" "${@:2}" -- node test/dist/conformance-agent.js "$1"; }
 
 random_handlers() {
-	CGO_ENABLED=0 go test -trimpath -count 1 -timeout 30m -run TestAgentProcess ../../server/replaytest -args node "$PWD/test/dist/replay-agent.js"
+	CGO_ENABLED=0 go test -trimpath -count 1 -timeout 30m -run TestAgentProcess ../../server/replaytest -args node "$PWD/test/dist/replay-agent.js" &&
+		CGO_ENABLED=0 go test -trimpath -count 1 -timeout 30m -run TestHelperProcess ../../server/replaytest -args node "$PWD/test/dist/replay-helper.js"
 }
 
 connection_faults() {
@@ -72,7 +73,7 @@ node_modules/.bin/tsc -p test
 test/openapi/check.sh
 npm run --silent lint
 if [[ ${1-} == --short ]]; then
-	node --test --test-concurrency=2 --test-reporter=spec test/dist/{agent,browser,children,client,client-arguments,durable,imports,json,names,options,overrun,probe,record-jobs,steps,task,testing,values}.test.js
+	node --test --test-concurrency=2 --test-reporter=spec test/dist/{agent,browser,children,client,client-arguments,durable,imports,json,names,options,overrun,probe,record-jobs,retry-cases,safety,steps,task,testing,values}.test.js
 	conformance functions
 	random_handlers
 	connection_faults

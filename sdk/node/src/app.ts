@@ -1,6 +1,7 @@
 import { checkOptions } from "./check-options.js";
 import type { Client } from "./client/client.js";
 import { requestBody } from "./encode.js";
+import { parseData, stringifyData } from "./json.js";
 import type { PayloadArguments } from "./payload.js";
 import { catchRejection } from "./promises.js";
 import { checkJobOptions, createTask, defineTask, type Task, type TaskDefaults } from "./task.js";
@@ -99,8 +100,8 @@ export class App {
 
 		const files = await Promise.all(
 			[...this.#schedules].map(async ([name, define]) => {
-				const fields = JSON.parse(requestBody("ScheduleDefinition", await define()));
-				return { path: name, content: JSON.stringify({ name, ...fields }) };
+				const fields = parseData(requestBody("ScheduleDefinition", await define())) as object;
+				return { path: name, content: stringifyData({ name, ...fields }) };
 			}),
 		);
 

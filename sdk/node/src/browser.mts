@@ -282,8 +282,19 @@ function parseFields(message: string): Record<string, string> {
 	return Object.fromEntries(message.split("\n").map((line) => line.split(/: ?(.*)/s)));
 }
 
+/** Like JSON.parse, but an integer is a bigint if a number would change its digits. */
+function parseExact(json: string): ReturnType<typeof JSON.parse> {
+	const marker = `${Math.random()}:`;
+	const marked = json.replace(/"[^"\\]*(?:\\[^][^"\\]*)*"|[-+.\deE]{16,}/g, (token) =>
+		/^-?\d+$/.test(token) && String(Number(token)) !== token ? `"${marker}${token}"` : token,
+	);
+	return JSON.parse(marked, (_key, value: unknown) =>
+		typeof value === "string" && value.startsWith(marker) ? BigInt(value.slice(marker.length)) : value,
+	);
+}
+
 function decodeEvent(type: string, json: string): object {
-	const { data_bytes, result_bytes, result_discarded, ...fields } = JSON.parse(json);
+	const { data_bytes, result_bytes, result_discarded, ...fields } = parseExact(json);
 	if (result_discarded) {
 		return Object.defineProperty({ ...fields, type, resultDiscarded: true }, "result", {
 			get() {

@@ -1,6 +1,6 @@
 import { shareIdentity } from "./identity.js";
 import type { ID } from "./scalars.js";
-import type { CallReply, CallEnd, FieldError, Job, Problem } from "./types.js";
+import type { BatchItem, BatchResult, CallReply, CallEnd, FieldError, Job, Problem } from "./types.js";
 
 /** The category of an {@link OrreryError}. */
 export type ErrorKind =
@@ -124,6 +124,28 @@ export class JobEndedError extends Error {
 	}
 }
 
+/** Thrown by `Client.submitBatch` and `Batches.add` if the cluster rejected some jobs. It has stored the others. */
+export class ItemsRejectedError extends Error {
+	override readonly name = "ItemsRejectedError";
+	/** The outcome of every job, in order. The item of a rejected job has a `problem`. */
+	readonly items: readonly BatchItem[];
+
+	constructor({ items, rejected }: BatchResult) {
+		const first = items.findIndex(({ problem }) => problem);
+		const detail = formatProblem(items[first]!.problem!);
+		super(`${rejected} of ${items.length} jobs were rejected, and the others were stored; item ${first}: ${detail}`);
+		this.items = items;
+	}
+}
+
+/** Returns the result if it has no rejected job. */
+export function checkAccepted(result: BatchResult): BatchResult {
+	if (result.items.some(({ problem }) => problem)) {
+		throw new ItemsRejectedError(result);
+	}
+	return result;
+}
+
 /** Thrown by `Client.invoke` when the handler did not complete or no agent replied. */
 export class CallError extends Error {
 	override readonly name = "CallError";
@@ -152,4 +174,4 @@ export class RejectedError extends Error {
 	}
 }
 
-shareIdentity({ OrreryError, JobEndedError, CallError, RejectedError });
+shareIdentity({ OrreryError, JobEndedError, ItemsRejectedError, CallError, RejectedError });

@@ -32,7 +32,7 @@ export type {
 	LogOptions,
 	ReadOptions,
 } from "./client/queries.js";
-export { CallError, JobEndedError, OrreryError, RejectedError, type ErrorKind } from "./errors.js";
+export { CallError, ItemsRejectedError, JobEndedError, OrreryError, RejectedError, type ErrorKind } from "./errors.js";
 export type { AnyID, Duration, ID, Time } from "./scalars.js";
 export { defineTask, type JobOptions, type Task, type TaskDefaults } from "./task.js";
 export { App, type ScheduleChange, type ScheduleOptions } from "./app.js";

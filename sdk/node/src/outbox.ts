@@ -1,6 +1,7 @@
 import { inspect } from "node:util";
 
 import { checkOptions } from "./check-options.js";
+import { interception } from "./client/interception.js";
 import { checkIsData, submissionBody } from "./encode.js";
 import { withTraceparent } from "./tracing.js";
 import type { Submission } from "./types.js";
@@ -23,7 +24,8 @@ const tableName = /^([a-z_][a-z0-9_]{0,62}\.)?[a-z_][a-z0-9_]{0,62}$/;
 /**
  * Inserts a job into the outbox table as part of the connection's current transaction. It never
  * commits. After you commit, the relay submits the job. Outside a transaction, PostgreSQL commits the
- * row immediately. `unique`, `debounce` and `collect` require the relay's `--allow-merging` flag.
+ * row immediately. `unique`, `debounce` and `collect` require the relay's `--allow-merging` flag. Under
+ * `recordJobs`, the job is recorded instead of inserted.
  *
  * @throws TypeError if `connection` is a pool, or the submission or table name is invalid.
  */
@@ -46,8 +48,15 @@ export async function enqueue(connection: Connection, submission: Submission, op
 		);
 	}
 
+	const job = encode(submission);
+	const responder = interception.router?.responder();
+	if (responder) {
+		responder({ method: "POST", path: "/v1/jobs", jobs: [submission] });
+		return;
+	}
+
 	const quotedTable = `"${table.replace(".", '"."')}"`;
-	await connection.query(`INSERT INTO ${quotedTable} (job) VALUES ($1)`, [encode(submission)]);
+	await connection.query(`INSERT INTO ${quotedTable} (job) VALUES ($1)`, [job]);
 }
 
 /**

@@ -26,9 +26,11 @@ export type Serialized<T> = unknown extends T
 		? T
 		: T extends { toJSON(): infer Encoded }
 			? Encoded
-			: T extends bigint | symbol | Function | ReadonlyMap<unknown, unknown> | ReadonlySet<unknown>
-				? never
-				: { [Key in keyof T]: Serialized<T[Key]> };
+			: T extends bigint
+				? bigint | number
+				: T extends symbol | Function | ReadonlyMap<unknown, unknown> | ReadonlySet<unknown>
+					? never
+					: { [Key in keyof T]: Serialized<T[Key]> };
 
 /** A payload and options. The payload is optional if its type includes undefined. */
 export type PayloadArguments<Input, Options> = undefined extends Input

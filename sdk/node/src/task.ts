@@ -1,5 +1,7 @@
-import { checkIsOptions, givenOptions, rejectOptions, warnAboutOptions } from "./check-options.js";
+import { checkIsOptions, givenOptions, rejectOptions } from "./check-options.js";
+import { checkNotRemoved } from "./declared-options.js";
 import { requestBody } from "./encode.js";
+import { parseData } from "./json.js";
 import { encodePayload, validate, type Schema, type Serialized } from "./payload.js";
 import type { Submission } from "./types.js";
 
@@ -16,8 +18,7 @@ export type TaskDefaults = Omit<
 export type TaskOptions<Input> = Omit<TaskDefaults, "onFailure"> & {
 	/**
 	 * The task or job type that runs each time a job ends as failed, timed out or expired. It gets that job's
-	 * payload, and the details in `job.failureOf`. Only the task's type is used, so a task that declares
-	 * its own options causes a warning. Set them in the defaults of its job type instead.
+	 * payload, and the details in `job.failureOf`.
 	 */
 	onFailure?: string | { readonly type: string; readonly submission: (payload: Input) => unknown };
 };
@@ -67,9 +68,6 @@ export function defineTask(type: string, options: TaskOptions<never> & { schema?
 	return createTask(type, options, {});
 }
 
-/** The job options that each task declares itself, without its app's defaults. */
-const ownOptions = new WeakMap<object, [name: string, value: unknown][]>();
-
 /** Implements `defineTask` and `App.task`. */
 export function createTask(type: string, options: TaskOptions<never>, appDefaults: TaskDefaults): Task {
 	const merged = withDefaults(options as JobOptions, appDefaults) as TaskOptions<never> & { schema?: Schema };
@@ -84,9 +82,6 @@ export function createTask(type: string, options: TaskOptions<never>, appDefault
 		throw new TypeError(`the schema of ${type} must implement Standard Schema, as Zod 3.24 and Valibot 1.0 do`);
 	}
 	requestBody("Submission", defaults); // reports an invalid option at its declaration
-	if (typeof onFailure === "object" && onFailure) {
-		warnAboutFailureTask(onFailure, defaults);
-	}
 
 	const parse = schema && ((payload: unknown) => validate(type, schema, payload));
 	const task: Task = {
@@ -95,26 +90,15 @@ export function createTask(type: string, options: TaskOptions<never>, appDefault
 		parse,
 		async submission(input, overrides = {}) {
 			const json = encodePayload(type, input);
-			const decode = () => (json === undefined ? undefined : JSON.parse(json));
+			const decode = () => (json === undefined ? undefined : parseData(json));
 			await parse?.(decode()); // validate a separate copy, because a transform may modify its input
-			return { ...withDefaults(overrides, defaults), type, payload: decode() };
+			const jobOptions = withDefaults(overrides, defaults);
+			checkNotRemoved(type, defaults, overrides);
+			return { ...jobOptions, type, payload: decode() };
 		},
 		returns: <R>() => task as Task<unknown, R>,
 	};
-
-	const declared = Object.entries(defaults).filter(([name]) => options[name as keyof TaskDefaults] !== undefined);
-	ownOptions.set(task, declared);
 	return task;
-}
-
-/** Warns about the options that an `onFailure` task declares, unless its jobs inherit the same values anyway. */
-function warnAboutFailureTask(handler: { readonly type: string }, defaults: TaskDefaults): void {
-	const inherited: Record<string, unknown> = { queue: defaults.queue || "default", priority: defaults.priority };
-	const ignored = ownOptions.get(handler)?.filter(([name, value]) => value !== inherited[name]) ?? [];
-	warnAboutOptions(
-		ignored.map(([name]) => name),
-		`when ${handler.type} handles a failure; set its job type's defaults with \`orrery type apply\``,
-	);
 }
 
 /** Rejects the mistakes that encoding the submission would not reveal. */

@@ -1,6 +1,8 @@
 // Zod and Valibot strip unknown fields, so an old agent would complete a job while ignoring a new field such as
 // `dryRun`. Standard Schema has no strict mode. A field counts as unknown if the schema neither returns nor reads it.
 
+import { parseData, stringifyData } from "./json.js";
+
 interface Field {
 	parent: object;
 	key: string;
@@ -35,7 +37,7 @@ export async function unknownFields(
 	}
 
 	// A transform may have renamed the missing fields, so parse a copy that records which of them are read.
-	const copy: unknown = JSON.parse(JSON.stringify(input));
+	const copy = parseData(stringifyData(input));
 	const unread = new Set(missingFields(copy, output));
 	for (const field of unread) {
 		let value: unknown = Reflect.get(field.parent, field.key);

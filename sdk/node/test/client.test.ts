@@ -109,8 +109,9 @@ describe("Client", () => {
 			onComplete: { type: "sum" },
 		});
 		assert.equal(batch.jobIds?.length, 1);
-		const more = await client.batches.add(batch.id, [{ type: "part" }, { type: "" }]);
-		assert.deepEqual([more.accepted, more.rejected, more.items[1]?.problem?.code], [1, 1, "invalid_value"]);
+		await assert.rejects(client.batches.add(batch.id, [{ type: "part" }, { type: "" }]), {
+			name: "ItemsRejectedError",
+		});
 		assert.equal((await client.batches.close(batch.id)).progress.total, 2);
 		await client.batches.cancel(batch.id);
 		assert.equal((await client.batches.wait(batch.id)).state, "cancelled");

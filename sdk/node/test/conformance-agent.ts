@@ -1,6 +1,6 @@
 // An agent for the conformance tests. To test it, run `conformance -- node
 // test/dist/conformance-agent.js`. With the argument "modules", its handlers run in worker processes.
-import { Agent } from "@orrery-io/sdk";
+import { Agent, defineTask } from "@orrery-io/sdk";
 
 import { handlers } from "./conformance-handlers.js";
 
@@ -16,7 +16,7 @@ const agent = new Agent({
 for (const [type, handler] of handlers) {
 	const options = type === "conformance.pinned" ? { version: "1", pin: true } : {};
 	agent.handle(
-		type,
+		type === "conformance.declared" ? defineTask<never>(type, { maxAttempts: 1, timeout: "30s" }) : type,
 		process.argv[2] === "modules" ? new URL("./conformance-handlers.js", import.meta.url) : handler,
 		options,
 	);

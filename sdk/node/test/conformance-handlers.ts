@@ -75,6 +75,11 @@ handle("sum", async (job) => {
 	}
 	return sum;
 });
+handle("declared", () => null);
+handle<{ step?: boolean } | undefined>("partial", (job) => {
+	const work = ({ signal }: { signal: AbortSignal }) => sleep(60_000, "done", { signal }).catch(() => "partial");
+	return job.payload?.step ? job.step("import", work) : work(job);
+});
 handle("middleware", () => "handler");
 handle<{ activity: string; until: string }>("block", ({ payload }) => {
 	while (!existsSync(payload.until)) {

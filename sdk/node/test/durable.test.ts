@@ -688,7 +688,7 @@ describe("durable handlers and clients", { concurrency: true, timeout: 90_000 },
 	it("hides a timeout from the handler, and records a function that succeeds anyway", async () => {
 		const id = await submit(
 			(job) => {
-				const stubborn = job.step("stubborn", ({ signal }) => once(signal, "abort").then(() => job.attempt));
+				const stubborn = job.step("stubborn", () => sleep(2500, job.attempt));
 				const obedient = job.step("obedient", ({ signal, attempt }) =>
 					sleep(job.attempt === 1 ? 60_000 : 0, attempt, { signal }),
 				);

@@ -59,9 +59,9 @@ it("enrolls with a join token over pinned TLS", { timeout: 120_000 }, async (t) 
 	await serve(token.slice(0, -64) + "0".repeat(64), "does not have the CA in the join token");
 	assert.ok(!existsSync(keyFile));
 	await serve(token, "waiting for approval", "agent enrollment approve w", "job submit work --wait");
+	assert.match(log, /named the agent "w"/);
 	assert.match(await cli("agent show w --json"), /"trusted_cas":\s*\[\s*"\w{8}"\s*\]/);
 	assert.equal(statSync(keyFile).mode & 0o777, 0o600);
-	assert.match(log, /"name" has no effect/);
 	await serve(token, "", "job submit work --wait"); // the join token is used up
 	await cli("agent enrollment revoke w");
 	await assert.rejects(newAgent(token).run({ handleSignals: false }), { code: "enrollment_revoked" });

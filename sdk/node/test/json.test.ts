@@ -31,7 +31,7 @@ it("keeps IDs exact up to 2^63 and parses user data like JSON.parse", async (t) 
 	assert.equal(job.id, id);
 	assert.equal(job.attempts?.[0]?.fence, "9007199254740993");
 	assert.deepEqual(job.waitingFor, ["3", id]);
-	assert.deepEqual(job.payload, JSON.parse(payload));
+	assert.deepEqual(job.payload, { ...JSON.parse(payload), id: BigInt(id), list: [1.5, 12345678901234567890n] });
 	await client.get(job.id);
 	assert.deepEqual(requests, [
 		`/v1/jobs {"type":"t","batch":${id},"depends_on":{"jobs":[${id},5]},"payload":{"batch":"5"}}`,

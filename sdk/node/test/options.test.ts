@@ -5,7 +5,6 @@ import { setImmediate } from "node:timers/promises";
 import { Agent, App, child, Client, defineTask, JobError, Snooze, timer, workflow, type Handler } from "@orrery-io/sdk";
 import { watch } from "@orrery-io/sdk/browser";
 import { runHandler } from "@orrery-io/sdk/testing";
-import { z } from "zod";
 
 import { until } from "./cluster.js";
 import { startFixture } from "./durable-fixture.js";
@@ -145,20 +144,6 @@ it("warns about child options in a race without children", async () => {
 	assert.match(String(await warningsOf(() => runHandler(handler))), /"job" has no effect on a race/);
 });
 
-it("warns once about a failure handler's own options", async () => {
-	const app = new App({ taskDefaults: { queue: "shop" } });
-	const plain = app.task("plain.failed", { schema: z.unknown() });
-	const declaring = app.task("order.failed", { maxAttempts: 50, timeout: "1m" });
-
-	const harmless = () => [app.task("a", { onFailure: plain }), app.task("b", { onFailure: declaring.type })];
-	assert.deepEqual(await warningsOf(harmless), []);
-
-	const attach = () => [app.task("c", { onFailure: declaring }), defineTask("d", { onFailure: declaring })];
-	assert.deepEqual(await warningsOf(attach), [
-		'the options "maxAttempts", "timeout" have no effect when order.failed handles a failure; set its job type\'s defaults with `orrery type apply`',
-	]);
-});
-
 it("warns about fields that the node accepts but does not use", async () => {
 	const retry = { backoff: "fixed", initial: "1s", multiplier: 3 } as const;
 	assert.match(String(await warningsOf(() => defineTask("t", { retry }))), /option "multiplier" has .* fixed backoff/);
@@ -169,16 +154,4 @@ it("warns about the delay of a permanent error, and about an unknown log level",
 
 	const handler: Handler = (job) => job.log("text", untyped("warning"));
 	assert.match(String(await warningsOf(() => runHandler(handler))), /"level"/);
-});
-
-it("does not warn about the options that a failure handler inherits", async () => {
-	const options = { queue: "q", priority: 3 };
-	const warnings = await warningsOf(() => {
-		defineTask("first", { onFailure: defineTask("default", { queue: "default" }) });
-		defineTask("second", { ...options, onFailure: defineTask("same", options) });
-		defineTask("third", { ...options, onFailure: defineTask("other", { ...options, priority: 4 }) });
-	});
-
-	assert.equal(warnings.length, 1);
-	assert.match(warnings[0]!, /^the option "priority" has no effect when other /);
 });

@@ -43,9 +43,8 @@ it("ignores a duplicate signal, even if the event loop was blocked", async (t) =
 it("aborts the handlers after a later signal", async (t) => {
 	const handler = `async ({ signal }) => {
 		for (; !signal.aborted; await sleep(400)) process.kill(process.pid, "SIGINT");
-		return signal.reason.reason;
 	}`;
-	assert.equal((await start(t, handler)).job.result, "stopped");
+	assert.equal((await start(t, handler)).job.attempts?.[0]?.outcome, "lost");
 });
 
 it("finishes its jobs before SIGUSR2 ends the process", async (t) => {

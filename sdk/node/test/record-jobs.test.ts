@@ -3,7 +3,7 @@ import { AsyncResource } from "node:async_hooks";
 import { it } from "node:test";
 import { setImmediate } from "node:timers/promises";
 
-import { Client, defineTask } from "@orrery-io/sdk";
+import { Client, defineTask, outbox } from "@orrery-io/sdk";
 import { recordJobs } from "@orrery-io/sdk/testing";
 
 import { collect } from "./client-fixtures.js";
@@ -39,4 +39,18 @@ it("records an enqueue that outlives the function", async () => {
 	});
 	await late;
 	assert.equal(jobs.enqueued().length, 1);
+});
+
+it("keeps a recorded job's handle away from a cluster after the recorder has stopped", async () => {
+	const jobs = recordJobs();
+	const handle = await client.enqueue(task);
+	jobs.stop();
+	await handle.cancel();
+	assert.deepEqual(jobs.enqueued(), []);
+});
+
+it("records a job for the outbox instead of inserting it", async () => {
+	const connection = { query: () => assert.fail("the job was inserted") };
+	const jobs = await recordJobs(() => outbox.enqueue(connection, { type: "t", payload: 1 }));
+	assert.deepEqual(jobs.enqueued(), [{ type: "t", payload: 1 }]);
 });

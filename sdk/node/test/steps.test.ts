@@ -231,7 +231,7 @@ describe("runHandler", () => {
 		const steps = [
 			{ name: "slept", kind: "sleep" },
 			{ name: "waited", kind: "wait", signal: "go" },
-			{ name: "mapped", kind: "map", digest: "00" },
+			{ name: "mapped", kind: "map", digest: "type=00" },
 		] as const;
 		for (const [message, mistake] of mistakes) {
 			const { error } = await runHandler((job) => mistake(job).catch(() => {}), null, { steps });

@@ -48,6 +48,8 @@ type Case = [sent: unknown, expected: unknown];
 const conversions: Case[] = [
 	[new Date(0), "1970-01-01T00:00:00.000Z"],
 	[new Point(), { x: 1 }],
+	[1234567890123456789n, 1234567890123456789n],
+	[-(2n ** 63n), -(2n ** 63n)],
 	[{ a: undefined, b: [undefined, -0] }, { b: [null, 0] }],
 	[runInNewContext("[{}]"), [{}]],
 ];

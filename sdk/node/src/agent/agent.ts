@@ -4,6 +4,7 @@ import { fileURLToPath } from "node:url";
 import { MessageChannel, type MessagePort, type Worker } from "node:worker_threads";
 
 import { checkOptions, givenOptions, noEffect } from "../check-options.js";
+import { declaredOptions, type DeclaredOptions } from "../declared-options.js";
 import { withEnvironment } from "../environment.js";
 import { RejectedError } from "../errors.js";
 import type { Task } from "../task.js";
@@ -64,6 +65,7 @@ interface Registration {
 	parse: Parser | undefined;
 	version: string | undefined;
 	pin: boolean | undefined;
+	declared: DeclaredOptions;
 }
 
 /**
@@ -157,7 +159,8 @@ export class Agent {
 			);
 		}
 
-		const queue = typeof task === "string" ? undefined : task.defaults.queue;
+		const defaults = typeof task === "string" ? {} : task.defaults;
+		const { queue } = defaults;
 		if (queue && this.#addsTaskQueues) {
 			checkName("queue name", queue);
 			this.#settings.queues = [...new Set([...this.#settings.queues, queue])];
@@ -169,6 +172,7 @@ export class Agent {
 			parse: parse ?? taskParse,
 			version,
 			pin,
+			declared: declaredOptions(defaults),
 		});
 		return this;
 	}
@@ -393,6 +397,7 @@ export class Agent {
 		const config: CoreConfig = {
 			settings: this.#settings,
 			capabilities: this.#handlers.map(({ type, version, pin }) => ({ type, version, pin })),
+			declared: new Map(this.#handlers.map(({ type, declared }) => [type, declared])),
 			modules,
 			callbacks: this.#callbacks.present,
 			clockOrigin: clock.origin,

@@ -35,8 +35,24 @@ const forms = new Set<string>();
 /** Sentry truncates long strings, so a part of a secret with this many characters must match too. */
 const partLength = 32;
 
+/** Returns a secret and, if it is JSON, the members that nodes mask separately. */
+function withMembers(secret: string): string[] {
+	const secrets = [secret];
+	try {
+		JSON.parse(secret, (name, value: unknown) => {
+			if (typeof value === "string" && Buffer.byteLength(value) >= 6 && /pass|secret|token|key/i.test(name)) {
+				secrets.push(value);
+			}
+			return value;
+		});
+	} catch {
+		// The secret is not JSON.
+	}
+	return secrets;
+}
+
 export function noteSecrets(job: { secrets?: Record<string, string> } | undefined): void {
-	for (const secret of Object.values(job?.secrets ?? {})) {
+	for (const secret of Object.values(job?.secrets ?? {}).flatMap(withMembers)) {
 		for (const part of [secret.slice(0, partLength), secret.slice(-partLength)]) {
 			forms.add(part).add(JSON.stringify(part).slice(1, -1));
 

@@ -1,8 +1,8 @@
 import { clearTimeout, performance, setImmediate, setTimeout } from "../real-time.js";
-import type { BatchResult, Job } from "../types.js";
+import type { BatchItem, BatchResult, Job } from "../types.js";
 import { OrreryError } from "../errors.js";
 import { onAbort } from "./abort.js";
-import { expiredBeforeSending } from "./transport.js";
+import { expiredBeforeSending, type StoredJob } from "./transport.js";
 
 /**
  * The maximum number of submission requests in flight. Further submissions queue until a request
@@ -31,7 +31,7 @@ interface Limits {
 /** A submission whose caller is waiting for the response. */
 interface PendingSubmission extends Limits {
 	body: string;
-	resolve(job: Job): void;
+	resolve(stored: StoredJob): void;
 	reject(error: unknown): void;
 }
 
@@ -39,7 +39,7 @@ interface PendingSubmission extends Limits {
 export interface Submitter {
 	/** The enqueue timeout in milliseconds. */
 	timeout: number;
-	submitOne(body: string, limits: Limits): Promise<Job>;
+	submitOne(body: string, limits: Limits): Promise<StoredJob>;
 	/** Submits a JSON array of jobs, each of which succeeds or fails independently. */
 	submitBatch(body: string, count: number, limits: Limits): Promise<BatchResult>;
 	get(id: string, limits: Limits): Promise<Job>;
@@ -55,7 +55,7 @@ export class SubmissionBatcher {
 
 	constructor(readonly submitter: Submitter) {}
 
-	submit(body: string, signal: AbortSignal | undefined): Promise<Job> {
+	submit(body: string, signal: AbortSignal | undefined): Promise<StoredJob> {
 		const enqueuedAt = performance.now();
 		if (body.length > maxBatchedJobSize) {
 			return this.submitter.submitOne(body, { signal, enqueuedAt });
@@ -72,9 +72,9 @@ export class SubmissionBatcher {
 				body,
 				signal,
 				enqueuedAt,
-				resolve(job) {
+				resolve(stored) {
 					cleanup();
-					resolve(job);
+					resolve(stored);
 				},
 				reject(error) {
 					cleanup();
@@ -167,30 +167,31 @@ export class SubmissionBatcher {
 		batch.forEach((submission, i) => {
 			const item = result?.items[i];
 			if (item?.job) {
-				submission.resolve(item.job);
+				submission.resolve({ job: item.job, deduplicated: item.existing ?? false });
 			} else if (item?.problem && item.problem.status !== 429) {
 				submission.reject(new OrreryError(item.problem));
 			} else {
 				// The batch request failed, or its response does not include this job. If the
 				// response has the job's ID, the job was stored, so fetch it. Otherwise, submit the
 				// job again in a request of its own.
-				followups.push(this.#resolveIndividually(submission, item?.id));
+				followups.push(this.#resolveIndividually(submission, item));
 			}
 		});
 		await Promise.all(followups);
 	}
 
 	/**
-	 * Resolves or rejects one submission by sending a request for that submission alone. If `id` is
-	 * set, the job is already stored, so the request fetches the job. Otherwise, the request
+	 * Resolves or rejects one submission by sending a request for that submission alone. If `item` has
+	 * an ID, the job is already stored, so the request fetches the job. Otherwise, the request
 	 * submits the job.
 	 */
-	async #resolveIndividually(submission: PendingSubmission, id?: string): Promise<void> {
+	async #resolveIndividually(submission: PendingSubmission, item?: BatchItem): Promise<void> {
+		const id = item?.id;
 		try {
-			const job = id
-				? await this.submitter.get(id, submission)
+			const stored = id
+				? { job: await this.submitter.get(id, submission), deduplicated: item.existing ?? false }
 				: await this.submitter.submitOne(submission.body, submission);
-			submission.resolve(job);
+			submission.resolve(stored);
 		} catch (error) {
 			if (id && error instanceof OrreryError) {
 				// The read's own error, such as "unavailable", would wrongly mean that no job was created.

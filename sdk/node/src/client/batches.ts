@@ -1,4 +1,5 @@
 import { requestBody, submissionsBody } from "../encode.js";
+import { checkAccepted } from "../errors.js";
 import { rawID } from "../json.js";
 import type { AnyID } from "../scalars.js";
 import type { Batch, BatchDefinition, BatchResult, Submission } from "../types.js";
@@ -38,7 +39,7 @@ export class Batches {
 	}
 
 	/**
-	 * Adds jobs to an open batch. `atomic` and the result have the same meaning as in `submitBatch`. By
+	 * Adds jobs to an open batch. `atomic`, the result and the errors have the same meaning as in `submitBatch`. By
 	 * passing `from`, a running job can add jobs to its own batch even after the batch is closed.
 	 */
 	async add(
@@ -47,7 +48,8 @@ export class Batches {
 		{ atomic, from, ...options }: Abortable & { atomic?: boolean; from?: FromAttempt } = {},
 	): Promise<BatchResult> {
 		const query = toQuery({ ...fromQuery(from), atomic });
-		return this.#api.postJobs(`${path(id)}/jobs`, jobs.length, options, { query, body: submissionsBody(jobs) });
+		const content = { query, body: submissionsBody(jobs) };
+		return checkAccepted(await this.#api.postJobs(`${path(id)}/jobs`, jobs.length, options, content));
 	}
 
 	/** Closes an open batch. The batch then finishes as soon as all of its jobs have finished. */

@@ -4,7 +4,7 @@ import { checkIsOptions, checkMilliseconds, checkOptions } from "../check-option
 import { checkNotCurrentJob } from "../current-job.js";
 import { checkIsData, requestBody, submissionBody, submissionsBody, toMilliseconds } from "../encode.js";
 import { withEnvironment } from "../environment.js";
-import { CallError, OrreryError } from "../errors.js";
+import { CallError, checkAccepted, OrreryError } from "../errors.js";
 import { rawID } from "../json.js";
 import type { PayloadArguments, Serialized } from "../payload.js";
 import type { AnyID } from "../scalars.js";
@@ -48,7 +48,7 @@ import { Queues } from "./queues.js";
 import { Runs } from "./runs.js";
 import { Schedules } from "./schedules.js";
 import { followEvents, readNDJSON } from "./streams.js";
-import { Transport, decodeResponse, type ClientOptions, type Request } from "./transport.js";
+import { Transport, decodeResponse, type ClientOptions, type Request, type StoredJob } from "./transport.js";
 import { Twins } from "./twins.js";
 import { Workflows } from "./workflows.js";
 
@@ -112,7 +112,7 @@ export class Client {
 		this.#batcher = new SubmissionBatcher({
 			timeout: this.#transport.enqueueTimeout,
 			submitOne: (body, { signal, enqueuedAt }) =>
-				this.#transport.json({ method: "POST", path: "/v1/jobs", body, retryable: true, signal, enqueuedAt }),
+				this.#transport.submit({ method: "POST", path: "/v1/jobs", body, retryable: true, signal, enqueuedAt }),
 			submitBatch: (body, count, { signal, enqueuedAt }) =>
 				this.#api.postJobs(
 					"/v1/jobs/batch",
@@ -187,8 +187,9 @@ export class Client {
 		const { signal, ...jobOptions } = options ?? {};
 
 		const submission = await checkTask(task).submission(payload as Input, jobOptions);
-		const job = await this.submit(submission, { signal });
-		return new JobHandle(this, task.type, job.id, job.type === task.type);
+		const client = this.#handleClient();
+		const { job, deduplicated } = await this.#submit(submission, signal);
+		return new JobHandle(client, task.type, job.id, { typeChecked: job.type === task.type, deduplicated });
 	}
 
 	/**
@@ -209,13 +210,28 @@ export class Client {
 		}
 
 		const submissions = await Promise.all(list.map(async ({ payload, ...fields }) => task.submission(payload, fields)));
+		const client = this.#handleClient();
 		const { items } = await this.submitBatch(submissions, { atomic: true, signal: options.signal });
-		return items.map((item) => new JobHandle(this, task.type, item.id!, !item.existing));
+		return items.map(
+			({ id, existing }) => new JobHandle(client, task.type, id!, { typeChecked: !existing, deduplicated: existing }),
+		);
+	}
+
+	/** Returns the client for a new handle. A recorded job keeps its recorder, because a real job may have the same ID. */
+	#handleClient(): Client {
+		const { responder } = this.#transport;
+		if (!responder) {
+			return this;
+		}
+
+		const client = new Client({ addrs: "127.0.0.1:1" });
+		client.#transport.ownResponder = responder;
+		return client;
 	}
 
 	/** Returns the handle of an existing job without sending a request. Throws TypeError if the ID is malformed. */
 	job<P, R, Input>(task: Task<P, R, Input>, id: AnyID): JobHandle<R, Serialized<Input>> {
-		return new JobHandle(this, checkTask(task).type, id);
+		return new JobHandle(this.#handleClient(), checkTask(task).type, id);
 	}
 
 	/**
@@ -265,7 +281,7 @@ export class Client {
 			);
 			const job = jobs.find(({ parent, failureOf }) => !parent && !failureOf);
 			if (job) {
-				return new JobHandle(this, job.type, job.id, true);
+				return new JobHandle(this.#handleClient(), job.type, job.id, { typeChecked: true });
 			}
 
 			skipped += jobs.length;
@@ -285,18 +301,24 @@ export class Client {
 	async submit<P>(submission: Submission<P>, options: Abortable = {}): Promise<Job<P>> {
 		checkOptions(options, ["signal"]);
 		checkIsData(submission, "Submission");
+		return (await this.#submit(submission, options.signal)).job as Job<P>;
+	}
 
-		const submit = (job: Submission) => {
+	async #submit(submission: Submission, signal: AbortSignal | undefined): Promise<StoredJob> {
+		let deduplicated = false;
+		const submit = async (job: Submission) => {
 			const body = submissionBody(job);
 			// The batcher would mix the jobs of concurrent tests.
-			return this.#transport.responder
-				? this.#api.write<Job>("POST", "/v1/jobs", options, { body, jobs: [job] })
-				: this.#batcher.submit(body, options.signal);
+			const stored = await (this.#transport.responder
+				? this.#transport.submit({ method: "POST", path: "/v1/jobs", body, jobs: [job], signal })
+				: this.#batcher.submit(body, signal));
+			deduplicated = stored.deduplicated;
+			return stored.job;
 		};
 
 		const job = await (tracing.hooks?.send(submission, submit) ?? submit(submission));
 		checkNotCurrentJob(job.id, job.type);
-		return job as Job<P>;
+		return { job, deduplicated };
 	}
 
 	/**
@@ -309,9 +331,10 @@ export class Client {
 	}
 
 	/**
-	 * Submits up to 10,000 jobs in one request. The result has one item per job, in order. If a job
-	 * is rejected, its item has `problem` set. With `atomic`, one rejected job fails the whole
-	 * request and no jobs are created.
+	 * Submits up to 10,000 jobs in one request. The result has one item per job, in order. With
+	 * `atomic`, one rejected job fails the whole request and no jobs are created.
+	 *
+	 * @throws `ItemsRejectedError` if some jobs were rejected and the others were stored.
 	 */
 	async submitBatch(
 		jobs: readonly Submission[],
@@ -335,7 +358,7 @@ export class Client {
 				checkNotCurrentJob(item.id);
 			}
 		}
-		return result;
+		return checkAccepted(result);
 	}
 
 	/**

@@ -44,12 +44,15 @@ export function resultOf(job: Job): unknown {
 export class JobHandle<Result = unknown, Payload = unknown> {
 	readonly id: ID;
 	readonly type: string;
+	/** Whether the enqueue matched an existing job instead of creating one. It is false for a handle from `job` or `find`. */
+	readonly deduplicated: boolean;
 	readonly #client: JobClient;
 	#typeChecked: boolean;
 
-	constructor(client: JobClient, type: string, id: AnyID, typeChecked = false) {
+	constructor(client: JobClient, type: string, id: AnyID, { typeChecked = false, deduplicated = false } = {}) {
 		this.id = rawID(id);
 		this.type = type;
+		this.deduplicated = deduplicated;
 		this.#client = client;
 		this.#typeChecked = typeChecked;
 	}

@@ -75,12 +75,13 @@ export class Queues {
 	}
 
 	/**
-	 * Replaces the retention policy, which also applies to jobs that have already finished. Omitted states
-	 * use the policy of the namespace or cluster.
+	 * Sets retention periods, which also apply to jobs that have already finished. Omitted states are
+	 * unchanged, and an empty object removes the policy.
 	 */
 	async setRetention(name: string, policy: RetentionPolicy, options: Abortable = {}): Promise<Queue> {
 		const body = JSON.stringify(policy, (_, value) => (typeof value === "number" ? formatDuration(value) : value));
-		return this.#api.write("PUT", `${path(name)}/retention`, options, { body });
+		const method = typeof policy === "object" && body !== "{}" ? "PATCH" : "PUT";
+		return this.#api.write(method, `${path(name)}/retention`, options, { body });
 	}
 
 	/** Deletes an empty queue. Otherwise, it rejects with an error of kind "conflict". */

@@ -8,6 +8,7 @@ import { parseResponse } from "../json.js";
 import { performance } from "../real-time.js";
 import { deadline, maxTimerDelay } from "../timers.js";
 import { withTraceparent } from "../tracing.js";
+import type { Job } from "../types.js";
 import { onAbort } from "./abort.js";
 import { Endpoint, Endpoints, networkError, timeoutError, type Reply, type Request } from "./endpoint.js";
 import { Exchange, isRetryable, minTryTime, type Plan, type Success } from "./exchange.js";
@@ -16,6 +17,12 @@ import { OutageBreaker } from "./outage.js";
 import { Turns } from "./turns.js";
 
 export type { Request };
+
+/** The job that a submission created, or was deduplicated into. */
+export interface StoredJob {
+	job: Job;
+	deduplicated: boolean;
+}
 
 /** Options for {@link Client}. */
 export interface ClientOptions extends ConnectOptions {
@@ -52,6 +59,8 @@ export class Transport {
 	readonly #turns = new Turns(maxEnqueuesInFlight);
 	readonly #token: () => string;
 	readonly #headers: Record<string, string>;
+	/** If set, it receives every request. */
+	ownResponder: Responder | undefined;
 	readonly #endpoints: Endpoints;
 	readonly #outage: OutageBreaker;
 	/** The duration of the last successful try of an enqueue, in milliseconds. */
@@ -93,6 +102,9 @@ export class Transport {
 
 	/** The test's substitute for the cluster, if the caller's jobs are being recorded. */
 	get responder(): Responder | undefined {
+		if (this.ownResponder) {
+			return this.ownResponder;
+		}
 		return interception.testNodes.has(this.addrs[0]!) ? undefined : interception.router?.responder();
 	}
 
@@ -110,6 +122,17 @@ export class Transport {
 
 		const { text } = await (isEnqueue(request) ? this.#enqueue(request) : this.#send(request));
 		return (text === "" ? undefined : decodeResponse(text, request)) as T;
+	}
+
+	/** Sends a request that submits one job. */
+	async submit(request: Request): Promise<StoredJob> {
+		const { responder } = this;
+		if (responder) {
+			return { job: responder(request) as Job, deduplicated: false };
+		}
+
+		const { response, text } = await this.#enqueue(request);
+		return { job: decodeResponse(text, request) as Job, deduplicated: "content-location" in response.headers };
 	}
 
 	/** Sends a request, and resolves when the headers of its response have arrived. */

@@ -5,6 +5,7 @@ import type { Abortable } from "../client/abort.js";
 import type { Client } from "../client/client.js";
 import type { TaskJob } from "../client/job-handle.js";
 import type { JobFilter } from "../client/queries.js";
+import { stringifyData } from "../json.js";
 import type { Serialized } from "../payload.js";
 import type { Task } from "../task.js";
 
@@ -43,10 +44,8 @@ export async function assertEnqueued<P, R, Input>(
 	}
 
 	const all = await enqueuedJobs(client, task, { signal: filter.signal });
-	const lines = all.map(
-		(job) => `\n  job ${job.id} (${job.state}, queue ${job.queue}): ${JSON.stringify(job.payload)}`,
-	);
+	const lines = all.map((job) => `\n  job ${job.id} (${job.state}, queue ${job.queue}): ${stringifyData(job.payload)}`);
 	throw new AssertionError({
-		message: `expected one ${task.type} job with the payload ${JSON.stringify(expected)}, but found ${matches.length}${lines.join("")}`,
+		message: `expected one ${task.type} job with the payload ${stringifyData(expected)}, but found ${matches.length}${lines.join("")}`,
 	});
 }

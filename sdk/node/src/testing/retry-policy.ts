@@ -20,7 +20,7 @@ export function backoffDelay(
 
 	const factors = { exponential: multiplier ** (failures - 1), linear: failures, fixed: 1, list: 1 };
 	const first = toMilliseconds(initial);
-	return Math.min(first * factors[backoff ?? "exponential"], Math.max(first, toMilliseconds(max)));
+	return Math.min(Math.floor(first * factors[backoff ?? "exponential"]), Math.max(first, toMilliseconds(max)));
 }
 
 function matchesPattern({ kind, base_kinds = [], message, exit_code, http_status }: Failure, pattern: string): boolean {

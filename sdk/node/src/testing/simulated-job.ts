@@ -12,6 +12,7 @@ import {
 	type StepOutcome,
 	type StepPoll,
 } from "../agent/protocol.js";
+import { parseData } from "../json.js";
 import { camelCase, snakeCase } from "../names.js";
 import type { Retry } from "../types.js";
 import type { HandlerRun, RecordedChild, RunHandlerOptions } from "./handler-run.js";
@@ -326,7 +327,7 @@ export class SimulatedJob implements Process, StoreOwner, ChildJob {
 
 	#finish(reported: Outcome | undefined): void {
 		const { outcome = "abandoned", result, result_bytes: bytes, error } = reported ?? {};
-		const data: unknown = result && JSON.parse(result);
+		const data: unknown = result && parseData(result);
 
 		this.run.outcome = outcome;
 		this.run.result = decodeValue({ data, bytes });

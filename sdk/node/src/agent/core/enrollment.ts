@@ -31,7 +31,6 @@ export class Enrollment {
 	/** The fingerprint of the CA in `tls`. */
 	#fingerprint = "";
 	#warnedAboutKeyFile = false;
-	#warnedAboutName = false;
 
 	constructor(
 		private readonly settings: Settings,
@@ -69,10 +68,6 @@ export class Enrollment {
 				this.logger.warn(noEffect(["keyFile"], "without a join token; pass one as the token"));
 			}
 			return { token, namespace: settings.namespace };
-		}
-		if (settings.hasOwnName && !this.#warnedAboutName) {
-			this.#warnedAboutName = true;
-			this.logger.warn(noEffect(["name"], "with a join token, because the agent is named after its ID"));
 		}
 
 		const [, namespace = "", fingerprint = ""] = token.split(".");

@@ -1,3 +1,4 @@
+import type { DeclaredOptions } from "../../declared-options.js";
 import { isFailure, outcomeFromError, type Outcome } from "../outcomes.js";
 import { encodeAttemptMessage, type Dispatch, type AttemptRef, type Message } from "../protocol.js";
 import { failureText, hasSecrets, hiddenMessage, noteSecrets } from "../secrets.js";
@@ -45,6 +46,8 @@ export class Executor implements AttemptOwner {
 	readonly logUsage: LogUsage = { bytes: 0 };
 	/** The runner for each job type. */
 	readonly runners = new Map<string, Runner>();
+	/** The options that each job type's task declares. */
+	declared = new Map<string, DeclaredOptions>();
 	/** The attempts of each job, oldest first. */
 	readonly #attempts = new Map<string, readonly Attempt[]>();
 	#queue: Attempt[] = [];
@@ -125,6 +128,12 @@ export class Executor implements AttemptOwner {
 		}
 		if (!this.runners.has(dispatch.type)) {
 			this.reject(dispatch, `the agent has no handler for type "${dispatch.type}"`);
+			return;
+		}
+
+		const declared = this.declared.get(dispatch.type)!;
+		if ((dispatch.unset ?? 0) & declared.mask) {
+			this.sendQueue.send(encodeAttemptMessage("reject", dispatch, { options: declared.values }));
 			return;
 		}
 

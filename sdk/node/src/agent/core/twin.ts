@@ -1,3 +1,4 @@
+import { parseData, stringifyData } from "../../json.js";
 import type { Logger } from "../logger.js";
 import { describe, truncate } from "../outcomes.js";
 import { maxTwinBytes, type Message, type Welcome } from "../protocol.js";
@@ -117,7 +118,7 @@ export class Twin {
 	/** Calls the handler and stores its result. Returns the error message if it fails. */
 	async #applyOnce(desired: unknown, epoch: string): Promise<string | undefined> {
 		try {
-			const result = JSON.parse(await this.apply(desired)) as State;
+			const result = parseData(await this.apply(desired)) as State;
 			if (epoch === this.#epoch) {
 				const withoutOldResult = withoutFields(this.#reported, this.#handlerResult);
 				this.#reported = checkSize(mergePatch(withoutOldResult, result));
@@ -169,7 +170,7 @@ export class Twin {
 				if (replace) {
 					replacedEpoch = this.#epoch;
 				}
-				const fields = JSON.stringify(replace ? { seq, replace, reported: this.#reported ?? {} } : { seq, ...report });
+				const fields = stringifyData(replace ? { seq, replace, reported: this.#reported ?? {} } : { seq, ...report });
 				this.send(`{"twin":{"version":${version ?? 0},${fields.slice(1)}}`);
 			};
 			this.#inFlight = { resend, settle };
@@ -189,7 +190,7 @@ const isState = (value: unknown): value is State =>
 	typeof value === "object" && value !== null && !Array.isArray(value);
 
 function checkSize(state: State): State {
-	const size = Buffer.byteLength(JSON.stringify(state));
+	const size = Buffer.byteLength(stringifyData(state));
 	if (size > maxTwinBytes) {
 		throw new RangeError(`the twin's reported state has ${size} bytes; the limit is ${maxTwinBytes}`);
 	}

@@ -34,7 +34,17 @@ export type Parser<Payload = unknown> = (payload: unknown) => Payload | Promise<
 
 /** Wraps a handler in its payload validation, and then in the middleware. */
 export function compose(handler: Handler, parse: Parser | undefined, middleware: readonly Middleware[]): Handler {
-	return middleware.reduceRight(withMiddleware, parse ? withParser(handler, parse) : handler);
+	const checked = withStopCheck(handler);
+	return middleware.reduceRight(withMiddleware, parse ? withParser(checked, parse) : checked);
+}
+
+/** Middleware wraps this check, so that it does not commit the work of a stopped handler. */
+function withStopCheck(handler: Handler): Handler {
+	return async (job) => {
+		const result = await handler(job);
+		RunningJob.rejectLateReturn(job);
+		return result;
+	};
 }
 
 function withParser(handler: Handler, parse: Parser): Handler {

@@ -7,9 +7,8 @@ import { requestBody } from "../../encode.js";
 import type { Duration } from "../../scalars.js";
 import { maxTimerDelay, sleep } from "../../timers.js";
 import { outcomeFromError } from "../outcomes.js";
-import type { AttemptContext } from "./context.js";
 import { cancelledByHandler, StepError } from "./errors.js";
-import { checkArguments, eitherSignal, supervise } from "./function-step.js";
+import { checkArguments, eitherSignal, supervise, type Supervisor } from "./function-step.js";
 import {
 	parseDuration,
 	type Cancellable,
@@ -25,7 +24,7 @@ export async function stepInCall(
 	fn: StepFunction,
 	options: StepOptions,
 	stop: AbortSignal,
-	context: Pick<AttemptContext, "reportStepEvent">,
+	context: Supervisor,
 ): Promise<unknown> {
 	checkArguments(name, fn, options);
 	requestBody("RetryPolicy", options.retry ?? {}); // rejects an unknown option

@@ -4,7 +4,7 @@ import { checkName } from "../options.js";
 import { JobError } from "../outcomes.js";
 import { pollInterval, type ChildStepKind, type StepOutcome, type StepWait } from "../protocol.js";
 import { encodeChildren, pageAt } from "./children.js";
-import { checkDigest, digestOf } from "./digest.js";
+import { checkDigest, digestOf, isForeign } from "./digest.js";
 import { ChildError, diverged } from "./errors.js";
 import type { Operation, Pause, Send } from "./open-step.js";
 import {
@@ -63,6 +63,10 @@ abstract class ChildStep implements Operation {
 			jobs: pageAt(this.#bodies, offset),
 		};
 		const ack = await send({ digest: this.#digest, children });
+		if (ack?.digest !== this.#digest && isForeign(ack?.digest)) {
+			this.#digest = ack!.digest!; // the cluster accepts further pages only with the recorded digest
+			return { phase: "ready" };
+		}
 		checkDigest(this.name, this.#digest, ack?.digest);
 
 		this.#created = ack?.created ?? 0;
@@ -181,6 +185,15 @@ export class RaceStep extends ChildStep {
 		if ((outcome.index ?? 0) >= this.#keys.length) {
 			throw diverged(
 				`the race "${this.name}" no longer has the branch that won it; restore the branch, or retry the job from this step`,
+			);
+		}
+
+		const waits = this.waits?.length ?? 0;
+		const children = this.#keys.length - waits;
+		const rivals = (outcome.index ?? 0) < children ? children : waits;
+		if (!outcome.error && rivals > 1 && isForeign(outcome.digest)) {
+			throw diverged(
+				`the race "${this.name}" was started by another SDK, which may number its branches differently; finish the job with that SDK, or retry it from this step`,
 			);
 		}
 	}

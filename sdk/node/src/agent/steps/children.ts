@@ -1,6 +1,7 @@
 import { checkOptions, givenOptions, rejectOptions } from "../../check-options.js";
 import type { Child } from "../../child.js";
 import { submissionBody } from "../../encode.js";
+import { parseData } from "../../json.js";
 import { setImmediate } from "../../real-time.js";
 import { checkJobOptions, defineTask, type JobOptions } from "../../task.js";
 import { withTraceparent } from "../../tracing.js";
@@ -24,7 +25,7 @@ export async function encodeChildren(
 	const inputs: ChildInput[] = [];
 	for (const child of children) {
 		try {
-			const payload: unknown = JSON.parse(encodeData(child.payload) ?? "null");
+			const payload: unknown = parseData(encodeData(child.payload) ?? "null");
 			const { body, type } = await encodeChild(child, shared);
 			if (Buffer.byteLength(body) > maxChildBytes) {
 				throw new RangeError(`it is too large; a payload can have ${maxPayloadBytes} bytes`);

@@ -39,9 +39,14 @@ export function digestOf(children: readonly ChildInput[], shape: Record<string, 
 		.join();
 }
 
-/** Throws if a step's input has changed. An empty recorded digest matches any input. */
+/** Reports whether another SDK computed a digest, which therefore cannot be compared with that of `digestOf`. */
+export function isForeign(digest: string | undefined): boolean {
+	return Boolean(digest) && !/^(count=\w+,)?(keys=\w+,signals=\w+,)?type=/.test(digest!);
+}
+
+/** Throws if a step's input has changed. A recorded digest that is empty or foreign matches any input. */
 export function checkDigest(step: string, digest: string, recorded: string | undefined): void {
-	if (!recorded || recorded === digest) {
+	if (!recorded || recorded === digest || isForeign(recorded)) {
 		return;
 	}
 
@@ -65,5 +70,8 @@ const omit = (object: object, fields: string[]) =>
 const hash = (value: unknown) => createHash("sha256").update(JSON.stringify(value, sortKeys)).digest("hex").slice(0, 8);
 
 function sortKeys(_key: string, value: unknown): unknown {
+	if (typeof value === "bigint") {
+		return Number(value); // digests that version 0.1.0 recorded have the rounded value
+	}
 	return isObject(value) ? Object.fromEntries(Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1))) : value;
 }

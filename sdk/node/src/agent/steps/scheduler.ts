@@ -250,6 +250,14 @@ export class Scheduler {
 		}
 	}
 
+	#checkWaitsReached(step: string): void {
+		const wait = this.replay.skippedWait;
+		if (wait) {
+			const message = `the job was suspended at "${wait}", but the handler reaches the new step "${step}" first; if you renamed or added a step, restore the code and retry the job, or run the new step with "orrery job retry ${this.dispatch.job} --use-recorded"`;
+			this.end(failed(diverged(message), step));
+		}
+	}
+
 	/** Fixes the attempt's outcome, unless it is fixed already. */
 	end(ending: Ending): void {
 		if (this.phase !== "ending" && this.phase !== "closed") {
@@ -435,9 +443,10 @@ export class Scheduler {
 		return this.#cancelling && !steps.some(isShielded);
 	}
 
-	/** Reports whether a step is new although the handler has not reached `replay.mustReach`. */
+	/** Reports whether a step is new although the handler has not reached `replay.mustReach` or `replay.skippedWait`. */
 	#mayDiverge(step: OpenStep): boolean {
-		return this.replay.mustReach !== undefined && !this.replay.wasStarted(step.name);
+		const { replay } = this;
+		return !step.outcome && !replay.wasStarted(step.name) && (replay.mustReach ?? replay.skippedWait) !== undefined;
 	}
 
 	/** Resumes the steps that are due, and returns when the next one is. */
@@ -499,8 +508,10 @@ export class Scheduler {
 		if (this.#isCancellationDue(steps)) {
 			return this.#poller.update({ seen: this.#history.length, waits: namesOf(steps), cancel: true }, true);
 		}
-		if (steps.some((step) => this.#mayDiverge(step))) {
+		const held = steps.find((step) => this.#mayDiverge(step));
+		if (held) {
 			this.#checkReached();
+			this.#checkWaitsReached(held.name);
 		} else if (!this.#poller.inFlight && !this.#policy.isDueSoon(runnable)) {
 			this.#suspend(steps, runnable);
 		}

@@ -60,6 +60,12 @@ export class SuspensionPolicy {
 
 	#gracePeriod(steps: readonly OpenStep[]): number {
 		const { hasUnreachedWaits, hasUnreachedOutcomes } = this.replay;
+		// A handler without branches cannot reach its wait while it awaits a new step, so it is about to fail.
+		const awaitsNewStep = steps.every(({ name, phase }) => phase === "ready" && !this.replay.wasStarted(name));
+		if (awaitsNewStep && this.replay.skippedWait && !this.#concurrent && !this.replay.hasReachedWait) {
+			return this.periods.concurrent;
+		}
+
 		const mayStillBeReplaying = hasUnreachedWaits || (hasUnreachedOutcomes && steps.some(isInBranch));
 		if (mayStillBeReplaying) {
 			return this.periods.replay;
