@@ -148,7 +148,8 @@ sealed class ClusterTests(Cluster cluster, string examples)
         var job = await client.EnqueueAsync("unhandled", 2, options);
         var stored = JsonDocument.Parse(cluster.Cli("job", "show", $"{job.Id}", "--json")).RootElement;
         Check(job.State == "scheduled" && stored.GetProperty("priority").GetInt32() == 0 && stored.GetProperty("metadata").TryGetProperty("TenantId", out _));
-        Check((await client.EnqueueAsync("unhandled", 2, options)).Id == job.Id);
+        var duplicate = await client.EnqueueAsync("unhandled", 2, options);
+        Check(duplicate.Id == job.Id && duplicate.Deduplicated && !job.Deduplicated);
 
         cluster.StartWorker("ticks");
         var schedule = new ScheduleOptions { TimeZone = "Europe/Paris", Overlap = "skip", CatchUp = "none", Job = new() { Queue = "ticks" } };
@@ -226,6 +227,9 @@ sealed class ClusterTests(Cluster cluster, string examples)
 
         Check((await Echo("order", order))!.Summary == "7 (EUR, 42) tea+milk 3");
         Check(await Echo("tuple", ("ada", 42)) == ("ada", 42));
+
+        var cart = await site.Client.EnqueueAsync("cart", new { carts = new[] { new { items = new[] { "tea" } } } }, new() { Queue = "shapes" });
+        Check(await site.Client.WaitAsync(cart.Id) is { State: "failed", Error: { Kind: "bad_payload" } lost } && lost.Message!.Contains("$.carts[0].items"));
 
         async Task<T?> Echo<T>(string type, T payload)
         {

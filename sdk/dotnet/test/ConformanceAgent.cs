@@ -6,7 +6,7 @@ static class ConformanceAgent
         var builder = Host.CreateEmptyApplicationBuilder(null);
         var orrery = builder.Services.AddOrrery(options => options.OnStuck = _ => System.Diagnostics.Process.GetCurrentProcess().Kill());
         orrery.AddHandler<JsonElement, JsonElement, Echo>("conformance.echo");
-        foreach (var type in "fail sleep log progress snooze block hostile".Split(' '))
+        foreach (var type in "fail sleep log progress snooze block hostile partial".Split(' '))
         {
             orrery.AddHandler<Payload, object?, Handler>("conformance." + type);
         }
@@ -34,6 +34,9 @@ static class ConformanceAgent
                     throw new JobSnoozedException(TimeSpan.FromMilliseconds(p.Ms));
                 case "hostile":
                     return UseHostileValue(p.Use, HostileValue(p.Value), job);
+                case "partial":
+                    token.WaitHandle.WaitOne();
+                    return "partial";
                 case "progress":
                     job.ReportProgress(p.Percent);
                     break;

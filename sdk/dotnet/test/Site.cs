@@ -16,6 +16,7 @@ sealed class Site : IAsyncDisposable
         builder.Services.AddOrrery(configure)
             .AddHandler<Order, Order, Echo<Order>>("order")
             .AddHandler<(string, int), (string, int), Echo<(string, int)>>("tuple")
+            .AddHandler<Checkout, Checkout, Echo<Checkout>>("cart")
             .AddHandler<int, Sleep>("sleep")
             .AddHandler<int, Contradict>("contradict");
 
@@ -76,6 +77,16 @@ class Order : Entity
     public List<string> Items { get; } = [];
 
     public string Summary => $"{Id} {Price} {string.Join('+', Items)} {Amounts.Sum()}";
+}
+
+record Checkout(Cart[] Carts);
+
+/// <summary>Nothing can fill its items when it is decoded.</summary>
+class Cart
+{
+    readonly List<string> items = [];
+
+    public IReadOnlyList<string> Items => items;
 }
 
 /// <summary>Records warnings and errors.</summary>

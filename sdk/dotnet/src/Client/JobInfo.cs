@@ -16,6 +16,10 @@ public sealed record JobInfo(
     /// <summary>Whether the job has reached a final state, successfully or not.</summary>
     public bool IsFinished => State is "completed" or "failed" or "timed_out" or "cancelled" or "expired";
 
+    /// <summary>Whether the enqueue that returned this job matched an existing job instead of creating one.</summary>
+    [JsonIgnore]
+    public bool Deduplicated { get; init; }
+
     [JsonInclude]
     internal JsonElement? Result { get; init; }
 
@@ -32,11 +36,12 @@ public sealed record JobInfo(
 
     /// <summary>Decodes the handler's return value.</summary>
     /// <exception cref="OrreryException">The job has not completed (<c>not_completed</c>), or its result is gone (<c>result_discarded</c>).</exception>
+    /// <exception cref="JsonException">The result does not fit the type, or one of its collections would arrive empty.</exception>
     public T? GetResult<T>() => this switch
     {
         { State: not "completed" } => throw new OrreryException("not_completed", $"Job {Id} has no result, because its state is {State}. {Error?.Message}"),
         { ResultDiscarded: true } or { Trimmed: true } => throw new OrreryException("result_discarded", $"The result of job {Id} is not stored. {Warning}"),
-        { Result: { } result } => result.Deserialize<T>(Json),
+        { Result: { } result } => (T?)PayloadJson.Deserialize(result, typeof(T), Json),
         _ => default,
     };
 }

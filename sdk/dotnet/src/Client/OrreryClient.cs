@@ -40,7 +40,8 @@ public class OrreryClient
     {
         var body = Encode(Submission(type, payload, options));
         var timeout = settings.EnqueueTimeout ?? TimeSpan.FromSeconds(5 + body.Length / (256 << 10));
-        return await JobRequest(new(HttpMethod.Post, "v1/jobs", timeout, body, options?.RequestId), cancellationToken).ConfigureAwait(false);
+        var response = await Requester.SendAsync(new(HttpMethod.Post, "v1/jobs", timeout, body, options?.RequestId), cancellationToken).ConfigureAwait(false);
+        return DecodeJob(response) with { Deduplicated = response.Status == 200 }; // A new job has the status 201.
     }
 
     /// <summary>Returns a job's current state.</summary>
@@ -154,13 +155,13 @@ public class OrreryClient
         return submission;
     }
 
-    private async Task<JobInfo> JobRequest(Request request, CancellationToken cancellationToken)
-    {
-        var response = await Requester.SendAsync(request, cancellationToken).ConfigureAwait(false);
-        return JsonSerializer.Deserialize<JobInfo>(response.Body, ApiJson) is { Id: > 0 } job
+    private async Task<JobInfo> JobRequest(Request request, CancellationToken cancellationToken) =>
+        DecodeJob(await Requester.SendAsync(request, cancellationToken).ConfigureAwait(false));
+
+    private JobInfo DecodeJob(ApiResponse response) =>
+        JsonSerializer.Deserialize<JobInfo>(response.Body, ApiJson) is { Id: > 0 } job
             ? job with { Json = json }
             : throw new OrreryException("proxy_error", "The response is not a job; check that the address belongs to an Orrery node.");
-    }
 
     private sealed class DurationConverter : JsonConverter<TimeSpan>
     {

@@ -4,8 +4,8 @@ namespace Orrery;
 public interface IJobHandler<in TPayload>
 {
     /// <summary>
-    /// Runs one attempt. It starts on its own thread, so it may block. An exception fails the attempt, and
-    /// a normal return completes the job, even after cancellation. To stop early, throw.
+    /// Runs one attempt. It starts on its own thread, so it may block. An exception fails the attempt. Once
+    /// the token is cancelled, the attempt counts as stopped, even if the handler returns normally.
     /// </summary>
     Task HandleAsync(TPayload payload, JobContext job, CancellationToken cancellationToken);
 }

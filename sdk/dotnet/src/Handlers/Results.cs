@@ -29,9 +29,11 @@ internal static class Results
         }
     }
 
-    /// <summary>The base kind makes the cluster snooze the job, so that an agent with newer code can take it.</summary>
-    public static Result BadPayload(Exception e) =>
-        new("failed") { Error = Describe(e) with { Kind = "bad_payload", BaseKinds = ["handler_not_started"], Stack = null } };
+    /// <summary>The base kind makes the cluster snooze the job, so that an agent with newer code can take it. Lost items are permanent.</summary>
+    public static Result BadPayload(Exception e) => new("failed")
+    {
+        Error = Describe(e) with { Kind = "bad_payload", BaseKinds = ["handler_not_started"], Stack = null, Permanent = e is LostItemsException },
+    };
 
     /// <summary>Once the token is cancelled, its reason determines the outcome, whatever the handler throws.</summary>
     public static Result? FromException(Exception e, StopReason reason) => (reason, e) switch
