@@ -96,3 +96,11 @@ it("masks secrets in the events that Sentry captures by itself, even after the j
 	client.emit("beforeEnvelope", [{}, [item]]);
 	assert.deepEqual(item[1], { message: "100% harmless", leaks: leaks.map(() => "*** (contains a secret)") });
 });
+
+it("masks the sensitive members of a JSON secret", async () => {
+	const { mask, noteSecrets } = (await import(
+		new URL("../../dist/agent/secrets.js", import.meta.url).href
+	)) as typeof import("../dist/agent/secrets.js");
+	noteSecrets({ secrets: { DB: '{"user":"reporting","db":{"Password":"plum-Kettle-4417"}}' } });
+	assert.deepEqual(mask(["reporting", "bad plum-Kettle-4417"]), ["reporting", "*** (contains a secret)"]);
+});
