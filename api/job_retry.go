@@ -24,7 +24,8 @@ type RetryAdvice struct {
 type RetryPlan struct {
 	// Revision is the job's revision. Send it in the retry's If-Match header.
 	Revision uint64 `json:"revision"`
-	// Jobs holds the jobs whose steps the retry changes.
+	// Jobs holds the jobs whose steps the retry changes. For a step that starts its children again, it includes
+	// the child that failed.
 	Jobs []RetriedJob `json:"jobs"`
 }
 
@@ -50,4 +51,8 @@ type RetriedStep struct {
 	State string `json:"state"`
 	// KeepsChildren reports whether the step keeps its completed children and resumes the others.
 	KeepsChildren bool `json:"keeps_children,omitempty"`
+	// RepeatedChildren is the number of completed children that run again.
+	RepeatedChildren int `json:"repeated_children,omitempty"`
+	// RestartedChildren is the number of other children that start again, and repeat their completed steps.
+	RestartedChildren int `json:"restarted_children,omitempty"`
 }

@@ -40,7 +40,7 @@ state parameter, only failed and timed-out jobs are retried.`,
 	flags := cmd.Flags()
 	flags.StringVar(&req.From, "from", "", "run this durable `step` and the steps after it again")
 	flags.StringVar(&req.Only, "only", "", "run this failed `step` again, and keep its completed children and the later steps")
-	flags.BoolVar(&req.UseRecorded, "use-recorded", false, "resume a job that has diverged, with the recorded input of its steps")
+	flags.BoolVar(&req.UseRecorded, "use-recorded", false, "resume a job that has diverged: keep its recorded steps and their input, and run its new steps")
 	flags.Lookup("dry-run").Usage = "with --filter, --from or --only, show what would be retried without changing it"
 
 	// Wrap the command that allowFilter has built, so that --from and --only bypass its handling of job IDs and --filter.
@@ -114,6 +114,12 @@ func (a *app) showRetryPlan(plan *api.RetryPlan) error {
 			outcome := step.State
 			if step.KeepsChildren {
 				outcome += "; its children keep their completed work"
+			}
+			if step.RepeatedChildren > 0 {
+				outcome += fmt.Sprintf("; completed children that run again: %d", step.RepeatedChildren)
+			}
+			if step.RestartedChildren > 0 {
+				outcome += fmt.Sprintf("; other children that start over: %d", step.RestartedChildren)
 			}
 			table.AddRow(j.ID, j.Type, step.Name, step.Kind, outcome)
 		}

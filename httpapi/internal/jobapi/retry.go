@@ -111,7 +111,43 @@ func (h *Handler) getRetryPlan(x *rest.Exchange) (*api.RetryPlan, error) {
 		}
 		view.Jobs = append(view.Jobs, retriedJob(jobPlan))
 	}
+	view.Jobs = append(view.Jobs, h.restartedChildren(x, plan.Jobs[0])...)
 	return view, nil
+}
+
+// maxListedChildSteps limits the steps that a retry plan lists for a child.
+const maxListedChildSteps = 100
+
+// restartedChildren returns the failed child of each step that plan discards, and its failed descendants. Their
+// replacements start from the first step.
+func (h *Handler) restartedChildren(x *rest.Exchange, plan *retryplan.JobPlan) (jobs []api.RetriedJob) {
+	find := func(j *model.Job, name string) *job.Step {
+		step, _ := h.Machine.Query().JobStep(x.Context(), j, name) // on error, the plan has only the numbers of children
+		return step
+	}
+
+	for _, planned := range plan.Finished {
+		if planned.Fate != retryplan.Discard || planned.Step.Children == nil {
+			continue
+		}
+		child, err := h.Machine.Job(x.Context(), planned.Step.Children.Child)
+		if err != nil || !isUnsuccessful(child) || child.Ledger == nil || !mayView(x.Principal, child) {
+			continue
+		}
+
+		restart := &retryplan.JobPlan{Job: child}
+		for step := range model.StepsBackward(child, find) {
+			if len(restart.Finished) == maxListedChildSteps {
+				break
+			}
+			restart.Finished = append(restart.Finished, retryplan.Change{Step: *step, Fate: retryplan.Discard})
+		}
+		slices.Reverse(restart.Finished)
+		if len(restart.Finished) > 0 {
+			jobs = slices.Concat(jobs, []api.RetriedJob{retriedJob(restart)}, h.restartedChildren(x, restart))
+		}
+	}
+	return jobs
 }
 
 // retriedJob converts the retry plan of one job to its API form, which lists only the steps that would run again.
@@ -127,19 +163,20 @@ func retriedJob(plan *retryplan.JobPlan) api.RetriedJob {
 		if step.Number == 0 { // only a finished step has a number, so the job ended before this step did
 			state = stepCancelled
 		}
-		keepsChildren := planned.Fate == retryplan.Reopen && step.Children != nil && step.Children.Stored > 0
-		view.Steps = append(view.Steps, api.RetriedStep{
-			Name:          step.Name,
-			Kind:          step.Kind,
-			State:         state,
-			KeepsChildren: keepsChildren,
-		})
+		retried := api.RetriedStep{Name: step.Name, Kind: step.Kind, State: state}
+		if children := step.Children; children != nil && planned.Fate == retryplan.Reopen {
+			retried.KeepsChildren = children.Stored > 0
+		} else if children != nil {
+			retried.RepeatedChildren = children.Completed
+			retried.RestartedChildren = max(0, children.Stored-children.Completed)
+		}
+		view.Steps = append(view.Steps, retried)
 	}
 
 	for _, step := range plan.Reactions {
 		view.Reactions = append(view.Reactions, step.Name)
 	}
-	if plan.Rewinds() {
+	if plan.Rewinds() && plan.Job.Steps != nil {
 		for _, s := range plan.Job.Steps.Signals {
 			view.DroppedSignals = append(view.DroppedSignals, s.Name)
 		}
