@@ -285,6 +285,16 @@ func InTimeRange(t, after, before job.Time) bool {
 	return t >= after && (before == 0 || t < before)
 }
 
+// CutErrorClass returns a search text without the exception class that [job.Failure.Summary] puts before a message.
+// Every job that matches the text stores the result in one of its fields.
+func CutErrorClass(text string) (stored string, found bool) {
+	class, message, _ := strings.Cut(text, ": ")
+	if message == "" || strings.Contains(class, " ") {
+		return text, false
+	}
+	return message, true
+}
+
 // jobContainsText reports whether a searchable field of j contains the given text, which must be
 // lowercase.
 func jobContainsText(j *Job, text string) bool {
@@ -293,6 +303,9 @@ func jobContainsText(j *Job, text string) bool {
 		return true
 	}
 	if j.Error != nil && (hasText(j.Error.Message) || hasText(j.Error.Kind)) {
+		return true
+	}
+	if _, hasClass := CutErrorClass(text); hasClass && j.Error != nil && hasText(j.Error.Summary()) {
 		return true
 	}
 	for _, l := range j.Metadata {
