@@ -38,6 +38,8 @@ type DeadLetterGroup struct {
 	ErrorKind string `json:"error_kind"`
 	// Message is the error message of the newest job in the group.
 	Message string `json:"message,omitempty"`
+	// Summary is the message with its exception class, if it has one. Only the 50 largest groups have it.
+	Summary string `json:"summary,omitempty"`
 	Count   int64  `json:"count"`
 	// Owned is how many of the jobs can be retried only through their run or root job.
 	Owned int64 `json:"owned,omitempty"`

@@ -29,6 +29,7 @@ const (
 	ConditionDiskSlow            = "disk_slow"
 	ConditionSizeLimitExceeded   = "size_limit_exceeded"
 	ConditionHistoryEvicted      = "history_evicted"
+	ConditionResidentMemoryLow   = "resident_memory_low"
 	ConditionBackupStale         = "backup_stale"
 	ConditionBackupLagging       = "backup_lagging"
 	ConditionCertificateExpiring = "certificate_expiring"
@@ -38,6 +39,7 @@ const (
 	ConditionDeadLetters         = "dead_letters"
 	ConditionFailureRate         = "failure_rate"
 	ConditionRunsFailing         = "runs_failing"
+	ConditionTriggerFailed       = "trigger_failed"
 	ConditionCircuitOpen         = "circuit_open"
 	ConditionHandlerNotReady     = "handler_not_ready"
 	ConditionJobsExpired         = "jobs_expired"
@@ -146,6 +148,8 @@ type Condition struct {
 	// LastFailedAt is the time of the latest failure, for a problem that consists of failed jobs or runs.
 	LastFailedAt job.Time `json:"last_failed_at,omitempty,omitzero"`
 
+	// For failure_rate, dead_letters and runs_failing: the error is only one of several.
+	VariousErrors bool `json:"various_errors,omitempty"`
 	// For version_gone: more jobs may be affected than the check counted.
 	CountIsLowerBound bool `json:"count_is_lower_bound,omitempty"`
 	// For failure_rate, dead_letters and runs_failing: when the error first occurred, if it is a new kind.

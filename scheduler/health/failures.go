@@ -3,6 +3,7 @@ package health
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/orrery-io/orrery/api"
@@ -100,6 +101,12 @@ func (n *namespace) incident(
 		}
 	}
 
+	if first != nil {
+		isRecent := func(known failures.KnownError) bool {
+			return known.LastAt >= first.Since && known.Group != found.ErrorGroup
+		}
+		found.VariousErrors = found.ErrorGroup != "" && first != &stats.NewError && slices.ContainsFunc(stats.KnownErrors, isRecent)
+	}
 	if first != nil && n.isOutage(stats, first) {
 		found.Severity = MaxSeverity(kind)
 	}
@@ -182,11 +189,26 @@ func (c *Checker) checkDeadLetters(ctx context.Context, n *namespace, stats *fai
 			textutil.FormatCount(episode.Failed, "job"), stats.Type, stats.Queue, dead)
 	}
 
+	// The statistics count failures. Some of those jobs may have been retried, deleted or replaced since.
+	remaining, replaced := c.countDeadLetters(ctx, n, &found, stored)
+	switch {
+	case remaining == 0 && replaced > 0:
+		return
+	case remaining == 0:
+		found.Count = 0
+		found.Cause += " None of them is still in the dead-letter queue."
+	case remaining < found.Count:
+		found.Count = remaining
+		found.CountIsLowerBound = false
+		found.Cause = fmt.Sprintf("%s of type %s in queue %s failed permanently%s",
+			textutil.FormatCount(remaining, "job"), stats.Type, stats.Queue, endCause(&found))
+	}
+
 	// Decide whether the suggested retry should select only the example's error group. It should not if
 	// the incident has several errors, because it would miss the others. Generic types are an exception:
 	// only the group separates their jobs from those of schedules.
 	terms := []string{"type=" + stats.Type}
-	filtersByGroup := job.IsGenericType(stats.Type) || episode == &stats.NewError || stats.CountErrorsSince(episode.Since) <= 1
+	filtersByGroup := job.IsGenericType(stats.Type) || episode == &stats.NewError || !found.VariousErrors
 	if found.ErrorGroup != "" && filtersByGroup {
 		terms = append(terms, "error_group="+found.ErrorGroup)
 	}

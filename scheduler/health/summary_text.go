@@ -28,6 +28,7 @@ var summaryTexts = map[string]struct {
 	api.ConditionHandlerNotReady:     {"Handlers for $type are not ready", job.ActionListAgents.Action()},
 	api.ConditionCircuitOpen:         {"Circuit breakers have stopped $type", job.ActionListTypes.Action()},
 	api.ConditionRunsFailing:         {"Runs of $workflow are failing", job.ActionListRuns.Action().With("state", "failed,timed_out")},
+	api.ConditionTriggerFailed:       {"Triggers of $workflow could not start runs", job.ActionListWorkflows.Action()},
 	api.ConditionScheduleFailing:     {"$schedule are failing", job.ActionListSchedules.Action()},
 	api.ConditionScheduleMissed:      {"$schedule missed ticks", job.ActionListSchedules.Action()},
 	api.ConditionScheduleOverrunning: {"$schedule had ticks while earlier work was unfinished", job.ActionListSchedules.Action()},
@@ -98,6 +99,7 @@ func (p *problem) mergeMembers() api.Condition {
 	for _, c := range p.members {
 		merged.Since = min(cmp.Or(merged.Since, c.Since), cmp.Or(c.Since, merged.Since)) // the earliest nonzero time
 		merged.LastFailedAt = max(merged.LastFailedAt, c.LastFailedAt)
+		merged.VariousErrors = merged.VariousErrors || c.VariousErrors
 		merged.CountIsLowerBound = merged.CountIsLowerBound || c.CountIsLowerBound
 		for noun, value := range subjectFields(c) {
 			names[noun] = append(names[noun], displayName(*value))
@@ -160,7 +162,7 @@ func (p *problem) describe(template string, names map[string][]string) string {
 
 	first := p.members[0]
 	switch {
-	case first.Error != "" && p.mixed:
+	case first.Error != "" && p.hasVariousErrors():
 		cause += " with various errors"
 	case first.Error != "":
 		cause += " with the same error"
@@ -168,6 +170,10 @@ func (p *problem) describe(template string, names map[string][]string) string {
 		cause += becauseClause(first)
 	}
 	return cause + "."
+}
+
+func (p *problem) hasVariousErrors() bool {
+	return p.mixed || slices.ContainsFunc(p.members, func(c *api.Condition) bool { return c.VariousErrors })
 }
 
 // maxTypesInCommand limits the job types that a fix names.
@@ -190,7 +196,7 @@ func (p *problem) adviseRetry(summary *api.Condition, types []string) {
 		list = list.With("type", joined)
 		selector = "type=" + joined
 		filter = term("type", joined)
-	case !p.mixed && longestPhrase != "":
+	case !p.hasVariousErrors() && longestPhrase != "":
 		selector = "text=" + url.QueryEscape(longestPhrase)
 		filter = term("text", longestPhrase)
 	}
@@ -209,6 +215,9 @@ func (p *problem) adviseRetry(summary *api.Condition, types []string) {
 
 func formatTotal(conditions []*api.Condition) string {
 	isLowerBound := slices.ContainsFunc(conditions, func(c *api.Condition) bool { return c.CountIsLowerBound })
+	if total(conditions) == 0 { // all of the dead letters have been retried or deleted
+		return "Some jobs"
+	}
 	return formatJobCount(total(conditions), isLowerBound)
 }
 

@@ -14,6 +14,8 @@ import (
 // suggestRetry suggests the kind of retry that can recover an unsuccessful job, if there is one.
 func (h *Handler) suggestRetry(ctx context.Context, viewer access.Principal, e *Explainer, j *model.Job) {
 	switch {
+	case h.Machine.Query().IsReplaced(ctx, j):
+		e.addReason(api.ReasonNotRetryable, "the job needs no retry, because a retry of its root, job %d, has replaced it", j.Parent.Root)
 	case j.Parent != nil:
 		e.addReason(api.ReasonNotRetryable, "a child job can be retried only together with its root, job %d", j.Parent.Root)
 		root, err := h.Machine.Job(ctx, j.Parent.Root)
@@ -86,6 +88,16 @@ func (h *Handler) checkVisible(ctx context.Context, viewer access.Principal, e *
 }
 
 func (e *Explainer) explainDivergence(j *model.Job, step *job.Step) {
+	if step == nil && j.Steps != nil && len(model.AwaitedSteps(j.Steps)) > 0 {
+		e.addReason(api.ReasonNotRetryable,
+			"the handler of job %d reaches the new step %q before the wait at which it was suspended, so a plain retry helps only after you restore the code",
+			j.ID, j.Error.Step)
+		advice := api.RetryAdvice{Job: j.ID}
+		advice.UseRecorded = true
+		e.advise(advice, "runs the new step; if that step was only renamed, its work is repeated")
+		return
+	}
+
 	e.addReason(api.ReasonNotRetryable,
 		"the handler of job %d no longer matches its recorded step %q, so a plain retry helps only after you fix the handler",
 		j.ID, j.Error.Step)

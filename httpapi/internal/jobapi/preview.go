@@ -23,6 +23,8 @@ func (h *Handler) preview(x *rest.Exchange, j *model.Job, handled func() map[str
 	}
 
 	switch {
+	case j.State.DeadLetter():
+		preview.Replaced = h.Machine.Query().IsReplaced(x.Context(), j)
 	case j.Paused != nil:
 	case j.State.Waiting() && j.CleaningUp():
 		preview.Waiting = "cleaning up after cancellation"

@@ -128,7 +128,15 @@ func (h *Handler) listDeadLetters(x *rest.Exchange) (*api.DeadLetters, error) {
 	list.OmittedGroupCount = len(groups.Groups) - len(shown)
 	hour := record.StartOfStep(h.Machine.Now(), job.Hour)
 	list.TrendSince = hour.Add(-(record.ErrorTrendHours - 1) * job.Hour)
-	for _, group := range shown {
+	for i, group := range shown {
+		var summary string
+		if i < maxSummarizedGroups {
+			// A group stores no exception class. Its newest job may have been retried or deleted since.
+			if j, err := h.Machine.Job(x.Context(), group.NewestJob); err == nil && j.Error != nil && j.ErrorGroup == group.ID {
+				summary = record.TruncateEventDetail(j.Error.Summary())
+			}
+		}
+
 		trend := record.ShiftTrend(group.Trend[:], group.LastFailedAt, hour)
 		slices.Reverse(trend[:]) // the stored trend is newest first, but the response starts at TrendSince
 		list.Groups = append(list.Groups, api.DeadLetterGroup{
@@ -137,6 +145,7 @@ func (h *Handler) listDeadLetters(x *rest.Exchange) (*api.DeadLetters, error) {
 			Title:      group.Title,
 			ErrorKind:  group.ErrorKind,
 			Message:    group.NewestMessage,
+			Summary:    summary,
 			Count:      group.Count,
 			Oldest:     group.FirstFailedAt,
 			Newest:     group.LastFailedAt,
@@ -158,3 +167,6 @@ func (h *Handler) listDeadLetters(x *rest.Exchange) (*api.DeadLetters, error) {
 
 // maxDeadLetterGroups is the maximum number of error groups in a response.
 const maxDeadLetterGroups = 200
+
+// maxSummarizedGroups limits the jobs that are read to summarize the errors of their groups.
+const maxSummarizedGroups = 50

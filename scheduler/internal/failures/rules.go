@@ -327,16 +327,6 @@ func (s *Stats) knownError(group string, now job.Time) *KnownError {
 	return &s.KnownErrors[len(s.KnownErrors)-1]
 }
 
-// CountErrorsSince returns the number of error groups that first occurred at or after t.
-func (s *Stats) CountErrorsSince(t job.Time) (n int) {
-	for i := range s.KnownErrors {
-		if s.KnownErrors[i].FirstAt >= t {
-			n++
-		}
-	}
-	return n
-}
-
 // AcceptedSince reports whether an incident has become the usual rate after t.
 func (s *Stats) AcceptedSince(t job.Time) bool {
 	return slices.ContainsFunc(s.Meters[:], func(m Meter) bool { return m.AcceptedAt > t })
