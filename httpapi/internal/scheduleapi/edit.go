@@ -31,6 +31,9 @@ func (h *Handler) decodeEdit(x *rest.Exchange, old *model.Schedule, body []byte)
 		if isEdited("type") {
 			inherited &= model.FieldMaxAttempts // the former type's default must not make a command repeat
 		}
+		if string(before.Template["max_attempts"]) == "1" && (isEdited("type") || isEdited("retry")) {
+			inherited &^= model.FieldMaxAttempts // the edit would raise the default, but the body allows one attempt
+		}
 		body = job.JSON(body).MergePatch(submission.PatchRemovingInheritedFields(inherited))
 	}
 	spec, err := DecodeSchedule(body)
