@@ -19,6 +19,8 @@ type Namespace struct {
 	Types int `json:"types"`
 	// Agents is the number of connected agents.
 	Agents int `json:"agents"`
+	// Secrets is the number of secrets. They are deleted with the namespace.
+	Secrets int `json:"secrets,omitempty"`
 }
 
 // NamespaceList lists all namespaces.

@@ -2,6 +2,8 @@ package cli
 
 import (
 	"context"
+	"fmt"
+	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
@@ -33,16 +35,46 @@ If the handler allows cleanup, the job first runs its cleanup steps.` + bulkFilt
 }
 
 func newJobPromoteCmd(a *app) *cobra.Command {
-	return &cobra.Command{
-		Use:     "promote ID...",
-		Short:   "Run delayed jobs now",
-		Long:    "Run delayed jobs now. This overrides their dependencies and their schedule's overlap policy.",
+	var yes bool
+	cmd := &cobra.Command{
+		Use:   "promote ID...",
+		Short: "Run delayed jobs now",
+		Long: `Run delayed jobs now. This overrides their dependencies and their schedule's overlap policy.
+If a job waits for a signal, the command asks for confirmation, because the wait ends without it.`,
 		Example: `  orrery job promote 42 43`,
 		Args:    oneOrMore("job IDs"),
 		RunE: a.applyToEachJob(func(ctx context.Context, c *client.Client, id job.ID) (*job.Job, error) {
+			if !yes {
+				if err := a.confirmIfAwaitsSignal(ctx, id); err != nil {
+					return nil, err
+				}
+			}
 			return c.Jobs.Promote(ctx, id)
 		}),
 	}
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "end waits for signals without asking for confirmation")
+	return cmd
+}
+
+func (a *app) confirmIfAwaitsSignal(ctx context.Context, id job.ID) error {
+	j, err := a.client.Jobs.Get(ctx, id)
+	if err != nil || !j.Steps.IsSuspended() {
+		return err
+	}
+
+	waits := j.Steps.Waits
+	for _, race := range j.Steps.ChildSteps {
+		if slices.ContainsFunc(race.Waits, func(w job.StepWait) bool { return w.Until != 0 }) { // only a timer can win early
+			waits = append(waits, race.Waits...)
+		}
+	}
+	for _, w := range waits {
+		if w.Signal != "" {
+			return a.requireConfirmation(ctx,
+				fmt.Sprintf("job %d will stop waiting for signal %q as if the wait had timed out, and may fail. Continue?", id, w.Signal))
+		}
+	}
+	return nil
 }
 
 func newJobPauseCmd(a *app) *cobra.Command {

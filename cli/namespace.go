@@ -24,16 +24,32 @@ from those of other namespaces.
 
 Other commands operate in the namespace set by --namespace or ORRERY_NAMESPACE.`,
 	}, newNamespaceLsCmd(a), newNamespaceCreateCmd(a), newNamespaceShowCmd(a), newNamespaceRetentionCmd(a), newNamespaceQuotaCmd(a),
-		&cobra.Command{
-			Use:   "rm NAME...",
-			Short: "Delete empty namespaces",
-			Long: `Delete namespaces that contain no jobs, schedules, workflows, job types, artifacts or
+		newNamespaceRmCmd(a))
+}
+
+func newNamespaceRmCmd(a *app) *cobra.Command {
+	var yes bool
+	cmd := &cobra.Command{
+		Use:   "rm NAME...",
+		Short: "Delete empty namespaces",
+		Long: `Delete namespaces that contain no jobs, schedules, workflows, job types, artifacts or
 connected agents. Finished jobs also prevent deletion until their retention period ends.
-A namespace's secrets are deleted with it.`,
-			Args: oneOrMore("namespace names"),
-			RunE: runEForEachName(a, "namespace %s deleted\n", (*client.NamespacesService).Delete),
-		},
-	)
+A namespace's secrets, limits, finished runs and role bindings are deleted with it.
+If it has secrets, the command asks for confirmation.`,
+		Args: oneOrMore("namespace names"),
+		RunE: runEForEachName(a, "namespace %s deleted\n", func(namespaces *client.NamespacesService, ctx context.Context, name string) error {
+			namespace, err := namespaces.Get(ctx, name)
+			if err == nil && namespace.Secrets > 0 && !yes {
+				err = a.requireConfirmation(ctx, "deleting namespace "+name+" also deletes its "+textutil.FormatCount(namespace.Secrets, "secret")+". Continue?")
+			}
+			if err != nil {
+				return err
+			}
+			return namespaces.Delete(ctx, name)
+		}),
+	}
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "delete secrets without asking for confirmation")
+	return cmd
 }
 
 func newNamespaceLsCmd(a *app) *cobra.Command {

@@ -32,15 +32,34 @@ A run is one execution of a workflow; see "orrery run".`,
 		newWorkflowInitCmd(a), newKindApplyCmd(a, "workflow"), newWorkflowLsCmd(a), newWorkflowShowCmd(a),
 		newWorkflowValidateCmd(a), newWorkflowGraphCmd(a), newWorkflowRunCmd(a), newWorkflowTestCmd(a),
 		newWorkflowVersionsCmd(a), newWorkflowDiffCmd(a),
-		&cobra.Command{
-			Use:   "rm NAME...",
-			Short: "Delete workflows and all of their versions",
-			Args:  oneOrMore("workflow names"),
-			RunE: runEForEachName(a, "workflow %s deleted\n", func(c *client.Client, ctx context.Context, name string) error {
-				return c.Workflows.Delete(ctx, name, client.Precondition{})
-			}),
-		},
-	)
+		newWorkflowRmCmd(a))
+}
+
+func newWorkflowRmCmd(a *app) *cobra.Command {
+	var yes bool
+	cmd := &cobra.Command{
+		Use:   "rm NAME...",
+		Short: "Delete workflows and all of their versions",
+		Long:  "Delete workflows and all of their versions. If a schedule starts one, the command asks for confirmation.",
+		Args:  oneOrMore("workflow names"),
+		RunE: runEForEachName(a, "workflow %s deleted\n", func(c *client.Client, ctx context.Context, name string) error {
+			var schedules []string
+			for schedule, err := range c.Schedules.List(ctx, client.ScheduleOptions{Text: name}) {
+				if err == nil && schedule.Workflow == name { // a role for one workflow may not list schedules
+					schedules = append(schedules, schedule.Name)
+				}
+			}
+			if len(schedules) > 0 && !yes {
+				question := fmt.Sprintf("these schedules start workflow %s and will fail: %s. Continue?", name, strings.Join(schedules, ", "))
+				if err := a.requireConfirmation(ctx, question); err != nil {
+					return err
+				}
+			}
+			return c.Workflows.Delete(ctx, name, client.Precondition{})
+		}),
+	}
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
+	return cmd
 }
 
 // workflowFile is a workflow definition that was read from a file or stdin.
