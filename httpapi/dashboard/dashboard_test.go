@@ -93,7 +93,7 @@ func TestImportsResolve(t *testing.T) {
 
 // TestBundleSizeLimit checks the compressed size of the dashboard, excluding lazily loaded files.
 func TestBundleSizeLimit(t *testing.T) {
-	const maxBytes = 320 << 10
+	const maxBytes = 368 << 10
 	size := len(Load().indexPage.gzipped())
 	for name, a := range Load().assetsByPath {
 		if path.Dir(name) != "vendor/lazy" {

@@ -63,6 +63,16 @@ export async function openTab(browser, url, namespace, timezoneId = "Asia/Tokyo"
   const button = (name, within = main) => within.getByRole("button", { name, exact: true });
 
   /**
+   * Presses Enter on an element. The key before it shows the dashboard that this is not half of a double Enter.
+   * @param {Locator} element
+   */
+  const enter = async (element) => {
+    await until(() => element.evaluate((e) => e.getAttribute("aria-disabled") !== "true" || e.hasAttribute("title")));
+    await element.press("Shift");
+    await element.press("Enter");
+  };
+
+  /**
    * Opens a page, such as "jobs/1", and waits until it has loaded without errors.
    * @param {string} path
    */
@@ -80,7 +90,7 @@ export async function openTab(browser, url, namespace, timezoneId = "Asia/Tokyo"
   const confirm = async (fields = {}) => {
     for (const [label, text] of Object.entries(fields)) await dialog.getByLabel(label).fill(text);
     const open = await dialog.elementHandle();
-    await dialog.locator("footer button").last().press("Enter");
+    await enter(dialog.locator("footer button").last());
     await until(() => open?.evaluate((e) => !e.isConnected));
   };
 
@@ -90,7 +100,7 @@ export async function openTab(browser, url, namespace, timezoneId = "Asia/Tokyo"
    * @param {Locator} opener
    */
   const commands = async (opener, label = "") => {
-    await opener.press("Enter");
+    await enter(opener);
     const heading = page.locator(".commands h3", { hasText: label }).first();
     await heading.waitFor();
     const [cli = "", curl = ""] = await heading.locator("~ .command").allTextContents();
@@ -122,12 +132,12 @@ export async function openTab(browser, url, namespace, timezoneId = "Asia/Tokyo"
     const it = button(label, within);
     const { cli } = await commands(it.locator('~ [aria-label="Show CLI commands"]'), label);
     assert.doesNotMatch(await shell(cli + " --help"), /^ +(.+) \[flags\]\n +\1 \[command\]/m, cli); // only a group
-    await it.press("Enter");
+    await enter(it);
     if (fields) await confirm(fields);
   };
 
   return {
-    ...{ page, context, url, namespace, errors, dialog, button, visit, confirm, commands, shell, runAction },
+    ...{ page, context, url, namespace, errors, dialog, button, visit, enter, confirm, commands, shell, runAction },
     api: apiClient(url, namespace),
     /**
      * Switches the tab to another token and the default namespace, and opens the start page in a new document.

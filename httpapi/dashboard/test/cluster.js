@@ -1,6 +1,8 @@
 // Tests that reconfigure the cluster or kill its nodes.
 
 import assert from "node:assert/strict";
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
 import { makeExamples } from "./examples.js";
 import { transferLeadership, until } from "./harness.js";
 
@@ -9,6 +11,9 @@ import { transferLeadership, until } from "./harness.js";
 export const clusterTests = [
   an_old_alert_retries_only_its_own_incident,
   pages_and_actions_survive_node_failures,
+  a_bulk_retry_survives_a_failover,
+  a_live_log_survives_a_failover,
+  a_save_without_a_quorum_has_an_unknown_outcome,
   verify_back_up_drain_and_remove_a_node,
 ];
 
@@ -87,6 +92,85 @@ async function pages_and_actions_survive_node_failures(t) {
   await expectText("afterwards");
   await page.locator(".stale").waitFor({ state: "detached" });
   await expectText(/^live$/);
+}
+
+/** @param {Tools} t */
+async function a_bulk_retry_survives_a_failover(t) {
+  const { page, api, visit, button, confirm, expectText } = t;
+  const count = 300;
+  await api("POST", "/v1/jobs/batch", Array(count).fill({ type: "fail", payload: { permanent: true } }));
+  await until(async () => (await api("GET", "/v1/dead-letters")).total === count);
+  await api("POST", "/v1/queues/default/pause");
+  const { leader } = await roles(t);
+
+  // Slow the operation down, so that the leader dies in the middle of it.
+  await page.route("**/v1/operations", (r) =>
+    r.continue({ postData: { ...r.request().postDataJSON(), per_second: 50 } }),
+  );
+  await visit("jobs?filter=state%3Dfailed");
+  await button("Retry all").click();
+  await confirm();
+  await expectText(/^[1-9]\d* of 300 jobs retried/);
+  await leader.kill();
+  try {
+    await expectText(/^300 jobs retried/);
+    assert.deepEqual((await api("GET", "/v1/stats")).counts, { pending: count });
+    assert.equal((await api("GET", "/v1/operations")).operations.length, 1);
+  } finally {
+    await leader.restart();
+  }
+}
+
+/** @param {Tools} t */
+async function a_live_log_survives_a_failover(t) {
+  const { page, api, visit, cluster } = t;
+  const { leader } = await roles(t);
+  const gate = join(cluster.data, "log-gate");
+  const script = `i=0; until [ -e ${gate} ]; do i=$((i+1)); echo $i; sleep 0.1; done; echo last`;
+  const job = await api("POST", "/v1/jobs", { type: "exec", payload: { argv: ["sh", "-c", script] } });
+  const lines = () => page.locator(".log .line > span").allInnerTexts();
+  await visit(`jobs/${job.id}`);
+  await until(async () => (await lines()).length > 5);
+  await leader.kill();
+  try {
+    await api("POST", "/v1/jobs", { type: "echo" }); // waits for the next leader
+    writeFileSync(gate, "");
+    await until(async () => (await lines()).at(-1) === "last");
+    const numbers = (await lines()).slice(0, -1);
+    assert.deepEqual(
+      numbers,
+      Array.from(numbers, (_, i) => String(i + 1)),
+      "each line must appear once",
+    );
+  } finally {
+    await leader.restart();
+  }
+}
+
+/** @param {Tools} t */
+async function a_save_without_a_quorum_has_an_unknown_outcome(t) {
+  const { page, api, visit, button, dialog } = t;
+  const { own, leader, third } = await roles(t);
+  await transferLeadership(api, own.id);
+  await visit("limits");
+  await button("New limit").first().click();
+  await dialog.getByLabel("key").fill("db");
+  await dialog.getByLabel("concurrency").fill("3");
+  // The leader usually accepts the write, because it has not yet noticed that its followers are dead.
+  const killFollowers = async (/** @type {import("playwright-core").Route} */ route) => {
+    await Promise.all([leader.kill(), third.kill()]);
+    await route.continue();
+  };
+  await page.route("**/v1/limits/db", killFollowers, { times: 1 });
+  await button("Save", dialog).click();
+  const message = await dialog.getByRole("alert").innerText();
+
+  await Promise.all([leader.restart(), third.restart()]);
+  await api("POST", "/v1/jobs", { type: "echo" }); // waits for the next leader
+  const wasSaved = (await api("GET", "/v1/limits")).limits.length > 0;
+  if (wasSaved) assert.match(message, /may have been saved/);
+  await button("Save", dialog).click();
+  await t.expectText("Limit db saved");
 }
 
 /** @param {Tools} t */

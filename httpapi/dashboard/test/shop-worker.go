@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/orrery-io/orrery/sdk/go/task"
 )
@@ -25,6 +26,8 @@ var (
 	fulfillTask = task.Definition[order, string]{Type: "order.fulfill"}
 	shipTask    = task.Definition[order, string]{Type: "order.ship"}
 	labelTask   = task.Definition[order, string]{Type: "label.print", MaxAttempts: 1}
+	confirmTask = task.Definition[order, job.JSON]{Type: "order.confirm"}
+	labelsTask  = task.Definition[[]order, []string]{Type: "label.batch"}
 )
 
 func main() {
@@ -36,6 +39,12 @@ func main() {
 	agent.Handle(a, fulfillTask, fulfill)
 	agent.Handle(a, shipTask, ship)
 	agent.Handle(a, labelTask, printLabel)
+	agent.Handle(a, confirmTask, func(ctx context.Context, _ *agent.Job[order]) (job.JSON, error) {
+		return agent.WaitFor(ctx, "confirmation", "confirmed")
+	})
+	agent.Handle(a, labelsTask, func(ctx context.Context, j *agent.Job[[]order]) ([]string, error) {
+		return agent.Map(ctx, "labels", labelTask.Each(j.Args))
+	})
 	log.Fatal(a.Run(context.Background()))
 }
 

@@ -56,7 +56,7 @@ async function createHeldJob(api, startAgent) {
 }
 
 /** @param {Tools} t */
-export async function every_action_is_a_button_or_a_link({ page, api, visit, dialog, confirm, startAgent }) {
+export async function every_action_is_a_button_or_a_link({ page, api, visit, enter, dialog, confirm, startAgent }) {
   const heldJob = await createHeldJob(api, startAgent);
   const ids = await createSubjects(api);
   const { id } = await api("POST", "/v1/jobs", { type: "ok", delay: "1h" });
@@ -87,7 +87,7 @@ export async function every_action_is_a_button_or_a_link({ page, api, visit, dia
     const response = page.waitForResponse(
       (r) => r.request().method() === action.method && r.url().endsWith(action.path),
     );
-    await control.press("Enter");
+    await enter(control);
     await page.evaluate(() => new Promise(requestAnimationFrame));
     if (await dialog.isVisible()) await confirm();
     assert.ok((await response).ok(), kind);

@@ -27,8 +27,8 @@ export async function cordon_and_drain_one_agent({ page, api, visit, expectText,
   await runAction("Drain", { Timeout: "1h" });
   await expectText("1 job remaining, deadline");
   await api("POST", `/v1/jobs/${job.id}/cancel`);
-  await runAction("Remove");
-  await expectText("No agents have connected yet");
+  await runAction("Remove", {});
+  await expectText("There are no agents");
 }
 
 /** @param {Tools} t */

@@ -23,7 +23,7 @@ export async function text_is_copied_exactly_with_and_without_the_clipboard_api(
   await page.evaluate("window.testClipboard = navigator.clipboard");
   const copyFrom = async (/** @type {import("../browser.js").Locator} */ within) => {
     await page.evaluate("testClipboard.writeText('')");
-    await button("Copy", within).press("Enter");
+    await t.enter(button("Copy", within));
     await within.locator('[aria-label="Copied"]:focus').waitFor();
     return String(await page.evaluate("testClipboard.readText()"));
   };

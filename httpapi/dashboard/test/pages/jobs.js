@@ -50,6 +50,7 @@ export async function submitted_found_and_deleted_by_keyboard_alone({
   await keyboard.press("Control+k");
   await keyboard.type("delete\n");
   await dialog.getByText("permanently").waitFor();
+  await keyboard.press("Shift"); // two Enters in a row would count as one
   await keyboard.press("Enter");
   await expectText("No jobs yet");
   assert.deepEqual((await api("GET", "/v1/jobs")).jobs, []);

@@ -86,7 +86,7 @@ export async function namespaces_settings_and_theme({ page, api, visit, expectTe
   await runAction("Save");
   await button("Reset").waitFor();
   assert.match(JSON.stringify(await api("GET", "/v1/settings")), /"41s"/);
-  await runAction("Reset");
+  await runAction("Reset", {});
   await button("Reset").waitFor({ state: "detached" });
 
   await button("New namespace").click();
@@ -196,7 +196,7 @@ export async function every_address_has_the_namespace({ page, context, url, name
 /** @param {Tools} t */
 export async function suggested_commands_name_the_namespace({ page, api, visit }) {
   await api("PUT", "/v1/namespaces/vacant", {});
-  for (const path of ["", "agents", "artifacts", "batches", "rollouts"]) {
+  for (const path of ["", "agents", "batches", "rollouts"]) {
     await visit(path + "?namespace=vacant");
     const command = await page.locator("main code", { hasText: "orrery " }).first().innerText();
     assert.match(command.replace(/ -- .*/, ""), / --namespace vacant/);

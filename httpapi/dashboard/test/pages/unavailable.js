@@ -11,9 +11,9 @@ import { until } from "../harness.js";
  * @param {string} label
  * @param {string} reason
  */
-async function expectUnavailable({ page, button, dialog }, label, reason) {
+async function expectUnavailable({ page, button, enter, dialog }, label, reason) {
   await until(() => button(label).isDisabled());
-  await button(label).press("Enter");
+  await enter(button(label));
   await page.locator(".toasts", { hasText: new RegExp(`${label} is not available.*${reason}`) }).waitFor();
   assert.equal(await dialog.count(), 0);
 }

@@ -36,7 +36,7 @@ export async function queues_and_limits({
   await runAction("Set limit", { concurrency: "4" });
   await expectText("Concurrency limit");
   await api("DELETE", "/v1/limits/queue:mail");
-  await runAction("Delete");
+  await runAction("Delete", {});
   await expectText("No queues yet");
 
   await visit("limits");

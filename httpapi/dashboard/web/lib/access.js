@@ -5,7 +5,7 @@ import { get, namespace } from "./api.js";
 import { onChanges } from "./changes.js";
 import { backupTime } from "./format.js";
 import { appliesTo, isAllowed, rolePermissions } from "./roles.js";
-import { session } from "./session.js";
+import { discardPage, session } from "./session.js";
 import { currentRoute } from "./router.js";
 import { toast } from "./toast.js";
 
@@ -70,6 +70,8 @@ async function loadPrincipal() {
   try {
     const loaded = await get("/v1/auth/whoami");
     if (load !== latestLoad) return;
+    if (principal.value && principal.value.identity !== loaded.identity) return discardPage();
+
     const mayView = (/** @type {string} */ name) => isAllowed(loaded, "view", name, { part: true });
     batch(() => {
       const other = !mayView(namespace.value) && loaded.roles.map((b) => b.namespace).find(mayView);

@@ -3,11 +3,12 @@
 
 import { cx, html, useEffect, useRef, useState } from "./ui.js";
 import { hasPermission } from "./access.js";
-import { cliCommand, curlCommand, shellQuote, newRequestId, send } from "./api.js";
+import { cliCommand, curlCommand, namespace, shellQuote } from "./api.js";
 import { CopyButton } from "./copy.js";
 import { confirmDialog, openDialog } from "./dialog.js";
-import { refreshAll } from "./changes.js";
 import { Icon } from "./icons.js";
+import { mutate, withoutOverwrite } from "./mutate.js";
+import { repeatWindow } from "./repeat-guard.js";
 import { useCommands } from "./shortcuts.js";
 import { docsUrl } from "./openapi.js";
 import { session } from "./session.js";
@@ -28,8 +29,11 @@ import { toastError, toast } from "./toast.js";
  *   name].
  * @property {string} [done]  The notification to show on success, such as "Queue mail paused".
  * @property {ApiRequest} [undo]
- * @property {Children} [confirm]  The text of the confirmation dialog. There is no dialog unless confirm or reason is
- *   set.
+ * @property {Children} [confirm]  The text of the confirmation dialog. An action also has a dialog if it
+ *   is dangerous, deletes something or takes a reason.
+ * @property {string} [yes]  The label of the dialog's button. The default is label.
+ * @property {() => Promise<Partial<Pick<Action<R>, "confirm" | "yes" | "call">>>} [review]  Loads the current consequences before the dialog opens,
+ *   and returns the fields to replace.
  * @property {boolean} [reason]  Whether to prompt for a reason, which is added to the request body.
  * @property {string | false} [unavailable]  Why the action cannot succeed. The button is then disabled, and pressing
  *   it shows this text.
@@ -37,81 +41,59 @@ import { toastError, toast } from "./toast.js";
  * @property {boolean} [primary]
  * @property {import("./icons.js").IconName} [icon]
  * @property {(response: R) => void} [then]
- * @property {() => void} [run]  If set, the button calls run instead of sending call, for example to open a form.
+ * @property {(error: import("./api.js").Problem) => Action<R> | undefined} [override]  Returns the action to offer
+ *   after an error, if the user may overrule it.
+ * @property {() => unknown} [run]  If set, the button calls run instead of sending call, for example to open a form.
+ *   An error is shown as a toast.
  */
-
-/**
- * How long to keep retrying a write, in milliseconds. The timeout is long enough for the cluster to
- * elect a new leader.
- */
-const retryTimeout = 15_000;
-
-/**
- * Sends a write request and returns the response body.
- *
- * After a temporary failure, such as a missing leader, the request is retried. Every retry has the
- * same request ID, so the cluster applies the write at most once. Routes under /v1/cluster/ do not
- * support request IDs, so requests to those routes are not retried.
- * @template R
- * @param {ApiRequest<R>} call
- */
-export async function mutate(call) {
-  const headers = { "Orrery-Request-Id": newRequestId(), ...call.headers };
-  const end = call.path.startsWith("/v1/cluster/") ? 0 : Date.now() + retryTimeout;
-  for (;;) {
-    try {
-      const response = await send({ ...call, headers });
-      if (call.method !== "DELETE") refreshAll();
-      return response;
-    } catch (err) {
-      if (!(/** @type {import("./api.js").Problem} */ (err).temporary) || Date.now() > end) throw err;
-      await new Promise((go) => setTimeout(go, 500));
-    }
-  }
-}
 
 /**
  * Performs an action. If the action requires confirmation, the user is asked first. Returns true
  * only if the action's request was sent and succeeded.
  * @template R
  * @param {Action<R>} action
+ * @returns {Promise<boolean>}
  */
 export async function performAction(action) {
   if (action.unavailable) {
     toast({ kind: "error", text: `${action.label} is not available`, detail: action.unavailable });
     return false;
   }
-  if (action.run) {
-    action.run();
-    return false;
+  try {
+    if (!action.run) return await confirmAndSend(action);
+    await action.run();
+  } catch (err) {
+    const override = action.override?.(/** @type {import("./api.js").Problem} */ (err));
+    if (override) return performAction(override);
+    toastError(err, action.label);
   }
-  let { call } = action;
-  if (action.confirm || action.reason) {
-    const why = await confirmDialog({
-      title: action.label,
-      text: action.confirm,
-      yes: action.label,
-      danger: action.danger,
-      reason: action.reason,
-    });
+  return false;
+}
+
+/**
+ * @template R
+ * @param {Action<R>} offered
+ */
+async function confirmAndSend(offered) {
+  // The user may select another namespace during the review, or before Undo.
+  const where = { namespace: namespace.value };
+  const action = { ...offered, ...(await offered.review?.()) };
+  const { label, yes = label, confirm, danger, reason, undo } = action;
+
+  let call = { ...where, ...action.call };
+  if (confirm || reason || danger || call.method === "DELETE") {
+    const why = await confirmDialog({ title: yes, text: confirm, yes, danger, reason });
     if (why === null) return false;
     if (why) call = { ...call, body: { .../** @type {object} */ (call.body ?? {}), reason: why } };
   }
-  try {
-    const response = await mutate(call);
-    const { undo } = action;
-    if (action.done) {
-      toast({
-        text: action.done,
-        ...(undo && { action: { label: "Undo", run: () => void mutate(undo).catch((e) => toastError(e, "Undo")) } }),
-      });
-    }
-    action.then?.(response);
-    return true;
-  } catch (err) {
-    toastError(err, action.label);
-    return false;
+
+  const response = await mutate(call);
+  if (action.done) {
+    const run = () => undo && void performAction({ label: "Undo", call: { ...where, ...undo }, done: "Undone" });
+    toast({ text: action.done, ...(undo && { action: { label: "Undo", run } }) });
   }
+  action.then?.(response);
+  return true;
 }
 
 /** @param {{of: Action}} props */
@@ -120,8 +102,9 @@ function ActionButton({ of }) {
   const run = async () => {
     if (busy) return; // ignore clicks while busy; the button stays enabled so that it keeps the focus
     setBusy(true);
-    await performAction(of);
-    setBusy(false);
+    // The second half of a double click must not repeat a request that was quick.
+    const sent = await performAction(of);
+    setTimeout(() => setBusy(false), sent ? repeatWindow : 0);
   };
   const look = cx(of.danger && "danger", of.primary && "primary");
   return html`<button
@@ -185,7 +168,7 @@ export const showCommands = (actions) =>
           (a) =>
             html`<h3>${a.label} ${a.call && html`<${DocsLink} call=${a.call} />`}</h3>
               ${a.cli && html`<${CopyableCommand} text=${(a.stdin ? `printf %s ${shellQuote(a.stdin)} | ` : "") + cliCommand(...a.cli)} />`}
-              ${a.call && html`<${CopyableCommand} text=${curlCommand(a.call, !!session.value?.name)} />`}`,
+              ${a.call && html`<${CopyableCommand} text=${curlCommand(withoutOverwrite(a.call), !!session.value?.name)} />`}`,
         )}
       </div>`,
     { wide: true },

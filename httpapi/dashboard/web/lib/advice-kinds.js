@@ -5,6 +5,7 @@
 /**
  * @typedef {object} Offer
  * @property {string} view  The text of the link to the page that shows the subject, or has the action's form.
+ * @property {string} [control]  The label of the control on that page that performs the action.
  * @property {string[]} page
  * @property {Record<string, string>} [filter]
  * @property {{label: string, done: string, confirm?: string, danger?: boolean, needs?: string,
@@ -31,6 +32,9 @@ const one = (page, noun) => (name, args) =>
 /** @type {(offer: OfferFor, button: (subject: string) => NonNullable<Offer["button"]>) => OfferFor} */
 const withButton = (offer, button) => (subject, args) => ({ ...offer(subject, args), button: button(subject) });
 
+/** @type {(offer: OfferFor, control: string) => OfferFor} */
+const withControl = (offer, control) => (subject, args) => ({ ...offer(subject, args), control });
+
 const job = one("jobs", "job");
 const run = one("runs", "run");
 const agent = one("agents", "agent");
@@ -46,7 +50,11 @@ export const offers = {
   show_job: job,
   explain_job: job,
   wait_for_job: job,
-  promote_job: withButton(job, (id) => ({ label: `Run job ${id} now`, done: `Job ${id} is ready` })),
+  promote_job: withButton(job, (id) => ({
+    label: `Run job ${id} now`,
+    confirm: "This overrides the job's delay and dependencies. If it waits for a signal, the wait ends without it.",
+    done: `Job ${id} is ready`,
+  })),
   release_job: withButton(job, (id) => ({
     label: `Release job ${id}`,
     confirm: "If its work is still running, other attempts can overlap it.",
@@ -59,13 +67,13 @@ export const offers = {
     confirm: "The job is stopped if it is running.",
     done: `Cancellation requested for job ${id}`,
   })),
-  force_cancel_job: job,
-  signal_job: job,
-  retry_job: job,
-  retry_job_from: job,
-  retry_job_only: job,
-  retry_job_recorded: job,
-  pin_job: job,
+  force_cancel_job: withControl(job, "Force cancel"),
+  signal_job: withControl(job, "Send signal"),
+  retry_job: withControl(job, "Retry"),
+  retry_job_from: withControl(job, "Retry from step"),
+  retry_job_only: withControl(job, "Retry from step"),
+  retry_job_recorded: withControl(job, "Retry with recorded input"),
+  pin_job: withControl(job, "Change version"),
   list_dead_letters: deadLetters,
   retry_dead_letters: (_, args) => deadLetters("", Object.fromEntries(new URLSearchParams(args["filter"]))),
   list_operations: whole("operations"),
@@ -89,7 +97,7 @@ export const offers = {
 
   list_limits: whole("limits"),
   resume_limit: withButton(limit, (key) => ({ label: `Resume limit ${key}`, done: `Limit ${key} resumed` })),
-  declare_limit: whole("limits"),
+  declare_limit: withControl(whole("limits"), "New limit"),
   set_concurrency: limit,
   set_rate: limit,
   set_weight: limit,
@@ -115,18 +123,18 @@ export const offers = {
   })),
   shut_down_agent: agent,
   delete_agent: agent,
-  set_twin: whole("agents"), // the agent may not have connected yet
+  set_twin: withControl(whole("agents"), "Set desired state"), // the agent may not have connected yet
 
   list_workflows: whole("workflows"),
   list_runs: list("runs"),
   show_run: run,
   explain_run: run,
   resume_run: withButton(run, (id) => ({ label: `Resume run ${id}`, done: `Run ${id} resumed` })),
-  retry_run: run,
-  retry_run_from: run,
-  force_retry_run: run,
-  force_retry_run_from: run,
-  terminate_run: run,
+  retry_run: withControl(run, "Retry"),
+  retry_run_from: withControl(run, "Retry from this step"),
+  force_retry_run: withControl(run, "Retry anyway"),
+  force_retry_run_from: withControl(run, "Retry anyway"),
+  terminate_run: withControl(run, "Terminate"),
   signal_run: run,
   approve_step: run,
   approve_request: run,
@@ -139,7 +147,7 @@ export const offers = {
   show_channel: whole("channels"),
   test_channel: whole("channels"),
 
-  create_namespace: whole("settings"),
+  create_namespace: withControl(whole("settings"), "New namespace"),
   show_quotas: whole("quotas"),
   change_setting: whole("settings"),
   show_cluster: whole("cluster"),
@@ -151,3 +159,15 @@ export const offers = {
     done: "Cluster resumed",
   })),
 };
+
+/**
+ * Returns the text of some advice. In place of each HTTP request, it has the label of the matching control.
+ * @param {{text: string, parts?: Api<"AdvicePart">[] | undefined}} advice
+ */
+export function adviceText({ text, parts }) {
+  const words = parts?.map(({ text, action }) => {
+    const offer = action && offers[action.kind]?.(action.subject ?? "", action.args ?? {});
+    return offer ? `“${offer.control ?? offer.button?.label ?? offer.view}”` : text;
+  });
+  return words?.join("") ?? text;
+}

@@ -3,7 +3,7 @@
 import { html } from "./ui.js";
 import { hasPermission } from "./access.js";
 import { Actions } from "./action.js";
-import { offers } from "./advice-kinds.js";
+import { adviceText, offers } from "./advice-kinds.js";
 import { namespace } from "./api.js";
 import { Sentence } from "./format.js";
 import { Link } from "./link.js";
@@ -44,8 +44,8 @@ export function AdviceActions({ parts = [] }) {
  * @param {{reasons: Api<"Reason">[], suggestions?: Api<"Advice">[]}} props
  */
 export function Reasons({ reasons, suggestions = [] }) {
-  const sentences = new Set(suggestions.filter((s) => !s.parts?.[0]?.action).map((s) => s.text));
-  return html`${reasons.map((r) => html`<p><${Sentence} text=${r.text} /></p>`)}
+  const sentences = new Set(suggestions.filter((s) => !s.parts?.[0]?.action).map(adviceText));
+  return html`${reasons.map((r) => html`<p><${Sentence} text=${adviceText(r)} /></p>`)}
     ${[...sentences].map((text) => html`<p class="next"><${Sentence} text=${text} /></p>`)}
     <${AdviceActions} parts=${[...reasons, ...suggestions].flatMap((s) => s.parts ?? [])} />`;
 }

@@ -2,6 +2,7 @@
 // commands.
 
 import { signal } from "./ui.js";
+import { adviceText } from "./advice-kinds.js";
 import { unwrapEnvelope } from "./envelope.js";
 import { parseJson } from "./json.js";
 
@@ -27,12 +28,15 @@ export class Problem extends Error {
     this.name = "Problem";
     this.status = p.status;
     this.code = p.code || "";
-    this.hint = p.hint || "";
+    // The hint of a timeout is about request IDs, which mutate takes care of.
+    this.hint = p.code === "timeout" ? "" : adviceText({ text: p.hint ?? "", parts: p.hint_parts });
     this.hintParts = p.hint_parts || [];
     this.reference = p.reference || "";
     this.errors = p.errors || [];
     /** True if the error is temporary because the node or the leader is unavailable. */
     this.temporary = [0, 502, 503, 504].includes(p.status);
+    /** True if a write that failed with this error may still have been applied. An error with no code is a proxy's. */
+    this.mayHaveTakenEffect = this.temporary && (p.status !== 503 || ["", "timeout"].includes(this.code));
   }
 }
 
@@ -54,7 +58,7 @@ export function path(pattern, ...values) {
  * @template {Path<M>} P
  * @param {M} method
  * @param {P} path
- * @param {{query?: QueryOf<M, P> | undefined, body?: NoInfer<BodyOf<M, P>> | undefined} & Pick<ApiRequest, "text" | "headers">} [options]
+ * @param {{query?: QueryOf<M, P> | undefined, body?: NoInfer<BodyOf<M, P>> | undefined} & Pick<ApiRequest, "text" | "file" | "headers">} [options]
  * @returns {ApiRequest<ResponseOf<M, P>>}
  */
 export const request = (method, path, options) => ({ method, path, ...options });
@@ -82,13 +86,15 @@ export async function fetchResponse(call, signal) {
     headers: { Accept: "application/json", ...call.headers },
   };
   const headers = /** @type {Record<string, string>} */ (init.headers);
-  if (namespace.value !== "default" && !call.query?.["namespace"]) headers["Orrery-Namespace"] = namespace.value;
+  const selected = call.namespace ?? namespace.value;
+  if (selected !== "default" && !call.query?.["namespace"]) headers["Orrery-Namespace"] = selected;
   if (call.body !== undefined) {
     headers["Content-Type"] = "application/json";
     init.body = JSON.stringify(call.body);
   }
   if (call.text !== undefined) init.body = call.text;
-  if (call.method === "POST" && /^\/v1\/(call|cluster)\//.test(call.path)) headers["Prefer"] = "keep-alive";
+  if (call.file) init.body = call.file;
+  if (call.method === "POST" && call.path.startsWith("/v1/cluster/")) headers["Prefer"] = "keep-alive";
   let response;
   try {
     response = await unwrapEnvelope(await fetch(call.path.slice(1) + queryString(call.query), init));
@@ -140,6 +146,17 @@ export const getResponse = (path, query, { accept = "*/*", signal, headers } = {
 export const get = (path, query, signal) => send(request("GET", path, { query }), signal);
 
 /**
+ * Works like get(), but resolves to undefined if the resource does not exist.
+ * @template {Path<"GET">} P
+ * @param {P} path
+ */
+export const getIfExists = (path) =>
+  get(path).catch((err) => {
+    if (err.status !== 404) throw err;
+    return undefined;
+  });
+
+/**
  * Works like get(), but returns the response as `data` together with its `cost`. The cost is the
  * number of milliseconds that the node spent searching, according to the Server-Timing header. It
  * is 0 if the header reports no search time.
@@ -172,17 +189,23 @@ export function curlCommand(call, token) {
   for (const [name, value] of Object.entries(call.headers || {})) words.push("-H", shellQuote(`${name}: ${value}`));
   if (call.body !== undefined) words.push("--json", shellQuote(JSON.stringify(call.body)));
   if (call.text !== undefined) words.push("--data-binary", shellQuote(call.text));
+  if (call.file) words.push("--data-binary", shellQuote("@" + call.file.name));
   return words.join(" ");
 }
 
+/** Returns the URL at which the CLI and agents reach this node. */
+export const nodeAddress = () => new URL(".", document.baseURI).href.replace(/\/$/, "");
+
 /**
- * Formats an orrery command line. It adds --namespace unless the default namespace is selected
- * or the words select a namespace themselves.
+ * Formats an orrery command line. It adds --namespace and --addr, unless they have their default values
+ * or the words already set them.
  * @param {...(string | number)} words
  */
 export function cliCommand(...words) {
   const explicit = words.includes("--namespace") || words.includes("--all-namespaces");
   const where = namespace.value === "default" || explicit ? [] : ["--namespace", namespace.value];
+  const isDefaultNode = /^http:\/\/(127\.0\.0\.1|localhost):7700$/.test(nodeAddress());
+  if (!isDefaultNode) where.push("--addr", nodeAddress());
   const end = words.includes("--") ? words.indexOf("--") : words.length;
   return ["orrery", ...words.toSpliced(end, 0, ...where)].map((w) => shellQuote(String(w))).join(" ");
 }

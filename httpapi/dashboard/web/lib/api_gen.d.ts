@@ -1784,6 +1784,7 @@ export interface components {
             token: string;
         };
         DeadLetterGroup: {
+            summary?: string;
             /** Format: int64 */
             count: number;
             /** @description The group's identifier. Pass it as the error_group filter to select the group's jobs. */
@@ -2817,6 +2818,7 @@ export interface components {
             run_at?: string | null;
         };
         JobPreview: {
+            replaced?: boolean;
             /** @description The first 120 bytes of the payload's JSON text, or the size of a binary payload. */
             payload?: string;
             /** @description A short description of what a pending or scheduled job is waiting for. Omitted if the job itself is paused. */
@@ -3300,6 +3302,7 @@ export interface components {
             used: number;
         };
         Namespace: {
+            secrets?: number;
             /**
              * Format: int64
              * @description The number of connected agents.
@@ -4196,6 +4199,8 @@ export interface components {
             type: string;
         };
         RetriedStep: {
+            restarted_children?: number;
+            repeated_children?: number;
             /** @description Whether the step keeps its completed children and resumes the others. */
             keeps_children?: boolean;
             /** @description Step, sleep, wait, invoke, map, race or detach. */
@@ -4768,6 +4773,7 @@ export interface components {
             step: string;
         };
         Schedule: {
+            inherited?: string[];
             /**
              * Format: date-time
              * @description The time from which intervals are measured.

@@ -22,6 +22,9 @@ const staleNoticeAfter = 5000;
  */
 const deferredSearches = signal(/** @type {Date[]} */ ([]));
 
+/** Reports whether some data on screen is known to be out of date, and will not be reloaded for a while. */
+export const isRefreshDelayed = () => deferredSearches.value.length > 0;
+
 /** Warns that the search results may be stale, and offers a button to refresh them. */
 export function StaleSearchNotice() {
   const [oldest] = deferredSearches.value;
@@ -47,11 +50,11 @@ export function autoRefresh(f, matters, every = Infinity) {
   /**
    * Describes the previous load:
    *   - `date` and `at` are when it finished, as a Date and as a performance.now() value.
-   *   - `cost` is the node's search time.
+   *   - `cost` is the node's search time, and `duration` is the response time.
    *   - `least` is the minimum delay before any further refresh.
    *   - `rest` is the minimum delay before an automatic refresh.
    */
-  let last = { date: new Date(), at: 0, cost: 0, least: 0, rest: 0 };
+  let last = { date: new Date(), at: 0, cost: 0, duration: 0, least: 0, rest: 0 };
   let [asked, changed, busy, ended] = [true, false, false, false];
   /** @type {ReturnType<typeof setTimeout> | undefined} */
   let timer;
@@ -65,7 +68,7 @@ export function autoRefresh(f, matters, every = Infinity) {
     if (ended || busy || document.hidden) return;
     const pause = asked ? last.least : Math.max(last.rest, last.least + (changed ? 0 : every));
     const wait = last.at + pause - performance.now();
-    defer(changed && !asked && last.rest > staleNoticeAfter && wait > 0);
+    defer((changed || asked) && pause > staleNoticeAfter && wait > 0);
     if (wait <= 0) void run();
     else if (wait < Infinity) timer = setTimeout(plan, wait);
   };
@@ -74,10 +77,12 @@ export function autoRefresh(f, matters, every = Infinity) {
     const began = performance.now();
     const cost = await f();
     const at = performance.now();
-    // Base the delay on the faster of the last two searches. A single slow search may only mean
+    // Base the delays on the faster of the last two loads. A single slow one may only mean
     // that the node was briefly busy.
     const rest = Math.min(cost, last.cost) / searchCpuBudget;
-    last = { date: new Date(), at, cost, least: Math.min(400 + (at - began) * 5, 15_000), rest };
+    const duration = at - began;
+    const least = Math.min(400 + Math.min(duration, last.duration) * 5, 15_000);
+    last = { date: new Date(), at, cost, duration, least, rest };
     busy = false;
     plan();
   };

@@ -57,6 +57,11 @@ function Dialog({ of }) {
     result.current = value;
     element.current?.close();
   };
+  // A request that is under way cannot be withdrawn, so its form stays until it has an outcome.
+  const isBusy = () => !!element.current?.querySelector("[aria-busy=true]");
+  // A dialog with buttons holds input or something that is shown once, which a stray click must not discard.
+  const onMouseDown = (/** @type {MouseEvent} */ e) =>
+    e.target === element.current && e.detail < 2 && !element.current?.querySelector("footer") && close();
   const closed = () => {
     dialogs.value = dialogs.value.filter((d) => d !== of);
     of.resolve(result.current);
@@ -66,12 +71,13 @@ function Dialog({ of }) {
     class=${of.wide ? "wide" : ""}
     aria-labelledby=${title}
     onClose=${closed}
-    onMouseDown=${(/** @type {MouseEvent} */ e) => e.target === element.current && close(undefined)}
+    onCancel=${(/** @type {Event} */ e) => isBusy() && e.preventDefault()}
+    onMouseDown=${onMouseDown}
   >
     <div class="dialog">
       <header>
         <h2 id=${title}>${of.title}</h2>
-        <button type="button" class="plain" aria-label="Close" onClick=${() => close()}>
+        <button type="button" class="plain" aria-label="Close" onClick=${() => isBusy() || close()}>
           <${Icon} name="close" />
         </button>
       </header>
@@ -100,7 +106,7 @@ function ConfirmForm({ text, yes, danger, reason, close }) {
       close(why);
     }}
   >
-    ${text && html`<p>${text}</p>`}
+    ${text && html`<div>${text}</div>`}
     ${
       reason &&
       html`<label class="field">

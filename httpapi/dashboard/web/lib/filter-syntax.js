@@ -5,15 +5,21 @@
 /** @typedef {{name: string, value: string, from: number, to: number}} Term */
 
 /**
+ * A quoted value ends at a quotation mark that ends a word. It can contain pairs of quotation marks, as a pasted
+ * error message does, and single ones after a backslash.
+ */
+const termPattern = /(?:([^\s=&"]+)=)?(?:"((?:\\"|[^"]|"[^"]*")*?)"(?=[\s&]|$)|"(.*?)"?$|([^\s&"]*))/g;
+
+/**
  * Splits a filter into terms and records the position of each term.
  * @param {string} text
  * @returns {Term[]}
  */
 export function parseTerms(text) {
   const found = [];
-  for (const m of text.matchAll(/(?:([^\s=&"]+)=)?("(?:[^"]*)(?:"|$)|[^\s&"]*)/g)) {
+  for (const m of text.matchAll(termPattern)) {
     if (!m[0]) continue;
-    const value = (m[2] ?? "").replace(/^"|"$/g, "");
+    const value = (m[2] ?? m[3])?.replaceAll('\\"', '"') ?? m[4] ?? "";
     found.push({ name: m[1] ?? "", value, from: m.index, to: m.index + m[0].length });
   }
   return found;
@@ -44,5 +50,6 @@ export function withTerm(text, name, value) {
   const rest = parseTerms(text)
     .filter((t) => t.name !== name)
     .map((t) => text.slice(t.from, t.to));
-  return (value ? [...rest, `${name}=${/\s/.test(value) ? `"${value}"` : value}`] : rest).join(" ");
+  const quoted = /[\s"&]/.test(value) ? `"${value.replaceAll('"', '\\"')}"` : value;
+  return (value ? [...rest, `${name}=${quoted}`] : rest).join(" ");
 }

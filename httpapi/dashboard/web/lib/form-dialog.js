@@ -1,12 +1,14 @@
 // A dialog that renders a form from a JSON Schema and submits it to the API. If the request fails,
 // the form keeps its values and shows each validation error next to its field.
 
-import { html, useEffect, useRef, useState } from "./ui.js";
-import { mutate, showCommands } from "./action.js";
+import { html, useEffect, useRef } from "./ui.js";
+import { showCommands } from "./action.js";
 import { openDialog } from "./dialog.js";
-import { initialValue, JsonInput, SchemaField } from "./form.js";
-import { ErrorMessage } from "./components.js";
+import { initialValue, JsonInput, SchemaField, withoutPasswords } from "./form.js";
+import { useForm } from "./form-state.js";
+import { toast } from "./toast.js";
 
+/** @import { Loaded } from "./form-state.js" */
 /** @import { Schema } from "./openapi.js" */
 /** @import { ApiRequest } from "./routes.js" */
 /** @import { Children } from "./ui.js" */
@@ -19,61 +21,77 @@ import { ErrorMessage } from "./components.js";
  * @property {Children} [text]  The introductory text above the form.
  * @property {Schema | null} schema  If the schema has no properties, the form accepts any JSON.
  * @property {unknown} [value]  The initial value. If it is omitted, the schema's defaults are used.
+ * @property {(() => Promise<Loaded>) | undefined} [load]  Loads the resource to edit, in place of value. The form
+ *   saves only over the revision that it has loaded.
  * @property {string} [pointer]  The JSON Pointer of the value in the request body, such as "/input".
  * @property {string} yes  The label of the submit button.
- * @property {(value: Value) => ApiRequest<R>} call
- * @property {(value: Value) => Promise<void>} [prepare]  Runs before call is sent. An error is shown in the form.
- * @property {(value: Value) => (string | number)[]} [cli]
+ * @property {(value: Value, before: Value) => ApiRequest<R>} call
+ * @property {(value: Value, revision: number | undefined) => Promise<void>} [prepare]  Runs before call is sent. An
+ *   error is shown in the form.
+ * @property {(value: Value, before: Value) => (string | number)[]} [cli]
+ * @property {string} [done]  The notification to show on success.
  * @property {boolean} [wide]
  */
 
 /**
- * Opens a form dialog. The promise resolves to the response body after a successful submission, or
- * to undefined if the dialog is dismissed.
+ * Opens a form dialog. The promise resolves to the response body after a successful submission, even one that
+ * outlasts the dialog, and otherwise to undefined. It is rejected if the resource to edit cannot be loaded.
  * @template Value, R
  * @param {FormDialogOptions<Value, R>} of
  * @returns {Promise<R | undefined>}
  */
-export const openFormDialog = (of) =>
-  openDialog(of.title, (close) => html`<${Form} of=${of} close=${close} />`, { wide: of.wide ?? false });
+export async function openFormDialog(of) {
+  const start = of.load ? await of.load() : { value: of.value ?? (of.schema ? initialValue(of.schema) : undefined) };
+  /** @type {Outcome} */
+  const outcome = {};
+  const content = (/** @type {() => void} */ close) =>
+    html`<${Form} of=${of} start=${start} outcome=${outcome} close=${close} />`;
+  await openDialog(of.title, content, { wide: of.wide ?? false });
 
-/** @param {{of: FormDialogOptions<unknown, unknown>, close: (response?: unknown) => void}} props */
-function Form({ of, close }) {
+  await outcome.settled;
+  if (of.done && outcome.response !== undefined) toast({ text: of.done });
+  return /** @type {R | undefined} */ (outcome.response);
+}
+
+/** @typedef {{settled?: Promise<void>, response?: unknown}} Outcome */
+
+/** @param {{of: FormDialogOptions<unknown, unknown>, start: Loaded, outcome: Outcome, close: () => void}} props */
+function Form({ of, start, outcome, close }) {
   const { schema, pointer = "" } = of;
-  const [value, setValue] = useState(() => of.value ?? (schema ? initialValue(schema) : undefined));
-  const [problem, setProblem] = useState(/** @type {import("./api.js").Problem | null} */ (null));
-  const [busy, setBusy] = useState(false);
+  const then = (/** @type {unknown} */ response) => {
+    outcome.response = response ?? null;
+    close();
+  };
+  const form = useForm({ ...of, start, then });
+  const submit = (/** @type {Event} */ e) => {
+    e.preventDefault();
+    if (!form.busy) outcome.settled = form.send();
+  };
+
   const footer = useRef(/** @type {HTMLElement | null} */ (null));
   // In a long form, the error above the footer may be out of view.
   useEffect(() => {
-    if (problem) footer.current?.scrollIntoView({ block: "nearest" });
-  }, [problem]);
-  const submit = async (/** @type {Event} */ e) => {
-    e.preventDefault();
-    setBusy(true);
-    try {
-      await of.prepare?.(value);
-      close((await mutate(of.call(value))) ?? null);
-    } catch (err) {
-      setProblem(/** @type {import("./api.js").Problem} */ (err));
-      setBusy(false);
-    }
+    if (form.problem) footer.current?.scrollIntoView({ block: "nearest" });
+  }, [form.problem]);
+
+  const show = () => {
+    const value = withoutPasswords(schema, form.shown);
+    showCommands([{ label: of.yes, call: form.requestFor(value), ...(of.cli && { cli: of.cli(value, start.value) }) }]);
   };
-  const show = () => showCommands([{ label: of.yes, call: of.call(value), ...(of.cli && { cli: of.cli(value) }) }]);
-  return html`<form onSubmit=${submit}>
+  return html`<form ...${form.attributes} onSubmit=${submit}>
     ${of.text && html`<p>${of.text}</p>`}
     <${SchemaOrJsonField}
       schema=${schema}
-      value=${value}
-      onChange=${setValue}
+      value=${form.value}
+      onChange=${form.setValue}
       pointer=${pointer}
-      errors=${problem?.errors ?? []}
+      errors=${form.errors}
     />
-    ${problem && html`<${ErrorMessage} error=${problem} />`}
+    ${form.status}
     <footer ref=${footer}>
       <button type="button" class="plain" onClick=${show}>Show command</button>
-      <button type="button" onClick=${() => close()}>Cancel</button>
-      <button class="primary" disabled=${busy}>${of.yes}</button>
+      <button type="button" disabled=${form.attributes["aria-busy"]} onClick=${() => close()}>Cancel</button>
+      <button class="primary" aria-disabled=${form.busy}>${of.yes}</button>
     </footer>
   </form>`;
 }

@@ -1,7 +1,7 @@
 // Renders forms from JSON Schema. Values that have no dedicated input type are edited as JSON.
 
-import { html, useEffect, useId, useState } from "./ui.js";
-import { fieldText, parseJson, parseNumber, prettyJson } from "./json.js";
+import { html, useEffect, useId, useRef, useState } from "./ui.js";
+import { fieldText, isJsonObject, parseJson, parseNumber, prettyJson, sameJson } from "./json.js";
 
 /** @import { Api } from "./api_gen.js" */
 /** @import { Schema } from "./openapi.js" */
@@ -18,7 +18,15 @@ import { fieldText, parseJson, parseNumber, prettyJson } from "./json.js";
  * @property {boolean} [required]
  * @property {string} [pointer]  The JSON Pointer of the value in the request body, used to match errors to fields.
  * @property {Errors} [errors]
+ * @property {boolean} [partial]  Whether other controls show the value's fields that the schema omits.
  */
+
+// The browser cannot point out an invalid field inside a closed section, so the form would silently not submit.
+addEventListener(
+  "invalid",
+  (e) => /** @type {Element} */ (e.target).closest("details")?.setAttribute("open", ""),
+  true,
+);
 
 /** @param {Schema} s */
 const typeOf = (s) =>
@@ -26,6 +34,9 @@ const typeOf = (s) =>
 
 /** @param {Schema} s */
 const isScalar = (s) => ["string", "number", "integer"].includes(typeOf(s)) && !s.enum;
+
+/** @param {Schema} s */
+const hasFields = (s) => typeOf(s) === "object" && Object.keys(s.properties ?? {}).length > 0;
 
 /**
  * Returns the initial form value for a schema, built from its default and const keywords.
@@ -47,6 +58,62 @@ export function initialValue(schema) {
 }
 
 /**
+ * Returns the value that a form shows, in which each checkbox is true or false.
+ * @param {Schema} schema
+ * @param {unknown} value
+ * @returns {unknown}
+ */
+export function shownValue(schema, value, required = true) {
+  if (typeOf(schema) === "boolean" && !schema.enum) return value === undefined ? (schema.default ?? false) : value;
+  if (!hasFields(schema) || !(value === undefined ? required : isJsonObject(value))) return value;
+
+  const given = /** @type {Record<string, unknown>} */ (value ?? {});
+  const fields = Object.entries(schema.properties ?? {})
+    .map(([name, s]) => [name, shownValue(s, given[name], !!schema.required?.includes(name))])
+    .filter(([, v]) => v !== undefined);
+  return { ...given, ...Object.fromEntries(fields) };
+}
+
+/**
+ * Fits a value that was entered for another schema to this one. It drops the fields that this schema lacks, and
+ * returns their names too.
+ * @param {Schema} schema
+ * @param {unknown} value
+ */
+export function fitValue(schema, value) {
+  if (!hasFields(schema) || !isJsonObject(value)) return { value, dropped: [] };
+  const dropped = Object.keys(value).filter((name) => !Object.hasOwn(schema.properties ?? {}, name));
+  const kept = Object.entries(value).filter(([name]) => !dropped.includes(name));
+  return { value: { .../** @type {object} */ (initialValue(schema)), ...Object.fromEntries(kept) }, dropped };
+}
+
+/**
+ * Returns a form's value with a placeholder for each password.
+ * @param {Schema | null} schema
+ * @param {unknown} value
+ */
+export function withoutPasswords(schema, value) {
+  if (!isJsonObject(value)) return value;
+  const isPassword = (/** @type {string} */ name) => schema?.properties?.[name]?.format === "password";
+  return Object.fromEntries(Object.entries(value).map(([name, v]) => [name, isPassword(name) ? "VALUE" : v]));
+}
+
+/**
+ * Reports whether the control for a schema can show all of a value. Any other value is shown as JSON.
+ * @param {Schema} s
+ * @param {unknown} value
+ */
+function canShow(s, value) {
+  if (value === undefined || s.format === "binary") return true;
+  const type = typeOf(s);
+  const isLine = (/** @type {unknown} */ item) => /^.*\S.*$/.test(fieldText(item));
+  if (type === "array") return Array.isArray(value) && value.every(isLine);
+  if (type === "object") return isJsonObject(value);
+  if (type === "integer" || type === "number") return /^-?\d/.test(JSON.stringify(value));
+  return typeof value === type;
+}
+
+/**
  * Renders the input for a schema, with its label, description and validation errors.
  * @param {FieldProps} props
  */
@@ -56,7 +123,7 @@ export function SchemaField(props) {
   const wrong = errors.filter(
     (e) => e.pointer === pointer || (typeOf(s) !== "object" && e.pointer.startsWith(pointer + "/")),
   );
-  if (typeOf(s) === "object" && Object.keys(s.properties ?? {}).length) return html`<${ObjectField} ...${props} />`;
+  if (hasFields(s) && canShow(s, value)) return html`<${ObjectField} ...${props} />`;
   const about = [s.description, ...wrong.map((e) => e.detail)].filter(Boolean).length ? id + "-about" : undefined;
   return html`<div class="field">
     <label for=${id}>${s.title ?? name}${required && html`<span class="required" title="Required"> *</span>`}</label>
@@ -72,11 +139,21 @@ export function SchemaField(props) {
 }
 
 /** @param {FieldProps & {value: Record<string, unknown> | undefined}} props */
-function ObjectField({ schema, value, onChange, name, required: needed, pointer = "", errors = [] }) {
+function ObjectField({ schema, value, onChange, name, required: needed, pointer = "", errors = [], partial }) {
+  // A field that the schema lacks is sent too, so it needs a control. The control stays while the user empties it.
+  const others = useRef(/** @type {Record<string, Schema>} */ ({})).current;
+  for (const key of partial ? [] : Object.keys(value ?? {})) others[key] = {};
+  const properties = { ...schema.properties, ...others, ...schema.properties };
+  // An unticked box alone does not fill in an optional object.
+  const isBlank = (/** @type {Record<string, unknown>} */ fields) =>
+    Object.entries(fields).every(
+      ([key, v]) => v === false && !properties[key]?.default && !schema.required?.includes(key),
+    );
+
   // The user may leave an optional object completely empty, so do not enforce its required
   // properties until the user fills in at least one of its fields.
   const required = !name || needed || Object.keys(value ?? {}).length ? (schema.required ?? []) : [];
-  const entries = Object.entries(schema.properties ?? {}).sort(
+  const entries = Object.entries(properties).sort(
     ([a], [b]) => Number(required.includes(b)) - Number(required.includes(a)),
   );
   const fields = entries.map(
@@ -92,7 +169,7 @@ function ObjectField({ schema, value, onChange, name, required: needed, pointer 
         onChange=${(/** @type {unknown} */ v) => {
           const next = { ...value, [key]: v };
           if (v === undefined) delete next[key];
-          onChange(name && !needed && !Object.keys(next).length ? undefined : next);
+          onChange(name && !needed && isBlank(next) ? undefined : next);
         }}
       />`,
   );
@@ -108,9 +185,10 @@ function Input({ schema: s, value, onChange, id, about, invalid, required }) {
   const type = typeOf(s);
   const common = { id, "aria-describedby": about, "aria-invalid": invalid || undefined, required };
   // Keep a secret out of the browser's form history and away from its spelling service.
-  if (s.format === "password") Object.assign(common, { spellcheck: false, autocomplete: "off" });
+  if (s.format === "password") Object.assign(common, { spellcheck: false, autocomplete: "off", class: "masked" });
   if (s.format === "code") Object.assign(common, { spellcheck: false, autocapitalize: "off", class: "code" });
   const set = (/** @type {FieldEvent} */ e) => onChange(e.target.value === "" ? undefined : e.target.value);
+  const placeholder = s.default === undefined ? undefined : `Default: ${fieldText(s.default)}`;
   if (s.enum) {
     // The list always shows the value that the form will send, even if the schema does not list it.
     const isCurrent = (/** @type {unknown} */ v) => JSON.stringify(v) === JSON.stringify(value);
@@ -119,16 +197,21 @@ function Input({ schema: s, value, onChange, id, about, invalid, required }) {
       ...${common}
       onChange=${(/** @type {FieldEvent} */ e) => onChange(e.target.value === "" ? undefined : options[Number(e.target.value)])}
     >
-      ${(!required || value === undefined) && html`<option value="" selected=${value === undefined}>–</option>`}
+      ${(!required || value === undefined) && html`<option value="" selected=${value === undefined}>${placeholder ?? "–"}</option>`}
       ${options.map((v, i) => html`<option value=${i} selected=${isCurrent(v)}>${fieldText(v)}</option>`)}
     </select>`;
+  }
+  if (!canShow(s, value)) return html`<${JsonInput} ...${common} value=${value} onChange=${onChange} />`;
+  if (s.format === "binary") {
+    const choose = (/** @type {FieldEvent} */ e) => onChange(e.target.files?.[0]);
+    return html`<input ...${common} type="file" onChange=${choose} />`;
   }
   if (type === "boolean") {
     return html`<input
       ...${common}
       required=${false}
       type="checkbox"
-      checked=${!!value}
+      checked=${shownValue(s, value)}
       onChange=${(/** @type {FieldEvent} */ e) => onChange(e.target.checked)}
     />`;
   }
@@ -140,6 +223,7 @@ function Input({ schema: s, value, onChange, id, about, invalid, required }) {
       ...${common}
       type="number"
       step=${type === "integer" ? 1 : "any"}
+      placeholder=${placeholder}
       min=${fieldText(s.minimum)}
       max=${fieldText(s.maximum)}
       value=${fieldText(value ?? "")}
@@ -147,34 +231,55 @@ function Input({ schema: s, value, onChange, id, about, invalid, required }) {
     />`;
   }
   if (type === "string") {
-    const example = s.examples?.[0];
     const long = s.format === "code" || (s.maxLength ?? 0) > 300 || String(value ?? "").includes("\n");
-    if (long) return html`<textarea ...${common} rows="3" value=${value ?? ""} onInput=${set}></textarea>`;
+    if (long)
+      return html`<textarea
+        ...${common}
+        rows="3"
+        placeholder=${placeholder}
+        value=${value ?? ""}
+        onInput=${set}
+      ></textarea>`;
     return html`<input
       ...${common}
       type="text"
-      maxlength=${s.maxLength}
-      placeholder=${example}
+      placeholder=${placeholder ?? s.examples?.[0]}
       value=${value ?? ""}
       onInput=${set}
     />`;
   }
   if (type === "array" && s.items && isScalar(s.items)) {
-    const items = Array.isArray(value) ? value : [];
+    const hint = placeholder ? `One per line. ${placeholder}` : "One per line";
     const isNumber = typeOf(s.items) !== "string";
-    const lines = (/** @type {FieldEvent} */ e) => {
-      const all = e.target.value.split("\n");
-      onChange(e.target.value === "" ? undefined : all.map((l) => (isNumber ? (parseNumber(l) ?? l) : l)));
-    };
-    return html`<textarea
+    return html`<${ListInput}
       ...${common}
-      rows=${Math.min(6, items.length + 1)}
-      placeholder="One per line"
-      value=${items.map(fieldText).join("\n")}
-      onInput=${lines}
-    ></textarea>`;
+      placeholder=${hint}
+      isNumber=${isNumber}
+      value=${value}
+      onChange=${onChange}
+    />`;
   }
-  return html`<${JsonInput} ...${common} value=${value} onChange=${onChange} />`;
+  return html`<${JsonInput} ...${common} placeholder=${placeholder} value=${value} onChange=${onChange} />`;
+}
+
+/**
+ * Renders a text area with one item on each line. A blank line is not an item.
+ * @param {{value: unknown[] | undefined, isNumber: boolean, onChange: (value: unknown) => void}} props
+ */
+function ListInput({ value = [], isNumber, onChange, ...common }) {
+  const itemsOf = (/** @type {string} */ text) =>
+    text
+      .split("\n")
+      .filter((line) => line.trim())
+      .map((line) => (isNumber ? (parseNumber(line) ?? line) : line));
+  const [typed, setTyped] = useState("");
+  const text = sameJson(itemsOf(typed), value) ? typed : value.map(fieldText).join("\n");
+  const input = (/** @type {FieldEvent} */ e) => {
+    const items = itemsOf(e.target.value);
+    setTyped(e.target.value);
+    onChange(items.length ? items : undefined);
+  };
+  return html`<textarea ...${common} rows=${Math.min(6, value.length + 1)} value=${text} onInput=${input}></textarea>`;
 }
 
 /**

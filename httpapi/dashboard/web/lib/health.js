@@ -81,6 +81,7 @@ export function LinkedProblem() {
     const { path, query } = parseRoute(pageOf(c));
     // A failing schedule links to its own page or to that of a job or run, which already show the error.
     if (c.kind === "schedule_failing") return false;
+    if (c.severity === "critical") return false; // the banner shows it
     return c.error && !/^(jobs|runs)\//.test(path) && path === here.path && query["filter"] === here.query["filter"];
   });
   if (!found) return null;

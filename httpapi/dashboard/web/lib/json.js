@@ -52,3 +52,22 @@ export const fieldText = (value) => (typeof value === "string" ? value : (JSON.s
  * @returns {unknown}
  */
 export const fieldOf = (value, name) => (value && typeof value === "object" ? Reflect.get(value, name) : undefined);
+
+/**
+ * Reports whether a value is a JSON object, and not an array or one of the exact numbers that parseJson returns.
+ * @param {unknown} value
+ * @returns {value is Record<string, unknown>}
+ */
+export const isJsonObject = (value) =>
+  typeof value === "object" && value !== null && Object.getPrototypeOf(value) === Object.prototype;
+
+/**
+ * Reports whether two values are equal, whatever the order of their fields.
+ * @param {unknown} a
+ * @param {unknown} b
+ * @returns {boolean}
+ */
+export const sameJson = (a, b) =>
+  isJsonObject(a) && isJsonObject(b)
+    ? Object.keys({ ...a, ...b }).every((name) => sameJson(a[name], b[name]))
+    : JSON.stringify(a) === JSON.stringify(b);

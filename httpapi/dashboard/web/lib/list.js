@@ -75,6 +75,17 @@ export function mergePage(s, part, response, { items, key }) {
  * @property {(first: number, last: number) => void} show  Sets the range of visible rows, and loads more pages if
  *   needed.
  * @property {() => void} reload
+ * @property {Selection<Row>} selection
+ */
+
+/**
+ * The selected rows of a list. It is emptied when the filter changes, and never has a row that has left the list.
+ * @template Row
+ * @typedef {object} Selection
+ * @property {Row[]} rows
+ * @property {Set<string>} keys
+ * @property {boolean} all  Whether everything that matches the filter is selected instead.
+ * @property {(keys: Iterable<string> | "all") => void} set
  */
 
 /**
@@ -96,8 +107,11 @@ export function useList(path, { items, key, kind, counts, query, size = 100, eve
   const seen = useRef({ first: 0, last: 0 });
   const more = useRef(async () => {});
   const again = useRef(() => {});
+  const nothing = { of, keys: new Set(), all: false };
+  const [chosen, choose] = useState(nothing);
   useEffect(() => {
     state.current = none;
+    choose(nothing);
     if (path === null) return;
     const end = new AbortController();
     let loading = false;
@@ -167,7 +181,15 @@ export function useList(path, { items, key, kind, counts, query, size = 100, eve
     };
   }, [of]);
   const s = shown.of === of ? shown : none;
+  const { keys, all } = chosen.of === of ? chosen : nothing;
+  const selected = keys.size ? s.rows.filter((row) => keys.has(key(row))) : [];
   return {
+    selection: {
+      rows: selected,
+      keys: new Set(selected.map(key)),
+      all,
+      set: (next) => choose(next === "all" ? { ...nothing, all: true } : { ...nothing, keys: new Set(next) }),
+    },
     rows: s.rows,
     ended: s.ended,
     loading: s.parts.length === 0 && !s.error,

@@ -9,6 +9,26 @@ import { parseJson } from "./json.js";
 const idleTimeout = 15_000;
 
 /**
+ * Yields a response's messages in batches, as they arrive.
+ * @param {Response} response
+ * @param {number} [timeout]  Ends the stream after this many milliseconds without data.
+ */
+export async function* readNdjson(response, timeout) {
+  const reader = /** @type {ReadableStream<Uint8Array>} */ (response.body).getReader();
+  const decoder = new TextDecoder();
+  let rest = "";
+  for (;;) {
+    const timer = timeout && setTimeout(() => void reader.cancel(), timeout);
+    const { value, done } = await reader.read().finally(() => clearTimeout(timer));
+    if (done) return;
+    const lines = (rest + decoder.decode(value, { stream: true })).split("\n");
+    rest = lines.pop() ?? "";
+    const messages = lines.filter(Boolean).map(parseJson);
+    if (messages.length) yield messages;
+  }
+}
+
+/**
  * Reads a stream until the stream ends or the signal is aborted. After a failure, this function
  * normally reconnects with backoff. A 4xx status stops it permanently, except for 429 (Too Many
  * Requests).
@@ -29,17 +49,8 @@ export async function followNdjson(path, query, { from = "", signal, onMessages,
         signal,
         headers: last ? { "Last-Event-ID": last } : {},
       });
-      const reader = /** @type {ReadableStream<Uint8Array>} */ (response.body).getReader();
-      const decoder = new TextDecoder();
-      let rest = "";
-      for (;;) {
-        const timer = setTimeout(() => void reader.cancel(), idleTimeout);
-        const { value, done } = await reader.read().finally(() => clearTimeout(timer));
-        if (done) break;
-        const lines = (rest + decoder.decode(value, { stream: true })).split("\n");
-        rest = lines.pop() ?? "";
-        const parts = /** @type {Message[]} */ (lines.filter(Boolean).map(parseJson));
-        if (!parts.length) continue;
+      for await (const batch of readNdjson(response, idleTimeout)) {
+        const parts = /** @type {Message[]} */ (batch);
         wait = 500;
         last = parts.findLast((p) => p.id)?.id ?? last;
         onMessages(parts);

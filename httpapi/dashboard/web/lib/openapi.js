@@ -74,12 +74,20 @@ export async function schemaOf(name) {
 }
 
 /**
+ * Returns the description of a request's route.
+ * @param {ApiRequest} call
+ */
+export async function operationOf({ method, path }) {
+  const { paths } = await loadOpenApi();
+  const fits = Object.keys(paths).filter((p) => new RegExp(`^${p.replace(/\{\w+\}/g, "[^/]*")}$`).test(path));
+  return [path, ...fits].map((p) => paths[p]?.[method.toLowerCase()]).find(Boolean);
+}
+
+/**
  * Returns the URL of the API reference section for a request's route.
  * @param {ApiRequest} call
  */
-export async function docsUrl({ method, path }) {
-  const { paths } = await loadOpenApi();
-  const fits = Object.keys(paths).filter((p) => new RegExp(`^${p.replace(/\{\w+\}/g, "[^/]*")}$`).test(path));
-  const route = [path, ...fits].map((p) => paths[p]?.[method.toLowerCase()]).find(Boolean);
+export async function docsUrl(call) {
+  const route = await operationOf(call);
   return route ? `docs/api/${route.tags[0]}#${route.operationId}` : "docs/api";
 }

@@ -6,6 +6,8 @@ import { openDialog } from "./dialog.js";
 import { commands, formatShortcut } from "./shortcuts.js";
 import { navigate, link } from "./router.js";
 import { useNames } from "./names.js";
+import { withTerm } from "./filter-syntax.js";
+import { savedSearches } from "./saved-searches.js";
 import { mayFollow } from "./link.js";
 
 /** @import { FieldEvent } from "./ui.js" */
@@ -30,16 +32,19 @@ export async function openPalette() {
  */
 function matchCommands(text, named) {
   const words = text.toLowerCase().split(/\s+/).filter(Boolean);
-  const found = commands.value.filter((c) => {
+  const search = (/** @type {string} */ filter) => () => navigate(link("jobs", { filter }));
+  const saved = savedSearches.value.map((s) => ({ group: "Saved search", label: s.name, run: search(s.filter) }));
+  const found = [...commands.value, ...(mayFollow(link("jobs")) ? saved : [])].filter((c) => {
     const name = `${c.group ?? ""} ${c.label}`.toLowerCase();
     return words.every((w) => name.includes(w));
   });
   found.push(...named);
   const query = text.trim();
-  if (/^\d+$/.test(query) && mayFollow(link(["jobs", query])))
-    found.unshift({ label: `Job ${query}`, run: () => navigate(link(["jobs", query])) });
+  const id = /^(?:job )?#?(\d+)$/i.exec(query)?.[1];
+  if (id && mayFollow(link(["jobs", id])))
+    found.unshift({ label: `Job ${id}`, run: () => navigate(link(["jobs", id])) });
   else if (query && mayFollow(link("jobs")))
-    found.push({ label: `Search jobs for “${query}”`, run: () => navigate(link("jobs", { filter: `text=${query}` })) });
+    found.push({ label: `Search jobs for “${query}”`, run: search(withTerm("", "text", query)) });
   return found;
 }
 

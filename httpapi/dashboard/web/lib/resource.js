@@ -16,19 +16,22 @@ import { affectsSubjects } from "./changes.js";
  * @property {number} [every]  A polling interval in milliseconds, for data that the change stream does not cover.
  */
 
+/** How long to wait after a temporary error, in milliseconds. */
+const retryDelay = 3000;
+
 /**
  * Loads a resource, and reloads it when it changes. The previous data stays available during a
  * reload.
  * @template {Path<"GET">} P
  * @param {P | null} path  The route to load, or null to load nothing.
  * @param {ResourceOptions<P>} [options]
- * @returns {{data: ResponseOf<"GET", P> | undefined, error: import("./api.js").Problem | undefined, loading: boolean, reload: () => void, invalidate: () => void}}
- *   Unlike reload, invalidate postpones the request if it is expensive for the node.
+ * @returns {{data: ResponseOf<"GET", P> | undefined, error: import("./api.js").Problem | undefined, loading: boolean, isStale: boolean, reload: () => void, invalidate: () => void}}
+ *   isStale is true if the data could not be reloaded. Unlike reload, invalidate postpones the request if it is expensive for the node.
  */
 export function useResource(path, { query, watch = [], every } = {}) {
   const key = JSON.stringify([path, query, namespace.value]);
   const [state, set] = useState(
-    /** @type {{key: string, data: ResponseOf<"GET", P> | undefined, error?: import("./api.js").Problem}} */ ({
+    /** @type {{key: string, data: ResponseOf<"GET", P> | undefined, error?: import("./api.js").Problem, isStale?: boolean}} */ ({
       key: "",
       data: undefined,
     }),
@@ -48,8 +51,11 @@ export function useResource(path, { query, watch = [], every } = {}) {
         // If the node is temporarily unavailable, keep showing the old data instead of the error.
         // The top bar already shows the age of the data while the page is disconnected.
         set((old) =>
-          old.key === key && old.data !== undefined && error.temporary ? old : { key, data: undefined, error },
+          old.key === key && old.data !== undefined && error.temporary
+            ? { ...old, isStale: true }
+            : { key, data: undefined, error },
         );
+        if (error.temporary) setTimeout(() => keeper.invalidate(), retryDelay);
         return 0;
       }
     };
@@ -65,6 +71,7 @@ export function useResource(path, { query, watch = [], every } = {}) {
     data: mine ? state.data : undefined,
     error: mine ? state.error : undefined,
     loading: !mine && path !== null,
+    isStale: mine && !!state.isStale,
     reload: () => refresher.current.again(),
     invalidate: () => refresher.current.invalidate(),
   };

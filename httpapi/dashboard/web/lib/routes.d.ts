@@ -76,6 +76,10 @@ export interface ApiRequest<R = unknown> {
   body?: unknown;
   /** A raw body to send instead of body. Set its Content-Type in headers. */
   text?: string;
+  /** A file to send instead of body. */
+  file?: File | undefined;
+  /** The default is the selected namespace. */
+  namespace?: string;
   headers?: Record<string, string>;
   [response]?: R;
 }

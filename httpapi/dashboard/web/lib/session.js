@@ -4,6 +4,7 @@ import { computed, effect, signal } from "./ui.js";
 import { get, request, send, unauthorizedCount } from "./api.js";
 import { backupTime, now } from "./format.js";
 import { toastError } from "./toast.js";
+import { allowLeave } from "./unsaved.js";
 
 /** @import { Session } from "./routes.js" */
 
@@ -15,7 +16,27 @@ export const sessionError = signal(/** @type {Error | null} */ (null));
 
 export const mustSignIn = computed(() => session.value !== null && !session.value.signed_in);
 
+/** The tabs of a browser share one cookie, so they notify each other when it changes. */
+const otherTabs = new BroadcastChannel("orrery.session");
+
+/** True if this page was loaded because a session had expired or was revoked. */
+export const sessionWasLost = history.state?.sessionWasLost === true;
+
+let isSigningOut = false;
+
+/**
+ * Loads the page again, so that no dialog, message, cached response or pending retry passes to the next user.
+ * Until then the page is blank.
+ */
+export function discardPage() {
+  history.replaceState({ ...history.state, sessionWasLost: !isSigningOut }, "");
+  allowLeave();
+  document.body.replaceChildren();
+  location.reload();
+}
+
 export async function initSession() {
+  otherTabs.onmessage = loadSession;
   let seen = unauthorizedCount.value;
   effect(() => {
     if (unauthorizedCount.value !== seen) void loadSession();
@@ -30,7 +51,9 @@ export async function initSession() {
  */
 async function loadSession() {
   try {
-    session.value = await get("/dashboard/session");
+    const loaded = await get("/dashboard/session");
+    if (session.value?.signed_in && (!loaded.signed_in || loaded.name !== session.value.name)) return discardPage();
+    session.value = loaded;
     if (session.value?.backup_time) now.value = backupTime.value = Date.parse(session.value.backup_time);
     sessionError.value = null;
   } catch (err) {
@@ -41,12 +64,17 @@ async function loadSession() {
 
 /** @param {string} token */
 export async function signIn(token) {
-  session.value = await send(request("PUT", "/dashboard/session", { body: { token } }));
+  await send(request("PUT", "/dashboard/session", { body: { token } }));
+  otherTabs.postMessage(null);
   await loadSession(); // check that the browser accepted the cookie
+  if (sessionError.value) throw sessionError.value;
   if (mustSignIn.value) throw new Error("The browser rejected the session cookie. Connect to the node over HTTPS.");
 }
 
 export async function signOut() {
+  isSigningOut = true;
   await send(request("DELETE", "/dashboard/session")).catch((err) => toastError(err, "Sign out"));
+  otherTabs.postMessage(null);
   await loadSession();
+  isSigningOut = false;
 }

@@ -5,6 +5,7 @@ import { AdviceActions } from "./advice.js";
 import { sitemap } from "./sitemap.js";
 import { hasPermission, principal, principalError } from "./access.js";
 import { namespace, stale } from "./api.js";
+import { isRefreshDelayed } from "./auto-refresh.js";
 import { Dialogs, openDialog } from "./dialog.js";
 import { leader, connectionStatus } from "./changes.js";
 import { HealthBanner, LinkedProblem } from "./health.js";
@@ -239,6 +240,10 @@ function ConnectionIndicator() {
     >`;
   }
   const { connected, at } = connectionStatus.value;
+  if (connected && leader.value !== "" && isRefreshDelayed())
+    return html`<span class="fresh old" title="The node is slow, so this page updates less often."
+      ><i></i><span>delayed</span></span
+    >`;
   if (connected && leader.value !== "")
     return html`<span class="fresh" title="This page updates automatically."><i></i><span>live</span></span>`;
   const why = connected ? "no leader" : `updated ${formatDuration(now.value - at)} ago`;

@@ -1,7 +1,7 @@
 // The sign-in page, which prompts for a token and offers single sign-on.
 
 import { html, useState } from "./ui.js";
-import { session, signIn } from "./session.js";
+import { session, sessionWasLost, signIn } from "./session.js";
 import { currentRoute, link } from "./router.js";
 import { ssoLink } from "./sso.js";
 
@@ -28,6 +28,7 @@ export function SignIn() {
   return html`<main class="sign-in">
     <form class="card" onSubmit=${submit}>
       <h1>Orrery</h1>
+      ${sessionWasLost && html`<p role="status">Your session has expired, was revoked or was signed out in another tab.</p>`}
       ${session.value?.sso_url && html`<a class="button" href=${ssoLink(session.value.sso_url, link(path, query))}>Sign in with SSO</a>`}
       <div class="field">
         <label for="token">Token</label>

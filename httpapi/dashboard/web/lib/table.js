@@ -62,8 +62,7 @@ const gridTrack = (width = "1fr") => (width.endsWith("fr") ? `minmax(0,${width})
  * @property {Row[]} rows
  * @property {(row: Row) => string} rowKey
  * @property {(row: Row) => void} [onOpen]
- * @property {Set<string>} [selected]  The keys of the selected rows. If it is omitted, rows cannot be selected.
- * @property {((selected: Set<string>) => void) | undefined} [onSelect]
+ * @property {boolean} [selectable]  Whether the user can select rows, which needs a list.
  * @property {import("./list.js").List} [list]  The source of the rows, if they are paginated.
  * @property {number | undefined} [maxLength]  An upper bound on the length of a paginated list. Without it, the
  *   list is sortable only after its last page has loaded.
@@ -82,7 +81,9 @@ export const table = (props) => html`<${Table} ...${props} />`;
  * @template {object} Row
  * @param {TableProps<Row>} props
  */
-function Table({ label, columns, rows: given, rowKey, onOpen, selected, onSelect, list, maxLength, empty, sortParam }) {
+function Table({ label, columns, rows: given, rowKey, onOpen, selectable, list, maxLength, empty, sortParam }) {
+  const selection = selectable ? list?.selection : undefined;
+  const isSelected = (/** @type {string} */ key) => selection && (selection.all || selection.keys.has(key));
   const sort = useSort(sortParam ?? "sort", columns, given, list, maxLength);
   const { rows } = sort;
   const box = useRef(/** @type {HTMLElement | null} */ (null));
@@ -112,10 +113,10 @@ function Table({ label, columns, rows: given, rowKey, onOpen, selected, onSelect
   }, [view, given, sort.needsAllRows]);
 
   const toggle = (/** @type {Row} */ row) => {
-    const next = new Set(selected);
+    const next = new Set(selection?.all ? rows.map(rowKey) : selection?.keys);
     const key = rowKey(row);
     if (!next.delete(key)) next.add(key);
-    onSelect?.(next);
+    selection?.set(next);
   };
   const onKeyDown = (/** @type {KeyboardEvent} */ e) => {
     if (e.target !== box.current) return;
@@ -140,12 +141,12 @@ function Table({ label, columns, rows: given, rowKey, onOpen, selected, onSelect
       else if ((i + 1) * rowHeight + head > top + height)
         box.current?.scrollTo({ top: (i + 1) * rowHeight + head - height });
     } else if (e.key === "Enter") onOpen?.(row);
-    else if (e.key === " " && at >= 0 && onSelect) toggle(row);
+    else if (e.key === " " && at >= 0 && selection) toggle(row);
     else return;
     e.preventDefault();
     e.stopPropagation();
   };
-  const tick = selected && onSelect ? "2.2rem " : "";
+  const tick = selection ? "2.2rem " : "";
   const firstId = fieldOf(rows[0], "id");
   // IDs have 13 or more digits after a restore.
   const idWidth = `max(5rem, ${String(firstId).length * 0.65}rem)`;
@@ -168,7 +169,7 @@ function Table({ label, columns, rows: given, rowKey, onOpen, selected, onSelect
     tabindex="0"
     aria-label=${label}
     aria-rowcount=${rows.length + 1}
-    aria-multiselectable=${!!onSelect}
+    aria-multiselectable=${!!selection}
     aria-activedescendant=${activeAt >= first && activeAt < last ? `${id}-${activeAt}` : undefined}
     ref=${box}
     style=${style}
@@ -189,7 +190,7 @@ function Table({ label, columns, rows: given, rowKey, onOpen, selected, onSelect
             class=${cx("row", key === active && "active", onOpen && "opens")}
             role="row"
             aria-rowindex=${i + 2}
-            aria-selected=${selected ? selected.has(key) : undefined}
+            aria-selected=${isSelected(key)}
             style=${{ transform: `translateY(${i * rowHeight}px)` }}
             onClick=${(/** @type {MouseEvent} */ e) => {
               setActive(key);
@@ -204,7 +205,7 @@ function Table({ label, columns, rows: given, rowKey, onOpen, selected, onSelect
                   type="checkbox"
                   tabindex="-1"
                   aria-label=${"Select " + key}
-                  checked=${selected?.has(key)}
+                  checked=${isSelected(key)}
                   onChange=${() => toggle(row)}
                 />
               </span>`

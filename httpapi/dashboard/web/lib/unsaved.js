@@ -1,23 +1,25 @@
-// Asks the user before unsaved changes are discarded.
+// Asks the user before unsaved changes or a running call are discarded.
 
 import { useLayoutEffect } from "./ui.js";
 
-let unsaved = false;
+/** What to ask before the page is left, or "" if nothing would be lost. */
+let question = "";
 
-addEventListener("beforeunload", (e) => void (unsaved && e.preventDefault()));
+addEventListener("beforeunload", (e) => void (question && e.preventDefault()));
 
 /** Reports whether the page may be closed. If it has unsaved changes, the user decides. */
-export const confirmLeave = () => !unsaved || confirm("Discard your unsaved changes?");
+export const confirmLeave = () => !question || confirm(question);
+
+/** Lets the page close without a question. */
+export const allowLeave = () => void (question = "");
 
 /**
- * Declares whether the page has unsaved changes. Returns a function to call after saving them.
+ * Declares whether the page has unsaved changes. Call allowLeave after saving them.
  * @param {boolean} changed
  */
-export function useUnsavedChanges(changed) {
-  const clear = () => void (unsaved = false);
+export function useUnsavedChanges(changed, ask = "Discard your unsaved changes?") {
   useLayoutEffect(() => {
-    unsaved = changed;
-    return clear;
+    question = changed ? ask : "";
+    return allowLeave;
   }, [changed]);
-  return clear;
 }

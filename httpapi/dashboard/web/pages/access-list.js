@@ -54,13 +54,3 @@ export const showOnce = (
  * @param {string} description
  */
 export const patternList = (title, description) => ({ type: "array", items: { type: "string" }, title, description });
-
-/**
- * Removes the blank lines from the lists in a form's value.
- * @template {object} T
- * @param {T} value
- */
-export const withoutBlankLines = (value) =>
-  /** @type {T} */ (
-    Object.fromEntries(Object.entries(value).map(([k, v]) => [k, Array.isArray(v) ? v.filter(Boolean) : v]))
-  );

@@ -1,11 +1,14 @@
 // Actions on a single agent, or on all agents that match a selector.
 
+import { html } from "../lib/ui.js";
 import { performAction } from "../lib/action.js";
 import { cliFlags, path, request, send } from "../lib/api.js";
 import { openFormDialog } from "../lib/form-dialog.js";
+import { Link } from "../lib/link.js";
 import { navigate, link } from "../lib/router.js";
-import { toastError, toast } from "../lib/toast.js";
+import { toast } from "../lib/toast.js";
 import { formatCount } from "../lib/format.js";
+import { fieldOf } from "../lib/json.js";
 
 /** @import { ApiRequest } from "../lib/routes.js" */
 /** @import { Api } from "../lib/api_gen.js" */
@@ -35,6 +38,10 @@ const timeoutField = {
     "Jobs still running after this time are moved to other agents. Leave empty to wait for all jobs to finish.",
 };
 
+/** @param {string[]} ids */
+const describeAgents = (ids) =>
+  `${formatCount(ids.length, "agent")} (${ids.slice(0, 5).join(", ")}${ids.length > 5 ? " …" : ""})`;
+
 /**
  * Asks the user to confirm an agent command, and then sends it.
  * @param {(typeof agentCommands)[number]} command
@@ -44,7 +51,12 @@ const timeoutField = {
  */
 async function confirmAndSend({ verb, label, will, waits }, target, call, cli) {
   const text = `${target} will ${will}.`;
-  if (verb === "uncordon") return void performAction({ label, confirm: text, call, done: text });
+  // A selector can match other agents than it did before the confirmation.
+  const then = (/** @type {unknown} */ response) => {
+    const agents = fieldOf(response, "agents");
+    toast({ text: Array.isArray(agents) ? `${describeAgents(agents)} will ${will}.` : text });
+  };
+  if (verb === "uncordon") return void performAction({ label, confirm: text, call, then });
   const options = waits ? { timeout: timeoutField } : { pinned_only: pinnedOnlyField };
   const response = await openFormDialog({
     title: label,
@@ -54,7 +66,7 @@ async function confirmAndSend({ verb, label, will, waits }, target, call, cli) {
     call: (/** @type {Api<"CordonRequest"> | Api<"AgentStopRequest">} */ body) => ({ ...call, body }),
     cli: (body) => [...cli, ...cliFlags(body)],
   });
-  if (response !== undefined) toast({ text });
+  if (response !== undefined) then(response);
 }
 
 /** @param {Api<"Agent">} agent */
@@ -69,12 +81,13 @@ export function agentActions(a) {
     ...offered.map((v) => {
       const call = request("POST", path(`/v1/agents/{id}/${v.verb}`, a.id));
       const cli = ["agent", v.verb, a.id];
-      return { ...v, needs: "operate", call, cli, run: () => void confirmAndSend(v, a.id, call, cli) };
+      return { ...v, needs: "operate", call, cli, run: () => confirmAndSend(v, a.id, call, cli) };
     }),
     !isConnected(a) && {
       label: "Remove",
       needs: "operate",
       danger: true,
+      confirm: html`This deletes the record of ${a.id}, including its server labels and any cordon. If the agent starts again, it receives jobs. To keep it out, revoke its token or its <${Link} href=${link("enrollment")}>enrollment</>.`,
       call: request("DELETE", path("/v1/agents/{id}", a.id)),
       cli: ["agent", "rm", a.id],
       done: `Agent ${a.id} removed`,
@@ -95,8 +108,8 @@ export const bulkAgentActions = (selector) =>
     const cli = ["agent", v.verb, "--selector", selector];
     const run = async () => {
       const { agents } = await send({ ...call, query: { selector, dry_run: true } });
-      const names = agents.slice(0, 5).join(", ") + (agents.length > 5 ? " …" : "");
-      await confirmAndSend(v, `${formatCount(agents.length, "agent")} (${names})`, call, cli);
+      if (!agents.length) throw new Error("No agent matches the selector.");
+      await confirmAndSend(v, describeAgents(agents), call, cli);
     };
-    return { ...v, needs: "operate", call, cli, run: () => void run().catch((err) => toastError(err, v.label)) };
+    return { ...v, needs: "operate", call, cli, run };
   });

@@ -2,7 +2,7 @@
 
 import { h, html } from "../lib/ui.js";
 import { Actions } from "../lib/action.js";
-import { path, request } from "../lib/api.js";
+import { getIfExists, path, request } from "../lib/api.js";
 import { withTerm } from "../lib/filter-syntax.js";
 import { openFormDialog } from "../lib/form-dialog.js";
 import { JsonView } from "../lib/json-view.js";
@@ -10,7 +10,6 @@ import { useResource } from "../lib/resource.js";
 import { link, navigate } from "../lib/router.js";
 import { Card, DetailList, PageHeader, loaded, StateBadge } from "../lib/components.js";
 import { table } from "../lib/table.js";
-import { toast } from "../lib/toast.js";
 import { Time, formatCount, formatNumber } from "../lib/format.js";
 import { agentActions, isConnected } from "./agent-actions.js";
 import { CallForm } from "./agent-call.js";
@@ -74,7 +73,7 @@ function AgentDetails({ agent: a }) {
     <${RecentJobs} id=${a.id} />
     <${Twin} id=${a.id} />
     <${History} id=${a.id} />
-    ${!gone && html`<${CallForm} types=${a.capabilities.map((c) => c.type).sort()} total=${1} first=${a.id} selector=${"id=" + (/[,|*"]/.test(a.id) ? JSON.stringify(a.id) : a.id)} />`}`;
+    <${CallForm} types=${a.capabilities.map((c) => c.type).sort()} total=${gone ? 0 : 1} first=${a.id} selector=${"id=" + (/[,|*"]/.test(a.id) ? JSON.stringify(a.id) : a.id)} />`;
 }
 
 /** @param {Api<"Capability">} handler */
@@ -135,38 +134,34 @@ function History({ id }) {
  * @param {{id: string}} props
  */
 function Twin({ id }) {
-  const { data: twin, reload } = useResource(path("/v1/agents/{id}/twin", id), {
-    watch: ["twin:" + id, "agent:" + id],
-  });
-  const edit = async () => {
-    const { desired } = twin ?? {};
-    const response = await openFormDialog({
+  const at = path("/v1/agents/{id}/twin", id);
+  const twin = useResource(at, { watch: ["twin:" + id, "agent:" + id] });
+  const call = (/** @type {unknown} */ value) =>
+    request("PUT", path("/v1/agents/{id}/twin/desired", id), { body: value ?? {} });
+  const edit = () =>
+    openFormDialog({
       title: `Desired state of ${id}`,
       text: "A connected agent receives the change immediately. An offline agent receives it when it reconnects.",
       schema: null,
-      value: desired?.state ?? {},
+      load: () => getIfExists(at).then((t) => ({ value: t?.desired.state ?? {}, revision: t?.desired.version })),
       yes: "Save",
+      call,
       cli: (value) => ["twin", "set", id, "--replace", JSON.stringify(value ?? {})],
-      call: (value) =>
-        request("PUT", path("/v1/agents/{id}/twin/desired", id), {
-          body: value ?? {},
-          headers: desired?.version ? { "If-Match": `"${desired.version}"` } : {},
-        }),
+      done: `Desired state of ${id} saved`,
     });
-    if (response) toast({ text: `Desired state of ${id} saved` });
-    reload();
-  };
-  const change = {
-    label: "Set desired state",
-    needs: "operate",
-    call: request("PUT", path("/v1/agents/{id}/twin/desired", id), { body: {} }),
-    cli: ["twin", "set", id, "FIELD=VALUE"],
-    run: () => void edit(),
-  };
-  if (!twin?.desired.version && !twin?.reported.version)
-    return html`<${Card} title="Twin" actions=${html`<${Actions} of=${[change]} />`}><p class="dim">No desired state is set.</p></>`;
+  const cli = ["twin", "set", id, "FIELD=VALUE"];
+  const actions = html`<${Actions}
+    of=${[{ label: "Set desired state", needs: "operate", call: call({}), cli, run: edit }]}
+  />`;
+  const none = html`<p class="dim">No desired state is set.</p>`;
+  if (twin.data?.desired.version || twin.data?.reported.version) return h(TwinStates, { twin: twin.data, actions });
+  return html`<${Card} title="Twin" actions=${actions}>${twin.error?.status === 404 ? none : loaded(twin, () => none)}</>`;
+}
+
+/** @param {{twin: Api<"Twin">, actions: import("../lib/ui.js").Children}} props */
+function TwinStates({ twin, actions }) {
   const differs = twin.difference !== undefined;
-  return html`<${Card} title=${html`Twin <small>${differs ? "not converged" : "converged"}</small>`} actions=${html`<${Actions} of=${[change]} />`}>
+  return html`<${Card} title=${html`Twin <small>${differs ? "not converged" : "converged"}</small>`} actions=${actions}>
     ${twin.error && html`<p class="wrong">${twin.error}</p>`}
     ${differs && twin.unconfirmed && html`<p class="dim">The agent has not confirmed its state since it last connected, or since a restore or recovery.</p>`}
     <div class="cards narrow">

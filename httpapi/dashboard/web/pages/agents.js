@@ -57,8 +57,8 @@ export default function Agents({ query }) {
       all.total || selector
         ? html`<${AgentViews} fleet=${all} query=${query} selector=${selector} />`
         : html`<div class="empty">
-            <p>No agents have connected yet. To start one, run:</p>
-            <code>${cliCommand("agent", "start", "--addr", location.origin)}</code>
+            <p>There are no agents. To start one, run:</p>
+            <code>${cliCommand("agent", "start")}</code>
           </div>`,
     )}`;
 }

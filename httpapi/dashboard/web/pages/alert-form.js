@@ -5,8 +5,7 @@ import { cliFlags, get, path, request } from "../lib/api.js";
 import { openFormDialog } from "../lib/form-dialog.js";
 import { schemaOf } from "../lib/openapi.js";
 import { link, navigate } from "../lib/router.js";
-import { toast, toastError } from "../lib/toast.js";
-import { withoutBlankLines } from "./access-list.js";
+import { toast } from "../lib/toast.js";
 import { editChannel } from "./channel-form.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
@@ -44,11 +43,10 @@ const isEditable = (/** @type {string} */ field) =>
  * @param {FormValue} alert
  * @returns {Draft<Api<"AlertSpec">>}
  */
-const specOf = (alert) =>
-  withoutBlankLines({
-    channel: alert.channel,
-    ...Object.fromEntries(Object.entries(alert).filter(([field]) => isEditable(field))),
-  });
+const specOf = (alert) => ({
+  channel: alert.channel,
+  ...Object.fromEntries(Object.entries(alert).filter(([field]) => isEditable(field))),
+});
 
 /** @param {FormValue} alert */
 const saveRequest = (alert) => request("PUT", path("/v1/alerts/{name}", alert.name ?? "NAME"), { body: specOf(alert) });
@@ -70,9 +68,10 @@ const channelNames = async () => (await get("/v1/channels")).channels.map((c) =>
 
 /**
  * Opens the form. If the namespace has no channel, the user creates one first.
- * @param {{title: string, text: string, value: Partial<FormValue>, isNew: boolean, fields?: string[]}} form
+ * @param {{title: string, text: string, name?: string | undefined, preset?: Partial<FormValue>, fields?: string[]}} form
+ *   name is the alert to edit, and preset has the values of a new alert.
  */
-async function openAlertForm({ title, text, value, isNew, fields = Object.keys(alertFields).filter(isEditable) }) {
+async function openAlertForm({ title, text, name, preset, fields = Object.keys(alertFields).filter(isEditable) }) {
   let channels = await channelNames();
   if (!channels.length) {
     if (!(await editChannel())) return;
@@ -83,24 +82,31 @@ async function openAlertForm({ title, text, value, isNew, fields = Object.keys(a
   const shown = Object.entries(alertFields)
     .filter(([k]) => fields.includes(k) && (k !== "all_namespaces" || hasPermission("operate", { cluster: true })))
     .map(([k, title]) => [k, { ...documented[k], title, examples: [] }]);
-  // run_as cannot name a token from a token file, so the alert runs as the user who saves it.
-  if (value.run_as?.startsWith("file:")) value = { ...value, run_as: undefined };
+  const properties = { ...(!name && { name: { type: "string", title: "Alert name" } }), ...Object.fromEntries(shown) };
+
+  // The settings that the form does not show are saved as they were loaded.
+  /** @type {Partial<FormValue>} */
+  let others = {};
+  const split = (/** @type {Partial<FormValue>} */ alert) => {
+    const entries = Object.entries(alert);
+    others = Object.fromEntries(entries.filter(([field]) => !(field in properties)));
+    return Object.fromEntries(entries.filter(([field, v]) => field in properties && v !== undefined));
+  };
+  const load = async () => {
+    const alert = await get(path("/v1/alerts/{name}", name ?? ""));
+    // run_as cannot name a token from a token file, so the alert runs as the user who saves it.
+    const run_as = alert.run_as?.startsWith("file:") ? undefined : alert.run_as;
+    return { value: split({ ...alert, run_as }), revision: alert.revision };
+  };
+
   const saved = await openFormDialog({
     title,
     text,
-    schema: {
-      type: "object",
-      required: ["name", "channel"],
-      properties: { ...(isNew && { name: { type: "string", title: "Alert name" } }), ...Object.fromEntries(shown) },
-    },
-    value: { ...(channels.length === 1 && { channel: channels[0] }), ...value },
+    schema: { type: "object", required: ["name", "channel"], properties },
+    ...(name ? { load } : { value: split({ channel: channels.length === 1 ? channels[0] : undefined, ...preset }) }),
     yes: "Save",
-    prepare: async ({ name }) => {
-      if (isNew && (await get("/v1/alerts")).alerts.some((a) => a.name === name))
-        throw new Error(`The alert ${name} already exists.`);
-    },
-    call: saveRequest,
-    cli: command,
+    call: (/** @type {FormValue} */ value) => saveRequest({ ...others, ...value }),
+    cli: (value) => command({ ...others, ...value }),
   });
   if (saved)
     toast({
@@ -120,7 +126,7 @@ const formAction = (label, example, open) => ({
   on: { cluster: !!example.all_namespaces },
   call: saveRequest({ channel: "CHANNEL", ...example }),
   cli: command({ channel: "CHANNEL", ...example }),
-  run: () => void open().catch((e) => toastError(e, label)),
+  run: open,
 });
 
 /** @param {Alert} [alert]  The alert to edit. Omit it to create one. */
@@ -129,8 +135,7 @@ export const editAlertAction = (alert) =>
     openAlertForm({
       title: alert ? `Edit alert ${alert.name}` : "New alert",
       text: `With only a name and a channel, an alert reports every warning and critical health condition.${alert ? " To edit an alert that covers the cluster, you need permission to view the cluster." : ""}`,
-      value: alert ?? {},
-      isNew: !alert,
+      name: alert?.name,
     }),
   );
 
@@ -141,12 +146,13 @@ export const editAlertAction = (alert) =>
 export const scheduleAlertAction = (schedule) =>
   formAction("Alert me", { name: schedule, schedule }, async () => {
     const { alerts } = await get("/v1/alerts");
-    const existing = alerts.find((a) => a.name === schedule && a.schedule === schedule);
+    const own = alerts.filter((a) => a.schedule === schedule);
+    const existing = own.find((a) => a.name === schedule) ?? own[0];
     await openAlertForm({
-      title: existing ? `Edit alert ${schedule}` : `Alert me about ${schedule}`,
+      title: existing ? `Edit alert ${existing.name}` : `Alert me about ${schedule}`,
       text: "You receive a message when the schedule fails, and another when it recovers. To detect a schedule that stops running, enter a duration such as 26h.",
-      value: existing ?? { name: schedule, schedule },
-      isNew: !existing,
+      name: existing?.name,
+      preset: { name: schedule, schedule },
       fields: ["channel", "no_success_for"],
     });
   });

@@ -68,7 +68,8 @@ function muteAction({ name, muted_until }) {
   const cli = (body = value) => ["alert", "mute", name, ...cliFlags(body)];
   const text = "When the mute ends, the alert reports the problems that remain.";
   const form = { title: `Mute alert ${name}`, text, schema: muteSchema, value, yes: "Mute", call, cli };
-  return { label: "Mute", needs: "operate", call: call(), cli: cli(), run: () => void openFormDialog(form) };
+  const run = () => openFormDialog({ ...form, done: `Alert ${name} muted` });
+  return { label: "Mute", needs: "operate", call: call(), cli: cli(), run };
 }
 
 /** @param {{params: Record<string, string>}} props */

@@ -1,6 +1,9 @@
 // The list of artifacts, with the namespace's usage and quota.
 
 import { html } from "../lib/ui.js";
+import { Actions } from "../lib/action.js";
+import { openFormDialog } from "../lib/form-dialog.js";
+import { toast } from "../lib/toast.js";
 import { useList } from "../lib/list.js";
 import { useResource } from "../lib/resource.js";
 import { navigate, link } from "../lib/router.js";
@@ -8,10 +11,69 @@ import { PageHeader } from "../lib/components.js";
 import { table } from "../lib/table.js";
 import { Time, formatBytes } from "../lib/format.js";
 import { artifactName, downloadUrl, pollInterval } from "./artifact.js";
-import { cliCommand } from "../lib/api.js";
+import { cliFlags, path, request } from "../lib/api.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
 /** @import { Column } from "../lib/table.js" */
+
+/** @typedef {{file?: File, retention?: string}} Upload */
+
+/** The browser reads a file into memory to hash it. */
+const maxUploadBytes = 1 << 30;
+
+/** @type {(digest: string, upload: Upload) => import("../lib/routes.js").ApiRequest<Api<"Artifact">>} */
+const uploadRequest = (digest, { file, retention }) =>
+  request("PUT", path("/v1/artifacts/{digest}", digest), {
+    query: { name: file?.name, retention },
+    headers: { "Content-Type": "application/octet-stream" },
+    file,
+  });
+
+/** @param {Upload} upload */
+const uploadCommand = ({ file, retention }) => ["artifact", "upload", file?.name ?? "FILE", ...cliFlags({ retention })];
+
+async function upload() {
+  let digest = "sha256:HASH";
+  const artifact = await openFormDialog({
+    title: "Upload an artifact",
+    schema: {
+      required: ["file"],
+      properties: {
+        file: { type: "string", format: "binary", title: "File" },
+        retention: {
+          type: "string",
+          title: "Keep for",
+          description: "A duration such as 30d. The default is the artifact_retention setting.",
+        },
+      },
+    },
+    yes: "Upload",
+    prepare: async (/** @type {Upload} */ { file }) => {
+      if (!file || file.size > maxUploadBytes)
+        throw new Error(
+          `Choose a file of up to ${formatBytes(maxUploadBytes)}, or click “Show command” to use the CLI.`,
+        );
+      const hash = new Uint8Array(await crypto.subtle.digest("SHA-256", await file.arrayBuffer()));
+      digest = "sha256:" + Array.from(hash, (byte) => byte.toString(16).padStart(2, "0")).join("");
+    },
+    call: (value) => uploadRequest(digest, value),
+    cli: uploadCommand,
+  });
+  if (!artifact) return;
+  const view = { label: "View", run: () => navigate(link(["artifacts", artifact.digest])) };
+  toast({ text: `Artifact ${artifactName(artifact)} stored`, action: view });
+}
+
+const uploadAction = {
+  label: "Upload",
+  needs: "upload",
+  primary: true,
+  unavailable:
+    !isSecureContext && "Browsers can hash files only over HTTPS. Use “orrery artifact upload FILE” instead.",
+  call: uploadRequest("sha256:HASH", {}),
+  cli: uploadCommand({}),
+  run: upload,
+};
 
 export default function Artifacts() {
   const list = useList("/v1/artifacts", { items: "artifacts", key: (a) => a.digest, every: pollInterval });
@@ -52,7 +114,7 @@ export default function Artifacts() {
   return html`<${PageHeader}
       title="Artifacts"
       note=${usage && `${formatBytes(usage.used_bytes)} of ${formatBytes(usage.quota_bytes)} used`}
-    />
+    ><${Actions} of=${[uploadAction]} /></>
     ${table({
       label: "Artifacts",
       list,
@@ -60,7 +122,6 @@ export default function Artifacts() {
       rowKey: (a) => a.digest,
       onOpen: (a) => navigate(link(["artifacts", a.digest])),
       columns,
-      empty: html`<p>No artifacts yet. To upload one, run:</p>
-        <code>${cliCommand("artifact", "upload", "FILE")}</code>`,
+      empty: "No artifacts yet.",
     })}`;
 }

@@ -56,7 +56,8 @@ async function exportEntries(query) {
 export default function Audit({ query }) {
   const filter = query["filter"] ?? "";
   const scope = hasPermission("admin", { cluster: true }) ? "*" : namespace.value;
-  const selection = { namespace: scope, ...toQuery(filter) };
+  const { text: identity, ...terms } = toQuery(filter); // a bare word is an identity
+  const selection = { namespace: scope, identity, ...terms };
   const list = useList("/v1/audit", {
     items: "entries",
     key: (e) => String(e.id),
@@ -73,7 +74,7 @@ export default function Audit({ query }) {
       <${Filter}
         path="/v1/audit"
         value=${filter}
-        placeholder="identity=ann result=denied since=24h …"
+        placeholder="identity=ann target=/v1/agents/web-1 since=24h …"
         onChange=${(/** @type {string} */ text) => setQuery({ filter: text })}
       />
     </div>
@@ -84,6 +85,6 @@ export default function Audit({ query }) {
       rowKey: (e) => String(e.id),
       onOpen: showEntry,
       columns,
-      empty: "No entries match.",
+      empty: `No entries match.${terms["target"] ? " A target is the start of a path, such as /v1/agents/web-1." : ""}`,
     })}`;
 }

@@ -50,6 +50,7 @@ function BatchDetails({ batch: b }) {
           open &&
             b.state !== "cancelling" && {
               label: "Cancel",
+              yes: "Cancel batch",
               needs: "submit",
               danger: true,
               reason: true,

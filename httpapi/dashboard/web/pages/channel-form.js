@@ -2,12 +2,11 @@
 
 import { html } from "../lib/ui.js";
 import { hasPermission } from "../lib/access.js";
-import { mutate } from "../lib/action.js";
-import { cliFlags, get, path, request, send } from "../lib/api.js";
+import { cliFlags, get, path, Problem, request, send } from "../lib/api.js";
 import { openDialog } from "../lib/dialog.js";
 import { openFormDialog } from "../lib/form-dialog.js";
-import { toast } from "../lib/toast.js";
-import { patternList, showOnce, withoutBlankLines } from "./access-list.js";
+import { atRevision, mutate } from "../lib/mutate.js";
+import { patternList, showOnce } from "./access-list.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
 
@@ -75,8 +74,7 @@ function fieldsOf(type, secrets) {
  * @param {FormValue} value
  * @param {string} signingKey
  */
-function splitCredentials({ name = "NAME", new_url, new_password, new_routing_key, new_key, ...rest }, signingKey) {
-  const spec = withoutBlankLines(rest);
+function splitCredentials({ name = "NAME", new_url, new_password, new_routing_key, new_key, ...spec }, signingKey) {
   /** @type {Record<string, string>} */
   const secrets = {};
   for (const [field, suffix, value] of /** @type {const} */ ([
@@ -93,14 +91,34 @@ function splitCredentials({ name = "NAME", new_url, new_password, new_routing_ke
 }
 
 /**
- * Rejects a name before it can overwrite another channel or that channel's secrets.
- * @param {string} name
+ * Returns the names of the secrets that a channel uses.
+ * @param {Channel} c
  */
-async function checkNewName(name) {
+export const secretsOf = (c) => [c.url_secret, c.signing_secret, c.password_secret, c.routing_key_secret];
+
+/**
+ * Stores a channel's new secrets. They take effect immediately, so it first checks that the channel can be saved.
+ * @param {FormValue} value
+ * @param {number | undefined} revision  The revision of the channel that is edited.
+ * @param {Record<string, string>} secrets
+ */
+async function storeSecrets(value, revision, secrets) {
+  const { name = "" } = value;
   if (!/^[a-z\d][a-z\d-]{0,62}$/.test(name))
     throw new Error("Use up to 63 lowercase letters, digits and hyphens in the name.");
-  const { channels } = await get("/v1/channels");
-  if (channels.some((c) => c.name === name)) throw new Error(`The channel ${name} already exists.`);
+  if (!Object.keys(secrets).length) return;
+
+  const [{ channels }, stored] = await Promise.all([get("/v1/channels"), get("/v1/secrets")]);
+  const current = channels.find((c) => c.name === name);
+  if (current?.revision !== revision) throw new Problem({ status: 412, detail: `The channel ${name} already exists.` });
+  const sharer = channels.find((c) => c !== current && secretsOf(c).some((secret) => secret && secret in secrets));
+  if (sharer && !current) throw new Error(`Channel ${sharer.name} uses this channel's secret. Choose another name.`);
+  await checkAddress(value);
+
+  for (const [secret, text] of Object.entries(secrets)) {
+    const put = request("PUT", path("/v1/secrets/{name}", secret), { body: { value: text } });
+    await mutate(atRevision(put, stored.secrets.find((s) => s.name === secret)?.revision));
+  }
 }
 
 /**
@@ -111,6 +129,8 @@ async function checkNewName(name) {
 async function checkAddress({ name, smtp, url, new_url, url_secret }) {
   const target = new_url || url;
   if (target) {
+    if (!/^\s*https?:\/\/\S+\s*$/.test(target) || !URL.canParse(target))
+      throw new Error("Enter an https:// or http:// URL.");
     const { hostname, port, protocol } = new URL(target);
     smtp = `${hostname}:${port || (protocol === "http:" ? 80 : 443)}`;
   }
@@ -154,6 +174,13 @@ export async function editChannel(channel) {
   );
   const key = "whsec_" + btoa(String.fromCharCode(...crypto.getRandomValues(new Uint8Array(32))));
   let storedKey = false;
+  const complete = (/** @type {FormValue} */ value) => ({ ...value, type, ...(channel && { name: channel.name }) });
+  const load = async () => {
+    const current = await get(path("/v1/channels/{name}", channel?.name ?? ""));
+    if (current.type !== type) throw new Error(`The type of ${current.name} has changed. Open the form again.`);
+    const value = Object.fromEntries(Object.entries(current).filter(([field]) => field in fields));
+    return { value, revision: current.revision };
+  };
   const saved = await openFormDialog({
     title: channel ? `Edit channel ${channel.name}` : `New channel: ${channelTypes[type]}`,
     text: !hasPermission("admin") && "If the channel needs a credential, ask an administrator to store it as a secret.",
@@ -162,27 +189,22 @@ export async function editChannel(channel) {
       required: ["name", "smtp", "from", "to"],
       properties: { ...(!channel && { name: { ...text("Name"), examples: ["ops"] } }), ...fields },
     },
-    value: { type, ...Object.fromEntries(Object.entries(channel ?? {}).filter(([k]) => k === "name" || k in fields)) },
+    load: channel && load,
     yes: "Save",
-    prepare: async (v) => {
-      if (!channel) await checkNewName(v.name ?? "");
-      if (v.new_url && !/^\s*https?:\/\/\S+\s*$/.test(v.new_url)) throw new Error("Enter an https:// or http:// URL.");
-      const secrets = Object.entries(splitCredentials(v, key).secrets);
-      // Check first, so that a rejected address does not overwrite the secrets of a working channel.
-      if (secrets.length > 0) await checkAddress(v);
-      for (const [name, value] of secrets) {
-        await mutate(request("PUT", path("/v1/secrets/{name}", name), { body: { value } }));
-        storedKey ||= value === key;
-      }
+    prepare: async (/** @type {FormValue} */ value, revision) => {
+      await storeSecrets(complete(value), revision, splitCredentials(complete(value), key).secrets);
+      storedKey ||= !!value.new_key;
     },
-    call: (/** @type {FormValue} */ v) =>
-      request("PUT", path("/v1/channels/{name}", v.name ?? "NAME"), { body: splitCredentials(v, key).spec }),
-    cli: (v) => {
-      const { spec } = splitCredentials(v, key);
-      return ["channel", "set", v.name ?? "NAME", ...cliFlags({ ...spec, to: spec.to?.join(",") })];
+    call: (value) =>
+      request("PUT", path("/v1/channels/{name}", complete(value).name ?? "NAME"), {
+        body: splitCredentials(complete(value), key).spec,
+      }),
+    cli: (value) => {
+      const { spec } = splitCredentials(complete(value), key);
+      return ["channel", "set", complete(value).name ?? "NAME", ...cliFlags({ ...spec, to: spec.to?.join(",") })];
     },
+    done: "Channel saved",
   });
-  if (saved !== undefined) toast({ text: "Channel saved" });
   // An existing channel uses the new key even if the rest of the form was not saved.
   if (storedKey) await showOnce("Signing key", key, "Copy it to the receiver now. You cannot see it again.");
   return saved !== undefined;

@@ -5,7 +5,6 @@ import { Actions } from "../lib/action.js";
 import { path, request, send } from "../lib/api.js";
 import { Card, loaded, PageHeader, StateBadge } from "../lib/components.js";
 import { useResource } from "../lib/resource.js";
-import { toastError } from "../lib/toast.js";
 import { pollInterval } from "./access-list.js";
 import { channelTypes, editChannel } from "./channel-form.js";
 
@@ -20,7 +19,7 @@ const editAction = (channel) => ({
     body: { type: channel?.type ?? "slack" },
   }),
   cli: ["channel", "set", channel?.name ?? "NAME", "--type", channel?.type ?? "slack"],
-  run: () => void editChannel(channel).catch((e) => toastError(e, "Channel")),
+  run: () => editChannel(channel),
 });
 
 /** @param {{channel: Channel, alerts?: import("./alert-form.js").Alert[], reload: () => void}} props */
@@ -32,8 +31,13 @@ function ChannelItem({ channel: c, alerts, reload }) {
   const runTest = async () => {
     if (test.state === "pending") return;
     setTest({ state: "pending", error: "" });
-    const result = await send(testCall).catch((/** @type {Error} */ e) => ({ delivered: false, error: e.message }));
-    setTest({ state: result.delivered ? "delivered" : "failed", error: result.error ?? "" });
+    try {
+      const result = await send(testCall);
+      setTest({ state: result.delivered ? "delivered" : "failed", error: result.error ?? "" });
+    } catch (err) {
+      const { mayHaveTakenEffect, message } = /** @type {import("../lib/api.js").Problem} */ (err);
+      setTest({ state: mayHaveTakenEffect ? "unknown" : "failed", error: message });
+    }
   };
   return html`<li>
     <b>${c.name}</b>

@@ -14,10 +14,19 @@ import { Time, formatBytes, formatCount, formatNumber } from "../lib/format.js";
 
 export default function Cluster() {
   const cluster = useResource("/v1/cluster", { every: 2000 });
-  return html`<${PageHeader} title="Cluster" note=${cluster.data && `${formatCount(cluster.data.servers.length, "node")}, ${cluster.data.leader ? `leader: ${cluster.data.leader}` : "no leader"}`}>
+  return html`<${PageHeader} title="Cluster" note=${cluster.data && `${formatCount(cluster.data.servers.length, "node")}, ${cluster.isStale ? "leader unknown" : cluster.data.leader ? `leader: ${cluster.data.leader}` : "no leader"}`}>
       <${Actions} of=${[{ label: "Verify", needs: "admin", on: { cluster: true }, call: request("POST", "/v1/cluster/verify"), cli: ["cluster", "verify"], run: () => void verify() }]} />
     </>
-    ${loaded(cluster, (c) => h(ClusterDetails, { cluster: c }))}`;
+    ${loaded(cluster, (c) => h(ClusterDetails, { cluster: c, isStale: cluster.isStale }))}`;
+}
+
+/**
+ * @param {Api<"Server"> & Partial<Api<"Member">>} member
+ * @param {boolean} isStale  Whether the page's own node has stopped responding.
+ */
+export function nodeState({ leader, alive, state = "ready" }, isStale) {
+  if (isStale || state === "unknown") return "unknown";
+  return leader ? "leader" : alive === false ? "unreachable" : state;
 }
 
 /** Checks that all nodes have the same data, and shows the result in a toast. */
@@ -49,15 +58,15 @@ async function verify() {
   }
 }
 
-/** @param {{cluster: Api<"ClusterInfo">}} props */
-function ClusterDetails({ cluster: c }) {
+/** @param {{cluster: Api<"ClusterInfo">, isStale: boolean}} props */
+function ClusterDetails({ cluster: c, isStale }) {
   const members = c.members ?? c.servers;
   const backupStopped = c.members?.some((m) => m.backup) && c.members.some((m) => m.leader && !m.stale && !m.backup);
   return html`${!c.leader && html`<p class="card why bad">The cluster has no leader. Writes are unavailable until a majority of the nodes can reach each other.</p>`}
     ${c.members_error && html`<p class="card why waiting">${c.members_error}</p>`}
     ${backupStopped && html`<p class="card why bad">The continuous backup has stopped. Restart the leader with <code>--backup-to</code>.</p>`}
     ${c.upgrade && html`<p class="card why waiting">${c.upgrade.summary}</p>`}
-    <div class="cards narrow">${members.map((m) => html`<${Member} key=${m.id} member=${m} here=${m.id === c.node} many=${members.length > 1} />`)}</div>
+    <div class="cards narrow">${members.map((m) => html`<${Member} key=${m.id} member=${m} isStale=${isStale} here=${m.id === c.node} many=${members.length > 1} />`)}</div>
     <div class="cards">
       <${Card} title="Raft log">
         <${DetailList}
@@ -75,12 +84,11 @@ function ClusterDetails({ cluster: c }) {
     </div>`;
 }
 
-/** @param {{member: Api<"Server"> & Partial<Api<"Member">>, here: boolean, many: boolean}} props */
-function Member({ member: m, here, many }) {
-  const state = m.leader ? "leader" : m.alive === false ? "unreachable" : (m.state ?? "ready");
+/** @param {{member: Api<"Server"> & Partial<Api<"Member">>, isStale: boolean, here: boolean, many: boolean}} props */
+function Member({ member: m, isStale, here, many }) {
   return html`<${Card}
     title=${html`${m.id} ${here && html`<small>this node</small>`}`}
-    actions=${html`<${StateBadge} of=${state} />`}
+    actions=${html`<${StateBadge} of=${nodeState(m, isStale)} />`}
   >
     <${DetailList}
       of=${[

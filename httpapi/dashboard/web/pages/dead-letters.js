@@ -12,13 +12,14 @@ import { jobTitle } from "../lib/job-title.js";
 import { useList } from "../lib/list.js";
 import { useResource } from "../lib/resource.js";
 import { navigate, link, setQuery } from "../lib/router.js";
-import { Card, ErrorMessage, PageHeader } from "../lib/components.js";
+import { Card, ErrorMessage, PageHeader, StateBadge } from "../lib/components.js";
 import { table } from "../lib/table.js";
-import { toastError, toast } from "../lib/toast.js";
+import { toast } from "../lib/toast.js";
 import { Time, formatCount, formatNumber, errorSummary } from "../lib/format.js";
 import { hasPermission } from "../lib/access.js";
 import { Sparkline } from "../lib/chart.js";
 import { CountedNotice } from "./history-notice.js";
+import { untilNow } from "./jobs-bulk.js";
 import { OtherFailures, useIncidentEnd } from "./outage.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
@@ -80,52 +81,60 @@ function toastResult(response, verb) {
 }
 
 /**
- * Opens a form that retries the matching jobs, optionally with a different payload or queue.
- * @param {Query} filter
+ * Counts the matching jobs, and returns the confirmation and the request that retry only those.
+ * @param {Query} shown
  */
-async function retryWithChanges(filter) {
-  try {
-    const { jobs, total, owned = 0 } = await get("/v1/dead-letters", { ...filter, limit: 1 });
-    const response = await openFormDialog({
-      title: `Retry ${formatCount(total - owned, "job")}`,
-      text: "Values you enter replace the current values. Leave a field empty to keep it unchanged.",
-      schema: {
-        type: "object",
-        properties: {
-          payload: { description: "The new payload for every matching job." },
-          queue: { type: "string" },
-        },
+async function reviewRetry(shown) {
+  const filter = await untilNow(shown, "finished_before");
+  const { total, total_is_lower_bound, owned = 0 } = await get("/v1/dead-letters", { ...filter, limit: 1 });
+  const jobs = formatCount(total - owned, "job") + (total_is_lower_bound ? " or more" : "");
+  return {
+    confirm: `${jobs} will be retried without changes.${skipNotice(owned)}`,
+    call: request("POST", "/v1/dead-letters/retry", { body: { filter } }),
+  };
+}
+
+/**
+ * Opens a form that retries the matching jobs, optionally with a different payload or queue.
+ * @param {Query} shown
+ */
+async function retryWithChanges(shown) {
+  const filter = await untilNow(shown, "finished_before");
+  const { jobs, total, owned = 0 } = await get("/v1/dead-letters", { ...filter, limit: 1 });
+  const response = await openFormDialog({
+    title: `Retry ${formatCount(total - owned, "job")}`,
+    text: "Values you enter replace the current values. Leave a field empty to keep it unchanged.",
+    schema: {
+      type: "object",
+      properties: {
+        payload: { description: "The new payload for every matching job." },
+        queue: { type: "string" },
       },
-      value: total === 1 ? { payload: jobs[0]?.payload } : {},
-      yes: "Retry",
-      call: (/** @type {Api<"DeadLetterRetryRequest">} */ value) =>
-        request("POST", "/v1/dead-letters/retry", { body: { filter, ...value } }),
-      cli: ({ payload, queue }) => ["dead", "retry", ...filterFlags(filter), ...cliFlags({ payload, to_queue: queue })],
-    });
-    if (response) toastResult(response, "retried");
-  } catch (err) {
-    toastError(err, "Retry");
-  }
+    },
+    value: total === 1 ? { payload: jobs[0]?.payload } : {},
+    yes: "Retry",
+    call: (/** @type {Api<"DeadLetterRetryRequest">} */ value) =>
+      request("POST", "/v1/dead-letters/retry", { body: { filter, ...value } }),
+    cli: ({ payload, queue }) => ["dead", "retry", ...filterFlags(filter), ...cliFlags({ payload, to_queue: queue })],
+  });
+  if (response) toastResult(response, "retried");
 }
 
 /**
  * Counts the matching jobs, asks for confirmation and permanently deletes them.
- * @param {Query} filter
+ * @param {Query} shown
  */
-async function purge(filter) {
+async function purge(shown) {
+  const filter = await untilNow(shown, "finished_before");
   const call = request("POST", "/v1/dead-letters/purge", { body: { filter } });
-  try {
-    const { matched } = await send({ ...call, body: { filter, dry_run: true } });
-    await performAction({
-      label: `Delete ${formatCount(matched, "job")}`,
-      danger: true,
-      confirm: "This permanently deletes the jobs, including their payloads, results and logs.",
-      call,
-      then: (a) => toastResult(a, "deleted"),
-    });
-  } catch (err) {
-    toastError(err, "Delete");
-  }
+  const { matched } = await send({ ...call, body: { filter, dry_run: true } });
+  await performAction({
+    label: `Delete ${formatCount(matched, "job")}`,
+    danger: true,
+    confirm: "This permanently deletes the jobs, including their payloads, results and logs.",
+    call,
+    then: (a) => toastResult(a, "deleted"),
+  });
 }
 
 /**
@@ -172,7 +181,7 @@ export default function DeadLetters({ query }) {
               unavailable,
               needs: "operate",
               primary: true,
-              confirm: `${formatCount(total - owned, "job")} will be retried without changes.${skipNotice(owned)}`,
+              review: () => reviewRetry(filter),
               call: retry,
               cli: ["dead", "retry", ...which],
               then: (/** @type {Api<"DeadLetterResult">} */ a) => toastResult(a, "retried"),
@@ -183,7 +192,7 @@ export default function DeadLetters({ query }) {
               needs: "operate",
               call: retry,
               cli: ["dead", "retry", ...which, "--payload", "@payload.json"],
-              run: () => void retryWithChanges(filter),
+              run: () => retryWithChanges(filter),
             },
             {
               label: "Delete",
@@ -191,7 +200,7 @@ export default function DeadLetters({ query }) {
               danger: true,
               call: request("POST", "/v1/dead-letters/purge", { body: { filter } }),
               cli: ["dead", "purge", ...which],
-              run: () => void purge(filter),
+              run: () => purge(filter),
             },
           ]}
         />`
@@ -222,7 +231,7 @@ export default function DeadLetters({ query }) {
 const retryGroup = (group, filter) =>
   performAction({
     label: `Retry ${formatCount(group.count - (group.owned ?? 0), "job")}`,
-    confirm: `This retries the matching ${group.title} jobs that failed with an error like "${group.message ?? group.error_kind}".${skipNotice(group.owned)}`,
+    confirm: `This retries the matching ${group.title} jobs that failed with an error like "${group.summary ?? group.message ?? group.error_kind}".${skipNotice(group.owned)}`,
     call: request("POST", "/v1/dead-letters/retry", {
       body: { filter: { ...filter, error_group: group.error_group } },
     }),
@@ -242,7 +251,8 @@ export function ErrorGroups({ title, groups, omitted, filter, onOpen }) {
     {
       title: "Error",
       width: "3fr",
-      cell: (g) => html`<span title=${`${g.error_kind}: ${g.message ?? ""}`}>${g.message ?? g.error_kind}</span>`,
+      cell: (g) =>
+        html`<span title=${`${g.error_kind}: ${g.message ?? ""}`}>${g.summary ?? g.message ?? g.error_kind}</span>`,
     },
     {
       title: "Type",
@@ -333,7 +343,12 @@ function DeadLetterTable({ list }) {
         cell: (j) => html`<a href=${link(["jobs", j.id])}>${j.id}</a>`,
       },
       { title: "Type", width: "1fr", cell: jobTitle },
-      { title: "Error", width: "3fr", wide: true, cell: (j) => errorSummary(j.error) },
+      {
+        title: "Error",
+        width: "3fr",
+        wide: true,
+        cell: (j) => html`${j.preview?.replaced && html`<${StateBadge} of="replaced" /> `}${errorSummary(j.error)}`,
+      },
       {
         title: "Failures",
         sort: (j) => j.failures,

@@ -2,12 +2,12 @@
 
 import { html } from "../lib/ui.js";
 import { Actions } from "../lib/action.js";
-import { cliFlags, path, request } from "../lib/api.js";
+import { cliFlags, nodeAddress, path, request } from "../lib/api.js";
 import { Card, PageHeader, StateBadge } from "../lib/components.js";
 import { openFormDialog } from "../lib/form-dialog.js";
 import { Time } from "../lib/format.js";
 import { useList } from "../lib/list.js";
-import { itemList, patternList, pollInterval, showOnce, withoutBlankLines } from "./access-list.js";
+import { itemList, patternList, pollInterval, showOnce } from "./access-list.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
 
@@ -30,7 +30,7 @@ const joinTokenSchema = {
 
 /** @param {FormValue} form */
 function createRequest(form) {
-  const { ids, labels, group, queues, types, ...body } = withoutBlankLines(form);
+  const { ids, labels, group, queues, types, ...body } = form;
   const pairs = labels?.map((label) => label.split(/=(.*)/).concat("").slice(0, 2));
   const grant = { ids, labels: pairs && Object.fromEntries(pairs), group, queues, types };
   return request("POST", "/v1/join-tokens", { body: { ...body, grant } });
@@ -38,7 +38,7 @@ function createRequest(form) {
 
 /** @param {FormValue} form */
 function createCommand(form) {
-  const { ids, labels = [], queues, types, max_uses, require_approval, ...rest } = withoutBlankLines(form);
+  const { ids, labels = [], queues, types, max_uses, require_approval, ...rest } = form;
   return [
     ...["agent", "join-token", "create"],
     ...cliFlags({ ...rest, uses: max_uses, ids: ids?.join(","), queues: queues?.join(","), types: types?.join(",") }),
@@ -56,13 +56,13 @@ async function createJoinToken() {
     cli: createCommand,
   });
   if (!created) return;
-  const address = new URL(".", document.baseURI).href.replace(/\/$/, "");
   const queues = created.grant.queues?.filter((q) => !q.endsWith("*")).join(",");
   const id = ((created.grant.ids?.length === 1 && created.grant.ids[0]) || "*").replace("*", '"$(hostname)"');
   await showOnce(
     "Run this on the new machine",
-    `ORRERY_TOKEN=${created.token} orrery agent start --addr ${address} --id ${id} --key-file agent.key` +
+    `ORRERY_TOKEN=${created.token} orrery agent start --addr ${nodeAddress()} --id ${id} --key-file agent.key` +
       (queues ? ` --queues ${queues}` : ""),
+    "Copy it now, because you cannot see the token again. Add --exec to let the agent run commands.",
   );
 }
 
@@ -122,7 +122,7 @@ export default function Enrollment() {
     primary: true,
     call: createRequest({}),
     cli: createCommand({}),
-    run: () => void createJoinToken(),
+    run: createJoinToken,
   };
   /** @param {string} id */
   const revoke = (id) => ({

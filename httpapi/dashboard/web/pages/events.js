@@ -175,6 +175,7 @@ function useEvents(filter, paused) {
 export default function Events({ query }) {
   const filter = query["filter"] ?? "";
   const [paused, setPaused] = useState(false);
+  useEffect(() => setPaused(false), [filter]); // the paused rows would not match the new filter
   const { events, error, loadOlder } = useEvents(filter, paused);
 
   return html`<${PageHeader} title="Events" />

@@ -2,13 +2,14 @@
 
 import { h, html } from "../lib/ui.js";
 import { Actions } from "../lib/action.js";
-import { namespace, path, request } from "../lib/api.js";
+import { get, namespace, path, request } from "../lib/api.js";
 import { Card, PageHeader } from "../lib/components.js";
 import { openFormDialog } from "../lib/form-dialog.js";
+import { sameJson } from "../lib/json.js";
 import { useList } from "../lib/list.js";
 import { rolePermissions } from "../lib/roles.js";
 import { link } from "../lib/router.js";
-import { itemList, patternList, pollInterval, withoutBlankLines } from "./access-list.js";
+import { itemList, patternList, pollInterval } from "./access-list.js";
 import { createTokenAction } from "./tokens.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
@@ -74,24 +75,29 @@ const createIdentity = () =>
     yes: "Create",
     call: (/** @type {Binding & {name?: string, description?: string}} */ { name = "", description, ...binding }) =>
       request("PUT", path("/v1/identities/{name}", name), {
-        headers: { "If-None-Match": "*" },
-        body: { description, roles: [withoutBlankLines(binding)] },
+        body: { description, roles: [binding] },
       }),
     cli: (value) => roleCommand("grant", value.name ?? "NAME", value),
+    done: "Identity created",
   });
 
 /** @param {Api<"Identity">} identity */
-const grantRole = (identity) =>
-  openFormDialog({
+function grantRole(identity) {
+  const load = async () => {
+    identity = await get(path("/v1/identities/{name}", identity.name));
+    return { value: { role: "viewer", namespace: namespace.value }, revision: identity.revision };
+  };
+  return openFormDialog({
     title: `Grant a role to ${identity.name}`,
     schema: { type: "object", required: ["role", "namespace"], properties: bindingProperties },
-    value: { role: "viewer", namespace: namespace.value },
+    load,
     pointer: `/roles/${identity.roles?.length ?? 0}`,
     yes: "Grant",
-    call: (/** @type {Binding} */ binding) =>
-      setRoles(identity, [...(identity.roles ?? []), withoutBlankLines(binding)]),
+    call: (/** @type {Binding} */ binding) => setRoles(identity, [...(identity.roles ?? []), binding]),
     cli: (binding) => roleCommand("grant", identity.name, binding),
+    done: `Role granted to ${identity.name}`,
   });
+}
 
 export default function Identities() {
   const list = useList("/v1/identities", {
@@ -120,7 +126,7 @@ function Identity({ identity }) {
     confirm: `${name} will no longer be ${describeBinding(b)}.`,
     call: setRoles(
       identity,
-      roles.filter((other) => other !== b),
+      roles.filter((other) => !sameJson(other, b)),
     ),
     cli: roleCommand("revoke", name, b),
     done: `Role revoked from ${name}`,
@@ -137,7 +143,7 @@ function Identity({ identity }) {
           label: "Grant role",
           call: setRoles(identity, [...roles, viewer]),
           cli: roleCommand("grant", name, viewer),
-          run: () => void grantRole(identity),
+          run: () => grantRole(identity),
         },
         !name.includes(":") && createTokenAction(name),
         {

@@ -1,14 +1,15 @@
 // The actions that are available for a job in its current state.
 
-import { cliFlags, path, request } from "../lib/api.js";
+import { cliFlags, get, path, request } from "../lib/api.js";
 import { jobTarget, executionTarget } from "../lib/access.js";
 import { openFormDialog } from "../lib/form-dialog.js";
 import { submissionFromJob } from "../lib/resubmit.js";
 import { navigate, link } from "../lib/router.js";
+import { atRevision } from "../lib/mutate.js";
 import { toast } from "../lib/toast.js";
 import { submitCommand } from "../lib/submit-command.js";
 import { retryFromAction, retryRecordedAction } from "./job-retry.js";
-import { fieldOf } from "../lib/json.js";
+import { fieldOf, sameJson } from "../lib/json.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
 
@@ -17,6 +18,29 @@ import { fieldOf } from "../lib/json.js";
  * @param {Api<"Job">} job
  */
 const isOwned = (job) => !!(job.run_step ?? job.parent);
+
+/** @param {Api<"Job">} job */
+const isDelayed = (job) => job.state === "scheduled" && !job.paused;
+
+/** @param {Api<"Job">} job */
+const awaitsStepRetry = (job) => !!job.steps?.waits?.some((w) => w.retry);
+
+/**
+ * Returns what the user overrides by running a scheduled job now, apart from a delay.
+ * @param {Api<"Job">} job
+ */
+function promotionEffects({ steps, awaits_turn, schedule, waiting_for }) {
+  const racesWithTimers = steps?.child_steps?.filter((s) => s.waits?.some((w) => w.until)) ?? [];
+  const waits = steps?.suspended ? [steps, ...racesWithTimers].flatMap((s) => s.waits ?? []) : [];
+  const signals = waits.flatMap((w) => w.signal ?? []).join(", ");
+  const effects = [
+    signals &&
+      `The job stops waiting for signal ${signals}, as if the wait had timed out. Its handler may then fail or treat the request as rejected.`,
+    awaits_turn && `This overrides the overlap policy of schedule ${schedule}, so its jobs may run at the same time.`,
+    waiting_for?.length && "The job starts although the jobs that it depends on have not completed.",
+  ];
+  return effects.filter(Boolean).join(" ");
+}
 
 /**
  * Reports whether the handler of a cancelled job may still run steps.
@@ -30,7 +54,9 @@ export const isCleaningUp = (job) => !!job.steps?.cleanup?.until && !job.finishe
  */
 export const jobAllows = {
   retry: (job) =>
-    job.finished_at ? job.state !== "completed" && !isOwned(job) : job.state === "scheduled" && !job.paused,
+    job.finished_at
+      ? job.state !== "completed" && !isOwned(job)
+      : isDelayed(job) && (!job.steps?.suspended || awaitsStepRetry(job)),
   set: (job) => job.state === "pending" || job.state === "scheduled",
   cancel: (job) => !job.finished_at && !job.cancel_requested,
   delete: (job) => !!job.finished_at,
@@ -79,33 +105,53 @@ function editableFields(job, fields) {
 }
 
 /** @param {Api<"Job">} job */
-async function editJob(job) {
-  const changed = (/** @type {object} */ value) =>
-    Object.fromEntries(Object.entries(value).filter(([k, v]) => JSON.stringify(v) !== JSON.stringify(fieldOf(job, k))));
-  const headers = { "If-Match": `"${job.revision}"` };
-  const response = await openFormDialog({
+function editJob(job) {
+  const at = path("/v1/jobs/{id}", job.id);
+  const load = async () => {
+    const { priority, queue, payload, revision } = await get(at);
+    return { value: editableFields(job, { priority, queue, payload }), revision };
+  };
+  const changes = (/** @type {object} */ value, /** @type {object} */ before) =>
+    Object.fromEntries(Object.entries(value).filter(([name, v]) => !sameJson(v, fieldOf(before, name))));
+  return openFormDialog({
     title: `Edit job ${job.id}`,
-    schema: { ...jobPatchSchema, properties: editableFields(job, jobPatchSchema.properties) },
-    value: editableFields(job, { priority: job.priority, queue: job.queue, payload: job.payload }),
+    schema: {
+      properties: editableFields(job, jobPatchSchema.properties),
+      required: ["priority", "queue", ...(job.payload === undefined ? [] : ["payload"])], // none can be removed
+    },
+    load,
     yes: "Save",
-    call: (/** @type {Api<"JobPatch">} */ value) =>
-      request("PATCH", path("/v1/jobs/{id}", job.id), { body: changed(value), headers }),
-    cli: ({ delay, ...value }) => ["job", "set", job.id, ...cliFlags({ ...changed(value), run_at: delay })],
+    call: (/** @type {Api<"JobPatch">} */ value, before) => request("PATCH", at, { body: changes(value, before) }),
+    cli: ({ delay, ...value }, before) => [
+      "job",
+      "set",
+      job.id,
+      ...cliFlags({ ...changes(value, before), run_at: delay }),
+    ],
+    done: `Job ${job.id} updated`,
   });
-  if (response) toast({ text: `Job ${job.id} updated` });
 }
 
 /** @param {Api<"Job">} job */
-async function repinJob({ id, pinned_version }) {
-  const response = await openFormDialog({
+function repinJob({ id }) {
+  const at = path("/v1/jobs/{id}", id);
+  return openFormDialog({
     title: `Change the version of job ${id}`,
     schema: { properties: { pinned_version: pinnedVersionField }, required: ["pinned_version"] },
-    value: { pinned_version },
+    load: () => get(at).then(({ pinned_version, revision }) => ({ value: { pinned_version }, revision })),
     yes: "Save",
-    call: (/** @type {Api<"JobPatch">} */ body) => request("PATCH", path("/v1/jobs/{id}", id), { body }),
+    call: (/** @type {Api<"JobPatch">} */ body) => request("PATCH", at, { body }),
     cli: (body) => ["job", "set", id, ...cliFlags(body)],
+    done: `Job ${id} updated`,
   });
-  if (response) toast({ text: `Job ${id} updated` });
+}
+
+/** @param {unknown} job */
+function reportCancellation(job) {
+  const id = fieldOf(job, "id");
+  toast({
+    text: fieldOf(job, "state") === "cancelled" ? `Job ${id} cancelled` : `Cancellation requested for job ${id}`,
+  });
 }
 
 /**
@@ -114,13 +160,13 @@ async function repinJob({ id, pinned_version }) {
  * @returns {(import("../lib/action.js").Action | false)[]}
  */
 export function jobActions(job, advice) {
-  const { id, state } = job;
+  const { id } = job;
   const waits = jobAllows.set(job);
   const hasChildren = job.steps?.child_steps?.some((s) => s.state === "waiting" && s.children.count);
   const waitsOnlyForChildren =
     job.steps?.suspended && !job.steps.waits && !job.steps.child_steps?.some((s) => s.waits?.some((w) => w.until));
-  const isRetrying =
-    !job.awaits_turn && (job.steps?.suspended ? job.steps.waits?.some((w) => w.retry) : job.failures || job.lost);
+  const isRetrying = !job.awaits_turn && (job.steps?.suspended ? awaitsStepRetry(job) : job.failures || job.lost);
+  const overrides = isRetrying ? "" : promotionEffects(job);
   const cleanup = job.steps?.cleanup;
   const cancelEffects = [
     cleanup && `The handler has up to ${cleanup.timeout} to clean up.`,
@@ -143,18 +189,19 @@ export function jobActions(job, advice) {
         cli: ["job", "retry", id],
         done: `Job ${id} will be retried`,
       },
-    !!advice && !!(advice.from ?? job.steps) && retryFromAction(advice.from ? advice.job : id, advice.from),
-    state === "scheduled" &&
-      !waitsOnlyForChildren &&
-      jobAllows.retry(job) && {
+    !!advice &&
+      !!(advice.from ?? job.steps) &&
+      retryFromAction(advice.from ? advice.job : id, advice.from, job.error?.step),
+    isDelayed(job) &&
+      !waitsOnlyForChildren && {
         label: "Run now",
         needs: "submit",
         on: isRetrying ? executionTarget(job) : jobTarget(job),
-        primary: !job.awaits_turn,
-        confirm: job.awaits_turn
-          ? `This overrides the overlap policy of schedule ${job.schedule}, so its jobs may run at the same time.`
-          : undefined,
-        call: post(isRetrying ? "retry" : "promote"),
+        primary: !overrides,
+        danger: !!overrides,
+        confirm: overrides,
+        // The job may have begun another wait since the page showed it.
+        call: isRetrying ? post("retry") : atRevision(post("promote"), job.revision),
         cli: ["job", isRetrying ? "retry" : "promote", id],
         done: `Job ${id} will run as soon as an agent is available`,
       },
@@ -181,7 +228,7 @@ export function jobActions(job, advice) {
       label: "Edit",
       needs: "submit",
       on: executionTarget(job),
-      run: () => void editJob(job),
+      run: () => editJob(job),
       call: request("PATCH", path("/v1/jobs/{id}", id), { body: { priority: 9 } }),
       cli: ["job", "set", id, "--priority", 9],
     },
@@ -190,20 +237,21 @@ export function jobActions(job, advice) {
         label: "Change version",
         needs: "submit",
         on: executionTarget(job),
-        run: () => void repinJob(job),
+        run: () => repinJob(job),
         call: request("PATCH", path("/v1/jobs/{id}", id), { body: { pinned_version: "VERSION" } }),
         cli: ["job", "set", id, "--pinned-version", "VERSION"],
       },
     jobAllows.cancel(job) &&
       !isCleaningUp(job) && {
         label: "Cancel",
+        yes: "Cancel job",
         needs: "submit",
         danger: true,
         reason: true,
         confirm: cancelEffects.filter(Boolean).join(" "),
         call: post("cancel"),
         cli: ["job", "cancel", id],
-        done: waits && !cleanup ? `Job ${id} cancelled` : `Cancellation requested for job ${id}`,
+        then: reportCancellation,
       },
     jobAllows.cancel(job) &&
       !!cleanup && {
@@ -214,7 +262,7 @@ export function jobActions(job, advice) {
         confirm: "The job and its descendants stop without finishing their cleanup.",
         call: request("POST", path("/v1/jobs/{id}/cancel", id), { body: { force: true } }),
         cli: ["job", "cancel", id, "--force"],
-        done: waits ? `Job ${id} cancelled` : `Cancellation requested for job ${id}`,
+        then: reportCancellation,
       },
     !job.trimmed && {
       label: "Duplicate",

@@ -8,12 +8,15 @@ import { Icon } from "../lib/icons.js";
 import { useCommands } from "../lib/shortcuts.js";
 import { Card, ErrorMessage, Loading } from "../lib/components.js";
 import { toastError } from "../lib/toast.js";
-import { formatCount } from "../lib/format.js";
+import { formatCount, formatNumber } from "../lib/format.js";
 
 /** @import { FieldEvent } from "../lib/ui.js" */
 /** @import { Api } from "../lib/api_gen.js" */
 
 /** @typedef {import("./job-stream.js").Line} Line */
+
+/** A search loads earlier lines until it has this many, which is less than a live log keeps. */
+const maxSearchedLines = 8000;
 
 /**
  * Maps each log level to a color class.
@@ -104,6 +107,8 @@ export function Log({ title = "Log", job, feed, attempt, onAttempt }) {
   useEffect(() => {
     if (follows && box.current) box.current.scrollTop = box.current.scrollHeight;
   }, [groups, follows, find, wrap]);
+  const canLoadMore = !!find && !!feed.earlier && total < maxSearchedLines;
+  useEffect(() => void (canLoadMore && feed.earlier?.()), [canLoadMore, groups[0]]);
   useCommands([{ label: "Search log", keys: "s", run: () => field.current?.focus() }]);
 
   const onScroll = () => {
@@ -133,7 +138,7 @@ export function Log({ title = "Log", job, feed, attempt, onAttempt }) {
       value=${search}
       onInput=${(/** @type {FieldEvent} */ e) => setSearch(e.target.value)}
     />
-    ${find && html`<small role="status">${formatCount(found, "line")}</small>`}
+    ${find && html`<small role="status">${formatCount(found, "line")}${feed.earlier && ` in the last ${formatNumber(total)}`}</small>`}
     <button
       type="button"
       aria-pressed=${wrap}
@@ -196,7 +201,7 @@ export function Log({ title = "Log", job, feed, attempt, onAttempt }) {
         ref=${box}
         onScroll=${onScroll}
       >
-        ${feed.earlier && !find && html`<button type="button" onClick=${feed.earlier}>Load earlier lines</button>`}
+        ${feed.earlier && html`<button type="button" onClick=${feed.earlier}>Load earlier lines</button>`}
         ${groups.map((g, i) => {
           if (!drawn.has(g))
             drawn.set(g, renderLines(g, find, groups[i - 1]?.at(-1)?.attempt ?? g[0]?.attempt ?? 0, !job.steps));

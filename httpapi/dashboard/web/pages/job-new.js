@@ -2,9 +2,12 @@
 // dry run shows what would happen to the job.
 
 import { html, useEffect, useLayoutEffect, useRef, useState } from "../lib/ui.js";
-import { mutate, showCommands } from "../lib/action.js";
-import { get, newRequestId, path, request, send } from "../lib/api.js";
-import { initialValue, JsonInput, SchemaField } from "../lib/form.js";
+import { showCommands } from "../lib/action.js";
+import { get, path, request, send } from "../lib/api.js";
+import { fitValue, initialValue, JsonInput, SchemaField, shownValue } from "../lib/form.js";
+import { useForm } from "../lib/form-state.js";
+import { Reasons } from "../lib/advice.js";
+import { sameJson } from "../lib/json.js";
 import { toQuery, withTerm } from "../lib/filter-syntax.js";
 import { mayList, narrowFilter } from "../lib/list-scope.js";
 import { schemaOf } from "../lib/openapi.js";
@@ -15,7 +18,7 @@ import { Card, ErrorMessage, PageHeader } from "../lib/components.js";
 import { toast } from "../lib/toast.js";
 import { hasPermission } from "../lib/access.js";
 import { submitCommand } from "../lib/submit-command.js";
-import { useUnsavedChanges } from "../lib/unsaved.js";
+import { allowLeave, useUnsavedChanges } from "../lib/unsaved.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
 /** @import { Schema } from "../lib/openapi.js" */
@@ -29,19 +32,24 @@ const hiddenOptionFields = ["type", "payload", "payload_bytes", "traceparent", "
 
 /** @param {{query: Record<string, string>}} props */
 export default function NewJob({ query }) {
-  const [job, setJob] = useState(/** @type {Submission} */ ({ type: query["type"] ?? "" }));
+  const form = useForm({
+    title: "Submit",
+    start: { value: /** @type {Submission} */ ({ type: query["type"] ?? "" }) },
+    call: (body) => request("POST", "/v1/jobs", { body }),
+    then: ({ id }) => {
+      toast({ text: `Job ${id} submitted` });
+      allowLeave();
+      navigate(link(["jobs", id]));
+    },
+  });
+  const { value: job, errors } = form;
   const [problem, setProblem] = useState(/** @type {import("../lib/api.js").Problem | null} */ (null));
   const [schedule, setSchedule] = useState("");
   const [hasProgress, setHasProgress] = useState(false);
   const [skippedBinary, setSkippedBinary] = useState(false);
-  const [busy, setBusy] = useState(false);
   const [fields, setFields] = useState(/** @type {Schema | null} */ (null));
-  // Keep the same request ID until the user edits the form. If the user submits the form twice, the
-  // cluster detects the repeated ID and creates only one job.
-  const requestId = useRef(newRequestId());
   const edit = (/** @type {Submission} */ next) => {
-    requestId.current = newRequestId();
-    setJob(next);
+    form.setValue(next);
     setSkippedBinary(false);
   };
   // Each copy remounts the payload field, which would otherwise keep text that is not valid JSON.
@@ -70,25 +78,10 @@ export default function NewJob({ query }) {
   const typeField = useRef(/** @type {HTMLElement | null} */ (null));
   useLayoutEffect(() => typeField.current?.focus(), []); // focus manually, because the autofocus attribute works only once per page load
   const [edited, setEdited] = useState(false);
-  const markSaved = useUnsavedChanges(edited);
+  useUnsavedChanges(edited);
   const [known = []] = useNames(["type"], job.type ?? "");
   const type = useTypeSchema(job.type);
   const lastJobId = useLastJobId(job.type);
-  const call = request("POST", "/v1/jobs", { body: job });
-  const submit = async (/** @type {Event} */ e) => {
-    e.preventDefault();
-    setBusy(true);
-    try {
-      const made = await mutate({ ...call, headers: { "Orrery-Request-Id": requestId.current } });
-      toast({ text: `Job ${made.id} submitted` });
-      markSaved();
-      navigate(link(["jobs", made.id]));
-    } catch (err) {
-      setProblem(/** @type {import("../lib/api.js").Problem} */ (err));
-    }
-    setBusy(false);
-  };
-  const errors = problem?.errors ?? [];
   const part = (/** @type {(name: string) => boolean} */ pick) =>
     fields && {
       type: "object",
@@ -100,7 +93,7 @@ export default function NewJob({ query }) {
       Fill in from last job
     </button>`;
   return html`<${PageHeader} title="Submit a job" />
-    <form class="new-job" onSubmit=${submit} onInput=${() => setEdited(true)}>
+    <form class="new-job" ...${form.attributes} onInput=${() => setEdited(true)}>
       <${Card} title="Job" actions=${fillButton}>
         <div class="fields">
           <div class="field">
@@ -126,18 +119,19 @@ export default function NewJob({ query }) {
       <div class="fields">
         <${DryRunPreview} job=${job} />
         <${Card} title="Options">
-          ${fields && html`<${SchemaField} schema=${part((n) => commonFields.includes(n))} value=${job} errors=${errors} onChange=${edit} />`}
+          ${fields && html`<${SchemaField} schema=${part((n) => commonFields.includes(n))} partial value=${job} errors=${errors} onChange=${edit} />`}
           <details class="more">
             <summary>More options</summary>
-            ${fields && html`<${SchemaField} schema=${part((n) => !commonFields.includes(n) && !hiddenOptionFields.includes(n))} value=${job} errors=${errors} onChange=${edit} />`}
+            ${fields && html`<${SchemaField} schema=${part((n) => !commonFields.includes(n) && !hiddenOptionFields.includes(n))} partial value=${job} errors=${errors} onChange=${edit} />`}
           </details>
         </>
         ${problem && html`<${ErrorMessage} error=${problem} />`}
+        ${form.status}
         ${schedule && html`<p class="warns">This copy ignores the overlap policy of schedule ${schedule}. To avoid an overlap, run the schedule instead.</p>`}
         ${hasProgress && html`<p class="warns">This copy repeats the work that the original completed. To resume, retry the original instead.</p>`}
         <footer class="actions">
-          <button class="primary" disabled=${busy}>Submit</button>
-          <button type="button" onClick=${() => showCommands([{ label: "Submit", call, ...submitCommand(job) }])}>Show command</button>
+          <button class="primary" aria-disabled=${form.busy}>Submit</button>
+          <button type="button" onClick=${() => showCommands([{ label: "Submit", call: form.requestFor(job), ...submitCommand(job) }])}>Show command</button>
         </footer>
       </div>
     </form>`;
@@ -163,10 +157,19 @@ function withPayload(job, payload) {
 function PayloadField({ schema, job, onChange, errors }) {
   const [asJson, setAsJson] = useState(false);
   const set = (/** @type {unknown} */ payload) => onChange(withPayload(job, payload));
-  useEffect(() => {
-    if (schema && job.payload === undefined && !job.payload_bytes) set(initialValue(schema));
-  }, [schema]);
   const form = schema?.properties && !asJson;
+
+  const lastSchema = useRef(schema);
+  useLayoutEffect(() => {
+    if (!form || job.payload_bytes) return;
+    // The fields of another type's form do not belong to this type.
+    const isOtherForm = lastSchema.current && !sameJson(lastSchema.current, schema);
+    const kept = isOtherForm ? fitValue(schema, job.payload).value : job.payload;
+    const payload = shownValue(schema, kept ?? initialValue(schema));
+    lastSchema.current = schema;
+    if (!sameJson(payload, job.payload)) set(payload);
+  }, [schema, asJson, job.payload]);
+
   return html`${schema?.properties && html`<button type="button" onClick=${() => setAsJson(!asJson)}>${asJson ? "Edit as form" : "Edit as JSON"}</button>`}
   ${
     form
@@ -204,7 +207,10 @@ function DryRunPreview({ job }) {
     if (!job.type) return setSeen(null);
     const end = new AbortController();
     const timer = setTimeout(() => {
-      send(request("POST", "/v1/explain", { body: job }), end.signal).then(setSeen, () => {});
+      send(request("POST", "/v1/explain", { body: job }), end.signal).then(
+        setSeen,
+        () => end.signal.aborted || setSeen(null),
+      );
     }, 400);
     return () => {
       clearTimeout(timer);
@@ -222,8 +228,8 @@ function DryRunPreview({ job }) {
   }[seen.outcome];
   return html`<section class=${"card why " + look} role="status" aria-label="Dry run result">
     <p><b>${summary}</b></p>
-    ${[...seen.reasons, ...seen.suggestions].map((r) => html`<p>${r.text}</p>`)}
-    ${seen.outcome === "reject" && html`<p>${seen.problem?.detail}</p>`}
+    <${Reasons} reasons=${seen.reasons} suggestions=${seen.suggestions} />
+    ${!seen.reasons.length && seen.problem && html`<p>${seen.problem.detail}</p>`}
   </section>`;
 }
 

@@ -11,6 +11,8 @@ import { formatBytes } from "../lib/format.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
 
+const maxLines = 500;
+
 /** @param {import("./job-stream.js").Part} part */
 function chunkText(part) {
   if (!part.data_bytes) return JSON.stringify(part.data) + "\n";
@@ -26,6 +28,7 @@ function chunkText(part) {
 export function Output({ feed, job }) {
   const { output, missing } = feed;
   if (!output.length && !missing) return null;
+  const lines = output.map(chunkText).join("").split("\n");
   const raw = {
     label: "Output",
     cli: ["job", "watch", job.id, "--raw"],
@@ -43,11 +46,7 @@ export function Output({ feed, job }) {
     </button>`}
   >
     ${missing > 0 && html`<p class="gap">${formatBytes(missing)} of output is no longer available</p>`}
-    <pre class="log wrap" tabindex="0" aria-label="Output">${output
-      .map(chunkText)
-      .join("")
-      .split("\n")
-      .slice(-500)
-      .flatMap((l) => [renderAnsi(l), "\n"])}</pre>
+    ${lines.length > maxLines && html`<p class="gap">Only the last ${maxLines} lines are shown</p>`}
+    <pre class="log wrap" tabindex="0" aria-label="Output">${lines.slice(-maxLines).flatMap((l) => [renderAnsi(l), "\n"])}</pre>
   </>`;
 }

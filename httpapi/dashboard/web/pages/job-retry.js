@@ -1,10 +1,12 @@
 // The retries of a job with durable steps: from a step, or with the recorded input.
 
 import { html, useState } from "../lib/ui.js";
-import { mutate } from "../lib/action.js";
 import { path, request } from "../lib/api.js";
 import { ErrorMessage, loaded, StateBadge } from "../lib/components.js";
 import { openDialog } from "../lib/dialog.js";
+import { useForm } from "../lib/form-state.js";
+import { formatCount } from "../lib/format.js";
+import { atRevision } from "../lib/mutate.js";
 import { useResource } from "../lib/resource.js";
 import { toast } from "../lib/toast.js";
 
@@ -21,16 +23,17 @@ const retryCall = (id, body) => request("POST", path("/v1/jobs/{id}/retry", id),
 /**
  * @param {number} id
  * @param {string} [from]  The step that the job needs to be retried from, if any.
+ * @param {string} [failed]  The step in which the job failed, if any.
  * @returns {Action}
  */
-export const retryFromAction = (id, from) => ({
+export const retryFromAction = (id, from, failed) => ({
   label: "Retry from step",
   needs: "operate",
   primary: !!from,
   run: () =>
     void openDialog(
       `Retry job ${id} from a step`,
-      (close) => html`<${RetryForm} id=${id} from=${from} close=${close} />`,
+      (close) => html`<${RetryForm} id=${id} from=${from ?? failed} close=${close} />`,
     ),
   call: retryCall(id, { from: from ?? "STEP" }),
   cli: ["job", "retry", id, "--from", from ?? "STEP"],
@@ -44,7 +47,8 @@ export const retryRecordedAction = (id) => ({
   label: "Retry with recorded input",
   needs: "operate",
   primary: true,
-  confirm: "The recorded steps keep their input and their outcomes, even if the handler now passes other input.",
+  confirm:
+    "The recorded steps keep their input and their outcomes, even if the handler now passes other input. New steps run, so a step that was only renamed repeats its work.",
   call: retryCall(id, { use_recorded: true }),
   cli: ["job", "retry", id, "--use-recorded"],
   done: `Job ${id} will be retried`,
@@ -83,34 +87,39 @@ function RetryForm({ id, from = "", close }) {
  */
 function Plan({ id, option, from, close }) {
   const plan = useResource(path("/v1/jobs/{id}/retry-plan", id), { query: { [option]: from } });
-  const [problem, setProblem] = useState(/** @type {unknown} */ (null));
-  const [busy, setBusy] = useState(false);
-  const submit = async (/** @type {Event} */ e) => {
-    e.preventDefault();
-    setBusy(true);
-    try {
-      await mutate({ ...retryCall(id, { [option]: from }), headers: { "If-Match": `"${plan.data?.revision}"` } });
+  const form = useForm({
+    title: "Retry",
+    start: { value: { [option]: from } },
+    call: (body) => atRevision(retryCall(id, body), plan.data?.revision),
+    then: () => {
       toast({ text: `Job ${id} will run again from step ${from}` });
       close();
-    } catch (err) {
-      setProblem(err);
-      setBusy(false);
-    }
-  };
-  return html`<form onSubmit=${submit}>
-    ${loaded(plan, (p) => p.jobs.map(retriedJob))} ${problem && html`<${ErrorMessage} error=${problem} />`}
+    },
+  });
+  return html`<form ...${form.attributes}>
+    ${loaded(plan, (p) => p.jobs.map(retriedJob))} ${form.status}
     <footer>
-      <button type="button" onClick=${() => close()}>Cancel</button>
-      <button class="danger" disabled=${busy || !plan.data}>Retry</button>
+      <button type="button" disabled=${form.attributes["aria-busy"]} onClick=${() => close()}>Cancel</button>
+      <button class="danger" disabled=${!plan.data} aria-disabled=${form.busy}>Retry</button>
     </footer>
   </form>`;
+}
+
+/** @param {Api<"RetriedStep">} step */
+function repeatedChildren({ repeated_children: completed, restarted_children: others }) {
+  const sentences = [
+    completed && `${formatCount(completed, "completed child", "completed children")} will run again.`,
+    others &&
+      `${formatCount(others, "unsuccessful child", "unsuccessful children")} will start over, including any completed steps.`,
+  ].filter(Boolean);
+  return sentences.length > 0 && html` <strong>${sentences.join(" ")}</strong>`;
 }
 
 /** @param {Api<"RetriedJob">} job */
 const retriedJob = ({ id, type, steps, reactions, dropped_signals }) =>
   html`<p>These steps of ${type} #${id} run again if the handler reaches them:</p>
     <ul>
-      ${steps.map((s) => html`<li key=${s.name}>${s.name} <${StateBadge} of=${s.state} />${s.keeps_children && " Its children keep their completed work."}</li>`)}
+      ${steps.map((s) => html`<li key=${s.name}>${s.name} <${StateBadge} of=${s.state} />${s.keeps_children && " Its children keep their completed work."}${repeatedChildren(s)}</li>`)}
     </ul>
     ${reactions && html`<p><strong>After the failure, the job ran: ${reactions.join(", ")}.</strong> If that reversed earlier work, this retry does not restore it.</p>`}
     ${dropped_signals && html`<p>These buffered signals are dropped: ${dropped_signals.join(", ")}</p>`}`;

@@ -4,6 +4,7 @@
 import { useEffect, useRef, useState } from "../lib/ui.js";
 import { get, path } from "../lib/api.js";
 import { followNdjson } from "../lib/ndjson.js";
+import { toastError } from "../lib/toast.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
 
@@ -137,9 +138,11 @@ export function useJobStream(job, attempt) {
   const earlier = async () => {
     if (!query) return;
     const log = await readTail(id, query);
-    set((s) => ({ ...s, groups: [...appendLines([], log.lines), ...s.groups] }));
+    // The lines may have been requested twice, or the user may have chosen another attempt.
+    const isNext = (/** @type {JobStream} */ s) => s.groups[0]?.[0] === state.groups[0]?.[0];
+    set((s) => (isNext(s) ? { ...s, groups: [...appendLines([], log.lines), ...s.groups] } : s));
   };
-  return { ...state, earlier: query ? () => void earlier() : null };
+  return { ...state, earlier: query ? () => void earlier().catch((err) => toastError(err, "Log")) : null };
 }
 
 /**

@@ -5,6 +5,7 @@ import { Reasons } from "../lib/advice.js";
 import { jobTarget, hasPermission, principal } from "../lib/access.js";
 import { Actions } from "../lib/action.js";
 import { path } from "../lib/api.js";
+import { withTerm } from "../lib/filter-syntax.js";
 import { JsonView } from "../lib/json-view.js";
 import { useResource } from "../lib/resource.js";
 import { durationSpan, stateLabel } from "../lib/job-figures.js";
@@ -181,7 +182,7 @@ function Details({ job }) {
   // A narrowed role can view only its own batches.
   const mayViewBatch = hasPermission("view") || job.created_by === principal.value?.identity;
   const jobs = (/** @type {string} */ name, /** @type {string} */ value) =>
-    html`<${Link} href=${link("jobs", { filter: `${name}=${/\s/.test(value) ? `"${value}"` : value}` })}>${value}</>`;
+    html`<${Link} href=${link("jobs", { filter: withTerm("", name, value) })}>${value}</>`;
   const actions = html`<${WatchTokenAction} subject=${{ job: job.id }} on=${{ queue: job.queue, type: job.type }} />`;
   const { from, to } = durationSpan(job);
   return html`<${Card} title="Details" actions=${actions}>

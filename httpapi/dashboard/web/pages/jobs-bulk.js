@@ -1,13 +1,15 @@
 // Bulk actions on the selected jobs, or on all jobs that match the filter.
 
 import { html, useEffect, useState } from "../lib/ui.js";
-import { mutate, showCommands } from "../lib/action.js";
-import { cliFlags, get, path, queryString, request, send } from "../lib/api.js";
+import { showCommands } from "../lib/action.js";
+import { mutate } from "../lib/mutate.js";
+import { cliFlags, get, namespace, path, queryString, request, send } from "../lib/api.js";
 import { confirmDialog, openDialog } from "../lib/dialog.js";
 import { onChanges } from "../lib/changes.js";
-import { toQuery } from "../lib/filter-syntax.js";
+import { toQuery, withTerm } from "../lib/filter-syntax.js";
 import { SchemaField } from "../lib/form.js";
 import { Icon } from "../lib/icons.js";
+import { fieldOf } from "../lib/json.js";
 import { hasPermission, executionTarget, jobTarget } from "../lib/access.js";
 import { toastError, toast } from "../lib/toast.js";
 import { formatCount, formatNumber } from "../lib/format.js";
@@ -32,6 +34,21 @@ const bulkActions = [
   { verb: "cancel", label: "Cancel", done: "cancelled", danger: true },
   { verb: "delete", label: "Delete", done: "deleted", danger: true },
 ];
+
+/** The number of IDs that a confirmation lists. */
+const maxListedIds = 50;
+
+/**
+ * Limits a query to the jobs that exist or have finished by now. An action then affects only the jobs that its
+ * confirmation has counted, however long the user takes.
+ * @param {Record<string, string>} query
+ * @param {"created_before" | "finished_before"} term
+ * @returns {Promise<Record<string, string>>}
+ */
+export async function untilNow(query, term) {
+  const { at } = await get("/v1/changes"); // the browser's clock may be wrong
+  return { [term]: at, ...query };
+}
 
 /**
  * Describes a bulk operation on all jobs that match a filter.
@@ -119,23 +136,27 @@ function BulkEditForm({ close }) {
  * @param {BulkAction} way
  */
 function watchOperation(op, way) {
-  const stop = () =>
-    void mutate(request("POST", path("/v1/operations/{id}/cancel", op.id))).catch((e) => toastError(e, "Stop"));
+  const where = { namespace: namespace.value }; // the toast stays if the user selects another one
+  const cancel = { ...request("POST", path("/v1/operations/{id}/cancel", op.id)), ...where };
+  const stop = () => void mutate(cancel).catch((e) => toastError(e, "Stop"));
   const show = toast({
     kind: "busy",
     text: `${way.label}: ${formatCount(op.total, "job")}`,
     progress: 0,
     action: { label: "Stop", run: stop },
   });
+  let hasFinished = false;
   const look = async () => {
-    const now = await get(path("/v1/operations/{id}", op.id)).catch(() => null);
-    if (!now) return; // the request failed; try again on the next change notification
+    const now = await send({ ...request("GET", path("/v1/operations/{id}", op.id)), ...where }).catch(() => null);
+    if (!now || hasFinished) return; // after an error, try again on the next change notification
     if (!now.finished_at) {
       const text = `${formatNumber(now.done)} of ${formatCount(now.total, "job")} ${way.done}`;
       return show({ kind: "busy", text, progress: now.progress / 100, action: { label: "Stop", run: stop } });
     }
+    hasFinished = true;
     unsubscribe();
     const rest = [
+      now.state === "cancelled" && "stopped early",
       now.awaiting_turn && `${formatNumber(now.awaiting_turn)} queued by an overlap policy`,
       now.skipped && `${formatNumber(now.skipped)} skipped`,
       now.failed && `${formatNumber(now.failed)} rejected`,
@@ -164,7 +185,10 @@ export async function retryMatching(...filters) {
       })),
     );
     const found = counts.filter((c) => c.matched || c.matched_is_lower_bound);
-    if (!found.length) throw new Error("No matching job can be retried here. Open one of the jobs to see why.");
+    if (!found.length)
+      throw new Error(
+        "None of the matching jobs can be retried here. Retry a child job through its root job, and the job of a workflow step through its run.",
+      );
     const total = found.reduce((n, c) => n + c.matched, 0);
     const title = `Retry ${formatCount(total, "job")}${found.some((c) => c.matched_is_lower_bound) ? " or more" : ""}`;
     const text = html`These jobs will run again
@@ -183,40 +207,90 @@ export async function retryMatching(...filters) {
  * @param {(id: string) => ApiRequest} requestFor
  */
 export async function applyToEach(ids, way, requestFor, noun = "job") {
+  const where = { namespace: namespace.value };
   const show = toast({ kind: "busy", text: way.label, progress: 0 });
-  let done = 0;
+  let [done, stopping, unknown] = [0, 0, 0];
   /** @type {string[]} */
   const wrong = [];
-  for (const id of ids) {
+  for (const [i, id] of ids.entries()) {
     try {
-      await mutate(requestFor(id));
-      done++;
+      const result = await mutate({ ...requestFor(id), ...where });
+      const isCancelled = fieldOf(result, "state") === "cancelled";
+      if (way.verb === "retry" && isCancelled)
+        wrong.push(`The retry of ${noun} ${id} did not start: ${fieldOf(result, "reason")}.`);
+      else if (way.verb === "cancel" && !isCancelled) stopping++;
+      else done++;
     } catch (err) {
-      wrong.push(/** @type {Error} */ (err).message);
+      const { code, message } = /** @type {import("../lib/api.js").Problem} */ (err);
+      if (code === "outcome_unknown") unknown++;
+      else wrong.push(message);
     }
-    show({
-      kind: "busy",
-      text: `${formatNumber(done)} of ${formatCount(ids.length, noun)} ${way.done}`,
-      progress: (done + wrong.length) / ids.length,
-    });
+    const text = `${formatNumber(done)} of ${formatCount(ids.length, noun)} ${way.done}`;
+    show({ kind: "busy", text, progress: (i + 1) / ids.length });
   }
+
+  const rest = [
+    stopping && `${formatNumber(stopping)} asked to stop.`,
+    unknown && `${formatNumber(unknown)} not confirmed by the cluster, and may have been ${way.done}.`,
+    wrong.length && `${formatNumber(wrong.length)} rejected: ${wrong.slice(0, 3).join("; ")}`,
+  ];
   show({
-    kind: wrong.length ? "error" : "done",
+    kind: wrong.length || unknown ? "error" : "done",
     text: `${formatCount(done, noun)} ${way.done}`,
-    detail: wrong.slice(0, 3).join(" "),
+    detail: rest.filter(Boolean).join(" "),
   });
 }
 
 /**
- * @param {object} props
- * @param {Api<"Job">[]} props.jobs  The selected jobs, for checking states and permissions.
- * @param {string} props.filter
- * @param {boolean} props.all  Whether all jobs that match the filter are selected.
- * @param {(all: boolean) => void} props.onAll
- * @param {Set<string>} props.selected
- * @param {(s: Set<string>) => void} props.onSelect
+ * @param {BulkAction} way
+ * @param {string} many  The number of jobs, in words.
+ * @param {import("../lib/ui.js").Children} text
  */
-export function BulkActionBar({ jobs, filter, all, onAll, selected, onSelect }) {
+const confirmBulk = (way, many, text) =>
+  confirmDialog({
+    title: `${way.label} ${many}`,
+    text,
+    yes: `${way.label} ${many}`,
+    danger: way.danger,
+    reason: way.verb === "cancel",
+  });
+
+/**
+ * Counts the jobs that match a filter, asks for confirmation and starts an operation. Reports whether it did.
+ * @param {BulkAction} way
+ * @param {string} shown
+ * @param {Api<"JobPatch"> | undefined} set
+ */
+async function applyToMatching(way, shown, set) {
+  const term = way.verb === "delete" ? "finished_before" : "created_before";
+  const filter = withTerm(shown, term, (await untilNow(toQuery(shown), term))[term] ?? "");
+  const many = `${formatMatchCount(await previewOperation(way.verb, filter))} jobs`;
+  const text = html`This applies to all jobs that currently match <code>${shown || "(no filter)"}</code>. You can stop
+    the operation while it runs.`;
+  const reason = await confirmBulk(way, many, text);
+  if (reason === null) return false;
+  watchOperation(await startOperation(way.verb, filter, { reason: reason || undefined, set }), way);
+  return true;
+}
+
+/**
+ * Lists the jobs, asks for confirmation and changes them. Reports whether it started to.
+ * @param {BulkAction} way
+ * @param {string[]} ids
+ * @param {Api<"JobPatch"> | undefined} set
+ */
+async function applyToListed(way, ids, set) {
+  const more = ids.length > maxListedIds ? ` and ${formatNumber(ids.length - maxListedIds)} more` : "";
+  const text = `This applies to ${ids.length > 1 ? "jobs" : "job"} ${ids.slice(0, maxListedIds).join(", ")}${more}.`;
+  const reason = await confirmBulk(way, formatCount(ids.length, "job"), text);
+  if (reason === null) return false;
+  void applyToEach(ids, way, (id) => jobRequest(way.verb, id, { set, reason }));
+  return true;
+}
+
+/** @param {{filter: string, selection: import("../lib/list.js").Selection<Api<"Job">>}} props */
+export function BulkActionBar({ filter, selection }) {
+  const { all, rows: jobs } = selection;
   const [counts, setCounts] = useState(/** @type {Partial<Record<Verb, MatchCount>>} */ ({}));
   // If all matching jobs are selected, send a dry run of each action to count the jobs that the
   // action would affect. Each action's button stays disabled until the count arrives.
@@ -234,21 +308,14 @@ export function BulkActionBar({ jobs, filter, all, onAll, selected, onSelect }) 
     }
     return () => end.abort();
   }, [all, filter]);
-  if (!selected.size && !all) return null;
+  if (!jobs.length && !all) return null;
   const permitted = bulkActions.filter(({ verb }) => {
     if (all) return hasPermission("operate");
     const target = verb === "retry" || verb === "set" ? executionTarget : jobTarget;
     return jobs.every((job) => hasPermission(verb === "delete" ? "operate" : "submit", target(job)));
   });
-  // A selected job that is no longer in the list has an unknown state, so the node decides.
-  const eligible = (/** @type {Verb} */ verb) => {
-    const excluded = new Set(jobs.filter((job) => !jobAllows[verb](job)).map((job) => String(job.id)));
-    return [...selected].filter((id) => !excluded.has(id));
-  };
-  const clear = () => {
-    onAll(false);
-    onSelect(new Set());
-  };
+  const eligible = (/** @type {Verb} */ verb) => jobs.filter(jobAllows[verb]).map((job) => String(job.id));
+  const clear = () => selection.set([]);
   const run = async (/** @type {BulkAction} */ way) => {
     /** @type {Api<"JobPatch"> | undefined} */
     const set =
@@ -256,27 +323,7 @@ export function BulkActionBar({ jobs, filter, all, onAll, selected, onSelect }) 
         ? await openDialog("Edit jobs", (close) => html`<${BulkEditForm} close=${close} />`)
         : undefined;
     if (way.verb === "set" && !set) return;
-    const many = all ? `${formatMatchCount(counts[way.verb])} jobs` : formatCount(eligible(way.verb).length, "job");
-    const reason = await confirmDialog({
-      title: `${way.label} ${many}`,
-      text: all
-        ? html`This applies to all jobs that currently match <code>${filter || "(no filter)"}</code>. You can stop the
-            operation while it runs.`
-        : "",
-      yes: `${way.label} ${many}`,
-      danger: way.danger,
-      reason: way.verb === "cancel",
-    });
-    if (reason === null) return;
-    const more = { ...(reason && { reason }), ...(set && { set }) };
-    if (all) {
-      try {
-        watchOperation(await startOperation(way.verb, filter, more), way);
-      } catch (err) {
-        return toastError(err, way.label);
-      }
-    } else void applyToEach(eligible(way.verb), way, (id) => jobRequest(way.verb, id, more));
-    clear();
+    if (await (all ? applyToMatching(way, filter, set) : applyToListed(way, eligible(way.verb), set))) clear();
   };
   const commands = () =>
     showCommands(
@@ -298,7 +345,7 @@ export function BulkActionBar({ jobs, filter, all, onAll, selected, onSelect }) 
         }),
     );
   return html`<div class="bulk" role="group" aria-label="Selected jobs">
-    <b role="status">${all ? "All matching jobs selected" : formatCount(selected.size, "job") + " selected"}</b>
+    <b role="status">${all ? "All matching jobs selected" : formatCount(jobs.length, "job") + " selected"}</b>
     <span class="actions">
       ${permitted.map((w) => {
         const n = counts[w.verb];
@@ -306,7 +353,7 @@ export function BulkActionBar({ jobs, filter, all, onAll, selected, onSelect }) 
           type="button"
           class=${w.danger ? "danger" : ""}
           disabled=${all ? !n?.matched && !n?.matched_is_lower_bound : !eligible(w.verb).length}
-          onClick=${() => run(w)}
+          onClick=${() => run(w).catch((err) => toastError(err, w.label))}
         >
           ${w.label} ${all && html`<small>${formatMatchCount(n)}</small>`}
         </button>`;

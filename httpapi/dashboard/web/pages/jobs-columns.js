@@ -8,7 +8,6 @@ import { link } from "../lib/router.js";
 import { StateBadge } from "../lib/components.js";
 import { Time, Elapsed, elapsed, formatDuration, parseDuration, errorSummary } from "../lib/format.js";
 
-/** @import { Api } from "../lib/api_gen.js" */
 /** @import { JobRow } from "../lib/routes.js" */
 /** @import { Column } from "../lib/table.js" */
 
@@ -186,10 +185,11 @@ function ColumnPicker({ shown, close }) {
 
 /**
  * Returns a job's state, or the reason why it makes no progress in that state.
- * @param {Api<"Job">} job
+ * @param {JobRow} job
  */
 function listedState(job) {
   if (job.paused) return "paused";
+  if (job.preview?.replaced) return "replaced";
   if (job.agent_lost) return "agent_lost";
   return job.held_until && !job.finished_at ? "held" : stateLabel(job);
 }

@@ -1,28 +1,14 @@
-// Saved searches, which are named job filters kept in the browser's local storage.
+// The button and the dialog for saved searches.
 
-import { html, signal, loadPreference, savePreference, useState } from "../lib/ui.js";
+import { html, useState } from "../lib/ui.js";
 import { openDialog } from "../lib/dialog.js";
 import { Icon } from "../lib/icons.js";
-import { useCommands } from "../lib/shortcuts.js";
+import { savedSearches, storeSearches } from "../lib/saved-searches.js";
 
 /** @import { FieldEvent } from "../lib/ui.js" */
 
-/** @typedef {{name: string, filter: string}} Search */
-
-const savedSearches = signal(/** @type {Search[]} */ (loadPreference("jobs.searches", [])));
-
-/** @param {Search[]} next */
-function storeSearches(next) {
-  savedSearches.value = next;
-  savePreference("jobs.searches", next);
-}
-
 /** @param {{filter: string, onChange: (text: string) => void}} props */
 export function SavedSearchesButton({ filter, onChange }) {
-  useCommands(
-    savedSearches.value.map((s) => ({ group: "Saved search", label: s.name, run: () => onChange(s.filter) })),
-    [savedSearches.value],
-  );
   const open = async () => {
     const chosen = await openDialog(
       "Saved searches",
@@ -79,7 +65,9 @@ function SavedSearchesDialog({ filter, close }) {
                 onInput=${(/** @type {FieldEvent} */ e) => setName(e.target.value)}
               />
             </label>
-            <footer><button class="primary">Save</button></footer>
+            <footer>
+              <button class="primary">${savedSearches.value.some((s) => s.name === name) ? "Replace" : "Save"}</button>
+            </footer>
           </form>`
         : html`<p class="dim">Enter a filter to save it here. Saved searches also appear in the command palette.</p>`
     }`;

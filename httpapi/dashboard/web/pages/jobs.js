@@ -44,13 +44,7 @@ export default function Jobs({ query }) {
   const filter = narrowFilter("jobs", query["filter"]);
   const retrying = !!toQuery(filter)["retrying"];
   const permitted = mayList("jobs", filter);
-  const [all, setAll] = useState(false);
-  const setFilter = (/** @type {string} */ text) => {
-    setQuery({ filter: text, counted: undefined });
-    setAll(false);
-    setSelected(new Set()); // clear the selection, so that bulk actions cannot affect jobs that the new filter hides
-  };
-  const [selected, setSelected] = useState(/** @type {Set<string>} */ (new Set()));
+  const setFilter = (/** @type {string} */ text) => setQuery({ filter: text, counted: undefined });
   const [shown, setShown] = useState(() => loadPreference("jobs.columns", defaultColumns));
   const list = useList(permitted ? "/v1/jobs" : null, {
     items: "jobs",
@@ -65,14 +59,20 @@ export default function Jobs({ query }) {
     savePreference("jobs.columns", next);
     setShown(next);
   };
-  const retryable = /\b(retrying=true|state=(failed|expired))/.test(filter) && list.rows.some(jobAllows.retry);
-  return html`<${PageHeader} title="Jobs">
+  const { selection } = list;
+  const isUnsuccessful = (/** @type {string} */ state) => ["failed", "timed_out", "expired"].includes(state);
+  const listsFailures = retrying || toQuery(filter)["state"]?.split(",").every(isUnsuccessful);
+  const retryable = listsFailures && list.rows.some(jobAllows.retry);
+  // The tabs have counts only if the filter has no other term.
+  const isCounted = countJobs(stats, filter) !== undefined;
+  const count = `${list.ended ? "" : "At least "}${formatCount(list.rows.length, "matching job")}`;
+  return html`<${PageHeader} title="Jobs" note=${!isCounted && filter && list.rows.length > 0 && count}>
       ${retryable && hasPermission("operate") && html`<button type="button" class="end" onClick=${() => retryMatching(filter)}>${retrying ? "Retry now" : "Retry all"}</button>`}
       ${hasPermission("submit", { part: "jobs" }) && html`<a class="button primary" href=${link("jobs/new")}><${Icon} name="plus" />Submit</a>`}
     </>
     <div class="tabs">
       <${StateTabs} stats=${stats} filter=${filter} onChange=${setFilter} />
-      ${hasPermission("operate") && html`<button type="button" class="end" aria-pressed=${all} onClick=${() => setAll(!all)}>Select all</button>`}
+      ${hasPermission("operate") && html`<button type="button" class="end" aria-pressed=${selection.all} onClick=${() => selection.set(selection.all ? [] : "all")}>Select all</button>`}
     </div>
     <div class="bar">
       <${Filter} path="/v1/jobs" value=${filter} onChange=${setFilter} />
@@ -84,7 +84,7 @@ export default function Jobs({ query }) {
     <${ScopeNotice} part="jobs" filter=${filter} />
     ${retrying && html`<${OtherFailures} filter=${filter} />`}
     <${CountedNotice} found=${list.ended ? list.rows.length : undefined} />
-    <${BulkActionBar} jobs=${list.rows.filter((j) => selected.has(String(j.id)))} filter=${filter} all=${all} onAll=${setAll} selected=${selected} onSelect=${setSelected} />
+    <${BulkActionBar} filter=${filter} selection=${selection} />
     ${
       permitted &&
       table({
@@ -94,8 +94,7 @@ export default function Jobs({ query }) {
         rows: list.rows,
         rowKey: (j) => String(j.id),
         onOpen: (j) => navigate(link(["jobs", j.id])),
-        selected,
-        onSelect: hasPermission("submit", { part: "jobs" }) ? setSelected : undefined,
+        selectable: hasPermission("submit", { part: "jobs" }),
         columns: retrying
           ? retryingColumns
           : columns.filter((c) => shown.includes(c.title) || sortsBy(c, query["sort"])),

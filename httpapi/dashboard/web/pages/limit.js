@@ -40,7 +40,7 @@ function LimitDetails({ limit: l }) {
             primary: !paused,
             call: request("PUT", at, { body: { concurrency: most ?? 1 } }),
             cli: ["limit", "set", l.key, "--concurrency", most ?? 1],
-            run: () => void editLimit(l),
+            run: () => editLimit(l),
           },
           paused
             ? {

@@ -1,7 +1,7 @@
 // The list of concurrency limits and rate limits, with the current usage of each.
 
 import { html } from "../lib/ui.js";
-import { cliFlags, path, request } from "../lib/api.js";
+import { cliFlags, getIfExists, path, request } from "../lib/api.js";
 import { openFormDialog } from "../lib/form-dialog.js";
 import { schemaOf } from "../lib/openapi.js";
 import { useResource } from "../lib/resource.js";
@@ -9,7 +9,7 @@ import { navigate, link } from "../lib/router.js";
 import { hasPermission } from "../lib/access.js";
 import { PageHeader, loaded, StateBadge } from "../lib/components.js";
 import { table } from "../lib/table.js";
-import { toast } from "../lib/toast.js";
+import { toast, toastError } from "../lib/toast.js";
 import { formatCount, formatNumber } from "../lib/format.js";
 import { fieldText } from "../lib/json.js";
 
@@ -23,7 +23,8 @@ export const formatRate = (rate) => (rate ? `${formatNumber(rate.n)} per ${rate.
 
 /**
  * Opens a form that creates or edits a limit.
- * @param {Partial<Api<"Limit">>} [limit]  The limit to edit. Omit it to create a limit.
+ * @param {Partial<Api<"Limit">> & {key: string}} [limit]  The key to edit, and the values to start from if it has no
+ *   limit of its own. Omit it to create a limit.
  */
 export async function editLimit(limit) {
   const { properties: fields = {} } = await schemaOf("LimitRequest");
@@ -38,12 +39,17 @@ export async function editLimit(limit) {
         },
         ...fields,
       };
-  const given = limit && Object.fromEntries(Object.entries(limit).filter(([name]) => name in fields));
+  const load = async () => {
+    const stored = await getIfExists(path("/v1/limits/{key}", limit?.key ?? ""));
+    const declared = stored?.declared ? stored : undefined;
+    const value = Object.fromEntries(Object.entries(declared ?? limit ?? {}).filter(([name]) => name in fields));
+    return { value, revision: declared?.revision };
+  };
   const made = await openFormDialog({
     title: limit ? `Edit limit ${limit.key}` : "New limit",
     text: "The limit takes effect immediately, including for jobs that are already waiting.",
     schema: { type: "object", required: limit ? [] : ["key"], properties },
-    value: given,
+    load: limit && load,
     yes: "Save",
     call: (/** @type {Api<"LimitRequest"> & {key?: string}} */ { key, ...rest }) =>
       request("PUT", path("/v1/limits/{key}", limit?.key ?? key ?? ""), { body: rest }),
@@ -65,7 +71,7 @@ export default function Limits() {
   const omitted = limits.data?.omitted_keys;
   const create =
     hasPermission("operate") &&
-    html`<button type="button" class="primary" onClick=${() => editLimit()}>New limit</button>`;
+    html`<button type="button" class="primary" onClick=${() => editLimit().catch(toastError)}>New limit</button>`;
   return html`<${PageHeader} title="Limits" note="Concurrency and rate limits for jobs that share a key"><div class="actions">${create}</div></>
     ${omitted && html`<p class="dim">Not shown: ${formatCount(omitted, "more key")} in use.</p>`}
     ${loaded(limits, (all) =>

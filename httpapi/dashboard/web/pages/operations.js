@@ -31,7 +31,6 @@ function Operation({ of: o }) {
   const stop = {
     label: "Stop",
     needs: "operate",
-    danger: true,
     call: request("POST", path("/v1/operations/{id}/cancel", o.id)),
     cli: ["operation", "cancel", o.id],
     done: "Operation stopped. Changes already made are kept.",

@@ -7,6 +7,7 @@ import { link } from "../lib/router.js";
 import { hasPermission } from "../lib/access.js";
 import { Card, PageHeader, loaded, StateBadge } from "../lib/components.js";
 import { backupTime, formatCompact, formatCount, formatDuration, now, formatNumber } from "../lib/format.js";
+import { nodeState } from "./cluster.js";
 import { HistoryCharts } from "./history.js";
 import { ThroughputChart } from "./overview-live.js";
 import { TopErrors } from "./overview-errors.js";
@@ -135,9 +136,9 @@ function NodeSummary() {
             (/** @type {Api<"Server"> & Partial<Api<"Member">>} */ m) =>
               html`<li>
                 <span class="name">${m.id}</span>
-                ${m.leader ? html`<${StateBadge} of="leader" />` : html`<${StateBadge} of=${m.alive === false ? "unreachable" : (m.state ?? "ready")} />`}
+                <${StateBadge} of=${nodeState(m, cluster.isStale)} />
                 <span class="num" title="Replication lag behind the leader"
-                  >${m.alive === false ? "unknown" : m.lag ? formatCount(m.lag, "entry", "entries") : "up to date"}</span
+                  >${m.alive === false || cluster.isStale ? "unknown" : m.lag ? formatCount(m.lag, "entry", "entries") : "up to date"}</span
                 >
               </li>`,
           )}

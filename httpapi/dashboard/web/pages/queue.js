@@ -3,12 +3,12 @@
 
 import { h, html } from "../lib/ui.js";
 import { Actions } from "../lib/action.js";
-import { get, path, request } from "../lib/api.js";
+import { path, request } from "../lib/api.js";
 import { useResource } from "../lib/resource.js";
 import { navigate, link } from "../lib/router.js";
 import { Card, DetailList, PageHeader, loaded, StateBadge } from "../lib/components.js";
 import { table } from "../lib/table.js";
-import { Time, formatNumber } from "../lib/format.js";
+import { Time, formatCount, formatNumber } from "../lib/format.js";
 import { Link, returnToList } from "../lib/link.js";
 import { HistoryCharts } from "./history.js";
 import { editLimit, formatRate } from "./limits.js";
@@ -21,16 +21,6 @@ export default function Queue({ params }) {
   const name = params["name"] ?? "";
   const queue = useResource(path("/v1/queues/{name}", name), { watch: ["queue:" + name, "limit", "job"] });
   return loaded(queue, (q) => h(QueueDetails, { queue: q }));
-}
-
-/**
- * Opens the form for a queue's limit. It starts from the queue's own declaration, which has the description,
- * or else from the pattern that the new limit will replace.
- * @param {string} key
- * @param {Api<"QueueLimit">} [limit]
- */
-async function editQueueLimit(key, limit) {
-  await editLimit(limit?.key === key ? await get(path("/v1/limits/{key}", key)) : { ...limit, key });
 }
 
 /** @param {{queue: Api<"Queue">}} props */
@@ -69,13 +59,15 @@ function QueueDetails({ queue: q }) {
             needs: "operate",
             call: request("PATCH", path("/v1/limits/{key}", key), { body: { concurrency: q.limit?.concurrency ?? 1 } }),
             cli: ["limit", "set", key, "--concurrency", q.limit?.concurrency ?? 1],
-            run: () => void editQueueLimit(key, q.limit),
+            run: () => editLimit({ ...q.limit, key }), // a new limit starts from the pattern that it replaces
           },
           size === 0 &&
             !q.unused && {
               label: "Delete",
               needs: "operate",
               danger: true,
+              confirm:
+                "This deletes the queue's settings, such as its pause and its retention. A new job creates the queue again.",
               call: request("DELETE", path("/v1/queues/{name}", q.name)),
               cli: ["queue", "rm", q.name],
               done: `Queue ${q.name} deleted`,
@@ -84,6 +76,7 @@ function QueueDetails({ queue: q }) {
         ]}
       />
     </>
+    ${q.jobs_without_agent && html`<p class="card why bad">No agent can run ${formatCount(q.jobs_without_agent, "pending job")}. Open one of <a href=${jobs("pending")}>the pending jobs</a> to see why.</p>`}
     <${Card} title="Jobs" actions=${html`<${Link} optional href=${link("jobs", { filter: "queue=" + q.name })}>View jobs</>`}>
       <${StateCountsBar} counts=${q.counts} />
       <${DetailList}

@@ -2,7 +2,7 @@
 
 import { html } from "../lib/ui.js";
 import { Actions } from "../lib/action.js";
-import { namespace, path, request } from "../lib/api.js";
+import { get, namespace, path, request } from "../lib/api.js";
 import { Card, loaded, PageHeader } from "../lib/components.js";
 import { openFormDialog } from "../lib/form-dialog.js";
 import { formatBytes, formatNumber } from "../lib/format.js";
@@ -18,6 +18,9 @@ import { fieldText } from "../lib/json.js";
 /** @param {Api<"NamespaceQuotas">} data */
 const quotasOf = (data) =>
   data.usage.map((q) => ({ ...q, limit: data[/** @type {keyof Api<"QuotaLimits">} */ (q.name)] }));
+
+/** @param {Quota[]} quotas */
+const limitsOf = (quotas) => Object.fromEntries(quotas.map((q) => [q.name, q.limit]));
 
 /** @type {Record<string, string>} */
 const titles = {
@@ -36,7 +39,7 @@ const titles = {
  * @returns {import("../lib/action.js").Action}
  */
 function editAction(url, quotas) {
-  const value = Object.fromEntries(quotas.map((q) => [q.name, q.limit]));
+  const value = limitsOf(quotas);
   const call = (/** @type {Api<"QuotaLimits">} */ body) => request("PUT", url, { body });
   /** @param {Record<string, number | undefined>} limits */
   const cli = (limits) => [
@@ -46,6 +49,7 @@ function editAction(url, quotas) {
   const properties = Object.fromEntries(
     quotas.map((q) => [q.name, { type: "integer", minimum: 1, title: titles[q.name] ?? q.name }]),
   );
+  const load = () => get(url).then((data) => ({ value: limitsOf(quotasOf(data)), revision: data.revision }));
   const text = "Leave a field empty to remove its quota.";
   return {
     label: "Edit",
@@ -55,7 +59,16 @@ function editAction(url, quotas) {
     call: call(value),
     cli: cli(value),
     run: () =>
-      void openFormDialog({ title: "Edit quotas", text, schema: { properties }, value, yes: "Save", call, cli }),
+      openFormDialog({
+        title: "Edit quotas",
+        text,
+        schema: { properties },
+        load,
+        yes: "Save",
+        call,
+        cli,
+        done: "Quotas saved",
+      }),
   };
 }
 

@@ -28,9 +28,13 @@ export default function Rollouts({ query }) {
     <${RunTable}
       query=${toQuery("tag=rollout " + filter)}
       about=${[
-        { title: "Work", width: "2fr", cell: describeWork },
-        { title: "Agents", wide: true, cell: (/** @type {Api<"Run">} */ r) => rolloutRequest(r)?.match },
-        { title: "Targets", width: "3fr", cell: describeTargets, note: describeSteps },
+        {
+          title: "Work",
+          width: "4fr",
+          cell: describeWork,
+          note: (/** @type {Api<"Run">} */ r) => rolloutRequest(r)?.match,
+        },
+        { title: "Targets", width: "2fr", cell: describeTargets, note: describeSteps },
       ]}
       empty=${html`<p>No rollouts found. To start one, run:</p>
         <code>${cliCommand("rollout", "start", "--on", "id=*", "--batch", "25%", "--", "uptime")}</code>`}
@@ -51,7 +55,7 @@ function rolloutRequest(run) {
 /** @param {Api<"Run">} run */
 function describeWork(run) {
   const { command, workflow } = rolloutRequest(run) ?? {};
-  if (Array.isArray(command)) return html`<code>${command.join(" ")}</code>`;
+  if (Array.isArray(command)) return html`<code title=${command.join(" ")}>${command.join(" ")}</code>`;
   return typeof workflow === "string" ? workflow : run.workflow;
 }
 

@@ -1,12 +1,14 @@
 // Forms for the approvals and signals that a workflow run is waiting for.
 
-import { html, useState } from "../lib/ui.js";
-import { mutate, showCommands } from "../lib/action.js";
+import { html, useEffect, useRef, useState } from "../lib/ui.js";
+import { showCommands } from "../lib/action.js";
 import { cliFlags, path, request } from "../lib/api.js";
 import { SchemaOrJsonField } from "../lib/form-dialog.js";
 import { initialValue } from "../lib/form.js";
+import { useForm } from "../lib/form-state.js";
+import { repeatWindow } from "../lib/repeat-guard.js";
 import { hasPermission, runTarget, isApprover, principal } from "../lib/access.js";
-import { Card, ErrorMessage } from "../lib/components.js";
+import { Card } from "../lib/components.js";
 import { toast } from "../lib/toast.js";
 import { Time } from "../lib/format.js";
 
@@ -27,7 +29,7 @@ export function PendingInputs({ run, graph }) {
       // server chooses which step receives the signal.
       const isFirst = waiting.find((other) => other.signal === w.signal) === w;
       return isFirst && maySignal
-        ? html`<${SignalForm} key=${"signal " + w.signal} waiting=${w} name=${w.signal} />`
+        ? html`<${SignalForm} key=${[w.run, w.step, w.signal].join()} waiting=${w} name=${w.signal} />`
         : null;
     }
     const asks = graph.find((n) => n.id === w.step)?.approval;
@@ -36,7 +38,12 @@ export function PendingInputs({ run, graph }) {
     const hasVoted = w.run === run.id && run.steps.find((s) => s.id === w.step)?.votes?.some((v) => v.by === me);
     const mayApprove = !me || asks.allow_self || (me !== run.created_by && !run.initiators?.includes(me));
     return !hasVoted
-      ? html`<${ApprovalForm} key=${w.request} waiting=${w} asks=${asks} mayApprove=${mayApprove} />`
+      ? html`<${ApprovalForm}
+          key=${[w.run, w.step, w.request].join()}
+          waiting=${w}
+          asks=${asks}
+          mayApprove=${mayApprove}
+        />`
       : null;
   });
 }
@@ -44,48 +51,66 @@ export function PendingInputs({ run, graph }) {
 /** @param {Api<"WaitingStep">} w */
 const iterationText = (w) => (w.loop ? `Iteration ${w.iteration} of ${w.loop}. ` : "");
 
-/** @param {{waiting: Api<"WaitingStep">, asks: NonNullable<Node["approval"]>, mayApprove: boolean}} props */
+/** Reports whether a form is so new that a click on it was probably meant for the one that it replaced. */
+function useJustAppeared() {
+  const [isNew, setIsNew] = useState(true);
+  useEffect(() => void setTimeout(() => setIsNew(false), repeatWindow), []);
+  return isNew;
+}
+
+/**
+ * @param {Decision} decision
+ * @param {Api<"WaitingStep">} waiting
+ * @param {number} needed  The number of approvals that the step needs.
+ */
+function describeVote(decision, { step }, needed) {
+  if (decision === "reject") return `Step ${step} rejected`;
+  return needed > 1 ? `Your approval of step ${step} was recorded` : `Step ${step} approved`;
+}
+
+/**
+ * The form has no submit button, so that Enter in a field decides nothing.
+ * @param {{waiting: Api<"WaitingStep">, asks: NonNullable<Node["approval"]>, mayApprove: boolean}} props
+ */
 function ApprovalForm({ waiting, asks, mayApprove }) {
-  const [form, setForm] = useState(() => (asks.form ? initialValue(asks.form) : undefined));
   const [reason, setReason] = useState("");
-  const [problem, setProblem] = useState(/** @type {import("../lib/api.js").Problem | null} */ (null));
-  const call = (/** @type {Decision} */ word) =>
+  const decision = useRef(/** @type {Decision} */ ("approve"));
+  const call = (/** @type {Decision} */ word, /** @type {unknown} */ response) =>
     request("POST", path(`/v1/runs/{id}/steps/{step}/${word}`, waiting.run, waiting.step), {
-      body: { request: waiting.request, ...(reason && { reason }), ...(form !== undefined && { form }) },
+      body: { request: waiting.request, ...(reason && { reason }), ...(mayApprove && { form: response }) },
     });
-  const decide = async (/** @type {Decision} */ word) => {
-    try {
-      await mutate(call(word));
-      setProblem(null);
-      toast({ text: `Step ${waiting.step} ${word}${word.endsWith("e") ? "d" : "ed"}` });
-    } catch (err) {
-      setProblem(/** @type {import("../lib/api.js").Problem} */ (err));
-    }
+  const form = useForm({
+    title: `Vote on step ${waiting.step}`,
+    start: { value: asks.form ? initialValue(asks.form) : undefined },
+    schema: /** @type {import("../lib/openapi.js").Schema | undefined} */ (asks.form),
+    call: (response) => call(decision.current, response),
+    then: () => toast({ text: describeVote(decision.current, waiting, asks.count) }),
+  });
+  const isDisabled = useJustAppeared() || form.busy;
+  const decide = (/** @type {Decision} */ word) => (/** @type {FieldEvent} */ e) => {
+    if (isDisabled || (word === "approve" && !e.target.form?.reportValidity())) return;
+    decision.current = word;
+    void form.send();
   };
   /** @type {Decision[]} */
   const decisions = mayApprove ? ["approve", "reject"] : ["reject"];
   const approvers = asks.by?.join(", ") ?? (asks.roles ? `anyone with the role ${asks.roles.join(" or ")}` : "");
   return html`<${Card} title=${waiting.message || `Step ${waiting.step} is waiting for approval`} class="asks">
-    <form
-      onSubmit=${(/** @type {Event} */ e) => {
-        e.preventDefault();
-        if (mayApprove) void decide("approve");
-      }}
-    >
+    <form onSubmit=${(/** @type {Event} */ e) => e.preventDefault()}>
       <p class="dim">
         ${iterationText(waiting)}${approvers && `Approvers: ${approvers}. `}${asks.count > 1 && `${waiting.votes ?? 0} of ${asks.count} approvals received. `}
         ${waiting.until && html`Expires at <${Time} at=${waiting.until} />.`}
       </p>
       ${!mayApprove && html`<p>You started this run, so someone else must approve it.</p>`}
-      ${mayApprove && asks.form && html`<${SchemaOrJsonField} schema=${asks.form} value=${form} onChange=${setForm} pointer="/form" errors=${problem?.errors ?? []} title="Response" />`}
+      ${mayApprove && asks.form && html`<${SchemaOrJsonField} schema=${asks.form} value=${form.value} onChange=${form.setValue} pointer="/form" errors=${form.errors} title="Response" />`}
       <label class="field">
         <span>Reason <small>optional</small></span>
         <input maxlength="1000" value=${reason} onInput=${(/** @type {FieldEvent} */ e) => setReason(e.target.value)} />
       </label>
-      ${problem && html`<${ErrorMessage} error=${problem} />`}
+      ${form.status}
       <div class="actions">
-        ${mayApprove && html`<button class="primary">Approve</button>`}
-        <button type="button" class="danger" onClick=${() => decide("reject")}>Reject</button>
+        ${mayApprove && html`<button type="button" class="primary" aria-disabled=${isDisabled} onClick=${decide("approve")}>Approve</button>`}
+        <button type="button" class="danger" aria-disabled=${isDisabled} onClick=${decide("reject")}>Reject</button>
         <button
           type="button"
           class="plain"
@@ -93,8 +118,8 @@ function ApprovalForm({ waiting, asks, mayApprove }) {
             showCommands(
               decisions.map((word) => ({
                 label: word === "approve" ? "Approve" : "Reject",
-                call: call(word),
-                cli: ["run", word, waiting.run, ...cliFlags({ request: waiting.request, reason, form })],
+                call: call(word, form.shown),
+                cli: ["run", word, waiting.run, ...cliFlags({ request: waiting.request, reason, form: form.shown })],
               })),
             )}
         >
@@ -107,26 +132,21 @@ function ApprovalForm({ waiting, asks, mayApprove }) {
 
 /** @param {{waiting: Api<"WaitingStep">, name: string}} props */
 function SignalForm({ waiting, name }) {
-  const [payload, setPayload] = useState(/** @type {unknown} */ (undefined));
-  const [problem, setProblem] = useState(/** @type {import("../lib/api.js").Problem | null} */ (null));
-  const call = request("POST", path("/v1/runs/{id}/signals/{name}", waiting.run, name), { body: payload });
-  const submit = async (/** @type {Event} */ e) => {
-    e.preventDefault();
-    try {
-      await mutate(call);
-      toast({ text: `Signal ${name} sent` });
-    } catch (err) {
-      setProblem(/** @type {import("../lib/api.js").Problem} */ (err));
-    }
-  };
+  const form = useForm({
+    title: `Send signal ${name}`,
+    start: { value: /** @type {unknown} */ (undefined) },
+    call: (body) => request("POST", path("/v1/runs/{id}/signals/{name}", waiting.run, name), { body }),
+    then: () => toast({ text: `Signal ${name} sent` }),
+  });
+  const { value: payload } = form;
   return html`<${Card} title=${html`Step ${waiting.step} is waiting for signal ${name}`} class="asks">
-    <form onSubmit=${submit}>
+    <form ...${form.attributes}>
       ${waiting.until && html`<p class="dim">Expires at <${Time} at=${waiting.until} />.</p>`}
-      <${SchemaOrJsonField} schema=${null} value=${payload} onChange=${setPayload} title="Payload" />
-      ${problem && html`<${ErrorMessage} error=${problem} />`}
+      <${SchemaOrJsonField} schema=${null} value=${payload} onChange=${form.setValue} title="Payload" />
+      ${form.status}
       <div class="actions">
-        <button class="primary">Send</button>
-        <button type="button" class="plain" onClick=${() => showCommands([{ label: "Send", call, cli: ["run", "signal", waiting.run, name, ...cliFlags({ payload })] }])}>
+        <button class="primary" aria-disabled=${form.busy}>Send</button>
+        <button type="button" class="plain" onClick=${() => showCommands([{ label: "Send", call: form.requestFor(payload), cli: ["run", "signal", waiting.run, name, ...cliFlags({ payload })] }])}>
           Show command
         </button>
       </div>

@@ -1,6 +1,7 @@
 // The dialog that starts a workflow run.
 
-import { get, path, request } from "../lib/api.js";
+import { cliFlags, get, path, request } from "../lib/api.js";
+import { fitValue } from "../lib/form.js";
 import { openFormDialog } from "../lib/form-dialog.js";
 import { navigate, link } from "../lib/router.js";
 import { toastError } from "../lib/toast.js";
@@ -16,20 +17,30 @@ export const isGenerated = (name) => /^rollout-[0-9a-f]{12}$/.test(name);
 /**
  * Prompts for a workflow's input, starts a run and opens the run's page.
  * @param {string} name
- * @param {unknown} [input]  The form's initial value.
+ * @param {{input?: unknown, version?: number | undefined}} [options]  input is the form's initial value. The default
+ *   version is the latest.
  */
-export async function startRun(name, input) {
+export async function startRun(name, { input, version: requested } = {}) {
   try {
-    const workflow = await get(path("/v1/workflows/{name}", name));
+    const {
+      version,
+      description,
+      input: schema = null,
+    } = await get(path("/v1/workflows/{name}", name), { version: requested });
+    const { value, dropped } = fitValue(schema ?? {}, input);
     const run = await openFormDialog({
-      title: `Run ${name}`,
-      text: workflow.description,
-      schema: workflow.input ?? null,
-      value: input,
+      title: `Run ${name}, version ${version}`,
+      text: dropped.length ? `This version no longer has the input ${dropped.join(", ")}.` : description,
+      schema,
+      value,
       pointer: "/input",
       yes: "Run",
-      call: (value) => request("POST", path("/v1/workflows/{name}/runs", name), { body: { input: value } }),
-      cli: (value) => ["workflow", "run", name, ...(value === undefined ? [] : ["--input", JSON.stringify(value)])],
+      call: (input) => request("POST", path("/v1/workflows/{name}/runs", name), { body: { input, version } }),
+      cli: (input) => [
+        ...["workflow", "run", name],
+        ...cliFlags({ version: requested }),
+        ...(input === undefined ? [] : ["--input", JSON.stringify(input)]),
+      ],
     });
     if (run) navigate(link(["runs", run.id]));
   } catch (err) {

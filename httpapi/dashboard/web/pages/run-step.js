@@ -3,7 +3,7 @@
 import { html, useState } from "../lib/ui.js";
 import { runTarget } from "../lib/access.js";
 import { Actions } from "../lib/action.js";
-import { path, request } from "../lib/api.js";
+import { path } from "../lib/api.js";
 import { useResource } from "../lib/resource.js";
 import { link } from "../lib/router.js";
 import { Stack } from "../lib/stack.js";
@@ -11,6 +11,7 @@ import { Card, DetailList, StateBadge } from "../lib/components.js";
 import { Time, Elapsed, formatCount, formatNumber, errorSummary } from "../lib/format.js";
 import { JobLog, JobPayload, useJob, Value } from "./job-parts.js";
 import { stepKindLabel } from "./workflow-graph.js";
+import { retryRunAction } from "./run-retry.js";
 import { compensationOf, describeRollback } from "./run-rollback.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
@@ -120,20 +121,12 @@ function missingStepText(run, id, graph, nested) {
 /** @param {{run: Api<"Run">, id: string}} props */
 function StepActions({ run, id }) {
   if (run.state === "completed" || !runAllows(run, "retry") || !runAllows(run, "retry_from:" + id)) return null;
-  return html`<${Actions}
-    on=${runTarget(run)}
-    about=${`Step ${id}`}
-    of=${[
-      {
-        label: "Retry from this step",
-        needs: "operate",
-        call: request("POST", path("/v1/runs/{id}/retry", run.id), { body: { from: id } }),
-        cli: ["run", "retry", run.id, "--from", id],
-        done: `Retrying run ${run.id} from step ${id}`,
-        confirm: `Step ${id} and the steps that follow it will run again, even if they completed.`,
-      },
-    ]}
-  />`;
+  const items = run.steps.find((s) => s.id === id)?.items?.completed;
+  const effect =
+    `Step ${id} and the steps that follow it will run again, even if they completed.` +
+    (items ? ` That includes ${formatCount(items, "completed item")} of ${id}.` : "");
+  const retry = { label: "Retry from this step", ...retryRunAction(run, effect, id) };
+  return html`<${Actions} on=${runTarget(run)} about=${`Step ${id}`} of=${[retry]} />`;
 }
 
 /**

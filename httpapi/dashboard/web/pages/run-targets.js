@@ -93,10 +93,11 @@ function TargetBrowser({ targets }) {
   const counts = countStatuses(targets);
   const currentCounts = countCurrentStatuses(targets);
   const text = filter.text.trim().toLowerCase();
-  // Targets without a batch come first, because they are usually offline.
+  // Targets without a batch come first, because they are usually offline, unless the rollout has not reached them.
+  const order = (/** @type {Target} */ t) => t.batch ?? (t.state === "pending" ? Number.MAX_SAFE_INTEGER : 0);
   const matches = targets
     .filter((t) => (!filter.status || hasStatus(t, filter.status)) && t.agent.toLowerCase().includes(text))
-    .sort((a, b) => (a.batch ?? 0) - (b.batch ?? 0));
+    .sort((a, b) => order(a) - order(b));
   const lastPage = Math.max(0, Math.ceil(matches.length / pageSize) - 1);
   const page = Math.min(filter.page, lastPage);
   const visible = matches.slice(page * pageSize, (page + 1) * pageSize);

@@ -6,6 +6,7 @@ import { Reasons } from "../lib/advice.js";
 import { runTarget } from "../lib/access.js";
 import { Actions } from "../lib/action.js";
 import { cliFlags, path, request } from "../lib/api.js";
+import { fieldOf } from "../lib/json.js";
 import { JsonView } from "../lib/json-view.js";
 import { useResource } from "../lib/resource.js";
 import { navigate, link, setQuery } from "../lib/router.js";
@@ -14,6 +15,7 @@ import { Time, Elapsed } from "../lib/format.js";
 import { Link } from "../lib/link.js";
 import { Graph } from "./workflow-graph.js";
 import { PendingInputs } from "./run-approvals.js";
+import { retryRunAction, reviewRollback } from "./run-retry.js";
 import { compensationOf } from "./run-rollback.js";
 import { startRun, isGenerated, runState } from "./run-start.js";
 import { StepDetails, errorCodes, runAllows } from "./run-step.js";
@@ -91,6 +93,7 @@ function RunDetails({ run, reload }) {
 
   const graph = run.graph ?? run.steps.map((s) => ({ id: s.id, kind: "" }));
   const open = !terminalStates.includes(run.state);
+  const event = fieldOf(run, "event");
   const timeline = useTimeline(run.id, run.finished_at);
   const nested = nestedStates(run, timeline.data);
   // Poll if a nested step can wait for an approval or a signal. Each loop iteration is a separate
@@ -106,7 +109,7 @@ function RunDetails({ run, reload }) {
   const waterfall = html`<${Timeline} key="timeline" run=${run} timeline=${timeline} JobSteps=${JobSteps} />`;
   return html`<${PageHeader}
       title=${html`${run.title} <span class="dim">#${run.id}</span>`}
-      note=${html`<${StateBadge} of=${runState(run)} /> ${run.paused_at && run.state !== "paused" && html`<${StateBadge} of="paused" /> `}${run.reason && html`${run.reason} · `}started <${Time} at=${run.created_at} ago />${run.created_by && ` by ${run.created_by}`}${run.run_as && run.run_as !== run.created_by && ` · runs as ${run.run_as}`}`}
+      note=${html`<${StateBadge} of=${runState(run)} /> ${run.paused_at && run.state !== "paused" && html`<${StateBadge} of="paused" /> `}${run.reason && html`${run.reason} · `}${!isGenerated(run.workflow) && `version ${run.version} · `}started <${Time} at=${run.created_at} ago />${run.created_by && ` by ${run.created_by}`}${run.run_as && run.run_as !== run.created_by && ` · runs as ${run.run_as}`}`}
     >
       <${RunActions} run=${run} open=${open} />
     </>
@@ -134,6 +137,7 @@ function RunDetails({ run, reload }) {
     </>
     <div class="cards">
       <${Card} title="Input"><${JsonView} value=${run.input ?? null} /></>
+      ${event !== undefined && html`<${Card} title="Event"><${JsonView} value=${event} /></>`}
       ${run.output !== undefined && html`<${Card} title="Output"><${JsonView} value=${run.output} /></>`}
       ${run.output_omitted && html`<${Card} title="Output"><p class="dim">The output was too large or could not be encoded.</p></>`}
       <${Card} title="Details" actions=${html`<${WatchTokenAction} subject=${{ run: run.id }} on=${{ workflow: run.workflow }} />`}>
@@ -162,7 +166,7 @@ function RunDetails({ run, reload }) {
 
 /** @param {{run: Api<"Run">, open: boolean}} props */
 function RunActions({ run, open }) {
-  const to = (/** @type {"pause" | "resume" | "retry" | "cancel" | "rollback" | "terminate"} */ verb) =>
+  const to = (/** @type {"pause" | "resume" | "cancel" | "rollback" | "terminate"} */ verb) =>
     request("POST", path(`/v1/runs/{id}/${verb}`, run.id));
   const name = `Run ${run.id}`;
   // The user cannot pause or resume a single loop iteration, only the run that contains the loop.
@@ -173,6 +177,10 @@ function RunActions({ run, open }) {
   const rollbackIncomplete =
     run.error?.kind === "compensation_failed" || compensations.some((s) => s.state !== "completed");
   const canRollBack = isRollout && !rollbackStarted && runAllows(run, "rollback");
+  const rollbackEffect = `${open ? "Running targets will be cancelled. " : ""}The rollout's changes will be rolled back, newest batch first. You cannot resume the rollout afterward.`;
+  const retryEffect = rollbackIncomplete
+    ? "The rollback will run again on the targets that were not restored."
+    : "The rollout will run again on the targets that did not succeed. Targets that succeeded are not changed.";
   return html`<${Actions}
     on=${runTarget(run)}
     of=${[
@@ -198,19 +206,12 @@ function RunActions({ run, open }) {
           cli: ["run", "resume", run.id],
           done: `${name} resumed`,
         },
-      runAllows(run, "retry") && {
-        label: "Retry",
-        needs: "operate",
-        primary: true,
-        call: to("retry"),
-        cli: ["run", "retry", run.id],
-        done: `Retrying run ${run.id}`,
-        confirm:
-          isRollout &&
-          (rollbackIncomplete
-            ? "The rollback will run again on the targets that were not restored."
-            : "The rollout will run again on the targets that did not succeed. Targets that succeeded are not changed."),
-      },
+      runAllows(run, "retry") &&
+        run.error?.kind !== "invalid_event" && {
+          label: "Retry",
+          primary: true,
+          ...retryRunAction(run, isRollout && retryEffect),
+        },
       run.cause?.kind === "schedule" &&
         !!run.schedule && {
           label: "Run schedule again", // a copy of the run would escape the overlap policy
@@ -229,11 +230,12 @@ function RunActions({ run, open }) {
           on: { workflow: run.workflow },
           call: request("POST", path("/v1/workflows/{name}/runs", run.workflow), { body: { input: run.input } }),
           cli: ["workflow", "run", run.workflow, ...cliFlags({ input: run.input })],
-          run: () => void startRun(run.workflow, run.input),
+          run: () => startRun(run.workflow, { input: run.input }),
         },
       open &&
         (run.outcome === undefined || (run.state === "stopping" && run.outcome === "failed")) && {
           label: "Cancel",
+          yes: "Cancel run",
           needs: run.parent || run.paused_at || run.cause?.kind === "run" ? "operate" : "submit",
           danger: true,
           reason: true,
@@ -251,7 +253,8 @@ function RunActions({ run, open }) {
         call: to("rollback"),
         cli: ["rollout", "rollback", run.id],
         done: `Rollback requested for run ${run.id}`,
-        confirm: `${open ? "Running targets will be cancelled. " : ""}The rollout's changes will be rolled back, newest batch first. You cannot resume the rollout afterward.`,
+        confirm: rollbackEffect,
+        review: () => reviewRollback(run, rollbackEffect),
       },
       open &&
         !run.parent && {
@@ -271,7 +274,7 @@ function RunActions({ run, open }) {
           label: "Delete",
           needs: "operate",
           danger: true,
-          confirm: "This permanently deletes the run. Its jobs are kept.",
+          confirm: "This permanently deletes the run and its child runs. Its jobs are kept.",
           done: `${name} deleted`,
           call: request("DELETE", path("/v1/runs/{id}", run.id)),
           cli: ["run", "rm", run.id],

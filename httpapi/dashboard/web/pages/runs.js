@@ -44,17 +44,20 @@ export default function Runs({ query }) {
     ${mayList("workflows", filter) && html`<${RunTable} query=${toQuery(filter)} />`}`;
 }
 
+/** @type {Column<Api<"Run">>} */
+export const versionColumn = { title: "Version", width: "4rem", wide: true, end: true, cell: (r) => r.version };
+
 /**
  * Renders a table of runs that updates live.
  * @param {object} props
  * @param {Record<string, string | number>} props.query
  * @param {Column<Api<"Run">>[]} [props.about]  The columns that describe what each run does. The default
- *   is one column with the workflow's name.
+ *   is the workflow's name and version.
  * @param {Children} [props.empty]
  */
 export function RunTable({
   query,
-  about = [{ title: "Workflow", sort: (r) => r.title, width: "1.5fr", cell: (r) => r.title }],
+  about = [{ title: "Workflow", sort: (r) => r.title, width: "1.5fr", cell: (r) => r.title }, versionColumn],
   empty,
 }) {
   const list = useList("/v1/runs", { items: "runs", key: (r) => String(r.id), kind: "run", query });

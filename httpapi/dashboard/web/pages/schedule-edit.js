@@ -2,9 +2,11 @@
 // would fire, along with any warnings.
 
 import { html, useEffect, useState } from "../lib/ui.js";
-import { mutate, showCommands } from "../lib/action.js";
+import { showCommands } from "../lib/action.js";
 import { get, path, request, send } from "../lib/api.js";
 import { SchemaField } from "../lib/form.js";
+import { useForm } from "../lib/form-state.js";
+import { fieldOf, isJsonObject, sameJson } from "../lib/json.js";
 import { schemaOf } from "../lib/openapi.js";
 import { navigate, link } from "../lib/router.js";
 import { Card, ErrorMessage, PageHeader, Loading } from "../lib/components.js";
@@ -13,7 +15,7 @@ import { Time } from "../lib/format.js";
 import { Link } from "../lib/link.js";
 import { Calendar } from "./schedule-calendar.js";
 import { CommandFields } from "./schedule-command.js";
-import { useUnsavedChanges } from "../lib/unsaved.js";
+import { allowLeave, useUnsavedChanges } from "../lib/unsaved.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
 /** @import { Schema } from "../lib/openapi.js" */
@@ -23,7 +25,7 @@ import { useUnsavedChanges } from "../lib/unsaved.js";
 /** @typedef {Draft<Api<"ScheduleDefinition">>} Definition */
 
 /** The most commonly used job fields. The others are listed under "More job options". */
-const commonTemplateFields = ["type", "payload", "queue", "max_attempts", "timeout"];
+const commonTemplateFields = ["type", "payload", "queue", "requires", "max_attempts", "timeout"];
 const commonCommandFields = ["max_attempts", "timeout"];
 
 /** A schedule that starts a workflow has these fields instead of a job template. */
@@ -31,73 +33,115 @@ const workflowFields = ["workflow", "input"];
 
 const examples = ["*/15 * * * *", "0 9 * * mon-fri", "@daily", "@every 90s", "0 8 1 * *"];
 
+/** The fields that hold objects. A patch replaces them as a whole, so that it can remove their members. */
+const objectFields = ["input", "catch_up", ...["payload", "metadata", "retry", "unique"].map((f) => "template." + f)];
+
+/** @typedef {import("../lib/form-state.js").Loaded<Definition> & {defaults?: Record<string, unknown>}} Loaded */
+
+/**
+ * Loads a schedule's definition. The values that its template inherits are returned separately, as defaults.
+ * @param {string} name
+ * @returns {Promise<Loaded>}
+ */
+async function loadSchedule(name) {
+  const [s, schema] = await Promise.all([get(path("/v1/schedules/{name}", name)), schemaOf("ScheduleDefinition")]);
+  const template = (/** @type {boolean} */ inherited) =>
+    Object.fromEntries(Object.entries(s.template ?? {}).filter(([f]) => !!s.inherited?.includes(f) === inherited));
+  const fields = Object.entries({ ...s, template: s.template && template(false) });
+  const value = /** @type {Definition} */ (Object.fromEntries(fields.filter(([f]) => schema.properties?.[f])));
+  return { value, revision: s.revision, defaults: template(true) };
+}
+
+/**
+ * Returns the merge patch that turns one definition into another. A field that the user did not change keeps its
+ * stored value, or continues to follow its default.
+ * @param {unknown} before
+ * @param {object} after
+ * @returns {object}
+ */
+function patchBetween(before, after) {
+  const changed = Object.keys({ .../** @type {object} */ (before), ...after }).flatMap((name) => {
+    const [old, value] = [fieldOf(before, name), fieldOf(after, name)];
+    if (sameJson(old, value)) return [];
+    return [[name, name === "template" && isJsonObject(value) ? patchBetween(old, value) : (value ?? null)]];
+  });
+  return Object.fromEntries(changed);
+}
+
 /** @param {{params: Record<string, string>}} props */
 export default function EditSchedule({ params }) {
   const name = params["name"];
-  const [start, setStart] = useState(
-    /** @type {{body: Definition, revision?: number, schemas: Schema[]} | null} */ (null),
-  );
+  const [loaded, setLoaded] = useState(/** @type {{start: Loaded, schemas: Schema[]} | null} */ (null));
   const [error, setError] = useState(/** @type {Problem | null} */ (null));
   useEffect(() => {
     const load = async () => {
       const schemas = await Promise.all([schemaOf("ScheduleDefinition"), schemaOf("ScheduleTemplate")]);
-      const zone = Intl.DateTimeFormat().resolvedOptions().timeZone;
-      if (!name) return setStart({ schemas, body: { expressions: [], timezone: zone, template: { type: undefined } } });
-      const s = await get(path("/v1/schedules/{name}", name));
-      const fields = Object.entries(s).filter(([field]) => schemas[0].properties?.[field]);
-      setStart({ schemas, revision: s.revision, body: /** @type {Definition} */ (Object.fromEntries(fields)) });
+      const timezone = Intl.DateTimeFormat().resolvedOptions().timeZone;
+      const blank = { value: { expressions: [], timezone, template: { type: undefined } } };
+      setLoaded({ schemas, start: name ? await loadSchedule(name) : blank });
     };
     load().catch(setError);
   }, [name]);
   if (error) return html`<${ErrorMessage} error=${error} />`;
-  return start ? html`<${Form} ...${start} name=${name} />` : html`<${Loading} />`;
+  return loaded ? html`<${Form} ...${loaded} name=${name} />` : html`<${Loading} />`;
 }
 
 /**
  * Returns an object schema with only the properties for which pick returns true.
  * @param {Schema | undefined} schema
  * @param {(name: string) => boolean} pick
+ * @param {Record<string, unknown>} [defaults]  The placeholders of the properties.
  * @returns {Schema}
  */
-const pickProperties = (schema, pick) => ({
+const pickProperties = (schema, pick, defaults) => ({
   type: "object",
   required: schema?.required ?? [],
-  properties: Object.fromEntries(Object.entries(schema?.properties ?? {}).filter(([n]) => pick(n))),
+  properties: Object.fromEntries(
+    Object.entries(schema?.properties ?? {})
+      .filter(([n]) => pick(n))
+      .map(([n, property]) => [n, { ...property, default: defaults?.[n] }]),
+  ),
 });
 
-/** @param {{name: string | undefined, body: Definition, revision?: number, schemas: Schema[]}} props */
-function Form({ name, body: before, revision, schemas }) {
+/** @param {{name: string | undefined, start: Loaded, schemas: Schema[]}} props */
+function Form({ name, start, schemas }) {
+  const before = start.value;
   const [to, setTo] = useState(name ?? "");
-  const [body, setBody] = useState(before);
-  const [problem, setProblem] = useState(/** @type {Problem | null} */ (null));
   const isCommand = !name || before.template?.type === "exec";
   const [target, setTarget] = useState(before.workflow ? "Workflow" : isCommand ? "Command" : "Job");
   const runs = target === "Workflow";
   const commonFields = target === "Command" ? commonCommandFields : commonTemplateFields;
-  const omittedFields = ["type", "payload_bytes", ...commonFields];
-  const { template, workflow, input, ...times } = body;
-  const meant = runs ? { ...times, workflow, input } : { ...times, template };
-  const markSaved = useUnsavedChanges(to !== (name ?? "") || JSON.stringify(body) !== JSON.stringify(before));
-  const errors = problem?.errors ?? [];
+  const omittedFields = ["type", ...(before.template?.payload_bytes ? [] : ["payload_bytes"]), ...commonFields];
+
+  const forTarget = (/** @type {Definition} */ { template, workflow, input, ...times }) =>
+    runs ? { ...times, workflow, input } : { ...times, template };
+  const at = path("/v1/schedules/{name}", to);
+  const form = useForm({
+    title: `Save ${to}`,
+    start,
+    load: name ? () => loadSchedule(name) : undefined,
+    call: (value, old) =>
+      name
+        ? request("PATCH", at, { query: { replace: objectFields }, body: patchBetween(old, forTarget(value)) })
+        : request("PUT", at, { body: forTarget(value) }),
+    then: () => {
+      toast({ text: `Schedule ${to} saved` });
+      allowLeave();
+      navigate(link(["schedules", to]));
+    },
+  });
+  const { value: body, setValue: setBody, errors } = form;
+  const { template } = body;
+  const meant = forTarget(body);
+  useUnsavedChanges(to !== (name ?? "") || form.changed);
   const set = (/** @type {keyof Definition} */ field) => (/** @type {unknown} */ value) =>
     setBody({ ...body, [field]: value });
-  const call = request("PUT", path("/v1/schedules/{name}", to), {
-    body: meant,
-    headers: name ? { "If-Match": `"${revision}"` } : { "If-None-Match": "*" },
-  });
-  const save = async (/** @type {Event} */ e) => {
-    e.preventDefault();
-    try {
-      await mutate(call);
-      toast({ text: `Schedule ${to} saved` });
-      markSaved();
-      navigate(link(["schedules", to]));
-    } catch (err) {
-      setProblem(/** @type {Problem} */ (err));
-    }
-  };
+
+  // Another type has other defaults, and a retry policy changes that of max_attempts.
+  const hasSameDefaults = template?.type === before.template?.type && !template?.retry === !before.template?.retry;
+  const defaults = hasSameDefaults ? start.defaults : undefined;
   return html`<${PageHeader} title=${name ? `Edit ${name}` : "New schedule"} />
-    <form class="beside" onSubmit=${save}>
+    <form class="beside" ...${form.attributes}>
       <${Card} title="Schedule">
         <div class="fields">
           ${!name && html`<${SchemaField} schema=${{ type: "string", examples: ["nightly-backup"] }} name="Name" required value=${to} onChange=${(/** @type {string} */ v) => setTo(v ?? "")} />`}
@@ -123,12 +167,14 @@ function Form({ name, body: before, revision, schemas }) {
             runs
               ? html`<${SchemaField}
                   schema=${{ ...pickProperties(schemas[0], (n) => workflowFields.includes(n)), required: ["workflow"] }}
+                  partial
                   errors=${errors}
                   value=${body}
                   onChange=${setBody}
                 />`
               : html`<${SchemaField}
-                  schema=${pickProperties(schemas[1], (n) => commonFields.includes(n))}
+                  schema=${pickProperties(schemas[1], (n) => commonFields.includes(n), defaults)}
+                  partial
                   pointer="/template"
                   errors=${errors}
                   value=${body.template}
@@ -137,22 +183,36 @@ function Form({ name, body: before, revision, schemas }) {
           }
           <details class="more">
             <summary>More schedule options</summary>
-            <${SchemaField} schema=${pickProperties(schemas[0], (n) => !["description", "expressions", "timezone", "template", ...workflowFields].includes(n))} errors=${errors} value=${body} onChange=${setBody} />
+            <${SchemaField} schema=${pickProperties(schemas[0], (n) => !["description", "expressions", "timezone", "template", ...workflowFields].includes(n))} partial errors=${errors} value=${body} onChange=${setBody} />
           </details>
           <details class="more" hidden=${runs}>
             <summary>More job options</summary>
-            <${SchemaField} schema=${pickProperties(schemas[1], (n) => !omittedFields.includes(n))} pointer="/template" errors=${errors} value=${body.template} onChange=${set("template")} />
+            <${SchemaField} schema=${pickProperties(schemas[1], (n) => !omittedFields.includes(n), defaults)} partial pointer="/template" errors=${errors} value=${body.template} onChange=${set("template")} />
           </details>
-          ${problem && html`<${ErrorMessage} error=${problem} />`}
+          ${form.status}
           <div class="actions">
-            <button class="primary">Save</button>
+            <button class="primary" aria-disabled=${form.busy}>Save</button>
             <${Link} optional class="button" href=${name ? link(["schedules", name]) : link("schedules")}>Cancel</>
-            <button type="button" class="plain" onClick=${() => showCommands([{ label: "Save", call, cli: ["schedule", "apply", "-f", "-"], stdin: JSON.stringify({ name: to, ...meant }) }])}>Show command</button>
+            <button type="button" class="plain" onClick=${() => showCommands([{ label: "Save", call: form.requestFor(body), cli: ["schedule", "apply", "-f", "-"], stdin: JSON.stringify({ name: to, ...meant }) }])}>Show command</button>
           </div>
         </div>
       </>
       <${Preview} name=${to} body=${meant} />
     </form>`;
+}
+
+/**
+ * Returns a tick's time of day in the schedule's time zone, or "" if the browser shows the same time.
+ * @param {string} at
+ */
+function timeInZone(at, timeZone = "UTC") {
+  const format = (/** @type {Intl.DateTimeFormatOptions} */ zone) =>
+    new Date(at).toLocaleTimeString(undefined, { timeStyle: "short", ...zone });
+  try {
+    return format({ timeZone }) === format({}) ? "" : `, ${format({ timeZone })} in ${timeZone}`;
+  } catch {
+    return ""; // the user is still typing the zone's name
+  }
 }
 
 /**
@@ -190,7 +250,7 @@ function Preview({ name, body }) {
   }, [JSON.stringify(ask)]);
   return html`<${Card} title="Preview">
     <div role="status">
-      ${wrong && html`<p class="wrong">${wrong.errors[0]?.detail ?? wrong.message}</p>`}
+      ${wrong && html`<p class="wrong">${wrong.message}</p>`}
       ${
         !wrong &&
         seen &&
@@ -206,7 +266,8 @@ function Preview({ name, body }) {
           ${seen.next.slice(0, 5).map(
             (t) =>
               html`<li>
-                <${Time} at=${t.planned_at} /> <small><${Time} at=${t.planned_at} ago /></small>
+                <${Time} at=${t.planned_at} />
+                <small><${Time} at=${t.planned_at} ago />${timeInZone(t.planned_at, body.timezone)}</small>
               </li>`,
           )}
         </ul>

@@ -41,6 +41,8 @@ function ScheduleDetails({ schedule: s }) {
     query: { n: maxUpcomingTicks },
     watch: ["schedule:" + s.name],
   }).data;
+  const isUnpaused = (/** @type {{planned_at: string}} */ tick) =>
+    !s.paused || Date.parse(tick.planned_at) >= Date.parse(s.next_at ?? "");
   const stall = stallOf(s.name);
   const given = s.workflow ? s.input : s.template?.payload;
   return html`<${PageHeader} title=${s.name} note=${html`<${StateBadge} of=${scheduleStatus(s)} /> ${s.summary}${s.description && ` · ${s.description}`}`}>
@@ -61,7 +63,7 @@ function ScheduleDetails({ schedule: s }) {
     <${HistoryCharts} scope=${{ schedule: s.name }} runs=${!!s.workflow} />
     <div class="beside">
       <${Card} title="Upcoming ticks">
-        ${next && html`<${Calendar} next=${next.next} more=${next.next.length === maxUpcomingTicks} />`}
+        ${s.paused && !s.next_at ? html`<p class="dim">None, until you resume the schedule.</p>` : next && html`<${Calendar} next=${next.next.filter(isUnpaused)} more=${next.next.length === maxUpcomingTicks} />`}
       </>
       <${Card} title="Details">
         <${DetailList}
@@ -206,7 +208,7 @@ function ScheduleActions({ schedule: s }) {
           body: { from: "2026-01-01T00:00:00Z" },
         }),
         cli: ["schedule", "backfill", s.name, "--from", "24h"],
-        run: () => void backfill(s.name, s.workflow),
+        run: () => backfill(s.name, s.workflow),
       },
       {
         label: "Edit",

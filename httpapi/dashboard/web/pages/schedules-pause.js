@@ -5,7 +5,7 @@ import { Actions } from "../lib/action.js";
 import { cliFlags, request, send } from "../lib/api.js";
 import { openFormDialog } from "../lib/form-dialog.js";
 import { Time, formatCount } from "../lib/format.js";
-import { toast, toastError } from "../lib/toast.js";
+import { toast } from "../lib/toast.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
 
@@ -49,7 +49,7 @@ export function pauseAction(filter, names, onPaused) {
     onPaused();
   };
   const label = names.length ? "Pause selected" : filtered ? "Pause matching" : "Pause all";
-  return { label, needs: "operate", call, cli, run: () => void pause().catch((e) => toastError(e, label)) };
+  return { label, needs: "operate", call, cli, run: pause };
 }
 
 /** @param {{pause: Api<"SchedulePause">}} props */

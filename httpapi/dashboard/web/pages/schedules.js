@@ -1,6 +1,6 @@
 // The list of schedules, with the command, the recent results and the next tick of each.
 
-import { html, useState } from "../lib/ui.js";
+import { html } from "../lib/ui.js";
 import { Actions } from "../lib/action.js";
 import { Filter } from "../lib/filter.js";
 import { toQuery, withTerm } from "../lib/filter-syntax.js";
@@ -68,12 +68,8 @@ const columns = [
 export default function Schedules({ query: { filter = "", view = "" } }) {
   const query = toQuery(filter);
   const list = useList("/v1/schedules", { items: "schedules", key: (s) => s.name, kind: "schedule", query });
-  const [selected, setSelected] = useState(/** @type {Set<string>} */ (new Set()));
-  const deselect = () => setSelected(new Set());
-  const show = (/** @type {Record<string, string>} */ change) => {
-    setQuery(change);
-    deselect(); // a hidden selection must not be paused
-  };
+  const deselect = () => list.selection.set([]);
+  const selected = view === "timeline" ? [] : [...list.selection.keys]; // the timeline does not show the selection
   const operates = hasPermission("operate");
   const create = operates && html`<a class="button primary" href=${link("schedules/new")}>New schedule</a>`;
   const empty = html`<p>
@@ -81,12 +77,12 @@ export default function Schedules({ query: { filter = "", view = "" } }) {
     </p>
     ${!filter && create}`;
   return html`<${PageHeader} title="Schedules">
-      <div class="actions"><${Actions} of=${[list.rows.length > 0 && pauseAction(query, [...selected], deselect)]} />${create}</div>
+      <div class="actions"><${Actions} of=${[list.rows.length > 0 && pauseAction(query, selected, deselect)]} />${create}</div>
     </>
     <div class="bar schedule-tools">
-      ${tabs("States", { All: "", Failing: "failing", Paused: "paused" }, query["state"] ?? "", (state) => show({ filter: withTerm(filter, "state", state) }))}
-      <${Filter} path="/v1/schedules" value=${filter} placeholder="backup.sh host=db1 …" onChange=${(/** @type {string} */ filter) => show({ filter })} />
-      ${tabs("View", { List: "", Timeline: "timeline" }, view, (view) => show({ view }))}
+      ${tabs("States", { All: "", Failing: "failing", Paused: "paused" }, query["state"] ?? "", (state) => setQuery({ filter: withTerm(filter, "state", state) }))}
+      <${Filter} path="/v1/schedules" value=${filter} placeholder="backup.sh host=db1 …" onChange=${(/** @type {string} */ filter) => setQuery({ filter })} />
+      ${tabs("View", { List: "", Timeline: "timeline" }, view, (view) => setQuery({ view }))}
     </div>
     <${MaintenanceWindows} schedules=${list.rows} />
     ${
@@ -98,8 +94,7 @@ export default function Schedules({ query: { filter = "", view = "" } }) {
             rows: list.rows,
             rowKey: (s) => s.name,
             onOpen: (s) => navigate(link(["schedules", s.name])),
-            selected,
-            onSelect: operates ? setSelected : undefined,
+            selectable: operates,
             empty,
             columns,
           })

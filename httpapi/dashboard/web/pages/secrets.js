@@ -2,22 +2,29 @@
 
 import { html } from "../lib/ui.js";
 import { Actions } from "../lib/action.js";
-import { path, request } from "../lib/api.js";
+import { get, path, request } from "../lib/api.js";
 import { Card, loaded, PageHeader } from "../lib/components.js";
 import { openFormDialog } from "../lib/form-dialog.js";
 import { Time, formatCount } from "../lib/format.js";
 import { useResource } from "../lib/resource.js";
 import { toast } from "../lib/toast.js";
 import { pollInterval } from "./access-list.js";
+import { secretsOf } from "./channel-form.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
 
 /** @param {{name?: string, value?: string}} secret */
-const setRequest = ({ name = "NAME", value }) => request("PUT", path("/v1/secrets/{name}", name), { body: { value } });
+const setRequest = ({ name = "NAME", value }) =>
+  request("PUT", path("/v1/secrets/{name}", name), { body: { value: value?.replace(/^(.*)\n$/, "$1") } });
 
 /** @param {string} [name]  The secret to replace. If it is omitted, the form asks for a name. */
-async function setSecret(name) {
-  const saved = await openFormDialog({
+function setSecret(name) {
+  const load = async () => {
+    const { revision } = await get(path("/v1/secrets/{name}", name ?? ""));
+    return { value: {}, revision, isWriteOnly: true };
+  };
+  const description = "The final newline of a one-line value is removed.";
+  return openFormDialog({
     title: name ? `Replace ${name}` : "New secret",
     text: "Nobody can read the value after you save it. Only the agents of jobs that request the secret receive it.",
     schema: {
@@ -25,15 +32,15 @@ async function setSecret(name) {
       required: ["name", "value"],
       properties: {
         ...(!name && { name: { type: "string", title: "Name" } }),
-        value: { type: "string", title: "Value", format: "password", maxLength: 16384 },
+        value: { type: "string", title: "Value", description, format: "password", maxLength: 16384 },
       },
     },
-    value: { name },
+    load: name ? load : undefined,
     yes: "Save",
-    call: setRequest,
-    cli: (secret) => ["secret", "set", secret.name ?? "NAME"],
+    call: (/** @type {{name?: string, value?: string}} */ secret) => setRequest({ ...(name && { name }), ...secret }),
+    cli: (secret) => ["secret", "set", name ?? secret.name ?? "NAME"],
+    done: "Secret saved",
   });
-  if (saved !== undefined) toast({ text: "Secret saved" });
 }
 
 /** @param {string} [name] */
@@ -43,7 +50,7 @@ const setAction = (name) => ({
   primary: !name,
   call: setRequest({ name: name ?? "NAME", value: "VALUE" }),
   cli: ["secret", "set", name ?? "NAME"],
-  run: () => void setSecret(name),
+  run: () => setSecret(name),
 });
 
 /** @type {import("../lib/action.js").Action<Api<"SecretRotation">>} */
@@ -71,7 +78,7 @@ export default function Secrets() {
   /** @param {string} name */
   const channelWarnings = (name) =>
     (channels.data?.channels ?? [])
-      .filter((c) => [c.url_secret, c.signing_secret, c.password_secret, c.routing_key_secret].includes(name))
+      .filter((c) => secretsOf(c).includes(name))
       .map((c) => ` Channel ${c.name} and its alerts will stop sending messages.`)
       .join("");
   /** @param {string} name */

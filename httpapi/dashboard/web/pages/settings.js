@@ -1,9 +1,10 @@
 // The settings page, which manages cluster settings and namespaces.
 
-import { html, useState } from "../lib/ui.js";
+import { html, useRef, useState } from "../lib/ui.js";
 import { Actions, performAction } from "../lib/action.js";
-import { namespace, path, request } from "../lib/api.js";
+import { get, namespace, path, request } from "../lib/api.js";
 import { openFormDialog } from "../lib/form-dialog.js";
+import { atRevision } from "../lib/mutate.js";
 import { useResource } from "../lib/resource.js";
 import { hasPermission } from "../lib/access.js";
 import { Card, PageHeader, loaded } from "../lib/components.js";
@@ -29,15 +30,20 @@ export default function Settings() {
         settings,
         (all) =>
           html`<ul class="settings">
-            ${all.settings.filter(fits).map((s) => html`<${Setting} key=${s.name} of=${s} />`)}
+            ${all.settings.filter(fits).map((s) => html`<${Setting} key=${s.name} of=${s} revision=${all.revision} />`)}
           </ul>`,
       )}
     </>`;
 }
 
-/** @param {{of: Api<"Setting">}} props */
-function Setting({ of: s }) {
+/** @param {{of: Api<"Setting">, revision: number}} props */
+function Setting({ of: s, revision }) {
   const [value, setValue] = useState(/** @type {string | null} */ (null));
+  const [before, setBefore] = useState(s.value);
+  const edit = (/** @type {string} */ text) => {
+    if (value === null) setBefore(s.value);
+    setValue(text === s.value ? null : text);
+  };
   const call = (/** @type {string | null} */ v) => request("PATCH", "/v1/settings", { body: { [s.name]: v } });
   const undo = call(s.overridden ? s.value : null);
   const set = {
@@ -45,7 +51,8 @@ function Setting({ of: s }) {
     needs: "admin",
     on: { cluster: true },
     primary: true,
-    call: call(value),
+    confirm: ![before, value].includes(s.value) && `${s.name} was changed to ${s.value} while you were editing it.`,
+    call: atRevision(call(value), revision),
     undo,
     cli: ["settings", "set", `${s.name}=${value}`],
     done: `${s.name} set to ${value}`,
@@ -55,14 +62,19 @@ function Setting({ of: s }) {
     label: "Reset",
     needs: "admin",
     on: { cluster: true },
-    call: call(null),
+    confirm: `This changes ${s.name} from ${s.value} to its default, ${s.default}.`,
+    call: atRevision(call(null), revision),
     undo,
     cli: ["settings", "reset", s.name],
     done: `${s.name} reset to ${s.default}`,
   };
-  const save = (/** @type {Event} */ e) => {
+  const isSaving = useRef(false);
+  const save = async (/** @type {Event} */ e) => {
     e.preventDefault();
-    if (value !== null) void performAction(set);
+    if (value === null || isSaving.current) return;
+    isSaving.current = true;
+    await performAction(set);
+    isSaving.current = false;
   };
   return html`<li>
     <form onSubmit=${save}>
@@ -77,7 +89,7 @@ function Setting({ of: s }) {
           size="9"
           disabled=${!hasPermission("admin", { cluster: true })}
           value=${value ?? s.value}
-          onInput=${(/** @type {FieldEvent} */ e) => setValue(e.target.value === s.value ? null : e.target.value)}
+          onInput=${(/** @type {FieldEvent} */ e) => edit(e.target.value)}
         />
         <${Actions} about=${s.name} of=${[value === null ? s.overridden && reset : set]} />
       </div>
@@ -91,7 +103,17 @@ const removeNamespaceAction = (name) => ({
   needs: "admin",
   on: { cluster: true },
   danger: true,
-  confirm: "Only an empty namespace can be deleted.",
+  review: async () => {
+    const { secrets } = await get("/v1/secrets", { namespace: name });
+    const names = secrets.map((s) => s.name).join(", ");
+    return {
+      confirm: html`${names && html`<p><strong>This permanently deletes ${formatCount(secrets.length, "secret")}: ${names}.</strong></p>`}
+        <p>
+          Deleting ${name} also deletes its limits, quotas, twins, enrollments, finished runs and history, and revokes
+          the roles that were granted in it.
+        </p>`,
+    };
+  },
   call: request("DELETE", path("/v1/namespaces/{name}", name)),
   cli: ["namespace", "rm", name],
   done: `Namespace ${name} deleted`,
@@ -132,7 +154,7 @@ function Namespaces() {
               <span class="text">${n.description}</span>
               <small
                 >${formatCount(Number(jobs), "job")}, ${formatCount(n.schedules, "schedule")},${" "}
-                ${formatCount(n.agents, "agent")}</small
+                ${formatCount(n.agents, "agent")}${n.secrets && `, ${formatCount(n.secrets, "secret")}`}</small
               >
               ${!here && html`<button type="button" onClick=${() => switchNamespace(n.name)}>Switch</button>`}
               <${Actions}

@@ -4,11 +4,13 @@ import { cx, html, useContext } from "../lib/ui.js";
 import { path } from "../lib/api.js";
 import { Card, DetailList, loaded, Loading, StateBadge } from "../lib/components.js";
 import { Elapsed, TextWithTimes, Time } from "../lib/format.js";
+import { Icon } from "../lib/icons.js";
+import { useCommands } from "../lib/shortcuts.js";
 import { stateLabel } from "../lib/job-figures.js";
 import { jobTitle } from "../lib/job-title.js";
 import { Link } from "../lib/link.js";
 import { useResource } from "../lib/resource.js";
-import { currentRoute, link } from "../lib/router.js";
+import { currentRoute, link, setQuery } from "../lib/router.js";
 import { Failure, JobLog, JobPayload, useJob, Value } from "./job-parts.js";
 import { runState } from "./run-start.js";
 import { StepDetails, StepError } from "./run-step.js";
@@ -28,13 +30,21 @@ import { isOwnError, SelectionContext, selectionKey, selectionQuery } from "./ti
  * @param {Children} props.children
  */
 export function WithPane({ root, selected, loading, forms, details, children }) {
-  const content = loading ? html`<${Loading} />` : selected && (details || html`<${Selected} ...${selected} />`);
-  return html`<${SelectionContext.Provider} value=${{ root, selected }}>
+  const isOpen = !currentRoute.value.query["pane"];
+  const close = () => setQuery({ ...selectionQuery(root, root), pane: "closed" });
+  useCommands([{ label: "Close the details pane", keys: "escape", run: close }]);
+
+  const content =
+    isOpen && (loading ? html`<${Loading} />` : selected && (details || html`<${Selected} ...${selected} />`));
+  const closeButton = html`<button type="button" class="plain small close" onClick=${close}>
+    <${Icon} name="close" />Close details
+  </button>`;
+  return html`<${SelectionContext.Provider} value=${{ root, selected: isOpen ? selected : undefined }}>
     <div class=${cx("with-pane", !!(content || forms) && "open")}>
       <div>${children}</div>
       <div>
         ${forms}
-        ${content && html`<section key=${selectionKey(selected)} class="pane" aria-label="Selection" tabindex="0">${content}</section>`}
+        ${content && html`<section key=${selectionKey(selected)} class="pane" aria-label="Selection" tabindex="0">${closeButton}${content}</section>`}
       </div>
     </div>
   </>`;

@@ -1,8 +1,8 @@
 // The selected row of a timeline. It is stored in the URL, and defaults to the cause of a failure.
 
-import { createContext, useEffect, useState } from "../lib/ui.js";
+import { createContext, useEffect, useRef, useState } from "../lib/ui.js";
 import { get, path } from "../lib/api.js";
-import { currentRoute } from "../lib/router.js";
+import { currentRoute, setQuery } from "../lib/router.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
 
@@ -34,6 +34,7 @@ export const selectionQuery = ({ job, run, step, item }, root) => ({
   run: run === root.run ? undefined : run?.toString(),
   step,
   item: item?.toString(),
+  pane: undefined,
 });
 
 /** Scrolls to the pane if it is out of view, as it can be on a phone, where it is below the timeline. */
@@ -70,6 +71,15 @@ export function useSelection(root, failedAt) {
     const end = new AbortController();
     void followFailure(root, end.signal).then((path) => end.signal.aborted || setFound({ ...path, failedAt }));
     return () => end.abort();
+  }, [failedAt]);
+
+  // A retry can replace the selected child, whose failure is then no longer part of the timeline.
+  const failedBefore = useRef(failedAt);
+  useEffect(() => {
+    const { query } = currentRoute.value;
+    const wasRetried = failedBefore.current && failedBefore.current !== failedAt;
+    if (wasRetried && (query["job"] || query["run"])) setQuery(selectionQuery(root, root));
+    failedBefore.current = failedAt;
   }, [failedAt]);
 
   const linked = selectionInUrl(root);

@@ -50,7 +50,7 @@ export const createTokenAction = (identity) => ({
   primary: !identity,
   call: createRequest({ identity: identity ?? "IDENTITY" }),
   cli: ["token", "create", identity ?? "IDENTITY"],
-  run: () => void createToken(identity),
+  run: () => createToken(identity),
 });
 
 /** @param {{query: Record<string, string>}} props */

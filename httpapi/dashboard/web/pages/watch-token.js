@@ -29,6 +29,6 @@ export function WatchTokenAction({ subject, on }) {
     const revoke = cliCommand("token", "revoke", "--watch", created.id);
     await showOnce("Watch token", created.token, `Copy it now. To revoke it, run "${revoke}".`);
   };
-  const action = { label: "Watch token", needs: "submit", call: call(), cli: cli(), run: () => void create() };
+  const action = { label: "Watch token", needs: "submit", call: call(), cli: cli(), run: create };
   return html`<${Actions} of=${[action]} on=${on} />`;
 }

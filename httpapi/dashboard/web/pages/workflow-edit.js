@@ -1,19 +1,21 @@
 // The workflow editor page. It validates the definition as the user types, marks errors by line and
 // previews the step graph.
 
-import { html, useEffect, useState } from "../lib/ui.js";
-import { mutate, showCommands } from "../lib/action.js";
+import { html, useEffect, useRef, useState } from "../lib/ui.js";
+import { showCommands } from "../lib/action.js";
 import { get, path, request, send } from "../lib/api.js";
 import { openFormDialog } from "../lib/form-dialog.js";
+import { useForm } from "../lib/form-state.js";
 import { navigate, link } from "../lib/router.js";
 import { useCommands } from "../lib/shortcuts.js";
 import { Card, ErrorMessage, PageHeader, Loading, StateBadge } from "../lib/components.js";
 import { toast } from "../lib/toast.js";
+import { fieldOf } from "../lib/json.js";
 import { formatCount } from "../lib/format.js";
 import { Link } from "../lib/link.js";
 import { Editor } from "./workflow-source.js";
 import { Graph } from "./workflow-graph.js";
-import { useUnsavedChanges } from "../lib/unsaved.js";
+import { allowLeave, useUnsavedChanges } from "../lib/unsaved.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
 
@@ -36,22 +38,39 @@ const yamlHeaders = { "Content-Type": "application/yaml" };
 /** @param {string} text */
 const validateRequest = (text) => request("POST", "/v1/workflows/validate", { text, headers: yamlHeaders });
 
+/** @typedef {import("../lib/form-state.js").Loaded<string> & {version?: number}} Loaded */
+
+/**
+ * @param {string} name
+ * @param {string} [requested]  The version. The default is the latest.
+ * @returns {Promise<Loaded>}
+ */
+async function loadSource(name, requested) {
+  const { source = "", revision, version } = await get(path("/v1/workflows/{name}", name), { version: requested });
+  return { value: source, revision, version };
+}
+
+/**
+ * Returns the name in a definition, which is YAML or JSON.
+ * @param {string} source
+ */
+function declaredName(source) {
+  try {
+    return String(fieldOf(JSON.parse(source), "workflow") ?? "");
+  } catch {
+    return /^["']?workflow["']?\s*:\s*["']?([^\s"'#]+)/m.exec(source)?.[1] ?? "";
+  }
+}
+
 /** @param {{params: Record<string, string>, query: Record<string, string>}} props */
 export default function Edit({ params, query }) {
   const name = params["name"];
-  const [source, setSource] = useState(name ? null : exampleSource);
-  const [revision, setRevision] = useState(0);
+  const [start, setStart] = useState(/** @type {Loaded | null} */ (name ? null : { value: exampleSource }));
   const [error, setError] = useState(/** @type {Problem | null} */ (null));
-  useEffect(() => {
-    if (!name) return;
-    get(path("/v1/workflows/{name}", name), { version: query["version"] }).then((w) => {
-      setSource(w.source ?? "");
-      setRevision(w.revision);
-    }, setError);
-  }, [name]);
+  useEffect(() => void (name && loadSource(name, query["version"]).then(setStart, setError)), [name]);
   if (error) return html`<${ErrorMessage} error=${error} />`;
-  if (source === null) return html`<${Loading} />`;
-  return html`<${Form} name=${name} before=${source} revision=${revision} />`;
+  if (!start) return html`<${Loading} />`;
+  return html`<${Form} name=${name} start=${start} isOldVersion=${!!query["version"]} />`;
 }
 
 /**
@@ -74,10 +93,25 @@ function useValidation(source) {
   return check;
 }
 
-/** @param {{name: string | undefined, before: string, revision: number}} props */
-function Form({ name, before, revision }) {
-  const [source, setSource] = useState(before);
-  const [problem, setProblem] = useState(/** @type {Problem | null} */ (null));
+/** @param {{name: string | undefined, start: Loaded, isOldVersion: boolean}} props */
+function Form({ name, start, isOldVersion }) {
+  const form = useForm({
+    title: "Save workflow",
+    start,
+    // The editor keeps its text after a conflict, so the form must not adopt another one.
+    load: name ? async () => ({ ...(await loadSource(name)), value: start.value, isWriteOnly: true }) : undefined,
+    prepare: async (text) => {
+      if (!name && !declaredName(text)) throw new Error("Start a line of the definition with “workflow: NAME”.");
+    },
+    call: (text) =>
+      request("PUT", path("/v1/workflows/{name}", name ?? declaredName(text)), { text, headers: yamlHeaders }),
+    then: (w) => {
+      toast({ text: `Workflow ${w.name} saved as version ${w.version}` });
+      allowLeave();
+      navigate(link(["workflows", w.name]));
+    },
+  });
+  const source = form.value;
   const check = useValidation(source);
   const [steps, setSteps] = useState(/** @type {Api<"WorkflowStep">[]} */ ([]));
   useEffect(() => void (check?.valid && setSteps(check.steps ?? [])), [check]);
@@ -93,45 +127,33 @@ function Form({ name, before, revision }) {
     });
     if (response?.plan) setDry({ source, plan: response.plan });
   };
-  const declaredName = /^workflow:\s*["']?([^\s"'#]+)/m.exec(source)?.[1];
-  const to = name ?? declaredName ?? "";
-  const markSaved = useUnsavedChanges(source !== before);
-  const changed = source !== before || !name;
-  const call = request("PUT", path("/v1/workflows/{name}", to), {
-    text: source,
-    // Use a conditional request, so that saving cannot overwrite another user's changes.
-    headers: { ...yamlHeaders, ...(name ? { "If-Match": `"${revision}"` } : { "If-None-Match": "*" }) },
-  });
-  const save = async () => {
-    try {
-      const w = await mutate(call);
-      toast({ text: `Workflow ${w.name} saved as version ${w.version}` });
-      markSaved();
-      navigate(link(["workflows", w.name]));
-    } catch (err) {
-      setProblem(/** @type {Problem} */ (err));
-    }
-  };
-  useCommands([{ label: "Save workflow", keys: "mod+s", run: () => void save() }], [source]);
+  const to = name ?? declaredName(source);
+  useUnsavedChanges(form.changed);
+  const changed = form.changed || !name || isOldVersion;
+  // The editor and the shortcut keep the callbacks of their first render.
+  const latest = useRef(form);
+  latest.current = form;
+  const save = () => void latest.current.send();
+  useCommands([{ label: "Save workflow", keys: "mod+s", run: save }]);
   const problems = check?.problems ?? [];
   return html`<${PageHeader}
       title=${name ? `Edit ${name}` : "New workflow"}
-      note=${name ? "Runs in progress keep the version that they started with." : "Press Ctrl+Space to autocomplete and Ctrl+S to save."}
+      note=${name ? `Based on version ${start.version}. Runs in progress keep the version that they started with.` : "Press Ctrl+Space to autocomplete and Ctrl+S to save."}
     >
       <div class="actions">
         <${Link} optional class="button" href=${name ? link(["workflows", name]) : link("workflows")}>Cancel</>
-        <button type="button" class="plain" onClick=${() => showCommands([{ label: "Save", call, cli: ["workflow", "apply", "-f", `${to}.yaml`] }])}>Show command</button>
+        <button type="button" class="plain" onClick=${() => showCommands([{ label: "Save", call: form.requestFor(source), cli: ["workflow", "apply", "-f", `${to}.yaml`] }])}>Show command</button>
         <button type="button" disabled=${!check?.valid} onClick=${dryRun}>Dry run</button>
-        <button type="button" class="primary" disabled=${!changed || !to || problems.length > 0} onClick=${save}>Save</button>
+        <button type="button" class="primary" disabled=${!changed || problems.length > 0} aria-disabled=${form.busy} onClick=${save}>Save</button>
       </div>
     </>
-    ${problem && html`<${ErrorMessage} error=${problem} />`}
+    ${form.status}
     <div class="beside edits">
       <${Card}
         title="Definition"
         actions=${check && html`<span class=${problems.length ? "state bad" : "state good"} role="status">${problems.length ? formatCount(problems.length, "problem") : "valid"}</span>`}
       >
-        <${Editor} value=${before} onChange=${setSource} problems=${check?.problems} />
+        <${Editor} value=${start.value} onChange=${(/** @type {string} */ text) => latest.current.setValue(text)} problems=${check?.problems} />
       </>
       <div class="step-parts">
         ${dry?.source === source && html`<${Plan} steps=${dry.plan} />`}

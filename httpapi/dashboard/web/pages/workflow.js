@@ -2,7 +2,7 @@
 
 import { h, html, useState } from "../lib/ui.js";
 import { Actions } from "../lib/action.js";
-import { path, request } from "../lib/api.js";
+import { cliFlags, get, path, request } from "../lib/api.js";
 import { useResource } from "../lib/resource.js";
 import { navigate, link, setQuery } from "../lib/router.js";
 import { hasPermission } from "../lib/access.js";
@@ -13,7 +13,7 @@ import { Diff } from "./workflow-diff.js";
 import { Graph, stepKindLabel } from "./workflow-graph.js";
 import { Editor } from "./workflow-source.js";
 import { startRun } from "./run-start.js";
-import { RunTable } from "./runs.js";
+import { RunTable, versionColumn } from "./runs.js";
 import { openStates } from "./workflows.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
@@ -21,16 +21,32 @@ import { openStates } from "./workflows.js";
 /** @param {{params: Record<string, string>, query: Record<string, string>}} props */
 export default function Workflow({ params, query }) {
   const name = params["name"] ?? "";
+  const at = path("/v1/workflows/{name}", name);
+  const watch = ["workflow:" + name, "run"];
+  const latest = useResource(at, { watch });
   const version = Number(query["version"]) || undefined;
-  const of = useResource(path("/v1/workflows/{name}", name), {
-    query: { version },
-    watch: ["workflow:" + name, "run"],
-  });
-  return loaded(of, (w) => h(WorkflowDetails, { workflow: w, version: version ?? w.version, query }));
+  const chosen = useResource(version ? at : null, { query: { version }, watch });
+  return loaded(latest, (newest) =>
+    loaded(version ? chosen : latest, (w) => h(WorkflowDetails, { workflow: w, newest: newest.version, query })),
+  );
 }
 
-/** @param {{workflow: Api<"Workflow">, version: number, query: Record<string, string>}} props */
-function WorkflowDetails({ workflow: w, version, query }) {
+/**
+ * Returns the confirmation for deleting a workflow.
+ * @param {string} name
+ */
+async function reviewDeletion(name) {
+  const found = hasPermission("view") ? (await get("/v1/schedules", { text: name, limit: 500 })).schedules : [];
+  const schedules = found.filter((s) => s.workflow === name).map((s) => s.name);
+  const warning = schedules.length ? ` These schedules start it, and will fail: ${schedules.join(", ")}.` : "";
+  return { confirm: `This permanently deletes all versions of the workflow. Finished runs are kept.${warning}` };
+}
+
+/** @param {{workflow: Api<"Workflow">, newest: number, query: Record<string, string>}} props */
+function WorkflowDetails({ workflow: w, newest, query }) {
+  const { version } = w;
+  const oldVersion = version === newest ? undefined : version;
+  const run = () => startRun(w.name, { version: oldVersion });
   const tab = query["tab"] ?? "graph";
   const step = w.steps?.find((s) => s.id === query["step"]);
   const tabs = { graph: "Graph", source: "Definition", versions: "Versions" };
@@ -39,26 +55,25 @@ function WorkflowDetails({ workflow: w, version, query }) {
         on=${{ workflow: w.name }}
         of=${[
           {
-            label: "Run",
+            label: oldVersion ? `Run version ${version}` : "Run",
             needs: "submit",
             primary: true,
-            call: request("POST", path("/v1/workflows/{name}/runs", w.name), { body: {} }),
-            cli: ["workflow", "run", w.name],
-            run: () => void startRun(w.name),
+            call: request("POST", path("/v1/workflows/{name}/runs", w.name), { body: { version: oldVersion } }),
+            cli: ["workflow", "run", w.name, ...cliFlags({ version: oldVersion })],
+            run,
           },
           {
             label: "Edit",
             needs: "operate",
             call: request("GET", path("/v1/workflows/{name}", w.name)),
             cli: ["workflow", "show", w.name],
-            run: () =>
-              navigate(link(["workflows", w.name, "edit"], { version: version === w.version ? "" : String(version) })),
+            run: () => navigate(link(["workflows", w.name, "edit"], { version: oldVersion?.toString() })),
           },
           !openStates.some((state) => w.runs[state]) && {
             label: "Delete",
             needs: "operate",
             danger: true,
-            confirm: "This permanently deletes all versions of the workflow. Finished runs are kept.",
+            review: () => reviewDeletion(w.name),
             done: `Workflow ${w.name} deleted`,
             call: request("DELETE", path("/v1/workflows/{name}", w.name)),
             cli: ["workflow", "rm", w.name],
@@ -79,8 +94,7 @@ function WorkflowDetails({ workflow: w, version, query }) {
           </button>`,
       )}
       <span class="dim">
-        ${version === w.version ? `Version ${version}, ` : html`Version ${version} of ${w.version} (<a href=${link(["workflows", w.name], { tab })}>view latest</a>), `}
-        updated <${Time} at=${w.updated_at} ago />${w.updated_by && ` by ${w.updated_by}`}
+        ${oldVersion ? html`<b>Version ${version} of ${newest}</b> (<a href=${link(["workflows", w.name], { tab })}>view latest</a>)` : html`Version ${version}, updated <${Time} at=${w.updated_at} ago />${w.updated_by && ` by ${w.updated_by}`}`}
       </span>
     </div>
     ${
@@ -90,13 +104,13 @@ function WorkflowDetails({ workflow: w, version, query }) {
       </>`
     }
     ${tab === "source" && html`<${Card} title="Definition"><${Editor} key=${version} value=${w.source ?? ""} /></>`}
-    ${tab === "versions" && html`<${Versions} key=${w.name} name=${w.name} version=${version} newest=${w.version} source=${w.source} />`}
+    ${tab === "versions" && html`<${Versions} key=${w.name} name=${w.name} version=${version} newest=${newest} source=${w.source} />`}
     <${Card} title="Runs" class="holds-table" actions=${html`<a href=${link("runs", { filter: "workflow=" + w.name })}>View all</a>`}>
       <${RunTable}
         query=${{ workflow: w.name }}
-        about=${[]}
+        about=${[versionColumn]}
         empty=${html`<p>This workflow has not run yet.</p>
-          ${hasPermission("submit", { workflow: w.name }) && html`<button type="button" class="primary" onClick=${() => startRun(w.name)}>Start a run</button>`}`}
+          ${hasPermission("submit", { workflow: w.name }) && html`<button type="button" class="primary" onClick=${run}>Start a run</button>`}`}
       />
     </>`;
 }
@@ -140,7 +154,7 @@ function Versions({ name, version, newest, source }) {
       ${next && html`<button type="button" onClick=${() => setCursor(next)}>Older</button>`}
     </>
     <${Card} title=${first ? `Version ${version}` : `Changes in version ${version}`}>
-      ${!first ? html`<${Diff} name=${name} version=${version} />` : html`<${Editor} value=${source} />`}
+      ${!first ? html`<${Diff} name=${name} version=${version} />` : html`<${Editor} key=${version} value=${source} />`}
     </>
   </div>`;
 }

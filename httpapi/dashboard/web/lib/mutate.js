@@ -1,0 +1,144 @@
+// Sends every write of the dashboard, and reports its outcome in the words of the screen.
+
+import { namespace, newRequestId, Problem, send } from "./api.js";
+import { refreshAll } from "./changes.js";
+import { operationOf } from "./openapi.js";
+import { toast } from "./toast.js";
+
+/** @import { ApiRequest } from "./routes.js" */
+
+const requestIdHeader = "Orrery-Request-Id";
+
+// These times are in milliseconds. retryTimeout is long enough for the cluster to elect a new leader.
+const retryTimeout = 15_000;
+const responseTimeout = 30_000;
+const noticeDelay = 1000;
+
+/** The latest write, if its outcome is unknown. If the user repeats it, the repetition has the same request ID. */
+let unconfirmed = /** @type {{key: string, id: string} | null} */ (null);
+
+/**
+ * Returns the request with the condition that its resource has a revision.
+ * @template R
+ * @param {ApiRequest<R>} call
+ * @param {number | undefined} revision  Undefined if the resource does not exist.
+ * @returns {ApiRequest<R>}
+ */
+export const atRevision = (call, revision) =>
+  revision === undefined ? call : { ...call, headers: { ...call.headers, "If-Match": `"${revision}"` } };
+
+/**
+ * Makes a PUT that names no revision create its resource, and never replace it. A file is exempt, because its
+ * path is the hash of its content.
+ * @template R
+ * @param {ApiRequest<R>} call
+ * @returns {ApiRequest<R>}
+ */
+export const withoutOverwrite = (call) =>
+  call.method !== "PUT" || call.headers?.["If-Match"] || call.file
+    ? call
+    : { ...call, headers: { ...call.headers, "If-None-Match": "*" } };
+
+/**
+ * Reports whether the cluster applies a request only once for each request ID. It resolves to undefined if the
+ * node cannot be asked.
+ * @param {ApiRequest} call
+ */
+const isDeduplicated = (call) =>
+  Promise.race([
+    operationOf(call).then((operation) => !!operation?.parameters?.some((p) => p.name === requestIdHeader)),
+    new Promise((resolve) => setTimeout(resolve, retryTimeout)),
+  ]).catch(() => undefined);
+
+/**
+ * Sends a write request and returns the response body. It retries after a temporary failure, unless that could
+ * apply the write twice. If an attempt may have taken effect and none succeeds, the error has the code
+ * "outcome_unknown".
+ * @template R
+ * @param {ApiRequest<R>} request
+ */
+export async function mutate(request) {
+  // The user may select another namespace between attempts.
+  const call = { namespace: namespace.value, ...withoutOverwrite(request) };
+  const key = JSON.stringify(call);
+  const repeated = unconfirmed?.key === key ? unconfirmed : null;
+  const id = repeated?.id ?? newRequestId();
+
+  /** @type {ReturnType<typeof toast> | undefined} */
+  let notice;
+  const text = "Waiting for the cluster to confirm your change…";
+  const timer = setTimeout(() => (notice = toast({ kind: "busy", text })), noticeDelay);
+  try {
+    const response = await sendWithRetries(
+      { ...call, headers: { ...call.headers, [requestIdHeader]: id } },
+      !!repeated,
+    );
+    unconfirmed = null;
+    if (call.method !== "DELETE") refreshAll();
+    return response;
+  } catch (err) {
+    unconfirmed = /** @type {Problem} */ (err).code === "outcome_unknown" ? { key, id } : null;
+    refreshAll();
+    throw err;
+  } finally {
+    clearTimeout(timer);
+    notice?.(null);
+  }
+}
+
+/**
+ * @template R
+ * @param {ApiRequest<R>} call
+ * @param {boolean} isRepetition  Whether the user is repeating a write whose outcome is unknown.
+ */
+async function sendWithRetries(call, isRepetition) {
+  const end = Date.now() + retryTimeout;
+  const mayTakeLong = !!call.file || call.path.startsWith("/v1/cluster/");
+  let isUnknown = false;
+  for (;;) {
+    try {
+      return await send(call, mayTakeLong ? undefined : AbortSignal.timeout(responseTimeout));
+    } catch (err) {
+      const problem = err instanceof Problem ? err : new Problem({ status: 0 });
+      isUnknown ||= problem.mayHaveTakenEffect || (isRepetition && problem.temporary);
+
+      /** @type {unknown} */
+      let isSafe;
+      do {
+        if (problem.temporary) await new Promise((go) => setTimeout(go, 500));
+        isSafe = !isUnknown || (await isDeduplicated(call));
+      } while (isSafe === undefined && Date.now() < end);
+
+      if (problem.temporary && isSafe && Date.now() < end) continue;
+      throw isUnknown ? unknownOutcome(!!isSafe) : describeConflict(problem, call);
+    }
+  }
+}
+
+/** @param {boolean} isSafeToRepeat */
+const unknownOutcome = (isSafeToRepeat) =>
+  new Problem({
+    status: 504,
+    code: "outcome_unknown",
+    detail: "The cluster did not confirm the change. It may have been saved, or may still be.",
+    hint: isSafeToRepeat
+      ? "If you try the same change again now, it is applied only once."
+      : "Check whether it was saved before you try again, or it may be applied twice.",
+  });
+
+/**
+ * Rewords a failed precondition, and returns any other problem unchanged.
+ * @param {Problem} problem
+ * @param {ApiRequest} call
+ */
+function describeConflict(problem, call) {
+  const { status, code } = problem;
+  if (status !== 412) return problem;
+  if (call.headers?.["If-Match"]) {
+    const hint = "Nothing was changed. Check the current state, and try again.";
+    return new Problem({ status, code, detail: "This has changed since the page loaded it.", hint });
+  }
+  const name = decodeURIComponent(call.path.split("/").at(-1) ?? "");
+  const hint = "Choose another name, or edit the existing one.";
+  return new Problem({ status, code, detail: `${name} already exists.`, hint });
+}

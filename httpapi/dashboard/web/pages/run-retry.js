@@ -1,0 +1,87 @@
+// The actions that retry a run or roll back a rollout, with what the user must know first.
+
+import { hasPermission } from "../lib/access.js";
+import { get, path, request } from "../lib/api.js";
+import { toast } from "../lib/toast.js";
+import { isGenerated } from "./run-start.js";
+
+/** @import { Action } from "../lib/action.js" */
+/** @import { Api } from "../lib/api_gen.js" */
+
+/**
+ * Returns a warning if the run's workflow has a newer version, and otherwise "".
+ * @param {Api<"Run">} run
+ */
+async function versionWarning({ workflow, version }) {
+  const latest = isGenerated(workflow) ? version : (await get(path("/v1/workflows/{name}", workflow))).version;
+  return latest === version
+    ? ""
+    : `The retry uses version ${version} of ${workflow}, as the run did. To use version ${latest}, start a new run.`;
+}
+
+/**
+ * Returns the fields that all retries of a run share.
+ * @param {Api<"Run">} run
+ * @param {string | false} effect  The text of the confirmation, if one is always needed.
+ * @param {string} [from]  The step to retry from.
+ * @returns {Omit<Action<Api<"Run">>, "label">}
+ */
+export function retryRunAction(run, effect, from) {
+  const call = (/** @type {true | undefined} */ force) =>
+    request("POST", path("/v1/runs/{id}/retry", run.id), { body: { from, force } });
+  const then = (/** @type {Api<"Run">} */ { state, error, reason }) =>
+    toast(
+      state === "cancelled" && error // its concurrency policy has dropped it
+        ? { kind: "error", text: `The retry of run ${run.id} did not start`, detail: reason }
+        : { text: `Retrying run ${run.id}${from ? ` from step ${from}` : ""}` },
+    );
+  return {
+    needs: "operate",
+    call: call(undefined),
+    cli: ["run", "retry", run.id, ...(from ? ["--from", from] : [])],
+    review: async () => ({ confirm: [effect, await versionWarning(run)].filter(Boolean).join(" ") }),
+    then,
+    override: ({ message, hintParts }) =>
+      hintParts.some((part) => part.action?.kind.startsWith("force_retry_run"))
+        ? { label: "Retry anyway", danger: true, confirm: `The retry was refused: ${message}.`, call: call(true), then }
+        : undefined,
+  };
+}
+
+/** The number of newer rollouts that are checked before a rollback. */
+const maxNewerRollouts = 50;
+
+/**
+ * Returns the agents on which a rollout has started work that it has not rolled back.
+ * @param {number} id
+ */
+async function changedAgents(id) {
+  const { graph = [], steps } = await get(path("/v1/runs/{id}", id), { graph: true });
+  const started = steps.filter((s) => s.items && graph.some((n) => n.id === s.id && n.rollout));
+  const lists = await Promise.all(started.map((s) => get(path("/v1/runs/{id}/targets", id), { step: s.id })));
+  const targets = lists.flatMap((list) => list.targets);
+  return new Set(targets.filter((t) => (t.job || t.run) && t.rollback !== "restored").map((t) => t.agent));
+}
+
+/**
+ * Warns if a newer rollout has changed the same agents. The rollback is then forced, because the cluster would
+ * otherwise refuse it if both have the same lock.
+ * @param {Api<"Run">} run
+ * @param {string} effect
+ * @returns {ReturnType<NonNullable<Action["review"]>>}
+ */
+export async function reviewRollback(run, effect) {
+  if (!hasPermission("view")) return {};
+  const own = await changedAgents(run.id);
+  const { runs } = await get("/v1/runs", { tag: "rollout", limit: maxNewerRollouts });
+  for (const { id } of runs.filter((other) => other.id > run.id)) {
+    const agent = [...(await changedAgents(id))].find((agent) => own.has(agent));
+    if (!agent) continue;
+    return {
+      confirm: `Rollout ${id} is newer and has also changed agent ${agent}, so this rollback can undo its work. ${effect}`,
+      yes: "Roll back anyway",
+      call: request("POST", path("/v1/runs/{id}/rollback", run.id), { body: { force: true } }),
+    };
+  }
+  return {};
+}
