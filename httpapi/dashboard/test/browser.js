@@ -67,7 +67,7 @@ export async function openTab(browser, url, namespace, timezoneId = "Asia/Tokyo"
    * @param {Locator} element
    */
   const enter = async (element) => {
-    await until(() => element.evaluate((e) => e.getAttribute("aria-disabled") !== "true" || e.hasAttribute("title")));
+    await until(() => element.evaluate((e) => !e.matches(":disabled, [aria-disabled=true]:not([title])")));
     await element.press("Shift");
     await element.press("Enter");
   };
@@ -117,8 +117,8 @@ export async function openTab(browser, url, namespace, timezoneId = "Asia/Tokyo"
    */
   const shell = async (line) => {
     const env = { ...process.env, ORRERY_ADDR: url, ORRERY_TOKEN: token };
-    return (await promisify(execFile)("sh", ["-c", `orrery() { command "$0" "$@"; }; ${line}`, binaryPath], { env }))
-      .stdout;
+    const args = ["-c", `orrery() { command "$0" "$@"; }; ${line}`, binaryPath];
+    return (await promisify(execFile)("sh", args, { env, maxBuffer: 64 << 20 })).stdout;
   };
 
   /**

@@ -16,6 +16,7 @@ import { until } from "./harness.js";
  * @property {string} submit
  * @property {Record<string, string>} fill  The text to enter, by the start of each field's label.
  * @property {string[]} [implied]  The fields of the request that identify its subject, and have no control.
+ * @property {number} [unsentBoxes]  The number of checkboxes that the page itself acts on.
  * @property {Record<string, string>} [taken]  Input that names an existing resource, if the form creates one.
  * @property {() => Promise<unknown>} [rival]  Changes the edited resource, as another user would.
  * @property {string} [loads]  The path from which the form loads that resource.
@@ -61,6 +62,8 @@ export async function listForms({ api, page, cluster, namespace }) {
   await api("PUT", "/v1/workflows/ship", workflow);
   const run = await api("POST", "/v1/workflows/ship/runs", { input: { hosts: [], dry: true } });
   await api("PUT", "/v1/types/ship", { schema: { type: "object", properties: fields } });
+  const hour = (new Date().getUTCHours() + 12) % 24; // no tick is due during the test
+  await api("PUT", "/v1/schedules/daily", { expressions: [`0 ${hour} * * *`], template: { type: "echo" } });
   await api("PUT", "/v1/secrets/KEY", { value: "correct horse" });
   const identity = "user-" + namespace;
   await api("PUT", "/v1/identities/" + identity, { roles: [] });
@@ -84,7 +87,7 @@ export async function listForms({ api, page, cluster, namespace }) {
     { file: "channel-form.js", path: "channels", open: ["New channel", "Email"], submit: "Save",
       fill: { Name: "fresh", ...mail }, implied: ["type"], taken: { Name: "ops" } },
     { file: "channel-form.js", path: "channels", open: ["Edit"], submit: "Save", isVariant: true,
-      fill: { "Webhook URL": "http://127.0.0.1:1/mine" }, implied: ["type"], loads: "/v1/channels/ops",
+      fill: { "Webhook URL": "http://127.0.0.1:1/mine" }, implied: ["type"], unsentBoxes: 1, loads: "/v1/channels/ops",
       rival: () => api("PUT", "/v1/channels/ops", { type: "webhook", url: "http://127.0.0.1:1/theirs" }) },
     { file: "dead-letters.js", path: "dead-letters?filter=type%3Dfail", open: ["Retry with changes"], submit: "Retry",
       fill: { queue: "other" }, implied: ["filter"] },
@@ -111,11 +114,11 @@ export async function listForms({ api, page, cluster, namespace }) {
       fill: { Name: "fresh", Cron: "@yearly", Command: "true" }, taken: { Name: "nightly" } },
     { file: "schedule-edit.js", path: "schedules/nightly/edit", submit: "Save", fill: { Cron: "@yearly" }, isVariant: true,
       rival: () => api("PATCH", "/v1/schedules/nightly", { jitter: "5s" }) },
-    { file: "schedule.js", path: "schedules/nightly", open: ["Backfill"], submit: "Preview", fill: { reason: "outage" },
+    { file: "schedule.js", path: "schedules/daily", open: ["Backfill"], submit: "Preview", fill: { reason: "outage" },
       implied: ["dry_run"] },
-    { file: "schedule.js", path: "schedules/nightly", open: ["Backfill", "Preview"], submit: "Create 1 job",
+    { file: "schedule.js", path: "schedules/daily", open: ["Backfill", "Preview"], submit: "Create 1 job",
       fill: { reason: "outage" }, implied: ["from", "to"] },
-    { file: "schedules-pause.js", path: "schedules", open: ["Pause all"], submit: "Pause 1 schedule", fill: { Reason: "disks" } },
+    { file: "schedules-pause.js", path: "schedules", open: ["Pause all"], submit: "Pause 2 schedules", fill: { Reason: "disks" } },
     { file: "secrets.js", path: "secrets", open: ["New secret"], submit: "Save",
       fill: { Name: "FRESH", Value: "battery staple" }, taken: { Name: "KEY" } },
     { file: "secrets.js", path: "secrets", open: ["Replace"], submit: "Save", fill: { Value: "battery staple" }, isVariant: true,
@@ -175,6 +178,7 @@ export async function openForm({ page, visit, button, enter, dialog }, { path, o
     const field = fieldOf(scope, label);
     if (label === "File")
       await field.setInputFiles({ name: text, mimeType: "text/plain", buffer: Buffer.from("notes") });
+    else if (label === "Definition") await field.press("Control+a").then(() => page.keyboard.insertText(text));
     else await field.fill((await field.getAttribute("placeholder")) === "One per line" ? text + "\n\n" : text);
   }
   await until(() => save.isEnabled());
@@ -193,7 +197,8 @@ export async function interceptWrites({ page }, respond) {
   const handle = (route) => {
     const request = route.request();
     const isPreview = /\/(explain|preview|validate)$|dry_run=true/.test(request.url());
-    if (request.method() === "GET" || isPreview) return route.fallback();
+    const isCount = request.url().endsWith("/purge") && request.postDataJSON().dry_run;
+    if (request.method() === "GET" || isPreview || isCount) return route.fallback();
     return respond(route, writes.push(request));
   };
   await page.route("**/v1/**", handle);

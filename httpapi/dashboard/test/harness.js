@@ -151,7 +151,7 @@ export async function startNodeFromBackup(dir, backup) {
   const { url = "", args = [] } = planCluster(dir, 1)[0] ?? {};
   const kill = await start([...args, "--token-file", tokenFile], url);
   await until(async () => (await fetch(url + "/readyz")).ok);
-  await apiClient(url)("POST", "/v1/cluster/restore?confirm=true", readFileSync(backup));
+  await apiClient(url)("POST", "/v1/cluster/restore?confirm=true&paused=false", readFileSync(backup));
   return { url, kill };
 }
 

@@ -55,7 +55,11 @@ try {
   const [url, source] = [cluster.nodes[0]?.url ?? "", mkdtempSync(join(cluster.data, "history-"))];
   const incident = new Date(Date.now() - 6 * 3_600_000).toISOString().replace(/:.*/, ":00:00Z");
   execFileSync("go", ["run", "scripts/lib/history-backup.go", source, incident]);
-  await apiClient(url)("POST", "/v1/cluster/restore?confirm=true", readFileSync(join(source, "backup.db")));
+  await apiClient(url)(
+    "POST",
+    "/v1/cluster/restore?confirm=true&paused=false",
+    readFileSync(join(source, "backup.db")),
+  );
   const { page, context, api, visit } = await openTab(browser, url, "default");
   for (const id of ["web-1", "web-2", "web-3", "build-1", "build-2"])
     await cluster.startAgent(

@@ -49,7 +49,11 @@ export async function a_form_sends_what_it_shows(t) {
     const leaves = leavesOf(isJson ? request.postDataJSON() : JSON.parse(input ?? "{}"), form.implied ?? []);
     const unseen = leaves.filter((v) => v === "" || (v !== false && !shown.includes(String(v))));
     assert.deepEqual(unseen, [], `${nameOf(form)} sends values that it does not show`);
-    assert.equal(leaves.filter((v) => v === false).length, unticked, `${nameOf(form)}: unticked boxes in ${sent}`);
+    assert.equal(
+      leaves.filter((v) => v === false).length,
+      unticked - (form.unsentBoxes ?? 0),
+      `${nameOf(form)}: unticked boxes in ${sent}`,
+    );
   }
 }
 
@@ -130,7 +134,7 @@ export async function an_unknown_outcome_stays_unknown(t) {
     const route = Object.keys(paths).find((p) =>
       new RegExp(p.replace(/\{\w+\}/g, "[^/]+") + "(\\?|$)").test(first.url()),
     );
-    const mayRepeat = JSON.stringify(paths[route ?? ""][first.method().toLowerCase()].parameters).includes(
+    const mayRepeat = JSON.stringify(paths[route ?? ""][first.method().toLowerCase()].parameters ?? []).includes(
       "Request-Id",
     );
     const ids = writes.map((w) => w.headers()["orrery-request-id"]);

@@ -38,7 +38,7 @@ export async function a_retry_from_a_step_lists_the_children_that_it_repeats(t) 
   const [child] = (await api("GET", "/v1/jobs?type=order.ship")).jobs;
   await visit(`jobs/${order.id}?job=${child.id}`);
   await button("Retry from step").click();
-  await dialog.getByText("1 unsuccessful child will start over").waitFor();
+  await dialog.getByText("1 unsuccessful child will start over").first().waitFor();
   await dialog.getByRole("listitem").filter({ hasText: "pack completed" }).waitFor();
   await confirm();
   await until(() => !page.url().includes("job="));

@@ -1,6 +1,6 @@
 // The time axis of a timeline, which the user zooms by dragging.
 
-import { html, useEffect, useRef, useState } from "../lib/ui.js";
+import { html, useLayoutEffect, useRef, useState } from "../lib/ui.js";
 import { now } from "../lib/format.js";
 
 /**
@@ -42,14 +42,17 @@ export function DragToZoom({ axis, children }) {
   const drag = useRef(/** @type {{startX: number, bounds: DOMRect} | null} */ (null));
   const [brush, setBrush] = useState(/** @type {{left: number, width: number} | null} */ (null));
 
-  useEffect(() => {
+  useLayoutEffect(() => {
+    if (!axis.isZoomed) return;
     const reset = (/** @type {KeyboardEvent} */ e) => {
       const closesSomething = e.defaultPrevented || document.querySelector("dialog[open]");
-      if (e.key === "Escape" && !closesSomething) axis.zoom(null);
+      if (e.key !== "Escape" || closesSomething) return;
+      e.preventDefault(); // keeps the pane open
+      axis.zoom(null);
     };
-    addEventListener("keydown", reset);
-    return () => removeEventListener("keydown", reset);
-  }, []);
+    document.addEventListener("keydown", reset);
+    return () => document.removeEventListener("keydown", reset);
+  }, [axis.isZoomed]);
 
   const start = (/** @type {DragEvent} */ e) => {
     const bounds = e.currentTarget.querySelector(".time-axis")?.getBoundingClientRect();
