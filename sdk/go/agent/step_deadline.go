@@ -6,15 +6,9 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-// outerDeadlineKey is the key for the context whose deadline the attempt or middleware gave to the handler.
-type outerDeadlineKey struct{}
-
-func withOuterDeadline(ctx context.Context) context.Context {
-	return context.WithValue(ctx, outerDeadlineKey{}, ctx)
-}
-
+// hasHandlerDeadline reports whether ctx has another deadline than the attempt or middleware gave to the handler.
 func hasHandlerDeadline(ctx context.Context) bool {
-	outer, inHandler := ctx.Value(outerDeadlineKey{}).(context.Context)
+	outer, inHandler := ctx.Value(stopSignalKey{}).(*stopSignal)
 	if !inHandler {
 		return false
 	}
