@@ -1,6 +1,7 @@
 package queueapi
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -101,6 +102,7 @@ func (h *Handler) Resource() rest.Resource {
 				Summary:     "Delete an empty queue",
 				Description: "A queue is empty when all of its jobs have finished and none is in the dead-letter queue. Completed, cancelled and expired " +
 					"jobs remain until their retention ends. Deleting a queue removes it from lists and metrics and clears its pause. " +
+					"Returns 409 if removing the queue's retention policy would shorten the retention of its jobs. " +
 					"The queue is created again when a client or a schedule submits a job to it.",
 				Returns:     "The queue was deleted.",
 				CurlExample: `-X DELETE $ORRERY/v1/queues/default`,
@@ -279,7 +281,26 @@ func (h *Handler) getBacklog(x *rest.Exchange) (*api.QueueBacklog, error) {
 }
 
 func (h *Handler) deleteQueue(x *rest.Exchange) error {
-	return h.Commit(x, &command.DeleteQueue{Queue: x.Name}, nil)
+	if err := h.CatchUpOnce(x); err != nil {
+		return err
+	}
+	return h.Commit(x, &command.DeleteQueue{Queue: x.Name}, h.checkKeepsHistory(x))
+}
+
+// checkKeepsHistory rejects the deletion of a queue whose retention policy keeps jobs for longer than the
+// inherited one. The policy is deleted with the queue, so those jobs would be deleted early.
+func (h *Handler) checkKeepsHistory(x *rest.Exchange) error {
+	queue, _ := h.Machine.Queue(x.Key()) // the command reports a missing queue
+	namespace := cmp.Or(h.Machine.Namespace(x.Namespace), new(model.Namespace))
+	settings := h.Machine.Settings().EffectiveSettings()
+	for _, state := range rest.TerminalStates {
+		inherited := cmp.Or(namespace.Retention.ForState(state), settings.RetentionByState[state])
+		if queue.CountsByState[state] > 0 && !state.DeadLetter() && queue.Retention.ForState(state) > inherited {
+			return job.Errorf(job.Conflict, "queue_keeps_jobs", "deleting queue %s would shorten the retention of its %s jobs to %s", x.Name, state, inherited).
+				WithHint("wait until they have been deleted, or remove the queue's retention policy first")
+		}
+	}
+	return nil
 }
 
 func (h *Handler) setQueueRetention(x *rest.Exchange, body rest.Body[rest.RetentionSchema]) (*api.Queue, error) {
