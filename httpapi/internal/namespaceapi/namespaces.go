@@ -66,7 +66,7 @@ func (h *Handler) Resource() rest.Resource {
 				Permission:  access.Admin,
 				Summary:     "Delete an empty namespace",
 				Description: "Returns 409 with the reason if the namespace contains jobs (including finished jobs), " +
-					"schedules, workflows, job types, artifacts or connected agents.",
+					"schedules, workflows, job types, artifacts or connected agents. Its secrets, limits, finished runs and role bindings are deleted with it.",
 				Revision:    h.revision,
 				Returns:     "The namespace was deleted.",
 				CurlExample: `-X DELETE $ORRERY/v1/namespaces/team-a`,
@@ -76,7 +76,7 @@ func (h *Handler) Resource() rest.Resource {
 	}
 }
 
-func namespaceView(info *fsm.NamespaceInfo) api.Namespace {
+func (h *Handler) namespaceView(info *fsm.NamespaceInfo) api.Namespace {
 	view := api.Namespace{
 		Namespace: *info.Namespace.Public(),
 		Jobs:      map[job.State]int64{},
@@ -89,6 +89,11 @@ func namespaceView(info *fsm.NamespaceInfo) api.Namespace {
 			view.Jobs[state] = count
 		}
 	}
+	for _, secret := range h.Machine.Secrets() {
+		if secret.Namespace == model.StoredNamespace(info.Name) {
+			view.Secrets++
+		}
+	}
 	return view
 }
 
@@ -97,7 +102,7 @@ func (h *Handler) listNamespaces(x *rest.Exchange) (*api.NamespaceList, error) {
 	for _, n := range h.Machine.Namespaces() {
 		switch {
 		case x.Principal.Can(access.View, access.Target{Namespace: n.Name}):
-			list.Namespaces = append(list.Namespaces, namespaceView(&n))
+			list.Namespaces = append(list.Namespaces, h.namespaceView(&n))
 		case x.Principal.CanInPartOf(access.View, n.Name):
 			nameOnly := api.Namespace{Namespace: job.Namespace{Name: n.Name}, Jobs: map[job.State]int64{}}
 			list.Namespaces = append(list.Namespaces, nameOnly)
@@ -114,7 +119,7 @@ func (h *Handler) getNamespace(x *rest.Exchange) (*api.Namespace, error) {
 	for _, n := range h.Machine.Namespaces() {
 		if n.Name == x.Name {
 			x.SetETagRevision(n.Rev)
-			return new(namespaceView(&n)), nil
+			return new(h.namespaceView(&n)), nil
 		}
 	}
 	return nil, fsm.ErrNoNamespace(x.Name)
