@@ -11,6 +11,7 @@ _options = conninfo_to_dict(os.environ["ORRERY_TEST_POSTGRES"])
 DATABASES = {
     "default": {"ENGINE": "django.db.backends.postgresql", "NAME": _options.pop("dbname"), "OPTIONS": _options}
 }
+DATABASES["default"]["TEST"] = {"NAME": DATABASES["default"]["NAME"]}  # lets temporary_worker use it
 INSTALLED_APPS = list(dict.fromkeys([*INSTALLED_APPS, "django.contrib.postgres", "orrery.django"]))
 TASKS = {"default": {"BACKEND": "orrery.django.backend.OrreryBackend"}}
 
