@@ -26,7 +26,7 @@ var (
 	memberKinds = []string{api.ConditionNodeDiverged, api.ConditionNodeLagging, api.ConditionNodeDegraded, api.ConditionDiskSlow}
 	statusKinds = []string{
 		api.ConditionDiskLow, api.ConditionSizeLimitExceeded, api.ConditionHistoryEvicted, api.ConditionBackupStale,
-		api.ConditionBackupLagging, api.ConditionCertificateExpiring, api.ConditionClockSkew,
+		api.ConditionBackupLagging, api.ConditionCertificateExpiring, api.ConditionClockSkew, api.ConditionResidentMemoryLow,
 	}
 )
 
@@ -114,6 +114,7 @@ func (c *Checker) checkCluster(ctx context.Context) {
 	}
 	f.checkClockReset(c.cfg.Machine.Settings().LastClockReset)
 	f.checkEvictions()
+	f.checkResidentMemory(c.cfg.Machine.ResidentMemory())
 	f.checkContinuousBackup(c.cfg.Cluster.Leader())
 	f.checkBackupDisk(c.cfg.Cluster.Leader())
 	f.checkPause(c.cfg.Machine.Settings())

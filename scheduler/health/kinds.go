@@ -34,6 +34,7 @@ var subjectsByKind = map[string][]string{
 	api.ConditionApprovalsPending:    {"workflow"},
 	api.ConditionFailureRate:         {"queue", "type", "workflow"},
 	api.ConditionRunsFailing:         {"workflow"},
+	api.ConditionTriggerFailed:       {"workflow"},
 	api.ConditionJobsHeld:            {"queue", "type"},
 	api.ConditionJobsAwaitingLease:   {"queue", "type"},
 	api.ConditionScheduleFailing:     allSubjects,

@@ -34,6 +34,7 @@ var namespaceChecks = []struct {
 		[]string{api.ConditionFailureRate, api.ConditionDeadLetters, api.ConditionJobsExpired, api.ConditionRunsFailing},
 		(*Checker).checkFailures,
 	},
+	{[]string{api.ConditionTriggerFailed}, (*Checker).checkTriggers},
 	{[]string{api.ConditionCircuitOpen}, (*Checker).checkCircuits},
 	{[]string{api.ConditionJobsDeadlocked}, (*Checker).checkLockCycles},
 	{[]string{api.ConditionHandlerNotReady}, (*Checker).checkHandlers},
@@ -65,6 +66,7 @@ type namespace struct {
 	agents           []*model.Agent
 	fleet            fleet
 	schedules        []*model.Schedule
+	workflows        []*model.Workflow
 	alerts           []*model.Alert
 	// idleSince holds the time of the last result of each queue and type that was busy until then.
 	idleSince map[queueAndType]job.Time
@@ -144,6 +146,7 @@ func (c *Checker) listNamespaces(combined *findings) (namespaces []*namespace) {
 	queues := groupBy(m.Queues(), func(q record.QueueInfo) string { return q.Namespace })
 	agents := groupBy(m.Agents(), func(a *model.Agent) string { return a.Namespace })
 	schedules := groupBy(m.Schedules(), func(s *model.Schedule) string { return s.Namespace })
+	workflows := groupBy(m.Workflows(), func(w *model.Workflow) string { return w.Namespace })
 	types := groupBy(m.Types(), func(t *model.Type) string { return t.Namespace })
 	alerts := groupBy(m.Alerts(), func(a *model.Alert) string { return a.Namespace })
 
@@ -157,6 +160,7 @@ func (c *Checker) listNamespaces(combined *findings) (namespaces []*namespace) {
 			queues:     queues[stored],
 			agents:     agents[stored],
 			schedules:  schedules[stored],
+			workflows:  workflows[stored],
 			alerts:     alerts[stored],
 			types:      types[stored],
 		})

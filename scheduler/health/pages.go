@@ -43,6 +43,8 @@ func Page(c *api.Condition) string {
 		return itemPage(c, "runs", c.Run.String())
 	case api.ConditionCircuitOpen, api.ConditionTypePaused:
 		return itemPage(c, "types", c.Type)
+	case api.ConditionTriggerFailed:
+		return itemPage(c, "workflows", c.Workflow)
 	case api.ConditionQueuePaused:
 		return itemPage(c, "queues", c.Queue)
 	case api.ConditionScheduleFailing, api.ConditionScheduleMissed, api.ConditionScheduleOverrunning:

@@ -219,7 +219,7 @@ func TestCanarySecretAppearsNowhere(t *testing.T) {
 		// Completed jobs are compressed, so also check the backup's rows as a new cluster decodes them.
 		for file, want := range map[string]string{keyFile: `{\"leak\":\"***\"}`, "": "which the node does not have"} {
 			restored := newCanaryNode(t, sim, file)
-			_, err := restored.Cluster.Restore(ctx, backup, client.RestoreOptions{})
+			_, err := restored.Cluster.Restore(ctx, backup, client.RestoreOptions{Unpaused: true})
 			mustSucceed(t, err)
 			checkJobs(restored)
 			restored.wantNoCanaryInAnyRoute(names)
