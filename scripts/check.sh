@@ -44,6 +44,7 @@
 #   long-languages   handlers in ASP.NET Core, PHP and Ruby
 #   long-openapi     generated requests from Schemathesis, and a Java client from OpenAPI Generator
 #   long-relay       orrery-relay and the outbox helpers, with PostgreSQL, Redis, RabbitMQ and Kafka
+#   long-tenants     examples/multi-tenant on three nodes, with PostgreSQL and Chromium
 #   long-applications  Airflow, Wagtail and NestJS as packages, and Bun, Deno and other versions of Node.js
 #   long-dashboard   every test of the dashboard, and every page on states from the simulation
 #   long-docs        every example in the documentation, the fleet examples and scripts/cluster.sh
@@ -365,6 +366,7 @@ step_relay() {
 	go -C sdk/relay test
 }
 step_long_relay() { use_binary && scripts/integration/relay.sh; }
+step_long_tenants() { use_binary && scripts/integration/multi-tenant.sh; }
 step_long_applications() { use_binary && scripts/integration/applications/applications.sh; }
 step_long_dotnet() { use_binary && scripts/sdk-dotnet.sh; }
 step_long_languages() { use_binary && scripts/languages.sh; }
