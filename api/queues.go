@@ -43,8 +43,8 @@ type QueueLimit struct {
 
 // QueueBacklog is a queue's demand for agents.
 type QueueBacklog struct {
-	// Backlog is the number of jobs that are pending, dispatched or running. Pending jobs do not count while
-	// the queue is paused. Delayed, retrying and suspended jobs count once they are due.
+	// Backlog is the number of jobs that are pending, dispatched or running, or that wait for an earlier job with their
+	// ordering key. Waiting jobs do not count while the queue is paused. Delayed, retrying and suspended jobs count once they are due.
 	Backlog int64 `json:"backlog"`
 }
 

@@ -62,6 +62,8 @@ const (
 	// ReasonQueued means that the run is waiting for a lock or its concurrency limit, or that the job or run
 	// awaits its turn under its schedule's overlap policy.
 	ReasonQueued ReasonKind = "queued"
+	// ReasonOrdered means that an earlier job with the same ordering key has not finished.
+	ReasonOrdered ReasonKind = "ordered"
 	// ReasonDeadline means that the run has a timeout.
 	ReasonDeadline ReasonKind = "deadline"
 	// ReasonDuplicate means that a submission matches an existing job.

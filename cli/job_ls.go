@@ -56,6 +56,7 @@ func newJobLsCmd(a *app) *cobra.Command {
 	flags.StringSliceVar(&opts.Agents, "agent", nil, "filter by comma-separated agent `ids`")
 	flags.StringVar(&opts.Text, "text", "", "include only jobs that contain this `text`")
 	flags.StringVar(&opts.CorrelationID, "correlation-id", "", "filter by correlation `id`")
+	flags.StringVar(&opts.OrderingKey, "ordering-key", "", "filter by ordering `key`")
 	flags.StringVar(&opts.PinnedVersion, "pinned-version", "", "include only jobs that are pinned to this handler `version`")
 	flags.StringVar(&opts.ErrorGroup, "error-group", "", "filter by dead-letter error `group`, as shown by \"orrery dead ls\"")
 	flags.StringArrayVar(&filters, "filter", nil, "filter with a `query` string, such as state=failed&type=email.send; may be repeated")
@@ -133,6 +134,8 @@ func jobNoteColumn(j *job.Job, now time.Time) string {
 	case cleanupTimedOut(j):
 		return j.Error.Summary()
 
+	case j.JobAhead != 0:
+		return orderText(j)
 	case j.AwaitsTurn:
 		return turnText(j)
 	case j.IsSuspended():

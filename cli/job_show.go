@@ -134,6 +134,7 @@ func (a *app) showJob(ctx context.Context, j *job.Job, now time.Time, reasons []
 		"secrets", strings.Join(j.Secrets, ", "),
 		"metadata", labelsText(j.Metadata),
 		"correlation ID", j.CorrelationID,
+		"ordering key", j.OrderingKey,
 		"trace ID", describeTrace(j.Traceparent),
 		"idempotency key", j.IdempotencyKey,
 	)
@@ -193,11 +194,15 @@ func jobStateText(j *job.Job) string {
 		return j.StateLabel() + ", cleaning up after cancellation"
 	case j.Paused != nil:
 		return "paused" + untilSuffix(j.Paused.Until)
+	case j.JobAhead != 0:
+		return j.StateLabel() + ", " + orderText(j)
 	case j.AwaitsTurn:
 		return j.StateLabel() + ", " + turnText(j)
 	}
 	return j.StateLabel()
 }
+
+func orderText(j *job.Job) string { return "behind job " + j.JobAhead.String() }
 
 // isCleaningUp reports whether the handler of a cancelled job may still run steps.
 func isCleaningUp(j *job.Job) bool {

@@ -213,6 +213,8 @@ func jobReadyAtSuffix(j *job.Job) string {
 	switch {
 	case j.State != job.Scheduled:
 		return ""
+	case j.JobAhead != 0:
+		return ", " + orderText(j)
 	case j.AwaitsTurn:
 		return ", " + turnText(j)
 	case j.ReadyAt == 0:

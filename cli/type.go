@@ -135,6 +135,8 @@ func typeDefaultsText(defaults *job.Defaults) string {
 	add("on_failure", defaults.OnFailure != "", defaults.OnFailure)
 	fairnessKey := cmp.Or(defaults.FairnessKey, defaults.FairnessKeyFrom)
 	add("fairness_key", fairnessKey != "", fairnessKey)
+	orderingKey := cmp.Or(defaults.OrderingKey, defaults.OrderingKeyFrom)
+	add("ordering_key", orderingKey != "", orderingKey)
 
 	return strings.Join(parts, " ")
 }

@@ -137,6 +137,10 @@ func (r *rowTotals) addJob(id job.ID) {
 
 	r.own += record.JobSize(j)
 	r.addRelatedJobs(j.WaitingFor...)
+	r.addRelatedJobs(j.JobAhead, j.JobBehind)
+	if j.State.Terminal() { // a retry puts it at the back
+		r.addLastOrderedJob(j.Namespace, j.Spec)
+	}
 	if j.Parent != nil {
 		r.addRelatedJobs(j.Parent.Job)
 	}
@@ -175,6 +179,7 @@ func (r *rowTotals) addRelatedJobs(ids ...job.ID) {
 func (r *rowTotals) addSubmissions(item *command.Item) {
 	command.EachSubmission(item.Command, func(c *command.Submit) {
 		spec := &c.Spec
+		r.addLastOrderedJob(item.Namespace, spec)
 		if spec.DependsOn != nil {
 			r.addRelatedJobs(record.JobsToWaitFor(spec, 0, c.CompletedDeps)...)
 		}
@@ -183,11 +188,21 @@ func (r *rowTotals) addSubmissions(item *command.Item) {
 		if !mayChangeDuplicate {
 			return
 		}
-		key := model.KeyOf(item.Namespace, record.DedupKey(spec))
-		if owner, err := r.tables.IdempotencyAndDedupKeys.Get(context.Background(), key); err == nil {
-			r.addRelatedJobs(owner.ID)
-		}
+		r.addKeyOwner(model.KeyOf(item.Namespace, record.DedupKey(spec)))
 	})
+}
+
+// addLastOrderedJob counts the job that a new job with the given spec would follow.
+func (r *rowTotals) addLastOrderedJob(namespace string, spec *model.Spec) {
+	if spec.OrderingKey != "" {
+		r.addKeyOwner(record.OrderingKey(namespace, spec))
+	}
+}
+
+func (r *rowTotals) addKeyOwner(key model.Key) {
+	if owner, err := r.tables.IdempotencyAndDedupKeys.Get(context.Background(), key); err == nil {
+		r.addRelatedJobs(owner.ID)
+	}
 }
 
 // copiedBytes returns the size of the copies that an item makes of a schedule's template or a payload.

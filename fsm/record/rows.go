@@ -71,6 +71,8 @@ type QueueInfo struct {
 	// to count those jobs, and is deleted together with the last job. Submitting a new job restores
 	// the queue.
 	Removed bool `msg:"r,omitempty"`
+	// AwaitingOrder counts the scheduled jobs that have a job ahead of them.
+	AwaitingOrder int64 `msg:"o,omitempty"`
 }
 
 // JobTypeCounts holds the counts for one job type in one queue: the number of jobs in each state, and
@@ -119,7 +121,7 @@ func (q QueueInfo) Backlog() int64 {
 	if q.Paused {
 		return active
 	}
-	return active + q.PendingCount()
+	return active + q.PendingCount() + q.AwaitingOrder
 }
 
 // RateLimiterRow holds the state of one rate limit key: the earliest time at which the next job with that

@@ -25,6 +25,7 @@ type JobFilter struct {
 	Agents        []string
 	Metadata      job.Labels // a job must have all of these metadata entries
 	CorrelationID string
+	OrderingKey   string
 	PinnedVersion string
 	// The time bounds are half-open: after <= t < before. Zero means no bound.
 	CreatedAfter, CreatedBefore   job.Time
@@ -70,6 +71,7 @@ func (f *JobFilter) queryFields() []filterField {
 		{"error_kind", &f.ErrorKinds},
 		{"error_group", &f.ErrorGroup},
 		{"correlation_id", &f.CorrelationID},
+		{"ordering_key", &f.OrderingKey},
 		{"pinned_version", &f.PinnedVersion},
 		{"created_after", &f.CreatedAfter},
 		{"created_before", &f.CreatedBefore},
@@ -228,6 +230,7 @@ func (f *JobFilter) Matches(j *Job) bool {
 		!InTimeRange(j.CreatedAt, f.CreatedAfter, f.CreatedBefore),
 		!InTimeRange(j.FinishedAt, f.FinishedAfter, f.FinishedBefore),
 		f.CorrelationID != "" && f.CorrelationID != j.CorrelationID,
+		f.OrderingKey != "" && f.OrderingKey != j.OrderingKey,
 		!containsAll(j.Tags, f.Tags),
 		!containsAll(j.Metadata, f.Metadata):
 		return false

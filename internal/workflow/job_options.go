@@ -63,7 +63,12 @@ func isComputedRetry(value *yaml.Node) bool {
 
 // alternativeOptions pairs the options that set the same value. Either one on a step overrides a
 // default for the other.
-var alternativeOptions = map[string]string{"fairness_key": "fairness_key_from", "fairness_key_from": "fairness_key"}
+var alternativeOptions = map[string]string{
+	"fairness_key":      "fairness_key_from",
+	"fairness_key_from": "fairness_key",
+	"ordering_key":      "ordering_key_from",
+	"ordering_key_from": "ordering_key",
+}
 
 // inheritedOptions returns the keys and values of the defaults that a step does not override. If
 // either "retry" option is an expression, the result decides which of "retry" and "max_attempts"

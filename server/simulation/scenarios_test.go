@@ -82,6 +82,16 @@ var scenarios = append([]weightedGenerator{
 		g.post("/v1/jobs/batch", slices.Repeat([]jsonObject{{"type": treetest.JobType, "concurrency": lock, "payload": jsonObject{"steps": steps}}}, 2))
 		g.sleep(4 * time.Second)
 	}},
+	{1, func(g *opBuilder) { // ordered jobs, of which one is cancelled and one is retried
+		ordered := func(end string) jsonObject {
+			return jsonObject{"type": "work", "ordering_key": "order", "payload": jsonObject{"ms": 400, "end": end}}
+		}
+		g.post("/v1/jobs/batch", []jsonObject{ordered("permanent"), ordered("flaky"), ordered(""), ordered("unknown")})
+		g.post("/v1/jobs/@job:1/cancel", nil)
+		g.sleep(time.Second)
+		g.post("/v1/jobs/@job:3/retry", nil)
+		g.sleep(3 * time.Second)
+	}},
 	{1, func(g *opBuilder) { // a waiting job
 		g.post("/v1/jobs/batch?atomic=true", []jsonObject{{"type": "orphan", "expires_in": "1s"}, {"type": "work", "delay": "1h"}})
 		g.patch("/v1/jobs/@job:0", jsonObject{"priority": 9})

@@ -133,6 +133,9 @@ func inheritComputedKeys(submission *api.Submission, defaults *job.Defaults) {
 	if defaults.FairnessKeyFrom != "" {
 		submission.FairnessKey = ""
 	}
+	if defaults.OrderingKeyFrom != "" {
+		submission.OrderingKey = ""
+	}
 }
 
 // countExisting counts an original or an earlier copy that is in the cluster, unless it still needs recovery.

@@ -100,6 +100,13 @@ func (t *QueueTable) UpdateJobCounts(old, next *model.Job) {
 	}
 }
 
+// CountAwaitingOrder adds n to the AwaitingOrder of j's queue, if j has a job ahead of it. j may be nil.
+func (t *QueueTable) CountAwaitingOrder(j *model.Job, n int64) {
+	if j != nil && j.JobAhead != 0 {
+		t.update(j.QueueKey(), func(q *record.QueueInfo) { q.AwaitingOrder += n })
+	}
+}
+
 // IsPaused reports whether a queue is paused.
 func (t *QueueTable) IsPaused(key model.Key) bool {
 	q := t.rows[key]

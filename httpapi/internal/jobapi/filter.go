@@ -53,6 +53,7 @@ func FilterParams() []rest.Param {
 		{Name: "error_group", Doc: "Only dead-letter jobs in this error group. An error group contains jobs that failed in a similar way. GET /v1/dead-letters lists the groups."},
 		{Name: metadataParamPrefix + "*", Doc: "Only jobs with this metadata value. Put the key after the dot, as in meta.env=prod." + unindexedFilterDoc},
 		{Name: "correlation_id", Doc: "Only jobs with this correlation ID."},
+		{Name: "ordering_key", Doc: "Only jobs with this ordering key." + unindexedFilterDoc},
 		{Name: "pinned_version", Doc: "Only jobs that are pinned to this handler version. Completed jobs are not pinned."},
 		{Name: "text", Doc: "Only jobs that contain this string in their type, queue, tags, metadata, correlation ID, error or payload." + unindexedFilterDoc},
 		{Name: "created_after", Kind: "moment", Doc: "Only jobs submitted at or after this time. Use an RFC 3339 timestamp, or a duration before now such as 24h."},
@@ -77,6 +78,7 @@ func ParseFilter(q *rest.Query, now job.Time) (f model.JobFilter) {
 	f.Metadata = parseMetadataFilter(q)
 	f.ErrorGroup = q.NonEmptyString("error_group", job.MaxKeyBytes)
 	f.CorrelationID = q.NonEmptyString("correlation_id", job.MaxKeyBytes)
+	f.OrderingKey = q.NonEmptyString("ordering_key", job.MaxKeyBytes)
 	f.PinnedVersion = q.NonEmptyString("pinned_version", model.MaxPinBytes)
 	f.Text = q.NonEmptyString("text", rest.MaxSearchTextBytes)
 	f.CreatedAfter = q.Timestamp("created_after", now)

@@ -301,6 +301,15 @@ func (h *Handler) saveWorkflow(x *rest.Exchange, source []byte, identity string)
 			fmt.Sprintf("differs from the definition's run_as, %q; omit it", def.RunAs))
 	}
 
+	// The definition is stored as text, so no command shows that an older leader could not parse it.
+	for _, effect := range def.Effects() {
+		if effect.Kind == workflow.SubmitsJob {
+			if err := h.CheckCommandSupported(x.Context(), &command.Submit{Spec: effect.Job.Spec}); err != nil {
+				return nil, err
+			}
+		}
+	}
+
 	runAs, rejection := h.authorizeDefinition(x, def)
 	set := command.SetWorkflow{
 		Name:         x.Name,

@@ -28,6 +28,7 @@ type Filter struct {
 	// Metadata selects jobs whose metadata contains all of these key-value pairs.
 	Metadata      map[string]string
 	CorrelationID string
+	OrderingKey   string
 	ErrorKinds    []string
 	// ErrorGroup selects one group of dead letters with similar errors. [DeadLettersService.Summary] lists
 	// the groups.
@@ -84,6 +85,7 @@ func (f Filter) query() (url.Values, error) {
 	}
 
 	set("correlation_id", f.CorrelationID)
+	set("ordering_key", f.OrderingKey)
 	set("pinned_version", f.PinnedVersion)
 	set("text", f.Text)
 	set("created_after", job.TimeOf(f.CreatedAfter).String())

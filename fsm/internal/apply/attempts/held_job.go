@@ -15,7 +15,7 @@ import (
 // once, and store.Jobs keeps j scheduled until the hold ends.
 func excludesOtherWork(j *model.Job) bool {
 	isAwaited := j.RunStep != nil || j.Parent != nil || j.Batch != 0 || j.HasDependents()
-	return isAwaited || len(j.Concurrency) > 0 || j.Unique != nil || j.Schedule != ""
+	return isAwaited || len(j.Concurrency) > 0 || j.Unique != nil || j.Schedule != "" || j.OrderingKey != ""
 }
 
 // holdAttempt stores an attempt's outcome without applying it. The job stays running, and so keeps its limits.

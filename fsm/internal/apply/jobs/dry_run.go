@@ -57,5 +57,9 @@ func (a *SubmissionApplier) DryRunSubmit(c *command.Submit) (_ *DryRunResult, er
 		j.ReadyAt = 0
 	}
 	a.Dedup.startDebounceOrCollect(j)
+	if j.OrderingKey != "" {
+		j.JobAhead = a.dependencies.order.lastJob(j)
+		holdBack(j)
+	}
 	return &DryRunResult{Job: j}, nil
 }

@@ -40,6 +40,7 @@ func New(ctx *entry.Context, t *tables.Set, stores *store.Components, jobRules *
 		locks:   locks,
 	}
 	transitions := &TransitionApplier{
+		jobs:        stores.Jobs,
 		Context:     ctx,
 		runs:        stores.Runs,
 		quotas:      stores.Quotas,

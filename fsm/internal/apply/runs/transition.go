@@ -1,6 +1,7 @@
 package runs
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -17,6 +18,7 @@ import (
 // TransitionApplier stores the transitions that the leader computes for workflow runs.
 type TransitionApplier struct {
 	*entry.Context
+	jobs        *store.Jobs
 	runs        *store.Runs
 	quotas      *store.Quotas
 	submissions *jobs.SubmissionApplier
@@ -195,8 +197,8 @@ func (a *TransitionApplier) insertStepJobs(
 	for i := range c.JobsToSubmit {
 		submit := &c.JobsToSubmit[i]
 		if submit.RunStep != nil {
-			if exceeded := a.quotas.CheckStepStorage(run, submit.RunStep.Step); exceeded != nil {
-				rejected = append(rejected, stepFailure(*submit.RunStep, exceeded.Code, exceeded.Message))
+			if err := cmp.Or(a.quotas.CheckStepStorage(run, submit.RunStep.Step), a.checkOrdering(run, &submit.Spec)); err != nil {
+				rejected = append(rejected, stepFailure(*submit.RunStep, err.Code, err.Message))
 				r.Dispatched = r.Dispatched && submit.Assign == nil
 				continue
 			}
@@ -207,6 +209,17 @@ func (a *TransitionApplier) insertStepJobs(
 		a.linkStepToJobOrRun(run, findStep, submit.RunStep, id, 0)
 	}
 	return rejected
+}
+
+// checkOrdering rejects an ordering key on a step that a job waits for. With the same key, neither could finish.
+func (a *TransitionApplier) checkOrdering(run *model.Run, spec *model.Spec) *job.Error {
+	if spec.OrderingKey == "" {
+		return nil
+	}
+	if waiting := a.jobs.JobWaitingFor(run); waiting != nil {
+		return fact.OrderedChildStep.Reject(waiting.ID)
+	}
+	return nil
 }
 
 // linkStepToJobOrRun records which job or child run executes a step or loop item. It modifies the

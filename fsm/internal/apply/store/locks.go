@@ -3,7 +3,6 @@ package store
 import (
 	"slices"
 
-	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
 	"github.com/orrery-io/orrery/internal/model"
 )
@@ -25,16 +24,19 @@ func (a *Jobs) InitLocks(j *model.Job, run *model.Run) {
 
 // waitingJob returns the job that waits for j, directly or through workflow runs, or nil. See InitLocks for run.
 func (a *Jobs) waitingJob(j *model.Job, run *model.Run) *model.Job {
-	findRun := func(id job.ID) *model.Run { return entry.Load(a.runRows.Get, id) }
 	if j.Parent != nil {
 		return a.Find(j.Parent.Job)
 	}
 	if run == nil && j.RunStep != nil {
-		run = findRun(j.RunStep.Run)
+		run = entry.Load(a.runRows.Get, j.RunStep.Run)
 	}
+	return a.JobWaitingFor(run)
+}
 
+// JobWaitingFor returns the job that waits for a run or for one of its ancestors, or nil. The run may be nil.
+func (a *Jobs) JobWaitingFor(run *model.Run) *model.Job {
 	for run != nil && run.Parent != nil {
-		run = findRun(run.Parent.Run)
+		run = entry.Load(a.runRows.Get, run.Parent.Run)
 	}
 	if run == nil || run.ParentJob == nil {
 		return nil
