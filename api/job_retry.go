@@ -27,6 +27,9 @@ type RetryPlan struct {
 	// Jobs holds the jobs whose steps the retry changes. For a step that starts its children again, it includes
 	// the child that failed.
 	Jobs []RetriedJob `json:"jobs"`
+	// FormerParent is a job that no longer waits for the retried child. The child runs alone, and that parent keeps
+	// the recorded failure. Omitted if there is none.
+	FormerParent job.ID `json:"former_parent,omitempty"`
 }
 
 // RetriedJob is the part of a RetryPlan that affects one job.

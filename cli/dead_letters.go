@@ -338,7 +338,7 @@ func (a *app) noteOwnedJobs(n int64) {
 
 // retrySkipReasons lists the usual reasons why a retry changes fewer jobs than its filter matches.
 func (a *app) retrySkipReasons() string {
-	return "a child job runs again only with the job at the top of its tree, and the job of a workflow step only with " +
+	return "a child that its parent no longer waits for runs again only with " + a.command("job retry ID") + ", and the job of a workflow step only with " +
 		a.command("run retry") + "; duplicates of unique jobs are also skipped"
 }
 
@@ -353,8 +353,8 @@ func (a *app) explainOwnedJob(ctx context.Context, c *client.Client, ids []job.I
 
 		switch {
 		case j.Parent != nil:
-			return exit.Failuref(a.childRetryHint(j.Parent),
-				"job %d cannot be retried because it is a child of job %d", id, j.Parent.Job)
+			return exit.Failuref(a.command("job explain %d", id)+" shows how to retry it",
+				"job %d was skipped because its parent, job %d, no longer waits for it", id, j.Parent.Job)
 		case j.RunStep != nil:
 			hint := "retry the step with " + a.command("run retry %d", j.RunStep.Run) + "; if that run was terminated, start a new run instead"
 			return exit.Failuref(hint, "job %d cannot be retried because it executed a step of run %d", id, j.RunStep.Run)

@@ -16,7 +16,12 @@ import (
 
 func newJobRetryCmd(a *app) *cobra.Command {
 	var req api.JobRetryRequest
-	cmd := &cobra.Command{
+	var cmd *cobra.Command
+	confirmed := func() bool {
+		yes, _ := cmd.Flags().GetBool("yes")
+		return yes
+	}
+	cmd = &cobra.Command{
 		Use:   "retry [ID...]",
 		Short: "Retry unsuccessful jobs, or skip a retry delay",
 		Long: `Retry jobs that failed, timed out, expired or were cancelled. A job that is waiting between
@@ -29,6 +34,9 @@ state parameter, only failed and timed-out jobs are retried.`,
   orrery job retry 42 --from charge
   orrery job retry --filter "type=email.send&error_kind=smtp" --per-second 50`,
 		RunE: a.applyToEachJob(func(ctx context.Context, c *client.Client, id job.ID) (*job.Job, error) {
+			if err := a.confirmRetryAlone(ctx, id, confirmed()); err != nil {
+				return nil, err
+			}
 			if req.UseRecorded {
 				return c.Jobs.RetryWith(ctx, id, req)
 			}
@@ -59,6 +67,28 @@ state parameter, only failed and timed-out jobs are retried.`,
 		return retryJobs(cmd, args)
 	}
 	return cmd
+}
+
+// confirmRetryAlone asks before the retry of a child whose parent would not see the new outcome.
+func (a *app) confirmRetryAlone(ctx context.Context, id job.ID, confirmed bool) error {
+	plan, err := a.client.Jobs.PlanRetry(ctx, id, api.JobRetryRequest{})
+	if err != nil || plan.FormerParent == 0 || len(plan.Jobs) > 1 {
+		return nil //nolint:nilerr // the retry itself reports any problem
+	}
+
+	if confirmed {
+		a.out.StderrPrintf("%s\n", retryAloneText(plan))
+		return nil
+	}
+	return a.requireConfirmation(ctx, retryAloneText(plan)+" Continue?")
+}
+
+func retryAloneText(plan *api.RetryPlan) string {
+	if plan.FormerParent == 0 {
+		return ""
+	}
+	return fmt.Sprintf("Job %d will run alone: its parent, job %d, no longer waits for it, and keeps the recorded failure.",
+		plan.Jobs[len(plan.Jobs)-1].ID, plan.FormerParent)
 }
 
 // retryFromStep shows what a retry from a step runs again, asks for confirmation and retries the job.
@@ -109,6 +139,9 @@ func (a *app) retryFromStep(cmd *cobra.Command, args []string, req api.JobRetryR
 func (a *app) showRetryPlan(plan *api.RetryPlan) error {
 	table := a.out.NewTable("JOB", "TYPE", "STEP TO RESET", "KIND", "LAST OUTCOME")
 	var signals, warnings []string
+	if plan.FormerParent != 0 {
+		warnings = append(warnings, retryAloneText(plan))
+	}
 	for _, j := range plan.Jobs {
 		for _, step := range j.Steps {
 			outcome := step.State

@@ -129,5 +129,5 @@ func parentText(parent *job.Parent) string {
 }
 
 func (a *app) childRetryHint(parent *job.Parent) string {
-	return "a child is retried through its root job; if that has failed, " + a.command("job explain %d", parent.Root) + " shows how"
+	return "if its parent has failed too, " + a.command("job explain %d", parent.Job) + " shows how to retry it"
 }

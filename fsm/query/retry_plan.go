@@ -16,7 +16,7 @@ import (
 func (rd *Reader) RetryPlan(ctx context.Context, j *model.Job, opts retryplan.Options) (*retryplan.Plan, error) {
 	var rejection error
 	plan, err := readLocked(rd, func() (plan *retryplan.Plan, _ error) {
-		src := &rowSource{ctx: ctx, tables: rd.live.Tables}
+		src := &rowSource{ctx: ctx, tables: rd.live.Tables, schemaVersion: rd.live.SchemaVersion()}
 		plan, rejection = retryplan.Build(src, j, opts)
 		return plan, src.err
 	})
@@ -41,6 +41,15 @@ func (rd *Reader) IsReplaced(ctx context.Context, j *model.Job) bool {
 	return replaced
 }
 
+// IsAwaitedChild reports whether the finished job j has a parent that would wait for a retry of j.
+func (rd *Reader) IsAwaitedChild(ctx context.Context, j *model.Job) (bool, error) {
+	return readLocked(rd, func() (bool, error) {
+		src := &rowSource{ctx: ctx, tables: rd.live.Tables, schemaVersion: rd.live.SchemaVersion()}
+		isAwaited := retryplan.IsAwaited(src, j)
+		return isAwaited, src.err
+	})
+}
+
 // wordRejection puts the facts of a rejection into words; see package wording.
 func wordRejection(err error) error {
 	if refusal, ok := errors.AsType[*retryplan.Refusal](err); ok {
@@ -55,10 +64,13 @@ func wordRejection(err error) error {
 
 // rowSource implements retryplan.Source, and keeps the first read error. SwapMu must be held.
 type rowSource struct {
-	ctx    context.Context //nolint:containedctx // the value lives for one call
-	tables *tables.Set
-	err    error
+	ctx           context.Context //nolint:containedctx // the value lives for one call
+	tables        *tables.Set
+	schemaVersion int
+	err           error
 }
+
+func (s *rowSource) SchemaVersion() int { return s.schemaVersion }
 
 func (s *rowSource) Job(id job.ID) *model.Job {
 	row, err := s.tables.Jobs.Get(s.ctx, id)

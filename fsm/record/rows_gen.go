@@ -963,12 +963,16 @@ func (z *LogManifest) Msgsize() (s int) {
 func (z *QueueInfo) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(3)
-	var zb0001Mask uint8 /* 3 bits */
+	zb0001Len := uint32(4)
+	var zb0001Mask uint8 /* 4 bits */
 	_ = zb0001Mask
 	if z.Removed == false {
 		zb0001Len--
 		zb0001Mask |= 0x4
+	}
+	if z.AwaitingOrder == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x8
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -992,6 +996,11 @@ func (z *QueueInfo) MarshalMsg(b []byte) (o []byte, err error) {
 			// string "r"
 			o = append(o, 0xa1, 0x72)
 			o = msgp.AppendBool(o, z.Removed)
+		}
+		if (zb0001Mask & 0x8) == 0 { // if not omitted
+			// string "o"
+			o = append(o, 0xa1, 0x6f)
+			o = msgp.AppendInt64(o, z.AwaitingOrder)
 		}
 	}
 	return
@@ -1045,6 +1054,12 @@ func (z *QueueInfo) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Removed")
 				return
 			}
+		case "o":
+			z.AwaitingOrder, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "AwaitingOrder")
+				return
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -1059,7 +1074,7 @@ func (z *QueueInfo) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *QueueInfo) Msgsize() (s int) {
-	s = 1 + 2 + z.Queue.Msgsize() + 2 + msgp.ArrayHeaderSize + (10 * (msgp.Int64Size)) + 2 + msgp.BoolSize
+	s = 1 + 2 + z.Queue.Msgsize() + 2 + msgp.ArrayHeaderSize + (10 * (msgp.Int64Size)) + 2 + msgp.BoolSize + 2 + msgp.Int64Size
 	return
 }
 

@@ -11,6 +11,7 @@ import (
 // Source reads stored rows. Each method returns nil if the row does not exist. The Source is responsible
 // for read errors, which invalidate the plan.
 type Source interface {
+	SchemaVersion() int
 	Job(id job.ID) *model.Job
 	Run(id job.ID) *model.Run
 	Step(j *model.Job, name string) *job.Step
@@ -33,9 +34,25 @@ func (o Options) Step() string { return cmp.Or(o.From, o.Only) }
 
 // Plan describes a retry.
 type Plan struct {
-	// Jobs holds the requested job, followed by its ancestors. Only the last one is retried directly. Its
-	// handler resumes the others when it reaches their steps.
+	// Jobs holds the requested job, followed by those of its ancestors that have given up. Only the last one is
+	// retried directly. Its handler resumes the others when it reaches their steps.
 	Jobs []*JobPlan
+	// Alone is set if that last job has a parent that no longer waits for it, and so keeps the recorded failure.
+	Alone bool
+}
+
+// NeedsParent reports whether the finished job j can be retried only together with its parent.
+func NeedsParent(src Source, j *model.Job) bool {
+	return j.Parent != nil && (src.SchemaVersion() < 2 || src.Job(j.Parent.Job).HasGivenUp())
+}
+
+// IsAwaited reports whether a parent would wait for the new outcome of the finished job j.
+func IsAwaited(src Source, j *model.Job) bool {
+	if j.Parent == nil || NeedsParent(src, j) || src.Job(j.Parent.Job).AwaitingStep(j.Parent) == nil {
+		return false
+	}
+	record := src.Child(j.Parent.Job, j.Parent.Step, j.Parent.Index)
+	return record != nil && record.ID == j.ID // a retry of the parent may have put another child in its place
 }
 
 // Build plans a retry of the finished job j. The error is a *Refusal or a *job.Error.
@@ -46,7 +63,8 @@ func Build(src Source, j *model.Job, opts Options) (*Plan, error) {
 
 	requested := planJob(src, j, opts, true)
 	plan := &Plan{Jobs: []*JobPlan{requested}}
-	for child := j; child.Parent != nil; {
+	child := j
+	for NeedsParent(src, child) {
 		parent := src.Job(child.Parent.Job)
 		if !canResume(src, parent, child) {
 			return nil, fact.ParentNotResumable.Reject(child.ID, child.Parent.Job)
@@ -68,6 +86,7 @@ func Build(src Source, j *model.Job, opts Options) (*Plan, error) {
 		plan.Jobs = append(plan.Jobs, jobPlan)
 		child = parent
 	}
+	plan.Alone = child.Parent != nil && !IsAwaited(src, child)
 
 	for _, jobPlan := range plan.Jobs {
 		if refusal := checkOnly(jobPlan); refusal != nil {

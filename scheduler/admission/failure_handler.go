@@ -26,6 +26,7 @@ func (a *Admitter) AdmitFailureHandler(j *model.Job, now job.Time) *command.Crea
 	submit, rejection := a.AdmitJob(access.Local(), j.Namespace, template, now)
 	if rejection == nil {
 		create.Spec = submit.Spec
+		create.Spec.InheritFairnessKey(j)
 		if defaults == nil || defaults.MaxAttempts == 0 { // the template's attempts are only a default
 			create.Spec.Unset |= model.OptionSet(model.FieldMaxAttempts)
 		}

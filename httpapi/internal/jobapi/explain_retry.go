@@ -17,11 +17,7 @@ func (h *Handler) suggestRetry(ctx context.Context, viewer access.Principal, e *
 	case h.Machine.Query().IsReplaced(ctx, j):
 		e.addReason(api.ReasonNotRetryable, "the job needs no retry, because a retry of its root, job %d, has replaced it", j.Parent.Root)
 	case j.Parent != nil:
-		e.addReason(api.ReasonNotRetryable, "a child job can be retried only together with its root, job %d", j.Parent.Root)
-		root, err := h.Machine.Job(ctx, j.Parent.Root)
-		if err == nil && isUnsuccessful(root) && mayView(viewer, root) {
-			h.suggestRetry(ctx, viewer, e, root)
-		}
+		h.suggestRetryOfChild(ctx, viewer, e, j)
 	case j.RunStep != nil:
 		e.addNextStep("%s explains the run, through which you can retry the job", job.ActionExplainRun.On(j.RunStep.Run))
 	case j.UnvalidatedInput:
@@ -31,7 +27,23 @@ func (h *Handler) suggestRetry(ctx context.Context, viewer access.Principal, e *
 	}
 }
 
-// suggestRetryOfRoot advises on the retry of a job that has no parent. It plans a plain retry to find out
+func (h *Handler) suggestRetryOfChild(ctx context.Context, viewer access.Principal, e *Explainer, j *model.Job) {
+	parent, _ := h.Machine.Job(ctx, j.Parent.Job) // a deleted parent no longer waits
+	if parent.HasGivenUp() || h.Machine.SchemaVersion() < 2 {
+		e.addReason(api.ReasonNotRetryable, "the job can be retried only together with its parent, job %d", j.Parent.Job)
+		if parent != nil && isUnsuccessful(parent) && mayView(viewer, parent) {
+			h.suggestRetry(ctx, viewer, e, parent)
+		}
+		return
+	}
+
+	if parent.AwaitingStep(j.Parent) == nil {
+		e.addReason(api.ReasonFinished, "job %d no longer waits for this child, and keeps the recorded failure even after a retry", j.Parent.Job)
+	}
+	h.suggestRetryOfRoot(ctx, viewer, e, j)
+}
+
+// suggestRetryOfRoot advises on the retry of a job that needs no parent. It plans a plain retry to find out
 // whether one would be accepted. If the plan is refused, or a handler no longer matches its recorded steps,
 // the advice is about the job with that problem, which can be a descendant.
 func (h *Handler) suggestRetryOfRoot(ctx context.Context, viewer access.Principal, e *Explainer, root *model.Job) {

@@ -105,6 +105,9 @@ func (h *Handler) getRetryPlan(x *rest.Exchange) (*api.RetryPlan, error) {
 	}
 
 	view := &api.RetryPlan{Revision: j.Rev}
+	if plan.Alone {
+		view.FormerParent = plan.Jobs[len(plan.Jobs)-1].Job.Parent.Job
+	}
 	for _, jobPlan := range plan.Jobs {
 		if !mayView(x.Principal, jobPlan.Job) {
 			return nil, x.Principal.DeniedFor(access.View, "job "+jobPlan.Job.ID.String())

@@ -186,13 +186,33 @@ func (h *Handler) previewOperation(x *rest.Exchange) (*api.OperationPreview, err
 	preview := &api.OperationPreview{Action: cmd.Action, Filter: cmd.Filter, MatchedIsLowerBound: cmd.TotalIsLowerBound}
 	if cmd.Action == job.BulkRetry { // a retry skips jobs that belong to a run or a parent, so count them separately
 		filter.Owned = true
-		preview.Owned, _, err = h.Machine.Query().CountJobsWithin(x.Context(), *filter, countJobsTimeout)
+		preview.Owned, err = h.countSkippedOwners(x.Context(), *filter)
 		if err != nil {
 			return nil, err
 		}
 	}
 	preview.Matched = max(0, cmd.MatchedJobCount-preview.Owned)
 	return preview, nil
+}
+
+// countSkippedOwners counts the owned jobs that match a filter, without the children that a parent waits for.
+// It examines the newest MaxInlineDeadLetters of them.
+func (h *Handler) countSkippedOwners(ctx context.Context, filter model.JobFilter) (int64, error) {
+	owned, _, err := h.Machine.Query().CountJobsWithin(ctx, filter, countJobsTimeout)
+	for after, examined := job.ID(0), 0; err == nil && owned > 0 && examined < MaxInlineDeadLetters; {
+		var jobs []*model.Job
+		jobs, after, err = h.Machine.Query().ListJobsWithoutTimeout(ctx, filter, after, MaxDeadLettersPerCommand)
+		for _, j := range jobs {
+			if h.isAwaitedChild(ctx, j) {
+				owned--
+			}
+		}
+		examined += len(jobs)
+		if after == 0 {
+			break
+		}
+	}
+	return max(0, owned), err
 }
 
 // planOperation decodes the request and counts the jobs that match its filter.

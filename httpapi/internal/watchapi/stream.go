@@ -39,7 +39,7 @@ func (h *Handler) streamRoute() rest.Route {
 				Status: http.StatusOK,
 				Doc:    "The stream.",
 				DocsByMediaType: map[string]string{
-					rest.MediaSSE: "Events named state, progress, output, missing and restart, followed by a final end event. Each connection repeats the current state and progress. " +
+					rest.MediaSSE: "Events named state, progress, children, output, missing and restart, followed by a final end event. Each connection repeats the current state and progress. " +
 						"The ID of an output event begins with ATTEMPT.END, where END is a byte offset in that attempt's output. " +
 						"A restart event discards the output of the last such attempt after its offset field, which defaults to 0.",
 				},

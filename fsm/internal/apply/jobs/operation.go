@@ -181,6 +181,9 @@ func (a *operationApplier) retry(op *model.Operation, id job.ID) *job.Error {
 		if dependency := a.control.deletedDependency(j); dependency != 0 {
 			return fact.DependencyDeleted.Reject(id, dependency)
 		}
+		if a.SchemaVersion >= 2 && a.control.isAbandonedChild(j) {
+			return nil
+		}
 	}
 	if j == nil || !j.State.DeadLetter() {
 		return a.control.retryJob(&command.Retry{Job: id}, &result)
