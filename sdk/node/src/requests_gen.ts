@@ -125,6 +125,8 @@ export interface components {
                 metadata?: {
                     [key: string]: string;
                 };
+                /** @description Only jobs with this ordering key. This filter is not indexed, so it requires a scan. See the scanned field of the response. */
+                orderingKey?: string;
                 /** @description Only unsuccessful jobs that can be retried only through their run or root job. */
                 owned?: string;
                 /** @description Only jobs that are pinned to this handler version. Completed jobs are not pinned. */
@@ -420,8 +422,15 @@ export interface components {
             metadata?: {
                 [key: string]: string;
             };
-            /** @description The type of a job to create each time this job ends as failed, timed out or expired. That job gets this job's queue, priority, correlation ID, payload and metadata, and 25 attempts by default. */
+            /** @description The type of a job to create each time this job ends as failed, timed out or expired. That job gets this job's queue, priority, fairness key, correlation ID, payload and metadata, and 25 attempts by default. */
             onFailure?: string;
+            /** @description Jobs with the same ordering key in a namespace run one at a time, in the order in which they were accepted. A job keeps its place until it finishes. Cannot be combined with dependsOn, debounce, collect or a replacing unique. */
+            orderingKey?: string;
+            /**
+             * @description An expression that computes the job's ordering key. It works like the keyFrom field in concurrency and rate limits.
+             * @example "order:" + payload.order
+             */
+            orderingKeyFrom?: string;
             /** @description Any JSON value. It is the same for every tick. The handler also receives the schedule's name and the planned time. */
             payload?: unknown;
             /** @description The payload as base64-encoded bytes, instead of the payload field. */
@@ -526,8 +535,15 @@ export interface components {
             metadata?: {
                 [key: string]: string;
             };
-            /** @description The type of a job to create each time this job ends as failed, timed out or expired. That job gets this job's queue, priority, correlation ID, payload and metadata, and 25 attempts by default. */
+            /** @description The type of a job to create each time this job ends as failed, timed out or expired. That job gets this job's queue, priority, fairness key, correlation ID, payload and metadata, and 25 attempts by default. */
             onFailure?: string;
+            /** @description Jobs with the same ordering key in a namespace run one at a time, in the order in which they were accepted. A job keeps its place until it finishes. Cannot be combined with dependsOn, debounce, collect or a replacing unique. */
+            orderingKey?: string;
+            /**
+             * @description An expression that computes the job's ordering key. It works like the keyFrom field in concurrency and rate limits.
+             * @example "order:" + payload.order
+             */
+            orderingKeyFrom?: string;
             /** @description Any JSON value, up to 1 MiB and 64 levels deep. The handler receives it unchanged. */
             payload?: unknown;
             /** @description The payload as base64-encoded bytes, instead of the payload field. */
@@ -683,6 +699,7 @@ export const fieldKinds: Record<string, Record<string, string>> = {
         "finishedAfter": "json",
         "finishedBefore": "json",
         "metadata": "json",
+        "orderingKey": "json",
         "owned": "json",
         "pinnedVersion": "json",
         "queue": "json",
@@ -788,6 +805,8 @@ export const fieldKinds: Record<string, Record<string, string>> = {
         "maxAttempts": "json",
         "metadata": "json",
         "onFailure": "json",
+        "orderingKey": "json",
+        "orderingKeyFrom": "json",
         "payload": "json",
         "payloadBytes": "bytes",
         "placement": "json",
@@ -821,6 +840,8 @@ export const fieldKinds: Record<string, Record<string, string>> = {
         "maxAttempts": "json",
         "metadata": "json",
         "onFailure": "json",
+        "orderingKey": "json",
+        "orderingKeyFrom": "json",
         "payload": "json",
         "payloadBytes": "bytes",
         "placement": "json",

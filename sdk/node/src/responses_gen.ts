@@ -721,6 +721,8 @@ export interface components {
              * @description The number of jobs that were retried or purged. It is 0 in a dry run.
              */
             changed: number;
+            /** @description The IDs of the first 100 jobs that a retry leaves out of matched, because a dependency that they need was deleted. POST /v1/jobs/{id}/retry runs such a job without it. */
+            dependencyDeleted?: number[];
             dryRun: boolean;
             /** @description The IDs of the first 100 matching jobs. */
             ids: ID[];
@@ -1037,6 +1039,11 @@ export interface components {
             /** @description The identities whose jobs led to this job. They count as initiators of the runs that it starts. */
             initiators?: string[];
             /**
+             * Format: int64
+             * @description The unfinished job that directly precedes this one under their ordering key. While it is set, the job stays scheduled.
+             */
+            jobAhead?: number;
+            /**
              * @description How long the agent may go without a heartbeat before the attempt is considered lost. If the cluster's lease setting is longer, that setting applies instead. The minimum is 2s. By default, the lease grows with the time that the attempt has run, up to 5m. An exec job with one attempt starts with 5m.
              * @example 1h30m
              */
@@ -1057,8 +1064,12 @@ export interface components {
             };
             /** @description The namespace of the job and of its queue, agent and schedule. Omitted for the default namespace. */
             namespace?: string;
-            /** @description The type of a job to create each time this job ends as failed, timed out or expired. That job gets this job's queue, priority, correlation ID, payload and metadata, and 25 attempts by default. */
+            /** @description The type of a job to create each time this job ends as failed, timed out or expired. That job gets this job's queue, priority, fairness key, correlation ID, payload and metadata, and 25 attempts by default. */
             onFailure?: string;
+            /** @description Makes the jobs with the same key run one at a time, in the order in which they were accepted. */
+            orderingKey?: string;
+            /** @description An expression that computes the ordering key. A job keeps only the result. */
+            orderingKeyFrom?: string;
             /** @description The durable step that created the job and waits for it. Omitted if there is none. */
             parent?: components["schemas"]["Parent"];
             /** @description Details of the pause. Omitted if the job is not paused. */
@@ -1600,7 +1611,7 @@ export interface components {
         Queue: {
             /**
              * Format: int64
-             * @description The number of jobs that are pending, dispatched or running. Pending jobs do not count while the queue is paused. Delayed, retrying and suspended jobs count once they are due.
+             * @description The number of jobs that are pending, dispatched or running, or that wait for an earlier job with their ordering key. Waiting jobs do not count while the queue is paused. Delayed, retrying and suspended jobs count once they are due.
              */
             backlog: number;
             /**
@@ -1861,6 +1872,8 @@ export interface components {
             deadline?: string;
             /** @description The error that prevented the run from completing. */
             error?: components["schemas"]["RunError"];
+            /** @description The triggering event of a run that was created as failed, because the event was invalid or a quota was full. Omitted for every other run. */
+            event?: unknown;
             /**
              * Format: date-time
              * @description The time at which the run most recently finished.
@@ -2674,8 +2687,12 @@ export interface components {
             metadata?: {
                 [key: string]: string;
             };
-            /** @description The type of a job to create each time this job ends as failed, timed out or expired. That job gets this job's queue, priority, correlation ID, payload and metadata, and 25 attempts by default. */
+            /** @description The type of a job to create each time this job ends as failed, timed out or expired. That job gets this job's queue, priority, fairness key, correlation ID, payload and metadata, and 25 attempts by default. */
             onFailure?: string;
+            /** @description Jobs with the same ordering key in a namespace run one at a time, in the order in which they were accepted. A job keeps its place until it finishes. Cannot be combined with dependsOn, debounce, collect or a replacing unique. */
+            orderingKey?: string;
+            /** @description An expression that computes the job's ordering key. It works like the keyFrom field in concurrency and rate limits. */
+            orderingKeyFrom?: string;
             /** @description Any JSON value. It is the same for every tick. The handler also receives the schedule's name and the planned time. */
             payload?: unknown;
             /** @description The payload as base64-encoded bytes, instead of the payload field. */
@@ -3280,6 +3297,7 @@ export const freeFormFields: ReadonlySet<string> = new Set([
     "args",
     "data",
     "difference",
+    "event",
     "form",
     "gauges",
     "input",

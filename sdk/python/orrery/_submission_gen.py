@@ -213,7 +213,15 @@ class ScheduleTemplate(TypedDict, total=False):
     """Up to 64 key-value pairs for finding the job. The handler also receives them."""
     on_failure: str
     """The type of a job to create each time this job ends as failed, timed out or expired. That job gets
-    this job's queue, priority, correlation ID, payload and metadata, and 25 attempts by default."""
+    this job's queue, priority, fairness key, correlation ID, payload and metadata, and 25 attempts by
+    default."""
+    ordering_key: str
+    """Jobs with the same ordering key in a namespace run one at a time, in the order in which they were
+    accepted. A job keeps its place until it finishes. Cannot be combined with depends_on, debounce,
+    collect or a replacing unique."""
+    ordering_key_from: str
+    """An expression that computes the job's ordering key. It works like the key_from field in concurrency
+    and rate limits."""
     payload: Any
     """Any JSON value. It is the same for every tick. The handler also receives the schedule's name and the
     planned time."""
@@ -294,6 +302,9 @@ class JobFilter(TypedDict, total=False):
     """Only jobs that finished before this time. This filter is not indexed, so it requires a scan. See the
     scanned field of the response."""
     metadata: Mapping[str, str]
+    ordering_key: str
+    """Only jobs with this ordering key. This filter is not indexed, so it requires a scan. See the scanned
+    field of the response."""
     owned: str
     """Only unsuccessful jobs that can be retried only through their run or root job."""
     pinned_version: str
@@ -358,7 +369,15 @@ class JobOptions(TypedDict, total=False):
     """Up to 64 key-value pairs for finding the job. The handler also receives them."""
     on_failure: str | None
     """The type of a job to create each time this job ends as failed, timed out or expired. That job gets
-    this job's queue, priority, correlation ID, payload and metadata, and 25 attempts by default."""
+    this job's queue, priority, fairness key, correlation ID, payload and metadata, and 25 attempts by
+    default."""
+    ordering_key: str | None
+    """Jobs with the same ordering key in a namespace run one at a time, in the order in which they were
+    accepted. A job keeps its place until it finishes. Cannot be combined with depends_on, debounce,
+    collect or a replacing unique."""
+    ordering_key_from: str | None
+    """An expression that computes the job's ordering key. It works like the key_from field in concurrency
+    and rate limits."""
     placement: str | None
     """How to choose among the eligible agents: least_loaded, round_robin, pack, lowest GAUGE, highest
     GAUGE, spread LABEL or sticky KEY. Defaults to "least_loaded"."""
@@ -435,7 +454,15 @@ class SubmissionOptions:
     """Up to 64 key-value pairs for finding the job. The handler also receives them."""
     on_failure: str | None = None
     """The type of a job to create each time this job ends as failed, timed out or expired. That job gets
-    this job's queue, priority, correlation ID, payload and metadata, and 25 attempts by default."""
+    this job's queue, priority, fairness key, correlation ID, payload and metadata, and 25 attempts by
+    default."""
+    ordering_key: str | None = None
+    """Jobs with the same ordering key in a namespace run one at a time, in the order in which they were
+    accepted. A job keeps its place until it finishes. Cannot be combined with depends_on, debounce,
+    collect or a replacing unique."""
+    ordering_key_from: str | None = None
+    """An expression that computes the job's ordering key. It works like the key_from field in concurrency
+    and rate limits."""
     placement: str | None = None
     """How to choose among the eligible agents: least_loaded, round_robin, pack, lowest GAUGE, highest
     GAUGE, spread LABEL or sticky KEY. Defaults to "least_loaded"."""

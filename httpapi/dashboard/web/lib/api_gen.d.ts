@@ -1826,6 +1826,8 @@ export interface components {
              * @description The number of jobs that were retried or purged. It is 0 in a dry run.
              */
             changed: number;
+            /** @description The IDs of the first 100 jobs that a retry leaves out of matched, because a dependency that they need was deleted. POST /v1/jobs/{id}/retry runs such a job without it. */
+            dependency_deleted?: number[];
             dry_run: boolean;
             /** @description The IDs of the first 100 matching jobs. */
             ids: number[];
@@ -1870,6 +1872,8 @@ export interface components {
                 metadata?: {
                     [key: string]: string;
                 };
+                /** @description Only jobs with this ordering key. This filter is not indexed, so it requires a scan. See the scanned field of the response. */
+                ordering_key?: string;
                 /** @description Only unsuccessful jobs that can be retried only through their run or root job. */
                 owned?: string;
                 /** @description Only jobs that are pinned to this handler version. Completed jobs are not pinned. */
@@ -1971,6 +1975,10 @@ export interface components {
             max_attempts?: number;
             /** @description The type of a job to create each time a job ends as failed, timed out or expired. */
             on_failure?: string;
+            /** @description Makes the jobs run one at a time, in the order in which they were accepted. */
+            ordering_key?: string;
+            /** @description An expression that computes the ordering key. */
+            ordering_key_from?: string;
             /** @description How to choose among the eligible agents: least_loaded, round_robin, pack, lowest GAUGE, highest GAUGE, spread LABEL or sticky KEY. */
             placement?: string;
             /**
@@ -2580,6 +2588,11 @@ export interface components {
             /** @description The identities whose jobs led to this job. They count as initiators of the runs that it starts. */
             initiators?: string[];
             /**
+             * Format: int64
+             * @description The unfinished job that directly precedes this one under their ordering key. While it is set, the job stays scheduled.
+             */
+            job_ahead?: number;
+            /**
              * @description How long the agent may go without a heartbeat before the attempt is considered lost. If the cluster's lease setting is longer, that setting applies instead. The minimum is 2s. By default, the lease grows with the time that the attempt has run, up to 5m. An exec job with one attempt starts with 5m.
              * @example 1h30m
              */
@@ -2600,8 +2613,12 @@ export interface components {
             };
             /** @description The namespace of the job and of its queue, agent and schedule. Omitted for the default namespace. */
             namespace?: string;
-            /** @description The type of a job to create each time this job ends as failed, timed out or expired. That job gets this job's queue, priority, correlation ID, payload and metadata, and 25 attempts by default. */
+            /** @description The type of a job to create each time this job ends as failed, timed out or expired. That job gets this job's queue, priority, fairness key, correlation ID, payload and metadata, and 25 attempts by default. */
             on_failure?: string;
+            /** @description Makes the jobs with the same key run one at a time, in the order in which they were accepted. */
+            ordering_key?: string;
+            /** @description An expression that computes the ordering key. A job keeps only the result. */
+            ordering_key_from?: string;
             /** @description The durable step that created the job and waits for it. Omitted if there is none. */
             parent?: components["schemas"]["Parent"];
             /** @description Details of the pause. Omitted if the job is not paused. */
@@ -3582,6 +3599,8 @@ export interface components {
                 metadata?: {
                     [key: string]: string;
                 };
+                /** @description Only jobs with this ordering key. This filter is not indexed, so it requires a scan. See the scanned field of the response. */
+                ordering_key?: string;
                 /** @description Only unsuccessful jobs that can be retried only through their run or root job. */
                 owned?: string;
                 /** @description Only jobs that are pinned to this handler version. Completed jobs are not pinned. */
@@ -3883,6 +3902,8 @@ export interface components {
                 metadata?: {
                     [key: string]: string;
                 };
+                /** @description Only jobs with this ordering key. This filter is not indexed, so it requires a scan. See the scanned field of the response. */
+                ordering_key?: string;
                 /** @description Only unsuccessful jobs that can be retried only through their run or root job. */
                 owned?: string;
                 /** @description Only jobs that are pinned to this handler version. Completed jobs are not pinned. */
@@ -3908,7 +3929,7 @@ export interface components {
         Queue: {
             /**
              * Format: int64
-             * @description The number of jobs that are pending, dispatched or running. Pending jobs do not count while the queue is paused. Delayed, retrying and suspended jobs count once they are due.
+             * @description The number of jobs that are pending, dispatched or running, or that wait for an earlier job with their ordering key. Waiting jobs do not count while the queue is paused. Delayed, retrying and suspended jobs count once they are due.
              */
             backlog: number;
             /**
@@ -3979,7 +4000,7 @@ export interface components {
         QueueBacklog: {
             /**
              * Format: int64
-             * @description The number of jobs that are pending, dispatched or running. Pending jobs do not count while the queue is paused. Delayed, retrying and suspended jobs count once they are due.
+             * @description The number of jobs that are pending, dispatched or running, or that wait for an earlier job with their ordering key. Waiting jobs do not count while the queue is paused. Delayed, retrying and suspended jobs count once they are due.
              */
             backlog: number;
         };
@@ -4038,6 +4059,22 @@ export interface components {
              * @description The maximum number of unfinished workflow runs, not counting child runs.
              */
             unfinished_runs?: number;
+        };
+        QuotaLimitsPatch: {
+            /** @description The maximum number of connected agents. */
+            agents?: number | null;
+            /** @description The maximum number of pending and scheduled jobs. */
+            pending_jobs?: number | null;
+            /** @description The maximum size of the rows that stay in memory, such as schedules, job types and queues. */
+            resident_bytes?: number | null;
+            /** @description The maximum uncompressed size of the stored jobs, logs, batches and runs, including finished ones. */
+            stored_bytes?: number | null;
+            /** @description The maximum number of open streams, calls and waiting requests on each node. */
+            streams?: number | null;
+            /** @description The maximum number of new jobs and runs per minute. */
+            submissions_per_minute?: number | null;
+            /** @description The maximum number of unfinished workflow runs, not counting child runs. */
+            unfinished_runs?: number | null;
         };
         QuotaUsage: {
             /** @description The name of the quota, such as pending_jobs. */
@@ -4187,6 +4224,18 @@ export interface components {
              */
             timed_out?: string;
         };
+        RetentionPatch: {
+            /** @description How long to keep jobs in the cancelled state. If omitted, the period is inherited from a broader retention policy. */
+            cancelled?: string | null;
+            /** @description How long to keep jobs in the completed state. If omitted, the period is inherited from a broader retention policy. */
+            completed?: string | null;
+            /** @description How long to keep jobs in the expired state. If omitted, the period is inherited from a broader retention policy. */
+            expired?: string | null;
+            /** @description How long to keep jobs in the failed state. If omitted, the period is inherited from a broader retention policy. */
+            failed?: string | null;
+            /** @description How long to keep jobs in the timed_out state. If omitted, the period is inherited from a broader retention policy. */
+            timed_out?: string | null;
+        };
         RetriedJob: {
             /** @description The names of the buffered signals that are dropped. */
             dropped_signals?: string[];
@@ -4223,6 +4272,11 @@ export interface components {
             use_recorded?: boolean;
         };
         RetryPlan: {
+            /**
+             * Format: int64
+             * @description A job that no longer waits for the retried child. The child runs alone, and that parent keeps the recorded failure. Omitted if there is none.
+             */
+            former_parent?: number;
             /** @description The jobs whose steps the retry changes. */
             jobs: components["schemas"]["RetriedJob"][];
             /**
@@ -4312,7 +4366,7 @@ export interface components {
         RolloutRequest: {
             /** @description Whether each batch after the first needs an approval, which is requested after the other gates. The rollout must have more than one batch. */
             approval?: boolean;
-            /** @description The sizes of the batches, each a count or a percentage. The last size repeats. The default is one batch with all targets. */
+            /** @description The sizes of the batches, each a count or a percentage. The last size repeats. The default is 1, and then 25%. */
             batch?: string[];
             /** @description The program and arguments to run once on each target. The agents need the exec handler. Set either command or workflow. */
             command?: string[];
@@ -4432,6 +4486,8 @@ export interface components {
             deadline?: string;
             /** @description The error that prevented the run from completing. */
             error?: components["schemas"]["RunError"];
+            /** @description The triggering event of a run that was created as failed, because the event was invalid or a quota was full. Omitted for every other run. */
+            event?: unknown;
             /**
              * Format: date-time
              * @description The time at which the run most recently finished.
@@ -5244,8 +5300,15 @@ export interface components {
             metadata?: {
                 [key: string]: string;
             };
-            /** @description The type of a job to create each time this job ends as failed, timed out or expired. That job gets this job's queue, priority, correlation ID, payload and metadata, and 25 attempts by default. */
+            /** @description The type of a job to create each time this job ends as failed, timed out or expired. That job gets this job's queue, priority, fairness key, correlation ID, payload and metadata, and 25 attempts by default. */
             on_failure?: string;
+            /** @description Jobs with the same ordering key in a namespace run one at a time, in the order in which they were accepted. A job keeps its place until it finishes. Cannot be combined with depends_on, debounce, collect or a replacing unique. */
+            ordering_key?: string;
+            /**
+             * @description An expression that computes the job's ordering key. It works like the key_from field in concurrency and rate limits.
+             * @example "order:" + payload.order
+             */
+            ordering_key_from?: string;
             /** @description Any JSON value. It is the same for every tick. The handler also receives the schedule's name and the planned time. */
             payload?: unknown;
             /** @description The payload as base64-encoded bytes, instead of the payload field. */
@@ -5316,8 +5379,12 @@ export interface components {
             metadata?: {
                 [key: string]: string | null;
             } | null;
-            /** @description The type of a job to create each time this job ends as failed, timed out or expired. That job gets this job's queue, priority, correlation ID, payload and metadata, and 25 attempts by default. */
+            /** @description The type of a job to create each time this job ends as failed, timed out or expired. That job gets this job's queue, priority, fairness key, correlation ID, payload and metadata, and 25 attempts by default. */
             on_failure?: string | null;
+            /** @description Jobs with the same ordering key in a namespace run one at a time, in the order in which they were accepted. A job keeps its place until it finishes. Cannot be combined with depends_on, debounce, collect or a replacing unique. */
+            ordering_key?: string | null;
+            /** @description An expression that computes the job's ordering key. It works like the key_from field in concurrency and rate limits. */
+            ordering_key_from?: string | null;
             /** @description Any JSON value. It is the same for every tick. The handler also receives the schedule's name and the planned time. */
             payload?: unknown;
             /** @description The payload as base64-encoded bytes, instead of the payload field. */
@@ -5538,8 +5605,12 @@ export interface components {
             metadata?: {
                 [key: string]: string;
             };
-            /** @description The type of a job to create each time this job ends as failed, timed out or expired. That job gets this job's queue, priority, correlation ID, payload and metadata, and 25 attempts by default. */
+            /** @description The type of a job to create each time this job ends as failed, timed out or expired. That job gets this job's queue, priority, fairness key, correlation ID, payload and metadata, and 25 attempts by default. */
             on_failure?: string;
+            /** @description Makes the jobs with the same key run one at a time, in the order in which they were accepted. */
+            ordering_key?: string;
+            /** @description An expression that computes the ordering key. A job keeps only the result. */
+            ordering_key_from?: string;
             /** @description The handler's input, exactly as submitted. */
             payload?: unknown;
             /** @description The handler's binary input, base64-encoded. */
@@ -5844,8 +5915,15 @@ export interface components {
             metadata?: {
                 [key: string]: string;
             };
-            /** @description The type of a job to create each time this job ends as failed, timed out or expired. That job gets this job's queue, priority, correlation ID, payload and metadata, and 25 attempts by default. */
+            /** @description The type of a job to create each time this job ends as failed, timed out or expired. That job gets this job's queue, priority, fairness key, correlation ID, payload and metadata, and 25 attempts by default. */
             on_failure?: string;
+            /** @description Jobs with the same ordering key in a namespace run one at a time, in the order in which they were accepted. A job keeps its place until it finishes. Cannot be combined with depends_on, debounce, collect or a replacing unique. */
+            ordering_key?: string;
+            /**
+             * @description An expression that computes the job's ordering key. It works like the key_from field in concurrency and rate limits.
+             * @example "order:" + payload.order
+             */
+            ordering_key_from?: string;
             /** @description Any JSON value, up to 1 MiB and 64 levels deep. The handler receives it unchanged. */
             payload?: unknown;
             /** @description The payload as base64-encoded bytes, instead of the payload field. */
@@ -6004,8 +6082,12 @@ export interface components {
             metadata?: {
                 [key: string]: string;
             };
-            /** @description The type of a job to create each time this job ends as failed, timed out or expired. That job gets this job's queue, priority, correlation ID, payload and metadata, and 25 attempts by default. */
+            /** @description The type of a job to create each time this job ends as failed, timed out or expired. That job gets this job's queue, priority, fairness key, correlation ID, payload and metadata, and 25 attempts by default. */
             on_failure?: string;
+            /** @description Jobs with the same ordering key in a namespace run one at a time, in the order in which they were accepted. A job keeps its place until it finishes. Cannot be combined with depends_on, debounce, collect or a replacing unique. */
+            ordering_key?: string;
+            /** @description An expression that computes the job's ordering key. It works like the key_from field in concurrency and rate limits. */
+            ordering_key_from?: string;
             /** @description Any JSON value. It is the same for every tick. The handler also receives the schedule's name and the planned time. */
             payload?: unknown;
             /** @description The payload as base64-encoded bytes, instead of the payload field. */
@@ -6515,6 +6597,8 @@ export interface components {
             /** Format: int64 */
             max_attempts?: number;
             on_failure?: string;
+            ordering_key?: string;
+            ordering_key_from?: string;
             placement?: string;
             /** Format: int64 */
             priority?: number;
@@ -7293,7 +7377,7 @@ export interface Routes {
         response: Api<"Verification">;
     };
     "GET /v1/dead-letters": {
-        query: "state" | "retrying" | "owned" | "queue" | "type" | "tag" | "agent" | "schedule" | "batch" | "error_kind" | "error_group" | "meta" | "correlation_id" | "pinned_version" | "text" | "created_after" | "created_before" | "finished_after" | "finished_before" | "limit" | "cursor" | "consistency" | "min_index" | "namespace";
+        query: "state" | "retrying" | "owned" | "queue" | "type" | "tag" | "agent" | "schedule" | "batch" | "error_kind" | "error_group" | "meta" | "correlation_id" | "ordering_key" | "pinned_version" | "text" | "created_after" | "created_before" | "finished_after" | "finished_before" | "limit" | "cursor" | "consistency" | "min_index" | "namespace";
         body: never;
         response: Api<"DeadLetters">;
     };
@@ -7388,7 +7472,7 @@ export interface Routes {
         response: Api<"Identity">;
     };
     "GET /v1/jobs": {
-        query: "brief" | "state" | "retrying" | "owned" | "queue" | "type" | "tag" | "agent" | "schedule" | "batch" | "error_kind" | "error_group" | "meta" | "correlation_id" | "pinned_version" | "text" | "created_after" | "created_before" | "finished_after" | "finished_before" | "limit" | "cursor" | "consistency" | "min_index" | "namespace";
+        query: "brief" | "state" | "retrying" | "owned" | "queue" | "type" | "tag" | "agent" | "schedule" | "batch" | "error_kind" | "error_group" | "meta" | "correlation_id" | "ordering_key" | "pinned_version" | "text" | "created_after" | "created_before" | "finished_after" | "finished_before" | "limit" | "cursor" | "consistency" | "min_index" | "namespace";
         body: never;
         response: Api<"JobList">;
     };
@@ -7587,10 +7671,20 @@ export interface Routes {
         body: never;
         response: Api<"NamespaceQuotas">;
     };
+    "PATCH /v1/namespaces/{name}/quotas": {
+        query: never;
+        body: Api<"QuotaLimitsPatch">;
+        response: Api<"NamespaceQuotas">;
+    };
     "PUT /v1/namespaces/{name}/quotas": {
         query: never;
         body: Api<"QuotaLimits">;
         response: Api<"NamespaceQuotas">;
+    };
+    "PATCH /v1/namespaces/{name}/retention": {
+        query: never;
+        body: Api<"RetentionPatch">;
+        response: Api<"Namespace">;
     };
     "PUT /v1/namespaces/{name}/retention": {
         query: never;
@@ -7655,6 +7749,11 @@ export interface Routes {
     "POST /v1/queues/{name}/resume": {
         query: "namespace";
         body: never;
+        response: Api<"Queue">;
+    };
+    "PATCH /v1/queues/{name}/retention": {
+        query: "namespace";
+        body: Api<"RetentionPatch">;
         response: Api<"Queue">;
     };
     "PUT /v1/queues/{name}/retention": {

@@ -11,6 +11,8 @@ export const templateFields = [
     "max_attempts",
     "metadata",
     "on_failure",
+    "ordering_key",
+    "ordering_key_from",
     "payload",
     "payload_bytes",
     "placement",

@@ -370,6 +370,9 @@ class DeadLetterResult(Record):
     runs them one at a time."""
     changed: int
     """The number of jobs that were retried or purged. It is 0 in a dry run."""
+    dependency_deleted: list[int]
+    """The IDs of the first 100 jobs that a retry leaves out of matched, because a dependency that they need
+    was deleted. POST /v1/jobs/{id}/retry runs such a job without it."""
     dry_run: bool
     ids: list[int]
     """The IDs of the first 100 matching jobs."""
@@ -605,6 +608,9 @@ class JobRecord(JobBase):
     Idempotency-Key header."""
     initiators: list[str]
     """The identities whose jobs led to this job. They count as initiators of the runs that it starts."""
+    job_ahead: int | None
+    """The unfinished job that directly precedes this one under their ordering key. While it is set, the job
+    stays scheduled."""
     lease: timedelta | None
     """How long the agent may go without a heartbeat before the attempt is considered lost. If the cluster's
     lease setting is longer, that setting applies instead. The minimum is 2s. By default, the lease grows
@@ -620,7 +626,12 @@ class JobRecord(JobBase):
     """The namespace of the job and of its queue, agent and schedule. Omitted for the default namespace."""
     on_failure: str | None
     """The type of a job to create each time this job ends as failed, timed out or expired. That job gets
-    this job's queue, priority, correlation ID, payload and metadata, and 25 attempts by default."""
+    this job's queue, priority, fairness key, correlation ID, payload and metadata, and 25 attempts by
+    default."""
+    ordering_key: str | None
+    """Makes the jobs with the same key run one at a time, in the order in which they were accepted."""
+    ordering_key_from: str | None
+    """An expression that computes the ordering key. A job keeps only the result."""
     parent: Parent | None
     """The durable step that created the job and waits for it. Omitted if there is none."""
     paused: Paused | None
@@ -941,8 +952,9 @@ class Progress(Record):
 
 class Queue(Record):
     backlog: int
-    """The number of jobs that are pending, dispatched or running. Pending jobs do not count while the queue
-    is paused. Delayed, retrying and suspended jobs count once they are due."""
+    """The number of jobs that are pending, dispatched or running, or that wait for an earlier job with
+    their ordering key. Waiting jobs do not count while the queue is paused. Delayed, retrying and
+    suspended jobs count once they are due."""
     completed_last_minute: int
     """The number of jobs that completed in the last minute. The one-minute window can lag by up to ten
     seconds."""
@@ -1146,6 +1158,9 @@ class Run(RunBase):
     """The time at which the run times out. Omitted if it has no timeout."""
     error: RunError | None
     """The error that prevented the run from completing."""
+    event: Any
+    """The triggering event of a run that was created as failed, because the event was invalid or a quota
+    was full. Omitted for every other run."""
     finished_at: datetime | None
     """The time at which the run most recently finished."""
     graph: list[WorkflowStep]
@@ -1704,7 +1719,15 @@ class Template(Record):
     """Up to 64 key-value pairs for finding the job. The handler also receives them."""
     on_failure: str | None
     """The type of a job to create each time this job ends as failed, timed out or expired. That job gets
-    this job's queue, priority, correlation ID, payload and metadata, and 25 attempts by default."""
+    this job's queue, priority, fairness key, correlation ID, payload and metadata, and 25 attempts by
+    default."""
+    ordering_key: str | None
+    """Jobs with the same ordering key in a namespace run one at a time, in the order in which they were
+    accepted. A job keeps its place until it finishes. Cannot be combined with depends_on, debounce,
+    collect or a replacing unique."""
+    ordering_key_from: str | None
+    """An expression that computes the job's ordering key. It works like the key_from field in concurrency
+    and rate limits."""
     payload: Any
     """Any JSON value. It is the same for every tick. The handler also receives the schedule's name and the
     planned time."""
