@@ -59,6 +59,7 @@ const (
 	ConditionQueuePaused         = "queue_paused"
 	ConditionTypePaused          = "type_paused"
 	ConditionApprovalsPending    = "approvals_pending"
+	ConditionDefinitionUnsafe    = "definition_unsafe"
 )
 
 // Reasons of a [Condition].

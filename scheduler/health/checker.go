@@ -59,13 +59,14 @@ type Checker struct {
 	latestChannels atomic.Pointer[channelReport]
 
 	// Only the goroutine that runs the namespace checks uses the remaining fields.
-	selectors       selector.Cache
-	gaps            gapCache
-	approvals       approvalCache
-	hangs           HangFinder
-	openWork        map[string]map[job.ID]openWork // by namespace and schedule
-	round           uint64                         // counts the calls of checkOpenWork
-	costByNamespace map[string]time.Duration       // how long the latest checks took
+	selectors        selector.Cache
+	gaps             gapCache
+	approvals        approvalCache
+	hangs            HangFinder
+	openWork         map[string]map[job.ID]openWork // by namespace and schedule
+	workflowVerdicts map[model.Key]workflowVerdict
+	round            uint64                   // counts the calls of checkOpenWork
+	costByNamespace  map[string]time.Duration // how long the latest checks took
 	// releasable is nil until the current check of the namespaces has read the jobs.
 	releasable *[]query.ReleasableJobs
 }
@@ -73,11 +74,12 @@ type Checker struct {
 // New returns a Checker. Its reports have the status unknown unless Run is running.
 func New(cfg Config) *Checker {
 	return &Checker{
-		cfg:       cfg,
-		gaps:      gapCache{},
-		openWork:  map[string]map[job.ID]openWork{},
-		requests:  make(chan chan *findings),
-		selectors: selector.Cache{MaxBytes: 1 << 20},
+		cfg:              cfg,
+		gaps:             gapCache{},
+		openWork:         map[string]map[job.ID]openWork{},
+		workflowVerdicts: map[model.Key]workflowVerdict{},
+		requests:         make(chan chan *findings),
+		selectors:        selector.Cache{MaxBytes: 1 << 20},
 	}
 }
 

@@ -48,6 +48,7 @@ var namespaceChecks = []struct {
 	{[]string{api.ConditionJobsHung}, (*Checker).checkHungJobs},
 	{[]string{api.ConditionJobsHeld, api.ConditionJobsAwaitingLease}, (*Checker).checkReleasableJobs},
 	{[]string{api.ConditionApprovalsPending}, (*Checker).checkApprovals},
+	{[]string{api.ConditionDefinitionUnsafe}, (*Checker).checkDefinitions},
 }
 
 // These timeouts limit the checks of one namespace, and of all namespaces together.
@@ -71,6 +72,7 @@ type namespace struct {
 	// idleSince holds the time of the last result of each queue and type that was busy until then.
 	idleSince map[queueAndType]job.Time
 	types     []*model.Type
+	workflows []*model.Workflow
 }
 
 // add records a condition of this namespace.
@@ -124,6 +126,7 @@ func (c *Checker) checkNamespaces(ctx context.Context) *findings {
 	}
 
 	c.costByNamespace = costs
+	c.pruneWorkflowVerdicts()
 	maps.DeleteFunc(c.openWork, func(name string, _ map[job.ID]openWork) bool {
 		return !c.cfg.Machine.HasNamespace(model.StoredNamespace(name))
 	})
@@ -148,6 +151,7 @@ func (c *Checker) listNamespaces(combined *findings) (namespaces []*namespace) {
 	schedules := groupBy(m.Schedules(), func(s *model.Schedule) string { return s.Namespace })
 	workflows := groupBy(m.Workflows(), func(w *model.Workflow) string { return w.Namespace })
 	types := groupBy(m.Types(), func(t *model.Type) string { return t.Namespace })
+	workflows := groupBy(m.Workflows(), func(w *model.Workflow) string { return w.Namespace })
 	alerts := groupBy(m.Alerts(), func(a *model.Alert) string { return a.Namespace })
 
 	for _, info := range m.Namespaces() {
@@ -163,6 +167,7 @@ func (c *Checker) listNamespaces(combined *findings) (namespaces []*namespace) {
 			workflows:  workflows[stored],
 			alerts:     alerts[stored],
 			types:      types[stored],
+			workflows:  workflows[stored],
 		})
 	}
 	return namespaces

@@ -63,6 +63,8 @@ func Page(c *api.Condition) string {
 		return listPage(c, "agents", "")
 	case api.ConditionDeliveryFailing:
 		return listPage(c, "alerts", "")
+	case api.ConditionDefinitionUnsafe:
+		return OverviewPage(c.Namespace)
 	}
 	return "/#/cluster"
 }

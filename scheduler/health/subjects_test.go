@@ -12,6 +12,8 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/fsmtest"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/workflow"
+	"github.com/orrery-io/orrery/scheduler/runs"
 )
 
 // failAttempt runs an attempt of a job, which fails and leaves the job in the given state.
@@ -28,7 +30,7 @@ func failAttempt(t *testing.T, l *fsmtest.FakeRaftLog, id job.ID, next job.State
 }
 
 func failureConditions(t *testing.T, l *fsmtest.FakeRaftLog) []api.Condition {
-	c := New(Config{Machine: l.Machine})
+	c := New(Config{Machine: l.Machine, Definitions: runs.NewDefinitionCache(l.Machine, workflow.ParseOptions{}, 0)})
 	n := c.listNamespaces(&findings{now: l.Machine.Now(), settings: l.Machine.Settings().EffectiveSettings()})[0]
 	c.checkNamespace(t.Context(), n)
 	return slices.DeleteFunc(n.conditions, func(c api.Condition) bool { return !slices.Contains(failingKinds, c.Kind) })
