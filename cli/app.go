@@ -154,13 +154,6 @@ func readCurrent[T any](ctx context.Context, a *app, read func() (T, error)) (T,
 }
 
 // checkLimit returns an error if limit, the value of a --limit flag, is negative.
-func checkLimit(limit int) error {
-	if limit < 0 {
-		return exit.Usagef("--limit is %d; it must be 0 (all) or more", limit)
-	}
-	return nil
-}
-
 // nodeAddrs returns the node addresses from --addr or ORRERY_ADDR, or the default address.
 func (a *app) nodeAddrs() []string {
 	if len(a.addrsFlag) > 0 {

@@ -166,8 +166,9 @@ not exist. It keeps its other roles, so to narrow a role, first remove it with "
 		grant.Namespace = wholeRole.Namespace
 
 		// Roles only add permissions, so a narrowed grant has no effect while the identity holds the whole role.
-		// Naming a secret, or a privileged type for a submitter, allows something that the whole role does not.
-		addsPrivilege := grant.Role == access.RoleSubmitter && slices.ContainsFunc(grant.Types, job.IsPrivilegedType)
+		// Naming a secret allows more than the whole role does. So does naming a type for a submitter, which can then
+		// call it, or submit it if it is privileged.
+		addsPrivilege := grant.Role == access.RoleSubmitter && len(grant.Types) > 0
 		onlyNarrows := !reflect.DeepEqual(grant, wholeRole) && len(grant.Secrets) == 0 && !addsPrivilege
 		if onlyNarrows && holdsBinding(identity, wholeRole) {
 			return exit.Failuref("to narrow the role, first remove it with `orrery identity revoke`",

@@ -91,7 +91,7 @@ func TestOrderedJobKeepsItsPlace(t *testing.T) {
 		o.raw.want(http.MethodPost, "/v1/jobs/2/promote", "", http.StatusConflict, "job_not_first")
 		o.raw.want(http.MethodGet, "/v1/jobs/6/explain", "", http.StatusOK, "job 1 has the same ordering key, k, and is scheduled, 4 ahead")
 		o.raw.want(http.MethodGet, "/v1/queues/default/backlog", "", http.StatusOK, `"backlog":3`)
-		o.raw.want(http.MethodPost, "/v1/jobs/dry-run", `{"type":"send","ordering_key":"k"}`, http.StatusOK, `"outcome":"wait"`)
+		o.raw.want(http.MethodPost, "/v1/explain", `{"type":"send","ordering_key":"k"}`, http.StatusOK, `"outcome":"wait"`)
 		o.wantStarts("delayed flaky flaky bad")
 
 		o.raw.want(http.MethodPost, "/v1/jobs/3/retry", "", http.StatusOK, `"job_ahead":6`)

@@ -46,6 +46,7 @@ func (a *attemptApplier) handBack(c *command.HandBack, r *command.Result) *job.E
 
 	a.jobs.Store(old, j)
 	e := a.Events.EmitJob(event, j)
+	e.Fence, e.Agent = old.Fence, old.Agent
 	e.Detail = record.TruncateEventDetail(detail)
 	if j.Queue != old.Queue {
 		e.FromQueue = old.Queue
