@@ -153,7 +153,6 @@ func readCurrent[T any](ctx context.Context, a *app, read func() (T, error)) (T,
 	}
 }
 
-// checkLimit returns an error if limit, the value of a --limit flag, is negative.
 // nodeAddrs returns the node addresses from --addr or ORRERY_ADDR, or the default address.
 func (a *app) nodeAddrs() []string {
 	if len(a.addrsFlag) > 0 {

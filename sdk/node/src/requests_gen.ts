@@ -887,6 +887,7 @@ export const scheduleStatusFields: ReadonlySet<string> = new Set([
     "failing",
     "host",
     "id",
+    "inherited",
     "lastDuration",
     "lastJob",
     "lastTick",

@@ -704,6 +704,7 @@ export interface components {
              * @description How many of the jobs can be retried only through their run or root job.
              */
             owned?: number;
+            summary?: string;
             /** @description The schedule or the "workflow/step" of jobs with a generic type such as exec, and otherwise the type. */
             title: string;
             /** @description The number of jobs that entered the group in each of the last 48 hours, oldest first. The first hour starts at trendSince, and the last is the current hour. */
@@ -2208,6 +2209,7 @@ export interface components {
              * @description The schedule's ID. IDs increase in creation order.
              */
             id: ID;
+            inherited?: string[];
             /** @description The input for each run of the workflow. */
             input?: unknown;
             /**

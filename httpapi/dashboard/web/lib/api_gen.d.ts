@@ -1632,6 +1632,7 @@ export interface components {
             step?: string;
             /** @description The affected job type. */
             type?: string;
+            various_errors?: boolean;
             /** @description The affected workflow. */
             workflow?: string;
         };
@@ -1784,7 +1785,6 @@ export interface components {
             token: string;
         };
         DeadLetterGroup: {
-            summary?: string;
             /** Format: int64 */
             count: number;
             /** @description The group's identifier. Pass it as the error_group filter to select the group's jobs. */
@@ -1809,6 +1809,7 @@ export interface components {
              * @description How many of the jobs can be retried only through their run or root job.
              */
             owned?: number;
+            summary?: string;
             /** @description The schedule or the "workflow/step" of jobs with a generic type such as exec, and otherwise the type. */
             title: string;
             /** @description The number of jobs that entered the group in each of the last 48 hours, oldest first. The first hour starts at trend_since, and the last is the current hour. */
@@ -2835,9 +2836,9 @@ export interface components {
             run_at?: string | null;
         };
         JobPreview: {
-            replaced?: boolean;
             /** @description The first 120 bytes of the payload's JSON text, or the size of a binary payload. */
             payload?: string;
+            replaced?: boolean;
             /** @description A short description of what a pending or scheduled job is waiting for. Omitted if the job itself is paused. */
             waiting?: string;
         };
@@ -3261,6 +3262,11 @@ export interface components {
             applied: number;
             /** @description The state of the continuous backup. Omitted if the node runs without --backup-to. Only the leader uploads, so a follower reports nothing but the location. */
             backup?: components["schemas"]["BackupStatus"];
+            /**
+             * Format: date-time
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            cluster_version_rises_at?: string;
             /** @description Misconfigured nodes that this node has seen in the last two minutes. A node is listed if it has the same cluster key but belongs to another cluster, if it duplicates a node ID, or if it is a member that the leader has no record of. Each entry includes the fix. */
             conflicts?: string[];
             /** @description A description of a problem with the node's disk. Omitted if there is no known problem. */
@@ -3319,7 +3325,6 @@ export interface components {
             used: number;
         };
         Namespace: {
-            secrets?: number;
             /**
              * Format: int64
              * @description The number of connected agents.
@@ -3352,6 +3357,8 @@ export interface components {
              * @description The number of schedules.
              */
             schedules: number;
+            /** Format: int64 */
+            secrets?: number;
             /**
              * Format: int64
              * @description The number of defined job types.
@@ -4248,13 +4255,15 @@ export interface components {
             type: string;
         };
         RetriedStep: {
-            restarted_children?: number;
-            repeated_children?: number;
             /** @description Whether the step keeps its completed children and resumes the others. */
             keeps_children?: boolean;
             /** @description Step, sleep, wait, invoke, map, race or detach. */
             kind: string;
             name: string;
+            /** Format: int64 */
+            repeated_children?: number;
+            /** Format: int64 */
+            restarted_children?: number;
             /** @description Completed, failed or cancelled. */
             state: string;
         };
@@ -4829,7 +4838,6 @@ export interface components {
             step: string;
         };
         Schedule: {
-            inherited?: string[];
             /**
              * Format: date-time
              * @description The time from which intervals are measured.
@@ -4867,6 +4875,7 @@ export interface components {
              * @description The schedule's ID. IDs increase in creation order.
              */
             id: number;
+            inherited?: string[];
             /** @description The input for each run of the workflow. */
             input?: unknown;
             /**

@@ -356,6 +356,7 @@ class DeadLetterGroup(Record):
     been retried or deleted still count."""
     owned: int | None
     """How many of the jobs can be retried only through their run or root job."""
+    summary: str | None
     title: str
     """The schedule or the "workflow/step" of jobs with a generic type such as exec, and otherwise the type."""
     trend: list[int]
@@ -1397,6 +1398,7 @@ class Schedule(Record):
     tied to one host."""
     id: int
     """The schedule's ID. IDs increase in creation order."""
+    inherited: list[str]
     input: Any
     """The input for each run of the workflow."""
     jitter: timedelta | None
