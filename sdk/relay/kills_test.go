@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -19,7 +20,11 @@ import (
 func TestKillsYieldExactlyOneJobPerMessage(t *testing.T) {
 	requireEnv(t, "ORRERY_TEST_LONG")
 	forEachBroker(t, func(t *testing.T, b *broker) {
-		if got := runWithKills(t, b, os.Args[0], 10_000); got != (violations{}) {
+		count := 10_000
+		if b.args[0] == "postgres" {
+			count = 2500 // a batch with an invalid row takes four requests, so there are as many kills
+		}
+		if got := runWithKills(t, b, os.Args[0], count); got != (violations{}) {
 			t.Errorf("violations: %+v", got)
 		}
 	})
@@ -67,7 +72,7 @@ func buildMutant(t *testing.T, file, old, replacement string) string {
 }
 
 // violations counts messages. An unexpected job belongs to a rolled-back or invalid message.
-type violations struct{ lost, duplicated, unexpected, wronglySetAside, notSetAside int }
+type violations struct{ lost, duplicated, unexpected, wronglySetAside, notSetAside, reordered int }
 
 // killTest runs two relays. It forwards their requests to the cluster itself, so that it can kill
 // processes while a batch is in flight.
@@ -231,5 +236,9 @@ func (k *killTest) verify() (v violations) {
 		delete(reasons, body)
 	}
 	v.unexpected, v.wronglySetAside = len(jobs), len(reasons)
+
+	if k.broker.args[0] == "postgres" && !slices.Equal(k.cluster.submissionOrder(k.t), k.valid) {
+		v.reordered++
+	}
 	return v
 }

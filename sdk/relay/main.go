@@ -67,6 +67,7 @@ func run(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
+	cfg.cluster.OnThrottled = r.onThrottled
 	r.client, err = cfg.newClient()
 	if err != nil {
 		return err

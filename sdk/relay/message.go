@@ -53,8 +53,13 @@ type message struct {
 	body   []byte
 	// receipt holds the data that the source needs to settle the message.
 	receipt any
+	// blockedLanes is shared by the messages of a source that keeps their order, and is otherwise nil.
+	blockedLanes blockedLanes
 
-	job     []byte // the encoded submission
+	job             []byte // the encoded submission
+	lane            lane
+	hasDependencies bool
+
 	outcome outcome
 	reason  string // why the message was rejected
 }
@@ -82,13 +87,17 @@ type format struct {
 	keyScope       string
 }
 
-// encode returns m's submission. It rejects only the messages that are unsafe to redeliver or would
-// fail the whole request. The cluster validates the rest, including fields that are newer than the relay.
+// encode returns m's submission, and sets m.lane and m.hasDependencies. It rejects only the messages that are
+// unsafe to redeliver or would fail the whole request. The cluster validates the rest, including fields that
+// are newer than the relay.
 func (f format) encode(m *message) ([]byte, error) {
 	fields, err := f.decode(m.body)
 	if err != nil {
 		return nil, err
 	}
+	m.lane = laneOf(fields)
+	m.hasDependencies = isSet(fields["depends_on"])
+
 	if option := mergingOption(fields); option != "" && !f.allowMerging {
 		return nil, fmt.Errorf("the message sets %s, so a redelivery could take effect twice; "+
 			"remove that option, or run the relay with --allow-merging to submit such messages at least once", option)

@@ -49,6 +49,8 @@ type relay struct {
 	format  format
 	status  status
 	backoff time.Duration
+	// cancelAtomicRequest cancels the latest atomic request, which may have finished.
+	cancelAtomicRequest context.CancelCauseFunc
 }
 
 // Run relays messages until ctx is done, and then finishes the current batch. It retries all errors.
@@ -111,7 +113,7 @@ func (r *relay) relayBatch(ctx context.Context, src source) error {
 
 	r.status.record(batch)
 	madeNoProgress := len(withOutcome(batch, pending)) == len(batch)
-	if madeNoProgress {
+	if madeNoProgress && !batch[0].isOrdered() { // an ordered source paces its own retries, and other lanes must not wait
 		r.backOff(ctx)
 	} else {
 		r.backoff = 0

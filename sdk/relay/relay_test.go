@@ -23,7 +23,8 @@ import (
 
 func nodeProxy(addr string) http.Handler {
 	target, _ := url.Parse(addr)
-	proxy := httputil.NewSingleHostReverseProxy(target)
+	// The proxy only injects faults. With forwarding headers, a node would require a token.
+	proxy := &httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) { r.SetURL(target) }}
 	proxy.ErrorHandler = func(w http.ResponseWriter, _ *http.Request, _ error) { w.WriteHeader(http.StatusBadGateway) }
 	return proxy
 }
@@ -186,9 +187,10 @@ func TestPostponedMessagesDoNotBlockOthers(t *testing.T) {
 			return 0
 		})
 		// In Kafka, the three messages go to different partitions.
-		b.publish(true, jobMessage("large"), jobMessage("small"), jobMessage("small"))
+		const large = `{"type":"other","correlation_id":"large"}`
+		b.publish(true, large, jobMessage("small"), jobMessage("small"))
 		startRelay(t, os.Args[0], b, addr, "--batch-size=1").waitForLog(t, "message postponed")
-		b.publish(true, jobMessage("large"), jobMessage("small"), jobMessage("small"))
+		b.publish(true, large, jobMessage("small"), jobMessage("small"))
 		c.waitForJobs(t, map[string]int{"small": 4})
 		allowed.Store(true)
 		c.waitForJobs(t, map[string]int{"small": 4, "large": 2})

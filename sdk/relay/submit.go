@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/sdk/go/client"
@@ -13,45 +14,70 @@ import (
 // maxRequestBytes is the size above which a batch is split without trying to send it.
 const maxRequestBytes = 4 << 20
 
-// submit sends the messages' jobs and records the outcomes. An error for a whole request may come
-// from the relay's configuration or a proxy, so it rejects a message only if a node reports that the
-// message alone is too large.
+// submit sends the jobs of the messages that are not held back, and records the outcomes. An error for a
+// whole request may come from the relay's configuration or a proxy, so it rejects a message only if a node
+// reports that the message alone is too large.
 func (r *relay) submit(ctx context.Context, batch []*message) error {
+	batch = slices.DeleteFunc(slices.Clone(batch), (*message).isHeldBack)
 	jobs := make([][]byte, len(batch))
-	size := 0
+	size, hasDependencies := 0, false
 	for i, m := range batch {
 		jobs[i] = m.job
 		size += len(m.job)
-	}
-	if size > maxRequestBytes && len(batch) > 1 {
-		return r.submitHalves(ctx, batch)
+		hasDependencies = hasDependencies || m.hasDependencies
 	}
 
-	result, err := r.client.SubmitBatchJSON(ctx, jobs, client.BatchOptions{})
-	if e, ok := errors.AsType[*client.Error](err); ok && e.Status == http.StatusRequestEntityTooLarge {
-		switch {
-		case len(batch) > 1:
-			return r.submitHalves(ctx, batch)
-		case e.Type == "urn:orrery:problem:too_large":
-			batch[0].reject(e.Code + ": " + e.Error())
-		default:
-			r.status.fail("message postponed; raise the proxy's request size limit", fmt.Errorf("message %s: %w", batch[0].id, err))
-		}
-		return nil
+	// In an atomic request, depends_on could refer to the job of an unrelated message by its position.
+	atomic := needsAtomicRequest(batch)
+	if (size > maxRequestBytes && len(batch) > 1) || (atomic && hasDependencies) {
+		return r.submitParts(ctx, halves(batch))
 	}
-	if _, isPartial := errors.AsType[*client.ItemsRejectedError](err); err != nil && !isPartial {
+
+	result, err := r.send(ctx, jobs, atomic)
+	e, isResponse := errors.AsType[*client.Error](err)
+	_, isPartial := errors.AsType[*client.ItemsRejectedError](err)
+	switch {
+	case err == nil || isPartial:
+		r.recordOutcomes(batch, result.Items)
+	case isResponse && atomic && e.Status/100 == 4:
+		return r.submitParts(ctx, splitRejected(batch, e))
+	case !isResponse || e.Status != http.StatusRequestEntityTooLarge:
 		return err
+	case len(batch) > 1:
+		return r.submitParts(ctx, halves(batch))
+	case e.Type == "urn:orrery:problem:too_large":
+		batch[0].reject(e.Code + ": " + e.Error())
+	default:
+		r.status.fail("message postponed; raise the proxy's request size limit", fmt.Errorf("message %s: %w", batch[0].id, err))
 	}
 
-	r.recordOutcomes(batch, result.Items)
+	blockLanesOfPending(batch)
 	return nil
 }
 
-func (r *relay) submitHalves(ctx context.Context, batch []*message) error {
-	if err := r.submit(ctx, batch[:len(batch)/2]); err != nil {
-		return err
+// send sends one request. An atomic request is not repeated after a 429, because a quota may leave
+// capacity for only some of its jobs.
+func (r *relay) send(ctx context.Context, jobs [][]byte, atomic bool) (*api.BatchResult, error) {
+	if atomic {
+		ctx, r.cancelAtomicRequest = context.WithCancelCause(ctx)
+		defer r.cancelAtomicRequest(nil)
 	}
-	return r.submit(ctx, batch[len(batch)/2:])
+	return r.client.SubmitBatchJSON(ctx, jobs, client.BatchOptions{Atomic: atomic})
+}
+
+func (r *relay) onThrottled(e *client.Error) {
+	if r.cancelAtomicRequest != nil {
+		r.cancelAtomicRequest(e)
+	}
+}
+
+func (r *relay) submitParts(ctx context.Context, parts [][]*message) error {
+	for _, part := range parts {
+		if err := r.submit(ctx, part); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (r *relay) recordOutcomes(batch []*message, items []api.BatchItem) {
