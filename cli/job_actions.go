@@ -21,11 +21,21 @@ func newJobCancelCmd(a *app) *cobra.Command {
 If the handler allows cleanup, the job first runs its cleanup steps.` + bulkFilterHelp,
 		Example: `  orrery job cancel 42 43 --reason "wrong input"
   orrery job cancel --filter "queue=import&state=pending" --dry-run`,
-		RunE: a.applyToEachJob(func(ctx context.Context, c *client.Client, id job.ID) (*job.Job, error) {
-			if bulk.Force {
-				return c.Jobs.ForceCancel(ctx, id, bulk.Reason)
+		RunE: withArgs(func(ctx context.Context, args []string) error {
+			ids, err := parseIDs("job", args)
+			if err != nil {
+				return err
 			}
-			return c.Jobs.Cancel(ctx, id, bulk.Reason)
+
+			// Start with the newest, because cancelling a job starts the next one with its ordering key.
+			slices.Sort(ids)
+			slices.Reverse(ids)
+			return a.applyToJobs(ctx, ids, func(ctx context.Context, c *client.Client, id job.ID) (*job.Job, error) {
+				if bulk.Force {
+					return c.Jobs.ForceCancel(ctx, id, bulk.Reason)
+				}
+				return c.Jobs.Cancel(ctx, id, bulk.Reason)
+			})
 		}),
 	}
 
@@ -104,38 +114,45 @@ func newJobResumeCmd(a *app) *cobra.Command {
 	}
 }
 
-// applyToEachJob returns a RunE that runs an action on each job ID in args and prints the job's new state. If the
-// action fails for one job, applyToEachJob reports the error and continues with the remaining jobs.
-func (a *app) applyToEachJob(action func(context.Context, *client.Client, job.ID) (*job.Job, error)) runFunc {
+// A jobAction changes one job, and returns its new state.
+type jobAction func(context.Context, *client.Client, job.ID) (*job.Job, error)
+
+// applyToEachJob returns a RunE that calls applyToJobs with the job IDs in args.
+func (a *app) applyToEachJob(action jobAction) runFunc {
 	return withArgs(func(ctx context.Context, args []string) error {
 		ids, err := parseIDs("job", args)
 		if err != nil {
 			return err
 		}
-
-		failed := 0
-		for _, id := range ids {
-			j, err := action(ctx, a.client, id)
-			switch {
-			case err != nil && (len(ids) == 1 || ctx.Err() != nil):
-				return err
-			case err != nil:
-				failed++
-				a.reportError(wrapf(err, "job %d", id))
-			case a.out.JSONMode:
-				if err := a.out.PrintJSONLine(j); err != nil {
-					return err
-				}
-			default:
-				a.out.Printf("job %d %s\n", j.ID, textutil.StatePhrase(jobStateText(j)))
-			}
-		}
-
-		if failed > 0 {
-			return exit.Failuref("", "the request failed for %d of %d jobs", failed, len(ids))
-		}
-		return nil
+		return a.applyToJobs(ctx, ids, action)
 	})
+}
+
+// applyToJobs runs an action on each job and prints the job's new state. If the action fails for one job,
+// applyToJobs reports the error and continues with the remaining jobs.
+func (a *app) applyToJobs(ctx context.Context, ids []job.ID, action jobAction) error {
+	failed := 0
+	for _, id := range ids {
+		j, err := action(ctx, a.client, id)
+		switch {
+		case err != nil && (len(ids) == 1 || ctx.Err() != nil):
+			return err
+		case err != nil:
+			failed++
+			a.reportError(wrapf(err, "job %d", id))
+		case a.out.JSONMode:
+			if err := a.out.PrintJSONLine(j); err != nil {
+				return err
+			}
+		default:
+			a.out.Printf("job %d %s\n", j.ID, textutil.StatePhrase(jobStateText(j)))
+		}
+	}
+
+	if failed > 0 {
+		return exit.Failuref("", "the request failed for %d of %d jobs", failed, len(ids))
+	}
+	return nil
 }
 
 func newJobDeleteCmd(a *app) *cobra.Command {
