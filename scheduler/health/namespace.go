@@ -72,7 +72,6 @@ type namespace struct {
 	// idleSince holds the time of the last result of each queue and type that was busy until then.
 	idleSince map[queueAndType]job.Time
 	types     []*model.Type
-	workflows []*model.Workflow
 }
 
 // add records a condition of this namespace.
@@ -151,7 +150,6 @@ func (c *Checker) listNamespaces(combined *findings) (namespaces []*namespace) {
 	schedules := groupBy(m.Schedules(), func(s *model.Schedule) string { return s.Namespace })
 	workflows := groupBy(m.Workflows(), func(w *model.Workflow) string { return w.Namespace })
 	types := groupBy(m.Types(), func(t *model.Type) string { return t.Namespace })
-	workflows := groupBy(m.Workflows(), func(w *model.Workflow) string { return w.Namespace })
 	alerts := groupBy(m.Alerts(), func(a *model.Alert) string { return a.Namespace })
 
 	for _, info := range m.Namespaces() {
@@ -167,7 +165,6 @@ func (c *Checker) listNamespaces(combined *findings) (namespaces []*namespace) {
 			workflows:  workflows[stored],
 			alerts:     alerts[stored],
 			types:      types[stored],
-			workflows:  workflows[stored],
 		})
 	}
 	return namespaces
