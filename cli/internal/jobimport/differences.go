@@ -84,6 +84,9 @@ func differencesOf(j *job.Job, now job.Time) (found []difference) {
 	if j.Unique != nil && j.Unique.Period != 0 {
 		add("deduplication", "a copy would block duplicates for another %s", j.Unique.Period)
 	}
+	if j.OrderingKey != "" {
+		add("order", "a copy would run after newer jobs with the ordering key %q", j.OrderingKey)
+	}
 	for _, c := range j.Concurrency {
 		if c.WhenFull == job.CancelOldest || c.WhenFull == job.KeepNewest {
 			add("order", "a copy would cancel newer jobs with the concurrency key %q", c.Key)

@@ -34,6 +34,7 @@ var preserved = map[string]string{
 	"Concurrency":    `"concurrency":[{"key":"k","limit":2}]`,
 	"Rate":           `"rate":[{"key":"k","n":2,"per":"1s"}]`,
 	"FairnessKey":    `"fairness_key":"f"`,
+	"OrderingKey":    `"ordering_key":"o"`,
 	"Requires":       `"requires":"env=prod"`,
 	"Placement":      `"placement":"pack"`,
 	"Unique":         `"unique":{"by":["queue"],"on_conflict":"reject"}`,
@@ -60,6 +61,7 @@ var rejected = map[string]struct{ sample, unless string }{
 	"Schedule":        {`"schedule":"s"`, "schedule"},
 	"Batch":           {`"batch":1`, "batch"},
 	"CallbackOf":      {`"callback_of":1`, "batch"},
+	"OrderingKey":     {`"ordering_key":"o"`, "order"},
 	"Debounce":        {`"debounce":{"wait":"1s"}`, "deduplication"},
 	"Unique":          {`"unique":{"period":"1h"}`, "deduplication"},
 	"Concurrency":     {`"concurrency":[{"key":"k","when_full":"keep_newest"}]`, "order"},
@@ -69,7 +71,8 @@ var rejected = map[string]struct{ sample, unless string }{
 var otherFields = map[string]string{
 	"translated or checked by the importer": "ID Namespace ReadyAt DependsOn WaitingFor Collect Collected",
 	"set only on a skipped job":             "Result ResultBytes ResultDiscarded CancelRequested CancelReason",
-	"set only with Steps":                   "Ledger",
+	"set only with Steps":                   "Ledger Locks",
+	"set only with Parent":                  "RetriedAlone",
 	"set only with RunStep":                 "Workflow RestoresAgent MinRetention",
 	"set only with Schedule":                "Tick AwaitsTurn",
 	"set only with Schedule or RunStep":     "InitialLease",
@@ -78,7 +81,7 @@ var otherFields = map[string]string{
 	"derived from the agent":                "AgentLost",
 	"binds only a child or saved progress":  "PinnedVersion",
 	"describes attempts":                    "StartedAt FinishedAt Fence Agent Failures Lost Snoozed Error Warning ErrorGroup Progress RemoteTimeout DroppedRunTime DroppedOutputBytes InlineLogs FailureHandler",
-	"computed for the copy":                 "Rev CreatedAt Relations KeyExpressions DisplacementScope QueueChanged ResumedAt ExcludedFromTypeCounts EventIndexes",
+	"computed for the copy":                 "Rev CreatedAt Relations KeyExpressions DisplacementScope QueueChanged ResumedAt ExcludedFromTypeCounts EventIndexes OrderingKeyFrom JobAhead JobBehind Unset",
 }
 
 func TestEveryStoredFieldIsClassified(t *testing.T) {
@@ -97,7 +100,7 @@ func TestPreservedFields(t *testing.T) {
 	for name, sample := range preserved {
 		t.Run(name, func(t *testing.T) {
 			j := pendingJob(t, sample)
-			s, err := New(nil, "ops", nil).prepare(t.Context(), j)
+			s, err := New(nil, "ops", []string{"order"}).prepare(t.Context(), j)
 			if err != nil {
 				t.Fatal(err)
 			}
