@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import copy
 import enum
+import itertools
 import re
 import time
 from collections.abc import Callable, Sequence
@@ -23,6 +24,12 @@ T = TypeVar("T")
 _MAX_JOBS = 10_000
 _MAX_REQUEST = 4 << 20
 _RANGES = {"priority": range(10), "max_attempts": range(101)}
+_EXCLUSIVE = [
+    ("delay", "run_at"),
+    ("expires_in", "expires_at"),
+    ("unique", "debounce"),
+    *itertools.product(("ordering_key", "ordering_key_from"), ("depends_on", "debounce", "collect")),
+]
 _QUEUE = re.compile(r"[A-Za-z0-9._:/@-]{0,200}")
 
 
@@ -128,13 +135,18 @@ def _validate_options(job: Submission) -> None:
             raise Invalid(f"{name} is {getattr(job, name)!r}; use a whole number up to {valid[-1]}")
     if not _QUEUE.fullmatch(job.queue or ""):
         raise Invalid(f"invalid queue {job.queue!r}; use up to 200 ASCII letters, digits and . _ - : / @")
-    keys = [key for key in (job.idempotency_key, job.correlation_id, job.fairness_key) if key is not None]
+    given = job.idempotency_key, job.correlation_id, job.fairness_key, job.ordering_key
+    keys = [key for key in given if key is not None]
     for value in *keys, *(job.tags or ()), *(job.metadata or {}).values():
         if not isinstance(value, str):
             raise Invalid(f"keys, tags and metadata must be strings; convert {value!r} with str()")
-    for first, second in ("delay", "run_at"), ("expires_in", "expires_at"), ("unique", "debounce"):
+    for first, second in _EXCLUSIVE:
         if getattr(job, first) and getattr(job, second):
             raise Invalid(f"{first} cannot be combined with {second}; remove one of them")
+
+    is_replacing = isinstance(job.unique, dict) and job.unique.get("on_conflict") == "replace"
+    if is_replacing and (job.ordering_key or job.ordering_key_from):
+        raise Invalid("a unique job that replaces another cannot have an ordering key; remove one of the options")
 
 
 def provisional_dependencies(job: Submission) -> list[int]:

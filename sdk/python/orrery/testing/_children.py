@@ -13,6 +13,7 @@ from pydantic_core import to_jsonable_python
 
 from .. import _tagged, _text
 from .._agent.worker.handlers import is_async
+from .._client.submission import POSITIONAL_KEY
 from .._tasks.task import Task
 from ..outcomes import ChildError, RecordedError
 
@@ -30,6 +31,17 @@ JOB_FIELDS = (
     "tags",
     "correlation_id",
     "retry",
+)
+
+_DETACHED_ONLY = (
+    "unique",
+    "debounce",
+    "collect",
+    "idempotency_key",
+    "depends_on",
+    "ordering_key",
+    "ordering_key_from",
+    "batch",
 )
 
 
@@ -67,6 +79,21 @@ def encode_outcome(value: Any) -> dict[str, Any]:
         with contextlib.suppress(TypeError):
             return {"result": _text.decode_json(_text.encode_json(form))}
     return {"result": to_jsonable_python(value, by_alias=False)}
+
+
+def find_detached_option(bodies: list[dict[str, Any]]) -> str | None:
+    """Describes the first option that a node would reject in children that their parent waits for."""
+    for body in bodies:
+        for name in filter(body.get, _DETACHED_ONLY):
+            return f"{body['type']} has the option {name}, which only a detached job can have"
+    return None
+
+
+def inherit(child: dict[str, Any], parent: Mapping[str, Any]) -> dict[str, Any]:
+    """Returns the fields of an awaited child, with its parent's correlation ID and metadata."""
+    metadata = {key: value for key, value in parent.get("metadata", {}).items() if key != POSITIONAL_KEY}
+    correlation_id = child.get("correlation_id") or parent.get("correlation_id", "")
+    return {**child, "metadata": metadata | child.get("metadata", {}), "correlation_id": correlation_id}
 
 
 def decode_result(outcome: dict[str, Any]) -> Any:

@@ -12,7 +12,7 @@ from .._agent.steps.history import JOB_CANCELLED, STEP_CANCELLED, Message, has_e
 from .._agent.steps.poller import POLL_INTERVAL
 from ..steps import Winner
 from . import _backoff
-from ._children import encode_outcome, job_fields
+from ._children import encode_outcome, find_detached_option, job_fields
 from ._waits import NEVER, Ending, PendingStep, Signal
 
 _child_ids = itertools.count(1_000_001)  # above the IDs of a JobRecorder
@@ -207,6 +207,8 @@ class SimulatedJob:
         if name in self._given_winners:
             key, value = self._given_winners.pop(name)
             return self._record(name, {**encode_outcome(value), "index": self.race_keys[name].index(key)})
+        if step.kind != "detach" and (problem := find_detached_option(request["jobs"])):
+            return {"reason": problem}
         if request["offset"] == len(step.jobs):
             jobs = [{**job_fields(body), "id": next(_child_ids)} for body in request["jobs"]]
             if unknown := [job["type"] for job in jobs if job["type"] not in self._child_types]:

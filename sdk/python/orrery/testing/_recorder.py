@@ -28,7 +28,7 @@ class JobRecorder:
     """A context manager that records the jobs that an app's tasks enqueue, instead of sending them.
 
     Jobs run when you call run() or wait for their handles. Each job runs once, as in run_handler,
-    without the agent's middleware. Only steps are retried, and delays and uniqueness have no effect.
+    without the agent's middleware. Only steps are retried, and delays, uniqueness and ordering keys have no effect.
     A job that snoozes or waits for a signal stays unfinished. Children and failure handlers run as
     part of their job.
 
