@@ -150,6 +150,8 @@ sealed class ClusterTests(Cluster cluster, string examples)
         Check(job.State == "scheduled" && stored.GetProperty("priority").GetInt32() == 0 && stored.GetProperty("metadata").TryGetProperty("TenantId", out _));
         var duplicate = await client.EnqueueAsync("unhandled", 2, options);
         Check(duplicate.Id == job.Id && duplicate.Deduplicated && !job.Deduplicated);
+        var ordered = await client.EnqueueAsync("unhandled", 3, new() { OrderingKey = "customer:7" });
+        Check((await client.SendAsync(HttpMethod.Get, $"/v1/jobs/{ordered.Id}")).Json.GetProperty("ordering_key").GetString() == "customer:7");
 
         cluster.StartWorker("ticks");
         var schedule = new ScheduleOptions { TimeZone = "Europe/Paris", Overlap = "skip", CatchUp = "none", Job = new() { Queue = "ticks" } };

@@ -53,6 +53,14 @@ func Tags(tags ...string) Option {
 // CorrelationID stores your own ID with the job, for [Definition.Find]. It does not prevent duplicates.
 func CorrelationID(id string) Option { return func(s *api.Submission) { s.CorrelationID = id } }
 
+// OrderingKey makes the job wait until the earlier jobs with the same key have finished. An awaited child cannot have one.
+func OrderingKey(key string) Option {
+	return func(s *api.Submission) {
+		s.OrderingKey = key
+		s.OrderingKeyFrom = ""
+	}
+}
+
 // IdempotencyKey makes a repeated enqueue return the original job, for as long as that job is retained.
 func IdempotencyKey(key string) Option { return func(s *api.Submission) { s.IdempotencyKey = key } }
 

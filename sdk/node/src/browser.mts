@@ -11,6 +11,8 @@ export type WatchEvent<Output = unknown, Result = unknown> =
 	| { type: "state"; state: string; attempt?: number }
 	/** The latest progress. `percent` is between 0 and 100. */
 	| { type: "progress"; percent: number; message?: string; step?: number; steps?: number }
+	/** The counts of the child jobs that the job is waiting for, about once a second. */
+	| { type: "children"; total: number; completed: number; failed: number }
 	/** A chunk of output: a JSON value, or a Uint8Array if the handler sent bytes. */
 	| { type: "output"; data: Output }
 	/** Output was lost at this point. `bytes` is absent if the amount is unknown. */

@@ -113,6 +113,7 @@ const alternatives = [
 	["delay", "runAt"],
 	["expiresIn", "expiresAt"],
 	["fairnessKey", "fairnessKeyFrom"],
+	["orderingKey", "orderingKeyFrom"],
 ];
 
 function withDefaults(options: JobOptions, defaults: TaskDefaults): JobOptions {

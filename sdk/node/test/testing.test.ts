@@ -3,7 +3,7 @@ import { execFile } from "node:child_process";
 import { it } from "node:test";
 import { inspect, promisify } from "node:util";
 
-import { Client, defineTask } from "@orrery-io/sdk";
+import { Client, defineTask, type JobOptions } from "@orrery-io/sdk";
 import { assertEnqueued, enqueuedJobs, runHandler, startTestNode } from "@orrery-io/sdk/testing";
 
 import { binary, packageDir, until } from "./cluster.js";
@@ -83,4 +83,29 @@ it("runs a failure handler after a failure", async () => {
 	const failed = { id: "1", state: "failed", error: { kind: "error", message: "disk" } };
 	assert.deepEqual(run.failureHandler?.result, [7, failed, "video-7", 7, 25]);
 	assert.equal((await runHandler(() => 1, 7, { onFailure: () => 2 })).failureHandler, undefined);
+});
+
+it("gives a child its parent's metadata, and rejects an option that only a detached job can have", async () => {
+	const chunk = defineTask("chunk", { metadata: { part: "1" } });
+	const invoke = (job: JobOptions) =>
+		runHandler((parent) => parent.invoke("s", chunk, null, { job }), null, {
+			job: { metadata: { tenant: "acme", part: "0" } },
+			children: [[chunk, (child) => child.metadata]],
+		});
+	assert.deepEqual((await invoke({})).result, { tenant: "acme", part: "1" });
+	assert.match((await invoke({ orderingKey: "k" })).error!.message, /orderingKey, which only a detached job/);
+});
+
+it("enqueues and lists jobs by ordering key", async (t) => {
+	const node = await startTestNode({ binary: binary() });
+	t.after(node.stop);
+	const task = defineTask<{ id: string }>("deliver", { orderingKeyFrom: "payload.id" });
+	await node.client.enqueue(task, { id: "a" });
+	await node.client.enqueue(task, { id: "b" });
+	await node.client.enqueue(task, { id: "c" }, { orderingKey: "a" });
+	const jobs = await enqueuedJobs(node.client, task, { orderingKey: "a" });
+	assert.deepEqual(
+		jobs.map((job) => job.payload?.id),
+		["a", "c"],
+	);
 });

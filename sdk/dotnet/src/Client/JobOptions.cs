@@ -39,6 +39,9 @@ public sealed record JobOptions
     /// <summary>Limits on how many jobs with the same key run at the same time.</summary>
     public IReadOnlyList<ConcurrencyLimit>? Concurrency { get; init; }
 
+    /// <summary>Jobs with the same key run one at a time, in the order in which the cluster accepted them.</summary>
+    public string? OrderingKey { get; init; }
+
     /// <summary>The IDs of the jobs that must complete first.</summary>
     public IReadOnlyList<long>? DependsOn { get; init; }
 

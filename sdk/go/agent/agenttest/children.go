@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"encoding/base64"
 	"encoding/json"
+	"fmt"
+	"maps"
 	"strconv"
 	"time"
 
@@ -24,6 +26,22 @@ type childSpec struct {
 	Tags, Secrets         []string
 }
 
+// detachedOptions holds the options that a node rejects for an awaited child.
+var detachedOptions = []string{"unique", "debounce", "collect", "idempotency_key", "depends_on", "ordering_key", "ordering_key_from", "batch"}
+
+func checkAwaitable(page job.JSON) error {
+	var children []map[string]job.JSON
+	_ = json.Unmarshal(page, &children) // the caller has decoded it
+	for _, child := range children {
+		for _, option := range detachedOptions {
+			if child[option] != nil {
+				return fmt.Errorf("%s has the option %s, which only a detached job can have", child["type"], option)
+			}
+		}
+	}
+	return nil
+}
+
 // addChildren creates one page of a step's children. Detached children are recorded, but do not run.
 func (c *cluster) addChildren(s *step, request *wire.StepChildren) error {
 	if request.Offset < len(s.children) {
@@ -33,6 +51,11 @@ func (c *cluster) addChildren(s *step, request *wire.StepChildren) error {
 	// A page without children may have no JSON to decode, so an error counts only if children remain.
 	if err := json.Unmarshal(request.Jobs, &page); err != nil && request.Offset < request.Count {
 		return err
+	}
+	if s.kind != job.StepDetach {
+		if err := checkAwaitable(request.Jobs); err != nil {
+			return err
+		}
 	}
 
 	for _, spec := range page {
@@ -67,6 +90,9 @@ func (c *cluster) createChild(s *step, id job.ID, spec *childSpec) {
 	for _, name := range spec.Secrets {
 		secrets[name] = c.root.dispatch.Secrets[name]
 	}
+	metadata := make(map[string]string)
+	maps.Copy(metadata, parent.Metadata)
+	maps.Copy(metadata, spec.Metadata)
 
 	child := &simJob{
 		parent:      s,
@@ -86,7 +112,7 @@ func (c *cluster) createChild(s *step, id job.ID, spec *childSpec) {
 			TimeoutMillis:     int64(spec.Timeout),
 			Payload:           spec.Payload,
 			PayloadBytes:      spec.PayloadBytes,
-			Metadata:          spec.Metadata,
+			Metadata:          metadata,
 			Tags:              spec.Tags,
 			Secrets:           secrets,
 			Priority:          *cmp.Or(spec.Priority, &parent.Priority),

@@ -26,6 +26,7 @@ export interface JobFilter {
 	/** Metadata entries, all of which must match. */
 	metadata?: Record<string, string>;
 	correlationId?: string;
+	orderingKey?: string;
 	errorKind?: OneOrMany<string>;
 	errorGroup?: string;
 	/** Selects jobs that wait for another attempt after a failure. */

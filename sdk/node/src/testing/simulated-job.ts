@@ -183,11 +183,21 @@ export class SimulatedJob implements Process, StoreOwner, ChildJob {
 			type = child.workflow,
 			queue = "default",
 			priority = this.options.job?.priority ?? 0,
-			metadata = {},
 			tags = [],
 			retry,
 		} = child;
-		const job = { type, queue, priority, metadata, tags, maxAttempts: child.maxAttempts, parent: this.#id };
+		const metadata = { ...this.options.job?.metadata, ...child.metadata };
+		const correlationId = child.correlationId ?? this.options.job?.correlationId;
+		const job = {
+			type,
+			queue,
+			priority,
+			metadata,
+			correlationId,
+			tags,
+			maxAttempts: child.maxAttempts,
+			parent: this.#id,
+		};
 		const options = { job, retry, parse, children, middleware, maxContinuations, maxReplays };
 
 		const simulated = new SimulatedJob(this.simulation, handler, child.payload ?? child.input, options, onFinished);

@@ -14,6 +14,18 @@ import { earliest, type Simulation } from "./simulation.js";
 /** The backoff that is reported in place of the virtual one, in milliseconds. It is long enough to cause a suspension. */
 const reportedBackoff = 3000;
 
+/** The options that a node rejects for an awaited child. */
+const detachedOptions = [
+	"unique",
+	"debounce",
+	"collect",
+	"idempotencyKey",
+	"dependsOn",
+	"orderingKey",
+	"orderingKeyFrom",
+	"batch",
+] as const;
+
 const isCancellation = (step: RecordedStep) => cancellationOf(step) === "job_cancelled";
 
 /** The parts of a simulated job that its steps use. */
@@ -193,6 +205,11 @@ export class StepStore {
 			this.owner.run.children.push(child);
 			if (kind === "detach") {
 				return { outcome: this.#record({ name, child: this.simulation.newID() }) };
+			}
+
+			const option = detachedOptions.find((field) => child[field]);
+			if (option) {
+				return { reason: `${child.type} has the option ${option}, which only a detached job can have` };
 			}
 
 			const index = step.children.length;
