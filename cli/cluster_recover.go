@@ -266,6 +266,7 @@ func dataRecencyText(rec *recovery.Recovery) string {
 		return fmt.Sprintf("The backup of cluster %s is valid. It was created at %s and has data up to term %d, index %d.\n",
 			rec.Cluster, localTimeText(rec.Backup.CreatedAt), rec.LastUsableTerm, rec.LastUsableIndex) +
 			"All later changes will be lost: jobs may be missing, and finished jobs and schedule ticks may run again.\n" +
+			"Credentials that were revoked since then will work again, and secrets will have their old values.\n" +
 			"Check that this is the right cluster: with another cluster's backup, clients can receive the results of other jobs.\n" +
 			"The cluster's former nodes must never start again with their old data.\n"
 	}

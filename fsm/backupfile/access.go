@@ -72,6 +72,19 @@ func readNamespaces(ctx context.Context, tx *sql.Tx) (map[string]bool, error) {
 	return exists, err
 }
 
+// removeReusedNames removes the names of the namespaces that were deleted and created again after the backup.
+// The new namespace may belong to another team, whose roles and secrets must not apply to the restored data.
+func removeReusedNames(ctx context.Context, tx *sql.Tx, running *database.DB, names map[string]bool) error {
+	restored, errRestored := readDocs[model.Namespace](ctx, tx, "namespaces")
+	current, errCurrent := readDocs[model.Namespace](ctx, running.ScanPool, "namespaces")
+	for key, namespace := range current {
+		if old := restored[key]; old != nil && old.CreatedIndex != namespace.CreatedIndex && namespace.Name != job.DefaultNamespace {
+			delete(names, namespace.Name)
+		}
+	}
+	return errors.Join(errRestored, errCurrent)
+}
+
 // removeAccessToMissingNamespaces deletes the role bindings, join tokens and enrolled agents of the
 // namespaces that the backup lacks, so that they do not apply to later namespaces with the same names.
 // Changed identities get revision rev.

@@ -97,6 +97,11 @@ func convertToSnapshot(ctx context.Context, tx *sql.Tx, target *RestoreTarget) e
 	if err != nil {
 		return err
 	}
+	if target.descendsFrom(sourceClusterID) && target.AccessState != (model.AccessState{}) {
+		if err := removeReusedNames(ctx, tx, target.Database, namespaces); err != nil {
+			return err
+		}
+	}
 
 	// The target knows nothing about the other cluster's attempts, so derive their leases from the backup.
 	if foreign {
