@@ -39,7 +39,10 @@
 //   - table-sort.js: sorts a table by the columns that have a sort function
 //   - components.js: loaded, ErrorMessage, PageHeader, Card, DetailList, StateBadge
 //   - format.js: Time, Elapsed, formatDuration, formatBytes, formatNumber, formatCount
-//   - action.js: Actions renders buttons with confirmation, undo and an equivalent command line; mutate sends other writes
+//   - action.js: Actions renders buttons with confirmation, undo and an equivalent command line
+//   - form-state.js: useForm submits a form, and merges its changes after a conflict (merge.js)
+//   - mutate.js: sends every write, retries it if that is safe, and reports an unknown outcome as unknown
+//   - repeat-guard.js: keeps the second half of a double click or Enter from reaching another control
 //   - api.js: path, request, get, send and Problem, for direct requests; access.js: hasPermission, for a target as in roles.js
 //   - link.js: Link, for a link that some of a page's users may not follow; list-scope.js: filters for narrowed roles
 //   - api_gen.js and api_gen.d.ts: field lists and types generated from api/openapi.json by scripts/typegen/generate-types.sh
@@ -56,6 +59,9 @@
 //
 //   - Do not poll for anything that GET /v1/changes reports. List the page's subjects in the watch option instead.
 //   - Load only what is visible.
+//   - Write through Actions, openFormDialog or useForm, and list each form in test/forms.js. To edit a resource, pass
+//     the load option. A PUT without a revision only creates.
+//   - Keep selected rows in the list's selection, which drops the rows that are no longer listed.
 //   - Let the route determine the types, and write Api<"Name"> where they cannot be inferred. Lint rejects any.
 //   - Request and offer only what the user's roles permit. test/pages/roles.js checks this for every page.
 //   - Pass user text to templates as values, so that it is never parsed as markup. The content security policy

@@ -20,6 +20,11 @@ export async function a_job_that_waits_for_a_signal_is_not_run_or_retried_unaske
   await visit("jobs");
   await page.getByLabel(`Select ${id}`, { exact: true }).check();
   assert.ok(await button("Retry").isDisabled());
+  await button("Scheduled 1").click();
+  await button("Select all").click();
+  await button("Retry 1").click();
+  await t.confirm();
+  await t.expectText("0 jobs retried");
   await assert.rejects(shell(`orrery job promote ${id} --namespace ${t.namespace}`), /stop waiting for signal/);
 }
 
@@ -214,4 +219,26 @@ export async function an_artifact_is_uploaded({ page, api, visit, button, dialog
   await confirm();
   await page.getByRole("row", { name: "a.bin" }).waitFor();
   assert.equal((await api("GET", "/v1/artifacts")).artifacts[0].size, 2);
+}
+
+/** @param {Tools} t */
+export async function a_failed_target_without_a_rollback_is_not_listed_as_rolled_back({
+  page,
+  api,
+  visit,
+  startAgent,
+}) {
+  const kill = await startAgent("bee");
+  const install = {
+    id: "install",
+    job: "exec",
+    with: { argv: ["test", "${{ item }}", "=", "ant"] },
+    compensate: { job: "echo" },
+  };
+  const steps = [{ id: "machines", agents: { match: "id=*", batch: [1] }, steps: [install] }];
+  await api("PUT", "/v1/workflows/deploy", { workflow: "deploy", on_failure: "compensate", steps });
+  await api("POST", "/v1/workflows/deploy/runs", {});
+  await visit("rollouts");
+  await page.getByRole("row", { name: "partly rolled back" }).waitFor();
+  await kill();
 }

@@ -135,9 +135,9 @@ export const offers = {
   force_retry_run: withControl(run, "Retry anyway"),
   force_retry_run_from: withControl(run, "Retry anyway"),
   terminate_run: withControl(run, "Terminate"),
-  signal_run: run,
-  approve_step: run,
-  approve_request: run,
+  signal_run: withControl(run, "Send"),
+  approve_step: withControl(run, "Approve"),
+  approve_request: withControl(run, "Approve"),
   watch_rollout: run,
 
   list_alerts: whole("alerts"),

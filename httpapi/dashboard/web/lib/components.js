@@ -78,6 +78,7 @@ const stateColors = {
   rolling_back: "busy",
   rolled_back: "waiting",
   rollback_incomplete: "bad",
+  partly_rolled_back: "bad",
   connecting: "busy",
   pending: "waiting",
   scheduled: "waiting",

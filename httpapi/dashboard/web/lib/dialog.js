@@ -26,6 +26,8 @@ const dialogs = signal(/** @type {DialogState[]} */ ([]));
  * @returns {Promise<Result | undefined>}
  */
 export function openDialog(title, content, options = {}) {
+  // A double click on a button that loads something first would open its dialog twice.
+  if (dialogs.value.some((d) => d.title === title)) return Promise.resolve(undefined);
   return new Promise((resolve) => {
     const dialog = /** @type {DialogState} */ ({ title, content, resolve, ...options });
     dialogs.value = [...dialogs.value, dialog];

@@ -3,6 +3,7 @@
 
 import { html, useEffect, useRef } from "./ui.js";
 import { showCommands } from "./action.js";
+import { namespace } from "./api.js";
 import { openDialog } from "./dialog.js";
 import { initialValue, JsonInput, SchemaField, withoutPasswords } from "./form.js";
 import { useForm } from "./form-state.js";
@@ -41,7 +42,10 @@ import { toast } from "./toast.js";
  * @returns {Promise<R | undefined>}
  */
 export async function openFormDialog(of) {
+  const where = namespace.value;
   const start = of.load ? await of.load() : { value: of.value ?? (of.schema ? initialValue(of.schema) : undefined) };
+  if (where !== namespace.value) return undefined; // the user has left while the resource was loading
+
   /** @type {Outcome} */
   const outcome = {};
   const content = (/** @type {() => void} */ close) =>

@@ -1,7 +1,7 @@
 // The state of a form that writes to the cluster. Every such form uses it, in a dialog or on a page.
 
 import { html, useLayoutEffect, useRef, useState } from "./ui.js";
-import { Problem } from "./api.js";
+import { namespace, Problem } from "./api.js";
 import { ErrorMessage } from "./components.js";
 import { shownValue } from "./form.js";
 import { sameJson } from "./json.js";
@@ -46,7 +46,7 @@ export function useForm({ title, start, load, schema, call, prepare, then }) {
   const [value, setValue] = useState(start.value);
   const [problem, setProblem] = useState(/** @type {Problem | null} */ (null));
   const [busy, setBusy] = useState(false);
-  const life = useRef({ isMounted: true, ignoresUntil: 0 }).current;
+  const life = useRef({ isMounted: true, ignoresUntil: 0, namespace: namespace.value }).current;
   useLayoutEffect(() => () => void (life.isMounted = false), []);
 
   const shown = /** @type {Value} */ (schema ? shownValue(schema, value) : value);
@@ -57,9 +57,9 @@ export function useForm({ title, start, load, schema, call, prepare, then }) {
     for (let from = loaded, resends = 0; ; resends++) {
       try {
         await prepare?.(shown, from.revision);
-        return await mutate(requestFor(shown, from));
+        return await mutate({ ...requestFor(shown, from), namespace: life.namespace });
       } catch (err) {
-        if (!load || /** @type {Problem} */ (err).status !== 412) throw err;
+        if (!load || !life.isMounted || /** @type {Problem} */ (err).status !== 412) throw err;
         const latest = await load();
         if (latest.isWriteOnly || !sameJson(latest.value, from.value) || resends === maxResends) {
           setLoaded(latest);

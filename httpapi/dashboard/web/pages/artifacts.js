@@ -14,6 +14,7 @@ import { artifactName, downloadUrl, pollInterval } from "./artifact.js";
 import { cliFlags, path, request } from "../lib/api.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
+/** @import { ApiRequest } from "../lib/routes.js" */
 /** @import { Column } from "../lib/table.js" */
 
 /** @typedef {{file?: File, retention?: string}} Upload */
@@ -21,7 +22,7 @@ import { cliFlags, path, request } from "../lib/api.js";
 /** The browser reads a file into memory to hash it. */
 const maxUploadBytes = 1 << 30;
 
-/** @type {(digest: string, upload: Upload) => import("../lib/routes.js").ApiRequest<Api<"Artifact">>} */
+/** @type {(digest: string, upload: Upload) => ApiRequest<Api<"Artifact">>} */
 const uploadRequest = (digest, { file, retention }) =>
   request("PUT", path("/v1/artifacts/{digest}", digest), {
     query: { name: file?.name, retention },

@@ -7,7 +7,7 @@ import { useResource } from "../lib/resource.js";
 import { hasPermission } from "../lib/access.js";
 import { Card, DetailList, PageHeader, loaded, StateBadge } from "../lib/components.js";
 import { toastError, toast } from "../lib/toast.js";
-import { Time, formatBytes, formatCount, formatNumber } from "../lib/format.js";
+import { TextWithTimes, Time, formatBytes, formatCount, formatNumber } from "../lib/format.js";
 
 /** @import { BodyOf } from "../lib/routes.js" */
 /** @import { Api } from "../lib/api_gen.js" */
@@ -65,7 +65,7 @@ function ClusterDetails({ cluster: c, isStale }) {
   return html`${!c.leader && html`<p class="card why bad">The cluster has no leader. Writes are unavailable until a majority of the nodes can reach each other.</p>`}
     ${c.members_error && html`<p class="card why waiting">${c.members_error}</p>`}
     ${backupStopped && html`<p class="card why bad">The continuous backup has stopped. Restart the leader with <code>--backup-to</code>.</p>`}
-    ${c.upgrade && html`<p class="card why waiting">${c.upgrade.summary}</p>`}
+    ${c.upgrade && html`<p class="card why waiting"><${TextWithTimes} text=${c.upgrade.summary} /></p>`}
     <div class="cards narrow">${members.map((m) => html`<${Member} key=${m.id} member=${m} isStale=${isStale} here=${m.id === c.node} many=${members.length > 1} />`)}</div>
     <div class="cards">
       <${Card} title="Raft log">

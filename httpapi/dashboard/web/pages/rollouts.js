@@ -6,9 +6,10 @@ import { toQuery } from "../lib/filter-syntax.js";
 import { setQuery } from "../lib/router.js";
 import { PageHeader, StateBadge } from "../lib/components.js";
 import { formatNumber } from "../lib/format.js";
-import { compensationOf, describeRollback } from "./run-rollback.js";
+import { compensationOf, describeRollback, rollbackState } from "./run-rollback.js";
 import { RunTable } from "./runs.js";
-import { cliCommand } from "../lib/api.js";
+import { useResource } from "../lib/resource.js";
+import { cliCommand, path } from "../lib/api.js";
 import { fieldOf } from "../lib/json.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
@@ -81,7 +82,17 @@ function describeTargets(run) {
 
   const unfinished = states.find((state) => state !== "rolled_back");
   if (!unfinished && states.length < loops.length) return `${states.length} of ${loops.length} steps rolled back`;
-  return html`<${StateBadge} of=${unfinished ?? "rolled_back"} />`;
+  return unfinished ? html`<${StateBadge} of=${unfinished} />` : html`<${RolledBack} run=${run} />`;
+}
+
+/**
+ * Renders the state of a completed rollback. The counts do not show whether a failed target was left as it is.
+ * @param {{run: Api<"Run">}} props
+ */
+function RolledBack({ run }) {
+  const step = run.steps.find((s) => s.items?.failed && !s.id.startsWith("~"))?.id;
+  const { data, loading } = useResource(step ? path("/v1/runs/{id}/targets", run.id) : null, { query: { step } });
+  return !loading && html`<${StateBadge} of=${rollbackState("rolled_back", data?.targets)} />`;
 }
 
 /** @param {Api<"Run">} run */

@@ -29,3 +29,13 @@ export function describeRollback(compensation) {
     counts: `${restored} of ${formatNumber(compensation.items.total)} restored`,
   };
 }
+
+/**
+ * Corrects the state of a completed rollback if a target failed in the middle of work that has no compensation.
+ * @param {string} state
+ * @param {Api<"RolloutTarget">[]} [targets]
+ */
+export const rollbackState = (state, targets = []) =>
+  state === "rolled_back" && targets.some((t) => ["failed", "unknown"].includes(t.state) && !t.rollback)
+    ? "partly_rolled_back"
+    : state;

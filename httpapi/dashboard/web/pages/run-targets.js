@@ -8,7 +8,7 @@ import { link } from "../lib/router.js";
 import { Card, DetailList, loaded, StateBadge } from "../lib/components.js";
 import { formatCount, formatNumber } from "../lib/format.js";
 import { Link } from "../lib/link.js";
-import { describeRollback } from "./run-rollback.js";
+import { describeRollback, rollbackState } from "./run-rollback.js";
 import { errorCodes } from "./run-step.js";
 
 /** @import { FieldEvent } from "../lib/ui.js" */
@@ -58,6 +58,15 @@ const hasStatus = (target, status) => target[status.field] === status.value;
  */
 const statusesOf = (target) => statuses.filter((s) => hasStatus(target, s));
 
+const notReached = Number.MAX_SAFE_INTEGER;
+
+/**
+ * Returns the number that orders a target's batch. Targets without one come first, because they are usually
+ * offline, unless the rollout ended before it reached them.
+ * @param {Target} target
+ */
+const batchOf = (target) => target.batch ?? (target.state === "skipped" ? notReached : 0);
+
 /** @param {Target[]} targets */
 const countStatuses = (targets) =>
   statuses.map((status) => ({ status, count: targets.filter((t) => hasStatus(t, status)).length }));
@@ -80,7 +89,7 @@ const summarize = (counts) => counts.map((c) => `${formatNumber(c.count)} ${c.st
 export function Targets({ run, step, compensation }) {
   const resource = useResource(path("/v1/runs/{id}/targets", run), { query: { step }, watch: ["run:" + run] });
   const rollback = describeRollback(compensation);
-  const badge = rollback && html`<${StateBadge} of=${rollback.state} />`;
+  const badge = rollback && html`<${StateBadge} of=${rollbackState(rollback.state, resource.data?.targets)} />`;
   return html`<${Card} class="targets" title=${`Targets of ${step}`} actions=${badge}>
     ${loaded(resource, (r) => h(TargetBrowser, { targets: r.targets }))}
   </>`;
@@ -93,11 +102,9 @@ function TargetBrowser({ targets }) {
   const counts = countStatuses(targets);
   const currentCounts = countCurrentStatuses(targets);
   const text = filter.text.trim().toLowerCase();
-  // Targets without a batch come first, because they are usually offline, unless the rollout has not reached them.
-  const order = (/** @type {Target} */ t) => t.batch ?? (t.state === "pending" ? Number.MAX_SAFE_INTEGER : 0);
   const matches = targets
     .filter((t) => (!filter.status || hasStatus(t, filter.status)) && t.agent.toLowerCase().includes(text))
-    .sort((a, b) => order(a) - order(b));
+    .sort((a, b) => batchOf(a) - batchOf(b));
   const lastPage = Math.max(0, Math.ceil(matches.length / pageSize) - 1);
   const page = Math.min(filter.page, lastPage);
   const visible = matches.slice(page * pageSize, (page + 1) * pageSize);
@@ -175,16 +182,16 @@ function TargetBrowser({ targets }) {
 }
 
 /**
- * Groups targets by their batch number. Targets without a batch are grouped under 0.
+ * Groups targets by their batch number.
  * @param {Target[]} targets
  */
 function groupByBatch(targets) {
   /** @type {Map<number, Target[]>} */
   const batches = new Map();
   for (const t of targets) {
-    const batch = batches.get(t.batch ?? 0);
+    const batch = batches.get(batchOf(t));
     if (batch) batch.push(t);
-    else batches.set(t.batch ?? 0, [t]);
+    else batches.set(batchOf(t), [t]);
   }
   return batches;
 }
@@ -214,7 +221,7 @@ function TargetGrid({ targets, visible, named, selected, onSelect }) {
   };
   return html`<div class="target-grid" role="radiogroup" aria-label="Targets">
     ${[...groupByBatch(visible)].map(([number, members]) => {
-      const name = number ? `Batch ${formatNumber(number)}` : "No batch";
+      const name = number === notReached ? "Not started" : number ? `Batch ${formatNumber(number)}` : "No batch";
       return html`<div key=${number} class="target-batch" role="group" aria-label=${name}>
         <p><b>${name}</b> <small>${summarize(countCurrentStatuses(batches.get(number) ?? []))}</small></p>
         <div class="tiles">${members.map(tile)}</div>
