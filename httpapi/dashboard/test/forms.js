@@ -89,7 +89,7 @@ export async function listForms({ api, page, cluster, namespace }) {
     { file: "channel-form.js", path: "channels", open: ["Edit"], submit: "Save", isVariant: true,
       fill: { "Webhook URL": "http://127.0.0.1:1/mine" }, implied: ["type"], unsentBoxes: 1, loads: "/v1/channels/ops",
       rival: () => api("PUT", "/v1/channels/ops", { type: "webhook", url: "http://127.0.0.1:1/theirs" }) },
-    { file: "dead-letters.js", path: "dead-letters?filter=type%3Dfail", open: ["Retry with changes"], submit: "Retry",
+    { file: "dead-letters-actions.js", path: "dead-letters?filter=type%3Dfail", open: ["Retry with changes"], submit: "Retry",
       fill: { queue: "other" }, implied: ["filter"] },
     { file: "enrollment.js", path: "enrollment", open: ["New join token"], submit: "Create", fill: { Queues: "mail" } },
     { file: "identities.js", path: "identities", open: ["New identity"], submit: "Create",
@@ -197,7 +197,7 @@ export async function interceptWrites({ page }, respond) {
   const handle = (route) => {
     const request = route.request();
     const isPreview = /\/(explain|preview|validate)$|dry_run=true/.test(request.url());
-    const isCount = request.url().endsWith("/purge") && request.postDataJSON().dry_run;
+    const isCount = request.url().includes("/dead-letters/") && request.postDataJSON().dry_run;
     if (request.method() === "GET" || isPreview || isCount) return route.fallback();
     return respond(route, writes.push(request));
   };

@@ -27,6 +27,7 @@ var (
 	shipTask    = task.Definition[order, string]{Type: "order.ship"}
 	labelTask   = task.Definition[order, string]{Type: "label.print", MaxAttempts: 1}
 	confirmTask = task.Definition[order, job.JSON]{Type: "order.confirm"}
+	tryTask     = task.Definition[order, bool]{Type: "label.try"}
 	labelsTask  = task.Definition[[]order, []string]{Type: "label.batch"}
 )
 
@@ -44,6 +45,10 @@ func main() {
 	})
 	agent.Handle(a, labelsTask, func(ctx context.Context, j *agent.Job[[]order]) ([]string, error) {
 		return agent.Map(ctx, "labels", labelTask.Each(j.Args))
+	})
+	agent.Handle(a, tryTask, func(ctx context.Context, j *agent.Job[order]) (bool, error) {
+		results, err := agent.MapSettled(ctx, "label", labelTask.Each([]order{j.Args}))
+		return len(results) > 0, err
 	})
 	log.Fatal(a.Run(context.Background()))
 }

@@ -308,13 +308,14 @@ export async function the_command_for_a_duplicate_has_every_field({ api, visit, 
     fairness_key: "acme",
     lease: "2m",
     on_failure: "nobody.failed",
+    ordering_key: "order-1",
     max_attempts: 2,
     retention: "1h",
     timeout: "5m",
   };
   assert.deepEqual(
     templateFields.filter((field) => !(field in submission)),
-    ["delay", "expires_in", "fairness_key_from", "payload_bytes", "traceparent"],
+    ["delay", "expires_in", "fairness_key_from", "ordering_key_from", "payload_bytes", "traceparent"],
     "add new fields to the submission above",
   );
   for (const body of [submission, { type: "nobody", unique: true }]) {

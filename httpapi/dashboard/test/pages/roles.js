@@ -79,6 +79,7 @@ const cases = [
     {
       ...viewer,
       start: "Submit a job",
+      artifacts: "Upload",
       jobs: "Duplicate, Submit, Watch token",
       runs: "Run again, Watch token",
       workflows: "Run",

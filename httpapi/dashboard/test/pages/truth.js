@@ -30,7 +30,7 @@ export async function a_job_that_waits_for_a_signal_is_not_run_or_retried_unaske
 
 /** @param {Tools} t */
 export async function a_retry_from_a_step_lists_the_children_that_it_repeats(t) {
-  const { page, api, visit, button, dialog, confirm, expectText } = t;
+  const { page, api, visit, button, dialog, confirm } = t;
   const stop = await t.cluster.startShopWorker(t.namespace);
   const [good, bad] = [{ address: "Road, 04101" }, { address: "nowhere" }];
   const batch = await api("POST", "/v1/jobs?wait=50s", { type: "label.batch", payload: [good, good, good, bad] });
@@ -47,13 +47,47 @@ export async function a_retry_from_a_step_lists_the_children_that_it_repeats(t) 
   await dialog.getByRole("listitem").filter({ hasText: "pack completed" }).waitFor();
   await confirm();
   await until(() => !page.url().includes("job="));
-  await until(async () => (await api("GET", "/v1/jobs?type=order.ship&state=failed")).jobs.length === 2);
+  await until(async () => (await api("GET", `/v1/jobs/${child.id}`)).state === "cancelled");
   await stop();
+}
 
-  await visit("dead-letters?filter=type%3Dorder.ship");
-  await page.getByRole("row", { name: `${child.id} order.ship replaced` }).waitFor();
+/** @param {Tools} t */
+export async function a_failed_child_says_whether_its_parent_waits(t) {
+  const { page, api, visit, button, dialog, confirm, expectText } = t;
+  const stop = await t.cluster.startShopWorker(t.namespace);
+  const parent = await api("POST", "/v1/jobs?wait=50s", { type: "label.try", payload: { address: "nowhere" } });
+  await stop();
+  const [child] = (await api("GET", "/v1/jobs?type=label.print")).jobs;
+
+  await visit("jobs?filter=state%3Dfailed");
+  await page.getByLabel(`Select ${child.id}`, { exact: true }).check();
+  await button("Retry").click();
+  await expectText("No parent waits for these child jobs");
   await visit(`jobs/${child.id}`);
-  await expectText("has replaced it");
+  await button("Retry").click();
+  await dialog.getByText(`Job ${parent.id} no longer waits for this child`).waitFor();
+  await confirm();
+  await expectText(`Job ${child.id} will be retried`);
+}
+
+/** @param {Tools} t */
+export async function ordered_jobs_link_to_the_job_ahead_and_are_cancelled_newest_first(t) {
+  const { page, api, visit, button, confirm, expectText } = t;
+  const submit = () => api("POST", "/v1/jobs", { type: "unhandled", ordering_key: "acme" });
+  const [first, second] = [await submit(), await submit()];
+  await visit(`jobs/${second.id}`);
+  await page
+    .locator(".page-head")
+    .getByRole("link", { name: `job ${first.id}` })
+    .waitFor();
+  assert.equal(await button("Run now").count(), 0);
+
+  await page.getByRole("link", { name: "acme", exact: true }).click();
+  for (const { id } of [first, second]) await page.getByLabel(`Select ${id}`, { exact: true }).check();
+  await button("Cancel").click();
+  const [request] = await Promise.all([page.waitForRequest("**/cancel"), confirm()]);
+  assert.ok(request.url().includes(`/${second.id}/`));
+  await expectText("2 jobs cancelled");
 }
 
 /** @param {Tools} t */

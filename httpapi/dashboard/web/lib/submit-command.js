@@ -33,7 +33,7 @@ const hasSeparator = (value) =>
 function fieldFlags(field, value) {
   if (field === "payload") return ["--payload", JSON.stringify(value)];
   if (value === null) return [];
-  if (["payload_bytes", "expires_at", "fairness_key_from"].includes(field)) return undefined;
+  if (["payload_bytes", "expires_at", "fairness_key_from", "ordering_key_from"].includes(field)) return undefined;
   if (typeof value === "boolean") return value ? [flagName(field)] : [];
   if (typeof value !== "object") return [flagName(field), String(value)];
   if (hasSeparator(value)) return undefined;

@@ -2,9 +2,8 @@
 // user can retry or delete these jobs.
 
 import { html, useMemo } from "../lib/ui.js";
-import { Actions, performAction } from "../lib/action.js";
-import { cliFlags, get, queryString, request, send } from "../lib/api.js";
-import { openFormDialog } from "../lib/form-dialog.js";
+import { Actions } from "../lib/action.js";
+import { request } from "../lib/api.js";
 import { StaleSearchNotice } from "../lib/auto-refresh.js";
 import { Filter } from "../lib/filter.js";
 import { toQuery, withTerm } from "../lib/filter-syntax.js";
@@ -12,14 +11,22 @@ import { jobTitle } from "../lib/job-title.js";
 import { useList } from "../lib/list.js";
 import { useResource } from "../lib/resource.js";
 import { navigate, link, setQuery } from "../lib/router.js";
-import { Card, ErrorMessage, PageHeader, StateBadge } from "../lib/components.js";
+import { Card, ErrorMessage, PageHeader } from "../lib/components.js";
 import { table } from "../lib/table.js";
-import { toast } from "../lib/toast.js";
 import { Time, formatCount, formatNumber, errorSummary } from "../lib/format.js";
 import { hasPermission } from "../lib/access.js";
 import { Sparkline } from "../lib/chart.js";
 import { CountedNotice } from "./history-notice.js";
-import { untilNow } from "./jobs-bulk.js";
+import {
+  filterFlags,
+  ownerAdvice,
+  purge,
+  retryGroup,
+  retryWithChanges,
+  reviewRetry,
+  toastResult,
+  useNothingToRetry,
+} from "./dead-letters-actions.js";
 import { OtherFailures, useIncidentEnd } from "./outage.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
@@ -27,12 +34,6 @@ import { OtherFailures, useIncidentEnd } from "./outage.js";
 
 /** @typedef {Record<string, string>} Query */
 /** @typedef {Api<"DeadLetterGroup"> & {mayBeOlder?: boolean}} ErrorGroup */
-
-const ownerAdvice =
-  "The job of a workflow step can be retried only through its run, and a child job through its root job.";
-
-/** @param {number} [owned]  The number of jobs that only their run or root job can retry. */
-const skipNotice = (owned) => (owned ? ` ${formatCount(owned, "other job")} will be skipped. ${ownerAdvice}` : "");
 
 /**
  * Links to the run or root job of the newest job that matches a filter.
@@ -43,98 +44,6 @@ function OwnerLink({ filter }) {
   if (!job) return null;
   const owner = link(job.parent ? ["jobs", job.parent.root] : ["runs", job.run_step?.run ?? ""]);
   return html`<a href=${owner} title=${ownerAdvice}>View ${job.parent ? "root" : "run"}</a>`;
-}
-
-/**
- * Returns the orrery flags that select the same jobs as a filter.
- * @param {Query} filter
- */
-const filterFlags = (filter) => (queryString(filter) ? ["--filter", queryString(filter).slice(1)] : ["--all"]);
-
-/**
- * Shows a toast with the number of jobs that were changed. If the change continues in the
- * background as a bulk operation, the toast also links to the list of bulk operations.
- * @param {Api<"DeadLetterResult">} response
- * @param {string} verb
- */
-function toastResult(response, verb) {
-  const { operation } = response;
-  if (operation)
-    toast({
-      text: `${formatCount(operation.total, "job")} will be ${verb} in the background`,
-      action: { label: "View", run: () => navigate(link("operations")) },
-    });
-  else if (verb === "retried" && response.changed < response.matched)
-    toast({
-      kind: response.changed ? "done" : "error",
-      text: `${formatNumber(response.changed)} of ${formatCount(response.matched, "job")} retried`,
-      detail: response.need_step
-        ? `Open these jobs to retry them from a step: ${response.need_step.join(", ")}.`
-        : `${ownerAdvice} A job is also skipped if another job has its unique key.`,
-    });
-  else if (response.awaiting_turn)
-    toast({
-      text: `${formatCount(response.changed, "job")} ${verb}`,
-      detail: `${formatNumber(response.awaiting_turn)} queued, because a schedule's overlap policy allows one job at a time.`,
-    });
-  else toast({ text: `${formatCount(response.changed, "job")} ${verb}` });
-}
-
-/**
- * Counts the matching jobs, and returns the confirmation and the request that retry only those.
- * @param {Query} shown
- */
-async function reviewRetry(shown) {
-  const filter = await untilNow(shown, "finished_before");
-  const { total, total_is_lower_bound, owned = 0 } = await get("/v1/dead-letters", { ...filter, limit: 1 });
-  const jobs = formatCount(total - owned, "job") + (total_is_lower_bound ? " or more" : "");
-  return {
-    confirm: `${jobs} will be retried without changes.${skipNotice(owned)}`,
-    call: request("POST", "/v1/dead-letters/retry", { body: { filter } }),
-  };
-}
-
-/**
- * Opens a form that retries the matching jobs, optionally with a different payload or queue.
- * @param {Query} shown
- */
-async function retryWithChanges(shown) {
-  const filter = await untilNow(shown, "finished_before");
-  const { jobs, total, owned = 0 } = await get("/v1/dead-letters", { ...filter, limit: 1 });
-  const response = await openFormDialog({
-    title: `Retry ${formatCount(total - owned, "job")}`,
-    text: "Values you enter replace the current values. Leave a field empty to keep it unchanged.",
-    schema: {
-      type: "object",
-      properties: {
-        payload: { description: "The new payload for every matching job." },
-        queue: { type: "string" },
-      },
-    },
-    value: total === 1 ? { payload: jobs[0]?.payload } : {},
-    yes: "Retry",
-    call: (/** @type {Api<"DeadLetterRetryRequest">} */ value) =>
-      request("POST", "/v1/dead-letters/retry", { body: { filter, ...value } }),
-    cli: ({ payload, queue }) => ["dead", "retry", ...filterFlags(filter), ...cliFlags({ payload, to_queue: queue })],
-  });
-  if (response) toastResult(response, "retried");
-}
-
-/**
- * Counts the matching jobs, asks for confirmation and permanently deletes them.
- * @param {Query} shown
- */
-async function purge(shown) {
-  const filter = await untilNow(shown, "finished_before");
-  const call = request("POST", "/v1/dead-letters/purge", { body: { filter } });
-  const { matched } = await send({ ...call, body: { filter, dry_run: true } });
-  await performAction({
-    label: `Delete ${formatCount(matched, "job")}`,
-    danger: true,
-    confirm: "This permanently deletes the jobs, including their payloads, results and logs.",
-    call,
-    then: (a) => toastResult(a, "deleted"),
-  });
 }
 
 /**
@@ -167,8 +76,7 @@ export default function DeadLetters({ query }) {
   useIncidentEnd(text, all.data?.incident_ended_at);
   const groups = useGroupLifetimes(all.data?.groups, filter);
   const list = useDeadLetters(filter);
-  const owned = all.data?.owned ?? 0;
-  const unavailable = !all.data?.total_is_lower_bound && owned >= total && ownerAdvice;
+  const unavailable = useNothingToRetry(filter, all.data) && ownerAdvice;
   const which = filterFlags(filter);
   const retry = request("POST", "/v1/dead-letters/retry", { body: { filter } });
   return html`<${PageHeader} title="Dead-letter queue" note=${all.data && `${formatCount(total, "job")}${all.data.total_is_lower_bound ? " or more" : ""} failed with no attempts left`}>
@@ -222,21 +130,6 @@ export default function DeadLetters({ query }) {
     />
     <${DeadLetterTable} list=${list} />`;
 }
-
-/**
- * Asks for confirmation, and retries the jobs of an error group that match the filter.
- * @param {ErrorGroup} group
- * @param {Query} filter
- */
-const retryGroup = (group, filter) =>
-  performAction({
-    label: `Retry ${formatCount(group.count - (group.owned ?? 0), "job")}`,
-    confirm: `This retries the matching ${group.title} jobs that failed with an error like "${group.summary ?? group.message ?? group.error_kind}".${skipNotice(group.owned)}`,
-    call: request("POST", "/v1/dead-letters/retry", {
-      body: { filter: { ...filter, error_group: group.error_group } },
-    }),
-    then: (response) => toastResult(response, "retried"),
-  });
 
 /**
  * Renders the error groups of the dead letters that match a filter.
@@ -347,7 +240,7 @@ function DeadLetterTable({ list }) {
         title: "Error",
         width: "3fr",
         wide: true,
-        cell: (j) => html`${j.preview?.replaced && html`<${StateBadge} of="replaced" /> `}${errorSummary(j.error)}`,
+        cell: (j) => errorSummary(j.error),
       },
       {
         title: "Failures",

@@ -8,19 +8,13 @@ import { navigate, link } from "../lib/router.js";
 import { atRevision } from "../lib/mutate.js";
 import { toast } from "../lib/toast.js";
 import { submitCommand } from "../lib/submit-command.js";
-import { retryFromAction, retryRecordedAction } from "./job-retry.js";
+import { retryFromAction, retryRecordedAction, reviewChildRetry } from "./job-retry.js";
 import { fieldOf, sameJson } from "../lib/json.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
 
-/**
- * Reports whether a finished job can be retried only through its run or its root job.
- * @param {Api<"Job">} job
- */
-const isOwned = (job) => !!(job.run_step ?? job.parent);
-
 /** @param {Api<"Job">} job */
-const isDelayed = (job) => job.state === "scheduled" && !job.paused;
+const isDelayed = (job) => job.state === "scheduled" && !job.paused && !job.job_ahead;
 
 /** @param {Api<"Job">} job */
 const awaitsStepRetry = (job) => !!job.steps?.waits?.some((w) => w.retry);
@@ -55,7 +49,7 @@ export const isCleaningUp = (job) => !!job.steps?.cleanup?.until && !job.finishe
 export const jobAllows = {
   retry: (job) =>
     job.finished_at
-      ? job.state !== "completed" && !isOwned(job)
+      ? job.state !== "completed" && !job.run_step
       : isDelayed(job) && (!job.steps?.suspended || awaitsStepRetry(job)),
   set: (job) => job.state === "pending" || job.state === "scheduled",
   cancel: (job) => !job.finished_at && !job.cancel_requested,
@@ -180,8 +174,9 @@ export function jobActions(job, advice) {
     !!advice?.use_recorded && retryRecordedAction(advice.job),
     !!job.finished_at &&
       !advice?.from &&
-      jobAllows.retry(job) && {
+      (job.parent ? advice?.job === id : jobAllows.retry(job)) && {
         label: "Retry",
+        ...(job.parent && { review: () => reviewChildRetry(id) }),
         needs: "submit",
         on: executionTarget(job),
         primary: !advice?.use_recorded,

@@ -27,7 +27,7 @@ import { allowLeave, useUnsavedChanges } from "../lib/unsaved.js";
 /** @typedef {Api<"Submission">} Submission */
 
 /** The most commonly used options. The others are listed under "More options". */
-const commonFields = ["queue", "priority", "delay", "tags"];
+const commonFields = ["queue", "priority", "delay", "tags", "ordering_key"];
 const hiddenOptionFields = ["type", "payload", "payload_bytes", "traceparent", "idempotency_key"];
 
 /** @param {{query: Record<string, string>}} props */

@@ -1,7 +1,7 @@
 // The retries of a job with durable steps: from a step, or with the recorded input.
 
 import { html, useState } from "../lib/ui.js";
-import { path, request } from "../lib/api.js";
+import { get, path, request } from "../lib/api.js";
 import { ErrorMessage, loaded, StateBadge } from "../lib/components.js";
 import { openDialog } from "../lib/dialog.js";
 import { useForm } from "../lib/form-state.js";
@@ -54,6 +54,19 @@ export const retryRecordedAction = (id) => ({
   done: `Job ${id} will be retried`,
 });
 
+/** @param {Api<"RetryPlan">} plan */
+const aloneWarning = ({ former_parent }) =>
+  former_parent &&
+  html`<p>
+    <strong>Job ${former_parent} no longer waits for this child, and keeps the recorded failure.</strong> The child runs
+    alone.
+  </p>`;
+
+/** @param {number} id */
+export const reviewChildRetry = async (id) => ({
+  confirm: aloneWarning(await get(path("/v1/jobs/{id}/retry-plan", id))),
+});
+
 /** @param {{id: number, from?: string, close: () => void}} props */
 function RetryForm({ id, from = "", close }) {
   const [step, setStep] = useState(from);
@@ -97,7 +110,7 @@ function Plan({ id, option, from, close }) {
     },
   });
   return html`<form ...${form.attributes}>
-    ${loaded(plan, (p) => p.jobs.map(retriedJob))} ${form.status}
+    ${loaded(plan, (p) => [aloneWarning(p), p.jobs.map(retriedJob)])} ${form.status}
     <footer>
       <button type="button" disabled=${form.attributes["aria-busy"]} onClick=${() => close()}>Cancel</button>
       <button class="danger" disabled=${!plan.data} aria-disabled=${form.busy}>Retry</button>

@@ -69,7 +69,7 @@ function JobPage({ job }) {
         <${Time}
           at=${job.created_at}
           ago
-        />${job.created_by && ` by ${job.created_by}`}${job.finished_at && html`, finished <${Time} at=${job.finished_at} ago />`}${job.parent && html`<br />Child of <${Ancestors} of=${job.parent} />`}${jobLine("Handles the failure of", job.failure_of?.id)}${jobLine("Failure handled by", job.failure_handler)}`}
+        />${job.created_by && ` by ${job.created_by}`}${job.finished_at && html`, finished <${Time} at=${job.finished_at} ago />`}${job.parent && html`<br />Child of <${Ancestors} of=${job.parent} />`}${jobLine("In line behind", job.job_ahead)}${jobLine("Handles the failure of", job.failure_of?.id)}${jobLine("Failure handled by", job.failure_handler)}`}
     >
       <${Actions} of=${jobActions(job, job.finished_at && !fine ? why.data?.retry : undefined)} on=${jobTarget(job)} />
     </>
@@ -214,6 +214,7 @@ function Details({ job }) {
         ["Tags", job.tags?.map((t) => html`${jobs("tag", t)} `)],
         ["Correlation ID", job.correlation_id && jobs("correlation_id", job.correlation_id)],
         ["Trace ID", describeTrace(job.traceparent)],
+        ["Ordering key", job.ordering_key && jobs("ordering_key", job.ordering_key)],
         ["Tenant", job.fairness_key],
         ["Idempotency key", job.idempotency_key],
         ...Object.entries(job.metadata ?? {}).map(([k, v]) => [k, jobs("meta." + k, String(v))]),

@@ -187,7 +187,7 @@ export async function retryMatching(...filters) {
     const found = counts.filter((c) => c.matched || c.matched_is_lower_bound);
     if (!found.length)
       throw new Error(
-        "None of the matching jobs can be retried here. Retry a child job through its root job, and the job of a workflow step through its run.",
+        "None of the matching jobs can be retried here. Open a child job or its root to retry it. Retry the job of a workflow step through its run.",
       );
     const total = found.reduce((n, c) => n + c.matched, 0);
     const title = `Retry ${formatCount(total, "job")}${found.some((c) => c.matched_is_lower_bound) ? " or more" : ""}`;
@@ -274,12 +274,32 @@ async function applyToMatching(way, shown, set) {
 }
 
 /**
+ * Reports whether a retry of several jobs includes a job. It skips a child that no parent waits for.
+ * @param {Api<"Job">} job
+ */
+async function isAwaitedOrRoot({ id, parent, finished_at }) {
+  if (!parent || !finished_at) return true;
+  const plan = await get(path("/v1/jobs/{id}/retry-plan", id)).catch((err) => {
+    if (err.status !== 409) throw err;
+  });
+  return plan?.jobs.length === 1 && !plan.former_parent;
+}
+
+/**
  * Lists the jobs, asks for confirmation and changes them. Reports whether it started to.
  * @param {BulkAction} way
- * @param {string[]} ids
+ * @param {Api<"Job">[]} jobs
  * @param {Api<"JobPatch"> | undefined} set
  */
-async function applyToListed(way, ids, set) {
+async function applyToListed(way, jobs, set) {
+  const included = await Promise.all(jobs.map((job) => way !== retry || isAwaitedOrRoot(job)));
+  // Jobs with an ordering key keep their order in a retry, and none starts because the one ahead is cancelled.
+  const ids = jobs
+    .filter((_, i) => included[i])
+    .sort((a, b) => (way.verb === "cancel" ? b.id - a.id : a.id - b.id))
+    .map((job) => String(job.id));
+  if (!ids.length) throw new Error("No parent waits for these child jobs. Open one to retry it.");
+
   const more = ids.length > maxListedIds ? ` and ${formatNumber(ids.length - maxListedIds)} more` : "";
   const text = `This applies to ${ids.length > 1 ? "jobs" : "job"} ${ids.slice(0, maxListedIds).join(", ")}${more}.`;
   const reason = await confirmBulk(way, formatCount(ids.length, "job"), text);
@@ -323,7 +343,8 @@ export function BulkActionBar({ filter, selection }) {
         ? await openDialog("Edit jobs", (close) => html`<${BulkEditForm} close=${close} />`)
         : undefined;
     if (way.verb === "set" && !set) return;
-    if (await (all ? applyToMatching(way, filter, set) : applyToListed(way, eligible(way.verb), set))) clear();
+    if (await (all ? applyToMatching(way, filter, set) : applyToListed(way, jobs.filter(jobAllows[way.verb]), set)))
+      clear();
   };
   const commands = () =>
     showCommands(

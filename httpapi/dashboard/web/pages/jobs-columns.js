@@ -83,6 +83,7 @@ export const columns = [
   { title: "Created by", wide: true, cell: (j) => j.created_by },
   { title: "Schedule", wide: true, cell: (j) => j.schedule },
   { title: "Tenant", wide: true, cell: (j) => j.fairness_key },
+  { title: "Ordering key", wide: true, cell: (j) => j.ordering_key },
   { title: "Correlation ID", wide: true, cell: (j) => j.correlation_id },
   {
     title: "Summary",
@@ -189,7 +190,6 @@ function ColumnPicker({ shown, close }) {
  */
 function listedState(job) {
   if (job.paused) return "paused";
-  if (job.preview?.replaced) return "replaced";
   if (job.agent_lost) return "agent_lost";
   return job.held_until && !job.finished_at ? "held" : stateLabel(job);
 }

@@ -1,8 +1,8 @@
 // The most common errors of retrying jobs and of dead letters.
 
-import { h, html } from "../lib/ui.js";
+import { html } from "../lib/ui.js";
 import { Card, loaded } from "../lib/components.js";
-import { toQuery, withTerm } from "../lib/filter-syntax.js";
+import { withTerm } from "../lib/filter-syntax.js";
 import { clusterNow, formatCompact, Time, errorSummary } from "../lib/format.js";
 import { jobTitle } from "../lib/job-title.js";
 import { useResource } from "../lib/resource.js";
@@ -11,9 +11,6 @@ import { link } from "../lib/router.js";
 /** @import { Api } from "../lib/api_gen.js" */
 
 const maxRows = 5;
-
-/** The size up to which a group of child jobs is checked for children that a retry has replaced. */
-const maxCheckedChildren = 100;
 
 /** Retrying jobs come first, because they are failing now, but they leave room for dead letters. */
 const maxRetryingRows = 3;
@@ -47,21 +44,13 @@ function retryingRows({ jobs, previews, next_cursor }) {
     );
 }
 
-/** @param {{group: Api<"DeadLetterGroup">}} props */
-function DeadLetterRow({ group: g }) {
+/** @param {Api<"DeadLetterGroup">} g */
+function deadLetterRow(g) {
   const filter = withTerm(`type=${g.type}`, "error_group", g.error_group ?? "");
-  const mayBeReplaced = g.owned === g.count && g.count <= maxCheckedChildren;
-  const previews = useResource(mayBeReplaced ? "/v1/jobs" : null, {
-    query: { ...toQuery(filter), state: "failed,timed_out", brief: true, limit: maxCheckedChildren },
-    watch: ["job"],
-  }).data?.previews;
-  const isReplaced = !!previews?.length && previews.every((p) => p.replaced);
   return html`<li>
     <a href=${link("dead-letters", { filter })} title=${g.message}>${g.summary || g.message || g.error_kind}</a>
     <small>${g.title} · <${Time} at=${g.newest} ago /></small>
-    <span class=${isReplaced ? "state quiet" : "state bad"}
-      >${formatCompact(g.count)} ${isReplaced ? "replaced" : "failed"}</span
-    >
+    <span class="state bad">${formatCompact(g.count)} failed</span>
   </li>`;
 }
 
@@ -73,10 +62,7 @@ export function TopErrors() {
   const retrying = useResource("/v1/jobs", { query: { retrying: true, brief: true, limit: 200 }, watch: ["job"] });
   const list = (/** @type {Api<"DeadLetters">} */ letters) => {
     const groups = letters.groups.toSorted((a, b) => recency(b) - recency(a));
-    const rows = [
-      ...retryingRows(retrying.data ?? { jobs: [] }),
-      ...groups.map((group) => h(DeadLetterRow, { group })),
-    ];
+    const rows = [...retryingRows(retrying.data ?? { jobs: [] }), ...groups.map(deadLetterRow)];
     if (rows.length)
       return html`<ul class="top-errors">
         ${rows.slice(0, maxRows)}

@@ -6,7 +6,6 @@ import { Reasons } from "../lib/advice.js";
 import { runTarget } from "../lib/access.js";
 import { Actions } from "../lib/action.js";
 import { cliFlags, path, request } from "../lib/api.js";
-import { fieldOf } from "../lib/json.js";
 import { JsonView } from "../lib/json-view.js";
 import { useResource } from "../lib/resource.js";
 import { navigate, link, setQuery } from "../lib/router.js";
@@ -93,7 +92,6 @@ function RunDetails({ run, reload }) {
 
   const graph = run.graph ?? run.steps.map((s) => ({ id: s.id, kind: "" }));
   const open = !terminalStates.includes(run.state);
-  const event = fieldOf(run, "event");
   const timeline = useTimeline(run.id, run.finished_at);
   const nested = nestedStates(run, timeline.data);
   // Poll if a nested step can wait for an approval or a signal. Each loop iteration is a separate
@@ -137,7 +135,7 @@ function RunDetails({ run, reload }) {
     </>
     <div class="cards">
       <${Card} title="Input"><${JsonView} value=${run.input ?? null} /></>
-      ${event !== undefined && html`<${Card} title="Event"><${JsonView} value=${event} /></>`}
+      ${run.event !== undefined && html`<${Card} title="Event"><${JsonView} value=${run.event} /></>`}
       ${run.output !== undefined && html`<${Card} title="Output"><${JsonView} value=${run.output} /></>`}
       ${run.output_omitted && html`<${Card} title="Output"><p class="dim">The output was too large or could not be encoded.</p></>`}
       <${Card} title="Details" actions=${html`<${WatchTokenAction} subject=${{ run: run.id }} on=${{ workflow: run.workflow }} />`}>
