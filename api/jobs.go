@@ -30,8 +30,6 @@ type JobPreview struct {
 	// Waiting is a short description of what a pending or scheduled job is waiting for. Omitted if the job
 	// itself is paused.
 	Waiting string `json:"waiting,omitempty"`
-	// Replaced reports whether a retry has started another child in place of this failed child or of an ancestor.
-	Replaced bool `json:"replaced,omitempty"`
 }
 
 // JobPatch is the body of PATCH /v1/jobs/{id}. Zero fields leave the job unchanged.

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -87,8 +88,9 @@ func retryAloneText(plan *api.RetryPlan) string {
 	if plan.FormerParent == 0 {
 		return ""
 	}
+	top := slices.MinFunc(plan.Jobs, func(a, b api.RetriedJob) int { return cmp.Compare(a.ID, b.ID) }) // children are newer
 	return fmt.Sprintf("Job %d will run alone: its parent, job %d, no longer waits for it, and keeps the recorded failure.",
-		plan.Jobs[len(plan.Jobs)-1].ID, plan.FormerParent)
+		top.ID, plan.FormerParent)
 }
 
 // retryFromStep shows what a retry from a step runs again, asks for confirmation and retries the job.

@@ -23,24 +23,6 @@ func (rd *Reader) RetryPlan(ctx context.Context, j *model.Job, opts retryplan.Op
 	return plan, cmp.Or(err, wordRejection(rejection))
 }
 
-// IsReplaced reports whether a retry has started another child in place of j or of one of its ancestors.
-// It returns false if a row cannot be read.
-func (rd *Reader) IsReplaced(ctx context.Context, j *model.Job) bool {
-	if j.Parent == nil {
-		return false
-	}
-	replaced, _ := readLocked(rd, func() (bool, error) {
-		src := &rowSource{ctx: ctx, tables: rd.live.Tables}
-		for child := j; child != nil && child.Parent != nil; child = src.Job(child.Parent.Job) {
-			if current := src.Child(child.Parent.Job, child.Parent.Step, child.Parent.Index); current != nil && current.ID > child.ID {
-				return true, nil
-			}
-		}
-		return false, src.err
-	})
-	return replaced
-}
-
 // IsAwaitedChild reports whether the finished job j has a parent that would wait for a retry of j.
 func (rd *Reader) IsAwaitedChild(ctx context.Context, j *model.Job) (bool, error) {
 	return readLocked(rd, func() (bool, error) {

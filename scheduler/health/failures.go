@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -189,12 +190,9 @@ func (c *Checker) checkDeadLetters(ctx context.Context, n *namespace, stats *fai
 			textutil.FormatCount(episode.Failed, "job"), stats.Type, stats.Queue, dead)
 	}
 
-	// The statistics count failures. Some of those jobs may have been retried, deleted or replaced since.
-	remaining, replaced := c.countDeadLetters(ctx, n, &found, stored)
-	switch {
-	case remaining == 0 && replaced > 0:
-		return
-	case remaining == 0:
+	// The statistics count failures. Some of those jobs may have been retried or deleted since.
+	switch remaining := stored - c.countOlderDeadLetters(ctx, n, &found); {
+	case remaining <= 0:
 		found.Count = 0
 		found.Cause += " None of them is still in the dead-letter queue."
 	case remaining < found.Count:
@@ -218,6 +216,23 @@ func (c *Checker) checkDeadLetters(ctx context.Context, n *namespace, stats *fai
 	setFix(&found, "See the errors with %s. After you fix the cause, run %s. %s.",
 		n.command(list), n.command(retryAction(&found, terms...)), c.ownedJobAdvice(ctx, n, found.Job))
 	n.add(found)
+}
+
+// countOlderDeadLetters counts the dead letters of an incident's type and queue whose errors ended before it began.
+func (c *Checker) countOlderDeadLetters(ctx context.Context, n *namespace, incident *api.Condition) (count int64) {
+	const maxScanTime = 20 * time.Millisecond // the groups usually come from counters
+	filter := model.JobFilter{Namespace: n.storedName, Queues: []string{incident.Queue}, Types: []string{incident.Type}}
+	summary, err := c.cfg.Machine.Query().DeadLetterGroups(ctx, filter, maxScanTime)
+	if err != nil || summary.ScannedJobCount > 0 { // a scan misses the jobs that are not flushed yet
+		return 0
+	}
+
+	for _, group := range summary.Groups {
+		if group.LastFailedAt < incidentStart(incident) {
+			count += group.Count
+		}
+	}
+	return count
 }
 
 func (n *namespace) checkExpiredJobs(stats *failures.Stats, jobs countsByState) {

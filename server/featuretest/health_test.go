@@ -191,7 +191,7 @@ func TestHealthReportsOnlyNewDeadLetters(t *testing.T) {
 		p.must(p.DeadLetters.Retry(ctx, client.DeadLetterSelection{IDs: []job.ID{first}, Payload: true}))
 		p.must(p.Wait(ctx, first))
 		p.set("health_window", "1h")
-		p.reported(id, "critical: 120 jobs") // a retry does not change the statistics
+		p.reported(id, "critical: 119 jobs") // the incident continues, without the retried job
 		p.must(p.DeadLetters.Purge(ctx, client.DeadLetterSelection{Filter: &client.Filter{}}))
 		p.cleared(id)
 	})

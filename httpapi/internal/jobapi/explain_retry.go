@@ -14,8 +14,6 @@ import (
 // suggestRetry suggests the kind of retry that can recover an unsuccessful job, if there is one.
 func (h *Handler) suggestRetry(ctx context.Context, viewer access.Principal, e *Explainer, j *model.Job) {
 	switch {
-	case h.Machine.Query().IsReplaced(ctx, j):
-		e.addReason(api.ReasonNotRetryable, "the job needs no retry, because a retry of its root, job %d, has replaced it", j.Parent.Root)
 	case j.Parent != nil:
 		h.suggestRetryOfChild(ctx, viewer, e, j)
 	case j.RunStep != nil:

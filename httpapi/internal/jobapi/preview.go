@@ -23,8 +23,6 @@ func (h *Handler) preview(x *rest.Exchange, j *model.Job, handled func() map[str
 	}
 
 	switch {
-	case j.State.DeadLetter():
-		preview.Replaced = h.Machine.Query().IsReplaced(x.Context(), j)
 	case j.Paused != nil:
 	case j.State.Waiting() && j.CleaningUp():
 		preview.Waiting = "cleaning up after cancellation"
@@ -53,6 +51,8 @@ func scheduledReason(j *model.Job) string {
 			return model.DescribeChildWait(steps[0])
 		}
 		return "sleeping"
+	case j.JobAhead != 0:
+		return fmt.Sprintf("in line behind job %d", j.JobAhead)
 	case len(j.WaitingFor) == 1:
 		return fmt.Sprintf("waiting for job %d", j.WaitingFor[0])
 	case len(j.WaitingFor) > 1:
