@@ -110,7 +110,7 @@ func TestOperatorRetriesFromStep(t *testing.T) {
 		wantParts(t, fmt.Sprint(succeeds(r.Operations.Get(ctx, o.ID, 10*time.Second))(t).Errors), "--from", "explain 1")
 
 		plan := succeeds(r.Jobs.PlanRetry(ctx, recoveryChild, api.JobRetryRequest{From: "ship"}))(t)
-		wantParts(t, fmt.Sprint(plan.Jobs), "[{2 child [{ship step failed false} {alert step completed false}] [alert] [approved]} {1 root [{order invoke failed true}] [] []}]")
+		wantParts(t, fmt.Sprint(plan.Jobs), "[{2 child [{ship step failed false 0 0} {alert step completed false 0 0}] [alert] [approved]} {1 root [{order invoke failed true 0 0}] [] []}]")
 		fixed.Store(true)
 		r.followAdvice(api.JobRetryRequest{From: "ship"})
 		r.wantAudited("from step ship")
