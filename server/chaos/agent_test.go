@@ -153,7 +153,7 @@ func runAgent(ctx context.Context) error {
 	if c.RunsCommands {
 		builtin.RegisterExec(a, builtin.ExecConfig{Log: log})
 	}
-	for _, typ := range []string{concurrencyLimitedType, rateLimitedType} {
+	for _, typ := range []string{concurrencyLimitedType, rateLimitedType, orderedJobType} {
 		agent.Handle(a, typ, func(ctx context.Context, j *agent.Job[workPayload]) (workResult, error) { return rec.runJob(ctx, j, c) })
 	}
 	agent.Handle(a, workflowJobType, func(ctx context.Context, j *agent.Job[stepPayload]) (string, error) {

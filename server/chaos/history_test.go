@@ -61,6 +61,7 @@ var invariantDescriptions = [...]string{
 	28: "the endpoint's ledger confirms the outcome and the limits of each pushed job",
 	29: "the continuous backup loses at most ten seconds of work, and reproduces earlier states",
 	30: "a power cut loses no acknowledged job, result or backup",
+	31: "jobs that share an ordering key run one at a time, in the order in which they were accepted",
 }
 
 // maxReportedViolations is the maximum number of messages kept for each invariant.

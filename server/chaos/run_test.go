@@ -221,6 +221,7 @@ func (ha *harness) startWorkloads(ctx context.Context) (stop func()) {
 			wg.Go(func() { ha.submitDuplicates(ctx, workerID) })
 		}
 		wg.Go(func() { ha.submitLimited(ctx) })
+		wg.Go(func() { ha.submitOrdered(ctx) })
 		ha.startAgentWorkloads(ctx, streamCtx, &wg)
 		for workerID := range uint64(2) {
 			wg.Go(func() { ha.workflowWorkload.run(ctx, ha.seed, workerID, 250*time.Millisecond) })
@@ -323,6 +324,7 @@ func (ha *harness) checkInvariants(ctx context.Context) {
 	ha.checkCommands()
 	ha.checkUnique(ctx)
 	ha.checkLimits(ctx, seen, records, pauses)
+	ha.checkOrderedJobs(ctx, seen)
 	ha.checkRuns(ctx)
 	ha.checkLogs(ctx, first, records)
 	ha.checkCredit(ctx)

@@ -441,6 +441,11 @@ func (d *DefinitionCache) since(name model.Key) job.ID {
 		sourceEdits: []sourceEdit{{"scheduler/agent_process.go", "case now < a.idClaim.keptUntil &&", "case !MUTATED && now < a.idClaim.keptUntil &&"}},
 	},
 	{
+		name: "order", removedSafeguard: "a retried job does not wait behind the other jobs with its ordering key",
+		detectingInvariants: "31", chaosFaults: "kill-leader", chaosRunDuration: "20s",
+		sourceEdits: []sourceEdit{{"fsm/internal/apply/jobs/ordering.go", "case !wasListed &&", "case !(MUTATED && old != nil) && !wasListed &&"}},
+	},
+	{
 		name: "rollout-order", removedSafeguard: "a rollout takes a lock on an agent after a newer rollout has",
 		testPackage: "./server/simulation", testNamePrefix: "TestSimulation",
 		sourceEdits: []sourceEdit{{"fsm/internal/apply/runs/lock.go", "case isSuperseded:", "case !MUTATED && isSuperseded:"}},
