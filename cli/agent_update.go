@@ -15,6 +15,7 @@ import (
 
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/internal/lang/selector"
+	"github.com/orrery-io/orrery/internal/shared/textfile"
 	"github.com/orrery-io/orrery/internal/sys/supervise"
 	"github.com/orrery-io/orrery/internal/sys/updater"
 	"github.com/orrery-io/orrery/server/builtin"
@@ -40,7 +41,7 @@ func (a *app) runUpdaterIfEnabled(
 		return ctx, false, nil
 	}
 
-	text, err := os.ReadFile(cfg.publicKeyFile)
+	text, err := textfile.Read(cfg.publicKeyFile, textfile.MaxBytes)
 	if err != nil {
 		return ctx, false, exit.Usagef("--update-key: %s", err)
 	}

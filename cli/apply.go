@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -197,8 +196,8 @@ func (a *app) readResourceFiles(path string, parents []os.FileInfo) (files []api
 
 	if !info.IsDir() {
 		isNamedByUser := parents == nil
-		if isNamedByUser || slices.Contains([]string{".yaml", ".yml", ".json"}, strings.ToLower(filepath.Ext(path))) {
-			return a.readResourceFile(path, "@"+path)
+		if isNamedByUser || hasResourceExtension(path) {
+			return a.readResourceFile(path, path)
 		}
 		return nil, nil
 	}
@@ -208,7 +207,7 @@ func (a *app) readResourceFiles(path string, parents []os.FileInfo) (files []api
 		return nil, err
 	}
 	for _, entry := range entries {
-		if strings.HasPrefix(entry.Name(), ".") || strings.HasSuffix(entry.Name(), workflowTestSuffix) {
+		if strings.HasPrefix(entry.Name(), ".") || isWorkflowTest(entry.Name()) {
 			continue
 		}
 		found, err := a.readResourceFiles(filepath.Join(path, entry.Name()), append(parents, info))
@@ -220,13 +219,16 @@ func (a *app) readResourceFiles(path string, parents []os.FileInfo) (files []api
 	return files, nil
 }
 
-// readResourceFile reads source, which is "-" for stdin or "@" followed by a path. name identifies the
-// file in error messages.
-func (a *app) readResourceFile(name, source string) ([]api.ResourceFile, error) {
-	text, err := a.readLiteralFileOrStdin(source, maxResourceFileBytes)
-	if err == nil && !utf8.Valid(text) { // encoding the request would replace the invalid bytes
-		err = exit.Usagef("%s is not valid UTF-8", name)
-	}
+// resourceExtensions are the extensions of the files that commands read from a directory.
+var resourceExtensions = []string{"yaml", "yml", "json"}
+
+func hasResourceExtension(path string) bool {
+	return slices.Contains(resourceExtensions, strings.ToLower(strings.TrimPrefix(filepath.Ext(path), ".")))
+}
+
+// readResourceFile reads a file, or standard input for "-". name identifies it in error messages.
+func (a *app) readResourceFile(name, path string) ([]api.ResourceFile, error) {
+	text, err := a.readText(path, maxResourceFileBytes)
 	return []api.ResourceFile{{Path: name, Content: string(text)}}, err
 }
 
@@ -234,5 +236,5 @@ func (a *app) readResourceFile(name, source string) ([]api.ResourceFile, error) 
 // argument, such as "YAML or JSON `file`".
 func registerFileFlag(cmd *cobra.Command, files *[]string, usage string) {
 	cmd.Flags().StringArrayVarP(files, "file", "f", nil, usage+" to read, or - for stdin; may be repeated")
-	_ = cmd.MarkFlagFilename("file", "yaml", "yml", "json")
+	_ = cmd.MarkFlagFilename("file", resourceExtensions...)
 }

@@ -7,16 +7,16 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"os"
-	"slices"
 
 	"github.com/spf13/cobra"
 
 	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/flagtypes"
-	"github.com/orrery-io/orrery/internal/shared/textutil"
+	"github.com/orrery-io/orrery/httpapi"
+	"github.com/orrery-io/orrery/internal/shared/textfile"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
@@ -41,7 +41,7 @@ func (f *batchInputFlags) register(cmd *cobra.Command) {
 type submissionReader struct {
 	flags      *batchInputFlags
 	file       io.Closer
-	reader     *bufio.Reader
+	lines      *bufio.Scanner
 	lineNumber int
 	// jobsRead counts the jobs returned so far. eof is set once the input is exhausted.
 	jobsRead int
@@ -59,16 +59,23 @@ func (f *batchInputFlags) openSubmissionReader(a *app, args []string) (*submissi
 	switch {
 	case r.eof: // there is no input to open
 	case args[0] == "-":
-		r.reader = bufio.NewReader(a.stdin)
+		r.lines = newLineScanner(a.stdin)
 	default:
 		file, err := os.Open(args[0])
 		if err != nil {
 			return nil, err
 		}
 		r.file = file
-		r.reader = bufio.NewReader(file)
+		r.lines = newLineScanner(file)
 	}
 	return r, nil
+}
+
+// newLineScanner returns a scanner that stops at a line that is too long to be a job.
+func newLineScanner(r io.Reader) *bufio.Scanner {
+	lines := bufio.NewScanner(textfile.NewReader(r))
+	lines.Buffer(nil, 2*job.MaxPayloadBytes)
+	return lines
 }
 
 func (r *submissionReader) close() {
@@ -88,15 +95,17 @@ const (
 func (r *submissionReader) readJobsForOneRequest() (jobs []api.Submission, err error) {
 	size := 0
 	for !r.eof && len(jobs) < maxJobsPerRequest && size < maxJobBytesPerRequest {
-		text, err := r.reader.ReadBytes('\n')
-		r.eof = errors.Is(err, io.EOF)
-		if err != nil && !r.eof {
-			return nil, exit.Failuref("", "read jobs: %s", err)
+		r.eof = !r.lines.Scan()
+		r.lineNumber++
+		switch err := r.lines.Err(); {
+		case errors.Is(err, bufio.ErrTooLong):
+			return nil, exit.Usagef("line %d is too large for a job; put one job on each line", r.lineNumber)
+		case err != nil:
+			return nil, exit.Usagef("read jobs: %s", err)
 		}
 
-		r.lineNumber++
+		text := bytes.Clone(bytes.TrimSpace(r.lines.Bytes()))
 		size += len(text)
-		text = bytes.TrimSpace(text)
 		if len(text) == 0 {
 			continue
 		}
@@ -134,23 +143,15 @@ func (f *batchInputFlags) parseLine(text []byte) (submission api.Submission, err
 	return submission, err
 }
 
-// parseSubmission decodes a job from JSON and rejects unknown fields.
+// parseSubmission decodes a job from JSON. It first applies the API's decoder, because the submission is
+// encoded again for the request, which would hide a misspelled option.
 func parseSubmission(text []byte) (submission api.Submission, err error) {
-	var fields map[string]json.RawMessage
-	if err := json.Unmarshal(text, &fields); err != nil {
+	if !json.Valid(text) || !bytes.HasPrefix(bytes.TrimSpace(text), []byte("{")) {
 		return submission, errors.New("expected a job as a JSON object, such as {\"type\":\"echo\"}")
 	}
-
-	var known []string
-	for _, f := range api.SubmissionFields() {
-		known = append(known, f.Name)
+	if err := httpapi.CheckSubmission(text); err != nil {
+		return submission, err
 	}
-	for _, name := range slices.Sorted(maps.Keys(fields)) {
-		if !slices.Contains(known, name) {
-			return submission, fmt.Errorf("unknown job field %.40q%s", name, textutil.DidYouMean(name, known))
-		}
-	}
-
 	err = json.Unmarshal(text, &submission)
 	return submission, err
 }

@@ -236,16 +236,10 @@ func (a *app) readChannelCredentials(channelName string, f *channelFlags) (_ map
 		secrets[name] = value
 		return name
 	}
-	read := func(path string) (string, error) {
-		if path == "-" {
-			path = "" // readSecretValue reads standard input if the path is empty
-		}
-		return a.readSecretValue(path)
-	}
 
 	spec := &f.spec
 	if f.urlFile != "" {
-		spec.URL, err = read(f.urlFile)
+		spec.URL, err = a.readSecretValue(f.urlFile)
 		if err != nil {
 			return nil, err
 		}
@@ -262,14 +256,14 @@ func (a *app) readChannelCredentials(channelName string, f *channelFlags) (_ map
 	}
 
 	if f.passwordFile != "" {
-		password, err := read(f.passwordFile)
+		password, err := a.readSecretValue(f.passwordFile)
 		if err != nil {
 			return nil, err
 		}
 		spec.PasswordSecret = addSecret("PASSWORD", password)
 	}
 	if f.routingKeyFile != "" {
-		key, err := read(f.routingKeyFile)
+		key, err := a.readSecretValue(f.routingKeyFile)
 		if err != nil {
 			return nil, err
 		}

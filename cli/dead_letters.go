@@ -304,6 +304,10 @@ func (a *app) reportDeadLetterResult(
 		return a.dependencyDeletedError(result.DependencyDeleted)
 	}
 
+	if len(ids) == 0 && result.Changed == 0 && skipped > 0 {
+		return exit.Failuref("", "no matching job was %s", pastTense)
+	}
+
 	missed := int64(len(ids)) - result.Changed
 	if missed <= 0 {
 		return nil
@@ -338,8 +342,8 @@ func (a *app) noteOwnedJobs(n int64) {
 
 // retrySkipReasons lists the usual reasons why a retry changes fewer jobs than its filter matches.
 func (a *app) retrySkipReasons() string {
-	return "a child that its parent no longer waits for runs again only with " + a.command("job retry ID") + ", and the job of a workflow step only with " +
-		a.command("run retry") + "; duplicates of unique jobs are also skipped"
+	return "a child of a failed parent runs again only with that parent, another child that is no longer awaited only with " +
+		a.command("job retry ID") + ", and the job of a workflow step only with " + a.command("run retry") + "; duplicates of unique jobs are also skipped"
 }
 
 // explainOwnedJob returns an error for the first of the jobs that has a parent or executed a workflow

@@ -67,7 +67,7 @@ command fails and prints no schedules.`,
 	flags.StringVar(&f.config.Host, "host", "", "run the jobs on an agent with the label host=`name` (default: this machine's hostname)")
 	flags.StringVar(&f.config.Timezone, "timezone", "", "time `zone` of the cron daemon (default: this machine's time zone)")
 	flags.StringVar((*string)(&f.config.Dialect), "dialect", "",
-		"cron `implementation`: debian or cronie (default: debian on Debian and its derivatives, otherwise cronie)")
+		"cron `implementation`: debian or cronie (default: this machine's)")
 	flags.StringVar(&f.user, "user", "", "treat every file as the crontab of this `user`")
 	flags.BoolVar(&f.system, "system", false, "treat every file as a system crontab, which has a user column")
 	flags.Var(flagtypes.KeyValues(&f.config.Env), "env", "default environment variable, such as LANG=C.UTF-8; may be repeated")
@@ -100,6 +100,10 @@ func (f *importCrontabFlags) newImporter() (*crontab.Importer, error) {
 		return nil, exit.Usagef("cannot determine this machine's time zone; pass --timezone")
 	}
 	cfg.Dialect = cmp.Or(cfg.Dialect, crontab.DetectDialect(root))
+	if cfg.Dialect == "" {
+		return nil, exit.Usagef("this machine's cron is neither Debian's nor cronie, and may read a crontab differently").
+			WithHint(`pass --dialect debian or --dialect cronie; for BusyBox, first write each % as \%`)
+	}
 	cfg.Now = time.Now()
 
 	importer, err := crontab.NewImporter(*cfg)
@@ -129,14 +133,14 @@ func (a *app) readCrontabs(importer *crontab.Importer, f *importCrontabFlags, pa
 	}
 
 	seen := map[string]bool{}
-	add := func(file crontab.File, source string) error {
+	add := func(file crontab.File, path string) error {
 		absolute, err := filepath.Abs(file.Path)
 		if err != nil || seen[absolute] {
 			return err
 		}
 		seen[absolute] = true
 
-		content, err := a.readLiteralFileOrStdin(source, maxCrontabBytes)
+		content, err := a.readText(path, maxCrontabBytes)
 		if err != nil {
 			return err
 		}
@@ -163,7 +167,7 @@ func (a *app) readCrontabs(importer *crontab.Importer, f *importCrontabFlags, pa
 			a.out.StderrPrintf("warning: %s: skipped: cron ignores files with this name or type\n", path)
 		}
 		for _, file := range files {
-			if err := add(file, "@"+file.Path); err != nil {
+			if err := add(file, file.Path); err != nil {
 				return err
 			}
 		}

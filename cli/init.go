@@ -10,6 +10,7 @@ import (
 
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/install"
+	"github.com/orrery-io/orrery/internal/shared/textfile"
 	"github.com/spf13/cobra"
 )
 
@@ -62,7 +63,7 @@ match your cluster. See /docs/operations/install.`,
 func loadOrCreateSetup(target install.Target, nodes []string, heartbeatFile string) (*install.Setup, error) {
 	var heartbeatURL string
 	if heartbeatFile != "" {
-		text, err := os.ReadFile(heartbeatFile)
+		text, err := textfile.Read(heartbeatFile, textfile.MaxBytes)
 		if err != nil {
 			return nil, exit.Failuref("", "read the heartbeat URL: %s", err)
 		}

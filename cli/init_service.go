@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"io"
 	"net"
 	"net/netip"
 	"os"
@@ -12,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/install"
+	"github.com/orrery-io/orrery/internal/shared/textfile"
 	"github.com/orrery-io/orrery/internal/shared/token"
 	"github.com/orrery-io/orrery/internal/shared/trust"
 	"github.com/spf13/cobra"
@@ -77,7 +77,7 @@ func (a *app) readSetup() (*install.Setup, error) {
 		return nil, exit.Usagef("expected a setup file on standard input").WithHint(hint)
 	}
 
-	text, err := io.ReadAll(io.LimitReader(a.stdin, maxSetupFileBytes))
+	text, err := a.readText("-", maxSetupFileBytes)
 	if err != nil {
 		return nil, err
 	}
@@ -203,7 +203,7 @@ func (a *app) readAgentConnection(ctx context.Context, cfg *install.Agent) (err 
 	}
 
 	if file := a.caFilePath(); file != "" {
-		cfg.CA, err = os.ReadFile(file)
+		cfg.CA, err = textfile.Read(file, textfile.MaxBytes)
 	}
 	return err
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/internal/shared/atomicfs"
+	"github.com/orrery-io/orrery/internal/shared/textfile"
 )
 
 // readLiteralFileOrStdin resolves the value of a flag such as --payload:
@@ -26,32 +27,22 @@ import (
 //   - Any other value is returned as is. A value that ends in ".json" is rejected, because it lacks the "@".
 //
 // It returns an error if the file or stdin contains more than maxBytes.
-func (a *app) readLiteralFileOrStdin(text string, maxBytes int64) ([]byte, error) {
-	var source io.Reader
+func (a *app) readLiteralFileOrStdin(text string, maxBytes int) ([]byte, error) {
 	switch {
-	case text == "-":
-		source = a.stdin
-	case strings.HasPrefix(text, "@"):
-		f, err := os.Open(text[1:])
-		if err != nil {
-			return nil, err
-		}
-		defer f.Close()
-		source = f
+	case text == "-", strings.HasPrefix(text, "@"):
+		return a.readText(strings.TrimPrefix(text, "@"), maxBytes)
 	case strings.HasSuffix(text, ".json"):
 		return nil, exit.Usagef("%.200q is a file name, not JSON", text).WithHint(fmt.Sprintf("to read the file, use @%.200s", text))
-	default:
-		return []byte(text), nil
 	}
+	return []byte(text), nil
+}
 
-	content, err := io.ReadAll(io.LimitReader(source, maxBytes+1))
-	if err != nil {
-		return nil, exit.Failuref("", "read %s: %s", text, err)
+// readText returns the text of a file, or of standard input if path is "-".
+func (a *app) readText(path string, maxBytes int) ([]byte, error) {
+	if path == "-" {
+		return textfile.ReadAll(a.stdin, "standard input", maxBytes)
 	}
-	if int64(len(content)) > maxBytes {
-		return nil, exit.Failuref("", "input %s is too large: more than %d bytes", text, maxBytes)
-	}
-	return content, nil
+	return textfile.Read(path, maxBytes)
 }
 
 func registerPayloadFlag(cmd *cobra.Command, target *string) {

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -21,22 +22,14 @@ func newJobCancelCmd(a *app) *cobra.Command {
 If the handler allows cleanup, the job first runs its cleanup steps.` + bulkFilterHelp,
 		Example: `  orrery job cancel 42 43 --reason "wrong input"
   orrery job cancel --filter "queue=import&state=pending" --dry-run`,
-		RunE: withArgs(func(ctx context.Context, args []string) error {
-			ids, err := parseIDs("job", args)
-			if err != nil {
-				return err
-			}
-
-			// Start with the newest, because cancelling a job starts the next one with its ordering key.
-			slices.Sort(ids)
-			slices.Reverse(ids)
-			return a.applyToJobs(ctx, ids, func(ctx context.Context, c *client.Client, id job.ID) (*job.Job, error) {
+		// Start with the newest, because cancelling a job starts the next one with its ordering key.
+		RunE: a.applyInOrder(func(x, y job.ID) int { return cmp.Compare(y, x) },
+			func(ctx context.Context, c *client.Client, id job.ID) (*job.Job, error) {
 				if bulk.Force {
 					return c.Jobs.ForceCancel(ctx, id, bulk.Reason)
 				}
 				return c.Jobs.Cancel(ctx, id, bulk.Reason)
-			})
-		}),
+			}),
 	}
 
 	cmd.Flags().StringVar(&bulk.Reason, "reason", "", "reason to record on the job")
@@ -117,13 +110,17 @@ func newJobResumeCmd(a *app) *cobra.Command {
 // A jobAction changes one job, and returns its new state.
 type jobAction func(context.Context, *client.Client, job.ID) (*job.Job, error)
 
-// applyToEachJob returns a RunE that calls applyToJobs with the job IDs in args.
-func (a *app) applyToEachJob(action jobAction) runFunc {
+// applyToEachJob is like applyInOrder, and starts with the oldest job. Retried jobs thus keep their order.
+func (a *app) applyToEachJob(action jobAction) runFunc { return a.applyInOrder(cmp.Compare, action) }
+
+// applyInOrder returns a RunE that calls applyToJobs with the job IDs in args, sorted by compare.
+func (a *app) applyInOrder(compare func(x, y job.ID) int, action jobAction) runFunc {
 	return withArgs(func(ctx context.Context, args []string) error {
 		ids, err := parseIDs("job", args)
 		if err != nil {
 			return err
 		}
+		slices.SortFunc(ids, compare)
 		return a.applyToJobs(ctx, ids, action)
 	})
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/orrery-io/orrery/cli/internal/flagtypes"
 	"github.com/orrery-io/orrery/cli/internal/jobimport"
 	"github.com/orrery-io/orrery/cli/internal/output"
+	"github.com/orrery-io/orrery/internal/shared/textfile"
 	"github.com/orrery-io/orrery/internal/shared/textutil"
 )
 
@@ -89,7 +90,7 @@ func readListedJobs(r io.Reader, namespace string) (jobs []*job.Job, err error) 
 	hint := "pipe the output of " + formatCommand(namespace, "job ls --json") + " into this command"
 	namespace = cmp.Or(namespace, job.DefaultNamespace)
 
-	decoder := json.NewDecoder(r)
+	decoder := json.NewDecoder(textfile.NewReader(r))
 	for {
 		j := new(job.Job)
 		err := decoder.Decode(j)
@@ -98,7 +99,10 @@ func readListedJobs(r io.Reader, namespace string) (jobs []*job.Job, err error) 
 		}
 
 		isJob := j.ID != 0 && j.Spec != nil && j.State != 0 && j.CreatedAt != 0
-		if err != nil || !isJob {
+		if err != nil {
+			return nil, exit.Failuref(hint, "item %d of the input is not a job: %s", len(jobs)+1, err)
+		}
+		if !isJob {
 			return nil, exit.Failuref(hint, "item %d of the input is not a job", len(jobs)+1)
 		}
 		if source := cmp.Or(j.Namespace, job.DefaultNamespace); source != namespace {

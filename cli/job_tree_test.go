@@ -28,7 +28,7 @@ encode (map)          failed  ·····─────────────�
 		}
 	}
 	f.stubResponse("POST /v1/dead-letters/retry", 200, `{}`)
-	if _, _, errs := f.runCLI("dead", "retry", "7"); !strings.Contains(errs, "`orrery job explain 1`") {
-		t.Errorf("the error does not point at the root: %s", errs)
+	if _, _, errs := f.runCLI("dead", "retry", "7"); !strings.Contains(errs, "`orrery job explain 7`") {
+		t.Errorf("the error does not point at the explanation: %s", errs)
 	}
 }

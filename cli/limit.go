@@ -79,6 +79,9 @@ func newLimitLsCmd(a *app) *cobra.Command {
 					if limit.Declared {
 						declared = "yes"
 					}
+					if limit.Paused != nil {
+						declared += ", paused"
+					}
 
 					concurrency, rate := effectiveLimitTexts(&limit)
 					return []any{
@@ -213,6 +216,7 @@ func (a *app) printLimitDetails(limit *api.Limit, now time.Time) error {
 		"limit", limit.Key,
 		"description", limit.Description,
 		"declared", declared,
+		"paused", cordonText(limit.Paused),
 		"concurrency", concurrency,
 		"rate", rate,
 		"in use", running,

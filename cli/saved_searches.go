@@ -6,7 +6,6 @@ import (
 	"io/fs"
 	"maps"
 	"net/url"
-	"os"
 	"slices"
 	"strings"
 
@@ -15,6 +14,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/shared/textfile"
 	"github.com/orrery-io/orrery/internal/shared/textutil"
 	"github.com/orrery-io/orrery/internal/text/yamldoc"
 )
@@ -30,7 +30,7 @@ func (a *app) loadSearches() (map[string]string, error) {
 		return nil, err
 	}
 
-	text, err := os.ReadFile(file)
+	text, err := textfile.Read(file, textfile.MaxBytes)
 	if errors.Is(err, fs.ErrNotExist) {
 		return map[string]string{}, nil
 	}
@@ -80,11 +80,12 @@ func (a *app) expandAndJoinFilters(parts []string) (string, error) {
 	return strings.Join(texts, "&"), nil
 }
 
-// expandFilter returns the query string of the saved search "@NAME". It returns any other filter unchanged.
+// expandFilter returns the query string of the saved search "@NAME". In any other filter, it escapes
+// the plus signs, which a query string would read as spaces.
 func (a *app) expandFilter(filter string) (string, error) {
 	name, isSaved := strings.CutPrefix(filter, "@")
 	if !isSaved {
-		return filter, nil
+		return strings.ReplaceAll(filter, "+", "%2B"), nil
 	}
 
 	searches, err := a.loadSearches()

@@ -1,10 +1,9 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
-	"io"
-	"os"
 	"strings"
 	"time"
 
@@ -52,7 +51,7 @@ one-line value is removed.`,
 			return nil
 		},
 		RunE: withArgs(func(ctx context.Context, args []string) error {
-			value, err := a.readSecretValue(file)
+			value, err := a.readSecretValue(cmp.Or(file, "-"))
 			if err != nil {
 				return err
 			}
@@ -69,25 +68,14 @@ one-line value is removed.`,
 	return cmd
 }
 
-// readSecretValue reads a value from a file, or from standard input if path is empty. It removes the final
-// newline of a one-line value, but returns a multi-line value, such as a private key, unchanged.
+// readSecretValue reads a value from a file, or from standard input if path is "-". It removes the line
+// breaks after a one-line value, but returns a multi-line value, such as a private key, unchanged.
 func (a *app) readSecretValue(path string) (string, error) {
-	reader := a.stdin
-	if path != "" {
-		f, err := os.Open(path)
-		if err != nil {
-			return "", err
-		}
-		defer f.Close()
-		reader = f
-	}
-
-	// Read beyond the size limit, so that the caller rejects an oversized value instead of storing part of it.
-	data, err := io.ReadAll(io.LimitReader(reader, 2*job.MaxSecretBytes))
-	if line, rest, found := strings.Cut(string(data), "\n"); found && rest == "" {
+	text, err := a.readText(path, 2*job.MaxSecretBytes) // leave the exact limit to the caller, which explains it
+	if line, rest, found := strings.Cut(string(text), "\n"); found && strings.TrimSpace(rest) == "" {
 		return strings.TrimSuffix(line, "\r"), err
 	}
-	return string(data), err
+	return string(text), err
 }
 
 func newSecretLsCmd(a *app) *cobra.Command {

@@ -51,7 +51,8 @@ const maxSaveTries = 10
 // changes the resource in between.
 func retryOnConflict(save func() error) (err error) {
 	for range maxSaveTries {
-		if err = save(); !hasStatus(err, http.StatusPreconditionFailed) {
+		err = save()
+		if !hasStatus(err, http.StatusPreconditionFailed) {
 			break
 		}
 	}

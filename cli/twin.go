@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"io"
 	"maps"
 	"slices"
 	"strings"
@@ -194,7 +193,7 @@ func (a *app) parseTwinPatch(args []string) (job.JSON, error) {
 	var err error
 	switch {
 	case len(args) == 1 && args[0] == "-":
-		text, err = io.ReadAll(io.LimitReader(a.stdin, job.MaxTwinStateBytes+1))
+		text, err = a.readText("-", job.MaxTwinStateBytes)
 	case len(args) == 1 && strings.HasPrefix(args[0], "{"):
 		text = job.JSON(args[0])
 	default:
@@ -225,8 +224,7 @@ func encodeFieldArgs(args []string) (job.JSON, error) {
 	return json.Marshal(fields)
 }
 
-// setNestedField stores value at path, creating intermediate objects as needed. The value is stored
-// as JSON if it is valid JSON, and otherwise as a string.
+// setNestedField stores value at path, creating intermediate objects as needed.
 func setNestedField(object map[string]any, path []string, value string) error {
 	for _, name := range path[:len(path)-1] {
 		next, ok := object[name].(map[string]any)
@@ -245,10 +243,7 @@ func setNestedField(object map[string]any, path []string, value string) error {
 		return exit.Usagef("field %s is specified more than once or has an empty segment in its path", strings.Join(path, "."))
 	}
 
-	object[last] = value
-	if text := job.JSON(value); text.Valid() {
-		object[last] = json.RawMessage(text)
-	}
+	object[last] = parseSetValue(value, nil)
 	return nil
 }
 

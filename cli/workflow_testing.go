@@ -3,6 +3,7 @@ package cli
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -13,9 +14,10 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// workflowTestSuffix is the file name suffix of workflow test files. It distinguishes them from
-// workflow definition files.
-const workflowTestSuffix = ".test.yaml"
+// isWorkflowTest reports whether a file in a directory holds workflow tests, such as deploy.test.yaml.
+func isWorkflowTest(name string) bool {
+	return hasResourceExtension(name) && strings.HasSuffix(name, ".test"+filepath.Ext(name))
+}
 
 // workflowTestResult is the --json output for one test case.
 type workflowTestResult struct {
@@ -89,11 +91,17 @@ func findWorkflowTestFiles(args []string) (files []string, err error) {
 			continue
 		}
 
-		matches, err := filepath.Glob(filepath.Join(path, "*"+workflowTestSuffix))
-		if err != nil || len(matches) == 0 {
-			return nil, exit.Usagef("directory %s contains no files that end in %s", path, workflowTestSuffix)
+		entries, err := os.ReadDir(path)
+		if err != nil {
+			return nil, err
 		}
-		files = append(files, matches...)
+		entries = slices.DeleteFunc(entries, func(e os.DirEntry) bool { return !isWorkflowTest(e.Name()) })
+		if len(entries) == 0 {
+			return nil, exit.Usagef("directory %s contains no files that end in .test.yaml", path)
+		}
+		for _, e := range entries {
+			files = append(files, filepath.Join(path, e.Name()))
+		}
 	}
 	return files, nil
 }

@@ -1,6 +1,8 @@
 package httpapi
 
 import (
+	"bytes"
+
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/callapi"
@@ -41,4 +43,13 @@ func DecodeStepTemplate(raw []byte) (*model.Template, []job.FieldError) {
 // DecodeSubmission decodes a job submission, without validating its values.
 func DecodeSubmission(raw []byte) (*model.Template, []job.FieldError) {
 	return submission.DecodeUnvalidated(raw)
+}
+
+// CheckSubmission returns the error with which the API would reject the encoding of a job submission.
+func CheckSubmission(raw []byte) error {
+	if err := rest.CheckJSON("the job", raw); err != nil {
+		return err
+	}
+	_, err := submission.Decode(rest.FieldPath{}, bytes.TrimSpace(raw))
+	return err
 }

@@ -4,10 +4,10 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
-	"os"
 	"strings"
+
+	"github.com/orrery-io/orrery/internal/shared/textfile"
 )
 
 const maxKeyFileBytes = 64 << 10
@@ -51,22 +51,13 @@ func (r *Ring) Reload() (changed bool, err error) {
 }
 
 func readFile(path string) ([]byte, error) {
-	file, err := os.Open(path)
+	data, err := textfile.Read(path, maxKeyFileBytes)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil, fmt.Errorf("the cluster key file %s does not exist; copy it from another node; if no node has a key file, create the file with `orrery cluster key --out %s` and copy it to every node",
 			path, path)
 	case err != nil:
 		return nil, fmt.Errorf("cannot read the cluster key file: %w", err)
-	}
-	defer file.Close()
-
-	data, err := io.ReadAll(io.LimitReader(file, maxKeyFileBytes+1))
-	if err != nil {
-		return nil, fmt.Errorf("cannot read the cluster key file: %w", err)
-	}
-	if len(data) > maxKeyFileBytes {
-		return nil, fmt.Errorf("%s is not a cluster key file: it is larger than %d bytes", path, maxKeyFileBytes)
 	}
 	return data, nil
 }
@@ -77,12 +68,9 @@ func readFile(path string) ([]byte, error) {
 const keyFileAdvice = "copy the file from another node; if no node has a key, create one with `orrery cluster key` and copy it to every node"
 
 func parseFile(path string, data []byte) ([]*clusterKey, error) {
-	const byteOrderMark = "\xef\xbb\xbf"
-	content := strings.TrimPrefix(string(data), byteOrderMark)
-
 	var keys []*clusterKey
 	line := 0
-	for text := range strings.Lines(content) {
+	for text := range strings.Lines(string(data)) {
 		line++
 		text, _, _ = strings.Cut(text, "#")
 		text = strings.TrimSpace(text)

@@ -2,6 +2,7 @@ package backupfile
 
 import (
 	"bufio"
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -10,6 +11,7 @@ import (
 
 	"filippo.io/age"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/shared/textfile"
 )
 
 // ageMagic starts an encrypted backup, which is a compressed backup in the age format.
@@ -48,13 +50,11 @@ func ReadIdentities(path string) (Identities, error) {
 		return nil, errors.New("specify the name of the key file, not the private key itself")
 	}
 
-	f, err := os.Open(path)
+	text, err := textfile.Read(path, textfile.MaxBytes)
 	if err != nil {
 		return nil, err
 	}
-	defer f.Close()
-
-	keys, err := age.ParseIdentities(f)
+	keys, err := age.ParseIdentities(bytes.NewReader(text))
 	if err != nil {
 		return nil, fmt.Errorf("%s is not an age private key; use the file that `orrery backup keygen` wrote", path)
 	}

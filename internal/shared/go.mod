@@ -8,6 +8,9 @@ require (
 	github.com/tinylib/msgp v1.4.0
 )
 
-require github.com/philhofer/fwd v1.2.0 // indirect
+require (
+	github.com/philhofer/fwd v1.2.0 // indirect
+	golang.org/x/text v0.14.0
+)
 
 replace github.com/orrery-io/orrery/api => ../../api

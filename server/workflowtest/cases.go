@@ -3,12 +3,12 @@ package workflowtest
 import (
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/shared/jsonvalue"
+	"github.com/orrery-io/orrery/internal/shared/textfile"
 	"github.com/orrery-io/orrery/internal/text/yamldoc"
 	"go.yaml.in/yaml/v3"
 )
@@ -157,7 +157,7 @@ type Options struct {
 // workflow under test, and all loaded workflows by name. If a definition is invalid, the error
 // lists its problems with their positions.
 func Load(path string, options Options) (file *CaseFile, definition *Definition, others map[string]*Definition, err error) {
-	text, err := os.ReadFile(path)
+	text, err := textfile.Read(path, textfile.MaxBytes)
 	if err != nil {
 		return nil, nil, nil, err
 	}
@@ -193,7 +193,7 @@ func Load(path string, options Options) (file *CaseFile, definition *Definition,
 
 // loadDefinition reads and parses a workflow. Its error lists the problems with their positions.
 func loadDefinition(path string, options Options) (*Definition, error) {
-	text, err := os.ReadFile(path)
+	text, err := textfile.Read(path, textfile.MaxBytes)
 	if err != nil {
 		return nil, err
 	}

@@ -3,11 +3,10 @@ package config
 import (
 	"errors"
 	"fmt"
-	"io"
-	"os"
 	"slices"
 	"strings"
 
+	"github.com/orrery-io/orrery/internal/shared/textfile"
 	"github.com/orrery-io/orrery/internal/shared/textutil"
 	"github.com/orrery-io/orrery/internal/text/yamldoc"
 	"github.com/spf13/pflag"
@@ -54,18 +53,9 @@ func (s fileSetting) applyToFlag(flags *pflag.FlagSet, flag *pflag.Flag) error {
 // readSettingsFile parses a configuration file. The file must be a single YAML document that maps
 // setting names to scalars, or to lists or mappings of scalars.
 func readSettingsFile(path string, names []string) (map[string]fileSetting, error) {
-	file, err := os.Open(path)
+	text, err := textfile.Read(path, maxConfigFileBytes)
 	if err != nil {
 		return nil, fmt.Errorf("read the configuration file: %w", err)
-	}
-	defer file.Close()
-
-	text, err := io.ReadAll(io.LimitReader(file, maxConfigFileBytes+1))
-	if err != nil {
-		return nil, fmt.Errorf("read the configuration file: %w", err)
-	}
-	if len(text) > maxConfigFileBytes {
-		return nil, fmt.Errorf("%s: the file exceeds the size limit of %d bytes", path, maxConfigFileBytes)
 	}
 
 	docs, err := yamldoc.Read(text, yamldoc.DefaultLimits())

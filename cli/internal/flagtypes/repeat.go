@@ -2,6 +2,8 @@ package flagtypes
 
 import (
 	"fmt"
+	"slices"
+	"strconv"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -22,7 +24,11 @@ func (f *singleValueFlag) Set(s string) error {
 	if f.firstValue != nil && *f.firstValue != s {
 		return conflictingValuesError(*f.firstValue, s)
 	}
-	if err := f.Value.Set(s); err != nil {
+	value := s
+	if n, err := strconv.ParseInt(s, 10, 64); err == nil && slices.Contains([]string{"int", "int64", "uint", "uint64"}, f.Type()) {
+		value = strconv.FormatInt(n, 10) // pflag would read 010 as an octal number
+	}
+	if err := f.Value.Set(value); err != nil {
 		return err
 	}
 	f.firstValue = &s

@@ -86,10 +86,10 @@ func OptionalInt(target **int) pflag.Value {
 	}}
 }
 
-// FutureTime returns a flag value that accepts an RFC 3339 timestamp or a duration from now.
+// FutureTime returns a flag value that accepts an RFC 3339 timestamp, a local date or a duration from now.
 func FutureTime(t *time.Time) pflag.Value { return relativeTime(t, false) }
 
-// PastTime returns a flag value that accepts an RFC 3339 timestamp or a duration before now.
+// PastTime returns a flag value that accepts an RFC 3339 timestamp, a local date or a duration before now.
 func PastTime(t *time.Time) pflag.Value { return relativeTime(t, true) }
 
 // States returns a flag value that accepts a comma-separated list of states.
@@ -253,8 +253,10 @@ func relativeTime(target *time.Time, durationIsPast bool) pflag.Value {
 				d = -d
 			}
 			t = job.TimeOf(time.Now()).Add(d)
-		} else if err := t.UnmarshalText([]byte(s)); err != nil {
-			return fmt.Errorf("%w; you can also use a duration such as 2h", err)
+		} else if date, err := time.ParseInLocation(time.DateOnly, s, time.Local); err == nil {
+			t = job.TimeOf(date)
+		} else if err := t.UnmarshalText([]byte(strings.Replace(s, " ", "T", 1))); err != nil {
+			return fmt.Errorf("%w; you can also use a date, or a duration such as 2h", err)
 		}
 		*target = t.Time()
 		return nil

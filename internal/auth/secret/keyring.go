@@ -12,7 +12,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -22,6 +21,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/atomicfs"
+	"github.com/orrery-io/orrery/internal/shared/textfile"
 )
 
 // ErrorKind is the error kind of an attempt or step that failed because it could not get a secret.
@@ -114,7 +114,7 @@ func Load(path string, createIfMissing bool) (*Keyring, error) {
 
 // Reload reads the key file again. After an error, the previous keys remain in use.
 func (k *Keyring) Reload() (changed bool, _ error) {
-	text, err := os.ReadFile(k.path)
+	text, err := textfile.Read(k.path, textfile.MaxBytes)
 	switch {
 	case k.createIfMissing && errors.Is(err, fs.ErrNotExist):
 		return false, nil

@@ -4,9 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
-	"os"
 	"strings"
 
+	"github.com/orrery-io/orrery/internal/shared/textfile"
 	"github.com/orrery-io/orrery/internal/shared/trust"
 )
 
@@ -63,7 +63,7 @@ func (c *Config) readClientSecret() (string, error) {
 		return "", nil
 	}
 
-	text, err := os.ReadFile(c.ClientSecretFile)
+	text, err := textfile.Read(c.ClientSecretFile, textfile.MaxBytes)
 	if err != nil {
 		return "", fmt.Errorf("read --oidc-client-secret-file: %w", err)
 	}

@@ -3,13 +3,14 @@ package token
 import (
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"log/slog"
 	"os"
 	"regexp"
 	"runtime"
 	"strings"
+
+	"github.com/orrery-io/orrery/internal/shared/textfile"
 )
 
 const (
@@ -20,7 +21,6 @@ const (
 	maxFileBytes  = 64 << 10
 	maxTokens     = 100
 	maxNameLength = 64
-	byteOrderMark = "\ufeff"
 )
 
 // Token is one entry of a token file.
@@ -53,15 +53,15 @@ func ReadFirstSecret(path string) (string, error) {
 // ReadFile returns the tokens in a file. It returns an error if the file contains no tokens. Errors
 // are suitable for showing to users and never contain a secret.
 func ReadFile(path string) ([]Token, error) {
-	text, err := readFileWithSizeLimit(path)
+	text, err := textfile.Read(path, maxFileBytes)
 	if err != nil {
-		return nil, err
+		return nil, explainReadError(path, err)
 	}
 
 	var tokens []Token
 	lineByName, lineBySecret := map[string]int{}, map[string]int{}
 	line := 0
-	for rawLine := range strings.Lines(strings.TrimPrefix(text, byteOrderMark)) {
+	for rawLine := range strings.Lines(string(text)) {
 		line++
 		trimmed := strings.TrimSpace(rawLine)
 		if trimmed == "" || trimmed[0] == '#' {
@@ -91,23 +91,6 @@ func ReadFile(path string) ([]Token, error) {
 		return nil, fmt.Errorf("token file %s contains %d tokens; the limit is %d", path, len(tokens), maxTokens)
 	}
 	return tokens, nil
-}
-
-func readFileWithSizeLimit(path string) (string, error) {
-	f, err := os.Open(path)
-	if err != nil {
-		return "", explainReadError(path, err)
-	}
-	defer f.Close()
-
-	content, err := io.ReadAll(io.LimitReader(f, maxFileBytes+1))
-	if len(content) > maxFileBytes {
-		return "", fmt.Errorf("token file %s is larger than %d bytes; check that it is the right file", path, maxFileBytes)
-	}
-	if err != nil {
-		return "", explainReadError(path, err)
-	}
-	return string(content), nil
 }
 
 func explainReadError(path string, err error) error {

@@ -1,6 +1,7 @@
 package trust
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"crypto/tls"
 	"crypto/x509"
@@ -10,11 +11,12 @@ import (
 	"net"
 	"net/http"
 	"net/url"
-	"os"
 	"slices"
 	"strings"
 	"time"
 	"unicode/utf8"
+
+	"github.com/orrery-io/orrery/internal/shared/textfile"
 )
 
 // Config specifies which server certificates a client trusts. The zero value trusts the system's
@@ -35,7 +37,7 @@ type Config struct {
 func (c Config) TLS() (*tls.Config, error) {
 	cfg := &tls.Config{MinVersion: tls.VersionTLS12}
 	if c.CAFile != "" {
-		text, err := os.ReadFile(c.CAFile)
+		text, err := textfile.Read(c.CAFile, textfile.MaxBytes)
 		if err != nil {
 			return nil, fmt.Errorf("read the CA file: %w", err)
 		}
@@ -289,4 +291,14 @@ func ExplainProxyError(addr string, err error) (text, hint string) {
 	}
 	return fmt.Sprintf("cannot connect to the proxy for %s: %s", addr, op.Err),
 		"check HTTP_PROXY and HTTPS_PROXY, or add the node's host to NO_PROXY"
+}
+
+// LoadKeyPair is like [tls.LoadX509KeyPair], but reads the files with package textfile.
+func LoadKeyPair(certFile, keyFile string) (tls.Certificate, error) {
+	cert, certErr := textfile.Read(certFile, textfile.MaxBytes)
+	key, keyErr := textfile.Read(keyFile, textfile.MaxBytes)
+	if err := cmp.Or(certErr, keyErr); err != nil {
+		return tls.Certificate{}, err
+	}
+	return tls.X509KeyPair(cert, key)
 }

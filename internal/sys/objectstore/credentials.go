@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/minio/minio-go/v7/pkg/credentials"
+	"github.com/orrery-io/orrery/internal/shared/textfile"
 	ini "gopkg.in/ini.v1"
 )
 
@@ -105,7 +106,7 @@ func readProfile(name string) (map[string]string, error) {
 			continue
 		}
 
-		text, err := os.ReadFile(path)
+		text, err := textfile.Read(path, textfile.MaxBytes)
 		if err != nil {
 			return nil, fmt.Errorf("%w; check the file and %s", err, file.variable)
 		}

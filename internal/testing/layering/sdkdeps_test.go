@@ -18,7 +18,7 @@ var sdkModules = map[string][]string{
 const jsonLibrary = "github.com/go-json-experiment/json"
 
 var (
-	clientLibraries = []string{jsonLibrary, "github.com/philhofer/fwd", "github.com/tinylib/msgp"}
+	clientLibraries = []string{jsonLibrary, "github.com/philhofer/fwd", "github.com/tinylib/msgp", "golang.org/x/text"}
 	agentLibraries  = slices.Concat(clientLibraries, []string{"github.com/coder/websocket"})
 )
 

@@ -11,11 +11,11 @@ import (
 	"io"
 	"io/fs"
 	"net/http"
-	"os"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/shared/atomicfs"
+	"github.com/orrery-io/orrery/internal/shared/textfile"
 	"github.com/orrery-io/orrery/internal/shared/token"
 	"github.com/orrery-io/orrery/internal/shared/trust"
 )
@@ -108,7 +108,7 @@ func loadOrCreateKey(path string) (string, error) {
 		return key, nil
 	}
 
-	text, err := os.ReadFile(path)
+	text, err := textfile.Read(path, textfile.MaxBytes)
 	if errors.Is(err, fs.ErrNotExist) {
 		return key, atomicfs.WriteFile(path, []byte(key+"\n"))
 	}

@@ -18,6 +18,7 @@ require (
 	github.com/philhofer/fwd v1.2.0 // indirect
 	github.com/tinylib/msgp v1.4.0 // indirect
 	go.opentelemetry.io/otel/metric v1.24.0 // indirect
+	golang.org/x/text v0.14.0 // indirect
 )
 
 replace (

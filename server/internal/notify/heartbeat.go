@@ -5,12 +5,12 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
-	"os"
 	"strings"
 	"time"
 
 	"github.com/orrery-io/orrery/internal/model/channel"
 	"github.com/orrery-io/orrery/internal/shared/ctxutil"
+	"github.com/orrery-io/orrery/internal/shared/textfile"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
 	"github.com/orrery-io/orrery/internal/workflow"
 )
@@ -41,11 +41,11 @@ func (h *Heartbeat) Validate() error {
 }
 
 func (h *Heartbeat) readRequest() (*workflow.NotifyRequest, error) {
-	if strings.Contains(h.URLFile, "://") { // the error of ReadFile would quote the URL
+	if strings.Contains(h.URLFile, "://") { // the error of Read would quote the URL
 		return nil, fmt.Errorf("%s takes the path of a file that contains the URL, not the URL itself", heartbeatFlag)
 	}
 
-	data, err := os.ReadFile(h.URLFile)
+	data, err := textfile.Read(h.URLFile, textfile.MaxBytes)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", heartbeatFlag, err)
 	}

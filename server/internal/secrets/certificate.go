@@ -13,6 +13,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/orrery-io/orrery/internal/shared/trust"
 	"github.com/orrery-io/orrery/internal/telemetry/metric"
 )
 
@@ -46,7 +47,7 @@ func (c *Certificate) reload() (changed bool, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
-	pair, err := tls.LoadX509KeyPair(c.certFile, c.keyFile)
+	pair, err := trust.LoadKeyPair(c.certFile, c.keyFile)
 	old := c.keyPair.Load()
 	if err == nil && old != nil {
 		err = validateCertificate(pair.Leaf, time.Now())

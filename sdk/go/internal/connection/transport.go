@@ -6,10 +6,10 @@ import (
 	"crypto/x509"
 	"errors"
 	"net/http"
-	"os"
 	"sync"
 	"sync/atomic"
 
+	"github.com/orrery-io/orrery/internal/shared/textfile"
 	"github.com/orrery-io/orrery/internal/shared/trust"
 )
 
@@ -40,7 +40,7 @@ func NewTransport(template *http.Transport, trusted trust.Config) (*Transport, e
 	t.pool.Store(template)
 	var loaded []byte
 	t.caFile = newWatchedFile(trusted.CAFile, func() error {
-		text, err := os.ReadFile(trusted.CAFile)
+		text, err := textfile.Read(trusted.CAFile, textfile.MaxBytes)
 		if err != nil {
 			return err
 		}
