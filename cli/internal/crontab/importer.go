@@ -300,6 +300,9 @@ func (p *fileParser) parseCommand(rest string) (*Payload, error) {
 	}
 	argv := append(p.shellFor(command), "-c", text(command))
 	p.warnAboutBackgroundProcesses(argv[0], command)
+	if endsWithGuardedCommand(command) {
+		p.warnf(`the job fails whenever the condition before "&&" is false; write "if CONDITION; then COMMAND; fi"`)
+	}
 
 	return &Payload{
 		Argv:           argv,

@@ -42,6 +42,35 @@ func findInvocations(command string, outer invocation) []invocation {
 	return invocationsIn(file, outer)
 }
 
+// endsWithGuardedCommand reports whether the exit status of command can be that of a false condition, as
+// in "test -d dir && program". Cron ignores that status.
+func endsWithGuardedCommand(command string) bool {
+	file, err := syntax.NewParser().Parse(strings.NewReader(command), "")
+	if err != nil || len(file.Stmts) == 0 {
+		return false
+	}
+	for list, _ := file.Stmts[len(file.Stmts)-1].Cmd.(*syntax.BinaryCmd); list != nil && list.Op == syntax.AndStmt; {
+		guard := list.X
+		list, _ = guard.Cmd.(*syntax.BinaryCmd)
+		if list != nil {
+			guard = list.Y
+		}
+		if isCondition(guard) {
+			return true
+		}
+	}
+	return false
+}
+
+func isCondition(s *syntax.Stmt) bool {
+	if call, ok := s.Cmd.(*syntax.CallExpr); ok && len(call.Args) > 0 && !s.Negated {
+		program := path.Base(literalText(call.Args[0].Parts))
+		return slices.Contains([]string{"test", "[", "command", "which", "type", "grep", "pgrep", "mountpoint"}, program)
+	}
+	_, isTest := s.Cmd.(*syntax.TestClause)
+	return isTest || s.Negated
+}
+
 // invocationsIn returns the programs under root. They inherit the place, input and output of outer.
 //
 // Statements and binary commands can change what their parts inherit, so invocationsIn recurses into them

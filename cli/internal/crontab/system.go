@@ -19,7 +19,7 @@ type File struct {
 
 var (
 	systemPathPattern = lazyregexp.New(`/(etc/crontab|cron\.d/[^/]+)$`)
-	spoolPathPattern  = lazyregexp.New(`/(spool/cron|cron/crontabs|cron/tabs)/[^/]+$`)
+	spoolPathPattern  = lazyregexp.New(`/(spool/cron|cron/crontabs|cron/tabs|etc/crontabs)/[^/]+$`)
 	debianNamePattern = lazyregexp.New(`^[A-Za-z0-9_-]+$`)
 	backupNamePattern = lazyregexp.New(`^[.#]|(~|\.rpm(save|orig|new))$`)
 )
@@ -92,12 +92,20 @@ func listDirectory(dir string) (regular, other []string, err error) {
 	return regular, other, nil
 }
 
-// DetectDialect returns the usual cron implementation of the system with the given root directory.
+// DetectDialect returns the cron implementation of the system with the given root directory, or "" if it is
+// not one that Orrery knows.
 func DetectDialect(root fs.FS) Dialect {
-	if _, err := fs.Stat(root, "etc/debian_version"); err == nil {
+	exists := func(path string) bool {
+		_, err := fs.Stat(root, path)
+		return err == nil
+	}
+	switch {
+	case exists("usr/bin/cronnext"), exists("etc/redhat-release"): // only cronie has cronnext
+		return Cronie
+	case exists("etc/debian_version"):
 		return Debian
 	}
-	return Cronie
+	return ""
 }
 
 // DetectTimezone returns the name of the system's time zone, or "" if it is unknown. It ignores TZ,
