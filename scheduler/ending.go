@@ -16,6 +16,8 @@ type ending struct {
 	failure *job.Failure
 	// delay is how long the handler asked to wait before the next attempt.
 	delay job.Duration
+	// delayIsMinimum keeps the job's own backoff if that is longer.
+	delayIsMinimum bool
 	// waits names the steps that can wake a suspended job.
 	waits []string
 	// isReported is set if the ending comes from a result, and not from the leader's own observation.
@@ -29,6 +31,10 @@ type ending struct {
 // continue outside the agent, the caller adds a hold (held_jobs.go). The state machine then delays the next
 // attempt, or the whole outcome if other work depends on the job (excludesOtherWork in package attempts).
 func (op *outcomePolicy) decide(att *attempt, e ending) *command.FinishAttempt {
+	if e.delayIsMinimum {
+		e.delay = max(e.delay, att.retryDelay(0))
+	}
+
 	var fin *command.FinishAttempt
 	switch e.outcome {
 	case job.OutcomeCompleted:
@@ -97,6 +103,7 @@ var defaultFailures = map[job.Outcome]job.Failure{
 func endingOf(res *wire.Result) ending {
 	e := ending{outcome: res.ParsedOutcome(), waits: res.Waits, isReported: true}
 	e.failure, e.delay = failureFromWire(res.Error)
+	e.delayIsMinimum = res.Error != nil && res.Error.RetryAfterIsMinimum
 	if e.outcome == job.OutcomeSnoozed {
 		e.delay = job.Duration(res.SnoozeMillis)
 	}

@@ -152,10 +152,12 @@ func TestSSORejectsBadIDTokens(t *testing.T) {
 		check(claims{"aud": []string{"other", "orrery"}, "azp": "other"}, "not valid")
 		check(claims{"sub": nil}, "not valid")
 		check(claims{"exp": 1}, "not valid")
+		check(claims{"groups": nil, "_claim_names": claims{"groups": "src1"}}, "did not list your groups")
 		check(claims{"email_verified": false}, "verified email")
 		check(claims{"email_verified": nil}, "verified email")
 		check(claims{"email": "\u0430nn@example.com"}, "printable ASCII")
 		check(claims{"email": "<b>@example.com", "groups": "guests"}, "oidc:&lt;b&gt;@example.com has no roles in this cluster (groups: guests)")
+		check(claims{"groups": []string{`CORP\Ops`, "R&D"}}, `(groups: CORP\Ops, R&amp;D)`)
 		_, p.key, _ = ed25519.GenerateKey(nil)
 		check(nil, "not valid")
 		if identities, tokens := a.machine.Identities(), a.machine.Tokens(); len(identities) != 1 || len(tokens) != 0 {

@@ -9,11 +9,14 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/httpapi"
+	"github.com/orrery-io/orrery/internal/auth/tokenset"
 )
 
 // newWebhookAPI returns an API with one workflow, named "w". The trigger argument holds the fields
@@ -134,4 +137,16 @@ func hmacSHA256(secret []byte, parts ...[]byte) []byte {
 	mac := hmac.New(sha256.New, secret)
 	mac.Write(bytes.Join(parts, nil))
 	return mac.Sum(nil)
+}
+
+func TestLargeWebhookIsTooLarge(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		a := newWebhookAPI(t, `webhook: {name: hook, secret: s}`)
+		a.reconfigure(func(c *httpapi.Config) { c.Tokens = tokenset.New() })
+		body := `{"ref":"` + strings.Repeat("x", 2<<20) + `"}`
+		for _, name := range []string{"hook", "missing"} {
+			a.sendRequest(http.MethodPost, "/v1/hooks/"+name, body, "Content-Type", "application/json", "X-Hub-Signature-256", gitHubSignature(body)).
+				wantStatus(http.StatusRequestEntityTooLarge)
+		}
+	})
 }

@@ -179,6 +179,8 @@ type RunSpec struct {
 	Input job.JSON `json:"input,omitempty" msg:"i,omitempty"`
 	// Parent is the step of the parent run that started this run. Omitted if the run has no parent.
 	Parent *job.StepRef `json:"parent,omitempty" msg:"p,omitempty"`
+	// AncestorJob is the job that waits for an ancestor of the run. It is stored from cluster version 2 on.
+	AncestorJob job.ID `json:"-" msg:"aj,omitempty"`
 	// Agent is set if the run works on one target of a step with an "agents" field. Its jobs and calls
 	// then go to that agent, unless their step has "pin: false".
 	Agent *RunAgent `json:"agent,omitempty" msg:"ag,omitempty"`
@@ -593,4 +595,13 @@ const (
 type EventCursor struct {
 	Index uint64 `msg:"i"`
 	N     uint32 `msg:"n,omitempty"`
+}
+
+// OwnerJob returns the job that waits for the run or for one of its ancestors, or zero. The run's jobs inherit
+// its fairness key and metadata.
+func (r *Run) OwnerJob() job.ID {
+	if r.ParentJob != nil {
+		return r.ParentJob.Job
+	}
+	return r.AncestorJob
 }

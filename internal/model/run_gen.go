@@ -1902,8 +1902,8 @@ func (z *RunItem) Msgsize() (s int) {
 func (z *RunSpec) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(26)
-	var zb0001Mask uint32 /* 26 bits */
+	zb0001Len := uint32(27)
+	var zb0001Mask uint32 /* 27 bits */
 	_ = zb0001Mask
 	if z.RunAs == "" {
 		zb0001Len--
@@ -1937,65 +1937,69 @@ func (z *RunSpec) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x200
 	}
-	if z.Agent == nil {
+	if z.AncestorJob == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x400
 	}
-	if z.InCompensation == false {
+	if z.Agent == nil {
 		zb0001Len--
 		zb0001Mask |= 0x800
 	}
-	if z.StepCount == 0 {
+	if z.InCompensation == false {
 		zb0001Len--
-		zb0001Mask |= 0x2000
+		zb0001Mask |= 0x1000
 	}
-	if z.Fanout == 0 {
+	if z.StepCount == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4000
 	}
-	if z.Cause == (RunCause{}) {
+	if z.Fanout == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8000
 	}
-	if z.Schedule == "" {
+	if z.Cause == (RunCause{}) {
 		zb0001Len--
 		zb0001Mask |= 0x10000
 	}
-	if z.Tick == 0 {
+	if z.Schedule == "" {
 		zb0001Len--
 		zb0001Mask |= 0x20000
 	}
-	if z.ScheduledAt == 0 {
+	if z.Tick == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x40000
 	}
-	if z.ConcurrencyKey == "" {
+	if z.ScheduledAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x80000
 	}
-	if z.Traceparent == "" {
+	if z.ConcurrencyKey == "" {
 		zb0001Len--
 		zb0001Mask |= 0x100000
 	}
-	if len(z.Tags) == 0 {
+	if z.Traceparent == "" {
 		zb0001Len--
 		zb0001Mask |= 0x200000
 	}
-	if z.Retention == 0 {
+	if len(z.Tags) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x400000
 	}
-	if z.RetentionIsDefault == false {
+	if z.Retention == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x800000
 	}
-	if z.AncestorRetention == 0 {
+	if z.RetentionIsDefault == false {
 		zb0001Len--
 		zb0001Mask |= 0x1000000
 	}
-	if z.UnreachableAfter == 0 {
+	if z.AncestorRetention == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2000000
+	}
+	if z.UnreachableAfter == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x4000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -2085,6 +2089,11 @@ func (z *RunSpec) MarshalMsg(b []byte) (o []byte, err error) {
 			}
 		}
 		if (zb0001Mask & 0x400) == 0 { // if not omitted
+			// string "aj"
+			o = append(o, 0xa2, 0x61, 0x6a)
+			o = msgp.AppendInt64(o, int64(z.AncestorJob))
+		}
+		if (zb0001Mask & 0x800) == 0 { // if not omitted
 			// string "ag"
 			o = append(o, 0xa2, 0x61, 0x67)
 			if z.Agent == nil {
@@ -2097,7 +2106,7 @@ func (z *RunSpec) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x800) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000) == 0 { // if not omitted
 			// string "ic"
 			o = append(o, 0xa2, 0x69, 0x63)
 			o = msgp.AppendBool(o, z.InCompensation)
@@ -2105,17 +2114,17 @@ func (z *RunSpec) MarshalMsg(b []byte) (o []byte, err error) {
 		// string "d"
 		o = append(o, 0xa1, 0x64)
 		o = msgp.AppendInt(o, z.Depth)
-		if (zb0001Mask & 0x2000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000) == 0 { // if not omitted
 			// string "sc"
 			o = append(o, 0xa2, 0x73, 0x63)
 			o = msgp.AppendInt64(o, z.StepCount)
 		}
-		if (zb0001Mask & 0x4000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000) == 0 { // if not omitted
 			// string "fo"
 			o = append(o, 0xa2, 0x66, 0x6f)
 			o = msgp.AppendInt64(o, z.Fanout)
 		}
-		if (zb0001Mask & 0x8000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000) == 0 { // if not omitted
 			// string "c"
 			o = append(o, 0xa1, 0x63)
 			// check for omitted fields
@@ -2156,32 +2165,32 @@ func (z *RunSpec) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x10000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000) == 0 { // if not omitted
 			// string "sn"
 			o = append(o, 0xa2, 0x73, 0x6e)
 			o = msgp.AppendString(o, z.Schedule)
 		}
-		if (zb0001Mask & 0x20000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000) == 0 { // if not omitted
 			// string "tk"
 			o = append(o, 0xa2, 0x74, 0x6b)
 			o = msgp.AppendInt64(o, int64(z.Tick))
 		}
-		if (zb0001Mask & 0x40000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000) == 0 { // if not omitted
 			// string "sa"
 			o = append(o, 0xa2, 0x73, 0x61)
 			o = msgp.AppendInt64(o, int64(z.ScheduledAt))
 		}
-		if (zb0001Mask & 0x80000) == 0 { // if not omitted
+		if (zb0001Mask & 0x100000) == 0 { // if not omitted
 			// string "k"
 			o = append(o, 0xa1, 0x6b)
 			o = msgp.AppendString(o, z.ConcurrencyKey)
 		}
-		if (zb0001Mask & 0x100000) == 0 { // if not omitted
+		if (zb0001Mask & 0x200000) == 0 { // if not omitted
 			// string "tp"
 			o = append(o, 0xa2, 0x74, 0x70)
 			o = msgp.AppendString(o, z.Traceparent)
 		}
-		if (zb0001Mask & 0x200000) == 0 { // if not omitted
+		if (zb0001Mask & 0x400000) == 0 { // if not omitted
 			// string "tg"
 			o = append(o, 0xa2, 0x74, 0x67)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Tags)))
@@ -2189,22 +2198,22 @@ func (z *RunSpec) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendString(o, z.Tags[za0002])
 			}
 		}
-		if (zb0001Mask & 0x400000) == 0 { // if not omitted
+		if (zb0001Mask & 0x800000) == 0 { // if not omitted
 			// string "re"
 			o = append(o, 0xa2, 0x72, 0x65)
 			o = msgp.AppendInt64(o, int64(z.Retention))
 		}
-		if (zb0001Mask & 0x800000) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
 			// string "red"
 			o = append(o, 0xa3, 0x72, 0x65, 0x64)
 			o = msgp.AppendBool(o, z.RetentionIsDefault)
 		}
-		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
 			// string "are"
 			o = append(o, 0xa3, 0x61, 0x72, 0x65)
 			o = msgp.AppendInt64(o, int64(z.AncestorRetention))
 		}
-		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
 			// string "ua"
 			o = append(o, 0xa2, 0x75, 0x61)
 			o = msgp.AppendInt64(o, int64(z.UnreachableAfter))
@@ -2359,6 +2368,16 @@ func (z *RunSpec) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 			}
+		case "aj":
+			{
+				var zb0005 int64
+				zb0005, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "AncestorJob")
+					return
+				}
+				z.AncestorJob = job.ID(zb0005)
+			}
 		case "ag":
 			if msgp.IsNil(bts) {
 				bts, err = msgp.ReadNilBytes(bts)
@@ -2401,14 +2420,14 @@ func (z *RunSpec) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "c":
-			var zb0005 uint32
-			zb0005, bts, err = msgp.ReadMapHeaderBytes(bts)
+			var zb0006 uint32
+			zb0006, bts, err = msgp.ReadMapHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Cause")
 				return
 			}
-			for zb0005 > 0 {
-				zb0005--
+			for zb0006 > 0 {
+				zb0006--
 				field, bts, err = msgp.ReadMapKeyZC(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Cause")
@@ -2449,23 +2468,23 @@ func (z *RunSpec) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "tk":
 			{
-				var zb0006 int64
-				zb0006, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0007 int64
+				zb0007, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Tick")
 					return
 				}
-				z.Tick = job.Time(zb0006)
+				z.Tick = job.Time(zb0007)
 			}
 		case "sa":
 			{
-				var zb0007 int64
-				zb0007, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0008 int64
+				zb0008, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "ScheduledAt")
 					return
 				}
-				z.ScheduledAt = job.Time(zb0007)
+				z.ScheduledAt = job.Time(zb0008)
 			}
 		case "k":
 			z.ConcurrencyKey, bts, err = msgp.ReadStringBytes(bts)
@@ -2480,16 +2499,16 @@ func (z *RunSpec) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "tg":
-			var zb0008 uint32
-			zb0008, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			var zb0009 uint32
+			zb0009, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Tags")
 				return
 			}
-			if cap(z.Tags) >= int(zb0008) {
-				z.Tags = (z.Tags)[:zb0008]
+			if cap(z.Tags) >= int(zb0009) {
+				z.Tags = (z.Tags)[:zb0009]
 			} else {
-				z.Tags = make([]string, zb0008)
+				z.Tags = make([]string, zb0009)
 			}
 			for za0002 := range z.Tags {
 				z.Tags[za0002], bts, err = msgp.ReadStringBytes(bts)
@@ -2500,13 +2519,13 @@ func (z *RunSpec) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "re":
 			{
-				var zb0009 int64
-				zb0009, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0010 int64
+				zb0010, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Retention")
 					return
 				}
-				z.Retention = job.Duration(zb0009)
+				z.Retention = job.Duration(zb0010)
 			}
 		case "red":
 			z.RetentionIsDefault, bts, err = msgp.ReadBoolBytes(bts)
@@ -2516,23 +2535,23 @@ func (z *RunSpec) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "are":
 			{
-				var zb0010 int64
-				zb0010, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0011 int64
+				zb0011, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "AncestorRetention")
 					return
 				}
-				z.AncestorRetention = job.Duration(zb0010)
+				z.AncestorRetention = job.Duration(zb0011)
 			}
 		case "ua":
 			{
-				var zb0011 int64
-				zb0011, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0012 int64
+				zb0012, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "UnreachableAfter")
 					return
 				}
-				z.UnreachableAfter = job.Duration(zb0011)
+				z.UnreachableAfter = job.Duration(zb0012)
 			}
 		default:
 			bts, err = msgp.Skip(bts)
@@ -2564,7 +2583,7 @@ func (z *RunSpec) Msgsize() (s int) {
 	} else {
 		s += (*jobcodec.StepRef)(z.Parent).Msgsize()
 	}
-	s += 3
+	s += 3 + msgp.Int64Size + 3
 	if z.Agent == nil {
 		s += msgp.NilSize
 	} else {

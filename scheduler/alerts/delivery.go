@@ -37,6 +37,8 @@ type attempt struct {
 	// accepted lists the recipients that have the message although err is set. It is not saved, so a
 	// new leader sends them a duplicate.
 	accepted []string
+	// acceptsEvents is set if accepted lists parts of the message, whose other parts must still be sent.
+	acceptsEvents bool
 }
 
 // acceptedRecipients returns the recipients that already have a pending delivery's message.
@@ -77,6 +79,7 @@ func (t *term) startAttempts(ctx context.Context) {
 
 		t.sending[row.Key()] = row.Channel
 		result := attempt{alert: row.Key(), deliveryID: delivery.ID, number: delivery.Attempts + 1, started: now}
+		result.acceptsEvents = channel.Type == job.ChannelPagerDuty
 		message := newMessage(row, delivery, t.cfg.BaseURL())
 		message.Accepted = tr.acceptedRecipients(delivery)
 

@@ -293,7 +293,7 @@ func (tr *tracker) createMessageIfDue(now job.Time) {
 	// Every message postpones the next reminder, so with reminders, it has to list every problem.
 	listsAll := reminds
 	if pending := state.PendingDelivery(); pending != nil {
-		if len(tr.acceptedRecipients(pending)) == 0 {
+		if len(tr.acceptedRecipients(pending)) == 0 || tr.lastAttempt.acceptsEvents {
 			return
 		}
 		// A rejected recipient must not delay the others. The new message replaces the one that

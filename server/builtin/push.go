@@ -210,9 +210,9 @@ func (e *pushEndpoint) unanswered(ctx context.Context, resp *pushResponse, deadl
 	e.readiness.Doubt(failure)
 	switch {
 	case resp.mayStillRun():
-		return agent.MayStillRun(resp.withRetryAfter(failure), deadline)
+		return agent.MayStillRun(withRetryAfter(failure, resp.header), deadline)
 	case e.prober.confirmsRejection(ctx, resp):
 		return e.readiness.NotStarted(failure)
 	}
-	return resp.withRetryAfter(failure)
+	return withRetryAfter(failure, resp.header)
 }

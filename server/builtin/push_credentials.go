@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
-	"os"
 	"regexp"
 	"strconv"
 	"strings"
@@ -19,6 +18,7 @@ import (
 	"github.com/orrery-io/orrery/internal/auth/webhook"
 	"github.com/orrery-io/orrery/internal/payloads"
 	"github.com/orrery-io/orrery/internal/shared/blocking"
+	"github.com/orrery-io/orrery/internal/shared/textfile"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
 
@@ -50,6 +50,7 @@ func pushMessageID(a *agent.Agent, j *agent.RawJob) string {
 		return "call_" + rand.Text()
 	}
 	name := fmt.Appendln(nil, a.ClusterID(), j.ID, j.CreatedAt.UnixMilli())
+	name = append(name, payloadSuffix(j)...)
 	return fmt.Sprintf("job_%.16x", sha256.Sum256(name))
 }
 
@@ -138,11 +139,11 @@ func (f *reloadedFile[T]) current(ctx context.Context) T {
 }
 
 func (f *reloadedFile[T]) read() (value T, err error) {
-	text, err := os.ReadFile(f.path)
+	text, err := textfile.Read(f.path, textfile.MaxBytes)
 	if err != nil {
 		return value, err
 	}
-	value, err = f.parse(strings.TrimPrefix(string(text), "\uFEFF"))
+	value, err = f.parse(string(text))
 	if err != nil {
 		return value, fmt.Errorf("%s: %w", f.path, err)
 	}

@@ -12,10 +12,8 @@ import (
 	"net/http"
 	"regexp"
 	"strings"
-	"time"
 
 	"github.com/orrery-io/orrery/internal/auth/secret"
-	"github.com/orrery-io/orrery/internal/overload/retryafter"
 	"github.com/orrery-io/orrery/internal/shared/wire"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
@@ -45,9 +43,9 @@ type pushResponse struct {
 	// connected is false if the request was certainly not sent.
 	connected bool
 	// err is set if the connection failed before the final message.
-	err        error
-	status     int
-	retryAfter time.Duration // zero without a Retry-After header
+	err    error
+	status int
+	header http.Header
 
 	final    *message   // the handler's result or error
 	reports  int        // the number of messages before the final one
@@ -64,9 +62,7 @@ type pushResponse struct {
 func (r *pushResponse) read(ctx context.Context, resp *http.Response) (err error) {
 	r.status = resp.StatusCode
 	r.isStream = resp.ContentLength < 0 || strings.Contains(resp.Header.Get("Content-Type"), "ndjson")
-	if wait, ok := retryafter.Parse(resp.Header); ok {
-		r.retryAfter = min(max(wait, time.Millisecond), maxRetryAfter)
-	}
+	r.header = resp.Header
 	if r.status == http.StatusNoContent {
 		r.final = &message{}
 		return nil
@@ -235,14 +231,7 @@ func (r *pushResponse) outcome() (any, error) {
 	if r.final.RetryAfter != nil { // the message's own delay takes precedence over the Retry-After header
 		return nil, err
 	}
-	return nil, r.withRetryAfter(err)
-}
-
-func (r *pushResponse) withRetryAfter(err error) error {
-	if r.retryAfter > 0 {
-		return agent.RetryAfter(err, r.retryAfter)
-	}
-	return err
+	return nil, withRetryAfter(err, r.header)
 }
 
 // failure returns the error for a response without a final message.

@@ -246,7 +246,7 @@ func (u *updateHandler) download(ctx context.Context, url string, maxBytes int64
 	case err != nil:
 		return nil, transportError(ctx, req, err)
 	case resp.StatusCode != http.StatusOK:
-		return nil, unexpectedStatusError(resp, data)
+		return nil, unexpectedStatusError(resp, data, false)
 	case int64(len(data)) > maxBytes:
 		return nil, agent.Permanent(newHandlerError("too_large", "%s is larger than %s", redactURL(req.URL), Size(maxBytes)))
 	}

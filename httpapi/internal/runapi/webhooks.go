@@ -170,6 +170,8 @@ func concealWebhookError(x *rest.Exchange, cause error) error {
 	switch {
 	case errors.Is(cause, rest.ErrNoMemory): // the sender should retry
 		return cause
+	case job.KindOf(cause) == job.TooLarge: // the limit is the same for every name
+		return cause
 	case x.AuthError == nil:
 		return x.Principal.Denied(access.Submit, access.Target{Namespace: x.Namespace}).WithHint(hint)
 	}

@@ -40,7 +40,7 @@ func ValidateName(name string) string {
 
 	allowed := "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-@"
 	if isGroup {
-		allowed += " :/"
+		allowed += ` :/\&'+`
 	}
 	for _, c := range rest {
 		if !strings.ContainsRune(allowed, c) {

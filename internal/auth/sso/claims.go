@@ -99,6 +99,11 @@ func (sets claimSets) user(usernameClaim, groupsClaim string) (User, error) {
 	if err != nil {
 		return User{}, err
 	}
+	// An empty list would remove the user's roles. See OpenID Connect Core 1.0, section 5.6.2.
+	if elsewhere, _ := sets[0]["_claim_names"].(map[string]any); value == nil && elsewhere[groupsClaim] != nil {
+		return User{}, Rejected("the identity provider did not list your groups, probably because you have too many").
+			WithHint("ask an administrator to send only the groups that are assigned to the application")
+	}
 	user.Groups = validGroups(value)
 	return user, nil
 }

@@ -101,6 +101,9 @@ func describeViolation(e jsonschema.ErrorKind) string {
 		if err, ok := errors.AsType[valueError](k.Err); ok {
 			return err.Error()
 		}
+		if example := formatExamples[k.Want]; example != "" {
+			return "must have the format " + k.Want + ", such as " + example
+		}
 		return "must have the format " + k.Want
 	case *kind.Pattern:
 		return "must match the pattern " + textutil.Truncate(k.Want, maxQuotedBytes)
@@ -179,4 +182,13 @@ func describeEnum(list []any) string {
 		return fmt.Sprintf("must be one of %d values, such as %s", n, strings.Join(values[:3], ", "))
 	}
 	return "must be " + textutil.FormatChoices(values)
+}
+
+// formatExamples has a valid value for each format that is checked.
+var formatExamples = map[string]string{
+	"date-time": "2027-01-31T08:00:00Z", "date": "2027-01-31", "time": "08:00:00Z", "duration": "PT1H30M",
+	"period": "2027-01-31T08:00:00Z/PT1H", "email": "ann@example.com", "hostname": "db.example.com", "ipv4": "192.0.2.1",
+	"ipv6": "2001:db8::1", "uri": "https://example.com/a", "iri": "https://example.com/a", "uri-reference": "/a?b=c",
+	"iri-reference": "/a?b=c", "uri-template": "https://example.com/{id}", "json-pointer": "/a/0", "relative-json-pointer": "1/a",
+	"uuid": "123e4567-e89b-42d3-a456-426614174000", "semver": "1.2.3", "regex": "^[a-z]+$",
 }

@@ -321,7 +321,7 @@ func (p *patternCompiler) compile(text string) (jsonschema.Regexp, error) {
 	re, err := pattern.Compile(text, p.budget)
 	if err != nil {
 		if p.firstErr == nil {
-			p.firstErr = &FieldError{"", fmt.Sprintf("has the invalid pattern %q: %s",
+			p.firstErr = &FieldError{"", fmt.Sprintf("has the invalid pattern %q: %s; patterns use RE2, which has no lookaround or backreferences",
 				textutil.Truncate(text, maxQuotedBytes), textutil.Truncate(err.Error(), maxQuotedBytes))}
 		}
 		return nil, err

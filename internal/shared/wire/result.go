@@ -72,6 +72,15 @@ func (e *NotStartedError) Error() string { return e.Err.Error() }
 // Unwrap returns Err.
 func (e *NotStartedError) Unwrap() error { return e.Err }
 
+// ThrottledError marks a failure whose retry delay comes from a Retry-After header, and is therefore a minimum.
+type ThrottledError struct{ Err error }
+
+// Error returns the text of Err.
+func (e *ThrottledError) Error() string { return e.Err.Error() }
+
+// Unwrap returns Err.
+func (e *ThrottledError) Unwrap() error { return e.Err }
+
 // Discard replaces an unusable return value with a warning. The outcome does not change, because the work is done.
 func (r *Result) Discard(reason string) {
 	r.Result = nil

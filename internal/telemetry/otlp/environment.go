@@ -4,12 +4,15 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"log/slog"
+	"net"
 	"net/url"
 	"os"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/orrery-io/orrery/internal/telemetry/obs"
 	"go.opentelemetry.io/otel/exporters/otlp/otlptrace/otlptracegrpc"
 	"go.opentelemetry.io/otel/exporters/otlp/otlptrace/otlptracehttp"
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
@@ -27,40 +30,46 @@ func otlpSetting(setting string) (name, value string) {
 }
 
 // exporterFromEnvironment returns nil if the environment does not enable tracing. The exporters read
-// their other settings themselves.
-func exporterFromEnvironment(ctx context.Context) (sdktrace.SpanExporter, error) {
+// their other settings themselves. As the specification requires, an unusable setting is only a warning.
+func exporterFromEnvironment(ctx context.Context, log *slog.Logger) (sdktrace.SpanExporter, error) {
+	warn := func(err error) { log.WarnContext(ctx, "ignoring a tracing setting", obs.Err(err)) }
 	endpointName, endpoint := otlpSetting("ENDPOINT")
-	kind := getenv("OTEL_TRACES_EXPORTER")
-	isDisabled := getenv("OTEL_SDK_DISABLED") == "true" || kind == "none"
-	isUnconfigured := kind == "" && endpoint == ""
-	if isDisabled || isUnconfigured {
+	kinds := getenv("OTEL_TRACES_EXPORTER")
+	isDisabled := getenv("OTEL_SDK_DISABLED") == "true" || kinds == "none"
+	if isDisabled || kinds == "" && endpoint == "" {
 		return nil, nil
 	}
-	if kind != "" && kind != "otlp" {
-		return nil, fmt.Errorf("OTEL_TRACES_EXPORTER is %q; use otlp or none", kind)
-	}
-
-	u, err := url.Parse(endpoint)
-	isURL := err == nil && u.Host != "" && slices.Contains([]string{"http", "https"}, u.Scheme)
-	if endpoint != "" && !isURL {
-		return nil, fmt.Errorf("%s must be a URL such as http://localhost:4318", endpointName) // the value may hold a password
+	if kinds != "" && !slices.Contains(strings.Fields(strings.ReplaceAll(kinds, ",", " ")), "otlp") {
+		warn(fmt.Errorf("OTEL_TRACES_EXPORTER is %q; use otlp or none", kinds))
+		return nil, nil
 	}
 	if err := checkSampler(); err != nil {
-		return nil, err
+		warn(err)
 	}
 
 	name, protocol := otlpSetting("PROTOCOL")
-	switch protocol {
-	case "", "http/protobuf":
-		return otlptracehttp.New(ctx)
-	case "grpc":
+	u, err := url.Parse(endpoint)
+	isURL := err == nil && u.Host != "" && slices.Contains([]string{"http", "https"}, u.Scheme)
+	switch {
+	case isHostAndPort(endpoint) && cmp.Or(protocol, "grpc") == "grpc": // only gRPC defines this form
+		return otlptracegrpc.New(ctx, otlptracegrpc.WithEndpoint(endpoint))
+	case endpoint != "" && !isURL:
+		warn(fmt.Errorf("%s must be a URL such as http://localhost:4318", endpointName)) // the value may hold a password
+		return nil, nil
+	case protocol == "grpc":
 		return otlptracegrpc.New(ctx)
-	default:
-		return nil, fmt.Errorf("%s is %q; use http/protobuf or grpc", name, protocol)
+	case protocol != "" && protocol != "http/protobuf":
+		warn(fmt.Errorf("%s is %q; use http/protobuf or grpc", name, protocol))
 	}
+	return otlptracehttp.New(ctx)
 }
 
-// checkSampler rejects invalid sampler settings, with which the SDK would record every trace.
+func isHostAndPort(endpoint string) bool {
+	_, _, err := net.SplitHostPort(endpoint)
+	return err == nil && !strings.ContainsAny(endpoint, "/@")
+}
+
+// checkSampler reports invalid sampler settings, with which the SDK records every trace.
 func checkSampler() error {
 	sampler := cmp.Or(getenv("OTEL_TRACES_SAMPLER"), "always_on")
 	switch strings.TrimPrefix(sampler, "parentbased_") {

@@ -46,7 +46,7 @@ type Pipeline struct {
 func Open(ctx context.Context, cfg Config) (_ *Pipeline, err error) {
 	exporter := &guardedExporter{next: cfg.Exporter, ownsNext: cfg.Exporter == nil, log: cfg.Log}
 	if exporter.ownsNext {
-		exporter.next, err = exporterFromEnvironment(ctx)
+		exporter.next, err = exporterFromEnvironment(ctx, cfg.Log)
 		if exporter.next == nil || err != nil {
 			return nil, err
 		}

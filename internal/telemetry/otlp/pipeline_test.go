@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"log/slog"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -20,22 +21,25 @@ func TestEnvironment(t *testing.T) {
 		endpoint + "EXPORTER_OTLP_PROTOCOL=grpc":                       "enabled=true <nil>",
 		endpoint + "SDK_DISABLED=TRUE":                                 "enabled=false <nil>",
 		endpoint + "TRACES_EXPORTER=none":                              "enabled=false <nil>",
-		"TRACES_EXPORTER=zipkin":                                       "use otlp or none",
-		"EXPORTER_OTLP_ENDPOINT=localhost:4318":                        "must be a URL",
-		endpoint + "EXPORTER_OTLP_PROTOCOL=udp":                        "use http/protobuf or grpc",
-		endpoint + "TRACES_SAMPLER=ratio":                              "use always_on",
-		endpoint + "TRACES_SAMPLER=traceidratio TRACES_SAMPLER_ARG=1%": "a number from 0 to 1",
+		"TRACES_EXPORTER=zipkin":                                       "enabled=false <nil>.*use otlp or none",
+		endpoint + "TRACES_EXPORTER=console,otlp":                      "enabled=true <nil> $",
+		"EXPORTER_OTLP_ENDPOINT=127.0.0.1:1":                           "enabled=true <nil> $",
+		"EXPORTER_OTLP_ENDPOINT=localhost":                             "enabled=false <nil>.*must be a URL",
+		endpoint + "EXPORTER_OTLP_PROTOCOL=http/json":                  "enabled=true <nil>.*use http/protobuf or grpc",
+		endpoint + "TRACES_SAMPLER=ratio":                              "enabled=true <nil>.*use always_on",
+		endpoint + "TRACES_SAMPLER=traceidratio TRACES_SAMPLER_ARG=1%": "enabled=true <nil>.*a number from 0 to 1",
 	} {
 		t.Run(env, func(t *testing.T) {
 			for pair := range strings.FieldsSeq(env) {
 				name, value, _ := strings.Cut(pair, "=")
 				t.Setenv("OTEL_"+name, value)
 			}
-			p, err := Open(t.Context(), Config{Log: slog.New(slog.DiscardHandler)})
+			var logged strings.Builder
+			p, err := Open(t.Context(), Config{Log: slog.New(slog.NewTextHandler(&logged, nil))})
 			if err == nil {
 				defer p.Close()
 			}
-			if got := fmt.Sprintf("enabled=%t %v", p != nil, err); !strings.Contains(got, want) {
+			if got := fmt.Sprintf("enabled=%t %v %s", p != nil, err, &logged); !regexp.MustCompile(want).MatchString(got) {
 				t.Errorf("got %s, want %s", got, want)
 			}
 		})

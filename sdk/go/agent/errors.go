@@ -195,6 +195,7 @@ func toWireFailure(err error) *wire.Failure {
 		// Round the delay up to at least 1 ms. The cluster treats zero as "not set" and would use
 		// the delay from the job's retry policy.
 		failure.RetryAfterMillis = max(1, ceilMillis(r.delay))
+		_, failure.RetryAfterIsMinimum = errors.AsType[*wire.ThrottledError](err)
 		if failure.Permanent {
 			unused.Warn("RetryAfter is ignored, because the error is permanent")
 		}

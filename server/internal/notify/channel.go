@@ -21,7 +21,7 @@ import (
 	"github.com/orrery-io/orrery/internal/workflow"
 )
 
-// SendMessage sends the Message of an alert's request, except to the email recipients in accepted. It
+// SendMessage sends the Message of an alert's request, except for the email recipients or incidents in accepted. It
 // fails if any recipient is rejected. Its error has RetryAfter and Accepted methods.
 func (s *Sender) SendMessage(ctx context.Context, request *workflow.NotifyRequest, accepted []string) error {
 	ctx, cancel := context.WithTimeout(ctx, request.Timeout.Duration())
@@ -56,13 +56,13 @@ func (s *Sender) sendToChannel(ctx context.Context, msg *workflow.ChannelMessage
 }
 
 // deliver sends a message through its channel. For email, it skips the addresses in accepted and returns the
-// server's replies to the others. The other channel types ignore accepted and return no replies.
+// server's replies to the others. For PagerDuty, it skips the events in accepted.
 func (s *Sender) deliver(
 	ctx context.Context, msg *workflow.ChannelMessage, secrets map[string]string, accepted []string,
 ) (replies recipients, err error) {
 	switch msg.Channel.Type {
 	case job.ChannelPagerDuty:
-		err = s.sendToPagerDuty(ctx, msg, secrets)
+		err = s.sendToPagerDuty(ctx, msg, secrets, accepted)
 	case job.ChannelEmail:
 		replies, err = s.sendEmail(ctx, msg, secrets, accepted)
 	default:
@@ -70,7 +70,11 @@ func (s *Sender) deliver(
 	}
 
 	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) { // err may only report a closed connection
-		err = errors.New("timed out waiting for the destination; check its address, port and TLS settings")
+		err = &sendError{
+			kind:     unreachableKind,
+			message:  "timed out waiting for the destination; check its address, port and TLS settings",
+			accepted: maskError(err, nil).accepted,
+		}
 	}
 	return replies, err
 }

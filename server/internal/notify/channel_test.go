@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -181,5 +182,33 @@ func TestNotifyStepOpensPagerDutyIncident(t *testing.T) {
 		if failed == nil || !strings.Contains(failed.Message, want) || strings.Contains(failed.Message, value) {
 			t.Errorf("got %+v, want %q and no key", failed, want)
 		}
+	}
+}
+
+// PagerDuty answers 429 beyond about 120 events a minute; see "Rate Limits" in its Events API v2 overview.
+func TestPagerDutyMessageContinuesAfterRateLimit(t *testing.T) {
+	var allowance, received atomic.Int64
+	receiver := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		if allowance.Add(-1) < 0 {
+			w.WriteHeader(http.StatusTooManyRequests)
+			return
+		}
+		received.Add(1)
+	}))
+	defer receiver.Close()
+	spec := model.ChannelSpec{Type: job.ChannelPagerDuty, URL: receiver.URL, RoutingKeySecret: "S"}
+	request := &workflow.NotifyRequest{
+		Timeout: job.Minute, SecretValues: map[string]string{"S": strings.Repeat("k", routingKeyBytes)},
+		Message: &workflow.ChannelMessage{Channel: &model.Channel{ChannelSpec: spec}, Incidents: []workflow.Incident{{Key: "a"}, {Key: "b"}, {Key: "c"}}},
+	}
+
+	allowance.Store(2)
+	failure, ok := errors.AsType[*sendError](senderAllowing(t, "127.0.0.1").SendMessage(t.Context(), request, nil))
+	if !ok {
+		t.Fatal("the first attempt did not fail")
+	}
+	allowance.Store(2)
+	if err := senderAllowing(t, "127.0.0.1").SendMessage(t.Context(), request, failure.Accepted()); err != nil || received.Load() != 3 {
+		t.Errorf("got %v after %d events, want success after 3", err, received.Load())
 	}
 }

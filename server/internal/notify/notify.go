@@ -144,7 +144,7 @@ func (e *sendError) Error() string { return e.message }
 // RetryAfter returns the delay that the receiver requested, or zero.
 func (e *sendError) RetryAfter() time.Duration { return e.retryAfter }
 
-// Accepted returns the email recipients that have the message, or nil if the attempt failed as a whole.
+// Accepted returns the email recipients or PagerDuty events that were accepted, or nil if the attempt failed as a whole.
 func (e *sendError) Accepted() []string { return e.accepted }
 
 // maskError removes secrets from an error, which can quote any part of a response.

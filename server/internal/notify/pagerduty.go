@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -21,8 +22,9 @@ const (
 	maxSummaryBytes = 1024
 )
 
-// sendToPagerDuty sends one event for each incident. PagerDuty deduplicates the events of a repeated attempt.
-func (s *Sender) sendToPagerDuty(ctx context.Context, msg *workflow.ChannelMessage, secrets map[string]string) error {
+// sendToPagerDuty sends one event for each incident, except those in accepted. Its error lists the events
+// that have been sent, because a message can have more events than PagerDuty takes in a minute.
+func (s *Sender) sendToPagerDuty(ctx context.Context, msg *workflow.ChannelMessage, secrets map[string]string, accepted []string) error {
 	key, err := routingKey(msg.Channel, secrets)
 	if err != nil {
 		return err
@@ -38,14 +40,23 @@ func (s *Sender) sendToPagerDuty(ctx context.Context, msg *workflow.ChannelMessa
 		URL:          cmp.Or(msg.Channel.URL, pagerDutyURL),
 		SecretValues: map[string]string{key: key},
 	}
+	sent := slices.Clone(accepted)
 	for _, incident := range incidents {
+		event := fmt.Sprint(incident.Key, " ", incident.Resolved)
+		if slices.Contains(accepted, event) {
+			continue
+		}
+
 		request.Body, err = encodeJSON(pagerDutyEvent(key, msg.Channel.Namespace, incident))
 		if err != nil {
 			return err
 		}
 		if err := s.sendWithoutRevealingURL(ctx, request); err != nil {
-			return err
+			failure := maskError(err, nil)
+			failure.accepted = sent
+			return failure
 		}
+		sent = append(sent, event)
 	}
 	return nil
 }

@@ -1,6 +1,7 @@
 package jobs
 
 import (
+	"bytes"
 	"cmp"
 	"strings"
 
@@ -134,9 +135,7 @@ func (a *Controller) applyJobChange(j *model.Job, c *job.JobChange) (changes []s
 	}
 	if c.SetsPayload() {
 		changes = append(changes, fact.PayloadReplaced.Text())
-		spec := j.MutableSpec()
-		spec.Payload = c.Payload
-		spec.PayloadBytes = c.PayloadBytes
+		a.replacePayload(j, c.Payload, c.PayloadBytes)
 	}
 	if oldPin := cmp.Or(j.PinnedVersion, job.Unpinned); c.PinnedVersion != "" && c.PinnedVersion != oldPin {
 		changes = append(changes, fact.PinChanged.Text(c.PinnedVersion, oldPin))
@@ -197,4 +196,15 @@ func (a *Controller) assignResponsibility(j *model.Job, changedInput bool) {
 	if changedInput || a.PrincipalNamed(j.CreatedBy).CheckJobOfType(j.Namespace, j.Spec, "", a.TypeDefaults) != nil {
 		j.MutableSpec().CreatedBy = a.Actor
 	}
+}
+
+// replacePayload edits the payload of j, which must be a copy.
+func (a *Controller) replacePayload(j *model.Job, payload job.JSON, payloadBytes []byte) {
+	spec := j.MutableSpec()
+	isSame := bytes.Equal(spec.Payload, payload) && bytes.Equal(spec.PayloadBytes, payloadBytes)
+	if !isSame && a.SchemaVersion >= 2 {
+		spec.PayloadVersion++
+	}
+	spec.Payload = payload
+	spec.PayloadBytes = payloadBytes
 }
