@@ -26,6 +26,7 @@ type lockHolder struct {
 	jobID             job.ID
 	keys              []model.Key
 	displacementScope string
+	queueAndType      string
 	// isStopping is set once the job's cancellation has been proposed or requested.
 	isStopping bool
 }
@@ -90,6 +91,7 @@ func (t *leaderTerm) updateLocks(e *model.Event) {
 func (rg *readyGroups) loadLocks(row *model.Job) {
 	if holder := rg.setLocks(row.ID, row.Namespace, row.HeldLocks()); holder != nil {
 		holder.displacementScope = row.DisplacementScope
+		holder.queueAndType = model.QueueAndType(row.Queue, row.Type)
 		holder.isStopping = holder.isStopping || row.CancelRequested || row.CleaningUp()
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
@@ -118,22 +119,26 @@ type limitContender struct {
 	jobID             job.ID
 	units             int
 	displacementScope string
+	queueAndType      string
 	// displaced points to the flag that keeps a holder from being cancelled twice. It is nil for a waiting job.
 	displaced *bool
 }
 
 // competingHolders returns the running jobs that g's policy compares with its waiting jobs:
+//   - If g's scope names a queue and type, other jobs never compete. Otherwise, only its identity counts.
 //   - A running job in the same displacement scope always competes.
 //   - If g has a scope, jobs outside it never compete, so g's jobs wait for them instead.
 //   - If g has no scope, a job that has one competes only if it is older than all of g's waiting jobs.
 func (wf *whenFullEnforcer) competingHolders(g *readyGroup, c *semaphoreClaim) []limitContender {
-	scope, oldestWaiting := g.constraints.displacementScope, slices.Min(g.jobWindow.IDs())
+	identity, only, _ := strings.Cut(g.constraints.displacementScope, " ")
+	oldestWaiting := slices.Min(g.jobWindow.IDs())
 	holders := append(wf.attempts.semaphoreHolders(c), wf.idleLockHolders(g, c)...)
 	return slices.DeleteFunc(holders, func(h limitContender) bool {
-		if scope == h.displacementScope {
-			return false
+		if only != "" && only != h.queueAndType {
+			return true
 		}
-		return scope != "" || h.jobID > oldestWaiting
+		holderIdentity, _, _ := strings.Cut(h.displacementScope, " ")
+		return identity != holderIdentity && (identity != "" || h.jobID > oldestWaiting)
 	})
 }
 
@@ -150,6 +155,7 @@ func (wf *whenFullEnforcer) idleLockHolders(g *readyGroup, c *semaphoreClaim) (h
 				jobID:             h.jobID,
 				units:             1,
 				displacementScope: h.displacementScope,
+				queueAndType:      h.queueAndType,
 				displaced:         &h.isStopping,
 			})
 		}

@@ -34,6 +34,7 @@ var submissionsCatalog = map[*fact.Code]message{
 	fact.DependencyFinished:    {text: "job {job} finished (state: {state})"},
 	fact.DependentsRemain:      {text: "{count} dependent jobs remain to be notified"},
 	fact.DuplicateInRequest:    {text: "it has the same unique key as the job at index {index}"},
+	fact.HasOrderingKey:        {text: "cannot be replaced because it has an ordering key"},
 	fact.HasOtherLimits:        {text: "is pending with different limits; to replace that job, submit the new job with the same limits"},
 	fact.IdempotencyKey:        {text: "idempotency key"},
 	fact.IdempotencyKeyReused: {

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/auth/access"
@@ -117,31 +116,32 @@ func (a *Admitter) authorizeDeclared(j *model.Job, spec *model.Spec, taken model
 	refuse := func(option string, err *job.Error) *Rejection {
 		return newRejection(err.Code, fieldError("/"+option, "is not allowed: "+err.Message))
 	}
-	checkCovered := func(t access.Target) *job.Error {
-		if d.Agent.Can(access.Submit, t) {
+	checkCovered := func(s *model.Spec) *job.Error {
+		if d.Agent.CheckJob(j.Namespace, &model.Spec{Type: s.Type, Queue: s.Queue}) == nil {
 			return nil
 		}
-		return d.Agent.Check(access.ConnectAgent, t)
+		return d.Agent.Check(access.ConnectAgent, access.JobTarget(j.Namespace, s))
 	}
 
 	target := access.JobTarget(j.Namespace, spec)
 	if spec.Queue != j.Queue {
-		if err := cmp.Or(checkCovered(target), d.Creator.CheckJob(j.Namespace, spec)); err != nil {
+		if err := cmp.Or(checkCovered(spec), d.Creator.CheckJob(j.Namespace, spec)); err != nil {
 			return refuse("queue", err)
 		}
 	}
 	if taken&model.OptionSecrets != 0 {
 		if err := cmp.Or(d.Agent.CheckSecrets(target, spec.Secrets), d.Creator.CheckSecrets(target, spec.Secrets)); err != nil {
-			return refuse("secrets", err)
+			return newRejection(err.Code, fieldError("/secrets", "is not allowed: "+err.Message+
+				"; name the secrets in the submission, or list them in a submitter role of both the agent and the job's creator"))
 		}
 	}
 
-	if spec.OnFailure == j.OnFailure {
+	if spec.OnFailure == "" || spec.OnFailure == j.OnFailure && spec.Queue == j.Queue {
 		return nil
 	}
 	handler := model.Spec{Type: spec.OnFailure, Queue: spec.Queue}
 	model.ApplyDefaults(a.typeDefaults(j.Namespace, handler.Type), &handler, model.FieldQueue)
-	err := cmp.Or(checkCovered(access.JobTarget(j.Namespace, &handler)), d.Creator.CheckFailureHandler(j.Namespace, spec, a.typeDefaults))
+	err := cmp.Or(checkCovered(&handler), d.Creator.CheckFailureHandler(j.Namespace, spec, a.typeDefaults))
 	if err != nil {
 		return refuse("on_failure", err)
 	}
@@ -149,12 +149,12 @@ func (a *Admitter) authorizeDeclared(j *model.Job, spec *model.Spec, taken model
 }
 
 // displacementScope returns the Spec.DisplacementScope of a job that takes its concurrency limits from its task.
-// Unless the agent operates the namespace, the job displaces only other such jobs of its queue and type, which
-// the agent could fail anyway.
+// Unless the agent operates the namespace, the job displaces only jobs of its queue and type, which the agent
+// could fail anyway.
 func (d Declaration) displacementScope(namespace string, spec *model.Spec) string {
 	scope := d.Creator.DisplacementScope(namespace, spec, nil)
 	if d.Agent.DisplacementScope(namespace, spec, nil) == "" {
 		return scope
 	}
-	return strings.Join([]string{scope, spec.Queue, spec.Type}, " ") // no identity has a space in its name
+	return scope + " " + model.QueueAndType(spec.Queue, spec.Type) // no identity has a space in its name
 }

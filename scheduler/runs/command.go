@@ -102,6 +102,9 @@ func (t *leaderTerm) addStarts(env *runEnv, x *transition, change *workflow.Tran
 
 		if failure == nil {
 			spec.Traceparent = t.Tracer.StepTraceparent(x.runAfter, child.Step)
+			if !child.Detached && t.Machine.SchemaVersion() >= 2 {
+				spec.AncestorJob = env.run.OwnerJob()
+			}
 			cmd.RunsToStart = append(cmd.RunsToStart, *spec)
 			size += spec.Msgsize()
 		}
@@ -146,6 +149,15 @@ func (t *leaderTerm) admitStepJob(
 	run := env.run
 	identity := access.Resolve(t.Machine, run.RunAs)
 
+	owner, ok := env.ownerJob()
+	if !ok {
+		return nil, new(job.RunError) // never reported, because the transition is discarded
+	}
+	if owner != nil {
+		stepJob.Template = new(*stepJob.Template)
+		stepJob.Template.Metadata = model.MergeLabels(owner.ApplicationMetadata(), stepJob.Template.Metadata)
+	}
+
 	if env.isInline() {
 		submit = t.Admitter.AdmitSimpleJob(identity, run.Namespace, stepJob.Template, env.now)
 		if submit == nil || t.Machine.CheckResidentMemory(&command.Item{Namespace: run.Namespace, Command: submit}) != nil {
@@ -164,6 +176,9 @@ func (t *leaderTerm) admitStepJob(
 		}
 	}
 
+	if owner != nil {
+		submit.Spec.InheritFairnessKey(owner)
+	}
 	if stepJob.Computed {
 		check := func(author access.Principal) *job.Error {
 			return t.checkComputedJob(author, run.Namespace, &submit.Spec)

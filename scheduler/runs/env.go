@@ -135,6 +135,21 @@ func (e *runEnv) Run(id job.ID) (*model.Run, workflow.Env) {
 	return r, e.envFor(r)
 }
 
+// ownerJob returns the job that waits for the run or for one of its ancestors, or nil. It returns false if the
+// transition cannot read that job.
+func (e *runEnv) ownerJob() (_ *model.Job, ok bool) {
+	id := e.run.OwnerJob()
+	if id == 0 {
+		return nil, true
+	}
+	if !e.mayBlock() {
+		return nil, false
+	}
+	j, err := e.term.Machine.Job(e.ctx, id)
+	e.recordFirstErr(ignoreNotFound(err))
+	return j, ignoreNotFound(err) == nil
+}
+
 // envFor returns the runEnv through which e's transition reads another run.
 func (e *runEnv) envFor(r *model.Run) *runEnv {
 	return &runEnv{term: e.term, ctx: e.ctx, run: r, now: e.now, storeFlushed: e.storeFlushed, forwardErrorsTo: e}

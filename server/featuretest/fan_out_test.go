@@ -46,6 +46,30 @@ func TestChildrenStayWithTheirTenant(t *testing.T) {
 	})
 }
 
+func TestChildWorkflowStaysWithItsTenant(t *testing.T) {
+	t.Parallel()
+	simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
+		p, ctx := startProbedNode(t, sim), t.Context()
+		p.must(p.Workflows.Put(ctx, "inner", []byte("{workflow: inner, steps: [{job: leaf}]}"), client.Precondition{}))
+		p.must(p.Workflows.Put(ctx, "outer", []byte("{workflow: outer, steps: [{job: leaf}, {workflow: inner}]}"), client.Precondition{}))
+		sim.StartAgent(agent.Config{ID: "a"}, func(a *agent.Agent) {
+			agent.Handle(a, "leaf", func(context.Context, *agent.Job[any]) (any, error) { return 1, nil })
+			agent.Handle(a, "parent", func(ctx context.Context, _ *agent.Job[any]) (any, error) {
+				return agent.Invoke(ctx, "flow", agent.Workflow[any]("outer", nil))
+			})
+		})
+
+		parent := p.submit(api.Submission{Type: "parent", FairnessKey: "acme", Metadata: map[string]string{"tenant": "acme"}})
+		equal(t, succeeds(p.Wait(ctx, parent))(t).State, job.Completed)
+		var keys []string
+		for j, err := range p.Jobs.List(ctx, client.ListOptions{Filter: client.Filter{Query: "type=leaf&meta.tenant=acme"}}) {
+			mustSucceed(t, err)
+			keys = append(keys, j.FairnessKey)
+		}
+		equal(t, fmt.Sprint(keys), "[acme acme]")
+	})
+}
+
 // fanOutTest has job 1 import the chunks 2, 3 and 4. The first two fail until isFixed is set, and the last takes a
 // minute. The parent returns the number of failures, or fails with them if its payload is true.
 type fanOutTest struct {

@@ -165,6 +165,15 @@ func TestHandBackCannotCancelOtherJobs(t *testing.T) {
 	})
 }
 
+func TestHandBackDisplacesJobsOfItsOwnType(t *testing.T) {
+	runHandBackTest(t, func(t *testing.T, h *handBackTest) {
+		const limit = `"concurrency":[{"key":"k","limit":1,"when_full":"cancel_oldest"}]`
+		enqueued := h.dispatch(`{"type":"app.a",` + limit + `}`)
+		h.handBack(h.dispatch(`{"type":"app.a"}`), `{`+limit+`}`)
+		equal(t, h.job(enqueued.Job).CancelRequested, true)
+	})
+}
+
 func TestHandBackPaysRateOnce(t *testing.T) {
 	runHandBackTest(t, func(t *testing.T, h *handBackTest) {
 		const limited = `{"type":"app.a","rate":[{"key":"k","n":3,"per":"24h","burst":3}]}`

@@ -121,6 +121,7 @@ func TestScheduledCommandStartsWithItsInterval(t *testing.T) {
 			sim.StartAgent(agent.Config{}, x.register)
 			c := sim.Client()
 			d := api.ScheduleDefinition{Expressions: []string{expression}, Template: api.ScheduleTemplate{Type: "exec", Payload: commandPayload, MaxAttempts: 2}}
+			d.Overlap = job.OverlapSkip
 			succeeds(c.Schedules.Put(t.Context(), "backup", d, client.Precondition{}))(t)
 			id := succeeds(c.Schedules.Run(t.Context(), "backup", ""))(t).Job.ID
 			succeeds(c.Schedules.Pause(t.Context(), "backup", "", time.Time{}))(t)

@@ -73,8 +73,9 @@ func TestViewerDiff(t *testing.T) {
 		for _, identity := range []string{"eve", "gone", "unknown"} {
 			local.apply(diff, "create workflow probe", "{workflow: probe, run_as: "+identity+", steps: [{job: echo}]}")
 		}
-		root.connect(tokenA, "billing").apply(api.ApplyRequest{Set: "private"}, "create type d", "{kind: type, name: d, namespace: default}")
-		local.apply(prune, ".*the set of another namespace manages it.*", "{kind: type, name: d}")
+		root.apply(api.ApplyRequest{Set: "private"}, "create type d", "{kind: type, name: d, namespace: billing}")
+		billing := createToken(t, root.Client, "billing", job.RoleBinding{Role: "viewer", Namespace: "billing"})
+		root.connect(billing.Secret, "billing").apply(prune, ".*the set of another namespace manages it.*", "{kind: type, name: d}")
 		root.apply(api.ApplyRequest{Set: "wide"}, "create type a\ncreate type b", "{kind: type, name: a}", "{kind: type, name: b, namespace: billing}")
 		local.apply(api.ApplyRequest{DryRun: true, Set: "wide", Prune: true}, "create type c\ndelete type a", "{kind: type, name: c}")
 	})

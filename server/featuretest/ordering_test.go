@@ -125,6 +125,9 @@ func TestOrderingKeyRefusals(t *testing.T) {
 			o.raw.want(http.MethodPost, "/v1/jobs", `{"type":"send","ordering_key":"k",`+option+`}`, http.StatusBadRequest, "ordering key")
 		}
 
+		o.raw.want(http.MethodPost, "/v1/jobs", `{"type":"held","ordering_key":"h","unique":true}`, http.StatusCreated, "")
+		o.raw.want(http.MethodPost, "/v1/jobs", `{"type":"held","unique":{"on_conflict":"replace"}}`, http.StatusConflict, "ordering key")
+
 		const source = "workflow: flow\nsteps: [{id: a, job: send, with: step, ordering_key: k}]"
 		_, err := o.c.Workflows.Put(t.Context(), "flow", []byte(source), client.Precondition{})
 		mustSucceed(t, err)

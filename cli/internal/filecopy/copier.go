@@ -124,9 +124,9 @@ func notAnAgentError(out *output.Printer, text string) error {
 		selector = "id=" + text
 	}
 	list := out.FormatCommand("agent ls --selector '%s' --json", strings.ReplaceAll(selector, "'", `'\''`))
-	copyOne := out.FormatCommand(`cp FILE "$id:PATH"`)
+	copyOne := out.FormatCommand(`cp FILE {}:PATH`)
 	return exit.Usagef("%q is not an agent ID, and cp copies to or from only one agent", text).
-		WithHint(fmt.Sprintf("to copy to a group, run `for id in $(%s | jq -r .id); do %s; done`",
+		WithHint(fmt.Sprintf("to copy to a group, run `%s | jq -r .id | xargs -t -I{} %s`",
 			strings.Trim(list, "`"), strings.Trim(copyOne, "`")))
 }
 

@@ -253,6 +253,10 @@ func submissionFor(j *job.Job, dependsOn job.DependsOn) (submission api.Submissi
 		return submission, err
 	}
 
+	// Until a job has run, the built-in defaults may stand in for its task's options. Leave them open in the copy.
+	if !hasRun(j) || len(j.Attempts) == 0 {
+		omitBuiltInDefaults(&submission)
+	}
 	if submission.Metadata == nil {
 		submission.Metadata = map[string]string{}
 	}
@@ -268,4 +272,16 @@ func submissionFor(j *job.Job, dependsOn job.DependsOn) (submission api.Submissi
 		submission.DependsOn = &dependsOn
 	}
 	return submission, nil
+}
+
+func omitBuiltInDefaults(s *api.Submission) {
+	if s.Queue == job.DefaultQueue {
+		s.Queue = ""
+	}
+	if s.MaxAttempts == job.DefaultMaxAttempts {
+		s.MaxAttempts = 0
+	}
+	if s.Priority != nil && *s.Priority == job.DefaultPriority {
+		s.Priority = nil
+	}
 }

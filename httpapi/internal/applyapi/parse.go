@@ -132,7 +132,7 @@ func (p *plan) define(d *document, definedAt map[ref]string) bool {
 		return false
 	}
 	if problem := p.checkNamespace(d.ref); problem != "" {
-		p.problems.add(d.locate("namespace"), problem+"; remove the namespace from the file, or select no namespace")
+		p.problems.add(d.locate("namespace"), problem)
 		return false
 	}
 	// The API ignores the read-only field paused, so the user would wrongly believe that it took effect.
@@ -154,17 +154,20 @@ func (p *plan) define(d *document, definedAt map[ref]string) bool {
 // checkNamespace returns a problem if the request names a namespace, and r belongs to another one.
 func (p *plan) checkNamespace(r ref) (problem string) {
 	selected := p.selectedNamespace
-	actual := selected // the settings and identities belong to no namespace
-	switch {
-	case r.kind == kindNamespace:
+	actual := cmp.Or(r.namespace, job.DefaultNamespace)
+	if r.kind == kindNamespace {
 		actual = r.name
-	case r.kind.isNamespaced():
-		actual = cmp.Or(r.namespace, job.DefaultNamespace)
 	}
-	if selected == "" || actual == selected {
+
+	switch {
+	case selected == "" || actual == selected:
 		return ""
+	case r.kind != kindNamespace && !r.kind.isNamespaced():
+		return fmt.Sprintf("%s: it applies to the whole cluster, but you selected the namespace %q; select %q to change it",
+			r, selected, job.DefaultNamespace)
 	}
-	return fmt.Sprintf("%s: it belongs to the namespace %q, but you selected %q", r, textutil.Excerpt(actual), selected)
+	return fmt.Sprintf("%s: it belongs to the namespace %q, but you selected %q; remove the namespace from the file to use yours",
+		r, textutil.Excerpt(actual), selected)
 }
 
 // parseSection returns a section's root and the estimated size of its resource in bytes. The root is nil

@@ -72,7 +72,8 @@ func (h *Handler) Resource() rest.Resource {
 				OperationID: "deleteType",
 				Permission:  access.Operate,
 				Summary:     "Delete a job type",
-				Description: "Deletes the definition and clears any pause. Existing jobs are not deleted, and you can still submit jobs of this type.",
+				Description: "Deletes the definition. Existing jobs are not deleted, and you can still submit jobs of this type. " +
+					"The request fails while the type's pause or retention policy applies to a job.",
 				Revision:    h.revision,
 				Returns:     "The job type was deleted.",
 				CurlExample: `-X DELETE $ORRERY/v1/types/email.send`,
@@ -164,7 +165,32 @@ func (h *Handler) putType(x *rest.Exchange, body rest.Body[api.JobTypeDefinition
 }
 
 func (h *Handler) deleteType(x *rest.Exchange) error {
-	return h.Commit(x, &command.DeleteJobType{Name: x.Name, Precondition: x.Precondition}, nil)
+	if err := h.CatchUpOnce(x); err != nil {
+		return err
+	}
+	return h.Commit(x, &command.DeleteJobType{Name: x.Name, Precondition: x.Precondition}, h.checkLeavesJobsAlone(x))
+}
+
+// checkLeavesJobsAlone rejects the deletion of a type whose pause or retention policy applies to stored jobs.
+func (h *Handler) checkLeavesJobsAlone(x *rest.Exchange) error {
+	row := h.Machine.Type(x.Key())
+	if row == nil { // the command reports it
+		return nil
+	}
+	for _, c := range h.Machine.JobCountsByQueueAndType(x.Namespace) {
+		for i, count := range c.CountsByState {
+			switch state := job.State(i); {
+			case c.Type != x.Name, count == 0:
+			case row.Paused && !state.Terminal():
+				return job.Errorf(job.Conflict, "type_keeps_jobs", "type %s is paused, and deleting it would start its jobs", x.Name).
+					WithHint("resume the type, or cancel its jobs")
+			case row.Retention.ForState(state) != 0:
+				return job.Errorf(job.Conflict, "type_keeps_jobs", "deleting type %s would change the retention of its %s jobs", x.Name, state).
+					WithHint(`wait until they have been deleted, or first apply the type with "retention: null"`)
+			}
+		}
+	}
+	return nil
 }
 
 func (h *Handler) setTypePaused(x *rest.Exchange, p backend.PauseRequest) (*api.JobType, error) {

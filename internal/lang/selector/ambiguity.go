@@ -29,7 +29,7 @@ func CheckNew(text string) error {
 		}
 		for _, value := range t.operands {
 			if !value.quoted && strings.ContainsFunc(value.text, suggestsCondition) {
-				return errorAt(0, "has the ambiguous value %q; separate conditions with commas and alternatives with |, or quote the value",
+				return errorAt(0, "has the ambiguous value %q; separate conditions with commas and alternatives with |, as in id!=a,id!=b",
 					textutil.Excerpt(value.text))
 			}
 		}
@@ -37,4 +37,4 @@ func CheckNew(text string) error {
 	return nil
 }
 
-func suggestsCondition(c rune) bool { return unicode.IsSpace(c) || strings.ContainsRune(";=<>", c) }
+func suggestsCondition(c rune) bool { return unicode.IsSpace(c) || strings.ContainsRune(";&=<>", c) }

@@ -18,11 +18,11 @@ func IgnoreInGit(dir string) error {
 	return os.WriteFile(name, []byte("*\n"), 0o600)
 }
 
-// MkdirUnversioned is like MkdirAll for a directory of data or keys, and makes Git ignore it. It leaves an
-// existing directory alone, because that may be meant for the user's own files.
+// MkdirUnversioned is like MkdirAll for a directory of data or keys, and makes Git ignore it. It leaves a
+// directory alone that already has files, because those may be the user's own.
 func MkdirUnversioned(dir string) error {
-	_, statErr := os.Stat(dir)
-	if err := MkdirAll(dir); err != nil || statErr == nil {
+	entries, _ := os.ReadDir(dir) // MkdirAll reports the errors that matter
+	if err := MkdirAll(dir); err != nil || len(entries) > 0 {
 		return err
 	}
 	return IgnoreInGit(dir)

@@ -66,7 +66,7 @@ func (a *attemptApplier) refusalOf(c *command.HandBack, j *model.Job) *job.Failu
 
 	if parent := a.jobs.Find(j.Parent.Job); parent != nil {
 		if key := parent.DisplacingKey(c.Spec); key != "" {
-			return &job.Failure{Kind: command.InvalidOptionError, Message: fact.ChildSharesKey.Text(key)}
+			return &job.Failure{Kind: command.InvalidOptionError, Message: fact.ChildSharesKey.Reject(key).Message}
 		}
 	}
 	return nil

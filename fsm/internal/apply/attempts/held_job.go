@@ -32,6 +32,7 @@ func (a *attemptApplier) holdAttempt(old *model.Job, c *command.FinishAttempt) *
 		NextState:    c.NextState,
 		RunAt:        c.RunAt,
 		ErrorPattern: c.ErrorPattern,
+		Locks:        c.Locks,
 	}
 
 	// heldFinish reads the rest of the command back from these fields.
@@ -105,6 +106,7 @@ func heldFinish(j *model.Job) *command.FinishAttempt {
 		NextState:     held.NextState,
 		RunAt:         held.RunAt,
 		ErrorPattern:  held.ErrorPattern,
+		Locks:         held.Locks,
 		Error:         j.Error,
 		HandlerResult: job.HandlerResult{Warning: j.Warning},
 		OutputBytes:   j.Attempts[len(j.Attempts)-1].OutputBytes,

@@ -72,7 +72,9 @@ func (g *valueGenerator) fill(v reflect.Value, depth int) {
 			if v.Type() == reflect.TypeFor[job.Error]() && field.Name == "HintParts" {
 				continue // a rejection is stored before it gets its hint
 			}
-			g.fill(value, depth+1)
+			if field.Type != reflect.TypeFor[model.DecodeOnly]() {
+				g.fill(value, depth+1)
+			}
 		}
 	case reflect.Array:
 		for i := range v.Len() {
