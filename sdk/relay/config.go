@@ -18,17 +18,20 @@ const rejectedSuffix = ".rejected"
 
 // config holds the flags, whose help text describes the fields.
 type config struct {
-	newConnector func(*config) (connector, error)
-	endpoint     endpoint
-	name         string // the table, stream, queue or topic
-	rejected     string
-	group        string
-	field        string
-	batchSize    int
-	claimTimeout time.Duration
-	format       format
-	cluster      client.Config
-	healthAddr   string
+	newConnector  func(*config) (connector, error)
+	endpoint      endpoint
+	name          string // the table, stream, queue or topic
+	rejected      string
+	group         string
+	field         string
+	fromBeginning bool
+	batchSize     int
+	claimTimeout  time.Duration
+	format        format
+	cluster       client.Config
+	healthAddr    string
+	// limitsDeliveries is set if the source may drop a message that it has delivered too often.
+	limitsDeliveries bool
 }
 
 // parseConfig reads the flags and the environment. Its errors do not quote positional arguments,
@@ -127,6 +130,7 @@ func (c *config) addSourceFlags(flags *pflag.FlagSet, command string) (nameFlag 
 		flags.StringVar(&c.field, "field", "job", "the entry field that holds the message, or * for a JSON object of all fields")
 	case "rabbitmq":
 		c.newConnector = rabbitConnector
+		c.limitsDeliveries = true
 		nameFlag = "queue"
 		c.addBrokerFlags(flags, nameFlag, "amqp://USER:PASSWORD@HOST:5672/VHOST, or amqps:// for TLS")
 		flags.BoolVar(&c.format.allowMissingID, "allow-missing-id", false,
@@ -138,6 +142,8 @@ func (c *config) addSourceFlags(flags *pflag.FlagSet, command string) (nameFlag 
 		nameFlag = "topic"
 		c.addBrokerFlags(flags, nameFlag, "kafka://USER:PASSWORD@HOST:9092?sasl=scram-sha-512&broker=HOST2:9092, or kafkas:// for TLS")
 		c.addGroupFlags(flags)
+		flags.BoolVar(&c.fromBeginning, "from-beginning", false,
+			"start at the oldest record if the group has no offset, although records older than a day may get a second job")
 	}
 	return nameFlag
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net/url"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -49,10 +48,8 @@ func kafkaConnector(cfg *config) (connector, error) {
 	}
 
 	return func(ctx context.Context) (_ source, err error) {
-		if strings.HasSuffix(cfg.name, rejectedSuffix) {
-			if err := checkReplayStart(ctx, cfg, connection); err != nil {
-				return nil, err
-			}
+		if err := checkBeforeJoining(ctx, cfg, connection); err != nil {
+			return nil, err
 		}
 
 		s := &kafkaSource{cfg: cfg}
@@ -62,15 +59,23 @@ func kafkaConnector(cfg *config) (connector, error) {
 			kgo.OnPartitionsLost(s.onRevoked),
 		}
 		s.client, err = kgo.NewClient(slices.Concat(options, callbacks)...)
-		if err != nil {
-			return nil, err
-		}
-		if err := s.checkTopics(ctx); err != nil {
-			s.Close()
-			return nil, err
-		}
-		return s, nil
+		return s, err
 	}, nil
+}
+
+// checkBeforeJoining uses a client outside the group, so that a failed check does not rebalance the other relays.
+func checkBeforeJoining(ctx context.Context, cfg *config, connection []kgo.Opt) error {
+	client, err := kgo.NewClient(connection...)
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+
+	s := &kafkaSource{cfg: cfg, client: client}
+	if err := s.checkTopics(ctx); err != nil || cfg.fromBeginning {
+		return err
+	}
+	return s.checkStart(ctx)
 }
 
 func kafkaURLOptions(u *url.URL) ([]kgo.Opt, error) {

@@ -4,52 +4,54 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kgo"
 )
 
 // defaultKeyLifetime is the default of the cluster's idempotency_key_lifetime setting.
 const defaultKeyLifetime = 24 * time.Hour
 
-// checkReplayStart returns an error if a replay of rejected records could repeat an earlier replay's jobs.
+// checkStart returns an error if starting at the oldest record could repeat jobs.
 //
-// The topic keeps its records forever, but Kafka expires the group's offsets, by default a week after a
-// replay. Starting at the oldest record is safe only while that record's idempotency key would still exist.
-// The relay cannot delete the replayed records instead, because another group may need them.
-func checkReplayStart(ctx context.Context, cfg *config, connection []kgo.Opt) error {
-	// This client does not join the group, so a failed check does not rebalance the other relays.
-	admin, err := kadm.NewOptClient(connection...)
-	if err != nil {
-		return err
+// Kafka expires a group's offsets, by default a week after its last relay has stopped. Starting at the
+// oldest record is safe only while that record's idempotency key would still exist.
+func (s *kafkaSource) checkStart(ctx context.Context) error {
+	admin, topic, group := kadm.NewClient(s.client), s.cfg.name, s.cfg.group
+	topics, err := admin.ListTopics(ctx, topic)
+	if err := errors.Join(err, topics.Error()); err != nil {
+		return fmt.Errorf("topic %s: %w", topic, err)
 	}
-	defer admin.Close()
-
-	oldest, err := admin.ListStartOffsets(ctx, cfg.name)
-	if err := errors.Join(err, oldest.Error()); err != nil {
-		return fmt.Errorf("topic %s: %w", cfg.name, err)
-	}
-	firstRecent, err := admin.ListOffsetsAfterMilli(ctx, time.Now().Add(-defaultKeyLifetime).UnixMilli(), cfg.name)
-	if err := errors.Join(err, firstRecent.Error()); err != nil {
-		return fmt.Errorf("topic %s: %w", cfg.name, err)
-	}
-	committed, err := admin.FetchOffsets(ctx, cfg.group)
+	committed, err := admin.FetchOffsets(ctx, group)
 	if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
-		return fmt.Errorf("consumer group %s: %w", cfg.group, err)
+		return fmt.Errorf("consumer group %s: %w", group, err)
 	}
 
-	for partition, start := range oldest[cfg.name] {
-		offset, isListed := committed.Lookup(cfg.name, partition)
-		hasOffset := isListed && offset.At >= 0
-		hasOldRecords := start.Offset < firstRecent[cfg.name][partition].Offset
-		if hasOldRecords && !hasOffset {
+	withoutOffset := slices.DeleteFunc(topics[topic].Partitions.Numbers(), func(partition int32) bool {
+		offset, isListed := committed.Lookup(topic, partition)
+		return isListed && offset.At >= 0
+	})
+	if len(withoutOffset) == 0 {
+		return nil // the calls below would fail while any partition is unavailable
+	}
+
+	oldest, err := admin.ListStartOffsets(ctx, topic)
+	if err := errors.Join(err, oldest.Error()); err != nil {
+		return fmt.Errorf("topic %s: %w", topic, err)
+	}
+	firstRecent, err := admin.ListOffsetsAfterMilli(ctx, time.Now().Add(-defaultKeyLifetime).UnixMilli(), topic)
+	if err := errors.Join(err, firstRecent.Error()); err != nil {
+		return fmt.Errorf("topic %s: %w", topic, err)
+	}
+
+	for _, partition := range withoutOffset {
+		if oldest[topic][partition].Offset < firstRecent[topic][partition].Offset {
 			return fmt.Errorf("the topic %[1]s has records that are more than a day old, and the consumer group %[2]s has no offset for it, "+
-				"so the relay cannot tell whether they were replayed before; stop the group's relays, run `kafka-consumer-groups.sh "+
-				"--bootstrap-server HOST:PORT --group %[2]s --topic %[1]s --reset-offsets --execute --to-datetime TIME` and start them again, "+
-				"where TIME is the end of the last replay in UTC, or 2000-01-01T00:00:00.000 if there was none",
-				cfg.name, cfg.group)
+				"so they may already have jobs; to relay them all, start the relay once with --from-beginning; "+
+				"to skip some, first run `kafka-consumer-groups.sh --bootstrap-server HOST:PORT --group %[2]s --topic %[1]s "+
+				"--reset-offsets --execute --to-datetime TIME`", topic, group)
 		}
 	}
 	return nil

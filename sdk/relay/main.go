@@ -62,12 +62,13 @@ func run(ctx context.Context, args []string) error {
 		return err
 	}
 
-	r := &relay{format: cfg.format}
+	r := &relay{format: cfg.format, limitsDeliveries: cfg.limitsDeliveries}
 	r.connect, err = cfg.newConnector(cfg)
 	if err != nil {
 		return err
 	}
 	cfg.cluster.OnThrottled = r.onThrottled
+	cfg.cluster.OnStale = func(string) { r.readWasStale.Store(true) }
 	r.client, err = cfg.newClient()
 	if err != nil {
 		return err

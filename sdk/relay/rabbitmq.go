@@ -13,11 +13,17 @@ import (
 // batchLinger is how long Fetch waits for more deliveries after the first one.
 const batchLinger = 10 * time.Millisecond
 
+const (
+	consumerTag        = "orrery-relay"
+	rabbitCloseTimeout = 5 * time.Second
+)
+
 // rabbitSource consumes a queue with manual acknowledgments.
 type rabbitSource struct {
 	cfg        *config
 	origin     string
 	conn       *amqp.Connection
+	channel    *amqp.Channel // nil until the source has subscribed
 	deliveries <-chan amqp.Delivery
 	publisher  rabbitPublisher
 	// held lists the unacknowledged messages that could not be moved. Fetch returns them again after
@@ -68,7 +74,8 @@ func (s *rabbitSource) subscribe(ctx context.Context) error {
 		return err
 	}
 	// The flags autoAck, exclusive, noLocal and noWait are all off.
-	s.deliveries, err = channel.Consume(s.cfg.name, "", false, false, false, false, nil)
+	s.deliveries, err = channel.Consume(s.cfg.name, consumerTag, false, false, false, false, nil)
+	s.channel = channel
 	return err
 }
 
@@ -154,12 +161,21 @@ func acknowledge(batch []*message) error {
 	return nil
 }
 
+// Close first cancels the consumer and waits for the reply. If the connection closed at once, a quorum
+// queue could miss the last acknowledgments, and deliver those messages again.
 func (s *rabbitSource) Close() {
+	if s.channel != nil {
+		ctx, cancel := context.WithTimeout(context.Background(), rabbitCloseTimeout)
+		defer cancel()
+		defer closeRabbitWhenDone(ctx, s.conn)()
+		_ = s.channel.Cancel(consumerTag, false)
+	}
+
 	closeRabbit(s.conn)
 	s.publisher.close()
 }
 
-func closeRabbit(conn *amqp.Connection) { _ = conn.CloseDeadline(time.Now().Add(5 * time.Second)) }
+func closeRabbit(conn *amqp.Connection) { _ = conn.CloseDeadline(time.Now().Add(rabbitCloseTimeout)) }
 
 // closeRabbitWhenDone closes conn when ctx is done, which is the only way to interrupt the library's calls.
 func closeRabbitWhenDone(ctx context.Context, conn *amqp.Connection) (stop func() bool) {

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 
 	"github.com/go-json-experiment/json"
 	"github.com/redis/go-redis/v9"
@@ -46,13 +47,27 @@ func redisConnector(cfg *config) (connector, error) {
 			consumer:    "relay-" + rand.Text(),
 			claimCursor: "0",
 		}
-		err := s.client.XGroupCreateMkStream(ctx, cfg.name, cfg.group, "0").Err()
-		if err != nil && !redis.HasErrorPrefix(err, "BUSYGROUP") {
+		if err := s.ensureGroup(ctx); err != nil {
 			s.Close()
 			return nil, err
 		}
 		return s, nil
 	}, nil
+}
+
+// ensureGroup creates the stream and the consumer group if they are missing. It checks first, because a
+// server that is out of memory rejects XGROUP CREATE even for an existing group.
+func (s *redisSource) ensureGroup(ctx context.Context) error {
+	groups := s.client.XInfoGroups(ctx, s.cfg.name).Val() // after an error, the creation reports any real problem
+	if slices.ContainsFunc(groups, func(g redis.XInfoGroup) bool { return g.Name == s.cfg.group }) {
+		return nil
+	}
+
+	err := s.client.XGroupCreateMkStream(ctx, s.cfg.name, s.cfg.group, "0").Err()
+	if redis.HasErrorPrefix(err, "BUSYGROUP") {
+		return nil // another relay has just created it
+	}
+	return err
 }
 
 // identifyStream returns a random identity for the stream, because entry IDs repeat on other

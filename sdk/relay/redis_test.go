@@ -2,13 +2,33 @@ package main
 
 import (
 	"bytes"
+	"context"
 	"io"
 	"net"
+	"os"
 	"testing"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 )
+
+func TestRelayStartsOnFullRedis(t *testing.T) {
+	ctx, b, c, server := context.Background(), newRedis(t), startCluster(t, 1), redisClient(t)
+	b.publish(true, jobMessage("a"))
+	first := startRelay(t, os.Args[0], b, c.Addrs()[0])
+	c.waitForJobs(t, map[string]int{"a": 1})
+	interrupt(t, first)
+
+	b.publish(true, jobMessage("b"))
+	check(t, server.ConfigSet(ctx, "maxmemory", "1").Err())
+	defer func() { check(t, server.ConfigSet(ctx, "maxmemory", "0").Err()) }()
+	if err := server.Set(ctx, uniqueName(), "x", 0).Err(); !redis.HasErrorPrefix(err, "OOM") {
+		t.Fatalf("Redis is not full: %v", err)
+	}
+	startRelay(t, os.Args[0], b, c.Addrs()[0])
+	c.waitForJobs(t, map[string]int{"a": 1, "b": 1})
+	waitFor(t, "the acknowledgment", b.drained)
+}
 
 // A large batch can take longer to transfer than go-redis's default read timeout of five seconds.
 func TestRedisReclaimsOverSlowNetwork(t *testing.T) {

@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
+	"net/http"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/orrery-io/orrery/sdk/go/client"
@@ -49,6 +51,10 @@ type relay struct {
 	format  format
 	status  status
 	backoff time.Duration
+	// limitsDeliveries keeps the relay off the source while the cluster is unreachable. Each crash would
+	// otherwise count toward the delivery limit of the messages that the relay holds.
+	limitsDeliveries bool
+	readWasStale     atomic.Bool
 	// cancelAtomicRequest cancels the latest atomic request, which may have finished.
 	cancelAtomicRequest context.CancelCauseFunc
 }
@@ -71,6 +77,10 @@ func (r *relay) Run(ctx context.Context) {
 
 // consume connects to the source, and relays batches until ctx is done or the source fails.
 func (r *relay) consume(ctx context.Context) error {
+	if err := r.checkCluster(ctx); err != nil {
+		return err
+	}
+
 	connectCtx, cancel := context.WithTimeout(ctx, sourceTimeout)
 	src, err := r.connect(connectCtx)
 	cancel()
@@ -115,10 +125,29 @@ func (r *relay) relayBatch(ctx context.Context, src source) error {
 	madeNoProgress := len(withOutcome(batch, pending)) == len(batch)
 	if madeNoProgress && !batch[0].isOrdered() { // an ordered source paces its own retries, and other lanes must not wait
 		r.backOff(ctx)
-	} else {
-		r.backoff = 0
+		return r.checkCluster(ctx)
 	}
+	r.backoff = 0
 	return nil
+}
+
+// checkCluster returns an error if the source limits deliveries, and the cluster is unreachable, has no
+// leader or rejects the token. Any other problem shows when the relay submits a job.
+func (r *relay) checkCluster(ctx context.Context) error {
+	if !r.limitsDeliveries {
+		return nil
+	}
+
+	// Every role that can submit jobs may list queues, however narrow it is.
+	_, err := r.client.Queues.List(ctx)
+	if r.readWasStale.Swap(false) {
+		return errors.New("taking no messages until Orrery has a leader")
+	}
+	e, isResponse := errors.AsType[*client.Error](err)
+	if !isResponse || (e.Status/100 == 4 && e.Status != http.StatusUnauthorized) {
+		return nil
+	}
+	return fmt.Errorf("taking no messages until Orrery is available: %w", err)
 }
 
 // deliver submits the batch and sets the outcomes of its messages. It retries for up to retryWindow, and

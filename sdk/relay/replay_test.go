@@ -137,6 +137,31 @@ func TestKafkaNeedsOffsetToReplayOldRecords(t *testing.T) {
 	checkJobTotal(t, c, 1)
 }
 
+func TestKafkaRelaysOldRecordsOnlyFromBeginning(t *testing.T) {
+	b, c := newKafka(t), startCluster(t, 1)
+	producer := kafkaClient(t, strings.TrimPrefix(b.url, "kafka://"), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.UnknownTopicRetries(-1))
+	publish := func(body string) {
+		record := &kgo.Record{Topic: b.name, Value: []byte(body), Timestamp: time.Now().Add(-48 * time.Hour)}
+		check(t, producer.ProduceSync(t.Context(), record).FirstErr())
+	}
+	wantRefusal := func(jobs int) {
+		r := startRelay(t, os.Args[0], b, c.Addrs()[0], binaryFlags...)
+		r.waitForLog(t, "--from-beginning")
+		interrupt(t, r)
+		checkJobTotal(t, c, jobs)
+	}
+
+	publish("first")
+	wantRefusal(0)
+	drainTopic(t, b, c, b.name, append(binaryFlags, "--from-beginning")...)
+	publish("second")
+	drainTopic(t, b, c, b.name, binaryFlags...) // the group has an offset
+	checkJobTotal(t, c, 2)
+
+	deleteGroup(t, b)
+	wantRefusal(2)
+}
+
 func TestRedisDoesNotReplayReports(t *testing.T) {
 	for _, field := range []string{"job", "*"} {
 		s := &redisSource{cfg: &config{field: field}}
