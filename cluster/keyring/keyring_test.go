@@ -285,7 +285,7 @@ func TestLoad(t *testing.T) {
 		{"too short", "# key:\nAAAA\n", nil, "line 2 of the cluster key file"},
 		{"too long", k1[:40] + k1[:40], nil, "line 1 of the cluster key file"},
 		{"two keys on a line", k1 + " " + k2, nil, "line 1 of the cluster key file"},
-		{"large", strings.Repeat("#\n", 40<<10), nil, "larger than"},
+		{"large", strings.Repeat("#\n", 40<<10), nil, "too large"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

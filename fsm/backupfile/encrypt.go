@@ -52,7 +52,7 @@ func ReadIdentities(path string) (Identities, error) {
 
 	text, err := textfile.Read(path, textfile.MaxBytes)
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("cannot read an age private key: %w", err)
 	}
 	keys, err := age.ParseIdentities(bytes.NewReader(text))
 	if err != nil {

@@ -32,7 +32,7 @@ func TestHTTPJobFollowsTheServersRules(t *testing.T) {
 
 	const backoff = 200 * time.Millisecond
 	ctx, c := t.Context(), startExecAgent(t, builtin.ExecConfig{})
-	retry := api.RetryPolicy{Delays: []time.Duration{backoff}, NoJitter: true}
+	retry := api.RetryPolicy{Backoff: job.BackoffList, Delays: []time.Duration{backoff}, NoJitter: true}
 	id := succeeds(c.Submit(ctx, api.Submission{Type: "http", Payload: payload("expired"), Retry: retry}))(t).ID
 	_, _ = c.Wait(ctx, id) // the job fails
 	j := succeeds(c.Jobs.Get(ctx, id))(t)

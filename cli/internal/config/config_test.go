@@ -105,7 +105,7 @@ func TestFill_files(t *testing.T) {
 		{"a top-level scalar", "hello\n", "expected one setting per line"},
 		{"invalid YAML", "data: [a\n", "orrery.yaml: line 1: "},
 		{"two documents", "data: a\n---\ndata: b\n", "more than one YAML document"},
-		{"too long", "# " + strings.Repeat("x", 1<<20), "exceeds the size limit"},
+		{"too long", "# " + strings.Repeat("x", 1<<20), "too large"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			_, _, err := parseAndFillFlags(t, nil, nil, tt.file)

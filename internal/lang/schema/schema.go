@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"regexp/syntax"
+	"slices"
 	"strings"
 	"sync"
 
@@ -321,11 +323,20 @@ func (p *patternCompiler) compile(text string) (jsonschema.Regexp, error) {
 	re, err := pattern.Compile(text, p.budget)
 	if err != nil {
 		if p.firstErr == nil {
-			p.firstErr = &FieldError{"", fmt.Sprintf("has the invalid pattern %q: %s; patterns use RE2, which has no lookaround or backreferences",
-				textutil.Truncate(text, maxQuotedBytes), textutil.Truncate(err.Error(), maxQuotedBytes))}
+			p.firstErr = &FieldError{"", fmt.Sprintf("has the invalid pattern %q: %s%s",
+				textutil.Truncate(text, maxQuotedBytes), textutil.Truncate(err.Error(), maxQuotedBytes), dialectHint(err))}
 		}
 		return nil, err
 	}
 	p.compiled[text] = re
 	return re, nil
+}
+
+// dialectHint explains an error for syntax that other regular expression engines accept.
+func dialectHint(err error) string {
+	unsupported := []syntax.ErrorCode{syntax.ErrInvalidPerlOp, syntax.ErrInvalidEscape, syntax.ErrInvalidNamedCapture}
+	if e, ok := errors.AsType[*syntax.Error](err); ok && slices.Contains(unsupported, e.Code) {
+		return "; patterns use RE2, which has no lookaround or backreferences"
+	}
+	return ""
 }

@@ -43,7 +43,7 @@ func TestReadFile(t *testing.T) {
 		{"non-ASCII token", "ñandú" + firstSecret, nil, "characters"},
 		{"duplicate name", "a: " + firstSecret + "\na: " + secondSecret, nil, "line 2: the name is already used on line 1"},
 		{"duplicate token", "a: " + firstSecret + "\nb: " + firstSecret, nil, "line 2: the token duplicates the token on line 1"},
-		{"too large", strings.Repeat("#", maxFileBytes+1), nil, "larger than"},
+		{"too large", strings.Repeat("#", maxFileBytes+1), nil, "too large"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			all, err := ReadFile(writeTokenFile(t, tt.text))
