@@ -7,5 +7,6 @@
 //   - feed.go: the Feed and its bounds
 //   - subscription.go: reading from a position
 //   - ring.go: recent events in memory
+//   - custom_index.go: where the older custom events are
 //   - store.go, encoding.go: events in SQLite
 package feed
