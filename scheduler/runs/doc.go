@@ -33,7 +33,8 @@
 //   - action_claim.go and handover.go keep a change of leader from repeating or losing a request.
 //   - pending_stops.go gives cancellations and pauses priority over new work.
 //   - event_waits.go and event_matcher.go deliver events to waiting steps.
-//   - triggers.go starts runs in response to events, and event_origin.go keeps a workflow from triggering itself.
+//   - triggers.go starts runs in response to events, trigger_set.go loads the triggers, and
+//     event_origin.go keeps a workflow from triggering itself.
 //   - authorize.go checks the permissions of definitions, steps, triggers and votes.
 //   - definitions.go caches parsed definitions. messages.go validates users' messages to runs.
 package runs

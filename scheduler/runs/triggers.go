@@ -1,14 +1,13 @@
 package runs
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
-	"sort"
 	"strings"
 	"time"
 
@@ -46,90 +45,6 @@ const (
 	minTriggeredRunRetention = 10 * job.Minute
 )
 
-// eventTrigger is a workflow trigger that starts runs for feed events. It does not keep the definition in memory.
-type eventTrigger struct {
-	workflow        model.Key
-	startLogIndex   uint64
-	workflowVersion int
-	name            string
-	eventTypes      []job.EventType
-}
-
-// triggerChangeEvents are the event types that can change the set of triggers.
-var triggerChangeEvents = []job.EventType{job.WorkflowSet, job.WorkflowDeleted}
-
-// loadTriggers returns the event triggers that apply to the next unprocessed events. It also returns
-// the log index at which to start reading the feed, and the event types to subscribe to. If a
-// workflow's definition is missing, lost or invalid, loadTriggers records a trigger error on that workflow.
-func (t *leaderTerm) loadTriggers(ctx context.Context) (triggers []eventTrigger, from uint64, types []job.EventType, _ error) {
-	types = slices.Clone(triggerChangeEvents)
-	from, _ = t.Machine.AppliedPosition()
-	for _, row := range t.Machine.Workflows() {
-		if !row.HasTriggers {
-			continue
-		}
-
-		// Read from the cursor even if this version has no event triggers, because the next version may.
-		from = min(from, row.TriggerCursor)
-		version, err := t.versionAtCursor(ctx, row)
-		var cached *cachedDefinition
-		if err == nil {
-			cached, err = t.Definitions.getCacheEntry(ctx, row.Key(), version)
-		}
-		if leader.IsReadError(err) {
-			return nil, 0, nil, err
-		}
-		if err != nil {
-			t.reportUnloadableTriggers(ctx, row, err)
-			continue
-		}
-
-		for _, declared := range cached.definition.Triggers {
-			if declared.Event != nil {
-				trigger := eventTrigger{
-					workflow:        row.Key(),
-					startLogIndex:   row.TriggerCursor,
-					workflowVersion: version,
-					name:            strings.Clone(declared.Name),
-					eventTypes:      eventTypesOf(declared.Event),
-				}
-				triggers = append(triggers, trigger)
-				types = append(types, trigger.eventTypes...)
-			}
-		}
-	}
-	return triggers, from, types, nil
-}
-
-// reportUnloadableTriggers records a trigger error on a workflow, but emits no event for it. Triggers are reloaded
-// whenever any workflow changes, and each reload would emit the same event again.
-func (t *leaderTerm) reportUnloadableTriggers(ctx context.Context, row *model.Workflow, err error) {
-	t.log.ErrorContext(ctx, "failed to load the triggers of a workflow", obs.Workflow(row.Name), obs.Err(err))
-	triggerErr := command.TriggerError{
-		Workflow:      row.Key(),
-		Text:          fmt.Sprintf("the workflow's triggers cannot be loaded, so they skip all events: %.1000s", err),
-		SuppressEvent: true,
-	}
-	t.proposeIdempotent(ctx, command.Item{Command: &command.AdvanceTriggerCursor{Errors: []command.TriggerError{triggerErr}}})
-}
-
-// versionAtCursor returns the version of w whose triggers apply to the next unprocessed event. That
-// is the newest version that was stored at or before w.TriggerCursor.
-func (t *leaderTerm) versionAtCursor(ctx context.Context, w *model.Workflow) (version int, err error) {
-	storedAfterCursor := func(n int) bool {
-		row, readErr := t.Machine.WorkflowVersion(ctx, w.Key(), w.VersionBefore(n+1)) // n may be in a gap
-		err = cmp.Or(err, t.Definitions.classifyReadError(readErr))
-		return row != nil && row.LogIndex > w.TriggerCursor
-	}
-
-	// Usually the latest version applies. Otherwise, search for the first version that was stored after the cursor.
-	if !storedAfterCursor(w.Version) {
-		return w.Version, err
-	}
-	firstAfter := sort.Search(w.Version, storedAfterCursor)
-	return w.VersionBefore(firstAfter), err
-}
-
 // triggerLoop starts runs for the events that match triggers, until ctx is done.
 func (t *leaderTerm) triggerLoop(ctx context.Context, _ uint64) error {
 	for ctx.Err() == nil {
@@ -147,17 +62,17 @@ func (t *leaderTerm) triggerLoop(ctx context.Context, _ uint64) error {
 	return nil
 }
 
-// runTriggersUntilChanged evaluates the current triggers against the feed. It returns when a
-// workflow is set or deleted, so that the caller can reload the triggers.
+// runTriggersUntilChanged evaluates the current triggers against the feed. It returns when they
+// must be loaded again.
 func (t *leaderTerm) runTriggersUntilChanged(ctx context.Context) error {
-	triggers, from, types, err := t.loadTriggers(ctx)
+	set, err := t.loadTriggers(ctx)
 	if err != nil {
 		return err
 	}
 
-	sub := t.Machine.Feed().SubscribeIncludingTrimmed(job.EventID{Index: from, N: math.MaxUint32}, types...)
+	types := slices.Collect(maps.Keys(set.eventTypes))
+	sub := t.Machine.Feed().SubscribeIncludingTrimmed(job.EventID{Index: set.from, N: math.MaxUint32}, types...)
 	batch := &triggerBatch{term: t, chainErrors: make(map[model.Key]string)}
-	byNamespace := groupByNamespace(triggers)
 
 	for savedAt := time.Now(); ; {
 		// Wake up periodically to commit the feed position, even if no event matches. The feed is
@@ -174,27 +89,21 @@ func (t *leaderTerm) runTriggersUntilChanged(ctx context.Context) error {
 			return nil //nolint:nilerr // the term is over
 		case feed.IsTrimmed(err):
 			first := t.Machine.Feed().OldestCursor()
-			batch.reportFeedGap(ctx, triggers, sub.Cursor(), first)
+			batch.reportFeedGap(ctx, slices.Concat(slices.Collect(maps.Values(set.byNamespace))...), sub.Cursor(), first)
 			sub = t.Machine.Feed().SubscribeIncludingTrimmed(first, types...)
 			mustReload = true // the trimmed events may have included a change to a workflow
 		case err != nil && !timedOut:
 			return err
 		}
 
-		// If a workflow changes, finish the events of that log entry and commit the position only up to there.
-		// The later events belong to the new triggers.
 		through := sub.Cursor().Index
-		for i := range events {
-			event := &events[i]
-			if mustReload && event.ID.Index > through {
-				break // the triggers have changed; reload them before processing the remaining events
-			}
-			if !mustReload && slices.Contains(triggerChangeEvents, event.Type) {
-				through, mustReload = event.ID.Index, true
-			}
-			if err := t.fireTriggers(ctx, byNamespace[event.Subject.Namespace], event, batch); err != nil {
-				return err
-			}
+		staleAfter, err := t.fireAndUpdateTriggers(ctx, set, events, batch)
+		if err != nil {
+			return err
+		}
+		if staleAfter != 0 { // commit the position only up to there, because the later events belong to the new triggers
+			through = staleAfter
+			mustReload = true
 		}
 
 		saveIsDue := mustReload || time.Since(savedAt) >= triggerCursorSaveInterval
@@ -210,14 +119,32 @@ func (t *leaderTerm) runTriggersUntilChanged(ctx context.Context) error {
 	}
 }
 
-func groupByNamespace(triggers []eventTrigger) map[string][]eventTrigger {
-	byNamespace := make(map[string][]eventTrigger)
-	for _, trigger := range triggers {
-		namespace, _ := trigger.workflow.Split()
-		namespace = cmp.Or(namespace, job.DefaultNamespace)
-		byNamespace[namespace] = append(byNamespace[namespace], trigger)
+// fireAndUpdateTriggers processes whole log entries. A change to a workflow takes effect after its entry. If
+// the set cannot follow a change, fireAndUpdateTriggers stops there, and returns the entry's index.
+func (t *leaderTerm) fireAndUpdateTriggers(
+	ctx context.Context, set *triggerSet, events []model.Event, batch *triggerBatch,
+) (staleAfter uint64, _ error) {
+	var changes []*model.Event
+	for i := range events {
+		event := &events[i]
+		if err := t.fireTriggers(ctx, set.byNamespace[event.Subject.Namespace], event, batch); err != nil {
+			return 0, err
+		}
+		if slices.Contains(triggerChangeEvents, event.Type) {
+			changes = append(changes, event)
+		}
+		if i+1 < len(events) && events[i+1].ID.Index == event.ID.Index {
+			continue
+		}
+
+		for _, change := range changes {
+			if ok, err := t.updateTriggers(ctx, set, change); !ok {
+				return event.ID.Index, err
+			}
+		}
+		changes = nil
 	}
-	return byNamespace
+	return 0, nil
 }
 
 // proposeIdempotent proposes idempotent items repeatedly, until each is applied or rejected with a
