@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -22,19 +21,40 @@ func newJobCancelCmd(a *app) *cobra.Command {
 If the handler allows cleanup, the job first runs its cleanup steps.` + bulkFilterHelp,
 		Example: `  orrery job cancel 42 43 --reason "wrong input"
   orrery job cancel --filter "queue=import&state=pending" --dry-run`,
-		// Start with the newest, because cancelling a job starts the next one with its ordering key.
-		RunE: a.applyInOrder(func(x, y job.ID) int { return cmp.Compare(y, x) },
-			func(ctx context.Context, c *client.Client, id job.ID) (*job.Job, error) {
+		RunE: withArgs(func(ctx context.Context, args []string) error {
+			ids, err := parseIDs("job", args)
+			if err != nil {
+				return err
+			}
+			return a.applyToJobs(ctx, a.waitingInOrderFirst(ctx, ids), func(ctx context.Context, c *client.Client, id job.ID) (*job.Job, error) {
 				if bulk.Force {
 					return c.Jobs.ForceCancel(ctx, id, bulk.Reason)
 				}
 				return c.Jobs.Cancel(ctx, id, bulk.Reason)
-			}),
+			})
+		}),
 	}
 
 	cmd.Flags().StringVar(&bulk.Reason, "reason", "", "reason to record on the job")
 	cmd.Flags().BoolVar(&bulk.Force, "force", false, "skip or interrupt the cleanup of the jobs and their descendants")
 	return a.allowFilter(cmd, &bulk, "cancelled")
+}
+
+// waitingInOrderFirst moves the jobs that wait behind another job to the front of ids. Cancelling the first
+// job of an ordering key before them would start one.
+func (a *app) waitingInOrderFirst(ctx context.Context, ids []job.ID) []job.ID {
+	if len(ids) == 1 {
+		return ids
+	}
+	var waiting, others []job.ID
+	for _, id := range ids {
+		if j, err := a.client.Jobs.Get(ctx, id); err == nil && j.JobAhead != 0 { // the cancellation reports any error
+			waiting = append(waiting, id)
+		} else {
+			others = append(others, id)
+		}
+	}
+	return append(waiting, others...)
 }
 
 func newJobPromoteCmd(a *app) *cobra.Command {
@@ -110,17 +130,15 @@ func newJobResumeCmd(a *app) *cobra.Command {
 // A jobAction changes one job, and returns its new state.
 type jobAction func(context.Context, *client.Client, job.ID) (*job.Job, error)
 
-// applyToEachJob is like applyInOrder, and starts with the oldest job. Retried jobs thus keep their order.
-func (a *app) applyToEachJob(action jobAction) runFunc { return a.applyInOrder(cmp.Compare, action) }
-
-// applyInOrder returns a RunE that calls applyToJobs with the job IDs in args, sorted by compare.
-func (a *app) applyInOrder(compare func(x, y job.ID) int, action jobAction) runFunc {
+// applyToEachJob returns a RunE that calls applyToJobs with the job IDs in args. It starts with the oldest, so that
+// retried jobs keep their order.
+func (a *app) applyToEachJob(action jobAction) runFunc {
 	return withArgs(func(ctx context.Context, args []string) error {
 		ids, err := parseIDs("job", args)
 		if err != nil {
 			return err
 		}
-		slices.SortFunc(ids, compare)
+		slices.Sort(ids)
 		return a.applyToJobs(ctx, ids, action)
 	})
 }

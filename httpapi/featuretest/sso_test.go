@@ -152,7 +152,7 @@ func TestSSORejectsBadIDTokens(t *testing.T) {
 		check(claims{"aud": []string{"other", "orrery"}, "azp": "other"}, "not valid")
 		check(claims{"sub": nil}, "not valid")
 		check(claims{"exp": 1}, "not valid")
-		check(claims{"groups": nil, "_claim_names": claims{"groups": "src1"}}, "did not list your groups")
+		check(claims{"groups": nil, "_claim_names": claims{"groups": "s"}, "_claim_sources": claims{"s": claims{"endpoint": p.URL}}}, "did not list your groups")
 		check(claims{"email_verified": false}, "verified email")
 		check(claims{"email_verified": nil}, "verified email")
 		check(claims{"email": "\u0430nn@example.com"}, "printable ASCII")

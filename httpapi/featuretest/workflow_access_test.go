@@ -229,11 +229,13 @@ func TestWebhooksDoNotRevealNames(t *testing.T) {
 				for _, r := range []*testResponse{
 					a.post("/v1/hooks/"+name, "{}", append([]string{"X-Hub-Signature-256", "sha256=00"}, auth...)...),
 					a.post("/v1/hooks/"+name, "{}", append([]string{"Content-Type", "text/html"}, auth...)...),
-					a.post("/v1/hooks/"+name, large, auth...),
 				} {
 					if got := describe(r); got != want {
 						t.Errorf("webhook %s returned %s, want %s", name, got, want)
 					}
+				}
+				if got, want := describe(a.post("/v1/hooks/"+name, large, auth...)), describe(a.post("/v1/hooks/unknown", large, auth...)); got != want {
+					t.Errorf("webhook %s returned %s for a large body, want %s", name, got, want)
 				}
 			}
 			existing, missing := describe(a.post("/v1/hooks/open?namespace=known", "{}", auth...)), describe(a.post("/v1/hooks/open?namespace=fake", "{}", auth...))
