@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/go-json-experiment/json v1.27.0
-	github.com/orrery-io/orrery/api v0.1.0
+	github.com/orrery-io/orrery/api v0.2.0
 	github.com/tinylib/msgp v1.4.0
 )
 
