@@ -154,7 +154,7 @@ func TestRefundForAnUnrecordedErrorPreventsShipping(t *testing.T) {
 		}
 		return 0, effects.step(ctx, "ship", 0)
 	}, func(t *testing.T, c *client.Client) {
-		id := succeeds(c.Submit(t.Context(), api.Submission{Type: numberTask.Type}))(t).ID
+		id := succeeds(c.Submit(t.Context(), api.Submission{Type: numberTask.Type, MaxAttempts: 2}))(t).ID
 		if j := effects.expect(t, c, id, "failed [refund]"); j.Error.Kind != job.DivergedKind {
 			t.Errorf("got %+v, want a divergence", j.Error)
 		}
