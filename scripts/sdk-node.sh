@@ -73,7 +73,7 @@ node_modules/.bin/tsc -p test
 test/openapi/check.sh
 npm run --silent lint
 if [[ ${1-} == --short ]]; then
-	node --test --test-concurrency=2 --test-reporter=spec test/dist/{agent,browser,children,client,client-arguments,durable,imports,json,names,options,overrun,probe,record-jobs,retry-cases,safety,steps,task,testing,values}.test.js
+	node --test --test-concurrency=2 --test-reporter=spec test/dist/{agent,browser,children,client,client-arguments,durable,imports,json,names,options,overrun,probe,record-jobs,retry-cases,safety,steps,streaming,task,testing,values}.test.js
 	conformance functions
 	random_handlers
 	connection_faults
