@@ -6,8 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
-	"os"
 	"strings"
+
+	"github.com/orrery-io/orrery/internal/shared/textfile"
+	"github.com/orrery-io/orrery/internal/shared/trust"
 )
 
 // errInvalidURL replaces the errors of URL parsers, which may quote the password.
@@ -48,7 +50,7 @@ func (e endpoint) parse(scheme string) (*url.URL, *tls.Config, error) {
 func (e endpoint) loadTLS() (*tls.Config, error) {
 	tlsConfig := &tls.Config{MinVersion: tls.VersionTLS12}
 	if e.caFile != "" {
-		pem, err := os.ReadFile(e.caFile)
+		pem, err := textfile.Read(e.caFile, textfile.MaxBytes)
 		if err != nil {
 			return nil, fmt.Errorf("read --source-ca-file: %w", err)
 		}
@@ -59,7 +61,7 @@ func (e endpoint) loadTLS() (*tls.Config, error) {
 	}
 
 	if e.certFile != "" || e.keyFile != "" {
-		cert, err := tls.LoadX509KeyPair(e.certFile, e.keyFile)
+		cert, err := trust.LoadKeyPair(e.certFile, e.keyFile)
 		if err != nil {
 			return nil, fmt.Errorf("load --source-cert-file and --source-key-file: %w", err)
 		}

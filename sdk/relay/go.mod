@@ -15,6 +15,7 @@ require (
 	github.com/jackc/pgx/v5 v5.13.0
 	github.com/orrery-io/orrery v0.0.0-00010101000000-000000000000
 	github.com/orrery-io/orrery/api v0.2.0
+	github.com/orrery-io/orrery/internal/shared v0.2.0
 	github.com/orrery-io/orrery/sdk/go v0.2.0
 	github.com/rabbitmq/amqp091-go v1.17.0
 	github.com/redis/go-redis/v9 v9.24.1
@@ -31,7 +32,6 @@ require (
 	github.com/jackc/pgservicefile v0.0.0-20240606120523-5a60cdf6a761 // indirect
 	github.com/jackc/puddle/v2 v2.2.3 // indirect
 	github.com/klauspost/compress v1.21.0 // indirect
-	github.com/orrery-io/orrery/internal/shared v0.2.0 // indirect
 	github.com/philhofer/fwd v1.2.0 // indirect
 	github.com/pierrec/lz4/v4 v4.1.34 // indirect
 	github.com/tinylib/msgp v1.6.5 // indirect
