@@ -34,6 +34,8 @@ type shape struct {
 	Keys            bool
 	// FanOut makes each batch the children of one parent, whose result the caller waits for.
 	FanOut bool
+	// OrderingKeys is the number of keys whose jobs run one at a time. Each caller waits for its job's result.
+	OrderingKeys int
 	// Rate is the mean number of jobs per second in an open loop with Poisson arrivals. A shape with
 	// a rate measures latency instead of throughput.
 	Rate int
@@ -62,6 +64,7 @@ var shapes = []shape{
 	{name: "steps", title: "Three steps, 64 callers", Callers: 64, Batch: 1, Payload: 200, Steps: 3},
 	{name: "fanout", title: "100 children, four parents at a time", Callers: 4, Batch: 100, Payload: 200, FanOut: true},
 	{name: "fanout-1", title: "100 children, one parent at a time", Callers: 1, Batch: 100, Payload: 200, FanOut: true},
+	{name: "ordered", title: "Ordered jobs, 10 keys, 64 callers", Callers: 64, Batch: 1, Payload: 200, OrderingKeys: 10},
 	{name: "latency", title: "Enqueue to start, 100 jobs/s", Callers: 64, Batch: 1, Payload: 200, Rate: 100},
 }
 
@@ -167,6 +170,12 @@ var groups = []group{
 		systems: []system{orreryPython, celery},
 		shapes:  "fanout fanout-1",
 		local:   "fanout",
+	},
+	{
+		title:   "Ordered jobs in Node.js, one node",
+		systems: []system{orreryNode, restate},
+		shapes:  "ordered",
+		local:   "ordered",
 	},
 	{
 		// Asynq polls for jobs, so its latency would reflect our choice of interval.

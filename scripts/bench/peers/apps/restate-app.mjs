@@ -4,7 +4,7 @@ import { createServer } from "node:http2";
 import { json } from "node:stream/consumers";
 import { setTimeout } from "node:timers/promises";
 
-import { addr, entryPoint, isWorker, produceRuns, runChild, runSteps, verify } from "./workload.mjs";
+import { addr, entryPoint, isWorker, orderingKeyOf, produceRuns, runChild, runOrdered, runSteps, shape, verify } from "./workload.mjs";
 
 const [ingressPort, adminPort, servicePort] = addr.split(",").map(Number);
 
@@ -34,9 +34,11 @@ if (isWorker) {
 			return verify(payloads[0], await restate.RestatePromise.all(payloads.map((payload) => bench.child(payload))));
 		},
 	};
-	createServer(restate.createEndpointHandler({ services: [restate.service({ name: "bench", handlers })] })).listen(servicePort, "127.0.0.1");
+	const ordered = restate.object({ name: "ordered", handlers: { run: (_, payload) => runOrdered(payload) } });
+	createServer(restate.createEndpointHandler({ services: [restate.service({ name: "bench", handlers }), ordered] })).listen(servicePort, "127.0.0.1");
 } else {
 	await postWhenReady(adminPort, "/deployments", { uri: `http://127.0.0.1:${servicePort}` });
 	await Promise.all(Array.from({ length: 64 }, () => postWhenReady(ingressPort, "/bench/ready", {})));
-	await produceRuns((payload) => post(ingressPort, `/bench/${entryPoint}`, payload));
+	const pathOf = (payload) => (shape.OrderingKeys ? `/ordered/${orderingKeyOf(payload)}/run` : `/bench/${entryPoint}`);
+	await produceRuns((payload) => post(ingressPort, pathOf(payload), payload));
 }

@@ -48,6 +48,13 @@ export async function runChild(payload) {
 	return numberOf(payload);
 }
 
+export const orderingKeyOf = (payload) => `key-${numberOf(payload) % shape.OrderingKeys}`;
+
+export async function runOrdered(payload) {
+	record(payload);
+	return true;
+}
+
 // Reports whether a parent has the result of every child, in input order. first is the first child's payload.
 export const verify = (first, results) => results.length === shape.Batch && results.every((n, i) => n === numberOf(first) + i);
 
@@ -105,7 +112,7 @@ export async function produce(submitNow, countCompleted) {
 	}
 }
 
-// Like produce, but each caller waits for the result of runSteps or verify, which confirms the completion.
+// Like produce, but each caller waits for the result of runSteps, runOrdered or verify, which confirms the completion.
 export function produceRuns(run) {
 	let completed = 0;
 	return produce(
