@@ -218,19 +218,31 @@ func (c *Checker) checkDeadLetters(ctx context.Context, n *namespace, stats *fai
 	n.add(found)
 }
 
-// countOlderDeadLetters counts the dead letters of an incident's type and queue whose errors ended before it began.
+// countOlderDeadLetters returns a lower bound on the dead letters of an incident's type and queue that failed before it.
 func (c *Checker) countOlderDeadLetters(ctx context.Context, n *namespace, incident *api.Condition) (count int64) {
-	const maxScanTime = 20 * time.Millisecond // the groups usually come from counters
+	const maxScanTime, maxScannedJobs = 50 * time.Millisecond, 10_000
+	query, start := c.cfg.Machine.Query(), incidentStart(incident)
 	filter := model.JobFilter{Namespace: n.storedName, Queues: []string{incident.Queue}, Types: []string{incident.Type}}
-	summary, err := c.cfg.Machine.Query().DeadLetterGroups(ctx, filter, maxScanTime)
-	if err != nil || summary.ScannedJobCount > 0 { // a scan misses the jobs that are not flushed yet
+	summary, err := query.DeadLetterGroups(ctx, filter, maxScanTime) // usually from counters
+	if err != nil {
 		return 0
 	}
 
+	hasRecurringError := false
 	for _, group := range summary.Groups {
-		if group.LastFailedAt < incidentStart(incident) {
+		if group.LastFailedAt < start {
 			count += group.Count
+		} else if group.FirstFailedAt < start {
+			hasRecurringError = true
 		}
+	}
+	if !hasRecurringError || summary.Total > maxScannedJobs {
+		return count
+	}
+
+	filter.FinishedBefore = start
+	if older, err := query.DeadLetterGroups(ctx, filter, maxScanTime); err == nil {
+		count = max(count, older.Total)
 	}
 	return count
 }
