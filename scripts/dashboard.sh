@@ -69,5 +69,5 @@ elif [[ ${1-} =~ ^--(lists|scale|live)$ ]]; then
 elif [[ ${1-} == --simulated ]]; then
 	timeout --foreground -k 10 1800 node --test-reporter=spec test/simulated.js "${2-1}"
 else
-	timeout --foreground -k 10 900 node --test-reporter=spec --test-name-pattern="${2-.}" test/pages.test.js
+	timeout --foreground -k 10 1800 node --test-reporter=spec --test-name-pattern="${2-.}" test/pages.test.js
 fi

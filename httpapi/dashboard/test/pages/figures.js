@@ -177,9 +177,10 @@ async function jobTabs({ get, cli, compare, gauge }) {
 /** @param {Sources} sources */
 async function retryingList({ get }) {
   const { jobs } = await get("jobs?retrying=true");
-  return jobs.map(
+  const rows = jobs.map(
     (/** @type {any} */ j) => `ID ${j.id} Type fail Errors 1 of 5 Last error try later Next attempt ${j.ready_at}`,
   );
+  return [`Jobs ${jobs.length} matching jobs Retry now Submit`, ...rows];
 }
 
 /** @param {Sources} sources */
