@@ -1,9 +1,13 @@
 package command
 
-import "github.com/orrery-io/orrery/internal/model"
+import (
+	"strings"
+
+	"github.com/orrery-io/orrery/internal/model"
+)
 
 // orderingVersion is the cluster version that added ordering keys. The commands below are those through which
-// a key can enter the cluster.
+// a key can enter the cluster. A workflow's keys are gated when it is saved.
 const orderingVersion = 2
 
 func orderingVersionIf(isOrdered bool) int {
@@ -42,4 +46,9 @@ func (c *SetSchedule) MinSchemaVersion() int { return orderingVersionIf(c.Spec.T
 // MinSchemaVersion implements VersionGated.
 func (c *SetJobType) MinSchemaVersion() int {
 	return orderingVersionIf(model.DefaultsAreOrdered(c.Spec.Defaults))
+}
+
+// MinSchemaVersion implements VersionGated. Version 1 cannot parse a filter with an ordering key.
+func (c *StartOperation) MinSchemaVersion() int {
+	return orderingVersionIf(strings.Contains("&"+c.Filter, "&ordering_key="))
 }

@@ -35,7 +35,7 @@ var resourcesCatalog = map[*fact.Code]message{
 	},
 	fact.ClusterResumed: {text: "the cluster was resumed"},
 	fact.CommandTooNew: {
-		text: "this request needs a newer cluster version for the command {command}",
+		text: "the request uses a feature that needs a newer cluster version (command {command})",
 		hint: "upgrade all nodes; the cluster version rises an hour after the last one, and `orrery cluster status` shows the time",
 	},
 	fact.ConnectedAgentKind:       {text: "connected agent"},

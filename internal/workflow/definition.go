@@ -20,6 +20,8 @@ type Definition struct {
 	AllowOldVersions bool
 	// RunAs is the "run_as" field, or "" if the workflow runs as the identity that saves it.
 	RunAs string
+	// UsesOrdering is true if a step or the defaults have an ordering option, which cluster version 1 lacks.
+	UsesOrdering bool
 
 	inputSchema            *compiledSchema
 	outputTemplate         *template

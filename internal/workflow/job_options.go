@@ -70,6 +70,13 @@ var alternativeOptions = map[string]string{
 	"ordering_key_from": "ordering_key",
 }
 
+// noteOrdering sets Definition.UsesOrdering if the job options in n, which may be nil, include an ordering option.
+func (p *parser) noteOrdering(n *yaml.Node) {
+	if mappingValue(n, "ordering_key") != nil || mappingValue(n, "ordering_key_from") != nil {
+		p.rootDef.UsesOrdering = true
+	}
+}
+
 // inheritedOptions returns the keys and values of the defaults that a step does not override. If
 // either "retry" option is an expression, the result decides which of "retry" and "max_attempts"
 // the step inherits. Those two defaults are then returned separately, for renderSubmission.

@@ -302,11 +302,9 @@ func (h *Handler) saveWorkflow(x *rest.Exchange, source []byte, identity string)
 	}
 
 	// The definition is stored as text, so no command shows that an older leader could not parse it.
-	for _, effect := range def.Effects() {
-		if effect.Kind == workflow.SubmitsJob {
-			if err := h.CheckCommandSupported(x.Context(), &command.Submit{Spec: effect.Job.Spec}); err != nil {
-				return nil, err
-			}
+	if def.UsesOrdering {
+		if err := h.CheckCommandSupported(x.Context(), &command.Submit{Spec: model.Spec{OrderingKey: "any"}}); err != nil {
+			return nil, err
 		}
 	}
 
@@ -318,13 +316,6 @@ func (h *Handler) saveWorkflow(x *rest.Exchange, source []byte, identity string)
 		HasTriggers:  len(def.Triggers) > 0,
 		Precondition: x.Precondition,
 		RunAs:        runAs,
-	}
-
-	// During an upgrade, some nodes may be unable to store an identity. An unrestricted client's identity can
-	// then be left out, because the empty identity also has every permission.
-	runsUnrestricted := def.RunAs == "" && !x.Principal.HasStoredIdentity()
-	if runsUnrestricted && h.CheckCommandSupported(x.Context(), &set) != nil {
-		set.RunAs = ""
 	}
 
 	// A rejection is passed on to Commit, because an earlier try of this request may have succeeded.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/hex"
 	"encoding/json"
+	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -317,5 +318,42 @@ func runWithBackup(t *testing.T, release, backup string, test func(*testing.T, *
 		_, err = c.Client().Cluster.Resume(t.Context(), client.ResumeOptions{Force: true})
 		check(t, err)
 		test(t, c)
+	})
+}
+
+// A node of version 0.1.0 would drop an ordering key, or fail to parse it.
+func TestOrderingKeysNeedVersion2(t *testing.T) {
+	t.Parallel()
+	release := filepath.Join(releasesDir, "0.1.0")
+	runWithNode(t, release, unpackData(t, release), func(t *testing.T, c *simtest.Cluster) {
+		wantTooOld := func(what string, request func() error) {
+			start := time.Now()
+			err := request()
+			if e, ok := errors.AsType[*client.Error](err); !ok || e.Code != "schema_too_old" || time.Since(start) > time.Second {
+				t.Errorf("%s: got %v after %s, want schema_too_old without retries", what, err, time.Since(start))
+			}
+		}
+		save := func(fields string) error {
+			source := "{workflow: ordered, input: {c: {type: string}}, " + fields + "}"
+			_, err := c.Client().Workflows.Put(t.Context(), "ordered", []byte(source), client.Precondition{})
+			return err
+		}
+
+		for _, fields := range []string{
+			`steps: [{job: a, ordering_key: k}]`,
+			`steps: [{job: a, ordering_key: "${{ input.c }}"}]`,
+			`steps: [{job: "${{ input.c }}", ordering_key_from: payload.id}]`,
+			`steps: [{foreach: [1], steps: [{job: a, ordering_key: ""}]}]`,
+			`on_failure: compensate, steps: [{job: a, compensate: {job: b, ordering_key: "${{ input.c }}"}}]`,
+			`defaults: {ordering_key: k}, steps: [{log: a}]`,
+		} {
+			wantTooOld(fields, func() error { return save(fields) })
+		}
+		check(t, save(`steps: [{job: a, with: {ordering_key: k}}]`))
+
+		wantTooOld("a bulk operation", func() error {
+			_, err := c.Client().Operations.Start(t.Context(), client.Bulk{Action: job.BulkCancel, Filter: client.Filter{OrderingKey: "k"}})
+			return err
+		})
 	})
 }

@@ -32,7 +32,9 @@ func (a *attemptApplier) holdAttempt(old *model.Job, c *command.FinishAttempt) *
 		NextState:    c.NextState,
 		RunAt:        c.RunAt,
 		ErrorPattern: c.ErrorPattern,
-		Locks:        c.Locks,
+	}
+	if old.Locks != nil { // never in cluster version 1, whose nodes would not store the field
+		j.HeldOutcome.Locks = c.Locks
 	}
 
 	// heldFinish reads the rest of the command back from these fields.
