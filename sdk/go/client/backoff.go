@@ -54,10 +54,13 @@ func isProxyTimeout(err error) bool {
 	return e.Code == CodeNoResponse || e.Status == http.StatusBadGateway || e.Status == http.StatusGatewayTimeout
 }
 
+// codeSchemaTooOld has the status 503, but lasts until an hour after an upgrade, so a retry is pointless.
+const codeSchemaTooOld = "schema_too_old"
+
 // isTransient reports whether err is a temporary failure that is worth retrying.
 func isTransient(err error) bool {
 	e, ok := errors.AsType[*Error](err)
-	if !ok {
+	if !ok || e.Code == codeSchemaTooOld {
 		return false
 	}
 	switch e.Status {

@@ -381,6 +381,9 @@ func (rt *retrier) planRetry(ctx context.Context, failed *try, failure *Error) {
 	var expectedDuration time.Duration // how long the retry itself is likely to take
 	rt.retriesSameAddr = !failure.isFailureOfAddr()
 	switch {
+	case failure.Code == codeSchemaTooOld:
+		rt.stopTrying()
+		return
 	case failure.Status == http.StatusTooManyRequests:
 		// Any other node would reject the request too, so wait instead of failing over.
 		rt.hedgeAt = time.Time{}
