@@ -704,6 +704,7 @@ export interface components {
              * @description How many of the jobs can be retried only through their run or root job.
              */
             owned?: number;
+            /** @description The message with its exception class, if it has one. Only the 50 largest groups have it. */
             summary?: string;
             /** @description The schedule or the "workflow/step" of jobs with a generic type such as exec, and otherwise the type. */
             title: string;
@@ -2209,6 +2210,7 @@ export interface components {
              * @description The schedule's ID. IDs increase in creation order.
              */
             id: ID;
+            /** @description Names the fields of the template that the schedule does not set. They show the current defaults. */
             inherited?: string[];
             /** @description The input for each run of the workflow. */
             input?: unknown;

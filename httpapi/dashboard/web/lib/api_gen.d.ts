@@ -1470,7 +1470,7 @@ export interface components {
             node: string;
             /** @description The work that fell due since the backup. Present only in the response to a request to resume a paused cluster. */
             overdue?: components["schemas"]["OverdueWork"];
-            /** @description True if the cluster was restored with paused=true and has not been resumed. No jobs start, no schedules fire, no workflow runs advance and nothing expires. */
+            /** @description True if the cluster was restored or rebuilt and has not been resumed. No jobs start, no schedules fire, no workflow runs advance and nothing expires. */
             paused?: boolean;
             /** @description The servers in this node's Raft configuration. */
             servers: components["schemas"]["Server"][];
@@ -1632,6 +1632,7 @@ export interface components {
             step?: string;
             /** @description The affected job type. */
             type?: string;
+            /** @description For failure_rate, dead_letters and runs_failing: the error is only one of several. */
             various_errors?: boolean;
             /** @description The affected workflow. */
             workflow?: string;
@@ -1809,6 +1810,7 @@ export interface components {
              * @description How many of the jobs can be retried only through their run or root job.
              */
             owned?: number;
+            /** @description The message with its exception class, if it has one. Only the 50 largest groups have it. */
             summary?: string;
             /** @description The schedule or the "workflow/step" of jobs with a generic type such as exec, and otherwise the type. */
             title: string;
@@ -2838,7 +2840,6 @@ export interface components {
         JobPreview: {
             /** @description The first 120 bytes of the payload's JSON text, or the size of a binary payload. */
             payload?: string;
-            replaced?: boolean;
             /** @description A short description of what a pending or scheduled job is waiting for. Omitted if the job itself is paused. */
             waiting?: string;
         };
@@ -3264,6 +3265,7 @@ export interface components {
             backup?: components["schemas"]["BackupStatus"];
             /**
              * Format: date-time
+             * @description When the leader will raise the cluster version. Present only for the leader, once every node supports a newer version.
              * @example 2027-01-31T08:00:00.000Z
              */
             cluster_version_rises_at?: string;
@@ -3357,7 +3359,10 @@ export interface components {
              * @description The number of schedules.
              */
             schedules: number;
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description The number of secrets. They are deleted with the namespace.
+             */
             secrets?: number;
             /**
              * Format: int64
@@ -4260,9 +4265,15 @@ export interface components {
             /** @description Step, sleep, wait, invoke, map, race or detach. */
             kind: string;
             name: string;
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description The number of completed children that run again.
+             */
             repeated_children?: number;
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description The number of other children that start again, and repeat their completed steps.
+             */
             restarted_children?: number;
             /** @description Completed, failed or cancelled. */
             state: string;
@@ -4286,7 +4297,7 @@ export interface components {
              * @description A job that no longer waits for the retried child. The child runs alone, and that parent keeps the recorded failure. Omitted if there is none.
              */
             former_parent?: number;
-            /** @description The jobs whose steps the retry changes. */
+            /** @description The jobs whose steps the retry changes. For a step that starts its children again, it includes the child that failed. */
             jobs: components["schemas"]["RetriedJob"][];
             /**
              * Format: int64
@@ -4875,6 +4886,7 @@ export interface components {
              * @description The schedule's ID. IDs increase in creation order.
              */
             id: number;
+            /** @description Names the fields of the template that the schedule does not set. They show the current defaults. */
             inherited?: string[];
             /** @description The input for each run of the workflow. */
             input?: unknown;

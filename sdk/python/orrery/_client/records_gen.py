@@ -357,6 +357,7 @@ class DeadLetterGroup(Record):
     owned: int | None
     """How many of the jobs can be retried only through their run or root job."""
     summary: str | None
+    """The message with its exception class, if it has one. Only the 50 largest groups have it."""
     title: str
     """The schedule or the "workflow/step" of jobs with a generic type such as exec, and otherwise the type."""
     trend: list[int]
@@ -1399,6 +1400,7 @@ class Schedule(Record):
     id: int
     """The schedule's ID. IDs increase in creation order."""
     inherited: list[str]
+    """Names the fields of the template that the schedule does not set. They show the current defaults."""
     input: Any
     """The input for each run of the workflow."""
     jitter: timedelta | None
