@@ -39,10 +39,9 @@ of their own. /docs/operations/security explains both, and how to terminate TLS 
 For high availability, run several nodes with --cluster and the same cluster key file. Three
 nodes tolerate one failure, and five tolerate two. Start the initial nodes with
 --bootstrap-expect set to the number of initial nodes, and list them all in --join. Start
-later nodes with --join but without --bootstrap-expect. You can keep these flags
-permanently: a node with an empty data directory rejoins the cluster and replaces its old ID.
-The exception is --bootstrap-expect 1, which is only for the first start. Replace it with
---join afterward, or the node may start a second cluster if it loses its data.
+later nodes with --join but without --bootstrap-expect. Once the cluster has formed, remove
+--bootstrap-expect, or nodes that lose their data may start a second cluster. Keep --join:
+a node with an empty data directory then rejoins the cluster and replaces its old ID.
 To grow a single node into a cluster, restart it with --cluster and --join.
 
 You can also set each flag with an environment variable, such as ORRERY_HTTP_ADVERTISE for
@@ -116,7 +115,7 @@ func registerServerFlags(cmd *cobra.Command, cfg *server.Config) {
 		"comma-separated cluster `addresses` of other nodes; at least one address must be reachable; may be repeated")
 	flags.IntVar(&cfg.BootstrapExpect, "bootstrap-expect", 0,
 		"bootstrap a new cluster with this `number` of new nodes, including this node; "+
-			"if you set this flag to 1, use it only for the first start, and use --join instead afterward")
+			"remove this flag once the cluster has formed, and keep --join")
 	flags.StringVar(&cfg.ClusterKeyFile, "cluster-key-file", "",
 		"`file` with the cluster key, which must be the same on every node; see \"orrery cluster key\"")
 	flags.DurationVar(&cfg.ElectionTimeout, "election-timeout", time.Second,
