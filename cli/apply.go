@@ -45,6 +45,7 @@ and settings. Omitted fields are reset to their defaults.
 
 All files are validated first. If any is invalid, nothing changes. If you select a
 namespace, with the flag, the environment or a context, a file that names another is invalid.
+Settings and identities belong to the namespace "default".
 
 With --set, the cluster records that the named set manages these resources. --prune deletes
 only resources of that set, so always pass all of the set's files with it.`,

@@ -48,9 +48,9 @@ lint() (
 	xargs ruff check --quiet --no-cache <"$tmp/linted" || return
 
 	# The types step covers the SDK, and tests need no annotations.
-	for file in $(grep -vE '^sdk/python/|(^|/)(test_[^/]*|conftest)\.py$' "$tmp/linted"); do
+	while read -r file; do
 		MYPYPATH=sdk/python mypy --strict --ignore-missing-imports --follow-imports silent --cache-dir "$tmp/mypy" "$file" || return
-	done
+	done < <(grep -vE '^sdk/python/|(^|/)(test_[^/]*|conftest)\.py$' "$tmp/linted")
 )
 random_handlers() {
 	PYTHONPATH=$PWD CGO_ENABLED=0 go test -trimpath -count 1 -timeout 30m -run TestAgentProcess ../../server/replaytest -args python "$PWD/tests/replay_agent.py"

@@ -253,9 +253,9 @@ func submissionFor(j *job.Job, dependsOn job.DependsOn) (submission api.Submissi
 		return submission, err
 	}
 
-	// Until a job has run, the built-in defaults may stand in for its task's options. Leave them open in the copy.
-	if !hasRun(j) || len(j.Attempts) == 0 {
-		omitBuiltInDefaults(&submission)
+	// Until a job has run, the built-in number of attempts may stand in for its task's. Leave it open in the copy.
+	if (!hasRun(j) || len(j.Attempts) == 0) && j.MaxAttempts == job.DefaultMaxAttempts {
+		submission.MaxAttempts = 0
 	}
 	if submission.Metadata == nil {
 		submission.Metadata = map[string]string{}
@@ -272,16 +272,4 @@ func submissionFor(j *job.Job, dependsOn job.DependsOn) (submission api.Submissi
 		submission.DependsOn = &dependsOn
 	}
 	return submission, nil
-}
-
-func omitBuiltInDefaults(s *api.Submission) {
-	if s.Queue == job.DefaultQueue {
-		s.Queue = ""
-	}
-	if s.MaxAttempts == job.DefaultMaxAttempts {
-		s.MaxAttempts = 0
-	}
-	if s.Priority != nil && *s.Priority == job.DefaultPriority {
-		s.Priority = nil
-	}
 }

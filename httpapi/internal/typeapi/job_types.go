@@ -73,7 +73,7 @@ func (h *Handler) Resource() rest.Resource {
 				Permission:  access.Operate,
 				Summary:     "Delete a job type",
 				Description: "Deletes the definition. Existing jobs are not deleted, and you can still submit jobs of this type. " +
-					"The request fails while the type's pause or retention policy applies to a job.",
+					"The request fails while the type is paused, or its retention policy applies to a job.",
 				Revision:    h.revision,
 				Returns:     "The job type was deleted.",
 				CurlExample: `-X DELETE $ORRERY/v1/types/email.send`,
@@ -171,21 +171,21 @@ func (h *Handler) deleteType(x *rest.Exchange) error {
 	return h.Commit(x, &command.DeleteJobType{Name: x.Name, Precondition: x.Precondition}, h.checkLeavesJobsAlone(x))
 }
 
-// checkLeavesJobsAlone rejects the deletion of a type whose pause or retention policy applies to stored jobs.
+// checkLeavesJobsAlone rejects the deletion of a type that is paused, or whose retention policy applies to stored jobs.
 func (h *Handler) checkLeavesJobsAlone(x *rest.Exchange) error {
 	row := h.Machine.Type(x.Key())
 	if row == nil { // the command reports it
 		return nil
 	}
+	if row.Paused {
+		return job.Errorf(job.Conflict, "type_keeps_jobs", "type %s is paused, and deleting it would start its jobs", x.Name).
+			WithHint("resume the type first")
+	}
+
 	for _, c := range h.Machine.JobCountsByQueueAndType(x.Namespace) {
-		for i, count := range c.CountsByState {
-			switch state := job.State(i); {
-			case c.Type != x.Name, count == 0:
-			case row.Paused && !state.Terminal():
-				return job.Errorf(job.Conflict, "type_keeps_jobs", "type %s is paused, and deleting it would start its jobs", x.Name).
-					WithHint("resume the type, or cancel its jobs")
-			case row.Retention.ForState(state) != 0:
-				return job.Errorf(job.Conflict, "type_keeps_jobs", "deleting type %s would change the retention of its %s jobs", x.Name, state).
+		for state, count := range c.CountsByState {
+			if c.Type == x.Name && count > 0 && row.Retention.ForState(job.State(state)) != 0 {
+				return job.Errorf(job.Conflict, "type_keeps_jobs", "deleting type %s would change the retention of its %s jobs", x.Name, job.State(state)).
 					WithHint(`wait until they have been deleted, or first apply the type with "retention: null"`)
 			}
 		}

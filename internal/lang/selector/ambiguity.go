@@ -28,6 +28,9 @@ func CheckNew(text string) error {
 			continue // a mistake here matches no agent, and os=Ubuntu 22.04 is no mistake
 		}
 		for _, value := range t.operands {
+			if t.op == opNotEqual && value == (globValue{}) { // usually an unset shell variable
+				return errorAt(0, `has no value after %s!=; to exclude an empty value, write ""`, textutil.Excerpt(t.lookupName))
+			}
 			if !value.quoted && strings.ContainsFunc(value.text, suggestsCondition) {
 				return errorAt(0, "has the ambiguous value %q; separate conditions with commas and alternatives with |, as in id!=a,id!=b",
 					textutil.Excerpt(value.text))
@@ -37,4 +40,4 @@ func CheckNew(text string) error {
 	return nil
 }
 
-func suggestsCondition(c rune) bool { return unicode.IsSpace(c) || strings.ContainsRune(";&=<>", c) }
+func suggestsCondition(c rune) bool { return unicode.IsSpace(c) || strings.ContainsRune(";&=<>“”‘’", c) }
