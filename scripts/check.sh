@@ -19,6 +19,7 @@
 #   demo             the README's demo command, and that the binary is static
 #   node             the Node.js SDK's types, lint rules and formatting, and its main tests
 #   python           the main tests of the Python SDK
+#   dotnet           the .NET SDK builds, and passes the main conformance cases
 #   relay            orrery-relay, without the tests that need a database or broker
 #   dashboard        the dashboard's types and lint rules, and its main tests in Chromium
 #   docs             the examples in the README and the tutorials, against real nodes
@@ -254,6 +255,7 @@ step_api() { scripts/apicheck/apicheck.sh; }
 step_spelling() { scripts/spelling.sh; }
 step_node() { use_binary && scripts/sdk-node.sh --short; }
 step_python() { use_binary && scripts/sdk-python.sh --short; }
+step_dotnet() { use_binary && scripts/sdk-dotnet.sh --short; }
 step_dashboard() { use_binary && scripts/dashboard.sh --static && scripts/dashboard.sh --run '^(all|overview|workflows):'; }
 step_docs() { use_binary && scripts/docs.sh README.md docs/getting-started/{quickstart,tutorial-*}.md; }
 step_chaos() { scripts/chaos.sh --quick --duration 20s; }
