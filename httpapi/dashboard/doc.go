@@ -23,7 +23,6 @@
 //	        <${Actions} of=${[{
 //	          label: "Pause", needs: "operate", reason: true, done: `${name} is paused`,
 //	          call: request("POST", path("/v1/queues/{name}/pause", name)),
-//	          undo: request("POST", path("/v1/queues/{name}/resume", name)),
 //	          cli: ["queue", "pause", name],
 //	        }]} />
 //	      </>

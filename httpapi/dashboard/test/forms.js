@@ -137,7 +137,7 @@ export async function listForms({ api, page, cluster, namespace }) {
   for (const { file, isVariant } of forms) listed[file] = (listed[file] ?? 0) + (isVariant ? 0 : 1);
   assert.deepEqual(listed, countInPages(/\b(openFormDialog|useForm)\(/g), "add the new form to test/forms.js");
   // These call a handler, only collect input for a later action, or change nothing in the cluster.
-  const otherForms = ["agent-call.js", "agents.js", "jobs-bulk.js", "jobs-columns.js", "jobs-saved-searches.js"];
+  const otherForms = ["agent-call.js", "agents.js", "jobs-bulk-bar.js", "jobs-columns.js", "jobs-saved-searches.js"];
   const unlisted = Object.keys(countInPages(/<form\b/g)).filter((file) => !listed[file]);
   assert.deepEqual(unlisted, otherForms, "a form that writes must use useForm");
 

@@ -62,7 +62,7 @@ export async function a_failed_child_says_whether_its_parent_waits(t) {
   await visit("jobs?filter=state%3Dfailed");
   await page.getByLabel(`Select ${child.id}`, { exact: true }).check();
   await button("Retry").click();
-  await expectText("No parent waits for these child jobs");
+  await expectText("None of these jobs can be retried here");
   await visit(`jobs/${child.id}`);
   await button("Retry").click();
   await dialog.getByText(`Job ${parent.id} no longer waits for this child`).waitFor();
@@ -71,7 +71,7 @@ export async function a_failed_child_says_whether_its_parent_waits(t) {
 }
 
 /** @param {Tools} t */
-export async function ordered_jobs_link_to_the_job_ahead_and_are_cancelled_newest_first(t) {
+export async function ordered_jobs_link_to_the_job_ahead_and_the_first_is_cancelled_last(t) {
   const { page, api, visit, button, confirm, expectText } = t;
   const submit = () => api("POST", "/v1/jobs", { type: "unhandled", ordering_key: "acme" });
   const [first, second] = [await submit(), await submit()];

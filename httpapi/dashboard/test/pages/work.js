@@ -21,7 +21,7 @@ export async function queues_and_limits({
   const job = await api("POST", "/v1/jobs", { type: "echo", queue: "mail" });
   await visit("queues/mail");
   await runAction("Pause", { Reason: "a full disk" });
-  await page.getByRole("button", { name: "Undo" }).click();
+  await runAction("Resume");
   await until(async () => !(await api("GET", "/v1/queues/mail")).paused);
   await visit("queues");
   await page.getByRole("link", { name: "mail" }).click();
@@ -45,6 +45,9 @@ export async function queues_and_limits({
   await page.getByRole("link", { name: "database" }).click();
   await runAction("Edit", { concurrency: "7" });
   await expectText("0 of 7");
+  await runAction("Pause", {});
+  await page.locator(".toast", { hasText: "database paused" }).getByRole("button", { name: "Undo" }).click();
+  await expectText("Undone");
   await runAction("Pause", {});
   await runAction("Resume");
   await runAction("Delete", {});

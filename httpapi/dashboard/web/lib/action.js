@@ -7,7 +7,8 @@ import { cliCommand, curlCommand, namespace, shellQuote } from "./api.js";
 import { CopyButton } from "./copy.js";
 import { confirmDialog, openDialog } from "./dialog.js";
 import { Icon } from "./icons.js";
-import { mutate, withoutOverwrite } from "./mutate.js";
+import { fieldOf } from "./json.js";
+import { atRevision, mutate, withoutOverwrite } from "./mutate.js";
 import { repeatWindow } from "./repeat-guard.js";
 import { useCommands } from "./shortcuts.js";
 import { docsUrl } from "./openapi.js";
@@ -28,12 +29,13 @@ import { toastError, toast } from "./toast.js";
  * @property {(string | number)[]} [cli]  The arguments of the equivalent orrery command, such as ["queue", "pause",
  *   name].
  * @property {string} [done]  The notification to show on success, such as "Queue mail paused".
- * @property {ApiRequest} [undo]
+ * @property {ApiRequest} [undo]  It is offered if the response has a revision, and applies only to that revision.
  * @property {Children} [confirm]  The text of the confirmation dialog. An action also has a dialog if it
  *   is dangerous, deletes something or takes a reason.
  * @property {string} [yes]  The label of the dialog's button. The default is label.
  * @property {() => Promise<Partial<Pick<Action<R>, "confirm" | "yes" | "call">>>} [review]  Loads the current consequences before the dialog opens,
- *   and returns the fields to replace.
+ *   and returns the fields to replace. Unless it returns a call that is limited to them, it runs again after the
+ *   dialog, and the user is asked again if its confirm string has changed.
  * @property {boolean} [reason]  Whether to prompt for a reason, which is added to the request body.
  * @property {string | false} [unavailable]  Why the action cannot succeed. The button is then disabled, and pressing
  *   it shows this text.
@@ -73,24 +75,33 @@ export async function performAction(action) {
 /**
  * @template R
  * @param {Action<R>} offered
+ * @returns {Promise<boolean>}
  */
 async function confirmAndSend(offered) {
   // The user may select another namespace during the review, or before Undo.
   const where = { namespace: namespace.value };
-  const action = { ...offered, ...(await offered.review?.()) };
+  const reviewed = await offered.review?.();
+  const action = { ...offered, ...reviewed };
   const { label, yes = label, confirm, danger, reason, undo } = action;
 
   let call = { ...where, ...action.call };
   if (confirm || reason || danger || call.method === "DELETE") {
     const why = await confirmDialog({ title: yes, text: confirm, yes, danger, reason });
     if (why === null) return false;
+    const hasChanged = reviewed && !reviewed.call && (await offered.review?.())?.confirm !== reviewed.confirm;
+    if (hasChanged) {
+      toast({ text: "The consequences have changed. Check them, and confirm again." });
+      return confirmAndSend(offered);
+    }
     if (why) call = { ...call, body: { .../** @type {object} */ (call.body ?? {}), reason: why } };
   }
 
   const response = await mutate(call);
   if (action.done) {
-    const run = () => undo && void performAction({ label: "Undo", call: { ...where, ...undo }, done: "Undone" });
-    toast({ text: action.done, ...(undo && { action: { label: "Undo", run } }) });
+    const revision = fieldOf(response, "revision");
+    const inverse = undo && typeof revision === "number" && atRevision({ ...where, ...undo }, revision);
+    const run = () => inverse && void performAction({ label: "Undo", call: inverse, done: "Undone" });
+    toast({ text: action.done, ...(inverse && { action: { label: "Undo", run } }) });
   }
   action.then?.(response);
   return true;

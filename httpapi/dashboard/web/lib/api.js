@@ -122,9 +122,12 @@ export async function fetchResponse(call, signal) {
  * @param {ApiRequest<R>} call
  * @param {AbortSignal} [signal]
  */
-export async function send(call, signal) {
-  const text = await (await fetchResponse(call, signal)).text();
-  return /** @type {R} */ (text ? parseJson(text) : null);
+export const send = async (call, signal) => /** @type {R} */ (await readJson(await fetchResponse(call, signal)));
+
+/** @param {Response} response */
+export async function readJson(response) {
+  const text = await response.text();
+  return text ? parseJson(text) : null;
 }
 
 /**

@@ -120,3 +120,14 @@ export function SchemaOrJsonField({ schema, value, onChange, pointer = "", error
     ${errors.map((e) => html`<small class="wrong">${e.detail}</small>`)}
   </label>`;
 }
+
+/**
+ * Throws if a filter has come to match something that a confirmation did not name.
+ * @param {string[]} confirmed
+ * @param {string[]} current
+ */
+export function rejectNewMatches(confirmed, current) {
+  const known = new Set(confirmed);
+  const added = current.find((name) => !known.has(name));
+  if (added) throw new Error(`Nothing was changed, because ${added} now matches too. Start again to see the new list.`);
+}

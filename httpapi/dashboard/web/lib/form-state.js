@@ -57,7 +57,7 @@ export function useForm({ title, start, load, schema, call, prepare, then }) {
     for (let from = loaded, resends = 0; ; resends++) {
       try {
         await prepare?.(shown, from.revision);
-        return await mutate({ ...requestFor(shown, from), namespace: life.namespace });
+        return await mutate({ ...requestFor(shown, from), namespace: life.namespace }, life);
       } catch (err) {
         if (!load || !life.isMounted || /** @type {Problem} */ (err).status !== 412) throw err;
         const latest = await load();
@@ -81,7 +81,7 @@ export function useForm({ title, start, load, schema, call, prepare, then }) {
       then(await save());
     } catch (err) {
       const failure = /** @type {Problem} */ (err);
-      mayRepeatAtOnce = failure.code !== "edit_conflict" && failure.code !== "outcome_unknown";
+      mayRepeatAtOnce = !["edit_conflict", "outcome_unknown", "already_applied"].includes(failure.code);
       if (life.isMounted) setProblem(failure);
       else toastError(failure, title);
     }

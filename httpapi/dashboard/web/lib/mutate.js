@@ -1,6 +1,6 @@
 // Sends every write of the dashboard, and reports its outcome in the words of the screen.
 
-import { namespace, newRequestId, Problem, send } from "./api.js";
+import { fetchResponse, namespace, newRequestId, Problem, readJson } from "./api.js";
 import { refreshAll } from "./changes.js";
 import { operationOf } from "./openapi.js";
 import { toast } from "./toast.js";
@@ -15,7 +15,7 @@ const responseTimeout = 30_000;
 const noticeDelay = 1000;
 
 /** The latest write, if its outcome is unknown. If the user repeats it, the repetition has the same request ID. */
-let unconfirmed = /** @type {{key: string, id: string} | null} */ (null);
+let unconfirmed = /** @type {{key: string, id: string, form: object | undefined} | null} */ (null);
 
 /**
  * Returns the request with the condition that its resource has a revision.
@@ -56,8 +56,10 @@ const isDeduplicated = (call) =>
  * "outcome_unknown".
  * @template R
  * @param {ApiRequest<R>} request
+ * @param {object} [form]  Identifies the open form that sends the request. Only there is a repetition certainly meant
+ *   as the same write.
  */
-export async function mutate(request) {
+export async function mutate(request, form) {
   // The user may select another namespace between attempts.
   const call = { namespace: namespace.value, ...withoutOverwrite(request) };
   const key = JSON.stringify(call);
@@ -69,15 +71,16 @@ export async function mutate(request) {
   const text = "Waiting for the cluster to confirm your change…";
   const timer = setTimeout(() => (notice = toast({ kind: "busy", text })), noticeDelay);
   try {
-    const response = await sendWithRetries(
+    const { body, isReplayed } = await sendWithRetries(
       { ...call, headers: { ...call.headers, [requestIdHeader]: id } },
       !!repeated,
     );
+    if (repeated && isReplayed && !(form && form === repeated.form)) throw alreadyApplied();
     unconfirmed = null;
     if (call.method !== "DELETE") refreshAll();
-    return response;
+    return body;
   } catch (err) {
-    unconfirmed = /** @type {Problem} */ (err).code === "outcome_unknown" ? { key, id } : null;
+    unconfirmed = /** @type {Problem} */ (err).code === "outcome_unknown" ? { key, id, form } : null;
     refreshAll();
     throw err;
   } finally {
@@ -97,7 +100,8 @@ async function sendWithRetries(call, isRepetition) {
   let isUnknown = false;
   for (;;) {
     try {
-      return await send(call, mayTakeLong ? undefined : AbortSignal.timeout(responseTimeout));
+      const response = await fetchResponse(call, mayTakeLong ? undefined : AbortSignal.timeout(responseTimeout));
+      return { body: /** @type {R} */ (await readJson(response)), isReplayed: response.headers.has("Orrery-Replayed") };
     } catch (err) {
       const problem = err instanceof Problem ? err : new Problem({ status: 0 });
       isUnknown ||= problem.mayHaveTakenEffect || (isRepetition && problem.temporary);
@@ -114,6 +118,14 @@ async function sendWithRetries(call, isRepetition) {
     }
   }
 }
+
+const alreadyApplied = () =>
+  new Problem({
+    status: 409,
+    code: "already_applied",
+    detail: "Nothing was changed now, because your earlier, unconfirmed request had been applied.",
+    hint: "To make the change a second time, repeat it.",
+  });
 
 /** @param {boolean} isSafeToRepeat */
 const unknownOutcome = (isSafeToRepeat) =>

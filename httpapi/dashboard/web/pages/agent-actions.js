@@ -3,7 +3,7 @@
 import { html } from "../lib/ui.js";
 import { performAction } from "../lib/action.js";
 import { cliFlags, path, request, send } from "../lib/api.js";
-import { openFormDialog } from "../lib/form-dialog.js";
+import { openFormDialog, rejectNewMatches } from "../lib/form-dialog.js";
 import { Link } from "../lib/link.js";
 import { navigate, link } from "../lib/router.js";
 import { toast } from "../lib/toast.js";
@@ -48,21 +48,23 @@ const describeAgents = (ids) =>
  * @param {string} target
  * @param {ApiRequest} call
  * @param {string[]} cli
+ * @param {() => Promise<void>} [check]  Throws if the target has grown.
  */
-async function confirmAndSend({ verb, label, will, waits }, target, call, cli) {
+async function confirmAndSend({ verb, label, will, waits }, target, call, cli, check = async () => {}) {
   const text = `${target} will ${will}.`;
-  // A selector can match other agents than it did before the confirmation.
   const then = (/** @type {unknown} */ response) => {
     const agents = fieldOf(response, "agents");
     toast({ text: Array.isArray(agents) ? `${describeAgents(agents)} will ${will}.` : text });
   };
-  if (verb === "uncordon") return void performAction({ label, confirm: text, call, then });
+  if (verb === "uncordon")
+    return void performAction({ label, confirm: text, review: () => check().then(() => ({})), call, then });
   const options = waits ? { timeout: timeoutField } : { pinned_only: pinnedOnlyField };
   const response = await openFormDialog({
     title: label,
     text,
     schema: { properties: { reason: reasonField, ...options } },
     yes: label,
+    prepare: check,
     call: (/** @type {Api<"CordonRequest"> | Api<"AgentStopRequest">} */ body) => ({ ...call, body }),
     cli: (body) => [...cli, ...cliFlags(body)],
   });
@@ -107,9 +109,10 @@ export const bulkAgentActions = (selector) =>
     const call = request("POST", `/v1/agents/${v.verb}`, { query: { selector } });
     const cli = ["agent", v.verb, "--selector", selector];
     const run = async () => {
-      const { agents } = await send({ ...call, query: { selector, dry_run: true } });
+      const match = async () => (await send({ ...call, query: { selector, dry_run: true } })).agents;
+      const agents = await match();
       if (!agents.length) throw new Error("No agent matches the selector.");
-      await confirmAndSend(v, describeAgents(agents), call, cli);
+      await confirmAndSend(v, describeAgents(agents), call, cli, async () => rejectNewMatches(agents, await match()));
     };
     return { ...v, needs: "operate", call, cli, run };
   });

@@ -6,16 +6,14 @@ import { performAction } from "../lib/action.js";
 import { cliFlags, get, queryString, request, send } from "../lib/api.js";
 import { openFormDialog } from "../lib/form-dialog.js";
 import { formatCount, formatNumber } from "../lib/format.js";
+import { sameJson } from "../lib/json.js";
 import { link, navigate } from "../lib/router.js";
 import { toast } from "../lib/toast.js";
-import { untilNow } from "./jobs-bulk.js";
+import { ownerAdvice, untilNow } from "./jobs-bulk.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
 
 /** @typedef {Record<string, string>} Query */
-
-export const ownerAdvice =
-  "The job of a workflow step can be retried only through its run, and a child job whose parent no longer waits for it only from its own page or its parent's.";
 
 /** @param {number} [owned]  The number of jobs that only their run or root job can retry. */
 const skipNotice = (owned) => (owned ? ` ${formatCount(owned, "other job")} will be skipped. ${ownerAdvice}` : "");
@@ -114,6 +112,9 @@ export function useNothingToRetry(filter, letters) {
 export async function retryWithChanges(shown) {
   const { filter, jobs: many } = await previewRetry(shown);
   const { jobs, total } = await get("/v1/dead-letters", { ...filter, limit: 1 });
+  // A job with saved steps rejects any payload, even its own.
+  /** @type {(value: {payload?: unknown}, before: {payload?: unknown}) => unknown} */
+  const newPayload = ({ payload }, before) => (sameJson(payload, before.payload) ? undefined : payload);
   const response = await openFormDialog({
     title: `Retry ${many}`,
     text: "Values you enter replace the current values. Leave a field empty to keep it unchanged.",
@@ -126,9 +127,14 @@ export async function retryWithChanges(shown) {
     },
     value: total === 1 ? { payload: jobs[0]?.payload } : {},
     yes: "Retry",
-    call: (/** @type {Api<"DeadLetterRetryRequest">} */ value) =>
-      request("POST", "/v1/dead-letters/retry", { body: { filter, ...value } }),
-    cli: ({ payload, queue }) => ["dead", "retry", ...filterFlags(filter), ...cliFlags({ payload, to_queue: queue })],
+    call: (/** @type {Api<"DeadLetterRetryRequest">} */ value, before) =>
+      request("POST", "/v1/dead-letters/retry", { body: { filter, ...value, payload: newPayload(value, before) } }),
+    cli: (value, before) => [
+      "dead",
+      "retry",
+      ...filterFlags(filter),
+      ...cliFlags({ payload: newPayload(value, before), to_queue: value.queue }),
+    ],
   });
   if (response) toastResult(response, "retried");
 }

@@ -19,7 +19,6 @@ import { Sparkline } from "../lib/chart.js";
 import { CountedNotice } from "./history-notice.js";
 import {
   filterFlags,
-  ownerAdvice,
   purge,
   retryGroup,
   retryWithChanges,
@@ -27,6 +26,7 @@ import {
   toastResult,
   useNothingToRetry,
 } from "./dead-letters-actions.js";
+import { ownerAdvice } from "./jobs-bulk.js";
 import { OtherFailures, useIncidentEnd } from "./outage.js";
 
 /** @import { Api } from "../lib/api_gen.js" */

@@ -180,7 +180,7 @@ export function jobActions(job, advice) {
         needs: "submit",
         on: executionTarget(job),
         primary: !advice?.use_recorded,
-        call: post("retry"),
+        call: atRevision(post("retry"), job.revision),
         cli: ["job", "retry", id],
         done: `Job ${id} will be retried`,
       },
@@ -195,8 +195,8 @@ export function jobActions(job, advice) {
         primary: !overrides,
         danger: !!overrides,
         confirm: overrides,
-        // The job may have begun another wait since the page showed it.
-        call: isRetrying ? post("retry") : atRevision(post("promote"), job.revision),
+        // The job may have been cancelled or have begun another wait since the page showed it.
+        call: atRevision(post(isRetrying ? "retry" : "promote"), job.revision),
         cli: ["job", isRetrying ? "retry" : "promote", id],
         done: `Job ${id} will run as soon as an agent is available`,
       },

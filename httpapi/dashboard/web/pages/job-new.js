@@ -45,6 +45,7 @@ export default function NewJob({ query }) {
   const { value: job, errors } = form;
   const [problem, setProblem] = useState(/** @type {import("../lib/api.js").Problem | null} */ (null));
   const [schedule, setSchedule] = useState("");
+  const [originalPayload, setOriginalPayload] = useState("");
   const [hasProgress, setHasProgress] = useState(false);
   const [skippedBinary, setSkippedBinary] = useState(false);
   const [fields, setFields] = useState(/** @type {Schema | null} */ (null));
@@ -63,6 +64,7 @@ export default function NewJob({ query }) {
   const duplicate = (/** @type {Api<"Job">} */ original) => {
     edit(submissionFromJob(original));
     setSchedule(original.schedule ?? "");
+    setOriginalPayload(JSON.stringify(original.payload ?? null));
     setHasProgress(!!(original.steps ?? original.checkpoint));
   };
   // Other options are not copied, because they would apply unseen under "More options".
@@ -82,6 +84,8 @@ export default function NewJob({ query }) {
   const [known = []] = useNames(["type"], job.type ?? "");
   const type = useTypeSchema(job.type);
   const lastJobId = useLastJobId(job.type);
+  const hasKeys = job.ordering_key || job.fairness_key || job.concurrency || job.rate;
+  const hasOldKeys = hasKeys && originalPayload && originalPayload !== JSON.stringify(job.payload ?? null);
   const part = (/** @type {(name: string) => boolean} */ pick) =>
     fields && {
       type: "object",
@@ -128,6 +132,7 @@ export default function NewJob({ query }) {
         ${problem && html`<${ErrorMessage} error=${problem} />`}
         ${form.status}
         ${schedule && html`<p class="warns">This copy ignores the overlap policy of schedule ${schedule}. To avoid an overlap, run the schedule instead.</p>`}
+        ${hasOldKeys && html`<p class="warns">You changed the payload, but this copy keeps the original's ordering, fairness and limit keys. Check them under Options.</p>`}
         ${hasProgress && html`<p class="warns">This copy repeats the work that the original completed. To resume, retry the original instead.</p>`}
         <footer class="actions">
           <button class="primary" aria-disabled=${form.busy}>Submit</button>

@@ -57,10 +57,7 @@ export const retryRecordedAction = (id) => ({
 /** @param {Api<"RetryPlan">} plan */
 const aloneWarning = ({ former_parent }) =>
   former_parent &&
-  html`<p>
-    <strong>Job ${former_parent} no longer waits for this child, and keeps the recorded failure.</strong> The child runs
-    alone.
-  </p>`;
+  `Job ${former_parent} no longer waits for this child, and keeps the recorded failure. The child runs alone.`;
 
 /** @param {number} id */
 export const reviewChildRetry = async (id) => ({
@@ -110,7 +107,8 @@ function Plan({ id, option, from, close }) {
     },
   });
   return html`<form ...${form.attributes}>
-    ${loaded(plan, (p) => [aloneWarning(p), p.jobs.map(retriedJob)])} ${form.status}
+    ${loaded(plan, (p) => [p.former_parent && html`<p><strong>${aloneWarning(p)}</strong></p>`, p.jobs.map(retriedJob)])}
+    ${form.status}
     <footer>
       <button type="button" disabled=${form.attributes["aria-busy"]} onClick=${() => close()}>Cancel</button>
       <button class="danger" disabled=${!plan.data} aria-disabled=${form.busy}>Retry</button>

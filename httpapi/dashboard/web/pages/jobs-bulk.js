@@ -1,19 +1,15 @@
-// Bulk actions on the selected jobs, or on all jobs that match the filter.
+// Applies an action to listed jobs, or to all jobs that match a filter.
 
-import { html, useEffect, useState } from "../lib/ui.js";
-import { showCommands } from "../lib/action.js";
-import { mutate } from "../lib/mutate.js";
-import { cliFlags, get, namespace, path, queryString, request, send } from "../lib/api.js";
-import { confirmDialog, openDialog } from "../lib/dialog.js";
+import { html } from "../lib/ui.js";
+import { get, namespace, path, queryString, request, send } from "../lib/api.js";
 import { onChanges } from "../lib/changes.js";
+import { confirmDialog } from "../lib/dialog.js";
 import { toQuery, withTerm } from "../lib/filter-syntax.js";
-import { SchemaField } from "../lib/form.js";
-import { Icon } from "../lib/icons.js";
-import { fieldOf } from "../lib/json.js";
-import { hasPermission, executionTarget, jobTarget } from "../lib/access.js";
-import { toastError, toast } from "../lib/toast.js";
 import { formatCount, formatNumber } from "../lib/format.js";
-import { jobAllows, pinnedVersionField } from "./job-actions.js";
+import { fieldOf } from "../lib/json.js";
+import { atRevision, mutate } from "../lib/mutate.js";
+import { toast, toastError } from "../lib/toast.js";
+import { jobAllows } from "./job-actions.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
 /** @import { ApiRequest, Draft } from "../lib/routes.js" */
@@ -28,12 +24,15 @@ import { jobAllows, pinnedVersionField } from "./job-actions.js";
 export const retry = { verb: "retry", label: "Retry", done: "retried" };
 
 /** @type {BulkAction[]} */
-const bulkActions = [
+export const bulkActions = [
   retry,
   { verb: "set", label: "Edit", done: "updated" },
   { verb: "cancel", label: "Cancel", done: "cancelled", danger: true },
   { verb: "delete", label: "Delete", done: "deleted", danger: true },
 ];
+
+export const ownerAdvice =
+  "The job of a workflow step can be retried only through its run. Retry a child job from its own page or, if its parent has failed, from the parent's.";
 
 /** The number of IDs that a confirmation lists. */
 const maxListedIds = 50;
@@ -63,7 +62,7 @@ const operationBody = (action, filter, more) => ({
 });
 
 /** @param {Parameters<typeof operationBody>} args */
-const operationRequest = (...args) => request("POST", "/v1/operations", { body: operationBody(...args) });
+export const operationRequest = (...args) => request("POST", "/v1/operations", { body: operationBody(...args) });
 
 /**
  * Counts the jobs that an operation would affect.
@@ -71,7 +70,7 @@ const operationRequest = (...args) => request("POST", "/v1/operations", { body: 
  * @param {string} filter
  * @param {AbortSignal} [signal]
  */
-async function previewOperation(verb, filter, signal) {
+export async function previewOperation(verb, filter, signal) {
   const set = verb === "set" ? { priority: 4 } : undefined;
   return send(request("POST", "/v1/operations/preview", { body: operationBody(verb, filter, { set }) }), signal);
 }
@@ -85,49 +84,14 @@ const startOperation = (...args) => mutate(operationRequest(...args));
  * @param {string} id
  * @param {{set?: Api<"JobPatch"> | undefined, reason?: string}} options
  */
-function jobRequest(verb, id, { set, reason }) {
+export function jobRequest(verb, id, { set, reason }) {
   if (verb === "set") return request("PATCH", path("/v1/jobs/{id}", id), { body: set });
   if (verb === "delete") return request("DELETE", path("/v1/jobs/{id}", id));
   return request("POST", path(`/v1/jobs/{id}/${verb}`, id), reason ? { body: { reason } } : {});
 }
 
 /** @param {MatchCount} [m] */
-const formatMatchCount = (m) => (m ? formatNumber(m.matched) + (m.matched_is_lower_bound ? "+" : "") : "…");
-
-/** The fields of waiting jobs that can be edited in bulk. */
-const bulkEditSchema = {
-  type: "object",
-  properties: {
-    priority: {
-      type: "integer",
-      minimum: 0,
-      maximum: 9,
-      title: "Priority",
-      description: "Jobs with a higher priority run first.",
-    },
-    queue: { type: "string", title: "Queue" },
-    delay: { type: "string", title: "Delay", description: "A duration such as 10m. Use 0s to run now." },
-    pinned_version: pinnedVersionField,
-  },
-};
-
-/** @param {{close: (set?: object) => void}} props */
-function BulkEditForm({ close }) {
-  const [value, setValue] = useState({});
-  return html`<form
-    onSubmit=${(/** @type {Event} */ e) => {
-      e.preventDefault();
-      close(value);
-    }}
-  >
-    <p>Only pending and scheduled jobs can be edited. Leave a field empty to keep it unchanged.</p>
-    <${SchemaField} schema=${bulkEditSchema} value=${value} onChange=${setValue} />
-    <footer>
-      <button type="button" onClick=${() => close()}>Cancel</button>
-      <button class="primary" disabled=${!Object.keys(value).length}>Continue</button>
-    </footer>
-  </form>`;
-}
+export const formatMatchCount = (m) => (m ? formatNumber(m.matched) + (m.matched_is_lower_bound ? "+" : "") : "…");
 
 /**
  * Shows a bulk operation's progress in a toast. When the operation finishes, the toast shows the
@@ -176,29 +140,7 @@ function watchOperation(op, way) {
  * Counts the jobs that match the filters and can be retried, asks for confirmation and retries them.
  * @param {string[]} filters  They must not overlap.
  */
-export async function retryMatching(...filters) {
-  try {
-    const counts = await Promise.all(
-      filters.map(async (filter) => ({
-        ...(await previewOperation("retry", filter)),
-        filter,
-      })),
-    );
-    const found = counts.filter((c) => c.matched || c.matched_is_lower_bound);
-    if (!found.length)
-      throw new Error(
-        "None of the matching jobs can be retried here. Open a child job or its root to retry it. Retry the job of a workflow step through its run.",
-      );
-    const total = found.reduce((n, c) => n + c.matched, 0);
-    const title = `Retry ${formatCount(total, "job")}${found.some((c) => c.matched_is_lower_bound) ? " or more" : ""}`;
-    const text = html`These jobs will run again
-    now:${found.map((c) => html`<br />${formatMatchCount(c)} with <code>${c.filter}</code>`)}`;
-    if ((await confirmDialog({ title, text, yes: title })) === null) return;
-    for (const { filter } of found) watchOperation(await startOperation("retry", filter), retry);
-  } catch (err) {
-    toastError(err, "Retry");
-  }
-}
+export const retryMatching = (...filters) => applyToMatching(retry, filters).catch((err) => toastError(err, "Retry"));
 
 /**
  * Applies an action to the given jobs or runs, one request at a time.
@@ -223,7 +165,7 @@ export async function applyToEach(ids, way, requestFor, noun = "job") {
     } catch (err) {
       const { code, message } = /** @type {import("../lib/api.js").Problem} */ (err);
       if (code === "outcome_unknown") unknown++;
-      else wrong.push(message);
+      else wrong.push(code === "precondition_failed" ? `${noun} ${id} has changed since it was listed` : message);
     }
     const text = `${formatNumber(done)} of ${formatCount(ids.length, noun)} ${way.done}`;
     show({ kind: "busy", text, progress: (i + 1) / ids.length });
@@ -245,32 +187,72 @@ export async function applyToEach(ids, way, requestFor, noun = "job") {
  * @param {BulkAction} way
  * @param {string} many  The number of jobs, in words.
  * @param {import("../lib/ui.js").Children} text
+ * @param {Api<"JobPatch"> | undefined} set
  */
-const confirmBulk = (way, many, text) =>
-  confirmDialog({
+function confirmBulk(way, many, text, set) {
+  const changes = Object.entries(set ?? {})
+    .map(([name, value]) => `${name} to ${value}`)
+    .join(", ");
+  return confirmDialog({
     title: `${way.label} ${many}`,
-    text,
+    text: [text, changes && html`<p>It sets ${changes}.</p>`],
     yes: `${way.label} ${many}`,
     danger: way.danger,
     reason: way.verb === "cancel",
   });
+}
 
 /**
- * Counts the jobs that match a filter, asks for confirmation and starts an operation. Reports whether it did.
- * @param {BulkAction} way
- * @param {string} shown
- * @param {Api<"JobPatch"> | undefined} set
+ * Returns a filter that no job can come to match by being created or by finishing later.
+ * @param {Verb} verb
+ * @param {string} filter
  */
-async function applyToMatching(way, shown, set) {
-  const term = way.verb === "delete" ? "finished_before" : "created_before";
-  const filter = withTerm(shown, term, (await untilNow(toQuery(shown), term))[term] ?? "");
-  const many = `${formatMatchCount(await previewOperation(way.verb, filter))} jobs`;
-  const text = html`This applies to all jobs that currently match <code>${shown || "(no filter)"}</code>. You can stop
-    the operation while it runs.`;
-  const reason = await confirmBulk(way, many, text);
-  if (reason === null) return false;
-  watchOperation(await startOperation(way.verb, filter, { reason: reason || undefined, set }), way);
-  return true;
+async function withCutoff(verb, filter) {
+  const query = toQuery(filter);
+  const selectsWaitingJobs = query["retrying"] || /scheduled/.test(query["state"] ?? "");
+  const term = verb === "delete" || (verb === "retry" && !selectsWaitingJobs) ? "finished_before" : "created_before";
+  return withTerm(filter, term, (await untilNow(query, term))[term] ?? "");
+}
+
+/**
+ * Counts the jobs that match the filters, asks for confirmation and starts an operation for each filter. Reports
+ * whether it did.
+ * @param {BulkAction} way
+ * @param {string[]} shown
+ * @param {Api<"JobPatch">} [set]
+ */
+export async function applyToMatching(way, shown, set) {
+  const filters = await Promise.all(shown.map((text) => withCutoff(way.verb, text)));
+  const count = async () => {
+    const previews = await Promise.all(filters.map((filter) => previewOperation(way.verb, filter)));
+    const parts = previews
+      .map((preview, i) => ({ ...preview, filter: filters[i] ?? "", text: shown[i] || "(no filter)" }))
+      .filter((part) => part.matched || part.matched_is_lower_bound);
+    const total = parts.reduce((n, part) => n + part.matched, 0);
+    return { parts, total, isExact: !parts.some((part) => part.matched_is_lower_bound) };
+  };
+
+  for (let counted = await count(); counted.parts.length;) {
+    const { parts, total, isExact } = counted;
+    const text = html`<p>
+      This applies to:${parts.map((p) => html`<br />${formatMatchCount(p)} with <code>${p.text}</code>`)}
+    </p>`;
+    const reason = await confirmBulk(way, formatCount(total, "job") + (isExact ? "" : " or more"), text, set);
+    if (reason === null) return false;
+
+    // An older job can come to match while the dialog is open, for example by moving to another queue.
+    counted = await count();
+    if (isExact && counted.total > total) {
+      toast({ text: "More jobs match now. Check the number, and confirm again." });
+      continue;
+    }
+    for (const { filter } of parts)
+      watchOperation(await startOperation(way.verb, filter, { reason: reason || undefined, set }), way);
+    return true;
+  }
+  throw new Error(
+    way === retry ? `None of the matching jobs can be retried here. ${ownerAdvice}` : "No job matches any longer.",
+  );
 }
 
 /**
@@ -285,109 +267,39 @@ async function isAwaitedOrRoot({ id, parent, finished_at }) {
   return plan?.jobs.length === 1 && !plan.former_parent;
 }
 
+/** @param {Api<"Job">[]} jobs */
+function listIds(jobs) {
+  const ids = jobs.slice(0, maxListedIds).map((job) => job.id);
+  const more = jobs.length > ids.length ? ` and ${formatNumber(jobs.length - ids.length)} more` : "";
+  return `${jobs.length > 1 ? "jobs" : "job"} ${ids.join(", ")}${more}`;
+}
+
 /**
  * Lists the jobs, asks for confirmation and changes them. Reports whether it started to.
  * @param {BulkAction} way
- * @param {Api<"Job">[]} jobs
+ * @param {Api<"Job">[]} selected
  * @param {Api<"JobPatch"> | undefined} set
  */
-async function applyToListed(way, jobs, set) {
-  const included = await Promise.all(jobs.map((job) => way !== retry || isAwaitedOrRoot(job)));
-  // Jobs with an ordering key keep their order in a retry, and none starts because the one ahead is cancelled.
-  const ids = jobs
-    .filter((_, i) => included[i])
-    .sort((a, b) => (way.verb === "cancel" ? b.id - a.id : a.id - b.id))
-    .map((job) => String(job.id));
-  if (!ids.length) throw new Error("No parent waits for these child jobs. Open one to retry it.");
+export async function applyToListed(way, selected, set) {
+  const allowed = await Promise.all(
+    selected.map((job) => jobAllows[way.verb](job) && (way !== retry || isAwaitedOrRoot(job))),
+  );
+  const jobs = selected.filter((_, i) => allowed[i]).sort((a, b) => a.id - b.id);
+  const skipped = selected.filter((_, i) => !allowed[i]);
+  const advice = way === retry && skipped.some((job) => job.parent ?? job.run_step) ? ownerAdvice : "";
+  if (!jobs.length) throw new Error(`None of these jobs can be ${way.done} here. ${advice}`);
 
-  const more = ids.length > maxListedIds ? ` and ${formatNumber(ids.length - maxListedIds)} more` : "";
-  const text = `This applies to ${ids.length > 1 ? "jobs" : "job"} ${ids.slice(0, maxListedIds).join(", ")}${more}.`;
-  const reason = await confirmBulk(way, formatCount(ids.length, "job"), text);
+  const text = html`<p>This applies to ${listIds(jobs)}.</p>
+    ${skipped.length > 0 && html`<p>It skips ${listIds(skipped)}. ${advice}</p>`}`;
+  const reason = await confirmBulk(way, formatCount(jobs.length, "job"), text, set);
   if (reason === null) return false;
-  void applyToEach(ids, way, (id) => jobRequest(way.verb, id, { set, reason }));
-  return true;
-}
 
-/** @param {{filter: string, selection: import("../lib/list.js").Selection<Api<"Job">>}} props */
-export function BulkActionBar({ filter, selection }) {
-  const { all, rows: jobs } = selection;
-  const [counts, setCounts] = useState(/** @type {Partial<Record<Verb, MatchCount>>} */ ({}));
-  // If all matching jobs are selected, send a dry run of each action to count the jobs that the
-  // action would affect. Each action's button stays disabled until the count arrives.
-  useEffect(() => {
-    setCounts({});
-    if (!all) return;
-    const end = new AbortController();
-    for (const { verb } of bulkActions) {
-      previewOperation(verb, filter, end.signal).then(
-        (m) => setCounts((c) => ({ ...c, [verb]: m })),
-        (e) =>
-          end.signal.aborted ||
-          setCounts((c) => ({ ...c, [verb]: { matched: 0, matched_is_lower_bound: false, error: e } })),
-      );
-    }
-    return () => end.abort();
-  }, [all, filter]);
-  if (!jobs.length && !all) return null;
-  const permitted = bulkActions.filter(({ verb }) => {
-    if (all) return hasPermission("operate");
-    const target = verb === "retry" || verb === "set" ? executionTarget : jobTarget;
-    return jobs.every((job) => hasPermission(verb === "delete" ? "operate" : "submit", target(job)));
-  });
-  const eligible = (/** @type {Verb} */ verb) => jobs.filter(jobAllows[verb]).map((job) => String(job.id));
-  const clear = () => selection.set([]);
-  const run = async (/** @type {BulkAction} */ way) => {
-    /** @type {Api<"JobPatch"> | undefined} */
-    const set =
-      way.verb === "set"
-        ? await openDialog("Edit jobs", (close) => html`<${BulkEditForm} close=${close} />`)
-        : undefined;
-    if (way.verb === "set" && !set) return;
-    if (await (all ? applyToMatching(way, filter, set) : applyToListed(way, jobs.filter(jobAllows[way.verb]), set)))
-      clear();
-  };
-  const commands = () =>
-    showCommands(
-      permitted
-        .filter(({ verb }) => all || eligible(verb).length)
-        .map(({ label, verb }) => {
-          const set = verb === "set" ? { priority: 9 } : undefined;
-          const [first = ""] = eligible(verb);
-          return {
-            label,
-            call: all ? operationRequest(verb, filter, { set }) : jobRequest(verb, first, { set }),
-            cli: [
-              "job",
-              verb,
-              ...(all ? ["--filter", queryString(toQuery(filter)).slice(1) || "created_before=0s"] : eligible(verb)),
-              ...cliFlags(set ?? {}),
-            ],
-          };
-        }),
-    );
-  return html`<div class="bulk" role="group" aria-label="Selected jobs">
-    <b role="status">${all ? "All matching jobs selected" : formatCount(jobs.length, "job") + " selected"}</b>
-    <span class="actions">
-      ${permitted.map((w) => {
-        const n = counts[w.verb];
-        return html`<button
-          type="button"
-          class=${w.danger ? "danger" : ""}
-          disabled=${all ? !n?.matched && !n?.matched_is_lower_bound : !eligible(w.verb).length}
-          onClick=${() => run(w).catch((err) => toastError(err, w.label))}
-        >
-          ${w.label} ${all && html`<small>${formatMatchCount(n)}</small>`}
-        </button>`;
-      })}
-      ${
-        permitted.length > 0 &&
-        html`<button type="button" class="plain" aria-label="Show CLI commands" onClick=${commands}>
-          <${Icon} name="terminal" />
-        </button>`
-      }
-      <button type="button" class="plain" aria-label="Clear selection" onClick=${clear}>
-        <${Icon} name="close" />
-      </button>
-    </span>
-  </div>`;
+  // Cancelling the first job of an ordering key starts the next one, so the first goes last.
+  if (way.verb === "cancel") jobs.sort((a, b) => Number(!a.job_ahead) - Number(!b.job_ahead));
+  // A retry also accepts a job that someone has cancelled since it was listed.
+  const revisions = new Map(jobs.map((job) => [String(job.id), way === retry ? job.revision : undefined]));
+  void applyToEach([...revisions.keys()], way, (id) =>
+    atRevision(jobRequest(way.verb, id, { set, reason }), revisions.get(id)),
+  );
+  return true;
 }

@@ -40,7 +40,6 @@ function QueueDetails({ queue: q }) {
                 needs: "operate",
                 primary: true,
                 call: resume,
-                undo: pause,
                 cli: ["queue", "resume", q.name],
                 done: `Queue ${q.name} resumed`,
               }
@@ -50,7 +49,6 @@ function QueueDetails({ queue: q }) {
                 reason: true,
                 confirm: "No jobs in this queue will start until you resume it. Running jobs will continue.",
                 call: pause,
-                undo: resume,
                 cli: ["queue", "pause", q.name],
                 done: `Queue ${q.name} paused`,
               },

@@ -189,7 +189,6 @@ function RunActions({ run, open }) {
           needs: "operate",
           reason: true,
           call: to("pause"),
-          undo: to("resume"),
           cli: ["run", "pause", run.id],
           done: `${name} paused`,
           confirm: "No new steps will start until you resume the run. Running steps will continue.",

@@ -3,7 +3,7 @@
 import { html } from "../lib/ui.js";
 import { Actions } from "../lib/action.js";
 import { cliFlags, request, send } from "../lib/api.js";
-import { openFormDialog } from "../lib/form-dialog.js";
+import { openFormDialog, rejectNewMatches } from "../lib/form-dialog.js";
 import { Time, formatCount } from "../lib/format.js";
 import { toast } from "../lib/toast.js";
 
@@ -26,7 +26,8 @@ export function pauseAction(filter, names, onPaused) {
   const call = request("POST", "/v1/schedules/pause", { query });
   const cli = ["schedule", "pause", ...(names.length ? names : cliFlags(query))];
   const pause = async () => {
-    const { schedules } = await send(request("POST", "/v1/schedules/pause", { query: { ...query, dry_run: true } }));
+    const match = async () => (await send({ ...call, query: { ...query, dry_run: true } })).schedules;
+    const schedules = await match();
     const paused = await openFormDialog({
       title: "Pause for maintenance",
       text: `This pauses ${listNames(schedules)}. Running jobs continue. Schedules that are already paused stay paused afterward.`,
@@ -40,6 +41,7 @@ export function pauseAction(filter, names, onPaused) {
           },
         },
       },
+      prepare: async () => rejectNewMatches(schedules, await match()),
       yes: "Pause " + formatCount(schedules.length, "schedule"),
       call: (/** @type {Record<string, string>} */ body) => ({ ...call, body }),
       cli: (body) => [...cli, ...cliFlags(body)],

@@ -106,12 +106,9 @@ const removeNamespaceAction = (name) => ({
   review: async () => {
     const { secrets } = await get("/v1/secrets", { namespace: name });
     const names = secrets.map((s) => s.name).join(", ");
+    const warning = names && `This permanently deletes ${formatCount(secrets.length, "secret")}: ${names}. `;
     return {
-      confirm: html`${names && html`<p><strong>This permanently deletes ${formatCount(secrets.length, "secret")}: ${names}.</strong></p>`}
-        <p>
-          Deleting ${name} also deletes its limits, quotas, twins, enrollments, finished runs and history, and revokes
-          the roles that were granted in it.
-        </p>`,
+      confirm: `${warning}Deleting ${name} also deletes its limits, quotas, twins, enrollments, finished runs and history, and revokes the roles that were granted in it.`,
     };
   },
   call: request("DELETE", path("/v1/namespaces/{name}", name)),
