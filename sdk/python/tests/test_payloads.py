@@ -29,6 +29,7 @@ class Patch(BaseModel):
     model_config = ConfigDict(frozen=True)
     name: str | None = None
     email: str | None = None
+    phone: str | None = Field(default_factory=lambda: None)
 
 
 class Change(BaseModel):

@@ -13,7 +13,7 @@ from nodes import SDK, TIMEOUT, Cluster, binary
 
 import orrery
 from orrery import outbox
-from orrery.testing import JobRecorder
+from orrery.testing import JobRecorder, run_handler
 
 
 @pytest.fixture(scope="module")
@@ -80,6 +80,16 @@ def test_recorded_jobs_stay_isolated_after_the_recorder_ends(app):
         handle.cancel()
     assert jobs.run() == 2
     assert app.client.get(1).type == "real"
+
+
+def test_run_handler_rejects_requests_unless_they_are_recorded(app):
+    async def remind_async(job):
+        return (await app.async_client.submit("remind")).id
+
+    for handler in app.tasks["remind_later"], remind_async:
+        assert "a test must not send" in str(run_handler(handler).error)
+        with JobRecorder(app):
+            assert run_handler(handler).result == 1
 
 
 def test_node_fixture_rejects_requests_to_other_clusters(app, orrery_client):

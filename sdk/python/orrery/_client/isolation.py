@@ -44,7 +44,7 @@ def check(request: Request, config: Config) -> None:
     for endpoint in config.endpoints if _scopes else ():
         if endpoint.address in test_nodes:
             continue
-        fix = "use app.client or the orrery_client fixture"
+        fix = "record the job with orrery_jobs or a JobRecorder, or use the client of a temporary node"
         if active_recorders():
             fix = "the recorder can only submit, read, find, wait for and cancel jobs, so use a temporary node"
         raise RuntimeError(f"a test must not send {request.method} {request.target} to {endpoint.address}; {fix}")

@@ -9,6 +9,7 @@ from typing import Any, TypeVar, cast
 
 from .._agent.steps import reports
 from .._agent.worker.handlers import is_async
+from .._client import isolation
 from .._tasks.task import Task
 from ..job import FailedJob
 from ._result import HandlerResult
@@ -23,7 +24,8 @@ def run_handler(handler: Callable[..., Any] | Task[..., Any], payload: Any = Non
     At every sleep, wait, child step and backoff, the job is suspended, the clock jumps to the next
     event, and the handler is replayed from the beginning. Steps are retried as on a node, but an
     exception that escapes the handler ends the run. The payload and all results pass through JSON.
-    The job's own timeout is not enforced.
+    The job's own timeout is not enforced. A request to a cluster raises RuntimeError, unless a
+    JobRecorder or a temporary_node serves it.
 
     If a task fails, its @task.on_failure function runs next. See HandlerResult.failure_handler.
 
@@ -55,11 +57,12 @@ def run_handler(handler: Callable[..., Any] | Task[..., Any], payload: Any = Non
         return _call_async(handler, run_handler_async, handler, payload, **options)
     on_failure = _failure_handler(handler, options)
     simulation = Simulation(handler, payload, **options)
-    for job in simulation.work():
-        if _is_async(job.target):
-            _call_async(job.target, job.run_attempt_async)
-        else:
-            job.run_attempt()
+    with isolation.isolate():
+        for job in simulation.work():
+            if _is_async(job.target):
+                _call_async(job.target, job.run_attempt_async)
+            else:
+                job.run_attempt()
 
     result = simulation.root.summarize()
     if on_failure and (fields := _failure_fields(on_failure, result, options)):
@@ -75,11 +78,12 @@ async def run_handler_async(
         return await _call_blocking(handler, run_handler, handler, payload, **options)
     on_failure = _failure_handler(handler, options)
     simulation = Simulation(handler, payload, **options)
-    for job in simulation.work():
-        if _is_async(job.target):
-            await job.run_attempt_async()
-        else:
-            await _call_blocking(job.target, job.run_attempt)
+    with isolation.isolate():
+        for job in simulation.work():
+            if _is_async(job.target):
+                await job.run_attempt_async()
+            else:
+                await _call_blocking(job.target, job.run_attempt)
 
     result = simulation.root.summarize()
     if on_failure and (fields := _failure_fields(on_failure, result, options)):
