@@ -40,4 +40,6 @@ func CheckNew(text string) error {
 	return nil
 }
 
-func suggestsCondition(c rune) bool { return unicode.IsSpace(c) || strings.ContainsRune(";&=<>“”‘’", c) }
+func suggestsCondition(c rune) bool {
+	return unicode.IsSpace(c) || strings.ContainsRune(";&=<>“”‘’", c)
+}
