@@ -17,8 +17,8 @@ import (
 // is in progress.
 func TestHTTPJobFollowsTheServersRules(t *testing.T) {
 	t.Parallel()
-	statuses := make(chan int, 5)
-	for _, status := range []int{504, 409, 429, 402, 201} {
+	statuses := make(chan int, 6)
+	for _, status := range []int{504, 409, 429, 402, 402, 201} {
 		statuses <- status
 	}
 	keys := make(chan string, cap(statuses))
@@ -39,8 +39,11 @@ func TestHTTPJobFollowsTheServersRules(t *testing.T) {
 	equal(t, len(j.Attempts), 4)
 	equal(t, j.Attempts[3].DispatchedAt.Sub(j.Attempts[2].FinishedAt).Duration() > backoff/2, true)
 
+	reordered := job.JSON(fmt.Sprintf(`{"json": {"card": "expired"}, "url": %q}`, server.URL))
+	succeeds(c.DeadLetters.Retry(ctx, client.DeadLetterSelection{IDs: []job.ID{id}, Payload: reordered}))(t)
+	_, _ = c.Wait(ctx, id) // the job fails
 	succeeds(c.DeadLetters.Retry(ctx, client.DeadLetterSelection{IDs: []job.ID{id}, Payload: payload("valid")}))(t)
 	equal(t, succeeds(c.Wait(ctx, id))(t).State, job.Completed)
 	first := <-keys
-	equal(t, fmt.Sprint(<-keys == first, <-keys == first, <-keys == first, <-keys == first), "true true true false")
+	equal(t, fmt.Sprint(<-keys == first, <-keys == first, <-keys == first, <-keys == first, <-keys == first), "true true true true false")
 }

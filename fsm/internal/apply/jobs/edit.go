@@ -12,6 +12,7 @@ import (
 	"github.com/orrery-io/orrery/internal/auth/access"
 	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/shared/jsonscan"
 )
 
 // editWaitingJob changes a scheduled or pending job, or the pin of a job that can be retried. It leaves
@@ -200,11 +201,18 @@ func (a *Controller) assignResponsibility(j *model.Job, changedInput bool) {
 
 // replacePayload edits the payload of j, which must be a copy.
 func (a *Controller) replacePayload(j *model.Job, payload job.JSON, payloadBytes []byte) {
+	old := *j.Spec
 	spec := j.MutableSpec()
-	isSame := bytes.Equal(spec.Payload, payload) && bytes.Equal(spec.PayloadBytes, payloadBytes)
-	if !isSame && a.SchemaVersion >= 2 {
-		spec.PayloadVersion++
-	}
 	spec.Payload = payload
 	spec.PayloadBytes = payloadBytes
+	spec.PayloadVersion = nextPayloadVersion(&old, spec, a.SchemaVersion)
+}
+
+// nextPayloadVersion returns the PayloadVersion of the spec that replaces old. Reformatting is no change.
+func nextPayloadVersion(old, next *model.Spec, clusterVersion int) uint32 {
+	isSame := bytes.Equal(jsonscan.Canonical(old.Payload), jsonscan.Canonical(next.Payload)) && bytes.Equal(old.PayloadBytes, next.PayloadBytes)
+	if isSame || clusterVersion < 2 {
+		return old.PayloadVersion
+	}
+	return old.PayloadVersion + 1
 }
