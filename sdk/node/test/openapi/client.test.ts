@@ -126,6 +126,7 @@ describe("submission", () => {
 
 describe("PATCH", () => {
 	const selected = { query: { selector: "id=b" } };
+	const named = { path: { name: "default" } };
 	runCases<PathsWith<{ patch: object }>>({
 		"/v1/jobs/{id}": async (url) => {
 			const path = await ok(api.POST("/v1/jobs", { body: { type: "x", delay: "1h" } }));
@@ -142,6 +143,9 @@ describe("PATCH", () => {
 			const got = await ok(api.PATCH(url, { params, body: { concurrency: null, rate: { n: 5 } } }));
 			assert.deepEqual([got.concurrency, got.rate?.n, got.rate?.per], [undefined, 5, "1s"]);
 		},
+		"/v1/namespaces/{name}/quotas": (url) => ok(api.PATCH(url, { params, body: { agents: null } })),
+		"/v1/namespaces/{name}/retention": (url) => ok(api.PATCH(url, { params, body: { failed: "30d" } })),
+		"/v1/queues/{name}/retention": (url) => ok(api.PATCH(url, { params: named, body: { failed: "30d" } })),
 		"/v1/settings": (url) => ok(api.PATCH(url, { body: { retention_completed: "7d", cancel_grace: null } })),
 		"/v1/agents": (url) => ok(api.PATCH(url, { params: selected, body: { server_labels: { env: "prod" } } })),
 		"/v1/agents/{id}": (url) => ok(api.PATCH(url, { params, body: { server_labels: { env: "prod", old: null } } })),
