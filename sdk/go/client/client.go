@@ -144,6 +144,8 @@ type Client struct {
 	onStale        func(addr string)
 	loggedStale    atomic.Bool
 	tracer         Tracer
+	// usesEnvironment is set unless the configuration has IgnoreEnvironment.
+	usesEnvironment bool
 	// namespace is sent with every request, unless it is empty.
 	namespace string
 	// currentAddrIndex is the index in nodeAddrs of the node to try first. It advances on failover.
@@ -201,6 +203,7 @@ func New(cfg Config) (*Client, error) {
 		onStale:             cfg.OnStale,
 		namespace:           cfg.Namespace,
 		tracer:              cfg.Tracer,
+		usesEnvironment:     !cfg.IgnoreEnvironment,
 	}
 	c.initServices()
 	c.batcher.client = c

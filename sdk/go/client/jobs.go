@@ -239,6 +239,9 @@ const (
 // as raw bytes. If the job does not have that part, the error's code is "no_payload", "no_result"
 // or "no_checkpoint".
 func (s *JobsService) ReadPart(ctx context.Context, id job.ID, part Part) ([]byte, error) {
+	if err := s.client.checkNotSimulated(ctx); err != nil {
+		return nil, err
+	}
 	resp, err := s.client.send(ctx, request{
 		method: http.MethodGet,
 		path:   jobPath(id) + "/" + string(part),

@@ -121,6 +121,9 @@ func fetch[T any](ctx context.Context, c *Client, r request) (*T, error) {
 // do sends a request and decodes the response into out. If out is nil, the response body
 // is discarded.
 func (c *Client) do(ctx context.Context, r request, out any) error {
+	if err := c.checkNotSimulated(ctx); err != nil {
+		return err
+	}
 	resp, err := c.send(ctx, r)
 	if err != nil {
 		return err
@@ -168,6 +171,9 @@ type response struct {
 
 // openStream sends a request whose response may continue after the deadline. The caller must close the body.
 func (c *Client) openStream(ctx context.Context, r request) (*http.Response, error) {
+	if err := c.checkNotSimulated(ctx); err != nil {
+		return nil, err
+	}
 	r.streamsResponse = true
 	resp, err := c.send(ctx, r)
 	if err != nil {

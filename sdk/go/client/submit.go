@@ -52,7 +52,7 @@ func (c *Client) SubmitWithOutcome(ctx context.Context, submission api.Submissio
 	defer func() { endSpan(j, err) }()
 
 	body, err := encodeSubmission(&submission)
-	if err != nil {
+	if err := cmp.Or(err, c.checkNotSimulated(ctx)); err != nil {
 		return nil, 0, err
 	}
 	stored, err := c.batcher.submit(ctx, body)

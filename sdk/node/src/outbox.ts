@@ -1,7 +1,7 @@
 import { inspect } from "node:util";
 
 import { checkOptions } from "./check-options.js";
-import { interception } from "./client/interception.js";
+import { currentResponder } from "./client/interception.js";
 import { checkIsData, submissionBody } from "./encode.js";
 import { withTraceparent } from "./tracing.js";
 import type { Submission } from "./types.js";
@@ -49,7 +49,7 @@ export async function enqueue(connection: Connection, submission: Submission, op
 	}
 
 	const job = encode(submission);
-	const responder = interception.router?.responder();
+	const responder = currentResponder();
 	if (responder) {
 		responder({ method: "POST", path: "/v1/jobs", jobs: [submission] });
 		return;

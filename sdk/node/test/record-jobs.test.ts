@@ -4,7 +4,7 @@ import { it } from "node:test";
 import { setImmediate } from "node:timers/promises";
 
 import { Client, defineTask, outbox } from "@orrery-io/sdk";
-import { recordJobs } from "@orrery-io/sdk/testing";
+import { recordJobs, runHandler } from "@orrery-io/sdk/testing";
 
 import { collect } from "./client-fixtures.js";
 
@@ -53,4 +53,10 @@ it("records a job for the outbox instead of inserting it", async () => {
 	const connection = { query: () => assert.fail("the job was inserted") };
 	const jobs = await recordJobs(() => outbox.enqueue(connection, { type: "t", payload: 1 }));
 	assert.deepEqual(jobs.enqueued(), [{ type: "t", payload: 1 }]);
+});
+
+it("rejects the requests of a handler under runHandler, unless they are recorded", async () => {
+	const run = () => runHandler((job) => job.step("s", () => client.enqueue(task).then(() => {}), { maxAttempts: 1 }));
+	assert.match((await run()).error!.message, /under runHandler cannot send POST \/v1\/jobs/);
+	assert.equal((await recordJobs(run)).enqueued().length, 1);
 });

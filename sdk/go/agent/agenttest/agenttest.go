@@ -16,6 +16,7 @@ import (
 	"github.com/orrery-io/orrery/internal/shared/jsonvalue"
 	"github.com/orrery-io/orrery/internal/shared/wire"
 	"github.com/orrery-io/orrery/sdk/go/agent"
+	"github.com/orrery-io/orrery/sdk/go/internal/currentjob"
 )
 
 // Job describes the job that is passed to the handler under test. The zero value is the first
@@ -206,6 +207,9 @@ func Result[R any](outcome Outcome) (R, error) {
 
 // Run executes j with the handler fn and returns its outcome. It replays the handler after each
 // suspension, but does not retry a handler that fails.
+//
+// A client's requests with the handler's context fail, so that they cannot reach a real cluster. The exception is a
+// client with IgnoreEnvironment, such as those of tasktest and servertest.
 func Run[In, Out any](t testing.TB, fn func(context.Context, *agent.Job[In]) (Out, error), j Job) Outcome {
 	t.Helper()
 	return Start(t, fn, j).Wait()
@@ -278,7 +282,7 @@ func StartAgent(t testing.TB, cfg agent.Config, register func(*agent.Agent), j J
 		j.Children(attempt.agent)
 	}
 
-	ctx, cancel := context.WithCancel(t.Context())
+	ctx, cancel := context.WithCancel(context.WithValue(t.Context(), currentjob.SimulatedKey{}, true))
 	attempt.requestDrain = cancel
 	go func() {
 		defer close(attempt.agentDone)

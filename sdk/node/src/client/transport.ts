@@ -12,7 +12,7 @@ import type { Job } from "../types.js";
 import { onAbort } from "./abort.js";
 import { Endpoint, Endpoints, networkError, timeoutError, type Reply, type Request } from "./endpoint.js";
 import { Exchange, isRetryable, minTryTime, type Plan, type Success } from "./exchange.js";
-import { interception, type Responder } from "./interception.js";
+import { currentResponder, interception, type Responder } from "./interception.js";
 import { OutageBreaker } from "./outage.js";
 import { Turns } from "./turns.js";
 
@@ -105,7 +105,7 @@ export class Transport {
 		if (this.ownResponder) {
 			return this.ownResponder;
 		}
-		return interception.testNodes.has(this.addrs[0]!) ? undefined : interception.router?.responder();
+		return interception.testNodes.has(this.addrs[0]!) ? undefined : currentResponder();
 	}
 
 	/** Closes all connections, including those in use. */

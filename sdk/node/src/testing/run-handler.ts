@@ -1,15 +1,25 @@
+import { AsyncLocalStorage } from "node:async_hooks";
+
 import type { Handler, Parser } from "../agent/host/handlers.js";
 import { StopError } from "../agent/outcomes.js";
 import { parseDuration } from "../agent/steps/options.js";
 import { checkCamelCase, checkOptions } from "../check-options.js";
+import { interception, type Responder } from "../client/interception.js";
 import { requestBody } from "../encode.js";
+import { OrreryError } from "../errors.js";
 import type { HandlerRun, RunHandlerOptions } from "./handler-run.js";
 import { SimulatedJob } from "./simulated-job.js";
 import { Simulation } from "./simulation.js";
 
+const rejectRequest: Responder = ({ method, path }) => {
+	const detail = `a handler under runHandler cannot send ${method} ${path} to a cluster; use recordJobs or startTestNode`;
+	throw new OrreryError({ status: 400, code: "not_recorded", detail });
+};
+
 /**
  * Runs a job on the current thread, without a node. The payload, result and steps are converted to JSON
- * as in a real job. A failure of the handler is returned, not thrown.
+ * as in a real job. A failure of the handler is returned, not thrown. A client's requests throw,
+ * unless `recordJobs` or a node from `startTestNode` receives them.
  *
  * The job is suspended at every sleep, wait, child step and backoff, and the handler then runs again from
  * the top. Time is virtual, so a long sleep ends immediately. Steps are retried, but an error or snooze
@@ -72,7 +82,8 @@ export async function runHandler<Payload, Result>(
 	if (signal?.aborted) {
 		stop();
 	}
-	await simulation.run(job);
+	interception.simulation ??= new AsyncLocalStorage<Responder>();
+	await (interception.simulation as AsyncLocalStorage<Responder>).run(rejectRequest, () => simulation.run(job));
 	signal?.removeEventListener("abort", stop);
 
 	const run = job.run as HandlerRun<Awaited<Result>>;
