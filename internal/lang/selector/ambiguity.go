@@ -15,7 +15,7 @@ import (
 func CheckNew(text string) error {
 	s := Selector{text: text}
 	if text == "" || len(text) > MaxSelectorBytes || isCEL(text) || s.parseShortForm() != nil {
-		return nil
+		return nil //nolint:nilerr // Parse reports the error
 	}
 
 	for _, t := range s.shortFormTerms {
