@@ -36,6 +36,7 @@ updates:
       - /examples/django
       - /examples/fastapi
       - /examples/media-pipeline
+      - /examples/multi-tenant
       - /scripts/integration/applications/airflow
       - /scripts/integration/applications/celery
       - /scripts/integration/applications/wagtail

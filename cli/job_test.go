@@ -229,8 +229,8 @@ func TestJobCancel(t *testing.T) {
 	if code != exit.Failure || out != "job 7 is running, cancellation requested\n" || !strings.HasPrefix(errs, "orrery: job 8: job 8 is completed and cannot be cancelled\n") {
 		t.Errorf("got exit code %d and unexpected output:\n%s%s", code, out, errs)
 	}
-	if f.requestLog[1] != `POST /v1/jobs/7/cancel {"reason":"no longer needed"}` {
-		t.Errorf("unexpected request: %s", f.requestLog[1])
+	if last := f.requestLog[len(f.requestLog)-1]; last != `POST /v1/jobs/7/cancel {"reason":"no longer needed"}` {
+		t.Errorf("unexpected request: %s", last)
 	}
 }
 

@@ -19,7 +19,8 @@ const defaultKeyLifetime = 24 * time.Hour
 // Kafka expires a group's offsets, by default a week after its last relay has stopped. Starting at the
 // oldest record is safe only while that record's idempotency key would still exist.
 func (s *kafkaSource) checkStart(ctx context.Context) error {
-	admin, topic, group := kadm.NewClient(s.client), s.cfg.name, s.cfg.group
+	admin := kadm.NewClient(s.client)
+	topic, group := s.cfg.name, s.cfg.group
 	topics, err := admin.ListTopics(ctx, topic)
 	if err := errors.Join(err, topics.Error()); err != nil {
 		return fmt.Errorf("topic %s: %w", topic, err)

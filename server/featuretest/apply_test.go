@@ -224,7 +224,7 @@ func TestApplyUsesTheCallersRoles(t *testing.T) {
 		tenant.apply(set, "create type own", "{kind: type, name: own}") // a different set, because the namespace differs
 		tenant.apply(api.ApplyRequest{DryRun: true}, `(f:.* but you selected .*"team".*\n?){3}`,
 			"{kind: settings}", "{kind: identity, name: tenant}", "{kind: limit, namespace: default, name: spare, concurrency: 1}")
-		root.connect(createToken(t, root.Client, "other", job.RoleBinding{Role: "operator", Namespace: "team"}).Secret, "").
+		root.withRole("other", "operator", "default").
 			apply(api.ApplyRequest{DryRun: true}, `(f:.* lacks the .*\n?){2}`, "{kind: settings}", "{kind: identity, name: tenant}")
 		if _, err := tenant.Resources.Export(t.Context(), true); err == nil {
 			t.Error("a tenant exported the whole cluster")

@@ -38,7 +38,7 @@ func writableScheduleFields() []string { return scheduleFields(new(model.Schedul
 // would be reported as unknown, with a misleading spelling suggestion.
 func readOnlyScheduleFields() []string {
 	return []string{
-		"id", "namespace", "name", "revision", "created_at", "updated_at", "updated_by", "anchor",
+		"id", "namespace", "name", "revision", "created_at", "updated_at", "updated_by", "anchor", "inherited",
 		"paused", "pause_reason", "paused_at", "paused_until", "paused_by",
 		"next_at", "queued", "open", "open_jobs", "ticks", "last_tick", "last_job", "outcomes", "overdue",
 		"state", "summary", "warnings", "rejection", "pauses", "failing", "command", "host", "last_duration",

@@ -174,7 +174,7 @@ func (h *Handler) deleteType(x *rest.Exchange) error {
 // checkLeavesJobsAlone rejects the deletion of a type that is paused, or whose retention policy applies to stored jobs.
 func (h *Handler) checkLeavesJobsAlone(x *rest.Exchange) error {
 	row := h.Machine.Type(x.Key())
-	if row == nil { // the command reports it
+	if row == nil || !x.Precondition.Holds(row.Rev) { // the command reports both
 		return nil
 	}
 	if row.Paused {

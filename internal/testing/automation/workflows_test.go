@@ -33,6 +33,7 @@ var indirectRuns = []struct{ files, runner, code string }{
 	{"examples/django/test_*.py", "scripts/release/python-wheel.sh", "for example in django fastapi"},
 	{"examples/fastapi/test_*.py", "scripts/release/python-wheel.sh", "for example in django fastapi"},
 	{"examples/media-pipeline/test_*.py", "sdk/python/tests/test_examples.py", `"media-pipeline"`},
+	{"examples/multi-tenant/test_*.py", "scripts/integration/multi-tenant.sh", "examples/multi-tenant"},
 	{"examples/saga/test_*.py", "sdk/python/tests/test_examples.py", `"saga"`},
 }
 
