@@ -90,7 +90,7 @@ that you do not specify are unchanged.`,
 			if merged.Channel == "" {
 				return exit.Usagef("--channel is required; %s lists the channels", a.command("channel ls"))
 			}
-			alert, err = a.client.Alerts.Put(ctx, args[0], merged, ifUnchanged(old.Rev))
+			alert, err = a.client.Alerts.PutIf(ctx, args[0], merged, ifUnchanged(old.Rev))
 			return err
 		})
 		if err != nil {

@@ -171,7 +171,7 @@ func (a *app) setChannel(cmd *cobra.Command, name string, f *channelFlags) error
 			return err
 		}
 		merged, _ := mergeChannel(cmd, f.spec, old.ChannelSpec) // the flags are valid
-		_, err = a.client.Channels.Put(ctx, name, merged, ifUnchanged(old.Rev))
+		_, err = a.client.Channels.PutIf(ctx, name, merged, ifUnchanged(old.Rev))
 		return err
 	})
 	if err != nil {

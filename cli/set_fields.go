@@ -60,8 +60,8 @@ func retryOnConflict(save func() error) (err error) {
 }
 
 // ifUnchanged makes a write conditional on the revision that was read. Zero means that the resource did not exist.
-func ifUnchanged(rev uint64) client.ActionOption {
-	return func(p *client.Precondition) { *p = client.Precondition{Revision: rev, Absent: rev == 0} }
+func ifUnchanged(rev uint64) client.Precondition {
+	return client.Precondition{Revision: rev, Absent: rev == 0}
 }
 
 // orZero returns an empty resource instead of the error that it does not exist.

@@ -21,8 +21,13 @@ func (s *AlertsService) Get(ctx context.Context, name string) (*api.Alert, error
 }
 
 // Put creates an alert or replaces its definition. Zero fields get their defaults.
-func (s *AlertsService) Put(ctx context.Context, name string, spec job.AlertSpec, opts ...ActionOption) (*api.Alert, error) {
-	return fetch[api.Alert](ctx, s.client, put(alertPath(name), spec).onlyIf(preconditionOf(opts)))
+func (s *AlertsService) Put(ctx context.Context, name string, spec job.AlertSpec) (*api.Alert, error) {
+	return s.PutIf(ctx, name, spec, Precondition{})
+}
+
+// PutIf is like [AlertsService.Put], but fails unless the precondition holds.
+func (s *AlertsService) PutIf(ctx context.Context, name string, spec job.AlertSpec, precondition Precondition) (*api.Alert, error) {
+	return fetch[api.Alert](ctx, s.client, put(alertPath(name), spec).onlyIf(precondition))
 }
 
 // Deliveries returns an alert's latest deliveries, newest first.

@@ -23,8 +23,13 @@ func (s *ChannelsService) Get(ctx context.Context, name string) (*job.Channel, e
 }
 
 // Put creates or replaces a channel. Create its secrets first, with [SecretsService.Put].
-func (s *ChannelsService) Put(ctx context.Context, name string, spec job.ChannelSpec, opts ...ActionOption) (*job.Channel, error) {
-	return fetch[job.Channel](ctx, s.client, put(channelPath(name), spec).onlyIf(preconditionOf(opts)))
+func (s *ChannelsService) Put(ctx context.Context, name string, spec job.ChannelSpec) (*job.Channel, error) {
+	return s.PutIf(ctx, name, spec, Precondition{})
+}
+
+// PutIf is like [ChannelsService.Put], but fails unless the precondition holds.
+func (s *ChannelsService) PutIf(ctx context.Context, name string, spec job.ChannelSpec, precondition Precondition) (*job.Channel, error) {
+	return fetch[job.Channel](ctx, s.client, put(channelPath(name), spec).onlyIf(precondition))
 }
 
 // Test sends a test message and waits up to 15 seconds for the outcome. A failed delivery is
