@@ -28,3 +28,9 @@ test("resubmitting copies every reusable field of a job, and nothing else", () =
   assert.ok(reusable.includes("placement"));
   assert.deepEqual(submissionFromJob(job), Object.fromEntries(reusable.map((name) => [name, job[name]])));
 });
+
+test("a copy of a job that has not started leaves max_attempts to its task", () => {
+  const job = /** @type {any} */ ({ type: "mail", queue: "default", max_attempts: 5 });
+  assert.deepEqual(submissionFromJob(job), { type: "mail", queue: "default" });
+  assert.equal(submissionFromJob({ ...job, attempts: [{}] }).max_attempts, 5);
+});

@@ -117,6 +117,13 @@ export async function searches_find_what_is_shown({ page, api, visit, expectText
   await page.keyboard.type(`KeyError: ${message}\n`);
   await expectText("1 matching job");
 
+  await api("POST", "/v1/jobs", { type: "unhandled", metadata: { email: "a+b@example.com" } });
+  await page.getByRole("combobox", { name: "Filter" }).fill("meta.email=a+b@example.com");
+  await page.keyboard.press("Enter");
+  await page.getByRole("row", { name: "unhandled" }).waitFor();
+  await page.getByRole("button", { name: "Select all" }).click();
+  await page.getByRole("button", { name: "Cancel 1" }).waitFor();
+
   const argv = ["seq", "-f", "line %g .", "3001"];
   const job = await api("POST", "/v1/jobs?wait=30s", { type: "exec", payload: { argv } });
   await visit(`jobs/${job.id}`);
