@@ -78,6 +78,7 @@ export async function openTab(browser, url, namespace, timezoneId = "Asia/Tokyo"
    */
   const visit = async (path) => {
     await page.goto(`${url}/#/${path}`);
+    await page.keyboard.press("Shift"); // the next click is not half of a double click
     await page.evaluate(() => new Promise(requestAnimationFrame));
     await page.locator("main:not(:has(.loading)) :is(h1, .failure)").first().waitFor();
     assert.deepEqual(await page.locator('.failure, h1:text("Permission required")').allTextContents(), [], path);

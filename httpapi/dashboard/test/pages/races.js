@@ -109,3 +109,32 @@ export async function a_confirmation_is_repeated_if_its_consequences_change({
   await confirm();
   await dialog.getByText("PROD_KEY").waitFor();
 }
+
+/** @param {Tools} t */
+export async function a_channel_replaces_no_secret_that_others_may_use({ page, api, visit, button, dialog, confirm }) {
+  const url = "http://127.0.0.1:1/";
+  const revisionOf = async (/** @type {string} */ name) => (await api("GET", "/v1/secrets/" + name)).revision;
+  const secretOf = async (/** @type {string} */ name) => (await api("GET", "/v1/channels/" + name)).url_secret;
+  const edit = async () => {
+    await visit("operations");
+    await visit("channels");
+    await button("Edit", page.locator(".items li", { hasText: /^\s*ops/ })).click();
+    await confirm({ "Webhook URL": url + "edited" });
+    return secretOf("ops");
+  };
+  const foreign = await api("PUT", "/v1/secrets/CHANNEL_OPS_URL", { value: "used by a job" });
+  await visit("channels");
+  await button("New channel").click();
+  await button("Slack", dialog).press("Space");
+  await confirm({ Name: "ops", "Webhook URL": url });
+  assert.equal(await secretOf("ops"), "CHANNEL_OPS_URL_2");
+  assert.equal(await edit(), "CHANNEL_OPS_URL_2");
+
+  await api("PUT", "/v1/channels/two", { type: "slack", url_secret: "CHANNEL_OPS_URL_2" });
+  const shared = await revisionOf("CHANNEL_OPS_URL_2");
+  assert.equal(await edit(), "CHANNEL_OPS_URL_3");
+  assert.deepEqual(
+    [await revisionOf("CHANNEL_OPS_URL"), await revisionOf("CHANNEL_OPS_URL_2")],
+    [foreign.revision, shared],
+  );
+}

@@ -43,4 +43,5 @@ function onKeyDown(e) {
 addEventListener("click", onClick, { capture: true });
 // A table forwards Enter with an event of its own, which is not a second keystroke.
 addEventListener("keydown", (e) => e.isTrusted && onKeyDown(e), { capture: true });
-addEventListener("input", () => (lastEnter.at = -Infinity), { capture: true }); // dictation and autofill press no key
+// Dictation and autofill press no key.
+addEventListener("input", () => (lastEnter.at = lastClick.at = -Infinity), { capture: true });

@@ -35,6 +35,7 @@ const uploadCommand = ({ file, retention }) => ["artifact", "upload", file?.name
 
 async function upload() {
   let digest = "sha256:HASH";
+  let name = "";
   const artifact = await openFormDialog({
     title: "Upload an artifact",
     schema: {
@@ -54,6 +55,7 @@ async function upload() {
         throw new Error(
           `Choose a file of up to ${formatBytes(maxUploadBytes)}, or click “Show command” to use the CLI.`,
         );
+      name = file.name;
       const hash = new Uint8Array(await crypto.subtle.digest("SHA-256", await file.arrayBuffer()));
       digest = "sha256:" + Array.from(hash, (byte) => byte.toString(16).padStart(2, "0")).join("");
     },
@@ -62,7 +64,13 @@ async function upload() {
   });
   if (!artifact) return;
   const view = { label: "View", run: () => navigate(link(["artifacts", artifact.digest])) };
-  toast({ text: `Artifact ${artifactName(artifact)} stored`, action: view });
+  toast({
+    text:
+      artifact.name === name
+        ? `Artifact ${name} stored`
+        : `This content is already stored as ${artifactName(artifact)}`,
+    action: view,
+  });
 }
 
 const uploadAction = {

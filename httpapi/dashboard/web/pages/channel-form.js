@@ -70,11 +70,16 @@ function fieldsOf(type, secrets) {
 }
 
 /**
- * Splits a form's value into the channel's definition and the new secrets, which are named as in the CLI.
+ * Splits a form's value into the channel's definition and the new secrets. By default, they are named as in the CLI.
  * @param {FormValue} value
  * @param {string} signingKey
+ * @param {Map<string, string>} [renamed]  The names that replace default names.
  */
-function splitCredentials({ name = "NAME", new_url, new_password, new_routing_key, new_key, ...spec }, signingKey) {
+function splitCredentials(
+  { name = "NAME", new_url, new_password, new_routing_key, new_key, ...spec },
+  signingKey,
+  renamed,
+) {
   /** @type {Record<string, string>} */
   const secrets = {};
   for (const [field, suffix, value] of /** @type {const} */ ([
@@ -84,8 +89,9 @@ function splitCredentials({ name = "NAME", new_url, new_password, new_routing_ke
     ["signing_secret", "KEY", new_key && signingKey],
   ])) {
     if (!value) continue;
-    spec[field] = `CHANNEL_${name.toUpperCase().replaceAll("-", "_")}_${suffix}`;
-    secrets[spec[field]] = value;
+    const secret = `CHANNEL_${name.toUpperCase().replaceAll("-", "_")}_${suffix}`;
+    spec[field] = renamed?.get(secret) ?? secret;
+    secrets[secret] = value;
   }
   return { spec, secrets };
 }
@@ -97,27 +103,43 @@ function splitCredentials({ name = "NAME", new_url, new_password, new_routing_ke
 export const secretsOf = (c) => [c.url_secret, c.signing_secret, c.password_secret, c.routing_key_secret];
 
 /**
+ * @typedef {object} SecretsState  What a form knows about the namespace's secrets.
+ * @property {Map<string, number>} revisions  Each secret's revision when the form opened, or last wrote it.
+ * @property {Map<string, string>} renamed  Where the form has stored each secret, by its default name.
+ */
+
+/**
  * Stores a channel's new secrets. They take effect immediately, so it first checks that the channel can be saved.
+ * It replaces a secret only if that belongs to this channel alone and is unchanged. Otherwise it uses a new name.
  * @param {FormValue} value
  * @param {number | undefined} revision  The revision of the channel that is edited.
- * @param {Record<string, string>} secrets
+ * @param {Record<string, string>} secrets  The values, by default name.
+ * @param {SecretsState} state
  */
-async function storeSecrets(value, revision, secrets) {
+async function storeSecrets(value, revision, secrets, { revisions, renamed }) {
   const { name = "" } = value;
   if (!/^[a-z\d][a-z\d-]{0,62}$/.test(name))
     throw new Error("Use up to 63 lowercase letters, digits and hyphens in the name.");
   if (!Object.keys(secrets).length) return;
 
-  const [{ channels }, stored] = await Promise.all([get("/v1/channels"), get("/v1/secrets")]);
+  const [{ channels }, list] = await Promise.all([get("/v1/channels"), get("/v1/secrets")]);
   const current = channels.find((c) => c.name === name);
   if (current?.revision !== revision) throw new Problem({ status: 412, detail: `The channel ${name} already exists.` });
-  const sharer = channels.find((c) => c !== current && secretsOf(c).some((secret) => secret && secret in secrets));
-  if (sharer && !current) throw new Error(`Channel ${sharer.name} uses this channel's secret. Choose another name.`);
   await checkAddress(value);
 
-  for (const [secret, text] of Object.entries(secrets)) {
+  const stored = new Map(list.secrets.map((s) => [s.name, s.revision]));
+  const own = [...renamed.values(), ...(current ? secretsOf(current) : [])];
+  const shared = channels.filter((c) => c !== current).flatMap(secretsOf);
+  const mayWrite = (/** @type {string} */ secret) =>
+    !shared.includes(secret) &&
+    (!stored.has(secret) || (own.includes(secret) && stored.get(secret) === revisions.get(secret)));
+
+  for (const [defaultName, text] of Object.entries(secrets)) {
+    let secret = defaultName;
+    for (let n = 2; !mayWrite(secret); n++) secret = `${defaultName}_${n}`;
     const put = request("PUT", path("/v1/secrets/{name}", secret), { body: { value: text } });
-    await mutate(atRevision(put, stored.secrets.find((s) => s.name === secret)?.revision));
+    revisions.set(secret, (await mutate(atRevision(put, stored.get(secret)))).revision);
+    renamed.set(defaultName, secret);
   }
 }
 
@@ -168,10 +190,9 @@ const chooseType = () =>
 export async function editChannel(channel) {
   const type = channel?.type ?? (await chooseType());
   if (!type) return false;
-  const fields = fieldsOf(
-    type,
-    (await get("/v1/secrets")).secrets.map((s) => s.name),
-  );
+  const revisions = new Map((await get("/v1/secrets")).secrets.map((s) => [s.name, s.revision]));
+  const state = { revisions, renamed: new Map() };
+  const fields = fieldsOf(type, [...revisions.keys()]);
   const key = "whsec_" + btoa(String.fromCharCode(...crypto.getRandomValues(new Uint8Array(32))));
   let storedKey = false;
   const complete = (/** @type {FormValue} */ value) => ({ ...value, type, ...(channel && { name: channel.name }) });
@@ -192,12 +213,12 @@ export async function editChannel(channel) {
     load: channel && load,
     yes: "Save",
     prepare: async (/** @type {FormValue} */ value, revision) => {
-      await storeSecrets(complete(value), revision, splitCredentials(complete(value), key).secrets);
+      await storeSecrets(complete(value), revision, splitCredentials(complete(value), key).secrets, state);
       storedKey ||= !!value.new_key;
     },
     call: (value) =>
       request("PUT", path("/v1/channels/{name}", complete(value).name ?? "NAME"), {
-        body: splitCredentials(complete(value), key).spec,
+        body: splitCredentials(complete(value), key, state.renamed).spec,
       }),
     cli: (value) => {
       const { spec } = splitCredentials(complete(value), key);

@@ -133,6 +133,11 @@ function Form({ name, start, schemas }) {
   const { value: body, setValue: setBody, errors } = form;
   const { template } = body;
   const meant = forTarget(body);
+  // A merge after a conflict can replace the job with a workflow, or the reverse.
+  useEffect(() => {
+    if (form.problem && !body.workflow !== !body.template)
+      setTarget((t) => (body.workflow ? "Workflow" : t === "Workflow" ? "Job" : t));
+  }, [form.problem?.code === "edit_conflict"]);
   useUnsavedChanges(to !== (name ?? "") || form.changed);
   const set = (/** @type {keyof Definition} */ field) => (/** @type {unknown} */ value) =>
     setBody({ ...body, [field]: value });
