@@ -146,6 +146,9 @@ func (a *app) setChannel(cmd *cobra.Command, name string, f *channelFlags) error
 		if err := a.checkChannelAddress(ctx, name, &merged, secrets); err != nil {
 			return err
 		}
+		if err := a.checkSecretsUnshared(ctx, name, secrets); err != nil {
+			return err
+		}
 	}
 
 	for _, secretName := range spec.SecretNames() {
@@ -217,6 +220,22 @@ func (a *app) checkChannelAddress(ctx context.Context, name string, spec *job.Ch
 	if e, ok := errors.AsType[*client.Error](err); ok && e.Code == client.CodeInvalidResources && len(e.Errors) > 0 {
 		// Report only the detail. The full error names channel.json, a file that the user never wrote.
 		return exit.Failuref("", "%s", e.Errors[0].Detail)
+	}
+	return err
+}
+
+// checkSecretsUnshared rejects new values for secrets that another channel uses, because they would redirect
+// its messages too.
+func (a *app) checkSecretsUnshared(ctx context.Context, name string, secrets map[string]string) error {
+	channels, err := a.client.Channels.List(ctx)
+	for _, other := range channels {
+		spec := model.ChannelSpec(other.ChannelSpec)
+		for _, secretName := range spec.SecretNames() {
+			if _, isChanged := secrets[secretName]; isChanged && other.Name != name {
+				return exit.Failuref("give that channel its own secret, or change both with "+a.command("secret set %s", secretName),
+					"channel %s also uses the secret %s", other.Name, secretName)
+			}
+		}
 	}
 	return err
 }

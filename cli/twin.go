@@ -124,8 +124,8 @@ func newTwinSetCmd(a *app) *cobra.Command {
 pass --replace.
 
 Use dots for nested fields, as in fan.speed. A value is parsed as JSON if possible, and is
-otherwise a string. The value null removes the field. Instead of fields, you can pass a JSON
-object, or - to read one from stdin.`,
+otherwise a string, as is a number such as 1.10 that would lose digits. The value null removes
+the field. Instead of fields, you can pass a JSON object, or - to read one from stdin.`,
 		Example: `  orrery twin set pump-7 fan.speed=3 mode=night
   orrery twin set pump-7 mode=null
   orrery twin set pump-7 --replace '{"mode":"day"}'
