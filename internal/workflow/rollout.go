@@ -37,9 +37,6 @@ import (
 //
 // Between transitions, the leader watches for agents that disconnect or return (scheduler/runs/targets.go).
 
-// maxNamedAgents is the number of agents that an error message names.
-const maxNamedAgents = 10
-
 // startRollout evaluates the options of s, and records them with its targets.
 func (ev *evaluator) startRollout(s *step, st *model.RunStep) *evalError {
 	if evalErr := ev.authorize(Effect{Kind: SelectsAgents}); evalErr != nil {
@@ -99,27 +96,6 @@ func (sc *evalScope) pinnedAgent(s *step) *model.RunAgent {
 	return sc.agent()
 }
 
-// unreachableAfter returns the shortest unreachable_after of the rollouts that enclose the work of s, or zero.
-func (ev *evaluator) unreachableAfter(s *step) job.Duration {
-	outer := ev.run.UnreachableAfter
-	st := ev.stepState(s)
-	if st == nil || st.Loop == nil || st.Loop.Rollout == nil {
-		return outer
-	}
-
-	own := st.Loop.Rollout.UnreachableAfter
-	return min(own, cmp.Or(outer, own))
-}
-
-// isOverBudget reports whether too many targets have failed or were unreachable. A target's failed
-// rollback is never tolerated.
-func isOverBudget(st *model.RunStep) bool {
-	loop, rollout := st.Loop, st.Loop.Rollout
-	tooManyFailed := loop.Failed-rollout.ExcusedFailed > rollout.Tolerated
-	tooManyUnreachable := loop.Unreachable-rollout.ExcusedUnreachable > rollout.ToleratedUnreachable
-	return tooManyFailed || tooManyUnreachable || isFailedRollback(st.Error)
-}
-
 // mayStartTargets reports whether nothing has ended the rollout early.
 func (s *step) mayStartTargets(st *model.RunStep) bool {
 	return !st.Flags.Has(model.SucceededEarly) && (s.inFinally || !isOverBudget(st))
@@ -167,97 +143,6 @@ func (ev *evaluator) advanceRollout(s *step, stop stopRequest) {
 	default:
 		ev.endStep(s, job.StepCompleted, nil)
 	}
-}
-
-// achievedNothing reports whether a rollout that has ended within its budgets must fail anyway. A sample of
-// the agents is usually a canary, so it needs a success. A survey tolerates every failure, so it fails only if
-// it skipped every agent. Any other rollout must have reached at least one agent.
-func achievedNothing(loop *model.LoopProgress) bool {
-	switch {
-	case loop.Rollout.IsSample:
-		return loop.Completed == 0
-	case loop.Rollout.IsSurvey:
-		return loop.Skipped == loop.Total
-	}
-	return loop.Skipped+loop.Unreachable == loop.Total
-}
-
-// mustPause reports whether a rollout is over budget, and an operator may accept its failures.
-func mustPause(st *model.RunStep) bool {
-	return isOverBudget(st) && st.Loop.Rollout.PauseOverBudget && !isFailedRollback(st.Error)
-}
-
-// budgetError returns the error of a rollout that is over budget.
-func (ev *evaluator) budgetError(s *step, st *model.RunStep) *job.RunError {
-	loop, rollout := st.Loop, st.Loop.Rollout
-	if loop.Failed-rollout.ExcusedFailed > rollout.Tolerated || isFailedRollback(st.Error) {
-		return st.Error
-	}
-
-	names, fix := slices.Clone(rollout.NamedAgents), "connect or remove them"
-	for i, id := range names {
-		if agent := ev.env.Agent(id); agent != nil && agent.Available() && agent.Cordoned != nil {
-			names[i] += " (cordoned)"
-			fix = "connect, uncordon or remove them"
-		}
-	}
-	count := loop.Unreachable - rollout.ExcusedUnreachable
-	return &job.RunError{
-		Step:  s.id,
-		Agent: rollout.NamedAgents[0],
-		Kind:  model.AgentUnreachableErrorKind,
-		Message: fmt.Sprintf(
-			"%d of %d agents are unreachable, but the step tolerates %d: %s; %s, or set the offline option to skip or wait",
-			count, loop.Total, rollout.ToleratedUnreachable, listAgents(names, count), fix),
-	}
-}
-
-// nameAgent adds an agent to the list that error messages show.
-func nameAgent(r *model.Rollout, id string) {
-	if len(r.NamedAgents) < maxNamedAgents {
-		// Clip forces a copy, because the stored row may share the array.
-		r.NamedAgents = append(slices.Clip(r.NamedAgents), id)
-	}
-}
-
-// listAgents formats names, which are the first of count agents.
-func listAgents(names []string, count int64) string {
-	text := strings.Join(names, ", ")
-	if more := count - int64(len(names)); more > 0 {
-		text += fmt.Sprintf(" and %d more", more)
-	}
-	return text
-}
-
-// pauseOverBudget pauses the run, and gives the rollout a new budget for when the run resumes. In a
-// loop iteration, it pauses the run that the user can resume.
-func (ev *evaluator) pauseOverBudget(s *step) {
-	if ev.isPaused() { // resuming an unrelated pause must not accept these failures
-		return
-	}
-
-	st := ev.mutableStep(s)
-	reason := "step " + s.id + " exceeded its budget: " + ev.budgetError(s, st).Message
-	message := model.RunMessage{Kind: model.RunPause, Text: truncateStepMessage(reason)}
-	rollout := st.Loop.Rollout
-	rollout.ExcusedFailed = st.Loop.Failed
-	rollout.ExcusedUnreachable = st.Loop.Unreachable
-	rollout.NamedAgents = nil
-	st.Error = nil
-
-	// With no targets left and its failures excused, the step would otherwise end before the run resumes.
-	if st.Loop.UnstartedCount()+st.Loop.Waiting == 0 {
-		rollout.AdvancePhase(model.OnPaused)
-	}
-
-	if ev.def.isLoopBody() {
-		// Ask the top-level run to pause. Also pause this iteration at once, as if its parent had already forwarded
-		// that pause, so that resuming the top-level run resumes it.
-		ev.send(ev.rootView().run.ID, message)
-		message.Run = ev.run.Parent.Run
-	}
-	ev.pause(&message)
-	ev.startsEnabled = false
 }
 
 // advanceGate advances the steps between two batches. It returns true once they have finished without
@@ -390,71 +275,6 @@ func didWork(row *model.RunItem) bool {
 	return row.State != job.StepSkipped && (row.Error == nil || row.Error.Kind != model.AgentUnreachableErrorKind)
 }
 
-// offlineItemState returns the state of a target that cannot start on a, which is nil if it is not registered.
-func offlineItemState(r *model.Rollout, a *model.Agent) job.RunStepState {
-	switch {
-	case r.Offline == skipOffline:
-		return job.StepSkipped
-	case r.Offline == waitOffline && !a.IsRetired(): // a retired agent's machine may return, but under another ID
-		return job.StepWaiting
-	}
-	return job.StepFailed
-}
-
-// RetiredAgentMessage explains why a target cannot run after its agent has shut down with a generated ID.
-const RetiredAgentMessage = "the agent has shut down, and will have another ID when it restarts; give it a fixed ID with --id, and start a new rollout"
-
-func offlineError(id string, agent *model.Agent) *job.RunError {
-	text := "the agent is not registered"
-	switch {
-	case agent == nil:
-	case agent.IsRetired():
-		text = RetiredAgentMessage
-	case agent.Status == job.AgentLeft:
-		text = "the agent has shut down"
-	case agent.Available() && agent.Cordoned != nil:
-		text = "the agent is cordoned"
-	default:
-		text = "the agent is " + agent.Status.String()
-	}
-	return &job.RunError{Agent: id, Kind: model.AgentUnreachableErrorKind, Message: text}
-}
-
-// setAsideTarget records that target n is offline. earlier is its row from an earlier try, or nil.
-//
-// If the target has done no work yet, the "offline" option decides whether it is skipped, waits or counts as
-// unreachable. If an earlier try did work, the target either waits or counts as failed again.
-func (ev *evaluator) setAsideTarget(s *step, n int64, id string, agent *model.Agent, earlier *model.RunItem) {
-	rollout := ev.loopOf(s).Rollout
-	row := *cmp.Or(earlier, new(model.RunItem))    // keep what a rollback or a retry needs
-	ev.startsLeft--                                // nothing starts, but the row counts toward the transition's limit
-	isRemoved := agent == nil && rollout.Round > 1 // removing an agent is how an operator lets a retry continue without it
-	row.State = offlineItemState(rollout, agent)
-	if isRemoved {
-		row.State = job.StepSkipped
-	}
-
-	switch {
-	case earlier == nil || !didWork(earlier):
-		row.Error = offlineError(id, agent)
-		row.Error.Step = s.id
-		row.Error.Item = n
-	case row.State != job.StepWaiting: // the machine may be half changed, so the earlier failure stands
-		failure := *cmp.Or(row.Error, offlineError(id, agent))
-		if wasStopped(earlier.State, earlier.Error) {
-			failure.Kind = job.StepFailed.String()
-		}
-		row.State = job.StepFailed
-		row.Error = &failure
-		if isRemoved {
-			ev.mutableStep(s).Loop.Rollout.ExcusedFailed++
-		}
-		ev.countFailedTarget(s, n, id, row)
-		return
-	}
-	ev.countTargetWithoutWork(s, n, row)
-}
-
 // countTargetWithoutWork stores and counts a target that is skipped, waiting or unreachable.
 func (ev *evaluator) countTargetWithoutWork(s *step, n int64, row model.RunItem) {
 	loop := ev.mutableStep(s).Loop
@@ -552,56 +372,6 @@ func (ev *evaluator) countFailedTarget(s *step, n int64, id string, result model
 		st.Error = new(*st.Error)
 		st.Error.Message = prefix + strings.TrimPrefix(st.Error.Message, prefix)
 	}
-}
-
-// handleTargetOnline makes a waiting target due.
-func (ev *evaluator) handleTargetOnline(m *model.RunMessage) {
-	s := ev.def.ownStep(m.Step)
-	if !ev.isWorking(s) || ev.stepState(s).AttemptID != m.AttemptID || m.Item >= ev.loopOf(s).NextItem {
-		return
-	}
-	stored := ev.scanItem(s.id, m.Item)
-	stillWaiting := stored != nil && stored.State == job.StepWaiting && stored.Round == ev.loopOf(s).Rollout.Round
-	if !stillWaiting {
-		return
-	}
-
-	loop, row := ev.mutableStep(s).Loop, *stored
-	// Move the scan for due targets to this one, unless a scan in progress is going to reach it anyway.
-	onlyNewTargetsAreDue := loop.UnstartedCount() == loop.Total-loop.NextItem+1
-	if onlyNewTargetsAreDue || m.Item < loop.RetryFromItem {
-		loop.RetryFromItem = m.Item
-	}
-	loop.Waiting--
-	row.Round = 0 // rounds start at 1, so isDue is now true
-	ev.putItem(s.id, m.Item, row)
-}
-
-// noteLostAgent changes the error of a target's run from "unreachable" to "lost" if the run had
-// already done some work. The rollout then counts the target as a failure, because that work may be
-// the reason why the agent is gone.
-func (ev *evaluator) noteLostAgent() {
-	cause := ev.status.Error
-	if cause == nil || cause.Kind != model.AgentUnreachableErrorKind || cause.Agent != "" {
-		return
-	}
-
-	for s, st := range ev.startedSteps {
-		if s.startsWork() && !s.inFinally && mayHaveReachedAgent(st) {
-			ev.status.Error = new(*cause)
-			ev.status.Error.Kind = model.AgentLostErrorKind
-		}
-	}
-}
-
-// mayHaveReachedAgent reports whether a step may have run something on its agent. A step that only found the
-// agent unreachable, or was stopped, does not count.
-func mayHaveReachedAgent(st *model.RunStep) bool {
-	if st.Repetitions > 0 || st.Loop != nil && st.Loop.Completed > 0 {
-		return true
-	}
-	kind := cmp.Or(st.CaughtError, st.Error, new(job.RunError)).Kind
-	return st.StartCount > 0 && kind != model.AgentUnreachableErrorKind && kind != stoppedErrorKind
 }
 
 // batchRowStep returns the Step key of the rows that list the item numbers of each batch.

@@ -454,11 +454,11 @@ func (d *DefinitionCache) since(name model.Key) job.ID {
 		name: "rollout-budget", removedSafeguard: "a new leader forgets how many targets of a rollout have failed",
 		testPackage: "./server/featuretest", testNamePrefix: "TestBadReleaseStopsAtItsBudgetAcrossFailovers",
 		sourceEdits: []sourceEdit{
-			{"internal/workflow/rollout.go", "	tooManyFailed := loop.Failed-rollout.ExcusedFailed > rollout.Tolerated", `	if FailedBeforeThisLeader < 0 {
+			{"internal/workflow/rollout_budget.go", "	tooManyFailed := loop.Failed-rollout.ExcusedFailed > rollout.Tolerated", `	if FailedBeforeThisLeader < 0 {
 		FailedBeforeThisLeader = loop.Failed
 	}
 	tooManyFailed := loop.Failed-ifElse(MUTATED, FailedBeforeThisLeader, rollout.ExcusedFailed) > rollout.Tolerated`},
-			{"internal/workflow/rollout.go", "const maxNamedAgents = 10\n", "const maxNamedAgents = 10\n\nvar FailedBeforeThisLeader int64 = -1\n"},
+			{"internal/workflow/rollout_budget.go", "const maxNamedAgents = 10\n", "const maxNamedAgents = 10\n\nvar FailedBeforeThisLeader int64 = -1\n"},
 			{"scheduler/runs/service.go", "	t := &leaderTerm{", "	workflow.FailedBeforeThisLeader = -1\n	t := &leaderTerm{"},
 		},
 	},
