@@ -45,7 +45,7 @@ func newQueueMetrics(s *Scheduler) *queueMetrics {
 		byQueue:   newJobCountSeries("queue"),
 		byType:    newJobCountSeries("type"),
 		backlogDesc: prometheus.NewDesc("orrery_queue_backlog",
-			"Number of pending, dispatched and running jobs, without the pending jobs of a paused queue. "+
+			"Number of jobs that are pending, dispatched, running or waiting for their ordering key, without the waiting jobs of a paused queue. "+
 				"The largest backlogs have their own series, up to --metrics-label-limit. The others are summed as _other.",
 			[]string{"queue"}, nil),
 		oldestAgeDesc: prometheus.NewDesc("orrery_scheduler_queue_oldest_waiting_seconds",

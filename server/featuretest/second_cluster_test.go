@@ -87,7 +87,7 @@ func TestSecondClusterLastsUntilRecovery(t *testing.T) {
 		setFlags(wiped, withoutClusterPort)
 		wantErrorText(t, startupError(wiped), "has started a new cluster")
 		c.launch(wiped, withBootstrapExpect(1))
-		c.awaitUnready(wiped, "stop this node, run `orrery cluster recover` on it and start it again")
+		c.awaitUnready(wiped, "stop this node, run `orrery cluster recover` on it, start it again and run `orrery cluster resume`")
 		c.awaitConflict(wiped, "has started a new cluster")
 		c.awaitGet(wiped, "/v1/agents/connect", http.StatusServiceUnavailable, "second_cluster")
 		c.awaitJob(wiped, id)

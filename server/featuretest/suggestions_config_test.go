@@ -220,7 +220,7 @@ func TestSuggestionsForConfiguration(t *testing.T) {
 			in.stop(n)
 			return n.stderr.String()
 		}, "different cluster key", suggestRestartWith(`all nodes need the same key file`)},
-		{"second cluster kept", 3, provokeSecondCluster, "this node has started a new cluster", suggestion{"to keep the new cluster and its jobs, stop this node, run `orrery cluster recover` on it and start it again", func(in *incident, _ []string) {
+		{"second cluster kept", 3, provokeSecondCluster, "this node has started a new cluster", suggestion{"to keep the new cluster and its jobs, stop this node, run `orrery cluster recover` on it, start it again and run `orrery cluster resume`", func(in *incident, _ []string) {
 			in.stop(in.nodes...)
 			in.nodes = in.nodes[:1]
 			in.recoverNode(in.nodes[0])

@@ -272,6 +272,6 @@ func describeSplitBrain(evidence datadir.SplitBrainEvidence) (problem, advice st
 	problem = fmt.Sprintf("this node has started a new cluster, but node %s at %s expects member %s of cluster %s at this address",
 		evidence.NodeID, evidence.Address, evidence.ExpectedNodeID, evidence.ClusterID)
 	advice = fmt.Sprintf("to rejoin that cluster, make sure that a majority of its members are running, save a list of this node's jobs (`orrery job ls`), stop the node, move its data directory aside and start it with --join %s and without --bootstrap-expect; "+
-		"to keep the new cluster and its jobs, stop this node, run `orrery cluster recover` on it and start it again", evidence.Address)
+		"to keep the new cluster and its jobs, stop this node, run `orrery cluster recover` on it, start it again and run `orrery cluster resume`", evidence.Address)
 	return problem, advice
 }
