@@ -208,7 +208,10 @@ func exerciseRuns(t *testing.T, c *client.Client) {
 	equal(t, must(c.Runs.Wait(ctx, id)).State, job.RunCompleted)
 	equal(t, len(must(c.Runs.Targets(ctx, id, "deploy")).Targets), 1)
 
-	others := must(c.Runs.StartMany(ctx, "release", make([]api.RunRequest, 3)))
+	others, err := c.Runs.StartMany(ctx, "release", []api.RunRequest{{}, {}, {}, {Tags: []string{""}}})
+	if rejected, ok := errors.AsType[*client.ItemsRejectedError](err); !ok || len(rejected.Problems) != 1 || rejected.Problems[3] == nil {
+		t.Fatalf("got the error %v, want only the last run rejected", err)
+	}
 	for i, stop := range []func(context.Context, job.ID, string) (*api.Run, error){c.Runs.Cancel, c.Runs.Terminate, c.Runs.RollBack} {
 		must(stop(ctx, others[i].ID, ""))
 		equal(t, must(c.Runs.Wait(ctx, others[i].ID)).State, job.RunCancelled)

@@ -32,7 +32,7 @@ func CheckNew(text string) error {
 				return errorAt(0, `has no value after %s!=; to exclude an empty value, write ""`, textutil.Excerpt(t.lookupName))
 			}
 			if !value.quoted && strings.ContainsFunc(value.text, suggestsCondition) {
-				return errorAt(0, "has the ambiguous value %q; separate conditions with commas and alternatives with |, as in id!=a,id!=b",
+				return errorAt(0, "has the ambiguous value %q; separate conditions with commas and alternatives with |, as in id!=a,id!=b, or put the value in double quotes",
 					textutil.Excerpt(value.text))
 			}
 		}

@@ -125,8 +125,8 @@ func TestSubmitBatch(t *testing.T) {
 		`{"status":422,"problem":{"status":422,"code":"invalid","detail":"no"}}],"accepted":2,"rejected":1}`))
 	jobs := []api.Submission{{Type: "a"}, {Type: "b"}, {Type: "?"}}
 	res, err := s.client.SubmitBatch(t.Context(), jobs, client.BatchOptions{Atomic: true})
-	const want = "1 of 3 jobs were rejected, and the others were stored; item 2: no"
-	if e, ok := errors.AsType[*client.ItemsRejectedError](err); !ok || e.Result != res || e.Error() != want {
+	const want = "the cluster rejected 1 of the items, and stored the others; item 2: no"
+	if e, ok := errors.AsType[*client.ItemsRejectedError](err); !ok || e.Problems[2] != res.Items[2].Problem || e.Error() != want {
 		t.Fatalf("got the error %v, want %q with the result", err, want)
 	}
 	if res.Items[0].ID != 7 || res.Items[1].ID != 3 || res.Items[2].Problem.Code != "invalid" || res.Accepted != 2 {

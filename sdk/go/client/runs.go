@@ -198,10 +198,14 @@ func (s *RunsService) List(ctx context.Context, opts RunListOptions) iter.Seq2[*
 	})
 }
 
-// StartMany starts up to 1,000 workflow runs in one request. Each run is accepted or rejected
-// independently, so check each result. An error means that the request as a whole failed.
+// StartMany starts up to 1,000 workflow runs in one request, and returns their results in the same order.
+//
+// If only some runs are rejected, the others start, and StartMany returns the results together with
+// a [*ItemsRejectedError].
 func (s *RunsService) StartMany(ctx context.Context, workflow string, runs []api.RunRequest) ([]api.StartRunResult, error) {
 	var result api.StartRunsResult
-	err := s.client.do(ctx, enqueue(workflowPath(workflow)+"/runs/batch", runs), &result)
-	return result.Runs, err
+	if err := s.client.do(ctx, enqueue(workflowPath(workflow)+"/runs/batch", runs), &result); err != nil {
+		return nil, err
+	}
+	return result.Runs, checkAccepted(result.Runs, func(run api.StartRunResult) *api.Problem { return run.Problem })
 }

@@ -223,27 +223,7 @@ func (c *Client) submitCallersBatch(ctx context.Context, jobCount int, r request
 			return res, fmt.Errorf("job %d of the batch: %w", i, ErrDuplicateOfCaller)
 		}
 	}
-	if res.Rejected > 0 {
-		return res, &ItemsRejectedError{Result: res}
-	}
-	return res, nil
-}
-
-// ItemsRejectedError reports that the cluster rejected some jobs of a request, and stored the others.
-type ItemsRejectedError struct {
-	// Result has the outcome of every job, in order. The item of a rejected job has a Problem.
-	Result *api.BatchResult
-}
-
-// Error counts the rejected jobs, and describes the first.
-func (e *ItemsRejectedError) Error() string {
-	text := fmt.Sprintf("%d of %d jobs were rejected, and the others were stored", e.Result.Rejected, len(e.Result.Items))
-	for i, item := range e.Result.Items {
-		if item.Problem != nil {
-			return fmt.Sprintf("%s; item %d: %s", text, i, item.Problem.Detail)
-		}
-	}
-	return text
+	return res, checkAccepted(res.Items, func(item api.BatchItem) *api.Problem { return item.Problem })
 }
 
 // submitBatch sends a request that submits jobCount jobs, and checks that the response has jobCount items.

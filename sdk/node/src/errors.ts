@@ -1,6 +1,6 @@
 import { shareIdentity } from "./identity.js";
 import type { ID } from "./scalars.js";
-import type { BatchItem, BatchResult, CallReply, CallEnd, FieldError, Job, Problem } from "./types.js";
+import type { BatchItem, CallReply, CallEnd, FieldError, Job, Problem, StartRunResult } from "./types.js";
 
 /** The category of an {@link OrreryError}. */
 export type ErrorKind =
@@ -125,26 +125,32 @@ export class JobEndedError extends Error {
 	}
 }
 
-/** Thrown by `Client.submitBatch` and `Batches.add` if the cluster rejected some jobs. It has stored the others. */
+/** The outcome of one job or run of a bulk request. */
+type ItemOutcome = StartRunResult & Partial<BatchItem>;
+
+/**
+ * Thrown by `Client.submitBatch`, `Batches.add` and `Runs.startMany` if the cluster rejected some jobs or runs.
+ * It has stored the others.
+ */
 export class ItemsRejectedError extends Error {
 	override readonly name = "ItemsRejectedError";
-	/** The outcome of every job, in order. The item of a rejected job has a `problem`. */
-	readonly items: readonly BatchItem[];
+	/** The outcome of every item, in order. A rejected item has a `problem`. */
+	readonly items: readonly ItemOutcome[];
 
-	constructor({ items, rejected }: BatchResult) {
+	constructor(items: readonly ItemOutcome[]) {
+		const rejected = items.filter(({ problem }) => problem).length;
 		const first = items.findIndex(({ problem }) => problem);
 		const detail = formatProblem(items[first]!.problem!);
-		super(`${rejected} of ${items.length} jobs were rejected, and the others were stored; item ${first}: ${detail}`);
+		super(`${rejected} of ${items.length} items were rejected, and the others were stored; item ${first}: ${detail}`);
 		this.items = items;
 	}
 }
 
-/** Returns the result if it has no rejected job. */
-export function checkAccepted(result: BatchResult): BatchResult {
-	if (result.items.some(({ problem }) => problem)) {
-		throw new ItemsRejectedError(result);
+/** Throws if any item was rejected. */
+export function checkAccepted(items: readonly ItemOutcome[]): void {
+	if (items.some(({ problem }) => problem)) {
+		throw new ItemsRejectedError(items);
 	}
-	return result;
 }
 
 /** Thrown by `Client.invoke` when the handler did not complete or no agent replied. */

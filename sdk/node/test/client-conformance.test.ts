@@ -125,6 +125,10 @@ it("controls runs", async () => {
 	assert.deepEqual((await runs.wait(id)).output, userData);
 	const [existing, added] = await runs.startMany("wait", [request, {}]);
 	assert.equal(existing?.id, id);
+	await assert.rejects(runs.startMany("wait", [request, { tags: [""] }]), {
+		name: "ItemsRejectedError",
+		message: /^1 of 2 items were rejected.*item 1: /,
+	});
 	await runs.terminate(added!.id!);
 	assert.equal((await runs.wait(added!.id!)).state, "cancelled");
 	await runs.delete(id);

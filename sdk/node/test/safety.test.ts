@@ -120,7 +120,7 @@ it("reports whether an enqueue was deduplicated", async () => {
 it("throws if a batch has a rejected job, with every job's outcome", async () => {
 	const error: unknown = await client.submitBatch([{ type: "unhandled" }, { type: "" }]).catch((e: unknown) => e);
 	assert.ok(error instanceof ItemsRejectedError);
-	assert.match(error.message, /^1 of 2 jobs were rejected, and the others were stored; item 1: /);
+	assert.match(error.message, /^1 of 2 items were rejected, and the others were stored; item 1: /);
 	assert.equal((await client.get(error.items[0]!.id!)).type, "unhandled");
 });
 

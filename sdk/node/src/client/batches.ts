@@ -49,7 +49,9 @@ export class Batches {
 	): Promise<BatchResult> {
 		const query = toQuery({ ...fromQuery(from), atomic });
 		const content = { query, body: submissionsBody(jobs) };
-		return checkAccepted(await this.#api.postJobs(`${path(id)}/jobs`, jobs.length, options, content));
+		const result = await this.#api.postJobs(`${path(id)}/jobs`, jobs.length, options, content);
+		checkAccepted(result.items);
+		return result;
 	}
 
 	/** Closes an open batch. The batch then finishes as soon as all of its jobs have finished. */

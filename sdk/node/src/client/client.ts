@@ -358,7 +358,8 @@ export class Client {
 				checkNotCurrentJob(item.id);
 			}
 		}
-		return checkAccepted(result);
+		checkAccepted(result.items);
+		return result;
 	}
 
 	/**

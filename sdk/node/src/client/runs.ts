@@ -1,4 +1,5 @@
 import { requestBody } from "../encode.js";
+import { checkAccepted } from "../errors.js";
 import { rawID } from "../json.js";
 import type { AnyID } from "../scalars.js";
 import type {
@@ -43,11 +44,16 @@ export class Runs {
 		return this.#api.post(`/v1/workflows/${segment(workflow)}/runs`, { signal }, requestBody("RunRequest", run));
 	}
 
-	/** Starts up to 1,000 runs independently. Each result has either an `id` or a `problem`. */
+	/**
+	 * Starts up to 1,000 runs independently, and returns their results in the same order.
+	 *
+	 * @throws `ItemsRejectedError` if some runs were rejected and the others were started.
+	 */
 	async startMany(workflow: string, runs: readonly RunRequest[], options: Abortable = {}): Promise<StartRunResult[]> {
 		const body = requestBody("RunRequest", runs);
 		const batchPath = `/v1/workflows/${segment(workflow)}/runs/batch`;
 		const response = await this.#api.post<{ runs: StartRunResult[] }>(batchPath, options, body);
+		checkAccepted(response.runs);
 		return response.runs;
 	}
 
