@@ -10,7 +10,7 @@ build:
 release:
 	scripts/release/goreleaser.sh release --clean --snapshot
 
-# Run the default tests (four to seven minutes on two cores).
+# Run the default tests.
 test:
 	go test work
 
