@@ -35,6 +35,9 @@ const (
 	backupFile     = "backup.db.zst"
 	manifestFile   = "manifest.json"
 	secretsKeyFile = "test-only.key"
+	// tokenFile is the token file of the nodes that wrote the data directory and the backups. Releases
+	// before 0.2.0 have none.
+	tokenFile = "test-only.token"
 	// continuousFile holds an encrypted continuous backup in offsiteDir, its key and its manifest.
 	continuousFile = "continuous.zip"
 	offsiteDir     = "offsite"
@@ -43,8 +46,8 @@ const (
 	outboxFile = "outbox.zip"
 )
 
-// manifest describes a release's data directory and backup. It identifies only unfinished work,
-// because a node deletes finished work as the fixtures age. The hashes cover the finished work.
+// manifest describes a release's data directory and backup. It identifies only work that is unfinished
+// or has longRetention, because a node deletes the rest as the fixtures age. The hashes cover all of it.
 type manifest struct {
 	DataHash   string `json:"data_hash,omitempty"`
 	BackupHash string `json:"backup_hash,omitempty"`
@@ -53,6 +56,8 @@ type manifest struct {
 	WaitingRun job.ID `json:"waiting_run"`
 	// PendingJob was created by pendingSubmission. The data directory has it only in the Raft log.
 	PendingJob job.ID `json:"pending_job"`
+	// Version2 is nil for releases before 0.2.0.
+	Version2 *version2Work `json:"version2,omitempty"`
 }
 
 const secretValue = "not a real password"
@@ -91,6 +96,17 @@ func TestFrozenDataDirectory(t *testing.T) {
 		checkDatabaseKept := watchDatabase(t, dir)
 		runWithNode(t, release, dir, func(t *testing.T, c *simtest.Cluster) { checkWorkResumes(t, c, want) })
 		checkDatabaseKept()
+	})
+}
+
+// TestFrozenWorkFinishesYearsLater fails for a new fixture whose work would expire as the fixture ages.
+func TestFrozenWorkFinishesYearsLater(t *testing.T) {
+	forEachRelease(t, dataFile, func(t *testing.T, release string) {
+		later := time.Now().AddDate(20, 0, 0)
+		runWithNodeAt(t, later, release, unpackData(t, release), func(t *testing.T, c *simtest.Cluster) {
+			time.Sleep(10 * time.Minute) // lets the node delete the expired work
+			checkWorkResumes(t, c, readManifest(t, release))
+		})
 	})
 }
 
@@ -213,6 +229,10 @@ func TestFrozenDataSwitchesVersionAfterAnHour(t *testing.T) {
 
 // checkWorkResumes finishes the work that the release left unfinished.
 func checkWorkResumes(t *testing.T, cluster *simtest.Cluster, want manifest) {
+	if want.Version2 != nil {
+		checkVersion2Work(t, cluster, want)
+	}
+
 	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	c := cluster.Client()
@@ -300,10 +320,26 @@ func backupHash(t *testing.T, release string) string {
 // runWithNode calls test in virtual time, with a standalone node that uses the data directory dir.
 func runWithNode(t *testing.T, release, dir string, test func(*testing.T, *simtest.Cluster), configure ...func(*server.Config)) {
 	t.Helper()
-	key, today := copyToTemp(t, filepath.Join(release, secretsKeyFile)), time.Now().Round(0)
+	runWithNodeAt(t, time.Now(), release, dir, test, configure...)
+}
+
+// runWithNodeAt is like runWithNode, but starts the node at the given time.
+func runWithNodeAt(t *testing.T, start time.Time, release, dir string, test func(*testing.T, *simtest.Cluster), configure ...func(*server.Config)) {
+	t.Helper()
+	key := copyToTemp(t, filepath.Join(release, secretsKeyFile))
+	var tokenPath string
+	if _, err := os.Stat(filepath.Join(release, tokenFile)); err == nil {
+		tokenPath = copyToTemp(t, filepath.Join(release, tokenFile))
+	}
+	useData := func(cfg *server.Config) {
+		cfg.Data = dir
+		cfg.SecretsKeyFile = key
+		cfg.TokenFile = tokenPath
+		cfg.BackupEvery = -1
+	}
+
 	simtest.Run(t, func(t *testing.T, c *simtest.Cluster) {
-		time.Sleep(time.Until(today)) // the virtual clock starts before the fixtures were created
-		useData := func(cfg *server.Config) { cfg.Data, cfg.SecretsKeyFile, cfg.BackupEvery = dir, key, -1 }
+		time.Sleep(time.Until(start.Round(0))) // the virtual clock starts before the fixtures were created
 		c.StartStandalone(append([]func(*server.Config){useData}, configure...)...)
 		test(t, c)
 	})

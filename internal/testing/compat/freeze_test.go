@@ -4,7 +4,6 @@ import (
 	"database/sql"
 	"encoding/json"
 	"flag"
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -15,6 +14,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/internal/testing/processtest"
+	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
@@ -33,8 +33,10 @@ func TestFreeze(t *testing.T) {
 	program := buildOrrery(t)
 	writeFile(t, filepath.Join(out, formatsFile), []byte(readFormats(t, repoRoot).String()))
 	key := writeFile(t, filepath.Join(out, secretsKeyFile), runProgram(t, program, "secret", "keygen"))
-	t.Run("data", func(t *testing.T) { freezeData(t, program, key, out) })
-	t.Run("continuous backup", func(t *testing.T) { freezeContinuousBackup(t, program, key, out) })
+	// Only a cluster with a token starts its IDs at a large number.
+	tokenPath := writeFile(t, filepath.Join(out, tokenFile), []byte("not-a-real-token-for-tests-only\n"))
+	t.Run("data", func(t *testing.T) { freezeData(t, program, key, tokenPath, out) })
+	t.Run("continuous backup", func(t *testing.T) { freezeContinuousBackup(t, program, key, tokenPath, out) })
 	t.Run("outbox", func(t *testing.T) { freezeOutbox(t, program, out) })
 	t.Run("logs", func(t *testing.T) { freezeLogs(t, out) })
 	if !t.Failed() {
@@ -43,10 +45,10 @@ func TestFreeze(t *testing.T) {
 }
 
 // freezeData writes the backup and the data directory of a node that is killed with unfinished work.
-func freezeData(t *testing.T, program, key, out string) {
-	node, process := startFixtureNode(t, program, t.TempDir(), "--secrets-key-file", key, "--backup-every", "off")
-	data, c := node.DataDir, newClient(t, node.URL)
-	m := createWork(t, node.URL)
+func freezeData(t *testing.T, program, key, tokenPath, out string) {
+	node, process := startFixtureNode(t, program, t.TempDir(), "--secrets-key-file", key, "--token-file", tokenPath, "--backup-every", "off")
+	data, c := node.DataDir, newClientWithToken(t, tokenPath, node.URL)
+	m := createWork(t, node.URL, tokenPath)
 	_, err := c.Cluster.Snapshot(t.Context())
 	check(t, err)
 
@@ -91,16 +93,17 @@ func startFixtureNode(t *testing.T, program, dir string, flags ...string) (proce
 }
 
 // freezeContinuousBackup writes an encrypted continuous backup, which has all of its work in the segments.
-func freezeContinuousBackup(t *testing.T, program, key, out string) {
+func freezeContinuousBackup(t *testing.T, program, key, tokenPath, out string) {
 	dir := t.TempDir()
 	offsite := filepath.Join(dir, offsiteDir)
 	check(t, os.Mkdir(offsite, 0o700))
 	publicKey := strings.TrimSpace(string(runProgram(t, program, "backup", "keygen", filepath.Join(dir, backupKeyFile))))
-	node, process := startFixtureNode(t, program, t.TempDir(), "--secrets-key-file", key, "--backup-to", offsite, "--backup-encrypt-to", publicKey)
+	node, process := startFixtureNode(t, program, t.TempDir(),
+		"--secrets-key-file", key, "--token-file", tokenPath, "--backup-to", offsite, "--backup-encrypt-to", publicKey)
 	waitFor(t, "a base", func() bool { return exec.Command(program, "backup", "ls", offsite).Run() == nil })
 
-	m := createWork(t, node.URL)
-	pending, err := newClient(t, node.URL).Submit(t.Context(), pendingSubmission)
+	m := createWork(t, node.URL, tokenPath)
+	pending, err := newClientWithToken(t, tokenPath, node.URL).Submit(t.Context(), pendingSubmission)
 	check(t, err)
 	m.PendingJob = pending.ID
 	stopProcess(t, process) // uploads the last entries
@@ -109,6 +112,7 @@ func freezeContinuousBackup(t *testing.T, program, key, out string) {
 }
 
 // freezeOutbox writes the outbox of an agent whose command finished while its node was stopped.
+// The node has no token, so that the job's ID is 1.
 func freezeOutbox(t *testing.T, program, out string) {
 	dir, workDir := t.TempDir(), t.TempDir()
 	outbox := filepath.Join(dir, "outbox")
@@ -119,7 +123,7 @@ func freezeOutbox(t *testing.T, program, out string) {
 		"dir":  workDir,
 	}})
 	check(t, err)
-	agent := startProcess(t, program, []string{"agent", "start", "--exec", "--addr", node.URL, "--id", agentProcessID, "--outbox", outbox}, t.Output())
+	worker := startProcess(t, program, []string{"agent", "start", "--exec", "--addr", node.URL, "--id", agentProcessID, "--outbox", outbox}, t.Output())
 	exists := func(pattern string) func() bool {
 		return func() bool {
 			matches, _ := filepath.Glob(pattern)
@@ -131,7 +135,7 @@ func freezeOutbox(t *testing.T, program, out string) {
 	stopProcess(t, process)
 	writeFile(t, filepath.Join(workDir, "finish"), nil)
 	waitFor(t, "the result to reach the outbox", exists(filepath.Join(outbox, "*.result")))
-	agent.Kill()
+	worker.Kill()
 	writeZip(t, filepath.Join(out, outboxFile), dir)
 }
 
@@ -144,10 +148,10 @@ steps:
 output: "${{ steps.first.output + ' ' + steps.last.output }}"
 `
 
-// createWork creates the resources that checkWorkResumes uses, and enough finished jobs for a segment.
-func createWork(t *testing.T, url string) manifest {
-	ctx, c := t.Context(), newClient(t, url)
-	defer startAgent(t, fixtureHandlers("old"), url)()
+// createWork creates the resources that checkWorkResumes uses.
+func createWork(t *testing.T, url, tokenPath string) manifest {
+	ctx, c := t.Context(), newClientWithToken(t, tokenPath, url)
+	defer startAgent(t, agent.Config{Addrs: []string{url}, TokenFile: tokenPath, ID: "worker"}, fixtureHandlers("old"))()
 	if _, err := c.Secrets.Put(ctx, "password", secretValue); err != nil {
 		t.Fatal(err)
 	}
@@ -157,12 +161,12 @@ func createWork(t *testing.T, url string) manifest {
 	check(t, err)
 	run, err := c.Runs.Start(ctx, "release", nil, client.RunOptions{})
 	check(t, err)
-	durable, err := c.Submit(ctx, api.Submission{Type: "durable"})
+	durable, err := c.Submit(ctx, waitingSubmission)
 	check(t, err)
-	for i := range 150 {
-		_, err := c.SubmitAndWait(ctx, api.Submission{Type: "report", Payload: strings.Repeat("data", 20*i), IdempotencyKey: fmt.Sprint("report-", i)})
-		check(t, err)
+	if durable.ID < 1<<32 {
+		t.Fatalf("the job has the ID %d, want one that needs more than 32 bits", durable.ID)
 	}
+	version2 := createVersion2Work(t, c, url, tokenPath)
 	waitFor(t, "the job and the run to reach their waits", func() bool {
 		j, err := c.Jobs.Get(ctx, durable.ID)
 		check(t, err)
@@ -170,5 +174,5 @@ func createWork(t *testing.T, url string) manifest {
 		check(t, err)
 		return j.State == job.Scheduled && len(r.Waiting) > 0
 	})
-	return manifest{WaitingJob: durable.ID, WaitingRun: run.ID}
+	return manifest{WaitingJob: durable.ID, WaitingRun: run.ID, Version2: version2}
 }

@@ -185,15 +185,24 @@ func waitReady(t *testing.T, url string) {
 
 func newClient(t *testing.T, urls ...string) *client.Client {
 	t.Helper()
-	c, err := client.New(client.Config{Addrs: urls, IgnoreEnvironment: true, EnqueueTimeout: 30 * time.Second})
+	return newClientWithToken(t, "", urls...)
+}
+
+func newClientWithToken(t *testing.T, tokenPath string, urls ...string) *client.Client {
+	t.Helper()
+	c, err := client.New(client.Config{Addrs: urls, TokenFile: tokenPath, IgnoreEnvironment: true, EnqueueTimeout: 30 * time.Second})
 	check(t, err)
 	return c
 }
 
 // startAgent runs an agent until stop is called.
-func startAgent(t *testing.T, register func(*agent.Agent), urls ...string) (stop func()) {
+func startAgent(t *testing.T, cfg agent.Config, register func(*agent.Agent)) (stop func()) {
 	t.Helper()
-	a, err := agent.New(agent.Config{Addrs: urls, IgnoreEnvironment: true, ID: "worker", Name: "worker", Slots: 16, Log: slog.New(slog.DiscardHandler)})
+	cfg.IgnoreEnvironment = true
+	cfg.Name = cfg.ID
+	cfg.Slots = 16
+	cfg.Log = slog.New(slog.DiscardHandler)
+	a, err := agent.New(cfg)
 	check(t, err)
 	register(a)
 	done := make(chan error, 1)

@@ -189,14 +189,14 @@ func startRollingCluster(t *testing.T, program string) *rollingCluster {
 func (c *rollingCluster) startLoad() (stop func()) {
 	t := c.t
 	var executions atomic.Int64
-	stopAgent := startAgent(t, func(a *agent.Agent) {
+	stopAgent := startAgent(t, agent.Config{Addrs: c.urls, ID: "worker"}, func(a *agent.Agent) {
 		agent.Handle(a, "echo", func(_ context.Context, j *agent.Job[int]) (int, error) {
 			executions.Add(1)
 			j.Logf("received %d", j.Args)
 			time.Sleep(20 * time.Millisecond) // keeps attempts in flight when a node stops
 			return j.Args, nil
 		})
-	}, c.urls...)
+	})
 	var stopping atomic.Bool
 	var clients sync.WaitGroup
 	for i := range 3 * len(c.urls) {
