@@ -8,6 +8,7 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 )
 
 // adviceText returns a node's sentence with its actions as commands, which keep the user's namespace.
@@ -24,18 +25,11 @@ func (a *app) adviceText(advice job.Advice) string {
 }
 
 func (a *app) reasonLines(reasons []api.Reason) []string {
-	var lines []string
-	for _, reason := range reasons {
-		lines = append(lines, a.adviceText(reason.Advice))
-	}
-	return lines
+	return sliceutil.Map(reasons, func(reason api.Reason) string { return a.adviceText(reason.Advice) })
 }
 
 func (a *app) printExplanation(reasons []api.Reason, suggestions []job.Advice) {
-	var lines []string
-	for _, suggestion := range suggestions {
-		lines = append(lines, a.adviceText(suggestion))
-	}
+	lines := sliceutil.Map(suggestions, a.adviceText)
 
 	a.out.PrintSection("reasons", strings.Join(a.reasonLines(reasons), "\n"))
 	a.out.PrintSection("suggestions", strings.Join(lines, "\n"))

@@ -16,6 +16,7 @@ import (
 	"github.com/orrery-io/orrery/internal/shared/textutil"
 	"github.com/orrery-io/orrery/internal/shared/token"
 	"github.com/orrery-io/orrery/internal/shared/trust"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
@@ -134,10 +135,7 @@ func (a *app) printJoinCommand(created *api.CreatedJoinToken) {
 }
 
 func grantText(grant *job.AgentGrant) string {
-	var parts []string
-	for _, l := range grant.Labels {
-		parts = append(parts, l.Key+"="+l.Value)
-	}
+	parts := sliceutil.Map(grant.Labels, labelText)
 
 	add := func(name string, values ...string) {
 		if text := strings.Join(values, ","); text != "" {

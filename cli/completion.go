@@ -15,6 +15,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/internal/auth/access"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
@@ -209,11 +210,7 @@ func completeTypes(ctx context.Context, c *client.Client, prefix string) ([]cobr
 // returns the error together with the completions for the earlier items.
 func collectCompletions[T any](seq iter.Seq2[T, error], describe func(T) cobra.Completion) ([]cobra.Completion, error) {
 	items, err := collectItems(seq)
-	candidates := make([]cobra.Completion, len(items))
-	for i, item := range items {
-		candidates[i] = describe(item)
-	}
-	return candidates, err
+	return sliceutil.Map(items, describe), err
 }
 
 // argumentCompletionFunc completes a command's first argument with list, or all of its arguments if they

@@ -12,6 +12,7 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
@@ -194,9 +195,5 @@ func (a *app) dependencyDeletedError(ids []job.ID) error {
 }
 
 func sortedIDTexts(ids []job.ID) []string {
-	texts := make([]string, len(ids))
-	for i, id := range slices.Sorted(slices.Values(ids)) {
-		texts[i] = id.String()
-	}
-	return texts
+	return sliceutil.Map(slices.Sorted(slices.Values(ids)), job.ID.String)
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/internal/shared/textutil"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 )
 
 func newJobShowCmd(a *app) *cobra.Command {
@@ -237,11 +238,7 @@ func stateOrEmpty(s job.State) string {
 }
 
 func labelsText(labels job.Labels) string {
-	parts := make([]string, len(labels))
-	for i, label := range labels {
-		parts[i] = label.Key + "=" + label.Value
-	}
-	return strings.Join(parts, ", ")
+	return strings.Join(sliceutil.Map(labels, labelText), ", ")
 }
 
 func failureText(f *job.Failure) string {
@@ -293,3 +290,5 @@ func failedJobText(f *job.FailedJob) string {
 	}
 	return fmt.Sprintf("job %d (%s)", f.ID, f.State)
 }
+
+func labelText(label job.Label) string { return label.Key + "=" + label.Value }

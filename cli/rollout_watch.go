@@ -13,6 +13,7 @@ import (
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/internal/shared/textutil"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
@@ -235,11 +236,7 @@ func groupByBatch(targets []api.RolloutTarget) [][]api.RolloutTarget {
 }
 
 func agentIDs(targets []api.RolloutTarget) []string {
-	ids := make([]string, len(targets))
-	for i, t := range targets {
-		ids[i] = t.Agent
-	}
-	return ids
+	return sliceutil.Map(targets, func(t api.RolloutTarget) string { return t.Agent })
 }
 
 // countTargets summarizes targets, as in "3 succeeded, 1 failed; rollback: 4 restored".

@@ -13,6 +13,7 @@ import (
 	"github.com/orrery-io/orrery/cli/internal/flagtypes"
 	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
@@ -157,10 +158,7 @@ func (a *app) showRun(run *api.Run, reasons []string, now time.Time) error {
 		return err
 	}
 
-	var warnings []string
-	for _, w := range run.Warnings {
-		warnings = append(warnings, runWarningText(w))
-	}
+	warnings := sliceutil.Map(run.Warnings, runWarningText)
 	a.out.PrintSection("steps", strings.TrimSuffix(formatWorkflowGraph(run.Graph, run, now), "\n"))
 	a.out.PrintSection("warnings", strings.Join(warnings, "\n"))
 	a.out.PrintSection("event", string(run.Event))

@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/internal/shared/textutil"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
@@ -164,10 +165,7 @@ func openJobsText(s *api.Schedule) string {
 	}
 
 	const maxShown = 5
-	var ids []string
-	for _, id := range s.OpenJobs[max(0, len(s.OpenJobs)-maxShown):] {
-		ids = append(ids, id.String())
-	}
+	ids := sliceutil.Map(s.OpenJobs[max(0, len(s.OpenJobs)-maxShown):], job.ID.String)
 
 	text := fmt.Sprintf("%s: %s", textutil.FormatCount(s.Open, scheduledWorkNoun(s.Workflow)), strings.Join(ids, ", "))
 	if omitted := s.Open - int64(len(ids)); omitted > 0 {

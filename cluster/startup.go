@@ -11,10 +11,12 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/cluster/internal/raftquirks"
 	"github.com/orrery-io/orrery/cluster/logstore"
 	"github.com/orrery-io/orrery/cluster/membership"
 	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
 	"github.com/orrery-io/orrery/internal/text/remedy"
 )
@@ -147,10 +149,7 @@ func (s *startupReconciler) rejectIfClusterMember() error {
 		return err
 	}
 
-	names := make([]string, len(others))
-	for i, server := range others {
-		names[i] = server.ID
-	}
+	names := sliceutil.Map(others, func(server api.Server) string { return server.ID })
 	return fmt.Errorf("this node belongs to a cluster with %s; start it with --cluster, or, if those nodes are permanently lost, run %s to continue without them",
 		strings.Join(names, ", "), remedy.RecoverCommand(s.cfg.dataDir()))
 }

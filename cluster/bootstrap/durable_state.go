@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/hashicorp/raft"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 )
 
 // InitialVoter identifies an initial voter.
@@ -25,11 +26,7 @@ type Proposal struct {
 }
 
 func serverIDs(servers []InitialVoter) []string {
-	ids := make([]string, len(servers))
-	for i, s := range servers {
-		ids[i] = s.ID
-	}
-	return ids
+	return sliceutil.Map(servers, func(s InitialVoter) string { return s.ID })
 }
 
 // validate checks a proposal that was received from another node.
@@ -54,11 +51,9 @@ func (p Proposal) validate(sender, receiver string, expectedVoters int) error {
 func (p Proposal) String() string { return strings.Join(serverIDs(p.InitialVoters), ", ") }
 
 func (p Proposal) raftServers() []raft.Server {
-	servers := make([]raft.Server, len(p.InitialVoters))
-	for i, s := range p.InitialVoters {
-		servers[i] = raft.Server{Suffrage: raft.Voter, ID: raft.ServerID(s.ID), Address: raft.ServerAddress(s.Address)}
-	}
-	return servers
+	return sliceutil.Map(p.InitialVoters, func(s InitialVoter) raft.Server {
+		return raft.Server{Suffrage: raft.Voter, ID: raft.ServerID(s.ID), Address: raft.ServerAddress(s.Address)}
+	})
 }
 
 // durableState is the bootstrap state that must survive a crash. The zero value is the state of a

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+
+	"github.com/orrery-io/orrery/internal/sliceutil"
 )
 
 // Ring holds the cluster keys of one process. The process uses the first key, and accepts any of
@@ -86,11 +88,7 @@ func (r *Ring) Changed() <-chan struct{} { return r.currentKeys.Load().replaced 
 // KeyIDs returns the IDs of the keys, starting with the key in use. A key has the same ID on every
 // node, and the ID does not reveal the key.
 func (r *Ring) KeyIDs() []string {
-	var ids []string
-	for _, k := range r.currentKeys.Load().keys {
-		ids = append(ids, k.id)
-	}
-	return ids
+	return sliceutil.Map(r.currentKeys.Load().keys, func(k *clusterKey) string { return k.id })
 }
 
 // HasKeyID reports whether the key with the given ID is currently accepted.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 )
 
 // A step with an "agents" field is a loop whose items, called targets, are agent IDs. It differs
@@ -47,10 +48,7 @@ func (ev *evaluator) startRollout(s *step, st *model.RunStep) *evalError {
 		return evalErr
 	}
 
-	ids := make([]string, len(targets))
-	for i, a := range targets {
-		ids[i] = a.ID
-	}
+	ids := sliceutil.Map(targets, func(a *model.Agent) string { return a.ID })
 	raw, err := json.Marshal(ids)
 	if err != nil || len(raw) > job.MaxStepOutputBytes {
 		return &evalError{

@@ -8,6 +8,7 @@ import (
 	"cel.dev/cel-go/cel"
 
 	"github.com/orrery-io/orrery/internal/shared/textutil"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 )
 
 // variableRoot identifies the part of a variable's name before the first dot, such as input or
@@ -258,10 +259,7 @@ func (p *parser) resolveStep(site exprContext, names []string, testedField strin
 	id := names[1]
 	s := p.stepsByID[id]
 	if s == nil {
-		known := make([]string, 0, len(p.allSteps))
-		for _, other := range p.allSteps {
-			known = append(known, other.id)
-		}
+		known := sliceutil.Map(p.allSteps, func(other *step) string { return other.id })
 		return nil, 0, "unknown step \"" + id + "\"" + textutil.DidYouMean(id, known)
 	}
 

@@ -9,6 +9,7 @@ import (
 	"github.com/orrery-io/orrery/internal/due"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/cron"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 )
 
 // tickDecider decides what happens to each due tick of one schedule. The result depends only on the
@@ -103,10 +104,7 @@ func (d *tickDecider) applyOverlapPolicy(planned job.Time) {
 func (d *tickDecider) describeOpenJobs() string {
 	row := d.schedule
 	const most = 3
-	names := make([]string, 0, most)
-	for _, id := range row.OpenJobs[max(0, len(row.OpenJobs)-most):] {
-		names = append(names, id.String())
-	}
+	names := sliceutil.Map(row.OpenJobs[max(0, len(row.OpenJobs)-most):], job.ID.String)
 	text := strings.Join(names, ", ")
 
 	noun := "job"

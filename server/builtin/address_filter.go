@@ -8,6 +8,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/orrery-io/orrery/internal/sliceutil"
 )
 
 // addressFilter allows connections only to addresses that are public or on its allowlist.
@@ -75,11 +77,7 @@ var (
 )
 
 func mustParsePrefixes(texts ...string) []netip.Prefix {
-	prefixes := make([]netip.Prefix, len(texts))
-	for i, text := range texts {
-		prefixes[i] = netip.MustParsePrefix(text)
-	}
-	return prefixes
+	return sliceutil.Map(texts, netip.MustParsePrefix)
 }
 
 // isPublicAddr reports whether addr is on the public internet.

@@ -14,6 +14,7 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/cluster/keyring"
 	"github.com/orrery-io/orrery/internal/shared/nettest"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/orrery-io/orrery/server"
 )
@@ -215,11 +216,8 @@ func (c *Cluster) Eventually(what string, check func() error) {
 }
 
 // URLs returns the API URLs of the running nodes.
-func (c *Cluster) URLs() (urls []string) {
-	for _, n := range c.Running() {
-		urls = append(urls, n.URL())
-	}
-	return urls
+func (c *Cluster) URLs() []string {
+	return sliceutil.Map(c.Running(), (*Node).URL)
 }
 
 // Client returns a client that fails over between the running nodes, with the first node's token.

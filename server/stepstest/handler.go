@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/orrery-io/orrery/internal/sliceutil"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/orrery-io/orrery/sdk/go/task"
 )
@@ -38,10 +39,8 @@ func (c childSpec) child() task.Child[any] {
 	return task.Definition[any, any]{Type: c.Type, Queue: c.Queue, MaxAttempts: c.MaxAttempts}.With(c.Payload)
 }
 
-func (s stepSpec) children() (children []task.Child[any]) {
-	for _, c := range slices.Concat(s.Map, s.Race) {
-		children = append(children, c.child())
-	}
+func (s stepSpec) children() []task.Child[any] {
+	children := sliceutil.Map(slices.Concat(s.Map, s.Race), childSpec.child)
 	return slices.Repeat(children, *cmp.Or(s.Repeat, new(1)))
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/orrery-io/orrery/internal/lang/expression"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/jsonvalue"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 )
 
 // maxEventsPerCase limits the number of simulator events in one test case. If a case reaches the
@@ -260,10 +261,7 @@ func (c *Case) checkExpectations(result *Result, sim *Simulator, id job.ID, fail
 	}
 
 	if want.Order != nil {
-		startedSteps := make([]string, 0, len(result.Started))
-		for _, started := range result.Started {
-			startedSteps = append(startedSteps, started.String())
-		}
+		startedSteps := sliceutil.Map(result.Started, StartedStep.String)
 		if !slices.Equal(startedSteps, want.Order) {
 			failf("got start order [%s], want [%s]", strings.Join(startedSteps, ", "), strings.Join(want.Order, ", "))
 		}

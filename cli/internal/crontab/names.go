@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/orrery-io/orrery/internal/shared/textutil"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 )
 
 // entry holds the facts about a crontab line from which its schedule's name and alerts are derived.
@@ -110,12 +111,7 @@ func groupByName(entries []*entry) map[string][]*entry {
 
 // eachEntry returns a function that computes the suffix of every entry in a group.
 func eachEntry(suffix func(*entry) string) func([]*entry) []string {
-	return func(group []*entry) (suffixes []string) {
-		for _, e := range group {
-			suffixes = append(suffixes, suffix(e))
-		}
-		return suffixes
-	}
+	return func(group []*entry) []string { return sliceutil.Map(group, suffix) }
 }
 
 // distinctDetails returns, for each entry, the first words of its command that not all entries have.

@@ -15,6 +15,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/textutil"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 )
 
 // parser is a flag value without a default. It passes its text to a function.
@@ -274,9 +275,6 @@ func WithoutDates(value pflag.Value) pflag.Value {
 
 // CompleteChoices makes the shell complete a flag's value from a fixed list.
 func CompleteChoices[T any](cmd *cobra.Command, flag string, choices ...T) {
-	words := make([]string, len(choices))
-	for i, choice := range choices {
-		words[i] = fmt.Sprint(choice)
-	}
+	words := sliceutil.Map(choices, func(choice T) string { return fmt.Sprint(choice) })
 	_ = cmd.RegisterFlagCompletionFunc(flag, cobra.FixedCompletions(words, cobra.ShellCompDirectiveNoFileComp))
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/orrery-io/orrery/cluster/keyring"
 	"github.com/orrery-io/orrery/internal/auth/secret"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 )
 
 // The names of the files that the operator keeps.
@@ -115,11 +116,8 @@ func checkHost(host string) error {
 }
 
 // URLs returns the addresses of the initial nodes' HTTP APIs.
-func (s *Setup) URLs() (urls []string) {
-	for _, host := range s.Nodes {
-		urls = append(urls, nodeURL(host))
-	}
-	return urls
+func (s *Setup) URLs() []string {
+	return sliceutil.Map(s.Nodes, nodeURL)
 }
 
 func nodeURL(host string) string { return "https://" + net.JoinHostPort(host, httpPort) }

@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/auth/access"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 )
 
 // Handler serves /v1/audit.
@@ -119,7 +120,7 @@ func (h *Handler) listEntries(x *rest.Exchange) error {
 	if err != nil {
 		return err
 	}
-	list := api.AuditList{Entries: rest.Views(rows, (*model.AuditEntry).Public), NextCursor: x.LinkNextPage(next, page.CursorScope)}
+	list := api.AuditList{Entries: sliceutil.Map(rows, (*model.AuditEntry).Public), NextCursor: x.LinkNextPage(next, page.CursorScope)}
 	return x.WriteJSON(http.StatusOK, &list)
 }
 

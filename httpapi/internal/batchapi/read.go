@@ -8,6 +8,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/auth/access"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 )
 
 func batchView(batch *model.Batch) *api.Batch {
@@ -93,7 +94,7 @@ func (h *Handler) listBatches(x *rest.Exchange) (*api.BatchList, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &api.BatchList{Batches: rest.Views(rows, batchView), NextCursor: x.LinkNextPage(next, page.CursorScope)}, nil
+	return &api.BatchList{Batches: sliceutil.Map(rows, batchView), NextCursor: x.LinkNextPage(next, page.CursorScope)}, nil
 }
 
 func (h *Handler) getBatch(x *rest.Exchange) (*api.Batch, error) {

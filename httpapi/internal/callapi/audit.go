@@ -18,6 +18,7 @@ import (
 	"github.com/orrery-io/orrery/internal/shared/textutil"
 	"github.com/orrery-io/orrery/internal/shared/token"
 	"github.com/orrery-io/orrery/internal/shared/wire"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 )
 
 // maxAuditedAgents limits the agents in the summary of a call. A privileged call also lists all of them.
@@ -35,10 +36,7 @@ func (h *Handler) auditCall(ctx context.Context, c *activeCall) {
 
 	privileged := access.IsAuditedType(c.callMessage.Type)
 	if privileged && len(c.targetAgents) > 1 {
-		agents := make([]string, len(c.targetAgents))
-		for i, a := range c.targetAgents {
-			agents[i] = a.ID
-		}
+		agents := sliceutil.Map(c.targetAgents, agentID)
 		entry.Detail = "type " + c.callMessage.Type
 		entry.Changes = append(entry.Changes, model.AuditArgument("agents", agents...))
 	}
@@ -123,10 +121,7 @@ func (c *activeCall) auditEntry() *model.AuditEntry {
 		entry = *c.audit
 	}
 
-	var agents []string
-	for _, a := range c.targetAgents[:min(len(c.targetAgents), maxAuditedAgents)] {
-		agents = append(agents, a.ID)
-	}
+	agents := sliceutil.Map(c.targetAgents[:min(len(c.targetAgents), maxAuditedAgents)], agentID)
 
 	entry.Action = "call"
 	entry.Namespace = cmp.Or(c.targetAgents[0].Namespace, job.DefaultNamespace)
@@ -138,3 +133,5 @@ func (c *activeCall) auditEntry() *model.AuditEntry {
 	}
 	return &entry
 }
+
+func agentID(a *model.Agent) string { return a.ID }

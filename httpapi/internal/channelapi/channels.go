@@ -15,6 +15,7 @@ import (
 	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/model/channel"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 	"github.com/orrery-io/orrery/internal/wording"
 	"github.com/orrery-io/orrery/internal/workflow"
 )
@@ -97,7 +98,7 @@ func (h *Handler) Resource() rest.Resource {
 }
 
 func (h *Handler) listChannels(x *rest.Exchange) (*api.ChannelList, error) {
-	return &api.ChannelList{Channels: rest.Views(h.Machine.Channels(x.Namespace), (*model.Channel).Public)}, nil
+	return &api.ChannelList{Channels: sliceutil.Map(h.Machine.Channels(x.Namespace), (*model.Channel).Public)}, nil
 }
 
 func (h *Handler) getChannel(x *rest.Exchange) (*job.Channel, error) {

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/orrery-io/orrery/internal/shared/cron"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 )
 
 // reading is one meaning of an expression, in Orrery's syntax.
@@ -68,10 +69,7 @@ func read(text string) (dialect string, readings []reading) {
 }
 
 func (r reading) String() string {
-	var quoted []string
-	for _, e := range r.expressions {
-		quoted = append(quoted, strconv.Quote(e))
-	}
+	quoted := sliceutil.Map(r.expressions, strconv.Quote)
 
 	text := "use " + strings.Join(quoted, " together with ")
 	switch {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/orrery-io/orrery/internal/overload/memory"
 	"github.com/orrery-io/orrery/internal/shared/textutil"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 	"github.com/orrery-io/orrery/internal/text/lazyregexp"
 )
 
@@ -217,10 +218,7 @@ func (p *apiPage) typeName(schema *apiSchema) string {
 		return fmt.Sprintf("[%s](%s%[1]s.md)", path.Base(schema.Ref), p.schemaDir)
 	}
 
-	var names []string
-	for _, alternative := range schema.OneOf {
-		names = append(names, p.typeName(alternative))
-	}
+	names := sliceutil.Map(schema.OneOf, p.typeName)
 	// The type is a single name or a list of names. It is nil if the schema has only alternatives or
 	// allows any value.
 	types, ok := schema.Type.([]any)

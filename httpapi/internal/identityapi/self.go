@@ -10,10 +10,11 @@ import (
 	"github.com/orrery-io/orrery/internal/auth/access"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/textutil"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 )
 
 func permissionNames() []string {
-	return rest.Views(access.Permissions(), access.Permission.String)
+	return sliceutil.Map(access.Permissions(), access.Permission.String)
 }
 
 func (h *Handler) selfRoutes() []rest.Route {

@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/jsonscan"
 	"github.com/orrery-io/orrery/internal/shared/validate"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 )
 
 // Every route that selects jobs uses the same filter syntax, which is a URL query string:
@@ -31,7 +32,7 @@ const metadataParamPrefix = model.MetadataParamPrefix
 // jobFilterParamNames returns the names of the filter parameters. A name that ends in * stands for
 // all parameters that start with the text before the *.
 func jobFilterParamNames() []string {
-	return rest.Views(FilterParams(), func(p rest.Param) string { return p.Name })
+	return sliceutil.Map(FilterParams(), func(p rest.Param) string { return p.Name })
 }
 
 // unindexedFilterDoc is appended to the description of each filter that has no index.

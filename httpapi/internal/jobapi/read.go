@@ -8,6 +8,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 )
 
 func (h *Handler) getJob(x *rest.Exchange) (*model.Job, error) {
@@ -58,7 +59,7 @@ func (h *Handler) listJobs(x *rest.Exchange) (*api.JobList, error) {
 	}
 	rest.SetSearchTiming(x, start)
 
-	list := api.JobList{Jobs: rest.Views(found.Jobs, (*model.Job).Public), Scanned: found.ScannedJobCount}
+	list := api.JobList{Jobs: sliceutil.Map(found.Jobs, (*model.Job).Public), Scanned: found.ScannedJobCount}
 	for i, j := range list.Jobs {
 		j.AgentLost = h.Machine.AwaitsLease(found.Jobs[i])
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/auth/access"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 	"github.com/orrery-io/orrery/scheduler/health"
 )
 
@@ -159,7 +160,7 @@ func (h *Handler) listDeadLetters(x *rest.Exchange) (*api.DeadLetters, error) {
 		return nil, err
 	}
 	rest.SetSearchTiming(x, start)
-	list.Jobs = rest.Views(found.Jobs, (*model.Job).Public)
+	list.Jobs = sliceutil.Map(found.Jobs, (*model.Job).Public)
 	list.Scanned = max(list.Scanned, found.ScannedJobCount)
 	list.NextCursor = x.LinkNextPage(found.NextAfterID, page.CursorScope)
 	return &list, nil

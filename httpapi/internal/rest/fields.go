@@ -5,6 +5,7 @@ import (
 	"encoding"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 )
 
 // Field describes how to decode one field of a JSON object into a Go variable. If the JSON field is
@@ -18,7 +19,9 @@ type Field struct {
 type Fields []Field
 
 // Names returns the names of the fields, in order.
-func (fields Fields) Names() []string { return Views(fields, func(f Field) string { return f.name }) }
+func (fields Fields) Names() []string {
+	return sliceutil.Map(fields, func(f Field) string { return f.name })
+}
 
 // Object decodes a JSON object into fields. It records an error for unknown and duplicate fields.
 func (d *Decoder) Object(p FieldPath, raw []byte, fields Fields) {

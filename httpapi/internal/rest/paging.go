@@ -141,15 +141,6 @@ func List[Row interface{ Msgsize() int }, View any](
 	return page, ""
 }
 
-// Views converts each row. The result is never nil, so that it is encoded as an array.
-func Views[Row, View any](rows []Row, view func(Row) View) []View {
-	views := make([]View, len(rows))
-	for i, row := range rows {
-		views[i] = view(row)
-	}
-	return views
-}
-
 // NameTextParam documents the parameter that Query.NameMatcher reads.
 var NameTextParam = Param{Name: "text", Doc: "List only names that contain this string, ignoring case."}
 

@@ -14,6 +14,7 @@ import (
 	"github.com/orrery-io/orrery/internal/auth/access"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/textutil"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 	"github.com/orrery-io/orrery/scheduler/health"
 )
 
@@ -317,7 +318,7 @@ func (h *Handler) listRunItems(x *rest.Exchange) (*api.RunItems, error) {
 	if i := slices.IndexFunc(items, isForeign); i >= 0 {
 		items, more = items[:i], false
 	}
-	list := api.RunItems{Items: rest.Views(items, (*model.RunItem).Public)}
+	list := api.RunItems{Items: sliceutil.Map(items, (*model.RunItem).Public)}
 	if more {
 		list.NextCursor = x.LinkNextNumberPage(items[len(items)-1].Item, page.CursorScope)
 	}

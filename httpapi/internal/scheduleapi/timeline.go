@@ -13,6 +13,7 @@ import (
 	"github.com/orrery-io/orrery/internal/due"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/cron"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 )
 
 const (
@@ -71,7 +72,7 @@ func (h *Handler) getTimeline(x *rest.Exchange) (*api.ScheduleTimeline, error) {
 		TimeRange: query.TimeRange{Since: timeline.Since, Until: timeline.Now + 1},
 		Step:      timelineStep,
 		Now:       timeline.Now,
-		Schedules: rest.Views(rows, func(s *model.Schedule) string { return s.Name }),
+		Schedules: sliceutil.Map(rows, func(s *model.Schedule) string { return s.Name }),
 		GroupBy:   "schedule",
 		Limit:     len(rows),
 		Points:    true,

@@ -13,6 +13,7 @@ import (
 	"github.com/orrery-io/orrery/internal/auth/secret"
 	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 	"github.com/orrery-io/orrery/internal/wording"
 )
 
@@ -100,7 +101,7 @@ func (h *Handler) RotationRoute() rest.Route {
 
 func (h *Handler) listSecrets(x *rest.Exchange) (*api.SecretList, error) {
 	rows := slices.DeleteFunc(h.Machine.Secrets(), func(s *model.Secret) bool { return s.Namespace != x.Namespace })
-	return &api.SecretList{Secrets: rest.Views(rows, (*model.Secret).Public)}, nil
+	return &api.SecretList{Secrets: sliceutil.Map(rows, (*model.Secret).Public)}, nil
 }
 
 func (h *Handler) getSecret(x *rest.Exchange) (*job.Secret, error) {

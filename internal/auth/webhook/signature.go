@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/go-json-experiment/json"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 )
 
 // SignatureScheme is a way of signing webhook requests.
@@ -225,9 +226,8 @@ func ParseKey(text string) (key []byte, ok bool) {
 
 // Sign returns the webhook-signature header of a Standard Webhooks request, with one signature per key.
 func Sign(id, timestamp string, body []byte, keys ...[]byte) string {
-	signatures := make([]string, len(keys))
-	for i, key := range keys {
-		signatures[i] = "v1," + base64.StdEncoding.EncodeToString(sign(key, id+"."+timestamp+".", body))
-	}
+	signatures := sliceutil.Map(keys, func(key []byte) string {
+		return "v1," + base64.StdEncoding.EncodeToString(sign(key, id+"."+timestamp+".", body))
+	})
 	return strings.Join(signatures, " ")
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/orrery-io/orrery/internal/sliceutil"
 	"go.yaml.in/yaml/v3"
 )
 
@@ -52,10 +53,7 @@ func StringifyScalars(n *yaml.Node) *yaml.Node {
 	if n.Kind == yaml.ScalarNode && n.Tag != "!!null" {
 		clone.Tag = "!!str"
 	}
-	clone.Content = make([]*yaml.Node, len(n.Content))
-	for i, child := range n.Content {
-		clone.Content[i] = StringifyScalars(child)
-	}
+	clone.Content = sliceutil.Map(n.Content, StringifyScalars)
 	return &clone
 }
 
