@@ -33,8 +33,8 @@ type rolloutStatus struct {
 
 // loopSteps returns the foreach and agents steps of r that have started, without their compensations.
 func loopSteps(r *api.Run) []job.RunStep {
-	return slices.DeleteFunc(slices.Clone(r.Steps), func(s job.RunStep) bool {
-		return s.Loop == nil || strings.HasPrefix(s.ID, job.CompensationPrefix)
+	return sliceutil.Filter(r.Steps, func(s job.RunStep) bool {
+		return s.Loop != nil && !strings.HasPrefix(s.ID, job.CompensationPrefix)
 	})
 }
 
@@ -174,7 +174,7 @@ func (p *rolloutProgress) printBatches(step *api.RolloutTargets, prefix string) 
 }
 
 func targetsInState(targets []api.RolloutTarget, state api.TargetState) []api.RolloutTarget {
-	return slices.DeleteFunc(slices.Clone(targets), func(t api.RolloutTarget) bool { return t.State != state })
+	return sliceutil.Filter(targets, func(t api.RolloutTarget) bool { return t.State == state })
 }
 
 func agentListText(targets []api.RolloutTarget) string {

@@ -20,6 +20,7 @@ import (
 	"github.com/orrery-io/orrery/cluster/internal/peers"
 	"github.com/orrery-io/orrery/internal/shared/chanutil"
 	"github.com/orrery-io/orrery/internal/shared/ctxutil"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
 )
 
@@ -414,7 +415,7 @@ func (b *Bootstrapper) promiseWaitReason(proposal Proposal) string {
 func (b *Bootstrapper) tryPropose(ctx context.Context, voters []InitialVoter) (waitReason string, err error) {
 	// Ask first without storing anything. A promise blocks all other proposals, so it is requested only
 	// once every voter is ready.
-	others := slices.DeleteFunc(slices.Clone(voters), func(s InitialVoter) bool { return s.ID == b.cfg.NodeID })
+	others := sliceutil.Filter(voters, func(s InitialVoter) bool { return s.ID != b.cfg.NodeID })
 	preVote := preVoteRequest{ProposedVoters: voters, ExpectedNodes: b.cfg.ExpectedNodes}
 	waitReason = b.requestVotes(ctx, others, methodCheckReady, preVote)
 	if waitReason != "" || ctx.Err() != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/textutil"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 	"github.com/orrery-io/orrery/scheduler/health"
 )
 
@@ -100,7 +101,7 @@ func (x problemIndex) selectFor(tr *tracker) (selected []*model.AlertProblem) {
 // observeConditions takes a health report, and updates the problems of the alerts that watch conditions
 // rather than events.
 func (t *term) observeConditions(ctx context.Context, trackers []*tracker) {
-	watchers := slices.DeleteFunc(slices.Clone(trackers), func(tr *tracker) bool { return tr.row.WatchesEvents() })
+	watchers := sliceutil.Filter(trackers, func(tr *tracker) bool { return !tr.row.WatchesEvents() })
 	if len(watchers) == 0 {
 		return
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/feed"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
 )
 
@@ -58,7 +59,7 @@ func subscribersOf(trackers []*tracker) (byTopic map[topic][]subscriber, types [
 // observeEvents counts the new events for all alerts in one pass over the feed. If there is a backlog,
 // it returns after evaluationInterval and resolves nothing.
 func (t *term) observeEvents(ctx context.Context, trackers []*tracker) error {
-	watchers := slices.DeleteFunc(slices.Clone(trackers), func(tr *tracker) bool { return !tr.row.WatchesEvents() })
+	watchers := sliceutil.Filter(trackers, func(tr *tracker) bool { return tr.row.WatchesEvents() })
 	if len(watchers) == 0 {
 		return nil
 	}

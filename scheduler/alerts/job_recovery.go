@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/internal/lang/budget"
 	"github.com/orrery-io/orrery/internal/lang/selector"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 	"github.com/orrery-io/orrery/scheduler/internal/failures"
 )
 
@@ -49,7 +50,7 @@ func (r *recoveryCheck) waitingJobsEndReason(ctx context.Context, p *model.Alert
 	switch p.Kind {
 	case api.ConditionNoAgent:
 		work := budget.New(ctx, selectorBudget)
-		agents := slices.DeleteFunc(slices.Clone(r.machine.Agents()), func(a *model.Agent) bool { return !serves(a, p) })
+		agents := sliceutil.Filter(r.machine.Agents(), func(a *model.Agent) bool { return serves(a, p) })
 		for _, group := range pending {
 			if !anyMatches(agents, group.Selector, work) {
 				return fmt.Sprintf("job %d is still pending", group.Job)

@@ -8,6 +8,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/textutil"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 	"github.com/orrery-io/orrery/internal/workflow"
 )
 
@@ -137,7 +138,7 @@ func failedRunOf(p *model.AlertProblem, problems []model.AlertProblem) *model.Al
 
 // withoutFailedSteps omits the failures of steps whose runs are listed as failed.
 func withoutFailedSteps(problems []model.AlertProblem) []model.AlertProblem {
-	return slices.DeleteFunc(slices.Clone(problems), func(p model.AlertProblem) bool {
-		return failedRunOf(&p, problems) != nil
+	return sliceutil.Filter(problems, func(p model.AlertProblem) bool {
+		return failedRunOf(&p, problems) == nil
 	})
 }

@@ -3,15 +3,15 @@ package health
 import (
 	"context"
 	"fmt"
-	"slices"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 )
 
 func (c *Checker) checkCircuits(_ context.Context, n *namespace) error {
-	open := slices.DeleteFunc(slices.Clone(n.types), func(t *model.Type) bool { return t.CircuitOpenedAt == 0 })
+	open := sliceutil.Filter(n.types, func(t *model.Type) bool { return t.CircuitOpenedAt != 0 })
 	if len(open) == 0 {
 		return nil
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/textutil"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 )
 
 // namespaceChecks lists the checks that run for each namespace. If a check returns an error, its kinds
@@ -351,7 +352,7 @@ func (n *namespace) replacedAgents() map[*model.Agent]bool {
 	const overlap = 5 * job.Minute // how much earlier a replacement may start
 	replaced := map[*model.Agent]bool{}
 	for _, pool := range groupBy(n.agents, func(a *model.Agent) string { return strings.Join(a.Queues, " ") }) {
-		missing := slices.DeleteFunc(slices.Clone(pool), func(a *model.Agent) bool { return !isMissing(a) })
+		missing := sliceutil.Filter(pool, isMissing)
 		slices.SortStableFunc(missing, func(a, b *model.Agent) int { return cmp.Compare(b.DisconnectedAt, a.DisconnectedAt) })
 		slices.SortFunc(pool, func(a, b *model.Agent) int { return cmp.Compare(b.FirstSeenAt, a.FirstSeenAt) })
 

@@ -134,7 +134,7 @@ func (c *Cluster) StartStandalone(configure ...func(*server.Config)) *Node {
 
 // Running returns the nodes that are running.
 func (c *Cluster) Running() []*Node {
-	return slices.DeleteFunc(slices.Clone(c.Nodes), func(n *Node) bool { return !n.IsRunning() })
+	return sliceutil.Filter(c.Nodes, (*Node).IsRunning)
 }
 
 // Leader waits until the given nodes agree that one of them is the leader, and returns it. The

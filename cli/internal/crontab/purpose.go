@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/orrery-io/orrery/internal/sliceutil"
 	"github.com/orrery-io/orrery/internal/text/lazyregexp"
 )
 
@@ -82,7 +83,7 @@ func purposeWords(invocations []invocation) []string {
 // well-known program that lacks such an operand.
 func (in invocation) words(dir string) []string {
 	program, args := in.program(), in.args[1:]
-	operands := slices.DeleteFunc(slices.Clone(args), func(arg string) bool { return arg == "" || arg[0] == '-' })
+	operands := sliceutil.Filter(args, func(arg string) bool { return arg != "" && arg[0] != '-' })
 	codeOption := slices.IndexFunc(args, func(arg string) bool { return arg == "-c" || arg == "-e" || arg == "-r" })
 
 	switch {

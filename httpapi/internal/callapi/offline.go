@@ -15,6 +15,7 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/ctxutil"
 	"github.com/orrery-io/orrery/internal/shared/wire"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 )
 
 // offlinePolicy specifies what a call does about target agents that are offline or draining.
@@ -121,7 +122,7 @@ func (c *activeCall) settleTargets(candidates []*model.Agent, called map[model.K
 	onMessage func(model.Key, *wire.Message) error,
 ) {
 	want := len(c.targetAgents)
-	c.targetAgents = slices.DeleteFunc(slices.Clone(candidates), func(a *model.Agent) bool { return !called[a.Key()] })
+	c.targetAgents = sliceutil.Filter(candidates, func(a *model.Agent) bool { return called[a.Key()] })
 
 	reported := maps.Clone(called)
 	if c.streamedInput != nil {

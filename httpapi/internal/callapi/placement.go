@@ -15,6 +15,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/textutil"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 )
 
 // parsePlacement parses the placement parameter. It returns nil if the parameter is absent.
@@ -45,7 +46,7 @@ func (h *Handler) sortByPlacement(agents []*model.Agent, placement *model.Placem
 		return
 	}
 
-	ready := slices.DeleteFunc(slices.Clone(agents), func(a *model.Agent) bool { return a.Status != job.AgentReady })
+	ready := sliceutil.Filter(agents, func(a *model.Agent) bool { return a.Status == job.AgentReady })
 	if placement.Strategy == model.RoundRobin {
 		ready = h.roundRobin.rotate(ready, count)
 	}

@@ -130,7 +130,7 @@ func (p *apiPage) writeOperations(tag string) {
 	// List the area's main routes first. These are the routes whose path starts with /v1/<tag>.
 	isMain := func(route string) bool { return strings.HasPrefix(route, "/v1/"+tag) }
 	routes := slices.Sorted(maps.Keys(p.doc.Paths))
-	mainRoutes := slices.DeleteFunc(slices.Clone(routes), func(route string) bool { return !isMain(route) })
+	mainRoutes := sliceutil.Filter(routes, isMain)
 
 	for _, route := range slices.Concat(mainRoutes, slices.DeleteFunc(routes, isMain)) {
 		for _, method := range []string{"post", "get", "put", "patch", "delete"} {
