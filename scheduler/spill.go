@@ -275,9 +275,7 @@ func (gl *groupLoader) spillLoop(ctx context.Context) {
 		if err == nil {
 			err = gl.removeEmptyGroups(ctx)
 		}
-		if err != nil && ctx.Err() == nil {
-			gl.log.ErrorContext(ctx, "failed to read groups of pending jobs", obs.Err(err))
-		}
+		obs.LogFailure(ctx, gl.log, err, "failed to read groups of pending jobs")
 
 		gl.freeMemory()
 	}

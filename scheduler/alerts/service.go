@@ -121,9 +121,8 @@ func (t *term) evaluate(ctx context.Context) {
 		t.healthCheckedAt = time.Now()
 		t.observeConditions(ctx, trackers)
 	}
-	if err := t.observeEvents(ctx, trackers); err != nil && ctx.Err() == nil {
-		t.cfg.Log.ErrorContext(ctx, "failed to read the event feed for alerts", obs.Err(err))
-	}
+	err := t.observeEvents(ctx, trackers)
+	obs.LogFailure(ctx, t.cfg.Log, err, "failed to read the event feed for alerts")
 
 	pending := 0
 	for _, tr := range trackers {
@@ -176,8 +175,7 @@ func (t *term) save(ctx context.Context, trackers []*tracker) {
 		return
 	}
 
-	if _, err := t.cfg.Propose(ctx, items...); err != nil && ctx.Err() == nil {
-		t.cfg.Log.ErrorContext(ctx, "failed to save the state of alerts", obs.Count(len(items)), obs.Err(err))
-	}
+	_, err := t.cfg.Propose(ctx, items...)
+	obs.LogFailure(ctx, t.cfg.Log, err, "failed to save the state of alerts", obs.Count(len(items)))
 	t.loadTrackers()
 }

@@ -61,14 +61,11 @@ func (s *Service) Lead(ctx context.Context, _ uint64) error {
 	for ctx.Err() == nil {
 		awaitRequest := leader.Watch(ctx, s.machine.Feed(), job.BatchCancelRequested)
 		ids, err := s.machine.Query().CancellingBatchIDs(ctx)
-		if err != nil && ctx.Err() == nil {
-			s.log.ErrorContext(ctx, "failed to list cancelling batches", obs.Err(err))
-		}
+		obs.LogFailure(ctx, s.log, err, "failed to list cancelling batches")
 
 		for _, id := range ids {
-			if err := s.cancelBatch(ctx, id); err != nil && ctx.Err() == nil {
-				s.log.ErrorContext(ctx, "failed to cancel batch", obs.BatchID(id), obs.Err(err))
-			}
+			err := s.cancelBatch(ctx, id)
+			obs.LogFailure(ctx, s.log, err, "failed to cancel batch", obs.BatchID(id))
 		}
 		awaitRequest(rescanInterval)
 	}

@@ -54,9 +54,8 @@ func New(cfg Config) *Service {
 // Lead runs the service for one leadership term, until ctx is done.
 func (s *Service) Lead(ctx context.Context, _ uint64) error {
 	for ctxutil.Sleep(ctx, scanInterval) {
-		if err := s.saveSummaries(ctx); err != nil && ctx.Err() == nil {
-			s.cfg.Log.ErrorContext(ctx, "failed to save failure statistics", obs.Err(err))
-		}
+		err := s.saveSummaries(ctx)
+		obs.LogFailure(ctx, s.cfg.Log, err, "failed to save failure statistics")
 	}
 	return nil
 }

@@ -123,7 +123,5 @@ func (s *Service) prune(ctx context.Context) {
 	}
 
 	_, err := s.propose(ctx, command.Item{Command: &command.PruneOperations{Keys: keys}})
-	if err != nil && ctx.Err() == nil {
-		s.log.ErrorContext(ctx, "failed to prune finished operations", obs.Err(err))
-	}
+	obs.LogFailure(ctx, s.log, err, "failed to prune finished operations")
 }

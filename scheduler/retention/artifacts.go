@@ -39,9 +39,7 @@ func (s *Service) expireArtifactsLoop(ctx context.Context, _ uint64) error {
 		if err == nil {
 			err = s.expireArtifacts(ctx, due)
 		}
-		if err != nil && ctx.Err() == nil {
-			s.log.ErrorContext(ctx, "failed to delete expired artifacts", obs.Err(err))
-		}
+		obs.LogFailure(ctx, s.log, err, "failed to delete expired artifacts")
 	}
 	return nil
 }

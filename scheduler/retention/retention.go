@@ -46,9 +46,7 @@ func (s *Service) sweepLoop(ctx context.Context, _ uint64) error {
 		err = errors.Join(err,
 			s.pruneAgents(ctx), s.pruneEnrollments(ctx), s.sweepRuns(ctx),
 			s.pruneStickyKeys(ctx), s.sweepBatches(ctx), s.pruneWatchTokens(ctx), s.pruneQueues(ctx))
-		if err != nil && ctx.Err() == nil {
-			s.log.ErrorContext(ctx, "failed to delete expired data", obs.Err(err))
-		}
+		obs.LogFailure(ctx, s.log, err, "failed to delete expired data")
 	}
 	return nil
 }
@@ -212,9 +210,7 @@ func (s *Service) trimFeedLoop(ctx context.Context, _ uint64) error {
 		}
 
 		_, err := s.propose(ctx, command.Item{Command: &command.TrimFeed{ThroughIndex: through}})
-		if err != nil && ctx.Err() == nil {
-			s.log.ErrorContext(ctx, "failed to trim the event feed", obs.Err(err))
-		}
+		obs.LogFailure(ctx, s.log, err, "failed to trim the event feed")
 	}
 	return nil
 }

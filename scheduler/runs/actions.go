@@ -236,16 +236,13 @@ func (a *leaderAction) cancelledCommand() command.Item {
 
 // proposeActionResults records the results of steps that the leader executed.
 func (t *leaderTerm) proposeActionResults(ctx context.Context, results ...command.Item) {
-	if _, err := t.Propose(ctx, results...); err != nil && ctx.Err() == nil {
-		t.log.ErrorContext(ctx, "failed to record the results of call and notify steps", obs.Count(len(results)), obs.Err(err))
-	}
+	_, err := t.Propose(ctx, results...)
+	obs.LogFailure(ctx, t.log, err, "failed to record the results of call and notify steps", obs.Count(len(results)))
 }
 
 // retryAction frees the slots of an action whose run could not be read, and queues the action again later.
 func (t *leaderTerm) retryAction(ctx context.Context, a *leaderAction, err error) {
-	if ctx.Err() == nil {
-		t.log.ErrorContext(ctx, "failed to read the run of a step; retrying", obs.RunID(a.run), obs.Err(err))
-	}
+	obs.LogFailure(ctx, t.log, err, "failed to read the run of a step; retrying", obs.RunID(a.run))
 	t.actions.park(a, a.run)
 	time.AfterFunc(time.Second, func() { t.actions.requeueParked(a.run) })
 }

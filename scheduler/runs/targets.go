@@ -53,9 +53,7 @@ func (t *leaderTerm) watchTargetAgents(ctx context.Context, action *leaderAction
 
 	for ctxutil.Tick(ctx, targetAgentCheckInterval) {
 		err := t.checkTargets(ctx, watch)
-		if ignoreNotFound(err) != nil && ctx.Err() == nil {
-			t.log.ErrorContext(ctx, "failed to check the target agents of a step", obs.RunID(action.run), obs.Err(err))
-		}
+		obs.LogFailure(ctx, t.log, ignoreNotFound(err), "failed to check the target agents of a step", obs.RunID(action.run))
 	}
 }
 
