@@ -115,9 +115,7 @@ func (a *ActiveCall) Next(ctx context.Context) (wire.Message, error) {
 		if finished {
 			return wire.Message{}, err
 		}
-		select {
-		case <-a.messageAvailable:
-		case <-ctx.Done():
+		if !chanutil.Wait(ctx, a.messageAvailable) {
 			return wire.Message{}, context.Cause(ctx)
 		}
 	}

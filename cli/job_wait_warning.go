@@ -7,6 +7,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/output"
+	"github.com/orrery-io/orrery/internal/shared/ctxutil"
 )
 
 // watchWaitingJob warns, until stop is called, about a job that would otherwise only look slow. It
@@ -17,10 +18,8 @@ func (a *app) watchWaitingJob(ctx context.Context, id job.ID, explained bool) (s
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		for delay := time.Second / 2; ; delay = min(2*delay, 30*time.Second) {
-			select {
-			case <-ctx.Done():
+			if !ctxutil.Sleep(ctx, delay) {
 				return
-			case <-time.After(delay):
 			}
 
 			j, err := a.client.Jobs.Get(ctx, id)

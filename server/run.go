@@ -12,6 +12,7 @@ import (
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/httpapi"
+	"github.com/orrery-io/orrery/internal/shared/chanutil"
 	"github.com/orrery-io/orrery/internal/shared/ctxutil"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
 	"github.com/orrery-io/orrery/internal/text/remedy"
@@ -199,9 +200,7 @@ const slowStopThreshold = time.Second
 // serveHTTP serves the API until ctx ends. It does not start serving until the startup checks have
 // confirmed that the database is usable, so clients that connect earlier have to wait.
 func (s *Server) serveHTTP(ctx context.Context) error {
-	select {
-	case <-s.raftNode.StartupChecked():
-	case <-ctx.Done():
+	if !chanutil.Wait(ctx, s.raftNode.StartupChecked()) {
 		return nil
 	}
 

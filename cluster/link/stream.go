@@ -94,9 +94,7 @@ func (m *Mesh) readStream(ctx context.Context, node, method string, body []byte,
 
 	consumed := 0 // bytes read since the last grant of credit; kept small, because it shrinks the window
 	for {
-		select {
-		case <-reader.wake:
-		case <-ctx.Done():
+		if !chanutil.Wait(ctx, reader.wake) {
 			return context.Cause(ctx)
 		}
 

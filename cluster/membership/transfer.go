@@ -10,6 +10,7 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/shared/chanutil"
 	"github.com/orrery-io/orrery/internal/shared/ctxutil"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
 )
@@ -175,9 +176,7 @@ func (m *Manager) AwaitOtherLeader(ctx context.Context, r *raft.Raft) string {
 			return ""
 		}
 
-		select {
-		case <-changed:
-		case <-ctx.Done():
+		if !chanutil.Wait(ctx, changed) {
 			return ""
 		}
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/overload/disk"
 	"github.com/orrery-io/orrery/internal/overload/memory"
+	"github.com/orrery-io/orrery/internal/shared/chanutil"
 	"github.com/orrery-io/orrery/internal/sys/syncmap"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
 	"github.com/orrery-io/orrery/internal/telemetry/tracing"
@@ -212,10 +213,7 @@ func (t *leaderTerm) shardOf(id job.ID) *runQueue {
 
 // await waits for a signal. It returns false if ctx has ended.
 func await(ctx context.Context, signal <-chan struct{}) bool {
-	select {
-	case <-ctx.Done():
-	case <-signal:
-	}
+	chanutil.Wait(ctx, signal)
 	return ctx.Err() == nil
 }
 

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/internal/shared/ctxutil"
 	"github.com/orrery-io/orrery/internal/sys/filetree"
 )
 
@@ -95,10 +96,8 @@ func (w *Watcher) Run(ctx context.Context) {
 			w.cfg.Log.Warn("cannot report some watched files; will retry", "directory", w.cfg.Dir, "error", err)
 		}
 
-		select {
-		case <-ctx.Done():
+		if !ctxutil.Sleep(ctx, w.cfg.Settle/2) {
 			return
-		case <-time.After(w.cfg.Settle / 2):
 		}
 	}
 }

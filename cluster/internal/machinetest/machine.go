@@ -194,9 +194,7 @@ func (m *Machine) WaitApplied(ctx context.Context, index uint64) error {
 			return nil
 		}
 
-		select {
-		case <-changed:
-		case <-ctx.Done():
+		if !chanutil.Wait(ctx, changed) {
 			return context.Cause(ctx)
 		}
 	}

@@ -58,9 +58,7 @@ func (b *backgroundBudget) acquire(ctx context.Context, need load) bool {
 	}
 
 	for !b.tryAcquire(need) {
-		select {
-		case <-b.released:
-		case <-ctx.Done():
+		if !chanutil.Wait(ctx, b.released) {
 			return false
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/shared/chanutil"
 )
 
 // queueLimits configures a callQueue.
@@ -113,10 +114,7 @@ func (q *callQueue) push(ctx context.Context, calls []*call) error {
 		}
 		spaceAvailable := q.spaceAvailable
 		q.mu.Unlock()
-		select {
-		case <-spaceAvailable:
-		case <-ctx.Done():
-		}
+		chanutil.Wait(ctx, spaceAvailable)
 		q.mu.Lock()
 	}
 

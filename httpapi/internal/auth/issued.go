@@ -12,6 +12,8 @@ import (
 	"github.com/orrery-io/orrery/internal/auth/access"
 	"github.com/orrery-io/orrery/internal/auth/tokenset"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/shared/chanutil"
+	"github.com/orrery-io/orrery/internal/shared/ctxutil"
 	"github.com/orrery-io/orrery/internal/shared/token"
 )
 
@@ -180,17 +182,13 @@ func (s *issuedTokens) remove(id string, cause error) {
 // watch removes outdated grants after each change, until ctx is cancelled.
 func (s *issuedTokens) watch(ctx context.Context, changed <-chan struct{}) {
 	for {
-		select {
-		case <-changed:
-		case <-ctx.Done():
+		if !chanutil.Wait(ctx, changed) {
 			return
 		}
 
 		changed = s.store.AccessChanged()
 		s.sweep()
-		select {
-		case <-time.After(sweepInterval):
-		case <-ctx.Done():
+		if !ctxutil.Sleep(ctx, sweepInterval) {
 			return
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/shared/ctxutil"
 )
 
 const (
@@ -43,9 +44,7 @@ func (u *usageRecorder) add(delta int, ids []string) {
 // run records the tokens that are due, until ctx is cancelled.
 func (u *usageRecorder) run(ctx context.Context) {
 	for {
-		select {
-		case <-time.After(usageInterval):
-		case <-ctx.Done():
+		if !ctxutil.Sleep(ctx, usageInterval) {
 			return
 		}
 		if ids := u.due(); len(ids) > 0 {

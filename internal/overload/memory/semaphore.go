@@ -4,6 +4,8 @@ import (
 	"context"
 	"math"
 	"sync"
+
+	"github.com/orrery-io/orrery/internal/shared/chanutil"
 )
 
 // FreeBytes is the size up to which a Charge costs nothing. Small requests therefore keep working
@@ -105,9 +107,7 @@ func (c *Charge) Wait(ctx context.Context, n int64) error {
 		}
 
 		c.Release()
-		select {
-		case <-released:
-		case <-ctx.Done():
+		if !chanutil.Wait(ctx, released) {
 			return context.Cause(ctx)
 		}
 	}

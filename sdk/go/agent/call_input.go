@@ -87,9 +87,7 @@ func (in *callInput) waitForChunk() error {
 			return nil
 		}
 
-		select {
-		case <-in.chunkAdded:
-		case <-in.call.ctx.Done():
+		if !chanutil.Wait(in.call.ctx, in.chunkAdded) {
 			return context.Cause(in.call.ctx)
 		}
 	}

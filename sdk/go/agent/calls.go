@@ -197,9 +197,7 @@ func (c *activeCall) sendChunk(chunk *wire.Chunk) error {
 		}
 		c.mu.Unlock()
 
-		select {
-		case <-c.creditAdded:
-		case <-c.ctx.Done():
+		if !chanutil.Wait(c.ctx, c.creditAdded) {
 			return context.Cause(c.ctx)
 		}
 	}

@@ -337,10 +337,8 @@ func (t *twinState) twinVersionForHello() *wire.TwinVersion {
 // runTwin because the handler may be missing or may hang.
 func (a *Agent) runTwinResends(ctx context.Context) {
 	for {
-		select {
-		case <-ctx.Done():
+		if !chanutil.Wait(ctx, a.twin.resendNeeded) {
 			return
-		case <-a.twin.resendNeeded:
 		}
 		if err := a.twin.reportUntilAcked(ctx, nil, wire.Twin{ReplaceReported: true}); err != nil && ctx.Err() == nil {
 			a.log.Error("cannot report the twin's state", "error", err)

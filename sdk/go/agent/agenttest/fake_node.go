@@ -13,6 +13,7 @@ import (
 	"github.com/coder/websocket"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/shared/chanutil"
 	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
@@ -366,9 +367,7 @@ func (n *fakeNode) markDisconnected() {
 // sendCancel cancels the job or call. With drop=true, it revokes the job instead of cancelling it.
 // Before sending, it ends any simulated partition and waits for the agent to connect.
 func (n *fakeNode) sendCancel(reason string, drop bool) {
-	select {
-	case <-n.allowConnections():
-	case <-n.ctx.Done():
+	if !chanutil.Wait(n.ctx, n.allowConnections()) {
 		return
 	}
 
