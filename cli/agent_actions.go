@@ -21,7 +21,7 @@ import (
 type agentActionCmdSpec struct {
 	use, shortHelp, longHelp, example string
 	addFlags                          func(cmd *cobra.Command)
-	applyToOne                        func(ctx context.Context, c *client.Client, id string) (*api.Agent, error)
+	applyToOne                        func(ctx context.Context, id string) (*api.Agent, error)
 	applyToSelected                   func(ctx context.Context, s *client.SelectedAgents) (*api.AgentActionResult, error)
 	// resultText returns the end of the confirmation message. The command prints it after the word
 	// "agent" and the agent's ID.
@@ -51,7 +51,7 @@ func newAgentActionCmd(a *app, spec agentActionCmdSpec) *cobra.Command {
 			}
 
 			return a.forEachAgent(args, func(id string) error {
-				ag, err := spec.applyToOne(ctx, a.client, id)
+				ag, err := spec.applyToOne(ctx, id)
 				if err != nil {
 					return err
 				}
@@ -155,8 +155,8 @@ when an agent reconnects with a new version, and it never replaces a full cordon
 			pause.register(cmd, "agent")
 			cmd.Flags().BoolVar(&pinnedOnly, "pinned-only", false, "keep dispatching the jobs that are pinned to the agent's handler versions")
 		},
-		applyToOne: func(ctx context.Context, c *client.Client, id string) (*api.Agent, error) {
-			return c.Agents.Cordon(ctx, id, request())
+		applyToOne: func(ctx context.Context, id string) (*api.Agent, error) {
+			return a.client.Agents.Cordon(ctx, id, request())
 		},
 		applyToSelected: func(ctx context.Context, s *client.SelectedAgents) (*api.AgentActionResult, error) {
 			return s.Cordon(ctx, request())
@@ -182,8 +182,8 @@ func newAgentUncordonCmd(a *app) *cobra.Command {
 		use:       "uncordon [ID...]",
 		shortHelp: "Resume dispatching jobs to agents",
 		longHelp:  `Resume dispatching jobs to agents. This also cancels a pending shutdown or restart.`,
-		applyToOne: func(ctx context.Context, c *client.Client, id string) (*api.Agent, error) {
-			return c.Agents.Uncordon(ctx, id)
+		applyToOne: func(ctx context.Context, id string) (*api.Agent, error) {
+			return a.client.Agents.Uncordon(ctx, id)
 		},
 		applyToSelected: func(ctx context.Context, s *client.SelectedAgents) (*api.AgentActionResult, error) {
 			return s.Uncordon(ctx)
@@ -193,10 +193,10 @@ func newAgentUncordonCmd(a *app) *cobra.Command {
 }
 
 func newAgentStopCmd(a *app, action job.StopAction, short, extraHelp string) *cobra.Command {
-	return newAgentActionCmd(a, agentStopCmdSpec(action, short, extraHelp))
+	return newAgentActionCmd(a, agentStopCmdSpec(a, action, short, extraHelp))
 }
 
-func agentStopCmdSpec(action job.StopAction, short, extraHelp string) agentActionCmdSpec {
+func agentStopCmdSpec(a *app, action job.StopAction, short, extraHelp string) agentActionCmdSpec {
 	var request api.AgentStopRequest
 	return agentActionCmdSpec{
 		use:       action.String() + " [ID...]",
@@ -217,8 +217,8 @@ in the meantime.` + extraHelp,
 			cmd.Flags().Var(flagtypes.Duration(&request.Timeout), "timeout",
 				"maximum `duration` that the agent waits for its running jobs before it stops (default: no limit)")
 		},
-		applyToOne: func(ctx context.Context, c *client.Client, id string) (*api.Agent, error) {
-			return c.Agents.Stop(ctx, id, action, request)
+		applyToOne: func(ctx context.Context, id string) (*api.Agent, error) {
+			return a.client.Agents.Stop(ctx, id, action, request)
 		},
 		applyToSelected: func(ctx context.Context, s *client.SelectedAgents) (*api.AgentActionResult, error) {
 			return s.Stop(ctx, action, request)
@@ -248,8 +248,8 @@ Server labels are stored in the cluster. They override the labels that an agent 
 itself, and they are kept while the agent is offline. The agent needs a fixed ID.`,
 		example: `  orrery agent label web-1 env=prod canary-
   orrery agent label --selector group=web tier=front`,
-		applyToOne: func(ctx context.Context, c *client.Client, id string) (*api.Agent, error) {
-			return c.Agents.Label(ctx, id, labels)
+		applyToOne: func(ctx context.Context, id string) (*api.Agent, error) {
+			return a.client.Agents.Label(ctx, id, labels)
 		},
 		applyToSelected: func(ctx context.Context, s *client.SelectedAgents) (*api.AgentActionResult, error) {
 			return s.Label(ctx, labels)

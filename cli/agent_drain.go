@@ -18,7 +18,7 @@ import (
 
 func newAgentDrainCmd(a *app) *cobra.Command {
 	var wait bool
-	spec := agentStopCmdSpec(job.StopDrain, "Take agents out of service", `
+	spec := agentStopCmdSpec(a, job.StopDrain, "Take agents out of service", `
 
 A drained agent is also cordoned: if it starts again with the same ID, it receives no jobs
 until you run "orrery agent uncordon". An agent without --id starts as a new agent, which

@@ -319,7 +319,7 @@ func (a *app) reportDeadLetterResult(
 	if action == job.BulkRetry {
 		explain = a.explainOwnedJob
 	}
-	if err := explain(ctx, a.client, ids); err != nil {
+	if err := explain(ctx, ids); err != nil {
 		return err
 	}
 
@@ -348,9 +348,9 @@ func (a *app) retrySkipReasons() string {
 
 // explainOwnedJob returns an error for the first of the jobs that has a parent or executed a workflow
 // step. A retry skips such jobs. It returns nil if it finds none.
-func (a *app) explainOwnedJob(ctx context.Context, c *client.Client, ids []job.ID) error {
+func (a *app) explainOwnedJob(ctx context.Context, ids []job.ID) error {
 	for _, id := range ids {
-		j, err := c.Jobs.Get(ctx, id)
+		j, err := a.client.Jobs.Get(ctx, id)
 		if err != nil || !j.State.Terminal() {
 			continue
 		}
@@ -369,9 +369,9 @@ func (a *app) explainOwnedJob(ctx context.Context, c *client.Client, ids []job.I
 
 // explainUnpurgedJob returns an error for the first of the jobs that is still a dead letter. A purge
 // skips a dead letter only if it has dependents. It returns nil if it finds none.
-func (a *app) explainUnpurgedJob(ctx context.Context, c *client.Client, ids []job.ID) error {
+func (a *app) explainUnpurgedJob(ctx context.Context, ids []job.ID) error {
 	for _, id := range ids {
-		if j, err := c.Jobs.Get(ctx, id); err == nil && j.State.DeadLetter() {
+		if j, err := a.client.Jobs.Get(ctx, id); err == nil && j.State.DeadLetter() {
 			return exit.Failuref("retry the job, or cancel its dependents; "+a.command("job ls --state scheduled")+" lists waiting jobs",
 				"cannot delete job %d because dependent jobs are waiting for it to be retried", id)
 		}

@@ -27,11 +27,11 @@ If the handler allows cleanup, the job first runs its cleanup steps.` + bulkFilt
 			if err != nil {
 				return err
 			}
-			return a.applyToJobs(ctx, a.cancellationOrder(ctx, ids), func(ctx context.Context, c *client.Client, id job.ID) (*job.Job, error) {
+			return a.applyToJobs(ctx, a.cancellationOrder(ctx, ids), func(ctx context.Context, id job.ID) (*job.Job, error) {
 				if bulk.Force {
-					return c.Jobs.ForceCancel(ctx, id, bulk.Reason)
+					return a.client.Jobs.ForceCancel(ctx, id, bulk.Reason)
 				}
-				return c.Jobs.Cancel(ctx, id, bulk.Reason)
+				return a.client.Jobs.Cancel(ctx, id, bulk.Reason)
 			})
 		}),
 	}
@@ -81,13 +81,13 @@ func newJobPromoteCmd(a *app) *cobra.Command {
 If a job waits for a signal, the command asks for confirmation, because the wait ends without it.`,
 		Example: `  orrery job promote 42 43`,
 		Args:    oneOrMore("job IDs"),
-		RunE: a.applyToEachJob(func(ctx context.Context, c *client.Client, id job.ID) (*job.Job, error) {
+		RunE: a.applyToEachJob(func(ctx context.Context, id job.ID) (*job.Job, error) {
 			if !yes {
 				if err := a.confirmIfAwaitsSignal(ctx, id); err != nil {
 					return nil, err
 				}
 			}
-			return c.Jobs.Promote(ctx, id)
+			return a.client.Jobs.Promote(ctx, id)
 		}),
 	}
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "end waits for signals without asking for confirmation")
@@ -122,8 +122,8 @@ func newJobPauseCmd(a *app) *cobra.Command {
 		Short:   "Pause waiting jobs so that they do not start",
 		Example: `  orrery job pause 42 43 --reason "customer request" --for 2h`,
 		Args:    oneOrMore("job IDs"),
-		RunE: a.applyToEachJob(func(ctx context.Context, c *client.Client, id job.ID) (*job.Job, error) {
-			return c.Jobs.Pause(ctx, id, pause.reason, pause.until)
+		RunE: a.applyToEachJob(func(ctx context.Context, id job.ID) (*job.Job, error) {
+			return a.client.Jobs.Pause(ctx, id, pause.reason, pause.until)
 		}),
 	}
 	pause.register(cmd, "job")
@@ -136,14 +136,14 @@ func newJobResumeCmd(a *app) *cobra.Command {
 		Short:   "Resume paused jobs",
 		Example: `  orrery job resume 42 43`,
 		Args:    oneOrMore("job IDs"),
-		RunE: a.applyToEachJob(func(ctx context.Context, c *client.Client, id job.ID) (*job.Job, error) {
-			return c.Jobs.Resume(ctx, id)
+		RunE: a.applyToEachJob(func(ctx context.Context, id job.ID) (*job.Job, error) {
+			return a.client.Jobs.Resume(ctx, id)
 		}),
 	}
 }
 
 // A jobAction changes one job, and returns its new state.
-type jobAction func(context.Context, *client.Client, job.ID) (*job.Job, error)
+type jobAction func(context.Context, job.ID) (*job.Job, error)
 
 // applyToEachJob returns a RunE that calls applyToJobs with the job IDs in args. It starts with the oldest, so that
 // retried jobs keep their order.
@@ -163,7 +163,7 @@ func (a *app) applyToEachJob(action jobAction) runFunc {
 // The requests for the jobs of one group are concurrent.
 func (a *app) applyToJobs(ctx context.Context, groups [][]job.ID, action jobAction) error {
 	total, failed := len(slices.Concat(groups...)), 0
-	apply := func(id job.ID) (*job.Job, error) { return action(ctx, a.client, id) }
+	apply := func(id job.ID) (*job.Job, error) { return action(ctx, id) }
 	report := func(id job.ID, j *job.Job, err error) error {
 		switch {
 		case err != nil && (total == 1 || ctx.Err() != nil):

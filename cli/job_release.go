@@ -13,8 +13,8 @@ import (
 
 func newJobReleaseCmd(a *app) *cobra.Command {
 	var types []string
-	release := a.applyToEachJob(func(ctx context.Context, c *client.Client, id job.ID) (*job.Job, error) {
-		return c.Jobs.Release(ctx, id)
+	release := a.applyToEachJob(func(ctx context.Context, id job.ID) (*job.Job, error) {
+		return a.client.Jobs.Release(ctx, id)
 	})
 
 	cmd := &cobra.Command{

@@ -35,14 +35,14 @@ state parameter, only failed and timed-out jobs are retried.`,
 		Example: `  orrery job retry 42
   orrery job retry 42 --from charge
   orrery job retry --filter "type=email.send&error_kind=smtp" --per-second 50`,
-		RunE: a.applyToEachJob(func(ctx context.Context, c *client.Client, id job.ID) (*job.Job, error) {
+		RunE: a.applyToEachJob(func(ctx context.Context, id job.ID) (*job.Job, error) {
 			if err := a.confirmRetryAlone(ctx, id, confirmed()); err != nil {
 				return nil, err
 			}
 			if req.UseRecorded {
-				return c.Jobs.RetryWith(ctx, id, req)
+				return a.client.Jobs.RetryWith(ctx, id, req)
 			}
-			return c.Jobs.Retry(ctx, id)
+			return a.client.Jobs.Retry(ctx, id)
 		}),
 	}
 	a.allowFilter(cmd, &client.Bulk{Action: job.BulkRetry}, "retried")

@@ -40,12 +40,12 @@ dead letter or a cancelled job; a filter selects those only if it lists their st
 			}
 			return nil
 		},
-		RunE: a.applyToEachJob(func(ctx context.Context, c *client.Client, id job.ID) (*job.Job, error) {
+		RunE: a.applyToEachJob(func(ctx context.Context, id job.ID) (*job.Job, error) {
 			var opts []client.ActionOption
 			if revision != 0 {
 				opts = append(opts, client.AtRevision(revision))
 			}
-			return c.Jobs.Patch(ctx, id, bulk.Set, opts...)
+			return a.client.Jobs.Patch(ctx, id, bulk.Set, opts...)
 		}),
 	}
 

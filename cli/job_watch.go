@@ -36,7 +36,7 @@ code 3).`,
 		Args: oneArg("a job ID"),
 		RunE: withID("job", func(ctx context.Context, id job.ID) error {
 			w := jobWatch{app: a, opts: opts, raw: raw, printed: map[int]bool{}, replaced: map[int]bool{}}
-			return w.run(ctx, a.client, id)
+			return w.run(ctx, id)
 		}),
 	}
 
@@ -61,11 +61,11 @@ type jobWatch struct {
 
 // run prints the job's stream until the job finishes. It fails if the job did not complete, or if the
 // printed output is incomplete.
-func (w *jobWatch) run(ctx context.Context, c *client.Client, id job.ID) error {
+func (w *jobWatch) run(ctx context.Context, id job.ID) error {
 	if w.opts.Attempt > 1 {
 		// For a job with durable steps, the attempt numbers that the CLI shows differ from the stored ones.
 		// An error from Get can be ignored, because the stream fails in the same way.
-		j, err := c.Jobs.Get(ctx, id)
+		j, err := w.client.Jobs.Get(ctx, id)
 		if err == nil && j.UsesSteps() {
 			numbers, err := storedAttemptNumbers(j, w.opts.Attempt)
 			if err != nil {
@@ -75,7 +75,7 @@ func (w *jobWatch) run(ctx context.Context, c *client.Client, id job.ID) error {
 		}
 	}
 
-	for part, err := range c.Jobs.Watch(ctx, id, w.opts) {
+	for part, err := range w.client.Jobs.Watch(ctx, id, w.opts) {
 		if err != nil {
 			return err
 		}
@@ -97,7 +97,7 @@ func (w *jobWatch) run(ctx context.Context, c *client.Client, id job.ID) error {
 		}
 	}
 
-	j, err := c.Jobs.Get(ctx, id)
+	j, err := w.client.Jobs.Get(ctx, id)
 	if err != nil {
 		return err
 	}
