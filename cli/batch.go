@@ -64,7 +64,7 @@ func (a *app) listBatches(cmd *cobra.Command, opts client.BatchListOptions) erro
 			unsuccessful := b.Progress.Ended - b.Jobs[job.Completed]
 			return []any{
 				b.ID, b.State, b.Progress.Total, b.Progress.Ended, unsuccessful,
-				output.FormatAge(b.CreatedAt, time.Now()), output.NumberOrEmpty(int(b.Parent)), b.Description,
+				output.FormatAge(b.CreatedAt, time.Now()), output.NumberOrEmpty(b.Parent), b.Description,
 			}
 		},
 		EmptyMessage: "no batches" + emptyListFilterSuffix(cmd),
@@ -111,7 +111,7 @@ func (a *app) printBatchDetails(batch *api.Batch, reasons []string, now time.Tim
 		"nested batches", nestedBatchesText(batch.Batches),
 		"waiting", strings.Join(reasons, "; "),
 		"cancel reason", batch.CancelReason,
-		"parent", output.NumberOrEmpty(int(batch.Parent)),
+		"parent", output.NumberOrEmpty(batch.Parent),
 		"created", output.FormatTimestampWithAge(batch.CreatedAt, now),
 		"closed", output.FormatTimestampWithAge(batch.ClosedAt, now),
 		"finished", output.FormatTimestampWithAge(batch.FinishedAt, now),

@@ -124,14 +124,10 @@ The drain ends when you run this command with --off or restart the node.`,
 			switch {
 			case err != nil:
 				return err
-			case a.out.JSONMode:
-				return a.out.PrintJSON(cluster)
 			case off:
-				a.out.Printf("%s is accepting agents again\n", member.ID)
-			default:
-				a.out.Printf("%s is draining; its agents are moving to other nodes\n", member.ID)
+				return a.out.PrintResult(cluster, "%s is accepting agents again\n", member.ID)
 			}
-			return nil
+			return a.out.PrintResult(cluster, "%s is draining; its agents are moving to other nodes\n", member.ID)
 		}),
 	}
 

@@ -205,11 +205,7 @@ func (a *app) printRecoveryPreview(rec *recovery.Recovery, rescueFiles []recover
 		"dropped":       rec.Dropped,
 		"rescue_files":  append([]recovery.RescueFile{}, rescueFiles...), // encoded as [] instead of null if there are none
 	}
-	if a.out.JSONMode {
-		return a.out.PrintJSON(preview)
-	}
-	a.out.Printf("%s%s", dataRecencyText(rec), rescueFilesText(rescueFiles))
-	return nil
+	return a.out.PrintResult(preview, "%s%s", dataRecencyText(rec), rescueFilesText(rescueFiles))
 }
 
 func (a *app) printRecoveryResult(cfg recovery.Config, rec *recovery.Recovery, result cluster.RecoveryResult) error {

@@ -129,8 +129,7 @@ func fetchClusterViews(ctx context.Context, cfg client.Config, addrs []string) (
 }
 
 func isCredentialError(err error) bool {
-	e, ok := errors.AsType[*client.Error](err)
-	return ok && (e.Code == client.CodeUntrusted || e.Status == http.StatusUnauthorized || e.Status == http.StatusForbidden)
+	return hasCode(err, client.CodeUntrusted) || hasStatus(err, http.StatusUnauthorized) || hasStatus(err, http.StatusForbidden)
 }
 
 // isBetterView prefers a view that has a leader, and otherwise the one with the higher commit index.

@@ -19,7 +19,7 @@ var (
 // rejectEmptyFlags returns an error if a flag has an empty value, which usually comes from an unset shell
 // variable. The flag's default would otherwise apply, so --on "$HOST" would choose a random agent, and
 // --namespace "$TEAM" would change the default namespace.
-func rejectEmptyFlags(cmd *cobra.Command, _ []string) (err error) {
+func rejectEmptyFlags(cmd *cobra.Command) (err error) {
 	allowsEmpty := slices.Contains(commandsAllowingEmptyFlags, cmd.CommandPath())
 	cmd.Flags().Visit(func(f *pflag.Flag) {
 		allowedByCommand := allowsEmpty && cmd.LocalFlags().Lookup(f.Name) != nil // not for global flags

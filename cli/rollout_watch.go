@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -14,7 +13,6 @@ import (
 	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/internal/shared/textutil"
 	"github.com/orrery-io/orrery/internal/sliceutil"
-	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
 // targetsRefreshInterval is the minimum time between two requests for a rollout's targets. A large
@@ -49,7 +47,7 @@ func (a *app) loadRolloutStatus(ctx context.Context, run *api.Run) (*rolloutStat
 	status := &rolloutStatus{Run: run, Steps: []*api.RolloutTargets{}}
 	for _, step := range loopSteps(run) {
 		targets, err := a.client.Runs.Targets(ctx, run.ID, step.ID)
-		if e, ok := errors.AsType[*client.Error](err); ok && e.Code == "step_not_found" {
+		if hasCode(err, "step_not_found") {
 			continue // only agents steps have targets, so this is a foreach step
 		}
 		if err != nil {

@@ -235,7 +235,7 @@ func newRunItemsCmd(a *app) *cobra.Command {
 					if item.Error != nil {
 						errorText = runErrorMessage(item.Error)
 					}
-					jobID, runID := output.NumberOrEmpty(int(item.Job)), output.NumberOrEmpty(int(item.Child))
+					jobID, runID := output.NumberOrEmpty(item.Job), output.NumberOrEmpty(item.Child)
 					return []any{item.Item, item.State, jobID, runID, errorText}
 				},
 			}.Print(a.out, a.client.Runs.Items(cmd.Context(), id, args[1], states...))

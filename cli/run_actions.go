@@ -164,11 +164,8 @@ func newRunApprovalCmd(
 				}
 			}
 
-			if _, err := vote(a.client.Runs, ctx, id, step, req); err != nil {
-				return err
-			}
-			a.out.PrintfUnlessJSON("step %s of run %d: %s recorded\n", step, id, done)
-			return nil
+			_, err := vote(a.client.Runs, ctx, id, step, req)
+			return a.confirmUnless(err, "step %s of run %d: %s recorded\n", step, id, done)
 		}),
 	}
 

@@ -3,7 +3,6 @@ package cli
 import (
 	"cmp"
 	"context"
-	"errors"
 	"net/http"
 	"slices"
 	"time"
@@ -176,6 +175,5 @@ func (l *scheduleLogs) print(ctx context.Context, schedule *api.Schedule) error 
 }
 
 func isDeleted(err error) bool {
-	e, ok := errors.AsType[*client.Error](err)
-	return ok && (e.Status == http.StatusNotFound || e.Status == http.StatusGone)
+	return hasStatus(err, http.StatusNotFound) || hasStatus(err, http.StatusGone)
 }

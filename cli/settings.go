@@ -90,13 +90,11 @@ func newSettingsSetCmd(a *app) *cobra.Command {
 
 func newSettingsResetCmd(a *app) *cobra.Command {
 	return &cobra.Command{
-		Use:     "reset NAME...",
-		Short:   "Reset settings to their defaults",
-		Example: `  orrery settings reset retention_completed`,
-		Args:    oneOrMore("setting names"),
-		ValidArgsFunction: func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
-			return model.SettingNames(), cobra.ShellCompDirectiveNoFileComp
-		},
+		Use:               "reset NAME...",
+		Short:             "Reset settings to their defaults",
+		Example:           `  orrery settings reset retention_completed`,
+		Args:              oneOrMore("setting names"),
+		ValidArgsFunction: cobra.FixedCompletions(model.SettingNames(), cobra.ShellCompDirectiveNoFileComp),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return changeSettings(cmd, a, client.SettingsChange{Reset: args})
 		},

@@ -109,7 +109,7 @@ func DurationOrEmpty(d job.Duration) string {
 }
 
 // NumberOrEmpty formats n, or returns "" if it is zero.
-func NumberOrEmpty[N ~int | ~uint64](n N) string {
+func NumberOrEmpty[N ~int | ~int64 | ~uint64](n N) string {
 	if n == 0 {
 		return ""
 	}
