@@ -53,7 +53,7 @@ A lost node still counts toward the quorum size, so remove it before another nod
 		}),
 	}
 
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation prompt")
+	registerYesFlag(cmd, &yes)
 	cmd.Flags().BoolVar(&force, "force", false,
 		"remove the node even if too few other nodes are reachable for a quorum; the removal takes effect when enough nodes are reachable again")
 	return cmd

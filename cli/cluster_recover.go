@@ -110,7 +110,7 @@ changes made after the backup are lost.
 	cmd.Flags().BoolVar(&cfg.Paused, "paused", true, `run and expire nothing until "orrery cluster resume"`)
 	cmd.Flags().BoolVar(&cfg.AllowDiverged, "allow-diverged", false,
 		"with --from-backup, accept the backup even if the node that created it reported diverged replicas at the time")
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation prompt")
+	registerYesFlag(cmd, &yes)
 	cmd.Flags().BoolVar(&cfg.DryRun, "dry-run", false,
 		"show how recent the node's data or the backup is and what may be missing, without changing any file")
 	_ = cmd.MarkFlagDirname("data")

@@ -104,7 +104,7 @@ func (f *deadLetterFlags) register(cmd *cobra.Command) {
 	registerFilterFlags(cmd, &f.filter)
 	cmd.Flags().StringVar(&f.filter.ErrorGroup, "error-group", "", "filter by error `group`, as shown by \"orrery dead ls\"")
 	cmd.Flags().BoolVar(&f.selectAll, "all", false, "select all dead letters")
-	cmd.Flags().BoolVarP(&f.skipConfirmation, "yes", "y", false, "skip the confirmation prompt")
+	registerYesFlag(cmd, &f.skipConfirmation)
 	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "count the matching dead letters without changing them")
 	cmd.Flags().StringArrayVar(&f.bulk.filterExprs, "filter", nil,
 		"select dead letters with a `filter` such as type=email.send&text=timeout, or @NAME for a saved search")

@@ -145,3 +145,8 @@ func (a *app) canPrompt() bool {
 	_, isFile := a.stdin.(interface{ Fd() uintptr })
 	return !isFile || output.IsTerminal(a.stdin)
 }
+
+// registerYesFlag adds --yes to a command that calls requireConfirmation.
+func registerYesFlag(cmd *cobra.Command, yes *bool) {
+	cmd.Flags().BoolVarP(yes, "yes", "y", false, "skip the confirmation prompt")
+}

@@ -38,7 +38,7 @@ func (a *app) allowFilter(cmd *cobra.Command, bulk *client.Bulk, pastTense strin
 	flags := cmd.Flags()
 	flags.StringArrayVar(&f.filterExprs, "filter", nil, "select all jobs that match this `filter`; if repeated, jobs must match every filter")
 	flags.BoolVar(&f.dryRun, "dry-run", false, "with --filter, count the matching jobs without changing them")
-	flags.BoolVarP(&f.skipConfirmation, "yes", "y", false, "skip the confirmation prompt")
+	registerYesFlag(cmd, &f.skipConfirmation)
 	flags.BoolVar(&f.background, "background", false, "with --filter, return without waiting for the operation to finish")
 	flags.IntVar(&f.jobsPerSecond, "per-second", 0, "with --filter, maximum number of jobs to process per second "+
 		"(default: as fast as possible without slowing other requests)")

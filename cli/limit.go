@@ -71,7 +71,8 @@ func newLimitLsCmd(a *app) *cobra.Command {
 				RowCells: func(limit api.Limit) []any {
 					var running, waiting string
 					if limit.Usage != nil {
-						running, waiting = limitRunningText(limit.Usage), limitWaitingText(limit.Usage)
+						running = limitRunningText(limit.Usage)
+						waiting = output.FormatLowerBound(limit.Usage.Waiting, limit.Usage.WaitingIsLowerBound)
 					}
 					declared := "no"
 					if limit.Declared {
@@ -131,13 +132,6 @@ func limitRunningText(keyUsage *api.KeyUsage) string {
 		running += usage.RunningJobs
 	}
 	return fmt.Sprint(running)
-}
-
-func limitWaitingText(u *api.KeyUsage) string {
-	if u.WaitingIsLowerBound {
-		return fmt.Sprintf("%d+", u.Waiting)
-	}
-	return fmt.Sprint(u.Waiting)
 }
 
 func newLimitSetCmd(a *app) *cobra.Command {
@@ -202,7 +196,7 @@ func (a *app) printLimitDetails(limit *api.Limit, now time.Time) error {
 	var queues []string
 	if keyUsage := limit.Usage; keyUsage != nil {
 		running = limitRunningText(keyUsage)
-		waiting = limitWaitingText(keyUsage)
+		waiting = output.FormatLowerBound(keyUsage.Waiting, keyUsage.WaitingIsLowerBound)
 		next = output.DurationOrEmpty(keyUsage.StartsIn)
 		for _, usage := range keyUsage.TenantUsageByQueue {
 			queues = append(queues, fmt.Sprintf("%s: %s active, weight %d",

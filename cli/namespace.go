@@ -51,7 +51,7 @@ The command asks for confirmation, because it also deletes the namespace's secre
 			return namespaces.Delete(ctx, name)
 		}),
 	}
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation prompt")
+	registerYesFlag(cmd, &yes)
 	return cmd
 }
 

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -33,7 +32,8 @@ func newOperationLsCmd(a *app) *cobra.Command {
 			Header: []string{"ID", "ACTION", "STATE", "DONE", "SKIPPED", "FAILED", "TOTAL", "AGE", "BY", "FILTER"},
 			RowCells: func(op api.Operation) []any {
 				return []any{
-					op.ID, op.Action, operationStateText(&op), op.Done, op.Skipped, op.Failed, operationTotalText(&op),
+					op.ID, op.Action, operationStateText(&op), op.Done, op.Skipped, op.Failed,
+					output.FormatLowerBound(op.Total, op.TotalIsLowerBound),
 					output.FormatAge(op.CreatedAt, time.Now()), op.CreatedBy, op.Filter,
 				}
 			},
@@ -48,15 +48,6 @@ func operationStateText(op *api.Operation) string {
 		return jobProgressText(job.Progress{Percent: max(op.Progress, 0.1)})
 	}
 	return op.State.String()
-}
-
-// operationTotalText formats the number of jobs that matched when the operation started. If that
-// number is only a lower bound, the text ends with "+".
-func operationTotalText(op *api.Operation) string {
-	if op.TotalIsLowerBound {
-		return fmt.Sprintf("%d+", op.Total)
-	}
-	return fmt.Sprint(op.Total)
 }
 
 func newOperationShowCmd(a *app) *cobra.Command {
@@ -99,7 +90,7 @@ func (a *app) showOperation(op *api.Operation, now time.Time) error {
 		"filter", op.Filter,
 		"reason", op.Reason,
 		"state", operationStateText(op),
-		"jobs", operationTotalText(op),
+		"jobs", output.FormatLowerBound(op.Total, op.TotalIsLowerBound),
 		"done", op.Done,
 		"skipped", op.Skipped,
 		"failed", op.Failed,

@@ -96,10 +96,7 @@ func (a *app) showTenants(queue *api.Queue) error {
 	table := a.out.NewTable("TENANT", "WEIGHT", "ACTIVE", "PENDING")
 	for _, tenant := range queue.Tenants {
 		name := cmp.Or(tenant.Tenant, "(none)")
-		waiting := fmt.Sprint(tenant.Waiting)
-		if tenant.WaitingIsLowerBound {
-			waiting += "+"
-		}
+		waiting := output.FormatLowerBound(tenant.Waiting, tenant.WaitingIsLowerBound)
 		table.AddRow(name, tenant.Weight, tenant.Running, waiting)
 	}
 

@@ -82,7 +82,7 @@ The command shows the number of jobs or runs and asks for confirmation.`,
 	flags.Var(flagtypes.WithoutDates(flagtypes.PastTime(&req.To)), "to", "end `time` of the range (exclusive), in RFC 3339 format or as an age (default now)")
 	flags.StringVar(&req.Reason, "reason", "", "reason to record in the schedule's history")
 	flags.BoolVar(&req.DryRun, "dry-run", false, "count the jobs or runs without submitting them")
-	flags.BoolVarP(&yes, "yes", "y", false, "skip the confirmation prompt")
+	registerYesFlag(cmd, &yes)
 	return cmd
 }
 

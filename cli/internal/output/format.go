@@ -115,3 +115,11 @@ func NumberOrEmpty[N ~int | ~int64 | ~uint64](n N) string {
 	}
 	return fmt.Sprint(n)
 }
+
+// FormatLowerBound formats a count, followed by "+" if it is only a lower bound.
+func FormatLowerBound[N ~int | ~int64](n N, isLowerBound bool) string {
+	if isLowerBound {
+		return fmt.Sprintf("%d+", n)
+	}
+	return fmt.Sprint(n)
+}
