@@ -297,7 +297,7 @@ func (ev *evaluator) setWakeTime() {
 		status.WakeAt = status.Deadline
 		for _, st := range ev.stepStates {
 			if st != nil {
-				status.WakeAt = earlierTime(status.WakeAt, st.Until)
+				status.WakeAt = model.EarlierDeadline(status.WakeAt, st.Until)
 			}
 		}
 	}

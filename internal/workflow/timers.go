@@ -22,7 +22,7 @@ func (ev *evaluator) expiredDeadline() job.Time {
 
 	deadline := ev.status.Deadline
 	for _, s := range ev.def.steps {
-		deadline = earlierTime(deadline, ev.deadlineOf(s))
+		deadline = model.EarlierDeadline(deadline, ev.deadlineOf(s))
 	}
 	if deadline > ev.now {
 		return 0
@@ -39,14 +39,6 @@ func (v *runView) deadlineOf(s *step) job.Time {
 		return st.Until
 	}
 	return 0
-}
-
-// earlierTime returns the earlier of two times. It ignores one that is zero.
-func earlierTime(a, b job.Time) job.Time {
-	if a == 0 || b == 0 {
-		return max(a, b)
-	}
-	return min(a, b)
 }
 
 // messagesBefore returns how many of the inbox's messages precede the timers with the given deadline. mayFire

@@ -71,7 +71,7 @@ func (h *Handler) getStats(x *rest.Exchange) (*api.Stats, error) {
 		for state, n := range info.CountsByState {
 			counts[state] += n
 		}
-		stats.OldestWaitingAt = earliestNonZeroTime(stats.OldestWaitingAt, finder.oldestReadyTimeInQueue(x.Context(), &info))
+		stats.OldestWaitingAt = model.EarlierDeadline(stats.OldestWaitingAt, finder.oldestReadyTimeInQueue(x.Context(), &info))
 	}
 	stats.Counts = stateCountsToMap(counts)
 
@@ -119,7 +119,7 @@ func typeStats(
 		stats := api.TypeStats{Type: total.jobType, Counts: stateCountsToMap(total.counts)}
 		for _, counts := range total.perQueue {
 			addLastMinuteActivity(&stats.QueueActivity, counts, now)
-			stats.OldestWaitingAt = earliestNonZeroTime(stats.OldestWaitingAt, finder.oldestReadyTimeOfType(ctx, counts))
+			stats.OldestWaitingAt = model.EarlierDeadline(stats.OldestWaitingAt, finder.oldestReadyTimeOfType(ctx, counts))
 		}
 		listed = append(listed, stats)
 	}
@@ -156,13 +156,6 @@ func totalsByType(types []record.JobTypeCounts, text string) (totals []typeTotal
 		}
 	}
 	return totals
-}
-
-func earliestNonZeroTime(a, b job.Time) job.Time {
-	if a == 0 || b != 0 && b < a {
-		return b
-	}
-	return a
 }
 
 // maxOldestJobLookups limits how many times one request may look up an oldest pending job. A
