@@ -125,15 +125,7 @@ func (b *Backend) Update(x *rest.Exchange, build func() (command.Command, error)
 		WithHint("retry the request")
 }
 
-// TypeDefaults returns the defaults of a job type, or nil if it has none.
-func (b *Backend) TypeDefaults(namespace, jobType string) *job.Defaults {
-	if row := b.Machine.Type(model.KeyOf(namespace, jobType)); row != nil {
-		return row.Defaults
-	}
-	return nil
-}
-
 // ScheduleTarget returns the job or workflow that a schedule starts, for a permission check.
 func (b *Backend) ScheduleTarget(namespace string, s *model.ScheduleSpec) access.Target {
-	return access.ScheduleTarget(namespace, s, b.TypeDefaults(namespace, s.Template.Type))
+	return access.ScheduleTarget(namespace, s, b.Machine.TypeDefaults(namespace, s.Template.Type))
 }

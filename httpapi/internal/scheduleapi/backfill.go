@@ -86,7 +86,7 @@ func (h *Handler) maxBackfillTicks(row *model.Schedule, run *model.RunSpec) int 
 	size := row.Template.Msgsize()
 	if run != nil {
 		size = run.Msgsize()
-	} else if defaults := h.TypeDefaults(row.Namespace, row.Template.Type); defaults != nil {
+	} else if defaults := h.Machine.TypeDefaults(row.Namespace, row.Template.Type); defaults != nil {
 		size += (*jobcodec.Defaults)(defaults).Msgsize()
 	}
 	return min(job.MaxBackfillJobs, max(1, maxBackfillCreatedBytes/size))

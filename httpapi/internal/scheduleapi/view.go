@@ -33,7 +33,7 @@ func scheduleState(row *model.Schedule) string {
 // would get.
 func (h *Handler) withTypeDefaults(row *model.Schedule) *model.Schedule {
 	effective := *row
-	defaults := h.TypeDefaults(row.Namespace, row.Template.Type)
+	defaults := h.Machine.TypeDefaults(row.Namespace, row.Template.Type)
 	effective.Template.Spec = model.TemplateSpecWithDefaults(&row.Template, defaults)
 	if row.Template.OmittedFields&model.FieldFairness != 0 {
 		effective.Template.FairnessKeyFrom = ""

@@ -151,7 +151,7 @@ func (h *Handler) putType(x *rest.Exchange, body rest.Body[api.JobTypeDefinition
 	if errs := h.Admitter.CheckDefaults(spec.Defaults); len(errs) > 0 {
 		return nil, rest.InvalidFields("invalid_value", rest.PrefixFieldErrorPointers(rest.FieldAt("", "defaults"), errs))
 	}
-	if stored := h.TypeDefaults(x.Namespace, x.Name); spec.Defaults != nil && (stored == nil || stored.Requires != spec.Defaults.Requires) {
+	if stored := h.Machine.TypeDefaults(x.Namespace, x.Name); spec.Defaults != nil && (stored == nil || stored.Requires != spec.Defaults.Requires) {
 		if err := submission.CheckNewSelector(rest.FieldAt("", "defaults"), spec.Defaults.Requires); err != nil {
 			return nil, err
 		}
