@@ -20,9 +20,6 @@ import (
 // queueAndType identifies the jobs of one type in one queue.
 type queueAndType struct{ queue, jobType string }
 
-// countsByState holds numbers of jobs, indexed by job.State.
-type countsByState = [10]int64
-
 // checkFailures describes the incidents in the failure statistics. Package failures has the rules.
 func (c *Checker) checkFailures(ctx context.Context, n *namespace) error {
 	counts := map[queueAndType]record.JobTypeCounts{}
@@ -146,11 +143,7 @@ func endCause(c *api.Condition) string {
 	return "."
 }
 
-func countUnfinished(jobs countsByState) int64 {
-	return jobs[job.Scheduled] + jobs[job.Pending] + jobs[job.Dispatched] + jobs[job.Running]
-}
-
-func (n *namespace) checkFailureRate(stats *failures.Stats, jobs countsByState) {
+func (n *namespace) checkFailureRate(stats *failures.Stats, jobs job.StateCounts) {
 	found, episode := n.incident(api.ConditionFailureRate, stats,
 		&stats.Meters[failures.FailedAttempts].Episode, &stats.Meters[failures.LostAttempts].Episode, newRetryableError(stats))
 	if episode == nil {
@@ -165,21 +158,21 @@ func (n *namespace) checkFailureRate(stats *failures.Stats, jobs countsByState) 
 			fixOf(&found), n.command(job.ActionPauseType.On(stats.Type)))
 	}
 
-	onlyDeadLettersRemain := countUnfinished(jobs) == 0 && jobs[job.Failed]+jobs[job.TimedOut] > 0
+	onlyDeadLettersRemain := jobs.Unfinished() == 0 && jobs[job.Failed]+jobs[job.TimedOut] > 0
 	if episode.Example.Final || onlyDeadLettersRemain {
 		found.Reason = api.HealthReasonAttemptsExhausted
 	}
 	n.add(found)
 }
 
-func (c *Checker) checkDeadLetters(ctx context.Context, n *namespace, stats *failures.Stats, jobs countsByState) {
+func (c *Checker) checkDeadLetters(ctx context.Context, n *namespace, stats *failures.Stats, jobs job.StateCounts) {
 	meter, stored := &stats.Meters[failures.DeadLetters], jobs[job.Failed]+jobs[job.TimedOut]
 	found, episode := n.incident(api.ConditionDeadLetters, stats, &meter.Episode, newFinalError(stats))
 	if episode == nil {
 		n.addUsual(api.ConditionDeadLetters, stats, meter, stored, "failed permanently")
 		return
 	}
-	if stored+countUnfinished(jobs) == 0 && n.now.Sub(episode.LastAt) > episode.LastAt.Sub(episode.Since) {
+	if stored+jobs.Unfinished() == 0 && n.now.Sub(episode.LastAt) > episode.LastAt.Sub(episode.Since) {
 		return // a short burst, whose jobs have all been purged or have completed
 	}
 
@@ -252,7 +245,7 @@ func (c *Checker) countDeadLetters(ctx context.Context, n *namespace, incident *
 	return newer.Total, newer.TotalIsLowerBound
 }
 
-func (n *namespace) checkExpiredJobs(stats *failures.Stats, jobs countsByState) {
+func (n *namespace) checkExpiredJobs(stats *failures.Stats, jobs job.StateCounts) {
 	meter := &stats.Meters[failures.ExpiredJobs]
 	found, episode := n.incident(api.ConditionJobsExpired, stats, &meter.Episode)
 	if episode == nil {

@@ -63,7 +63,7 @@ type namespace struct {
 	findings
 	// name is the namespace's name. storedName is the same, except that it is "" for the default namespace.
 	name, storedName string
-	jobCounts        countsByState
+	jobCounts        job.StateCounts
 	queues           []record.QueueInfo
 	agents           []*model.Agent
 	fleet            fleet
