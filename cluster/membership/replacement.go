@@ -36,7 +36,7 @@ func (s sightings) merge(other sightings) {
 
 // record notes which members have responded to node self in the configuration with the given index.
 func (s sightings) record(self string, index uint64, conf []api.Server, responded []string) {
-	voters := voterIDs(conf)
+	voters := VoterIDs(conf)
 	present, sizeBefore := len(voters), len(voters)
 	for _, id := range voters {
 		if last, ok := s[id]; ok && id != self && !slices.Contains(responded, id) {
@@ -75,7 +75,8 @@ func (s sightings) successor(unreachable string, voters, healthy []string) strin
 	return ""
 }
 
-func voterIDs(conf []api.Server) (ids []string) {
+// VoterIDs returns the IDs of the voters in conf.
+func VoterIDs(conf []api.Server) (ids []string) {
 	for _, s := range conf {
 		if s.Voter {
 			ids = append(ids, s.ID)

@@ -48,7 +48,7 @@ func (r *reconciler) handOverIfSlow(ctx context.Context) error {
 		return nil
 	}
 
-	voters := voterIDs(RaftServers(r.raft))
+	voters := VoterIDs(RaftServers(r.raft))
 	targetID := fasterVoter(disk, len(voters), r.healthyFollowers(voters))
 	if targetID == "" {
 		return nil

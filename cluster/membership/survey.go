@@ -118,7 +118,7 @@ func (m *Manager) handleProbe(context.Context, string, struct{}) (canWrite bool,
 
 // isQuorum reports whether a majority of the voters satisfies the condition.
 func isQuorum(conf []api.Server, counts func(id string) bool) bool {
-	voters, count := voterIDs(conf), 0
+	voters, count := VoterIDs(conf), 0
 	for _, id := range voters {
 		if counts(id) {
 			count++
