@@ -8,6 +8,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/orrery-io/orrery/internal/shared/jsonscan"
+	"github.com/orrery-io/orrery/internal/shared/jsonvalue"
 )
 
 // Scalar is a string that may be written as a JSON number or boolean, as in ["sleep", 5].
@@ -48,11 +49,7 @@ func (c Content) MarshalJSON() ([]byte, error) {
 		return c.MarshalBase64()
 	}
 
-	var b bytes.Buffer
-	enc := json.NewEncoder(&b)
-	enc.SetEscapeHTML(false) // escaping could make the content six times larger
-	err := enc.Encode(string(c))
-	return bytes.TrimSuffix(b.Bytes(), []byte("\n")), err
+	return jsonvalue.Encode(string(c)) // json.Marshal escapes HTML, which could make the content six times larger
 }
 
 // MarshalBase64 encodes the content as {"base64":"…"}, even if it is valid UTF-8.
