@@ -6,6 +6,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/shared/wire"
+	"github.com/orrery-io/orrery/scheduler"
 )
 
 // Limits on the number of updates queued for a log subscriber, and on the size of each update.
@@ -44,16 +45,8 @@ func LogUpdateFromMessage(m *wire.Message) LogUpdate {
 	}
 
 	update := LogUpdate{Job: m.Log.Job, Fence: m.Log.Fence, Lines: make([]job.LogLine, len(m.Log.Lines))}
-	for i, line := range m.Log.Lines {
-		update.Lines[i] = job.LogLine{
-			Seq:          line.Seq,
-			Time:         job.Time(line.UnixMillis),
-			Level:        line.Level,
-			Text:         line.Text,
-			Continued:    line.Continued,
-			DroppedLines: line.DroppedLinesBefore,
-			DroppedBytes: line.DroppedBytesBefore,
-		}
+	for i := range m.Log.Lines {
+		update.Lines[i] = scheduler.LogLineFromWire(&m.Log.Lines[i])
 	}
 	return update
 }

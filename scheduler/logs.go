@@ -162,7 +162,7 @@ func (rp *reportProposer) recordLateLog(a *agent, m *wire.Log, recent bool, fx *
 	appendLog := &command.AppendLog{Job: m.Job, Fence: m.Fence, Agent: a.id, Lines: make([]job.LogLine, len(m.Lines))}
 	size := 0
 	for i := range m.Lines {
-		appendLog.Lines[i] = logLineFromWire(&m.Lines[i])
+		appendLog.Lines[i] = LogLineFromWire(&m.Lines[i])
 		size += logLineBytes(&m.Lines[i])
 	}
 	if rp.predatesRestore(m.Fence) {
@@ -251,13 +251,14 @@ func logLinesAfter(received []wire.LogLine, last int64) (lines []job.LogLine, si
 			lines = make([]job.LogLine, 0, len(received)-i)
 		}
 		last = line.Seq
-		lines = append(lines, logLineFromWire(line))
+		lines = append(lines, LogLineFromWire(line))
 		size += logLineBytes(line)
 	}
 	return lines, size, false
 }
 
-func logLineFromWire(l *wire.LogLine) job.LogLine {
+// LogLineFromWire converts a log line from its protocol form to its stored form.
+func LogLineFromWire(l *wire.LogLine) job.LogLine {
 	return job.LogLine{
 		Seq:          l.Seq,
 		Time:         job.Time(l.UnixMillis),
