@@ -18,8 +18,9 @@ import (
 // selectorBudget limits the steps spent on the selectors of one problem.
 const selectorBudget = 4_000_000
 
-func queueKey(p *model.AlertProblem) model.Key {
-	return model.KeyOf(model.StoredNamespace(p.Namespace), p.Queue)
+// keyOf returns the key of a resource in the namespace of p.
+func keyOf(p *model.AlertProblem, name string) model.Key {
+	return model.KeyOf(model.StoredNamespace(p.Namespace), name)
 }
 
 func unreadableJobReason(id job.ID, err error) string {
@@ -41,7 +42,7 @@ func (r *recoveryCheck) waitingJobsEndReason(ctx context.Context, p *model.Alert
 		return fmt.Sprintf("job %d was moved to another queue", j.ID)
 	}
 
-	pending, err := r.machine.Query().FirstPendingJobs(ctx, queueKey(p), p.Type, query.SampleSize(1))
+	pending, err := r.machine.Query().FirstPendingJobs(ctx, keyOf(p, p.Queue), p.Type, query.SampleSize(1))
 	if err != nil {
 		return unconfirmed
 	}

@@ -26,7 +26,7 @@ type recoveryCheck struct {
 
 // schedule returns the schedule that p names, or nil.
 func (r *recoveryCheck) schedule(p *model.AlertProblem) *model.Schedule {
-	s, _ := r.machine.Schedule(model.KeyOf(model.StoredNamespace(p.Namespace), p.Schedule))
+	s, _ := r.machine.Schedule(keyOf(p, p.Schedule))
 	return s
 }
 
@@ -144,10 +144,10 @@ func (r *recoveryCheck) endReason(ctx context.Context, p *model.AlertProblem) st
 	case api.ConditionDeliveryFailing:
 		return r.deliveryEndReason(p)
 	case api.ConditionQueuePaused:
-		q, err := r.machine.Queue(model.KeyOf(model.StoredNamespace(p.Namespace), p.Queue))
+		q, err := r.machine.Queue(keyOf(p, p.Queue))
 		return reasonUnless(err == nil && !q.Paused, "the queue has no pending jobs")
 	case api.ConditionTypePaused:
-		t := r.machine.Type(model.KeyOf(model.StoredNamespace(p.Namespace), p.Type))
+		t := r.machine.Type(keyOf(p, p.Type))
 		return reasonUnless(t != nil && !t.Paused, "no pending jobs are blocked by the pause")
 	case api.ConditionApprovalsPending:
 		if run, err := r.machine.WorkflowRun(ctx, p.Run); err == nil {
@@ -291,7 +291,7 @@ func (r *recoveryCheck) agentsEndReason(p *model.AlertProblem) string {
 	}
 
 	for _, id := range p.OfflineAgents {
-		agent, err := r.machine.Agent(model.KeyOf(model.StoredNamespace(p.Namespace), id))
+		agent, err := r.machine.Agent(keyOf(p, id))
 		if err != nil || agent.ConnectedAt < p.Since {
 			return "an agent was deleted or has not reconnected"
 		}
