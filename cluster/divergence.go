@@ -16,6 +16,7 @@ import (
 	"github.com/orrery-io/orrery/cluster/logstore"
 	"github.com/orrery-io/orrery/cluster/membership"
 	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/integrity"
 	"github.com/orrery-io/orrery/internal/shared/ctxutil"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
 )
@@ -299,7 +300,7 @@ func (d *divergenceDetector) handleVerification(ctx context.Context, comparison 
 	defer cancel()
 	resp, err := d.node.serveStateHash(ctx, d.cfg.ID, comparison.Index)
 	localHash := resp.Hash
-	if isInconsistentRowsError(err) {
+	if integrity.IsInconsistent(err) {
 		localHash = inconsistentRowsChecksum
 	}
 

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/integrity"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
 )
 
@@ -18,7 +19,7 @@ var errDamagedCopy = errors.New("this node's database is too damaged to send")
 // handleCopyError transfers leadership if the database is too damaged to send. The node keeps running
 // and keeps its database, because the other nodes may be down or have the same damage.
 func (n *Node) handleCopyError(err error) {
-	isDamaged := isInconsistentRowsError(err) || database.IsMissingOrDamaged(err)
+	isDamaged := integrity.IsInconsistent(err) || database.IsMissingOrDamaged(err)
 	r := n.raft.Load()
 	if r == nil || !isDamaged {
 		return

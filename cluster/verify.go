@@ -3,7 +3,6 @@ package cluster
 import (
 	"context"
 	"encoding/hex"
-	"errors"
 	"slices"
 	"time"
 
@@ -118,18 +117,12 @@ func withholdUnsafeRepairs(v *api.Verification) {
 	}
 }
 
-// isInconsistentRowsError reports whether err means that a node's rows contradict each other.
-func isInconsistentRowsError(err error) bool {
-	e, ok := errors.AsType[*job.Error](err)
-	return ok && e.Code == integrity.CodeInconsistent
-}
-
 // recordStateHash adds one node's response to verification.
 func (n *Node) recordStateHash(ctx context.Context, verification *api.Verification, reply nodeReply[stateHashReply]) {
 	switch {
 	// Damage counts as an inconsistency only on a node that has no peer to resynchronize from. A damaged
 	// node with peers stops instead, and the next case reports it as missing.
-	case isInconsistentRowsError(reply.err), n.IsDataLost(reply.err):
+	case integrity.IsInconsistent(reply.err), n.IsDataLost(reply.err):
 		n.log.ErrorContext(ctx, "a node's database contains inconsistent rows",
 			obs.PeerNode(reply.id), obs.LogIndex(verification.Index), obs.Err(reply.err))
 		verification.Inconsistencies[reply.id] = reply.err.Error()

@@ -3,7 +3,6 @@ package fsm
 import (
 	"errors"
 
-	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/integrity"
 	"github.com/orrery-io/orrery/fsm/internal/segment"
@@ -21,9 +20,7 @@ func (m *Machine) Damage() string {
 // RecordIfDamage makes Damage report err if it shows that the database is damaged or inconsistent.
 // It returns err. It does not call Config.OnDamage, so the node keeps its database.
 func (m *Machine) RecordIfDamage(err error) error {
-	e, ok := errors.AsType[*job.Error](err)
-	inconsistent := ok && e.Code == integrity.CodeInconsistent
-	if inconsistent || database.IsMissingOrDamaged(err) || errors.Is(err, segment.ErrInvalidBlock) {
+	if integrity.IsInconsistent(err) || database.IsMissingOrDamaged(err) || errors.Is(err, segment.ErrInvalidBlock) {
 		m.damage.CompareAndSwap(nil, new(database.Problem(err)))
 	}
 	return err

@@ -2,7 +2,6 @@ package fsm
 
 import (
 	"context"
-	"errors"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/database"
@@ -104,9 +103,7 @@ func (m *Machine) markIfCorrupt(ctx context.Context, generation database.Generat
 		_, err := integrity.CheckCopy(ctx, tx, index)
 		return err
 	})
-	jobErr, ok := errors.AsType[*job.Error](err)
-	isInconsistent := ok && jobErr.Code == integrity.CodeInconsistent
-	if !isInconsistent {
+	if !integrity.IsInconsistent(err) {
 		return err // nil if the rows passed
 	}
 
