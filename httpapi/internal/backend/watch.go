@@ -210,11 +210,11 @@ func AwaitRow[T any](
 }
 
 // NewWatcher returns a Watcher that is woken by every later event of a job, batch or workflow run.
-// If terminalOnly is set, the Watcher is woken only when the resource finishes or is deleted.
 //
 // To avoid missing a change, call NewWatcher first and read the resource afterward. Close the
 // Watcher when you are done.
-func (b *Backend) NewWatcher(id job.ID, terminalOnly bool) *Watcher {
+func (b *Backend) NewWatcher(id job.ID) *Watcher {
+	const terminalOnly = false
 	return b.watchers.addWatcher(id, terminalOnly)
 }
 

@@ -54,7 +54,7 @@ func (h *Handler) getJobEvents(x *rest.Exchange) error {
 }
 
 func (h *Handler) streamJobEvents(ctx context.Context, stream *rest.Stream, id job.ID, lastID job.EventID, follow bool) error {
-	watch := h.NewWatcher(id, false)
+	watch := h.NewWatcher(id)
 	defer watch.Close()
 
 	for {

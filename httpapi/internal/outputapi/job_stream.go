@@ -103,8 +103,7 @@ func (h *Handler) streamJob(x *rest.Exchange) error {
 
 	s.liveLogSubscriber = h.Hub.SubscribeLog(x.ID)
 	defer s.liveLogSubscriber.Close()
-	const terminalOnly = false
-	s.jobWatcher = h.NewWatcher(x.ID, terminalOnly)
+	s.jobWatcher = h.NewWatcher(x.ID)
 	defer s.jobWatcher.Close()
 
 	return h.FollowJob(x, format, func(ctx context.Context, stream *rest.Stream) error {

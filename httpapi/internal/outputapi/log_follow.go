@@ -61,8 +61,7 @@ func (h *Handler) followLog(x *rest.Exchange, format string, req logRequest) err
 	// logged between the two steps could be missed.
 	live := h.Hub.SubscribeLog(req.jobID)
 	defer live.Close()
-	const terminalOnly = false
-	watch := h.NewWatcher(req.jobID, terminalOnly)
+	watch := h.NewWatcher(req.jobID)
 	defer watch.Close()
 
 	return h.FollowJob(x, format, func(ctx context.Context, stream *rest.Stream) error {

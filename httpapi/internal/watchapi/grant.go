@@ -76,7 +76,7 @@ func (h *Handler) findToken(ctx context.Context, hash []byte) (*model.WatchToken
 // awaitInvalid blocks until grant stops working, a check fails or ctx ends, and returns the reason. It checks
 // the issuer's access again whenever roles or tokens change, and whenever the watched job or run does.
 func (h *Handler) awaitInvalid(ctx context.Context, grant *model.WatchToken, revoked, fileTokenRemoved <-chan struct{}) error {
-	subject := h.NewWatcher(cmp.Or(grant.Job, grant.Run), false) // a job can be deleted, or moved out of the issuer's queues
+	subject := h.NewWatcher(cmp.Or(grant.Job, grant.Run)) // a job can be deleted, or moved out of the issuer's queues
 	defer subject.Close()
 	expired := time.After(grant.ExpiresAt.Sub(h.Machine.Now()).Duration())
 

@@ -134,7 +134,7 @@ func (w *watch) seek(ctx context.Context, id string) error {
 
 func (w *watch) follow(ctx context.Context, stream *rest.Stream) error {
 	w.stream = stream
-	changes := w.h.NewWatcher(cmp.Or(w.grant.Job, w.grant.Run), false)
+	changes := w.h.NewWatcher(cmp.Or(w.grant.Job, w.grant.Run))
 	defer changes.Close()
 
 	if w.grant.Job != 0 {
