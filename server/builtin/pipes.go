@@ -20,19 +20,30 @@ type stdioPipes struct {
 	outputDrained chan struct{}
 }
 
+// newStdioPipes creates the pipes for the stdout and stderr of cmd.
+func newStdioPipes(cmd *supervise.Command) (*stdioPipes, error) {
+	pipes := &stdioPipes{outputDrained: make(chan struct{})}
+	for range 2 {
+		r, w, err := os.Pipe()
+		if err != nil {
+			pipes.closeAll()
+			return nil, err
+		}
+		pipes.childEnds = append(pipes.childEnds, w)
+		pipes.parentEnds = append(pipes.parentEnds, r)
+	}
+	cmd.Stdout, cmd.Stderr = pipes.childEnds[0], pipes.childEnds[1]
+	return pipes, nil
+}
+
 // connectStdio connects the standard streams of cmd to stdin, stdout and stderr through pipes, and
 // starts copying data. stdin may be nil. Call drainAndClose to stop the copying.
 func connectStdio(cmd *supervise.Command, stdin io.Reader, stdout, stderr io.Writer) (*stdioPipes, error) {
-	pipes := &stdioPipes{outputDrained: make(chan struct{})}
-	stdoutPipe, err := pipes.newOutputPipe()
+	pipes, err := newStdioPipes(cmd)
 	if err != nil {
 		return nil, err
 	}
-	stderrPipe, err := pipes.newOutputPipe()
-	if err != nil {
-		return nil, err
-	}
-	cmd.Stdout, cmd.Stderr = pipes.childEnds[0], pipes.childEnds[1]
+	stdoutPipe, stderrPipe := pipes.parentEnds[0], pipes.parentEnds[1]
 
 	if stdin != nil {
 		r, w, err := os.Pipe()
@@ -85,18 +96,6 @@ func copyOutput(w io.Writer, pipe *os.File) {
 	_ = pipe.SetDeadline(time.Now().Add(time.Second))
 	rest, _ := io.ReadAll(io.LimitReader(pipe, maxPipeBytes))
 	_, _ = w.Write(rest)
-}
-
-// newOutputPipe creates a pipe for the program's output and returns the read end.
-func (p *stdioPipes) newOutputPipe() (*os.File, error) {
-	r, w, err := os.Pipe()
-	if err != nil {
-		p.closeAll()
-		return nil, err
-	}
-	p.childEnds = append(p.childEnds, w)
-	p.parentEnds = append(p.parentEnds, r)
-	return r, nil
 }
 
 // closeChildEnds closes the agent's copies of the pipe ends that the program uses.

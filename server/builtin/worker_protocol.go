@@ -24,15 +24,11 @@ const prefixVariable = "ORRERY_MESSAGE_PREFIX"
 // The agent keeps two of the process's own pipe ends open. cmd.Stdin shows whether an exited process
 // had read its job. A marker written to cmd.Stderr separates the output of consecutive jobs.
 func (p *workerProcess) connect(cmd *supervise.Command) (*stdioPipes, error) {
-	pipes := &stdioPipes{outputDrained: make(chan struct{})}
-	stdout, err := pipes.newOutputPipe()
+	pipes, err := newStdioPipes(cmd)
 	if err != nil {
 		return nil, err
 	}
-	stderr, err := pipes.newOutputPipe()
-	if err != nil {
-		return nil, err
-	}
+	stdout, stderr := pipes.parentEnds[0], pipes.parentEnds[1]
 	cmd.Stdin, p.stdin, err = os.Pipe()
 	if err != nil {
 		pipes.closeAll()
@@ -42,8 +38,6 @@ func (p *workerProcess) connect(cmd *supervise.Command) (*stdioPipes, error) {
 
 	prefix := "@" + rand.Text() + ":"
 	marker := "\x00" + rand.Text()
-	cmd.Stdout = pipes.childEnds[0]
-	cmd.Stderr = pipes.childEnds[1]
 	cmd.Env = append(cmd.Env, prefixVariable+"="+prefix)
 
 	// stdout and stderr are read independently, so a job's last stderr output may still be in the pipe when
