@@ -11,6 +11,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/testing/treetest"
 	"github.com/orrery-io/orrery/sdk/go/agent"
@@ -22,7 +23,7 @@ import (
 //   - A child that has completed never runs again, and is never replaced.
 //   - Any other child is rerun or replaced only after it has finished, and its parent has been retried.
 //
-// A parent that continues as new, or is retried from a step, starts over.
+// A client may retry a child directly. A parent that continues as new, or is retried from a step, starts over.
 type childChecker struct {
 	positions map[job.Parent]trackedChild
 	retries   map[job.ID]int
@@ -39,10 +40,10 @@ func newChildChecker() *childChecker {
 	return &childChecker{positions: map[job.Parent]trackedChild{}, retries: map[job.ID]int{}, epochs: map[job.ID]int{}}
 }
 
-func (c *childChecker) checkEntry(m *fsm.Machine, events []model.Event) (err error) {
+func (c *childChecker) checkEntry(m *fsm.Machine, r *logRecord, events []model.Event) (err error) {
 	for _, e := range events {
 		if e.Row != nil {
-			err = errors.Join(err, c.checkJobEvent(&e))
+			err = errors.Join(err, c.checkJobEvent(r, &e))
 		} else if e.Subject.Kind == job.KindRun {
 			err = errors.Join(err, c.checkRunEvent(m, &e))
 		}
@@ -50,7 +51,7 @@ func (c *childChecker) checkEntry(m *fsm.Machine, events []model.Event) (err err
 	return err
 }
 
-func (c *childChecker) checkJobEvent(e *model.Event) error {
+func (c *childChecker) checkJobEvent(r *logRecord, e *model.Event) error {
 	if e.Type == job.JobRetried {
 		c.retries[e.Job]++
 	}
@@ -60,12 +61,29 @@ func (c *childChecker) checkJobEvent(e *model.Event) error {
 	}
 	switch at := e.Row.Parent; {
 	case at == nil:
-	case e.EndsJob():
-		c.noteEnd(at, e.Job, e.State)
+	case e.Row.RetriedAlone: // the parent keeps the earlier outcome
+	case e.EndsJob(), e.Type == job.JobRetried && requestsRetry(r, e.Job):
+		c.noteState(at, e.Job, e.State)
 	case e.Type == job.JobSubmitted, e.Type == job.JobRetried && c.hasEnded(at):
 		return c.checkStart(at, e.Job)
 	}
 	return nil
+}
+
+// requestsRetry reports whether an entry holds a client's request that could retry the job.
+func requestsRetry(r *logRecord, id job.ID) bool {
+	entry, err := command.Decode(r.Data)
+	return err == nil && slices.ContainsFunc(entry.Items, func(item command.Item) bool {
+		switch c := item.Command.(type) {
+		case *command.Retry:
+			return c.Job == id
+		case *command.RetryDeadLetters:
+			return slices.Contains(c.Jobs, id)
+		case *command.AdvanceOperation:
+			return slices.Contains(c.Jobs, id)
+		}
+		return false
+	})
 }
 
 func (c *childChecker) checkRunEvent(m *fsm.Machine, e *model.Event) error {
@@ -75,16 +93,16 @@ func (c *childChecker) checkRunEvent(m *fsm.Machine, e *model.Event) error {
 		return c.checkStart(r.ParentJob, r.ID)
 	case !r.State.Ended() || c.hasEnded(r.ParentJob): // the parent gets only the first outcome
 	case r.State == job.RunCompleted:
-		c.noteEnd(r.ParentJob, r.ID, job.Completed)
+		c.noteState(r.ParentJob, r.ID, job.Completed)
 	default:
-		c.noteEnd(r.ParentJob, r.ID, job.Failed)
+		c.noteState(r.ParentJob, r.ID, job.Failed)
 	}
 	return nil
 }
 
 func (c *childChecker) hasEnded(at *job.Parent) bool { return c.positions[*at].state.Terminal() }
 
-func (c *childChecker) noteEnd(at *job.Parent, id job.ID, state job.State) {
+func (c *childChecker) noteState(at *job.Parent, id job.ID, state job.State) {
 	if child := c.positions[*at]; child.id == id {
 		child.state = state
 		c.positions[*at] = child
@@ -123,9 +141,15 @@ func (v *unfinishedWorkView) childWaitCauses(j *model.Job) (causes []string) {
 	return causes
 }
 
-// isOrphan reports whether j is a child for which no job waits.
+// isOrphan reports whether j is a child for which no job waits, although it was not retried on its own.
 func (v *unfinishedWorkView) isOrphan(j *model.Job) bool {
-	return j.Parent != nil && !slices.ContainsFunc(v.unfinishedJobs, func(p *model.Job) bool {
+	if j.Parent == nil {
+		return false
+	}
+	if row, err := v.leader().machine.Job(v.t.Context(), j.ID); err == nil && row.RetriedAlone { // the API omits the field
+		return false
+	}
+	return !slices.ContainsFunc(v.unfinishedJobs, func(p *model.Job) bool {
 		return p.ID == j.Parent.Job && p.AwaitingStep(j.Parent) != nil
 	})
 }

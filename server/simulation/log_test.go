@@ -188,7 +188,7 @@ func (l *recordedLog) observe(m *fsm.Machine, r *logRecord) {
 	}
 	l.outcomes.addEvents(events)
 	l.checkNoIDOrRevisionReuse(m, r.Index, events)
-	if err := cmp.Or(checkPause(m, r, events), l.terminations.checkEntry(m, events), l.children.checkEntry(m, events), l.overlaps.checkEntry(m, events), l.approvals.checkEntry(m, events)); err != nil {
+	if err := cmp.Or(checkPause(m, r, events), l.terminations.checkEntry(m, events), l.children.checkEntry(m, r, events), l.overlaps.checkEntry(m, events), l.approvals.checkEntry(m, events)); err != nil {
 		l.failTest("entry %d: %v", r.Index, err)
 	}
 	if *flagTraceOps {
