@@ -263,6 +263,11 @@ func (v *unfinishedWorkView) jobWaitCauses(j *model.Job) (causes []string) {
 		return nil
 	case j.Paused != nil && (j.Paused.Until == 0 || j.Paused.Until > v.now):
 		return []string{"paused"}
+	case j.JobAhead != 0:
+		if slices.ContainsFunc(v.unfinishedJobs, func(ahead *model.Job) bool { return ahead.ID == j.JobAhead }) {
+			return []string{"ordering key"}
+		}
+		return nil
 	case j.State == job.Pending:
 		return v.pendingJobWaitCauses(j)
 	case j.Steps.IsSuspended() && j.ReadyAt == 0:

@@ -151,6 +151,9 @@ func (b *opBuilder) randomSubmission() jsonObject {
 	if b.chance(10) {
 		o["on_failure"] = b.randomJobType()
 	}
+	if b.chance(8) {
+		o["ordering_key"] = b.randomLimitKey()
+	}
 	if b.chance(55) {
 		return o
 	}
@@ -176,7 +179,8 @@ func (b *opBuilder) randomJobChange() jsonObject {
 }
 
 func (b *opBuilder) randomFilter() jsonObject {
-	return pick(b, jsonObject{"type": b.randomJobType()}, jsonObject{"queue": b.randomQueue()}, jsonObject{"tag": "t1"}, jsonObject{"type": treetest.JobType}, jsonObject{"pinned_version": "1"})
+	return pick(b, jsonObject{"type": b.randomJobType()}, jsonObject{"queue": b.randomQueue()}, jsonObject{"tag": "t1"}, jsonObject{"type": treetest.JobType}, jsonObject{"pinned_version": "1"},
+		jsonObject{"ordering_key": b.randomLimitKey()})
 }
 
 var jobRequests = []weightedGenerator{
