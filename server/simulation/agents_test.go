@@ -103,6 +103,7 @@ func (c stallingConn) Read(p []byte) (int, error) {
 func (e *episode) startGoAgent(cfg agent.Config, register func(*agent.Agent)) {
 	p := e.newAgentProcess(cfg.ID)
 	cfg.Name, cfg.Addrs, cfg.HTTP, cfg.Log, cfg.DrainTimeout = cfg.ID, e.urls(), p.client, slog.New(slog.DiscardHandler), time.Second
+	cfg.Token = e.adminToken
 	a, err := agent.New(cfg)
 	if err != nil {
 		e.t.Fatal(err)
@@ -123,7 +124,7 @@ func (e *episode) startAgent(name string) {
 	switch {
 	case name == rawAgent:
 		p := e.newAgentProcess(name)
-		p.start(func(ctx context.Context) { runRawAgent(ctx, p.client, e.urls()) })
+		p.start(func(ctx context.Context) { runRawAgent(ctx, p.client, e.urls(), e.adminToken) })
 	case slices.Contains(fleetAgents, name):
 		e.startGoAgent(agent.Config{ID: name, Namespace: fleetNamespace, Slots: 8}, func(a *agent.Agent) { e.ledger.register(a, name) })
 	default:
@@ -247,9 +248,12 @@ func runJobScript(ctx context.Context, j *agent.Job[job.JSON]) (result any, err 
 
 // runRawAgent speaks the JSON protocol directly, so that it can send the empty and null values that
 // the Go SDK omits. Each connection starts without state, like a new process.
-func runRawAgent(ctx context.Context, client *http.Client, urls []string) {
+func runRawAgent(ctx context.Context, client *http.Client, urls []string, token string) {
 	for i := 0; ctx.Err() == nil; i++ {
 		opts := &websocket.DialOptions{HTTPClient: client, Subprotocols: []string{wire.SubprotocolJSON}}
+		if token != "" {
+			opts.HTTPHeader = http.Header{"Authorization": {"Bearer " + token}}
+		}
 		if conn, _, err := websocket.Dial(ctx, urls[i%len(urls)]+"/v1/agents/connect", opts); err == nil {
 			conn.SetReadLimit(-1)
 			(&rawSession{conn: conn, unackedResults: map[wire.AssignedAttempt]map[string]any{}}).run(ctx)

@@ -58,6 +58,11 @@ func (e *episode) addNode() *node {
 	n := &node{Node: e.cluster.AddNode()}
 	n.Config.BackupEvery, n.Config.Tracing, n.Config.NotifyAllow = -1, e.tracing, []string{receiverIP, "127.0.0.1"}
 	n.Config.BackupTo = e.backupTo
+	if e.adminToken != "" {
+		n.Config.Token = e.adminToken
+		n.Config.Insecure = true
+		n.Overrides.IDsStartAtOne = false
+	}
 	n.Config.Log = slog.New(slog.NewMultiHandler(n.Config.Log.Handler(), failOnErrorHandler{e, n}))
 	n.Overrides.SchedulerMaxGroupBytes = e.schedulerMaxGroupBytes
 	retainedBytes := int64(len(e.nodes)%2) << 20
@@ -72,6 +77,7 @@ func (e *episode) addNode() *node {
 		cfg.OnLeadership = e.suspendable(cfg.OnLeadership)
 		cfg.TrailingLogs = 8 // a lagging follower soon needs retained entries or a snapshot
 		cfg.MaxRetainedLogBytes = retainedBytes
+		cfg.MigrateImmediately = true
 		raft, err := cluster.New(cfg)
 		n.process.Store(&nodeProcess{n, raft, machine})
 		return raft, err

@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -92,6 +93,7 @@ type episode struct {
 	suspensions chan chan struct{}
 	log         *recordedLog // set it to nil to turn recording off
 	client      *http.Client
+	adminToken  string // if set, the nodes require it, and IDs do not start at 1
 	agents      map[string]*simulatedAgent
 	addHandlers func(*agent.Agent) // if set, registers further handlers on each agent
 	backupPaths []string           // oldest first
@@ -266,8 +268,8 @@ func (e *episode) newRequest(o operation) *http.Request {
 	if o.Namespace != "" {
 		r.Header.Set(job.NamespaceHeader, o.Namespace)
 	}
-	if o.Token != "" {
-		r.Header.Set("Authorization", "Bearer "+o.Token)
+	if token := cmp.Or(o.Token, e.adminToken); token != "" {
+		r.Header.Set("Authorization", "Bearer "+token)
 	}
 	if o.RequestID != "" {
 		r.Header.Set("Orrery-Request-Id", o.RequestID)

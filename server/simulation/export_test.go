@@ -14,8 +14,8 @@ var (
 	flagExportLogs = flag.String("export-logs", "", "`directory` to which TestExportLogs writes")
 )
 
-// TestExportLogs saves the logs of two episodes: one with every scenario, and a random one. Package
-// internal/testing/compat freezes them for each release.
+// TestExportLogs saves the logs of an episode with every scenario, of a random episode, and of each subject's
+// checked scenarios. Package internal/testing/compat freezes them for each release.
 func TestExportLogs(t *testing.T) {
 	if *flagExportLogs == "" {
 		t.Skip("no -export-logs directory")
@@ -24,9 +24,19 @@ func TestExportLogs(t *testing.T) {
 	random := slices.DeleteFunc(generateOperations(*flagFirstSeed, *flagOpsPerEpisode), func(o operation) bool { return o.MethodOrAction == doRestore })
 	for name, c := range map[string]*replayCase{"scenarios": {nodes: 1, ops: allScenarioOps()}, "random": {nodes: clusterSize, ops: random}} {
 		simulate(t, c)
-		if err := writeJSONLines(filepath.Join(*flagExportLogs, name+".jsonl"), c.logRecords); err != nil {
-			t.Fatal(err)
-		}
+		exportLog(t, name, c.logRecords)
+	}
+
+	for subject, list := range checkedScenarios {
+		exportLog(t, "checked-"+subject, runCheckedScenarios(t, list...))
+	}
+	exportLog(t, "checked-upgrade", runUpgradeScenario(t))
+}
+
+func exportLog(t *testing.T, name string, log []*logRecord) {
+	t.Helper()
+	if err := writeJSONLines(filepath.Join(*flagExportLogs, name+".jsonl"), log); err != nil {
+		t.Fatal(err)
 	}
 }
 
