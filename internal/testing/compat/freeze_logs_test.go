@@ -18,6 +18,12 @@ import (
 // verificationInterval is the largest number of log entries between two verifications.
 const verificationInterval = 500
 
+// entriesAfterMigration is the number of entries that follow a migration in the middle of a log.
+const entriesAfterMigration = 25
+
+// exportSuffix ends the name of each log that the simulation exports.
+const exportSuffix = ".jsonl"
+
 // freezeLogs records logs in the simulation. It fails unless every kind of command changes the state.
 func freezeLogs(t *testing.T, out string) {
 	exported := t.TempDir()
@@ -29,16 +35,12 @@ func freezeLogs(t *testing.T, out string) {
 	covered := map[command.Kind]bool{command.KindVerifyState: true, command.KindRecordUptime: true}
 	covered[command.KindResumeCluster] = true // it has an effect only after a restore, which a log cannot contain
 	for _, name := range []string{"scenarios", "random"} {
-		var log []logEntry
-		for line := range bytes.Lines(readFile(t, filepath.Join(exported, name+".jsonl"))) {
-			var e logEntry
-			check(t, json.Unmarshal(line, &e))
-			log = append(log, e)
-		}
+		log := readExportedLog(t, filepath.Join(exported, name+exportSuffix))
 		addVerifications(t, log, covered)
 		writeLog(t, out, name, log)
 	}
-	writeLog(t, out, "migration", migrationLog(t))
+	freezeCheckedScenarios(t, exported, out)
+	freezeMigrations(t, out)
 	covered[command.KindMigrate] = true
 
 	for _, kind := range command.Kinds() {
@@ -48,14 +50,86 @@ func freezeLogs(t *testing.T, out string) {
 	}
 }
 
-// migrationLog returns the scenarios of the first release, followed by a migration to the newest version.
-func migrationLog(t *testing.T) []logEntry {
+func readExportedLog(t *testing.T, path string) (log []logEntry) {
+	for line := range bytes.Lines(readFile(t, path)) {
+		var e logEntry
+		check(t, json.Unmarshal(line, &e))
+		log = append(log, e)
+	}
+	return log
+}
+
+// freezeCheckedScenarios writes the logs of the simulation's checked scenarios. Their state is small, so every entry is
+// hashed. That captures rows that exist only briefly, such as locks and the links between ordered jobs.
+func freezeCheckedScenarios(t *testing.T, exported, out string) {
+	paths, _ := filepath.Glob(filepath.Join(exported, "checked-*"+exportSuffix))
+	if len(paths) == 0 {
+		t.Fatal("the simulation exported no checked scenarios")
+	}
+
+	for _, path := range paths {
+		log := readExportedLog(t, path)
+		verifyEachEntry(t, log)
+		writeLog(t, out, strings.TrimSuffix(filepath.Base(path), exportSuffix), log)
+	}
+}
+
+// freezeMigrations writes logs in which the scenarios of the first release migrate to the newest version. One
+// migrates the final state. The others migrate a row that is in use, so that later entries change it.
+func freezeMigrations(t *testing.T, out string) {
 	log := readLog(t, filepath.Join(releasesDir, "0.1.0", scenariosLog))
-	last := log[len(log)-1]
-	return append(log, newVerification(t, last.Index+1, last.Term, command.Entry{
-		LeaderTime: last.decode(t).LeaderTime,
-		Items:      []command.Item{{Command: &command.Migrate{ToVersion: schema.NewestSupportedVersion}}},
-	}))
+	writeLog(t, out, "migration", migrateAt(t, log, len(log)-1))
+
+	for name, createsRow := range map[string]func(command.Command) bool{
+		"migration-limit": func(c command.Command) bool {
+			submit, ok := c.(*command.Submit)
+			return ok && len(submit.Spec.Concurrency) > 0
+		},
+		"migration-schedule": func(c command.Command) bool { return c.Kind() == command.KindSetSchedule },
+	} {
+		position := slices.IndexFunc(log, func(e logEntry) bool {
+			return slices.ContainsFunc(e.decode(t).Items, func(it command.Item) bool { return createsRow(it.Command) })
+		})
+		if position < 0 {
+			t.Fatalf("%s: no entry creates the row", name)
+		}
+		writeLog(t, out, name, migrateAt(t, log, position))
+	}
+}
+
+// migrateAt returns a copy of log that migrates at the given position, and ends soon afterward. The migration joins
+// an existing entry, because a new entry would shift the log indexes that later commands use as fencing tokens.
+func migrateAt(t *testing.T, log []logEntry, position int) []logEntry {
+	log = slices.Clone(log[:min(len(log), position+1+entriesAfterMigration)])
+	for i, e := range log[:position] {
+		log[i] = withoutVerification(t, e) // the first release's own fixture has these hashes
+	}
+
+	e := log[position]
+	content := e.decode(t)
+	content.Items = append(content.Items, command.Item{Command: &command.Migrate{ToVersion: schema.NewestSupportedVersion}})
+	log[position] = newVerification(t, e.Index, e.Term, *content)
+
+	verifyEachEntry(t, log[position+1:])
+	return log
+}
+
+func withoutVerification(t *testing.T, e logEntry) logEntry {
+	content := e.decode(t)
+	content.Items = slices.DeleteFunc(content.Items, func(it command.Item) bool { return it.Command.Kind() == command.KindVerifyState })
+	if len(content.Items) == 0 {
+		return e
+	}
+
+	data, err := content.Append(nil)
+	check(t, err)
+	return logEntry{Index: e.Index, Term: e.Term, Data: data}
+}
+
+func verifyEachEntry(t *testing.T, log []logEntry) {
+	for i, e := range log {
+		log[i] = newVerification(t, e.Index, e.Term, *e.decode(t))
+	}
 }
 
 func writeLog(t *testing.T, out, name string, log []logEntry) {
