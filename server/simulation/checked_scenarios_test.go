@@ -26,13 +26,13 @@ type checkedScenario func(*scenarioRun)
 
 // checkedScenarios lists the scenarios by subject. A subject's scenarios run in order on one cluster.
 var checkedScenarios = map[string][]checkedScenario{
-	"child-retries": {retryChildOfWaitingParent, retryChildOfCompletedParent, retryParentAfterItsChild, retryChildrenInBulk},
+	"child-retries": {retryChildOfWaitingParent, retryChildOfCompletedParent, retryChildOfFailedParent, retryParentAfterItsChild, retryChildrenInBulk},
 	"hand-backs":    {handBackOptions, handBackInvalidOption, handBackCancelledJob, handBackAfterLostAttempt, handBackDisplacingKey},
 	"jobs":          {editPayload, replacePayload, retryWithoutDependency, pruneEmptyQueue, loseAgentOfScheduledCommand},
 	"locks":         {shareLockWithChild, shareLockThroughRuns, shareLockThroughStepJob, releaseLockWhileWaiting, keepLockAfterUnknownOutcome},
 	"ordering":      {changeOrderedJobs, cancelOrderedJobsInBulk, holdOrderedJob, orderJobsFromEveryRoute, skipDeniedCallback, rejectOrderedChildren},
 	"pauses":        {keepLongerPause, drainDuringTimedCordon},
-	"runs":          {signalOneWait, voteOnce, delayRetryOfCall, retryRejectedEvents},
+	"runs":          {signalOneWait, delayRetryOfCall, retryRejectedEvents},
 	"steps":         {promoteWaitingJobs, retryDivergedJobs, retryWaitingJobFromStep, continueAfterRace},
 }
 

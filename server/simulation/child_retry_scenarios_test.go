@@ -41,6 +41,21 @@ func retryChildOfCompletedParent(s *scenarioRun) {
 	s.want(parent.path, jsonObject{"state": "completed", "result": []string{"failed"}})
 }
 
+// retryChildOfFailedParent checks that a retry from a child's step also resumes the parent that has given up.
+func retryChildOfFailedParent(s *scenarioRun) {
+	s.breakTasks("grandchild")
+	middle := newProgram(jsonObject{"name": "inner", "invoke": newTask("grandchild")})
+	parent := s.submit(newProgram(jsonObject{"name": "outer", "invoke": middle}))
+	child := s.child(parent, "outer", 0)
+	s.wantState("failed", parent, child)
+	s.wantRejection(s.child(child, "inner", 0).path+"/retry", nil, "job_owned_by_parent")
+
+	s.repairTasks()
+	s.post(child.path+"/retry", jsonObject{"from": "inner"})
+	s.wantStarts("grandchild grandchild")
+	s.wantState("completed", parent, child)
+}
+
 // retryParentAfterItsChild checks that a step which runs again takes the outcome of a child that was retried on its own.
 func retryParentAfterItsChild(s *scenarioRun) {
 	s.breakTasks("alone")

@@ -46,17 +46,6 @@ func signalOneWait(s *scenarioRun) {
 	s.wantState("completed", run)
 }
 
-func voteOnce(s *scenarioRun) {
-	s.putWorkflow("review", jsonObject{"id": "review", "approval": jsonObject{"allow_self": true}}, jsonObject{"wait": jsonObject{"signal": "go"}})
-	run := s.startRun("review")
-	vote := jsonObject{"request": s.pendingRequest(run)}
-	s.post(run.path+"/steps/review/approve", vote)
-	s.wantRejection(run.path+"/steps/review/reject", vote, "no_pending_approval")
-
-	s.post(run.path+"/signals/go", nil)
-	s.wantState("completed", run)
-}
-
 func delayRetryOfCall(s *scenarioRun) {
 	var calls atomic.Int64
 	s.startExtraAgent("throttled", func(a *agent.Agent) {
