@@ -16,6 +16,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/auth/access"
 	"github.com/orrery-io/orrery/internal/auth/tokenset"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/token"
 	"github.com/orrery-io/orrery/internal/workflow"
 	"github.com/orrery-io/orrery/scheduler/admission"
@@ -118,7 +119,7 @@ func (a *API) sendAs(ctx context.Context, caller *rest.Exchange, request applyap
 	}
 	r.RemoteAddr = caller.Request.RemoteAddr
 	r.Header.Set("Content-Type", rest.MediaJSON)
-	r.Header.Set(job.NamespaceHeader, cmp.Or(request.Namespace, job.DefaultNamespace))
+	r.Header.Set(job.NamespaceHeader, model.NamespaceName(request.Namespace))
 
 	var body responseBuffer
 	x := a.exchangeAs(ctx, caller, &body)

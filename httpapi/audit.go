@@ -63,7 +63,7 @@ func (a *API) denialEntry(x *rest.Exchange) *model.AuditEntry {
 		}
 	}
 	if id := x.Audit.EnrollingAgent; id != "" {
-		entry.Namespace = cmp.Or(x.Namespace, job.DefaultNamespace)
+		entry.Namespace = model.NamespaceName(x.Namespace)
 		entry.Target = rest.AuditText(entry.Target + "/" + id)
 	}
 	return entry

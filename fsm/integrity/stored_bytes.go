@@ -7,7 +7,6 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
@@ -28,7 +27,7 @@ func (c *checker) reconcileStoredBytes() {
 			continue
 		}
 
-		resource := fmt.Sprintf("namespace %.200q", cmp.Or(namespace, job.DefaultNamespace))
+		resource := fmt.Sprintf("namespace %.200q", model.NamespaceName(namespace))
 		problem := fmt.Sprintf("has a stored_bytes usage that is off by %d", cmp.Or(excess.Bytes, excess.LiveBytes))
 		c.reportAnomaly(resource, problem, restoreRepairAdvice)
 		addCorrection(&c.Findings, "stored_bytes", "name", []any{namespace}, func(row *record.StoredBytesRow) bool {

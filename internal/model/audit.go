@@ -1,7 +1,6 @@
 package model
 
 import (
-	"cmp"
 	"slices"
 	"strings"
 
@@ -87,7 +86,7 @@ func (r *Run) StepAuditEntry(step string) AuditEntry {
 	e := AuditEntry{
 		Category:  job.AuditExecution,
 		Identity:  r.RunAs,
-		Namespace: cmp.Or(r.Namespace, job.DefaultNamespace),
+		Namespace: NamespaceName(r.Namespace),
 		Subject:   fact.AuditStep.Text(step, r.AuditSubject()),
 	}
 	e.AddRequesters(r.ReopenedBy, r.CreatedBy)

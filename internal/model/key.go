@@ -95,3 +95,6 @@ func StoredNamespace(name string) string {
 	}
 	return name
 }
+
+// NamespaceName is the inverse of [StoredNamespace]. It returns the name that users see.
+func NamespaceName(stored string) string { return cmp.Or(stored, job.DefaultNamespace) }

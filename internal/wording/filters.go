@@ -15,7 +15,7 @@ import (
 var filters = map[string]func(string) string{
 	"identity":  func(name string) string { return cmp.Or(name, "an anonymous client") },
 	"if":        func(string) string { return "" }, // the argument only selects an optional clause
-	"namespace": func(name string) string { return cmp.Or(name, job.DefaultNamespace) },
+	"namespace": model.NamespaceName,
 	"none":      noneIfZero,
 	"patterns":  func(list string) string { return fmt.Sprintf("%.200q", strings.Fields(list)) },
 	"quote":     strconv.Quote,

@@ -1,11 +1,11 @@
 package wording
 
 import (
-	"cmp"
 	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/fact"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // narrowestRoles maps a permission to the least powerful role that grants it, unless they have the same name.
@@ -37,7 +37,7 @@ func scopeFlags(target string) string {
 		return "--namespace NAME"
 	}
 
-	flags := []string{"--namespace", cmp.Or(f.Args[3], job.DefaultNamespace)}
+	flags := []string{"--namespace", model.NamespaceName(f.Args[3])}
 	for i, flag := range []string{"--workflow", "--type", "--queue"} {
 		if job.ValidateName(f.Args[i]) == "" {
 			flags = append(flags, flag, f.Args[i])

@@ -39,7 +39,7 @@ func newMessage(row *model.Alert, delivery *model.AlertDelivery, baseURL string)
 		Title: title(row.Name, delivery),
 		Data: api.AlertMessage{
 			Alert:       row.Name,
-			Namespace:   cmp.Or(row.Namespace, job.DefaultNamespace),
+			Namespace:   model.NamespaceName(row.Namespace),
 			Status:      api.AlertResolved,
 			StillFiring: delivery.StillFiring,
 		},
@@ -196,7 +196,7 @@ func page(p *model.AlertProblem) string {
 	case p.Run != 0:
 		path = "runs/" + p.Run.String()
 	}
-	return "/#/" + path + "?namespace=" + cmp.Or(p.Namespace, job.DefaultNamespace)
+	return "/#/" + path + "?namespace=" + model.NamespaceName(p.Namespace)
 }
 
 var severityLabels = map[string]string{api.SeverityInfo: "Info", api.SeverityWarning: "Warning", api.SeverityCritical: "Critical"}

@@ -113,7 +113,7 @@ func isEquivalent(a, b model.AlertProblem) bool {
 	return reflect.DeepEqual(a, b)
 }
 
-func (tr *tracker) namespace() string { return cmp.Or(tr.row.Namespace, job.DefaultNamespace) }
+func (tr *tracker) namespace() string { return model.NamespaceName(tr.row.Namespace) }
 
 const anyNamespace = "*"
 

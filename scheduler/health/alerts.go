@@ -1,7 +1,6 @@
 package health
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -29,7 +28,7 @@ const (
 
 // DeliveryConditionID returns the ID of an alert's delivery_failing condition.
 func DeliveryConditionID(a *model.Alert) string {
-	return api.ConditionDeliveryFailing + "/" + cmp.Or(a.Namespace, job.DefaultNamespace) + "/" + a.Name
+	return api.ConditionDeliveryFailing + "/" + model.NamespaceName(a.Namespace) + "/" + a.Name
 }
 
 // checkDeliveries reports the alerts whose message cannot be delivered, and those that would not be

@@ -1,12 +1,12 @@
 package health
 
 import (
-	"cmp"
 	"net/url"
 	"strings"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // Page returns the dashboard page on which an operator can act on a condition.
@@ -106,7 +106,7 @@ func term(name, value string) string {
 }
 
 func listPage(c *api.Condition, path, filter string) string {
-	query := url.Values{"namespace": {cmp.Or(c.Namespace, job.DefaultNamespace)}}
+	query := url.Values{"namespace": {model.NamespaceName(c.Namespace)}}
 	if filter != "" {
 		query.Set("filter", strings.TrimSpace(filter))
 	}

@@ -1,7 +1,6 @@
 package health
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -278,7 +277,7 @@ func checkNextTick(m *fsm.Machine, s *model.Schedule, now job.Time) (api.Conditi
 
 // newScheduleCondition returns a warning about s without a cause or a fix.
 func newScheduleCondition(kind string, s *model.Schedule) api.Condition {
-	namespace := cmp.Or(s.Namespace, job.DefaultNamespace)
+	namespace := model.NamespaceName(s.Namespace)
 	c := api.Condition{
 		ID:        kind + "/" + namespace + "/" + s.Name,
 		Kind:      kind,

@@ -1,12 +1,12 @@
 package health
 
 import (
-	"cmp"
 	"fmt"
 	"strings"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // becauseClause words the reason why a condition's jobs cannot start, with a leading space. It returns ""
@@ -51,7 +51,7 @@ func (n *namespace) command(a job.Action) job.Advice { return a.In(n.name).AsCom
 
 // Command formats a command line that has no equivalent action. Its arguments are names, which may look like flags.
 func Command(namespace, verb string, names ...string) string {
-	namespace = cmp.Or(namespace, job.DefaultNamespace)
+	namespace = model.NamespaceName(namespace)
 	args := strings.Join(names, " ")
 	if strings.Contains(" "+args, " -") {
 		return fmt.Sprintf("`orrery %s --namespace %s -- %s`", verb, namespace, args)

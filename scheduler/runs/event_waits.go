@@ -1,7 +1,6 @@
 package runs
 
 import (
-	"cmp"
 	"context"
 	"math"
 	"slices"
@@ -181,7 +180,7 @@ func (w *eventWaitRegistry) add(wait *eventWait) {
 	if m == nil {
 		m = &eventMatcher{
 			workflow:         key,
-			namespace:        cmp.Or(wait.run.Namespace, job.DefaultNamespace),
+			namespace:        model.NamespaceName(wait.run.Namespace),
 			waitsByEventType: make(waitIndex),
 		}
 		w.matchersByWorkflow[key] = m

@@ -57,7 +57,7 @@ func (t *leaderTerm) loadTriggers(ctx context.Context) (*triggerSet, error) {
 		if err := cmp.Or(currentErr, latestErr); err != nil {
 			return nil, err
 		}
-		namespace := cmp.Or(row.Namespace, job.DefaultNamespace)
+		namespace := model.NamespaceName(row.Namespace)
 		set.byNamespace[namespace] = append(set.byNamespace[namespace], current...)
 		for _, trigger := range slices.Concat(current, latest) {
 			for _, typ := range trigger.eventTypes {

@@ -6,7 +6,6 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -55,7 +54,7 @@ func (c *outcomeCollector) Collect(out chan<- prometheus.Metric) {
 	out <- prometheus.MustNewConstMetric(c.omitted, prometheus.GaugeValue, float64(len(rows)-labeled))
 
 	for _, schedule := range rows[:labeled] {
-		outcomes, namespace := schedule.OutcomesOrZero(), cmp.Or(schedule.Namespace, job.DefaultNamespace)
+		outcomes, namespace := schedule.OutcomesOrZero(), model.NamespaceName(schedule.Namespace)
 		var lastSuccess, duration float64
 		if outcomes.LastSuccess != nil {
 			lastSuccess = float64(outcomes.LastSuccess.FinishedAt.Time().Unix())

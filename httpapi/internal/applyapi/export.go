@@ -11,7 +11,6 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/orrery-io/orrery/api"
-	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/auth/access"
@@ -103,7 +102,7 @@ func (h *Handler) exportResource(ctx context.Context, r ref, withNamespace bool)
 
 	file = kinds[r.kind].file
 	if r.kind.isNamespaced() {
-		namespace := cmp.Or(r.namespace, job.DefaultNamespace)
+		namespace := model.NamespaceName(r.namespace)
 		file = namespace + "/" + file
 		if withNamespace {
 			fields = withDefault(fields, "namespace", stringNode(namespace))

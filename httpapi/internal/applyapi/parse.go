@@ -154,7 +154,7 @@ func (p *plan) define(d *document, definedAt map[ref]string) bool {
 // checkNamespace returns a problem if the request names a namespace, and r belongs to another one.
 func (p *plan) checkNamespace(r ref) (problem string) {
 	selected := p.selectedNamespace
-	actual := cmp.Or(r.namespace, job.DefaultNamespace)
+	actual := model.NamespaceName(r.namespace)
 	if r.kind == kindNamespace {
 		actual = r.name
 	}

@@ -2,7 +2,6 @@ package applyapi
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -16,6 +15,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/auth/access"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/text/yamldoc"
 	"github.com/rogpeppe/go-internal/diff"
 	"go.yaml.in/yaml/v3"
@@ -63,7 +63,7 @@ func (t *Target) owner(r ref) string {
 // build makes every change in the sandbox. It returns an error unless all of them succeed.
 func (p *plan) build(ctx context.Context) error {
 	if p.request.Set != "" {
-		p.set = cmp.Or(p.caller.Namespace, job.DefaultNamespace) + "/" + p.request.Set
+		p.set = model.NamespaceName(p.caller.Namespace) + "/" + p.request.Set
 	}
 	if err := p.checkMayUseSet(); err != nil {
 		return err

@@ -1,7 +1,6 @@
 package callapi
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -124,7 +123,7 @@ func (c *activeCall) auditEntry() *model.AuditEntry {
 	agents := sliceutil.Map(c.targetAgents[:min(len(c.targetAgents), maxAuditedAgents)], agentID)
 
 	entry.Action = "call"
-	entry.Namespace = cmp.Or(c.targetAgents[0].Namespace, job.DefaultNamespace)
+	entry.Namespace = model.NamespaceName(c.targetAgents[0].Namespace)
 	entry.Target = "/v1/agents/" + agents[0]
 	entry.Detail = "type " + c.callMessage.Type
 	if n := len(c.targetAgents); n > 1 {

@@ -1,7 +1,6 @@
 package clusterapi
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -69,7 +68,7 @@ func checkNoTickMayRepeat(schedules []api.OverdueSchedule, restoredAt job.Time) 
 				break
 			}
 			if tick.Action == job.TickCaughtUp && tick.Planned <= restoredAt {
-				names = append(names, fmt.Sprintf("%s/%s from %s", cmp.Or(s.Namespace, job.DefaultNamespace), s.Name, tick.Planned))
+				names = append(names, fmt.Sprintf("%s/%s from %s", model.NamespaceName(s.Namespace), s.Name, tick.Planned))
 			}
 		}
 	}

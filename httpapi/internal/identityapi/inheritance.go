@@ -5,6 +5,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/textutil"
 )
 
@@ -18,7 +19,7 @@ func (h *Handler) checkInheritsNothing(x *rest.Exchange) error {
 	var inherited []string
 	check := func(identity, kind, namespace, name string) {
 		if identity == x.Name {
-			inherited = append(inherited, kind+" "+cmp.Or(namespace, job.DefaultNamespace)+"/"+name)
+			inherited = append(inherited, kind+" "+model.NamespaceName(namespace)+"/"+name)
 		}
 	}
 	for _, schedule := range h.Machine.Schedules() {

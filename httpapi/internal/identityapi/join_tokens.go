@@ -121,7 +121,7 @@ func (h *EnrollmentHandler) createJoinToken(x *rest.Exchange, body rest.Body[api
 	joinToken.MaxUses = cmp.Or(joinToken.MaxUses, 1)
 	cmd.ExpiresIn = cmp.Or(cmd.ExpiresIn, job.Hour)
 
-	join := token.Join{Namespace: cmp.Or(x.Namespace, job.DefaultNamespace)}
+	join := token.Join{Namespace: model.NamespaceName(x.Namespace)}
 	if h.ClusterCAs != nil {
 		join.CAFingerprint = trust.Fingerprint(h.ClusterCAs()[0])
 	}

@@ -1,7 +1,6 @@
 package namespaceapi
 
 import (
-	"cmp"
 	"maps"
 	"slices"
 
@@ -108,7 +107,7 @@ func (h *Handler) getQuotas(x *rest.Exchange) (*api.NamespaceQuotas, error) {
 	limits := api.QuotaLimits(h.Machine.Quotas(namespace))
 	used := h.Machine.QuotaUsage(namespace, h.Machine.Now())
 	return &api.NamespaceQuotas{
-		Namespace:   cmp.Or(namespace, job.DefaultNamespace),
+		Namespace:   model.NamespaceName(namespace),
 		QuotaLimits: limits,
 		Rev:         rev,
 		Usage: []api.QuotaUsage{

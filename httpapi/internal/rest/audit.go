@@ -78,7 +78,7 @@ func (x *Exchange) NewAuditEntry() *model.AuditEntry {
 		// An enrollment has a namespace and an identity only once its join token has been accepted.
 		isAcceptedEnrollment := rt.OperationID == "enrollAgent" && entry.Identity != ""
 		if rt.Namespaced || isAcceptedEnrollment {
-			entry.Namespace = cmp.Or(x.Namespace, job.DefaultNamespace)
+			entry.Namespace = model.NamespaceName(x.Namespace)
 		}
 		if rt.Namespaced && rt.Permission != access.Admin {
 			entry.Category = job.AuditChange

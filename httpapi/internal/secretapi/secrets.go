@@ -1,7 +1,6 @@
 package secretapi
 
 import (
-	"cmp"
 	"slices"
 
 	"github.com/orrery-io/orrery/api"
@@ -187,7 +186,7 @@ func (h *Handler) rotateSecrets(x *rest.Exchange) (*api.SecretRotation, error) {
 		return nil, err
 	}
 	for _, s := range outdated() {
-		result.Remaining = append(result.Remaining, cmp.Or(s.Namespace, job.DefaultNamespace)+"/"+s.Name)
+		result.Remaining = append(result.Remaining, model.NamespaceName(s.Namespace)+"/"+s.Name)
 	}
 	return result, nil
 }

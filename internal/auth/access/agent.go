@@ -1,7 +1,6 @@
 package access
 
 import (
-	"cmp"
 	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -13,14 +12,14 @@ const AgentPrefix = "agent:"
 
 // AgentIdentity returns the name of an enrolled agent's identity, such as "agent:default/web-1".
 func AgentIdentity(namespace, id string) string {
-	return AgentPrefix + cmp.Or(namespace, job.DefaultNamespace) + "/" + id
+	return AgentPrefix + model.NamespaceName(namespace) + "/" + id
 }
 
 // AgentBinding returns the role of an agent that enrolled with the given grant.
 func AgentBinding(namespace string, g *model.AgentGrant) model.RoleBinding {
 	return model.RoleBinding{
 		Role:      RoleAgent,
-		Namespace: cmp.Or(namespace, job.DefaultNamespace),
+		Namespace: model.NamespaceName(namespace),
 		Queues:    g.Queues,
 		Types:     g.Types,
 	}

@@ -60,7 +60,7 @@ func checkAlertIdentity(store IdentityStore, a *model.Alert, scope Target) *job.
 // resaveAdvice explains how to take over an alert or a channel without losing its definition.
 func resaveAdvice(noun, namespace, name string) string {
 	return fmt.Sprintf("run `orrery %s set --keep-definition --namespace %s -- %s`",
-		noun, cmp.Or(namespace, job.DefaultNamespace), name)
+		noun, model.NamespaceName(namespace), name)
 }
 
 // checkAlertViewer returns an error unless the identity may view the scope. The error states the

@@ -1,7 +1,6 @@
 package access
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -40,7 +39,7 @@ func JobTarget(namespace string, s *model.Spec) Target {
 func isNarrowed(b *model.RoleBinding) bool { return len(b.Queues)+len(b.Types)+len(b.Workflows) > 0 }
 
 func appliesIn(b *model.RoleBinding, namespace string) bool {
-	return b.Namespace == AllNamespaces || b.Namespace == cmp.Or(namespace, job.DefaultNamespace)
+	return b.Namespace == AllNamespaces || b.Namespace == model.NamespaceName(namespace)
 }
 
 // covers reports whether all of the target lies within the binding. For example, a binding that is

@@ -1,7 +1,6 @@
 package secret
 
 import (
-	"cmp"
 	"crypto/aes"
 	"crypto/cipher"
 	"crypto/hmac"
@@ -233,7 +232,7 @@ func (k *Keyring) Values(store Store, namespace string, names ...string) (map[st
 		row := store.Secret(model.KeyOf(namespace, name))
 		if row == nil {
 			return nil, fmt.Errorf("secret %s does not exist; create it with `orrery secret set %s --namespace %s`",
-				name, name, cmp.Or(namespace, job.DefaultNamespace))
+				name, name, model.NamespaceName(namespace))
 		}
 		value, err := k.Decrypt(row)
 		if err != nil {

@@ -1,14 +1,13 @@
 package tracing
 
 import (
-	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
 	"log/slog"
 	"math/rand/v2"
 	"time"
 
-	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/traceparent"
 )
 
@@ -138,7 +137,7 @@ func (t *Tracer) export(namespace string, s *Span) {
 	if s.Start.After(s.End) { // the times may come from the clocks of different leaders
 		s.Start = s.End
 	}
-	s.Attrs = append(s.Attrs, slog.String("orrery.namespace", cmp.Or(namespace, job.DefaultNamespace)))
+	s.Attrs = append(s.Attrs, slog.String("orrery.namespace", model.NamespaceName(namespace)))
 	t.backend.Export(s)
 }
 

@@ -1,7 +1,6 @@
 package notify
 
 import (
-	"cmp"
 	"encoding/json"
 	"fmt"
 	"regexp"
@@ -13,6 +12,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/auth/secret"
 	"github.com/orrery-io/orrery/internal/auth/webhook"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/textutil"
 	"github.com/orrery-io/orrery/internal/workflow"
 )
@@ -37,7 +37,7 @@ func webhookMessage(msg *workflow.ChannelMessage, now time.Time) object {
 	return object{
 		"type":      "orrery.notification",
 		"timestamp": now.UTC().Format(time.RFC3339),
-		"namespace": cmp.Or(msg.Channel.Namespace, job.DefaultNamespace),
+		"namespace": model.NamespaceName(msg.Channel.Namespace),
 		"channel":   msg.Channel.Name,
 		"title":     msg.Title,
 		"text":      msg.Text,

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/auth/secret"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/textutil"
@@ -83,7 +82,7 @@ func pagerDutyEvent(key, namespace string, incident workflow.Incident) object {
 	event["event_action"] = "trigger"
 	event["payload"] = object{
 		"summary":        textutil.Truncate(summary, maxSummaryBytes-len("…")),
-		"source":         "orrery/" + cmp.Or(namespace, job.DefaultNamespace),
+		"source":         "orrery/" + model.NamespaceName(namespace),
 		"severity":       cmp.Or(incident.Severity, "error"),
 		"custom_details": object{"details": textutil.Truncate(incident.Details, workflow.MaxMessageTextBytes)},
 	}

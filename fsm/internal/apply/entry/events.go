@@ -1,8 +1,6 @@
 package entry
 
 import (
-	"cmp"
-
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/fact"
@@ -36,7 +34,7 @@ func (buf *eventBuffer) EmitJob(t job.EventType, j *model.Job) *model.Event {
 		ID:        buf.nextID(),
 		Time:      buf.now,
 		Type:      t,
-		Subject:   model.Subject{Kind: job.KindJob, Namespace: cmp.Or(j.Namespace, job.DefaultNamespace), ID: j.ID},
+		Subject:   model.Subject{Kind: job.KindJob, Namespace: model.NamespaceName(j.Namespace), ID: j.ID},
 		Job:       j.ID,
 		JobType:   j.Type,
 		Queue:     j.Queue,
@@ -121,5 +119,5 @@ func (buf *eventBuffer) nextID() job.EventID {
 // eventSubject returns the subject of an event about a named resource.
 func eventSubject(t job.EventType, key model.Key) model.Subject {
 	namespace, name := key.Split()
-	return model.Subject{Kind: t.Kind(), Namespace: cmp.Or(namespace, job.DefaultNamespace), Name: name}
+	return model.Subject{Kind: t.Kind(), Namespace: model.NamespaceName(namespace), Name: name}
 }

@@ -187,7 +187,7 @@ func (a *AuditLog) recordJob(action string, j *model.Job, auditEntry model.Audit
 	}
 
 	auditEntry.Category = job.AuditExecution
-	auditEntry.Namespace = cmp.Or(j.Namespace, job.DefaultNamespace)
+	auditEntry.Namespace = model.NamespaceName(j.Namespace)
 	auditEntry.Target = "/v1/jobs/" + j.ID.String()
 	auditEntry.Result = job.AuditOK
 

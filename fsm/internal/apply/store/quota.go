@@ -36,7 +36,7 @@ func (a *Quotas) commands() []entry.Handler {
 // setQuotas replaces the quotas of the command's namespace.
 func (a *Quotas) setQuotas(cmd *command.SetQuotas) *job.Error {
 	old := a.Catalog.Quota(a.Namespace)
-	displayName := cmp.Or(a.Namespace, job.DefaultNamespace)
+	displayName := model.NamespaceName(a.Namespace)
 	if err := entry.CheckPrecondition(cmd.Precondition, "namespace", displayName, old.Revision()); err != nil {
 		return err
 	}
