@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/overload/disk"
+	"github.com/orrery-io/orrery/internal/shared/textutil"
 	"github.com/orrery-io/orrery/internal/text/remedy"
 	"modernc.org/sqlite"
 	sqlite3 "modernc.org/sqlite/lib"
@@ -75,7 +76,7 @@ func ExplainError(path string, err error) error {
 // DamagedError returns the error for a damaged database.
 func DamagedError(path, detail string) error {
 	return errLost("database_damaged",
-		"the database %s is damaged (%s)", path, strings.Join(strings.Fields(detail), " "))
+		"the database %s is damaged (%s)", path, textutil.SingleLine(detail))
 }
 
 // lostError reports a database that must be replaced.

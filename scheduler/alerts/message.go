@@ -179,7 +179,7 @@ var mentionSign = regexp.MustCompile(`\B@\b`)
 
 // inert keeps untrusted text from forging a line, a link or a mention.
 func inert(text string) string {
-	text = strings.ReplaceAll(strings.Join(strings.Fields(text), " "), "://", "[:]//")
+	text = strings.ReplaceAll(textutil.SingleLine(text), "://", "[:]//")
 	return mentionSign.ReplaceAllString(text, "@\u200b")
 }
 

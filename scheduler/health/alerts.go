@@ -190,7 +190,7 @@ func LatestScheduleFailure(m *fsm.Machine, s *model.Schedule) (api.Condition, bo
 	c.Run = last.Run
 	c.Page = scheduleWorkPage(&c)
 	c.Cause = "Schedule " + s.Name + " failed" + failureDetail(s.Outcomes)
-	c.Error = singleLine(s.Outcomes.LastError)
+	c.Error = textutil.SingleLine(s.Outcomes.LastError)
 	setFix(&c, "See its results with %s.", scheduleCommand(job.ActionShowSchedule, s))
 	return c, true
 }

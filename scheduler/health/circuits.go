@@ -7,6 +7,7 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/shared/textutil"
 	"github.com/orrery-io/orrery/internal/sliceutil"
 )
 
@@ -29,7 +30,7 @@ func (c *Checker) checkCircuits(_ context.Context, n *namespace) error {
 			Count:    pending[t.Name],
 			Since:    t.CircuitOpenedAt,
 			Cause:    fmt.Sprintf("The circuit breaker has stopped jobs of type %s because most of them failed.", t.Name),
-			Error:    singleLine(t.CircuitError),
+			Error:    textutil.SingleLine(t.CircuitError),
 			Fix:      "Fix the cause of the error. Dispatch resumes automatically when a probe job succeeds.",
 		})
 	}

@@ -94,7 +94,7 @@ func (n *namespace) incident(
 			continue // keep the prevailing error
 		}
 		found.Job = episode.Example.ID
-		found.Error = singleLine(episode.Example.Error)
+		found.Error = textutil.SingleLine(episode.Example.Error)
 		found.ErrorGroup = episode.Example.Group
 		if episode == &stats.NewError {
 			found.NewErrorAt = episode.Since

@@ -9,6 +9,7 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/shared/textutil"
 )
 
 // maxConditionsPerKind limits the conditions of one kind in one namespace. It only bounds memory. A
@@ -44,7 +45,7 @@ func (f *findings) add(c api.Condition) {
 		parts := []string{c.Kind, c.Node, c.Namespace, c.Queue, c.Type, c.PinnedVersion, c.Schedule, c.Workflow, c.Step}
 		c.ID = strings.Join(slices.DeleteFunc(parts, func(s string) bool { return s == "" }), "/")
 	}
-	c.Cause = singleLine(c.Cause)
+	c.Cause = textutil.SingleLine(c.Cause)
 	c.Page = cmp.Or(c.Page, Page(&c))
 	f.conditions = append(f.conditions, c)
 }
@@ -116,6 +117,3 @@ func Status(r *api.HealthReport) string {
 	}
 	return api.HealthOK
 }
-
-// singleLine keeps quoted text, such as a job's error, from forging a line of a report.
-func singleLine(s string) string { return strings.Join(strings.Fields(s), " ") }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/shared/textutil"
 )
 
 // checkHandlers reports the results of the agents' probes. It names no agent, because a narrowed role
@@ -45,7 +46,7 @@ func (n *namespace) addUnreadyHandler(status *api.HandlerStatus, pending int64) 
 		Type:     status.Type,
 		Count:    pending,
 		Since:    status.Since,
-		Error:    singleLine(status.Cause),
+		Error:    textutil.SingleLine(status.Cause),
 		Cause:    fmt.Sprintf("An agent's handler for %s was not ready at its last probe.", status.Type),
 		Fix:      "Fix the cause of the error. Dispatch resumes automatically when a probe succeeds.",
 	}

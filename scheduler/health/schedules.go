@@ -164,7 +164,7 @@ func scheduleFailing(s *model.Schedule) api.Condition {
 		c.Cause += fmt.Sprintf(" %d times in a row", c.Count)
 	}
 	c.Cause += failureDetail(outcomes)
-	c.Error = singleLine(outcomes.LastError)
+	c.Error = textutil.SingleLine(outcomes.LastError)
 
 	var orWait string
 	if s.Active() {

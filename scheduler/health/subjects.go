@@ -49,7 +49,7 @@ func (c *Checker) checkScheduleRetries(ctx context.Context, n *namespace, stats 
 	found.LastFailedAt = max(stats.Meters[failures.FailedAttempts].FailedAt, stats.Meters[failures.LostAttempts].FailedAt)
 	found.Job = j.ID
 	found.Page = scheduleWorkPage(&found)
-	found.Error = singleLine(stats.Latest.Error)
+	found.Error = textutil.SingleLine(stats.Latest.Error)
 	found.Cause = fmt.Sprintf("Schedule %s failed and is still retrying.", schedule.Name)
 	setFix(&found, "See the attempts with %s, and fix the cause.", n.command(job.ActionShowJob.On(j.ID)))
 	n.add(found)

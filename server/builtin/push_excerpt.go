@@ -8,6 +8,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/auth/secret"
+	"github.com/orrery-io/orrery/internal/shared/textutil"
 )
 
 // newCredentialMasker returns a masker for the values that only the agent has, so nodes cannot mask them.
@@ -49,7 +50,7 @@ func (r *pushResponse) excerpt(text string) string {
 	if path := strings.Trim(r.path, "/"); len(path) >= job.MinSecretBytes {
 		masker = masker.With(map[string]string{"path": path})
 	}
-	return strings.Join(strings.Fields(masker.Text(text, secret.Edges{})), " ")
+	return textutil.SingleLine(masker.Text(text, secret.Edges{}))
 }
 
 // shorten marks a cut with an ellipsis, before which the masker recognizes the start of a value.

@@ -26,7 +26,7 @@ func Sanitize(s string) string {
 
 // CollapseAndTruncate collapses whitespace in s and shortens it to n runes, for quoting in a message.
 func CollapseAndTruncate(s string, n int) string {
-	return textutil.TruncateRunes(strings.Join(strings.Fields(s), " "), n)
+	return textutil.TruncateRunes(textutil.SingleLine(s), n)
 }
 
 // FormatAge returns the time since t in short form, such as "12s", "5m", "3h" or "2d". A future

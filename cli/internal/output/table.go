@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/clipperhouse/displaywidth"
+
+	"github.com/orrery-io/orrery/internal/shared/textutil"
 )
 
 // Table buffers rows and writes them in aligned columns.
@@ -47,7 +49,7 @@ func (t *Table) AddRow(cells ...any) {
 			text = fmt.Sprint(c)
 		}
 		if strings.ContainsFunc(text, func(r rune) bool { return r <= ' ' || r > '~' }) {
-			text = strings.Join(strings.Fields(Sanitize(text)), " ")
+			text = textutil.SingleLine(Sanitize(text))
 		}
 		if text == "" {
 			text = "-"

@@ -83,7 +83,7 @@ func (v *view) statusLine(now time.Time) styledLine {
 	if v.isStale(now) {
 		text := fmt.Sprintf("data is %s old, reconnecting", output.FormatAge(job.TimeOf(v.FetchedAt), now))
 		if v.fetchErr != nil {
-			text += ": " + strings.Join(strings.Fields(output.Sanitize(v.fetchErr.Error())), " ")
+			text += ": " + textutil.SingleLine(output.Sanitize(v.fetchErr.Error()))
 		}
 		return styledLine{text, tcell.StyleDefault.Foreground(color.Red).Reverse(true)}
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/orrery-io/orrery/internal/shared/cron"
+	"github.com/orrery-io/orrery/internal/shared/textutil"
 	"github.com/orrery-io/orrery/internal/sliceutil"
 )
 
@@ -28,7 +29,7 @@ func Check(expression string) string {
 		return ""
 	}
 
-	dialect, readings := read(strings.Join(strings.Fields(expression), " "))
+	dialect, readings := read(textutil.SingleLine(expression))
 	var advice []string
 	for _, r := range readings {
 		if slices.ContainsFunc(r.expressions, func(e string) bool { return canonical(e) == "" }) {

@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/orrery-io/orrery/internal/shared/textutil"
 )
 
 // parseExclusions parses and compiles Config.Exclude. It returns at most one error for each entry.
@@ -36,7 +38,7 @@ const exclusionSyntaxHint = `use a date ("2026-12-24"), a date range ("2026-12-2
 	`days of the week ("sat,sun") or a time window ("mon-fri 22:00-06:00")`
 
 func (p *parser) parseExclusion() exclusion {
-	entry := exclusion{text: strings.Join(strings.Fields(p.text), " ")}
+	entry := exclusion{text: textutil.SingleLine(p.text)}
 	if len(p.text) > MaxExpressionBytes {
 		p.addError(MaxExpressionBytes, "the exclusion is %d bytes long; the limit is %d", len(p.text), MaxExpressionBytes)
 		return entry

@@ -7,7 +7,7 @@ import "strings"
 func EscapeMarkdown(s string) string {
 	var b strings.Builder
 	inCode := false
-	for _, r := range strings.Join(strings.Fields(s), " ") {
+	for _, r := range SingleLine(s) {
 		switch {
 		case r == '`':
 			inCode = !inCode

@@ -107,3 +107,7 @@ func EscapeNonASCII(s string) string {
 func IsPrintable(s string) bool {
 	return utf8.ValidString(s) && !strings.ContainsFunc(s, func(c rune) bool { return c < ' ' || c == 0x7f })
 }
+
+// SingleLine trims s and replaces each run of white space with one space. It keeps quoted text, such as
+// a job's error, from forging a line of a report.
+func SingleLine(s string) string { return strings.Join(strings.Fields(s), " ") }
