@@ -1,10 +1,5 @@
 package tables
 
-import (
-	"github.com/orrery-io/orrery/fsm/internal/rowcache"
-	"github.com/orrery-io/orrery/internal/model"
-)
-
 // CopyConfiguration returns a Set with the declarative resources of s, and the rows that decide
 // whether those can be changed or deleted. Rows are immutable, so the sets share them. The copy reads
 // uncached rows from the same database, and must never be flushed.
@@ -35,4 +30,4 @@ func (s *Set) CopyConfiguration(cfg Config) *Set {
 	return copied
 }
 
-func copyRows[V any](to, from *rowcache.Table[model.Key, V]) { from.Each(to.Put) }
+func copyRows[V any](to, from Named[V]) { from.Each(to.Put) }

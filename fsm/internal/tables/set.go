@@ -26,20 +26,20 @@ type Set struct {
 	Agents                  rowcache.SortedTable[model.Key, model.Agent]
 	Schedules               rowcache.SortedTable[model.Key, model.Schedule]
 	Ticks                   *rowcache.Table[record.TickKey, model.Tick] // holds only unflushed ticks
-	Namespaces              *rowcache.Table[model.Key, model.Namespace]
-	Quotas                  *rowcache.Table[model.Key, model.Quota] // by namespace
-	Limits                  *rowcache.Table[model.Key, model.Limit]
-	Twins                   *rowcache.Table[model.Key, model.Twin]
-	Workflows               *rowcache.Table[model.Key, model.Workflow]
-	WorkflowVersions        *rowcache.Table[model.Key, model.WorkflowVersion]
+	Namespaces              Named[model.Namespace]
+	Quotas                  Named[model.Quota] // by namespace
+	Limits                  Named[model.Limit]
+	Twins                   Named[model.Twin]
+	Workflows               Named[model.Workflow]
+	WorkflowVersions        Named[model.WorkflowVersion]
 	Runs                    *rowcache.Table[job.ID, model.Run]
 	RunItems                *RunItemTable
-	RateLimitStates         *rowcache.Table[model.Key, record.RateLimiterRow]
-	RolloutLocks            *rowcache.Table[model.Key, record.LockRow] // by "LOCK/AGENT"
-	StickyKeys              *rowcache.Table[model.Key, record.StickyRow]
-	Types                   *rowcache.Table[model.Key, model.Type]
-	Settings                *rowcache.Table[model.Key, model.SettingsRow]
-	Operations              *rowcache.Table[model.Key, model.Operation]
+	RateLimitStates         Named[record.RateLimiterRow]
+	RolloutLocks            Named[record.LockRow] // by "LOCK/AGENT"
+	StickyKeys              Named[record.StickyRow]
+	Types                   Named[model.Type]
+	Settings                Named[model.SettingsRow]
+	Operations              Named[model.Operation]
 	TypeCounts              *TypeCountTable
 	ErrorGroups             *ErrorGroupTable
 	ResultLogs              *ResultLogTable
@@ -47,22 +47,22 @@ type Set struct {
 	HistoryPeriods          *HistoryPeriodTable
 	Batches                 *BatchTable
 	StoredBytes             *StoredBytesTable
-	Artifacts               *rowcache.Table[model.Key, model.Artifact]
+	Artifacts               Named[model.Artifact]
 	ArtifactChunks          *rowcache.Table[record.ChunkKey, model.ArtifactChunk] // holds only unflushed chunks
-	ArtifactUsage           *rowcache.Table[model.Key, model.ArtifactUsage]       // by namespace
-	Secrets                 *rowcache.Table[model.Key, model.Secret]
-	Channels                *rowcache.Table[model.Key, model.Channel]
-	Alerts                  *rowcache.Table[model.Key, model.Alert]
-	ResourceOwners          *rowcache.Table[model.Key, record.ResourceOwner]
-	Identities              *rowcache.Table[model.Key, model.Identity]
-	Tokens                  *rowcache.Table[model.Key, model.Token] // by ID
-	RevokedKeys             *rowcache.Table[model.Key, model.Token] // by ID; CreatedAt is the time of revocation
-	Audit                   *rowcache.Table[model.Key, model.AuditEntry]
-	AuditStreams            *rowcache.Table[model.Key, model.AuditStream]
-	accessState             *rowcache.Table[model.Key, model.AccessState]
-	JoinTokens              *rowcache.Table[model.Key, model.JoinToken]  // by ID
-	WatchTokens             *rowcache.Table[model.Key, model.WatchToken] // by ID; holds only unflushed tokens
-	Enrollments             *rowcache.Table[model.Key, model.Enrollment] // by agent
+	ArtifactUsage           Named[model.ArtifactUsage]                            // by namespace
+	Secrets                 Named[model.Secret]
+	Channels                Named[model.Channel]
+	Alerts                  Named[model.Alert]
+	ResourceOwners          Named[record.ResourceOwner]
+	Identities              Named[model.Identity]
+	Tokens                  Named[model.Token] // by ID
+	RevokedKeys             Named[model.Token] // by ID; CreatedAt is the time of revocation
+	Audit                   Named[model.AuditEntry]
+	AuditStreams            Named[model.AuditStream]
+	accessState             Named[model.AccessState]
+	JoinTokens              Named[model.JoinToken]  // by ID
+	WatchTokens             Named[model.WatchToken] // by ID; holds only unflushed tokens
+	Enrollments             Named[model.Enrollment] // by agent
 
 	db            *database.DB
 	tables        []*table

@@ -1,7 +1,6 @@
 package tables
 
 import (
-	"github.com/orrery-io/orrery/fsm/internal/rowcache"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
 )
@@ -9,7 +8,7 @@ import (
 // StoredBytesTable holds each namespace's usage of the stored_bytes quota. Total and HistoryBytes are safe
 // for concurrent use. The other methods may be called only while applying a log entry.
 type StoredBytesTable struct {
-	rows *rowcache.Table[model.Key, record.StoredBytesRow]
+	rows Named[record.StoredBytesRow]
 
 	// Consecutive changes are usually in the same namespace, so they are added up before they are stored.
 	pendingNamespace string

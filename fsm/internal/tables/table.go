@@ -42,6 +42,9 @@ type storage[K comparable, V any] struct {
 	load       func(context.Context) error
 }
 
+// Named is a table whose rows have names.
+type Named[V any] = *rowcache.Table[model.Key, V]
+
 func nameKey(k model.Key) []any  { return []any{string(k)} }
 func idKey[T ~int64](id T) []any { return []any{int64(id)} }
 
@@ -95,7 +98,7 @@ func decodeAll[V any, P record.DocumentPtr[V]](query string) func(context.Contex
 }
 
 // resident adds a table that is kept entirely in memory, and whose key is a name.
-func resident[V any, P record.DocumentPtr[V]](s *Set, name string) (rows *rowcache.Table[model.Key, V]) {
+func resident[V any, P record.DocumentPtr[V]](s *Set, name string) (rows Named[V]) {
 	store := storage[model.Key, V]{
 		Spec: Spec{Name: name, KeyColumns: "name"},
 		key:  nameKey,
@@ -115,7 +118,7 @@ func resident[V any, P record.DocumentPtr[V]](s *Set, name string) (rows *rowcac
 }
 
 // countRows sets the Len and LenInNamespace functions of an empty table.
-func countRows[V any](rows *rowcache.Table[model.Key, V]) {
+func countRows[V any](rows Named[V]) {
 	var mu sync.Mutex
 	total, byNamespace := 0, map[string]int{}
 	rows.Observe(func(key model.Key, old, next *V, _ int) {
@@ -213,7 +216,7 @@ func hashKey(k model.Key) uint32 { return uint32(maphash.String(hashSeed, string
 func hashID[T ~int64 | ~uint64](id T) uint32 { return uint32(id) }
 
 // RemoveWhere deletes the rows of a resident table for which match returns true.
-func RemoveWhere[V any](rows *rowcache.Table[model.Key, V], match func(*V) bool) {
+func RemoveWhere[V any](rows Named[V], match func(*V) bool) {
 	var keys []model.Key
 	rows.Each(func(k model.Key, row *V) {
 		if match(row) {
@@ -226,7 +229,7 @@ func RemoveWhere[V any](rows *rowcache.Table[model.Key, V], match func(*V) bool)
 }
 
 // RemoveInNamespace deletes the rows of a resident table whose keys are in the given namespace.
-func RemoveInNamespace[V any](rows *rowcache.Table[model.Key, V], namespace string) {
+func RemoveInNamespace[V any](rows Named[V], namespace string) {
 	var keys []model.Key
 	rows.Each(func(k model.Key, _ *V) {
 		if name, _ := k.Split(); name == namespace {

@@ -5,7 +5,6 @@ import (
 	"sync/atomic"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm/internal/rowcache"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
 )
@@ -43,7 +42,7 @@ func CountsTowardAgentQuota(a *model.Agent) bool {
 }
 
 // namespaced adds a resident table whose rows count toward the Usage of their namespaces.
-func namespaced[V any, P record.DocumentPtr[V]](s *Set, name string) *rowcache.Table[model.Key, V] {
+func namespaced[V any, P record.DocumentPtr[V]](s *Set, name string) Named[V] {
 	rows := resident[V, P](s, name)
 	rows.Observe(func(key model.Key, old, next *V, growth int) {
 		namespace, _ := key.Split()

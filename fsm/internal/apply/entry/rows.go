@@ -4,12 +4,12 @@ import (
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm/internal/rowcache"
+	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
 // Table is a table whose rows have names.
-type Table[V any] = *rowcache.Table[model.Key, V]
+type Table[V any] = tables.Named[V]
 
 // The following functions scan tables that are entirely in memory. They sort their results by
 // namespace and name, because the order of a scan differs between nodes.
