@@ -125,7 +125,7 @@ func (m *Machine) LastLogLineSeq(ctx context.Context, id job.ID, fence job.Fence
 	if j == nil {
 		return 0, nil
 	}
-	attempt := slices.IndexFunc(j.Attempts, func(att job.Attempt) bool { return att.Fence == fence })
+	attempt := j.AttemptIndex(fence)
 	if attempt < 0 {
 		return 0, nil
 	}

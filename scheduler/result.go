@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -173,7 +172,7 @@ func (t *leaderTerm) resultMatchesStoredJob(ctx context.Context, duplicate dupli
 		return false, "", err
 	}
 
-	i := slices.IndexFunc(row.Attempts, func(a job.Attempt) bool { return a.Fence == duplicate.fence })
+	i := row.AttemptIndex(duplicate.fence)
 	if i < 0 || model.KeyOf(row.Namespace, row.Attempts[i].Agent) != model.Key(duplicate.senderEnvelope.Agent) {
 		return false, job.ErrStaleFence.Message, nil
 	}

@@ -52,7 +52,7 @@ func (rp *reportProposer) handleStep(a *agent, m *wire.Step, policy *outcomePoli
 			return
 		}
 		policy.decideStepRetry(att, row, m, save)
-		discardsOutput = m.OutputBytes > row.Attempts[len(row.Attempts)-1].KeptOutputBytes
+		discardsOutput = m.OutputBytes > row.LastAttempt().KeptOutputBytes
 	}
 
 	size := save.Msgsize()

@@ -3,7 +3,6 @@ package server
 import (
 	"context"
 	"errors"
-	"slices"
 	"time"
 
 	"github.com/orrery-io/orrery/agentconn"
@@ -37,7 +36,7 @@ func (s *Server) attemptSecrets(
 		return "", nil, nil // there is nothing to mask, and the leader discards the messages for an unknown job
 	}
 
-	attemptIndex := slices.IndexFunc(j.Attempts, func(a job.Attempt) bool { return a.Fence == fence })
+	attemptIndex := j.AttemptIndex(fence)
 	values, err = s.secrets.Keys.Values(s.stateMachine, namespace, j.Secrets...)
 	if attemptIndex < 0 || err != nil {
 		return "", nil, agentconn.ErrSecretsUnknown

@@ -201,7 +201,7 @@ func handlerError(j *model.Job) *job.Failure {
 	if len(j.Attempts) == 0 {
 		return nil
 	}
-	last := &j.Attempts[len(j.Attempts)-1]
+	last := j.LastAttempt()
 	switch {
 	case last.Error == nil, last.FinishedAt != j.FinishedAt:
 		return nil

@@ -353,7 +353,7 @@ func jobEndReason(j *model.Job, p *model.AlertProblem) string {
 		outcome = "was paused"
 	case j.State == job.Scheduled && len(j.Attempts) == 0:
 		outcome = "was postponed"
-	case j.State == job.Running, len(j.Attempts) > 0 && j.Attempts[len(j.Attempts)-1].DispatchedAt >= p.Since:
+	case j.State == job.Running, len(j.Attempts) > 0 && j.LastAttempt().DispatchedAt >= p.Since:
 		return ""
 	default:
 		return unconfirmed

@@ -3,7 +3,6 @@ package tracing
 import (
 	"cmp"
 	"log/slog"
-	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
@@ -42,15 +41,11 @@ func (t *Tracer) ChildTraceparent(j *model.Job) string {
 	return j.Traceparent
 }
 
-func attemptIndex(j *model.Job, fence job.Fence) int {
-	return slices.IndexFunc(j.Attempts, func(a job.Attempt) bool { return a.Fence == fence })
-}
-
 // RecordAttempt records an attempt that has ended, and the wait that preceded it. If the handler is not
 // known to have started, the attempt has no duration and no wait.
 func (t *Tracer) RecordAttempt(j *model.Job, fence job.Fence) {
 	trace, ok := t.sampled(j.Traceparent)
-	i := attemptIndex(j, fence)
+	i := j.AttemptIndex(fence)
 	if !ok || i < 0 {
 		return
 	}

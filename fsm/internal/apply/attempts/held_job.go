@@ -40,7 +40,7 @@ func (a *attemptApplier) holdAttempt(old *model.Job, c *command.FinishAttempt) *
 	// heldFinish reads the rest of the command back from these fields.
 	j.Error = c.Error
 	j.Warning = c.Warning
-	j.Attempts[len(j.Attempts)-1].OutputBytes = c.OutputBytes
+	j.LastAttempt().OutputBytes = c.OutputBytes
 	a.recordStart(j, job.Duration(c.RunMicros/1000))
 	if c.LastLogLineSeq > 0 {
 		a.logs.MarkMissingTail(j, c.LastLogLineSeq)
@@ -111,7 +111,7 @@ func heldFinish(j *model.Job) *command.FinishAttempt {
 		Locks:         held.Locks,
 		Error:         j.Error,
 		HandlerResult: job.HandlerResult{Warning: j.Warning},
-		OutputBytes:   j.Attempts[len(j.Attempts)-1].OutputBytes,
+		OutputBytes:   j.LastAttempt().OutputBytes,
 	}
 	if j.CancelRequested { // the request arrived during the hold
 		c.Outcome = job.OutcomeCancelled

@@ -15,7 +15,7 @@ func (a *attemptApplier) releaseLease(old *model.Job, r *command.Result) *job.Er
 	}
 
 	j := old.Clone()
-	j.Attempts[len(j.Attempts)-1].Released = true
+	j.LastAttempt().Released = true
 	a.jobs.Store(old, j)
 	a.Events.EmitAttempt(job.JobReleased, j)
 	r.Job = j.ID
