@@ -10,6 +10,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/internal/proposer"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
 )
 
@@ -163,9 +164,7 @@ func (n *Node) canRetryElsewhere(ctx context.Context) bool {
 // isRetryableOnNewLeader reports whether err means that nothing was committed because the target
 // node was not the leader, was stopping or was unreachable.
 func isRetryableOnNewLeader(err error) bool {
-	e, ok := errors.AsType[*job.Error](err)
-	return ok && e.Kind == job.Unavailable &&
-		slices.Contains([]string{job.ErrNotLeader.Code, job.ErrClosed.Code, codeUnreachable}, e.Code)
+	return job.KindOf(err) == job.Unavailable && model.HasErrorCode(err, job.ErrNotLeader.Code, job.ErrClosed.Code, codeUnreachable)
 }
 
 // codeUnreachable is the error code that Peers returns if a request did not reach the other node.

@@ -5,11 +5,11 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/overload/disk"
 	"github.com/orrery-io/orrery/internal/shared/textutil"
 	"github.com/orrery-io/orrery/internal/text/remedy"
@@ -26,8 +26,7 @@ func IsMissingOrDamaged(err error) bool {
 		}
 	}
 
-	e, ok := errors.AsType[*job.Error](err)
-	return ok && slices.Contains([]string{"database_damaged", "database_missing", "current_damaged", "current_missing"}, e.Code)
+	return model.HasErrorCode(err, "database_damaged", "database_missing", "current_damaged", "current_missing")
 }
 
 // primaryCode returns SQLite's result code without the bits of the extended code.

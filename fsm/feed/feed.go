@@ -1,7 +1,6 @@
 package feed
 
 import (
-	"errors"
 	"math"
 	"strconv"
 	"sync/atomic"
@@ -125,8 +124,7 @@ const codeTrimmed = "events_trimmed"
 
 // IsTrimmed reports whether err means that a subscription fell behind the oldest stored event.
 func IsTrimmed(err error) bool {
-	e, ok := errors.AsType[*job.Error](err)
-	return ok && e.Code == codeTrimmed
+	return model.HasErrorCode(err, codeTrimmed)
 }
 
 func newTrimmedError(after job.EventID, trimmed uint64) error {

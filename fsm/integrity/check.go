@@ -22,8 +22,7 @@ const CodeInconsistent = "database_inconsistent"
 
 // IsInconsistent reports whether err means that a node's rows contradict each other.
 func IsInconsistent(err error) bool {
-	e, ok := errors.AsType[*job.Error](err)
-	return ok && e.Code == CodeInconsistent
+	return model.HasErrorCode(err, CodeInconsistent)
 }
 
 // dbView is a consistent view of a database: either a read transaction or a database that is not

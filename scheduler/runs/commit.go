@@ -2,7 +2,6 @@ package runs
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 	"time"
 
@@ -127,7 +126,7 @@ func (t *leaderTerm) retryLater(ctx context.Context, run job.ID, err error) {
 		return
 	}
 
-	if jobErr, ok := errors.AsType[*job.Error](err); !ok || jobErr.Code != job.CodeQuotaExceeded {
+	if !model.HasErrorCode(err, job.CodeQuotaExceeded) {
 		t.log.ErrorContext(ctx, "failed to advance a run; retrying", obs.RunID(run), obs.Err(err))
 		return
 	}

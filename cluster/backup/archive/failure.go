@@ -4,9 +4,8 @@ import (
 	"errors"
 	"io"
 	"io/fs"
-	"slices"
 
-	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // environmentError marks a problem of the connection, this machine or this program.
@@ -19,15 +18,10 @@ func isEnvironmental(err error) bool {
 	fileError := errors.As(err, new(*fs.PathError)) && !errors.Is(err, fs.ErrNotExist)
 	return fileError ||
 		errors.As(err, new(environmentError)) ||
-		hasCode(err, "disk_full", "backup_unreadable", "schema_too_new")
+		model.HasErrorCode(err, "disk_full", "backup_unreadable", "schema_too_new")
 }
 
-func needsOtherKey(err error) bool { return hasCode(err, "backup_encrypted") }
-
-func hasCode(err error, codes ...string) bool {
-	e, ok := errors.AsType[*job.Error](err)
-	return ok && slices.Contains(codes, e.Code)
-}
+func needsOtherKey(err error) bool { return model.HasErrorCode(err, "backup_encrypted") }
 
 // errorTrackingReader records a reader's error, other than io.EOF.
 type errorTrackingReader struct {

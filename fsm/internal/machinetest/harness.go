@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"errors"
 	"testing"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -232,7 +231,7 @@ func (h *Harness) Flush() {
 
 func WantCode(t testing.TB, err error, code string) {
 	t.Helper()
-	if e, ok := errors.AsType[*job.Error](err); !ok || e.Code != code {
+	if !model.HasErrorCode(err, code) {
 		t.Fatalf("got %v, want an error with code %q", err, code)
 	}
 }
