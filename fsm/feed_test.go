@@ -10,6 +10,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/feed"
 	"github.com/orrery-io/orrery/fsm/internal/machinetest"
 	"github.com/orrery-io/orrery/internal/model"
 )
@@ -111,7 +112,7 @@ func TestFeed(t *testing.T) {
 				_, err := h.Machine.Feed().Subscribe(after).Next(t.Context())
 				machinetest.WantCode(t, err, "events_trimmed")
 			}
-			if first := h.Machine.Feed().OldestCursor(); first != machinetest.LastEventIDOfEntry(4) {
+			if first := h.Machine.Feed().OldestCursor(); first != feed.LastEventIDOfEntry(4) {
 				t.Errorf("got oldest cursor %s, want the end of entry 4", first)
 			}
 			events := machinetest.ReadEvents(t, h.Machine.Feed().Subscribe(h.Machine.Feed().OldestCursor()), 18)
@@ -126,7 +127,7 @@ func TestFeed(t *testing.T) {
 		h.MustApply(&command.TrimFeed{ThroughIndex: 2}) // ignored, because the trim index never decreases
 		h.MustApply(&command.TrimFeed{ThroughIndex: math.MaxUint64})
 		h.Flush()
-		if got := h.Machine.Feed().OldestCursor(); got != machinetest.LastEventIDOfEntry(h.LastIndex-1) {
+		if got := h.Machine.Feed().OldestCursor(); got != feed.LastEventIDOfEntry(h.LastIndex-1) {
 			t.Errorf("got oldest cursor %s, want the end of the entry before the TrimFeed command", got)
 		}
 		if n := h.Machine.Feed().SizeOnDisk(); n != 0 {

@@ -68,8 +68,8 @@ func (c *customIndex) skip(cursor *job.EventID, evictedThrough uint64) (last uin
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	i := c.search(cursor.Index)
-	if i < len(c.gaps) && !cursor.Less(lastEventIDOfEntry(c.gaps[i].after)) {
-		*cursor = lastEventIDOfEntry(min(c.gaps[i].through, evictedThrough))
+	if i < len(c.gaps) && !cursor.Less(LastEventIDOfEntry(c.gaps[i].after)) {
+		*cursor = LastEventIDOfEntry(min(c.gaps[i].through, evictedThrough))
 		i++
 	}
 

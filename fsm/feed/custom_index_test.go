@@ -33,14 +33,14 @@ func TestSkippingMissesNoCustomEvent(t *testing.T) {
 		// scan reads the evicted entries in a range, a few at a time, and returns how many it has read.
 		scan := func(after, through uint64) int {
 			var read []uint64
-			for cursor := lastEventIDOfEntry(after); cursor.Index < through; {
+			for cursor := LastEventIDOfEntry(after); cursor.Index < through; {
 				last := r.evictedCustom.Load().skip(&cursor, through)
 				last = min(last, cursor.Index+30)
 				for index := cursor.Index + 1; index <= last; index++ {
 					read = append(read, index)
 				}
 				r.evictedCustom.Load().record(cursor.Index, last, events[cursor.Index+1:last+1])
-				cursor = lastEventIDOfEntry(last)
+				cursor = LastEventIDOfEntry(last)
 			}
 
 			isMissed := func(index uint64) bool { return index > after && index <= through && !slices.Contains(read, index) }

@@ -73,8 +73,8 @@ func (f *Feed) TrimmedIndex() uint64 { return f.trimmedThroughIndex.Load() }
 // SizeOnDisk returns the size of the events stored in SQLite, in bytes.
 func (f *Feed) SizeOnDisk() int64 { return f.storedBytes.Load() }
 
-// lastEventIDOfEntry returns an ID that sorts after every event of the given log entry.
-func lastEventIDOfEntry(index uint64) job.EventID {
+// LastEventIDOfEntry returns an ID that sorts after every event of the given log entry.
+func LastEventIDOfEntry(index uint64) job.EventID {
 	return job.EventID{Index: index, N: math.MaxUint32}
 }
 
@@ -82,7 +82,7 @@ func lastEventIDOfEntry(index uint64) job.EventID {
 // entry, the result is just the entry's index, such as "42". job.ParseEventID converts that form
 // back to the same position.
 func FormatCursor(id job.EventID) string {
-	if id == lastEventIDOfEntry(id.Index) {
+	if id == LastEventIDOfEntry(id.Index) {
 		return strconv.FormatUint(id.Index, 10)
 	}
 	return id.String()
@@ -91,7 +91,7 @@ func FormatCursor(id job.EventID) string {
 // OldestCursor returns the position before the oldest retained event.
 func (f *Feed) OldestCursor() job.EventID {
 	if t := f.trimmedThroughIndex.Load(); t > 0 {
-		return lastEventIDOfEntry(t)
+		return LastEventIDOfEntry(t)
 	}
 	return job.EventID{}
 }

@@ -31,7 +31,7 @@ func (s *Subscription) SkipToJobs(ctx context.Context, ids []job.ID) {
 		if err != nil || mayMentionJobs(doc, ids) {
 			return false, err
 		}
-		cursor = lastEventIDOfEntry(uint64(index))
+		cursor = LastEventIDOfEntry(uint64(index))
 		size += len(doc)
 		return size < maxSkippedBytes, nil
 	})

@@ -25,7 +25,7 @@ const (
 // exceed both the limit on the number of events and maxData bytes.
 func (f *Feed) storedEvents(ctx context.Context, cursor job.EventID, last uint64, limit, maxData int) ([]model.Event, error) {
 	first := cursor.Index
-	if cursor == lastEventIDOfEntry(first) {
+	if cursor == LastEventIDOfEntry(first) {
 		first++ // an entry can hold thousands of events, so do not decode one that has been read
 	}
 

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"math"
 	"slices"
 	"strings"
 	"time"
@@ -72,7 +71,7 @@ func (t *term) observeEvents(ctx context.Context, trackers []*tracker) error {
 	// the events that the other alerts have already counted.
 	slowest := slices.MinFunc(watchers, func(a, b *tracker) int { return cmp.Compare(a.state.Cursor, b.state.Cursor) })
 	byTopic, types := subscribersOf(watchers)
-	sub := eventFeed.SubscribeIncludingTrimmed(job.EventID{Index: slowest.state.Cursor, N: math.MaxUint32}, types...)
+	sub := eventFeed.SubscribeIncludingTrimmed(feed.LastEventIDOfEntry(slowest.state.Cursor), types...)
 
 	for sub.Cursor().Index < end {
 		events, err := sub.Poll(ctx)

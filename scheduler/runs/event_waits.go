@@ -150,7 +150,7 @@ func (w *eventWaitRegistry) newWait(run *model.Run, step *model.RunStep, filter 
 		startLogIndex:     step.WaitStartLogIndex,
 		eventTypes:        eventTypesOf(filter),
 		fromEarlierLeader: step.WaitStartLogIndex <= w.termStartIndex,
-		lastComparedEvent: job.EventID{Index: step.WaitStartLogIndex, N: math.MaxUint32},
+		lastComparedEvent: feed.LastEventIDOfEntry(step.WaitStartLogIndex),
 	}
 	if step.EventCursor != nil {
 		wait.lastComparedEvent = job.EventID(*step.EventCursor)

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"math"
 	"slices"
 	"strings"
 	"time"
@@ -71,7 +70,7 @@ func (t *leaderTerm) runTriggersUntilChanged(ctx context.Context) error {
 	}
 
 	types := slices.Collect(maps.Keys(set.eventTypes))
-	sub := t.Machine.Feed().SubscribeIncludingTrimmed(job.EventID{Index: set.from, N: math.MaxUint32}, types...)
+	sub := t.Machine.Feed().SubscribeIncludingTrimmed(feed.LastEventIDOfEntry(set.from), types...)
 	batch := &triggerBatch{term: t, chainErrors: make(map[model.Key]string)}
 
 	for savedAt := time.Now(); ; {

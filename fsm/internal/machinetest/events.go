@@ -1,19 +1,12 @@
 package machinetest
 
 import (
-	"math"
 	"testing"
 
-	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/feed"
 	"github.com/orrery-io/orrery/internal/model"
 )
-
-// LastEventIDOfEntry returns the position after all events of a log entry.
-func LastEventIDOfEntry(index uint64) job.EventID {
-	return job.EventID{Index: index, N: math.MaxUint32}
-}
 
 // ReadEvents reads exactly n events from subscription.
 func ReadEvents(t *testing.T, subscription *feed.Subscription, n int) []model.Event {

@@ -9,6 +9,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/feed"
 	"github.com/orrery-io/orrery/fsm/internal/dbtest"
 	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/internal/fact"
@@ -43,8 +44,8 @@ const maxRowSnapshots = 2000
 // snapshotRows takes a snapshot of each job row that the latest log entry stored.
 // checkRowsImmutable later compares the rows with these snapshots.
 func (h *Harness) snapshotRows() {
-	feed := h.Machine.Feed().SubscribeIncludingTrimmed(LastEventIDOfEntry(h.LastIndex - 1))
-	events, err := feed.Poll(context.Background())
+	subscription := h.Machine.Feed().SubscribeIncludingTrimmed(feed.LastEventIDOfEntry(h.LastIndex - 1))
+	events, err := subscription.Poll(context.Background())
 	if err != nil {
 		h.T.Fatal(err)
 	}
