@@ -14,6 +14,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/flagtypes"
+	"github.com/orrery-io/orrery/internal/shared/jsonscan"
 	"github.com/spf13/cobra"
 )
 
@@ -56,7 +57,7 @@ func scheduleFieldPathsByFlag() map[string]string {
 		}
 	}
 	for field := range reflect.TypeFor[api.RetryPolicy]().Fields() {
-		name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
+		name := jsonscan.TagName(field)
 		fields["retry-"+strings.ReplaceAll(name, "_", "-")] = "template.retry." + name
 	}
 	return fields

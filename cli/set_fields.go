@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/internal/shared/jsonscan"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
@@ -25,7 +26,7 @@ func keepOmittedFields[Spec any](cmd *cobra.Command, given, stored Spec) (Spec, 
 
 	var names []string
 	for field, value := range reflect.ValueOf(&given).Elem().Fields() {
-		name, _, _ := strings.Cut(strings.ReplaceAll(field.Tag.Get("json"), "_", "-"), ",")
+		name := strings.ReplaceAll(jsonscan.TagName(field), "_", "-")
 		if flags.Lookup(name) == nil {
 			name = strings.TrimSuffix(name, "s")
 		}

@@ -107,7 +107,7 @@ func (d *decoder) decodeStruct(pointer string, raw []byte, dst reflect.Value) {
 	// An index into names is also used as a field index, so the fields with a json tag must come first in the struct.
 	var names []string
 	for field := range dst.Type().Fields() {
-		if name, _, _ := strings.Cut(field.Tag.Get("json"), ","); name != "" {
+		if name := jsonscan.TagName(field); name != "" {
 			names = append(names, name)
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/shared/jsonscan"
 )
 
 // StructFlag is a flag value that sets the fields of a struct from comma-separated name=value
@@ -76,7 +77,7 @@ func (st StructFlag) Set(s string) error {
 // fieldNames returns the JSON names of the struct's fields, in order.
 func (st StructFlag) fieldNames() (names []string) {
 	for field := range st.target.Type().Elem().Elem().Fields() {
-		name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
+		name := jsonscan.TagName(field)
 		names = append(names, name)
 	}
 	return names

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
-	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/shared/jsonscan"
@@ -132,7 +131,7 @@ func SameJSON(a, b []byte) bool {
 // JSONFieldNames returns the JSON names of a struct's fields, including those of embedded structs.
 func JSONFieldNames(t reflect.Type) (names []string) {
 	for _, f := range reflect.VisibleFields(t) {
-		if name, _, _ := strings.Cut(f.Tag.Get("json"), ","); name != "" && name != "-" {
+		if name := jsonscan.TagName(f); name != "" && name != "-" {
 			names = append(names, name)
 		}
 	}

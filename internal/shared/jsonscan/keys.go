@@ -184,3 +184,9 @@ func newStructField(parent *StructField, f reflect.StructField) *StructField {
 	}
 	return field
 }
+
+// TagName returns the name in a field's json tag, without the options. It is empty if the tag has no name.
+func TagName(f reflect.StructField) string {
+	name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
+	return name
+}

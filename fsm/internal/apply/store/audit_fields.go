@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/shared/jsonscan"
 )
 
 // auditFields holds the values of a resource by path, such as "template.queue". A list has several
@@ -55,7 +56,7 @@ func (f auditFields) add(path string, value any) {
 func (f auditFields) addStruct(path string, v reflect.Value) {
 	for i := range v.NumField() {
 		field := v.Type().Field(i)
-		name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
+		name := jsonscan.TagName(field)
 		if name == "-" || !field.IsExported() {
 			continue
 		}

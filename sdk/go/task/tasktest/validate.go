@@ -6,12 +6,12 @@ import (
 	"fmt"
 	"reflect"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/shared/cron"
+	"github.com/orrery-io/orrery/internal/shared/jsonscan"
 	"github.com/orrery-io/orrery/internal/shared/validate"
 )
 
@@ -78,7 +78,7 @@ func validateFields(request reflect.Value) error {
 			continue
 		}
 		if err := validateField(field.Tag, reflect.Indirect(value)); err != nil {
-			name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
+			name := jsonscan.TagName(field)
 			return fmt.Errorf("%s %w", name, err)
 		}
 	}
