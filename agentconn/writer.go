@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/coder/websocket"
+	"github.com/orrery-io/orrery/internal/shared/chanutil"
 	"github.com/orrery-io/orrery/internal/shared/textutil"
 	"github.com/orrery-io/orrery/internal/shared/wire"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
@@ -209,10 +210,7 @@ func (s *session) writeBatch(ctx context.Context, msgs []wire.Message, closing *
 		return false
 	}
 	if closing.waitForAgentToClose {
-		select {
-		case <-s.readerDone:
-		case <-time.After(stopTimeout / 2):
-		}
+		chanutil.WaitTimeout(s.readerDone, stopTimeout/2)
 	}
 	s.closeGracefully(closing)
 	return true

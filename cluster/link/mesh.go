@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/shared/chanutil"
 )
 
 type (
@@ -124,9 +125,7 @@ func (m *Mesh) awaitHandlers(ctx context.Context) {
 		close(done)
 	}()
 
-	select {
-	case <-done:
-	case <-time.After(handlerDrainTimeout):
+	if !chanutil.WaitTimeout(done, handlerDrainTimeout) {
 		m.log.WarnContext(ctx, "handlers for requests from other nodes did not return; shutting down without them")
 	}
 }

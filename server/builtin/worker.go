@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/shared/chanutil"
 	"github.com/orrery-io/orrery/internal/sys/supervise"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
@@ -204,7 +205,7 @@ func (w *Worker) release(proc *workerProcess) {
 	if w.closed {
 		proc.terminate()
 	}
-	if !isClosed(proc.stopping) {
+	if !chanutil.IsClosed(proc.stopping) {
 		w.idle = append(w.idle, proc)
 	}
 }

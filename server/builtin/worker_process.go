@@ -15,6 +15,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/auth/secret"
+	"github.com/orrery-io/orrery/internal/shared/chanutil"
 	"github.com/orrery-io/orrery/internal/sys/supervise"
 	"github.com/orrery-io/orrery/internal/text/errorline"
 	"github.com/orrery-io/orrery/sdk/go/agent"
@@ -120,7 +121,7 @@ func (w *Worker) startProcessLocked() (*workerProcess, error) {
 // supervise runs the process until it exits.
 func (p *workerProcess) supervise(pool *supervise.Pool, cmd *supervise.Command, pipes *stdioPipes) {
 	helloTimer := time.AfterFunc(workerHelloTimeout, func() {
-		if !isClosed(p.ready) {
+		if !chanutil.IsClosed(p.ready) {
 			p.terminate()
 		}
 	})
@@ -154,7 +155,7 @@ func (p *workerProcess) waitReady(ctx context.Context) error {
 	switch {
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
-	case isClosed(p.ready):
+	case chanutil.IsClosed(p.ready):
 		return nil
 	case p.fault != nil:
 		return p.fault
@@ -234,7 +235,7 @@ func (p *workerProcess) runJob(ctx context.Context, j *agent.RawJob) workerOutco
 		case <-current.ended:
 			return current.outcome
 		case <-p.exited:
-			if !isClosed(current.ended) {
+			if !chanutil.IsClosed(current.ended) {
 				current.outcome = p.exitOutcome(ctx, <-written)
 				p.becomeIdle()
 			}
@@ -307,13 +308,4 @@ func (p *workerProcess) leaseDeadline() (supervise.Time, <-chan struct{}) {
 		}
 	}()
 	return now.Add(left), changed
-}
-
-func isClosed(c <-chan struct{}) bool {
-	select {
-	case <-c:
-		return true
-	default:
-		return false
-	}
 }

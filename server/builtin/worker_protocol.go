@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orrery-io/orrery/internal/shared/chanutil"
 	"github.com/orrery-io/orrery/internal/sys/supervise"
 )
 
@@ -117,7 +118,7 @@ func (p *workerProcess) receive(line []byte) {
 
 	// A process without a job is starting until it has announced its job types, and idle afterward.
 	hasJob := current.job != nil
-	if !hasJob && isClosed(p.ready) {
+	if !hasJob && chanutil.IsClosed(p.ready) {
 		p.cfg.Log.Warn("ignoring a message from an idle worker", "log", *cmp.Or(msg.Log, new("")))
 		return
 	}

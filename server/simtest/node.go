@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/orrery-io/orrery/internal/shared/chanutil"
 	"github.com/orrery-io/orrery/internal/shared/nettest"
 	"github.com/orrery-io/orrery/internal/testing/testenv"
 	"github.com/orrery-io/orrery/sdk/go/client"
@@ -164,9 +165,7 @@ func (n *Node) AwaitReady() {
 // exit fails the test.
 func (n *Node) AwaitExit() error {
 	n.cluster.t.Helper()
-	select {
-	case <-n.process.exited:
-	case <-time.After(Timeout):
+	if !chanutil.WaitTimeout(n.process.exited, Timeout) {
 		n.cluster.t.Fatalf("%s did not exit", n.IP())
 	}
 	err := n.process.err
@@ -182,15 +181,7 @@ func (n *Node) reportUnexpectedExit() {
 
 // IsRunning reports whether the node has started and has not exited.
 func (n *Node) IsRunning() bool {
-	if n.process == nil {
-		return false
-	}
-	select {
-	case <-n.process.exited:
-		return false
-	default:
-		return true
-	}
+	return n.process != nil && !chanutil.IsClosed(n.process.exited)
 }
 
 // Stop shuts the node down as SIGTERM does.

@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 
 	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/internal/shared/chanutil"
 )
 
 // process is a node or an agent that the demo runs as a child process.
@@ -74,12 +75,7 @@ func (d *demo) logPath(p *process) string { return filepath.Join(d.tempDir, p.na
 func (p *process) pid() int { return p.cmd.Process.Pid }
 
 func (p *process) hasExited() bool {
-	select {
-	case <-p.exited:
-		return true
-	default:
-		return false
-	}
+	return chanutil.IsClosed(p.exited)
 }
 
 // kill sends SIGKILL and waits for the process to exit. It does nothing if p is not running.

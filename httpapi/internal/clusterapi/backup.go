@@ -27,6 +27,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/auth/access"
 	"github.com/orrery-io/orrery/internal/overload/disk"
+	"github.com/orrery-io/orrery/internal/shared/chanutil"
 	"github.com/orrery-io/orrery/internal/shared/textutil"
 	"github.com/orrery-io/orrery/internal/sys/bulkio"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
@@ -270,10 +271,7 @@ func runAndWait(f func(), timeout time.Duration) {
 		defer close(done)
 		f()
 	}()
-	select {
-	case <-done:
-	case <-time.After(timeout):
-	}
+	chanutil.WaitTimeout(done, timeout)
 }
 
 // restoreBackup receives a backup file and replaces the cluster's state with it.

@@ -14,6 +14,7 @@ import (
 
 	"github.com/coder/websocket"
 
+	"github.com/orrery-io/orrery/internal/shared/chanutil"
 	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
@@ -363,12 +364,7 @@ func terminateProcess(_ context.Context, r *caseRun, _ []string) error {
 
 func expectCleanExit(ctx context.Context, r *caseRun, _ []string) error {
 	err := r.awaitOrViolation(ctx, r.stepTimeout, "the agent to exit", func() (bool, error) {
-		select {
-		case <-r.agentProcess.exited:
-			return true, nil
-		default:
-			return false, nil
-		}
+		return chanutil.IsClosed(r.agentProcess.exited), nil
 	})
 
 	if err == nil && r.agentProcess.exitErr != nil {

@@ -10,6 +10,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/orrery-io/orrery/internal/shared/chanutil"
 )
 
 // agentProcess is the running process of the agent under test.
@@ -61,10 +63,7 @@ const processStopGracePeriod = 500 * time.Millisecond
 func (p *agentProcess) stop() {
 	_ = p.resumeGroup()
 	_ = p.signal(syscall.SIGTERM)
-	select {
-	case <-p.exited:
-	case <-time.After(processStopGracePeriod):
-	}
+	chanutil.WaitTimeout(p.exited, processStopGracePeriod)
 	_ = p.killGroup()
 	<-p.exited
 }

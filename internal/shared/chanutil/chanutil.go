@@ -1,6 +1,9 @@
 package chanutil
 
-import "context"
+import (
+	"context"
+	"time"
+)
 
 // Notify wakes up the receiver of c without blocking. c should have a capacity of one, so that a
 // notification is not lost while the receiver is busy. Several notifications that arrive during
@@ -18,6 +21,26 @@ func Wait(ctx context.Context, c <-chan struct{}) bool {
 	case <-c:
 		return true
 	case <-ctx.Done():
+		return false
+	}
+}
+
+// WaitTimeout blocks until c is notified and returns true. It returns false if the timeout passes first.
+func WaitTimeout(c <-chan struct{}, timeout time.Duration) bool {
+	select {
+	case <-c:
+		return true
+	case <-time.After(timeout):
+		return false
+	}
+}
+
+// IsClosed reports whether c is closed, without blocking. Nothing may send on c.
+func IsClosed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
 		return false
 	}
 }

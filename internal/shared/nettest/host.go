@@ -10,6 +10,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/orrery-io/orrery/internal/shared/chanutil"
 )
 
 // Host holds the sockets of one process. It implements sockets.Network.
@@ -55,12 +57,7 @@ func (h *Host) Close() {
 }
 
 func (h *Host) isDead() bool {
-	select {
-	case <-h.dead:
-		return true
-	default:
-		return false
-	}
+	return chanutil.IsClosed(h.dead)
 }
 
 // resolve parses host:port. A wildcard host means this machine.

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/orrery-io/orrery/internal/shared/chanutil"
 )
 
 // ProcessTitle is the argv[0] that makes this executable run as a supervisor. It also appears in
@@ -107,10 +109,7 @@ func warnf(format string, args ...any) {
 		defer close(written)
 		fmt.Fprintf(os.Stderr, "%s: %s\n", ProcessTitle, fmt.Sprintf(format, args...))
 	}()
-	select {
-	case <-written:
-	case <-time.After(time.Second):
-	}
+	chanutil.WaitTimeout(written, time.Second)
 }
 
 // Ready reports whether Main has been called. Supervisors can be started only if it has.

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/orrery-io/orrery/internal/shared/chanutil"
 )
 
 // supervisorPIDs holds the PIDs of the supervisors that this process has started and not yet
@@ -64,9 +66,7 @@ func (s *supervisorConn) killOrphanedProcesses(group int) Exit {
 	// Wait for the supervisor to exit completely before looking for orphans. A closed socket is not
 	// enough, because the kernel closes the socket before it makes the supervisor's children the
 	// children of this process.
-	select {
-	case <-s.exited:
-	case <-time.After(killTimeout):
+	if !chanutil.WaitTimeout(s.exited, killTimeout) {
 		return exit
 	}
 	exit.MayHaveOrphans = false

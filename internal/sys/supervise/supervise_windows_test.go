@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/windows"
+
+	"github.com/orrery-io/orrery/internal/shared/chanutil"
 )
 
 // TestMain lets the test binary act as an agent, a command or a command's child. The child echoes a TCP
@@ -98,7 +100,7 @@ func TestRunEndsDescendants(t *testing.T) {
 				lifetime.Detach = &Detach{StopReading: func() {}}
 			case "deadline":
 				lifetime.Deadline = func() (Time, <-chan struct{}) {
-					if isClosed(connected) {
+					if chanutil.IsClosed(connected) {
 						return Now(), nil
 					}
 					return noDeadline, connected

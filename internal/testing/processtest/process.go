@@ -4,6 +4,8 @@ import (
 	"os"
 	"os/exec"
 	"time"
+
+	"github.com/orrery-io/orrery/internal/shared/chanutil"
 )
 
 // Process is a child process that has been started. Its methods are safe for concurrent use.
@@ -44,12 +46,7 @@ func (p *Process) PID() int { return p.cmd.Process.Pid }
 
 // Alive reports whether the process is still running.
 func (p *Process) Alive() bool {
-	select {
-	case <-p.Exited:
-		return false
-	default:
-		return true
-	}
+	return !chanutil.IsClosed(p.Exited)
 }
 
 // Signal sends a signal. It returns an error if the process has exited.
@@ -57,10 +54,7 @@ func (p *Process) Signal(sig os.Signal) error { return p.cmd.Process.Signal(sig)
 
 // WaitExit waits up to timeout for the process to exit, and reports whether it did.
 func (p *Process) WaitExit(timeout time.Duration) bool {
-	select {
-	case <-p.Exited:
-	case <-time.After(timeout):
-	}
+	chanutil.WaitTimeout(p.Exited, timeout)
 	return !p.Alive()
 }
 

@@ -4,6 +4,8 @@ import (
 	"log/slog"
 	"sync"
 	"time"
+
+	"github.com/orrery-io/orrery/internal/shared/chanutil"
 )
 
 const (
@@ -101,9 +103,7 @@ func (q *callbackQueue) flush() {
 	if drained == nil {
 		return
 	}
-	select {
-	case <-drained:
-	case <-time.After(hookFlushTimeout):
+	if !chanutil.WaitTimeout(drained, hookFlushTimeout) {
 		q.log.Warn("stopping while a hook is still running")
 	}
 }

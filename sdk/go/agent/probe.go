@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/shared/chanutil"
 )
 
 const (
@@ -29,10 +30,8 @@ const (
 func (s *session) closeIfUnresponsive(ctx context.Context) {
 	pause := minReconnectBackoff
 	for s.heartbeatAckOverdue.Load() && s.agent.isLeaderless(ctx) {
-		select {
-		case <-s.ended:
+		if chanutil.WaitTimeout(s.ended, pause) {
 			return
-		case <-time.After(pause):
 		}
 		pause = s.agent.nextReconnectBackoff(pause)
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/orrery-io/orrery/internal/shared/chanutil"
 	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
@@ -50,10 +51,8 @@ func (e *executor) checkStuckHandler(at *attempt, now time.Time) {
 func (e *executor) watchAbandonedHandlers() {
 	returned := e.whenNoHandlersRun()
 	for {
-		select {
-		case <-returned:
+		if chanutil.WaitTimeout(returned, e.runPeriodicChecks().nextTickIn) {
 			return
-		case <-time.After(e.runPeriodicChecks().nextTickIn):
 		}
 	}
 }
