@@ -4,6 +4,8 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+
+	"github.com/orrery-io/orrery/internal/sliceutil"
 )
 
 // subscribers indexes subscribers by key. The zero value is empty. It is safe for concurrent use.
@@ -28,7 +30,7 @@ func (x *subscribers[K, S]) add(key K, s S) {
 func (x *subscribers[K, S]) remove(key K, s S) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.byKey[key] = slices.DeleteFunc(x.byKey[key], func(other S) bool { return other == s })
+	x.byKey[key] = sliceutil.Remove(x.byKey[key], s)
 	if len(x.byKey[key]) == 0 {
 		delete(x.byKey, key)
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 )
 
 // A concurrency limit of 1 is a lock. Its semaphore covers attempts, and a keyLock covers the time between the
@@ -144,7 +145,7 @@ func (li *limiters) addHolder(h *lockHolder) (locks []*keyLock) {
 func (li *limiters) removeHolder(h *lockHolder) (locks []*keyLock) {
 	for _, key := range h.keys {
 		lock := li.locks[key]
-		lock.holders = slices.DeleteFunc(lock.holders, func(other *lockHolder) bool { return other == h })
+		lock.holders = sliceutil.Remove(lock.holders, h)
 		if len(lock.holders) == 0 {
 			delete(li.locks, key)
 		}

@@ -8,6 +8,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/chanutil"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 	"github.com/orrery-io/orrery/scheduler/internal/window"
 )
 
@@ -266,7 +267,7 @@ func (rg *readyGroups) removeGroup(g *readyGroup) {
 	rg.limiters.stopWaiting(g)
 	if g.constraints != nil {
 		if k := g.constraints.stickyKey; k != nil {
-			k.groups = slices.DeleteFunc(k.groups, func(o *readyGroup) bool { return o == g })
+			k.groups = sliceutil.Remove(k.groups, g)
 		}
 		rg.limiters.unrefConstraints(g.constraints)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/chanutil"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
 )
 
@@ -171,7 +172,7 @@ func (wf *whenFullEnforcer) keepNewest(g *readyGroup, claim *semaphoreClaim, wai
 		newest = max(newest, h.jobID)
 	}
 
-	older := slices.DeleteFunc(waiting, func(id job.ID) bool { return id == newest })
+	older := sliceutil.Remove(waiting, newest)
 	reason := fmt.Sprintf("superseded by job %d, because concurrency limit %s keeps only the newest waiting job",
 		newest, nameWithoutNamespace(claim.key))
 	wf.cancelWaitingJobs(g, older, reason, fx)

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/orrery-io/orrery/cluster/gossip"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 )
 
 // peerView summarizes the gossip state for a node that is bootstrapping.
@@ -22,9 +23,7 @@ func newPeerView(cfg Config, peers []gossip.Peer) peerView {
 		switch {
 		case !peer.Alive:
 		case !peer.BootstrapUndecided && peer.ClusterID != "":
-			if !slices.Contains(view.existingClusterIDs, peer.ClusterID) {
-				view.existingClusterIDs = append(view.existingClusterIDs, peer.ClusterID)
-			}
+			view.existingClusterIDs = sliceutil.AppendMissing(view.existingClusterIDs, peer.ClusterID)
 		case !peer.BootstrapUndecided: // not running the protocol, and not in a cluster yet
 		case peer.BootstrapExpect == cfg.ExpectedNodes:
 			view.newNodes = append(view.newNodes, InitialVoter{ID: peer.NodeID, Address: peer.Address})

@@ -2,12 +2,12 @@ package integrity
 
 import (
 	"context"
-	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/internal/expiry"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 	"github.com/tinylib/msgp/msgp"
 )
 
@@ -45,7 +45,7 @@ func (x *retentionIndexCheck) subtractEntry(kind expiry.Kind, e expiry.Entry) {
 
 func (x *retentionIndexCheck) addJob(ctx context.Context, v *dbView, j *model.Job) error {
 	if j.DependsOn != nil && j.State != job.Completed {
-		for _, id := range slices.Compact(slices.Sorted(slices.Values(j.DependsOn.Jobs))) {
+		for _, id := range sliceutil.SortedSet(j.DependsOn.Jobs) {
 			addToHash(&x.dependencies, [2]job.ID{j.ID, id})
 		}
 	}

@@ -1,7 +1,6 @@
 package query
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"strconv"
@@ -11,6 +10,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 )
 
 // These SQL fragments define the sources that a search reads jobs from (see candidateSource). Each
@@ -75,7 +75,7 @@ func (js *jobSearch) chooseIndexSources(ctx context.Context) (sources []candidat
 	f := js.filter
 	switch {
 	case len(f.Schedules) > 0:
-		for _, key := range distinct(model.KeysOf(f.Namespace, f.Schedules)) {
+		for _, key := range sliceutil.SortedSet(model.KeysOf(f.Namespace, f.Schedules)) {
 			sources = append(sources, candidateSource{
 				fromWhereSQL: sqlFromSchedule,
 				args:         []any{key},
@@ -87,7 +87,7 @@ func (js *jobSearch) chooseIndexSources(ctx context.Context) (sources []candidat
 	case f.Owned:
 		return []candidateSource{{fromWhereSQL: sqlFromOwned, covered: func(f *model.JobFilter) { f.Owned = false }}}, nil
 	case len(f.Batches) > 0:
-		for _, id := range distinct(f.Batches) {
+		for _, id := range sliceutil.SortedSet(f.Batches) {
 			sources = append(sources, candidateSource{
 				fromWhereSQL: sqlFromBatch,
 				args:         []any{id},
@@ -316,5 +316,3 @@ func placeSource(place string, s job.State, pinnedVersion string) candidateSourc
 func stateSource(s job.State) candidateSource {
 	return candidateSource{fromWhereSQL: sqlFromState + strconv.Itoa(int(s)), covered: func(f *model.JobFilter) { f.States = nil }}
 }
-
-func distinct[T cmp.Ordered](list []T) []T { return slices.Compact(slices.Sorted(slices.Values(list))) }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/orrery-io/orrery/internal/lang/budget"
 	"github.com/orrery-io/orrery/internal/shared/textutil"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 	"go.yaml.in/yaml/v3"
 )
 
@@ -31,9 +32,7 @@ func (p *parser) resolveNeeds(list *branch, s *step, byID map[string]*step, n *y
 		case need == s:
 			p.errorf(idNode, "", "step %q cannot depend on itself; remove it from its own needs list", id)
 		case need != nil:
-			if !slices.Contains(s.needs, need) {
-				s.needs = append(s.needs, need)
-			}
+			s.needs = sliceutil.AppendMissing(s.needs, need)
 		default:
 			// The best explanation depends on where the ID is defined, which may be later in the file.
 			p.deferredChecks = append(p.deferredChecks, func() { p.errorf(idNode, "", "%s", p.explainBadNeed(list, s, id)) })

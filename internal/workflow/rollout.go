@@ -217,7 +217,7 @@ func (ev *evaluator) startTargets(s *step) (startedGate bool) {
 			members = ev.batchMembers(s, batch)
 		}
 		if earlier != nil { // the target may already be a member from its earlier try
-			members = slices.DeleteFunc(members, func(member int64) bool { return member == n })
+			members = sliceutil.Remove(members, n)
 		}
 		members = append(members, n)
 

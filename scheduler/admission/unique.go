@@ -15,6 +15,7 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/jsonscan"
 	"github.com/orrery-io/orrery/internal/shared/textutil"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 )
 
 // setUniqueDigest computes the uniqueness digest of s, so that the state machine does not have to
@@ -58,7 +59,7 @@ func uniqueDigest(spec *model.Spec) (digest string, fieldErrs []job.FieldError) 
 
 	h := sha256.New()
 	hashNamedValue(h, "type", []byte(spec.Type))
-	for _, name := range slices.Compact(slices.Sorted(slices.Values(fields))) {
+	for _, name := range sliceutil.SortedSet(fields) {
 		switch {
 		case name == "payload" && spec.PayloadBytes != nil:
 			hashNamedValue(h, "payload_bytes", spec.PayloadBytes)
@@ -67,7 +68,7 @@ func uniqueDigest(spec *model.Spec) (digest string, fieldErrs []job.FieldError) 
 		case name == "queue":
 			hashNamedValue(h, name, []byte(cmp.Or(spec.Queue, job.DefaultQueue)))
 		case name == "tags":
-			for _, tag := range slices.Compact(slices.Sorted(slices.Values(spec.Tags))) {
+			for _, tag := range sliceutil.SortedSet(spec.Tags) {
 				hashNamedValue(h, name, []byte(tag))
 			}
 		case name == "metadata":

@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/feed"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/chanutil"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 	"github.com/orrery-io/orrery/internal/workflow"
 )
 
@@ -317,9 +318,7 @@ func (t *leaderTerm) waitFeedLoop(ctx context.Context, _ uint64) error {
 func (w *eventWaitRegistry) wakeForEvents(events []model.Event) {
 	var types []job.EventType
 	for i := range events {
-		if !slices.Contains(types, events[i].Type) {
-			types = append(types, events[i].Type)
-		}
+		types = sliceutil.AppendMissing(types, events[i].Type)
 	}
 
 	for _, m := range w.matchersByWorkflow {

@@ -10,13 +10,13 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
-	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/shared/chanutil"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 	"github.com/orrery-io/orrery/internal/sys/supervise"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
@@ -216,7 +216,7 @@ func (w *Worker) remove(proc *workerProcess) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 
-	w.idle = slices.DeleteFunc(w.idle, func(idle *workerProcess) bool { return idle == proc })
+	w.idle = sliceutil.Remove(w.idle, proc)
 	w.running--
 	if w.closed {
 		return

@@ -56,9 +56,7 @@ func joinWords(words []string, maxBytes int) string {
 		if len(kept) > 0 && len(strings.Join(kept, "-"))+len(word) >= maxBytes {
 			break
 		}
-		if !slices.Contains(kept, word) {
-			kept = append(kept, word)
-		}
+		kept = sliceutil.AppendMissing(kept, word)
 	}
 	return textutil.ValidUTF8Prefix(strings.Join(kept, "-"), maxBytes)
 }
@@ -118,7 +116,7 @@ func eachEntry(suffix func(*entry) string) func([]*entry) []string {
 func distinctDetails(group []*entry) []string {
 	counts := map[string]int{}
 	for _, e := range group {
-		for _, word := range slices.Compact(slices.Sorted(slices.Values(e.details))) { // count a word once per entry
+		for _, word := range sliceutil.SortedSet(e.details) { // count a word once per entry
 			counts[word]++
 		}
 	}

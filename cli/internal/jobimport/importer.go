@@ -17,6 +17,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/pipeline"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
@@ -96,9 +97,7 @@ func (im *Importer) liveJobFinder(ctx context.Context, group []*job.Job) func(*j
 	first, last := group[0].CreatedAt, group[0].CreatedAt
 	for _, j := range group {
 		first, last = min(first, j.CreatedAt), max(last, j.CreatedAt)
-		if !slices.Contains(opts.Types, j.Type) {
-			opts.Types = append(opts.Types, j.Type)
-		}
+		opts.Types = sliceutil.AppendMissing(opts.Types, j.Type)
 	}
 	opts.CreatedAfter, opts.CreatedBefore = first.Time(), (last + 1).Time()
 

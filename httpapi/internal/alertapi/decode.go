@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/textutil"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 	"github.com/orrery-io/orrery/scheduler/health"
 )
 
@@ -53,7 +54,7 @@ func decodeSpec(body rest.RawJSON) (*model.AlertSpec, error) {
 	}
 
 	for _, list := range []*[]string{&spec.Conditions, &spec.Events, &spec.CustomEvents} {
-		*list = slices.Compact(slices.Sorted(slices.Values(*list))) // a repeated type would be counted twice
+		*list = sliceutil.SortedSet(*list) // a repeated type would be counted twice
 	}
 	spec.GroupWait = cmp.Or(spec.GroupWait, job.DefaultAlertGroupWait)
 	spec.Interval = cmp.Or(spec.Interval, job.DefaultAlertInterval)

@@ -13,6 +13,7 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/chanutil"
 	"github.com/orrery-io/orrery/internal/shared/ctxutil"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
 )
 
@@ -75,7 +76,7 @@ func (w *Watcher) Close() {
 	ws := w.owningSet
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
-	remaining := slices.DeleteFunc(ws.watchersByID[w.watchedID], func(other *Watcher) bool { return other == w })
+	remaining := sliceutil.Remove(ws.watchersByID[w.watchedID], w)
 	if len(remaining) == 0 {
 		delete(ws.watchersByID, w.watchedID)
 		return

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/orrery-io/orrery/internal/shared/textutil"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 )
 
 // These constants limit the cost of a search and the size of its response. The limits matter
@@ -117,13 +118,13 @@ func (x *searchIndex) addSection(p *page, s *section) {
 	add(1/lengthNorm, x.terms(string(s.text)))
 	add(codeWeight/lengthNorm, x.terms(string(s.code)))
 
-	phrases := [][]string{distinct(x.terms(s.heading))}
+	phrases := [][]string{sliceutil.SortedSet(x.terms(s.heading))}
 	for _, keyword := range s.keywords {
-		phrases = append(phrases, distinct(x.terms(keyword)))
+		phrases = append(phrases, sliceutil.SortedSet(x.terms(keyword)))
 	}
-	add(headingWeight, distinct(slices.Concat(phrases...)))
+	add(headingWeight, sliceutil.SortedSet(slices.Concat(phrases...)))
 	if s.level > 1 {
-		add(pageWeight, distinct(x.terms(p.title+" "+strings.Join(p.keywords, " "))))
+		add(pageWeight, sliceutil.SortedSet(x.terms(p.title+" "+strings.Join(p.keywords, " "))))
 	}
 
 	for term, weight := range weights {
@@ -133,8 +134,6 @@ func (x *searchIndex) addSection(p *page, s *section) {
 	}
 	x.entries = append(x.entries, indexEntry{page: p, section: s, phrases: phrases})
 }
-
-func distinct(terms []string) []string { return slices.Compact(slices.Sorted(slices.Values(terms))) }
 
 // rarity returns the damped inverse document frequency of a term.
 func (x *searchIndex) rarity(term string) float64 {
@@ -157,7 +156,7 @@ func (x *searchIndex) score(terms []string) []float64 {
 		}
 	}
 
-	for _, term := range distinct(terms) {
+	for _, term := range sliceutil.SortedSet(terms) {
 		clear(best)
 		match(term, x.rarity(term))
 		for _, synonym := range x.synonyms[term] {

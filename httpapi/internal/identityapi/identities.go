@@ -13,6 +13,7 @@ import (
 	"github.com/orrery-io/orrery/internal/auth/access"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/textutil"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 )
 
 // Handler serves /v1/identities, /v1/tokens and /v1/auth.
@@ -96,7 +97,7 @@ func publicIdentity(row *model.Identity) *job.Identity {
 
 // distinctBindings returns the first of each group of bindings that differ only in how their patterns are listed.
 func distinctBindings(bindings []model.RoleBinding) (distinct []model.RoleBinding) {
-	set := func(patterns []string) []string { return slices.Compact(slices.Sorted(slices.Values(patterns))) }
+	set := sliceutil.SortedSet[string]
 	seen := map[string]bool{}
 	for _, b := range bindings {
 		key := fmt.Sprintf("%q %q %q", b.Role, b.Namespace, [][]string{set(b.Queues), set(b.Types), set(b.Workflows), set(b.Secrets)})

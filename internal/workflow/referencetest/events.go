@@ -1,6 +1,10 @@
 package referencetest
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/orrery-io/orrery/internal/sliceutil"
+)
 
 // feedEvent is a custom event in the feed, which all runs of a program share.
 type feedEvent struct {
@@ -56,7 +60,7 @@ func (ec execContext) waitForEvent(s *Step, x *execution) result {
 		w.late = race.slowStepEndedAt == ec.now
 		race.waits = append(race.waits, w)
 		defer func() {
-			race.waits = slices.DeleteFunc(race.waits, func(other *eventWait) bool { return other == w })
+			race.waits = sliceutil.Remove(race.waits, w)
 		}()
 	}
 

@@ -3,6 +3,8 @@ package referencetest
 import (
 	"cmp"
 	"slices"
+
+	"github.com/orrery-io/orrery/internal/sliceutil"
 )
 
 // The states in which a step or run ends.
@@ -367,7 +369,7 @@ func (ec execContext) wait(s *Step, name string) result {
 		ec.waiting = append(ec.waiting, w)
 		due := ec.timeout(s.Timeout)
 		ec.await(func() bool { return w.received != nil || due() || ec.scope.stopped() })
-		ec.waiting = slices.DeleteFunc(ec.waiting, func(other *waiter) bool { return other == w })
+		ec.waiting = sliceutil.Remove(ec.waiting, w)
 	}
 
 	// If no command has arrived, the step acts as if it had received its on_timeout setting as a command.

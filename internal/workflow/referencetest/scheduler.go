@@ -5,6 +5,8 @@ import (
 	"math"
 	"math/rand/v2"
 	"slices"
+
+	"github.com/orrery-io/orrery/internal/sliceutil"
 )
 
 // scheduler runs tasks as coroutines in virtual time. Only one task runs at a time, and it runs
@@ -180,7 +182,7 @@ func (s *scheduler) runTasks() {
 			continue
 		}
 		if _, alive := s.current.resume(); !alive {
-			s.tasks = slices.DeleteFunc(s.tasks, func(t *task) bool { return t == s.current })
+			s.tasks = sliceutil.Remove(s.tasks, s.current)
 		}
 	}
 }

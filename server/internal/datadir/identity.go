@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/internal/shared/atomicfs"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 	"github.com/orrery-io/orrery/internal/text/remedy"
 )
 
@@ -157,7 +158,7 @@ func (d *Dir) SetPeers(ids, addrs []string) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 
-	ids = slices.Compact(slices.Sorted(slices.Values(slices.Concat(ids, d.identity.SeenMemberIDs))))
+	ids = sliceutil.SortedSet(slices.Concat(ids, d.identity.SeenMemberIDs))
 	if slices.Equal(d.identity.PeerAddresses, addrs) && slices.Equal(d.identity.SeenMemberIDs, ids) {
 		return nil
 	}
