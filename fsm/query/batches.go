@@ -7,6 +7,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 )
 
 // BatchFilter selects batches. Every field that is set must match. The zero filter selects all
@@ -23,7 +24,7 @@ type BatchFilter struct {
 
 // matches reports whether a batch satisfies the filter.
 func (f *BatchFilter) matches(b *model.Batch) bool {
-	indexed := b.Namespace == f.Namespace && emptyOrContains(f.States, b.State) && zeroOrEqual(f.Parent, b.Parent)
+	indexed := b.Namespace == f.Namespace && sliceutil.Allows(f.States, b.State) && zeroOrEqual(f.Parent, b.Parent)
 	return indexed && containsAll(b.Tags, f.Tags) &&
 		strings.Contains(strings.ToLower(b.Description), strings.ToLower(f.DescriptionContains))
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 	"github.com/orrery-io/orrery/internal/wording"
 )
 
@@ -57,7 +58,7 @@ func (rd *Reader) DeadLetterGroups(
 	requested := filter.States
 	filter.States = nil
 	for _, state := range []job.State{job.Failed, job.TimedOut} {
-		if emptyOrContains(requested, state) {
+		if sliceutil.Allows(requested, state) {
 			filter.States = append(filter.States, state)
 		}
 	}
@@ -153,8 +154,8 @@ func (rd *Reader) tryGroupFromCounters(f *model.JobFilter, g *deadLetterGrouper)
 		}
 		ungrouped -= group.Count
 
-		isSelected := emptyOrContains(f.Queues, group.Queue) && emptyOrContains(f.Types, group.Type) &&
-			emptyOrContains(f.ErrorKinds, group.ErrorKind) && zeroOrEqual(f.ErrorGroup, group.ID)
+		isSelected := sliceutil.Allows(f.Queues, group.Queue) && sliceutil.Allows(f.Types, group.Type) &&
+			sliceutil.Allows(f.ErrorKinds, group.ErrorKind) && zeroOrEqual(f.ErrorGroup, group.ID)
 		if isSelected {
 			g.add(DeadLetterGroup{
 				ID:            group.ID,

@@ -9,6 +9,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 	"github.com/orrery-io/orrery/internal/wording"
 )
 
@@ -207,7 +208,7 @@ func (js *jobSearch) countNextChunk(ctx context.Context, cursor *sourceCursor) (
 
 func (rd *Reader) countFromQueueCounters(f *model.JobFilter) (n int64) {
 	for _, q := range rd.live.Tables.Queues.InNamespace(f.Namespace) {
-		if emptyOrContains(f.Queues, q.Name) {
+		if sliceutil.Allows(f.Queues, q.Name) {
 			n += sumStateCounts(&q.CountsByState, f.States)
 		}
 	}
@@ -218,7 +219,7 @@ func (rd *Reader) countFromQueueCounters(f *model.JobFilter) (n int64) {
 // empty.
 func sumStateCounts(counts *[10]int64, states []job.State) (n int64) {
 	for _, s := range job.States {
-		if len(states) == 0 || slices.Contains(states, s) {
+		if sliceutil.Allows(states, s) {
 			n += counts[s]
 		}
 	}
@@ -246,7 +247,7 @@ func (rd *Reader) countFromCounters(f model.JobFilter) (total int64, ok bool) {
 	defer rd.live.ApplyMu.Unlock()
 	uncounted := rd.countFromQueueCounters(&f)
 	for _, typeCounts := range rd.live.Tables.TypeCounts.InNamespace(f.Namespace) {
-		if emptyOrContains(f.Queues, typeCounts.Queue) {
+		if sliceutil.Allows(f.Queues, typeCounts.Queue) {
 			count := sumStateCounts(&typeCounts.CountsByState, f.States)
 			uncounted -= count
 			if slices.Contains(f.Types, typeCounts.Type) {

@@ -68,11 +68,7 @@ func (rd *Reader) run(ctx context.Context, id job.ID) (*model.Run, error) {
 	return wording.Run(row), err
 }
 
-// emptyOrContains, zeroOrEqual and containsAll match one field of a filter.
-func emptyOrContains[T comparable](list []T, x T) bool {
-	return len(list) == 0 || slices.Contains(list, x)
-}
-
+// zeroOrEqual and containsAll match one field of a filter.
 func zeroOrEqual[T comparable](want, got T) bool { return cmp.Or(want, got) == got }
 
 func containsAll(have, want []string) bool {

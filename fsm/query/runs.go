@@ -3,12 +3,12 @@ package query
 import (
 	"cmp"
 	"context"
-	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 	"github.com/orrery-io/orrery/internal/wording"
 )
 
@@ -37,7 +37,7 @@ func (f *RunFilter) matches(r *model.Run) bool {
 	}
 	inScope := parentMatches && r.Namespace == f.Namespace && zeroOrEqual(f.Workflow, r.Workflow)
 	inTime := model.InTimeRange(r.FinishedAt, f.FinishedAfter, f.FinishedBefore)
-	return inScope && inTime && emptyOrContains(f.States, r.State) && containsAll(r.Tags, f.Tags)
+	return inScope && inTime && sliceutil.Allows(f.States, r.State) && containsAll(r.Tags, f.Tags)
 }
 
 // These queries read workflow runs and their items. To list workflow runs, append sqlNewestFirst to
@@ -58,7 +58,7 @@ const (
 
 // candidateQueries returns the queries that select the workflow runs that may match the filter.
 func (f *RunFilter) candidateQueries() (queries []idQuery) {
-	excludesCompleted := len(f.States) > 0 && !slices.Contains(f.States, job.RunCompleted)
+	excludesCompleted := !sliceutil.Allows(f.States, job.RunCompleted)
 	switch {
 	case f.Parent != 0 && !f.AnyParent:
 		return []idQuery{{sqlRunsOfParent, []any{f.Parent}}}

@@ -113,7 +113,7 @@ func (js *jobSearch) chooseIndexSources(ctx context.Context) (sources []candidat
 		sources = js.stateSources()
 	}
 
-	if emptyOrContains(js.filter.States, job.Completed) && js.filter.PinnedVersion == "" { // completed jobs are not pinned
+	if sliceutil.Allows(js.filter.States, job.Completed) && js.filter.PinnedVersion == "" { // completed jobs are not pinned
 		sources = append(sources, candidateSource{isSegments: true})
 	}
 	return sources, err
@@ -135,7 +135,7 @@ func (js *jobSearch) needsPlaceIndex() bool {
 func (js *jobSearch) queueTypeSources(ctx context.Context) (sources []candidateSource, err error) {
 	f := js.filter
 	for _, state := range []job.State{job.Dispatched, job.Running} {
-		if emptyOrContains(f.States, state) {
+		if sliceutil.Allows(f.States, state) {
 			sources = append(sources, stateSource(state))
 		}
 	}
@@ -166,7 +166,7 @@ func (js *jobSearch) queueTypeSources(ctx context.Context) (sources []candidateS
 	for seek(sqlNextQueueType, maxQueueTypeColumn) {
 		isSelected := js.nextPlace(place) == place
 		for more := isSelected; more; more = seek(sqlNextStateOfQueueType, state) {
-			if emptyOrContains(f.States, state) {
+			if sliceutil.Allows(f.States, state) {
 				sources = append(sources, placeSource(place, state, f.PinnedVersion))
 			}
 		}
@@ -276,7 +276,7 @@ func (js *jobSearch) nextPlace(place string) string {
 		return namespace + maxQueueTypeColumn // the default namespace's keys lie between those of the others
 	case namespace != f.Namespace:
 		return string(nextOrEnd([]model.Key{model.KeyOf(f.Namespace, "")}, queue))
-	case !emptyOrContains(f.Types, typ):
+	case !sliceutil.Allows(f.Types, typ):
 		return record.QueueTypeColumn(queue, nextOrEnd(f.Types, typ))
 	}
 	return place

@@ -36,3 +36,8 @@ func AppendMissing[T comparable](items []T, item T) []T {
 func SortedSet[T cmp.Ordered](items []T) []T {
 	return slices.Compact(slices.Sorted(slices.Values(items)))
 }
+
+// Allows reports whether a filter's list contains item. An empty list allows every item.
+func Allows[T comparable](list []T, item T) bool {
+	return len(list) == 0 || slices.Contains(list, item)
+}

@@ -13,6 +13,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/lang/schema"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 )
 
 // handleVote records a vote on an approval step. It ends the step on a rejection, or once the step
@@ -145,7 +146,7 @@ func (a *approvalStep) formWithDefaults(form job.JSON) job.JSON {
 func (a *approvalStep) checkVote(
 	st *model.RunStep, m *model.RunMessage, validate func(*schema.Schema, []byte) []schema.FieldError,
 ) *job.Error {
-	if len(a.By) > 0 && !slices.Contains(a.By, m.By) {
+	if !sliceutil.Allows(a.By, m.By) {
 		return job.Errorf(job.Forbidden, "not_an_approver", "%s is not an approver for this step", cmp.Or(m.By, "an anonymous user"))
 	}
 	if slices.ContainsFunc(st.Votes, func(v job.Vote) bool { return v.By == m.By }) {

@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/internal/auth/webhook"
 	"github.com/orrery-io/orrery/internal/lang/budget"
 	"github.com/orrery-io/orrery/internal/shared/textutil"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 	"go.yaml.in/yaml/v3"
 )
 
@@ -74,7 +75,7 @@ type EventFilter struct {
 // error only if a work limit is exceeded. Any other error, such as a missing field, means that the
 // event does not match the step.
 func (e *EventFilter) Matches(event *Event, b *budget.Budget) (bool, *job.RunError) {
-	if len(e.Types) > 0 && !slices.Contains(e.Types, event.eventType) {
+	if !sliceutil.Allows(e.Types, event.eventType) {
 		return false, nil
 	}
 

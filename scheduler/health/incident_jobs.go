@@ -3,7 +3,6 @@ package health
 import (
 	"cmp"
 	"net/url"
-	"slices"
 	"strings"
 
 	"github.com/orrery-io/orrery/api"
@@ -11,6 +10,7 @@ import (
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 	"github.com/orrery-io/orrery/scheduler/internal/failures"
 )
 
@@ -44,9 +44,8 @@ func retryAction(c *api.Condition, terms ...string) job.Action {
 // IncidentEnd returns a time just after the last failure of the incident that f's job types had at
 // f.FinishedAfter. It returns zero if there was no such incident, or if it continues.
 func IncidentEnd(m *fsm.Machine, f *model.JobFilter) job.Time {
-	accepts := func(filter []string, name string) bool { return len(filter) == 0 || slices.Contains(filter, name) }
 	return incidentEnd(m, f.Namespace, f.FinishedAfter, func(s model.ResultSubject) bool {
-		return s.Workflow == "" && accepts(f.Types, s.Type) && accepts(f.Queues, s.Queue)
+		return s.Workflow == "" && sliceutil.Allows(f.Types, s.Type) && sliceutil.Allows(f.Queues, s.Queue)
 	})
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/orrery-io/orrery/internal/auth/access"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/ctxutil"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 )
 
 // Limits and intervals of the changes stream.
@@ -212,7 +213,7 @@ func (c *changeAggregator) readEvents(ctx context.Context, until time.Time) erro
 }
 
 func (c *changeAggregator) addEvent(e *model.Event) {
-	inOtherNamespace := e.Subject.Namespace != "" && !rest.Allows(c.namespaces, e.Subject.Namespace)
+	inOtherNamespace := e.Subject.Namespace != "" && !sliceutil.Allows(c.namespaces, e.Subject.Namespace)
 	if inOtherNamespace || !c.visible.includes(e) {
 		return
 	}

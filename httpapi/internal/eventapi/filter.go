@@ -8,6 +8,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 )
 
 // eventFilter selects among the visible events. An empty list does not filter.
@@ -82,17 +83,17 @@ func parseTypePatterns(q *rest.Query) []string {
 }
 
 func (f *eventFilter) matchesSubject(s *model.Subject) bool {
-	named := rest.Allows(f.subjectNames, s.Name) || slices.Contains(f.subjectIDs, s.ID)
-	return named && rest.Allows(f.kinds, s.Kind) && rest.Allows(f.namespaces, s.Namespace)
+	named := sliceutil.Allows(f.subjectNames, s.Name) || slices.Contains(f.subjectIDs, s.ID)
+	return named && sliceutil.Allows(f.kinds, s.Kind) && sliceutil.Allows(f.namespaces, s.Namespace)
 }
 
 // matchesJob applies the filters on a job's fields. An event about a queue or schedule also matches its name.
 func (f *eventFilter) matchesJob(e *model.Event) bool {
 	matchesName := func(names []string, ofJob, kind string) bool {
-		return rest.Allows(names, ofJob) || e.Subject.Kind == kind && slices.Contains(names, e.Subject.Name)
+		return sliceutil.Allows(names, ofJob) || e.Subject.Kind == kind && slices.Contains(names, e.Subject.Name)
 	}
-	return rest.Allows(f.jobIDs, e.Job) &&
-		rest.Allows(f.jobTypes, e.JobType) &&
+	return sliceutil.Allows(f.jobIDs, e.Job) &&
+		sliceutil.Allows(f.jobTypes, e.JobType) &&
 		matchesName(f.queues, e.Queue, job.KindQueue) &&
 		matchesName(f.schedules, e.Schedule, job.KindSchedule)
 }

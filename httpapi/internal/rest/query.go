@@ -272,6 +272,3 @@ func (q *Query) Choices(name, description string, known []string) []string {
 	}
 	return list
 }
-
-// Allows reports whether a value passes a list filter. An empty list allows every value.
-func Allows[T comparable](list []T, v T) bool { return len(list) == 0 || slices.Contains(list, v) }

@@ -9,6 +9,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/payloads"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 )
 
 // stateFailing is accepted by the state filter, although a schedule in any state can be failing.
@@ -81,8 +82,8 @@ func (h *Handler) matchingSchedules(
 }
 
 func (h *Handler) matches(filter *scheduleFilter, isFailing failingTest, row *model.Schedule) bool {
-	hasName := strings.HasPrefix(row.Name, filter.namePrefix) && rest.Allows(filter.names, row.Name)
-	hasState := rest.Allows(filter.states, scheduleState(row)) || slices.Contains(filter.states, stateFailing) && isFailing(row)
+	hasName := strings.HasPrefix(row.Name, filter.namePrefix) && sliceutil.Allows(filter.names, row.Name)
+	hasState := sliceutil.Allows(filter.states, scheduleState(row)) || slices.Contains(filter.states, stateFailing) && isFailing(row)
 	if !hasName || !hasState {
 		return false
 	}
@@ -90,7 +91,7 @@ func (h *Handler) matches(filter *scheduleFilter, isFailing failingTest, row *mo
 	effective := h.withTypeDefaults(row)
 	template := &effective.Template
 	lacksTag := func(tag string) bool { return !slices.Contains(template.Tags, tag) }
-	hasJob := rest.Allows(filter.jobTypes, template.Type) && rest.Allows(filter.queues, template.Queue)
+	hasJob := sliceutil.Allows(filter.jobTypes, template.Type) && sliceutil.Allows(filter.queues, template.Queue)
 	if !hasJob || slices.ContainsFunc(filter.tags, lacksTag) {
 		return false
 	}
