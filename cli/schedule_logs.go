@@ -13,6 +13,7 @@ import (
 	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/cli/internal/pipeline"
 	"github.com/orrery-io/orrery/internal/shared/textutil"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
@@ -85,7 +86,7 @@ func (l *scheduleLogs) startedJobs(ctx context.Context, schedule *api.Schedule) 
 	}
 
 	if len(ids) == 0 && (l.opts.Follow || len(schedule.OutcomesOrZero().Recent) == 0) {
-		return schedule.OpenJobs[:min(1, len(schedule.OpenJobs))], nil
+		return sliceutil.First(schedule.OpenJobs, 1), nil
 	}
 	return ids, nil
 }

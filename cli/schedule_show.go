@@ -165,7 +165,7 @@ func openJobsText(s *api.Schedule) string {
 	}
 
 	const maxShown = 5
-	ids := sliceutil.Map(s.OpenJobs[max(0, len(s.OpenJobs)-maxShown):], job.ID.String)
+	ids := sliceutil.Map(sliceutil.Last(s.OpenJobs, maxShown), job.ID.String)
 
 	text := fmt.Sprintf("%s: %s", textutil.FormatCount(s.Open, scheduledWorkNoun(s.Workflow)), strings.Join(ids, ", "))
 	if omitted := s.Open - int64(len(ids)); omitted > 0 {

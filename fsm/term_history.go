@@ -4,6 +4,8 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"slices"
+
+	"github.com/orrery-io/orrery/internal/sliceutil"
 )
 
 // maxTermSpans is the number of terms kept in a TermHistory.
@@ -62,7 +64,7 @@ func (h TermHistory) Extend(e *Entry) TermHistory {
 
 	sum := sha256.Sum256(e.Data)
 	h = append(h, TermSpan{Term: e.Term, First: e.Index, Last: e.Index, Origin: binary.BigEndian.Uint64(sum[:])})
-	return h[max(0, len(h)-maxTermSpans):]
+	return sliceutil.Last(h, maxTermSpans)
 }
 
 // TermHistory returns a copy of the term history of the applied entries. It never waits for Apply.

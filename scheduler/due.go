@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/internal/lang/budget"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/chanutil"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
 	"github.com/orrery-io/orrery/scheduler/admission"
 	"github.com/orrery-io/orrery/scheduler/leader"
@@ -165,7 +166,7 @@ func (p *dueJobProcessor) proposeDueWork(ctx context.Context, find dueWorkFinder
 func (p *dueJobProcessor) findDueJobs(ctx context.Context, now job.Time) (items []command.Item, next job.Time, err error) {
 	ids, next, err := p.machine.DueJobIDs(ctx, now, dueJobsPageSize)
 	for len(ids) > 0 {
-		page := ids[:min(len(ids), maxJobsPerReadyCommand)]
+		page := sliceutil.First(ids, maxJobsPerReadyCommand)
 		n := p.machine.JobsFittingInCommand(page, 0, maxBytesPerReadyCommand)
 		items = append(items, command.Item{Command: &command.MarkPending{Jobs: ids[:n:n]}})
 		ids = ids[n:]

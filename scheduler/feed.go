@@ -10,6 +10,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
 )
 
@@ -31,7 +32,7 @@ func (t *leaderTerm) feedLoop(ctx context.Context, sub feedSubscription) error {
 		}
 
 		for rest := events; len(rest) > 0; {
-			chunk := rest[:min(len(rest), feedBatchSize)]
+			chunk := sliceutil.First(rest, feedBatchSize)
 			rest = rest[len(chunk):]
 			t.withLockThenRunEffects(ctx, func(fx *deferredEffects) {
 				now := t.clock.now()

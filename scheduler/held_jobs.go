@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/wire"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 	"github.com/orrery-io/orrery/scheduler/internal/timerq"
 )
 
@@ -130,7 +131,7 @@ func (ex *waitExplainer) explainHeldJobs(s *semaphore) (reasons []WaitReason) {
 	}
 
 	slices.SortFunc(holders, func(a, b *heldJob) int { return cmp.Compare(a.id, b.id) })
-	for _, h := range holders[:min(len(holders), maxListed)] {
+	for _, h := range sliceutil.First(holders, maxListed) {
 		text := fmt.Sprintf("job %d holds the limit until %s, because its last attempt may still be running", h.id, h.until)
 		reasons = append(reasons, WaitReason{Kind: api.ReasonHeld, Job: h.id, Until: h.until, Text: text})
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 )
 
 // KeyUsage returns the usage of the namespace's keys that start with prefix. It includes only keys
@@ -45,7 +46,7 @@ func (s *Scheduler) KeyUsage(namespace, prefix string, limit int) (uses []api.Ke
 		}
 		return cmp.Or(cmp.Compare(b.Waiting, a.Waiting), cmp.Compare(b.RunningUnits, a.RunningUnits), strings.Compare(a.Key, b.Key))
 	})
-	return uses[:min(len(uses), limit)], len(uses), nil
+	return sliceutil.First(uses, limit), len(uses), nil
 }
 
 func (li *limiters) collectKeyUsage(

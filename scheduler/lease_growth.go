@@ -6,6 +6,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/shared/wire"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 )
 
 // An attempt's lease grows with the time that it has run, so that an outage does not destroy work that would take
@@ -77,7 +78,7 @@ func (a *agent) grownLeases() (leases []wire.AttemptLease) {
 
 // recordKeptRunning stores an agent's report of the handlers that it could not stop.
 func (a *agent) recordKeptRunning(attempts []wire.AssignedAttempt, fx *deferredEffects) {
-	for _, kept := range attempts[:min(len(attempts), wire.MaxKeptRunning)] {
+	for _, kept := range sliceutil.First(attempts, wire.MaxKeptRunning) {
 		fx.queueProposal(&command.MarkKeptRunning{Job: kept.Job, Fence: kept.Fence, AgentKey: string(a.key)}, nil)
 	}
 }

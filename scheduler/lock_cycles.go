@@ -9,6 +9,7 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 )
 
 // maxLockCycles limits the result of LockCycles.
@@ -24,7 +25,7 @@ func (s *Scheduler) LockCycles() []model.LockCycle {
 	defer t.mu.Unlock()
 
 	cycles := t.limiters.findLockCycles()
-	return cycles[:min(len(cycles), maxLockCycles)]
+	return sliceutil.First(cycles, maxLockCycles)
 }
 
 // lockWaits returns, for each job that holds a lock, the locks that it or one of its descendants waits for.

@@ -8,6 +8,7 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 )
 
 // Tenants returns a queue's tenants in the order in which they are served. It includes only tenants
@@ -76,7 +77,7 @@ func (s *Scheduler) Tenants(queue model.Key, limit int) (statuses []api.TenantSt
 	if len(tenants) == 1 && tenants[0].fairnessKey == "" {
 		return nil, 0, nil
 	}
-	for _, member := range tenants[:min(len(tenants), limit)] {
+	for _, member := range sliceutil.First(tenants, limit) {
 		statuses = append(statuses, *byTenant[member])
 	}
 	return statuses, len(tenants), nil

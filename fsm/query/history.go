@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 )
 
 const (
@@ -224,7 +225,7 @@ func (s *historyScan) findPeriods(ctx context.Context, tx database.Queryer) erro
 			return err
 		}
 		// The open minute is not yet part of the coarser periods.
-		periods = append(periods, minutes[max(len(minutes)-1, 0):]...)
+		periods = append(periods, sliceutil.Last(minutes, 1)...)
 	}
 
 	since := s.Since
@@ -279,7 +280,7 @@ func (s *historyScan) chooseSeries(ctx context.Context, tx database.Queryer) err
 	})
 	maxSeries := min(s.query.Limit, maxHistoryPoints/max(len(s.remainder.Points), 1))
 	s.byName = map[string]*HistorySeries{}
-	for _, name := range names[:min(len(names), maxSeries)] {
+	for _, name := range sliceutil.First(names, maxSeries) {
 		s.byName[name] = s.newSeries(name)
 		s.Series = append(s.Series, s.byName[name])
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 )
 
 // idQuery is a query that selects only row IDs.
@@ -56,7 +57,7 @@ func listPage[T any](
 			ids = append(ids, found...)
 		}
 		slices.SortFunc(ids, func(a, b job.ID) int { return cmp.Compare(b, a) })
-		ids = ids[:min(chunk, len(ids))]
+		ids = sliceutil.First(ids, chunk)
 
 		for _, id := range ids {
 			if rd.inDeletedNamespace(spec.namespace, id) {

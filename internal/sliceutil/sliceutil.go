@@ -41,3 +41,9 @@ func SortedSet[T cmp.Ordered](items []T) []T {
 func Allows[T comparable](list []T, item T) bool {
 	return len(list) == 0 || slices.Contains(list, item)
 }
+
+// First returns the first n items, or all of them if there are fewer. The result shares their memory.
+func First[T any](items []T, n int) []T { return items[:min(len(items), n)] }
+
+// Last returns the last n items, or all of them if there are fewer. The result shares their memory.
+func Last[T any](items []T, n int) []T { return items[max(0, len(items)-n):] }

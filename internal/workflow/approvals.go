@@ -209,7 +209,7 @@ func (d *Definition) RouteVote(r *model.Run, env Env, m *model.RunMessage) (job.
 
 func ambiguousVoteError(s *step, waiting []*runView) *job.Error {
 	var choices []string
-	for _, v := range waiting[:min(len(waiting), maxListedIterations)] {
+	for _, v := range sliceutil.First(waiting, maxListedIterations) {
 		choices = append(choices, fmt.Sprintf("run %d (%s)", v.run.ID, sanitizeAndTruncate(v.stepState(s).Reason, 80)))
 	}
 	if len(waiting) > maxListedIterations {

@@ -6,6 +6,7 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 	"github.com/orrery-io/orrery/scheduler/health"
 )
 
@@ -55,7 +56,7 @@ func isIsolatedFailure(s *model.Schedule) bool {
 	}
 
 	failed := 0
-	for _, result := range outcomes.Recent[:min(len(outcomes.Recent), settlingResults)] {
+	for _, result := range sliceutil.First(outcomes.Recent, settlingResults) {
 		if !result.Succeeded() {
 			failed++
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 )
 
 // maxTextBytes limits the cause and the fix of a problem, and the error of a delivery.
@@ -349,6 +350,6 @@ func (tr *tracker) createMessage(now job.Time, selected func(model.AlertProblem)
 	state.Problems = slices.DeleteFunc(state.Problems, isResolved)
 	state.ChangedAt = 0
 	tr.mustSave = true
-	older := state.Deliveries[:min(len(state.Deliveries), job.MaxAlertDeliveries-1)]
+	older := sliceutil.First(state.Deliveries, job.MaxAlertDeliveries-1)
 	state.Deliveries = slices.Insert(older, 0, delivery)
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/orrery-io/orrery/internal/lang/selector"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/textutil"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 )
 
 // workflowVerdict is the result of validating the latest version of a workflow.
@@ -51,7 +52,7 @@ func (c *Checker) checkDefinitions(ctx context.Context, n *namespace) error {
 	}
 
 	cause := textutil.FormatCount(len(problems), "stored definition") + " may have an unintended effect. " +
-		strings.Join(problems[:min(len(problems), maxShownDefinitions)], " ")
+		strings.Join(sliceutil.First(problems, maxShownDefinitions), " ")
 	if more := len(problems) - maxShownDefinitions; more > 0 {
 		cause += fmt.Sprintf(" Correct these to see %d more.", more)
 	}

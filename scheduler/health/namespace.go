@@ -196,7 +196,7 @@ func (c *Checker) checkOfflineAgents(_ context.Context, n *namespace) error {
 
 	slices.Sort(ids)
 	const maxShown = 5
-	shown := ids[:min(len(ids), maxShown)]
+	shown := sliceutil.First(ids, maxShown)
 	names, completeIDs := strings.Join(shown, ", "), ids
 	if more := len(ids) - len(shown); more > 0 {
 		names += fmt.Sprintf(" and %d more", more)

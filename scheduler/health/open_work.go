@@ -12,6 +12,7 @@ import (
 	"github.com/orrery-io/orrery/internal/lang/budget"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/textutil"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 )
 
 // maxExaminedSchedules limits the schedules of a namespace whose jobs one check reads. The others keep
@@ -51,7 +52,7 @@ func (c *Checker) checkOpenWork(ctx context.Context, n *namespace) error {
 		return cmp.Compare(results[a.ID].round, results[b.ID].round)
 	})
 	var firstErr error
-	for _, s := range candidates[:min(len(candidates), maxExaminedSchedules)] {
+	for _, s := range sliceutil.First(candidates, maxExaminedSchedules) {
 		if ctx.Err() != nil {
 			break
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/ctxutil"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
 )
 
@@ -135,7 +136,7 @@ func (s *Service) pruneEnrollments(ctx context.Context) error {
 		return nil
 	}
 
-	_, err := s.propose(ctx, command.Item{Command: &command.PruneEnrollments{IDs: ids[:min(len(ids), maxDeletesPerCommand)]}})
+	_, err := s.propose(ctx, command.Item{Command: &command.PruneEnrollments{IDs: sliceutil.First(ids, maxDeletesPerCommand)}})
 	return err
 }
 

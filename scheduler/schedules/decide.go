@@ -104,7 +104,7 @@ func (d *tickDecider) applyOverlapPolicy(planned job.Time) {
 func (d *tickDecider) describeOpenJobs() string {
 	row := d.schedule
 	const most = 3
-	names := sliceutil.Map(row.OpenJobs[max(0, len(row.OpenJobs)-most):], job.ID.String)
+	names := sliceutil.Map(sliceutil.Last(row.OpenJobs, most), job.ID.String)
 	text := strings.Join(names, ", ")
 
 	noun := "job"

@@ -10,6 +10,8 @@ import (
 
 	jsonv2 "github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
+
+	"github.com/orrery-io/orrery/internal/sliceutil"
 )
 
 // bodyScanner splits a response into JSON objects and lines of other text. An object starts a line or
@@ -169,7 +171,7 @@ func (o jsonObject) reason() string {
 	objects := append([]jsonObject{o, fieldAs[jsonObject](o, "error")}, fieldAs[[]jsonObject](o, "errors")...)
 
 	var parts []string
-	for _, object := range objects[:min(len(objects), maxObjects)] {
+	for _, object := range sliceutil.First(objects, maxObjects) {
 		for _, name := range names {
 			text := fieldAs[string](object, name)
 			if text != "" && !htmlPage.MatchString(text) && !slices.Contains(parts, text) {

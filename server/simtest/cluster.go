@@ -70,7 +70,7 @@ func (c *Cluster) close() {
 	if c.t.Failed() {
 		for _, n := range c.Nodes {
 			lines := strings.Split(n.Log.String(), "\n")
-			tail := lines[max(0, len(lines)-30):]
+			tail := sliceutil.Last(lines, 30)
 			c.t.Logf("end of the log of %s:\n%s", n.IP(), strings.Join(tail, "\n"))
 		}
 	}

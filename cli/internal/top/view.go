@@ -14,6 +14,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/internal/shared/textutil"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 )
 
 // snapshotStaleAfter is the age after which the status line marks a snapshot as stale.
@@ -115,7 +116,7 @@ func (v *view) summaryLines(width, maxItems int, now time.Time) (lines []styledL
 	minutes := v.History.Series[0].Points
 	if width > 0 {
 		sparklineWidth := max(width-labelWidth, 0) // one cell per minute; the oldest minutes are dropped
-		minutes = minutes[max(len(minutes)-sparklineWidth, 0):]
+		minutes = sliceutil.Last(minutes, sparklineWidth)
 	}
 
 	var done, failed, waits []int64

@@ -14,6 +14,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/shared/ctxutil"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 	"github.com/orrery-io/orrery/internal/telemetry/metric"
 	"github.com/orrery-io/orrery/internal/wallclock"
 )
@@ -204,7 +205,7 @@ func (p *Proposer) split(items []command.Item) (calls []*call, _ error) {
 	for len(items) > 0 {
 		// Take the items that fit the limits on count and encoded size, and then shorten the list if
 		// applying it would load too many rows.
-		count, size := PrefixWithin(items[:min(len(items), p.cfg.MaxEntryItems)], p.cfg.MaxEntryBytes)
+		count, size := PrefixWithin(sliceutil.First(items, p.cfg.MaxEntryItems), p.cfg.MaxEntryBytes)
 		fitting, rowBytes := p.cfg.FitItemsInEntry(items[:count], p.cfg.MaxEntryTouchedRowBytes)
 		if fitting < count {
 			count, size = PrefixWithin(items[:fitting], size)

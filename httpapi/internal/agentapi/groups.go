@@ -10,6 +10,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/auth/access"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 )
 
 // Size limits for an api.AgentGroups response.
@@ -123,7 +124,7 @@ func trimToLargestGroups(groups map[string]*agentGroupBuilder) []*api.AgentGroup
 		largest = append(largest, &g.AgentGroup)
 	}
 	slices.SortFunc(largest, func(x, y *api.AgentGroup) int { return cmp.Or(y.Count-x.Count, cmp.Compare(x.Name, y.Name)) })
-	largest = largest[:min(len(largest), MaxAgentGroups)]
+	largest = sliceutil.First(largest, MaxAgentGroups)
 
 	remaining := maxAgentsListedInGroups
 	// Start with the smallest group, and divide what remains among the i+1 groups that are left.

@@ -20,6 +20,7 @@ import (
 	"github.com/orrery-io/orrery/internal/auth/access"
 	"github.com/orrery-io/orrery/internal/auth/sso"
 	"github.com/orrery-io/orrery/internal/shared/textutil"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 )
 
 // The URL paths of single sign-on, besides sso.CallbackPath.
@@ -246,7 +247,7 @@ func (h *SessionHandler) createSSOSession(x *rest.Exchange, flow sso.Flow, code 
 	cmd.Groups = user.Groups
 	if len(cmd.Groups) > maxGroups {
 		// There are too many groups to store, so keep only those that give the user a role.
-		cmd.Groups = withRoles[:min(len(withRoles), maxGroups)]
+		cmd.Groups = sliceutil.First(withRoles, maxGroups)
 	}
 	return session, h.propose(x.Context(), x, cmd)
 }
@@ -263,7 +264,7 @@ func (h *SessionHandler) rejectUserWithoutRoles(x *rest.Exchange, user sso.User)
 	}
 
 	const maxListedGroups = 10
-	groups := cmp.Or(strings.Join(user.Groups[:min(len(user.Groups), maxListedGroups)], ", "), "none")
+	groups := cmp.Or(strings.Join(sliceutil.First(user.Groups, maxListedGroups), ", "), "none")
 	return job.Errorf(job.Forbidden, "no_roles", "%s has no roles in this cluster (groups: %s)", user.Identity, groups).
 		WithHint("ask an administrator to grant a role to one of your groups with `orrery identity grant group:NAME ROLE`")
 }

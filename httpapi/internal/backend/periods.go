@@ -7,6 +7,7 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 )
 
 // maxPeriods is the number of periods in one row of a timeline. The API documentation repeats it.
@@ -39,5 +40,5 @@ func SummarizePeriods(periods []api.TimelinePeriod, now job.Time) (last []api.Ti
 			countedUntil = to
 		}
 	}
-	return slices.Clone(periods[max(0, len(periods)-maxPeriods):]), totalMS
+	return slices.Clone(sliceutil.Last(periods, maxPeriods)), totalMS
 }

@@ -120,7 +120,7 @@ func (c *activeCall) auditEntry() *model.AuditEntry {
 		entry = *c.audit
 	}
 
-	agents := sliceutil.Map(c.targetAgents[:min(len(c.targetAgents), maxAuditedAgents)], agentID)
+	agents := sliceutil.Map(sliceutil.First(c.targetAgents, maxAuditedAgents), agentID)
 
 	entry.Action = "call"
 	entry.Namespace = model.NamespaceName(c.targetAgents[0].Namespace)

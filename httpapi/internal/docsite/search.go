@@ -209,7 +209,7 @@ func (x *searchIndex) queryTerms(query string) []string {
 	if len(terms) == 0 {
 		terms = x.terms(query)
 	}
-	return terms[:min(len(terms), maxQueryTerms)]
+	return sliceutil.First(terms, maxQueryTerms)
 }
 
 // rank returns the sections that match any of the terms, best first.
@@ -264,7 +264,7 @@ func groupByPage(ranked []searchResult) (results []searchResult) {
 func (x *searchIndex) search(query string) []searchResult {
 	terms := x.queryTerms(textutil.TruncateRunes(query, maxQueryRunes))
 	results := groupByPage(x.rank(terms))
-	results = results[:min(len(results), maxResults)]
+	results = sliceutil.First(results, maxResults)
 
 	for i := range results {
 		r := &results[i]

@@ -9,6 +9,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/auth/access"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 )
 
 // explainChildSteps explains the steps of a suspended job that wait for children, and one descendant that
@@ -19,7 +20,7 @@ func (h *Handler) explainChildSteps(ctx context.Context, viewer access.Principal
 		return
 	}
 
-	for _, step := range steps[:min(len(steps), maxExplainedWaits)] {
+	for _, step := range sliceutil.First(steps, maxExplainedWaits) {
 		timeout := ""
 		if step.Until != 0 {
 			timeout = "; the step times out at " + describeDeadline(step.Until, now)

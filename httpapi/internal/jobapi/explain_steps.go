@@ -7,6 +7,7 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 )
 
 // maxExplainedWaits is the number of a job's waits that are described individually.
@@ -19,7 +20,7 @@ func describeDeadline(at, now job.Time) string {
 // explainSuspension explains a job whose steps are sleeping, or waiting for a signal or for their next attempt.
 func (e *Explainer) explainSuspension(j *model.Job, now job.Time) {
 	waits := j.Steps.Waits
-	for _, w := range waits[:min(len(waits), maxExplainedWaits)] {
+	for _, w := range sliceutil.First(waits, maxExplainedWaits) {
 		e.addReason(api.ReasonStepWait, "step %q of the job's handler is %s",
 			w.Step, model.DescribeWait(w, describeDeadline(w.Until, now)))
 		e.suggestSignal(j, w)

@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/internal/auth/access"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/jobcodec"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 )
 
 const (
@@ -76,7 +77,7 @@ func (r *treeReader) addSteps(ctx context.Context, node *api.TreeNode, j *model.
 
 	steps := append(openSteps(j), r.latestSteps(ctx, j, limits.steps)...)
 	slices.SortStableFunc(steps, func(a, b treeStep) int { return a.rank(j) - b.rank(j) })
-	steps = steps[:min(len(steps), limits.steps)]
+	steps = sliceutil.First(steps, limits.steps)
 
 	for _, step := range steps {
 		if step.children != nil && !r.exhausted() {
@@ -146,7 +147,7 @@ func (r *treeReader) selectChildren(ctx context.Context, parent job.ID, step str
 	slices.SortStableFunc(found, func(a, b job.Child) int { return a.Index - b.Index })
 	found = slices.CompactFunc(found, func(a, b job.Child) bool { return a.Index == b.Index })
 	slices.SortStableFunc(found, func(a, b job.Child) int { return childRank(&a, counts) - childRank(&b, counts) })
-	return found[:min(len(found), limit)]
+	return sliceutil.First(found, limit)
 }
 
 // childRank orders the child that decided the step first, then failed, pending, cancelled and completed children.

@@ -125,7 +125,7 @@ func (h *Handler) listDeadLetters(x *rest.Exchange) (*api.DeadLetters, error) {
 	}
 	list.IncidentEndedAt = health.IncidentEnd(h.Machine, &filter)
 
-	shown := groups.Groups[:min(len(groups.Groups), maxDeadLetterGroups)]
+	shown := sliceutil.First(groups.Groups, maxDeadLetterGroups)
 	list.OmittedGroupCount = len(groups.Groups) - len(shown)
 	hour := record.StartOfStep(h.Machine.Now(), job.Hour)
 	list.TrendSince = hour.Add(-(record.ErrorTrendHours - 1) * job.Hour)

@@ -13,6 +13,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/auth/access"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 )
 
 // addLastMinuteActivity adds the last minute's completions and failures in counts to activity.
@@ -115,7 +116,7 @@ func typeStats(
 	}
 
 	listed = []api.TypeStats{}
-	for _, total := range totals[:min(len(totals), maxTypesInResponse)] {
+	for _, total := range sliceutil.First(totals, maxTypesInResponse) {
 		stats := api.TypeStats{Type: total.jobType, Counts: stateCountsToMap(total.counts)}
 		for _, counts := range total.perQueue {
 			addLastMinuteActivity(&stats.QueueActivity, counts, now)

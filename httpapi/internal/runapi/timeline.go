@@ -12,6 +12,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/auth/access"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 )
 
 func (h *Handler) timelineRoutes() []rest.Route {
@@ -313,7 +314,7 @@ func (s *topSpans) trim() {
 		}
 		return byNumber
 	})
-	s.spans = s.spans[:min(len(s.spans), s.limit)]
+	s.spans = sliceutil.First(s.spans, s.limit)
 }
 
 func failureRank(span *api.TimelineSpan) int {

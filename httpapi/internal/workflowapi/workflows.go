@@ -22,6 +22,7 @@ import (
 	"github.com/orrery-io/orrery/internal/auth/access"
 	"github.com/orrery-io/orrery/internal/lang/budget"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 	"github.com/orrery-io/orrery/internal/text/yamldoc"
 	"github.com/orrery-io/orrery/internal/workflow"
 	"github.com/orrery-io/orrery/scheduler/admission"
@@ -267,7 +268,7 @@ func (h *Handler) parseDefinition(ctx context.Context, namespace string, source 
 // empty.
 func errInvalidDefinition(problems []api.WorkflowProblem) error {
 	var fields []job.FieldError
-	for _, p := range problems[:min(len(problems), rest.MaxFieldErrors)] {
+	for _, p := range sliceutil.First(problems, rest.MaxFieldErrors) {
 		field := job.FieldError{Pointer: p.Path, Detail: p.Message, Line: p.Line}
 		if p.Line > 0 {
 			field.Message = p.Message

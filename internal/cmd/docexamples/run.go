@@ -15,6 +15,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/orrery-io/orrery/internal/sliceutil"
 )
 
 // A process that is killed by signal number n has the exit status signalExitStatusBase+n.
@@ -255,7 +257,7 @@ func (r *pageRun) describeFailure(s step) string {
 			continue
 		}
 		if lines := slices.Collect(strings.Lines(r.output(p.step))); len(lines) > 0 {
-			tail := lines[max(0, len(lines)-5):]
+			tail := sliceutil.Last(lines, 5)
 			fmt.Fprintf(&b, "\n--- background command on line %d\n%s", p.line, strings.Join(tail, ""))
 		}
 	}

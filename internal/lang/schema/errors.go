@@ -13,6 +13,7 @@ import (
 	"github.com/santhosh-tekuri/jsonschema/v6/kind"
 
 	"github.com/orrery-io/orrery/internal/shared/textutil"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 )
 
 const unknownFieldDetail = "is not a known field"
@@ -48,7 +49,7 @@ func collectErrors(errs []FieldError, e *jsonschema.ValidationError) []FieldErro
 
 	addFields := func(names []string, detail string) {
 		limit := maxErrorWeight / (1 + len(location)/maxQuotedBytes) // list fewer fields at a long location
-		for _, name := range names[:min(len(names), limit)] {
+		for _, name := range sliceutil.First(names, limit) {
 			errs = append(errs, FieldError{location + "/" + escapePointerToken(name), detail})
 		}
 	}

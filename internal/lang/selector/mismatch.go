@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/orrery-io/orrery/internal/shared/textutil"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 )
 
 // DescribeMismatches explains why agents do not match the selector. It groups agents with the same
@@ -33,10 +34,10 @@ func (s *Selector) DescribeMismatches(agents []AgentAttributes) string {
 	})
 
 	var parts []string
-	for _, reason := range reasons[:min(most, len(reasons))] {
+	for _, reason := range sliceutil.First(reasons, most) {
 		ids := idsByReason[reason]
 		slices.Sort(ids)
-		listed := strings.Join(ids[:min(most, len(ids))], ", ")
+		listed := strings.Join(sliceutil.First(ids, most), ", ")
 		if len(ids) > most {
 			listed += fmt.Sprintf(" and %d more", len(ids)-most)
 		}

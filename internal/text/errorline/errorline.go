@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/orrery-io/orrery/internal/shared/textutil"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 )
 
 const (
@@ -36,7 +37,7 @@ func Find(stdout, stderr string) Report {
 
 	report := Report{Error: truncate(lead.text, maxErrorBytes), IsGuess: lead.rank <= plain}
 	lines = slices.DeleteFunc(lines, func(l line) bool { return l.text == lead.text })
-	for _, l := range lines[max(0, len(lines)-maxContextLines):] {
+	for _, l := range sliceutil.Last(lines, maxContextLines) {
 		report.Context = append(report.Context, truncate(l.text, maxContextLineBytes))
 	}
 	return report
