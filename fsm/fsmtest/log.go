@@ -13,6 +13,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/schema"
+	"github.com/orrery-io/orrery/internal/testing/testenv"
 )
 
 // FakeRaftLog is a stand-in for the Raft log that applies proposals immediately. It is safe for concurrent
@@ -92,9 +93,8 @@ func (l *FakeRaftLog) MustApply(commands ...command.Command) []command.Result {
 func (l *FakeRaftLog) Backup() string {
 	l.t.Helper()
 	path := filepath.Join(l.t.TempDir(), "backup.db")
-	if _, err := l.Machine.Backup(l.t.Context(), path, time.Now(), "test"); err != nil {
-		l.t.Fatal(err)
-	}
+	_, err := l.Machine.Backup(l.t.Context(), path, time.Now(), "test")
+	testenv.NoError(l.t, err)
 	return path
 }
 
@@ -107,9 +107,8 @@ func (l *FakeRaftLog) Restore(path string) {
 
 	l.sequencer.LastIndex++
 	marker := fsm.SnapshotMarker{Index: l.sequencer.LastIndex, Term: 1}
-	if _, err := l.Machine.InstallSnapshot(l.t.Context(), path, marker); err != nil {
-		l.t.Fatal(err)
-	}
+	_, err := l.Machine.InstallSnapshot(l.t.Context(), path, marker)
+	testenv.NoError(l.t, err)
 }
 
 // StartLeaderService runs the given service function in a goroutine until stop is called. The test
@@ -149,16 +148,11 @@ func (l *FakeRaftLog) DamageRows(table, condition string) {
 func (l *FakeRaftLog) execSQL(statement string) {
 	l.t.Helper()
 	generation, err := database.FindCurrentGeneration(l.dir)
-	if err != nil {
-		l.t.Fatal(err)
-	}
+	testenv.NoError(l.t, err)
 	db, err := sql.Open("sqlite", generation.DatabasePath()+"?_pragma=busy_timeout(10000)")
-	if err != nil {
-		l.t.Fatal(err)
-	}
+	testenv.NoError(l.t, err)
 	defer db.Close()
 
-	if _, err := db.ExecContext(l.t.Context(), statement); err != nil {
-		l.t.Fatal(err)
-	}
+	_, err = db.ExecContext(l.t.Context(), statement)
+	testenv.NoError(l.t, err)
 }

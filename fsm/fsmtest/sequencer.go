@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/integrity"
+	"github.com/orrery-io/orrery/internal/testing/testenv"
 )
 
 // StartMachine opens a state machine in dir and runs it until stop is called. A new database
@@ -19,9 +20,7 @@ func StartMachine(t testing.TB, dir string) (m *fsm.Machine, stop func()) {
 	t.Helper()
 	CreateMigratedDatabase(t, dir)
 	m, err := fsm.Open(t.Context(), fsm.Config{Dir: dir})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testenv.NoError(t, err)
 
 	ctx, cancel := context.WithCancel(context.Background()) //nolint:usetesting // ends before the machine is closed
 	var wg sync.WaitGroup
@@ -88,9 +87,7 @@ func MustPropose(
 	}
 
 	results, err := propose(t.Context(), items...)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testenv.NoError(t, err)
 	for i, r := range results {
 		if r.Err != nil {
 			t.Fatalf("%T: %v", commands[i], r.Err)
@@ -106,8 +103,6 @@ func BackupStateHash(t testing.TB, path string) []byte {
 	db := database.OpenImmutable(path)
 	defer db.Close()
 	hash, err := integrity.StateHash(t.Context(), db)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testenv.NoError(t, err)
 	return hash
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/schema"
+	"github.com/orrery-io/orrery/internal/testing/testenv"
 )
 
 // CreateEmpty creates an empty database with the newest schema in dir. It does nothing
@@ -25,9 +26,7 @@ func CreateEmpty(t testing.TB, dir string) {
 	}
 
 	content, err := emptyDatabaseBytes()
-	if err != nil {
-		t.Fatal(err)
-	}
+	testenv.NoError(t, err)
 
 	generation := database.Generation{DataDir: dir, Number: 1}
 	err = errors.Join(
@@ -35,9 +34,7 @@ func CreateEmpty(t testing.TB, dir string) {
 		os.WriteFile(generation.DatabasePath(), content, 0o600),
 		os.WriteFile(current, []byte(generation.DirName()+"\n"), 0o600),
 	)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testenv.NoError(t, err)
 }
 
 // emptyDatabaseBytes returns the content of an empty database file with the newest schema.

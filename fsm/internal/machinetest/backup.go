@@ -12,6 +12,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/backupfile"
+	"github.com/orrery-io/orrery/internal/testing/testenv"
 )
 
 // StrictDryRunRestore is like fsm.DryRunRestore, but treats an anomaly as an error.
@@ -32,14 +33,10 @@ func AlteredBackup(t *testing.T, content []byte, change func(*sql.DB)) string {
 
 	EditBackupFile(t, path, func() {
 		db, err := sql.Open("sqlite", path)
-		if err != nil {
-			t.Fatal(err)
-		}
+		testenv.NoError(t, err)
 		db.SetMaxOpenConns(1)
 		change(db)
-		if err := db.Close(); err != nil {
-			t.Fatal(err)
-		}
+		testenv.NoError(t, db.Close())
 	})
 	return path
 }
@@ -61,9 +58,8 @@ func ValidateBackup(t *testing.T, path string) (backupfile.Info, error) {
 func (h *Harness) WriteBackupFile() string {
 	h.T.Helper()
 	path := filepath.Join(h.T.TempDir(), "backup.db")
-	if _, err := h.Machine.Backup(h.T.Context(), path, time.UnixMilli(int64(h.Now)), "v9"); err != nil {
-		h.T.Fatal(err)
-	}
+	_, err := h.Machine.Backup(h.T.Context(), path, time.UnixMilli(int64(h.Now)), "v9")
+	testenv.NoError(h.T, err)
 	return path
 }
 
@@ -72,15 +68,9 @@ func (h *Harness) WriteBackupFile() string {
 func EditBackupFile(t *testing.T, path string, change func()) {
 	t.Helper()
 	info, err := os.Stat(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := os.Truncate(path, info.Size()-backupfile.TrailerSize); err != nil {
-		t.Fatal(err)
-	}
+	testenv.NoError(t, err)
+	testenv.NoError(t, os.Truncate(path, info.Size()-backupfile.TrailerSize))
 
 	change()
-	if err := backupfile.AddTrailer(t.Context(), path); err != nil {
-		t.Fatal(err)
-	}
+	testenv.NoError(t, backupfile.AddTrailer(t.Context(), path))
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/internal/testing/testenv"
 )
 
 func MustExecSQL(t *testing.T, db *sql.DB, query string, args ...any) {
@@ -20,9 +21,7 @@ func MustExecSQL(t *testing.T, db *sql.DB, query string, args ...any) {
 func (h *Harness) SelectNumber(query string) (n int) {
 	h.T.Helper()
 	h.Flush()
-	if err := h.Live().DB.ScanPool.QueryRowContext(h.T.Context(), query).Scan(&n); err != nil {
-		h.T.Fatal(err)
-	}
+	testenv.NoError(h.T, h.Live().DB.ScanPool.QueryRowContext(h.T.Context(), query).Scan(&n))
 	return n
 }
 
@@ -30,20 +29,15 @@ func (h *Harness) SelectNumber(query string) (n int) {
 func ExecSQLOnFile(t *testing.T, path, query string) {
 	t.Helper()
 	db, err := sql.Open("sqlite", path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testenv.NoError(t, err)
 	defer db.Close()
-	if _, err := db.ExecContext(t.Context(), query); err != nil {
-		t.Fatal(err)
-	}
+	_, err = db.ExecContext(t.Context(), query)
+	testenv.NoError(t, err)
 }
 
 func FirstGenerationDBPath(dir string) string { return filepath.Join(dir, "gen-1", database.FileName) }
 
 func WriteFile(t *testing.T, path, content string) {
 	t.Helper()
-	if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	testenv.NoError(t, os.WriteFile(path, []byte(content), 0o600))
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/feed"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/testing/testenv"
 )
 
 // ReadEvents reads exactly n events from subscription.
@@ -47,9 +48,7 @@ func AllFeedEvents(t testing.TB, m *fsm.Machine) []model.Event {
 	for subscription.Cursor().Less(m.Feed().LastEvent()) {
 		before := subscription.Cursor()
 		events, err := subscription.Poll(t.Context())
-		if err != nil {
-			t.Fatal(err)
-		}
+		testenv.NoError(t, err)
 		if subscription.Cursor() == before {
 			break
 		}

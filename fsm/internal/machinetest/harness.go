@@ -14,6 +14,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/testing/testenv"
 )
 
 // Harness wraps a Machine with a running flusher, and records the entries applied to it.
@@ -46,9 +47,7 @@ const maxRowSnapshots = 2000
 func (h *Harness) snapshotRows() {
 	subscription := h.Machine.Feed().SubscribeIncludingTrimmed(feed.LastEventIDOfEntry(h.LastIndex - 1))
 	events, err := subscription.Poll(context.Background())
-	if err != nil {
-		h.T.Fatal(err)
-	}
+	testenv.NoError(h.T, err)
 
 	for i := 0; i < len(events) && len(h.rowSnapshots) < maxRowSnapshots; i++ {
 		row := events[i].Row
@@ -110,9 +109,7 @@ func New(t testing.TB, cfg fsm.Config) *Harness {
 func (h *Harness) Open() {
 	h.T.Helper()
 	m, err := fsm.Open(context.Background(), h.Config)
-	if err != nil {
-		h.T.Fatal(err)
-	}
+	testenv.NoError(h.T, err)
 
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
@@ -163,16 +160,12 @@ func (h *Harness) ApplyItems(items ...command.Item) []command.Result {
 	h.LastIndex++
 	content := command.Entry{LeaderTime: h.Now, WriterVersion: "test", Items: items}
 	data, err := content.Append(nil)
-	if err != nil {
-		h.T.Fatal(err)
-	}
+	testenv.NoError(h.T, err)
 
 	entry := fsm.Entry{Index: h.LastIndex, Term: 1, Data: data}
 	h.AppliedEntries = append(h.AppliedEntries, entry)
 	results, err := h.Machine.Apply([]fsm.Entry{entry})
-	if err != nil {
-		h.T.Fatal(err)
-	}
+	testenv.NoError(h.T, err)
 
 	h.ResultsByEntry = append(h.ResultsByEntry, results[0])
 	h.snapshotRows()
@@ -212,9 +205,7 @@ func (h *Harness) MustReject(c command.Command, code string) *job.Error {
 func (h *Harness) Job(id job.ID) *model.Job {
 	h.T.Helper()
 	j, err := h.Machine.Job(h.T.Context(), id)
-	if err != nil {
-		h.T.Fatal(err)
-	}
+	testenv.NoError(h.T, err)
 	return j
 }
 
@@ -223,9 +214,7 @@ func (h *Harness) Live() *tables.LiveState { return h.Machine.Internals().Live()
 
 func (h *Harness) Flush() {
 	h.T.Helper()
-	if err := h.Machine.Flush(h.T.Context()); err != nil {
-		h.T.Fatal(err)
-	}
+	testenv.NoError(h.T, h.Machine.Flush(h.T.Context()))
 	// Flush can return while a background flush is still evicting the rows that it wrote.
 	h.Machine.Internals().WaitForFlushInProgress()
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/testing/testenv"
 )
 
 // SubmitCommand returns a normalized submission, as the API would build it. If the change function
@@ -99,9 +100,7 @@ func LogLines(from, n int, size int) []job.LogLine {
 func (h *Harness) ReadJobLog(id job.ID, q query.LogQuery) []query.JobLogLine {
 	h.T.Helper()
 	rows, err := h.Machine.Query().JobLog(h.T.Context(), id, q)
-	if err != nil {
-		h.T.Fatal(err)
-	}
+	testenv.NoError(h.T, err)
 	return rows
 }
 
@@ -171,9 +170,7 @@ func FinishedJobs(h *Harness, failed bool) (jobs []*model.Job) {
 		}
 		return true
 	})
-	if err != nil {
-		h.T.Fatal(err)
-	}
+	testenv.NoError(h.T, err)
 	return jobs
 }
 

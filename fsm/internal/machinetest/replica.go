@@ -10,6 +10,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/integrity"
+	"github.com/orrery-io/orrery/internal/testing/testenv"
 )
 
 // InspectStrictly runs integrity.FindAnomaliesAndCorrections, and treats an anomaly as an error.
@@ -47,9 +48,7 @@ func (h *Harness) Kill() {
 func (h *Harness) ReopenAndReplay() {
 	h.T.Helper()
 	m, err := fsm.Open(context.Background(), h.Config)
-	if err != nil {
-		h.T.Fatal(err)
-	}
+	testenv.NoError(h.T, err)
 
 	done := make(chan error, 1)
 	go func() { done <- m.Run(context.Background()) }()
@@ -89,9 +88,8 @@ func (h *Harness) StateHashAt(index uint64) []byte {
 // Replay applies log entries from another harness.
 func (h *Harness) Replay(log []fsm.Entry) {
 	h.T.Helper()
-	if _, err := h.Machine.Apply(log); err != nil {
-		h.T.Fatal(err)
-	}
+	_, err := h.Machine.Apply(log)
+	testenv.NoError(h.T, err)
 	if len(log) > 0 {
 		h.LastIndex = log[len(log)-1].Index
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/schema"
+	"github.com/orrery-io/orrery/internal/testing/testenv"
 )
 
 var updateGolden = flag.Bool("update", false, "rewrite the golden files")
@@ -23,15 +24,11 @@ type Query struct{ Name, SQL string }
 func OpenDB(t testing.TB) *database.DB {
 	t.Helper()
 	db, err := database.Open(t.Context(), filepath.Join(t.TempDir(), "state.db"), schema.Migrations())
-	if err != nil {
-		t.Fatal(err)
-	}
+	testenv.NoError(t, err)
 	t.Cleanup(db.Close)
 
 	migrate := database.WriteOptions{MigrateToVersion: schema.NewestSupportedVersion}
-	if err := db.Write(migrate, func(*database.Tx) error { return nil }); err != nil {
-		t.Fatal(err)
-	}
+	testenv.NoError(t, db.Write(migrate, func(*database.Tx) error { return nil }))
 	return db
 }
 
@@ -62,15 +59,11 @@ func CheckQueryPlans(t *testing.T, queries []Query) {
 	}
 
 	if *updateGolden {
-		if err := os.WriteFile(goldenPath, []byte(plans.String()), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		testenv.NoError(t, os.WriteFile(goldenPath, []byte(plans.String()), 0o600))
 	}
 
 	want, err := os.ReadFile(goldenPath)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testenv.NoError(t, err)
 	if plans.String() != string(want) {
 		t.Errorf("query plans differ from testdata/plans.txt; got:\n%s", plans.String())
 	}

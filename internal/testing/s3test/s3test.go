@@ -27,14 +27,10 @@ func Start(t *testing.T) *processtest.Process {
 	install := exec.CommandContext(t.Context(), "sh", "-c", `"$(dirname "$(go env GOMOD)")/scripts/tool.sh" weed`)
 	install.Stderr = os.Stderr
 	program, err := install.Output()
-	if err != nil {
-		t.Fatal(err)
-	}
+	testenv.NoError(t, err)
 
 	ports, err := processtest.FreePorts(8)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testenv.NoError(t, err)
 	addr := "127.0.0.1:" + ports[0]
 	SetEnv(t, "http://"+addr)
 
@@ -50,9 +46,7 @@ func Start(t *testing.T) *processtest.Process {
 	cmd.Dir = t.TempDir()
 	cmd.Stderr = &log
 	server, err := processtest.Start(cmd, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testenv.NoError(t, err)
 	t.Cleanup(server.Kill)
 
 	for deadline := time.Now().Add(time.Minute); ; {

@@ -100,3 +100,11 @@ func ReduceGCFrequency() {
 		debug.SetGCPercent(400)
 	}
 }
+
+// NoError stops the test if err is not nil.
+func NoError(tb testing.TB, err error) {
+	if err != nil {
+		tb.Helper()
+		tb.Fatal(err)
+	}
+}
