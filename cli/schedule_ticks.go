@@ -87,7 +87,7 @@ func tickListFormat() output.ListFormat[*api.Tick] {
 		Header: []string{"PLANNED", "ACTION", "LATE", "JOB", "REASON"},
 		RowCells: func(tick *api.Tick) []any {
 			late := ""
-			if tick.Action == job.TickFired || tick.Action == job.TickCaughtUp {
+			if tick.Action.Fires() {
 				late = output.FormatElapsed(tick.Late.Duration())
 			}
 

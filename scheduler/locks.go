@@ -93,7 +93,7 @@ func (rg *readyGroups) loadLocks(row *model.Job) {
 	if holder := rg.setLocks(row.ID, row.Namespace, row.HeldLocks()); holder != nil {
 		holder.displacementScope = row.DisplacementScope
 		holder.queueAndType = model.QueueAndType(row.Queue, row.Type)
-		holder.isStopping = holder.isStopping || row.CancelRequested || row.CleaningUp()
+		holder.isStopping = holder.isStopping || row.Stopping()
 	}
 }
 

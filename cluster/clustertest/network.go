@@ -2,7 +2,9 @@ package clustertest
 
 import (
 	"context"
+	"maps"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"time"
 
@@ -158,11 +160,7 @@ func (n *Network) faultsLocked(from, to string) LinkFaults {
 func (n *Network) nodeIDs() []string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	var ids []string
-	for id := range n.endpoints {
-		ids = append(ids, id)
-	}
-	return ids
+	return slices.Collect(maps.Keys(n.endpoints))
 }
 
 // liveEndpoint returns the endpoint of a running node, or nil if the node is down.

@@ -44,7 +44,7 @@ func (c *checker) loadCounters(ctx context.Context, v *dbView) error {
 
 	return database.EachNamedDoc(ctx, v, "error_groups", func(key model.Key, group *record.DeadLetterGroup) error {
 		c.unmatchedGroupCounts[key] = group.Count
-		if record.ErrorGroupKey(model.KeyOf(group.Namespace, group.Queue), group.ID) != key {
+		if group.Key() != key {
 			return fmt.Errorf("dead-letter group %.40q does not match its key", key)
 		}
 		invalid := group.Count < 0 || !allTimesInRange(group.FirstFailedAt, group.LastFailedAt) || group.NewestJob > c.lastID

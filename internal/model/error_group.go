@@ -7,6 +7,8 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/orrery-io/orrery/internal/shared/textutil"
 )
 
 // maxErrorPatternBytes is the maximum length of a result of NormalizeErrorMessage.
@@ -26,7 +28,7 @@ func NormalizeErrorMessage(message string) string {
 	}
 
 	pattern := masked.String()
-	return strings.ToValidUTF8(pattern[:min(len(pattern), maxErrorPatternBytes)], "")
+	return textutil.ValidUTF8Prefix(pattern, maxErrorPatternBytes)
 }
 
 // firstLineWithCause returns the first line of message. If that ends with a colon, the cause is on the next

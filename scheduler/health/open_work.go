@@ -228,7 +228,7 @@ func (c *Checker) scheduleBlocked(ctx context.Context, n *namespace, s *model.Sc
 func (c *Checker) blamePause(n *namespace, found *api.Condition, j *model.Job) bool {
 	var resume job.Action
 	var planned bool
-	queue, err := c.cfg.Machine.Queue(model.KeyOf(j.Namespace, j.Queue))
+	queue, err := c.cfg.Machine.Queue(j.QueueKey())
 	jobType := c.cfg.Machine.Type(model.KeyOf(j.Namespace, j.Type))
 	switch {
 	case n.settings.Paused:

@@ -3,7 +3,6 @@ package health
 import (
 	"context"
 	"fmt"
-	"slices"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -12,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/internal/lang/selector"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/textutil"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 )
 
 // SlotHolders returns the hung jobs on the agents that could run j, oldest first, if they hold more than
@@ -109,8 +109,8 @@ func (c *Checker) checkHungJobs(ctx context.Context, n *namespace) error {
 		}
 	}
 
-	hung := slices.DeleteFunc(slices.Clone(slow), func(h Hang) bool {
-		return isTimedBySchedule(h.Job) || !h.exceeds(n.now, hangSlack)
+	hung := sliceutil.Filter(slow, func(h Hang) bool {
+		return !isTimedBySchedule(h.Job) && h.exceeds(n.now, hangSlack)
 	})
 	for _, peers := range groupBy(hung, func(h Hang) string { return fmt.Sprintln(h.Job.Queue, peerGroupOf(h.Job)) }) {
 		n.addHungJobs(peers)

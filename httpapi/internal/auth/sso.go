@@ -8,7 +8,6 @@ import (
 	"html"
 	"net/http"
 	"net/url"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -236,8 +235,8 @@ func (h *SessionHandler) createSSOSession(x *rest.Exchange, flow sso.Flow, code 
 		identity := h.Auth.issued.store.Identity(name)
 		return identity != nil && len(identity.Roles) > 0
 	}
-	withRoles := slices.DeleteFunc(slices.Clone(user.Groups), func(g string) bool {
-		return !hasRoles(access.GroupPrefix + g)
+	withRoles := sliceutil.Filter(user.Groups, func(g string) bool {
+		return hasRoles(access.GroupPrefix + g)
 	})
 	if len(withRoles) == 0 && !hasRoles(user.Identity) {
 		return "", h.rejectUserWithoutRoles(x, user)

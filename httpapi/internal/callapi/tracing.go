@@ -30,7 +30,7 @@ func callErrorKind(end *api.CallEnd, err error) string {
 	switch {
 	case err != nil:
 		return "interrupted"
-	case end.Reason == "timeout" || end.Reason == "idle_timeout":
+	case end.TimedOut():
 		return end.Reason
 	}
 

@@ -193,7 +193,7 @@ func (h *Handler) listTicks(x *rest.Exchange) (*api.TickList, error) {
 		}
 
 		entry := api.Tick{Tick: *tick.Public()}
-		if tick.Action == job.TickFired || tick.Action == job.TickCaughtUp {
+		if tick.Action.Fires() {
 			entry.Late = max(0, tick.At.Sub(tick.Planned))
 		}
 		list.Ticks = append(list.Ticks, &entry)

@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/orrery-io/orrery/internal/shared/ctxutil"
+	"github.com/orrery-io/orrery/internal/telemetry/metric"
 )
 
 // SpaceLevel classifies the available disk space. Higher is worse.
@@ -140,8 +141,7 @@ func New(cfg Config) (*Budget, error) {
 
 func (b *Budget) registerMetrics(r prometheus.Registerer) {
 	gauge := func(name, help string, value func() int64) {
-		opts := prometheus.GaugeOpts{Name: name, Help: help}
-		r.MustRegister(prometheus.NewGaugeFunc(opts, func() float64 { return float64(value()) }))
+		metric.GaugeFunc(r, name, help, func() float64 { return float64(value()) })
 	}
 
 	gauge("orrery_disk_free_bytes", "Free space on the file system of the data directory.", b.FreeBytes)

@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/orrery-io/orrery/internal/shared/ctxutil"
+	"github.com/orrery-io/orrery/internal/telemetry/metric"
 )
 
 const (
@@ -135,19 +136,15 @@ func (b *Budget) observeHeap(live int64) {
 
 // RegisterMetrics registers the metrics of the budget with r.
 func (b *Budget) RegisterMetrics(r prometheus.Registerer) {
-	gauge := func(name, help string, f func() float64) {
-		r.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, f))
-	}
-
-	gauge("orrery_memory_limit_bytes", "Memory limit of this process.", func() float64 { return float64(b.limitBytes) })
-	gauge("orrery_memory_full", "1 while new jobs are rejected because the live heap is near the memory limit, otherwise 0.",
+	metric.GaugeFunc(r, "orrery_memory_limit_bytes", "Memory limit of this process.", func() float64 { return float64(b.limitBytes) })
+	metric.GaugeFunc(r, "orrery_memory_full", "1 while new jobs are rejected because the live heap is near the memory limit, otherwise 0.",
 		func() float64 {
 			if b.NearLimit() {
 				return 1
 			}
 			return 0
 		})
-	gauge("orrery_memory_in_flight_bytes",
+	metric.GaugeFunc(r, "orrery_memory_in_flight_bytes",
 		"Memory used by large requests, responses and calls. Large requests are rejected above an eighth of the memory limit.",
 		func() float64 { return float64(b.InFlight.Used()) })
 }

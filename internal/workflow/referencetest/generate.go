@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+
+	"github.com/orrery-io/orrery/internal/sliceutil"
 )
 
 // NestingDepth is the nesting depth of every generated program. The deepest step has this many enclosing
@@ -361,7 +363,7 @@ func (g *generator) commands(w *Workflow) (commands []Command) {
 // in the program's trace. If the program has compensations, the event is usually one of them.
 func (g *generator) addTermination(p *Program) {
 	events := Interpret(p)
-	rollback := slices.DeleteFunc(slices.Clone(events), func(e Event) bool { return !isCompensation(e.Text) })
+	rollback := sliceutil.Filter(events, func(e Event) bool { return isCompensation(e.Text) })
 	if len(rollback) > 0 && g.chance(70) {
 		events = rollback
 	}

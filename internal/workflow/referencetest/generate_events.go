@@ -1,6 +1,10 @@
 package referencetest
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/orrery-io/orrery/internal/sliceutil"
+)
 
 // eventType returns one of the program's event types. No two programs share a type, so they can
 // run in the same namespace.
@@ -20,7 +24,7 @@ var eventSubjects = []string{"k0", "k1"}
 
 func (g *generator) emit(s *Step, site stepContext) {
 	site.readable = nil // events that contain earlier outputs could exceed the size limit
-	site.variables = slices.DeleteFunc(slices.Clone(site.variables), func(e *Expr) bool { return e == previousExpr })
+	site.variables = sliceutil.Filter(site.variables, func(e *Expr) bool { return e != previousExpr })
 
 	s.EventTypes = []string{g.eventType()}
 	s.Value = g.value(s.ID, site)

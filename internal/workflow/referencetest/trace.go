@@ -8,6 +8,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+
+	"github.com/orrery-io/orrery/internal/sliceutil"
 )
 
 // Event is an observable effect of a run. Its Text is one of the following:
@@ -96,7 +98,7 @@ func CheckTrace(p *Program, got Trace, tries int) (Verdict, Trace) {
 	verdict := Illegal
 	for ; !slices.Equal(got, want); tries-- {
 		matched, differsAt := firstDifference(got, want)
-		candidates := slices.DeleteFunc(slices.Clone(ties), func(t int64) bool { return t > differsAt })
+		candidates := sliceutil.Filter(ties, func(t int64) bool { return t <= differsAt })
 		if tries == 0 || len(candidates) == 0 {
 			return verdict, want
 		}
