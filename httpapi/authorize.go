@@ -235,7 +235,7 @@ func (a *API) checkJob(x *rest.Exchange, required access.Permission) error {
 		return err
 	}
 
-	target := access.JobTarget(j.Namespace, j.Spec)
+	target := access.TargetOfJob(j)
 	err = checkCreated(x, required, target, j.CreatedBy)
 	if err != nil && required == access.View && j.RunStep != nil { // a client that may view a run may view its jobs
 		run, runErr := a.machine.WorkflowRun(x.Context(), j.RunStep.Run)

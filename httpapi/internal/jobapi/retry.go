@@ -190,5 +190,5 @@ func retriedJob(plan *retryplan.JobPlan) api.RetriedJob {
 func isUnsuccessful(j *model.Job) bool { return j.State.Terminal() && j.State != job.Completed }
 
 func mayView(p access.Principal, j *model.Job) bool {
-	return p.Can(access.View, access.JobTarget(j.Namespace, j.Spec))
+	return p.Can(access.View, access.TargetOfJob(j))
 }

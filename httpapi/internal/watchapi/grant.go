@@ -121,7 +121,7 @@ func (h *Handler) checkIssuer(ctx context.Context, grant *model.WatchToken) erro
 		return err
 	case j.Namespace != grant.Namespace:
 		return job.ErrJobNotFound
-	case issuer.Can(access.Submit, access.JobTarget(j.Namespace, j.Spec)):
+	case issuer.Can(access.Submit, access.TargetOfJob(j)):
 		return nil
 	case j.RunStep != nil && h.checkRun(ctx, issuer, j.Namespace, j.RunStep.Run) == nil:
 		return nil // a client that may view a run may view its jobs

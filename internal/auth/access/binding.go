@@ -36,6 +36,9 @@ func JobTarget(namespace string, s *model.Spec) Target {
 	return Target{Namespace: namespace, Queue: s.Queue, Type: s.Type}
 }
 
+// TargetOfJob is [JobTarget] for a stored job.
+func TargetOfJob(j *model.Job) Target { return JobTarget(j.Namespace, j.Spec) }
+
 func isNarrowed(b *model.RoleBinding) bool { return len(b.Queues)+len(b.Types)+len(b.Workflows) > 0 }
 
 func appliesIn(b *model.RoleBinding, namespace string) bool {

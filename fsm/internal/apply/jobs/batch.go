@@ -205,7 +205,7 @@ func (a *BatchApplier) checkMayAddToBatch(name string, batch *model.Batch, from 
 		if err != nil {
 			return err
 		}
-		target := access.JobTarget(j.Namespace, j.Spec)
+		target := access.TargetOfJob(j)
 		mayActForJob := caller.Can(access.ConnectAgent, target) || caller.CheckOwned(target, j.CreatedBy) == nil
 		if j.Batch == batch.ID && mayActForJob {
 			return nil

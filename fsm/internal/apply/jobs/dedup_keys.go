@@ -99,7 +99,7 @@ func (a *Deduplicator) checkMayShareKey(s *model.Spec, id job.ID, key string) *j
 	}
 
 	j := a.jobs.Find(id)
-	if j != nil && submitter.CheckOwned(access.JobTarget(j.Namespace, j.Spec), j.CreatedBy) != nil {
+	if j != nil && submitter.CheckOwned(access.TargetOfJob(j), j.CreatedBy) != nil {
 		return ErrKeyUsedByOther(submitter, key)
 	}
 	return nil

@@ -182,7 +182,7 @@ func (a *Controller) applyRunTimeChange(j *model.Job, c *job.JobChange) (changes
 // existing job (old) and to submit the resulting spec (next).
 func (a *Controller) checkMayResubmit(old *model.Job, next *model.Spec) *job.Error {
 	caller := a.PrincipalNamed(a.Actor)
-	if err := caller.CheckOwned(access.JobTarget(old.Namespace, old.Spec), old.CreatedBy); err != nil {
+	if err := caller.CheckOwned(access.TargetOfJob(old), old.CreatedBy); err != nil {
 		return err
 	}
 	return caller.CheckJobOfType(old.Namespace, next, "", a.TypeDefaults)

@@ -48,7 +48,7 @@ func (a *outcomeRecorder) recordJobResult(s *model.Schedule, j *model.Job) {
 	}
 
 	var message string
-	if j.Error != nil && a.scheduleTarget(s) == access.JobTarget(j.Namespace, j.Spec) {
+	if j.Error != nil && a.scheduleTarget(s) == access.TargetOfJob(j) {
 		message = fact.OfFailure(j.Error)
 	}
 	a.recordScheduleResult(s, result, message)
