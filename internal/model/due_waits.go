@@ -100,3 +100,8 @@ func HasWaits(s *job.Steps) bool {
 	}
 	return len(s.Waits) > 0
 }
+
+// HasBackoff reports whether one of the waits is the backoff before the retry of a failed step.
+func HasBackoff(waits []job.StepWait) bool {
+	return slices.ContainsFunc(waits, func(w job.StepWait) bool { return w.Retry != nil })
+}

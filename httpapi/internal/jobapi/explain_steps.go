@@ -37,7 +37,7 @@ func (e *Explainer) explainSuspension(j *model.Job, now job.Time) {
 		e.addReason(api.ReasonNotDue, "the job was rescheduled; it will be ready at %s", describeDeadline(j.ReadyAt, now))
 	}
 
-	if slices.ContainsFunc(waits, func(w job.StepWait) bool { return w.Retry != nil }) {
+	if model.HasBackoff(waits) {
 		e.suggestJobAction(j, job.ActionRetryJob, "retries the failed steps now")
 	} else if len(waits) > 0 {
 		e.suggestJobAction(j, job.ActionPromoteJob, "ends the sleeps and waits, and runs the job now")
