@@ -11,6 +11,7 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/shared/chanutil"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
 )
 
@@ -296,10 +297,8 @@ func configChangeError(err error) error {
 // lockConfigChanges serializes membership changes. Without the lock, a concurrent change could
 // invalidate a caller's checks before the caller makes its own change.
 func (m *Manager) lockConfigChanges(ctx context.Context) (release func(), err error) {
-	select {
-	case m.configChangeLock <- struct{}{}:
-		return func() { <-m.configChangeLock }, nil
-	case <-ctx.Done():
+	if !chanutil.Acquire(ctx, m.configChangeLock) {
 		return nil, context.Cause(ctx)
 	}
+	return func() { <-m.configChangeLock }, nil
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/shared/chanutil"
 	"github.com/orrery-io/orrery/internal/sliceutil"
 )
 
@@ -78,12 +79,10 @@ func (rd *Reader) History(ctx context.Context, q *HistoryQuery) (*History, error
 	ctx, cancel := context.WithTimeoutCause(ctx, historyTimeout, errHistoryTimeout)
 	defer cancel()
 
-	select {
-	case rd.historySlots <- struct{}{}:
-		defer func() { <-rd.historySlots }()
-	case <-ctx.Done():
+	if !chanutil.Acquire(ctx, rd.historySlots) {
 		return nil, context.Cause(ctx)
 	}
+	defer func() { <-rd.historySlots }()
 
 	scan := &historyScan{query: q}
 	scan.TimeRange, scan.Step, scan.source = q.chooseStep()

@@ -127,12 +127,10 @@ func (w *Worker) Close() {
 // handleJob runs a job or call in a worker process.
 func (w *Worker) handleJob(ctx context.Context, j *agent.Job[[]byte], readiness *agent.Readiness) (any, error) {
 	if j.IsCall() {
-		select {
-		case w.callSem <- struct{}{}:
-			defer func() { <-w.callSem }()
-		case <-ctx.Done():
+		if !chanutil.Acquire(ctx, w.callSem) {
 			return nil, context.Cause(ctx)
 		}
+		defer func() { <-w.callSem }()
 	}
 
 	for {

@@ -50,12 +50,10 @@ type backgroundBudget struct {
 
 // acquire returns false if ctx ends first.
 func (b *backgroundBudget) acquire(ctx context.Context, need load) bool {
-	select {
-	case b.front <- struct{}{}:
-		defer func() { <-b.front }()
-	case <-ctx.Done():
+	if !chanutil.Acquire(ctx, b.front) {
 		return false
 	}
+	defer func() { <-b.front }()
 
 	for !b.tryAcquire(need) {
 		if !chanutil.Wait(ctx, b.released) {

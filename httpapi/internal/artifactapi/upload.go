@@ -20,6 +20,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/overload/memory"
+	"github.com/orrery-io/orrery/internal/shared/chanutil"
 	"github.com/orrery-io/orrery/internal/shared/ctxutil"
 )
 
@@ -180,12 +181,10 @@ func (h *Handler) storeContent(ctx context.Context, x *rest.Exchange, start *com
 // other writes therefore do not wait for a chunk, and uploads slow down when the cluster is busy.
 // A short chunk is the last of its upload and needs no pause.
 func (h *Handler) commitChunk(ctx context.Context, x *rest.Exchange, c *command.AppendUpload) error {
-	select {
-	case h.chunkSlot <- struct{}{}:
-		defer func() { <-h.chunkSlot }()
-	case <-ctx.Done():
+	if !chanutil.Acquire(ctx, h.chunkSlot) {
 		return context.Cause(ctx)
 	}
+	defer func() { <-h.chunkSlot }()
 
 	start := time.Now()
 	_, err := h.propose(ctx, x, c)

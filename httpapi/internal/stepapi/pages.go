@@ -6,6 +6,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/shared/chanutil"
 	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
@@ -31,12 +32,10 @@ func (s *Session) read(ctx context.Context, req *wire.Step, ack *wire.StepAck) e
 
 // fillPage reads the children of a finished step, or the job's steps if step is nil.
 func (s *Session) fillPage(ctx context.Context, j *model.Job, step *job.Step, page *wire.StepPage) error {
-	select {
-	case s.readers <- struct{}{}:
-		defer func() { <-s.readers }()
-	case <-ctx.Done():
+	if !chanutil.Acquire(ctx, s.readers) {
 		return ctx.Err()
 	}
+	defer func() { <-s.readers }()
 
 	if step == nil {
 		steps, err := s.Machine.Query().JobSteps(ctx, j, page.Offset, maxPageEntries)

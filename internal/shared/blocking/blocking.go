@@ -7,6 +7,8 @@ import (
 	"os"
 	"sync/atomic"
 	"time"
+
+	"github.com/orrery-io/orrery/internal/shared/chanutil"
 )
 
 // ErrTimeout means that a call did not return in time, or that an earlier call with the same Guard
@@ -41,9 +43,7 @@ func CallWithTimeout[T any](ctx context.Context, g *Guard, f func() (T, error)) 
 
 	ctx, cancel := context.WithTimeoutCause(ctx, g.timeout, ErrTimeout)
 	defer cancel()
-	select {
-	case g.semaphore <- struct{}{}:
-	case <-ctx.Done():
+	if !chanutil.Acquire(ctx, g.semaphore) {
 		return zero, context.Cause(ctx)
 	}
 

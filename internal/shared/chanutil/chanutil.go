@@ -44,3 +44,14 @@ func IsClosed(c <-chan struct{}) bool {
 		return false
 	}
 }
+
+// Acquire takes a slot of a semaphore, which is a buffered channel, and returns true. It returns false if
+// ctx is done first. To release the slot, receive from the channel.
+func Acquire(ctx context.Context, semaphore chan<- struct{}) bool {
+	select {
+	case semaphore <- struct{}{}:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}

@@ -1,2 +1,2 @@
-// Package chanutil provides helpers for channels that wake up a goroutine.
+// Package chanutil provides helpers for channels that wake up a goroutine or act as a semaphore.
 package chanutil

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/shared/chanutil"
 	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
@@ -55,9 +56,7 @@ func (j *RawJob) Checkpoint(ctx context.Context, data []byte) error {
 	select {
 	case state.saveSlot <- struct{}{}: // if the slot is free, send the checkpoint once even if ctx has ended
 	default:
-		select {
-		case state.saveSlot <- struct{}{}:
-		case <-ctx.Done():
+		if !chanutil.Acquire(ctx, state.saveSlot) {
 			return context.Cause(ctx)
 		}
 	}
