@@ -2,7 +2,6 @@ package bundle
 
 import (
 	"bytes"
-	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
@@ -10,6 +9,8 @@ import (
 
 	"github.com/prometheus/common/expfmt"
 	"github.com/prometheus/common/model"
+
+	"github.com/orrery-io/orrery/internal/shared/jsonvalue"
 )
 
 // omitted replaces a value that no allowlist names. The field remains, because its presence is often
@@ -44,9 +45,7 @@ var (
 
 func (a allowlist) filterJSON(body []byte) ([]byte, error) {
 	var object map[string]any
-	decoder := json.NewDecoder(bytes.NewReader(body))
-	decoder.UseNumber()
-	if err := decoder.Decode(&object); err != nil {
+	if err := jsonvalue.NewNumberDecoder(body).Decode(&object); err != nil {
 		return nil, err
 	}
 	return marshal(a.filter(object, "", false))

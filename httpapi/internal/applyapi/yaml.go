@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/orrery-io/orrery/internal/shared/jsonvalue"
 	"github.com/orrery-io/orrery/internal/text/yamldoc"
 	"go.yaml.in/yaml/v3"
 )
@@ -69,9 +70,7 @@ func fromJSON(text []byte) *yaml.Node {
 
 // parseJSON converts valid JSON to a node. It keeps the order of fields and the spelling of numbers.
 func parseJSON(text []byte) *yaml.Node {
-	d := json.NewDecoder(bytes.NewReader(text))
-	d.UseNumber()
-	return nextJSONValue(d)
+	return nextJSONValue(jsonvalue.NewNumberDecoder(text))
 }
 
 func nextJSONValue(decoder *json.Decoder) *yaml.Node {

@@ -1,7 +1,6 @@
 package callapi
 
 import (
-	"bytes"
 	"encoding/json"
 	"reflect"
 	"strconv"
@@ -10,6 +9,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/shared/jsonvalue"
 	"github.com/orrery-io/orrery/internal/shared/textutil"
 	"github.com/orrery-io/orrery/internal/shared/wire"
 )
@@ -80,8 +80,6 @@ func (s *stopSentinelValue) matches(m *wire.Message) bool {
 
 // decodeJSONKeepingNumbers decodes valid JSON, using json.Number for numbers.
 func decodeJSONKeepingNumbers(text []byte) (v any) {
-	dec := json.NewDecoder(bytes.NewReader(text))
-	dec.UseNumber()
-	_ = dec.Decode(&v)
+	_ = jsonvalue.NewNumberDecoder(text).Decode(&v)
 	return v
 }

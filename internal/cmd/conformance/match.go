@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/orrery-io/orrery/internal/shared/jsonvalue"
 	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
@@ -46,8 +47,7 @@ func formatTruncatedJSON(v any) string {
 }
 
 func decodeJSON(b []byte) (any, error) {
-	decoder := json.NewDecoder(bytes.NewReader(b))
-	decoder.UseNumber()
+	decoder := jsonvalue.NewNumberDecoder(b)
 	var v any
 	if err := decoder.Decode(&v); err != nil {
 		return nil, err

@@ -18,6 +18,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/lang/budget"
+	"github.com/orrery-io/orrery/internal/shared/jsonvalue"
 )
 
 // These constants limit the JSON that an expression produces.
@@ -41,10 +42,8 @@ func DecodeJSON(raw []byte) any {
 		return nil
 	}
 
-	d := json.NewDecoder(bytes.NewReader(raw))
-	d.UseNumber()
 	var v any
-	if d.Decode(&v) != nil {
+	if jsonvalue.NewNumberDecoder(raw).Decode(&v) != nil {
 		return nil // unreachable for valid JSON
 	}
 	return convertNumbers(v)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/orrery-io/orrery/internal/lang/budget"
 	"github.com/orrery-io/orrery/internal/lang/pattern"
+	"github.com/orrery-io/orrery/internal/shared/jsonvalue"
 	"github.com/orrery-io/orrery/internal/shared/textutil"
 	"github.com/santhosh-tekuri/jsonschema/v6"
 )
@@ -258,10 +259,8 @@ const (
 // decodeJSONWithNumberLimits decodes JSON with numbers as json.Number. It rejects numbers that
 // exceed maxNumberLength or maxExponentDigits.
 func decodeJSONWithNumberLimits(text []byte) (any, []FieldError) {
-	d := json.NewDecoder(bytes.NewReader(text))
-	d.UseNumber()
 	var v any
-	if err := d.Decode(&v); err != nil {
+	if err := jsonvalue.NewNumberDecoder(text).Decode(&v); err != nil {
 		return nil, []FieldError{{"", "is not valid JSON: " + err.Error()}}
 	}
 	if pointer, found := findHugeNumber(v, ""); found {

@@ -1,6 +1,7 @@
 package jsonvalue
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"math"
@@ -70,4 +71,11 @@ func parseNumber(text string) (any, error) {
 		return float, nil
 	}
 	return json.Number(text), nil
+}
+
+// NewNumberDecoder returns a decoder for text that stores every number in an interface as a [json.Number].
+func NewNumberDecoder(text []byte) *json.Decoder {
+	decoder := json.NewDecoder(bytes.NewReader(text))
+	decoder.UseNumber()
+	return decoder
 }

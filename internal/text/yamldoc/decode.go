@@ -1,15 +1,15 @@
 package yamldoc
 
 import (
-	"bytes"
 	"cmp"
-	"encoding/json"
 	"errors"
 	"reflect"
 	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/orrery-io/orrery/internal/shared/jsonvalue"
 )
 
 // maxDecodeErrors is the maximum number of problems that Decode reports.
@@ -62,9 +62,7 @@ func (d *decoder) decode(node *yaml.Node, dest reflect.Value) {
 		dest.Set(reflect.New(dest.Type().Elem()))
 		d.decode(node, dest.Elem())
 	case kind == reflect.Interface:
-		jsonDecoder := json.NewDecoder(bytes.NewReader(AppendJSON(nil, node)))
-		jsonDecoder.UseNumber()
-		d.report(jsonDecoder.Decode(dest.Addr().Interface()))
+		d.report(jsonvalue.NewNumberDecoder(AppendJSON(nil, node)).Decode(dest.Addr().Interface()))
 	case kind == reflect.Slice && node.Kind == yaml.SequenceNode:
 		dest.Set(reflect.MakeSlice(dest.Type(), len(node.Content), len(node.Content)))
 		for i, item := range node.Content {

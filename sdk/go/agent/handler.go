@@ -1,7 +1,6 @@
 package agent
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -175,9 +174,8 @@ func rejectUnknownFields[In any](payload []byte, args In) error {
 }
 
 func decodeStrictly[In any](text []byte) error {
-	dec := json.NewDecoder(bytes.NewReader(text))
+	dec := jsonvalue.NewNumberDecoder(text)
 	dec.DisallowUnknownFields()
-	dec.UseNumber()
 	return dec.Decode(new(In))
 }
 
