@@ -2,6 +2,7 @@ package featuretest_test
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -107,4 +108,30 @@ func TestRenamedStepIsNoticedAfterItsWaitHasEnded(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestBranchThatFailsBeforeItsWaitIsRetried(t *testing.T) {
+	t.Parallel()
+	var failuresLeft, shipments atomic.Int64
+	runOperatorTest(t, func(ctx context.Context) error {
+		other := make(chan error, 1)
+		go func() {
+			if failuresLeft.Add(-1) >= 0 {
+				other <- errors.New("the database is down")
+				return
+			}
+			other <- agent.Sleep(ctx, "long", 2*time.Hour)
+		}()
+		err := agent.Sleep(ctx, "short", time.Hour)
+		if err == nil {
+			_, err = agent.Step(ctx, "ship", func(context.Context) (int64, error) { return shipments.Add(1), nil })
+		}
+		return errors.Join(err, <-other)
+	}, func(t *testing.T, r recoveryTest) {
+		failuresLeft.Store(2)
+		time.Sleep(3 * time.Hour)
+		if j := succeeds(r.Jobs.Get(t.Context(), recoveryChild))(t); j.State != job.Completed || shipments.Load() != 1 {
+			t.Errorf("the job is %s with the error %+v, after %d shipments", j.State, j.Error, shipments.Load())
+		}
+	})
 }

@@ -178,7 +178,7 @@ func (s *stepState) checkMustReach() {
 	}
 }
 
-// checkRenamed fails the job if a new step precedes a step that the handler had reached when the job was suspended.
+// checkRenamed fails the attempt if a new step precedes a step that the handler had reached when the job was suspended.
 // The new step may have completed under another name, so it must not run. Other goroutines first get time to
 // return to their steps. The caller holds s.mu.
 func (s *stepState) checkRenamed(call *stepCall) {
@@ -197,12 +197,20 @@ func (s *stepState) checkRenamed(call *stepCall) {
 	s.awaitReplay(limit, mayProceed)
 	s.heldSteps--
 
-	if !mayProceed() {
-		message := fmt.Sprintf("the job was suspended %s, but the handler reaches the new step %q first; if you renamed or added a step, "+
-			`restore the code and retry the job, or run the new step with "orrery job retry %d --use-recorded"`,
-			s.skippedStep(after), call.name, s.dispatch.Job)
-		s.endLocked(failedAt(call.name, &Error{Kind: job.DivergedKind, Message: message}))
+	if mayProceed() {
+		return
 	}
+
+	message := fmt.Sprintf("the job was suspended %s, but the handler reaches the new step %q first; if you renamed or added a step, "+
+		`restore the code and retry the job, or run the new step with "orrery job retry %d --use-recorded"`,
+		s.skippedStep(after), call.name, s.dispatch.Job)
+	var err error = &Error{Kind: job.DivergedKind, Message: message}
+	// A step that follows a later outcome is expected to be new. The branch that is missing may have failed
+	// outside a step, so another attempt can succeed.
+	if after <= s.dispatch.SuspendedAfter {
+		err = Permanent(err)
+	}
+	s.endLocked(&attributedError{err, call.name})
 }
 
 // skippedStep describes a step that the handler must reach before it starts a new one, or returns "". That is a

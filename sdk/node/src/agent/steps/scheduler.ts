@@ -1,11 +1,11 @@
 import { never } from "../../promises.js";
 import { clearTimeout, performance, setImmediate, setTimeout } from "../../real-time.js";
 import { maxTimerDelay } from "../../timers.js";
-import { outcomeFromError } from "../outcomes.js";
+import { JobError, outcomeFromError } from "../outcomes.js";
 import type { Dispatch, Step, StepAck, StepOutcome } from "../protocol.js";
 import { inspectCallers } from "./callers.js";
 import { Channel } from "./channel.js";
-import { failed, rejected, stopped, replayed, suspended, type AttemptContext, type Ending } from "./context.js";
+import { failed, failedWith, rejected, stopped, replayed, suspended, type AttemptContext, type Ending } from "./context.js";
 import { cancellationOf, diverged } from "./errors.js";
 import { Failures } from "./failures.js";
 import { History } from "./history.js";
@@ -254,7 +254,10 @@ export class Scheduler {
 		const bypassed = this.replay.bypassedBy(step);
 		if (bypassed) {
 			const message = `the job was suspended ${bypassed}, but the handler reaches the new step "${step.name}" first; if you renamed or added a step, restore the code and retry the job, or run the new step with "orrery job retry ${this.dispatch.job} --use-recorded"`;
-			this.end(failed(diverged(message), step.name));
+			// A step that follows a later outcome is expected to be new. The branch that is missing may have failed
+			// outside a step, so another attempt can succeed.
+			const permanent = step.after <= (this.dispatch.suspended_after ?? 0);
+			this.end(failedWith(new JobError(message, { kind: "diverged", permanent }), step.name));
 		}
 	}
 

@@ -28,8 +28,8 @@ class Ending:
     def replay(self) -> None:
         self._decide({"outcome": "replay"})
 
-    def fail(self, step: str, message: str, kind: str = "error") -> None:
-        error = {"kind": kind, "message": message, "permanent": True, "step": step}
+    def fail(self, step: str, message: str, kind: str = "error", *, permanent: bool = True) -> None:
+        error = {"kind": kind, "message": message, "permanent": permanent, "step": step}
         self._decide({"outcome": "failed", "error": error})
 
     def continue_as_new(self, payload: Message, shielded: bool) -> None:
