@@ -129,7 +129,7 @@ func TestLowMemoryResidentRows(t *testing.T) {
 type onAgentRejectedWriter func()
 
 func (rejected onAgentRejectedWriter) Write(line []byte) (int, error) {
-	if bytes.Contains(line, []byte("have filled the part")) {
+	if bytes.Contains(line, []byte("memory for definitions and keys is full")) {
 		rejected()
 	}
 	return len(line), nil
