@@ -128,3 +128,13 @@ def test_workflow_rejects_job_options() -> None:
     review.delay = 3600
     run = run_handler(lambda job: job.detach("later", review))
     assert "a workflow takes no options; remove delay" in str(run.error)
+
+
+def test_child_can_finish_while_its_detached_job_sleeps() -> None:
+    def order(job: orrery.BlockingJob) -> str:
+        job.detach("remind", orrery.workflow("reminder"))
+        job.durable_sleep("pack", 60)
+        return "shipped"
+
+    children = {"order": order, "reminder": lambda job: job.durable_sleep("wait", 3600)}
+    assert run_handler(lambda job: job.invoke("order", orrery.workflow("order")), children=children).result == "shipped"
