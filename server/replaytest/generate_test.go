@@ -11,7 +11,8 @@ const maxSteps = 30
 
 type generator struct {
 	*rand.Rand
-	names int
+	names   int
+	signals int
 	// mayGather and mayRaceNatively allow the statements that leave steps unfinished.
 	mayGather, mayRaceNatively bool
 }
@@ -87,6 +88,12 @@ func (g *generator) shuffled(s ...statement) []statement {
 func (g *generator) name(prefix string) string {
 	g.names++
 	return fmt.Sprint(prefix, g.names)
+}
+
+// signalName never repeats, even after continue-as-new, because a test helper gives every signal to every job.
+func (g *generator) signalName() string {
+	g.signals++
+	return fmt.Sprint("signal", g.signals)
 }
 
 func (g *generator) named(o op) statement { return statement{Op: o, Name: g.name(string(o))} }
@@ -257,7 +264,7 @@ func (g *generator) raceOf(branches ...statement) statement {
 }
 
 func (g *generator) signalledWait() []statement {
-	signal := g.name("signal")
+	signal := g.signalName()
 	s := pick(g, g.wait(signal), g.raceOf(g.wait(signal)))
 	if g.oneIn(2) {
 		return []statement{g.send(signal), s}
@@ -268,7 +275,7 @@ func (g *generator) signalledWait() []statement {
 
 // lateSignal returns a step whose timer beats a signal, and a wait that must still receive the signal.
 func (g *generator) lateSignal() []statement {
-	signal := g.name("signal")
+	signal := g.signalName()
 	s := g.wait(signal)
 	if g.oneIn(2) {
 		s = g.raceOf(s, g.sleep(1))
@@ -282,7 +289,7 @@ func (g *generator) lateSignal() []statement {
 
 // race returns a race that a signal loses, and a wait that must receive that signal later.
 func (g *generator) race() []statement {
-	signal := g.name("signal")
+	signal := g.signalName()
 	branches := []statement{g.wait(signal)}
 	if g.oneIn(2) {
 		branches = append(branches, g.sleep(g.delay()))
@@ -295,7 +302,7 @@ func (g *generator) race() []statement {
 // nativeRace returns a race whose loser's signal arrives afterward. If the handler awaits the loser,
 // later replays find both outcomes in the history.
 func (g *generator) nativeRace() []statement {
-	signal := g.name("signal")
+	signal := g.signalName()
 	s := g.named(opFirst)
 	winner := pick(g, g.recoveringStep(), g.sleep(g.delay()), g.invoke(g.recoveringStep()))
 	s.Then = []statement{g.send(signal)}
