@@ -108,7 +108,7 @@ func (c *terminationChecker) checkWorkIsStopping(m *fsm.Machine, r *model.Run) e
 		return fmt.Errorf("run %d was terminated, but its step %s is %s", r.ID, r.Steps[i].ID, r.Steps[i].State)
 	}
 	for _, id := range c.jobs[r.ID] {
-		if j, err := m.Job(context.Background(), id); err == nil && j.RunStep != nil && !j.State.Terminal() && !j.CancelRequested {
+		if j, err := m.Job(context.Background(), id); err == nil && j.RunStep != nil && !j.State.Terminal() && !j.Stopping() {
 			return fmt.Errorf("run %d was terminated, but its job %d is %s and was not cancelled", r.ID, id, j.State)
 		}
 	}
