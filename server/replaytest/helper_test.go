@@ -19,6 +19,9 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/agent/agenttest"
 )
 
+var signalsPerJob = flag.Bool("signals-per-job", false,
+	"skip the programs that signal a child, for a helper in which each job has its own copy of the signals, timed from its own start")
+
 // A helperCase is the input of a test helper, which takes its events in advance.
 type helperCase struct {
 	Program           *program        `json:"program"`
@@ -72,7 +75,7 @@ func checkHelper(t *testing.T, programs uint64, nativeRaces bool, run func(*tria
 	for seed := *firstSeed; programs > 0 && !t.Failed(); seed++ {
 		tr := newTrial(nil, generate(fmt.Sprint(seed), seed, nativeRaces), seed, 0)
 		c, ok := newHelperCase(tr)
-		if !ok {
+		if !ok || *signalsPerJob && tr.want.signalsChild {
 			continue
 		}
 		programs--

@@ -16,6 +16,8 @@ type prediction struct {
 	killedCalls int
 	// events holds the signals and cancellations, in order.
 	events []causedEvent
+	// signalsChild is set if one of the events is a signal for a child.
+	signalsChild bool
 	// steps holds the steps that the run starts.
 	steps   map[stepID]*statement
 	state   job.State
@@ -50,6 +52,7 @@ type referenceJob struct {
 	// cancelPending is true from a cancellation until a step throws it.
 	cancelled, cancelPending bool
 	failedCleanup            bool
+	isChild                  bool
 }
 
 func predict(p *program) *prediction {
@@ -214,6 +217,7 @@ func (j *referenceJob) apply(e event, cause string) {
 	}
 	if e.Signal != "" {
 		j.signals[e.Signal] = append(j.signals[e.Signal], cause)
+		j.prediction.signalsChild = j.prediction.signalsChild || j.isChild
 	}
 	if e.Cancel {
 		j.cancelled = true
@@ -233,7 +237,7 @@ func (j *referenceJob) outcome(s *statement, name, seen string) (string, *failur
 		j.signals[s.Signal] = queue[1:]
 		return queue[0], nil
 	case opInvoke:
-		child := &referenceJob{prediction: j.prediction, maxAttempts: cmp.Or(s.MaxAttempts, 1), signals: map[string][]string{}}
+		child := &referenceJob{prediction: j.prediction, maxAttempts: cmp.Or(s.MaxAttempts, 1), signals: map[string][]string{}, isChild: true}
 		result, f := child.run(j.programID+"/"+name, s.Child)
 		if f != nil {
 			return "", &failure{name, name}

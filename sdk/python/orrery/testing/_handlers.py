@@ -30,8 +30,8 @@ def run_handler(handler: Callable[..., Any] | Task[..., Any], payload: Any = Non
     If a task fails, its @task.on_failure function runs next. See HandlerResult.failure_handler.
 
     Children, including detached ones, run in the same way: on the same clock, and with the same
-    signals, middleware and fakes. A cancelled child can clean up. Its parent does not wait for
-    that, but run_handler does.
+    middleware and fakes. Each job gets its own copy of the signals, timed from its own start.
+    A cancelled child can clean up. Its parent does not wait for that, but run_handler does.
 
     Args:
         handler: A handler or a task. To run an async one inside an event loop, use run_handler_async.
