@@ -5,7 +5,16 @@ import { JobError, outcomeFromError } from "../outcomes.js";
 import type { Dispatch, Step, StepAck, StepOutcome } from "../protocol.js";
 import { inspectCallers } from "./callers.js";
 import { Channel } from "./channel.js";
-import { failed, failedWith, rejected, stopped, replayed, suspended, type AttemptContext, type Ending } from "./context.js";
+import {
+	failed,
+	failedWith,
+	rejected,
+	stopped,
+	replayed,
+	suspended,
+	type AttemptContext,
+	type Ending,
+} from "./context.js";
 import { cancellationOf, diverged } from "./errors.js";
 import { Failures } from "./failures.js";
 import { History } from "./history.js";
