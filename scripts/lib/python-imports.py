@@ -15,6 +15,7 @@ EXEMPT = {
     # The application supplies these.
     "orrery/_celery/": {"amqp", "billiard", "celery", "kombu"},
     "orrery/_tasks/reloader.py": {"watchfiles"},
+    "orrery/_test_worker.py": {"django"},
     "orrery/celery.py": {"celery", "kombu"},
     "orrery/django/": {"asgiref", "django"},
     "orrery/opentelemetry.py": {"opentelemetry"},
