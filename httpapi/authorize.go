@@ -137,9 +137,21 @@ func deniedInNamespace(x *rest.Exchange, acceptsNarrowedRole bool) error {
 		return denied.WithHint("you need the operator role, which may be narrowed to your queues, types or workflows (or the viewer role, for a diff); " +
 			"use --namespace to select its namespace, even if the files name their own; `orrery whoami` shows your roles")
 	case acceptsNarrowedRole:
-		return denied.WithHint("%s, narrowed with --queue, --type or --workflow to the work that you need", denied.Hint)
+		hint := x.Principal.Denied(rt.Permission, placeholderTarget(x)).Hint
+		return denied.WithHint("%s; --type, --queue and --workflow each narrow a role", hint)
 	}
 	return denied
+}
+
+// placeholderTarget stands for the target of a request that is denied before it is read.
+func placeholderTarget(x *rest.Exchange) access.Target {
+	switch x.Route.Tag {
+	case "queues", "limits":
+		return access.Target{Namespace: x.Namespace, Queue: "QUEUE"}
+	case "workflows", "runs":
+		return access.Target{Namespace: x.Namespace, Workflow: "WORKFLOW"}
+	}
+	return access.Target{Namespace: x.Namespace, Type: "TYPE"}
 }
 
 // targetCheck checks a permission for the resource that a request names.

@@ -27,6 +27,8 @@ func shellWord(name string) string {
 	return "'" + strings.ReplaceAll(name, "'", `'\''`) + "'"
 }
 
+var concealedScopes = map[string]string{"job": " --type TYPE", "schedule": " --type TYPE", "run": " --workflow WORKFLOW"}
+
 // scopeFlags returns the flags of `orrery identity grant` that cover a target and nothing else.
 func scopeFlags(target string) string {
 	_, f, _, _ := fact.Cut(target)
@@ -34,7 +36,8 @@ func scopeFlags(target string) string {
 		return "--all-namespaces"
 	}
 	if f.Name != fact.Target.Name || len(f.Args) != len(fact.Target.Params) { // the target is concealed or truncated
-		return "--namespace NAME"
+		kind, _, _ := strings.Cut(target, " ")
+		return "--namespace NAME" + concealedScopes[kind]
 	}
 
 	flags := []string{"--namespace", model.NamespaceName(f.Args[3])}
