@@ -79,6 +79,7 @@ export async function single_sign_on({ page, context, cluster, api, namespace, b
   await allReturn(200);
   await page.getByText("Sign out oidc:eve").click();
   await allReturn(401);
+  await page.getByRole("link", { name: "Sign in with SSO" }).waitFor(); // signing out reloads the page
 
   // The CLI starts and finishes on one node, and the callback reaches another.
   const env = { ...process.env, HOME: cluster.data, XDG_CONFIG_HOME: join(cluster.data, "config") };

@@ -50,6 +50,7 @@ export async function queues_and_limits({
   await expectText("Undone");
   await runAction("Pause", {});
   await runAction("Resume");
+  await button("Pause").waitFor(); // the deletion applies only to the revision on the screen
   await runAction("Delete", {});
   await expectText("No limits yet");
 }
