@@ -202,7 +202,7 @@ func (s *stepState) checkRenamed(call *stepCall) {
 	}
 
 	message := fmt.Sprintf("the job was suspended %s, but the handler reaches the new step %q first; if you renamed or added a step, "+
-		`restore the code and retry the job, or run the new step with "orrery job retry %d --use-recorded"`,
+		`restore the code and retry the job, or run the new step with "orrery job retry %d --use-recorded"; otherwise, a parallel branch may have failed outside a step`,
 		s.skippedStep(after), call.name, s.dispatch.Job)
 	var err error = &Error{Kind: job.DivergedKind, Message: message}
 	// A step that follows a later outcome is expected to be new. The branch that is missing may have failed

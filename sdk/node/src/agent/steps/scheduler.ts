@@ -262,7 +262,7 @@ export class Scheduler {
 	#checkRenamed(step: OpenStep): void {
 		const bypassed = this.replay.bypassedBy(step);
 		if (bypassed) {
-			const message = `the job was suspended ${bypassed}, but the handler reaches the new step "${step.name}" first; if you renamed or added a step, restore the code and retry the job, or run the new step with "orrery job retry ${this.dispatch.job} --use-recorded"`;
+			const message = `the job was suspended ${bypassed}, but the handler reaches the new step "${step.name}" first; if you renamed or added a step, restore the code and retry the job, or run the new step with "orrery job retry ${this.dispatch.job} --use-recorded"; otherwise, a parallel branch may have failed outside a step`;
 			// A step that follows a later outcome is expected to be new. The branch that is missing may have failed
 			// outside a step, so another attempt can succeed.
 			const permanent = step.after <= (this.dispatch.suspended_after ?? 0);
