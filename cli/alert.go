@@ -180,7 +180,7 @@ that it has already announced. When the mute ends, it reports the problems that 
 	}
 
 	flags := cmd.Flags()
-	flags.Var(flagtypes.FutureTime(&from), "from", "start at this `time`, in RFC 3339 format or as a duration from now (default: now)")
+	flags.Var(flagtypes.FutureTime(&from), "from", "start at this `time`: a timestamp, a local date or a duration from now (default: now)")
 	flags.Var(flagtypes.FutureTime(&until), "until", "end at this `time`")
 	flags.Var(flagtypes.Text(positiveDuration{&length}), "for", "end after this `duration`")
 	return cmd

@@ -55,7 +55,7 @@ A terminal may be too narrow for the details. To see every change, pass --json.`
 	flags.StringVar(&opts.Category, "category", "", "filter by `category`: admin, change, execution or denial")
 	flags.StringVar(&opts.TargetPrefix, "target", "", "filter by the start of the target's `path`, such as /v1/queues/")
 	flags.Var(flagtypes.PastTime(&opts.Since), "since",
-		"include only entries at or after this `time`, in RFC 3339 format or as an age such as 1h")
+		"include only entries at or after this `time`: a timestamp, a local date or an age such as 1h")
 	flags.Var(flagtypes.PastTime(&opts.Until), "until", "include only entries before this `time`")
 	a.registerLimitFlag(cmd, &limit, 50, "entries")
 	return cmd

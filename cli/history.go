@@ -59,7 +59,7 @@ dead-letter queue, and ERRORS counts failed attempts, including those that were 
 	flags.StringSliceVar(&opts.Queues, "queue", nil, "filter by comma-separated `queues`")
 	flags.StringSliceVar(&opts.Schedules, "schedule", nil, "filter by comma-separated `schedules`")
 	flags.Var(flagtypes.PastTime(&opts.Since), "since",
-		"start at this `time`, in RFC 3339 format or as an age such as 7d (default: 24h before the end)")
+		"start at this `time`: a timestamp, a local date or an age such as 7d (default: 24h before the end)")
 	flags.Var(flagtypes.PastTime(&opts.Until), "until", "end at this `time` (default: now)")
 	flags.Var(flagtypes.Duration(&opts.Step), "step", "show one row for each `duration`, such as 1h")
 	flags.IntVar(&opts.MaxSeries, "limit", 50, "maximum number of groups, up to 500")

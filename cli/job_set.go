@@ -52,7 +52,7 @@ dead letter or a cancelled job; a filter selects those only if it lists their st
 	flags := cmd.Flags()
 	flags.Var(flagtypes.OptionalInt(&bulk.Set.Priority), "priority", "new priority from 0 to 9; higher priorities run first")
 	flags.StringVar(&bulk.Set.Queue, "queue", "", "move the job to this `queue`")
-	flags.Var(flagtypes.FutureTime(&bulk.Set.RunAt), "run-at", "earliest `time` to run the job, in RFC 3339 format or as a duration from now; 0s means now")
+	flags.Var(flagtypes.FutureTime(&bulk.Set.RunAt), "run-at", "earliest `time` to run the job: a timestamp, a local date or a duration from now; 0s means now")
 	flags.StringVar(&bulk.Set.PinnedVersion, "pinned-version", "", "handler `version` that must continue the job, or \"none\" for any; renamed steps run again")
 	registerPayloadFlag(cmd, &payload)
 	flags.Uint64Var(&revision, "if-revision", 0, "change the job only if it still has this `revision`, as shown by \"orrery job show --json\"")

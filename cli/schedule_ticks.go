@@ -56,7 +56,7 @@ func newScheduleNextCmd(a *app) *cobra.Command {
 	}
 
 	cmd.Flags().IntVarP(&count, "count", "n", 10, "number of ticks to show")
-	cmd.Flags().Var(flagtypes.FutureTime(&from), "from", "show ticks from this `time`, in RFC 3339 format or as a duration from now (default now)")
+	cmd.Flags().Var(flagtypes.FutureTime(&from), "from", "show ticks from this `time`: a timestamp, a local date or a duration from now (default now)")
 	return cmd
 }
 
