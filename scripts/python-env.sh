@@ -7,13 +7,15 @@
 #   "$(scripts/python-env.sh)/bin/python" -m pytest sdk/python
 #
 # For a separate environment, pass a requirements file (relative to the repository's root) and a
-# Python version. Without micromamba, the version is that of python3.
+# Python version. The default version is in .python-version. Without micromamba, that version must be
+# on your PATH.
 
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 requirements=${1:-sdk/python/requirements-dev.txt}
-env=${XDG_CACHE_HOME:-$HOME/.cache}/orrery/python${2-}-$(git hash-object "$requirements" | cut -c1-12)
+version=${2:-$(<.python-version)}
+env=${XDG_CACHE_HOME:-$HOME/.cache}/orrery/python$version-$(git hash-object "$requirements" | cut -c1-12)
 
 mkdir -p "$(dirname "$env")"
 exec 9>"$env.lock"
@@ -22,9 +24,12 @@ if [[ ! -e $env/complete ]]; then
 	echo "creating the Python environment $env"
 	rm -rf "$env"
 	if command -v micromamba >/dev/null; then
-		micromamba create --quiet --yes --prefix "$env" --channel conda-forge "python=${2:-3.12}" pip
+		micromamba create --quiet --yes --prefix "$env" --channel conda-forge "python=$version" pip
+	elif command -v "python$version" >/dev/null; then
+		"python$version" -m venv "$env"
 	else
-		python3 -m venv "$env"
+		echo "python-env.sh: python$version is missing; install micromamba or Python $version"
+		exit 1
 	fi
 	PIP_ROOT_USER_ACTION=ignore "$env/bin/python" -m pip install --quiet --requirement "$requirements"
 	touch "$env/complete"

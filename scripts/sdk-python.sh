@@ -97,15 +97,15 @@ install_bound() {
 at_bound() { PATH=$tmp/$1/bin:$PATH run "$2"; }
 
 # Files that finish faster than pytest starts share a process.
-unit_tests=test_imports,test_log,test_loops,test_retry_cases,test_sentry_masking,test_submission,test_testing,test_transport,test_units
+unit_tests=test_deferred_annotations,test_imports,test_log,test_loops,test_retry_cases,test_sentry_masking,test_submission,test_testing,test_transport,test_units
 
 # The slowest steps start first.
 if [[ ${1-} == --short ]]; then
 	steps=("run test_conformance "{1,2}" 2" random_handlers{,_without_node} "connection_faults "{sync,async} types "run test_"{celery,agent,app,children,client,tasks,values,steps_and_twins} "run test_declared_options,test_ordering,test_payloads,test_stopped_work,test_streaming" "run $unit_tests" format lint)
 elif [[ ${1-} == --runtimes ]]; then
-	steps=("on_runtime "{3.10,3.15}" "{asyncio,uvloop,coverage})
+	steps=("on_runtime "{3.14,3.15}" "{asyncio,uvloop,coverage})
 elif [[ ${1-} == --bounds ]]; then
-	install_bound 3.10 lowest
+	install_bound 3.14 lowest
 	install_bound 3.15 highest
 	groups=(test_{celery_faults,celery,agent,task_worker} "test_django,test_django_transactions" "test_client,test_client_sharing,test_transport" "test_tasks,test_tracing,test_values")
 	steps=("${groups[@]/#/at_bound lowest }" "${groups[@]/#/at_bound highest }")

@@ -175,6 +175,6 @@ if (($# > 0)); then
 	exit
 fi
 go -C sdk/relay test -v -count 1 -timeout 45m
-python=$(scripts/python-env.sh sdk/python/requirements-outbox.txt 3.10)/bin/python
+python=$(scripts/python-env.sh sdk/python/requirements-outbox.txt)/bin/python
 (cd sdk/python && PYTHONPATH=$PWD:$PWD/tests "$python" -m pytest -q tests/test_outbox.py tests/test_django*.py)
 (cd sdk/node && npm ci --ignore-scripts --no-audit --no-fund && npm run --silent check && node --test test/dist/outbox.test.js)

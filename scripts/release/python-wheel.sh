@@ -104,7 +104,7 @@ for example in django fastapi; do
 	check_types
 done
 
-for version in 3.10 3.15; do
+for version in 3.14 3.15; do
 	python=$("$repo/scripts/python-env.sh" sdk/python/requirements-runtimes.txt "$version")/bin/python
 	for bound in lowest highest; do
 		# pip cannot select the lowest versions itself. The highest are left to each installer.

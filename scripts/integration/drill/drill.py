@@ -182,7 +182,7 @@ def check_ticks(policy: str, resumed_at: float) -> None:
     ticks = json.loads(get(f"/v1/schedules/{policy}/ticks?limit=200"))["ticks"]
     planned: list[int] = []
     for tick in ticks:
-        first = datetime.fromisoformat(tick["planned_at"].replace("Z", "+00:00"))
+        first = datetime.fromisoformat(tick["planned_at"])
         seconds = int(first.timestamp())
         planned += (seconds + i * TICK_SECONDS for i in range(tick["count"]))
         if policy == "all" and seconds < resumed_at:

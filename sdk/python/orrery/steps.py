@@ -6,9 +6,7 @@ import contextlib
 import math
 from dataclasses import KW_ONLY, dataclass
 from datetime import timedelta
-from typing import Any, Generic, TypeVar
-
-from typing_extensions import NamedTuple
+from typing import Any, Generic, NamedTuple, TypeVar
 
 from . import _ignored
 from ._agent.result import seconds_to_ms

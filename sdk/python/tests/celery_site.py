@@ -13,8 +13,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any, TypeVar
 
-from celery import VERSION, Celery
-from celery.backends.database.session import SessionManager
+from celery import Celery
 from nodes import SDK, TIMEOUT
 
 import orrery
@@ -23,7 +22,7 @@ import orrery.celery
 T = TypeVar("T")
 
 POOLS = ["prefork", "threads", "gevent"]
-TERMINATING_POOLS = ["prefork", "gevent"] if VERSION >= (5, 5) else ["prefork"]
+TERMINATING_POOLS = ["prefork", "gevent"]
 
 
 def eventually(condition: Callable[[], T | None]) -> T:
@@ -48,9 +47,8 @@ class Site:
         self.app = Celery("tests", broker=self.broker, backend=self._backend)
         self.app.conf.update(task_default_queue=self.queue, accept_content=["json", "pickle"])
 
-        # Create the tables before the workers race to do so. Celery 5.4's default manager creates
-        # them only in the first database of each process.
-        self.app.backend.ResultSession(SessionManager()).close()
+        # Create the tables before the workers race to do so.
+        self.app.backend.ResultSession().close()
 
     def start_worker(self, pool: str, *arguments: str, wait: bool = True, **env: str) -> subprocess.Popen[bytes]:
         name = f"{self.queue}@{len(self._workers)}"

@@ -7,7 +7,6 @@ import contextlib
 import enum
 import functools
 import os
-import sys
 import time
 from collections.abc import Awaitable, Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -177,7 +176,7 @@ async def join(style: str, branches: list[Callable[[], Any]]) -> None:
             for branch in branches:
                 nursery.start_soon(branch)
         return
-    if sys.version_info >= (3, 11) and style == "TaskGroup":
+    if style == "TaskGroup":
         async with asyncio.TaskGroup() as group:
             for branch in branches:
                 group.create_task(branch())

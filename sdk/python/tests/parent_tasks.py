@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import os
-import sys
 from datetime import date
 
 import orrery
@@ -44,7 +43,7 @@ async def days(numbers: list[int]) -> list[int]:
 @app.task
 async def branches(style: str, numbers: list[int]) -> list[int]:
     invocations = [branches.current_job().invoke(str(n), day.submission(n)) for n in numbers]
-    if sys.version_info >= (3, 11) and style == "group":
+    if style == "group":
         async with asyncio.TaskGroup() as group:
             tasks = [group.create_task(invocation) for invocation in invocations]
         return [task.result().day for task in tasks]

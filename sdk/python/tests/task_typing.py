@@ -3,9 +3,7 @@
 In strict mode, an unused "type: ignore" is an error, so each one asserts that mypy rejects its line.
 """
 
-from typing import Any
-
-from typing_extensions import assert_type
+from typing import Any, assert_type
 
 import orrery
 

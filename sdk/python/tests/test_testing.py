@@ -268,7 +268,7 @@ def test_defaults_order_options_and_objects_are_not_compared() -> None:
 
 
 @pytest.mark.skipif(runtime.NAME == "uvloop", reason="uvloop does not expose its timers")
-@pytest.mark.parametrize("form", ["wait_for", "wait", *(["timeout"] if hasattr(asyncio, "timeout") else [])])
+@pytest.mark.parametrize("form", ["wait_for", "wait", "timeout"])
 def test_asyncio_timeout_around_wait_is_rejected(form: str) -> None:
     async def limit(coroutine: Any) -> Any:
         if form == "wait_for":
@@ -276,7 +276,7 @@ def test_asyncio_timeout_around_wait_is_rejected(form: str) -> None:
         if form == "wait":
             done, _ = await asyncio.wait([asyncio.create_task(coroutine)], timeout=60)
             return done.pop().result()
-        async with getattr(asyncio, "timeout")(60):
+        async with asyncio.timeout(60):
             return await coroutine
 
     async def middleware(job: orrery.Job, handler: Any) -> Any:

@@ -13,7 +13,6 @@ from typing import Any
 
 from .._addresses import NodeList, is_trusted, normalize
 from .._credentials import TlsConfig, TokenSource
-from .._timeout import with_timeout
 from .calls import CallRegistry
 from .enrollment import JOIN_PREFIX, Enrollment
 from .executor import Executor
@@ -229,8 +228,9 @@ class Connection:
                 headers["Authorization"] = f"Bearer {token}"
             if namespace:
                 headers[_NAMESPACE_HEADER] = namespace
-            return await with_timeout(timeout, WebSocket.connect(address, headers, config.tls.context(address)))
-        except asyncio.TimeoutError:
+            async with asyncio.timeout(timeout):
+                return await WebSocket.connect(address, headers, config.tls.context(address))
+        except TimeoutError:
             raise ConnectionError("the handshake timed out") from None
         except HandshakeRejected as exc:
             if exc.status == 401:

@@ -8,8 +8,6 @@ from collections.abc import Callable
 from contextlib import closing, suppress
 from http import HTTPStatus
 
-from .._timeout import with_timeout
-
 _REQUEST_TIMEOUT = 5.0  # seconds
 
 
@@ -29,9 +27,10 @@ async def serve(host: str, port: int, is_ready: Callable[[], bool]) -> asyncio.S
     """Starts the server on the agent's own event loop, so that a stalled agent fails the check."""
 
     async def respond(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        ignored = OSError, EOFError, asyncio.LimitOverrunError, asyncio.TimeoutError, asyncio.CancelledError
+        ignored = OSError, EOFError, asyncio.LimitOverrunError, asyncio.CancelledError
         with closing(writer), suppress(*ignored):
-            request = await with_timeout(_REQUEST_TIMEOUT, reader.readuntil(b"\r\n\r\n"))
+            async with asyncio.timeout(_REQUEST_TIMEOUT):
+                request = await reader.readuntil(b"\r\n\r\n")
             status = HTTPStatus.NOT_FOUND
             if re.match(rb"(GET|HEAD) /readyz[ ?]", request):
                 status = HTTPStatus.OK if is_ready() else HTTPStatus.SERVICE_UNAVAILABLE

@@ -7,7 +7,6 @@ import base64
 import contextlib
 import inspect
 import math
-import sys
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any
@@ -187,7 +186,7 @@ def _failed(error: BaseException, cause: StopReason | None, reason: str) -> Outc
         return None
     details = _encode_error(error)
     if cause is StopReason.TIMEOUT:
-        stopped = isinstance(error, (asyncio.CancelledError, Stopped, TimeoutError, asyncio.TimeoutError))
+        stopped = isinstance(error, (asyncio.CancelledError, Stopped, TimeoutError))
         message = StopReason.TIMEOUT.value if stopped else f"{StopReason.TIMEOUT.value}: {details['message']}"
         details.pop("base_kinds", None)
         return Outcome({"outcome": "timed_out", "error": {**details, "kind": "timeout", "message": message}})
@@ -212,7 +211,7 @@ def seconds_to_ms(seconds: float) -> int:
 
 
 def _members(error: BaseException) -> Sequence[BaseException]:
-    if sys.version_info >= (3, 11) and isinstance(error, BaseExceptionGroup):  # from an asyncio.TaskGroup
+    if isinstance(error, BaseExceptionGroup):  # from an asyncio.TaskGroup
         return error.exceptions
     return ()
 

@@ -122,7 +122,7 @@ class Runtime:
 
 
 async def _cancel_other_tasks() -> None:
-    # Cancel repeatedly, because Python before 3.12 can lose a cancellation.
+    # Cancel repeatedly, because a task's cleanup may block or start other tasks.
     while pending := asyncio.all_tasks() - {asyncio.current_task()}:
         for task in pending:
             task.cancel()

@@ -7,7 +7,6 @@ from collections.abc import Callable
 from typing import Any
 
 from .. import _ignored, _text
-from .._timeout import with_timeout
 from . import clock
 from .calls import CallRegistry
 from .executor import Executor
@@ -77,8 +76,9 @@ class Session:
         sent = clock.now()
         await self._ws.write(_text.encode_json([{"hello": hello()}]))
         try:
-            welcome, rest = await with_timeout(timeout, self._await_welcome())
-        except asyncio.TimeoutError:
+            async with asyncio.timeout(timeout):
+                welcome, rest = await self._await_welcome()
+        except TimeoutError:
             raise ConnectionError("timed out waiting for the welcome message; the cluster may have no leader") from None
         self.on_nodes(welcome.get("nodes") or [])
         self._heartbeats.handle_welcome(welcome, sent)

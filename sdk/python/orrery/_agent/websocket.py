@@ -1,8 +1,8 @@
 """WebSocket connections to nodes.
 
 This module uses the sans-I/O layer of the websockets package, which implements the protocol
-but does no networking. The layer's API has been stable since version 10. The layer never
-follows redirects, and it leaves all socket writes to this module.
+but does no networking. The layer never follows redirects, and it leaves all socket writes to
+this module.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from contextlib import suppress
 from typing import Any
 from urllib.parse import urlsplit
 
-import websockets.client
+from websockets.client import ClientProtocol
 from websockets.exceptions import InvalidStatus
 from websockets.frames import Frame, Opcode
 from websockets.typing import Subprotocol
@@ -25,12 +25,8 @@ from websockets.uri import parse_uri
 
 from .._addresses import check_header, port_of
 from .._proxies import Proxy, proxy_for
-from .._timeout import with_timeout
 from ..errors import error_from_response, error_from_tunnel
 from .notifier import Notifier
-
-# Version 10 of websockets calls this class ClientConnection.
-_Protocol: Any = getattr(websockets.client, "ClientProtocol", None) or getattr(websockets.client, "ClientConnection")
 
 _SUBPROTOCOL = Subprotocol("orrery.v1.json")
 _PATH = "/v1/agents/connect"
@@ -76,7 +72,7 @@ class WebSocket(asyncio.BufferedProtocol):
         """
         url = urlsplit(address)
         uri = parse_uri(("wss" if tls else "ws") + address.removeprefix(url.scheme) + _PATH)
-        ws = cls(_Protocol(uri, subprotocols=[_SUBPROTOCOL], max_size=_MAX_FRAME))
+        ws = cls(ClientProtocol(uri, subprotocols=[_SUBPROTOCOL], max_size=_MAX_FRAME))
         loop, host = asyncio.get_running_loop(), url.hostname or ""
         if proxy := proxy_for(address):
             ws._transport = await _open_tunnel(proxy, address)
@@ -132,7 +128,8 @@ class WebSocket(asyncio.BufferedProtocol):
         """Closes the connection gracefully, or aborts it if that takes more than a second."""
         try:
             self._protocol.send_close(_CLOSE_NORMAL, "bye")
-            await with_timeout(1, self._flush())
+            async with asyncio.timeout(1):
+                await self._flush()
             self._transport.close()
         except Exception:
             self.abort()

@@ -7,7 +7,6 @@ import functools
 import re
 from collections.abc import Mapping
 from datetime import datetime, timedelta
-from types import UnionType
 from typing import TYPE_CHECKING, Any, Union, get_args, get_origin, get_type_hints
 
 from ..errors import NotFound
@@ -82,21 +81,15 @@ def _decode(kind: Any, value: Any) -> Any:
         return {key: _decode(arguments[1], item) for key, item in (value or {}).items()}
     if value is None:
         return False if kind is bool else None
-    if origin in (Union, UnionType):  # always T | None
+    if origin is Union:  # always T | None
         return _decode(arguments[0], value)
     if kind is datetime:
-        return _parse_timestamp(value)
+        return datetime.fromisoformat(value)
     if kind is timedelta:
         return timedelta(
             seconds=sum(float(n) * _UNIT_SECONDS[unit] for n, unit in re.findall(r"([\d.]+)([a-z]+)", value))
         )
     return kind(value) if isinstance(kind, type) and issubclass(kind, Record) else value
-
-
-def _parse_timestamp(text: str) -> datetime:
-    # Python 3.10 accepts neither "Z" nor fractions of arbitrary length.
-    text = re.sub(r"\.\d+", lambda fraction: fraction[0][:7].ljust(7, "0"), text)
-    return datetime.fromisoformat(text.replace("Z", "+00:00"))
 
 
 class Waitable(Record):

@@ -167,8 +167,8 @@ def submit(client: JobClient, jobs: Sequence[DeferredJob]) -> None:
     for job in jobs:
         job.submission._provisional_id = job.provisional_id
     submissions = [job.submission for job in jobs]
-    items: Sequence[StoredJob | SubmittedJob]
-    items = [client.submit(*submissions)] if len(jobs) == 1 else client.submit_many(submissions, atomic=True)
+    items: list[StoredJob | SubmittedJob]
+    items = [client.submit(*submissions)] if len(jobs) == 1 else [*client.submit_many(submissions, atomic=True)]
     for job, item in zip(jobs, items):
         job.job_id = item.id
         job.matched_existing = item.deduplicated

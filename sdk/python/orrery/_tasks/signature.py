@@ -11,6 +11,7 @@ from __future__ import annotations
 import ast
 import contextlib
 import inspect
+from annotationlib import Format
 from dataclasses import dataclass
 from inspect import Parameter, Signature
 from typing import Any
@@ -39,7 +40,7 @@ def caller_signature(function: Any) -> Signature:
     wrapped = getattr(function, "__wrapped__", None)
     declared = getattr(function, "__signature__", None)
     if wrapped is None or inspect.ismethod(function) or declared is not getattr(wrapped, "__signature__", None):
-        return inspect.signature(function)
+        return inspect.signature(function, annotation_format=Format.FORWARDREF)
     own = _own_parameters(function)
     named = [p for p in own if p.kind not in VARIADIC]
     variadic: dict[int, str] = {p.kind: p.name for p in own if p.kind in VARIADIC}
@@ -108,7 +109,8 @@ def _own_parameters(wrapper: Any) -> list[Parameter]:
     # functools.wraps copies __signature__, which then hides the wrapper's own parameters.
     if not inspect.isfunction(wrapper) or hasattr(wrapper, "__signature__"):
         return [_ARGS, _KWARGS]
-    return list(inspect.signature(wrapper, follow_wrapped=False).parameters.values())
+    signature = inspect.signature(wrapper, follow_wrapped=False, annotation_format=Format.FORWARDREF)
+    return list(signature.parameters.values())
 
 
 def _read_forwarding(wrapper: Any, args: str | None, kwargs: str | None) -> _Forwarding:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import copy
 import functools
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
-from typing import TYPE_CHECKING, Any, Generic, ParamSpec, TypeVar, cast
+from typing import TYPE_CHECKING, Any, Generic, ParamSpec, Self, TypeVar, Unpack, cast
 
 from .. import _declared, _ignored
 from .._submission_gen import JobOptions
@@ -16,9 +16,6 @@ from .clients import Clients
 from .definition import Definition
 from .handle import JobHandle
 from .signature import payload_mismatch
-
-if TYPE_CHECKING:
-    from typing_extensions import Self, Unpack
 
 P = ParamSpec("P")
 R = TypeVar("R")

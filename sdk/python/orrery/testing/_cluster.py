@@ -191,7 +191,7 @@ class SimulatedJob:
             if delay := message.get("snooze_ms") or self._retry_delay(message, self._failures[name]):
                 self._retry_at[name] = self.now + delay
                 return {"pending": True, "remaining_ms": delay}
-        fields = {key: message[key] for key in ("result", "error", "digest") if key in message}
+        fields: Message = {key: message[key] for key in ("result", "error", "digest") if key in message}
         return self._record(name, {"kind": "step", **fields})
 
     def _retry_delay(self, message: Message, failures: int) -> int | None:

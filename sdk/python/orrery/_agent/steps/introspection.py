@@ -36,9 +36,9 @@ def context_value(callback: asyncio.Handle, variable: Any) -> Any:
     return getattr(callback, "_context", {}).get(variable)
 
 
-def cancel_requests(task: Any) -> int | None:
-    """Returns Task.cancelling(), or None in Python 3.10 and outside a task."""
-    return task.cancelling() if hasattr(task, "cancelling") else None
+def cancel_requests(task: asyncio.Task[Any] | None) -> int | None:
+    """Returns Task.cancelling(), or None outside a task."""
+    return task.cancelling() if task else None
 
 
 def is_blocked(task: Any) -> bool:
@@ -94,8 +94,6 @@ def _awaited_futures(future: Any) -> Iterator[Any]:
     while frame := getattr(coroutine, "cr_frame", None):
         if frame.f_code is asyncio.wait.__code__:
             yield from frame.f_locals["fs"]
-        elif frame.f_code is asyncio.wait_for.__code__:
-            yield frame.f_locals["fut"]
         elif coroutine.__qualname__ == "TaskGroup.__aexit__":
             yield from getattr(frame.f_locals["self"], "_tasks", ())
         coroutine = coroutine.cr_await

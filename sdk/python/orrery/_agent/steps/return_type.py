@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import functools
 import inspect
+from annotationlib import Format, get_annotations
 from typing import Any
 
 from ... import _tagged, _text
@@ -22,7 +23,7 @@ class ReturnType:
     def __init__(self, function: Any, declared: Any = None) -> None:
         self._function = _unwrap(function)
         self._declared = declared
-        self._annotation = declared or _raw_annotation(self._function)
+        self._annotation = declared or get_annotations(self._function, format=Format.FORWARDREF).get("return")
         self.mismatch = ""  # why encode() could not use the type
 
     def encode(self, value: Any) -> Any:
@@ -71,13 +72,6 @@ def _unwrap(function: Any) -> Any:
         function = function.func
     function = inspect.unwrap(function)
     return function if inspect.isroutine(function) else function.__call__
-
-
-def _raw_annotation(function: Any) -> Any:
-    try:
-        return getattr(function, "__annotations__", {}).get("return")
-    except NameError:  # since Python 3.14, reading annotations evaluates them
-        return "undefined"
 
 
 @functools.lru_cache(maxsize=256)

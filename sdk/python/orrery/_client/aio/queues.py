@@ -4,9 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from datetime import datetime, timedelta
-from typing import Any
-
-from typing_extensions import Unpack
+from typing import Any, Unpack
 
 from ..._submission_gen import Duration, JobFilter, Retention
 from ...records import DeadLetterResult, DeadLetters, Queue

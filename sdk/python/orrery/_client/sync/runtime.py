@@ -45,7 +45,7 @@ def spawn(function: Callable[[], None]) -> None:
 def _start(thread: threading.Thread) -> None:
     try:
         contextvars.Context().run(thread.start)  # in a handler's context, the thread would prolong its attempt
-    except RuntimeError:  # Python 3.12 starts no threads in an atexit function
+    except RuntimeError:  # the interpreter is finalizing, or the process has reached its thread limit
         thread.run()
 
 
