@@ -2,7 +2,7 @@
 #
 # Checks the Node.js SDK (sdk/node). Installs its dependencies, checks its types, lint rules and
 # formatting, runs its tests against real nodes, and runs the agent protocol conformance suite. It also
-# tests the packed SDK in a copy of examples/express. Needs Node.js 20 or later with npm.
+# tests the packed SDK in a copy of examples/express. Needs Node.js 26 or later with npm.
 #
 # With --short, it runs only the static checks, the main tests, one conformance suite and the connection faults.
 #
@@ -13,8 +13,8 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
-if ! command -v npm >/dev/null || (($(node -p 'process.versions.node.split(".")[0]') < 20)); then
-	echo "sdk-node.sh: install Node.js 20 or later, with npm" >&2
+if ! command -v npm >/dev/null || (($(node -p 'process.versions.node.split(".")[0]') < 26)); then
+	echo "sdk-node.sh: install Node.js 26 or later, with npm" >&2
 	exit 1
 fi
 

@@ -100,7 +100,7 @@ def main(dist: Path, notices: Path, version: str) -> None:
         name="@orrery-io/bin",
         version=version,
         bin={"orrery": "orrery.js"},
-        engines={"node": ">=20"},
+        engines={"node": ">=26"},
         optionalDependencies=dict.fromkeys(sorted(packages), version),
     )
 

@@ -61,6 +61,16 @@ it("opens a debugging port in a worker process", async (t) => {
 	assert.deepEqual(job.result, [["--inspect=127.0.0.1:19229", "--inspect-port=19230"], 19230]);
 });
 
+it("loads a TypeScript module with and without a loader that hooks require", async (t) => {
+	const dir = mkdtempSync(join(tmpdir(), "orrery-test-"));
+	t.after(() => rmSync(dir, { recursive: true }));
+	const [path, loader] = [join(dir, "handler.ts"), join(dir, "loader.cjs")];
+	writeFileSync(path, `export default (): string => "stripped";`);
+	writeFileSync(loader, `require.extensions[".ts"] = (module) => (module.exports = () => "compiled");`);
+	assert.equal((await start(t, JSON.stringify(path))).job.result, "stripped");
+	assert.equal((await start(t, JSON.stringify(path), "--require", loader)).job.result, "compiled");
+});
+
 it("resolves stop after the running job is recorded", async () => {
 	const agent = new Agent({ addrs: node.addr });
 	const stopped = new Promise((resolve) => agent.handle("t", () => (resolve(agent.stop()), sleep(200))));

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { it } from "node:test";
 import { runInNewContext } from "node:vm";
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Client, defineTask, outbox } from "@orrery-io/sdk";
 import { runHandler, type HandlerRun } from "@orrery-io/sdk/testing";
 

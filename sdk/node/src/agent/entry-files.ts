@@ -24,7 +24,8 @@ export function startThread(
 		workerData,
 		transferList,
 		execArgv: [],
-		env: { ...process.env, NODE_OPTIONS: "" },
+		// Under `node --watch`, the thread would post a message to its parent for each module that it loads.
+		env: { ...process.env, NODE_OPTIONS: "", WATCH_REPORT_DEPENDENCIES: "" },
 		stdout: true,
 		stderr: true,
 	});

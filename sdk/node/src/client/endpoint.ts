@@ -104,7 +104,7 @@ export class Endpoint {
 
 	/** Sends a request once. The caller must limit how long it waits. `onProgress` is called while an upload is sent. */
 	send(request: Request, headers: Record<string, string>, onProgress = () => {}): Try {
-		const search = request.query?.toString(); // URLSearchParams has no size in older versions of jsdom
+		const search = request.query?.toString();
 		const query = search ? `?${search}` : "";
 		const options = { ...this.#target, method: request.method, path: this.#prefix + request.path + query, headers };
 		const outgoing = isSecure(this.addr) ? https.request({ ...this.tls(), ...options }) : http.request(options);

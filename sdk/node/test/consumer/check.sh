@@ -46,8 +46,8 @@ cp "$here/types.ts" types.cts
 rm tsconfig.json
 flags=(--strict --declaration --noEmit --skipDefaultLibCheck --target es2022 --types node types.mts types.cts)
 bundler=(--module preserve --moduleResolution bundler --exactOptionalPropertyTypes)
-# The example uses TypeScript 5, which is slow. The SDK uses the current version.
-old=node_modules/.bin/tsc current=$sdk/node_modules/.bin/tsc
+# The type generator uses TypeScript 5, which is slow. The SDK uses the current version.
+old=$sdk/../../scripts/typegen/node_modules/.bin/tsc current=$sdk/node_modules/.bin/tsc
 "$old" "${flags[@]}" --module nodenext
 "$current" "${flags[@]}" "${bundler[@]}"
 if [[ -n ${ORRERY_TEST_LONG-} ]]; then
@@ -57,5 +57,6 @@ fi
 echo "consumers compile with TypeScript 5 and the current version"
 
 cp "$sdk"/../../examples/saga/*.mts .
-"$current" --strict --target es2022 --types node --module nodenext saga.test.mts worker.mts
-node --test saga.test.mjs
+"$current" --strict --noEmit --allowImportingTsExtensions --erasableSyntaxOnly --verbatimModuleSyntax \
+	--types node --module nodenext saga.test.mts worker.mts
+node --test saga.test.mts

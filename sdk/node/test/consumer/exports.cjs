@@ -3,5 +3,8 @@
 const assert = require("node:assert/strict");
 
 for (const name of ["@orrery-io/sdk", "@orrery-io/sdk/testing"]) {
-	import(name).then(({ __esModule, ...imported }) => assert.deepEqual(imported, { ...require(name) }));
+	// TypeScript adds __esModule, and Node.js adds "module.exports".
+	import(name).then(({ __esModule, "module.exports": _, ...imported }) =>
+		assert.deepEqual(imported, { ...require(name) }),
+	);
 }

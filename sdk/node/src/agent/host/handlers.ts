@@ -1,4 +1,4 @@
-import { createRequire } from "node:module";
+import { createRequire, findPackageJSON } from "node:module";
 import { pathToFileURL } from "node:url";
 
 import type { Task } from "../../task.js";
@@ -64,8 +64,7 @@ function withMiddleware(handler: Handler, middleware: Middleware): Handler {
 		const unawaited = new Set<Promise<unknown>>();
 		let running = 0;
 		let returned = false;
-		let markFinished = () => {};
-		const finished = new Promise<void>((resolve) => (markFinished = resolve));
+		const { promise: finished, resolve: markFinished } = Promise.withResolvers<void>();
 
 		const run = async () => {
 			running++;
@@ -111,18 +110,27 @@ interface Exports<Default> {
 	parse?: Parser;
 }
 
+/**
+ * Reports whether a file is CommonJS TypeScript for which a loader, such as ts-node/register, has
+ * hooked `require`. An import would bypass that loader and only strip the types.
+ */
+function usesRequireHook(path: string): boolean {
+	const isNode = !process.versions["bun"] && !process.versions["deno"];
+	const load = createRequire(path);
+	if (!isNode || !/\.(ts|tsx|cts)$/.test(path) || !load.extensions[".ts"]) {
+		return false;
+	}
+	// Outside a package, findPackageJSON returns the path of the file itself.
+	const manifest = findPackageJSON(pathToFileURL(path));
+	return path.endsWith(".cts") || !manifest?.endsWith("package.json") || load(manifest).type !== "module";
+}
+
 /** Loads an ES or CommonJS module whose default export is a function. */
 export async function loadModule<Default>(path: string): Promise<Exports<Default>> {
 	try {
-		const loaded = await import(/* webpackIgnore: true */ /* @vite-ignore */ pathToFileURL(path).href).catch(
-			(error: NodeJS.ErrnoException) => {
-				const load = createRequire(path);
-				if (error?.code !== "ERR_UNKNOWN_FILE_EXTENSION" || !load.extensions[".ts"]) {
-					throw error;
-				}
-				return { default: load(path) }; // the TypeScript loader supports only CommonJS
-			},
-		);
+		const loaded = usesRequireHook(path)
+			? { default: createRequire(path)(path) }
+			: await import(/* webpackIgnore: true */ /* @vite-ignore */ pathToFileURL(path).href);
 
 		// For a CommonJS module, `loaded.default` is module.exports, which holds the named exports.
 		const exports = { ...loaded, ...loaded.default } as Exports<Default>;

@@ -1,4 +1,4 @@
-import { Socket, type OnReadOpts, type SocketConstructorOpts } from "node:net";
+import { Socket, type OnReadOpts } from "node:net";
 import { StringDecoder } from "node:string_decoder";
 
 /**
@@ -27,5 +27,5 @@ export function readPipe(fd: number, onLine: (line: string) => void): Socket {
 			return true;
 		},
 	};
-	return new Socket({ fd, writable: false, onread } as SocketConstructorOpts).on("error", () => {}).resume();
+	return new Socket({ fd, writable: false, onread }).on("error", () => {}).resume();
 }
