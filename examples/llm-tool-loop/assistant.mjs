@@ -1,5 +1,5 @@
 import { defineTask } from "@orrery-io/sdk";
-import { generateText, stepCountIs, tool, wrapLanguageModel } from "ai";
+import { generateText, isStepCount, tool, wrapLanguageModel } from "ai";
 import { z } from "zod";
 
 export const assist = defineTask("assist");
@@ -11,7 +11,7 @@ export function assistWith(model, shop) {
 			model: durableModel(job, model),
 			tools: durableTools(job, shop),
 			prompt: job.payload,
-			stopWhen: stepCountIs(100),
+			stopWhen: isStepCount(100),
 			maxRetries: 0, // each step has its own retries
 		});
 		return text;
@@ -26,7 +26,7 @@ function durableModel(job, model) {
 		return { content, finishReason, usage, warnings };
 	}
 	const wrapGenerate = ({ params }) => job.step(`model ${++turn}`, ({ signal }) => generate(params, signal), { timeout: "2m" });
-	return wrapLanguageModel({ model, middleware: { specificationVersion: "v3", wrapGenerate } });
+	return wrapLanguageModel({ model, middleware: { specificationVersion: "v4", wrapGenerate } });
 }
 
 function durableTools(job, shop) {

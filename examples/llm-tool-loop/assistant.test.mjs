@@ -30,10 +30,10 @@ test("runs tools in parallel, and repeats no call in a replay", async () => {
 
 test("refunds only with an approval", async () => {
 	const { result, children } = await converse(false);
-	assert.deepEqual([result, children], ["Sorry, a reviewer declined.", []]);
+	assert.deepEqual([result, children], ["Sorry, Error: a reviewer declined.", []]);
 });
 
 test("passes a tool's final failure to the model", async () => {
 	const { result, events } = await converse(true, { findWarranty: () => Promise.reject(new Error("unavailable")) });
-	assert.deepEqual([result, events], ['Sorry, step "lookup 2" failed: unavailable.', ["start", "end"]]);
+	assert.deepEqual([result, events], ['Sorry, StepError: step "lookup 2" failed: unavailable.', ["start", "end"]]);
 });

@@ -1,8 +1,8 @@
-import { MockLanguageModelV3 } from "ai/test";
+import { MockLanguageModelV4 } from "ai/test";
 
 /** Returns a model that follows a script. Replace it with your provider's model. */
 export function fakeModel() {
-	return new MockLanguageModelV3({
+	return new MockLanguageModelV4({
 		async doGenerate({ prompt }) {
 			const content = reply(prompt.at(-1));
 			const finishReason = { unified: content[0].type === "text" ? "stop" : "tool-calls" };

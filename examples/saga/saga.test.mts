@@ -4,7 +4,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { runHandler } from "@orrery-io/sdk/testing";
 
-import { fulfillWith, type Shop } from "./saga.mjs";
+import { fulfillWith, type Shop } from "./saga.mts";
 
 /** Runs an order in a shop whose services fail the given number of times. */
 async function runOrder(failures: Partial<Record<keyof Shop, number>>, cancelAfter?: string, overrides?: Partial<Shop>) {

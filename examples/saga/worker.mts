@@ -2,7 +2,7 @@
 
 import { Agent, JobError } from "@orrery-io/sdk";
 
-import { fulfill, fulfillWith, type Shop } from "./saga.mjs";
+import { fulfill, fulfillWith, type Shop } from "./saga.mts";
 
 async function request(action: string, subject: string, key: string): Promise<string> {
 	console.log(`${action} ${subject} (key ${key})`);
