@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 #
 # Checks the types, lint rules and formatting of the dashboard (httpapi/dashboard), and then tests
-# its pages in a browser against a real cluster. Needs Node.js 20 or later with npm, and Chromium.
+# its pages in a browser against a real cluster. Needs Node.js 26 or later with npm, and Chromium.
 #
 #   scripts/dashboard.sh                     run all checks and tests
 #   scripts/dashboard.sh --run RE            run only the browser tests whose names match RE
@@ -27,8 +27,8 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
-if ! command -v npm >/dev/null || (($(node -p 'process.versions.node.split(".")[0]') < 20)); then
-	echo "dashboard.sh: install Node.js 20 or later, with npm" >&2
+if ! command -v npm >/dev/null || (($(node -p 'process.versions.node.split(".")[0]') < 26)); then
+	echo "dashboard.sh: install Node.js 26 or later, with npm" >&2
 	exit 1
 fi
 

@@ -8,7 +8,7 @@
 #   scripts/typegen/generate-types.sh --check   change nothing, and fail if a file is out of date
 #   scripts/typegen/generate-types.sh --client  print the types that openapi-typescript generates by default
 #
-# Needs Node.js 20 or later with npm. Installs the generators that scripts/typegen/package.json pins.
+# Needs Node.js 26 or later with npm. Installs the generators that scripts/typegen/package.json pins.
 
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")"
@@ -17,8 +17,8 @@ if (($# > 1)) || [[ ${1---check} != --check && $1 != --client ]]; then
 	echo "usage: scripts/typegen/generate-types.sh [--check | --client]" >&2
 	exit 2
 fi
-if ! command -v npm >/dev/null || (($(node -p 'process.versions.node.split(".")[0]') < 20)); then
-	echo "generate-types.sh: install Node.js 20 or later, with npm" >&2
+if ! command -v npm >/dev/null || (($(node -p 'process.versions.node.split(".")[0]') < 26)); then
+	echo "generate-types.sh: install Node.js 26 or later, with npm" >&2
 	exit 1
 fi
 if ! cmp -s package-lock.json node_modules/.installed; then

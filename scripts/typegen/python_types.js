@@ -93,9 +93,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
-from typing import Any, Literal, TypedDict
-
-from typing_extensions import Required
+from typing import Any, Literal, Required, TypedDict
 
 # A number of seconds or a timedelta. Durations are rounded up to whole milliseconds.
 Duration = float | timedelta

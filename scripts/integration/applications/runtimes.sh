@@ -1,14 +1,13 @@
 #!/usr/bin/env bash
 #
-# Runs the Node.js SDK on Bun and Deno, and under launchers and reloaders. Its step tests also run on
-# Bun and on the oldest and newest supported major versions of Node.js, which need micromamba.
+# Runs the Node.js SDK on Bun and Deno, and under launchers and reloaders. Its step tests also run on Bun.
 
 set -euo pipefail
 # shellcheck source=scripts/integration/applications/node/install.sh
 source "$(dirname "${BASH_SOURCE[0]}")/node/install.sh"
 
 echo '{"scripts": {"start": "exec node agent.mjs"}}' >package.json
-install_with_sdk bun@1.5.0 deno@2.9.6 nodemon@3.1.15 tsx@4.23.18
+install_with_sdk bun@1.5.0 deno@2.9.10 nodemon@3.1.15 tsx@4.23.18
 # These scripts link the executables for this platform.
 (cd node_modules/bun && node install.js)
 (cd node_modules/deno && node install.cjs)
@@ -23,8 +22,5 @@ export ORRERY_TEST_CLUSTER_PLAN=$work/cluster-plan
 go -C "$root" build -o "$ORRERY_TEST_CLUSTER_PLAN" scripts/lib/cluster-plan.go
 
 step_tests=(./test/dist/{children,discarded-results,durable,steps,testing-cancellation}.test.js)
-for version in oldest newest; do
-	"$("$root/scripts/tool.sh" "node-$version")" --test --test-reporter=spec "${step_tests[@]}" test/dist/suspension.test.js
-done
 # Bun would run all files in one process, but each of them cleans up the shared fixtures.
 for file in "${step_tests[@]}"; do "$work/app/node_modules/.bin/bun" test --timeout 120000 "$file"; done

@@ -37,7 +37,7 @@ const bundlers = {
 		vite.build({
 			logLevel: "warn",
 			ssr: { noExternal: true },
-			build: { ssr: entry, outDir: dir, emptyOutDir: false, rollupOptions: { output: { entryFileNames } } },
+			build: { ssr: entry, outDir: dir, emptyOutDir: false, rolldownOptions: { output: { entryFileNames } } },
 		}),
 	"webpack.cjs": async (filename) => {
 		const stats = await promisify(webpack)({

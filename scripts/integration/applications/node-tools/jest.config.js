@@ -1,4 +1,4 @@
-const tsconfig = { isolatedModules: true, module: "commonjs", target: "es2022" };
+const tsconfig = { isolatedModules: true, module: "commonjs", target: "es2025" };
 const projects = {
 	node: { resetModules: true, restoreMocks: true },
 	jsdom: { testEnvironment: "jsdom", fakeTimers: { enableGlobally: true } },

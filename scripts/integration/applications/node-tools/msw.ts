@@ -2,5 +2,5 @@ import { http, passthrough } from "msw";
 import { setupServer } from "msw/node";
 
 const server = setupServer(http.all(/\/\/127\.0\.0\.1:/, passthrough));
-beforeAll(() => server.listen({ onUnhandledRequest: "error" }));
+beforeAll(() => server.listen({ onUnhandledFrame: "error" }));
 afterAll(() => server.close());
