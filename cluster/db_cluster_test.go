@@ -215,16 +215,15 @@ func (c *dbCluster) compactLogs(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	// Wait for every node first. Otherwise a slow one would make the leader copy its database, and keep the copy.
 	for i := range c.nodes {
-		n := c.node(i)
-		if n == nil {
-			continue
+		if n := c.node(i); n != nil {
+			mustSucceed(t, n.machine.WaitApplied(t.Context(), index))
 		}
-		if err := n.machine.WaitApplied(t.Context(), index); err != nil {
-			t.Fatal(err)
-		}
-		if err := n.takeSnapshot(n.raft.Load()); err != nil {
-			t.Fatal(err)
+	}
+	for i := range c.nodes {
+		if n := c.node(i); n != nil {
+			mustSucceed(t, n.takeSnapshot(n.raft.Load()))
 		}
 	}
 }
