@@ -85,10 +85,6 @@ linters:
           files:
             - $all
           deny:
-            - pkg: encoding/json/v2
-              desc: requires GOEXPERIMENT=jsonv2, which users of the SDK would also have to set
-            - pkg: encoding/json/jsontext
-              desc: requires GOEXPERIMENT=jsonv2, which users of the SDK would also have to set
             - pkg: io/ioutil
               desc: use io and os
             - pkg: github.com/pkg/errors
@@ -120,6 +116,9 @@ linters:
         - pattern: ^context\.(WithTimeout|WithTimeoutCause|WithDeadline|WithDeadlineCause)$
           pkg: ^context$
           msg: apply must not use the clock; pass the time in the command
+
+    modernize:
+      disable: [embedlit] # a literal may name its embedded struct
 
     sloglint:
       static-msg: true

@@ -1,5 +1,3 @@
 module github.com/orrery-io/orrery/api
 
-go 1.26.0
-
-require github.com/go-json-experiment/json v1.27.0
+go 1.27.0

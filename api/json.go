@@ -2,7 +2,9 @@ package api
 
 import (
 	"bytes"
-	stdjson "encoding/json"
+	"encoding/json"
+	"encoding/json/jsontext"
+	jsonv2 "encoding/json/v2"
 	"errors"
 	"fmt"
 	"reflect"
@@ -10,9 +12,6 @@ import (
 	"strings"
 	"time"
 
-	jsonv2 "github.com/go-json-experiment/json"
-	"github.com/go-json-experiment/json/jsontext"
-	"github.com/go-json-experiment/json/v1"
 	"github.com/orrery-io/orrery/api/job"
 )
 
@@ -50,14 +49,14 @@ var requestJSONOptions = jsonv2.JoinOptions(
 // json.Number in the payload would become a string.
 func encodeUserValue(v *any) ([]byte, error) {
 	switch raw := (*v).(type) { // avoid a second scan of encoded JSON
-	case stdjson.RawMessage:
+	case json.RawMessage:
 		return raw.MarshalJSON()
 	case job.JSON:
 		return raw.MarshalJSON()
 	}
 
 	var buf bytes.Buffer
-	enc := stdjson.NewEncoder(&buf)
+	enc := json.NewEncoder(&buf)
 	enc.SetEscapeHTML(false)
 	err := enc.Encode(*v)
 	return buf.Bytes(), err
@@ -106,9 +105,9 @@ func decodeInt(data []byte, n *int) error {
 // This matches the behavior of encoding/json.
 func decodeRawValue(data []byte, v *any) error {
 	if target := reflect.ValueOf(*v); target.Kind() == reflect.Pointer && !target.IsNil() {
-		return stdjson.Unmarshal(data, *v)
+		return json.Unmarshal(data, *v)
 	}
-	*v = stdjson.RawMessage(bytes.Clone(data))
+	*v = json.RawMessage(bytes.Clone(data))
 	return nil
 }
 
@@ -153,7 +152,7 @@ func decodeScheduleExpressions(dec *jsontext.Decoder, e *Expressions) error {
 // MarshalJSON implements json.Marshaler. It treats a Payload of type []byte as PayloadBytes.
 func (s Submission) MarshalJSON() ([]byte, error) {
 	type plain Submission
-	if raw, ok := s.Payload.(stdjson.RawMessage); ok && len(raw) == 0 {
+	if raw, ok := s.Payload.(json.RawMessage); ok && len(raw) == 0 {
 		s.Payload = nil
 	}
 	if raw, ok := s.Payload.([]byte); ok && len(s.PayloadBytes) == 0 {

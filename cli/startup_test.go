@@ -14,7 +14,7 @@ import (
 
 // Every command pays for the initialization of every package in the binary.
 func TestStartupIsCheap(t *testing.T) {
-	const maxAllocs = 46_000                                     // Go 1.27 needs 1,000 more than Go 1.26
+	const maxAllocs = 46_000
 	cmd := exec.CommandContext(t.Context(), "orrery", "version") // TestMain puts it on the PATH
 	cmd.Env = append(cmd.Environ(), "GODEBUG=inittrace=1")
 	trace, err := cmd.CombinedOutput()

@@ -64,21 +64,14 @@ func invalidValueText(invalid *pflag.InvalidValueError) string {
 		return e.MessageWithSuggestion(guessName(strings.ToLower(e.Value), e.Known))
 	}
 
-	// The error messages from package strconv are written for programmers. Replace them with
-	// messages for users.
-	number, isNumber := errors.AsType[*strconv.NumError](err)
-	kind := invalid.GetFlag().Value.Type()
+	// The messages of pflag omit the value, and call a number that is too large no integer.
+	expected, isFromLibrary := strings.CutPrefix(err.Error(), "must be ")
+	_, parseErr := strconv.ParseInt(invalid.GetValue(), 0, 64)
 	switch {
-	case kind == "bool" && isNumber:
-		return fmt.Sprintf("%q is neither true nor false", value)
-	case isNumber && errors.Is(number, strconv.ErrRange):
+	case expected == "an integer" && errors.Is(parseErr, strconv.ErrRange):
 		return fmt.Sprintf("%q is out of range", value)
-	case isNumber && strings.HasPrefix(kind, "float"):
-		return fmt.Sprintf("%q is not a number", value)
-	case isNumber:
-		return fmt.Sprintf("%q is not an integer", value)
-	case kind == "duration" && strings.HasPrefix(err.Error(), "time: "):
-		return fmt.Sprintf("%q is not a duration such as 500ms or 1m30s", value)
+	case isFromLibrary:
+		return fmt.Sprintf("%q is not %s", value, expected)
 	}
 	return err.Error()
 }

@@ -47,7 +47,7 @@
 #   long-relay       orrery-relay and the outbox helpers, with PostgreSQL, Redis, RabbitMQ and Kafka
 #   long-keycloak    single sign-on in a browser and in the CLI, with Keycloak
 #   long-tenants     examples/multi-tenant on three nodes, with PostgreSQL and Chromium
-#   long-applications  Airflow, Wagtail and NestJS as packages, and Bun, Deno and other versions of Node.js
+#   long-applications  Airflow, Wagtail and NestJS as packages, and Bun and Deno
 #   long-dashboard   every test of the dashboard, and every page on states from the simulation
 #   long-docs        every example in the documentation, the fleet examples and scripts/cluster.sh
 #   long-release     every release file is reproducible, and the binary and the SDKs install from packages and from git

@@ -35,7 +35,7 @@ jobs:
     # The scripts install packages of Debian 12. The long tests create namespaces and mount file
     # systems, including overlays, whose directories cannot be on the container's own overlay.
     container:
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       options: >-
         --init --shm-size 1g --sysctl net.ipv4.ip_unprivileged_port_start=1024
         ${{ inputs.group != 'ci' && '--privileged --volume /tmp --volume /var/tmp --volume /lib/modules:/lib/modules:ro' || '' }}

@@ -18,20 +18,15 @@ jobs:
     uses: ./.github/workflows/check.yml
     with: {group: ci}
 
-  # The checks run as root, which skips the tests of file permissions. This job runs the tests on
-  # the Go version in go.mod and on the newest one.
+  # The checks run as root, which skips the tests of file permissions.
   unprivileged:
-    strategy:
-      fail-fast: false
-      matrix:
-        go: ["1.26", "1.27"]
     runs-on: ubuntu-24.04
     timeout-minutes: 45
     steps:
       - uses: actions/checkout@v6
         with: {persist-credentials: false}
       - uses: actions/setup-go@v6
-        with: {go-version: "${{ matrix.go }}"}
+        with: {go-version: "1.27"}
       - run: make test
 
   smoke:
@@ -46,6 +41,6 @@ jobs:
       - uses: actions/checkout@v6
         with: {persist-credentials: false}
       - uses: actions/setup-go@v6
-        with: {go-version: "1.26"}
+        with: {go-version: "1.27"}
       - run: scripts/integration/platforms/smoke.sh
         shell: bash

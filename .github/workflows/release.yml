@@ -38,7 +38,7 @@ jobs:
       - uses: actions/checkout@v6
         with: {fetch-depth: 0, persist-credentials: false}
       - uses: actions/setup-go@v6
-        with: {go-version: "1.26", check-latest: true, cache: false}
+        with: {go-version: "1.27", check-latest: true, cache: false}
       - uses: mamba-org/setup-micromamba@v3
       - name: Tag this clone only, for GoReleaser
         run: scripts/release/tag.sh "$RELEASE_VERSION"
@@ -102,7 +102,7 @@ jobs:
       - uses: mamba-org/setup-micromamba@v3
       - if: matrix.destination == 'image'
         uses: actions/setup-go@v6
-        with: {go-version: "1.26", cache: false}
+        with: {go-version: "1.27", cache: false}
       - name: Log in to the container registry
         if: matrix.destination == 'image' || matrix.destination == 'chart'
         env:
@@ -135,7 +135,7 @@ jobs:
       - uses: actions/download-artifact@v7
         with: {name: dist, path: dist}
       - uses: actions/setup-node@v6
-        with: {node-version: 24, check-latest: true}
+        with: {node-version: 26, check-latest: true}
       - run: scripts/release/publish.sh --upload npm
 
   publish-github:

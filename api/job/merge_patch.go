@@ -2,10 +2,9 @@ package job
 
 import (
 	"bytes"
+	"encoding/json/jsontext"
 	"slices"
 	"strconv"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // maxMergeDepth is the depth to which objects are merged. Values nested more deeply are replaced

@@ -12,8 +12,6 @@ import (
 	"strconv"
 	"strings"
 
-	jsonv1 "github.com/go-json-experiment/json/v1"
-
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/shared/jsonscan"
 	"github.com/orrery-io/orrery/internal/shared/textutil"
@@ -35,7 +33,7 @@ type decoder struct {
 
 func (d *decoder) decode(payload []byte, v any) *job.FieldError {
 	if len(payload) > 0 {
-		if !jsonv1.Valid(payload) {
+		if !json.Valid(payload) {
 			return &job.FieldError{Detail: "is not a single valid JSON value"}
 		}
 		if err := jsonscan.RejectAmbiguousKeys(payload, nil); err != nil {

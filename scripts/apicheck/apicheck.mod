@@ -1,8 +1,7 @@
-// The tools of scripts/apicheck/apicheck.sh. They are not in tools.mod, because they would raise the versions
-// of libraries that golangci-lint pins.
+// The tools of scripts/apicheck/apicheck.sh. They are not in tools.mod, because they need many libraries.
 module github.com/orrery-io/orrery
 
-go 1.26.0
+go 1.27.0
 
 tool (
 	github.com/oasdiff/oasdiff

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 #
 # Tests single sign-on against a real Keycloak, as a browser and with `orrery login --sso`.
-# Needs Java 17 or later, Maven, curl and jq. Keycloak comes from Maven Central, and listens on loopback.
+# Needs Java 25 or later, Maven, curl and jq. Keycloak comes from Maven Central, and listens on loopback.
 
 set -Eeuo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."

@@ -1,10 +1,9 @@
 module github.com/orrery-io/orrery/sdk/go
 
-go 1.26.0
+go 1.27.0
 
 require (
 	github.com/coder/websocket v1.8.14
-	github.com/go-json-experiment/json v1.27.0
 	github.com/orrery-io/orrery/api v0.2.0
 	github.com/orrery-io/orrery/internal/shared v0.2.0
 )

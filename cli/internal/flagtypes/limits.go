@@ -46,10 +46,7 @@ func cutTrailingOptions(s string, targets map[string]any) (rest string, err erro
 // cutLimitKey splits KEY=REST and validates the key. It splits at the last "=", because a key may
 // contain that character.
 func cutLimitKey(s string) (key, rest string, err error) {
-	key = s
-	if i := strings.LastIndexByte(s, '='); i >= 0 {
-		key, rest = s[:i], s[i+1:]
-	}
+	key, rest, _ = strings.CutLast(s, "=")
 
 	// For "a=1,b=2", the key would be "a=1,b". That is more likely to be a mistake than a key.
 	if first, more, _ := strings.Cut(key, ","); strings.Contains(first, "=") && more != "" {

@@ -3,11 +3,10 @@ package output
 import (
 	"bufio"
 	"cmp"
+	"encoding/json"
 	"iter"
 	"sync"
 	"time"
-
-	"github.com/go-json-experiment/json/v1"
 
 	"github.com/orrery-io/orrery/api/job"
 )

@@ -3,10 +3,9 @@ package jsonscan
 import (
 	"bytes"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"errors"
 	"iter"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/orrery-io/orrery/api/job"
 )

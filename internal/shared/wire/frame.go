@@ -3,11 +3,11 @@ package wire
 import (
 	"bytes"
 	"cmp"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
 
-	"github.com/go-json-experiment/json/v1"
 	"github.com/tinylib/msgp/msgp"
 
 	"github.com/orrery-io/orrery/api/job"

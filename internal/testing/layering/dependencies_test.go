@@ -165,8 +165,8 @@ func readPythonDependencies(t *testing.T) (names []string) {
 	for _, m := range pythonPackagePattern.FindAllSubmatch(list[1], -1) {
 		names = append(names, string(m[1]))
 	}
-	if len(names) != 4 {
-		t.Errorf("the Python SDK depends on %q, want exactly four dependencies, because every user has to install them", names)
+	if len(names) != 3 {
+		t.Errorf("the Python SDK depends on %q, want exactly three dependencies, because every user has to install them", names)
 	}
 	return names
 }

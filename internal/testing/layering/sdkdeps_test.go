@@ -9,16 +9,14 @@ import (
 // sdkModules maps the directory of each module of the Go SDK to the libraries that it may require.
 // Every requirement can upgrade a user's application, even if only a test imports it.
 var sdkModules = map[string][]string{
-	"api":               {jsonLibrary},
+	"api":               {},
 	"internal/shared":   clientLibraries,
 	"sdk/go":            agentLibraries,
 	"sdk/go/otelorrery": slices.Concat(agentLibraries, []string{"github.com/go-logr", "go.opentelemetry.io/otel"}),
 }
 
-const jsonLibrary = "github.com/go-json-experiment/json"
-
 var (
-	clientLibraries = []string{jsonLibrary, "github.com/philhofer/fwd", "github.com/tinylib/msgp", "golang.org/x/text"}
+	clientLibraries = []string{"github.com/philhofer/fwd", "github.com/tinylib/msgp", "golang.org/x/text"}
 	agentLibraries  = slices.Concat(clientLibraries, []string{"github.com/coder/websocket"})
 )
 

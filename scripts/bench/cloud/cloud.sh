@@ -30,7 +30,7 @@ fsync=${CLOUD_FSYNC_US:-3000} rtt=${CLOUD_RTT_US:-1000}
 
 # Run the program through a descriptor, so that no file remains to be removed.
 program=$(mktemp)
-cc -O2 -Wall -o "$program" "$(dirname "${BASH_SOURCE[0]}")/delay.c"
+cc -std=gnu23 -O2 -Wall -o "$program" "$(dirname "${BASH_SOURCE[0]}")/delay.c"
 exec {fd}<"$program"
 rm "$program"
 exec unshare --net sh -ec '

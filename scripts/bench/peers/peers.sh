@@ -15,9 +15,9 @@ set -euo pipefail
 [[ -z ${ORRERY_BINARY-} ]] || ORRERY_BINARY=$(realpath "$ORRERY_BINARY")
 cd "$(dirname "${BASH_SOURCE[0]}")/../../.."
 
-conda_packages=(python=3.13 celery=5 redis-py hiredis redis-server postgresql nodejs=22 pip)
+conda_packages=(python=3.14 celery=5 redis-py hiredis redis-server postgresql nodejs=26 pip)
 pip_packages=('httpcore2[asyncio]' pydantic watchfiles websockets)
-npm_packages=(bullmq@6.9.0 ioredis@5.11.1 @restatedev/restate-server@1.8.1 @restatedev/restate-sdk@1.17.2 @dbos-inc/dbos-sdk@5.3.0)
+npm_packages=(bullmq@6.9.14 ioredis@6.2.0 @restatedev/restate-server@1.8.1 @restatedev/restate-sdk@1.18.4 @dbos-inc/dbos-sdk@5.3.0)
 
 # PostgreSQL may run as another user, who cannot read your home directory.
 cache=/var/tmp/orrery-peers-$UID

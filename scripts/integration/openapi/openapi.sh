@@ -13,7 +13,7 @@
 # network has only a loopback interface and whose root directory has only its own files. Only the Java
 # check starts an agent.
 #
-# Needs Linux with user namespaces, Java 17 and Maven.
+# Needs Linux with user namespaces, Java 25 and Maven.
 
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../../.."

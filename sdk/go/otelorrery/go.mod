@@ -1,6 +1,6 @@
 module github.com/orrery-io/orrery/sdk/go/otelorrery
 
-go 1.26.0
+go 1.27.0
 
 require (
 	github.com/orrery-io/orrery/api v0.2.0
@@ -11,7 +11,6 @@ require (
 
 require (
 	github.com/coder/websocket v1.8.14 // indirect
-	github.com/go-json-experiment/json v1.27.0 // indirect
 	github.com/go-logr/logr v1.4.1 // indirect
 	github.com/go-logr/stdr v1.2.2 // indirect
 	github.com/orrery-io/orrery/internal/shared v0.2.0 // indirect
