@@ -4,6 +4,9 @@ import (
 	"bytes"
 	"encoding/binary"
 	"math/bits"
+	"unicode"
+
+	"golang.org/x/text/unicode/rangetable"
 
 	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
@@ -24,6 +27,14 @@ type Filter []byte
 func hashGram(b []byte) uint16 {
 	const goldenRatio = 0x9e3779b1
 	return uint16((binary.LittleEndian.Uint32(b) | caseBits&0xffffffff) * goldenRatio >> 16)
+}
+
+// toLower follows Unicode 15 in every version of Go, because filters are stored.
+func toLower(r rune) rune {
+	if lower := unicode.ToLower(r); lower != r && unicode.Is(rangetable.Assigned("15.0.0"), r) {
+		return lower
+	}
+	return r
 }
 
 // MayMatch reports whether one of the filter's jobs may contain the text of p.
@@ -76,7 +87,7 @@ func (b *FilterBuilder) Build(maxBytes int) Filter {
 
 	text := b.text
 	if hasASCIILowercase(text) {
-		text = bytes.ToLower(text)
+		text = bytes.Map(toLower, text)
 	}
 
 	sizeLog2 := bits.Len(uint(min(maxBytes, maxFilterBytes))) - 1

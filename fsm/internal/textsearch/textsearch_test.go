@@ -1,10 +1,12 @@
 package textsearch
 
 import (
+	"hash/crc32"
 	"math/rand/v2"
 	"reflect"
 	"testing"
 	"unicode"
+	"unicode/utf8"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/fact"
@@ -31,6 +33,17 @@ func mayMatch(t *testing.T, j *model.Job, text string) (inDoc, inFilter bool) {
 }
 
 func jobWithPayload(s string) *model.Job { return &model.Job{Spec: &model.Spec{Payload: job.JSON(s)}} }
+
+func TestStoredCaseMappingNeverChanges(t *testing.T) {
+	var lower []byte
+	for r := range unicode.MaxRune + 1 {
+		lower = utf8.AppendRune(lower, toLower(r))
+	}
+	const unicode15 = 0x270c0a49 // the checksum of bytes.ToLower's result in Go 1.26
+	if got := crc32.ChecksumIEEE(lower); got != unicode15 {
+		t.Errorf("the mapping has the checksum %#x, so stored filters would fail their checks", got)
+	}
+}
 
 func TestRulesOutOtherText(t *testing.T) {
 	t.Parallel()
