@@ -215,15 +215,15 @@ func releaseSleepingJob(_ context.Context, r *caseRun, args []string) error {
 	return os.WriteFile(filepath.Join(r.jobReleaseFileDir, args[0]), nil, 0o600)
 }
 
-// restoreLeader ends the loss of the leader. If the agent's hello is still waiting for a response, it
-// consumes that hello and sends the welcome.
+// restoreLeader ends the loss of the leader. It consumes every unanswered hello, even on a connection
+// that the agent has given up, and welcomes the agent if it is still waiting.
 func restoreLeader(ctx context.Context, r *caseRun, _ []string) error {
 	r.leaderless = false
 	r.autoWelcome = true
+	r.unmatchedMessages = slices.DeleteFunc(r.unmatchedMessages, func(m *agentMessage) bool { return m.decoded.Hello != nil && !m.conn.welcomed })
 	if r.currentConn.closed || r.currentConn.welcomed {
 		return nil
 	}
-	r.unmatchedMessages = slices.DeleteFunc(r.unmatchedMessages, func(m *agentMessage) bool { return m.decoded.Hello != nil })
 	return r.sendWelcome(ctx)
 }
 
