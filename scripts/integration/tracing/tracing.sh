@@ -24,7 +24,7 @@ unset ORRERY_ADDR ORRERY_NAMESPACE ORRERY_TOKEN ORRERY_TOKEN_FILE "${!OTEL_@}"
 
 npm_flags=(--ignore-scripts --prefer-offline --no-audit --no-fund)
 (cd sdk/node && npm ci "${npm_flags[@]}" && npm pack --loglevel=warn --pack-destination "$tmp")
-npm install --prefix "$tmp" "${npm_flags[@]}" "$tmp"/orrery-io-sdk-*.tgz @opentelemetry/{api@1,sdk-trace-node@2,exporter-trace-otlp-proto@0}
+npm install --prefix "$tmp" "${npm_flags[@]}" "$tmp"/orrery-io-sdk-*.tgz @opentelemetry/{api@1,context-async-hooks@3,sdk-trace@3,exporter-trace-otlp-proto@0}
 cp server/featuretest/testdata/tracing/agent.mjs "$tmp"
 python=$(scripts/python-env.sh server/featuretest/testdata/tracing/requirements.txt)/bin/python
 

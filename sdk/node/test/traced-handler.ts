@@ -2,8 +2,9 @@
 
 import { appendFileSync } from "node:fs";
 
-import { trace } from "@opentelemetry/api";
-import { BatchSpanProcessor, NodeTracerProvider, type SpanExporter } from "@opentelemetry/sdk-trace-node";
+import { context, trace } from "@opentelemetry/api";
+import { AsyncLocalStorageContextManager } from "@opentelemetry/context-async-hooks";
+import { BatchSpanProcessor, type SpanExporter, TracerProvider } from "@opentelemetry/sdk-trace";
 import type { RunningJob } from "@orrery-io/sdk";
 import { instrument } from "@orrery-io/sdk/opentelemetry";
 
@@ -26,11 +27,11 @@ const exporter: SpanExporter = {
 };
 
 const hour = 3_600_000;
-export const provider = new NodeTracerProvider({
-	forceFlushTimeoutMillis: hour,
-	spanProcessors: [new BatchSpanProcessor(exporter, { scheduledDelayMillis: hour, exportTimeoutMillis: hour })],
+export const provider = new TracerProvider({
+	spanProcessors: [new BatchSpanProcessor({ exporter, scheduledDelayMillis: hour, exportTimeoutMillis: hour })],
 });
-provider.register();
+context.setGlobalContextManager(new AsyncLocalStorageContextManager());
+trace.setGlobalTracerProvider(provider);
 instrument();
 
 export default async function failOnce(job: RunningJob): Promise<void> {

@@ -1,9 +1,13 @@
+import { context, trace } from "@opentelemetry/api";
+import { AsyncLocalStorageContextManager } from "@opentelemetry/context-async-hooks";
 import { OTLPTraceExporter } from "@opentelemetry/exporter-trace-otlp-proto";
-import { NodeTracerProvider, SimpleSpanProcessor } from "@opentelemetry/sdk-trace-node";
+import { SimpleSpanProcessor, TracerProvider } from "@opentelemetry/sdk-trace";
 import { Agent, Client, JobError } from "@orrery-io/sdk";
 import { instrument } from "@orrery-io/sdk/opentelemetry";
 
-new NodeTracerProvider({ spanProcessors: [new SimpleSpanProcessor(new OTLPTraceExporter())] }).register();
+const spanProcessors = [new SimpleSpanProcessor({ exporter: new OTLPTraceExporter() })];
+context.setGlobalContextManager(new AsyncLocalStorageContextManager());
+trace.setGlobalTracerProvider(new TracerProvider({ spanProcessors }));
 instrument();
 
 const agent = new Agent({ id: "node" });
