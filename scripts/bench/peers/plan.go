@@ -176,6 +176,7 @@ var groups = []group{
 		systems: []system{orreryNode, restate},
 		shapes:  "ordered",
 		local:   "ordered",
+		cloud:   "ordered",
 	},
 	{
 		// Asynq polls for jobs, so its latency would reflect our choice of interval.
