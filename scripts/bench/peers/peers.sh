@@ -15,8 +15,8 @@ set -euo pipefail
 [[ -z ${ORRERY_BINARY-} ]] || ORRERY_BINARY=$(realpath "$ORRERY_BINARY")
 cd "$(dirname "${BASH_SOURCE[0]}")/../../.."
 
-conda_packages=(python=3.14 celery=5 redis-py hiredis redis-server postgresql nodejs=26 pip)
-pip_packages=('httpcore2[asyncio]' pydantic watchfiles websockets)
+conda_packages=(python=3.14 redis-server postgresql nodejs=26 pip)
+pip_packages=('celery[redis]' hiredis 'httpcore2[asyncio]' pydantic watchfiles websockets)
 npm_packages=(bullmq@6.9.14 ioredis@6.2.0 @restatedev/restate-server@1.8.1 @restatedev/restate-sdk@1.18.4 @dbos-inc/dbos-sdk@5.3.0)
 
 # PostgreSQL may run as another user, who cannot read your home directory.
@@ -35,7 +35,7 @@ prepare() {
 	if [[ $(cat "$cache/installed" 2>/dev/null) != "$packages" ]]; then
 		echo "installing the other systems in $cache"
 		rm -rf "$cache/installed" "$cache/conda" "$PEERS_APPS"
-		micromamba create --quiet --yes --prefix "$cache/conda" --channel conda-forge "${conda_packages[@]}"
+		micromamba create --yes --prefix "$cache/conda" --channel conda-forge "${conda_packages[@]}" >/dev/null
 		"$cache/conda/bin/python" -m pip install --quiet "${pip_packages[@]}"
 		npm install --prefix "$PEERS_APPS" --ignore-scripts --no-audit --no-fund --omit=peer "${npm_packages[@]}"
 		echo "$packages" >"$cache/installed"
