@@ -24,7 +24,7 @@ if [[ ! -e $env/complete ]]; then
 	echo "creating the Python environment $env"
 	rm -rf "$env"
 	if command -v micromamba >/dev/null; then
-		micromamba create --quiet --yes --prefix "$env" --channel conda-forge "python=$version" pip
+		micromamba create --yes --prefix "$env" --channel conda-forge "python=$version" pip >/dev/null
 	elif command -v "python$version" >/dev/null; then
 		"python$version" -m venv "$env"
 	else

@@ -41,7 +41,7 @@ if [[ ! -e $env/complete ]]; then
 	if [[ -n $module ]]; then
 		GOBIN=$env/bin go install "$module@v$version"
 	else
-		micromamba create --quiet --yes --prefix "$env" --channel conda-forge "${packages[@]/%/=$version}" >&2
+		micromamba create --yes --prefix "$env" --channel conda-forge "${packages[@]/%/=$version}" >/dev/null
 	fi
 	touch "$env/complete"
 fi

@@ -37,7 +37,7 @@ require() {
 		exit 1
 	fi
 	echo "installing $2"
-	micromamba create --quiet --yes --prefix "$work/packages/$2" --channel conda-forge "$2"
+	micromamba create --yes --prefix "$work/packages/$2" --channel conda-forge "$2" >/dev/null
 	PATH=$PATH:$work/packages/$2/bin
 }
 

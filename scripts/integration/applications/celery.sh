@@ -47,7 +47,7 @@ trap 'exit 130' INT TERM
 
 if ! command -v redis-server >/dev/null; then
 	command -v micromamba >/dev/null || fail "redis-server is missing; install it or micromamba"
-	micromamba create --quiet --yes --prefix "$work/redis" --channel conda-forge redis-server
+	micromamba create --yes --prefix "$work/redis" --channel conda-forge redis-server >/dev/null
 	PATH=$PATH:$work/redis/bin
 fi
 

@@ -48,7 +48,7 @@ download() {
 	local file
 	rm -rf "$1"
 	mkdir -p "$1"/{archives/partial,debian}
-	((${#conda[@]} == 0)) || micromamba create --quiet --yes --prefix "$1/conda" --channel conda-forge "${conda[@]}"
+	((${#conda[@]} == 0)) || micromamba create --yes --prefix "$1/conda" --channel conda-forge "${conda[@]}" >/dev/null
 	apt-get install -qq --download-only --reinstall --no-install-recommends -o "Dir::Cache::archives=$1/archives" "${debian[@]}"
 	for file in "$1"/archives/*.deb; do dpkg-deb --extract "$file" "$1/debian"; done
 	for file in {iptables,ip6tables}{,-save,-restore}; do ln -s xtables-nft-multi "$1/debian/usr/sbin/$file"; done
