@@ -147,7 +147,18 @@ func (n *natsQueue) connect(ctx context.Context, ports []string) error {
 			AckPolicy:     jetstream.AckExplicitPolicy,
 			MaxAckPending: heldJobs,
 		})
-		return err
+		if err != nil {
+			return err
+		}
+
+		// The worker's server may not have a route to the new consumer yet. Consume would then lose its
+		// first request, and wait 30 seconds to repeat it.
+		batch, err := n.consumer.FetchNoWait(1)
+		if err != nil {
+			return err
+		}
+		<-batch.Messages() // the stream is empty, so the channel only closes
+		return batch.Error()
 	})
 }
 
