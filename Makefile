@@ -39,11 +39,12 @@ test-long:
 test-mutants:
 	scripts/mutants.sh
 
-# Measure the standard workloads, every feature, backups and push delivery. Then compare Orrery with other systems, which needs micromamba and root.
+# Measure the standard workloads, every feature, backups, failovers and push delivery. Then compare Orrery with other systems, which needs micromamba and root.
 bench: build
 	scripts/bench.sh ./orrery
 	scripts/bench/features.sh ./orrery
 	scripts/bench/backup.sh ./orrery
 	scripts/bench/recovery.py ./orrery
+	scripts/chaos.sh --failover 20 --program ./orrery
 	ORRERY_BINARY="$(CURDIR)/orrery" scripts/languages.sh --bench
 	scripts/bench/peers/peers.sh

@@ -26,7 +26,7 @@ func asynqSystem() system {
 		note: func(sh shape) (string, bool) {
 			switch {
 			case sh.LogLines > 0:
-				return "No job logs or progress", false
+				return "", false
 			case sh.Batch > 1:
 				return "No batch API; 64 concurrent submissions instead", true
 			}

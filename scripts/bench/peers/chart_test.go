@@ -29,7 +29,11 @@ func TestPublishedFilesMatchResults(t *testing.T) {
 	if err := r.load(publishedDocument); err != nil {
 		t.Fatal(err)
 	}
-	for file, want := range map[string]string{publishedDocument: r.render(), chartFile(publishedDocument): r.renderChart()} {
+	for file, want := range map[string]string{
+		publishedDocument:                  r.render(),
+		chartFile(publishedDocument):       r.renderChart(),
+		performanceFile(publishedDocument): r.renderOrrery(),
+	} {
 		if got, err := os.ReadFile(file); err != nil || !strings.Contains(string(got), want) {
 			t.Errorf("%s is missing or out of date; run scripts/bench/peers/peers.sh --rounds 0", file)
 		}

@@ -6,7 +6,7 @@
 //   - trial.go: measuring and verifying one system once
 //   - load.go: connecting systems with a Go client to the driver in internal/workload
 //   - script.go and apps/: the same for Node.js and Python
-//   - results.go, table.go and chart.go: the results file, the document and its chart
+//   - results.go, table.go and chart.go: the results file, the document, its chart and the performance page
 //
 // This is a separate module, so that the other systems' clients are not dependencies of Orrery.
 package main
@@ -53,7 +53,7 @@ func run(ctx context.Context, args []string) error {
 	flags.IntVar(&cfg.Backlog, "backlog", 100_000, "number of jobs for the backlog shape")
 	flags.StringVar(&cfg.Dir, "dir", "/var/tmp", "data directory, which must be on a real disk")
 	rounds := flags.Int("rounds", 3, "trials of each row; 0 only renders the saved results")
-	document := flags.String("out", publishedDocument, "document to update or create; the results are saved next to it as JSON")
+	document := flags.String("out", publishedDocument, "document to update or create; Orrery's own tables and the JSON results are saved next to it")
 	appends := flags.Bool("append", false, "add to the saved results instead of replacing them")
 
 	if err := flags.Parse(args); err != nil {

@@ -36,7 +36,7 @@ func natsSystem(name string, nodes int, fsync bool) system {
 	sys.note = func(sh shape) (string, bool) {
 		switch {
 		case sh.LogLines > 0:
-			return "No job logs, progress or results", false
+			return "", false
 		case sh.Batch > 1 && atomic:
 			return "Atomic batch publish", true
 		case sh.Batch > 1:

@@ -15,7 +15,7 @@ import (
 )
 
 func orrerySystem(name string, nodes int) system {
-	sys := system{name: name, title: "Orrery", durability: synced, note: orreryNote}
+	sys := system{name: name, title: "Orrery", durability: synced}
 	if nodes > 1 {
 		sys.durability = syncedMajority
 	}
@@ -48,16 +48,6 @@ func clientCount(sh shape, nodes int) int {
 		return sh.Callers
 	}
 	return nodes
-}
-
-func orreryNote(sh shape) (string, bool) {
-	switch {
-	case sh.Batch > 1:
-		return "", true
-	case sh.ownConnections || sh.Callers == 1:
-		return "One HTTP request per job; the SDK combines nothing", true
-	}
-	return "The SDK combines concurrent submissions into one request", true
 }
 
 // startOrrery starts a cluster with the default settings and returns the URLs of its nodes.

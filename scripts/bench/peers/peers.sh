@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 #
-# Compares Orrery with other job systems and updates docs/internals/comparison.md, which explains
-# the method. Keep the machine otherwise idle.
+# Compares Orrery with other job systems. Updates the tables in docs/internals/performance.md and
+# comparison.md, which explains the method. Keep the machine otherwise idle.
 #
 #   scripts/bench/peers/peers.sh                  install, build and measure
 #   scripts/bench/peers/peers.sh --prepare        only install and build

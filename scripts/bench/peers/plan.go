@@ -106,30 +106,33 @@ const goShapes = "batch log keys realistic backlog work single single-16k shared
 // The values of natsSystem's fsync parameter.
 const withFsync, withoutFsync = true, false
 
+var oneNodeSystems = []system{
+	orrerySystem("orrery", 1),
+	natsSystem("nats", 1, withoutFsync),
+	natsSystem("nats-sync", 1, withFsync),
+	riverSystem(),
+}
+
+var threeNodeSystems = []system{
+	orrerySystem("orrery3", 3),
+	natsSystem("nats3", 3, withoutFsync),
+	natsSystem("nats3-sync", 3, withFsync),
+}
+
 var groups = []group{
 	{
-		title: "Go, one node",
-		systems: []system{
-			orrerySystem("orrery", 1),
-			natsSystem("nats", 1, withoutFsync),
-			natsSystem("nats-sync", 1, withFsync),
-			riverSystem(),
-			asynqSystem(),
-		},
-		shapes: goShapes,
-		local:  "batch realistic backlog single single-16k sequential",
-		cloud:  "batch realistic single sequential",
+		title:   "Go, one node",
+		systems: append(oneNodeSystems, asynqSystem()),
+		shapes:  goShapes,
+		local:   "batch realistic backlog single single-16k sequential",
+		cloud:   "batch realistic single sequential",
 	},
 	{
-		title: "Go, three nodes",
-		systems: []system{
-			orrerySystem("orrery3", 3),
-			natsSystem("nats3", 3, withoutFsync),
-			natsSystem("nats3-sync", 3, withFsync),
-		},
-		shapes: goShapes,
-		local:  "batch single single-16k",
-		cloud:  "batch single",
+		title:   "Go, three nodes",
+		systems: threeNodeSystems,
+		shapes:  goShapes,
+		local:   "batch realistic single single-16k",
+		cloud:   "batch realistic single",
 	},
 	{
 		title:   "Node.js, one node",
@@ -146,7 +149,7 @@ var groups = []group{
 		cloud:   "shared sequential",
 	},
 	{
-		title:   "Celery's brokers, one node",
+		title:   "Celery on Orrery, one node",
 		systems: []system{celeryOrrery, celerySync},
 		shapes:  "shared shared-16k sequential",
 		local:   "shared sequential",
@@ -180,16 +183,18 @@ var groups = []group{
 	},
 	{
 		// Asynq polls for jobs, so its latency would reflect our choice of interval.
-		title: "Latency in Go, one node",
-		systems: []system{
-			orrerySystem("orrery", 1),
-			natsSystem("nats", 1, withoutFsync),
-			natsSystem("nats-sync", 1, withFsync),
-			riverSystem(),
-		},
-		shapes: "latency",
-		local:  "latency",
-		cloud:  "latency",
+		title:   "Latency in Go, one node",
+		systems: oneNodeSystems,
+		shapes:  "latency",
+		local:   "latency",
+		cloud:   "latency",
+	},
+	{
+		title:   "Latency in Go, three nodes",
+		systems: threeNodeSystems,
+		shapes:  "latency",
+		local:   "latency",
+		cloud:   "latency",
 	},
 	{
 		title:   "Latency in Node.js, one node",

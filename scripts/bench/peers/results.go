@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -54,6 +55,13 @@ func chartFile(document string) string {
 	return strings.TrimSuffix(document, ".md") + ".svg"
 }
 
+func performanceFile(document string) string {
+	if document == publishedDocument {
+		return "docs/internals/performance.md"
+	}
+	return strings.TrimSuffix(document, ".md") + "-orrery.md"
+}
+
 func resultsFile(document string) string { return strings.TrimSuffix(document, ".md") + ".json" }
 
 func (r *results) load(document string) error {
@@ -64,7 +72,7 @@ func (r *results) load(document string) error {
 	return json.Unmarshal(data, r)
 }
 
-// save writes the results file and renders the chart and the document.
+// save writes the results file and renders the chart, the document and the performance page.
 func (r *results) save(document string) error {
 	data, err := json.MarshalIndent(r, "", " ")
 	if err != nil {
@@ -82,7 +90,7 @@ func (r *results) save(document string) error {
 	if err := os.WriteFile(chartFile(document), []byte(r.renderChart()), 0o644); err != nil {
 		return err
 	}
-	return writeSection(document, r.render())
+	return errors.Join(writeSection(document, r.render()), writeSection(performanceFile(document), r.renderOrrery()))
 }
 
 // nextOrder returns the rows of a table in the opposite order of its previous round.
@@ -98,7 +106,7 @@ func (r *results) nextOrder(rows []row) []row {
 type summary struct {
 	rates, micros, workerMiB []float64
 	p50Millis, p99Millis     []float64
-	jobs, failures           int
+	failures                 int
 }
 
 // trials returns the number of trials, including the failed ones.
@@ -119,7 +127,6 @@ func (r *results) summarize(id row) (s summary) {
 		s.workerMiB = append(s.workerMiB, t.WorkerMiB)
 		s.p50Millis = append(s.p50Millis, t.P50Millis)
 		s.p99Millis = append(s.p99Millis, t.P99Millis)
-		s.jobs = t.Jobs
 	}
 
 	slices.Sort(s.rates)

@@ -21,14 +21,12 @@ var (
 		name:       "orrery-node",
 		title:      "Orrery",
 		durability: synced,
-		note:       orreryNote,
 		start:      withScript("node", "orrery-app.mjs", startOneNode),
 	}
 	orreryPython = system{
 		name:       "orrery-python",
 		title:      "Orrery",
 		durability: synced,
-		note:       orreryNote,
 		start:      withScript("python", "orrery_app.py", startOneNode),
 	}
 	bullMQ     = bullMQSystem("bullmq", "everysec")

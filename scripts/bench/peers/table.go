@@ -10,15 +10,23 @@ import (
 	"github.com/dustin/go-humanize"
 )
 
-const tableHeader = `| Shape | System | Before the acknowledgment | Jobs/s (range; trials) | Orrery / system | Server CPU, µs/job | Notes |
+const tableHeader = `| Shape | System | Before the acknowledgment | Jobs/s (range; trials) | Orrery / system | Server CPU per job, Orrery / system | Notes |
 |---|---|---|---|---|---|---|
 `
 
-const latencyHeader = `| System | Before the acknowledgment | p50, ms (range) | System / Orrery | p99, ms (range) | System / Orrery | Trials |
-|---|---|---|---|---|---|---|
+const latencyHeader = `| System | Before the acknowledgment | p50, ms (range; trials) | System / Orrery | p99, ms | System / Orrery |
+|---|---|---|---|---|---|
 `
 
-// render returns the generated section of the document.
+const orreryRateHeader = `| Setup | Workload | Jobs/s (range; trials) | CPU, µs/job | Cloud profile: jobs/s | CPU, µs/job |
+|---|---|---|---|---|---|
+`
+
+const orreryLatencyHeader = `| Setup | p50, ms (range; trials) | p99, ms | Cloud profile: p50, ms | p99, ms |
+|---|---|---|---|---|
+`
+
+// render returns the generated section of the document, which compares each other system with Orrery.
 func (r *results) render() string {
 	if len(r.Trials) == 0 {
 		return ""
@@ -50,47 +58,26 @@ func (r *results) renderTable(profile string, g group) (header string, lines []s
 }
 
 func (r *results) renderShape(profile string, g group, sh shape) (lines []string) {
-	summaries := make([]summary, len(g.systems))
-	for i, sys := range g.systems {
-		summaries[i] = r.summarize(row{profile, sh.name, sys.name})
-	}
-	if !slices.ContainsFunc(summaries, func(s summary) bool { return s.trials() > 0 }) {
-		return nil
-	}
-
+	ours := r.summarize(row{profile, sh.name, g.systems[0].name})
 	title := sh.title
-	for i, sys := range g.systems {
-		measured := summaries[i]
-		note, supported := sys.remark(sh)
-		if supported && measured.trials() == 0 {
+	for _, sys := range g.systems[1:] {
+		theirs := r.summarize(row{profile, sh.name, sys.name})
+		if theirs.trials() == 0 {
 			continue
 		}
 
-		var ratio, cpu string
-		rate := "Not measured"
-		if !supported {
-			rate = "No equivalent"
-		}
-		if rates := measured.rates; len(rates) > 0 {
-			rate = fmt.Sprintf("%s (%s to %s; %d)",
-				thousands(median(rates)), thousands(rates[0]), thousands(rates[len(rates)-1]), len(rates))
-			cpu = thousands(median(measured.micros))
-			if i > 0 {
-				ratio = compare(summaries[0].rates, measured.rates)
-			}
-			if sh.backlog {
-				note = thousands(float64(measured.jobs)) + " jobs"
-			}
-			if mib := median(measured.workerMiB); mib > 0 {
-				note = strings.TrimPrefix(note+". Worker memory: "+thousands(mib)+" MiB", ". ")
+		note, _ := sys.remark(sh)
+		var cpuRatio string
+		if len(ours.rates) > 0 && len(theirs.rates) > 0 {
+			cpuRatio = fmt.Sprintf("%.2f", median(ours.micros)/median(theirs.micros))
+			if mib := median(theirs.workerMiB); mib > 0 {
+				memory := fmt.Sprintf("Worker memory: %.0f MiB (Orrery: %.0f)", mib, median(ours.workerMiB))
+				note = strings.TrimPrefix(note+". "+memory, ". ")
 			}
 		}
 
-		if measured.failures > 0 {
-			rate += fmt.Sprintf(", **%d failed**", measured.failures)
-		}
-
-		lines = append(lines, tableLine(title, sys.title, sys.durability, rate, ratio, cpu, note))
+		lines = append(lines, tableLine(title, sys.title, sys.durability,
+			theirs.formatRate(), compare(ours.rates, theirs.rates), cpuRatio, note))
 		title = ""
 	}
 	return lines
@@ -98,35 +85,67 @@ func (r *results) renderShape(profile string, g group, sh shape) (lines []string
 
 func (r *results) renderLatency(profile string, g group, sh shape) (lines []string) {
 	ours := r.summarize(row{profile, sh.name, g.systems[0].name})
-	for i, sys := range g.systems {
-		measured := r.summarize(row{profile, sh.name, sys.name})
-		if measured.trials() == 0 {
+	for _, sys := range g.systems[1:] {
+		theirs := r.summarize(row{profile, sh.name, sys.name})
+		if theirs.trials() == 0 {
 			continue
 		}
 
-		var p50Ratio, p99Ratio string
-		if i > 0 {
-			p50Ratio = compare(measured.p50Millis, ours.p50Millis)
-			p99Ratio = compare(measured.p99Millis, ours.p99Millis)
-		}
-		trials := fmt.Sprint(len(measured.rates))
-		if measured.failures > 0 {
-			trials += fmt.Sprintf(", **%d failed**", measured.failures)
-		}
-
-		p50, p99 := formatMillis(measured.p50Millis), formatMillis(measured.p99Millis)
-		lines = append(lines, tableLine(sys.title, sys.durability, p50, p50Ratio, p99, p99Ratio, trials))
+		lines = append(lines, tableLine(sys.title, sys.durability,
+			theirs.formatMillis(theirs.p50Millis), compare(theirs.p50Millis, ours.p50Millis),
+			theirs.formatMillis(theirs.p99Millis), compare(theirs.p99Millis, ours.p99Millis)))
 	}
 	return lines
 }
 
+// renderOrrery returns the generated section of the performance page, which has only Orrery's results.
+func (r *results) renderOrrery() string {
+	rates, latencies := orreryRateHeader, orreryLatencyHeader
+	for _, g := range groups {
+		for _, sh := range shapes {
+			local := r.summarize(row{localProfile, sh.name, g.systems[0].name})
+			cloud := r.summarize(row{cloudProfile, sh.name, g.systems[0].name})
+			if !hasWord(g.shapes, sh.name) || local.trials()+cloud.trials() == 0 {
+				continue
+			}
+
+			if sh.measuresLatency() {
+				latencies += tableLine(g.title,
+					local.formatMillis(local.p50Millis), local.formatMillis(local.p99Millis),
+					cloud.formatMillis(cloud.p50Millis), cloud.formatMillis(cloud.p99Millis))
+			} else {
+				rates += tableLine(g.title, sh.title, local.formatRate(), local.formatCPU(), cloud.formatRate(), cloud.formatCPU())
+			}
+		}
+	}
+	return rates + "\n" + latencies
+}
+
 func tableLine(cells ...string) string { return "| " + strings.Join(cells, " | ") + " |\n" }
 
-func formatMillis(sorted []float64) string {
-	if len(sorted) == 0 {
-		return "Not measured"
+// format returns the median and range of one of the summary's lists, and the number of trials.
+func (s summary) format(sorted []float64, number func(float64) string) string {
+	text := "Not measured"
+	if len(sorted) > 0 {
+		text = fmt.Sprintf("%s (%s to %s; %d)", number(median(sorted)), number(sorted[0]), number(slices.Max(sorted)), len(sorted))
 	}
-	return fmt.Sprintf("%.1f (%.1f to %.1f)", median(sorted), sorted[0], sorted[len(sorted)-1])
+	if s.failures > 0 {
+		text += fmt.Sprintf(", **%d failed**", s.failures)
+	}
+	return text
+}
+
+func (s summary) formatRate() string { return s.format(s.rates, thousands) }
+
+func (s summary) formatMillis(sorted []float64) string {
+	return s.format(sorted, func(millis float64) string { return fmt.Sprintf("%.1f", millis) })
+}
+
+func (s summary) formatCPU() string {
+	if len(s.micros) == 0 {
+		return ""
+	}
+	return thousands(median(s.micros))
 }
 
 // compare formats the ratio of the medians of two sorted lists. A ratio below 1 is a loss for Orrery.
