@@ -243,13 +243,9 @@ single_threaded='/(api/job|deploy|fsm/(backupfile|command|record)|mutants|workfl
 single_threaded+='|fdbudget|flagtypes|install|jobcodec|layering|model|pattern|payloads|requestlog|scheduleapi|submission|textutil|window|wire|yamldoc))$'
 
 # race_test PATTERNS FLAG... runs the tests of the concurrent packages that match PATTERNS under the race detector.
-#
-# Each package runs on one CPU, because Go 1.26 can crash when two timers of a synctest bubble fire
-# at the same time under the detector. That hides no races: the detector analyzes the happens-before
-# order, so goroutines need not run in parallel.
 race_test() {
 	xargs go list <<<"$1" | grep -vE "$single_threaded" | sort -r | # the slowest packages start first
-		CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 xargs go test "${race_flags[@]}" -vet=off -cpu 1 -timeout 30m "${@:2}"
+		CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 xargs go test "${race_flags[@]}" -vet=off -timeout 30m "${@:2}"
 }
 
 step_race() { race_test './cluster/... ./fsm/... ./scheduler/... ./agentconn/... ./sdk/go/agent/... ./sdk/go/internal/...' -short; }
