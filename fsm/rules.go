@@ -21,8 +21,6 @@ const (
 
 	// CodeDispatchPaused rejects the dispatch of a job whose cluster, queue, type or limit is paused.
 	CodeDispatchPaused = fact.CodeDispatchPaused
-	// CodeRunStopping rejects the dispatch of a job that its run or parent is about to cancel.
-	CodeRunStopping = fact.CodeRunStopping
 	// CodeInvalidJoinToken rejects a join token that is unknown, expired or used up.
 	CodeInvalidJoinToken = fact.CodeInvalidJoinToken
 )

@@ -153,7 +153,7 @@ func TestJobOfStoppingRunIsSetAside(t *testing.T) {
 
 		// If the run does not cancel the job after all, the job is not lost.
 		h.mustApply(&command.AdvanceRun{Run: run, ExpectedTransitionCount: 1, Transition: model.RunTransition{Status: running, ConsumedMessageCount: 1}})
-		h.advanceClock(stoppingJobRecheckDelay)
+		h.advanceClock(rejectedJobRecheckDelay)
 		h.wantJobState(stepJob, job.Dispatched)
 	})
 }

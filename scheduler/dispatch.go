@@ -102,7 +102,7 @@ func (d *dispatchDecision) assignment() command.Assignment {
 func (t *leaderTerm) settleDispatches(
 	ctx context.Context, decisions []dispatchDecision, proposedAt time.Duration, results []command.Result, err error,
 ) {
-	var stopping []job.ID
+	var rejected []job.ID
 	t.withLockThenRunEffects(ctx, func(*deferredEffects) {
 		if err == nil {
 			t.credits.observeCommit(t.clock.now() - proposedAt)
@@ -115,36 +115,32 @@ func (t *leaderTerm) settleDispatches(
 			}
 
 			t.matcher.settle(&d, notCommitted)
-			switch {
-			case err != nil, results[i].Err.Code == fsm.CodeDispatchPaused:
+			if err != nil || results[i].Err.Code == fsm.CodeDispatchPaused {
 				// The job may still be pending, and no event would add it again. If a proposal with an unknown
 				// outcome was committed after all, the state machine rejects a second dispatch of the active job.
 				t.readyGroups.addToWindow(d.group, d.job)
-			case results[i].Err.Code == fsm.CodeRunStopping:
-				stopping = append(stopping, d.job.ID)
-			default:
-				// The state machine rejected the dispatch because the job is no longer pending or
-				// was deleted. The in-memory list of pending jobs was out of date.
+			} else {
+				// The job has changed since it was matched, or is about to be cancelled.
+				rejected = append(rejected, d.job.ID)
 				t.scheduler.metrics.rejectedDispatches.Inc()
 			}
 		}
 	})
-	t.requeueIfStillPending(ctx, stopping)
+	t.requeueIfStillPending(ctx, rejected)
 }
 
-// stoppingJobRecheckDelay is how long a job stays out of its group after its dispatch was rejected
-// with fsm.CodeRunStopping.
-const stoppingJobRecheckDelay = 10 * time.Second
+// rejectedJobRecheckDelay is how long a job stays out of its group after its dispatch was rejected.
+const rejectedJobRecheckDelay = 10 * time.Second
 
-// requeueIfStillPending returns jobs to their groups after stoppingJobRecheckDelay, unless they have
-// been cancelled by then. A cancellation can fail to arrive. For example, a run can be aborted
+// requeueIfStillPending returns jobs to their groups after rejectedJobRecheckDelay, if they are still
+// pending. The cause of a rejection can end without an event for the job. For example, a run can be aborted
 // before it processes a termination, and the "finally" steps of its children must then still run.
 func (t *leaderTerm) requeueIfStillPending(ctx context.Context, ids []job.ID) {
 	if len(ids) == 0 || ctx.Err() != nil {
 		return
 	}
 
-	time.AfterFunc(stoppingJobRecheckDelay, func() {
+	time.AfterFunc(rejectedJobRecheckDelay, func() {
 		var unread []job.ID
 		for _, id := range ids {
 			if ctx.Err() != nil {

@@ -13,9 +13,9 @@ import (
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/fsmtest"
-	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/wire"
+	"github.com/orrery-io/orrery/internal/testing/testenv"
 )
 
 // harness runs a state machine, a single-node log, a scheduler that acts as the leader, and fake
@@ -56,7 +56,22 @@ func runWithHarness(t *testing.T, cfg Config, f func(h *harness)) {
 // example to inject faults.
 func runWithWrappedMachine(t *testing.T, cfg Config, wrap func(stateMachine) stateMachine, f func(h *harness)) {
 	t.Helper()
+	runInDir(t, t.TempDir(), cfg, wrap, f)
+}
+
+// runAtVersion1 is like runWithHarness, but the cluster is at version 1.
+func runAtVersion1(t *testing.T, f func(h *harness)) {
+	t.Helper()
 	dir := t.TempDir()
+	m, err := fsm.Open(t.Context(), fsm.Config{Dir: dir}) // a new database starts at version 1
+	testenv.NoError(t, err)
+	testenv.NoError(t, m.Close())
+	runInDir(t, dir, Config{}, func(m stateMachine) stateMachine { return m }, f)
+}
+
+// runInDir runs f with the database in dir. If there is none, it creates one at the newest version.
+func runInDir(t *testing.T, dir string, cfg Config, wrap func(stateMachine) stateMachine, f func(h *harness)) {
+	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		h := &harness{t: t, logMu: make(chanMutex, 1), sessions: make(map[string]*fakeAgent)}
 		m, stopMachine := fsmtest.StartMachine(t, dir)
@@ -68,7 +83,7 @@ func runWithWrappedMachine(t *testing.T, cfg Config, wrap func(stateMachine) sta
 			stopMachine()
 		}()
 		h.stopTerm = func() {}
-		h.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion}, &command.InitCluster{ClusterID: "test"})
+		h.mustApply(&command.InitCluster{ClusterID: "test"})
 		h.startTerm()
 		f(h)
 		h.checkCounters()

@@ -38,7 +38,7 @@ func newMetrics(s *Scheduler, reg prometheus.Registerer) *metrics {
 	m := &metrics{
 		dispatches: counter("dispatches_total", "Number of attempts dispatched to agents."),
 		rejectedDispatches: counter("rejected_dispatches_total",
-			"Number of dispatches that the state machine rejected because the job was no longer pending."),
+			"Number of dispatches that the state machine rejected because the job had changed or was being cancelled."),
 		dispatchLatency: factory.NewHistogram(prometheus.HistogramOpts{
 			Name:    "orrery_scheduler_dispatch_latency_seconds",
 			Help:    "Time from when a job becomes ready until it is dispatched.",

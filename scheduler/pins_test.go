@@ -66,6 +66,19 @@ func TestPinning(t *testing.T) {
 			a.sendSnoozeResult(a.acceptOnlyDispatch(), job.Minute)
 			h.wantPin(id, job.Scheduled, "")
 		},
+		"a retry that discards all progress removes the pin": func(h *harness, a *fakeAgent) {
+			id := a.suspendNewJob(model.Spec{})
+			h.mustApply(&command.Cancel{Job: id}, pinnedOnlyCordon, &command.Retry{Job: id, From: "nap"})
+			h.wantPin(id, job.Pending, "")
+			a.upgrade("2")
+			h.wantPin(id, job.Dispatched, "2")
+		},
+		"a retry that keeps progress keeps the pin": func(h *harness, a *fakeAgent) {
+			id := a.suspendNewJob(model.Spec{})
+			a.upgrade("2")
+			h.mustApply(&command.Cancel{Job: id}, &command.Retry{Job: id})
+			h.wantPin(id, job.Pending, "1")
+		},
 		"a pinned-only cordon lasts until an upgrade": func(h *harness, a *fakeAgent) {
 			old := a.suspendNewJob(model.Spec{})
 			h.mustApply(pinnedOnlyCordon)
@@ -113,4 +126,22 @@ func TestPinning(t *testing.T) {
 			runWithHarness(t, Config{}, func(h *harness) { test(h, h.connectAgent("a", 5).upgrade("1")) })
 		})
 	}
+}
+
+// At cluster version 1, a retry leaves the pin on a job without progress, and every dispatch of the job is rejected.
+func TestJobWithLeftoverPinStartsAtVersion2(t *testing.T) {
+	t.Parallel()
+	runAtVersion1(t, func(h *harness) {
+		a := h.connectAgent("a", 5).upgrade("1")
+		id := a.suspendNewJob(model.Spec{})
+		h.mustApply(&command.Cancel{Job: id}, &command.Retry{Job: id, From: "nap"})
+		a.upgrade("2")
+		h.advanceClock(rejectedJobRecheckDelay)
+		h.wantPin(id, job.Pending, "1")
+
+		h.mustApply(&command.Migrate{ToVersion: 2})
+		h.advanceClock(rejectedJobRecheckDelay)
+		h.wantPin(id, job.Dispatched, "2")
+		a.completeAttempt(a.acceptOnlyDispatch())
+	})
 }

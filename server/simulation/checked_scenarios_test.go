@@ -32,6 +32,7 @@ var checkedScenarios = map[string][]checkedScenario{
 	"locks":         {shareLockWithChild, shareLockThroughRuns, shareLockThroughStepJob, releaseLockWhileWaiting, keepLockAfterUnknownOutcome},
 	"ordering":      {changeOrderedJobs, cancelOrderedJobsInBulk, holdOrderedJob, orderJobsFromEveryRoute, skipDeniedCallback, rejectOrderedChildren},
 	"pauses":        {keepLongerPause, drainDuringTimedCordon},
+	"pins":          {retryPinnedJobFromFirstStep},
 	"runs":          {signalOneWait, delayRetryOfCall, retryRejectedEvents},
 	"steps":         {promoteWaitingJobs, retryDivergedJobs, retryWaitingJobFromStep, continueAfterRace},
 }

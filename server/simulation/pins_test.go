@@ -63,3 +63,18 @@ func TestPinnedJobsSurviveDeployments(t *testing.T) {
 		})
 	}
 }
+
+// retryPinnedJobFromFirstStep discards all progress of a job, which a newer version may then run.
+func retryPinnedJobFromFirstStep(s *scenarioRun) {
+	const id = "orders"
+	s.startOrderAgent(id, "1")
+	time.Sleep(time.Second)
+	order := s.submit(jsonObject{"type": "order", "payload": 1})
+	s.post(order.path+"/cancel", nil)
+	s.want(order.path, jsonObject{"state": "cancelled", "pinned_version": "1"})
+
+	s.startOrderAgent(id, "2")
+	s.post(order.path+"/retry", jsonObject{"from": "version"})
+	time.Sleep(5 * time.Second)
+	s.want(order.path, jsonObject{"state": "completed", "result": "2"})
+}

@@ -1085,7 +1085,7 @@ export interface components {
             payload?: unknown;
             /** @description The handler's binary input, base64-encoded. */
             payloadBytes?: Buffer;
-            /** @description The only handler version that may continue the job. It is set when the job is dispatched to a handler that pins, and removed when the job completes or an attempt ends before any progress was saved. */
+            /** @description The only handler version that may continue the job. It is set when the job is dispatched to a handler that pins, and removed when the job completes, or when an attempt or a retry leaves no saved progress. */
             pinnedVersion?: string;
             /** @description How to choose among the eligible agents: least_loaded, round_robin, pack, lowest GAUGE, highest GAUGE, spread LABEL or sticky KEY. */
             placement?: string;

@@ -644,7 +644,8 @@ class JobRecord(JobBase):
     """The handler's input, exactly as submitted."""
     pinned_version: str | None
     """The only handler version that may continue the job. It is set when the job is dispatched to a handler
-    that pins, and removed when the job completes or an attempt ends before any progress was saved."""
+    that pins, and removed when the job completes, or when an attempt or a retry leaves no saved
+    progress."""
     placement: str | None
     """How to choose among the eligible agents: least_loaded, round_robin, pack, lowest GAUGE, highest
     GAUGE, spread LABEL or sticky KEY."""
