@@ -86,7 +86,7 @@ const (
 	// portsPerBlock is the number of consecutive ports that a process claims at a time.
 	portsPerBlock = 50
 	firstPort     = 20_000
-	blockCount    = 12_000 / portsPerBlock
+	blockCount    = 9_000 / portsPerBlock // orrery demo takes the ports from 29000 on
 )
 
 // portBlocks holds this process's blocks of ports. A process claims a block by listening on its first
