@@ -1,6 +1,8 @@
 package clustertest
 
 import (
+	"context"
+	"fmt"
 	"log/slog"
 	"math/rand/v2"
 	"testing"
@@ -40,9 +42,8 @@ func testDeposedLeader(t *testing.T) {
 			}
 			for start := time.Now(); time.Since(start) < 2*time.Second; time.Sleep(time.Millisecond) {
 				for _, f := range others {
-					if l.IsLeader() && f.IsLeader() {
+					if l.IsLeader() && f.IsLeader() && h.checkReadOnDeposedLeader(l, f, fmt.Sprint("deposed-", round, "-", both)) {
 						both++
-						break
 					}
 				}
 			}
@@ -54,5 +55,20 @@ func testDeposedLeader(t *testing.T) {
 	if both == 0 {
 		t.Error("the test never produced two simultaneous leaders")
 	}
-	t.Logf("there were two leaders for %d ms", both)
+	t.Logf("%d reads reached a deposed leader", both)
+}
+
+// checkReadOnDeposedLeader writes through the new leader and then reads from the deposed one. It reports whether
+// that node still considered itself the leader. The history's clients rarely make such a read, because they soon
+// all wait on a cut link.
+func (h *clientHistory) checkReadOnDeposedLeader(deposed, leader *Node, id string) bool {
+	h.c.MustProposeWithRetry(leader, NewSubmitItem(id, id))
+	wasLeader := deposed.IsLeader()
+
+	ctx, cancel := context.WithTimeout(h.t.Context(), 100*time.Millisecond)
+	defer cancel()
+	if _, err := deposed.ReadIndex(ctx); err == nil && !deposed.FakeMachine.HasRequestID(id) {
+		h.t.Errorf("a linearizable read on the deposed leader missed the acknowledged request %s", id)
+	}
+	return wasLeader
 }

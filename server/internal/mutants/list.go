@@ -57,7 +57,7 @@ func (p *Proposer) encodeEntry(`},
 	},
 	{
 		name: "read", removedSafeguard: "a linearizable read does not confirm leadership",
-		detectingInvariants: "5", chaosFaults: "pause-leader", chaosRunDuration: "40s",
+		testPackage: "./cluster/clustertest", testNamePrefix: "TestDeposedLeader",
 		sourceEdits: []sourceEdit{{"cluster/read_index.go", `		if err := rib.confirmQuorum(ctx, r, term); err != nil {`, `		if MUTATED {} else if err := rib.confirmQuorum(ctx, r, term); err != nil {`}},
 	},
 	{
