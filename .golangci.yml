@@ -46,6 +46,7 @@ linters:
           allow:
             - github.com/orrery-io/orrery/internal/auth/access # pure permission checks
             - github.com/orrery-io/orrery/internal/fact
+            - github.com/orrery-io/orrery/internal/gate
             - github.com/orrery-io/orrery/internal/model
             - github.com/orrery-io/orrery/internal/shared/jobcodec
             - github.com/orrery-io/orrery/internal/shared/jsonscan # pure functions

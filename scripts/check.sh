@@ -288,7 +288,7 @@ step_long_features() {
 }
 
 step_long_upgrade() {
-	local previous=a08e8c4ca # version 0.1.0
+	local previous=3ddda1eb3 # version 0.2.0
 	long_test ./internal/testing/compat
 	git archive --prefix previous/ "$previous" | tar -x -C "$tmp"
 	go -C "$tmp/previous" build -o orrery .

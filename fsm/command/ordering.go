@@ -3,16 +3,16 @@ package command
 import (
 	"strings"
 
+	"github.com/orrery-io/orrery/internal/gate"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// orderingVersion is the cluster version that added ordering keys. The commands below are those through which
-// a key can enter the cluster. A workflow's keys are gated when it is saved.
-const orderingVersion = 2
+// The commands in this file are those through which an ordering key can enter the cluster. A workflow's keys are
+// gated when it is saved.
 
 func orderingVersionIf(isOrdered bool) int {
 	if isOrdered {
-		return orderingVersion
+		return gate.OrderingKeys
 	}
 	return 0
 }

@@ -10,6 +10,7 @@ package command
 
 import (
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/gate"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -70,13 +71,10 @@ type StartRun struct {
 	Event   job.JSON      `msg:"ev,omitempty"`
 }
 
-// FailedRunVersion is the cluster version that added StartRun.Failure.
-const FailedRunVersion = 2
-
 // MinSchemaVersion implements VersionGated.
 func (r *StartRun) MinSchemaVersion() int {
 	if r.Failure != nil {
-		return FailedRunVersion
+		return gate.FailedRuns
 	}
 	return 0
 }
@@ -96,13 +94,10 @@ type SendRunMessage struct {
 // Kind implements Command.
 func (*SendRunMessage) Kind() Kind { return KindSendRunMessage }
 
-// RetryAfterVersion is the cluster version that added job.RunError.RetryAfter.
-const RetryAfterVersion = 2
-
 // MinSchemaVersion implements VersionGated.
 func (c *SendRunMessage) MinSchemaVersion() int {
 	if e := c.Message.Error; e != nil && e.RetryAfter != 0 {
-		return RetryAfterVersion
+		return gate.RetryAfter
 	}
 	return 0
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/fact"
+	"github.com/orrery-io/orrery/internal/gate"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -43,7 +44,7 @@ type Plan struct {
 
 // NeedsParent reports whether the finished job j can be retried only together with its parent.
 func NeedsParent(src Source, j *model.Job) bool {
-	return j.Parent != nil && (src.SchemaVersion() < 2 || src.Job(j.Parent.Job).HasGivenUp())
+	return j.Parent != nil && (src.SchemaVersion() < gate.ChildRetries || src.Job(j.Parent.Job).HasGivenUp())
 }
 
 // IsAwaited reports whether a parent would wait for the new outcome of the finished job j.

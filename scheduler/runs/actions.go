@@ -10,6 +10,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/auth/access"
 	"github.com/orrery-io/orrery/internal/auth/secret"
+	"github.com/orrery-io/orrery/internal/gate"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
 	"github.com/orrery-io/orrery/internal/wording"
@@ -140,7 +141,7 @@ func (t *leaderTerm) executeAction(ctx context.Context, action *leaderAction, re
 	if ctx.Err() != nil {
 		return
 	}
-	if failed != nil && t.Machine.SchemaVersion() < command.RetryAfterVersion {
+	if failed != nil && t.Machine.SchemaVersion() < gate.RetryAfter {
 		failed.RetryAfter = 0
 	}
 	t.proposeActionResults(ctx, action.resultCommand(output, failed))

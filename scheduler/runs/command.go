@@ -10,6 +10,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/auth/access"
+	"github.com/orrery-io/orrery/internal/gate"
 	"github.com/orrery-io/orrery/internal/lang/budget"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/workflow"
@@ -102,7 +103,7 @@ func (t *leaderTerm) addStarts(env *runEnv, x *transition, change *workflow.Tran
 
 		if failure == nil {
 			spec.Traceparent = t.Tracer.StepTraceparent(x.runAfter, child.Step)
-			if !child.Detached && t.Machine.SchemaVersion() >= 2 {
+			if !child.Detached && t.Machine.SchemaVersion() >= gate.AncestorJob {
 				spec.AncestorJob = env.run.OwnerJob()
 			}
 			cmd.RunsToStart = append(cmd.RunsToStart, *spec)

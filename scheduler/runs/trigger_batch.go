@@ -7,6 +7,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/gate"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
 )
@@ -35,7 +36,7 @@ type triggeredStart struct {
 func (b *triggerBatch) addStart(start triggeredStart) {
 	c := start.command
 	if c.Failure != nil {
-		if b.term.Machine.SchemaVersion() < command.FailedRunVersion {
+		if b.term.Machine.SchemaVersion() < gate.FailedRuns {
 			b.addStartError(start.namespace, c, errors.New(c.Failure.Message))
 			return
 		}

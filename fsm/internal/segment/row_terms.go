@@ -10,6 +10,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/gate"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -24,7 +25,6 @@ const (
 	sqlRowsOfRange    = "SELECT " + record.JobDocSQL + " FROM jobs WHERE id >= ? AND id < ?"
 	sqlRowTermsUp     = "SELECT id, doc FROM row_terms WHERE id >= ? AND id <= ? ORDER BY id"
 	sqlRowTermsDown   = "SELECT id, doc FROM row_terms WHERE id <= ? AND id >= ? ORDER BY id DESC"
-	rowTermsVersion   = 2 // the cluster version that adds the table
 	termFilterBytes   = 2000
 	backfillBytes     = 32 << 20 // of documents in one flush
 	maxRangesInWindow = 64
@@ -86,7 +86,7 @@ func (s *Store) AddRowTerms(j *model.Job) { s.rowTerms.addJobTerms(j) }
 func (s *Store) WriteRowTerms(tx *database.Tx, id job.ID) error {
 	hashes := s.rowTerms
 	s.rowTerms = s.rowTerms[:0]
-	if len(hashes) == 0 || tx.SchemaVersion < rowTermsVersion {
+	if len(hashes) == 0 || tx.SchemaVersion < gate.RowTerms {
 		return nil
 	}
 
@@ -109,7 +109,7 @@ func (s *Store) WriteRowTerms(tx *database.Tx, id job.ID) error {
 
 // dropRowTerms deletes the filter of the range that contains id, if the range has no rows.
 func dropRowTerms(tx *database.Tx, id job.ID) error {
-	if tx.SchemaVersion < rowTermsVersion {
+	if tx.SchemaVersion < gate.RowTerms {
 		return nil
 	}
 	start := int64(RangeStart(id))
@@ -119,7 +119,7 @@ func dropRowTerms(tx *database.Tx, id job.ID) error {
 // BackfillRowTerms builds some of the filters for rows from before the table existed. The migration
 // leaves that to later flushes, because it blocks all reads.
 func (s *Store) BackfillRowTerms(tx *database.Tx) error {
-	for budget := backfillBytes; budget > 0 && !s.isBackfilled && tx.SchemaVersion >= rowTermsVersion; {
+	for budget := backfillBytes; budget > 0 && !s.isBackfilled && tx.SchemaVersion >= gate.RowTerms; {
 		s.isBackfilled = true
 		err := tx.Query(sqlNextUnbuilt, []int64{s.backfillStart}, func(row []driver.Value) error {
 			s.backfillStart, _ = row[0].(int64)
@@ -163,7 +163,7 @@ type RowTerms struct{ hashes searchTermHashes }
 // NewRowTerms returns nil if f has no search terms, or the database has no filters.
 func NewRowTerms(f *model.JobFilter, schemaVersion int) *RowTerms {
 	hashes := filterTerms(f)
-	if len(hashes) == 0 || schemaVersion < rowTermsVersion {
+	if len(hashes) == 0 || schemaVersion < gate.RowTerms {
 		return nil
 	}
 	return &RowTerms{hashes}
@@ -216,7 +216,7 @@ type RowTermsChecker struct {
 func (c *RowTermsChecker) Check(ctx context.Context, q database.Queryer, schemaVersion int, j *model.Job) (err error) {
 	var hashes searchTermHashes
 	hashes.addJobTerms(j)
-	if len(hashes) == 0 || schemaVersion < rowTermsVersion {
+	if len(hashes) == 0 || schemaVersion < gate.RowTerms {
 		return nil
 	}
 

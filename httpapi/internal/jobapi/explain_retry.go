@@ -8,6 +8,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/retryplan"
 	"github.com/orrery-io/orrery/internal/auth/access"
+	"github.com/orrery-io/orrery/internal/gate"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -27,7 +28,7 @@ func (h *Handler) suggestRetry(ctx context.Context, viewer access.Principal, e *
 
 func (h *Handler) suggestRetryOfChild(ctx context.Context, viewer access.Principal, e *Explainer, j *model.Job) {
 	parent, _ := h.Machine.Job(ctx, j.Parent.Job) // a deleted parent no longer waits
-	if parent.HasGivenUp() || h.Machine.SchemaVersion() < 2 {
+	if parent.HasGivenUp() || h.Machine.SchemaVersion() < gate.ChildRetries {
 		e.addReason(api.ReasonNotRetryable, "the job can be retried only together with its parent, job %d", j.Parent.Job)
 		if parent != nil && isUnsuccessful(parent) && mayView(viewer, parent) {
 			h.suggestRetry(ctx, viewer, e, parent)

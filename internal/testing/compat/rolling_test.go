@@ -36,7 +36,7 @@ const changeMarker = "next-version"
 const shortDelayVariable = "ORRERY_TEST_SHORT_MIGRATION_DELAY"
 
 // nextVersionOverlay returns a build flag that simulates a future release. That release adds a
-// cluster version, and a change to apply that is gated on it. Setting jobs.gate to "off" at link time
+// cluster version, and a change to apply that is gated on it. Setting jobs.gating to "off" at link time
 // removes the gate, which avoids compiling the server again.
 func nextVersionOverlay(t *testing.T) string {
 	t.Helper()
@@ -49,7 +49,7 @@ func nextVersionOverlay(t *testing.T) string {
 	if !found {
 		t.Fatalf("%s does not contain %q; update nextVersionOverlay", apply, anchor)
 	}
-	change := fmt.Sprintf("if a.SchemaVersion >= %d || gate == `off` { j.CorrelationID = %q }\n", version, changeMarker)
+	change := fmt.Sprintf("if a.SchemaVersion >= %d || gating == `off` { j.CorrelationID = %q }\n", version, changeMarker)
 	const delayDeclaration = "const MigrationDelay = time.Hour"
 	reconciler := filepath.Join(root, "cluster/membership/migration.go")
 	source := string(readFile(t, reconciler))
@@ -61,7 +61,7 @@ func nextVersionOverlay(t *testing.T) string {
 	).Replace(source)
 	migration := filepath.Join(root, fmt.Sprintf("fsm/schema/migrations/%04d.sql", version))
 	overlay, err := json.Marshal(map[string]any{"Replace": map[string]string{
-		apply:      writeFile(t, filepath.Join(dir, "apply.go"), []byte(before+anchor+change+after+"var gate string\n")),
+		apply:      writeFile(t, filepath.Join(dir, "apply.go"), []byte(before+anchor+change+after+"var gating string\n")),
 		reconciler: writeFile(t, filepath.Join(dir, "migration.go"), []byte(source)),
 		migration:  writeFile(t, filepath.Join(dir, "migration.sql"), []byte("SELECT 1;\n")),
 	}})
@@ -74,7 +74,7 @@ func TestFixturesRequireGate(t *testing.T) {
 	overlay := nextVersionOverlay(t) // the default run checks only that the change still applies
 	testenv.RequireLong(t, "compiles a second version of the server")
 	runFixtureTests := func(gate string) (string, error) {
-		program := buildTests(t, overlay, "-ldflags=-w -X github.com/orrery-io/orrery/fsm/internal/apply/jobs.gate="+gate, "./internal/testing/compat")
+		program := buildTests(t, overlay, "-ldflags=-w -X github.com/orrery-io/orrery/fsm/internal/apply/jobs.gating="+gate, "./internal/testing/compat")
 		out, err := exec.CommandContext(t.Context(), program, "-test.run", "^TestFrozen").CombinedOutput()
 		return string(out), err
 	}

@@ -24,7 +24,7 @@ import (
 // applyPackages lists the packages whose code runs while a log entry is applied. All their files
 // are checked, except for filesOutsideApply.
 var applyPackages = []string{
-	"api/job", "internal/auth/access", "internal/fact", "internal/model", "internal/sys/syncmap",
+	"api/job", "internal/auth/access", "internal/fact", "internal/gate", "internal/model", "internal/sys/syncmap",
 	"internal/shared/jobcodec", "internal/shared/jsonscan", "internal/shared/textutil", "internal/shared/tokenid", "internal/shared/validate",
 	"fsm/command", "fsm/feed", "fsm/record", "fsm/retryplan", "fsm/schema",
 	"fsm/internal/apply", "fsm/internal/apply/entry", "fsm/internal/apply/store", "fsm/internal/apply/jobs",

@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/apply/store"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/fact"
+	"github.com/orrery-io/orrery/internal/gate"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -177,7 +178,7 @@ func (a *agentApplier) setOrClearAgentOrders(c *command.RequestAgentAction, r *c
 
 	a.updateAgents(c.IDs, r, job.AgentStopRequested, func(next *model.Agent) (string, bool) {
 		// A drain also cordons the agent fully, unless it already has a full cordon that does not expire.
-		cordonExpires := a.SchemaVersion >= 2 && next.Cordoned != nil && next.Cordoned.Until != 0
+		cordonExpires := a.SchemaVersion >= gate.LongestPause && next.Cordoned != nil && next.Cordoned.Until != 0
 		addsCordon := c.Action == job.StopDrain && (!next.CordonBlocks(true) || cordonExpires)
 		if addsCordon {
 			next.Cordoned = &job.Pause{At: a.Now, By: a.Actor, Reason: cmp.Or(c.Reason, "drained")}

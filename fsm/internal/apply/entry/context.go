@@ -5,6 +5,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/auth/access"
 	"github.com/orrery-io/orrery/internal/fact"
+	"github.com/orrery-io/orrery/internal/gate"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -108,7 +109,7 @@ func (a *Context) NewPause(old *job.Pause, reason string, until job.Time) *job.P
 // ShortensPause reports whether a new pause would expire before the one that is in effect. Such a pause
 // must not replace it, or its expiry would lift someone else's pause. A zero time means no expiry.
 func (a *Context) ShortensPause(until, pausedUntil job.Time) bool {
-	return a.SchemaVersion >= 2 && until != 0 && (pausedUntil == 0 || until < pausedUntil)
+	return a.SchemaVersion >= gate.LongestPause && until != 0 && (pausedUntil == 0 || until < pausedUntil)
 }
 
 // IsStaleResume reports whether a command was meant to end the timed pause that expires at "until",

@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/auth/access"
 	"github.com/orrery-io/orrery/internal/fact"
+	"github.com/orrery-io/orrery/internal/gate"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/jsonscan"
 )
@@ -211,7 +212,7 @@ func (a *Controller) replacePayload(j *model.Job, payload job.JSON, payloadBytes
 // nextPayloadVersion returns the PayloadVersion of the spec that replaces old. Reformatting is no change.
 func nextPayloadVersion(old, next *model.Spec, clusterVersion int) uint32 {
 	isSame := bytes.Equal(jsonscan.Canonical(old.Payload), jsonscan.Canonical(next.Payload)) && bytes.Equal(old.PayloadBytes, next.PayloadBytes)
-	if isSame || clusterVersion < 2 {
+	if isSame || clusterVersion < gate.PayloadVersions {
 		return old.PayloadVersion
 	}
 	return old.PayloadVersion + 1

@@ -13,6 +13,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/retryplan"
 	"github.com/orrery-io/orrery/internal/auth/access"
 	"github.com/orrery-io/orrery/internal/fact"
+	"github.com/orrery-io/orrery/internal/gate"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -181,7 +182,7 @@ func (a *operationApplier) retry(op *model.Operation, id job.ID) *job.Error {
 		if dependency := a.control.deletedDependency(j); dependency != 0 {
 			return fact.DependencyDeleted.Reject(id, dependency)
 		}
-		if a.SchemaVersion >= 2 && a.control.isAbandonedChild(j) {
+		if a.SchemaVersion >= gate.ChildRetries && a.control.isAbandonedChild(j) {
 			return nil
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/fact"
+	"github.com/orrery-io/orrery/internal/gate"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -293,7 +294,7 @@ func (a *DurableStepApplier) endWaitsEarly(j *model.Job) {
 	}
 
 	a.skipBackoffs(j)
-	if a.SchemaVersion >= 2 {
+	if a.SchemaVersion >= gate.EarlyTimeouts {
 		a.expireWaits(j)
 		return
 	}

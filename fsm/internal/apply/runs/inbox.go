@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/fact"
+	"github.com/orrery-io/orrery/internal/gate"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -211,7 +212,7 @@ func (a *Inbox) sendRunMessage(c *command.SendRunMessage, r *command.Result) *jo
 	if c.Message.Kind == model.RunVote && isStale(old, &c.Message) {
 		return fact.StaleVote.Reject(c.Message.Step, old.ID)
 	}
-	if c.Message.Kind == model.RunSignal && a.SchemaVersion >= 2 && isStale(old, &c.Message) {
+	if c.Message.Kind == model.RunSignal && a.SchemaVersion >= gate.StaleSignals && isStale(old, &c.Message) {
 		return fact.StaleSignal.Reject(old.ID)
 	}
 	if countsTowardInboxLimit(c.Message.Kind) && inboxFull(old.Inbox, len(c.Message.Payload)) {

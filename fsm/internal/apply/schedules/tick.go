@@ -13,6 +13,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/rowcache"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/fact"
+	"github.com/orrery-io/orrery/internal/gate"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -334,7 +335,7 @@ func (a *TickApplier) newScheduledJob(s *model.Schedule, planned job.Time, reque
 	j := a.jobs.NewFromTemplate(s.Namespace, &s.Template, s.ResponsibleIdentity())
 	j.Schedule = s.Name
 	j.Tick = planned
-	if lease := s.CommandLease(); a.SchemaVersion >= 2 && lease != j.InitialLease {
+	if lease := s.CommandLease(); a.SchemaVersion >= gate.CommandLease && lease != j.InitialLease {
 		j.MutableSpec().InitialLease = lease
 	}
 	a.audit.RecordScheduledJob(j, s, requestedBy)

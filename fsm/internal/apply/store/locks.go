@@ -4,13 +4,14 @@ import (
 	"slices"
 
 	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
+	"github.com/orrery-io/orrery/internal/gate"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
 // InitLocks gives j, which has not been stored yet, its Locks if it has a concurrency limit. If j executes a
 // workflow step, run is that step's run, or nil if the run is already stored.
 func (a *Jobs) InitLocks(j *model.Job, run *model.Run) {
-	if a.SchemaVersion < 2 || len(j.Concurrency) == 0 {
+	if a.SchemaVersion < gate.Locks || len(j.Concurrency) == 0 {
 		return
 	}
 

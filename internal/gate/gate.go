@@ -1,0 +1,52 @@
+// Package gate lists the features that need a cluster version. Each constant is the version from which its
+// feature applies:
+//
+//	if a.SchemaVersion >= gate.Locks {
+//
+// Below that version, a node must behave exactly as the builds that lack the feature do. The numbers of a
+// released version never change. See docs/internals/compatibility.md.
+package gate
+
+// Cluster version 2, released in 0.2.0.
+const (
+	// AncestorJob stores, in a nested run, the job that waits for one of the run's ancestors.
+	AncestorJob = 2
+	// ChildRetries lets a failed child be retried while its parent still waits for it.
+	ChildRetries = 2
+	// CommandLease gives a scheduled command a lease that suits its schedule.
+	CommandLease = 2
+	// DeletedDependencies rejects an indirect retry of a job that needs a deleted dependency.
+	DeletedDependencies = 2
+	// DisposableQueues adds DeleteQueue.IfDisposable.
+	DisposableQueues = 2
+	// EarlyTimeouts lets timers win their races when an operator ends a job's waits early.
+	EarlyTimeouts = 2
+	// FailedRuns adds StartRun.Failure, with which an event that cannot start its run leaves a failed one.
+	FailedRuns = 2
+	// HandBack stores which options a job may still take from its task.
+	HandBack = 2
+	// IDBase adds InitCluster.IDBase.
+	IDBase = 2
+	// Locks stores the locks of a job that has a concurrency limit.
+	Locks = 2
+	// LongestPause keeps the expiry of a pause or cordon from lifting a longer one.
+	LongestPause = 2
+	// OrderingKeys adds ordering keys to jobs, templates and filters.
+	OrderingKeys = 2
+	// PayloadVersions counts the edits that have changed a job's payload.
+	PayloadVersions = 2
+	// RetryAfter adds job.RunError.RetryAfter.
+	RetryAfter = 2
+	// RetryCancelsChildren cancels the failed children that a retry from a step replaces.
+	RetryCancelsChildren = 2
+	// RetryRemovesPin removes the pin of a job whose retry discards all its progress.
+	RetryRemovesPin = 2
+	// RetryRewindsWaits decides whether a retried job must return to its waits before it starts a new step.
+	RetryRewindsWaits = 2
+	// RowTerms adds the table row_terms, which holds the search filters of jobs that are not in a segment.
+	RowTerms = 2
+	// StaleSignals rejects a signal for a wait of a run that has already ended.
+	StaleSignals = 2
+	// SuspendedAfter stores how many steps had finished when a job suspended for signals and timers.
+	SuspendedAfter = 2
+)
