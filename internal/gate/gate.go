@@ -50,3 +50,11 @@ const (
 	// SuspendedAfter stores how many steps had finished when a job suspended for signals and timers.
 	SuspendedAfter = 2
 )
+
+// Cluster version 3.
+const (
+	// Sagas adds saga blocks and their rollbacks.
+	Sagas = 3
+	// StepBuilds stores the build of the handler that last recorded a step of a job.
+	StepBuilds = 3
+)
