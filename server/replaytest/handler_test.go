@@ -140,15 +140,15 @@ func (h handler) step(ctx context.Context, s *statement, name, seen string) (str
 		options = append(options, agent.Timeout(time.Duration(s.TimeoutMillis)*time.Millisecond))
 	}
 	return agent.Step(ctx, name, func(call context.Context) (string, error) {
+		e := effect{stepID{h.job.Args.ID, name}, agent.StepAttempt(call), seen}
+		value := h.trial.perform(ctx, report{e, h.job.ID, agent.StepKey(call)})
+		if value != "" {
+			return value, nil
+		}
 		if s.TimeoutMillis > 0 {
 			<-call.Done()
 		}
-		e := effect{stepID{h.job.Args.ID, name}, agent.StepAttempt(call), seen}
-		value := h.trial.perform(ctx, report{e, h.job.ID, agent.StepKey(call)})
-		if value == "" {
-			return "", newError("unavailable", s.Permanent)
-		}
-		return value, nil
+		return "", newError("unavailable", s.Permanent)
 	}, options...)
 }
 

@@ -58,7 +58,7 @@ type statement struct {
 	Finally     []statement `json:"finally,omitempty"`
 	// Join is the spelling of a gather: plain, in_turn, as_completed or limited. Go always awaits every branch.
 	Join string `json:"join,omitempty"`
-	// TimeoutMillis is a step's timeout. Each call hangs until it is cancelled, and only then has its effect.
+	// TimeoutMillis is a step's timeout. A call that fails does so only after the timeout has cancelled it.
 	TimeoutMillis int `json:"timeout_ms,omitempty"`
 
 	// The remaining fields describe the outside world, and handlers ignore them. Each event has a cause

@@ -92,7 +92,7 @@ func Handle[In, Out any, T task.Definition[In, Out] | string](a *Agent, t T, fn 
 		if raw.hasAttempt() && raw.Traceparent != raw.attempt.rawJob.Traceparent {
 			ctx = context.WithValue(ctx, traceparentKey{}, raw.Traceparent)
 		}
-		return callWatched(ctx, func(ctx context.Context) (Out, error) { return fn(ctx, j) })
+		return callWatched(newStopSignal(ctx), func(ctx context.Context) (Out, error) { return fn(ctx, j) })
 	})
 }
 

@@ -27,7 +27,7 @@ func TestTimeoutWaitsForTheFunction(t *testing.T) {
 		`failed [ship] 1m0s timeout at "ship": step "ship" failed: step "ship" exceeded its timeout of 1s`: errors.New("interrupted"),
 
 		`failed [ship] 0s error at "ship"`: agent.Permanent(errors.New("no address")),
-		"completed [ship] 0s":              nil,
+		`failed [] 0s timeout at "ship"`:   nil,
 	} {
 		expectRun(t, agenttest.Job{}, want, func(ctx context.Context) error { return overrunStep(ctx, time.Second, lateErr) })
 	}
@@ -54,9 +54,21 @@ func TestTimeoutMustBePositive(t *testing.T) {
 func TestTimeoutAppliesOutsideAJob(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		err := overrunStep(t.Context(), time.Minute, errors.New("interrupted"))
-		if e, ok := errors.AsType[*agent.Error](err); !ok || e.Kind != "timeout" {
-			t.Errorf("got %v, want a timeout", err)
+		for _, lateErr := range []error{errors.New("interrupted"), nil} {
+			err := overrunStep(t.Context(), time.Minute, lateErr)
+			if e, ok := errors.AsType[*agent.Error](err); !ok || e.Kind != "timeout" {
+				t.Errorf("a function that returned %v: got %v, want a timeout", lateErr, err)
+			}
+		}
+	})
+}
+
+func TestLateReturnIsRetryable(t *testing.T) {
+	t.Parallel()
+	handler := func(ctx context.Context) error { return overrunStep(ctx, time.Second, nil) }
+	runSteps(t, agenttest.Job{}, handler, func(t *testing.T, o agenttest.Outcome) {
+		if o.Failure == nil || o.Failure.Permanent {
+			t.Errorf("got %+v, want a failure that the cluster retries", o.Failure)
 		}
 	})
 }

@@ -15,6 +15,10 @@ type stopSignal struct {
 
 type stopSignalKey struct{}
 
+func newStopSignal(ctx context.Context) *stopSignal { return &stopSignal{ctx, new(atomic.Int64)} }
+
+func (s *stopSignal) wasRead() bool { return s.reads.Load() > 0 }
+
 // Done implements context.Context.
 func (s *stopSignal) Done() <-chan struct{} {
 	s.reads.Add(1)
@@ -37,8 +41,8 @@ func (s *stopSignal) Value(key any) any {
 
 // callWatched calls a handler or a step's function. If fn returns after the attempt was stopped, and has read its
 // context, it may have left work undone. Its result is then replaced by the cause of the stop.
-func callWatched[T any](ctx context.Context, fn func(context.Context) (T, error)) (T, error) {
-	signal := &stopSignal{ctx, new(atomic.Int64)}
+func callWatched[T any](signal *stopSignal, fn func(context.Context) (T, error)) (T, error) {
+	ctx := signal.Context
 	out, err := fn(signal)
 
 	watch, ok := ctx.Value(handlerWatchKey{}).(*handlerWatch)
@@ -53,7 +57,7 @@ func callWatched[T any](ctx context.Context, fn func(context.Context) (T, error)
 
 	// A step's function may use the handler's context instead of its own.
 	handler, isStep := ctx.Value(stopSignalKey{}).(*stopSignal)
-	if signal.reads.Load() > 0 || (isStep && handler.reads.Load() > 0) {
+	if signal.wasRead() || (isStep && handler.wasRead()) {
 		var zero T
 		return zero, cause
 	}

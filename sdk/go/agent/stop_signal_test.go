@@ -49,8 +49,17 @@ func TestReturnAfterStop(t *testing.T) {
 			return step(ctx, "a", func(context.Context) error { return watches(ctx) })
 		}},
 		{"step ignores", "completed [a]", func(ctx context.Context) error { return step(ctx, "a", ignores, agent.Timeout(time.Hour)) }},
-		{"step returns at its own timeout", "completed [a]", func(ctx context.Context) error {
-			return step(ctx, "a", watches, agent.Timeout(time.Second))
+		{"step watches its own timeout", `failed [] 0s timeout at "a": step "a" returned after its timeout`, func(ctx context.Context) error {
+			if err := step(ctx, "a", watches, agent.Timeout(time.Second)); err != nil {
+				_ = step(context.WithoutCancel(ctx), "fallback", readsOnce)
+			}
+			return nil
+		}},
+		{"step ignores its own timeout", "completed [a]", func(ctx context.Context) error {
+			return step(ctx, "a", ignores, agent.Timeout(time.Second))
+		}},
+		{"step returns before its own timeout", "completed [a]", func(ctx context.Context) error {
+			return step(ctx, "a", readsOnce, agent.Timeout(time.Second))
 		}},
 		{"step is detached from the stop", "completed [a]", func(ctx context.Context) error {
 			return step(context.WithoutCancel(ctx), "a", func(ctx context.Context) error {

@@ -318,9 +318,29 @@ for (const [where, run] of [
 			assert.match(error.message, /step "ship" exceeded its timeout of 20ms/);
 		});
 
-		it("keeps a result or permanent error that follows a step's timeout", async () => {
+		it("does not record a function that has read its signal and returns after its timeout", async () => {
+			const effects: string[] = [];
+			const stopEarly = async ({ signal }: StepContext) => {
+				if (effects.push("ship") === 2) {
+					await once(signal, "abort");
+					return "some parcels";
+				}
+				return "all parcels";
+			};
+			const { result, error } = await run(saga(effects, (job) => job.step("ship", stopEarly, { timeout: 200 })));
+
+			if (run === onNode) {
+				assert.deepEqual([result, effects], ["all parcels", ["charge", "ship", "ship", "audit"]]);
+			} else {
+				// runHandler does not retry a job.
+				assert.deepEqual([error?.kind, error?.step, effects], ["timeout", "ship", ["charge", "ship"]]);
+				assert.match(error!.message, /step "ship" returned after its timeout/);
+			}
+		});
+
+		it("keeps a late permanent error, and the late result of a function that ignores its signal", async () => {
 			const { result } = await run(async (job) => [
-				await job.step("late", ({ signal }) => once(signal, "abort").then(() => "shipped"), { timeout: 1 }),
+				await job.step("late", () => sleep(20, "shipped"), { timeout: 1 }),
 				await job
 					.step("final", ({ signal }) => once(signal, "abort").then(decline), { timeout: 1 })
 					.catch((error: StepError) => error.kind),

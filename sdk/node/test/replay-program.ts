@@ -190,10 +190,10 @@ function callStep(job: Job, s: Statement, name: string, seen: string, abort?: Ab
 	}
 	const perform = async (call: { key: string; attempt: number; signal: AbortSignal }) => {
 		running.get(job)!.add(name);
-		if (s.timeout_ms) {
+		const value = await report(job, { step: name, attempt: call.attempt, trace: seen, key: call.key });
+		if (!value && s.timeout_ms && !call.signal.aborted) {
 			await once(call.signal, "abort");
 		}
-		const value = await report(job, { step: name, attempt: call.attempt, trace: seen, key: call.key });
 		running.get(job)!.delete(name);
 		if (!value) {
 			throw new JobError("unavailable", { permanent: s.permanent });

@@ -27,7 +27,9 @@ export interface StepOptions extends Cancellable {
 	/**
 	 * Limits each attempt of the function, in milliseconds or as a string such as "30s". When it passes, the
 	 * function's `signal` is aborted, and the step waits for the function to end. An error then counts as a failed
-	 * attempt of the kind "timeout", unless it is permanent. A result still counts. The default is no limit.
+	 * attempt of the kind "timeout", unless it is permanent. A result counts only if the function has never read its `signal`.
+	 * Otherwise, the work may be incomplete: nothing is recorded, no `catch` block runs, and the job is retried.
+	 * The default is no limit.
 	 */
 	timeout?: Duration;
 }
