@@ -316,11 +316,14 @@ function parseFields(message: string): Record<string, string> {
 	return Object.fromEntries(message.split("\n").map((line) => line.split(/: ?(.*)/s)));
 }
 
-/** Like JSON.parse, but an integer is a bigint if a number would change its digits. */
+/**
+ * Like JSON.parse, but an integer literal beyond Number.MAX_SAFE_INTEGER becomes a bigint. It marks those
+ * integers in the text, because older browsers do not pass a value's source to a reviver.
+ */
 function parseExact(json: string): ReturnType<typeof JSON.parse> {
 	const marker = `${Math.random()}:`;
 	const marked = json.replace(/"[^"\\]*(?:\\[^][^"\\]*)*"|[-+.\deE]{16,}/g, (token) =>
-		/^-?\d+$/.test(token) && String(Number(token)) !== token ? `"${marker}${token}"` : token,
+		/^-?\d+$/.test(token) && !Number.isSafeInteger(Number(token)) ? `"${marker}${token}"` : token,
 	);
 	return JSON.parse(marked, (_key, value: unknown) =>
 		typeof value === "string" && value.startsWith(marker) ? BigInt(value.slice(marker.length)) : value,

@@ -142,10 +142,10 @@ it("throws the reason of an aborted signal", async (t) => {
 });
 
 it("keeps the digits of a large integer", async (t) => {
-	const data = '[1234567890123456789,0.1234567890123456789,"1234567890123456789",10000000000000000]';
+	const data = '[1234567890123456789,0.1234567890123456789,"1234567890123456789",10000000000000000,1e16]';
 	const stream = `id: 1\nevent: output\ndata: {"data":${data}}\n\n${message("end", "end", {})}`;
 	t.mock.method(globalThis, "fetch", async () => new Response(stream));
 	const output: unknown[] = [];
 	for await (const event of watch({ addrs: "a", token: "T" })) if (event.type === "output") output.push(event.data);
-	assert.deepEqual(output, [[1234567890123456789n, 0.12345678901234568, "1234567890123456789", 1e16]]);
+	assert.deepEqual(output, [[1234567890123456789n, 0.12345678901234568, "1234567890123456789", 10n ** 16n, 1e16]]);
 });

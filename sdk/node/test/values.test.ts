@@ -50,6 +50,7 @@ const conversions: Case[] = [
 	[new Point(), { x: 1 }],
 	[1234567890123456789n, 1234567890123456789n],
 	[-(2n ** 63n), -(2n ** 63n)],
+	[1234567890123456800n, 1234567890123456800n],
 	[{ a: undefined, b: [undefined, -0] }, { b: [null, 0] }],
 	[runInNewContext("[{}]"), [{}]],
 ];
@@ -63,10 +64,13 @@ const text = fc.oneof(fc.string({ unit: "binary" }), fc.constantFrom("__proto__"
 const number = fc
 	.oneof(fc.double({ noNaN: true, noDefaultInfinity: true }), fc.bigInt(-(2n ** 64n), 2n ** 64n).map(Number))
 	.map((n) => n + 0);
+/** JavaScript writes an exponent from 1e21. */
+const isLargeIntegerLiteral = (n: number) => Math.abs(n) >= 2 ** 53 && Math.abs(n) < 1e21;
 const { value: cases } = fc.letrec<{ value: Case }>((tie) => ({
 	value: fc.oneof(
 		{ maxDepth: 3 },
-		fc.oneof(text, number, fc.constantFrom(null, true, false)).map((value): Case => [value, value]),
+		fc.oneof(text, fc.constantFrom(null, true, false)).map((value): Case => [value, value]),
+		number.map((n): Case => [n, isLargeIntegerLiteral(n) ? BigInt(String(n)) : n]),
 		fc.constantFrom(...conversions),
 		fc.constantFrom(...lossy.map((value): Case => [value, rejected])),
 		fc.array(tie("value"), { maxLength: 3 }).map((items) => combine(items, (values) => values)),

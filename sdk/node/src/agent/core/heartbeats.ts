@@ -1,3 +1,4 @@
+import { stringifyData } from "../../json.js";
 import { encodeAttemptMessage, encodeAttemptList, type AttemptRef, type Message, type Welcome } from "../protocol.js";
 import type { Attempt } from "./attempt.js";
 import type { Executor } from "./executor.js";
@@ -259,7 +260,7 @@ export class Heartbeats {
 		const seq = executor.lease.recordHeartbeat(executor.now());
 
 		const { assigned, outbox } = executor.assignedAttempts();
-		const gauges = JSON.stringify(this.gauges());
+		const gauges = stringifyData(this.gauges()); // a large gauge reaches this thread as a bigint
 		this.#reported = { seq, count: this.#keptRunning.length };
 		const keptRunning = this.#reported.count > 0 ? `"kept_running":${encodeAttemptList(this.#keptRunning)},` : "";
 		const attempts = `"assigned":${encodeAttemptList(assigned)},"outbox":${encodeAttemptList(outbox)}`;
