@@ -11,7 +11,7 @@ from uuid import UUID
 
 import pytest
 from nodes import TIMEOUT, binary
-from pydantic import BaseModel, ConfigDict, Field, RootModel, SecretStr
+from pydantic import BaseModel, ConfigDict, Field, RootModel, SecretStr, field_validator
 from sample_tasks import ORDER, Color, add, repeat
 
 import orrery
@@ -73,6 +73,59 @@ def test_field_that_is_none_by_default_arrives_unset(annotation, wrap, unwrap, f
 def test_other_defaults_are_sent():
     task, _ = task_for(Change)
     assert task.submission(Change()).payload == {"value": {"id": str(UUID(int=7)), "patches": []}}
+
+
+def task_returning(value, annotation):
+    def produce():
+        return value
+
+    produce.__annotations__ = {"return": annotation}
+    return orrery.App().task(produce)
+
+
+def test_result_keeps_its_null_fields():
+    task = task_returning([Change(patches=[Patch(name="Ada")])], list[Change])
+    patch = {"name": "Ada", "email": None, "phone": None}
+    assert run_handler(task, task.submission()).result == [{"id": str(UUID(int=7)), "patches": [patch], "note": None}]
+
+
+def test_workflow_reads_a_null_field_of_a_result(orrery_client, orrery_node):
+    task = task_returning(Patch(name="Ada"), Patch)
+    agent = orrery.Agent(orrery_node, isolate=False)
+    agent.handler("check")(task._definition.handler())
+    steps = "[{id: check, job: check, with: {}}]"
+    orrery_client.put_workflow(
+        "w", f"{{workflow: w, steps: {steps}, output: '${{{{ steps.check.output.email == null }}}}'}}"
+    )
+
+    async def run_workflow():
+        serving = asyncio.create_task(agent.serve())
+        try:
+            return await asyncio.to_thread(orrery_client.wait_run, orrery_client.start_run("w").id, timeout=TIMEOUT)
+        finally:
+            agent.drain()
+            await serving
+
+    assert asyncio.run(run_workflow()).output is True
+
+
+class Count(BaseModel):
+    count: int = None
+
+
+class Contact(BaseModel):
+    email: str | None = None
+
+    @field_validator("email")
+    @classmethod
+    def normalize(cls, email):
+        return email.lower()
+
+
+@pytest.mark.parametrize("model", [Count, Contact])
+def test_result_whose_model_rejects_its_own_null_is_not_discarded(model):
+    task = task_returning(model(), model)
+    assert run_handler(task, task.submission()).result == {}
 
 
 def test_step_result_keeps_its_unset_fields():
