@@ -7,6 +7,7 @@ import asyncio
 import json
 import logging
 import os
+import signal
 import time
 from pathlib import Path
 from typing import Any
@@ -118,3 +119,38 @@ def wait_for_release(name: str) -> str:
 
 hold = app.task(name="hold")(wait_for_release)
 hold_late = app.task(name="hold_late", acks_late=True)(wait_for_release)
+hold_retried = app.task(name="hold_retried", retry_on_worker_lost=True, default_retry_delay=0)(wait_for_release)
+
+
+def crash_once(name: str) -> str:
+    is_first = not (DIRECTORY / f"{name}.events").exists()
+    record(name, "start")
+    if is_first:
+        os.kill(os.getpid(), signal.SIGKILL)
+    return "ok"
+
+
+def raise_error(*_: Any) -> None:
+    raise OSError("the hook has failed")
+
+
+RETRIED = {"retry_on_worker_lost": True, "default_retry_delay": 0}
+app.task(name="crash_once", **RETRIED)(crash_once)
+app.task(name="crash_once_late", acks_late=True, reject_on_worker_lost=True, **RETRIED)(crash_once)
+app.task(name="crash_once_with_bad_hook", on_retry=raise_error, **RETRIED)(crash_once)
+app.task(name="crash_without_retries", max_retries=0, **RETRIED)(crash_once)
+
+
+def succeed(name: str) -> str:
+    record(name, "start")
+    return "ok"
+
+
+def crash(*_: Any) -> None:
+    os.kill(os.getpid(), signal.SIGKILL)
+
+
+# Celery calls on_success after it has stored the result.
+app.task(name="crash_after_success", on_success=crash)(succeed)
+app.task(name="crash_after_success_late", on_success=crash, acks_late=True, reject_on_worker_lost=True)(succeed)
+app.task(name="hold_after_success", on_success=lambda *_: wait_for_release("hook"))(succeed)
