@@ -98,6 +98,12 @@ def flush_logging() -> None:
             handler.flush()
 
 
+def reseed_numpy() -> None:
+    """Gives a forked process its own global NumPy generator state. The random module does so by itself."""
+    if numpy_random := sys.modules.get("numpy.random"):
+        numpy_random.seed()
+
+
 def run_and_exit(main: Callable[[], object]) -> NoReturn:
     """Runs the body of a forked process, which must never return into its parent's code."""
     code = 1
