@@ -46,6 +46,8 @@ const (
 
 // Cluster version 3.
 const (
+	// ErrorFilter adds the term error to the filter of a bulk operation.
+	ErrorFilter = 3
 	// Sagas adds saga blocks and their rollbacks.
 	Sagas = 3
 	// StepBuilds stores the build of the handler that last recorded a step of a job.
