@@ -94,8 +94,8 @@ func (n *commitNotifier) run(ctx context.Context, r *raft.Raft) {
 	}
 }
 
-// nextEntryPending reports whether the proposer has more commands. Raft's last index does not include
-// their entry until the leader has synced it.
+// nextEntryPending reports whether the proposer has more commands, whose entry Raft's last index may
+// not include yet.
 func (n *commitNotifier) nextEntryPending() bool {
 	s := n.node.proposer.Stats()
 	return s.QueuedItems > 0 || s.InFlightEntries > 0

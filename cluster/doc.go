@@ -8,7 +8,8 @@
 // all callers into few log entries. A follower forwards its callers' commands to the leader. The
 // follower then waits until it has applied the commands itself, so that a client can read its own
 // writes. The leader announces the commit index immediately, without waiting for Raft's timer
-// (commit_notify.go).
+// (commit_notify.go). It writes each entry while it replicates the entry, so that a commit takes one
+// disk sync (held_acks.go).
 //
 // A call has one of three outcomes:
 //

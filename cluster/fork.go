@@ -22,7 +22,7 @@ import (
 // term. The follower rejects entries and snapshots from a leader whose history conflicts with its
 // own. See docs/decisions/0031-term-history.md.
 
-// methodGetTermHistory returns a node's current term and the term history of its log.
+// methodGetTermHistory returns the leader's current term and the term history of its log.
 const methodGetTermHistory = "cluster.terms"
 
 var errForkedLog = errors.New("this node's log has forked from the leader's")
@@ -37,6 +37,13 @@ func (n *Node) serveTermHistory(context.Context, string, struct{}) (termHistoryR
 	if err != nil {
 		return termHistoryReply{}, err
 	}
+
+	// A leader that crashes can lose entries that it has already replicated. It restarts in the same
+	// term, but never leads in that term again.
+	if r := n.raft.Load(); r == nil || r.State() != raft.Leader {
+		return termHistoryReply{}, n.lifecycle.closedOrNotLeaderError()
+	}
+
 	// Read the current term after reading the history. The history is unreliable if the log was
 	// truncated during the read. A leader's log is not truncated during its own term, so an
 	// unchanged term proves to the caller that the history is reliable.

@@ -4,6 +4,7 @@
 //
 // New entries go to a write-ahead journal, which needs one write and one sync (journal.go,
 // journal_format.go). A background goroutine moves them to a bbolt file in batches.
+// A leader replicates entries while it writes them (background.go).
 // Compaction moves the entries that a lagging reader needs to plain files (retained.go, segment.go).
 //
 // # Invariants

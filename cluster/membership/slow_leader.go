@@ -48,6 +48,12 @@ func (r *reconciler) handOverIfSlow(ctx context.Context) error {
 		return nil
 	}
 
+	// The transfer could time out behind a write that started before the disk counted as slow. Later
+	// writes are not in the background.
+	if m.cfg.LogStore.IsWritingInBackground() {
+		return nil
+	}
+
 	voters := VoterIDs(RaftServers(r.raft))
 	targetID := fasterVoter(disk, len(voters), r.healthyFollowers(voters))
 	if targetID == "" {

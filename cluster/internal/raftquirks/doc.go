@@ -2,6 +2,8 @@
 // Each assumption has a test that runs the real library, so an upgrade that changes the behavior
 // fails here. docs/decisions/0054-raft-assumptions.md explains why each one is worth keeping.
 //
+//   - background_write.go: a leader with another voter commits only what a follower has acknowledged,
+//     and a former leader stores the new term before it acknowledges anything.
 //   - commit.go: a follower accepts a request that was built on the leader's behalf.
 //   - election.go: lowering the heartbeat timeout triggers a check, and a node accepts a leadership
 //     transfer from itself.

@@ -11,6 +11,7 @@ import (
 // would block forever. Raft's shutdown would then hang, because it waits for that goroutine.
 type selfClosingPipeline struct {
 	raft.AppendPipeline
+	hold      func(*raft.AppendEntriesRequest) error
 	responses chan raft.AppendFuture // unbuffered; preserves the order of the responses
 	done      chan struct{}          // closed by Close
 	closeOnce func() error
@@ -18,7 +19,13 @@ type selfClosingPipeline struct {
 
 // CloseOnFailure returns a pipeline that closes inner after its first unsuccessful response.
 func CloseOnFailure(inner raft.AppendPipeline) raft.AppendPipeline {
-	p := &selfClosingPipeline{AppendPipeline: inner, responses: make(chan raft.AppendFuture), done: make(chan struct{})}
+	return HoldResponses(inner, func(*raft.AppendEntriesRequest) error { return nil })
+}
+
+// HoldResponses is like [CloseOnFailure], but Raft receives each response only after hold has returned
+// for its request. If hold returns an error, the pipeline drops the response and closes.
+func HoldResponses(inner raft.AppendPipeline, hold func(*raft.AppendEntriesRequest) error) raft.AppendPipeline {
+	p := &selfClosingPipeline{AppendPipeline: inner, hold: hold, responses: make(chan raft.AppendFuture), done: make(chan struct{})}
 	p.closeOnce = sync.OnceValue(func() error {
 		close(p.done)
 		return inner.Close()
@@ -41,6 +48,11 @@ func (p *selfClosingPipeline) forwardResponses() {
 		case <-p.done:
 			return
 		case future := <-p.AppendPipeline.Consumer():
+			if p.hold(future.Request()) != nil {
+				_ = p.closeOnce()
+				return
+			}
+
 			failed := future.Error() != nil || !future.Response().Success || future.Response().Term > future.Request().Term
 			select {
 			case <-p.done:
