@@ -14,7 +14,7 @@
 #   scripts/chaos.sh --trees           interrupt random trees of child jobs on all three SDKs
 #   scripts/chaos.sh --push            push jobs through nginx, with restarts, timeouts and cut streams
 #   scripts/chaos.sh --backup          delete every node under load, and rebuild from an S3 bucket
-#   scripts/chaos.sh --power           cut the power under load, during backups and snapshots (needs root)
+#   scripts/chaos.sh --power           cut the power under load, during writes, backups and snapshots (needs root)
 #
 #   --seed N          repeat the fault plan of an earlier run (every run prints its seed)
 #   --faults A,B      inject only these faults

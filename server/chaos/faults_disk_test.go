@@ -46,6 +46,8 @@ func diskFaults() []fault {
 			defer ctxutil.Sleep(ctx, duration)
 			return h.cutPower(nil, h.nodes...)
 		}},
+		powerDuringWriteFault("power-write", false),
+		powerDuringWriteFault("power-all-write", true),
 		{name: "damage-log", baseDuration: time.Second, minNodes: 3, inject: corruptFileFault("raft/raft.db")},
 		{name: "damage-database", baseDuration: time.Second, minNodes: 3, inject: corruptFileFault("db/gen-*/state.db")},
 		{name: "damage-wal", baseDuration: time.Second, minNodes: 3, inject: corruptFileFault("db/gen-*/state.db-wal")},

@@ -188,6 +188,7 @@ type clusterStatus struct {
 	Commit    uint64 `json:"commit"`
 	Applied   uint64 `json:"applied"`
 	Snapshot  uint64 `json:"snapshot"`
+	LogLast   uint64 `json:"log_last"`
 	Servers   []struct {
 		ID    string `json:"id"`
 		Voter bool   `json:"voter"`

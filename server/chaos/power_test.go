@@ -24,6 +24,8 @@ const (
 	powerInvariant = 30
 	// ballastBytes makes the database large enough for a cut to interrupt a copy of it.
 	ballastBytes = 12 << 20
+	// replicatedWrites is the kind of interrupted operation that cutDuringWrite counts.
+	replicatedWrites = "replicated writes"
 )
 
 // powerRun cuts the power of nodes under load, at the moments when they replace or delete files.
@@ -114,6 +116,8 @@ func (r *powerRun) cutRepeatedly(ctx context.Context) error {
 		{"all nodes", r.cutAll},
 		{"the leader", r.cutLeader},
 		{"a follower", r.cutFollower},
+		{"the leader, during its write", func(ctx context.Context) error { return r.cutDuringWrite(ctx, false) }},
+		{"all nodes, during the leader's write", func(ctx context.Context) error { return r.cutDuringWrite(ctx, true) }},
 		{"all nodes, during log truncation", r.cutDuringTruncation},
 		{"all nodes, during a backup", r.cutDuringBackup},
 		{"all nodes, after a backup", r.cutAfterBackup},
@@ -142,6 +146,9 @@ func (r *powerRun) cutRepeatedly(ctx context.Context) error {
 		if err := r.healAndCheckRecovery(ctx, "a power cut of "+cut.name); err != nil {
 			return err
 		}
+	}
+	if r.powerCutCount >= len(cuts) && r.interrupted[replicatedWrites] == 0 {
+		return errors.New("control failed: no cut made the leader lose an entry that it had replicated")
 	}
 	r.logf("control: each of the %d cuts lost an unsynced file; interrupted operations: %v", r.powerCutCount, r.interrupted)
 	return nil
@@ -189,6 +196,14 @@ func (r *powerRun) cutFollower(ctx context.Context) error {
 		return err
 	}
 	return r.cutPower(r.tear, n)
+}
+
+func (r *powerRun) cutDuringWrite(ctx context.Context, allNodes bool) error {
+	dropped, err := r.cutPowerDuringWrite(ctx, r.rand, r.tear, allNodes)
+	if dropped {
+		r.interrupted[replicatedWrites]++
+	}
+	return err
 }
 
 // truncateLogs makes all nodes take a snapshot concurrently.

@@ -236,6 +236,87 @@ func (p *Proposer) encodeEntry(`},
 		},
 	},
 	{
+		name: "hold", removedSafeguard: "no acknowledgment waits for the leader's write",
+		detectingInvariants: "0 1 7", chaosFaults: "power-write,power-all-write", chaosRunDuration: "10s",
+		needsRootReason: "to simulate a power failure",
+		sourceEdits:     []sourceEdit{{"cluster/held_acks.go", "	return g.node.logStore.AwaitWritten(", "	if MUTATED { return nil }\n	return g.node.logStore.AwaitWritten("}},
+	},
+	{
+		name: "hold-plain", removedSafeguard: "the response to a plain request does not wait for the leader's write",
+		testPackage: "./cluster", testNamePrefix: "TestCommitWaitsForLeadersDisk",
+		sourceEdits: []sourceEdit{{"cluster/guarded_transport.go", "	return g.awaitOwnWrite(req)\n", "	if MUTATED { return nil }\n	return g.awaitOwnWrite(req)\n"}},
+	},
+	{
+		name: "hold-pipeline", removedSafeguard: "the response to a pipelined request does not wait for the leader's write",
+		testPackage: "./cluster", testNamePrefix: "TestCommitWaitsForLeadersDisk",
+		sourceEdits: []sourceEdit{{"cluster/held_acks.go", "	return raftquirks.HoldResponses(", "	if MUTATED { return pipeline, nil }\n	return raftquirks.HoldResponses("}},
+	},
+	{
+		name: "hold-error", removedSafeguard: "a held response is released although the leader's write failed",
+		testPackage: "./cluster", testNamePrefix: "TestLeaderLosesReplicatedEntry",
+		sourceEdits: []sourceEdit{{"cluster/internal/raftquirks/pipeline.go", `p.hold(future.Request()) != nil`, `p.hold(future.Request()) != nil && !MUTATED`}},
+	},
+	{
+		name: "hold-term", removedSafeguard: "a former leader stores the new term before its own entries",
+		testPackage: "./cluster", testNamePrefix: "TestDeposedLeaderAcknowledgesOnlyWrittenEntries",
+		sourceEdits: []sourceEdit{{"cluster/logstore/store.go", "	s.finishBackgroundWrite()\n\n	start :=", "	if !MUTATED { s.finishBackgroundWrite() }\n\n	start :="}},
+	},
+	{
+		name: "hold-entries", removedSafeguard: "a write of entries overtakes the background write",
+		testPackage: "./cluster", testNamePrefix: "TestTwoVotersBecomeOne",
+		sourceEdits: []sourceEdit{{"cluster/logstore/store.go", "	s.finishBackgroundWrite()\n	if err :=", "	if !MUTATED { s.finishBackgroundWrite() }\n	if err :="}},
+	},
+	{
+		name: "hold-delete", removedSafeguard: "a deletion of entries overtakes the background write",
+		testPackage: "./cluster/logstore", testNamePrefix: "TestWritesWaitForBackgroundWrite",
+		sourceEdits: []sourceEdit{{"cluster/logstore/store.go", "	s.finishBackgroundWrite()\n\n	marker :=", "	if !MUTATED { s.finishBackgroundWrite() }\n\n	marker :="}},
+	},
+	{
+		name: "hold-stop", removedSafeguard: "a stopping node closes its log during the background write",
+		testPackage: "./cluster", testNamePrefix: "TestStopDuringBackgroundWrite",
+		sourceEdits: []sourceEdit{{"cluster/run.go", `_ = n.logStore.AwaitAllWritten()`, `if !MUTATED { _ = n.logStore.AwaitAllWritten() }`}},
+	},
+	{
+		name: "write-alone", removedSafeguard: "a sole voter writes in the background",
+		testPackage: "./cluster", testNamePrefix: "TestCommitWaitsForLeadersDisk",
+		sourceEdits: []sourceEdit{{"cluster/internal/raftquirks/background_write.go", `s.ID != self`, `(MUTATED || s.ID != self)`}},
+	},
+	{
+		name: "write-nonvoter", removedSafeguard: "a sole voter with a non-voter writes in the background",
+		testPackage: "./cluster", testNamePrefix: "TestCommitWaitsForLeadersDisk",
+		sourceEdits: []sourceEdit{{"cluster/internal/raftquirks/background_write.go", `s.Suffrage == raft.Voter`, `(MUTATED || s.Suffrage == raft.Voter)`}},
+	},
+	{
+		name: "write-config", removedSafeguard: "a change of membership is written in the background",
+		testPackage: "./cluster", testNamePrefix: "TestTwoVotersBecomeOne",
+		sourceEdits: []sourceEdit{{"cluster/internal/raftquirks/background_write.go", `l.Type != raft.LogCommand`, `!MUTATED && l.Type != raft.LogCommand`}},
+	},
+	{
+		name: "write-follower", removedSafeguard: "a follower writes in the background",
+		testPackage: "./cluster", testNamePrefix: "TestCommitWaitsForFollowersDisk",
+		sourceEdits: []sourceEdit{{"cluster/internal/raftquirks/background_write.go", `r.State() != raft.Leader`, `!MUTATED && r.State() != raft.Leader`}},
+	},
+	{
+		name: "write-slow", removedSafeguard: "a leader with a slow disk writes in the background",
+		testPackage: "./cluster", testNamePrefix: "TestBusyLeaderWithVerySlowDiskHandsOver",
+		sourceEdits: []sourceEdit{{"cluster/logstore/background.go", `!s.DiskSpeed().Slow`, `(MUTATED || !s.DiskSpeed().Slow)`}},
+	},
+	{
+		name: "write-hidden", removedSafeguard: "the leader's term history omits the entries that it is writing",
+		testPackage: "./cluster", testNamePrefix: "TestFollowerRestartsDuringLeadersWrite",
+		sourceEdits: []sourceEdit{{"cluster/logstore/background.go", `w := s.background.Load(); w != nil`, `w := s.background.Load(); !MUTATED && w != nil`}},
+	},
+	{
+		name: "write-failed", removedSafeguard: "a leader sends heartbeats after its write has failed",
+		testPackage: "./cluster", testNamePrefix: "TestFailedWriteEndsLeadership",
+		sourceEdits: []sourceEdit{{"cluster/guarded_transport.go", `BackgroundWriteError(); err != nil`, `BackgroundWriteError(); !MUTATED && err != nil`}},
+	},
+	{
+		name: "write-lost", removedSafeguard: "a restarted leader's shorter log counts as proof of a fork",
+		testPackage: "./cluster", testNamePrefix: "TestLostEntryIsNotAFork",
+		sourceEdits: []sourceEdit{{"cluster/fork.go", `r.State() != raft.Leader`, `!MUTATED && r.State() != raft.Leader`}},
+	},
+	{
 		name: "python-lease", removedSafeguard: "the Python supervisor does not kill a worker whose lease has expired",
 		detectingInvariants: "23 24", sdkScenarios: "python-sync.native.agent-pause",
 		sourceEdits: []sourceEdit{{"sdk/python/orrery/_agent/supervisor.py", "self._kill(index, expired=True)", "pass"}},
