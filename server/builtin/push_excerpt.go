@@ -4,6 +4,7 @@ import (
 	"encoding/base64"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -16,7 +17,7 @@ func newCredentialMasker(target *url.URL, headers http.Header, keys [][]byte) *s
 	values := map[string]string{}
 	add := func(candidates ...string) {
 		for _, value := range candidates {
-			if len(value) >= job.MinSecretBytes && value != "Bearer" {
+			if len(value) >= job.MinSecretBytes {
 				values[value] = value
 			}
 		}
@@ -28,13 +29,13 @@ func newCredentialMasker(target *url.URL, headers http.Header, keys [][]byte) *s
 		add(target.User.Username())
 	}
 	for _, params := range target.Query() {
-		add(params...)
+		add(slices.DeleteFunc(params, secret.IsPlainWord)...)
 	}
 
 	for _, lines := range headers {
 		add(lines...)
 		words := strings.FieldsFunc(strings.Join(lines, " "), func(r rune) bool { return strings.ContainsRune(` =;,"`, r) })
-		add(words...)
+		add(slices.DeleteFunc(words, secret.IsPlainWord)...)
 	}
 	for _, key := range keys {
 		add(base64.StdEncoding.EncodeToString(key))

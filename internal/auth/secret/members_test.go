@@ -41,3 +41,31 @@ func TestPasswordsInURLsAndConnectionStringsAreMasked(t *testing.T) {
 		}
 	}
 }
+
+func TestSettingsAndPlainWordsAreMaskedOnlyInsideTheirSecret(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct{ secret, harmless string }{
+		{`{"password":"x8Kq2mZp41","routing_key":"orders.paid"}`, "orders.paid"},
+		{`{"key_prefix":"invoices/","keyspace":"shop_v2"}`, "s3://shop_v2/invoices/7.pdf"},
+		{`{"tokenType":"Bearer","api_key":"Example"}`, "Bearer Example"},
+		{"postgres://shop:password@db/shop", "/reset-password"},
+		{`host=db password='orders'`, `['orders']`},
+		{`password="orders"`, `{"queue":"orders"}`},
+	} {
+		masker := new(Masker).With(map[string]string{"CONFIG": tt.secret})
+		if got := masker.Text(tt.harmless, Edges{}); got != tt.harmless {
+			t.Errorf("with the secret %s, %q became %q", tt.secret, tt.harmless, got)
+		}
+		if got := masker.Text(tt.secret, Edges{}); got != Mask {
+			t.Errorf("the secret %s became %q", tt.secret, got)
+		}
+	}
+}
+
+func TestPlainWordIsMaskedIfItIsAWholeSecret(t *testing.T) {
+	t.Parallel()
+	masker := new(Masker).With(map[string]string{"PASSWORD": "orders", "CONFIG": `{"password":"orders"}`})
+	if got := masker.Text("/orders/17", Edges{}); got != "/***/17" {
+		t.Errorf("got %q", got)
+	}
+}

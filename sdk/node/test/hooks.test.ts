@@ -103,4 +103,11 @@ it("masks the sensitive members of a JSON secret", async () => {
 	)) as typeof import("../dist/agent/secrets.js");
 	noteSecrets({ secrets: { DB: '{"user":"reporting","db":{"Password":"plum-Kettle-4417"}}' } });
 	assert.deepEqual(mask(["reporting", "bad plum-Kettle-4417"]), ["reporting", "*** (contains a secret)"]);
+
+	noteSecrets({ secrets: { QUEUE: '{"routing_key":"shop.paid","password":"orders"}', WHOLE: "letmein" } });
+	assert.deepEqual(mask(["shop.paid", "/orders/17", "letmein"]), [
+		"shop.paid",
+		"/orders/17",
+		"*** (contains a secret)",
+	]);
 });

@@ -35,12 +35,18 @@ const forms = new Set<string>();
 /** Sentry truncates long strings, so a part of a secret with this many characters must match too. */
 const partLength = 32;
 
+const credentialName = /pass|secret|token|key/i;
+const settingName =
+	/(type|prefix|space|name|file|path|mode|ur[il]|endpoint)$|^(routing|partition|sort|primary|project)[_-]?key$/i;
+const plainWord = /^[A-Za-z][a-z]{0,9}$/;
+
 /** Returns a secret and, if it is JSON, the members that nodes mask separately. */
 function withMembers(secret: string): string[] {
 	const secrets = [secret];
 	try {
 		JSON.parse(secret, (name, value: unknown) => {
-			if (typeof value === "string" && Buffer.byteLength(value) >= 6 && /pass|secret|token|key/i.test(name)) {
+			const namesCredential = credentialName.test(name) && !settingName.test(name);
+			if (namesCredential && typeof value === "string" && Buffer.byteLength(value) >= 6 && !plainWord.test(value)) {
 				secrets.push(value);
 			}
 			return value;

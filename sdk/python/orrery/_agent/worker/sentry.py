@@ -14,6 +14,11 @@ from urllib.parse import unquote, unquote_plus
 from ... import _text
 
 _CREDENTIAL_NAME = re.compile("pass|secret|token|key", re.IGNORECASE)
+_SETTING_NAME = re.compile(
+    "(type|prefix|space|name|file|path|mode|ur[il]|endpoint)$|^(routing|partition|sort|primary|project)[_-]?key$",
+    re.IGNORECASE,
+)
+_PLAIN_WORD = re.compile("[A-Za-z][a-z]{0,9}")
 _MIN_CREDENTIAL_BYTES = 6
 
 # Sentry truncates long strings, so a part of a secret with this many characters must match too.
@@ -60,7 +65,8 @@ def _credentials_in(secret: str) -> list[str]:
 
     def collect(members: list[tuple[str, Any]]) -> None:
         for name, value in members:
-            if isinstance(value, str) and _CREDENTIAL_NAME.search(name):
+            names_credential = _CREDENTIAL_NAME.search(name) and not _SETTING_NAME.search(name)
+            if names_credential and isinstance(value, str) and not _PLAIN_WORD.fullmatch(value):
                 found.append(_text.to_valid_utf8(value))
 
     try:
