@@ -66,7 +66,15 @@ func TestRunsAwaitingApproval(t *testing.T) {
 		for i, c := range []struct {
 			step string
 			want bool
-		}{{"approval: {message: ok}", true}, {"foreach: [1], steps: [{approval: {message: ok}}]", true}, {"workflow: w0", true}, {"delay: 1h", false}} {
+		}{
+			{"approval: {message: ok}", true},
+			{"wait: {signal: packed}", false},
+			{"foreach: [1], steps: [{approval: {message: ok}}]", true},
+			{"foreach: [1], steps: [{wait: {signal: packed}}]", false},
+			{"workflow: w0", true},
+			{"workflow: w1", false},
+			{"delay: 1h", false},
+		} {
 			name := fmt.Sprint("w", i)
 			a.saveWorkflowAs(nil, name, "steps: [{"+c.step+"}]").wantStatus(201)
 			a.post("/v1/workflows/"+name+"/runs", "").wantStatus(201)
@@ -75,6 +83,12 @@ func TestRunsAwaitingApproval(t *testing.T) {
 			a.get("/v1/runs?workflow=" + name).wantStatus(200).decode(&list)
 			if got := list.Runs[0].AwaitingApproval; got != c.want {
 				t.Errorf("%s: awaiting_approval = %t", c.step, got)
+			}
+
+			var run api.Run
+			a.get(fmt.Sprint("/v1/runs/", list.Runs[0].ID)).wantStatus(200).decode(&run)
+			if run.AwaitingApproval != c.want {
+				t.Errorf("%s: awaiting_approval of the single run = %t", c.step, run.AwaitingApproval)
 			}
 		}
 	})

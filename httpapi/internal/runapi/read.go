@@ -195,7 +195,7 @@ func (h *Handler) awaitsApproval(ctx context.Context, run *model.Run) bool {
 		return false
 	}
 	waiting, err := h.Definitions.WaitingSteps(ctx, def, run)
-	isApproval := func(w api.WaitingStep) bool { return w.Request != "" }
+	isApproval := func(w api.WaitingStep) bool { return w.Signal == "" }
 	return err == nil && slices.ContainsFunc(waiting, isApproval)
 }
 
