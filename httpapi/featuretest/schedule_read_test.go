@@ -197,19 +197,20 @@ func TestSchedulesRejectOtherMethods(t *testing.T) {
 	})
 }
 
-func TestScheduleListsInheritedFieldsOnRequest(t *testing.T) {
+func TestScheduleListsInheritedFields(t *testing.T) {
 	withAPI(t, func(t *testing.T, a *testAPI) {
-		var saved, plain, detailed api.Schedule
+		var saved, fetched, savedAgain api.Schedule
+		var list api.ScheduleList
 		a.put("/v1/schedules/s", `{"expressions":"@daily","template":{"type":"report","priority":1}}`).wantStatus(201).decode(&saved)
-		a.get("/v1/schedules/s").wantStatus(200).decode(&plain)
-		if saved.Inherited != nil || plain.Inherited != nil {
-			t.Errorf("got %v and %v without the parameter", saved.Inherited, plain.Inherited)
-		}
+		response := a.get("/v1/schedules/s").wantStatus(200)
+		response.decode(&fetched)
+		a.put("/v1/schedules/s", string(response.body)).wantStatus(200).decode(&savedAgain)
+		a.get("/v1/schedules").wantStatus(200).decode(&list)
 
-		a.get("/v1/schedules/s?inherited=true").wantStatus(200).decode(&detailed)
-		if !slices.Contains(detailed.Inherited, "queue") || slices.Contains(detailed.Inherited, "priority") {
-			t.Errorf("got %v, want queue but not priority", detailed.Inherited)
+		for name, s := range map[string]*api.Schedule{"saved": &saved, "fetched": &fetched, "saved again": &savedAgain, "listed": list.Schedules[0]} {
+			if !slices.Contains(s.Inherited, "queue") || slices.Contains(s.Inherited, "priority") {
+				t.Errorf("%s: got %v, want queue but not priority", name, s.Inherited)
+			}
 		}
-		a.get("/v1/schedules/s?inherited=maybe").wantStatus(400)
 	})
 }

@@ -6,7 +6,6 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
-	"github.com/orrery-io/orrery/httpapi/internal/submission"
 	"github.com/orrery-io/orrery/internal/auth/access"
 	"github.com/orrery-io/orrery/internal/model"
 )
@@ -31,7 +30,6 @@ func (h *Handler) scheduleReadRoutes() []rest.Route {
 			OperationID: "getSchedule",
 			Permission:  access.View,
 			Summary:     "Get a schedule",
-			Params:      []rest.Param{{Name: "inherited", Kind: "boolean", Doc: "Include the inherited field."}},
 			Cacheable:   true,
 			Returns:     "The schedule. The ETag starts with its revision.",
 			CurlExample: `$ORRERY/v1/schedules/nightly`,
@@ -88,17 +86,7 @@ func (h *Handler) getSchedule(x *rest.Exchange) (*api.Schedule, error) {
 	}
 	x.SetETagRevision(row.Rev)
 	const withWarnings = true
-	view := h.scheduleView(x.Principal, row, h.newFailingTest(x), h.Machine.Now(), withWarnings)
-
-	// The field is optional, because the Node.js SDK 0.1.0 cannot save a fetched schedule that has it.
-	if x.Request.Method == http.MethodGet && x.Query.Boolean("inherited", false) {
-		for _, name := range submission.TypeDefaultFieldNames {
-			if row.Template.OmittedFields&submission.DefaultFieldsWhere(func(n string) bool { return n == name }) != 0 {
-				view.Inherited = append(view.Inherited, name)
-			}
-		}
-	}
-	return view, nil
+	return h.scheduleView(x.Principal, row, h.newFailingTest(x), h.Machine.Now(), withWarnings), nil
 }
 
 // emptyScheduleSize is the size that Schedule.Msgsize reports for an empty schedule. listSchedules

@@ -8,6 +8,7 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/httpapi/internal/submission"
 	"github.com/orrery-io/orrery/internal/auth/access"
 	"github.com/orrery-io/orrery/internal/due"
 	"github.com/orrery-io/orrery/internal/model"
@@ -57,6 +58,7 @@ func (h *Handler) scheduleView(
 		NextAt:   row.Next,
 		Overdue:  health.IsOverdue(h.Machine, row, now),
 	}
+	view.Inherited = submission.DefaultFieldNames(row.Template.OmittedFields)
 	view.Failing = isFailing(row)
 	view.Command = textutil.Truncate(commandOf(row), job.MaxDescriptionBytes)
 	view.Host = h.hostOf(effective)

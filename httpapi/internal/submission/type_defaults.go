@@ -49,6 +49,16 @@ func DefaultFieldsWhere(condition func(name string) bool) (fields model.FieldSet
 	return fields
 }
 
+// DefaultFieldNames returns the JSON names of those of the fields for which a job type can set a default.
+func DefaultFieldNames(fields model.FieldSet) (names []string) {
+	for _, f := range typeDefaultFields {
+		if f.typeDefaultBit&fields != 0 {
+			names = append(names, f.Name)
+		}
+	}
+	return names
+}
+
 // PatchRemovingInheritedFields returns a JSON merge patch that removes the given fields from a
 // schedule's template, such as {"template":{"queue":null}}.
 //
@@ -61,10 +71,8 @@ func PatchRemovingInheritedFields(fields model.FieldSet) []byte {
 	}
 
 	patch := []byte(`{"template":{`)
-	for _, f := range typeDefaultFields {
-		if f.typeDefaultBit&fields != 0 {
-			patch = append(patch, `"`+f.Name+`":null,`...)
-		}
+	for _, name := range DefaultFieldNames(fields) {
+		patch = append(patch, `"`+name+`":null,`...)
 	}
 	return append(bytes.TrimSuffix(patch, []byte(",")), "}}"...)
 }

@@ -167,10 +167,6 @@ type RestoreOptions struct {
 	// Unpaused makes the restored cluster continue without [ClusterService.Resume]. Restored jobs may
 	// then immediately repeat their side effects, and retention soon deletes an old backup's history.
 	Unpaused bool
-	// Paused pauses the restored cluster, even if Unpaused is set.
-	//
-	// Deprecated: Pausing is the default.
-	Paused bool
 	// AllowDiverged accepts a backup that was taken while its node reported divergence, meaning
 	// that the nodes' data differed. By default, such a backup is rejected with the code
 	// "backup_diverged".
@@ -203,7 +199,7 @@ func (s *ClusterService) Restore(ctx context.Context, path string, opts RestoreO
 
 	query := params{
 		"confirm":        true,
-		"paused":         strconv.FormatBool(opts.Paused || !opts.Unpaused), // a string, so that false is sent too
+		"paused":         strconv.FormatBool(!opts.Unpaused), // a string, so that false is sent too
 		"allow_diverged": opts.AllowDiverged,
 		"allow_id_reuse": opts.AllowIDReuse,
 	}.encode()

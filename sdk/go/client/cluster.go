@@ -102,7 +102,7 @@ type ResumeOptions struct {
 	Force bool
 }
 
-// Resume ends the pause that [RestoreOptions.Paused] began, or does nothing if there is none.
+// Resume ends the pause that [ClusterService.Restore] began, or does nothing if there is none.
 // [api.ClusterInfo.Overdue] lists the ticks and deadlines since the backup. Resources that were paused
 // individually stay paused.
 func (s *ClusterService) Resume(ctx context.Context, opts ResumeOptions) (*api.ClusterInfo, error) {

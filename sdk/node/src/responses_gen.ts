@@ -2220,7 +2220,7 @@ export interface components {
              * @description The schedule's ID. IDs increase in creation order.
              */
             id: ID;
-            /** @description Names the fields of the template that the schedule does not set. They show the current defaults. Omitted without inherited=true. */
+            /** @description Names the fields of the template that the schedule does not set. They show the current defaults. */
             inherited?: string[];
             /** @description The input for each run of the workflow. */
             input?: unknown;

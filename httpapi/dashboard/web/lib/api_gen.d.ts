@@ -4900,7 +4900,7 @@ export interface components {
              * @description The schedule's ID. IDs increase in creation order.
              */
             id: number;
-            /** @description Names the fields of the template that the schedule does not set. They show the current defaults. Omitted without inherited=true. */
+            /** @description Names the fields of the template that the schedule does not set. They show the current defaults. */
             inherited?: string[];
             /** @description The input for each run of the workflow. */
             input?: unknown;
@@ -7917,7 +7917,7 @@ export interface Routes {
         response: null;
     };
     "GET /v1/schedules/{name}": {
-        query: "inherited" | "consistency" | "min_index" | "namespace";
+        query: "consistency" | "min_index" | "namespace";
         body: never;
         response: Api<"Schedule">;
     };

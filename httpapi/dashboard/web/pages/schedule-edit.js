@@ -44,7 +44,7 @@ const objectFields = ["input", "catch_up", ...["payload", "metadata", "retry", "
  * @returns {Promise<Loaded>}
  */
 async function loadSchedule(name) {
-  const fetched = get(path("/v1/schedules/{name}", name), { inherited: true });
+  const fetched = get(path("/v1/schedules/{name}", name));
   const [s, schema] = await Promise.all([fetched, schemaOf("ScheduleDefinition")]);
   const template = (/** @type {boolean} */ inherited) =>
     Object.fromEntries(Object.entries(s.template ?? {}).filter(([f]) => !!s.inherited?.includes(f) === inherited));

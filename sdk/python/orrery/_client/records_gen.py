@@ -1405,8 +1405,7 @@ class Schedule(Record):
     id: int
     """The schedule's ID. IDs increase in creation order."""
     inherited: list[str]
-    """Names the fields of the template that the schedule does not set. They show the current defaults.
-    Omitted without inherited=true."""
+    """Names the fields of the template that the schedule does not set. They show the current defaults."""
     input: Any
     """The input for each run of the workflow."""
     jitter: timedelta | None
