@@ -17,6 +17,7 @@ import (
 	"github.com/orrery-io/orrery/cli/internal/flagtypes"
 	"github.com/orrery-io/orrery/httpapi"
 	"github.com/orrery-io/orrery/internal/shared/textfile"
+	"github.com/orrery-io/orrery/internal/text/jsonsyntax"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
@@ -102,6 +103,10 @@ func (r *submissionReader) readJobsForOneRequest() (jobs []api.Submission, err e
 			continue
 		}
 
+		if syntax := jsonsyntax.Check(r.lines.Bytes()); syntax != nil {
+			return nil, exit.Usagef("line %d: not valid JSON at column %d: %s", r.lineNumber, syntax.Column, syntax.Cause).
+				WithHint(`put one job on each line, such as {"type":"echo"}; with --type, put one payload on each line, such as "text"`)
+		}
 		submission, err := r.flags.parseLine(text)
 		if err != nil {
 			return nil, exit.Usagef("line %d: %s", r.lineNumber, err)
@@ -113,7 +118,7 @@ func (r *submissionReader) readJobsForOneRequest() (jobs []api.Submission, err e
 	return jobs, nil
 }
 
-// parseLine converts a non-empty input line to a job. With --type, the line is the job's payload.
+// parseLine converts a line of valid JSON to a job. With --type, the line is the job's payload.
 // Otherwise, it is a whole job as a JSON object.
 func (f *batchInputFlags) parseLine(text []byte) (submission api.Submission, err error) {
 	if f.jobType == "" {
@@ -124,9 +129,6 @@ func (f *batchInputFlags) parseLine(text []byte) (submission api.Submission, err
 	} else {
 		submission.Type = f.jobType
 		submission.Payload = json.RawMessage(text)
-		if !json.Valid(text) {
-			err = fmt.Errorf("the payload is not valid JSON; strings need quotes, as in \"text\"")
-		}
 	}
 
 	if submission.Queue == "" {
@@ -138,7 +140,10 @@ func (f *batchInputFlags) parseLine(text []byte) (submission api.Submission, err
 // parseSubmission decodes a job from JSON. It first applies the API's decoder, because the submission is
 // encoded again for the request, which would hide a misspelled option.
 func parseSubmission(text []byte) (submission api.Submission, err error) {
-	if !json.Valid(text) || !bytes.HasPrefix(bytes.TrimSpace(text), []byte("{")) {
+	if err := jsonsyntax.Check(text); err != nil {
+		return submission, err
+	}
+	if !bytes.HasPrefix(bytes.TrimSpace(text), []byte("{")) {
 		return submission, errors.New("expected a job as a JSON object, such as {\"type\":\"echo\"}")
 	}
 	if err := httpapi.CheckSubmission(text); err != nil {

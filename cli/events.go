@@ -119,8 +119,8 @@ built-in types, such as "job.", are reserved.`,
 		RunE: withArgs(func(ctx context.Context, args []string) error {
 			request := api.EventRequest{Type: args[0], Subject: subject}
 			if data != "" {
-				if !job.JSON(data).Valid() {
-					return exit.Usagef("--data is not valid JSON; strings need quotes, as in '\"yes\"'")
+				if err := checkJSONArg("--data", data); err != nil {
+					return err
 				}
 				request.Data = job.JSON(data)
 			}

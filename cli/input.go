@@ -2,6 +2,7 @@ package cli
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -22,28 +23,47 @@ import (
 	"github.com/orrery-io/orrery/internal/shared/atomicfs"
 	"github.com/orrery-io/orrery/internal/shared/blocking"
 	"github.com/orrery-io/orrery/internal/shared/textfile"
+	"github.com/orrery-io/orrery/internal/text/jsonsyntax"
 )
 
 // readJSON returns the JSON that an argument such as --payload contains. "@name" reads a file instead, and "-"
 // reads stdin. what names the value in errors.
-func (a *app) readJSON(what, arg string) (text json.RawMessage, err error) {
+func (a *app) readJSON(what, arg string) (json.RawMessage, error) {
 	switch {
 	case arg == "-", strings.HasPrefix(arg, "@"):
-		text, err = a.readText(strings.TrimPrefix(arg, "@"), job.MaxPayloadBytes)
+		return a.readJSONFile(what, strings.TrimPrefix(arg, "@"), job.MaxPayloadBytes)
 	case strings.HasSuffix(arg, ".json"):
-		err = exit.Usagef("%.200q is a file name, not JSON", arg).WithHint(fmt.Sprintf("to read the file, use @%.200s", arg))
-	default:
-		text = []byte(arg)
+		return nil, exit.Usagef("%.200q is a file name, not JSON", arg).WithHint(fmt.Sprintf("to read the file, use @%.200s", arg))
 	}
+	return json.RawMessage(arg), checkJSONArg(what, arg)
+}
+
+// readJSONFile returns the JSON in a file, or on standard input if path is "-". what names the value in errors.
+func (a *app) readJSONFile(what, path string, maxBytes int) ([]byte, error) {
+	text, err := a.readText(path, maxBytes)
 	if err != nil {
 		return nil, err
 	}
 
-	if err := checkJSON(text); err != nil {
-		return nil, exit.Usagef("%s is not valid JSON: %s", what, err).
-			WithHint(`quote the JSON for the shell: '{"name":"Ada"}', or '"text"' for a string`)
+	if path == "-" {
+		path = "standard input"
+	}
+	if len(bytes.TrimSpace(text)) == 0 {
+		return nil, exit.Usagef("%s is empty; %s must be JSON", path, what)
+	}
+	if syntax := jsonsyntax.Check(text); syntax != nil {
+		return nil, exit.Usagef("%s: %s is %s", path, what, syntax)
 	}
 	return text, nil
+}
+
+// checkJSONArg returns a usage error unless an argument is JSON. what names the value in the error.
+func checkJSONArg(what, arg string) error {
+	if syntax := jsonsyntax.Check([]byte(arg)); syntax != nil {
+		return exit.Usagef("%s is %s", what, syntax).
+			WithHint(`quote the JSON for the shell: '{"name":"Ada"}', or '"text"' for a string`)
+	}
+	return nil
 }
 
 // readText returns the text of a file, or of standard input if path is "-".
@@ -74,14 +94,6 @@ func (a *app) readPayload(cmd *cobra.Command, text string) (any, error) {
 		return nil, nil
 	}
 	return a.readJSON("the payload", text)
-}
-
-func checkJSON(text []byte) error {
-	if strings.TrimSpace(string(text)) == "" {
-		return fmt.Errorf("the input is empty")
-	}
-	var v json.RawMessage
-	return json.Unmarshal(text, &v)
 }
 
 // requireConfirmation prompts the user and returns an error unless the user enters "y" or "yes".

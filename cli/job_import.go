@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -19,6 +20,7 @@ import (
 	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/internal/shared/textfile"
 	"github.com/orrery-io/orrery/internal/shared/textutil"
+	"github.com/orrery-io/orrery/internal/text/jsonsyntax"
 )
 
 func newJobImportCmd(a *app) *cobra.Command {
@@ -92,14 +94,21 @@ func readListedJobs(r io.Reader, namespace string) (jobs []*job.Job, err error) 
 	hint := "pipe the output of " + formatCommand(namespace, "job ls --json") + " into this command"
 	namespace = cmp.Or(namespace, job.DefaultNamespace)
 
-	decoder := json.NewDecoder(textfile.NewReader(r))
+	var text bytes.Buffer // locates a syntax error
+	decoder := json.NewDecoder(io.TeeReader(textfile.NewReader(r), &text))
 	for {
 		j := new(job.Job)
+		start := decoder.InputOffset()
 		err := decoder.Decode(j)
 		if errors.Is(err, io.EOF) {
 			break
 		}
 
+		if _, ok := errors.AsType[*json.SyntaxError](err); ok || errors.Is(err, io.ErrUnexpectedEOF) {
+			if syntax := jsonsyntax.CheckFrom(text.Bytes(), int(start)); syntax != nil {
+				err = syntax
+			}
+		}
 		if e, ok := errors.AsType[*json.UnmarshalTypeError](err); ok && e.Field != "" {
 			err = fmt.Errorf("%s cannot be a JSON %s", e.Field, e.Value)
 		}

@@ -9,7 +9,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/internal/model"
 )
@@ -29,8 +28,8 @@ func (a *app) signalCommand(kind string, cmd *cobra.Command) *cobra.Command {
 	payload, request := "null", ""
 	cmd.Args = requireArgCount(2, 2, "a "+kind+" ID and a signal name")
 	cmd.RunE = withID(kind, func(ctx context.Context, id job.ID) (err error) {
-		if !job.JSON(payload).Valid() {
-			return exit.Usagef("the payload is not valid JSON; strings need quotes, as in '\"yes\"'")
+		if err := checkJSONArg("the payload", payload); err != nil {
+			return err
 		}
 
 		name := cmd.Flags().Arg(1)

@@ -135,8 +135,10 @@ func (f *scheduleFlags) fillWorkflowInput(cmd *cobra.Command, def *api.ScheduleD
 		return exit.Usagef("--input requires --workflow; use --payload for a job")
 	case def.Template.Type != "":
 		return exit.Usagef("a schedule either submits jobs or starts runs; specify --type or --workflow, not both")
-	case f.input != "" && !job.JSON(f.input).Valid():
-		return exit.Usagef("--input is not valid JSON")
+	case f.input != "":
+		if err := checkJSONArg("--input", f.input); err != nil {
+			return err
+		}
 	}
 
 	fields := scheduleFieldPathsByFlag()

@@ -193,9 +193,10 @@ func (a *app) parseTwinPatch(args []string) (job.JSON, error) {
 	var err error
 	switch {
 	case len(args) == 1 && args[0] == "-":
-		text, err = a.readText("-", job.MaxTwinStateBytes)
+		text, err = a.readJSONFile("the desired state", "-", job.MaxTwinStateBytes)
 	case len(args) == 1 && strings.HasPrefix(args[0], "{"):
 		text = job.JSON(args[0])
+		err = checkJSONArg("the desired state", args[0])
 	default:
 		text, err = encodeFieldArgs(args)
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/orrery-io/orrery/cluster/keyring"
 	"github.com/orrery-io/orrery/internal/auth/secret"
 	"github.com/orrery-io/orrery/internal/sliceutil"
+	"github.com/orrery-io/orrery/internal/text/jsonsyntax"
 )
 
 // The names of the files that the operator keeps.
@@ -55,6 +56,10 @@ func NewSetup(nodes []string, heartbeatURL string) (*Setup, error) {
 
 // ParseSetup decodes and validates a setup file.
 func ParseSetup(data []byte) (*Setup, error) {
+	if err := jsonsyntax.Check(data); err != nil {
+		return nil, err
+	}
+
 	var s Setup
 	dec := json.NewDecoder(bytes.NewReader(data))
 	dec.DisallowUnknownFields()

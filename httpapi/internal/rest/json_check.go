@@ -1,12 +1,11 @@
 package rest
 
 import (
-	"encoding/json"
-	"errors"
 	"unicode/utf8"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/shared/jsonscan"
+	"github.com/orrery-io/orrery/internal/text/jsonsyntax"
 )
 
 // CheckJSON returns an error unless text is one JSON value in valid UTF-8. The subject argument is the
@@ -23,13 +22,7 @@ func CheckJSON(subject string, text []byte) error {
 		return BadRequest("invalid_utf8", "%s is not valid UTF-8 at byte %d", subject, validUTF8Length(text))
 	}
 
-	var ignored json.RawMessage
-	err := json.Unmarshal(text, &ignored)
-	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
-		line, column := lineAndColumn(text, int(syntax.Offset))
-		return BadRequest("invalid_json", "%s is not valid JSON at line %d, column %d: %s", subject, line, column, syntax.Error())
-	}
-	return BadRequest("invalid_json", "%s is not valid JSON: %v", subject, err)
+	return BadRequest("invalid_json", "%s is %v", subject, jsonsyntax.Check(text))
 }
 
 // validUTF8Length returns the length of the longest prefix of text that is valid UTF-8.
@@ -42,18 +35,6 @@ func validUTF8Length(text []byte) (length int) {
 		length += size
 	}
 	return length
-}
-
-// lineAndColumn converts a byte offset to a 1-based line and column.
-func lineAndColumn(b []byte, offset int) (line, column int) {
-	line, column = 1, 1
-	for _, c := range b[:max(0, min(offset-1, len(b)))] {
-		column++
-		if c == '\n' {
-			line, column = line+1, 1
-		}
-	}
-	return line, column
 }
 
 // JSONTypeName returns a phrase, such as "a string", that describes the type of a JSON value in
