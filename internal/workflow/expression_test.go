@@ -44,6 +44,7 @@ func TestExpressions(t *testing.T) {
 		"['a', 'b', 'a'].unique()":                 `["a","b"]`,
 		"[1, 2, 3].chunks(2)":                      "[[1,2],[3]]",
 		"{'a': 1}.merge({'b': 2}).keys()":          `["a","b"]`,
+		`parse('\ufeff[1]')`:                       "[1]",
 		"parse('{\"x\": [1]}').x":                  "[1]",
 		"json({'a': input.n})":                     `"{\"a\":3}"`,
 		"has(input.gone) ? 1 : 2":                  "2",

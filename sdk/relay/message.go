@@ -15,6 +15,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/shared/textfile"
 )
 
 const (
@@ -152,6 +153,7 @@ func (f format) decode(body []byte) (map[string]jsontext.Value, error) {
 		}, nil
 	}
 
+	body = textfile.Decode(body)
 	if !utf8.Valid(body) {
 		return nil, errors.New("the message is not valid UTF-8; to relay binary payloads, use --type and --binary")
 	}

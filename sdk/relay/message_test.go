@@ -23,6 +23,7 @@ func TestPayloadIsPreserved(t *testing.T) {
 	}{
 		{format{}, ` {"type":"t","payload":` + payload + `}`, `"payload":` + payload},
 		{format{jobType: "t"}, payload, `"payload":` + payload},
+		{format{jobType: "t"}, "\ufeff" + payload, `"payload":` + payload},
 		{format{jobType: "t", binary: true}, "\xff", `"payload_bytes":"/w=="`},
 	} {
 		got, err := tt.format.encode(&message{id: "1", body: []byte(tt.body)})

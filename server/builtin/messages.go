@@ -15,6 +15,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/shared/textfile"
 	"github.com/orrery-io/orrery/internal/shared/wire"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
@@ -181,7 +182,7 @@ func (decode messageDecoder) asUnusableSuccess(repaired []byte, reason string, o
 // not recognize a part of a secret.
 func decodeMessage(b []byte) (message, error) {
 	var m message
-	b = bytes.TrimPrefix(b, []byte("\uFEFF"))
+	b = textfile.Decode(b)
 	if err := jsonv2.Unmarshal(b, &m, jsonv2.RejectUnknownMembers(true), jsontext.AllowInvalidUTF8(true)); err != nil {
 		return message{}, describeJSONError(err)
 	}

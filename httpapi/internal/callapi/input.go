@@ -14,6 +14,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/overload/memory"
 	"github.com/orrery-io/orrery/internal/shared/jsonscan"
+	"github.com/orrery-io/orrery/internal/shared/textfile"
 	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
@@ -155,7 +156,7 @@ func copyJSONLines(ctx context.Context, input *agentconn.CallInput, body io.Read
 			return errTruncatedInput
 		}
 
-		if value := jsonscan.Trim(line); len(value) > 0 {
+		if value := jsonscan.Trim(textfile.Decode(line)); len(value) > 0 {
 			if err := rest.CheckJSON("an input line", value); err != nil {
 				return err
 			}

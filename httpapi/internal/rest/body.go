@@ -10,6 +10,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/shared/jsonscan"
+	"github.com/orrery-io/orrery/internal/shared/textfile"
 )
 
 // Maximum sizes of request bodies, in bytes.
@@ -121,6 +122,7 @@ func (b RawJSON) Decode(fields Fields) error {
 }
 
 // ReadBytes reads a body that has one of the given media types, and returns the body and its type.
+// Unless the body is binary, it may start with a byte order mark, which is removed.
 func (x *Exchange) ReadBytes(limit int64, mediaTypes ...string) (body []byte, media string, err error) {
 	media, err = CheckContentType(x.Request, mediaTypes...)
 	if err != nil {
@@ -131,11 +133,16 @@ func (x *Exchange) ReadBytes(limit int64, mediaTypes ...string) (body []byte, me
 		return nil, "", err
 	}
 
+	body = buf.Bytes()
+	if media != MediaBinary {
+		body = textfile.Decode(body)
+	}
+
 	if buf.Cap() > maxLargeBufferBytes {
-		return buf.Bytes(), media, nil // no pool would keep the buffer
+		return body, media, nil // no pool would keep the buffer
 	}
 	defer PutBuffer(buf)
-	return bytes.Clone(buf.Bytes()), media, nil
+	return bytes.Clone(body), media, nil
 }
 
 // ReadJSON reads a JSON body, with the size limit and media types of the route. If the request has no route,

@@ -17,6 +17,7 @@ import (
 	"github.com/orrery-io/orrery/internal/auth/webhook"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/jsonscan"
+	"github.com/orrery-io/orrery/internal/shared/textfile"
 	"github.com/orrery-io/orrery/internal/shared/textutil"
 	"github.com/orrery-io/orrery/internal/workflow"
 	"github.com/orrery-io/orrery/scheduler/leader"
@@ -220,6 +221,8 @@ func webhookPayload(r *http.Request, hook *workflow.WebhookTrigger, body []byte)
 			return nil, rest.BadRequest("invalid_webhook", "%s", err)
 		}
 	}
+
+	body = textfile.Decode(body)
 	if err := rest.CheckJSON("the body", body); err != nil {
 		return nil, err
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/jobcodec"
 	"github.com/orrery-io/orrery/internal/shared/jsonscan"
+	"github.com/orrery-io/orrery/internal/shared/textfile"
 )
 
 // bulkSubmission holds the state of a bulk request while it is decoded and proposed.
@@ -76,7 +77,7 @@ func (h *Handler) SubmitBulk(x *rest.Exchange, target BatchTarget) error {
 	if err != nil {
 		return err
 	}
-	undecoded := bulkBody{raw: body.Bytes(), isNDJSON: media == rest.MediaNDJSON, atomic: atomic}
+	undecoded := bulkBody{raw: textfile.Decode(body.Bytes()), isNDJSON: media == rest.MediaNDJSON, atomic: atomic}
 	bulk, err := h.decodeBulk(x, undecoded, target)
 	rest.PutBuffer(body)
 

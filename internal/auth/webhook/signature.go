@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orrery-io/orrery/internal/shared/textfile"
 	"github.com/orrery-io/orrery/internal/sliceutil"
 )
 
@@ -134,7 +135,7 @@ func verifyStripe(secret []byte, h http.Header, body []byte, now time.Time) (Del
 	var event struct {
 		ID string `json:"id"`
 	}
-	if json.Unmarshal(body, &event) == nil && event.ID != "" {
+	if json.Unmarshal(textfile.Decode(body), &event) == nil && event.ID != "" {
 		return newDelivery(event.ID, []byte(event.ID)), nil
 	}
 	return newDelivery("", body), nil

@@ -3,13 +3,15 @@ package expression
 import (
 	"crypto/sha256"
 	"encoding/hex"
-	"encoding/json"
 	"net/url"
 	"strings"
 
 	"cel.dev/cel-go/common/types"
 	"cel.dev/cel-go/common/types/ref"
 	"cel.dev/cel-go/common/types/traits"
+
+	"github.com/orrery-io/orrery/internal/shared/textfile"
+	"github.com/orrery-io/orrery/internal/text/jsonsyntax"
 )
 
 func mapString(f func(string) string) func(call) ref.Val {
@@ -94,9 +96,9 @@ func celToJSON(c call) ref.Val {
 }
 
 func celParseJSON(c call) ref.Val {
-	raw := []byte(c.stringArg(0))
-	if !json.Valid(raw) {
-		return types.NewErr("the argument of parse() is not valid JSON")
+	raw := textfile.Decode([]byte(c.stringArg(0)))
+	if err := jsonsyntax.Check(raw); err != nil {
+		return types.NewErr("the argument of parse() is %s", err.Error())
 	}
 	return types.DefaultTypeAdapter.NativeToValue(DecodeJSON(raw))
 }

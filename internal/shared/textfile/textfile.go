@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"unicode/utf8"
 
 	"golang.org/x/text/encoding"
 	"golang.org/x/text/encoding/unicode"
@@ -43,6 +44,16 @@ func ReadAll(r io.Reader, name string, maxBytes int) ([]byte, error) {
 // NewReader returns a reader of the text in r, for input that is processed piece by piece.
 func NewReader(r io.Reader) io.Reader {
 	return reader{transform.NewReader(transform.NewReader(r, unicode.BOMOverride(transform.Nop)), encoding.UTF8Validator)}
+}
+
+// Decode returns data that starts with a byte order mark as UTF-8 without the mark. It returns any other data
+// unchanged. Unlike the other functions, it leaves invalid UTF-8 for the caller to reject.
+func Decode(data []byte) []byte {
+	if len(data) == 0 || data[0] < utf8.RuneSelf { // no mark starts with ASCII, so save the copy
+		return data
+	}
+	text, _, _ := transform.Bytes(unicode.BOMOverride(transform.Nop), data) // the decoder replaces what it cannot decode
+	return text
 }
 
 // reader rewords the validator's error.

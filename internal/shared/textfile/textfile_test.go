@@ -27,3 +27,20 @@ func TestReadAll(t *testing.T) {
 		}
 	}
 }
+
+func TestDecode(t *testing.T) {
+	for input, want := range map[string]string{
+		"":                      "",
+		"1":                     "1",
+		"\xef\xbb\xbf":          "",
+		"\xef\xbb\xbfM\xfc":     "M\xfc",
+		"\xff\xfeM\x00\xfc\x00": "Mü",
+		"\xfe\xff\x00M\x00\xfc": "Mü",
+		"\xfc":                  "\xfc",
+		"\xff\xd8\xff\xe0":      "\xff\xd8\xff\xe0",
+	} {
+		if got := Decode([]byte(input)); string(got) != want {
+			t.Errorf("Decode(%q) = %q, want %q", input, got, want)
+		}
+	}
+}
