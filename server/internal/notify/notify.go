@@ -21,7 +21,9 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/auth/secret"
 	"github.com/orrery-io/orrery/internal/payloads"
+	"github.com/orrery-io/orrery/internal/shared/jsonscan"
 	"github.com/orrery-io/orrery/internal/shared/retryafter"
+	"github.com/orrery-io/orrery/internal/shared/textfile"
 	"github.com/orrery-io/orrery/internal/shared/traceparent"
 	"github.com/orrery-io/orrery/internal/sys/sockets"
 	"github.com/orrery-io/orrery/internal/workflow"
@@ -207,6 +209,7 @@ func roundTrip(ctx context.Context, client *http.Client, request *workflow.Notif
 	defer resp.Body.Close()
 
 	retryAfter := retryafter.Parse(resp.Header)
+	hasJSONType := payloads.IsJSONContentType(resp.Header.Get("Content-Type"))
 	resp.Header, resp.Trailer = nil, nil // free the headers, because the body may be slow to arrive
 	body, err := io.ReadAll(io.LimitReader(resp.Body, maxResponseBytes+1))
 	if err != nil {
@@ -216,6 +219,7 @@ func roundTrip(ctx context.Context, client *http.Client, request *workflow.Notif
 		return nil, err
 	}
 
+	body, isJSON := decodeBody(body, hasJSONType) // before masking, which does not recognize UTF-16
 	received := body
 	if len(request.SecretValues) > 0 {
 		body = bytes.Clone(received) // the masker works in place
@@ -237,16 +241,29 @@ func roundTrip(ctx context.Context, client *http.Client, request *workflow.Notif
 			message:    fmt.Sprintf("the request was rejected with status %s: %.200s", resp.Status, body),
 		}
 	}
-	return encodeOutput(resp.StatusCode, received, body)
+	return encodeOutput(resp.StatusCode, received, body, isJSON)
+}
+
+// decodeBody returns the JSON in a response without its byte order mark, or else the unchanged body. Without a
+// JSON content type, only an object or an array counts as JSON, because text such as 1.10 or true may be a string.
+func decodeBody(body []byte, hasJSONType bool) (_ []byte, isJSON bool) {
+	text := textfile.Decode(body)
+	if len(body) > maxResponseBytes || !job.JSON(text).Valid() {
+		return body, false
+	}
+	if first := jsonscan.Trim(text)[0]; hasJSONType || first == '{' || first == '[' {
+		return text, true
+	}
+	return body, false
 }
 
 // encodeOutput returns the output of a step that received a successful response.
-// The masked body is embedded as JSON if it is valid, and otherwise as a string. If it differs from the
-// received body, its field gets a suffix, so that an expression that reads "body" fails.
-func encodeOutput(status int, received, masked []byte) (job.JSON, error) {
+// The masked body is embedded as JSON if isJSON is set and it is still valid, and otherwise as a string. If it
+// differs from the received body, its field gets a suffix, so that an expression that reads "body" fails.
+func encodeOutput(status int, received, masked []byte, isJSON bool) (job.JSON, error) {
 	body := any(json.RawMessage(masked))
 	isTruncated := len(received) > maxResponseBytes
-	if raw := job.JSON(masked); isTruncated || !raw.Valid() || raw.Depth() > job.MaxJSONDepth {
+	if raw := job.JSON(masked); !isJSON || isTruncated || !raw.Valid() || raw.Depth() > job.MaxJSONDepth {
 		// Replace invalid UTF-8 here, because its encoded size depends on the version of Go.
 		text := string(bytes.Runes(masked))
 		prefix := truncateToEncodedSize(text, maxResponseBytes)

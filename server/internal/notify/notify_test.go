@@ -97,7 +97,7 @@ func TestEncodedOutputIsLimited(t *testing.T) {
 		bodies = append(bodies, strings.Repeat(s, maxResponseBytes/len(s)))
 	}
 	for _, body := range bodies {
-		output, err := encodeOutput(200, []byte(body), []byte(body))
+		output, err := encodeOutput(200, []byte(body), []byte(body), true)
 		if err != nil || !json.Valid(output) || len(output) > limit || len(output) < maxResponseBytes {
 			t.Errorf("%.4q: the output has %d bytes and the error is %v, want valid JSON of nearly %d bytes", body, len(output), err, limit)
 		}
@@ -196,7 +196,7 @@ func TestChangedBodyIsRenamed(t *testing.T) {
 		{"M\xfcller", "M\xfcller", `"body_altered":"M`},
 		{long, long, `"body_truncated":"111`},
 	} {
-		output, err := encodeOutput(200, []byte(tt.received), []byte(tt.masked))
+		output, err := encodeOutput(200, []byte(tt.received), []byte(tt.masked), true)
 		if err != nil || !strings.HasPrefix(string(output), `{"status":200,`+tt.want) {
 			t.Errorf("%.20q: got %.60s, %v; want %s", tt.received, output, err, tt.want)
 		}
