@@ -2,6 +2,7 @@ package cli
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"os"
 	"os/user"
@@ -42,6 +43,9 @@ not need a running node and does not change the crontabs.
 PATH is a file, a directory, or - for stdin. /etc/crontab and the files in a cron.d directory
 have a user column. A file in /var/spool/cron belongs to the user that it is named after.
 Any other file is treated as your own crontab, unless you pass --user or --system.
+
+A variable that holds a credential, such as PGPASSWORD, becomes a reference to a secret. The
+commands that set those secrets are printed on stderr.
 
 Warnings on stderr describe behavior that cannot be preserved. If any line is invalid, the
 command fails and prints no schedules.`,
@@ -200,6 +204,13 @@ func (a *app) printImportedCrontabs(importer *crontab.Importer, cfg *crontab.Con
 	a.out.StderrPrintf("the machine needs an agent with `--exec --slots 64` that runs as root or as the crontab's user\n")
 	a.out.StderrPrintf("for the agent service, set `exec: true` and `slots: 64` in /etc/orrery/agent.yaml, change its user and restart it; see /docs/getting-started/from-cron\n")
 	a.out.StderrPrintf("give that agent a fixed --id, and label it with %s\n", a.command("agent label AGENT_ID host=%s", cfg.Host))
+	for _, secret := range importer.Secrets {
+		source := "--env"
+		if secret.Line > 0 {
+			source = fmt.Sprintf("%s:%d", secret.Path, secret.Line)
+		}
+		a.out.StderrPrintf("pass the value of %s (%s) on standard input to %s\n", secret.Variable, source, a.command("secret set %s", secret.Name))
+	}
 	a.out.StderrPrintf("apply the output with %s\n", a.command("apply -f FILE"))
 	a.out.StderrPrintf("remove the entries from cron when you apply the schedules, or the commands will run twice\n")
 

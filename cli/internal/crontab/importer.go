@@ -30,10 +30,8 @@ const maxTextBytes = 998
 const maxVariables = 200
 
 var (
-	hostPattern        = lazyregexp.New(`^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$`)
-	userPattern        = lazyregexp.New(`^[A-Za-z0-9_][A-Za-z0-9._@\\$-]*$`)
-	secretPattern      = lazyregexp.New(`(?i)PASSW|_PASS$|_PWD$|SECRET|TOKEN$|_KEY$`)
-	urlPasswordPattern = lazyregexp.New(`://[^/:]*:[^/]+@`)
+	hostPattern = lazyregexp.New(`^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$`)
+	userPattern = lazyregexp.New(`^[A-Za-z0-9_][A-Za-z0-9._@\\$-]*$`)
 )
 
 // Config describes the machine that the crontabs come from.
@@ -68,6 +66,8 @@ func (d Diagnostic) String() string { return fmt.Sprintf("%s:%d: %s", d.Path, d.
 type Importer struct {
 	Schedules []*Schedule
 	Alerts    []*Alert
+	// Secrets lists the secrets that must exist before the schedules can run.
+	Secrets []Secret
 	// Warnings lists behavior that is not preserved or is likely to be unintended.
 	Warnings []Diagnostic
 	// Redirected is the number of schedules whose commands send all of their output elsewhere.
@@ -116,6 +116,8 @@ type fileParser struct {
 	line    int
 	env     map[text]text
 	zone    *time.Location
+	// lineOfVariable holds the line of each variable's latest assignment.
+	lineOfVariable map[string]int
 	// delayMinutes is the value of RANDOM_DELAY.
 	delayMinutes int
 	comments     comments
@@ -125,7 +127,7 @@ type fileParser struct {
 
 // Add converts one crontab. It can rename the resources of earlier crontabs to keep all names unique.
 func (im *Importer) Add(file File, content string) {
-	p := fileParser{out: im, dialect: im.cfg.Dialect, file: file, zone: im.zone}
+	p := fileParser{out: im, dialect: im.cfg.Dialect, file: file, zone: im.zone, lineOfVariable: map[string]int{}}
 	p.env = map[text]text{"SHELL": "/bin/sh", "PATH": "/usr/bin:/bin"}
 	if p.dialect == Cronie {
 		p.env["PATH"] += ":/usr/sbin:/sbin"
@@ -216,8 +218,10 @@ func (p *fileParser) setVariable(name, value string) error {
 		p.warnf("as in cron, TZ affects only the commands; the schedules use %s", p.zone)
 	case (name == "SHELL" || name == "HOME") && !strings.HasPrefix(value, "/"):
 		return fmt.Errorf("%s is %q; use an absolute path", name, value)
-	case secretPattern().MatchString(name), urlPasswordPattern().MatchString(value):
-		p.warnf("anyone who can view the schedules can read %q; consider moving it to a secret with `orrery secret set`", name)
+	case isCredential(name, value):
+		if problem := secretProblem(name, value); problem != "" {
+			p.warnReadable(name, problem)
+		}
 	case name == "PATH" && strings.ContainsAny(value, "$~"):
 		p.warnf("as in cron, $ and ~ are not expanded in PATH")
 	}
@@ -226,6 +230,7 @@ func (p *fileParser) setVariable(name, value string) error {
 		return fmt.Errorf("the crontab sets more than %d variables; set them in a script", maxVariables)
 	}
 	p.env[text(name)] = text(value)
+	p.lineOfVariable[name] = p.line
 	return nil
 }
 
@@ -247,6 +252,7 @@ func (p *fileParser) parseEntry(line string) error {
 		return err
 	}
 
+	inlineSecrets := p.extractInline(command) // first, so that no name or fingerprint derives from a password
 	identity := fmt.Sprintf("%s %q %q %q %q", p.out.cfg.Host, fields, command.User, command.script(), command.Stdin)
 	times, err := p.parseTimes(fields, identity)
 	if err != nil {
@@ -262,7 +268,7 @@ func (p *fileParser) parseEntry(line string) error {
 			p.zone, strings.Join(fields, " "))
 	}
 
-	return p.addSchedule(identity, times, command)
+	return p.addSchedule(identity, times, command, inlineSecrets)
 }
 
 // parseCommand parses the text after the time fields: the user (only in a system crontab), cronie's option

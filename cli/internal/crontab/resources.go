@@ -11,6 +11,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 	"github.com/orrery-io/orrery/internal/text/lazyregexp"
 )
 
@@ -39,6 +40,7 @@ type Template struct {
 	Requires    string   `yaml:"requires" json:"requires"`
 	MaxAttempts int      `yaml:"max_attempts" json:"max_attempts"`
 	ExpiresIn   string   `yaml:"expires_in" json:"expires_in"`
+	Secrets     []string `yaml:"secrets,omitempty,flow" json:"secrets,omitempty"`
 	Payload     *Payload `yaml:"payload" json:"payload"`
 	// Metadata identifies the entry, so that "orrery apply" does not replace another schedule of the same name.
 	Metadata map[text]text `yaml:"metadata" json:"metadata"`
@@ -87,7 +89,13 @@ var nonAlphanumeric = lazyregexp.New(`[^a-z0-9]+`)
 
 // addSchedule adds the schedule for an entry. It leaves the name empty, because assignNames must compare
 // all entries to choose one.
-func (p *fileParser) addSchedule(identity string, times *entryTimes, command *Payload) error {
+func (p *fileParser) addSchedule(identity string, times *entryTimes, command *Payload, inlineSecrets []string) error {
+	secrets, assignments := p.extractVariables(command)
+	secrets = sliceutil.SortedSet(slices.Concat(secrets, inlineSecrets))
+	if len(secrets) > job.MaxSecretsPerJob {
+		return fmt.Errorf("the entry has %d credentials, but a job can have only %d secrets; set some of them in a script", len(secrets), job.MaxSecretsPerJob)
+	}
+
 	schedule := &Schedule{
 		Header:      Header{Kind: "schedule", Namespace: p.out.cfg.Namespace},
 		Timezone:    p.zone.String(),
@@ -98,6 +106,7 @@ func (p *fileParser) addSchedule(identity string, times *entryTimes, command *Pa
 			Requires:    "host=" + p.out.cfg.Host,
 			MaxAttempts: 1,
 			ExpiresIn:   times.jobExpiry().String(),
+			Secrets:     secrets,
 			Payload:     command,
 			Metadata:    map[text]text{"crontab_entry": text(fingerprint(identity, command))},
 		},
@@ -116,6 +125,7 @@ func (p *fileParser) addSchedule(identity string, times *entryTimes, command *Pa
 	}
 
 	invocations := p.invocationsOf(command)
+	command.export(assignments) // only now, so that the name describes the entry's own command
 	if mailedOutput(invocations).isEmpty() {
 		p.out.Redirected++
 	}
@@ -172,7 +182,7 @@ var referencePattern = lazyregexp.New(`\$\w+|\$\{\w+}`)
 func (p *fileParser) expandVariables(command text) string {
 	return referencePattern().ReplaceAllStringFunc(string(command), func(reference string) string {
 		name := strings.Trim(reference, "${}")
-		if value, ok := p.env[text(name)]; ok && !secretPattern().MatchString(name) {
+		if value, ok := p.env[text(name)]; ok && !secretPattern().MatchString(name) && !isCredential(name, string(value)) {
 			return string(value)
 		}
 		return reference
