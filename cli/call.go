@@ -171,7 +171,10 @@ func (a *app) runCall(ctx context.Context, jobType string, payload any, opts cli
 			return err
 		}
 	}
-	return printer.reportFailures()
+	if err := printer.reportFailures(); err != nil {
+		return err
+	}
+	return printer.checkStdout()
 }
 
 // callPrinter prints the output and replies of a call to agents as they arrive, and counts the
@@ -184,7 +187,7 @@ type callPrinter struct {
 	failedReplies  []*api.CallReply
 	successCount   int
 	endSummary     api.CallEnd
-	stdoutAltered  bool // set if a command's standard output was not valid UTF-8
+	stdoutNotUTF8  bool // set if the standard output of any agent's command was not valid UTF-8
 	// partialLines holds the unfinished last line of each stream. If there are several agents, only whole
 	// lines are printed, so that the output of different agents is not mixed within a line.
 	partialLines map[agentStream]string
@@ -231,13 +234,12 @@ func (c *callPrinter) printResult(agent string, reply *api.CallReply) {
 	}
 
 	var result struct {
-		Files         job.JSON `json:"files"`
-		StdoutAltered string   `json:"stdout_altered"`
+		Files job.JSON `json:"files"`
 	}
 	if json.Unmarshal(reply.Result, &result) == nil {
 		c.printData(agent, result.Files, nil)
-		c.stdoutAltered = result.StdoutAltered != ""
 	}
+	c.stdoutNotUTF8 = c.stdoutNotUTF8 || stdoutWasNotUTF8(reply.Result)
 }
 
 // printData prints a JSON value on its own line, or raw bytes.
@@ -290,15 +292,20 @@ func (c *callPrinter) endLines() {
 	}
 }
 
+// checkStdout fails if a program could mistake the output for the command's own. That is not so for the
+// prefixed lines of several agents.
+func (c *callPrinter) checkStdout() error {
+	if !c.stdoutNotUTF8 || c.multipleAgents && !c.app.out.JSONMode {
+		return nil
+	}
+	return exit.Failuref(`set "raw" in the payload, or use `+c.app.command("exec")+" without --json",
+		"the command succeeded, but its stdout is not valid UTF-8, so some bytes were replaced")
+}
+
 // reportFailures returns the command's error after the call has ended. If the only agent failed, that is
 // the agent's own error, or the remote exit code for exec. Otherwise, it prints a line for every agent on
 // which the call did not succeed, and the error only counts them.
 func (c *callPrinter) reportFailures() error {
-	if c.stdoutAltered && !c.multipleAgents && !c.app.out.JSONMode { // only then can stdout pass for the command's own
-		return exit.Failuref(`set "raw" in the payload, or use `+c.app.command("exec"),
-			"the command succeeded, but its output is not valid UTF-8, so some bytes were replaced")
-	}
-
 	var hint string
 	timedOut := func(reply *api.CallReply) bool { return reply.Outcome == job.OutcomeTimedOut.String() }
 	if slices.ContainsFunc(c.failedReplies, timedOut) {

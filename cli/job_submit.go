@@ -178,7 +178,7 @@ func (a *app) reportSubmittedJob(ctx context.Context, j *job.Job, f submitFlags)
 	if !f.waits() {
 		return nil
 	}
-	if f.printOnlyID && !j.ResultDiscarded {
+	if f.printOnlyID && !a.out.JSONMode && !j.ResultDiscarded {
 		return a.reportJobOutcome(j)
 	}
 	return a.reportJobResult(j)

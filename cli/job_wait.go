@@ -22,7 +22,7 @@ func newJobWaitCmd(a *app) *cobra.Command {
 		Long: `Wait for a job to finish, and show its outcome and result.
 
 The exit code is 0 if the job completed, and 3 if it failed, timed out, expired or was
-cancelled.`,
+cancelled. With --json, it is 1 if a command succeeded but its stdout was not UTF-8.`,
 		Example: `  orrery job wait 42
   orrery job wait 42 --timeout 5m --json | jq .result`,
 		Args: oneArg("a job ID"),
@@ -58,7 +58,7 @@ cancelled.`,
 }
 
 // reportJobResult is like reportJobOutcome, but first prints the job's state and result, except in JSON mode.
-// It fails if the result was discarded.
+// It fails if the result was discarded, or in JSON mode if it lacks stdout because that was not UTF-8.
 func (a *app) reportJobResult(j *job.Job) error {
 	if j.ResultDiscarded {
 		return exit.Failuref("change the handler's return value; the job's work is done, so it needs no retry",
@@ -71,7 +71,15 @@ func (a *app) reportJobResult(j *job.Job) error {
 			a.out.Printf("%s\n", output.Sanitize(text))
 		}
 	}
-	return a.reportJobOutcome(j)
+	if err := a.reportJobOutcome(j); err != nil {
+		return err
+	}
+
+	if a.out.JSONMode && j.Type == "exec" && stdoutWasNotUTF8(j.Result) {
+		return exit.Failuref(`the job needs no retry; to get the exact bytes from a command, set "raw" or "outputs" in the payload`,
+			`job %d: the command succeeded, but its stdout is not valid UTF-8, so the result has no "stdout" field`, j.ID)
+	}
+	return nil
 }
 
 // reportJobOutcome prints a job's warning, and converts its outcome into the command's result. It returns
