@@ -15,6 +15,7 @@ import (
 const (
 	// callFlowWindowBytes limits how much data one side of a call can send before the other side
 	// reads it. Each direction has its own window. The sender may exceed the window by one chunk.
+	// The window of a reply can grow; see replyWindow.
 	callFlowWindowBytes = 256 << 10
 	// maxConcurrentCallsPerAgent is the maximum number of open RPCs to one agent.
 	maxConcurrentCallsPerAgent = 1000
@@ -27,10 +28,9 @@ type ActiveCall struct {
 	id                   uint64
 	messageAvailable     chan struct{} // capacity 1
 	inputCreditAvailable chan struct{} // capacity 1; signals new credit or the end of the call
-	// bytesReadSinceCredit is the number of bytes read since the agent was last granted credit.
-	bytesReadSinceCredit int64
 
 	mu               sync.Mutex
+	replyWindow      replyWindow
 	unreadMessages   []wire.Message
 	unreadChunkBytes int64 // flow-control credit used up by the chunks in unreadMessages
 	// unreadBytes is the total size of unreadMessages. memory also covers the message that Next
@@ -102,11 +102,16 @@ func (a *ActiveCall) Next(ctx context.Context) (wire.Message, error) {
 			a.unreadMessages[0] = wire.Message{}
 			a.unreadMessages = a.unreadMessages[1:]
 			a.unreadBytes -= int64(m.Msgsize())
+			var credit int64
 			if m.Chunk != nil {
 				a.unreadChunkBytes -= m.Chunk.CreditCost()
+				credit = a.replyWindow.recordRead(m.Chunk.CreditCost())
 			}
 			a.mu.Unlock()
-			a.grantReplyCredit(&m)
+
+			if credit > 0 {
+				a.session.sendToAgent([]wire.Message{{Credit: &wire.Credit{CallID: a.id, Bytes: credit}}})
+			}
 			return m, nil
 		}
 		finished, err := a.finished, a.err
@@ -121,19 +126,6 @@ func (a *ActiveCall) Next(ctx context.Context) (wire.Message, error) {
 	}
 }
 
-// grantReplyCredit records that the caller has read m. Once the bytes read add up to half of the
-// flow control window, it returns them to the agent as credit.
-func (a *ActiveCall) grantReplyCredit(m *wire.Message) {
-	if m.Chunk == nil {
-		return
-	}
-	a.bytesReadSinceCredit += m.Chunk.CreditCost()
-	if a.bytesReadSinceCredit >= callFlowWindowBytes/2 {
-		a.session.sendToAgent([]wire.Message{{Credit: &wire.Credit{CallID: a.id, Bytes: a.bytesReadSinceCredit}}})
-		a.bytesReadSinceCredit = 0
-	}
-}
-
 // Close ends the call. If the agent's handler has not replied yet, Close asks the agent to cancel
 // the handler.
 func (a *ActiveCall) Close(reason string) {
@@ -145,6 +137,7 @@ func (a *ActiveCall) Close(reason string) {
 	a.finished = true
 	a.unreadMessages = nil
 	a.memory.Release()
+	a.replyWindow.release()
 	a.wakeWaiters()
 	a.mu.Unlock()
 
@@ -195,7 +188,7 @@ func (a *ActiveCall) receive(m *wire.Message) *closeReason {
 		return nil
 	}
 	if m.Chunk != nil {
-		if a.unreadChunkBytes > callFlowWindowBytes {
+		if a.unreadChunkBytes > a.replyWindow.sizeBytes {
 			return retryableViolation("credit_exceeded", "the agent exceeded its flow control credit for a call")
 		}
 		sanitizeChunk(m.Chunk)
@@ -314,6 +307,7 @@ func (s *session) openCall(c *wire.Call) (*ActiveCall, error) {
 	call := &ActiveCall{
 		session:              s,
 		id:                   c.CallID,
+		replyWindow:          newReplyWindow(s.hub.replyWindowGrowth),
 		memory:               s.hub.cfg.Memory.NewCharge(),
 		messageAvailable:     make(chan struct{}, 1),
 		inputCreditAvailable: make(chan struct{}, 1),

@@ -98,6 +98,10 @@ type Hub struct {
 	listeners      subscribers[string, *UserMessageListener] // by agent key
 	bufferPool     sync.Pool                                 // of *[]byte; shared so that idle sessions hold no buffer
 
+	// replyWindowGrowth limits the total by which the windows of calls have grown. Without it, the replies
+	// of many agents to one caller that stops reading would not fit into Config.Memory.
+	replyWindowGrowth *memory.Semaphore
+
 	largeFrames    chan struct{} // holds one element for each large frame being read
 	closedSessions closedSessionCache
 	readLoopWG     sync.WaitGroup // the sessions' readLoop goroutines, and the step requests that they serve
@@ -136,6 +140,7 @@ func New(cfg Config) *Hub {
 	}
 	h.stopped, h.stop = context.WithCancel(context.Background())
 	h.jobOutputs.maxTotalBytes = int64(cfg.MaxRetainedOutputBytes)
+	h.replyWindowGrowth = memory.NewSemaphore(cfg.Memory.Limit(memory.Unread) / 8)
 	return h
 }
 

@@ -13,14 +13,18 @@ def remote_case(feature: str, size: int) -> Callable[[Callable[[Bench, int], Non
     return case(f"cli-30ms/{feature}", size)
 
 
-def copy(b: Bench, files: int, file_bytes: int, *, download: bool) -> None:
+def copy(b: Bench, files: int, file_bytes: int, *, download: bool, distant_agent: bool = False) -> None:
     source, target = ("share/site", "copy") if download else ("site", "share/copy")
     contents = {f"d{i // 20}/{i}.js": b.random.randbytes(file_bytes) for i in range(files)}
     for name, content in contents.items():
         b.write(f"{source}/{name}", content)
     (b.directory / "share").mkdir(exist_ok=True)
-    b.agent("--file=share")
-    b.use_slow_link()
+    if distant_agent:
+        b.use_slow_link()
+        b.agent("--file=share")
+    else:
+        b.agent("--file=share")
+        b.use_slow_link()
     with b.timed():
         b.cli("cp", "-r", *(("a0:site", "copy") if download else ("site", "a0:copy")))
     expect([name for name, content in contents.items() if (b.directory / target / name).read_bytes() != content], [])
@@ -30,6 +34,7 @@ remote_case("cp-files-up", 20)(partial(copy, file_bytes=2000, download=False))
 remote_case("cp-files-down", 20)(partial(copy, file_bytes=2000, download=True))
 remote_case("cp-kB-up", 3000)(lambda b, n: copy(b, 1, n * 1000, download=False))
 remote_case("cp-kB-down", 3000)(lambda b, n: copy(b, 1, n * 1000, download=True))
+remote_case("cp-kB-down-distant-agent", 3000)(lambda b, n: copy(b, 1, n * 1000, download=True, distant_agent=True))
 
 
 @remote_case("exec-pipe-kB", 2000)
