@@ -23,6 +23,7 @@ type stepKey struct {
 	attemptKey
 	name   string
 	isRead bool
+	isSaga bool
 }
 
 func isServedByNode(step *wire.Step) bool {
@@ -31,7 +32,7 @@ func isServedByNode(step *wire.Step) bool {
 
 // serveStep answers step in the background, unless an earlier request for the same step is in progress.
 func (s *session) serveStep(ctx context.Context, step *wire.Step) {
-	key := stepKey{attemptKey: attemptKey{step.Job, step.Fence}, name: step.Name, isRead: step.Read != nil}
+	key := stepKey{attemptKey: attemptKey{step.Job, step.Fence}, name: step.Name, isRead: step.Read != nil, isSaga: step.Saga != nil}
 	if _, assigned := s.assignedAttemptMask(key.attemptKey); !assigned || s.authorization.ServeStep == nil {
 		return
 	}
@@ -42,6 +43,9 @@ func (s *session) serveStep(ctx context.Context, step *wire.Step) {
 	}
 	if step.Continue != nil {
 		size += childExpansion * (len(step.Continue.Payload) + len(step.Continue.PayloadBytes))
+	}
+	if step.Saga != nil {
+		size += childExpansion * len(step.Saga.Job)
 	}
 	if step.Poll != nil {
 		size += step.Poll.Msgsize()

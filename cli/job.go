@@ -12,7 +12,7 @@ func newJobCmd(a *app) *cobra.Command {
 	},
 		newJobSubmitCmd(a), newJobLsCmd(a), newJobShowCmd(a), newJobExplainCmd(a),
 		newJobLogsCmd(a), newJobWatchCmd(a), newJobResultCmd(a), newJobWaitCmd(a),
-		newJobCancelCmd(a), newJobRetryCmd(a), newJobPromoteCmd(a), newJobReleaseCmd(a),
+		newJobCancelCmd(a), newJobRetryCmd(a), newJobPromoteCmd(a), newJobReleaseCmd(a), newJobRollbackCmd(a),
 		newJobPauseCmd(a), newJobResumeCmd(a), newJobSignalCmd(a), newJobSetCmd(a),
 		newJobDeleteCmd(a), newJobImportCmd(a), newJobSearchCmd(a),
 	)

@@ -141,6 +141,8 @@ func jobNoteColumn(j *job.Job, now time.Time) string {
 		return orderText(j)
 	case j.AwaitsTurn:
 		return turnText(j)
+	case j.IsRollingBack():
+		return undoingText(j)
 	case j.IsSuspended():
 		return suspensionText(j.Steps, now)
 	case j.State == job.Scheduled && j.ReadyAt == 0: // the job waits for its dependencies, not for a time

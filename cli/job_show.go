@@ -110,6 +110,8 @@ func (a *app) showJob(ctx context.Context, j *job.Job, now time.Time, reasons []
 		"state", state,
 		"note", note,
 		"waiting", strings.Join(reasons, "; "),
+		"undone", undoneText(j),
+		"not undone", owedText(j),
 		"schedule", jobScheduleText(j),
 		"step", stepRefText(j.RunStep),
 		"parent", parentText(j.Parent),
@@ -191,6 +193,8 @@ func jobStateText(j *job.Job) string {
 		return j.StateLabel() + ", waiting for the lease of its lost agent"
 	case j.CancelRequested && j.State.Active():
 		return j.StateLabel() + ", cancellation requested"
+	case j.Steps.SagaState().CancelRequested:
+		return j.StateLabel() + ", cancellation requested"
 	case isCleaningUp(j):
 		return j.StateLabel() + ", cleaning up after cancellation"
 	case j.Paused != nil:
@@ -207,7 +211,7 @@ func orderText(j *job.Job) string { return "behind job " + j.JobAhead.String() }
 
 // isCleaningUp reports whether the handler of a cancelled job may still run steps.
 func isCleaningUp(j *job.Job) bool {
-	return j.Steps.CleanupDeadline() != 0 && !j.State.Terminal() && !j.CancelRequested
+	return j.Steps.CleanupDeadline() != 0 && !j.State.Terminal() && !j.CancelRequested && !j.IsRollingBack()
 }
 
 func cleanupTimedOut(j *job.Job) bool {

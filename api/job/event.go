@@ -175,6 +175,8 @@ const (
 	// JobChildrenChanged reports that a step with children began or ended, or is cancelling them in groups.
 	// Detail has the step's name.
 	JobChildrenChanged EventType = "job.children_changed"
+	// JobRollingBack reports that the rollback of a saga began or was resumed, or that it undid the step in Detail.
+	JobRollingBack EventType = "job.rolling_back"
 	// WorkflowSet reports that a new version of a workflow was stored.
 	WorkflowSet     EventType = "workflow.set"
 	WorkflowDeleted EventType = "workflow.deleted"
@@ -207,7 +209,7 @@ var builtinEventTypes = [...]EventType{
 	AgentCordoned, AgentUncordoned, AgentStopRequested, TwinDesiredSet, TwinReportedSet,
 	TwinDeleted, JobSignaled, WorkflowSet, WorkflowDeleted, WorkflowTriggerFailed, RunSubmitted,
 	RunNotified, RunAdvanced, RunEnded, RunDeleted, JobChildrenChanged, TypeCircuitOpened, TypeCircuitClosed,
-	JobHeld, JobReleased,
+	JobHeld, JobReleased, JobRollingBack,
 }
 
 // builtinEventKinds maps each built-in type to its kind.

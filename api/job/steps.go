@@ -45,6 +45,8 @@ const (
 	StepMap      StepKind = "map"    // waits for all its children
 	StepRace     StepKind = "race"   // waits for the first successful child, signal or timer
 	StepDetach   StepKind = "detach" // starts an independent job or run
+	// StepCompensation waits for the child that undoes a step of a saga. The cluster adds it, and no handler reaches it.
+	StepCompensation StepKind = "compensation"
 )
 
 // Steps records the progress of a job whose handler uses durable steps. It must not be modified.
@@ -72,6 +74,8 @@ type Steps struct {
 	Continuations int `json:"continuations,omitempty" msg:"cn,omitempty"`
 	// Cleanup is set if the handler has asked to clean up when the job is cancelled.
 	Cleanup *Cleanup `json:"cleanup,omitempty" msg:"cl,omitempty"`
+	// Sagas is the state of the saga blocks that have not ended normally. Omitted if there are none.
+	Sagas *Sagas `json:"sagas,omitempty" msg:"sg,omitempty"`
 }
 
 // Cleanup describes a job whose handler receives cancellation as an error, and may then run more steps.
@@ -89,7 +93,7 @@ type Cleanup struct {
 type Step struct {
 	// Name is the name of the step.
 	Name string `json:"name" msg:"n"`
-	// Kind is step, sleep, wait, invoke, map, race or detach.
+	// Kind is step, sleep, wait, invoke, map, race, detach or compensation.
 	Kind StepKind `json:"kind" msg:"k"`
 	// Number is the step's position in the order of finishing, starting at 1.
 	Number int `json:"number" msg:"i"`

@@ -66,7 +66,7 @@ func sampleCommands() []Command {
 		&Retry{From: "s", Only: "s", UseRecorded: true, Job: 1, ExpectedRev: 3},
 		&Promote{Job: 1, ExpectedRev: 3},
 		&RetryDeadLetters{Jobs: []job.ID{1}, NewPayload: job.JSON(`2`), NewQueue: "q"},
-		&Delete{Jobs: []job.ID{1}, OnlyDeadLetters: true, FinishedBy: 1, Trim: true},
+		&Delete{Jobs: []job.ID{1}, OnlyDeadLetters: true, FinishedBy: 1, Trim: true, Force: true},
 		&PauseQueue{Queue: "q", Paused: true, Reason: "r", Until: 3},
 		&SetAgent{Agent: model.Agent{
 			ID: "a", Name: "n", Group: "g", Labels: job.Labels{{Key: "k", Value: "v"}}, Capabilities: []job.Capability{{Type: "t", Version: "1"}},

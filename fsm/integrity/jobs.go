@@ -68,7 +68,7 @@ func jobAnomaly(j *model.Job) string {
 		return problem
 	}
 
-	canWake := j.ReadyAt != 0 || len(j.WaitingFor) > 0 || j.Steps.IsSuspended()
+	canWake := j.ReadyAt != 0 || len(j.WaitingFor) > 0 || j.Steps.IsSuspended() || j.IsRollingBack()
 	switch {
 	case !allTimesInRange(j.RunAt, j.ExpiresAt, j.CreatedAt, j.ReadyAt, j.StartedAt, j.FinishedAt, j.Tick, j.HeldUntil):
 		return problemBadTimestamp
@@ -119,7 +119,7 @@ func (c *checker) checkJobs(ctx context.Context, v *dbView) error {
 		}
 		c.reportIfProblemByID("job", "delete", j.Namespace, j.ID, jobAnomaly(j))
 
-		c.countJobs(j.State, tally.CountOf(j))
+		c.countJobs(j.State, tally.CountOf(j), j.HasLiveBytes())
 		c.balance.AddJob(j)
 		if !j.State.Terminal() {
 			c.subtractFromSchedule(j.ScheduleKey(), j.ID, j.AwaitsTurn)
@@ -136,12 +136,12 @@ func (c *checker) checkJobs(ctx context.Context, v *dbView) error {
 func (c *checker) addTally(t *tally.Tally) {
 	c.balance.Merge(&t.Balance)
 	for _, n := range t.Counts {
-		c.countJobs(job.Completed, n)
+		c.countJobs(job.Completed, n, notLive)
 	}
 }
 
 // countJobs matches jobs with every counter that includes them.
-func (c *checker) countJobs(state job.State, count tally.Count) {
+func (c *checker) countJobs(state job.State, count tally.Count, isLive bool) {
 	queue := count.QueueKey()
 	if c.jobCountsByQueue[queue] == nil {
 		c.jobCountsByQueue[queue] = new(job.StateCounts)
@@ -152,7 +152,7 @@ func (c *checker) countJobs(state job.State, count tally.Count) {
 		counts[state] -= count.Jobs
 	}
 	c.subtractJobs(state, count)
-	c.subtractBytes(count.Namespace, count.Bytes, !state.Terminal())
+	c.subtractBytes(count.Namespace, count.Bytes, isLive)
 }
 
 // visitJobs visits the segments and the job rows, and checks that their columns match their documents.

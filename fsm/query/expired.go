@@ -89,7 +89,7 @@ func (s *Sweep) expired(kind expiry.Kind, e expiry.Entry) bool {
 // EachExpiredJob calls f with the finished jobs whose retention period, idempotency key and
 // uniqueness period have all expired. Jobs that are stored together are passed in one call. A job
 // that moves during the search may be reported twice, or be left for the next search. It omits the
-// children that are neededByRoot, and the jobs that a RecentResult keeps.
+// jobs for which isResumable is true, and those that a RecentResult keeps.
 //
 // An unreadable segment does not end the search, because it would keep all later jobs from expiring.
 // Its error is returned at the end.
@@ -100,7 +100,7 @@ func (rd *Reader) EachExpiredJob(ctx context.Context, sweep *Sweep, f func(...jo
 			return err
 		}
 
-		isNeeded, err := readLocked(rd, func() (bool, error) { return rd.neededByRoot(ctx, j) })
+		isNeeded, err := readLocked(rd, func() (bool, error) { return rd.isResumable(ctx, j) })
 		if err != nil || isNeeded {
 			return err
 		}
@@ -189,9 +189,12 @@ func (rd *Reader) expiredInSegment(ctx context.Context, sweep *Sweep, entry expi
 	return ids, nil
 }
 
-// neededByRoot reports whether a job is an unsuccessful child with saved progress, which a retry of
-// its root could still resume. Such a job is never in a segment. SwapMu must be held.
-func (rd *Reader) neededByRoot(ctx context.Context, j *model.Job) (bool, error) {
+// isResumable reports whether a job is an unsuccessful child with saved progress, which a retry of
+// its root could still resume, or owes a rollback. Such a job is never in a segment. SwapMu must be held.
+func (rd *Reader) isResumable(ctx context.Context, j *model.Job) (bool, error) {
+	if j.OwesRollback() {
+		return !rd.live.Tables.InDeletedNamespace(j.Namespace, j.ID), nil
+	}
 	if j.Parent == nil || !j.HasSavedProgress() {
 		return false, nil
 	}

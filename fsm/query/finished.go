@@ -49,7 +49,7 @@ type finishedEntry struct {
 // empty if the row has changed since it was indexed.
 type Finished struct {
 	// Jobs omits trimmed jobs. It also omits the dependencies of jobs that have not completed, and the
-	// children that are neededByRoot. NeededJobs counts both.
+	// jobs for which isResumable is true. NeededJobs counts both.
 	Jobs       []FinishedJob
 	NeededJobs int
 	Run        *model.Run
@@ -140,7 +140,7 @@ func (rd *Reader) describeFinishedJobs(ctx context.Context, jobs []*model.Job) (
 	}
 
 	for _, j := range jobs {
-		resumable, err := rd.neededByRoot(ctx, j)
+		resumable, err := rd.isResumable(ctx, j)
 		if err != nil {
 			return Finished{}, err
 		}

@@ -90,7 +90,7 @@ func Build(src Source, j *model.Job, opts Options) (*Plan, error) {
 	plan.Alone = child.Parent != nil && !IsAwaited(src, child)
 
 	for _, jobPlan := range plan.Jobs {
-		if refusal := checkOnly(jobPlan); refusal != nil {
+		if refusal := cmp.Or(checkSagas(jobPlan), checkOnly(jobPlan)); refusal != nil {
 			return nil, refusal
 		}
 	}
@@ -113,7 +113,7 @@ func checkOptions(src Source, j *model.Job, opts Options) error {
 	switch {
 	case opts.From != "" && opts.Only != "":
 		return fact.RetryFromAndOnly.Reject()
-	case opts.Step() != "" && step == nil && !isUnfinished(j, opts.Step()):
+	case opts.Step() != "" && step == nil && !isUnfinished(j, opts.Step()) && model.RolledBackStep(j.Sagas(), opts.Step()) == nil:
 		return fact.UnknownStep.Reject(j.ID, opts.Step())
 	case opts.Only != "" && step != nil && step.Error == nil:
 		return fact.StepCompleted.Reject(opts.Only, j.ID)

@@ -63,6 +63,7 @@ func jobReplayCases() []replayCase {
 		{operation: "retryJob", request: `POST /v1/jobs/2/retry`, between: `POST /v1/jobs/2/cancel`},
 		{operation: "promoteJob", request: `POST /v1/jobs/1/promote`},
 		{operation: "releaseJob", request: `POST /v1/jobs/2/release`},
+		{operation: "rollBackJob", request: `POST /v1/jobs/2/rollback`},
 		{operation: "patchJob", request: `PATCH /v1/jobs/1 {"payload":{}}`, between: addStrictSchema},
 		{operation: "deleteJob", request: `DELETE /v1/jobs/2`},
 		{operation: "pauseJob", request: `POST /v1/jobs/1/pause` + pauseBriefly, between: `POST /v1/jobs/1/cancel`},
@@ -182,7 +183,10 @@ func agentReplayCases() []replayCase {
 //   - limit k, and schedule s, whose ID is 6
 //   - the connected agent a1 and the offline agent off
 //   - join token 00, and the pending enrollment of the agent new
-func newReplayAPI(t *testing.T) *testAPI {
+func newReplayAPI(t *testing.T) *testAPI { return newReplayAPIWith(t, false) }
+
+// newReplayAPIWith is like newReplayAPI. If inSaga is set, the dead letter has an undecided saga.
+func newReplayAPIWith(t *testing.T, inSaga bool) *testAPI {
 	a := newTestAPI(t)
 	var wg sync.WaitGroup
 	wg.Go(func() {
@@ -194,8 +198,12 @@ func newReplayAPI(t *testing.T) *testAPI {
 	t.Cleanup(wg.Wait)
 	a.sendAll(`POST /v1/jobs {"type":"echo","delay":"1h"}`)
 	dead := a.submitJob()
+	fence := a.dispatchJob(dead)
+	if inSaga {
+		a.propose(&command.UpdateSaga{Job: dead, Fence: fence, Action: command.SagaBegin, Saga: "order", Step: "ship", Attempt: 1})
+	}
 	a.propose(&command.FinishAttempt{
-		Job: dead, Fence: a.dispatchJob(dead), Outcome: job.OutcomeFailed, NextState: job.Failed,
+		Job: dead, Fence: fence, Outcome: job.OutcomeFailed, NextState: job.Failed,
 		Error: &job.Failure{Kind: "error"}, HeldUntil: a.machine.Now().Add(job.Hour),
 	})
 	a.sendAll(`POST /v1/batches {"open":true} ; POST /v1/operations {"action":"cancel","filter":{}} ; ` +
@@ -253,7 +261,7 @@ func TestEveryRouteReplaysAResentRequest(t *testing.T) {
 }
 
 func (c replayCase) run(t *testing.T) {
-	a := newReplayAPI(t)
+	a := newReplayAPIWith(t, c.operation == "rollBackJob")
 	headers := append([]string{rest.RequestIDHeader, "r"}, c.headers...)
 	a.sendAll(c.before)
 	first := a.sendLine(c.request, headers...)

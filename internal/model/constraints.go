@@ -72,7 +72,7 @@ func (s *Spec) HasLimitKeys() bool { return len(s.Concurrency)+len(s.Rate) > 0 |
 //     job, so they must not cancel one between its attempts either.
 //   - The job has finished any attempt, even a revoked one. That attempt may itself have used up a rate
 //     limit, so every rate policy is replaced.
-//   - The job is cleaning up. It has already been cancelled, so it waits under every policy.
+//   - The job is cleaning up or stopping its saga. It has already been cancelled, so it waits under every policy.
 //
 // An attempt in progress does not count. A dispatch therefore does not change the job's key, unless it
 // pins a job that already has saved progress.
@@ -91,7 +91,7 @@ func (j *Job) ConstraintKey() ConstraintKey {
 	for i := range spec.Concurrency {
 		limit := &spec.Concurrency[i]
 		couldCancelStartedJob := hasRun && limit.WhenFull != job.CancelOldest
-		if couldCancelStartedJob || j.CleaningUp() {
+		if couldCancelStartedJob || j.Unwinding() {
 			limit.WhenFull = job.QueueWhenFull
 		}
 	}

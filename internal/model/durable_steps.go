@@ -159,7 +159,7 @@ func DurableStepsSize(steps *job.Steps) (size int) {
 	for i := range steps.Signals {
 		size += len(steps.Signals[i].Name) + len(steps.Signals[i].Payload)
 	}
-	return size
+	return size + sagasSize(steps.Sagas)
 }
 
 func waitSize(w job.StepWait) int {

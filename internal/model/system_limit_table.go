@@ -75,6 +75,8 @@ func SystemLimits() []job.SystemLimit {
 		count("pending_steps", job.MaxPendingSteps, "The maximum number of unfinished sleeps, waits and child steps in a job."),
 		size("step_result", job.MaxStepResultBytes, "The maximum size of a durable step's result."),
 		size("history_size", job.MaxHistoryBytes, "The maximum total size of the results of a job's steps and children."),
+		count("saga_steps", job.MaxSagaSteps, "The maximum number of steps in the unfinished saga blocks of a job."),
+		size("compensations_size", job.MaxCompensationBytes, "The maximum total size of the compensations of those steps."),
 		count("children", job.MaxChildren, "The maximum number of children of a job."),
 		count("descendants", job.MaxDescendants, "The maximum number of descendants of a job."),
 		count("child_depth", job.MaxChildDepth, "The maximum number of ancestors of a child job."),

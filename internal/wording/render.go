@@ -49,7 +49,7 @@ type catalogEntry struct {
 // catalog holds all messages by the name of their code.
 var catalog = indexByName(
 	accessCatalog, agentsCatalog, auditCatalog, jobsCatalog, resourcesCatalog,
-	retriesCatalog, runsCatalog, schedulesCatalog, stepsCatalog, submissionsCatalog,
+	retriesCatalog, runsCatalog, sagasCatalog, schedulesCatalog, stepsCatalog, submissionsCatalog,
 )
 
 func indexByName(subjects ...map[*fact.Code]message) map[string]catalogEntry {

@@ -46,7 +46,16 @@ func failure(row *job.Failure) *job.Failure {
 
 func steps(row *job.Steps) *job.Steps {
 	row = wordList(row, Step, func(r *job.Steps) *[]job.Step { return &r.Done })
+	row = wordField(row, sagas, func(r *job.Steps) **job.Sagas { return &r.Sagas })
 	return wordList(row, childStep, func(r *job.Steps) *[]job.ChildStep { return &r.ChildSteps })
+}
+
+func sagas(row *job.Sagas) *job.Sagas {
+	return wordField(row, rollback, func(r *job.Sagas) **job.Rollback { return &r.Rollback })
+}
+
+func rollback(row *job.Rollback) *job.Rollback {
+	return wordField(row, failure, func(r *job.Rollback) **job.Failure { return &r.Error })
 }
 
 // Step words a durable step's error.

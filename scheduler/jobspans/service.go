@@ -66,7 +66,7 @@ func (s *Service) catchUp(ctx context.Context, after job.EventID, limit time.Dur
 }
 
 // requeueEvents are the events that end an attempt but not its job.
-var requeueEvents = []job.EventType{job.JobRetrying, job.JobLost, job.JobRevoked, job.JobSnoozed}
+var requeueEvents = []job.EventType{job.JobRetrying, job.JobLost, job.JobRevoked, job.JobSnoozed, job.JobRollingBack}
 
 func (s *Service) record(ctx context.Context, e *model.Event) {
 	if !e.EndsJob() && !slices.Contains(requeueEvents, e.Type) {

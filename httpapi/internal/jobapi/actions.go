@@ -101,6 +101,10 @@ func (h *Handler) promoteJob(x *rest.Exchange) (*model.Job, error) {
 	return backend.Change(h.Backend, x, &command.Promote{Job: x.ID, ExpectedRev: x.Precondition.ExpectedRev}, h.getJob)
 }
 
+func (h *Handler) rollBackJob(x *rest.Exchange) (*model.Job, error) {
+	return backend.Change(h.Backend, x, &command.RollBackJob{Job: x.ID, ExpectedRev: x.Precondition.ExpectedRev}, h.getJob)
+}
+
 // releaseWait limits how long a release waits for the leader to end a lost agent's attempt.
 const releaseWait = 5 * time.Second
 

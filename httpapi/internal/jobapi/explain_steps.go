@@ -53,7 +53,7 @@ func (e *Explainer) suggestSignal(j *model.Job, w job.StepWait) {
 // explainCleanup explains a cleanup that is in progress, or that did not finish.
 func (e *Explainer) explainCleanup(j *model.Job, now job.Time) {
 	deadline := j.Steps.CleanupDeadline()
-	if deadline == 0 || j.CancelRequested {
+	if deadline == 0 || j.CancelRequested || j.IsRollingBack() {
 		return
 	}
 

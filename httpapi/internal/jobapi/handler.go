@@ -109,7 +109,8 @@ func (h *Handler) jobRoutes() []rest.Route {
 			Summary:     "Cancel a job",
 			Description: "A waiting job is cancelled immediately. For a running job, cancel_requested is set and the agent is asked to stop it. " +
 				"The job becomes cancelled when the agent has stopped it or the grace period has expired. Its unfinished descendants are then cancelled too. " +
-				"If the handler allows cleanup, steps.cleanup.until is set instead, and the job first runs its cleanup steps.",
+				"If the handler allows cleanup, steps.cleanup.until is set instead, and the job first runs its cleanup steps. " +
+				"A job in a saga block finishes its running steps and rolls back first, unless force is set.",
 			Revision:     h.revision,
 			BodyOptional: true,
 			Returns:      "The job.",
@@ -126,6 +127,20 @@ func (h *Handler) jobRoutes() []rest.Route {
 			Returns:     "The job.",
 			CurlExample: `-X POST $ORRERY/v1/jobs/42/promote`,
 			Handler:     rest.Out(h.promoteJob),
+		},
+		{
+			Pattern:     "POST /v1/jobs/{id}/rollback",
+			OperationID: "rollBackJob",
+			Permission:  access.Operate,
+			Summary:     "Roll back the undecided saga of a job",
+			Description: "Runs the stored compensations of a job that failed with the error kind saga_undecided, latest first. " +
+				"A step whose outcome is unknown is taken to have had no effect. The job is scheduled until the rollback ends; see steps.sagas. " +
+				"Also resumes a rollback after compensation_failed, and rolls back a job that was cancelled by force. " +
+				"Changes nothing if the job is already rolling back, and returns 409 for any other job.",
+			Revision:    h.revision,
+			Returns:     "The job.",
+			CurlExample: `-X POST $ORRERY/v1/jobs/42/rollback`,
+			Handler:     rest.Out(h.rollBackJob),
 		},
 		{
 			Pattern:     "POST /v1/jobs/{id}/release",

@@ -24,6 +24,8 @@ func (h *Handler) preview(x *rest.Exchange, j *model.Job, served servedNames) ap
 
 	switch {
 	case j.Paused != nil:
+	case j.IsRollingBack():
+		preview.Waiting = "rolling back its saga"
 	case j.State.Waiting() && j.CleaningUp():
 		preview.Waiting = "cleaning up after cancellation"
 	case j.State == job.Scheduled:

@@ -41,6 +41,7 @@ func jobNode(j *model.Job, now job.Time) *api.TreeNode {
 	switch {
 	case j.Paused != nil:
 		node.Detail = "paused"
+	case j.IsRollingBack(): // its steps have the details
 	case j.CleaningUp():
 		node.Detail = "cleaning up after cancellation"
 	case j.IsSuspended(): // its steps have the details
@@ -157,7 +158,7 @@ func childrenDetail(step *job.Step) string {
 	if step.Error != nil && counts.Child == 0 { // no child caused the error, so no other node shows it
 		parts = append(parts, outcomeDetail(nil, step.Error))
 	}
-	if step.Kind != job.StepInvoke && counts.Count > 0 {
+	if step.Kind != job.StepInvoke && step.Kind != job.StepCompensation && counts.Count > 0 {
 		parts = append(parts, fmt.Sprintf("%d of %d completed", counts.Completed, counts.Count))
 		if counts.Failed > 0 {
 			parts = append(parts, fmt.Sprintf("%d failed", counts.Failed))

@@ -101,6 +101,7 @@ func startCommand(req *wire.Step) *command.StartChildren {
 		Timeout:  job.Duration(page.TimeoutMillis),
 		After:    req.After,
 		Offset:   page.Offset,
+		Build:    req.Build,
 	}
 	for _, w := range page.Waits {
 		cmd.Waits = append(cmd.Waits, waitOf(w))

@@ -24,6 +24,7 @@ func (s *Session) startWait(ctx context.Context, j *model.Job, req *wire.Step, a
 			Name:  req.Name,
 			After: req.After,
 			Wait:  waitOf(*req.Wait),
+			Build: req.Build,
 		}
 		if err := s.commit(ctx, cmd); err != nil {
 			return err
@@ -73,7 +74,7 @@ func (s *Session) poll(ctx context.Context, req *wire.Step, ack *wire.StepAck) e
 		}
 	}
 
-	ack.CancelRequested = j.CancellationUndelivered()
+	ack.CancelRequested = j.AwaitsHandlerStop()
 	ack.Page = &wire.StepPage{Offset: poll.Seen}
 	if j.Steps.FinishedCount() == poll.Seen {
 		return nil

@@ -185,6 +185,12 @@ func (s *JobsService) Release(ctx context.Context, id job.ID, opts ...ActionOpti
 	return s.act(ctx, id, "release", nil, opts)
 }
 
+// RollBack runs the stored compensations of a finished job whose saga is undecided, or whose rollback has stopped.
+// It returns when the rollback has begun. The error has the code "nothing_to_roll_back" for any other job.
+func (s *JobsService) RollBack(ctx context.Context, id job.ID, opts ...ActionOption) (*job.Job, error) {
+	return s.act(ctx, id, "rollback", nil, opts)
+}
+
 // Pause prevents a waiting job from starting until it is resumed. If until is nonzero, the job
 // resumes automatically at that time. The reason is optional. Pausing a running job returns an
 // error.

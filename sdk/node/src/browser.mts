@@ -13,6 +13,8 @@ export type WatchEvent<Output = unknown, Result = unknown> =
 	| { type: "progress"; percent: number; message?: string; step?: number; steps?: number }
 	/** The counts of the child jobs that the job is waiting for, about once a second. */
 	| { type: "children"; total: number; completed: number; failed: number }
+	/** The job is rolling back a saga. `undone` names the steps that have been undone, and `remaining` counts the rest. */
+	| { type: "rollback"; undone: string[]; remaining: number }
 	/** A chunk of output: a JSON value, or a Uint8Array if the handler sent bytes. */
 	| { type: "output"; data: Output }
 	/** Output was lost at this point. `bytes` is absent if the amount is unknown. */

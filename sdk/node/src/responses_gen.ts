@@ -1817,6 +1817,32 @@ export interface components {
             /** @description Retry only the errors that match one of these patterns: an error kind such as timeout, a string of the form "kind: message", an exit code such as exit:75, or an HTTP status such as http:429 or http:5xx. In a kind or message, * matches any text. The default is all errors. A lost attempt is retried regardless of this field. */
             on?: string[];
         };
+        Rollback: {
+            /** @description True once the outcome of every step is known, or an operator has ordered the rollback. The blocks can then no longer continue. */
+            decided?: boolean;
+            /** @description The job's error after the rollback. */
+            error?: components["schemas"]["Failure"];
+            /**
+             * @description The job's state after the rollback. If it is pending, only the abandoned blocks are rolled back.
+             * @enum {string}
+             */
+            state: "scheduled" | "pending" | "dispatched" | "running" | "completed" | "failed" | "timed_out" | "cancelled" | "expired";
+        };
+        RolledBackSaga: {
+            /**
+             * Format: int64
+             * @description The number of steps that had finished when the rollback ended.
+             */
+            after?: number;
+            /** @description Whether the handler caught the block's error and continued. */
+            caught?: boolean;
+            /** @description The name of the block. */
+            name: string;
+            /** @description Names the block's steps in the order in which they began, and then the steps of their compensations. */
+            steps?: string[];
+            /** @description Names the steps whose compensations ran, in the order in which they ran. */
+            undone?: string[];
+        };
         RolloutTarget: {
             /** @description The agent's ID. */
             agent: string;
@@ -2182,6 +2208,58 @@ export interface components {
             /** @description The ID of the job's step, in the run that created the job. */
             step: string;
         };
+        SagaStep: {
+            /**
+             * Format: int64
+             * @description The number of steps that had finished when this one began.
+             */
+            after?: number;
+            /** @description True until the compensation that the handler builds from the step's result is stored. */
+            awaitsCompensation?: boolean;
+            /**
+             * Format: int64
+             * @description The number of that call.
+             */
+            call?: number;
+            /** @description The job type of the stored compensation. Omitted if there is none. */
+            compensation?: string;
+            /** @description The name of the step whose child is the compensation. Omitted until it starts. */
+            compensationStep?: string;
+            /**
+             * Format: int64
+             * @description The fencing token of the attempt whose call of the step's function has not reported yet.
+             */
+            fence?: ID;
+            /** @description Whether one of the step's children has completed. */
+            hasCompletedChild?: boolean;
+            /** @description Whether a call or a child has crashed, timed out or been cancelled while it ran. */
+            interrupted?: boolean;
+            /** @description The name of the step. */
+            name: string;
+            /** @description Whether the handler has declared that the step changes nothing. */
+            noEffect?: boolean;
+            /** @description The name of the block. */
+            saga: string;
+            /** @description Whether the compensation has completed. */
+            undone?: boolean;
+            /**
+             * Format: int64
+             * @description The number of the step's children that have not finished.
+             */
+            unfinishedChildren?: number;
+        };
+        Sagas: {
+            /** @description Names the blocks whose errors the handler has caught. They are rolled back before it continues. */
+            abandoned?: string[];
+            /** @description True while a cancellation waits for the running steps to finish. */
+            cancelRequested?: boolean;
+            /** @description Present from the start of a rollback to its end. If the job has finished, the rollback has stopped. */
+            rollback?: components["schemas"]["Rollback"];
+            /** @description The blocks whose rollbacks are complete. */
+            rolledBack?: components["schemas"]["RolledBackSaga"][];
+            /** @description The function and child steps of the unfinished blocks, in the order in which they began. */
+            steps?: components["schemas"]["SagaStep"][];
+        };
         Schedule: {
             /**
              * Format: date-time
@@ -2528,7 +2606,7 @@ export interface components {
             epoch?: number;
             /** @description The step's final failure. For a wait that received no signal, the kind is `timeout`. */
             error?: components["schemas"]["Failure"];
-            /** @description Step, sleep, wait, invoke, map, race or detach. */
+            /** @description Step, sleep, wait, invoke, map, race, detach or compensation. */
             kind: string;
             /** @description The name of the step. */
             name: string;
@@ -2627,6 +2705,8 @@ export interface components {
              * @description The number of finished steps that follow those in `done`.
              */
             more?: number;
+            /** @description The state of the saga blocks that have not ended normally. Omitted if there are none. */
+            sagas?: components["schemas"]["Sagas"];
             /** @description Signals that have been received but not yet consumed by a step. */
             signals?: components["schemas"]["Signal"][];
             /** @description True from the time an attempt ends because of `waits` until the next attempt begins. */

@@ -20,13 +20,13 @@ import (
 // command. Being cleanup, a retry or accepted work is not a reason.
 var commandsByBound = map[string]string{
 	"checked against stored_bytes":                   "record_tick trigger_schedule signal_job continue_job send_run_message",
-	"limited by the maximum size of an admitted job": "append_log save_checkpoint save_step start_wait end_waits allow_cleanup finish_attempt hand_back",
+	"limited by the maximum size of an admitted job": "append_log save_checkpoint save_step start_wait end_waits allow_cleanup update_saga finish_attempt hand_back",
 	"checked against resident_bytes": `pause_queue set_agent set_schedule set_job_type pause_job_type set_retention set_limit
 		pause_limit label_agents change_twin set_secret set_channel set_alert set_resource_owner create_join_token enroll_agent`,
 	"checked against both":           "submit submit_all create_batch edit_job retry_dead_letters advance_operation set_workflow start_run advance_run start_children",
 	"checked against artifact_quota": "start_upload append_upload",
 	"evicts older rows":              "start_operation stop_operation emit_event record_audit",
-	"adds only what an admitted job or batch declared, and at most MaxAttemptsKept attempts": "dispatch close_batch cancel_batch",
+	"adds only what an admitted job or batch declared, and at most MaxAttemptsKept attempts": "dispatch close_batch cancel_batch roll_back_job",
 	"adds one job for each failure of an admitted job, whose retry is its own request":       "create_failure_handler",
 	"overwrites fields of limited size": `mark_pending start_attempt set_progress cancel expire retry promote release_job end_agent_session
 		pause_schedule pause_schedules notify_dependents pause_job cordon_agents request_agent_action advance_trigger_cursor claim_request

@@ -155,6 +155,10 @@ func (a *operationApplier) applyOperationToJob(op *model.Operation, id job.ID) {
 	case job.BulkRetry:
 		err = a.retry(op, id)
 	case job.BulkDelete:
+		if j := a.jobs.Find(id); j != nil && j.OwesRollback() {
+			err = fact.RollbackOwed.Reject(id, fact.Names(j.Sagas().Owed()))
+			break
+		}
 		err = a.control.deleteJobs(&command.Delete{Jobs: []job.ID{id}}, &result)
 	case job.BulkSet:
 		err = a.control.editWaitingJob(&command.EditJob{Job: id, Change: op.Set}, &result)

@@ -29,6 +29,10 @@ func (a *DurableStepApplier) allowCleanup(c *command.AllowCleanup) *job.Error {
 
 	j := new(*old).EditSteps()
 	editCleanup(j).Timeout = c.Timeout
+	if j.Sagas().CancelRequested { // the handler can now receive the cancellation that was waiting for its saga
+		j.EditSagas().CancelRequested = false
+		a.restartCleanupDeadline(j)
+	}
 	a.jobs.Put(old, j)
 	return nil
 }
@@ -97,6 +101,7 @@ func (a *DurableStepApplier) deliverCancellation(j *model.Job, names []string) {
 // forceCancellation makes the children of j skip their cleanup, including those that have already begun it.
 func (a *DurableStepApplier) forceCancellation(j *model.Job) {
 	j.Ledger.ForceCancel = true
+	a.forceSagaChildren(j)
 	if !j.CleaningUp() || j.CancellationUndelivered() {
 		return
 	}
@@ -119,7 +124,7 @@ func (a *DurableStepApplier) forceCancellation(j *model.Job) {
 
 // CleanupTimeout returns the error of a job whose cleanup is overdue, or nil.
 func (a *DurableStepApplier) CleanupTimeout(j *model.Job) *job.Failure {
-	if !j.CleaningUp() || j.Steps.CleanupDeadline() > a.LeaderClock {
+	if !j.CleaningUp() || j.IsRollingBack() || j.Steps.CleanupDeadline() > a.LeaderClock {
 		return nil
 	}
 	return &job.Failure{Kind: job.CleanupTimeoutKind, Message: fact.CleanupTimedOut.Text(j.Steps.Cleanup.Timeout)}

@@ -37,6 +37,7 @@ func (a *DurableStepApplier) startWait(c *command.StartWait) *job.Error {
 		wait.Signal = c.Wait.Signal
 		removeWait(j, c.Name)
 	}
+	a.RecordBuild(j, c.Build)
 	j.Steps.Waits = append(j.Steps.Waits, wait)
 	a.jobs.Put(old, j)
 	return nil

@@ -14,7 +14,7 @@ import (
 // NotifyStepEnded reports the outcome of j to its run, if j executes a workflow step and has just
 // finished.
 func (a *Inbox) NotifyStepEnded(old, j *model.Job) {
-	if j.RunStep == nil || !j.State.Terminal() || old.State.Terminal() {
+	if j.RunStep == nil || !j.State.Terminal() || old.State.Terminal() || j.RetriedAlone {
 		return
 	}
 	m := StepEndedMessage(j)

@@ -214,6 +214,7 @@ func (a *TurnQueue) cancelWaiting(s *model.Schedule) {
 	for _, id := range s.Waiting {
 		if j := a.jobs.Find(id); j != nil {
 			_ = a.control.Stop(j, &command.Cancel{Job: id, Reason: reason}) // a scheduled job can always be cancelled
+			a.release(id)                                                   // a job that is rolling back ignores the cancellation
 			continue
 		}
 		a.inbox.Append(id, &model.RunMessage{Kind: model.RunCancel, Text: reason}, model.RunCancel.String())

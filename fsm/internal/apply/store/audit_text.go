@@ -47,6 +47,8 @@ func (a *AuditDescriber) describeWork(c command.Command) string {
 		return a.describeJobs(c.Job)
 	case *command.Retry:
 		return a.describeJobs(c.Job)
+	case *command.RollBackJob:
+		return a.describeJobs(c.Job)
 	case *command.ReleaseJob:
 		return a.describeJobs(c.Job)
 	case *command.Promote:

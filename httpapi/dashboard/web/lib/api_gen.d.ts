@@ -4382,11 +4382,37 @@ export interface components {
             /** @description Narrows the role to these workflows and their runs. A trailing * matches by prefix. */
             workflows?: string[];
         };
+        Rollback: {
+            /** @description True once the outcome of every step is known, or an operator has ordered the rollback. The blocks can then no longer continue. */
+            decided?: boolean;
+            /** @description The job's error after the rollback. */
+            error?: components["schemas"]["Failure"];
+            /**
+             * @description The job's state after the rollback. If it is pending, only the abandoned blocks are rolled back.
+             * @enum {string}
+             */
+            state: "scheduled" | "pending" | "dispatched" | "running" | "completed" | "failed" | "timed_out" | "cancelled" | "expired";
+        };
         RollbackRequest: {
             /** @description Whether to also roll back the agents that a newer rollout with the same lock has changed. By default, they are reported as not restored. */
             force?: boolean;
             /** @description The reason for the rollback. */
             reason?: string;
+        };
+        RolledBackSaga: {
+            /**
+             * Format: int64
+             * @description The number of steps that had finished when the rollback ended.
+             */
+            after?: number;
+            /** @description Whether the handler caught the block's error and continued. */
+            caught?: boolean;
+            /** @description The name of the block. */
+            name: string;
+            /** @description Names the block's steps in the order in which they began, and then the steps of their compensations. */
+            steps?: string[];
+            /** @description Names the steps whose compensations ran, in the order in which they ran. */
+            undone?: string[];
         };
         RolloutPlan: {
             /** @description The targets and their batches, given the agents that are registered and connected now. */
@@ -4861,6 +4887,58 @@ export interface components {
             repeated?: boolean;
             /** @description The ID of the job's step, in the run that created the job. */
             step: string;
+        };
+        SagaStep: {
+            /**
+             * Format: int64
+             * @description The number of steps that had finished when this one began.
+             */
+            after?: number;
+            /** @description True until the compensation that the handler builds from the step's result is stored. */
+            awaits_compensation?: boolean;
+            /**
+             * Format: int64
+             * @description The number of that call.
+             */
+            call?: number;
+            /** @description The job type of the stored compensation. Omitted if there is none. */
+            compensation?: string;
+            /** @description The name of the step whose child is the compensation. Omitted until it starts. */
+            compensation_step?: string;
+            /**
+             * Format: int64
+             * @description The fencing token of the attempt whose call of the step's function has not reported yet.
+             */
+            fence?: number;
+            /** @description Whether one of the step's children has completed. */
+            has_completed_child?: boolean;
+            /** @description Whether a call or a child has crashed, timed out or been cancelled while it ran. */
+            interrupted?: boolean;
+            /** @description The name of the step. */
+            name: string;
+            /** @description Whether the handler has declared that the step changes nothing. */
+            no_effect?: boolean;
+            /** @description The name of the block. */
+            saga: string;
+            /** @description Whether the compensation has completed. */
+            undone?: boolean;
+            /**
+             * Format: int64
+             * @description The number of the step's children that have not finished.
+             */
+            unfinished_children?: number;
+        };
+        Sagas: {
+            /** @description Names the blocks whose errors the handler has caught. They are rolled back before it continues. */
+            abandoned?: string[];
+            /** @description True while a cancellation waits for the running steps to finish. */
+            cancel_requested?: boolean;
+            /** @description Present from the start of a rollback to its end. If the job has finished, the rollback has stopped. */
+            rollback?: components["schemas"]["Rollback"];
+            /** @description The blocks whose rollbacks are complete. */
+            rolled_back?: components["schemas"]["RolledBackSaga"][];
+            /** @description The function and child steps of the unfinished blocks, in the order in which they began. */
+            steps?: components["schemas"]["SagaStep"][];
         };
         Schedule: {
             /**
@@ -5776,7 +5854,7 @@ export interface components {
             epoch?: number;
             /** @description The step's final failure. For a wait that received no signal, the kind is `timeout`. */
             error?: components["schemas"]["Failure"];
-            /** @description Step, sleep, wait, invoke, map, race or detach. */
+            /** @description Step, sleep, wait, invoke, map, race, detach or compensation. */
             kind: string;
             /** @description The name of the step. */
             name: string;
@@ -5875,6 +5953,8 @@ export interface components {
              * @description The number of finished steps that follow those in `done`.
              */
             more?: number;
+            /** @description The state of the saga blocks that have not ended normally. Omitted if there are none. */
+            sagas?: components["schemas"]["Sagas"];
             /** @description Signals that have been received but not yet consumed by a step. */
             signals?: components["schemas"]["Signal"][];
             /** @description True from the time an attempt ends because of `waits` until the next attempt begins. */
@@ -7605,6 +7685,11 @@ export interface Routes {
         query: "from" | "only" | "consistency" | "min_index" | "namespace";
         body: never;
         response: Api<"RetryPlan">;
+    };
+    "POST /v1/jobs/{id}/rollback": {
+        query: "namespace";
+        body: never;
+        response: Api<"Job">;
     };
     "POST /v1/jobs/{id}/signals/{name}": {
         query: "namespace";

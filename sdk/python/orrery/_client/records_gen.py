@@ -1109,6 +1109,29 @@ class RetryPolicy(Record):
     retried regardless of this field."""
 
 
+class Rollback(Record):
+    decided: bool
+    """True once the outcome of every step is known, or an operator has ordered the rollback. The blocks can
+    then no longer continue."""
+    error: FailureRecord | None
+    """The job's error after the rollback."""
+    state: Literal["scheduled", "pending", "dispatched", "running", "completed", "failed", "timed_out", "cancelled", "expired"]
+    """The job's state after the rollback. If it is pending, only the abandoned blocks are rolled back."""
+
+
+class RolledBackSaga(Record):
+    after: int | None
+    """The number of steps that had finished when the rollback ended."""
+    caught: bool
+    """Whether the handler caught the block's error and continued."""
+    name: str
+    """The name of the block."""
+    steps: list[str]
+    """Names the block's steps in the order in which they began, and then the steps of their compensations."""
+    undone: list[str]
+    """Names the steps whose compensations ran, in the order in which they ran."""
+
+
 class RolloutTarget(Record):
     agent: str
     """The agent's ID."""
@@ -1377,6 +1400,48 @@ class RunWarning(Record):
     """The ID of the job's step, in the run that created the job."""
 
 
+class SagaStep(Record):
+    after: int | None
+    """The number of steps that had finished when this one began."""
+    awaits_compensation: bool
+    """True until the compensation that the handler builds from the step's result is stored."""
+    call: int | None
+    """The number of that call."""
+    compensation: str | None
+    """The job type of the stored compensation. Omitted if there is none."""
+    compensation_step: str | None
+    """The name of the step whose child is the compensation. Omitted until it starts."""
+    fence: int | None
+    """The fencing token of the attempt whose call of the step's function has not reported yet."""
+    has_completed_child: bool
+    """Whether one of the step's children has completed."""
+    interrupted: bool
+    """Whether a call or a child has crashed, timed out or been cancelled while it ran."""
+    name: str
+    """The name of the step."""
+    no_effect: bool
+    """Whether the handler has declared that the step changes nothing."""
+    saga: str
+    """The name of the block."""
+    undone: bool
+    """Whether the compensation has completed."""
+    unfinished_children: int | None
+    """The number of the step's children that have not finished."""
+
+
+class Sagas(Record):
+    abandoned: list[str]
+    """Names the blocks whose errors the handler has caught. They are rolled back before it continues."""
+    cancel_requested: bool
+    """True while a cancellation waits for the running steps to finish."""
+    rollback: Rollback | None
+    """Present from the start of a rollback to its end. If the job has finished, the rollback has stopped."""
+    rolled_back: list[RolledBackSaga]
+    """The blocks whose rollbacks are complete."""
+    steps: list[SagaStep]
+    """The function and child steps of the unfinished blocks, in the order in which they began."""
+
+
 class Schedule(Record):
     anchor: datetime
     """The time from which intervals are measured."""
@@ -1598,7 +1663,7 @@ class Step(Record):
     error: FailureRecord | None
     """The step's final failure. For a wait that received no signal, the kind is `timeout`."""
     kind: str
-    """Step, sleep, wait, invoke, map, race or detach."""
+    """Step, sleep, wait, invoke, map, race, detach or compensation."""
     name: str
     """The name of the step."""
     number: int
@@ -1663,6 +1728,8 @@ class Steps(Record):
     """The first finished steps, in order, up to about 32 KiB. GET /v1/jobs/{id}/steps lists all."""
     more: int | None
     """The number of finished steps that follow those in `done`."""
+    sagas: Sagas | None
+    """The state of the saga blocks that have not ended normally. Omitted if there are none."""
     signals: list[Signal]
     """Signals that have been received but not yet consumed by a step."""
     suspended: bool
