@@ -154,6 +154,11 @@ func (a *API) serveRoute(x *rest.Exchange, queryNames []string, checkTarget targ
 			return err
 		}
 	}
+	if rt.NamesLeader() && a.leaderURL != nil {
+		if url := a.leaderURL(); url != "" {
+			x.Header().Set(rest.LeaderHeader, url)
+		}
+	}
 	if buildsPage {
 		if err := x.StartPage(); err != nil {
 			return err

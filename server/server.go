@@ -79,6 +79,8 @@ type Server struct {
 	httpAPI       *httpapi.API
 	advertisedURL string
 
+	cachedLeaderURL atomic.Pointer[string]
+
 	memoryBudget    *memory.Budget
 	diskBudget      *disk.Budget
 	socketLimits    fdbudget.Limits

@@ -1,7 +1,7 @@
 // Package connectiontest checks that an SDK follows docs/reference/connections.md. It has only tests.
 //
-// Each case in client_test.go and agent_test.go puts the fault proxy of proxy_test.go between a real
-// node and a driver, which is a small program that uses the SDK. go_test.go has the Go driver. To test
+// Each case in client_test.go, leader_test.go and agent_test.go puts the fault proxy of proxy_test.go between
+// a real node and a driver, which is a small program that uses the SDK. go_test.go has the Go driver. To test
 // another, pass its command:
 //
 //	go test ./server/connectiontest -run TestDriverProcess -args COMMAND...

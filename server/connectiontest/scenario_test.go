@@ -34,7 +34,7 @@ type testCase struct {
 	needsProcess bool
 }
 
-func allCases() []testCase { return slices.Concat(clientCases, agentCases) }
+func allCases() []testCase { return slices.Concat(clientCases, leaderCases, agentCases) }
 
 // TestDriverProcess tests the driver whose command follows the test's flags.
 func TestDriverProcess(t *testing.T) {

@@ -86,6 +86,7 @@ func responseHeaders(rt *rest.Route) map[string]*huma.Header {
 	}
 	add(rt.Cacheable, "ETag", huma.TypeString, "The value to send in a conditional request.")
 	add(rt.IsRead(), rest.StaleHeader, huma.TypeBoolean, "true if the response may omit acknowledged writes.")
+	add(rt.NamesLeader(), rest.LeaderHeader, huma.TypeString, "The leader's URL, if the node is a follower.")
 	add(rt.HasParam(rest.RequestIDHeader), rest.ReplayedRequestHeader, huma.TypeBoolean,
 		"true if this is the stored result of an earlier request with the same Orrery-Request-Id. The request was not applied again.")
 	return headers

@@ -99,6 +99,9 @@ type Exchange struct {
 // StaleHeader marks a response that may omit acknowledged writes.
 const StaleHeader = "Orrery-Stale"
 
+// LeaderHeader holds the URL of the leader's API, in a follower's response to a POST request that changes state.
+const LeaderHeader = "Orrery-Leader"
+
 // StatusClientGone is the status recorded in metrics and logs if the client disconnects before the
 // response is written. This status is never sent to a client.
 const StatusClientGone = 499

@@ -117,6 +117,11 @@ func (rt *Route) IsRead() bool {
 	return rt.Method == http.MethodGet || rt.Permission == access.View
 }
 
+// NamesLeader reports whether a follower's response has LeaderHeader. Public routes reveal no node's address.
+func (rt *Route) NamesLeader() bool {
+	return rt.Method == http.MethodPost && !rt.IsRead() && !rt.ServedWithoutCluster && rt.Permission != access.Public
+}
+
 // QueryParamNames returns the names of the route's query parameters.
 func (rt *Route) QueryParamNames() []string {
 	var names []string

@@ -32,7 +32,7 @@ type Config struct {
 	// The default scheme is http.
 	Addr string
 	// Addrs lists additional nodes of the same cluster. The client tries Addr first and fails over
-	// to these in order.
+	// to these in order. It sends enqueues to the leader if the leader advertises one of these addresses.
 	Addrs []string
 	// Token, if not empty, is sent as a bearer token with every request.
 	Token string
@@ -159,6 +159,7 @@ type Client struct {
 	// enqueueLatency is the time.Duration of the latest successful try of an enqueue.
 	enqueueLatency atomic.Int64
 	outage         outageDetector
+	leader         leaderPreference
 	// batcher combines concurrent calls to Submit into batch requests.
 	batcher submitBatcher
 }

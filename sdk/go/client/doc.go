@@ -65,6 +65,7 @@ package client
 //
 //   - request.go: sending one try; retry.go: deadlines, retries and failover
 //   - outage.go: failing quickly while the cluster is down; stale.go: leaving a stale node
+//   - leader.go: preferring the leader for enqueues
 //   - submit_batcher.go: combining concurrent submissions into one request
 //   - follow.go and sse.go: resumable event streams
 //   - error.go: converting responses and network failures to errors

@@ -110,6 +110,7 @@ func (c *Client) send(ctx context.Context, r request) (*response, error) {
 	c.outage.recordAccepted()
 	if r.isEnqueue {
 		c.enqueueLatency.Store(int64(time.Since(winner.startedAt)))
+		c.recordLeaderHint(winner.resp)
 	}
 	if tries.hedgeCount+tries.failureCount > 0 {
 		c.currentAddrIndex.Store(winner.addrIndex)
@@ -168,7 +169,7 @@ func (rt *retrier) run(ctx context.Context) (*try, error) {
 	}
 	supervisor.Add(1)
 
-	tryCtx, first := rt.addTry(ctx, rt.client.currentAddrIndex.Load())
+	tryCtx, first := rt.addTry(ctx, rt.client.firstAddrIndex(ctx, rt.request))
 	timer := time.AfterFunc(time.Until(rt.nextEventAt()), func() {
 		defer supervisor.Done()
 		supervisor.winner, supervisor.err = rt.supervise(ctx)
@@ -514,6 +515,7 @@ func overloadDelay(retryAfter time.Duration) time.Duration {
 
 // failOverFrom selects the address after the one at index, unless another request has already failed over.
 func (c *Client) failOverFrom(index int64) {
+	c.leader.leave(c.nodeAddrs[index])
 	c.currentAddrIndex.CompareAndSwap(index, (index+1)%int64(len(c.nodeAddrs)))
 }
 

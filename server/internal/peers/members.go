@@ -133,6 +133,12 @@ func (n *Network) SaveMembersOrWarn(ctx context.Context) {
 	}
 }
 
+// PeerURL returns the API URL of another node, or "" if gossip has not reported it.
+func (n *Network) PeerURL(id string) string {
+	peer, _ := n.gossip.Peer(id)
+	return peer.HTTPAddress
+}
+
 // PeerURLs returns the sorted API URLs of the other nodes that accept agents.
 func (n *Network) PeerURLs() []string { return urlsForAgents(n.gossip.Peers(), n.PeerIDs()) }
 

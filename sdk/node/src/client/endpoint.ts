@@ -9,6 +9,7 @@ import { abandon, poolFor, problemOf, proxyFor, retryAfterOf } from "../proxy.js
 import { performance } from "../real-time.js";
 import { deadline } from "../timers.js";
 import type { Submission } from "../types.js";
+import { LeaderPreference } from "./leader.js";
 import { sendUpload, type Upload } from "./upload.js";
 
 /** An API request. */
@@ -240,9 +241,11 @@ export function networkError(
 /** The addresses of a cluster, and which of them to try first. */
 export class Endpoints {
 	current: Endpoint;
+	readonly leader: LeaderPreference;
 
 	constructor(readonly all: readonly Endpoint[]) {
 		this.current = all[0]!;
+		this.leader = new LeaderPreference(all);
 	}
 
 	/** Returns all endpoints, starting with the one after `endpoint`. */
@@ -253,6 +256,7 @@ export class Endpoints {
 
 	/** Selects the next endpoint, unless another request has already left this one. */
 	leave(endpoint: Endpoint): void {
+		this.leader.leave(endpoint);
 		if (this.current === endpoint) {
 			this.current = this.after(endpoint)[0]!;
 		}

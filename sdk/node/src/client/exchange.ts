@@ -28,6 +28,8 @@ export interface Plan {
 	resendDelays: readonly number[];
 	/** Whether to continue even if no address accepts a connection. */
 	persistent: boolean;
+	/** The address of the first try. Defaults to the current one. */
+	first?: Endpoint | undefined;
 	/** Set for a write. */
 	requestId: string | undefined;
 	/** Returns the headers of a try, with the current token. */
@@ -74,7 +76,7 @@ export class Exchange {
 		private readonly request: Request,
 		private readonly plan: Plan,
 	) {
-		this.#latest = endpoints.current;
+		this.#latest = plan.first ?? endpoints.current;
 	}
 
 	/** Rejects with an OrreryError, or with the reason of the request's signal. */

@@ -177,6 +177,7 @@ export class Transport {
 			timeout: remaining(),
 			resendDelays,
 			persistent: true,
+			first: this.#endpoints.leader.select(),
 		});
 
 		try {
@@ -186,6 +187,7 @@ export class Transport {
 			}
 			const success = await exchange.run();
 			this.#enqueueDuration = success.duration;
+			this.#endpoints.leader.recordHint(success);
 			this.#outage.recordAccepted();
 			return success;
 		} catch (error) {

@@ -6,6 +6,7 @@ import math
 import time
 
 from ..errors import Error, Unavailable
+from .leader import LeaderPreference
 
 _MIN_HEDGE_DELAY = 1.0
 _MAX_OUTAGE = 30.0  # after this time, an enqueue is sent without a check
@@ -18,20 +19,28 @@ class Health:
     def __init__(self, addresses: list[str]) -> None:
         self._addresses = addresses
         self.current = 0  # the index of the address for the next request
+        self.leader = LeaderPreference(addresses)
         self.failed_at = [-math.inf] * len(addresses)  # connections that were idle at this time are not used
         self.hedge_delay = _MIN_HEDGE_DELAY
         self.silent_since: float | None = None  # when the first try since the last response started
         self.stale = False  # whether the last response was stale
         self._accepted_at = self._outage_ends_at = self._check_failed_at = -math.inf
 
+    def first_index(self, is_enqueue: bool) -> int:
+        """Returns the index of the address for a request's first try."""
+        leader = self.leader.ready
+        return leader if is_enqueue and leader is not None else self.current
+
     def leave(self, index: int) -> None:
         """Makes later requests avoid an address and the idle connections to it."""
         self.failed_at[index] = time.monotonic()
+        self.leader.leave(index)
         if self.current == index:
             self.current = (index + 1) % len(self._addresses)
 
     def record_success(self, index: int, enqueue_duration: float | None) -> None:
-        self.current = index
+        if enqueue_duration is None or index != self.leader.ready:  # other requests do not follow to the leader
+            self.current = index
         self._accepted_at = time.monotonic()
         self._outage_ends_at = -math.inf
         if enqueue_duration is not None:

@@ -159,7 +159,7 @@ class Retries:
 
     def _rotation(self) -> list[int]:
         count = len(self._config.endpoints)
-        first = self._health.current if self._index is None else self._index + 1
+        first = self._health.first_index(self._request.is_enqueue) if self._index is None else self._index + 1
         return [(first + offset) % count for offset in range(count)]
 
     def _is_busy(self, index: int) -> bool:

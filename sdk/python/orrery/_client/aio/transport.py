@@ -25,7 +25,7 @@ from . import runtime
 from .batcher import Batcher
 from .pool import Pool, Response, upload
 
-_CHECK_TIMEOUT = 0.5  # seconds to wait for /readyz during an outage
+_CHECK_TIMEOUT = 0.5  # seconds to wait for /readyz
 _MAX_ENQUEUES = 32  # in flight
 _MAX_PROBE_TIMEOUT = 3.0  # seconds to wait for other nodes when the client already has a stale response
 _STALE_HEADER = "orrery-stale"
@@ -85,6 +85,8 @@ class Transport:
     async def _enqueue(self, request: Request, retries: Retries, stream: bool) -> Response:
         if self._health.in_outage:
             await self._check_outage(retries.deadline)
+        if (leader := self._health.leader.start_check()) is not None:
+            runtime.spawn(functools.partial(self._check_leader, leader))
         turn: runtime.Future[None] = runtime.Future()
         try:
             self._turns.append(turn)
@@ -92,7 +94,9 @@ class Transport:
                 await runtime.wait(turn, retries.time_to_start)
                 if not (turn.done() and retries.time_to_start):
                     raise expired_before_sending()
-            return await self._run_tries(request, retries, stream)
+            response = await self._run_tries(request, retries, stream)
+            self._health.leader.record_hint(response.headers.get("orrery-leader"))
+            return response
         finally:
             with suppress(ValueError):  # the caller was interrupted before it joined
                 self._turns.remove(turn)
@@ -169,6 +173,11 @@ class Transport:
             self._health.record_check(found[0] if found else None)
         finally:
             done.set_result(None)
+
+    async def _check_leader(self, index: int) -> None:
+        found = await self._first_usable(Request("GET", "/readyz"), [index], _CHECK_TIMEOUT, False)
+        if found and _is_success(found[1]):
+            self._health.leader.record_ready(index)
 
     async def _prefer_current(self, request: Request, stale: Response, deadline: float, stream: bool) -> Response:
         """Returns another node's response if it is current, or else `stale` with a warning."""

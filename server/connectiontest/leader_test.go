@@ -1,0 +1,119 @@
+package connectiontest
+
+import (
+	"net/http"
+	"slices"
+	"time"
+)
+
+var leaderCases = []testCase{
+	{name: "dead leader", run: deadLeader},
+	{name: "frozen leader", run: frozenLeader},
+	{name: "stale leader hint", run: staleLeaderHint},
+	{name: "leader that only followers reach", run: firewalledLeader},
+	{name: "leader behind a balancer", run: leaderBehindBalancer},
+}
+
+// follow responds as a follower of the given leader does.
+func follow(leader *proxy) fault {
+	return func(w http.ResponseWriter, r *http.Request, forward http.HandlerFunc) {
+		w.Header().Set("Orrery-Leader", leader.url())
+		forward(w, r)
+	}
+}
+
+// enqueueUntilReceived enqueues jobs until one of them goes to p.
+func (d *driver) enqueueUntilReceived(p *proxy, payload string) {
+	p.eventually("an enqueue at "+p.addr, func() bool {
+		d.expect(payload, "")
+		return len(p.matching(payload)) > 0
+	})
+}
+
+// firstTries counts the requests with the payload that reached p before they reached other. If the node is slow, a
+// client rightly hedges to any address.
+func (p *proxy) firstTries(payload string, other *proxy) int {
+	return len(slices.DeleteFunc(p.matching(payload), func(e exchange) bool {
+		return slices.ContainsFunc(other.matching(payload), func(first exchange) bool {
+			return first.requestID == e.requestID && first.at.Before(e.at)
+		})
+	}))
+}
+
+// startOnLeader returns a client that has moved from its first address to the leader.
+func startOnLeader(s *scenario) (d *driver, follower, leader *proxy) {
+	follower, leader = s.newProxy(), s.newProxy()
+	follower.setFault(follow(leader))
+	d = s.start("client", follower.url()+","+leader.url())
+	d.enqueueUntilReceived(leader, "moving")
+	return d, follower, leader
+}
+
+func deadLeader(s *scenario) {
+	d, follower, leader := startOnLeader(s)
+	leader.stop()
+	for range 5 {
+		s.expectDuration(d.expect("later", ""), 0, 0)
+	}
+	if n := len(follower.matching("later")); n < 5 {
+		s.t.Errorf("the follower received %d of 5 enqueues", n)
+	}
+}
+
+func frozenLeader(s *scenario) {
+	d, follower, leader := startOnLeader(s)
+	leader.setFault(silence)
+	s.expectDuration(d.expect("during", ""), 0, time.Second)
+	for range 5 {
+		d.expect("later", "")
+	}
+	if n := leader.firstTries("later", follower); n > 0 {
+		s.t.Errorf("%d later requests went to the frozen leader first, because the follower still names it", n)
+	}
+}
+
+func staleLeaderHint(s *scenario) {
+	d, follower, deposed := startOnLeader(s)
+	follower.setFault(nil)
+	deposed.setFault(follow(follower))
+	d.expect("redirected", "")
+	for range 5 {
+		d.expect("later", "")
+	}
+	if n := deposed.firstTries("later", follower); n > 0 {
+		s.t.Errorf("%d later requests went to the deposed leader first", n)
+	}
+}
+
+func firewalledLeader(s *scenario) {
+	follower, leader := s.newProxy(), s.newProxy()
+	follower.setFault(follow(leader))
+	leader.setFault(silence)
+	d := s.start("client", follower.url()+","+leader.url())
+	s.eventually("a check of the leader", func() bool {
+		d.expect("forwarded", "")
+		return len(leader.matching("/readyz")) > 0
+	})
+	time.Sleep(time.Second)
+	for range 5 {
+		s.expectDuration(d.expect("forwarded", ""), 0, 0)
+	}
+	if n := leader.firstTries("forwarded", follower); n > 0 {
+		s.t.Errorf("%d enqueues went to the unreachable leader first", n)
+	}
+}
+
+func leaderBehindBalancer(s *scenario) {
+	balancer, spare, leader := s.newProxy(), s.newProxy(), s.newProxy()
+	balancer.setFault(follow(leader))
+	for _, addrs := range []string{balancer.url(), balancer.url() + "," + spare.url()} {
+		d := s.start("client", addrs)
+		for range 5 {
+			d.expect("balanced", "")
+			time.Sleep(50 * time.Millisecond)
+		}
+	}
+	if n := len(leader.connections()); n > 0 {
+		s.t.Errorf("the client opened %d connections to an address that it was not given", n)
+	}
+}
