@@ -114,7 +114,7 @@ func (n *natsQueue) connect(ctx context.Context, ports []string) error {
 	clients := make([]jetstream.JetStream, 1+clientCount(n.env.shape, len(ports)))
 	for i := range clients {
 		err := retryUntilReady(ctx, func(context.Context) error {
-			conn, err := nats.Connect("127.0.0.1:" + ports[i%len(ports)])
+			conn, err := nats.Connect("127.0.0.1:"+strings.Join(rotated(ports, i), ",127.0.0.1:"), nats.DontRandomize())
 			if err != nil {
 				return err
 			}

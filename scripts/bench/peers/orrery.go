@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/orrery-io/orrery/api"
@@ -15,7 +16,16 @@ import (
 )
 
 func orrerySystem(name string, nodes int) system {
-	sys := system{name: name, title: "Orrery", durability: synced}
+	return newOrrerySystem(name, "Orrery", nodes, nodes)
+}
+
+// balancedOrrerySystem gives each client one node's address. As behind a load balancer, it cannot prefer the leader.
+func balancedOrrerySystem(name string, nodes int) system {
+	return newOrrerySystem(name, "Orrery, one address for each client", nodes, 1)
+}
+
+func newOrrerySystem(name, title string, nodes, addrsPerClient int) system {
+	sys := system{name: name, title: title, durability: synced}
 	if nodes > 1 {
 		sys.durability = syncedMajority
 	}
@@ -29,7 +39,7 @@ func orrerySystem(name string, nodes int) system {
 		o := &orrery{env: env, urls: urls, clients: make([]*client.Client, clientCount(env.shape, nodes))}
 		for i := range o.clients {
 			o.clients[i], err = client.New(client.Config{
-				Addr:              urls[i%nodes],
+				Addrs:             rotated(urls, i)[:addrsPerClient],
 				EnqueueTimeout:    30 * time.Second,
 				IgnoreEnvironment: true,
 			})
@@ -48,6 +58,12 @@ func clientCount(sh shape, nodes int) int {
 		return sh.Callers
 	}
 	return nodes
+}
+
+// rotated returns all addresses, starting with the one that spreads client i evenly.
+func rotated(addrs []string, i int) []string {
+	first := i % len(addrs)
+	return slices.Concat(addrs[first:], addrs[:first])
 }
 
 // startOrrery starts a cluster with the default settings and returns the URLs of its nodes.

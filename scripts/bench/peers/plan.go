@@ -115,6 +115,7 @@ var oneNodeSystems = []system{
 
 var threeNodeSystems = []system{
 	orrerySystem("orrery3", 3),
+	balancedOrrerySystem("orrery3-balanced", 3),
 	natsSystem("nats3", 3, withoutFsync),
 	natsSystem("nats3-sync", 3, withFsync),
 }
@@ -132,7 +133,7 @@ var groups = []group{
 		systems: threeNodeSystems,
 		shapes:  goShapes,
 		local:   "batch realistic single single-16k",
-		cloud:   "batch realistic single",
+		cloud:   "batch realistic single sequential",
 	},
 	{
 		title:   "Node.js, one node",
