@@ -17,7 +17,8 @@ func Usage(dir string) (free, total int64, err error) {
 	if err := unix.Statfs(dir, &stat); err != nil {
 		return 0, 0, fmt.Errorf("read the free space of %s: %w", dir, err)
 	}
-	return int64(stat.Bavail) * int64(stat.Bsize), int64(stat.Blocks) * int64(stat.Bsize), nil // the types differ between systems
+	unit := blockBytes(&stat)
+	return int64(stat.Bavail) * unit, int64(stat.Blocks) * unit, nil // the types differ between systems
 }
 
 // dirSize returns the disk space used by the files in dir, including preallocated space but not

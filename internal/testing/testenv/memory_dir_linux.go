@@ -9,5 +9,5 @@ func isMemoryDirUsable() bool {
 	if syscall.Statfs(memoryDir, &fs) != nil || syscall.Access(memoryDir, writable) != nil {
 		return false
 	}
-	return fs.Bavail*uint64(fs.Bsize) >= 4<<30 && fs.Flags&syscall.MS_NOEXEC == 0
+	return fs.Bavail*uint64(fs.Frsize) >= 4<<30 && fs.Flags&syscall.MS_NOEXEC == 0
 }
