@@ -63,7 +63,9 @@ func cgroupMemoryLimit(root string) int64 {
 		controllers, cgroup := fields[1], fields[2]
 		switch {
 		case controllers == "": // v2
-			lowest = min(lowest, inheritedLimit(filepath.Join(root, "sys/fs/cgroup"), cgroup, "memory.max"))
+			// Above memory.high, which systemd's MemoryHigh= sets, the kernel slows the process almost to a halt.
+			mount := filepath.Join(root, "sys/fs/cgroup")
+			lowest = min(lowest, inheritedLimit(mount, cgroup, "memory.max"), inheritedLimit(mount, cgroup, "memory.high"))
 		case slices.Contains(strings.Split(controllers, ","), "memory"): // v1
 			lowest = min(lowest, inheritedLimit(filepath.Join(root, "sys/fs/cgroup/memory"), cgroup, "memory.limit_in_bytes"))
 		}

@@ -41,13 +41,15 @@ func TestAvailable(t *testing.T) {
 		files map[string]string
 		want  int64
 	}{
-		"no cgroup limit":      {map[string]string{"proc/meminfo": meminfo, "proc/self/cgroup": "0::/\n"}, 6 << 30},
-		"no files":             {nil, defaultAvailableBytes / 4 * 3},
-		"version 2":            {map[string]string{"proc/meminfo": meminfo, "proc/self/cgroup": "0::/a/b\n", "sys/fs/cgroup/a/b/memory.max": "max\n", "sys/fs/cgroup/a/memory.max": "268435456\n"}, 256 << 20},
-		"container":            {map[string]string{"proc/meminfo": meminfo, "proc/self/cgroup": "0::/docker/abc\n", "sys/fs/cgroup/memory.max": "268435456\n"}, 256 << 20},
-		"version 1":            {map[string]string{"proc/meminfo": meminfo, "proc/self/cgroup": "5:cpu:/x\n4:memory:/x\n", "sys/fs/cgroup/memory/x/memory.limit_in_bytes": "1073741824\n"}, 1 << 30},
-		"version 1, unlimited": {map[string]string{"proc/meminfo": meminfo, "proc/self/cgroup": "4:memory:/x\n", "sys/fs/cgroup/memory/x/memory.limit_in_bytes": "9223372036854771712\n"}, 6 << 30},
-		"malformed files":      {map[string]string{"proc/meminfo": "MemTotal: x\n", "proc/self/cgroup": "nonsense\n"}, defaultAvailableBytes / 4 * 3},
+		"no cgroup limit":       {map[string]string{"proc/meminfo": meminfo, "proc/self/cgroup": "0::/\n"}, 6 << 30},
+		"no files":              {nil, defaultAvailableBytes / 4 * 3},
+		"version 2":             {map[string]string{"proc/meminfo": meminfo, "proc/self/cgroup": "0::/a/b\n", "sys/fs/cgroup/a/b/memory.max": "max\n", "sys/fs/cgroup/a/memory.max": "268435456\n"}, 256 << 20},
+		"MemoryHigh":            {map[string]string{"proc/meminfo": meminfo, "proc/self/cgroup": "0::/a\n", "sys/fs/cgroup/a/memory.max": "536870912\n", "sys/fs/cgroup/a/memory.high": "268435456\n"}, 256 << 20},
+		"MemoryHigh of a slice": {map[string]string{"proc/meminfo": meminfo, "proc/self/cgroup": "0::/a/b\n", "sys/fs/cgroup/a/b/memory.high": "max\n", "sys/fs/cgroup/a/memory.high": "268435456\n"}, 256 << 20},
+		"container":             {map[string]string{"proc/meminfo": meminfo, "proc/self/cgroup": "0::/docker/abc\n", "sys/fs/cgroup/memory.max": "268435456\n"}, 256 << 20},
+		"version 1":             {map[string]string{"proc/meminfo": meminfo, "proc/self/cgroup": "5:cpu:/x\n4:memory:/x\n", "sys/fs/cgroup/memory/x/memory.limit_in_bytes": "1073741824\n"}, 1 << 30},
+		"version 1, unlimited":  {map[string]string{"proc/meminfo": meminfo, "proc/self/cgroup": "4:memory:/x\n", "sys/fs/cgroup/memory/x/memory.limit_in_bytes": "9223372036854771712\n"}, 6 << 30},
+		"malformed files":       {map[string]string{"proc/meminfo": "MemTotal: x\n", "proc/self/cgroup": "nonsense\n"}, defaultAvailableBytes / 4 * 3},
 	} {
 		t.Run(name, func(t *testing.T) {
 			root := t.TempDir()
