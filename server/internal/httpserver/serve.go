@@ -13,13 +13,17 @@ import (
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
 )
 
+// idleTimeout is how long an idle connection stays open. A load balancer returns 502 if the node closes a
+// connection just as the load balancer reuses it, so the timeout outlasts the 600 seconds of Google Cloud's.
+const idleTimeout = 620 * time.Second
+
 // newServer returns a server for a connlimit.Listener, with a read deadline on every request.
 func newServer(handler http.Handler, readTimeout time.Duration) *http.Server {
 	srv := &http.Server{
 		Handler:           handler,
 		ReadHeaderTimeout: 10 * time.Second,
 		ReadTimeout:       readTimeout,
-		IdleTimeout:       2 * time.Minute,
+		IdleTimeout:       idleTimeout,
 	}
 	connlimit.ConfigureServer(srv)
 	return srv
