@@ -58,8 +58,8 @@ func exporterFromEnvironment(ctx context.Context, log *slog.Logger) (sdktrace.Sp
 		return nil, nil
 	case protocol == "grpc":
 		return otlptracegrpc.New(ctx)
-	case protocol != "" && protocol != "http/protobuf":
-		warn(fmt.Errorf("%s is %q; use http/protobuf or grpc", name, protocol))
+	case protocol != "" && protocol != "http/protobuf" && protocol != "http/json":
+		warn(fmt.Errorf("%s is %q; use http/protobuf, http/json or grpc", name, protocol))
 	}
 	return otlptracehttp.New(ctx)
 }

@@ -4,11 +4,14 @@ import (
 	"bytes"
 	"fmt"
 	"log/slog"
+	"net/http"
+	"net/http/httptest"
 	"regexp"
 	"strings"
 	"testing"
 
 	"github.com/orrery-io/orrery/internal/telemetry/tracing"
+	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 )
 
 func TestEnvironment(t *testing.T) {
@@ -25,7 +28,7 @@ func TestEnvironment(t *testing.T) {
 		endpoint + "TRACES_EXPORTER=console,otlp":                      "enabled=true <nil>",
 		"EXPORTER_OTLP_ENDPOINT=127.0.0.1:1":                           "enabled=true <nil>",
 		"EXPORTER_OTLP_ENDPOINT=localhost":                             "enabled=false <nil>.*must be a URL",
-		endpoint + "EXPORTER_OTLP_PROTOCOL=http/json":                  "enabled=true <nil>.*use http/protobuf or grpc",
+		endpoint + "EXPORTER_OTLP_PROTOCOL=thrift":                     "enabled=true <nil>.*use http/protobuf, http/json or grpc",
 		endpoint + "TRACES_SAMPLER=ratio":                              "enabled=true <nil>.*use always_on",
 		endpoint + "TRACES_SAMPLER=traceidratio TRACES_SAMPLER_ARG=1%": "enabled=true <nil>.*a number from 0 to 1",
 	} {
@@ -41,6 +44,33 @@ func TestEnvironment(t *testing.T) {
 			}
 			if got := fmt.Sprintf("enabled=%t %v %s", p != nil, err, &logged); !regexp.MustCompile(want).MatchString(got) {
 				t.Errorf("got %s, want %s", got, want)
+			}
+		})
+	}
+}
+
+func TestJSONProtocol(t *testing.T) {
+	for _, variable := range []string{"OTEL_EXPORTER_OTLP_PROTOCOL", "OTEL_EXPORTER_OTLP_TRACES_PROTOCOL"} {
+		t.Run(variable, func(t *testing.T) {
+			contentType := make(chan string, 1)
+			collector := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+				contentType <- r.Header.Get("Content-Type")
+			}))
+			defer collector.Close()
+			t.Setenv("OTEL_EXPORTER_OTLP_ENDPOINT", collector.URL)
+			t.Setenv(variable, "http/json")
+
+			var logged strings.Builder
+			exporter, err := exporterFromEnvironment(t.Context(), slog.New(slog.NewTextHandler(&logged, nil)))
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer exporter.Shutdown(t.Context())
+			if err := exporter.ExportSpans(t.Context(), tracetest.SpanStubs{{Name: "job"}}.Snapshots()); err != nil {
+				t.Fatal(err)
+			}
+			if got := <-contentType; got != "application/json" || logged.Len() > 0 {
+				t.Errorf("got %s and the log %q, want JSON and no warning", got, &logged)
 			}
 		})
 	}
