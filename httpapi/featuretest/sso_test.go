@@ -167,6 +167,23 @@ func TestSSORejectsBadIDTokens(t *testing.T) {
 	})
 }
 
+func TestSSOKeepsIdentityIfGroupsAreUnreadable(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		a, p := newSSOTestAPI(t)
+		callback, cookie := startSSO(a, p, nil)
+		r := a.get(callback, "Cookie", cookie).wantStatus(303)
+		session, _, _ := strings.Cut(r.header.Values("Set-Cookie")[1], ";")
+
+		for _, groups := range []any{claims{"ops": claims{"id": "1"}}, claims{}, []claims{{"name": "ops"}}, []int{7}, true} {
+			callback, cookie := startSSO(a, p, claims{"groups": groups})
+			if r := a.get(callback, "Cookie", cookie).wantStatus(403); !strings.Contains(string(r.body), "a list of strings") {
+				t.Errorf("%v: got %s, want an error about the claim's type", groups, r.body)
+			}
+			a.get("/v1/jobs", "Cookie", session).wantStatus(200)
+		}
+	})
+}
+
 func TestSSOGrantsNamesFromDirectories(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		for _, group := range []string{`CORP\Ops`, "R&D", "Domänen-Admins", "Ops (EU)", "CN=a,OU=b", `<b>"50%"?#/`} {

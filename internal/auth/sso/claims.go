@@ -104,12 +104,13 @@ func (sets claimSets) user(usernameClaim, groupsClaim string) (User, error) {
 		return User{}, Rejected("the identity provider did not list your groups, probably because you have too many").
 			WithHint("ask an administrator to send only the groups that are assigned to the application")
 	}
-	user.Groups, user.IgnoredGroups = parseGroups(value)
-	return user, nil
+	user.Groups, user.IgnoredGroups, err = parseGroups(groupsClaim, value)
+	return user, err
 }
 
 // parseGroups returns the group names in a claim, which is a list or a single name. The valid names are sorted and distinct.
-func parseGroups(claim any) (groups, invalid []string) {
+// It rejects a claim that has values but no names, such as an object, because an empty result would remove the user's roles.
+func parseGroups(claimName string, claim any) (groups, invalid []string, err error) {
 	items, isList := claim.([]any)
 	if !isList {
 		items = []any{claim}
@@ -122,6 +123,12 @@ func parseGroups(claim any) (groups, invalid []string) {
 		}
 	}
 
+	hasValues := slices.ContainsFunc(items, func(item any) bool { return item != nil && item != "" })
+	if hasValues && len(groups)+len(invalid) == 0 {
+		return nil, nil, Rejected("the identity provider did not report the claim %q as a string or a list of strings", claimName).
+			WithHint("ask an administrator to send the names of your groups in that claim, or to choose another with --oidc-groups-claim")
+	}
+
 	slices.Sort(groups)
-	return slices.Compact(groups), invalid
+	return slices.Compact(groups), invalid, nil
 }
