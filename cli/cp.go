@@ -23,8 +23,8 @@ directory "site" to "www" creates www/FILE, and copying it to "www/" creates www
 A single source that ends in a slash, such as "site/", stands for the directory's contents.
 
 A copy has the permissions of its source. If it replaces a file, it keeps that file's owner
-and gives other users no new read or write access. If a directory contains symbolic links or
-special files, the command copies everything else, and then fails.`,
+and execute bits, and gives other users no new read or write access. If a directory contains
+symbolic links or special files, the command copies everything else, and then fails.`,
 		Example: `  orrery cp app.tar.gz web-1:releases/
   orrery cp web-1:logs/today.txt .
   orrery cp --recursive --delete site web-1:www`,

@@ -62,17 +62,19 @@ type destination interface {
 const ownerAccess fs.FileMode = 0o700
 
 // destinationMode returns the mode for a copy of source that replaces old, which may be nil. The
-// group and other users get no access that either entry denies them. As an exception, users who can
-// read a file may get its execute permission.
+// group and other users get no access that either entry denies them. Execute permission is an exception:
+// a file keeps the execute bits that it has, and users who can read it may get those of the source.
 func destinationMode(source, old *entry) fs.FileMode {
 	if old == nil {
 		return source.mode
 	}
 	allowed := old.mode | ownerAccess | fs.ModeSticky
+	kept := old.mode & fs.ModeSticky // an existing sticky bit is a restriction, so it stays
 	if !old.isDir() {
 		allowed |= (old.mode & 0o044) >> 2 // turns read bits into execute bits
+		kept |= old.mode & 0o111
 	}
-	return source.mode&allowed | old.mode&fs.ModeSticky // an existing sticky bit is a restriction, so it stays
+	return source.mode&allowed | kept
 }
 
 // checkReplaceable returns an error if old exists and has a different type than source.

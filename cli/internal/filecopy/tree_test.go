@@ -71,3 +71,21 @@ func TestMirrorNamesThatDifferInCase(t *testing.T) {
 		}
 	}
 }
+
+func TestDestinationMode(t *testing.T) {
+	for _, tt := range []struct {
+		kind              string
+		source, old, want fs.FileMode
+	}{
+		{"file", 0o644, 0o755, 0o755},
+		{"file", 0o644, 0o700, 0o700},
+		{"file", 0o600, 0o750, 0o710},
+		{"file", 0o755, 0o640, 0o750},
+		{"file", 0o600, 0o644, 0o600},
+		{"directory", 0o700, 0o755, 0o700},
+	} {
+		if got := destinationMode(&entry{kind: tt.kind, mode: tt.source}, &entry{kind: tt.kind, mode: tt.old}); got != tt.want {
+			t.Errorf("a %s with mode %o over one with %o: got %o, want %o", tt.kind, tt.source, tt.old, got, tt.want)
+		}
+	}
+}
