@@ -3,6 +3,7 @@ package supervise
 import (
 	"errors"
 	"fmt"
+	"math"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -16,21 +17,24 @@ import (
 // cgroupPrefix is the name prefix of the cgroups created for commands.
 const cgroupPrefix = "orrery-"
 
-// agentCgroup is the name of the child cgroup that holds the agent itself.
-const agentCgroup = "agent"
-
 // OpenCgroups returns a Cgroups that creates cgroups under dir. It creates dir if necessary.
 //
 // If dir is "", OpenCgroups uses this process's own cgroup, which systemd must have delegated
 // (Delegate=yes). It then moves this process into a child cgroup, because cgroup v2 allows
 // processes only in leaf cgroups.
-func OpenCgroups(dir string) (*Cgroups, error) {
-	if dir == "" {
-		own, err := prepareDelegatedCgroup()
+//
+// If this process cannot start commands in a cgroup, the error wraps [errors.ErrUnsupported].
+func OpenCgroups(dir string) (_ *Cgroups, err error) {
+	usesOwn := dir == ""
+	if usesOwn {
+		dir, err = ownCgroup()
 		if err != nil {
 			return nil, err
 		}
-		dir = own
+		dir, err = delegatedCgroup(dir, os.Geteuid())
+		if err != nil {
+			return nil, err
+		}
 	} else if err := os.Mkdir(dir, 0o755); err != nil && !errors.Is(err, os.ErrExist) {
 		return nil, err
 	}
@@ -43,50 +47,30 @@ func OpenCgroups(dir string) (*Cgroups, error) {
 		return nil, fmt.Errorf("%s is not a cgroup v2 directory", dir)
 	}
 
+	if err := checkCloneIntoCgroup(); err != nil {
+		return nil, err
+	}
+	if usesOwn {
+		if err := moveProcessesToLeaf(dir); err != nil {
+			return nil, err
+		}
+	}
+
 	cgroups := &Cgroups{dir: dir, enabledControllers: make(map[string]bool)}
 	cgroups.removeStale()
 	return cgroups, cgroups.enableControllers()
 }
 
-// prepareDelegatedCgroup checks that systemd has delegated this process's cgroup. It moves all
-// processes in that cgroup into a child cgroup, and returns the directory of the original cgroup.
-func prepareDelegatedCgroup() (string, error) {
-	own, err := ownCgroup()
-	if err != nil {
-		return "", err
+// checkCloneIntoCgroup returns an error if this process cannot start a process in a cgroup. It requests one in a
+// cgroup whose descriptor is not open, which a kernel with that ability rejects with EBADF.
+func checkCloneIntoCgroup() error {
+	_, err := syscall.ForkExec("/", nil, &syscall.ProcAttr{Sys: &syscall.SysProcAttr{UseCgroupFD: true, CgroupFD: math.MaxInt32}})
+	// Linux 5.3 to 5.6 have clone3, but reject its cgroup argument with E2BIG.
+	if errors.Is(err, unix.ENOSYS) || errors.Is(err, unix.EPERM) || errors.Is(err, unix.E2BIG) {
+		return fmt.Errorf("cannot start commands in a cgroup with clone3 (%w); "+
+			"remove RestrictNamespaces= from the agent's systemd unit, and use Linux 5.7 or later", errors.ErrUnsupported)
 	}
-	if filepath.Base(own) == agentCgroup && !isDelegated(own) {
-		own = filepath.Dir(own) // the agent moved itself here before it restarted or updated itself
-	}
-	if !isDelegated(own) {
-		return "", errors.New("the agent's cgroup is not delegated, so the agent cannot manage it; set Delegate=yes in the agent's systemd unit")
-	}
-
-	leaf := filepath.Join(own, agentCgroup)
-	if err := os.Mkdir(leaf, 0o755); err != nil && !errors.Is(err, os.ErrExist) {
-		return "", err
-	}
-
-	pids, err := os.ReadFile(filepath.Join(own, "cgroup.procs"))
-	if err != nil {
-		return "", err
-	}
-	for pid := range strings.FieldsSeq(string(pids)) {
-		if err := writeCgroupFile(leaf, "cgroup.procs", pid); err != nil && !errors.Is(err, unix.ESRCH) {
-			return "", err
-		}
-	}
-	return own, nil
-}
-
-// isDelegated reports whether systemd has marked the cgroup as delegated.
-func isDelegated(dir string) bool {
-	flag := make([]byte, 8)
-	n, err := unix.Getxattr(dir, "user.delegate", flag)
-	if err != nil {
-		n, err = unix.Getxattr(dir, "trusted.delegate", flag)
-	}
-	return err == nil && string(flag[:n]) == "1"
+	return nil
 }
 
 // ownCgroup returns the directory of this process's cgroup.

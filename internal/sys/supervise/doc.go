@@ -78,7 +78,7 @@
 //   - cleanup_linux.go: kills all other processes when the agent's systemd service stops.
 //   - protocol_unix.go: the messages between the agent and the supervisor.
 //   - start_unix.go: sets resource limits before the command starts.
-//   - cgroup_linux.go, system_linux.go: Linux support.
+//   - cgroup_linux.go, delegation_linux.go, system_linux.go: Linux support.
 //   - pool_windows.go, job_windows.go, supervisor_windows.go: Windows support.
 //   - claim.go: makes a restarted agent wait for the commands of its predecessor.
 package supervise
