@@ -159,7 +159,7 @@ func (a *app) runAgentProcess(ctx context.Context, cfg agent.Config, builtins bu
 
 	watchCtx, stopWatching := context.WithCancel(ctx)
 	defer stopWatching()
-	if err := a.startWatchers(watchCtx, watch, ag.ID(), cfg.Log); err != nil {
+	if err := a.startWatchers(watchCtx, watch, &cfg, ag.ID()); err != nil {
 		return errors.Join(err, ag.Close())
 	}
 

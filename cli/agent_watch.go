@@ -1,14 +1,19 @@
 package cli
 
 import (
+	"cmp"
 	"context"
-	"log/slog"
+	"crypto/sha256"
+	"fmt"
+	"path/filepath"
 	"time"
 
 	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/filewatch"
 	"github.com/orrery-io/orrery/cli/internal/flagtypes"
+	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/spf13/cobra"
 )
 
@@ -38,7 +43,7 @@ func (w *watchFlags) validate(cmd *cobra.Command) error {
 
 // startWatchers watches each --watch directory until ctx is cancelled. Nothing waits for the
 // watchers to stop, because a scan of an unresponsive file system must not keep the agent running.
-func (a *app) startWatchers(ctx context.Context, flags watchFlags, agentID string, log *slog.Logger) error {
+func (a *app) startWatchers(ctx context.Context, flags watchFlags, cfg *agent.Config, agentID string) error {
 	for _, dir := range flags.dirs {
 		c, err := a.newClient()
 		if err != nil {
@@ -50,11 +55,12 @@ func (a *app) startWatchers(ctx context.Context, flags watchFlags, agentID strin
 		}
 
 		watcher, err := filewatch.New(filewatch.Config{
-			Dir:     dir,
-			Settle:  flags.settle,
-			AgentID: agentID,
-			Emit:    emit,
-			Log:     log,
+			Dir:       dir,
+			Settle:    flags.settle,
+			AgentID:   agentID,
+			StateFile: a.watchStateFile(cfg, dir),
+			Emit:      emit,
+			Log:       cfg.Log,
 		})
 		if err != nil {
 			return exit.Usagef("--watch: %s", err)
@@ -62,4 +68,33 @@ func (a *app) startWatchers(ctx context.Context, flags watchFlags, agentID strin
 		go watcher.Run(ctx)
 	}
 	return nil
+}
+
+// watchStateFile returns the file that lists the reported files of a watched directory, or "" if there is none.
+func (a *app) watchStateFile(cfg *agent.Config, dir string) string {
+	// Runs that were addressed to a generated ID cannot reach the restarted agent, so it must report their files again.
+	if cfg.ID == "" {
+		cfg.Log.Info("a restart will report every watched file again; set --id to prevent that", "directory", dir)
+		return ""
+	}
+	stateDir := cmp.Or(cfg.Outbox, a.userStateDir())
+	if stateDir == "" {
+		cfg.Log.Warn("a restart will report every watched file again; set --outbox or HOME to prevent that", "directory", dir)
+		return ""
+	}
+
+	dir, _ = filepath.Abs(dir) // filewatch.New reports the error
+	key := sha256.Sum256(fmt.Appendf(nil, "%q %q %q", cmp.Or(cfg.Namespace, job.DefaultNamespace), cfg.ID, dir))
+	return filepath.Join(stateDir, fmt.Sprintf(".watch-%x.jsonl", key[:16])) // hidden, in case it is inside a watched directory
+}
+
+// userStateDir returns Orrery's directory in the user's state directory, or "" if the environment names none.
+func (a *app) userStateDir() string {
+	if dir := cmp.Or(a.getenv("XDG_STATE_HOME"), a.getenv("LOCALAPPDATA")); dir != "" {
+		return filepath.Join(dir, "orrery")
+	}
+	if home := a.getenv("HOME"); home != "" {
+		return filepath.Join(home, ".local", "state", "orrery")
+	}
+	return ""
 }

@@ -1,6 +1,13 @@
 // Package filewatch implements `orrery agent start --watch`. It emits an event for each file in a
 // directory tree that has appeared or changed, after the file has stopped changing.
 //
-// It scans the tree periodically instead of using notifications from the operating system. A scan
-// also works on network file systems, and has no notification queue that can overflow.
+// It finds changes by scanning the tree periodically, which also works on network file systems and
+// misses nothing when a notification queue overflows. On Linux, inotify only delays the event for a
+// file whose writer still has it open.
+//
+// # Files
+//
+//   - watcher.go: scans the tree and emits the events.
+//   - writers_linux.go: tracks the files that are open for writing.
+//   - history.go: saves the reported files across restarts.
 package filewatch

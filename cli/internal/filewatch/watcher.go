@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
-	"maps"
 	"os"
 	"path"
 	"path/filepath"
@@ -26,7 +25,10 @@ const defaultMaxFiles = 100_000
 // event data. An event that the cluster always rejects would block the events of all later files.
 const maxPathBytes = 2048
 
-// Config configures a [Watcher]. All fields are required.
+// openFileWarningDelay is how long a writer may keep a file open before the watcher logs a warning.
+const openFileWarningDelay = time.Minute
+
+// Config configures a [Watcher]. All fields except StateFile are required.
 type Config struct {
 	// Dir is the directory to watch, including its subdirectories. Events contain its absolute path.
 	Dir string
@@ -34,6 +36,9 @@ type Config struct {
 	Settle time.Duration
 	// AgentID is the subject of the events.
 	AgentID string
+	// StateFile saves the reported files, so that a later watcher does not report them again. If it is
+	// inside Dir, its name must start with a dot.
+	StateFile string
 	// Emit stores an event in the cluster. If it fails, the next scan reports the file again.
 	Emit func(context.Context, api.EventRequest) error
 	Log  *slog.Logger
@@ -50,15 +55,18 @@ type eventData struct {
 
 // version is the most recently observed state of a file.
 type version struct {
-	info      fs.FileInfo
+	stamp     stamp
+	info      fs.FileInfo // nil for a version from the history, until a scan finds it
 	firstSeen time.Time
 	lastScan  int  // the number of the last scan that found the file
 	initial   bool // the first scan found this version
 	reported  bool
+	// warnedFor is the start of the write about which the watcher has logged a warning.
+	warnedFor time.Time
 }
 
 func (v *version) matches(info fs.FileInfo) bool {
-	return os.SameFile(v.info, info) && v.info.Size() == info.Size() && v.info.ModTime().Equal(info.ModTime())
+	return v.stamp == stampOf(info) && (v.info == nil || os.SameFile(v.info, info))
 }
 
 // A Watcher reports the changed files in one directory tree. It keeps no queue of events. A file
@@ -68,6 +76,9 @@ type Watcher struct {
 	maxFiles int
 	files    map[string]*version
 	scans    int
+	// scanRepeatedly sets history and writers.
+	history *history
+	writers *writerTracker
 }
 
 // New returns a watcher, or an error if cfg.Dir is not a readable directory.
@@ -88,6 +99,19 @@ func New(cfg Config) (*Watcher, error) {
 // Run scans the directory until ctx is cancelled. If scans fail, it keeps trying and logs a warning
 // once a minute.
 func (w *Watcher) Run(ctx context.Context) {
+	writers := newWriterTracker(w.cfg.Dir, w.cfg.Log)
+	defer writers.close()
+	go writers.run()
+	w.scanRepeatedly(ctx, writers)
+}
+
+func (w *Watcher) scanRepeatedly(ctx context.Context, writers *writerTracker) {
+	w.writers = writers
+	w.history = loadHistory(w.cfg.StateFile, w.cfg.Log)
+	for name, reported := range w.history.reported {
+		w.files[name] = &version{stamp: reported, reported: true}
+	}
+
 	var lastWarning time.Time
 	for {
 		err := w.scan(ctx)
@@ -107,7 +131,7 @@ func (w *Watcher) scan(ctx context.Context) error {
 	w.scans++
 	root, err := os.OpenRoot(w.cfg.Dir) // open it each time, because the directory may have been replaced
 	if errors.Is(err, fs.ErrNotExist) {
-		clear(w.files) // a restored file can have the same inode number, size and modification time
+		w.evictMissingFiles(nil) // a restored file can have the same inode number, size and modification time
 	}
 	if err != nil {
 		return err
@@ -123,6 +147,8 @@ func (w *Watcher) scan(ctx context.Context) error {
 		case err != nil: // handled below, together with errors from observe
 		case hidden && entry.IsDir():
 			return fs.SkipDir
+		case entry.IsDir():
+			w.writers.watch(name)
 		case !hidden && entry.Type().IsRegular():
 			file, err = w.observe(root, name)
 		}
@@ -137,31 +163,65 @@ func (w *Watcher) scan(ctx context.Context) error {
 		}
 
 		// After one event fails, leave the rest for the next scan. The cluster is probably unreachable.
-		isDue := file != nil && !file.reported && time.Since(file.firstSeen) >= w.cfg.Settle
-		if isDue && emitErr == nil {
-			emitErr = w.cfg.Emit(ctx, w.event(name, file))
-			file.reported = emitErr == nil
+		if file != nil && !file.reported && emitErr == nil {
+			emitErr = w.reportIfComplete(ctx, root, name, file)
 		}
 		return ctx.Err()
 	})
+	if err != nil {
+		return err // the scan was interrupted, so the files that it has not found may still exist
+	}
 
 	w.evictMissingFiles(unreadable)
-	return errors.Join(err, fileErr, emitErr)
+	w.writers.finishScan()
+	return errors.Join(fileErr, emitErr)
+}
+
+// reportIfComplete emits a file's event if the file has settled and no writer is known to have it open.
+func (w *Watcher) reportIfComplete(ctx context.Context, root *os.Root, name string, file *version) error {
+	if since, isWriting := w.writers.writingSince(name); isWriting {
+		if time.Since(since) >= openFileWarningDelay && !since.Equal(file.warnedFor) {
+			file.warnedFor = since
+			w.cfg.Log.Warn("a watched file is still open for writing; it will be reported when its writer closes it",
+				"directory", w.cfg.Dir, "path", name)
+		}
+		return nil
+	}
+	if time.Since(file.firstSeen) < w.cfg.Settle {
+		return nil
+	}
+
+	// The writer may have added its last data and closed the file since the scan observed it.
+	if info, err := root.Lstat(name); err != nil || !file.matches(info) {
+		return nil //nolint:nilerr // the next scan handles the change or the error
+	}
+
+	if err := w.cfg.Emit(ctx, w.event(name, file)); err != nil {
+		return err
+	}
+	file.reported = true
+	w.history.add(name, file.stamp)
+	return nil
 }
 
 // evictMissingFiles stops tracking the files that the latest scan did not find. It keeps the files under an
 // unreadable path, so that a temporary error does not repeat their events.
 func (w *Watcher) evictMissingFiles(unreadable map[string]bool) {
-	maps.DeleteFunc(w.files, func(name string, v *version) bool {
-		if v.lastScan == w.scans {
-			return false
+	for name, file := range w.files {
+		if file.lastScan == w.scans {
+			continue
 		}
+
 		// Walk up the path until it reaches an unreadable directory or the root.
-		for name != "." && !unreadable[name] {
-			name = path.Dir(name)
+		ancestor := name
+		for ancestor != "." && !unreadable[ancestor] {
+			ancestor = path.Dir(ancestor)
 		}
-		return !unreadable[name]
-	})
+		if !unreadable[ancestor] {
+			delete(w.files, name)
+			w.history.remove(name)
+		}
+	}
 }
 
 // observe records and returns the current version of a file.
@@ -179,10 +239,16 @@ func (w *Watcher) observe(root *os.Root, name string) (*version, error) {
 	case len(filetree.EncodeName(filepath.Join(w.cfg.Dir, name))) > maxPathBytes:
 		return nil, fmt.Errorf("the absolute path of %.100q is longer than %d bytes; rename the file", name, maxPathBytes)
 	default:
-		file = &version{info: info, firstSeen: time.Now(), initial: w.scans == 1}
+		changed := &version{stamp: stampOf(info), firstSeen: time.Now(), initial: w.scans == 1}
+		if file != nil {
+			changed.warnedFor = file.warnedFor
+		}
+		file = changed
 		w.files[name] = file
+		w.history.remove(name)
 	}
 
+	file.info = info
 	file.lastScan = w.scans
 	return file, nil
 }

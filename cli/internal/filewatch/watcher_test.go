@@ -28,6 +28,40 @@ type fixture struct {
 	mu      sync.Mutex
 	events  []string
 	emitErr error
+	stop    func()
+}
+
+// runFixture runs a test in virtual time.
+func runFixture(t *testing.T, test func(*fixture)) {
+	synctest.Test(t, func(t *testing.T) {
+		f := &fixture{t: t, dir: filepath.Join(t.TempDir(), "inbox")}
+		f.write("old", 1)
+		f.start()
+		f.expect(3*settle, "old 1 true")
+		test(f)
+	})
+}
+
+func (f *fixture) stateFile() string { return f.path("../state/reported") }
+
+func (f *fixture) start() {
+	w, err := New(Config{Dir: f.dir, Settle: settle, AgentID: "a", StateFile: f.stateFile(), Emit: f.emit, Log: slog.New(slog.NewTextHandler(&f.log, nil))})
+	f.check(err)
+	w.maxFiles = 3
+	ctx, cancel := context.WithCancel(f.t.Context())
+	// Unlike Run, leave inotify's queue to the scans. A goroutine that waits for it would stop the virtual clock.
+	writers := newWriterTracker(w.cfg.Dir, w.cfg.Log)
+	f.t.Cleanup(writers.close)
+	go w.scanRepeatedly(ctx, writers)
+	f.stop = func() {
+		cancel()
+		synctest.Wait()
+	}
+}
+
+func (f *fixture) restart() {
+	f.stop()
+	f.start()
 }
 
 func (f *fixture) check(err error) {
@@ -146,17 +180,6 @@ func TestWatcher(t *testing.T) {
 			f.expectOneWarning("longer than 2048 bytes")
 		},
 	} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				f := &fixture{t: t, dir: filepath.Join(t.TempDir(), "inbox")}
-				f.write("old", 1)
-				w, err := New(Config{Dir: f.dir, Settle: settle, AgentID: "a", Emit: f.emit, Log: slog.New(slog.NewTextHandler(&f.log, nil))})
-				f.check(err)
-				w.maxFiles = 3
-				go w.Run(t.Context())
-				f.expect(3*settle, "old 1 true")
-				test(f)
-			})
-		})
+		t.Run(name, func(t *testing.T) { runFixture(t, test) })
 	}
 }
