@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"iter"
+	"strings"
 	"sync"
 
 	"github.com/orrery-io/orrery/api"
@@ -139,8 +140,8 @@ func (p *logPrinter) printLine(line api.LogLine, id job.ID, step string) error {
 		if line.Continued {
 			ellipsis = " …"
 		}
-		p.out.Printf("%s%s %-6s %s\n",
-			stepPrefix(step), line.Time.Time().Local().Format("15:04:05.000"), line.Level, output.Sanitize(line.Text)+ellipsis)
+		text := output.Sanitize(strings.TrimPrefix(line.Text, "\r")) // each state of a progress bar gets its own row
+		p.out.Printf("%s%s %-6s %s\n", stepPrefix(step), line.Time.Time().Local().Format("15:04:05.000"), line.Level, text+ellipsis)
 	}
 	return p.out.Err()
 }

@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"strings"
 	"testing"
@@ -65,6 +66,39 @@ func TestOutput(t *testing.T) {
 			time.Sleep(time.Minute)
 			want(t, "later")
 		})
+	})
+	t.Run("a redrawn line is logged every few seconds", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			o, want := record()
+			for n := range 25 {
+				write(o, fmt.Sprint("\r", n))
+				time.Sleep(300 * time.Millisecond)
+			}
+			want(t, "while it changes", added{"3", true}, added{"\r20", true})
+			time.Sleep(time.Hour)
+			want(t, "when it stalls", added{"\r24", true})
+			write(o, "\r25\r", "\nnext\n")
+			want(t, "when it ends", added{"\r25", false}, added{"next", false})
+		})
+	})
+	t.Run("only repeated carriage returns drop text", func(t *testing.T) {
+		for line, logged := range map[string]string{
+			"1%\r2%\r3%\r":             "3%",
+			"\r1%\r   \rskipped a.jpg": "skipped a.jpg",
+			"status 200\r, retrying":   "status 200\r, retrying",
+			"plain":                    "plain",
+		} {
+			synctest.Test(t, func(t *testing.T) {
+				o, want := record()
+				write(o, strings.Split(line+"\r\n", "")...)
+				want(t, "byte by byte", added{logged, false})
+				expectEqual(t, "all at once", latestState(line), logged)
+
+				o.keepsRedraws = true
+				write(o, line+"\r\n")
+				want(t, "for a call", added{line, false})
+			})
+		}
 	})
 	t.Run("a long line is split at character boundaries", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {

@@ -8,6 +8,11 @@ const maxTextLines = 16_384;
 /** The most that `abridge` keeps of each end. Both ends together fit in a buffer. */
 const keptLength = 60 << 10;
 const keptLines = 1000;
+/**
+ * How often a line must start over before its earlier text is dropped. A single carriage return inside
+ * a line is more likely to come from data with Windows line endings than from a progress bar.
+ */
+export const minRedraws = 2;
 
 /**
  * Replaces the middle of a text that is far too large for a log buffer with a note. This limits the
@@ -63,4 +68,14 @@ export function* splitLongLine(line: string): Generator<{ text: string; continue
 		rest = rest.subarray(Buffer.byteLength(text));
 	}
 	yield { text: rest.toString(), continued: false };
+}
+
+/** Keeps only the last state of each line that carriage returns redraw more than once, as in a progress bar. */
+export function dropRedraws(text: string): string {
+	return text.split("\n").map(latestState).join("\n");
+}
+
+function latestState(line: string): string {
+	const redraws = line.split("\r").filter((state, i) => i > 0 && state !== "");
+	return redraws.length >= minRedraws ? redraws.at(-1)! : line;
 }

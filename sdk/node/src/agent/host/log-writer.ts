@@ -5,13 +5,15 @@ import { catchRejection } from "../../promises.js";
 import { clearTimeout, nextTick, setImmediate, setTimeout } from "../../real-time.js";
 import type { Reporter } from "../messages.js";
 import { describe } from "../outcomes.js";
-import { abridge, maxLogLineBytes, splitLines, splitLongLine } from "./log-text.js";
+import { abridge, maxLogLineBytes, minRedraws, splitLines, splitLongLine } from "./log-text.js";
 
 /**
  * Milliseconds to wait for a newline before logging a partial line. The wait is limited because the
  * partial line may be a prompt that never gets a newline.
  */
 const partialLineTimeout = 1000;
+/** Replaces `partialLineTimeout` for a line that is being redrawn. */
+const redrawInterval = 5000;
 
 /**
  * The maximum number of writes per stream, and of streams per job, that wait for space in the log
@@ -29,6 +31,11 @@ export class LogLineWriter extends Writable {
 	/** The streams that are piped into this one. */
 	readonly #sources = new Set<Readable>();
 	#partial = "";
+	/** Whether the line ends with a carriage return, which starts a redraw unless a newline follows. */
+	#afterReturn = false;
+	#redraws = 0;
+	/** Whether a part of the line has been logged. */
+	#isContinued = false;
 	#timer: NodeJS.Timeout | undefined;
 	#encoding: BufferEncoding = "utf8";
 
@@ -38,6 +45,8 @@ export class LogLineWriter extends Writable {
 		readonly waitForSpace: () => Promise<void>,
 		/** Contains this stream while it holds a partial line. */
 		readonly partialOutputs: Set<LogLineWriter>,
+		/** Logs every state of a redrawn line. A call needs that, because its lines are its output. */
+		readonly keepsRedraws: boolean,
 	) {
 		super({ decodeStrings: false, highWaterMark: 1 });
 		this.on("pipe", (source: Readable) => this.#sources.add(source));
@@ -119,11 +128,14 @@ export class LogLineWriter extends Writable {
 	#logChunk(chunk: string | Buffer): void {
 		const text = abridge(chunk);
 		const bytes = typeof text === "string" ? Buffer.from(text) : text;
-		const lines = (this.#partial + this.#decoder.write(bytes)).split("\n");
-		this.#partial = lines.pop()!;
+		const lines = this.#decoder.write(bytes).split("\n");
+		const rest = lines.pop()!;
 		for (const line of lines) {
-			this.#emitLine(line.replace(/\r$/, ""), false);
+			this.#append(line);
+			this.#emitLine(this.#partial.replace(/\r$/, ""), false);
+			this.#startLine();
 		}
+		this.#append(rest);
 
 		if (this.#partial.length > maxLogLineBytes) {
 			this.#emitPartial();
@@ -131,9 +143,40 @@ export class LogLineWriter extends Writable {
 		if (this.#partial === "") {
 			this.#clearPartial();
 		} else {
-			this.#timer ??= setTimeout(() => this.#emitPartial(), partialLineTimeout).unref();
+			const timeout = this.#redraws >= minRedraws ? redrawInterval : partialLineTimeout;
+			this.#timer ??= setTimeout(() => this.#emitPartial(), timeout).unref();
 			this.partialOutputs.add(this);
 		}
+	}
+
+	/** Adds text without a newline to the partial line, and drops the states that it overwrites. */
+	#append(text: string): void {
+		const states = this.keepsRedraws ? [text] : text.split("\r");
+		for (const [i, state] of states.entries()) {
+			this.#afterReturn ||= i > 0;
+			if (state !== "" && this.#afterReturn) {
+				this.#startRedraw();
+			}
+			this.#partial += state;
+		}
+	}
+
+	/** Prepares for the line's next state. The carriage return stays if any earlier text does. */
+	#startRedraw(): void {
+		this.#afterReturn = false;
+		this.#redraws++;
+		if (this.#redraws < minRedraws) {
+			this.#partial += "\r";
+		} else {
+			this.#partial = this.#isContinued ? "\r" : "";
+		}
+	}
+
+	#startLine(): void {
+		this.#partial = "";
+		this.#afterReturn = false;
+		this.#redraws = 0;
+		this.#isContinued = false;
 	}
 
 	override _final(done: () => void): void {
@@ -153,6 +196,7 @@ export class LogLineWriter extends Writable {
 	/** Logs the buffered partial line and marks it as continued. */
 	#emitPartial(): void {
 		this.#emitLine(this.#partial, true);
+		this.#isContinued = true;
 		this.#clearPartial();
 	}
 
