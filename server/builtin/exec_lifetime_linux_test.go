@@ -279,9 +279,10 @@ func TestKeptBackgroundWorkOutlivesLaterJobsAndTheAgent(t *testing.T) {
 	p := startAgentProcess(t, time.Hour, nil)
 	dir := t.TempDir()
 	script := "(until [ -e go ]; do sleep 0.05; done; seq 100000 && seq 100000 >&2 && touch done) & echo started"
-	o := p.runJob("exec", fmt.Sprintf(`{"argv":["sh","-c",%q,%q],"dir":%q}`, script, p.argvMarker, dir))
-	if o.Outcome != "completed" || o.Warning != serviceKillWarning(t.Context(), "") {
-		t.Fatalf("got %+v, want a completion, with a warning only under a systemd service", o)
+	// The timeout ends the wait for output, which would otherwise last as long as this agent's grace period.
+	o := p.runJob("exec", fmt.Sprintf(`{"argv":["sh","-c",%q,%q],"dir":%q,"timeout":"8s"}`, script, p.argvMarker, dir))
+	if o.Outcome != "completed" || !strings.Contains(o.Warning, lateOutputWarning) {
+		t.Fatalf("got %+v, want a completion with a warning about later output", o)
 	}
 	if o := p.runJob("exec", p.shellScriptPayload("sleep MARK >&- 2>&- & exit 1")); o.Outcome != "failed" || o.Warning == "" {
 		t.Errorf("with a nonzero exit code, got %+v, want a failure with a warning", o)

@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -18,6 +19,8 @@ type stdioPipes struct {
 	childEnds, parentEnds []*os.File
 	// outputDrained is closed when all of the program's output has been read.
 	outputDrained chan struct{}
+	// outputAbandoned is set if the agent stopped reading while a process still had the output open.
+	outputAbandoned atomic.Bool
 }
 
 // newStdioPipes creates the pipes for the stdout and stderr of cmd.
@@ -72,8 +75,13 @@ func connectStdio(cmd *supervise.Command, stdin io.Reader, stdout, stderr io.Wri
 	}
 
 	var reading sync.WaitGroup
-	reading.Go(func() { copyOutput(stdout, stdoutPipe) })
-	reading.Go(func() { copyOutput(stderr, stderrPipe) })
+	read := func(w io.Writer, pipe *os.File) {
+		if !copyOutput(w, pipe) {
+			pipes.outputAbandoned.Store(true)
+		}
+	}
+	reading.Go(func() { read(stdout, stdoutPipe) })
+	reading.Go(func() { read(stderr, stderrPipe) })
 	go func() {
 		reading.Wait()
 		close(pipes.outputDrained)
@@ -84,18 +92,20 @@ func connectStdio(cmd *supervise.Command, stdin io.Reader, stdout, stderr io.Wri
 // maxPipeBytes is the largest expected capacity of a pipe.
 const maxPipeBytes = 1 << 20
 
-// copyOutput copies data from the pipe to w until it reaches EOF or the pipe's deadline passes.
+// copyOutput copies data from the pipe to w until it reaches EOF or the pipe's deadline passes. It reports
+// whether it reached EOF.
 //
 // When the deadline passes, copyOutput also copies whatever is left in the pipe's buffer. That data
 // would otherwise be lost when w is slow, because the program can exit before all of its output has
 // been read.
-func copyOutput(w io.Writer, pipe *os.File) {
+func copyOutput(w io.Writer, pipe *os.File) (isComplete bool) {
 	if _, err := io.Copy(w, pipe); !errors.Is(err, os.ErrDeadlineExceeded) {
-		return
+		return err == nil
 	}
 	_ = pipe.SetDeadline(time.Now().Add(time.Second))
-	rest, _ := io.ReadAll(io.LimitReader(pipe, maxPipeBytes))
+	rest, err := io.ReadAll(io.LimitReader(pipe, maxPipeBytes+1))
 	_, _ = w.Write(rest)
+	return err == nil && len(rest) <= maxPipeBytes
 }
 
 // closeChildEnds closes the agent's copies of the pipe ends that the program uses.
