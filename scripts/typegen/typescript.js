@@ -86,8 +86,7 @@ function fieldKinds(schemas) {
     if (s.items) return kindOfField(s.items, field, owner);
     if (s.oneOf) return s.oneOf.map((form) => kindOfField(form, field, owner)).findLast((kind) => kind !== "json") ?? "json";
     if (s.properties) return add(`${owner}.${field}`, s);
-    const kind = kindOf(s, field);
-    return kind && kind !== "time" ? kind : "json"; // JSON.stringify already handles a Date
+    return kindOf(s, field) ?? "json";
   };
   const add = (name, { properties }) => {
     kinds[name] = Object.fromEntries(Object.entries(properties).map(([field, s]) => [nodeName(field), kindOfField(s, field, name)]));
@@ -137,7 +136,7 @@ export async function nodeRequests() {
 import type { AnyID, Duration, Time } from "./scalars.js";
 
 ${await declarations(schemas, { duration: "Duration", time: "Time", bytes: "Uint8Array", id: "AnyID" }, nodeName)}
-/** For each schema, the kind of each field: "json", "duration", "bytes", "id" or the name of a nested schema. */
+/** For each schema, the kind of each field: "json", "duration", "time", "bytes", "id" or the name of a nested schema. */
 export const fieldKinds: Record<string, Record<string, string>> = ${literal(fieldKinds(schemas))};
 
 /** The fields of a stored schedule that are not part of its definition. */

@@ -1,4 +1,5 @@
 import { camelCase } from "./names.js";
+import { fromTemporalDuration, type TemporalDuration } from "./temporal.js";
 
 /** Our options, each with the names of its counterparts in BullMQ and similar libraries. */
 const counterparts: Record<string, readonly string[]> = {
@@ -112,10 +113,12 @@ export function warnAboutOptions(names: readonly string[], reason: string): void
 	}
 }
 
-/** Throws TypeError unless the option is omitted or is a non-negative number. */
-export function checkMilliseconds(name: string, value: number | undefined): void {
+/** Returns an option in milliseconds. Throws TypeError unless it is omitted, or is a non-negative number or Temporal.Duration. */
+export function millisecondsOption(name: string, option: number | TemporalDuration | undefined): number | undefined {
+	const value = fromTemporalDuration(option);
 	const isNonNegative = typeof value === "number" && value >= 0;
 	if (value !== undefined && !isNonNegative) {
 		throw new TypeError(`${name} is the ${typeof value} ${value}; it must be a non-negative number of milliseconds`);
 	}
+	return value;
 }

@@ -5,6 +5,7 @@ import { rawID } from "./json.js";
 import { snakeCase } from "./names.js";
 import { fieldKinds, type components } from "./requests_gen.js";
 import type { AnyID, Duration } from "./scalars.js";
+import { fromTemporalDuration, fromTemporalTime } from "./temporal.js";
 import type { Retry, Submission } from "./types.js";
 import { encodeData } from "./value.js";
 
@@ -13,10 +14,12 @@ export function formatDuration(duration: Duration): string {
 	if (typeof duration === "string") {
 		return duration;
 	}
-	if (!(duration >= 0 && duration < Infinity)) {
-		throw new RangeError(`invalid duration ${duration}: use a finite, non-negative number of milliseconds`);
+
+	const ms = fromTemporalDuration(duration);
+	if (!(ms >= 0 && ms < Infinity)) {
+		throw new RangeError(`invalid duration ${String(duration)}: use a finite, non-negative number of milliseconds`);
 	}
-	return `${Math.ceil(duration)}ms`;
+	return `${Math.ceil(ms)}ms`;
 }
 
 /** Reports whether a string is a duration such as "90s" or "1h30m". */
@@ -32,8 +35,8 @@ const units: Record<string, number> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000,
  * not validate the duration, but leaves that to the node.
  */
 export function toMilliseconds(duration: Duration): number {
-	if (typeof duration === "number") {
-		return duration;
+	if (typeof duration !== "string") {
+		return fromTemporalDuration(duration);
 	}
 
 	let sum = 0;
@@ -45,7 +48,7 @@ export function toMilliseconds(duration: Duration): number {
 
 /**
  * Encodes a value as JSON, converting names, IDs, durations and binary data to the API's formats. `kind`
- * is the value's type: "id", "duration", "bytes", or a key of `fieldKinds` such as "Submission". If
+ * is the value's type: "id", "duration", "time", "bytes", or a key of `fieldKinds` such as "Submission". If
  * `kind` is "json", the value is not converted.
  *
  * JSON.stringify alone is not enough. The API expects each ID as a JSON integer, but an ID may be
@@ -65,6 +68,8 @@ function encode(value: unknown, kind: string): string | undefined {
 	switch (kind) {
 		case "duration":
 			return JSON.stringify(formatDuration(value as Duration));
+		case "time":
+			return encodeData(fromTemporalTime(value));
 		case "id":
 			return rawID(value as AnyID);
 		case "bytes": {

@@ -652,13 +652,13 @@ export interface components {
     pathItems: never;
 }
 
-/** For each schema, the kind of each field: "json", "duration", "bytes", "id" or the name of a nested schema. */
+/** For each schema, the kind of each field: "json", "duration", "time", "bytes", "id" or the name of a nested schema. */
 export const fieldKinds: Record<string, Record<string, string>> = {
     "BackfillRequest": {
         "dryRun": "json",
-        "from": "json",
+        "from": "time",
         "reason": "json",
-        "to": "json"
+        "to": "time"
     },
     "BatchDefinition": {
         "description": "json",
@@ -730,7 +730,7 @@ export const fieldKinds: Record<string, Record<string, string>> = {
     "PauseRequest": {
         "for": "duration",
         "reason": "json",
-        "until": "json"
+        "until": "time"
     },
     "Rate": {
         "burst": "json",
@@ -764,14 +764,14 @@ export const fieldKinds: Record<string, Record<string, string>> = {
     "ScheduleDefinition": {
         "catchUp": "CatchUpConfig",
         "description": "json",
-        "end": "json",
+        "end": "time",
         "exclude": "json",
         "expressions": "json",
         "input": "json",
         "jitter": "duration",
         "overlap": "json",
         "runAs": "json",
-        "start": "json",
+        "start": "time",
         "template": "ScheduleTemplate",
         "timezone": "json",
         "workflow": "json"
@@ -779,17 +779,17 @@ export const fieldKinds: Record<string, Record<string, string>> = {
     "SchedulePreviewRequest": {
         "catchUp": "CatchUpConfig",
         "description": "json",
-        "end": "json",
+        "end": "time",
         "exclude": "json",
         "expressions": "json",
-        "from": "json",
+        "from": "time",
         "input": "json",
         "jitter": "duration",
         "n": "json",
         "name": "json",
         "overlap": "json",
         "runAs": "json",
-        "start": "json",
+        "start": "time",
         "template": "ScheduleTemplate",
         "timezone": "json",
         "workflow": "json"
@@ -831,7 +831,7 @@ export const fieldKinds: Record<string, Record<string, string>> = {
         "debounce": "DebouncePolicy",
         "delay": "duration",
         "dependsOn": "Dependencies",
-        "expiresAt": "json",
+        "expiresAt": "time",
         "expiresIn": "duration",
         "fairnessKey": "json",
         "fairnessKeyFrom": "json",
@@ -851,7 +851,7 @@ export const fieldKinds: Record<string, Record<string, string>> = {
         "requires": "json",
         "retention": "duration",
         "retry": "RetryPolicy",
-        "runAt": "json",
+        "runAt": "time",
         "secrets": "json",
         "tags": "json",
         "timeout": "duration",

@@ -1,3 +1,5 @@
+import type { TemporalDuration } from "./temporal.js";
+
 /**
  * The ID of a job or a batch, or a fencing token, such as "41".
  *
@@ -9,8 +11,8 @@ export type ID = string;
 /** An ID passed to the SDK. */
 export type AnyID = string | number | bigint;
 
-/** A number of milliseconds, or a string such as "250ms", "1h30m" or "7d". */
-export type Duration = number | string;
+/** A number of milliseconds, a string such as "250ms", "1h30m" or "7d", or a Temporal.Duration without months or years. */
+export type Duration = number | string | TemporalDuration;
 
 /** An RFC 3339 timestamp or a Date. */
 export type Time = string | Date;

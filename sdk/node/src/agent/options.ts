@@ -3,9 +3,10 @@ import { availableParallelism, homedir, hostname } from "node:os";
 import { resolve as resolvePath, sep } from "node:path";
 
 import { checkSecure, checkToken, isLoopback, isSecure, normalizeAddresses } from "../address.js";
-import { checkIsOptions, checkMilliseconds, checkOptions } from "../check-options.js";
+import { checkIsOptions, checkOptions, millisecondsOption } from "../check-options.js";
 import type { ConnectOptions, TLSSettings } from "../environment.js";
 import { proxyFor } from "../proxy.js";
+import { fromTemporalDuration, type TemporalDuration } from "../temporal.js";
 import { currentInspector, type Inspector } from "./inspector.js";
 import type { Logger } from "./logger.js";
 
@@ -38,13 +39,13 @@ export interface AgentOptions extends ConnectOptions {
 	 * How long a graceful shutdown waits for handlers to return and their results to be
 	 * acknowledged, in milliseconds. Defaults to 30,000.
 	 */
-	drainTimeout?: number;
+	drainTimeout?: number | TemporalDuration;
 	/**
 	 * How long a module handler has to return after a timeout, a cancellation or `drainTimeout` before
 	 * its process is killed, in milliseconds. Defaults to 2,000. A lost lease shortens it.
 	 * It also limits the `onWorkerExit` hooks.
 	 */
-	stopGrace?: number;
+	stopGrace?: number | TemporalDuration;
 	/** Replaces a worker process after this many jobs and calls. The default is no limit. */
 	maxJobsPerWorker?: number;
 	/** Replaces a worker process whose resident memory exceeds this many bytes after a job. The default is no limit. */
@@ -168,8 +169,8 @@ export function resolveOptions(options: AgentOptions): Settings {
 		name: options.name ?? host,
 		queues: options.queues ?? ["default"],
 		slots: options.slots ?? availableParallelism(),
-		drainTimeout: options.drainTimeout ?? 30_000,
-		stopGrace: options.stopGrace ?? 2000,
+		drainTimeout: millisecondsOption("drainTimeout", options.drainTimeout) ?? 30_000,
+		stopGrace: fromTemporalDuration(options.stopGrace) ?? 2000,
 		workerExecArgv: [...inheritedExecArgv(), ...(options.workerExecArgv ?? [])],
 		inspector: currentInspector(),
 		hasToken: token !== "",
@@ -177,7 +178,6 @@ export function resolveOptions(options: AgentOptions): Settings {
 	};
 
 	checkSettings(resolved);
-	checkMilliseconds("drainTimeout", options.drainTimeout);
 
 	checkTLS(options.tls);
 	checkCallbacks(options);

@@ -5,6 +5,7 @@ import { isDuration, toMilliseconds } from "../encode.js";
 import { shareIdentity } from "../identity.js";
 import { catchRejection, toText } from "../promises.js";
 import type { Duration } from "../scalars.js";
+import { isTemporalDuration } from "../temporal.js";
 import { toJSON, TooLargeError } from "../value.js";
 import { encoding } from "./placeholder.js";
 
@@ -58,6 +59,9 @@ export class JobError extends Error {
 function checkDelay(name: string, delay: Duration | undefined): void {
 	if (typeof delay === "string" && !isDuration(delay)) {
 		throw new TypeError(`${name} is "${truncate(delay, 100)}"; use a number of milliseconds or a string such as "90s"`);
+	}
+	if (isTemporalDuration(delay)) {
+		toMilliseconds(delay); // throws for months and years
 	}
 }
 

@@ -1,6 +1,6 @@
 import { types } from "node:util";
 
-import { checkIsOptions, checkMilliseconds, checkOptions } from "../check-options.js";
+import { checkIsOptions, checkOptions } from "../check-options.js";
 import { checkNotCurrentJob } from "../current-job.js";
 import { checkIsData, requestBody, submissionBody, submissionsBody, toMilliseconds } from "../encode.js";
 import { withEnvironment } from "../environment.js";
@@ -95,8 +95,6 @@ export class Client {
 	 */
 	constructor(options: ClientOptions = {}) {
 		checkOptions(options, ["addrs", "token", "namespace", "insecure", "tls", "timeout", "enqueueTimeout"]);
-		checkMilliseconds("enqueueTimeout", options.enqueueTimeout);
-		checkMilliseconds("timeout", options.timeout);
 
 		this.#transport = new Transport(withEnvironment(options));
 		this.#api = new API(this.#transport);

@@ -3,6 +3,7 @@ import { types } from "node:util";
 import { checkOptions, givenOptions, rejectOptions } from "../check-options.js";
 import { requestBody } from "../encode.js";
 import type { AnyID } from "../scalars.js";
+import { fromTemporalTime } from "../temporal.js";
 import type { DeadLetterResult, DeadLetterSummary, Job } from "../types.js";
 import type { Abortable } from "./abort.js";
 import type { API } from "./api.js";
@@ -114,5 +115,6 @@ function filterBody(filter: JobFilter): JobFilter {
 		}
 	}
 
-	return filter.batch === undefined ? filter : { ...filter, batch: idList(filter.batch) };
+	const body = Object.fromEntries(Object.entries(filter).map(([name, value]) => [name, fromTemporalTime(value)]));
+	return filter.batch === undefined ? body : { ...body, batch: idList(filter.batch) };
 }

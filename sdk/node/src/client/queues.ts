@@ -1,6 +1,7 @@
 import { checkOptions } from "../check-options.js";
 import { checkFinite, formatDuration, requestBody } from "../encode.js";
 import type { Duration } from "../scalars.js";
+import { isTemporalDuration } from "../temporal.js";
 import type { PauseRequest, Queue } from "../types.js";
 import type { Abortable } from "./abort.js";
 import { segment, type API } from "./api.js";
@@ -79,8 +80,13 @@ export class Queues {
 	 * unchanged, and an empty object removes the policy.
 	 */
 	async setRetention(name: string, policy: RetentionPolicy, options: Abortable = {}): Promise<Queue> {
-		const body = JSON.stringify(policy, (_, value) => (typeof value === "number" ? formatDuration(value) : value));
-		const method = typeof policy === "object" && body !== "{}" ? "PATCH" : "PUT";
+		// The replacer's argument has been through toJSON, so it reads the original value from its holder.
+		const body = JSON.stringify(policy, function (this: Record<string, unknown>, key, value: unknown) {
+			const period = this[key];
+			return typeof period === "number" || isTemporalDuration(period) ? formatDuration(period) : value;
+		});
+		const isPerState = typeof policy === "object" && !isTemporalDuration(policy);
+		const method = isPerState && body !== "{}" ? "PATCH" : "PUT";
 		return this.#api.write(method, `${path(name)}/retention`, options, { body });
 	}
 

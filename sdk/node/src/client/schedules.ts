@@ -1,7 +1,7 @@
 import { checkOptions } from "../check-options.js";
 import { fieldPath, requestBody } from "../encode.js";
 import { scheduleStatusFields } from "../requests_gen.js";
-import type { Time } from "../scalars.js";
+import type { Duration, Time } from "../scalars.js";
 import type {
 	BackfillRequest,
 	BackfillResult,
@@ -44,7 +44,7 @@ export interface MaintenanceOptions extends ScheduleFilter {
 }
 
 /** A JSON merge patch (RFC 7396): omitted fields are unchanged, and null removes a field. */
-export type MergePatch<T> = T extends readonly unknown[] | Date | Uint8Array
+export type MergePatch<T> = T extends readonly unknown[] | Duration | Time | Uint8Array
 	? T
 	: T extends object
 		? { [Key in keyof T]?: MergePatch<T[Key]> | null }

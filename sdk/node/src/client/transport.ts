@@ -2,10 +2,12 @@ import { randomUUID } from "node:crypto";
 import type { IncomingMessage } from "node:http";
 
 import { checkSecure, checkToken, normalizeAddresses, tokenSource } from "../address.js";
+import { millisecondsOption } from "../check-options.js";
 import { enqueueTimeoutFromEnvironment, tlsSource, type ConnectOptions, type TLSSettings } from "../environment.js";
 import { OrreryError } from "../errors.js";
 import { parseResponse } from "../json.js";
 import { performance } from "../real-time.js";
+import type { TemporalDuration } from "../temporal.js";
 import { deadline, maxTimerDelay } from "../timers.js";
 import { withTraceparent } from "../tracing.js";
 import type { Job } from "../types.js";
@@ -31,9 +33,9 @@ export interface ClientOptions extends ConnectOptions {
 	 * all retries. Defaults to ORRERY_ENQUEUE_TIMEOUT, which is a duration such as "5s", or else 5,000
 	 * plus 1,000 for each full 256 KiB of the request.
 	 */
-	enqueueTimeout?: number;
+	enqueueTimeout?: number | TemporalDuration;
 	/** The deadline of any other request, in milliseconds. It covers all retries, and any long-poll time is added. Defaults to 30,000. */
-	timeout?: number;
+	timeout?: number | TemporalDuration;
 }
 
 /** Matches the paths to which a POST is an enqueue. */
@@ -80,8 +82,9 @@ export class Transport {
 			}
 		}
 
-		this.timeout = Math.min(options.timeout ?? 30_000, maxTimerDelay);
-		const enqueueTimeout = options.enqueueTimeout ?? enqueueTimeoutFromEnvironment();
+		this.timeout = Math.min(millisecondsOption("timeout", options.timeout) ?? 30_000, maxTimerDelay);
+		const enqueueTimeout =
+			millisecondsOption("enqueueTimeout", options.enqueueTimeout) ?? enqueueTimeoutFromEnvironment();
 		this.enqueueTimeout = Math.min(enqueueTimeout ?? 5000, maxTimerDelay);
 		this.#enqueueTimeoutGrows = enqueueTimeout === undefined;
 

@@ -2,6 +2,7 @@ import type { Child, RaceBranch, SignalBranch } from "../../child.js";
 import type { StoredResult } from "../../client/job-handle.js";
 import { isDuration, toMilliseconds } from "../../encode.js";
 import type { Duration } from "../../scalars.js";
+import { fromTemporalDuration } from "../../temporal.js";
 import type { JobOptions } from "../../task.js";
 import type { Retry } from "../../types.js";
 import { toWireInteger, truncate } from "../outcomes.js";
@@ -103,7 +104,7 @@ export type Winner<Branches> = Branches extends readonly (infer B)[]
 
 /** Converts a duration to whole milliseconds, or throws TypeError. */
 export function parseDuration(duration: Duration): number {
-	if (typeof duration === "string" ? !isDuration(duration) : !Number.isFinite(duration)) {
+	if (typeof duration === "string" ? !isDuration(duration) : !Number.isFinite(fromTemporalDuration(duration))) {
 		throw new TypeError(
 			`invalid duration "${truncate(duration, 100)}": use a number of milliseconds or a string such as "90s", "1h30m" or "7d"`,
 		);
