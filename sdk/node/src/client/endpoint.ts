@@ -61,7 +61,7 @@ export interface Try {
 /** The timeout for establishing a connection, in milliseconds. */
 const dialTimeout = 5000;
 /**
- * How long an idle connection is kept, in milliseconds. The value is shorter than the two minutes
+ * How long an idle connection is kept, in milliseconds. The value is shorter than the 620 seconds
  * after which a node closes an idle connection.
  */
 const idleTimeout = 60_000;
