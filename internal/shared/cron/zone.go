@@ -43,39 +43,6 @@ func loadZone(name string) (zone, string) {
 	return zone{loc: shared.(*time.Location)}, ""
 }
 
-// zonesByAbbreviation maps common abbreviations to the zone that they most often refer to.
-var zonesByAbbreviation = map[string]string{
-	"PT": "America/Los_Angeles", "PST": "America/Los_Angeles", "PDT": "America/Los_Angeles",
-	"MT": "America/Denver", "MST": "America/Denver", "MDT": "America/Denver",
-	"CT": "America/Chicago", "CST": "America/Chicago", "CDT": "America/Chicago",
-	"ET": "America/New_York", "EST": "America/New_York", "EDT": "America/New_York",
-	"AKST": "America/Anchorage", "AKDT": "America/Anchorage", "HST": "Pacific/Honolulu", "BRT": "America/Sao_Paulo",
-	"BST": "Europe/London", "CET": "Europe/Berlin", "CEST": "Europe/Berlin", "EET": "Europe/Athens", "EEST": "Europe/Athens",
-	"MSK": "Europe/Moscow", "SAST": "Africa/Johannesburg", "IST": "Asia/Kolkata", "SGT": "Asia/Singapore",
-	"HKT": "Asia/Hong_Kong", "JST": "Asia/Tokyo", "KST": "Asia/Seoul", "AWST": "Australia/Perth",
-	"AEST": "Australia/Sydney", "AEDT": "Australia/Sydney", "NZST": "Pacific/Auckland", "NZDT": "Pacific/Auckland",
-	"UTC": "UTC",
-}
-
-// suggestZone returns a hint to append to the error for an unknown zone name. An abbreviation must
-// match exactly, apart from case, because abbreviations with similar spellings, such as PST and
-// EST, are unrelated zones.
-func suggestZone(name string) string {
-	if iana, ok := zonesByAbbreviation[strings.ToUpper(name)]; ok {
-		return "; did you mean " + iana + "?"
-	}
-
-	isAbbreviation := func(s string) bool { return s == strings.ToUpper(s) }
-	names := slices.DeleteFunc(strings.Fields(zoneListText), isAbbreviation)
-	city := "/" + strings.ReplaceAll(strings.ToLower(name), " ", "_")
-	for _, iana := range names {
-		if strings.HasSuffix(strings.ToLower(iana), city) {
-			return "; did you mean " + iana + "?"
-		}
-	}
-	return didYouMean(name, names, `; use an IANA name such as "Europe/Berlin"`)
-}
-
 // zoneCache maps zone names to their *time.Location. Each call to time.LoadLocation builds a table
 // of about 15 KB. Without the cache, 10,000 schedules in one zone would hold 150 MB.
 //
