@@ -44,16 +44,21 @@ func (c *Checker) checkSchedule(ctx context.Context, n *namespace, s *model.Sche
 	}
 
 	window := n.settings.HealthWindow
+	missesTicks := HasMissedTicks(s, n.now, window)
 	switch {
 	case IsFailing(s, n.now, window):
 		add(c.withFailedStep(ctx, scheduleFailing(s)))
 	case s.Active() && workflowDeleted:
 		add(scheduleWithoutWorkflow(s))
 	case keepsBeingCancelled(s) && isReportable(s, s.Outcomes.Recent[0].FinishedAt, n.now, window):
-		add(scheduleCancelled(s))
+		if !c.wasTurnedAway(ctx, s.Outcomes.Recent[0]) {
+			add(scheduleCancelled(s))
+		} else if !isLate && !missesTicks { // the conditions would have the same ID
+			add(scheduleTurnedAway(s))
+		}
 	}
 
-	if HasMissedTicks(s, n.now, window) && !isLate { // both conditions would have the same ID
+	if missesTicks && !isLate { // both conditions would have the same ID
 		add(scheduleMissed(s))
 	}
 	if isOverrunning(s, n.now, window) {
@@ -101,13 +106,45 @@ const minCancellations = 3
 // keepsBeingCancelled reports whether the latest results of s were all cancelled, other than by an overrun.
 func keepsBeingCancelled(s *model.Schedule) bool {
 	o := s.OutcomesOrZero()
-	cancelledByOverrun := s.Overlap == job.OverlapCancelRunning && o.OverrunTicks > 0
-	if len(o.Recent) < minCancellations || cancelledByOverrun {
+	if len(o.Recent) < minCancellations {
+		return false
+	}
+
+	// If a schedule allows overlap, a lock may drop its later jobs while an earlier one runs. Those results
+	// remain the latest after the earlier job has succeeded.
+	overrunCancels := s.Overlap == job.OverlapCancelRunning || s.Overlap == job.OverlapAllow
+	succeededSince := o.LastSuccess != nil && o.LastSuccess.FinishedAt >= o.Recent[0].FinishedAt
+	if overrunCancels && o.OverrunTicks > 0 || succeededSince {
 		return false
 	}
 	return !slices.ContainsFunc(o.Recent[:minCancellations], func(r job.ScheduleResult) bool {
 		return r.Succeeded() || r.Failed()
 	})
+}
+
+// wasTurnedAway reports whether a cancelled result never started, and is subject to a limit that can drop it.
+// It returns false if the job or run cannot be read.
+func (c *Checker) wasTurnedAway(ctx context.Context, result job.ScheduleResult) bool {
+	if result.Run != 0 {
+		run, err := c.cfg.Machine.WorkflowRun(ctx, result.Run)
+		return err == nil && run.StartedAt == 0 && run.ConcurrencyKey != ""
+	}
+
+	j, err := c.cfg.Machine.Job(ctx, result.Job)
+	if err != nil || len(j.Attempts) > 0 {
+		return false
+	}
+	return slices.ContainsFunc(j.Concurrency, func(l job.Concurrency) bool { return l.WhenFull != job.QueueWhenFull }) ||
+		slices.ContainsFunc(j.Rate, func(l job.Rate) bool { return l.WhenFull != job.QueueWhenFull })
+}
+
+func scheduleTurnedAway(s *model.Schedule) api.Condition {
+	c := newScheduleCondition(api.ConditionScheduleMissed, s)
+	c.Since = s.Outcomes.Recent[minCancellations-1].FinishedAt
+	c.Cause = fmt.Sprintf("The last %d jobs or runs of schedule %s were cancelled, the latest while it waited for a lock or a limit.",
+		minCancellations, s.Name)
+	setFix(&c, "List them with %s. If stuck work holds the lock, cancel it.", scheduleCommand(job.ActionShowSchedule, s))
+	return c
 }
 
 func scheduleWithoutWorkflow(s *model.Schedule) api.Condition {
@@ -235,7 +272,7 @@ func scheduleOverrunning(s *model.Schedule) api.Condition {
 // It measures the time from the latest result to the latest tick.
 // The limit is 1.5 times the average tick interval, plus the time that the result took.
 func keepsFinishing(o *job.ScheduleOutcomes) bool {
-	if len(o.Recent) == 0 {
+	if len(o.Recent) == 0 || o.Recent[0].State == job.Cancelled.String() { // a dropped job is a lost tick
 		return false
 	}
 
