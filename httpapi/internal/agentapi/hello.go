@@ -36,12 +36,31 @@ func (h *Handler) admitHello(principal access.Principal, namespace string, hello
 		if err := applyGrant(principal, &grant, hello); err != nil {
 			return err
 		}
+	} else if err := checkDeclaredLabels(row, hello); err != nil {
+		return err
 	}
 
 	if principal.Can(access.ConnectAgent, whole) {
 		return nil
 	}
 	return admitQueuesAndTypes(principal, namespace, hello)
+}
+
+// checkDeclaredLabels applies the rules for new labels to the keys that the agent has not declared before.
+// row is nil for a new agent.
+func checkDeclaredLabels(row *model.Agent, hello *wire.Hello) *job.Error {
+	added := maps.Clone(hello.Labels)
+	if row != nil {
+		for _, label := range row.Labels {
+			delete(added, label.Key)
+		}
+	}
+
+	if problems := ValidateNewLabels("hello.labels", job.LabelsOf(added)); len(problems) > 0 {
+		return job.Errorf(job.Invalid, "invalid_hello", "%s %s", problems[0].Pointer, problems[0].Detail).
+			WithHint("correct the label in the agent's configuration")
+	}
+	return nil
 }
 
 // applyGrant sets the agent's labels, group and name, and rejects a hello that claims more than the grant allows.

@@ -10,12 +10,12 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/httpapi/internal/agentapi"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/auth/access"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/token"
 	"github.com/orrery-io/orrery/internal/shared/trust"
-	"github.com/orrery-io/orrery/internal/shared/validate"
 )
 
 const maxJoinTokenUses = 1_000_000
@@ -98,7 +98,7 @@ func decodeGrant(d *rest.Decoder, p rest.FieldPath, raw []byte) (grant model.Age
 		problems := slices.Concat(
 			access.ValidateBinding(new(access.AgentBinding("", &grant))),
 			access.ValidatePatterns("ids", grant.IDs),
-			validate.Labels("/labels", grant.Labels),
+			agentapi.ValidateNewLabels("/labels", grant.Labels),
 		)
 		d.AddInvalid(p, problems)
 	}
