@@ -8,7 +8,9 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/pipeline"
+	"github.com/orrery-io/orrery/internal/cancelorder"
 	"github.com/orrery-io/orrery/internal/shared/textutil"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
@@ -41,35 +43,28 @@ If the handler allows cleanup, the job first runs its cleanup steps.` + bulkFilt
 	return a.allowFilter(cmd, &bulk, "cancelled")
 }
 
-// cancellationOrder groups ids for applyToJobs, so that cancelling one job does not start another. Jobs that wait
-// for other jobs come first, the newest first. Active jobs, which would free a slot or a limit, come last. So do
-// children, which would wake their parents.
+// cancellationOrder groups ids for applyToJobs, so that cancelling one job does not start another.
 func (a *app) cancellationOrder(ctx context.Context, ids []job.ID) [][]job.ID {
 	if len(ids) == 1 {
 		return oneByOne(ids)
 	}
 
-	var dependents, behind, others, last []job.ID
+	var plan cancelorder.Plan
 	get := func(id job.ID) (*job.Job, error) { return a.client.Jobs.Get(ctx, id) }
+	read := map[job.ID]bool{}
 	_ = pipeline.Each(ids, get, func(id job.ID, j *job.Job, err error) error {
-		switch {
-		case err != nil: // the cancellation reports it
-			others = append(others, id)
-		case j.JobAhead != 0:
-			behind = append(behind, id)
-		case j.State.Active() || j.Parent != nil || j.RunStep != nil:
-			last = append(last, id)
-		case j.DependsOn != nil:
-			dependents = append(dependents, id)
-		default:
-			others = append(others, id)
+		if err == nil { // otherwise, the cancellation reports the error
+			plan.Add(j)
+			read[id] = true
 		}
 		return nil
 	})
 
-	slices.Sort(dependents)
-	slices.Reverse(dependents)
-	return slices.Concat(oneByOne(dependents), [][]job.ID{behind, others}, oneByOne(last))
+	var groups [][]job.ID
+	for _, wave := range plan.Waves() {
+		groups = append(groups, sliceutil.Map(wave, func(t cancelorder.Target) job.ID { return t.ID }))
+	}
+	return append(groups, sliceutil.Filter(ids, func(id job.ID) bool { return !read[id] }))
 }
 
 func newJobPromoteCmd(a *app) *cobra.Command {

@@ -22,6 +22,20 @@ func TestCancelOverlapsRoundTrips(t *testing.T) {
 	})
 }
 
+// Job 2 is behind job 1, and job 3 depends on it. Job 3 would fail if job 2 were cancelled first.
+func TestCancelOrdersDependentsOfOrderedJobs(t *testing.T) {
+	withDistantNode(t, func(t *testing.T, n *distantNode) {
+		n.run(time.Second, 0, "", "job", "submit", "mail", "--ordering-key", "a")
+		n.run(time.Second, 0, "", "job", "submit", "mail", "--ordering-key", "a")
+		n.run(time.Second, 0, "", "job", "submit", "mail", "--depends-on", "2")
+
+		got := n.run(2*time.Second, 0, "", "job", "cancel", "1", "2", "3")
+		if want := "job 3 is cancelled\njob 2 is cancelled\njob 1 is cancelled\n"; got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	})
+}
+
 // A dependent fails if its dependency is cancelled first, and the command then reports an error.
 func TestCancelTakesDependentsFirst(t *testing.T) {
 	withDistantNode(t, func(_ *testing.T, n *distantNode) {

@@ -3,6 +3,7 @@ package batches
 import (
 	"context"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -11,8 +12,10 @@ import (
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/query"
+	"github.com/orrery-io/orrery/internal/cancelorder"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/ctxutil"
+	"github.com/orrery-io/orrery/internal/sliceutil"
 	"github.com/orrery-io/orrery/internal/telemetry/metric"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
 	"github.com/orrery-io/orrery/scheduler/leader"
@@ -60,12 +63,8 @@ func New(cfg Config) *Service {
 func (s *Service) Lead(ctx context.Context, _ uint64) error {
 	for ctx.Err() == nil {
 		awaitRequest := leader.Watch(ctx, s.machine.Feed(), job.BatchCancelRequested)
-		ids, err := s.machine.Query().CancellingBatchIDs(ctx)
-		obs.LogFailure(ctx, s.log, err, "failed to list cancelling batches")
-
-		for _, id := range ids {
-			err := s.cancelBatch(ctx, id)
-			obs.LogFailure(ctx, s.log, err, "failed to cancel batch", obs.BatchID(id))
+		for _, batches := range s.cancellingBatches(ctx) {
+			s.cancelJobs(ctx, batches)
 		}
 		awaitRequest(rescanInterval)
 	}
@@ -86,30 +85,68 @@ const cancelPageSize = 500
 // cancels. Size matters because cancelling a batch rewrites its row.
 const maxBatchRowBytesPerEntry = 4 << 20
 
-// cancelBatch cancels the unfinished jobs and nested batches of a batch that is being cancelled. It
-// does not cancel the callback jobs of nested batches, because callbacks perform cleanup.
+// cancellingBatches returns the batches that are being cancelled, by namespace. It first cancels their nested
+// batches, at every depth, so that the jobs of a whole tree are cancelled together.
 //
-// The batch accepts no new jobs, and its state has been flushed, so a database query finds all of its jobs.
-func (s *Service) cancelBatch(ctx context.Context, id job.ID) error {
-	batch, err := s.machine.Batch(ctx, id)
-	if job.KindOf(err) == job.NotFound {
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	if batch.State != job.BatchCancelling {
-		return nil // the batch has already finished
-	}
+// The batches accept no new jobs, and their state has been flushed, so a database query finds all of their jobs.
+func (s *Service) cancellingBatches(ctx context.Context) map[string][]*model.Batch {
+	byNamespace := map[string][]*model.Batch{}
+	seen := map[job.ID]bool{}
+	for range job.MaxBatchDepth + 1 {
+		ids, err := s.machine.Query().CancellingBatchIDs(ctx)
+		obs.LogFailure(ctx, s.log, err, "failed to list cancelling batches")
 
-	if err := s.cancelNestedBatches(ctx, batch); err != nil {
-		return err
+		ids = slices.DeleteFunc(ids, func(id job.ID) bool { return seen[id] })
+		if len(ids) == 0 {
+			break
+		}
+		for _, id := range ids {
+			seen[id] = true
+			batch, err := s.machine.Batch(ctx, id)
+			if err == nil && batch.State == job.BatchCancelling {
+				byNamespace[batch.Namespace] = append(byNamespace[batch.Namespace], batch)
+				err = s.cancelNestedBatches(ctx, batch)
+			}
+			if job.KindOf(err) != job.NotFound {
+				obs.LogFailure(ctx, s.log, err, "failed to cancel batch", obs.BatchID(id))
+			}
+		}
 	}
-	return s.cancelJobs(ctx, batch)
+	return byNamespace
 }
 
-// cancelJobs cancels the unfinished jobs of a batch, except for callbacks.
-func (s *Service) cancelJobs(ctx context.Context, batch *model.Batch) error {
+// cancelJobs cancels the unfinished jobs of batches in one namespace. It takes last the jobs whose end could
+// start another. It does not cancel the callback jobs of nested batches, because callbacks perform cleanup.
+func (s *Service) cancelJobs(ctx context.Context, batches []*model.Batch) {
+	var plan cancelorder.Plan
+	batchOf := map[job.ID]*model.Batch{}
+	for _, batch := range batches {
+		err := s.cancelOrDeferJobs(ctx, batch, func(j *model.Job) {
+			plan.Add(j.Public())
+			batchOf[j.ID] = batch
+		})
+		obs.LogFailure(ctx, s.log, err, "failed to cancel batch", obs.BatchID(batch.ID))
+	}
+
+	// The commands of a proposal are applied in order, so waves can share one.
+	for targets := range slices.Chunk(slices.Concat(plan.Waves()...), cancelPageSize) {
+		items := sliceutil.Map(targets, func(t cancelorder.Target) command.Item { return cancelItem(batchOf[t.ID], t.ID) })
+		cancelled, err := s.proposeAndCountApplied(ctx, items)
+		s.cancelledJobsCounter.Add(float64(cancelled))
+		if err != nil {
+			obs.LogFailure(ctx, s.log, err, "failed to cancel batch", obs.BatchID(batchOf[targets[0].ID].ID))
+			return
+		}
+	}
+}
+
+func cancelItem(batch *model.Batch, id job.ID) command.Item {
+	cancel := &command.Cancel{Job: id, Reason: model.TruncateReason(batch.CancelReason)}
+	return command.Item{Namespace: batch.Namespace, Command: cancel}
+}
+
+// cancelOrDeferJobs cancels the unfinished jobs of a batch whose end starts no other job, and passes the rest to deferJob.
+func (s *Service) cancelOrDeferJobs(ctx context.Context, batch *model.Batch, deferJob func(*model.Job)) error {
 	filter := model.JobFilter{
 		Namespace: batch.Namespace,
 		Batches:   []job.ID{batch.ID},
@@ -123,9 +160,12 @@ func (s *Service) cancelJobs(ctx context.Context, batch *model.Batch) error {
 
 		var items []command.Item
 		for _, j := range jobs {
-			if j.CallbackOf == 0 && !j.Stopping() {
-				cancel := &command.Cancel{Job: j.ID, Reason: model.TruncateReason(batch.CancelReason)}
-				items = append(items, command.Item{Namespace: batch.Namespace, Command: cancel})
+			switch {
+			case j.CallbackOf != 0 || j.Stopping():
+			case cancelorder.MayRelease(j):
+				deferJob(j)
+			default:
+				items = append(items, cancelItem(batch, j.ID))
 			}
 		}
 

@@ -11,6 +11,7 @@ import { atRevision, mutate } from "../lib/mutate.js";
 import { readFresh } from "../lib/recheck.js";
 import { toast, toastError } from "../lib/toast.js";
 import { jobAllows } from "./job-actions.js";
+import { cancellationOrder } from "./cancel-order.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
 /** @import { ApiRequest, Draft } from "../lib/routes.js" */
@@ -295,11 +296,10 @@ export async function applyToListed(way, selected, set) {
   const reason = await confirmBulk(way, formatCount(jobs.length, "job"), text, set);
   if (reason === null) return false;
 
-  // Cancelling the first job of an ordering key starts the next one, so the first goes last.
-  if (way.verb === "cancel") jobs.sort((a, b) => Number(!a.job_ahead) - Number(!b.job_ahead));
+  const ordered = way.verb === "cancel" ? cancellationOrder(jobs) : jobs;
   // Someone may have cancelled or retried a job since it was listed.
   const needsRevision = way === retry || way.verb === "delete";
-  const revisions = new Map(jobs.map((job) => [String(job.id), needsRevision ? job.revision : undefined]));
+  const revisions = new Map(ordered.map((job) => [String(job.id), needsRevision ? job.revision : undefined]));
   void applyToEach([...revisions.keys()], way, (id) =>
     atRevision(jobRequest(way.verb, id, { set, reason }), revisions.get(id)),
   );
